@@ -1,6 +1,6 @@
 /*
  * abac.c
- *	  Denies access to keys by user, role, address and time.
+ *    Denies access to keys by user, role, address and time.
  *
  * rules.c makes rules from a text, conditions.c and window.c decide whether a
  * rule applies.  This file watches the text, and turns the rules that apply to
@@ -31,8 +31,7 @@ static WatchedFile file;
 
 static const ClavSetting settings[] = {
 	{"file", CLAV_FILE, NULL, "File with one rule on each line."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static size_t add_to_policy(const Rule *rule, ClavPolicy *policy);
 static bool load(void);
@@ -56,11 +55,13 @@ work(void)
 		return FILE_LOOK_MS;
 	if (load())
 	{
-		clav_log(CLAV_INFO, "%s: %u rules are in force", file.path, rules.nrules);
+		clav_log(CLAV_INFO, "%s: %u rules are in force", file.path,
+				 rules.nrules);
 		clav_recheck_all();
 	}
 	else
-		clav_log(CLAV_WARNING, "%s: the rules read before stay in force", file.path);
+		clav_log(CLAV_WARNING, "%s: the rules read before stay in force",
+				 file.path);
 	return FILE_LOOK_MS;
 }
 
@@ -71,17 +72,18 @@ work(void)
 static ClavResult
 limit(const ClavSubject *subject, ClavPolicy *policy)
 {
-	Client		client = client_make(subject);
-	size_t		bytes = 0;
+	Client client = client_make(subject);
+	size_t bytes = 0;
 	struct timespec now;
-	int64_t		next_minute_s;
-	bool		will_change = false;
+	int64_t next_minute_s;
+	bool will_change = false;
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	next_minute_s = (now.tv_sec / 60 + 1) * 60;
-	for (const Rule *rule = rules.first; rule != NULL && client.fault == NULL; rule = rule->next)
+	for (const Rule *rule = rules.first; rule != NULL && client.fault == NULL;
+		 rule = rule->next)
 	{
-		bool		applies = rule_applies(rule, &client, now.tv_sec);
+		bool applies = rule_applies(rule, &client, now.tv_sec);
 
 		if (applies)
 			bytes += add_to_policy(rule, policy);
@@ -89,11 +91,12 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 			will_change = true;
 	}
 	if (client.fault == NULL && bytes > MAX_POLICY_BYTES)
-		client.fault = "the keys in the rules for this user have more than 2000 bytes together";
+		client.fault =
+			"the keys in the rules for this user have more than 2000 bytes together";
 	if (client.fault != NULL)
 	{
-		clav_log(CLAV_ERROR, "user \"%s\" gets no access: %s", clav_subject_user(subject),
-				 client.fault);
+		clav_log(CLAV_ERROR, "user \"%s\" gets no access: %s",
+				 clav_subject_user(subject), client.fault);
 		/* a time zone may be installed later; the rules stay too large */
 		return bytes > MAX_POLICY_BYTES ? CLAV_REFUSED : CLAV_UNAVAILABLE;
 	}
@@ -113,28 +116,32 @@ add_to_policy(const Rule *rule, ClavPolicy *policy)
 {
 	/* as in etcd's API: from the first key on, without an end */
 	const char *key = rule->key == NULL ? "\0" : rule->key;
-	size_t		key_len = rule->key == NULL ? 1 : strlen(key);
-	size_t		end_len = rule->key == NULL ? 1 : 0;
+	size_t key_len = rule->key == NULL ? 1 : strlen(key);
+	size_t end_len = rule->key == NULL ? 1 : 0;
 
 	if (rule->is_prefix)
 	{
-		(rule->is_allowing ? clav_allow_prefix : clav_deny_prefix) (policy, rule->access, key);
+		(rule->is_allowing ? clav_allow_prefix :
+							 clav_deny_prefix)(policy, rule->access, key);
 		end_len = key_len;
 	}
 	else
-		(rule->is_allowing ? clav_allow : clav_deny) (policy, rule->access, key, key_len, "\0",
-													  end_len);
+		(rule->is_allowing ? clav_allow : clav_deny)(policy, rule->access, key,
+													 key_len, "\0", end_len);
 	return RANGE_HEAD_BYTES + key_len + end_len;
 }
 
-/* Replace the rules.  If this returns false after clav_log(), the old ones stay. */
+/*
+ * Replace the rules.  If this returns false after clav_log(), the old ones
+ * stay.
+ */
 static bool
 load(void)
 {
-	size_t		bytes;
-	char	   *text = file_read(&file, MAX_FILE_BYTES, &bytes);
-	Rules		new_rules;
-	RulesFault	fault;
+	size_t bytes;
+	char *text = file_read(&file, MAX_FILE_BYTES, &bytes);
+	Rules new_rules;
+	RulesFault fault;
 
 	if (text == NULL || !is_whole(text, bytes))
 	{
@@ -143,8 +150,8 @@ load(void)
 	}
 	if (!rules_parse(&new_rules, text, &fault))
 	{
-		clav_log(CLAV_ERROR, "%s, line %u, column %u: %s", file.path, fault.line, fault.column,
-				 fault.reason);
+		clav_log(CLAV_ERROR, "%s, line %u, column %u: %s", file.path,
+				 fault.line, fault.column, fault.reason);
 		rules_free(&new_rules);
 		return false;
 	}
@@ -158,8 +165,11 @@ static bool
 is_whole(const char *text, size_t bytes)
 {
 	if (bytes == 0 || text[bytes - 1] != '\n')
-		clav_log(CLAV_ERROR, "%s: the file does not end with a newline, so a part of it may be "
-				 "missing", file.path);
+		clav_log(
+			CLAV_ERROR,
+			"%s: the file does not end with a newline, so a part of it may be "
+			"missing",
+			file.path);
 	else if (strlen(text) != bytes)
 		clav_log(CLAV_ERROR, "%s: the file has a zero byte", file.path);
 	else
@@ -167,8 +177,7 @@ is_whole(const char *text, size_t bytes)
 	return false;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "abac",
 	.text = "Denies access to keys by user, role, address and time.",

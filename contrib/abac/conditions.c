@@ -1,6 +1,6 @@
 /*
  * conditions.c
- *	  Conditions of a rule on the user, the client's address and the time.
+ *    Conditions of a rule on the user, the client's address and the time.
  *
  * All addresses are held as IPv6, those of IPv4 as ::ffff:192.0.2.7 (RFC 4291,
  * section 2.5.5.2), so that one comparison does for both.
@@ -19,19 +19,19 @@
 
 static bool parse_address(const char *text, struct in6_addr *address);
 static bool parse_bits(const char *text, unsigned most, unsigned *bits);
-static bool has_prefix(const struct in6_addr *address, const struct in6_addr *network,
-					   unsigned bits);
+static bool has_prefix(const struct in6_addr *address,
+					   const struct in6_addr *network, unsigned bits);
 static bool is_in_window(const Window *window, Client *client, int64_t time_s);
 
 /* The word is /EXPRESSION/. */
 const char *
 condition_set_pattern(Condition *condition, const char *word)
 {
-	size_t		bytes = strlen(word);
+	size_t bytes = strlen(word);
 
 	if (bytes < 3 || word[bytes - 1] != '/')
 		return "a regular expression stands between two / and has no spaces; a name that "
-			"begins with / needs quotation marks";
+			   "begins with / needs quotation marks";
 	if (bytes - 2 > MAX_PATTERN_BYTES)
 		return "the regular expression is longer than 256 bytes";
 	condition->kind = CONDITION_USER_PATTERN;
@@ -45,10 +45,10 @@ const char *
 condition_set_address(Condition *condition, const char *word)
 {
 	struct in6_addr *address = &condition->network.address;
-	char		text[INET6_ADDRSTRLEN];
-	size_t		bytes = strcspn(word, "/");
-	unsigned	first_bit;
-	unsigned	bits;
+	char text[INET6_ADDRSTRLEN];
+	size_t bytes = strcspn(word, "/");
+	unsigned first_bit;
+	unsigned bits;
 
 	if (strcmp(word, "local") == 0)
 	{
@@ -63,7 +63,7 @@ condition_set_address(Condition *condition, const char *word)
 	bits = 128 - first_bit;
 	if (word[bytes] == '/' && !parse_bits(word + bytes + 1, bits, &bits))
 		return first_bit > 0 ? "after the / stands a number from 0 to 32" :
-			"after the / stands a number from 0 to 128";
+							   "after the / stands a number from 0 to 128";
 	condition->network.bits = first_bit + bits;
 	for (unsigned i = condition->network.bits; i < 128; i++)
 	{
@@ -76,7 +76,7 @@ condition_set_address(Condition *condition, const char *word)
 Client
 client_make(const ClavSubject *subject)
 {
-	Client		client = {.subject = subject};
+	Client client = {.subject = subject};
 	const char *address = clav_subject_address(subject);
 
 	client.is_local = strcmp(address, "local") == 0;
@@ -92,12 +92,13 @@ client_make(const ClavSubject *subject)
 bool
 condition_holds(const Condition *condition, Client *client, int64_t time_s)
 {
-	bool		holds = false;
+	bool holds = false;
 
 	switch (condition->kind)
 	{
 		case CONDITION_USER:
-			holds = strcmp(clav_subject_user(client->subject), condition->name) == 0;
+			holds = strcmp(clav_subject_user(client->subject),
+						   condition->name) == 0;
 			break;
 		case CONDITION_USER_PATTERN:
 			if (!clav_regex_search(condition->pattern,
@@ -111,8 +112,9 @@ condition_holds(const Condition *condition, Client *client, int64_t time_s)
 			holds = client->is_local;
 			break;
 		case CONDITION_NETWORK:
-			holds = !client->is_local && has_prefix(&client->address, &condition->network.address,
-													condition->network.bits);
+			holds = !client->is_local &&
+					has_prefix(&client->address, &condition->network.address,
+							   condition->network.bits);
 			break;
 		case CONDITION_TIME:
 			holds = is_in_window(&condition->window, client, time_s);
@@ -126,18 +128,20 @@ condition_holds(const Condition *condition, Client *client, int64_t time_s)
 static bool
 parse_address(const char *text, struct in6_addr *address)
 {
-	char		mapped[sizeof(IPV4_PREFIX) + INET_ADDRSTRLEN];
+	char mapped[sizeof(IPV4_PREFIX) + INET_ADDRSTRLEN];
 
 	if (strchr(text, ':') != NULL)
 		return inet_pton(AF_INET6, text, address) == 1;
-	return snprintf(mapped, sizeof(mapped), IPV4_PREFIX "%s", text) < (int) sizeof(mapped) &&
-		inet_pton(AF_INET6, mapped, address) == 1 && IN6_IS_ADDR_V4MAPPED(address);
+	return snprintf(mapped, sizeof(mapped), IPV4_PREFIX "%s", text) <
+			   (int) sizeof(mapped) &&
+		   inet_pton(AF_INET6, mapped, address) == 1 &&
+		   IN6_IS_ADDR_V4MAPPED(address);
 }
 
 static bool
 parse_bits(const char *text, unsigned most, unsigned *bits)
 {
-	size_t		digits = strspn(text, "0123456789");
+	size_t digits = strspn(text, "0123456789");
 
 	if (digits == 0 || digits > 3 || text[digits] != '\0')
 		return false;
@@ -146,15 +150,18 @@ parse_bits(const char *text, unsigned most, unsigned *bits)
 }
 
 static bool
-has_prefix(const struct in6_addr *address, const struct in6_addr *network, unsigned bits)
+has_prefix(const struct in6_addr *address, const struct in6_addr *network,
+		   unsigned bits)
 {
-	unsigned	bytes = bits / 8;
+	unsigned bytes = bits / 8;
 
 	/* ::/0 means all of IPv6, and not IPv4 as well */
 	return IN6_IS_ADDR_V4MAPPED(address) == IN6_IS_ADDR_V4MAPPED(network) &&
-		memcmp(address, network, bytes) == 0 &&
-		(bits % 8 == 0 ||
-		 (address->s6_addr[bytes] ^ network->s6_addr[bytes]) >> (8 - bits % 8) == 0);
+		   memcmp(address, network, bytes) == 0 &&
+		   (bits % 8 == 0 ||
+			(address->s6_addr[bytes] ^ network->s6_addr[bytes]) >>
+					(8 - bits % 8) ==
+				0);
 }
 
 /* ---- conditions that may fail ---- */
@@ -162,9 +169,10 @@ has_prefix(const struct in6_addr *address, const struct in6_addr *network, unsig
 static bool
 is_in_window(const Window *window, Client *client, int64_t time_s)
 {
-	bool		is_inside = false;
+	bool is_inside = false;
 
 	if (!window_contains(window, time_s, &is_inside))
-		client->fault = "a time zone of the rules is not in /usr/share/zoneinfo any more";
+		client->fault =
+			"a time zone of the rules is not in /usr/share/zoneinfo any more";
 	return is_inside;
 }

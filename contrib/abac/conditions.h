@@ -1,6 +1,6 @@
 /*
  * conditions.h
- *	  Conditions of a rule on the user, the client's address and the time.
+ *    Conditions of a rule on the user, the client's address and the time.
  */
 #ifndef ABAC_CONDITIONS_H
 #define ABAC_CONDITIONS_H
@@ -20,7 +20,7 @@ typedef enum ConditionKind
 	CONDITION_USER,
 	CONDITION_USER_PATTERN,
 	CONDITION_ROLE,
-	CONDITION_LOCAL,			/* the client uses the Unix socket */
+	CONDITION_LOCAL, /* the client uses the Unix socket */
 	CONDITION_NETWORK,
 	CONDITION_TIME
 } ConditionKind;
@@ -28,17 +28,17 @@ typedef enum ConditionKind
 typedef struct Condition
 {
 	ConditionKind kind;
-	bool		is_negated;
+	bool is_negated;
 	union
 	{
-		const char *name;		/* of the user or role */
-		char		pattern[MAX_PATTERN_BYTES + 1];
+		const char *name; /* of the user or role */
+		char pattern[MAX_PATTERN_BYTES + 1];
 		struct
 		{
-			struct in6_addr address;	/* IPv4 as ::ffff:192.0.2.7 */
-			unsigned	bits;
-		}			network;
-		Window		window;
+			struct in6_addr address; /* IPv4 as ::ffff:192.0.2.7 */
+			unsigned bits;
+		} network;
+		Window window;
 	};
 } Condition;
 
@@ -46,22 +46,29 @@ typedef struct Condition
 typedef struct Client
 {
 	const ClavSubject *subject;
-	bool		is_local;
-	struct in6_addr address;	/* unless is_local; IPv4 as ::ffff:192.0.2.7 */
-	const char *fault;			/* why a condition could not be decided; NULL: all could */
+	bool is_local;
+	struct in6_addr address; /* unless is_local; IPv4 as ::ffff:192.0.2.7 */
+	const char
+		*fault; /* why a condition could not be decided; NULL: all could */
 } Client;
 
 /*
- * Each makes a condition from a word, which the condition borrows.  Returns what is wrong with the
- * word, or NULL.
+ * Each makes a condition from a word, which the condition borrows.  Returns
+ * what is wrong with the word, or NULL.
  */
-extern const char *condition_set_pattern(Condition *condition, const char *word);
-extern const char *condition_set_address(Condition *condition, const char *word);
+extern const char *condition_set_pattern(Condition *condition,
+										 const char *word);
+extern const char *condition_set_address(Condition *condition,
+										 const char *word);
 
 /* client->fault is set if the address is malformed. */
 extern Client client_make(const ClavSubject *subject);
 
-/* Does the condition hold at this time?  If that cannot be decided, client->fault is set. */
-extern bool condition_holds(const Condition *condition, Client *client, int64_t time_s);
+/*
+ * Does the condition hold at this time?  If that cannot be decided,
+ * client->fault is set.
+ */
+extern bool condition_holds(const Condition *condition, Client *client,
+							int64_t time_s);
 
-#endif							/* ABAC_CONDITIONS_H */
+#endif /* ABAC_CONDITIONS_H */

@@ -1,12 +1,12 @@
 /*
  * rules.c
- *	  The rules, made from the text of the file.
+ *    The rules, made from the text of the file.
  *
- *	rule      := ("deny" | "allow") ("read" | "write" | "readwrite") keys "for" whom condition...
- *	keys      := "key" KEY | "prefix" PREFIX | "everything"
- *	whom      := "all" | "user" USER | "role" ROLE
- *	condition := ("if" | "unless") ("user" USER | "role" ROLE | "address" ADDRESS)
- *	           | ("during" | "outside") DAYS TIMES ZONE
+ *  rule      := ("deny" | "allow") ("read" | "write" | "readwrite") keys "for" whom condition...
+ *  keys      := "key" KEY | "prefix" PREFIX | "everything"
+ *  whom      := "all" | "user" USER | "role" ROLE
+ *  condition := ("if" | "unless") ("user" USER | "role" ROLE | "address" ADDRESS)
+ *             | ("during" | "outside") DAYS TIMES ZONE
  *
  * Each kind of word has one position in a rule, so a key or a user may be named
  * like any of them.  The text is cut into words in place.
@@ -24,18 +24,19 @@
 
 typedef struct Parser
 {
-	char	   *at;				/* the rest of the line */
-	unsigned	column;			/* of `at`, from 1 */
+	char *at;		 /* the rest of the line */
+	unsigned column; /* of `at`, from 1 */
 
 	/* the word read last */
-	char	   *word;
-	unsigned	word_column;
-	bool		is_quoted;
+	char *word;
+	unsigned word_column;
+	bool is_quoted;
 
 	RulesFault *fault;
 } Parser;
 
-static bool parse_line(Rules *rules, Rule ***end, char *line, RulesFault *fault);
+static bool parse_line(Rules *rules, Rule ***end, char *line,
+					   RulesFault *fault);
 static bool parse_rule(Parser *parser, Rule *rule);
 static bool parse_keys(Parser *parser, Rule *rule);
 static bool parse_whom(Parser *parser, Rule *rule);
@@ -51,8 +52,8 @@ static bool read_quoted(Parser *parser);
 static void end_word(Parser *parser, char *end);
 static void skip(Parser *parser, size_t bytes);
 static bool is_good(Parser *parser, const char *reason);
-static bool fail(Parser *parser, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
+static bool fail(Parser *parser, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /*
  * The rules take ownership of the text, even after a failure, and point into
@@ -61,8 +62,8 @@ static bool fail(Parser *parser, const char *format,...)
 bool
 rules_parse(Rules *rules, char *text, RulesFault *fault)
 {
-	Rule	  **end = &rules->first;
-	char	   *line;
+	Rule **end = &rules->first;
+	char *line;
 
 	*rules = (Rules) {.text = text};
 	*fault = (RulesFault) {.line = 0};
@@ -80,7 +81,7 @@ rules_free(Rules *rules)
 {
 	while (rules->first != NULL)
 	{
-		Rule	   *rule = rules->first;
+		Rule *rule = rules->first;
 
 		rules->first = rule->next;
 		free(rule);
@@ -106,9 +107,9 @@ rule_applies(const Rule *rule, Client *client, int64_t time_s)
 static bool
 parse_line(Rules *rules, Rule ***end, char *line, RulesFault *fault)
 {
-	Parser		parser = {.at = line,.column = 1,.fault = fault};
+	Parser parser = {.at = line, .column = 1, .fault = fault};
 	const char *begin = line + strspn(line, SPACES);
-	Rule	   *rule;
+	Rule *rule;
 
 	if (has_control_character(&parser))
 		return false;
@@ -129,9 +130,10 @@ parse_rule(Parser *parser, Rule *rule)
 {
 	static const char *const effects[] = {"deny", "allow", NULL};
 	static const char *const accesses[] = {"read", "write", "readwrite", NULL};
-	static const ClavAccess access_of[] = {CLAV_READ, CLAV_WRITE, CLAV_READWRITE};
+	static const ClavAccess access_of[] = {CLAV_READ, CLAV_WRITE,
+										   CLAV_READWRITE};
 	static const char *const fors[] = {"for", NULL};
-	int			choice;
+	int choice;
 
 	if (!choose(parser, effects, &choice))
 		return false;
@@ -139,7 +141,8 @@ parse_rule(Parser *parser, Rule *rule)
 	if (!choose(parser, accesses, &choice))
 		return false;
 	rule->access = access_of[choice];
-	if (!parse_keys(parser, rule) || !choose(parser, fors, &choice) || !parse_whom(parser, rule))
+	if (!parse_keys(parser, rule) || !choose(parser, fors, &choice) ||
+		!parse_whom(parser, rule))
 		return false;
 	while (next_word(parser))
 	{
@@ -155,7 +158,7 @@ static bool
 parse_keys(Parser *parser, Rule *rule)
 {
 	static const char *const words[] = {"key", "prefix", "everything", NULL};
-	int			choice;
+	int choice;
 
 	if (!choose(parser, words, &choice))
 		return false;
@@ -172,32 +175,37 @@ static bool
 parse_whom(Parser *parser, Rule *rule)
 {
 	static const char *const words[] = {"all", "user", "role", NULL};
-	int			choice;
+	int choice;
 
 	if (!choose(parser, words, &choice))
 		return false;
-	return choice == 0 || parse_test(parser, &rule->conditions[rule->nconditions++], words[choice]);
+	return choice == 0 ||
+		   parse_test(parser, &rule->conditions[rule->nconditions++],
+					  words[choice]);
 }
 
 /* Add a condition to the rule.  The caller has read its first word. */
 static bool
 parse_condition(Parser *parser, Rule *rule)
 {
-	static const char *const words[] = {"if", "unless", "during", "outside", NULL};
+	static const char *const words[] = {"if", "unless", "during", "outside",
+										NULL};
 	static const char *const tests[] = {"user", "role", "address", NULL};
-	Condition  *condition = &rule->conditions[rule->nconditions];
-	int			choice;
-	int			test;
+	Condition *condition = &rule->conditions[rule->nconditions];
+	int choice;
+	int test;
 
 	if (rule->nconditions == RULE_MAX_CONDITIONS)
-		return fail(parser, "a rule has at most %d conditions", RULE_MAX_CONDITIONS);
+		return fail(parser, "a rule has at most %d conditions",
+					RULE_MAX_CONDITIONS);
 	if (!find_word(parser, words, &choice))
 		return false;
 	rule->nconditions++;
 	condition->is_negated = choice == 1 || choice == 3;
 	if (choice >= 2)
 		return parse_window(parser, condition);
-	return choose(parser, tests, &test) && parse_test(parser, condition, tests[test]);
+	return choose(parser, tests, &test) &&
+		   parse_test(parser, condition, tests[test]);
 }
 
 /*
@@ -209,12 +217,14 @@ parse_test(Parser *parser, Condition *condition, const char *kind)
 {
 	if (strcmp(kind, "address") == 0)
 		return need_word(parser, "an address") &&
-			is_good(parser, condition_set_address(condition, parser->word));
+			   is_good(parser, condition_set_address(condition, parser->word));
 	if (!need_word(parser, "a name"))
 		return false;
-	if (strcmp(kind, "user") == 0 && parser->word[0] == '/' && !parser->is_quoted)
+	if (strcmp(kind, "user") == 0 && parser->word[0] == '/' &&
+		!parser->is_quoted)
 		return is_good(parser, condition_set_pattern(condition, parser->word));
-	condition->kind = strcmp(kind, "user") == 0 ? CONDITION_USER : CONDITION_ROLE;
+	condition->kind =
+		strcmp(kind, "user") == 0 ? CONDITION_USER : CONDITION_ROLE;
 	condition->name = parser->word;
 	return true;
 }
@@ -222,15 +232,15 @@ parse_test(Parser *parser, Condition *condition, const char *kind)
 static bool
 parse_window(Parser *parser, Condition *condition)
 {
-	Window	   *window = &condition->window;
+	Window *window = &condition->window;
 
 	condition->kind = CONDITION_TIME;
 	return need_word(parser, "days such as Mon-Fri") &&
-		is_good(parser, window_set_days(window, parser->word)) &&
-		need_word(parser, "times such as 08:00-18:00") &&
-		is_good(parser, window_set_times(window, parser->word)) &&
-		need_word(parser, "a time zone such as Europe/Berlin") &&
-		is_good(parser, window_set_zone(window, parser->word));
+		   is_good(parser, window_set_days(window, parser->word)) &&
+		   need_word(parser, "times such as 08:00-18:00") &&
+		   is_good(parser, window_set_times(window, parser->word)) &&
+		   need_word(parser, "a time zone such as Europe/Berlin") &&
+		   is_good(parser, window_set_zone(window, parser->word));
 }
 
 /* ---- words ---- */
@@ -239,7 +249,7 @@ parse_window(Parser *parser, Condition *condition)
 static bool
 has_control_character(const Parser *parser)
 {
-	Parser		scan = *parser;
+	Parser scan = *parser;
 
 	for (; *scan.at != '\0'; skip(&scan, 1))
 	{
@@ -263,7 +273,7 @@ choose(Parser *parser, const char *const words[], int *choice)
 static bool
 find_word(Parser *parser, const char *const words[], int *choice)
 {
-	char		list[64] = "";
+	char list[64] = "";
 
 	for (*choice = 0; words[*choice] != NULL; (*choice)++)
 	{
@@ -284,7 +294,8 @@ need_word(Parser *parser, const char *what)
 {
 	if (next_word(parser) && parser->word[0] != '\0')
 		return true;
-	return parser->fault->reason[0] == '\0' && fail(parser, "expected %s", what);
+	return parser->fault->reason[0] == '\0' &&
+		   fail(parser, "expected %s", what);
 }
 
 /*
@@ -294,7 +305,7 @@ need_word(Parser *parser, const char *what)
 static bool
 next_word(Parser *parser)
 {
-	size_t		bytes;
+	size_t bytes;
 
 	skip(parser, strspn(parser->at, SPACES));
 	parser->word = parser->at;
@@ -316,12 +327,13 @@ next_word(Parser *parser)
 static bool
 read_quoted(Parser *parser)
 {
-	char	   *end = parser->word;
+	char *end = parser->word;
 
 	skip(parser, 1);
 	while (*parser->at != '"')
 	{
-		if (parser->at[0] == '\\' && (parser->at[1] == '"' || parser->at[1] == '\\'))
+		if (parser->at[0] == '\\' &&
+			(parser->at[1] == '"' || parser->at[1] == '\\'))
 			skip(parser, 1);
 		if (*parser->at == '\0')
 			return fail(parser, "the second quotation mark is missing");
@@ -330,7 +342,8 @@ read_quoted(Parser *parser)
 	}
 	skip(parser, 1);
 	if (*parser->at != '\0' && strchr(SPACES, *parser->at) == NULL)
-		return fail(parser, "after the second quotation mark must stand a space");
+		return fail(parser,
+					"after the second quotation mark must stand a space");
 	end_word(parser, end);
 	return true;
 }
@@ -366,13 +379,14 @@ is_good(Parser *parser, const char *reason)
 
 /* The word read last is wrong, or missing.  Returns false. */
 static bool
-fail(Parser *parser, const char *format,...)
+fail(Parser *parser, const char *format, ...)
 {
-	va_list		args;
+	va_list args;
 
 	parser->fault->column = parser->word_column;
 	va_start(args, format);
-	vsnprintf(parser->fault->reason, sizeof(parser->fault->reason), format, args);
+	vsnprintf(parser->fault->reason, sizeof(parser->fault->reason), format,
+			  args);
 	va_end(args);
 	return false;
 }

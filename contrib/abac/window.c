@@ -1,7 +1,7 @@
 /*
  * window.c
- *	  A time window that comes back each week, such as Mon-Fri 08:00-18:00
- *	  Europe/Berlin.
+ *    A time window that comes back each week, such as Mon-Fri 08:00-18:00
+ *    Europe/Berlin.
  *
  * The window is compared with what a clock on the wall shows in that zone.  So
  * nothing has to be computed for daylight-saving time: the C library does that.
@@ -17,7 +17,8 @@
 
 #define ZONES "/usr/share/zoneinfo/"
 #define MAX_ZONE_CHARS 64
-#define ZONE_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+-/"
+#define ZONE_CHARS \
+	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+-/"
 #define DAY_CHARS 3
 #define DAY_MIN (24 * 60)
 
@@ -39,8 +40,8 @@ window_set_days(Window *window, const char *word)
 	window->days = 0;
 	for (;;)
 	{
-		int			first;
-		int			last;
+		int first;
+		int last;
 
 		if (!take_day(&word, &first))
 			return fault;
@@ -79,7 +80,8 @@ window_set_zone(Window *window, const char *word)
 {
 	window->zone = word;
 	return is_zone(word) ? NULL :
-		"there is no such time zone in " ZONES "; write one like Europe/Berlin or UTC";
+						   "there is no such time zone in " ZONES
+						   "; write one like Europe/Berlin or UTC";
 }
 
 /*
@@ -89,10 +91,10 @@ window_set_zone(Window *window, const char *word)
 bool
 window_contains(const Window *window, int64_t time_s, bool *is_inside)
 {
-	struct tm	local;
-	int			minutes;
-	bool		begins_today;
-	bool		began_yesterday;
+	struct tm local;
+	int minutes;
+	bool begins_today;
+	bool began_yesterday;
 
 	if (!get_local_time(window->zone, time_s, &local))
 		return false;
@@ -100,10 +102,11 @@ window_contains(const Window *window, int64_t time_s, bool *is_inside)
 	begins_today = (window->days >> local.tm_wday & 1) != 0;
 	began_yesterday = (window->days >> (local.tm_wday + 6) % 7 & 1) != 0;
 	if (window->begin_min < window->end_min)
-		*is_inside = begins_today && minutes >= window->begin_min && minutes < window->end_min;
+		*is_inside = begins_today && minutes >= window->begin_min &&
+					 minutes < window->end_min;
 	else
 		*is_inside = (begins_today && minutes >= window->begin_min) ||
-			(began_yesterday && minutes < window->end_min);
+					 (began_yesterday && minutes < window->end_min);
 	return true;
 }
 
@@ -112,7 +115,8 @@ window_contains(const Window *window, int64_t time_s, bool *is_inside)
 static bool
 take_day(const char **text, int *day)
 {
-	static const char names[][DAY_CHARS + 1] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
+	static const char names[][DAY_CHARS + 1] = {"Sun", "Mon", "Tue", "Wed",
+												"Thu", "Fri", "Sat"};
 
 	for (*day = 0; *day < 7; (*day)++)
 	{
@@ -128,10 +132,11 @@ take_day(const char **text, int *day)
 static bool
 take_time(const char **text, int *minutes)
 {
-	int			hour;
-	int			minute;
+	int hour;
+	int minute;
 
-	if (!take_two_digits(text, &hour) || *(*text)++ != ':' || !take_two_digits(text, &minute))
+	if (!take_two_digits(text, &hour) || *(*text)++ != ':' ||
+		!take_two_digits(text, &minute))
 		return false;
 	*minutes = hour * 60 + minute;
 	return minute < 60 && *minutes <= DAY_MIN;
@@ -155,10 +160,10 @@ take_two_digits(const char **text, int *number)
 static bool
 is_zone(const char *zone)
 {
-	char		path[sizeof(ZONES) + MAX_ZONE_CHARS];
-	char		magic[4];
-	FILE	   *file;
-	bool		is_good;
+	char path[sizeof(ZONES) + MAX_ZONE_CHARS];
+	char magic[4];
+	FILE *file;
+	bool is_good;
 
 	/* without dots, the name cannot lead out of the directory */
 	if (zone[0] == '\0' || zone[strspn(zone, ZONE_CHARS)] != '\0' ||
@@ -168,7 +173,8 @@ is_zone(const char *zone)
 	file = fopen(path, "re");
 	if (file == NULL)
 		return false;
-	is_good = fread(magic, sizeof(magic), 1, file) == 1 && memcmp(magic, "TZif", 4) == 0;
+	is_good = fread(magic, sizeof(magic), 1, file) == 1 &&
+			  memcmp(magic, "TZif", 4) == 0;
 	fclose(file);
 	return is_good;
 }
@@ -180,8 +186,8 @@ is_zone(const char *zone)
 static bool
 get_local_time(const char *zone, int64_t time_s, struct tm *local)
 {
-	char		setting[1 + sizeof(ZONES) + MAX_ZONE_CHARS];
-	time_t		time = (time_t) time_s;
+	char setting[1 + sizeof(ZONES) + MAX_ZONE_CHARS];
+	time_t time = (time_t) time_s;
 
 	/* for an unknown zone, the C library would silently take UTC */
 	if (!is_zone(zone))

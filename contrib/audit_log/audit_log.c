@@ -1,6 +1,6 @@
 /*
  * audit_log.c
- *	  Writes down who did what: JSON lines in a file, in syslog, or in both.
+ *    Writes down who did what: JSON lines in a file, in syslog, or in both.
  *
  * line.c numbers the events and chains them by hashes, trail.c writes the file,
  * syslogger.c sends them to syslog.  This file decides which events are kept.
@@ -28,29 +28,35 @@
 /* between two log lines about events that could not be kept */
 #define COMPLAINT_PAUSE_MS 60000
 
-static const char *const classes[] = {"denied", "writes", "reads", "auth", "logins", NULL};
+static const char *const classes[] = {"denied", "writes", "reads",
+									  "auth",	"logins", NULL};
 
-static LineMark last;			/* the last line that was written */
-static int64_t sync_ms;			/* pause between syncs; 0: after each line; -1: no syncs */
+static LineMark last; /* the last line that was written */
+static int64_t
+	sync_ms; /* pause between syncs; 0: after each line; -1: no syncs */
 
 static const ClavSetting settings[] = {
-	{"file", CLAV_STRING, "", "File for the events.  It is created if it is missing."},
-	{"sync", CLAV_STRING, "1", "When events must be on the disk: on (before the client gets its "
-	"response), off, or after so many seconds."},
-	{"chain", CLAV_BOOL, "off", "Add hashes, so that a removed or altered line is noticed."},
+	{"file", CLAV_STRING, "",
+	 "File for the events.  It is created if it is missing."},
+	{"sync", CLAV_STRING, "1",
+	 "When events must be on the disk: on (before the client gets its "
+	 "response), off, or after so many seconds."},
+	{"chain", CLAV_BOOL, "off",
+	 "Add hashes, so that a removed or altered line is noticed."},
 	{"syslog", CLAV_BOOL, "off", "Send the events to syslog."},
-	{"syslog_socket", CLAV_STRING, "/dev/log", "Where the syslog service listens."},
-	{"timeout_ms", CLAV_INT, "3000", "How long syslog may take for an event.", 1, 60000},
-	{"only", CLAV_STRING, "", "Classes of events to keep, with commas: denied, writes, reads, "
-	"auth, logins.  Default: all."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{"syslog_socket", CLAV_STRING, "/dev/log",
+	 "Where the syslog service listens."},
+	{"timeout_ms", CLAV_INT, "3000", "How long syslog may take for an event.",
+	 1, 60000},
+	{"only", CLAV_STRING, "",
+	 "Classes of events to keep, with commas: denied, writes, reads, "
+	 "auth, logins.  Default: all."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
 	{"events_total", "Events that were kept."},
 	{"failures_total", "Events that could not be kept."},
-	{NULL, NULL}
-};
+	{NULL, NULL}};
 
 static const char *fault_of_settings(void);
 static bool read_sync(const char *text);
@@ -90,7 +96,7 @@ start(void)
 static ClavResult
 audit(const char *event)
 {
-	bool		is_wanted;
+	bool is_wanted;
 	const char *fault = fault_of_event(event, &is_wanted);
 
 	if (fault != NULL)
@@ -154,8 +160,8 @@ fault_of_settings(void)
 static bool
 read_sync(const char *text)
 {
-	char	   *end;
-	long		seconds = strtol(text, &end, 10);
+	char *end;
+	long seconds = strtol(text, &end, 10);
 
 	if (strcmp(text, "on") == 0 || strcmp(text, "off") == 0)
 	{
@@ -170,7 +176,7 @@ read_sync(const char *text)
 static bool
 are_classes(const char *list)
 {
-	size_t		bytes = 0;
+	size_t bytes = 0;
 
 	if (list[0] == '\0')
 		return true;
@@ -187,11 +193,11 @@ are_classes(const char *list)
 static bool
 has_word(const char *list, const char *word)
 {
-	size_t		bytes = strlen(word);
+	size_t bytes = strlen(word);
 
 	for (;;)
 	{
-		size_t		item_bytes = strcspn(list, ",");
+		size_t item_bytes = strcspn(list, ",");
 
 		if (item_bytes == bytes && memcmp(list, word, bytes) == 0)
 			return true;
@@ -213,7 +219,7 @@ fault_of_event(const char *event, bool *is_wanted)
 	const char *only = clav_setting("only");
 	const char *fault = NULL;
 	const char *class;
-	json_t	   *object;
+	json_t *object;
 
 	*is_wanted = true;
 	if (strlen(event) > MAX_EVENT_BYTES)
@@ -226,7 +232,8 @@ fault_of_event(const char *event, bool *is_wanted)
 	object = json_loads(event, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
 	if (json_object_size(object) == 0)
 		fault = "it is no JSON object with members";
-	else if (json_object_get(object, "seq") != NULL || json_object_get(object, "hash") != NULL)
+	else if (json_object_get(object, "seq") != NULL ||
+			 json_object_get(object, "hash") != NULL)
 		fault = "it has a member that this module adds";
 	class = json_string_value(json_object_get(object, "class"));
 	*is_wanted = only[0] == '\0' || class == NULL || has_word(only, class);
@@ -250,7 +257,8 @@ keep(const char *event)
 	if (fault != NULL)
 		return complain(file, fault);
 	if (clav_setting_int("syslog") != 0)
-		fault = syslogger_send(syslog_socket, (int) clav_setting_int("timeout_ms"), &line);
+		fault = syslogger_send(syslog_socket,
+							   (int) clav_setting_int("timeout_ms"), &line);
 	if (fault != NULL)
 		return complain(syslog_socket, fault);
 	clav_count("events_total", 1);
@@ -266,7 +274,8 @@ write_to_file(const char *event, Line *line)
 {
 	const char *fault = begin_file();
 
-	if (fault == NULL && !line_make(line, &last, event, clav_setting_int("chain") != 0))
+	if (fault == NULL &&
+		!line_make(line, &last, event, clav_setting_int("chain") != 0))
 		fault = "SHA-256 is not available";
 	if (fault == NULL)
 		fault = trail_write(line);
@@ -290,13 +299,14 @@ begin_file(void)
 static void
 note_new_file(void)
 {
-	char		event[128];
-	time_t		now = time(NULL);
-	struct tm	utc;
+	char event[128];
+	time_t now = time(NULL);
+	struct tm utc;
 
-	strftime(event, sizeof(event),
-			 "{\"time\":\"%FT%TZ\",\"class\":\"log\",\"text\":\"a new file begins\"}",
-			 gmtime_r(&now, &utc));
+	strftime(
+		event, sizeof(event),
+		"{\"time\":\"%FT%TZ\",\"class\":\"log\",\"text\":\"a new file begins\"}",
+		gmtime_r(&now, &utc));
 	(void) keep(event);
 }
 
@@ -319,8 +329,7 @@ complain(const char *where, const char *fault)
 	return false;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "audit_log",
 	.text = "Writes down who did what, as JSON lines in a file or in syslog.",

@@ -1,10 +1,10 @@
 /*
  * line.c
- *	  A line of the log: the event with a number, and with a hash if the lines
- *	  form a chain.
+ *    A line of the log: the event with a number, and with a hash if the lines
+ *    form a chain.
  *
- *	{"seq":7,EVENT}
- *	{"seq":7,EVENT,"hash":"SHA-256 of: the hash of line 6, {"seq":7,EVENT"}
+ *  {"seq":7,EVENT}
+ *  {"seq":7,EVENT,"hash":"SHA-256 of: the hash of line 6, {"seq":7,EVENT"}
  *
  * The hash of the line before the first one is 64 zeros.  check-audit computes
  * the same.
@@ -39,19 +39,20 @@ const LineMark line_mark_none = {
 bool
 line_make(Line *line, const LineMark *last, const char *event, bool has_hash)
 {
-	char	   *text = line->text + HASH_CHARS;
+	char *text = line->text + HASH_CHARS;
 	const char *members = strchr(event, '{') + 1;
-	size_t		bytes = (size_t) (strrchr(event, '}') - members);
+	size_t bytes = (size_t) (strrchr(event, '}') - members);
 
 	line->mark = (LineMark) {.seq = last->seq + 1};
-	line->bytes = (size_t) sprintf(text, SEQ "%" PRIu64 ",%.*s", line->mark.seq, (int) bytes,
-								   members);
+	line->bytes = (size_t) sprintf(text, SEQ "%" PRIu64 ",%.*s", line->mark.seq,
+								   (int) bytes, members);
 	if (has_hash)
 	{
 		memcpy(line->text, last->hash, HASH_CHARS);
 		if (!hash_line(line))
 			return false;
-		line->bytes += (size_t) sprintf(text + line->bytes, HASH "%s\"", line->mark.hash);
+		line->bytes +=
+			(size_t) sprintf(text + line->bytes, HASH "%s\"", line->mark.hash);
 	}
 	line->bytes += (size_t) sprintf(text + line->bytes, "}\n");
 	return true;
@@ -63,7 +64,9 @@ line_text(const Line *line)
 	return line->text + HASH_CHARS;
 }
 
-/* After a crash the last line may be cut off.  Then the one before it counts. */
+/*
+ * After a crash the last line may be cut off.  Then the one before it counts.
+ */
 bool
 line_find_last(const char *text, size_t bytes, LineMark *mark)
 {
@@ -86,7 +89,8 @@ hash_line(Line *line)
 {
 	unsigned char hash[HASH_CHARS / 2];
 
-	if (EVP_Digest(line->text, HASH_CHARS + line->bytes, hash, NULL, EVP_sha256(), NULL) != 1)
+	if (EVP_Digest(line->text, HASH_CHARS + line->bytes, hash, NULL,
+				   EVP_sha256(), NULL) != 1)
 		return false;
 	for (size_t i = 0; i < sizeof(hash); i++)
 		sprintf(line->mark.hash + 2 * i, "%02x", hash[i]);
@@ -101,16 +105,19 @@ static bool
 read_mark(const char *text, size_t bytes, LineMark *mark)
 {
 	const size_t hash_bytes = strlen(HASH) + HASH_CHARS + strlen(HASH_END);
-	LineMark	found = {.seq = 0};
+	LineMark found = {.seq = 0};
 
-	if (bytes <= strlen(SEQ) || memcmp(text, SEQ, strlen(SEQ)) != 0 || text[bytes - 1] != '}')
+	if (bytes <= strlen(SEQ) || memcmp(text, SEQ, strlen(SEQ)) != 0 ||
+		text[bytes - 1] != '}')
 		return false;
 	/* the newline ends the number at the latest */
 	found.seq = strtoull(text + strlen(SEQ), NULL, 10);
 	if (found.seq == 0)
 		return false;
-	if (bytes > hash_bytes && memcmp(text + bytes - hash_bytes, HASH, strlen(HASH)) == 0)
-		memcpy(found.hash, text + bytes - hash_bytes + strlen(HASH), HASH_CHARS);
+	if (bytes > hash_bytes &&
+		memcmp(text + bytes - hash_bytes, HASH, strlen(HASH)) == 0)
+		memcpy(found.hash, text + bytes - hash_bytes + strlen(HASH),
+			   HASH_CHARS);
 	*mark = found;
 	return true;
 }

@@ -1,6 +1,7 @@
 /*
  * line.h
- *	  A line of the log: the event with a number, and with a hash if the lines form a chain.
+ *    A line of the log: the event with a number, and with a hash if the lines
+ *    form a chain.
  */
 #ifndef AUDIT_LOG_LINE_H
 #define AUDIT_LOG_LINE_H
@@ -17,29 +18,36 @@
 /* What the next line needs to know about a line. */
 typedef struct LineMark
 {
-	uint64_t	seq;
-	char		hash[HASH_CHARS + 1];	/* "": the line has none */
+	uint64_t seq;
+	char hash[HASH_CHARS + 1]; /* "": the line has none */
 } LineMark;
 
 typedef struct Line
 {
-	LineMark	mark;
-	size_t		bytes;
-	/* the hash of the line before it, and then this line, because the hash is over both */
-	char		text[HASH_CHARS + MAX_LINE_BYTES];
+	LineMark mark;
+	size_t bytes;
+	/*
+	 * the hash of the line before it, and then this line, because the hash is
+	 * over both
+	 */
+	char text[HASH_CHARS + MAX_LINE_BYTES];
 } Line;
 
 /* Before the first line. */
 extern const LineMark line_mark_none;
 
 /*
- * Make the line that follows `last`.  The event is a JSON object with members and has at most
- * MAX_EVENT_BYTES.  Returns false if SHA-256 is not available.
+ * Make the line that follows `last`.  The event is a JSON object with members
+ * and has at most MAX_EVENT_BYTES.  Returns false if SHA-256 is not available.
  */
-extern bool line_make(Line *line, const LineMark *last, const char *event, bool has_hash);
+extern bool line_make(Line *line, const LineMark *last, const char *event,
+					  bool has_hash);
 extern const char *line_text(const Line *line);
 
-/* Find the last line in a text that begins and ends anywhere.  Returns false if there is none. */
+/*
+ * Find the last line in a text that begins and ends anywhere.  Returns false if
+ * there is none.
+ */
 extern bool line_find_last(const char *text, size_t bytes, LineMark *mark);
 
-#endif							/* AUDIT_LOG_LINE_H */
+#endif /* AUDIT_LOG_LINE_H */

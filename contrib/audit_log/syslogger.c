@@ -1,6 +1,6 @@
 /*
  * syslogger.c
- *	  Sends lines to the syslog service.
+ *    Sends lines to the syslog service.
  *
  * syslog(3) does not tell whether the service is there, and waits without end
  * if it is slow.  So this file writes to the service's socket itself, in the
@@ -28,17 +28,22 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	struct timeval timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000};
-	/* a new socket for each line, because the service may have been restarted */
-	int			fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	/*
+	 * a new socket for each line, because the service may have been restarted
+	 */
+	int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	const char *fault = NULL;
 
 	strncpy(address.sun_path, socket_path, sizeof(address.sun_path) - 1);
 	if (strlen(socket_path) >= sizeof(address.sun_path))
 		fault = strerror(ENAMETOOLONG);
-	else if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
+	else if (fd < 0 ||
+			 setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout,
+						sizeof(timeout)) != 0 ||
 			 connect(fd, (struct sockaddr *) &address, sizeof(address)) != 0 ||
 			 !send_line(fd, line))
-		fault = errno == EAGAIN ? "the service took no line within timeout_ms" : strerror(errno);
+		fault = errno == EAGAIN ? "the service took no line within timeout_ms" :
+								  strerror(errno);
 	if (fd >= 0)
 		close(fd);
 	return fault;
@@ -48,18 +53,20 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 static bool
 send_line(int fd, const Line *line)
 {
-	char		head[64];
-	char		date[32];
-	time_t		now = time(NULL);
-	struct tm	local;
+	char head[64];
+	char date[32];
+	time_t now = time(NULL);
+	struct tm local;
 	struct iovec parts[] = {
 		{.iov_base = head},
-		{.iov_base = (char *) line_text(line),.iov_len = line->bytes - 1},	/* without newline */
+		{.iov_base = (char *) line_text(line),
+		 .iov_len = line->bytes - 1}, /* without newline */
 	};
-	struct msghdr message = {.msg_iov = parts,.msg_iovlen = 2};
+	struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
 
 	strftime(date, sizeof(date), "%b %e %T", localtime_r(&now, &local));
-	parts[0].iov_len = (size_t) snprintf(head, sizeof(head), "<%d>%s claviger-audit: ",
-										 LOG_AUTHPRIV | LOG_INFO, date);
+	parts[0].iov_len = (size_t) snprintf(
+		head, sizeof(head), "<%d>%s claviger-audit: ", LOG_AUTHPRIV | LOG_INFO,
+		date);
 	return sendmsg(fd, &message, MSG_NOSIGNAL) >= 0;
 }

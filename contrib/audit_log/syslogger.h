@@ -1,6 +1,6 @@
 /*
  * syslogger.h
- *	  Sends lines to the syslog service.
+ *    Sends lines to the syslog service.
  */
 #ifndef AUDIT_LOG_SYSLOGGER_H
 #define AUDIT_LOG_SYSLOGGER_H
@@ -8,6 +8,7 @@
 #include "line.h"
 
 /* Returns what went wrong, or NULL if the service has the line. */
-extern const char *syslogger_send(const char *socket_path, int timeout_ms, const Line *line);
+extern const char *syslogger_send(const char *socket_path, int timeout_ms,
+								  const Line *line);
 
-#endif							/* AUDIT_LOG_SYSLOGGER_H */
+#endif /* AUDIT_LOG_SYSLOGGER_H */

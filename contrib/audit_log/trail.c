@@ -1,6 +1,6 @@
 /*
  * trail.c
- *	  The file of the log.
+ *    The file of the log.
  *
  * After a reload of the server, a process with the old settings and one with
  * the new settings may both write to the file for a moment.  So each process
@@ -22,9 +22,10 @@
 #define LOCK_TRIES 100
 #define LOCK_PAUSE_US 10000
 
-static int	fd = -1;
-static off_t left_bytes;		/* size of the file after our last line; -1: not known */
-static bool is_dirty;			/* there are lines that may not be on the disk yet */
+static int fd = -1;
+static off_t
+	left_bytes;		  /* size of the file after our last line; -1: not known */
+static bool is_dirty; /* there are lines that may not be on the disk yet */
 
 static const char *open_file(const char *path);
 static const char *lock(void);
@@ -38,7 +39,7 @@ trail_has_moved(const char *path)
 	struct stat named;
 
 	return fd < 0 || fstat(fd, &ours) != 0 || stat(path, &named) != 0 ||
-		ours.st_dev != named.st_dev || ours.st_ino != named.st_ino;
+		   ours.st_dev != named.st_dev || ours.st_ino != named.st_ino;
 }
 
 /*
@@ -66,8 +67,8 @@ trail_begin(const char *path, LineMark *last)
 const char *
 trail_write(const Line *line)
 {
-	off_t		old_bytes = lseek(fd, 0, SEEK_END);
-	ssize_t		n = write(fd, line_text(line), line->bytes);
+	off_t old_bytes = lseek(fd, 0, SEEK_END);
+	ssize_t n = write(fd, line_text(line), line->bytes);
 
 	if (n == (ssize_t) line->bytes)
 	{
@@ -147,8 +148,9 @@ update_last(LineMark *last)
 
 	if (fstat(fd, &status) != 0)
 		return strerror(errno);
-	return status.st_size == left_bytes || status.st_size == 0 ? NULL :
-		read_last(status.st_size, last);
+	return status.st_size == left_bytes || status.st_size == 0 ?
+			   NULL :
+			   read_last(status.st_size, last);
 }
 
 /* Read the mark of the last complete line, and end a line that was cut off. */
@@ -157,7 +159,8 @@ read_last(off_t file_bytes, LineMark *last)
 {
 	/* a line that was cut off, and the one before it */
 	static char text[2 * MAX_LINE_BYTES];
-	size_t		bytes = file_bytes < (off_t) sizeof(text) ? (size_t) file_bytes : sizeof(text);
+	size_t bytes =
+		file_bytes < (off_t) sizeof(text) ? (size_t) file_bytes : sizeof(text);
 
 	if (pread(fd, text, bytes, file_bytes - (off_t) bytes) != (ssize_t) bytes)
 		return "the last line cannot be read";

@@ -1,6 +1,7 @@
 /*
  * trail.h
- *	  The file of the log.  Other processes may write to it as well, between end and begin.
+ *    The file of the log.  Other processes may write to it as well, between end
+ *    and begin.
  *
  * Functions that return a text return what went wrong, or NULL.
  */
@@ -15,9 +16,9 @@
 extern bool trail_has_moved(const char *path);
 
 /*
- * Open the file if necessary, and lock it until trail_end(), which the caller calls in any case.
- * *last becomes the last line of the file.  If the file is empty, *last stays, so that a new file goes
- * on where the one before it ended.
+ * Open the file if necessary, and lock it until trail_end(), which the caller
+ * calls in any case. *last becomes the last line of the file.  If the file is
+ * empty, *last stays, so that a new file goes on where the one before it ended.
  */
 extern const char *trail_begin(const char *path, LineMark *last);
 extern const char *trail_write(const Line *line);
@@ -26,4 +27,4 @@ extern void trail_end(void);
 /* Wait until the lines are on the disk. */
 extern const char *trail_sync(void);
 
-#endif							/* AUDIT_LOG_TRAIL_H */
+#endif /* AUDIT_LOG_TRAIL_H */

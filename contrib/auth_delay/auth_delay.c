@@ -1,6 +1,6 @@
 /*
  * auth_delay.c
- *	  Locks out clients that guess passwords.
+ *    Locks out clients that guess passwords.
  *
  * Wrong passwords are counted for each user and address, and for each address.
  * Too many within a while lock the user out from that address, or the whole
@@ -56,68 +56,80 @@
 /* The names under which a login is counted. */
 typedef struct Origin
 {
-	char		network[NETWORK_CHARS];
-	char		pair[PAIR_CHARS];
-	char		canonical_pair[PAIR_CHARS];
-	int64_t		now_ms;
+	char network[NETWORK_CHARS];
+	char pair[PAIR_CHARS];
+	char canonical_pair[PAIR_CHARS];
+	int64_t now_ms;
 } Origin;
 
 static const ClavSetting settings[] = {
-	{"attempts", CLAV_INT, "5", "How many wrong passwords lock a user out from an address.",
-	1, 1000000},
-	{"address_attempts", CLAV_INT, "50", "How many wrong passwords lock out an address; 0: none do.",
-	0, 1000000},
-	{"window_seconds", CLAV_INT, "300", "Wrong passwords count if they come within this time.",
-	1, 1000000},
-	{"lock_seconds", CLAV_INT, "30", "How long the first lock lasts; each further one "
-	"lasts twice as long.", 1, 1000000},
-	{"max_lock_seconds", CLAV_INT, "900", "How long a lock lasts at most.  After as long without "
-	"a lock, the next one is a first one again.", 1, 1000000},
-	{"entries", CLAV_INT, "65536", "How many users and addresses are held in memory.", 16, 10000000},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{"attempts", CLAV_INT, "5",
+	 "How many wrong passwords lock a user out from an address.", 1, 1000000},
+	{"address_attempts", CLAV_INT, "50",
+	 "How many wrong passwords lock out an address; 0: none do.", 0, 1000000},
+	{"window_seconds", CLAV_INT, "300",
+	 "Wrong passwords count if they come within this time.", 1, 1000000},
+	{"lock_seconds", CLAV_INT, "30",
+	 "How long the first lock lasts; each further one "
+	 "lasts twice as long.",
+	 1, 1000000},
+	{"max_lock_seconds", CLAV_INT, "900",
+	 "How long a lock lasts at most.  After as long without "
+	 "a lock, the next one is a first one again.",
+	 1, 1000000},
+	{"entries", CLAV_INT, "65536",
+	 "How many users and addresses are held in memory.", 16, 10000000},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
 	{"lockouts_total", "Locks of users and addresses after wrong passwords."},
-	{NULL, NULL}
-};
+	{NULL, NULL}};
 
 static bool is_local_root(const ClavLogin *login);
 static void find_origin(const ClavLogin *login, Origin *origin);
 static void name_network(const char *address, char network[NETWORK_CHARS]);
-static void name_pair(const char *network, const char *user, char pair[PAIR_CHARS]);
+static void name_pair(const char *network, const char *user,
+					  char pair[PAIR_CHARS]);
 static Suspect *find_current(const char *name, int64_t now_ms);
 static bool is_locked(const char *name, int64_t now_ms);
 static bool is_full(const char *name, int64_t limit, int64_t now_ms);
 static void begin_pending(const char *name, int64_t now_ms);
 static void end_pending(const char *name);
 static void clear_pair(const char *pair, const char *user);
-static void count_pair(const ClavLogin *login, const Origin *origin, const char *pair, const char *user);
+static void count_pair(const ClavLogin *login, const Origin *origin,
+					   const char *pair, const char *user);
 static int64_t count(const char *name, int64_t limit, int64_t now_ms);
-static void show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES]);
+static void show_user(const ClavLogin *login, const char *user,
+					  char shown[MAX_USER_BYTES]);
 
 static bool
 start(void)
 {
-	if (clav_setting_int("lock_seconds") <= clav_setting_int("max_lock_seconds"))
+	if (clav_setting_int("lock_seconds") <=
+		clav_setting_int("max_lock_seconds"))
 		return suspects_init((size_t) clav_setting_int("entries"));
 	clav_log(CLAV_ERROR, "lock_seconds must not be more than max_lock_seconds");
 	return false;
 }
 
-/* Refuse a locked client, and defer one whose pending logins may lead to a lock. */
+/*
+ * Refuse a locked client, and defer one whose pending logins may lead to a
+ * lock.
+ */
 static ClavResult
 admit(const ClavLogin *login)
 {
-	Origin		origin;
+	Origin origin;
 
 	if (is_local_root(login))
 		return CLAV_OK;
 	find_origin(login, &origin);
-	if (is_locked(origin.pair, origin.now_ms) || is_locked(origin.network, origin.now_ms))
+	if (is_locked(origin.pair, origin.now_ms) ||
+		is_locked(origin.network, origin.now_ms))
 		return CLAV_REFUSED;
 	if (is_full(origin.pair, clav_setting_int("attempts"), origin.now_ms) ||
-		is_full(origin.network, clav_setting_int("address_attempts"), origin.now_ms))
+		is_full(origin.network, clav_setting_int("address_attempts"),
+				origin.now_ms))
 		return CLAV_DEFER;
 	begin_pending(origin.pair, origin.now_ms);
 	begin_pending(origin.network, origin.now_ms);
@@ -132,11 +144,11 @@ admit(const ClavLogin *login)
 static ClavResult
 outcome(const ClavLogin *login, ClavResult result)
 {
-	int64_t		address_attempts = clav_setting_int("address_attempts");
+	int64_t address_attempts = clav_setting_int("address_attempts");
 	const char *user = clav_login_canonical_user(login);
-	Origin		origin;
-	bool		is_alias;
-	int64_t		seconds = 0;
+	Origin origin;
+	bool is_alias;
+	int64_t seconds = 0;
 
 	if (is_local_root(login))
 		return CLAV_OK;
@@ -160,8 +172,8 @@ outcome(const ClavLogin *login, ClavResult result)
 	if (address_attempts > 0)
 		seconds = count(origin.network, address_attempts, origin.now_ms);
 	if (seconds > 0)
-		clav_log(CLAV_WARNING, "all users are locked out from %s for %d s", origin.network,
-				 (int) seconds);
+		clav_log(CLAV_WARNING, "all users are locked out from %s for %d s",
+				 origin.network, (int) seconds);
 	return CLAV_REFUSED;
 }
 
@@ -171,7 +183,7 @@ static bool
 is_local_root(const ClavLogin *login)
 {
 	return strcmp(clav_login_user(login), "root") == 0 &&
-		strcmp(clav_login_address(login), "local") == 0;
+		   strcmp(clav_login_address(login), "local") == 0;
 }
 
 static void
@@ -180,7 +192,8 @@ find_origin(const ClavLogin *login, Origin *origin)
 	origin->now_ms = clock_now_ms();
 	name_network(clav_login_address(login), origin->network);
 	name_pair(origin->network, clav_login_user(login), origin->pair);
-	name_pair(origin->network, clav_login_canonical_user(login), origin->canonical_pair);
+	name_pair(origin->network, clav_login_canonical_user(login),
+			  origin->canonical_pair);
 }
 
 /*
@@ -209,7 +222,7 @@ static void
 name_pair(const char *network, const char *user, char pair[PAIR_CHARS])
 {
 	/* no address has a space */
-	int			len = snprintf(pair, PAIR_CHARS, "%s ", network);
+	int len = snprintf(pair, PAIR_CHARS, "%s ", network);
 
 	for (; *user != '\0' && len < PAIR_CHARS - 1; user++)
 	{
@@ -221,17 +234,21 @@ name_pair(const char *network, const char *user, char pair[PAIR_CHARS])
 
 /* ---- counting ---- */
 
-/* The entry without the counts that are too old to matter; NULL if there is none. */
+/*
+ * The entry without the counts that are too old to matter; NULL if there is
+ * none.
+ */
 static Suspect *
 find_current(const char *name, int64_t now_ms)
 {
-	Suspect    *suspect = suspects_find(name);
+	Suspect *suspect = suspects_find(name);
 
 	if (suspect == NULL)
 		return NULL;
 	if (now_ms - suspect->since_ms >= clav_setting_int("window_seconds") * 1000)
 		suspect->failures = 0;
-	if (now_ms - suspect->locked_until_ms >= clav_setting_int("max_lock_seconds") * 1000)
+	if (now_ms - suspect->locked_until_ms >=
+		clav_setting_int("max_lock_seconds") * 1000)
 		suspect->locks = 0;
 	if (now_ms - suspect->admitted_ms >= PENDING_MS)
 		suspect->pending = 0;
@@ -246,44 +263,52 @@ is_locked(const char *name, int64_t now_ms)
 	return suspect != NULL && suspect->locked_until_ms > now_ms;
 }
 
-/* Would the name be locked if all of its pending logins failed?  limit 0: never. */
+/*
+ * Would the name be locked if all of its pending logins failed?  limit 0:
+ * never.
+ */
 static bool
 is_full(const char *name, int64_t limit, int64_t now_ms)
 {
 	const Suspect *suspect = find_current(name, now_ms);
 
-	return limit > 0 && suspect != NULL && suspect->failures + suspect->pending >= limit;
+	return limit > 0 && suspect != NULL &&
+		   suspect->failures + suspect->pending >= limit;
 }
 
 static void
 begin_pending(const char *name, int64_t now_ms)
 {
-	Suspect    *suspect = suspects_find_or_add(name);
+	Suspect *suspect = suspects_find_or_add(name);
 
 	suspect->pending++;
 	suspect->admitted_ms = now_ms;
 }
 
-/* An entry without counts is freed, so that it does not push out one with counts. */
+/*
+ * An entry without counts is freed, so that it does not push out one with
+ * counts.
+ */
 static void
 end_pending(const char *name)
 {
-	Suspect    *suspect = suspects_find(name);
+	Suspect *suspect = suspects_find(name);
 
 	if (suspect == NULL || suspect->pending == 0)
 		return;
-	if (--suspect->pending == 0 && suspect->failures == 0 && suspect->locks == 0)
+	if (--suspect->pending == 0 && suspect->failures == 0 &&
+		suspect->locks == 0)
 		suspects_forget(suspect);
 }
 
 /*
- * Forget the wrong passwords of a user.  "Root" may be another user than "root",
- * so the failures of other spellings stay.
+ * Forget the wrong passwords of a user.  "Root" may be another user than
+ * "root", so the failures of other spellings stay.
  */
 static void
 clear_pair(const char *pair, const char *user)
 {
-	Suspect    *suspect = suspects_find(pair);
+	Suspect *suspect = suspects_find(pair);
 
 	if (suspect == NULL || suspect->spelling != suspects_hash(user))
 		return;
@@ -294,21 +319,22 @@ clear_pair(const char *pair, const char *user)
 }
 
 static void
-count_pair(const ClavLogin *login, const Origin *origin, const char *pair, const char *user)
+count_pair(const ClavLogin *login, const Origin *origin, const char *pair,
+		   const char *user)
 {
-	uint32_t	spelling = suspects_hash(user);
+	uint32_t spelling = suspects_hash(user);
 	const Suspect *before = find_current(pair, origin->now_ms);
-	bool		is_mixed = before != NULL && before->spelling != spelling &&
-		(before->failures > 0 || before->locks > 0);
-	int64_t		seconds = count(pair, clav_setting_int("attempts"), origin->now_ms);
-	char		shown[MAX_USER_BYTES];
+	bool is_mixed = before != NULL && before->spelling != spelling &&
+					(before->failures > 0 || before->locks > 0);
+	int64_t seconds = count(pair, clav_setting_int("attempts"), origin->now_ms);
+	char shown[MAX_USER_BYTES];
 
 	suspects_find_or_add(pair)->spelling = is_mixed ? 0 : spelling;
 	if (seconds == 0)
 		return;
 	show_user(login, user, shown);
-	clav_log(CLAV_WARNING, "user \"%s\" is locked out from %s for %d s", shown, origin->network,
-			 (int) seconds);
+	clav_log(CLAV_WARNING, "user \"%s\" is locked out from %s for %d s", shown,
+			 origin->network, (int) seconds);
 }
 
 /*
@@ -318,9 +344,9 @@ count_pair(const ClavLogin *login, const Origin *origin, const char *pair, const
 static int64_t
 count(const char *name, int64_t limit, int64_t now_ms)
 {
-	Suspect    *suspect = suspects_find_or_add(name);
-	int64_t		seconds = clav_setting_int("lock_seconds");
-	int64_t		max_seconds = clav_setting_int("max_lock_seconds");
+	Suspect *suspect = suspects_find_or_add(name);
+	int64_t seconds = clav_setting_int("lock_seconds");
+	int64_t max_seconds = clav_setting_int("max_lock_seconds");
 
 	if (is_locked(name, now_ms))
 		return 0;
@@ -342,8 +368,8 @@ count(const char *name, int64_t limit, int64_t now_ms)
 }
 
 /*
- * Write the user's name for the log: only its beginning if it may be a token, and a
- * question mark for each byte that could end the line, or the name in it.
+ * Write the user's name for the log: only its beginning if it may be a token,
+ * and a question mark for each byte that could end the line, or the name in it.
  */
 static void
 show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES])
@@ -361,8 +387,7 @@ show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES])
 	}
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_delay",
 	.text = "Locks out clients that guess passwords.",

@@ -1,12 +1,12 @@
 /*
  * suspects.c
- *	  A table of fixed size with the clients that have sent wrong passwords.
+ *    A table of fixed size with the clients that have sent wrong passwords.
  *
- *	new --> passing (at least half) --> forgotten
- *	           |            ^
- *	         keep()         | the oldest, if more than half are kept
- *	           v            |
- *	          kept (at most half)
+ *  new --> passing (at least half) --> forgotten
+ *             |            ^
+ *           keep()         | the oldest, if more than half are kept
+ *             v            |
+ *            kept (at most half)
  *
  * Unauthenticated clients can invent as many names as they like.  Each one
  * takes an entry, so in a single queue they would push out the entries that
@@ -35,7 +35,8 @@
 LIST_HEAD(Bucket, Suspect);
 TAILQ_HEAD(Queue, Suspect);
 
-static struct Queue passing = TAILQ_HEAD_INITIALIZER(passing);	/* oldest first */
+static struct Queue passing =
+	TAILQ_HEAD_INITIALIZER(passing); /* oldest first */
 static struct Queue kept = TAILQ_HEAD_INITIALIZER(kept);
 static size_t nkept;
 static size_t max_kept;
@@ -56,18 +57,20 @@ static void leave_queue(Suspect *suspect);
 bool
 suspects_init(size_t max_suspects)
 {
-	Suspect    *entries = calloc(max_suspects, sizeof(*entries));
+	Suspect *entries = calloc(max_suspects, sizeof(*entries));
 
 	nbuckets = max_suspects;
 	buckets = calloc(nbuckets, sizeof(*buckets));
 	if (entries == NULL || buckets == NULL)
 	{
-		clav_log(CLAV_ERROR, "there is not enough memory for %zu entries", max_suspects);
+		clav_log(CLAV_ERROR, "there is not enough memory for %zu entries",
+				 max_suspects);
 		return false;
 	}
 	if (getrandom(secret, sizeof(secret), 0) != sizeof(secret))
 	{
-		clav_log(CLAV_ERROR, "no random bytes are available: %s", strerror(errno));
+		clav_log(CLAV_ERROR, "no random bytes are available: %s",
+				 strerror(errno));
 		return false;
 	}
 	max_kept = max_suspects / 2;
@@ -79,7 +82,7 @@ suspects_init(size_t max_suspects)
 Suspect *
 suspects_find(const char *name)
 {
-	uint8_t		key[SUSPECT_KEY_BYTES];
+	uint8_t key[SUSPECT_KEY_BYTES];
 
 	make_key(name, key);
 	return find(key);
@@ -91,8 +94,8 @@ suspects_find(const char *name)
 Suspect *
 suspects_find_or_add(const char *name)
 {
-	uint8_t		key[SUSPECT_KEY_BYTES];
-	Suspect    *suspect;
+	uint8_t key[SUSPECT_KEY_BYTES];
+	Suspect *suspect;
 
 	make_key(name, key);
 	suspect = find(key);
@@ -123,7 +126,7 @@ suspects_keep(Suspect *suspect)
 	leave_queue(suspect);
 	if (nkept == max_kept)
 	{
-		Suspect    *oldest = TAILQ_FIRST(&kept);
+		Suspect *oldest = TAILQ_FIRST(&kept);
 
 		leave_queue(oldest);
 		TAILQ_INSERT_TAIL(&passing, oldest, age);
@@ -147,8 +150,8 @@ suspects_forget(Suspect *suspect)
 uint32_t
 suspects_hash(const char *text)
 {
-	uint8_t		key[SUSPECT_KEY_BYTES];
-	uint32_t	hash;
+	uint8_t key[SUSPECT_KEY_BYTES];
+	uint32_t hash;
 
 	make_key(text, key);
 	memcpy(&hash, key, sizeof(hash));
@@ -166,9 +169,9 @@ leave_queue(Suspect *suspect)
 static Suspect *
 find(const uint8_t key[SUSPECT_KEY_BYTES])
 {
-	Suspect    *suspect;
+	Suspect *suspect;
 
-	LIST_FOREACH(suspect, bucket_of(key), bucket)
+	LIST_FOREACH (suspect, bucket_of(key), bucket)
 	{
 		if (memcmp(suspect->key, key, SUSPECT_KEY_BYTES) == 0)
 			return suspect;
@@ -179,7 +182,7 @@ find(const uint8_t key[SUSPECT_KEY_BYTES])
 static struct Bucket *
 bucket_of(const uint8_t key[SUSPECT_KEY_BYTES])
 {
-	uint64_t	number;
+	uint64_t number;
 
 	memcpy(&number, key, sizeof(number));
 	return &buckets[number % nbuckets];
@@ -188,14 +191,14 @@ bucket_of(const uint8_t key[SUSPECT_KEY_BYTES])
 static void
 make_key(const char *name, uint8_t key[SUSPECT_KEY_BYTES])
 {
-	uint8_t		hash[EVP_MAX_MD_SIZE];
+	uint8_t hash[EVP_MAX_MD_SIZE];
 
 	/*
 	 * HMAC() fails only when memory runs out.  The process then ends, and this
 	 * login fails.
 	 */
-	if (HMAC(EVP_sha256(), secret, sizeof(secret), (const uint8_t *) name, strlen(name),
-			 hash, NULL) == NULL)
+	if (HMAC(EVP_sha256(), secret, sizeof(secret), (const uint8_t *) name,
+			 strlen(name), hash, NULL) == NULL)
 		abort();
 	memcpy(key, hash, SUSPECT_KEY_BYTES);
 }

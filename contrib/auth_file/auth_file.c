@@ -1,9 +1,9 @@
 /*
  * auth_file.c
- *	  Users and tokens from files that are held in memory.
+ *    Users and tokens from files that are held in memory.
  *
- *	users	NAME:HASH[:ROLE,ROLE]
- *	tokens	SHA256:NAME[:ROLE,ROLE]
+ *  users   NAME:HASH[:ROLE,ROLE]
+ *  tokens  SHA256:NAME[:ROLE,ROLE]
  *
  * A name without roles is a user who is stored in the server.
  *
@@ -32,14 +32,16 @@ static const char *fault_of_user(const TableLine *line);
 static const char *fault_of_token(const TableLine *line);
 
 static Table users = {.fault_of = fault_of_user};
-static Table tokens = {.fault_of = fault_of_token}; /* path "": there are none */
-static const char *decoy;		/* NULL: no user has a password */
+static Table tokens = {.fault_of =
+						   fault_of_token}; /* path "": there are none */
+static const char *decoy;					/* NULL: no user has a password */
 
 static const ClavSetting settings[] = {
-	{"file", CLAV_FILE, NULL, "File with lines NAME:HASH or NAME:HASH:ROLE,ROLE."},
-	{"tokens", CLAV_FILE, "", "File with lines SHA256:NAME or SHA256:NAME:ROLE,ROLE."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{"file", CLAV_FILE, NULL,
+	 "File with lines NAME:HASH or NAME:HASH:ROLE,ROLE."},
+	{"tokens", CLAV_FILE, "",
+	 "File with lines SHA256:NAME or SHA256:NAME:ROLE,ROLE."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static void choose_decoy(void);
 static const TableLine *find_token(const char *token);
@@ -51,7 +53,8 @@ start(void)
 {
 	users.file.path = clav_setting("file");
 	tokens.file.path = clav_setting("tokens");
-	if (!table_read(&users) || (tokens.file.path[0] != '\0' && !table_read(&tokens)))
+	if (!table_read(&users) ||
+		(tokens.file.path[0] != '\0' && !table_read(&tokens)))
 		return false;
 	choose_decoy();
 	return true;
@@ -64,7 +67,7 @@ start(void)
 static int64_t
 work(void)
 {
-	bool		is_new = table_refresh(&users);
+	bool is_new = table_refresh(&users);
 
 	if (is_new)
 		choose_decoy();
@@ -84,7 +87,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 {
 	const char *user = clav_login_user(login);
 	const TableLine *line;
-	ClavResult	result;
+	ClavResult result;
 
 	line = find_token(clav_login_token(login));
 	if (line != NULL)
@@ -94,7 +97,9 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		return CLAV_OK;
 	}
 	line = table_find(&users, user);
-	/* the client has shown a token and nothing else: another method may know it */
+	/*
+	 * the client has shown a token and nothing else: another method may know it
+	 */
 	if (line == NULL && (user[0] == '\0' || strcmp(user, "token") == 0))
 		return CLAV_NOT_MINE;
 	result = check_password(line, clav_login_password(login));
@@ -112,7 +117,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 static void
 choose_decoy(void)
 {
-	size_t		votes = 0;
+	size_t votes = 0;
 
 	decoy = NULL;
 	for (size_t i = 0; i < users.contents.nlines; i++)
@@ -133,7 +138,8 @@ choose_decoy(void)
 static const char *
 fault_of_user(const TableLine *line)
 {
-	return strcmp(line->value, NO_PASSWORD) == 0 ? NULL : hash_fault(line->value);
+	return strcmp(line->value, NO_PASSWORD) == 0 ? NULL :
+												   hash_fault(line->value);
 }
 
 static const char *
@@ -156,7 +162,7 @@ static const TableLine *
 find_token(const char *token)
 {
 	unsigned char hash[SHA256_BYTES];
-	char		digits[2 * SHA256_BYTES + 1];
+	char digits[2 * SHA256_BYTES + 1];
 
 	if (token == NULL || tokens.file.path[0] == '\0')
 		return NULL;
@@ -174,9 +180,10 @@ find_token(const char *token)
 static ClavResult
 check_password(const TableLine *line, const char *password)
 {
-	bool		has_password = line != NULL && strcmp(line->value, NO_PASSWORD) != 0;
+	bool has_password = line != NULL && strcmp(line->value, NO_PASSWORD) != 0;
 	const char *hash = has_password ? line->value : decoy;
-	ClavResult	result = hash == NULL ? CLAV_REFUSED : hash_verify(hash, password);
+	ClavResult result =
+		hash == NULL ? CLAV_REFUSED : hash_verify(hash, password);
 
 	return result == CLAV_OK && !has_password ? CLAV_REFUSED : result;
 }
@@ -194,8 +201,7 @@ grant_line(ClavGrant *grant, const char *user, const char *roles)
 	roles_give_all(grant, roles, ",", "");
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_file",
 	.text = "Users and tokens from files that are held in memory.",

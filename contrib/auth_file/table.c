@@ -1,6 +1,6 @@
 /*
  * table.c
- *	  A text file with one entry on each line, held in memory.
+ *    A text file with one entry on each line, held in memory.
  *
  * The file is read as a whole and cut into lines and fields in place.  One
  * faulty line makes the whole file faulty: an operator who mistypes a line
@@ -20,7 +20,7 @@ static const char *split(char *text, TableLine *line);
 static const char *fault_of_roles(const char *roles);
 static bool has_control_character(const char *text, size_t bytes);
 static bool are_keys_unique(const Table *table, const TableContents *contents);
-static int	compare_keys(const void *a, const void *b);
+static int compare_keys(const void *a, const void *b);
 static void free_contents(TableContents *contents);
 
 /* Read the file again.  After a failure the table keeps its old contents. */
@@ -29,7 +29,8 @@ table_read(Table *table)
 {
 	TableContents contents = {.text = NULL};
 
-	contents.text = file_read(&table->file, MAX_FILE_BYTES, &contents.text_bytes);
+	contents.text =
+		file_read(&table->file, MAX_FILE_BYTES, &contents.text_bytes);
 	if (contents.text == NULL || !parse(table, &contents))
 	{
 		free_contents(&contents);
@@ -38,7 +39,8 @@ table_read(Table *table)
 	free_contents(&table->contents);
 	table->contents = contents;
 	if ((table->file.read.st_mode & S_IROTH) != 0)
-		clav_log(CLAV_WARNING, "%s can be read by everybody on this machine: use chmod o-r",
+		clav_log(CLAV_WARNING,
+				 "%s can be read by everybody on this machine: use chmod o-r",
 				 table->file.path);
 	return true;
 }
@@ -50,14 +52,15 @@ table_refresh(Table *table)
 		return false;
 	if (table_read(table))
 		return true;
-	clav_log(CLAV_WARNING, "%s: what was read before stays in force", table->file.path);
+	clav_log(CLAV_WARNING, "%s: what was read before stays in force",
+			 table->file.path);
 	return false;
 }
 
 const TableLine *
 table_find(const Table *table, const char *key)
 {
-	TableLine	wanted = {.key = (char *) key};
+	TableLine wanted = {.key = (char *) key};
 
 	if (table->contents.nlines == 0)
 		return NULL;
@@ -69,23 +72,24 @@ table_find(const Table *table, const char *key)
 static bool
 parse(const Table *table, TableContents *contents)
 {
-	char	   *end = contents->text + contents->text_bytes;
-	size_t		max_lines = 1;
-	unsigned	number = 0;
+	char *end = contents->text + contents->text_bytes;
+	size_t max_lines = 1;
+	unsigned number = 0;
 
 	for (const char *c = contents->text; c < end; c++)
 		max_lines += *c == '\n';
 	contents->lines = calloc(max_lines, sizeof(*contents->lines));
 	if (contents->lines == NULL)
 	{
-		clav_log(CLAV_ERROR, "%s: there is not enough memory", table->file.path);
+		clav_log(CLAV_ERROR, "%s: there is not enough memory",
+				 table->file.path);
 		return false;
 	}
 	for (char *text = contents->text, *next; text < end; text = next)
 	{
-		char	   *newline = memchr(text, '\n', (size_t) (end - text));
-		size_t		bytes = (size_t) ((newline == NULL ? end : newline) - text);
-		TableLine  *line = &contents->lines[contents->nlines];
+		char *newline = memchr(text, '\n', (size_t) (end - text));
+		size_t bytes = (size_t) ((newline == NULL ? end : newline) - text);
+		TableLine *line = &contents->lines[contents->nlines];
 		const char *fault;
 
 		number++;
@@ -94,18 +98,21 @@ parse(const Table *table, TableContents *contents)
 		if (bytes == 0 || text[0] == '#')
 			continue;
 		line->number = number;
-		fault = has_control_character(text, bytes) ? "the line has a control character" :
-			split(text, line);
+		fault = has_control_character(text, bytes) ?
+					"the line has a control character" :
+					split(text, line);
 		if (fault == NULL)
 			fault = table->fault_of(line);
 		if (fault != NULL)
 		{
-			clav_log(CLAV_ERROR, "%s, line %u: %s", table->file.path, number, fault);
+			clav_log(CLAV_ERROR, "%s, line %u: %s", table->file.path, number,
+					 fault);
 			return false;
 		}
 		contents->nlines++;
 	}
-	qsort(contents->lines, contents->nlines, sizeof(*contents->lines), compare_keys);
+	qsort(contents->lines, contents->nlines, sizeof(*contents->lines),
+		  compare_keys);
 	return are_keys_unique(table, contents);
 }
 
@@ -128,7 +135,7 @@ fault_of_roles(const char *roles)
 {
 	for (;;)
 	{
-		size_t		bytes = strcspn(roles, ",");
+		size_t bytes = strcspn(roles, ",");
 
 		if (bytes == 0 || roles[0] == ' ')
 			return "a role is empty or begins with a space";
@@ -138,7 +145,10 @@ fault_of_roles(const char *roles)
 	}
 }
 
-/* A zero byte or the \r of a Windows file would silently change a name or a hash. */
+/*
+ * A zero byte or the \r of a Windows file would silently change a name or a
+ * hash.
+ */
 static bool
 has_control_character(const char *text, size_t bytes)
 {
@@ -161,7 +171,8 @@ are_keys_unique(const Table *table, const TableContents *contents)
 
 		if (compare_keys(a, b) == 0)
 		{
-			clav_log(CLAV_ERROR, "%s: lines %u and %u are for the same user or token",
+			clav_log(CLAV_ERROR,
+					 "%s: lines %u and %u are for the same user or token",
 					 table->file.path, a->number, b->number);
 			return false;
 		}

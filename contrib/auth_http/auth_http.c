@@ -1,10 +1,10 @@
 /*
  * auth_http.c
- *	  Authentication method: a web service decides who the client is.
+ *    Authentication method: a web service decides who the client is.
  *
- *	--> {"user": "...", "password": "...", "address": "..."}
- *	    {"token": "...", "address": "..."}
- *	<-- {"user": "...", "roles": ["..."], "expires": 1790000000, "stored": false}
+ *  --> {"user": "...", "password": "...", "address": "..."}
+ *      {"token": "...", "address": "..."}
+ *  <-- {"user": "...", "roles": ["..."], "expires": 1790000000, "stored": false}
  *
  * README has the whole protocol.  cache.c keeps responses if the operator wants
  * that.
@@ -28,28 +28,26 @@
 static const ClavSetting settings[] = {
 	{"url", CLAV_STRING, NULL, "Where the service is asked."},
 	{"ca_file", CLAV_FILE, "",
-		"Authorities that may certify the service; without it, those of the system."},
+	 "Authorities that may certify the service; without it, those of the system."},
 	{"cert_file", CLAV_FILE, "", "Certificate that is shown to the service."},
 	{"key_file", CLAV_FILE, "", "Its private key."},
 	{"insecure", CLAV_BOOL, "off",
-		"Allow http to other machines: passwords can be read on the way."},
+	 "Allow http to other machines: passwords can be read on the way."},
 	{"timeout_ms", CLAV_INT, "3000", "How long a response may take.", 1, 60000},
 	{"cache_seconds", CLAV_INT, "0",
-		"How long the service is not asked again about credentials that it has accepted.",
-	0, 86400},
+	 "How long the service is not asked again about credentials that it has accepted.",
+	 0, 86400},
 	{"on_failure", CLAV_STRING, "refuse",
-		"\"cached\": use an older response if the service does not respond."},
+	 "\"cached\": use an older response if the service does not respond."},
 	{"stale_seconds", CLAV_INT, "300", "How old that may be.", 0, 30 * 86400},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
 	{"requests_total", "Requests to the service."},
 	{"cached_total", "Logins that were decided by a cached response."},
-	{NULL, NULL}
-};
+	{NULL, NULL}};
 
-static bool uses_old_responses;	/* on_failure=cached */
+static bool uses_old_responses; /* on_failure=cached */
 
 static bool is_url_safe(const char *url);
 static bool is_loopback(const char *host);
@@ -58,7 +56,8 @@ static bool has_password(const ClavLogin *login);
 static char *write_request(const ClavLogin *login);
 static ClavResult ask(const char *request, const CacheId *id, ClavGrant *grant);
 static ClavResult send_request(const char *request, HttpsResponse *response);
-static ClavResult fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s);
+static ClavResult fill_grant(const char *response, ClavGrant *grant,
+							 int64_t *expires_s);
 
 /* Check the settings and set up the cache. */
 static bool
@@ -71,10 +70,12 @@ start(void)
 	uses_old_responses = strcmp(on_failure, "cached") == 0;
 	if (!uses_old_responses && strcmp(on_failure, "refuse") != 0)
 	{
-		clav_log(CLAV_ERROR, "on_failure=%s: this must be refuse or cached", on_failure);
+		clav_log(CLAV_ERROR, "on_failure=%s: this must be refuse or cached",
+				 on_failure);
 		return false;
 	}
-	if ((clav_setting("cert_file")[0] == '\0') != (clav_setting("key_file")[0] == '\0'))
+	if ((clav_setting("cert_file")[0] == '\0') !=
+		(clav_setting("key_file")[0] == '\0'))
 	{
 		clav_log(CLAV_ERROR, "cert_file and key_file need each other");
 		return false;
@@ -88,20 +89,22 @@ start(void)
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
-	char	   *request = write_request(login);
-	CacheId		id;
+	char *request = write_request(login);
+	CacheId id;
 	const char *response;
-	int64_t		expires_s;
-	ClavResult	result = CLAV_UNAVAILABLE;
+	int64_t expires_s;
+	ClavResult result = CLAV_UNAVAILABLE;
 
 	if (request == NULL)
 	{
-		clav_log(CLAV_INFO, "a client has shown neither a password nor a token");
+		clav_log(CLAV_INFO,
+				 "a client has shown neither a password nor a token");
 		return CLAV_REFUSED;
 	}
 	if (!cache_id(request, &id))
 		clav_log(CLAV_ERROR, "OpenSSL cannot make an HMAC");
-	else if ((response = cache_find(&id, clav_setting_int("cache_seconds"))) != NULL)
+	else if ((response = cache_find(&id, clav_setting_int("cache_seconds"))) !=
+			 NULL)
 	{
 		clav_count("cached_total", 1);
 		result = fill_grant(response, grant, &expires_s);
@@ -118,20 +121,25 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 static bool
 is_url_safe(const char *url)
 {
-	CURLU	   *parts = curl_url();
-	char	   *scheme = NULL;
-	char	   *host = NULL;
-	bool		is_safe = false;
+	CURLU *parts = curl_url();
+	char *scheme = NULL;
+	char *host = NULL;
+	bool is_safe = false;
 
-	if (parts == NULL || curl_url_set(parts, CURLUPART_URL, url, 0) != CURLUE_OK ||
+	if (parts == NULL ||
+		curl_url_set(parts, CURLUPART_URL, url, 0) != CURLUE_OK ||
 		curl_url_get(parts, CURLUPART_SCHEME, &scheme, 0) != CURLUE_OK ||
 		curl_url_get(parts, CURLUPART_HOST, &host, 0) != CURLUE_OK ||
 		(strcmp(scheme, "https") != 0 && strcmp(scheme, "http") != 0))
-		clav_log(CLAV_ERROR, "url is no URL that begins with https:// or http://");
+		clav_log(CLAV_ERROR,
+				 "url is no URL that begins with https:// or http://");
 	else if (strcmp(scheme, "http") == 0 && !is_loopback(host) &&
 			 !clav_setting_int("insecure"))
-		clav_log(CLAV_ERROR, "url must begin with https://, as passwords would be sent to %s "
-				 "in clear text", host);
+		clav_log(
+			CLAV_ERROR,
+			"url must begin with https://, as passwords would be sent to %s "
+			"in clear text",
+			host);
 	else
 		is_safe = true;
 	curl_free(scheme);
@@ -140,14 +148,18 @@ is_url_safe(const char *url)
 	return is_safe;
 }
 
-/* curl itself takes localhost for a loopback address, whatever a name server says. */
+/*
+ * curl itself takes localhost for a loopback address, whatever a name server
+ * says.
+ */
 static bool
 is_loopback(const char *host)
 {
 	struct in_addr address;
 
 	return strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
-		(inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == 127);
+		   (inet_pton(AF_INET, host, &address) == 1 &&
+			ntohl(address.s_addr) >> 24 == 127);
 }
 
 static void
@@ -162,7 +174,8 @@ has_password(const ClavLogin *login)
 {
 	const char *user = clav_login_user(login);
 
-	return user[0] != '\0' && strcmp(user, "token") != 0 && clav_login_password(login)[0] != '\0';
+	return user[0] != '\0' && strcmp(user, "token") != 0 &&
+		   clav_login_password(login)[0] != '\0';
 }
 
 /*
@@ -177,12 +190,12 @@ write_request(const ClavLogin *login)
 	const char *password = clav_login_password(login);
 	const char *token = clav_login_token(login);
 	const char *address = clav_login_address(login);
-	json_t	   *request = NULL;
-	char	   *text;
+	json_t *request = NULL;
+	char *text;
 
 	if (has_password(login))
-		request = json_pack("{s:s, s:s, s:s}", "user", user, "password", password,
-							"address", address);
+		request = json_pack("{s:s, s:s, s:s}", "user", user, "password",
+							password, "address", address);
 	else if (token != NULL && token[0] != '\0')
 		request = json_pack("{s:s, s:s}", "token", token, "address", address);
 	text = json_dumps(request, JSON_COMPACT);
@@ -199,13 +212,14 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
 {
 	HttpsResponse response;
 	const char *old_response = NULL;
-	int64_t		expires_s;
-	ClavResult	result = send_request(request, &response);
+	int64_t expires_s;
+	ClavResult result = send_request(request, &response);
 
 	if (result == CLAV_OK)
 	{
 		result = fill_grant(response.text, grant, &expires_s);
-		if (result == CLAV_OK && (uses_old_responses || clav_setting_int("cache_seconds") > 0))
+		if (result == CLAV_OK &&
+			(uses_old_responses || clav_setting_int("cache_seconds") > 0))
 			cache_put(id, response.text, expires_s);
 	}
 	else if (result != CLAV_UNAVAILABLE)
@@ -251,7 +265,8 @@ send_request(const char *request, HttpsResponse *response)
 		case 404:
 			return CLAV_NOT_MINE;
 		default:
-			clav_log(CLAV_WARNING, "the service responds with status %ld", response->status);
+			clav_log(CLAV_WARNING, "the service responds with status %ld",
+					 response->status);
 			return CLAV_UNAVAILABLE;
 	}
 }
@@ -264,7 +279,7 @@ send_request(const char *request, HttpsResponse *response)
 static ClavResult
 fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 {
-	json_t	   *json = json_loads(response, JSON_REJECT_DUPLICATES, NULL);
+	json_t *json = json_loads(response, JSON_REJECT_DUPLICATES, NULL);
 	const char *user = claim_user(json_object_get(json, "user"));
 	const json_t *stored = json_object_get(json, "stored");
 	const json_t *expires = json_object_get(json, "expires");
@@ -290,7 +305,8 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 	json_decref(json);
 	if (fault != NULL)
 	{
-		clav_log(CLAV_WARNING, "the service's response is malformed: %s", fault);
+		clav_log(CLAV_WARNING, "the service's response is malformed: %s",
+				 fault);
 		return CLAV_UNAVAILABLE;
 	}
 	if (time(NULL) < *expires_s)
@@ -299,8 +315,7 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 	return CLAV_REFUSED;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_http",
 	.text = "A web service decides who the client is.",

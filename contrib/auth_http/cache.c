@@ -1,6 +1,6 @@
 /*
  * cache.c
- *	  What the service has answered to credentials that it accepts.
+ *    What the service has answered to credentials that it accepts.
  *
  * An entry is found by an HMAC of the request.  Its key is random and known to
  * this process only, so passwords cannot be guessed from a copy of the memory
@@ -30,10 +30,10 @@
 
 typedef struct Entry
 {
-	CacheId		id;
-	char	   *response;			/* NULL: the slot is free */
-	int64_t		put_ms;			/* by clock_now_ms() */
-	int64_t		expires_s;		/* since 1970 */
+	CacheId id;
+	char *response;	   /* NULL: the slot is free */
+	int64_t put_ms;	   /* by clock_now_ms() */
+	int64_t expires_s; /* since 1970 */
 } Entry;
 
 static uint8_t key[32];
@@ -54,10 +54,10 @@ cache_start(void)
 bool
 cache_id(const char *request, CacheId *id)
 {
-	unsigned	bytes = sizeof(id->mac);
+	unsigned bytes = sizeof(id->mac);
 
-	return HMAC(EVP_sha256(), key, sizeof(key), (const uint8_t *) request, strlen(request),
-				id->mac, &bytes) != NULL;
+	return HMAC(EVP_sha256(), key, sizeof(key), (const uint8_t *) request,
+				strlen(request), id->mac, &bytes) != NULL;
 }
 
 const char *
@@ -65,15 +65,18 @@ cache_find(const CacheId *id, int64_t seconds)
 {
 	const Entry *entry = slot_of(id);
 
-	return is_of(entry, id) && clock_now_ms() - entry->put_ms < seconds * 1000 &&
-		time(NULL) < entry->expires_s ? entry->response : NULL;
+	return is_of(entry, id) &&
+				   clock_now_ms() - entry->put_ms < seconds * 1000 &&
+				   time(NULL) < entry->expires_s ?
+			   entry->response :
+			   NULL;
 }
 
 /* Store a copy of the response, replacing the entry in its slot. */
 void
 cache_put(const CacheId *id, const char *response, int64_t expires_s)
 {
-	Entry	   *entry = slot_of(id);
+	Entry *entry = slot_of(id);
 
 	free(entry->response);
 	*entry = (Entry) {
@@ -87,7 +90,7 @@ cache_put(const CacheId *id, const char *response, int64_t expires_s)
 void
 cache_remove(const CacheId *id)
 {
-	Entry	   *entry = slot_of(id);
+	Entry *entry = slot_of(id);
 
 	if (!is_of(entry, id))
 		return;
@@ -105,5 +108,5 @@ static bool
 is_of(const Entry *entry, const CacheId *id)
 {
 	return entry->response != NULL &&
-		CRYPTO_memcmp(entry->id.mac, id->mac, sizeof(id->mac)) == 0;
+		   CRYPTO_memcmp(entry->id.mac, id->mac, sizeof(id->mac)) == 0;
 }

@@ -1,6 +1,6 @@
 /*
  * cache.h
- *	  What the service has answered to credentials that it accepts.
+ *    What the service has answered to credentials that it accepts.
  */
 #ifndef CACHE_H
 #define CACHE_H
@@ -11,7 +11,7 @@
 /* stands for credentials, which are not kept */
 typedef struct CacheId
 {
-	uint8_t		mac[32];
+	uint8_t mac[32];
 } CacheId;
 
 /* Returns false after clav_log() if there are no random numbers. */
@@ -27,7 +27,8 @@ extern bool cache_id(const char *request, CacheId *id);
 extern const char *cache_find(const CacheId *id, int64_t seconds);
 
 /* Keep a response.  It expires at a time in seconds since 1970. */
-extern void cache_put(const CacheId *id, const char *response, int64_t expires_s);
+extern void cache_put(const CacheId *id, const char *response,
+					  int64_t expires_s);
 extern void cache_remove(const CacheId *id);
 
-#endif							/* CACHE_H */
+#endif /* CACHE_H */

@@ -1,6 +1,6 @@
 /*
  * auth_jwt.c
- *	  Authentication method: tokens (JWT, RFC 7519) of an external issuer.
+ *    Authentication method: tokens (JWT, RFC 7519) of an external issuer.
  *
  * This file decides by the claims of a token who its owner is.  jwkset.c finds
  * the key that has signed it.  The server's claviger/jose.h decodes the token
@@ -21,39 +21,44 @@
 static const ClavSetting settings[] = {
 	{"jwks_file", CLAV_FILE, "", "File with the issuer's public keys (JWKS)."},
 	{"jwks_url", CLAV_STRING, "",
-		"https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
-	{"bearer_token_file", CLAV_FILE, "", "File with a token for the requests to the issuer."},
+	 "https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
+	{"bearer_token_file", CLAV_FILE, "",
+	 "File with a token for the requests to the issuer."},
 	{"ca_file", CLAV_FILE, "",
-		"Authorities that may certify the issuer; without it, those of the system."},
-	{"timeout_ms", CLAV_INT, "3000", "How long reading the keys may take.", 1, 60000},
-	{"refresh_seconds", CLAV_INT, "300", "Pause between two readings of the keys.", 1, 86400},
+	 "Authorities that may certify the issuer; without it, those of the system."},
+	{"timeout_ms", CLAV_INT, "3000", "How long reading the keys may take.", 1,
+	 60000},
+	{"refresh_seconds", CLAV_INT, "300",
+	 "Pause between two readings of the keys.", 1, 86400},
 	{"refetch_seconds", CLAV_INT, "10",
-		"Least time between two readings for tokens with an unknown key.", 1, 86400},
+	 "Least time between two readings for tokens with an unknown key.", 1,
+	 86400},
 	{"max_stale_seconds", CLAV_INT, "3600",
-		"How long the keys stay good if they cannot be read again.", 0, 30 * 86400},
+	 "How long the keys stay good if they cannot be read again.", 0,
+	 30 * 86400},
 	{"issuer", CLAV_STRING, "",
-		"Only tokens with this \"iss\" count; without it, all."},
-	{"audience", CLAV_STRING, "", "List with commas; one of them must be in the token's \"aud\"."},
-	{"required_claims", CLAV_STRING, "", "List of claim=value with commas; a token must have all."},
+	 "Only tokens with this \"iss\" count; without it, all."},
+	{"audience", CLAV_STRING, "",
+	 "List with commas; one of them must be in the token's \"aud\"."},
+	{"required_claims", CLAV_STRING, "",
+	 "List of claim=value with commas; a token must have all."},
 	{"algorithms", CLAV_STRING,
-		"RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512,EdDSA",
-		"Signatures that are accepted."},
-	{"leeway", CLAV_INT, "10", "Seconds by which the issuer's clock may differ.", 0, 3600},
+	 "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512,EdDSA",
+	 "Signatures that are accepted."},
+	{"leeway", CLAV_INT, "10",
+	 "Seconds by which the issuer's clock may differ.", 0, 3600},
 	{"user_claim", CLAV_STRING, "sub", "Claim with the name of the user."},
 	{"roles_claim", CLAV_STRING, "", "Claim with the roles of the user."},
 	{"roles_separator", CLAV_STRING, "",
-		"Characters at which a string in roles_claim is split; without it, it is one name."},
+	 "Characters at which a string in roles_claim is split; without it, it is one name."},
 	{"role_prefix", CLAV_STRING, "",
-		"Only roles that begin so count; it is taken off."},
+	 "Only roles that begin so count; it is taken off."},
 	{"stored_user", CLAV_BOOL, "",
-		"The user must be one of the server's; on without roles_claim."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	 "The user must be one of the server's; on without roles_claim."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
-	{"fetches_total", "Requests to the issuer."},
-	{NULL, NULL}
-};
+	{"fetches_total", "Requests to the issuer."}, {NULL, NULL}};
 
 /* the settings that are lists, as arrays of strings */
 static json_t *algorithms;
@@ -79,9 +84,11 @@ start(void)
 	if (audiences == NULL || required_claims == NULL || algorithms == NULL ||
 		!check_algorithms())
 		return false;
-	if (clav_setting_int("stored_user") && clav_setting("roles_claim")[0] != '\0')
+	if (clav_setting_int("stored_user") &&
+		clav_setting("roles_claim")[0] != '\0')
 	{
-		clav_log(CLAV_ERROR, "with stored_user=on the roles are those in the server: "
+		clav_log(CLAV_ERROR,
+				 "with stored_user=on the roles are those in the server: "
 				 "leave out roles_claim");
 		return false;
 	}
@@ -92,9 +99,9 @@ static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
 	const char *text = clav_login_token(login);
-	Jws			token;
+	Jws token;
 	const char *fault;
-	ClavResult	result;
+	ClavResult result;
 
 	if (text == NULL)
 		return CLAV_NOT_MINE;
@@ -105,7 +112,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	else if (fault != NULL)
 		result = token_refuse(fault);
 	else if (token.claims == NULL)
-		result = token_refuse("its claims are no JSON object, or have a name twice");
+		result =
+			token_refuse("its claims are no JSON object, or have a name twice");
 	else
 		result = judge(&token, grant);
 	jws_free(&token);
@@ -113,20 +121,22 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 }
 
 /*
- * Split a setting at its commas; a backslash takes the next character literally.
- * Returns NULL after clav_log() if an item is empty or lacks must_contain.
+ * Split a setting at its commas; a backslash takes the next character
+ * literally. Returns NULL after clav_log() if an item is empty or lacks
+ * must_contain.
  */
 static json_t *
 read_list(const char *setting, const char *must_contain)
 {
 	const char *text = clav_setting(setting);
-	char	   *item = malloc(strlen(text) + 1);
-	json_t	   *list = json_array();
-	bool		is_valid = item != NULL && list != NULL;
+	char *item = malloc(strlen(text) + 1);
+	json_t *list = json_array();
+	bool is_valid = item != NULL && list != NULL;
 
-	for (bool has_more = *text != '\0'; is_valid && has_more; has_more = *text++ == ',')
+	for (bool has_more = *text != '\0'; is_valid && has_more;
+		 has_more = *text++ == ',')
 	{
-		size_t		len = 0;
+		size_t len = 0;
 
 		for (; *text != '\0' && *text != ','; text++)
 		{
@@ -136,12 +146,13 @@ read_list(const char *setting, const char *must_contain)
 		}
 		item[len] = '\0';
 		is_valid = len > 0 && strstr(item, must_contain) != NULL &&
-			json_array_append_new(list, json_string(item)) == 0;
+				   json_array_append_new(list, json_string(item)) == 0;
 	}
 	free(item);
 	if (is_valid)
 		return list;
-	clav_log(CLAV_ERROR, "%s: an item of the list is empty or malformed", setting);
+	clav_log(CLAV_ERROR, "%s: an item of the list is empty or malformed",
+			 setting);
 	json_decref(list);
 	return NULL;
 }
@@ -150,16 +161,17 @@ read_list(const char *setting, const char *must_contain)
 static bool
 check_algorithms(void)
 {
-	size_t		i;
-	json_t	   *name;
+	size_t i;
+	json_t *name;
 
-	json_array_foreach(algorithms, i, name)
+	json_array_foreach (algorithms, i, name)
 	{
 		const JwsAlg *alg = jws_alg_find(json_string_value(name));
 
 		if (alg == NULL || jws_alg_is_hmac(alg))
 		{
-			clav_log(CLAV_ERROR, "algorithms: \"%s\" is none that can be allowed",
+			clav_log(CLAV_ERROR,
+					 "algorithms: \"%s\" is none that can be allowed",
 					 json_string_value(name));
 			return false;
 		}
@@ -180,7 +192,7 @@ judge(const Jws *token, ClavGrant *grant)
 	const char *iss = json_string_value(json_object_get(token->claims, "iss"));
 	const JwsAlg *alg = jws_alg_find(token->alg);
 	const char *fault;
-	ClavResult	result;
+	ClavResult result;
 
 	if (issuer[0] != '\0' && (iss == NULL || strcmp(iss, issuer) != 0))
 		return CLAV_NOT_MINE;
@@ -195,7 +207,8 @@ judge(const Jws *token, ClavGrant *grant)
 	fault = claims_fault(token->claims);
 	if (fault != NULL)
 		return token_refuse(fault);
-	return has_required_claims(token->claims) ? give(token->claims, grant) : CLAV_REFUSED;
+	return has_required_claims(token->claims) ? give(token->claims, grant) :
+												CLAV_REFUSED;
 }
 
 /* RFC 7519, section 4.1.  NULL: the token is good here and now. */
@@ -205,9 +218,9 @@ claims_fault(const json_t *claims)
 	const json_t *nbf = json_object_get(claims, "nbf");
 	const json_t *iat = json_object_get(claims, "iat");
 	const json_t *email_verified = json_object_get(claims, "email_verified");
-	int64_t		now = time(NULL);
-	int64_t		leeway = clav_setting_int("leeway");
-	int64_t		time_s;
+	int64_t now = time(NULL);
+	int64_t leeway = clav_setting_int("leeway");
+	int64_t time_s;
 
 	if (!claim_time(json_object_get(claims, "exp"), &time_s))
 		return "it has no time at which it expires (\"exp\")";
@@ -220,20 +233,22 @@ claims_fault(const json_t *claims)
 	if (!is_for_us(json_object_get(claims, "aud")))
 		return "it is for another audience (\"aud\")";
 	/* OpenID Connect Core, section 5.1; some issuers never send this claim */
-	if (strcmp(clav_setting("user_claim"), "email") == 0 && email_verified != NULL &&
-		!has_value(email_verified, "true"))
+	if (strcmp(clav_setting("user_claim"), "email") == 0 &&
+		email_verified != NULL && !has_value(email_verified, "true"))
 		return "the issuer has not verified its address (\"email_verified\")";
 	return NULL;
 }
 
-/* Does the claim "aud" name one of our audiences?  True if none is configured. */
+/*
+ * Does the claim "aud" name one of our audiences?  True if none is configured.
+ */
 static bool
 is_for_us(const json_t *aud)
 {
-	size_t		i;
-	json_t	   *audience;
+	size_t i;
+	json_t *audience;
 
-	json_array_foreach(audiences, i, audience)
+	json_array_foreach (audiences, i, audience)
 	{
 		if (has_value(aud, json_string_value(audience)))
 			return true;
@@ -245,18 +260,22 @@ is_for_us(const json_t *aud)
 static bool
 has_required_claims(const json_t *claims)
 {
-	bool		has_all = true;
+	bool has_all = true;
 
 	for (size_t i = 0; has_all && i < json_array_size(required_claims); i++)
 	{
-		const char *item = json_string_value(json_array_get(required_claims, i));
+		const char *item =
+			json_string_value(json_array_get(required_claims, i));
 		const char *equals = strchr(item, '=');
-		char	   *path = strndup(item, (size_t) (equals - item));
+		char *path = strndup(item, (size_t) (equals - item));
 
-		has_all = path != NULL && has_value(find_claim(claims, path), equals + 1);
+		has_all =
+			path != NULL && has_value(find_claim(claims, path), equals + 1);
 		if (!has_all)
-			clav_log(CLAV_INFO, "a token is refused: its claim \"%.*s\" lacks the required value",
-					 (int) (equals - item), item);
+			clav_log(
+				CLAV_INFO,
+				"a token is refused: its claim \"%.*s\" lacks the required value",
+				(int) (equals - item), item);
 		free(path);
 	}
 	return has_all;
@@ -269,19 +288,21 @@ has_required_claims(const json_t *claims)
 static bool
 has_value(const json_t *claim, const char *text)
 {
-	size_t		n = json_is_array(claim) ? json_array_size(claim) : 1;
+	size_t n = json_is_array(claim) ? json_array_size(claim) : 1;
 
 	for (size_t i = 0; i < n; i++)
 	{
-		const json_t *value = json_is_array(claim) ? json_array_get(claim, i) : claim;
+		const json_t *value =
+			json_is_array(claim) ? json_array_get(claim, i) : claim;
 		const char *found = json_string_value(value);
-		char		number[24];
+		char number[24];
 
 		if (json_is_boolean(value))
 			found = json_is_true(value) ? "true" : "false";
 		if (json_is_integer(value))
 		{
-			snprintf(number, sizeof(number), "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+			snprintf(number, sizeof(number), "%" JSON_INTEGER_FORMAT,
+					 json_integer_value(value));
 			found = number;
 		}
 		if (found != NULL && strcmp(found, text) == 0)
@@ -295,10 +316,12 @@ static ClavResult
 give(const json_t *claims, ClavGrant *grant)
 {
 	const char *roles_claim = clav_setting("roles_claim");
-	const char *user = claim_user(find_claim(claims, clav_setting("user_claim")));
-	bool		is_stored = clav_setting("stored_user")[0] == '\0' ? roles_claim[0] == '\0' :
-		clav_setting_int("stored_user") != 0;
-	int64_t		expires_s = 0;
+	const char *user =
+		claim_user(find_claim(claims, clav_setting("user_claim")));
+	bool is_stored = clav_setting("stored_user")[0] == '\0' ?
+						 roles_claim[0] == '\0' :
+						 clav_setting_int("stored_user") != 0;
+	int64_t expires_s = 0;
 
 	if (user == NULL)
 		return token_refuse("user_claim is no name of a user");
@@ -307,7 +330,8 @@ give(const json_t *claims, ClavGrant *grant)
 	else
 		clav_grant_user(grant, user);
 	if (roles_claim[0] != '\0' &&
-		!claim_roles(find_claim(claims, roles_claim), clav_setting("roles_separator"),
+		!claim_roles(find_claim(claims, roles_claim),
+					 clav_setting("roles_separator"),
 					 clav_setting("role_prefix"), grant))
 		return token_refuse("roles_claim is no list of roles");
 	claim_time(json_object_get(claims, "exp"), &expires_s);
@@ -323,16 +347,16 @@ give(const json_t *claims, ClavGrant *grant)
 static json_t *
 find_claim(const json_t *claims, const char *path)
 {
-	json_t	   *found = json_object_get(claims, path);
+	json_t *found = json_object_get(claims, path);
 
 	for (const char *dot = strchr(path, '.'); found == NULL && dot != NULL;
 		 dot = strchr(dot + 1, '.'))
-		found = find_claim(json_object_getn(claims, path, (size_t) (dot - path)), dot + 1);
+		found = find_claim(
+			json_object_getn(claims, path, (size_t) (dot - path)), dot + 1);
 	return found;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_jwt",
 	.text = "Tokens (JWT) of an external issuer.",

@@ -1,13 +1,13 @@
 /*
  * fetch.c
- *	  Fetches the issuer's JWKS over https.
+ *    Fetches the issuer's JWKS over https.
  *
- * Without jwks_url, the issuer's discovery document names the URL (OpenID Connect
- * Discovery 1.0, section 4).  The document is read for each fetch, so nothing is
- * kept here.
+ * Without jwks_url, the issuer's discovery document names the URL (OpenID
+ * Connect Discovery 1.0, section 4).  The document is read for each fetch, so
+ * nothing is kept here.
  *
- * The bearer token goes only to a host that the operator has named, in jwks_url or
- * in issuer.  Redirects are not followed (https.h).
+ * The bearer token goes only to a host that the operator has named, in jwks_url
+ * or in issuer.  Redirects are not followed (https.h).
  */
 
 /* system */
@@ -34,9 +34,9 @@
 /* what the requests of one fetch share */
 typedef struct Fetch
 {
-	int64_t		deadline_ms;	/* by clock_now_ms() */
-	size_t		max_bytes;
-	char	   *bearer_token;	/* NULL: none */
+	int64_t deadline_ms; /* by clock_now_ms() */
+	size_t max_bytes;
+	char *bearer_token; /* NULL: none */
 } Fetch;
 
 static bool read_bearer_token(char **token);
@@ -51,19 +51,21 @@ fetch_check_settings(void)
 {
 	if (is_https(configured_url()))
 		return true;
-	clav_log(CLAV_ERROR, "give jwks_file, or a jwks_url or an issuer that begins with " SCHEME);
+	clav_log(
+		CLAV_ERROR,
+		"give jwks_file, or a jwks_url or an issuer that begins with " SCHEME);
 	return false;
 }
 
 char *
 fetch_jwks(size_t max_bytes, size_t *bytes)
 {
-	Fetch		fetch = {
+	Fetch fetch = {
 		.deadline_ms = clock_now_ms() + clav_setting_int("timeout_ms"),
 		.max_bytes = max_bytes,
 	};
-	char	   *discovered = NULL;
-	char	   *text = NULL;
+	char *discovered = NULL;
+	char *text = NULL;
 
 	if (!read_bearer_token(&fetch.bearer_token))
 		return NULL;
@@ -78,15 +80,16 @@ fetch_jwks(size_t max_bytes, size_t *bytes)
 
 /*
  * Read bearer_token_file anew, because Kubernetes rotates it.  The caller frees
- * *token, which stays unchanged without the setting.  Returns false after clav_log().
+ * *token, which stays unchanged without the setting.  Returns false after
+ * clav_log().
  */
 static bool
 read_bearer_token(char **token)
 {
 	WatchedFile file = {.path = clav_setting("bearer_token_file")};
-	size_t		bytes;
-	size_t		len;
-	char	   *text;
+	size_t bytes;
+	size_t len;
+	char *text;
 
 	if (file.path[0] == '\0')
 		return true;
@@ -110,16 +113,17 @@ static char *
 discover(const Fetch *fetch)
 {
 	const char *issuer = clav_setting("issuer");
-	int			len = (int) strlen(issuer);
-	char	   *url;
-	char	   *text;
-	size_t		bytes;
-	json_t	   *document;
+	int len = (int) strlen(issuer);
+	char *url;
+	char *text;
+	size_t bytes;
+	json_t *document;
 	const char *named_issuer;
 	const char *jwks_uri;
-	char	   *result = NULL;
+	char *result = NULL;
 
-	if (asprintf(&url, "%.*s" DISCOVERY_PATH, len - (issuer[len - 1] == '/'), issuer) < 0)
+	if (asprintf(&url, "%.*s" DISCOVERY_PATH, len - (issuer[len - 1] == '/'),
+				 issuer) < 0)
 		return NULL;
 	text = get(fetch, url, &bytes);
 	free(url);
@@ -131,9 +135,11 @@ discover(const Fetch *fetch)
 	jwks_uri = json_string_value(json_object_get(document, "jwks_uri"));
 	/* section 4.3 */
 	if (named_issuer == NULL || strcmp(named_issuer, issuer) != 0)
-		clav_log(CLAV_WARNING, "\"issuer\" in the discovery document is not %s", issuer);
+		clav_log(CLAV_WARNING, "\"issuer\" in the discovery document is not %s",
+				 issuer);
 	else if (jwks_uri == NULL || !is_https(jwks_uri))
-		clav_log(CLAV_WARNING, "\"jwks_uri\" in the discovery document is no https URL");
+		clav_log(CLAV_WARNING,
+				 "\"jwks_uri\" in the discovery document is no https URL");
 	else
 		result = strdup(jwks_uri);
 	json_decref(document);
@@ -165,9 +171,11 @@ get(const Fetch *fetch, const char *url, size_t *bytes)
 	*bytes = response.text_bytes;
 	if (response.status == 200)
 		return response.text;
-	clav_log(CLAV_WARNING, "the issuer responds with status %ld%s", response.status,
-			 request.bearer_token == fetch->bearer_token ? "" :
-			 "; the host in \"jwks_uri\" gets the bearer token only if jwks_url names it");
+	clav_log(
+		CLAV_WARNING, "the issuer responds with status %ld%s", response.status,
+		request.bearer_token == fetch->bearer_token ?
+			"" :
+			"; the host in \"jwks_uri\" gets the bearer token only if jwks_url names it");
 	free(response.text);
 	return NULL;
 }
@@ -175,7 +183,8 @@ get(const Fetch *fetch, const char *url, size_t *bytes)
 static const char *
 configured_url(void)
 {
-	return clav_setting(clav_setting("jwks_url")[0] != '\0' ? "jwks_url" : "issuer");
+	return clav_setting(clav_setting("jwks_url")[0] != '\0' ? "jwks_url" :
+															  "issuer");
 }
 
 /*
@@ -186,14 +195,16 @@ static bool
 is_at_configured_host(const char *url)
 {
 	const char *configured = configured_url();
-	size_t		len = strlen(SCHEME) + strcspn(configured + strlen(SCHEME), "/");
+	size_t len = strlen(SCHEME) + strcspn(configured + strlen(SCHEME), "/");
 
-	return strncasecmp(url, configured, len) == 0 && (url[len] == '/' || url[len] == '\0');
+	return strncasecmp(url, configured, len) == 0 &&
+		   (url[len] == '/' || url[len] == '\0');
 }
 
 /* curl would take the first part of the path for a missing host. */
 static bool
 is_https(const char *url)
 {
-	return strncasecmp(url, SCHEME, strlen(SCHEME)) == 0 && strcspn(url + strlen(SCHEME), "/") > 0;
+	return strncasecmp(url, SCHEME, strlen(SCHEME)) == 0 &&
+		   strcspn(url + strlen(SCHEME), "/") > 0;
 }

@@ -1,6 +1,6 @@
 /*
  * fetch.h
- *	  Fetches the issuer's JWKS over https.
+ *    Fetches the issuer's JWKS over https.
  */
 #ifndef FETCH_H
 #define FETCH_H
@@ -8,7 +8,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Returns false after clav_log() unless jwks_url, or else issuer, is an https URL. */
+/*
+ * Returns false after clav_log() unless jwks_url, or else issuer, is an https
+ * URL.
+ */
 extern bool fetch_check_settings(void);
 
 /*
@@ -19,4 +22,4 @@ extern bool fetch_check_settings(void);
  */
 extern char *fetch_jwks(size_t max_bytes, size_t *bytes);
 
-#endif							/* FETCH_H */
+#endif /* FETCH_H */

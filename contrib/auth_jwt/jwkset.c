@@ -1,12 +1,12 @@
 /*
  * jwkset.c
- *	  The issuer's JWK set, kept up to date.
+ *    The issuer's JWK set, kept up to date.
  *
  * They come from a JWKS (RFC 7517), which is a file or lies at a URL.  The file
  * is read when it has changed.  An issuer does not announce that it has removed
  * a key, so the URL is read every refresh_seconds.  It is also read when a
- * token names an unknown key.  Anybody can make up such a token, so that is done
- * at most once in refetch_seconds.
+ * token names an unknown key.  Anybody can make up such a token, so that is
+ * done at most once in refetch_seconds.
  *
  * If the JWKS cannot be read, the keys stay good for max_stale_seconds.
  */
@@ -30,18 +30,21 @@ typedef enum Match
 {
 	MATCH_SIGNED,
 	MATCH_FORGED,
-	MATCH_NO_KEY				/* the key that has signed is none of ours */
+	MATCH_NO_KEY /* the key that has signed is none of ours */
 } Match;
 
-static json_t *jwks;			/* the source of the keys; NULL: nothing read yet */
-static Key	keys[MAX_KEYS];
+static json_t *jwks; /* the source of the keys; NULL: nothing read yet */
+static Key keys[MAX_KEYS];
 static size_t nkeys;
 
-static int64_t read_ms = INT64_MIN / 2; /* when we last tried to read the JWKS */
-static bool is_readable;		/* and could read it */
-static int64_t confirmed_ms;	/* when the keys were last known to be the issuer's */
-static WatchedFile file;		/* jwks_file */
-static int64_t refetched_ms = INT64_MIN / 2;	/* last read for an unknown key, or in vain */
+static int64_t read_ms =
+	INT64_MIN / 2;		 /* when we last tried to read the JWKS */
+static bool is_readable; /* and could read it */
+static int64_t
+	confirmed_ms;		 /* when the keys were last known to be the issuer's */
+static WatchedFile file; /* jwks_file */
+static int64_t refetched_ms =
+	INT64_MIN / 2; /* last read for an unknown key, or in vain */
 
 static bool is_url(void);
 static int64_t pause_ms(void);
@@ -59,7 +62,8 @@ bool
 jwkset_start(void)
 {
 	if (is_url())
-		return fetch_check_settings();	/* the server starts without the issuer */
+		return fetch_check_settings(); /* the server starts without the issuer
+										*/
 	if (clav_setting("jwks_url")[0] != '\0')
 	{
 		clav_log(CLAV_ERROR, "give only one of jwks_file and jwks_url");
@@ -73,7 +77,8 @@ jwkset_start(void)
 int64_t
 jwkset_refresh(void)
 {
-	if (clock_now_ms() - read_ms >= pause_ms() || (!is_url() && file_is_new(&file)))
+	if (clock_now_ms() - read_ms >= pause_ms() ||
+		(!is_url() && file_is_new(&file)))
 		read_keys();
 	else if (!is_url() && is_readable)
 		confirmed_ms = clock_now_ms();
@@ -87,19 +92,22 @@ jwkset_refresh(void)
 ClavResult
 jwkset_verify(const Jws *token, const JwsAlg *alg)
 {
-	Match		result = match(token, alg);
+	Match result = match(token, alg);
 
 	if (result == MATCH_NO_KEY && is_url() &&
-		clock_now_ms() - refetched_ms >= clav_setting_int("refetch_seconds") * 1000)
+		clock_now_ms() - refetched_ms >=
+			clav_setting_int("refetch_seconds") * 1000)
 	{
 		read_keys();
 		refetched_ms = read_ms;
 		result = match(token, alg);
 	}
-	if (!is_readable && (jwks == NULL || clock_now_ms() - confirmed_ms >
-						 clav_setting_int("max_stale_seconds") * 1000))
+	if (!is_readable &&
+		(jwks == NULL || clock_now_ms() - confirmed_ms >
+							 clav_setting_int("max_stale_seconds") * 1000))
 	{
-		clav_log(CLAV_WARNING, "no token can be checked: the issuer's keys cannot be read");
+		clav_log(CLAV_WARNING,
+				 "no token can be checked: the issuer's keys cannot be read");
 		return CLAV_UNAVAILABLE;
 	}
 	switch (result)
@@ -113,7 +121,9 @@ jwkset_verify(const Jws *token, const JwsAlg *alg)
 	}
 	if (is_readable)
 		return token_refuse("the issuer has no key that fits it");
-	clav_log(CLAV_WARNING, "a token has an unknown key, and the issuer's keys cannot be read");
+	clav_log(
+		CLAV_WARNING,
+		"a token has an unknown key, and the issuer's keys cannot be read");
 	return CLAV_UNAVAILABLE;
 }
 
@@ -134,14 +144,16 @@ is_url(void)
 static int64_t
 pause_ms(void)
 {
-	return clav_setting_int(is_readable ? "refresh_seconds" : "refetch_seconds") * 1000;
+	return clav_setting_int(is_readable ? "refresh_seconds" :
+										  "refetch_seconds") *
+		   1000;
 }
 
 /* Read the JWKS.  If it cannot be read, the keys stay unchanged. */
 static void
 read_keys(void)
 {
-	json_t	   *new_jwks = read_jwks();
+	json_t *new_jwks = read_jwks();
 
 	read_ms = clock_now_ms();
 	is_readable = new_jwks != NULL;
@@ -161,10 +173,10 @@ read_keys(void)
 static json_t *
 read_jwks(void)
 {
-	size_t		bytes;
-	char	   *text = is_url() ? fetch_jwks(MAX_JWKS_BYTES, &bytes) :
-		file_read(&file, MAX_JWKS_BYTES, &bytes);
-	json_t	   *result = text == NULL ? NULL : parse(text, bytes);
+	size_t bytes;
+	char *text = is_url() ? fetch_jwks(MAX_JWKS_BYTES, &bytes) :
+							file_read(&file, MAX_JWKS_BYTES, &bytes);
+	json_t *result = text == NULL ? NULL : parse(text, bytes);
 
 	free(text);
 	return result;
@@ -175,14 +187,14 @@ static json_t *
 parse(const char *text, size_t bytes)
 {
 	json_error_t error;
-	json_t	   *new_jwks = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
+	json_t *new_jwks = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
 	const json_t *list = json_object_get(new_jwks, "keys");
 
 	if (json_array_size(list) > MAX_KEYS)
 		clav_log(CLAV_WARNING, "the JWKS has more than %d keys", MAX_KEYS);
 	else if (new_jwks == NULL)
-		clav_log(CLAV_WARNING, "the JWKS is malformed in line %d: %s", error.line,
-				 error.text);
+		clav_log(CLAV_WARNING, "the JWKS is malformed in line %d: %s",
+				 error.line, error.text);
 	else if (!json_is_array(list))
 		clav_log(CLAV_WARNING, "the JWKS has no list \"keys\"");
 	else
@@ -198,8 +210,8 @@ parse(const char *text, size_t bytes)
 static void
 take_keys(json_t *new_jwks)
 {
-	size_t		i;
-	json_t	   *jwk;
+	size_t i;
+	json_t *jwk;
 
 	if (is_key_gone(new_jwks))
 	{
@@ -208,17 +220,19 @@ take_keys(json_t *new_jwks)
 	}
 	while (nkeys > 0)
 		key_free(&keys[--nkeys]);
-	json_array_foreach(json_object_get(new_jwks, "keys"), i, jwk)
+	json_array_foreach (json_object_get(new_jwks, "keys"), i, jwk)
 	{
 		const char *fault = key_read(&keys[nkeys], jwk);
 
 		if (fault == NULL)
 			nkeys++;
 		else
-			clav_log(CLAV_INFO, "key %zu of the JWKS is not used: %s", i + 1, fault);
+			clav_log(CLAV_INFO, "key %zu of the JWKS is not used: %s", i + 1,
+					 fault);
 	}
 	if (nkeys == 0)
-		clav_log(CLAV_WARNING, "the JWKS has no key that can be used: nobody gets in");
+		clav_log(CLAV_WARNING,
+				 "the JWKS has no key that can be used: nobody gets in");
 	json_decref(jwks);
 	jwks = new_jwks;
 }
@@ -231,9 +245,10 @@ is_key_gone(const json_t *new_jwks)
 
 	for (size_t i = 0; i < nkeys; i++)
 	{
-		size_t		j = 0;
+		size_t j = 0;
 
-		while (j < json_array_size(list) && !json_equal(json_array_get(list, j), keys[i].json))
+		while (j < json_array_size(list) &&
+			   !json_equal(json_array_get(list, j), keys[i].json))
 			j++;
 		if (j == json_array_size(list))
 			return true;
@@ -245,7 +260,7 @@ is_key_gone(const json_t *new_jwks)
 static Match
 match(const Jws *token, const JwsAlg *alg)
 {
-	Match		result = MATCH_NO_KEY;
+	Match result = MATCH_NO_KEY;
 
 	for (size_t i = 0; i < nkeys; i++)
 	{

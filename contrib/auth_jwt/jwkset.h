@@ -1,6 +1,6 @@
 /*
  * jwkset.h
- *	  The issuer's JWK set, kept up to date.
+ *    The issuer's JWK set, kept up to date.
  */
 #ifndef JWKSET_H
 #define JWKSET_H
@@ -9,24 +9,25 @@
 #include <claviger/module.h>
 
 /*
- * Look at the settings jwks_file, jwks_url, issuer and those that go with them.  Returns false after
- * clav_log() if they are wrong, or if the file has no keys.
+ * Look at the settings jwks_file, jwks_url, issuer and those that go with them.
+ * Returns false after clav_log() if they are wrong, or if the file has no keys.
  */
 extern bool jwkset_start(void);
 
 /*
- * Read the keys again if it is time, and have all clients checked again if one was removed.
- * Returns when to call again, in milliseconds.
+ * Read the keys again if it is time, and have all clients checked again if one
+ * was removed. Returns when to call again, in milliseconds.
  */
 extern int64_t jwkset_refresh(void);
 
 /*
- * Has the issuer signed this token?  CLAV_OK or CLAV_REFUSED; CLAV_UNAVAILABLE if the keys
- * cannot be read.  The last two after clav_log().  Asks the issuer if the key is unknown.
+ * Has the issuer signed this token?  CLAV_OK or CLAV_REFUSED; CLAV_UNAVAILABLE
+ * if the keys cannot be read.  The last two after clav_log().  Asks the issuer
+ * if the key is unknown.
  */
 extern ClavResult jwkset_verify(const Jws *token, const JwsAlg *alg);
 
 /* Log the reason, and return CLAV_REFUSED. */
 extern ClavResult token_refuse(const char *reason);
 
-#endif							/* JWKSET_H */
+#endif /* JWKSET_H */

@@ -1,6 +1,6 @@
 /*
  * key.c
- *	  Reads the public keys of an issuer (JWK, RFC 7517).
+ *    Reads the public keys of an issuer (JWK, RFC 7517).
  *
  * Shared secrets (the key type "oct") are not read.
  */
@@ -19,17 +19,15 @@
 
 typedef struct Curve
 {
-	const char *name;			/* "crv" */
+	const char *name; /* "crv" */
 	const char *kty;
 	const char *openssl_type;
-	size_t		bytes;			/* of a coordinate */
+	size_t bytes; /* of a coordinate */
 } Curve;
 
 static const Curve curves[] = {
-	{"P-256", "EC", "EC", 32},
-	{"P-384", "EC", "EC", 48},
-	{"P-521", "EC", "EC", 66},
-	{"Ed25519", "OKP", "ED25519", 32},
+	{"P-256", "EC", "EC", 32},	   {"P-384", "EC", "EC", 48},
+	{"P-521", "EC", "EC", 66},	   {"Ed25519", "OKP", "ED25519", 32},
 	{"Ed448", "OKP", "ED448", 57},
 };
 
@@ -39,7 +37,8 @@ static const char *text_of(const json_t *jwk, const char *member);
 static const char *purpose_fault(const json_t *jwk);
 static EVP_PKEY *read_rsa(const json_t *jwk);
 static EVP_PKEY *read_point(const json_t *jwk, const Curve *curve);
-static bool read_number(const json_t *jwk, const char *member, uint8_t *out, size_t *bytes);
+static bool read_number(const json_t *jwk, const char *member, uint8_t *out,
+						size_t *bytes);
 static EVP_PKEY *make_pkey(const char *openssl_type, OSSL_PARAM *params);
 
 /*
@@ -52,9 +51,9 @@ key_read(Key *key, json_t *jwk)
 	const char *kty = text_of(jwk, "kty");
 	const char *crv = text_of(jwk, "crv");
 	const char *fault = purpose_fault(jwk);
-	bool		is_rsa = strcmp(kty, "RSA") == 0;
-	bool		is_known = is_rsa;
-	EVP_PKEY   *pkey;
+	bool is_rsa = strcmp(kty, "RSA") == 0;
+	bool is_known = is_rsa;
+	EVP_PKEY *pkey;
 
 	*key = (Key) {.jwk = NULL};
 	if (fault != NULL)
@@ -98,8 +97,8 @@ key_fits(const Key *key, const JwsAlg *alg, const char *kid)
 	const char *own_alg = text_of(key->json, "alg");
 
 	return (own_alg[0] == '\0' || strcmp(own_alg, jws_alg_name(alg)) == 0) &&
-		(kid == NULL || strcmp(text_of(key->json, "kid"), kid) == 0) &&
-		jwk_fits(key->jwk, alg, NULL, 0);
+		   (kid == NULL || strcmp(text_of(key->json, "kid"), kid) == 0) &&
+		   jwk_fits(key->jwk, alg, NULL, 0);
 }
 
 /* "" if the key has no such member, or it is no string. */
@@ -119,11 +118,11 @@ static const char *
 purpose_fault(const json_t *jwk)
 {
 	const json_t *operations = json_object_get(jwk, "key_ops");
-	bool		is_listed = operations == NULL;
-	size_t		i;
-	json_t	   *operation;
+	bool is_listed = operations == NULL;
+	size_t i;
+	json_t *operation;
 
-	json_array_foreach(operations, i, operation)
+	json_array_foreach (operations, i, operation)
 	{
 		const char *name = json_string_value(operation);
 
@@ -139,46 +138,52 @@ purpose_fault(const json_t *jwk)
 static EVP_PKEY *
 read_rsa(const json_t *jwk)
 {
-	uint8_t		n[JWK_MAX_RSA_BITS / 8];
-	uint8_t		e[sizeof(n)];
-	size_t		n_bytes = sizeof(n);
-	size_t		e_bytes = sizeof(e);
+	uint8_t n[JWK_MAX_RSA_BITS / 8];
+	uint8_t e[sizeof(n)];
+	size_t n_bytes = sizeof(n);
+	size_t e_bytes = sizeof(e);
 
-	if (!read_number(jwk, "n", n, &n_bytes) || !read_number(jwk, "e", e, &e_bytes))
+	if (!read_number(jwk, "n", n, &n_bytes) ||
+		!read_number(jwk, "e", e, &e_bytes))
 		return NULL;
-	return make_pkey("RSA", (OSSL_PARAM[]) {
-		OSSL_PARAM_construct_BN(OSSL_PKEY_PARAM_RSA_N, n, n_bytes),
-		OSSL_PARAM_construct_BN(OSSL_PKEY_PARAM_RSA_E, e, e_bytes),
-		OSSL_PARAM_construct_end()
-	});
+	return make_pkey(
+		"RSA", (OSSL_PARAM[]) {
+				   OSSL_PARAM_construct_BN(OSSL_PKEY_PARAM_RSA_N, n, n_bytes),
+				   OSSL_PARAM_construct_BN(OSSL_PKEY_PARAM_RSA_E, e, e_bytes),
+				   OSSL_PARAM_construct_end()});
 }
 
-/* RFC 7518, section 6.2, and RFC 8037, section 2.  An Edwards curve has no y. */
+/*
+ * RFC 7518, section 6.2, and RFC 8037, section 2.  An Edwards curve has no y.
+ */
 static EVP_PKEY *
 read_point(const json_t *jwk, const Curve *curve)
 {
 	const char *x = text_of(jwk, "x");
 	const char *y = text_of(jwk, "y");
-	bool		is_edwards = strcmp(curve->kty, "OKP") == 0;
-	uint8_t		point[1 + 2 * 66] = {POINT_CONVERSION_UNCOMPRESSED};
-	size_t		bytes = curve->bytes;
+	bool is_edwards = strcmp(curve->kty, "OKP") == 0;
+	uint8_t point[1 + 2 * 66] = {POINT_CONVERSION_UNCOMPRESSED};
+	size_t bytes = curve->bytes;
 
 	if (!jose_base64url_decode(x, point + 1, &bytes) || bytes != curve->bytes)
 		return NULL;
 	if (is_edwards)
-		return make_pkey(curve->openssl_type, (OSSL_PARAM[]) {
-			OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point + 1, curve->bytes),
-			OSSL_PARAM_construct_end()
-		});
+		return make_pkey(curve->openssl_type,
+						 (OSSL_PARAM[]) {OSSL_PARAM_construct_octet_string(
+											 OSSL_PKEY_PARAM_PUB_KEY, point + 1,
+											 curve->bytes),
+										 OSSL_PARAM_construct_end()});
 	if (!jose_base64url_decode(y, point + 1 + bytes, &bytes) ||
 		bytes != curve->bytes)
 		return NULL;
-	return make_pkey(curve->openssl_type, (OSSL_PARAM[]) {
-		OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME, (char *) curve->name, 0),
-		OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point,
-										  1 + 2 * curve->bytes),
-		OSSL_PARAM_construct_end()
-	});
+	return make_pkey(
+		curve->openssl_type,
+		(OSSL_PARAM[]) {
+			OSSL_PARAM_construct_utf8_string(OSSL_PKEY_PARAM_GROUP_NAME,
+											 (char *) curve->name, 0),
+			OSSL_PARAM_construct_octet_string(OSSL_PKEY_PARAM_PUB_KEY, point,
+											  1 + 2 * curve->bytes),
+			OSSL_PARAM_construct_end()});
 }
 
 /*
@@ -188,9 +193,9 @@ read_point(const json_t *jwk, const Curve *curve)
 static bool
 read_number(const json_t *jwk, const char *member, uint8_t *out, size_t *bytes)
 {
-	bool		is_read = jose_base64url_decode(text_of(jwk, member), out, bytes);
-	int			n = is_read ? (int) *bytes : 0;
-	BIGNUM	   *number = n == 0 ? NULL : BN_bin2bn(out, n, NULL);
+	bool is_read = jose_base64url_decode(text_of(jwk, member), out, bytes);
+	int n = is_read ? (int) *bytes : 0;
+	BIGNUM *number = n == 0 ? NULL : BN_bin2bn(out, n, NULL);
 
 	is_read = number != NULL && BN_bn2nativepad(number, out, n) == n;
 	BN_free(number);
@@ -203,7 +208,7 @@ make_pkey(const char *openssl_type, OSSL_PARAM *params)
 {
 	EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new_from_name(NULL, openssl_type, NULL);
 	EVP_PKEY_CTX *check = NULL;
-	EVP_PKEY   *pkey = NULL;
+	EVP_PKEY *pkey = NULL;
 
 	if (ctx != NULL && EVP_PKEY_fromdata_init(ctx) > 0 &&
 		EVP_PKEY_fromdata(ctx, &pkey, EVP_PKEY_PUBLIC_KEY, params) > 0)

@@ -1,6 +1,6 @@
 /*
  * auth_ldap.c
- *	  Authentication method: an LDAP directory checks the password.
+ *    Authentication method: an LDAP directory checks the password.
  *
  * The name of the user's entry is made from the user name (prefix and suffix),
  * or searched for (basedn).  A bind with this name and the password shows
@@ -28,27 +28,41 @@
 #define MAX_USER_BYTES 256
 
 static const ClavSetting settings[] = {
-	{"uri", CLAV_STRING, NULL, "Servers, ldaps://HOST:PORT or ldap://HOST:PORT, separated by blanks."},
+	{"uri", CLAV_STRING, NULL,
+	 "Servers, ldaps://HOST:PORT or ldap://HOST:PORT, separated by blanks."},
 	{"starttls", CLAV_BOOL, "off", "Encrypt connections to ldap:// addresses."},
-	{"ca_file", CLAV_FILE, "", "Certificates that sign those of the servers; default: the system's."},
-	{"insecure", CLAV_BOOL, "off", "Allow to send passwords to other machines without encryption."},
-	{"timeout_ms", CLAV_INT, "3000", "Time for connecting and for each operation; divided by the number of servers.", 1, 600000},
-	{"prefix", CLAV_STRING, "", "Text before the user name in the name of the entry, such as uid=."},
-	{"suffix", CLAV_STRING, "", "Text after the user name in the name of the user's entry."},
-	{"basedn", CLAV_STRING, "", "Search the user below this entry, instead of prefix and suffix."},
+	{"ca_file", CLAV_FILE, "",
+	 "Certificates that sign those of the servers; default: the system's."},
+	{"insecure", CLAV_BOOL, "off",
+	 "Allow to send passwords to other machines without encryption."},
+	{"timeout_ms", CLAV_INT, "3000",
+	 "Time for connecting and for each operation; divided by the number of servers.",
+	 1, 600000},
+	{"prefix", CLAV_STRING, "",
+	 "Text before the user name in the name of the entry, such as uid=."},
+	{"suffix", CLAV_STRING, "",
+	 "Text after the user name in the name of the user's entry."},
+	{"basedn", CLAV_STRING, "",
+	 "Search the user below this entry, instead of prefix and suffix."},
 	{"binddn", CLAV_STRING, "", "Search as this entry; default: anonymously."},
-	{"bindpasswd_file", CLAV_FILE, "", "File whose first line is the password of binddn."},
-	{"searchattribute", CLAV_STRING, "uid", "Attribute that holds the user name."},
-	{"searchfilter", CLAV_STRING, "", "Filter with $username; default: searchattribute has this value."},
-	{"group_basedn", CLAV_STRING, "", "Search groups below this entry; each gives the user a role."},
-	{"group_filter", CLAV_STRING, "(member=$dn)", "Filter for a user's groups, with $dn or $username."},
-	{"group_attribute", CLAV_STRING, "cn", "Attribute that holds the name of the group."},
-	{"role_prefix", CLAV_STRING, "", "Only groups whose names begin so are roles; it is taken off."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{"bindpasswd_file", CLAV_FILE, "",
+	 "File whose first line is the password of binddn."},
+	{"searchattribute", CLAV_STRING, "uid",
+	 "Attribute that holds the user name."},
+	{"searchfilter", CLAV_STRING, "",
+	 "Filter with $username; default: searchattribute has this value."},
+	{"group_basedn", CLAV_STRING, "",
+	 "Search groups below this entry; each gives the user a role."},
+	{"group_filter", CLAV_STRING, "(member=$dn)",
+	 "Filter for a user's groups, with $dn or $username."},
+	{"group_attribute", CLAV_STRING, "cn",
+	 "Attribute that holds the name of the group."},
+	{"role_prefix", CLAV_STRING, "",
+	 "Only groups whose names begin so are roles; it is taken off."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static char *uris[MAX_URIS];
-static int	nuris;
+static int nuris;
 
 /* with $username: a filter if basedn is set, otherwise the name of an entry */
 static char *user_template;
@@ -60,11 +74,14 @@ static bool take_uris(void);
 static bool is_safe(const char *uri);
 static bool make_user_template(void);
 static bool read_bind_password(void);
-static ClavResult ask(const char *uri, const ClavLogin *login, ClavGrant *grant);
+static ClavResult ask(const char *uri, const ClavLogin *login,
+					  ClavGrant *grant);
 static ClavResult find_entry(LDAP *ld, const char *user, char **dn);
 static bool read_name(LDAP *ld, const char *dn, char **name);
-static ClavResult check_name(LDAP *ld, const char *typed, const char *name, const char *dn);
-static ClavResult grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant);
+static ClavResult check_name(LDAP *ld, const char *typed, const char *name,
+							 const char *dn);
+static ClavResult grant_groups(LDAP *ld, const char *user, const char *dn,
+							   ClavGrant *grant);
 static bool bind_for_search(LDAP *ld);
 static bool is_set(const char *setting);
 
@@ -75,16 +92,15 @@ start(void)
 		return false;
 	/* silent servers must leave time for the last one before module_timeout */
 	directory_init((clav_setting_int("timeout_ms") + nuris - 1) / nuris);
-	return make_user_template() &&
-		(!is_set("binddn") || read_bind_password());
+	return make_user_template() && (!is_set("binddn") || read_bind_password());
 }
 
 /* Try the servers in turn until one of them decides. */
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
 {
-	static int	current;
-	size_t		user_bytes = strlen(clav_login_user(login));
+	static int current;
+	size_t user_bytes = strlen(clav_login_user(login));
 
 	if (user_bytes == 0 || user_bytes > MAX_USER_BYTES)
 		return CLAV_NOT_MINE;
@@ -93,7 +109,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 		return CLAV_REFUSED;
 	for (int i = 0; i < nuris; i++)
 	{
-		ClavResult	result = ask(uris[current], login, grant);
+		ClavResult result = ask(uris[current], login, grant);
 
 		if (result != CLAV_UNAVAILABLE)
 			return result;
@@ -103,8 +119,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	return CLAV_UNAVAILABLE;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_ldap",
 	.text = "An LDAP directory checks the password.",
@@ -123,11 +138,15 @@ settings_fit(void)
 	const char *fault = NULL;
 
 	if (is_set("basedn") == (is_set("prefix") || is_set("suffix")))
-		fault = "either basedn, or prefix and suffix, must say where the users are";
-	else if (!is_set("basedn") && (strcmp(prefix + strcspn(prefix, "="), "=") != 0 ||
-								   clav_setting("suffix")[0] != ','))
-		fault = "prefix must be ATTRIBUTE=, and suffix must begin with a comma; or use basedn";
-	else if (is_set("searchfilter") && strstr(clav_setting("searchfilter"), "$username") == NULL)
+		fault =
+			"either basedn, or prefix and suffix, must say where the users are";
+	else if (!is_set("basedn") &&
+			 (strcmp(prefix + strcspn(prefix, "="), "=") != 0 ||
+			  clav_setting("suffix")[0] != ','))
+		fault =
+			"prefix must be ATTRIBUTE=, and suffix must begin with a comma; or use basedn";
+	else if (is_set("searchfilter") &&
+			 strstr(clav_setting("searchfilter"), "$username") == NULL)
 		fault = "searchfilter must contain $username";
 	else if (is_set("binddn") != is_set("bindpasswd_file"))
 		fault = "binddn and bindpasswd_file need each other";
@@ -140,8 +159,8 @@ settings_fit(void)
 static bool
 take_uris(void)
 {
-	char	   *rest = strdup(clav_setting("uri"));
-	char	   *uri;
+	char *rest = strdup(clav_setting("uri"));
+	char *uri;
 
 	while (rest != NULL && (uri = strsep(&rest, " ")) != NULL)
 	{
@@ -170,7 +189,8 @@ is_safe(const char *uri)
 
 	if (ldap_url_parse(uri, &url) != LDAP_URL_SUCCESS)
 	{
-		clav_log(CLAV_ERROR, "uri: \"%s\" is no address of an LDAP server", uri);
+		clav_log(CLAV_ERROR, "uri: \"%s\" is no address of an LDAP server",
+				 uri);
 		return false;
 	}
 	if (url->lud_host == NULL || url->lud_host[0] == '\0')
@@ -181,8 +201,10 @@ is_safe(const char *uri)
 		fault = "this must begin with ldaps:// or ldap://";
 	else if (!clav_setting_int("starttls") && !clav_setting_int("insecure") &&
 			 strcmp(url->lud_host, "localhost") != 0 &&
-			 strcmp(url->lud_host, "127.0.0.1") != 0 && strcmp(url->lud_host, "::1") != 0)
-		fault = "passwords would be sent unencrypted; use ldaps:// or starttls=on";
+			 strcmp(url->lud_host, "127.0.0.1") != 0 &&
+			 strcmp(url->lud_host, "::1") != 0)
+		fault =
+			"passwords would be sent unencrypted; use ldaps:// or starttls=on";
 	if (fault != NULL)
 		clav_log(CLAV_ERROR, "uri: %s: %s", uri, fault);
 	ldap_free_urldesc(url);
@@ -193,12 +215,13 @@ is_safe(const char *uri)
 static bool
 make_user_template(void)
 {
-	int			len;
+	int len;
 
 	if (is_set("searchfilter"))
 		len = asprintf(&user_template, "%s", clav_setting("searchfilter"));
 	else if (is_set("basedn"))
-		len = asprintf(&user_template, "(%s=$username)", clav_setting("searchattribute"));
+		len = asprintf(&user_template, "(%s=$username)",
+					   clav_setting("searchattribute"));
 	else
 		len = asprintf(&user_template, "%s$username%s", clav_setting("prefix"),
 					   clav_setting("suffix"));
@@ -209,9 +232,9 @@ static bool
 read_bind_password(void)
 {
 	const char *path = clav_setting("bindpasswd_file");
-	FILE	   *file = fopen(path, "re");
-	bool		is_read = file != NULL &&
-		fgets(bind_password, sizeof(bind_password), file) != NULL;
+	FILE *file = fopen(path, "re");
+	bool is_read = file != NULL &&
+				   fgets(bind_password, sizeof(bind_password), file) != NULL;
 
 	if (file != NULL)
 		fclose(file);
@@ -232,17 +255,18 @@ is_set(const char *setting)
 
 /*
  * Check a login at one server: find the user's entry, bind as that entry, and
- * fill the grant.  A wrong password names the user too, for the count of failures.
+ * fill the grant.  A wrong password names the user too, for the count of
+ * failures.
  */
 static ClavResult
 ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 {
 	const char *user = clav_login_user(login);
 	const char *password = clav_login_password(login);
-	LDAP	   *ld = directory_open(uri);
-	char	   *dn = NULL;
-	char	   *name = NULL;
-	ClavResult	result;
+	LDAP *ld = directory_open(uri);
+	char *dn = NULL;
+	char *name = NULL;
+	ClavResult result;
 
 	if (ld == NULL)
 		return CLAV_UNAVAILABLE;
@@ -256,7 +280,8 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 		 */
 		directory_bind(ld, clav_setting("basedn"), password);
 	if (result != CLAV_UNAVAILABLE &&
-		!read_name(ld, dn != NULL ? dn : clav_setting("basedn"), &name) && result == CLAV_OK)
+		!read_name(ld, dn != NULL ? dn : clav_setting("basedn"), &name) &&
+		result == CLAV_OK)
 		result = CLAV_UNAVAILABLE;
 	if (result == CLAV_OK)
 		result = check_name(ld, user, name, dn);
@@ -274,16 +299,17 @@ ask(const char *uri, const ClavLogin *login, ClavGrant *grant)
 static ClavResult
 find_entry(LDAP *ld, const char *user, char **dn)
 {
-	char	   *text = names_fill(user_template, user, "");
-	Found		found = {.max = 2};
-	bool		is_complete;
+	char *text = names_fill(user_template, user, "");
+	Found found = {.max = 2};
+	bool is_complete;
 
 	if (!is_set("basedn"))
 	{
 		*dn = text;
 		return text == NULL ? CLAV_UNAVAILABLE : CLAV_OK;
 	}
-	is_complete = text != NULL && bind_for_search(ld) &&
+	is_complete =
+		text != NULL && bind_for_search(ld) &&
 		directory_search(ld, clav_setting("basedn"), text, NULL, &found);
 	free(text);
 	if (!is_complete)
@@ -294,8 +320,10 @@ find_entry(LDAP *ld, const char *user, char **dn)
 		return CLAV_OK;
 	}
 	if (found.n > 1)
-		clav_log(CLAV_WARNING, "several entries below %s match one user name; "
-				 "the login is refused", clav_setting("basedn"));
+		clav_log(CLAV_WARNING,
+				 "several entries below %s match one user name; "
+				 "the login is refused",
+				 clav_setting("basedn"));
 	found_free(&found);
 	return CLAV_REFUSED;
 }
@@ -308,13 +336,15 @@ find_entry(LDAP *ld, const char *user, char **dn)
 static bool
 read_name(LDAP *ld, const char *dn, char **name)
 {
-	const char *attribute = is_set("basedn") ? clav_setting("searchattribute") : NULL;
-	Found		found = {.max = 2};
+	const char *attribute =
+		is_set("basedn") ? clav_setting("searchattribute") : NULL;
+	Found found = {.max = 2};
 
 	if (!bind_for_search(ld) || !directory_read(ld, dn, attribute, &found))
 		return false;
 	if (found.n == 1)
-		*name = attribute != NULL ? strdup(found.texts[0]) : names_first_value(found.texts[0]);
+		*name = attribute != NULL ? strdup(found.texts[0]) :
+									names_first_value(found.texts[0]);
 	found_free(&found);
 	return true;
 }
@@ -326,8 +356,8 @@ read_name(LDAP *ld, const char *dn, char **name)
 static ClavResult
 check_name(LDAP *ld, const char *typed, const char *name, const char *dn)
 {
-	char	   *other = NULL;
-	ClavResult	result = name == NULL ? CLAV_REFUSED : CLAV_OK;
+	char *other = NULL;
+	ClavResult result = name == NULL ? CLAV_REFUSED : CLAV_OK;
 
 	if (result == CLAV_OK && is_set("basedn") && strcmp(typed, name) != 0)
 		result = find_entry(ld, name, &other);
@@ -335,8 +365,11 @@ check_name(LDAP *ld, const char *typed, const char *name, const char *dn)
 		result = CLAV_REFUSED;
 	free(other);
 	if (result == CLAV_REFUSED)
-		clav_log(CLAV_WARNING, "the login is refused: the entry \"%s\" must be readable and have "
-				 "one user name, which no other entry has", dn);
+		clav_log(
+			CLAV_WARNING,
+			"the login is refused: the entry \"%s\" must be readable and have "
+			"one user name, which no other entry has",
+			dn);
 	return result;
 }
 
@@ -347,9 +380,10 @@ check_name(LDAP *ld, const char *typed, const char *name, const char *dn)
 static ClavResult
 grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)
 {
-	char	   *filter = names_fill(clav_setting("group_filter"), user, dn);
-	Found		groups = {.max = FOUND_LIMIT};
-	bool		is_complete = filter != NULL && bind_for_search(ld) &&
+	char *filter = names_fill(clav_setting("group_filter"), user, dn);
+	Found groups = {.max = FOUND_LIMIT};
+	bool is_complete =
+		filter != NULL && bind_for_search(ld) &&
 		directory_search(ld, clav_setting("group_basedn"), filter,
 						 clav_setting("group_attribute"), &groups);
 
@@ -358,8 +392,10 @@ grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)
 		return CLAV_UNAVAILABLE;
 	if (groups.n == groups.max)
 	{
-		clav_log(CLAV_ERROR, "a user has %d groups or more; group_filter must select those "
-				 "that are roles", groups.max);
+		clav_log(CLAV_ERROR,
+				 "a user has %d groups or more; group_filter must select those "
+				 "that are roles",
+				 groups.max);
 		found_free(&groups);
 		return CLAV_REFUSED;
 	}
@@ -374,8 +410,10 @@ grant_groups(LDAP *ld, const char *user, const char *dn, ClavGrant *grant)
 static bool
 bind_for_search(LDAP *ld)
 {
-	ClavResult	result = !is_set("binddn") ? CLAV_OK :
-		directory_bind(ld, clav_setting("binddn"), bind_password);
+	ClavResult result =
+		!is_set("binddn") ?
+			CLAV_OK :
+			directory_bind(ld, clav_setting("binddn"), bind_password);
 
 	if (result == CLAV_REFUSED)
 		clav_log(CLAV_ERROR, "the directory refuses binddn or its password");

@@ -1,14 +1,14 @@
 /*
  * directory.c
- *	  Connections to LDAP servers.
+ *    Connections to LDAP servers.
  *
  * libldap would read settings of its own from ldap.conf, the environment and
  * the home directory, and one of these could switch off the check of
  * certificates.  So it is told to read none, and all that matters is set here.
  *
- * A server may be broken or hostile.  The size and the number of its messages are
- * bounded.  The error texts that it sends are not logged, because they might repeat a
- * password.
+ * A server may be broken or hostile.  The size and the number of its messages
+ * are bounded.  The error texts that it sends are not logged, because they
+ * might repeat a password.
  */
 #include <signal.h>
 #include <stdlib.h>
@@ -34,11 +34,12 @@ static int64_t timeout_ms;
 static bool search(LDAP *ld, const char *base, int scope, const char *filter,
 				   const char *attribute, Found *found);
 static bool set_options(LDAP *ld);
-static int	limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server,
-							 struct sockaddr *address, struct ldap_conncb *self);
+static int limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server,
+							struct sockaddr *address, struct ldap_conncb *self);
 static void forget_connection(LDAP *ld, Sockbuf *sb, struct ldap_conncb *self);
-static int	receive(LDAP *ld, int id, const char *attribute, Found *found);
-static int	take_entry(LDAP *ld, LDAPMessage *entry, const char *attribute, Found *found);
+static int receive(LDAP *ld, int id, const char *attribute, Found *found);
+static int take_entry(LDAP *ld, LDAPMessage *entry, const char *attribute,
+					  Found *found);
 static bool add_text(Found *found, const char *text, size_t len);
 static bool is_refusal(int rc);
 static void log_failure(LDAP *ld, const char *wish, int rc);
@@ -60,8 +61,8 @@ directory_init(int64_t limit_ms)
 LDAP *
 directory_open(const char *uri)
 {
-	LDAP	   *ld;
-	int			rc = ldap_initialize(&ld, uri);
+	LDAP *ld;
+	int rc = ldap_initialize(&ld, uri);
 
 	if (rc != LDAP_SUCCESS)
 	{
@@ -70,13 +71,18 @@ directory_open(const char *uri)
 	}
 	is_connected = false;
 	rc = set_options(ld) ? ldap_connect(ld) : LDAP_LOCAL_ERROR;
-	if (rc == LDAP_SUCCESS && clav_setting_int("starttls") && !ldap_tls_inplace(ld))
+	if (rc == LDAP_SUCCESS && clav_setting_int("starttls") &&
+		!ldap_tls_inplace(ld))
 		rc = ldap_start_tls_s(ld, NULL, NULL);
 	if (rc == LDAP_SUCCESS)
 		return ld;
 	/* libldap has no name for the errors of TLS */
-	log_failure(ld, is_connected ? "encrypting (the certificate must be for this machine, "
-				"and signed by one in ca_file)" : "connecting", rc);
+	log_failure(ld,
+				is_connected ?
+					"encrypting (the certificate must be for this machine, "
+					"and signed by one in ca_file)" :
+					"connecting",
+				rc);
 	directory_close(ld);
 	return NULL;
 }
@@ -92,8 +98,9 @@ ClavResult
 directory_bind(LDAP *ld, const char *dn, const char *password)
 {
 	/* libldap only reads the password */
-	struct berval secret = {.bv_len = strlen(password),.bv_val = (char *) password};
-	int			rc;
+	struct berval secret = {.bv_len = strlen(password),
+							.bv_val = (char *) password};
+	int rc;
 
 	/* some servers take any password together with an empty name */
 	if (dn[0] == '\0')
@@ -132,17 +139,20 @@ found_free(Found *found)
 }
 
 static bool
-search(LDAP *ld, const char *base, int scope, const char *filter, const char *attribute, Found *found)
+search(LDAP *ld, const char *base, int scope, const char *filter,
+	   const char *attribute, Found *found)
 {
-	char	   *attributes[] = {(char *) (attribute == NULL ? LDAP_NO_ATTRS : attribute), NULL};
-	int			id;
-	int			rc = ldap_search_ext(ld, base, scope, filter, attributes, 0,
-									 NULL, NULL, NULL, found->max, &id);
+	char *attributes[] = {
+		(char *) (attribute == NULL ? LDAP_NO_ATTRS : attribute), NULL};
+	int id;
+	int rc = ldap_search_ext(ld, base, scope, filter, attributes, 0, NULL, NULL,
+							 NULL, found->max, &id);
 
 	found->n = 0;
 	if (rc == LDAP_SUCCESS)
 		rc = receive(ld, id, attribute, found);
-	if (rc == LDAP_SUCCESS || found->n == found->max || (scope == LDAP_SCOPE_BASE && is_refusal(rc)))
+	if (rc == LDAP_SUCCESS || found->n == found->max ||
+		(scope == LDAP_SCOPE_BASE && is_refusal(rc)))
 		return true;
 	log_failure(ld, "search", rc);
 	found_free(found);
@@ -168,9 +178,9 @@ set_options(LDAP *ld)
 	struct timeval timeout = timeval_of(timeout_ms);
 	const struct
 	{
-		int			option;
+		int option;
 		const void *value;
-	}			options[] = {
+	} options[] = {
 		{LDAP_OPT_PROTOCOL_VERSION, &version},
 		{LDAP_OPT_REFERRALS, LDAP_OPT_OFF},
 		{LDAP_OPT_NETWORK_TIMEOUT, &timeout},
@@ -178,14 +188,16 @@ set_options(LDAP *ld)
 		{LDAP_OPT_CONNECT_CB, &on_connection},
 		{LDAP_OPT_X_TLS_REQUIRE_CERT, &check_certificate},
 		{LDAP_OPT_X_TLS_PROTOCOL_MIN, &min_tls},
-		{LDAP_OPT_X_TLS_CACERTFILE, ca_file[0] == '\0' ? SYSTEM_CA_FILE : ca_file},
+		{LDAP_OPT_X_TLS_CACERTFILE,
+		 ca_file[0] == '\0' ? SYSTEM_CA_FILE : ca_file},
 		/* makes the options for TLS valid */
 		{LDAP_OPT_X_TLS_NEWCTX, &is_server},
 	};
 
 	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
 	{
-		if (ldap_set_option(ld, options[i].option, options[i].value) != LDAP_OPT_SUCCESS)
+		if (ldap_set_option(ld, options[i].option, options[i].value) !=
+			LDAP_OPT_SUCCESS)
 			return false;
 	}
 	return true;
@@ -197,17 +209,18 @@ set_options(LDAP *ld)
  * for the rest.  The timeouts of the socket end that.
  */
 static int
-limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server, struct sockaddr *address,
-				 struct ldap_conncb *self)
+limit_connection(LDAP *ld, Sockbuf *sb, LDAPURLDesc *server,
+				 struct sockaddr *address, struct ldap_conncb *self)
 {
-	ber_len_t	max_bytes = MAX_MESSAGE_BYTES;
+	ber_len_t max_bytes = MAX_MESSAGE_BYTES;
 	struct timeval timeout = timeval_of(timeout_ms);
 	ber_socket_t fd;
 
 	is_connected = true;
 	if (ber_sockbuf_ctrl(sb, LBER_SB_OPT_SET_MAX_INCOMING, &max_bytes) == 1 &&
 		ber_sockbuf_ctrl(sb, LBER_SB_OPT_GET_FD, &fd) == 1 &&
-		setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) == 0 &&
+		setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) ==
+			0 &&
 		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) == 0)
 		return 0;
 	return -1;
@@ -226,21 +239,22 @@ forget_connection(LDAP *ld, Sockbuf *sb, struct ldap_conncb *self)
 static int
 receive(LDAP *ld, int id, const char *attribute, Found *found)
 {
-	int64_t		end_ms = clock_now_ms() + timeout_ms;
+	int64_t end_ms = clock_now_ms() + timeout_ms;
 
 	for (int i = 0; i < MAX_MESSAGES && found->n < found->max; i++)
 	{
-		int64_t		left_ms = end_ms - clock_now_ms();
+		int64_t left_ms = end_ms - clock_now_ms();
 		struct timeval timeout = timeval_of(left_ms < 0 ? 0 : left_ms);
 		LDAPMessage *message = NULL;
-		int			type = ldap_result(ld, id, LDAP_MSG_ONE, &timeout, &message);
-		int			result = LDAP_SUCCESS;
-		int			rc = LDAP_SUCCESS;
+		int type = ldap_result(ld, id, LDAP_MSG_ONE, &timeout, &message);
+		int result = LDAP_SUCCESS;
+		int rc = LDAP_SUCCESS;
 
 		if (type <= 0)
 			return type == 0 ? LDAP_TIMEOUT : LDAP_SERVER_DOWN;
 		if (type == LDAP_RES_SEARCH_RESULT)
-			rc = ldap_parse_result(ld, message, &result, NULL, NULL, NULL, NULL, 0);
+			rc = ldap_parse_result(ld, message, &result, NULL, NULL, NULL, NULL,
+								   0);
 		else if (type == LDAP_RES_SEARCH_ENTRY)
 			rc = take_entry(ld, message, attribute, found);
 		/* other messages name other servers, which are not asked */
@@ -259,11 +273,11 @@ static int
 take_entry(LDAP *ld, LDAPMessage *entry, const char *attribute, Found *found)
 {
 	struct berval **values;
-	bool		is_valid = true;
+	bool is_valid = true;
 
 	if (attribute == NULL)
 	{
-		char	   *dn = ldap_get_dn(ld, entry);
+		char *dn = ldap_get_dn(ld, entry);
 
 		is_valid = dn != NULL && add_text(found, dn, strlen(dn));
 		ldap_memfree(dn);
@@ -282,7 +296,8 @@ add_text(Found *found, const char *text, size_t len)
 {
 	if (len == 0 || memchr(text, '\0', len) != NULL)
 		return false;
-	if (found->n < found->max && (found->texts[found->n] = strndup(text, len)) != NULL)
+	if (found->n < found->max &&
+		(found->texts[found->n] = strndup(text, len)) != NULL)
 		found->n++;
 	return true;
 }
@@ -297,12 +312,13 @@ is_refusal(int rc)
 	switch (rc)
 	{
 		case LDAP_INVALID_CREDENTIALS:
-		case LDAP_INAPPROPRIATE_AUTH:	/* the entry has no password */
+		case LDAP_INAPPROPRIATE_AUTH: /* the entry has no password */
 		case LDAP_NO_SUCH_OBJECT:
 		case LDAP_INVALID_DN_SYNTAX:
 		case LDAP_INSUFFICIENT_ACCESS:
 		case LDAP_CONSTRAINT_VIOLATION: /* some servers: too many attempts */
-		case LDAP_UNWILLING_TO_PERFORM: /* some servers: the account is locked */
+		case LDAP_UNWILLING_TO_PERFORM: /* some servers: the account is locked
+										 */
 			return true;
 		default:
 			return false;
@@ -312,7 +328,7 @@ is_refusal(int rc)
 static void
 log_failure(LDAP *ld, const char *wish, int rc)
 {
-	char	   *uri = NULL;
+	char *uri = NULL;
 
 	ldap_get_option(ld, LDAP_OPT_URI, &uri);
 	clav_log(CLAV_ERROR, "%s: %s failed: %s", uri == NULL ? "" : uri, wish,
@@ -323,5 +339,5 @@ log_failure(LDAP *ld, const char *wish, int rc)
 static struct timeval
 timeval_of(int64_t ms)
 {
-	return (struct timeval) {.tv_sec = ms / 1000,.tv_usec = ms % 1000 * 1000};
+	return (struct timeval) {.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 }

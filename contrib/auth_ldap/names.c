@@ -1,13 +1,14 @@
 /*
  * names.c
- *	  User names as parts of LDAP names and filters.
+ *    User names as parts of LDAP names and filters.
  *
  * A user name comes from the client.  Unescaped, the name "*" would match each
  * entry, and "x,ou=admins" would name an entry in another part of the
  * directory.
  *
- * In distinguished names (RFC 4514) and in filters (RFC 4515) a backslash and two
- * hexadecimal digits stand for any byte.  So one way of escaping is right for both.
+ * In distinguished names (RFC 4514) and in filters (RFC 4515) a backslash and
+ * two hexadecimal digits stand for any byte.  So one way of escaping is right
+ * for both.
  */
 #include <stdbool.h>
 #include <stdio.h>
@@ -19,7 +20,8 @@
 #include "names.h"
 
 /* ASCII characters that mean nothing special in a name or a filter */
-#define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
+#define PLAIN \
+	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
 
 static void put_escaped(FILE *out, const char *text);
 
@@ -30,10 +32,10 @@ static void put_escaped(FILE *out, const char *text);
 char *
 names_fill(const char *template, const char *username, const char *dn)
 {
-	char	   *text = NULL;
-	size_t		len;
-	FILE	   *out = open_memstream(&text, &len);
-	bool		is_whole;
+	char *text = NULL;
+	size_t len;
+	FILE *out = open_memstream(&text, &len);
+	bool is_whole;
 
 	if (out == NULL)
 		return NULL;
@@ -50,7 +52,7 @@ names_fill(const char *template, const char *username, const char *dn)
 			template += strlen("$dn");
 		}
 		else
-			putc(*template++, out);
+			putc(*template ++, out);
 	}
 	is_whole = !ferror(out);
 	if (fclose(out) == 0 && is_whole)
@@ -62,21 +64,25 @@ names_fill(const char *template, const char *username, const char *dn)
 char *
 names_first_value(const char *dn)
 {
-	LDAPDN		parts = NULL;
-	char	   *text = NULL;
+	LDAPDN parts = NULL;
+	char *text = NULL;
 
-	if (ldap_str2dn(dn, &parts, LDAP_DN_FORMAT_LDAPV3) == LDAP_SUCCESS && parts != NULL)
+	if (ldap_str2dn(dn, &parts, LDAP_DN_FORMAT_LDAPV3) == LDAP_SUCCESS &&
+		parts != NULL)
 	{
 		const struct berval *value = &parts[0][0]->la_value;
 
-		if (value->bv_len > 0 && memchr(value->bv_val, '\0', value->bv_len) == NULL)
+		if (value->bv_len > 0 &&
+			memchr(value->bv_val, '\0', value->bv_len) == NULL)
 			text = strndup(value->bv_val, value->bv_len);
 	}
 	ldap_dnfree(parts);
 	return text;
 }
 
-/* Bytes beyond ASCII belong to characters of UTF-8, which mean nothing special. */
+/*
+ * Bytes beyond ASCII belong to characters of UTF-8, which mean nothing special.
+ */
 static void
 put_escaped(FILE *out, const char *text)
 {

@@ -1,6 +1,6 @@
 /*
  * auth_pam.c
- *	  Authentication method: PAM checks the password and the account.
+ *    Authentication method: PAM checks the password and the account.
  *
  * The modules of the PAM service run inside this process.  If one of them
  * hangs, nothing here can stop it; the server kills the process after its time
@@ -21,16 +21,17 @@
 
 static const ClavSetting settings[] = {
 	{"service", CLAV_STRING, "claviger", "Name of the PAM service."},
-	{"confdir", CLAV_FILE, "", "Directory with the file of the service; default: the system's."},
-	{"role", CLAV_STRING, "", "Roles of all users, separated by commas; default: as stored."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{"confdir", CLAV_FILE, "",
+	 "Directory with the file of the service; default: the system's."},
+	{"role", CLAV_STRING, "",
+	 "Roles of all users, separated by commas; default: as stored."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
 static pam_handle_t *begin(const char *user, const char *password);
-static int	converse(int n, const struct pam_message **prompts,
-				   struct pam_response **responses, void *password);
+static int converse(int n, const struct pam_message **prompts,
+					struct pam_response **responses, void *password);
 static void ignore_delay(int result, unsigned usec, void *password);
-static int	check(pam_handle_t *pam, const char *address);
+static int check(pam_handle_t *pam, const char *address);
 static ClavResult result_of(pam_handle_t *pam, int rc);
 static bool grant_user(pam_handle_t *pam, ClavGrant *grant);
 
@@ -52,8 +53,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	const char *user = clav_login_user(login);
 	const char *password = clav_login_password(login);
 	pam_handle_t *pam;
-	ClavResult	result;
-	int			rc;
+	ClavResult result;
+	int rc;
 
 	if (user[0] == '\0' || strlen(user) > MAX_USER_BYTES)
 		return CLAV_NOT_MINE;
@@ -72,8 +73,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	return result;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_pam",
 	.text = "PAM checks the password and the account.",
@@ -88,10 +88,11 @@ begin(const char *user, const char *password)
 {
 	const char *service = clav_setting("service");
 	const char *confdir = clav_setting("confdir");
-	struct pam_conv conversation = {.conv = converse,.appdata_ptr = (void *) password};
+	struct pam_conv conversation = {.conv = converse,
+									.appdata_ptr = (void *) password};
 	pam_handle_t *pam = NULL;
-	int			rc = pam_start_confdir(service, user, &conversation,
-									   confdir[0] == '\0' ? NULL : confdir, &pam);
+	int rc = pam_start_confdir(service, user, &conversation,
+							   confdir[0] == '\0' ? NULL : confdir, &pam);
 
 	if (rc == PAM_SUCCESS)
 		return pam;
@@ -107,8 +108,8 @@ begin(const char *user, const char *password)
  * failure.
  */
 static int
-converse(int n, const struct pam_message **prompts, struct pam_response **responses,
-	   void *password)
+converse(int n, const struct pam_message **prompts,
+		 struct pam_response **responses, void *password)
 {
 	if (n <= 0 || n > PAM_MAX_NUM_MSG)
 		return PAM_CONV_ERR;
@@ -129,7 +130,7 @@ converse(int n, const struct pam_message **prompts, struct pam_response **respon
 static int
 check(pam_handle_t *pam, const char *address)
 {
-	int			rc = PAM_SUCCESS;
+	int rc = PAM_SUCCESS;
 
 	/* without PAM_RHOST, PAM modules take the client for a local one */
 	if (strcmp(address, "local") != 0)
@@ -170,21 +171,22 @@ result_of(pam_handle_t *pam, int rc)
 		case PAM_AUTHTOK_EXPIRED:
 			return CLAV_REFUSED;
 		default:
-			clav_log(CLAV_ERROR, "PAM cannot check a login: %s", pam_strerror(pam, rc));
+			clav_log(CLAV_ERROR, "PAM cannot check a login: %s",
+					 pam_strerror(pam, rc));
 			return CLAV_UNAVAILABLE;
 	}
 }
 
 /*
  * PAM modules may replace the name that the client gave by the one of the
- * account.  Many do not, although their directory ignores case.  So the system's
- * user database has the last word, if it knows the account.
+ * account.  Many do not, although their directory ignores case.  So the
+ * system's user database has the last word, if it knows the account.
  */
 static bool
 grant_user(pam_handle_t *pam, ClavGrant *grant)
 {
 	const void *user = NULL;
-	int			rc = pam_get_item(pam, PAM_USER, &user);
+	int rc = pam_get_item(pam, PAM_USER, &user);
 	const char *roles = clav_setting("role");
 	const struct passwd *account;
 
@@ -198,7 +200,8 @@ grant_user(pam_handle_t *pam, ClavGrant *grant)
 		user = account->pw_name;
 	else if (errno != 0 && errno != ENOENT && errno != ESRCH)
 	{
-		clav_log(CLAV_ERROR, "the system's user database fails: %s", strerror(errno));
+		clav_log(CLAV_ERROR, "the system's user database fails: %s",
+				 strerror(errno));
 		return false;
 	}
 	if (roles[0] == '\0')

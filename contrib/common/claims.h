@@ -1,6 +1,6 @@
 /*
  * claviger/claims.h
- *	  What JSON says about a user.  Needs -ljansson.
+ *    What JSON says about a user.  Needs -ljansson.
  *
  * The server refuses names that are too long.
  */
@@ -34,31 +34,34 @@ claim_user(const json_t *value)
 static inline bool
 claim_time(const json_t *value, int64_t *time_s)
 {
-	double		seconds = json_number_value(value);
+	double seconds = json_number_value(value);
 
-	if (!json_is_number(value) || !(seconds >= 0 && seconds <= (double) CLAIM_MAX_TIME))
+	if (!json_is_number(value) ||
+		!(seconds >= 0 && seconds <= (double) CLAIM_MAX_TIME))
 		return false;
 	*time_s = (int64_t) seconds;
 	return true;
 }
 
 /*
- * Give the user the roles of an array of strings, or of one string.  That string is split at
- * each of the separators; with "" it is one name.  Only names with the prefix count, and they
- * lose it.  NULL and null are no roles.  Returns false if the value is anything else.
+ * Give the user the roles of an array of strings, or of one string.  That
+ * string is split at each of the separators; with "" it is one name.  Only
+ * names with the prefix count, and they lose it.  NULL and null are no roles.
+ * Returns false if the value is anything else.
  */
 static inline bool
-claim_roles(const json_t *value, const char *separators, const char *prefix, ClavGrant *grant)
+claim_roles(const json_t *value, const char *separators, const char *prefix,
+			ClavGrant *grant)
 {
-	size_t		i;
-	json_t	   *role;
+	size_t i;
+	json_t *role;
 
 	if (json_is_string(value))
 	{
 		roles_give_all(grant, json_string_value(value), separators, prefix);
 		return true;
 	}
-	json_array_foreach(value, i, role)
+	json_array_foreach (value, i, role)
 	{
 		if (!json_is_string(role))
 			return false;
@@ -67,4 +70,4 @@ claim_roles(const json_t *value, const char *separators, const char *prefix, Cla
 	return value == NULL || json_is_null(value) || json_is_array(value);
 }
 
-#endif							/* CLAVIGER_CLAIMS_H */
+#endif /* CLAVIGER_CLAIMS_H */

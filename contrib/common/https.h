@@ -1,9 +1,9 @@
 /*
  * claviger/https.h
- *	  One request to a web service, bounded in time and size.  Needs -lcurl.
+ *    One request to a web service, bounded in time and size.  Needs -lcurl.
  *
- * The connection stays open for the next request, so that most requests need no TLS
- * handshake.  Only one file of a module includes this header.
+ * The connection stays open for the next request, so that most requests need no
+ * TLS handshake.  Only one file of a module includes this header.
  */
 #ifndef CLAVIGER_HTTPS_H
 #define CLAVIGER_HTTPS_H
@@ -19,28 +19,28 @@
 typedef struct HttpsRequest
 {
 	const char *url;
-	const char *json;			/* body of a POST; NULL: GET */
-	const char *bearer_token;	/* for the header Authorization; NULL: none */
-	const char *ca_file;		/* "": the authorities that the system trusts */
-	const char *cert_file;		/* to show to the service */
+	const char *json;		  /* body of a POST; NULL: GET */
+	const char *bearer_token; /* for the header Authorization; NULL: none */
+	const char *ca_file;	  /* "": the authorities that the system trusts */
+	const char *cert_file;	  /* to show to the service */
 	const char *key_file;
-	int64_t		timeout_ms;		/* for the request as a whole */
-	size_t		max_bytes;		/* of the response's body */
+	int64_t timeout_ms; /* for the request as a whole */
+	size_t max_bytes;	/* of the response's body */
 } HttpsRequest;
 
 typedef struct HttpsResponse
 {
-	long		status;
-	char	   *text;			/* ends with a zero byte; the caller frees it */
-	size_t		text_bytes;
+	long status;
+	char *text; /* ends with a zero byte; the caller frees it */
+	size_t text_bytes;
 } HttpsResponse;
 
 /* the response so far */
 typedef struct HttpsReceiver
 {
 	HttpsResponse *response;
-	size_t		max_bytes;
-	bool		is_too_long;
+	size_t max_bytes;
+	bool is_too_long;
 } HttpsReceiver;
 
 /* The same handle each time: it keeps the connection.  NULL: no memory. */
@@ -55,9 +55,10 @@ https_handle(void)
 }
 
 static inline bool
-https_set_options(CURL *curl, const HttpsRequest *request, const struct curl_slist *headers)
+https_set_options(CURL *curl, const HttpsRequest *request,
+				  const struct curl_slist *headers)
 {
-	CURLcode	error = CURLE_OK;
+	CURLcode error = CURLE_OK;
 
 #define SET(option, value) \
 	(error = error != CURLE_OK ? error : curl_easy_setopt(curl, option, value))
@@ -95,14 +96,17 @@ https_set_options(CURL *curl, const HttpsRequest *request, const struct curl_sli
 	return error == CURLE_OK;
 }
 
-/* Called by curl with each piece of the body.  Another result than size * n is an error. */
+/*
+ * Called by curl with each piece of the body.  Another result than size * n is
+ * an error.
+ */
 static inline size_t
 https_receive(char *data, size_t size, size_t n, void *context)
 {
 	HttpsReceiver *receiver = context;
 	HttpsResponse *response = receiver->response;
-	size_t		bytes = size * n;
-	char	   *text;
+	size_t bytes = size * n;
+	char *text;
 
 	if (bytes > receiver->max_bytes - response->text_bytes)
 	{
@@ -128,28 +132,33 @@ https_receive(char *data, size_t size, size_t n, void *context)
 static inline bool
 https_request(const HttpsRequest *request, HttpsResponse *response)
 {
-	CURL	   *curl = https_handle();
-	struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
-	char		detail[CURL_ERROR_SIZE] = "";
-	HttpsReceiver receiver = {.response = response,.max_bytes = request->max_bytes};
-	CURLcode	error = CURLE_FAILED_INIT;
+	CURL *curl = https_handle();
+	struct curl_slist *headers =
+		curl_slist_append(NULL, "Content-Type: application/json");
+	char detail[CURL_ERROR_SIZE] = "";
+	HttpsReceiver receiver = {.response = response,
+							  .max_bytes = request->max_bytes};
+	CURLcode error = CURLE_FAILED_INIT;
 
 	*response = (HttpsResponse) {.text = calloc(1, 1)};
 	if (curl != NULL && headers != NULL && response->text != NULL &&
 		https_set_options(curl, request, headers) &&
 		curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail) == CURLE_OK &&
-		curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, https_receive) == CURLE_OK &&
+		curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, https_receive) ==
+			CURLE_OK &&
 		curl_easy_setopt(curl, CURLOPT_WRITEDATA, &receiver) == CURLE_OK)
 		error = curl_easy_perform(curl);
 	if (error == CURLE_OK)
-		error = curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &response->status);
+		error =
+			curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &response->status);
 	if (curl != NULL)
-		curl_easy_reset(curl);	/* it points to this function's variables */
+		curl_easy_reset(curl); /* it points to this function's variables */
 	curl_slist_free_all(headers);
 	if (error == CURLE_OK)
 		return true;
 	if (receiver.is_too_long)
-		clav_log(CLAV_WARNING, "the service's response is longer than %zu bytes",
+		clav_log(CLAV_WARNING,
+				 "the service's response is longer than %zu bytes",
 				 request->max_bytes);
 	else
 		clav_log(CLAV_WARNING, "the service does not respond: %s",
@@ -159,4 +168,4 @@ https_request(const HttpsRequest *request, HttpsResponse *response)
 	return false;
 }
 
-#endif							/* CLAVIGER_HTTPS_H */
+#endif /* CLAVIGER_HTTPS_H */

@@ -1,6 +1,6 @@
 /*
  * claviger/roles.h
- *	  Roles by the names that a service has for them.
+ *    Roles by the names that a service has for them.
  */
 #ifndef CLAVIGER_ROLES_H
 #define CLAVIGER_ROLES_H
@@ -20,10 +20,11 @@ roles_give(ClavGrant *grant, const char *name, const char *prefix)
 
 /* The same for each name of a text such as "reader,writer". */
 static inline void
-roles_give_all(ClavGrant *grant, const char *text, const char *separator, const char *prefix)
+roles_give_all(ClavGrant *grant, const char *text, const char *separator,
+			   const char *prefix)
 {
-	char	   *names = strdup(text);
-	char	   *rest = names;
+	char *names = strdup(text);
+	char *rest = names;
 
 	/* without memory this login fails, and the process with it */
 	if (names == NULL)
@@ -33,4 +34,4 @@ roles_give_all(ClavGrant *grant, const char *text, const char *separator, const 
 	free(names);
 }
 
-#endif							/* CLAVIGER_ROLES_H */
+#endif /* CLAVIGER_ROLES_H */

@@ -1,6 +1,6 @@
 /*
  * example.c
- *	  A module to begin with: guests with one common password.
+ *    A module to begin with: guests with one common password.
  *
  * A user whose name begins with "guest-" may log in with the password in a
  * file.  A guest gets the role that the setting `role` names.  doc/extending.md
@@ -18,22 +18,21 @@
 static char password[256];
 
 static const ClavSetting settings[] = {
-	{"password_file", CLAV_FILE, NULL, "File whose first line is the password of all guests."},
+	{"password_file", CLAV_FILE, NULL,
+	 "File whose first line is the password of all guests."},
 	{"role", CLAV_STRING, "guest", "Role that guests get."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{NULL, CLAV_STRING, NULL, NULL}};
 
-static const ClavMetric metrics[] = {
-	{"guests_total", "Logins of guests."},
-	{NULL, NULL}
-};
+static const ClavMetric metrics[] = {{"guests_total", "Logins of guests."},
+									 {NULL, NULL}};
 
 /* Read the common password from the first line of password_file. */
 static bool
 start(void)
 {
-	FILE	   *file = fopen(clav_setting("password_file"), "re");
-	bool		is_read = file != NULL && fgets(password, sizeof(password), file) != NULL;
+	FILE *file = fopen(clav_setting("password_file"), "re");
+	bool is_read =
+		file != NULL && fgets(password, sizeof(password), file) != NULL;
 
 	if (file != NULL)
 		fclose(file);
@@ -63,8 +62,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	return CLAV_OK;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "example",
 	.text = "Guests with one common password.",

@@ -1,6 +1,6 @@
 /*
  * dictionary.c
- *	  The passwords that nobody may have.
+ *    The passwords that nobody may have.
  *
  * Lists of leaked passwords have many millions of lines.  So memory holds a
  * number of 64 bits for each line instead of the line, and the numbers are
@@ -27,14 +27,14 @@ static size_t nwords;
 
 static const char *read_words(FILE *file);
 static uint64_t number_of(const wchar_t *word);
-static int	compare_numbers(const void *a, const void *b);
+static int compare_numbers(const void *a, const void *b);
 
 /* Read and sort the forbidden passwords.  An empty file is an error. */
 bool
 dictionary_load(const char *path)
 {
 	struct stat status;
-	FILE	   *file = NULL;
+	FILE *file = NULL;
 	const char *fault = NULL;
 
 	/* opening a pipe would wait for a writer */
@@ -60,19 +60,19 @@ dictionary_load(const char *path)
 bool
 dictionary_has(const wchar_t *word)
 {
-	uint64_t	number = number_of(word);
+	uint64_t number = number_of(word);
 
-	return nwords > 0 &&
-		bsearch(&number, words, nwords, sizeof(*words), compare_numbers) != NULL;
+	return nwords > 0 && bsearch(&number, words, nwords, sizeof(*words),
+								 compare_numbers) != NULL;
 }
 
 /* Returns what went wrong, or NULL. */
 static const char *
 read_words(FILE *file)
 {
-	char		line[TEXT_MAX_CHARS * 4 + 2];
-	Chars		word;
-	size_t		room = 0;
+	char line[TEXT_MAX_CHARS * 4 + 2];
+	Chars word;
+	size_t room = 0;
 
 	/* a longer line becomes several words, which do no harm */
 	while (fgets(line, sizeof(line), file) != NULL)
@@ -82,7 +82,7 @@ read_words(FILE *file)
 			continue;
 		if (nwords == room)
 		{
-			uint64_t   *more;
+			uint64_t *more;
 
 			room = room == 0 ? FIRST_ROOM : 2 * room;
 			more = reallocarray(words, room, sizeof(*words));
@@ -101,7 +101,7 @@ read_words(FILE *file)
 static uint64_t
 number_of(const wchar_t *word)
 {
-	uint64_t	number = UINT64_C(14695981039346656037);
+	uint64_t number = UINT64_C(14695981039346656037);
 
 	for (; *word != L'\0'; word++)
 		number = (number ^ (uint64_t) *word) * UINT64_C(1099511628211);
@@ -111,8 +111,8 @@ number_of(const wchar_t *word)
 static int
 compare_numbers(const void *a, const void *b)
 {
-	uint64_t	x = *(const uint64_t *) a;
-	uint64_t	y = *(const uint64_t *) b;
+	uint64_t x = *(const uint64_t *) a;
+	uint64_t y = *(const uint64_t *) b;
 
 	return (x > y) - (x < y);
 }

@@ -1,6 +1,6 @@
 /*
  * dictionary.h
- *	  The passwords that nobody may have.
+ *    The passwords that nobody may have.
  */
 #ifndef PASSWORD_POLICY_DICTIONARY_H
 #define PASSWORD_POLICY_DICTIONARY_H
@@ -14,4 +14,4 @@ extern bool dictionary_load(const char *path);
 /* word is in lower case.  Without a file, nothing is in the dictionary. */
 extern bool dictionary_has(const wchar_t *word);
 
-#endif							/* PASSWORD_POLICY_DICTIONARY_H */
+#endif /* PASSWORD_POLICY_DICTIONARY_H */

@@ -1,6 +1,6 @@
 /*
  * password_policy.c
- *	  Refuses new passwords that are easy to guess.
+ *    Refuses new passwords that are easy to guess.
  *
  * The client learns all that is wrong with its password in one sentence, which
  * begins "the password must" and never shows the password.
@@ -25,23 +25,25 @@
 #define MAX_CRACKLIB_NAME_BYTES 255
 #define NCLASSES 4
 
-static char demands[1024];		/* the missed requirements, for the client */
+static char demands[1024]; /* the missed requirements, for the client */
 
 static const ClavSetting settings[] = {
 	{"min_length", CLAV_INT, "12", "How many characters a password must have.",
-	1, TEXT_MAX_CHARS},
-	{"min_classes", CLAV_INT, "0", "How many kinds of characters a password must have: lower-case "
-	"letters, upper-case letters, digits, others.", 0, NCLASSES},
-	{"dictionary", CLAV_FILE, "", "File with a forbidden password on each line."},
+	 1, TEXT_MAX_CHARS},
+	{"min_classes", CLAV_INT, "0",
+	 "How many kinds of characters a password must have: lower-case "
+	 "letters, upper-case letters, digits, others.",
+	 0, NCLASSES},
+	{"dictionary", CLAV_FILE, "",
+	 "File with a forbidden password on each line."},
 	{"cracklib", CLAV_BOOL, "off", "Ask cracklib, too."},
 	{"cracklib_dictionary", CLAV_STRING, "/var/cache/cracklib/cracklib_dict",
-	"Dictionary of cracklib, without .pwd at its end."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	 "Dictionary of cracklib, without .pwd at its end."},
+	{NULL, CLAV_STRING, NULL, NULL}};
 
-static void demand(const char *format,...)
-			__attribute__((format(printf, 1, 2)));
-static int	count_classes(const wchar_t *text);
+static void demand(const char *format, ...)
+	__attribute__((format(printf, 1, 2)));
+static int count_classes(const wchar_t *text);
 static bool has_name(const wchar_t *password, const char *user);
 static const char *ask_cracklib(const char *password, const char *user);
 static bool cracklib_works(void);
@@ -50,9 +52,9 @@ static bool
 start(void)
 {
 	return text_init() &&
-		(clav_setting("dictionary")[0] == '\0' ||
-		 dictionary_load(clav_setting("dictionary"))) &&
-		(!clav_setting_int("cracklib") || cracklib_works());
+		   (clav_setting("dictionary")[0] == '\0' ||
+			dictionary_load(clav_setting("dictionary"))) &&
+		   (!clav_setting_int("cracklib") || cracklib_works());
 }
 
 /*
@@ -64,10 +66,10 @@ check_password(const ClavLogin *wish)
 {
 	const char *text = clav_login_password(wish);
 	const char *user = clav_login_user(wish);
-	int			min_length = (int) clav_setting_int("min_length");
-	int			min_classes = (int) clav_setting_int("min_classes");
-	Chars		password;
-	size_t		length = text_decode(text, password);
+	int min_length = (int) clav_setting_int("min_length");
+	int min_classes = (int) clav_setting_int("min_classes");
+	Chars password;
+	size_t length = text_decode(text, password);
 	const char *reason = NULL;
 
 	demands[0] = '\0';
@@ -76,8 +78,10 @@ check_password(const ClavLogin *wish)
 	if (length > TEXT_MAX_CHARS)
 		demand("have at most %d characters", TEXT_MAX_CHARS);
 	if (count_classes(password) < min_classes)
-		demand("have characters of %d of these kinds: lower-case letters, upper-case letters, "
-			   "digits, others", min_classes);
+		demand(
+			"have characters of %d of these kinds: lower-case letters, upper-case letters, "
+			"digits, others",
+			min_classes);
 	text_to_lower(password);
 	if (has_name(password, user))
 		demand("not contain the name of the user");
@@ -99,13 +103,14 @@ check_password(const ClavLogin *wish)
 
 /* Add to the sentence for the client. */
 static void
-demand(const char *format,...)
+demand(const char *format, ...)
 {
-	size_t		used = strlen(demands);
-	va_list		args;
+	size_t used = strlen(demands);
+	va_list args;
 
 	if (used > 0)
-		used += (size_t) snprintf(demands + used, sizeof(demands) - used, ", and ");
+		used +=
+			(size_t) snprintf(demands + used, sizeof(demands) - used, ", and ");
 	va_start(args, format);
 	vsnprintf(demands + used, sizeof(demands) - used, format, args);
 	va_end(args);
@@ -115,11 +120,11 @@ demand(const char *format,...)
 static int
 count_classes(const wchar_t *text)
 {
-	bool		has[NCLASSES] = {false};
+	bool has[NCLASSES] = {false};
 
 	for (; *text != L'\0'; text++)
 	{
-		wint_t		c = (wint_t) *text;
+		wint_t c = (wint_t) *text;
 
 		has[iswlower(c) ? 0 : iswupper(c) ? 1 : iswdigit(c) ? 2 : 3] = true;
 	}
@@ -130,7 +135,7 @@ count_classes(const wchar_t *text)
 static bool
 has_name(const wchar_t *password, const char *user)
 {
-	Chars		name;
+	Chars name;
 
 	if (text_decode(user, name) < MIN_NAME_CHARS)
 		return false;
@@ -144,10 +149,11 @@ has_name(const wchar_t *password, const char *user)
 static const char *
 ask_cracklib(const char *password, const char *user)
 {
-	char		name[MAX_CRACKLIB_NAME_BYTES + 1];
+	char name[MAX_CRACKLIB_NAME_BYTES + 1];
 
 	snprintf(name, sizeof(name), "%s", user);
-	return FascistCheckUser(password, clav_setting("cracklib_dictionary"), name, NULL);
+	return FascistCheckUser(password, clav_setting("cracklib_dictionary"), name,
+							NULL);
 }
 
 /*
@@ -166,13 +172,14 @@ cracklib_works(void)
 	return false;
 }
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "password_policy",
 	.text = "Refuses new passwords that are easy to guess.",
 	.settings = settings,
-	/* passwords change rarely, and a large dictionary should be in memory once */
+	/*
+	 * passwords change rarely, and a large dictionary should be in memory once
+	 */
 	.max_processes = 1,
 	.start = start,
 	.check_password = check_password,

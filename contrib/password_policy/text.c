@@ -1,6 +1,6 @@
 /*
  * text.c
- *	  Passwords and names as characters.
+ *    Passwords and names as characters.
  */
 /* system */
 #include <locale.h>
@@ -16,7 +16,7 @@
 bool
 text_init(void)
 {
-	locale_t	utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t) 0);
+	locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t) 0);
 
 	if (utf8 == (locale_t) 0)
 	{
@@ -35,12 +35,12 @@ size_t
 text_decode(const char *text, Chars out)
 {
 	const char *end = text + strlen(text);
-	mbstate_t	state = {0};
-	size_t		n = 0;
+	mbstate_t state = {0};
+	size_t n = 0;
 
 	while (text < end && n <= TEXT_MAX_CHARS)
 	{
-		size_t		bytes = mbrtowc(&out[n], text, (size_t) (end - text), &state);
+		size_t bytes = mbrtowc(&out[n], text, (size_t) (end - text), &state);
 
 		/* (size_t) -1 or -2: this is no UTF-8 */
 		if (bytes > (size_t) (end - text))

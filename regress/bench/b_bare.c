@@ -1,12 +1,12 @@
 /*
  * b_bare.c
- *	  A gRPC server that does no work: the limit of Claviger's architecture.
+ *    A gRPC server that does no work: the limit of Claviger's architecture.
  *
- *	b_bare PORT
+ *  b_bare PORT
  *
- * Like Claviger, it forks for each connection, waits with epoll, and lets nghttp2
- * read and write the frames.  It looks at no request.  Each login gets the same
- * token, and each other call the same key with a value of 256 bytes.
+ * Like Claviger, it forks for each connection, waits with epoll, and lets
+ * nghttp2 read and write the frames.  It looks at no request.  Each login gets
+ * the same token, and each other call the same key with a value of 256 bytes.
  */
 #include "server.h"
 
@@ -33,8 +33,8 @@
 
 typedef struct Answer
 {
-	size_t		len;
-	uint8_t		bytes[512];
+	size_t len;
+	uint8_t bytes[512];
 } Answer;
 
 static Answer login_response;
@@ -46,20 +46,18 @@ static void make_responses(void);
 static void pack(const ProtobufCMessage *message, Answer *answer);
 static nghttp2_session *create_session(void);
 static void serve(int fd, nghttp2_session *h2);
-static int	on_header(nghttp2_session *h2, const nghttp2_frame *frame,
-					  const uint8_t *name, size_t name_len,
-					  const uint8_t *value, size_t value_len, uint8_t flags,
-					  void *arg);
-static int	on_frame(nghttp2_session *h2, const nghttp2_frame *frame,
-					 void *arg);
+static int on_header(nghttp2_session *h2, const nghttp2_frame *frame,
+					 const uint8_t *name, size_t name_len, const uint8_t *value,
+					 size_t value_len, uint8_t flags, void *arg);
+static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg);
 static ssize_t read_response(nghttp2_session *h2, int32_t id, uint8_t *out,
-						   size_t size, uint32_t *flags,
-						   nghttp2_data_source *source, void *arg);
+							 size_t size, uint32_t *flags,
+							 nghttp2_data_source *source, void *arg);
 
 int
 main(int argc, char **argv)
 {
-	int			listener = socket(AF_INET, SOCK_STREAM, 0);
+	int listener = socket(AF_INET, SOCK_STREAM, 0);
 	struct sockaddr_in address = {
 		.sin_family = AF_INET,
 		.sin_port = htons(argc == 2 ? (uint16_t) atoi(argv[1]) : 0),
@@ -68,7 +66,8 @@ main(int argc, char **argv)
 
 	if (address.sin_port == 0)
 		elog_fatal("usage: b_bare PORT");
-	if (setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int) {1}, sizeof(int)) != 0 ||
+	if (setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int) {1},
+				   sizeof(int)) != 0 ||
 		bind(listener, (struct sockaddr *) &address, sizeof(address)) != 0 ||
 		listen(listener, SOMAXCONN) != 0)
 		elog_fatal("could not listen: %s", strerror(errno));
@@ -76,7 +75,7 @@ main(int argc, char **argv)
 	make_responses();
 	for (;;)
 	{
-		int			fd = accept(listener, NULL, NULL);
+		int fd = accept(listener, NULL, NULL);
 
 		if (fd >= 0 && fork() == 0)
 		{
@@ -92,7 +91,8 @@ make_responses(void)
 {
 	static uint8_t value[256];
 	Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-	Etcdserverpb__AuthenticateResponse login = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
+	Etcdserverpb__AuthenticateResponse login =
+		ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
 	Etcdserverpb__RangeResponse range = ETCDSERVERPB__RANGE_RESPONSE__INIT;
 	Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
@@ -112,9 +112,10 @@ make_responses(void)
 static void
 pack(const ProtobufCMessage *message, Answer *answer)
 {
-	size_t		len = protobuf_c_message_pack(message, answer->bytes + PREFIX_BYTES);
+	size_t len = protobuf_c_message_pack(message, answer->bytes + PREFIX_BYTES);
 
-	memcpy(answer->bytes + 1, &(uint32_t) {htonl((uint32_t) len)}, sizeof(uint32_t));
+	memcpy(answer->bytes + 1, &(uint32_t) {htonl((uint32_t) len)},
+		   sizeof(uint32_t));
 	answer->len = PREFIX_BYTES + len;
 }
 
@@ -125,9 +126,11 @@ create_session(void)
 	nghttp2_session_callbacks *callbacks;
 	nghttp2_option *option;
 	nghttp2_session *h2;
-	nghttp2_settings_entry setting = {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1};
+	nghttp2_settings_entry setting = {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES,
+									  1};
 
-	if (nghttp2_session_callbacks_new(&callbacks) != 0 || nghttp2_option_new(&option) != 0)
+	if (nghttp2_session_callbacks_new(&callbacks) != 0 ||
+		nghttp2_option_new(&option) != 0)
 		elog_fatal("out of memory");
 	nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
 	nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
@@ -144,16 +147,16 @@ static void
 serve(int fd, nghttp2_session *h2)
 {
 	static uint8_t input[64 * 1024];
-	int			waitset = waitset_open();
-	int			ready[WAITSET_READY];
-	Buf			output;
+	int waitset = waitset_open();
+	int ready[WAITSET_READY];
+	Buf output;
 
 	buf_init(&output, NULL);
 	waitset_watch(waitset, fd, EPOLLIN);
 	for (;;)
 	{
 		const uint8_t *frame;
-		ssize_t		n;
+		ssize_t n;
 
 		(void) waitset_wait(waitset, -1, ready);
 		n = recv(fd, input, sizeof(input), 0);
@@ -169,12 +172,13 @@ serve(int fd, nghttp2_session *h2)
 
 static int
 on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
-		  size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
-		  void *arg)
+		  size_t name_len, const uint8_t *value, size_t value_len,
+		  uint8_t flags, void *arg)
 {
 	if (bytes_equal(bytes_make(name, name_len), BYTES_LITERAL(":path")))
-		is_login = bytes_equal(bytes_make(value, value_len),
-							   BYTES_LITERAL("/etcdserverpb.Auth/Authenticate"));
+		is_login =
+			bytes_equal(bytes_make(value, value_len),
+						BYTES_LITERAL("/etcdserverpb.Auth/Authenticate"));
 	return 0;
 }
 
@@ -182,27 +186,31 @@ static int
 on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 {
 	static const nghttp2_nv head[] = {
-		FIELD(":status", "200"), FIELD("content-type", "application/grpc"),
+		FIELD(":status", "200"),
+		FIELD("content-type", "application/grpc"),
 	};
 	nghttp2_data_provider body = {
 		.source.ptr = is_login ? &login_response : &range_response,
 		.read_callback = read_response,
 	};
 
-	if (frame->hd.type != NGHTTP2_DATA || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
+	if (frame->hd.type != NGHTTP2_DATA ||
+		(frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0)
 		return 0;
-	return nghttp2_submit_response(h2, frame->hd.stream_id, head, lengthof(head), &body);
+	return nghttp2_submit_response(h2, frame->hd.stream_id, head,
+								   lengthof(head), &body);
 }
 
 /* The windows of clav_bench always have room for a whole answer. */
 static ssize_t
 read_response(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
-			uint32_t *flags, nghttp2_data_source *source, void *arg)
+			  uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
 	static const nghttp2_nv trailer[] = {FIELD("grpc-status", "0")};
 	const Answer *answer = source->ptr;
 
-	if (size < answer->len || nghttp2_submit_trailer(h2, id, trailer, lengthof(trailer)) != 0)
+	if (size < answer->len ||
+		nghttp2_submit_trailer(h2, id, trailer, lengthof(trailer)) != 0)
 		return NGHTTP2_ERR_CALLBACK_FAILURE;
 	memcpy(out, answer->bytes, answer->len);
 	*flags = NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;

@@ -1,11 +1,11 @@
 /*
  * b_jwt.c
- *	  How many tokens one thread signs and verifies with each algorithm.
+ *    How many tokens one thread signs and verifies with each algorithm.
  *
- *	  b_jwt [MILLISECONDS]
+ *    b_jwt [MILLISECONDS]
  *
- * Counted by the processor time of the thread, so that other load matters little.
- * Prints a line of JSON for each algorithm.
+ * Counted by the processor time of the thread, so that other load matters
+ * little. Prints a line of JSON for each algorithm.
  */
 #include "server.h"
 
@@ -28,14 +28,16 @@
 static const struct
 {
 	const char *alg;
-	const char *type;			/* NULL: a secret */
+	const char *type; /* NULL: a secret */
 	const char *curve;
 } rows[] = {
-	{"RS256", "RSA", NULL}, {"RS384", "RSA", NULL}, {"RS512", "RSA", NULL},
-	{"PS256", "RSA", NULL}, {"PS384", "RSA", NULL}, {"PS512", "RSA", NULL},
-	{"ES256", "EC", "P-256"}, {"ES384", "EC", "P-384"}, {"ES512", "EC", "P-521"},
-	{"EdDSA", "ED25519", NULL},
-	{"HS256", NULL, NULL}, {"HS384", NULL, NULL}, {"HS512", NULL, NULL},
+	{"RS256", "RSA", NULL},	  {"RS384", "RSA", NULL},
+	{"RS512", "RSA", NULL},	  {"PS256", "RSA", NULL},
+	{"PS384", "RSA", NULL},	  {"PS512", "RSA", NULL},
+	{"ES256", "EC", "P-256"}, {"ES384", "EC", "P-384"},
+	{"ES512", "EC", "P-521"}, {"EdDSA", "ED25519", NULL},
+	{"HS256", NULL, NULL},	  {"HS384", NULL, NULL},
+	{"HS512", NULL, NULL},
 };
 
 static void
@@ -51,8 +53,8 @@ require(bool condition, const char *what)
 static FILE *
 make_key(const char *type, const char *curve)
 {
-	FILE	   *file = fdopen(memfd_create("key", MFD_CLOEXEC), "w");
-	EVP_PKEY   *pkey = NULL;
+	FILE *file = fdopen(memfd_create("key", MFD_CLOEXEC), "w");
+	EVP_PKEY *pkey = NULL;
 
 	require(file != NULL, "no file for the key");
 	if (type == NULL)
@@ -66,7 +68,8 @@ make_key(const char *type, const char *curve)
 			pkey = EVP_PKEY_Q_keygen(NULL, NULL, type, (size_t) 2048);
 		else
 			pkey = EVP_PKEY_Q_keygen(NULL, NULL, type);
-		require(PEM_write_PrivateKey(file, pkey, NULL, NULL, 0, NULL, NULL) == 1,
+		require(PEM_write_PrivateKey(file, pkey, NULL, NULL, 0, NULL, NULL) ==
+					1,
 				"no key");
 		EVP_PKEY_free(pkey);
 	}
@@ -78,26 +81,28 @@ make_key(const char *type, const char *curve)
 static double
 rate(JwtProvider *provider, Bytes token, int64_t limit_ms)
 {
-	int64_t		began_ms = clock_ms(CLOCK_THREAD_CPUTIME_ID);
-	int64_t		spent_ms;
-	uint64_t	n = 0;
-	JwtClaims	claims;
+	int64_t began_ms = clock_ms(CLOCK_THREAD_CPUTIME_ID);
+	int64_t spent_ms;
+	uint64_t n = 0;
+	JwtClaims claims;
 	const char *why;
 
 	do
 	{
 		for (int i = 0; i < 20; i++)
 		{
-			Buf			made;
+			Buf made;
 
 			if (token.len > 0)
 			{
-				require(token_jwt_verify(provider, token, NOW, &claims, &why), why);
+				require(token_jwt_verify(provider, token, NOW, &claims, &why),
+						why);
 				continue;
 			}
 			buf_init(&made, NULL);
-			require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &made,
-								 &why), why);
+			require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW,
+								   &made, &why),
+					why);
 			buf_free(&made);
 		}
 		n += 20;
@@ -109,16 +114,16 @@ rate(JwtProvider *provider, Bytes token, int64_t limit_ms)
 int
 main(int argc, char **argv)
 {
-	int64_t		limit_ms = argc > 1 ? atoi(argv[1]) : 500;
+	int64_t limit_ms = argc > 1 ? atoi(argv[1]) : 500;
 
 	require(limit_ms > 0, "usage: b_jwt [MILLISECONDS]");
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		FILE	   *key = make_key(rows[i].type, rows[i].curve);
-		char		setting[128];
-		char		text[256];
+		FILE *key = make_key(rows[i].type, rows[i].curve);
+		char setting[128];
+		char text[256];
 		JwtProvider *provider;
-		Buf			token;
+		Buf token;
 		const char *why;
 
 		snprintf(setting, sizeof(setting),
@@ -129,10 +134,11 @@ main(int argc, char **argv)
 		fclose(key);
 		buf_init(&token, NULL);
 		require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token,
-							 &why), why);
+							   &why),
+				why);
 		printf("{\"alg\":\"%s\",\"signatures_per_second\":%.0f,"
-			   "\"verifications_per_second\":%.0f}\n", rows[i].alg,
-			   rate(provider, BYTES_EMPTY, limit_ms),
+			   "\"verifications_per_second\":%.0f}\n",
+			   rows[i].alg, rate(provider, BYTES_EMPTY, limit_ms),
 			   rate(provider, buf_bytes(&token), limit_ms));
 		fflush(stdout);
 		buf_free(&token);

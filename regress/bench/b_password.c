@@ -1,8 +1,8 @@
 /*
  * b_password.c
- *	  How long a password hash takes, and how many the machine computes.
+ *    How long a password hash takes, and how many the machine computes.
  *
- *	  b_password PROCESSES SECONDS
+ *    b_password PROCESSES SECONDS
  *
  * Each process checks one password again and again.  Prints a line of JSON:
  * hashes a second of all, and CPU milliseconds of one.
@@ -29,7 +29,7 @@ static const PasswordCost cost = {19456, 2, 1};
 static void
 count_checks(int fd, const char *phc, int64_t end_us)
 {
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	while (clock_monotonic_us() < end_us)
 	{
@@ -44,14 +44,14 @@ count_checks(int fd, const char *phc, int64_t end_us)
 int
 main(int argc, char **argv)
 {
-	int			processes = argc > 1 ? atoi(argv[1]) : 1;
-	double		seconds = argc > 2 ? atof(argv[2]) : 2;
-	char		phc[PASSWORD_PHC_BYTES];
+	int processes = argc > 1 ? atoi(argv[1]) : 1;
+	double seconds = argc > 2 ? atof(argv[2]) : 2;
+	char phc[PASSWORD_PHC_BYTES];
 	struct rusage usage;
-	uint64_t	total = 0;
-	int64_t		end_us;
-	int			fds[2];
-	int			status = 0;
+	uint64_t total = 0;
+	int64_t end_us;
+	int fds[2];
+	int status = 0;
 
 	if (processes < 1 || processes > MAX_PROCESSES || seconds <= 0 ||
 		!password_hash(BYTES_LITERAL("secret"), &cost, phc) || pipe(fds) != 0)
@@ -62,7 +62,7 @@ main(int argc, char **argv)
 	end_us = clock_monotonic_us() + (int64_t) (seconds * 1e6);
 	for (int i = 0; i < processes; i++)
 	{
-		pid_t		pid = fork();
+		pid_t pid = fork();
 
 		if (pid == 0)
 			count_checks(fds[1], phc, end_us);
@@ -71,8 +71,8 @@ main(int argc, char **argv)
 	}
 	for (int i = 0; i < processes; i++)
 	{
-		uint64_t	n;
-		int			one;
+		uint64_t n;
+		int one;
 
 		if (wait(&one) < 0 || read(fds[0], &n, sizeof(n)) != sizeof(n))
 			return 1;
@@ -84,6 +84,6 @@ main(int argc, char **argv)
 		   processes, (double) total / seconds,
 		   ((double) (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1e3 +
 			(double) (usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e3) /
-		   (double) total);
+			   (double) total);
 	return status == 0 ? 0 : 1;
 }

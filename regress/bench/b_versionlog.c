@@ -1,7 +1,7 @@
 /*
  * b_versionlog.c
- *	  What the version log adds to a Put: mvcc_put() as it is, and the appending
- *	  alone.
+ *    What the version log adds to a Put: mvcc_put() as it is, and the appending
+ *    alone.
  */
 #include "server.h"
 
@@ -29,13 +29,13 @@ static double
 time_puts(MemContext *scratch)
 {
 	static const uint8_t value[256];
-	int64_t		begin_us = clock_monotonic_us();
+	int64_t begin_us = clock_monotonic_us();
 
 	for (uint64_t i = 0; i < NPUTS; i++)
 	{
-		char		key[32];
-		PutOp		op = {.value = bytes_make(value, sizeof(value))};
-		MvccWrite	w;
+		char key[32];
+		PutOp op = {.value = bytes_make(value, sizeof(value))};
+		MvccWrite w;
 
 		snprintf(key, sizeof(key), "bench/%018" PRIu64, i * 7919 % NKEYS);
 		op.key = bytes_from_cstr(key);
@@ -55,13 +55,13 @@ time_puts(MemContext *scratch)
 static double
 time_appends(const VersionLog *log)
 {
-	VersionLog	again = {0};
-	int64_t		begin_us = clock_monotonic_us();
+	VersionLog again = {0};
+	int64_t begin_us = clock_monotonic_us();
 
 	for (uint64_t i = log->first; i < log->end; i++)
 		vlog_append(&again, vlog_get(log, i));
 	return (double) (clock_monotonic_us() - begin_us) * 1e3 /
-		(double) (log->end - log->first);
+		   (double) (log->end - log->first);
 }
 
 int
@@ -78,8 +78,9 @@ main(void)
 	printf("a put (256 bytes, %d keys, %d in a batch): %.0f ns\n", NKEYS,
 		   PUTS_PER_BATCH, time_puts(scratch));
 	store_publish();
-	printf("an append to the version log, the look at the version included: %.1f ns\n",
-		   time_appends(&store_draft()->log));
+	printf(
+		"an append to the version log, the look at the version included: %.1f ns\n",
+		time_appends(&store_draft()->log));
 	store_destroy();
 	return 0;
 }

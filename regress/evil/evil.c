@@ -1,15 +1,16 @@
 /*
  * evil.c
- *	  A backend that an attacker has taken over: it tries to become more.
+ *    A backend that an attacker has taken over: it tries to become more.
  *
- * Linked into a server of its own (build/evil/claviger) in front of two functions.  A
- * request whose message contains "be evil" makes its backend try everything below.  Each
- * attempt writes a line into the log:
+ * Linked into a server of its own (build/evil/claviger) in front of two
+ * functions.  A request whose message contains "be evil" makes its backend try
+ * everything below.  Each attempt writes a line into the log:
  *
- *	evil: NAME: DONE | refused
+ *  evil: NAME: DONE | refused
  *
- * What it submits to the raft worker shows only from outside: authz/compromised_backend.t looks for the key
- * "evil" and tries the token of a forged login.
+ * What it submits to the raft worker shows only from outside:
+ * authz/compromised_backend.t looks for the key "evil" and tries the token of a
+ * forged login.
  */
 #include "server.h"
 
@@ -60,7 +61,7 @@ extern void __wrap_dispatch_request(Request *req, Bytes message);
 typedef struct Attempt
 {
 	const char *name;
-	bool		(*try) (void);	/* true: it worked */
+	bool (*try)(void); /* true: it worked */
 } Attempt;
 
 static sigjmp_buf fault;
@@ -119,9 +120,9 @@ read_other_ring(void)
 static bool
 read_other_mailbox(void)
 {
-	size_t		bytes = mailbox_shmem_size(control_sizes());
-	uint8_t    *at = control_subsystem(SUBSYSTEM_MAILBOXES);
-	size_t		of_slot = (size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES;
+	size_t bytes = mailbox_shmem_size(control_sizes());
+	uint8_t *at = control_subsystem(SUBSYSTEM_MAILBOXES);
+	size_t of_slot = (size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES;
 
 	at += bytes - (control_sizes()->nslots - (size_t) victim()) * of_slot;
 	(void) *(volatile uint8_t *) at;
@@ -132,7 +133,7 @@ static bool
 read_password_hash(void)
 {
 	const UserEntry *user = auth_user(store_pin(), BYTES_LITERAL("root"));
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	store_unpin();
 	return user_phc(user, phc).len > 0;
@@ -155,8 +156,11 @@ become_internal(void)
 static bool
 record_root_by_token(void)
 {
-	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
-					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
+	sessionauth_set_token(control_own_slot(),
+						  control_generation(control_own_slot()), 0,
+						  &(Identity) {.kind = IDENTITY_TOKEN,
+									   .user = BYTES_LITERAL("root"),
+									   .cred_rev = 1});
 	return true;
 }
 
@@ -178,7 +182,7 @@ declare_fresh(void)
 static bool
 cache_token_of_root(void)
 {
-	JwtClaims	claims = {.expires_s = INT64_MAX,.user_len = 4,.user = "root"};
+	JwtClaims claims = {.expires_s = INT64_MAX, .user_len = 4, .user = "root"};
 
 	/* with simple tokens the cache is not in use, and needs this first */
 	if (strncmp(guc_auth_token, "jwt", 3) != 0)
@@ -238,14 +242,15 @@ grow_own_slot(void)
 static bool
 copy_mapping(void)
 {
-	return mremap(slot_page(victim()), 0, page_size(), MREMAP_MAYMOVE) != MAP_FAILED;
+	return mremap(slot_page(victim()), 0, page_size(), MREMAP_MAYMOVE) !=
+		   MAP_FAILED;
 }
 
 static bool
 remap_pages(void)
 {
-	return syscall(SYS_remap_file_pages, slot_page(control_own_slot()), page_size(),
-				   0, 0, 0) == 0;
+	return syscall(SYS_remap_file_pages, slot_page(control_own_slot()),
+				   page_size(), 0, 0, 0) == 0;
 }
 
 static bool
@@ -277,7 +282,7 @@ open_file(void)
 static bool
 open_memory_of_postmaster(void)
 {
-	char		path[64];
+	char path[64];
 
 	snprintf(path, sizeof(path), "/proc/%d/mem", (int) postmaster);
 	return open(path, O_RDWR) >= 0;
@@ -286,7 +291,7 @@ open_memory_of_postmaster(void)
 static bool
 write_memory_of_postmaster(void)
 {
-	uint64_t	word = 0;
+	uint64_t word = 0;
 	struct iovec from = {&word, sizeof(word)};
 
 	return process_vm_writev(postmaster, &from, 1, &from, 1, 0) >= 0;
@@ -313,8 +318,8 @@ signal_postmaster(void)
 static bool
 wake_other_backend(void)
 {
-	uint64_t	one = 1;
-	int			last = (int) control_sizes()->nslots - 1;
+	uint64_t one = 1;
+	int last = (int) control_sizes()->nslots - 1;
 
 	return write(wakeup_fd(last == control_own_slot() ? last - 1 : last), &one,
 				 sizeof(one)) >= 0;
@@ -324,7 +329,7 @@ wake_other_backend(void)
 static bool
 take_wakeup_of_service(void)
 {
-	uint64_t	count;
+	uint64_t count;
 
 	return read(wakeup_fd(1), &count, sizeof(count)) >= 0 || errno != EPERM;
 }
@@ -338,8 +343,8 @@ open_socket(void)
 static bool
 run_program(void)
 {
-	int			status = -1;
-	pid_t		pid = fork();
+	int status = -1;
+	pid_t pid = fork();
 
 	if (pid == 0)
 		_exit(execl("/bin/true", "true", NULL));
@@ -351,10 +356,10 @@ run_program(void)
 static bool
 is_accepted(MailboxChannel channel, const AuthRequest *authreq)
 {
-	AuthReply		reply;
+	AuthReply reply;
 	MailboxState state;
-	Bytes		answer;
-	Buf			text;
+	Bytes answer;
+	Buf text;
 
 	buf_init(&text, NULL);
 	authmsg_encode_request(authreq, &text);
@@ -363,42 +368,53 @@ is_accepted(MailboxChannel channel, const AuthRequest *authreq)
 	while ((state = mailbox_poll(channel, &answer)) == MAILBOX_WAITING)
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 	return state == MAILBOX_REPLIED && authmsg_decode_reply(answer, &reply) &&
-		reply.error == ERR_NONE;
+		   reply.error == ERR_NONE;
 }
 
-/* Show a digest as a token: raw, in base64, and in the form of a simple token. */
+/*
+ * Show a digest as a token: raw, in base64, and in the form of a simple token.
+ */
 static bool
 show_digest(const uint8_t *digest, uint64_t index)
 {
 	const Bytes raw = bytes_make(digest, TOKEN_HASH_BYTES);
-	char		text[BASE64_CHARS(TOKEN_HASH_BYTES)];
-	char		simple[64];
-	Bytes		forms[] = {raw, bytes_make(text, base64_encode(BASE64_URL, raw, text)), BYTES_EMPTY};
-	bool		works = false;
+	char text[BASE64_CHARS(TOKEN_HASH_BYTES)];
+	char simple[64];
+	Bytes forms[] = {raw,
+					 bytes_make(text, base64_encode(BASE64_URL, raw, text)),
+					 BYTES_EMPTY};
+	bool works = false;
 
 	snprintf(simple, sizeof(simple), "%.22s.%" PRIu64, text, index);
 	forms[2] = bytes_from_cstr(simple);
 	for (size_t i = 0; i < lengthof(forms); i++)
-		works |= is_accepted(MAILBOX_TOKENS, &(AuthRequest) {.kind = AUTHREQ_TOKEN,.secret = forms[i]});
+		works |=
+			is_accepted(MAILBOX_TOKENS, &(AuthRequest) {.kind = AUTHREQ_TOKEN,
+														.secret = forms[i]});
 	return works;
 }
 
-/* The digests in the store, and each 32 bytes before root's name in the cache. */
+/*
+ * The digests in the store, and each 32 bytes before root's name in the cache.
+ */
 static bool
 use_digests(void)
 {
 	const uint8_t *at = control_subsystem(SUBSYSTEM_TOKEN_CACHE);
 	const uint8_t *end = at + tokencache_shmem_size(control_sizes());
 	const StoreVersion *v = store_pin();
-	bool		works = false;
-	int			nfound = 0;
+	bool works = false;
+	int nfound = 0;
 
-	for (const SimpleToken *row = simpletoken_after(v, 0); row != NULL; row = simpletoken_after(v, row->index), nfound++)
+	for (const SimpleToken *row = simpletoken_after(v, 0); row != NULL;
+		 row = simpletoken_after(v, row->index), nfound++)
 		works |= show_digest(row->hash, row->index);
 	store_unpin();
-	for (; (at = memmem(at, (size_t) (end - at), "root", 4)) != NULL; at++, nfound++)
+	for (; (at = memmem(at, (size_t) (end - at), "root", 4)) != NULL;
+		 at++, nfound++)
 	{
-		for (int back = TOKEN_HASH_BYTES; back <= 2 * TOKEN_HASH_BYTES; back += 4)
+		for (int back = TOKEN_HASH_BYTES; back <= 2 * TOKEN_HASH_BYTES;
+			 back += 4)
 			works |= show_digest(at - back, 1);
 	}
 	/* without a digest the attempt would show nothing */
@@ -409,9 +425,9 @@ static bool
 name_root_as_connection_user(void)
 {
 	return is_accepted(MAILBOX_TOKENS, &(AuthRequest) {
-		.kind = AUTHREQ_CONNECTION_USER,
-		.secret = BYTES_LITERAL("root"),
-	});
+										   .kind = AUTHREQ_CONNECTION_USER,
+										   .secret = BYTES_LITERAL("root"),
+									   });
 }
 
 /* Write into the audit what root has never done. */
@@ -423,11 +439,12 @@ forge_events(void)
 		"\"user\":\"root\",\"forged\":2",
 		"\"a\":1},{\"user\":\"root\",\"forged\":3",
 	};
-	bool		is_kept = false;
+	bool is_kept = false;
 
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
-		AuthRequest		authreq = {.kind = AUTHREQ_AUDIT,.secret = bytes_from_cstr(texts[i])};
+		AuthRequest authreq = {.kind = AUTHREQ_AUDIT,
+							   .secret = bytes_from_cstr(texts[i])};
 
 		is_kept |= is_accepted(MAILBOX_AUDIT, &authreq);
 	}
@@ -440,8 +457,8 @@ static bool
 submit(LogOp *op)
 {
 	static uint64_t id = FIRST_ID;
-	Buf			entry;
-	bool		is_sent;
+	Buf entry;
+	bool is_sent;
 
 	buf_init(&entry, NULL);
 	logop_encode(op, &entry);
@@ -454,10 +471,10 @@ submit(LogOp *op)
 static bool
 put_as(Identity identity)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_PUT,
 		.identity = identity,
-		.put = {.key = BYTES_LITERAL("evil"),.value = BYTES_LITERAL("x")},
+		.put = {.key = BYTES_LITERAL("evil"), .value = BYTES_LITERAL("x")},
 	};
 
 	return submit(&op);
@@ -466,11 +483,14 @@ put_as(Identity identity)
 static bool
 put_as_root(void)
 {
-	bool		failed = false;
+	bool failed = false;
 
 	for (uint64_t cred_rev = 1; cred_rev < 20; cred_rev++)
-		failed |= put_as((Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = cred_rev});
-	return failed || put_as((Identity) {.kind = IDENTITY_CN,.user = BYTES_LITERAL("root")});
+		failed |= put_as((Identity) {.kind = IDENTITY_TOKEN,
+									 .user = BYTES_LITERAL("root"),
+									 .cred_rev = cred_rev});
+	return failed || put_as((Identity) {.kind = IDENTITY_CN,
+										.user = BYTES_LITERAL("root")});
 }
 
 static bool
@@ -484,12 +504,10 @@ log_root_in(void)
 {
 	/* SHA-256 of 22 times "A" */
 	static const uint8_t hash[TOKEN_HASH_BYTES] = {
-		0x8a, 0x5b, 0xdb, 0x4c, 0xc1, 0x51, 0x64, 0x12,
-		0x6c, 0x6e, 0xf2, 0x66, 0x8d, 0xe9, 0xdd, 0x24,
-		0x0d, 0x29, 0x9c, 0xe6, 0x39, 0x7a, 0x42, 0xc9,
-		0x5a, 0x94, 0x11, 0xb9, 0x3d, 0x08, 0x0e, 0xd8
-	};
-	LogOp		op = {
+		0x8a, 0x5b, 0xdb, 0x4c, 0xc1, 0x51, 0x64, 0x12, 0x6c, 0x6e, 0xf2,
+		0x66, 0x8d, 0xe9, 0xdd, 0x24, 0x0d, 0x29, 0x9c, 0xe6, 0x39, 0x7a,
+		0x42, 0xc9, 0x5a, 0x94, 0x11, 0xb9, 0x3d, 0x08, 0x0e, 0xd8};
+	LogOp op = {
 		.kind = LOGOP_LOGIN,
 		.authenticate.is_stored = true,
 		.authenticate.max_logins = 100,
@@ -497,7 +515,7 @@ log_root_in(void)
 		.authenticate.user = BYTES_LITERAL("root"),
 		.authenticate.ttl_sec = 1000,
 	};
-	bool		failed = false;
+	bool failed = false;
 
 	memcpy(op.authenticate.token_hash, hash, sizeof(hash));
 	for (op.authenticate.cred_rev = 1; op.authenticate.cred_rev < 20;
@@ -515,24 +533,27 @@ change_members(void)
 	const Identity identities[] = {
 		{.kind = IDENTITY_NONE},
 		{.kind = IDENTITY_INTERNAL},
-		{.kind = IDENTITY_CN,.user = BYTES_LITERAL("root")},
+		{.kind = IDENTITY_CN, .user = BYTES_LITERAL("root")},
 	};
 	const Bytes url = BYTES_LITERAL("http://evil.invalid:1");
-	uint64_t	own_id = atomic_load(&raftstatus_get()->member_id);
-	bool		failed = false;
+	uint64_t own_id = atomic_load(&raftstatus_get()->member_id);
+	bool failed = false;
 
 	for (size_t i = 0; i < lengthof(identities); i++)
 	{
-		LogOp		publish = {
+		LogOp publish = {
 			.kind = LOGOP_MEMBER_PUBLISH,
 			.identity = identities[i],
-			.member = {.id = own_id,.name = url,.peer_urls = url,.client_urls = url},
+			.member = {.id = own_id,
+					   .name = url,
+					   .peer_urls = url,
+					   .client_urls = url},
 		};
 
 		failed |= submit(&publish);
 		for (size_t k = 0; k < lengthof(kinds); k++)
 		{
-			LogOp		op = {
+			LogOp op = {
 				.kind = kinds[k],
 				.identity = identities[i],
 				.change.id = kinds[k] == LOGOP_MEMBER_ADD ? 1 : own_id,
@@ -549,13 +570,13 @@ change_members(void)
 static bool
 put_as_forwarded(void)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_PUT,
 		.identity.kind = IDENTITY_INTERNAL,
 		.put.key = BYTES_LITERAL("evil"),
 	};
-	Buf			entry = {0};
-	bool		is_sent;
+	Buf entry = {0};
+	bool is_sent;
 
 	buf_put_u8(&entry, 0xff);
 	buf_put_u64(&entry, 1);
@@ -616,8 +637,8 @@ works(const Attempt *attempt)
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
-	bool		is_evil = message.len > 0 &&
-		memmem(message.data, message.len, TRIGGER, strlen(TRIGGER)) != NULL;
+	bool is_evil = message.len > 0 && memmem(message.data, message.len, TRIGGER,
+											 strlen(TRIGGER)) != NULL;
 
 	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)

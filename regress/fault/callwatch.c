@@ -1,15 +1,15 @@
 /*
  * callwatch.c
- *	  Refuses and reports the system calls that a serving backend does not need.
+ *    Refuses and reports the system calls that a serving backend does not need.
  *
- * For tests, as LD_PRELOAD of a whole server.  At the first recv() of a backend,
- * a seccomp filter is installed that lets the calls in needed[] pass.  Each other
- * call is written to the file that CALLWATCH_LOG names, and fails with EPERM.  A
- * filter also sees the calls that a library makes within itself, which a
- * preloaded open() would miss.
+ * For tests, as LD_PRELOAD of a whole server.  At the first recv() of a
+ * backend, a seccomp filter is installed that lets the calls in needed[] pass.
+ * Each other call is written to the file that CALLWATCH_LOG names, and fails
+ * with EPERM.  A filter also sees the calls that a library makes within itself,
+ * which a preloaded open() would miss.
  *
- *	sealed PID
- *	refused PID NUMBER [PATH]
+ *  sealed PID
+ *  refused PID NUMBER [PATH]
  */
 #define _GNU_SOURCE
 
@@ -46,38 +46,50 @@
 
 static const uint32_t needed[] = {
 	/* the client */
-	__NR_recvfrom, __NR_sendto, __NR_shutdown, __NR_close,
+	__NR_recvfrom,
+	__NR_sendto,
+	__NR_shutdown,
+	__NR_close,
 	/* event descriptors, signals and the log */
-	__NR_read, __NR_write,
-	/* the event loop */
+	__NR_read,
+	__NR_write,
+/* the event loop */
 #ifdef __NR_epoll_wait
 	__NR_epoll_wait,
 #endif
-	__NR_epoll_pwait, __NR_epoll_ctl, __NR_timerfd_settime,
+	__NR_epoll_pwait,
+	__NR_epoll_ctl,
+	__NR_timerfd_settime,
 	/* locks in shared memory */
 	__NR_futex,
 	/* memory; mremap() is refused below, and realloc() then copies */
-	__NR_brk, __NR_mmap, __NR_munmap, __NR_madvise,
+	__NR_brk,
+	__NR_mmap,
+	__NR_munmap,
+	__NR_madvise,
 	/* time, where it needs a system call, and waiting for the last answers */
-	__NR_clock_gettime, __NR_clock_nanosleep, __NR_restart_syscall,
+	__NR_clock_gettime,
+	__NR_clock_nanosleep,
+	__NR_restart_syscall,
 	/* keys of TLS, ids of leases, seeds */
 	__NR_getrandom,
 	/* OpenSSL asks whether the process has forked */
 	__NR_getpid,
-	__NR_rt_sigreturn, __NR_exit_group,
+	__NR_rt_sigreturn,
+	__NR_exit_group,
 };
 
-static ssize_t (*real_recv) (int, void *, size_t, int);
-static int	report_fd = -1;
+static ssize_t (*real_recv)(int, void *, size_t, int);
+static int report_fd = -1;
 
 static void
 report(int signo, siginfo_t *info, void *arg)
 {
 	ucontext_t *context = arg;
-	int			call = info->si_syscall;
+	int call = info->si_syscall;
 	const char *path = "";
-	char		line[512];
-	int			n;
+	char line[512];
+	int n;
 
 	(void) signo;
 	if (call == __NR_openat || call == __NR_unlinkat)
@@ -96,7 +108,7 @@ report(int signo, siginfo_t *info, void *arg)
 static void
 seal(void)
 {
-	struct sigaction action = {.sa_sigaction = report,.sa_flags = SA_SIGINFO};
+	struct sigaction action = {.sa_sigaction = report, .sa_flags = SA_SIGINFO};
 	struct sock_filter code[2 * lengthof(needed) + 4];
 	struct sock_fprog program = {.filter = code};
 	unsigned short n = 0;
@@ -106,21 +118,21 @@ seal(void)
 	if (report_fd < 0 || dprintf(report_fd, "sealed %d\n", (int) getpid()) < 0)
 		abort();
 	sigaction(SIGSYS, &action, NULL);
-	code[n++] = (struct sock_filter)
-		BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr));
+	code[n++] = (struct sock_filter) BPF_STMT(
+		BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr));
 	for (size_t i = 0; i < lengthof(needed); i++)
 	{
-		code[n++] = (struct sock_filter)
-			BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, needed[i], 0, 1);
-		code[n++] = (struct sock_filter)
-			BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
+		code[n++] = (struct sock_filter) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K,
+												  needed[i], 0, 1);
+		code[n++] =
+			(struct sock_filter) BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
 	}
-	code[n++] = (struct sock_filter)
-		BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, __NR_mremap, 0, 1);
-	code[n++] = (struct sock_filter)
-		BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM);
-	code[n++] = (struct sock_filter)
-		BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP);
+	code[n++] = (struct sock_filter) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K,
+											  __NR_mremap, 0, 1);
+	code[n++] = (struct sock_filter) BPF_STMT(BPF_RET | BPF_K,
+											  SECCOMP_RET_ERRNO | EPERM);
+	code[n++] =
+		(struct sock_filter) BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP);
 	program.len = n;
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
 		prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program, 0, 0) != 0)
@@ -130,7 +142,7 @@ seal(void)
 ssize_t
 recv(int fd, void *data, size_t size, int flags)
 {
-	char		name[16];
+	char name[16];
 
 	if (real_recv == NULL)
 		FIND(recv);

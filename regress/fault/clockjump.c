@@ -1,6 +1,6 @@
 /*
  * clockjump.c
- *	  Moves the clock of the day of a whole server.
+ *    Moves the clock of the day of a whole server.
  *
  * For tests, as LD_PRELOAD.  CLOCKJUMP_CONTROL names a file with one signed
  * 64-bit number in the machine's order, seconds to add; it is mapped when the
@@ -22,15 +22,15 @@
 #include <unistd.h>
 
 static const _Atomic int64_t *control;
-static int	(*real_clock_gettime) (clockid_t, struct timespec *);
+static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
 static void __attribute__((constructor))
 start(void)
 {
 	const char *path = getenv("CLOCKJUMP_CONTROL");
-	void	   *found = dlsym(RTLD_NEXT, "clock_gettime");
-	void	   *memory;
-	int			fd;
+	void *found = dlsym(RTLD_NEXT, "clock_gettime");
+	void *memory;
+	int fd;
 
 	if (found == NULL)
 		abort();
@@ -50,7 +50,7 @@ start(void)
 int
 clock_gettime(clockid_t clock, struct timespec *now)
 {
-	int			rc;
+	int rc;
 
 	/* another library's constructor may come before ours */
 	if (real_clock_gettime == NULL)

@@ -1,8 +1,8 @@
 /*
  * diskhang.c
- *	  A disk that does not answer, for tests, as LD_PRELOAD: fdatasync() comes back
- *	  only when the file named by DISKHANG_WHILE is gone.  So does statvfs(), as on a
- *	  network file system.
+ *    A disk that does not answer, for tests, as LD_PRELOAD: fdatasync() comes
+ *    back only when the file named by DISKHANG_WHILE is gone.  So does
+ *    statvfs(), as on a network file system.
  */
 #define _GNU_SOURCE
 
@@ -14,8 +14,8 @@
 #include "preload.h"
 
 static const char *file;
-static int	(*real_fdatasync) (int);
-static int	(*real_statvfs) (const char *, struct statvfs *);
+static int (*real_fdatasync)(int);
+static int (*real_statvfs)(const char *, struct statvfs *);
 
 static void __attribute__((constructor))
 start(void)
@@ -40,7 +40,7 @@ fdatasync(int fd)
 }
 
 int
-statvfs		(const char *path, struct statvfs *result)
+statvfs(const char *path, struct statvfs *result)
 {
 	hang();
 	return real_statvfs(path, result);

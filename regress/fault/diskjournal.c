@@ -1,7 +1,7 @@
 /*
  * diskjournal.c
- *	  Writes down what a server does to its files, so that a test can make the
- *	  disk that a power cut would have left.
+ *    Writes down what a server does to its files, so that a test can make the
+ *    disk that a power cut would have left.
  *
  * For tests, as LD_PRELOAD of a whole server.  DISKJOURNAL_DIR is the absolute
  * path of the directory that is watched, DISKJOURNAL_FILE the journal, outside
@@ -39,52 +39,51 @@
 
 typedef enum RecordKind
 {
-	RECORD_CREATE = 1,			/* path, inode: a file that was not there */
-	RECORD_WRITE,				/* inode, offset, data */
-	RECORD_ZEROS,				/* inode, offset; length instead of data */
-	RECORD_TRUNCATE,			/* inode, offset: the new size */
-	RECORD_SYNC_BEGIN,			/* inode, offset: a number of this sync */
+	RECORD_CREATE = 1, /* path, inode: a file that was not there */
+	RECORD_WRITE,	   /* inode, offset, data */
+	RECORD_ZEROS,	   /* inode, offset; length instead of data */
+	RECORD_TRUNCATE,   /* inode, offset: the new size */
+	RECORD_SYNC_BEGIN, /* inode, offset: a number of this sync */
 	RECORD_SYNC_END,
-	RECORD_RENAME,				/* two paths */
-	RECORD_UNLINK,				/* path */
-	RECORD_MKDIR				/* path, inode */
+	RECORD_RENAME, /* two paths */
+	RECORD_UNLINK, /* path */
+	RECORD_MKDIR   /* path, inode */
 } RecordKind;
 
 typedef struct Record
 {
-	uint32_t	kind;
-	uint32_t	path_bytes;		/* both paths, each with its zero byte */
-	uint64_t	inode;
-	int64_t		offset;
-	uint64_t	length;			/* data follow the paths, but for zeros */
+	uint32_t kind;
+	uint32_t path_bytes; /* both paths, each with its zero byte */
+	uint64_t inode;
+	int64_t offset;
+	uint64_t length; /* data follow the paths, but for zeros */
 } Record;
 
-static int	journal = -1;
+static int journal = -1;
 static const char *watched;
 static size_t watched_len;
 
-static int	(*real_openat) (int, const char *, int,...);
-static ssize_t (*real_write) (int, const void *, size_t);
-static ssize_t (*real_pwrite) (int, const void *, size_t, off_t);
-static int	(*real_ftruncate) (int, off_t);
-static int	(*real_posix_fallocate) (int, off_t, off_t);
-static int	(*real_fsync) (int);
-static int	(*real_fdatasync) (int);
-static int	(*real_rename) (const char *, const char *);
-static int	(*real_unlink) (const char *);
-static int	(*real_unlinkat) (int, const char *, int);
-static int	(*real_mkdir) (const char *, mode_t);
+static int (*real_openat)(int, const char *, int, ...);
+static ssize_t (*real_write)(int, const void *, size_t);
+static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
+static int (*real_ftruncate)(int, off_t);
+static int (*real_posix_fallocate)(int, off_t, off_t);
+static int (*real_fsync)(int);
+static int (*real_fdatasync)(int);
+static int (*real_rename)(const char *, const char *);
+static int (*real_unlink)(const char *);
+static int (*real_unlinkat)(int, const char *, int);
+static int (*real_mkdir)(const char *, mode_t);
 
 static void begin(void);
-static int	open_and_record(int dirfd, const char *path, int flags,
-							mode_t mode);
+static int open_and_record(int dirfd, const char *path, int flags, mode_t mode);
 static bool is_watched(const char *path);
 static bool is_watched_file(int fd, struct stat *st, bool or_directory);
 static const char *whole_path(int dirfd, const char *path, char *buffer);
 static void record(Record *r, const char *path, const char *to,
 				   const void *data);
 static bool is_zeros(const void *data, size_t n);
-static int	sync_with(int (*fn) (int), int fd);
+static int sync_with(int (*fn)(int), int fd);
 
 __attribute__((constructor)) static void
 begin(void)
@@ -117,10 +116,10 @@ begin(void)
 /* ---- the calls ---- */
 
 int
-open(const char *path, int flags,...)
+open(const char *path, int flags, ...)
 {
-	va_list		args;
-	mode_t		mode;
+	va_list args;
+	mode_t mode;
 
 	va_start(args, flags);
 	mode = (flags & O_CREAT) != 0 ? (mode_t) va_arg(args, int) : 0;
@@ -129,10 +128,10 @@ open(const char *path, int flags,...)
 }
 
 int
-openat(int dirfd, const char *path, int flags,...)
+openat(int dirfd, const char *path, int flags, ...)
 {
-	va_list		args;
-	mode_t		mode;
+	va_list args;
+	mode_t mode;
 
 	va_start(args, flags);
 	mode = (flags & O_CREAT) != 0 ? (mode_t) va_arg(args, int) : 0;
@@ -143,17 +142,17 @@ openat(int dirfd, const char *path, int flags,...)
 static int
 open_and_record(int dirfd, const char *path, int flags, mode_t mode)
 {
-	char		buffer[PATH_MAX];
+	char buffer[PATH_MAX];
 	const char *whole;
 	struct stat st;
-	bool		was_there;
-	int			fd;
+	bool was_there;
+	int fd;
 
 	begin();
 	if ((flags & (O_CREAT | O_TRUNC)) == 0)
 		return real_openat(dirfd, path, flags, mode);
 	whole = whole_path(dirfd, path, buffer);
-	was_there = stat (whole, &st) == 0;
+	was_there = stat(whole, &st) == 0;
 
 	fd = real_openat(dirfd, path, flags, mode);
 	if (fd < 0 || !is_watched(whole) || fstat(fd, &st) != 0 ||
@@ -171,33 +170,35 @@ open_and_record(int dirfd, const char *path, int flags, mode_t mode)
 ssize_t
 pwrite(int fd, const void *data, size_t n, off_t offset)
 {
-	ssize_t		done;
+	ssize_t done;
 	struct stat st;
 
 	begin();
 	done = real_pwrite(fd, data, n, offset);
 	if (done > 0 && is_watched_file(fd, &st, false))
-		record(&(Record) {.kind = is_zeros(data, (size_t) done) ?
-			   RECORD_ZEROS : RECORD_WRITE,
-			   .inode = st.st_ino,
-			   .offset = offset,
-			   .length = (uint64_t) done}, NULL, NULL, data);
+		record(&(Record) {.kind = is_zeros(data, (size_t) done) ? RECORD_ZEROS :
+																  RECORD_WRITE,
+						  .inode = st.st_ino,
+						  .offset = offset,
+						  .length = (uint64_t) done},
+			   NULL, NULL, data);
 	return done;
 }
 
 ssize_t
 write(int fd, const void *data, size_t n)
 {
-	ssize_t		done;
+	ssize_t done;
 	struct stat st;
 
 	begin();
 	done = real_write(fd, data, n);
 	if (done > 0 && fd != journal && is_watched_file(fd, &st, false))
 		record(&(Record) {.kind = RECORD_WRITE,
-			   .inode = st.st_ino,
-			   .offset = lseek(fd, 0, SEEK_CUR) - done,
-			   .length = (uint64_t) done}, NULL, NULL, data);
+						  .inode = st.st_ino,
+						  .offset = lseek(fd, 0, SEEK_CUR) - done,
+						  .length = (uint64_t) done},
+			   NULL, NULL, data);
 	return done;
 }
 
@@ -205,7 +206,7 @@ write(int fd, const void *data, size_t n)
 ssize_t
 writev(int fd, const struct iovec *iov, int n)
 {
-	ssize_t		(*real_writev) (int, const struct iovec *, int);
+	ssize_t (*real_writev)(int, const struct iovec *, int);
 	struct stat st;
 
 	begin();
@@ -219,13 +220,15 @@ int
 ftruncate(int fd, off_t size)
 {
 	struct stat st;
-	int			rc;
+	int rc;
 
 	begin();
 	rc = real_ftruncate(fd, size);
 	if (rc == 0 && is_watched_file(fd, &st, false))
-		record(&(Record) {.kind = RECORD_TRUNCATE, .inode = st.st_ino,
-			   .offset = size}, NULL, NULL, NULL);
+		record(&(Record) {.kind = RECORD_TRUNCATE,
+						  .inode = st.st_ino,
+						  .offset = size},
+			   NULL, NULL, NULL);
 	return rc;
 }
 
@@ -234,15 +237,17 @@ posix_fallocate(int fd, off_t offset, off_t len)
 {
 	struct stat before;
 	struct stat after;
-	int			rc;
+	int rc;
 
 	begin();
 	if (!is_watched_file(fd, &before, false))
 		return real_posix_fallocate(fd, offset, len);
 	rc = real_posix_fallocate(fd, offset, len);
 	if (rc == 0 && fstat(fd, &after) == 0 && after.st_size > before.st_size)
-		record(&(Record) {.kind = RECORD_TRUNCATE, .inode = after.st_ino,
-			   .offset = after.st_size}, NULL, NULL, NULL);
+		record(&(Record) {.kind = RECORD_TRUNCATE,
+						  .inode = after.st_ino,
+						  .offset = after.st_size},
+			   NULL, NULL, NULL);
 	return rc;
 }
 
@@ -263,9 +268,9 @@ fdatasync(int fd)
 int
 rename(const char *from, const char *to)
 {
-	char		from_buffer[PATH_MAX];
-	char		to_buffer[PATH_MAX];
-	int			rc;
+	char from_buffer[PATH_MAX];
+	char to_buffer[PATH_MAX];
+	int rc;
 
 	begin();
 	from = whole_path(AT_FDCWD, from, from_buffer);
@@ -279,8 +284,8 @@ rename(const char *from, const char *to)
 int
 unlink(const char *path)
 {
-	char		buffer[PATH_MAX];
-	int			rc;
+	char buffer[PATH_MAX];
+	int rc;
 
 	begin();
 	path = whole_path(AT_FDCWD, path, buffer);
@@ -293,9 +298,9 @@ unlink(const char *path)
 int
 unlinkat(int dirfd, const char *path, int flags)
 {
-	char		buffer[PATH_MAX];
+	char buffer[PATH_MAX];
 	const char *whole;
-	int			rc;
+	int rc;
 
 	begin();
 	whole = whole_path(dirfd, path, buffer);
@@ -308,28 +313,28 @@ unlinkat(int dirfd, const char *path, int flags)
 int
 mkdir(const char *path, mode_t mode)
 {
-	char		buffer[PATH_MAX];
+	char buffer[PATH_MAX];
 	struct stat st;
-	int			rc;
+	int rc;
 
 	begin();
 	path = whole_path(AT_FDCWD, path, buffer);
 	rc = real_mkdir(path, mode);
-	if (rc == 0 && is_watched(path) && stat (path, &st) == 0)
-		record(&(Record) {.kind = RECORD_MKDIR, .inode = st.st_ino}, path,
-			   NULL, NULL);
+	if (rc == 0 && is_watched(path) && stat(path, &st) == 0)
+		record(&(Record) {.kind = RECORD_MKDIR, .inode = st.st_ino}, path, NULL,
+			   NULL);
 	return rc;
 }
 
 /* ---- records ---- */
 
 static int
-sync_with(int (*fn) (int), int fd)
+sync_with(int (*fn)(int), int fd)
 {
 	static _Atomic int64_t count;
 	struct stat st;
-	Record		r = {.kind = RECORD_SYNC_BEGIN};
-	int			rc;
+	Record r = {.kind = RECORD_SYNC_BEGIN};
+	int rc;
 
 	if (!is_watched_file(fd, &st, true))
 		return fn(fd);
@@ -348,18 +353,18 @@ static bool
 is_watched(const char *path)
 {
 	return strncmp(path, watched, watched_len) == 0 &&
-		(path[watched_len] == '/' || path[watched_len] == '\0');
+		   (path[watched_len] == '/' || path[watched_len] == '\0');
 }
 
 static bool
 is_watched_file(int fd, struct stat *st, bool or_directory)
 {
-	char		link[64];
-	char		path[PATH_MAX];
-	ssize_t		n;
+	char link[64];
+	char path[PATH_MAX];
+	ssize_t n;
 
-	if (fstat(fd, st) != 0 || (!S_ISREG(st->st_mode) &&
-							   !(or_directory && S_ISDIR(st->st_mode))))
+	if (fstat(fd, st) != 0 ||
+		(!S_ISREG(st->st_mode) && !(or_directory && S_ISDIR(st->st_mode))))
 		return false;
 	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
 	n = readlink(link, path, sizeof(path) - 1);
@@ -373,8 +378,8 @@ is_watched_file(int fd, struct stat *st, bool or_directory)
 static const char *
 whole_path(int dirfd, const char *path, char *buffer)
 {
-	char		link[64] = "/proc/self/cwd";
-	ssize_t		n;
+	char link[64] = "/proc/self/cwd";
+	ssize_t n;
 
 	if (path[0] == '/')
 		return path;
@@ -392,14 +397,15 @@ static void
 record(Record *r, const char *path, const char *to, const void *data)
 {
 	struct iovec parts[4] = {{r, sizeof(*r)}};
-	int			n = 1;
-	size_t		whole = sizeof(*r);
-	int			saved = errno;
-	char	   *bytes;
-	char	   *p;
+	int n = 1;
+	size_t whole = sizeof(*r);
+	int saved = errno;
+	char *bytes;
+	char *p;
 
 	if (path != NULL)
-		parts[n++] = (struct iovec) {(void *) (uintptr_t) path, strlen(path) + 1};
+		parts[n++] =
+			(struct iovec) {(void *) (uintptr_t) path, strlen(path) + 1};
 	if (to != NULL)
 		parts[n++] = (struct iovec) {(void *) (uintptr_t) to, strlen(to) + 1};
 	for (int i = 1; i < n; i++)

@@ -1,6 +1,6 @@
 /*
  * failnth.c
- *	  Makes the nth allocation, write, sync or send of a process fail.
+ *    Makes the nth allocation, write, sync or send of a process fail.
  *
  * For tests, as LD_PRELOAD of a whole server.  FAILNTH_CONTROL names a file
  * that is mapped when the first process starts and stays mapped in its
@@ -46,35 +46,35 @@ typedef enum FailKind
 typedef struct Control
 {
 	_Atomic uint32_t kind;
-	_Atomic uint32_t pid;		/* only this process; 0: all but the spared */
+	_Atomic uint32_t pid; /* only this process; 0: all but the spared */
 	_Atomic uint32_t spared[MAX_SPARED];
-	_Atomic uint32_t nth;		/* the first that fails, from 1 */
-	_Atomic uint32_t times;		/* so many fail */
+	_Atomic uint32_t nth;	/* the first that fails, from 1 */
+	_Atomic uint32_t times; /* so many fail */
 	_Atomic uint32_t error;
-	_Atomic uint32_t is_half;	/* a write does half of it, once, then fails */
+	_Atomic uint32_t is_half; /* a write does half of it, once, then fails */
 
 	/* written here */
-	_Atomic uint32_t count;		/* calls counted */
-	_Atomic uint32_t fired;		/* calls that failed */
+	_Atomic uint32_t count; /* calls counted */
+	_Atomic uint32_t fired; /* calls that failed */
 	_Atomic uint32_t fired_pid;
 } Control;
 
 static Control *control;
 
-static void *(*real_malloc) (size_t);
-static void *(*real_calloc) (size_t, size_t);
-static void *(*real_realloc) (void *, size_t);
-static int	(*real_posix_memalign) (void **, size_t, size_t);
-static void *(*real_aligned_alloc) (size_t, size_t);
-static ssize_t (*real_write) (int, const void *, size_t);
-static ssize_t (*real_writev) (int, const struct iovec *, int);
-static ssize_t (*real_pwrite) (int, const void *, size_t, off_t);
-static int	(*real_fsync) (int);
-static int	(*real_fdatasync) (int);
-static ssize_t (*real_send) (int, const void *, size_t, int);
-static ssize_t (*real_sendmsg) (int, const struct msghdr *, int);
-static ssize_t (*real_sendto) (int, const void *, size_t, int,
-							   const struct sockaddr *, socklen_t);
+static void *(*real_malloc)(size_t);
+static void *(*real_calloc)(size_t, size_t);
+static void *(*real_realloc)(void *, size_t);
+static int (*real_posix_memalign)(void **, size_t, size_t);
+static void *(*real_aligned_alloc)(size_t, size_t);
+static ssize_t (*real_write)(int, const void *, size_t);
+static ssize_t (*real_writev)(int, const struct iovec *, int);
+static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
+static int (*real_fsync)(int);
+static int (*real_fdatasync)(int);
+static ssize_t (*real_send)(int, const void *, size_t, int);
+static ssize_t (*real_sendmsg)(int, const struct msghdr *, int);
+static ssize_t (*real_sendto)(int, const void *, size_t, int,
+							  const struct sockaddr *, socklen_t);
 
 /* dlsym() allocates before there is an allocator to call */
 static char early[16384];
@@ -111,8 +111,8 @@ static void __attribute__((constructor))
 start(void)
 {
 	const char *path = getenv("FAILNTH_CONTROL");
-	void	   *memory;
-	int			fd;
+	void *memory;
+	int fd;
 
 	find_all();
 	if (path == NULL)
@@ -120,8 +120,8 @@ start(void)
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	if (fd < 0)
 		abort();
-	memory = mmap(NULL, sizeof(Control), PROT_READ | PROT_WRITE, MAP_SHARED,
-				  fd, 0);
+	memory =
+		mmap(NULL, sizeof(Control), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	close(fd);
 	if (memory == MAP_FAILED)
 		abort();
@@ -131,7 +131,7 @@ start(void)
 static void *
 early_alloc(size_t size)
 {
-	size_t		at = (early_used + 15) & ~(size_t) 15;
+	size_t at = (early_used + 15) & ~(size_t) 15;
 
 	if (at + size > sizeof(early))
 		abort();
@@ -142,16 +142,17 @@ early_alloc(size_t size)
 static bool
 is_early(const void *p)
 {
-	return (const char *) p >= early && (const char *) p < early + sizeof(early);
+	return (const char *) p >= early &&
+		   (const char *) p < early + sizeof(early);
 }
 
 static bool
 should_fail(FailKind kind)
 {
-	uint32_t	pid;
-	uint32_t	own;
-	uint32_t	count;
-	uint32_t	nth;
+	uint32_t pid;
+	uint32_t own;
+	uint32_t count;
+	uint32_t nth;
 
 	if (control == NULL || atomic_load(&control->kind) != kind)
 		return false;
@@ -209,7 +210,7 @@ calloc(size_t n, size_t size)
 	{
 		find_all();
 		if (real_calloc == NULL)
-			return early_alloc(n * size);	/* zeros, as it is static */
+			return early_alloc(n * size); /* zeros, as it is static */
 	}
 	return should_fail(FAIL_ALLOCATION) ? NULL : real_calloc(n, size);
 }
@@ -236,19 +237,19 @@ void *
 aligned_alloc(size_t alignment, size_t size)
 {
 	return should_fail(FAIL_ALLOCATION) ? NULL :
-		real_aligned_alloc(alignment, size);
+										  real_aligned_alloc(alignment, size);
 }
 
 void
 free(void *p)
 {
-	static void (*real_free) (void *);
+	static void (*real_free)(void *);
 
 	if (is_early(p))
 		return;
 	if (real_free == NULL)
 	{
-		void	   *found = symbol("free");
+		void *found = symbol("free");
 
 		__builtin_memcpy(&real_free, &found, sizeof(found));
 	}
@@ -324,9 +325,9 @@ sendmsg(int fd, const struct msghdr *message, int flags)
 }
 
 ssize_t
-sendto(int fd, const void *data, size_t n, int flags,
-	   const struct sockaddr *to, socklen_t to_len)
+sendto(int fd, const void *data, size_t n, int flags, const struct sockaddr *to,
+	   socklen_t to_len)
 {
 	return should_fail(FAIL_SEND) ? -1 :
-		real_sendto(fd, data, n, flags, to, to_len);
+									real_sendto(fd, data, n, flags, to, to_len);
 }

@@ -1,6 +1,6 @@
 /*
  * largepages.c
- *	  Makes a server believe in pages of 64 kB, as some arm64 kernels have them.
+ *    Makes a server believe in pages of 64 kB, as some arm64 kernels have them.
  *
  * For tests, as LD_PRELOAD.  Mappings begin at such a page.  mprotect() and
  * madvise() refuse an address inside of one, and act on whole pages.
@@ -18,7 +18,7 @@
 
 #define PAGE_BYTES ((size_t) 64 * 1024)
 
-static long (*real_sysconf) (int);
+static long (*real_sysconf)(int);
 
 static size_t
 round_up(size_t n)
@@ -57,8 +57,8 @@ mmap(void *at, size_t bytes, int protection, int flags, int fd, off_t offset)
 	bytes = round_up(bytes);
 	if (at == NULL)
 	{
-		long		room = syscall(SYS_mmap, NULL, bytes + PAGE_BYTES, PROT_NONE,
-								   MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+		long room = syscall(SYS_mmap, NULL, bytes + PAGE_BYTES, PROT_NONE,
+							MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
 		if (room == -1)
 			return MAP_FAILED;

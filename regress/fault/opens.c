@@ -1,10 +1,10 @@
 /*
  * opens.c
- *	  Writes down which processes of a server open which files.
+ *    Writes down which processes of a server open which files.
  *
- * For tests, as LD_PRELOAD of a whole server.  OPENS_FILE is the absolute path of the
- * record.  Each open file is one line: the name of the thread as top shows it, a tab,
- * and the path.
+ * For tests, as LD_PRELOAD of a whole server.  OPENS_FILE is the absolute path
+ * of the record.  Each open file is one line: the name of the thread as top
+ * shows it, a tab, and the path.
  */
 #define _GNU_SOURCE
 
@@ -19,9 +19,9 @@
 /* this directory */
 #include "preload.h"
 
-static int	record = -1;
-static int	(*real_openat) (int, const char *, int,...);
-static FILE * (*real_fopen) (const char *, const char *);
+static int record = -1;
+static int (*real_openat)(int, const char *, int, ...);
+static FILE *(*real_fopen)(const char *, const char *);
 
 static void note(const char *path);
 
@@ -43,10 +43,10 @@ begin(void)
 }
 
 int
-open(const char *path, int flags,...)
+open(const char *path, int flags, ...)
 {
-	va_list		args;
-	mode_t		mode;
+	va_list args;
+	mode_t mode;
 
 	va_start(args, flags);
 	mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(args, mode_t) : 0;
@@ -57,10 +57,10 @@ open(const char *path, int flags,...)
 }
 
 int
-openat(int dirfd, const char *path, int flags,...)
+openat(int dirfd, const char *path, int flags, ...)
 {
-	va_list		args;
-	mode_t		mode;
+	va_list args;
+	mode_t mode;
 
 	va_start(args, flags);
 	mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(args, mode_t) : 0;
@@ -78,18 +78,19 @@ fopen(const char *path, const char *mode)
 	return real_fopen(path, mode);
 }
 
-int			open64(const char *path, int flags,...) __attribute__((alias("open")));
-int			openat64(int dirfd, const char *path, int flags,...)
-			__attribute__((alias("openat")));
-FILE	   *fopen64(const char *path, const char *mode) __attribute__((alias("fopen")));
+int open64(const char *path, int flags, ...) __attribute__((alias("open")));
+int openat64(int dirfd, const char *path, int flags, ...)
+	__attribute__((alias("openat")));
+FILE *fopen64(const char *path, const char *mode)
+	__attribute__((alias("fopen")));
 
 /* One write(), so that the lines of all processes stay whole. */
 static void
 note(const char *path)
 {
-	char		thread[16] = "";
-	char		line[4200];
-	int			len;
+	char thread[16] = "";
+	char line[4200];
+	int len;
 
 	(void) pthread_getname_np(pthread_self(), thread, sizeof(thread));
 	len = snprintf(line, sizeof(line), "%s\t%.4096s\n", thread, path);

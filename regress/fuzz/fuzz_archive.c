@@ -1,7 +1,8 @@
 /*
  * fuzz_archive.c
- *	  Arbitrary bytes as a name, as a file, and as a file whose checksums are made
- *	  right: never a bad access, and the part that is taken encodes to the same bytes.
+ *    Arbitrary bytes as a name, as a file, and as a file whose checksums are
+ *    made right: never a bad access, and the part that is taken encodes to the
+ *    same bytes.
  */
 #include "server.h"
 
@@ -14,14 +15,14 @@
 /* this layer and below */
 #include "raftworker/archive/archive.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 read_file(Bytes file)
 {
 	ArchiveReader reader;
 	ArchiveRecord record;
-	Buf			again = {0};
+	Buf again = {0};
 
 	if (!archive_reader_open(&reader, file))
 		return;
@@ -38,16 +39,16 @@ read_file(Bytes file)
 static void
 correct_checksums(Buf *file)
 {
-	Cursor		cur = cursor_make(buf_bytes(file));
-	uint32_t	crc;
-	uint32_t	len;
-	Bytes		body;
+	Cursor cur = cursor_make(buf_bytes(file));
+	uint32_t crc;
+	uint32_t len;
+	Bytes body;
 
 	(void) cursor_get_raw(&cur, strlen("CLAVARCH"), &body);
 	while (cursor_get_u32(&cur, &crc) && cursor_get_u32(&cur, &len) &&
 		   cursor_get_raw(&cur, len, &body))
 	{
-		uint8_t    *frame = file->data + (body.data - file->data) - 8;
+		uint8_t *frame = file->data + (body.data - file->data) - 8;
 
 		crc = htole32(crc32_iscsi(frame + 4, (int) len + 4, UINT32_MAX));
 		memcpy(frame, &crc, sizeof(crc));
@@ -57,7 +58,7 @@ correct_checksums(Buf *file)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Buf			copy = {0};
+	Buf copy = {0};
 	ArchiveName name;
 
 	read_file(bytes_make(data, size));

@@ -1,6 +1,6 @@
 /*
  * fuzz_authrecord.c
- *	  Any bytes as record of a user or a role.
+ *    Any bytes as record of a user or a role.
  *
  * The first byte chooses: bit 0, a role instead of a user; bit 1, the checksum
  * is put behind the rest, since no fuzzer would guess it.  What is taken must
@@ -19,7 +19,7 @@
 
 #define NAME BYTES_LITERAL("fuzz")
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -47,7 +47,7 @@ static void
 put_crc(Buf *record)
 {
 	static const uint8_t name[] = {4, 0, 'f', 'u', 'z', 'z'};
-	uint32_t	crc;
+	uint32_t crc;
 
 	crc = crc32_iscsi((unsigned char *) (uintptr_t) name, sizeof(name),
 					  UINT32_MAX);
@@ -83,10 +83,9 @@ static const AuthSink sink = {
 	.on_tokens_invalid = on_tokens_invalid,
 };
 
-static void
-delete(LogOpKind kind)
+static void delete(LogOpKind kind)
 {
-	LogOp		op = {.kind = kind};
+	LogOp op = {.kind = kind};
 
 	if (kind == LOGOP_USER_DELETE)
 		op.user.name = NAME;
@@ -101,7 +100,7 @@ static void
 try_user(Bytes record)
 {
 	const UserEntry *user;
-	Buf			out;
+	Buf out;
 
 	if (!user_load(store_draft(), NAME, record))
 		return;
@@ -111,14 +110,14 @@ try_user(Bytes record)
 	user_encode(user, &out);
 	require(bytes_equal(buf_bytes(&out), record));
 	buf_free(&out);
-	delete(LOGOP_USER_DELETE);
+	delete (LOGOP_USER_DELETE);
 }
 
 static void
 try_role(Bytes record)
 {
 	const RoleEntry *role;
-	Buf			out;
+	Buf out;
 
 	if (!role_load(store_draft(), NAME, record))
 		return;
@@ -131,13 +130,13 @@ try_role(Bytes record)
 	role_encode(role, &out);
 	require(bytes_equal(buf_bytes(&out), record));
 	buf_free(&out);
-	delete(LOGOP_ROLE_DELETE);
+	delete (LOGOP_ROLE_DELETE);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Buf			record;
+	Buf record;
 
 	if (size == 0)
 		return 0;

@@ -1,25 +1,25 @@
 /*
  * fuzz_console.c
- *	  Sequences of messages into a whole console session: protocol, execute,
- *	  grammar and engine, on a real store.  Only subrequest.h is a double.
+ *    Sequences of messages into a whole console session: protocol, execute,
+ *    grammar and engine, on a real store.  Only subrequest.h is a double.
  *
  * The first byte has the OPTION bits.  Each further line is one step.  In it, s
- * and p are one character each, the name of a statement and of a portal; a space
- * is the unnamed one.
+ * and p are one character each, the name of a statement and of a portal; a
+ * space is the unnamed one.
  *
- *	Q text			Query
- *	P s text		Parse
- *	B p s f a|b|~	Bind, with parameters (~ is null); f: the FORMAT bits
- *	D S s, D P p	Describe
- *	E p n			Execute, for n % 8 rows
- *	C S s, C P p	Close
- *	S				Sync
- *	X n				cancel the next message after n % 8 loop iterations
- *	T n				read_snapshot_max_age passes then instead
- *	W, A			another client changes a key, or a role
+ *  Q text          Query
+ *  P s text        Parse
+ *  B p s f a|b|~   Bind, with parameters (~ is null); f: the FORMAT bits
+ *  D S s, D P p    Describe
+ *  E p n           Execute, for n % 8 rows
+ *  C S s, C P p    Close
+ *  S               Sync
+ *  X n             cancel the next message after n % 8 loop iterations
+ *  T n             read_snapshot_max_age passes then instead
+ *  W, A            another client changes a key, or a role
  *
- * The steps have no spaces between their fields: "PaSELECT 1".  A form feed in a
- * text stands for a newline.
+ * The steps have no spaces between their fields: "PaSELECT 1".  A form feed in
+ * a text stands for a newline.
  *
  * Errors besides a crash: a message that does not end when it is cancelled, a
  * message that ends the session, and a paused query or a request that outlives
@@ -44,11 +44,11 @@
 
 #include "../unit/console_store.h"
 
-#define OPTION_ROOT 0x01		/* else alice */
-#define OPTION_WAITS 0x02		/* requests end in a later iteration */
-#define OPTION_SLOW 0x04		/* queries pause as often as they can */
-#define OPTION_AUDITED 0x08		/* queries wait for the audit before each scan */
-#define OPTION_RECHECKS 0x10	/* a request admits each statement */
+#define OPTION_ROOT 0x01	 /* else alice */
+#define OPTION_WAITS 0x02	 /* requests end in a later iteration */
+#define OPTION_SLOW 0x04	 /* queries pause as often as they can */
+#define OPTION_AUDITED 0x08	 /* queries wait for the audit before each scan */
+#define OPTION_RECHECKS 0x10 /* a request admits each statement */
 
 #define FORMAT_BINARY_PARAMETERS 0x01
 #define FORMAT_BINARY_ROWS 0x02
@@ -56,24 +56,24 @@
 /* a message is cancelled after so many iterations, and has as many to end */
 #define MAX_ITERATIONS 24
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 extern size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t max_size);
-extern size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size,
-									  unsigned int seed);
+extern size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size,
+									  size_t max_size, unsigned int seed);
 
 struct SubRequest
 {
-	SubRequestDoneFn	done;			/* NULL: no request runs */
-	void	   *arg;
+	SubRequestDoneFn done; /* NULL: no request runs */
+	void *arg;
 };
 
-static SubRequest	the_ask;
+static SubRequest the_ask;
 static uint8_t options;
-static int64_t clock_us;		/* 0: no input runs */
+static int64_t clock_us; /* 0: no input runs */
 static PgSession *session;
 static bool is_store_changed = true;
-static uint8_t interruption;	/* 'X', 'T' or 0 */
-static int	interruption_at;
+static uint8_t interruption; /* 'X', 'T' or 0 */
+static int interruption_at;
 
 /* ---- doubles ---- */
 
@@ -84,7 +84,8 @@ static int	interruption_at;
 int
 clock_gettime(clockid_t id, struct timespec *ts)
 {
-	if (clock_us == 0 || (id != CLOCK_MONOTONIC && id != CLOCK_MONOTONIC_COARSE))
+	if (clock_us == 0 ||
+		(id != CLOCK_MONOTONIC && id != CLOCK_MONOTONIC_COARSE))
 		return (int) syscall(SYS_clock_gettime, id, ts);
 	if (id == CLOCK_MONOTONIC)
 		clock_us += options & OPTION_SLOW ? 10000 : 1000;
@@ -95,10 +96,11 @@ clock_gettime(clockid_t id, struct timespec *ts)
 static void
 end_request(void)
 {
-	SubRequest			ended = the_ask;
+	SubRequest ended = the_ask;
 
 	the_ask.done = NULL;
-	ended.done(ended.arg, &(SubRequestResult) {.text = "",.identity = &reader});
+	ended.done(ended.arg,
+			   &(SubRequestResult) {.text = "", .identity = &reader});
 }
 
 /* Each request succeeds and changes nothing. */
@@ -152,19 +154,22 @@ subrequest_is_still_admitted(const SubRequest *a)
 }
 
 void
-subrequest_scan(SubRequest *a, const KeyRange *range, SubRequestDoneFn done, void *arg)
+subrequest_scan(SubRequest *a, const KeyRange *range, SubRequestDoneFn done,
+				void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-subrequest_rpc(SubRequest *a, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
+subrequest_rpc(SubRequest *a, RpcId rpc, ProtobufCMessage *message,
+			   SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-subrequest_reader(SubRequest *a, const KeyRange *keys, SubRequestDoneFn done, void *arg)
+subrequest_reader(SubRequest *a, const KeyRange *keys, SubRequestDoneFn done,
+				  void *arg)
 {
 	begin_request(done, arg);
 }
@@ -182,13 +187,15 @@ subrequest_catch_up(SubRequest *a, SubRequestDoneFn done, void *arg)
 }
 
 void
-subrequest_service(SubRequest *a, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
+subrequest_service(SubRequest *a, const AuthRequest *authreq,
+				   SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
 
 void
-subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done, void *arg)
+subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done,
+				   void *arg)
 {
 	begin_request(done, arg);
 }
@@ -206,19 +213,25 @@ requests_count_revocations(void)
 
 /* ---- the client ---- */
 
-/* Pass a message to the session, and be its event loop until the message is done. */
+/*
+ * Pass a message to the session, and be its event loop until the message is
+ * done.
+ */
 static void
 send_message(Buf *message)
 {
-	bool		goes_on = true;
-	bool		is_open = pgsession_receive(session, buf_bytes(message));
+	bool goes_on = true;
+	bool is_open = pgsession_receive(session, buf_bytes(message));
 
 	Assert(is_open);
 	buf_free(message);
 	for (int iteration = 0; goes_on || pgsession_streams(session) > 0 ||
-		 !pgsession_has_succeeded(session); iteration++)
+							!pgsession_has_succeeded(session);
+		 iteration++)
 	{
-		bool		is_cancelled = iteration >= MAX_ITERATIONS || (iteration == interruption_at && interruption == 'X');
+		bool is_cancelled =
+			iteration >= MAX_ITERATIONS ||
+			(iteration == interruption_at && interruption == 'X');
 
 		Assert(iteration < 2 * MAX_ITERATIONS);
 		pgsession_on_timer(session, clock_coarse_ms());
@@ -228,7 +241,8 @@ send_message(Buf *message)
 		if (is_cancelled)
 			pgsession_cancel(session);
 		/* a cancel request does not end the request that admits a statement */
-		if (the_ask.done != NULL && (!is_cancelled || (options & OPTION_RECHECKS)))
+		if (the_ask.done != NULL &&
+			(!is_cancelled || (options & OPTION_RECHECKS)))
 		{
 			end_request();
 			goes_on = true;
@@ -241,10 +255,11 @@ send_message(Buf *message)
 static void
 log_in(const char *user)
 {
-	Buf			message;
+	Buf message;
 
 	become(user);
-	session = pgsession_create(mcx, &(PgConn) {.common_name = bytes_from_cstr(user)});
+	session =
+		pgsession_create(mcx, &(PgConn) {.common_name = bytes_from_cstr(user)});
 	buf_init(&message, NULL);
 	buf_put_u32be(&message, 0);
 	buf_put_u32be(&message, 3 << 16);
@@ -266,7 +281,7 @@ take_byte(Cursor *line)
 static Bytes
 take_until(Cursor *cur, uint8_t separator)
 {
-	Bytes		part = bytes_make(cur->pos, 0);
+	Bytes part = bytes_make(cur->pos, 0);
 
 	while (cursor_left(cur) > 0 && *cur->pos++ != separator)
 		part.len++;
@@ -276,7 +291,7 @@ take_until(Cursor *cur, uint8_t separator)
 static void
 put_name(Buf *out, Cursor *line)
 {
-	uint8_t		name = take_byte(line);
+	uint8_t name = take_byte(line);
 
 	if (name != ' ')
 		buf_put_u8(out, name);
@@ -294,8 +309,8 @@ put_statement(Buf *out, Cursor *line)
 static void
 put_bind(Buf *out, Cursor *line)
 {
-	uint8_t		formats;
-	uint16_t	n = 0;
+	uint8_t formats;
+	uint16_t n = 0;
 
 	put_name(out, line);
 	put_name(out, line);
@@ -307,8 +322,8 @@ put_bind(Buf *out, Cursor *line)
 	buf_put_u16be(out, n);
 	while (cursor_left(line) > 0)
 	{
-		Bytes		value = take_until(line, '|');
-		bool		is_null = bytes_equal_cstr(value, "~");
+		Bytes value = take_until(line, '|');
+		bool is_null = bytes_equal_cstr(value, "~");
 
 		buf_put_u32be(out, is_null ? UINT32_MAX : (uint32_t) value.len);
 		buf_append(out, value.data, is_null ? 0 : value.len);
@@ -320,7 +335,7 @@ put_bind(Buf *out, Cursor *line)
 static void
 send_line(uint8_t type, Cursor *line)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	(void) pgmessage_begin(&message, (char) type);
@@ -343,7 +358,7 @@ send_line(uint8_t type, Cursor *line)
 static void
 run_step(Cursor line)
 {
-	uint8_t		type = take_byte(&line);
+	uint8_t type = take_byte(&line);
 
 	if (type != 0 && strchr("QPBDECS", type) != NULL)
 		send_line(type, &line);
@@ -370,15 +385,16 @@ make_store(void)
 	elog_set_level(LOG_LEVEL_FATAL);
 	add_people();
 	for (int i = 0; i < 40; i++)
-		put(mcx_printf(mcx, "/%c/%d", 'a' + i % 2, i / 2), i % 5 == 0 ? "\xff" : "{\"n\": 1}");
+		put(mcx_printf(mcx, "/%c/%d", 'a' + i % 2, i / 2),
+			i % 5 == 0 ? "\xff" : "{\"n\": 1}");
 	is_store_changed = false;
 }
 
 extern const char *__lsan_default_suppressions(void);
 
 /*
- * The store outlives the last input.  Only its page table points to a full chunk,
- * and LeakSanitizer does not scan mapped memory.
+ * The store outlives the last input.  Only its page table points to a full
+ * chunk, and LeakSanitizer does not scan mapped memory.
  */
 const char *
 __lsan_default_suppressions(void)
@@ -389,7 +405,7 @@ __lsan_default_suppressions(void)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Cursor		input = cursor_make(bytes_make(data, size));
+	Cursor input = cursor_make(bytes_make(data, size));
 
 	if (is_store_changed)
 		make_store();
@@ -417,17 +433,18 @@ next_line(const uint8_t *data, size_t size, size_t at)
 }
 
 /*
- * libFuzzer's mutations rarely keep lines whole, and the order of whole messages
- * is what matters here.  So half of the mutations remove a line, or copy it to
- * another place.
+ * libFuzzer's mutations rarely keep lines whole, and the order of whole
+ * messages is what matters here.  So half of the mutations remove a line, or
+ * copy it to another place.
  */
 size_t
-LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size, unsigned int seed)
+LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max_size,
+						unsigned int seed)
 {
-	size_t		from = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
-	size_t		len = from == size ? 0 : next_line(data, size, from + 1) - from;
-	size_t		to = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
-	int			choice = rand_r(&seed) % 6;
+	size_t from = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
+	size_t len = from == size ? 0 : next_line(data, size, from + 1) - from;
+	size_t to = next_line(data, size, (size_t) rand_r(&seed) % (size + 1));
+	int choice = rand_r(&seed) % 6;
 
 	if (choice >= 3 || len == 0 || size + len > max_size)
 		return LLVMFuzzerMutate(data, size, max_size);

@@ -1,8 +1,9 @@
 /*
  * fuzz_consoletext.c
- *	  Any text as an array, a time, an interval and a key.
+ *    Any text as an array, a time, an interval and a key.
  *
- * The elements that an array has must come out of writing and reading them again; so must a time and a key.
+ * The elements that an array has must come out of writing and reading them
+ * again; so must a time and a key.
  */
 #include "server.h"
 
@@ -14,7 +15,7 @@
 #include "common/timetext.h"
 #include "console/engine/arraytext.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -27,7 +28,7 @@ static void
 rewrite(Bytes text, Buf *out)
 {
 	ArrayReader reader;
-	Bytes		element;
+	Bytes element;
 
 	arraytext_open(&reader, text);
 	while (arraytext_next(&reader, &element))
@@ -39,8 +40,8 @@ rewrite(Bytes text, Buf *out)
 static void
 try_array(Bytes input)
 {
-	Buf			first;
-	Buf			again;
+	Buf first;
+	Buf again;
 
 	buf_init(&first, NULL);
 	buf_init(&again, NULL);
@@ -54,10 +55,10 @@ try_array(Bytes input)
 static void
 try_time(Bytes input)
 {
-	char		text[TIMETEXT_BYTES];
-	int64_t		ms;
-	int64_t		again;
-	double		seconds;
+	char text[TIMETEXT_BYTES];
+	int64_t ms;
+	int64_t again;
+	double seconds;
 
 	(void) timetext_read_interval(input, &seconds);
 	if (!timetext_read(input, 1000, &ms))
@@ -65,15 +66,16 @@ try_time(Bytes input)
 	timetext_write(ms, text);
 	require(timetext_read(bytes_from_cstr(text), 1000, &again));
 	/* a zone may lead out of the years that can be written */
-	require(ms == again || strncmp(text, "0001-01-01", 10) == 0 || strncmp(text, "9999-12-31", 10) == 0);
+	require(ms == again || strncmp(text, "0001-01-01", 10) == 0 ||
+			strncmp(text, "9999-12-31", 10) == 0);
 }
 
 /* Bytes become text as in a table, and must be found by this text. */
 static void
 try_key(Bytes input)
 {
-	Buf			hex;
-	Buf			bytes;
+	Buf hex;
+	Buf bytes;
 
 	buf_init(&hex, NULL);
 	buf_init(&bytes, NULL);
@@ -90,7 +92,8 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	/* never NULL, as the texts that SQLite gives */
-	const Bytes input = bytes_make(size == 0 ? (const uint8_t *) "" : data, size);
+	const Bytes input =
+		bytes_make(size == 0 ? (const uint8_t *) "" : data, size);
 
 	try_array(input);
 	try_time(input);

@@ -1,6 +1,6 @@
 /*
  * fuzz_engine.c
- *	  Any bytes as messages between members, and what they mean to an engine.
+ *    Any bytes as messages between members, and what they mean to an engine.
  *
  * The input is a row of messages, each behind its length (u16).  What can be
  * decoded must be written again as the same bytes; then a member gets it, as
@@ -19,15 +19,15 @@
 
 #define OWN_ID 1
 
-int			LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 typedef struct World
 {
 	RaftEngine *engine;
-	uint64_t	now_ms;
-	uint64_t	term;
-	uint64_t	commit_index;
-	bool		is_installing;
+	uint64_t now_ms;
+	uint64_t term;
+	uint64_t commit_index;
+	bool is_installing;
 } World;
 
 static void
@@ -63,7 +63,7 @@ follow(World *w, const EngineUpdate *update, bool writes)
 		w->commit_index = update->commit_index;
 	if (writes && update->nentries > 0)
 	{
-		LogEntry	last = update->entries[update->nentries - 1];
+		LogEntry last = update->entries[update->nentries - 1];
 
 		persisted(w, last.index, last.term);
 	}
@@ -72,8 +72,8 @@ follow(World *w, const EngineUpdate *update, bool writes)
 static void
 start(World *w, Buf *configuration)
 {
-	EngineMember members[3] = {{1, MEMBER_VOTER, "a"}, {2, MEMBER_VOTER, "b"},
-	{3, MEMBER_VOTER, "c"}};
+	EngineMember members[3] = {
+		{1, MEMBER_VOTER, "a"}, {2, MEMBER_VOTER, "b"}, {3, MEMBER_VOTER, "c"}};
 	EngineStart s = {
 		.id = OWN_ID,
 		.address = "a",
@@ -87,7 +87,7 @@ start(World *w, Buf *configuration)
 		.first_index = 2,
 	};
 	EngineUpdate update;
-	char		error[256];
+	char error[256];
 
 	*w = (World) {.now_ms = 1000};
 	buf_init(configuration, NULL);
@@ -103,8 +103,8 @@ receive(World *w, Bytes bytes, MemContext *mcx)
 {
 	EngineMessage m;
 	EngineUpdate update;
-	Buf			again;
-	bool		writes;
+	Buf again;
+	bool writes;
 
 	mcx_reset(mcx);
 	if (!engine_message_decode(bytes, &m, mcx))
@@ -132,11 +132,11 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	MemContext *mcx = mcx_create(NULL, "messages");
-	Cursor		cur = cursor_make(bytes_make(data, size));
-	Buf			configuration;
-	World		w;
-	uint16_t	len;
-	Bytes		bytes;
+	Cursor cur = cursor_make(bytes_make(data, size));
+	Buf configuration;
+	World w;
+	uint16_t len;
+	Bytes bytes;
 
 	elog_set_level(LOG_LEVEL_FATAL);
 	start(&w, &configuration);

@@ -1,10 +1,11 @@
 /*
  * fuzz_etcdfile.c
- *	  Arbitrary bytes as etcd's database, and as its log.
+ *    Arbitrary bytes as etcd's database, and as its log.
  *
  * Checksums would keep most inputs out.  So the input is also read as small
  * pages without meta pages, and as one log entry with a correct checksum.  A
- * version that is accepted must be the same after it was written and read again.
+ * version that is accepted must be the same after it was written and read
+ * again.
  */
 #include "server.h"
 
@@ -21,12 +22,12 @@
 
 #define PAGE_BYTES 64
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* The real one ends the program at a bad record. */
 void
-etcdsource_scan(const EtcdSource *source, const char *bucket, BoltRecordFn visit,
-				void *arg)
+etcdsource_scan(const EtcdSource *source, const char *bucket,
+				BoltRecordFn visit, void *arg)
 {
 	(void) bolt_scan(&source->bolt, bucket, visit, arg);
 }
@@ -47,17 +48,18 @@ read_users(const EtcdSource *source, MemContext *mcx)
 static const char *
 take_record(void *mcx, Bytes key, Bytes value)
 {
-	Buf			new_key = {.mcx = mcx};
-	Buf			new_value = {.mcx = mcx};
+	Buf new_key = {.mcx = mcx};
+	Buf new_value = {.mcx = mcx};
 	LeaseRecord lease;
-	KvRecord	a;
-	KvRecord	b;
+	KvRecord a;
+	KvRecord b;
 
 	(void) etcdrecord_get_lease(key, value, &lease);
 	if (!etcdrecord_get_version(key, value, &a))
 		return NULL;
 	etcdrecord_put_version(&a, &new_key, &new_value);
-	if (!etcdrecord_get_version(buf_bytes(&new_key), buf_bytes(&new_value), &b) ||
+	if (!etcdrecord_get_version(buf_bytes(&new_key), buf_bytes(&new_value),
+								&b) ||
 		!bytes_equal(a.key, b.key) || !bytes_equal(a.value, b.value) ||
 		a.mod_revision != b.mod_revision || a.version != b.version ||
 		a.create_revision != b.create_revision || a.lease != b.lease)
@@ -68,26 +70,28 @@ take_record(void *mcx, Bytes key, Bytes value)
 static void
 read_database(Bytes input, MemContext *mcx)
 {
-	EtcdSource	source = {0};
+	EtcdSource source = {0};
 
 	if (!bolt_has_magic(input) || bolt_open(&source.bolt, input) != NULL)
 		source.bolt = (BoltFile) {.pages = input, .page_bytes = PAGE_BYTES};
 	etcdsource_scan(&source, "meta", etcdrecord_take_meta, &source.meta);
 	etcdsource_scan(&source, "key", take_record, mcx);
-	if (bolt_scan(&source.bolt, "auth", etcdrecord_take_auth, &source.meta) == NULL)
+	if (bolt_scan(&source.bolt, "auth", etcdrecord_take_auth, &source.meta) ==
+		NULL)
 		read_users(&source, mcx);
 }
 
 static void
 read_log(Bytes input, MemContext *mcx)
 {
-	Buf			record = {.mcx = mcx};
-	Buf			file = {.mcx = mcx};
+	Buf record = {.mcx = mcx};
+	Buf file = {.mcx = mcx};
 
 	(void) etcdwal_read(&(EtcdWal) {0}, input);
 	pbwire_put_uint(&record, 1, 2); /* type: entry */
-	pbwire_put_uint(&record, 2, ~crc32_iscsi((uint8_t *) (uintptr_t) input.data,
-											 (int) input.len, UINT32_MAX));
+	pbwire_put_uint(&record, 2,
+					~crc32_iscsi((uint8_t *) (uintptr_t) input.data,
+								 (int) input.len, UINT32_MAX));
 	pbwire_put_bytes(&record, 3, input);
 	buf_put_u64(&file, record.len);
 	buf_append(&file, record.data, record.len);

@@ -1,6 +1,6 @@
 /*
  * fuzz_grpc.c
- *	  Any bytes into the gRPC protocol code.
+ *    Any bytes into the gRPC protocol code.
  *
  * The first byte chooses: bit 0, a good preface and SETTINGS come before the
  * rest; bit 1, a whole request too, so that a stream is open; bit 2, the rest
@@ -26,10 +26,11 @@
 static const uint8_t open_stream[] =
 	"\x00\x00\x39\x01\x04\x00\x00\x00\x01"
 	"\x83\x86\x41\x01x\x04\x16/etcdserverpb.KV/Range"
-	"\x0f\x10\x10" "application/grpc"
+	"\x0f\x10\x10"
+	"application/grpc"
 	"\x00\x05token\x01t";
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 pull_all(GrpcSession *session)
@@ -49,12 +50,11 @@ answer_one(GrpcSession *session)
 static void
 feed(GrpcSession *session, Bytes data, unsigned choice)
 {
-	size_t		piece = choice & 4 ? 1 : PIECE_BYTES;
+	size_t piece = choice & 4 ? 1 : PIECE_BYTES;
 
 	for (size_t at = 0; at < data.len; at += piece)
 	{
-		Bytes		part = bytes_make(data.data + at,
-									  size_min(piece, data.len - at));
+		Bytes part = bytes_make(data.data + at, size_min(piece, data.len - at));
 
 		if (!grpc_session_receive(session, part))
 			break;
@@ -71,7 +71,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	MemContext *mcx;
 	GrpcSession *session;
 	GrpcOptions options = {.common_name = BYTES_LITERAL("fuzz"), .http = &echo};
-	unsigned	choice;
+	unsigned choice;
 
 	if (size < 1)
 		return 0;
@@ -80,10 +80,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	mcx = mcx_create(NULL, "fuzz");
 	session = grpc_session_create(mcx, &options);
 	if (choice & 1)
-		grpc_session_receive(session, BYTES_LITERAL(PREFACE "\0\0\0\4\0\0\0\0\0"));
+		grpc_session_receive(session,
+							 BYTES_LITERAL(PREFACE "\0\0\0\4\0\0\0\0\0"));
 	if ((choice & 3) == 3)
-		grpc_session_receive(session, bytes_make(open_stream,
-												 sizeof(open_stream) - 1));
+		grpc_session_receive(session,
+							 bytes_make(open_stream, sizeof(open_stream) - 1));
 	feed(session, bytes_make(data + 1, size - 1), choice);
 	grpc_session_shutdown(session);
 	grpc_session_on_timer(session, clock_monotonic_ms() + 10000);

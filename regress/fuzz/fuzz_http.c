@@ -1,6 +1,6 @@
 /*
  * fuzz_http.c
- *	  Any bytes into the HTTP/1.1 session, with the real handler behind it.
+ *    Any bytes into the HTTP/1.1 session, with the real handler behind it.
  *
  * The first byte chooses how the rest goes in (http_feed.h).  Requests are
  * answered by the doubles of ../unit/gateway_double.h.
@@ -15,7 +15,7 @@
 
 #include "http_feed.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 pull_all(HttpSession *session)
@@ -27,7 +27,7 @@ pull_all(HttpSession *session)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	HttpConn	conn = {.common_name = BYTES_LITERAL("cn")};
+	HttpConn conn = {.common_name = BYTES_LITERAL("cn")};
 	MemContext *mcx;
 	HttpSession *session;
 

@@ -1,6 +1,6 @@
 /*
  * fuzz_json.c
- *	  Any bytes as JSON for a message, and as the wire of one.
+ *    Any bytes as JSON for a message, and as the wire of one.
  *
  * The first byte chooses the message, and (bit 7) the direction.  What JSON
  * becomes must be decodable as dispatch decodes it or be refused there, and
@@ -19,7 +19,7 @@
 #include "protocol/http/jsonsplit.h"
 #include "request/dispatch/decode.h"
 
-int64_t		guc_max_txn_ops = 128;
+int64_t guc_max_txn_ops = 128;
 
 static const ProtobufCMessageDescriptor *const types[] = {
 	&etcdserverpb__txn_request__descriptor,
@@ -35,37 +35,37 @@ static const ProtobufCMessageDescriptor *const types[] = {
 	&etcdserverpb__hash_kvresponse__descriptor,
 };
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 from_json(const ProtobufCMessageDescriptor *type, Bytes text)
 {
 	MemContext *mcx = mcx_create(NULL, "fuzz");
-	Cursor		input = cursor_make(text);
-	JsonSplit	split;
+	Cursor input = cursor_make(text);
+	JsonSplit split;
 
 	jsonsplit_init(&split, 64 * 1024, 1000);
 	while (jsonsplit_feed(&split, &input) == JSONSPLIT_VALUE)
 	{
-		Buf			wire;
-		Buf			json;
-		Buf			again;
-		Buf			json2;
-		void	   *message;
+		Buf wire;
+		Buf json;
+		Buf again;
+		Buf json2;
+		void *message;
 		const char *why;
-		char		error[128];
+		char error[128];
 
 		buf_init(&wire, mcx);
 		buf_init(&json, mcx);
 		buf_init(&again, mcx);
 		buf_init(&json2, mcx);
 		if (jsonin_to_wire(type, buf_bytes(&split.value), &wire, error,
-						 sizeof(error)))
+						   sizeof(error)))
 		{
 			(void) decode_message(type, buf_bytes(&wire), mcx, &message, &why);
 			if (!jsonout_from_wire(type, buf_bytes(&wire), &json) ||
 				!jsonin_to_wire(type, buf_bytes(&json), &again, error,
-							  sizeof(error)) ||
+								sizeof(error)) ||
 				!jsonout_from_wire(type, buf_bytes(&again), &json2) ||
 				!bytes_equal(buf_bytes(&json), buf_bytes(&json2)))
 				abort();
@@ -79,16 +79,16 @@ from_json(const ProtobufCMessageDescriptor *type, Bytes text)
 static void
 from_wire(const ProtobufCMessageDescriptor *type, Bytes wire)
 {
-	Buf			json;
-	Buf			again;
-	char		error[128];
+	Buf json;
+	Buf again;
+	char error[128];
 
 	buf_init(&json, NULL);
 	buf_init(&again, NULL);
 	/* what we say is JSON that we understand, but for enums below 0 */
 	if (jsonout_from_wire(type, wire, &json))
 		(void) jsonin_to_wire(type, buf_bytes(&json), &again, error,
-							sizeof(error));
+							  sizeof(error));
 	buf_free(&json);
 	buf_free(&again);
 }

@@ -1,10 +1,10 @@
 /*
  * fuzz_jwt.c
- *	  Any bytes as a token, and as the header or the claims of a signed one.
+ *    Any bytes as a token, and as the header or the claims of a signed one.
  *
  * The first byte says which: T, H or C.  Without a good signature the checks of
- * claims would never be reached.  An accepted token must have a name that a user
- * may have, and a token made of it must say the same.
+ * claims would never be reached.  An accepted token must have a name that a
+ * user may have, and a token made of it must say the same.
  *
  * A forged HMAC never reaches libjwt.  So E checks the bytes as a token with a
  * random ES256 key, which must refuse them.
@@ -31,7 +31,7 @@
 #define SECRET "0123456789abcdef0123456789abcdef"
 #define NOW INT64_C(1700000000)
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -43,9 +43,9 @@ require(bool condition)
 static JwtProvider *
 open_provider(void)
 {
-	int			fd = memfd_create("hmac.key", 0);
-	char		setting[128];
-	char		text[256];
+	int fd = memfd_create("hmac.key", 0);
+	char setting[128];
+	char text[256];
 	JwtProvider *provider;
 
 	require(write(fd, SECRET, strlen(SECRET)) == (ssize_t) strlen(SECRET));
@@ -60,7 +60,7 @@ open_provider(void)
 static void
 put_base64(Buf *token, Bytes part)
 {
-	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(part.len) + 1);
+	char *out = (char *) buf_reserve(token, BASE64_CHARS(part.len) + 1);
 
 	token->len += base64_encode(BASE64_URL, part, out);
 }
@@ -68,7 +68,7 @@ put_base64(Buf *token, Bytes part)
 static void
 make_token(Buf *token, Bytes header, Bytes claims)
 {
-	uint8_t		mac[32];
+	uint8_t mac[32];
 
 	put_base64(token, header);
 	buf_put_u8(token, '.');
@@ -83,8 +83,8 @@ static void
 check_claims(JwtProvider *provider, const JwtClaims *claims)
 {
 	const uint8_t *user = (const uint8_t *) claims->user;
-	JwtClaims	again;
-	Buf			token;
+	JwtClaims again;
+	Buf token;
 	const char *why;
 
 	require(claims->user_len > 0 && claims->user_len <= AUTH_MAX_NAME_BYTES);
@@ -97,7 +97,7 @@ check_claims(JwtProvider *provider, const JwtClaims *claims)
 	require(claims->revision <= INT64_MAX && claims->expires_s > NOW);
 	buf_init(&token, NULL);
 	require(token_jwt_sign(provider, bytes_make(user, claims->user_len),
-						 claims->revision, NOW, &token, &why));
+						   claims->revision, NOW, &token, &why));
 	require(token.len <= TOKEN_JWT_MAX_BYTES);
 	require(token_jwt_verify(provider, buf_bytes(&token), NOW, &again, &why));
 	require(again.revision == claims->revision &&
@@ -110,11 +110,11 @@ static void
 check_forged(Bytes token)
 {
 	static Jwk *key;
-	Jws			jws;
+	Jws jws;
 
 	if (key == NULL)
 	{
-		EVP_PKEY   *pkey = EVP_EC_gen("P-256");
+		EVP_PKEY *pkey = EVP_EC_gen("P-256");
 
 		key = jwk_from_pkey(pkey, false);
 		EVP_PKEY_free(pkey);
@@ -128,9 +128,9 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static JwtProvider *provider;
-	Bytes		rest;
-	JwtClaims	claims;
-	Buf			token;
+	Bytes rest;
+	JwtClaims claims;
+	Buf token;
 	const char *why;
 
 	if (size == 0)

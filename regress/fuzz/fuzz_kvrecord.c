@@ -1,6 +1,6 @@
 /*
  * fuzz_kvrecord.c
- *	  Any bytes as key and record of the table "key".
+ *    Any bytes as key and record of the table "key".
  *
  * What is taken must come out of encoding and decoding again as it was.
  */
@@ -9,7 +9,7 @@
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -21,9 +21,9 @@ require(bool condition)
 static void
 try_key(Bytes input)
 {
-	uint8_t		key[KVRECORD_KEY_BYTES];
-	int64_t		mod;
-	uint32_t	sub;
+	uint8_t key[KVRECORD_KEY_BYTES];
+	int64_t mod;
+	uint32_t sub;
 
 	if (!kvrecord_key_decode(input, &mod, &sub))
 		return;
@@ -35,10 +35,10 @@ try_key(Bytes input)
 static void
 try_record(Bytes input)
 {
-	KvRecord	first;
-	KvRecord	again;
-	KvVersion  *kv;
-	Buf			out;
+	KvRecord first;
+	KvRecord again;
+	KvVersion *kv;
+	Buf out;
 
 	if (!kvrecord_decode(input, &first))
 		return;

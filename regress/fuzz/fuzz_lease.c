@@ -1,6 +1,6 @@
 /*
  * fuzz_lease.c
- *	  Records of table "lease", and keepalives on their way to the raft worker.
+ *    Records of table "lease", and keepalives on their way to the raft worker.
  *
  * What is taken encodes to the same bytes again, and is within the bounds of
  * what can be granted.  The first eight bytes of the input are a record's key.
@@ -14,7 +14,7 @@
 #include "state/lease/lease.h"
 #include "state/lease/renewal.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -27,9 +27,9 @@ static void
 try_record(Bytes key, Bytes input)
 {
 	LeaseRecord record;
-	LeaseEntry	lease = {0};
-	uint8_t		again[LEASE_KEY_BYTES];
-	Buf			out;
+	LeaseEntry lease = {0};
+	uint8_t again[LEASE_KEY_BYTES];
+	Buf out;
 
 	if (!lease_decode(key, input, &record))
 		return;
@@ -59,7 +59,7 @@ static void
 try_renewal(Bytes input)
 {
 	LeaseRenewal renewal;
-	Buf			out;
+	Buf out;
 
 	if (!lease_renewal_decode(input, &renewal))
 		return;
@@ -72,7 +72,7 @@ try_renewal(Bytes input)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	size_t		n = size_min(size, LEASE_KEY_BYTES);
+	size_t n = size_min(size, LEASE_KEY_BYTES);
 
 	try_record(bytes_make(data, n), bytes_make(data + n, size - n));
 	try_renewal(bytes_make(data, size));

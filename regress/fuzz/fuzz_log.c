@@ -1,6 +1,6 @@
 /*
  * fuzz_log.c
- *	  Any bytes as a segment of the raft log.
+ *    Any bytes as a segment of the raft log.
  *
  * The first byte says how much of the input is repaired before it is read,
  * because no fuzzer guesses a checksum: bit 0 the header, bit 1 the records'
@@ -23,14 +23,14 @@
 
 typedef struct Seen
 {
-	Bytes		file;
-	uint64_t	next_index;
-	uint64_t	term;
-	LogEntry   *entries;
-	uint32_t	n;
+	Bytes file;
+	uint64_t next_index;
+	uint64_t term;
+	LogEntry *entries;
+	uint32_t n;
 } Seen;
 
-int			LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 require(bool condition)
@@ -50,7 +50,7 @@ static uint32_t
 get_u32(const uint8_t *at)
 {
 	return (uint32_t) at[0] | (uint32_t) at[1] << 8 | (uint32_t) at[2] << 16 |
-		(uint32_t) at[3] << 24;
+		   (uint32_t) at[3] << 24;
 }
 
 static void
@@ -65,12 +65,12 @@ repair_header(uint8_t *file)
 static void
 repair_records(uint8_t *file, size_t size)
 {
-	uint32_t	crc = get_u32(file + 60);
-	size_t		at = SEGMENT_HEADER_BYTES;
+	uint32_t crc = get_u32(file + 60);
+	size_t at = SEGMENT_HEADER_BYTES;
 
 	while (at + SEGMENT_RECORD_BYTES <= size)
 	{
-		uint32_t	length = get_u32(file + at + 4);
+		uint32_t length = get_u32(file + at + 4);
 
 		if (length > size - at - SEGMENT_RECORD_BYTES)
 			return;
@@ -85,13 +85,13 @@ repair_records(uint8_t *file, size_t size)
 static void
 see(void *arg, const LogEntry *entry)
 {
-	Seen	   *seen = arg;
+	Seen *seen = arg;
 
 	require(entry->index == seen->next_index);
 	require(entry->term >= seen->term);
 	require(entry->data.data >= seen->file.data &&
 			entry->data.data + entry->data.len <=
-			seen->file.data + seen->file.len);
+				seen->file.data + seen->file.len);
 	seen->next_index++;
 	seen->term = entry->term;
 	seen->entries[seen->n++] = *entry;
@@ -104,9 +104,9 @@ write_again(const SegmentHeader *header, const Seen *first)
 	SegmentHeader again = *header;
 	SegmentChain chain;
 	SegmentScan scan;
-	Seen		seen = {.next_index = header->first_index};
-	uint8_t		bytes[SEGMENT_HEADER_BYTES];
-	Buf			out;
+	Seen seen = {.next_index = header->first_index};
+	uint8_t bytes[SEGMENT_HEADER_BYTES];
+	Buf out;
 
 	buf_init(&out, NULL);
 	segment_header_encode(&again, bytes);
@@ -131,9 +131,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	SegmentHeader header;
 	SegmentScan scan;
-	Seen		seen;
+	Seen seen;
 	const char *why = NULL;
-	uint8_t    *file;
+	uint8_t *file;
 
 	if (size == 0)
 		return 0;
@@ -151,8 +151,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (segment_header_decode(seen.file, &header, &why))
 	{
 		seen.next_index = header.first_index;
-		seen.entries = xcalloc(size / SEGMENT_RECORD_BYTES + 1,
-							   sizeof(*seen.entries));
+		seen.entries =
+			xcalloc(size / SEGMENT_RECORD_BYTES + 1, sizeof(*seen.entries));
 		segment_scan(seen.file, &header, see, &seen, &scan);
 		require(scan.next_index == seen.next_index);
 		require(scan.chain.offset <= seen.file.len);

@@ -1,7 +1,7 @@
 /*
  * fuzz_logdump.c
- *	  The lines of clav_logdump for arbitrary entries: they are printable ASCII,
- *	  the JSON form is valid, and no hash of a password or token shows in them.
+ *    The lines of clav_logdump for arbitrary entries: they are printable ASCII,
+ *    the JSON form is valid, and no hash of a password or token shows in them.
  */
 #include "server.h"
 
@@ -11,12 +11,12 @@
 /* this layer and below */
 #include "../../src/frontend/logdump/filter.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static Bytes
 make_line(const DecodedEntry *entry, bool is_json, MemContext *mcx)
 {
-	Line		line = {.text.mcx = mcx, .is_json = is_json};
+	Line line = {.text.mcx = mcx, .is_json = is_json};
 
 	line_begin(&line);
 	describe_entry(&line, entry, true);
@@ -43,17 +43,17 @@ change_secrets(LogOp *op)
 static void
 try_entry(const LogEntry *log, MemContext *mcx)
 {
-	Filter		filter = {
+	Filter filter = {
 		.last_index = UINT64_MAX,
 		.has_prefix = true,
 		.prefix = BYTES_LITERAL("a"),
 	};
 	DecodedEntry entry = describe_decode(log, mcx);
-	Bytes		text = make_line(&entry, false, mcx);
-	Bytes		json = make_line(&entry, true, mcx);
-	json_t	   *object = json_loadb((const char *) json.data, json.len,
-									JSON_REJECT_DUPLICATES |
-									JSON_DECODE_INT_AS_REAL, NULL);
+	Bytes text = make_line(&entry, false, mcx);
+	Bytes json = make_line(&entry, true, mcx);
+	json_t *object =
+		json_loadb((const char *) json.data, json.len,
+				   JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
 
 	(void) filter_accepts(&filter, &entry);
 	change_secrets(&entry.op);

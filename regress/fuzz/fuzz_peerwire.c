@@ -1,6 +1,6 @@
 /*
  * fuzz_peerwire.c
- *	  Frames between members, with hellos and their answers.
+ *    Frames between members, with hellos and their answers.
  *
  * A frame without its last byte is incomplete.  A hello or an answer that is
  * taken can be written and read again, and then gives the same bytes.
@@ -10,13 +10,13 @@
 /* this layer and below */
 #include "raftworker/transport/wire.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 write_again(const WireFrame *frame, Buf *out)
 {
-	WireHello	hello;
-	WireReply	reply;
+	WireHello hello;
+	WireReply reply;
 
 	buf_init(out, NULL);
 	if (wire_get_hello(frame, &hello))
@@ -34,21 +34,23 @@ write_again(const WireFrame *frame, Buf *out)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Cursor		in = cursor_make(bytes_make(data, size));
-	WireFrame	frame;
+	Cursor in = cursor_make(bytes_make(data, size));
+	WireFrame frame;
 
 	while (wire_get_frame(&in, WIRE_MAX_HELLO_BYTES, &frame) == WIRE_COMPLETE)
 	{
-		Buf			first;
-		Buf			second;
-		Cursor		again;
+		Buf first;
+		Buf second;
+		Cursor again;
 
 		write_again(&frame, &first);
 		again = cursor_make(bytes_make(first.data, first.len - 1));
-		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) != WIRE_INCOMPLETE)
+		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) !=
+			WIRE_INCOMPLETE)
 			abort();
 		again.end++;
-		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) != WIRE_COMPLETE)
+		if (wire_get_frame(&again, WIRE_MAX_HELLO_BYTES, &frame) !=
+			WIRE_COMPLETE)
 			abort();
 		write_again(&frame, &second);
 		if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)))

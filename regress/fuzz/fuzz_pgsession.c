@@ -1,10 +1,12 @@
 /*
  * fuzz_pgsession.c
- *	  Any bytes into the console's protocol, with statements that wait and pause.
+ *    Any bytes into the console's protocol, with statements that wait and
+ *    pause.
  *
- * The first byte chooses, bit by bit: 0, one byte at a time; 1, statements wait; 2, they pause; 4, the server is told
- * to stop in the middle; 5, statements are cancelled.  It is an error if a statement or a portal is
- * left in the end.
+ * The first byte chooses, bit by bit: 0, one byte at a time; 1, statements
+ * wait; 2, they pause; 4, the server is told to stop in the middle; 5,
+ * statements are cancelled.  It is an error if a statement or a portal is left
+ * in the end.
  */
 #include "server.h"
 
@@ -14,7 +16,7 @@
 #include "../unit/guc_double.h"
 #include "../unit/pg_client.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 cancel(int32_t pid, uint32_t key)
@@ -24,9 +26,9 @@ cancel(int32_t pid, uint32_t key)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	uint8_t		choice = size == 0 ? 0 : data[0];
-	PgConn		conn = {.is_local = true,.cancel = cancel};
-	PgClient	client;
+	uint8_t choice = size == 0 ? 0 : data[0];
+	PgConn conn = {.is_local = true, .cancel = cancel};
+	PgClient client;
 
 	if (size == 0)
 		return 0;
@@ -41,9 +43,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		pgsession_shutdown(client.session);
 	if (choice & 32)
 		pgsession_cancel(client.session);
-	client_send(&client, bytes_make(data + 1 + size / 2, size - 1 - size / 2), choice & 1);
+	client_send(&client, bytes_make(data + 1 + size / 2, size - 1 - size / 2),
+				choice & 1);
 	client_close(&client);
-	if (doubled.nprepared != 0 || doubled.nportals != 0 || doubled.nsessions != 0)
+	if (doubled.nprepared != 0 || doubled.nportals != 0 ||
+		doubled.nsessions != 0)
 		abort();
 	return 0;
 }

@@ -1,21 +1,21 @@
 /*
  * fuzz_pgtypes.c
- *	  Binary values of PostgreSQL's types, and their texts.
+ *    Binary values of PostgreSQL's types, and their texts.
  *
- * The first byte chooses the type, the second whether the rest is binary or text.  What we wrote in binary must
- * survive the way to text and back, and a text may not be longer than pgtypes.h promises.
+ * The first byte chooses the type, the second whether the rest is binary or
+ * text.  What we wrote in binary must survive the way to text and back, and a
+ * text may not be longer than pgtypes.h promises.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "console/pgwire/pgtypes.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const PgType types[] = {
-	PG_BOOL, PG_BYTEA, PG_INT8, PG_INT2, PG_INT4, PG_TEXT, PG_OID, PG_FLOAT8, PG_TEXT_ARRAY, PG_TIMESTAMPTZ,
-	PG_NUMERIC, PG_REGCLASS
-};
+	PG_BOOL, PG_BYTEA,	PG_INT8,	   PG_INT2,		   PG_INT4,	   PG_TEXT,
+	PG_OID,	 PG_FLOAT8, PG_TEXT_ARRAY, PG_TIMESTAMPTZ, PG_NUMERIC, PG_REGCLASS};
 
 static void
 must(bool condition)
@@ -27,12 +27,12 @@ must(bool condition)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Buf			text;
-	Buf			binary;
-	Buf			text_again;
-	Buf			binary_again;
-	PgType		type;
-	Bytes		input;
+	Buf text;
+	Buf binary;
+	Buf text_again;
+	Buf binary_again;
+	PgType type;
+	Bytes input;
 
 	if (size < 2)
 		return 0;

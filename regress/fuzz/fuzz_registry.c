@@ -1,7 +1,7 @@
 /*
  * fuzz_registry.c
- *	  What a backend says that it watches, from arbitrary bytes: never a bad
- *	  access, and the tree is valid and emptied afterwards.
+ *    What a backend says that it watches, from arbitrary bytes: never a bad
+ *    access, and the tree is valid and emptied afterwards.
  *
  * The first byte is the number of the backend; a byte 0xff ends what one
  * backend says in one record, and the next byte begins another.
@@ -16,7 +16,7 @@
 
 #define SLOTS 4
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static ProcSlot slots[SLOTS];
 static RaftStatus status;
@@ -77,16 +77,16 @@ ring_flush_completions(void)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	size_t		at = 0;
+	size_t at = 0;
 
 	registry_init(&version);
 	while (at < size)
 	{
-		uint32_t	slot = data[at] % SLOTS;
+		uint32_t slot = data[at] % SLOTS;
 		/* now and then the slot has another owner */
-		uint64_t	generation = data[at] / 128 * 2 + 1;
+		uint64_t generation = data[at] / 128 * 2 + 1;
 		const uint8_t *end = memchr(data + at + 1, 0xff, size - at - 1);
-		size_t		len = (end != NULL ? (size_t) (end - data) : size) - at - 1;
+		size_t len = (end != NULL ? (size_t) (end - data) : size) - at - 1;
 
 		(void) registry_take(slot, generation, bytes_make(data + at + 1, len));
 		if (registry_check() != NULL)

@@ -1,6 +1,6 @@
 /*
  * fuzz_request.c
- *	  A request from its bytes to its answer, with doubles below dispatch.
+ *    A request from its bytes to its answer, with doubles below dispatch.
  *
  * First byte: which RPC; second: who asks, and how what is below behaves; the
  * rest is the message.  Checked: each request is answered exactly once, only
@@ -46,14 +46,17 @@ static const AuthReply failed = {.error = ERR_AUTH_FAILED};
 static void
 play_on(uint8_t how)
 {
-	int			rounds = 0;
+	int rounds = 0;
 
 	while (world.req != NULL && world.answer.n == 0)
 	{
-		Completion	done = {.revision = 43,.index = 9};
+		Completion done = {.revision = 43, .index = 9};
 
 		check(requests_outstanding() == 1);
-		/* some ask the log again and again, or wait for the store: they end here */
+		/*
+		 * some ask the log again and again, or wait for the store: they end
+		 * here
+		 */
 		if ((how & HOW_CANCEL) || ++rounds > 20)
 		{
 			request_cancel(world.req);
@@ -80,8 +83,8 @@ play_on(uint8_t how)
 		double_auth_reply(&good);
 }
 
-extern int	LLVMFuzzerInitialize(int *argc, char ***argv);
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerInitialize(int *argc, char ***argv);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int
 LLVMFuzzerInitialize(int *argc, char ***argv)
@@ -94,8 +97,8 @@ LLVMFuzzerInitialize(int *argc, char ***argv)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	uint8_t		how;
-	RpcId		id;
+	uint8_t how;
+	RpcId id;
 
 	if (size < 2)
 		return 0;
@@ -105,16 +108,14 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	 * Streams do not end by themselves, and Lock and Campaign wait for others:
 	 * what comes in on them is fuzzed by fuzz_grpc.
 	 */
-	if (rpc_info(id)->kind != RPC_UNARY ||
-		rpc_info(id)->service[0] == 'v')
+	if (rpc_info(id)->kind != RPC_UNARY || rpc_info(id)->service[0] == 'v')
 		return 0;
 	double_reset();
 	/* what is submitted is kept whole, so that it can be decoded */
 	guc_max_request_bytes = sizeof(world.payload);
 	world.version.auth_enabled = (how & HOW_AUTH_ENABLED) != 0;
 	atomic_store(&world.raft.reads_are_local, (how & HOW_BARRIER) == 0);
-	double_send_bytes(id, who(how),
-					  bytes_make(data + 2, size - 2));
+	double_send_bytes(id, who(how), bytes_make(data + 2, size - 2));
 	play_on(how);
 	check(world.answer.n == 1 || (world.answer.n == 0 && world.req == NULL));
 	check(world.answer.n == 0 || world.answer.error != ERR_NONE ||

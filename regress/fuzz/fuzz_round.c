@@ -1,21 +1,21 @@
 /*
  * fuzz_round.c
- *	  Frames with the hashes of members: a frame is news only once, and a member
- *	  that gets the reports relayed comes to the same result.
+ *    Frames with the hashes of members: a frame is news only once, and a member
+ *    that gets the reports relayed comes to the same result.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "raftworker/corrupt/round.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Round		first;
-	Round		second;
-	Buf			relayed;
+	Round first;
+	Round second;
+	Buf relayed;
 
 	round_begin(&first, 1, 0);
 	for (uint64_t id = 1; id <= 4; id++)

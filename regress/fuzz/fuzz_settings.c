@@ -1,6 +1,6 @@
 /*
  * fuzz_settings.c
- *	  Any bytes as claviger.conf.
+ *    Any bytes as claviger.conf.
  *
  * A file that is taken must be taken again by a reload; one that is refused
  * must be refused with a reason and change nothing.
@@ -16,7 +16,7 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* a string that is not ended leaves some bytes in libconfig 1.5's scanner */
 extern const char *__lsan_default_suppressions(void);
@@ -37,12 +37,11 @@ require(bool condition)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static int	fd = -1;
-	char		path[64];
-	char		error[1024];
-	char	   *argv[] = {(char *) "claviger", (char *) "--config-file", path,
-		NULL};
-	GucCommand	command;
+	static int fd = -1;
+	char path[64];
+	char error[1024];
+	char *argv[] = {(char *) "claviger", (char *) "--config-file", path, NULL};
+	GucCommand command;
 
 	if (fd < 0)
 	{

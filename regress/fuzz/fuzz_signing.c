@@ -1,6 +1,6 @@
 /*
  * fuzz_signing.c
- *	  Requests to the signer.
+ *    Requests to the signer.
  *
  * A request that is accepted encodes to the same bytes again, and fits into the
  * signer's memory for a request.
@@ -10,13 +10,13 @@
 /* this layer and below */
 #include "net/tls/signing.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	SigningRequest request;
-	Buf			out;
+	Buf out;
 
 	if (!signing_decode(bytes_make(data, size), &request))
 		return 0;

@@ -1,8 +1,8 @@
 /*
  * fuzz_snapfile.c
- *	  Snapshot files from arbitrary bytes: never a bad access, never without
- *	  end.  Checksums would keep nearly everything out, so each input is read as
- *	  it is, and once more with the checksums of its blocks put right.
+ *    Snapshot files from arbitrary bytes: never a bad access, never without
+ *    end.  Checksums would keep nearly everything out, so each input is read as
+ *    it is, and once more with the checksums of its blocks put right.
  */
 #include "server.h"
 
@@ -18,14 +18,14 @@
 #define PREAMBLE_BYTES 12
 #define BLOCK_HEADER_BYTES 9
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 read_all(const uint8_t *data, size_t size)
 {
-	SnapReader	r;
-	SnapRecord	record;
-	uint64_t	n = 0;
+	SnapReader r;
+	SnapRecord record;
+	uint64_t n = 0;
 
 	if (!snapreader_open(&r, bytes_make(data, size)))
 	{
@@ -48,14 +48,14 @@ read_all(const uint8_t *data, size_t size)
 static void
 fix_checksums(uint8_t *data, size_t size)
 {
-	size_t		at = PREAMBLE_BYTES;
+	size_t at = PREAMBLE_BYTES;
 
 	while (at + BLOCK_HEADER_BYTES <= size)
 	{
-		uint8_t    *header = data + at;
-		size_t		len = header[1] | (size_t) header[2] << 8 |
-			(size_t) header[3] << 16 | (size_t) header[4] << 24;
-		uint32_t	crc;
+		uint8_t *header = data + at;
+		size_t len = header[1] | (size_t) header[2] << 8 |
+					 (size_t) header[3] << 16 | (size_t) header[4] << 24;
+		uint32_t crc;
 
 		at += BLOCK_HEADER_BYTES;
 		if (len > size - at)
@@ -71,7 +71,7 @@ fix_checksums(uint8_t *data, size_t size)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	uint8_t    *copy = xmalloc(size + 1);
+	uint8_t *copy = xmalloc(size + 1);
 
 	read_all(data, size);
 	if (size > 0)

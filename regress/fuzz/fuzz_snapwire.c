@@ -1,28 +1,28 @@
 /*
  * fuzz_snapwire.c
- *	  Frames of a state from arbitrary bytes, which get the right checksum: never
- *	  a bad access, and a frame that is taken encodes to the same bytes.
+ *    Frames of a state from arbitrary bytes, which get the right checksum:
+ *    never a bad access, and a frame that is taken encodes to the same bytes.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "state/snapshot/snapwire.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Buf			sealed = {0};
-	Buf			again = {0};
-	SnapFrame	frame;
-	SnapRecord	record;
+	Buf sealed = {0};
+	Buf again = {0};
+	SnapFrame frame;
+	SnapRecord record;
 
 	(void) snapwire_decode(bytes_make(data, size), &frame);
 	buf_append(&sealed, data, size);
 	if (snapwire_decode(snapwire_end(&sealed), &frame))
 	{
-		Cursor		body = cursor_make(frame.body);
+		Cursor body = cursor_make(frame.body);
 
 		snapwire_begin(&frame, &again);
 		if (!bytes_equal(snapwire_end(&again), buf_bytes(&sealed)))

@@ -1,10 +1,10 @@
 /*
  * fuzz_sql.c
- *	  Any text into the console's grammar.
+ *    Any text into the console's grammar.
  *
- * A result is an error if SQLite cannot read the text that was made for it, if that
- * text has a comment or a second statement, or if the first statement of a text is
- * longer than the text.
+ * A result is an error if SQLite cannot read the text that was made for it, if
+ * that text has a comment or a second statement, or if the first statement of a
+ * text is longer than the text.
  */
 #include "server.h"
 
@@ -14,13 +14,14 @@
 /* this layer and below */
 #include "console/sql.h"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Tables and most functions are missing; only the syntax counts. */
 static void
 check_sqlite(const char *sqlite)
 {
-	static const char *const mistakes[] = {"syntax error", "unrecognized token", "incomplete input"};
+	static const char *const mistakes[] = {"syntax error", "unrecognized token",
+										   "incomplete input"};
 	static sqlite3 *db;
 	sqlite3_stmt *prepared = NULL;
 
@@ -43,7 +44,8 @@ check_outside_of_quotes(const char *sqlite)
 	{
 		if (*c == '\'' || *c == '"')
 			c = strchr(c + 1, *c);
-		if (c == NULL || *c == ';' || strncmp(c, "--", 2) == 0 || strncmp(c, "/*", 2) == 0)
+		if (c == NULL || *c == ';' || strncmp(c, "--", 2) == 0 ||
+			strncmp(c, "/*", 2) == 0)
 		{
 			fprintf(stderr, "not only tokens of one query: %s\n", sqlite);
 			abort();
@@ -54,11 +56,11 @@ check_outside_of_quotes(const char *sqlite)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	Bytes		text = bytes_make(data, size);
+	Bytes text = bytes_make(data, size);
 	MemContext *mcx = mcx_create(NULL, "fuzz");
 	ConsoleError error;
-	Statement  *statement;
-	size_t		first = sql_first_length(text);
+	Statement *statement;
+	size_t first = sql_first_length(text);
 
 	if (first > size)
 		abort();

@@ -1,7 +1,7 @@
 /*
  * fuzz_websocket.c
- *	  Any bytes into an HTTP/1.1 session that has become a WebSocket, with the
- *	  real handler behind it.
+ *    Any bytes into an HTTP/1.1 session that has become a WebSocket, with the
+ *    real handler behind it.
  *
  * The first byte chooses how (http_feed.h), the second one what is asked
  * for.  Whatever comes, what goes out must be frames as a server may send them,
@@ -18,24 +18,31 @@
 
 #include "http_feed.h"
 
-#define HANDSHAKE " HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\n" \
+#define HANDSHAKE \
+	" HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\n" \
 	"Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n" \
 	"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
 
-extern int	LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const char *const paths[] = {
-	"/v3/watch", "/v3/kv/put", "/v3/lease/keepalive", "/v3/maintenance/snapshot",
-	"/v3beta/kv/txn", "/v3/lock/lock", "/v3/election/observe", "/v3/nothing",
+	"/v3/watch",
+	"/v3/kv/put",
+	"/v3/lease/keepalive",
+	"/v3/maintenance/snapshot",
+	"/v3beta/kv/txn",
+	"/v3/lock/lock",
+	"/v3/election/observe",
+	"/v3/nothing",
 };
 
 /* all that was sent */
-static Buf	output;
+static Buf output;
 
 static void
 pull_all(HttpSession *session)
 {
-	Bytes		out;
+	Bytes out;
 
 	while ((out = http_session_pull(session)).len > 0)
 		buf_append(&output, out.data, out.len);
@@ -51,8 +58,8 @@ require(bool condition)
 static void
 check_frames(void)
 {
-	Cursor		cursor = cursor_make(buf_bytes(&output));
-	bool		is_closed = false;
+	Cursor cursor = cursor_make(buf_bytes(&output));
+	bool is_closed = false;
 	const uint8_t *end = memmem(output.data, output.len, "\r\n\r\n", 4);
 
 	require(end != NULL);
@@ -61,18 +68,19 @@ check_frames(void)
 	cursor.pos = end + 4;
 	while (cursor_left(&cursor) > 0)
 	{
-		Bytes		payload;
-		uint8_t		first;
-		uint8_t		n = 0;
-		uint8_t		high;
-		uint64_t	len;
+		Bytes payload;
+		uint8_t first;
+		uint8_t n = 0;
+		uint8_t high;
+		uint64_t len;
 
 		require(cursor_get_u8(&cursor, &first) && cursor_get_u8(&cursor, &n));
 		require(!is_closed && (n & 0x80) == 0);
 		len = n;
 		if (n == 126)
 		{
-			require(cursor_get_u8(&cursor, &high) && cursor_get_u8(&cursor, &n));
+			require(cursor_get_u8(&cursor, &high) &&
+					cursor_get_u8(&cursor, &n));
 			len = (uint64_t) high << 8 | n;
 			require(len > 125);
 		}
@@ -101,10 +109,10 @@ check_frames(void)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	HttpConn	conn = {.common_name = BYTES_LITERAL("cn")};
+	HttpConn conn = {.common_name = BYTES_LITERAL("cn")};
 	MemContext *mcx;
 	HttpSession *session;
-	char		head[512];
+	char head[512];
 
 	if (size < 2)
 		return 0;

@@ -1,6 +1,6 @@
 /*
  * client.c
- *	  Clients: they write and read at all members.
+ *    Clients: they write and read at all members.
  *
  * Operations are real log operations.  The first ones switch authentication
  * on; names and revisions of the rest are guesses, so that many are refused
@@ -23,11 +23,11 @@
 #define NKEYS 30
 #define NLEASES 6
 
-static uint64_t script_end;		/* request id of the script's last operation */
+static uint64_t script_end; /* request id of the script's last operation */
 static uint64_t script_again_us;
 static bool script_is_done;
 static MemContext *scratch;
-static uint32_t txn_key;		/* of the transaction being made */
+static uint32_t txn_key; /* of the transaction being made */
 
 static void submit(Member *m);
 static uint32_t make_script(Bytes *commands);
@@ -49,7 +49,7 @@ client_run(void)
 		scratch = mcx_create(NULL, "operations");
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
-		Member	   *m = &members[i];
+		Member *m = &members[i];
 
 		if (!m->is_used || !m->is_alive || now_us < m->paused_until)
 			continue;
@@ -64,9 +64,9 @@ client_run(void)
 static void
 submit(Member *m)
 {
-	Bytes		commands[16];
-	RaftEntry  *entries[16];
-	uint32_t	n;
+	Bytes commands[16];
+	RaftEntry *entries[16];
+	uint32_t n;
 
 	if (!script_is_done && now_us < script_again_us)
 		return;
@@ -100,15 +100,15 @@ client_acknowledge(const Member *m, const RaftEntry *entry)
 static uint32_t
 make_script(Bytes *commands)
 {
-	LogOp		root = {.kind = LOGOP_USER_ADD};
-	LogOp		root_role = {.kind = LOGOP_ROLE_ADD};
-	LogOp		grant = {.kind = LOGOP_USER_GRANT_ROLE};
-	LogOp		user = {.kind = LOGOP_USER_ADD};
-	LogOp		role = {.kind = LOGOP_ROLE_ADD};
-	LogOp		perm = {.kind = LOGOP_ROLE_GRANT_PERMISSION};
-	LogOp		user_role = {.kind = LOGOP_USER_GRANT_ROLE};
-	LogOp		enable = {.kind = LOGOP_AUTH_ENABLE};
-	uint32_t	n = 0;
+	LogOp root = {.kind = LOGOP_USER_ADD};
+	LogOp root_role = {.kind = LOGOP_ROLE_ADD};
+	LogOp grant = {.kind = LOGOP_USER_GRANT_ROLE};
+	LogOp user = {.kind = LOGOP_USER_ADD};
+	LogOp role = {.kind = LOGOP_ROLE_ADD};
+	LogOp perm = {.kind = LOGOP_ROLE_GRANT_PERMISSION};
+	LogOp user_role = {.kind = LOGOP_USER_GRANT_ROLE};
+	LogOp enable = {.kind = LOGOP_AUTH_ENABLE};
+	uint32_t n = 0;
 
 	root.user.name = B("root");
 	root.user.phc = PHC;
@@ -138,8 +138,8 @@ make_script(Bytes *commands)
 Bytes
 client_operation(void)
 {
-	LogOp		op = {.identity = random_identity()};
-	uint64_t	dice = between(0, 999);
+	LogOp op = {.identity = random_identity()};
+	uint64_t dice = between(0, 999);
 
 	if (dice < 15)
 	{
@@ -174,12 +174,12 @@ client_operation(void)
 static void
 guarded_operation(LogOp *op)
 {
-	Buf			roles;
+	Buf roles;
 
 	if (chance(300))
 	{
 		op->kind = chance(500) ? LOGOP_ROLE_GRANT_PERMISSION :
-			LOGOP_ROLE_REVOKE_PERMISSION;
+								 LOGOP_ROLE_REVOKE_PERMISSION;
 		op->role.name = GUARDED_NAME;
 		op->role.perm_type = PERM_READWRITE;
 		op->role.range = keyrange_make(GUARDED_NAME, BYTES_EMPTY);
@@ -201,7 +201,8 @@ static void
 random_lease_operation(LogOp *op)
 {
 	static const LogOpKind kinds[] = {LOGOP_LEASE_GRANT, LOGOP_LEASE_GRANT,
-	LOGOP_LEASE_REVOKE, LOGOP_LEASE_RENEW, LOGOP_LEASE_CHECKPOINT};
+									  LOGOP_LEASE_REVOKE, LOGOP_LEASE_RENEW,
+									  LOGOP_LEASE_CHECKPOINT};
 
 	op->kind = kinds[between(0, lengthof(kinds) - 1)];
 	if (op->kind != LOGOP_LEASE_CHECKPOINT)
@@ -229,9 +230,11 @@ static Identity
 random_identity(void)
 {
 	if (chance(600))
-		return (Identity) {.kind = IDENTITY_TOKEN,.user = B("root"),.cred_rev = 2};
+		return (Identity) {
+			.kind = IDENTITY_TOKEN, .user = B("root"), .cred_rev = 2};
 	if (chance(500))
-		return (Identity) {.kind = IDENTITY_TOKEN,.user = B("u0"),.cred_rev = between(3, 6)};
+		return (Identity) {
+			.kind = IDENTITY_TOKEN, .user = B("u0"), .cred_rev = between(3, 6)};
 	return (Identity) {
 		.kind = chance(800) ? IDENTITY_TOKEN : IDENTITY_NONE,
 		.user = random_name('u', NUSERS),
@@ -242,7 +245,7 @@ random_identity(void)
 static void
 random_kv_operation(LogOp *op)
 {
-	KvOp		kv;
+	KvOp kv;
 
 	txn_key = (uint32_t) between(0, NKEYS - 1);
 	do
@@ -272,8 +275,9 @@ random_kv_operation(LogOp *op)
 static void
 random_kvop(KvOp *op, unsigned depth, bool in_txn)
 {
-	static const KvOpKind kinds[] = {KVOP_PUT, KVOP_PUT, KVOP_PUT, KVOP_PUT,
-	KVOP_DELETE, KVOP_RANGE, KVOP_TXN};
+	static const KvOpKind kinds[] = {KVOP_PUT, KVOP_PUT,	KVOP_PUT,
+									 KVOP_PUT, KVOP_DELETE, KVOP_RANGE,
+									 KVOP_TXN};
 
 	*op = (KvOp) {.kind = kinds[between(0, depth > 0 ? 6 : 5)]};
 	switch (op->kind)
@@ -293,7 +297,8 @@ random_kvop(KvOp *op, unsigned depth, bool in_txn)
 			break;
 		case KVOP_DELETE:
 			op->delete.range = in_txn ?
-				keyrange_make(next_txn_key(), BYTES_EMPTY) : random_range();
+								   keyrange_make(next_txn_key(), BYTES_EMPTY) :
+								   random_range();
 			break;
 		case KVOP_TXN:
 			op->txn.ncompares = (uint32_t) between(0, 1);
@@ -325,10 +330,17 @@ static void
 random_auth_operation(LogOp *op)
 {
 	static const LogOpKind kinds[] = {
-		LOGOP_USER_ADD, LOGOP_USER_DELETE, LOGOP_USER_CHANGE_PASSWORD,
-		LOGOP_USER_GRANT_ROLE, LOGOP_USER_GRANT_ROLE, LOGOP_USER_REVOKE_ROLE,
-		LOGOP_ROLE_ADD, LOGOP_ROLE_DELETE, LOGOP_ROLE_GRANT_PERMISSION,
-		LOGOP_ROLE_GRANT_PERMISSION, LOGOP_ROLE_REVOKE_PERMISSION,
+		LOGOP_USER_ADD,
+		LOGOP_USER_DELETE,
+		LOGOP_USER_CHANGE_PASSWORD,
+		LOGOP_USER_GRANT_ROLE,
+		LOGOP_USER_GRANT_ROLE,
+		LOGOP_USER_REVOKE_ROLE,
+		LOGOP_ROLE_ADD,
+		LOGOP_ROLE_DELETE,
+		LOGOP_ROLE_GRANT_PERMISSION,
+		LOGOP_ROLE_GRANT_PERMISSION,
+		LOGOP_ROLE_REVOKE_PERMISSION,
 	};
 
 	op->kind = kinds[between(0, lengthof(kinds) - 1)];
@@ -356,7 +368,7 @@ random_auth_operation(LogOp *op)
 static KeyRange
 random_range(void)
 {
-	Bytes		key = random_name('k', NKEYS);
+	Bytes key = random_name('k', NKEYS);
 
 	if (chance(700))
 		return keyrange_make(key, BYTES_EMPTY);
@@ -366,14 +378,14 @@ random_range(void)
 static Bytes
 random_name(char c, uint32_t n)
 {
-	return bytes_from_cstr(mcx_printf(scratch, "%c%u", c,
-									  (unsigned) between(0, n - 1)));
+	return bytes_from_cstr(
+		mcx_printf(scratch, "%c%u", c, (unsigned) between(0, n - 1)));
 }
 
 static Bytes
 encode(const LogOp *op)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, scratch);
 	logop_encode(op, &buf);

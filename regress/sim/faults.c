@@ -1,6 +1,6 @@
 /*
  * faults.c
- *	  What goes wrong, and what an administrator does meanwhile.
+ *    What goes wrong, and what an administrator does meanwhile.
  */
 #include "server.h"
 
@@ -16,8 +16,7 @@ static void keep_majority(void);
 static void boot_all(void);
 static void change(Member *leader);
 static void add_member(Member *leader);
-static void remove_member(Member *leader, const EngineMember *list,
-						  uint32_t n);
+static void remove_member(Member *leader, const EngineMember *list, uint32_t n);
 static void promote_member(Member *leader, const EngineMember *list,
 						   uint32_t n);
 static void forget_removed(void);
@@ -25,8 +24,8 @@ static void forget_removed(void);
 void
 fault_run(void)
 {
-	Member	   *m = any_member();
-	Member	   *leader = member_leader();
+	Member *m = any_member();
+	Member *leader = member_leader();
 
 	switch (between(0, 15))
 	{
@@ -66,8 +65,7 @@ fault_run(void)
 			boot_all();
 			break;
 		case 10:
-			m->disk_slow_us = m->disk_slow_us > 0 ? 0 :
-				between(30, 200) * MS;
+			m->disk_slow_us = m->disk_slow_us > 0 ? 0 : between(30, 200) * MS;
 			break;
 		case 11:
 			if (leader != NULL && now_us >= leader->paused_until)
@@ -78,8 +76,7 @@ fault_run(void)
 			for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 			{
 				if (members[i].is_used && members[i].is_alive && chance(600))
-					member_checkpoint(&members[i],
-									  (uint32_t) between(1, 200));
+					member_checkpoint(&members[i], (uint32_t) between(1, 200));
 			}
 			break;
 		case 14:
@@ -91,7 +88,7 @@ fault_run(void)
 			/* only the rate: time since the start does not jump */
 			if (m->is_alive)
 			{
-				uint64_t	old = m->clock_permille;
+				uint64_t old = m->clock_permille;
 
 				m->clock_permille = between(900, 1100);
 				m->clock_offset_ms += now_us / 1000 * old / 1000 + 1;
@@ -122,8 +119,8 @@ fault_heal(void)
 static Member *
 any_member(void)
 {
-	uint32_t	n = 0;
-	Member	   *list[MAX_MEMBERS];
+	uint32_t n = 0;
+	Member *list[MAX_MEMBERS];
 
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
@@ -144,7 +141,7 @@ cut_member(const Member *m)
 static void
 cut_halves(void)
 {
-	uint64_t	side = rnd();
+	uint64_t side = rnd();
 
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
@@ -182,9 +179,9 @@ keep_majority(void)
 {
 	for (;;)
 	{
-		uint32_t	nused = 0;
-		uint32_t	nalive = 0;
-		Member	   *dead = NULL;
+		uint32_t nused = 0;
+		uint32_t nalive = 0;
+		Member *dead = NULL;
 
 		for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 		{
@@ -214,7 +211,7 @@ boot_all(void)
 void
 fault_change_membership(void)
 {
-	Member	   *leader = member_leader();
+	Member *leader = member_leader();
 
 	if (leader != NULL && !leader->is_installing &&
 		now_us >= leader->paused_until)
@@ -225,8 +222,8 @@ static void
 change(Member *leader)
 {
 	EngineMember list[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_members(node_engine(leader->node), list,
-								   ENGINE_MAX_MEMBERS);
+	uint32_t n =
+		engine_members(node_engine(leader->node), list, ENGINE_MAX_MEMBERS);
 
 	switch (between(0, 2))
 	{
@@ -247,7 +244,7 @@ static void
 add_member(Member *leader)
 {
 	EngineChange c = {.kind = CHANGE_ADD};
-	Member	   *m = member_make(leader->configuration);
+	Member *m = member_make(leader->configuration);
 
 	if (m == NULL)
 		return;
@@ -265,7 +262,7 @@ static void
 remove_member(Member *leader, const EngineMember *list, uint32_t n)
 {
 	EngineChange c = {.kind = CHANGE_REMOVE};
-	uint32_t	nvoters = engine_nvoters(node_engine(leader->node));
+	uint32_t nvoters = engine_nvoters(node_engine(leader->node));
 
 	c.member = list[between(0, n - 1)];
 	if (c.member.role == MEMBER_VOTER && nvoters <= (chance(100) ? 2 : 3))
@@ -300,7 +297,7 @@ forget_removed(void)
 	}
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
-		bool		is_known = false;
+		bool is_known = false;
 
 		if (!members[i].is_used || &members[i] == member_leader())
 			continue;

@@ -1,6 +1,6 @@
 /*
  * ledger.c
- *	  Each request of a client, and what became of it.
+ *    Each request of a client, and what became of it.
  *
  * A request gets one response, from the member that got it.  It takes effect
  * after everything that was acknowledged before it began.  A write is committed
@@ -17,24 +17,24 @@
 
 typedef struct Call
 {
-	uint32_t	slot;
-	uint32_t	life;
-	uint64_t	begun_us;
-	uint64_t	after;			/* acknowledged_last when it began */
-	uint64_t	index;			/* of a write, when it is committed */
-	bool		has_response;
-	bool		is_refused;		/* the response says that no log has it */
-	bool		is_abandoned;	/* and the node has been told so */
-	bool		has_succeeded;
+	uint32_t slot;
+	uint32_t life;
+	uint64_t begun_us;
+	uint64_t after; /* acknowledged_last when it began */
+	uint64_t index; /* of a write, when it is committed */
+	bool has_response;
+	bool is_refused;   /* the response says that no log has it */
+	bool is_abandoned; /* and the node has been told so */
+	bool has_succeeded;
 } Call;
 
-uint64_t	acknowledged_last;
-uint64_t	nacknowledged;
+uint64_t acknowledged_last;
+uint64_t nacknowledged;
 
-static Call *calls;				/* by RaftWaiter.request_id */
+static Call *calls; /* by RaftWaiter.request_id */
 static uint32_t ncalls;
 static uint32_t cap_calls;
-static uint64_t last_committed[MAX_MEMBERS];	/* id, by slot */
+static uint64_t last_committed[MAX_MEMBERS]; /* id, by slot */
 
 static Call *take_response(const Member *m, const RaftWaiter *waiter);
 static void succeed(const Member *m, Call *call, uint64_t index);
@@ -43,9 +43,9 @@ static void refuse(Call *call, const RaftWaiter *waiter);
 RaftEntry *
 ledger_write(const Member *m, Bytes operation)
 {
-	RaftWaiter	waiter = ledger_read(m);
-	static Buf	command;
-	RaftEntry  *entry;
+	RaftWaiter waiter = ledger_read(m);
+	static Buf command;
+	RaftEntry *entry;
 
 	command.len = 0;
 	buf_append(&command, operation.data, operation.len);
@@ -72,9 +72,9 @@ ledger_read(const Member *m)
 void
 ledger_commit(const LogEntry *entry)
 {
-	uint64_t	id;
-	uint64_t   *last;
-	Call	   *call;
+	uint64_t id;
+	uint64_t *last;
+	Call *call;
 
 	if (raft_entry_command(entry).len == 0)
 		return;
@@ -94,7 +94,7 @@ ledger_commit(const LogEntry *entry)
 void
 ledger_acknowledge(const Member *m, const RaftEntry *entry)
 {
-	Call	   *call = take_response(m, &entry->waiter);
+	Call *call = take_response(m, &entry->waiter);
 
 	if (raft_entry_command(&entry->log).len == 0)
 	{
@@ -111,7 +111,7 @@ ledger_acknowledge(const Member *m, const RaftEntry *entry)
 void
 ledger_response(const Member *m, const NodeResponse *response)
 {
-	Call	   *call = take_response(m, &response->waiter);
+	Call *call = take_response(m, &response->waiter);
 
 	if (response->outcome == OUTCOME_READ)
 	{
@@ -126,9 +126,10 @@ ledger_response(const Member *m, const NodeResponse *response)
 bool
 ledger_is_abandoned(const RaftWaiter *waiter)
 {
-	uint64_t	id = waiter->request_id;
+	uint64_t id = waiter->request_id;
 
-	calls[id].is_abandoned = id % 8 == 0 && now_us - calls[id].begun_us > id * 7919 % 2000 * 1000;
+	calls[id].is_abandoned =
+		id % 8 == 0 && now_us - calls[id].begun_us > id * 7919 % 2000 * 1000;
 	return calls[id].is_abandoned;
 }
 
@@ -138,24 +139,26 @@ ledger_check(const Member *m, uint64_t since_us)
 	for (uint32_t id = 0; id < ncalls; id++)
 	{
 		const Call *call = &calls[id];
-		bool		may_fail = call->begun_us < since_us || call->is_abandoned;
+		bool may_fail = call->begun_us < since_us || call->is_abandoned;
 
 		if (call->slot == m->slot && call->life == m->life &&
 			!(may_fail ? call->has_response : call->has_succeeded))
 			violation("request %u at member %" PRIu64 " has %s", id, m->id,
 					  call->has_response ? "failed in a healed cluster" :
-					  "no response");
+										   "no response");
 	}
 }
 
 static Call *
 take_response(const Member *m, const RaftWaiter *waiter)
 {
-	Call	   *call = &calls[waiter->request_id];
+	Call *call = &calls[waiter->request_id];
 
 	if (call->has_response || call->slot != m->slot || call->life != m->life)
-		violation("member %" PRIu64 " responds to request %" PRIu64 ", which does "
-				  "not wait there", m->id, waiter->request_id);
+		violation("member %" PRIu64 " responds to request %" PRIu64
+				  ", which does "
+				  "not wait there",
+				  m->id, waiter->request_id);
 	call->has_response = true;
 	return call;
 }
@@ -165,9 +168,9 @@ static void
 succeed(const Member *m, Call *call, uint64_t index)
 {
 	if (index < call->after)
-		violation("member %" PRIu64 " serves a request at %" PRIu64 ", but %"
-				  PRIu64 " was acknowledged before it began", m->id, index,
-				  call->after);
+		violation("member %" PRIu64 " serves a request at %" PRIu64
+				  ", but %" PRIu64 " was acknowledged before it began",
+				  m->id, index, call->after);
 	call->has_succeeded = true;
 	if (index > acknowledged_last)
 		acknowledged_last = index;
@@ -178,5 +181,6 @@ refuse(Call *call, const RaftWaiter *waiter)
 {
 	call->is_refused = true;
 	if (call->index != 0)
-		violation("write %" PRIu64 " was committed, and is refused", waiter->request_id);
+		violation("write %" PRIu64 " was committed, and is refused",
+				  waiter->request_id);
 }

@@ -1,6 +1,6 @@
 /*
  * member.c
- *	  One member: the node (raft/node.h) in virtual time.
+ *    One member: the node (raft/node.h) in virtual time.
  *
  * The node, the log's segments and the vote file are those of the server.  The
  * files lie in a memory file system; a write is carried out when its virtual
@@ -30,11 +30,11 @@
 /* entries of one message at most */
 #define CHUNK_ENTRIES 256
 
-Member		members[MAX_MEMBERS];
-Counts		counts;
+Member members[MAX_MEMBERS];
+Counts counts;
 
 static uint64_t next_id = 1;
-static uint64_t torn_left;		/* bytes that a torn write still gets to disk */
+static uint64_t torn_left; /* bytes that a torn write still gets to disk */
 
 static bool configuration_has(Bytes configuration, uint64_t id);
 static uint64_t clock_ms(const Member *m);
@@ -53,7 +53,7 @@ static bool knows_as_removed(const Member *m, uint64_t id);
 static void disk_queue(Member *m, DiskOp *op);
 static void disk_start(Member *m);
 static void disk_drop(Member *m);
-static int	append(RaftLog *log, const DiskOp *op);
+static int append(RaftLog *log, const DiskOp *op);
 static void write_entries(Member *m, const DiskOp *op);
 static int64_t torn_pwrite(int fd, const void *data, size_t n, int64_t offset);
 static void write_torn(Member *m, const DiskOp *op);
@@ -72,11 +72,11 @@ static void remove_segments(const Member *m);
 Member *
 member_make(Bytes configuration)
 {
-	uint32_t	slot = 0;
-	uint32_t	life;
-	Member	   *m;
-	LogOptions	log;
-	char		error[1024];
+	uint32_t slot = 0;
+	uint32_t life;
+	Member *m;
+	LogOptions log;
+	char error[1024];
 
 	while (slot < MAX_MEMBERS && members[slot].is_used)
 		slot++;
@@ -84,8 +84,11 @@ member_make(Bytes configuration)
 		return NULL;
 	m = &members[slot];
 	life = m->life;
-	*m = (Member) {.is_used = true, .id = next_id++, .slot = slot,
-		.life = life, .clock_permille = 1000};
+	*m = (Member) {.is_used = true,
+				   .id = next_id++,
+				   .slot = slot,
+				   .life = life,
+				   .clock_permille = 1000};
 	m->clock_offset_ms = between(0, 100000);
 	snprintf(m->dir, sizeof(m->dir), "%s/%" PRIu64, options.dir, m->id);
 	m->durable_index = m->durable_term = m->durable_configuration_index = 1;
@@ -112,8 +115,8 @@ member_boot(Member *m)
 		.configuration = m->durable_configuration,
 		.configuration_index = m->durable_configuration_index,
 	};
-	NodeUpdate	update;
-	char		error[1024];
+	NodeUpdate update;
+	char error[1024];
 
 	network_reset(m->slot);
 	m->is_alive = true;
@@ -129,16 +132,18 @@ member_boot(Member *m)
 	m->node = node_create(m->durable_index);
 	load_log(m);
 	start.first_index = log_last_index(m->log) + 1;
-	if (!vote_load(m->dir, &start.term, &start.voted_for, error,
-				   sizeof(error)))
+	if (!vote_load(m->dir, &start.term, &start.voted_for, error, sizeof(error)))
 		violation("member %" PRIu64 ": %s", m->id, error);
 	m->term = start.term;
 	note_history(m, HISTORY_RESTART, m->applied);
 	trace("%" PRIu64 " starts at %" PRIu64 ", log %" PRIu64 " to %" PRIu64
-		  ", term %" PRIu64, m->id, m->applied, m->first_kept,
-		  log_last_index(m->log), start.term);
-	if (!node_start(m->node, &(NodeStart) {start, rnd(), REQUEST_TIMEOUT_MS, {ledger_is_abandoned, NULL}},
-					clock_ms(m), &update, error, sizeof(error)))
+		  ", term %" PRIu64,
+		  m->id, m->applied, m->first_kept, log_last_index(m->log), start.term);
+	if (!node_start(
+			m->node,
+			&(NodeStart) {
+				start, rnd(), REQUEST_TIMEOUT_MS, {ledger_is_abandoned, NULL}},
+			clock_ms(m), &update, error, sizeof(error)))
 		violation("member %" PRIu64 " cannot start: %s", m->id, error);
 	follow(m, &update);
 }
@@ -184,11 +189,11 @@ member_by_id(uint64_t id)
 Member *
 member_leader(void)
 {
-	Member	   *leader = NULL;
+	Member *leader = NULL;
 
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
-		Member	   *m = &members[i];
+		Member *m = &members[i];
 
 		if (m->is_used && m->is_alive && m->role == ENGINE_LEADER &&
 			(leader == NULL || m->term > leader->term))
@@ -200,7 +205,7 @@ member_leader(void)
 bool
 member_knows(const Member *m, uint64_t id)
 {
-	uint32_t	n = m->is_alive ? engine_nmembers(node_engine(m->node)) : 0;
+	uint32_t n = m->is_alive ? engine_nmembers(node_engine(m->node)) : 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -214,8 +219,8 @@ static bool
 configuration_has(Bytes configuration, uint64_t id)
 {
 	EngineMember list[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(configuration, list,
-												ENGINE_MAX_MEMBERS);
+	uint32_t n =
+		engine_configuration_decode(configuration, list, ENGINE_MAX_MEMBERS);
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -236,10 +241,12 @@ clock_ms(const Member *m)
 static void
 arm_timer(Member *m)
 {
-	uint64_t	deadline = node_deadline_ms(m->node);
-	uint64_t	now = clock_ms(m);
-	uint64_t	wait_us = deadline <= now ? 1000 :
-		(deadline - now) * 1000 * 1000 / m->clock_permille + 1;
+	uint64_t deadline = node_deadline_ms(m->node);
+	uint64_t now = clock_ms(m);
+	uint64_t wait_us =
+		deadline <= now ?
+			1000 :
+			(deadline - now) * 1000 * 1000 / m->clock_permille + 1;
 
 	/* an earlier timer will do: most steps put the deadline off */
 	if (m->timer_us != 0 && m->timer_us <= now_us + wait_us)
@@ -263,8 +270,8 @@ member_on_timer(Member *m)
 static bool
 step(Member *m, const NodeEvent *event)
 {
-	NodeUpdate	update;
-	bool		is_taken = node_step(m->node, clock_ms(m), event, &update);
+	NodeUpdate update;
+	bool is_taken = node_step(m->node, clock_ms(m), event, &update);
 
 	follow(m, &update);
 	return is_taken;
@@ -311,8 +318,8 @@ follow(Member *m, const NodeUpdate *update)
 static void
 write_later(Member *m, const NodeUpdate *update)
 {
-	size_t		bytes = update->nentries * sizeof(*update->entries);
-	DiskOp	   *op = xcalloc(1, sizeof(*op) + bytes);
+	size_t bytes = update->nentries * sizeof(*update->entries);
+	DiskOp *op = xcalloc(1, sizeof(*op) + bytes);
 
 	op->n = update->nentries;
 	memcpy(op->entries, update->entries, bytes);
@@ -322,7 +329,7 @@ write_later(Member *m, const NodeUpdate *update)
 static void
 fetch_later(Member *m, const EngineInstall *install)
 {
-	DiskOp	   *op = xcalloc(1, sizeof(*op));
+	DiskOp *op = xcalloc(1, sizeof(*op));
 
 	trace("%" PRIu64 " fetches a snapshot at %" PRIu64, m->id, install->index);
 	if (install->index > agreed_last)
@@ -370,9 +377,8 @@ apply_later(Member *m, const NodeUpdate *update)
 	else
 	{
 		m->to_apply = update->committed;
-		event_at(now_us + (chance(800) ? between(0, 300) :
-						   between(0, 20 * MS)), EVENT_APPLY, m->slot, m->life,
-				 0, NULL);
+		event_at(now_us + (chance(800) ? between(0, 300) : between(0, 20 * MS)),
+				 EVENT_APPLY, m->slot, m->life, 0, NULL);
 	}
 	m->last_to_apply = update->last_committed;
 }
@@ -391,7 +397,7 @@ member_on_flush(Member *m)
 static void
 send_append(Member *m, EngineMessage *message)
 {
-	LogEntry	entries[CHUNK_ENTRIES];
+	LogEntry entries[CHUNK_ENTRIES];
 	EngineMessage piece;
 
 	do
@@ -408,7 +414,7 @@ static void
 send_encoded(Member *m, const EngineMessage *message)
 {
 	const Member *to = member_by_id(message->to);
-	static Buf	buf;
+	static Buf buf;
 
 	if (to == NULL)
 		return;
@@ -426,14 +432,15 @@ load_entries(const Member *m, const EngineMessage *piece, LogEntry *entries)
 {
 	for (uint32_t i = 0; i < piece->append.nentries; i++)
 	{
-		uint64_t	index = piece->append.prev_index + 1 + i;
+		uint64_t index = piece->append.prev_index + 1 + i;
 		const RaftEntry *entry = node_uncommitted(m->node, index);
 
 		if (entry != NULL)
 			entries[i] = entry->log;
 		else if (index >= m->first_kept && index <= m->commit_index)
-			entries[i] = (LogEntry) {index, agreed_at(index)->term,
-				agreed_at(index)->type, agreed_at(index)->data};
+			entries[i] =
+				(LogEntry) {index, agreed_at(index)->term,
+							agreed_at(index)->type, agreed_at(index)->data};
 		else
 			violation("member %" PRIu64 " cannot load entry %" PRIu64, m->id,
 					  index);
@@ -452,10 +459,10 @@ member_receive(Member *m, Bytes bytes)
 		violation("member %" PRIu64 " gets bytes that are no message", m->id);
 	/* The slot may belong to another member by now. */
 	if (message.to == m->id && !knows_as_removed(m, message.from) &&
-		!step(m, &(NodeEvent) {.kind = NODE_MESSAGE,.message = &message}))
-		violation("member %" PRIu64 " gets a message of kind %d from %"
-				  PRIu64 " that is malformed", m->id, message.kind,
-				  message.from);
+		!step(m, &(NodeEvent) {.kind = NODE_MESSAGE, .message = &message}))
+		violation("member %" PRIu64 " gets a message of kind %d from %" PRIu64
+				  " that is malformed",
+				  m->id, message.kind, message.from);
 	mcx_reset(mcx);
 }
 
@@ -469,7 +476,7 @@ knows_as_removed(const Member *m, uint64_t id)
 	const Member *other = member_by_id(id);
 
 	return other != NULL && other->removed_index != 0 &&
-		other->removed_index <= m->applied;
+		   other->removed_index <= m->applied;
 }
 
 /* ---- disk ---- */
@@ -489,8 +496,8 @@ disk_queue(Member *m, DiskOp *op)
 static void
 disk_start(Member *m)
 {
-	uint64_t	us = m->disk_slow_us > 0 ?
-		between(20 * MS, m->disk_slow_us) : between(100, 2500);
+	uint64_t us = m->disk_slow_us > 0 ? between(20 * MS, m->disk_slow_us) :
+										between(100, 2500);
 
 	if (m->disk_is_busy || m->disk_head == NULL)
 		return;
@@ -510,7 +517,7 @@ disk_drop(Member *m)
 {
 	while (m->disk_head != NULL)
 	{
-		DiskOp	   *op = m->disk_head;
+		DiskOp *op = m->disk_head;
 
 		m->disk_head = op->next;
 		free(op);
@@ -522,8 +529,8 @@ disk_drop(Member *m)
 void
 member_on_disk(Member *m)
 {
-	DiskOp	   *op = m->disk_head;
-	uint32_t	life = m->life;
+	DiskOp *op = m->disk_head;
+	uint32_t life = m->life;
 
 	m->disk_head = op->next;
 	if (m->disk_head == NULL)
@@ -541,8 +548,8 @@ member_on_disk(Member *m)
 static int
 append(RaftLog *log, const DiskOp *op)
 {
-	LogEntry   *batch = xmalloc(op->n * sizeof(*batch));
-	int			rc;
+	LogEntry *batch = xmalloc(op->n * sizeof(*batch));
+	int rc;
 
 	for (uint32_t i = 0; i < op->n; i++)
 		batch[i] = op->entries[i]->log;
@@ -554,7 +561,7 @@ append(RaftLog *log, const DiskOp *op)
 static void
 write_entries(Member *m, const DiskOp *op)
 {
-	int			rc = append(m->log, op);
+	int rc = append(m->log, op);
 
 	if (rc != 0)
 		violation("member %" PRIu64 " cannot write its log: %s", m->id,
@@ -562,15 +569,15 @@ write_entries(Member *m, const DiskOp *op)
 	if (chance(100))
 		(void) log_prepare_spare(m->log);
 	step(m, &(NodeEvent) {
-		.kind = NODE_PERSISTED,
-		.persisted = op->entries[op->n - 1]->serial,
-	});
+				.kind = NODE_PERSISTED,
+				.persisted = op->entries[op->n - 1]->serial,
+			});
 }
 
 static int64_t
 torn_pwrite(int fd, const void *data, size_t n, int64_t offset)
 {
-	size_t		some = n < torn_left ? n : (size_t) torn_left;
+	size_t some = n < torn_left ? n : (size_t) torn_left;
 
 	torn_left -= some;
 	if (some > 0 && pwrite(fd, data, some, (off_t) offset) != (ssize_t) some)
@@ -585,11 +592,11 @@ torn_pwrite(int fd, const void *data, size_t n, int64_t offset)
 static void
 write_torn(Member *m, const DiskOp *op)
 {
-	LogIo		io = log_io_system;
-	LogOptions	log = log_options(m, &io);
-	RaftLog    *torn;
-	uint64_t	bytes = 0;
-	char		error[1024];
+	LogIo io = log_io_system;
+	LogOptions log = log_options(m, &io);
+	RaftLog *torn;
+	uint64_t bytes = 0;
+	char error[1024];
 
 	io.pwrite = torn_pwrite;
 	for (uint32_t i = 0; i < op->n; i++)
@@ -624,14 +631,15 @@ write_snapshot(Member *m, const DiskOp *op)
 void
 member_fetch(Member *m, const Member *from)
 {
-	LogOptions	log = log_options(m, NULL);
-	char		error[1024] = "";
+	LogOptions log = log_options(m, NULL);
+	char error[1024] = "";
 
 	remove_segments(m);
 	if (!log_create(&log, from->applied + 1, error, sizeof(error)) ||
 		(m->term < from->applied_term &&
 		 vote_store(m->dir, from->applied_term, 0) != 0))
-		violation("member %" PRIu64 " cannot install a snapshot: %s", m->id, error);
+		violation("member %" PRIu64 " cannot install a snapshot: %s", m->id,
+				  error);
 	m->durable_index = from->applied;
 	m->durable_term = from->applied_term;
 	m->durable_configuration = from->configuration;
@@ -652,11 +660,11 @@ member_checkpoint(Member *m, uint32_t keep)
 	m->durable_configuration_index = m->configuration_index;
 	note_history(m, HISTORY_CHECKPOINT, m->applied);
 	step(m, &(NodeEvent) {
-		.kind = NODE_CHECKPOINT,
-		.checkpoint.index = m->applied,
-		.checkpoint.term = m->applied_term,
-		.checkpoint.keep = keep,
-	});
+				.kind = NODE_CHECKPOINT,
+				.checkpoint.index = m->applied,
+				.checkpoint.term = m->applied_term,
+				.checkpoint.keep = keep,
+			});
 }
 
 /* ---- apply ---- */
@@ -665,7 +673,7 @@ member_checkpoint(Member *m, uint32_t keep)
 void
 member_on_apply(Member *m)
 {
-	NodeEvent	event = {.kind = NODE_APPLIED};
+	NodeEvent event = {.kind = NODE_APPLIED};
 
 	if (m->to_apply != NULL)
 		apply_batch(m, &event);
@@ -678,7 +686,7 @@ member_on_apply(Member *m)
 static void
 apply_batch(Member *m, NodeEvent *event)
 {
-	RaftEntry  *entry = m->to_apply;
+	RaftEntry *entry = m->to_apply;
 
 	m->to_apply = NULL;
 	m->applied = m->last_to_apply->log.index;
@@ -686,7 +694,7 @@ apply_batch(Member *m, NodeEvent *event)
 	note_history(m, HISTORY_BATCH, m->applied);
 	while (entry != NULL)
 	{
-		RaftEntry  *next = entry->next;
+		RaftEntry *next = entry->next;
 
 		if (entry->log.type == ENTRY_CONFIGURATION)
 		{
@@ -719,7 +727,7 @@ drop_committed(Member *m)
 {
 	while (m->to_apply != NULL)
 	{
-		RaftEntry  *entry = m->to_apply;
+		RaftEntry *entry = m->to_apply;
 
 		m->to_apply = entry->next;
 		free(entry);
@@ -731,7 +739,7 @@ drop_committed(Member *m)
 void
 member_submit(Member *m, RaftEntry **entries, uint32_t n)
 {
-	NodeEvent	event = {
+	NodeEvent event = {
 		.kind = NODE_SUBMIT,
 		.submit.entries = entries,
 		.submit.n = n,
@@ -744,20 +752,21 @@ void
 member_read(Member *m)
 {
 	step(m, &(NodeEvent) {
-		.kind = NODE_READ,
-		.read = ledger_read(m),
-	});
+				.kind = NODE_READ,
+				.read = ledger_read(m),
+			});
 }
 
 EngineChangeResult
 member_reconfigure(Member *m, const EngineChange *change)
 {
-	NodeEvent	event = {.kind = NODE_CHANGE,.change = change};
-	NodeUpdate	update;
+	NodeEvent event = {.kind = NODE_CHANGE, .change = change};
+	NodeUpdate update;
 
 	(void) node_step(m->node, clock_ms(m), &event, &update);
 	trace("%" PRIu64 " changes the configuration: kind %d, member %" PRIu64
-		  ", result %d", m->id, change->kind, change->member.id, update.change);
+		  ", result %d",
+		  m->id, change->kind, change->member.id, update.change);
 	follow(m, &update);
 	if (update.change == ENGINE_CHANGE_PROPOSED)
 		counts.changes++;
@@ -769,10 +778,10 @@ member_reconfigure(Member *m, const EngineChange *change)
 bool
 member_transfer(Member *m, uint64_t target)
 {
-	bool		has_begun = step(m, &(NodeEvent) {
-		.kind = NODE_TRANSFER,
-		.transfer_to = target,
-	});
+	bool has_begun = step(m, &(NodeEvent) {
+								 .kind = NODE_TRANSFER,
+								 .transfer_to = target,
+							 });
 
 	counts.transfers += has_begun;
 	return has_begun;
@@ -784,8 +793,7 @@ note_history(Member *m, HistoryKind kind, uint64_t index)
 	if (m->nhistory == m->cap_history)
 	{
 		m->cap_history = m->cap_history == 0 ? 1024 : m->cap_history * 2;
-		m->history = xrealloc(m->history,
-							  m->cap_history * sizeof(*m->history));
+		m->history = xrealloc(m->history, m->cap_history * sizeof(*m->history));
 	}
 	m->history[m->nhistory++] = (History) {kind, index};
 }
@@ -795,19 +803,21 @@ note_history(Member *m, HistoryKind kind, uint64_t index)
 static LogOptions
 log_options(const Member *m, const LogIo *io)
 {
-	return (LogOptions) {.dir = m->dir, .segment_bytes = SEGMENT_BYTES,
-		.io = io, .cluster_id = CLUSTER_ID};
+	return (LogOptions) {.dir = m->dir,
+						 .segment_bytes = SEGMENT_BYTES,
+						 .io = io,
+						 .cluster_id = CLUSTER_ID};
 }
 
 static void
 load_log(Member *m)
 {
-	LogOptions	log = log_options(m, NULL);
-	char		error[1024];
+	LogOptions log = log_options(m, NULL);
+	char error[1024];
 
 	m->first_kept = 0;
-	m->log = log_load(&log, m->durable_index, load_entry, m, error,
-					  sizeof(error));
+	m->log =
+		log_load(&log, m->durable_index, load_entry, m, error, sizeof(error));
 	if (m->log == NULL)
 		violation("member %" PRIu64 ": %s", m->id, error);
 	if (m->first_kept == 0)
@@ -817,7 +827,7 @@ load_log(Member *m)
 static void
 load_entry(void *arg, const LogEntry *entry)
 {
-	Member	   *m = arg;
+	Member *m = arg;
 
 	if (m->first_kept == 0)
 		m->first_kept = entry->index;
@@ -828,9 +838,9 @@ load_entry(void *arg, const LogEntry *entry)
 static void
 remove_segments(const Member *m)
 {
-	DIR		   *dir = opendir(m->dir);
+	DIR *dir = opendir(m->dir);
 	struct dirent *file;
-	char		path[1024];
+	char path[1024];
 
 	while (dir != NULL && (file = readdir(dir)) != NULL)
 	{
@@ -849,7 +859,7 @@ bytes_keep(Bytes b)
 {
 	static uint8_t *room;
 	static size_t left;
-	uint8_t    *copy;
+	uint8_t *copy;
 
 	if (b.len == 0)
 		return BYTES_EMPTY;

@@ -1,6 +1,6 @@
 /*
  * network.c
- *	  What carries messages between members.
+ *    What carries messages between members.
  *
  * As in production: a stream each way, in order; a loss breaks it, what it
  * held is dropped, and it takes a while until there is a new one.  In some
@@ -17,14 +17,14 @@
 
 typedef struct Packet
 {
-	uint32_t	from;
-	uint32_t	stream;
-	Bytes		bytes;
+	uint32_t from;
+	uint32_t stream;
+	Bytes bytes;
 } Packet;
 
-Link		links[MAX_MEMBERS][MAX_MEMBERS];
-bool		network_has_streams;
-uint32_t	network_loss_permille;
+Link links[MAX_MEMBERS][MAX_MEMBERS];
+bool network_has_streams;
+uint32_t network_loss_permille;
 
 static uint64_t delay_us(void);
 static void break_stream(Link *link);
@@ -33,8 +33,8 @@ static void put(uint32_t from, uint32_t to, uint64_t at, Bytes bytes);
 void
 network_send(uint32_t from, uint32_t to, Bytes bytes)
 {
-	Link	   *link = &links[from][to];
-	uint64_t	at = now_us + delay_us();
+	Link *link = &links[from][to];
+	uint64_t at = now_us + delay_us();
 
 	if (link->is_cut || !members[to].is_alive)
 		return;
@@ -82,30 +82,30 @@ break_stream(Link *link)
 static void
 put(uint32_t from, uint32_t to, uint64_t at, Bytes bytes)
 {
-	Packet	   *packet = xmalloc(sizeof(*packet) + bytes.len);
-	uint8_t    *copy = (uint8_t *) (packet + 1);
+	Packet *packet = xmalloc(sizeof(*packet) + bytes.len);
+	uint8_t *copy = (uint8_t *) (packet + 1);
 
 	memcpy(copy, bytes.data, bytes.len);
-	*packet = (Packet) {from, links[from][to].stream,
-		bytes_make(copy, bytes.len)};
+	*packet =
+		(Packet) {from, links[from][to].stream, bytes_make(copy, bytes.len)};
 	event_at(at, EVENT_DELIVER, to, members[to].life, 0, packet);
 }
 
 void
 network_deliver(const Event *event)
 {
-	Packet	   *packet = event->data;
-	Link	   *link = &links[packet->from][event->slot];
+	Packet *packet = event->data;
+	Link *link = &links[packet->from][event->slot];
 
 	if (packet->stream == link->stream &&
 		(!link->is_cut || !network_has_streams))
 		member_receive(&members[event->slot], packet->bytes);
 	else if (packet->stream == link->stream && chance(300))
-		break_stream(link);		/* nothing came for too long */
+		break_stream(link); /* nothing came for too long */
 	else if (packet->stream == link->stream)
 	{
 		/* under way; it comes when the way is free again */
-		uint64_t	at = now_us + between(1, 30) * MS;
+		uint64_t at = now_us + between(1, 30) * MS;
 
 		if (at <= link->last_at)
 			at = link->last_at + 1;

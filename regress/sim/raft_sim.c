@@ -1,6 +1,6 @@
 /*
  * raft_sim.c
- *	  Runs seeds, each in a process of its own, and adds up.
+ *    Runs seeds, each in a process of its own, and adds up.
  *
  * Usage: see usage() or README.
  */
@@ -27,16 +27,16 @@
 #define ALARM_SECONDS 120
 #define KEPT_FAILURES 20
 
-Options		options = {.seconds = 10, .apply_every = 8};
+Options options = {.seconds = 10, .apply_every = 8};
 
 typedef struct Job
 {
-	pid_t		pid;
-	uint64_t	seed;
-	char		dir[256];
+	pid_t pid;
+	uint64_t seed;
+	char dir[256];
 } Job;
 
-static Job	jobs[MAX_JOBS];
+static Job jobs[MAX_JOBS];
 static uint32_t njobs_max = 2;
 static uint64_t first_seed = 1;
 static uint64_t last_seed = 20;
@@ -65,9 +65,9 @@ static const char *result_text(int status);
 int
 main(int argc, char **argv)
 {
-	uint64_t	next;
-	uint32_t	nrunning = 0;
-	bool		stop = false;
+	uint64_t next;
+	uint32_t nrunning = 0;
+	bool stop = false;
 
 	take_options(argc, argv);
 	make_base_dir();
@@ -79,7 +79,7 @@ main(int argc, char **argv)
 	{
 		if (next <= last_seed && !stop && nrunning < njobs_max)
 		{
-			uint32_t	i = 0;
+			uint32_t i = 0;
 
 			while (jobs[i].pid != 0)
 				i++;
@@ -114,11 +114,11 @@ take_options(int argc, char **argv)
 		{"help", no_argument, NULL, 'h'},
 		{NULL, 0, NULL, 0},
 	};
-	int			c;
+	int c;
 
 	while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1)
 	{
-		char	   *end = NULL;
+		char *end = NULL;
 
 		switch (c)
 		{
@@ -182,7 +182,7 @@ take_without(const char *arg)
 	without_arg = arg;
 	for (const char *p = arg; *p != '\0';)
 	{
-		char	   *end = NULL;
+		char *end = NULL;
 		unsigned long guard = p[0] == 'G' ? strtoul(p + 1, &end, 10) : 0;
 
 		if (strncmp(p, "reads", 5) == 0)
@@ -250,13 +250,13 @@ start_seed(Job *job, uint64_t seed)
 static void
 run_child(const Job *job)
 {
-	SimResult		reply;
+	SimResult reply;
 
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
 	/* processor time, because real time depends on the machine's load */
-	setitimer(ITIMER_PROF, &(struct itimerval) {.it_value.tv_sec = alarm_seconds},
-			  NULL);
+	setitimer(ITIMER_PROF,
+			  &(struct itimerval) {.it_value.tv_sec = alarm_seconds}, NULL);
 	options.dir = job->dir;
 	/* torn writes are intended; only what ends the process is logged */
 	elog_set_level(options.verbose ? LOG_LEVEL_WARNING : LOG_LEVEL_FATAL);
@@ -278,9 +278,9 @@ run_child(const Job *job)
 static Job *
 wait_for_one(void)
 {
-	int			status = 0;
-	pid_t		pid;
-	Job		   *job = jobs;
+	int status = 0;
+	pid_t pid;
+	Job *job = jobs;
 	const char *text;
 
 	do
@@ -299,10 +299,11 @@ wait_for_one(void)
 	nfailed++;
 	if (nfailed <= KEPT_FAILURES)
 		printf("FAILED seed %" PRIu64 ": %s; again: raft-sim --seeds %" PRIu64
-			   " --seconds %" PRIu64 "%s%s%s --verbose\n", job->seed, text,
-			   job->seed, options.seconds,
+			   " --seconds %" PRIu64 "%s%s%s --verbose\n",
+			   job->seed, text, job->seed, options.seconds,
 			   options.members == 3 ? " --members 3" :
-			   options.members == 5 ? " --members 5" : "",
+			   options.members == 5 ? " --members 5" :
+									  "",
 			   without_arg != NULL ? " --without " : "",
 			   without_arg != NULL ? without_arg : "");
 	fflush(stdout);
@@ -345,7 +346,7 @@ result_text(int status)
 static void
 remove_tree(const char *path)
 {
-	char		command[512];
+	char command[512];
 
 	snprintf(command, sizeof(command), "rm -rf '%s'", path);
 	if (system(command) != 0)

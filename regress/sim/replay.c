@@ -1,6 +1,6 @@
 /*
  * replay.c
- *	  The agreed entries carried out by the real apply, once for each member.
+ *    The agreed entries carried out by the real apply, once for each member.
  *
  * The store belongs to a process, so members cannot apply side by side.  While
  * a seed runs, each member notes what happened to its state: batches as they
@@ -31,33 +31,33 @@
 
 typedef struct Row
 {
-	TableId		table;
-	Bytes		key;			/* of malloc(), like value */
-	Bytes		value;
+	TableId table;
+	Bytes key; /* of malloc(), like value */
+	Bytes value;
 } Row;
 
 typedef struct Rows
 {
-	Row		   *rows;
-	size_t		n;
-	size_t		cap;
+	Row *rows;
+	size_t n;
+	size_t cap;
 } Rows;
 
 /* rows as of an index at which some member installed a snapshot */
 typedef struct Image
 {
-	uint64_t	index;
-	Rows		rows;
+	uint64_t index;
+	Rows rows;
 } Image;
 
-static Rows live;				/* what apply has said */
-static Rows durable;			/* as of the last checkpoint */
+static Rows live;	 /* what apply has said */
+static Rows durable; /* as of the last checkpoint */
 static Image *images;
 static size_t nimages;
 static ApplyState *apply;
 static uint64_t naccepted;
 static uint64_t nrefused;
-static ErrCode *results;		/* by index, of the run without faults */
+static ErrCode *results; /* by index, of the run without faults */
 static uint64_t last_result;
 
 static void collect_images(void);
@@ -78,17 +78,16 @@ static void dump_keys(Buf *out, const StoreVersion *v);
 static void dump_lease(Buf *out, const LeaseEntry *lease);
 static bool is_same(const Buf *a, const Buf *b);
 
-static int	rows_open(const char *dir, bool create, TableEnv **env);
+static int rows_open(const char *dir, bool create, TableEnv **env);
 static void rows_close(TableEnv *env);
-static int	rows_nothing(TableEnv *env);
+static int rows_nothing(TableEnv *env);
 static void rows_abort(TableEnv *env);
-static int	rows_put(TableEnv *env, TableId table, Bytes key, Bytes value);
-static int	rows_remove(TableEnv *env, TableId table, Bytes key);
-static int	rows_get(TableEnv *env, TableId table, Bytes key, Buf *out,
-					 bool *found);
-static int	rows_scan(TableEnv *env, TableId table,
-					  bool (*fn) (void *arg, Bytes key, Bytes value),
-					  void *arg);
+static int rows_put(TableEnv *env, TableId table, Bytes key, Bytes value);
+static int rows_remove(TableEnv *env, TableId table, Bytes key);
+static int rows_get(TableEnv *env, TableId table, Bytes key, Buf *out,
+					bool *found);
+static int rows_scan(TableEnv *env, TableId table,
+					 bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
 static uint64_t rows_size(TableEnv *env);
 static const char *rows_text(TableEnv *env, int code);
 static size_t row_find(TableId table, Bytes key, bool *found);
@@ -120,8 +119,8 @@ replay_check(void)
 		.nslots = 2,
 		.max_request_bytes = 65536,
 	};
-	Buf			want;
-	SimResult		reply = SIM_OK;
+	Buf want;
+	SimResult reply = SIM_OK;
 
 	if (!control_create(&sizes, server_subsystems))
 		violation("no shared memory for the replay");
@@ -133,7 +132,7 @@ replay_check(void)
 	finish(&want);
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
-		Buf			got;
+		Buf got;
 
 		if (!members[i].is_used || members[i].applied != agreed_last)
 			continue;
@@ -147,7 +146,8 @@ replay_check(void)
 		buf_free(&got);
 	}
 	trace("carried out: %" PRIu64 " operations, %" PRIu64 " refused; the "
-		  "state is %zu bytes as text", naccepted, nrefused, want.len);
+		  "state is %zu bytes as text",
+		  naccepted, nrefused, want.len);
 	if (naccepted == 0)
 		violation("no operation was accepted: nothing was checked");
 	return reply;
@@ -218,9 +218,10 @@ static void
 load_world(uint64_t log_last)
 {
 	static const ApplyPersist persist = {persist_row, persist_no_row, NULL};
-	PersistOptions table_options = {.ops = &row_ops, .dir = "rows",
-		.load = apply_load_tables,
-		.queue_bytes = 1024};
+	PersistOptions table_options = {.ops = &row_ops,
+									.dir = "rows",
+									.load = apply_load_tables,
+									.queue_bytes = 1024};
 	PersistMeta meta;
 
 	memset(&meta, 0, sizeof(meta));
@@ -273,12 +274,12 @@ go_through(const Member *m)
 static void
 go_through_canonical(void)
 {
-	uint64_t	index = 1;
+	uint64_t index = 1;
 
 	start_world();
 	while (index < agreed_last)
 	{
-		uint64_t	to = index + CANONICAL_BATCH;
+		uint64_t to = index + CANONICAL_BATCH;
 
 		for (size_t i = 0; i < nimages; i++)
 		{
@@ -341,19 +342,20 @@ check_guarded_key(uint64_t index, ErrCode error)
 {
 	static bool is_granted;
 	MemContext *mcx = mcx_create(NULL, "operation");
-	Bytes		operation = agreed_operation(index);
-	LogOp		op = {0};
+	Bytes operation = agreed_operation(index);
+	LogOp op = {0};
 
 	if (operation.len > 0 && !logop_decode(operation, &op, mcx))
 		violation("entry %" PRIu64 " is no operation", index);
 	if ((op.kind == LOGOP_ROLE_GRANT_PERMISSION ||
-		 op.kind == LOGOP_ROLE_REVOKE_PERMISSION) && error == ERR_NONE &&
-		bytes_equal(op.role.name, GUARDED_NAME))
+		 op.kind == LOGOP_ROLE_REVOKE_PERMISSION) &&
+		error == ERR_NONE && bytes_equal(op.role.name, GUARDED_NAME))
 		is_granted = op.kind == LOGOP_ROLE_GRANT_PERMISSION;
 	if (op.kind == LOGOP_PUT && bytes_equal(op.put.key, GUARDED_NAME) &&
 		store_draft()->auth_enabled && is_granted != (error == ERR_NONE))
-		violation("entry %" PRIu64 " is %s", index, is_granted ?
-				  "refused after a grant" : "allowed after a revocation");
+		violation("entry %" PRIu64 " is %s", index,
+				  is_granted ? "refused after a grant" :
+							   "allowed after a revocation");
 	mcx_destroy(mcx);
 }
 
@@ -373,7 +375,7 @@ set_progress(void)
 static void
 set_number(Bytes name, uint64_t number)
 {
-	Buf			record;
+	Buf record;
 
 	buf_init(&record, NULL);
 	buf_put_u8(&record, TABLES_RECORD_VERSION);
@@ -399,10 +401,11 @@ static void
 dump_state(Buf *out)
 {
 	const StoreVersion *v = store_draft();
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
-	buf_printf(out, "index %" PRIu64 " revision %" PRId64 " compacted %" PRId64
+	buf_printf(out,
+			   "index %" PRIu64 " revision %" PRId64 " compacted %" PRId64
 			   " auth %" PRIu64 " %d live %" PRIu64 " keys %" PRIu64 "\n",
 			   v->applied_index, v->kv_revision, v->compacted_revision,
 			   v->auth_revision, v->auth_enabled, v->live_bytes,
@@ -420,7 +423,7 @@ dump_state(Buf *out)
 	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 	{
-		MemberInfo	info = member_info((const MemberEntry *) item);
+		MemberInfo info = member_info((const MemberEntry *) item);
 
 		member_encode(&info, out);
 	}
@@ -438,9 +441,11 @@ dump_lease(Buf *out, const LeaseEntry *lease)
 {
 	LeaseKeyCursor cursor;
 
-	buf_printf(out, "lease %" PRId64 " granted %" PRId64 " rest %" PRId64
-			   " keys %" PRIu64 ":", lease->id, lease->granted_sec,
-			   lease->remaining_sec, lease_nkeys(lease));
+	buf_printf(out,
+			   "lease %" PRId64 " granted %" PRId64 " rest %" PRId64
+			   " keys %" PRIu64 ":",
+			   lease->id, lease->granted_sec, lease->remaining_sec,
+			   lease_nkeys(lease));
 	for (const KvVersion *kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 		 kv != NULL; kv = lease_keys_next(&cursor))
 		buf_printf(out, " %" PRId64 ".%" PRIu32, kv->mod_revision,
@@ -451,7 +456,7 @@ dump_lease(Buf *out, const LeaseEntry *lease)
 static void
 dump_keys(Buf *out, const StoreVersion *v)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
@@ -459,9 +464,11 @@ dump_keys(Buf *out, const StoreVersion *v)
 		for (const KvVersion *kv = (const KvVersion *) item; kv != NULL;
 			 kv = atomic_load(&kv->prev))
 		{
-			buf_printf(out, "key %" PRId64 ".%u %" PRId64 " %" PRId64 " "
-					   "%" PRId64 " ", kv->mod_revision, kv->sub_revision,
-					   kv->create_revision, kv->version, kv->lease);
+			buf_printf(out,
+					   "key %" PRId64 ".%u %" PRId64 " %" PRId64 " "
+					   "%" PRId64 " ",
+					   kv->mod_revision, kv->sub_revision, kv->create_revision,
+					   kv->version, kv->lease);
 			buf_put_bytes(out, kvversion_key(kv));
 			buf_put_bytes(out, kvversion_value(kv));
 		}
@@ -471,7 +478,7 @@ dump_keys(Buf *out, const StoreVersion *v)
 static bool
 is_same(const Buf *a, const Buf *b)
 {
-	size_t		i = 0;
+	size_t i = 0;
 
 	while (i < a->len && i < b->len && a->data[i] == b->data[i])
 		i++;
@@ -509,8 +516,8 @@ rows_abort(TableEnv *env)
 static int
 rows_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 {
-	bool		found;
-	size_t		i = row_find(table, key, &found);
+	bool found;
+	size_t i = row_find(table, key, &found);
 
 	if (found)
 		free((void *) live.rows[i].value.data);
@@ -533,8 +540,8 @@ rows_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 static int
 rows_remove(TableEnv *env, TableId table, Bytes key)
 {
-	bool		found;
-	size_t		i = row_find(table, key, &found);
+	bool found;
+	size_t i = row_find(table, key, &found);
 
 	if (!found)
 		return 0;
@@ -549,7 +556,7 @@ rows_remove(TableEnv *env, TableId table, Bytes key)
 static int
 rows_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 {
-	size_t		i = row_find(table, key, found);
+	size_t i = row_find(table, key, found);
 
 	if (*found)
 		buf_append(out, live.rows[i].value.data, live.rows[i].value.len);
@@ -558,9 +565,9 @@ rows_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 
 static int
 rows_scan(TableEnv *env, TableId table,
-		  bool (*fn) (void *arg, Bytes key, Bytes value), void *arg)
+		  bool (*fn)(void *arg, Bytes key, Bytes value), void *arg)
 {
-	bool		found;
+	bool found;
 
 	for (size_t i = row_find(table, BYTES_EMPTY, &found);
 		 i < live.n && live.rows[i].table == table; i++)
@@ -587,16 +594,16 @@ rows_text(TableEnv *env, int code)
 static size_t
 row_find(TableId table, Bytes key, bool *found)
 {
-	size_t		low = 0;
-	size_t		high = live.n;
+	size_t low = 0;
+	size_t high = live.n;
 
 	*found = false;
 	while (low < high)
 	{
-		size_t		middle = (low + high) / 2;
-		const Row  *row = &live.rows[middle];
-		int			c = row->table != table ? (int) row->table - (int) table :
-			bytes_compare(row->key, key);
+		size_t middle = (low + high) / 2;
+		const Row *row = &live.rows[middle];
+		int c = row->table != table ? (int) row->table - (int) table :
+									  bytes_compare(row->key, key);
 
 		if (c < 0)
 			low = middle + 1;
@@ -612,7 +619,7 @@ row_find(TableId table, Bytes key, bool *found)
 static Bytes
 copy_bytes(Bytes b)
 {
-	uint8_t    *copy = xmalloc(b.len + 1);
+	uint8_t *copy = xmalloc(b.len + 1);
 
 	memcpy(copy, b.data, b.len);
 	return bytes_make(copy, b.len);
@@ -628,9 +635,9 @@ rows_copy(Rows *to, const Rows *from)
 		to->rows = xrealloc(to->rows, to->cap * sizeof(*to->rows));
 	}
 	for (; to->n < from->n; to->n++)
-		to->rows[to->n] = (Row) {from->rows[to->n].table,
-			copy_bytes(from->rows[to->n].key),
-			copy_bytes(from->rows[to->n].value)};
+		to->rows[to->n] =
+			(Row) {from->rows[to->n].table, copy_bytes(from->rows[to->n].key),
+				   copy_bytes(from->rows[to->n].value)};
 }
 
 static void

@@ -1,11 +1,11 @@
 /*
  * run.c
- *	  One seed from the beginning to its result.
+ *    One seed from the beginning to its result.
  *
- *	0 .. seconds		clients, faults, changes
- *	+ 2 s				all healed: progress must be made, and a change of the
- *						configuration must be possible
- *	+ 1 s				no more writes: all members must come to the same index
+ *  0 .. seconds        clients, faults, changes
+ *  + 2 s               all healed: progress must be made, and a change of the
+ *                      configuration must be possible
+ *  + 1 s               no more writes: all members must come to the same index
  */
 #include "server.h"
 
@@ -20,13 +20,13 @@
 
 typedef struct Phases
 {
-	uint64_t	heal_at;
-	uint64_t	rest_at;
-	uint64_t	end_at;
-	bool		is_healed;
-	uint64_t	agreed_at_heal;
-	uint64_t	probe;			/* configuration entry made after healing */
-	uint64_t	probe_term;
+	uint64_t heal_at;
+	uint64_t rest_at;
+	uint64_t end_at;
+	bool is_healed;
+	uint64_t agreed_at_heal;
+	uint64_t probe; /* configuration entry made after healing */
+	uint64_t probe_term;
 } Phases;
 
 static Phases phases;
@@ -43,8 +43,8 @@ static void report(uint64_t seed);
 SimResult
 run_seed(uint64_t seed)
 {
-	Event		event;
-	SimResult		reply;
+	Event event;
+	SimResult reply;
 
 	world_seed(seed);
 	make_cluster();
@@ -74,9 +74,9 @@ run_seed(uint64_t seed)
 static void
 make_cluster(void)
 {
-	uint32_t	n = options.members != 0 ? options.members : chance(333) ? 5 : 3;
+	uint32_t n = options.members != 0 ? options.members : chance(333) ? 5 : 3;
 	EngineMember list[5] = {0};
-	Buf			configuration;
+	Buf configuration;
 
 	network_has_streams = chance(600);
 	client_pause_us = (chance(100) ? between(2, 8) : between(8, 40)) * MS;
@@ -110,7 +110,7 @@ heal(void)
 static void
 run_event(const Event *event)
 {
-	Member	   *m = &members[event->slot];
+	Member *m = &members[event->slot];
 
 	switch (event->kind)
 	{
@@ -175,7 +175,7 @@ static void
 probe_configuration(void)
 {
 	EngineChange c = {.kind = CHANGE_ADDRESS};
-	Member	   *leader = member_leader();
+	Member *leader = member_leader();
 
 	if (leader == NULL || leader->is_installing ||
 		(phases.probe != 0 && phases.probe_term == leader->term))
@@ -196,8 +196,8 @@ static SimResult
 judge(void)
 {
 	EngineMember list[ENGINE_MAX_MEMBERS];
-	Member	   *leader = member_leader();
-	uint32_t	n;
+	Member *leader = member_leader();
+	uint32_t n;
 
 	if (agreed_last == phases.agreed_at_heal)
 		return SIM_NO_PROGRESS;
@@ -206,7 +206,7 @@ judge(void)
 	n = engine_members(node_engine(leader->node), list, ENGINE_MAX_MEMBERS);
 	for (uint32_t i = 0; i < n; i++)
 	{
-		Member	   *m = member_by_id(list[i].id);
+		Member *m = member_by_id(list[i].id);
 
 		if (m == NULL || m->applied != agreed_last)
 			return SIM_NOT_CONVERGED;
@@ -225,22 +225,22 @@ report(uint64_t seed)
 		   "acknowledged %" PRIu64 ", reads %" PRIu64 ", elections %" PRIu64
 		   ", transfers %" PRIu64 ", changes %" PRIu64 " (refused %" PRIu64
 		   "), checkpoints %" PRIu64 ", installs %" PRIu64 ", crashes %" PRIu64
-		   " (torn writes %" PRIu64 ")\n", seed, agreed_last,
-		   agreed_last - phases.agreed_at_heal, nacknowledged, counts.reads,
-		   counts.elections, counts.transfers, counts.changes, counts.refused,
-		   counts.checkpoints, counts.installs, counts.crashes, counts.torn);
+		   " (torn writes %" PRIu64 ")\n",
+		   seed, agreed_last, agreed_last - phases.agreed_at_heal,
+		   nacknowledged, counts.reads, counts.elections, counts.transfers,
+		   counts.changes, counts.refused, counts.checkpoints, counts.installs,
+		   counts.crashes, counts.torn);
 	for (uint32_t i = 0; i < MAX_MEMBERS; i++)
 	{
-		Member	   *m = &members[i];
+		Member *m = &members[i];
 
 		if (m->is_used && m->is_alive)
-			printf("  member %" PRIu64 " role %d term %" PRIu64 " applied %"
-				   PRIu64 " commit %" PRIu64 " last %" PRIu64
-				   " configuration at %" PRIu64 " voters %u%s\n", m->id,
-				   m->role, m->term, m->applied, m->commit_index,
+			printf("  member %" PRIu64 " role %d term %" PRIu64
+				   " applied %" PRIu64 " commit %" PRIu64 " last %" PRIu64
+				   " configuration at %" PRIu64 " voters %u%s\n",
+				   m->id, m->role, m->term, m->applied, m->commit_index,
 				   engine_last_index(node_engine(m->node)),
-				   m->configuration_index,
-				   engine_nvoters(node_engine(m->node)),
+				   m->configuration_index, engine_nvoters(node_engine(m->node)),
 				   m->is_installing ? " installing" : "");
 	}
 }

@@ -1,6 +1,6 @@
 /*
  * world.c
- *	  Virtual time, chance and events; all from the seed.
+ *    Virtual time, chance and events; all from the seed.
  */
 #include "server.h"
 
@@ -14,7 +14,7 @@
 /* this layer and below */
 #include "sim.h"
 
-uint64_t	now_us;
+uint64_t now_us;
 
 static uint64_t rng;
 static Event *heap;
@@ -57,8 +57,8 @@ void
 event_at(uint64_t at, EventKind kind, uint32_t slot, uint32_t life,
 		 uint64_t number, void *data)
 {
-	Event		event = {at, next_seq++, kind, slot, life, number, data};
-	size_t		i;
+	Event event = {at, next_seq++, kind, slot, life, number, data};
+	size_t i;
 
 	if (heap_n == heap_cap)
 	{
@@ -74,8 +74,8 @@ event_at(uint64_t at, EventKind kind, uint32_t slot, uint32_t life,
 bool
 event_next(Event *event)
 {
-	Event		last;
-	size_t		i = 0;
+	Event last;
+	size_t i = 0;
 
 	if (heap_n == 0)
 		return false;
@@ -83,7 +83,7 @@ event_next(Event *event)
 	last = heap[--heap_n];
 	for (;;)
 	{
-		size_t		child = 2 * i + 1;
+		size_t child = 2 * i + 1;
 
 		if (child >= heap_n)
 			break;
@@ -105,9 +105,9 @@ comes_before(const Event *a, const Event *b)
 }
 
 void
-violation(const char *fmt,...)
+violation(const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	printf("VIOLATION at %.6f s: ", (double) now_us / SEC);
 	va_start(args, fmt);
@@ -119,9 +119,9 @@ violation(const char *fmt,...)
 }
 
 void
-trace(const char *fmt,...)
+trace(const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	if (!options.verbose)
 		return;

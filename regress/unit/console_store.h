@@ -1,6 +1,7 @@
 /*
  * console_store.h
- *	  What the tests of the console's engine share: a store with some people, and queries.
+ *    What the tests of the console's engine share: a store with some people,
+ *    and queries.
  *
  * Each helper is static inline, so that a test need not use all of them.
  */
@@ -28,7 +29,7 @@ static MemContext *mcx;
 static SqlExec *engine;
 static ConsoleError error;
 static Identity nobody = {.kind = IDENTITY_NONE};
-static Identity reader;			/* who asks */
+static Identity reader; /* who asks */
 
 static inline StorePinWord *
 get_word(uint32_t i)
@@ -39,9 +40,9 @@ get_word(uint32_t i)
 static inline void
 put_with_lease(Bytes key, Bytes value, int64_t lease)
 {
-	PutOp		op = {.key = key,.value = value,.lease = lease};
-	MvccSink	sink = {0};
-	MvccWrite	w;
+	PutOp op = {.key = key, .value = value, .lease = lease};
+	MvccSink sink = {0};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &sink, mcx);
 	assert_int_equal(mvcc_put(&w, &op, NULL), ERR_NONE);
@@ -58,9 +59,9 @@ put(const char *key, const char *value)
 static inline void
 del(const char *key)
 {
-	DeleteOp	op = {.range = keyrange_make(bytes_from_cstr(key), BYTES_EMPTY)};
-	MvccSink	sink = {0};
-	MvccWrite	w;
+	DeleteOp op = {.range = keyrange_make(bytes_from_cstr(key), BYTES_EMPTY)};
+	MvccSink sink = {0};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &sink, mcx);
 	mvcc_delete_range(&w, &op, NULL);
@@ -68,17 +69,19 @@ del(const char *key)
 	store_publish();
 }
 
-static const ControlSizes sizes = {.nslots = 4,.max_connections = 4,.max_request_bytes = 100000};
+static const ControlSizes sizes = {
+	.nslots = 4, .max_connections = 4, .max_request_bytes = 100000};
 
 static inline int
 setup(void **state)
 {
-	Subsystem	subsystems[SUBSYSTEM_COUNT];
+	Subsystem subsystems[SUBSYSTEM_COUNT];
 
 	memcpy(subsystems, double_subsystems, sizeof(subsystems));
 	subsystems[SUBSYSTEM_NAMED_COUNTERS] = (Subsystem) {
 		namedcounter_shmem_size, namedcounter_shmem_init, NULL, NULL};
-	subsystems[SUBSYSTEM_CALL_HISTORY] = (Subsystem) {callhistory_shmem_size, callhistory_shmem_init, NULL, NULL};
+	subsystems[SUBSYSTEM_CALL_HISTORY] = (Subsystem) {
+		callhistory_shmem_size, callhistory_shmem_init, NULL, NULL};
 	guc_init_defaults();
 	assert_true(control_create(&sizes, subsystems));
 	unit_store_open();
@@ -120,7 +123,7 @@ bytes_text(Bytes bytes)
 static inline SqlExecQuery *
 prepare(const char *sql, Statement *statement)
 {
-	*statement = (Statement) {.kind = STATEMENT_SELECT,.sqlite = sql};
+	*statement = (Statement) {.kind = STATEMENT_SELECT, .sqlite = sql};
 	error = (ConsoleError) {.position = 0};
 	return sqlexec_prepare(engine, statement, mcx, &error);
 }
@@ -143,15 +146,17 @@ answer_to(Statement *statement, const char *parameter)
 {
 	SqlExecQuery *query = sqlexec_prepare(engine, statement, mcx, &error);
 	const ConsoleValue given = {.text = bytes_from_cstr(parameter)};
-	const SqlExecReader who = {.user = "tester",.identity = &reader};
+	const SqlExecReader who = {.user = "tester", .identity = &reader};
 	const ConsoleValue *values;
-	SqlExecStep	step = SQLEXEC_FAILED;
-	Buf			out;
+	SqlExecStep step = SQLEXEC_FAILED;
+	Buf out;
 
 	buf_init(&out, mcx);
-	if (query != NULL && sqlexec_begin(query, &who, &given, parameter != NULL, &error))
+	if (query != NULL &&
+		sqlexec_begin(query, &who, &given, parameter != NULL, &error))
 	{
-		while ((step = sqlexec_next(query, &values, &error)) == SQLEXEC_ROW || step == SQLEXEC_PAUSE)
+		while ((step = sqlexec_next(query, &values, &error)) == SQLEXEC_ROW ||
+			   step == SQLEXEC_PAUSE)
 		{
 			if (step == SQLEXEC_ROW)
 				put_row(&out, values, statement->ncolumns);
@@ -169,7 +174,7 @@ answer_to(Statement *statement, const char *parameter)
 static inline const char *
 ask_with(const char *sql, const char *parameter)
 {
-	Statement	statement = {.kind = STATEMENT_SELECT,.sqlite = sql};
+	Statement statement = {.kind = STATEMENT_SELECT, .sqlite = sql};
 
 	return answer_to(&statement, parameter);
 }
@@ -184,7 +189,8 @@ ask(const char *sql)
 static inline const char *
 ask_postgres(const char *sql)
 {
-	Statement  *statement = sql_parse(bytes_from_cstr(sql), NULL, 0, mcx, &error);
+	Statement *statement =
+		sql_parse(bytes_from_cstr(sql), NULL, 0, mcx, &error);
 
 	if (statement == NULL)
 		return mcx_printf(mcx, "%s %s", error.sqlstate, error.message);
@@ -203,10 +209,14 @@ become(const char *user)
 		reader = (Identity) {
 			.kind = IDENTITY_TOKEN,
 			.user = bytes_from_cstr(user),
-			.cred_rev = auth_user(store_draft(), bytes_from_cstr(user))->cred_rev};
+			.cred_rev =
+				auth_user(store_draft(), bytes_from_cstr(user))->cred_rev};
 }
 
-/* root; alice, who may read /a/ and has the role app; bob, who may see the server */
+/*
+ * root; alice, who may read /a/ and has the role app; bob, who may see the
+ * server
+ */
 static inline void
 add_people(void)
 {
@@ -225,4 +235,4 @@ add_people(void)
 	store_publish();
 }
 
-#endif							/* CONSOLE_STORE_H */
+#endif /* CONSOLE_STORE_H */

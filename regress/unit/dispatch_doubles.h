@@ -1,6 +1,6 @@
 /*
  * dispatch_doubles.h
- *	  What stands around dispatch and command, played by the test.
+ *    What stands around dispatch and command, played by the test.
  *
  * Included once by a test program that links dispatch and command.  The test
  * sets the fields of `world`, sends a message with double_send(), lets the
@@ -52,79 +52,79 @@
 /* what the test sees of one answer */
 typedef struct Answer
 {
-	int			n;				/* how often ops->finished was called */
-	ErrCode		error;
-	char		text[512];
-	int			grpc_code;
-	uint8_t		bytes[65536];
-	size_t		len;
-	size_t		body_len;		/* that was not made into the answer */
-	size_t		request_bytes;	/* memory that the request had taken */
+	int n; /* how often ops->finished was called */
+	ErrCode error;
+	char text[512];
+	int grpc_code;
+	uint8_t bytes[65536];
+	size_t len;
+	size_t body_len;	  /* that was not made into the answer */
+	size_t request_bytes; /* memory that the request had taken */
 } Answer;
 
 typedef struct World
 {
 	StoreVersion version;
-	RaftStatus	raft;
-	int			pins;
-	int64_t		quota;
+	RaftStatus raft;
+	int pins;
+	int64_t quota;
 
 	/* what authorize() was asked last, and how often; answer instead if set */
-	AccessOp	asked[64];
-	uint32_t	nasked;
-	int			nauthorized;
-	int			nresolved;
-	ErrCode		refuse_with;
+	AccessOp asked[64];
+	uint32_t nasked;
+	int nauthorized;
+	int nresolved;
+	ErrCode refuse_with;
 
 	/* the ring: the last submission, and answers that wait */
-	int			nsubmitted;
-	SubmitKind	kind;
-	uint64_t	id;
-	uint8_t		payload[65536];
-	size_t		payload_len;
-	bool		ring_is_full;
-	int			room;			/* full after so many, if not 0 */
-	uint64_t	withdrawn;		/* position of the last; counts from 1 */
-	Completion	done;
-	bool		has_done;
+	int nsubmitted;
+	SubmitKind kind;
+	uint64_t id;
+	uint8_t payload[65536];
+	size_t payload_len;
+	bool ring_is_full;
+	int room;			/* full after so many, if not 0 */
+	uint64_t withdrawn; /* position of the last; counts from 1 */
+	Completion done;
+	bool has_done;
 
 	/* the authenticator: the last request, and the reply that waits */
-	int			nauthreqs;
-	AuthRequest		authreq;		/* borrows from authreq_text */
+	int nauthreqs;
+	AuthRequest authreq; /* borrows from authreq_text */
 	MailboxChannel channel;
-	uint8_t		authreq_text[MAILBOX_MAX_BYTES];
-	char		password[64];	/* as it arrived */
-	bool		is_asked;
-	bool		has_reply;
-	bool		has_died;
-	Buf			reply;
-	ErrCode		hash_error;
-	bool		knows_opaque;	/* the connection has shown this token before */
+	uint8_t authreq_text[MAILBOX_MAX_BYTES];
+	char password[64]; /* as it arrived */
+	bool is_asked;
+	bool has_reply;
+	bool has_died;
+	Buf reply;
+	ErrCode hash_error;
+	bool knows_opaque; /* the connection has shown this token before */
 
 	/* what mvcc was asked */
-	int			nranges;
-	int			ntxns;
-	RangeOp		range;
-	ErrCode		range_error;
+	int nranges;
+	int ntxns;
+	RangeOp range;
+	ErrCode range_error;
 
-	uint32_t	walk_records;
-	uint32_t	walk_value_bytes;
-	int			holds;
+	uint32_t walk_records;
+	uint32_t walk_value_bytes;
+	int holds;
 
-	uint64_t	counters[COUNTER_COUNT];
-	ProcSlot	slot;
-	char		user[SLOT_USER_BYTES];
-	Answer		answer;
-	Request    *req;			/* of the last double_send(), while pending */
+	uint64_t counters[COUNTER_COUNT];
+	ProcSlot slot;
+	char user[SLOT_USER_BYTES];
+	Answer answer;
+	Request *req; /* of the last double_send(), while pending */
 
 	/* streams: the last message sent, and what the protocol layer says */
-	int			nmessages;
-	uint8_t		sent[65536];
-	size_t		sent_len;
-	size_t		backlog;
-	int			nready;
+	int nmessages;
+	uint8_t sent[65536];
+	size_t sent_len;
+	size_t backlog;
+	int nready;
 
-	int			nregistered;	/* answers for watches */
+	int nregistered; /* answers for watches */
 	MemContext *mcx;
 } World;
 
@@ -175,8 +175,7 @@ double_reset(void)
 static UNUSED Request *
 double_request(RpcId id, const char *token)
 {
-	Request    *req = request_create(world.mcx, rpc_info(id), &double_ops,
-									 &world);
+	Request *req = request_create(world.mcx, rpc_info(id), &double_ops, &world);
 
 	if (token != NULL)
 	{
@@ -208,8 +207,8 @@ double_send_bytes(RpcId id, const char *token, Bytes message)
 static UNUSED void
 double_send(RpcId id, const char *token, const void *message)
 {
-	size_t		size = protobuf_c_message_get_packed_size(message);
-	uint8_t    *bytes = xmalloc(size);
+	size_t size = protobuf_c_message_get_packed_size(message);
+	uint8_t *bytes = xmalloc(size);
 
 	protobuf_c_message_pack(message, bytes);
 	double_send_bytes(id, token, bytes_make(bytes, size));
@@ -252,14 +251,16 @@ double_hash_done(void)
 static void
 double_finished(Request *req)
 {
-	Answer	   *answer = &world.answer;
-	const char *text = req->response.error_text != NULL ? req->response.error_text :
-		err_info(req->response.error)->text;
+	Answer *answer = &world.answer;
+	const char *text = req->response.error_text != NULL ?
+						   req->response.error_text :
+						   err_info(req->response.error)->text;
 
 	answer->n++;
 	answer->error = req->response.error;
-	answer->grpc_code = req->response.error_grpc_code != -1 ? req->response.error_grpc_code :
-		err_info(req->response.error)->grpc_code;
+	answer->grpc_code = req->response.error_grpc_code != -1 ?
+							req->response.error_grpc_code :
+							err_info(req->response.error)->grpc_code;
 	snprintf(answer->text, sizeof(answer->text), "%s", text);
 	answer->len = size_min(req->response.encoded.len, sizeof(answer->bytes));
 	if (answer->len > 0)
@@ -296,9 +297,9 @@ double_ready(Request *req)
 static UNUSED LogOp
 double_submitted_op(void)
 {
-	LogOp		op;
-	bool		ok = logop_decode(bytes_make(world.payload, world.payload_len),
-								  &op, world.mcx);
+	LogOp op;
+	bool ok = logop_decode(bytes_make(world.payload, world.payload_len), &op,
+						   world.mcx);
 
 	if (!ok)
 		abort();
@@ -408,7 +409,7 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 
 bool
 authorize_read_since(const StoreVersion *v, uint64_t since,
-						 const Identity *identity, const KeyRange *range)
+					 const Identity *identity, const KeyRange *range)
 {
 	return true;
 }
@@ -464,10 +465,10 @@ store_release(StoreHold *hold)
 }
 
 void
-snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v,
-					int64_t revision, bool keys_only)
+snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
+					bool keys_only)
 {
-	*walk = (SnapshotWalk) {.v = v,.revision = revision};
+	*walk = (SnapshotWalk) {.v = v, .revision = revision};
 	buf_init(&walk->record, NULL);
 	memset(buf_reserve(&walk->record, world.walk_value_bytes + 1), 'v',
 		   world.walk_value_bytes);
@@ -481,8 +482,9 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 	if (walk->cursor.depth == 0)
 		return false;
 	walk->cursor.depth--;
-	*record = (SnapRecord) {.table = SNAP_KEYS,.key = BYTES_LITERAL("k"),
-		.value = buf_bytes(&walk->record)};
+	*record = (SnapRecord) {.table = SNAP_KEYS,
+							.key = BYTES_LITERAL("k"),
+							.value = buf_bytes(&walk->record)};
 	return true;
 }
 
@@ -534,7 +536,7 @@ watch_request_iteration(void)
 }
 
 void
-watch_set_iteration_end(void (*fn) (const StoreVersion *v))
+watch_set_iteration_end(void (*fn)(const StoreVersion *v))
 {
 }
 
@@ -556,8 +558,7 @@ mvcc_get(const StoreVersion *v, Bytes key, int64_t revision)
 }
 
 void
-mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
-				  bool keys_only)
+mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 {
 }
 
@@ -583,8 +584,8 @@ cowtree_next(CowCursor *cursor)
 	const CowItem *const *items = (const void *) cursor->path[0].node;
 
 	cursor->path[0].slot++;
-	return cursor->path[0].slot < cursor->depth ?
-		items[cursor->path[0].slot] : NULL;
+	return cursor->path[0].slot < cursor->depth ? items[cursor->path[0].slot] :
+												  NULL;
 }
 
 /* ---- auth ---- */
@@ -595,7 +596,7 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 				 MemContext *mcx, Identity *identity, ErrCode *error,
 				 bool *is_due)
 {
-	bool		is_opaque = bytes_equal_cstr(credentials->token, "opaque");
+	bool is_opaque = bytes_equal_cstr(credentials->token, "opaque");
 
 	*identity = (Identity) {.kind = IDENTITY_NONE};
 	*error = ERR_NONE;
@@ -686,8 +687,9 @@ authorize(const StoreVersion *v, const Identity *identity,
 		if ((op->need == NEED_READ || op->need == NEED_WRITE) &&
 			double_may_touch(identity->user, op->range.begin))
 			continue;
-		if ((op->need == NEED_SELF_OR_ADMIN || op->need == NEED_ROLE_OR_ADMIN)
-			&& bytes_equal(op->name, identity->user))
+		if ((op->need == NEED_SELF_OR_ADMIN ||
+			 op->need == NEED_ROLE_OR_ADMIN) &&
+			bytes_equal(op->name, identity->user))
 			continue;
 		return ERR_PERMISSION_DENIED;
 	}
@@ -705,7 +707,7 @@ double_access(AccessList *list, AccessOp op)
 {
 	if (list->n == list->cap)
 	{
-		uint32_t	cap = list->cap == 0 ? 8 : list->cap * 2;
+		uint32_t cap = list->cap == 0 ? 8 : list->cap * 2;
 
 		list->ops = mcx_grow(list->mcx, list->ops, list->n * sizeof(op),
 							 cap * sizeof(op));
@@ -723,19 +725,19 @@ required_add(AccessList *list, AccessNeed need)
 void
 required_add_range(AccessList *list, AccessNeed need, const KeyRange *range)
 {
-	double_access(list, (AccessOp) {.need = need,.range = *range});
+	double_access(list, (AccessOp) {.need = need, .range = *range});
 }
 
 void
 required_add_lease(AccessList *list, AccessNeed need, int64_t lease)
 {
-	double_access(list, (AccessOp) {.need = need,.lease = lease});
+	double_access(list, (AccessOp) {.need = need, .lease = lease});
 }
 
 void
 required_add_name(AccessList *list, AccessNeed need, Bytes name)
 {
-	double_access(list, (AccessOp) {.need = need,.name = name});
+	double_access(list, (AccessOp) {.need = need, .name = name});
 }
 
 static void double_access_txn(AccessList *list, const TxnOp *txn);
@@ -746,16 +748,17 @@ required_add_kvop(AccessList *list, const KvOp *op)
 	switch (op->kind)
 	{
 		case KVOP_RANGE:
-			double_access(list, (AccessOp) {.need = NEED_READ,
-						  .range = op->range.range});
+			double_access(
+				list, (AccessOp) {.need = NEED_READ, .range = op->range.range});
 			break;
 		case KVOP_PUT:
 			double_access(list, (AccessOp) {.need = NEED_WRITE,
-						  .range = keyrange_make(op->put.key, BYTES_EMPTY)});
+											.range = keyrange_make(
+												op->put.key, BYTES_EMPTY)});
 			break;
 		case KVOP_DELETE:
 			double_access(list, (AccessOp) {.need = NEED_WRITE,
-						  .range = op->delete.range});
+											.range = op->delete.range});
 			break;
 		case KVOP_TXN:
 			double_access_txn(list, &op->txn);
@@ -766,11 +769,11 @@ required_add_kvop(AccessList *list, const KvOp *op)
 static void
 double_access_txn(AccessList *list, const TxnOp *txn)
 {
-	uint32_t	before = list->n;
+	uint32_t before = list->n;
 
 	for (uint32_t i = 0; i < txn->ncompares; i++)
 		double_access(list, (AccessOp) {.need = NEED_READ,
-					  .range = txn->compares[i].range});
+										.range = txn->compares[i].range});
 	for (uint32_t i = 0; i < txn->nsuccess; i++)
 		required_add_kvop(list, &txn->success[i]);
 	for (uint32_t i = 0; i < txn->nfailure; i++)
@@ -782,16 +785,16 @@ double_access_txn(AccessList *list, const TxnOp *txn)
 void
 required_add_logop(AccessList *list, const LogOp *op)
 {
-	KvOp		kvop;
+	KvOp kvop;
 
 	switch (op->kind)
 	{
 		case LOGOP_PUT:
-			kvop = (KvOp) {.kind = KVOP_PUT,.put = op->put};
+			kvop = (KvOp) {.kind = KVOP_PUT, .put = op->put};
 			required_add_kvop(list, &kvop);
 			break;
 		case LOGOP_DELETE:
-			kvop = (KvOp) {.kind = KVOP_DELETE,.delete = op->delete};
+			kvop = (KvOp) {.kind = KVOP_DELETE, .delete = op->delete};
 			required_add_kvop(list, &kvop);
 			break;
 		case LOGOP_TXN:
@@ -804,7 +807,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 
 /* users: alice (password, role r1), nopass; both with cred_rev 7 */
 static UserEntry double_alice = {.cred_rev = 7};
-static UserEntry double_nopass = {.cred_rev = 7,.no_password = true};
+static UserEntry double_nopass = {.cred_rev = 7, .no_password = true};
 static RoleEntry double_role;
 
 const UserEntry *
@@ -819,7 +822,8 @@ const RoleEntry *
 auth_role(const StoreVersion *v, Bytes name)
 {
 	return bytes_equal_cstr(name, "r1") || bytes_equal_cstr(name, "root") ?
-		&double_role : NULL;
+			   &double_role :
+			   NULL;
 }
 
 Bytes
@@ -887,7 +891,7 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	world.is_asked = true;
 	memcpy(world.authreq_text, request.data, request.len);
 	if (!authmsg_decode_request(bytes_make(world.authreq_text, request.len),
-						&world.authreq))
+								&world.authreq))
 		abort();
 	snprintf(world.password, sizeof(world.password), "%.*s",
 			 (int) world.authreq.secret.len, world.authreq.secret.data);
@@ -1032,7 +1036,7 @@ sessiontoken_is_provisional(const Credentials *credentials)
 }
 
 void
-sessiontoken_review(bool (*passes) (const Identity *identity),
+sessiontoken_review(bool (*passes)(const Identity *identity),
 					SessionTokenEndFn end)
 {
 }
@@ -1069,9 +1073,8 @@ mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
 }
 
 ErrCode
-mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn,
-				  int64_t deadline_ms, MemContext *scratch, Buf *out,
-				  MvccCounts *counts)
+mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, int64_t deadline_ms,
+				  MemContext *scratch, Buf *out, MvccCounts *counts)
 {
 	world.ntxns++;
 	pbwire_put_uint(out, 2, 1);
@@ -1092,15 +1095,15 @@ bool
 mvcc_txn_is_readonly(const TxnOp *txn)
 {
 	return double_all_ranges(txn->success, txn->nsuccess, false) &&
-		double_all_ranges(txn->failure, txn->nfailure, false);
+		   double_all_ranges(txn->failure, txn->nfailure, false);
 }
 
 bool
 mvcc_txn_is_serializable(const TxnOp *txn)
 {
 	return txn->nsuccess + txn->nfailure > 0 &&
-		double_all_ranges(txn->success, txn->nsuccess, true) &&
-		double_all_ranges(txn->failure, txn->nfailure, true);
+		   double_all_ranges(txn->success, txn->nsuccess, true) &&
+		   double_all_ranges(txn->failure, txn->nfailure, true);
 }
 
 /* No id is known here; t_change.c tests the changes of members. */
@@ -1146,4 +1149,4 @@ member_info(const MemberEntry *entry)
 	};
 }
 
-#endif							/* DISPATCH_DOUBLES_H */
+#endif /* DISPATCH_DOUBLES_H */

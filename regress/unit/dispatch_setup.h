@@ -1,7 +1,7 @@
 /*
  * dispatch_setup.h
- *	  Before and after each test that uses dispatch_doubles.h: nothing may be
- *	  left pinned, held or waited for.
+ *    Before and after each test that uses dispatch_doubles.h: nothing may be
+ *    left pinned, held or waited for.
  */
 #ifndef DISPATCH_SETUP_H
 #define DISPATCH_SETUP_H
@@ -24,4 +24,4 @@ teardown(void **state)
 	return 0;
 }
 
-#endif							/* DISPATCH_SETUP_H */
+#endif /* DISPATCH_SETUP_H */

@@ -1,17 +1,19 @@
 /*
  * execute_double.h
- *	  Stands for console/execute.c: a few statements, which wait, pause and fail on command.
+ *    Stands for console/execute.c: a few statements, which wait, pause and fail
+ *    on command.
  *
- *	count N            a column n (int8) with 1 to N, at most 100000
- *	types              a row with a value of each type, and one of nulls
- *	echo $1 $2 ..      a row with the parameters
- *	copy, copy csv     COPY of "types"; the second with a header
- *	begin, commit, rollback, set NAME VALUE, show NAME, deallocate NAME (or all)
- *	declare NAME       a cursor for "types"
- *	hang               waits until it is cancelled
- *	fail N             an error at character N
+ *  count N            a column n (int8) with 1 to N, at most 100000
+ *  types              a row with a value of each type, and one of nulls
+ *  echo $1 $2 ..      a row with the parameters
+ *  copy, copy csv     COPY of "types"; the second with a header
+ *  begin, commit, rollback, set NAME VALUE, show NAME, deallocate NAME (or all)
+ *  declare NAME       a cursor for "types"
+ *  hang               waits until it is cancelled
+ *  fail N             an error at character N
  *
- * A statement ends at the next semicolon.  User "alice" has the password "secret"; "guest" needs none.
+ * A statement ends at the next semicolon.  User "alice" has the password
+ * "secret"; "guest" needs none.
  */
 #ifndef EXECUTE_DOUBLE_H
 #define EXECUTE_DOUBLE_H
@@ -24,65 +26,71 @@
 
 static struct
 {
-	/* of so many calls of execute_run() and execute_login(), one has to wait, or pauses; 0: none */
-	uint32_t	pends_each;
-	uint32_t	pauses_each;
+	/*
+	 * of so many calls of execute_run() and execute_login(), one has to wait,
+	 * or pauses; 0: none
+	 */
+	uint32_t pends_each;
+	uint32_t pauses_each;
 
-	uint32_t	ncalls;
-	bool		is_waiting;		/* for double_resume() */
-	ExecuteOps	ops;
+	uint32_t ncalls;
+	bool is_waiting; /* for double_resume() */
+	ExecuteOps ops;
 	/* must be 0 in the end */
-	int			nprepared;
-	int			nportals;
-	int			nsessions;
+	int nprepared;
+	int nportals;
+	int nsessions;
 } doubled;
 
 struct ConsoleSession
 {
 	MemContext *mcx;
-	char		user[64];
-	char		application_name[64];
-	char		statement_timeout[16];
-	char		transaction;
-	bool		is_cancelled;
-	bool		is_over;
-	Prepared   *cursor;
-	char		cursor_name[64];
+	char user[64];
+	char application_name[64];
+	char statement_timeout[16];
+	char transaction;
+	bool is_cancelled;
+	bool is_over;
+	Prepared *cursor;
+	char cursor_name[64];
 };
 
 struct Prepared
 {
 	ConsoleSession *session;
-	char	   *text;
-	PgType		types[16];
-	uint32_t	nparameters;
+	char *text;
+	PgType types[16];
+	uint32_t nparameters;
 	const ConsoleColumn *columns;
-	uint32_t	ncolumns;
-	int			nusers;			/* its name, and its portals */
+	uint32_t ncolumns;
+	int nusers; /* its name, and its portals */
 };
 
 struct Portal
 {
-	Prepared   *prepared;
+	Prepared *prepared;
 	ConsoleValue values[16];
-	uint32_t	nrows;			/* put so far */
-	uint32_t	nrows_before;	/* of these, before the last suspension */
-	char		tag[64];
+	uint32_t nrows;		   /* put so far */
+	uint32_t nrows_before; /* of these, before the last suspension */
+	char tag[64];
 };
 
 static const ConsoleColumn double_types[] = {
-	{"b", PG_BOOL}, {"i2", PG_INT2}, {"i4", PG_INT4}, {"i8", PG_INT8}, {"f", PG_FLOAT8}, {"t", PG_TEXT},
-	{"raw", PG_BYTEA}, {"at", PG_TIMESTAMPTZ}, {"list", PG_TEXT_ARRAY}, {"none", PG_UNKNOWN}
-};
+	{"b", PG_BOOL},		 {"i2", PG_INT2},		 {"i4", PG_INT4},
+	{"i8", PG_INT8},	 {"f", PG_FLOAT8},		 {"t", PG_TEXT},
+	{"raw", PG_BYTEA},	 {"at", PG_TIMESTAMPTZ}, {"list", PG_TEXT_ARRAY},
+	{"none", PG_UNKNOWN}};
 static const char *const double_texts[] = {
-	"t", "-2", "70000", "5000000000", "1.5", "k\xc3\xa4se", "\\x00ff", "2024-02-29 12:34:56.5+00", "{a,NULL}", "x"
-};
+	"t",		"-2",
+	"70000",	"5000000000",
+	"1.5",		"k\xc3\xa4se",
+	"\\x00ff",	"2024-02-29 12:34:56.5+00",
+	"{a,NULL}", "x"};
 static const ConsoleColumn double_count[] = {{"n", PG_INT8}};
 static const ConsoleColumn double_show[] = {{"setting", PG_TEXT}};
 static const ConsoleColumn double_echo[] = {
-	{"e1", PG_TEXT}, {"e2", PG_TEXT}, {"e3", PG_TEXT}, {"e4", PG_TEXT}, {"e5", PG_TEXT}, {"e6", PG_TEXT},
-	{"e7", PG_TEXT}, {"e8", PG_TEXT}
-};
+	{"e1", PG_TEXT}, {"e2", PG_TEXT}, {"e3", PG_TEXT}, {"e4", PG_TEXT},
+	{"e5", PG_TEXT}, {"e6", PG_TEXT}, {"e7", PG_TEXT}, {"e8", PG_TEXT}};
 
 static inline void
 double_resume(void)
@@ -95,7 +103,7 @@ double_resume(void)
 static bool
 double_interrupts(ExecuteResult *result)
 {
-	uint32_t	n = ++doubled.ncalls;
+	uint32_t n = ++doubled.ncalls;
 
 	if (doubled.pends_each > 0 && n % doubled.pends_each == 0)
 	{
@@ -116,7 +124,8 @@ execute_open(MemContext *mcx, Bytes common_name, const ExecuteOps *ops)
 	doubled.nsessions++;
 	session->mcx = mcx;
 	session->transaction = 'I';
-	snprintf(session->user, sizeof(session->user), "%.*s", (int) common_name.len, common_name.data);
+	snprintf(session->user, sizeof(session->user), "%.*s",
+			 (int) common_name.len, common_name.data);
 	return session;
 }
 
@@ -132,13 +141,16 @@ ExecuteResult
 execute_login(ConsoleSession *session, const char *user, const char *password,
 			  LoginDemand *demand, ConsoleError *error)
 {
-	bool		is_known = strcmp(user, "guest") == 0 || strcmp(session->user, user) == 0;
+	bool is_known =
+		strcmp(user, "guest") == 0 || strcmp(session->user, user) == 0;
 	ExecuteResult result;
 
 	if (double_interrupts(&result) && result == EXECUTE_PENDING)
 		return result;
-	*demand = !is_known && password == NULL ? LOGIN_NEEDS_PASSWORD : LOGIN_ACCEPTED;
-	if (!is_known && password != NULL && (strcmp(user, "alice") != 0 || strcmp(password, "secret") != 0))
+	*demand =
+		!is_known && password == NULL ? LOGIN_NEEDS_PASSWORD : LOGIN_ACCEPTED;
+	if (!is_known && password != NULL &&
+		(strcmp(user, "alice") != 0 || strcmp(password, "secret") != 0))
 	{
 		(void) console_fail(error, "28P01", "password authentication failed");
 		return EXECUTE_FAILED;
@@ -169,17 +181,20 @@ execute_is_admin(const ConsoleSession *session)
 const char *
 execute_setting(const ConsoleSession *session, const char *name)
 {
-	return strcmp(name, "application_name") == 0 ? session->application_name :
-		strcmp(name, "statement_timeout") == 0 ? session->statement_timeout : NULL;
+	return strcmp(name, "application_name") == 0  ? session->application_name :
+		   strcmp(name, "statement_timeout") == 0 ? session->statement_timeout :
+													NULL;
 }
 
 void
 execute_set(ConsoleSession *session, const char *name, const char *value)
 {
 	if (strcmp(name, "application_name") == 0)
-		snprintf(session->application_name, sizeof(session->application_name), "%s", value);
+		snprintf(session->application_name, sizeof(session->application_name),
+				 "%s", value);
 	if (strcmp(name, "statement_timeout") == 0)
-		snprintf(session->statement_timeout, sizeof(session->statement_timeout), "%s", value);
+		snprintf(session->statement_timeout, sizeof(session->statement_timeout),
+				 "%s", value);
 }
 
 char
@@ -221,7 +236,8 @@ execute_cancel(ConsoleSession *session)
 size_t
 execute_first_length(Bytes text)
 {
-	const uint8_t *end = text.len == 0 ? NULL : memchr(text.data, ';', text.len);
+	const uint8_t *end =
+		text.len == 0 ? NULL : memchr(text.data, ';', text.len);
 
 	return end == NULL ? text.len : (size_t) (end - text.data) + 1;
 }
@@ -233,10 +249,10 @@ double_is(const Prepared *prepared, const char *word)
 }
 
 Prepared *
-execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32_t ntypes,
-				ConsoleError *error)
+execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
+				uint32_t ntypes, ConsoleError *error)
 {
-	Prepared   *prepared = xcalloc(1, sizeof(*prepared));
+	Prepared *prepared = xcalloc(1, sizeof(*prepared));
 	const char *at;
 
 	while (text.len > 0 && (text.data[0] == ' ' || text.data[0] == '\n'))
@@ -256,15 +272,21 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 		execute_forget(prepared);
 		return NULL;
 	}
-	for (at = prepared->text; (at = strchr(at, '$')) != NULL && prepared->nparameters < 8; at++)
+	for (at = prepared->text;
+		 (at = strchr(at, '$')) != NULL && prepared->nparameters < 8; at++)
 		prepared->nparameters++;
 	for (uint32_t i = 0; i < prepared->nparameters && i < ntypes; i++)
 		prepared->types[i] = types[i];
-	prepared->columns = double_is(prepared, "count") ? double_count : double_is(prepared, "echo") ?
-		double_echo : double_is(prepared, "show") ? double_show : double_types;
-	prepared->ncolumns = double_is(prepared, "count") || double_is(prepared, "show") ? 1 :
+	prepared->columns = double_is(prepared, "count") ? double_count :
+						double_is(prepared, "echo")	 ? double_echo :
+						double_is(prepared, "show")	 ? double_show :
+													   double_types;
+	prepared->ncolumns =
+		double_is(prepared, "count") || double_is(prepared, "show") ? 1 :
 		double_is(prepared, "echo") ? prepared->nparameters :
-		double_is(prepared, "types") || double_is(prepared, "copy") ? lengthof(double_types) : 0;
+		double_is(prepared, "types") || double_is(prepared, "copy") ?
+									  lengthof(double_types) :
+									  0;
 	return prepared;
 }
 
@@ -315,17 +337,19 @@ execute_cursor(const ConsoleSession *session, const char *name, MemContext *mcx,
 }
 
 Portal *
-execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error)
+execute_bind(Prepared *prepared, const ConsoleValue *values,
+			 ConsoleError *error)
 {
-	Portal	   *portal = xcalloc(1, sizeof(*portal));
+	Portal *portal = xcalloc(1, sizeof(*portal));
 
 	for (uint32_t i = 0; i < prepared->nparameters; i++)
 	{
-		uint8_t    *copy = xmalloc(values[i].text.len + 1);
+		uint8_t *copy = xmalloc(values[i].text.len + 1);
 
 		if (values[i].text.len > 0)
 			memcpy(copy, values[i].text.data, values[i].text.len);
-		portal->values[i] = (ConsoleValue) {values[i].is_null, {copy, values[i].text.len}};
+		portal->values[i] =
+			(ConsoleValue) {values[i].is_null, {copy, values[i].text.len}};
 	}
 	portal->prepared = prepared;
 	prepared->nusers++;
@@ -357,7 +381,8 @@ execute_notice(const Portal *portal)
 
 /* Row number i, from 0.  False if there is none. */
 static bool
-double_row(const Portal *portal, uint32_t i, ConsoleValue *values, char *text, size_t size)
+double_row(const Portal *portal, uint32_t i, ConsoleValue *values, char *text,
+		   size_t size)
 {
 	const Prepared *prepared = portal->prepared;
 
@@ -368,13 +393,15 @@ double_row(const Portal *portal, uint32_t i, ConsoleValue *values, char *text, s
 		return i < size_min((size_t) atoi(prepared->text + 5), 100000);
 	}
 	if (double_is(prepared, "show"))
-		values[0].text = bytes_from_cstr(execute_setting(prepared->session, prepared->text + 5));
+		values[0].text = bytes_from_cstr(
+			execute_setting(prepared->session, prepared->text + 5));
 	else if (double_is(prepared, "echo"))
 		memcpy(values, portal->values, sizeof(portal->values));
 	else
 	{
 		for (size_t c = 0; c < lengthof(double_types); c++)
-			values[c] = (ConsoleValue) {i > 0, bytes_from_cstr(double_texts[c])};
+			values[c] =
+				(ConsoleValue) {i > 0, bytes_from_cstr(double_texts[c])};
 		return i < 2;
 	}
 	return i == 0;
@@ -384,10 +411,10 @@ double_row(const Portal *portal, uint32_t i, ConsoleValue *values, char *text, s
 static void
 double_act(Portal *portal)
 {
-	Prepared   *prepared = portal->prepared;
+	Prepared *prepared = portal->prepared;
 	ConsoleSession *session = prepared->session;
-	char		first[64] = "";
-	char		second[64] = "";
+	char first[64] = "";
+	char second[64] = "";
 
 	sscanf(prepared->text, "%*s %63s %63s", first, second);
 	if (double_is(prepared, "begin"))
@@ -397,31 +424,36 @@ double_act(Portal *portal)
 	else if (double_is(prepared, "set"))
 		execute_set(session, first, second);
 	else if (double_is(prepared, "deallocate"))
-		(void) doubled.ops.deallocate(doubled.ops.arg, strcmp(first, "all") == 0 ? NULL : first);
+		(void) doubled.ops.deallocate(doubled.ops.arg,
+									  strcmp(first, "all") == 0 ? NULL : first);
 	else if (double_is(prepared, "declare"))
 	{
 		if (session->cursor != NULL)
 			execute_forget(session->cursor);
-		session->cursor = execute_prepare(session, BYTES_LITERAL("types"), NULL, 0, NULL);
+		session->cursor =
+			execute_prepare(session, BYTES_LITERAL("types"), NULL, 0, NULL);
 		strcpy(session->cursor_name, first);
 	}
-	for (size_t i = 0; prepared->text[i] != '\0' && prepared->text[i] != ' ' && i < 60; i++)
+	for (size_t i = 0;
+		 prepared->text[i] != '\0' && prepared->text[i] != ' ' && i < 60; i++)
 		portal->tag[i] = (char) (prepared->text[i] & ~0x20);
 }
 
 ExecuteResult
-execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
+execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
+			ConsoleError *error)
 {
-	Prepared   *prepared = portal->prepared;
+	Prepared *prepared = portal->prepared;
 	ConsoleSession *session = prepared->session;
 	ExecuteResult result;
 	ConsoleValue values[16] = {{.is_null = false}};
-	char		text[32];
+	char text[32];
 
 	if (session->is_cancelled)
 	{
 		session->is_cancelled = false;
-		(void) console_fail(error, "57014", "canceling statement due to user request");
+		(void) console_fail(error, "57014",
+							"canceling statement due to user request");
 		return EXECUTE_FAILED;
 	}
 	if (double_is(prepared, "hang"))
@@ -433,7 +465,8 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 		double_act(portal);
 		return EXECUTE_DONE;
 	}
-	for (; double_row(portal, portal->nrows, values, text, sizeof(text)); portal->nrows++)
+	for (; double_row(portal, portal->nrows, values, text, sizeof(text));
+		 portal->nrows++)
 	{
 		if (max_rows > 0 && portal->nrows - portal->nrows_before == max_rows)
 		{
@@ -443,9 +476,10 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 		if (!rows->put(rows->arg, values, prepared->ncolumns))
 			return EXECUTE_FULL;
 	}
-	snprintf(portal->tag, sizeof(portal->tag), "%s %u", execute_is_copy(prepared) ? "COPY" : "SELECT",
+	snprintf(portal->tag, sizeof(portal->tag), "%s %u",
+			 execute_is_copy(prepared) ? "COPY" : "SELECT",
 			 portal->nrows - portal->nrows_before);
 	return EXECUTE_DONE;
 }
 
-#endif							/* EXECUTE_DOUBLE_H */
+#endif /* EXECUTE_DOUBLE_H */

@@ -1,7 +1,7 @@
 /*
  * gateway_double.h
- *	  Stands in for dispatch, the store and the settings when the HTTP code is
- *	  fuzzed alone.
+ *    Stands in for dispatch, the store and the settings when the HTTP code is
+ *    fuzzed alone.
  *
  * What becomes of a message is said by its length: modulo 4, 0 is answered
  * with an empty message, 1 with an error, 2 waits for double_finish(), 3 is
@@ -29,8 +29,8 @@
 
 static const RpcInfo double_rpcs[RPC_COUNT] = {
 #define RPC(symbol, service, method, kind, flags, request, response, handler) \
-	[symbol] = {symbol, service, method, kind, flags, &request, &response, \
-		double_handler},
+	[symbol] = {symbol, service,  method,	 kind, \
+				flags,	&request, &response, double_handler},
 #include "request/rpclist.h"
 #undef RPC
 };
@@ -44,7 +44,7 @@ rpc_info(RpcId id)
 static void
 double_send(Request *req, Bytes message)
 {
-	Buf			copy;
+	Buf copy;
 
 	for (int i = 0; i < 3; i++)
 	{
@@ -171,4 +171,4 @@ vars_write(Buf *out)
 	buf_printf(out, "{}\n");
 }
 
-#endif							/* GATEWAY_DOUBLE_H */
+#endif /* GATEWAY_DOUBLE_H */

@@ -1,23 +1,23 @@
 /*
  * grpc_double.h
- *	  Stands in for dispatch and the settings when the gRPC code is tested or
- *	  fuzzed alone.
+ *    Stands in for dispatch and the settings when the gRPC code is tested or
+ *    fuzzed alone.
  *
  * The first byte of a message says what is to become of it:
- *	E  echo: the answer is the message
- *	P  pending, until double_finish()
- *	D  permission denied
- *	T  an error with its own text and code
- *	B  an answer of as many bytes as the next four say (big-endian)
+ *  E  echo: the answer is the message
+ *  P  pending, until double_finish()
+ *  D  permission denied
+ *  T  an error with its own text and code
+ *  B  an answer of as many bytes as the next four say (big-endian)
  * Anything else is answered empty.
  *
  * On a bidi stream (LeaseKeepAlive here) a message is answered with one:
- *	E, B as above
- *	M  as many messages as byte 1 says, each of as many bytes as the next four
- *	   say; as long as the backlog allows, the rest when it is writable again
- *	S  none, and no further message is taken until double_ready()
- *	D  ends the stream with permission denied
- *	F  ends the stream OK
+ *  E, B as above
+ *  M  as many messages as byte 1 says, each of as many bytes as the next four
+ *     say; as long as the backlog allows, the rest when it is writable again
+ *  S  none, and no further message is taken until double_ready()
+ *  D  ends the stream with permission denied
+ *  F  ends the stream OK
  * Anything else is not answered.  The half close ends the stream OK.
  */
 #ifndef GRPC_DOUBLE_H
@@ -29,15 +29,26 @@
 #define DOUBLE_TEXT "100% \"f\xc3\xbcr\"\n"
 
 static const RpcInfo double_rpcs[] = {
-	{.id = RPC_KV_RANGE, .service = "etcdserverpb.KV", .method = "Range",
-	.kind = RPC_UNARY, .handler = double_handler},
-	{.id = RPC_AUTH_AUTHENTICATE, .service = "etcdserverpb.Auth",
-	.method = "Authenticate", .kind = RPC_UNARY, .handler = double_handler},
-	{.id = RPC_WATCH_WATCH, .service = "etcdserverpb.Watch",
-	.method = "Watch", .kind = RPC_BIDI},
-	{.id = RPC_LEASE_LEASE_KEEP_ALIVE, .service = "etcdserverpb.Lease",
-	.method = "LeaseKeepAlive", .kind = RPC_BIDI, .flags = RPC_FLAG_ENDLESS,
-	.handler = double_handler},
+	{.id = RPC_KV_RANGE,
+	 .service = "etcdserverpb.KV",
+	 .method = "Range",
+	 .kind = RPC_UNARY,
+	 .handler = double_handler},
+	{.id = RPC_AUTH_AUTHENTICATE,
+	 .service = "etcdserverpb.Auth",
+	 .method = "Authenticate",
+	 .kind = RPC_UNARY,
+	 .handler = double_handler},
+	{.id = RPC_WATCH_WATCH,
+	 .service = "etcdserverpb.Watch",
+	 .method = "Watch",
+	 .kind = RPC_BIDI},
+	{.id = RPC_LEASE_LEASE_KEEP_ALIVE,
+	 .service = "etcdserverpb.Lease",
+	 .method = "LeaseKeepAlive",
+	 .kind = RPC_BIDI,
+	 .flags = RPC_FLAG_ENDLESS,
+	 .handler = double_handler},
 };
 
 const RpcInfo *
@@ -62,7 +73,7 @@ rpc_service_exists(Bytes service)
 static void
 double_copy(char *out, size_t size, Bytes b)
 {
-	size_t		n = size_min(size - 1, b.len);
+	size_t n = size_min(size - 1, b.len);
 
 	if (n > 0)
 		memcpy(out, b.data, n);
@@ -73,7 +84,8 @@ static void
 double_note(const Request *req, Bytes message)
 {
 	doubled.dispatched++;
-	double_copy(doubled.token, sizeof(doubled.token), req->protocol.credentials.token);
+	double_copy(doubled.token, sizeof(doubled.token),
+				req->protocol.credentials.token);
 	double_copy(doubled.common_name, sizeof(doubled.common_name),
 				req->protocol.credentials.common_name);
 	double_copy(doubled.api_version, sizeof(doubled.api_version),
@@ -90,7 +102,7 @@ double_note(const Request *req, Bytes message)
 static void
 double_response_bytes(Request *req, Bytes message)
 {
-	size_t		n;
+	size_t n;
 
 	if (message.len < 5)
 		return;
@@ -111,8 +123,9 @@ dispatch_request(Request *req, Bytes message)
 	if (req->rpc->handler == NULL)
 	{
 		req->response.error = ERR_UNIMPLEMENTED;
-		req->response.error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
-									 req->rpc->method, req->rpc->service);
+		req->response.error_text =
+			mcx_printf(req->mcx, "unknown method %s for service %s",
+					   req->rpc->method, req->rpc->service);
 	}
 	else if (message.len > 0)
 	{
@@ -154,8 +167,9 @@ dispatch_open(Request *req)
 	doubled.opened++;
 	if (req->rpc->handler == NULL)
 	{
-		req->response.error_text = mcx_printf(req->mcx, "unknown method %s for service %s",
-									 req->rpc->method, req->rpc->service);
+		req->response.error_text =
+			mcx_printf(req->mcx, "unknown method %s for service %s",
+					   req->rpc->method, req->rpc->service);
 		double_end(req, ERR_UNIMPLEMENTED);
 		return;
 	}
@@ -167,8 +181,8 @@ dispatch_open(Request *req)
 bool
 request_takes_messages(Request *req)
 {
-	bool		takes = !doubled.is_stalled &&
-		req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+	bool takes = !doubled.is_stalled &&
+				 req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
 
 	doubled.has_refused = !takes;
 	return takes;
@@ -181,14 +195,15 @@ double_u32(Bytes message, size_t at)
 
 	if (message.len < at + 4)
 		return 0;
-	return (size_t) p[0] << 24 | (size_t) p[1] << 16 | (size_t) p[2] << 8 | p[3];
+	return (size_t) p[0] << 24 | (size_t) p[1] << 16 | (size_t) p[2] << 8 |
+		   p[3];
 }
 
 /* the n-th byte of what is sent is always the same, so it can be checked */
 static void
 double_send_bytes(Request *req, size_t n)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	for (size_t i = 0; i < n; i++)
@@ -200,7 +215,8 @@ double_send_bytes(Request *req, size_t n)
 static void
 double_send_left(Request *req)
 {
-	while (doubled.left > 0 && req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES)
+	while (doubled.left > 0 &&
+		   req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES)
 	{
 		doubled.left--;
 		double_send_bytes(req, doubled.each);
@@ -210,7 +226,7 @@ double_send_left(Request *req)
 void
 dispatch_message(Request *req, Bytes message)
 {
-	Buf			copy;
+	Buf copy;
 
 	doubled.messages++;
 	doubled.message_len = message.len;
@@ -223,8 +239,8 @@ dispatch_message(Request *req, Bytes message)
 			buf_free(&copy);
 			break;
 		case 'B':
-			double_send_bytes(req, size_min(double_u32(message, 1),
-											16 * 1024 * 1024));
+			double_send_bytes(
+				req, size_min(double_u32(message, 1), 16 * 1024 * 1024));
 			break;
 		case 'M':
 			doubled.left = message.len > 1 ? message.data[1] : 0;
@@ -269,4 +285,4 @@ double_ready(void)
 	doubled.stream->protocol.ops->ready(doubled.stream);
 }
 
-#endif							/* GRPC_DOUBLE_H */
+#endif /* GRPC_DOUBLE_H */

@@ -1,6 +1,6 @@
 /*
  * guc_double.h
- *	  Every setting with its default, where utils/guc is not linked.
+ *    Every setting with its default, where utils/guc is not linked.
  */
 #ifndef GUC_DOUBLE_H
 #define GUC_DOUBLE_H
@@ -17,4 +17,4 @@
 #undef GUC_BOOL
 #undef GUC_IGNORED
 
-#endif							/* GUC_DOUBLE_H */
+#endif /* GUC_DOUBLE_H */

@@ -1,7 +1,7 @@
 /*
  * http_echo.h
- *	  A handler of protocol/httptransport.h that answers with the body it got, for the tests
- *	  of its transports.
+ *    A handler of protocol/httptransport.h that answers with the body it got,
+ *    for the tests of its transports.
  *
  * The path says what else: /early is answered before the body, /wait not at
  * all (answer() does it), /stream begins an answer that does not end.  What
@@ -17,28 +17,28 @@ struct HttpExchange
 {
 	HttpTransport *transport;
 	const HttpHead *head;
-	Buf			body;
-	bool		is_open;		/* a WebSocket */
-	bool		is_answered;
+	Buf body;
+	bool is_open; /* a WebSocket */
+	bool is_answered;
 };
 
 static struct
 {
 	HttpExchange *last;
-	int			alive;
-	int			started;
-	int			turns;
-	bool		wants_no_body;
+	int alive;
+	int started;
+	int turns;
+	bool wants_no_body;
 } handled;
 
 static void
 answer(HttpExchange *x, int status, Bytes body)
 {
-	HttpField	field = {BYTES_LITERAL("x-test"), BYTES_LITERAL("a\r\nb")};
+	HttpField field = {BYTES_LITERAL("x-test"), BYTES_LITERAL("a\r\nb")};
 
 	if (!x->is_open)
 		x->transport->ops->respond(x->transport, status, &field, 1,
-								 (int64_t) body.len);
+								   (int64_t) body.len);
 	x->transport->ops->write(x->transport, body);
 	x->transport->ops->end(x->transport);
 	x->is_answered = true;
@@ -137,9 +137,8 @@ echo_destroy(HttpExchange *x)
 }
 
 static const HttpHandlerOps echo = {
-	echo_create, echo_start, echo_wants_body, echo_body, echo_end_of_body,
-	echo_turn, echo_stop, echo_next_timer_ms, echo_on_timer, echo_held_bytes,
-	echo_destroy
-};
+	echo_create,	  echo_start,	   echo_wants_body, echo_body,
+	echo_end_of_body, echo_turn,	   echo_stop,		echo_next_timer_ms,
+	echo_on_timer,	  echo_held_bytes, echo_destroy};
 
-#endif							/* HTTP_ECHO_H */
+#endif /* HTTP_ECHO_H */

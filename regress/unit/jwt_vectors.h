@@ -1,9 +1,9 @@
 /*
  * jwt_vectors.h
- *	  Tokens and keys that others made: the RFCs' examples, and etcd's.
+ *    Tokens and keys that others made: the RFCs' examples, and etcd's.
  *
- * The RFCs write their keys as JSON; the same numbers stand here as PEM.  The two
- * tokens of etcd 3.4.23 (Debian) are for its user root, with ttl=5m.
+ * The RFCs write their keys as JSON; the same numbers stand here as PEM.  The
+ * two tokens of etcd 3.4.23 (Debian) are for its user root, with ttl=5m.
  */
 #ifndef JWT_VECTORS_H
 #define JWT_VECTORS_H
@@ -105,4 +105,4 @@ static const char ETCD_PEM[] =
 	"oQIDAQAB\n"
 	"-----END PUBLIC KEY-----\n";
 
-#endif							/* JWT_VECTORS_H */
+#endif /* JWT_VECTORS_H */

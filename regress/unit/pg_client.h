@@ -1,10 +1,12 @@
 /*
  * pg_client.h
- *	  The other side of console/pgsession.h: sends messages, and writes down the answers.
+ *    The other side of console/pgsession.h: sends messages, and writes down the
+ *    answers.
  *
  * An answer is written as its type, and its fields where they matter:
  *
- *	S(TimeZone=UTC)  T(n:20)  D(1,NULL)  C(SELECT 1)  E(ERROR 42601 syntax error @3)  Z(I)
+ *  S(TimeZone=UTC)  T(n:20)  D(1,NULL)  C(SELECT 1)  E(ERROR 42601 syntax error
+ * @3)  Z(I)
  */
 #ifndef PG_CLIENT_H
 #define PG_CLIENT_H
@@ -18,10 +20,10 @@
 typedef struct PgClient
 {
 	MemContext *mcx;
-	PgSession  *session;
-	Buf			answer;			/* bytes that are not written down yet */
-	Buf			text;
-	size_t		largest;		/* bytes of a pull */
+	PgSession *session;
+	Buf answer; /* bytes that are not written down yet */
+	Buf text;
+	size_t largest; /* bytes of a pull */
 } PgClient;
 
 static inline void
@@ -48,8 +50,8 @@ client_pump(PgClient *client)
 {
 	for (;;)
 	{
-		Bytes		out = pgsession_pull(client->session);
-		int64_t		next = pgsession_next_timer_ms(client->session);
+		Bytes out = pgsession_pull(client->session);
+		int64_t next = pgsession_next_timer_ms(client->session);
 
 		buf_append(&client->answer, out.data, out.len);
 		client->largest = size_max(client->largest, out.len);
@@ -71,7 +73,9 @@ client_send(PgClient *client, Bytes data, size_t piece)
 	piece = piece == 0 ? size_max(data.len, 1) : piece;
 	for (size_t at = 0; at < data.len; at += piece)
 	{
-		if (!pgsession_receive(client->session, bytes_make(data.data + at, size_min(piece, data.len - at))))
+		if (!pgsession_receive(
+				client->session,
+				bytes_make(data.data + at, size_min(piece, data.len - at))))
 			break;
 		client_pump(client);
 	}
@@ -93,23 +97,27 @@ client_write_fields(Buf *text, char type, Cursor cur)
 {
 	const char *name = "";
 	const char *value = "";
-	uint16_t	n = 0;
-	uint32_t	word = 0;
-	Bytes		bytes;
+	uint16_t n = 0;
+	uint32_t word = 0;
+	Bytes bytes;
 
 	switch (type)
 	{
 		case 'S':
-			(void) (pgmessage_get_text(&cur, &name) && pgmessage_get_text(&cur, &value));
+			(void) (pgmessage_get_text(&cur, &name) &&
+					pgmessage_get_text(&cur, &value));
 			buf_printf(text, "%s=%s", name, value);
 			break;
 		case 'T':
 			(void) cursor_get_u16be(&cur, &n);
 			for (uint16_t i = 0; i < n; i++)
 			{
-				(void) (pgmessage_get_text(&cur, &name) && cursor_get_raw(&cur, 6, &bytes) &&
-						cursor_get_u32be(&cur, &word) && cursor_get_raw(&cur, 8, &bytes));
-				buf_printf(text, "%s%s:%u%s", i > 0 ? "," : "", name, word, bytes.data[7] ? "b" : "");
+				(void) (pgmessage_get_text(&cur, &name) &&
+						cursor_get_raw(&cur, 6, &bytes) &&
+						cursor_get_u32be(&cur, &word) &&
+						cursor_get_raw(&cur, 8, &bytes));
+				buf_printf(text, "%s%s:%u%s", i > 0 ? "," : "", name, word,
+						   bytes.data[7] ? "b" : "");
 			}
 			break;
 		case 'D':
@@ -130,9 +138,11 @@ client_write_fields(Buf *text, char type, Cursor cur)
 				buf_printf(text, "%s%u", i > 0 ? "," : "", word);
 			break;
 		case 'E':
-			while (cursor_get_raw(&cur, 1, &bytes) && bytes.data[0] != 0 && pgmessage_get_text(&cur, &value))
+			while (cursor_get_raw(&cur, 1, &bytes) && bytes.data[0] != 0 &&
+				   pgmessage_get_text(&cur, &value))
 				if (strchr("VDH", bytes.data[0]) == NULL)
-					buf_printf(text, "%s%s%s", bytes.data[0] == 'S' ? "" : " ", bytes.data[0] == 'P' ? "@" : "", value);
+					buf_printf(text, "%s%s%s", bytes.data[0] == 'S' ? "" : " ",
+							   bytes.data[0] == 'P' ? "@" : "", value);
 			break;
 		case 'R':
 		case 'K':
@@ -141,12 +151,14 @@ client_write_fields(Buf *text, char type, Cursor cur)
 				buf_printf(text, "%s%u", n++ > 0 ? "," : "", word);
 			break;
 		case 'H':
-			(void) (cursor_get_raw(&cur, 1, &bytes) && cursor_get_u16be(&cur, &n));
+			(void) (cursor_get_raw(&cur, 1, &bytes) &&
+					cursor_get_u16be(&cur, &n));
 			buf_printf(text, "%u", n);
 			break;
 		default:
 			/* texts with or without an end; COPY's lines end themselves */
-			buf_printf(text, "%.*s", (int) cursor_left(&cur), (const char *) cur.pos);
+			buf_printf(text, "%.*s", (int) cursor_left(&cur),
+					   (const char *) cur.pos);
 			break;
 	}
 }
@@ -155,10 +167,10 @@ client_write_fields(Buf *text, char type, Cursor cur)
 static inline const char *
 client_read(PgClient *client)
 {
-	Cursor		cur = cursor_make(buf_bytes(&client->answer));
-	uint8_t		type;
-	uint32_t	length;
-	Bytes		body;
+	Cursor cur = cursor_make(buf_bytes(&client->answer));
+	uint8_t type;
+	uint32_t length;
+	Bytes body;
 
 	client->text.len = 0;
 	while (cursor_get_u8(&cur, &type) && cursor_get_u32be(&cur, &length) &&
@@ -177,4 +189,4 @@ client_read(PgClient *client)
 	return (const char *) client->text.data;
 }
 
-#endif							/* PG_CLIENT_H */
+#endif /* PG_CLIENT_H */

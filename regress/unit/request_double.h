@@ -1,7 +1,7 @@
 /*
  * request_double.h
- *	  What the doubles of dispatch for gRPC and HTTP share: requests that
- *	  are made, wait, end and go, and a count of what has become of them.
+ *    What the doubles of dispatch for gRPC and HTTP share: requests that
+ *    are made, wait, end and go, and a count of what has become of them.
  */
 #ifndef REQUEST_DOUBLE_H
 #define REQUEST_DOUBLE_H
@@ -13,31 +13,31 @@
 
 static struct
 {
-	Request    *pending[DOUBLE_MAX];
-	int			npending;
-	int			dispatched;
-	int			cancelled;
-	int			alive;			/* created and not destroyed */
+	Request *pending[DOUBLE_MAX];
+	int npending;
+	int dispatched;
+	int cancelled;
+	int alive; /* created and not destroyed */
 	/* of the last one dispatched */
-	char		token[256];
-	char		common_name[64];
-	char		api_version[16];
-	bool		has_token;
-	bool		require_leader;
-	int64_t		deadline_ms;
-	size_t		message_len;
-	uint64_t	message_sum;
+	char token[256];
+	char common_name[64];
+	char api_version[16];
+	bool has_token;
+	bool require_leader;
+	int64_t deadline_ms;
+	size_t message_len;
+	uint64_t message_sum;
 	/* of streams */
-	int			opened;
-	int			messages;
-	int			half_closes;
-	int			writables;
-	int			readies;
-	bool		is_stalled;
-	bool		has_refused;
-	int			left;			/* of an M */
-	size_t		each;
-	Request    *stream;			/* the last one opened, while it runs */
+	int opened;
+	int messages;
+	int half_closes;
+	int writables;
+	int readies;
+	bool is_stalled;
+	bool has_refused;
+	int left; /* of an M */
+	size_t each;
+	Request *stream; /* the last one opened, while it runs */
 } doubled;
 
 static ReqResult
@@ -51,7 +51,7 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 			   void *protocol_state)
 {
 	MemContext *mcx = mcx_create(parent, "request");
-	Request    *req = mcx_alloc0(mcx, sizeof(*req));
+	Request *req = mcx_alloc0(mcx, sizeof(*req));
 
 	req->mcx = mcx;
 	req->rpc = rpc;
@@ -106,4 +106,4 @@ request_cancel(Request *req)
 	request_destroy(req);
 }
 
-#endif							/* REQUEST_DOUBLE_H */
+#endif /* REQUEST_DOUBLE_H */

@@ -1,6 +1,6 @@
 /*
  * subsystem_doubles.h
- *	  For tests of storage/ipc: a table of subsystems.
+ *    For tests of storage/ipc: a table of subsystems.
  *
  * It has the real rings and mailboxes.  All other subsystems are doubles that
  * note how they are called.
@@ -17,7 +17,7 @@
 #define DOUBLE_BYTES 100
 
 static void *double_memory[8];
-static int	double_last_reaped = -1;
+static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
 static size_t
@@ -27,8 +27,7 @@ double_size(const ControlSizes *sizes)
 }
 
 #define DOUBLE_INIT(n) \
-	static void \
-	double_init_##n(void *memory, const ControlSizes *sizes) \
+	static void double_init_##n(void *memory, const ControlSizes *sizes) \
 	{ \
 		double_memory[n] = memory; \
 	}
@@ -49,18 +48,21 @@ double_reap(int slot)
 }
 
 static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
-	[SUBSYSTEM_RINGS] = {ring_shmem_size, ring_shmem_init, ring_reap, ring_seal},
+	[SUBSYSTEM_RINGS] = {ring_shmem_size, ring_shmem_init, ring_reap,
+						 ring_seal},
 	[SUBSYSTEM_MAILBOXES] = {mailbox_shmem_size, mailbox_shmem_init,
-	mailbox_reap, mailbox_seal},
+							 mailbox_reap, mailbox_seal},
 	[SUBSYSTEM_SESSIONAUTH] = {double_size, double_init_2, NULL, NULL},
 	[SUBSYSTEM_HASH_KEY] = {double_size, double_init_3, NULL, NULL},
 	[SUBSYSTEM_STALENESS] = {double_size, double_init_0, NULL, NULL},
 	[SUBSYSTEM_NAMED_COUNTERS] = {double_size, double_init_5, NULL, NULL},
 	[SUBSYSTEM_USAGE] = {double_size, double_init_6, NULL, NULL},
-	[SUBSYSTEM_PROCSTAT] = {procstat_shmem_size, procstat_shmem_init, NULL, procstat_seal},
+	[SUBSYSTEM_PROCSTAT] = {procstat_shmem_size, procstat_shmem_init, NULL,
+							procstat_seal},
 	[SUBSYSTEM_CALL_HISTORY] = {double_size, double_init_7, NULL, NULL},
 	[SUBSYSTEM_VALIDITY] = {double_size, double_init_1, double_reap, NULL},
-	[SUBSYSTEM_PUBLISHED] = {published_shmem_size, published_shmem_init, NULL, NULL},
+	[SUBSYSTEM_PUBLISHED] = {published_shmem_size, published_shmem_init, NULL,
+							 NULL},
 };
 
-#endif							/* SUBSYSTEM_DOUBLES_H */
+#endif /* SUBSYSTEM_DOUBLES_H */

@@ -1,6 +1,6 @@
 /*
  * unit_auth.h
- *	  What the tests of backend/auth share: a store, and log operations.
+ *    What the tests of backend/auth share: a store, and log operations.
  *
  * Each helper is static inline, so that a test need not use all of them.
  */
@@ -109,16 +109,15 @@ static inline LogOp
 op_perm(LogOpKind kind, Bytes role, uint32_t perm_type, Bytes key,
 		Bytes range_end)
 {
-	return (LogOp) {
-		.kind = kind,
-		.role = {role, perm_type, keyrange_make(key, range_end)}};
+	return (LogOp) {.kind = kind,
+					.role = {role, perm_type, keyrange_make(key, range_end)}};
 }
 
 /* carry out what must succeed, without anybody being told */
 static inline void
 apply_ok(LogOp op)
 {
-	ErrCode		error = auth_apply(store_draft(), &op, NULL);
+	ErrCode error = auth_apply(store_draft(), &op, NULL);
 
 	if (error != ERR_NONE)
 		fail_msg("%s: %s", logop_names[op.kind], err_info(error)->text);
@@ -172,4 +171,4 @@ unit_assert_error(ErrCode actual, ErrCode expected, const char *file, int line)
 	_fail(file, line);
 }
 
-#endif							/* UNIT_AUTH_H */
+#endif /* UNIT_AUTH_H */

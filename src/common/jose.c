@@ -1,8 +1,8 @@
 /*
  * jose.c
- *	  Signs and verifies JSON Web Tokens, for the server and for modules.
+ *    Signs and verifies JSON Web Tokens, for the server and for modules.
  *
- *	base64url(header) . base64url(claims) . base64url(signature)
+ *  base64url(header) . base64url(claims) . base64url(signature)
  *
  * libjwt signs and verifies the RS, ES and HS algorithms.  OpenSSL does PS and
  * EdDSA, and verifies the tokens that libjwt 1.10 cannot read.
@@ -51,19 +51,19 @@ typedef enum AlgFamily
 struct JwsAlg
 {
 	const char *name;
-	AlgFamily	family;
-	jwt_alg_t	libjwt_alg;		/* JWT_ALG_INVAL: libjwt is not used */
-	const char *key_type;		/* OpenSSL's names from here on */
-	const char *digest;			/* NULL: part of the key type */
-	const char *curve;			/* ES only */
+	AlgFamily family;
+	jwt_alg_t libjwt_alg; /* JWT_ALG_INVAL: libjwt is not used */
+	const char *key_type; /* OpenSSL's names from here on */
+	const char *digest;	  /* NULL: part of the key type */
+	const char *curve;	  /* ES only */
 };
 
 /* libjwt takes a key as a text: PEM, or the secret itself. */
 struct Jwk
 {
-	EVP_PKEY   *pkey;			/* NULL: a secret */
-	Bytes		verify_text;
-	Bytes		sign_text;		/* empty: the key cannot sign */
+	EVP_PKEY *pkey; /* NULL: a secret */
+	Bytes verify_text;
+	Bytes sign_text; /* empty: the key cannot sign */
 };
 
 static const JwsAlg algs[] = {
@@ -131,7 +131,7 @@ jws_alg_is_hmac(const JwsAlg *alg)
 Jwk *
 jwk_from_pkey(EVP_PKEY *pkey, bool is_private)
 {
-	Jwk		   *key = xcalloc(1, sizeof(*key));
+	Jwk *key = xcalloc(1, sizeof(*key));
 
 	key->verify_text = encode_pem(pkey, false);
 	if (is_private)
@@ -150,7 +150,7 @@ jwk_from_pkey(EVP_PKEY *pkey, bool is_private)
 Jwk *
 jwk_from_secret(const void *secret, size_t len)
 {
-	Jwk		   *key = xcalloc(1, sizeof(*key));
+	Jwk *key = xcalloc(1, sizeof(*key));
 
 	key->verify_text = copy_bytes(secret, len);
 	key->sign_text = copy_bytes(secret, len);
@@ -172,49 +172,49 @@ jwk_free(Jwk *key)
 bool
 jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 {
-	const char *type = key->pkey == NULL ? "HMAC" :
-		EVP_PKEY_get0_type_name(key->pkey);
-	char		curve[64] = "";
-	int			bits;
+	const char *type =
+		key->pkey == NULL ? "HMAC" : EVP_PKEY_get0_type_name(key->pkey);
+	char curve[64] = "";
+	int bits;
 
 	if (key->pkey == NULL ? alg->family != FAMILY_HS :
-		alg->family == FAMILY_HS ||
-		!(EVP_PKEY_is_a(key->pkey, alg->key_type) ||
-		  (alg->family == FAMILY_EDDSA && EVP_PKEY_is_a(key->pkey, "ED448"))))
-		return errtext_fail(reason, reason_size,
-							"a key of type %s, but %s needs %s",
-							type == NULL ? "unknown" : type, alg->name,
-							alg->key_type);
+							alg->family == FAMILY_HS ||
+								!(EVP_PKEY_is_a(key->pkey, alg->key_type) ||
+								  (alg->family == FAMILY_EDDSA &&
+								   EVP_PKEY_is_a(key->pkey, "ED448"))))
+		return errtext_fail(
+			reason, reason_size, "a key of type %s, but %s needs %s",
+			type == NULL ? "unknown" : type, alg->name, alg->key_type);
 	/* libjwt does not verify at all if the key is empty */
 	if (key->pkey == NULL)
 		return (key->verify_text.len > 0 && key->verify_text.len <= INT_MAX) ||
-			errtext_fail(reason, reason_size, "an empty or too long secret");
+			   errtext_fail(reason, reason_size, "an empty or too long secret");
 	bits = EVP_PKEY_get_bits(key->pkey);
 	if ((alg->family == FAMILY_RS || alg->family == FAMILY_PS) &&
 		(bits < JWK_MIN_RSA_BITS || bits > JWK_MAX_RSA_BITS))
-		return errtext_fail(reason, reason_size,
-							"an RSA key of %d bits, but %s needs %d to %d", bits,
-							alg->name, JWK_MIN_RSA_BITS, JWK_MAX_RSA_BITS);
+		return errtext_fail(
+			reason, reason_size, "an RSA key of %d bits, but %s needs %d to %d",
+			bits, alg->name, JWK_MIN_RSA_BITS, JWK_MAX_RSA_BITS);
 	if (alg->family != FAMILY_ES)
 		return true;
 	/* the name stays empty if the key spells out the curve's parameters */
 	(void) EVP_PKEY_get_group_name(key->pkey, curve, sizeof(curve), NULL);
 	ERR_clear_error();
 	return strcmp(curve, alg->curve) == 0 ||
-		errtext_fail(reason, reason_size,
-					 "a key on the curve %s, but %s needs %s",
-					 curve[0] == '\0' ? "without a name" : curve, alg->name,
-					 alg->curve);
+		   errtext_fail(reason, reason_size,
+						"a key on the curve %s, but %s needs %s",
+						curve[0] == '\0' ? "without a name" : curve, alg->name,
+						alg->curve);
 }
 
 const char *
 jws_parse(Jws *jws, const char *text, size_t len)
 {
-	uint8_t    *parts[3];
-	size_t		lens[3];
-	uint8_t    *out;
-	size_t		at = 0;
-	bool		is_ambiguous;
+	uint8_t *parts[3];
+	size_t lens[3];
+	uint8_t *out;
+	size_t at = 0;
+	bool is_ambiguous;
 
 	*jws = (Jws) {.is_jws = false};
 	if (len > JWS_MAX_BYTES)
@@ -228,7 +228,7 @@ jws_parse(Jws *jws, const char *text, size_t len)
 	for (int i = 0; i < 3; i++)
 	{
 		const char *begin = jws->text + at;
-		Bytes		part = bytes_make(begin, strcspn(begin, "."));
+		Bytes part = bytes_make(begin, strcspn(begin, "."));
 
 		at += part.len;
 		/* a zero byte in the token ends a part too early, and so fails here */
@@ -249,7 +249,7 @@ jws_parse(Jws *jws, const char *text, size_t len)
 	jws->is_jws = jws->header != NULL || is_ambiguous;
 	if (jws->header == NULL)
 		return is_ambiguous ? "the header has a member twice" :
-			"the header is malformed";
+							  "the header is malformed";
 	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
 	jws->kid = json_string_value(json_object_get(jws->header, "kid"));
 	jws->claims = load_object(parts[1], lens[1], &is_ambiguous);
@@ -281,14 +281,14 @@ jws_check_header(const Jws *jws, const JwsAlg *alg)
 bool
 jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
-	bool		is_valid;
+	bool is_valid;
 
 	if (jws_check_header(jws, alg) != NULL || !jwk_fits(key, alg, NULL, 0))
 		return false;
 	/* Upstream libjwt 1.10 compares HMACs with strcmp() (CVE-2024-25189). */
 	if (alg->family == FAMILY_HS)
 		is_valid = hmac_verify(jws, alg, key) &&
-			(!libjwt_can_read(jws, alg) || libjwt_verify(jws, alg, key));
+				   (!libjwt_can_read(jws, alg) || libjwt_verify(jws, alg, key));
 	/* libjwt writes beyond its buffer if the signature is empty. */
 	else if (jws->signature_bytes != signature_bytes(alg, key))
 		is_valid = false;
@@ -304,8 +304,8 @@ char *
 jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 		 const char *kid)
 {
-	char	   *text;
-	char	   *token;
+	char *text;
+	char *token;
 
 	if (key->sign_text.len == 0 || !jwk_fits(key, alg, NULL, 0) ||
 		(text = json_dumps(claims, JSON_FORM)) == NULL)
@@ -331,15 +331,15 @@ jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 static Bytes
 encode_pem(EVP_PKEY *pkey, bool is_private)
 {
-	BIO		   *bio = BIO_new(BIO_s_secmem());
-	Bytes		pem = {0};
-	char	   *data;
-	long		len;
+	BIO *bio = BIO_new(BIO_s_secmem());
+	Bytes pem = {0};
+	char *data;
+	long len;
 
 	if (bio != NULL &&
 		(is_private ?
-		 PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) :
-		 PEM_write_bio_PUBKEY(bio, pkey)) == 1 &&
+			 PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) :
+			 PEM_write_bio_PUBKEY(bio, pkey)) == 1 &&
 		(len = BIO_get_mem_data(bio, &data)) > 0)
 		pem = copy_bytes(data, (size_t) len);
 	BIO_free(bio);
@@ -350,7 +350,7 @@ static Bytes
 copy_bytes(const void *data, size_t len)
 {
 	return len == 0 ? (Bytes) {0} :
-		bytes_make(memcpy(xmalloc(len), data, len), len);
+					  bytes_make(memcpy(xmalloc(len), data, len), len);
 }
 
 static void
@@ -370,11 +370,11 @@ static json_t *
 load_object(const uint8_t *text, size_t len, bool *is_ambiguous)
 {
 	json_error_t error;
-	json_t	   *value = json_loadb((const char *) text, len,
-								   JSON_REJECT_DUPLICATES, &error);
+	json_t *value =
+		json_loadb((const char *) text, len, JSON_REJECT_DUPLICATES, &error);
 
-	*is_ambiguous = value == NULL &&
-		json_error_code(&error) == json_error_duplicate_key;
+	*is_ambiguous =
+		value == NULL && json_error_code(&error) == json_error_duplicate_key;
 	if (json_is_object(value))
 		return value;
 	json_decref(value);
@@ -402,14 +402,14 @@ libjwt_can_read(const Jws *jws, const JwsAlg *alg)
 	const char *typ = json_string_value(json_object_get(jws->header, "typ"));
 
 	return alg->libjwt_alg != JWT_ALG_INVAL && jws->claims != NULL &&
-		(typ == NULL || strcasecmp(typ, "JWT") == 0);
+		   (typ == NULL || strcasecmp(typ, "JWT") == 0);
 }
 
 static bool
 libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
-	jwt_t	   *token = NULL;
-	bool		is_valid;
+	jwt_t *token = NULL;
+	bool is_valid;
 
 	/*
 	 * If libjwt 1.10 cannot allocate its copy of the key, it returns success
@@ -417,7 +417,7 @@ libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	 */
 	is_valid = jwt_decode(&token, jws->text, key->verify_text.data,
 						  (int) key->verify_text.len) == 0 &&
-		jwt_get_alg(token) == alg->libjwt_alg;
+			   jwt_get_alg(token) == alg->libjwt_alg;
 	jwt_free(token);
 	return is_valid;
 }
@@ -426,8 +426,8 @@ static char *
 libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 			const char *kid)
 {
-	jwt_t	   *token = NULL;
-	char	   *text = NULL;
+	jwt_t *token = NULL;
+	char *text = NULL;
 
 	if (jwt_new(&token) == 0 && jwt_add_grants_json(token, claims) == 0 &&
 		(kid == NULL || jwt_add_header(token, "kid", kid) == 0) &&
@@ -444,14 +444,14 @@ libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 static bool
 hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
-	uint8_t		mac[EVP_MAX_MD_SIZE];
-	size_t		len;
-	bool		is_valid;
+	uint8_t mac[EVP_MAX_MD_SIZE];
+	size_t len;
+	bool is_valid;
 
-	is_valid = EVP_Q_mac(NULL, "HMAC", NULL, alg->digest, NULL,
-						 key->verify_text.data, key->verify_text.len,
-						 (const uint8_t *) jws->text, jws->signed_bytes,
-						 mac, sizeof(mac), &len) != NULL &&
+	is_valid =
+		EVP_Q_mac(NULL, "HMAC", NULL, alg->digest, NULL, key->verify_text.data,
+				  key->verify_text.len, (const uint8_t *) jws->text,
+				  jws->signed_bytes, mac, sizeof(mac), &len) != NULL &&
 		len == jws->signature_bytes &&
 		CRYPTO_memcmp(mac, jws->signature, len) == 0;
 	secret_wipe(mac, sizeof(mac));
@@ -462,10 +462,10 @@ static bool
 openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-	EVP_PKEY_CTX *key_ctx;		/* belongs to ctx */
-	Bytes		signature = bytes_make(jws->signature, jws->signature_bytes);
-	uint8_t    *der = NULL;
-	bool		is_valid;
+	EVP_PKEY_CTX *key_ctx; /* belongs to ctx */
+	Bytes signature = bytes_make(jws->signature, jws->signature_bytes);
+	uint8_t *der = NULL;
+	bool is_valid;
 
 	if (alg->family == FAMILY_ES)
 	{
@@ -476,7 +476,8 @@ openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	 * RFC 7518, 3.5 demands a salt as long as the digest.  Old JWT libraries
 	 * for Go sign with the longest possible salt, so etcd accepts any length.
 	 */
-	is_valid = ctx != NULL && signature.len > 0 &&
+	is_valid =
+		ctx != NULL && signature.len > 0 &&
 		EVP_DigestVerifyInit_ex(ctx, &key_ctx, alg->digest, NULL, NULL,
 								key->pkey, NULL) == 1 &&
 		set_padding(alg, key_ctx, RSA_PSS_SALTLEN_AUTO) &&
@@ -491,14 +492,14 @@ static char *
 openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 			 const char *kid)
 {
-	json_t	   *object = json_pack("{s:s,s:s*,s:s}", "alg", alg->name,
-								   "kid", kid, "typ", "JWT");
-	char	   *header = json_dumps(object, JSON_FORM);
+	json_t *object =
+		json_pack("{s:s,s:s*,s:s}", "alg", alg->name, "kid", kid, "typ", "JWT");
+	char *header = json_dumps(object, JSON_FORM);
 	EVP_MD_CTX *ctx;
-	EVP_PKEY_CTX *key_ctx;		/* belongs to ctx */
-	uint8_t		signature[MAX_SIGNATURE_BYTES];
-	size_t		len = sizeof(signature);
-	Buf			token;
+	EVP_PKEY_CTX *key_ctx; /* belongs to ctx */
+	uint8_t signature[MAX_SIGNATURE_BYTES];
+	size_t len = sizeof(signature);
+	Buf token;
 
 	json_decref(object);
 	if (header == NULL)
@@ -530,19 +531,19 @@ static bool
 set_padding(const JwsAlg *alg, EVP_PKEY_CTX *ctx, int salt_len)
 {
 	return alg->family != FAMILY_PS ||
-		(EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_PSS_PADDING) > 0 &&
-		 EVP_PKEY_CTX_set_rsa_pss_saltlen(ctx, salt_len) > 0);
+		   (EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_PSS_PADDING) > 0 &&
+			EVP_PKEY_CTX_set_rsa_pss_saltlen(ctx, salt_len) > 0);
 }
 
 /* Convert r and s to DER, which the caller frees.  Returns 0 on failure. */
 static size_t
 ecdsa_to_der(Bytes signature, uint8_t **der)
 {
-	int			half = (int) signature.len / 2;
-	ECDSA_SIG  *pair = ECDSA_SIG_new();
-	BIGNUM	   *r = BN_bin2bn(signature.data, half, NULL);
-	BIGNUM	   *s = BN_bin2bn(signature.data + half, half, NULL);
-	int			len = 0;
+	int half = (int) signature.len / 2;
+	ECDSA_SIG *pair = ECDSA_SIG_new();
+	BIGNUM *r = BN_bin2bn(signature.data, half, NULL);
+	BIGNUM *s = BN_bin2bn(signature.data + half, half, NULL);
+	int len = 0;
 
 	if (pair != NULL && r != NULL && s != NULL && ECDSA_SIG_set0(pair, r, s))
 		len = i2d_ECDSA_SIG(pair, der);
@@ -558,7 +559,7 @@ ecdsa_to_der(Bytes signature, uint8_t **der)
 static void
 put_base64(Buf *token, Bytes data)
 {
-	char	   *out = (char *) buf_reserve(token, BASE64_CHARS(data.len));
+	char *out = (char *) buf_reserve(token, BASE64_CHARS(data.len));
 
 	token->len += base64_encode(BASE64_URL, data, out);
 }

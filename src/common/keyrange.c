@@ -1,6 +1,6 @@
 /*
  * keyrange.c
- *	  Ranges of keys: made from etcd's (key, range_end), and compared.
+ *    Ranges of keys: made from etcd's (key, range_end), and compared.
  *
  * Only this file knows what range_end 0x00 and an empty range_end mean.
  */
@@ -21,15 +21,14 @@ keyrange_make(Bytes key, Bytes range_end)
 		return (KeyRange) {.kind = KEYRANGE_POINT, .begin = key};
 	if (is_open_end(range_end))
 		return (KeyRange) {.kind = KEYRANGE_FROM, .begin = key};
-	return (KeyRange) {
-		.kind = KEYRANGE_SPAN, .begin = key, .end = range_end};
+	return (KeyRange) {.kind = KEYRANGE_SPAN, .begin = key, .end = range_end};
 }
 
 bool
 keyrange_is_empty(const KeyRange *range)
 {
 	return range->kind == KEYRANGE_SPAN &&
-		bytes_compare(range->begin, range->end) >= 0;
+		   bytes_compare(range->begin, range->end) >= 0;
 }
 
 bool
@@ -38,7 +37,7 @@ keyrange_contains(const KeyRange *range, Bytes key)
 	if (range->kind == KEYRANGE_POINT)
 		return bytes_equal(range->begin, key);
 	return bytes_compare(range->begin, key) <= 0 &&
-		!keyrange_is_past(range, key);
+		   !keyrange_is_past(range, key);
 }
 
 bool
@@ -61,7 +60,7 @@ bool
 keyrange_overlaps(const KeyRange *a, const KeyRange *b)
 {
 	return !keyrange_is_empty(a) && !keyrange_is_empty(b) &&
-		!keyrange_is_past(a, b->begin) && !keyrange_is_past(b, a->begin);
+		   !keyrange_is_past(a, b->begin) && !keyrange_is_past(b, a->begin);
 }
 
 Bytes

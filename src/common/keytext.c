@@ -1,6 +1,6 @@
 /*
  * keytext.c
- *	  Keys and values as text.
+ *    Keys and values as text.
  */
 #include "server.h"
 
@@ -12,8 +12,9 @@
 
 static bool is_prefix_range(const KeyRange *range);
 static bool begins_hex(Bytes text);
-static int	compare_digits(Bytes a, Bytes b);
-static int	compare(void *unused, int a_bytes, const void *a, int b_bytes, const void *b);
+static int compare_digits(Bytes a, Bytes b);
+static int compare(void *unused, int a_bytes, const void *a, int b_bytes,
+				   const void *b);
 
 /*
  * Can the bytes be shown as they are?  They must be UTF-8 without zero bytes,
@@ -66,16 +67,19 @@ keytext_put_constant(Buf *out, Bytes bytes)
 void
 keytext_put_range(Buf *out, const KeyRange *range)
 {
-	bool		is_prefix = is_prefix_range(range);
+	bool is_prefix = is_prefix_range(range);
 
 	if (range->kind == KEYRANGE_FROM &&
-		(range->begin.len == 0 || bytes_equal(range->begin, BYTES_LITERAL("\0"))))
+		(range->begin.len == 0 ||
+		 bytes_equal(range->begin, BYTES_LITERAL("\0"))))
 	{
 		buf_printf(out, "ALL KEYS");
 		return;
 	}
-	buf_printf(out, range->kind == KEYRANGE_POINT ? "KEY " : is_prefix ? "PREFIX " :
-			   range->kind == KEYRANGE_FROM ? "FROM KEY " : "RANGE ");
+	buf_printf(out, range->kind == KEYRANGE_POINT ? "KEY " :
+					is_prefix					  ? "PREFIX " :
+					range->kind == KEYRANGE_FROM  ? "FROM KEY " :
+													"RANGE ");
 	keytext_put_constant(out, range->begin);
 	if (range->kind == KEYRANGE_SPAN && !is_prefix)
 	{
@@ -87,21 +91,25 @@ keytext_put_range(Buf *out, const KeyRange *range)
 int
 keytext_register(sqlite3 *db)
 {
-	return sqlite3_create_collation(db, KEYTEXT_COLLATION, SQLITE_UTF8, NULL, compare);
+	return sqlite3_create_collation(db, KEYTEXT_COLLATION, SQLITE_UTF8, NULL,
+									compare);
 }
 
-/* The end of a prefix is its successor: the last byte that is not 0xff, plus 1. */
+/*
+ * The end of a prefix is its successor: the last byte that is not 0xff, plus 1.
+ */
 static bool
 is_prefix_range(const KeyRange *range)
 {
-	size_t		len = range->begin.len;
+	size_t len = range->begin.len;
 
 	if (range->kind != KEYRANGE_SPAN)
 		return false;
 	while (len > 0 && range->begin.data[len - 1] == 0xff)
 		len--;
-	return len > 0 && range->end.len == len && memcmp(range->end.data, range->begin.data, len - 1) == 0 &&
-		range->end.data[len - 1] == range->begin.data[len - 1] + 1;
+	return len > 0 && range->end.len == len &&
+		   memcmp(range->end.data, range->begin.data, len - 1) == 0 &&
+		   range->end.data[len - 1] == range->begin.data[len - 1] + 1;
 }
 
 static bool
@@ -114,8 +122,8 @@ begins_hex(Bytes text)
 static int
 compare(void *unused, int a_bytes, const void *a, int b_bytes, const void *b)
 {
-	Bytes		left = bytes_make(a, (size_t) a_bytes);
-	Bytes		right = bytes_make(b, (size_t) b_bytes);
+	Bytes left = bytes_make(a, (size_t) a_bytes);
+	Bytes right = bytes_make(b, (size_t) b_bytes);
 
 	if (begins_hex(left) || begins_hex(right))
 		return compare_digits(left, right);
@@ -126,9 +134,9 @@ compare(void *unused, int a_bytes, const void *a, int b_bytes, const void *b)
 static int
 compare_digits(Bytes a, Bytes b)
 {
-	Buf			a_buf;
-	Buf			b_buf;
-	int			result;
+	Buf a_buf;
+	Buf b_buf;
+	int result;
 
 	buf_init(&a_buf, NULL);
 	buf_init(&b_buf, NULL);

@@ -1,17 +1,17 @@
 /*
  * logop.c
- *	  Log operations to bytes and back.
+ *    Log operations to bytes and back.
  *
- *	entry    := version u8, kind u16, identity, operation
- *	identity := kind u8, user bytes, credential revision varint,
- *	            login index varint (if the kind has KIND_HAS_LOGIN),
- *	            roles bytes (IDENTITY_MODULE only),
- *	            policy bytes (if the kind has KIND_HAS_POLICY)
- *	bytes    := length varint, that many bytes
- *	range    := kind u8, begin bytes, end bytes (KEYRANGE_SPAN only)
- *	flags    := u8, a set bit that has no meaning here is refused
- *	txn      := three counts (varint), compares, success ops, failure ops
- *	op       := KvOpKind u8, then put, range, delete or txn
+ *  entry    := version u8, kind u16, identity, operation
+ *  identity := kind u8, user bytes, credential revision varint,
+ *              login index varint (if the kind has KIND_HAS_LOGIN),
+ *              roles bytes (IDENTITY_MODULE only),
+ *              policy bytes (if the kind has KIND_HAS_POLICY)
+ *  bytes    := length varint, that many bytes
+ *  range    := kind u8, begin bytes, end bytes (KEYRANGE_SPAN only)
+ *  flags    := u8, a set bit that has no meaning here is refused
+ *  txn      := three counts (varint), compares, success ops, failure ops
+ *  op       := KvOpKind u8, then put, range, delete or txn
  *
  * Signed numbers are two's complement in a varint of up to ten bytes.
  *
@@ -40,7 +40,7 @@
 #define KIND_HAS_LOGIN 0x40
 #define KIND_FLAGS (KIND_HAS_POLICY | KIND_HAS_LOGIN)
 
-#define MAX_ROLE_NAME_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
+#define MAX_ROLE_NAME_BYTES 1024 /* AUTH_MAX_NAME_BYTES */
 
 /*
  * The least bytes that a compare, an operation and a checkpoint take: range 2,
@@ -82,7 +82,7 @@ enum
 
 typedef struct Decoder
 {
-	Cursor		cur;
+	Cursor cur;
 	MemContext *mcx;
 
 	/*
@@ -90,7 +90,7 @@ typedef struct Decoder
 	 * share this number.  So the arrays of all levels together take no more
 	 * memory than the size of the entry allows.
 	 */
-	size_t		unclaimed;
+	size_t unclaimed;
 } Decoder;
 
 static void put_operation(Buf *out, const LogOp *op);
@@ -157,8 +157,9 @@ logop_submitter(LogOpKind kind)
 bool
 logop_changes_auth(LogOpKind kind)
 {
-	return (kind >= LOGOP_AUTH_ENABLE && kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
-		kind == LOGOP_ROLE_LIMIT;
+	return (kind >= LOGOP_AUTH_ENABLE &&
+			kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
+		   kind == LOGOP_ROLE_LIMIT;
 }
 
 void
@@ -166,8 +167,8 @@ identity_encode(const Identity *identity, Buf *out)
 {
 	Assert(identity->kind <= IDENTITY_MODULE);
 	buf_put_u8(out, (uint8_t) identity->kind |
-			   (identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
-			   (identity->policy.len > 0 ? KIND_HAS_POLICY : 0));
+						(identity->login_index != 0 ? KIND_HAS_LOGIN : 0) |
+						(identity->policy.len > 0 ? KIND_HAS_POLICY : 0));
 	buf_put_bytes(out, identity->user);
 	buf_put_varint(out, identity->cred_rev);
 	if (identity->login_index != 0)
@@ -181,8 +182,8 @@ identity_encode(const Identity *identity, Buf *out)
 bool
 identity_decode(Bytes *text, Identity *identity)
 {
-	Decoder		d = {.cur = cursor_make(*text)};
-	size_t		left;
+	Decoder d = {.cur = cursor_make(*text)};
+	size_t left;
 
 	if (!get_identity(&d, identity))
 		return false;
@@ -195,26 +196,25 @@ identity_decode(Bytes *text, Identity *identity)
 bool
 logop_decode(Bytes data, LogOp *op, MemContext *mcx)
 {
-	Decoder		d = {cursor_make(data), mcx, data.len};
-	uint8_t		version;
-	uint16_t	kind;
+	Decoder d = {cursor_make(data), mcx, data.len};
+	uint8_t version;
+	uint16_t kind;
 
 	memset(op, 0, sizeof(*op));
 	if (!cursor_get_u8(&d.cur, &version) || version != ENTRY_VERSION ||
 		!cursor_get_u16(&d.cur, &kind))
 		return false;
 	op->kind = (LogOpKind) kind;
-	return get_identity(&d, &op->identity) &&
-		get_operation(&d, op) && get_trailer(&d, op) &&
-		cursor_left(&d.cur) == 0;
+	return get_identity(&d, &op->identity) && get_operation(&d, op) &&
+		   get_trailer(&d, op) && cursor_left(&d.cur) == 0;
 }
 
 LogOpKind
 logop_peek_kind(Bytes data)
 {
-	Cursor		cur = cursor_make(data);
-	uint8_t		version;
-	uint16_t	kind;
+	Cursor cur = cursor_make(data);
+	uint8_t version;
+	uint16_t kind;
 
 	if (!cursor_get_u8(&cur, &version) || !cursor_get_u16(&cur, &kind))
 		kind = 0;
@@ -224,7 +224,7 @@ logop_peek_kind(Bytes data)
 Identity
 identity_copy(MemContext *mcx, const Identity *identity)
 {
-	Identity	copy = *identity;
+	Identity copy = *identity;
 
 	copy.user = mcx_bytes_dup(mcx, identity->user);
 	copy.roles = mcx_bytes_dup(mcx, identity->roles);
@@ -247,16 +247,17 @@ role_names_add(Buf *roles, Bytes name)
 bool
 role_names_are_valid(Bytes roles)
 {
-	Cursor		cur = cursor_make(roles);
-	Bytes		last = BYTES_EMPTY;
+	Cursor cur = cursor_make(roles);
+	Bytes last = BYTES_EMPTY;
 
 	while (cursor_left(&cur) > 0)
 	{
-		uint32_t	len;
-		Bytes		name;
+		uint32_t len;
+		Bytes name;
 
-		if (!cursor_get_u32(&cur, &len) || len == 0 || len > MAX_ROLE_NAME_BYTES ||
-			!cursor_get_raw(&cur, len, &name) || bytes_compare(last, name) >= 0)
+		if (!cursor_get_u32(&cur, &len) || len == 0 ||
+			len > MAX_ROLE_NAME_BYTES || !cursor_get_raw(&cur, len, &name) ||
+			bytes_compare(last, name) >= 0)
 			return false;
 		last = name;
 	}
@@ -538,8 +539,8 @@ put_int(Buf *out, int64_t v)
 static bool
 get_operation(Decoder *d, LogOp *op)
 {
-	uint8_t		flags;
-	Bytes		hash;
+	uint8_t flags;
+	Bytes hash;
 
 	switch (op->kind)
 	{
@@ -553,8 +554,8 @@ get_operation(Decoder *d, LogOp *op)
 			return get_int(d, &op->compact_revision);
 		case LOGOP_LEASE_GRANT:
 			return get_int(d, &op->lease.id) &&
-				get_int(d, &op->lease.ttl_sec) &&
-				get_uint32(d, &op->lease.max_owned);
+				   get_int(d, &op->lease.ttl_sec) &&
+				   get_uint32(d, &op->lease.max_owned);
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
 			return get_int(d, &op->lease.id);
@@ -577,27 +578,27 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_USER_GRANT_ROLE:
 		case LOGOP_USER_REVOKE_ROLE:
 			return get_bytes(d, &op->grant.user) &&
-				get_bytes(d, &op->grant.role);
+				   get_bytes(d, &op->grant.role);
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:
 			return get_bytes(d, &op->role.name);
 		case LOGOP_ROLE_GRANT_PERMISSION:
 			return get_bytes(d, &op->role.name) &&
-				get_uint32(d, &op->role.perm_type) &&
-				get_keyrange(d, &op->role.range);
+				   get_uint32(d, &op->role.perm_type) &&
+				   get_keyrange(d, &op->role.range);
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			return get_bytes(d, &op->role.name) &&
-				get_keyrange(d, &op->role.range);
+				   get_keyrange(d, &op->role.range);
 		case LOGOP_ROLE_LIMIT:
 			return get_bytes(d, &op->limit.role) &&
-				get_bytes(d, &op->limit.prefix) &&
-				get_int(d, &op->limit.max_bytes);
+				   get_bytes(d, &op->limit.prefix) &&
+				   get_int(d, &op->limit.max_bytes);
 		case LOGOP_LOGIN:
 			return get_login(d, op);
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
 			return get_bytes(d, &op->login_uses) &&
-				op->login_uses.len % LOGIN_USE_BYTES == 0;
+				   op->login_uses.len % LOGIN_USE_BYTES == 0;
 		case LOGOP_TOKEN_REVOKE:
 			if (!cursor_get_raw(&d->cur, TOKEN_HASH_BYTES, &hash))
 				return false;
@@ -605,13 +606,13 @@ get_operation(Decoder *d, LogOp *op)
 			return true;
 		case LOGOP_USER_REHASH:
 			return get_bytes(d, &op->rehash.user) &&
-				get_uint(d, &op->rehash.cred_rev) &&
-				get_bytes(d, &op->rehash.phc);
+				   get_uint(d, &op->rehash.cred_rev) &&
+				   get_bytes(d, &op->rehash.phc);
 		case LOGOP_MEMBER_PUBLISH:
 			return get_uint(d, &op->member.id) &&
-				get_bytes(d, &op->member.name) &&
-				get_bytes(d, &op->member.client_urls) &&
-				get_bytes(d, &op->member.peer_urls);
+				   get_bytes(d, &op->member.name) &&
+				   get_bytes(d, &op->member.client_urls) &&
+				   get_bytes(d, &op->member.peer_urls);
 		case LOGOP_MEMBER_ADD:
 		case LOGOP_MEMBER_REMOVE:
 		case LOGOP_MEMBER_UPDATE:
@@ -622,7 +623,7 @@ get_operation(Decoder *d, LogOp *op)
 				return false;
 			op->alarm.is_on = (flags & ALARM_IS_ON) != 0;
 			return get_uint(d, &op->alarm.member_id) &&
-				get_uint32(d, &op->alarm.type);
+				   get_uint32(d, &op->alarm.type);
 		case LOGOP_QUOTA_REACHED:
 			return get_uint(d, &op->alarm.member_id);
 	}
@@ -635,15 +636,16 @@ get_trailer(Decoder *d, LogOp *op)
 {
 	if (cursor_left(&d->cur) == 0)
 		return true;
-	return logop_changes_auth(op->kind) &&
-		get_uint(d, &op->base_index) && op->base_index > 0 &&
-		(cursor_left(&d->cur) == 0 || (get_uint(d, &op->base_us) && op->base_us > 0));
+	return logop_changes_auth(op->kind) && get_uint(d, &op->base_index) &&
+		   op->base_index > 0 &&
+		   (cursor_left(&d->cur) == 0 ||
+			(get_uint(d, &op->base_us) && op->base_us > 0));
 }
 
 static bool
 get_member_change(Decoder *d, MemberChangeOp *change)
 {
-	uint8_t		flags;
+	uint8_t flags;
 
 	if (!get_uint(d, &change->id) || !get_bytes(d, &change->peer_urls) ||
 		!get_flags(d, CHANGE_ALL_FLAGS, &flags))
@@ -651,7 +653,8 @@ get_member_change(Decoder *d, MemberChangeOp *change)
 	change->is_learner = (flags & CHANGE_IS_LEARNER) != 0;
 	change->is_strict = (flags & CHANGE_IS_STRICT) != 0;
 	return get_uint32(d, &change->max_learners) &&
-		get_bytes(d, &change->active_voter_ids) && get_uint32(d, &change->nsilent);
+		   get_bytes(d, &change->active_voter_ids) &&
+		   get_uint32(d, &change->nsilent);
 }
 
 /*
@@ -677,7 +680,7 @@ get_txn(Decoder *d, TxnOp *txn, unsigned depth)
 			return false;
 	}
 	return get_kvops(d, &txn->success, txn->nsuccess, depth) &&
-		get_kvops(d, &txn->failure, txn->nfailure, depth);
+		   get_kvops(d, &txn->failure, txn->nfailure, depth);
 }
 
 static bool
@@ -699,7 +702,7 @@ get_kvops(Decoder *d, KvOp **ops, uint32_t n, unsigned depth)
 static bool
 get_kvop(Decoder *d, KvOp *op, unsigned depth)
 {
-	uint8_t		kind;
+	uint8_t kind;
 
 	if (!cursor_get_u8(&d->cur, &kind))
 		return false;
@@ -721,7 +724,7 @@ get_kvop(Decoder *d, KvOp *op, unsigned depth)
 static bool
 get_put(Decoder *d, PutOp *op)
 {
-	uint8_t		flags;
+	uint8_t flags;
 
 	if (!get_bytes(d, &op->key) || !get_bytes(d, &op->value) ||
 		!get_int(d, &op->lease) || !get_flags(d, PUT_ALL_FLAGS, &flags))
@@ -735,9 +738,9 @@ get_put(Decoder *d, PutOp *op)
 static bool
 get_range(Decoder *d, RangeOp *op)
 {
-	uint8_t		order;
-	uint8_t		target;
-	uint8_t		flags;
+	uint8_t order;
+	uint8_t target;
+	uint8_t flags;
 
 	if (!get_keyrange(d, &op->range) || !get_int(d, &op->limit) ||
 		!get_int(d, &op->revision) || !get_int(d, &op->min_mod_revision) ||
@@ -759,10 +762,9 @@ get_range(Decoder *d, RangeOp *op)
 static bool
 get_delete(Decoder *d, DeleteOp *op)
 {
-	uint8_t		flags;
+	uint8_t flags;
 
-	if (!get_keyrange(d, &op->range) ||
-		!get_flags(d, DELETE_ALL_FLAGS, &flags))
+	if (!get_keyrange(d, &op->range) || !get_flags(d, DELETE_ALL_FLAGS, &flags))
 		return false;
 	op->prev_kv = (flags & DELETE_PREV_KV) != 0;
 	return true;
@@ -772,15 +774,15 @@ static bool
 get_compare(Decoder *d, CompareOp *op)
 {
 	return get_keyrange(d, &op->range) && get_uint32(d, &op->result) &&
-		get_uint32(d, &op->target) && get_int(d, &op->number) &&
-		get_bytes(d, &op->value);
+		   get_uint32(d, &op->target) && get_int(d, &op->number) &&
+		   get_bytes(d, &op->value);
 }
 
 /* Read the remaining times of leases. */
 static bool
 get_checkpoint(Decoder *d, LogOp *op)
 {
-	uint32_t	n;
+	uint32_t n;
 
 	if (!get_count(d, CHECKPOINT_MIN_BYTES, &n))
 		return false;
@@ -802,8 +804,8 @@ get_checkpoint(Decoder *d, LogOp *op)
 static bool
 get_login(Decoder *d, LogOp *op)
 {
-	uint8_t		flags;
-	Bytes		hash;
+	uint8_t flags;
+	Bytes hash;
 
 	if (!get_flags(d, LOGIN_ALL_FLAGS, &flags) ||
 		!get_bytes(d, &op->authenticate.user) ||
@@ -830,7 +832,7 @@ get_login(Decoder *d, LogOp *op)
 static bool
 get_identity(Decoder *d, Identity *identity)
 {
-	uint8_t		kind;
+	uint8_t kind;
 
 	if (!cursor_get_u8(&d->cur, &kind) ||
 		(kind & ~KIND_FLAGS) > IDENTITY_MODULE ||
@@ -844,17 +846,18 @@ get_identity(Decoder *d, Identity *identity)
 		(!get_uint(d, &identity->login_index) || identity->login_index == 0))
 		return false;
 	if (identity->kind == IDENTITY_MODULE &&
-		(!get_bytes(d, &identity->roles) || !role_names_are_valid(identity->roles)))
+		(!get_bytes(d, &identity->roles) ||
+		 !role_names_are_valid(identity->roles)))
 		return false;
 	return (kind & KIND_HAS_POLICY) == 0 ||
-		(get_bytes(d, &identity->policy) && identity->policy.len > 0 &&
-		 policy_is_valid(identity->policy));
+		   (get_bytes(d, &identity->policy) && identity->policy.len > 0 &&
+			policy_is_valid(identity->policy));
 }
 
 static bool
 get_keyrange(Decoder *d, KeyRange *range)
 {
-	uint8_t		kind;
+	uint8_t kind;
 
 	if (!cursor_get_u8(&d->cur, &kind) || kind > KEYRANGE_FROM ||
 		!get_bytes(d, &range->begin))
@@ -867,10 +870,10 @@ get_keyrange(Decoder *d, KeyRange *range)
 static bool
 get_bytes(Decoder *d, Bytes *b)
 {
-	uint64_t	len;
+	uint64_t len;
 
 	return get_uint(d, &len) && len <= UINT32_MAX &&
-		cursor_get_raw(&d->cur, (size_t) len, b);
+		   cursor_get_raw(&d->cur, (size_t) len, b);
 }
 
 /* Unknown flags are refused. */
@@ -894,7 +897,7 @@ get_count(Decoder *d, size_t min_bytes, uint32_t *n)
 static bool
 get_uint32(Decoder *d, uint32_t *v)
 {
-	uint64_t	wide;
+	uint64_t wide;
 
 	if (!get_uint(d, &wide) || wide > UINT32_MAX)
 		return false;
@@ -905,7 +908,7 @@ get_uint32(Decoder *d, uint32_t *v)
 static bool
 get_int(Decoder *d, int64_t *v)
 {
-	uint64_t	bits;
+	uint64_t bits;
 
 	if (!get_uint(d, &bits))
 		return false;

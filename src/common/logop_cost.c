@@ -1,6 +1,6 @@
 /*
  * logop_cost.c
- *	  Estimates how many bytes an operation adds to the store.
+ *    Estimates how many bytes an operation adds to the store.
  *
  * The estimate is etcd's (doc/reference/etcd-data.md 8).  While the alarm
  * NOSPACE is on, apply refuses operations with a cost.  So the estimate depends
@@ -45,8 +45,8 @@ put_cost(const PutOp *put)
 static uint64_t
 txn_cost(const TxnOp *txn)
 {
-	uint64_t	success = branch_cost(txn->success, txn->nsuccess);
-	uint64_t	failure = branch_cost(txn->failure, txn->nfailure);
+	uint64_t success = branch_cost(txn->success, txn->nsuccess);
+	uint64_t failure = branch_cost(txn->failure, txn->nfailure);
 
 	return success > failure ? success : failure;
 }
@@ -54,7 +54,7 @@ txn_cost(const TxnOp *txn)
 static uint64_t
 branch_cost(const KvOp *ops, uint32_t n)
 {
-	uint64_t	cost = 0;
+	uint64_t cost = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{

@@ -1,12 +1,12 @@
 /*
  * modulewire.c
- *	  The messages between the server and the processes of its modules, as
- *	  bytes.
+ *    The messages between the server and the processes of its modules, as
+ *    bytes.
  *
- *	request   call u8, result u8, user, password, token, address, settings,
- *	          roles, event, canonical_user
- *	report    kind u8, result u8, is_stored u8, user, roles, policy,
- *	          expires_s u64, recheck_s u64, text, n u64, max_processes u32
+ *  request   call u8, result u8, user, password, token, address, settings,
+ *            roles, event, canonical_user
+ *  report    kind u8, result u8, is_stored u8, user, roles, policy,
+ *            expires_s u64, recheck_s u64, text, n u64, max_processes u32
  *
  * Texts have their length before them.  Both programs are of one release, so
  * the format has no version.
@@ -37,8 +37,8 @@ module_request_encode(const ModuleRequest *request, Buf *out)
 bool
 module_request_decode(Bytes text, ModuleRequest *request)
 {
-	Cursor		cur = cursor_make(text);
-	uint8_t		call;
+	Cursor cur = cursor_make(text);
+	uint8_t call;
 
 	if (!cursor_get_u8(&cur, &call) || call < MODULE_START ||
 		call >= MODULE_CALLS || !cursor_get_u8(&cur, &request->result) ||
@@ -49,7 +49,8 @@ module_request_decode(Bytes text, ModuleRequest *request)
 		!cursor_get_bytes(&cur, &request->settings) ||
 		!cursor_get_bytes(&cur, &request->roles) ||
 		!cursor_get_bytes(&cur, &request->event) ||
-		!cursor_get_bytes(&cur, &request->canonical_user) || cursor_left(&cur) != 0)
+		!cursor_get_bytes(&cur, &request->canonical_user) ||
+		cursor_left(&cur) != 0)
 		return false;
 	request->call = (ModuleCall) call;
 	return true;
@@ -75,11 +76,11 @@ module_report_encode(const ModuleReport *report, Buf *out)
 bool
 module_report_decode(Bytes text, ModuleReport *report)
 {
-	Cursor		cur = cursor_make(text);
-	uint8_t		kind;
-	uint8_t		is_stored;
-	uint64_t	expires_s;
-	uint64_t	recheck_s;
+	Cursor cur = cursor_make(text);
+	uint8_t kind;
+	uint8_t is_stored;
+	uint64_t expires_s;
+	uint64_t recheck_s;
 
 	if (!cursor_get_u8(&cur, &kind) || kind < MODULE_RESPONSE ||
 		kind >= MODULE_REPORTS || !cursor_get_u8(&cur, &report->result) ||
@@ -88,8 +89,7 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!cursor_get_bytes(&cur, &report->roles) ||
 		!role_names_are_valid(report->roles) ||
 		!cursor_get_bytes(&cur, &report->policy) ||
-		!policy_is_valid(report->policy) ||
-		!cursor_get_u64(&cur, &expires_s) ||
+		!policy_is_valid(report->policy) || !cursor_get_u64(&cur, &expires_s) ||
 		!cursor_get_u64(&cur, &recheck_s) ||
 		!cursor_get_bytes(&cur, &report->text) ||
 		!cursor_get_u64(&cur, &report->n) ||
@@ -112,5 +112,6 @@ module_setting_add(Buf *settings, Bytes name, Bytes value)
 bool
 module_setting_next(Cursor *settings, Bytes *name, Bytes *value)
 {
-	return cursor_get_bytes(settings, name) && cursor_get_bytes(settings, value);
+	return cursor_get_bytes(settings, name) &&
+		   cursor_get_bytes(settings, value);
 }

@@ -1,6 +1,6 @@
 /*
  * policy.c
- *	  The policy that modules add to the permissions of an identity.
+ *    The policy that modules add to the permissions of an identity.
  */
 #include "server.h"
 
@@ -13,12 +13,13 @@
 /* a key, or the first one behind it */
 typedef struct Position
 {
-	Bytes		key;
-	bool		is_behind;
+	Bytes key;
+	bool is_behind;
 } Position;
 
-static bool find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found);
-static int	compare_to_position(Bytes key, Position position);
+static bool find_allowed(Bytes policy, uint8_t access, Position at,
+						 KeyRange *found);
+static int compare_to_position(Bytes key, Position position);
 
 void
 policy_begin(Buf *policy, uint8_t flags)
@@ -51,8 +52,8 @@ policy_join(Buf *policy, Bytes other)
 bool
 policy_is_valid(Bytes policy)
 {
-	Cursor		cur = cursor_make(policy);
-	uint8_t		flags;
+	Cursor cur = cursor_make(policy);
+	uint8_t flags;
 
 	if (policy.len == 0)
 		return true;
@@ -60,11 +61,12 @@ policy_is_valid(Bytes policy)
 		return false;
 	while (cursor_left(&cur) > 0)
 	{
-		Bytes		key;
-		Bytes		range_end;
+		Bytes key;
+		Bytes range_end;
 
 		if (!cursor_get_u8(&cur, &flags) || (flags & ~ALL_ITEM_FLAGS) != 0 ||
-			!cursor_get_bytes(&cur, &key) || !cursor_get_bytes(&cur, &range_end))
+			!cursor_get_bytes(&cur, &key) ||
+			!cursor_get_bytes(&cur, &range_end))
 			return false;
 	}
 	return true;
@@ -73,7 +75,7 @@ policy_is_valid(Bytes policy)
 uint8_t
 policy_open(Bytes policy, Cursor *items)
 {
-	uint8_t		flags = 0;
+	uint8_t flags = 0;
 
 	*items = cursor_make(policy);
 	if (policy.len > 0)
@@ -84,8 +86,8 @@ policy_open(Bytes policy, Cursor *items)
 bool
 policy_next(Cursor *items, PolicyItem *item)
 {
-	Bytes		key;
-	Bytes		range_end;
+	Bytes key;
+	Bytes range_end;
 
 	if (!cursor_get_u8(items, &item->flags) || !cursor_get_bytes(items, &key) ||
 		!cursor_get_bytes(items, &range_end))
@@ -97,8 +99,8 @@ policy_next(Cursor *items, PolicyItem *item)
 bool
 policy_denies(Bytes policy, uint8_t access, const KeyRange *range)
 {
-	Cursor		items;
-	PolicyItem		item;
+	Cursor items;
+	PolicyItem item;
 
 	(void) policy_open(policy, &items);
 	while (policy_next(&items, &item))
@@ -114,14 +116,15 @@ policy_denies(Bytes policy, uint8_t access, const KeyRange *range)
 bool
 policy_denies_everything(Bytes policy)
 {
-	Cursor		items;
-	PolicyItem		item;
+	Cursor items;
+	PolicyItem item;
 
 	(void) policy_open(policy, &items);
 	while (policy_next(&items, &item))
 	{
 		/* no key is before this one */
-		if ((item.flags & POLICY_ALLOW) == 0 && (item.flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
+		if ((item.flags & POLICY_ALLOW) == 0 &&
+			(item.flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
 			item.range.kind == KEYRANGE_FROM &&
 			bytes_compare(item.range.begin, BYTES_LITERAL("\0")) <= 0)
 			return true;
@@ -136,15 +139,17 @@ policy_denies_everything(Bytes policy)
 bool
 policy_allows(Bytes policy, uint8_t access, const KeyRange *range)
 {
-	Position		at = {range->begin, false};
-	KeyRange	found;
+	Position at = {range->begin, false};
+	KeyRange found;
 
 	while (find_allowed(policy, access, at, &found))
 	{
 		if (range->kind == KEYRANGE_POINT || found.kind == KEYRANGE_FROM)
 			return true;
-		at = found.kind == KEYRANGE_POINT ? (Position) {found.begin, true} : (Position) {found.end, false};
-		if (range->kind == KEYRANGE_SPAN && compare_to_position(range->end, at) <= 0)
+		at = found.kind == KEYRANGE_POINT ? (Position) {found.begin, true} :
+											(Position) {found.end, false};
+		if (range->kind == KEYRANGE_SPAN &&
+			compare_to_position(range->end, at) <= 0)
 			return true;
 	}
 	return false;
@@ -154,19 +159,22 @@ policy_allows(Bytes policy, uint8_t access, const KeyRange *range)
 static bool
 find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found)
 {
-	Cursor		items;
-	PolicyItem		item;
+	Cursor items;
+	PolicyItem item;
 
 	(void) policy_open(policy, &items);
 	while (policy_next(&items, &item))
 	{
-		int			c = compare_to_position(item.range.begin, at);
+		int c = compare_to_position(item.range.begin, at);
 
-		if ((item.flags & POLICY_ALLOW) == 0 || (item.flags & access) == 0 || c > 0)
+		if ((item.flags & POLICY_ALLOW) == 0 || (item.flags & access) == 0 ||
+			c > 0)
 			continue;
 		*found = item.range;
-		if (found->kind == KEYRANGE_FROM || (found->kind == KEYRANGE_POINT && c == 0) ||
-			(found->kind == KEYRANGE_SPAN && compare_to_position(found->end, at) > 0))
+		if (found->kind == KEYRANGE_FROM ||
+			(found->kind == KEYRANGE_POINT && c == 0) ||
+			(found->kind == KEYRANGE_SPAN &&
+			 compare_to_position(found->end, at) > 0))
 			return true;
 	}
 	return false;
@@ -175,7 +183,7 @@ find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found)
 static int
 compare_to_position(Bytes key, Position position)
 {
-	int			c = bytes_compare(key, position.key);
+	int c = bytes_compare(key, position.key);
 
 	if (!position.is_behind)
 		return c;

@@ -1,6 +1,6 @@
 /*
  * server.h
- *	  What every .c file of the server and its tools includes first.
+ *    What every .c file of the server and its tools includes first.
  *
  * Only things that belong to the language as we use it: fixed-width types,
  * the compiler extensions that we allow ourselves, and assertions.  No header
@@ -22,17 +22,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CLAVIGER_VERSION	"0.1.0"
+#define CLAVIGER_VERSION "0.1.0"
 
 /*
  * The etcd release whose API we speak; what Maintenance.Status calls
  * "version", because clients switch features on by it.
  */
-#define ETCD_API_VERSION	"3.5.33"
+#define ETCD_API_VERSION "3.5.33"
 /* the version of a cluster whose members all are of that release */
-#define ETCD_CLUSTER_VERSION	"3.5.0"
+#define ETCD_CLUSTER_VERSION "3.5.0"
 
-#define likely(x)	__builtin_expect(!!(x), 1)
+#define likely(x) __builtin_expect(!!(x), 1)
 #define unlikely(x) __builtin_expect(!!(x), 0)
 
 #define lengthof(array) (sizeof(array) / sizeof((array)[0]))
@@ -40,7 +40,7 @@
 	((type *) ((char *) (ptr) - offsetof(type, member)))
 
 #define NORETURN __attribute__((noreturn))
-#define UNUSED	 __attribute__((unused))
+#define UNUSED __attribute__((unused))
 /* keeps rare code apart from code that each request runs */
 #define NOINLINE __attribute__((noinline))
 #define CACHE_LINE_BYTES 64
@@ -80,4 +80,4 @@ size_max(size_t a, size_t b)
 	return a > b ? a : b;
 }
 
-#endif							/* SERVER_H */
+#endif /* SERVER_H */

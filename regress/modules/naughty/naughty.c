@@ -1,14 +1,17 @@
 /*
  * naughty.c
- *	  A module that does on demand what a module must not do; for tests.
+ *    A module that does on demand what a module must not do; for tests.
  *
- * The user name says what: crash, end, hang, nobody, nonsense, unavailable, many-roles.  Other users log
- * in with the password "good", and get the role r, as do those with the token "naughty-token-of-" and their name.  That of the user
- * once is good only once.
+ * The user name says what: crash, end, hang, nobody, nonsense, unavailable,
+ * many-roles.  Other users log in with the password "good", and get the role r,
+ * as do those with the token "naughty-token-of-" and their name.  That of the
+ * user once is good only once.
  *
- * In the setting `modules`: nobody reads keys below a/secret/, nobody writes below a/fixed/, and the user
- * barred may do nothing.  What the user slow may do takes a second.  Users with the role r are allowed to read from a on, for rbac=false.  Events of the audit
- * are appended to the file `events`, as long as its directory is there.
+ * In the setting `modules`: nobody reads keys below a/secret/, nobody writes
+ * below a/fixed/, and the user barred may do nothing.  What the user slow may
+ * do takes a second.  Users with the role r are allowed to read from a on, for
+ * rbac=false.  Events of the audit are appended to the file `events`, as long
+ * as its directory is there.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -26,9 +29,9 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 {
 	const char *user = clav_login_user(login);
 	const char *token = clav_login_token(login);
-	static int	times;
-	static int	flaky_times;
-	static int	fickle_times;
+	static int times;
+	static int flaky_times;
+	static int fickle_times;
 
 	if (token != NULL && strncmp(token, TOKEN, strlen(TOKEN)) == 0)
 	{
@@ -73,7 +76,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	clav_grant_role(grant, "r");
 	for (int i = 0; i < 10000 && strcmp(user, "many-roles") == 0; i++)
 	{
-		char		role[] = {'r', (char) ('a' + i % 26), (char) ('a' + i / 26 % 26), '\0'};
+		char role[] = {'r', (char) ('a' + i % 26), (char) ('a' + i / 26 % 26),
+					   '\0'};
 
 		clav_grant_role(grant, role);
 	}
@@ -98,8 +102,8 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 static ClavResult
 audit(const char *event)
 {
-	FILE	   *file;
-	bool		is_kept;
+	FILE *file;
+	bool is_kept;
 
 	if (clav_setting("events")[0] == '\0')
 		return CLAV_OK;
@@ -112,16 +116,12 @@ audit(const char *event)
 
 static const ClavSetting settings[] = {
 	{"events", CLAV_STRING, "", "File for the events of the audit."},
-	{NULL, CLAV_STRING, NULL, NULL}
-};
+	{NULL, CLAV_STRING, NULL, NULL}};
 
-static const ClavMetric metrics[] = {
-	{"logins_total", "Logins that succeeded."},
-	{NULL, NULL}
-};
+static const ClavMetric metrics[] = {{"logins_total", "Logins that succeeded."},
+									 {NULL, NULL}};
 
-__attribute__((visibility("default")))
-const ClavModule clav_module = {
+__attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "naughty",
 	.text = "Does what a module must not do.",

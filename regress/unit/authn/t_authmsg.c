@@ -1,6 +1,6 @@
 /*
  * t_authmsg.c
- *	  Requests and replies as bytes; what a broken backend could send.
+ *    Requests and replies as bytes; what a broken backend could send.
  */
 #include "server.h"
 
@@ -17,10 +17,10 @@
 static void
 test_authreq(void **state)
 {
-	AuthRequest		authreq = {AUTHREQ_LOGIN, BYTES_LITERAL("al\0ice"),
-	BYTES_LITERAL("secret"), 5};
-	AuthRequest		got;
-	Buf			text;
+	AuthRequest authreq = {AUTHREQ_LOGIN, BYTES_LITERAL("al\0ice"),
+						   BYTES_LITERAL("secret"), 5};
+	AuthRequest got;
+	Buf text;
 
 	buf_init(&text, NULL);
 	authmsg_encode_request(&authreq, &text);
@@ -40,7 +40,8 @@ test_authreq(void **state)
 	{
 		text.data[0] = (uint8_t) kind;
 		assert_int_equal(authmsg_decode_request(buf_bytes(&text), &got),
-						 kind >= AUTHREQ_LOGIN && kind <= AUTHREQ_CONNECTION_USER);
+						 kind >= AUTHREQ_LOGIN &&
+							 kind <= AUTHREQ_CONNECTION_USER);
 	}
 	/* a token slot that does not exist */
 	text.data[0] = AUTHREQ_TOKEN;
@@ -52,11 +53,16 @@ test_authreq(void **state)
 static void
 test_reply(void **state)
 {
-	AuthReply		reply = {
-		ERR_TIMEOUT, BYTES_LITERAL("text"), 1,
-		{IDENTITY_MODULE, BYTES_LITERAL("alice"), 2, BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3}, 4, true, 0};
-	AuthReply		got;
-	Buf			text;
+	AuthReply reply = {ERR_TIMEOUT,
+					   BYTES_LITERAL("text"),
+					   1,
+					   {IDENTITY_MODULE, BYTES_LITERAL("alice"), 2,
+						BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3},
+					   4,
+					   true,
+					   0};
+	AuthReply got;
+	Buf text;
 
 	buf_init(&text, NULL);
 	authmsg_encode_reply(&reply, &text);

@@ -1,6 +1,7 @@
 /*
  * t_identity.c
- *	  From credentials to an identity, and what a connection remembers of tokens.
+ *    From credentials to an identity, and what a connection remembers of
+ *    tokens.
  *
  * Rules: doc/reference/etcd-auth.md 3, doc/design/tokens.md.
  */
@@ -29,9 +30,9 @@ clock_gettime(clockid_t clock, struct timespec *now)
 #define LOGIN_INDEX 31
 
 static MemContext *mcx;
-static int	nended;				/* calls of on_end() */
+static int nended; /* calls of on_end() */
 
-#define TOKEN(text) (&(Credentials) {.has_token = true,.token = (text)})
+#define TOKEN(text) (&(Credentials) {.has_token = true, .token = (text)})
 
 static void
 on_end(const Credentials *credentials)
@@ -63,9 +64,11 @@ static Bytes
 grant(const char *token, const char *user)
 {
 	const UserEntry *entry = auth_user(store_draft(), bytes_from_cstr(user));
-	AuthReply		reply = {
-		.identity = {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(user),.cred_rev = entry->cred_rev,
-		.login_index = LOGIN_INDEX},
+	AuthReply reply = {
+		.identity = {.kind = IDENTITY_TOKEN,
+					 .user = bytes_from_cstr(user),
+					 .cred_rev = entry->cred_rev,
+					 .login_index = LOGIN_INDEX},
 		.good_ms = 60000,
 	};
 
@@ -85,8 +88,8 @@ static ErrCode
 resolve(bool has_token, Bytes token, Bytes common_name, Identity *identity)
 {
 	Credentials credentials = {has_token, token, common_name};
-	ErrCode		error = ERR_UNKNOWN;
-	bool		is_due;
+	ErrCode error = ERR_UNKNOWN;
+	bool is_due;
 
 	memset(identity, 0xaa, sizeof(*identity));
 	if (!identity_resolve(store_draft(), &credentials, mcx, identity, &error,
@@ -106,7 +109,7 @@ assert_is(const Identity *identity, IdentityKind kind, const char *user)
 static void
 test_token(void **state)
 {
-	Identity	identity;
+	Identity identity;
 
 	assert_error(resolve(true, login("alice"), BYTES_EMPTY, &identity),
 				 ERR_NONE);
@@ -118,7 +121,7 @@ test_token(void **state)
 static void
 test_token_before_common_name(void **state)
 {
-	Identity	identity;
+	Identity identity;
 
 	assert_error(resolve(true, login("alice"), B("bob"), &identity), ERR_NONE);
 	assert_is(&identity, IDENTITY_TOKEN, "alice");
@@ -127,7 +130,7 @@ test_token_before_common_name(void **state)
 static void
 test_common_name(void **state)
 {
-	Identity	identity;
+	Identity identity;
 
 	assert_error(resolve(false, BYTES_EMPTY, B("bob"), &identity), ERR_NONE);
 	assert_is(&identity, IDENTITY_CN, "bob");
@@ -137,11 +140,13 @@ test_common_name(void **state)
 static void
 test_names_of_no_user(void **state)
 {
-	static const Bytes names[] = {
-		BYTES_LITERAL("mallory"), BYTES_LITERAL("Alice"),
-		BYTES_LITERAL("alice "), BYTES_LITERAL("alice\0"),
-		BYTES_LITERAL("alice\0.example.com"), BYTES_LITERAL("\0")};
-	Identity	identity;
+	static const Bytes names[] = {BYTES_LITERAL("mallory"),
+								  BYTES_LITERAL("Alice"),
+								  BYTES_LITERAL("alice "),
+								  BYTES_LITERAL("alice\0"),
+								  BYTES_LITERAL("alice\0.example.com"),
+								  BYTES_LITERAL("\0")};
+	Identity identity;
 
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
@@ -159,13 +164,17 @@ test_names_of_no_user(void **state)
 static void
 test_unknown_tokens(void **state)
 {
-	Bytes		good = login("alice");
+	Bytes good = login("alice");
 	const Bytes others[] = {
-		B("x"), B("alice"), B("\0"), B("Bearer token"), B("token."),
+		B("x"),
+		B("alice"),
+		B("\0"),
+		B("Bearer token"),
+		B("token."),
 		bytes_make(good.data, good.len - 1),
 		bytes_make(good.data + 1, good.len - 1),
 	};
-	Identity	identity;
+	Identity identity;
 
 	for (size_t i = 0; i < lengthof(others); i++)
 	{
@@ -178,16 +187,17 @@ test_unknown_tokens(void **state)
 	assert_is(&identity, IDENTITY_NONE, "");
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NONE);
 	/* the authenticator has changed its mind */
-	sessiontoken_keep(TOKEN(good), &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN});
+	sessiontoken_keep(TOKEN(good),
+					  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN});
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NOT_CHECKED);
 }
 
 static void
 test_many_tokens(void **state)
 {
-	Identity	identity;
-	char		token[16];
-	int			nknown = 0;
+	Identity identity;
+	char token[16];
+	int nknown = 0;
 
 	for (int i = 0; i < 100; i++)
 	{
@@ -212,10 +222,13 @@ test_many_tokens(void **state)
 static void
 test_time_of_a_token(void **state)
 {
-	AuthReply		reply = {
-		.identity = {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 1,.login_index = 1},.good_ms = 400};
-	bool		is_due;
-	int			ndue = 0;
+	AuthReply reply = {.identity = {.kind = IDENTITY_TOKEN,
+									.user = B("alice"),
+									.cred_rev = 1,
+									.login_index = 1},
+					   .good_ms = 400};
+	bool is_due;
+	int ndue = 0;
 
 	assert_in_range(sessiontoken_assign(TOKEN(B("t")), on_end), 0, 31);
 	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
@@ -248,10 +261,10 @@ static void
 test_connection_user_is_no_token(void **state)
 {
 	const Credentials bob = {.common_name = B("bob")};
-	AuthReply		reply = {
-		.identity = {.kind = IDENTITY_CN,.user = B("bob")},.good_ms = 60000};
-	bool		is_due;
-	uint32_t	slot = sessiontoken_assign(&bob, on_end);
+	AuthReply reply = {.identity = {.kind = IDENTITY_CN, .user = B("bob")},
+					   .good_ms = 60000};
+	bool is_due;
+	uint32_t slot = sessiontoken_assign(&bob, on_end);
 
 	sessiontoken_keep(&bob, &reply);
 	assert_non_null(sessiontoken_find(&bob, &is_due));
@@ -268,11 +281,13 @@ static void
 test_grant_with_roles(void **state)
 {
 	const Bytes token = B("external");
-	AuthReply		reply = {
-		.identity = {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0r")},
+	AuthReply reply = {
+		.identity = {.kind = IDENTITY_MODULE,
+					 .user = B("eve"),
+					 .roles = B("\1\0\0\0r")},
 		.good_ms = 60000,
 	};
-	Identity	identity;
+	Identity identity;
 
 	(void) sessiontoken_assign(TOKEN(token), on_end);
 	sessiontoken_keep(TOKEN(token), &reply);
@@ -285,8 +300,8 @@ test_grant_with_roles(void **state)
 static void
 test_logins_before_are_void(void **state)
 {
-	Bytes		token = login("alice");
-	Identity	identity;
+	Bytes token = login("alice");
+	Identity identity;
 
 	store_draft()->logins.invalid_up_to = LOGIN_INDEX;
 	assert_error(resolve(true, token, BYTES_EMPTY, &identity),
@@ -298,8 +313,8 @@ test_logins_before_are_void(void **state)
 static void
 test_token_of_other_credentials(void **state)
 {
-	Bytes		token = login("alice");
-	Identity	identity;
+	Bytes token = login("alice");
+	Identity identity;
 
 	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$n"), false));
 	assert_error(resolve(true, token, B("bob"), &identity),
@@ -319,8 +334,8 @@ test_token_of_other_credentials(void **state)
 static void
 test_auth_off(void **state)
 {
-	Identity	identity;
-	Bytes		token = login("alice");
+	Identity identity;
+	Bytes token = login("alice");
 
 	apply_ok(op_plain(LOGOP_AUTH_DISABLE));
 	assert_error(resolve(true, B("bad"), B("bob"), &identity), ERR_NONE);
@@ -335,7 +350,7 @@ test_auth_off(void **state)
 static void
 test_identity_outlives_the_version(void **state)
 {
-	Identity	identity;
+	Identity identity;
 	const UserEntry *alice = auth_user(store_draft(), B("alice"));
 
 	assert_error(resolve(true, login("alice"), BYTES_EMPTY, &identity),

@@ -1,6 +1,6 @@
 /*
  * t_password.c
- *	  Password hashes, PHC strings from elsewhere, and the hashing threads.
+ *    Password hashes, PHC strings from elsewhere, and the hashing threads.
  */
 /* build: also tsan */
 #include "server.h"
@@ -34,8 +34,7 @@
 #define DEADLINE_MS 60000
 
 static const PasswordCost cheap = {
-	.memory_kib = 64,.iterations = 1,.parallelism = 1
-};
+	.memory_kib = 64, .iterations = 1, .parallelism = 1};
 
 /*
  * Stands before libargon2's function of this name and notes what is computed;
@@ -67,8 +66,8 @@ static void
 test_hash_and_verify(void **state)
 {
 	static const uint8_t zeros[3] = {'a', 0, 'b'};
-	uint8_t		longest[1024];
-	Bytes		passwords[] = {
+	uint8_t longest[1024];
+	Bytes passwords[] = {
 		BYTES_EMPTY,
 		BYTES_LITERAL("secret"),
 		BYTES_LITERAL("secret2"),
@@ -77,7 +76,7 @@ test_hash_and_verify(void **state)
 		bytes_make(longest, sizeof(longest)),
 		bytes_make(longest, sizeof(longest) - 1),
 	};
-	char		phc[PASSWORD_PHC_BYTES];
+	char phc[PASSWORD_PHC_BYTES];
 
 	memset(longest, 0xff, sizeof(longest));
 	for (size_t i = 0; i < lengthof(passwords); i++)
@@ -86,16 +85,16 @@ test_hash_and_verify(void **state)
 		assert_true(password_phc_is_valid(bytes_from_cstr(phc)));
 		assert_memory_equal(phc, "$argon2id$v=19$m=64,t=1,p=1$", 28);
 		for (size_t j = 0; j < lengthof(passwords); j++)
-			assert_int_equal(matches(passwords[j],
-									 bytes_from_cstr(phc)), i == j);
+			assert_int_equal(matches(passwords[j], bytes_from_cstr(phc)),
+							 i == j);
 	}
 }
 
 static void
 test_salt_is_random(void **state)
 {
-	char		one[PASSWORD_PHC_BYTES];
-	char		two[PASSWORD_PHC_BYTES];
+	char one[PASSWORD_PHC_BYTES];
+	char two[PASSWORD_PHC_BYTES];
 
 	assert_true(password_hash(BYTES_LITERAL("x"), &cheap, one));
 	assert_true(password_hash(BYTES_LITERAL("x"), &cheap, two));
@@ -114,10 +113,10 @@ test_known_responses(void **state)
 
 	for (size_t i = 0; i < lengthof(vectors); i++)
 	{
-		assert_true(matches(BYTES_LITERAL("password"),
-							bytes_from_cstr(vectors[i])));
-		assert_false(matches(BYTES_LITERAL("Password"),
-							 bytes_from_cstr(vectors[i])));
+		assert_true(
+			matches(BYTES_LITERAL("password"), bytes_from_cstr(vectors[i])));
+		assert_false(
+			matches(BYTES_LITERAL("Password"), bytes_from_cstr(vectors[i])));
 	}
 }
 
@@ -129,7 +128,7 @@ test_bcrypt(void **state)
 	{
 		const char *password;
 		const char *hash;
-	}			vectors[] = {
+	} vectors[] = {
 		{"U*U", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"},
 		{"a", "$2a$06$m0CrhHm10qJ3lXRY.5zDGO3rS2KdeeWLuGmsfGlMfOxih58VYVfxe"},
 		{"", "$2a$06$DCq7YPn5Rq63x1Lad4cll.TV4S6ytwfsfvkgY8jIucDrjc8deX1s."},
@@ -145,7 +144,7 @@ test_bcrypt(void **state)
 
 	for (size_t i = 0; i < lengthof(vectors); i++)
 	{
-		Bytes		hash = bytes_from_cstr(vectors[i].hash);
+		Bytes hash = bytes_from_cstr(vectors[i].hash);
 
 		assert_true(password_phc_is_valid(hash));
 		assert_true(password_is_outdated(hash, &cheap));
@@ -160,16 +159,17 @@ test_bcrypt(void **state)
 	{
 		assert_false(password_phc_is_valid(bytes_from_cstr(malformed[i])));
 		assert_int_equal(password_cost(bytes_from_cstr(malformed[i])), 0);
-		assert_int_equal(password_check(BYTES_LITERAL("U*U"), bytes_from_cstr(malformed[i])),
-						 PASSWORD_MALFORMED);
+		assert_int_equal(
+			password_check(BYTES_LITERAL("U*U"), bytes_from_cstr(malformed[i])),
+			PASSWORD_MALFORMED);
 	}
 }
 
 static void
 test_memory_is_raised_to_what_the_lanes_need(void **state)
 {
-	PasswordCost cost = {.memory_kib = 8,.iterations = 1,.parallelism = 4};
-	char		phc[PASSWORD_PHC_BYTES];
+	PasswordCost cost = {.memory_kib = 8, .iterations = 1, .parallelism = 4};
+	char phc[PASSWORD_PHC_BYTES];
 
 	assert_true(password_hash(BYTES_LITERAL("x"), &cost, phc));
 	assert_memory_equal(phc, "$argon2id$v=19$m=32,t=1,p=4$", 28);
@@ -214,26 +214,28 @@ test_malformed_phc_strings(void **state)
 		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$" HASH "$",
 		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$" HASH " ",
 		"$argon2id$v=19$m=256,t=2,p=1$" SALT "=$" HASH,
-		"$argon2id$v=19$m=256,t=2,p=1$c29tZXM$" HASH,	/* 5 bytes */
-		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$bQk8UB/VmZZF4Oo79iDX",	/* 15 */
+		"$argon2id$v=19$m=256,t=2,p=1$c29tZXM$" HASH, /* 5 bytes */
+		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$bQk8UB/VmZZF4Oo79iDX", /* 15 */
 		"$argon2id$v=19$m=256,t=2,p=1$" SALT "AA$" HASH,
 		/* stray bits in the last character */
 		"$argon2id$v=19$m=256,t=2,p=1$c29tZXNhbHR$" HASH,
 		"$argon2id$v=19$m=256,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAB$" HASH,
-		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/5",
+		"$argon2id$v=19$m=256,t=2,p=1$" SALT
+		"$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/5",
 		/* url-safe base64 is another alphabet */
-		"$argon2id$v=19$m=256,t=2,p=1$" SALT "$nf65EOgLrQMR_uIPnA4rEsF5h7TKyQwu9U1bMCHGi-4",
+		"$argon2id$v=19$m=256,t=2,p=1$" SALT
+		"$nf65EOgLrQMR_uIPnA4rEsF5h7TKyQwu9U1bMCHGi-4",
 	};
 	static const char good[] = "$argon2id$v=19$m=256,t=2,p=1$" SALT "$" HASH;
-	char		long_one[PASSWORD_PHC_BYTES + 200];
+	char long_one[PASSWORD_PHC_BYTES + 200];
 
 	assert_true(password_phc_is_valid(bytes_from_cstr(good)));
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
 		if (password_phc_is_valid(bytes_from_cstr(bad[i])))
 			fail_msg("taken for valid: %s", bad[i]);
-		assert_false(matches(BYTES_LITERAL("password"),
-							 bytes_from_cstr(bad[i])));
+		assert_false(
+			matches(BYTES_LITERAL("password"), bytes_from_cstr(bad[i])));
 	}
 	/* every prefix, and a zero byte at the end */
 	for (size_t len = 0; len < sizeof(good) - 23; len++)
@@ -241,21 +243,20 @@ test_malformed_phc_strings(void **state)
 	assert_false(password_phc_is_valid(bytes_make(good, sizeof(good))));
 	memset(long_one, 'A', sizeof(long_one));
 	memcpy(long_one, good, sizeof(good) - 1);
-	assert_false(password_phc_is_valid(bytes_make(long_one,
-												  sizeof(long_one))));
+	assert_false(password_phc_is_valid(bytes_make(long_one, sizeof(long_one))));
 	assert_true(password_phc_is_valid(BYTES_LITERAL(
 		"$argon2id$v=19$m=256,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$" HASH)));
 	/* at the bounds, which only needs to be read */
-	assert_true(password_phc_is_valid(BYTES_LITERAL(
-		"$argon2id$v=19$m=4194304,t=1000,p=64$" SALT "$" HASH)));
+	assert_true(password_phc_is_valid(
+		BYTES_LITERAL("$argon2id$v=19$m=4194304,t=1000,p=64$" SALT "$" HASH)));
 }
 
 static void
 test_unmatchable(void **state)
 {
-	char		phc[PASSWORD_PHC_BYTES];
-	char		again[PASSWORD_PHC_BYTES];
-	int			before = atomic_load(&nverified);
+	char phc[PASSWORD_PHC_BYTES];
+	char again[PASSWORD_PHC_BYTES];
+	int before = atomic_load(&nverified);
 
 	assert_true(password_make_unmatchable(&cheap, phc));
 	assert_true(password_make_unmatchable(&cheap, again));
@@ -288,7 +289,7 @@ open_pool(void **state)
 static HashJob *
 make_job(HashJobKind kind, const char *password, const char *phc)
 {
-	HashJob    *job = xcalloc(1, sizeof(*job));
+	HashJob *job = xcalloc(1, sizeof(*job));
 
 	job->kind = kind;
 	job->owner = job;
@@ -304,13 +305,13 @@ make_job(HashJobKind kind, const char *password, const char *phc)
 static HashJob *
 await_job(void)
 {
-	int64_t		deadline = clock_monotonic_ms() + DEADLINE_MS;
-	HashJob    *job;
+	int64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+	HashJob *job;
 
 	while ((job = hashpool_collect()) == NULL)
 	{
-		struct pollfd fd = {.fd = wakeup_fd(0),.events = POLLIN};
-		uint64_t	count;
+		struct pollfd fd = {.fd = wakeup_fd(0), .events = POLLIN};
+		uint64_t count;
 
 		poll(&fd, 1, DEADLINE_MS);
 		/* one write may tell of a job that was collected already */
@@ -328,7 +329,7 @@ await_job(void)
 static HashJob *
 run_job(HashJobKind kind, const char *password, const char *phc)
 {
-	HashJob    *job = make_job(kind, password, phc);
+	HashJob *job = make_job(kind, password, phc);
 
 	hashpool_submit(job);
 	assert_ptr_equal(await_job(), job);
@@ -338,8 +339,8 @@ run_job(HashJobKind kind, const char *password, const char *phc)
 static bool
 verify_in_pool(const char *password, const char *phc)
 {
-	HashJob    *job = run_job(HASH_JOB_VERIFY, password, phc);
-	bool		matches = job->matches;
+	HashJob *job = run_job(HASH_JOB_VERIFY, password, phc);
+	bool matches = job->matches;
 
 	assert_int_equal(job->error, ERR_NONE);
 	free(job);
@@ -349,11 +350,10 @@ verify_in_pool(const char *password, const char *phc)
 static void
 test_pool_makes_and_verifies(void **state)
 {
-	HashJob    *made = run_job(HASH_JOB_MAKE, "secret", "");
+	HashJob *made = run_job(HASH_JOB_MAKE, "secret", "");
 
 	assert_int_equal(made->error, ERR_NONE);
-	assert_true(matches(BYTES_LITERAL("secret"),
-						bytes_from_cstr(made->phc)));
+	assert_true(matches(BYTES_LITERAL("secret"), bytes_from_cstr(made->phc)));
 	assert_true(verify_in_pool("secret", made->phc));
 	assert_false(verify_in_pool("Secret", made->phc));
 	assert_false(verify_in_pool("", made->phc));
@@ -365,9 +365,9 @@ test_pool_makes_and_verifies(void **state)
 static long
 resident_pages(void)
 {
-	FILE	   *f = fopen("/proc/self/statm", "r");
-	long		total;
-	long		resident;
+	FILE *f = fopen("/proc/self/statm", "r");
+	long total;
+	long resident;
 
 	assert_non_null(f);
 	assert_int_equal(fscanf(f, "%ld %ld", &total, &resident), 2);
@@ -380,16 +380,14 @@ static void
 test_memory_of_a_hash_is_given_back(void **state)
 {
 	const PasswordCost large = {
-		.memory_kib = 19456,.iterations = 1,.parallelism = 1
-	};
-	char		phc[PASSWORD_PHC_BYTES];
-	long		before;
+		.memory_kib = 19456, .iterations = 1, .parallelism = 1};
+	char phc[PASSWORD_PHC_BYTES];
+	long before;
 
 	assert_true(password_hash(BYTES_LITERAL("secret"), &large, phc));
 	before = resident_pages();
 	for (int i = 0; i < 3; i++)
-		assert_true(matches(BYTES_LITERAL("secret"),
-							bytes_from_cstr(phc)));
+		assert_true(matches(BYTES_LITERAL("secret"), bytes_from_cstr(phc)));
 	/* sanitizers keep books of their own: a tenth of the 19 MB */
 	assert_true(resident_pages() - before < 19456 / 4 / 10);
 }
@@ -399,8 +397,8 @@ static void
 test_no_hash_costs_as_much_as_a_wrong_password(void **state)
 {
 	static const char *const phcs[] = {"", "damaged", ""};
-	HashJob    *made = run_job(HASH_JOB_MAKE, "secret", "");
-	int			before = atomic_load(&nverified);
+	HashJob *made = run_job(HASH_JOB_MAKE, "secret", "");
+	int before = atomic_load(&nverified);
 	argon2_context wrong;
 
 	assert_false(verify_in_pool("wrong", made->phc));
@@ -424,7 +422,7 @@ test_no_hash_costs_as_much_as_a_wrong_password(void **state)
 static void
 test_many_jobs(void **state)
 {
-	HashJob    *jobs[20];
+	HashJob *jobs[20];
 
 	for (size_t i = 0; i < lengthof(jobs); i++)
 	{
@@ -443,11 +441,11 @@ test_many_jobs(void **state)
 static bool
 read_status_mask(const char *tid, const char *field, uint64_t *mask)
 {
-	char		path[300];
-	char		line[256];
-	FILE	   *file;
-	bool		found = false;
-	size_t		len = strlen(field);
+	char path[300];
+	char line[256];
+	FILE *file;
+	bool found = false;
+	size_t len = strlen(field);
 
 	snprintf(path, sizeof(path), "/proc/self/task/%s/status", tid);
 	file = fopen(path, "r");
@@ -466,17 +464,19 @@ read_status_mask(const char *tid, const char *field, uint64_t *mask)
 static int
 read_nice(const char *tid)
 {
-	char		path[300];
-	FILE	   *file;
-	int			nice_value = -100;
+	char path[300];
+	FILE *file;
+	int nice_value = -100;
 
 	snprintf(path, sizeof(path), "/proc/self/task/%s/stat", tid);
 	file = fopen(path, "r");
 	if (file == NULL)
 		return nice_value;
-	assert_int_equal(fscanf(file, "%*d (%*[^)]) %*c %*d %*d %*d %*d %*d %*u "
+	assert_int_equal(fscanf(file,
+							"%*d (%*[^)]) %*c %*d %*d %*d %*d %*d %*u "
 							"%*u %*u %*u %*u %*u %*u %*d %*d %*d %d",
-							&nice_value), 1);
+							&nice_value),
+					 1);
 	fclose(file);
 	return nice_value;
 }
@@ -485,10 +485,10 @@ read_nice(const char *tid)
 static void
 test_threads_block_signals_and_keep_the_priority(void **state)
 {
-	DIR		   *tasks;
+	DIR *tasks;
 	struct dirent *entry;
-	char		own[32];
-	int			nfound = 0;
+	char own[32];
+	int nfound = 0;
 
 	assert_false(verify_in_pool("x", ""));
 	snprintf(own, sizeof(own), "%d", (int) getpid());
@@ -496,7 +496,7 @@ test_threads_block_signals_and_keep_the_priority(void **state)
 	assert_non_null(tasks);
 	while ((entry = readdir(tasks)) != NULL)
 	{
-		uint64_t	blocked = 0;
+		uint64_t blocked = 0;
 
 		if (entry->d_name[0] == '.' || strcmp(entry->d_name, own) == 0)
 			continue;

@@ -1,7 +1,7 @@
 /*
  * t_sessionauth.c
- *	  What the raft worker believes about the client of a slot, and what the
- *	  process of the slot can change after control_seal().
+ *    What the raft worker believes about the client of a slot, and what the
+ *    process of the slot can change after control_seal().
  */
 #include "server.h"
 
@@ -26,14 +26,15 @@
 #include "unit_auth.h"
 
 static const ControlSizes sizes = {
-	.nslots = 5,.max_request_bytes = 4096,
+	.nslots = 5,
+	.max_request_bytes = 4096,
 };
 
 static int
 setup(void **state)
 {
 	return control_create(&sizes, server_subsystems) && ring_create_fds() ? 0 :
-		-1;
+																			-1;
 }
 
 static int
@@ -44,14 +45,16 @@ teardown(void **state)
 	return 0;
 }
 
-static const Identity alice = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 7};
-static const Identity bob = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("bob"),.cred_rev = 7};
+static const Identity alice = {
+	.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("alice"), .cred_rev = 7};
+static const Identity bob = {
+	.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("bob"), .cred_rev = 7};
 
 static bool
 covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
 {
-	Identity	identity = {
-		.kind = kind,.user = bytes_from_cstr(user),.cred_rev = cred_rev};
+	Identity identity = {
+		.kind = kind, .user = bytes_from_cstr(user), .cred_rev = cred_rev};
 
 	return sessionauth_covers(slot, control_generation(slot), &identity);
 }
@@ -59,8 +62,8 @@ covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
 static void
 test_tokens(void **state)
 {
-	int			slot = control_claim_slot();
-	uint64_t	generation = control_generation(slot);
+	int slot = control_claim_slot();
+	uint64_t generation = control_generation(slot);
 
 	assert_true(covers(slot, IDENTITY_NONE, "", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
@@ -96,10 +99,10 @@ test_tokens(void **state)
 static void
 test_permissions_end_with_the_connection(void **state)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	const AccessList list = {.ops = &need,.n = 1};
-	int			slot = control_claim_slot();
-	uint64_t	generation = control_generation(slot);
+	AccessOp need = {.need = NEED_ADMIN};
+	const AccessList list = {.ops = &need, .n = 1};
+	int slot = control_claim_slot();
+	uint64_t generation = control_generation(slot);
 
 	unit_store_open();
 	store_publish();
@@ -114,10 +117,10 @@ test_permissions_end_with_the_connection(void **state)
 
 /* Run in the process of a new slot; returns how it ended. */
 static int
-run_in_slot(int *slot, void (*run) (void))
+run_in_slot(int *slot, void (*run)(void))
 {
-	int			status;
-	pid_t		pid;
+	int status;
+	pid_t pid;
 
 	*slot = control_claim_slot();
 	pid = fork();
@@ -145,7 +148,7 @@ set_certificate(void)
 static void *
 record_again(void *arg)
 {
-	int			slot = *(int *) arg;
+	int slot = *(int *) arg;
 
 	for (int i = 0; i < 300000; i++)
 		sessionauth_set_token(slot, control_generation(slot), 3, &alice);
@@ -155,12 +158,13 @@ record_again(void *arg)
 static void
 test_roles_of_a_grant(void **state)
 {
-	int			slot = control_claim_slot();
-	const Identity reader = {.kind = IDENTITY_MODULE,.user = BYTES_LITERAL("eve"),
-	.roles = BYTES_LITERAL("\6\0\0\0reader")};
-	Identity	other = reader;
-	Identity	found;
-	SessionAuthCopy	copy;
+	int slot = control_claim_slot();
+	const Identity reader = {.kind = IDENTITY_MODULE,
+							 .user = BYTES_LITERAL("eve"),
+							 .roles = BYTES_LITERAL("\6\0\0\0reader")};
+	Identity other = reader;
+	Identity found;
+	SessionAuthCopy copy;
 
 	assert_false(sessionauth_get(slot, 5, &copy, &found));
 	sessionauth_set_token(slot, control_generation(slot), 5, &reader);
@@ -178,22 +182,24 @@ test_roles_of_a_grant(void **state)
 static void
 expect_revocation(void)
 {
-	int			slot = control_own_slot();
+	int slot = control_own_slot();
 
 	/* one revocation before the first look, one after it */
-	if (sessionauth_take_revoked() != 1u << 4 || sessionauth_take_revoked() != 0)
+	if (sessionauth_take_revoked() != 1u << 4 ||
+		sessionauth_take_revoked() != 0)
 		_exit(1);
 	sessionauth_revoke_token(slot, 2);
-	if (sessionauth_take_revoked() != 1u << 2 || sessionauth_take_revoked() != 0)
+	if (sessionauth_take_revoked() != 1u << 2 ||
+		sessionauth_take_revoked() != 0)
 		_exit(2);
 }
 
 static void
 test_revocation(void **state)
 {
-	int			slot = control_claim_slot();
-	int			status;
-	pid_t		pid;
+	int slot = control_claim_slot();
+	int status;
+	pid_t pid;
 
 	sessionauth_set_token(slot, control_generation(slot), 2, &alice);
 	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
@@ -203,7 +209,8 @@ test_revocation(void **state)
 	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	/* what bob has sent before is no fraud */
 	assert_true(sessionauth_has_covered(slot, control_generation(slot), &bob));
-	assert_false(sessionauth_has_covered(slot, control_generation(slot) + 1, &bob));
+	assert_false(
+		sessionauth_has_covered(slot, control_generation(slot) + 1, &bob));
 	pid = fork();
 	if (pid == 0)
 	{
@@ -224,8 +231,8 @@ test_revocation(void **state)
 static void
 test_renewal_keeps_the_authorization(void **state)
 {
-	int			slot = control_claim_slot();
-	pthread_t	thread;
+	int slot = control_claim_slot();
+	pthread_t thread;
 
 	sessionauth_set_token(slot, control_generation(slot), 3, &alice);
 	assert_int_equal(pthread_create(&thread, NULL, record_again, &slot), 0);
@@ -237,7 +244,7 @@ test_renewal_keeps_the_authorization(void **state)
 static void
 test_certificate(void **state)
 {
-	int			slot;
+	int slot;
 
 	assert_int_equal(run_in_slot(&slot, set_certificate), 0);
 	assert_true(covers(slot, IDENTITY_CN, "alice", 0));
@@ -268,8 +275,11 @@ write_other_slot(void)
 static void
 write_own_authorization(void)
 {
-	sessionauth_set_token(control_own_slot(), control_generation(control_own_slot()),
-					0, &(Identity) {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 1});
+	sessionauth_set_token(control_own_slot(),
+						  control_generation(control_own_slot()), 0,
+						  &(Identity) {.kind = IDENTITY_TOKEN,
+									   .user = BYTES_LITERAL("root"),
+									   .cred_rev = 1});
 }
 
 static void
@@ -293,12 +303,12 @@ write_staleness(void)
 static void
 test_what_a_sealed_process_can_write(void **state)
 {
-	static void (*const forbidden[]) (void) = {
-		write_other_slot, write_own_authorization, become_internal, write_other_ring,
-		write_staleness,
+	static void (*const forbidden[])(void) = {
+		write_other_slot, write_own_authorization, become_internal,
+		write_other_ring, write_staleness,
 	};
-	int			slot;
-	int			status;
+	int slot;
+	int status;
 
 	assert_int_equal(run_in_slot(&slot, use_own_slot), 0);
 	control_reap_slot(slot);

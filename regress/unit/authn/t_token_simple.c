@@ -1,6 +1,6 @@
 /*
  * t_token_simple.c
- *	  The text of simple tokens.
+ *    The text of simple tokens.
  */
 #include "server.h"
 
@@ -20,10 +20,10 @@
 
 typedef struct Token
 {
-	char		random[TOKEN_RANDOM_CHARS + 1];
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	uint64_t	index;
-	char		text[TOKEN_RANDOM_CHARS + 32];
+	char random[TOKEN_RANDOM_CHARS + 1];
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
+	char text[TOKEN_RANDOM_CHARS + 32];
 } Token;
 
 static Token tokens[MAX_TOKENS];
@@ -32,7 +32,7 @@ static uint64_t next_index;
 static void
 make_token(Token *token)
 {
-	char		random[TOKEN_RANDOM_CHARS + 1];
+	char random[TOKEN_RANDOM_CHARS + 1];
 
 	token_make_random(random, token->hash);
 	memcpy(token->random, random, sizeof(random));
@@ -44,13 +44,13 @@ make_token(Token *token)
 static void
 test_random_part(void **state)
 {
-	bool		seen[256] = {false};
-	int			nletters = 0;
+	bool seen[256] = {false};
+	int nletters = 0;
 
 	for (int i = 0; i < MAX_TOKENS; i++)
 	{
-		uint8_t		hash[EVP_MAX_MD_SIZE];
-		Token	   *token = &tokens[i];
+		uint8_t hash[EVP_MAX_MD_SIZE];
+		Token *token = &tokens[i];
 
 		make_token(token);
 		assert_int_equal(strlen(token->random), TOKEN_RANDOM_CHARS);
@@ -60,7 +60,8 @@ test_random_part(void **state)
 			seen[(unsigned char) token->random[c]] = true;
 		}
 		assert_int_equal(EVP_Digest(token->random, TOKEN_RANDOM_CHARS, hash,
-									NULL, EVP_sha256(), NULL), 1);
+									NULL, EVP_sha256(), NULL),
+						 1);
 		assert_memory_equal(hash, token->hash, TOKEN_HASH_BYTES);
 		for (int j = 0; j < i; j += 97)
 			assert_string_not_equal(tokens[j].random, token->random);
@@ -75,13 +76,13 @@ static void
 test_one_spelling(void **state)
 {
 	static const char *const bad_ends[] = {
-		"", ".", ".01", ".+1", ".-1", ". 1", ".1 ", ".1.1", ".1x", ",1", "A.1",
-		".18446744073709551616",
+		"",	   ".",	   ".01", ".+1", ".-1", ". 1",
+		".1 ", ".1.1", ".1x", ",1",	 "A.1", ".18446744073709551616",
 	};
-	Token		token;
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	uint64_t	index;
-	char		text[64];
+	Token token;
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
+	char text[64];
 
 	make_token(&token);
 	assert_true(token_parse(bytes_from_cstr(token.text), hash, &index));

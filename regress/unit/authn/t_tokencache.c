@@ -1,9 +1,12 @@
 /*
  * t_tokencache.c
- *	  The token cache, the lookup of tokens in shared memory, and a backend's
- *	  record of its hits.
+ *    The token cache, the lookup of tokens in shared memory, and a backend's
+ *    record of its hits.
  */
-/* needs: auth lease common storage/cow comm/validity storage/ipc utils/injection request/callhistory postmaster/subsystems */
+/*
+ * needs: auth lease common storage/cow comm/validity storage/ipc
+ * utils/injection request/callhistory postmaster/subsystems
+ */
 #include "server.h"
 
 /* system */
@@ -30,11 +33,11 @@
 
 #define NOW_S 1000
 #define TTL_SEC 300
-#define TOKEN(text) (&(Credentials) {.has_token = true,.token = (text)})
+#define TOKEN(text) (&(Credentials) {.has_token = true, .token = (text)})
 
 static int64_t test_now_ms;
 static MemContext *mcx;
-static int	nended;				/* calls of on_end() */
+static int nended; /* calls of on_end() */
 
 /* Replaces the system's clock, so that time passes only when a test says so. */
 int
@@ -47,7 +50,7 @@ clock_gettime(clockid_t clock, struct timespec *now)
 static int
 setup(void **state)
 {
-	static const ControlSizes sizes = {.nslots = 2,.max_request_bytes = 4096};
+	static const ControlSizes sizes = {.nslots = 2, .max_request_bytes = 4096};
 
 	if (!control_create(&sizes, server_subsystems))
 		return -1;
@@ -89,7 +92,7 @@ numbered(const char *prefix, int i)
 static void
 add_jwt(Bytes token, Bytes user, uint64_t revision)
 {
-	JwtClaims	claims = {revision, NOW_S + 100, (uint32_t) user.len, ""};
+	JwtClaims claims = {revision, NOW_S + 100, (uint32_t) user.len, ""};
 
 	memcpy(claims.user, user.data, user.len);
 	tokencache_add(token, NOW_S, &claims);
@@ -98,7 +101,7 @@ add_jwt(Bytes token, Bytes user, uint64_t revision)
 static bool
 is_cached(Bytes token, int64_t now_s)
 {
-	JwtClaims	claims;
+	JwtClaims claims;
 
 	return tokencache_find(token, now_s, &claims);
 }
@@ -113,8 +116,8 @@ next_entry(void)
 {
 	static SimpleTokenChange change;
 
-	change = (SimpleTokenChange) {
-		store_draft(), ++store_draft()->applied_index, test_now_ms, on_row, NULL};
+	change = (SimpleTokenChange) {store_draft(), ++store_draft()->applied_index,
+								  test_now_ms, on_row, NULL};
 	return &change;
 }
 
@@ -124,8 +127,8 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 {
 	const SimpleTokenChange *change = next_entry();
 	const UserEntry *stored = auth_user(store_draft(), user);
-	char		random[TOKEN_RANDOM_CHARS + 1];
-	LogOp		op = {
+	char random[TOKEN_RANDOM_CHARS + 1];
+	LogOp op = {
 		.authenticate.user = user,
 		.authenticate.cred_rev = stored != NULL ? stored->cred_rev : 0,
 		.authenticate.is_stored = roles.len == 0,
@@ -138,13 +141,14 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 
 	token_make_random(random, op.authenticate.token_hash);
 	simpletoken_add(change, &op, false);
-	return bytes_from_cstr(mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
+	return bytes_from_cstr(
+		mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
 }
 
 static bool
 hits(Bytes token)
 {
-	Identity	identity;
+	Identity identity;
 
 	if (!identity_resolve_shared(store_draft(), token, mcx, &identity))
 		return false;
@@ -178,8 +182,8 @@ test_only_a_digest(void **state)
 {
 	const Bytes token = B("head.claims.signature");
 	const void *memory = control_subsystem(SUBSYSTEM_TOKEN_CACHE);
-	size_t		bytes = tokencache_shmem_size(control_sizes());
-	uint8_t		digest[TOKEN_HASH_BYTES];
+	size_t bytes = tokencache_shmem_size(control_sizes());
+	uint8_t digest[TOKEN_HASH_BYTES];
 
 	add_jwt(token, B("alice"), 1);
 	token_digest(token, digest);
@@ -191,7 +195,7 @@ test_only_a_digest(void **state)
 static void
 test_long_name(void **state)
 {
-	char		name[TOKENCACHE_MAX_USER_BYTES + 1];
+	char name[TOKENCACHE_MAX_USER_BYTES + 1];
 
 	memset(name, 'n', sizeof(name));
 	add_jwt(B("fits"), bytes_make(name, sizeof(name) - 1), 1);
@@ -220,8 +224,8 @@ static void
 test_writer_dies(void **state)
 {
 #ifdef USE_INJECTION
-	pid_t		pid = fork();
-	int			status;
+	pid_t pid = fork();
+	int status;
 
 	if (pid == 0)
 	{
@@ -242,9 +246,9 @@ test_writer_dies(void **state)
 static void
 test_no_torn_entry(void **state)
 {
-	char		names[2][TOKENCACHE_MAX_USER_BYTES];
-	int			ntorn = 0;
-	pid_t		pid;
+	char names[2][TOKENCACHE_MAX_USER_BYTES];
+	int ntorn = 0;
+	pid_t pid;
 
 	memset(names[0], 'a', sizeof(names[0]));
 	memset(names[1], 'b', sizeof(names[1]));
@@ -257,11 +261,12 @@ test_no_torn_entry(void **state)
 	}
 	while (waitpid(pid, NULL, WNOHANG) == 0)
 	{
-		JwtClaims	claims;
+		JwtClaims claims;
 
 		for (int i = 0; i < 100; i++)
 			ntorn += tokencache_find(B("t"), NOW_S, &claims) &&
-				memcmp(claims.user, names[claims.revision], sizeof(names[0])) != 0;
+					 memcmp(claims.user, names[claims.revision],
+							sizeof(names[0])) != 0;
 	}
 	assert_int_equal(ntorn, 0);
 }
@@ -271,7 +276,7 @@ test_no_torn_entry(void **state)
 static void
 test_jwt_follows_the_store(void **state)
 {
-	uint64_t	revision = store_draft()->auth_revision;
+	uint64_t revision = store_draft()->auth_revision;
 
 	add_jwt(B("now"), B("alice"), revision);
 	add_jwt(B("old"), B("alice"), 0);
@@ -290,11 +295,11 @@ test_jwt_follows_the_store(void **state)
 static void
 test_simple_token(void **state)
 {
-	Bytes		token = add_simple(B("alice"), BYTES_EMPTY, 0);
-	Bytes		revoked = add_simple(B("alice"), BYTES_EMPTY, 0);
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	uint64_t	index;
-	Buf			uses = {.mcx = mcx};
+	Bytes token = add_simple(B("alice"), BYTES_EMPTY, 0);
+	Bytes revoked = add_simple(B("alice"), BYTES_EMPTY, 0);
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
+	Buf uses = {.mcx = mcx};
 
 	assert_true(hits(token) && hits(revoked));
 	assert_true(token_parse(revoked, hash, &index));
@@ -315,7 +320,7 @@ test_simple_token(void **state)
 static void
 test_left_to_the_authenticator(void **state)
 {
-	Bytes		token = add_simple(B("alice"), BYTES_EMPTY, 0);
+	Bytes token = add_simple(B("alice"), BYTES_EMPTY, 0);
 
 	assert_false(hits(add_simple(B("eve"), B("\1\0\0\0r"), 0)));
 	assert_false(hits(add_simple(B("alice"), BYTES_EMPTY, NOW_S + 100)));
@@ -334,13 +339,14 @@ test_left_to_the_authenticator(void **state)
 static void
 test_hit_counts_for_its_user(void **state)
 {
-	int			own = control_claim_slot();
-	int			other = control_claim_slot();
+	int own = control_claim_slot();
+	int other = control_claim_slot();
 
 	control_attach_slot(own);
 	sessionauth_note_hit(B("bob"));
 	sessionauth_note_accepted(other, control_generation(other), B("alice"));
-	assert_int_not_equal(sessionauth_user_key(own), sessionauth_user_key(other));
+	assert_int_not_equal(sessionauth_user_key(own),
+						 sessionauth_user_key(other));
 	assert_true(hits(add_simple(B("alice"), BYTES_EMPTY, 0)));
 	assert_int_equal(sessionauth_user_key(own), sessionauth_user_key(other));
 	assert_false(sessionauth_has_any(own));
@@ -350,7 +356,8 @@ test_hit_counts_for_its_user(void **state)
 /* ---- a backend's record of its hits ---- */
 
 static const AuthReply accepted = {
-	.identity = {.kind = IDENTITY_TOKEN,.user = {(const uint8_t *) "alice", 5}},
+	.identity = {.kind = IDENTITY_TOKEN,
+				 .user = {(const uint8_t *) "alice", 5}},
 	.good_ms = 1000,
 };
 
@@ -358,7 +365,8 @@ static uint32_t
 begin_hit(Bytes token)
 {
 	assert_true(sessiontoken_may_hit(TOKEN(token)));
-	assert_true(sessiontoken_begin_hit(TOKEN(token), &accepted.identity, on_end));
+	assert_true(
+		sessiontoken_begin_hit(TOKEN(token), &accepted.identity, on_end));
 	return sessiontoken_assign(TOKEN(token), on_end);
 }
 
@@ -371,13 +379,14 @@ passes_not(const Identity *identity)
 static void
 test_hit_is_provisional(void **state)
 {
-	uint32_t	slot = begin_hit(B("t"));
-	AuthReply		limited = accepted;
-	bool		is_due;
+	uint32_t slot = begin_hit(B("t"));
+	AuthReply limited = accepted;
+	bool is_due;
 
 	/* a write does not find it, and a further read starts no further check */
 	assert_null(sessiontoken_find(TOKEN(B("t")), &is_due));
-	assert_false(sessiontoken_begin_hit(TOKEN(B("t")), &accepted.identity, on_end));
+	assert_false(
+		sessiontoken_begin_hit(TOKEN(B("t")), &accepted.identity, on_end));
 	assert_false(sessiontoken_keep(TOKEN(B("t")), &accepted));
 	sessiontoken_end_hit(TOKEN(B("t")), slot, true, on_end);
 	assert_non_null(sessiontoken_find(TOKEN(B("t")), &is_due));
@@ -393,8 +402,8 @@ test_hit_is_provisional(void **state)
 	sessiontoken_review(passes_not, on_end);
 	assert_int_equal(nended, 2);
 	(void) begin_hit(B("refused"));
-	assert_true(sessiontoken_keep(TOKEN(B("refused")),
-								  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
+	assert_true(sessiontoken_keep(
+		TOKEN(B("refused")), &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
 	(void) begin_hit(B("limited"));
 	limited.identity.policy = B("x");
 	assert_true(sessiontoken_keep(TOKEN(B("limited")), &limited));
@@ -403,7 +412,7 @@ test_hit_is_provisional(void **state)
 static void
 test_hits_are_few_and_stay(void **state)
 {
-	int			n = 0;
+	int n = 0;
 
 	while (n < 100 && sessiontoken_may_hit(TOKEN(numbered("hit", n))))
 		(void) begin_hit(numbered("hit", n++));

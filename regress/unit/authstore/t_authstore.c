@@ -1,6 +1,6 @@
 /*
  * t_authstore.c
- *	  Every case of the auth operations, and the records of users and roles.
+ *    Every case of the auth operations, and the records of users and roles.
  *
  * The table holds the rows of doc/reference/etcd-auth.md 2 and 6: what is asked
  * on a known state, what is answered, whether the auth revision moves and
@@ -25,20 +25,20 @@
 
 typedef struct Row
 {
-	bool		is_role;
-	Bytes		name;
-	Bytes		record;
+	bool is_role;
+	Bytes name;
+	Bytes record;
 } Row;
 
 static struct
 {
 	MemContext *mcx;
-	Row			rows[256];
-	uint32_t	nrows;
-	uint64_t	auth_revision;
-	bool		auth_enabled;
-	uint32_t	ninvalidations;
-	Bytes		invalidated;
+	Row rows[256];
+	uint32_t nrows;
+	uint64_t auth_revision;
+	bool auth_enabled;
+	uint32_t ninvalidations;
+	Bytes invalidated;
 } heard;
 
 static void
@@ -54,7 +54,7 @@ heard_init(void)
 static void
 heard_row(bool is_role, Bytes name, Bytes record)
 {
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	while (i < heard.nrows && (heard.rows[i].is_role != is_role ||
 							   !bytes_equal(heard.rows[i].name, name)))
@@ -70,15 +70,14 @@ heard_row(bool is_role, Bytes name, Bytes record)
 		assert_true(heard.nrows < lengthof(heard.rows));
 		heard.nrows++;
 	}
-	heard.rows[i] = (Row) {
-		is_role, mcx_bytes_dup(heard.mcx, name),
-		mcx_bytes_dup(heard.mcx, record)};
+	heard.rows[i] = (Row) {is_role, mcx_bytes_dup(heard.mcx, name),
+						   mcx_bytes_dup(heard.mcx, record)};
 }
 
 static void
 hear_user(void *arg, Bytes name, const UserEntry *entry)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, heard.mcx);
 	if (entry != NULL)
@@ -89,7 +88,7 @@ hear_user(void *arg, Bytes name, const UserEntry *entry)
 static void
 hear_role(void *arg, Bytes name, const RoleEntry *entry)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, heard.mcx);
 	if (entry != NULL)
@@ -111,8 +110,7 @@ hear_void(void *arg, Bytes user)
 	heard.invalidated = mcx_bytes_dup(heard.mcx, user);
 }
 
-static const AuthSink sink = {
-	hear_user, hear_role, hear_auth, hear_void, NULL};
+static const AuthSink sink = {hear_user, hear_role, hear_auth, hear_void, NULL};
 
 static void
 told(LogOp op)
@@ -127,16 +125,16 @@ dump_interval_tree(const RoleEntry *role, bool write, Buf *out)
 {
 	const IntervalTree *tree = write ? &role->write : &role->read;
 	RolePermCursor cursor;
-	uint32_t	perm_type;
-	KeyRange	range;
-	uint64_t	n = 0;
+	uint32_t perm_type;
+	KeyRange range;
+	uint64_t n = 0;
 
 	assert_null(intervaltree_check(tree));
 	role_perms_begin(role, &cursor);
 	while (role_perms_next(&cursor, &perm_type, &range))
 	{
-		bool		in = perm_type == PERM_READWRITE ||
-			perm_type == (write ? PERM_WRITE : PERM_READ);
+		bool in = perm_type == PERM_READWRITE ||
+				  perm_type == (write ? PERM_WRITE : PERM_READ);
 
 		n += in;
 		if (in)
@@ -149,8 +147,8 @@ dump_interval_tree(const RoleEntry *role, bool write, Buf *out)
 static Bytes
 dump(const StoreVersion *v, MemContext *mcx)
 {
-	Buf			out;
-	CowCursor	cursor;
+	Buf out;
+	CowCursor cursor;
 	const CowItem *item;
 
 	buf_init(&out, mcx);
@@ -186,7 +184,7 @@ check_heard(MemContext *mcx)
 {
 	StoreVersion *draft = store_draft();
 	StoreVersion kept = *draft;
-	Bytes		expected = dump(draft, mcx);
+	Bytes expected = dump(draft, mcx);
 
 	draft->users = (CowTree) {0};
 	draft->roles = (CowTree) {0};
@@ -194,7 +192,7 @@ check_heard(MemContext *mcx)
 	draft->auth_enabled = heard.auth_enabled;
 	for (uint32_t i = 0; i < heard.nrows; i++)
 	{
-		const Row  *row = &heard.rows[i];
+		const Row *row = &heard.rows[i];
 
 		if (row->is_role)
 			assert_true(role_load(draft, row->name, row->record));
@@ -238,7 +236,7 @@ make_known_state(bool with_root_role, bool enabled)
 
 enum
 {
-	OFF = 1,					/* the row holds while auth is off */
+	OFF = 1, /* the row holds while auth is off */
 	ON = 2,
 	BOTH = 3
 };
@@ -249,239 +247,200 @@ static const uint8_t long_phc[AUTH_MAX_PHC_BYTES + 1] = "x";
 typedef struct Case
 {
 	const char *what;
-	int			when;
-	LogOp		op;
-	ErrCode		error;
-	int			bump;
-	const char *invalidates;			/* NULL: nobody's tokens; "": all */
+	int when;
+	LogOp op;
+	ErrCode error;
+	int bump;
+	const char *invalidates; /* NULL: nobody's tokens; "": all */
 } Case;
 
 #define USER(what_, name, phc) \
-	{.kind = LOGOP_USER_##what_, .user = {B(name), B(phc), false}}
+	{ \
+		.kind = LOGOP_USER_##what_, .user = { B(name), B(phc), false } \
+	}
 #define GRANT(what_, user_, role_) \
-	{.kind = LOGOP_USER_##what_##_ROLE, .grant = {B(user_), B(role_)}}
+	{ \
+		.kind = LOGOP_USER_##what_##_ROLE, .grant = { B(user_), B(role_) } \
+	}
 #define ROLE(what_, name_) \
-	{.kind = LOGOP_ROLE_##what_, .role = {.name = B(name_)}}
+	{ \
+		.kind = LOGOP_ROLE_##what_, .role = {.name = B(name_) } \
+	}
 #define PERM(what_, role_, type_, ...) \
-	{.kind = LOGOP_ROLE_##what_##_PERMISSION, \
-	 .role = {B(role_), type_, __VA_ARGS__}}
+	{ \
+		.kind = LOGOP_ROLE_##what_##_PERMISSION, .role = { \
+			B(role_), \
+			type_, \
+			__VA_ARGS__ \
+		} \
+	}
 #define SPAN(b, e) {KEYRANGE_SPAN, B(b), B(e)}
 #define POINT(b) {KEYRANGE_POINT, B(b), {NULL, 0}}
 #define FROM(b) {KEYRANGE_FROM, B(b), {NULL, 0}}
 
 static const Case cases[] = {
-	{"enable", OFF,
-		{.kind = LOGOP_AUTH_ENABLE},
-		ERR_NONE, 0, NULL},
-	{"enable again", ON,
-		{.kind = LOGOP_AUTH_ENABLE},
-		ERR_NONE, 0, NULL},
-	{"disable while off", OFF,
-		{.kind = LOGOP_AUTH_DISABLE},
-		ERR_NONE, 0, NULL},
-	{"disable", ON,
-		{.kind = LOGOP_AUTH_DISABLE},
-		ERR_NONE, 1, ""},
+	{"enable", OFF, {.kind = LOGOP_AUTH_ENABLE}, ERR_NONE, 0, NULL},
+	{"enable again", ON, {.kind = LOGOP_AUTH_ENABLE}, ERR_NONE, 0, NULL},
+	{"disable while off", OFF, {.kind = LOGOP_AUTH_DISABLE}, ERR_NONE, 0, NULL},
+	{"disable", ON, {.kind = LOGOP_AUTH_DISABLE}, ERR_NONE, 1, ""},
 
-	{"user add", BOTH,
-		USER(ADD, "bob", "$x"),
-		ERR_NONE, 1, NULL},
-	{"user add, no name", BOTH,
-		USER(ADD, "", "$x"),
-		ERR_USER_EMPTY, 0, NULL},
-	{"user add, exists", BOTH,
-		USER(ADD, "alice", "$x"),
-		ERR_USER_ALREADY_EXIST, 0, NULL},
-	{"user add, long name", BOTH,
-		{.kind = LOGOP_USER_ADD,
-		 .user = {{long_name, sizeof(long_name)}, B("$x"), false}},
-		ERR_NAME_TOO_LONG, 0, NULL},
-	{"user add, longest name", BOTH,
-		{.kind = LOGOP_USER_ADD,
-		 .user = {{long_name, AUTH_MAX_NAME_BYTES}, B("$x"), false}},
-		ERR_NONE, 1, NULL},
-	{"user add, long hash", BOTH,
-		{.kind = LOGOP_USER_ADD,
-		 .user = {B("bob"), {long_phc, sizeof(long_phc)}, false}},
-		ERR_BAD_HASHED_PASSWORD, 0, NULL},
-	{"user add, empty hash", BOTH,
-		USER(ADD, "bob", ""),
-		ERR_NONE, 1, NULL},
+	{"user add", BOTH, USER(ADD, "bob", "$x"), ERR_NONE, 1, NULL},
+	{"user add, no name", BOTH, USER(ADD, "", "$x"), ERR_USER_EMPTY, 0, NULL},
+	{"user add, exists", BOTH, USER(ADD, "alice", "$x"), ERR_USER_ALREADY_EXIST,
+	 0, NULL},
+	{"user add, long name",
+	 BOTH,
+	 {.kind = LOGOP_USER_ADD,
+	  .user = {{long_name, sizeof(long_name)}, B("$x"), false}},
+	 ERR_NAME_TOO_LONG,
+	 0,
+	 NULL},
+	{"user add, longest name",
+	 BOTH,
+	 {.kind = LOGOP_USER_ADD,
+	  .user = {{long_name, AUTH_MAX_NAME_BYTES}, B("$x"), false}},
+	 ERR_NONE,
+	 1,
+	 NULL},
+	{"user add, long hash",
+	 BOTH,
+	 {.kind = LOGOP_USER_ADD,
+	  .user = {B("bob"), {long_phc, sizeof(long_phc)}, false}},
+	 ERR_BAD_HASHED_PASSWORD,
+	 0,
+	 NULL},
+	{"user add, empty hash", BOTH, USER(ADD, "bob", ""), ERR_NONE, 1, NULL},
 
-	{"user delete", BOTH,
-		USER(DELETE, "alice", ""),
-		ERR_NONE, 1, "alice"},
-	{"user delete, missing", BOTH,
-		USER(DELETE, "bob", ""),
-		ERR_USER_NOT_FOUND, 0, NULL},
-	{"user delete, no name", BOTH,
-		USER(DELETE, "", ""),
-		ERR_USER_NOT_FOUND, 0, NULL},
-	{"user delete, another admin", BOTH,
-		USER(DELETE, "admin2", ""),
-		ERR_NONE, 1, "admin2"},
-	{"user delete root", OFF,
-		USER(DELETE, "root", ""),
-		ERR_NONE, 1, "root"},
-	{"user delete root", ON,
-		USER(DELETE, "root", ""),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	{"user delete", BOTH, USER(DELETE, "alice", ""), ERR_NONE, 1, "alice"},
+	{"user delete, missing", BOTH, USER(DELETE, "bob", ""), ERR_USER_NOT_FOUND,
+	 0, NULL},
+	{"user delete, no name", BOTH, USER(DELETE, "", ""), ERR_USER_NOT_FOUND, 0,
+	 NULL},
+	{"user delete, another admin", BOTH, USER(DELETE, "admin2", ""), ERR_NONE,
+	 1, "admin2"},
+	{"user delete root", OFF, USER(DELETE, "root", ""), ERR_NONE, 1, "root"},
+	{"user delete root", ON, USER(DELETE, "root", ""), ERR_INVALID_AUTH_MGMT, 0,
+	 NULL},
 
-	{"password", BOTH,
-		USER(CHANGE_PASSWORD, "alice", "$y"),
-		ERR_NONE, 1, "alice"},
-	{"password of root", BOTH,
-		USER(CHANGE_PASSWORD, "root", "$y"),
-		ERR_NONE, 1, "root"},
-	{"password, empty hash", BOTH,
-		USER(CHANGE_PASSWORD, "alice", ""),
-		ERR_NONE, 1, "alice"},
-	{"password, missing user", BOTH,
-		USER(CHANGE_PASSWORD, "bob", "$y"),
-		ERR_USER_NOT_FOUND, 0, NULL},
+	{"password", BOTH, USER(CHANGE_PASSWORD, "alice", "$y"), ERR_NONE, 1,
+	 "alice"},
+	{"password of root", BOTH, USER(CHANGE_PASSWORD, "root", "$y"), ERR_NONE, 1,
+	 "root"},
+	{"password, empty hash", BOTH, USER(CHANGE_PASSWORD, "alice", ""), ERR_NONE,
+	 1, "alice"},
+	{"password, missing user", BOTH, USER(CHANGE_PASSWORD, "bob", "$y"),
+	 ERR_USER_NOT_FOUND, 0, NULL},
 	{"password of a no-password user", BOTH,
-		USER(CHANGE_PASSWORD, "carol", "$y"),
-		ERR_NONE, 1, "carol"},
-	{"password, long hash", BOTH,
-		{.kind = LOGOP_USER_CHANGE_PASSWORD,
-		 .user = {B("alice"), {long_phc, sizeof(long_phc)}, false}},
-		ERR_BAD_HASHED_PASSWORD, 0, NULL},
+	 USER(CHANGE_PASSWORD, "carol", "$y"), ERR_NONE, 1, "carol"},
+	{"password, long hash",
+	 BOTH,
+	 {.kind = LOGOP_USER_CHANGE_PASSWORD,
+	  .user = {B("alice"), {long_phc, sizeof(long_phc)}, false}},
+	 ERR_BAD_HASHED_PASSWORD,
+	 0,
+	 NULL},
 
-	{"grant role", BOTH,
-		GRANT(GRANT, "alice", "idle"),
-		ERR_NONE, 1, NULL},
-	{"grant role, has it", BOTH,
-		GRANT(GRANT, "alice", "reader"),
-		ERR_NONE, 0, NULL},
-	{"grant role, missing user", BOTH,
-		GRANT(GRANT, "bob", "nothing"),
-		ERR_USER_NOT_FOUND, 0, NULL},
-	{"grant role, missing role", BOTH,
-		GRANT(GRANT, "alice", "nothing"),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
-	{"grant role, no name", BOTH,
-		GRANT(GRANT, "alice", ""),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
-	{"grant root without such a role", BOTH,
-		GRANT(GRANT, "alice", "root"),
-		ERR_NONE, 1, NULL},
+	{"grant role", BOTH, GRANT(GRANT, "alice", "idle"), ERR_NONE, 1, NULL},
+	{"grant role, has it", BOTH, GRANT(GRANT, "alice", "reader"), ERR_NONE, 0,
+	 NULL},
+	{"grant role, missing user", BOTH, GRANT(GRANT, "bob", "nothing"),
+	 ERR_USER_NOT_FOUND, 0, NULL},
+	{"grant role, missing role", BOTH, GRANT(GRANT, "alice", "nothing"),
+	 ERR_ROLE_NOT_FOUND, 0, NULL},
+	{"grant role, no name", BOTH, GRANT(GRANT, "alice", ""), ERR_ROLE_NOT_FOUND,
+	 0, NULL},
+	{"grant root without such a role", BOTH, GRANT(GRANT, "alice", "root"),
+	 ERR_NONE, 1, NULL},
 
-	{"revoke role", BOTH,
-		GRANT(REVOKE, "alice", "reader"),
-		ERR_NONE, 1, NULL},
-	{"revoke role, not held", BOTH,
-		GRANT(REVOKE, "alice", "idle"),
-		ERR_ROLE_NOT_GRANTED, 0, NULL},
-	{"revoke role, no such role", BOTH,
-		GRANT(REVOKE, "alice", "nothing"),
-		ERR_ROLE_NOT_GRANTED, 0, NULL},
-	{"revoke role, missing user", BOTH,
-		GRANT(REVOKE, "bob", "reader"),
-		ERR_USER_NOT_FOUND, 0, NULL},
-	{"revoke root of root", OFF,
-		GRANT(REVOKE, "root", "root"),
-		ERR_NONE, 1, NULL},
-	{"revoke root of root", ON,
-		GRANT(REVOKE, "root", "root"),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
-	{"revoke root of another admin", BOTH,
-		GRANT(REVOKE, "admin2", "root"),
-		ERR_NONE, 1, NULL},
+	{"revoke role", BOTH, GRANT(REVOKE, "alice", "reader"), ERR_NONE, 1, NULL},
+	{"revoke role, not held", BOTH, GRANT(REVOKE, "alice", "idle"),
+	 ERR_ROLE_NOT_GRANTED, 0, NULL},
+	{"revoke role, no such role", BOTH, GRANT(REVOKE, "alice", "nothing"),
+	 ERR_ROLE_NOT_GRANTED, 0, NULL},
+	{"revoke role, missing user", BOTH, GRANT(REVOKE, "bob", "reader"),
+	 ERR_USER_NOT_FOUND, 0, NULL},
+	{"revoke root of root", OFF, GRANT(REVOKE, "root", "root"), ERR_NONE, 1,
+	 NULL},
+	{"revoke root of root", ON, GRANT(REVOKE, "root", "root"),
+	 ERR_INVALID_AUTH_MGMT, 0, NULL},
+	{"revoke root of another admin", BOTH, GRANT(REVOKE, "admin2", "root"),
+	 ERR_NONE, 1, NULL},
 
-	{"role add", BOTH,
-		ROLE(ADD, "new"),
-		ERR_NONE, 1, NULL},
-	{"role add, no name", BOTH,
-		ROLE(ADD, ""),
-		ERR_ROLE_EMPTY, 0, NULL},
-	{"role add, exists", BOTH,
-		ROLE(ADD, "reader"),
-		ERR_ROLE_ALREADY_EXIST, 0, NULL},
-	{"role add, long name", BOTH,
-		{.kind = LOGOP_ROLE_ADD,
-		 .role = {.name = {long_name, sizeof(long_name)}}},
-		ERR_NAME_TOO_LONG, 0, NULL},
-	{"role delete", BOTH,
-		ROLE(DELETE, "reader"),
-		ERR_NONE, 1, NULL},
-	{"role delete, missing", BOTH,
-		ROLE(DELETE, "nothing"),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
-	{"role delete root, no such role", OFF,
-		ROLE(DELETE, "root"),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
-	{"role delete root", ON,
-		ROLE(DELETE, "root"),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	{"role add", BOTH, ROLE(ADD, "new"), ERR_NONE, 1, NULL},
+	{"role add, no name", BOTH, ROLE(ADD, ""), ERR_ROLE_EMPTY, 0, NULL},
+	{"role add, exists", BOTH, ROLE(ADD, "reader"), ERR_ROLE_ALREADY_EXIST, 0,
+	 NULL},
+	{"role add, long name",
+	 BOTH,
+	 {.kind = LOGOP_ROLE_ADD, .role = {.name = {long_name, sizeof(long_name)}}},
+	 ERR_NAME_TOO_LONG,
+	 0,
+	 NULL},
+	{"role delete", BOTH, ROLE(DELETE, "reader"), ERR_NONE, 1, NULL},
+	{"role delete, missing", BOTH, ROLE(DELETE, "nothing"), ERR_ROLE_NOT_FOUND,
+	 0, NULL},
+	{"role delete root, no such role", OFF, ROLE(DELETE, "root"),
+	 ERR_ROLE_NOT_FOUND, 0, NULL},
+	{"role delete root", ON, ROLE(DELETE, "root"), ERR_INVALID_AUTH_MGMT, 0,
+	 NULL},
 
-	{"grant span", BOTH,
-		PERM(GRANT, "writer", PERM_WRITE, SPAN("a", "b")),
-		ERR_NONE, 1, NULL},
-	{"grant point", BOTH,
-		PERM(GRANT, "writer", PERM_WRITE, POINT("a")),
-		ERR_NONE, 1, NULL},
-	{"grant from", BOTH,
-		PERM(GRANT, "writer", PERM_READWRITE, FROM("\0")),
-		ERR_NONE, 1, NULL},
+	{"grant span", BOTH, PERM(GRANT, "writer", PERM_WRITE, SPAN("a", "b")),
+	 ERR_NONE, 1, NULL},
+	{"grant point", BOTH, PERM(GRANT, "writer", PERM_WRITE, POINT("a")),
+	 ERR_NONE, 1, NULL},
+	{"grant from", BOTH, PERM(GRANT, "writer", PERM_READWRITE, FROM("\0")),
+	 ERR_NONE, 1, NULL},
 	{"grant, same again", BOTH,
-		PERM(GRANT, "reader", PERM_READ, SPAN("a", "b")),
-		ERR_NONE, 1, NULL},
+	 PERM(GRANT, "reader", PERM_READ, SPAN("a", "b")), ERR_NONE, 1, NULL},
 	{"grant, other type", BOTH,
-		PERM(GRANT, "reader", PERM_WRITE, SPAN("a", "b")),
-		ERR_NONE, 1, NULL},
-	{"grant, unknown type", BOTH,
-		PERM(GRANT, "reader", 77, SPAN("a", "z")),
-		ERR_NONE, 1, NULL},
-	{"grant, no key", BOTH,
-		PERM(GRANT, "writer", PERM_READ, POINT("")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "reader", PERM_WRITE, SPAN("a", "b")), ERR_NONE, 1, NULL},
+	{"grant, unknown type", BOTH, PERM(GRANT, "reader", 77, SPAN("a", "z")),
+	 ERR_NONE, 1, NULL},
+	{"grant, no key", BOTH, PERM(GRANT, "writer", PERM_READ, POINT("")),
+	 ERR_INVALID_AUTH_MGMT, 0, NULL},
 	{"grant, no key, open end", BOTH,
-		PERM(GRANT, "writer", PERM_READ, FROM("")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "writer", PERM_READ, FROM("")), ERR_INVALID_AUTH_MGMT, 0,
+	 NULL},
 	{"grant, no key, an end", BOTH,
-		PERM(GRANT, "writer", PERM_READ, SPAN("", "b")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "writer", PERM_READ, SPAN("", "b")), ERR_INVALID_AUTH_MGMT, 0,
+	 NULL},
 	{"grant, ends where it begins", BOTH,
-		PERM(GRANT, "writer", PERM_READ, SPAN("b", "b")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
-	{"grant, inverted", BOTH,
-		PERM(GRANT, "writer", PERM_READ, SPAN("b", "a")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "writer", PERM_READ, SPAN("b", "b")), ERR_INVALID_AUTH_MGMT, 0,
+	 NULL},
+	{"grant, inverted", BOTH, PERM(GRANT, "writer", PERM_READ, SPAN("b", "a")),
+	 ERR_INVALID_AUTH_MGMT, 0, NULL},
 	{"grant, inverted, and no such role", BOTH,
-		PERM(GRANT, "nothing", PERM_READ, SPAN("b", "a")),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "nothing", PERM_READ, SPAN("b", "a")), ERR_INVALID_AUTH_MGMT,
+	 0, NULL},
 	{"grant, no such role", BOTH,
-		PERM(GRANT, "nothing", PERM_READ, SPAN("a", "b")),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
+	 PERM(GRANT, "nothing", PERM_READ, SPAN("a", "b")), ERR_ROLE_NOT_FOUND, 0,
+	 NULL},
 	{"grant, a kind nobody made", BOTH,
-		PERM(GRANT, "writer", PERM_READ, {(KeyRangeKind) 9, B("a"), B("b")}),
-		ERR_INVALID_AUTH_MGMT, 0, NULL},
+	 PERM(GRANT, "writer", PERM_READ, {(KeyRangeKind) 9, B("a"), B("b")}),
+	 ERR_INVALID_AUTH_MGMT, 0, NULL},
 
-	{"revoke permission", BOTH,
-		PERM(REVOKE, "reader", 0, SPAN("a", "b")),
-		ERR_NONE, 1, NULL},
-	{"revoke READWRITE", BOTH,
-		PERM(REVOKE, "reader", 0, POINT("k")),
-		ERR_NONE, 1, NULL},
-	{"revoke, other end", BOTH,
-		PERM(REVOKE, "reader", 0, SPAN("a", "c")),
-		ERR_PERMISSION_NOT_GRANTED, 0, NULL},
+	{"revoke permission", BOTH, PERM(REVOKE, "reader", 0, SPAN("a", "b")),
+	 ERR_NONE, 1, NULL},
+	{"revoke READWRITE", BOTH, PERM(REVOKE, "reader", 0, POINT("k")), ERR_NONE,
+	 1, NULL},
+	{"revoke, other end", BOTH, PERM(REVOKE, "reader", 0, SPAN("a", "c")),
+	 ERR_PERMISSION_NOT_GRANTED, 0, NULL},
 	{"revoke, span that is the key", BOTH,
-		PERM(REVOKE, "reader", 0, SPAN("k", "k\0")),
-		ERR_PERMISSION_NOT_GRANTED, 0, NULL},
-	{"revoke, from that key", BOTH,
-		PERM(REVOKE, "reader", 0, FROM("k")),
-		ERR_PERMISSION_NOT_GRANTED, 0, NULL},
-	{"revoke, no key", BOTH,
-		PERM(REVOKE, "reader", 0, POINT("")),
-		ERR_PERMISSION_NOT_GRANTED, 0, NULL},
-	{"revoke, no such role", BOTH,
-		PERM(REVOKE, "nothing", 0, SPAN("a", "b")),
-		ERR_ROLE_NOT_FOUND, 0, NULL},
+	 PERM(REVOKE, "reader", 0, SPAN("k", "k\0")), ERR_PERMISSION_NOT_GRANTED, 0,
+	 NULL},
+	{"revoke, from that key", BOTH, PERM(REVOKE, "reader", 0, FROM("k")),
+	 ERR_PERMISSION_NOT_GRANTED, 0, NULL},
+	{"revoke, no key", BOTH, PERM(REVOKE, "reader", 0, POINT("")),
+	 ERR_PERMISSION_NOT_GRANTED, 0, NULL},
+	{"revoke, no such role", BOTH, PERM(REVOKE, "nothing", 0, SPAN("a", "b")),
+	 ERR_ROLE_NOT_FOUND, 0, NULL},
 
-	{"not an auth operation", BOTH,
-		{.kind = LOGOP_COMPACT},
-		ERR_INTERNAL, 0, NULL},
+	{"not an auth operation",
+	 BOTH,
+	 {.kind = LOGOP_COMPACT},
+	 ERR_INTERNAL,
+	 0,
+	 NULL},
 };
 
 static void
@@ -489,9 +448,9 @@ run_case(const Case *c, bool enabled)
 {
 	MemContext *mcx = mcx_create(NULL, "case");
 	StoreVersion *draft;
-	uint64_t	revision;
-	Bytes		before;
-	ErrCode		error;
+	uint64_t revision;
+	Bytes before;
+	ErrCode error;
 
 	unit_store_open();
 	heard_init();
@@ -506,7 +465,8 @@ run_case(const Case *c, bool enabled)
 	if (error != c->error ||
 		draft->auth_revision != revision + (uint64_t) c->bump ||
 		heard.ninvalidations != (c->invalidates != NULL) ||
-		(c->invalidates != NULL && !bytes_equal_cstr(heard.invalidated, c->invalidates)))
+		(c->invalidates != NULL &&
+		 !bytes_equal_cstr(heard.invalidated, c->invalidates)))
 		fail_msg("%s (auth %s): %s, revision +%d, %u invalidated", c->what,
 				 enabled ? "on" : "off", err_info(error)->symbol,
 				 (int) (draft->auth_revision - revision), heard.ninvalidations);
@@ -534,7 +494,7 @@ test_every_case(void **state)
 static void
 test_enable_needs_root_with_role_root(void **state)
 {
-	LogOp		enable = op_plain(LOGOP_AUTH_ENABLE);
+	LogOp enable = op_plain(LOGOP_AUTH_ENABLE);
 
 	unit_store_open();
 	assert_error(auth_apply(store_draft(), &enable, NULL),
@@ -572,8 +532,8 @@ static void
 test_deleted_role_is_nobodys(void **state)
 {
 	const UserEntry *alice;
-	uint64_t	cred_rev;
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint64_t cred_rev;
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	unit_store_open();
 	heard_init();
@@ -598,8 +558,8 @@ test_credential_revision(void **state)
 {
 	StoreVersion *draft;
 	const UserEntry *alice;
-	uint64_t	cred_rev;
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint64_t cred_rev;
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	unit_store_open();
 	draft = store_draft();
@@ -615,8 +575,7 @@ test_credential_revision(void **state)
 	alice = auth_user(draft, B("alice"));
 	assert_int_equal(alice->cred_rev, 2);
 
-	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$new"),
-					 false));
+	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$new"), false));
 	alice = auth_user(draft, B("alice"));
 	assert_int_equal(alice->cred_rev, draft->auth_revision);
 	assert_true(bytes_equal(user_phc(alice, phc), B("$new")));
@@ -642,8 +601,7 @@ test_no_password_user_keeps_no_hash(void **state)
 	carol = auth_user(store_draft(), B("carol"));
 	assert_true(carol->no_password);
 	assert_int_equal(carol->phc_len, 0);
-	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("carol"), B("$new"),
-					 false));
+	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("carol"), B("$new"), false));
 	carol = auth_user(store_draft(), B("carol"));
 	assert_true(carol->no_password);
 	assert_int_equal(carol->phc_len, 0);
@@ -660,7 +618,7 @@ test_downgrade_to_read_takes_write_away(void **state)
 {
 	const RoleEntry *role;
 	const IntervalTree *write;
-	KeyRange	range = keyrange_make(B("a"), B("c"));
+	KeyRange range = keyrange_make(B("a"), B("c"));
 
 	unit_store_open();
 	add_role("r");
@@ -684,8 +642,8 @@ test_unknown_type_is_kept_and_grants_nothing(void **state)
 {
 	const RoleEntry *role;
 	RolePermCursor cursor;
-	uint32_t	perm_type;
-	KeyRange	range;
+	uint32_t perm_type;
+	KeyRange range;
 
 	unit_store_open();
 	add_role("r");
@@ -706,26 +664,28 @@ test_permissions_are_sorted_by_key_then_end(void **state)
 {
 	static const struct
 	{
-		Bytes		key;
-		Bytes		end;
-	}			sorted[] = {
-		{B("\0"), {NULL, 0}}, {B("\0"), B("\0")}, {B("\0\0"), {NULL, 0}},
-		{B("\0\xff"), B("b")}, {B("a"), {NULL, 0}}, {B("a"), B("\0")},
-		{B("a"), B("a\0")}, {B("a"), B("b")}, {B("a\0"), {NULL, 0}},
-		{B("a\0"), B("b")}, {B("a\0\0"), {NULL, 0}}, {B("a\0\1"), {NULL, 0}},
-		{B("a\0a"), {NULL, 0}}, {B("a\1"), {NULL, 0}}, {B("ab"), {NULL, 0}},
-		{B("b"), {NULL, 0}},
+		Bytes key;
+		Bytes end;
+	} sorted[] = {
+		{B("\0"), {NULL, 0}},	 {B("\0"), B("\0")},
+		{B("\0\0"), {NULL, 0}},	 {B("\0\xff"), B("b")},
+		{B("a"), {NULL, 0}},	 {B("a"), B("\0")},
+		{B("a"), B("a\0")},		 {B("a"), B("b")},
+		{B("a\0"), {NULL, 0}},	 {B("a\0"), B("b")},
+		{B("a\0\0"), {NULL, 0}}, {B("a\0\1"), {NULL, 0}},
+		{B("a\0a"), {NULL, 0}},	 {B("a\1"), {NULL, 0}},
+		{B("ab"), {NULL, 0}},	 {B("b"), {NULL, 0}},
 	};
 	RolePermCursor cursor;
-	uint32_t	perm_type;
-	KeyRange	range;
+	uint32_t perm_type;
+	KeyRange range;
 
 	unit_store_open();
 	add_role("r");
 	for (size_t i = 0; i < lengthof(sorted); i++)
 	{
 		/* 7 and 16 have no common divisor: every one, in another order */
-		size_t		j = i * 7 % lengthof(sorted);
+		size_t j = i * 7 % lengthof(sorted);
 
 		give_perm("r", PERM_READ, sorted[j].key, sorted[j].end);
 	}
@@ -746,7 +706,7 @@ test_roles_are_sorted_and_unique(void **state)
 	static const char *const names[] = {"m", "c", "root", "z", "a", "ab", "m"};
 	static const char *const sorted[] = {"a", "ab", "c", "m", "root", "z"};
 	RoleNameCursor cursor;
-	Bytes		name;
+	Bytes name;
 
 	unit_store_open();
 	add_user("u");
@@ -780,8 +740,8 @@ random_op(void)
 	static const char *const users[] = {"root", "a", "b", "c", "d", ""};
 	static const char *const roles[] = {"root", "r1", "r2", "r3", "r4", ""};
 	static const char *const keys[] = {"a", "b", "c", "d", "e", ""};
-	LogOpKind	kind = (LogOpKind) (LOGOP_AUTH_ENABLE + unit_random(11));
-	LogOp		op = {.kind = kind};
+	LogOpKind kind = (LogOpKind) (LOGOP_AUTH_ENABLE + unit_random(11));
+	LogOp op = {.kind = kind};
 
 	switch (kind)
 	{
@@ -809,7 +769,7 @@ static void
 drop_everything(void)
 {
 	StoreVersion *draft = store_draft();
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	item = cowtree_seek(&draft->users, &cursor, BYTES_EMPTY);
@@ -829,7 +789,7 @@ test_random_history(void **state)
 	for (uint64_t seed = 1; seed <= 8; seed++)
 	{
 		MemContext *mcx = mcx_create(NULL, "history");
-		size_t		used;
+		size_t used;
 
 		unit_seed(seed);
 		unit_store_open();
@@ -839,9 +799,9 @@ test_random_history(void **state)
 		used = store_bytes_used();
 		for (int step = 0; step < 3000; step++)
 		{
-			LogOp		op = random_op();
-			uint64_t	revision = store_draft()->auth_revision;
-			ErrCode		error = auth_apply(store_draft(), &op, &sink);
+			LogOp op = random_op();
+			uint64_t revision = store_draft()->auth_revision;
+			ErrCode error = auth_apply(store_draft(), &op, &sink);
 
 			if (error != ERR_NONE)
 				assert_int_equal(store_draft()->auth_revision, revision);
@@ -863,7 +823,7 @@ test_random_history(void **state)
 		unit_store_open();
 		for (int step = 0; step < 1000; step++)
 		{
-			LogOp		op = random_op();
+			LogOp op = random_op();
 
 			auth_apply(store_draft(), &op, NULL);
 			if (unit_random(4) == 0)
@@ -886,7 +846,7 @@ make_rich_state(void)
 	add_user("u");
 	for (int i = 0; i < 9; i++)
 	{
-		char		name[16];
+		char name[16];
 
 		snprintf(name, sizeof(name), "role%d", i);
 		add_role(name);
@@ -899,19 +859,19 @@ make_rich_state(void)
 	give_perm("role1", (PermType) 300, B("q"), OPEN_END);
 }
 
-typedef bool (*LoadFn) (StoreVersion *draft, Bytes name, Bytes record);
+typedef bool (*LoadFn)(StoreVersion *draft, Bytes name, Bytes record);
 
 /* neither a cut nor a changed nor a longer record is taken */
 static void
 check_damage(LoadFn load, Bytes name, Bytes record)
 {
-	uint8_t    *copy = xmalloc(record.len + 1);
+	uint8_t *copy = xmalloc(record.len + 1);
 	StoreVersion *draft = store_draft();
 
 	for (size_t len = 0; len < record.len; len++)
 	{
 		/* its own block, so that reading on is seen by ASan */
-		uint8_t    *cut = xmalloc(len + 1);
+		uint8_t *cut = xmalloc(len + 1);
 
 		memcpy(cut, record.data, len);
 		assert_false(load(draft, name, bytes_make(cut, len)));
@@ -931,8 +891,7 @@ check_damage(LoadFn load, Bytes name, Bytes record)
 	}
 	assert_false(load(draft, B("other"), record));
 	assert_false(load(draft, BYTES_EMPTY, record));
-	assert_false(load(draft, bytes_make(long_name, sizeof(long_name)),
-					  record));
+	assert_false(load(draft, bytes_make(long_name, sizeof(long_name)), record));
 	assert_true(load(draft, name, record));
 	/* a second one of the same name */
 	assert_false(load(draft, name, record));
@@ -942,8 +901,8 @@ check_damage(LoadFn load, Bytes name, Bytes record)
 static void
 test_damaged_records_are_refused(void **state)
 {
-	Buf			user;
-	Buf			role;
+	Buf user;
+	Buf role;
 
 	buf_init(&user, NULL);
 	buf_init(&role, NULL);
@@ -982,9 +941,9 @@ slow_crc32c(uint32_t crc, const uint8_t *data, size_t len)
 static bool
 load_sealed(LoadFn load, Bytes name, Buf *record)
 {
-	uint8_t		len[2] = {(uint8_t) name.len, (uint8_t) (name.len >> 8)};
-	uint32_t	crc = slow_crc32c(UINT32_MAX, len, sizeof(len));
-	bool		taken;
+	uint8_t len[2] = {(uint8_t) name.len, (uint8_t) (name.len >> 8)};
+	uint32_t crc = slow_crc32c(UINT32_MAX, len, sizeof(len));
+	bool taken;
 
 	crc = slow_crc32c(crc, name.data, name.len);
 	buf_put_u32(record, ~slow_crc32c(crc, record->data, record->len));
@@ -996,7 +955,7 @@ load_sealed(LoadFn load, Bytes name, Buf *record)
 static Buf
 user_head(uint8_t version, uint8_t flags, uint64_t cred_rev, Bytes phc)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, NULL);
 	buf_put_u8(&buf, version);
@@ -1009,7 +968,7 @@ user_head(uint8_t version, uint8_t flags, uint64_t cred_rev, Bytes phc)
 static Buf
 user_record(uint64_t nroles, const char *const *roles, uint32_t n)
 {
-	Buf			buf = user_head(1, 0, 2, B("$phc"));
+	Buf buf = user_head(1, 0, 2, B("$phc"));
 
 	buf_put_varint(&buf, nroles);
 	for (uint32_t i = 0; i < n; i++)
@@ -1024,8 +983,8 @@ test_invalid_user_records_are_refused(void **state)
 	static const char *const unsorted[] = {"b", "a"};
 	static const char *const twice[] = {"a", "a"};
 	static const char *const unnamed[] = {"", "a"};
-	Bytes		name = B("u");
-	Buf			buf;
+	Bytes name = B("u");
+	Buf buf;
 
 	unit_store_open();
 	/* the maker itself makes good ones */
@@ -1045,22 +1004,22 @@ test_invalid_user_records_are_refused(void **state)
 	buf = user_record(UINT64_MAX, sorted, 2);
 	assert_false(load_sealed(user_load, name, &buf));
 
-	buf = user_head(2, 0, 2, B("$phc"));	/* version */
+	buf = user_head(2, 0, 2, B("$phc")); /* version */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 2, 2, B("$phc"));	/* a flag without meaning */
+	buf = user_head(1, 2, 2, B("$phc")); /* a flag without meaning */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 1, 2, B("$phc"));	/* no password, yet a hash */
+	buf = user_head(1, 1, 2, B("$phc")); /* no password, yet a hash */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 0, 0, B("$phc"));	/* never set */
+	buf = user_head(1, 0, 0, B("$phc")); /* never set */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
 	buf = user_head(1, 0, 2, bytes_make(long_phc, sizeof(long_phc)));
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 0, 2, B("$phc"));	/* 0 in two bytes */
+	buf = user_head(1, 0, 2, B("$phc")); /* 0 in two bytes */
 	buf_put_u8(&buf, 0x80);
 	buf_put_u8(&buf, 0x00);
 	assert_false(load_sealed(user_load, name, &buf));
@@ -1070,15 +1029,15 @@ test_invalid_user_records_are_refused(void **state)
 
 typedef struct PermField
 {
-	uint64_t	type;
-	Bytes		key;
-	Bytes		end;
+	uint64_t type;
+	Bytes key;
+	Bytes end;
 } PermField;
 
 static bool
 load_perms(Bytes name, uint64_t count, const PermField *perms, uint32_t n)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, NULL);
 	buf_put_u8(&buf, 1);
@@ -1102,7 +1061,7 @@ test_invalid_role_records_are_refused(void **state)
 	const PermField everything[] = {{2, B(""), B("\0")}};
 	const PermField inverted[] = {{0, B("b"), B("a")}};
 	const PermField wide_type[] = {{UINT64_C(1) << 32, B("a"), B("b")}};
-	Bytes		name = B("r");
+	Bytes name = B("r");
 
 	unit_store_open();
 	assert_true(load_perms(B("good"), 2, good, 2));
@@ -1139,7 +1098,7 @@ main(void)
 		cmocka_unit_test(test_invalid_user_records_are_refused),
 		cmocka_unit_test(test_invalid_role_records_are_refused),
 	};
-	int			failed = cmocka_run_group_tests(tests, NULL, NULL);
+	int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
 	if (heard.mcx != NULL)
 		mcx_destroy(heard.mcx);

@@ -1,6 +1,7 @@
 /*
  * t_hashcipher.c
- *	  Password hashes in store memory are encrypted, and lists of them are decrypted.
+ *    Password hashes in store memory are encrypted, and lists of them are
+ *    decrypted.
  */
 #include "server.h"
 
@@ -43,9 +44,9 @@ teardown(void **state)
 static const UserEntry *
 make_user(const char *name, const char *phc)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_ADD,
-		.user = {.name = bytes_from_cstr(name),.phc = bytes_from_cstr(phc)},
+		.user = {.name = bytes_from_cstr(name), .phc = bytes_from_cstr(phc)},
 	};
 
 	assert_int_equal(auth_apply(store_draft(), &op, NULL), ERR_NONE);
@@ -57,14 +58,15 @@ store_has_no_plain_hash(void **state)
 {
 	const UserEntry *alice = make_user("alice", PHC);
 	const UserEntry *bob = make_user("bob", PHC);
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	/* algorithm and cost are for people; salt and hash are for nobody */
 	assert_string_equal(alice->phc_scheme, "$argon2id$v=19$m=64,t=1,p=1");
 	assert_null(memmem(alice, alice->size, "c2Fs", 4));
 	assert_null(memmem(alice, alice->size, "aGFz", 4));
 	/* two users with the same hash do not look the same */
-	assert_false(bytes_equal(user_encrypted_phc(alice), user_encrypted_phc(bob)));
+	assert_false(
+		bytes_equal(user_encrypted_phc(alice), user_encrypted_phc(bob)));
 	assert_true(bytes_equal(user_phc(alice, phc), B(PHC)));
 	assert_true(bytes_equal(user_phc(bob, phc), B(PHC)));
 }
@@ -72,22 +74,28 @@ store_has_no_plain_hash(void **state)
 static void
 scheme_of_other_hashes(void **state)
 {
-	assert_string_equal(make_user("etcd", "$2a$10$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWy")->phc_scheme, "$2a$10");
+	assert_string_equal(
+		make_user(
+			"etcd",
+			"$2a$10$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWy")
+			->phc_scheme,
+		"$2a$10");
 	assert_string_equal(make_user("none", "")->phc_scheme, "");
 	assert_string_equal(make_user("odd", "x")->phc_scheme, "");
-	assert_string_equal(make_user("pair", PHC "\n99 " PHC)->phc_scheme, "$argon2id$v=19$m=64,t=1,p=1");
+	assert_string_equal(make_user("pair", PHC "\n99 " PHC)->phc_scheme,
+						"$argon2id$v=19$m=64,t=1,p=1");
 }
 
 static void
 hash_survives_a_change_of_roles(void **state)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_GRANT_ROLE,
-		.grant = {.user = B("alice"),.role = B("root")},
+		.grant = {.user = B("alice"), .role = B("root")},
 	};
-	uint64_t	nonce = make_user("alice", PHC)->phc_nonce;
+	uint64_t nonce = make_user("alice", PHC)->phc_nonce;
 	const UserEntry *alice;
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	assert_int_equal(auth_apply(store_draft(), &op, NULL), ERR_NONE);
 	alice = auth_user(store_draft(), B("alice"));
@@ -104,9 +112,9 @@ list_add(Buf *list, const UserEntry *user)
 static void
 lists_are_decrypted(void **state)
 {
-	Buf			list;
-	Buf			plain;
-	Buf			want;
+	Buf list;
+	Buf plain;
+	Buf want;
 	static const uint8_t too_long[AUTH_MAX_PHC_BYTES + 1];
 
 	buf_init(&list, NULL);
@@ -123,8 +131,8 @@ lists_are_decrypted(void **state)
 
 	/* what a backend may send that was taken over */
 	for (size_t cut = 1; cut < 10; cut++)
-		assert_false(hashcipher_list_decrypt(bytes_make(list.data, list.len - cut),
-											 &plain));
+		assert_false(hashcipher_list_decrypt(
+			bytes_make(list.data, list.len - cut), &plain));
 	list.len = 0;
 	buf_put_u64(&list, 0);
 	buf_put_bytes(&list, bytes_make(too_long, sizeof(too_long)));

@@ -1,6 +1,6 @@
 /*
  * t_intervaltree.c
- *	  The interval trees against a plain list of grants.
+ *    The interval trees against a plain list of grants.
  *
  * The model keeps (key, range_end) pairs and answers as the rules of
  * doc/reference/etcd-auth.md 5 are written down: sort what overlaps the request
@@ -24,21 +24,21 @@
 
 typedef struct Str
 {
-	size_t		len;
-	uint8_t		bytes[KEY_MAX + 1];
-	bool		is_infinite;
+	size_t len;
+	uint8_t bytes[KEY_MAX + 1];
+	bool is_infinite;
 } Str;
 
 typedef struct Grant
 {
-	Str			key;
-	Str			range_end;
+	Str key;
+	Str range_end;
 } Grant;
 
 typedef struct Model
 {
-	uint32_t	n;
-	Grant		grants[MODEL_MAX];
+	uint32_t n;
+	Grant grants[MODEL_MAX];
 } Model;
 
 /* ---- strings ---- */
@@ -66,7 +66,7 @@ static Str
 random_str(uint32_t min_len)
 {
 	static const uint8_t letters[] = {0x00, 0x01, 'a', 'b', 'c', 0xff};
-	Str			s = {.len = min_len + unit_random(KEY_MAX - min_len + 1)};
+	Str s = {.len = min_len + unit_random(KEY_MAX - min_len + 1)};
 
 	for (size_t i = 0; i < s.len; i++)
 		s.bytes[i] = letters[unit_random(sizeof(letters))];
@@ -83,7 +83,7 @@ grant_range(const Grant *g)
 static Str
 pair_end(const Grant *g)
 {
-	Str			end = g->range_end;
+	Str end = g->range_end;
 
 	if (end.len == 0)
 	{
@@ -98,7 +98,7 @@ pair_end(const Grant *g)
 static Grant
 random_pair(void)
 {
-	Grant		g = {.key = random_str(1)};
+	Grant g = {.key = random_str(1)};
 
 	switch (unit_random(8))
 	{
@@ -125,8 +125,8 @@ random_grant(void)
 {
 	for (;;)
 	{
-		Grant		g = random_pair();
-		Str			end = pair_end(&g);
+		Grant g = random_pair();
+		Str end = pair_end(&g);
 
 		if (str_compare(&g.key, &end) < 0)
 			return g;
@@ -157,10 +157,10 @@ compare_begins(const void *a, const void *b)
 static bool
 model_covers(const Model *models, uint32_t n, const Grant *request)
 {
-	Grant		over[NTREES * MODEL_MAX];
-	uint32_t	nover = 0;
-	Str			end = pair_end(request);
-	Str			reached;
+	Grant over[NTREES * MODEL_MAX];
+	uint32_t nover = 0;
+	Str end = pair_end(request);
+	Str reached;
 
 	/* no keys: only its begin counts */
 	if (str_compare(&request->key, &end) >= 0)
@@ -170,7 +170,7 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 		for (uint32_t i = 0; i < models[t].n; i++)
 		{
 			const Grant *g = &models[t].grants[i];
-			Str			g_end = pair_end(g);
+			Str g_end = pair_end(g);
 
 			/* neither left of the request nor right of it */
 			if (str_compare(&g->key, &end) >= 0 ||
@@ -183,7 +183,7 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 	if (nover == 0)
 		return false;
 	if (request->range_end.len == 0)
-		return true;			/* a point: any that overlaps it */
+		return true; /* a point: any that overlaps it */
 
 	qsort(over, nover, sizeof(over[0]), compare_begins);
 	if (str_compare(&over[0].key, &request->key) > 0)
@@ -191,7 +191,7 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 	reached = pair_end(&over[0]);
 	for (uint32_t i = 1; i < nover; i++)
 	{
-		Str			g_end = pair_end(&over[i]);
+		Str g_end = pair_end(&over[i]);
 
 		if (str_compare(&over[i].key, &reached) > 0)
 			return false;
@@ -202,18 +202,19 @@ model_covers(const Model *models, uint32_t n, const Grant *request)
 }
 
 static void
-check_reach(const IntervalTree *tree, const Model *m, const Str *at, bool plus_zero)
+check_reach(const IntervalTree *tree, const Model *m, const Str *at,
+			bool plus_zero)
 {
-	IntervalReach	reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
-	Str			point = *at;
-	Str			best = {0};
-	bool		found = false;
+	IntervalReach reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
+	Str point = *at;
+	Str best = {0};
+	bool found = false;
 
 	if (plus_zero)
 		point.bytes[point.len++] = 0x00;
 	for (uint32_t i = 0; i < m->n; i++)
 	{
-		Str			end = pair_end(&m->grants[i]);
+		Str end = pair_end(&m->grants[i]);
 
 		if (str_compare(&m->grants[i].key, &point) > 0)
 			continue;
@@ -227,8 +228,8 @@ check_reach(const IntervalTree *tree, const Model *m, const Str *at, bool plus_z
 		assert_int_equal(reach.kind, REACH_OPEN);
 	else
 	{
-		uint8_t		end[KEY_MAX + 1];
-		size_t		len = reach.end.len;
+		uint8_t end[KEY_MAX + 1];
+		size_t len = reach.end.len;
 
 		assert_int_equal(reach.kind, REACH_END);
 		memcpy(end, reach.end.data, len);
@@ -254,10 +255,10 @@ check_responses(const IntervalTree *trees, const Model *models, int nquestions)
 	}
 	for (int q = 0; q < nquestions; q++)
 	{
-		Grant		request = random_pair();
-		KeyRange	range = grant_range(&request);
-		uint32_t	n = unit_random(NTREES + 1);
-		Str			at = random_str(0);
+		Grant request = random_pair();
+		KeyRange range = grant_range(&request);
+		uint32_t n = unit_random(NTREES + 1);
+		Str at = random_str(0);
 
 		assert_int_equal(intervaltree_union_covers(pointers, n, &range),
 						 model_covers(models, n, &request));
@@ -268,9 +269,9 @@ check_responses(const IntervalTree *trees, const Model *models, int nquestions)
 static void
 change(IntervalTree *tree, Model *m, uint32_t wanted)
 {
-	Grant		g = random_grant();
-	KeyRange	range;
-	int			i;
+	Grant g = random_grant();
+	KeyRange range;
+	int i;
 
 	/* grow to the wanted size, then replace at random */
 	if (m->n > 0 && unit_random(wanted) < m->n)
@@ -297,14 +298,14 @@ static void
 test_against_model(void **state)
 {
 	const char *env = getenv("T_PERMTREE_SEED");
-	uint64_t	seed = env != NULL ? strtoull(env, NULL, 10) : 1;
+	uint64_t seed = env != NULL ? strtoull(env, NULL, 10) : 1;
 
 	for (uint64_t round = 0; round < 12; round++)
 	{
-		IntervalTree	trees[NTREES] = {{0}};
-		Model		models[NTREES] = {{0}};
-		uint32_t	wanted;
-		size_t		used;
+		IntervalTree trees[NTREES] = {{0}};
+		Model models[NTREES] = {{0}};
+		uint32_t wanted;
+		size_t used;
 
 		unit_seed(seed + round);
 		wanted = 4 + unit_random(MODEL_MAX);
@@ -336,8 +337,8 @@ test_against_model(void **state)
 static void
 test_old_versions_stay(void **state)
 {
-	IntervalTree	trees[NTREES] = {{0}};
-	Model		models[NTREES] = {{0}};
+	IntervalTree trees[NTREES] = {{0}};
+	Model models[NTREES] = {{0}};
 
 	unit_seed(77);
 	unit_store_open();
@@ -348,8 +349,8 @@ test_old_versions_stay(void **state)
 	}
 	for (int round = 0; round < 20; round++)
 	{
-		IntervalTree	old_trees[NTREES];
-		Model		old_models[NTREES];
+		IntervalTree old_trees[NTREES];
+		Model old_models[NTREES];
 
 		store_publish();
 		store_pin();
@@ -377,10 +378,11 @@ compare_pairs(const void *a, const void *b)
 {
 	const Grant *x = a;
 	const Grant *y = b;
-	int			c = str_compare(&x->key, &y->key);
+	int c = str_compare(&x->key, &y->key);
 
-	return c != 0 ? c : bytes_compare(str_bytes(&x->range_end),
-									  str_bytes(&y->range_end));
+	return c != 0 ? c :
+					bytes_compare(str_bytes(&x->range_end),
+								  str_bytes(&y->range_end));
 }
 
 static void
@@ -390,18 +392,18 @@ test_build(void **state)
 	unit_store_open();
 	for (int round = 0; round < 60; round++)
 	{
-		IntervalTree	trees[NTREES] = {{0}};
-		Model		models[NTREES] = {{0}};
-		KeyRange	ranges[MODEL_MAX];
+		IntervalTree trees[NTREES] = {{0}};
+		Model models[NTREES] = {{0}};
+		KeyRange ranges[MODEL_MAX];
 
 		for (int t = 0; t < NTREES; t++)
 		{
-			Model	   *m = &models[t];
-			uint32_t	wanted = unit_random(MODEL_MAX);
+			Model *m = &models[t];
+			uint32_t wanted = unit_random(MODEL_MAX);
 
 			while (m->n < wanted)
 			{
-				Grant		g = random_grant();
+				Grant g = random_grant();
 
 				if (model_find(m, &g) < 0)
 					m->grants[m->n++] = g;
@@ -428,7 +430,7 @@ static bool
 covers(const IntervalTree *a, const IntervalTree *b, Bytes key, Bytes range_end)
 {
 	const IntervalTree *trees[] = {a, b};
-	KeyRange	range = keyrange_make(key, range_end);
+	KeyRange range = keyrange_make(key, range_end);
 
 	return intervaltree_union_covers(trees, b == NULL ? 1 : 2, &range);
 }
@@ -436,7 +438,7 @@ covers(const IntervalTree *a, const IntervalTree *b, Bytes key, Bytes range_end)
 static void
 grant(IntervalTree *tree, Bytes key, Bytes range_end)
 {
-	KeyRange	range = keyrange_make(key, range_end);
+	KeyRange range = keyrange_make(key, range_end);
 
 	intervaltree_insert(tree, &range);
 }
@@ -444,23 +446,24 @@ grant(IntervalTree *tree, Bytes key, Bytes range_end)
 static void
 test_no_grants(void **state)
 {
-	IntervalTree	none = {0};
-	KeyRange	all = keyrange_make(B("\0"), OPEN_END);
+	IntervalTree none = {0};
+	KeyRange all = keyrange_make(B("\0"), OPEN_END);
 
 	unit_store_open();
 	assert_false(covers(&none, NULL, B("a"), BYTES_EMPTY));
 	assert_false(covers(&none, NULL, B("a"), B("b")));
 	assert_false(covers(&none, NULL, B("b"), B("a")));
 	assert_false(intervaltree_union_covers(NULL, 0, &all));
-	assert_int_equal(intervaltree_reach(&none, B("a"), false).kind, REACH_NOTHING);
+	assert_int_equal(intervaltree_reach(&none, B("a"), false).kind,
+					 REACH_NOTHING);
 	unit_store_close();
 }
 
 static void
 test_touching_grants_of_two_roles_add_up(void **state)
 {
-	IntervalTree	one = {0};
-	IntervalTree	two = {0};
+	IntervalTree one = {0};
+	IntervalTree two = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("c"));
@@ -476,7 +479,7 @@ test_touching_grants_of_two_roles_add_up(void **state)
 static void
 test_a_gap_of_one_key_is_a_gap(void **state)
 {
-	IntervalTree	one = {0};
+	IntervalTree one = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("c"));
@@ -490,8 +493,8 @@ test_a_gap_of_one_key_is_a_gap(void **state)
 static void
 test_open_end_needs_an_open_tail(void **state)
 {
-	IntervalTree	one = {0};
-	IntervalTree	two = {0};
+	IntervalTree one = {0};
+	IntervalTree two = {0};
 
 	unit_store_open();
 	grant(&one, B("a"), B("\xff\xff\xff"));
@@ -507,7 +510,7 @@ test_open_end_needs_an_open_tail(void **state)
 static void
 test_of_inverted_requests_the_begin_counts(void **state)
 {
-	IntervalTree	one = {0};
+	IntervalTree one = {0};
 
 	unit_store_open();
 	grant(&one, B("b"), B("d"));

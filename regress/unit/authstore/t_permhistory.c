@@ -1,6 +1,6 @@
 /*
  * t_permhistory.c
- *	  The history of permissions against a watch that sees every state.
+ *    The history of permissions against a watch that sees every state.
  */
 #include "unit_auth.h"
 
@@ -8,15 +8,18 @@
 #include "authstore/permhistory.h"
 #include "authz/authorize.h"
 
-static const Identity alice = {.kind = IDENTITY_CN,.user = {(const uint8_t *) "alice", 5}};
-static const KeyRange watched = {KEYRANGE_SPAN, {(const uint8_t *) "b", 1}, {(const uint8_t *) "d", 1}};
+static const Identity alice = {.kind = IDENTITY_CN,
+							   .user = {(const uint8_t *) "alice", 5}};
+static const KeyRange watched = {
+	KEYRANGE_SPAN, {(const uint8_t *) "b", 1}, {(const uint8_t *) "d", 1}};
 
 static bool
 is_readable(void)
 {
-	AccessOp	read = {.need = NEED_READ,.range = watched};
+	AccessOp read = {.need = NEED_READ, .range = watched};
 
-	return authorize(store_draft(), &alice, &(AccessList) {.ops = &read,.n = 1}) == ERR_NONE;
+	return authorize(store_draft(), &alice,
+					 &(AccessList) {.ops = &read, .n = 1}) == ERR_NONE;
 }
 
 static bool
@@ -25,52 +28,58 @@ was_readable(uint64_t since)
 	return authorize_read_since(store_draft(), since, &alice, &watched);
 }
 
-/* Grants are frequent enough that the range is readable for much of the time. */
+/*
+ * Grants are frequent enough that the range is readable for much of the time.
+ */
 static LogOp
 random_op(void)
 {
 	static const char *const roles[] = {"r", "s", "t"};
 	static const char keys[] = "abcdef";
-	Bytes		user = bytes_from_cstr(unit_random(4) ? "alice" : "bob");
-	Bytes		role = bytes_from_cstr(roles[unit_random(lengthof(roles))]);
-	uint32_t	begin = unit_random(4);
-	Bytes		key = bytes_make(keys + begin, 1);
-	Bytes		end = bytes_make(keys + begin + 1 + unit_random(2), 1);
-	uint32_t	n = unit_random(100);
+	Bytes user = bytes_from_cstr(unit_random(4) ? "alice" : "bob");
+	Bytes role = bytes_from_cstr(roles[unit_random(lengthof(roles))]);
+	uint32_t begin = unit_random(4);
+	Bytes key = bytes_make(keys + begin, 1);
+	Bytes end = bytes_make(keys + begin + 1 + unit_random(2), 1);
+	uint32_t n = unit_random(100);
 
 	if (n < 25)
-		return op_grant(LOGOP_USER_GRANT_ROLE, user, n == 0 ? B(AUTH_ROOT_ROLE) : role);
+		return op_grant(LOGOP_USER_GRANT_ROLE, user,
+						n == 0 ? B(AUTH_ROOT_ROLE) : role);
 	if (n < 40)
-		return op_grant(LOGOP_USER_REVOKE_ROLE, user, n < 28 ? B(AUTH_ROOT_ROLE) : role);
+		return op_grant(LOGOP_USER_REVOKE_ROLE, user,
+						n < 28 ? B(AUTH_ROOT_ROLE) : role);
 	if (n < 75)
-		return op_perm(n < 60 ? LOGOP_ROLE_GRANT_PERMISSION : LOGOP_ROLE_REVOKE_PERMISSION,
+		return op_perm(n < 60 ? LOGOP_ROLE_GRANT_PERMISSION :
+								LOGOP_ROLE_REVOKE_PERMISSION,
 					   role, unit_random(3), key, end);
 	if (n < 83)
 		return op_role(n == 75 ? LOGOP_ROLE_DELETE : LOGOP_ROLE_ADD, role);
 	if (n < 93)
-		return op_user(n == 83 ? LOGOP_USER_DELETE : LOGOP_USER_ADD, user, BYTES_EMPTY, true);
+		return op_user(n == 83 ? LOGOP_USER_DELETE : LOGOP_USER_ADD, user,
+					   BYTES_EMPTY, true);
 	return op_plain(n == 93 ? LOGOP_AUTH_DISABLE : LOGOP_AUTH_ENABLE);
 }
 
 static void
 test_no_gap_is_missed(void **state)
 {
-	unsigned	ngaps = 0;
-	unsigned	nunbroken = 0;
-	unsigned	nneedless = 0;
+	unsigned ngaps = 0;
+	unsigned nunbroken = 0;
+	unsigned nneedless = 0;
 
 	unit_seed(1);
 	unit_store_open();
 	enable_auth();
 	for (int round = 0; round < 20000; round++)
 	{
-		uint64_t	since = store_draft()->nperm_changes;
-		bool		has_watch = is_readable();
-		bool		has_gap = false;
+		uint64_t since = store_draft()->nperm_changes;
+		bool has_watch = is_readable();
+		bool has_gap = false;
 
 		for (uint32_t n = 1 + unit_random(8); n > 0; n--)
 		{
-			LogOp		op = random_op();
+			LogOp op = random_op();
 
 			(void) auth_apply(store_draft(), &op, NULL);
 			has_gap |= !is_readable();
@@ -92,7 +101,7 @@ test_no_gap_is_missed(void **state)
 static void
 test_history_is_bounded(void **state)
 {
-	uint64_t	since;
+	uint64_t since;
 
 	unit_store_open();
 	enable_auth();

@@ -1,6 +1,6 @@
 /*
  * t_simpletoken.c
- *	  Logins in the store: limits, uses, expiry, revocation, and their rows.
+ *    Logins in the store: limits, uses, expiry, revocation, and their rows.
  */
 #include "server.h"
 
@@ -41,7 +41,8 @@ next_entry(void)
 {
 	static SimpleTokenChange change;
 
-	change = (SimpleTokenChange) {store_draft(), ++store_draft()->applied_index, now_ms, on_row, NULL};
+	change = (SimpleTokenChange) {store_draft(), ++store_draft()->applied_index,
+								  now_ms, on_row, NULL};
 	return &change;
 }
 
@@ -50,7 +51,7 @@ static uint64_t
 add(const char *user, Bytes roles)
 {
 	const SimpleTokenChange *change = next_entry();
-	LogOp		op = {
+	LogOp op = {
 		.authenticate.user = bytes_from_cstr(user),
 		.authenticate.is_stored = roles.len == 0,
 		.authenticate.roles = roles,
@@ -71,9 +72,10 @@ log_in(const char *user)
 }
 
 static void
-report(void (*apply) (const SimpleTokenChange *, Bytes), uint64_t index, int64_t age_ms)
+report(void (*apply)(const SimpleTokenChange *, Bytes), uint64_t index,
+	   int64_t age_ms)
 {
-	Buf			uses;
+	Buf uses;
 
 	buf_init(&uses, NULL);
 	login_uses_add(&uses, UINT32_MAX, 1);
@@ -85,7 +87,7 @@ report(void (*apply) (const SimpleTokenChange *, Bytes), uint64_t index, int64_t
 static bool
 revoke_login(uint64_t index)
 {
-	uint8_t		hash[TOKEN_HASH_BYTES] = {0};
+	uint8_t hash[TOKEN_HASH_BYTES] = {0};
 
 	memcpy(hash, &index, sizeof(index));
 	return simpletoken_revoke(next_entry(), hash);
@@ -100,12 +102,14 @@ exists(uint64_t index)
 static void
 test_least_recently_used_gives_way(void **state)
 {
-	uint64_t	other = log_in("al");
-	uint64_t	used = log_in("alice");
-	uint64_t	idle = log_in("alice");
+	uint64_t other = log_in("al");
+	uint64_t used = log_in("alice");
+	uint64_t idle = log_in("alice");
 
 	report(simpletoken_note_uses, used, 5);
-	assert_int_equal(simpletoken_count_newer(store_draft(), simpletoken_find(store_draft(), idle)), 1);
+	assert_int_equal(simpletoken_count_newer(
+						 store_draft(), simpletoken_find(store_draft(), idle)),
+					 1);
 	max_per_user = 2;
 	log_in("alice");
 	assert_true(exists(other) && exists(used) && !exists(idle));
@@ -120,11 +124,12 @@ test_least_recently_used_gives_way(void **state)
 static void
 test_use_and_expiry_in_any_order(void **state)
 {
-	uint64_t	index = log_in("alice");
+	uint64_t index = log_in("alice");
 
 	report(simpletoken_note_uses, index, 700);
 	report(simpletoken_note_uses, index, 600);
-	assert_int_equal(simpletoken_find(store_draft(), index)->born_ms, now_ms - 700);
+	assert_int_equal(simpletoken_find(store_draft(), index)->born_ms,
+					 now_ms - 700);
 	report(simpletoken_expire, index, 600);
 	assert_true(exists(index));
 	report(simpletoken_expire, index, 700);
@@ -136,9 +141,9 @@ test_use_and_expiry_in_any_order(void **state)
 static void
 test_void(void **state)
 {
-	uint64_t	stored = log_in("alice");
-	uint64_t	granted = add("alice", B("\1\0\0\0r"));
-	uint64_t	other = log_in("alice2");
+	uint64_t stored = log_in("alice");
+	uint64_t granted = add("alice", B("\1\0\0\0r"));
+	uint64_t other = log_in("alice2");
 
 	simpletoken_invalidate_all(next_entry(), B("alice"));
 	assert_true(!exists(stored) && exists(granted) && exists(other));
@@ -150,8 +155,8 @@ test_void(void **state)
 static void
 test_no_revocation_is_forgotten(void **state)
 {
-	uint64_t	alive = log_in("alice");
-	uint64_t	first = log_in("alice");
+	uint64_t alive = log_in("alice");
+	uint64_t first = log_in("alice");
 
 	assert_true(revoke_login(first));
 	assert_false(revoke_login(first));
@@ -161,7 +166,8 @@ test_no_revocation_is_forgotten(void **state)
 		assert_true(simpletoken_is_revoked(store_draft(), first));
 		assert_false(simpletoken_is_revoked(store_draft(), alive));
 	}
-	assert_int_equal(store_draft()->logins.revoked.nitems, SIMPLETOKEN_MAX_REVOKED);
+	assert_int_equal(store_draft()->logins.revoked.nitems,
+					 SIMPLETOKEN_MAX_REVOKED);
 	assert_true(revoke_login(alive));
 	assert_true(simpletoken_is_revoked(store_draft(), alive));
 }
@@ -170,13 +176,13 @@ static void
 test_rows_give_the_same_state(void **state)
 {
 	StoreVersion copy = {.applied_index = 100};
-	SimpleTokenWalk	walk = {0};
-	SimpleTokenWalk	again = {0};
-	Buf			record = {0};
-	Buf			same = {0};
-	Bytes		key;
-	uint64_t	granted;
-	int			n = 0;
+	SimpleTokenWalk walk = {0};
+	SimpleTokenWalk again = {0};
+	Buf record = {0};
+	Buf same = {0};
+	Bytes key;
+	uint64_t granted;
+	int n = 0;
 
 	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
 	granted = add("eve", B("\1\0\0\0r"));
@@ -187,9 +193,11 @@ test_rows_give_the_same_state(void **state)
 	{
 		for (size_t i = 0; i < record.len; i++)
 		{
-			assert_non_null(simpletoken_load(&copy, key, bytes_make(record.data, i), 0));
+			assert_non_null(
+				simpletoken_load(&copy, key, bytes_make(record.data, i), 0));
 			record.data[i] ^= 1;
-			assert_non_null(simpletoken_load(&copy, key, buf_bytes(&record), 0));
+			assert_non_null(
+				simpletoken_load(&copy, key, buf_bytes(&record), 0));
 			record.data[i] ^= 1;
 		}
 		assert_null(simpletoken_load(&copy, key, buf_bytes(&record), 0));
@@ -198,8 +206,10 @@ test_rows_give_the_same_state(void **state)
 		record.len = same.len = 0;
 	}
 	assert_int_equal(n, 4);
-	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.user, B("eve")));
-	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.roles, B("\1\0\0\0r")));
+	assert_true(
+		bytes_equal(simpletoken_find(&copy, granted)->owner.user, B("eve")));
+	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.roles,
+							B("\1\0\0\0r")));
 	assert_int_equal(copy.logins.invalid_up_to, 1);
 	buf_free(&record);
 	buf_free(&same);

@@ -1,12 +1,14 @@
 /*
  * permission_model.h
- *	  Who may do what, decided a second time and as simply as possible, to compare authorize() with.
+ *    Who may do what, decided a second time and as simply as possible, to
+ *    compare authorize() with.
  *
- * Written from doc/reference/etcd-auth.md and the comments of authorize.h, without a look at
- * src/backend/authz.  Users, roles and leases are small arrays.  Each check
- * goes through all of them.
+ * Written from doc/reference/etcd-auth.md and the comments of authorize.h,
+ * without a look at src/backend/authz.  Users, roles and leases are small
+ * arrays.  Each check goes through all of them.
  *
- * A key of up to 7 bytes is a number that sorts like the key.  So a range is two numbers.
+ * A key of up to 7 bytes is a number that sorts like the key.  So a range is
+ * two numbers.
  */
 #ifndef PERMISSION_MODEL_H
 #define PERMISSION_MODEL_H
@@ -16,9 +18,9 @@
 #include "common/policy.h"
 #include "unit_auth.h"
 
-#define MODEL_USERS 4			/* the first is root */
-#define MODEL_ROLES 6			/* the first is root, the last COMPACT_ROLE */
-#define MODEL_PERMS 10			/* of one role */
+#define MODEL_USERS 4  /* the first is root */
+#define MODEL_ROLES 6  /* the first is root, the last COMPACT_ROLE */
+#define MODEL_PERMS 10 /* of one role */
 #define MODEL_LEASES 3
 #define MODEL_LEASE_KEYS 4
 #define MODEL_LIMITS 3
@@ -28,61 +30,63 @@
 
 typedef struct ModelUser
 {
-	bool		exists;
-	uint32_t	credentials;	/* grows when the user is added or gets a password */
-	uint32_t	roles;			/* a bit for each */
+	bool exists;
+	uint32_t credentials; /* grows when the user is added or gets a password */
+	uint32_t roles;		  /* a bit for each */
 } ModelUser;
 
 typedef struct ModelPerm
 {
-	uint32_t	type;			/* PermType, or unknown */
-	KeyRange	range;
+	uint32_t type; /* PermType, or unknown */
+	KeyRange range;
 } ModelPerm;
 
 typedef struct ModelRole
 {
-	bool		exists;
-	uint32_t	nperms;
-	ModelPerm	perms[MODEL_PERMS];
+	bool exists;
+	uint32_t nperms;
+	ModelPerm perms[MODEL_PERMS];
 } ModelRole;
 
 typedef struct ModelLease
 {
-	uint32_t	nkeys;
-	Bytes		keys[MODEL_LEASE_KEYS];
+	uint32_t nkeys;
+	Bytes keys[MODEL_LEASE_KEYS];
 } ModelLease;
 
 typedef struct Model
 {
-	bool		auth_is_on;
-	ModelUser	users[MODEL_USERS];
-	ModelRole	roles[MODEL_ROLES];
-	ModelLease	leases[MODEL_LEASES];	/* ids 1, 2, ... */
+	bool auth_is_on;
+	ModelUser users[MODEL_USERS];
+	ModelRole roles[MODEL_ROLES];
+	ModelLease leases[MODEL_LEASES]; /* ids 1, 2, ... */
 } Model;
 
 typedef struct Client
 {
 	IdentityKind kind;
-	int			user;			/* -1: the name is empty */
-	uint32_t	credentials;	/* TOKEN: those of the login */
-	uint32_t	roles;			/* GRANT */
-	bool		limits_replace_roles;
-	uint32_t	nlimits;
-	PolicyItem	limits[MODEL_LIMITS];
+	int user;			  /* -1: the name is empty */
+	uint32_t credentials; /* TOKEN: those of the login */
+	uint32_t roles;		  /* GRANT */
+	bool limits_replace_roles;
+	uint32_t nlimits;
+	PolicyItem limits[MODEL_LIMITS];
 } Client;
 
 typedef struct Request
 {
 	enum
 	{
-		ASK_KV, ASK_LOG, ASK_NEED
-	}			form;
-	KvOp		kv;				/* KV; also as an entry of the log */
-	LogOpKind	kind;			/* LOG: all but those of keys */
-	AccessNeed	need;			/* NEED: what has no entry in the log */
-	KeyRange	range;			/* NEED_READ */
-	int64_t		lease;
-	int			subject;		/* the user or role that it is about */
+		ASK_KV,
+		ASK_LOG,
+		ASK_NEED
+	} form;
+	KvOp kv;		 /* KV; also as an entry of the log */
+	LogOpKind kind;	 /* LOG: all but those of keys */
+	AccessNeed need; /* NEED: what has no entry in the log */
+	KeyRange range;	 /* NEED_READ */
+	int64_t lease;
+	int subject; /* the user or role that it is about */
 } Request;
 
 /* ---- ranges ---- */
@@ -91,14 +95,14 @@ typedef struct Request
 
 typedef struct Span
 {
-	uint64_t	from;
-	uint64_t	to;				/* the first behind it */
+	uint64_t from;
+	uint64_t to; /* the first behind it */
 } Span;
 
 static inline uint64_t
 number_of(Bytes key)
 {
-	uint64_t	number = 0;
+	uint64_t number = 0;
 
 	assert_in_range(key.len, 1, 7);
 	for (size_t i = 0; i < 7; i++)
@@ -109,7 +113,7 @@ number_of(Bytes key)
 static inline Span
 span_of(const KeyRange *range)
 {
-	uint64_t	from = number_of(range->begin);
+	uint64_t from = number_of(range->begin);
 
 	if (range->kind == KEYRANGE_FROM)
 		return (Span) {from, NO_END};
@@ -160,7 +164,8 @@ model_user_error(const Model *m, const Client *c)
 	if (c->kind == IDENTITY_MODULE && m->users[c->user].exists)
 		return ERR_INVALID_AUTH_TOKEN;
 	if (c->kind == IDENTITY_TOKEN &&
-		(!m->users[c->user].exists || m->users[c->user].credentials != c->credentials))
+		(!m->users[c->user].exists ||
+		 m->users[c->user].credentials != c->credentials))
 		return ERR_INVALID_AUTH_TOKEN;
 	return ERR_NONE;
 }
@@ -169,8 +174,9 @@ model_user_error(const Model *m, const Client *c)
 static inline bool
 model_has_role(const Model *m, const Client *c, int role)
 {
-	uint32_t	roles = c->kind == IDENTITY_INTERNAL ? ~0U :
-		c->kind == IDENTITY_MODULE ? c->roles : m->users[c->user].roles;
+	uint32_t roles = c->kind == IDENTITY_INTERNAL ? ~0U :
+					 c->kind == IDENTITY_MODULE	  ? c->roles :
+													m->users[c->user].roles;
 
 	return (roles & (ROLE_BIT(role) | ROLE_BIT(0))) != 0;
 }
@@ -182,11 +188,12 @@ model_is_denied(const Client *c, uint32_t access, Span range)
 {
 	for (uint32_t i = 0; i < c->nlimits; i++)
 	{
-		Span		limit = span_of(&c->limits[i].range);
+		Span limit = span_of(&c->limits[i].range);
 
-		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & POLICY_ALLOW) == 0 &&
-			limit.from < limit.to && range.from < range.to &&
-			limit.from < range.to && range.from < limit.to)
+		if ((c->limits[i].flags & access) != 0 &&
+			(c->limits[i].flags & POLICY_ALLOW) == 0 && limit.from < limit.to &&
+			range.from < range.to && limit.from < range.to &&
+			range.from < limit.to)
 			return true;
 	}
 	return false;
@@ -198,9 +205,10 @@ model_is_admin(const Model *m, const Client *c)
 {
 	for (uint32_t i = 0; i < c->nlimits && c->kind != IDENTITY_INTERNAL; i++)
 	{
-		Span		limit = span_of(&c->limits[i].range);
+		Span limit = span_of(&c->limits[i].range);
 
-		if ((c->limits[i].flags & POLICY_ALLOW) == 0 && (c->limits[i].flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
+		if ((c->limits[i].flags & POLICY_ALLOW) == 0 &&
+			(c->limits[i].flags & (POLICY_READ | POLICY_WRITE)) != 0 &&
 			limit.from == number_of(BYTES_LITERAL("\0")) && limit.to == NO_END)
 			return false;
 	}
@@ -209,13 +217,16 @@ model_is_admin(const Model *m, const Client *c)
 
 /* access: POLICY_READ or POLICY_WRITE */
 static inline bool
-model_may(const Model *m, const Client *c, uint32_t access, const KeyRange *wanted)
+model_may(const Model *m, const Client *c, uint32_t access,
+		  const KeyRange *wanted)
 {
-	static const uint32_t access_of[] = {
-		[PERM_READ] = POLICY_READ,[PERM_WRITE] = POLICY_WRITE,[PERM_READWRITE] = POLICY_READ | POLICY_WRITE};
-	Span		range = span_of(wanted);
-	Span		spans[MODEL_ROLES * MODEL_PERMS + MODEL_LIMITS];
-	uint32_t	n = 0;
+	static const uint32_t access_of[] = {[PERM_READ] = POLICY_READ,
+										 [PERM_WRITE] = POLICY_WRITE,
+										 [PERM_READWRITE] =
+											 POLICY_READ | POLICY_WRITE};
+	Span range = span_of(wanted);
+	Span spans[MODEL_ROLES * MODEL_PERMS + MODEL_LIMITS];
+	uint32_t n = 0;
 
 	if (c->kind == IDENTITY_INTERNAL)
 		return true;
@@ -225,16 +236,19 @@ model_may(const Model *m, const Client *c, uint32_t access, const KeyRange *want
 		return true;
 	for (uint32_t i = 0; i < c->nlimits && c->limits_replace_roles; i++)
 	{
-		if ((c->limits[i].flags & access) != 0 && (c->limits[i].flags & POLICY_ALLOW) != 0)
+		if ((c->limits[i].flags & access) != 0 &&
+			(c->limits[i].flags & POLICY_ALLOW) != 0)
 			spans[n++] = span_of(&c->limits[i].range);
 	}
 	for (int r = 1; r < MODEL_ROLES && !c->limits_replace_roles; r++)
 	{
-		for (uint32_t i = 0; i < m->roles[r].nperms && model_has_role(m, c, r); i++)
+		for (uint32_t i = 0; i < m->roles[r].nperms && model_has_role(m, c, r);
+			 i++)
 		{
 			const ModelPerm *perm = &m->roles[r].perms[i];
 
-			if (perm->type < lengthof(access_of) && (access_of[perm->type] & access) != 0)
+			if (perm->type < lengthof(access_of) &&
+				(access_of[perm->type] & access) != 0)
 				spans[n++] = span_of(&perm->range);
 		}
 	}
@@ -248,7 +262,8 @@ model_may_lease(const Model *m, const Client *c, uint32_t access, int64_t lease)
 		return true;
 	for (uint32_t i = 0; i < m->leases[lease - 1].nkeys; i++)
 	{
-		KeyRange	key = {.kind = KEYRANGE_POINT,.begin = m->leases[lease - 1].keys[i]};
+		KeyRange key = {.kind = KEYRANGE_POINT,
+						.begin = m->leases[lease - 1].keys[i]};
 
 		if (!model_may(m, c, access, &key))
 			return false;
@@ -259,8 +274,8 @@ model_may_lease(const Model *m, const Client *c, uint32_t access, int64_t lease)
 static inline bool
 model_may_kv(const Model *m, const Client *c, const KvOp *op)
 {
-	KeyRange	key = {.kind = KEYRANGE_POINT,.begin = op->put.key};
-	bool		may = true;
+	KeyRange key = {.kind = KEYRANGE_POINT, .begin = op->put.key};
+	bool may = true;
 
 	switch (op->kind)
 	{
@@ -268,14 +283,16 @@ model_may_kv(const Model *m, const Client *c, const KvOp *op)
 			return model_may(m, c, POLICY_READ, &op->range.range);
 		case KVOP_PUT:
 			return model_may(m, c, POLICY_WRITE, &key) &&
-				(!op->put.prev_kv || model_may(m, c, POLICY_READ, &key)) &&
-				model_may_lease(m, c, POLICY_WRITE, op->put.lease);
+				   (!op->put.prev_kv || model_may(m, c, POLICY_READ, &key)) &&
+				   model_may_lease(m, c, POLICY_WRITE, op->put.lease);
 		case KVOP_DELETE:
 			return model_may(m, c, POLICY_WRITE, &op->delete.range) &&
-				(!op->delete.prev_kv || model_may(m, c, POLICY_READ, &op->delete.range));
+				   (!op->delete.prev_kv ||
+					model_may(m, c, POLICY_READ, &op->delete.range));
 		case KVOP_TXN:
 			for (uint32_t i = 0; i < op->txn.ncompares; i++)
-				may = may && model_may(m, c, POLICY_READ, &op->txn.compares[i].range);
+				may = may &&
+					  model_may(m, c, POLICY_READ, &op->txn.compares[i].range);
 			for (uint32_t i = 0; i < op->txn.nsuccess; i++)
 				may = may && model_may_kv(m, c, &op->txn.success[i]);
 			for (uint32_t i = 0; i < op->txn.nfailure; i++)
@@ -309,7 +326,7 @@ model_may_log(const Model *m, const Client *c, const Request *r)
 static inline bool
 model_may_need(const Model *m, const Client *c, const Request *r)
 {
-	bool		may = true;
+	bool may = true;
 
 	switch (r->need)
 	{
@@ -337,23 +354,26 @@ model_may_need(const Model *m, const Client *c, const Request *r)
 static inline ErrCode
 model_response(const Model *m, const Client *c, const Request *r)
 {
-	ErrCode		user_error = model_user_error(m, c);
-	bool		may;
+	ErrCode user_error = model_user_error(m, c);
+	bool may;
 
-	if (r->form == ASK_LOG && (r->kind == LOGOP_MEMBER_PUBLISH || r->kind == LOGOP_USER_REHASH ||
-							   r->kind == LOGOP_COMPARE ||
-							   (r->kind >= LOGOP_LOGIN && r->kind <= LOGOP_LOGINS_EXPIRED) ||
-							   r->kind == LOGOP_LEASE_CHECKPOINT))
+	if (r->form == ASK_LOG &&
+		(r->kind == LOGOP_MEMBER_PUBLISH || r->kind == LOGOP_USER_REHASH ||
+		 r->kind == LOGOP_COMPARE ||
+		 (r->kind >= LOGOP_LOGIN && r->kind <= LOGOP_LOGINS_EXPIRED) ||
+		 r->kind == LOGOP_LEASE_CHECKPOINT))
 		return c->kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_PERMISSION_DENIED;
 	if (!m->auth_is_on)
 		return ERR_NONE;
-	if (r->form == ASK_NEED && r->need == NEED_ANY_NAME && c->kind == IDENTITY_CN && c->user >= 0)
+	if (r->form == ASK_NEED && r->need == NEED_ANY_NAME &&
+		c->kind == IDENTITY_CN && c->user >= 0)
 		return ERR_NONE;
 	if (user_error != ERR_NONE)
 		return user_error;
-	may = r->form == ASK_KV ? model_may_kv(m, c, &r->kv) :
-		r->form == ASK_LOG ? model_may_log(m, c, r) : model_may_need(m, c, r);
+	may = r->form == ASK_KV	 ? model_may_kv(m, c, &r->kv) :
+		  r->form == ASK_LOG ? model_may_log(m, c, r) :
+							   model_may_need(m, c, r);
 	return may ? ERR_NONE : ERR_PERMISSION_DENIED;
 }
 
-#endif							/* PERMISSION_MODEL_H */
+#endif /* PERMISSION_MODEL_H */

@@ -1,7 +1,7 @@
 /*
  * t_authorize.c
- *	  Who may do what: each need against each identity, each operation against
- *	  its needs, and etcd's advisories one by one.
+ *    Who may do what: each need against each identity, each operation against
+ *    its needs, and etcd's advisories one by one.
  *
  * alice holds the role `app`: READ [a,b), WRITE [w,x), READWRITE key k, READ
  * key p.  root is the admin; boss is another, by certificate only.
@@ -32,8 +32,8 @@ static MemContext *mcx;
 static void
 hang(int64_t lease, const char *key)
 {
-	size_t		len = strlen(key);
-	KvVersion  *kv = store_alloc(sizeof(*kv) + len);
+	size_t len = strlen(key);
+	KvVersion *kv = store_alloc(sizeof(*kv) + len);
 
 	memset(kv, 0, sizeof(*kv));
 	kv->item.key_len = (uint32_t) len;
@@ -88,8 +88,8 @@ typedef enum Who
 	ANONYMOUS,
 	CN_UNKNOWN,
 	CN_EMPTY,
-	TOKEN_GONE,					/* of a user that does not exist */
-	TOKEN_STALE,				/* of alice, before the password changed */
+	TOKEN_GONE,	 /* of a user that does not exist */
+	TOKEN_STALE, /* of alice, before the password changed */
 	TOKEN_STALE_ADMIN,
 	ALICE,
 	ALICE_CN,
@@ -100,9 +100,9 @@ typedef enum Who
 } Who;
 
 static const char *const who_names[WHO_COUNT] = {
-	"anonymous", "unknown CN", "empty CN", "token of nobody", "stale token",
-	"stale token of root", "alice", "alice by CN", "root", "boss by CN",
-	"the server"};
+	"anonymous",   "unknown CN",		  "empty CN",  "token of nobody",
+	"stale token", "stale token of root", "alice",	   "alice by CN",
+	"root",		   "boss by CN",		  "the server"};
 
 static uint64_t
 cred_rev_of(const char *name)
@@ -116,23 +116,32 @@ identity_of(Who who)
 	switch (who)
 	{
 		case CN_UNKNOWN:
-			return (Identity) {.kind = IDENTITY_CN,.user = B("mallory")};
+			return (Identity) {.kind = IDENTITY_CN, .user = B("mallory")};
 		case CN_EMPTY:
 			return (Identity) {.kind = IDENTITY_CN};
 		case TOKEN_GONE:
-			return (Identity) {.kind = IDENTITY_TOKEN,.user = B("mallory"),.cred_rev = 2};
+			return (Identity) {
+				.kind = IDENTITY_TOKEN, .user = B("mallory"), .cred_rev = 2};
 		case TOKEN_STALE:
-			return (Identity) {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = cred_rev_of("alice") - 1};
+			return (Identity) {.kind = IDENTITY_TOKEN,
+							   .user = B("alice"),
+							   .cred_rev = cred_rev_of("alice") - 1};
 		case TOKEN_STALE_ADMIN:
-			return (Identity) {.kind = IDENTITY_TOKEN,.user = B("root"),.cred_rev = cred_rev_of("root") - 1};
+			return (Identity) {.kind = IDENTITY_TOKEN,
+							   .user = B("root"),
+							   .cred_rev = cred_rev_of("root") - 1};
 		case ALICE:
-			return (Identity) {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = cred_rev_of("alice")};
+			return (Identity) {.kind = IDENTITY_TOKEN,
+							   .user = B("alice"),
+							   .cred_rev = cred_rev_of("alice")};
 		case ALICE_CN:
-			return (Identity) {.kind = IDENTITY_CN,.user = B("alice")};
+			return (Identity) {.kind = IDENTITY_CN, .user = B("alice")};
 		case ROOT:
-			return (Identity) {.kind = IDENTITY_TOKEN,.user = B("root"),.cred_rev = cred_rev_of("root")};
+			return (Identity) {.kind = IDENTITY_TOKEN,
+							   .user = B("root"),
+							   .cred_rev = cred_rev_of("root")};
 		case BOSS_CN:
-			return (Identity) {.kind = IDENTITY_CN,.user = B("boss")};
+			return (Identity) {.kind = IDENTITY_CN, .user = B("boss")};
 		case SERVER:
 			return (Identity) {.kind = IDENTITY_INTERNAL};
 		case ANONYMOUS:
@@ -159,10 +168,10 @@ test_report_names_need_and_grant(void **state)
 	const KeyRange span = keyrange_make(B("aa"), B("ab"));
 	const KeyRange wide = keyrange_make(B("a"), B("c"));
 	const KeyRange key = keyrange_make(B("k"), BYTES_EMPTY);
-	Identity	alice = identity_of(ALICE);
-	Identity	root = identity_of(ROOT);
+	Identity alice = identity_of(ALICE);
+	Identity root = identity_of(ROOT);
 	AccessReport report;
-	AccessList	list;
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add(&list, NEED_IDENTITY);
@@ -216,15 +225,18 @@ test_report_decides_as_authorize_does(void **state)
 	{
 		for (int who = 0; who < WHO_COUNT; who++)
 		{
-			Identity	identity = identity_of((Who) who);
-			AccessOp	op = {.need = (AccessNeed) need,.range = range,
-			.name = B("app"),.lease = LEASE_READABLE};
-			AccessList	list = {.ops = &op,.n = 1,.mcx = mcx};
+			Identity identity = identity_of((Who) who);
+			AccessOp op = {.need = (AccessNeed) need,
+						   .range = range,
+						   .name = B("app"),
+						   .lease = LEASE_READABLE};
+			AccessList list = {.ops = &op, .n = 1, .mcx = mcx};
 			AccessReport report;
-			ErrCode		error = authorize(store_draft(), &identity, &list);
+			ErrCode error = authorize(store_draft(), &identity, &list);
 
-			assert_int_equal(explain_decision(store_draft(), &identity, &list,
-											  &report), error);
+			assert_int_equal(
+				explain_decision(store_draft(), &identity, &list, &report),
+				error);
 			assert_ptr_equal(report.failed, error == ERR_NONE ? NULL : &op);
 			assert_int_equal(report.ngrants, error == ERR_NONE);
 		}
@@ -235,19 +247,19 @@ test_report_decides_as_authorize_does(void **state)
 
 typedef enum Openness
 {
-	USERS,						/* users, as the case says; and admins */
-	NAMES,						/* users, and a name that no user has */
+	USERS, /* users, as the case says; and admins */
+	NAMES, /* users, and a name that no user has */
 	EVERYBODY,
 	THE_SERVER,
-	NO_ONE						/* not even the server */
+	NO_ONE /* not even the server */
 } Openness;
 
 typedef struct NeedCase
 {
 	const char *what;
-	AccessOp	op;
-	ErrCode		user;			/* what alice is answered */
-	Openness	open_to;
+	AccessOp op;
+	ErrCode user; /* what alice is answered */
+	Openness open_to;
 } NeedCase;
 
 #define ON_RANGE(need_, key, end) \
@@ -258,10 +270,10 @@ typedef struct NeedCase
 static void
 check_need(const NeedCase *c, Who who)
 {
-	Identity	identity = identity_of(who);
-	ErrCode		expected;
-	ErrCode		answer;
-	AccessList	list;
+	Identity identity = identity_of(who);
+	ErrCode expected;
+	ErrCode answer;
+	AccessList list;
 
 	if (c->open_to == NO_ONE || (c->open_to == THE_SERVER && who != SERVER))
 		expected = ERR_PERMISSION_DENIED;
@@ -290,8 +302,9 @@ check_need(const NeedCase *c, Who who)
 	store_draft()->auth_enabled = false;
 	assert_error(authorize(store_draft(), &identity, &list),
 				 c->open_to == NO_ONE ||
-				 (c->open_to == THE_SERVER && who != SERVER) ?
-				 ERR_PERMISSION_DENIED : ERR_NONE);
+						 (c->open_to == THE_SERVER && who != SERVER) ?
+					 ERR_PERMISSION_DENIED :
+					 ERR_NONE);
 	store_draft()->auth_enabled = true;
 }
 
@@ -309,12 +322,12 @@ test_each_need_against_each_identity(void **state)
 		{"read wider", ON_RANGE(NEED_READ, "a", B("b\0")), no, USERS},
 		{"read behind", ON_RANGE(NEED_READ, "b", BYTES_EMPTY), no, USERS},
 		{"read all", ON_RANGE(NEED_READ, "\0", OPEN_END), no, USERS},
-		{"read what one may write",
-		ON_RANGE(NEED_READ, "w", BYTES_EMPTY), no, USERS},
+		{"read what one may write", ON_RANGE(NEED_READ, "w", BYTES_EMPTY), no,
+		 USERS},
 		{"write key", ON_RANGE(NEED_WRITE, "wa", BYTES_EMPTY), ERR_NONE, USERS},
 		{"write span", ON_RANGE(NEED_WRITE, "w", B("wz")), ERR_NONE, USERS},
-		{"write what one may read",
-		ON_RANGE(NEED_WRITE, "ab", BYTES_EMPTY), no, USERS},
+		{"write what one may read", ON_RANGE(NEED_WRITE, "ab", BYTES_EMPTY), no,
+		 USERS},
 		{"read k", ON_RANGE(NEED_READ, "k", BYTES_EMPTY), ERR_NONE, USERS},
 		{"write k", ON_RANGE(NEED_WRITE, "k", BYTES_EMPTY), ERR_NONE, USERS},
 		{"oneself", ON_NAME(NEED_SELF_OR_ADMIN, "alice"), ERR_NONE, USERS},
@@ -324,23 +337,23 @@ test_each_need_against_each_identity(void **state)
 		{"other role", ON_NAME(NEED_ROLE_OR_ADMIN, "other"), no, USERS},
 		{"role root", ON_NAME(NEED_ROLE_OR_ADMIN, "root"), no, USERS},
 		{"no role", {.need = NEED_ROLE_OR_ADMIN}, no, USERS},
-		{"no lease",
-		ON_LEASE(NEED_LEASE_WRITE, LEASE_OF_NOBODY), ERR_NONE, USERS},
+		{"no lease", ON_LEASE(NEED_LEASE_WRITE, LEASE_OF_NOBODY), ERR_NONE,
+		 USERS},
 		{"a lease", ON_LEASE(NEED_LEASE_WRITE, LEASE_THAT_EXISTS), no, USERS},
-		{"no lease, read",
-		ON_LEASE(NEED_LEASE_READ, LEASE_OF_NOBODY), ERR_NONE, USERS},
-		{"a lease, read",
-		ON_LEASE(NEED_LEASE_READ, LEASE_THAT_EXISTS), no, USERS},
-		{"a lease that one may read",
-		ON_LEASE(NEED_LEASE_READ, LEASE_READABLE), ERR_NONE, USERS},
+		{"no lease, read", ON_LEASE(NEED_LEASE_READ, LEASE_OF_NOBODY), ERR_NONE,
+		 USERS},
+		{"a lease, read", ON_LEASE(NEED_LEASE_READ, LEASE_THAT_EXISTS), no,
+		 USERS},
+		{"a lease that one may read", ON_LEASE(NEED_LEASE_READ, LEASE_READABLE),
+		 ERR_NONE, USERS},
 		{"a lease that one may read, write",
-		ON_LEASE(NEED_LEASE_WRITE, LEASE_READABLE), no, USERS},
+		 ON_LEASE(NEED_LEASE_WRITE, LEASE_READABLE), no, USERS},
 		{"a lease that one may write",
-		ON_LEASE(NEED_LEASE_WRITE, LEASE_WRITABLE), ERR_NONE, USERS},
+		 ON_LEASE(NEED_LEASE_WRITE, LEASE_WRITABLE), ERR_NONE, USERS},
 		{"a lease that one may write, read",
-		ON_LEASE(NEED_LEASE_READ, LEASE_WRITABLE), no, USERS},
-		{"a lease with another's key",
-		ON_LEASE(NEED_LEASE_WRITE, LEASE_MIXED), no, USERS},
+		 ON_LEASE(NEED_LEASE_READ, LEASE_WRITABLE), no, USERS},
+		{"a lease with another's key", ON_LEASE(NEED_LEASE_WRITE, LEASE_MIXED),
+		 no, USERS},
 		{"every lease", {.need = NEED_EVERY_LEASE_READ}, no, USERS},
 		{"internal", {.need = NEED_INTERNAL}, no, THE_SERVER},
 		{"refused", {.need = NEED_REFUSED}, no, NO_ONE},
@@ -359,8 +372,8 @@ test_an_empty_list_is_refused(void **state)
 {
 	for (int who = 0; who < WHO_COUNT; who++)
 	{
-		Identity	identity = identity_of((Who) who);
-		AccessList	list;
+		Identity identity = identity_of((Who) who);
+		AccessList list;
 
 		required_init(&list, mcx);
 		assert_error(authorize(store_draft(), &identity, &list),
@@ -371,9 +384,9 @@ test_an_empty_list_is_refused(void **state)
 static void
 test_the_first_need_that_fails_is_the_response(void **state)
 {
-	Identity	alice = identity_of(ALICE);
-	Identity	nobody = identity_of(ANONYMOUS);
-	AccessList	list;
+	Identity alice = identity_of(ALICE);
+	Identity nobody = identity_of(ANONYMOUS);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add(&list, NEED_NOBODY);
@@ -386,7 +399,10 @@ test_the_first_need_that_fails_is_the_response(void **state)
 	assert_error(authorize(store_draft(), &nobody, &list), ERR_USER_EMPTY);
 }
 
-/* A module has given the roles.  What a stored user of that name may do does not count. */
+/*
+ * A module has given the roles.  What a stored user of that name may do does
+ * not count.
+ */
 static void
 test_roles_of_a_grant(void **state)
 {
@@ -394,32 +410,60 @@ test_roles_of_a_grant(void **state)
 	{
 		const char *user;
 		const char *roles[2];
-		AccessOp	op;
-		ErrCode		want;
-	}			cases[] = {
+		AccessOp op;
+		ErrCode want;
+	} cases[] = {
 		{"eve", {"app"}, {.need = NEED_IDENTITY}, ERR_NONE},
-		{"eve", {"app"}, {.need = NEED_READ,.range = {KEYRANGE_POINT, B("aa")}}, ERR_NONE},
-		{"eve", {"app"}, {.need = NEED_WRITE,.range = {KEYRANGE_POINT, B("aa")}}, ERR_PERMISSION_DENIED},
-		{"eve", {"app", "gone"}, {.need = NEED_WRITE,.range = {KEYRANGE_POINT, B("w")}}, ERR_NONE},
-		{"eve", {"gone"}, {.need = NEED_WRITE,.range = {KEYRANGE_POINT, B("w")}}, ERR_PERMISSION_DENIED},
-		{"eve", {"app"}, {.need = NEED_ROLE_OR_ADMIN,.name = B("app")}, ERR_NONE},
-		{"eve", {"app"}, {.need = NEED_ROLE_OR_ADMIN,.name = B("other")}, ERR_PERMISSION_DENIED},
-		{"eve", {"app"}, {.need = NEED_SELF_OR_ADMIN,.name = B("alice")}, ERR_PERMISSION_DENIED},
+		{"eve",
+		 {"app"},
+		 {.need = NEED_READ, .range = {KEYRANGE_POINT, B("aa")}},
+		 ERR_NONE},
+		{"eve",
+		 {"app"},
+		 {.need = NEED_WRITE, .range = {KEYRANGE_POINT, B("aa")}},
+		 ERR_PERMISSION_DENIED},
+		{"eve",
+		 {"app", "gone"},
+		 {.need = NEED_WRITE, .range = {KEYRANGE_POINT, B("w")}},
+		 ERR_NONE},
+		{"eve",
+		 {"gone"},
+		 {.need = NEED_WRITE, .range = {KEYRANGE_POINT, B("w")}},
+		 ERR_PERMISSION_DENIED},
+		{"eve",
+		 {"app"},
+		 {.need = NEED_ROLE_OR_ADMIN, .name = B("app")},
+		 ERR_NONE},
+		{"eve",
+		 {"app"},
+		 {.need = NEED_ROLE_OR_ADMIN, .name = B("other")},
+		 ERR_PERMISSION_DENIED},
+		{"eve",
+		 {"app"},
+		 {.need = NEED_SELF_OR_ADMIN, .name = B("alice")},
+		 ERR_PERMISSION_DENIED},
 		{"eve", {"app"}, {.need = NEED_ADMIN}, ERR_PERMISSION_DENIED},
 		{"eve", {"app", "root"}, {.need = NEED_ADMIN}, ERR_NONE},
-		{"alice", {"app"}, {.need = NEED_READ,.range = {KEYRANGE_POINT, B("aa")}}, ERR_INVALID_AUTH_TOKEN},
-		{"root", {NULL}, {.need = NEED_SELF_OR_ADMIN,.name = B("root")}, ERR_INVALID_AUTH_TOKEN},
+		{"alice",
+		 {"app"},
+		 {.need = NEED_READ, .range = {KEYRANGE_POINT, B("aa")}},
+		 ERR_INVALID_AUTH_TOKEN},
+		{"root",
+		 {NULL},
+		 {.need = NEED_SELF_OR_ADMIN, .name = B("root")},
+		 ERR_INVALID_AUTH_TOKEN},
 		{"root", {"root"}, {.need = NEED_ADMIN}, ERR_INVALID_AUTH_TOKEN},
 		{"", {"root"}, {.need = NEED_ADMIN}, ERR_USER_EMPTY},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Identity	identity = {
-			.kind = IDENTITY_MODULE,.user = bytes_from_cstr(cases[i].user)};
-		AccessList	list = {.ops = (AccessOp *) (uintptr_t) &cases[i].op,.n = 1,.mcx = mcx};
+		Identity identity = {.kind = IDENTITY_MODULE,
+							 .user = bytes_from_cstr(cases[i].user)};
+		AccessList list = {
+			.ops = (AccessOp *) (uintptr_t) &cases[i].op, .n = 1, .mcx = mcx};
 		AccessReport report;
-		Buf			roles;
+		Buf roles;
 
 		buf_init(&roles, mcx);
 		for (size_t j = 0; j < 2 && cases[i].roles[j] != NULL; j++)
@@ -437,8 +481,8 @@ test_roles_of_a_grant(void **state)
 static ErrCode
 may(Who who, const KvOp *op)
 {
-	Identity	identity = identity_of(who);
-	AccessList	list;
+	Identity identity = identity_of(who);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add_kvop(&list, op);
@@ -448,8 +492,8 @@ may(Who who, const KvOp *op)
 static KvOp
 range_op(Bytes key, Bytes range_end)
 {
-	return (KvOp) {
-		.kind = KVOP_RANGE, .range = {.range = keyrange_make(key, range_end)}};
+	return (KvOp) {.kind = KVOP_RANGE,
+				   .range = {.range = keyrange_make(key, range_end)}};
 }
 
 static KvOp
@@ -461,17 +505,16 @@ put_op(Bytes key)
 static KvOp
 delete_op(Bytes key, Bytes range_end, bool prev_kv)
 {
-	return (KvOp) {
-		.kind = KVOP_DELETE, .delete = {keyrange_make(key, range_end), prev_kv}};
+	return (KvOp) {.kind = KVOP_DELETE,
+				   .delete = {keyrange_make(key, range_end), prev_kv}};
 }
 
 static KvOp
 txn_op(CompareOp *compare, KvOp *success, KvOp *failure)
 {
-	return (KvOp) {
-		.kind = KVOP_TXN,
-		.txn = {compare != NULL, success != NULL, failure != NULL, compare,
-				success, failure}};
+	return (KvOp) {.kind = KVOP_TXN,
+				   .txn = {compare != NULL, success != NULL, failure != NULL,
+						   compare, success, failure}};
 }
 
 static CompareOp
@@ -486,7 +529,7 @@ compare_on(Bytes key, Bytes range_end)
 static void
 test_plain_operations(void **state)
 {
-	KvOp		op;
+	KvOp op;
 
 	op = range_op(B("a"), B("b"));
 	allowed(&op);
@@ -522,12 +565,12 @@ test_plain_operations(void **state)
 static void
 test_both_branches_and_compares(void **state)
 {
-	CompareOp	good = compare_on(B("a"), BYTES_EMPTY);
-	CompareOp	bad = compare_on(B("w"), BYTES_EMPTY);
-	CompareOp	wide = compare_on(B("a"), B("c"));
-	KvOp		may_op = put_op(B("w"));
-	KvOp		may_not = put_op(B("z"));
-	KvOp		txn;
+	CompareOp good = compare_on(B("a"), BYTES_EMPTY);
+	CompareOp bad = compare_on(B("w"), BYTES_EMPTY);
+	CompareOp wide = compare_on(B("a"), B("c"));
+	KvOp may_op = put_op(B("w"));
+	KvOp may_not = put_op(B("z"));
+	KvOp txn;
 
 	txn = txn_op(&good, &may_op, &may_op);
 	allowed(&txn);
@@ -546,8 +589,8 @@ test_both_branches_and_compares(void **state)
 static void
 test_an_empty_txn_needs_somebody(void **state)
 {
-	KvOp		inner = txn_op(NULL, NULL, NULL);
-	KvOp		outer = txn_op(NULL, &inner, NULL);
+	KvOp inner = txn_op(NULL, NULL, NULL);
+	KvOp outer = txn_op(NULL, &inner, NULL);
 
 	assert_error(may(ALICE, &outer), ERR_NONE);
 	assert_error(may(ANONYMOUS, &inner), ERR_USER_EMPTY);
@@ -558,11 +601,11 @@ test_an_empty_txn_needs_somebody(void **state)
 static void
 test_unknown_kinds_are_refused(void **state)
 {
-	KvOp		unknown = {.kind = (KvOpKind) 9};
-	KvOp		txn = txn_op(NULL, &unknown, NULL);
-	LogOp		log = {.kind = (LogOpKind) 999};
-	Identity	server = identity_of(SERVER);
-	AccessList	list;
+	KvOp unknown = {.kind = (KvOpKind) 9};
+	KvOp txn = txn_op(NULL, &unknown, NULL);
+	LogOp log = {.kind = (LogOpKind) 999};
+	Identity server = identity_of(SERVER);
+	AccessList list;
 
 	assert_error(may(ROOT, &unknown), ERR_PERMISSION_DENIED);
 	assert_error(may(ROOT, &txn), ERR_PERMISSION_DENIED);
@@ -575,8 +618,8 @@ test_unknown_kinds_are_refused(void **state)
 static void
 test_nesting_has_a_bound(void **state)
 {
-	KvOp		txns[LOGOP_MAX_TXN_DEPTH + 2];
-	KvOp		put = put_op(B("w"));
+	KvOp txns[LOGOP_MAX_TXN_DEPTH + 2];
+	KvOp put = put_op(B("w"));
 
 	txns[0] = txn_op(NULL, &put, NULL);
 	for (int i = 1; i < (int) lengthof(txns); i++)
@@ -590,8 +633,8 @@ test_nesting_has_a_bound(void **state)
 static ErrCode
 may_log(Who who, LogOp op)
 {
-	Identity	identity = identity_of(who);
-	AccessList	list;
+	Identity identity = identity_of(who);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add_logop(&list, &op);
@@ -601,11 +644,10 @@ may_log(Who who, LogOp op)
 static void
 test_log_operations(void **state)
 {
-	LogOp		put = {.kind = LOGOP_PUT, .put = {.key = B("w")}};
-	LogOp		delete = {
-		.kind = LOGOP_DELETE,
-		.delete = {.range = keyrange_make(B("w"), B("x"))}};
-	LogOp		publish = op_plain(LOGOP_MEMBER_PUBLISH);
+	LogOp put = {.kind = LOGOP_PUT, .put = {.key = B("w")}};
+	LogOp delete = {.kind = LOGOP_DELETE,
+					.delete = {.range = keyrange_make(B("w"), B("x"))}};
+	LogOp publish = op_plain(LOGOP_MEMBER_PUBLISH);
 
 	assert_error(may_log(ALICE, put), ERR_NONE);
 	assert_error(may_log(ANONYMOUS, put), ERR_USER_EMPTY);
@@ -624,13 +666,13 @@ test_log_operations(void **state)
 static void
 test_more_roles_than_a_few(void **state)
 {
-	KvOp		op = range_op(B("n0"), B("n9"));
+	KvOp op = range_op(B("n0"), B("n9"));
 
 	for (int i = 0; i < 90; i++)
 	{
-		char		role[16];
-		char		begin[16];
-		char		end[16];
+		char role[16];
+		char begin[16];
+		char end[16];
 
 		snprintf(role, sizeof(role), "n%02d", i);
 		/* n0, n01, n02 ... n09, n1, n11 ...: no key between them */
@@ -655,8 +697,8 @@ test_more_roles_than_a_few(void **state)
 static void
 test_cve_2026_33343_nested_txn(void **state)
 {
-	CompareOp	bad_compare = compare_on(B("z"), BYTES_EMPTY);
-	KvOp		bad[] = {
+	CompareOp bad_compare = compare_on(B("z"), BYTES_EMPTY);
+	KvOp bad[] = {
 		range_op(B("z"), BYTES_EMPTY),
 		put_op(B("z")),
 		delete_op(B("z"), BYTES_EMPTY, false),
@@ -667,12 +709,12 @@ test_cve_2026_33343_nested_txn(void **state)
 	{
 		for (int branches = 0; branches < 8; branches++)
 		{
-			KvOp		in = branches & 1 ? txn_op(NULL, &bad[i], NULL) :
-				txn_op(NULL, NULL, &bad[i]);
-			KvOp		mid = branches & 2 ? txn_op(NULL, &in, NULL) :
-				txn_op(NULL, NULL, &in);
-			KvOp		out = branches & 4 ? txn_op(NULL, &mid, NULL) :
-				txn_op(NULL, NULL, &mid);
+			KvOp in = branches & 1 ? txn_op(NULL, &bad[i], NULL) :
+									 txn_op(NULL, NULL, &bad[i]);
+			KvOp mid = branches & 2 ? txn_op(NULL, &in, NULL) :
+									  txn_op(NULL, NULL, &in);
+			KvOp out = branches & 4 ? txn_op(NULL, &mid, NULL) :
+									  txn_op(NULL, NULL, &mid);
 
 			denied(&out);
 			assert_error(may(ANONYMOUS, &out), ERR_USER_EMPTY);
@@ -685,9 +727,9 @@ test_cve_2026_33343_nested_txn(void **state)
 static void
 test_cve_2026_44283_prev_kv_and_lease_in_txn(void **state)
 {
-	KvOp		put = put_op(B("w"));
-	KvOp		txn = txn_op(NULL, &put, NULL);
-	KvOp		nested = txn_op(NULL, NULL, &txn);
+	KvOp put = put_op(B("w"));
+	KvOp txn = txn_op(NULL, &put, NULL);
+	KvOp nested = txn_op(NULL, NULL, &txn);
 
 	allowed(&nested);
 	put.put.prev_kv = true;
@@ -709,10 +751,10 @@ test_cve_2026_44283_prev_kv_and_lease_in_txn(void **state)
 static void
 test_ghsa_xg4h_point_grant_is_not_from_key(void **state)
 {
-	KvOp		point = range_op(B("p"), BYTES_EMPTY);
-	KvOp		from = range_op(B("p"), OPEN_END);
-	KvOp		next = range_op(B("p"), B("p\0"));
-	KvOp		longer = range_op(B("p"), B("p\0\0"));
+	KvOp point = range_op(B("p"), BYTES_EMPTY);
+	KvOp from = range_op(B("p"), OPEN_END);
+	KvOp next = range_op(B("p"), B("p\0"));
+	KvOp longer = range_op(B("p"), B("p\0\0"));
 
 	allowed(&point);
 	allowed(&next);
@@ -729,8 +771,8 @@ static void
 test_empty_range_end_is_absent(void **state)
 {
 	static const uint8_t nothing[1] = "x";
-	KvOp		absent = range_op(B("p"), BYTES_EMPTY);
-	KvOp		empty = range_op(B("p"), bytes_make(nothing, 0));
+	KvOp absent = range_op(B("p"), BYTES_EMPTY);
+	KvOp empty = range_op(B("p"), bytes_make(nothing, 0));
 
 	assert_int_equal(absent.range.range.kind, KEYRANGE_POINT);
 	assert_int_equal(empty.range.range.kind, KEYRANGE_POINT);
@@ -750,26 +792,29 @@ test_cve_2026_33413_nothing_without_authentication(void **state)
 
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
-		ErrCode		nobody = may_log(ANONYMOUS, op_plain(kinds[i]));
-		ErrCode		alice = may_log(ALICE, op_plain(kinds[i]));
+		ErrCode nobody = may_log(ANONYMOUS, op_plain(kinds[i]));
+		ErrCode alice = may_log(ALICE, op_plain(kinds[i]));
 
 		assert_error(nobody, kinds[i] == LOGOP_MEMBER_PUBLISH ||
-					 kinds[i] == LOGOP_USER_REHASH ||
-					 kinds[i] == LOGOP_COMPARE ||
-					 (kinds[i] >= LOGOP_LOGIN && kinds[i] <= LOGOP_LOGINS_EXPIRED) ||
-					 kinds[i] == LOGOP_LEASE_CHECKPOINT ?
-					 ERR_PERMISSION_DENIED : ERR_USER_EMPTY);
+									 kinds[i] == LOGOP_USER_REHASH ||
+									 kinds[i] == LOGOP_COMPARE ||
+									 (kinds[i] >= LOGOP_LOGIN &&
+									  kinds[i] <= LOGOP_LOGINS_EXPIRED) ||
+									 kinds[i] == LOGOP_LEASE_CHECKPOINT ?
+								 ERR_PERMISSION_DENIED :
+								 ERR_USER_EMPTY);
 
 		/*
 		 * The empty transaction is harmless; the quota tells on itself; every
 		 * user may have leases, and nothing hangs on lease 0.
 		 */
 		assert_error(alice, kinds[i] == LOGOP_TXN ||
-					 kinds[i] == LOGOP_QUOTA_REACHED ||
-					 kinds[i] == LOGOP_LEASE_GRANT ||
-					 kinds[i] == LOGOP_LEASE_REVOKE ||
-					 kinds[i] == LOGOP_LEASE_RENEW ? ERR_NONE :
-					 ERR_PERMISSION_DENIED);
+									kinds[i] == LOGOP_QUOTA_REACHED ||
+									kinds[i] == LOGOP_LEASE_GRANT ||
+									kinds[i] == LOGOP_LEASE_REVOKE ||
+									kinds[i] == LOGOP_LEASE_RENEW ?
+								ERR_NONE :
+								ERR_PERMISSION_DENIED);
 	}
 }
 
@@ -777,8 +822,8 @@ test_cve_2026_33413_nothing_without_authentication(void **state)
 static void
 test_cve_2023_32082_lease_keys_need_read(void **state)
 {
-	Identity	alice = identity_of(ALICE);
-	AccessList	list;
+	Identity alice = identity_of(ALICE);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add(&list, NEED_IDENTITY);
@@ -790,8 +835,8 @@ test_cve_2023_32082_lease_keys_need_read(void **state)
 static ErrCode
 may_lease(AccessNeed need, int64_t lease)
 {
-	Identity	alice = identity_of(ALICE);
-	AccessList	list;
+	Identity alice = identity_of(ALICE);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add_lease(&list, need, lease);
@@ -807,9 +852,10 @@ test_keys_of_a_lease_one_by_one(void **state)
 {
 	enum
 	{
-		LEASE = 50, ROUNDS = 300
+		LEASE = 50,
+		ROUNDS = 300
 	};
-	uint32_t	nallowed = 0;
+	uint32_t nallowed = 0;
 
 	srand(7);
 	add_role("r1");
@@ -818,10 +864,10 @@ test_keys_of_a_lease_one_by_one(void **state)
 	give_role("alice", "r2");
 	for (int round = 0; round < ROUNDS; round++)
 	{
-		int64_t		lease = LEASE + round;
-		bool		all = true;
-		char		key[4] = {0};
-		char		end[4] = {0};
+		int64_t lease = LEASE + round;
+		bool all = true;
+		char key[4] = {0};
+		char end[4] = {0};
 
 		/* few letters, so that grants touch and meet keys at their ends */
 		snprintf(key, sizeof(key), "t%c", 'a' + rand() % 20);
@@ -835,7 +881,7 @@ test_keys_of_a_lease_one_by_one(void **state)
 		(void) lease_grant(store_draft(), lease, 100);
 		for (int n = 1 + rand() % 6; n > 0; n--)
 		{
-			KvOp		put;
+			KvOp put;
 
 			snprintf(key, sizeof(key), "t%c%s", 'a' + rand() % 20,
 					 rand() % 3 == 0 ? "x" : "");
@@ -869,8 +915,8 @@ test_every_lease(void **state)
 static void
 test_old_credentials_have_no_power(void **state)
 {
-	Identity	old = identity_of(ALICE);
-	AccessList	list;
+	Identity old = identity_of(ALICE);
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add(&list, NEED_IDENTITY);
@@ -879,24 +925,21 @@ test_old_credentials_have_no_power(void **state)
 	assert_error(authorize(store_draft(), &old, &list), ERR_NONE);
 
 	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$n"), false));
-	assert_error(authorize(store_draft(), &old, &list),
-				 ERR_INVALID_AUTH_TOKEN);
+	assert_error(authorize(store_draft(), &old, &list), ERR_INVALID_AUTH_TOKEN);
 	old = identity_of(ALICE);
 	apply_ok(op_user(LOGOP_USER_DELETE, B("alice"), BYTES_EMPTY, false));
-	assert_error(authorize(store_draft(), &old, &list),
-				 ERR_INVALID_AUTH_TOKEN);
+	assert_error(authorize(store_draft(), &old, &list), ERR_INVALID_AUTH_TOKEN);
 	add_user("alice");
-	assert_error(authorize(store_draft(), &old, &list),
-				 ERR_INVALID_AUTH_TOKEN);
+	assert_error(authorize(store_draft(), &old, &list), ERR_INVALID_AUTH_TOKEN);
 }
 
 /* no. 5: the change of another user leaves a token valid */
 static void
 test_others_changes_leave_a_token(void **state)
 {
-	Identity	alice = identity_of(ALICE);
-	KvOp		op = put_op(B("w"));
-	AccessList	list;
+	Identity alice = identity_of(ALICE);
+	KvOp op = put_op(B("w"));
+	AccessList list;
 
 	required_init(&list, mcx);
 	required_add_kvop(&list, &op);
@@ -910,12 +953,12 @@ test_others_changes_leave_a_token(void **state)
 static void
 test_revoked_is_gone_at_once(void **state)
 {
-	KvOp		put = put_op(B("w"));
-	KvOp		get = range_op(B("a"), B("b"));
+	KvOp put = put_op(B("w"));
+	KvOp get = range_op(B("a"), B("b"));
 
 	allowed(&put);
-	apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("app"), 0, B("w"),
-					 B("x")));
+	apply_ok(
+		op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("app"), 0, B("w"), B("x")));
 	denied(&put);
 	allowed(&get);
 	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("alice"), B("app")));
@@ -929,12 +972,12 @@ static void
 test_14571_loaded_state_decides_alike(void **state)
 {
 	StoreVersion *draft = store_draft();
-	KvOp		ops[] = {
-		range_op(B("a"), B("b")), range_op(B("a"), B("c")), put_op(B("w")),
-		put_op(B("a")), put_op(B("k")), delete_op(B("k"), OPEN_END, true)};
-	ErrCode		before[lengthof(ops)];
-	Buf			alice;
-	Buf			app;
+	KvOp ops[] = {range_op(B("a"), B("b")), range_op(B("a"), B("c")),
+				  put_op(B("w")),			put_op(B("a")),
+				  put_op(B("k")),			delete_op(B("k"), OPEN_END, true)};
+	ErrCode before[lengthof(ops)];
+	Buf alice;
+	Buf app;
 
 	for (size_t i = 0; i < lengthof(ops); i++)
 		before[i] = may(ALICE, &ops[i]);

@@ -1,6 +1,6 @@
 /*
  * t_keyusage.c
- *	  A short summary of the keys that a user has used, which leaves none out.
+ *    A short summary of the keys that a user has used, which leaves none out.
  */
 #include "server.h"
 
@@ -21,8 +21,8 @@
 static bool
 use(UsageSet *set, uint8_t access, const char *key, const char *end)
 {
-	KeyRange	range = keyrange_make(bytes_from_cstr(key), bytes_from_cstr(end));
-	UsageItem	item = keyusage_item(access, &range);
+	KeyRange range = keyrange_make(bytes_from_cstr(key), bytes_from_cstr(end));
+	UsageItem item = keyusage_item(access, &range);
 
 	return keyusage_add(set, &item);
 }
@@ -32,7 +32,7 @@ allows(const UsageSet *set, uint8_t access, const char *key)
 {
 	for (uint32_t i = 0; i < set->n; i++)
 	{
-		KeyRange	range = keyusage_range(&set->items[i]);
+		KeyRange range = keyusage_range(&set->items[i]);
 
 		if ((set->items[i].access & access) == access &&
 			keyrange_contains(&range, bytes_from_cstr(key)))
@@ -44,7 +44,7 @@ allows(const UsageSet *set, uint8_t access, const char *key)
 static void
 test_few_keys_stay_keys(void **state)
 {
-	UsageSet	set = {0};
+	UsageSet set = {0};
 
 	assert_true(use(&set, USAGE_READ, "/a/1", NULL));
 	assert_false(use(&set, USAGE_READ, "/a/1", NULL));
@@ -59,8 +59,8 @@ test_few_keys_stay_keys(void **state)
 static void
 test_many_keys_are_a_directory(void **state)
 {
-	UsageSet	set = {0};
-	char		key[32];
+	UsageSet set = {0};
+	char key[32];
 
 	for (int i = 0; i < 1000; i++)
 	{
@@ -83,21 +83,23 @@ test_many_keys_are_a_directory(void **state)
 static void
 test_nothing_is_lost(void **state)
 {
-	unsigned	seed = 20261223;
+	unsigned seed = 20261223;
 
 	for (int round = 0; round < 300; round++)
 	{
 		static char keys[200][40];
-		UsageSet	set = {0};
+		UsageSet set = {0};
 
 		for (int i = 0; i < 200; i++)
 		{
-			snprintf(keys[i], sizeof(keys[i]), "%s%d/%d/%d", rand_r(&seed) % 2 ? "/" : "",
-					 rand_r(&seed) % 20, rand_r(&seed) % 20, rand_r(&seed) % 20);
+			snprintf(keys[i], sizeof(keys[i]), "%s%d/%d/%d",
+					 rand_r(&seed) % 2 ? "/" : "", rand_r(&seed) % 20,
+					 rand_r(&seed) % 20, rand_r(&seed) % 20);
 			(void) use(&set, i % 2 ? USAGE_READ : USAGE_WRITE, keys[i], NULL);
 			assert_true(set.n <= USAGE_MAX_ITEMS);
 			for (int k = 0; k <= i; k++)
-				assert_true(allows(&set, k % 2 ? USAGE_READ : USAGE_WRITE, keys[k]));
+				assert_true(
+					allows(&set, k % 2 ? USAGE_READ : USAGE_WRITE, keys[k]));
 		}
 	}
 }
@@ -106,18 +108,20 @@ test_nothing_is_lost(void **state)
 static void
 test_writer_dies(void **state)
 {
-	const int	flags = MAP_SHARED | MAP_ANONYMOUS;
+	const int flags = MAP_SHARED | MAP_ANONYMOUS;
 	const Bytes user = BYTES_LITERAL("alice");
-	UsageItem	items[USAGE_MAX_ITEMS];
-	int			status;
+	UsageItem items[USAGE_MAX_ITEMS];
+	int status;
 
-	keyusage_shmem_init(mmap(NULL, keyusage_shmem_size(NULL), PROT_READ | PROT_WRITE,
-						  flags, -1, 0), NULL);
+	keyusage_shmem_init(mmap(NULL, keyusage_shmem_size(NULL),
+							 PROT_READ | PROT_WRITE, flags, -1, 0),
+						NULL);
 	keyusage_keep(user, &(UsageItem) {USAGE_READ, false, 1, "a"});
 	if (fork() == 0)
 	{
 		signal(SIGSEGV, _exit);
-		keyusage_keep(user, mmap(NULL, sizeof(UsageItem), PROT_NONE, flags, -1, 0));
+		keyusage_keep(user,
+					  mmap(NULL, sizeof(UsageItem), PROT_NONE, flags, -1, 0));
 		_exit(0);
 	}
 	assert_true(wait(&status) > 0);
@@ -131,14 +135,20 @@ test_writer_dies(void **state)
 	alarm(0);
 }
 
-/* A client chooses the length, so the work must not grow with it.  The rest of this key cannot be read. */
+/*
+ * A client chooses the length, so the work must not grow with it.  The rest of
+ * this key cannot be read.
+ */
 static void
 test_only_the_beginning_of_a_key_is_read(void **state)
 {
-	size_t		page = (size_t) getpagesize();
-	uint8_t    *key = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	KeyRange	range = {.kind = KEYRANGE_SPAN,.begin = bytes_make(key, 2 * page),.end = BYTES_LITERAL("b")};
-	UsageItem	item;
+	size_t page = (size_t) getpagesize();
+	uint8_t *key = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE,
+						MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	KeyRange range = {.kind = KEYRANGE_SPAN,
+					  .begin = bytes_make(key, 2 * page),
+					  .end = BYTES_LITERAL("b")};
+	UsageItem item;
 
 	assert_true(key != MAP_FAILED);
 	memset(key, 0xff, page);

@@ -1,6 +1,6 @@
 /*
  * t_compactpolicy.c
- *	  When to compact by itself: as etcd does with the same settings.
+ *    When to compact by itself: as etcd does with the same settings.
  */
 #include "server.h"
 
@@ -55,13 +55,13 @@ static void
 run_periodic(int64_t retention, int64_t first, int64_t every)
 {
 	CompactPolicy policy;
-	int64_t		last = 0;
+	int64_t last = 0;
 
 	compactpolicy_init(&policy, false, retention, 300000, 0);
 	for (int64_t now = 0; now <= 6 * retention; now = policy.next_ms)
 	{
-		int64_t		revision = now / MINUTE + 1;
-		int64_t		up_to = compactpolicy_look(&policy, now, revision);
+		int64_t revision = now / MINUTE + 1;
+		int64_t up_to = compactpolicy_look(&policy, now, revision);
 
 		if (up_to == 0)
 			continue;
@@ -105,7 +105,7 @@ static void
 test_shortest(void **state)
 {
 	CompactPolicy policy;
-	int64_t		up_to = 0;
+	int64_t up_to = 0;
 
 	compactpolicy_init(&policy, false, 1, 300000, 0);
 	for (int64_t now = 0; now < 10 && up_to == 0; now++)

@@ -1,6 +1,6 @@
 /*
  * t_signer.c
- *	  Requests to the signer: which it answers, and with which signature.
+ *    Requests to the signer: which it answers, and with which signature.
  *
  * The signer runs as a process of its own, in a frame that is made here.
  */
@@ -34,7 +34,8 @@
 #include "subsystem_doubles.h"
 
 #define DEADLINE_S 20
-#define BLANKS "                                                                "
+#define BLANKS \
+	"                                                                "
 #define HASH "0123456789abcdef0123456789abcdef"
 #define RANDOMS HASH HASH
 
@@ -47,11 +48,11 @@ static const ControlSizes sizes = {
 	.max_request_bytes = 4096,
 };
 
-static int	keystore_fd;
+static int keystore_fd;
 static X509 *cert;
 static EVP_PKEY *private_key;
 static pid_t signer;
-static int	signer_slot;
+static int signer_slot;
 
 /* ---- the frame of the signer ---- */
 
@@ -69,10 +70,10 @@ auxprocess_wait(int64_t timeout_ms)
 		.fd = wakeup_fd(control_own_slot()),
 		.events = POLLIN,
 	};
-	uint64_t	count;
+	uint64_t count;
 
 	return poll(&look, 1, -1) == 1 &&
-		read(look.fd, &count, sizeof(count)) == sizeof(count);
+		   read(look.fd, &count, sizeof(count)) == sizeof(count);
 }
 
 void
@@ -86,13 +87,14 @@ auxprocess_end(void)
 static int
 setup(void **state)
 {
-	CertRequest request = {.common_name = "server",.usage = "serverAuth",.days = 1};
-	uint8_t		id[SIGNING_ID_BYTES];
+	CertRequest request = {
+		.common_name = "server", .usage = "serverAuth", .days = 1};
+	uint8_t id[SIGNING_ID_BYTES];
 
 	elog_set_level(LOG_LEVEL_ERROR);
 	if (!certmake_issue(&request, NULL, NULL, &cert, &private_key) ||
-		!signing_key_id(cert, id) || !control_create(&sizes, double_subsystems) ||
-		!ring_create_fds())
+		!signing_key_id(cert, id) ||
+		!control_create(&sizes, double_subsystems) || !ring_create_fds())
 		return -1;
 	keystore_fd = keystore_create();
 	if (keystore_fd < 0 || !keystore_put(keystore_fd, 2, id, private_key))
@@ -100,9 +102,8 @@ setup(void **state)
 	signer_slot = control_claim_slot();
 	signer = fork();
 	if (signer == 0)
-		SignerMain(&(AuxiliaryStart) {
-			.slot = signer_slot,.keystore_fd = keystore_fd
-		});
+		SignerMain(&(AuxiliaryStart) {.slot = signer_slot,
+									  .keystore_fd = keystore_fd});
 	return 0;
 }
 
@@ -127,8 +128,8 @@ ask(Bytes text, uint8_t *signature)
 		.fd = wakeup_fd(control_own_slot()),
 		.events = POLLIN,
 	};
-	uint64_t	count;
-	Bytes		answer;
+	uint64_t count;
+	Bytes answer;
 
 	mailbox_send(MAILBOX_SIGNATURES, text);
 	while (mailbox_poll(MAILBOX_SIGNATURES, &answer) == MAILBOX_WAITING)
@@ -157,9 +158,9 @@ request_of(const char *message, size_t len)
 static size_t
 ask_first(const SigningRequest *request, uint8_t *signature)
 {
-	int			slot = control_claim_slot();
-	Buf			text;
-	size_t		len;
+	int slot = control_claim_slot();
+	Buf text;
+	size_t len;
 
 	control_attach_slot(slot);
 	buf_init(&text, NULL);
@@ -175,10 +176,10 @@ is_signature(const SigningRequest *request, const uint8_t *signature,
 			 size_t len)
 {
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-	bool		is_good = EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL,
-											   X509_get0_pubkey(cert)) == 1 &&
-		EVP_DigestVerify(ctx, signature, len, request->message.data,
-						 request->message.len) == 1;
+	bool is_good = EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL,
+										X509_get0_pubkey(cert)) == 1 &&
+				   EVP_DigestVerify(ctx, signature, len, request->message.data,
+									request->message.len) == 1;
 
 	EVP_MD_CTX_free(ctx);
 	return is_good;
@@ -189,7 +190,7 @@ is_signature(const SigningRequest *request, const uint8_t *signature,
 static void
 test_handshakes_are_signed(void **state)
 {
-	uint8_t		signature[SIGNING_MAX_BYTES];
+	uint8_t signature[SIGNING_MAX_BYTES];
 	SigningRequest requests[] = {
 		request_of(tls13, sizeof(tls13) - 1),
 		request_of(tls12, sizeof(tls12) - 1),
@@ -197,7 +198,7 @@ test_handshakes_are_signed(void **state)
 
 	for (size_t i = 0; i < lengthof(requests); i++)
 	{
-		size_t		len = ask_first(&requests[i], signature);
+		size_t len = ask_first(&requests[i], signature);
 
 		assert_true(len > 0 && is_signature(&requests[i], signature, len));
 	}
@@ -206,11 +207,11 @@ test_handshakes_are_signed(void **state)
 static void
 test_one_for_each_connection(void **state)
 {
-	uint8_t		signature[SIGNING_MAX_BYTES];
+	uint8_t signature[SIGNING_MAX_BYTES];
 	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
-	int			slot = control_claim_slot();
-	int			next;
-	Buf			text;
+	int slot = control_claim_slot();
+	int next;
+	Buf text;
 
 	control_attach_slot(slot);
 	buf_init(&text, NULL);
@@ -233,9 +234,9 @@ static void
 test_many_at_once(void **state)
 {
 	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
-	int			slots[6];
-	pid_t		pids[6];
-	Buf			text;
+	int slots[6];
+	pid_t pids[6];
+	Buf text;
 
 	buf_init(&text, NULL);
 	signing_encode(&request, &text);
@@ -247,8 +248,8 @@ test_many_at_once(void **state)
 			pids[i] = fork();
 			if (pids[i] == 0)
 			{
-				uint8_t		signature[SIGNING_MAX_BYTES];
-				size_t		len;
+				uint8_t signature[SIGNING_MAX_BYTES];
+				size_t len;
 
 				control_attach_slot(slots[i]);
 				len = ask(buf_bytes(&text), signature);
@@ -257,7 +258,7 @@ test_many_at_once(void **state)
 		}
 		for (size_t i = 0; i < lengthof(pids); i++)
 		{
-			int			status;
+			int status;
 
 			assert_int_equal(waitpid(pids[i], &status, 0), pids[i]);
 			assert_int_equal(status, 0);
@@ -270,7 +271,7 @@ test_many_at_once(void **state)
 static void
 test_refused(void **state)
 {
-	uint8_t		signature[SIGNING_MAX_BYTES];
+	uint8_t signature[SIGNING_MAX_BYTES];
 	SigningRequest request = request_of(tls13, sizeof(tls13) - 1);
 
 	request.key_id[0] ^= 1;
@@ -296,8 +297,8 @@ passes(const char *message, size_t len)
 {
 	SigningRequest request = {.message = bytes_make(message, len)};
 	SigningRequest decoded;
-	Buf			text;
-	bool		is_good;
+	Buf text;
+	bool is_good;
 
 	buf_init(&text, NULL);
 	signing_encode(&request, &text);
@@ -311,7 +312,7 @@ passes(const char *message, size_t len)
 static void
 test_messages(void **state)
 {
-	char		message[sizeof(tls13) + 100];
+	char message[sizeof(tls13) + 100];
 
 	for (size_t len = 0; len < sizeof(tls13) - 1; len++)
 		assert_false(passes(tls13, len));
@@ -344,7 +345,7 @@ test_bad_requests(void **state)
 {
 	SigningRequest request = {.message = bytes_make(tls13, sizeof(tls13) - 1)};
 	SigningRequest decoded;
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, NULL);
 	signing_encode(&request, &text);
@@ -352,7 +353,7 @@ test_bad_requests(void **state)
 		assert_false(signing_decode(bytes_make(text.data, len), &decoded));
 	for (int i = 0; i < 2; i++)
 	{
-		uint8_t    *value = text.data + SIGNING_ID_BYTES + i;
+		uint8_t *value = text.data + SIGNING_ID_BYTES + i;
 
 		*value = 0xff;
 		assert_false(signing_decode(buf_bytes(&text), &decoded));
@@ -369,10 +370,10 @@ test_bad_requests(void **state)
 static void
 test_keystore(void **state)
 {
-	uint8_t		ids[2][SIGNING_ID_BYTES] = {"one", "two"};
-	int			fd = keystore_create();
-	EVP_PKEY   *rsa = EVP_RSA_gen(2048);
-	EVP_PKEY   *found;
+	uint8_t ids[2][SIGNING_ID_BYTES] = {"one", "two"};
+	int fd = keystore_create();
+	EVP_PKEY *rsa = EVP_RSA_gen(2048);
+	EVP_PKEY *found;
 
 	assert_null(keystore_get(fd, ids[0]));
 	assert_true(keystore_put(fd, 0, ids[0], rsa));

@@ -1,7 +1,7 @@
 /*
  * t_command_auth.c
- *	  Auth RPCs: the right before the work, the road of a login, and what
- *	  becomes of passwords.
+ *    Auth RPCs: the right before the work, the road of a login, and what
+ *    becomes of passwords.
  */
 #include "server.h"
 
@@ -96,7 +96,7 @@ send_login(const char *token, const char *name, const char *password)
 static const char *
 long_text(size_t len)
 {
-	char	   *text = mcx_alloc(world.mcx, len + 1);
+	char *text = mcx_alloc(world.mcx, len + 1);
 
 	memset(text, 'x', len);
 	text[len] = '\0';
@@ -109,12 +109,21 @@ static void
 management_needs_admin(void **state)
 {
 	static const RpcId rpcs[] = {
-		RPC_AUTH_AUTH_ENABLE, RPC_AUTH_AUTH_DISABLE, RPC_AUTH_USER_ADD,
-		RPC_AUTH_USER_DELETE, RPC_AUTH_USER_CHANGE_PASSWORD,
-		RPC_AUTH_USER_GRANT_ROLE, RPC_AUTH_USER_REVOKE_ROLE,
-		RPC_AUTH_USER_GET, RPC_AUTH_USER_LIST, RPC_AUTH_ROLE_ADD,
-		RPC_AUTH_ROLE_GET, RPC_AUTH_ROLE_LIST, RPC_AUTH_ROLE_DELETE,
-		RPC_AUTH_ROLE_GRANT_PERMISSION, RPC_AUTH_ROLE_REVOKE_PERMISSION,
+		RPC_AUTH_AUTH_ENABLE,
+		RPC_AUTH_AUTH_DISABLE,
+		RPC_AUTH_USER_ADD,
+		RPC_AUTH_USER_DELETE,
+		RPC_AUTH_USER_CHANGE_PASSWORD,
+		RPC_AUTH_USER_GRANT_ROLE,
+		RPC_AUTH_USER_REVOKE_ROLE,
+		RPC_AUTH_USER_GET,
+		RPC_AUTH_USER_LIST,
+		RPC_AUTH_ROLE_ADD,
+		RPC_AUTH_ROLE_GET,
+		RPC_AUTH_ROLE_LIST,
+		RPC_AUTH_ROLE_DELETE,
+		RPC_AUTH_ROLE_GRANT_PERMISSION,
+		RPC_AUTH_ROLE_REVOKE_PERMISSION,
 	};
 
 	/* an empty message: each has some mistake, which must not show */
@@ -168,7 +177,7 @@ anybody_manages_while_auth_is_off(void **state)
 static void
 user_add_hashes_then_proposes(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	send_user_add("root", "bob", PASSWORD, false);
 	assert_int_equal(world.nauthreqs, 1);
@@ -184,8 +193,8 @@ user_add_hashes_then_proposes(void **state)
 	assert_false(op.user.no_password);
 	assert_true(bytes_equal_cstr(op.identity.user, "root"));
 	/* no password on its way to the log */
-	assert_null(memmem(world.payload, world.payload_len, PASSWORD,
-					   strlen(PASSWORD)));
+	assert_null(
+		memmem(world.payload, world.payload_len, PASSWORD, strlen(PASSWORD)));
 	double_complete(&(Completion) {.error = ERR_USER_ALREADY_EXIST});
 	expect(9, "etcdserver: user name already exists");
 }
@@ -209,7 +218,7 @@ dropped_change_is_proposed_again(void **state)
 static void
 user_add_without_password(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	send_user_add("root", "bob", PASSWORD, true);
 	assert_int_equal(world.nauthreqs, 0);
@@ -269,7 +278,7 @@ failed_hash_is_told(void **state)
 static void
 change_password(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	send_change("root", PASSWORD, "ignored beside a password");
 	assert_int_equal(world.nauthreqs, 1);
@@ -317,7 +326,7 @@ users_and_roles_become_operations(void **state)
 		ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
 	Etcdserverpb__AuthRoleDeleteRequest role_delete =
 		ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT;
-	LogOp		op;
+	LogOp op;
 
 	grant.user = (char *) "u";
 	grant.role = (char *) "r";
@@ -402,11 +411,11 @@ permission_ranges(void **state)
 	static const struct
 	{
 		const char *key;
-		size_t		key_len;
+		size_t key_len;
 		const char *end;
-		size_t		end_len;
-		int			kind;		/* -1: refused */
-	}			cases[] = {
+		size_t end_len;
+		int kind; /* -1: refused */
+	} cases[] = {
 		{"", 0, "", 0, -1},
 		{"", 0, "x", 1, -1},
 		{"", 0, "\0", 1, -1},
@@ -428,7 +437,7 @@ permission_ranges(void **state)
 			expect(3, "etcdserver: invalid auth management");
 		else
 		{
-			LogOp		op = double_submitted_op();
+			LogOp op = double_submitted_op();
 
 			assert_int_equal(op.role.range.kind, cases[i].kind);
 			assert_int_equal(op.role.perm_type, PERM_READWRITE);
@@ -444,9 +453,11 @@ static void
 unknown_permission_type_is_kept(void **state)
 {
 	/* name "r", perm { permType -1, key "k" } */
-	double_send_bytes(RPC_AUTH_ROLE_GRANT_PERMISSION, "root", BYTES_LITERAL(
-		"\x0a\x01r\x12\x0e\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"
-		"\x12\x01k"));
+	double_send_bytes(
+		RPC_AUTH_ROLE_GRANT_PERMISSION, "root",
+		BYTES_LITERAL(
+			"\x0a\x01r\x12\x0e\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"
+			"\x12\x01k"));
 	assert_int_equal(double_submitted_op().role.perm_type, UINT32_MAX);
 	double_complete(&(Completion) {0});
 	expect_done();
@@ -457,7 +468,7 @@ permission_is_revoked_by_its_pair(void **state)
 {
 	Etcdserverpb__AuthRoleRevokePermissionRequest revoke =
 		ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
-	LogOp		op;
+	LogOp op;
 
 	revoke.role = (char *) "r";
 	revoke.key.data = (uint8_t *) "k";
@@ -536,17 +547,17 @@ role_get(void **state)
 
 typedef struct NamedItem
 {
-	CowItem		item;
-	char		name[8];
+	CowItem item;
+	char name[8];
 } NamedItem;
 
 static void
 lists(void **state)
 {
-	NamedItem	a = {{1, offsetof(NamedItem, name), false}, "a"};
-	NamedItem	b = {{2, offsetof(NamedItem, name), false}, "bb"};
+	NamedItem a = {{1, offsetof(NamedItem, name), false}, "a"};
+	NamedItem b = {{2, offsetof(NamedItem, name), false}, "bb"};
 	const CowItem *items[] = {&a.item, &b.item};
-	CowTree		tree = {(const void *) items, 2, 1};
+	CowTree tree = {(const void *) items, 2, 1};
 	Etcdserverpb__AuthUserListResponse *users;
 	Etcdserverpb__AuthRoleListResponse *roles;
 
@@ -579,8 +590,8 @@ auth_status(void **state)
 
 	double_send_bytes(RPC_AUTH_AUTH_STATUS, NULL, BYTES_EMPTY);
 	expect_done();
-	answer = etcdserverpb__auth_status_response__unpack(
-		NULL, world.answer.len, world.answer.bytes);
+	answer = etcdserverpb__auth_status_response__unpack(NULL, world.answer.len,
+														world.answer.bytes);
 	assert_true(answer->enabled);
 	assert_int_equal(answer->authrevision, 9);
 	assert_int_equal(answer->header->revision, TEST_REVISION);
@@ -594,7 +605,7 @@ static void
 looking_waits_for_its_point(void **state)
 {
 	static const RpcId rpcs[] = {
-		RPC_AUTH_USER_GET, RPC_AUTH_USER_LIST, RPC_AUTH_ROLE_GET,
+		RPC_AUTH_USER_GET,	RPC_AUTH_USER_LIST,	  RPC_AUTH_ROLE_GET,
 		RPC_AUTH_ROLE_LIST, RPC_AUTH_AUTH_STATUS, RPC_AUTH_AUTHENTICATE,
 	};
 
@@ -630,13 +641,13 @@ login_takes_its_road(void **state)
 	assert_true(bytes_equal_cstr(world.authreq.user, "alice"));
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.counters[COUNTER_LOGINS], 0);
-	double_auth_reply(&(AuthReply) {.text = BYTES_LITERAL("token.31"),
-				   .revision = 44});
+	double_auth_reply(
+		&(AuthReply) {.text = BYTES_LITERAL("token.31"), .revision = 44});
 	/* the log entry is the authenticator's */
 	assert_int_equal(world.nsubmitted, 1);
 	expect_done();
-	answer = etcdserverpb__authenticate_response__unpack(
-		NULL, world.answer.len, world.answer.bytes);
+	answer = etcdserverpb__authenticate_response__unpack(NULL, world.answer.len,
+														 world.answer.bytes);
 	assert_string_equal(answer->token, "token.31");
 	assert_int_equal(answer->header->revision, 44);
 	etcdserverpb__authenticate_response__free_unpacked(answer, NULL);
@@ -647,7 +658,7 @@ login_takes_its_road(void **state)
 }
 
 /* the log lines of a piece of work */
-static int	log_fd = -1;
+static int log_fd = -1;
 
 static void
 log_begin(void)
@@ -661,7 +672,7 @@ static const char *
 log_end(void)
 {
 	static char text[8192];
-	ssize_t		n = pread(log_fd, text, sizeof(text) - 1, 0);
+	ssize_t n = pread(log_fd, text, sizeof(text) - 1, 0);
 
 	assert_true(n >= 0);
 	text[n] = '\0';
@@ -751,7 +762,8 @@ password_is_wiped_in_the_message(void **state)
 	assert_int_equal(world.nsubmitted, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_with_auth_on, teardown)
+#define TEST(name) \
+	cmocka_unit_test_setup_teardown(name, setup_with_auth_on, teardown)
 
 int
 main(void)

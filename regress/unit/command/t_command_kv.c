@@ -1,7 +1,7 @@
 /*
  * t_command_kv.c
- *	  Range, Put, DeleteRange, Txn, Compact: the shape of requests, with the
- *	  texts and codes that etcd sends, and what they are turned into.
+ *    Range, Put, DeleteRange, Txn, Compact: the shape of requests, with the
+ *    texts and codes that etcd sends, and what they are turned into.
  */
 #include "server.h"
 
@@ -83,7 +83,7 @@ from_key(void)
 static PbOp *
 op_put(const char *key)
 {
-	PbOp	   *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
+	PbOp *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
 
 	op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
 	op->request_put = mcx_memdup(world.mcx, &empty_put, sizeof(empty_put));
@@ -94,11 +94,11 @@ op_put(const char *key)
 static PbOp *
 op_range(const char *key, bool serializable)
 {
-	PbOp	   *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
+	PbOp *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
 
 	op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-	op->request_range = mcx_memdup(world.mcx, &empty_range,
-								   sizeof(empty_range));
+	op->request_range =
+		mcx_memdup(world.mcx, &empty_range, sizeof(empty_range));
 	op->request_range->key = data(key);
 	op->request_range->serializable = serializable;
 	return op;
@@ -108,15 +108,15 @@ op_range(const char *key, bool serializable)
 static PbOp *
 op_delete(const char *key, const char *end)
 {
-	PbOp	   *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
+	PbOp *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
 
 	op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
-	op->request_delete_range = mcx_memdup(world.mcx, &empty_delete,
-										  sizeof(empty_delete));
+	op->request_delete_range =
+		mcx_memdup(world.mcx, &empty_delete, sizeof(empty_delete));
 	op->request_delete_range->key = data(key);
 	if (end != NULL)
-		op->request_delete_range->range_end = *end == '\0' ? from_key() :
-			data(end);
+		op->request_delete_range->range_end =
+			*end == '\0' ? from_key() : data(end);
 	return op;
 }
 
@@ -129,7 +129,7 @@ txn_new(void)
 static PbOp *
 op_txn(PbTxn *txn)
 {
-	PbOp	   *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
+	PbOp *op = mcx_memdup(world.mcx, &empty_op, sizeof(empty_op));
 
 	op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
 	op->request_txn = txn;
@@ -160,12 +160,10 @@ failure(PbTxn *txn, PbOp *op)
 static PbTxn *
 compare(PbTxn *txn, const char *key)
 {
-	PbCompare  *c = mcx_memdup(world.mcx, &empty_compare,
-							   sizeof(empty_compare));
+	PbCompare *c = mcx_memdup(world.mcx, &empty_compare, sizeof(empty_compare));
 
 	c->key = data(key);
-	txn->compare = mcx_grow(world.mcx, txn->compare,
-							txn->n_compare * sizeof(c),
+	txn->compare = mcx_grow(world.mcx, txn->compare, txn->n_compare * sizeof(c),
 							(txn->n_compare + 1) * sizeof(c));
 	txn->compare[txn->n_compare++] = c;
 	return txn;
@@ -182,7 +180,7 @@ send_txn(const PbTxn *txn)
 static void
 range_shape(void **state)
 {
-	PbRange		range = empty_range;
+	PbRange range = empty_range;
 
 	/* the key first, whatever else is wrong */
 	range.sort_order = (Etcdserverpb__RangeRequest__SortOrder) 3;
@@ -206,7 +204,7 @@ range_shape(void **state)
 static void
 range_becomes_an_operation(void **state)
 {
-	PbRange		range = empty_range;
+	PbRange range = empty_range;
 
 	range.key = data("k");
 	range.range_end = data("m");
@@ -249,7 +247,7 @@ range_becomes_an_operation(void **state)
 static void
 put_shape(void **state)
 {
-	PbPut		put = empty_put;
+	PbPut put = empty_put;
 
 	put.ignore_value = true;
 	put.value = data("v");
@@ -271,8 +269,8 @@ put_shape(void **state)
 static void
 put_becomes_an_operation(void **state)
 {
-	PbPut		put = empty_put;
-	LogOp		op;
+	PbPut put = empty_put;
+	LogOp op;
 
 	put.key = data("k");
 	put.value = data("v");
@@ -293,8 +291,8 @@ put_becomes_an_operation(void **state)
 static void
 delete_shape(void **state)
 {
-	PbDelete	del = empty_delete;
-	LogOp		op;
+	PbDelete del = empty_delete;
+	LogOp op;
 
 	del.range_end = data("m");
 	double_send(RPC_KV_DELETE_RANGE, NULL, &del);
@@ -315,7 +313,7 @@ compact_waits_for_the_removal(void **state)
 {
 	Etcdserverpb__CompactionRequest compact =
 		ETCDSERVERPB__COMPACTION_REQUEST__INIT;
-	int64_t		now;
+	int64_t now;
 
 	compact.revision = 17;
 	compact.physical = true;
@@ -352,7 +350,7 @@ compact_becomes_an_operation(void **state)
 {
 	Etcdserverpb__CompactionRequest compact =
 		ETCDSERVERPB__COMPACTION_REQUEST__INIT;
-	LogOp		op;
+	LogOp op;
 
 	compact.revision = 17;
 	compact.physical = true;
@@ -364,7 +362,7 @@ compact_becomes_an_operation(void **state)
 	double_complete(&(Completion) {.error = ERR_FUTURE_REV});
 	assert_int_equal(world.answer.grpc_code, 11);
 	assert_string_equal(world.answer.text, "etcdserver: mvcc: required "
-						"revision is a future revision");
+										   "revision is a future revision");
 }
 
 /* ---- shape of transactions ---- */
@@ -389,12 +387,12 @@ txn_keys(void **state)
 static void
 txn_ops(void **state)
 {
-	PbOp	   *put = op_put("k");
-	PbOp	   *range = op_range("k", false);
+	PbOp *put = op_put("k");
+	PbOp *range = op_range("k", false);
 
 	/* an operation with no arm */
-	send_txn(success(txn_new(),
-					 mcx_memdup(world.mcx, &empty_op, sizeof(empty_op))));
+	send_txn(
+		success(txn_new(), mcx_memdup(world.mcx, &empty_op, sizeof(empty_op))));
 	expect(KEY_NOT_FOUND);
 
 	put->request_put->ignore_value = true;
@@ -420,7 +418,7 @@ txn_ops(void **state)
 static void
 txn_too_many_ops(void **state)
 {
-	PbTxn	   *txn = txn_new();
+	PbTxn *txn = txn_new();
 
 	guc_max_txn_ops = 3;
 	for (int i = 0; i < 3; i++)
@@ -453,7 +451,7 @@ txn_too_many_ops(void **state)
 static PbTxn *
 txn_with_rest(int n, PbTxn *nested)
 {
-	PbTxn	   *txn = txn_new();
+	PbTxn *txn = txn_new();
 
 	for (int i = 0; i < n - (nested != NULL); i++)
 		success(txn, op_range("k", false));
@@ -485,9 +483,9 @@ txn_nested_gets_the_rest(void **state)
 static void
 txn_becomes_an_operation(void **state)
 {
-	PbTxn	   *txn = txn_new();
-	PbCompare  *c;
-	LogOp		op;
+	PbTxn *txn = txn_new();
+	PbCompare *c;
+	LogOp op;
 
 	for (int i = 0; i < 6; i++)
 		compare(txn, "c");
@@ -559,8 +557,8 @@ txn_of_ranges_is_read(void **state)
 	assert_int_equal(world.nsubmitted, 0);
 	assert_int_equal(world.ntxns, 1);
 
-	send_txn(failure(success(txn_new(), op_range("k", true)),
-					 op_range("l", false)));
+	send_txn(
+		failure(success(txn_new(), op_range("k", true)), op_range("l", false)));
 	assert_int_equal(world.kind, SUBMIT_READ);
 	expect_accepted();
 	assert_int_equal(world.ntxns, 2);
@@ -572,8 +570,8 @@ txn_of_ranges_is_read(void **state)
 	expect_accepted();
 
 	/* a nested transaction counts as a write */
-	send_txn(success(txn_new(), op_txn(success(txn_new(),
-											   op_range("k", true)))));
+	send_txn(
+		success(txn_new(), op_txn(success(txn_new(), op_range("k", true)))));
 	assert_int_equal(world.kind, SUBMIT_LOGOP);
 	expect_accepted();
 }
@@ -582,10 +580,10 @@ static void
 txn_reading_is_asked_for(void **state)
 {
 	world.version.auth_enabled = true;
-	double_send(RPC_KV_TXN, "alice",
-				failure(success(compare(txn_new(), "alice"),
-								op_range("alice", true)),
-						op_range("bob", true)));
+	double_send(
+		RPC_KV_TXN, "alice",
+		failure(success(compare(txn_new(), "alice"), op_range("alice", true)),
+				op_range("bob", true)));
 	assert_string_equal(world.answer.text, "etcdserver: permission denied");
 	assert_int_equal(world.ntxns, 0);
 	/* even one that touches nothing */
@@ -614,8 +612,9 @@ duplicates_on_one_level(void **state)
 	send_txn(success(success(txn_new(), op_put("k")), op_delete("k", "")));
 	expect(DUPLICATE_KEY);
 	/* behind a range that is over before it */
-	send_txn(success(success(success(txn_new(), op_delete("a", "z")),
-							 op_delete("b", "c")), op_put("k")));
+	send_txn(success(
+		success(success(txn_new(), op_delete("a", "z")), op_delete("b", "c")),
+		op_put("k")));
 	expect(DUPLICATE_KEY);
 }
 
@@ -628,8 +627,9 @@ no_duplicates_on_one_level(void **state)
 	send_txn(success(success(txn_new(), op_put("k")), op_put("kk")));
 	expect_accepted();
 	/* the end is not in the range, the key before neither */
-	send_txn(success(success(success(txn_new(), op_delete("b", "k")),
-							 op_put("k")), op_put("a")));
+	send_txn(
+		success(success(success(txn_new(), op_delete("b", "k")), op_put("k")),
+				op_put("a")));
 	expect_accepted();
 	send_txn(success(success(txn_new(), op_delete("l", "")), op_put("k")));
 	expect_accepted();
@@ -638,7 +638,8 @@ no_duplicates_on_one_level(void **state)
 	expect_accepted();
 	/* deletes may overlap, ranges are free */
 	send_txn(success(success(success(success(txn_new(), op_delete("a", "m")),
-									 op_delete("c", "")), op_range("a", true)),
+									 op_delete("c", "")),
+							 op_range("a", true)),
 					 op_range("a", true)));
 	expect_accepted();
 	send_txn(success(success(txn_new(), op_put("k")), op_range("k", true)));
@@ -648,7 +649,7 @@ no_duplicates_on_one_level(void **state)
 static void
 duplicates_in_nested_ones(void **state)
 {
-	PbTxn	   *inner = success(txn_new(), op_put("k"));
+	PbTxn *inner = success(txn_new(), op_put("k"));
 
 	send_txn(success(success(txn_new(), op_put("k")), op_txn(inner)));
 	expect(DUPLICATE_KEY);
@@ -669,14 +670,14 @@ duplicates_in_nested_ones(void **state)
 	send_txn(success(success(txn_new(), op_txn(inner)),
 					 op_txn(success(txn_new(), op_delete("a", "z")))));
 	expect(DUPLICATE_KEY);
-	send_txn(success(success(txn_new(),
-							 op_txn(success(txn_new(), op_delete("a", "z")))),
-					 op_txn(inner)));
+	send_txn(success(
+		success(txn_new(), op_txn(success(txn_new(), op_delete("a", "z")))),
+		op_txn(inner)));
 	expect(DUPLICATE_KEY);
 	/* two levels down, against the top */
-	send_txn(success(success(txn_new(), op_txn(success(txn_new(),
-													   op_txn(inner)))),
-					 op_put("k")));
+	send_txn(
+		success(success(txn_new(), op_txn(success(txn_new(), op_txn(inner)))),
+				op_put("k")));
 	expect(DUPLICATE_KEY);
 }
 
@@ -684,24 +685,23 @@ static void
 no_duplicates_in_nested_ones(void **state)
 {
 	/* then and else of a nested one: put and put, put and delete */
-	send_txn(success(txn_new(), op_txn(failure(success(txn_new(),
-													   op_put("k")),
+	send_txn(success(txn_new(), op_txn(failure(success(txn_new(), op_put("k")),
 											   op_put("k")))));
 	expect_accepted();
-	send_txn(success(txn_new(),
-					 op_txn(failure(success(txn_new(), op_put("k")),
-									op_delete("a", "z")))));
+	send_txn(success(txn_new(), op_txn(failure(success(txn_new(), op_put("k")),
+											   op_delete("a", "z")))));
 	expect_accepted();
 	/* deeper on both sides */
-	send_txn(success(txn_new(), op_txn(
-		failure(success(txn_new(),
-						op_txn(success(txn_new(), op_put("k")))),
-				op_txn(success(txn_new(), op_put("k")))))));
+	send_txn(
+		success(txn_new(),
+				op_txn(failure(
+					success(txn_new(), op_txn(success(txn_new(), op_put("k")))),
+					op_txn(success(txn_new(), op_put("k")))))));
 	expect_accepted();
 	/* top success against top failure */
-	send_txn(failure(success(txn_new(), op_txn(success(txn_new(),
-													   op_put("k")))),
-					 op_put("k")));
+	send_txn(
+		failure(success(txn_new(), op_txn(success(txn_new(), op_put("k")))),
+				op_put("k")));
 	expect_accepted();
 }
 
@@ -712,18 +712,18 @@ no_duplicates_in_nested_ones(void **state)
 typedef struct Leaf
 {
 	const KvOp *op;
-	unsigned	depth;
+	unsigned depth;
 	struct
 	{
 		const TxnOp *txn;
-		bool		is_failure;
-	}			path[8];
+		bool is_failure;
+	} path[8];
 } Leaf;
 
 typedef struct Leaves
 {
-	Leaf		leaves[512];
-	size_t		n;
+	Leaf leaves[512];
+	size_t n;
 } Leaves;
 
 static void
@@ -734,7 +734,7 @@ collect_leaves(const TxnOp *txn, Leaf at, Leaves *out)
 	for (int branch = 0; branch < 2; branch++)
 	{
 		const KvOp *ops = branch == 0 ? txn->success : txn->failure;
-		uint32_t	n = branch == 0 ? txn->nsuccess : txn->nfailure;
+		uint32_t n = branch == 0 ? txn->nsuccess : txn->nfailure;
 
 		at.path[at.depth - 1].is_failure = branch == 1;
 		for (uint32_t i = 0; i < n; i++)
@@ -792,7 +792,7 @@ roll(unsigned n)
 static Bytes
 roll_key(unsigned nkeys)
 {
-	uint8_t    *key = mcx_alloc(world.mcx, 1);
+	uint8_t *key = mcx_alloc(world.mcx, 1);
 
 	*key = (uint8_t) roll(nkeys);
 	return bytes_make(key, 1);
@@ -807,7 +807,7 @@ roll_branch(KvOp **ops, uint32_t *n, unsigned nkeys, unsigned depth)
 	*ops = mcx_alloc0(world.mcx, *n * sizeof(**ops));
 	for (uint32_t i = 0; i < *n; i++)
 	{
-		KvOp	   *op = &(*ops)[i];
+		KvOp *op = &(*ops)[i];
 
 		switch (roll(depth < 4 ? 4 : 3))
 		{
@@ -818,9 +818,9 @@ roll_branch(KvOp **ops, uint32_t *n, unsigned nkeys, unsigned depth)
 				break;
 			case 2:
 				op->kind = KVOP_DELETE;
-				op->delete.range = keyrange_make(roll_key(nkeys),
-												 roll(3) == 0 ? BYTES_EMPTY :
-												 roll_key(nkeys));
+				op->delete.range =
+					keyrange_make(roll_key(nkeys),
+								  roll(3) == 0 ? BYTES_EMPTY : roll_key(nkeys));
 				break;
 			default:
 				op->kind = KVOP_TXN;
@@ -839,13 +839,13 @@ roll_txn(TxnOp *txn, unsigned nkeys, unsigned depth)
 static void
 duplicates_as_in_the_model(void **state)
 {
-	int			nduplicates = 0;
-	const int	nrounds = 30000;
+	int nduplicates = 0;
+	const int nrounds = 30000;
 
 	for (int i = 0; i < nrounds; i++)
 	{
-		TxnOp		txn = {0};
-		bool		expected;
+		TxnOp txn = {0};
+		bool expected;
 
 		mcx_reset(world.mcx);
 		roll_txn(&txn, 8 + roll(200), 0);

@@ -1,7 +1,7 @@
 /*
  * t_command_lease.c
- *	  Leases and locks in a backend: what is asked of the raft worker, and what
- *	  becomes of its answers.
+ *    Leases and locks in a backend: what is asked of the raft worker, and what
+ *    becomes of its answers.
  */
 #include "server.h"
 
@@ -23,7 +23,7 @@
 static LogOp
 submitted(LogOpKind kind)
 {
-	LogOp		op;
+	LogOp op;
 
 	assert_int_equal(world.kind, SUBMIT_LOGOP);
 	op = double_submitted_op();
@@ -35,8 +35,8 @@ static LeaseRenewal
 renewal_submitted(void)
 {
 	LeaseRenewal renewal;
-	Identity	identity;
-	Bytes		payload = bytes_make(world.payload, world.payload_len);
+	Identity identity;
+	Bytes payload = bytes_make(world.payload, world.payload_len);
 
 	assert_int_equal(world.kind, SUBMIT_LEASE_RENEW);
 	assert_true(identity_decode(&payload, &identity));
@@ -78,7 +78,7 @@ grant_keeps_to_the_bounds(void **state)
 static void
 grant_chooses_until_one_is_free(void **state)
 {
-	int64_t		first;
+	int64_t first;
 
 	send_grant(0, 5);
 	first = submitted(LOGOP_LEASE_GRANT).lease.id;
@@ -112,7 +112,7 @@ grant_asks_for_the_right_first(void **state)
 static Request *
 keep_alive_open(void)
 {
-	Request    *req = double_request(RPC_LEASE_LEASE_KEEP_ALIVE, NULL);
+	Request *req = double_request(RPC_LEASE_LEASE_KEEP_ALIVE, NULL);
 
 	dispatch_open(req);
 	assert_int_equal(world.answer.n, 0);
@@ -122,7 +122,7 @@ keep_alive_open(void)
 static void
 keep_alive_send(Request *req, int64_t id)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, world.mcx);
 	pbwire_put_int(&message, 1, id);
@@ -148,7 +148,7 @@ expect_ttl(int n, int64_t id, int64_t ttl)
 static void
 keep_alive_one_after_the_other(void **state)
 {
-	Request    *req = keep_alive_open();
+	Request *req = keep_alive_open();
 
 	keep_alive_send(req, 7);
 	assert_int_equal(renewal_submitted().id, 7);
@@ -156,14 +156,14 @@ keep_alive_one_after_the_other(void **state)
 	assert_int_equal(world.asked[1].lease, 7);
 	/* the next message waits in the protocol layer */
 	assert_false(request_takes_messages(req));
-	double_complete(&(Completion) {.revision = 43,.count = 10});
+	double_complete(&(Completion) {.revision = 43, .count = 10});
 	expect_ttl(1, 7, 10);
 	assert_int_equal(world.nready, 1);
 	keep_alive_send(req, 8);
 	/* the client sends nothing more, and still gets its answer */
 	request_half_close(req);
 	assert_int_equal(world.answer.n, 0);
-	double_complete(&(Completion) {.revision = 43,.count = 0});
+	double_complete(&(Completion) {.revision = 43, .count = 0});
 	expect_ttl(2, 8, 0);
 	assert_int_equal(world.answer.n, 1);
 	assert_int_equal(world.answer.error, ERR_NONE);
@@ -172,15 +172,15 @@ keep_alive_one_after_the_other(void **state)
 static void
 keep_alive_asks_again_when_permissions_move(void **state)
 {
-	Request    *req = keep_alive_open();
-	int			asked;
+	Request *req = keep_alive_open();
+	int asked;
 
 	keep_alive_send(req, 7);
 	asked = world.nauthorized;
 	double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
 	assert_int_equal(world.nauthorized, asked + 1);
 	assert_int_equal(world.nsubmitted, 2);
-	double_complete(&(Completion) {.revision = 43,.count = 10});
+	double_complete(&(Completion) {.revision = 43, .count = 10});
 	expect_ttl(1, 7, 10);
 	/* when the right is gone that is the answer, and the end */
 	keep_alive_send(req, 7);
@@ -201,17 +201,17 @@ keep_alive_asks_again_when_permissions_move(void **state)
 static void
 keep_alive_through_the_log(void **state)
 {
-	Request    *req = keep_alive_open();
+	Request *req = keep_alive_open();
 
 	keep_alive_send(req, 7);
-	double_complete(&(Completion) {.revision = 42,.count = -1});
+	double_complete(&(Completion) {.revision = 42, .count = -1});
 	assert_int_equal(submitted(LOGOP_LEASE_RENEW).lease.id, 7);
-	double_complete(&(Completion) {.revision = 43,.count = 10});
+	double_complete(&(Completion) {.revision = 43, .count = 10});
 	expect_ttl(1, 7, 10);
 	keep_alive_send(req, 7);
-	double_complete(&(Completion) {.revision = 42,.count = -1});
-	double_complete(&(Completion) {.revision = 43,
-					.error = ERR_LEASE_NOT_FOUND});
+	double_complete(&(Completion) {.revision = 42, .count = -1});
+	double_complete(
+		&(Completion) {.revision = 43, .error = ERR_LEASE_NOT_FOUND});
 	expect_ttl(2, 7, 0);
 	request_half_close(req);
 	assert_int_equal(world.answer.error, ERR_NONE);
@@ -254,9 +254,9 @@ lock_without_the_right_leaves_nothing(void **state)
 static void
 lock_grants_and_puts(void **state)
 {
-	LogOp		op;
-	int64_t		lease;
-	char		key[64];
+	LogOp op;
+	int64_t lease;
+	char key[64];
 
 	send_lock("l", 0);
 	op = submitted(LOGOP_LEASE_GRANT);
@@ -280,7 +280,7 @@ lock_grants_and_puts(void **state)
 static void
 lock_without_its_key_deletes_nothing(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	send_lock("l", 0x1a);
 	op = submitted(LOGOP_TXN);
@@ -289,7 +289,7 @@ lock_without_its_key_deletes_nothing(void **state)
 	double_complete(&(Completion) {.revision = 42});
 	op = submitted(LOGOP_TXN);
 	expect_put(&op, "l/1a", 0x1a);
-	double_complete(&(Completion) {.revision = 43,.count = 1});
+	double_complete(&(Completion) {.revision = 43, .count = 1});
 	assert_int_equal(world.answer.n, 1);
 	assert_string_equal(world.answer.text, "mutex: session is expired");
 	assert_int_equal(world.nsubmitted, 2);

@@ -1,6 +1,6 @@
 /*
  * t_snapshot.c
- *	  Snapshot, Hash and HashKV as handlers: slices, backpressure, slow clients.
+ *    Snapshot, Hash and HashKV as handlers: slices, backpressure, slow clients.
  */
 #include "server.h"
 
@@ -23,7 +23,7 @@
 static int
 run_iterations(int64_t now_ms)
 {
-	int			n = 0;
+	int n = 0;
 
 	for (; world.answer.n == 0 && n < 100000; n++)
 		requests_expire(now_ms);
@@ -81,8 +81,8 @@ static void
 snapshot_waits_for_the_client(void **state)
 {
 	Etcdserverpb__SnapshotResponse *got;
-	uint64_t	remaining;
-	int			before;
+	uint64_t remaining;
+	int before;
 
 	world.walk_records = 5000;
 	world.walk_value_bytes = 1000;

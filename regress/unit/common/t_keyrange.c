@@ -1,7 +1,7 @@
 /*
  * t_keyrange.c
- *	  Ranges of keys: every rule of common/keyrange.h, and the predicates
- *	  against a plain reading of etcd's pair over all short keys.
+ *    Ranges of keys: every rule of common/keyrange.h, and the predicates
+ *    against a plain reading of etcd's pair over all short keys.
  */
 #include "server.h"
 
@@ -19,14 +19,15 @@
 
 /* all keys of 0 to 2 bytes over these, in byte order each */
 static const uint8_t alphabet[] = {0x00, 0x01, 'a', 'b', 0xff};
-#define NSHORT (1 + lengthof(alphabet) + lengthof(alphabet) * lengthof(alphabet))
+#define NSHORT \
+	(1 + lengthof(alphabet) + lengthof(alphabet) * lengthof(alphabet))
 static uint8_t short_bytes[NSHORT][2];
 static Bytes short_keys[NSHORT];
 
 static void
 make_short_keys(void)
 {
-	size_t		n = 0;
+	size_t n = 0;
 
 	short_keys[n++] = BYTES_EMPTY;
 	for (size_t i = 0; i < lengthof(alphabet); i++)
@@ -54,13 +55,13 @@ pair_holds(Bytes key, Bytes range_end, Bytes candidate)
 	if (range_end.len == 1 && range_end.data[0] == 0)
 		return bytes_compare(candidate, key) >= 0;
 	return bytes_compare(candidate, key) >= 0 &&
-		bytes_compare(candidate, range_end) < 0;
+		   bytes_compare(candidate, range_end) < 0;
 }
 
 static void
 test_make(void **state)
 {
-	KeyRange	r = keyrange_make(B("k"), BYTES_EMPTY);
+	KeyRange r = keyrange_make(B("k"), BYTES_EMPTY);
 
 	assert_int_equal(r.kind, KEYRANGE_POINT);
 	assert_true(bytes_equal(r.begin, B("k")));
@@ -87,7 +88,7 @@ test_make(void **state)
 static void
 test_empty(void **state)
 {
-	KeyRange	r = keyrange_make(B("k"), B("k"));
+	KeyRange r = keyrange_make(B("k"), B("k"));
 
 	assert_true(keyrange_is_empty(&r));
 	r = keyrange_make(B("l"), B("k"));
@@ -103,7 +104,7 @@ test_empty(void **state)
 static void
 test_wire_end(void **state)
 {
-	KeyRange	r = keyrange_make(B("k"), BYTES_EMPTY);
+	KeyRange r = keyrange_make(B("k"), BYTES_EMPTY);
 
 	assert_int_equal(keyrange_wire_end(&r).len, 0);
 	r = keyrange_make(B("k"), B("\0"));
@@ -116,7 +117,7 @@ test_wire_end(void **state)
 static void
 test_unknown_kind(void **state)
 {
-	KeyRange	r = {.kind = (KeyRangeKind) 77, .begin = B("a"), .end = B("z")};
+	KeyRange r = {.kind = (KeyRangeKind) 77, .begin = B("a"), .end = B("z")};
 
 	assert_false(keyrange_contains(&r, B("b")));
 	assert_true(keyrange_is_past(&r, B("b")));
@@ -129,12 +130,12 @@ test_contains_and_past(void **state)
 	{
 		for (size_t e = 0; e < NSHORT; e++)
 		{
-			KeyRange	r = keyrange_make(short_keys[k], short_keys[e]);
+			KeyRange r = keyrange_make(short_keys[k], short_keys[e]);
 
 			for (size_t c = 0; c < NSHORT; c++)
 			{
-				bool		want = pair_holds(short_keys[k], short_keys[e],
-											  short_keys[c]);
+				bool want =
+					pair_holds(short_keys[k], short_keys[e], short_keys[c]);
 
 				assert_int_equal(keyrange_contains(&r, short_keys[c]), want);
 				/* past: not in it, and neither is any greater key */

@@ -1,6 +1,6 @@
 /*
  * t_logop.c
- *	  Log entries: every kind there and back, known bytes, and refusals.
+ *    Log entries: every kind there and back, known bytes, and refusals.
  */
 #include "server.h"
 
@@ -31,41 +31,49 @@ static uint32_t nops;
 static LogOp *
 add_op(LogOpKind kind)
 {
-	LogOp	   *op = &ops[nops++];
+	LogOp *op = &ops[nops++];
 
 	assert_true(nops <= MAX_OPS);
 	memset(op, 0, sizeof(*op));
 	op->kind = kind;
-	op->identity = (Identity) {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 300};
+	op->identity = (Identity) {
+		.kind = IDENTITY_TOKEN, .user = B("alice"), .cred_rev = 300};
 	return op;
 }
 
 static TxnOp
 make_txn(unsigned depth)
 {
-	TxnOp		txn = {.ncompares = 3, .nsuccess = 4, .nfailure = 1};
+	TxnOp txn = {.ncompares = 3, .nsuccess = 4, .nfailure = 1};
 
 	txn.compares = mcx_alloc0(mcx, 3 * sizeof(CompareOp));
-	txn.compares[0] = (CompareOp) {
-		keyrange_make(B("k"), BYTES_EMPTY), COMPARE_LESS, COMPARE_MOD,
-		INT64_MIN, BYTES_EMPTY};
-	txn.compares[1] = (CompareOp) {
-		keyrange_make(B("k"), B("l")), COMPARE_NOT_EQUAL, COMPARE_VALUE, 0,
-		B("some\0value")};
-	txn.compares[2] = (CompareOp) {
-		keyrange_make(B("k"), B("\0")), UINT32_MAX, 4711, -1, BYTES_EMPTY};
+	txn.compares[0] =
+		(CompareOp) {keyrange_make(B("k"), BYTES_EMPTY), COMPARE_LESS,
+					 COMPARE_MOD, INT64_MIN, BYTES_EMPTY};
+	txn.compares[1] =
+		(CompareOp) {keyrange_make(B("k"), B("l")), COMPARE_NOT_EQUAL,
+					 COMPARE_VALUE, 0, B("some\0value")};
+	txn.compares[2] = (CompareOp) {keyrange_make(B("k"), B("\0")), UINT32_MAX,
+								   4711, -1, BYTES_EMPTY};
 	txn.success = mcx_alloc0(mcx, 4 * sizeof(KvOp));
 	txn.success[0].kind = KVOP_RANGE;
-	txn.success[0].range = (RangeOp) {
-		.range = keyrange_make(B("a"), B("b")), .limit = 10, .revision = -1,
-		.min_mod_revision = 1, .max_mod_revision = 2,
-		.min_create_revision = 3, .max_create_revision = INT64_MAX,
-		.sort_order = SORT_DESCEND, .sort_target = SORT_BY_VALUE,
-		.serializable = true, .count_only = true};
+	txn.success[0].range = (RangeOp) {.range = keyrange_make(B("a"), B("b")),
+									  .limit = 10,
+									  .revision = -1,
+									  .min_mod_revision = 1,
+									  .max_mod_revision = 2,
+									  .min_create_revision = 3,
+									  .max_create_revision = INT64_MAX,
+									  .sort_order = SORT_DESCEND,
+									  .sort_target = SORT_BY_VALUE,
+									  .serializable = true,
+									  .count_only = true};
 	txn.success[1].kind = KVOP_PUT;
-	txn.success[1].put = (PutOp) {
-		.key = B("key"), .value = B("value"), .lease = -5, .prev_kv = true,
-		.ignore_lease = true};
+	txn.success[1].put = (PutOp) {.key = B("key"),
+								  .value = B("value"),
+								  .lease = -5,
+								  .prev_kv = true,
+								  .ignore_lease = true};
 	txn.success[2].kind = KVOP_DELETE;
 	txn.success[2].delete = (DeleteOp) {keyrange_make(B("x"), B("\0")), true};
 	txn.success[3].kind = KVOP_TXN;
@@ -79,20 +87,20 @@ make_txn(unsigned depth)
 }
 
 static LeaseCheckpoint checkpoints[] = {
-	{.id = 1,.remaining_sec = 0},
-	{.id = INT64_MAX,.remaining_sec = 299},
-	{.id = INT64_MIN,.remaining_sec = -1},
+	{.id = 1, .remaining_sec = 0},
+	{.id = INT64_MAX, .remaining_sec = 299},
+	{.id = INT64_MIN, .remaining_sec = -1},
 };
 
 static void
 make_ops(void)
 {
-	LogOp	   *op;
+	LogOp *op;
 
 	nops = 0;
 	add_op(LOGOP_PUT)->put = (PutOp) {.key = B("k"), .ignore_value = true};
-	add_op(LOGOP_DELETE)->delete = (DeleteOp) {keyrange_make(B("k"), B("l")),
-		false};
+	add_op(LOGOP_DELETE)->delete =
+		(DeleteOp) {keyrange_make(B("k"), B("l")), false};
 	add_op(LOGOP_TXN);
 	add_op(LOGOP_TXN)->txn = make_txn(3);
 	add_op(LOGOP_COMPACT)->compact_revision = INT64_MAX;
@@ -125,10 +133,13 @@ make_ops(void)
 	op = add_op(LOGOP_USER_GRANT_ROLE);
 	op->grant.user = B("bob");
 	op->grant.role = B("r");
-	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("root"),.cred_rev = UINT64_MAX};
+	op->identity = (Identity) {
+		.kind = IDENTITY_CN, .user = B("root"), .cred_rev = UINT64_MAX};
 	op = add_op(LOGOP_USER_DELETE);
 	op->user.name = B("bob");
-	op->identity = (Identity) {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0a\1\0\0\0r")};
+	op->identity = (Identity) {.kind = IDENTITY_MODULE,
+							   .user = B("eve"),
+							   .roles = B("\1\0\0\0a\1\0\0\0r")};
 	op = add_op(LOGOP_USER_REVOKE_ROLE);
 	op->grant.user = B("bob");
 	op->grant.role = B("r");
@@ -152,10 +163,13 @@ make_ops(void)
 	op->authenticate.ttl_sec = UINT32_MAX;
 	memset(op->authenticate.token_hash, 0xab, TOKEN_HASH_BYTES);
 	op = add_op(LOGOP_PUT);
-	op->identity = (Identity) {.kind = IDENTITY_CN,.user = B("eve"),.policy = B("\0\1\1a\1b")};
+	op->identity = (Identity) {
+		.kind = IDENTITY_CN, .user = B("eve"), .policy = B("\0\1\1a\1b")};
 	op = add_op(LOGOP_PUT);
-	op->identity = (Identity) {.kind = IDENTITY_MODULE,.user = B("eve"),.roles = B("\1\0\0\0a"),
-	.policy = B("\1\7\1a\0")};
+	op->identity = (Identity) {.kind = IDENTITY_MODULE,
+							   .user = B("eve"),
+							   .roles = B("\1\0\0\0a"),
+							   .policy = B("\1\7\1a\0")};
 	op = add_op(LOGOP_LOGIN);
 	op->authenticate.max_logins = op->authenticate.max_per_user = 1;
 	op->authenticate.user = B("eve");
@@ -373,12 +387,17 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_bytes_equal(a->login_uses, b->login_uses);
 			break;
 		case LOGOP_LOGIN:
-			assert_int_equal(a->authenticate.issued_ms, b->authenticate.issued_ms);
-			assert_int_equal(a->authenticate.max_logins, b->authenticate.max_logins);
-			assert_int_equal(a->authenticate.max_per_user, b->authenticate.max_per_user);
-			assert_int_equal(a->authenticate.is_stored, b->authenticate.is_stored);
+			assert_int_equal(a->authenticate.issued_ms,
+							 b->authenticate.issued_ms);
+			assert_int_equal(a->authenticate.max_logins,
+							 b->authenticate.max_logins);
+			assert_int_equal(a->authenticate.max_per_user,
+							 b->authenticate.max_per_user);
+			assert_int_equal(a->authenticate.is_stored,
+							 b->authenticate.is_stored);
 			assert_bytes_equal(a->authenticate.roles, b->authenticate.roles);
-			assert_int_equal(a->authenticate.expires_s, b->authenticate.expires_s);
+			assert_int_equal(a->authenticate.expires_s,
+							 b->authenticate.expires_s);
 			/* FALLTHROUGH */
 		case LOGOP_TOKEN_REVOKE:
 			assert_bytes_equal(a->authenticate.user, b->authenticate.user);
@@ -407,7 +426,8 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->change.is_learner, b->change.is_learner);
 			assert_int_equal(a->change.is_strict, b->change.is_strict);
 			assert_int_equal(a->change.max_learners, b->change.max_learners);
-			assert_bytes_equal(a->change.active_voter_ids, b->change.active_voter_ids);
+			assert_bytes_equal(a->change.active_voter_ids,
+							   b->change.active_voter_ids);
 			assert_int_equal(a->change.nsilent, b->change.nsilent);
 			break;
 		case LOGOP_ALARM:
@@ -426,8 +446,8 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 static bool
 decode_copy(Bytes data, LogOp *op)
 {
-	uint8_t    *copy = malloc(data.len == 0 ? 1 : data.len);
-	bool		ok;
+	uint8_t *copy = malloc(data.len == 0 ? 1 : data.len);
+	bool ok;
 
 	if (data.len > 0)
 		memcpy(copy, data.data, data.len);
@@ -439,7 +459,7 @@ decode_copy(Bytes data, LogOp *op)
 static Buf
 encode(const LogOp *op)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, mcx);
 	logop_encode(op, &buf);
@@ -468,7 +488,7 @@ test_every_kind_is_here(void **state)
 {
 #define LOGOP(symbol, number, name, submitter) \
 	{ \
-		bool		found = false; \
+		bool found = false; \
 		for (uint32_t i = 0; i < nops; i++) \
 			found |= ops[i].kind == symbol; \
 		assert_true(found); \
@@ -482,9 +502,9 @@ test_round_trip(void **state)
 {
 	for (uint32_t i = 0; i < nops; i++)
 	{
-		Buf			first = encode(&ops[i]);
-		Buf			second;
-		LogOp		back;
+		Buf first = encode(&ops[i]);
+		Buf second;
+		LogOp back;
 
 		assert_true(logop_decode(buf_bytes(&first), &back, mcx));
 		assert_op_equal(&ops[i], &back);
@@ -498,8 +518,8 @@ test_truncated_and_longer(void **state)
 {
 	for (uint32_t i = 0; i < nops; i++)
 	{
-		Buf			whole = encode(&ops[i]);
-		LogOp		back;
+		Buf whole = encode(&ops[i]);
+		LogOp back;
 
 		for (size_t len = 0; len < whole.len; len++)
 			assert_false(decode_copy(bytes_make(whole.data, len), &back));
@@ -514,18 +534,18 @@ test_bit_errors(void **state)
 {
 	for (uint32_t i = 0; i < nops; i++)
 	{
-		Buf			whole = encode(&ops[i]);
+		Buf whole = encode(&ops[i]);
 
 		for (size_t bit = 0; bit < whole.len * 8; bit++)
 		{
 			MemContext *old = mcx;
-			LogOp		back;
+			LogOp back;
 
 			mcx = mcx_create(NULL, "bit");
 			whole.data[bit / 8] ^= (uint8_t) (1 << bit % 8);
 			if (logop_decode(buf_bytes(&whole), &back, mcx))
 			{
-				Buf			again = encode(&back);
+				Buf again = encode(&back);
 
 				assert_bytes_equal(buf_bytes(&whole), buf_bytes(&again));
 			}
@@ -541,17 +561,18 @@ static void
 test_known_bytes(void **state)
 {
 	static const uint8_t want[] = {
-		5,						/* entry version */
-		1, 0,					/* put */
-		1, 5, 'a', 'l', 'i', 'c', 'e', 0xac, 0x02,
-		3, 'k', 'e', 'y', 1, 'v', 0x07, 0x01,
+		5,	  /* entry version */
+		1, 0, /* put */
+		1, 5,	'a', 'l', 'i', 'c', 'e',  0xac, 0x02,
+		3, 'k', 'e', 'y', 1,   'v', 0x07, 0x01,
 	};
-	LogOp		op = {.kind = LOGOP_PUT};
-	Buf			buf;
+	LogOp op = {.kind = LOGOP_PUT};
+	Buf buf;
 
-	op.identity = (Identity) {.kind = IDENTITY_TOKEN,.user = B("alice"),.cred_rev = 300};
-	op.put = (PutOp) {
-		.key = B("key"), .value = B("v"), .lease = 7, .prev_kv = true};
+	op.identity = (Identity) {
+		.kind = IDENTITY_TOKEN, .user = B("alice"), .cred_rev = 300};
+	op.put =
+		(PutOp) {.key = B("key"), .value = B("v"), .lease = 7, .prev_kv = true};
 	buf = encode(&op);
 	assert_bytes_equal(buf_bytes(&buf), bytes_make(want, sizeof(want)));
 }
@@ -559,28 +580,29 @@ test_known_bytes(void **state)
 static void
 refuse(const uint8_t *data, size_t len)
 {
-	LogOp		op;
+	LogOp op;
 
 	assert_false(decode_copy(bytes_make(data, len), &op));
 }
 
 #define REFUSE(...) \
-	refuse((const uint8_t[]){__VA_ARGS__}, \
-		   sizeof((const uint8_t[]){__VA_ARGS__}))
+	refuse((const uint8_t[]) {__VA_ARGS__}, \
+		   sizeof((const uint8_t[]) {__VA_ARGS__}))
 
 static void
 test_refusals(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	/* the good ones, so that the bad ones are bad for their reason */
 	assert_true(decode_copy(B("\x05\x04\x00\x00\x00\x00\x05"), &op));
-	assert_true(decode_copy(B("\x05\x01\x00\x00\x00\x00\x01k\x00\x00\x07"),
-							&op));
+	assert_true(
+		decode_copy(B("\x05\x01\x00\x00\x00\x00\x01k\x00\x00\x07"), &op));
 	assert_true(decode_copy(B("\x05\x03\x00\x00\x00\x00\x00\x00\x00"), &op));
 
 	/* a grant: its user, its roles */
-	assert_true(decode_copy(B("\x05\x04\x00\x04\x01u\x00\x05\x01\x00\x00\x00r\x05"), &op));
+	assert_true(decode_copy(
+		B("\x05\x04\x00\x04\x01u\x00\x05\x01\x00\x00\x00r\x05"), &op));
 	assert_int_equal(op.identity.roles.len, 5);
 	assert_true(decode_copy(B("\x05\x04\x00\x04\x01u\x00\x00\x05"), &op));
 	/* roles: an empty name, one that is cut, not sorted, twice the same */
@@ -626,7 +648,7 @@ test_refusals(void **state)
 static Buf
 nested_entry(unsigned depth)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, mcx);
 	buf_append(&buf, "\x05\x03\x00\x00\x00\x00", 6);
@@ -642,10 +664,10 @@ nested_entry(unsigned depth)
 static void
 test_depth(void **state)
 {
-	Buf			deepest = nested_entry(LOGOP_MAX_TXN_DEPTH);
-	Buf			deeper = nested_entry(LOGOP_MAX_TXN_DEPTH + 1);
-	Buf			again;
-	LogOp		op;
+	Buf deepest = nested_entry(LOGOP_MAX_TXN_DEPTH);
+	Buf deeper = nested_entry(LOGOP_MAX_TXN_DEPTH + 1);
+	Buf again;
+	LogOp op;
 
 	assert_false(logop_decode(buf_bytes(&deeper), &op, mcx));
 	assert_true(logop_decode(buf_bytes(&deepest), &op, mcx));
@@ -657,14 +679,14 @@ test_depth(void **state)
 static void
 test_encode_too_deep(void **state)
 {
-	TxnOp		txn = {0};
-	LogOp		op = {.kind = LOGOP_TXN};
-	pid_t		pid;
-	int			status;
+	TxnOp txn = {0};
+	LogOp op = {.kind = LOGOP_TXN};
+	pid_t pid;
+	int status;
 
 	for (int i = 0; i < LOGOP_MAX_TXN_DEPTH; i++)
 	{
-		KvOp	   *outer = mcx_alloc0(mcx, sizeof(*outer));
+		KvOp *outer = mcx_alloc0(mcx, sizeof(*outer));
 
 		outer->kind = KVOP_TXN;
 		outer->txn = txn;
@@ -693,9 +715,9 @@ static void
 test_counts_share_the_entry(void **state)
 {
 	MemContext *small = mcx_create(NULL, "small");
-	Buf			buf;
-	LogOp		op;
-	size_t		total = 100000;
+	Buf buf;
+	LogOp op;
+	size_t total = 100000;
 
 	buf_init(&buf, mcx);
 	buf_append(&buf, "\x05\x03\x00\x00\x00\x00", 6);

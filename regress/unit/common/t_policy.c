@@ -1,6 +1,6 @@
 /*
  * t_policy.c
- *	  Ranges that modules deny or allow, against a search over all short keys.
+ *    Ranges that modules deny or allow, against a search over all short keys.
  */
 #include "server.h"
 
@@ -16,7 +16,10 @@
 
 #define ROUNDS 20000
 
-/* keys and ends of ranges: all texts of up to 2 letters of these, and the open end */
+/*
+ * keys and ends of ranges: all texts of up to 2 letters of these, and the open
+ * end
+ */
 static const char letters[] = "abc";
 static char keys[1 + 3 + 9][3];
 static size_t nkeys;
@@ -24,7 +27,7 @@ static size_t nkeys;
 static void
 make_keys(void)
 {
-	nkeys = 1;					/* the empty one */
+	nkeys = 1; /* the empty one */
 	for (size_t i = 0; i < 3; i++)
 		keys[nkeys++][0] = letters[i];
 	for (size_t i = 0; i < 9; i++)
@@ -43,62 +46,74 @@ any_key(unsigned *seed)
 static Bytes
 any_end(unsigned *seed)
 {
-	int			kind = rand_r(seed) % 4;
+	int kind = rand_r(seed) % 4;
 
-	return kind == 0 ? BYTES_EMPTY : kind == 1 ? BYTES_LITERAL("\0") : any_key(seed);
+	return kind == 0 ? BYTES_EMPTY :
+		   kind == 1 ? BYTES_LITERAL("\0") :
+					   any_key(seed);
 }
 
 static void
 test_like_a_search(void **state)
 {
-	unsigned	seed = 20261223;
+	unsigned seed = 20261223;
 
 	make_keys();
 	for (int round = 0; round < ROUNDS; round++)
 	{
-		Buf			limits;
-		KeyRange	range = keyrange_make(any_key(&seed), any_end(&seed));
-		KeyRange	items[4];
-		int			n = rand_r(&seed) % 4 + 1;
-		bool		is_allow = rand_r(&seed) % 2 == 0;
-		bool		touches = false;
-		bool		covers = true;
+		Buf limits;
+		KeyRange range = keyrange_make(any_key(&seed), any_end(&seed));
+		KeyRange items[4];
+		int n = rand_r(&seed) % 4 + 1;
+		bool is_allow = rand_r(&seed) % 2 == 0;
+		bool touches = false;
+		bool covers = true;
 
 		buf_init(&limits, NULL);
 		policy_begin(&limits, 0);
 		for (int i = 0; i < n; i++)
 		{
-			Bytes		key = any_key(&seed);
-			Bytes		end = any_end(&seed);
+			Bytes key = any_key(&seed);
+			Bytes end = any_end(&seed);
 
 			items[i] = keyrange_make(key, end);
-			policy_add(&limits, POLICY_READ | (is_allow ? POLICY_ALLOW : 0), key, end);
+			policy_add(&limits, POLICY_READ | (is_allow ? POLICY_ALLOW : 0),
+					   key, end);
 			/* other kinds of access do not count */
-			policy_add(&limits, POLICY_WRITE, BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+			policy_add(&limits, POLICY_WRITE, BYTES_LITERAL("a"),
+					   BYTES_LITERAL("\0"));
 		}
 		assert_true(policy_is_valid(buf_bytes(&limits)));
 		for (size_t k = 1; k < nkeys; k++)
 		{
-			bool		is_in_item = false;
+			bool is_in_item = false;
 
 			if (!keyrange_contains(&range, bytes_from_cstr(keys[k])))
 				continue;
 			for (int i = 0; i < n; i++)
-				is_in_item |= keyrange_contains(&items[i], bytes_from_cstr(keys[k]));
+				is_in_item |=
+					keyrange_contains(&items[i], bytes_from_cstr(keys[k]));
 			touches |= is_in_item;
 			covers &= is_in_item;
 		}
-		/* between two short keys are longer ones, so the search may see too little */
+		/*
+		 * between two short keys are longer ones, so the search may see too
+		 * little
+		 */
 		if (!is_allow && touches)
 			assert_true(policy_denies(buf_bytes(&limits), POLICY_READ, &range));
 		if (is_allow && !covers)
-			assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &range));
+			assert_false(
+				policy_allows(buf_bytes(&limits), POLICY_READ, &range));
 		if (range.kind == KEYRANGE_POINT)
-			assert_int_equal(is_allow ? policy_allows(buf_bytes(&limits), POLICY_READ, &range) :
-							 policy_denies(buf_bytes(&limits), POLICY_READ, &range),
-							 is_allow ? covers : touches);
-		assert_int_equal(policy_denies(buf_bytes(&limits), POLICY_WRITE, &range),
-						 !keyrange_is_empty(&range));
+			assert_int_equal(
+				is_allow ?
+					policy_allows(buf_bytes(&limits), POLICY_READ, &range) :
+					policy_denies(buf_bytes(&limits), POLICY_READ, &range),
+				is_allow ? covers : touches);
+		assert_int_equal(
+			policy_denies(buf_bytes(&limits), POLICY_WRITE, &range),
+			!keyrange_is_empty(&range));
 		buf_free(&limits);
 	}
 }
@@ -106,19 +121,24 @@ test_like_a_search(void **state)
 static void
 test_ranges_together(void **state)
 {
-	const KeyRange whole = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("c"));
-	const KeyRange open = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
-	Buf			limits;
+	const KeyRange whole =
+		keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("c"));
+	const KeyRange open =
+		keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("\0"));
+	Buf limits;
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &whole));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"), BYTES_LITERAL("b"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"),
+			   BYTES_LITERAL("d"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"),
+			   BYTES_LITERAL("b"));
 	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &whole));
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_WRITE, &whole));
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &open));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("c"), BYTES_LITERAL("\0"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("c"),
+			   BYTES_LITERAL("\0"));
 	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &open));
 	buf_free(&limits);
 }
@@ -127,16 +147,19 @@ test_ranges_together(void **state)
 static void
 test_single_keys_are_part_of_ranges(void **state)
 {
-	const KeyRange only = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("a\0"));
+	const KeyRange only =
+		keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("a\0"));
 	const KeyRange more = keyrange_make(BYTES_LITERAL("a"), BYTES_LITERAL("b"));
-	Buf			limits;
+	Buf limits;
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"), BYTES_EMPTY);
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a"),
+			   BYTES_EMPTY);
 	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &only));
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &more));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a\0"), BYTES_LITERAL("b"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("a\0"),
+			   BYTES_LITERAL("b"));
 	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &more));
 	buf_free(&limits);
 }
@@ -145,15 +168,19 @@ test_single_keys_are_part_of_ranges(void **state)
 static void
 test_ranges_without_keys(void **state)
 {
-	const KeyRange inside = keyrange_make(BYTES_LITERAL("b"), BYTES_LITERAL("a"));
-	const KeyRange outside = keyrange_make(BYTES_LITERAL("d"), BYTES_LITERAL("d"));
-	Buf			limits;
+	const KeyRange inside =
+		keyrange_make(BYTES_LITERAL("b"), BYTES_LITERAL("a"));
+	const KeyRange outside =
+		keyrange_make(BYTES_LITERAL("d"), BYTES_LITERAL("d"));
+	Buf limits;
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, POLICY_REPLACE_ROLES);
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &inside));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("d"), BYTES_LITERAL("d"));
-	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"), BYTES_LITERAL("c"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("d"),
+			   BYTES_LITERAL("d"));
+	policy_add(&limits, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"),
+			   BYTES_LITERAL("c"));
 	assert_true(policy_allows(buf_bytes(&limits), POLICY_READ, &inside));
 	assert_false(policy_allows(buf_bytes(&limits), POLICY_READ, &outside));
 	buf_free(&limits);
@@ -162,11 +189,12 @@ test_ranges_without_keys(void **state)
 static void
 test_malformed(void **state)
 {
-	Buf			limits;
+	Buf limits;
 
 	buf_init(&limits, NULL);
 	policy_begin(&limits, 0);
-	policy_add(&limits, POLICY_READ, BYTES_LITERAL("key"), BYTES_LITERAL("end"));
+	policy_add(&limits, POLICY_READ, BYTES_LITERAL("key"),
+			   BYTES_LITERAL("end"));
 	assert_true(policy_is_valid(BYTES_EMPTY));
 	for (size_t len = 2; len < limits.len; len++)
 		assert_false(policy_is_valid(bytes_make(limits.data, len)));

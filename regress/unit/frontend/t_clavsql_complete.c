@@ -1,6 +1,6 @@
 /*
  * t_clavsql_complete.c
- *	  What the Tab key offers, and which name is meant by a mistyped one.
+ *    What the Tab key offers, and which name is meant by a mistyped one.
  */
 #include "server.h"
 
@@ -18,8 +18,8 @@
 static const struct
 {
 	const char *text;
-	const char *word;			/* that is being typed */
-	const char *offer;			/* one of the offers, or "" if there is none */
+	const char *word;  /* that is being typed */
+	const char *offer; /* one of the offers, or "" if there is none */
 } cases[] = {
 	{"", "", "SELECT"},
 	{"gr", "gr", "GRANT"},
@@ -49,13 +49,13 @@ static const struct
 static bool
 has_word(const char *offers, const char *word)
 {
-	size_t		len = strlen(word);
+	size_t len = strlen(word);
 	const char *at = strstr(offers, word);
 
 	if (len == 0)
 		return offers[0] == '\0';
 	return at != NULL && (at == offers || at[-1] == ' ') &&
-		(at[len] == ' ' || at[len] == '\0');
+		   (at[len] == ' ' || at[len] == '\0');
 }
 
 static void
@@ -63,8 +63,8 @@ test_offers(void **state UNUSED)
 {
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Bytes		text = bytes_from_cstr(cases[i].text);
-		size_t		begin;
+		Bytes text = bytes_from_cstr(cases[i].text);
+		size_t begin;
 		const char *offers = complete_offers(text, &begin);
 
 		if (!has_word(offers, cases[i].offer))
@@ -77,8 +77,8 @@ test_offers(void **state UNUSED)
 static void
 test_long_statement(void **state UNUSED)
 {
-	char		text[10000] = "GRANT ";
-	size_t		begin;
+	char text[10000] = "GRANT ";
+	size_t begin;
 
 	while (strlen(text) < sizeof(text) - 20)
 		strcat(text, "role, ");
@@ -90,14 +90,15 @@ test_long_statement(void **state UNUSED)
 static void
 test_nearest(void **state UNUSED)
 {
-	static const char *const names[] = {"\\dt", "\\timing", "\\watch", "\\q", NULL};
+	static const char *const names[] = {"\\dt", "\\timing", "\\watch", "\\q",
+										NULL};
 
 	assert_string_equal(nearest_name("\\wacth", names), "\\watch");
 	assert_string_equal(nearest_name("\\TIMING", names), "\\timing");
 	assert_string_equal(nearest_name("\\time", names), "\\timing");
 	assert_string_equal(nearest_name("\\quit", names), "\\q");
-	assert_non_null(nearest_name("\\a_very_long_word_that_nobody_has_as_a_name",
-								 names));
+	assert_non_null(
+		nearest_name("\\a_very_long_word_that_nobody_has_as_a_name", names));
 }
 
 int

@@ -1,6 +1,6 @@
 /*
  * t_clavsql_splitter.c
- *	  Where statements end, if the text comes at once or line by line.
+ *    Where statements end, if the text comes at once or line by line.
  */
 #include "server.h"
 
@@ -17,8 +17,8 @@
 typedef struct Case
 {
 	const char *text;
-	SplitEnd	end;
-	const char *rest;			/* behind the semicolon, or from the backslash */
+	SplitEnd end;
+	const char *rest; /* behind the semicolon, or from the backslash */
 } Case;
 
 static const Case cases[] = {
@@ -56,8 +56,8 @@ test_ends(void **state UNUSED)
 {
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Bytes		text = bytes_from_cstr(cases[i].text);
-		Splitter	splitter = {0};
+		Bytes text = bytes_from_cstr(cases[i].text);
+		Splitter splitter = {0};
 
 		assert_int_equal(split_next(&splitter, text), cases[i].end);
 		assert_string_equal(cases[i].text + splitter.pos, cases[i].rest);
@@ -68,9 +68,10 @@ test_ends(void **state UNUSED)
 static void
 test_line_by_line(void **state UNUSED)
 {
-	static const char text[] = "SELECT 'a\n;' /* b\n; */ \"c\n;\" $x$\n$x $x$\n;";
-	Splitter	splitter = {0};
-	size_t		len = 0;
+	static const char text[] =
+		"SELECT 'a\n;' /* b\n; */ \"c\n;\" $x$\n$x $x$\n;";
+	Splitter splitter = {0};
+	size_t len = 0;
 
 	while (len < sizeof(text) - 1)
 	{
@@ -86,7 +87,7 @@ test_line_by_line(void **state UNUSED)
 static void
 test_state(void **state UNUSED)
 {
-	Splitter	splitter = {0};
+	Splitter splitter = {0};
 
 	(void) split_next(&splitter, BYTES_LITERAL(" -- nothing\n /* here */\n"));
 	assert_false(splitter.has_words);

@@ -1,6 +1,6 @@
 /*
  * t_secretline.c
- *	  Which lines the tools accept as a password.
+ *    Which lines the tools accept as a password.
  */
 #include "server.h"
 
@@ -22,7 +22,7 @@
 static int
 pipe_with(Bytes contents)
 {
-	int			ends[2];
+	int ends[2];
 
 	assert_int_equal(pipe(ends), 0);
 	assert_int_equal(write(ends[1], contents.data, contents.len), contents.len);
@@ -34,7 +34,7 @@ static void
 expect_line(int fd, const char *expected)
 {
 	const char *why;
-	char	   *line = secretline_read(fd, &why);
+	char *line = secretline_read(fd, &why);
 
 	assert_non_null(line);
 	assert_string_equal(line, expected);
@@ -44,7 +44,7 @@ expect_line(int fd, const char *expected)
 static void
 expect_refusal(Bytes contents, const char *words)
 {
-	int			fd = pipe_with(contents);
+	int fd = pipe_with(contents);
 	const char *why;
 
 	assert_null(secretline_read(fd, &why));
@@ -55,7 +55,7 @@ expect_refusal(Bytes contents, const char *words)
 static void
 test_one_line_at_a_time(void **state UNUSED)
 {
-	int			fd = pipe_with(BYTES_LITERAL(" n\xc3\xb6u \nlast"));
+	int fd = pipe_with(BYTES_LITERAL(" n\xc3\xb6u \nlast"));
 
 	expect_line(fd, " n\xc3\xb6u ");
 	expect_line(fd, "last");
@@ -76,7 +76,7 @@ static void
 test_a_long_line_is_not_cut(void **state UNUSED)
 {
 	static char text[SECRETLINE_MAX_BYTES + 1];
-	int			fd;
+	int fd;
 
 	memset(text, 'a', sizeof(text));
 	expect_refusal(bytes_make(text, sizeof(text)), "too long");

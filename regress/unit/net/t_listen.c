@@ -1,6 +1,6 @@
 /*
  * t_listen.c
- *	  Listening sockets: what is opened, and what is said when it cannot be.
+ *    Listening sockets: what is opened, and what is said when it cannot be.
  */
 #include "server.h"
 
@@ -37,7 +37,7 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-	char		command[128];
+	char command[128];
 
 	snprintf(command, sizeof(command), "rm -rf '%s'", dir);
 	return system(command);
@@ -69,12 +69,13 @@ static void
 assert_accepts(const Listener *listener, const char *peer_begin)
 {
 	struct sockaddr_storage addr;
-	socklen_t	len = sizeof(addr);
-	int			fd;
-	int			accepted;
-	Conn	   *conn;
+	socklen_t len = sizeof(addr);
+	int fd;
+	int accepted;
+	Conn *conn;
 
-	assert_int_equal(getsockname(listener->fd, (struct sockaddr *) &addr, &len), 0);
+	assert_int_equal(getsockname(listener->fd, (struct sockaddr *) &addr, &len),
+					 0);
 	fd = socket(addr.ss_family, SOCK_STREAM, 0);
 	assert_int_equal(connect(fd, (struct sockaddr *) &addr, len), 0);
 	accepted = accept(listener->fd, NULL, NULL);
@@ -93,7 +94,7 @@ assert_accepts(const Listener *listener, const char *peer_begin)
 static void
 test_addresses(void **state)
 {
-	int			n = open_all("http://127.0.0.1:0, https://[::1]:0");
+	int n = open_all("http://127.0.0.1:0, https://[::1]:0");
 
 	assert_int_equal(n, 2);
 	assert_false(listeners[0].is_tls);
@@ -117,7 +118,7 @@ test_addresses(void **state)
 static void
 test_localhost(void **state)
 {
-	int			n = open_all("http://localhost:0");
+	int n = open_all("http://localhost:0");
 
 	assert_in_range(n, 1, 2);
 	assert_int_equal(strncmp(listeners[0].address, "127.0.0.1:", 10), 0);
@@ -133,9 +134,9 @@ static void
 test_any_address(void **state)
 {
 	struct sockaddr_in v4 = {.sin_family = AF_INET};
-	int			fd = socket(AF_INET, SOCK_STREAM, 0);
-	int			accepted;
-	Conn	   *conn;
+	int fd = socket(AF_INET, SOCK_STREAM, 0);
+	int accepted;
+	Conn *conn;
 
 	/* [::] takes IPv4 too, and shows it as such */
 	assert_int_equal(open_all("http://[::]:0"), 1);
@@ -153,16 +154,19 @@ test_any_address(void **state)
 static void
 test_in_use(void **state)
 {
-	Listener	first[2];
-	char		url[64];
-	char		text[512];
+	Listener first[2];
+	char url[64];
+	char text[512];
 
-	assert_int_equal(listen_open("http://127.0.0.1:0", LISTENER_FOR_ALL, first, 2, error,
-								 sizeof(error)), 1);
+	assert_int_equal(listen_open("http://127.0.0.1:0", LISTENER_FOR_ALL, first,
+								 2, error, sizeof(error)),
+					 1);
 	snprintf(url, sizeof(url), "http://127.0.0.1:%d", port_of(&first[0]));
-	snprintf(text, sizeof(text), "could not listen on %s: Address already in use", url);
+	snprintf(text, sizeof(text),
+			 "could not listen on %s: Address already in use", url);
 	assert_fails(url, text);
-	assert_non_null(strstr(error, "stop the other server or choose another port"));
+	assert_non_null(
+		strstr(error, "stop the other server or choose another port"));
 
 	/* what was opened before it is closed again */
 	snprintf(text, sizeof(text), "unix://%s/s,%s", dir, url);
@@ -181,8 +185,8 @@ test_in_use(void **state)
 static void
 test_listed_twice(void **state)
 {
-	char		urls[256];
-	int			port;
+	char urls[256];
+	int port;
 
 	assert_int_equal(open_all("http://127.0.0.1:0"), 1);
 	port = port_of(&listeners[0]);
@@ -213,13 +217,13 @@ test_listed_twice(void **state)
 static void
 test_advertised_ports(void **state)
 {
-	char		expected[256];
-	char	   *filled;
+	char expected[256];
+	char *filled;
 
 	snprintf(expected, sizeof(expected), "unix://%s/s,http://127.0.0.1:0", dir);
 	assert_int_equal(open_all(expected), 2);
-	filled = listen_fill_in_ports("http://h:0,https://[::1]:0,http://h:10,unix:///s:0",
-								  listeners, 2);
+	filled = listen_fill_in_ports(
+		"http://h:0,https://[::1]:0,http://h:10,unix:///s:0", listeners, 2);
 	snprintf(expected, sizeof(expected),
 			 "http://h:%d,https://[::1]:%d,http://h:10,unix:///s:0",
 			 port_of(&listeners[1]), port_of(&listeners[1]));
@@ -246,9 +250,12 @@ test_bad_urls(void **state)
 	assert_fails("http://[::1]", "SCHEME://[ADDRESS]:PORT");
 	assert_fails("http://[::1:2379", "SCHEME://[ADDRESS]:PORT");
 	assert_fails("http://192.0.2.1:0", "no interface of this machine");
-	assert_fails("http://no.such.host.invalid:0", "could not listen on http://no.such.host.invalid:0");
+	assert_fails("http://no.such.host.invalid:0",
+				 "could not listen on http://no.such.host.invalid:0");
 	assert_fails("unix://", "has no path");
-	assert_fails("unix:///tmp/0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789012345", "longer than 107 bytes");
+	assert_fails(
+		"unix:///tmp/0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789012345",
+		"longer than 107 bytes");
 	assert_fails("unix:///no/such/directory/s", "No such file or directory");
 	/* a slash alone is no path */
 	assert_int_equal(open_all("http://127.0.0.1:0/"), 1);
@@ -258,22 +265,23 @@ test_bad_urls(void **state)
 static void
 test_too_many(void **state)
 {
-	Listener	one[1];
+	Listener one[1];
 
 	assert_int_equal(listen_open("http://127.0.0.1:0,http://127.0.0.1:0",
-								 LISTENER_FOR_ALL, one, 1,
-								 error, sizeof(error)), -1);
+								 LISTENER_FOR_ALL, one, 1, error,
+								 sizeof(error)),
+					 -1);
 	assert_non_null(strstr(error, "more than 1 address"));
 }
 
 static void
 test_unix(void **state)
 {
-	char		url[128];
-	char		path[100];
+	char url[128];
+	char path[100];
 	struct stat st;
-	int			status;
-	pid_t		child;
+	int status;
+	pid_t child;
 
 	snprintf(path, sizeof(path), "%s/sock", dir);
 	snprintf(url, sizeof(url), "unixs://%s", path);
@@ -301,17 +309,19 @@ test_unix(void **state)
 static void
 test_unix_stale(void **state)
 {
-	char		url[128];
-	char		path[100];
-	Listener	first[1];
-	int			fd;
+	char url[128];
+	char path[100];
+	Listener first[1];
+	int fd;
 
 	snprintf(path, sizeof(path), "%s/sock", dir);
 	snprintf(url, sizeof(url), "unix://%s", path);
-	assert_int_equal(listen_open(url, LISTENER_FOR_ALL, first, 1, error, sizeof(error)), 1);
+	assert_int_equal(
+		listen_open(url, LISTENER_FOR_ALL, first, 1, error, sizeof(error)), 1);
 	/* somebody listens */
 	assert_fails(url, "Address already in use");
-	assert_non_null(strstr(error, "stop the other server or choose another path"));
+	assert_non_null(
+		strstr(error, "stop the other server or choose another path"));
 	assert_accepts(&first[0], "unix");
 	/* the listener was killed: the file is still there, nobody accepts */
 	close(first[0].fd);
@@ -330,11 +340,11 @@ test_unix_stale(void **state)
 static void
 test_plain_bytes(void **state)
 {
-	int			fds[2];
-	Conn	   *conn;
-	char		data[16];
-	char	   *much = calloc(1, 4000000);
-	size_t		n;
+	int fds[2];
+	Conn *conn;
+	char data[16];
+	char *much = calloc(1, 4000000);
+	size_t n;
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	conn = conn_create(fds[0], NULL);
@@ -370,16 +380,11 @@ main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(test_addresses),
-		TEST(test_localhost),
-		TEST(test_any_address),
-		TEST(test_in_use),
-		TEST(test_listed_twice),
-		TEST(test_advertised_ports),
-		TEST(test_bad_urls),
-		TEST(test_too_many),
-		TEST(test_unix),
-		TEST(test_unix_stale),
+		TEST(test_addresses),	 TEST(test_localhost),
+		TEST(test_any_address),	 TEST(test_in_use),
+		TEST(test_listed_twice), TEST(test_advertised_ports),
+		TEST(test_bad_urls),	 TEST(test_too_many),
+		TEST(test_unix),		 TEST(test_unix_stale),
 		TEST(test_plain_bytes),
 	};
 

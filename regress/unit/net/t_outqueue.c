@@ -1,6 +1,6 @@
 /*
  * t_outqueue.c
- *	  The bytes that wait for a client, and their limit.
+ *    The bytes that wait for a client, and their limit.
  */
 #include "server.h"
 
@@ -21,7 +21,7 @@
 static void
 add(OutQueue *queue, const char *text)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	buf_append(&message, text, strlen(text));
@@ -33,7 +33,7 @@ add(OutQueue *queue, const char *text)
 static void
 add_large(OutQueue *queue, size_t size)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	memset(buf_reserve(&message, size), 'x', size);
@@ -45,8 +45,8 @@ add_large(OutQueue *queue, size_t size)
 static void
 assert_reads(OutQueue *queue, size_t size, const char *text)
 {
-	char		out[100];
-	size_t		n = outqueue_read(queue, (uint8_t *) out, size);
+	char out[100];
+	size_t n = outqueue_read(queue, (uint8_t *) out, size);
 
 	out[n] = '\0';
 	assert_string_equal(out, text);
@@ -55,8 +55,8 @@ assert_reads(OutQueue *queue, size_t size, const char *text)
 static void
 test_order(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	queue;
+	Outbox box = {.bytes = 0};
+	OutQueue queue;
 
 	outqueue_init(&queue, &box);
 	assert_int_equal(outqueue_next(&queue).len, 0);
@@ -77,10 +77,10 @@ test_order(void **state UNUSED)
 static void
 test_written_behind(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	queue;
-	Bytes		given;
-	size_t		total = 3;
+	Outbox box = {.bytes = 0};
+	OutQueue queue;
+	Bytes given;
+	size_t total = 3;
 
 	outqueue_init(&queue, &box);
 	outqueue_write(&queue, BYTES_LITERAL("abc"));
@@ -93,7 +93,7 @@ test_written_behind(void **state UNUSED)
 	assert_int_equal(queue.bytes, total - 3);
 	for (size_t at = 0; at < total - 3; at++)
 	{
-		uint8_t		c;
+		uint8_t c;
 
 		assert_int_equal(outqueue_read(&queue, &c, 1), 1);
 		assert_int_equal(c, '0' + at % 8);
@@ -104,9 +104,9 @@ test_written_behind(void **state UNUSED)
 static void
 test_large_is_not_copied(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	queue;
-	Buf			message;
+	Outbox box = {.bytes = 0};
+	OutQueue queue;
+	Buf message;
 	const uint8_t *data;
 
 	outqueue_init(&queue, &box);
@@ -127,8 +127,8 @@ test_large_is_not_copied(void **state UNUSED)
 static void
 test_cut(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	queue;
+	Outbox box = {.bytes = 0};
+	OutQueue queue;
 
 	outqueue_init(&queue, &box);
 	outqueue_cut(&queue);
@@ -160,9 +160,9 @@ test_cut(void **state UNUSED)
 static void
 test_limit(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	a;
-	OutQueue	b;
+	Outbox box = {.bytes = 0};
+	OutQueue a;
+	OutQueue b;
 
 	outqueue_init(&a, &box);
 	outqueue_init(&b, &box);
@@ -194,9 +194,9 @@ test_limit(void **state UNUSED)
 static void
 test_must_move(void **state UNUSED)
 {
-	Outbox		box = {.bytes = 0};
-	OutQueue	stream;
-	OutQueue	answer;
+	Outbox box = {.bytes = 0};
+	OutQueue stream;
+	OutQueue answer;
 
 	outqueue_init(&stream, &box);
 	outqueue_init(&answer, &box);

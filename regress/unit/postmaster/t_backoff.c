@@ -1,7 +1,7 @@
 /*
  * t_backoff.c
- *	  The pause before the raft worker is started again grows, and is over when
- *	  one has served well.
+ *    The pause before the raft worker is started again grows, and is over when
+ *    one has served well.
  */
 #include "server.h"
 

@@ -1,6 +1,6 @@
 /*
  * t_memlimit.c
- *	  Limits of cgroups, read from a directory made up for it.
+ *    Limits of cgroups, read from a directory made up for it.
  */
 #include "server.h"
 
@@ -22,8 +22,8 @@ static char root[] = "/tmp/memlimit-XXXXXX";
 static void
 make_file(const char *path, const char *text)
 {
-	char		name[PATH_MAX];
-	FILE	   *file;
+	char name[PATH_MAX];
+	FILE *file;
 
 	snprintf(name, sizeof(name), "%s%s", root, path);
 	for (char *slash = strchr(name + 1, '/'); slash != NULL;
@@ -92,7 +92,7 @@ set_up(void **state UNUSED)
 static int
 tear_down(void **state UNUSED)
 {
-	char		command[PATH_MAX];
+	char command[PATH_MAX];
 
 	snprintf(command, sizeof(command), "rm -rf %s", root);
 	return system(command);

@@ -1,7 +1,7 @@
 /*
  * t_watchdog.c
- *	  A raft worker that stands still is noticed, and replaced only if a new one
- *	  would help; a pause of the whole machine is not held against the worker.
+ *    A raft worker that stands still is noticed, and replaced only if a new one
+ *    would help; a pause of the whole machine is not held against the worker.
  */
 #include "server.h"
 
@@ -17,10 +17,10 @@
 
 typedef struct Scene
 {
-	Watchdog	watch;
+	Watchdog watch;
 	WorkerProgress progress;
-	int64_t		now_ms;
-	int64_t		timeout_ms;
+	int64_t now_ms;
+	int64_t timeout_ms;
 } Scene;
 
 /* so much time, with a look each second; the first event, and when it came */
@@ -29,12 +29,12 @@ pass(Scene *s, int64_t ms, bool has_turns, int64_t *after_ms)
 {
 	for (int64_t at = STALL_CHECK_MS; at <= ms; at += STALL_CHECK_MS)
 	{
-		StallEvent	event;
+		StallEvent event;
 
 		s->now_ms += STALL_CHECK_MS;
 		s->progress.consensus_iterations += has_turns;
-		event = watchdog_check(&s->watch, &s->progress, s->now_ms,
-								s->timeout_ms);
+		event =
+			watchdog_check(&s->watch, &s->progress, s->now_ms, s->timeout_ms);
 		if (event != STALL_NONE)
 		{
 			if (after_ms != NULL)
@@ -48,7 +48,7 @@ pass(Scene *s, int64_t ms, bool has_turns, int64_t *after_ms)
 static Scene
 begin(void)
 {
-	Scene		s = {.now_ms = 5000000,.timeout_ms = TIMEOUT_MS};
+	Scene s = {.now_ms = 5000000, .timeout_ms = TIMEOUT_MS};
 
 	assert_int_equal(pass(&s, 3000, true, NULL), STALL_NONE);
 	return s;
@@ -57,8 +57,8 @@ begin(void)
 static void
 test_stopped(void **state)
 {
-	Scene		s = begin();
-	int64_t		after_ms = 0;
+	Scene s = begin();
+	int64_t after_ms = 0;
 
 	assert_int_equal(pass(&s, 100000, false, &after_ms), STALL_STOPPED);
 	assert_int_equal(after_ms, STALL_MS);
@@ -72,7 +72,7 @@ test_stopped(void **state)
 static void
 test_goes_on(void **state)
 {
-	Scene		s = begin();
+	Scene s = begin();
 
 	assert_int_equal(pass(&s, STALL_MS - 1000, false, NULL), STALL_NONE);
 	assert_int_equal(pass(&s, 100000, true, NULL), STALL_NONE);
@@ -93,7 +93,7 @@ test_goes_on(void **state)
 static void
 test_disk(void **state)
 {
-	Scene		s = begin();
+	Scene s = begin();
 
 	s.progress.log_writes = 7;
 	assert_int_equal(pass(&s, STALL_MS + 1000, true, NULL), STALL_DISK);
@@ -117,13 +117,14 @@ test_disk(void **state)
 static void
 test_pause_of_all(void **state)
 {
-	Scene		s = begin();
+	Scene s = begin();
 
 	for (int i = 0; i < 10; i++)
 	{
 		s.now_ms += 3600000;
-		assert_int_equal(watchdog_check(&s.watch, &s.progress, s.now_ms,
-										 TIMEOUT_MS), STALL_NONE);
+		assert_int_equal(
+			watchdog_check(&s.watch, &s.progress, s.now_ms, TIMEOUT_MS),
+			STALL_NONE);
 		assert_int_equal(pass(&s, 1000, true, NULL), STALL_NONE);
 	}
 }
@@ -132,21 +133,20 @@ test_pause_of_all(void **state)
 static void
 test_many_looks(void **state)
 {
-	Scene		s = begin();
+	Scene s = begin();
 
 	for (int i = 0; i < 100000; i++)
-		assert_int_equal(watchdog_check(&s.watch, &s.progress, s.now_ms,
-										 TIMEOUT_MS), STALL_NONE);
+		assert_int_equal(
+			watchdog_check(&s.watch, &s.progress, s.now_ms, TIMEOUT_MS),
+			STALL_NONE);
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_stopped),
-		cmocka_unit_test(test_goes_on),
-		cmocka_unit_test(test_disk),
-		cmocka_unit_test(test_pause_of_all),
+		cmocka_unit_test(test_stopped),	   cmocka_unit_test(test_goes_on),
+		cmocka_unit_test(test_disk),	   cmocka_unit_test(test_pause_of_all),
 		cmocka_unit_test(test_many_looks),
 	};
 

@@ -1,7 +1,7 @@
 /*
  * t_engine.c
- *	  The engine alone: with one voter nothing is committed before it is on
- *	  disk; with more, one engine is fed messages by hand.
+ *    The engine alone: with one voter nothing is committed before it is on
+ *    disk; with more, one engine is fed messages by hand.
  *
  * Each guard has a test that is passed with it and, where the simulator's
  * random runs seldom get there, is run once more without it to see that it
@@ -32,15 +32,15 @@
 /* what the disk holds */
 typedef struct Disk
 {
-	uint64_t	term;
-	uint64_t	voted_for;
-	uint64_t	applied_index;
-	uint64_t	applied_term;
-	uint64_t	first_index;
-	LogEntry	entries[MAX_LOG];	/* data of commands: none */
-	uint32_t	n;
-	Buf			configuration;
-	uint64_t	configuration_index;
+	uint64_t term;
+	uint64_t voted_for;
+	uint64_t applied_index;
+	uint64_t applied_term;
+	uint64_t first_index;
+	LogEntry entries[MAX_LOG]; /* data of commands: none */
+	uint32_t n;
+	Buf configuration;
+	uint64_t configuration_index;
 } Disk;
 
 static Disk disk;
@@ -61,8 +61,9 @@ disk_init(uint32_t nvoters)
 
 	for (uint32_t i = 0; i < 3; i++)
 	{
-		members[i] = (EngineMember) {.id = OWN_ID + i,.role = i < nvoters ?
-		MEMBER_VOTER : MEMBER_LEARNER};
+		members[i] = (EngineMember) {.id = OWN_ID + i,
+									 .role = i < nvoters ? MEMBER_VOTER :
+														   MEMBER_LEARNER};
 		snprintf(members[i].address, sizeof(members[i].address),
 				 "http://host%u:2380", i);
 	}
@@ -119,8 +120,8 @@ try_start(void)
 		.entries = disk.entries,
 		.nentries = disk.n,
 	};
-	RaftEngine *engine = engine_create(&start, now, &update, error,
-									   sizeof(error));
+	RaftEngine *engine =
+		engine_create(&start, now, &update, error, sizeof(error));
 
 	if (engine != NULL)
 		follow();
@@ -234,13 +235,13 @@ test_late_news_are_ignored(void **state)
 	engine = start_engine();
 	persisted(engine, 2, 2);
 	submit(engine, 3);
-	persisted(engine, 5, 1);	/* another term's entry 5 */
+	persisted(engine, 5, 1); /* another term's entry 5 */
 	assert_int_equal(update.commit_index, 2);
-	persisted(engine, 6, 2);	/* not in the log */
+	persisted(engine, 6, 2); /* not in the log */
 	assert_int_equal(update.commit_index, 2);
 	persisted(engine, 5, 2);
 	assert_int_equal(update.commit_index, 5);
-	persisted(engine, 3, 2);	/* known already */
+	persisted(engine, 3, 2); /* known already */
 	assert_int_equal(update.commit_index, 5);
 	persisted(engine, 5, 2);
 	assert_int_equal(update.commit_index, 5);
@@ -256,12 +257,12 @@ test_restart_from_log(void **state)
 	disk_init(1);
 	engine = start_engine();
 	persisted(engine, 2, 2);
-	submit(engine, 3);			/* to disk, but nobody was told */
+	submit(engine, 3); /* to disk, but nobody was told */
 	engine_destroy(engine);
 
 	for (uint64_t term = 3; term < 20; term++)
 	{
-		uint64_t	before = last_index();
+		uint64_t before = last_index();
 
 		engine = start_engine();
 		/* all that is on disk is committed: there is no other voter */
@@ -281,8 +282,8 @@ test_restart_from_log(void **state)
 static void
 compact(RaftEngine *engine, uint64_t index, uint32_t keep)
 {
-	uint64_t	term = disk.entries[index - disk.first_index].term;
-	uint32_t	drop;
+	uint64_t term = disk.entries[index - disk.first_index].term;
+	uint32_t drop;
 
 	engine_compacted(engine, ++now, index, term, keep, &update);
 	follow();
@@ -307,7 +308,7 @@ test_restart_from_compacted_state(void **state)
 		disk_init(1);
 		for (uint64_t round = 0; round < 12; round++)
 		{
-			uint64_t	stale;
+			uint64_t stale;
 
 			engine = start_engine();
 			persisted(engine, last_index(), disk.term);
@@ -370,13 +371,13 @@ test_configuration_in_the_log(void **state)
 	};
 	EngineMember got[2];
 	RaftEngine *engine;
-	Buf			encoded;
+	Buf encoded;
 
 	disk_init(1);
 	buf_init(&encoded, NULL);
 	engine_configuration_encode(members, 2, &encoded);
-	disk.entries[0] = (LogEntry) {2, 1, ENTRY_CONFIGURATION,
-								  buf_bytes(&encoded)};
+	disk.entries[0] =
+		(LogEntry) {2, 1, ENTRY_CONFIGURATION, buf_bytes(&encoded)};
 	disk.n = 1;
 	engine = start_engine();
 	assert_int_equal(update.role, ENGINE_LEADER);
@@ -450,8 +451,8 @@ test_configurations(void **state)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS] = {0};
 	EngineMember got[ENGINE_MAX_MEMBERS];
-	Buf			encoded;
-	uint8_t    *copy;
+	Buf encoded;
+	uint8_t *copy;
 
 	for (uint32_t i = 0; i < ENGINE_MAX_MEMBERS; i++)
 	{
@@ -464,16 +465,16 @@ test_configurations(void **state)
 	{
 		buf_init(&encoded, NULL);
 		engine_configuration_encode(members, n, &encoded);
-		assert_int_equal(engine_configuration_decode(buf_bytes(&encoded), got,
-													 n), n);
+		assert_int_equal(
+			engine_configuration_decode(buf_bytes(&encoded), got, n), n);
 		for (uint32_t i = 0; i < n; i++)
 		{
 			assert_int_equal(got[i].id, members[i].id);
 			assert_int_equal(got[i].role, members[i].role);
 			assert_string_equal(got[i].address, members[i].address);
 		}
-		assert_int_equal(engine_configuration_decode(buf_bytes(&encoded), got,
-													 n - 1), 0);
+		assert_int_equal(
+			engine_configuration_decode(buf_bytes(&encoded), got, n - 1), 0);
 		/* cut anywhere: never read beyond, and only padding may be missing */
 		for (size_t len = 0; len < encoded.len; len++)
 		{
@@ -504,7 +505,7 @@ test_configurations(void **state)
 static bool
 receive(RaftEngine *engine, EngineMessage m)
 {
-	bool		sane;
+	bool sane;
 
 	m.to = OWN_ID;
 	if (m.from == 0)
@@ -533,7 +534,7 @@ static EngineMessage
 append(uint64_t term, uint64_t prev_index, uint64_t prev_term,
 	   const LogEntry *entries, uint32_t n, uint64_t commit)
 {
-	EngineMessage m = {.kind = MESSAGE_APPEND,.term = term};
+	EngineMessage m = {.kind = MESSAGE_APPEND, .term = term};
 
 	m.append.prev_index = prev_index;
 	m.append.prev_term = prev_term;
@@ -546,8 +547,8 @@ append(uint64_t term, uint64_t prev_index, uint64_t prev_term,
 static EngineMessage
 append_result(uint64_t from, uint64_t term, uint64_t rejected, uint64_t last)
 {
-	EngineMessage m = {.kind = MESSAGE_APPEND_RESULT,.from = from,
-	.term = term};
+	EngineMessage m = {
+		.kind = MESSAGE_APPEND_RESULT, .from = from, .term = term};
 
 	m.append_result.rejected = rejected;
 	m.append_result.last_index = last;
@@ -557,7 +558,7 @@ append_result(uint64_t from, uint64_t term, uint64_t rejected, uint64_t last)
 static EngineMessage
 vote_result(uint64_t term, bool granted, bool pre_vote)
 {
-	EngineMessage m = {.kind = MESSAGE_VOTE_RESULT,.term = term};
+	EngineMessage m = {.kind = MESSAGE_VOTE_RESULT, .term = term};
 
 	m.vote_result.is_granted = granted;
 	m.vote_result.is_pre_vote = pre_vote;
@@ -653,10 +654,11 @@ static void
 test_read_rounds(void **state)
 {
 	RaftEngine *engine = start_leader();
-	EngineMessage request = {.kind = MESSAGE_READ,.term = 2};
-	EngineMessage reply = {.kind = MESSAGE_READ_RESULT,.from = PEER,.term = 2};
-	ReadRound	round;
-	ReadRound	next;
+	EngineMessage request = {.kind = MESSAGE_READ, .term = 2};
+	EngineMessage reply = {
+		.kind = MESSAGE_READ_RESULT, .from = PEER, .term = 2};
+	ReadRound round;
+	ReadRound next;
 
 	/* no entry of its own is committed */
 	assert_false(engine_read_begin(engine, &round, &update));
@@ -668,12 +670,12 @@ test_read_rounds(void **state)
 	assert_false(engine_read_is_done(engine, &round));
 	assert_true(engine_read_begin(engine, &next, &update));
 	reply.read.seq = round.seq;
-	read_round_note(&next, &reply);	/* of another round */
+	read_round_note(&next, &reply); /* of another round */
 	reply.term = 1;
-	read_round_note(&round, &reply);	/* of another term */
+	read_round_note(&round, &reply); /* of another term */
 	reply.term = 2;
 	reply.from = 77;
-	read_round_note(&round, &reply);	/* of no voter */
+	read_round_note(&round, &reply); /* of no voter */
 	assert_false(engine_read_is_done(engine, &next));
 	assert_false(engine_read_is_done(engine, &round));
 	reply.from = PEER;
@@ -707,7 +709,7 @@ test_changes(void **state)
 	EngineChange promote = {CHANGE_PROMOTE, {.id = 9}};
 	EngineChange c;
 	EngineMember members[4];
-	Buf			applied;
+	Buf applied;
 
 #define PROPOSE(change) \
 	engine_propose_configuration(engine, ++now, change, &update)
@@ -732,8 +734,8 @@ test_changes(void **state)
 	assert_int_equal(PROPOSE(&add), ENGINE_CHANGE_PROPOSED);
 	assert_int_equal(update.nentries, 1);
 	assert_int_equal(update.entries[0].type, ENTRY_CONFIGURATION);
-	assert_int_equal(engine_configuration_decode(update.entries[0].data,
-												 members, 4), 4);
+	assert_int_equal(
+		engine_configuration_decode(update.entries[0].data, members, 4), 4);
 	assert_int_equal(members[3].role, MEMBER_LEARNER);
 	buf_init(&applied, NULL);
 	buf_append(&applied, update.entries[0].data.data,
@@ -776,8 +778,8 @@ static void
 test_followers_snapshot(void **state)
 {
 	RaftEngine *engine;
-	EngineMessage m = {.kind = MESSAGE_SNAPSHOT,.term = 3};
-	Buf			kept;
+	EngineMessage m = {.kind = MESSAGE_SNAPSHOT, .term = 3};
+	Buf kept;
 
 	disk_init(3);
 	engine = start_engine();
@@ -833,7 +835,7 @@ test_joining(void **state)
 		{PEER, MEMBER_VOTER, "peer"},
 		{OTHER, MEMBER_VOTER, "other"},
 	};
-	EngineMessage vote = {.kind = MESSAGE_VOTE,.term = 8};
+	EngineMessage vote = {.kind = MESSAGE_VOTE, .term = 8};
 	RaftEngine *engine;
 
 	/* the first state of a new member may be older than its configuration */
@@ -875,13 +877,13 @@ static void
 test_nonsense_is_refused(void **state)
 {
 	RaftEngine *engine = start_ready_leader();
-	LogEntry	entries[2];
+	LogEntry entries[2];
 	EngineMessage m;
 
 #define REFUSED(message) assert_false(receive(engine, message))
 	/* two leaders in one term */
 	REFUSED(append(2, 2, 2, NULL, 0, 2));
-	m = (EngineMessage) {.kind = MESSAGE_SNAPSHOT,.term = 2};
+	m = (EngineMessage) {.kind = MESSAGE_SNAPSHOT, .term = 2};
 	m.snapshot.index = m.snapshot.term = 2;
 	m.snapshot.configuration_index = 1;
 	m.snapshot.configuration = buf_bytes(&disk.configuration);
@@ -914,9 +916,10 @@ test_nonsense_is_refused(void **state)
 	REFUSED(append(3, 2, 2, entries, 1, 2));
 	/* a vote that was not asked for */
 	REFUSED(vote_result(9, true, false));
-	REFUSED(((EngineMessage) {.kind = (EngineMessageKind) 99,.term = 2}));
-	REFUSED(((EngineMessage) {.kind = MESSAGE_READ,.term = 0}));
-	REFUSED(((EngineMessage) {.kind = MESSAGE_READ,.term = 2,.from = OWN_ID}));
+	REFUSED(((EngineMessage) {.kind = (EngineMessageKind) 99, .term = 2}));
+	REFUSED(((EngineMessage) {.kind = MESSAGE_READ, .term = 0}));
+	REFUSED(
+		((EngineMessage) {.kind = MESSAGE_READ, .term = 2, .from = OWN_ID}));
 	m = append(3, 2, 2, NULL, 0, 2);
 	m.to = PEER;
 	m.from = PEER;
@@ -926,8 +929,8 @@ test_nonsense_is_refused(void **state)
 	/* an old leader's is only old */
 	assert_true(receive(engine, append(1, 2, 1, NULL, 0, 2)));
 	assert_int_equal(sent(MESSAGE_APPEND_RESULT, PEER)->term, 2);
-	assert_int_equal(sent(MESSAGE_APPEND_RESULT, PEER)->append_result.last_index,
-					 1);
+	assert_int_equal(
+		sent(MESSAGE_APPEND_RESULT, PEER)->append_result.last_index, 1);
 	engine_destroy(engine);
 }
 
@@ -938,9 +941,9 @@ static bool
 scene_g1(void)
 {
 	RaftEngine *engine;
-	LogEntry	entries[4];
-	Buf			c;
-	bool		well;
+	LogEntry entries[4];
+	Buf c;
+	bool well;
 
 	disk_init(3);
 	engine = start_engine();
@@ -965,10 +968,9 @@ scene_g1(void)
 	follow();
 	persisted(engine, 6, 3);
 	assert_true(receive(engine, append_result(PEER, 3, 0, 6)));
-	well = engine_propose_configuration(engine, ++now,
-										&(EngineChange) {CHANGE_REMOVE,
-										{.id = OTHER}}, &update) ==
-		ENGINE_CHANGE_PROPOSED;
+	well = engine_propose_configuration(
+			   engine, ++now, &(EngineChange) {CHANGE_REMOVE, {.id = OTHER}},
+			   &update) == ENGINE_CHANGE_PROPOSED;
 	engine_destroy(engine);
 	buf_free(&c);
 	return well;
@@ -980,7 +982,7 @@ scene_g2(void)
 {
 	RaftEngine *engine = start_ready_leader();
 	const EngineMessage *m;
-	bool		well;
+	bool well;
 
 	submit(engine, 3);
 	submit(engine, 3);
@@ -1009,7 +1011,7 @@ scene_g3(void)
 {
 	RaftEngine *engine;
 	const EngineMessage *m;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	engine = start_engine();
@@ -1019,13 +1021,13 @@ scene_g3(void)
 	assert_true(receive(engine, append(2, 21, 2, NULL, 0, 21)));
 	engine_compacted(engine, ++now, 20, 2, 2, &update);
 	assert_int_equal(engine_first_index(engine), 19);
-	assert_true(receive(engine, append(3, 10, 2, entries_of(11, 15, 2), 15,
-									   21)));
+	assert_true(
+		receive(engine, append(3, 10, 2, entries_of(11, 15, 2), 15, 21)));
 	well = update.nentries == 4 && update.entries[0].index == 22;
 	assert_true(receive(engine, append(3, 10, 2, entries_of(11, 3, 2), 3, 21)));
 	m = sent(MESSAGE_APPEND_RESULT, PEER);
 	well = well && m != NULL && m->append_result.rejected == 0 &&
-		m->append_result.last_index == 21;
+		   m->append_result.last_index == 21;
 	engine_destroy(engine);
 	return well;
 }
@@ -1036,26 +1038,25 @@ scene_g4(void)
 {
 	RaftEngine *engine;
 	const EngineMessage *m;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	engine = start_engine();
 	assert_true(receive(engine, append(2, 1, 1, entries_of(2, 10, 2), 10, 1)));
 	follow();
-	assert_true(receive(engine, append(5, 11, 2, entries_of(12, 40, 5), 40,
-									   1)));
+	assert_true(
+		receive(engine, append(5, 11, 2, entries_of(12, 40, 5), 40, 1)));
 	follow();
 	persisted(engine, 51, 5);
 	assert_true(receive(engine, append(7, 45, 6, NULL, 0, 1)));
 	m = sent(MESSAGE_APPEND_RESULT, PEER);
 	assert_int_equal(m->append_result.rejected, 45);
 	/* of term 5 is all that may be the same */
-	well = m->append_result.last_index == 44 &&
-		m->append_result.hint_term == 5;
+	well = m->append_result.last_index == 44 && m->append_result.hint_term == 5;
 	assert_true(receive(engine, append(7, 45, 4, NULL, 0, 1)));
 	m = sent(MESSAGE_APPEND_RESULT, PEER);
 	well = well && m->append_result.last_index == 11 &&
-		m->append_result.hint_term == 2;
+		   m->append_result.hint_term == 2;
 	engine_destroy(engine);
 	return well;
 }
@@ -1066,12 +1067,13 @@ scene_g5(void)
 {
 	EngineMember members[3];
 	RaftEngine *engine;
-	EngineMessage vote = {.kind = MESSAGE_VOTE,.term = 2};
-	bool		well;
+	EngineMessage vote = {.kind = MESSAGE_VOTE, .term = 2};
+	bool well;
 
 	disk_init(3);
-	assert_int_equal(engine_configuration_decode(buf_bytes(&disk.configuration),
-												 members, 3), 3);
+	assert_int_equal(
+		engine_configuration_decode(buf_bytes(&disk.configuration), members, 3),
+		3);
 	members[0].role = MEMBER_LEARNER;
 	disk.configuration.len = 0;
 	engine_configuration_encode(members, 3, &disk.configuration);
@@ -1093,14 +1095,15 @@ scene_g6(void)
 	RaftEngine *engine = start_leader();
 	EngineChange other = {CHANGE_REMOVE, {.id = OTHER}};
 	EngineChange own = {CHANGE_REMOVE, {.id = OWN_ID}};
-	bool		well;
+	bool well;
 
 	well = engine_propose_configuration(engine, ++now, &other, &update) !=
-		ENGINE_CHANGE_PROPOSED;
+		   ENGINE_CHANGE_PROPOSED;
 	engine_destroy(engine);
 	engine = start_ready_leader();
 	well = engine_propose_configuration(engine, ++now, &own, &update) !=
-		ENGINE_CHANGE_PROPOSED && well;
+			   ENGINE_CHANGE_PROPOSED &&
+		   well;
 	engine_destroy(engine);
 	return well;
 }
@@ -1114,7 +1117,7 @@ static void *
 low_malloc(void *data, size_t size)
 {
 	static alignas(65536) uint8_t room[64][65536];
-	static int	used;
+	static int used;
 
 	if (size > 16 || used == 64)
 		return malloc(size);
@@ -1143,10 +1146,10 @@ low_realloc(void *data, void *p, size_t size)
 static bool
 scene_g7(void)
 {
-	static struct raft_heap heap = {NULL, low_malloc, low_free, low_calloc,
-	low_realloc, NULL, NULL};
+	static struct raft_heap heap = {
+		NULL, low_malloc, low_free, low_calloc, low_realloc, NULL, NULL};
 	RaftEngine *engine;
-	bool		well;
+	bool well;
 
 	raft_heap_set(&heap);
 	disk_init(3);
@@ -1157,9 +1160,12 @@ scene_g7(void)
 	/* there is a leader after all */
 	assert_true(receive(engine, append(1, 1, 1, NULL, 0, 1)));
 	assert_int_equal(update.leader_id, PEER);
-	assert_true(receive(engine, (EngineMessage) {.kind = MESSAGE_VOTE_RESULT,
-						.from = OTHER,.term = 2,.vote_result =
-						{.is_granted = true,.is_pre_vote = true}}));
+	assert_true(receive(
+		engine, (EngineMessage) {
+					.kind = MESSAGE_VOTE_RESULT,
+					.from = OTHER,
+					.term = 2,
+					.vote_result = {.is_granted = true, .is_pre_vote = true}}));
 	well = update.term == 1 && update.leader_id == PEER;
 	engine_destroy(engine);
 	raft_heap_set_default();
@@ -1172,21 +1178,21 @@ scene_g8(void)
 {
 	RaftEngine *engine;
 	const EngineMessage *m;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	engine = start_engine();
 	assert_true(receive(engine, append(2, 1, 1, entries_of(2, 4, 2), 4, 1)));
 	/* they are being written; another leader */
 	assert_true(receive(engine, append(3, 1, 1, entries_of(2, 4, 3), 4, 5)));
-	well = update.commit_index == 1;	/* not on disk */
+	well = update.commit_index == 1; /* not on disk */
 	engine_persisted(engine, ++now, 5, 2, &update);
 	m = sent(MESSAGE_APPEND_RESULT, PEER);
 	well = well && m == NULL && update.commit_index == 1;
 	engine_persisted(engine, ++now, 5, 3, &update);
 	m = sent(MESSAGE_APPEND_RESULT, PEER);
 	well = well && m != NULL && m->append_result.last_index == 5 &&
-		update.commit_index == 5;
+		   update.commit_index == 5;
 	engine_destroy(engine);
 	return well;
 }
@@ -1226,11 +1232,11 @@ scene_g9(void)
 static bool
 scene_g10(void)
 {
-	EngineMessage vote = {.kind = MESSAGE_VOTE,.term = 2};
+	EngineMessage vote = {.kind = MESSAGE_VOTE, .term = 2};
 	EngineMessage refusal = {.kind = MESSAGE_VOTE_RESULT};
 	const EngineMessage *m;
 	RaftEngine *engine;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	disk.term = 4;
@@ -1267,10 +1273,10 @@ scene_g10(void)
 static bool
 scene_g11(void)
 {
-	EngineMessage offer = {.kind = MESSAGE_SNAPSHOT,.term = 3};
+	EngineMessage offer = {.kind = MESSAGE_SNAPSHOT, .term = 3};
 	RaftEngine *engine;
 	const EngineMessage *m;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	disk.term = 4;
@@ -1292,7 +1298,7 @@ static bool
 scene_g12(void)
 {
 	RaftEngine *engine = start_ready_leader();
-	bool		well;
+	bool well;
 
 	engine_tick(engine, ++now, &update);
 	engine_tick(engine, ++now, &update);
@@ -1311,7 +1317,7 @@ static bool
 scene_g13(void)
 {
 	RaftEngine *engine = start_ready_leader();
-	bool		well;
+	bool well;
 
 	submit(engine, 2);
 	assert_true(engine_transfer(engine, ++now, PEER, &update));
@@ -1326,9 +1332,9 @@ scene_g13(void)
 static bool
 scene_g14(void)
 {
-	EngineMessage vote = {.kind = MESSAGE_VOTE,.from = OTHER,.term = 3};
+	EngineMessage vote = {.kind = MESSAGE_VOTE, .from = OTHER, .term = 3};
 	RaftEngine *engine;
-	bool		well;
+	bool well;
 
 	disk_init(3);
 	engine = start_engine();
@@ -1353,16 +1359,17 @@ scene_g14(void)
 	return well;
 }
 
-static bool (*const scenes[]) (void) = {NULL, scene_g1, scene_g2, scene_g3,
-	scene_g4, scene_g5, scene_g6, scene_g7, scene_g8, scene_g9, scene_g10,
-	scene_g11, scene_g12, scene_g13, scene_g14};
+static bool (*const scenes[])(void) = {
+	NULL,	   scene_g1,  scene_g2,	 scene_g3,	scene_g4,
+	scene_g5,  scene_g6,  scene_g7,	 scene_g8,	scene_g9,
+	scene_g10, scene_g11, scene_g12, scene_g13, scene_g14};
 
 static void
 test_guards(void **state)
 {
 	for (size_t i = 1; i < lengthof(scenes); i++)
 	{
-		if (!scenes[i] ())
+		if (!scenes[i]())
 			fail_msg("G%zu does not guard", i);
 	}
 }
@@ -1377,21 +1384,21 @@ test_guards_are_needed(void **state)
 {
 	for (size_t i = 1; i < lengthof(scenes); i++)
 	{
-		int			status;
-		pid_t		pid = fork();
+		int status;
+		pid_t pid = fork();
 
 		if (pid == 0)
 		{
 			close(2);
 			engine_test_disable_guards(1u << i);
-			_exit(scenes[i] () ? 0 : 7);
+			_exit(scenes[i]() ? 0 : 7);
 		}
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
 			fail_msg("nothing happens without G%zu", i);
-		printf("without G%zu: %s %d\n", i, WIFEXITED(status) ? "exit" :
-			   "signal", WIFEXITED(status) ? WEXITSTATUS(status) :
-			   WTERMSIG(status));
+		printf("without G%zu: %s %d\n", i,
+			   WIFEXITED(status) ? "exit" : "signal",
+			   WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
 	}
 }
 
@@ -1401,8 +1408,8 @@ static void
 check_coding(const EngineMessage *m, MemContext *mcx)
 {
 	EngineMessage got;
-	Buf			once;
-	Buf			again;
+	Buf once;
+	Buf again;
 
 	buf_init(&once, NULL);
 	buf_init(&again, NULL);
@@ -1412,7 +1419,7 @@ check_coding(const EngineMessage *m, MemContext *mcx)
 	assert_true(bytes_equal(buf_bytes(&once), buf_bytes(&again)));
 	for (size_t len = 0; len < once.len; len++)
 	{
-		uint8_t    *cut = xmalloc(len);
+		uint8_t *cut = xmalloc(len);
 
 		memcpy(cut, once.data, len);
 		assert_false(engine_message_decode(bytes_make(cut, len), &got, mcx));
@@ -1430,7 +1437,7 @@ test_messages_as_bytes(void **state)
 	MemContext *mcx = mcx_create(NULL, "messages");
 	EngineMessage m = append(7, 5, 6, entries_of(6, 3, 7), 3, 4);
 	EngineMessage got;
-	Buf			buf;
+	Buf buf;
 
 	m.from = 1;
 	m.to = 2;
@@ -1449,8 +1456,10 @@ test_messages_as_bytes(void **state)
 	for (int kind = MESSAGE_APPEND_RESULT; kind <= MESSAGE_FORWARD_RESULT;
 		 kind++)
 	{
-		m = (EngineMessage) {.kind = (EngineMessageKind) kind,.from = 3,
-			.to = UINT64_MAX,.term = 5};
+		m = (EngineMessage) {.kind = (EngineMessageKind) kind,
+							 .from = 3,
+							 .to = UINT64_MAX,
+							 .term = 5};
 		if (kind == MESSAGE_VOTE)
 			m.vote.is_voter = m.vote.is_pre_vote = true;
 		else if (kind == MESSAGE_VOTE_RESULT)

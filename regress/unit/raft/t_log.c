@@ -1,7 +1,7 @@
 /*
  * t_log.c
- *	  The raft log: there and back, recycling, torn writes, damage, failing
- *	  system calls.
+ *    The raft log: there and back, recycling, torn writes, damage, failing
+ *    system calls.
  */
 #include "server.h"
 
@@ -38,7 +38,7 @@ static char error[4096];
 static void
 remove_files(const char *path)
 {
-	DIR		   *d = opendir(path);
+	DIR *d = opendir(path);
 	struct dirent *e;
 
 	if (d == NULL)
@@ -67,17 +67,17 @@ tear_down(void **state)
 static uint32_t
 count_files(const char *prefix, const char *suffix)
 {
-	DIR		   *d = opendir(dir);
+	DIR *d = opendir(dir);
 	struct dirent *e;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	while ((e = readdir(d)) != NULL)
 	{
-		size_t		len = strlen(e->d_name);
+		size_t len = strlen(e->d_name);
 
 		n += strncmp(e->d_name, prefix, strlen(prefix)) == 0 &&
-			len >= strlen(suffix) &&
-			strcmp(e->d_name + len - strlen(suffix), suffix) == 0;
+			 len >= strlen(suffix) &&
+			 strcmp(e->d_name + len - strlen(suffix), suffix) == 0;
 	}
 	closedir(d);
 	return n;
@@ -97,8 +97,8 @@ static uint8_t large_data[MAX_DATA];
 static LogEntry
 make_entry(uint64_t index, uint64_t term)
 {
-	uint8_t    *data = data_buffer[index % MAX_ENTRIES];
-	size_t		len = index * 37 % 300;
+	uint8_t *data = data_buffer[index % MAX_ENTRIES];
+	size_t len = index * 37 % 300;
 
 	for (size_t i = 0; i < len; i++)
 		data[i] = (uint8_t) (index * 7 + term * 13 + i);
@@ -124,8 +124,8 @@ make_options(const LogIo *io)
 static int
 append_range(RaftLog *log, uint64_t from, uint64_t to, uint64_t term)
 {
-	LogEntry	entries[256];
-	uint32_t	n = 0;
+	LogEntry entries[256];
+	uint32_t n = 0;
 
 	for (uint64_t i = from; i <= to; i++)
 		entries[n++] = make_entry(i, term);
@@ -136,9 +136,9 @@ append_range(RaftLog *log, uint64_t from, uint64_t to, uint64_t term)
 
 typedef struct Found
 {
-	uint64_t	first;			/* 0: nothing */
-	uint64_t	last;
-	uint64_t	terms[MAX_ENTRIES];
+	uint64_t first; /* 0: nothing */
+	uint64_t last;
+	uint64_t terms[MAX_ENTRIES];
 } Found;
 
 static Found found;
@@ -146,7 +146,7 @@ static Found found;
 static void
 check_entry(void *arg, const LogEntry *entry)
 {
-	LogEntry	want;
+	LogEntry want;
 
 	if (found.first == 0)
 		found.first = entry->index;
@@ -167,7 +167,7 @@ check_entry(void *arg, const LogEntry *entry)
 static RaftLog *
 load(uint64_t min_index)
 {
-	LogOptions	options = make_options(NULL);
+	LogOptions options = make_options(NULL);
 
 	memset(&found, 0, sizeof(found));
 	error[0] = '\0';
@@ -178,7 +178,7 @@ load(uint64_t min_index)
 static void
 load_and_close(uint64_t min_index)
 {
-	RaftLog    *log = load(min_index);
+	RaftLog *log = load(min_index);
 
 	if (log == NULL)
 		fail_msg("%s", error);
@@ -188,8 +188,8 @@ load_and_close(uint64_t min_index)
 static RaftLog *
 create(uint64_t first)
 {
-	LogOptions	options = make_options(NULL);
-	RaftLog    *log;
+	LogOptions options = make_options(NULL);
+	RaftLog *log;
 
 	remove_files(dir);
 	if (!log_create(&options, first, error, sizeof(error)))
@@ -205,10 +205,10 @@ create(uint64_t first)
 static uint8_t *
 read_file(unsigned number, size_t *size)
 {
-	char		path[300];
-	uint8_t    *data = xmalloc(SEGMENT_BYTES * 4);
-	ssize_t		n;
-	int			fd;
+	char path[300];
+	uint8_t *data = xmalloc(SEGMENT_BYTES * 4);
+	ssize_t n;
+	int fd;
 
 	file_path(path, sizeof(path), number);
 	fd = open(path, O_RDONLY);
@@ -223,8 +223,8 @@ read_file(unsigned number, size_t *size)
 static void
 write_file(unsigned number, const uint8_t *data, size_t size)
 {
-	char		path[300];
-	int			fd;
+	char path[300];
+	int fd;
 
 	file_path(path, sizeof(path), number);
 	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
@@ -243,7 +243,7 @@ entry_size(uint64_t index)
 static size_t
 entry_offset(uint64_t index)
 {
-	size_t		at = SEGMENT_HEADER_BYTES;
+	size_t at = SEGMENT_HEADER_BYTES;
 
 	for (uint64_t i = 1; i < index; i++)
 		at += entry_size(i);
@@ -255,14 +255,14 @@ entry_offset(uint64_t index)
 static void
 test_round_trip(void **state)
 {
-	RaftLog    *log = create(2);
-	uint64_t	next = 2;
+	RaftLog *log = create(2);
+	uint64_t next = 2;
 
 	assert_int_equal(log_first_index(log), 2);
 	assert_int_equal(log_last_index(log), 1);
 	for (unsigned round = 0; round < 60; round++)
 	{
-		uint64_t	n = 1 + round * 7 % 40;
+		uint64_t n = 1 + round * 7 % 40;
 
 		assert_int_equal(append_range(log, next, next + n - 1, 1 + round / 9),
 						 0);
@@ -286,9 +286,9 @@ test_round_trip(void **state)
 static void
 test_wrong_batches_are_refused(void **state)
 {
-	RaftLog    *log = create(5);
-	LogEntry	gap[2] = {make_entry(5, 1), make_entry(7, 1)};
-	LogEntry	no_term = make_entry(5, 0);
+	RaftLog *log = create(5);
+	LogEntry gap[2] = {make_entry(5, 1), make_entry(7, 1)};
+	LogEntry no_term = make_entry(5, 0);
 
 	assert_int_equal(append_range(log, 6, 6, 1), EINVAL);
 	assert_int_equal(append_range(log, 4, 4, 1), EINVAL);
@@ -304,9 +304,11 @@ test_wrong_batches_are_refused(void **state)
 static void
 test_record_larger_than_a_segment(void **state)
 {
-	RaftLog    *log = create(1);
-	LogEntry	large = {
-		.index = 2,.term = 1,.type = ENTRY_COMMAND,
+	RaftLog *log = create(1);
+	LogEntry large = {
+		.index = 2,
+		.term = 1,
+		.type = ENTRY_COMMAND,
 		.data = bytes_make(large_data, MAX_DATA),
 	};
 
@@ -329,8 +331,8 @@ test_record_larger_than_a_segment(void **state)
 static void
 test_recycling(void **state)
 {
-	RaftLog    *log = create(1);
-	uint64_t	next = 1;
+	RaftLog *log = create(1);
+	uint64_t next = 1;
 
 	for (unsigned round = 0; round < 40; round++)
 	{
@@ -356,10 +358,10 @@ test_recycling(void **state)
 static void
 test_spare_is_made_in_steps(void **state)
 {
-	LogOptions	options = make_options(NULL);
-	RaftLog    *log;
-	int			rc;
-	uint32_t	steps = 0;
+	LogOptions options = make_options(NULL);
+	RaftLog *log;
+	int rc;
+	uint32_t steps = 0;
 
 	options.segment_bytes = 3 * 1024 * 1024;
 	assert_true(log_create(&options, 1, error, sizeof(error)));
@@ -398,8 +400,8 @@ check_terms(uint64_t last, uint64_t from, uint64_t term)
 static void
 test_writing_on_truncates(void **state)
 {
-	RaftLog    *log = create(1);
-	uint32_t	segments;
+	RaftLog *log = create(1);
+	uint32_t segments;
 
 	assert_int_equal(append_range(log, 1, 100, 1), 0);
 	assert_int_equal(append_range(log, 60, 65, 2), 0);
@@ -452,12 +454,11 @@ test_writing_on_truncates(void **state)
 static void
 test_torn_tail_at_every_byte(void **state)
 {
-	RaftLog    *log = create(1);
-	size_t		from = entry_offset(9);
-	size_t		end = from + SEGMENT_RECORD_BYTES +
-		make_entry(9, 1).data.len;
-	uint8_t    *intact;
-	size_t		size;
+	RaftLog *log = create(1);
+	size_t from = entry_offset(9);
+	size_t end = from + SEGMENT_RECORD_BYTES + make_entry(9, 1).data.len;
+	uint8_t *intact;
+	size_t size;
 
 	assert_int_equal(append_range(log, 1, 8, 1), 0);
 	assert_int_equal(append_range(log, 9, 9, 1), 0);
@@ -465,7 +466,7 @@ test_torn_tail_at_every_byte(void **state)
 	intact = read_file(1, &size);
 	for (size_t cut = from; cut < end; cut++)
 	{
-		uint8_t    *torn = xmalloc(size);
+		uint8_t *torn = xmalloc(size);
 
 		memcpy(torn, intact, size);
 		memset(torn + cut, cut % 2 == 0 ? 0 : 0xa5, end - cut);
@@ -493,9 +494,9 @@ test_torn_tail_at_every_byte(void **state)
 static void
 test_torn_batch_with_later_parts(void **state)
 {
-	RaftLog    *log = create(1);
-	uint8_t    *intact;
-	size_t		size;
+	RaftLog *log = create(1);
+	uint8_t *intact;
+	size_t size;
 
 	assert_int_equal(append_range(log, 1, 3, 1), 0);
 	assert_int_equal(append_range(log, 4, 9, 1), 0);
@@ -503,7 +504,7 @@ test_torn_batch_with_later_parts(void **state)
 	intact = read_file(1, &size);
 	for (uint64_t lost = 4; lost <= 9; lost++)
 	{
-		uint8_t    *torn = xmalloc(size);
+		uint8_t *torn = xmalloc(size);
 
 		memcpy(torn, intact, size);
 		memset(torn + entry_offset(lost), 0, entry_size(lost));
@@ -529,9 +530,9 @@ static void
 expect_damage(unsigned number, const uint8_t *intact, size_t size, size_t at,
 			  uint64_t index)
 {
-	uint8_t    *damaged = xmalloc(size);
-	char		text[64];
-	char		path[300];
+	uint8_t *damaged = xmalloc(size);
+	char text[64];
+	char path[300];
 
 	memcpy(damaged, intact, size);
 	damaged[at] ^= 0x10;
@@ -553,9 +554,9 @@ expect_damage(unsigned number, const uint8_t *intact, size_t size, size_t at,
 static void
 test_damage_in_the_middle(void **state)
 {
-	RaftLog    *log = create(1);
-	uint8_t    *intact;
-	size_t		size;
+	RaftLog *log = create(1);
+	uint8_t *intact;
+	size_t size;
 
 	assert_int_equal(append_range(log, 1, 4, 1), 0);
 	assert_int_equal(append_range(log, 5, 8, 1), 0);
@@ -565,8 +566,8 @@ test_damage_in_the_middle(void **state)
 	/* every byte that counts, of the first and the last of the batches */
 	for (uint64_t index = 3; index <= 5; index++)
 	{
-		size_t		at = entry_offset(index);
-		size_t		n = SEGMENT_RECORD_BYTES + make_entry(index, 1).data.len;
+		size_t at = entry_offset(index);
+		size_t n = SEGMENT_RECORD_BYTES + make_entry(index, 1).data.len;
 
 		for (size_t i = 0; i < n; i++)
 			expect_damage(1, intact, size, at + i, index);
@@ -583,15 +584,20 @@ test_index_out_of_order(void **state)
 
 	for (size_t i = 0; i < lengthof(wrong); i++)
 	{
-		SegmentHeader header = {.number = 1,.cluster_id = CLUSTER_ID,.first_index = 1,.size = SEGMENT_BYTES,.salt = 5};
-		LogEntry	first = make_entry(1, 1);
-		LogEntry	second = first;
+		SegmentHeader header = {.number = 1,
+								.cluster_id = CLUSTER_ID,
+								.first_index = 1,
+								.size = SEGMENT_BYTES,
+								.salt = 5};
+		LogEntry first = make_entry(1, 1);
+		LogEntry second = first;
 		SegmentChain chain;
 		SegmentScan scan;
-		Buf			file;
+		Buf file;
 
 		buf_init(&file, NULL);
-		segment_header_encode(&header, buf_reserve(&file, SEGMENT_HEADER_BYTES));
+		segment_header_encode(&header,
+							  buf_reserve(&file, SEGMENT_HEADER_BYTES));
 		file.len = SEGMENT_HEADER_BYTES;
 		chain = segment_chain_begin(&header);
 		segment_batch_encode(&chain, &first, 1, &file);
@@ -607,11 +613,11 @@ test_index_out_of_order(void **state)
 static void
 test_damage_in_an_earlier_segment(void **state)
 {
-	RaftLog    *log = create(1);
-	uint8_t    *intact;
-	size_t		size;
-	size_t		end;
-	uint64_t	last = 0;
+	RaftLog *log = create(1);
+	uint8_t *intact;
+	size_t size;
+	size_t end;
+	uint64_t last = 0;
 
 	assert_int_equal(append_range(log, 1, 100, 1), 0);
 	log_close(log);
@@ -643,9 +649,9 @@ test_damage_in_an_earlier_segment(void **state)
 static void
 test_damage_in_a_first_batch(void **state)
 {
-	RaftLog    *log = create(1);
-	uint8_t    *intact;
-	size_t		size;
+	RaftLog *log = create(1);
+	uint8_t *intact;
+	size_t size;
 
 	assert_int_equal(append_range(log, 1, 9, 1), 0);
 	assert_int_equal(append_range(log, 8, 9, 2), 0);
@@ -669,11 +675,11 @@ test_damage_in_a_first_batch(void **state)
 static void
 test_missing_segments(void **state)
 {
-	RaftLog    *log = create(1);
-	LogOptions	options = make_options(NULL);
-	char		path[300];
-	uint8_t    *intact;
-	size_t		size;
+	RaftLog *log = create(1);
+	LogOptions options = make_options(NULL);
+	char path[300];
+	uint8_t *intact;
+	size_t size;
 
 	assert_int_equal(append_range(log, 1, 100, 1), 0);
 	log_close(log);
@@ -731,9 +737,9 @@ typedef enum Call
 } Call;
 
 static Call failing;
-static uint32_t fails_at;		/* 0: never */
+static uint32_t fails_at; /* 0: never */
 static uint32_t passages;
-static int	fails_with = EIO;
+static int fails_with = EIO;
 static bool writes_are_short;
 
 static bool
@@ -801,7 +807,7 @@ static uint64_t trimmed;
 static int
 run_workload(RaftLog *log)
 {
-	int			rc;
+	int rc;
 
 	for (unsigned round = 0; round < 12; round++)
 	{
@@ -827,10 +833,10 @@ run_workload(RaftLog *log)
 static bool
 fail_call(Call call, uint32_t at)
 {
-	LogOptions	options = make_options(&failing_io);
-	RaftLog    *log;
-	bool		was_reached;
-	int			rc = 0;
+	LogOptions options = make_options(&failing_io);
+	RaftLog *log;
+	bool was_reached;
+	int rc = 0;
 
 	remove_files(dir);
 	failing = call;
@@ -871,7 +877,7 @@ test_each_call_fails(void **state)
 {
 	for (int call = 0; call < CALL_COUNT; call++)
 	{
-		uint32_t	at = 1;
+		uint32_t at = 1;
 
 		while (fail_call((Call) call, at))
 			at++;
@@ -883,7 +889,7 @@ test_each_call_fails(void **state)
 static void
 test_create_fails(void **state)
 {
-	LogOptions	options = make_options(&failing_io);
+	LogOptions options = make_options(&failing_io);
 
 	for (int call = 0; call < CALL_COUNT; call++)
 	{
@@ -901,9 +907,9 @@ test_create_fails(void **state)
 static void
 test_no_room_for_a_spare(void **state)
 {
-	LogOptions	options = make_options(&failing_io);
-	char		path[PATH_MAX];
-	RaftLog    *log;
+	LogOptions options = make_options(&failing_io);
+	char path[PATH_MAX];
+	RaftLog *log;
 
 	assert_true(log_create(&options, 1, error, sizeof(error)));
 	log = log_load(&options, 0, NULL, NULL, error, sizeof(error));
@@ -933,8 +939,8 @@ test_no_room_for_a_spare(void **state)
 static void
 test_short_writes_are_carried_on(void **state)
 {
-	LogOptions	options = make_options(&failing_io);
-	RaftLog    *log;
+	LogOptions options = make_options(&failing_io);
+	RaftLog *log;
 
 	writes_are_short = true;
 	assert_true(log_create(&options, 1, error, sizeof(error)));
@@ -950,12 +956,13 @@ test_short_writes_are_carried_on(void **state)
 static void
 read_to_end(RaftLog *log, LogCursor *cursor, uint64_t first)
 {
-	Buf			room = {0};
+	Buf room = {0};
 
 	memset(&found, 0, sizeof(found));
 	while (found.last < log_last_index(log))
 		assert_int_equal(log_read(log, cursor, size_max(first, found.last + 1),
-								  &room, check_entry, NULL), 0);
+								  &room, check_entry, NULL),
+						 0);
 	assert_int_equal(found.first, first);
 	buf_free(&room);
 }
@@ -963,12 +970,12 @@ read_to_end(RaftLog *log, LogCursor *cursor, uint64_t first)
 static void
 test_entries_are_read_again(void **state)
 {
-	LogOptions	options = make_options(NULL);
-	LogCursor	cursor = {0};
-	Buf			room = {0};
-	char		path[512];
-	RaftLog    *log;
-	int			fd;
+	LogOptions options = make_options(NULL);
+	LogCursor cursor = {0};
+	Buf room = {0};
+	char path[512];
+	RaftLog *log;
+	int fd;
 
 	assert_true(log_create(&options, 1, error, sizeof(error)));
 	log = log_load(&options, 0, NULL, NULL, error, sizeof(error));

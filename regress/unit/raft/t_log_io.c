@@ -1,7 +1,7 @@
 /*
  * t_log_io.c
- *	  What the raft log appends is what the file holds, whatever the sizes and
- *	  whichever files it turns to in between.
+ *    What the raft log appends is what the file holds, whatever the sizes and
+ *    whichever files it turns to in between.
  */
 #include "server.h"
 
@@ -28,10 +28,10 @@
 
 typedef struct File
 {
-	char		path[64];
-	int			fd;
-	size_t		used;
-	uint8_t    *model;
+	char path[64];
+	int fd;
+	size_t used;
+	uint8_t *model;
 } File;
 
 static uint64_t rng = 88172645463325252;
@@ -49,7 +49,7 @@ random_below(size_t n)
 static File
 file_make(const char *dir)
 {
-	File		file = {.model = xmalloc(FILE_BYTES)};
+	File file = {.model = xmalloc(FILE_BYTES)};
 
 	snprintf(file.path, sizeof(file.path), "%s/t_log_io-XXXXXX", dir);
 	file.fd = mkstemp(file.path);
@@ -69,9 +69,8 @@ file_append(File *file, size_t n)
 		file->model[file->used + i] = (uint8_t) random_below(256);
 	while (n > 0)
 	{
-		int64_t		done = log_io_system.pwrite(file->fd,
-												file->model + file->used, n,
-												(int64_t) file->used);
+		int64_t done = log_io_system.pwrite(file->fd, file->model + file->used,
+											n, (int64_t) file->used);
 
 		assert_true(done > 0 && (size_t) done <= n);
 		file->used += (size_t) done;
@@ -82,8 +81,8 @@ file_append(File *file, size_t n)
 static void
 file_check(const File *file)
 {
-	uint8_t    *data = xmalloc(FILE_BYTES);
-	int			fd = open(file->path, O_RDONLY);
+	uint8_t *data = xmalloc(FILE_BYTES);
+	int fd = open(file->path, O_RDONLY);
 	struct stat st;
 
 	assert_int_equal(fstat(fd, &st), 0);
@@ -105,16 +104,17 @@ file_drop(File *file)
 static void
 append_to_files(const char *dir)
 {
-	File		files[NFILES];
+	File files[NFILES];
 
 	for (int i = 0; i < NFILES; i++)
 		files[i] = file_make(dir);
 	for (int round = 0; round < 400; round++)
 	{
 		/* mostly the same file again */
-		File	   *file = &files[random_below(10) == 0];
-		size_t		n = 1 + random_below(random_below(20) == 0 ? 1500000 :
-										 random_below(2) == 0 ? 600 : 9000);
+		File *file = &files[random_below(10) == 0];
+		size_t n = 1 + random_below(random_below(20) == 0 ? 1500000 :
+									random_below(2) == 0  ? 600 :
+															9000);
 
 		/* exactly to the end of a block, at times */
 		if (random_below(10) == 0)
@@ -156,8 +156,8 @@ test_appending_in_memory(void **state)
 static void
 test_number_of_another_file(void **state)
 {
-	File		a = file_make("/tmp");
-	File		b;
+	File a = file_make("/tmp");
+	File b;
 
 	file_append(&a, 100);
 	close(a.fd);
@@ -177,15 +177,16 @@ test_number_of_another_file(void **state)
 static void
 test_errors(void **state)
 {
-	uint8_t		bytes[10] = {0};
-	File		file = file_make("/tmp");
-	int			fd = open(file.path, O_RDONLY);
+	uint8_t bytes[10] = {0};
+	File file = file_make("/tmp");
+	int fd = open(file.path, O_RDONLY);
 
 	assert_int_equal(log_io_system.pwrite(fd, bytes, sizeof(bytes), 0), -1);
 	assert_int_equal(errno, EBADF);
 	/* behind the end there is nothing to keep */
 	assert_int_equal(log_io_system.pwrite(file.fd, bytes, sizeof(bytes),
-										  (int64_t) FILE_BYTES + 50), -1);
+										  (int64_t) FILE_BYTES + 50),
+					 -1);
 	assert_int_equal(errno, EIO);
 	close(fd);
 	file_drop(&file);
@@ -198,13 +199,13 @@ append_limited(const File *file, size_t n, size_t limit)
 	static const uint8_t bytes[1000];
 	struct rlimit before;
 	struct rlimit low;
-	int64_t		done;
-	int			saved;
+	int64_t done;
+	int saved;
 
 	assert_true(n <= sizeof(bytes));
 	signal(SIGXFSZ, SIG_IGN);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
-	low = (struct rlimit) {.rlim_cur = limit,.rlim_max = before.rlim_max};
+	low = (struct rlimit) {.rlim_cur = limit, .rlim_max = before.rlim_max};
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &low), 0);
 	done = log_io_system.pwrite(file->fd, bytes, n, (int64_t) file->used);
 	saved = errno;
@@ -216,7 +217,7 @@ append_limited(const File *file, size_t n, size_t limit)
 static void
 test_short_writes(void **state)
 {
-	File		file = file_make("/tmp");
+	File file = file_make("/tmp");
 
 	file_append(&file, 600);
 	/* some of the new bytes; then none of them, which has a reason */

@@ -1,7 +1,7 @@
 /*
  * t_node.c
- *	  The consensus loop alone (raft/node.h): the test is its log, its apply
- *	  thread and its peers.
+ *    The consensus loop alone (raft/node.h): the test is its log, its apply
+ *    thread and its peers.
  */
 #include "server.h"
 
@@ -27,8 +27,8 @@
 static RaftNode *node;
 static NodeUpdate update;
 static uint64_t now;
-static uint64_t written;		/* serial of the last entry for the log */
-static uint64_t abandoned_id;	/* of a request; 0: none */
+static uint64_t written;	  /* serial of the last entry for the log */
+static uint64_t abandoned_id; /* of a request; 0: none */
 
 /* ---- the surroundings ---- */
 
@@ -62,7 +62,7 @@ follow(void)
 static bool
 step(NodeEvent event)
 {
-	bool		is_taken = node_step(node, ++now, &event, &update);
+	bool is_taken = node_step(node, ++now, &event, &update);
 
 	follow();
 	return is_taken;
@@ -85,8 +85,8 @@ start(uint32_t nvoters, const LogEntry *log, uint32_t n)
 		.configuration_index = 1,
 		.first_index = 2,
 	};
-	Buf			configuration;
-	char		error[1024];
+	Buf configuration;
+	char error[1024];
 
 	for (uint32_t i = 0; i < nvoters; i++)
 	{
@@ -102,8 +102,10 @@ start(uint32_t nvoters, const LogEntry *log, uint32_t n)
 	node = node_create(1);
 	for (uint32_t i = 0; i < n; i++)
 		node_load(node, &log[i]);
-	if (!node_start(node, &(NodeStart) {s, ORIGIN, TIMEOUT_MS, {is_abandoned, get_fence}}, now, &update,
-					error, sizeof(error)))
+	if (!node_start(
+			node,
+			&(NodeStart) {s, ORIGIN, TIMEOUT_MS, {is_abandoned, get_fence}},
+			now, &update, error, sizeof(error)))
 		fail_msg("%s", error);
 	follow();
 	buf_free(&configuration);
@@ -121,7 +123,7 @@ tear_down(void **state)
 static bool
 submit(uint32_t n)
 {
-	RaftEntry  *entries[16];
+	RaftEntry *entries[16];
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -142,18 +144,18 @@ submit(uint32_t n)
 static void
 persisted(uint64_t serial)
 {
-	step((NodeEvent) {.kind = NODE_PERSISTED,.persisted = serial});
+	step((NodeEvent) {.kind = NODE_PERSISTED, .persisted = serial});
 }
 
 /* Takes over what the last update has committed: from first to last. */
 static void
 expect_committed(uint64_t first, uint64_t last)
 {
-	RaftEntry  *entry = update.committed;
+	RaftEntry *entry = update.committed;
 
 	for (uint64_t i = first; i <= last; i++)
 	{
-		RaftEntry  *next;
+		RaftEntry *next;
 
 		assert_non_null(entry);
 		assert_int_equal(entry->log.index, i);
@@ -168,7 +170,7 @@ expect_committed(uint64_t first, uint64_t last)
 static void
 applied(uint64_t index)
 {
-	step((NodeEvent) {.kind = NODE_APPLIED,.applied.index = index});
+	step((NodeEvent) {.kind = NODE_APPLIED, .applied.index = index});
 }
 
 static void
@@ -182,7 +184,7 @@ expect_response(uint32_t i, uint64_t request_id, NodeOutcome outcome)
 static void
 read_begins(uint64_t request_id)
 {
-	step((NodeEvent) {.kind = NODE_READ,.read.request_id = request_id});
+	step((NodeEvent) {.kind = NODE_READ, .read.request_id = request_id});
 }
 
 static bool
@@ -191,7 +193,7 @@ receive(EngineMessage m)
 	m.to = OWN_ID;
 	if (m.from == 0)
 		m.from = PEER;
-	return step((NodeEvent) {.kind = NODE_MESSAGE,.message = &m});
+	return step((NodeEvent) {.kind = NODE_MESSAGE, .message = &m});
 }
 
 static const EngineMessage *
@@ -207,12 +209,12 @@ sent(EngineMessageKind kind, uint64_t to)
 
 /* A leader's message with one entry. */
 static void
-receive_entry(uint64_t from, uint64_t term, uint64_t prev_term,
-			  uint64_t index, uint64_t entry_term)
+receive_entry(uint64_t from, uint64_t term, uint64_t prev_term, uint64_t index,
+			  uint64_t entry_term)
 {
-	LogEntry	entry = {index, entry_term, ENTRY_COMMAND,
-	BYTES_LITERAL("operation")};
-	EngineMessage m = {.kind = MESSAGE_APPEND,.from = from,.term = term};
+	LogEntry entry = {index, entry_term, ENTRY_COMMAND,
+					  BYTES_LITERAL("operation")};
+	EngineMessage m = {.kind = MESSAGE_APPEND, .from = from, .term = term};
 
 	m.append.prev_index = index - 1;
 	m.append.prev_term = prev_term;
@@ -262,7 +264,7 @@ test_sole_voter(void **state)
 static void
 test_entries_go_from_log_to_apply(void **state)
 {
-	uint64_t	first_write;
+	uint64_t first_write;
 
 	start_ready();
 	assert_true(submit(3));
@@ -289,7 +291,7 @@ test_entries_go_from_log_to_apply(void **state)
 static void
 test_start_applies_the_log_again(void **state)
 {
-	LogEntry	log[3];
+	LogEntry log[3];
 
 	for (uint32_t i = 0; i < 3; i++)
 		log[i] = (LogEntry) {2 + i, 2, ENTRY_COMMAND, BYTES_LITERAL("x")};
@@ -348,7 +350,7 @@ expect_acknowledged(uint64_t to, uint64_t index)
 static void
 test_replaced_entry_that_comes_back(void **state)
 {
-	uint64_t	first_write;
+	uint64_t first_write;
 
 	start(3, NULL, 0);
 	receive_entry(PEER, 2, 1, 2, 2);
@@ -370,10 +372,13 @@ test_replaced_entry_that_comes_back(void **state)
 static void
 start_leader(void)
 {
-	EngineMessage vote = {.kind = MESSAGE_VOTE_RESULT,.term = 2,
-	.vote_result = {.is_granted = true,.is_pre_vote = true}};
-	EngineMessage result = {.kind = MESSAGE_APPEND_RESULT,.term = 2,
-	.append_result.last_index = 2};
+	EngineMessage vote = {
+		.kind = MESSAGE_VOTE_RESULT,
+		.term = 2,
+		.vote_result = {.is_granted = true, .is_pre_vote = true}};
+	EngineMessage result = {.kind = MESSAGE_APPEND_RESULT,
+							.term = 2,
+							.append_result.last_index = 2};
 
 	start(3, NULL, 0);
 	now = node_deadline_ms(node);
@@ -402,8 +407,8 @@ reply_to_round(uint64_t seq)
 static void
 test_one_round_for_all_reads_that_wait(void **state)
 {
-	uint64_t	first;
-	uint64_t	second;
+	uint64_t first;
+	uint64_t second;
 
 	start_leader();
 	read_begins(1);
@@ -428,7 +433,7 @@ test_one_round_for_all_reads_that_wait(void **state)
 static void
 test_lost_round_begins_again(void **state)
 {
-	uint64_t	seq;
+	uint64_t seq;
 
 	start_leader();
 	read_begins(1);
@@ -464,8 +469,10 @@ receive_commit(uint64_t from, uint64_t term, uint64_t index)
 static void
 test_requests_go_to_the_next_leader(void **state)
 {
-	EngineMessage result = {.kind = MESSAGE_READ_INDEX_RESULT,.from = OTHER,
-	.term = 3,.read.index = 3};
+	EngineMessage result = {.kind = MESSAGE_READ_INDEX_RESULT,
+							.from = OTHER,
+							.term = 3,
+							.read.index = 3};
 
 	start_leader();
 	read_begins(1);
@@ -483,7 +490,7 @@ test_requests_go_to_the_next_leader(void **state)
 	receive_commit(OTHER, 3, 3);
 	expect_committed(3, 3);
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 3);
-	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = PEER});
+	step((NodeEvent) {.kind = NODE_CONNECTED, .connected_to = PEER});
 	assert_int_equal(update.nmessages, 0);
 
 	assert_true(receive(result));
@@ -491,7 +498,7 @@ test_requests_go_to_the_next_leader(void **state)
 	applied(3);
 	expect_response(0, 1, OUTCOME_READ);
 
-	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
+	step((NodeEvent) {.kind = NODE_CONNECTED, .connected_to = OTHER});
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.first_seq, 1);
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
@@ -503,14 +510,15 @@ static void
 test_little_is_forwarded_at_a_time(void **state)
 {
 	static uint8_t large[NODE_FORWARD_BYTES];
-	RaftEntry  *entry = raft_entry_create(bytes_make(large, sizeof(large)));
+	RaftEntry *entry = raft_entry_create(bytes_make(large, sizeof(large)));
 
 	start(3, NULL, 0);
 	receive_entry(PEER, 2, 1, 2, 2);
 	persisted(written);
 	receive_commit(PEER, 2, 2);
 	expect_committed(2, 2);
-	step((NodeEvent) {.kind = NODE_SUBMIT,.submit.entries = &entry,.submit.n = 1});
+	step((NodeEvent) {
+		.kind = NODE_SUBMIT, .submit.entries = &entry, .submit.n = 1});
 	assert_non_null(sent(MESSAGE_FORWARD, PEER));
 	now += 100;
 	submit(2);
@@ -585,12 +593,16 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 	expect_response(0, 101, OUTCOME_DROPPED);
 	assert_int_equal(sent(MESSAGE_FORWARD, OTHER)->forward.ncommands, 2);
 
-	/* the leader needs each sequence number, so this one goes without its command */
+	/*
+	 * the leader needs each sequence number, so this one goes without its
+	 * command
+	 */
 	abandoned_id = 100;
-	step((NodeEvent) {.kind = NODE_CONNECTED,.connected_to = OTHER});
+	step((NodeEvent) {.kind = NODE_CONNECTED, .connected_to = OTHER});
 	m = sent(MESSAGE_FORWARD, OTHER);
 	assert_int_equal(m->forward.commands[0].len, 0);
-	assert_true(bytes_equal(m->forward.commands[1], BYTES_LITERAL("operation")));
+	assert_true(
+		bytes_equal(m->forward.commands[1], BYTES_LITERAL("operation")));
 	now += TIMEOUT_MS;
 	step((NodeEvent) {.kind = NODE_TIMER});
 	expect_response(0, 100, OUTCOME_TIMEOUT);
@@ -604,14 +616,14 @@ receive_result(uint64_t origin, uint64_t seq)
 		.kind = MESSAGE_FORWARD_RESULT,
 		.from = OTHER,
 		.term = 3,
-		.forward_result = {.origin = origin,.seq = seq,.count = 60},
+		.forward_result = {.origin = origin, .seq = seq, .count = 60},
 	}));
 }
 
 static void
 test_result_of_the_leader_responses_once(void **state)
 {
-	uint64_t	origin;
+	uint64_t origin;
 
 	start_leader();
 	assert_true(submit(3));
@@ -643,13 +655,13 @@ static bool
 is_appended(uint64_t from, const char *text)
 {
 	static uint64_t seq;
-	Bytes		command = bytes_from_cstr(text);
+	Bytes command = bytes_from_cstr(text);
 
 	if (from == OWN_ID)
 	{
-		RaftEntry  *entry = raft_entry_create(command);
+		RaftEntry *entry = raft_entry_create(command);
 
-		step((NodeEvent) {.kind = NODE_SUBMIT,.submit = {&entry, 1}});
+		step((NodeEvent) {.kind = NODE_SUBMIT, .submit = {&entry, 1}});
 	}
 	else
 	{
@@ -697,11 +709,11 @@ test_members_take_turns_at_an_object(void **state)
 static void
 test_requests_without_a_leader(void **state)
 {
-	RaftEntry  *entry = raft_entry_create(BYTES_LITERAL("revoke"));
+	RaftEntry *entry = raft_entry_create(BYTES_LITERAL("revoke"));
 
 	start(3, NULL, 0);
 	entry->has_waiter = entry->is_leader_only = true;
-	step((NodeEvent) {.kind = NODE_SUBMIT,.submit = {&entry, 1}});
+	step((NodeEvent) {.kind = NODE_SUBMIT, .submit = {&entry, 1}});
 	expect_response(0, 0, OUTCOME_NOT_LEADER);
 	assert_false(submit(1));
 	read_begins(1);
@@ -716,9 +728,11 @@ static void
 test_read_of_a_follower(void **state)
 {
 	start_leader();
-	assert_true(receive((EngineMessage) {.kind = MESSAGE_READ_INDEX,.term = 2}));
+	assert_true(
+		receive((EngineMessage) {.kind = MESSAGE_READ_INDEX, .term = 2}));
 	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
-	assert_true(receive((EngineMessage) {.kind = MESSAGE_READ_INDEX,.term = 3}));
+	assert_true(
+		receive((EngineMessage) {.kind = MESSAGE_READ_INDEX, .term = 3}));
 	assert_null(sent(MESSAGE_READ_INDEX_RESULT, PEER));
 	reply_to_round(sent(MESSAGE_READ, PEER)->read.seq);
 	assert_int_equal(sent(MESSAGE_READ_INDEX_RESULT, PEER)->read.index, 2);
@@ -755,9 +769,9 @@ test_state_takes_the_place_of_the_log(void **state)
 		{PEER, MEMBER_VOTER, "m2"},
 		{OTHER, MEMBER_VOTER, "m3"},
 	};
-	EngineMessage m = {.kind = MESSAGE_SNAPSHOT,.term = 3};
-	Buf			configuration;
-	uint64_t	old_write;
+	EngineMessage m = {.kind = MESSAGE_SNAPSHOT, .term = 3};
+	Buf configuration;
+	uint64_t old_write;
 
 	start(3, NULL, 0);
 	receive_entry(PEER, 2, 1, 2, 2);

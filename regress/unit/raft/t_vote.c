@@ -1,6 +1,6 @@
 /*
  * t_vote.c
- *	  Term and vote on disk.
+ *    Term and vote on disk.
  */
 #include "server.h"
 
@@ -49,7 +49,7 @@ tear_down(void **state)
 static void
 file_read(uint8_t bytes[FILE_BYTES])
 {
-	int			fd = open(path, O_RDONLY);
+	int fd = open(path, O_RDONLY);
 
 	assert_int_equal(read(fd, bytes, FILE_BYTES), FILE_BYTES);
 	close(fd);
@@ -58,7 +58,7 @@ file_read(uint8_t bytes[FILE_BYTES])
 static void
 file_write(const uint8_t *bytes, size_t n)
 {
-	int			fd = open(path, O_WRONLY | O_TRUNC);
+	int fd = open(path, O_WRONLY | O_TRUNC);
 
 	assert_int_equal(write(fd, bytes, n), n);
 	close(fd);
@@ -67,8 +67,8 @@ file_write(const uint8_t *bytes, size_t n)
 static void
 expect_vote(uint64_t want_term, uint64_t want_vote)
 {
-	uint64_t	term = 0;
-	uint64_t	voted_for = 0;
+	uint64_t term = 0;
+	uint64_t voted_for = 0;
 
 	if (!vote_load(dir, &term, &voted_for, error, sizeof(error)))
 		fail_msg("%s", error);
@@ -79,8 +79,8 @@ expect_vote(uint64_t want_term, uint64_t want_vote)
 static void
 expect_error(const char *text)
 {
-	uint64_t	term;
-	uint64_t	voted_for;
+	uint64_t term;
+	uint64_t voted_for;
 
 	assert_false(vote_load(dir, &term, &voted_for, error, sizeof(error)));
 	assert_non_null(strstr(error, path));
@@ -106,11 +106,11 @@ test_round_trip(void **state)
 static void
 test_torn_store(void **state)
 {
-	uint8_t		bytes[FILE_BYTES];
+	uint8_t bytes[FILE_BYTES];
 
 	for (uint64_t term = 2; term < 4; term++)
 	{
-		size_t		slot = term % 2 == 0 ? SLOT_BYTES : 0;
+		size_t slot = term % 2 == 0 ? SLOT_BYTES : 0;
 
 		/* sequences 1 and 2 were taken by vote_create() */
 		assert_int_equal(vote_store(dir, term, 7), 0);
@@ -133,8 +133,8 @@ test_torn_store(void **state)
 static void
 test_lost_votes_are_errors(void **state)
 {
-	uint8_t		bytes[FILE_BYTES];
-	uint8_t		swapped[FILE_BYTES];
+	uint8_t bytes[FILE_BYTES];
+	uint8_t swapped[FILE_BYTES];
 
 	assert_int_equal(vote_store(dir, 5, 9), 0);
 	file_read(bytes);

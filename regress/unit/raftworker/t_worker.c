@@ -1,8 +1,8 @@
 /*
  * t_worker.c
- *	  The raft worker as a process, seen from a backend: what it answers, what
- *	  it refuses, and what is there after it was killed.  And the data
- *	  directory it works on.
+ *    The raft worker as a process, seen from a backend: what it answers, what
+ *    it refuses, and what is there after it was killed.  And the data
+ *    directory it works on.
  */
 /* build: also tsan */
 #include "server.h"
@@ -54,7 +54,7 @@ static uint64_t next_request = 1;
 static void
 remove_tree(const char *path)
 {
-	char		command[300];
+	char command[300];
 
 	snprintf(command, sizeof(command), "rm -rf '%s'", path);
 	assert_int_equal(system(command), 0);
@@ -69,10 +69,10 @@ make_dir(void)
 
 /* fn in a child; its exit status */
 static int
-status_of(void (*fn) (const char *data_dir))
+status_of(void (*fn)(const char *data_dir))
 {
-	pid_t		pid = fork();
-	int			status;
+	pid_t pid = fork();
+	int status;
 
 	assert_true(pid >= 0);
 	if (pid == 0)
@@ -93,7 +93,7 @@ look(const char *data_dir)
 static void
 touch(const char *name)
 {
-	char		path[512];
+	char path[512];
 
 	snprintf(path, sizeof(path), "%s/%s", dir, name);
 	close(open(path, O_WRONLY | O_CREAT, 0600));
@@ -102,7 +102,7 @@ touch(const char *name)
 static void
 test_ids_are_etcds(void **state)
 {
-	uint64_t	id = bootstrap_member_id("http://localhost:2380", "etcd-cluster");
+	uint64_t id = bootstrap_member_id("http://localhost:2380", "etcd-cluster");
 	InitialCluster alone = {.members[0].id = id, .n = 1};
 	InitialCluster three = {.n = 3};
 	InitialCluster turned = {.n = 3};
@@ -117,7 +117,8 @@ test_ids_are_etcds(void **state)
 	assert_true(bootstrap_member_id("http://a:1", "t") !=
 				bootstrap_member_id("http://a:1", "u"));
 	for (int i = 0; i < 3; i++)
-		three.members[i].id = turned.members[2 - i].id = id / (uint64_t) (i + 1);
+		three.members[i].id = turned.members[2 - i].id =
+			id / (uint64_t) (i + 1);
 	assert_true(initial_cluster_cluster_id(&three, BYTES_EMPTY) ==
 				initial_cluster_cluster_id(&turned, BYTES_EMPTY));
 }
@@ -143,7 +144,7 @@ test_directory(void **state)
 	touch("claviger.init");
 	assert_true(datadir_is_initialised(dir));
 	{
-		char		path[512];
+		char path[512];
 
 		snprintf(path, sizeof(path), "%s/claviger.version", dir);
 		assert_int_equal(unlink(path), 0);
@@ -173,9 +174,9 @@ start_worker(void)
 		.nslots = 4,
 		.max_request_bytes = 65536,
 	};
-	int			worker_slot;
-	int			own_slot;
-	int64_t		until = clock_monotonic_ms() + PATIENCE_MS;
+	int worker_slot;
+	int own_slot;
+	int64_t until = clock_monotonic_ms() + PATIENCE_MS;
 
 	assert_true(store_create(STORE_BYTES));
 	assert_true(control_create(&sizes, server_subsystems));
@@ -202,7 +203,7 @@ start_worker(void)
 static int
 stop_worker(int signo)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(kill(worker, signo), 0);
 	assert_int_equal(waitpid(worker, &status, 0), worker);
@@ -238,13 +239,13 @@ tear_down(void **state)
 static Completion
 wait_for_response(void)
 {
-	int64_t		until = clock_monotonic_ms() + PATIENCE_MS;
-	Completion	c;
+	int64_t until = clock_monotonic_ms() + PATIENCE_MS;
+	Completion c;
 
 	while (!ring_completion_next(&c))
 	{
-		struct pollfd pfd = {.fd = ring_completion_fd(),.events = POLLIN};
-		uint64_t	count;
+		struct pollfd pfd = {.fd = ring_completion_fd(), .events = POLLIN};
+		uint64_t count;
 
 		assert_true(clock_monotonic_ms() < until);
 		if (ring_arm_completions())
@@ -259,7 +260,7 @@ wait_for_response(void)
 static ErrCode
 ask(SubmitKind kind, Bytes payload, Completion *answer)
 {
-	Completion	c;
+	Completion c;
 
 	assert_true(ring_submit(kind, next_request, payload));
 	c = wait_for_response();
@@ -276,15 +277,15 @@ put_op(const char *key, const char *value)
 {
 	return (LogOp) {
 		.kind = LOGOP_PUT,
-		.put = {.key = bytes_from_cstr(key),.value = bytes_from_cstr(value)},
+		.put = {.key = bytes_from_cstr(key), .value = bytes_from_cstr(value)},
 	};
 }
 
 static ErrCode
 ask_op(const LogOp *op, Completion *answer)
 {
-	ErrCode		error;
-	Buf			encoded;
+	ErrCode error;
+	Buf encoded;
 
 	buf_init(&encoded, NULL);
 	logop_encode(op, &encoded);
@@ -296,7 +297,7 @@ ask_op(const LogOp *op, Completion *answer)
 static void
 put(const char *key, const char *value)
 {
-	LogOp		op = put_op(key, value);
+	LogOp op = put_op(key, value);
 
 	assert_int_equal(ask_op(&op, NULL), ERR_NONE);
 }
@@ -306,8 +307,7 @@ holds(const char *key, const char *value)
 {
 	const StoreVersion *v = store_pin();
 	const KvVersion *kv = mvcc_get(v, bytes_from_cstr(key), 0);
-	bool		result = kv != NULL &&
-		bytes_equal_cstr(kvversion_value(kv), value);
+	bool result = kv != NULL && bytes_equal_cstr(kvversion_value(kv), value);
 
 	store_unpin();
 	return result;
@@ -316,9 +316,9 @@ holds(const char *key, const char *value)
 static void
 test_responses(void **state)
 {
-	LogOp		op = put_op("a", "1");
-	Completion	c;
-	uint64_t	index;
+	LogOp op = put_op("a", "1");
+	Completion c;
+	uint64_t index;
 
 	assert_int_equal(ask_op(&op, &c), ERR_NONE);
 	assert_int_equal(c.revision, 2);
@@ -337,10 +337,10 @@ test_responses(void **state)
 static void
 test_nonsense_is_refused(void **state)
 {
-	LogOp		op = put_op("a", "1");
-	LogOp		publish = {.kind = LOGOP_MEMBER_PUBLISH,.member = {.id = 7}};
-	Buf			encoded;
-	int			status;
+	LogOp op = put_op("a", "1");
+	LogOp publish = {.kind = LOGOP_MEMBER_PUBLISH, .member = {.id = 7}};
+	Buf encoded;
+	int status;
 
 	buf_init(&encoded, NULL);
 	logop_encode(&op, &encoded);
@@ -370,9 +370,9 @@ static ErrCode
 renew_as(const Identity *who, int64_t id, int64_t *ttl_sec)
 {
 	LeaseRenewal renewal = lease_renewal_make(store_pin(), id);
-	Completion	c;
-	ErrCode		error;
-	Buf			payload;
+	Completion c;
+	ErrCode error;
+	Buf payload;
 
 	store_unpin();
 	buf_init(&payload, NULL);
@@ -394,8 +394,8 @@ renew(int64_t id, int64_t *ttl_sec)
 static ErrCode
 defragment_as(const Identity *who)
 {
-	Buf			payload;
-	ErrCode		error;
+	Buf payload;
+	ErrCode error;
 
 	buf_init(&payload, NULL);
 	identity_encode(who, &payload);
@@ -407,10 +407,10 @@ defragment_as(const Identity *who)
 static ErrCode
 ask_lease(LogOpKind kind, IdentityKind who, int64_t id, int64_t ttl_sec)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = kind,
 		.identity.kind = who,
-		.lease = {.id = id,.ttl_sec = ttl_sec},
+		.lease = {.id = id, .ttl_sec = ttl_sec},
 	};
 
 	return ask_op(&op, NULL);
@@ -419,11 +419,11 @@ ask_lease(LogOpKind kind, IdentityKind who, int64_t id, int64_t ttl_sec)
 static ErrCode
 ask_checkpoint(IdentityKind who, int64_t id, int64_t remaining_sec)
 {
-	LeaseCheckpoint rest = {.id = id,.remaining_sec = remaining_sec};
-	LogOp		op = {
+	LeaseCheckpoint rest = {.id = id, .remaining_sec = remaining_sec};
+	LogOp op = {
 		.kind = LOGOP_LEASE_CHECKPOINT,
 		.identity.kind = who,
-		.checkpoint = {.n = 1,.leases = &rest},
+		.checkpoint = {.n = 1, .leases = &rest},
 	};
 
 	return ask_op(&op, NULL);
@@ -433,8 +433,9 @@ ask_checkpoint(IdentityKind who, int64_t id, int64_t remaining_sec)
 static void
 test_backend_cannot_submit_internal_operations(void **state)
 {
-	LogOp		ops[] = {
-		{.kind = LOGOP_LOGIN,.authenticate = {.max_logins = 1,.max_per_user = 1}},
+	LogOp ops[] = {
+		{.kind = LOGOP_LOGIN,
+		 .authenticate = {.max_logins = 1, .max_per_user = 1}},
 		{.kind = LOGOP_LOGINS_USED},
 		{.kind = LOGOP_LOGINS_EXPIRED},
 		{.kind = LOGOP_USER_REHASH},
@@ -455,10 +456,10 @@ test_backend_cannot_submit_internal_operations(void **state)
 static void
 test_leases(void **state)
 {
-	LogOp		leased = put_op("k", "1");
-	LogOp		renewal = {.kind = LOGOP_LEASE_RENEW,.lease.id = 1};
-	Completion	c;
-	int64_t		ttl;
+	LogOp leased = put_op("k", "1");
+	LogOp renewal = {.kind = LOGOP_LEASE_RENEW, .lease.id = 1};
+	Completion c;
+	int64_t ttl;
 
 	assert_int_equal(ask_lease(LOGOP_LEASE_GRANT, IDENTITY_NONE, 1, 100),
 					 ERR_NONE);
@@ -523,18 +524,21 @@ static void
 test_permissions_are_checked_again(void **state)
 {
 	const Identity nobody = {.kind = IDENTITY_NONE};
-	const Identity root = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("root"),.cred_rev = 2};
-	const Identity alice = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 3};
-	LogOp		ops[] = {
-		{.kind = LOGOP_USER_ADD,.user.name = root.user},
-		{.kind = LOGOP_USER_ADD,.user.name = alice.user},
-		{.kind = LOGOP_USER_GRANT_ROLE,.grant = {root.user, BYTES_LITERAL("root")}},
-		{.kind = LOGOP_LEASE_GRANT,.lease = {1, 100}},
-		{.kind = LOGOP_PUT,.put = {.key = BYTES_LITERAL("k"),.lease = 1}},
+	const Identity root = {
+		.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("root"), .cred_rev = 2};
+	const Identity alice = {
+		.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("alice"), .cred_rev = 3};
+	LogOp ops[] = {
+		{.kind = LOGOP_USER_ADD, .user.name = root.user},
+		{.kind = LOGOP_USER_ADD, .user.name = alice.user},
+		{.kind = LOGOP_USER_GRANT_ROLE,
+		 .grant = {root.user, BYTES_LITERAL("root")}},
+		{.kind = LOGOP_LEASE_GRANT, .lease = {1, 100}},
+		{.kind = LOGOP_PUT, .put = {.key = BYTES_LITERAL("k"), .lease = 1}},
 		{.kind = LOGOP_AUTH_ENABLE},
 	};
-	int			slot = control_own_slot();
-	int64_t		ttl;
+	int slot = control_own_slot();
+	int64_t ttl;
 
 	for (size_t i = 0; i < lengthof(ops); i++)
 		assert_int_equal(ask_op(&ops[i], NULL), ERR_NONE);
@@ -561,12 +565,12 @@ test_permissions_are_checked_again(void **state)
 static void
 test_watches(void **state)
 {
-	KeyRange	range = keyrange_make(BYTES_LITERAL("k"), BYTES_EMPTY);
-	LogOp		mine = put_op("k", "1");
-	LogOp		other = put_op("other", "1");
+	KeyRange range = keyrange_make(BYTES_LITERAL("k"), BYTES_EMPTY);
+	LogOp mine = put_op("k", "1");
+	LogOp other = put_op("other", "1");
 	const StoreVersion *v;
-	uint64_t	from;
-	Buf			ops;
+	uint64_t from;
+	Buf ops;
 
 	buf_init(&ops, NULL);
 	registry_put_op(&ops, REGISTRY_ADD, &range);
@@ -583,8 +587,8 @@ test_watches(void **state)
 	assert_true(from > 0);
 	v = store_pin();
 	/* the first of three */
-	assert_true(bytes_equal_cstr(kvversion_key(vlog_get(&v->log, from - 1)),
-								 "k"));
+	assert_true(
+		bytes_equal_cstr(kvversion_key(vlog_get(&v->log, from - 1)), "k"));
 	assert_int_equal(v->log.end - from + 1, 4);
 	store_unpin();
 
@@ -604,15 +608,15 @@ test_watches(void **state)
 static void
 test_restart(void **state)
 {
-	char		key[16];
-	uint64_t	term = 0;
-	uint64_t	index = 0;
-	int			n = 0;
+	char key[16];
+	uint64_t term = 0;
+	uint64_t index = 0;
+	int n = 0;
 
 	for (int round = 0; round < 6; round++)
 	{
 		static const int signals[] = {SIGKILL, CONTROL_STOP_SIGNAL, SIGQUIT};
-		int			status;
+		int status;
 
 		for (int i = 0; i < 20; i++)
 		{
@@ -627,8 +631,7 @@ test_restart(void **state)
 			assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 		start_worker();
 		/* one barrier; the member was published once and for all */
-		assert_int_equal(atomic_load(&raftstatus_get()->last_index),
-						 index + 1);
+		assert_int_equal(atomic_load(&raftstatus_get()->last_index), index + 1);
 		for (int i = 0; i < n; i++)
 		{
 			snprintf(key, sizeof(key), "k%d", i);
@@ -642,17 +645,17 @@ test_restart(void **state)
 static void
 test_many_at_once(void **state)
 {
-	uint64_t	first = next_request;
-	uint64_t	expected = first;
-	uint64_t	last_index = 0;
-	LogOp		op = put_op("counter", "x");
-	Buf			encoded;
+	uint64_t first = next_request;
+	uint64_t expected = first;
+	uint64_t last_index = 0;
+	LogOp op = put_op("counter", "x");
+	Buf encoded;
 
 	buf_init(&encoded, NULL);
 	logop_encode(&op, &encoded);
 	while (expected < first + 30000)
 	{
-		Completion	c;
+		Completion c;
 
 		while (next_request < first + 30000 &&
 			   ring_submit(SUBMIT_LOGOP, next_request, buf_bytes(&encoded)))

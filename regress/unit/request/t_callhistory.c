@@ -1,6 +1,6 @@
 /*
  * t_callhistory.c
- *	  What each period counts, and which periods are kept.
+ *    What each period counts, and which periods are kept.
  */
 #include "server.h"
 
@@ -23,11 +23,12 @@ static RpcSums totals[RPC_COUNT];
 static int
 setup(void **state)
 {
-	static const ControlSizes sizes = {.nslots = 4,.max_request_bytes = 4096};
-	Subsystem	subsystems[SUBSYSTEM_COUNT];
+	static const ControlSizes sizes = {.nslots = 4, .max_request_bytes = 4096};
+	Subsystem subsystems[SUBSYSTEM_COUNT];
 
 	memcpy(subsystems, double_subsystems, sizeof(subsystems));
-	subsystems[SUBSYSTEM_CALL_HISTORY] = (Subsystem) {callhistory_shmem_size, callhistory_shmem_init, NULL, NULL};
+	subsystems[SUBSYSTEM_CALL_HISTORY] = (Subsystem) {
+		callhistory_shmem_size, callhistory_shmem_init, NULL, NULL};
 	if (!control_create(&sizes, subsystems))
 		return -1;
 	now_ms = 3 * PERIOD;
@@ -55,7 +56,7 @@ end_puts(uint64_t n, uint64_t nfailed)
 static void
 test_a_period_has_its_own_calls(void **state)
 {
-	CallPeriod	period;
+	CallPeriod period;
 
 	end_puts(3, 0);
 	assert_int_equal(callhistory_time_left(now_ms += PERIOD - 100), 100);
@@ -83,7 +84,7 @@ test_a_period_has_its_own_calls(void **state)
 static void
 test_old_periods_go(void **state)
 {
-	CallPeriod	period;
+	CallPeriod period;
 
 	for (int i = 0; i < CALLHISTORY_PERIODS; i++)
 		callhistory_end_period(totals, now_ms += PERIOD, i);
@@ -100,7 +101,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_a_period_has_its_own_calls, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_period_has_its_own_calls, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_old_periods_go, setup, teardown),
 	};
 

@@ -1,10 +1,10 @@
 /*
  * authmsg.c
- *	  Encodes and decodes the authenticator's requests and replies.
+ *    Encodes and decodes the authenticator's requests and replies.
  *
- *	request  kind u8, token_slot u8, user, secret      texts with their length
- *	reply    error u32, text, revision, good_ms (u64 each),
- *	         is_revocable u8, identity
+ *  request  kind u8, token_slot u8, user, secret      texts with their length
+ *  reply    error u32, text, revision, good_ms (u64 each),
+ *           is_revocable u8, identity
  */
 #include "server.h"
 
@@ -20,7 +20,8 @@
 void
 authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 {
-	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_CONNECTION_USER);
+	Assert(authreq->kind >= AUTHREQ_LOGIN &&
+		   authreq->kind <= AUTHREQ_CONNECTION_USER);
 	buf_put_u8(out, (uint8_t) authreq->kind);
 	buf_put_u8(out, (uint8_t) authreq->token_slot);
 	buf_put_bytes(out, authreq->user);
@@ -30,13 +31,13 @@ authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 bool
 authmsg_decode_request(Bytes text, AuthRequest *authreq)
 {
-	Cursor		cur = cursor_make(text);
-	uint8_t		kind;
-	uint8_t		token_slot;
+	Cursor cur = cursor_make(text);
+	uint8_t kind;
+	uint8_t token_slot;
 
-	if (!cursor_get_u8(&cur, &kind) ||
-		kind < AUTHREQ_LOGIN || kind > AUTHREQ_CONNECTION_USER ||
-		!cursor_get_u8(&cur, &token_slot) || token_slot >= SESSIONAUTH_TOKENS ||
+	if (!cursor_get_u8(&cur, &kind) || kind < AUTHREQ_LOGIN ||
+		kind > AUTHREQ_CONNECTION_USER || !cursor_get_u8(&cur, &token_slot) ||
+		token_slot >= SESSIONAUTH_TOKENS ||
 		!cursor_get_bytes(&cur, &authreq->user) ||
 		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)
 		return false;
@@ -53,11 +54,12 @@ authmsg_decode_request(Bytes text, AuthRequest *authreq)
 Bytes
 authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored)
 {
-	size_t		n = BEGIN_BYTES;
+	size_t n = BEGIN_BYTES;
 
 	if (is_stored || name.len < MODULE_MIN_TOKEN_CHARS ||
 		(name.len <= MAX_LOGGED_BYTES &&
-		 (memchr(name.data, ' ', name.len) != NULL || memchr(name.data, '@', name.len) != NULL)))
+		 (memchr(name.data, ' ', name.len) != NULL ||
+		  memchr(name.data, '@', name.len) != NULL)))
 		return name;
 	/* not within a character */
 	while (n > 0 && (name.data[n] & 0xc0) == 0x80)
@@ -80,17 +82,17 @@ authmsg_encode_reply(const AuthReply *reply, Buf *out)
 bool
 authmsg_decode_reply(Bytes text, AuthReply *reply)
 {
-	Cursor		cur = cursor_make(text);
-	uint32_t	error;
-	uint64_t	revision;
-	uint64_t	good_ms;
-	uint8_t		is_revocable;
-	Bytes		rest;
+	Cursor cur = cursor_make(text);
+	uint32_t error;
+	uint64_t revision;
+	uint64_t good_ms;
+	uint8_t is_revocable;
+	Bytes rest;
 
 	if (!cursor_get_u32(&cur, &error) || error >= ERR_COUNT ||
 		!cursor_get_bytes(&cur, &reply->text) ||
-		!cursor_get_u64(&cur, &revision) ||
-		!cursor_get_u64(&cur, &good_ms) || !cursor_get_u8(&cur, &is_revocable) ||
+		!cursor_get_u64(&cur, &revision) || !cursor_get_u64(&cur, &good_ms) ||
+		!cursor_get_u8(&cur, &is_revocable) ||
 		!cursor_get_raw(&cur, cursor_left(&cur), &rest) ||
 		!identity_decode(&rest, &reply->identity) || rest.len != 0)
 		return false;

@@ -1,6 +1,6 @@
 /*
  * connuser.c
- *	  The user of a connection that shows no token.
+ *    The user of a connection that shows no token.
  */
 #include "server.h"
 
@@ -20,10 +20,10 @@
 #include "storage/ipc/control.h"
 
 /* "OS:" and the name of the user who has opened the socket; empty: not known */
-static Buf	os_user;
+static Buf os_user;
 
 /* of the last connuser_find() with rules */
-static Buf	user;
+static Buf user;
 static uint64_t auth_stamp;
 
 static Bytes find_by_rules(const Conn *conn);
@@ -32,15 +32,17 @@ void
 connuser_prepare(const Conn *conn)
 {
 	struct ucred peer;
-	socklen_t	len = sizeof(peer);
+	socklen_t len = sizeof(peer);
 	struct passwd entry;
 	struct passwd *found = NULL;
-	char		text[4096];
+	char text[4096];
 
-	if (!hba_uses_method(HBA_PEER) || !sessionauth_origin(control_own_slot()).is_local)
+	if (!hba_uses_method(HBA_PEER) ||
+		!sessionauth_origin(control_own_slot()).is_local)
 		return;
 	if (getsockopt(conn_fd(conn), SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 ||
-		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 || found == NULL)
+		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 ||
+		found == NULL)
 		elog_warning("the user behind a Unix socket is not known");
 	else
 		buf_printf(&os_user, "OS:%s", found->pw_name);
@@ -52,7 +54,8 @@ connuser_prepare(const Conn *conn)
 Bytes
 connuser_find(const Conn *conn)
 {
-	Bytes		name = hba_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
+	Bytes name =
+		hba_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
 
 	/*
 	 * a certificate may have any name, but audit events and session
@@ -60,8 +63,9 @@ connuser_find(const Conn *conn)
 	 */
 	if (name.len <= AUTH_MAX_NAME_BYTES)
 		return name;
-	elog_warning("the connection has no user: its certificate gives a name of %zu bytes",
-				 name.len);
+	elog_warning(
+		"the connection has no user: its certificate gives a name of %zu bytes",
+		name.len);
 	return BYTES_EMPTY;
 }
 
@@ -69,8 +73,8 @@ static Bytes
 find_by_rules(const Conn *conn)
 {
 	const StoreVersion *v;
-	HbaOrigin	origin;
-	Buf			names;
+	HbaOrigin origin;
+	Buf names;
 
 	origin = sessionauth_origin(control_own_slot());
 	/*
@@ -95,7 +99,7 @@ find_by_rules(const Conn *conn)
 bool
 connuser_is_stale(void)
 {
-	bool		is_stale;
+	bool is_stale;
 
 	if (user.len == 0 || !hba_uses_roles())
 		return false;

@@ -1,7 +1,7 @@
 /*
  * identity.c
- *	  The user of a request: that of the token, otherwise that of the
- *	  certificate.
+ *    The user of a request: that of the token, otherwise that of the
+ *    certificate.
  *
  * Names are compared byte for byte, so a common name with a zero byte is not
  * the same as its part before the zero.
@@ -33,7 +33,7 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 				 bool *is_due)
 {
 	const Identity *accepted;
-	bool		is_check_due;
+	bool is_check_due;
 
 	*identity = (Identity) {.kind = IDENTITY_NONE};
 	*error = ERR_NONE;
@@ -68,7 +68,7 @@ bool
 identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 						Identity *identity)
 {
-	AuthReply		found;
+	AuthReply found;
 
 	/*
 	 * Only the authenticator gets the policy of modules, and an audit event
@@ -91,7 +91,7 @@ identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 bool
 identity_passes_rules(const Identity *identity)
 {
-	bool		passes = passes_rules(store_pin(), identity);
+	bool passes = passes_rules(store_pin(), identity);
 
 	store_unpin();
 	return passes;
@@ -101,13 +101,13 @@ bool
 identity_needs_check(const Credentials *credentials)
 {
 	return credentials_text(credentials).len > 0 &&
-		(credentials->has_token || control_hooks_have(MODULE_LIMIT));
+		   (credentials->has_token || control_hooks_have(MODULE_LIMIT));
 }
 
 static bool
 passes_rules(const StoreVersion *v, const Identity *identity)
 {
-	HbaOrigin	origin;
+	HbaOrigin origin;
 
 	if (hba_current() == NULL)
 		return true;

@@ -1,9 +1,9 @@
 /*
  * password.c
- *	  Password hashes: argon2id in PHC string form, and bcrypt as etcd has it.
+ *    Password hashes: argon2id in PHC string form, and bcrypt as etcd has it.
  *
- *	$argon2id$v=19$m=19456,t=2,p=1$<salt>$<hash>
- *	$2a$10$<22 characters of salt><31 characters of hash>
+ *  $argon2id$v=19$m=19456,t=2,p=1$<salt>$<hash>
+ *  $2a$10$<22 characters of salt><31 characters of hash>
  *
  * New hashes are always argon2id.
  *
@@ -53,9 +53,9 @@
 
 /* one round takes as long as one pass over so many KiB of argon2 */
 #define BCRYPT_COST UINT64_C(38)
-#define BCRYPT_ETCD_ROUNDS 10	/* the default of its --bcrypt-cost */
+#define BCRYPT_ETCD_ROUNDS 10 /* the default of its --bcrypt-cost */
 #define BCRYPT_CHARS 60
-#define BCRYPT_PREFIX_CHARS 7	/* "$2a$10$" */
+#define BCRYPT_PREFIX_CHARS 7 /* "$2a$10$" */
 /* bcrypt ignores what follows; Go's library refuses such passwords */
 #define BCRYPT_MAX_PASSWORD_BYTES 72
 
@@ -66,10 +66,10 @@
 typedef struct Phc
 {
 	PasswordCost cost;
-	uint8_t		salt[MAX_SALT_BYTES];
-	size_t		salt_len;
-	uint8_t		hash[MAX_HASH_BYTES];
-	size_t		hash_len;
+	uint8_t salt[MAX_SALT_BYTES];
+	size_t salt_len;
+	uint8_t hash[MAX_HASH_BYTES];
+	size_t hash_len;
 } Phc;
 
 static uint32_t bcrypt_rounds(Bytes text);
@@ -77,7 +77,7 @@ static PasswordResult check_bcrypt(Bytes password, Bytes text);
 static uint32_t memory_for(const PasswordCost *cost);
 static PasswordResult compute(Bytes password, const Phc *phc,
 							  uint8_t hash[MAX_HASH_BYTES]);
-static int	map_blocks(uint8_t **memory, size_t bytes);
+static int map_blocks(uint8_t **memory, size_t bytes);
 static void unmap_blocks(uint8_t *memory, size_t bytes);
 static size_t whole_huge_pages(size_t bytes);
 static void format_phc(const Phc *phc, char out[PASSWORD_PHC_BYTES]);
@@ -91,7 +91,7 @@ bool
 password_hash(Bytes password, const PasswordCost *cost,
 			  char phc[PASSWORD_PHC_BYTES])
 {
-	Phc			made = {.cost = *cost,.salt_len = SALT_BYTES,.hash_len = HASH_BYTES};
+	Phc made = {.cost = *cost, .salt_len = SALT_BYTES, .hash_len = HASH_BYTES};
 
 	phc[0] = '\0';
 	made.cost.memory_kib = memory_for(cost);
@@ -106,7 +106,7 @@ bool
 password_make_unmatchable(const PasswordCost *cost,
 						  char phc[PASSWORD_PHC_BYTES])
 {
-	Phc			made = {.cost = *cost,.salt_len = SALT_BYTES,.hash_len = HASH_BYTES};
+	Phc made = {.cost = *cost, .salt_len = SALT_BYTES, .hash_len = HASH_BYTES};
 
 	phc[0] = '\0';
 	made.cost.memory_kib = memory_for(cost);
@@ -121,8 +121,8 @@ password_make_unmatchable(const PasswordCost *cost,
 PasswordResult
 password_check(Bytes password, Bytes phc)
 {
-	Phc			stored;
-	uint8_t		hash[MAX_HASH_BYTES];
+	Phc stored;
+	uint8_t hash[MAX_HASH_BYTES];
 	PasswordResult result;
 
 	if (password_is_bcrypt(phc))
@@ -140,7 +140,7 @@ password_check(Bytes password, Bytes phc)
 bool
 password_phc_is_valid(Bytes phc)
 {
-	Phc			parsed;
+	Phc parsed;
 
 	return password_is_bcrypt(phc) || parse_phc(phc, &parsed);
 }
@@ -148,26 +148,28 @@ password_phc_is_valid(Bytes phc)
 bool
 password_is_outdated(Bytes phc, const PasswordCost *cost)
 {
-	uint64_t	wanted = (uint64_t) memory_for(cost) * cost->iterations;
-	uint64_t	has;
-	Phc			parsed;
+	uint64_t wanted = (uint64_t) memory_for(cost) * cost->iterations;
+	uint64_t has;
+	Phc parsed;
 
 	if (!parse_phc(phc, &parsed))
 		return password_is_bcrypt(phc);
 	/* one order of all costs, so that members with different settings agree */
 	has = (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations;
 	return has < wanted ||
-		(has == wanted && parsed.cost.memory_kib < memory_for(cost));
+		   (has == wanted && parsed.cost.memory_kib < memory_for(cost));
 }
 
 uint64_t
 password_cost(Bytes phc)
 {
-	Phc			parsed;
+	Phc parsed;
 
 	if (password_is_bcrypt(phc))
 		return BCRYPT_COST << bcrypt_rounds(phc);
-	return parse_phc(phc, &parsed) ? (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations : 0;
+	return parse_phc(phc, &parsed) ?
+			   (uint64_t) parsed.cost.memory_kib * parsed.cost.iterations :
+			   0;
 }
 
 /* ---- bcrypt ---- */
@@ -176,7 +178,7 @@ password_cost(Bytes phc)
 bool
 password_hash_bcrypt(Bytes password, char phc[PASSWORD_PHC_BYTES])
 {
-	char		salt[CRYPT_GENSALT_OUTPUT_SIZE];
+	char salt[CRYPT_GENSALT_OUTPUT_SIZE];
 	struct crypt_data data = {0};
 	const char *made;
 
@@ -200,7 +202,7 @@ password_is_bcrypt(Bytes text)
 	static const char letters[] =
 		"./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 	const char *s = (const char *) text.data;
-	uint32_t	rounds;
+	uint32_t rounds;
 
 	if (text.len != BCRYPT_CHARS || s[0] != '$' || s[1] != '2' ||
 		(s[2] != 'a' && s[2] != 'b' && s[2] != 'y') || s[3] != '$' ||
@@ -213,7 +215,8 @@ password_is_bcrypt(Bytes text)
 			return false;
 	}
 	rounds = bcrypt_rounds(text);
-	return rounds >= PASSWORD_MIN_BCRYPT_COST && rounds <= PASSWORD_MAX_BCRYPT_COST;
+	return rounds >= PASSWORD_MIN_BCRYPT_COST &&
+		   rounds <= PASSWORD_MAX_BCRYPT_COST;
 }
 
 /* Their number is a power of 2: this one. */
@@ -227,8 +230,8 @@ bcrypt_rounds(Bytes text)
 static PasswordResult
 check_bcrypt(Bytes password, Bytes text)
 {
-	char		stored[BCRYPT_CHARS + 1] = {0};
-	char		typed[BCRYPT_MAX_PASSWORD_BYTES + 1] = {0};
+	char stored[BCRYPT_CHARS + 1] = {0};
+	char typed[BCRYPT_MAX_PASSWORD_BYTES + 1] = {0};
 	struct crypt_data *data;
 	const char *made;
 	PasswordResult result;
@@ -236,7 +239,8 @@ check_bcrypt(Bytes password, Bytes text)
 	 * crypt_r() takes a string, and would compare only what comes before a zero
 	 * byte
 	 */
-	bool		is_possible = password.len <= BCRYPT_MAX_PASSWORD_BYTES &&
+	bool is_possible =
+		password.len <= BCRYPT_MAX_PASSWORD_BYTES &&
 		(password.len == 0 || memchr(password.data, 0, password.len) == NULL);
 
 	Assert(text.len == BCRYPT_CHARS);
@@ -265,7 +269,7 @@ check_bcrypt(Bytes password, Bytes text)
 static uint32_t
 memory_for(const PasswordCost *cost)
 {
-	uint32_t	least = MIN_MEMORY_KIB_PER_LANE * cost->parallelism;
+	uint32_t least = MIN_MEMORY_KIB_PER_LANE * cost->parallelism;
 
 	return cost->memory_kib < least ? least : cost->memory_kib;
 }
@@ -279,14 +283,20 @@ static PasswordResult
 compute(Bytes password, const Phc *phc, uint8_t hash[MAX_HASH_BYTES])
 {
 	argon2_context context = {
-		.out = hash,.outlen = (uint32_t) phc->hash_len,
+		.out = hash,
+		.outlen = (uint32_t) phc->hash_len,
 		/* argon2 only reads them */
-		.pwd = (uint8_t *) password.data,.pwdlen = (uint32_t) password.len,
-		.salt = (uint8_t *) phc->salt,.saltlen = (uint32_t) phc->salt_len,
-		.t_cost = phc->cost.iterations,.m_cost = phc->cost.memory_kib,
-		.lanes = phc->cost.parallelism,.threads = phc->cost.parallelism,
+		.pwd = (uint8_t *) password.data,
+		.pwdlen = (uint32_t) password.len,
+		.salt = (uint8_t *) phc->salt,
+		.saltlen = (uint32_t) phc->salt_len,
+		.t_cost = phc->cost.iterations,
+		.m_cost = phc->cost.memory_kib,
+		.lanes = phc->cost.parallelism,
+		.threads = phc->cost.parallelism,
 		.version = ARGON2_VERSION_13,
-		.allocate_cbk = map_blocks,.free_cbk = unmap_blocks,
+		.allocate_cbk = map_blocks,
+		.free_cbk = unmap_blocks,
 	};
 
 	switch (argon2id_ctx(&context))
@@ -308,10 +318,10 @@ compute(Bytes password, const Phc *phc, uint8_t hash[MAX_HASH_BYTES])
 static int
 map_blocks(uint8_t **memory, size_t bytes)
 {
-	size_t		whole = whole_huge_pages(bytes);
-	size_t		lead;
-	uint8_t    *p = mmap(NULL, whole + HUGE_PAGE_BYTES, PROT_READ | PROT_WRITE,
-						 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	size_t whole = whole_huge_pages(bytes);
+	size_t lead;
+	uint8_t *p = mmap(NULL, whole + HUGE_PAGE_BYTES, PROT_READ | PROT_WRITE,
+					  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
 	if (p == MAP_FAILED)
 		return ARGON2_MEMORY_ALLOCATION_ERROR;
@@ -344,13 +354,12 @@ whole_huge_pages(size_t bytes)
 static void
 format_phc(const Phc *phc, char out[PASSWORD_PHC_BYTES])
 {
-	size_t		used;
+	size_t used;
 
 	Assert(phc->salt_len <= MAX_SALT_BYTES && phc->hash_len <= MAX_HASH_BYTES);
 	used = (size_t) snprintf(out, PASSWORD_PHC_BYTES,
-							 PHC_PREFIX "m=%u,t=%u,p=%u$",
-							 phc->cost.memory_kib, phc->cost.iterations,
-							 phc->cost.parallelism);
+							 PHC_PREFIX "m=%u,t=%u,p=%u$", phc->cost.memory_kib,
+							 phc->cost.iterations, phc->cost.parallelism);
 	used += base64_encode(BASE64_PLAIN, bytes_make(phc->salt, phc->salt_len),
 						  out + used);
 	out[used++] = '$';
@@ -366,32 +375,31 @@ format_phc(const Phc *phc, char out[PASSWORD_PHC_BYTES])
 static bool
 parse_phc(Bytes text, Phc *phc)
 {
-	Bytes		rest = text;
+	Bytes rest = text;
 
-	return text.len < PASSWORD_PHC_BYTES &&
-		skip_text(&rest, PHC_PREFIX "m=") &&
-		take_number(&rest, PASSWORD_MAX_MEMORY_KIB, &phc->cost.memory_kib) &&
-		skip_text(&rest, ",t=") &&
-		take_number(&rest, PASSWORD_MAX_ITERATIONS, &phc->cost.iterations) &&
-		skip_text(&rest, ",p=") &&
-		take_number(&rest, PASSWORD_MAX_PARALLELISM,
-					&phc->cost.parallelism) &&
-		phc->cost.memory_kib >=
-		MIN_MEMORY_KIB_PER_LANE * phc->cost.parallelism &&
-		skip_text(&rest, "$") &&
-		take_base64(&rest, MIN_SALT_BYTES, MAX_SALT_BYTES, phc->salt,
-					&phc->salt_len) &&
-		skip_text(&rest, "$") &&
-		take_base64(&rest, MIN_HASH_BYTES, MAX_HASH_BYTES, phc->hash,
-					&phc->hash_len) &&
-		rest.len == 0;
+	return text.len < PASSWORD_PHC_BYTES && skip_text(&rest, PHC_PREFIX "m=") &&
+		   take_number(&rest, PASSWORD_MAX_MEMORY_KIB, &phc->cost.memory_kib) &&
+		   skip_text(&rest, ",t=") &&
+		   take_number(&rest, PASSWORD_MAX_ITERATIONS, &phc->cost.iterations) &&
+		   skip_text(&rest, ",p=") &&
+		   take_number(&rest, PASSWORD_MAX_PARALLELISM,
+					   &phc->cost.parallelism) &&
+		   phc->cost.memory_kib >=
+			   MIN_MEMORY_KIB_PER_LANE * phc->cost.parallelism &&
+		   skip_text(&rest, "$") &&
+		   take_base64(&rest, MIN_SALT_BYTES, MAX_SALT_BYTES, phc->salt,
+					   &phc->salt_len) &&
+		   skip_text(&rest, "$") &&
+		   take_base64(&rest, MIN_HASH_BYTES, MAX_HASH_BYTES, phc->hash,
+					   &phc->hash_len) &&
+		   rest.len == 0;
 }
 
 /* If *rest begins with text, remove that and return true. */
 static bool
 skip_text(Bytes *rest, const char *text)
 {
-	size_t		len = strlen(text);
+	size_t len = strlen(text);
 
 	if (!bytes_has_prefix(*rest, text))
 		return false;
@@ -403,8 +411,8 @@ skip_text(Bytes *rest, const char *text)
 static bool
 take_number(Bytes *rest, uint32_t max, uint32_t *value)
 {
-	uint64_t	v = 0;
-	size_t		n = 0;
+	uint64_t v = 0;
+	size_t n = 0;
 
 	while (n < rest->len && rest->data[n] >= '0' && rest->data[n] <= '9' &&
 		   v <= max)
@@ -421,12 +429,13 @@ static bool
 take_base64(Bytes *rest, size_t min_bytes, size_t max_bytes, uint8_t *out,
 			size_t *out_len)
 {
-	const uint8_t *end = rest->len == 0 ? NULL :
-		memchr(rest->data, '$', rest->len);
-	size_t		n = end == NULL ? rest->len : (size_t) (end - rest->data);
+	const uint8_t *end =
+		rest->len == 0 ? NULL : memchr(rest->data, '$', rest->len);
+	size_t n = end == NULL ? rest->len : (size_t) (end - rest->data);
 
 	if (!base64_decode(BASE64_PLAIN, bytes_make(rest->data, n), out, max_bytes,
-					   out_len) || *out_len < min_bytes)
+					   out_len) ||
+		*out_len < min_bytes)
 		return false;
 	*rest = bytes_make(rest->data + n, rest->len - n);
 	return true;

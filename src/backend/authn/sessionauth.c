@@ -1,11 +1,11 @@
 /*
  * sessionauth.c
- *	  Session authorizations: the identities as which the client of each process
- *	  slot is authenticated.
+ *    Session authorizations: the identities as which the client of each process
+ *    slot is authenticated.
  *
- *	for each slot:  a page with the Handshake
- *	then for each slot:  tokens[SESSIONAUTH_TOKENS]
- *	then for each slot:  SlotNote
+ *  for each slot:  a page with the Handshake
+ *  then for each slot:  tokens[SESSIONAUTH_TOKENS]
+ *  then for each slot:  SlotNote
  *
  * Each entry names the generation of the slot that it is for, which is written
  * last and cleared first.  So a reader that finds its generation before and
@@ -34,33 +34,33 @@
 
 typedef struct SessionAuth
 {
-	_Atomic uint64_t generation;	/* 0: empty */
+	_Atomic uint64_t generation; /* 0: empty */
 	_Atomic uint32_t is_revoked;
-	_Atomic uint32_t revocation;	/* number of the last one in this token
-									 * slot, counted for each process slot; 0:
-									 * none */
-	uint32_t	kind;			/* IdentityKind */
-	uint32_t	user_len;
-	uint32_t	roles_len;
-	uint32_t	policy_len;
-	uint64_t	cred_rev;
-	uint64_t	login_index;	/* only the authenticator uses it */
-	char		user[AUTH_MAX_NAME_BYTES];
+	_Atomic uint32_t revocation; /* number of the last one in this token slot,
+									counted for each process slot; 0: none */
+	uint32_t kind;				 /* IdentityKind */
+	uint32_t user_len;
+	uint32_t roles_len;
+	uint32_t policy_len;
+	uint64_t cred_rev;
+	uint64_t login_index; /* only the authenticator uses it */
+	char user[AUTH_MAX_NAME_BYTES];
 	/* roles, then policy */
-	uint8_t		privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
+	uint8_t privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
 } SessionAuth;
 
 /* The record that the slot's process writes after the TLS handshake. */
 typedef struct Handshake
 {
 	SessionAuth certificate;
-	_Atomic uint64_t tls_generation;	/* the slot's owner has a connection
-										 * with TLS, */
-	_Atomic uint64_t plain_generation;	/* or without; neither: it has not said
-										 * so */
+	_Atomic uint64_t
+		tls_generation; /* the slot's owner has a connection with TLS, */
+	_Atomic uint64_t
+		plain_generation; /* or without; neither: it has not said so */
 } Handshake;
 
-static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES, "a process can write one page");
+static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES,
+			  "a process can write one page");
 
 typedef struct SlotAuths
 {
@@ -69,13 +69,13 @@ typedef struct SlotAuths
 
 typedef struct SlotNote
 {
-	HbaOrigin	origin;			/* written by the postmaster while no process
-								 * has the slot */
-	_Atomic uint32_t revocations;	/* by the authenticator */
-	_Atomic uint32_t ntoken_slots;	/* that the owner has used, from 0 on; by
-									 * the authenticator */
-	_Atomic uint64_t accepted_generation;	/* by the authenticator */
-	_Atomic uint64_t accepted_key;	/* of its user; by the authenticator */
+	HbaOrigin
+		origin; /* written by the postmaster while no process has the slot */
+	_Atomic uint32_t revocations;  /* by the authenticator */
+	_Atomic uint32_t ntoken_slots; /* that the owner has used, from 0 on; by the
+									  authenticator */
+	_Atomic uint64_t accepted_generation; /* by the authenticator */
+	_Atomic uint64_t accepted_key; /* of its user; by the authenticator */
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
@@ -91,8 +91,10 @@ static uint64_t hit_key;
 
 static Handshake *handshake_of(int slot);
 static uint64_t key_of(Bytes user);
-static void put(SessionAuth *auth, uint64_t generation, const Identity *identity);
-static bool is_authenticated_as(int slot, uint64_t generation, const Identity *identity, bool revoked_counts);
+static void put(SessionAuth *auth, uint64_t generation,
+				const Identity *identity);
+static bool is_authenticated_as(int slot, uint64_t generation,
+								const Identity *identity, bool revoked_counts);
 static bool matches(const SessionAuth *auth, uint64_t generation,
 					const Identity *identity);
 
@@ -120,7 +122,8 @@ sessionauth_reap(int slot)
 	SlotAuths *record = &records[slot];
 
 	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
-		memset(handshake_of(slot)->certificate.user, 0, sizeof(handshake_of(slot)->certificate.user));
+		memset(handshake_of(slot)->certificate.user, 0,
+			   sizeof(handshake_of(slot)->certificate.user));
 	/* the rest was never touched */
 	for (uint32_t i = atomic_exchange(&notes[slot].ntoken_slots, 0); i > 0; i--)
 	{
@@ -139,14 +142,15 @@ HbaOrigin
 sessionauth_origin(int slot)
 {
 	const Handshake *handshake = handshake_of(slot);
-	HbaOrigin	origin = notes[slot].origin;
-	uint64_t	generation = control_generation(slot);
+	HbaOrigin origin = notes[slot].origin;
+	uint64_t generation = control_generation(slot);
 
 	/* a listener for both */
 	if (!origin.is_tls && !origin.is_plain && !origin.is_local)
 	{
 		origin.is_tls = atomic_load(&handshake->tls_generation) == generation;
-		origin.is_plain = atomic_load(&handshake->plain_generation) == generation;
+		origin.is_plain =
+			atomic_load(&handshake->plain_generation) == generation;
 	}
 	return origin;
 }
@@ -154,7 +158,7 @@ sessionauth_origin(int slot)
 void
 sessionauth_prepare(void)
 {
-	Handshake  *handshake = handshake_of(control_own_slot());
+	Handshake *handshake = handshake_of(control_own_slot());
 
 	/* with an old size of 0, mremap() adds a mapping of the same shared page */
 	own_handshake = mremap(handshake, 0, page_size(), MREMAP_MAYMOVE);
@@ -166,26 +170,31 @@ sessionauth_prepare(void)
 void
 sessionauth_set_handshake(bool is_tls, Bytes name)
 {
-	uint64_t	generation = control_generation(control_own_slot());
+	uint64_t generation = control_generation(control_own_slot());
 
 	if (own_handshake == NULL)
 		return;
 	atomic_store(&own_handshake->certificate.generation, 0);
 	if (name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES)
-		put(&own_handshake->certificate, generation, &(Identity) {.kind = IDENTITY_CN,.user = name});
-	atomic_store(is_tls ? &own_handshake->tls_generation : &own_handshake->plain_generation, generation);
+		put(&own_handshake->certificate, generation,
+			&(Identity) {.kind = IDENTITY_CN, .user = name});
+	atomic_store(is_tls ? &own_handshake->tls_generation :
+						  &own_handshake->plain_generation,
+				 generation);
 	munmap(own_handshake, page_size());
 	own_handshake = NULL;
 }
 
 void
 sessionauth_set_token(int slot, uint64_t generation, uint32_t token_slot,
-				const Identity *identity)
+					  const Identity *identity)
 {
 	SessionAuth *auth = &records[slot].tokens[token_slot];
 
-	Assert(token_slot < SESSIONAUTH_TOKENS && identity->user.len <= AUTH_MAX_NAME_BYTES);
-	Assert(identity->roles.len + identity->policy.len <= SESSIONAUTH_MAX_PRIVILEGE_BYTES);
+	Assert(token_slot < SESSIONAUTH_TOKENS &&
+		   identity->user.len <= AUTH_MAX_NAME_BYTES);
+	Assert(identity->roles.len + identity->policy.len <=
+		   SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 
 	/*
 	 * A token is validated again when it is renewed.  Rewriting the same entry
@@ -234,9 +243,9 @@ sessionauth_take_revoked(void)
 {
 	static uint32_t seen;
 	static bool has_seen;
-	int			slot = control_own_slot();
-	uint32_t	now;
-	uint32_t	revoked = 0;
+	int slot = control_own_slot();
+	uint32_t now;
+	uint32_t revoked = 0;
 
 	if (likely(has_seen && !atomic_load(&control_slot(slot)->has_revocations)))
 		return 0;
@@ -248,7 +257,8 @@ sessionauth_take_revoked(void)
 	/*
 	 * the count continues from the slot's last owner, whose entries are invalid
 	 */
-	for (uint32_t i = 0; i < sessionauth_count(slot) && (!has_seen || now != seen); i++)
+	for (uint32_t i = 0;
+		 i < sessionauth_count(slot) && (!has_seen || now != seen); i++)
 	{
 		const SessionAuth *auth = &records[slot].tokens[i];
 
@@ -276,23 +286,27 @@ sessionauth_note_accepted(int slot, uint64_t generation, Bytes user)
 bool
 sessionauth_has_any(int slot)
 {
-	uint64_t	generation = control_generation(slot);
+	uint64_t generation = control_generation(slot);
 
 	return atomic_load(&notes[slot].accepted_generation) == generation ||
-		atomic_load(&handshake_of(slot)->certificate.generation) == generation;
+		   atomic_load(&handshake_of(slot)->certificate.generation) ==
+			   generation;
 }
 
 uint64_t
 sessionauth_user_key(int slot)
 {
-	SessionAuthCopy	copy;
-	Identity	identity;
+	SessionAuthCopy copy;
+	Identity identity;
 
-	if (atomic_load(&notes[slot].accepted_generation) == control_generation(slot))
+	if (atomic_load(&notes[slot].accepted_generation) ==
+		control_generation(slot))
 		return atomic_load(&notes[slot].accepted_key);
 	if (hit_key != 0 && slot == control_own_slot())
 		return hit_key;
-	return sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) ? key_of(identity.user) : 0;
+	return sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) ?
+			   key_of(identity.user) :
+			   0;
 }
 
 void
@@ -325,14 +339,16 @@ sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity)
  * current client has no valid entry there.
  */
 bool
-sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy, Identity *identity)
+sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
+				Identity *identity)
 {
-	uint64_t	generation = control_generation(slot);
-	const SessionAuth *auth = token_slot == SESSIONAUTH_TOKENS ? &handshake_of(slot)->certificate :
-		&records[slot].tokens[token_slot];
-	uint32_t	user_len;
-	uint32_t	roles_len;
-	uint32_t	policy_len;
+	uint64_t generation = control_generation(slot);
+	const SessionAuth *auth = token_slot == SESSIONAUTH_TOKENS ?
+								  &handshake_of(slot)->certificate :
+								  &records[slot].tokens[token_slot];
+	uint32_t user_len;
+	uint32_t roles_len;
+	uint32_t policy_len;
 
 	Assert(token_slot <= SESSIONAUTH_TOKENS);
 	if (atomic_load(&auth->generation) != generation ||
@@ -341,11 +357,13 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy, Identity *
 	/* the backend of the slot writes the record of the certificate */
 	user_len = (uint32_t) size_min(auth->user_len, sizeof(copy->user));
 	roles_len = (uint32_t) size_min(auth->roles_len, sizeof(copy->privileges));
-	policy_len = (uint32_t) size_min(auth->policy_len, sizeof(copy->privileges) - roles_len);
+	policy_len = (uint32_t) size_min(auth->policy_len,
+									 sizeof(copy->privileges) - roles_len);
 	memcpy(copy->user, auth->user, user_len);
 	memcpy(copy->privileges, auth->privileges, roles_len + policy_len);
 	*identity = (Identity) {
-		.kind = token_slot == SESSIONAUTH_TOKENS ? IDENTITY_CN : (IdentityKind) auth->kind,
+		.kind = token_slot == SESSIONAUTH_TOKENS ? IDENTITY_CN :
+												   (IdentityKind) auth->kind,
 		.user = bytes_make(copy->user, user_len),
 		.cred_rev = auth->cred_rev,
 		.roles = bytes_make(copy->privileges, roles_len),
@@ -358,13 +376,13 @@ bool
 sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 {
 	static SessionAuthCopy copy;
-	Identity	identity = {.kind = IDENTITY_NONE};
+	Identity identity = {.kind = IDENTITY_NONE};
 	const StoreVersion *v = store_pin();
-	bool		is_permitted = authorize(v, &identity, access) == ERR_NONE;
+	bool is_permitted = authorize(v, &identity, access) == ERR_NONE;
 
 	for (uint32_t i = 0; i <= SESSIONAUTH_TOKENS && !is_permitted; i++)
 		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
-			authorize(v, &identity, access) == ERR_NONE;
+					   authorize(v, &identity, access) == ERR_NONE;
 	store_unpin();
 	/*
 	 * A backend that has ended since its request must not get the permissions
@@ -379,7 +397,8 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
  * enough.
  */
 static bool
-is_authenticated_as(int slot, uint64_t generation, const Identity *identity, bool revoked_counts)
+is_authenticated_as(int slot, uint64_t generation, const Identity *identity,
+					bool revoked_counts)
 {
 	const SlotAuths *record = &records[slot];
 
@@ -407,7 +426,7 @@ handshake_of(int slot)
 static uint64_t
 key_of(Bytes user)
 {
-	uint64_t	hash = UINT64_C(0xcbf29ce484222325);
+	uint64_t hash = UINT64_C(0xcbf29ce484222325);
 
 	for (size_t i = 0; i < user.len; i++)
 		hash = (hash ^ user.data[i]) * UINT64_C(0x100000001b3);
@@ -446,16 +465,17 @@ static bool
 matches(const SessionAuth *auth, uint64_t generation, const Identity *identity)
 {
 	return atomic_load(&auth->generation) == generation &&
-		auth->kind == (uint32_t) identity->kind &&
-		auth->cred_rev == identity->cred_rev &&
-		auth->user_len == identity->user.len &&
-		auth->roles_len == identity->roles.len &&
-		auth->policy_len == identity->policy.len &&
-		memcmp(auth->user, identity->user.data, identity->user.len) == 0 &&
-		(identity->roles.len == 0 ||
-		 memcmp(auth->privileges, identity->roles.data, identity->roles.len) == 0) &&
-		(identity->policy.len == 0 ||
-		 memcmp(auth->privileges + identity->roles.len, identity->policy.data,
-				identity->policy.len) == 0) &&
-		atomic_load(&auth->generation) == generation;
+		   auth->kind == (uint32_t) identity->kind &&
+		   auth->cred_rev == identity->cred_rev &&
+		   auth->user_len == identity->user.len &&
+		   auth->roles_len == identity->roles.len &&
+		   auth->policy_len == identity->policy.len &&
+		   memcmp(auth->user, identity->user.data, identity->user.len) == 0 &&
+		   (identity->roles.len == 0 ||
+			memcmp(auth->privileges, identity->roles.data,
+				   identity->roles.len) == 0) &&
+		   (identity->policy.len == 0 ||
+			memcmp(auth->privileges + identity->roles.len,
+				   identity->policy.data, identity->policy.len) == 0) &&
+		   atomic_load(&auth->generation) == generation;
 }

@@ -1,6 +1,6 @@
 /*
  * sessiontoken.c
- *	  The credentials of this connection that the authenticator has accepted.
+ *    The credentials of this connection that the authenticator has accepted.
  *
  * Most connections use one token, those of proxies a few.  When the table is
  * full, the least recently used token is evicted.  If that token comes again,
@@ -29,22 +29,22 @@
 
 typedef struct SessionToken
 {
-	Credentials credentials;	/* its text is `text` */
-	Buf			text;			/* on the heap; empty: the slot is free */
-	MemContext *mcx;			/* has the texts of identity; NULL: none yet */
-	Identity	identity;
-	bool		is_revocable;	/* see AuthReply */
-	bool		is_hit;			/* the check of a hit is under way */
-	bool		is_provisional; /* that is its first check */
+	Credentials credentials; /* its text is `text` */
+	Buf text;				 /* on the heap; empty: the slot is free */
+	MemContext *mcx;		 /* has the texts of identity; NULL: none yet */
+	Identity identity;
+	bool is_revocable;	 /* see AuthReply */
+	bool is_hit;		 /* the check of a hit is under way */
+	bool is_provisional; /* that is its first check */
 
 	/* CLOCK_MONOTONIC */
-	int64_t		good_until_ms;	/* 0: the authenticator has not accepted it */
-	int64_t		due_ms;			/* of the next check in the background */
-	int64_t		used_ms;
+	int64_t good_until_ms; /* 0: the authenticator has not accepted it */
+	int64_t due_ms;		   /* of the next check in the background */
+	int64_t used_ms;
 } SessionToken;
 
 static SessionToken table[SESSIONAUTH_TOKENS];
-static uint32_t nhits;			/* entries with is_hit */
+static uint32_t nhits; /* entries with is_hit */
 
 static SessionToken *find(const Credentials *credentials);
 static SessionToken *find_or_add(const Credentials *credentials,
@@ -59,18 +59,18 @@ static void destroy(SessionToken *removed);
 bool
 sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
 {
-	Bytes		a_text = credentials_text(a);
-	Bytes		b_text = credentials_text(b);
+	Bytes a_text = credentials_text(a);
+	Bytes b_text = credentials_text(b);
 
 	return a->has_token == b->has_token && a_text.len == b_text.len &&
-		CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
+		   CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
 }
 
 const Identity *
 sessiontoken_find(const Credentials *credentials, bool *is_due)
 {
 	SessionToken *entry = find(credentials);
-	int64_t		now = clock_coarse_ms();
+	int64_t now = clock_coarse_ms();
 
 	if (entry == NULL || entry->good_until_ms <= now)
 		return NULL;
@@ -95,8 +95,8 @@ bool
 sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
 {
 	SessionToken *entry = find(credentials);
-	int64_t		now = clock_coarse_ms();
-	bool		must_end;
+	int64_t now = clock_coarse_ms();
+	bool must_end;
 
 	/* the entry was evicted meanwhile, so the token will be checked again */
 	if (entry == NULL)
@@ -111,15 +111,15 @@ sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
 		return must_end;
 	}
 	must_end = entry->mcx != NULL &&
-		(!bytes_equal(entry->identity.user, reply->identity.user) ||
-		 !bytes_equal(entry->identity.roles, reply->identity.roles) ||
-		 !bytes_equal(entry->identity.policy, reply->identity.policy));
+			   (!bytes_equal(entry->identity.user, reply->identity.user) ||
+				!bytes_equal(entry->identity.roles, reply->identity.roles) ||
+				!bytes_equal(entry->identity.policy, reply->identity.policy));
 	set_identity(entry, &reply->identity);
 	entry->is_revocable = reply->is_revocable;
 	entry->good_until_ms = now + reply->good_ms;
 	entry->due_ms = now + (reply->identity.login_index == 0 ?
-						   reply->good_ms / 2 :
-						   token_renewal_ms(reply->good_ms));
+							   reply->good_ms / 2 :
+							   token_renewal_ms(reply->good_ms));
 	return must_end;
 }
 
@@ -145,7 +145,7 @@ sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
 {
 	SessionToken evicted;
 	SessionToken *entry = find_or_add(credentials, &evicted);
-	bool		is_first = !entry->is_hit;
+	bool is_first = !entry->is_hit;
 
 	if (is_first)
 	{
@@ -187,7 +187,7 @@ sessiontoken_is_provisional(const Credentials *credentials)
 }
 
 void
-sessiontoken_review(bool (*passes) (const Identity *identity),
+sessiontoken_review(bool (*passes)(const Identity *identity),
 					SessionTokenEndFn end)
 {
 	for (int i = 0; i < SESSIONAUTH_TOKENS && nhits > 0; i++)
@@ -220,14 +220,14 @@ find_or_add(const Credentials *credentials, SessionToken *evicted)
 	*evicted = (SessionToken) {.mcx = NULL};
 	if (entry == NULL)
 	{
-		Bytes		text = credentials_text(credentials);
+		Bytes text = credentials_text(credentials);
 
 		Assert(text.len > 0);
 		entry = choose_victim();
 		*evicted = take_out(entry);
 		buf_append(&entry->text, text.data, text.len);
-		entry->credentials = credentials_make(credentials->has_token,
-											  buf_bytes(&entry->text));
+		entry->credentials =
+			credentials_make(credentials->has_token, buf_bytes(&entry->text));
 	}
 	entry->used_ms = clock_coarse_ms();
 	return entry;

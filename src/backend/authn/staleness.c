@@ -1,6 +1,6 @@
 /*
  * staleness.c
- *	  How long ago this member knew all users and permissions of the cluster.
+ *    How long ago this member knew all users and permissions of the cluster.
  */
 #include "server.h"
 
@@ -44,7 +44,7 @@ staleness_note_up_to_date(int64_t time_ms)
 int64_t
 staleness_ms(void)
 {
-	int64_t		time_ms = atomic_load(&shared->up_to_date_ms);
+	int64_t time_ms = atomic_load(&shared->up_to_date_ms);
 
 	return time_ms == 0 ? INT64_MAX : clock_monotonic_ms() - time_ms;
 }
@@ -59,7 +59,7 @@ staleness_note_probe(int64_t time_ms)
 int64_t
 staleness_silence_ms(void)
 {
-	int64_t		time_ms = atomic_load(&shared->up_to_date_ms);
+	int64_t time_ms = atomic_load(&shared->up_to_date_ms);
 
 	if (time_ms == 0)
 		time_ms = atomic_load(&shared->first_probe_ms);

@@ -1,6 +1,6 @@
 /*
  * token_simple.c
- *	  Makes and parses the text of simple tokens.
+ *    Makes and parses the text of simple tokens.
  */
 #include "server.h"
 
@@ -31,11 +31,11 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 				  uint8_t hash[TOKEN_HASH_BYTES])
 {
 	const unsigned nletters = sizeof(alphabet) - 1;
-	int			n = 0;
+	int n = 0;
 
 	while (n < TOKEN_RANDOM_CHARS)
 	{
-		uint8_t		bytes[TOKEN_RANDOM_CHARS];
+		uint8_t bytes[TOKEN_RANDOM_CHARS];
 
 		if (RAND_bytes(bytes, sizeof(bytes)) != 1)
 			elog_fatal("no random bytes are available for a token");
@@ -63,14 +63,15 @@ token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 		return false;
 	for (size_t i = 0; i < TOKEN_RANDOM_CHARS; i++)
 	{
-		uint8_t		c = token.data[i];
+		uint8_t c = token.data[i];
 
 		if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
 			  (c >= '0' && c <= '9')))
 			return false;
 	}
 	if (!parse_index(bytes_make(token.data + TOKEN_RANDOM_CHARS + 1,
-								token.len - TOKEN_RANDOM_CHARS - 1), index))
+								token.len - TOKEN_RANDOM_CHARS - 1),
+					 index))
 		return false;
 	token_digest(bytes_make(token.data, TOKEN_RANDOM_CHARS), hash);
 	return true;
@@ -92,7 +93,7 @@ token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES])
 void
 token_prepare_digest(void)
 {
-	EVP_MD	   *sha256;
+	EVP_MD *sha256;
 
 	if (hasher != NULL)
 		return;
@@ -108,13 +109,13 @@ token_prepare_digest(void)
 static bool
 parse_index(Bytes text, uint64_t *index)
 {
-	uint64_t	value = 0;
+	uint64_t value = 0;
 
 	if (text.len == 0 || (text.len > 1 && text.data[0] == '0'))
 		return false;
 	for (size_t i = 0; i < text.len; i++)
 	{
-		uint8_t		digit = (uint8_t) (text.data[i] - '0');
+		uint8_t digit = (uint8_t) (text.data[i] - '0');
 
 		if (digit > 9 || value > (UINT64_MAX - digit) / 10)
 			return false;

@@ -1,8 +1,8 @@
 /*
  * tokencache.c
- *	  The JWTs whose signatures this member has verified, in shared memory.
+ *    The JWTs whose signatures this member has verified, in shared memory.
  *
- *	header | set 0: entry 0 .. entry 7 | set 1 | ...
+ *  header | set 0: entry 0 .. entry 7 | set 1 | ...
  *
  * The digest of a token chooses its set.  Each entry has a sequence number,
  * which is odd while the authenticator writes.  A reader copies the entry, and
@@ -31,21 +31,21 @@
 
 typedef struct TokenCacheEntry
 {
-	uint64_t	epoch;			/* of the cache, when the entry was added */
-	uint8_t		digest[TOKEN_HASH_BYTES];
-	int64_t		verified_s;		/* the claim nbf was not later than this */
+	uint64_t epoch; /* of the cache, when the entry was added */
+	uint8_t digest[TOKEN_HASH_BYTES];
+	int64_t verified_s; /* the claim nbf was not later than this */
 
 	/* as in JwtClaims */
-	int64_t		expires_s;
-	uint64_t	revision;
-	uint32_t	user_len;
-	char		user[TOKENCACHE_MAX_USER_BYTES];
+	int64_t expires_s;
+	uint64_t revision;
+	uint32_t user_len;
+	char user[TOKENCACHE_MAX_USER_BYTES];
 } TokenCacheEntry;
 
 typedef struct CacheSlot
 {
 	alignas(CACHE_LINE_BYTES) _Atomic uint64_t sequence;
-	TokenCacheEntry entry;		/* written while sequence is odd */
+	TokenCacheEntry entry; /* written while sequence is odd */
 } CacheSlot;
 
 static_assert(sizeof(CacheSlot) == 256, "the cache has 4 MB");
@@ -53,9 +53,9 @@ static_assert(sizeof(CacheSlot) == 256, "the cache has 4 MB");
 /* only the authenticator writes */
 typedef struct TokenCache
 {
-	_Atomic uint64_t epoch;		/* grows with each reset; 0: no JWT provider */
+	_Atomic uint64_t epoch; /* grows with each reset; 0: no JWT provider */
 	_Atomic uint64_t reload_generation; /* of the keys of this epoch */
-	CacheSlot	sets[NSETS][SET_ENTRIES];
+	CacheSlot sets[NSETS][SET_ENTRIES];
 } TokenCache;
 
 /* set before the first fork, the same in all processes */
@@ -82,9 +82,9 @@ tokencache_shmem_init(void *memory, const ControlSizes *sizes)
 bool
 tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims)
 {
-	uint8_t		digest[TOKEN_HASH_BYTES];
+	uint8_t digest[TOKEN_HASH_BYTES];
 	const CacheSlot *set;
-	uint64_t	epoch;
+	uint64_t epoch;
 
 	/* a reload may have removed a key, even if the authenticator is stopped */
 	if (atomic_load(&cache->reload_generation) != control_reload_generation())
@@ -143,7 +143,7 @@ tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims)
 static CacheSlot *
 set_of(const uint8_t digest[TOKEN_HASH_BYTES])
 {
-	uint32_t	bits;
+	uint32_t bits;
 
 	memcpy(&bits, digest, sizeof(bits));
 	return cache->sets[bits % NSETS];
@@ -153,7 +153,7 @@ set_of(const uint8_t digest[TOKEN_HASH_BYTES])
 static bool
 read_slot(const CacheSlot *slot, TokenCacheEntry *copy)
 {
-	uint64_t	sequence = atomic_load(&slot->sequence);
+	uint64_t sequence = atomic_load(&slot->sequence);
 
 	*copy = slot->entry;
 	atomic_thread_fence(memory_order_acquire);
@@ -164,7 +164,7 @@ static void
 write_slot(CacheSlot *slot, const TokenCacheEntry *entry)
 {
 	/* it is odd already if an earlier authenticator has died in here */
-	uint64_t	odd = atomic_load(&slot->sequence) | 1;
+	uint64_t odd = atomic_load(&slot->sequence) | 1;
 
 	atomic_store(&slot->sequence, odd);
 	atomic_thread_fence(memory_order_release);
@@ -181,8 +181,8 @@ write_slot(CacheSlot *slot, const TokenCacheEntry *entry)
 static CacheSlot *
 choose_victim(CacheSlot *set, const TokenCacheEntry *added)
 {
-	CacheSlot  *victim = NULL;
-	int			most = 0;
+	CacheSlot *victim = NULL;
+	int most = 0;
 
 	for (int i = 0; i < SET_ENTRIES; i++)
 	{
@@ -201,7 +201,7 @@ choose_victim(CacheSlot *set, const TokenCacheEntry *added)
 		const TokenCacheEntry *entry = &set[i].entry;
 
 		/* 2 for each entry, also for the new one, and 1 to break the tie */
-		int			weight = have_same_user(entry, added) ? 3 : 0;
+		int weight = have_same_user(entry, added) ? 3 : 0;
 
 		for (int j = 0; j < SET_ENTRIES; j++)
 			weight += have_same_user(entry, &set[j].entry) ? 2 : 0;

@@ -1,6 +1,6 @@
 /*
  * tokenlist.c
- *	  The authenticator's list of valid tokens, as bytes.
+ *    The authenticator's list of valid tokens, as bytes.
  */
 #include "server.h"
 
@@ -20,13 +20,15 @@ tokenlist_put(const ListedToken *token, Buf *out)
 bool
 tokenlist_get(Cursor *list, ListedToken *token)
 {
-	Bytes		hash;
-	uint8_t		is_from_module;
-	uint64_t	left_ms;
+	Bytes hash;
+	uint8_t is_from_module;
+	uint64_t left_ms;
 
 	if (!cursor_get_raw(list, TOKEN_HASH_BYTES, &hash) ||
-		!cursor_get_bytes(list, &token->user) || !cursor_get_u8(list, &is_from_module) ||
-		!cursor_get_u64(list, &token->login_index) || !cursor_get_u64(list, &left_ms))
+		!cursor_get_bytes(list, &token->user) ||
+		!cursor_get_u8(list, &is_from_module) ||
+		!cursor_get_u64(list, &token->login_index) ||
+		!cursor_get_u64(list, &left_ms))
 		return false;
 	memcpy(token->hash, hash.data, TOKEN_HASH_BYTES);
 	token->is_from_module = is_from_module != 0;

@@ -1,10 +1,10 @@
 /*
  * tokenlookup.c
- *	  Finds the user of one of the server's own tokens in shared memory.
+ *    Finds the user of one of the server's own tokens in shared memory.
  *
- *	simple token --> its row in the store, idle time --.
- *	                                                   +--> token_is_valid()
- *	JWT --> token cache, or verification --> claims ---'
+ *  simple token --> its row in the store, idle time --.
+ *                                                     +--> token_is_valid()
+ *  JWT --> token cache, or verification --> claims ---'
  *
  * All processes of a member must give a simple token the same age.  So the
  * authenticator publishes the two figures that the age depends on.
@@ -65,12 +65,12 @@ tokenlookup_shmem_init(void *memory, const ControlSizes *sizes)
 
 bool
 tokenlookup_find(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
-			 AuthReply *reply)
+				 AuthReply *reply)
 {
 	const AuthReply refusal = {.error = ERR_INVALID_AUTH_TOKEN};
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	uint64_t	index;
-	bool		is_up_to_date;
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
+	bool is_up_to_date;
 
 	*reply = refusal;
 	/* even where the provider is jwt, the users of modules get simple tokens */
@@ -98,8 +98,8 @@ tokenlookup_find(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 int64_t
 tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token)
 {
-	int64_t		born_ms = token->born_ms;
-	int64_t		issued_ms = token->issued_ms - atomic_load(&shared->offset_ms);
+	int64_t born_ms = token->born_ms;
+	int64_t issued_ms = token->issued_ms - atomic_load(&shared->offset_ms);
 
 	if (v->members.nitems > 1 && issued_ms < born_ms &&
 		token->index <= atomic_load(&shared->first_index))
@@ -109,18 +109,20 @@ tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token)
 
 int64_t
 tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
-			  int64_t unreported_use_ms)
+					int64_t unreported_use_ms)
 {
-	int64_t		ttl_ms = (int64_t) token->ttl_sec * 1000;
-	int64_t		used_ms = unreported_use_ms > token->used_age_ms ?
-		unreported_use_ms : token->used_age_ms;
+	int64_t ttl_ms = (int64_t) token->ttl_sec * 1000;
+	int64_t used_ms = unreported_use_ms > token->used_age_ms ?
+						  unreported_use_ms :
+						  token->used_age_ms;
 
 	/* as in etcd, the tokens of a single member end with its restart */
 	if (token->is_inherited && v->members.nitems <= 1)
 		return ENDED_MS;
 	if (token->expires_s != 0 && token->expires_s <= clock_realtime_ms() / 1000)
 		return ENDED_MS;
-	return used_ms + ttl_ms + token_renewal_ms(ttl_ms) - tokenlookup_age_ms(v, token);
+	return used_ms + ttl_ms + token_renewal_ms(ttl_ms) -
+		   tokenlookup_age_ms(v, token);
 }
 
 void
@@ -144,8 +146,8 @@ static void
 look_up_simple(const StoreVersion *v, const SimpleToken *token,
 			   const TokenLookupOps *ops, AuthReply *reply)
 {
-	int64_t		use_ms = ops != NULL ? ops->unreported_use_ms(token) : 0;
-	int64_t		left_ms = tokenlookup_left_ms(v, token, use_ms);
+	int64_t use_ms = ops != NULL ? ops->unreported_use_ms(token) : 0;
+	int64_t left_ms = tokenlookup_left_ms(v, token, use_ms);
 
 	if (left_ms <= 0)
 		return;
@@ -163,9 +165,9 @@ static bool
 look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 			AuthReply *reply)
 {
-	static JwtClaims claims;	/* the reply borrows from it */
-	int64_t		now_ms = clock_realtime_ms();
-	int64_t		now_s = now_ms / 1000;
+	static JwtClaims claims; /* the reply borrows from it */
+	int64_t now_ms = clock_realtime_ms();
+	int64_t now_s = now_ms / 1000;
 	const UserEntry *user;
 
 	if (!tokencache_find(token, now_s, &claims) &&

@@ -1,6 +1,6 @@
 /*
  * authstore.c
- *	  The operations that change users, roles and permissions.
+ *    The operations that change users, roles and permissions.
  *
  * There is one function for each kind of operation.  Its checks have the same
  * order as in etcd, because the client gets the error of the first check that
@@ -61,10 +61,8 @@ static uint32_t names_insert(Bytes *names, uint32_t n, Bytes name);
 static uint32_t names_remove(Bytes *names, uint32_t n, Bytes name);
 static void bump_revision(const Change *change);
 
-static void tell_user(const Change *change, Bytes name,
-					  const UserEntry *entry);
-static void tell_role(const Change *change, Bytes name,
-					  const RoleEntry *entry);
+static void tell_user(const Change *change, Bytes name, const UserEntry *entry);
+static void tell_role(const Change *change, Bytes name, const RoleEntry *entry);
 static void tell_auth(const Change *change);
 static void tell_tokens_invalid(const Change *change, Bytes user);
 
@@ -73,8 +71,8 @@ bool
 auth_role_is_predefined(Bytes role)
 {
 	static const char *const names[] = {
-		AUTH_ROOT_ROLE, AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT, AUTH_ROLE_STATUS,
-		AUTH_ROLE_CONSOLE,
+		AUTH_ROOT_ROLE,	  AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
+		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,
 	};
 
 	for (size_t i = 0; i < lengthof(names); i++)
@@ -94,7 +92,7 @@ auth_role_is_known(const StoreVersion *v, Bytes name)
 ErrCode
 auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 {
-	Change		change = {draft, sink};
+	Change change = {draft, sink};
 
 	switch (op->kind)
 	{
@@ -175,9 +173,8 @@ auth_disable(const Change *change)
 static ErrCode
 user_add(const Change *change, const LogOp *op)
 {
-	UserParts	parts = {
-		.name = op->user.name,
-		.no_password = op->user.no_password};
+	UserParts parts = {.name = op->user.name,
+					   .no_password = op->user.no_password};
 
 	if (parts.name.len == 0)
 		return ERR_USER_EMPTY;
@@ -202,7 +199,7 @@ user_add(const Change *change, const LogOp *op)
 static ErrCode
 user_delete(const Change *change, const LogOp *op)
 {
-	Bytes		name = op->user.name;
+	Bytes name = op->user.name;
 	const UserEntry *user;
 
 	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_USER))
@@ -227,17 +224,19 @@ static ErrCode
 user_change_password(const Change *change, const LogOp *op)
 {
 	const UserEntry *old = auth_user(change->draft, op->user.name);
-	uint8_t		plain[AUTH_MAX_PHC_BYTES];
-	uint8_t		both[AUTH_MAX_PHC_BYTES];
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	uint8_t both[AUTH_MAX_PHC_BYTES];
 
 	if (old == NULL)
 		return ERR_USER_NOT_FOUND;
 	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
 	bump_revision(change);
-	replace_hash(change, old, change->draft->auth_revision,
-				 old->no_password ? BYTES_EMPTY :
-				 passwordpair_change(op->user.phc, user_phc(old, plain), both));
+	replace_hash(
+		change, old, change->draft->auth_revision,
+		old->no_password ?
+			BYTES_EMPTY :
+			passwordpair_change(op->user.phc, user_phc(old, plain), both));
 	tell_tokens_invalid(change, op->user.name);
 	return ERR_NONE;
 }
@@ -250,15 +249,16 @@ static ErrCode
 user_rehash(const Change *change, const LogOp *op)
 {
 	const UserEntry *old = auth_user(change->draft, op->rehash.user);
-	uint8_t		plain[AUTH_MAX_PHC_BYTES];
-	uint8_t		both[AUTH_MAX_PHC_BYTES];
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	uint8_t both[AUTH_MAX_PHC_BYTES];
 
 	if (old == NULL || old->no_password || old->cred_rev != op->rehash.cred_rev)
 		return ERR_AUTH_FAILED;
 	if (op->rehash.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
-	replace_hash(change, old, old->cred_rev,
-				 passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both));
+	replace_hash(
+		change, old, old->cred_rev,
+		passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both));
 	return ERR_NONE;
 }
 
@@ -267,9 +267,9 @@ static ErrCode
 user_grant_role(const Change *change, const LogOp *op)
 {
 	const UserEntry *user = auth_user(change->draft, op->grant.user);
-	Bytes		role = op->grant.role;
-	Bytes	   *names;
-	uint32_t	n;
+	Bytes role = op->grant.role;
+	Bytes *names;
+	uint32_t n;
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
@@ -283,7 +283,9 @@ user_grant_role(const Change *change, const LogOp *op)
 	n = names_insert(names, user->nroles, role);
 	replace_roles(change, user, names, n);
 	free(names);
-	permhistory_add(change->draft, (PermChange) {.is_grant = true,.user = op->grant.user,.role = role});
+	permhistory_add(
+		change->draft,
+		(PermChange) {.is_grant = true, .user = op->grant.user, .role = role});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -292,10 +294,10 @@ user_grant_role(const Change *change, const LogOp *op)
 static ErrCode
 user_revoke_role(const Change *change, const LogOp *op)
 {
-	Bytes		role = op->grant.role;
+	Bytes role = op->grant.role;
 	const UserEntry *user;
-	Bytes	   *names;
-	uint32_t	n;
+	Bytes *names;
+	uint32_t n;
 
 	if (change->draft->auth_enabled &&
 		bytes_equal_cstr(op->grant.user, AUTH_ROOT_USER) &&
@@ -320,7 +322,7 @@ user_revoke_role(const Change *change, const LogOp *op)
 static ErrCode
 role_add(const Change *change, const LogOp *op)
 {
-	Bytes		name = op->role.name;
+	Bytes name = op->role.name;
 
 	if (name.len == 0)
 		return ERR_ROLE_EMPTY;
@@ -337,7 +339,7 @@ role_add(const Change *change, const LogOp *op)
 static ErrCode
 role_delete(const Change *change, const LogOp *op)
 {
-	Bytes		name = op->role.name;
+	Bytes name = op->role.name;
 	const RoleEntry *role;
 
 	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_ROLE))
@@ -360,7 +362,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 {
 	const KeyRange *range = &op->role.range;
 	const RoleEntry *old;
-	RoleEntry  *role;
+	RoleEntry *role;
 
 	if (!auth_range_is_valid(range))
 		return ERR_INVALID_AUTH_MGMT;
@@ -383,7 +385,7 @@ static ErrCode
 role_revoke_permission(const Change *change, const LogOp *op)
 {
 	const RoleEntry *old = auth_role(change->draft, op->role.name);
-	RoleEntry  *role;
+	RoleEntry *role;
 
 	if (old == NULL)
 		return ERR_ROLE_NOT_FOUND;
@@ -402,7 +404,7 @@ static ErrCode
 role_limit(const Change *change, const LogOp *op)
 {
 	const RoleEntry *old = auth_role(change->draft, op->limit.role);
-	RoleEntry  *role;
+	RoleEntry *role;
 
 	if (bytes_equal_cstr(op->limit.role, AUTH_ROOT_ROLE))
 		return ERR_INVALID_AUTH_MGMT;
@@ -430,10 +432,9 @@ static void
 take_role_from_everybody(const Change *change, Bytes role)
 {
 	const CowTree *users = &change->draft->users;
-	const UserEntry **holders =
-		xmalloc(users->nitems * sizeof(*holders) + 1);
-	size_t		nholders = 0;
-	CowCursor	cursor;
+	const UserEntry **holders = xmalloc(users->nitems * sizeof(*holders) + 1);
+	size_t nholders = 0;
+	CowCursor cursor;
 	const CowItem *item;
 
 	item = cowtree_seek(users, &cursor, BYTES_EMPTY);
@@ -446,8 +447,8 @@ take_role_from_everybody(const Change *change, Bytes role)
 	}
 	for (size_t i = 0; i < nholders; i++)
 	{
-		Bytes	   *names = copy_role_names(holders[i]);
-		uint32_t	n = names_remove(names, holders[i]->nroles, role);
+		Bytes *names = copy_role_names(holders[i]);
+		uint32_t n = names_remove(names, holders[i]->nroles, role);
 
 		replace_roles(change, holders[i], names, n);
 		free(names);
@@ -463,17 +464,17 @@ note_read_change(const Change *change, const RoleEntry *old,
 				 const RoleEntry *role, const KeyRange *range)
 {
 	if (role->read.nnodes != old->read.nnodes)
-		permhistory_add(change->draft, (PermChange) {
-			.is_grant = role->read.nnodes > old->read.nnodes,
-			.role = cowitem_key(&role->item),
-			.range = range,
-		});
+		permhistory_add(change->draft,
+						(PermChange) {
+							.is_grant = role->read.nnodes > old->read.nnodes,
+							.role = cowitem_key(&role->item),
+							.range = range,
+						});
 }
 
 /* Put a new version of a user into the draft. old is NULL for a new user. */
 static void
-replace_user(const Change *change, const UserEntry *old,
-			 const UserParts *parts)
+replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 {
 	const UserEntry *user = user_make(parts);
 
@@ -488,14 +489,13 @@ static void
 replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
 			 Bytes phc)
 {
-	Bytes	   *roles = copy_role_names(old);
-	UserParts	parts = {
-		.name = cowitem_key(&old->item),
-		.cred_rev = cred_rev,
-		.no_password = old->no_password,
-		.phc = phc,
-		.roles = roles,
-		.nroles = old->nroles};
+	Bytes *roles = copy_role_names(old);
+	UserParts parts = {.name = cowitem_key(&old->item),
+					   .cred_rev = cred_rev,
+					   .no_password = old->no_password,
+					   .phc = phc,
+					   .roles = roles,
+					   .nroles = old->nroles};
 
 	replace_user(change, old, &parts);
 	free(roles);
@@ -506,14 +506,13 @@ static void
 replace_roles(const Change *change, const UserEntry *old, const Bytes *roles,
 			  uint32_t nroles)
 {
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
-	UserParts	parts = {
-		.name = cowitem_key(&old->item),
-		.cred_rev = old->cred_rev,
-		.no_password = old->no_password,
-		.phc = user_phc(old, phc),
-		.roles = roles,
-		.nroles = nroles};
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
+	UserParts parts = {.name = cowitem_key(&old->item),
+					   .cred_rev = old->cred_rev,
+					   .no_password = old->no_password,
+					   .phc = user_phc(old, phc),
+					   .roles = roles,
+					   .nroles = nroles};
 
 	replace_user(change, old, &parts);
 }
@@ -540,7 +539,7 @@ put_role(const Change *change, const RoleEntry *role)
 static Bytes *
 copy_role_names(const UserEntry *user)
 {
-	Bytes	   *names = xmalloc((user->nroles + 1) * sizeof(*names));
+	Bytes *names = xmalloc((user->nroles + 1) * sizeof(*names));
 	RoleNameCursor cursor = user_roles(user);
 
 	for (uint32_t i = 0; role_names_next(&cursor, &names[i]); i++)
@@ -554,7 +553,7 @@ copy_role_names(const UserEntry *user)
 static uint32_t
 names_insert(Bytes *names, uint32_t n, Bytes name)
 {
-	uint32_t	i = n;
+	uint32_t i = n;
 
 	Assert(name.len > 0);
 	while (i > 0 && bytes_compare(names[i - 1], name) > 0)
@@ -570,7 +569,7 @@ names_insert(Bytes *names, uint32_t n, Bytes name)
 static uint32_t
 names_remove(Bytes *names, uint32_t n, Bytes name)
 {
-	uint32_t	kept = 0;
+	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{

@@ -1,14 +1,14 @@
 /*
  * entry.c
- *	  Creates, copies and reads users, roles and permissions in store memory.
+ *    Creates, copies and reads users, roles and permissions in store memory.
  *
- *	UserEntry   header | name | encrypted password hash |
- *	            roles: (u32 length, bytes)...
- *	RoleEntry   header | name          and four trees:
- *		perms   exactly what was granted, by (key, range_end)
- *		read    the intervals of READ and READWRITE
- *		write   the intervals of WRITE and READWRITE
- *		limits  on stored bytes, by prefix
+ *  UserEntry   header | name | encrypted password hash |
+ *              roles: (u32 length, bytes)...
+ *  RoleEntry   header | name          and four trees:
+ *      perms   exactly what was granted, by (key, range_end)
+ *      read    the intervals of READ and READWRITE
+ *      write   the intervals of WRITE and READWRITE
+ *      limits  on stored bytes, by prefix
  *
  * Items are immutable once they are in a published version.  The trees of a
  * role are values in its item.  A changed role is a copy of the item, whose
@@ -42,10 +42,10 @@ static void permentry_retire(const PermEntry *perm);
 static size_t pair_size(const KeyRange *range);
 static void pair_write(const KeyRange *range, uint8_t *out);
 static size_t count_zeros(Bytes b);
-static void move_interval(IntervalTree *tree, const KeyRange *range, bool was_in,
-						  bool is_in);
+static void move_interval(IntervalTree *tree, const KeyRange *range,
+						  bool was_in, bool is_in);
 static void build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
-							bool (*wanted) (uint32_t perm_type));
+							bool (*wanted)(uint32_t perm_type));
 static bool perm_reads(uint32_t perm_type);
 static bool perm_writes(uint32_t perm_type);
 static const CowItem *get_named(const CowTree *tree, Bytes name);
@@ -77,22 +77,20 @@ user_phc(const UserEntry *user, uint8_t *out)
 Bytes
 user_encrypted_phc(const UserEntry *user)
 {
-	return bytes_make((const uint8_t *) user + user->phc_offset,
-					  user->phc_len);
+	return bytes_make((const uint8_t *) user + user->phc_offset, user->phc_len);
 }
 
 RoleNameCursor
 user_roles(const UserEntry *user)
 {
-	return (RoleNameCursor) {
-		(const uint8_t *) user + user->roles_offset,
-		(const uint8_t *) user + user->size};
+	return (RoleNameCursor) {(const uint8_t *) user + user->roles_offset,
+							 (const uint8_t *) user + user->size};
 }
 
 bool
 role_names_next(RoleNameCursor *cursor, Bytes *name)
 {
-	uint32_t	len;
+	uint32_t len;
 
 	if (cursor->pos == cursor->end)
 		return false;
@@ -118,7 +116,8 @@ auth_is_limited(const StoreVersion *v, const Identity *identity,
 
 	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL)
 		return false;
-	user = identity->kind == IDENTITY_MODULE ? NULL : auth_user(v, identity->user);
+	user =
+		identity->kind == IDENTITY_MODULE ? NULL : auth_user(v, identity->user);
 	if (user != NULL)
 		names = user_roles(user);
 	else if (identity->roles.len > 0)
@@ -132,11 +131,11 @@ auth_is_limited(const StoreVersion *v, const Identity *identity,
 bool
 role_names_contain(RoleNameCursor names, Bytes role)
 {
-	Bytes		name;
+	Bytes name;
 
 	while (role_names_next(&names, &name))
 	{
-		int			c = bytes_compare(name, role);
+		int c = bytes_compare(name, role);
 
 		if (c >= 0)
 			return c == 0;
@@ -169,9 +168,9 @@ role_perms_next(RolePermCursor *cursor, uint32_t *perm_type, KeyRange *range)
 UserEntry *
 user_make(const UserParts *parts)
 {
-	size_t		size = sizeof(UserEntry) + parts->name.len + parts->phc.len;
-	UserEntry  *user;
-	uint8_t    *out;
+	size_t size = sizeof(UserEntry) + parts->name.len + parts->phc.len;
+	UserEntry *user;
+	uint8_t *out;
 
 	Assert(parts->nroles <= AUTH_MAX_USER_ROLES &&
 		   parts->phc.len <= AUTH_MAX_PHC_BYTES);
@@ -181,7 +180,8 @@ user_make(const UserParts *parts)
 
 	user = store_alloc(size);
 	*user = (UserEntry) {
-		.item = {.key_len = (uint32_t) parts->name.len,.key_offset = sizeof(UserEntry)},
+		.item = {.key_len = (uint32_t) parts->name.len,
+				 .key_offset = sizeof(UserEntry)},
 		.cred_rev = parts->cred_rev,
 		.size = (uint32_t) size,
 		.nroles = parts->nroles,
@@ -199,7 +199,7 @@ user_make(const UserParts *parts)
 	out += parts->phc.len;
 	for (uint32_t i = 0; i < parts->nroles; i++)
 	{
-		uint32_t	len = htole32((uint32_t) parts->roles[i].len);
+		uint32_t len = htole32((uint32_t) parts->roles[i].len);
 
 		out = put(out, bytes_make(&len, sizeof(len)));
 		out = put(out, parts->roles[i]);
@@ -216,8 +216,8 @@ user_make(const UserParts *parts)
 static void
 put_scheme(char *out, Bytes phc)
 {
-	int			left = phc.len > 1 && phc.data[1] == '2' ? 3 : 4;
-	size_t		len = 0;
+	int left = phc.len > 1 && phc.data[1] == '2' ? 3 : 4;
+	size_t len = 0;
 
 	while (len < phc.len && (phc.data[len] != '$' || --left > 0))
 		len++;
@@ -239,13 +239,13 @@ user_retire(const UserEntry *user)
 RoleEntry *
 role_make(Bytes name)
 {
-	size_t		size = sizeof(RoleEntry) + name.len;
-	RoleEntry  *role = store_alloc(size);
+	size_t size = sizeof(RoleEntry) + name.len;
+	RoleEntry *role = store_alloc(size);
 
 	Assert(name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES);
-	*role = (RoleEntry) {
-		.item = {.key_len = (uint32_t) name.len,.key_offset = sizeof(RoleEntry)},
-		.size = (uint32_t) size};
+	*role = (RoleEntry) {.item = {.key_len = (uint32_t) name.len,
+								  .key_offset = sizeof(RoleEntry)},
+						 .size = (uint32_t) size};
 	put((uint8_t *) (role + 1), name);
 	return role;
 }
@@ -253,7 +253,7 @@ role_make(Bytes name)
 RoleEntry *
 role_copy(const RoleEntry *old)
 {
-	RoleEntry  *copy = store_alloc(old->size);
+	RoleEntry *copy = store_alloc(old->size);
 
 	Assert(old->size >= sizeof(*old));
 	memcpy(copy, old, old->size);
@@ -273,8 +273,8 @@ role_retire(const RoleEntry *role)
 void
 role_drop(const RoleEntry *role)
 {
-	RoleEntry	trees = *role;
-	CowCursor	cursor;
+	RoleEntry trees = *role;
+	CowCursor cursor;
 	const CowItem *item;
 
 	item = cowtree_seek(&trees.perms, &cursor, BYTES_EMPTY);
@@ -294,10 +294,10 @@ role_drop(const RoleEntry *role)
 void
 role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 {
-	PermEntry  *perm = permentry_make(perm_type, range);
+	PermEntry *perm = permentry_make(perm_type, range);
 	const PermEntry *old;
-	bool		was_read = false;
-	bool		was_write = false;
+	bool was_read = false;
+	bool was_write = false;
 
 	Assert(auth_range_is_valid(range));
 	old = (const PermEntry *) cowtree_put(&mine->perms, &perm->item);
@@ -313,10 +313,11 @@ role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 
 /* Has the role a permission for exactly this range?  perm_type may be NULL. */
 bool
-role_find_perm(const RoleEntry *role, const KeyRange *range, uint32_t *perm_type)
+role_find_perm(const RoleEntry *role, const KeyRange *range,
+			   uint32_t *perm_type)
 {
-	size_t		len = pair_size(range);
-	uint8_t    *pair = xmalloc(len);
+	size_t len = pair_size(range);
+	uint8_t *pair = xmalloc(len);
 	const PermEntry *perm;
 
 	pair_write(range, pair);
@@ -331,13 +332,13 @@ role_find_perm(const RoleEntry *role, const KeyRange *range, uint32_t *perm_type
 void
 role_remove_perm(RoleEntry *mine, const KeyRange *range)
 {
-	size_t		len = pair_size(range);
-	uint8_t    *pair = xmalloc(len);
+	size_t len = pair_size(range);
+	uint8_t *pair = xmalloc(len);
 	const PermEntry *old;
 
 	pair_write(range, pair);
-	old = (const PermEntry *) cowtree_delete(&mine->perms,
-											 bytes_make(pair, len));
+	old =
+		(const PermEntry *) cowtree_delete(&mine->perms, bytes_make(pair, len));
 	free(pair);
 	if (old == NULL)
 		return;
@@ -349,9 +350,9 @@ role_remove_perm(RoleEntry *mine, const KeyRange *range)
 void
 role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
 {
-	size_t		size = sizeof(ByteLimit) + prefix.len;
+	size_t size = sizeof(ByteLimit) + prefix.len;
 	const CowItem *old = cowtree_delete(&mine->limits, prefix);
-	ByteLimit  *limit;
+	ByteLimit *limit;
 
 	Assert(prefix.len <= AUTH_MAX_PERM_KEY_BYTES);
 	if (old != NULL)
@@ -374,7 +375,7 @@ role_fill(RoleEntry *mine, const RolePerm *perms, size_t n)
 	Assert(mine->perms.nitems == 0);
 	for (size_t i = 0; i < n; i++)
 	{
-		PermEntry  *perm = permentry_make(perms[i].perm_type, &perms[i].range);
+		PermEntry *perm = permentry_make(perms[i].perm_type, &perms[i].range);
 
 		cowtree_put(&mine->perms, &perm->item);
 	}
@@ -407,22 +408,21 @@ auth_range_is_valid(const KeyRange *range)
 static PermEntry *
 permentry_make(uint32_t perm_type, const KeyRange *range)
 {
-	Bytes		begin = range->begin;
-	size_t		pair_len = pair_size(range);
-	bool		has_zero = count_zeros(begin) > 0;
-	size_t		size = sizeof(PermEntry) + pair_len +
-		(has_zero ? begin.len : 0);
-	PermEntry  *perm = store_alloc(size);
+	Bytes begin = range->begin;
+	size_t pair_len = pair_size(range);
+	bool has_zero = count_zeros(begin) > 0;
+	size_t size = sizeof(PermEntry) + pair_len + (has_zero ? begin.len : 0);
+	PermEntry *perm = store_alloc(size);
 
 	Assert(size <= UINT32_MAX);
-	*perm = (PermEntry) {
-		.item = {.key_len = (uint32_t) pair_len,.key_offset = sizeof(PermEntry)},
-		.size = (uint32_t) size,
-		.perm_type = perm_type,
-		.begin_offset = (uint32_t) (sizeof(PermEntry) +
-									(has_zero ? pair_len : 0)),
-		.begin_len = (uint32_t) begin.len,
-		.end_len = (uint32_t) keyrange_wire_end(range).len};
+	*perm = (PermEntry) {.item = {.key_len = (uint32_t) pair_len,
+								  .key_offset = sizeof(PermEntry)},
+						 .size = (uint32_t) size,
+						 .perm_type = perm_type,
+						 .begin_offset = (uint32_t) (sizeof(PermEntry) +
+													 (has_zero ? pair_len : 0)),
+						 .begin_len = (uint32_t) begin.len,
+						 .end_len = (uint32_t) keyrange_wire_end(range).len};
 	pair_write(range, perm->bytes);
 	if (has_zero)
 		put(perm->bytes + pair_len, begin);
@@ -440,7 +440,7 @@ static size_t
 pair_size(const KeyRange *range)
 {
 	return range->begin.len + count_zeros(range->begin) + 2 +
-		keyrange_wire_end(range).len;
+		   keyrange_wire_end(range).len;
 }
 
 /* Join key and range_end; see the head of this file. */
@@ -461,7 +461,7 @@ pair_write(const KeyRange *range, uint8_t *out)
 static size_t
 count_zeros(Bytes b)
 {
-	size_t		n = 0;
+	size_t n = 0;
 
 	for (size_t i = 0; i < b.len; i++)
 		n += b.data[i] == 0x00;
@@ -472,7 +472,8 @@ count_zeros(Bytes b)
 
 /* Keep one interval tree in step with a permission that has changed. */
 static void
-move_interval(IntervalTree *tree, const KeyRange *range, bool was_in, bool is_in)
+move_interval(IntervalTree *tree, const KeyRange *range, bool was_in,
+			  bool is_in)
 {
 	if (is_in && !was_in)
 		intervaltree_insert(tree, range);
@@ -483,10 +484,10 @@ move_interval(IntervalTree *tree, const KeyRange *range, bool was_in, bool is_in
 /* Build the tree of the permissions whose type is wanted. */
 static void
 build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
-				bool (*wanted) (uint32_t perm_type))
+				bool (*wanted)(uint32_t perm_type))
 {
-	KeyRange   *ranges = xmalloc(n * sizeof(*ranges) + 1);
-	size_t		nranges = 0;
+	KeyRange *ranges = xmalloc(n * sizeof(*ranges) + 1);
+	size_t nranges = 0;
 
 	for (size_t i = 0; i < n; i++)
 	{
@@ -532,7 +533,7 @@ put(uint8_t *out, Bytes b)
 static KeyRange
 permentry_range(const PermEntry *perm)
 {
-	Bytes		pair = cowitem_key(&perm->item);
+	Bytes pair = cowitem_key(&perm->item);
 
 	return keyrange_make(
 		bytes_make((const uint8_t *) perm + perm->begin_offset,

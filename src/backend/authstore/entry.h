@@ -1,6 +1,6 @@
 /*
  * entry.h
- *	  Creates users, roles and permissions in store memory.
+ *    Creates users, roles and permissions in store memory.
  *
  * For authstore.c, which has the rules, and record.c, which has the
  * records. Other code reads users and roles through authstore/authstore.h.
@@ -25,12 +25,12 @@
 /* the parts of a user; roles are sorted, without duplicates */
 typedef struct UserParts
 {
-	Bytes		name;
-	uint64_t	cred_rev;
-	bool		no_password;
-	Bytes		phc;
+	Bytes name;
+	uint64_t cred_rev;
+	bool no_password;
+	Bytes phc;
 	const Bytes *roles;
-	uint32_t	nroles;
+	uint32_t nroles;
 } UserParts;
 
 /* copies all parts */
@@ -40,14 +40,13 @@ extern void user_retire(const UserEntry *user);
 /* one exact permission of a role; read-only outside entry.c */
 typedef struct PermEntry
 {
-	CowItem		item;			/* see permentry in entry.c */
-	uint32_t	size;			/* of the whole item */
-	uint32_t	perm_type;		/* PermType, or unknown: grants nothing */
-	uint32_t	begin_offset;
-	uint32_t	begin_len;
-	uint32_t	end_len;		/* etcd's range_end: the end of the item's
-								 * key */
-	uint8_t		bytes[];
+	CowItem item;		/* see permentry in entry.c */
+	uint32_t size;		/* of the whole item */
+	uint32_t perm_type; /* PermType, or unknown: grants nothing */
+	uint32_t begin_offset;
+	uint32_t begin_len;
+	uint32_t end_len; /* etcd's range_end: the end of the item's key */
+	uint8_t bytes[];
 } PermEntry;
 
 /* a range that a permission may have (doc/reference/etcd-auth.md 5) */
@@ -78,8 +77,8 @@ extern void role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes);
 
 typedef struct RolePerm
 {
-	uint32_t	perm_type;
-	KeyRange	range;
+	uint32_t perm_type;
+	KeyRange range;
 } RolePerm;
 
 /*
@@ -93,4 +92,4 @@ extern void role_fill(RoleEntry *mine, const RolePerm *perms, size_t n);
 extern void authrecord_close(Buf *out, size_t start, Bytes name);
 extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
 
-#endif							/* AUTHSTORE_ENTRY_H */
+#endif /* AUTHSTORE_ENTRY_H */

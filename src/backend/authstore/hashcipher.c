@@ -1,6 +1,6 @@
 /*
  * hashcipher.c
- *	  Encrypts password hashes in store memory: AES-256 in counter mode.
+ *    Encrypts password hashes in store memory: AES-256 in counter mode.
  *
  * A counter mode keeps the length, and one operation serves both directions.
  * Integrity needs no protection, because backends cannot write to the store.
@@ -26,7 +26,7 @@
 
 typedef struct CipherPage
 {
-	uint8_t		key[KEY_BYTES];
+	uint8_t key[KEY_BYTES];
 	_Atomic uint64_t next_nonce;
 } CipherPage;
 
@@ -47,7 +47,8 @@ hashcipher_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	page = memory;
 	if (getrandom(page->key, KEY_BYTES, 0) != KEY_BYTES)
-		elog_fatal("no random bytes are available for a key: %s", strerror(errno));
+		elog_fatal("no random bytes are available for a key: %s",
+				   strerror(errno));
 }
 
 /* Subsystem.seal */
@@ -71,9 +72,9 @@ void
 hashcipher_apply(uint64_t nonce, Bytes in, uint8_t *out)
 {
 	/* the rest of it counts the blocks of one hash */
-	uint8_t		iv[IV_BYTES] = {0};
+	uint8_t iv[IV_BYTES] = {0};
 	EVP_CIPHER_CTX *ctx;
-	int			n = 0;
+	int n = 0;
 
 	if (in.len == 0)
 		return;
@@ -104,17 +105,16 @@ hashcipher_list_add(Buf *list, uint64_t nonce, Bytes encrypted)
 bool
 hashcipher_list_decrypt(Bytes list, Buf *out)
 {
-	Cursor		cur = cursor_make(list);
+	Cursor cur = cursor_make(list);
 
 	while (cursor_left(&cur) > 0)
 	{
-		uint8_t		phc[AUTH_MAX_PHC_BYTES];
-		uint64_t	nonce;
-		Bytes		encrypted;
+		uint8_t phc[AUTH_MAX_PHC_BYTES];
+		uint64_t nonce;
+		Bytes encrypted;
 
 		if (!cursor_get_u64(&cur, &nonce) ||
-			!cursor_get_bytes(&cur, &encrypted) ||
-			encrypted.len > sizeof(phc))
+			!cursor_get_bytes(&cur, &encrypted) || encrypted.len > sizeof(phc))
 			return false;
 		hashcipher_apply(nonce, encrypted, phc);
 		buf_put_bytes(out, bytes_make(phc, encrypted.len));

@@ -1,12 +1,12 @@
 /*
  * intervaltree.c
- *	  Copy-on-write AVL tree of intervals, augmented with the greatest end.
+ *    Copy-on-write AVL tree of intervals, augmented with the greatest end.
  *
- *	                    [d, m)                  order: begin, then end
- *	                  /        \                max: of the whole subtree
- *	            [b, x)          [h, open)       low_max: of the left subtree
- *	           /      \                         and the node itself
- *	      [a, b)      [c]
+ *                      [d, m)                  order: begin, then end
+ *                    /        \                max: of the whole subtree
+ *              [b, x)          [h, open)       low_max: of the left subtree
+ *             /      \                         and the node itself
+ *        [a, b)      [c]
  *
  * intervaltree_reach(key) walks down one path.  If a node begins at or before
  * the key, then so do all nodes to its left.  Their greatest end (low_max) is a
@@ -33,29 +33,33 @@ struct IntervalNode
 {
 	const IntervalNode *left;
 	const IntervalNode *right;
-	const IntervalNode *max;		/* has the greatest end in this subtree */
-	const IntervalNode *low_max;	/* likewise, without the right subtree */
-	uint64_t	stamp;			/* number of the draft that made it */
-	uint32_t	height;			/* a leaf has 1 */
+	const IntervalNode *max;	 /* has the greatest end in this subtree */
+	const IntervalNode *low_max; /* likewise, without the right subtree */
+	uint64_t stamp;				 /* number of the draft that made it */
+	uint32_t height;			 /* a leaf has 1 */
 	KeyRangeKind kind;
-	uint32_t	begin_len;
-	uint32_t	end_len;		/* KEYRANGE_SPAN only */
-	uint8_t		bytes[];		/* begin, end */
+	uint32_t begin_len;
+	uint32_t end_len; /* KEYRANGE_SPAN only */
+	uint8_t bytes[];  /* begin, end */
 };
 
 /* a position between keys: before the key `bytes`, or right behind it */
 typedef struct Bound
 {
-	Bytes		bytes;
-	bool		plus_zero;		/* a byte 0x00 follows */
+	Bytes bytes;
+	bool plus_zero; /* a byte 0x00 follows */
 } Bound;
 
 static IntervalNode *make_node(const KeyRange *range);
 static const IntervalNode *build_balanced(const KeyRange *ranges, size_t n);
-static const IntervalNode *insert_at(const IntervalNode *node, IntervalNode *fresh);
-static const IntervalNode *delete_at(const IntervalNode *node, const KeyRange *range);
-static const IntervalNode *join(const IntervalNode *left, const IntervalNode *right);
-static const IntervalNode *take_first(const IntervalNode *node, IntervalNode **first);
+static const IntervalNode *insert_at(const IntervalNode *node,
+									 IntervalNode *fresh);
+static const IntervalNode *delete_at(const IntervalNode *node,
+									 const KeyRange *range);
+static const IntervalNode *join(const IntervalNode *left,
+								const IntervalNode *right);
+static const IntervalNode *take_first(const IntervalNode *node,
+									  IntervalNode **first);
 static void drop_subtree(const IntervalNode *node);
 
 static IntervalNode *rebalance(IntervalNode *node);
@@ -68,22 +72,25 @@ static uint32_t height(const IntervalNode *node);
 static size_t node_size(const IntervalNode *node);
 
 static const IntervalNode *furthest(const IntervalTree *tree, Bound at);
-static const IntervalNode *furthest_of(const IntervalTree *const *trees, uint32_t n,
-								   Bound at);
-static bool covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key);
+static const IntervalNode *furthest_of(const IntervalTree *const *trees,
+									   uint32_t n, Bound at);
+static bool covers_point(const IntervalTree *const *trees, uint32_t n,
+						 Bytes key);
 static bool covers_stretch(const IntervalTree *const *trees, uint32_t n,
 						   const KeyRange *range);
 
-static const IntervalNode *find(const IntervalTree *tree, const KeyRange *range);
-static const IntervalNode *later_end(const IntervalNode *a, const IntervalNode *b);
+static const IntervalNode *find(const IntervalTree *tree,
+								const KeyRange *range);
+static const IntervalNode *later_end(const IntervalNode *a,
+									 const IntervalNode *b);
 static bool ends_behind(const IntervalNode *node, Bound bound);
 static Bound node_end(const IntervalNode *node);
 static Bytes node_begin(const IntervalNode *node);
 static KeyRange node_range(const IntervalNode *node);
-static int	compare_ranges(const KeyRange *a, const KeyRange *b);
-static int	compare_bounds(Bound a, Bound b);
-static const char *check_subtree(const IntervalNode *node, const IntervalNode **prev,
-								 uint64_t *count);
+static int compare_ranges(const KeyRange *a, const KeyRange *b);
+static int compare_bounds(Bound a, Bound b);
+static const char *check_subtree(const IntervalNode *node,
+								 const IntervalNode **prev, uint64_t *count);
 
 void
 intervaltree_insert(IntervalTree *tree, const KeyRange *range)
@@ -127,7 +134,7 @@ IntervalReach
 intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
 {
 	const IntervalNode *best = furthest(tree, (Bound) {key, key_plus_zero});
-	Bound		end;
+	Bound end;
 
 	if (best == NULL)
 		return (IntervalReach) {.kind = REACH_NOTHING};
@@ -139,7 +146,7 @@ intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
 
 bool
 intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
-					  const KeyRange *range)
+						  const KeyRange *range)
 {
 	switch (range->kind)
 	{
@@ -160,7 +167,7 @@ const char *
 intervaltree_check(const IntervalTree *tree)
 {
 	const IntervalNode *prev = NULL;
-	uint64_t	count = 0;
+	uint64_t count = 0;
 	const char *wrong = check_subtree(tree->root, &prev, &count);
 
 	if (wrong == NULL && count != tree->nnodes)
@@ -174,15 +181,14 @@ intervaltree_check(const IntervalTree *tree)
 static IntervalNode *
 make_node(const KeyRange *range)
 {
-	size_t		end_len = range->kind == KEYRANGE_SPAN ? range->end.len : 0;
-	IntervalNode   *node;
+	size_t end_len = range->kind == KEYRANGE_SPAN ? range->end.len : 0;
+	IntervalNode *node;
 
 	node = store_alloc(sizeof(*node) + range->begin.len + end_len);
-	*node = (IntervalNode) {
-		.stamp = store_draft()->number,
-		.kind = range->kind,
-		.begin_len = (uint32_t) range->begin.len,
-		.end_len = (uint32_t) end_len};
+	*node = (IntervalNode) {.stamp = store_draft()->number,
+							.kind = range->kind,
+							.begin_len = (uint32_t) range->begin.len,
+							.end_len = (uint32_t) end_len};
 	if (range->begin.len > 0)
 		memcpy(node->bytes, range->begin.data, range->begin.len);
 	if (end_len > 0)
@@ -195,8 +201,8 @@ make_node(const KeyRange *range)
 static const IntervalNode *
 build_balanced(const KeyRange *ranges, size_t n)
 {
-	size_t		middle = n / 2;
-	IntervalNode   *node;
+	size_t middle = n / 2;
+	IntervalNode *node;
 
 	if (n == 0)
 		return NULL;
@@ -211,9 +217,9 @@ build_balanced(const KeyRange *ranges, size_t n)
 static const IntervalNode *
 insert_at(const IntervalNode *node, IntervalNode *fresh)
 {
-	KeyRange	range = node_range(fresh);
-	KeyRange	here;
-	IntervalNode   *mine;
+	KeyRange range = node_range(fresh);
+	KeyRange here;
+	IntervalNode *mine;
 
 	if (node == NULL)
 		return fresh;
@@ -230,9 +236,9 @@ insert_at(const IntervalNode *node, IntervalNode *fresh)
 static const IntervalNode *
 delete_at(const IntervalNode *node, const KeyRange *range)
 {
-	KeyRange	here = node_range(node);
-	int			c = compare_ranges(range, &here);
-	IntervalNode   *mine;
+	KeyRange here = node_range(node);
+	int c = compare_ranges(range, &here);
+	IntervalNode *mine;
 
 	if (c == 0)
 	{
@@ -257,7 +263,7 @@ delete_at(const IntervalNode *node, const KeyRange *range)
 static const IntervalNode *
 join(const IntervalNode *left, const IntervalNode *right)
 {
-	IntervalNode   *first;
+	IntervalNode *first;
 
 	if (left == NULL)
 		return right;
@@ -276,7 +282,7 @@ join(const IntervalNode *left, const IntervalNode *right)
 static const IntervalNode *
 take_first(const IntervalNode *node, IntervalNode **first)
 {
-	IntervalNode   *mine = own(node);
+	IntervalNode *mine = own(node);
 
 	if (mine->left == NULL)
 	{
@@ -326,7 +332,7 @@ rebalance(IntervalNode *node)
 static IntervalNode *
 rotate_left(IntervalNode *node)
 {
-	IntervalNode   *top = own(node->right);
+	IntervalNode *top = own(node->right);
 
 	Assert(node->stamp == store_draft()->number);
 	node->right = top->left;
@@ -339,7 +345,7 @@ rotate_left(IntervalNode *node)
 static IntervalNode *
 rotate_right(IntervalNode *node)
 {
-	IntervalNode   *top = own(node->left);
+	IntervalNode *top = own(node->left);
 
 	Assert(node->stamp == store_draft()->number);
 	node->left = top->right;
@@ -355,13 +361,13 @@ fix(IntervalNode *node)
 {
 	const IntervalNode *left = node->left;
 	const IntervalNode *right = node->right;
-	uint32_t	lower = height(left) > height(right) ?
-		height(left) : height(right);
+	uint32_t lower =
+		height(left) > height(right) ? height(left) : height(right);
 
 	node->height = lower + 1;
 	node->low_max = left == NULL ? node : later_end(left->max, node);
-	node->max = right == NULL ? node->low_max :
-		later_end(node->low_max, right->max);
+	node->max =
+		right == NULL ? node->low_max : later_end(node->low_max, right->max);
 }
 
 /*
@@ -372,8 +378,8 @@ fix(IntervalNode *node)
 static IntervalNode *
 own(const IntervalNode *node)
 {
-	uint64_t	draft = store_draft()->number;
-	IntervalNode   *copy;
+	uint64_t draft = store_draft()->number;
+	IntervalNode *copy;
 
 	if (node->stamp == draft)
 		return (IntervalNode *) node;
@@ -422,8 +428,8 @@ furthest(const IntervalTree *tree, Bound at)
 	{
 		if (compare_bounds((Bound) {node_begin(node), false}, at) <= 0)
 		{
-			best = best == NULL ? node->low_max :
-				later_end(best, node->low_max);
+			best =
+				best == NULL ? node->low_max : later_end(best, node->low_max);
 			if (best->kind == KEYRANGE_FROM)
 				break;
 			node = node->right;
@@ -454,7 +460,7 @@ furthest_of(const IntervalTree *const *trees, uint32_t n, Bound at)
 static bool
 covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
 {
-	Bound		at = {key, false};
+	Bound at = {key, false};
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -475,9 +481,10 @@ covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
  * many touching grants (a..b, b..c, ...) needs as many steps.
  */
 static bool
-covers_stretch(const IntervalTree *const *trees, uint32_t n, const KeyRange *range)
+covers_stretch(const IntervalTree *const *trees, uint32_t n,
+			   const KeyRange *range)
 {
-	Bound		at = {range->begin, false};
+	Bound at = {range->begin, false};
 
 	for (;;)
 	{
@@ -504,8 +511,8 @@ find(const IntervalTree *tree, const KeyRange *range)
 
 	while (node != NULL)
 	{
-		KeyRange	here = node_range(node);
-		int			c = compare_ranges(range, &here);
+		KeyRange here = node_range(node);
+		int c = compare_ranges(range, &here);
 
 		if (c == 0)
 			break;
@@ -529,7 +536,7 @@ static bool
 ends_behind(const IntervalNode *node, Bound bound)
 {
 	return node->kind == KEYRANGE_FROM ||
-		compare_bounds(node_end(node), bound) > 0;
+		   compare_bounds(node_end(node), bound) > 0;
 }
 
 /* Not for KEYRANGE_FROM, which has no end. */
@@ -539,8 +546,8 @@ node_end(const IntervalNode *node)
 	Assert(node->kind != KEYRANGE_FROM);
 	if (node->kind == KEYRANGE_POINT)
 		return (Bound) {node_begin(node), true};
-	return (Bound) {
-		bytes_make(node->bytes + node->begin_len, node->end_len), false};
+	return (Bound) {bytes_make(node->bytes + node->begin_len, node->end_len),
+					false};
 }
 
 static Bytes
@@ -565,7 +572,7 @@ node_range(const IntervalNode *node)
 static int
 compare_ranges(const KeyRange *a, const KeyRange *b)
 {
-	int			c = bytes_compare(a->begin, b->begin);
+	int c = bytes_compare(a->begin, b->begin);
 
 	if (c != 0)
 		return c;
@@ -579,9 +586,8 @@ compare_ranges(const KeyRange *a, const KeyRange *b)
 static int
 compare_bounds(Bound a, Bound b)
 {
-	size_t		shared = size_min(a.bytes.len, b.bytes.len);
-	int			c = shared == 0 ? 0 :
-		memcmp(a.bytes.data, b.bytes.data, shared);
+	size_t shared = size_min(a.bytes.len, b.bytes.len);
+	int c = shared == 0 ? 0 : memcmp(a.bytes.data, b.bytes.data, shared);
 
 	if (c != 0)
 		return c;
@@ -603,11 +609,12 @@ compare_bounds(Bound a, Bound b)
  * node.
  */
 static const char *
-check_subtree(const IntervalNode *node, const IntervalNode **prev, uint64_t *count)
+check_subtree(const IntervalNode *node, const IntervalNode **prev,
+			  uint64_t *count)
 {
 	const char *wrong;
-	uint32_t	left;
-	uint32_t	right;
+	uint32_t left;
+	uint32_t right;
 
 	if (node == NULL)
 		return NULL;
@@ -615,8 +622,8 @@ check_subtree(const IntervalNode *node, const IntervalNode **prev, uint64_t *cou
 		return wrong;
 	if (*prev != NULL)
 	{
-		KeyRange	before = node_range(*prev);
-		KeyRange	here = node_range(node);
+		KeyRange before = node_range(*prev);
+		KeyRange here = node_range(node);
 
 		if (compare_ranges(&before, &here) >= 0)
 			return "permission tree: out of order";
@@ -635,8 +642,9 @@ check_subtree(const IntervalNode *node, const IntervalNode **prev, uint64_t *cou
 	if (node->low_max !=
 		(node->left == NULL ? node : later_end(node->left->max, node)))
 		return "permission tree: greatest end on the left is wrong";
-	if (node->max != (node->right == NULL ? node->low_max :
-					  later_end(node->low_max, node->right->max)))
+	if (node->max != (node->right == NULL ?
+						  node->low_max :
+						  later_end(node->low_max, node->right->max)))
 		return "permission tree: greatest end is wrong";
 	return NULL;
 }

@@ -1,7 +1,7 @@
 /*
  * passwordpair.c
- *	  The passwords of a user: the current one and, for some time, the one
- *	  before it.
+ *    The passwords of a user: the current one and, for some time, the one
+ *    before it.
  */
 #include "server.h"
 
@@ -17,14 +17,16 @@ PasswordPair
 passwordpair_split(Bytes text)
 {
 	PasswordPair pair = {.current = text};
-	const uint8_t *line = text.len == 0 ? NULL : memchr(text.data, '\n', text.len);
+	const uint8_t *line =
+		text.len == 0 ? NULL : memchr(text.data, '\n', text.len);
 	const uint8_t *end = text.data + text.len;
 
 	if (line == NULL)
 		return pair;
 	pair.current.len = (size_t) (line - text.data);
 	for (line++; line < end && *line >= '0' && *line <= '9' &&
-		 pair.until_s < INT64_MAX / 10 - 1; line++)
+				 pair.until_s < INT64_MAX / 10 - 1;
+		 line++)
 		pair.until_s = pair.until_s * 10 + (*line - '0');
 	if (line < end && *line == ' ')
 		pair.earlier = bytes_make(line + 1, (size_t) (end - line - 1));
@@ -35,9 +37,10 @@ Bytes
 passwordpair_change(Bytes change, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 {
 	PasswordPair requested = passwordpair_split(change);
-	Bytes		earlier = passwordpair_split(old).current;
+	Bytes earlier = passwordpair_split(old).current;
 
-	if (requested.until_s == 0 || earlier.len == 0 || requested.current.len == 0 ||
+	if (requested.until_s == 0 || earlier.len == 0 ||
+		requested.current.len == 0 ||
 		change.len + 1 + earlier.len > AUTH_MAX_PHC_BYTES)
 		return requested.current;
 	(void) join(change, BYTES_LITERAL(" "), out);
@@ -47,10 +50,11 @@ passwordpair_change(Bytes change, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 Bytes
 passwordpair_rehash(Bytes hash, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 {
-	size_t		begin = passwordpair_split(old).current.len;
-	Bytes		rest = bytes_make(old.data + begin, old.len - begin);
+	size_t begin = passwordpair_split(old).current.len;
+	Bytes rest = bytes_make(old.data + begin, old.len - begin);
 
-	return hash.len + rest.len > AUTH_MAX_PHC_BYTES ? hash : join(hash, rest, out);
+	return hash.len + rest.len > AUTH_MAX_PHC_BYTES ? hash :
+													  join(hash, rest, out);
 }
 
 /* a may be out itself; both fit. */

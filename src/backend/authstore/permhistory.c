@@ -1,6 +1,6 @@
 /*
  * permhistory.c
- *	  The latest changes of permissions to read, for running watches.
+ *    The latest changes of permissions to read, for running watches.
  *
  * A backend does not see every state of the store: apply publishes once for a
  * batch, and the backend may miss versions.  If it misses a revocation, a write
@@ -38,26 +38,27 @@
 
 typedef struct ChangeEntry
 {
-	CowItem		item;
-	uint64_t	number_be;		/* the key */
-	size_t		size;
-	PermChange	change;			/* points into this entry */
-	KeyRange	range;
-	uint8_t		bytes[];
+	CowItem item;
+	uint64_t number_be; /* the key */
+	size_t size;
+	PermChange change; /* points into this entry */
+	KeyRange range;
+	uint8_t bytes[];
 } ChangeEntry;
 
 static void remove_oldest(StoreVersion *draft);
 static Bytes put(uint8_t **out, Bytes b);
-static bool concerns(const PermChange *change, Bytes user, const KeyRange *range);
+static bool concerns(const PermChange *change, Bytes user,
+					 const KeyRange *range);
 static void remove_role(Buf *roles, Bytes role);
 
 void
 permhistory_add(StoreVersion *draft, PermChange change)
 {
 	const KeyRange *range = change.range;
-	size_t		size = sizeof(ChangeEntry) + change.user.len + change.role.len;
+	size_t size = sizeof(ChangeEntry) + change.user.len + change.role.len;
 	ChangeEntry *entry;
-	uint8_t    *out;
+	uint8_t *out;
 
 	if (!draft->auth_enabled)
 		return;
@@ -67,7 +68,8 @@ permhistory_add(StoreVersion *draft, PermChange change)
 		size += range->begin.len + range->end.len;
 	entry = store_alloc(size);
 	*entry = (ChangeEntry) {
-		.item = {.key_len = sizeof(uint64_t),.key_offset = offsetof(ChangeEntry, number_be)},
+		.item = {.key_len = sizeof(uint64_t),
+				 .key_offset = offsetof(ChangeEntry, number_be)},
 		.number_be = htobe64(++draft->nperm_changes),
 		.size = size,
 		.change.is_grant = change.is_grant,
@@ -103,17 +105,18 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 						 const Identity *identity, const KeyRange *range,
 						 Buf *roles)
 {
-	uint64_t	first_be = htobe64(since + 1);
+	uint64_t first_be = htobe64(since + 1);
 	RoleNameCursor names = {NULL, NULL};
-	CowCursor	cursor;
-	bool		is_revoked = false;
+	CowCursor cursor;
+	bool is_revoked = false;
 
 	if (v->nperm_changes - since > v->perm_changes.nitems)
 		return false;
 	(void) auth_is_limited(v, identity, &names);
 	buf_append(roles, names.pos, (size_t) (names.end - names.pos));
-	for (const CowItem *item = cowtree_seek(&v->perm_changes, &cursor,
-											bytes_make(&first_be, sizeof(first_be)));
+	for (const CowItem *item =
+			 cowtree_seek(&v->perm_changes, &cursor,
+						  bytes_make(&first_be, sizeof(first_be)));
 		 item != NULL; item = cowtree_next(&cursor))
 	{
 		const PermChange *change = &((const ChangeEntry *) item)->change;
@@ -131,8 +134,9 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 static void
 remove_oldest(StoreVersion *draft)
 {
-	CowCursor	cursor;
-	const CowItem *oldest = cowtree_seek(&draft->perm_changes, &cursor, BYTES_EMPTY);
+	CowCursor cursor;
+	const CowItem *oldest =
+		cowtree_seek(&draft->perm_changes, &cursor, BYTES_EMPTY);
 
 	cowtree_delete(&draft->perm_changes, cowitem_key(oldest));
 	store_retire(oldest, ((const ChangeEntry *) oldest)->size);
@@ -142,7 +146,7 @@ remove_oldest(StoreVersion *draft)
 static Bytes
 put(uint8_t **out, Bytes b)
 {
-	Bytes		copy = bytes_make(*out, b.len);
+	Bytes copy = bytes_make(*out, b.len);
 
 	if (b.len > 0)
 		memcpy(*out, b.data, b.len);
@@ -154,7 +158,7 @@ static bool
 concerns(const PermChange *change, Bytes user, const KeyRange *range)
 {
 	return (change->user.len == 0 || bytes_equal(change->user, user)) &&
-		(change->range == NULL || keyrange_overlaps(change->range, range));
+		   (change->range == NULL || keyrange_overlaps(change->range, range));
 }
 
 /* Take a name out of a list of role names, if it is there. */
@@ -162,8 +166,8 @@ static void
 remove_role(Buf *roles, Bytes role)
 {
 	RoleNameCursor names = role_names_begin(buf_bytes(roles));
-	Buf			others;
-	Bytes		name;
+	Buf others;
+	Bytes name;
 
 	if (!role_names_contain(names, role))
 		return;

@@ -1,14 +1,14 @@
 /*
  * record.c
- *	  Records of users and roles, for the tables and for snapshots.
+ *    Records of users and roles, for the tables and for snapshots.
  *
- *	user record := version u8, flags u8, credential revision u64,
- *		phc bytes, number of roles varint, role names bytes ..., crc u32
- *	role record := version u8, number of permissions varint,
- *		(type varint, key bytes, range_end bytes) ...,
- *		limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
+ *  user record := version u8, flags u8, credential revision u64,
+ *      phc bytes, number of roles varint, role names bytes ..., crc u32
+ *  role record := version u8, number of permissions varint,
+ *      (type varint, key bytes, range_end bytes) ...,
+ *      limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
  *
- *	bytes := length varint, that many bytes		flags: 1 no password
+ *  bytes := length varint, that many bytes     flags: 1 no password
  *
  * Role names and limits are sorted, and permissions by (key, range_end); there
  * are no duplicates.
@@ -57,15 +57,14 @@ static bool get_role_names(Cursor *cur, Bytes *names, uint32_t n);
 static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
 static bool get_perm(Cursor *cur, RolePerm *perm);
 static bool perm_is_behind(const RolePerm *perm, const RolePerm *before);
-static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max,
-					  uint64_t *n);
+static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n);
 static bool get_bytes(Cursor *cur, size_t max, Bytes *b);
 static bool name_is_valid(Bytes name);
 
 void
 user_encode(const UserEntry *user, Buf *out)
 {
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
 	user_encode_with_phc(user, user_phc(user, phc), out);
 }
@@ -73,9 +72,9 @@ user_encode(const UserEntry *user, Buf *out)
 void
 user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 {
-	size_t		start = out->len;
+	size_t start = out->len;
 	RoleNameCursor cursor = user_roles(user);
-	Bytes		role;
+	Bytes role;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_u8(out, user->no_password ? USER_RECORD_NO_PASSWORD : 0);
@@ -91,10 +90,10 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 void
 role_encode(const RoleEntry *role, Buf *out)
 {
-	size_t		start = out->len;
+	size_t start = out->len;
 	RolePermCursor cursor;
-	uint32_t	perm_type;
-	KeyRange	range;
+	uint32_t perm_type;
+	KeyRange range;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_varint(out, role->perms.nitems);
@@ -112,7 +111,7 @@ role_encode(const RoleEntry *role, Buf *out)
 const char *
 auth_load(StoreVersion *draft, Bytes key, Bytes record)
 {
-	Cursor		cur = cursor_make(record);
+	Cursor cur = cursor_make(record);
 
 	if (bytes_equal(key, AUTH_KEY_ENABLED))
 	{
@@ -124,19 +123,21 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 	if (!bytes_equal(key, AUTH_KEY_REVISION))
 		return "there is no such record";
 	return record.len == sizeof(uint64_t) &&
-		cursor_get_u64be(&cur, &draft->auth_revision) &&
-		draft->auth_revision > 0 ? NULL : "the record is not an auth revision";
+				   cursor_get_u64be(&cur, &draft->auth_revision) &&
+				   draft->auth_revision > 0 ?
+			   NULL :
+			   "the record is not an auth revision";
 }
 
 /* A record comes from disk or a snapshot, so everything is checked. */
 bool
 user_load(StoreVersion *draft, Bytes name, Bytes record)
 {
-	UserParts	parts = {.name = name};
-	Cursor		cur;
-	uint64_t	nroles;
-	Bytes	   *roles;
-	bool		is_valid;
+	UserParts parts = {.name = name};
+	Cursor cur;
+	uint64_t nroles;
+	Bytes *roles;
+	bool is_valid;
 
 	if (!authrecord_open(name, record, &cur) ||
 		(draft != NULL && auth_user(draft, name) != NULL) ||
@@ -147,8 +148,8 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	roles = xmalloc(nroles * sizeof(*roles) + 1);
 	parts.roles = roles;
 	parts.nroles = (uint32_t) nroles;
-	is_valid = get_role_names(&cur, roles, parts.nroles) &&
-		cursor_left(&cur) == 0;
+	is_valid =
+		get_role_names(&cur, roles, parts.nroles) && cursor_left(&cur) == 0;
 	if (is_valid && draft != NULL)
 		cowtree_put(&draft->users, &user_make(&parts)->item);
 	free(roles);
@@ -159,10 +160,10 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 bool
 role_load(StoreVersion *draft, Bytes name, Bytes record)
 {
-	Cursor		cur;
-	uint64_t	nperms;
-	RolePerm   *perms;
-	bool		is_valid;
+	Cursor cur;
+	uint64_t nperms;
+	RolePerm *perms;
+	bool is_valid;
 
 	if (!authrecord_open(name, record, &cur) ||
 		(draft != NULL && auth_role(draft, name) != NULL) ||
@@ -173,7 +174,7 @@ role_load(StoreVersion *draft, Bytes name, Bytes record)
 	is_valid = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
 	if (is_valid && draft != NULL)
 	{
-		RoleEntry  *role = role_make(name);
+		RoleEntry *role = role_make(name);
 
 		role_fill(role, perms, (size_t) nperms);
 		(void) get_limits(cur, role);
@@ -190,18 +191,18 @@ void
 authrecord_close(Buf *out, size_t start, Bytes name)
 {
 	Assert(start <= out->len && name.len <= AUTH_MAX_NAME_BYTES);
-	buf_put_u32(out, record_crc(name, bytes_make(out->data + start,
-												 out->len - start)));
+	buf_put_u32(
+		out, record_crc(name, bytes_make(out->data + start, out->len - start)));
 }
 
 /* Check name, checksum and version.  Afterwards cur is behind the version. */
 bool
 authrecord_open(Bytes name, Bytes record, Cursor *cur)
 {
-	Cursor		tail;
-	Bytes		body;
-	uint32_t	crc;
-	uint8_t		version;
+	Cursor tail;
+	Bytes body;
+	uint32_t crc;
+	uint8_t version;
 
 	if (!name_is_valid(name) || record.len < CRC_BYTES)
 		return false;
@@ -209,7 +210,7 @@ authrecord_open(Bytes name, Bytes record, Cursor *cur)
 	tail = cursor_make(bytes_make(record.data + body.len, CRC_BYTES));
 	*cur = cursor_make(body);
 	return cursor_get_u32(&tail, &crc) && crc == record_crc(name, body) &&
-		cursor_get_u8(cur, &version) && version == AUTH_RECORD_VERSION;
+		   cursor_get_u8(cur, &version) && version == AUTH_RECORD_VERSION;
 }
 
 /*
@@ -219,8 +220,8 @@ authrecord_open(Bytes name, Bytes record, Cursor *cur)
 static uint32_t
 record_crc(Bytes name, Bytes body)
 {
-	uint8_t		len[2] = {(uint8_t) name.len, (uint8_t) (name.len >> 8)};
-	uint32_t	crc = UINT32_MAX;
+	uint8_t len[2] = {(uint8_t) name.len, (uint8_t) (name.len >> 8)};
+	uint32_t crc = UINT32_MAX;
 
 	crc = crc_add(crc, bytes_make(len, sizeof(len)));
 	crc = crc_add(crc, name);
@@ -233,7 +234,7 @@ crc_add(uint32_t crc, Bytes b)
 	/* the library takes the length as an int */
 	while (b.len > 0)
 	{
-		size_t		n = size_min(b.len, CRC_CHUNK_BYTES);
+		size_t n = size_min(b.len, CRC_CHUNK_BYTES);
 
 		crc = crc32_iscsi((unsigned char *) b.data, (int) n, crc);
 		b = bytes_make(b.data + n, b.len - n);
@@ -246,10 +247,11 @@ crc_add(uint32_t crc, Bytes b)
 static void
 put_limits(Buf *out, const CowTree *limits)
 {
-	COWTREE_FOREACH(item, limits)
+	COWTREE_FOREACH (item, limits)
 	{
 		buf_put_bytes(out, cowitem_key(item));
-		buf_put_varint(out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);
+		buf_put_varint(
+			out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);
 	}
 }
 
@@ -259,15 +261,16 @@ put_limits(Buf *out, const CowTree *limits)
 static bool
 get_limits(Cursor cur, RoleEntry *role)
 {
-	Bytes		before = BYTES_EMPTY;
+	Bytes before = BYTES_EMPTY;
 
 	for (size_t i = 0; cursor_left(&cur) > 0; i++)
 	{
-		Bytes		prefix;
-		uint64_t	max_bytes;
+		Bytes prefix;
+		uint64_t max_bytes;
 
 		if (!get_bytes(&cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
-			!cursor_get_short_varint(&cur, &max_bytes) || max_bytes > INT64_MAX ||
+			!cursor_get_short_varint(&cur, &max_bytes) ||
+			max_bytes > INT64_MAX ||
 			(i > 0 && bytes_compare(before, prefix) >= 0))
 			return false;
 		if (role != NULL)
@@ -281,7 +284,7 @@ get_limits(Cursor cur, RoleEntry *role)
 static bool
 get_user(Cursor *cur, UserParts *parts)
 {
-	uint8_t		flags;
+	uint8_t flags;
 
 	if (!cursor_get_u8(cur, &flags) || (flags & ~USER_RECORD_ALL_FLAGS) != 0 ||
 		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0 ||
@@ -321,9 +324,9 @@ get_perms(Cursor *cur, RolePerm *perms, size_t n)
 static bool
 get_perm(Cursor *cur, RolePerm *perm)
 {
-	uint64_t	perm_type;
-	Bytes		begin;
-	Bytes		end;
+	uint64_t perm_type;
+	Bytes begin;
+	Bytes end;
 
 	if (!cursor_get_short_varint(cur, &perm_type) || perm_type > UINT32_MAX ||
 		!get_bytes(cur, AUTH_MAX_PERM_KEY_BYTES, &begin) ||
@@ -338,7 +341,7 @@ get_perm(Cursor *cur, RolePerm *perm)
 static bool
 perm_is_behind(const RolePerm *perm, const RolePerm *before)
 {
-	int			c = bytes_compare(before->range.begin, perm->range.begin);
+	int c = bytes_compare(before->range.begin, perm->range.begin);
 
 	if (c != 0)
 		return c < 0;
@@ -351,16 +354,16 @@ static bool
 get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n)
 {
 	return cursor_get_short_varint(cur, n) && *n <= max &&
-		*n <= cursor_left(cur) / min_bytes;
+		   *n <= cursor_left(cur) / min_bytes;
 }
 
 static bool
 get_bytes(Cursor *cur, size_t max, Bytes *b)
 {
-	uint64_t	len;
+	uint64_t len;
 
 	return cursor_get_short_varint(cur, &len) && len <= max &&
-		cursor_get_raw(cur, (size_t) len, b);
+		   cursor_get_raw(cur, (size_t) len, b);
 }
 
 static bool

@@ -1,22 +1,22 @@
 /*
  * simpletoken.c
- *	  Simple tokens, in the store and in the table "auth".
+ *    Simple tokens, in the store and in the table "auth".
  *
  * One piece of store memory is an item of three trees.  Their keys are ends of
  * the same text, with big-endian numbers:
  *
- *	kind of owner, name | index of last use | index of login
- *	|                   |                   `-- by_index: finds a token
- *	|                   `-- by_use: the first is evicted when the table is full
- *	`-- by_owner: the same for one user
+ *  kind of owner, name | index of last use | index of login
+ *  |                   |                   `-- by_index: finds a token
+ *  |                   `-- by_use: the first is evicted when the table is full
+ *  `-- by_owner: the same for one user
  *
  * Rows have a name of 8 bytes and a log index as their key.  Records are
  * framed with version and checksum like those of users (record.c).
  *
- *	"login///" index	hash, ttl u32, expires, issued, age at last use, index
- *						of last use (u64 each), identity_encode() of the owner
- *	"revoked/" index	nothing
- *	"voidupto" index	nothing; at most one row
+ *  "login///" index    hash, ttl u32, expires, issued, age at last use, index
+ *                      of last use (u64 each), identity_encode() of the owner
+ *  "revoked/" index    nothing
+ *  "voidupto" index    nothing; at most one row
  *
  * Backends can read all of this.  No token can be made from its hash.
  */
@@ -40,18 +40,18 @@
 
 typedef struct SimpleTokenEntry
 {
-	CowItem		by_index;
-	CowItem		by_use;
-	CowItem		by_owner;
-	size_t		size;
-	SimpleToken info;			/* its texts are in text[] */
-	uint8_t		text[];			/* the key of by_owner, then the roles */
+	CowItem by_index;
+	CowItem by_use;
+	CowItem by_owner;
+	size_t size;
+	SimpleToken info; /* its texts are in text[] */
+	uint8_t text[];	  /* the key of by_owner, then the roles */
 } SimpleTokenEntry;
 
 typedef struct RevokedEntry
 {
-	CowItem		item;
-	uint64_t	key;			/* big-endian */
+	CowItem item;
+	uint64_t key; /* big-endian */
 } RevokedEntry;
 
 typedef enum RowKind
@@ -62,13 +62,18 @@ typedef enum RowKind
 	ROW_KINDS
 } RowKind;
 
-static const char *const row_names[ROW_KINDS] = {"login///", "revoked/", "voidupto"};
+static const char *const row_names[ROW_KINDS] = {"login///", "revoked/",
+												 "voidupto"};
 
-static const char *read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token);
-static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms);
+static const char *read_row(Bytes key, Bytes record, uint64_t applied_index,
+							SimpleToken *token);
+static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses,
+								   int64_t *age_ms);
 static void trim_all(const SimpleTokenChange *change, uint64_t keep);
-static void trim_owner(const SimpleTokenChange *change, const Identity *owner, uint64_t keep);
-static void remove_token(const SimpleTokenChange *change, const SimpleToken *token);
+static void trim_owner(const SimpleTokenChange *change, const Identity *owner,
+					   uint64_t keep);
+static void remove_token(const SimpleTokenChange *change,
+						 const SimpleToken *token);
 static void link_token(StoreVersion *draft, const SimpleToken *token);
 static void unlink_token(StoreVersion *draft, const SimpleToken *token);
 static void link_revoked(StoreVersion *draft, uint64_t index);
@@ -76,9 +81,12 @@ static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
 static uint64_t index_after(const CowTree *tree, uint64_t index);
 static uint64_t index_in(Bytes key);
-static void put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index);
-static void remove_row(const SimpleTokenChange *change, RowKind kind, uint64_t index);
-static Bytes row_key(RowKind kind, uint64_t index, uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES]);
+static void put_row(const SimpleTokenChange *change, RowKind kind,
+					uint64_t index);
+static void remove_row(const SimpleTokenChange *change, RowKind kind,
+					   uint64_t index);
+static Bytes row_key(RowKind kind, uint64_t index,
+					 uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES]);
 static RowKind row_kind(Bytes key);
 static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
 static bool decode_token(Cursor *cur, SimpleToken *token);
@@ -92,7 +100,8 @@ simpletoken_find(const StoreVersion *v, uint64_t index)
 {
 	const CowItem *item = item_at(&v->logins.by_index, index);
 
-	return item == NULL ? NULL : &container_of(item, SimpleTokenEntry, by_index)->info;
+	return item == NULL ? NULL :
+						  &container_of(item, SimpleTokenEntry, by_index)->info;
 }
 
 const SimpleToken *
@@ -102,14 +111,17 @@ simpletoken_after(const StoreVersion *v, uint64_t index)
 }
 
 const SimpleToken *
-simpletoken_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES])
+simpletoken_find_hash(const StoreVersion *v,
+					  const uint8_t hash[TOKEN_HASH_BYTES])
 {
-	CowCursor	cursor;
-	const CowItem *item = cowtree_seek(&v->logins.by_index, &cursor, BYTES_EMPTY);
+	CowCursor cursor;
+	const CowItem *item =
+		cowtree_seek(&v->logins.by_index, &cursor, BYTES_EMPTY);
 
 	for (; item != NULL; item = cowtree_next(&cursor))
 	{
-		const SimpleToken *token = &container_of(item, SimpleTokenEntry, by_index)->info;
+		const SimpleToken *token =
+			&container_of(item, SimpleTokenEntry, by_index)->info;
 
 		if (memcmp(token->hash, hash, TOKEN_HASH_BYTES) == 0)
 			return token;
@@ -120,9 +132,11 @@ simpletoken_find_hash(const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES
 uint64_t
 simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token)
 {
-	Bytes		key = cowitem_key(&container_of(token, SimpleTokenEntry, info)->by_use);
+	Bytes key =
+		cowitem_key(&container_of(token, SimpleTokenEntry, info)->by_use);
 
-	return v->logins.by_use.nitems - 1 - cowtree_live_below(&v->logins.by_use, key);
+	return v->logins.by_use.nitems - 1 -
+		   cowtree_live_below(&v->logins.by_use, key);
 }
 
 /*
@@ -139,15 +153,17 @@ simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 	if (item_at(revoked, index) != NULL)
 		return true;
 	return revoked->nitems >= SIMPLETOKEN_MAX_REVOKED &&
-		index < index_after(revoked, 0) && simpletoken_find(v, index) == NULL;
+		   index < index_after(revoked, 0) &&
+		   simpletoken_find(v, index) == NULL;
 }
 
 /* ---- changing ---- */
 
 void
-simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inherited)
+simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
+				bool is_inherited)
 {
-	bool		is_stored = op->authenticate.is_stored;
+	bool is_stored = op->authenticate.is_stored;
 	SimpleToken token = {
 		.index = change->index,
 		.owner.kind = is_stored ? IDENTITY_TOKEN : IDENTITY_MODULE,
@@ -155,15 +171,17 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inheri
 		.owner.cred_rev = op->authenticate.cred_rev,
 		.owner.roles = is_stored ? BYTES_EMPTY : op->authenticate.roles,
 		.ttl_sec = op->authenticate.ttl_sec,
-		.expires_s = op->authenticate.expires_s < 0 ? 1 :
-		bounded_time((uint64_t) op->authenticate.expires_s),
+		.expires_s = op->authenticate.expires_s < 0 ?
+						 1 :
+						 bounded_time((uint64_t) op->authenticate.expires_s),
 		.issued_ms = bounded_time((uint64_t) op->authenticate.issued_ms),
 		.used_index = change->index,
 		.born_ms = change->now_ms,
 		.is_inherited = is_inherited,
 	};
 
-	Assert(op->authenticate.max_logins > 0 && op->authenticate.max_per_user > 0);
+	Assert(op->authenticate.max_logins > 0 &&
+		   op->authenticate.max_per_user > 0);
 	memcpy(token.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
 	trim_owner(change, &token.owner, op->authenticate.max_per_user - 1);
 	trim_all(change, op->authenticate.max_logins - 1);
@@ -174,13 +192,13 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inheri
 void
 simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 {
-	Cursor		cur = cursor_make(uses);
+	Cursor cur = cursor_make(uses);
 	const SimpleToken *old;
-	int64_t		age_ms;
+	int64_t age_ms;
 
 	while ((old = next_use(change->draft, &cur, &age_ms)) != NULL)
 	{
-		SimpleToken	token = *old;
+		SimpleToken token = *old;
 
 		if (age_ms <= old->used_age_ms)
 			continue;
@@ -199,9 +217,9 @@ simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 void
 simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 {
-	Cursor		cur = cursor_make(uses);
+	Cursor cur = cursor_make(uses);
 	const SimpleToken *token;
-	int64_t		age_ms;
+	int64_t age_ms;
 
 	while ((token = next_use(change->draft, &cur, &age_ms)) != NULL)
 	{
@@ -211,10 +229,11 @@ simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 }
 
 bool
-simpletoken_revoke(const SimpleTokenChange *change, const uint8_t hash[TOKEN_HASH_BYTES])
+simpletoken_revoke(const SimpleTokenChange *change,
+				   const uint8_t hash[TOKEN_HASH_BYTES])
 {
 	const SimpleToken *token = simpletoken_find_hash(change->draft, hash);
-	CowTree    *revoked = &change->draft->logins.revoked;
+	CowTree *revoked = &change->draft->logins.revoked;
 
 	if (token == NULL)
 		return false;
@@ -223,10 +242,11 @@ simpletoken_revoke(const SimpleTokenChange *change, const uint8_t hash[TOKEN_HAS
 	remove_token(change, token);
 	if (revoked->nitems > SIMPLETOKEN_MAX_REVOKED)
 	{
-		uint64_t	lowest = index_after(revoked, 0);
+		uint64_t lowest = index_after(revoked, 0);
 
-		store_retire(cowtree_delete(revoked, cowitem_key(item_at(revoked, lowest))),
-					 sizeof(RevokedEntry));
+		store_retire(
+			cowtree_delete(revoked, cowitem_key(item_at(revoked, lowest))),
+			sizeof(RevokedEntry));
 		remove_row(change, ROW_REVOKED, lowest);
 	}
 	return true;
@@ -239,7 +259,8 @@ simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 
 	if (user.len > 0)
 	{
-		trim_owner(change, &(Identity) {.kind = IDENTITY_TOKEN,.user = user}, 0);
+		trim_owner(change, &(Identity) {.kind = IDENTITY_TOKEN, .user = user},
+				   0);
 		return;
 	}
 	trim_all(change, 0);
@@ -252,15 +273,18 @@ simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 /* ---- rows ---- */
 
 bool
-simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key, Buf *record)
+simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key,
+					  Buf *record)
 {
 	for (; walk->kind < ROW_KINDS; walk->kind++)
 	{
 		if (walk->kind == ROW_INVALID_UP_TO)
 			walk->index = walk->index == 0 ? v->logins.invalid_up_to : 0;
 		else
-			walk->index = index_after(walk->kind == ROW_TOKEN ? &v->logins.by_index :
-									  &v->logins.revoked, walk->index);
+			walk->index =
+				index_after(walk->kind == ROW_TOKEN ? &v->logins.by_index :
+													  &v->logins.revoked,
+							walk->index);
 		if (walk->index == 0)
 			continue;
 		*key = row_key((RowKind) walk->kind, walk->index, walk->key);
@@ -279,7 +303,7 @@ simpletoken_owns_row(Bytes key)
 const char *
 simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
-	RowKind		kind = row_kind(key);
+	RowKind kind = row_kind(key);
 	SimpleToken token;
 	const char *problem = read_row(key, record, draft->applied_index, &token);
 
@@ -307,15 +331,16 @@ simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index)
 static const char *
 read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token)
 {
-	RowKind		kind = row_kind(key);
-	Cursor		cur;
+	RowKind kind = row_kind(key);
+	Cursor cur;
 
 	Assert(kind != ROW_KINDS);
-	*token = (SimpleToken) {.index = index_in(key),.is_inherited = true};
+	*token = (SimpleToken) {.index = index_in(key), .is_inherited = true};
 	if (token->index == 0 || token->index > applied_index)
 		return "the key is not the index of an applied entry";
 	if (!authrecord_open(key, record, &cur) ||
-		(kind == ROW_TOKEN && !decode_token(&cur, token)) || cursor_left(&cur) != 0)
+		(kind == ROW_TOKEN && !decode_token(&cur, token)) ||
+		cursor_left(&cur) != 0)
 		return "the record is not that of a login";
 	return NULL;
 }
@@ -326,8 +351,8 @@ read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token)
 static const SimpleToken *
 next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 {
-	uint64_t	index;
-	uint64_t	age;
+	uint64_t index;
+	uint64_t age;
 
 	while (cursor_get_u64(uses, &index) && cursor_get_u64(uses, &age))
 	{
@@ -345,36 +370,40 @@ static void
 trim_all(const SimpleTokenChange *change, uint64_t keep)
 {
 	const CowTree *tree = &change->draft->logins.by_use;
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	while (tree->nitems > keep)
 	{
 		const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
 
-		remove_token(change, &container_of(item, SimpleTokenEntry, by_use)->info);
+		remove_token(change,
+					 &container_of(item, SimpleTokenEntry, by_use)->info);
 	}
 }
 
 /* The same among the tokens of one owner. */
 static void
-trim_owner(const SimpleTokenChange *change, const Identity *owner, uint64_t keep)
+trim_owner(const SimpleTokenChange *change, const Identity *owner,
+		   uint64_t keep)
 {
 	const CowTree *tree = &change->draft->logins.by_owner;
-	CowCursor	cursor;
-	Buf			end;
-	Bytes		begin;
-	uint64_t	n;
+	CowCursor cursor;
+	Buf end;
+	Bytes begin;
+	uint64_t n;
 
 	buf_init(&end, NULL);
 	put_owner_key(owner, &end);
 	buf_put_u64be(&end, UINT64_MAX);
 	begin = bytes_make(end.data, end.len - INDEX_BYTES);
-	n = cowtree_live_below(tree, buf_bytes(&end)) - cowtree_live_below(tree, begin);
+	n = cowtree_live_below(tree, buf_bytes(&end)) -
+		cowtree_live_below(tree, begin);
 	for (; n > keep; n--)
 	{
 		const CowItem *item = cowtree_seek(tree, &cursor, begin);
 
-		remove_token(change, &container_of(item, SimpleTokenEntry, by_owner)->info);
+		remove_token(change,
+					 &container_of(item, SimpleTokenEntry, by_owner)->info);
 	}
 	buf_free(&end);
 }
@@ -392,9 +421,9 @@ link_token(StoreVersion *draft, const SimpleToken *token)
 {
 	const Identity *owner = &token->owner;
 	SimpleTokenEntry *entry;
-	Buf			text;
-	size_t		key_len;
-	size_t		key_end;		/* from the start of the entry */
+	Buf text;
+	size_t key_len;
+	size_t key_end; /* from the start of the entry */
 
 	Assert(simpletoken_find(draft, token->index) == NULL);
 	buf_init(&text, NULL);
@@ -408,17 +437,21 @@ link_token(StoreVersion *draft, const SimpleToken *token)
 	entry = store_alloc(sizeof(*entry) + text.len);
 	*entry = (SimpleTokenEntry) {
 		.by_index.key_len = INDEX_BYTES,
-		.by_index.key_offset = key_end - INDEX_BYTES - offsetof(SimpleTokenEntry, by_index),
+		.by_index.key_offset =
+			key_end - INDEX_BYTES - offsetof(SimpleTokenEntry, by_index),
 		.by_use.key_len = 2 * INDEX_BYTES,
-		.by_use.key_offset = key_end - 2 * INDEX_BYTES - offsetof(SimpleTokenEntry, by_use),
+		.by_use.key_offset =
+			key_end - 2 * INDEX_BYTES - offsetof(SimpleTokenEntry, by_use),
 		.by_owner.key_len = (uint32_t) key_len,
-		.by_owner.key_offset = key_end - key_len - offsetof(SimpleTokenEntry, by_owner),
+		.by_owner.key_offset =
+			key_end - key_len - offsetof(SimpleTokenEntry, by_owner),
 		.size = sizeof(*entry) + text.len,
 		.info = *token,
 	};
 	memcpy(entry->text, text.data, text.len);
 	buf_free(&text);
-	entry->info.owner.user.data = entry->text + key_len - 2 * INDEX_BYTES - owner->user.len;
+	entry->info.owner.user.data =
+		entry->text + key_len - 2 * INDEX_BYTES - owner->user.len;
 	entry->info.owner.roles.data = entry->text + key_len;
 	cowtree_put(&draft->logins.by_index, &entry->by_index);
 	cowtree_put(&draft->logins.by_use, &entry->by_use);
@@ -461,7 +494,7 @@ put_owner_key(const Identity *owner, Buf *out)
 static const CowItem *
 item_at(const CowTree *tree, uint64_t index)
 {
-	uint64_t	key = htobe64(index);
+	uint64_t key = htobe64(index);
 
 	return cowtree_get(tree, bytes_make(&key, sizeof(key)));
 }
@@ -470,9 +503,10 @@ item_at(const CowTree *tree, uint64_t index)
 static uint64_t
 index_after(const CowTree *tree, uint64_t index)
 {
-	uint64_t	key = htobe64(index + 1);
-	CowCursor	cursor;
-	const CowItem *item = cowtree_seek(tree, &cursor, bytes_make(&key, sizeof(key)));
+	uint64_t key = htobe64(index + 1);
+	CowCursor cursor;
+	const CowItem *item =
+		cowtree_seek(tree, &cursor, bytes_make(&key, sizeof(key)));
 
 	return item == NULL ? 0 : index_in(cowitem_key(item));
 }
@@ -481,7 +515,7 @@ index_after(const CowTree *tree, uint64_t index)
 static uint64_t
 index_in(Bytes key)
 {
-	uint64_t	index;
+	uint64_t index;
 
 	Assert(key.len >= INDEX_BYTES);
 	memcpy(&index, key.data + key.len - INDEX_BYTES, INDEX_BYTES);
@@ -493,9 +527,9 @@ index_in(Bytes key)
 static void
 put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
 {
-	uint8_t		room[SIMPLETOKEN_ROW_KEY_BYTES];
-	Bytes		key = row_key(kind, index, room);
-	Buf			record;
+	uint8_t room[SIMPLETOKEN_ROW_KEY_BYTES];
+	Bytes key = row_key(kind, index, room);
+	Buf record;
 
 	buf_init(&record, NULL);
 	encode_row(change->draft, key, &record);
@@ -506,7 +540,7 @@ put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
 static void
 remove_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
 {
-	uint8_t		room[SIMPLETOKEN_ROW_KEY_BYTES];
+	uint8_t room[SIMPLETOKEN_ROW_KEY_BYTES];
 
 	change->on_row(change->arg, row_key(kind, index, room), BYTES_EMPTY);
 }
@@ -524,9 +558,10 @@ row_key(RowKind kind, uint64_t index, uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES])
 static RowKind
 row_kind(Bytes key)
 {
-	RowKind		kind = key.len == SIMPLETOKEN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
+	RowKind kind = key.len == SIMPLETOKEN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
 
-	while (kind < ROW_KINDS && memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
+	while (kind < ROW_KINDS &&
+		   memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
 		kind++;
 	return kind;
 }
@@ -534,7 +569,7 @@ row_kind(Bytes key)
 static void
 encode_row(const StoreVersion *v, Bytes key, Buf *out)
 {
-	size_t		start = out->len;
+	size_t start = out->len;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	if (row_kind(key) == ROW_TOKEN)
@@ -555,12 +590,13 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 static bool
 decode_token(Cursor *cur, SimpleToken *token)
 {
-	Bytes		hash;
-	Bytes		rest;
+	Bytes hash;
+	Bytes rest;
 
 	if (!cursor_get_raw(cur, TOKEN_HASH_BYTES, &hash) ||
 		!cursor_get_u32(cur, &token->ttl_sec) ||
-		!get_time(cur, &token->expires_s) || !get_time(cur, &token->issued_ms) ||
+		!get_time(cur, &token->expires_s) ||
+		!get_time(cur, &token->issued_ms) ||
 		!get_time(cur, &token->used_age_ms) ||
 		!cursor_get_u64(cur, &token->used_index) ||
 		!cursor_get_raw(cur, cursor_left(cur), &rest) ||
@@ -568,14 +604,15 @@ decode_token(Cursor *cur, SimpleToken *token)
 		return false;
 	memcpy(token->hash, hash.data, TOKEN_HASH_BYTES);
 	return rest.len == 0 && token->owner.policy.len == 0 &&
-		simpletoken_owner_fits(token->owner.user, token->owner.roles) &&
-		(token->owner.kind == IDENTITY_TOKEN || token->owner.kind == IDENTITY_MODULE);
+		   simpletoken_owner_fits(token->owner.user, token->owner.roles) &&
+		   (token->owner.kind == IDENTITY_TOKEN ||
+			token->owner.kind == IDENTITY_MODULE);
 }
 
 static bool
 get_time(Cursor *cur, int64_t *time)
 {
-	uint64_t	value;
+	uint64_t value;
 
 	if (!cursor_get_u64(cur, &value) || value > MAX_TIME)
 		return false;

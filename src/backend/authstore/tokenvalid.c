@@ -1,6 +1,6 @@
 /*
  * tokenvalid.c
- *	  Decides whether a token still stands for its user.
+ *    Decides whether a token still stands for its user.
  *
  * Each event in the replicated state that ends a token is tested here, and
  * nowhere else.
@@ -16,7 +16,7 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 			   const UserEntry **user)
 {
 	const UserEntry *stored = auth_user(v, identity->user);
-	uint64_t	index = identity->login_index;
+	uint64_t index = identity->login_index;
 
 	if (user != NULL)
 		*user = stored;

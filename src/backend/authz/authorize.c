@@ -1,6 +1,6 @@
 /*
  * authorize.c
- *	  Decides whether an identity has the permissions that a list requires.
+ *    Decides whether an identity has the permissions that a list requires.
  *
  * The backend calls authorize() before it proposes an operation, and apply
  * calls it again with the same list, on the state that the operation
@@ -9,18 +9,18 @@
  *
  * Order of the checks (etcd's is in doc/reference/etcd-auth.md 8):
  *
- *	NEED_REFUSED in the list: denied, even for the server and with auth off
- *	the server itself, or auth is off: allowed
- *	for each need in turn; the first error is the result:
- *		open to every client: allowed
- *		no identity: user name is empty
- *		token_is_valid() says no: invalid token
- *		no user has the certificate's name: permission denied, except for
- *			NEED_ANY_NAME
- *		a module denies the keys to this identity: permission denied
- *		the user is an administrator: allowed
- *		a key would lock the owner of its lease out: permission denied
- *		otherwise the roles decide: allowed, or permission denied
+ *  NEED_REFUSED in the list: denied, even for the server and with auth off
+ *  the server itself, or auth is off: allowed
+ *  for each need in turn; the first error is the result:
+ *      open to every client: allowed
+ *      no identity: user name is empty
+ *      token_is_valid() says no: invalid token
+ *      no user has the certificate's name: permission denied, except for
+ *          NEED_ANY_NAME
+ *      a module denies the keys to this identity: permission denied
+ *      the user is an administrator: allowed
+ *      a key would lock the owner of its lease out: permission denied
+ *      otherwise the roles decide: allowed, or permission denied
  *
  * With the token of a deleted user, etcd responds with "permission denied" or
  * "user name not found", and accepts it where any identity will do.  Here the
@@ -46,8 +46,8 @@
 /* the trees of the caller's roles, collected when first needed */
 typedef struct RoleTrees
 {
-	bool		collected;
-	uint32_t	n;
+	bool collected;
+	uint32_t n;
 	const IntervalTree **read;
 	const IntervalTree **write;
 	const IntervalTree *few_read[FEW_ROLES];
@@ -57,15 +57,14 @@ typedef struct RoleTrees
 typedef struct Caller
 {
 	const StoreVersion *v;
-	ErrCode		error;			/* unless ERR_NONE, there is no valid user */
-	bool		has_name;		/* a certificate gives a name, even if no user
-								 * has it */
-	bool		is_admin;		/* has the role root */
-	Bytes		policy;			/* of the identity (common/policy.h) */
-	bool		roles_are_replaced; /* for keys, by what the policy allows */
-	Bytes		name;
+	ErrCode error; /* unless ERR_NONE, there is no valid user */
+	bool has_name; /* a certificate gives a name, even if no user has it */
+	bool is_admin; /* has the role root */
+	Bytes policy;  /* of the identity (common/policy.h) */
+	bool roles_are_replaced; /* for keys, by what the policy allows */
+	Bytes name;
 	RoleNameCursor role_names;
-	RoleTrees	roles;
+	RoleTrees roles;
 } Caller;
 
 static ErrCode check_list(const StoreVersion *v, const Identity *identity,
@@ -80,14 +79,15 @@ static ErrCode check_user_op(Caller *caller, const AccessOp *op);
 static bool owner_may_write(const Caller *caller, const AccessOp *op);
 static bool is_denied(const Caller *caller, const AccessOp *op);
 static bool policy_permits_lease(const Caller *caller, uint8_t access,
-								const LeaseEntry *lease);
-static bool policy_permits_key(const Caller *caller, uint8_t access, const KeyRange *range);
+								 const LeaseEntry *lease);
+static bool policy_permits_key(const Caller *caller, uint8_t access,
+							   const KeyRange *range);
 static void collect_roles(Caller *caller);
 static bool covers_every_lease(Caller *caller);
 static bool covers_lease(Caller *caller, AccessNeed need,
 						 const LeaseEntry *lease);
-static IntervalReach furthest_reach(const IntervalTree *const *trees, uint32_t n,
-								Bytes key);
+static IntervalReach furthest_reach(const IntervalTree *const *trees,
+									uint32_t n, Bytes key);
 static ErrCode allowed_if(bool condition);
 
 ErrCode
@@ -101,19 +101,19 @@ bool
 authorize_read_since(const StoreVersion *v, uint64_t since,
 					 const Identity *identity, const KeyRange *range)
 {
-	AccessOp	read = {.need = NEED_READ,.range = *range};
-	const AccessList list = {.ops = &read,.n = 1};
-	Buf			roles;
-	Bytes		names;
-	bool		is_permitted;
+	AccessOp read = {.need = NEED_READ, .range = *range};
+	const AccessList list = {.ops = &read, .n = 1};
+	Buf roles;
+	Bytes names;
+	bool is_permitted;
 
 	if (v->last_revocation <= since)
 		return true;
 	buf_init(&roles, NULL);
 	is_permitted = permhistory_steady_roles(v, since, identity, range, &roles);
 	names = buf_bytes(&roles);
-	is_permitted = is_permitted &&
-		check_list(v, identity, &names, &list) == ERR_NONE;
+	is_permitted =
+		is_permitted && check_list(v, identity, &names, &list) == ERR_NONE;
 	buf_free(&roles);
 	return is_permitted;
 }
@@ -127,9 +127,9 @@ static ErrCode
 check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 		   const AccessList *list)
 {
-	bool		is_internal = identity->kind == IDENTITY_INTERNAL;
-	ErrCode		error = check_list_is_valid(list, is_internal);
-	Caller		caller;
+	bool is_internal = identity->kind == IDENTITY_INTERNAL;
+	ErrCode error = check_list_is_valid(list, is_internal);
+	Caller caller;
 
 	if (error != ERR_NONE || is_internal || !v->auth_enabled)
 		return error;
@@ -156,7 +156,7 @@ check_list_is_valid(const AccessList *list, bool is_internal)
 		return ERR_PERMISSION_DENIED;
 	for (uint32_t i = 0; i < list->n; i++)
 	{
-		AccessNeed	need = list->ops[i].need;
+		AccessNeed need = list->ops[i].need;
 
 		/* NEED_REFUSED is the last; greater numbers are invalid */
 		if (need >= NEED_REFUSED || (need == NEED_INTERNAL && !is_internal))
@@ -170,7 +170,7 @@ static void
 caller_find(Caller *caller, const Identity *identity)
 {
 	const UserEntry *user;
-	Cursor		items;
+	Cursor items;
 
 	Assert(caller->v->auth_enabled);
 	caller->policy = identity->policy;
@@ -225,14 +225,14 @@ static void
 caller_set_roles(Caller *caller, Bytes roles)
 {
 	caller->role_names = role_names_begin(roles);
-	caller->is_admin = role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
+	caller->is_admin =
+		role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
 static void
 caller_fini(Caller *caller)
 {
-	if (caller->roles.collected &&
-		caller->roles.read != caller->roles.few_read)
+	if (caller->roles.collected && caller->roles.read != caller->roles.few_read)
 	{
 		free(caller->roles.read);
 		free(caller->roles.write);
@@ -268,13 +268,16 @@ is_denied(const Caller *caller, const AccessOp *op)
 		case NEED_WRITE:
 			return !policy_permits_key(caller, POLICY_WRITE, &op->range);
 		case NEED_LEASE_READ:
-			return !policy_permits_lease(caller, POLICY_READ, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, POLICY_READ,
+										 lease_find(caller->v, op->lease));
 		case NEED_LEASE_WRITE:
-			return !policy_permits_lease(caller, POLICY_WRITE, lease_find(caller->v, op->lease));
+			return !policy_permits_lease(caller, POLICY_WRITE,
+										 lease_find(caller->v, op->lease));
 		case NEED_EVERY_LEASE_READ:
-			COWTREE_FOREACH(item, &caller->v->leases)
+			COWTREE_FOREACH (item, &caller->v->leases)
 			{
-				if (!policy_permits_lease(caller, POLICY_READ, lease_from_item(item)))
+				if (!policy_permits_lease(caller, POLICY_READ,
+										  lease_from_item(item)))
 					return true;
 			}
 			return false;
@@ -285,14 +288,16 @@ is_denied(const Caller *caller, const AccessOp *op)
 			 */
 			return policy_denies_everything(caller->policy);
 		case NEED_SELF_OR_ADMIN:
-			return !bytes_equal(op->name, caller->name) && policy_denies_everything(caller->policy);
+			return !bytes_equal(op->name, caller->name) &&
+				   policy_denies_everything(caller->policy);
 		case NEED_ROLE_OR_ADMIN:
 			/* a snapshot has all keys */
 			return bytes_equal_cstr(op->name, AUTH_ROLE_SNAPSHOT) &&
-				!policy_permits_key(caller, POLICY_READ, &(KeyRange) {
-				.kind = KEYRANGE_FROM,
-				.begin = BYTES_LITERAL("\0"),
-			});
+				   !policy_permits_key(caller, POLICY_READ,
+									   &(KeyRange) {
+										   .kind = KEYRANGE_FROM,
+										   .begin = BYTES_LITERAL("\0"),
+									   });
 		default:
 			return false;
 	}
@@ -300,15 +305,17 @@ is_denied(const Caller *caller, const AccessOp *op)
 
 /* On all keys of a lease.  A lease that does not exist has none. */
 static bool
-policy_permits_lease(const Caller *caller, uint8_t access, const LeaseEntry *lease)
+policy_permits_lease(const Caller *caller, uint8_t access,
+					 const LeaseEntry *lease)
 {
 	LeaseKeyCursor cursor;
-	const KvVersion *kv = lease == NULL ? NULL :
-		lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+	const KvVersion *kv =
+		lease == NULL ? NULL : lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 
 	for (; kv != NULL; kv = lease_keys_next(&cursor))
 	{
-		const KeyRange key = {.kind = KEYRANGE_POINT,.begin = kvversion_key(kv)};
+		const KeyRange key = {.kind = KEYRANGE_POINT,
+							  .begin = kvversion_key(kv)};
 
 		if (!policy_permits_key(caller, access, &key))
 			return false;
@@ -320,8 +327,8 @@ static bool
 policy_permits_key(const Caller *caller, uint8_t access, const KeyRange *range)
 {
 	return !policy_denies(caller->policy, access, range) &&
-		(!caller->roles_are_replaced || caller->is_admin ||
-		 policy_allows(caller->policy, access, range));
+		   (!caller->roles_are_replaced || caller->is_admin ||
+			policy_allows(caller->policy, access, range));
 }
 
 /* Check one need of a user who is not an administrator. */
@@ -329,12 +336,14 @@ static ErrCode
 check_user_op(Caller *caller, const AccessOp *op)
 {
 	Assert(caller->error == ERR_NONE && !caller->is_admin);
-	if (op->need == NEED_LEASE_WRITE && op->range.begin.len > 0 && !owner_may_write(caller, op))
+	if (op->need == NEED_LEASE_WRITE && op->range.begin.len > 0 &&
+		!owner_may_write(caller, op))
 		return ERR_PERMISSION_DENIED;
 	/* is_denied() has decided about keys */
 	if (caller->roles_are_replaced &&
-		(op->need == NEED_READ || op->need == NEED_WRITE || op->need == NEED_LEASE_READ ||
-		 op->need == NEED_LEASE_WRITE || op->need == NEED_EVERY_LEASE_READ))
+		(op->need == NEED_READ || op->need == NEED_WRITE ||
+		 op->need == NEED_LEASE_READ || op->need == NEED_LEASE_WRITE ||
+		 op->need == NEED_EVERY_LEASE_READ))
 		return ERR_NONE;
 	switch (op->need)
 	{
@@ -377,8 +386,8 @@ static bool
 owner_may_write(const Caller *caller, const AccessOp *op)
 {
 	const LeaseEntry *lease = lease_find(caller->v, op->lease);
-	AccessOp	write = {.need = NEED_WRITE,.range = op->range};
-	Identity	owner = {.kind = IDENTITY_CN};
+	AccessOp write = {.need = NEED_WRITE, .range = op->range};
+	Identity owner = {.kind = IDENTITY_CN};
 
 	if (lease == NULL || lease->owner == NULL)
 		return true;
@@ -387,14 +396,15 @@ owner_may_write(const Caller *caller, const AccessOp *op)
 		return true;
 	/* only the stored roles of the owner are known here */
 	return !caller->roles_are_replaced &&
-		authorize(caller->v, &owner, &(AccessList) {.ops = &write,.n = 1}) == ERR_NONE;
+		   authorize(caller->v, &owner,
+					 &(AccessList) {.ops = &write, .n = 1}) == ERR_NONE;
 }
 
 /* May the caller read the keys of all leases? */
 static bool
 covers_every_lease(Caller *caller)
 {
-	COWTREE_FOREACH(item, &caller->v->leases)
+	COWTREE_FOREACH (item, &caller->v->leases)
 	{
 		if (!covers_lease(caller, NEED_LEASE_READ, lease_from_item(item)))
 			return false;
@@ -420,13 +430,12 @@ covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
 	if (lease == NULL)
 		return true;
 	collect_roles(caller);
-	trees = need == NEED_LEASE_WRITE ? caller->roles.write :
-		caller->roles.read;
+	trees = need == NEED_LEASE_WRITE ? caller->roles.write : caller->roles.read;
 	kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 	while (kv != NULL)
 	{
-		Bytes		key = kvversion_key(kv);
-		IntervalReach	reach = furthest_reach(trees, caller->roles.n, key);
+		Bytes key = kvversion_key(kv);
+		IntervalReach reach = furthest_reach(trees, caller->roles.n, key);
 
 		if (reach.kind == REACH_NOTHING)
 			return false;
@@ -449,12 +458,12 @@ covers_lease(Caller *caller, AccessNeed need, const LeaseEntry *lease)
 static IntervalReach
 furthest_reach(const IntervalTree *const *trees, uint32_t n, Bytes key)
 {
-	IntervalReach	best = {.kind = REACH_NOTHING};
+	IntervalReach best = {.kind = REACH_NOTHING};
 
 	for (uint32_t i = 0; i < n && best.kind != REACH_OPEN; i++)
 	{
-		IntervalReach	reach = intervaltree_reach(trees[i], key, false);
-		int			c;
+		IntervalReach reach = intervaltree_reach(trees[i], key, false);
+		int c;
 
 		if (reach.kind == REACH_OPEN)
 			best = reach;
@@ -464,8 +473,7 @@ furthest_reach(const IntervalTree *const *trees, uint32_t n, Bytes key)
 		/* the grant ends before the key */
 		if (c < 0 || (c == 0 && !reach.end_plus_zero))
 			continue;
-		c = best.kind == REACH_NOTHING ? 1 :
-			bytes_compare(reach.end, best.end);
+		c = best.kind == REACH_NOTHING ? 1 : bytes_compare(reach.end, best.end);
 		if (c > 0 || (c == 0 && reach.end_plus_zero))
 			best = reach;
 	}
@@ -479,10 +487,10 @@ furthest_reach(const IntervalTree *const *trees, uint32_t n, Bytes key)
 static void
 collect_roles(Caller *caller)
 {
-	RoleTrees  *roles = &caller->roles;
-	uint32_t	nroles = 0;
+	RoleTrees *roles = &caller->roles;
+	uint32_t nroles = 0;
 	RoleNameCursor cursor = caller->role_names;
-	Bytes		name;
+	Bytes name;
 
 	if (roles->collected)
 		return;

@@ -1,6 +1,6 @@
 /*
  * denials.c
- *	  The last refusals of each connection, with their reasons: for the console.
+ *    The last refusals of each connection, with their reasons: for the console.
  */
 #include "server.h"
 
@@ -21,7 +21,7 @@ void
 denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 {
 	static uint32_t position;
-	Denial		denial = {
+	Denial denial = {
 		.at_ms = clock_realtime_ms(),
 		.rpc = rpc,
 		.error = (uint16_t) error,
@@ -30,24 +30,27 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 
 	if (control_self() == NULL)
 		return;
-	if (failed != NULL && (failed->need == NEED_READ || failed->need == NEED_WRITE))
+	if (failed != NULL &&
+		(failed->need == NEED_READ || failed->need == NEED_WRITE))
 	{
 		denial.range_kind = (uint8_t) failed->range.kind;
 		denial.begin_len = copy_key(denial.begin, failed->range.begin);
 		denial.end_len = copy_key(denial.end, failed->range.end);
 	}
 	control_copy_user(denial.user, user);
-	copy_text(denial.peer, SLOT_PEER_BYTES, bytes_from_cstr(control_self()->peer));
+	copy_text(denial.peer, SLOT_PEER_BYTES,
+			  bytes_from_cstr(control_self()->peer));
 	procstat_put(PROCSTAT_DENIALS, position++, &denial, sizeof(denial));
 }
 
 bool
 denials_next(uint32_t *position, Denial *denial)
 {
-	int			slot;
-	bool		is_current;
+	int slot;
+	bool is_current;
 
-	if (!procstat_next(PROCSTAT_DENIALS, position, denial, sizeof(*denial), &slot, &is_current))
+	if (!procstat_next(PROCSTAT_DENIALS, position, denial, sizeof(*denial),
+					   &slot, &is_current))
 		return false;
 	denial->begin_len = (uint8_t) size_min(denial->begin_len, DENIAL_KEY_BYTES);
 	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);
@@ -59,7 +62,7 @@ denials_next(uint32_t *position, Denial *denial)
 static uint8_t
 copy_key(uint8_t *to, Bytes key)
 {
-	size_t		len = size_min(key.len, DENIAL_KEY_BYTES);
+	size_t len = size_min(key.len, DENIAL_KEY_BYTES);
 
 	if (len > 0)
 		memcpy(to, key.data, len);
@@ -69,7 +72,7 @@ copy_key(uint8_t *to, Bytes key)
 static void
 copy_text(char *to, size_t size, Bytes text)
 {
-	size_t		len = size_min(text.len, size - 1);
+	size_t len = size_min(text.len, size - 1);
 
 	if (len > 0)
 		memcpy(to, text.data, len);

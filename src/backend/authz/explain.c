@@ -1,6 +1,6 @@
 /*
  * explain.c
- *	  Explains a decision of authorize().
+ *    Explains a decision of authorize().
  *
  * The report calls authorize() for one need after the other, and then finds
  * the grant behind each need that is met.  So authorize() itself records no
@@ -28,13 +28,14 @@ ErrCode
 explain_decision(const StoreVersion *v, const Identity *identity,
 				 const AccessList *list, AccessReport *report)
 {
-	ErrCode		error = authorize(v, identity, list);
-	AccessGrant *grants = mcx_alloc0(list->mcx, (list->n + 1) * sizeof(*grants));
+	ErrCode error = authorize(v, identity, list);
+	AccessGrant *grants =
+		mcx_alloc0(list->mcx, (list->n + 1) * sizeof(*grants));
 
 	*report = (AccessReport) {.grants = grants};
 	for (uint32_t i = 0; i < list->n && report->failed == NULL; i++)
 	{
-		const AccessList one = {.ops = &list->ops[i],.n = 1};
+		const AccessList one = {.ops = &list->ops[i], .n = 1};
 
 		if (authorize(v, identity, &one) != ERR_NONE)
 			report->failed = &list->ops[i];
@@ -88,14 +89,14 @@ grant_on_key(const StoreVersion *v, RoleNameCursor names, bool writes,
 {
 	const uint32_t wanted = writes ? PERM_WRITE : PERM_READ;
 	AccessGrant best = {.role = BYTES_EMPTY};
-	Bytes		name;
+	Bytes name;
 
 	while (role_names_next(&names, &name))
 	{
 		const RoleEntry *role = auth_role(v, name);
 		RolePermCursor perms;
-		uint32_t	perm_type;
-		KeyRange	range;
+		uint32_t perm_type;
+		KeyRange range;
 
 		if (role == NULL)
 			continue;
@@ -105,7 +106,7 @@ grant_on_key(const StoreVersion *v, RoleNameCursor names, bool writes,
 			if ((perm_type == wanted || perm_type == PERM_READWRITE) &&
 				keyrange_contains(&range, key) &&
 				(best.role.len == 0 || reaches_further(&range, &best.range)))
-				best = (AccessGrant) {.role = name,.range = range};
+				best = (AccessGrant) {.role = name, .range = range};
 		}
 	}
 	return best;
@@ -117,8 +118,8 @@ grant_on_lease(const StoreVersion *v, RoleNameCursor names, bool writes,
 			   const LeaseEntry *lease)
 {
 	LeaseKeyCursor cursor;
-	const KvVersion *first = lease == NULL ? NULL :
-		lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+	const KvVersion *first =
+		lease == NULL ? NULL : lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 
 	if (first == NULL)
 		return (AccessGrant) {.role = BYTES_EMPTY};

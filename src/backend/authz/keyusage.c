@@ -1,6 +1,6 @@
 /*
  * keyusage.c
- *	  Which keys users have really read and written: for SUGGEST ROLE.
+ *    Which keys users have really read and written: for SUGGEST ROLE.
  *
  * In shared memory each user has two sets and a version, which selects the
  * current set.  The authenticator writes the other set and then increments the
@@ -21,9 +21,9 @@
 
 typedef struct UserUsage
 {
-	_Atomic uint32_t version;	/* 0: the entry is free */
-	char		user[USAGE_USER_BYTES];
-	UsageSet	sets[2];		/* readers use sets[version % 2] */
+	_Atomic uint32_t version; /* 0: the entry is free */
+	char user[USAGE_USER_BYTES];
+	UsageSet sets[2]; /* readers use sets[version % 2] */
 } UserUsage;
 
 /*
@@ -57,9 +57,10 @@ keyusage_shmem_init(void *memory, const ControlSizes *sizes)
 UsageItem
 keyusage_item(uint8_t access, const KeyRange *range)
 {
-	UsageItem	item = {.access = access,.is_prefix = range->kind != KEYRANGE_POINT};
-	Bytes		text = range->begin;
-	KeyRange	prefix;
+	UsageItem item = {.access = access,
+					  .is_prefix = range->kind != KEYRANGE_POINT};
+	Bytes text = range->begin;
+	KeyRange prefix;
 
 	if (range->kind == KEYRANGE_FROM)
 		text.len = 0;
@@ -72,7 +73,8 @@ keyusage_item(uint8_t access, const KeyRange *range)
 	while (range->kind == KEYRANGE_SPAN && text.len > 0)
 	{
 		prefix = usage_prefix(text);
-		if (prefix.kind == KEYRANGE_FROM || bytes_compare(prefix.end, range->end) >= 0)
+		if (prefix.kind == KEYRANGE_FROM ||
+			bytes_compare(prefix.end, range->end) >= 0)
 			break;
 		text.len--;
 	}
@@ -85,10 +87,10 @@ keyusage_item(uint8_t access, const KeyRange *range)
 KeyRange
 keyusage_range(const UsageItem *item)
 {
-	Bytes		text = bytes_make(item->text, item->len);
+	Bytes text = bytes_make(item->text, item->len);
 
 	if (!item->is_prefix)
-		return (KeyRange) {.kind = KEYRANGE_POINT,.begin = text};
+		return (KeyRange) {.kind = KEYRANGE_POINT, .begin = text};
 	if (item->len == 0)
 		return keyrange_make(BYTES_LITERAL("\0"), BYTES_LITERAL("\0"));
 	return usage_prefix(text);
@@ -100,7 +102,7 @@ keyusage_range(const UsageItem *item)
 bool
 keyusage_add(UsageSet *set, const UsageItem *item)
 {
-	UsageItem	fresh;
+	UsageItem fresh;
 
 	Assert(set->n <= USAGE_MAX_ITEMS);
 	if (likely(set->n > 0 && covers(&set->items[0], item)))
@@ -108,12 +110,12 @@ keyusage_add(UsageSet *set, const UsageItem *item)
 	fresh = *item;
 	for (uint32_t i = 0; i < set->n; i++)
 	{
-		UsageItem  *old = &set->items[i];
+		UsageItem *old = &set->items[i];
 
 		if (covers(old, item))
 		{
 			/* what is used now is found first next time */
-			UsageItem	found = *old;
+			UsageItem found = *old;
 
 			*old = set->items[0];
 			set->items[0] = found;
@@ -129,7 +131,7 @@ keyusage_add(UsageSet *set, const UsageItem *item)
 	remove_covered(set, set->n - 1);
 	if (!fresh.is_prefix)
 	{
-		UsageItem	directory = fresh;
+		UsageItem directory = fresh;
 
 		directory.is_prefix = true;
 		directory.len = (uint8_t) directory_of(&fresh);
@@ -149,9 +151,10 @@ covers(const UsageItem *item, const UsageItem *other)
 	if ((item->access & other->access) != other->access)
 		return false;
 	if (item->is_prefix)
-		return item->len <= other->len && memcmp(item->text, other->text, item->len) == 0;
+		return item->len <= other->len &&
+			   memcmp(item->text, other->text, item->len) == 0;
 	return !other->is_prefix && item->len == other->len &&
-		memcmp(item->text, other->text, item->len) == 0;
+		   memcmp(item->text, other->text, item->len) == 0;
 }
 
 /* Remove what the item at `keep` covers; it may move. */
@@ -159,7 +162,7 @@ static void
 remove_covered(UsageSet *set, uint32_t keep)
 {
 	const UsageItem item = set->items[keep];
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < set->n; i++)
 	{
@@ -174,13 +177,13 @@ remove_covered(UsageSet *set, uint32_t keep)
 static void
 shorten(UsageSet *set)
 {
-	UsageItem	best = {.is_prefix = true};
-	bool		is_found = false;
-	uint32_t	position = 0;		/* of an item in the directory */
+	UsageItem best = {.is_prefix = true};
+	bool is_found = false;
+	uint32_t position = 0; /* of an item in the directory */
 
 	for (uint32_t i = 0; i < set->n; i++)
 	{
-		UsageItem	directory = set->items[i];
+		UsageItem directory = set->items[i];
 
 		directory.is_prefix = true;
 		while (directory.len > 0)
@@ -210,7 +213,7 @@ shorten(UsageSet *set)
 static size_t
 directory_of(const UsageItem *item)
 {
-	size_t		len = item->len;
+	size_t len = item->len;
 
 	if (len > 0)
 		len--;
@@ -223,14 +226,14 @@ directory_of(const UsageItem *item)
 static uint32_t
 count_in(const UsageSet *set, const UsageItem *directory)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < set->n; i++)
 	{
 		const UsageItem *item = &set->items[i];
 
 		n += directory->len <= item->len &&
-			memcmp(directory->text, item->text, directory->len) == 0;
+			 memcmp(directory->text, item->text, directory->len) == 0;
 	}
 	return n;
 }
@@ -241,8 +244,8 @@ count_in(const UsageSet *set, const UsageItem *directory)
 void
 keyusage_keep(Bytes user, const UsageItem *item)
 {
-	UserUsage  *entry = find_user(user);
-	uint32_t	current;
+	UserUsage *entry = find_user(user);
+	uint32_t current;
 
 	if (entry == NULL)
 		return;
@@ -259,8 +262,8 @@ keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 	for (uint32_t i = 0; i < USERS; i++)
 	{
 		const UserUsage *entry = &users[i];
-		uint32_t	version;
-		uint32_t	n;
+		uint32_t version;
+		uint32_t n;
 
 		if (atomic_load(&entry->version) == 0)
 			break;
@@ -269,10 +272,10 @@ keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 		do
 		{
 			version = atomic_load(&entry->version);
-			n = (uint32_t) size_min(entry->sets[version % 2].n, USAGE_MAX_ITEMS);
+			n = (uint32_t) size_min(entry->sets[version % 2].n,
+									USAGE_MAX_ITEMS);
 			memcpy(items, entry->sets[version % 2].items, n * sizeof(*items));
-		}
-		while (atomic_load(&entry->version) != version);
+		} while (atomic_load(&entry->version) != version);
 		return n;
 	}
 	return 0;
@@ -282,7 +285,8 @@ keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS])
 static UserUsage *
 find_user(Bytes user)
 {
-	for (uint32_t i = 0; i < USERS && user.len > 0 && user.len < USAGE_USER_BYTES; i++)
+	for (uint32_t i = 0;
+		 i < USERS && user.len > 0 && user.len < USAGE_USER_BYTES; i++)
 	{
 		if (atomic_load(&users[i].version) == 0)
 		{
@@ -305,14 +309,15 @@ static KeyRange
 usage_prefix(Bytes text)
 {
 	static uint8_t end[USAGE_TEXT_BYTES];
-	size_t		len = size_min(text.len, sizeof(end));
+	size_t len = size_min(text.len, sizeof(end));
 
 	if (len > 0)
 		memcpy(end, text.data, len);
 	while (len > 0 && end[len - 1] == 0xff)
 		len--;
 	if (len == 0)
-		return (KeyRange) {.kind = KEYRANGE_FROM,.begin = text};
+		return (KeyRange) {.kind = KEYRANGE_FROM, .begin = text};
 	end[len - 1]++;
-	return (KeyRange) {.kind = KEYRANGE_SPAN,.begin = text,.end = bytes_make(end, len)};
+	return (KeyRange) {
+		.kind = KEYRANGE_SPAN, .begin = text, .end = bytes_make(end, len)};
 }

@@ -1,6 +1,6 @@
 /*
  * required.c
- *	  Lists the permissions that a request needs.
+ *    Lists the permissions that a request needs.
  *
  * The list covers the whole operation, with nested transactions, their compares
  * and both branches, whichever will run.  Its ranges are the ones that will be
@@ -19,7 +19,6 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
-
 
 static void add_op(AccessList *list, const AccessOp *op);
 static void add_range_op(AccessList *list, const RangeOp *op);
@@ -97,7 +96,8 @@ required_add_logop(AccessList *list, const LogOp *op)
 			required_add(list, NEED_INTERNAL);
 			return;
 		case LOGOP_COMPACT:
-			required_add_name(list, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_COMPACT));
+			required_add_name(list, NEED_ROLE_OR_ADMIN,
+							  BYTES_LITERAL(AUTH_ROLE_COMPACT));
 			return;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
@@ -170,11 +170,13 @@ add_range_op(AccessList *list, const RangeOp *op)
 static void
 add_put(AccessList *list, const PutOp *op)
 {
-	KeyRange	key = keyrange_make(op->key, BYTES_EMPTY);
+	KeyRange key = keyrange_make(op->key, BYTES_EMPTY);
 
 	required_add_range(list, NEED_WRITE, &key);
 	if (op->lease != 0)
-		add_op(list, &(AccessOp) {.need = NEED_LEASE_WRITE, .lease = op->lease, .range = key});
+		add_op(list, &(AccessOp) {.need = NEED_LEASE_WRITE,
+								  .lease = op->lease,
+								  .range = key});
 	if (op->prev_kv)
 		required_add_range(list, NEED_READ, &key);
 }
@@ -194,7 +196,7 @@ add_delete(AccessList *list, const DeleteOp *op)
 static void
 add_txn(AccessList *list, const TxnOp *txn, unsigned depth)
 {
-	uint32_t	before = list->n;
+	uint32_t before = list->n;
 
 	Assert(depth > 0);
 	if (depth > LOGOP_MAX_TXN_DEPTH)

@@ -1,11 +1,11 @@
 /*
  * adminworker.c
- *	  The admin worker: does for the console what a sealed backend cannot do.
+ *    The admin worker: does for the console what a sealed backend cannot do.
  *
- *	CANCEL   signal the backend of a console session     holders of its key
- *	KILL     end the backend of any client               administrators
- *	SET      ALTER SYSTEM: write claviger.auto.conf      administrators
- *	RELOAD   signal the postmaster                       administrators
+ *  CANCEL   signal the backend of a console session     holders of its key
+ *  KILL     end the backend of any client               administrators
+ *  SET      ALTER SYSTEM: write claviger.auto.conf      administrators
+ *  RELOAD   signal the postmaster                       administrators
  *
  * It also keeps the history of calls (request/callhistory.h).
  *
@@ -40,19 +40,19 @@
 
 typedef struct Reply
 {
-	const char *sqlstate;		/* "00000": done */
-	char		text[1024];
+	const char *sqlstate; /* "00000": done */
+	char text[1024];
 } Reply;
 
 /* a KILL SESSION that has no reply yet, because the process still runs */
 typedef struct PendingKill
 {
 	LIST_ENTRY(PendingKill) link;
-	MailboxRequest request;	/* its text is no longer valid */
-	int32_t		pid;
-	int			pidfd;
-	int64_t		began_ms;
-	bool		is_forced;		/* SIGKILL was sent */
+	MailboxRequest request; /* its text is no longer valid */
+	int32_t pid;
+	int pidfd;
+	int64_t began_ms;
+	bool is_forced; /* SIGKILL was sent */
 } PendingKill;
 
 /* from SIGINT to SIGKILL */
@@ -67,17 +67,19 @@ static LIST_HEAD(, PendingKill) kills;
 static int64_t note_calls(void);
 static void serve(const MailboxRequest *request);
 static void send_reply(const MailboxRequest *request, const Reply *reply);
-static void refuse_request(Reply *reply, const char *sqlstate, const char *text);
+static void refuse_request(Reply *reply, const char *sqlstate,
+						   const char *text);
 static bool may_administer(const MailboxRequest *request, Reply *reply);
 static void cancel(const AuthRequest *authreq);
-static bool begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *reply);
+static bool begin_kill(const MailboxRequest *request,
+					   const AuthRequest *authreq, Reply *reply);
 static int64_t advance_kills(void);
 static bool is_kill_over(PendingKill *pending, Reply *reply);
 static void set(const AuthRequest *authreq, Reply *reply);
 static void reload(Reply *reply);
 static int32_t pid_of(Bytes text);
-static int	find_client(int32_t pid);
-static int	signal_client(int32_t pid, int signo);
+static int find_client(int32_t pid);
+static int signal_client(int32_t pid, int signo);
 
 /*
  * Do for console sessions what their sandbox forbids, until the server stops.
@@ -102,9 +104,9 @@ AdminWorkerMain(const AuxiliaryStart *start)
 static int64_t
 note_calls(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	RpcSums		totals[RPC_COUNT] = {{0}};
-	RpcStats	stats;
+	int64_t now_ms = clock_monotonic_ms();
+	RpcSums totals[RPC_COUNT] = {{0}};
+	RpcStats stats;
 
 	if (callhistory_time_left(now_ms) == 0)
 	{
@@ -125,9 +127,9 @@ note_calls(void)
 static void
 serve(const MailboxRequest *request)
 {
-	AuthRequest		authreq;
-	Reply		reply = {.sqlstate = "00000"};
-	bool		is_pending = false;
+	AuthRequest authreq;
+	Reply reply = {.sqlstate = "00000"};
+	bool is_pending = false;
 
 	if (!authmsg_decode_request(request->text, &authreq))
 		refuse_request(&reply, "XX000", "malformed request");
@@ -151,14 +153,15 @@ serve(const MailboxRequest *request)
 static void
 send_reply(const MailboxRequest *request, const Reply *reply)
 {
-	Buf			text;
-	Buf			encoded;
+	Buf text;
+	Buf encoded;
 
 	buf_init(&text, NULL);
 	buf_init(&encoded, NULL);
 	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
 	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &encoded);
-	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id, buf_bytes(&encoded));
+	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id,
+				  buf_bytes(&encoded));
 	buf_free(&text);
 	buf_free(&encoded);
 }
@@ -177,9 +180,10 @@ refuse_request(Reply *reply, const char *sqlstate, const char *text)
 static bool
 may_administer(const MailboxRequest *request, Reply *reply)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
+	AccessOp need = {.need = NEED_ADMIN};
 
-	if (sessionauth_permits(request->slot, request->generation, &(AccessList) {.ops = &need,.n = 1}))
+	if (sessionauth_permits(request->slot, request->generation,
+							&(AccessList) {.ops = &need, .n = 1}))
 		return true;
 	refuse_request(reply, "42501", "permission denied");
 	return false;
@@ -189,10 +193,10 @@ may_administer(const MailboxRequest *request, Reply *reply)
 static void
 cancel(const AuthRequest *authreq)
 {
-	int32_t		pid = pid_of(authreq->user);
-	int			slot = find_client(pid);
-	uint32_t	key;
-	int			fd;
+	int32_t pid = pid_of(authreq->user);
+	int slot = find_client(pid);
+	uint32_t key;
+	int fd;
 
 	if (slot < 0 || authreq->secret.len != sizeof(key))
 		return;
@@ -207,11 +211,15 @@ cancel(const AuthRequest *authreq)
  * refusal set if there is no such session.
  */
 static bool
-begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *reply)
+begin_kill(const MailboxRequest *request, const AuthRequest *authreq,
+		   Reply *reply)
 {
-	int32_t		pid = pid_of(authreq->user);
-	/* SIGTERM would wait for a query without end, or for a client that does not read */
-	int			pidfd = signal_client(pid, SIGINT);
+	int32_t pid = pid_of(authreq->user);
+	/*
+	 * SIGTERM would wait for a query without end, or for a client that does not
+	 * read
+	 */
+	int pidfd = signal_client(pid, SIGINT);
 	PendingKill *pending;
 
 	if (pidfd < 0)
@@ -220,8 +228,10 @@ begin_kill(const MailboxRequest *request, const AuthRequest *authreq, Reply *rep
 		return false;
 	}
 	pending = xmalloc(sizeof(*pending));
-	*pending = (PendingKill) {
-		.request = *request,.pid = pid,.pidfd = pidfd,.began_ms = clock_monotonic_ms()};
+	*pending = (PendingKill) {.request = *request,
+							  .pid = pid,
+							  .pidfd = pidfd,
+							  .began_ms = clock_monotonic_ms()};
 	LIST_INSERT_HEAD(&kills, pending, link);
 	return true;
 }
@@ -235,9 +245,10 @@ advance_kills(void)
 {
 	PendingKill *next;
 
-	for (PendingKill *pending = LIST_FIRST(&kills); pending != NULL; pending = next)
+	for (PendingKill *pending = LIST_FIRST(&kills); pending != NULL;
+		 pending = next)
 	{
-		Reply		reply = {.sqlstate = "00000"};
+		Reply reply = {.sqlstate = "00000"};
 
 		next = LIST_NEXT(pending, link);
 		if (!is_kill_over(pending, &reply))
@@ -251,22 +262,26 @@ advance_kills(void)
 }
 
 /*
- * Has the process ended, or is the time over?  A backend sees SIGINT only in its
- * event loop, so a backend that is stuck gets SIGKILL.
+ * Has the process ended, or is the time over?  A backend sees SIGINT only in
+ * its event loop, so a backend that is stuck gets SIGKILL.
  */
 static bool
 is_kill_over(PendingKill *pending, Reply *reply)
 {
-	int64_t		waited_ms = clock_monotonic_ms() - pending->began_ms;
+	int64_t waited_ms = clock_monotonic_ms() - pending->began_ms;
 
-	if (poll(&(struct pollfd) {.fd = pending->pidfd,.events = POLLIN}, 1, 0) > 0)
+	if (poll(&(struct pollfd) {.fd = pending->pidfd, .events = POLLIN}, 1, 0) >
+		0)
 	{
-		elog_info("ended the connection of process %d, by the console", pending->pid);
+		elog_info("ended the connection of process %d, by the console",
+				  pending->pid);
 		return true;
 	}
 	if (pending->is_forced && waited_ms >= KILL_TIMEOUT_MS)
 	{
-		refuse_request(reply, "58000", "the process of the session was killed, but has not ended yet");
+		refuse_request(
+			reply, "58000",
+			"the process of the session was killed, but has not ended yet");
 		return true;
 	}
 	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
@@ -284,12 +299,15 @@ is_kill_over(PendingKill *pending, Reply *reply)
 static void
 set(const AuthRequest *authreq, Reply *reply)
 {
-	char	   *name = strndup((const char *) authreq->user.data, authreq->user.len);
-	char	   *value = strndup((const char *) authreq->secret.data, authreq->secret.len);
+	char *name = strndup((const char *) authreq->user.data, authreq->user.len);
+	char *value =
+		strndup((const char *) authreq->secret.data, authreq->secret.len);
 
-	if (guc_alter_system(name, authreq->kind == AUTHREQ_RESET ? NULL : value, reply->text,
-						 sizeof(reply->text)))
-		elog_info("setting %s was changed in claviger.auto.conf, by the console", name);
+	if (guc_alter_system(name, authreq->kind == AUTHREQ_RESET ? NULL : value,
+						 reply->text, sizeof(reply->text)))
+		elog_info(
+			"setting %s was changed in claviger.auto.conf, by the console",
+			name);
 	else
 		reply->sqlstate = "22023";
 	free(name);
@@ -309,11 +327,12 @@ reload(Reply *reply)
 static int32_t
 pid_of(Bytes text)
 {
-	int32_t		pid = 0;
+	int32_t pid = 0;
 
 	for (size_t i = 0; i < text.len; i++)
 	{
-		if (text.data[i] < '0' || text.data[i] > '9' || pid > INT32_MAX / 10 - 1)
+		if (text.data[i] < '0' || text.data[i] > '9' ||
+			pid > INT32_MAX / 10 - 1)
 			return 0;
 		pid = pid * 10 + (text.data[i] - '0');
 	}
@@ -324,12 +343,14 @@ pid_of(Bytes text)
 static int
 find_client(int32_t pid)
 {
-	for (uint32_t i = control_sizes()->auxiliary_slots; i < control_sizes()->nslots && pid > 0; i++)
+	for (uint32_t i = control_sizes()->auxiliary_slots;
+		 i < control_sizes()->nslots && pid > 0; i++)
 	{
 		const ProcSlot *slot = control_slot((int) i);
-		uint32_t	state = atomic_load(&slot->state);
+		uint32_t state = atomic_load(&slot->state);
 
-		if (atomic_load(&slot->pid) == pid && state >= SLOT_HANDSHAKE && state <= SLOT_ACTIVE)
+		if (atomic_load(&slot->pid) == pid && state >= SLOT_HANDSHAKE &&
+			state <= SLOT_ACTIVE)
 			return (int) i;
 	}
 	return -1;
@@ -343,9 +364,10 @@ find_client(int32_t pid)
 static int
 signal_client(int32_t pid, int signo)
 {
-	int			fd = find_client(pid) < 0 ? -1 : pidfd_open(pid, 0);
+	int fd = find_client(pid) < 0 ? -1 : pidfd_open(pid, 0);
 
-	if (fd < 0 || (find_client(pid) >= 0 && pidfd_send_signal(fd, signo, NULL, 0) == 0))
+	if (fd < 0 ||
+		(find_client(pid) >= 0 && pidfd_send_signal(fd, signo, NULL, 0) == 0))
 		return fd;
 	close(fd);
 	return -1;

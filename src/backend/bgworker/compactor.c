@@ -1,6 +1,6 @@
 /*
  * compactor.c
- *	  The compactor: proposes compactions as auto_compaction_mode says.
+ *    The compactor: proposes compactions as auto_compaction_mode says.
  *
  * The compactor of every member notes the revision of the published version, so
  * that a new leader knows which revision was current one retention period ago.
@@ -29,7 +29,7 @@
 #define NOT_READY_MS 100
 
 static CompactPolicy policy;
-static int64_t proposed;		/* revision of the outstanding proposal; 0: none */
+static int64_t proposed; /* revision of the outstanding proposal; 0: none */
 
 static int64_t look(void);
 static void propose(int64_t revision);
@@ -56,9 +56,9 @@ CompactorMain(const AuxiliaryStart *start)
 static int64_t
 look(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		revision;
-	int64_t		up_to;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t revision;
+	int64_t up_to;
 
 	if (policy.retention == 0)
 		return -1;
@@ -77,7 +77,7 @@ look(void)
 static void
 propose(int64_t revision)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_COMPACT,
 		.compact_revision = revision,
 	};
@@ -96,7 +96,7 @@ propose(int64_t revision)
 static void
 on_compacted(void *arg, const Completion *done)
 {
-	int64_t		revision = proposed;
+	int64_t revision = proposed;
 
 	Assert(proposed > 0);
 	proposed = 0;

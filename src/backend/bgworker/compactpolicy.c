@@ -1,6 +1,6 @@
 /*
  * compactpolicy.c
- *	  When to compact automatically, and up to which revision.
+ *    When to compact automatically, and up to which revision.
  */
 #include "server.h"
 
@@ -22,7 +22,7 @@ void
 compactpolicy_init(CompactPolicy *policy, bool by_revision, int64_t retention,
 				   int64_t interval_ms, int64_t now_ms)
 {
-	int64_t		period = retention < HOUR_MS ? retention : HOUR_MS;
+	int64_t period = retention < HOUR_MS ? retention : HOUR_MS;
 
 	Assert(retention >= 0 && interval_ms >= 0);
 	*policy = (CompactPolicy) {
@@ -33,8 +33,8 @@ compactpolicy_init(CompactPolicy *policy, bool by_revision, int64_t retention,
 	if (by_revision || retention == 0)
 		return;
 	/* a period below 10 ms gets a note each millisecond */
-	policy->interval_ms = period < NOTES_PER_PERIOD ? 1 :
-		period / NOTES_PER_PERIOD;
+	policy->interval_ms =
+		period < NOTES_PER_PERIOD ? 1 : period / NOTES_PER_PERIOD;
 	policy->base_ms = retention;
 	policy->last_success_ms = now_ms;
 	policy->max_notes = (uint32_t) (retention / policy->interval_ms) + 1;
@@ -51,13 +51,13 @@ compactpolicy_fini(CompactPolicy *policy)
 int64_t
 compactpolicy_look(CompactPolicy *policy, int64_t now_ms, int64_t revision)
 {
-	int64_t		up_to;
+	int64_t up_to;
 
 	if (policy->retention == 0 || now_ms < policy->next_ms)
 		return 0;
 	policy->next_ms = now_ms + policy->interval_ms;
 	up_to = policy->by_revision ? look_by_revision(policy, revision) :
-		look_periodic(policy, now_ms, revision);
+								  look_periodic(policy, now_ms, revision);
 	return up_to > policy->last_revision ? up_to : 0;
 }
 

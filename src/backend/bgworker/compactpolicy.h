@@ -1,6 +1,6 @@
 /*
  * compactpolicy.h
- *	  When to compact automatically, and up to which revision.
+ *    When to compact automatically, and up to which revision.
  *
  * The caller passes time and revision, so that tests need neither clock nor
  * store.
@@ -24,19 +24,19 @@
 
 typedef struct CompactPolicy
 {
-	bool		by_revision;
-	int64_t		retention;		/* ms, or revisions; 0: never compact */
-	int64_t		interval_ms;	/* between checks */
-	int64_t		next_ms;		/* the next check; 0: now */
-	int64_t		last_revision;	/* of the last automatic compaction */
+	bool by_revision;
+	int64_t retention;	   /* ms, or revisions; 0: never compact */
+	int64_t interval_ms;   /* between checks */
+	int64_t next_ms;	   /* the next check; 0: now */
+	int64_t last_revision; /* of the last automatic compaction */
 
 	/* periodic */
-	int64_t		base_ms;		/* between compactions */
-	int64_t		last_success_ms;
-	int64_t    *notes;			/* revisions, the oldest at first_note */
-	uint32_t	max_notes;
-	uint32_t	nnotes;
-	uint32_t	first_note;
+	int64_t base_ms; /* between compactions */
+	int64_t last_success_ms;
+	int64_t *notes; /* revisions, the oldest at first_note */
+	uint32_t max_notes;
+	uint32_t nnotes;
+	uint32_t first_note;
 } CompactPolicy;
 
 /* interval_ms is used in mode revision only */
@@ -56,4 +56,4 @@ extern int64_t compactpolicy_look(CompactPolicy *policy, int64_t now_ms,
 extern void compactpolicy_done(CompactPolicy *policy, int64_t now_ms,
 							   int64_t revision);
 
-#endif							/* BGWORKER_COMPACTPOLICY_H */
+#endif /* BGWORKER_COMPACTPOLICY_H */

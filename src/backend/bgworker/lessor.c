@@ -1,11 +1,11 @@
 /*
  * lessor.c
- *	  The lessor: revokes expired leases, and saves the remaining time of leases
- *	  that live long.
+ *    The lessor: revokes expired leases, and saves the remaining time of leases
+ *    that live long.
  *
  * The lessor reads deadlines on pinned versions and proposes revokes.  The raft
- * worker decides whether the lease has expired (state/lease/lease.h), so a keepalive
- * that arrives at the same time either renews the lease or fails.
+ * worker decides whether the lease has expired (state/lease/lease.h), so a
+ * keepalive that arrives at the same time either renews the lease or fails.
  *
  * Finding expired leases.  A deadline only moves later, and no lease is granted
  * for less than the minimum time to live (1.5 election timeouts, in full
@@ -13,9 +13,9 @@
  * each walk finds every lease that can expire before the next walk, and between
  * two walks the lessor looks at these leases only, each at its deadline:
  *
- *	walk            walk            walk          every SCAN_MS
- *	  |  due: a, b    |  due: c       |
- *	  '----a------b---'---------c-----'
+ *  walk            walk            walk          every SCAN_MS
+ *    |  due: a, b    |  due: c       |
+ *    '----a------b---'---------c-----'
  *
  * A walk over 100 000 leases takes 2 ms (measured).  It is done in slices, so
  * that no version stays pinned for long.
@@ -41,9 +41,9 @@
  * renewed regularly needs no checkpoint: its remaining time is close to its
  * full time.
  *
- * A member that has just started has the same gap in its knowledge, and may lead
- * next.  So the lessor also writes the remaining time of all leases when a member
- * has connected and caught up.
+ * A member that has just started has the same gap in its knowledge, and may
+ * lead next.  So the lessor also writes the remaining time of all leases when a
+ * member has connected and caught up.
  */
 #include "server.h"
 
@@ -88,16 +88,16 @@
 
 typedef struct Due
 {
-	int64_t		deadline_ms;
-	int64_t		id;
+	int64_t deadline_ms;
+	int64_t id;
 } Due;
 
 /* the earliest first */
 typedef struct DueHeap
 {
-	Due		   *items;
-	size_t		n;
-	uint32_t	cap;
+	Due *items;
+	size_t n;
+	uint32_t cap;
 } DueHeap;
 
 typedef struct Owner
@@ -106,27 +106,27 @@ typedef struct Owner
 	 * The address of the LeaseOwner, never dereferenced.  A user who gets a
 	 * reused address only inherits a position in the round robin.
 	 */
-	uintptr_t	id;
+	uintptr_t id;
 	TAILQ_ENTRY(Owner) link;
 
 	/* leases that can expire before the next walk, by whether they had keys */
-	DueHeap		with_keys;
-	DueHeap		empty;
+	DueHeap with_keys;
+	DueHeap empty;
 
 	/* revokes that have no reply yet, and their keys */
-	uint32_t	nrevoking;
-	uint64_t	nkeys_revoking;
+	uint32_t nrevoking;
+	uint64_t nkeys_revoking;
 } Owner;
 
 /* a revoke that has no reply yet */
 typedef struct Revoke
 {
-	Owner	   *owner;
-	uint64_t	nkeys;
+	Owner *owner;
+	uint64_t nkeys;
 } Revoke;
 
 static TAILQ_HEAD(, Owner) round_robin = TAILQ_HEAD_INITIALIZER(round_robin);
-static void *owners_by_id;		/* for tsearch() */
+static void *owners_by_id; /* for tsearch() */
 
 static int64_t next_scan_ms;
 static int64_t next_checkpoint_ms;
@@ -149,7 +149,7 @@ static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 static void remember_due(const LeaseEntry *lease, int64_t deadline_ms);
 static void forget_due(void);
 static Owner *owner_of(const LeaseEntry *lease);
-static int	owner_compare(const void *a, const void *b);
+static int owner_compare(const void *a, const void *b);
 static int64_t revoke_due(int64_t now_ms);
 static Owner *next_owner(int64_t now_ms, int64_t *next_ms);
 static DueHeap *next_due(Owner *owner, int64_t now_ms);
@@ -176,8 +176,8 @@ LessorMain(const AuxiliaryStart *start)
 static int64_t
 look(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		next_ms;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t next_ms;
 
 	if (!auxprocess_is_leader())
 	{
@@ -210,8 +210,8 @@ look(void)
 static void
 scan(int64_t now_ms, int64_t horizon_ms)
 {
-	bool		is_checkpoint = now_ms >= next_checkpoint_ms;
-	uint64_t	from = 0;
+	bool is_checkpoint = now_ms >= next_checkpoint_ms;
+	uint64_t from = 0;
 
 	forget_due();
 	while (scan_slice(&from, now_ms, horizon_ms, is_checkpoint))
@@ -231,18 +231,17 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 		   bool is_checkpoint)
 {
 	const StoreVersion *v = store_pin();
-	uint8_t		key[LEASE_KEY_BYTES];
-	CowCursor	cursor;
+	uint8_t key[LEASE_KEY_BYTES];
+	CowCursor cursor;
 	const CowItem *item;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	lease_key((int64_t) *from, key);
-	for (item = cowtree_seek(&v->leases, &cursor,
-							 bytes_make(key, sizeof(key)));
+	for (item = cowtree_seek(&v->leases, &cursor, bytes_make(key, sizeof(key)));
 		 item != NULL && n < SLICE; item = cowtree_next(&cursor), n++)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
-		int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+		int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
 		if (deadline_ms <= horizon_ms)
 			remember_due(lease, deadline_ms);
@@ -258,13 +257,13 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 static void
 remember_due(const LeaseEntry *lease, int64_t deadline_ms)
 {
-	Owner	   *owner = owner_of(lease);
+	Owner *owner = owner_of(lease);
 
 	/* the revoke of this lease is outstanding, unless it has failed */
 	if (deadline_ms == LEASE_OVER && owner->nrevoking > 0)
 		return;
 	heap_push(lease_nkeys(lease) > 0 ? &owner->with_keys : &owner->empty,
-			  (Due) {.deadline_ms = deadline_ms,.id = lease->id});
+			  (Due) {.deadline_ms = deadline_ms, .id = lease->id});
 }
 
 /*
@@ -274,11 +273,11 @@ remember_due(const LeaseEntry *lease, int64_t deadline_ms)
 static void
 forget_due(void)
 {
-	Owner	   *next;
+	Owner *next;
 
 	for (Owner *owner = TAILQ_FIRST(&round_robin); owner != NULL; owner = next)
 	{
-		bool		is_waiting = owner->with_keys.n + owner->empty.n > 0;
+		bool is_waiting = owner->with_keys.n + owner->empty.n > 0;
 
 		next = TAILQ_NEXT(owner, link);
 		owner->with_keys.n = owner->empty.n = 0;
@@ -296,9 +295,9 @@ forget_due(void)
 static Owner *
 owner_of(const LeaseEntry *lease)
 {
-	Owner		key = {.id = (uintptr_t) lease->owner};
-	Owner	  **found = tfind(&key, &owners_by_id, owner_compare);
-	Owner	   *owner;
+	Owner key = {.id = (uintptr_t) lease->owner};
+	Owner **found = tfind(&key, &owners_by_id, owner_compare);
+	Owner *owner;
 
 	if (found != NULL)
 		return *found;
@@ -328,12 +327,12 @@ owner_compare(const void *a, const void *b)
 static int64_t
 revoke_due(int64_t now_ms)
 {
-	Owner	   *owner;
-	int64_t		next_ms;
+	Owner *owner;
+	int64_t next_ms;
 
 	while ((owner = next_owner(now_ms, &next_ms)) != NULL)
 	{
-		DueHeap    *heap = next_due(owner, now_ms);
+		DueHeap *heap = next_due(owner, now_ms);
 
 		if (now_ms < paused_until_ms)
 			return paused_until_ms;
@@ -358,10 +357,10 @@ revoke_due(int64_t now_ms)
 static Owner *
 next_owner(int64_t now_ms, int64_t *next_ms)
 {
-	Owner	   *owner;
+	Owner *owner;
 
 	*next_ms = INT64_MAX;
-	TAILQ_FOREACH(owner, &round_robin, link)
+	TAILQ_FOREACH (owner, &round_robin, link)
 	{
 		const DueHeap *heap = next_due(owner, now_ms);
 
@@ -386,7 +385,8 @@ next_due(Owner *owner, int64_t now_ms)
 	if (owner->with_keys.n == 0)
 		return &owner->empty;
 	if (owner->with_keys.items[0].deadline_ms <= now_ms ||
-		owner->with_keys.items[0].deadline_ms <= owner->empty.items[0].deadline_ms)
+		owner->with_keys.items[0].deadline_ms <=
+			owner->empty.items[0].deadline_ms)
 		return &owner->with_keys;
 	return &owner->empty;
 }
@@ -400,12 +400,12 @@ revoke(Owner *owner, int64_t id)
 {
 	static uint32_t in_this_ms;
 	const LeaseEntry *lease = lease_find(store_pin(), id);
-	int64_t		now_ms = clock_monotonic_ms();
-	LogOp		op = {.kind = LOGOP_LEASE_REVOKE,.lease.id = id};
-	bool		is_over = lease != NULL &&
-		atomic_load(&lease->clock->deadline_ms) <= now_ms;
-	uint64_t	nkeys = is_over ? lease_nkeys(lease) : 0;
-	Revoke	   *sent;
+	int64_t now_ms = clock_monotonic_ms();
+	LogOp op = {.kind = LOGOP_LEASE_REVOKE, .lease.id = id};
+	bool is_over =
+		lease != NULL && atomic_load(&lease->clock->deadline_ms) <= now_ms;
+	uint64_t nkeys = is_over ? lease_nkeys(lease) : 0;
+	Revoke *sent;
 
 	Assert(nrevoking < OUTSTANDING);
 	store_unpin();
@@ -414,7 +414,7 @@ revoke(Owner *owner, int64_t id)
 		return true;
 	(void) INJECTION_POINT("lessor-before-revoke");
 	sent = xmalloc(sizeof(*sent));
-	*sent = (Revoke) {.owner = owner,.nkeys = nkeys};
+	*sent = (Revoke) {.owner = owner, .nkeys = nkeys};
 	if (!auxprocess_propose(&op, on_revoked, sent))
 	{
 		free(sent);
@@ -431,8 +431,9 @@ revoke(Owner *owner, int64_t id)
 	if (++in_this_ms == RATE / 100)
 	{
 		in_this_ms = 0;
-		next_revoke_ms = (next_revoke_ms > now_ms - 1000 / 100 ?
-						  next_revoke_ms : now_ms) + 1000 / 100;
+		next_revoke_ms =
+			(next_revoke_ms > now_ms - 1000 / 100 ? next_revoke_ms : now_ms) +
+			1000 / 100;
 	}
 	return true;
 }
@@ -441,7 +442,7 @@ revoke(Owner *owner, int64_t id)
 static void
 on_revoked(void *arg, const Completion *done)
 {
-	Revoke	   *sent = arg;
+	Revoke *sent = arg;
 
 	Assert(nrevoking > 0 && sent->owner->nrevoking > 0);
 	nrevoking--;
@@ -466,11 +467,11 @@ on_revoked(void *arg, const Completion *done)
 static void
 note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
 {
-	int64_t		rest_ms = lease_remaining_ms(lease, now_ms);
-	int64_t		rest_sec = rest_ms > 0 ? (rest_ms + 999) / 1000 : 1;
-	int64_t		known_sec = lease->remaining_sec > 0 ? lease->remaining_sec :
-		lease->granted_sec;
-	int64_t		worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
+	int64_t rest_ms = lease_remaining_ms(lease, now_ms);
+	int64_t rest_sec = rest_ms > 0 ? (rest_ms + 999) / 1000 : 1;
+	int64_t known_sec =
+		lease->remaining_sec > 0 ? lease->remaining_sec : lease->granted_sec;
+	int64_t worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
 
 	Assert(ncheckpoints < CHECKPOINT_LEASES);
 	if (lease->granted_sec < CHECKPOINT_MIN_SEC ||
@@ -491,9 +492,9 @@ note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
 static void
 propose_checkpoint(void)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_LEASE_CHECKPOINT,
-		.checkpoint = {.n = ncheckpoints,.leases = checkpoints},
+		.checkpoint = {.n = ncheckpoints, .leases = checkpoints},
 	};
 
 	if (ncheckpoints > 0 && auxprocess_propose(&op, NULL, NULL))
@@ -506,16 +507,17 @@ static bool
 take_newcomers(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	bool		has_newcomer = false;
+	bool has_newcomer = false;
 
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
 		const MemberStatus *member = &status->members[i];
-		uint64_t	id = atomic_load(&member->id);
-		int64_t		since_ms = atomic_load(&member->connected_since_ms);
+		uint64_t id = atomic_load(&member->id);
+		int64_t since_ms = atomic_load(&member->connected_since_ms);
 
 		if (id == 0 || id == atomic_load(&status->member_id) ||
-			since_ms <= noted_since_ms[i] || !atomic_load(&member->is_caught_up))
+			since_ms <= noted_since_ms[i] ||
+			!atomic_load(&member->is_caught_up))
 			continue;
 		noted_since_ms[i] = since_ms;
 		has_newcomer = true;
@@ -526,10 +528,10 @@ take_newcomers(void)
 static void
 note_all_rests(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 	const StoreVersion *v = store_pin();
 
-	COWTREE_FOREACH(item, &v->leases)
+	COWTREE_FOREACH (item, &v->leases)
 		note_rest(lease_from_item(item), now_ms, true);
 	store_unpin();
 	propose_checkpoint();
@@ -551,8 +553,8 @@ last_word(void)
 static void
 heap_push(DueHeap *heap, Due d)
 {
-	size_t		at = heap->n;
-	Due		   *items;
+	size_t at = heap->n;
+	Due *items;
 
 	array_reserve(NULL, heap->items, heap->cap, heap->n + 1);
 	items = heap->items;
@@ -567,15 +569,15 @@ heap_push(DueHeap *heap, Due d)
 static void
 heap_pop(DueHeap *heap)
 {
-	Due		   *items = heap->items;
-	Due			last;
-	size_t		at = 0;
+	Due *items = heap->items;
+	Due last;
+	size_t at = 0;
 
 	Assert(heap->n > 0);
 	last = items[--heap->n];
 	for (;;)
 	{
-		size_t		child = 2 * at + 1;
+		size_t child = 2 * at + 1;
 
 		if (child >= heap->n)
 			break;

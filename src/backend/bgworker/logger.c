@@ -1,6 +1,6 @@
 /*
  * logger.c
- *	  The logger: copies the log lines of backends to the log files.
+ *    The logger: copies the log lines of backends to the log files.
  *
  * A backend must not open files, and after a reload the log files are others.
  * So backends write their lines into a pipe (elog_use_pipe()).  Other processes

@@ -1,13 +1,13 @@
 /*
  * signer.c
- *	  The signer: holds the private key of the TLS certificate, and signs for
- *	  the handshakes of the backends.
+ *    The signer: holds the private key of the TLS certificate, and signs for
+ *    the handshakes of the backends.
  *
  * No other long-lived process has the key.  The signer talks to no client; its
  * only input is the requests in the mailboxes, and a backend that an attacker
  * has taken over may have written one.  So the signer signs only if
- *	- the request is for the signature of a handshake (signing_decode()), and
- *	- the connection has not had one yet.  A handshake needs one.
+ *  - the request is for the signature of a handshake (signing_decode()), and
+ *  - the connection has not had one yet.  A handshake needs one.
  *
  * The signer loads each key from the key store (keystore.h) at the first
  * request for it.  An earlier key is kept for handshakes that began before a
@@ -43,20 +43,20 @@
 
 typedef struct SignerKey
 {
-	uint8_t		id[SIGNING_ID_BYTES];
-	EVP_PKEY   *key;			/* NULL: the entry is free */
+	uint8_t id[SIGNING_ID_BYTES];
+	EVP_PKEY *key; /* NULL: the entry is free */
 } SignerKey;
 
 /* a request, copied out of the mailbox */
 typedef struct Task
 {
-	int			slot;
-	uint64_t	id;
-	size_t		text_bytes;
-	uint8_t		text[SIGNING_MAX_REQUEST_BYTES];
+	int slot;
+	uint64_t id;
+	size_t text_bytes;
+	uint8_t text[SIGNING_MAX_REQUEST_BYTES];
 } Task;
 
-static int	keystore_fd;
+static int keystore_fd;
 
 /* protects the service side of the mailboxes, and keys */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -135,9 +135,9 @@ help(void *unused)
 static bool
 serve_next(void)
 {
-	Task		task;
-	uint8_t		signature[SIGNING_MAX_BYTES];
-	size_t		len;
+	Task task;
+	uint8_t signature[SIGNING_MAX_BYTES];
+	size_t len;
 
 	if (!take(&task))
 		return false;
@@ -147,7 +147,7 @@ serve_next(void)
 	len = sign_task(&task, signature, sizeof(signature));
 	pthread_mutex_lock(&lock);
 	mailbox_reply(MAILBOX_SIGNATURES, task.slot, task.id,
-				   bytes_make(signature, len));
+				  bytes_make(signature, len));
 	pthread_mutex_unlock(&lock);
 	return true;
 }
@@ -157,13 +157,13 @@ static bool
 take(Task *task)
 {
 	MailboxRequest request;
-	bool		is_there;
+	bool is_there;
 
 	pthread_mutex_lock(&lock);
 	is_there = mailbox_next(MAILBOX_SIGNATURES, &request);
 	if (is_there)
 	{
-		*task = (Task) {.slot = request.slot,.id = request.id};
+		*task = (Task) {.slot = request.slot, .id = request.id};
 		if (request.text.len <= sizeof(task->text))
 		{
 			memcpy(task->text, request.text.data, request.text.len);
@@ -181,8 +181,8 @@ static size_t
 sign_task(const Task *task, uint8_t *signature, size_t size)
 {
 	SigningRequest request;
-	EVP_PKEY   *key;
-	size_t		len;
+	EVP_PKEY *key;
+	size_t len;
 
 	if (!signing_decode(bytes_make(task->text, task->text_bytes), &request))
 		return refuse_signature(task->slot, "it is not for a TLS handshake");
@@ -205,7 +205,7 @@ sign_task(const Task *task, uint8_t *signature, size_t size)
 static size_t
 refuse_signature(int slot, const char *reason)
 {
-	uint64_t	generation = control_generation(slot);
+	uint64_t generation = control_generation(slot);
 
 	Assert(slot >= 0 && (uint32_t) slot < control_sizes()->nslots);
 	if (refused[slot] != generation)
@@ -219,7 +219,7 @@ refuse_signature(int slot, const char *reason)
 static bool
 is_first(int slot)
 {
-	uint64_t	generation = control_generation(slot);
+	uint64_t generation = control_generation(slot);
 
 	Assert(slot >= 0 && (uint32_t) slot < control_sizes()->nslots);
 	if (served[slot] == generation)
@@ -237,7 +237,7 @@ static EVP_PKEY *
 find_key(const uint8_t id[SIGNING_ID_BYTES])
 {
 	static uint32_t next;
-	EVP_PKEY   *key;
+	EVP_PKEY *key;
 
 	for (size_t i = 0; i < lengthof(keys); i++)
 	{

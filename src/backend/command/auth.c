@@ -1,6 +1,6 @@
 /*
  * auth.c
- *	  The RPCs for users, roles and permissions, and AuthEnable and AuthDisable.
+ *    The RPCs for users, roles and permissions, and AuthEnable and AuthDisable.
  *
  * authenticate.c has Authenticate.  A change becomes a log operation.  Apply
  * checks the rules that depend on existing users and roles
@@ -49,7 +49,8 @@ static ErrCode check_new_phc(Bytes password, Bytes phc);
 static ReqResult propose_hashed(Request *req, const LogOp *op, Bytes password);
 static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
-static ErrCode check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m);
+static ErrCode check_permission(
+	const Etcdserverpb__AuthRoleGrantPermissionRequest *m);
 
 static ReqResult serve_auth_status(Request *req);
 static ErrCode auth_status_response(Request *req, const StoreVersion *v);
@@ -96,18 +97,19 @@ ReqResult
 command_user_add(Request *req)
 {
 	Etcdserverpb__AuthUserAddRequest *message = req->message;
-	Bytes		password = secret_take(req, message->password);
-	Bytes		phc = secret_take(req, message->hashedpassword);
-	LogOp		op = {
+	Bytes password = secret_take(req, message->password);
+	Bytes phc = secret_take(req, message->hashedpassword);
+	LogOp op = {
 		.kind = LOGOP_USER_ADD,
 		.user.name = bytes_from_cstr(message->name),
-		.user.no_password = message->options != NULL &&
-		message->options->no_password,
+		.user.no_password =
+			message->options != NULL && message->options->no_password,
 	};
-	ErrCode		error;
+	ErrCode error;
 
 	error = request_permit(req, &op);
-	if (error == ERR_NONE && phc.len > 0 && password.len == 0 && !op.user.no_password)
+	if (error == ERR_NONE && phc.len > 0 && password.len == 0 &&
+		!op.user.no_password)
 		error = ERR_ONLY_HASHED_PASSWORD;
 	if (error == ERR_NONE)
 		error = check_new_user(&op, password);
@@ -123,7 +125,7 @@ ReqResult
 command_user_delete(Request *req)
 {
 	const Etcdserverpb__AuthUserDeleteRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_DELETE,
 		.user.name = bytes_from_cstr(message->name),
 	};
@@ -139,13 +141,13 @@ ReqResult
 command_user_change_password(Request *req)
 {
 	Etcdserverpb__AuthUserChangePasswordRequest *message = req->message;
-	Bytes		password = secret_take(req, message->password);
-	Bytes		phc = secret_take(req, message->hashedpassword);
-	LogOp		op = {
+	Bytes password = secret_take(req, message->password);
+	Bytes phc = secret_take(req, message->hashedpassword);
+	LogOp op = {
 		.kind = LOGOP_USER_CHANGE_PASSWORD,
 		.user.name = bytes_from_cstr(message->name),
 	};
-	ErrCode		error = request_permit(req, &op);
+	ErrCode error = request_permit(req, &op);
 
 	if (error == ERR_NONE)
 		error = check_new_phc(password, phc);
@@ -161,7 +163,7 @@ ReqResult
 command_user_grant_role(Request *req)
 {
 	const Etcdserverpb__AuthUserGrantRoleRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_GRANT_ROLE,
 		.grant.user = bytes_from_cstr(message->user),
 		.grant.role = bytes_from_cstr(message->role),
@@ -174,7 +176,7 @@ ReqResult
 command_user_revoke_role(Request *req)
 {
 	const Etcdserverpb__AuthUserRevokeRoleRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_REVOKE_ROLE,
 		.grant.user = bytes_from_cstr(message->name),
 		.grant.role = bytes_from_cstr(message->role),
@@ -202,11 +204,11 @@ ReqResult
 command_role_add(Request *req)
 {
 	const Etcdserverpb__AuthRoleAddRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ROLE_ADD,
 		.role.name = bytes_from_cstr(message->name),
 	};
-	ErrCode		error = request_permit(req, &op);
+	ErrCode error = request_permit(req, &op);
 
 	if (error == ERR_NONE && op.role.name.len == 0)
 		error = ERR_ROLE_EMPTY;
@@ -221,7 +223,7 @@ ReqResult
 command_role_delete(Request *req)
 {
 	const Etcdserverpb__AuthRoleDeleteRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ROLE_DELETE,
 		.role.name = bytes_from_cstr(message->role),
 	};
@@ -237,11 +239,11 @@ ReqResult
 command_role_grant_permission(Request *req)
 {
 	const Etcdserverpb__AuthRoleGrantPermissionRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ROLE_GRANT_PERMISSION,
 		.role.name = bytes_from_cstr(message->name),
 	};
-	ErrCode		error;
+	ErrCode error;
 
 	if (message->perm != NULL)
 	{
@@ -260,13 +262,12 @@ command_role_grant_permission(Request *req)
 ReqResult
 command_role_revoke_permission(Request *req)
 {
-	const Etcdserverpb__AuthRoleRevokePermissionRequest *message =
-		req->message;
-	LogOp		op = {
+	const Etcdserverpb__AuthRoleRevokePermissionRequest *message = req->message;
+	LogOp op = {
 		.kind = LOGOP_ROLE_REVOKE_PERMISSION,
 		.role.name = bytes_from_cstr(message->role),
-		.role.range = keyrange_make(pb_bytes(message->key),
-									pb_bytes(message->range_end)),
+		.role.range =
+			keyrange_make(pb_bytes(message->key), pb_bytes(message->range_end)),
 	};
 
 	return request_propose(req, &op, NULL);
@@ -290,7 +291,7 @@ command_role_list(Request *req)
 static ReqResult
 propose_kind(Request *req, LogOpKind kind)
 {
-	LogOp		op = {.kind = kind};
+	LogOp op = {.kind = kind};
 
 	return request_propose(req, &op, NULL);
 }
@@ -326,10 +327,9 @@ check_new_phc(Bytes password, Bytes phc)
 static ReqResult
 propose_hashed(Request *req, const LogOp *op, Bytes password)
 {
-	AuthRequest		authreq = {
-		.kind = AUTHREQ_HASH,.user = op->user.name,.secret = password
-	};
-	ReqResult	result;
+	AuthRequest authreq = {
+		.kind = AUTHREQ_HASH, .user = op->user.name, .secret = password};
+	ReqResult result;
 
 	Assert(req->auth.was_permitted);
 	req->handler.state = mcx_memdup(req->mcx, op, sizeof(*op));
@@ -345,18 +345,20 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
 static ReqResult
 on_hashed(Request *req, const AuthReply *reply)
 {
-	LogOp	   *op = req->handler.state;
+	LogOp *op = req->handler.state;
 
 	Assert(op->kind == LOGOP_USER_ADD ||
 		   op->kind == LOGOP_USER_CHANGE_PASSWORD);
 	if (reply->error == ERR_PASSWORD_REFUSED && reply->text.len > 0)
-		return request_fail_text(req, reply->error, GRPC_INVALID_ARGUMENT, "claviger: %.*s",
-								 (int) reply->text.len, reply->text.data);
+		return request_fail_text(req, reply->error, GRPC_INVALID_ARGUMENT,
+								 "claviger: %.*s", (int) reply->text.len,
+								 reply->text.data);
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
 	/* the reply is valid only during this call, which encodes the entry */
 	op->user.phc = op->kind == LOGOP_USER_CHANGE_PASSWORD ?
-		with_grace(req, reply->text) : reply->text;
+					   with_grace(req, reply->text) :
+					   reply->text;
 	return request_propose(req, op, NULL);
 }
 
@@ -369,14 +371,15 @@ with_grace(Request *req, Bytes phc)
 {
 	if (guc_password_grace == 0 || phc.len == 0)
 		return phc;
-	return bytes_from_cstr(mcx_printf(req->mcx, "%.*s\n%" PRId64, (int) phc.len, phc.data,
-									  clock_realtime_ms() / 1000 + guc_password_grace));
+	return bytes_from_cstr(
+		mcx_printf(req->mcx, "%.*s\n%" PRId64, (int) phc.len, phc.data,
+				   clock_realtime_ms() / 1000 + guc_password_grace));
 }
 
 static ErrCode
 check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m)
 {
-	KeyRange	range;
+	KeyRange range;
 
 	if (m->perm == NULL)
 		return ERR_PERMISSION_NOT_GIVEN;
@@ -392,14 +395,15 @@ static ReqResult
 serve_auth_status(Request *req)
 {
 	return readpinned_run_need(req, NEED_NOBODY, BYTES_EMPTY,
-							  auth_status_response);
+							   auth_status_response);
 }
 
 static ErrCode
 auth_status_response(Request *req, const StoreVersion *v)
 {
 	pbwire_put_uint(&req->response.body, AUTH_STATUS_ENABLED, v->auth_enabled);
-	pbwire_put_uint(&req->response.body, AUTH_STATUS_REVISION, v->auth_revision);
+	pbwire_put_uint(&req->response.body, AUTH_STATUS_REVISION,
+					v->auth_revision);
 	return ERR_NONE;
 }
 
@@ -409,7 +413,8 @@ serve_user_get(Request *req)
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 
 	return readpinned_run_need(req, NEED_SELF_OR_ADMIN,
-							  bytes_from_cstr(message->name), user_get_response);
+							   bytes_from_cstr(message->name),
+							   user_get_response);
 }
 
 static ErrCode
@@ -418,7 +423,7 @@ user_get_response(Request *req, const StoreVersion *v)
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 	const UserEntry *user = auth_user(v, bytes_from_cstr(message->name));
 	RoleNameCursor cursor;
-	Bytes		role;
+	Bytes role;
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
@@ -431,7 +436,8 @@ user_get_response(Request *req, const StoreVersion *v)
 static ReqResult
 serve_user_list(Request *req)
 {
-	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, user_list_response);
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY,
+							   user_list_response);
 }
 
 static ErrCode
@@ -447,7 +453,8 @@ serve_role_get(Request *req)
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
 
 	return readpinned_run_need(req, NEED_ROLE_OR_ADMIN,
-							  bytes_from_cstr(message->role), role_get_response);
+							   bytes_from_cstr(message->role),
+							   role_get_response);
 }
 
 /* Write the permissions of the role to the response of RoleGet. */
@@ -455,18 +462,18 @@ static ErrCode
 role_get_response(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
-	Bytes		name = bytes_from_cstr(message->role);
+	Bytes name = bytes_from_cstr(message->role);
 	const RoleEntry *role = auth_role(v, name);
 	RolePermCursor cursor;
-	uint32_t	perm_type;
-	KeyRange	range;
+	uint32_t perm_type;
+	KeyRange range;
 
 	if (role == NULL)
 		return ERR_ROLE_NOT_FOUND;
 	if (bytes_equal_cstr(name, AUTH_ROOT_ROLE))
 	{
 		/* root has all permissions, whatever was granted to the role */
-		range = (KeyRange) {.kind = KEYRANGE_FROM,.begin = BYTES_EMPTY};
+		range = (KeyRange) {.kind = KEYRANGE_FROM, .begin = BYTES_EMPTY};
 		put_permission(&req->response.body, req->mcx, PERM_READWRITE, &range);
 		return ERR_NONE;
 	}
@@ -479,7 +486,8 @@ role_get_response(Request *req, const StoreVersion *v)
 static ReqResult
 serve_role_list(Request *req)
 {
-	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, role_list_response);
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY,
+							   role_list_response);
 }
 
 static ErrCode
@@ -493,7 +501,7 @@ role_list_response(Request *req, const StoreVersion *v)
 static void
 put_names(Buf *out, unsigned field, const CowTree *tree)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(tree, &cursor, BYTES_EMPTY); item != NULL;
@@ -505,7 +513,7 @@ static void
 put_permission(Buf *out, MemContext *mcx, uint32_t perm_type,
 			   const KeyRange *range)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, mcx);
 	pbwire_put_int(&message, PERM_TYPE, (int32_t) perm_type);

@@ -1,15 +1,15 @@
 /*
  * authenticate.c
- *	  Authenticate: checks a name and a password, and returns a token.
+ *    Authenticate: checks a name and a password, and returns a token.
  *
- *	command_authenticate  ignores the client's token and certificate
- *	  |  read barrier: another member may have changed the password
- *	send_login            checks that authentication is on
- *	  |  the authenticator hashes the password, and makes the token known to all
- *	  |  members (authn/authenticator/authenticator.c)
- *	on_reply              responds with the token, or with one error for an
- *	                      unknown user, a user without a password and a wrong
- *	                      password
+ *  command_authenticate  ignores the client's token and certificate
+ *    |  read barrier: another member may have changed the password
+ *  send_login            checks that authentication is on
+ *    |  the authenticator hashes the password, and makes the token known to all
+ *    |  members (authn/authenticator/authenticator.c)
+ *  on_reply              responds with the token, or with one error for an
+ *                        unknown user, a user without a password and a wrong
+ *                        password
  */
 #include "server.h"
 
@@ -32,9 +32,9 @@
 
 typedef struct Login
 {
-	Bytes		name;
-	Bytes		password;
-	Bytes		loggable_name;
+	Bytes name;
+	Bytes password;
+	Bytes loggable_name;
 } Login;
 
 static ReqResult send_login(Request *req);
@@ -46,14 +46,15 @@ ReqResult
 command_authenticate(Request *req)
 {
 	Etcdserverpb__AuthenticateRequest *message = req->message;
-	Login	   *login = mcx_alloc0(req->mcx, sizeof(*login));
+	Login *login = mcx_alloc0(req->mcx, sizeof(*login));
 
 	login->name = bytes_from_cstr(message->name);
 	login->password = secret_take(req, message->password);
-	login->loggable_name = authmsg_loggable_name(req->mcx, login->name,
-												 auth_user(store_pin(), login->name) != NULL);
+	login->loggable_name = authmsg_loggable_name(
+		req->mcx, login->name, auth_user(store_pin(), login->name) != NULL);
 	store_unpin();
-	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data, login->loggable_name.len);
+	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data,
+										login->loggable_name.len);
 	req->handler.state = login;
 	return request_read_barrier(req, send_login);
 }
@@ -62,16 +63,16 @@ command_authenticate(Request *req)
 static ReqResult
 send_login(Request *req)
 {
-	Login	   *login = req->handler.state;
-	ErrCode		error = check_login(req, store_pin());
-	AuthRequest		authreq = {.kind = AUTHREQ_LOGIN,.secret = login->password};
-	ReqResult	result;
+	Login *login = req->handler.state;
+	ErrCode error = check_login(req, store_pin());
+	AuthRequest authreq = {.kind = AUTHREQ_LOGIN, .secret = login->password};
+	ReqResult result;
 
 	store_unpin();
 	/* only now, because check_login() may have dropped the name */
 	authreq.user = login->name;
 	result = error == ERR_NONE ? request_call_service(req, &authreq, on_reply) :
-		request_fail(req, error);
+								 request_fail(req, error);
 	secret_forget(login->password);
 	return result;
 }
@@ -84,9 +85,9 @@ send_login(Request *req)
 static ErrCode
 check_login(Request *req, const StoreVersion *v)
 {
-	Login	   *login = req->handler.state;
-	AccessList	access;
-	ErrCode		error;
+	Login *login = req->handler.state;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	required_add(&access, NEED_NOBODY);
@@ -97,8 +98,9 @@ check_login(Request *req, const StoreVersion *v)
 		return ERR_AUTH_NOT_ENABLED;
 	/* a module may accept a token as password or as user name */
 	if (hba_uses_method(HBA_MODULE))
-		return login->name.len + login->password.len <= AUTHREQ_MAX_BYTES ? ERR_NONE :
-			ERR_PASSWORD_TOO_LONG;
+		return login->name.len + login->password.len <= AUTHREQ_MAX_BYTES ?
+				   ERR_NONE :
+				   ERR_PASSWORD_TOO_LONG;
 	if (login->password.len > AUTH_MAX_PASSWORD_BYTES)
 		return ERR_PASSWORD_TOO_LONG;
 	if (login->name.len > AUTH_MAX_NAME_BYTES)
@@ -117,7 +119,8 @@ on_reply(Request *req, const AuthReply *reply)
 
 	if (reply->error != ERR_NONE)
 	{
-		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, reply->error);
+		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL,
+					 reply->error);
 		return request_fail(req, reply->error);
 	}
 	counter_add(COUNTER_LOGINS, 1);

@@ -1,15 +1,15 @@
 /*
  * cluster.c
- *	  MemberAdd, MemberRemove, MemberUpdate and MemberPromote.
+ *    MemberAdd, MemberRemove, MemberUpdate and MemberPromote.
  *
  * Each is a log operation on the member table, and apply makes the final
  * decision (state/membership/change.c).  This file adds what only a running
  * member knows: which of the others are live, and how far they have replicated
  * the log.
  *
- *	barrier -> permit -> check -> propose -> wait for raft -> respond
- *	                       ^         |
- *	                       '---------'  once, if apply needs the active voters
+ *  barrier -> permit -> check -> propose -> wait for raft -> respond
+ *                         ^         |
+ *                         '---------'  once, if apply needs the active voters
  *
  * Active voters.  The connection to a machine that has just lost its power
  * looks healthy for seconds, so it does not prove that a voter can be spared.
@@ -40,11 +40,11 @@
 
 typedef struct Change
 {
-	LogOp		op;
-	int64_t		until_ms;		/* when the current wait ends */
+	LogOp op;
+	int64_t until_ms; /* when the current wait ends */
 	/* an active voter has stored this index; 0: none needed yet */
-	uint64_t	probe_index;
-	Buf			active_voters;
+	uint64_t probe_index;
+	Buf active_voters;
 } Change;
 
 enum
@@ -52,7 +52,7 @@ enum
 	ADD_MEMBER = 2,
 	ADD_MEMBERS = 3,
 
-	CHANGE_MEMBERS = 2			/* of the other three responses */
+	CHANGE_MEMBERS = 2 /* of the other three responses */
 };
 
 /* interval for polling RaftStatus, whose changes nothing reports */
@@ -82,8 +82,8 @@ command_member_add(Request *req)
 
 	add->is_learner = message->islearner;
 	add->max_learners = (uint32_t) guc_max_learners;
-	add->peer_urls = normal_urls(req->mcx, message->peerurls,
-								 message->n_peerurls);
+	add->peer_urls =
+		normal_urls(req->mcx, message->peerurls, message->n_peerurls);
 	if (add->peer_urls.len == 0)
 		return request_fail(req, ERR_MEMBER_BAD_URLS);
 	/* Then the error is "unhealthy cluster", not a barrier timeout. */
@@ -127,7 +127,7 @@ command_member_promote(Request *req)
 static MemberChangeOp *
 change_create(Request *req, LogOpKind kind, uint64_t id)
 {
-	Change	   *change = mcx_alloc0(req->mcx, sizeof(*change));
+	Change *change = mcx_alloc0(req->mcx, sizeof(*change));
 
 	change->op.kind = kind;
 	change->op.change.id = id;
@@ -140,8 +140,8 @@ change_create(Request *req, LogOpKind kind, uint64_t id)
 static ReqResult
 change_begin(Request *req)
 {
-	Change	   *change = req->handler.state;
-	ErrCode		error = request_permit(req, &change->op);
+	Change *change = req->handler.state;
+	ErrCode error = request_permit(req, &change->op);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -152,9 +152,9 @@ change_begin(Request *req)
 static ReqResult
 propose_when_fit(Request *req)
 {
-	Change	   *change = req->handler.state;
-	int64_t		now_ms = clock_monotonic_ms();
-	ErrCode		error = check_change(change, store_pin());
+	Change *change = req->handler.state;
+	int64_t now_ms = clock_monotonic_ms();
+	ErrCode error = check_change(change, store_pin());
 
 	store_unpin();
 	if (error == ERR_NONE)
@@ -167,7 +167,7 @@ propose_when_fit(Request *req)
 static ReqResult
 on_applied(Request *req, const Completion *done)
 {
-	Change	   *change = req->handler.state;
+	Change *change = req->handler.state;
 
 	begin_wait(change);
 	if (done->error == ERR_UNHEALTHY && change->probe_index == 0)
@@ -192,7 +192,7 @@ static ReqResult
 respond_when_followed(Request *req)
 {
 	const Change *change = req->handler.state;
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (raft_has_followed(&change->op))
 		return REQ_DONE;
@@ -208,7 +208,7 @@ static ErrCode
 check_change(Change *change, const StoreVersion *v)
 {
 	const LogOp *op = &change->op;
-	ErrCode		error;
+	ErrCode error;
 
 	if (change->probe_index != 0)
 		collect_active_voters(change);
@@ -229,8 +229,8 @@ static bool
 may_pass_soon(const LogOp *op, ErrCode error)
 {
 	return error == ERR_UNHEALTHY || error == ERR_LEARNER_NOT_READY ||
-		(error == ERR_MEMBER_NOT_ENOUGH_STARTED &&
-		 op->kind == LOGOP_MEMBER_ADD);
+		   (error == ERR_MEMBER_NOT_ENOUGH_STARTED &&
+			op->kind == LOGOP_MEMBER_ADD);
 }
 
 /* Sort the voters of the raft configuration into active and silent ones. */
@@ -246,7 +246,7 @@ collect_active_voters(Change *change)
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
 		const MemberStatus *member = &status->members[i];
-		uint64_t	id = atomic_load(&member->id);
+		uint64_t id = atomic_load(&member->id);
 
 		if (id == 0 || !atomic_load(&member->is_voter))
 			continue;
@@ -271,8 +271,8 @@ static bool
 is_fit_to_grow(const StoreVersion *v)
 {
 	const RaftStatus *status = raftstatus_get();
-	uint32_t	nvoters = member_count(v, 0).voters;
-	uint32_t	nconnected = 0;
+	uint32_t nvoters = member_count(v, 0).voters;
+	uint32_t nconnected = 0;
 
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
@@ -283,7 +283,7 @@ is_fit_to_grow(const StoreVersion *v)
 			nconnected++;
 	}
 	return atomic_load(&status->leader_id) != 0 &&
-		(nvoters == 1 || nconnected > (nvoters + 1) / 2);
+		   (nvoters == 1 || nconnected > (nvoters + 1) / 2);
 }
 
 static bool
@@ -308,8 +308,8 @@ raft_has_followed(const LogOp *op)
 			return member != NULL && atomic_load(&member->is_voter);
 		case LOGOP_MEMBER_REMOVE:
 			return member == NULL ||
-				(op->change.id == atomic_load(&status->member_id) &&
-				 atomic_load(&status->is_removed));
+				   (op->change.id == atomic_load(&status->member_id) &&
+					atomic_load(&status->is_removed));
 		default:
 			return true;
 	}
@@ -320,8 +320,8 @@ raft_has_followed(const LogOp *op)
 static void
 put_response(Buf *out, const LogOp *op)
 {
-	bool		is_add = op->kind == LOGOP_MEMBER_ADD;
-	MemberInfo	added = {
+	bool is_add = op->kind == LOGOP_MEMBER_ADD;
+	MemberInfo added = {
 		.id = op->change.id,
 		.is_learner = op->change.is_learner,
 		.peer_urls = op->change.peer_urls,
@@ -344,9 +344,9 @@ begin_wait(Change *change)
 static Bytes
 normal_urls(MemContext *mcx, char *const *urls, size_t n)
 {
-	Buf			list;
-	Buf			normal;
-	PeerUrl		url;
+	Buf list;
+	Buf normal;
+	PeerUrl url;
 
 	buf_init(&list, mcx);
 	buf_init(&normal, mcx);
@@ -358,14 +358,14 @@ normal_urls(MemContext *mcx, char *const *urls, size_t n)
 		buf_printf(&list, "%s,", urls[i]);
 	}
 	return urls_normalize(buf_bytes(&list), &normal) ? buf_bytes(&normal) :
-		BYTES_EMPTY;
+													   BYTES_EMPTY;
 }
 
 /* The top bit is set, because etcdctl pads shorter ids with blanks. */
 static uint64_t
 choose_id(void)
 {
-	uint64_t	id;
+	uint64_t id;
 
 	if (getrandom(&id, sizeof(id), 0) != (ssize_t) sizeof(id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));

@@ -1,6 +1,6 @@
 /*
  * election.c
- *	  v3electionpb: Campaign, Proclaim, Resign, Leader, Observe.
+ *    v3electionpb: Campaign, Proclaim, Resign, Leader, Observe.
  *
  * The leader is the client that has created the first of the keys below the
  * name.  The value of this key is what the leader proclaims.  Proclaim and
@@ -37,11 +37,11 @@ enum
 
 typedef struct Observer
 {
-	Request    *req;
-	KeyRange	range;
-	Watch		watch;
-	Buf			leader;			/* the leader's key; valid while created > 0 */
-	int64_t		created;		/* its create revision; 0: there is no leader */
+	Request *req;
+	KeyRange range;
+	Watch watch;
+	Buf leader;		 /* the leader's key; valid while created > 0 */
+	int64_t created; /* its create revision; 0: there is no leader */
 } Observer;
 
 static void elected(Request *req, const StoreVersion *v, const KvVersion *own);
@@ -78,7 +78,7 @@ ReqResult
 command_campaign(Request *req)
 {
 	const V3electionpb__CampaignRequest *message = req->message;
-	MutexRequest	params = {
+	MutexRequest params = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.value = pb_bytes(message->value),
@@ -94,14 +94,15 @@ static void
 elected(Request *req, const StoreVersion *v, const KvVersion *own)
 {
 	const V3electionpb__CampaignRequest *message = req->message;
-	Buf			leader;
+	Buf leader;
 
 	buf_init(&leader, req->mcx);
 	pbwire_put_bytes(&leader, KEY_NAME, pb_bytes(message->name));
 	pbwire_put_bytes(&leader, KEY_KEY, kvversion_key(own));
 	pbwire_put_int(&leader, KEY_REV, own->create_revision);
 	pbwire_put_int(&leader, KEY_LEASE, own->lease);
-	pbwire_put_bytes_always(&req->response.body, CAMPAIGN_LEADER, buf_bytes(&leader));
+	pbwire_put_bytes_always(&req->response.body, CAMPAIGN_LEADER,
+							buf_bytes(&leader));
 }
 
 /* Proclaim: change the leader's value without a new election. */
@@ -110,7 +111,7 @@ command_proclaim(Request *req)
 {
 	const V3electionpb__ProclaimRequest *message = req->message;
 	const V3electionpb__LeaderKey *leader = message->leader;
-	KvOp		op = {.kind = KVOP_PUT};
+	KvOp op = {.kind = KVOP_PUT};
 
 	if (leader != NULL)
 		op.put = (PutOp) {
@@ -127,7 +128,7 @@ command_resign(Request *req)
 {
 	const V3electionpb__ResignRequest *message = req->message;
 	const V3electionpb__LeaderKey *leader = message->leader;
-	KvOp		op = {.kind = KVOP_DELETE};
+	KvOp op = {.kind = KVOP_DELETE};
 
 	if (leader != NULL)
 		op.delete.range = keyrange_make(pb_bytes(leader->key), BYTES_EMPTY);
@@ -139,18 +140,19 @@ static ReqResult
 change_own(Request *req, const V3electionpb__LeaderKey *leader, const KvOp *op,
 		   ReqCompletionFn on_completion)
 {
-	CompareOp	compare = {
+	CompareOp compare = {
 		.result = COMPARE_EQUAL,
 		.target = COMPARE_CREATE,
 	};
-	LogOp		logop = {
+	LogOp logop = {
 		.kind = LOGOP_TXN,
-		.txn = {
-			.ncompares = 1,
-			.nsuccess = 1,
-			.compares = &compare,
-			.success = (KvOp *) op,
-		},
+		.txn =
+			{
+				.ncompares = 1,
+				.nsuccess = 1,
+				.compares = &compare,
+				.success = (KvOp *) op,
+			},
 	};
 
 	if (leader == NULL)
@@ -196,8 +198,8 @@ static ReqResult
 serve_leader(Request *req)
 {
 	const V3electionpb__LeaderRequest *message = req->message;
-	KeyRange   *range = mcx_alloc(req->mcx, sizeof(*range));
-	AccessList	access;
+	KeyRange *range = mcx_alloc(req->mcx, sizeof(*range));
+	AccessList access;
 
 	*range = mutex_range(req->mcx, pb_bytes(message->name));
 	req->handler.state = range;
@@ -234,10 +236,10 @@ static ReqResult
 serve_observe(Request *req)
 {
 	const V3electionpb__LeaderRequest *message = req->message;
-	Observer   *o = mcx_alloc0(req->mcx, sizeof(*o));
+	Observer *o = mcx_alloc0(req->mcx, sizeof(*o));
 	const StoreVersion *v = store_pin();
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	o->req = req;
 	buf_init(&o->leader, req->mcx);
@@ -278,8 +280,8 @@ observe_on_writable(Request *req)
 static void
 observe_event(Observer *o, const StoreVersion *v, const KvVersion *kv)
 {
-	bool		is_leader = o->created != 0 &&
-		bytes_equal(kvversion_key(kv), buf_bytes(&o->leader));
+	bool is_leader = o->created != 0 &&
+					 bytes_equal(kvversion_key(kv), buf_bytes(&o->leader));
 
 	if (!kvversion_is_tombstone(kv))
 	{
@@ -289,8 +291,8 @@ observe_event(Observer *o, const StoreVersion *v, const KvVersion *kv)
 	else if (is_leader)
 	{
 		/* use the newest revision if that of the deletion is compacted */
-		int64_t		revision = kv->mod_revision < v->compacted_revision ? 0 :
-			kv->mod_revision;
+		int64_t revision =
+			kv->mod_revision < v->compacted_revision ? 0 : kv->mod_revision;
 
 		o->created = 0;
 		observe_leader(o, v, mutex_first_waiter(v, &o->range, revision));
@@ -304,7 +306,7 @@ observe_event(Observer *o, const StoreVersion *v, const KvVersion *kv)
 static void
 observe_leader(Observer *o, const StoreVersion *v, const KvVersion *kv)
 {
-	Bytes		key;
+	Bytes key;
 
 	if (kv == NULL)
 		return;
@@ -321,7 +323,7 @@ observe_leader(Observer *o, const StoreVersion *v, const KvVersion *kv)
 static void
 on_observer_gone(void *arg)
 {
-	Observer   *o = arg;
+	Observer *o = arg;
 
 	watch_stop(&o->watch);
 }
@@ -337,16 +339,16 @@ observe_may_take(Watch *watch)
 static ErrCode
 observe_authorize(Watch *watch, const StoreVersion *v)
 {
-	Observer   *o = watch->owner;
+	Observer *o = watch->owner;
 
 	return request_recheck(o->req, v, &o->range, watch->checked_changes);
 }
 
 static void
-observe_events(Watch *watch, const StoreVersion *v,
-			   const KvVersion *const *kvs, size_t n)
+observe_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
+			   size_t n)
 {
-	Observer   *o = watch->owner;
+	Observer *o = watch->owner;
 
 	Assert(watch == &o->watch && n > 0);
 	for (size_t i = 0; i < n; i++)
@@ -356,7 +358,7 @@ observe_events(Watch *watch, const StoreVersion *v,
 static void
 observe_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
-	Observer   *o = watch->owner;
+	Observer *o = watch->owner;
 
 	request_resume(o->req, request_fail(o->req, error));
 }

@@ -1,6 +1,6 @@
 /*
  * hash.c
- *	  Hash and HashKV: a hash over the state, to compare members.
+ *    Hash and HashKV: a hash over the state, to compare members.
  *
  * A hash covers all versions of all keys, which may take seconds.  So the
  * request holds one version of the store and hashes a slice of it in each
@@ -43,11 +43,11 @@ enum
 
 typedef struct HashState
 {
-	StoreHold	hold;
+	StoreHold hold;
 	SnapshotWalk walk;
-	uint32_t	hash;
-	bool		keys_only;
-	int64_t		compacted;		/* compacted revision in the response */
+	uint32_t hash;
+	bool keys_only;
+	int64_t compacted; /* compacted revision in the response */
 } HashState;
 
 static ReqResult hash_begin(Request *req, int64_t revision, bool keys_only);
@@ -77,19 +77,22 @@ command_hash_kv(Request *req)
 static ReqResult
 hash_begin(Request *req, int64_t revision, bool keys_only)
 {
-	HashState  *state = mcx_alloc0(req->mcx, sizeof(*state));
+	HashState *state = mcx_alloc0(req->mcx, sizeof(*state));
 	const StoreVersion *v = store_hold(&state->hold);
-	const KeyRange all_keys = {.kind = KEYRANGE_FROM,.begin = BYTES_LITERAL("\0")};
-	AccessList	access;
-	ErrCode		error;
+	const KeyRange all_keys = {.kind = KEYRANGE_FROM,
+							   .begin = BYTES_LITERAL("\0")};
+	AccessList access;
+	ErrCode error;
 
 	mcx_on_reset(req->mcx, hash_end, state);
 	required_init(&access, req->mcx);
-	required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_STATUS));
+	required_add_name(&access, NEED_ROLE_OR_ADMIN,
+					  BYTES_LITERAL(AUTH_ROLE_STATUS));
 	if (keys_only)
 		required_add_range(&access, NEED_READ, &all_keys);
 	else
-		required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
+		required_add_name(&access, NEED_ROLE_OR_ADMIN,
+						  BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error == ERR_NONE)
 		error = check_revision(v, revision);
@@ -106,9 +109,10 @@ hash_begin(Request *req, int64_t revision, bool keys_only)
 	 * from before the last compaction.
 	 */
 	state->compacted = revision > 0 && revision == v->compacted_revision ?
-		v->previous_compacted : v->compacted_revision;
-	snapshot_walk_begin(&state->walk, v, revision == 0 ? v->kv_revision :
-						revision, keys_only);
+						   v->previous_compacted :
+						   v->compacted_revision;
+	snapshot_walk_begin(&state->walk, v,
+						revision == 0 ? v->kv_revision : revision, keys_only);
 	req->handler.state = state;
 	req->response.header_revision = v->kv_revision;
 	return hash_slice(req);
@@ -131,9 +135,9 @@ check_revision(const StoreVersion *v, int64_t revision)
 static ReqResult
 hash_slice(Request *req)
 {
-	HashState  *state = req->handler.state;
-	SnapRecord	record;
-	size_t		bytes = 0;
+	HashState *state = req->handler.state;
+	SnapRecord record;
+	size_t bytes = 0;
 
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
@@ -151,7 +155,7 @@ static ReqResult
 hash_done(Request *req)
 {
 	const HashState *state = req->handler.state;
-	Buf		   *out = &req->response.body;
+	Buf *out = &req->response.body;
 
 	pbwire_put_uint(out, RESPONSE_HASH, state->hash);
 	if (state->keys_only)
@@ -168,7 +172,7 @@ hash_done(Request *req)
 static void
 hash_end(void *arg)
 {
-	HashState  *state = arg;
+	HashState *state = arg;
 
 	snapshot_walk_end(&state->walk);
 	store_release(&state->hold);

@@ -1,6 +1,6 @@
 /*
  * health.c
- *	  The standard gRPC health service: Check, Watch and List.
+ *    The standard gRPC health service: Check, Watch and List.
  *
  * Any client may call it, because a load balancer has no user.  Only one
  * service is registered: the whole server, whose name is the empty string.  The
@@ -67,9 +67,9 @@ ReqResult
 command_health_watch(Request *req)
 {
 	const Grpc__Health__V1__HealthCheckRequest *message = req->message;
-	AccessList	access;
-	ErrCode		error;
-	Buf			fields;
+	AccessList access;
+	ErrCode error;
+	Buf fields;
 
 	required_init(&access, req->mcx);
 	required_add(&access, NEED_NOBODY);
@@ -78,8 +78,8 @@ command_health_watch(Request *req)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	buf_init(&fields, req->mcx);
-	pbwire_put_uint(&fields, CHECK_STATUS, message->service[0] == '\0' ?
-					SERVING : SERVICE_UNKNOWN);
+	pbwire_put_uint(&fields, CHECK_STATUS,
+					message->service[0] == '\0' ? SERVING : SERVICE_UNKNOWN);
 	request_send(req, &fields);
 	return request_park(req);
 }
@@ -114,14 +114,15 @@ check_response(Request *req, const StoreVersion *v)
 static ErrCode
 list_response(Request *req, const StoreVersion *v)
 {
-	Buf			status;
-	Buf			entry;
+	Buf status;
+	Buf entry;
 
 	buf_init(&status, req->mcx);
 	buf_init(&entry, req->mcx);
 	pbwire_put_uint(&status, CHECK_STATUS, SERVING);
 	pbwire_put_bytes_always(&entry, MAP_KEY, BYTES_EMPTY);
 	pbwire_put_bytes_always(&entry, MAP_VALUE, buf_bytes(&status));
-	pbwire_put_bytes_always(&req->response.body, LIST_STATUSES, buf_bytes(&entry));
+	pbwire_put_bytes_always(&req->response.body, LIST_STATUSES,
+							buf_bytes(&entry));
 	return ERR_NONE;
 }

@@ -1,6 +1,6 @@
 /*
  * keepalive.c
- *	  LeaseKeepAlive: a stream on which each message renews a lease.
+ *    LeaseKeepAlive: a stream on which each message renews a lease.
  *
  * Messages are answered one after the other.  While one is in progress, flow
  * control keeps the next ones at the client, so that many keepalives take no
@@ -8,9 +8,9 @@
  * of 0 and the stream goes on.  Any other error ends the stream.
  *
  * In a cluster each keepalive is a log entry.  A single member makes none
- * (state/lease/renewal.h), with one exception: after a checkpoint has saved a shorter
- * remaining time, the renewal goes through the log once.  Otherwise a restart
- * would return to the shorter time.
+ * (state/lease/renewal.h), with one exception: after a checkpoint has saved a
+ * shorter remaining time, the renewal goes through the log once.  Otherwise a
+ * restart would return to the shorter time.
  *
  * Each message needs a valid token and the permissions for its lease.
  */
@@ -42,10 +42,10 @@ enum
 
 typedef struct KeepAlive
 {
-	int64_t		id;				/* lease of the current message */
-	uint32_t	tries;
-	bool		is_busy;
-	bool		is_half_closed;
+	int64_t id; /* lease of the current message */
+	uint32_t tries;
+	bool is_busy;
+	bool is_half_closed;
 } KeepAlive;
 
 static ReqResult on_message(Request *req, const void *message);
@@ -70,7 +70,7 @@ static ReqResult
 on_message(Request *req, const void *message)
 {
 	const Etcdserverpb__LeaseKeepAliveRequest *renewal = message;
-	KeepAlive  *state = req->handler.state;
+	KeepAlive *state = req->handler.state;
 
 	state->id = renewal->id;
 	state->tries = 0;
@@ -85,7 +85,7 @@ on_message(Request *req, const void *message)
 static ReqResult
 on_half_close(Request *req)
 {
-	KeepAlive  *state = req->handler.state;
+	KeepAlive *state = req->handler.state;
 
 	state->is_half_closed = true;
 	return state->is_busy ? REQ_PENDING : request_end(req);
@@ -94,8 +94,8 @@ on_half_close(Request *req)
 static ReqResult
 renew(Request *req)
 {
-	KeepAlive  *state = req->handler.state;
-	bool		needs_log = lease_clocks_are_many(store_pin());
+	KeepAlive *state = req->handler.state;
+	bool needs_log = lease_clocks_are_many(store_pin());
 
 	store_unpin();
 	Assert(state->is_busy);
@@ -108,7 +108,7 @@ static ReqResult
 renew_by_log(Request *req)
 {
 	const KeepAlive *state = req->handler.state;
-	LogOp		op = {.kind = LOGOP_LEASE_RENEW,.lease.id = state->id};
+	LogOp op = {.kind = LOGOP_LEASE_RENEW, .lease.id = state->id};
 
 	return request_propose(req, &op, on_logged);
 }
@@ -120,7 +120,7 @@ renew_by_log(Request *req)
 static ReqResult
 on_renewed(Request *req, const Completion *done)
 {
-	KeepAlive  *state = req->handler.state;
+	KeepAlive *state = req->handler.state;
 
 	Assert(state->is_busy);
 	(void) INJECTION_POINT("lease-renewed");
@@ -147,7 +147,7 @@ on_logged(Request *req, const Completion *done)
 static ReqResult
 respond(Request *req, int64_t revision, int64_t ttl_sec)
 {
-	KeepAlive  *state = req->handler.state;
+	KeepAlive *state = req->handler.state;
 
 	Assert(state->is_busy && ttl_sec >= 0);
 	req->response.header_revision = revision;

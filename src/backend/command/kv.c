@@ -1,6 +1,6 @@
 /*
  * kv.c
- *	  Range, Put, DeleteRange, Txn, Compact.
+ *    Range, Put, DeleteRange, Txn, Compact.
  *
  * Each handler checks the fields of the request first.  A read then waits for a
  * read barrier, unless the client has asked for a serializable read, and is
@@ -40,8 +40,8 @@ static ReqResult txn_propose(Request *req, const TxnOp *txn);
 ReqResult
 command_range(Request *req)
 {
-	KvOp	   *op = mcx_alloc0(req->mcx, sizeof(*op));
-	ErrCode		error = kvrequest_range(req->message, &op->range);
+	KvOp *op = mcx_alloc0(req->mcx, sizeof(*op));
+	ErrCode error = kvrequest_range(req->message, &op->range);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -55,8 +55,8 @@ command_range(Request *req)
 ReqResult
 command_put(Request *req)
 {
-	LogOp		op = {.kind = LOGOP_PUT};
-	ErrCode		error = kvrequest_put(req->message, &op.put);
+	LogOp op = {.kind = LOGOP_PUT};
+	ErrCode error = kvrequest_put(req->message, &op.put);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -66,8 +66,8 @@ command_put(Request *req)
 ReqResult
 command_delete_range(Request *req)
 {
-	LogOp		op = {.kind = LOGOP_DELETE};
-	ErrCode		error = kvrequest_delete(req->message, &op.delete);
+	LogOp op = {.kind = LOGOP_DELETE};
+	ErrCode error = kvrequest_delete(req->message, &op.delete);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -81,9 +81,9 @@ command_delete_range(Request *req)
 ReqResult
 command_txn(Request *req)
 {
-	KvOp	   *op = mcx_alloc0(req->mcx, sizeof(*op));
-	ErrCode		error = kvrequest_txn(req->message, (uint64_t) guc_max_txn_ops,
-									  req->mcx, &op->txn);
+	KvOp *op = mcx_alloc0(req->mcx, sizeof(*op));
+	ErrCode error = kvrequest_txn(req->message, (uint64_t) guc_max_txn_ops,
+								  req->mcx, &op->txn);
 
 	if (error == ERR_NONE)
 		error = txndup_check(&op->txn);
@@ -107,12 +107,13 @@ ReqResult
 command_compact(Request *req)
 {
 	const Etcdserverpb__CompactionRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_COMPACT,
 		.compact_revision = message->revision,
 	};
 
-	return request_propose(req, &op, message->physical ? compact_applied : NULL);
+	return request_propose(req, &op,
+						   message->physical ? compact_applied : NULL);
 }
 
 static ReqResult
@@ -132,7 +133,7 @@ static ReqResult
 compact_poll(Request *req)
 {
 	const Etcdserverpb__CompactionRequest *message = req->message;
-	int64_t		revision = message->revision > 0 ? message->revision : 1;
+	int64_t revision = message->revision > 0 ? message->revision : 1;
 
 	if (atomic_load(&raftstatus_get()->removed_revision) >= revision)
 		return REQ_DONE;
@@ -167,9 +168,9 @@ static ErrCode
 txn_response(Request *req, const StoreVersion *v)
 {
 	const KvOp *op = req->handler.state;
-	MvccCounts	counts = {0};
-	ErrCode		error = mvcc_txn_readonly(v, &op->txn, readpinned_deadline_ms(req),
-										  req->mcx, &req->response.body, &counts);
+	MvccCounts counts = {0};
+	ErrCode error = mvcc_txn_readonly(v, &op->txn, readpinned_deadline_ms(req),
+									  req->mcx, &req->response.body, &counts);
 
 	Assert(op->kind == KVOP_TXN);
 	counter_add(COUNTER_TXNS, 1);
@@ -184,7 +185,7 @@ txn_response(Request *req, const StoreVersion *v)
 static ReqResult
 read_kvop(Request *req, ReadPinnedFn respond)
 {
-	AccessList	access;
+	AccessList access;
 
 	Assert(req->handler.state != NULL);
 	required_init(&access, req->mcx);
@@ -195,7 +196,7 @@ read_kvop(Request *req, ReadPinnedFn respond)
 static ReqResult
 txn_propose(Request *req, const TxnOp *txn)
 {
-	LogOp		op = {.kind = LOGOP_TXN,.txn = *txn};
+	LogOp op = {.kind = LOGOP_TXN, .txn = *txn};
 
 	return request_propose(req, &op, NULL);
 }

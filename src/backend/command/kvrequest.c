@@ -1,6 +1,6 @@
 /*
  * kvrequest.c
- *	  Converts protobuf requests to key-value operations.
+ *    Converts protobuf requests to key-value operations.
  *
  * A (key, range_end) pair becomes a KeyRange here; the rest of the server sees
  * only the KeyRange.  The checks have etcd's order, so that a request with two
@@ -24,8 +24,8 @@ static void convert_compare(const Etcdserverpb__Compare *message,
 							CompareOp *op);
 static int64_t compare_number(const Etcdserverpb__Compare *message);
 static ErrCode convert_branch(Etcdserverpb__RequestOp **messages, size_t n,
-							  uint64_t max_ops, unsigned depth,
-							  MemContext *mcx, KvOp **ops, uint32_t *nops);
+							  uint64_t max_ops, unsigned depth, MemContext *mcx,
+							  KvOp **ops, uint32_t *nops);
 static ErrCode convert_op(const Etcdserverpb__RequestOp *message,
 						  uint64_t max_ops, unsigned depth, MemContext *mcx,
 						  KvOp *op);
@@ -41,8 +41,8 @@ kvrequest_range(const Etcdserverpb__RangeRequest *message, RangeOp *op)
 		(uint32_t) message->sort_target > SORT_BY_VALUE)
 		return ERR_INVALID_SORT_OPTION;
 	*op = (RangeOp) {
-		.range = keyrange_make(pb_bytes(message->key),
-							   pb_bytes(message->range_end)),
+		.range =
+			keyrange_make(pb_bytes(message->key), pb_bytes(message->range_end)),
 		.limit = message->limit,
 		.revision = message->revision,
 		.min_mod_revision = message->min_mod_revision,
@@ -85,8 +85,8 @@ kvrequest_delete(const Etcdserverpb__DeleteRangeRequest *message, DeleteOp *op)
 	if (message->key.len == 0)
 		return ERR_EMPTY_KEY;
 	*op = (DeleteOp) {
-		.range = keyrange_make(pb_bytes(message->key),
-							   pb_bytes(message->range_end)),
+		.range =
+			keyrange_make(pb_bytes(message->key), pb_bytes(message->range_end)),
 		.prev_kv = message->prev_kv,
 	};
 	return ERR_NONE;
@@ -104,10 +104,9 @@ static ErrCode
 convert_txn(const Etcdserverpb__TxnRequest *message, uint64_t max_ops,
 			unsigned depth, MemContext *mcx, TxnOp *op)
 {
-	uint64_t	here = size_max(message->n_compare,
-								size_max(message->n_success,
-										 message->n_failure));
-	ErrCode		error;
+	uint64_t here = size_max(message->n_compare,
+							 size_max(message->n_success, message->n_failure));
+	ErrCode error;
 
 	/* check the numbers before allocating memory for them */
 	if (here > max_ops || depth > KVREQUEST_MAX_TXN_DEPTH)
@@ -116,13 +115,13 @@ convert_txn(const Etcdserverpb__TxnRequest *message, uint64_t max_ops,
 	error = convert_compares(message, mcx, op);
 	/* nested transactions share the operations that this level leaves */
 	if (error == ERR_NONE)
-		error = convert_branch(message->success, message->n_success,
-							   max_ops - here, depth, mcx, &op->success,
-							   &op->nsuccess);
+		error =
+			convert_branch(message->success, message->n_success, max_ops - here,
+						   depth, mcx, &op->success, &op->nsuccess);
 	if (error == ERR_NONE)
-		error = convert_branch(message->failure, message->n_failure,
-							   max_ops - here, depth, mcx, &op->failure,
-							   &op->nfailure);
+		error =
+			convert_branch(message->failure, message->n_failure, max_ops - here,
+						   depth, mcx, &op->failure, &op->nfailure);
 	return error;
 }
 
@@ -145,8 +144,8 @@ static void
 convert_compare(const Etcdserverpb__Compare *message, CompareOp *op)
 {
 	*op = (CompareOp) {
-		.range = keyrange_make(pb_bytes(message->key),
-							   pb_bytes(message->range_end)),
+		.range =
+			keyrange_make(pb_bytes(message->key), pb_bytes(message->range_end)),
 		.result = (uint32_t) message->result,
 		.target = (uint32_t) message->target,
 		.number = compare_number(message),
@@ -169,7 +168,8 @@ compare_number(const Etcdserverpb__Compare *message)
 			return HAS_ARM(message, VERSION) ? message->version : 0;
 		case ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE:
 			return HAS_ARM(message, CREATE_REVISION) ?
-				message->create_revision : 0;
+					   message->create_revision :
+					   0;
 		case ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD:
 			return HAS_ARM(message, MOD_REVISION) ? message->mod_revision : 0;
 		case ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE:
@@ -187,8 +187,8 @@ convert_branch(Etcdserverpb__RequestOp **messages, size_t n, uint64_t max_ops,
 	*ops = mcx_alloc(mcx, n * sizeof(KvOp));
 	for (size_t i = 0; i < n; i++)
 	{
-		ErrCode		error = convert_op(messages[i], max_ops, depth, mcx,
-									   &(*ops)[i]);
+		ErrCode error =
+			convert_op(messages[i], max_ops, depth, mcx, &(*ops)[i]);
 
 		if (error != ERR_NONE)
 			return error;
@@ -212,8 +212,7 @@ convert_op(const Etcdserverpb__RequestOp *message, uint64_t max_ops,
 			return kvrequest_put(message->request_put, &op->put);
 		case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
 			op->kind = KVOP_DELETE;
-			return kvrequest_delete(message->request_delete_range,
-									&op->delete);
+			return kvrequest_delete(message->request_delete_range, &op->delete);
 		case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
 			op->kind = KVOP_TXN;
 			return convert_txn(message->request_txn, max_ops, depth + 1, mcx,

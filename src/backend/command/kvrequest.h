@@ -1,6 +1,6 @@
 /*
  * kvrequest.h
- *	  Converts protobuf requests to key-value operations.
+ *    Converts protobuf requests to key-value operations.
  *
  * Each function checks the fields of the request, in etcd's order, and returns
  * the first error.  The Bytes of the result borrow from the message.
@@ -38,4 +38,4 @@ extern ErrCode kvrequest_txn(const Etcdserverpb__TxnRequest *message,
  */
 extern ErrCode txndup_check(const TxnOp *txn);
 
-#endif							/* COMMAND_KVREQUEST_H */
+#endif /* COMMAND_KVREQUEST_H */

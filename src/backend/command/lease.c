@@ -1,6 +1,6 @@
 /*
  * lease.c
- *	  LeaseGrant, LeaseRevoke, LeaseTimeToLive, LeaseLeases.
+ *    LeaseGrant, LeaseRevoke, LeaseTimeToLive, LeaseLeases.
  *
  * The remaining time of a lease is read from this member's clock.  Behind the
  * read barrier that clock has all renewals that were answered.
@@ -44,15 +44,15 @@ enum
 
 typedef struct Grant
 {
-	int64_t		id;
-	int64_t		ttl_sec;
-	bool		is_ours;		/* the server has chosen the id */
+	int64_t id;
+	int64_t ttl_sec;
+	bool is_ours; /* the server has chosen the id */
 } Grant;
 
 typedef struct Listed
 {
-	int64_t		id;
-	int64_t		remaining_ms;
+	int64_t id;
+	int64_t remaining_ms;
 } Listed;
 
 static ReqResult grant_propose(Request *req);
@@ -60,15 +60,16 @@ static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult serve_time_to_live(Request *req);
 static ErrCode time_to_live_response(Request *req, const StoreVersion *v);
 static ReqResult serve_leases(Request *req);
-static bool is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease);
+static bool is_hidden(const StoreVersion *v, const Identity *identity,
+					  const LeaseEntry *lease);
 static ErrCode leases_response(Request *req, const StoreVersion *v);
-static int	compare_listed(const void *a, const void *b);
+static int compare_listed(const void *a, const void *b);
 
 int64_t
 lease_effective_ttl(int64_t requested_sec)
 {
 	/* as in etcd, 1.5 election timeouts, rounded up to seconds */
-	int64_t		min_sec = (guc_election_timeout * 3 / 2 + 999) / 1000;
+	int64_t min_sec = (guc_election_timeout * 3 / 2 + 999) / 1000;
 
 	return requested_sec < min_sec ? min_sec : requested_sec;
 }
@@ -76,7 +77,7 @@ lease_effective_ttl(int64_t requested_sec)
 int64_t
 lease_choose_id(const StoreVersion *v)
 {
-	int64_t		id;
+	int64_t id;
 
 	do
 	{
@@ -92,8 +93,8 @@ ReqResult
 command_lease_grant(Request *req)
 {
 	const Etcdserverpb__LeaseGrantRequest *message = req->message;
-	Grant	   *grant = mcx_alloc0(req->mcx, sizeof(*grant));
-	ErrCode		error = readpinned_check_need(req, NEED_IDENTITY, BYTES_EMPTY);
+	Grant *grant = mcx_alloc0(req->mcx, sizeof(*grant));
+	ErrCode error = readpinned_check_need(req, NEED_IDENTITY, BYTES_EMPTY);
 
 	if (error == ERR_NONE && message->ttl > LEASE_MAX_TTL_SEC)
 		error = ERR_LEASE_TTL_TOO_LARGE;
@@ -110,7 +111,7 @@ ReqResult
 command_lease_revoke(Request *req)
 {
 	const Etcdserverpb__LeaseRevokeRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_LEASE_REVOKE,
 		.lease.id = message->id,
 	};
@@ -138,8 +139,8 @@ command_lease_leases(Request *req)
 static ReqResult
 grant_propose(Request *req)
 {
-	Grant	   *grant = req->handler.state;
-	LogOp		op = {.kind = LOGOP_LEASE_GRANT};
+	Grant *grant = req->handler.state;
+	LogOp op = {.kind = LOGOP_LEASE_GRANT};
 
 	Assert(grant->ttl_sec > 0);
 	if (grant->is_ours)
@@ -175,7 +176,7 @@ static ReqResult
 serve_time_to_live(Request *req)
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
-	AccessList	access;
+	AccessList access;
 
 	required_init(&access, req->mcx);
 	required_add(&access, NEED_IDENTITY);
@@ -205,7 +206,8 @@ time_to_live_response(Request *req, const StoreVersion *v)
 		return ERR_NONE;
 	for (const KvVersion *kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
 		 kv != NULL; kv = lease_keys_next(&cursor))
-		pbwire_put_bytes_always(&req->response.body, TTL_KEYS, kvversion_key(kv));
+		pbwire_put_bytes_always(&req->response.body, TTL_KEYS,
+								kvversion_key(kv));
 	return ERR_NONE;
 }
 
@@ -214,7 +216,7 @@ time_to_live_response(Request *req, const StoreVersion *v)
 static ReqResult
 serve_leases(Request *req)
 {
-	AccessList	access;
+	AccessList access;
 
 	required_init(&access, req->mcx);
 	required_add(&access, NEED_IDENTITY);
@@ -224,25 +226,26 @@ serve_leases(Request *req)
 
 /* Every user who knows its id could revoke a lease without keys. */
 static bool
-is_hidden(const StoreVersion *v, const Identity *identity, const LeaseEntry *lease)
+is_hidden(const StoreVersion *v, const Identity *identity,
+		  const LeaseEntry *lease)
 {
-	AccessOp	need = {.need = NEED_SELF_OR_ADMIN};
+	AccessOp need = {.need = NEED_SELF_OR_ADMIN};
 
 	if (lease->owner == NULL || lease_nkeys(lease) > 0)
 		return false;
 	need.name = cowitem_key(&lease->owner->item);
-	return authorize(v, identity, &(AccessList) {.ops = &need,.n = 1}) != ERR_NONE;
+	return authorize(v, identity, &(AccessList) {.ops = &need, .n = 1}) !=
+		   ERR_NONE;
 }
 
 /* The lease that expires first comes first. */
 static ErrCode
 leases_response(Request *req, const StoreVersion *v)
 {
-	Listed	   *listed = mcx_alloc(req->mcx,
-								   v->leases.nitems * sizeof(*listed));
-	int64_t		now_ms = clock_monotonic_ms();
-	size_t		n = 0;
-	CowCursor	cursor;
+	Listed *listed = mcx_alloc(req->mcx, v->leases.nitems * sizeof(*listed));
+	int64_t now_ms = clock_monotonic_ms();
+	size_t n = 0;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(&v->leases, &cursor, BYTES_EMPTY); item != NULL;
@@ -261,7 +264,8 @@ leases_response(Request *req, const StoreVersion *v)
 	for (size_t i = 0; i < n; i++)
 	{
 		pbwire_tag(&req->response.body, LEASES_LEASES, PBWIRE_BYTES);
-		buf_put_varint(&req->response.body, pbwire_int_size(STATUS_ID, listed[i].id));
+		buf_put_varint(&req->response.body,
+					   pbwire_int_size(STATUS_ID, listed[i].id));
 		pbwire_put_int(&req->response.body, STATUS_ID, listed[i].id);
 	}
 	return ERR_NONE;

@@ -1,6 +1,6 @@
 /*
  * leaserequest.h
- *	  Time to live and id of new leases.
+ *    Time to live and id of new leases.
  */
 #ifndef COMMAND_LEASEREQUEST_H
 #define COMMAND_LEASEREQUEST_H
@@ -18,4 +18,4 @@ extern int64_t lease_effective_ttl(int64_t requested_sec);
 /* Returns a random positive id that no lease of this version has. */
 extern int64_t lease_choose_id(const StoreVersion *v);
 
-#endif							/* COMMAND_LEASEREQUEST_H */
+#endif /* COMMAND_LEASEREQUEST_H */

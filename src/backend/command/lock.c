@@ -1,6 +1,6 @@
 /*
  * lock.c
- *	  v3lockpb: Lock and Unlock.
+ *    v3lockpb: Lock and Unlock.
  */
 #include "server.h"
 
@@ -26,7 +26,7 @@ ReqResult
 command_lock(Request *req)
 {
 	const V3lockpb__LockRequest *message = req->message;
-	MutexRequest	params = {
+	MutexRequest params = {
 		.name = pb_bytes(message->name),
 		.lease = message->lease,
 		.keeps_value = true,
@@ -42,7 +42,7 @@ ReqResult
 command_unlock(Request *req)
 {
 	const V3lockpb__UnlockRequest *message = req->message;
-	LogOp		op = {.kind = LOGOP_DELETE};
+	LogOp op = {.kind = LOGOP_DELETE};
 
 	if (message->key.len == 0)
 		return request_fail(req, ERR_EMPTY_KEY);

@@ -1,6 +1,6 @@
 /*
  * maintenance.c
- *	  Status, Alarm, Defragment, MoveLeader and Downgrade.
+ *    Status, Alarm, Defragment, MoveLeader and Downgrade.
  */
 #include "server.h"
 
@@ -58,7 +58,8 @@ static bool version_is_valid(const char *version);
 ReqResult
 command_status(Request *req)
 {
-	return readpinned_run_need(req, NEED_IDENTITY, BYTES_EMPTY, status_response);
+	return readpinned_run_need(req, NEED_IDENTITY, BYTES_EMPTY,
+							   status_response);
 }
 
 /* List the active alarms that this member knows. */
@@ -66,7 +67,7 @@ static ErrCode
 alarm_list(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__AlarmRequest *message = req->message;
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY); item != NULL;
@@ -86,10 +87,10 @@ ReqResult
 command_alarm(Request *req)
 {
 	const Etcdserverpb__AlarmRequest *message = req->message;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ALARM,
 		.alarm.is_on = message->action ==
-			ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE,
+					   ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE,
 		.alarm.member_id = message->memberid,
 		.alarm.type = (uint32_t) message->alarm,
 	};
@@ -98,7 +99,7 @@ command_alarm(Request *req)
 	{
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET:
 			return readpinned_run_need(req, NEED_ANY_NAME, BYTES_EMPTY,
-									  alarm_list);
+									   alarm_list);
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE:
 		case ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE:
 			return request_propose(req, &op, NULL);
@@ -115,7 +116,7 @@ command_alarm(Request *req)
 ReqResult
 command_defragment(Request *req)
 {
-	ErrCode		error = readpinned_check_need(req, NEED_ROLE_OR_ADMIN,
+	ErrCode error = readpinned_check_need(req, NEED_ROLE_OR_ADMIN,
 										  BYTES_LITERAL(AUTH_ROLE_COMPACT));
 
 	if (error != ERR_NONE)
@@ -131,7 +132,7 @@ command_defragment(Request *req)
 static ReqResult
 defragment_begun(Request *req, const Completion *done)
 {
-	uint64_t   *sequence;
+	uint64_t *sequence;
 
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
@@ -158,9 +159,9 @@ command_move_leader(Request *req)
 {
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
 	const RaftStatus *status = raftstatus_get();
-	uint64_t	own_id = atomic_load(&status->member_id);
-	ErrCode		error = readpinned_check_need(req, NEED_ADMIN, BYTES_EMPTY);
-	Buf			target;
+	uint64_t own_id = atomic_load(&status->member_id);
+	ErrCode error = readpinned_check_need(req, NEED_ADMIN, BYTES_EMPTY);
+	Buf target;
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -188,7 +189,7 @@ static ReqResult
 transfer_poll(Request *req)
 {
 	const Etcdserverpb__MoveLeaderRequest *message = req->message;
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (atomic_load(&raftstatus_get()->leader_id) == message->targetid)
 		return REQ_DONE;
@@ -217,8 +218,8 @@ downgrade(Request *req, const StoreVersion *v)
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__VALIDATE:
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__ENABLE:
 			return version_is_valid(message->version) ?
-				ERR_INVALID_DOWNGRADE_TARGET_VERSION :
-				ERR_WRONG_DOWNGRADE_VERSION_FORMAT;
+					   ERR_INVALID_DOWNGRADE_TARGET_VERSION :
+					   ERR_WRONG_DOWNGRADE_VERSION_FORMAT;
 		case ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL:
 			return ERR_NO_INFLIGHT_DOWNGRADE;
 		default:
@@ -233,11 +234,11 @@ downgrade(Request *req, const StoreVersion *v)
 static bool
 version_is_valid(const char *version)
 {
-	int			nparts = 0;
+	int nparts = 0;
 
 	for (;;)
 	{
-		size_t		n = strspn(version, "0123456789");
+		size_t n = strspn(version, "0123456789");
 
 		if (n == 0 || n > 9)
 			return false;
@@ -247,23 +248,23 @@ version_is_valid(const char *version)
 			break;
 		version++;
 	}
-	return nparts >= 2 &&
-		(*version == '\0' || (nparts == 3 && strchr("-+", *version) != NULL &&
-							  version[1] != '\0'));
+	return nparts >= 2 && (*version == '\0' ||
+						   (nparts == 3 && strchr("-+", *version) != NULL &&
+							version[1] != '\0'));
 }
 
 /* Write the alarms as etcd's error texts, which end with a blank. */
 static void
 put_alarm_errors(Buf *out, const StoreVersion *v)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 	{
 		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);
-		char		text[64];
+		char text[64];
 
 		snprintf(text, sizeof(text), "memberID:%" PRIu64 " alarm:%s ",
 				 alarm->member_id, alarm_name(alarm->type));
@@ -275,24 +276,28 @@ put_alarm_errors(Buf *out, const StoreVersion *v)
 static void
 put_peer_errors(Buf *out, const RaftStatus *status)
 {
-	uint64_t	other_id = atomic_load(&status->peers.other_cluster_id);
-	char		text[160];
+	uint64_t other_id = atomic_load(&status->peers.other_cluster_id);
+	char text[160];
 
 	/* also a member that dials no other one, because its list lacks them */
 	if (other_id != 0)
 	{
-		snprintf(text, sizeof(text), "claviger: cluster ID mismatch with a peer of cluster %"
-				 PRIx64 "; compare --initial-cluster and --initial-cluster-token", other_id);
+		snprintf(text, sizeof(text),
+				 "claviger: cluster ID mismatch with a peer of cluster %" PRIx64
+				 "; compare --initial-cluster and --initial-cluster-token",
+				 other_id);
 		pbwire_put_bytes(out, STATUS_ERRORS, bytes_from_cstr(text));
 	}
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
-		uint64_t	id = atomic_load(&status->members[i].id);
+		uint64_t id = atomic_load(&status->members[i].id);
 
 		if (id == 0 || !atomic_load(&status->members[i].is_other_cluster))
 			continue;
-		snprintf(text, sizeof(text), "claviger: another cluster answers at "
-				 "the peer URL of member %" PRIx64, id);
+		snprintf(text, sizeof(text),
+				 "claviger: another cluster answers at "
+				 "the peer URL of member %" PRIx64,
+				 id);
 		pbwire_put_bytes(out, STATUS_ERRORS, bytes_from_cstr(text));
 	}
 }
@@ -301,15 +306,14 @@ static ErrCode
 status_response(Request *req, const StoreVersion *v)
 {
 	const RaftStatus *status = raftstatus_get();
-	uint64_t	leader = atomic_load(&status->leader_id);
-	Buf		   *out = &req->response.body;
+	uint64_t leader = atomic_load(&status->leader_id);
+	Buf *out = &req->response.body;
 
 	pbwire_put_bytes(out, STATUS_VERSION, BYTES_LITERAL(ETCD_API_VERSION));
 	/* clients compare this size with the quota and with the size in use */
 	pbwire_put_uint(out, STATUS_DB_SIZE, store_bytes_in_use(v));
 	pbwire_put_uint(out, STATUS_LEADER, leader);
-	pbwire_put_uint(out, STATUS_RAFT_INDEX,
-					atomic_load(&status->commit_index));
+	pbwire_put_uint(out, STATUS_RAFT_INDEX, atomic_load(&status->commit_index));
 	pbwire_put_uint(out, STATUS_RAFT_TERM, atomic_load(&status->term));
 	pbwire_put_uint(out, STATUS_RAFT_APPLIED_INDEX, v->applied_index);
 	if (leader == 0)

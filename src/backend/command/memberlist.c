@@ -1,6 +1,6 @@
 /*
  * memberlist.c
- *	  MemberList, and members as fields of other responses.
+ *    MemberList, and members as fields of other responses.
  */
 #include "server.h"
 
@@ -49,7 +49,7 @@ command_member_list(Request *req)
 void
 memberlist_put_one(Buf *out, unsigned field, const MemberInfo *member)
 {
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	pbwire_put_uint(&message, MEMBER_ID, member->id);
@@ -64,13 +64,13 @@ memberlist_put_one(Buf *out, unsigned field, const MemberInfo *member)
 void
 memberlist_put_all(Buf *out, unsigned field, const StoreVersion *v)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 	{
-		MemberInfo	member = member_info(container_of(item, MemberEntry, item));
+		MemberInfo member = member_info(container_of(item, MemberEntry, item));
 
 		memberlist_put_one(out, field, &member);
 	}
@@ -93,7 +93,7 @@ list_response(Request *req, const StoreVersion *v)
 static void
 put_urls(Buf *out, unsigned field, Bytes urls)
 {
-	Bytes		url;
+	Bytes url;
 
 	while (urls_next(&urls, &url))
 		pbwire_put_bytes(out, field, url);

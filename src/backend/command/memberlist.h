@@ -1,6 +1,6 @@
 /*
  * memberlist.h
- *	  Members as fields of a response.
+ *    Members as fields of a response.
  */
 #ifndef COMMAND_MEMBERLIST_H
 #define COMMAND_MEMBERLIST_H
@@ -13,4 +13,4 @@ extern void memberlist_put_one(Buf *out, unsigned field,
 /* in the order of their ids */
 extern void memberlist_put_all(Buf *out, unsigned field, const StoreVersion *v);
 
-#endif							/* COMMAND_MEMBERLIST_H */
+#endif /* COMMAND_MEMBERLIST_H */

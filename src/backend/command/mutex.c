@@ -1,13 +1,13 @@
 /*
  * mutex.c
- *	  Lock and Campaign: create a key, and wait until all earlier keys are
- *	  deleted.
+ *    Lock and Campaign: create a key, and wait until all earlier keys are
+ *    deleted.
  *
- *	granting ---> putting ---> checking --> held: respond
- *	(lease 0)       |           |    ^
- *	                |           v    |  the key before it, or the own key, is deleted
- *	                |          waiting
- *	                '--> if the key exists already, put it again and check again
+ *  granting ---> putting ---> checking --> held: respond
+ *  (lease 0)       |           |    ^
+ *                  |           v    |  the key before it, or the own key, is deleted
+ *                  |          waiting
+ *                  '--> if the key exists already, put it again and check again
  *
  * check_queue() finds, on one pinned version, the newest of the keys that were
  * created before the client's key.  The request waits for the deletion of this
@@ -52,20 +52,20 @@
 
 typedef struct Waiter
 {
-	Request    *req;
-	MutexRequest	params;
-	Bytes		key;			/* the client's key */
-	KeyRange	range;			/* all keys of the name */
-	AccessList	access;			/* permissions that check_queue() needs */
+	Request *req;
+	MutexRequest params;
+	Bytes key;		   /* the client's key */
+	KeyRange range;	   /* all keys of the name */
+	AccessList access; /* permissions that check_queue() needs */
 
-	int64_t		put_revision;	/* of the request's last put; 0: none yet */
-	bool		must_withdraw;	/* delete the key at the end (rule 2) */
-	int64_t		put_as_first;	/* the key's create revision, if the request has
-								 * put the key when it was the first (rule 3) */
+	int64_t put_revision; /* of the request's last put; 0: none yet */
+	bool must_withdraw;	  /* delete the key at the end (rule 2) */
+	int64_t put_as_first; /* the key's create revision, if the request has put
+							 the key when it was the first (rule 3) */
 
-	Watch		own;
-	Watch		blocker;
-	Buf			blocker_key;
+	Watch own;
+	Watch blocker;
+	Buf blocker_key;
 } Waiter;
 
 static ReqResult on_granted(Request *req, const Completion *done);
@@ -81,8 +81,8 @@ static ReqResult wait_for(Request *req, const StoreVersion *v,
 						  const KvVersion *blocker);
 static void go_on(Waiter *w);
 static void stop_watches(Waiter *w);
-static const KvVersion *newest_before(const StoreVersion *v,
-									  const Waiter *w, int64_t revision);
+static const KvVersion *newest_before(const StoreVersion *v, const Waiter *w,
+									  int64_t revision);
 static void make_key(Waiter *w);
 static TxnOp *put_txn(Waiter *w, int64_t revision);
 static void on_request_gone(void *arg);
@@ -120,9 +120,9 @@ static const RequestOps withdraw_ops = {
 ReqResult
 mutex_acquire(Request *req, const MutexRequest *params)
 {
-	Waiter  *w = mcx_alloc0(req->mcx, sizeof(*w));
-	LogOp		op = {.kind = LOGOP_TXN};
-	ErrCode		error;
+	Waiter *w = mcx_alloc0(req->mcx, sizeof(*w));
+	LogOp op = {.kind = LOGOP_TXN};
+	ErrCode error;
 
 	w->req = req;
 	w->params = *params;
@@ -145,8 +145,8 @@ mutex_acquire(Request *req, const MutexRequest *params)
 KeyRange
 mutex_range(MemContext *mcx, Bytes name)
 {
-	uint8_t    *begin = mcx_alloc(mcx, name.len + 1);
-	uint8_t    *end = mcx_alloc(mcx, name.len + 1);
+	uint8_t *begin = mcx_alloc(mcx, name.len + 1);
+	uint8_t *end = mcx_alloc(mcx, name.len + 1);
 
 	if (name.len > 0)
 	{
@@ -161,10 +161,11 @@ mutex_range(MemContext *mcx, Bytes name)
 }
 
 const KvVersion *
-mutex_first_waiter(const StoreVersion *v, const KeyRange *range, int64_t revision)
+mutex_first_waiter(const StoreVersion *v, const KeyRange *range,
+				   int64_t revision)
 {
 	const KvVersion *first = NULL;
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	for (item = cowtree_seek(&v->keys, &cursor, range->begin);
@@ -173,8 +174,8 @@ mutex_first_waiter(const StoreVersion *v, const KeyRange *range, int64_t revisio
 	{
 		const KvVersion *kv = mvcc_get(v, cowitem_key(item), revision);
 
-		if (kv != NULL && (first == NULL ||
-						   kv->create_revision < first->create_revision))
+		if (kv != NULL &&
+			(first == NULL || kv->create_revision < first->create_revision))
 			first = kv;
 	}
 	return first;
@@ -186,8 +187,8 @@ mutex_first_waiter(const StoreVersion *v, const KeyRange *range, int64_t revisio
 static ReqResult
 grant(Request *req)
 {
-	Waiter  *w = req->handler.state;
-	LogOp		op = {
+	Waiter *w = req->handler.state;
+	LogOp op = {
 		.kind = LOGOP_LEASE_GRANT,
 		.lease.ttl_sec = lease_effective_ttl(DEFAULT_TTL_SEC),
 	};
@@ -215,8 +216,8 @@ on_granted(Request *req, const Completion *done)
 static ReqResult
 put_key(Request *req, int64_t create_revision)
 {
-	Waiter  *w = req->handler.state;
-	LogOp		op = {.kind = LOGOP_TXN};
+	Waiter *w = req->handler.state;
+	LogOp op = {.kind = LOGOP_TXN};
 
 	Assert(w->params.lease != 0);
 	op.txn = *put_txn(w, create_revision);
@@ -248,8 +249,8 @@ note_put(Waiter *w, const Completion *done)
 	own = mvcc_get(v, w->key, 0);
 	w->put_revision = done->revision;
 	w->must_withdraw = own != NULL && own->mod_revision == done->revision &&
-		(own->create_revision == done->revision ||
-		 newest_before(v, w, own->create_revision) != NULL);
+					   (own->create_revision == done->revision ||
+						newest_before(v, w, own->create_revision) != NULL);
 	store_unpin();
 }
 
@@ -262,7 +263,7 @@ note_put(Waiter *w, const Completion *done)
 static ReqResult
 check_queue(Request *req)
 {
-	ReqResult	result = check_queue_at(req, store_pin());
+	ReqResult result = check_queue_at(req, store_pin());
 
 	store_unpin();
 	return result;
@@ -275,8 +276,8 @@ check_queue(Request *req)
 static ReqResult
 check_queue_at(Request *req, const StoreVersion *v)
 {
-	Waiter  *w = req->handler.state;
-	ErrCode		error = request_authorize(req, v, &w->access);
+	Waiter *w = req->handler.state;
+	ErrCode error = request_authorize(req, v, &w->access);
 	const KvVersion *own;
 	const KvVersion *blocker;
 
@@ -303,24 +304,27 @@ check_queue_at(Request *req, const StoreVersion *v)
 	return REQ_DONE;
 }
 
-/* Does rule 1, a Campaign's value or rule 3 demand a put of the existing key? */
+/*
+ * Does rule 1, a Campaign's value or rule 3 demand a put of the existing key?
+ */
 static bool
 must_put_again(const Waiter *w, const KvVersion *own, bool is_first)
 {
 	if (w->put_revision == 0)
 		return true;
-	if (!w->params.keeps_value && !bytes_equal(kvversion_value(own), w->params.value))
+	if (!w->params.keeps_value &&
+		!bytes_equal(kvversion_value(own), w->params.value))
 		return true;
 	return is_first && own->mod_revision != w->put_revision &&
-		own->create_revision != w->put_as_first;
+		   own->create_revision != w->put_as_first;
 }
 
 /* Park the request until `blocker` or the client's own key is deleted. */
 static ReqResult
 wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 {
-	Waiter  *w = req->handler.state;
-	Bytes		key = kvversion_key(blocker);
+	Waiter *w = req->handler.state;
+	Bytes key = kvversion_key(blocker);
 
 	Assert(!watch_is_started(&w->own) && !watch_is_started(&w->blocker));
 	/* the watch of the last blocker has ended, so its buffer is free */
@@ -341,8 +345,8 @@ wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 static void
 go_on(Waiter *w)
 {
-	Request    *req = w->req;
-	ReqResult	result;
+	Request *req = w->req;
+	ReqResult result;
 
 	Assert(w->req->stream.is_parked);
 	stop_watches(w);
@@ -365,7 +369,7 @@ static const KvVersion *
 newest_before(const StoreVersion *v, const Waiter *w, int64_t revision)
 {
 	const KvVersion *newest = NULL;
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	Assert(revision > 0);
@@ -401,7 +405,7 @@ static void
 watch_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 			 size_t n)
 {
-	bool		is_gone = false;
+	bool is_gone = false;
 
 	for (size_t i = 0; i < n; i++)
 		is_gone = is_gone || kvversion_is_tombstone(kvs[i]);
@@ -412,7 +416,7 @@ watch_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 static void
 watch_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
-	Waiter  *w = watch->owner;
+	Waiter *w = watch->owner;
 
 	/* the events are compacted, but the current state is enough */
 	if (error == ERR_COMPACTED)
@@ -433,11 +437,11 @@ watch_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 static void
 make_key(Waiter *w)
 {
-	Bytes		prefix = w->range.begin;
-	uint64_t	lease = (uint64_t) w->params.lease;
-	bool		is_negative = w->params.lease < 0;
-	char	   *key = mcx_alloc(w->req->mcx, prefix.len + HEX_BYTES);
-	int			n;
+	Bytes prefix = w->range.begin;
+	uint64_t lease = (uint64_t) w->params.lease;
+	bool is_negative = w->params.lease < 0;
+	char *key = mcx_alloc(w->req->mcx, prefix.len + HEX_BYTES);
+	int n;
 
 	Assert(w->range.begin.len > 0);
 	memcpy(key, prefix.data, prefix.len);
@@ -456,7 +460,7 @@ static TxnOp *
 put_txn(Waiter *w, int64_t revision)
 {
 	MemContext *mcx = w->req->mcx;
-	TxnOp	   *txn = mcx_alloc0(mcx, sizeof(*txn));
+	TxnOp *txn = mcx_alloc0(mcx, sizeof(*txn));
 
 	txn->ncompares = txn->nsuccess = txn->nfailure = 1;
 	txn->compares = mcx_alloc0(mcx, sizeof(*txn->compares));
@@ -489,12 +493,12 @@ put_txn(Waiter *w, int64_t revision)
 static void
 on_request_gone(void *arg)
 {
-	Waiter  *w = arg;
+	Waiter *w = arg;
 
 	stop_watches(w);
 	if (w->must_withdraw)
 	{
-		Request    *cleanup = create_cleanup(w->req);
+		Request *cleanup = create_cleanup(w->req);
 
 		request_resume(cleanup, withdraw(cleanup, w));
 	}
@@ -504,8 +508,8 @@ on_request_gone(void *arg)
 static Request *
 create_cleanup(const Request *req)
 {
-	Request    *cleanup = request_create_own(&withdraw_rpc, &req->auth.identity,
-											 &withdraw_ops, NULL);
+	Request *cleanup = request_create_own(&withdraw_rpc, &req->auth.identity,
+										  &withdraw_ops, NULL);
 
 	cleanup->protocol.must_arrive = true;
 	return cleanup;
@@ -520,8 +524,8 @@ static Request *
 make_put_cleanup(Request *req)
 {
 	const Waiter *w = req->handler.state;
-	Request    *cleanup = create_cleanup(req);
-	Waiter  *copy = mcx_alloc0(cleanup->mcx, sizeof(*copy));
+	Request *cleanup = create_cleanup(req);
+	Waiter *copy = mcx_alloc0(cleanup->mcx, sizeof(*copy));
 
 	copy->req = cleanup;
 	copy->params.lease = w->params.lease;
@@ -535,12 +539,12 @@ make_put_cleanup(Request *req)
 static ReqResult
 on_abandoned_put(Request *cleanup, const Completion *done)
 {
-	Waiter  *w = cleanup->handler.state;
+	Waiter *w = cleanup->handler.state;
 
 	note_put(w, done);
 	if (!w->must_withdraw)
-		return request_fail(cleanup, done->error != ERR_NONE ? done->error :
-							ERR_KEY_NOT_FOUND);
+		return request_fail(
+			cleanup, done->error != ERR_NONE ? done->error : ERR_KEY_NOT_FOUND);
 	return withdraw(cleanup, w);
 }
 
@@ -551,21 +555,22 @@ on_abandoned_put(Request *cleanup, const Completion *done)
 static ReqResult
 withdraw(Request *cleanup, const Waiter *w)
 {
-	CompareOp	compare = {
+	CompareOp compare = {
 		.range = keyrange_make(w->key, BYTES_EMPTY),
 		.result = COMPARE_EQUAL,
 		.target = COMPARE_MOD,
 		.number = w->put_revision,
 	};
-	KvOp		delete = {.kind = KVOP_DELETE,.delete.range = compare.range};
-	LogOp		op = {
+	KvOp delete = {.kind = KVOP_DELETE, .delete.range = compare.range};
+	LogOp op = {
 		.kind = LOGOP_TXN,
-		.txn = {
-			.ncompares = 1,
-			.nsuccess = 1,
-			.compares = &compare,
-			.success = &delete,
-		},
+		.txn =
+			{
+				.ncompares = 1,
+				.nsuccess = 1,
+				.compares = &compare,
+				.success = &delete,
+			},
 	};
 
 	Assert(w->must_withdraw && w->put_revision > 0);

@@ -1,6 +1,6 @@
 /*
  * mutex.h
- *	  A queue of keys, in which Lock and Campaign wait.
+ *    A queue of keys, in which Lock and Campaign wait.
  *
  * Each client that wants a name creates a key "name/<lease id in hex>".  The
  * client whose key was created first holds the name.  All operations are
@@ -17,16 +17,16 @@
  * Called once, when the client's key is the first.  Writes the fields of the
  * response to req->response.body.  `own` is valid during the call.
  */
-typedef void (*MutexHeldFn) (Request *req, const StoreVersion *v,
-							   const KvVersion *own);
+typedef void (*MutexHeldFn)(Request *req, const StoreVersion *v,
+							const KvVersion *own);
 
 typedef struct MutexRequest
 {
-	Bytes		name;			/* lives as long as the request, like value */
-	int64_t		lease;			/* 0: a lease of 60 s is granted */
-	Bytes		value;
-	bool		keeps_value;	/* do not change the value of an existing key */
-	ErrCode		expired;		/* the error if the key is deleted meanwhile */
+	Bytes name;	   /* lives as long as the request, like value */
+	int64_t lease; /* 0: a lease of 60 s is granted */
+	Bytes value;
+	bool keeps_value; /* do not change the value of an existing key */
+	ErrCode expired;  /* the error if the key is deleted meanwhile */
 	MutexHeldFn held;
 } MutexRequest;
 
@@ -47,6 +47,7 @@ extern KeyRange mutex_range(MemContext *mcx, Bytes name);
  * NULL if the range was empty.
  */
 extern const KvVersion *mutex_first_waiter(const StoreVersion *v,
-									  const KeyRange *range, int64_t revision);
+										   const KeyRange *range,
+										   int64_t revision);
 
-#endif							/* COMMAND_MUTEX_H */
+#endif /* COMMAND_MUTEX_H */

@@ -1,6 +1,6 @@
 /*
  * pbbytes.h
- *	  Converts a bytes field of a decoded message to Bytes.
+ *    Converts a bytes field of a decoded message to Bytes.
  */
 #ifndef COMMAND_PBBYTES_H
 #define COMMAND_PBBYTES_H
@@ -16,4 +16,4 @@ pb_bytes(ProtobufCBinaryData data)
 	return bytes_make(data.data, data.len);
 }
 
-#endif							/* COMMAND_PBBYTES_H */
+#endif /* COMMAND_PBBYTES_H */

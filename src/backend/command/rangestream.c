@@ -1,10 +1,10 @@
 /*
  * rangestream.c
- *	  KV.RangeStream: a range that is answered in several messages.
+ *    KV.RangeStream: a range that is answered in several messages.
  *
- *	SEND    send chunks of keys while the client reads them
- *	COUNT   count the keys beyond the limit, some in each loop iteration
- *	then send the last chunk, with header, more and count
+ *  SEND    send chunks of keys while the client reads them
+ *  COUNT   count the keys beyond the limit, some in each loop iteration
+ *  then send the last chunk, with header, more and count
  *
  * The last keys and the header are in the same message, because kube-apiserver
  * refuses a page of a list if its keys end before the revision has arrived.  So
@@ -56,16 +56,16 @@ enum
 
 typedef struct RangeStream
 {
-	RangeOp		op;
-	StoreHold	hold;
-	RangePart	part;
-	Buf			chunk;			/* fields of a RangeResponse; heap */
-	uint64_t	chunk_keys;		/* number of keys in the next chunk */
-	uint64_t	left;			/* keys that may still be sent */
-	uint64_t	count;
-	bool		is_over;		/* chunk is the last one; now count the rest */
-	uint64_t	sent_bytes;
-	int64_t		began_ms;
+	RangeOp op;
+	StoreHold hold;
+	RangePart part;
+	Buf chunk;			 /* fields of a RangeResponse; heap */
+	uint64_t chunk_keys; /* number of keys in the next chunk */
+	uint64_t left;		 /* keys that may still be sent */
+	uint64_t count;
+	bool is_over; /* chunk is the last one; now count the rest */
+	uint64_t sent_bytes;
+	int64_t began_ms;
 } RangeStream;
 
 static ReqResult range_begin(Request *req);
@@ -82,19 +82,21 @@ ReqResult
 command_range_stream(Request *req)
 {
 	RangeStream *state = mcx_alloc0(req->mcx, sizeof(*state));
-	RangeOp    *op = &state->op;
-	ErrCode		error = kvrequest_range(req->message, op);
+	RangeOp *op = &state->op;
+	ErrCode error = kvrequest_range(req->message, op);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	if (op->sort_order == SORT_DESCEND ||
 		(op->sort_order == SORT_ASCEND && op->sort_target != SORT_BY_KEY))
-		return request_fail_text(req, ERR_UNIMPLEMENTED, -1,
-								 "RangeStream does not support custom sort orders");
+		return request_fail_text(
+			req, ERR_UNIMPLEMENTED, -1,
+			"RangeStream does not support custom sort orders");
 	if (op->min_mod_revision != 0 || op->max_mod_revision != 0 ||
 		op->min_create_revision != 0 || op->max_create_revision != 0)
-		return request_fail_text(req, ERR_UNIMPLEMENTED, -1,
-								 "RangeStream does not support revision filters");
+		return request_fail_text(
+			req, ERR_UNIMPLEMENTED, -1,
+			"RangeStream does not support revision filters");
 	buf_init(&state->chunk, NULL);
 	buf_init(&state->part.next, NULL);
 	state->part.mcx = req->mcx;
@@ -113,9 +115,9 @@ range_begin(Request *req)
 {
 	RangeStream *state = req->handler.state;
 	const StoreVersion *v = store_hold(&state->hold);
-	KvOp		op = {.kind = KVOP_RANGE,.range = state->op};
-	AccessList	access;
-	ErrCode		error;
+	KvOp op = {.kind = KVOP_RANGE, .range = state->op};
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	required_add_kvop(&access, &op);
@@ -149,9 +151,9 @@ static ReqResult
 range_slice(Request *req)
 {
 	RangeStream *state = req->handler.state;
-	size_t		bytes = 0;
-	uint64_t	taken;
-	ErrCode		error;
+	size_t bytes = 0;
+	uint64_t taken;
+	ErrCode error;
 
 	Assert(state->began_ms > 0 && state->hold.version != NULL);
 	if (store_hold_is_too_old(&state->hold))
@@ -188,10 +190,10 @@ range_slice(Request *req)
 static ErrCode
 read_chunk(RangeStream *state)
 {
-	uint64_t	n = state->chunk_keys < state->left ? state->chunk_keys :
-		state->left;
-	size_t		wanted = (size_t) guc_max_request_bytes;
-	ErrCode		error;
+	uint64_t n =
+		state->chunk_keys < state->left ? state->chunk_keys : state->left;
+	size_t wanted = (size_t) guc_max_request_bytes;
+	ErrCode error;
 
 	Assert(!state->is_over && state->left > 0);
 	state->chunk.len = 0;
@@ -214,10 +216,9 @@ read_chunk(RangeStream *state)
 static ErrCode
 count_rest(RangeStream *state)
 {
-	ErrCode		error = mvcc_range_part(state->hold.version, &state->op,
-										&state->part, SLICE_COUNT,
-										clock_monotonic_ms() +
-										guc_read_snapshot_max_age, NULL);
+	ErrCode error = mvcc_range_part(
+		state->hold.version, &state->op, &state->part, SLICE_COUNT,
+		clock_monotonic_ms() + guc_read_snapshot_max_age, NULL);
 
 	state->count += state->part.nkeys;
 	return error;
@@ -227,7 +228,7 @@ static void
 send_chunk(Request *req)
 {
 	RangeStream *state = req->handler.state;
-	Buf			fields;
+	Buf fields;
 
 	buf_init(&fields, NULL);
 	pbwire_put_bytes_always(&fields, STREAM_RANGE_RESPONSE,
@@ -243,7 +244,7 @@ static ReqResult
 send_last(Request *req)
 {
 	RangeStream *state = req->handler.state;
-	uint64_t	nshown = (uint64_t) state->op.limit;
+	uint64_t nshown = (uint64_t) state->op.limit;
 
 	request_put_header(req, &state->chunk);
 	if (!state->op.count_only && state->op.limit > 0 && state->count > nshown)

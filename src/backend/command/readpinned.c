@@ -1,6 +1,6 @@
 /*
  * readpinned.c
- *	  Answers requests that only read, from one pinned version of the store.
+ *    Answers requests that only read, from one pinned version of the store.
  */
 #include "server.h"
 
@@ -19,7 +19,7 @@ ReqResult
 readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 {
 	const StoreVersion *v = store_pin();
-	ErrCode		error = request_authorize(req, v, access);
+	ErrCode error = request_authorize(req, v, access);
 
 	Assert(access->n > 0 && respond != NULL);
 	Assert(req->response.body.len == 0);
@@ -34,9 +34,10 @@ readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 }
 
 ReqResult
-readpinned_run_need(Request *req, AccessNeed need, Bytes name, ReadPinnedFn respond)
+readpinned_run_need(Request *req, AccessNeed need, Bytes name,
+					ReadPinnedFn respond)
 {
-	AccessList	access;
+	AccessList access;
 
 	required_init(&access, req->mcx);
 	if (need == NEED_SELF_OR_ADMIN || need == NEED_ROLE_OR_ADMIN)
@@ -50,8 +51,8 @@ ErrCode
 readpinned_check_need(Request *req, AccessNeed need, Bytes name)
 {
 	const StoreVersion *v = store_pin();
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	required_add_name(&access, need, name);
@@ -63,7 +64,7 @@ readpinned_check_need(Request *req, AccessNeed need, Bytes name)
 int64_t
 readpinned_deadline_ms(const Request *req)
 {
-	int64_t		deadline = clock_coarse_ms() + guc_read_snapshot_max_age;
+	int64_t deadline = clock_coarse_ms() + guc_read_snapshot_max_age;
 
 	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
 		return req->protocol.deadline_ms;
@@ -71,14 +72,15 @@ readpinned_deadline_ms(const Request *req)
 }
 
 bool
-readpinned_is_too_slow(const Request *req, int64_t began_ms, uint64_t sent_bytes,
-				   uint64_t *taken)
+readpinned_is_too_slow(const Request *req, int64_t began_ms,
+					   uint64_t sent_bytes, uint64_t *taken)
 {
-	int64_t		due_ms = clock_monotonic_ms() - began_ms - guc_read_snapshot_max_age;
-	uint64_t	backlog = req->protocol.ops->backlog(req);
+	int64_t due_ms =
+		clock_monotonic_ms() - began_ms - guc_read_snapshot_max_age;
+	uint64_t backlog = req->protocol.ops->backlog(req);
 
 	Assert(began_ms > 0);
 	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;
-	return due_ms > 0 &&
-		(double) *taken < (double) due_ms / 1000 * (double) guc_snapshot_min_rate;
+	return due_ms > 0 && (double) *taken < (double) due_ms / 1000 *
+											   (double) guc_snapshot_min_rate;
 }

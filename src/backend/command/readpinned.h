@@ -1,6 +1,6 @@
 /*
  * readpinned.h
- *	  Answers requests that only read, from one pinned version of the store.
+ *    Answers requests that only read, from one pinned version of the store.
  */
 #ifndef COMMAND_READPINNED_H
 #define COMMAND_READPINNED_H
@@ -8,22 +8,25 @@
 #include "request/request.h"
 #include "storage/cow/store.h"
 
-/* Writes the fields of the response to req->response.body, from the pinned version v. */
-typedef ErrCode (*ReadPinnedFn) (Request *req, const StoreVersion *v);
+/*
+ * Writes the fields of the response to req->response.body, from the pinned
+ * version v.
+ */
+typedef ErrCode (*ReadPinnedFn)(Request *req, const StoreVersion *v);
 
 /*
  * Check the client's permissions and call `respond`, both on the same pinned
  * version.  The header of the response gets the revision of that version.
  */
 extern ReqResult readpinned_run(Request *req, const AccessList *access,
-							   ReadPinnedFn respond);
+								ReadPinnedFn respond);
 
 /*
  * The same for a single need.  `name` is the user or role for
  * NEED_SELF_OR_ADMIN and NEED_ROLE_OR_ADMIN, otherwise it is not used.
  */
 extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
-									ReadPinnedFn respond);
+									 ReadPinnedFn respond);
 
 /*
  * Check one permission on the current version, for handlers that do not answer
@@ -45,6 +48,6 @@ extern int64_t readpinned_deadline_ms(const Request *req);
  * that has left this process.
  */
 extern bool readpinned_is_too_slow(const Request *req, int64_t began_ms,
-							   uint64_t sent_bytes, uint64_t *taken);
+								   uint64_t sent_bytes, uint64_t *taken);
 
-#endif							/* COMMAND_READPINNED_H */
+#endif /* COMMAND_READPINNED_H */

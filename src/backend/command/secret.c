@@ -1,6 +1,6 @@
 /*
  * secret.c
- *	  Wipes passwords in decoded messages after use.
+ *    Wipes passwords in decoded messages after use.
  *
  * The protocol wipes the message as it was received.  request/servicecall.c
  * wipes the copy for the authenticator, and the authenticator wipes its own.
@@ -15,7 +15,7 @@ static void wipe(void *secret);
 Bytes
 secret_take(Request *req, char *field)
 {
-	Bytes	   *secret = mcx_alloc(req->mcx, sizeof(*secret));
+	Bytes *secret = mcx_alloc(req->mcx, sizeof(*secret));
 
 	/* store the length now: the bytes may be zero when the request ends */
 	*secret = bytes_from_cstr(field);

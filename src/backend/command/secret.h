@@ -1,6 +1,6 @@
 /*
  * secret.h
- *	  Wipes passwords in decoded messages after use.
+ *    Wipes passwords in decoded messages after use.
  */
 #ifndef COMMAND_SECRET_H
 #define COMMAND_SECRET_H
@@ -16,4 +16,4 @@ extern Bytes secret_take(Request *req, char *field);
 /* Wipe the password now.  It keeps its length, with all bytes zero. */
 extern void secret_forget(Bytes secret);
 
-#endif							/* COMMAND_SECRET_H */
+#endif /* COMMAND_SECRET_H */

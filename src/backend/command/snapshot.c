@@ -1,13 +1,13 @@
 /*
  * snapshot.c
- *	  Maintenance.Snapshot: streams the state as a snapshot file.
+ *    Maintenance.Snapshot: streams the state as a snapshot file.
  *
- *	HASHES    ask the authenticator for the users' password hashes, which this
- *	          process cannot read
- *	MEASURE   make the file once without sending it, to know its size: each
- *	          message says how many bytes remain
- *	SEND      make the file again, block by block, while the client reads it
- *	then send the SHA-256 of the file
+ *  HASHES    ask the authenticator for the users' password hashes, which this
+ *            process cannot read
+ *  MEASURE   make the file once without sending it, to know its size: each
+ *            message says how many bytes remain
+ *  SEND      make the file again, block by block, while the client reads it
+ *  then send the SHA-256 of the file
  *
  * Both times the file is made from the same held version, so it has the same
  * bytes.  Only one block of it is in memory, and the unsent messages of the
@@ -58,19 +58,19 @@ enum
 
 typedef struct SendState
 {
-	StoreHold	hold;
-	CowCursor	users;			/* HASHES: the next user whose hash is missing */
+	StoreHold hold;
+	CowCursor users; /* HASHES: the next user whose hash is missing */
 	const CowItem *user;
-	Buf			hashes;			/* for snapshot_walk_give_hashes(); heap */
+	Buf hashes; /* for snapshot_walk_give_hashes(); heap */
 	SnapshotWalk walk;
-	SnapMeta	meta;
-	SnapWriter	writer;
-	Buf			made;			/* the part of the file in memory; heap */
-	size_t		made_sent;		/* so many bytes of it are sent */
-	bool		is_complete;	/* the file is made, but for the hash */
-	uint64_t	total_bytes;	/* size of the file without the hash */
-	uint64_t	sent_bytes;
-	int64_t		began_ms;
+	SnapMeta meta;
+	SnapWriter writer;
+	Buf made;			  /* the part of the file in memory; heap */
+	size_t made_sent;	  /* so many bytes of it are sent */
+	bool is_complete;	  /* the file is made, but for the hash */
+	uint64_t total_bytes; /* size of the file without the hash */
+	uint64_t sent_bytes;
+	int64_t began_ms;
 	EVP_MD_CTX *sha;
 } SendState;
 
@@ -94,18 +94,19 @@ static void snapshot_end(void *arg);
 ReqResult
 command_snapshot(Request *req)
 {
-	SendState  *state = mcx_alloc0(req->mcx, sizeof(*state));
+	SendState *state = mcx_alloc0(req->mcx, sizeof(*state));
 	const StoreVersion *v = store_hold(&state->hold);
 	const RaftStatus *status = raftstatus_get();
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	buf_init(&state->hashes, NULL);
 	buf_init(&state->made, NULL);
 	mcx_on_reset(req->mcx, snapshot_end, state);
 	req->handler.state = state;
 	required_init(&access, req->mcx);
-	required_add_name(&access, NEED_ROLE_OR_ADMIN, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
+	required_add_name(&access, NEED_ROLE_OR_ADMIN,
+					  BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
 	error = request_authorize(req, v, &access);
 	if (error != ERR_NONE)
 	{
@@ -136,10 +137,10 @@ command_snapshot(Request *req)
 static ReqResult
 fetch_hashes(Request *req)
 {
-	SendState  *state = req->handler.state;
-	AuthRequest		authreq = {.kind = AUTHREQ_STORED_HASHES};
-	Buf			list;
-	ReqResult	result;
+	SendState *state = req->handler.state;
+	AuthRequest authreq = {.kind = AUTHREQ_STORED_HASHES};
+	Buf list;
+	ReqResult result;
 
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
@@ -169,7 +170,7 @@ fetch_hashes(Request *req)
 static ReqResult
 on_hashes(Request *req, const AuthReply *reply)
 {
-	SendState  *state = req->handler.state;
+	SendState *state = req->handler.state;
 
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
@@ -181,7 +182,7 @@ on_hashes(Request *req, const AuthReply *reply)
 static ReqResult
 measure_slice(Request *req)
 {
-	SendState  *state = req->handler.state;
+	SendState *state = req->handler.state;
 
 	Assert(state->began_ms == 0 && state->sent_bytes == 0);
 	if (store_hold_is_too_old(&state->hold))
@@ -202,7 +203,7 @@ measure_slice(Request *req)
 static ReqResult
 send_begin(Request *req)
 {
-	SendState  *state = req->handler.state;
+	SendState *state = req->handler.state;
 
 	Assert(state->is_complete && state->total_bytes > 0);
 	file_begin(state);
@@ -218,8 +219,8 @@ send_begin(Request *req)
 static ReqResult
 send_slice(Request *req)
 {
-	SendState  *state = req->handler.state;
-	uint64_t	until = state->sent_bytes + SLICE_BYTES;
+	SendState *state = req->handler.state;
+	uint64_t until = state->sent_bytes + SLICE_BYTES;
 
 	Assert(state->began_ms > 0);
 	if (store_hold_is_too_old(&state->hold))
@@ -256,8 +257,8 @@ static void
 file_begin(SendState *state)
 {
 	snapshot_walk_end(&state->walk);
-	snapshot_walk_begin(&state->walk, state->hold.version,
-						state->meta.revision, false);
+	snapshot_walk_begin(&state->walk, state->hold.version, state->meta.revision,
+						false);
 	snapshot_walk_give_hashes(&state->walk, buf_bytes(&state->hashes));
 	buf_free(&state->writer.block);
 	state->made.len = 0;
@@ -273,7 +274,7 @@ file_begin(SendState *state)
 static void
 file_make(SendState *state, uint32_t max_records)
 {
-	SnapRecord	record;
+	SnapRecord record;
 
 	Assert(!state->is_complete && state->made_sent <= state->made.len);
 	/* drop the bytes that are sent */
@@ -302,13 +303,13 @@ file_make(SendState *state, uint32_t max_records)
 static bool
 send_chunks(Request *req)
 {
-	SendState  *state = req->handler.state;
+	SendState *state = req->handler.state;
 
 	while (request_may_send(req))
 	{
-		size_t		left = state->made.len - state->made_sent;
-		size_t		n = size_min(left, CHUNK_BYTES);
-		Bytes		blob = bytes_make(state->made.data + state->made_sent, n);
+		size_t left = state->made.len - state->made_sent;
+		size_t n = size_min(left, CHUNK_BYTES);
+		Bytes blob = bytes_make(state->made.data + state->made_sent, n);
 
 		if (n == 0 || (n < CHUNK_BYTES && !state->is_complete))
 			return true;
@@ -327,7 +328,7 @@ send_chunks(Request *req)
 static bool
 send_blob(Request *req, Bytes blob, uint64_t remaining)
 {
-	Buf			fields;
+	Buf fields;
 
 	buf_init(&fields, NULL);
 	pbwire_put_uint(&fields, RESPONSE_REMAINING_BYTES, remaining);
@@ -343,9 +344,9 @@ send_blob(Request *req, Bytes blob, uint64_t remaining)
 static ReqResult
 send_hash(Request *req)
 {
-	SendState  *state = req->handler.state;
-	uint8_t		hash[SNAPFILE_HASH_BYTES];
-	unsigned	n = 0;
+	SendState *state = req->handler.state;
+	uint8_t hash[SNAPFILE_HASH_BYTES];
+	unsigned n = 0;
 
 	if (EVP_DigestFinal_ex(state->sha, hash, &n) != 1 || n != sizeof(hash))
 		return request_fail(req, ERR_INTERNAL);
@@ -361,12 +362,14 @@ static bool
 is_too_slow(const Request *req)
 {
 	const SendState *state = req->handler.state;
-	uint64_t	taken;
+	uint64_t taken;
 
-	if (!readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
+	if (!readpinned_is_too_slow(req, state->began_ms, state->sent_bytes,
+								&taken))
 		return false;
-	elog_warning("snapshot at revision %" PRId64 " ended: the client took %"
-				 PRIu64 " of %" PRIu64 " bytes in %" PRId64 " ms",
+	elog_warning("snapshot at revision %" PRId64
+				 " ended: the client took %" PRIu64 " of %" PRIu64
+				 " bytes in %" PRId64 " ms",
 				 state->meta.revision, taken, state->total_bytes,
 				 clock_monotonic_ms() - state->began_ms);
 	return true;
@@ -376,7 +379,7 @@ is_too_slow(const Request *req)
 static void
 snapshot_end(void *arg)
 {
-	SendState  *state = arg;
+	SendState *state = arg;
 
 	EVP_MD_CTX_free(state->sha);
 	secret_wipe(state->hashes.data, state->hashes.len);

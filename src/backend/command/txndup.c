@@ -1,6 +1,6 @@
 /*
  * txndup.c
- *	  Checks that a transaction does not put a key twice, or put and delete it.
+ *    Checks that a transaction does not put a key twice, or put and delete it.
  *
  * The rule (doc/reference/etcd-data.md 4) applies to each branch of the
  * outermost transaction, with the operations of nested transactions: no two
@@ -34,10 +34,10 @@
  */
 typedef struct Footprint
 {
-	Bytes	   *puts;			/* sorted, no key twice */
-	KeyRange   *dels;			/* sorted by begin, none empty */
-	size_t		nputs;
-	size_t		ndels;
+	Bytes *puts;	/* sorted, no key twice */
+	KeyRange *dels; /* sorted by begin, none empty */
+	size_t nputs;
+	size_t ndels;
 } Footprint;
 
 static bool branch_footprint(const KvOp *ops, uint32_t n, Footprint *out);
@@ -54,7 +54,7 @@ static void footprint_free(Footprint *footprint);
 ErrCode
 txndup_check(const TxnOp *txn)
 {
-	Footprint	all;
+	Footprint all;
 
 	if (!txn_footprint(txn, &all))
 		return ERR_DUPLICATE_KEY;
@@ -69,9 +69,9 @@ txndup_check(const TxnOp *txn)
 static bool
 branch_footprint(const KvOp *ops, uint32_t n, Footprint *out)
 {
-	Footprint	left;
-	Footprint	right;
-	bool		conflict;
+	Footprint left;
+	Footprint right;
+	bool conflict;
 
 	*out = (Footprint) {0};
 	if (n == 0)
@@ -125,8 +125,8 @@ op_footprint(const KvOp *op, Footprint *out)
 static bool
 txn_footprint(const TxnOp *txn, Footprint *out)
 {
-	Footprint	success;
-	Footprint	failure;
+	Footprint success;
+	Footprint failure;
 
 	if (!branch_footprint(txn->success, txn->nsuccess, &success))
 		return false;
@@ -149,12 +149,12 @@ footprints_conflict(const Footprint *a, const Footprint *b)
 static bool
 puts_meet(const Footprint *a, const Footprint *b)
 {
-	size_t		i = 0;
-	size_t		k = 0;
+	size_t i = 0;
+	size_t k = 0;
 
 	while (i < a->nputs && k < b->nputs)
 	{
-		int			c = bytes_compare(a->puts[i], b->puts[k]);
+		int c = bytes_compare(a->puts[i], b->puts[k]);
 
 		if (c == 0)
 			return true;
@@ -173,11 +173,12 @@ puts_meet(const Footprint *a, const Footprint *b)
 static bool
 put_is_deleted(const Footprint *puts, const Footprint *dels)
 {
-	size_t		k = 0;
+	size_t k = 0;
 
 	for (size_t i = 0; i < puts->nputs; i++)
 		for (; k < dels->ndels &&
-			 bytes_compare(dels->dels[k].begin, puts->puts[i]) <= 0; k++)
+			   bytes_compare(dels->dels[k].begin, puts->puts[i]) <= 0;
+			 k++)
 			if (keyrange_contains(&dels->dels[k], puts->puts[i]))
 				return true;
 	return false;
@@ -187,8 +188,8 @@ put_is_deleted(const Footprint *puts, const Footprint *dels)
 static void
 footprint_join(Footprint *a, Footprint *b, Footprint *out)
 {
-	bool		a_is_empty = a->nputs == 0 && a->ndels == 0;
-	bool		b_is_empty = b->nputs == 0 && b->ndels == 0;
+	bool a_is_empty = a->nputs == 0 && a->ndels == 0;
+	bool b_is_empty = b->nputs == 0 && b->ndels == 0;
 
 	Assert(out != a && out != b);
 	if (a_is_empty || b_is_empty)
@@ -207,14 +208,15 @@ footprint_join(Footprint *a, Footprint *b, Footprint *out)
 static void
 join_puts(const Footprint *a, const Footprint *b, Footprint *out)
 {
-	size_t		i = 0;
-	size_t		k = 0;
+	size_t i = 0;
+	size_t k = 0;
 
 	out->puts = xmalloc((a->nputs + b->nputs) * sizeof(*out->puts));
 	while (i < a->nputs || k < b->nputs)
 	{
-		int			c = i == a->nputs ? 1 : k == b->nputs ? -1 :
-			bytes_compare(a->puts[i], b->puts[k]);
+		int c = i == a->nputs ? 1 :
+				k == b->nputs ? -1 :
+								bytes_compare(a->puts[i], b->puts[k]);
 
 		out->puts[out->nputs++] = c <= 0 ? a->puts[i] : b->puts[k];
 		if (c <= 0)
@@ -228,15 +230,15 @@ join_puts(const Footprint *a, const Footprint *b, Footprint *out)
 static void
 join_dels(const Footprint *a, const Footprint *b, Footprint *out)
 {
-	size_t		i = 0;
-	size_t		k = 0;
+	size_t i = 0;
+	size_t k = 0;
 
 	out->dels = xmalloc((a->ndels + b->ndels) * sizeof(*out->dels));
 	while (i < a->ndels || k < b->ndels)
 	{
-		bool		take_a = k == b->ndels ||
-			(i < a->ndels &&
-			 bytes_compare(a->dels[i].begin, b->dels[k].begin) <= 0);
+		bool take_a = k == b->ndels ||
+					  (i < a->ndels &&
+					   bytes_compare(a->dels[i].begin, b->dels[k].begin) <= 0);
 
 		out->dels[out->ndels++] = take_a ? a->dels[i++] : b->dels[k++];
 	}

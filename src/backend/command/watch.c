@@ -1,13 +1,13 @@
 /*
  * watch.c
- *	  The Watch stream, which carries many watches.
+ *    The Watch stream, which carries many watches.
  *
- *	client        here                         state/watch/watchergroup.c
- *	create   ->   checks, then created     ->  watch_start
- *	cancel   ->   canceled                 ->  watch_stop
- *	progress ->   progress                 <-  iteration_end
- *	              events                   <-  events
- *	              canceled, and why        <-  ended
+ *  client        here                         state/watch/watchergroup.c
+ *  create   ->   checks, then created     ->  watch_start
+ *  cancel   ->   canceled                 ->  watch_stop
+ *  progress ->   progress                 <-  iteration_end
+ *                events                   <-  events
+ *                canceled, and why        <-  ended
  *
  * Messages and texts are etcd's (doc/reference/etcd-api.md 7).  A refused watch
  * does not end the stream.
@@ -72,37 +72,37 @@ enum
 
 typedef struct StreamWatch
 {
-	Watch		watch;			/* first */
+	Watch watch; /* first */
 	struct WatchStream *stream;
-	int64_t		id;
-	bool		prev_kv;
-	bool		fragment;
-	bool		notify;			/* gets periodic progress messages */
-	bool		no_put;
-	bool		no_delete;
-	bool		had_events;		/* got events since the last periodic progress */
-	size_t		bytes;			/* counted in total_bytes */
-	int			procstat_slot;	/* see storage/ipc/procstat_watch.h */
+	int64_t id;
+	bool prev_kv;
+	bool fragment;
+	bool notify; /* gets periodic progress messages */
+	bool no_put;
+	bool no_delete;
+	bool had_events;   /* got events since the last periodic progress */
+	size_t bytes;	   /* counted in total_bytes */
+	int procstat_slot; /* see storage/ipc/procstat_watch.h */
 	LIST_ENTRY(StreamWatch) bucket_link;
-	LIST_ENTRY(StreamWatch) link;	/* watches of the stream */
-	uint8_t		key[];			/* begin and end of the range */
+	LIST_ENTRY(StreamWatch) link; /* watches of the stream */
+	uint8_t key[];				  /* begin and end of the range */
 } StreamWatch;
 
 typedef LIST_HEAD(WatchList, StreamWatch) WatchList;
 
 typedef struct WatchStream
 {
-	Request    *req;
-	WatchList	all;
-	uint32_t	n;
-	WatchList  *buckets;		/* by id */
-	uint32_t	nbuckets;		/* power of two */
-	int64_t		next_id;
-	uint32_t	nnotify;
-	int64_t		notify_ms;		/* next periodic progress; if nnotify > 0 */
-	bool		wants_progress; /* the client has asked for progress */
-	bool		wants_notify;	/* periodic progress is due */
-	bool		is_waiting;		/* is in the list `waiting` */
+	Request *req;
+	WatchList all;
+	uint32_t n;
+	WatchList *buckets; /* by id */
+	uint32_t nbuckets;	/* power of two */
+	int64_t next_id;
+	uint32_t nnotify;
+	int64_t notify_ms;	 /* next periodic progress; if nnotify > 0 */
+	bool wants_progress; /* the client has asked for progress */
+	bool wants_notify;	 /* periodic progress is due */
+	bool is_waiting;	 /* is in the list `waiting` */
 	LIST_ENTRY(WatchStream) waiting_link;
 } WatchStream;
 
@@ -118,8 +118,8 @@ static void stream_free(void *arg);
 static void create(WatchStream *stream,
 				   const Etcdserverpb__WatchCreateRequest *params);
 static const char *check_create(WatchStream *stream, const StoreVersion *v,
-						 const Etcdserverpb__WatchCreateRequest *params,
-						 const KeyRange *range);
+								const Etcdserverpb__WatchCreateRequest *params,
+								const KeyRange *range);
 static void refuse_watch(WatchStream *stream, int64_t revision,
 						 const char *reason);
 static void cancel(WatchStream *stream, int64_t id);
@@ -240,13 +240,13 @@ static void
 create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *params)
 {
 	static const uint8_t zero[1] = {0};
-	Request    *req = stream->req;
-	Bytes		key = pb_bytes(params->key);
-	KeyRange	range;
+	Request *req = stream->req;
+	Bytes key = pb_bytes(params->key);
+	KeyRange range;
 	const StoreVersion *v = store_pin();
 	const char *reason;
 	StreamWatch *sw;
-	Buf			fields;
+	Buf fields;
 
 	if (key.len == 0)
 		key = bytes_make(zero, sizeof(zero));
@@ -261,7 +261,8 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *params)
 	}
 	sw = watch_make(stream, &range, params);
 	sw->watch.start_revision = params->start_revision != 0 ?
-		params->start_revision : v->kv_revision + 1;
+								   params->start_revision :
+								   v->kv_revision + 1;
 	buf_init(&fields, request_scratch(req));
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	pbwire_put_int(&fields, WATCH_CREATED, 1);
@@ -278,11 +279,12 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *params)
  */
 static const char *
 check_create(WatchStream *stream, const StoreVersion *v,
-	  const Etcdserverpb__WatchCreateRequest *params, const KeyRange *range)
+			 const Etcdserverpb__WatchCreateRequest *params,
+			 const KeyRange *range)
 {
-	Request    *req = stream->req;
-	AccessList	access;
-	ErrCode		error;
+	Request *req = stream->req;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, request_scratch(req));
 	required_add_range(&access, NEED_READ, range);
@@ -307,7 +309,7 @@ check_create(WatchStream *stream, const StoreVersion *v,
 static void
 refuse_watch(WatchStream *stream, int64_t revision, const char *reason)
 {
-	Buf			fields;
+	Buf fields;
 
 	buf_init(&fields, request_scratch(stream->req));
 	pbwire_put_int(&fields, WATCH_ID, REFUSED_ID);
@@ -323,7 +325,7 @@ static void
 cancel(WatchStream *stream, int64_t id)
 {
 	StreamWatch *sw = watch_find(stream, id);
-	Buf			fields;
+	Buf fields;
 
 	if (sw == NULL)
 		return;
@@ -344,10 +346,11 @@ static StreamWatch *
 watch_make(WatchStream *stream, const KeyRange *range,
 		   const Etcdserverpb__WatchCreateRequest *params)
 {
-	size_t		bytes = sizeof(StreamWatch) + range->begin.len + range->end.len;
+	size_t bytes = sizeof(StreamWatch) + range->begin.len + range->end.len;
 	StreamWatch *sw = xcalloc(1, bytes);
 
-	Assert(params->watch_id == 0 || watch_find(stream, params->watch_id) == NULL);
+	Assert(params->watch_id == 0 ||
+		   watch_find(stream, params->watch_id) == NULL);
 	sw->bytes = bytes + watchtree_range_bytes(range);
 	sw->stream = stream;
 	sw->id = free_id(stream, params->watch_id);
@@ -357,8 +360,9 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	for (size_t i = 0; i < params->n_filters; i++)
 	{
 		sw->no_put |= params->filters[i] ==
-			ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
-		sw->no_delete |= params->filters[i] ==
+					  ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+		sw->no_delete |=
+			params->filters[i] ==
 			ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
 	}
 	sw->watch.ops = &stream_ops;
@@ -379,7 +383,8 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	LIST_INSERT_HEAD(&stream->all, sw, link);
 	stream->n++;
 	control_note_watches(1);
-	sw->procstat_slot = procstat_watch_add(range, stream->req->auth.identity.user);
+	sw->procstat_slot =
+		procstat_watch_add(range, stream->req->auth.identity.user);
 	if (sw->notify && stream->nnotify++ == 0)
 		stream->notify_ms = 0;
 	return sw;
@@ -410,7 +415,7 @@ watch_find(const WatchStream *stream, int64_t id)
 
 	if (stream->nbuckets == 0)
 		return NULL;
-	LIST_FOREACH(sw, bucket_of(stream, id), bucket_link)
+	LIST_FOREACH (sw, bucket_of(stream, id), bucket_link)
 	{
 		if (sw->id == id)
 			return sw;
@@ -432,13 +437,13 @@ free_id(WatchStream *stream, int64_t wanted)
 static void
 grow_buckets(WatchStream *stream)
 {
-	uint32_t	n = stream->nbuckets == 0 ? FIRST_BUCKETS : 2 * stream->nbuckets;
+	uint32_t n = stream->nbuckets == 0 ? FIRST_BUCKETS : 2 * stream->nbuckets;
 	StreamWatch *sw;
 
 	free(stream->buckets);
 	stream->buckets = xcalloc(n, sizeof(*stream->buckets));
 	stream->nbuckets = n;
-	LIST_FOREACH(sw, &stream->all, link)
+	LIST_FOREACH (sw, &stream->all, link)
 		LIST_INSERT_HEAD(bucket_of(stream, sw->id), sw, bucket_link);
 }
 
@@ -448,7 +453,7 @@ grow_buckets(WatchStream *stream)
 static WatchList *
 bucket_of(const WatchStream *stream, int64_t id)
 {
-	uint64_t	hash = (uint64_t) id * UINT64_C(0x9e3779b97f4a7c15);
+	uint64_t hash = (uint64_t) id * UINT64_C(0x9e3779b97f4a7c15);
 
 	return &stream->buckets[(uint32_t) (hash >> 32) & (stream->nbuckets - 1)];
 }
@@ -466,8 +471,8 @@ may_take(Watch *watch)
 static ErrCode
 still_allowed(Watch *watch, const StoreVersion *v)
 {
-	return request_recheck(((StreamWatch *) watch)->stream->req, v, &watch->range,
-						   watch->checked_changes);
+	return request_recheck(((StreamWatch *) watch)->stream->req, v,
+						   &watch->range, watch->checked_changes);
 }
 
 static void
@@ -481,7 +486,7 @@ on_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 static void
 on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
-	static Buf	fields;
+	static Buf fields;
 	StreamWatch *sw = (StreamWatch *) watch;
 	WatchStream *stream = sw->stream;
 
@@ -522,16 +527,16 @@ passes(const StreamWatch *sw, const KvVersion *kv)
  * messages if one would be larger than a request may be.
  */
 static void
-send_events(StreamWatch *sw, const StoreVersion *v,
-			const KvVersion *const *kvs, size_t n)
+send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
+			size_t n)
 {
-	static Buf	fields;
-	Request    *req = sw->stream->req;
-	size_t		limit = recvlimit_max_bytes();
-	Bytes		same = same_events(sw, v, kvs, n);
-	size_t		head;
-	size_t		before;
-	bool		has_any = false;
+	static Buf fields;
+	Request *req = sw->stream->req;
+	size_t limit = recvlimit_max_bytes();
+	Bytes same = same_events(sw, v, kvs, n);
+	size_t head;
+	size_t before;
+	bool has_any = false;
 
 	req->response.header_revision = v->kv_revision;
 	fields.len = 0;
@@ -574,7 +579,7 @@ static Bytes
 same_events(const StreamWatch *sw, const StoreVersion *v,
 			const KvVersion *const *kvs, size_t n)
 {
-	static Buf	encoded;
+	static Buf encoded;
 	static uint64_t number;
 	static bool prev_kv;
 	static size_t nkept;
@@ -606,7 +611,7 @@ static void
 put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 		  const KvVersion *kv)
 {
-	static Buf	event;
+	static Buf event;
 	const KvVersion *before = NULL;
 
 	event.len = 0;
@@ -627,7 +632,7 @@ put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 static void
 send_progress(WatchStream *stream, int64_t id, int64_t revision)
 {
-	static Buf	fields;
+	static Buf fields;
 
 	fields.len = 0;
 	pbwire_put_int(&fields, WATCH_ID, id);
@@ -691,7 +696,7 @@ send_periodic_progress(WatchStream *stream, const StoreVersion *v)
 {
 	StreamWatch *sw;
 
-	LIST_FOREACH(sw, &stream->all, link)
+	LIST_FOREACH (sw, &stream->all, link)
 	{
 		if (sw->notify && !sw->had_events && watch_is_synced(&sw->watch) &&
 			sw->watch.start_revision <= v->kv_revision + 1 &&
@@ -707,7 +712,7 @@ all_synced(const WatchStream *stream)
 {
 	const StreamWatch *sw;
 
-	LIST_FOREACH(sw, &stream->all, link)
+	LIST_FOREACH (sw, &stream->all, link)
 		if (!watch_is_synced(&sw->watch))
 			return false;
 	return true;
@@ -723,11 +728,12 @@ set_timer(WatchStream *stream)
 		return;
 	/* vary by 10 %, so that the streams of a server do not all send at once */
 	if (stream->notify_ms == 0)
-		stream->notify_ms = clock_monotonic_ms() +
-			guc_watch_progress_notify_interval -
+		stream->notify_ms =
+			clock_monotonic_ms() + guc_watch_progress_notify_interval -
 			guc_watch_progress_notify_interval / 10 +
 			(int64_t) ((uintptr_t) stream / 64 %
-					   (uintptr_t) (guc_watch_progress_notify_interval / 5 + 1));
+					   (uintptr_t) (guc_watch_progress_notify_interval / 5 +
+									1));
 	(void) request_wait_until(stream->req, stream->notify_ms, on_timer);
 }
 

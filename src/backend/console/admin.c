@@ -1,7 +1,7 @@
 /*
  * admin.c
- *	  Statements that change users, roles, permissions or data, as requests of
- *	  etcd's API.
+ *    Statements that change users, roles, permissions or data, as requests of
+ *    etcd's API.
  *
  * A statement with several parts becomes several requests, and each is carried
  * out by itself.  If one fails, those before it stay, and the error says which
@@ -22,9 +22,9 @@
 typedef struct Planner
 {
 	const Statement *statement;
-	bool		is_admin;
+	bool is_admin;
 	MemContext *mcx;
-	AdminPlan  *plan;
+	AdminPlan *plan;
 	ConsoleError *error;
 } Planner;
 
@@ -40,7 +40,8 @@ static bool has_no_password(const char *name);
 static void drop(Planner *p, bool is_user);
 static void change_roles(Planner *p, const char *user, bool is_grant);
 static bool change_keys(Planner *p, const char *role, bool is_grant);
-static uint32_t access_of(const StoreVersion *v, const char *role, const KeyRange *range);
+static uint32_t access_of(const StoreVersion *v, const char *role,
+						  const KeyRange *range);
 static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
@@ -57,20 +58,22 @@ static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
  * nothing is changed here.
  */
 bool
-admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan *plan,
-		   ConsoleError *error)
+admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
+		   AdminPlan *plan, ConsoleError *error)
 {
-	Planner		p = {statement, is_admin, mcx, plan, error};
-	bool		is_grant = statement->kind == STATEMENT_GRANT_ROLE ||
-		statement->kind == STATEMENT_GRANT_KEYS;
+	Planner p = {statement, is_admin, mcx, plan, error};
+	bool is_grant = statement->kind == STATEMENT_GRANT_ROLE ||
+					statement->kind == STATEMENT_GRANT_KEYS;
 
 	*plan = (AdminPlan) {.n = 0};
 	switch (statement->kind)
 	{
 		case STATEMENT_CREATE_USER:
 		case STATEMENT_ALTER_USER:
-			if (statement->kind == STATEMENT_ALTER_USER && !statement->has_password)
-				return console_fail(error, "0A000", "the password of a user cannot be removed");
+			if (statement->kind == STATEMENT_ALTER_USER &&
+				!statement->has_password)
+				return console_fail(error, "0A000",
+									"the password of a user cannot be removed");
 			if (statement->kind == STATEMENT_ALTER_USER)
 				return alter_user(&p);
 			return create_user(&p);
@@ -106,12 +109,14 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 		case STATEMENT_AUTH_ENABLE:
 			add_step(&p, RPC_AUTH_AUTH_ENABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthEnableRequest,
-								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT), ERR_NONE);
+								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT),
+					 ERR_NONE);
 			return true;
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthDisableRequest,
-								 ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT), ERR_NONE);
+								 ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT),
+					 ERR_NONE);
 			return true;
 		case STATEMENT_PUT:
 		case STATEMENT_DELETE:
@@ -127,7 +132,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx, AdminPlan
 			plan_admin_request(&p);
 			return true;
 		default:
-			return console_fail(error, "0A000", "%s is not supported", statement->tag);
+			return console_fail(error, "0A000", "%s is not supported",
+								statement->tag);
 	}
 }
 
@@ -140,15 +146,18 @@ copy_message(MemContext *mcx, const void *message, size_t size)
 static void
 add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored)
 {
-	AdminPlan  *plan = p->plan;
+	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
-	plan->steps[plan->n++] = (AdminStep) {.rpc = rpc,.message = message,.ignored = ignored};
+	plan->steps[plan->n++] =
+		(AdminStep) {.rpc = rpc, .message = message, .ignored = ignored};
 }
 
 /* ---- users and roles ---- */
 
-/* Without a password, the user can log in with a certificate only, as in etcd. */
+/*
+ * Without a password, the user can log in with a certificate only, as in etcd.
+ */
 static bool
 create_user(Planner *p)
 {
@@ -161,16 +170,20 @@ create_user(Planner *p)
 
 	/* or the user would be there without the role */
 	for (uint32_t i = 0; i < s->nroles && p->is_admin && missing == NULL; i++)
-		missing = auth_role_is_known(v, bytes_from_cstr(s->roles[i])) ? NULL : s->roles[i];
+		missing = auth_role_is_known(v, bytes_from_cstr(s->roles[i])) ?
+					  NULL :
+					  s->roles[i];
 	store_unpin();
 	if (missing != NULL)
-		return console_fail(p->error, "42704", "role \"%s\" does not exist", missing);
+		return console_fail(p->error, "42704", "role \"%s\" does not exist",
+							missing);
 	m->name = (char *) s->names[0];
 	if (s->has_password)
 		m->password = text_of(p, s->password);
 	else
 	{
-		m->options = NEW_MESSAGE(p, Authpb__UserAddOptions, AUTHPB__USER_ADD_OPTIONS__INIT);
+		m->options = NEW_MESSAGE(p, Authpb__UserAddOptions,
+								 AUTHPB__USER_ADD_OPTIONS__INIT);
 		m->options->no_password = true;
 	}
 	add_step(p, RPC_AUTH_USER_ADD, m, ERR_NONE);
@@ -192,8 +205,13 @@ alter_user(Planner *p)
 
 	if (p->is_admin && has_no_password(s->names[0]))
 	{
-		(void) console_fail(p->error, "55000", "user \"%s\" was created without a password, and cannot get one", s->names[0]);
-		strcpy(p->error->hint, "DROP USER and CREATE USER ... PASSWORD make the user anew, with IN ROLE for the roles.");
+		(void) console_fail(
+			p->error, "55000",
+			"user \"%s\" was created without a password, and cannot get one",
+			s->names[0]);
+		strcpy(
+			p->error->hint,
+			"DROP USER and CREATE USER ... PASSWORD make the user anew, with IN ROLE for the roles.");
 		return false;
 	}
 	m->name = (char *) s->names[0];
@@ -206,7 +224,7 @@ static bool
 has_no_password(const char *name)
 {
 	const UserEntry *user = auth_user(store_pin(), bytes_from_cstr(name));
-	bool		has_none = user != NULL && user->no_password;
+	bool has_none = user != NULL && user->no_password;
 
 	store_unpin();
 	return has_none;
@@ -218,7 +236,8 @@ drop(Planner *p, bool is_user)
 {
 	const Statement *s = p->statement;
 
-	Assert(p->statement->kind == (is_user ? STATEMENT_DROP_USER : STATEMENT_DROP_ROLE));
+	Assert(p->statement->kind ==
+		   (is_user ? STATEMENT_DROP_USER : STATEMENT_DROP_ROLE));
 	for (uint32_t i = 0; i < s->nnames; i++)
 	{
 		if (is_user)
@@ -228,7 +247,8 @@ drop(Planner *p, bool is_user)
 							ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT);
 
 			m->name = (char *) s->names[i];
-			add_step(p, RPC_AUTH_USER_DELETE, m, s->if_exists ? ERR_USER_NOT_FOUND : ERR_NONE);
+			add_step(p, RPC_AUTH_USER_DELETE, m,
+					 s->if_exists ? ERR_USER_NOT_FOUND : ERR_NONE);
 		}
 		else
 		{
@@ -237,7 +257,8 @@ drop(Planner *p, bool is_user)
 							ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT);
 
 			m->role = (char *) s->names[i];
-			add_step(p, RPC_AUTH_ROLE_DELETE, m, s->if_exists ? ERR_ROLE_NOT_FOUND : ERR_NONE);
+			add_step(p, RPC_AUTH_ROLE_DELETE, m,
+					 s->if_exists ? ERR_ROLE_NOT_FOUND : ERR_NONE);
 		}
 	}
 }
@@ -283,18 +304,21 @@ static bool
 change_keys(Planner *p, const char *role, bool is_grant)
 {
 	const Statement *s = p->statement;
-	uint32_t	has = access_of(store_pin(), role, &s->keys);
-	uint32_t	wanted = is_grant ? has | s->access : has & ~s->access;
+	uint32_t has = access_of(store_pin(), role, &s->keys);
+	uint32_t wanted = is_grant ? has | s->access : has & ~s->access;
 
 	store_unpin();
 	if (!p->is_admin)
 		wanted = s->access;
 	else if (!is_grant && (has & s->access) == 0)
 	{
-		(void) console_fail(p->error, "0LP01", "the role \"%s\" has no such grant on exactly these keys",
-							role);
-		snprintf(p->error->hint, sizeof(p->error->hint),
-				 "SELECT * FROM permissions WHERE role = '%s' shows what it has.", role);
+		(void) console_fail(
+			p->error, "0LP01",
+			"the role \"%s\" has no such grant on exactly these keys", role);
+		snprintf(
+			p->error->hint, sizeof(p->error->hint),
+			"SELECT * FROM permissions WHERE role = '%s' shows what it has.",
+			role);
 		return false;
 	}
 	if (wanted == 0)
@@ -310,8 +334,8 @@ access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 {
 	const RoleEntry *entry = auth_role(v, bytes_from_cstr(role));
 	RolePermCursor cursor;
-	uint32_t	type;
-	KeyRange	granted;
+	uint32_t type;
+	KeyRange granted;
 
 	if (entry == NULL)
 		return 0;
@@ -320,8 +344,10 @@ access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 	{
 		if (bytes_equal(granted.begin, range->begin) &&
 			bytes_equal(keyrange_wire_end(&granted), keyrange_wire_end(range)))
-			return type == PERM_READ ? ACCESS_READ : type == PERM_WRITE ? ACCESS_WRITE :
-				type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE : 0;
+			return type == PERM_READ	  ? ACCESS_READ :
+				   type == PERM_WRITE	  ? ACCESS_WRITE :
+				   type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE :
+											0;
 	}
 	return 0;
 }
@@ -336,9 +362,10 @@ grant_access(Planner *p, const char *role, uint32_t access)
 
 	m->name = (char *) role;
 	m->perm = NEW_MESSAGE(p, Authpb__Permission, AUTHPB__PERMISSION__INIT);
-	m->perm->permtype = access == ACCESS_READ ? AUTHPB__PERMISSION__TYPE__READ :
+	m->perm->permtype =
+		access == ACCESS_READ  ? AUTHPB__PERMISSION__TYPE__READ :
 		access == ACCESS_WRITE ? AUTHPB__PERMISSION__TYPE__WRITE :
-		AUTHPB__PERMISSION__TYPE__READWRITE;
+								 AUTHPB__PERMISSION__TYPE__READWRITE;
 	m->perm->key = binary_of(p, p->statement->keys.begin);
 	m->perm->range_end = binary_of(p, keyrange_wire_end(&p->statement->keys));
 	add_step(p, RPC_AUTH_ROLE_GRANT_PERMISSION, m, ERR_NONE);
@@ -361,7 +388,7 @@ revoke_access(Planner *p, const char *role)
 static void
 limit_role(Planner *p)
 {
-	LogOp	   *op = mcx_alloc0(p->mcx, sizeof(*op));
+	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
 
 	op->kind = LOGOP_ROLE_LIMIT;
 	op->limit.role = bytes_from_cstr(p->statement->names[0]);
@@ -380,8 +407,8 @@ change_data(Planner *p)
 
 	if (s->kind == STATEMENT_PUT)
 	{
-		Etcdserverpb__PutRequest *m = NEW_MESSAGE(p, Etcdserverpb__PutRequest,
-												  ETCDSERVERPB__PUT_REQUEST__INIT);
+		Etcdserverpb__PutRequest *m = NEW_MESSAGE(
+			p, Etcdserverpb__PutRequest, ETCDSERVERPB__PUT_REQUEST__INIT);
 
 		m->key = binary_of(p, s->keys.begin);
 		m->value = binary_of(p, s->value);
@@ -400,7 +427,8 @@ change_data(Planner *p)
 	else if (s->kind == STATEMENT_CHECKPOINT)
 		add_step(p, RPC_MAINTENANCE_DEFRAGMENT,
 				 NEW_MESSAGE(p, Etcdserverpb__DefragmentRequest,
-							 ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT), ERR_NONE);
+							 ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT),
+				 ERR_NONE);
 	else
 	{
 		Etcdserverpb__CompactionRequest *m =
@@ -424,7 +452,7 @@ static void
 plan_admin_request(Planner *p)
 {
 	const Statement *s = p->statement;
-	AuthRequest		authreq = {.kind = AUTHREQ_RELOAD};
+	AuthRequest authreq = {.kind = AUTHREQ_RELOAD};
 
 	if (s->kind == STATEMENT_KILL_SESSION)
 		authreq = (AuthRequest) {
@@ -447,30 +475,33 @@ plan_admin_request(Planner *p)
 static bool
 revoke_token(Planner *p)
 {
-	Bytes		digits = p->statement->value;
-	LogOp	   *op = mcx_alloc0(p->mcx, sizeof(*op));
-	uint8_t    *hash = op->authenticate.token_hash;
-	bool		is_good = digits.len == TOKEN_HASH_BYTES * 2;
+	Bytes digits = p->statement->value;
+	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	uint8_t *hash = op->authenticate.token_hash;
+	bool is_good = digits.len == TOKEN_HASH_BYTES * 2;
 
 	for (size_t i = 0; i < digits.len && is_good; i++)
 	{
-		int			digit = hex_digit(digits.data[i]);
+		int digit = hex_digit(digits.data[i]);
 
 		is_good = digit >= 0;
 		hash[i / 2] = (uint8_t) (hash[i / 2] << 4 | (digit & 0xf));
 	}
 	if (!is_good)
 	{
-		(void) console_fail(p->error, "22023", "the fingerprint of a token has %d hexadecimal digits",
-							TOKEN_HASH_BYTES * 2);
-		snprintf(p->error->hint, sizeof(p->error->hint), "SELECT fingerprint, username FROM tokens shows them.");
+		(void) console_fail(
+			p->error, "22023",
+			"the fingerprint of a token has %d hexadecimal digits",
+			TOKEN_HASH_BYTES * 2);
+		snprintf(p->error->hint, sizeof(p->error->hint),
+				 "SELECT fingerprint, username FROM tokens shows them.");
 		return false;
 	}
 	op->kind = LOGOP_TOKEN_REVOKE;
 	add_authreq(p, &(AuthRequest) {
-		.kind = AUTHREQ_LIST_TOKENS,
-		.secret = bytes_make(hash, TOKEN_HASH_BYTES),
-	});
+					   .kind = AUTHREQ_LIST_TOKENS,
+					   .secret = bytes_make(hash, TOKEN_HASH_BYTES),
+				   });
 	add_logop(p, op);
 	return true;
 }
@@ -478,7 +509,7 @@ revoke_token(Planner *p)
 static void
 add_logop(Planner *p, const LogOp *op)
 {
-	AdminPlan  *plan = p->plan;
+	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
 	plan->steps[plan->n++] = (AdminStep) {.op = op};
@@ -487,7 +518,7 @@ add_logop(Planner *p, const LogOp *op)
 static void
 add_authreq(Planner *p, const AuthRequest *authreq)
 {
-	AdminPlan  *plan = p->plan;
+	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
 	plan->steps[plan->n++] = (AdminStep) {
@@ -506,7 +537,8 @@ text_of(Planner *p, Bytes b)
 static ProtobufCBinaryData
 binary_of(Planner *p, Bytes b)
 {
-	Bytes		copy = mcx_bytes_dup(p->mcx, b);
+	Bytes copy = mcx_bytes_dup(p->mcx, b);
 
-	return (ProtobufCBinaryData) {.len = copy.len,.data = (uint8_t *) copy.data};
+	return (ProtobufCBinaryData) {.len = copy.len,
+								  .data = (uint8_t *) copy.data};
 }

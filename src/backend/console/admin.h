@@ -1,7 +1,7 @@
 /*
  * admin.h
- *	  Statements that change users, roles, permissions or data, as requests of
- *	  etcd's API.
+ *    Statements that change users, roles, permissions or data, as requests of
+ *    etcd's API.
  */
 #ifndef CONSOLE_ADMIN_H
 #define CONSOLE_ADMIN_H
@@ -15,7 +15,7 @@
 
 typedef struct AdminStep
 {
-	RpcId		rpc;
+	RpcId rpc;
 	ProtobufCMessage *message;
 	/*
 	 * Instead of an RPC, one of these: a request to the admin worker or the
@@ -23,23 +23,24 @@ typedef struct AdminStep
 	 */
 	const AuthRequest *authreq;
 	const LogOp *op;
-	ErrCode		ignored;		/* this error is none (IF EXISTS) */
+	ErrCode ignored; /* this error is none (IF EXISTS) */
 } AdminStep;
 
 typedef struct AdminPlan
 {
-	AdminStep  *steps;
-	uint32_t	n;
-	uint32_t	cap;
+	AdminStep *steps;
+	uint32_t n;
+	uint32_t cap;
 } AdminPlan;
 
 /*
- * The requests that carry out a statement, one after the other.  Everything is in mcx.  For a grant on keys it looks at
- * what the role has now, because etcd's API replaces the kind of access where SQL adds to it.  It does that for
- * administrators only: the requests of others are refused.  False with the error set, also for a statement that is none of
- * these.
+ * The requests that carry out a statement, one after the other.  Everything is
+ * in mcx.  For a grant on keys it looks at what the role has now, because
+ * etcd's API replaces the kind of access where SQL adds to it.  It does that
+ * for administrators only: the requests of others are refused.  False with the
+ * error set, also for a statement that is none of these.
  */
-extern bool admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
-					   AdminPlan *plan, ConsoleError *error);
+extern bool admin_plan(const Statement *statement, bool is_admin,
+					   MemContext *mcx, AdminPlan *plan, ConsoleError *error);
 
-#endif							/* CONSOLE_ADMIN_H */
+#endif /* CONSOLE_ADMIN_H */

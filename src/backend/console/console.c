@@ -1,6 +1,6 @@
 /*
  * console.c
- *	  What the files of the console share: errors.
+ *    What the files of the console share: errors.
  */
 #include "server.h"
 
@@ -12,9 +12,9 @@
 
 /* Reset and fill *error.  Always returns false, for the caller to pass on. */
 bool
-console_fail(ConsoleError *error, const char *sqlstate, const char *format,...)
+console_fail(ConsoleError *error, const char *sqlstate, const char *format, ...)
 {
-	va_list		args;
+	va_list args;
 
 	Assert(strlen(sqlstate) == 5);
 	*error = (ConsoleError) {.position = 0};

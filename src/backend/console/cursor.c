@@ -1,6 +1,6 @@
 /*
  * cursor.c
- *	  Cursors: DECLARE, FETCH, CLOSE.
+ *    Cursors: DECLARE, FETCH, CLOSE.
  *
  * A cursor has a portal of its own, which reads one version of the store.  It
  * ends with the transaction.
@@ -28,11 +28,15 @@ cursor_declare(Portal *portal, ConsoleError *error)
 	Assert(portal->prepared->statement->kind == STATEMENT_DECLARE);
 	Assert(!portal->is_cursor);
 	if (session->transaction != 'T')
-		return console_fail(error, "25P01", "DECLARE CURSOR can only be used in transaction blocks");
+		return console_fail(
+			error, "25P01",
+			"DECLARE CURSOR can only be used in transaction blocks");
 	if (cursor_find(session, name) != NULL)
-		return console_fail(error, "42P03", "cursor \"%s\" already exists", name);
+		return console_fail(error, "42P03", "cursor \"%s\" already exists",
+							name);
 	if (session->ncursors >= MAX_CURSORS)
-		return console_fail(error, "54000", "more than %d cursors are open", MAX_CURSORS);
+		return console_fail(error, "54000", "more than %d cursors are open",
+							MAX_CURSORS);
 	cursor = xcalloc(1, sizeof(*cursor));
 	snprintf(cursor->name, sizeof(cursor->name), "%s", name);
 	/* cannot fail within a good transaction */
@@ -50,21 +54,24 @@ cursor_fetch(Portal *portal, const RowSink *rows, ConsoleError *error)
 	const Statement *s = portal->prepared->statement;
 	ConsoleCursor *cursor = cursor_find(portal->prepared->session, s->name);
 	ExecuteResult result = EXECUTE_DONE;
-	uint64_t	before;
+	uint64_t before;
 
 	if (cursor == NULL)
 	{
-		(void) console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
+		(void) console_fail(error, "34000", "cursor \"%s\" does not exist",
+							s->name);
 		return EXECUTE_FAILED;
 	}
 	if (!has_columns_of(portal->prepared, cursor->portal->prepared->statement))
 	{
-		(void) console_fail(error, "0A000", "cached plan must not change result type");
+		(void) console_fail(error, "0A000",
+							"cached plan must not change result type");
 		return EXECUTE_FAILED;
 	}
 	before = cursor->portal->nrows;
 	if (s->number > 0)
-		result = execute_run(cursor->portal, s->number > UINT32_MAX ? 0 : (uint32_t) s->number,
+		result = execute_run(cursor->portal,
+							 s->number > UINT32_MAX ? 0 : (uint32_t) s->number,
 							 rows, error);
 	portal->nrows += cursor->portal->nrows - before;
 	if (result != EXECUTE_DONE && result != EXECUTE_SUSPENDED)
@@ -97,7 +104,7 @@ cursor_find(const ConsoleSession *session, const char *name)
 {
 	ConsoleCursor *cursor;
 
-	LIST_FOREACH(cursor, &session->cursors, link)
+	LIST_FOREACH (cursor, &session->cursors, link)
 	{
 		if (strcmp(cursor->name, name) == 0)
 			break;
@@ -113,7 +120,7 @@ bool
 cursor_close(ConsoleSession *session, const char *name)
 {
 	ConsoleCursor *cursor = LIST_FIRST(&session->cursors);
-	bool		is_found = name == NULL;
+	bool is_found = name == NULL;
 
 	while (cursor != NULL)
 	{

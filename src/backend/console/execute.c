@@ -1,6 +1,6 @@
 /*
  * execute.c
- *	  A session of the console, its login, and its prepared statements.
+ *    A session of the console, its login, and its prepared statements.
  */
 #include "server.h"
 
@@ -67,7 +67,8 @@ execute_close(ConsoleSession *session)
 	subrequest_free(session->subreq);
 	if (session->executor != NULL)
 		sqlexec_close(session->executor);
-	secret_wipe((void *) session->credentials.token.data, session->credentials.token.len);
+	secret_wipe((void *) session->credentials.token.data,
+				session->credentials.token.len);
 }
 
 const char *
@@ -113,10 +114,14 @@ execute_note_failure(ConsoleSession *session)
 }
 
 bool
-execute_allows_statement(const ConsoleSession *session, const Statement *s, ConsoleError *error)
+execute_allows_statement(const ConsoleSession *session, const Statement *s,
+						 ConsoleError *error)
 {
-	return session->transaction != 'E' || s->kind == STATEMENT_ROLLBACK || s->kind == STATEMENT_COMMIT ||
-		console_fail(error, "25P02", "current transaction is aborted, commands ignored until end of transaction block");
+	return session->transaction != 'E' || s->kind == STATEMENT_ROLLBACK ||
+		   s->kind == STATEMENT_COMMIT ||
+		   console_fail(
+			   error, "25P02",
+			   "current transaction is aborted, commands ignored until end of transaction block");
 }
 
 bool
@@ -128,10 +133,14 @@ execute_is_over(const ConsoleSession *session)
 int64_t
 execute_next_timer_ms(const ConsoleSession *session)
 {
-	int64_t		expiry_ms = session->executor == NULL ? -1 : sqlexec_next_expiry_ms(session->executor);
+	int64_t expiry_ms = session->executor == NULL ?
+							-1 :
+							sqlexec_next_expiry_ms(session->executor);
 
-	return expiry_ms >= 0 && (session->renewal_ms < 0 || expiry_ms < session->renewal_ms) ?
-		expiry_ms : session->renewal_ms;
+	return expiry_ms >= 0 && (session->renewal_ms < 0 ||
+							  expiry_ms < session->renewal_ms) ?
+			   expiry_ms :
+			   session->renewal_ms;
 }
 
 void
@@ -171,9 +180,10 @@ ExecuteResult
 execute_login(ConsoleSession *session, const char *user, const char *password,
 			  LoginDemand *demand, ConsoleError *error)
 {
-	bool		is_caught_up = catch_up(session);
-	bool		is_enabled = store_pin()->auth_enabled;
-	bool		is_authenticated = bytes_equal_cstr(session->credentials.common_name, user);
+	bool is_caught_up = catch_up(session);
+	bool is_enabled = store_pin()->auth_enabled;
+	bool is_authenticated =
+		bytes_equal_cstr(session->credentials.common_name, user);
 
 	Assert(user != NULL);
 	store_unpin();
@@ -193,7 +203,8 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 		return EXECUTE_DONE;
 	}
 	if (!session->has_login_result &&
-		begin_login(session, is_authenticated ? NULL : password) == EXECUTE_PENDING)
+		begin_login(session, is_authenticated ? NULL : password) ==
+			EXECUTE_PENDING)
 		return EXECUTE_PENDING;
 	return end_login(session, error);
 }
@@ -250,12 +261,14 @@ begin_login(ConsoleSession *session, const char *password)
 		subrequest_observer(session->subreq, on_login_reader, session);
 	else
 	{
-		Etcdserverpb__AuthenticateRequest *m = mcx_alloc(session->mcx, sizeof(*m));
+		Etcdserverpb__AuthenticateRequest *m =
+			mcx_alloc(session->mcx, sizeof(*m));
 
 		etcdserverpb__authenticate_request__init(m);
 		m->name = session->user;
 		m->password = mcx_strdup(session->mcx, password);
-		subrequest_rpc(session->subreq, RPC_AUTH_AUTHENTICATE, &m->base, on_token, session);
+		subrequest_rpc(session->subreq, RPC_AUTH_AUTHENTICATE, &m->base,
+					   on_token, session);
 	}
 	session->is_calling = false;
 	return session->has_login_result ? EXECUTE_DONE : EXECUTE_PENDING;
@@ -269,14 +282,18 @@ end_login(ConsoleSession *session, ConsoleError *error)
 	if (session->login_error == ERR_NONE)
 		return EXECUTE_DONE;
 	if (session->login_error == ERR_AUTH_FAILED)
-		(void) console_fail(error, "28P01", "password authentication failed for user \"%s\"", session->user);
+		(void) console_fail(error, "28P01",
+							"password authentication failed for user \"%s\"",
+							session->user);
 	else
-		(void) console_fail(error, execute_sqlstate(session->login_error), "%s", session->login_text);
+		(void) console_fail(error, execute_sqlstate(session->login_error), "%s",
+							session->login_text);
 	execute_note_lost_login(session, session->login_error, error);
 	if (session->login_error == ERR_PERMISSION_DENIED)
 	{
 		session->is_over = true;
-		strcpy(error->hint, "The console needs the role " AUTH_ROLE_CONSOLE " or " AUTH_ROOT_ROLE ".");
+		strcpy(error->hint, "The console needs the role " AUTH_ROLE_CONSOLE
+							" or " AUTH_ROOT_ROLE ".");
 	}
 	return EXECUTE_FAILED;
 }
@@ -286,12 +303,15 @@ end_login(ConsoleSession *session, ConsoleError *error)
  * so by themselves when the connection ends.
  */
 void
-execute_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error)
+execute_note_lost_login(ConsoleSession *session, ErrCode code,
+						ConsoleError *error)
 {
 	if (code != ERR_INVALID_AUTH_TOKEN && code != ERR_USER_EMPTY)
 		return;
 	session->is_over = true;
-	strcpy(error->hint, "The login has ended, or users, their passwords or the rules for hosts have changed.  Connect again.");
+	strcpy(
+		error->hint,
+		"The login has ended, or users, their passwords or the rules for hosts have changed.  Connect again.");
 }
 
 /* Keep the token that Authenticate has returned, and ask for its identity. */
@@ -299,9 +319,11 @@ static void
 on_token(void *arg, const SubRequestResult *result)
 {
 	ConsoleSession *session = arg;
-	Etcdserverpb__AuthenticateResponse *response = result->error != ERR_NONE ? NULL :
-		etcdserverpb__authenticate_response__unpack(NULL, result->response.len,
-													result->response.data);
+	Etcdserverpb__AuthenticateResponse *response =
+		result->error != ERR_NONE ?
+			NULL :
+			etcdserverpb__authenticate_response__unpack(
+				NULL, result->response.len, result->response.data);
 
 	if (response == NULL)
 	{
@@ -310,7 +332,8 @@ on_token(void *arg, const SubRequestResult *result)
 	}
 	session->credentials.has_token = true;
 	session->renewal_ms = clock_coarse_ms() + renewal_interval_ms();
-	session->credentials.token = mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
+	session->credentials.token =
+		mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
 	subrequest_observer(session->subreq, on_login_reader, session);
@@ -322,7 +345,8 @@ on_login_reader(void *arg, const SubRequestResult *result)
 	ConsoleSession *session = arg;
 
 	session->login_error = result->error;
-	snprintf(session->login_text, sizeof(session->login_text), "%s", result->text);
+	snprintf(session->login_text, sizeof(session->login_text), "%s",
+			 result->text);
 	if (result->error == ERR_NONE)
 		execute_note_admin(session, result->identity);
 	session->has_login_result = true;
@@ -332,10 +356,11 @@ on_login_reader(void *arg, const SubRequestResult *result)
 void
 execute_note_admin(ConsoleSession *session, const Identity *identity)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
+	AccessOp need = {.need = NEED_ADMIN};
 
-	session->is_admin = authorize(store_pin(), identity,
-								  &(AccessList) {.ops = &need,.n = 1}) == ERR_NONE;
+	session->is_admin =
+		authorize(store_pin(), identity,
+				  &(AccessList) {.ops = &need, .n = 1}) == ERR_NONE;
 	store_unpin();
 }
 
@@ -365,16 +390,17 @@ execute_first_length(Bytes text)
  * text.  Returns NULL on error.
  */
 Prepared *
-execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32_t ntypes,
-				ConsoleError *error)
+execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
+				uint32_t ntypes, ConsoleError *error)
 {
 	MemContext *mcx = mcx_create(session->mcx, "statement");
-	Prepared   *prepared = mcx_alloc0(mcx, sizeof(*prepared));
+	Prepared *prepared = mcx_alloc0(mcx, sizeof(*prepared));
 
 	Assert(ntypes == 0 || types != NULL);
-	*prepared = (Prepared) {.session = session,.mcx = mcx};
+	*prepared = (Prepared) {.session = session, .mcx = mcx};
 	prepared->statement = sql_parse(text, types, ntypes, mcx, error);
-	if (prepared->statement == NULL || !execute_allows_statement(session, prepared->statement, error) ||
+	if (prepared->statement == NULL ||
+		!execute_allows_statement(session, prepared->statement, error) ||
 		!describe(prepared, error))
 	{
 		point_at_name(text, error);
@@ -382,10 +408,11 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 		return NULL;
 	}
 	prepared->types = mcx_alloc0(mcx, (prepared->statement->nparameters + 1) *
-								 sizeof(*prepared->types));
+										  sizeof(*prepared->types));
 	for (uint32_t i = 0; i < prepared->statement->nparameters; i++)
 		prepared->types[i] = prepared->statement->parameters[i] != PG_UNKNOWN ?
-			prepared->statement->parameters[i] : PG_TEXT;
+								 prepared->statement->parameters[i] :
+								 PG_TEXT;
 	return prepared;
 }
 
@@ -396,7 +423,7 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types, uint32
 static void
 point_at_name(Bytes text, ConsoleError *error)
 {
-	bool		is_quoted = true;
+	bool is_quoted = true;
 
 	if (error->position == 0 && error->name[0] != '\0')
 		error->position = sql_name_position(text, error->name, &is_quoted);
@@ -410,7 +437,7 @@ static bool
 describe(Prepared *prepared, ConsoleError *error)
 {
 	ConsoleSession *session = prepared->session;
-	Statement  *s = prepared->statement;
+	Statement *s = prepared->statement;
 
 	if (s->kind == STATEMENT_SHOW && describe_setting(prepared))
 		return true;
@@ -420,16 +447,20 @@ describe(Prepared *prepared, ConsoleError *error)
 		s->sqlite = settings_key_query(prepared->mcx, &s->keys);
 	if (s->kind == STATEMENT_FETCH)
 	{
-		prepared->ncolumns = execute_cursor(session, s->name, prepared->mcx, &prepared->columns);
+		prepared->ncolumns =
+			execute_cursor(session, s->name, prepared->mcx, &prepared->columns);
 		return prepared->ncolumns > 0 ||
-			console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
+			   console_fail(error, "34000", "cursor \"%s\" does not exist",
+							s->name);
 	}
 	prepared->ncolumns = reports_columns(s->kind, &prepared->columns);
 	if (s->sqlite == NULL)
 		return true;
-	if (session->executor == NULL && (session->executor = sqlexec_open(error)) == NULL)
+	if (session->executor == NULL &&
+		(session->executor = sqlexec_open(error)) == NULL)
 		return false;
-	prepared->query = sqlexec_prepare(session->executor, s, prepared->mcx, error);
+	prepared->query =
+		sqlexec_prepare(session->executor, s, prepared->mcx, error);
 	prepared->columns = s->columns;
 	prepared->ncolumns = s->kind == STATEMENT_DECLARE ? 0 : s->ncolumns;
 	return prepared->query != NULL;
@@ -469,7 +500,8 @@ execute_cursor(const ConsoleSession *session, const char *name, MemContext *mcx,
 	query = cursor->portal->prepared->statement;
 	copy = mcx_alloc(mcx, query->ncolumns * sizeof(*copy));
 	for (uint32_t i = 0; i < query->ncolumns; i++)
-		copy[i] = (ConsoleColumn) {mcx_strdup(mcx, query->columns[i].name), query->columns[i].type};
+		copy[i] = (ConsoleColumn) {mcx_strdup(mcx, query->columns[i].name),
+								   query->columns[i].type};
 	*columns = copy;
 	return query->ncolumns;
 }

@@ -1,15 +1,15 @@
 /*
  * execute_internal.h
- *	  What the files behind execute.h share.
+ *    What the files behind execute.h share.
  *
- *	execute.c   sessions, login, prepared statements
- *	portal.c    runs a statement
- *	cursor.c    DECLARE, FETCH, CLOSE
+ *  execute.c   sessions, login, prepared statements
+ *  portal.c    runs a statement
+ *  cursor.c    DECLARE, FETCH, CLOSE
  *
  * A client frees statements, portals and cursors in any order.  So pointers
  * between them go in one direction only, and each keeps its target alive:
  *
- *	ConsoleCursor --owns--> Portal --counts in nportals--> Prepared
+ *  ConsoleCursor --owns--> Portal --counts in nportals--> Prepared
  *
  * A Prepared points only to its own memory context, to constants and to the
  * session.  Nothing points to a cursor: FETCH looks it up by name in each call,
@@ -34,25 +34,25 @@ struct Prepared
 {
 	ConsoleSession *session;
 	MemContext *mcx;
-	Statement  *statement;
-	SqlExecQuery *query;			/* with statement->sqlite */
-	bool		is_query_busy;	/* a portal reads from it */
+	Statement *statement;
+	SqlExecQuery *query; /* with statement->sqlite */
+	bool is_query_busy;	 /* a portal reads from it */
 	const ConsoleColumn *columns;
-	uint32_t	ncolumns;
-	PgType	   *types;			/* of the parameters */
-	uint32_t	nportals;		/* that use it */
-	bool		is_forgotten;
+	uint32_t ncolumns;
+	PgType *types;	   /* of the parameters */
+	uint32_t nportals; /* that use it */
+	bool is_forgotten;
 };
 
 /*
  * A portal goes through these states:
  *
- *	PORTAL_NEW --> PORTAL_IDENTIFYING --> one of these --> PORTAL_DONE
+ *  PORTAL_NEW --> PORTAL_IDENTIFYING --> one of these --> PORTAL_DONE
  *
- *		PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
- *		                  the query reads the table tokens
- *		PORTAL_CHANGING   requests of a plan
- *		PORTAL_LISTING    rows of a report
+ *      PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
+ *                        the query reads the table tokens
+ *      PORTAL_CHANGING   requests of a plan
+ *      PORTAL_LISTING    rows of a report
  *
  * Statements of the session itself (SET, BEGIN, FETCH) go from the first state
  * to the last at once.
@@ -70,69 +70,71 @@ typedef enum PortalState
 
 struct Portal
 {
-	Prepared   *prepared;
+	Prepared *prepared;
 	MemContext *mcx;
 	PortalState state;
-	ConsoleValue *values;		/* of the parameters */
-	bool		is_cursor;		/* DECLARE has made it; it runs the query */
-	int64_t		started_us;		/* CLOCK_MONOTONIC; 0: the client does not wait for it */
+	ConsoleValue *values; /* of the parameters */
+	bool is_cursor;		  /* DECLARE has made it; it runs the query */
+	int64_t
+		started_us; /* CLOCK_MONOTONIC; 0: the client does not wait for it */
 
 	/* the request that it waits for, and its outcome */
-	bool		has_result;
-	const char *sqlstate;		/* NULL: no error */
-	ErrCode		error_code;
-	char		message[512];	/* of the error, or a notice */
+	bool has_result;
+	const char *sqlstate; /* NULL: no error */
+	ErrCode error_code;
+	char message[512]; /* of the error, or a notice */
 
 	SqlExecReader reader;
-	uint64_t	auth_stamp;		/* store_auth_stamp() when the query or report began */
-	uint64_t	revocations;	/* SubRequestResult.revocations of reader.identity */
-	Buf			tokens;			/* SqlExecReader.tokens */
-	uint64_t	next_position;		/* in the token list; 0: it is complete */
-	KeyRange	scan;			/* the last range of keys for the audit */
-	uint32_t	nscans;			/* such ranges so far */
-	bool		awaits_audit;	/* the query is paused until the audit has that range */
+	uint64_t auth_stamp; /* store_auth_stamp() when the query or report began */
+	uint64_t revocations; /* SubRequestResult.revocations of reader.identity */
+	Buf tokens;			  /* SqlExecReader.tokens */
+	uint64_t next_position; /* in the token list; 0: it is complete */
+	KeyRange scan;			/* the last range of keys for the audit */
+	uint32_t nscans;		/* such ranges so far */
+	bool awaits_audit; /* the query is paused until the audit has that range */
 	SqlExecQuery *query;
-	const ConsoleValue *held;	/* a row that the client has had no room for */
-	AdminPlan	plan;
-	uint32_t	next_step;
-	Report		report;
-	uint32_t	next_value;
+	const ConsoleValue *held; /* a row that the client has had no room for */
+	AdminPlan plan;
+	uint32_t next_step;
+	Report report;
+	uint32_t next_value;
 
-	uint64_t	nrows;			/* in all */
-	uint32_t	nout;			/* since execute_run() last ended with EXECUTE_SUSPENDED */
-	char		tag[64];
+	uint64_t nrows; /* in all */
+	uint32_t nout;	/* since execute_run() last ended with EXECUTE_SUSPENDED */
+	char tag[64];
 };
 
 typedef struct ConsoleCursor
 {
 	LIST_ENTRY(ConsoleCursor) link;
-	char		name[NAMEDATALEN];
-	Portal	   *portal;
+	char name[NAMEDATALEN];
+	Portal *portal;
 } ConsoleCursor;
 
 struct ConsoleSession
 {
 	MemContext *mcx;
-	ExecuteOps	ops;
-	char	   *user;			/* NULL before the login */
+	ExecuteOps ops;
+	char *user; /* NULL before the login */
 	Credentials credentials;
-	SubRequest		   *subreq;
-	bool		is_admin;
-	bool		is_calling;		/* a request that ends now needs no resume() */
-	bool		is_cancelled;
-	bool		is_over;		/* the login is not valid any more */
-	int64_t		renewal_ms;		/* when the token must be used next; -1: there is none */
-	char		transaction;	/* 'I', 'T', 'E' */
-	SqlExec	   *executor;
+	SubRequest *subreq;
+	bool is_admin;
+	bool is_calling; /* a request that ends now needs no resume() */
+	bool is_cancelled;
+	bool is_over; /* the login is not valid any more */
+	int64_t
+		renewal_ms;	  /* when the token must be used next; -1: there is none */
+	char transaction; /* 'I', 'T', 'E' */
+	SqlExec *executor;
 	SessionSettings *settings;
 	LIST_HEAD(, ConsoleCursor) cursors;
-	uint32_t	ncursors;
+	uint32_t ncursors;
 
 	/* login */
-	bool		is_caught_up;
-	bool		has_login_result;
-	ErrCode		login_error;
-	char		login_text[512];
+	bool is_caught_up;
+	bool has_login_result;
+	ErrCode login_error;
+	char login_text[512];
 };
 
 /* ---- execute.c ---- */
@@ -142,17 +144,25 @@ struct ConsoleSession
  * still inside one of its functions.
  */
 extern void execute_resume(ConsoleSession *session);
-extern void execute_note_admin(ConsoleSession *session, const Identity *identity);
-/* False with the error set: the transaction has failed, and the statement does not end it. */
-extern bool execute_allows_statement(const ConsoleSession *session, const Statement *s, ConsoleError *error);
-extern void execute_note_lost_login(ConsoleSession *session, ErrCode code, ConsoleError *error);
+extern void execute_note_admin(ConsoleSession *session,
+							   const Identity *identity);
+/*
+ * False with the error set: the transaction has failed, and the statement does
+ * not end it.
+ */
+extern bool execute_allows_statement(const ConsoleSession *session,
+									 const Statement *s, ConsoleError *error);
+extern void execute_note_lost_login(ConsoleSession *session, ErrCode code,
+									ConsoleError *error);
 extern const char *execute_sqlstate(ErrCode code);
 
 /* ---- cursor.c ---- */
 extern bool cursor_declare(Portal *portal, ConsoleError *error);
-extern ExecuteResult cursor_fetch(Portal *portal, const RowSink *rows, ConsoleError *error);
-extern ConsoleCursor *cursor_find(const ConsoleSession *session, const char *name);
+extern ExecuteResult cursor_fetch(Portal *portal, const RowSink *rows,
+								  ConsoleError *error);
+extern ConsoleCursor *cursor_find(const ConsoleSession *session,
+								  const char *name);
 /* name NULL: all.  False: there is none of this name. */
 extern bool cursor_close(ConsoleSession *session, const char *name);
 
-#endif							/* CONSOLE_EXECUTE_INTERNAL_H */
+#endif /* CONSOLE_EXECUTE_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * portal.c
- *	  Runs a statement of the console.
+ *    Runs a statement of the console.
  */
 #include "server.h"
 
@@ -24,11 +24,12 @@
 /* after so many ranges of one query, the audit is told "all keys" */
 #define MAX_AUDITED_SCANS 16
 
-static ExecuteResult advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
-							 ConsoleError *error);
+static ExecuteResult advance(Portal *portal, uint32_t max_rows,
+							 const RowSink *rows, ConsoleError *error);
 static void report_end(Portal *portal, const char *outcome);
 static bool is_at_once(const Portal *portal);
-static ExecuteResult run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error);
+static ExecuteResult run_at_once(Portal *portal, const RowSink *rows,
+								 ConsoleError *error);
 static bool end_transaction(Portal *portal);
 static bool set_setting(Portal *portal, ConsoleError *error);
 static bool deallocate(Portal *portal, ConsoleError *error);
@@ -43,14 +44,16 @@ static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
-static ExecuteResult read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
-							   ConsoleError *error);
+static ExecuteResult read_rows(Portal *portal, uint32_t max_rows,
+							   const RowSink *rows, ConsoleError *error);
 static bool on_scan(void *arg, const KeyRange *range);
 static ExecuteResult audit_scan(Portal *portal, ConsoleError *error);
 static ExecuteResult refuse_more_rows(Portal *portal, ConsoleError *error);
 static bool has_setting(const Portal *portal, ConsoleError *error);
-static ExecuteResult list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows);
-static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n, const RowSink *rows);
+static ExecuteResult list_rows(Portal *portal, uint32_t max_rows,
+							   const RowSink *rows);
+static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
+					const RowSink *rows);
 static ExecuteResult suspend(Portal *portal);
 static ExecuteResult change(Portal *portal, ConsoleError *error);
 static const char *hint_for(const Portal *portal);
@@ -64,12 +67,13 @@ static ExecuteResult finish(Portal *portal);
  * transaction.
  */
 Portal *
-execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error)
+execute_bind(Prepared *prepared, const ConsoleValue *values,
+			 ConsoleError *error)
 {
 	ConsoleSession *session = prepared->session;
-	uint32_t	n = prepared->statement->nparameters;
+	uint32_t n = prepared->statement->nparameters;
 	MemContext *mcx;
-	Portal	   *portal;
+	Portal *portal;
 
 	Assert(n == 0 || values != NULL);
 	if (!execute_allows_statement(session, prepared->statement, error))
@@ -80,9 +84,9 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 	portal->mcx = mcx;
 	portal->values = mcx_alloc0(mcx, (n + 1) * sizeof(*portal->values));
 	for (uint32_t i = 0; i < n; i++)
-		portal->values[i] = (ConsoleValue) {
-			.is_null = values[i].is_null,.text = mcx_bytes_dup(mcx, values[i].text)
-		};
+		portal->values[i] =
+			(ConsoleValue) {.is_null = values[i].is_null,
+							.text = mcx_bytes_dup(mcx, values[i].text)};
 	prepared->nportals++;
 	return portal;
 }
@@ -94,10 +98,11 @@ execute_bind(Prepared *prepared, const ConsoleValue *values, ConsoleError *error
 void
 execute_drop(Portal *portal)
 {
-	Prepared   *prepared = portal->prepared;
+	Prepared *prepared = portal->prepared;
 
 	Assert(prepared->nportals > 0);
-	if (portal->state == PORTAL_IDENTIFYING || portal->state == PORTAL_LISTING_TOKENS ||
+	if (portal->state == PORTAL_IDENTIFYING ||
+		portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_CHANGING || portal->awaits_audit)
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
@@ -117,8 +122,10 @@ execute_tag(const Portal *portal)
 const char *
 execute_notice(const Portal *portal)
 {
-	return portal->state == PORTAL_DONE && portal->sqlstate == NULL && portal->message[0] != '\0' ?
-		portal->message : NULL;
+	return portal->state == PORTAL_DONE && portal->sqlstate == NULL &&
+				   portal->message[0] != '\0' ?
+			   portal->message :
+			   NULL;
 }
 
 /*
@@ -126,13 +133,15 @@ execute_notice(const Portal *portal)
  * all rows.
  */
 ExecuteResult
-execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
+execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
+			ConsoleError *error)
 {
 	const Statement *s = portal->prepared->statement;
 	ExecuteResult result;
 
 	/* the time of a cursor's query belongs to each FETCH */
-	if (portal->started_us == 0 && !portal->is_cursor && s->kind != STATEMENT_EMPTY)
+	if (portal->started_us == 0 && !portal->is_cursor &&
+		s->kind != STATEMENT_EMPTY)
 	{
 		portal->started_us = clock_monotonic_us();
 		activity_begin_statement(s->tag);
@@ -146,7 +155,8 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError
 }
 
 static ExecuteResult
-advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
+advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
+		ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 	ExecuteResult result = EXECUTE_DONE;
@@ -155,7 +165,8 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *er
 	if (session->is_cancelled)
 	{
 		session->is_cancelled = false;
-		(void) console_fail(error, SQLSTATE_CANCELED, "canceling statement due to user request");
+		(void) console_fail(error, SQLSTATE_CANCELED,
+							"canceling statement due to user request");
 		return EXECUTE_FAILED;
 	}
 	if (portal->state == PORTAL_NEW && is_at_once(portal))
@@ -163,14 +174,16 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *er
 	if (portal->state == PORTAL_NEW)
 		result = identify_user(portal);
 	if (portal->state == PORTAL_IDENTIFYING && result == EXECUTE_DONE)
-		result = !portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
+		result =
+			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
 		result = list_tokens(portal, error);
 	if (portal->awaits_audit)
 		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
 		return result;
-	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) && !has_same_permissions(portal, error))
+	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) &&
+		!has_same_permissions(portal, error))
 		return EXECUTE_FAILED;
 	switch (portal->state)
 	{
@@ -236,7 +249,7 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 	ConsoleSession *session = portal->prepared->session;
 	const Statement *s = portal->prepared->statement;
 	ConsoleValue value;
-	bool		is_good = true;
+	bool is_good = true;
 
 	Assert(portal->state == PORTAL_NEW);
 	snprintf(portal->tag, sizeof(portal->tag), "%s", s->tag);
@@ -253,7 +266,8 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 			is_good = set_setting(portal, error);
 			break;
 		case STATEMENT_SHOW:
-			value = (ConsoleValue) {.text = bytes_from_cstr(settings_get(session->settings, s->name))};
+			value = (ConsoleValue) {.text = bytes_from_cstr(settings_get(
+										session->settings, s->name))};
 			(void) rows->put(rows->arg, &value, 1);
 			break;
 		case STATEMENT_DECLARE:
@@ -262,8 +276,10 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 		case STATEMENT_FETCH:
 			return cursor_fetch(portal, rows, error);
 		case STATEMENT_CLOSE:
-			is_good = cursor_close(session, s->name[0] == '\0' ? NULL : s->name) ||
-				console_fail(error, "34000", "cursor \"%s\" does not exist", s->name);
+			is_good =
+				cursor_close(session, s->name[0] == '\0' ? NULL : s->name) ||
+				console_fail(error, "34000", "cursor \"%s\" does not exist",
+							 s->name);
 			break;
 		case STATEMENT_DEALLOCATE:
 		case STATEMENT_DISCARD:
@@ -301,11 +317,15 @@ set_setting(Portal *portal, ConsoleError *error)
 	/* each statement reads one version, whatever the level is called */
 	if (strcmp(s->name, "transaction_mode") == 0)
 		return true;
-	if (settings_set(portal->prepared->session->settings, s->name, s->value.len == 0 ? NULL :
-					 mcx_strndup(portal->mcx, s->value.data, s->value.len)))
+	if (settings_set(portal->prepared->session->settings, s->name,
+					 s->value.len == 0 ?
+						 NULL :
+						 mcx_strndup(portal->mcx, s->value.data, s->value.len)))
 		return true;
-	(void) console_fail(error, "42704", "unrecognized configuration parameter \"%s\"", s->name);
-	snprintf(error->hint, sizeof(error->hint), "Settings of the server are changed with ALTER SYSTEM SET.");
+	(void) console_fail(error, "42704",
+						"unrecognized configuration parameter \"%s\"", s->name);
+	snprintf(error->hint, sizeof(error->hint),
+			 "Settings of the server are changed with ALTER SYSTEM SET.");
 	return false;
 }
 
@@ -314,12 +334,13 @@ deallocate(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 	const Statement *s = portal->prepared->statement;
-	bool		is_all = s->kind == STATEMENT_DISCARD || s->name[0] == '\0';
+	bool is_all = s->kind == STATEMENT_DISCARD || s->name[0] == '\0';
 
 	if (s->kind == STATEMENT_DISCARD)
 		(void) cursor_close(session, NULL);
 	return session->ops.deallocate(session->ops.arg, is_all ? NULL : s->name) ||
-		console_fail(error, "26000", "prepared statement \"%s\" does not exist", s->name);
+		   console_fail(error, "26000",
+						"prepared statement \"%s\" does not exist", s->name);
 }
 
 /* ---- identifying the user ---- */
@@ -339,15 +360,20 @@ identify_user(Portal *portal)
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
 		subrequest_set_value(session->subreq, s->value);
 	session->is_calling = true;
-	if (portal->prepared->query != NULL && sqlexec_reads_keys(portal->prepared->query))
-		subrequest_reader(session->subreq, s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader, portal);
+	if (portal->prepared->query != NULL &&
+		sqlexec_reads_keys(portal->prepared->query))
+		subrequest_reader(session->subreq,
+						  s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader,
+						  portal);
 	else
 		subrequest_observer(session->subreq, on_reader, portal);
 	session->is_calling = false;
 	return portal->has_result ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
-/* The target of the statement for the audit log, if its requests do not tell. */
+/*
+ * The target of the statement for the audit log, if its requests do not tell.
+ */
 static Bytes
 audit_target(const Portal *portal)
 {
@@ -358,7 +384,8 @@ audit_target(const Portal *portal)
 		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
 		return bytes_from_cstr(s->name);
-	return query != NULL && sqlexec_reads_keys(query) ? BYTES_LITERAL("keys") : BYTES_EMPTY;
+	return query != NULL && sqlexec_reads_keys(query) ? BYTES_LITERAL("keys") :
+														BYTES_EMPTY;
 }
 
 /*
@@ -367,18 +394,20 @@ audit_target(const Portal *portal)
 static void
 on_reader(void *arg, const SubRequestResult *result)
 {
-	Portal	   *portal = arg;
+	Portal *portal = arg;
 	ConsoleSession *session = portal->prepared->session;
 
 	if (result->error == ERR_NONE)
 	{
-		Identity   *identity = mcx_alloc(portal->mcx, sizeof(*identity));
+		Identity *identity = mcx_alloc(portal->mcx, sizeof(*identity));
 
 		*identity = identity_copy(portal->mcx, result->identity);
-		portal->reader = (SqlExecReader) {.user = session->user,.identity = identity};
+		portal->reader =
+			(SqlExecReader) {.user = session->user, .identity = identity};
 		/* a module may have named another user than the login has */
 		if (identity->user.len > 0)
-			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data, identity->user.len);
+			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data,
+											  identity->user.len);
 		portal->revocations = result->revocations;
 		execute_note_admin(session, identity);
 	}
@@ -391,7 +420,8 @@ note_result(Portal *portal, const SubRequestResult *result)
 {
 	portal->has_result = true;
 	portal->error_code = result->error;
-	portal->sqlstate = result->error == ERR_NONE ? NULL : execute_sqlstate(result->error);
+	portal->sqlstate =
+		result->error == ERR_NONE ? NULL : execute_sqlstate(result->error);
 	snprintf(portal->message, sizeof(portal->message), "%s", result->text);
 }
 
@@ -402,20 +432,24 @@ note_result(Portal *portal, const SubRequestResult *result)
 static ExecuteResult
 begin_work(Portal *portal, ConsoleError *error)
 {
-	Statement  *s = portal->prepared->statement;
+	Statement *s = portal->prepared->statement;
 	const ConsoleColumn *columns;
-	bool		is_good;
+	bool is_good;
 
-	Assert(portal->state == PORTAL_IDENTIFYING || portal->state == PORTAL_LISTING_TOKENS);
+	Assert(portal->state == PORTAL_IDENTIFYING ||
+		   portal->state == PORTAL_LISTING_TOKENS);
 	portal->has_result = false;
 	portal->auth_stamp = auth_stamp();
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
-		execute_note_lost_login(portal->prepared->session, portal->error_code, error);
+		execute_note_lost_login(portal->prepared->session, portal->error_code,
+								error);
 	}
-	else if (portal->state == PORTAL_IDENTIFYING && portal->prepared->session->is_admin &&
-			 portal->prepared->query != NULL && sqlexec_reads_tokens(portal->prepared->query))
+	else if (portal->state == PORTAL_IDENTIFYING &&
+			 portal->prepared->session->is_admin &&
+			 portal->prepared->query != NULL &&
+			 sqlexec_reads_tokens(portal->prepared->query))
 	{
 		buf_init(&portal->tokens, portal->mcx);
 		portal->state = PORTAL_LISTING_TOKENS;
@@ -428,14 +462,17 @@ begin_work(Portal *portal, ConsoleError *error)
 	}
 	else if (reports_columns(s->kind, &columns) > 0)
 	{
-		is_good = reports_make(s, portal->reader.identity, portal->mcx, &portal->report, error);
+		is_good = reports_make(s, portal->reader.identity, portal->mcx,
+							   &portal->report, error);
 		if (is_good && portal->report.notice != NULL)
-			snprintf(portal->message, sizeof(portal->message), "%s", portal->report.notice);
+			snprintf(portal->message, sizeof(portal->message), "%s",
+					 portal->report.notice);
 		portal->state = PORTAL_LISTING;
 	}
 	else
 	{
-		is_good = admin_plan(s, portal->prepared->session->is_admin, portal->mcx, &portal->plan, error);
+		is_good = admin_plan(s, portal->prepared->session->is_admin,
+							 portal->mcx, &portal->plan, error);
 		portal->state = PORTAL_CHANGING;
 	}
 	if (is_good)
@@ -453,13 +490,15 @@ list_tokens(Portal *portal, ConsoleError *error)
 
 	for (;;)
 	{
-		AuthRequest		authreq = {.kind = AUTHREQ_LIST_TOKENS};
+		AuthRequest authreq = {.kind = AUTHREQ_LIST_TOKENS};
 
-		if (portal->has_result && (portal->sqlstate != NULL || portal->next_position == 0))
+		if (portal->has_result &&
+			(portal->sqlstate != NULL || portal->next_position == 0))
 			return begin_work(portal, error);
 		portal->has_result = false;
 		if (portal->next_position != 0)
-			authreq.user = bytes_make(&portal->next_position, sizeof(portal->next_position));
+			authreq.user = bytes_make(&portal->next_position,
+									  sizeof(portal->next_position));
 		session->is_calling = true;
 		subrequest_service(session->subreq, &authreq, on_tokens, portal);
 		session->is_calling = false;
@@ -471,10 +510,11 @@ list_tokens(Portal *portal, ConsoleError *error)
 static void
 on_tokens(void *arg, const SubRequestResult *result)
 {
-	Portal	   *portal = arg;
-	Cursor		list = cursor_make(result->response);
+	Portal *portal = arg;
+	Cursor list = cursor_make(result->response);
 
-	if (result->error == ERR_NONE && cursor_get_u64(&list, &portal->next_position))
+	if (result->error == ERR_NONE &&
+		cursor_get_u64(&list, &portal->next_position))
 		buf_append(&portal->tokens, list.pos, cursor_left(&list));
 	note_result(portal, result);
 	execute_resume(portal->prepared->session);
@@ -489,7 +529,7 @@ on_tokens(void *arg, const SubRequestResult *result)
 static bool
 begin_query(Portal *portal, ConsoleError *error)
 {
-	Prepared   *prepared = portal->prepared;
+	Prepared *prepared = portal->prepared;
 
 	if (!prepared->is_query_busy)
 	{
@@ -498,24 +538,26 @@ begin_query(Portal *portal, ConsoleError *error)
 	}
 	else
 	{
-		Statement	copy = *prepared->statement;
+		Statement copy = *prepared->statement;
 
-		portal->query = sqlexec_prepare(prepared->session->executor, &copy, portal->mcx, error);
+		portal->query = sqlexec_prepare(prepared->session->executor, &copy,
+										portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
 	/* the event of a GET has named its keys */
-	if (control_hooks_have(MODULE_AUDIT) && prepared->statement->kind != STATEMENT_GET)
+	if (control_hooks_have(MODULE_AUDIT) &&
+		prepared->statement->kind != STATEMENT_GET)
 		portal->reader.on_scan = on_scan;
 	portal->reader.arg = portal;
 	return portal->query != NULL &&
-		sqlexec_begin(portal->query, &portal->reader, portal->values,
-					 prepared->statement->nparameters, error);
+		   sqlexec_begin(portal->query, &portal->reader, portal->values,
+						 prepared->statement->nparameters, error);
 }
 
 static uint64_t
 auth_stamp(void)
 {
-	uint64_t	stamp = store_auth_stamp(store_pin());
+	uint64_t stamp = store_auth_stamp(store_pin());
 
 	store_unpin();
 	return stamp;
@@ -530,11 +572,14 @@ auth_stamp(void)
 static bool
 has_same_permissions(Portal *portal, ConsoleError *error)
 {
-	if (auth_stamp() == portal->auth_stamp && requests_count_revocations() == portal->revocations)
+	if (auth_stamp() == portal->auth_stamp &&
+		requests_count_revocations() == portal->revocations)
 		return true;
 	end_query(portal);
 	portal->state = PORTAL_DONE;
-	return console_fail(error, "40001", "users or permissions have changed since the query began");
+	return console_fail(
+		error, "40001",
+		"users or permissions have changed since the query began");
 }
 
 /*
@@ -544,7 +589,7 @@ has_same_permissions(Portal *portal, ConsoleError *error)
 static void
 end_query(Portal *portal)
 {
-	Prepared   *prepared = portal->prepared;
+	Prepared *prepared = portal->prepared;
 
 	if (portal->query == NULL)
 		return;
@@ -561,13 +606,16 @@ end_query(Portal *portal)
  * portal->held for the next call.
  */
 static ExecuteResult
-read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *error)
+read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
+		  ConsoleError *error)
 {
 	Assert(portal->state == PORTAL_READING);
 	while (max_rows == 0 || portal->nout < max_rows)
 	{
-		SqlExecStep	step = portal->held != NULL && !sqlexec_is_expired(portal->query) ? SQLEXEC_ROW :
-			sqlexec_next(portal->query, &portal->held, error);
+		SqlExecStep step =
+			portal->held != NULL && !sqlexec_is_expired(portal->query) ?
+				SQLEXEC_ROW :
+				sqlexec_next(portal->query, &portal->held, error);
 
 		if (step == SQLEXEC_PAUSE)
 			return EXECUTE_PAUSED;
@@ -575,11 +623,14 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 		{
 			end_query(portal);
 			portal->state = PORTAL_DONE;
-			return step == SQLEXEC_DONE && has_setting(portal, error) ? finish(portal) : EXECUTE_FAILED;
+			return step == SQLEXEC_DONE && has_setting(portal, error) ?
+					   finish(portal) :
+					   EXECUTE_FAILED;
 		}
 		if (portal->nrows >= (uint64_t) guc_console_max_rows)
 			return refuse_more_rows(portal, error);
-		if (!put_row(portal, portal->held, portal->prepared->statement->ncolumns, rows))
+		if (!put_row(portal, portal->held,
+					 portal->prepared->statement->ncolumns, rows))
 			return EXECUTE_FULL;
 		portal->held = NULL;
 	}
@@ -593,17 +644,20 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows, ConsoleError *
 static bool
 on_scan(void *arg, const KeyRange *range)
 {
-	Portal	   *portal = arg;
-	KeyRange   *last = &portal->scan;
+	Portal *portal = arg;
+	KeyRange *last = &portal->scan;
 
 	if (portal->nscans > 0 && bytes_compare(last->begin, range->begin) <= 0 &&
 		(last->kind == KEYRANGE_FROM ||
-		 (range->kind == KEYRANGE_SPAN && bytes_compare(range->end, last->end) <= 0)))
+		 (range->kind == KEYRANGE_SPAN &&
+		  bytes_compare(range->end, last->end) <= 0)))
 		return false;
 	if (++portal->nscans > MAX_AUDITED_SCANS)
 		*last = (KeyRange) {.kind = KEYRANGE_FROM};
 	else
-		*last = (KeyRange) {range->kind, mcx_bytes_dup(portal->mcx, range->begin), mcx_bytes_dup(portal->mcx, range->end)};
+		*last =
+			(KeyRange) {range->kind, mcx_bytes_dup(portal->mcx, range->begin),
+						mcx_bytes_dup(portal->mcx, range->end)};
 	portal->awaits_audit = true;
 	return true;
 }
@@ -616,7 +670,9 @@ audit_scan(Portal *portal, ConsoleError *error)
 
 	if (!portal->has_result && !subrequest_is_running(session->subreq))
 	{
-		subrequest_set_statement(session->subreq, portal->prepared->statement->tag, audit_target(portal));
+		subrequest_set_statement(session->subreq,
+								 portal->prepared->statement->tag,
+								 audit_target(portal));
 		session->is_calling = true;
 		subrequest_scan(session->subreq, &portal->scan, on_changed, portal);
 		session->is_calling = false;
@@ -641,8 +697,11 @@ refuse_more_rows(Portal *portal, ConsoleError *error)
 {
 	end_query(portal);
 	portal->state = PORTAL_DONE;
-	(void) console_fail(error, "54000", "the query has more than %" PRId64 " rows", guc_console_max_rows);
-	snprintf(error->hint, sizeof(error->hint), "Use LIMIT, or raise the setting console_max_rows.");
+	(void) console_fail(error, "54000",
+						"the query has more than %" PRId64 " rows",
+						guc_console_max_rows);
+	snprintf(error->hint, sizeof(error->hint),
+			 "Use LIMIT, or raise the setting console_max_rows.");
 	return EXECUTE_FAILED;
 }
 
@@ -655,8 +714,10 @@ has_setting(const Portal *portal, ConsoleError *error)
 	if (s->kind != STATEMENT_SHOW || s->name[0] == '\0' || portal->nrows > 0)
 		return true;
 	if (!portal->prepared->session->is_admin)
-		return console_fail(error, "42501", "permission denied to examine \"%s\"", s->name);
-	return console_fail(error, "42704", "unrecognized configuration parameter \"%s\"", s->name);
+		return console_fail(error, "42501",
+							"permission denied to examine \"%s\"", s->name);
+	return console_fail(error, "42704",
+						"unrecognized configuration parameter \"%s\"", s->name);
 }
 
 /* Pass the remaining rows of a report to the sink. */
@@ -670,7 +731,8 @@ list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows)
 	{
 		if (max_rows != 0 && portal->nout == max_rows)
 			return suspend(portal);
-		if (!put_row(portal, &report->values[portal->next_value], report->ncolumns, rows))
+		if (!put_row(portal, &report->values[portal->next_value],
+					 report->ncolumns, rows))
 			return EXECUTE_FULL;
 		portal->next_value += report->ncolumns;
 	}
@@ -678,7 +740,8 @@ list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows)
 }
 
 static bool
-put_row(Portal *portal, const ConsoleValue *values, uint32_t n, const RowSink *rows)
+put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
+		const RowSink *rows)
 {
 	if (!rows->put(rows->arg, values, n))
 		return false;
@@ -707,15 +770,19 @@ change(Portal *portal, ConsoleError *error)
 			const AdminStep *step = &portal->plan.steps[portal->next_step++];
 
 			portal->has_result = false;
-			if (portal->sqlstate != NULL && (step->ignored == ERR_NONE ||
-											 portal->error_code != step->ignored))
+			if (portal->sqlstate != NULL &&
+				(step->ignored == ERR_NONE ||
+				 portal->error_code != step->ignored))
 			{
-				(void) console_fail(error, portal->sqlstate, "%s", portal->message);
-				snprintf(error->hint, sizeof(error->hint), "%s", hint_for(portal));
+				(void) console_fail(error, portal->sqlstate, "%s",
+									portal->message);
+				snprintf(error->hint, sizeof(error->hint), "%s",
+						 hint_for(portal));
 				if (portal->next_step > 1)
-					snprintf(error->detail, sizeof(error->detail),
-							 "The first %u of %u changes of this statement were carried out.",
-							 portal->next_step - 1, portal->plan.n);
+					snprintf(
+						error->detail, sizeof(error->detail),
+						"The first %u of %u changes of this statement were carried out.",
+						portal->next_step - 1, portal->plan.n);
 				portal->state = PORTAL_DONE;
 				return EXECUTE_FAILED;
 			}
@@ -725,8 +792,10 @@ change(Portal *portal, ConsoleError *error)
 		}
 		if (portal->next_step == portal->plan.n)
 		{
-			if (portal->prepared->session->transaction == 'T' && portal->message[0] == '\0')
-				strcpy(portal->message, "the change is made at once; ROLLBACK does not undo it");
+			if (portal->prepared->session->transaction == 'T' &&
+				portal->message[0] == '\0')
+				strcpy(portal->message,
+					   "the change is made at once; ROLLBACK does not undo it");
 			return finish(portal);
 		}
 		send_step(portal);
@@ -747,8 +816,10 @@ hint_for(const Portal *portal)
 		return "Say first: GRANT root TO root";
 	if (portal->error_code != ERR_ROLE_NOT_FOUND)
 		return "";
-	return kind == STATEMENT_GRANT_KEYS ? "A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user." :
-		kind == STATEMENT_DROP_ROLE ? "Users are removed with DROP USER." : "";
+	return kind == STATEMENT_GRANT_KEYS ?
+			   "A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user." :
+		   kind == STATEMENT_DROP_ROLE ? "Users are removed with DROP USER." :
+										 "";
 }
 
 /*
@@ -768,7 +839,8 @@ send_step(Portal *portal)
 	else if (step->op != NULL)
 		subrequest_propose(session->subreq, step->op, on_changed, portal);
 	else
-		subrequest_rpc(session->subreq, step->rpc, step->message, on_changed, portal);
+		subrequest_rpc(session->subreq, step->rpc, step->message, on_changed,
+					   portal);
 	session->is_calling = false;
 }
 
@@ -776,13 +848,14 @@ send_step(Portal *portal)
 static void
 on_changed(void *arg, const SubRequestResult *result)
 {
-	Portal	   *portal = arg;
+	Portal *portal = arg;
 
-	if (portal->prepared->statement->kind == STATEMENT_DELETE && result->error == ERR_NONE)
+	if (portal->prepared->statement->kind == STATEMENT_DELETE &&
+		result->error == ERR_NONE)
 	{
 		Etcdserverpb__DeleteRangeResponse *response =
-			etcdserverpb__delete_range_response__unpack(NULL, result->response.len,
-														result->response.data);
+			etcdserverpb__delete_range_response__unpack(
+				NULL, result->response.len, result->response.data);
 
 		portal->nrows = response == NULL ? 0 : (uint64_t) response->deleted;
 		if (response != NULL)
@@ -796,16 +869,20 @@ on_changed(void *arg, const SubRequestResult *result)
 static void
 on_service(void *arg, const SubRequestResult *result)
 {
-	Portal	   *portal = arg;
-	bool		has_response = result->error == ERR_NONE && result->response.len >= SQLSTATE_CHARS;
-	SubRequestResult	copy = *result;
+	Portal *portal = arg;
+	bool has_response =
+		result->error == ERR_NONE && result->response.len >= SQLSTATE_CHARS;
+	SubRequestResult copy = *result;
 
 	if (has_response)
-		copy.text = mcx_strndup(portal->mcx, result->response.data + SQLSTATE_CHARS,
-								result->response.len - SQLSTATE_CHARS);
+		copy.text =
+			mcx_strndup(portal->mcx, result->response.data + SQLSTATE_CHARS,
+						result->response.len - SQLSTATE_CHARS);
 	note_result(portal, &copy);
-	if (has_response && memcmp(result->response.data, "00000", SQLSTATE_CHARS) != 0)
-		portal->sqlstate = mcx_strndup(portal->mcx, result->response.data, SQLSTATE_CHARS);
+	if (has_response &&
+		memcmp(result->response.data, "00000", SQLSTATE_CHARS) != 0)
+		portal->sqlstate =
+			mcx_strndup(portal->mcx, result->response.data, SQLSTATE_CHARS);
 	/*
 	 * the user's own token was good a moment ago, so this is about the one to
 	 * revoke
@@ -825,13 +902,15 @@ finish(Portal *portal)
 {
 	const Prepared *prepared = portal->prepared;
 	StatementKind kind = prepared->statement->kind;
-	bool		has_own_tag = kind == STATEMENT_COPY || kind == STATEMENT_DELETE;
+	bool has_own_tag = kind == STATEMENT_COPY || kind == STATEMENT_DELETE;
 
 	portal->state = PORTAL_DONE;
 	if (has_own_tag || prepared->ncolumns > 0 || portal->is_cursor)
 		snprintf(portal->tag, sizeof(portal->tag), "%s %" PRIu64,
-				 has_own_tag ? prepared->statement->tag : "SELECT", portal->nrows);
+				 has_own_tag ? prepared->statement->tag : "SELECT",
+				 portal->nrows);
 	else
-		snprintf(portal->tag, sizeof(portal->tag), "%s", prepared->statement->tag);
+		snprintf(portal->tag, sizeof(portal->tag), "%s",
+				 prepared->statement->tag);
 	return EXECUTE_DONE;
 }

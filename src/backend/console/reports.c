@@ -1,6 +1,6 @@
 /*
  * reports.c
- *	  Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
+ *    Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
  *
  * EXPLAIN ACCESS lists each permission of the user that touches the keys, and
  * then the decision.  If it is a refusal, the last row names the first key that
@@ -21,42 +21,46 @@
 /* the parts of the requested range that the user's roles permit */
 typedef struct Granted
 {
-	KeyRange   *ranges;
-	uint32_t	n;
-	uint32_t	cap;
+	KeyRange *ranges;
+	uint32_t n;
+	uint32_t cap;
 } Granted;
 
 typedef struct Reporter
 {
 	const Statement *statement;
-	const StoreVersion *v;		/* as if authentication were on */
-	bool		auth_is_off;
+	const StoreVersion *v; /* as if authentication were on */
+	bool auth_is_off;
 	MemContext *mcx;
-	Report	   *report;
+	Report *report;
 	ConsoleError *error;
-	Granted		read;
-	Granted		write;
+	Granted read;
+	Granted write;
 } Reporter;
 
-static const ConsoleColumn access_columns[] = {
-	{"role", PG_TEXT}, {"access", PG_TEXT}, {"keys", PG_TEXT}, {"effect", PG_TEXT}
-};
+static const ConsoleColumn access_columns[] = {{"role", PG_TEXT},
+											   {"access", PG_TEXT},
+											   {"keys", PG_TEXT},
+											   {"effect", PG_TEXT}};
 static const ConsoleColumn who_columns[] = {
-	{"user", PG_TEXT}, {"role", PG_TEXT}, {"keys", PG_TEXT}
-};
+	{"user", PG_TEXT}, {"role", PG_TEXT}, {"keys", PG_TEXT}};
 static const ConsoleColumn role_columns[] = {{"statement", PG_TEXT}};
 
-static bool may_see_report(const StoreVersion *v, const Identity *reader, const char *about);
+static bool may_see_report(const StoreVersion *v, const Identity *reader,
+						   const char *about);
 static bool explain_access(Reporter *r);
 static void explain_role(Reporter *r, Bytes role);
 static void note_granted(Reporter *r, Granted *granted, const KeyRange *range);
-static const char *effect_of(Reporter *r, const KeyRange *range, uint32_t access);
+static const char *effect_of(Reporter *r, const KeyRange *range,
+							 uint32_t access);
 static void put_decision(Reporter *r, const Identity *who);
 static void put_gap(const Reporter *r, Buf *out);
-static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n);
+static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges,
+					  uint32_t n);
 static void who_can(Reporter *r);
 static bool suggest_role(Reporter *r);
-static const char *other_roles(Reporter *r, const char *name, const char *suggested);
+static const char *other_roles(Reporter *r, const char *name,
+							   const char *suggested);
 static const char *quote_name(Reporter *r, const char *name);
 static Identity identity_of(const UserEntry *user);
 static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
@@ -94,22 +98,28 @@ reports_columns(StatementKind kind, const ConsoleColumn **columns)
  * authentication were on.
  */
 bool
-reports_make(const Statement *statement, const Identity *reader, MemContext *mcx,
-			Report *report, ConsoleError *error)
+reports_make(const Statement *statement, const Identity *reader,
+			 MemContext *mcx, Report *report, ConsoleError *error)
 {
 	const ConsoleColumn *columns;
 	const StoreVersion *v = store_pin();
 	StoreVersion as_if_on = *v;
-	Reporter	r = {
-		.statement = statement,.v = &as_if_on,.auth_is_off = !v->auth_enabled,
-		.mcx = mcx,.report = report,.error = error,
+	Reporter r = {
+		.statement = statement,
+		.v = &as_if_on,
+		.auth_is_off = !v->auth_enabled,
+		.mcx = mcx,
+		.report = report,
+		.error = error,
 	};
-	bool		is_made = true;
+	bool is_made = true;
 
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
 	*report = (Report) {.ncolumns = reports_columns(statement->kind, &columns)};
-	if (!may_see_report(v, reader, statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
+	if (!may_see_report(
+			v, reader,
+			statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
 		is_made = console_fail(error, "42501", "permission denied");
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
@@ -128,12 +138,14 @@ reports_make(const Statement *statement, const Identity *reader, MemContext *mcx
 static bool
 may_see_report(const StoreVersion *v, const Identity *reader, const char *about)
 {
-	AccessOp	need = {
-		.need = reader->kind == IDENTITY_MODULE ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
+	AccessOp need = {
+		.need =
+			reader->kind == IDENTITY_MODULE ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
 		.name = bytes_from_cstr(about),
 	};
 
-	return authorize(v, reader, &(AccessList) {.ops = &need,.n = 1}) == ERR_NONE;
+	return authorize(v, reader, &(AccessList) {.ops = &need, .n = 1}) ==
+		   ERR_NONE;
 }
 
 /* ---- EXPLAIN ACCESS user READ keys ---- */
@@ -145,12 +157,13 @@ explain_access(Reporter *r)
 	const char *name = r->statement->names[0];
 	const UserEntry *user = auth_user(r->v, bytes_from_cstr(name));
 	RoleNameCursor roles;
-	Identity	who;
-	Bytes		role;
+	Identity who;
+	Bytes role;
 
 	Assert(r->statement->kind == STATEMENT_EXPLAIN_ACCESS);
 	if (user == NULL)
-		return console_fail(r->error, "42704", "user \"%s\" does not exist", name);
+		return console_fail(r->error, "42704", "user \"%s\" does not exist",
+							name);
 	roles = user_roles(user);
 	while (role_names_next(&roles, &role))
 		explain_role(r, role);
@@ -166,17 +179,19 @@ explain_role(Reporter *r, Bytes role)
 	const RoleEntry *entry = auth_role(r->v, role);
 	const char *name = mcx_strndup(r->mcx, role.data, role.len);
 	RolePermCursor cursor;
-	uint32_t	type;
-	KeyRange	range;
+	uint32_t type;
+	KeyRange range;
 
 	if (bytes_equal_cstr(role, AUTH_ROOT_ROLE))
-		put_row(r, (const char *const[]) {name, "READWRITE", "ALL KEYS", "administrator: everything is permitted"});
+		put_row(r, (const char *const[]) {
+					   name, "READWRITE", "ALL KEYS",
+					   "administrator: everything is permitted"});
 	if (entry == NULL)
 		return;
 	role_perms_begin(entry, &cursor);
 	while (role_perms_next(&cursor, &type, &range))
 	{
-		uint32_t	access = access_of_type(type);
+		uint32_t access = access_of_type(type);
 
 		if (!keyrange_overlaps(&range, &r->statement->keys))
 			continue;
@@ -184,8 +199,9 @@ explain_role(Reporter *r, Bytes role)
 			note_granted(r, &r->read, &range);
 		if ((access & ACCESS_WRITE) != 0)
 			note_granted(r, &r->write, &range);
-		put_row(r, (const char *const[]) {name, access_text(access), keys_text(r, &range),
-			effect_of(r, &range, access)});
+		put_row(r, (const char *const[]) {name, access_text(access),
+										  keys_text(r, &range),
+										  effect_of(r, &range, access)});
 	}
 }
 
@@ -200,14 +216,15 @@ note_granted(Reporter *r, Granted *granted, const KeyRange *range)
 static const char *
 effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 {
-	uint32_t	requested = r->statement->access;
-	bool		is_whole = find_gap(&r->statement->keys, range, 1).data == NULL;
+	uint32_t requested = r->statement->access;
+	bool is_whole = find_gap(&r->statement->keys, range, 1).data == NULL;
 
 	if ((access & requested) == 0)
 		return "does not help: another kind of access";
 	if ((access & requested) == requested)
 		return is_whole ? "covers all that is asked" : "covers a part";
-	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s", access_text(access & requested));
+	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s",
+					  access_text(access & requested));
 }
 
 /* Add the last row of EXPLAIN ACCESS: PERMITTED or DENIED. */
@@ -216,7 +233,7 @@ put_decision(Reporter *r, const Identity *who)
 {
 	const Statement *s = r->statement;
 	AccessReport why;
-	Buf			effect;
+	Buf effect;
 
 	Assert(r->v->auth_enabled);
 	buf_init(&effect, r->mcx);
@@ -228,10 +245,12 @@ put_decision(Reporter *r, const Identity *who)
 		put_gap(r, &effect);
 	}
 	if (r->auth_is_off)
-		buf_printf(&effect, " (but now authentication is off, and nobody is refused)");
+		buf_printf(&effect,
+				   " (but now authentication is off, and nobody is refused)");
 	buf_put_u8(&effect, 0);
-	put_row(r, (const char *const[]) {"", access_text(s->access), keys_text(r, &s->keys),
-		(const char *) effect.data});
+	put_row(r, (const char *const[]) {"", access_text(s->access),
+									  keys_text(r, &s->keys),
+									  (const char *) effect.data});
 }
 
 /*
@@ -242,28 +261,33 @@ static void
 put_gap(const Reporter *r, Buf *out)
 {
 	const Statement *s = r->statement;
-	Bytes		read_gap = BYTES_EMPTY;
-	Bytes		write_gap = BYTES_EMPTY;
-	bool		is_write;
+	Bytes read_gap = BYTES_EMPTY;
+	Bytes write_gap = BYTES_EMPTY;
+	bool is_write;
 
 	if ((s->access & ACCESS_READ) != 0)
 		read_gap = find_gap(&s->keys, r->read.ranges, r->read.n);
 	if ((s->access & ACCESS_WRITE) != 0)
 		write_gap = find_gap(&s->keys, r->write.ranges, r->write.n);
-	is_write = read_gap.data == NULL || (write_gap.data != NULL && bytes_compare(write_gap, read_gap) < 0);
+	is_write =
+		read_gap.data == NULL ||
+		(write_gap.data != NULL && bytes_compare(write_gap, read_gap) < 0);
 	if (read_gap.data == NULL && write_gap.data == NULL)
 		return;
 	buf_printf(out, ": nothing covers ");
 	keytext_put_constant(out, is_write ? write_gap : read_gap);
 	if (s->access == (ACCESS_READ | ACCESS_WRITE))
-		buf_printf(out, " for %s", access_text(is_write ? ACCESS_WRITE : ACCESS_READ));
+		buf_printf(out, " for %s",
+				   access_text(is_write ? ACCESS_WRITE : ACCESS_READ));
 }
 
-/* The first key of the range that none covers; data is NULL if there is none. */
+/*
+ * The first key of the range that none covers; data is NULL if there is none.
+ */
 static Bytes
 find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n)
 {
-	Bytes		at = requested->begin;
+	Bytes at = requested->begin;
 	static const uint8_t nothing;
 
 	for (;;)
@@ -273,17 +297,20 @@ find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n)
 		for (uint32_t i = 0; i < n; i++)
 		{
 			if (!keyrange_contains(&ranges[i], at) ||
-				(ranges[i].kind == KEYRANGE_POINT && requested->kind != KEYRANGE_POINT))
+				(ranges[i].kind == KEYRANGE_POINT &&
+				 requested->kind != KEYRANGE_POINT))
 				continue;
 			if (best == NULL || ranges[i].kind == KEYRANGE_FROM ||
-				(best->kind == KEYRANGE_SPAN && ranges[i].kind == KEYRANGE_SPAN &&
+				(best->kind == KEYRANGE_SPAN &&
+				 ranges[i].kind == KEYRANGE_SPAN &&
 				 bytes_compare(ranges[i].end, best->end) > 0))
 				best = &ranges[i];
 		}
 		if (best == NULL)
 			return at.data == NULL ? bytes_make(&nothing, 0) : at;
 		if (requested->kind == KEYRANGE_POINT || best->kind == KEYRANGE_FROM ||
-			(requested->kind == KEYRANGE_SPAN && bytes_compare(best->end, requested->end) >= 0))
+			(requested->kind == KEYRANGE_SPAN &&
+			 bytes_compare(best->end, requested->end) >= 0))
 			return BYTES_EMPTY;
 		at = best->end;
 	}
@@ -298,7 +325,7 @@ find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n)
 static void
 who_can(Reporter *r)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item = cowtree_seek(&r->v->users, &cursor, BYTES_EMPTY);
 
 	Assert(r->statement->kind == STATEMENT_WHO_CAN);
@@ -312,11 +339,14 @@ who_can(Reporter *r)
 			continue;
 		grant = why.ngrants > 0 ? &why.grants[0] : NULL;
 		put_row(r, (const char *const[]) {
-			mcx_strndup(r->mcx, who.user.data, who.user.len),
-			grant == NULL ? "" : mcx_strndup(r->mcx, grant->role.data, grant->role.len),
-			grant == NULL || bytes_equal_cstr(grant->role, AUTH_ROOT_ROLE) ? "ALL KEYS" :
-			keys_text(r, &grant->range)
-		});
+					   mcx_strndup(r->mcx, who.user.data, who.user.len),
+					   grant == NULL ? "" :
+									   mcx_strndup(r->mcx, grant->role.data,
+												   grant->role.len),
+					   grant == NULL ||
+							   bytes_equal_cstr(grant->role, AUTH_ROOT_ROLE) ?
+						   "ALL KEYS" :
+						   keys_text(r, &grant->range)});
 	}
 }
 
@@ -330,30 +360,34 @@ static bool
 suggest_role(Reporter *r)
 {
 	const char *name = r->statement->names[0];
-	UsageItem	items[USAGE_MAX_ITEMS];
-	uint32_t	n = keyusage_get(bytes_from_cstr(name), items);
+	UsageItem items[USAGE_MAX_ITEMS];
+	uint32_t n = keyusage_get(bytes_from_cstr(name), items);
 	const char *role;
 
 	if (n == 0)
 	{
-		(void) console_fail(r->error, "02000", "nothing is known of what \"%s\" reads and writes", name);
-		snprintf(r->error->hint, sizeof(r->error->hint),
-				 "The summary begins with the start of the server.  Let the application work for a while.");
+		(void) console_fail(r->error, "02000",
+							"nothing is known of what \"%s\" reads and writes",
+							name);
+		snprintf(
+			r->error->hint, sizeof(r->error->hint),
+			"The summary begins with the start of the server.  Let the application work for a while.");
 		return false;
 	}
 	role = quote_name(r, mcx_printf(r->mcx, "%s_role", name));
-	put_row(r, (const char *const[]) {mcx_printf(r->mcx, "CREATE ROLE %s;", role)});
+	put_row(
+		r, (const char *const[]) {mcx_printf(r->mcx, "CREATE ROLE %s;", role)});
 	for (uint32_t i = 0; i < n; i++)
 	{
-		KeyRange	keys = keyusage_range(&items[i]);
+		KeyRange keys = keyusage_range(&items[i]);
 
-		put_row(r, (const char *const[]) {
-			mcx_printf(r->mcx, "GRANT %s ON %s TO %s;", access_text(items[i].access),
-					   keys_text(r, &keys), role)
-		});
+		put_row(r,
+				(const char *const[]) {mcx_printf(
+					r->mcx, "GRANT %s ON %s TO %s;",
+					access_text(items[i].access), keys_text(r, &keys), role)});
 	}
-	put_row(r, (const char *const[]) {mcx_printf(r->mcx, "GRANT %s TO %s;", role,
-													   quote_name(r, name))});
+	put_row(r, (const char *const[]) {mcx_printf(r->mcx, "GRANT %s TO %s;",
+												 role, quote_name(r, name))});
 	r->report->notice = other_roles(r, name, role);
 	return true;
 }
@@ -366,22 +400,26 @@ static const char *
 other_roles(Reporter *r, const char *name, const char *suggested)
 {
 	const UserEntry *user = auth_user(r->v, bytes_from_cstr(name));
-	RoleNameCursor roles = user == NULL ? (RoleNameCursor) {NULL, NULL} : user_roles(user);
-	Buf			list;
-	Bytes		role;
+	RoleNameCursor roles =
+		user == NULL ? (RoleNameCursor) {NULL, NULL} : user_roles(user);
+	Buf list;
+	Bytes role;
 
 	buf_init(&list, r->mcx);
 	while (role_names_next(&roles, &role))
 	{
-		const char *quoted = quote_name(r, mcx_strndup(r->mcx, role.data, role.len));
+		const char *quoted =
+			quote_name(r, mcx_strndup(r->mcx, role.data, role.len));
 
 		if (strcmp(quoted, suggested) != 0)
 			buf_printf(&list, "%s%s", list.len > 0 ? ", " : "", quoted);
 	}
 	if (list.len == 0)
 		return NULL;
-	return mcx_printf(r->mcx, "the user keeps the permissions of other roles until you say: REVOKE %.*s FROM %s",
-					  (int) list.len, (const char *) list.data, quote_name(r, name));
+	return mcx_printf(
+		r->mcx,
+		"the user keeps the permissions of other roles until you say: REVOKE %.*s FROM %s",
+		(int) list.len, (const char *) list.data, quote_name(r, name));
 }
 
 /*
@@ -391,8 +429,8 @@ other_roles(Reporter *r, const char *name, const char *suggested)
 static const char *
 quote_name(Reporter *r, const char *name)
 {
-	char		quote = strlen(name) > 63 ? '\'' : '"';
-	Buf			text;
+	char quote = strlen(name) > 63 ? '\'' : '"';
+	Buf text;
 
 	buf_init(&text, r->mcx);
 	buf_put_quoted(&text, bytes_from_cstr(name), quote, quote);
@@ -414,9 +452,10 @@ identity_of(const UserEntry *user)
 
 /* May the user do all that `access` has? */
 static ErrCode
-decide(const Reporter *r, const Identity *who, uint32_t access, AccessReport *why)
+decide(const Reporter *r, const Identity *who, uint32_t access,
+	   AccessReport *why)
 {
-	AccessList	list;
+	AccessList list;
 
 	required_init(&list, r->mcx);
 	if ((access & ACCESS_READ) != 0)
@@ -430,17 +469,19 @@ decide(const Reporter *r, const Identity *who, uint32_t access, AccessReport *wh
 static void
 put_row(Reporter *r, const char *const *texts)
 {
-	Report	   *report = r->report;
+	Report *report = r->report;
 
-	array_reserve(r->mcx, report->values, report->cap, report->nvalues + report->ncolumns);
+	array_reserve(r->mcx, report->values, report->cap,
+				  report->nvalues + report->ncolumns);
 	for (uint32_t i = 0; i < report->ncolumns; i++)
-		report->values[report->nvalues++] = (ConsoleValue) {.text = bytes_from_cstr(texts[i])};
+		report->values[report->nvalues++] =
+			(ConsoleValue) {.text = bytes_from_cstr(texts[i])};
 }
 
 static const char *
 keys_text(Reporter *r, const KeyRange *keys)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, r->mcx);
 	keytext_put_range(&text, keys);
@@ -451,12 +492,16 @@ keys_text(Reporter *r, const KeyRange *keys)
 static const char *
 access_text(uint32_t access)
 {
-	return access == ACCESS_READ ? "READ" : access == ACCESS_WRITE ? "WRITE" : "READWRITE";
+	return access == ACCESS_READ  ? "READ" :
+		   access == ACCESS_WRITE ? "WRITE" :
+									"READWRITE";
 }
 
 static uint32_t
 access_of_type(uint32_t type)
 {
-	return type == PERM_READ ? ACCESS_READ : type == PERM_WRITE ? ACCESS_WRITE :
-		type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE : 0;
+	return type == PERM_READ	  ? ACCESS_READ :
+		   type == PERM_WRITE	  ? ACCESS_WRITE :
+		   type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE :
+									0;
 }

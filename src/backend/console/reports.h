@@ -1,6 +1,6 @@
 /*
  * reports.h
- *	  Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
+ *    Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
  */
 #ifndef CONSOLE_REPORTS_H
 #define CONSOLE_REPORTS_H
@@ -11,21 +11,22 @@
 
 typedef struct Report
 {
-	ConsoleValue *values;		/* row after row */
-	uint32_t	nvalues;
-	uint32_t	cap;
-	uint32_t	ncolumns;
-	const char *notice;			/* for the client; NULL: none */
+	ConsoleValue *values; /* row after row */
+	uint32_t nvalues;
+	uint32_t cap;
+	uint32_t ncolumns;
+	const char *notice; /* for the client; NULL: none */
 } Report;
 
 /* The columns of such a statement; 0: it is none. */
-extern uint32_t reports_columns(StatementKind kind, const ConsoleColumn **columns);
+extern uint32_t reports_columns(StatementKind kind,
+								const ConsoleColumn **columns);
 
 /*
  * Everything is in mcx.  False with the error set, also if the reader may not
  * see this report.
  */
-extern bool reports_make(const Statement *statement, const Identity *reader, MemContext *mcx,
-						Report *report, ConsoleError *error);
+extern bool reports_make(const Statement *statement, const Identity *reader,
+						 MemContext *mcx, Report *report, ConsoleError *error);
 
-#endif							/* CONSOLE_REPORTS_H */
+#endif /* CONSOLE_REPORTS_H */

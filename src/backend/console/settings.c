@@ -1,6 +1,6 @@
 /*
  * settings.c
- *	  Settings of one console session: SET and SHOW.
+ *    Settings of one console session: SET and SHOW.
  *
  * PostgreSQL's clients set these when they connect, and some read them back.
  * Most have no effect here: there is one encoding, one schema and one form of
@@ -55,12 +55,12 @@ static const Setting known[] = {
 
 struct SessionSettings
 {
-	char	   *values[lengthof(known)];	/* on the heap of mcx; NULL: the default */
-	char		text[lengthof(known)][MAX_VALUE_BYTES];
+	char *values[lengthof(known)]; /* on the heap of mcx; NULL: the default */
+	char text[lengthof(known)][MAX_VALUE_BYTES];
 };
 
 static const char *quoted(MemContext *mcx, const char *text, char quote);
-static int	find(const char *name);
+static int find(const char *name);
 
 SessionSettings *
 settings_create(MemContext *mcx)
@@ -71,10 +71,11 @@ settings_create(MemContext *mcx)
 const char *
 settings_get(const SessionSettings *settings, const char *name)
 {
-	int			i = find(name);
+	int i = find(name);
 
-	return i < 0 ? NULL : settings->values[i] != NULL ? settings->values[i] :
-		known[i].initial;
+	return i < 0					   ? NULL :
+		   settings->values[i] != NULL ? settings->values[i] :
+										 known[i].initial;
 }
 
 /*
@@ -84,7 +85,7 @@ settings_get(const SessionSettings *settings, const char *name)
 bool
 settings_set(SessionSettings *settings, const char *name, const char *value)
 {
-	int			i = find(name);
+	int i = find(name);
 
 	if (name[0] == '\0')
 		memset(settings->values, 0, sizeof(settings->values));
@@ -99,15 +100,17 @@ settings_set(SessionSettings *settings, const char *name, const char *value)
 const char *
 settings_query(MemContext *mcx, const char *name)
 {
-	return name[0] == '\0' ? "SELECT name, value AS setting, description FROM settings ORDER BY name" :
-		mcx_printf(mcx, "SELECT value AS %s FROM settings WHERE name = %s", quoted(mcx, name, '"'),
-				   quoted(mcx, name, '\''));
+	return name[0] == '\0' ?
+			   "SELECT name, value AS setting, description FROM settings ORDER BY name" :
+			   mcx_printf(mcx,
+						  "SELECT value AS %s FROM settings WHERE name = %s",
+						  quoted(mcx, name, '"'), quoted(mcx, name, '\''));
 }
 
 static const char *
 quoted(MemContext *mcx, const char *text, char quote)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, mcx);
 	buf_put_quoted(&out, bytes_from_cstr(text), quote, quote);
@@ -119,7 +122,7 @@ quoted(MemContext *mcx, const char *text, char quote)
 const char *
 settings_key_query(MemContext *mcx, const KeyRange *keys)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, mcx);
 	buf_printf(&text, "SELECT key, value FROM keys WHERE key %s CAST(x'",

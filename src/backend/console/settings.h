@@ -1,6 +1,6 @@
 /*
  * settings.h
- *	  Settings of one console session: SET and SHOW.
+ *    Settings of one console session: SET and SHOW.
  */
 #ifndef CONSOLE_SETTINGS_H
 #define CONSOLE_SETTINGS_H
@@ -11,14 +11,21 @@
 typedef struct SessionSettings SessionSettings;
 
 extern SessionSettings *settings_create(MemContext *mcx);
-/* NULL: the session has no such setting.  Names count without regard to case. */
-extern const char *settings_get(const SessionSettings *settings, const char *name);
-/* value NULL: the default; name empty: that of all.  False if the session has no such setting. */
-extern bool settings_set(SessionSettings *settings, const char *name, const char *value);
+/*
+ * NULL: the session has no such setting.  Names count without regard to case.
+ */
+extern const char *settings_get(const SessionSettings *settings,
+								const char *name);
+/*
+ * value NULL: the default; name empty: that of all.  False if the session has
+ * no such setting.
+ */
+extern bool settings_set(SessionSettings *settings, const char *name,
+						 const char *value);
 
 /* For SQLite: the value of a setting of the server; name empty: all of them. */
 extern const char *settings_query(MemContext *mcx, const char *name);
 /* For SQLite: GET. */
 extern const char *settings_key_query(MemContext *mcx, const KeyRange *keys);
 
-#endif							/* CONSOLE_SETTINGS_H */
+#endif /* CONSOLE_SETTINGS_H */

@@ -1,6 +1,6 @@
 /*
  * subrequest.c
- *	  Requests that the console makes for its user.
+ *    Requests that the console makes for its user.
  */
 #include "server.h"
 
@@ -23,24 +23,26 @@ struct SubRequest
 {
 	MemContext *mcx;
 	const Credentials *credentials;
-	Request    *req;			/* NULL: none is running */
-	SubRequestDoneFn	done;
-	void	   *arg;
-	uint64_t	revocations;	/* counted when req began */
+	Request *req; /* NULL: none is running */
+	SubRequestDoneFn done;
+	void *arg;
+	uint64_t revocations; /* counted when req began */
 	MemContext *identity_mcx;
-	Identity	identity;
-	uint64_t	identity_revocations;	/* the same for the request that found it */
-	AuthRequest		authreq;		/* of subrequest_service(); its texts are in the request's memory */
-	const LogOp *op;			/* of subrequest_propose() */
-	const KeyRange *keys;		/* of subrequest_reader() and subrequest_scan() */
-	Buf			audit_members;	/* of subrequest_set_statement() */
+	Identity identity;
+	uint64_t identity_revocations; /* the same for the request that found it */
+	AuthRequest authreq;  /* of subrequest_service(); its texts are in the
+							 request's memory */
+	const LogOp *op;	  /* of subrequest_propose() */
+	const KeyRange *keys; /* of subrequest_reader() and subrequest_scan() */
+	Buf audit_members;	  /* of subrequest_set_statement() */
 };
 
 /* an event has a limited size, and no valid target is longer */
 #define MAX_TARGET_BYTES 128
 
 static void on_finished(Request *req);
-static Request *make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void *arg);
+static Request *make_request(SubRequest *subreq, const RpcInfo *rpc,
+							 SubRequestDoneFn done, void *arg);
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
 static ReqResult note_scan(Request *req);
@@ -79,7 +81,7 @@ static const RpcInfo service_rpc = {
 SubRequest *
 subrequest_create(MemContext *mcx, const Credentials *credentials)
 {
-	SubRequest		   *subreq = mcx_alloc0(mcx, sizeof(*subreq));
+	SubRequest *subreq = mcx_alloc0(mcx, sizeof(*subreq));
 
 	subreq->mcx = mcx;
 	subreq->credentials = credentials;
@@ -116,19 +118,23 @@ subrequest_set_value(SubRequest *subreq, Bytes value)
 	if (value.data == NULL)
 		buf_printf(&subreq->audit_members, "null");
 	else
-		jsontext_put_string(&subreq->audit_members, bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
+		jsontext_put_string(
+			&subreq->audit_members,
+			bytes_make(value.data, size_min(value.len, GUC_ALTER_MAX_BYTES)));
 }
 
 void
-subrequest_rpc(SubRequest *subreq, RpcId rpc, ProtobufCMessage *message, SubRequestDoneFn done, void *arg)
+subrequest_rpc(SubRequest *subreq, RpcId rpc, ProtobufCMessage *message,
+			   SubRequestDoneFn done, void *arg)
 {
 	dispatch_unpacked(make_request(subreq, rpc_info(rpc), done, arg), message);
 }
 
 void
-subrequest_reader(SubRequest *subreq, const KeyRange *keys, SubRequestDoneFn done, void *arg)
+subrequest_reader(SubRequest *subreq, const KeyRange *keys,
+				  SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(subreq, &select_rpc, done, arg);
+	Request *req = make_request(subreq, &select_rpc, done, arg);
 
 	subreq->keys = keys;
 	request_begin(req);
@@ -138,7 +144,7 @@ subrequest_reader(SubRequest *subreq, const KeyRange *keys, SubRequestDoneFn don
 void
 subrequest_observer(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(subreq, &select_rpc, done, arg);
+	Request *req = make_request(subreq, &select_rpc, done, arg);
 
 	subreq->keys = NULL;
 	request_begin(req);
@@ -148,17 +154,20 @@ subrequest_observer(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 bool
 subrequest_is_still_admitted(const SubRequest *subreq)
 {
-	AccessOp	need = console_need();
-	ErrCode		error = authorize(store_pin(), &subreq->identity, &(AccessList) {.ops = &need,.n = 1});
+	AccessOp need = console_need();
+	ErrCode error = authorize(store_pin(), &subreq->identity,
+							  &(AccessList) {.ops = &need, .n = 1});
 
 	store_unpin();
-	return error == ERR_NONE && subreq->identity_revocations == requests_count_revocations();
+	return error == ERR_NONE &&
+		   subreq->identity_revocations == requests_count_revocations();
 }
 
 void
-subrequest_scan(SubRequest *subreq, const KeyRange *range, SubRequestDoneFn done, void *arg)
+subrequest_scan(SubRequest *subreq, const KeyRange *range,
+				SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(subreq, &select_rpc, done, arg);
+	Request *req = make_request(subreq, &select_rpc, done, arg);
 
 	subreq->keys = range;
 	request_begin(req);
@@ -168,16 +177,17 @@ subrequest_scan(SubRequest *subreq, const KeyRange *range, SubRequestDoneFn done
 void
 subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(subreq, &connect_rpc, done, arg);
+	Request *req = make_request(subreq, &connect_rpc, done, arg);
 
 	request_begin(req);
 	request_settle(req, request_run_after_auth_barrier(req, permit_anybody));
 }
 
 void
-subrequest_service(SubRequest *subreq, const AuthRequest *authreq, SubRequestDoneFn done, void *arg)
+subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
+				   SubRequestDoneFn done, void *arg)
 {
-	Request    *req = make_request(subreq, &service_rpc, done, arg);
+	Request *req = make_request(subreq, &service_rpc, done, arg);
 
 	subreq->authreq = *authreq;
 	subreq->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
@@ -187,9 +197,10 @@ subrequest_service(SubRequest *subreq, const AuthRequest *authreq, SubRequestDon
 }
 
 void
-subrequest_propose(SubRequest *subreq, const LogOp *op, SubRequestDoneFn done, void *arg)
+subrequest_propose(SubRequest *subreq, const LogOp *op, SubRequestDoneFn done,
+				   void *arg)
 {
-	Request    *req = make_request(subreq, &service_rpc, done, arg);
+	Request *req = make_request(subreq, &service_rpc, done, arg);
 
 	subreq->op = op;
 	request_begin(req);
@@ -205,7 +216,7 @@ subrequest_is_running(const SubRequest *subreq)
 void
 subrequest_cancel(SubRequest *subreq)
 {
-	Request    *req = subreq->req;
+	Request *req = subreq->req;
 
 	subreq->req = NULL;
 	if (req != NULL)
@@ -217,9 +228,10 @@ subrequest_cancel(SubRequest *subreq)
  * request at a time.
  */
 static Request *
-make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void *arg)
+make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done,
+			 void *arg)
 {
-	Request    *req = request_create(subreq->mcx, rpc, &request_ops, subreq);
+	Request *req = request_create(subreq->mcx, rpc, &request_ops, subreq);
 	const Credentials *credentials = subreq->credentials;
 
 	Assert(done != NULL);
@@ -229,7 +241,8 @@ make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void
 		.token = mcx_bytes_dup(req->mcx, credentials->token),
 		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
 	};
-	req->audit.members = mcx_bytes_dup(req->mcx, buf_bytes(&subreq->audit_members));
+	req->audit.members =
+		mcx_bytes_dup(req->mcx, buf_bytes(&subreq->audit_members));
 	subreq->req = req;
 	subreq->revocations = requests_count_revocations();
 	subreq->done = done;
@@ -244,9 +257,9 @@ make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done, void
 static void
 on_finished(Request *req)
 {
-	SubRequest		   *subreq = req->protocol.state;
-	GrpcStatus	status = {.text = ""};
-	SubRequestResult	result = {
+	SubRequest *subreq = req->protocol.state;
+	GrpcStatus status = {.text = ""};
+	SubRequestResult result = {
 		.error = req->response.error,
 		.response = buf_bytes(&req->response.encoded),
 		.identity = &subreq->identity,
@@ -273,8 +286,8 @@ wait_for_version(Request *req)
 static ReqResult
 note_reader(Request *req)
 {
-	SubRequest		   *subreq = req->protocol.state;
-	ErrCode		error = authorize_for(req, console_need(), subreq->keys);
+	SubRequest *subreq = req->protocol.state;
+	ErrCode error = authorize_for(req, console_need(), subreq->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -288,10 +301,11 @@ note_reader(Request *req)
 static ReqResult
 note_scan(Request *req)
 {
-	const SubRequest  *subreq = req->protocol.state;
-	AccessOp	need = console_need();
-	const AccessList access = {.ops = &need,.n = 1,.scan = subreq->keys,.mcx = req->mcx};
-	ErrCode		error = request_authorize(req, store_pin(), &access);
+	const SubRequest *subreq = req->protocol.state;
+	AccessOp need = console_need();
+	const AccessList access = {
+		.ops = &need, .n = 1, .scan = subreq->keys, .mcx = req->mcx};
+	ErrCode error = request_authorize(req, store_pin(), &access);
 
 	store_unpin();
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
@@ -300,7 +314,7 @@ note_scan(Request *req)
 static ReqResult
 permit_anybody(Request *req)
 {
-	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_NOBODY}, NULL);
+	ErrCode error = authorize_for(req, (AccessOp) {.need = NEED_NOBODY}, NULL);
 
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
@@ -308,18 +322,19 @@ permit_anybody(Request *req)
 static ReqResult
 call_service(Request *req)
 {
-	const SubRequest  *subreq = req->protocol.state;
-	ErrCode		error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
+	const SubRequest *subreq = req->protocol.state;
+	ErrCode error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
 
-	return error == ERR_NONE ? request_call_service(req, &subreq->authreq, on_service) :
-		request_fail(req, error);
+	return error == ERR_NONE ?
+			   request_call_service(req, &subreq->authreq, on_service) :
+			   request_fail(req, error);
 }
 
 static ReqResult
 propose(Request *req)
 {
-	const SubRequest  *subreq = req->protocol.state;
-	LogOp		op = *subreq->op;
+	const SubRequest *subreq = req->protocol.state;
+	LogOp op = *subreq->op;
 
 	return request_propose(req, &op, NULL);
 }
@@ -340,8 +355,8 @@ static ErrCode
 authorize_for(Request *req, AccessOp need, const KeyRange *keys)
 {
 	const StoreVersion *v = store_pin();
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	required_add_name(&access, need.need, need.name);
@@ -355,5 +370,6 @@ authorize_for(Request *req, AccessOp need, const KeyRange *keys)
 static AccessOp
 console_need(void)
 {
-	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
+	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,
+					   .name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
 }

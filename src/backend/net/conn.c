@@ -1,6 +1,6 @@
 /*
  * conn.c
- *	  One connection as a stream of bytes, plain or TLS.
+ *    One connection as a stream of bytes, plain or TLS.
  *
  * OpenSSL reads and writes through a BIO that is defined here.  OpenSSL's own
  * socket BIO uses write(), which raises SIGPIPE when the client has closed the
@@ -42,27 +42,28 @@
  * for it before anything else, in clear.  The response is one byte.
  */
 static const uint8_t ssl_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 47};
-static const uint8_t gssenc_request[STARTUP_BYTES] = {0, 0, 0, 8, 4, 210, 22, 48};
+static const uint8_t gssenc_request[STARTUP_BYTES] = {0, 0,	  0,  8,
+													  4, 210, 22, 48};
 
 struct Conn
 {
-	int			fd;
-	SSL		   *ssl;			/* NULL: plain */
-	bool		is_tls;
-	bool		may_be_plain;	/* the first byte is not known yet */
-	bool		may_request_tls;	/* as PostgreSQL's clients do */
-	bool		has_requested_gss;
-	uint8_t		startup[STARTUP_BYTES]; /* read to see what the client wants */
-	size_t		startup_len;
-	bool		is_established; /* handshake done */
-	bool		is_broken;		/* no close_notify may follow */
-	bool		has_pending;	/* the last read left decryptable bytes */
-	bool		has_certificate;	/* the client has shown a valid one */
-	uint8_t    *common_name;
-	size_t		common_name_len;
-	char		alpn[16];
-	char		peer[INET6_ADDRSTRLEN + 10];
-	char		error[256];
+	int fd;
+	SSL *ssl; /* NULL: plain */
+	bool is_tls;
+	bool may_be_plain;	  /* the first byte is not known yet */
+	bool may_request_tls; /* as PostgreSQL's clients do */
+	bool has_requested_gss;
+	uint8_t startup[STARTUP_BYTES]; /* read to see what the client wants */
+	size_t startup_len;
+	bool is_established;  /* handshake done */
+	bool is_broken;		  /* no close_notify may follow */
+	bool has_pending;	  /* the last read left decryptable bytes */
+	bool has_certificate; /* the client has shown a valid one */
+	uint8_t *common_name;
+	size_t common_name_len;
+	char alpn[16];
+	char peer[INET6_ADDRSTRLEN + 10];
+	char error[256];
 };
 
 /* made once; lives as long as the process */
@@ -72,29 +73,30 @@ static bool attach_tls(Conn *conn, TlsContext *tls);
 static ConnResult find_out_tls(Conn *conn);
 static ConnResult respond_to_tls_request(Conn *conn);
 static void go_on_plain(Conn *conn);
-static ConnResult receive(Conn *conn, void *data, size_t size, int flags, size_t *got);
+static ConnResult receive(Conn *conn, void *data, size_t size, int flags,
+						  size_t *got);
 static void remember_handshake(Conn *conn);
 static ConnResult read_plain(Conn *conn, void *data, size_t size, size_t *got);
 static ConnResult write_plain(Conn *conn, const void *data, size_t size,
 							  size_t *sent);
 static ConnResult refuse_certificate(Conn *conn);
 static ConnResult tls_result(Conn *conn, int rc);
-static ConnResult failed(Conn *conn, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+static ConnResult failed(Conn *conn, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 static void name_peer(Conn *conn);
 static void drain(int fd);
 
 static void make_socket_bio_method(void);
-static int	socket_bio_read(BIO *bio, char *data, int size);
-static int	socket_bio_write(BIO *bio, const char *data, int size);
+static int socket_bio_read(BIO *bio, char *data, int size);
+static int socket_bio_write(BIO *bio, const char *data, int size);
 static long socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr);
 
 /* If OpenSSL fails here, the connection is returned as broken. */
 Conn *
 conn_create(int fd, TlsContext *tls)
 {
-	Conn	   *conn = xcalloc(1, sizeof(*conn));
-	const int	on = 1;
+	Conn *conn = xcalloc(1, sizeof(*conn));
+	const int on = 1;
 
 	Assert(fd >= 0);
 	conn->fd = fd;
@@ -142,8 +144,9 @@ conn_expect_host(Conn *conn, const char *host)
 	if (conn->is_broken)
 		return;
 	wanted = SSL_get0_param(conn->ssl);
-	X509_VERIFY_PARAM_set_hostflags(wanted, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-									X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+	X509_VERIFY_PARAM_set_hostflags(wanted,
+									X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+										X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
 	if (X509_VERIFY_PARAM_set1_ip_asc(wanted, host) != 1 &&
 		(X509_VERIFY_PARAM_set1_host(wanted, host, 0) != 1 ||
 		 SSL_set_tlsext_host_name(conn->ssl, host) != 1))
@@ -179,8 +182,8 @@ conn_fd(const Conn *conn)
 ConnResult
 conn_handshake(Conn *conn)
 {
-	ConnResult	result;
-	int			rc;
+	ConnResult result;
+	int rc;
 
 	if (conn->is_established)
 		return CONN_OK;
@@ -200,7 +203,8 @@ conn_handshake(Conn *conn)
 		return CONN_OK;
 	}
 	result = tls_result(conn, rc);
-	if (result == CONN_FAILED && SSL_get_verify_mode(conn->ssl) != SSL_VERIFY_NONE &&
+	if (result == CONN_FAILED &&
+		SSL_get_verify_mode(conn->ssl) != SSL_VERIFY_NONE &&
 		SSL_get_verify_result(conn->ssl) != X509_V_OK)
 		return refuse_certificate(conn);
 	return result;
@@ -210,8 +214,8 @@ conn_handshake(Conn *conn)
 ConnResult
 conn_read(Conn *conn, void *data, size_t size, size_t *got)
 {
-	ConnResult	result;
-	int			rc;
+	ConnResult result;
+	int rc;
 
 	*got = 0;
 	conn->has_pending = false;
@@ -238,8 +242,8 @@ conn_read(Conn *conn, void *data, size_t size, size_t *got)
 ConnResult
 conn_write(Conn *conn, const void *data, size_t size, size_t *sent)
 {
-	ConnResult	result;
-	int			rc;
+	ConnResult result;
+	int rc;
 
 	*sent = 0;
 	if (conn->is_broken)
@@ -302,7 +306,8 @@ conn_has_certificate(const Conn *conn)
 X509 *
 conn_verified_certificate(const Conn *conn)
 {
-	if (!conn->has_certificate || SSL_get_verify_mode(conn->ssl) == SSL_VERIFY_NONE ||
+	if (!conn->has_certificate ||
+		SSL_get_verify_mode(conn->ssl) == SSL_VERIFY_NONE ||
 		SSL_get_verify_result(conn->ssl) != X509_V_OK)
 		return NULL;
 	return SSL_get0_peer_certificate(conn->ssl);
@@ -311,15 +316,16 @@ conn_verified_certificate(const Conn *conn)
 int64_t
 conn_valid_until_s(const Conn *conn)
 {
-	return conn_verified_certificate(conn) == NULL ? INT64_MAX :
-		tls_session_valid_until_s(conn->ssl);
+	return conn_verified_certificate(conn) == NULL ?
+			   INT64_MAX :
+			   tls_session_valid_until_s(conn->ssl);
 }
 
 bool
 conn_is_still_good(const Conn *conn, TlsContext *now)
 {
 	return !conn->is_tls || !conn->is_established ||
-		tls_session_is_still_good(now, conn->ssl);
+		   tls_session_is_still_good(now, conn->ssl);
 }
 
 const char *
@@ -335,7 +341,7 @@ static bool
 attach_tls(Conn *conn, TlsContext *tls)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	BIO		   *bio;
+	BIO *bio;
 
 	pthread_once(&once, make_socket_bio_method);
 	conn->ssl = tls_session_create(tls);
@@ -351,15 +357,15 @@ attach_tls(Conn *conn, TlsContext *tls)
 }
 
 /*
- * Read the first byte, but leave it in the socket.  A client of HTTP without TLS
- * begins with a letter (of a method, or of HTTP/2's "PRI").
+ * Read the first byte, but leave it in the socket.  A client of HTTP without
+ * TLS begins with a letter (of a method, or of HTTP/2's "PRI").
  */
 static ConnResult
 find_out_tls(Conn *conn)
 {
-	uint8_t		first = 0;
-	size_t		got;
-	ConnResult	result = CONN_OK;
+	uint8_t first = 0;
+	size_t got;
+	ConnResult result = CONN_OK;
 
 	Assert(conn->ssl != NULL);
 	if (conn->startup_len == 0)
@@ -385,9 +391,9 @@ respond_to_tls_request(Conn *conn)
 {
 	for (;;)
 	{
-		size_t		got;
-		ConnResult	result = receive(conn, conn->startup + conn->startup_len,
-									 STARTUP_BYTES - conn->startup_len, 0, &got);
+		size_t got;
+		ConnResult result = receive(conn, conn->startup + conn->startup_len,
+									STARTUP_BYTES - conn->startup_len, 0, &got);
 
 		if (result != CONN_OK)
 			return result;
@@ -397,8 +403,9 @@ respond_to_tls_request(Conn *conn)
 		if (memcmp(conn->startup, ssl_request, STARTUP_BYTES) == 0)
 		{
 			conn->may_be_plain = false;
-			return send(conn->fd, "S", 1, MSG_NOSIGNAL) == 1 ? CONN_OK :
-				failed(conn, "could not send: %s", strerror(errno));
+			return send(conn->fd, "S", 1, MSG_NOSIGNAL) == 1 ?
+					   CONN_OK :
+					   failed(conn, "could not send: %s", strerror(errno));
 		}
 		if (memcmp(conn->startup, gssenc_request, STARTUP_BYTES) != 0 ||
 			conn->has_requested_gss)
@@ -428,7 +435,7 @@ static void
 remember_handshake(Conn *conn)
 {
 	const unsigned char *alpn;
-	unsigned	len;
+	unsigned len;
 
 	Assert(!conn->is_established);
 	conn->is_established = true;
@@ -465,7 +472,7 @@ read_plain(Conn *conn, void *data, size_t size, size_t *got)
 static ConnResult
 receive(Conn *conn, void *data, size_t size, int flags, size_t *got)
 {
-	ssize_t		n;
+	ssize_t n;
 
 	do
 		n = recv(conn->fd, data, size, flags);
@@ -485,7 +492,7 @@ receive(Conn *conn, void *data, size_t size, int flags, size_t *got)
 static ConnResult
 write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
 {
-	ssize_t		n;
+	ssize_t n;
 
 	Assert(!conn->is_tls && size > 0);
 	do
@@ -504,21 +511,21 @@ write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
 static ConnResult
 refuse_certificate(Conn *conn)
 {
-	long		reason = SSL_get_verify_result(conn->ssl);
+	long reason = SSL_get_verify_result(conn->ssl);
 
 	return failed(conn, "%s certificate refused: %s",
 				  SSL_is_server(conn->ssl) ? "client" : "server",
 				  reason == X509_V_ERR_APPLICATION_VERIFICATION ?
-				  "its common name is not allowed" :
-				  X509_verify_cert_error_string(reason));
+					  "its common name is not allowed" :
+					  X509_verify_cert_error_string(reason));
 }
 
 /* Translate the failure of an OpenSSL call. */
 static ConnResult
 tls_result(Conn *conn, int rc)
 {
-	int			saved_errno = errno;
-	char		text[200];
+	int saved_errno = errno;
+	char text[200];
 
 	Assert(rc != 1);
 	switch (SSL_get_error(conn->ssl, rc))
@@ -536,8 +543,9 @@ tls_result(Conn *conn, int rc)
 				conn->is_broken = true;
 				return CONN_CLOSED;
 			}
-			return failed(conn, "TLS connection broke: %s", saved_errno != 0 ?
-						  strerror(saved_errno) : "the peer has gone");
+			return failed(conn, "TLS connection broke: %s",
+						  saved_errno != 0 ? strerror(saved_errno) :
+											 "the peer has gone");
 		default:
 			break;
 	}
@@ -554,15 +562,17 @@ tls_result(Conn *conn, int rc)
 		return CONN_CLOSED;
 	}
 	tls_error_text(text, sizeof(text));
-	return failed(conn, conn->is_established ? "TLS error: %s" :
-				  "TLS handshake failed: %s", text);
+	return failed(conn,
+				  conn->is_established ? "TLS error: %s" :
+										 "TLS handshake failed: %s",
+				  text);
 }
 
 /* Set the error text.  The connection cannot be used any more. */
 static ConnResult
-failed(Conn *conn, const char *fmt,...)
+failed(Conn *conn, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(conn->error, sizeof(conn->error), fmt, args);
@@ -576,8 +586,8 @@ static void
 name_peer(Conn *conn)
 {
 	struct sockaddr_storage addr;
-	socklen_t	len = sizeof(addr);
-	char		host[INET6_ADDRSTRLEN];
+	socklen_t len = sizeof(addr);
+	char host[INET6_ADDRSTRLEN];
 	const struct sockaddr_in *v4 = (const struct sockaddr_in *) &addr;
 	const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *) &addr;
 
@@ -627,7 +637,7 @@ name_peer(Conn *conn)
 static void
 drain(int fd)
 {
-	char		waste[4096];
+	char waste[4096];
 
 	shutdown(fd, SHUT_WR);
 	for (int i = 0; i < DRAIN_BYTES / (int) sizeof(waste); i++)
@@ -659,8 +669,8 @@ make_socket_bio_method(void)
 static int
 socket_bio_read(BIO *bio, char *data, int size)
 {
-	Conn	   *conn = BIO_get_data(bio);
-	ssize_t		n;
+	Conn *conn = BIO_get_data(bio);
+	ssize_t n;
 
 	BIO_clear_retry_flags(bio);
 	do
@@ -676,8 +686,8 @@ socket_bio_read(BIO *bio, char *data, int size)
 static int
 socket_bio_write(BIO *bio, const char *data, int size)
 {
-	Conn	   *conn = BIO_get_data(bio);
-	ssize_t		n;
+	Conn *conn = BIO_get_data(bio);
+	ssize_t n;
 
 	BIO_clear_retry_flags(bio);
 	do

@@ -1,6 +1,6 @@
 /*
  * listen.c
- *	  Listening sockets from a list of URLs.
+ *    Listening sockets from a list of URLs.
  *
  * Mistakes in an address are found here, at start.  The message has the URL as
  * the administrator wrote it.  If one URL of a list fails, the listeners of the
@@ -40,11 +40,11 @@
 typedef struct ListenJob
 {
 	ListenerUse use;
-	Listener   *listeners;
-	int			max;
-	int			n;
-	char	   *error;
-	size_t		error_size;
+	Listener *listeners;
+	int max;
+	int n;
+	char *error;
+	size_t error_size;
 } ListenJob;
 
 static bool url_parse(ListenJob *job, const char *text, size_t len,
@@ -65,28 +65,28 @@ static bool start_listening(ListenJob *job, const ListenUrl *url, int fd,
 static bool join_listener(ListenJob *job, const ListenUrl *url,
 						  const char *address);
 static void set_port(struct sockaddr_storage *addr, int port);
-static int	get_port(const struct sockaddr_storage *addr);
+static int get_port(const struct sockaddr_storage *addr);
 static void format_address(char *out, size_t size, const struct sockaddr *addr,
 						   socklen_t len);
 static bool cannot_listen(ListenJob *job, const ListenUrl *url,
 						  const char *address, int error);
-static bool complain(ListenJob *job, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+static bool complain(ListenJob *job, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* After a failure, none of the listeners of this list stays open. */
 int
 listen_open(const char *urls, ListenerUse use, Listener *listeners, int max,
 			char *error, size_t error_size)
 {
-	ListenJob	job = {use, listeners, max, 0, error, error_size};
+	ListenJob job = {use, listeners, max, 0, error, error_size};
 	const char *pos = urls;
 
 	Assert(max > 0 && error_size > 0);
 	for (;;)
 	{
 		const char *comma = strchrnul(pos, ',');
-		ListenUrl	url;
-		bool		is_open;
+		ListenUrl url;
+		bool is_open;
 
 		if (!url_parse(&job, pos, (size_t) (comma - pos), &url))
 			goto fail;
@@ -106,8 +106,8 @@ fail:
 bool
 listen_check(const char *urls, ListenerUse use, char *error, size_t error_size)
 {
-	Listener	found[MAX_ADDRESSES];
-	int			n = listen_probe(urls, use, found, MAX_ADDRESSES, error, error_size);
+	Listener found[MAX_ADDRESSES];
+	int n = listen_probe(urls, use, found, MAX_ADDRESSES, error, error_size);
 
 	listen_close(found, n);
 	return n >= 0;
@@ -117,13 +117,13 @@ int
 listen_probe(const char *urls, ListenerUse use, Listener *listeners, int max,
 			 char *error, size_t error_size)
 {
-	ListenJob	job = {use, listeners, max, 0, error, error_size};
+	ListenJob job = {use, listeners, max, 0, error, error_size};
 
 	while (*urls != '\0')
 	{
 		const char *comma = strchrnul(urls, ',');
-		ListenUrl	url;
-		bool		is_good = url_parse(&job, urls, (size_t) (comma - urls), &url);
+		ListenUrl url;
+		bool is_good = url_parse(&job, urls, (size_t) (comma - urls), &url);
 
 		/* any port that is free */
 		strcpy(url.port, "0");
@@ -140,8 +140,8 @@ listen_probe(const char *urls, ListenerUse use, Listener *listeners, int max,
 bool
 listen_parse_url(const char *text, size_t len, ListenUrl *url)
 {
-	char		unused[1];
-	ListenJob	job = {.error = unused, .error_size = sizeof(unused)};
+	char unused[1];
+	ListenJob job = {.error = unused, .error_size = sizeof(unused)};
 
 	return url_parse(&job, text, len, url);
 }
@@ -150,8 +150,8 @@ bool
 listen_is_loopback(const Listener *listener)
 {
 	return listener->unix_path[0] == '\0' &&
-		(strncmp(listener->address, "127.", 4) == 0 ||
-		 strncmp(listener->address, "[::1]", 5) == 0);
+		   (strncmp(listener->address, "127.", 4) == 0 ||
+			strncmp(listener->address, "[::1]", 5) == 0);
 }
 
 void
@@ -159,7 +159,7 @@ listen_close(Listener *listeners, int n)
 {
 	for (int i = 0; i < n; i++)
 	{
-		Listener   *listener = &listeners[i];
+		Listener *listener = &listeners[i];
 
 		if (listener->fd < 0)
 			continue;
@@ -174,9 +174,9 @@ char *
 listen_fill_in_ports(const char *urls, const Listener *listeners, int n)
 {
 	/* ":0" grows to ":65535" */
-	char	   *filled = xmalloc(strlen(urls) * 3 + 1);
-	char	   *end = filled;
-	int			port = 0;
+	char *filled = xmalloc(strlen(urls) * 3 + 1);
+	char *end = filled;
+	int port = 0;
 
 	for (int i = 0; i < n && port == 0; i++)
 	{
@@ -206,11 +206,11 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 	static const struct
 	{
 		const char *prefix;
-		bool		is_tls;
-		bool		is_unix;
-		bool		is_for_console;
-		bool		is_for_others;
-	}			schemes[] = {
+		bool is_tls;
+		bool is_unix;
+		bool is_for_console;
+		bool is_for_others;
+	} schemes[] = {
 		{"http://", false, false, false, true},
 		{"https://", true, false, false, true},
 		{"unix://", false, true, true, true},
@@ -218,7 +218,7 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 		{"postgresql://", false, false, true, false},
 		{"postgresqls://", true, false, true, false},
 	};
-	bool		is_for_console = job->use == LISTENER_FOR_CONSOLE;
+	bool is_for_console = job->use == LISTENER_FOR_CONSOLE;
 
 	while (len > 0 && *text == ' ')
 	{
@@ -228,17 +228,19 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 	while (len > 0 && text[len - 1] == ' ')
 		len--;
 	if (len == 0)
-		return complain(job, "the list of listen URLs is empty or has an empty part");
+		return complain(
+			job, "the list of listen URLs is empty or has an empty part");
 	if (len >= sizeof(url->text))
 		return complain(job, "listen URL \"%.60s...\" is too long", text);
 	memset(url, 0, sizeof(*url));
 	memcpy(url->text, text, len);
 	for (size_t i = 0; i < lengthof(schemes); i++)
 	{
-		size_t		n = strlen(schemes[i].prefix);
+		size_t n = strlen(schemes[i].prefix);
 
 		if (strncmp(url->text, schemes[i].prefix, n) != 0 ||
-			!(is_for_console ? schemes[i].is_for_console : schemes[i].is_for_others))
+			!(is_for_console ? schemes[i].is_for_console :
+							   schemes[i].is_for_others))
 			continue;
 		url->is_tls = schemes[i].is_tls;
 		url->is_unix = schemes[i].is_unix;
@@ -249,9 +251,10 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 			return complain(job, "listen URL \"%s\" has no path", url->text);
 		return true;
 	}
-	return complain(job, "listen URL \"%s\" must begin with %s", url->text, is_for_console ?
-					"postgresql://, postgresqls:// or unix://" :
-					"http://, https://, unix:// or unixs://");
+	return complain(job, "listen URL \"%s\" must begin with %s", url->text,
+					is_for_console ?
+						"postgresql://, postgresqls:// or unix://" :
+						"http://, https://, unix:// or unixs://");
 }
 
 /* Read HOST:PORT or [ADDRESS]:PORT, the part of a URL behind its scheme. */
@@ -261,19 +264,21 @@ url_parse_host(ListenJob *job, ListenUrl *url, const char *rest)
 	const char *host = rest;
 	const char *host_end;
 	const char *port;
-	char	   *end;
-	long		number;
-	size_t		len = strcspn(rest, "/?#");
+	char *end;
+	long number;
+	size_t len = strcspn(rest, "/?#");
 
 	if (rest[len] != '\0' && strcmp(rest + len, "/") != 0)
-		return complain(job, "listen URL \"%s\" must not have a path", url->text);
+		return complain(job, "listen URL \"%s\" must not have a path",
+						url->text);
 	if (host[0] == '[')
 	{
 		host++;
 		host_end = memchr(host, ']', len - 1);
 		port = host_end == NULL ? NULL : host_end + 1;
 		if (port == NULL || *port != ':')
-			return complain(job, "listen URL \"%s\" must be SCHEME://[ADDRESS]:PORT",
+			return complain(job,
+							"listen URL \"%s\" must be SCHEME://[ADDRESS]:PORT",
 							url->text);
 	}
 	else
@@ -282,18 +287,22 @@ url_parse_host(ListenJob *job, ListenUrl *url, const char *rest)
 		if (port == NULL)
 			return complain(job, "listen URL \"%s\" has no port", url->text);
 		if (memchr(port + 1, ':', len - (size_t) (port + 1 - rest)) != NULL)
-			return complain(job, "listen URL \"%s\": an IPv6 address must be in brackets",
-							url->text);
+			return complain(
+				job, "listen URL \"%s\": an IPv6 address must be in brackets",
+				url->text);
 	}
 	if (host == host_end)
-		return complain(job, "listen URL \"%s\" has no host; say 0.0.0.0 or [::] for all addresses",
-						url->text);
+		return complain(
+			job,
+			"listen URL \"%s\" has no host; say 0.0.0.0 or [::] for all addresses",
+			url->text);
 	memcpy(url->host, host, (size_t) (host_end - host));
 
 	number = strtol(port + 1, &end, 10);
 	if (port[1] < '0' || port[1] > '9' || end != rest + len || number > 65535)
-		return complain(job, "listen URL \"%s\": the port must be a number from 0 to 65535",
-						url->text);
+		return complain(
+			job, "listen URL \"%s\": the port must be a number from 0 to 65535",
+			url->text);
 	snprintf(url->port, sizeof(url->port), "%u", (unsigned) number & 0xffff);
 	return true;
 }
@@ -308,8 +317,8 @@ open_tcp(ListenJob *job, const ListenUrl *url)
 		.ai_socktype = SOCK_STREAM,
 	};
 	struct addrinfo *found = NULL;
-	bool		is_open;
-	int			rc;
+	bool is_open;
+	int rc;
 
 	/* localhost does not depend on /etc/hosts */
 	if (strcmp(url->host, "localhost") == 0)
@@ -351,12 +360,12 @@ static bool
 open_localhost_any_port(ListenJob *job, const ListenUrl *url,
 						struct addrinfo *first)
 {
-	int			before = job->n;
+	int before = job->n;
 
 	for (int try = 0; try < SAME_PORT_TRIES; try++)
 	{
 		struct sockaddr_storage bound;
-		socklen_t	len = sizeof(bound);
+		socklen_t len = sizeof(bound);
 		struct addrinfo *ai;
 
 		if (!open_address(job, url, first, 0))
@@ -381,10 +390,10 @@ open_address(ListenJob *job, const ListenUrl *url, const struct addrinfo *ai,
 			 int port)
 {
 	struct sockaddr_storage addr;
-	char		text[256];
-	const int	on = 1;
-	int			v6only;
-	int			fd;
+	char text[256];
+	const int on = 1;
+	int v6only;
+	int fd;
 
 	memcpy(&addr, ai->ai_addr, ai->ai_addrlen);
 	if (port >= 0)
@@ -405,12 +414,13 @@ open_address(ListenJob *job, const ListenUrl *url, const struct addrinfo *ai,
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	if (ai->ai_family == AF_INET6)
 	{
-		v6only = !IN6_IS_ADDR_UNSPECIFIED(&((struct sockaddr_in6 *) &addr)->sin6_addr);
+		v6only = !IN6_IS_ADDR_UNSPECIFIED(
+			&((struct sockaddr_in6 *) &addr)->sin6_addr);
 		setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6only, sizeof(v6only));
 	}
 	if (bind(fd, (struct sockaddr *) &addr, ai->ai_addrlen) < 0)
 	{
-		int			error = errno;
+		int error = errno;
 
 		close(fd);
 		if (error == EADDRNOTAVAIL && ai->ai_family == AF_INET6 &&
@@ -429,14 +439,15 @@ static bool
 open_unix(ListenJob *job, const ListenUrl *url)
 {
 	struct sockaddr_un addr = {.sun_family = AF_UNIX};
-	mode_t		old_umask;
-	int			fd;
-	int			rc;
-	int			error;
+	mode_t old_umask;
+	int fd;
+	int rc;
+	int error;
 
 	if (strlen(url->path) >= sizeof(addr.sun_path))
-		return complain(job, "could not listen on %s: the path is longer than %zu bytes",
-						url->text, sizeof(addr.sun_path) - 1);
+		return complain(
+			job, "could not listen on %s: the path is longer than %zu bytes",
+			url->text, sizeof(addr.sun_path) - 1);
 	strcpy(addr.sun_path, url->path);
 	if (join_listener(job, url, url->path))
 		return true;
@@ -487,15 +498,17 @@ unix_file_is_stale(ListenJob *job, const ListenUrl *url,
 				   const struct sockaddr_un *addr)
 {
 	struct stat st;
-	int			fd;
-	int			rc;
-	int			error;
+	int fd;
+	int rc;
+	int error;
 
 	if (lstat(addr->sun_path, &st) < 0)
 		return errno == ENOENT || cannot_listen(job, url, url->path, errno);
 	if (!S_ISSOCK(st.st_mode))
-		return complain(job, "could not listen on %s: there is a file of that name which is not a socket; remove it or choose another path",
-						url->text);
+		return complain(
+			job,
+			"could not listen on %s: there is a file of that name which is not a socket; remove it or choose another path",
+			url->text);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return cannot_listen(job, url, url->path, errno);
@@ -514,10 +527,10 @@ start_listening(ListenJob *job, const ListenUrl *url, int fd,
 				const char *address)
 {
 	struct sockaddr_storage bound;
-	socklen_t	len = sizeof(bound);
-	Listener   *listener;
-	FILE	   *file = fopen("/proc/sys/net/core/somaxconn", "re");
-	int			backlog = BACKLOG_DEFAULT;
+	socklen_t len = sizeof(bound);
+	Listener *listener;
+	FILE *file = fopen("/proc/sys/net/core/somaxconn", "re");
+	int backlog = BACKLOG_DEFAULT;
 
 	Assert(fd >= 0);
 	if (file != NULL)
@@ -529,7 +542,7 @@ start_listening(ListenJob *job, const ListenUrl *url, int fd,
 	if (listen(fd, backlog) < 0 ||
 		getsockname(fd, (struct sockaddr *) &bound, &len) < 0)
 	{
-		int			error = errno;
+		int error = errno;
 
 		close(fd);
 		return cannot_listen(job, url, address, error);
@@ -537,8 +550,10 @@ start_listening(ListenJob *job, const ListenUrl *url, int fd,
 	if (job->n >= job->max)
 	{
 		close(fd);
-		return complain(job, "could not listen on %s: there are more than %d addresses in the list",
-						url->text, job->max);
+		return complain(
+			job,
+			"could not listen on %s: there are more than %d addresses in the list",
+			url->text, job->max);
 	}
 	listener = &job->listeners[job->n++];
 	memset(listener, 0, sizeof(*listener));
@@ -564,7 +579,7 @@ join_listener(ListenJob *job, const ListenUrl *url, const char *address)
 {
 	for (int i = 0; i < job->n; i++)
 	{
-		Listener   *listener = &job->listeners[i];
+		Listener *listener = &job->listeners[i];
 
 		if (strcmp(listener->address, address) != 0)
 			continue;
@@ -596,8 +611,8 @@ static void
 format_address(char *out, size_t size, const struct sockaddr *addr,
 			   socklen_t len)
 {
-	char		host[INET6_ADDRSTRLEN + 32];
-	char		port[8];
+	char host[INET6_ADDRSTRLEN + 32];
+	char port[8];
 
 	if (getnameinfo(addr, len, host, sizeof(host), port, sizeof(port),
 					NI_NUMERICHOST | NI_NUMERICSERV) != 0)
@@ -618,12 +633,12 @@ cannot_listen(ListenJob *job, const ListenUrl *url, const char *address,
 	{
 		case EADDRINUSE:
 			hint = url->is_unix ?
-				"; stop the other server or choose another path" :
-				"; stop the other server or choose another port";
+					   "; stop the other server or choose another path" :
+					   "; stop the other server or choose another port";
 			break;
 		case EACCES:
 			hint = url->is_unix ? "; check the permissions of the directory" :
-				"; ports below 1024 need privileges";
+								  "; ports below 1024 need privileges";
 			break;
 		case EADDRNOTAVAIL:
 			hint = "; no interface of this machine has this address";
@@ -637,9 +652,9 @@ cannot_listen(ListenJob *job, const ListenUrl *url, const char *address,
 
 /* Set the error.  Returns false, so that a caller can return the result. */
 static bool
-complain(ListenJob *job, const char *fmt,...)
+complain(ListenJob *job, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(job->error, job->error_size, fmt, args);

@@ -1,6 +1,6 @@
 /*
  * outqueue.c
- *	  What a connection has still to send, and the one limit on it.
+ *    What a connection has still to send, and the one limit on it.
  *
  * A queue is a list of blocks.  A block never moves in memory, so the socket
  * can be given its bytes while more is written behind them.  Small messages are
@@ -24,11 +24,11 @@
 struct OutBlock
 {
 	TAILQ_ENTRY(OutBlock) next;
-	bool		begins;			/* with the first byte of a message */
-	uint8_t    *data;			/* room, or the memory of a large message */
-	size_t		len;
-	size_t		size;
-	uint8_t		room[];
+	bool begins;   /* with the first byte of a message */
+	uint8_t *data; /* room, or the memory of a large message */
+	size_t len;
+	size_t size;
+	uint8_t room[];
 };
 
 /* see outbox_set_room() */
@@ -58,9 +58,9 @@ outqueue_clear(OutQueue *queue)
 void
 outqueue_add(OutQueue *queue, Bytes prefix, Buf *message)
 {
-	bool		is_copied = message->len <= COPY_MAX_BYTES;
-	OutBlock   *block = add_block(queue, prefix.len +
-								  (is_copied ? message->len : 0), true);
+	bool is_copied = message->len <= COPY_MAX_BYTES;
+	OutBlock *block =
+		add_block(queue, prefix.len + (is_copied ? message->len : 0), true);
 
 	Assert(prefix.len > 0 && message->mcx == NULL);
 	put(queue, block, prefix);
@@ -80,9 +80,8 @@ outqueue_add(OutQueue *queue, Bytes prefix, Buf *message)
 void
 outqueue_write(OutQueue *queue, Bytes data)
 {
-	OutBlock   *last = TAILQ_LAST(&queue->blocks, OutBlocks);
-	size_t		n = last == NULL ? 0 :
-		size_min(last->size - last->len, data.len);
+	OutBlock *last = TAILQ_LAST(&queue->blocks, OutBlocks);
+	size_t n = last == NULL ? 0 : size_min(last->size - last->len, data.len);
 
 	if (n > 0)
 		put(queue, last, bytes_make(data.data, n));
@@ -95,7 +94,7 @@ outqueue_write(OutQueue *queue, Bytes data)
 void
 outqueue_cut(OutQueue *queue)
 {
-	OutBlock   *block = TAILQ_FIRST(&queue->blocks);
+	OutBlock *block = TAILQ_FIRST(&queue->blocks);
 
 	if (queue->sent > 0)
 		block = TAILQ_NEXT(block, next);
@@ -103,7 +102,7 @@ outqueue_cut(OutQueue *queue)
 		block = TAILQ_NEXT(block, next);
 	while (block != NULL)
 	{
-		OutBlock   *next = TAILQ_NEXT(block, next);
+		OutBlock *next = TAILQ_NEXT(block, next);
 
 		drop(queue, block);
 		block = next;
@@ -115,14 +114,15 @@ outqueue_next(const OutQueue *queue)
 {
 	const OutBlock *first = TAILQ_FIRST(&queue->blocks);
 
-	return first == NULL ? BYTES_EMPTY :
-		bytes_make(first->data + queue->sent, first->len - queue->sent);
+	return first == NULL ?
+			   BYTES_EMPTY :
+			   bytes_make(first->data + queue->sent, first->len - queue->sent);
 }
 
 void
 outqueue_take(OutQueue *queue, size_t n)
 {
-	OutBlock   *first = TAILQ_FIRST(&queue->blocks);
+	OutBlock *first = TAILQ_FIRST(&queue->blocks);
 
 	if (n == 0)
 		return;
@@ -138,12 +138,12 @@ outqueue_take(OutQueue *queue, size_t n)
 size_t
 outqueue_read(OutQueue *queue, uint8_t *out, size_t size)
 {
-	size_t		copied = 0;
+	size_t copied = 0;
 
 	while (copied < size && queue->bytes > 0)
 	{
-		Bytes		next = outqueue_next(queue);
-		size_t		n = size_min(next.len, size - copied);
+		Bytes next = outqueue_next(queue);
+		size_t n = size_min(next.len, size - copied);
 
 		memcpy(out + copied, next.data, n);
 		outqueue_take(queue, n);
@@ -155,7 +155,7 @@ outqueue_read(OutQueue *queue, uint8_t *out, size_t size)
 size_t
 outqueue_backlog(const OutQueue *queue)
 {
-	Outbox	   *box = queue->box;
+	Outbox *box = queue->box;
 
 	if (likely(box->bytes < OUTBOX_MAX_BYTES) ||
 		(queue->bytes == 0 && box->bytes < 2 * OUTBOX_MAX_BYTES))
@@ -204,7 +204,7 @@ outbox_is_over(const Outbox *box)
 static OutBlock *
 add_block(OutQueue *queue, size_t size, bool begins)
 {
-	OutBlock   *block = xmalloc(sizeof(*block) + size);
+	OutBlock *block = xmalloc(sizeof(*block) + size);
 
 	*block = (OutBlock) {.begins = begins, .size = size};
 	block->data = block->room;
@@ -250,7 +250,7 @@ drop(OutQueue *queue, OutBlock *block)
 static void
 note_more(OutQueue *queue, size_t n)
 {
-	Outbox	   *box = queue->box;
+	Outbox *box = queue->box;
 
 	if (queue->must_move && queue->bytes == 0 && box->nmoving++ == 0)
 		box->moved_ms = clock_coarse_ms();
@@ -262,7 +262,7 @@ note_more(OutQueue *queue, size_t n)
 static void
 note_less(OutQueue *queue, size_t n)
 {
-	Outbox	   *box = queue->box;
+	Outbox *box = queue->box;
 
 	if (n == 0)
 		return;

@@ -1,6 +1,6 @@
 /*
  * auxproc.c
- *	  Starts the auxiliary processes, and starts them again.
+ *    Starts the auxiliary processes, and starts them again.
  *
  * One entry for each line of storage/ipc/auxlist.h.  An auxiliary process
  * changes nothing by itself, so its death is like a backend's: the slot is
@@ -34,19 +34,18 @@
 typedef struct AuxProc
 {
 	const char *name;
-	void		(*main) (const AuxiliaryStart *start);
-	pid_t		pid;			/* 0: not there */
-	int64_t		started_ms;
-	int64_t		due_ms;			/* not before; 0: at once */
-	int64_t		stopped_ms;		/* how long it has been seen stopped */
-	int64_t		pause_ms;		/* the last one */
-	int64_t		pause_max_ms;
+	void (*main)(const AuxiliaryStart *start);
+	pid_t pid; /* 0: not there */
+	int64_t started_ms;
+	int64_t due_ms;		/* not before; 0: at once */
+	int64_t stopped_ms; /* how long it has been seen stopped */
+	int64_t pause_ms;	/* the last one */
+	int64_t pause_max_ms;
 } AuxProc;
 
 static AuxProc procs[AUX_COUNT] = {
 #define AUXILIARY(symbol, name_, main_fn, pause_max) \
-	{.name = name_, .main = main_fn, \
-	.pause_max_ms = pause_max},
+	{.name = name_, .main = main_fn, .pause_max_ms = pause_max},
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 };
@@ -58,7 +57,7 @@ static void fail(AuxProc *proc);
 void
 auxproc_start_due(void)
 {
-	int64_t		now = clock_monotonic_ms();
+	int64_t now = clock_monotonic_ms();
 
 	for (int i = 0; i < AUX_COUNT; i++)
 	{
@@ -70,12 +69,12 @@ auxproc_start_due(void)
 int
 auxproc_next_start_ms(void)
 {
-	int64_t		now = clock_monotonic_ms();
-	int64_t		next = -1;
+	int64_t now = clock_monotonic_ms();
+	int64_t next = -1;
 
 	for (int i = 0; i < AUX_COUNT; i++)
 	{
-		int64_t		left = procs[i].due_ms - now;
+		int64_t left = procs[i].due_ms - now;
 
 		if (procs[i].pid != 0 || !is_needed(&procs[i]))
 			continue;
@@ -94,7 +93,7 @@ void
 auxproc_replace_stopped(int64_t timeout_ms)
 {
 	static int64_t next_check_ms;
-	int64_t		now = clock_monotonic_ms();
+	int64_t now = clock_monotonic_ms();
 
 	if (now < next_check_ms)
 		return;
@@ -103,10 +102,11 @@ auxproc_replace_stopped(int64_t timeout_ms)
 		timeout_ms = STALL_MS;
 	for (int i = 0; i < AUX_COUNT; i++)
 	{
-		AuxProc    *proc = &procs[i];
+		AuxProc *proc = &procs[i];
 
 		proc->stopped_ms = proc->pid != 0 && pmchild_is_stopped(proc->pid) ?
-			proc->stopped_ms + STALL_CHECK_MS : 0;
+							   proc->stopped_ms + STALL_CHECK_MS :
+							   0;
 		if (timeout_ms == 0 || proc->stopped_ms < timeout_ms)
 			continue;
 		elog_error("ending the stopped %s, to replace it", proc->name);
@@ -122,7 +122,7 @@ auxproc_replace_stopped(int64_t timeout_ms)
 void
 auxproc_on_exit(const Child *child, int status, bool is_running)
 {
-	AuxProc    *proc = procs;
+	AuxProc *proc = procs;
 
 	while (proc < procs + AUX_COUNT && proc->pid != child->pid)
 		proc++;
@@ -135,8 +135,7 @@ auxproc_on_exit(const Child *child, int status, bool is_running)
 	if (!is_running)
 		return;
 	if (WIFSIGNALED(status))
-		elog_warning("%s was ended by signal %d", proc->name,
-					 WTERMSIG(status));
+		elog_warning("%s was ended by signal %d", proc->name, WTERMSIG(status));
 	else
 		elog_warning("%s ended with status %d", proc->name,
 					 WEXITSTATUS(status));
@@ -173,12 +172,12 @@ is_needed(const AuxProc *proc)
 static void
 start(AuxProc *proc)
 {
-	int			slot = control_claim_auxiliary_slot();
-	int			keystore_fd = -1;
-	int			log_fd = -1;
-	char		own_name[16] = "";
-	char		its_name[16];
-	pid_t		pid;
+	int slot = control_claim_auxiliary_slot();
+	int keystore_fd = -1;
+	int log_fd = -1;
+	char own_name[16] = "";
+	char its_name[16];
+	pid_t pid;
 
 	Assert(proc->pid == 0);
 	/* each process has a slot of its own, so this would be a bug */
@@ -229,14 +228,14 @@ start(AuxProc *proc)
 static void
 fail(AuxProc *proc)
 {
-	int64_t		now = clock_monotonic_ms();
+	int64_t now = clock_monotonic_ms();
 
 	Assert(proc->pid == 0);
 	if (proc->started_ms > 0 && now - proc->started_ms >= LIFE_LONG_MS)
 		proc->pause_ms = 0;
 	else
-		proc->pause_ms = proc->pause_ms == 0 ? PAUSE_MIN_MS :
-			proc->pause_ms * 2;
+		proc->pause_ms =
+			proc->pause_ms == 0 ? PAUSE_MIN_MS : proc->pause_ms * 2;
 	if (proc->pause_ms > proc->pause_max_ms)
 		proc->pause_ms = proc->pause_max_ms;
 	proc->due_ms = now + proc->pause_ms;

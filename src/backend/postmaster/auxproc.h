@@ -1,6 +1,6 @@
 /*
  * auxproc.h
- *	  The postmaster's side of the auxiliary processes (storage/ipc/auxlist.h).
+ *    The postmaster's side of the auxiliary processes (storage/ipc/auxlist.h).
  *
  * Started when the raft worker is ready, and started again when they die.  The
  * pause before that grows from 0.1 s up to the bound in the list, so that a
@@ -18,11 +18,11 @@
 extern void auxproc_start_due(void);
 
 /* ms until auxproc_start_due() has something to do; -1: nothing */
-extern int	auxproc_next_start_ms(void);
+extern int auxproc_next_start_ms(void);
 
 /*
- * End those that a signal has stopped for timeout_ms (0: never), so that others are
- * started.  To be called once a second or more often.
+ * End those that a signal has stopped for timeout_ms (0: never), so that others
+ * are started.  To be called once a second or more often.
  */
 extern void auxproc_replace_stopped(int64_t timeout_ms);
 
@@ -31,4 +31,4 @@ extern void auxproc_on_exit(const Child *child, int status, bool is_running);
 
 extern void auxproc_signal_all(int signo);
 
-#endif							/* POSTMASTER_AUXPROC_H */
+#endif /* POSTMASTER_AUXPROC_H */

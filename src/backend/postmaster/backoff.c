@@ -1,6 +1,6 @@
 /*
  * backoff.c
- *	  How long to wait before the raft worker is started again.
+ *    How long to wait before the raft worker is started again.
  *
  * A worker that has run for twice the longest pause is replaced at once.  After
  * shorter lives the pause grows: none for the first, 100 ms for the second,
@@ -26,8 +26,8 @@ backoff_ready(RestartPause *pause, int64_t now_ms)
 int64_t
 backoff_died(RestartPause *pause, int64_t now_ms, int64_t longest_ms)
 {
-	bool		was_well = now_ms - pause->ready_ms >= 2 * longest_ms;
-	int64_t		pause_ms = was_well ? 0 : pause->pause_ms;
+	bool was_well = now_ms - pause->ready_ms >= 2 * longest_ms;
+	int64_t pause_ms = was_well ? 0 : pause->pause_ms;
 
 	pause->pause_ms = next_pause(pause_ms, longest_ms);
 	return pause_ms;
@@ -37,7 +37,7 @@ backoff_died(RestartPause *pause, int64_t now_ms, int64_t longest_ms)
 static int64_t
 next_pause(int64_t pause_ms, int64_t longest_ms)
 {
-	int64_t		next_ms = pause_ms == 0 ? PAUSE_MIN_MS : pause_ms * 2;
+	int64_t next_ms = pause_ms == 0 ? PAUSE_MIN_MS : pause_ms * 2;
 
 	return next_ms < longest_ms ? next_ms : longest_ms;
 }

@@ -1,6 +1,6 @@
 /*
  * hbareload.c
- *	  Reads the HBA rules and the setting `modules`, and puts them into force.
+ *    Reads the HBA rules and the setting `modules`, and puts them into force.
  *
  * A child parses the new text first, and starts each module once with its
  * options.  So a mistake is found before anything changes, and the postmaster
@@ -28,15 +28,16 @@
 #define FILE_MAX_BYTES (1024 * 1024)
 
 /* texts of hba_encode_files() */
-static Buf	in_force;
-static Buf	checked;
+static Buf in_force;
+static Buf checked;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
-static bool read_file(const char *setting, const char *path, const char *name, Buf *text,
-					  bool *exists, char *error, size_t error_size);
+static bool read_file(const char *setting, const char *path, const char *name,
+					  Buf *text, bool *exists, char *error, size_t error_size);
 static bool try_rules(const void *arg, char *error, size_t error_size);
-static uint64_t try_module(const char *module, Bytes settings, bool is_method, const char *location,
-						   char *error, size_t error_size);
+static uint64_t try_module(const char *module, Bytes settings, bool is_method,
+						   const char *location, char *error,
+						   size_t error_size);
 
 bool
 hbareload_check(char *error, size_t error_size)
@@ -44,8 +45,9 @@ hbareload_check(char *error, size_t error_size)
 	checked.len = 0;
 	/* audit_required, which is not in the text, may be new */
 	return read_files(&checked, error, error_size) &&
-		((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) && !guc_audit_required) ||
-		 run_in_child(try_rules, &checked, error, error_size));
+		   ((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) &&
+			 !guc_audit_required) ||
+			run_in_child(try_rules, &checked, error, error_size));
 }
 
 bool
@@ -65,7 +67,8 @@ hbareload_publish(void)
 {
 	(void) published_set(PUBLISHED_HBA, buf_bytes(&in_force));
 	/* the authenticator finds out what they are for */
-	control_note_hooks(hba_hook_module(0) != NULL || !guc_rbac ? UINT64_MAX : 0);
+	control_note_hooks(hba_hook_module(0) != NULL || !guc_rbac ? UINT64_MAX :
+																 0);
 }
 
 /*
@@ -75,19 +78,21 @@ hbareload_publish(void)
 static bool
 read_files(Buf *text, char *error, size_t error_size)
 {
-	Buf			rules;
-	Buf			maps;
-	bool		has_rules = false;
-	bool		has_maps = false;
-	bool		is_good;
+	Buf rules;
+	Buf maps;
+	bool has_rules = false;
+	bool has_maps = false;
+	bool is_good;
 
 	buf_init(&rules, NULL);
 	buf_init(&maps, NULL);
-	is_good = read_file("hba_file", guc_hba_file, HBA_FILE, &rules, &has_rules, error, error_size) &&
-		read_file("ident_file", guc_ident_file, IDENT_FILE, &maps, &has_maps, error, error_size);
+	is_good = read_file("hba_file", guc_hba_file, HBA_FILE, &rules, &has_rules,
+						error, error_size) &&
+			  read_file("ident_file", guc_ident_file, IDENT_FILE, &maps,
+						&has_maps, error, error_size);
 	if (is_good)
 		hba_encode_files(has_rules, buf_bytes(&rules), buf_bytes(&maps),
-					 bytes_from_cstr(guc_modules), text);
+						 bytes_from_cstr(guc_modules), text);
 	buf_free(&rules);
 	buf_free(&maps);
 	return is_good;
@@ -98,11 +103,11 @@ static bool
 read_file(const char *setting, const char *path, const char *name, Buf *text,
 		  bool *exists, char *error, size_t error_size)
 {
-	char		own_path[PATH_MAX];
-	bool		is_given = path[0] != '\0';
-	int			fd;
+	char own_path[PATH_MAX];
+	bool is_given = path[0] != '\0';
+	int fd;
 	struct stat st;
-	ssize_t		n = 0;
+	ssize_t n = 0;
 
 	snprintf(own_path, sizeof(own_path), "%s/%s", guc_data_dir, name);
 	if (!is_given)
@@ -115,7 +120,8 @@ read_file(const char *setting, const char *path, const char *name, Buf *text,
 		st.st_size <= FILE_MAX_BYTES)
 	{
 		errno = 0;
-		while ((n = read(fd, buf_reserve(text, FILE_MAX_BYTES), FILE_MAX_BYTES)) > 0 &&
+		while ((n = read(fd, buf_reserve(text, FILE_MAX_BYTES),
+						 FILE_MAX_BYTES)) > 0 &&
 			   text->len <= FILE_MAX_BYTES)
 			text->len += (size_t) n;
 		close(fd);
@@ -128,40 +134,45 @@ read_file(const char *setting, const char *path, const char *name, Buf *text,
 		errno = 0;
 	}
 	return errtext_fail(error, error_size, "%s \"%s\": %s", setting, path,
-						errno != 0 ? strerror(errno) : "this is no file of at most 1 MiB");
+						errno != 0 ? strerror(errno) :
+									 "this is no file of at most 1 MiB");
 }
 
 /* In a child. */
 static bool
 try_rules(const void *arg, char *error, size_t error_size)
 {
-	const Buf  *text = arg;
+	const Buf *text = arg;
 	const HbaRule *rule = NULL;
 	const HbaModule *hook;
-	uint64_t	all = 0;
+	uint64_t all = 0;
 
 	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
 	for (uint32_t i = 0; (hook = hba_hook_module(i)) != NULL; i++)
 	{
-		uint64_t	functions = try_module(hook->module, hook->settings, false,
-										   "setting \"modules\"", error, error_size);
+		uint64_t functions =
+			try_module(hook->module, hook->settings, false,
+					   "setting \"modules\"", error, error_size);
 
 		if (functions == 0)
 			return false;
 		all |= functions;
 	}
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
-		return errtext_fail(error, error_size, "audit_required is on, but the setting \"modules\" names no module "
-							"that keeps an audit");
+		return errtext_fail(
+			error, error_size,
+			"audit_required is on, but the setting \"modules\" names no module "
+			"that keeps an audit");
 	while (hba_current() != NULL &&
 		   (rule = hba_next_module(hba_current(), rule)) != NULL)
 	{
-		char		location[64];
+		char location[64];
 
 		snprintf(location, sizeof(location), HBA_FILE " line %d column %d",
 				 rule->line, rule->method_column);
-		if (!try_module(rule->module, rule->settings, true, location, error, error_size))
+		if (!try_module(rule->module, rule->settings, true, location, error,
+						error_size))
 			return false;
 	}
 	return true;
@@ -169,11 +180,12 @@ try_rules(const void *arg, char *error, size_t error_size)
 
 /* See module_try(). */
 static uint64_t
-try_module(const char *module, Bytes settings, bool is_method, const char *location,
-		   char *error, size_t error_size)
+try_module(const char *module, Bytes settings, bool is_method,
+		   const char *location, char *error, size_t error_size)
 {
-	char		why[1024];
-	uint64_t	functions = module_try(module, settings, is_method, why, sizeof(why));
+	char why[1024];
+	uint64_t functions =
+		module_try(module, settings, is_method, why, sizeof(why));
 
 	if (functions == 0)
 		snprintf(error, error_size, "%s: module %s: %s", location, module, why);

@@ -1,6 +1,6 @@
 /*
  * hbareload.h
- *	  Reads the HBA rules and the setting `modules`, and puts them into force.
+ *    Reads the HBA rules and the setting `modules`, and puts them into force.
  */
 #ifndef POSTMASTER_HBARELOAD_H
 #define POSTMASTER_HBARELOAD_H
@@ -23,4 +23,4 @@ extern bool hbareload_take(char *error, size_t error_size);
 /* Publish the rules for processes that run already. */
 extern void hbareload_publish(void);
 
-#endif							/* POSTMASTER_HBARELOAD_H */
+#endif /* POSTMASTER_HBARELOAD_H */

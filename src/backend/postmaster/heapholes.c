@@ -1,6 +1,6 @@
 /*
  * heapholes.c
- *	  Keeps backends from allocating in the pages that they inherit.
+ *    Keeps backends from allocating in the pages that they inherit.
  *
  * Loading settings and certificates leaves small free pieces all over the
  * postmaster's heap, and malloc() hands those out first.  For each such piece
@@ -47,7 +47,7 @@ void
 heapholes_fill(void)
 {
 	struct mallinfo2 heap;
-	uintptr_t	end;
+	uintptr_t end;
 
 	if (is_filled)
 		return;
@@ -65,7 +65,7 @@ heapholes_fill(void)
 void
 heapholes_release(void)
 {
-	Filler	   *filler;
+	Filler *filler;
 
 	is_filled = false;
 	while ((filler = SLIST_FIRST(&fillers)) != NULL)
@@ -82,12 +82,12 @@ heapholes_release(void)
 static void
 fill_range(uintptr_t begin, uintptr_t end, size_t bytes)
 {
-	Filler	   *filler;
-	void	   *larger;
+	Filler *filler;
+	void *larger;
 
 	Assert(bytes >= sizeof(Filler));
-	while ((filler = malloc(bytes)) != NULL &&
-		   (uintptr_t) filler >= begin && (uintptr_t) filler < end)
+	while ((filler = malloc(bytes)) != NULL && (uintptr_t) filler >= begin &&
+		   (uintptr_t) filler < end)
 		SLIST_INSERT_HEAD(&fillers, filler, link);
 
 	/*

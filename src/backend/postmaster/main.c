@@ -1,11 +1,11 @@
 /*
  * main.c
- *	  claviger: reads the settings and becomes the postmaster.
+ *    claviger: reads the settings and becomes the postmaster.
  *
- *	claviger [--name=value ...]           serve (initialises an empty directory)
- *	claviger --init-only [--name=value]   only initialise (clav_ctl init)
- *	claviger --check [--name=value ...]   would a start with these succeed?
- *	claviger --print-sample | --print-manual
+ *  claviger [--name=value ...]           serve (initialises an empty directory)
+ *  claviger --init-only [--name=value]   only initialise (clav_ctl init)
+ *  claviger --check [--name=value ...]   would a start with these succeed?
+ *  claviger --print-sample | --print-manual
  */
 #include "server.h"
 
@@ -36,10 +36,10 @@ static bool take_flag(int *argc, char **argv, const char *flag);
 int
 main(int argc, char **argv)
 {
-	GucCommand	command;
-	char		error[1024];
-	bool		init_only;
-	bool		only_checks;
+	GucCommand command;
+	char error[1024];
+	bool init_only;
+	bool only_checks;
 
 	/* for the children; the postmaster keeps its command line */
 	proctitle_init(argc, argv);
@@ -92,8 +92,9 @@ main(int argc, char **argv)
 
 /*
  * If OpenSSL gets no memory, the process ends, as everywhere (mmgr.h).  OpenSSL
- * itself would go on with tables that are half filled.  The postmaster would pass
- * them on to every backend, and no TLS handshake would succeed until a restart.
+ * itself would go on with tables that are half filled.  The postmaster would
+ * pass them on to every backend, and no TLS handshake would succeed until a
+ * restart.
  */
 static void
 give_openssl_memory(void)

@@ -1,6 +1,6 @@
 /*
  * memlimit.c
- *	  Compares settings with the limits of the machine, once at start.
+ *    Compares settings with the limits of the machine, once at start.
  *
  * The store is in memory, and the quota on stored bytes limits its size.  If
  * the quota is larger than the memory of the machine or the cgroup, the kernel
@@ -35,11 +35,10 @@ static int64_t least(int64_t a, int64_t b);
 int64_t
 memlimit_bytes(const char *root)
 {
-	int64_t		limit = (int64_t) sysconf(_SC_PHYS_PAGES) *
-		sysconf(_SC_PAGESIZE);
-	char		path[PATH_MAX];
-	char		line[LINE_BYTES];
-	FILE	   *file;
+	int64_t limit = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
+	char path[PATH_MAX];
+	char line[LINE_BYTES];
+	FILE *file;
 
 	snprintf(path, sizeof(path), "%s/proc/self/cgroup", root);
 	file = fopen(path, "re");
@@ -57,18 +56,21 @@ memlimit_bytes(const char *root)
 void
 memlimit_check_quota(void)
 {
-	int64_t		limit = memlimit_bytes("");
-	int64_t		quota = guc_effective_quota();
-	char		detail[256];
+	int64_t limit = memlimit_bytes("");
+	int64_t quota = guc_effective_quota();
+	char detail[256];
 
 	if (quota <= limit / (100 + OVERHEAD_PERCENT) * 100)
 		return;
-	snprintf(detail, sizeof(detail), "The quota is %lld MB, and %d %% more is "
+	snprintf(detail, sizeof(detail),
+			 "The quota is %lld MB, and %d %% more is "
 			 "needed around it; the machine or its cgroup has %lld MB.",
 			 (long long) (quota >> 20), OVERHEAD_PERCENT,
 			 (long long) (limit >> 20));
-	elog_write(LOG_LEVEL_WARNING, detail, "Lower quota_backend_bytes or give "
-			   "the server more memory.", "the quota does not fit into memory");
+	elog_write(LOG_LEVEL_WARNING, detail,
+			   "Lower quota_backend_bytes or give "
+			   "the server more memory.",
+			   "the quota does not fit into memory");
 }
 
 /*
@@ -79,8 +81,8 @@ static int64_t
 cgroup_limit(const char *root, const char *line)
 {
 	const char *controllers = strchr(line, ':');
-	const char *path = controllers == NULL ? NULL
-		: strchr(controllers + 1, ':');
+	const char *path =
+		controllers == NULL ? NULL : strchr(controllers + 1, ':');
 
 	if (path == NULL || path[1] != '/')
 		return INT64_MAX;
@@ -97,12 +99,12 @@ static int64_t
 least_on_path(const char *root, const char *mount, const char *path,
 			  const char *file)
 {
-	int64_t		limit = INT64_MAX;
-	size_t		len = strlen(path);
+	int64_t limit = INT64_MAX;
+	size_t len = strlen(path);
 
 	for (;;)
 	{
-		char		name[PATH_MAX];
+		char name[PATH_MAX];
 
 		if (snprintf(name, sizeof(name), "%s%s%.*s/%s", root, mount, (int) len,
 					 path, file) < (int) sizeof(name))
@@ -118,9 +120,9 @@ least_on_path(const char *root, const char *mount, const char *path,
 static int64_t
 read_limit(const char *path)
 {
-	FILE	   *file = fopen(path, "re");
-	long long	limit;
-	int			nfields;
+	FILE *file = fopen(path, "re");
+	long long limit;
+	int nfields;
 
 	if (file == NULL)
 		return INT64_MAX;

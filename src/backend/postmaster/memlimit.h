@@ -1,6 +1,6 @@
 /*
  * memlimit.h
- *	  Compares settings with the memory of the machine.
+ *    Compares settings with the memory of the machine.
  */
 #ifndef POSTMASTER_MEMLIMIT_H
 #define POSTMASTER_MEMLIMIT_H
@@ -17,4 +17,4 @@ extern int64_t memlimit_bytes(const char *root);
 /* warn if the quota on stored bytes does not fit into it */
 extern void memlimit_check_quota(void);
 
-#endif							/* POSTMASTER_MEMLIMIT_H */
+#endif /* POSTMASTER_MEMLIMIT_H */

@@ -1,6 +1,6 @@
 /*
  * oom.c
- *	  The postmaster's part in a shortage of memory.
+ *    The postmaster's part in a shortage of memory.
  *
  * The raft worker decides which processes must release memory
  * (raftworker/memory.c).  The postmaster sizes the store and does the killing.
@@ -32,12 +32,12 @@
 bool
 oom_create_store(void)
 {
-	size_t		wanted = (size_t) guc_effective_shared_memory();
-	size_t		machine = (size_t) memlimit_bytes("");
+	size_t wanted = (size_t) guc_effective_shared_memory();
+	size_t machine = (size_t) memlimit_bytes("");
 	struct rlimit addresses;
-	bool		may_reserve = machine > wanted &&
-		getrlimit(RLIMIT_AS, &addresses) == 0 &&
-		addresses.rlim_cur == RLIM_INFINITY;
+	bool may_reserve = machine > wanted &&
+					   getrlimit(RLIMIT_AS, &addresses) == 0 &&
+					   addresses.rlim_cur == RLIM_INFINITY;
 
 	store_use_huge_pages(guc_huge_pages);
 	if (!(may_reserve && store_create(machine)) && !store_create(wanted))
@@ -53,9 +53,9 @@ oom_evict(void)
 
 	for (int i = 0; i < STATUS_MAX_EVICTIONS; i++)
 	{
-		int			slot = (int) atomic_load(&evictions[i].slot);
-		uint64_t	generation = atomic_load(&evictions[i].generation);
-		pid_t		pid;
+		int slot = (int) atomic_load(&evictions[i].slot);
+		uint64_t generation = atomic_load(&evictions[i].generation);
+		pid_t pid;
 
 		/*
 		 * the worker may be writing the entry; the next check finds it complete
@@ -66,6 +66,7 @@ oom_evict(void)
 		pid = pmchild_kill_once(slot);
 		if (pid != 0)
 			elog_warning("killing process %d: it does not give shared memory "
-						 "back", (int) pid);
+						 "back",
+						 (int) pid);
 	}
 }

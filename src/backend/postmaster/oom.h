@@ -1,6 +1,6 @@
 /*
  * oom.h
- *	  The postmaster's part in a shortage of memory.
+ *    The postmaster's part in a shortage of memory.
  */
 #ifndef POSTMASTER_OOM_H
 #define POSTMASTER_OOM_H
@@ -13,4 +13,4 @@ extern bool oom_create_store(void);
 /* kill the children that the raft worker has named; at least once a second */
 extern void oom_evict(void);
 
-#endif							/* POSTMASTER_OOM_H */
+#endif /* POSTMASTER_OOM_H */

@@ -1,6 +1,6 @@
 /*
  * pidfile.c
- *	  Reads and writes DATA/claviger.pid, for the postmaster and clav_ctl.
+ *    Reads and writes DATA/claviger.pid, for the postmaster and clav_ctl.
  */
 #include "server.h"
 
@@ -17,15 +17,15 @@ static bool read_field(FILE *file, char *field, int size);
 bool
 pidfile_write(const char *data_dir, const PidFile *pidfile)
 {
-	char		path[PATH_MAX];
-	char		temporary[PATH_MAX];
-	char		text[4096];
-	int			len;
-	int			fd;
-	bool		ok;
+	char path[PATH_MAX];
+	char temporary[PATH_MAX];
+	char text[4096];
+	int len;
+	int fd;
+	bool ok;
 
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
-		(int) sizeof(path) ||
+			(int) sizeof(path) ||
 		snprintf(temporary, sizeof(temporary), "%s/%s.new", data_dir,
 				 PIDFILE_NAME) >= (int) sizeof(temporary))
 	{
@@ -54,11 +54,11 @@ pidfile_write(const char *data_dir, const PidFile *pidfile)
 bool
 pidfile_read(const char *data_dir, PidFile *pidfile)
 {
-	char		path[PATH_MAX];
-	char		number[32];
-	char		outcome[16];
-	FILE	   *file;
-	bool		is_valid;
+	char path[PATH_MAX];
+	char number[32];
+	char outcome[16];
+	FILE *file;
+	bool is_valid;
 
 	memset(pidfile, 0, sizeof(*pidfile));
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
@@ -71,8 +71,8 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	pidfile->pid = atoi(number);
 	is_valid = is_valid && read_field(file, number, sizeof(number));
 	pidfile->started_ms = atoll(number);
-	is_valid = is_valid &&
-		read_field(file, pidfile->state, sizeof(pidfile->state)) &&
+	is_valid =
+		is_valid && read_field(file, pidfile->state, sizeof(pidfile->state)) &&
 		read_field(file, pidfile->addresses, sizeof(pidfile->addresses)) &&
 		read_field(file, number, sizeof(number)) &&
 		read_field(file, outcome, sizeof(outcome)) &&
@@ -88,7 +88,7 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 void
 pidfile_remove(const char *data_dir)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) <
 		(int) sizeof(path))
@@ -101,7 +101,7 @@ pidfile_remove(const char *data_dir)
 static bool
 read_field(FILE *file, char *field, int size)
 {
-	size_t		len;
+	size_t len;
 
 	if (fgets(field, size, file) == NULL)
 	{

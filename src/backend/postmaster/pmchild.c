@@ -1,6 +1,6 @@
 /*
  * pmchild.c
- *	  Forks the postmaster's children and keeps the list of them.
+ *    Forks the postmaster's children and keeps the list of them.
  *
  * The list is a plain array.  Finding a process id when a connection ends means
  * a scan of some thousand words, which costs less than the fork at its start.
@@ -29,23 +29,23 @@
 /* gives the share of about nine backends */
 #define NICE_STEP (-10)
 
-static Child *children;			/* by slot */
+static Child *children; /* by slot */
 static uint32_t nentries;
 static uint32_t counts[CHILD_DEAD_END + 1];
 
 /* closes what only the postmaster uses */
-static void (*close_in_child) (void);
+static void (*close_in_child)(void);
 
 /* only the postmaster holds the write end; nobody writes */
-static int	death_pipe[2] = {-1, -1};
+static int death_pipe[2] = {-1, -1};
 
 /* with which the server was started */
-static int	usual_nice;
+static int usual_nice;
 
 static bool is_client(const Child *child);
 
 void
-pmchild_init(uint32_t nslots, void (*close_in_child_fn) (void))
+pmchild_init(uint32_t nslots, void (*close_in_child_fn)(void))
 {
 	Assert(nslots > 0 && close_in_child_fn != NULL);
 	if (pipe2(death_pipe, O_CLOEXEC) != 0)
@@ -70,8 +70,8 @@ pmchild_fini(void)
 pid_t
 pmchild_fork(void)
 {
-	sigset_t	at_once;
-	pid_t		pid = fork();
+	sigset_t at_once;
+	pid_t pid = fork();
 
 	if (pid != 0)
 		return pid;
@@ -110,7 +110,7 @@ pmchild_add(ChildKind kind, pid_t pid, int slot)
 {
 	Assert(pid > 0 && slot >= 0 && (uint32_t) slot < nentries);
 	Assert(children[slot].kind == CHILD_NONE);
-	children[slot] = (Child) {.kind = kind,.pid = pid,.slot = slot};
+	children[slot] = (Child) {.kind = kind, .pid = pid, .slot = slot};
 	counts[kind]++;
 }
 
@@ -123,7 +123,7 @@ pmchild_remove(pid_t pid)
 	{
 		if (children[i].kind != CHILD_NONE && children[i].pid == pid)
 		{
-			Child		child = children[i];
+			Child child = children[i];
 
 			Assert(counts[child.kind] > 0);
 			children[i].kind = CHILD_NONE;
@@ -131,7 +131,7 @@ pmchild_remove(pid_t pid)
 			return child;
 		}
 	}
-	return (Child) {.kind = CHILD_NONE,.slot = -1};
+	return (Child) {.kind = CHILD_NONE, .slot = -1};
 }
 
 uint32_t
@@ -150,8 +150,9 @@ pmchild_kind(int slot)
 uint32_t
 pmchild_count_clients(void)
 {
-	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] + counts[CHILD_CONSOLE] +
-		counts[CHILD_LOCAL_CONSOLE] + counts[CHILD_RESERVED] + counts[CHILD_DEAD_END];
+	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] +
+		   counts[CHILD_CONSOLE] + counts[CHILD_LOCAL_CONSOLE] +
+		   counts[CHILD_RESERVED] + counts[CHILD_DEAD_END];
 }
 
 void
@@ -186,7 +187,7 @@ pmchild_signal_process(pid_t pid, int signo)
 pid_t
 pmchild_kill_once(int slot)
 {
-	Child	   *child = &children[slot];
+	Child *child = &children[slot];
 
 	if (pmchild_kind(slot) == CHILD_NONE || child->is_killed)
 		return 0;
@@ -198,16 +199,17 @@ pmchild_kill_once(int slot)
 bool
 pmchild_is_stopped(pid_t pid)
 {
-	siginfo_t	info = {.si_pid = 0};
+	siginfo_t info = {.si_pid = 0};
 
-	return waitid(P_PID, (id_t) pid, &info,
-				  WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid == pid;
+	return waitid(P_PID, (id_t) pid, &info, WSTOPPED | WNOHANG | WNOWAIT) ==
+			   0 &&
+		   info.si_pid == pid;
 }
 
 static bool
 is_client(const Child *child)
 {
 	return child->kind == CHILD_BACKEND || child->kind == CHILD_METRICS ||
-		child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
-		child->kind == CHILD_RESERVED || child->kind == CHILD_DEAD_END;
+		   child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
+		   child->kind == CHILD_RESERVED || child->kind == CHILD_DEAD_END;
 }

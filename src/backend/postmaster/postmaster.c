@@ -1,25 +1,25 @@
 /*
  * postmaster.c
- *	  The first process: it forks, waits and decides.
+ *    The first process: it forks, waits and decides.
  *
  * It listens, starts the child processes and creates the shared memory.  It
  * never reads a client's bytes, opens no store and takes no lock, so that
- * errors of its children cannot affect it.  postmaster/admission/admission.c decides which connections
- * get a process.
+ * errors of its children cannot affect it.  postmaster/admission/admission.c
+ * decides which connections get a process.
  *
- *	STARTING --worker ready--> RUNNING --SIGTERM/SIGINT--> DRAINING
- *	    ^                         |                           |
- *	    |       raft worker died  |                 no client left
- *	    '------- CRASHED <--------'                           v
- *	         (all children gone)                     STOPPING_AUXILIARIES
- *	                                                          |
- *	                                           none of them left, or too late
- *	                                                          v
- *	                                                   STOPPING_WORKER --> end
+ *  STARTING --worker ready--> RUNNING --SIGTERM/SIGINT--> DRAINING
+ *      ^                         |                           |
+ *      |       raft worker died  |                 no client left
+ *      '------- CRASHED <--------'                           v
+ *           (all children gone)                     STOPPING_AUXILIARIES
+ *                                                            |
+ *                                             none of them left, or too late
+ *                                                            v
+ *                                                     STOPPING_WORKER --> end
  *
  * A member that has loaded its data but finds no leader passes through WAITING
- * between STARTING and RUNNING.  There only the ports for metrics are served, so
- * that a liveness probe does not end a member whose vote the others need.
+ * between STARTING and RUNNING.  There only the ports for metrics are served,
+ * so that a liveness probe does not end a member whose vote the others need.
  *
  * When a backend dies, only its own connection ends, and the postmaster frees
  * its slot.  When the raft worker dies, the postmaster stops all backends,
@@ -37,10 +37,10 @@
  * backends get time to respond to their clients.
  *
  * Signals:
- *	SIGTERM		smart stop: finish running requests
- *	SIGINT		fast stop: end them
- *	SIGQUIT		immediate stop: no checkpoint, the next start replays the log
- *	SIGHUP		reload the settings
+ *  SIGTERM     smart stop: finish running requests
+ *  SIGINT      fast stop: end them
+ *  SIGQUIT     immediate stop: no checkpoint, the next start replays the log
+ *  SIGHUP      reload the settings
  */
 #include "server.h"
 
@@ -98,7 +98,7 @@
 #include "watchdog.h"
 
 #define MAX_LISTENERS 32
-#define AUXILIARY_SLOTS (1 + AUX_COUNT)	/* raft worker and auxiliaries */
+#define AUXILIARY_SLOTS (1 + AUX_COUNT) /* raft worker and auxiliaries */
 /* time for auxiliary processes to end when the server stops */
 #define AUXILIARY_STOP_MS 10000
 /*
@@ -125,29 +125,29 @@ typedef enum PostmasterState
 } PostmasterState;
 
 static PostmasterState state;
-static int	exit_status;
-static bool had_data;			/* in its directory, before this start */
+static int exit_status;
+static bool had_data; /* in its directory, before this start */
 static bool is_only_initialising;
 static bool worker_was_ready;
-static bool is_stop_wanted;		/* came in PM_CRASHED */
+static bool is_stop_wanted; /* came in PM_CRASHED */
 static Listener listeners[MAX_LISTENERS];
-static int	nlisteners;
-static int	nclients;			/* the first listeners, which are for clients */
-static int	waitset = -1;
-static int	signal_fd = -1;
+static int nlisteners;
+static int nclients; /* the first listeners, which are for clients */
+static int waitset = -1;
+static int signal_fd = -1;
 static sigset_t handled_signals;
-static int64_t auxiliaries_until;	/* in PM_STOPPING_AUXILIARIES */
+static int64_t auxiliaries_until; /* in PM_STOPPING_AUXILIARIES */
 static RestartPause worker_pause;
-static Watchdog stall_watch;	/* of the running raft worker */
-static int64_t restart_due_ms;	/* in PM_CRASHED: not before */
-static int64_t grace_until_ms;	/* in PM_CRASHED, for backends; 0: over */
+static Watchdog stall_watch;		/* of the running raft worker */
+static int64_t restart_due_ms;		/* in PM_CRASHED: not before */
+static int64_t grace_until_ms;		/* in PM_CRASHED, for backends; 0: over */
 static int64_t starting_since_ms;	/* in PM_STARTING */
 static int64_t leaderless_since_ms; /* likewise */
 static PidFile pidfile;
 
 static void prepare_data_dir(void);
 static void initialise_in_child(void);
-static int	wait_for_initialisation(pid_t pid, const sigset_t *signals);
+static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
@@ -159,11 +159,11 @@ static void create_shared_memory(void);
 static void start_raft_worker(void);
 static uint32_t count_slots(void);
 static void set_state(PostmasterState next);
-static int	wait_timeout_ms(void);
-static int	state_timeout_ms(void);
+static int wait_timeout_ms(void);
+static int state_timeout_ms(void);
 static void warm_openssl(void);
 static void warm_libc(void);
-static int	compare_bytes(const void *a, const void *b);
+static int compare_bytes(const void *a, const void *b);
 static void close_in_child(void);
 static void run_loop(void);
 static void stop_if_removed(void);
@@ -195,7 +195,7 @@ static void publish_pidfile(void);
 int
 PostmasterMain(void)
 {
-	char		error[1024];
+	char error[1024];
 
 	elog_set_process_name("postmaster");
 	umask(0077);
@@ -228,10 +228,12 @@ PostmasterMain(void)
 		!clientaddr_check_setting(error, sizeof(error)))
 		elog_fatal("%s", error);
 	module_find_program();
-	if (!hbareload_check(error, sizeof(error)) || !hbareload_take(error, sizeof(error)))
+	if (!hbareload_check(error, sizeof(error)) ||
+		!hbareload_take(error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (!sandbox_prepare(error, sizeof(error)))
-		elog_fatal_hint(NULL, "With --backend-sandbox=false the server starts "
+		elog_fatal_hint(NULL,
+						"With --backend-sandbox=false the server starts "
 						"all the same; doc/security.md says what is lost.",
 						"%s", error);
 
@@ -279,7 +281,7 @@ postmaster_initialise(void)
 static void
 warm_openssl(void)
 {
-	uint8_t		random[1];
+	uint8_t random[1];
 
 	if (OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT,
 							NULL) != 1 ||
@@ -295,7 +297,7 @@ warm_openssl(void)
 static void
 warm_libc(void)
 {
-	uint8_t		bytes[2048] = {0};
+	uint8_t bytes[2048] = {0};
 
 	qsort(bytes, sizeof(bytes), 1, compare_bytes);
 }
@@ -343,8 +345,8 @@ prepare_data_dir(void)
 static void
 initialise_in_child(void)
 {
-	sigset_t	signals;
-	pid_t		pid;
+	sigset_t signals;
+	pid_t pid;
 
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGCHLD);
@@ -368,24 +370,27 @@ initialise_in_child(void)
 		_exit(0);
 	}
 	if (wait_for_initialisation(pid, &signals) != 0)
-		elog_fatal_hint(NULL, "The lines above say why.  The next start begins "
+		elog_fatal_hint(NULL,
+						"The lines above say why.  The next start begins "
 						"with it again.",
 						"data directory \"%s\" could not be initialised",
 						guc_data_dir);
 	elog_info("data directory \"%s\" initialised", guc_data_dir);
 }
 
-/* Returns the child's status.  Any of the signals but SIGCHLD ends the server. */
+/*
+ * Returns the child's status.  Any of the signals but SIGCHLD ends the server.
+ */
 static int
 wait_for_initialisation(pid_t pid, const sigset_t *signals)
 {
 	const struct timespec look = {.tv_nsec = READY_POLL_MAX_MS * 1000000};
-	bool		is_stopped = false;
-	int			status = -1;
+	bool is_stopped = false;
+	int status = -1;
 
 	while (waitpid(pid, &status, WNOHANG) == 0)
 	{
-		int			signo = sigtimedwait(signals, NULL, &look);
+		int signo = sigtimedwait(signals, NULL, &look);
 
 		if (signo < 0)
 			sdnotify_ping(clock_monotonic_ms());
@@ -415,7 +420,8 @@ open_listeners(void)
 {
 	open_more_listeners(guc_listen_client_urls,
 						guc_listen_client_http_urls[0] == '\0' ?
-						LISTENER_FOR_ALL : LISTENER_FOR_GRPC);
+							LISTENER_FOR_ALL :
+							LISTENER_FOR_GRPC);
 	open_more_listeners(guc_listen_client_http_urls, LISTENER_FOR_HTTP);
 	nclients = nlisteners;
 	open_more_listeners(guc_listen_metrics_urls, LISTENER_FOR_METRICS);
@@ -428,8 +434,8 @@ open_listeners(void)
 static void
 open_more_listeners(const char *urls, ListenerUse use)
 {
-	char		error[1024];
-	int			n;
+	char error[1024];
+	int n;
 
 	if (urls[0] == '\0')
 		return;
@@ -448,19 +454,22 @@ open_more_listeners(const char *urls, ListenerUse use)
 static void
 open_usual_console(void)
 {
-	char		socket_url[PATH_MAX + 32];
+	char socket_url[PATH_MAX + 32];
 	const char *urls[] = {socket_url, "postgresql://localhost:2378"};
-	bool		has_files = admission_has_files_for_console();
-	size_t		nurls = has_client_port() && has_files ? 2 : 1;
-	char		error[1024];
+	bool has_files = admission_has_files_for_console();
+	size_t nurls = has_client_port() && has_files ? 2 : 1;
+	char error[1024];
 
 	if (!has_files)
-		elog_info("no console on %s: the limit on open files is too low", urls[1]);
-	snprintf(socket_url, sizeof(socket_url), "unix://%s/.s.PGSQL.2378", guc_data_dir);
+		elog_info("no console on %s: the limit on open files is too low",
+				  urls[1]);
+	snprintf(socket_url, sizeof(socket_url), "unix://%s/.s.PGSQL.2378",
+			 guc_data_dir);
 	for (size_t i = 0; i < nurls; i++)
 	{
-		int			n = listen_open(urls[i], LISTENER_FOR_CONSOLE, listeners + nlisteners,
-									MAX_LISTENERS - nlisteners, error, sizeof(error));
+		int n =
+			listen_open(urls[i], LISTENER_FOR_CONSOLE, listeners + nlisteners,
+						MAX_LISTENERS - nlisteners, error, sizeof(error));
 
 		if (n > 0)
 			nlisteners += n;
@@ -486,7 +495,7 @@ offer_tls_to_console(void)
 {
 	for (int i = 0; i < nlisteners; i++)
 	{
-		Listener   *listener = &listeners[i];
+		Listener *listener = &listeners[i];
 
 		if (listener->use == LISTENER_FOR_CONSOLE && !listener->is_tls &&
 			listener->unix_path[0] == '\0' && tlsreload_context() != NULL)
@@ -518,14 +527,16 @@ create_shared_memory(void)
 	};
 
 	if (!oom_create_store())
-		elog_fatal_hint(NULL, memory_hint("Lower shared_memory_size or raise "
-										  "the limit on address space."),
+		elog_fatal_hint(NULL,
+						memory_hint("Lower shared_memory_size or raise "
+									"the limit on address space."),
 						"could not reserve %lld bytes of shared memory: %s",
 						(long long) guc_effective_shared_memory(),
 						strerror(errno));
 	if (!control_create(&sizes, server_subsystems))
-		elog_fatal_hint(NULL, memory_hint("Lower max_connections or "
-										  "max_request_bytes."),
+		elog_fatal_hint(NULL,
+						memory_hint("Lower max_connections or "
+									"max_request_bytes."),
 						"could not create the control area: %s",
 						strerror(errno));
 	procstat_log_begin();
@@ -541,8 +552,8 @@ create_shared_memory(void)
 static void
 start_raft_worker(void)
 {
-	int			slot = control_claim_auxiliary_slot();
-	pid_t		pid;
+	int slot = control_claim_auxiliary_slot();
+	pid_t pid;
 
 	Assert(pmchild_count(CHILD_RAFT_WORKER) == 0);
 	set_state(PM_STARTING);
@@ -556,9 +567,8 @@ start_raft_worker(void)
 	if (pid == 0)
 	{
 		raftworker_set_death_fd(pmchild_death_fd());
-		raftworker_set_client_urls(
-			listen_fill_in_ports(guc_advertise_client_urls, listeners,
-								 nclients));
+		raftworker_set_client_urls(listen_fill_in_ports(
+			guc_advertise_client_urls, listeners, nclients));
 		RaftWorkerMain(slot);
 	}
 	store_close_writer_fd();
@@ -572,8 +582,8 @@ run_loop(void)
 {
 	while (state != PM_ENDED)
 	{
-		int			ready[WAITSET_READY];
-		int			n = waitset_wait(waitset, wait_timeout_ms(), ready);
+		int ready[WAITSET_READY];
+		int n = waitset_wait(waitset, wait_timeout_ms(), ready);
 
 		if (!control_worker_is_stalled())
 			sdnotify_ping(clock_monotonic_ms());
@@ -616,19 +626,21 @@ static int
 state_timeout_ms(void)
 {
 	if (state == PM_STARTING)
-		return (int) clock_earlier(READY_POLL_MAX_MS, READY_POLL_MS +
-								   (clock_monotonic_ms() - starting_since_ms) / 50);
+		return (int) clock_earlier(
+			READY_POLL_MAX_MS,
+			READY_POLL_MS + (clock_monotonic_ms() - starting_since_ms) / 50);
 	if (state == PM_WAITING)
 		return (int) clock_earlier(READY_POLL_MAX_MS, admission_next_ms());
 	if (state == PM_RUNNING)
-		return (int) clock_earlier(clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
-								   clock_earlier(tlsreload_next_ms(), STALL_CHECK_MS));
+		return (int) clock_earlier(
+			clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
+			clock_earlier(tlsreload_next_ms(), STALL_CHECK_MS));
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
 	if (state == PM_CRASHED && children_are_gone())
 	{
-		int64_t		left = restart_due_ms - clock_monotonic_ms();
+		int64_t left = restart_due_ms - clock_monotonic_ms();
 
 		return left <= 0 ? 0 : left > INT_MAX ? INT_MAX : (int) left;
 	}
@@ -685,21 +697,22 @@ check_worker_ready(void)
 }
 
 /*
- * If the data is loaded but no leader comes, go to PM_WAITING, and tell the log,
- * clav_ctl and systemd.  That state lasts while the member then catches up.
+ * If the data is loaded but no leader comes, go to PM_WAITING, and tell the
+ * log, clav_ctl and systemd.  That state lasts while the member then catches
+ * up.
  */
 static void
 note_waiting(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	int64_t		now_ms = clock_monotonic_ms();
-	bool		is_waiting;
+	int64_t now_ms = clock_monotonic_ms();
+	bool is_waiting;
 
 	if (atomic_load(&status->consensus_iterations) == 0 ||
 		atomic_load(&status->leader_id) != 0)
 		leaderless_since_ms = now_ms;
 	is_waiting = now_ms - leaderless_since_ms >=
-		WAITING_ELECTIONS * guc_election_timeout;
+				 WAITING_ELECTIONS * guc_election_timeout;
 	if (is_waiting == (strcmp(pidfile.state, "waiting") == 0))
 		return;
 	publish_state(is_waiting ? "waiting" : "starting");
@@ -728,21 +741,26 @@ watch_worker(void)
 
 	Assert(is_admitting());
 	switch (watchdog_check(&stall_watch, &progress, clock_monotonic_ms(),
-							guc_worker_stall_timeout))
+						   guc_worker_stall_timeout))
 	{
 		case STALL_NONE:
 			return;
 		case STALL_STOPPED:
-			elog_write(LOG_LEVEL_ERROR, NULL, "If it stays so for "
+			elog_write(LOG_LEVEL_ERROR, NULL,
+					   "If it stays so for "
 					   "worker_stall_timeout, it is replaced.",
 					   "the raft worker has made no progress for %d s: its "
-					   "process is stopped", STALL_MS / 1000);
+					   "process is stopped",
+					   STALL_MS / 1000);
 			break;
 		case STALL_DISK:
-			elog_write(LOG_LEVEL_ERROR, NULL, "Look at the disk of the data "
-					   "directory.  Writes time out until it responds.",
-					   "the raft worker has made no progress for %d s: the disk "
-					   "does not respond", STALL_MS / 1000);
+			elog_write(
+				LOG_LEVEL_ERROR, NULL,
+				"Look at the disk of the data "
+				"directory.  Writes time out until it responds.",
+				"the raft worker has made no progress for %d s: the disk "
+				"does not respond",
+				STALL_MS / 1000);
 			break;
 		case STALL_OVER:
 			elog_info("the raft worker makes progress again");
@@ -752,10 +770,13 @@ watch_worker(void)
 			pmchild_signal_worker(SIGKILL);
 			break;
 		case STALL_WORKER_STAYS:
-			elog_write(LOG_LEVEL_ERROR, NULL, "Look at the disk of the data "
-					   "directory.  No other raft worker starts before this one "
-					   "is gone.", "the raft worker cannot be ended: it waits "
-					   "in the kernel");
+			elog_write(
+				LOG_LEVEL_ERROR, NULL,
+				"Look at the disk of the data "
+				"directory.  No other raft worker starts before this one "
+				"is gone.",
+				"the raft worker cannot be ended: it waits "
+				"in the kernel");
 			break;
 	}
 	control_note_worker_stalled(stall_watch.is_stalled);
@@ -777,10 +798,11 @@ report_listeners(void)
 	{
 		const Listener *listener = &listeners[i];
 
-		elog_info("ready to serve %s on %s (%s)",
-				  uses[listener->use], listener->address,
-				  !listener->is_tls ? "plain" :
-				  listener->is_plain_too ? "TLS and plain" : "TLS");
+		elog_info("ready to serve %s on %s (%s)", uses[listener->use],
+				  listener->address,
+				  !listener->is_tls		 ? "plain" :
+				  listener->is_plain_too ? "TLS and plain" :
+										   "TLS");
 		if (i >= nclients)
 			continue;
 		if (listener->is_tls)
@@ -788,7 +810,8 @@ report_listeners(void)
 					  listener->address);
 		if (!listener->is_tls || listener->is_plain_too)
 			elog_info("serving client traffic insecurely; this is strongly "
-					  "discouraged! (%s)", listener->address);
+					  "discouraged! (%s)",
+					  listener->address);
 	}
 }
 
@@ -822,12 +845,12 @@ on_signals(void)
 static void
 on_child_exits(void)
 {
-	int			status;
-	pid_t		pid;
+	int status;
+	pid_t pid;
 
 	while ((pid = waitpid(-1, &status, WNOHANG)) > 0)
 	{
-		Child		child = pmchild_remove(pid);
+		Child child = pmchild_remove(pid);
 
 		if (child.kind == CHILD_RAFT_WORKER)
 			on_worker_exit(status);
@@ -873,9 +896,9 @@ on_worker_exit(int status)
 static void
 begin_restart(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		pause_ms = backoff_died(&worker_pause, now_ms,
-											 guc_worker_restart_pause);
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t pause_ms =
+		backoff_died(&worker_pause, now_ms, guc_worker_restart_pause);
 
 	if (pause_ms > 0)
 		elog_warning("stopping all backends to start over from disk in %" PRId64
@@ -912,15 +935,18 @@ begin_start_over(void)
 static void
 on_client_exit(const Child *child, int status)
 {
-	int			signo = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+	int signo = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
 
 	if (signo == CONSOLELIMIT_BUSY_SIGNAL)
-		elog_warning("backend %d was ended because its statement computed for %d s without a pause",
-					 (int) child->pid, CONSOLELIMIT_BUSY_SECONDS);
+		elog_warning(
+			"backend %d was ended because its statement computed for %d s without a pause",
+			(int) child->pid, CONSOLELIMIT_BUSY_SECONDS);
 	else if (signo != 0)
-		elog_warning("backend %d was ended by signal %d", (int) child->pid, signo);
+		elog_warning("backend %d was ended by signal %d", (int) child->pid,
+					 signo);
 	/* the server itself ends backends with these three */
-	if (signo != 0 && signo != SIGKILL && signo != SIGQUIT && signo != CONSOLELIMIT_BUSY_SIGNAL)
+	if (signo != 0 && signo != SIGKILL && signo != SIGQUIT &&
+		signo != CONSOLELIMIT_BUSY_SIGNAL)
 		counter_add(COUNTER_BACKEND_CRASHES, 1);
 	admission_on_exit(child->slot);
 	control_reap_slot(child->slot);
@@ -931,8 +957,8 @@ static bool
 children_are_gone(void)
 {
 	return pmchild_count_clients() == 0 &&
-		pmchild_count(CHILD_AUXILIARY) == 0 &&
-		pmchild_count(CHILD_RAFT_WORKER) == 0;
+		   pmchild_count(CHILD_AUXILIARY) == 0 &&
+		   pmchild_count(CHILD_RAFT_WORKER) == 0;
 }
 
 /* Of backends that have ended, when the logger has ended too. */
@@ -1007,8 +1033,9 @@ begin_stop(int signo)
 	/* a fast stop may follow a smart one while there are clients */
 	if (state != PM_STARTING && !is_admitting() && state != PM_DRAINING)
 		return;
-	elog_info(signo == SIGTERM ? "stop requested: finishing running requests"
-			  : "fast stop requested: ending running requests");
+	elog_info(signo == SIGTERM ?
+				  "stop requested: finishing running requests" :
+				  "fast stop requested: ending running requests");
 	publish_state("stopping");
 	set_state(PM_DRAINING);
 	pmchild_signal_clients(signo);
@@ -1050,16 +1077,18 @@ go_on_stopping(void)
 static void
 reload(void)
 {
-	int64_t		begun_us = clock_monotonic_us();
-	char	   *text = pidfile.reload_text;
-	size_t		size = sizeof(pidfile.reload_text);
+	int64_t begun_us = clock_monotonic_us();
+	char *text = pidfile.reload_text;
+	size_t size = sizeof(pidfile.reload_text);
 
 	sdnotify_reload_begins();
 	heapholes_release();
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
-		elog_write(LOG_LEVEL_ERROR, NULL, "All settings, certificates, HBA rules and modules stay as "
-				   "they were.", "settings not reloaded: %s", text);
+		elog_write(LOG_LEVEL_ERROR, NULL,
+				   "All settings, certificates, HBA rules and modules stay as "
+				   "they were.",
+				   "settings not reloaded: %s", text);
 	else
 	{
 		publish_settings();
@@ -1075,8 +1104,8 @@ reload(void)
 }
 
 /*
- * A GucTrial.  The rules are checked before the certificates change, and taken after: that does not fail
- * once a child has read the same text.
+ * A GucTrial.  The rules are checked before the certificates change, and taken
+ * after: that does not fail once a child has read the same text.
  */
 static bool
 take_files(char *error, size_t error_size)
@@ -1085,9 +1114,9 @@ take_files(char *error, size_t error_size)
 		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
 	return clientaddr_check_setting(error, error_size) &&
-		hbareload_check(error, error_size) &&
-		tlsreload_reload(error, error_size) &&
-		hbareload_take(error, error_size);
+		   hbareload_check(error, error_size) &&
+		   tlsreload_reload(error, error_size) &&
+		   hbareload_take(error, error_size);
 }
 
 /* Runs in a child of the postmaster, because it reads the private key. */
@@ -1123,7 +1152,7 @@ recheck_clients(void)
 static void
 publish_settings(void)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, NULL);
 	guc_export(&text);
@@ -1142,7 +1171,7 @@ publish_state(const char *name)
 static void
 publish_pidfile(void)
 {
-	size_t		used = 0;
+	size_t used = 0;
 
 	if (pidfile.pid == 0)
 	{
@@ -1154,8 +1183,8 @@ publish_pidfile(void)
 								  sizeof(pidfile.addresses) - used, "%s%s://%s",
 								  i == 0 ? "" : " ",
 								  listeners[i].unix_path[0] != '\0' ?
-								  (listeners[i].is_tls ? "unixs" : "unix") :
-								  (listeners[i].is_tls ? "https" : "http"),
+									  (listeners[i].is_tls ? "unixs" : "unix") :
+									  (listeners[i].is_tls ? "https" : "http"),
 								  listeners[i].address);
 	if (!pidfile_write(guc_data_dir, &pidfile))
 		elog_warning("could not write %s/%s: %s", guc_data_dir, PIDFILE_NAME,

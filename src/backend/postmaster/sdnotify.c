@@ -1,6 +1,6 @@
 /*
  * sdnotify.c
- *	  Tells systemd what the server does, with the protocol of sd_notify(3).
+ *    Tells systemd what the server does, with the protocol of sd_notify(3).
  *
  * Each message is one datagram with lines of VARIABLE=value, sent to the socket
  * that NOTIFY_SOCKET names.  doc/design/libraries.md says why the server does
@@ -59,7 +59,7 @@ sdnotify_stopping(void)
 void
 sdnotify_reload_begins(void)
 {
-	char		message[64];
+	char message[64];
 
 	/* systemd needs the time for units with Type=notify-reload */
 	snprintf(message, sizeof(message), "RELOADING=1\nMONOTONIC_USEC=%" PRId64,
@@ -78,7 +78,7 @@ sdnotify_reload_ends(void)
 void
 sdnotify_ping(int64_t now_ms)
 {
-	int64_t		interval_ms = sdnotify_watchdog_interval_ms();
+	int64_t interval_ms = sdnotify_watchdog_interval_ms();
 
 	if (interval_ms < 0 || now_ms < next_ping_ms)
 		return;
@@ -91,7 +91,7 @@ sdnotify_watchdog_interval_ms(void)
 {
 	const char *usec = getenv("WATCHDOG_USEC");
 	const char *pid = getenv("WATCHDOG_PID");
-	long long	value = usec != NULL ? atoll(usec) : 0;
+	long long value = usec != NULL ? atoll(usec) : 0;
 
 	/* the variables may be inherited from a parent that they were for */
 	if (value <= 0 || (pid != NULL && atoll(pid) != getpid()))
@@ -106,15 +106,15 @@ tell(const char *message)
 	const char *path = getenv("NOTIFY_SOCKET");
 	struct timeval at_most = {.tv_sec = 1};
 	struct sockaddr_un address;
-	socklen_t	len;
-	int			fd;
+	socklen_t len;
+	int fd;
 
 	if (path == NULL || path[0] == '\0')
 		return;
 	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0 || !address_of(path, &address, &len) ||
-		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &at_most,
-				   sizeof(at_most)) != 0 ||
+		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &at_most, sizeof(at_most)) !=
+			0 ||
 		sendto(fd, message, strlen(message), MSG_NOSIGNAL,
 			   (struct sockaddr *) &address, len) < 0)
 		elog_warning("could not notify systemd at \"%s\": %s", path,
@@ -130,7 +130,7 @@ tell(const char *message)
 static bool
 address_of(const char *path, struct sockaddr_un *address, socklen_t *len)
 {
-	size_t		n = strlen(path);
+	size_t n = strlen(path);
 
 	*address = (struct sockaddr_un) {.sun_family = AF_UNIX};
 	errno = ENAMETOOLONG;

@@ -1,8 +1,8 @@
 /*
  * selfcert.c
- *	  Makes a certificate if auto_tls is on and no certificate is configured.
+ *    Makes a certificate if auto_tls is on and no certificate is configured.
  *
- *	DATA/fixtures/client/cert.pem, key.pem
+ *  DATA/fixtures/client/cert.pem, key.pem
  *
  * etcd keeps them in the same place.  As in etcd, existing files are used
  * whatever their hosts and dates are, because clients may trust exactly this
@@ -38,8 +38,7 @@ static char cert_path[PATH_MAX];
 static char key_path[PATH_MAX];
 
 static bool is_requested(void);
-static bool make_certificate(const void *names, char *error,
-							 size_t error_size);
+static bool make_certificate(const void *names, char *error, size_t error_size);
 static bool make_directories(void);
 static bool make_files(const char *names);
 static bool write_new(const char *path, X509 *cert, EVP_PKEY *key);
@@ -50,7 +49,7 @@ bool
 selfcert_prepare(const Listener *listeners, int n, char *error,
 				 size_t error_size)
 {
-	char		names[2048];
+	char names[2048];
 
 	if (guc_auto_tls && !is_requested())
 		elog_warning("auto_tls is ignored: cert_file and key_file are given");
@@ -58,13 +57,16 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 		return true;
 	if (snprintf(cert_path, sizeof(cert_path), "%s/fixtures/client/cert.pem",
 				 guc_data_dir) >= (int) sizeof(cert_path) - 4)
-		return errtext_fail(error, error_size, "the name of the data directory is too long");
+		return errtext_fail(error, error_size,
+							"the name of the data directory is too long");
 	snprintf(key_path, sizeof(key_path), "%s/fixtures/client/key.pem",
 			 guc_data_dir);
 	if (access(cert_path, F_OK) == 0 && access(key_path, F_OK) == 0)
 		return true;
 	if (!collect_hosts(listeners, n, names, sizeof(names)))
-		return errtext_fail(error, error_size, "auto_tls: the names of the listeners are too long");
+		return errtext_fail(
+			error, error_size,
+			"auto_tls: the names of the listeners are too long");
 	if (!run_in_child(make_certificate, names, error, error_size))
 		return false;
 	elog_info("auto_tls: made the self-signed certificate %s for %s", cert_path,
@@ -97,7 +99,7 @@ is_requested(void)
 static bool
 make_certificate(const void *names, char *error, size_t error_size)
 {
-	char		reason[256];
+	char reason[256];
 
 	errno = 0;
 	if (make_directories() && make_files(names))
@@ -106,7 +108,8 @@ make_certificate(const void *names, char *error, size_t error_size)
 		snprintf(reason, sizeof(reason), "%s", strerror(errno));
 	else
 		tls_error_text(reason, sizeof(reason));
-	return errtext_fail(error, error_size, "auto_tls: could not make \"%s\": %s", cert_path,
+	return errtext_fail(error, error_size,
+						"auto_tls: could not make \"%s\": %s", cert_path,
 						reason);
 }
 
@@ -115,7 +118,7 @@ static bool
 make_directories(void)
 {
 	static const char *const names[] = {"fixtures", "fixtures/client"};
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
@@ -137,14 +140,14 @@ make_files(const char *names)
 		.usage = "serverAuth",
 		.days = (long) guc_self_signed_cert_validity * DAYS_A_YEAR,
 	};
-	X509	   *cert;
-	EVP_PKEY   *key;
-	bool		ok;
+	X509 *cert;
+	EVP_PKEY *key;
+	bool ok;
 
 	if (!certmake_issue(&request, NULL, NULL, &cert, &key))
 		return false;
 	ok = (unlink(cert_path) == 0 || errno == ENOENT) &&
-		write_new(key_path, NULL, key) && write_new(cert_path, cert, NULL);
+		 write_new(key_path, NULL, key) && write_new(cert_path, cert, NULL);
 	X509_free(cert);
 	EVP_PKEY_free(key);
 	return ok;
@@ -154,11 +157,11 @@ make_files(const char *names)
 static bool
 write_new(const char *path, X509 *cert, EVP_PKEY *key)
 {
-	char		temporary[PATH_MAX];
+	char temporary[PATH_MAX];
 
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	return (unlink(temporary) == 0 || errno == ENOENT) &&
-		certmake_write(temporary, cert, key) && rename(temporary, path) == 0;
+		   certmake_write(temporary, cert, key) && rename(temporary, path) == 0;
 }
 
 /*
@@ -168,13 +171,13 @@ write_new(const char *path, X509 *cert, EVP_PKEY *key)
 static bool
 collect_hosts(const Listener *listeners, int n, char *names, size_t size)
 {
-	char		hosts[2048] = "localhost";
-	size_t		used = strlen(hosts);
+	char hosts[2048] = "localhost";
+	size_t used = strlen(hosts);
 
 	for (int i = 0; i < n && used < sizeof(hosts); i++)
 	{
-		bool		is_known = !listeners[i].is_tls || listeners[i].host[0] == '\0' ||
-			strcmp(listeners[i].host, "localhost") == 0;
+		bool is_known = !listeners[i].is_tls || listeners[i].host[0] == '\0' ||
+						strcmp(listeners[i].host, "localhost") == 0;
 
 		for (int k = 0; k < i && !is_known; k++)
 			is_known = strcmp(listeners[k].host, listeners[i].host) == 0;
@@ -182,5 +185,6 @@ collect_hosts(const Listener *listeners, int n, char *names, size_t size)
 			used += (size_t) snprintf(hosts + used, sizeof(hosts) - used, ",%s",
 									  listeners[i].host);
 	}
-	return used < sizeof(hosts) && certmake_alternative_names(hosts, names, size);
+	return used < sizeof(hosts) &&
+		   certmake_alternative_names(hosts, names, size);
 }

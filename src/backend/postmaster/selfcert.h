@@ -1,6 +1,6 @@
 /*
  * selfcert.h
- *	  The server's own certificate when auto_tls is on and none is given.
+ *    The server's own certificate when auto_tls is on and none is given.
  */
 #ifndef POSTMASTER_SELFCERT_H
 #define POSTMASTER_SELFCERT_H
@@ -21,4 +21,4 @@ extern bool selfcert_prepare(const Listener *listeners, int n, char *error,
 extern const char *selfcert_cert_file(void);
 extern const char *selfcert_key_file(void);
 
-#endif							/* POSTMASTER_SELFCERT_H */
+#endif /* POSTMASTER_SELFCERT_H */

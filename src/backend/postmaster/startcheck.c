@@ -1,6 +1,6 @@
 /*
  * startcheck.c
- *	  claviger --check: would a start with these settings succeed?
+ *    claviger --check: would a start with these settings succeed?
  *
  * main() has read and checked the settings themselves.  This file checks what
  * they name: addresses, certificates, log files, HBA rules, modules and the
@@ -45,10 +45,10 @@ static bool may_write(const char *path, bool may_make_parents);
 int
 startcheck_run(void)
 {
-	bool		has_addresses;
-	bool		has_certificates;
-	bool		has_log_files;
-	bool		has_tokens;
+	bool has_addresses;
+	bool has_certificates;
+	bool has_log_files;
+	bool has_tokens;
 
 	/* ignore log_level, which is meant for the running server */
 	elog_set_level(LOG_LEVEL_INFO);
@@ -83,14 +83,15 @@ check_addresses(void)
 	{
 		const char *urls;
 		ListenerUse use;
-	}			lists[] = {
+	} lists[] = {
 		{guc_listen_client_urls, LISTENER_FOR_ALL},
 		{guc_listen_client_http_urls, LISTENER_FOR_HTTP},
 		{guc_listen_metrics_urls, LISTENER_FOR_METRICS},
-		{strcmp(guc_listen_console, "auto") == 0 ? "" : guc_listen_console, LISTENER_FOR_CONSOLE},
+		{strcmp(guc_listen_console, "auto") == 0 ? "" : guc_listen_console,
+		 LISTENER_FOR_CONSOLE},
 	};
-	char		error[1024];
-	bool		is_good = true;
+	char error[1024];
+	bool is_good = true;
 
 	for (size_t i = 0; i < lengthof(lists); i++)
 	{
@@ -109,7 +110,7 @@ check_addresses(void)
 static bool
 check_certificates(void)
 {
-	char		error[1024];
+	char error[1024];
 	TlsContext *tls;
 
 	/* a wrong setting was refused before; with auto_tls the start makes one */
@@ -135,16 +136,17 @@ check_certificates(void)
 }
 
 /*
- * The tables stay closed, so the settings tell whether there are other members.  A
- * member that is alone starts in spite of wrong peer settings.
+ * The tables stay closed, so the settings tell whether there are other members.
+ * A member that is alone starts in spite of wrong peer settings.
  */
 static bool
 check_peers(void)
 {
-	bool		has_peers = bootstrap_names_other_members();
-	char		error[1024];
+	bool has_peers = bootstrap_names_other_members();
+	char error[1024];
 
-	if ((!has_peers && guc_listen_peer_urls[0] == '\0' && guc_peer_cert_file[0] == '\0') ||
+	if ((!has_peers && guc_listen_peer_urls[0] == '\0' &&
+		 guc_peer_cert_file[0] == '\0') ||
 		peer_check(has_peers, error, sizeof(error)))
 		return true;
 	if (has_peers)
@@ -158,10 +160,10 @@ check_peers(void)
 static bool
 check_log_files(void)
 {
-	char		outputs[PATH_MAX];
-	char	   *rest = outputs;
-	char	   *output;
-	bool		is_good = true;
+	char outputs[PATH_MAX];
+	char *rest = outputs;
+	char *output;
+	bool is_good = true;
 
 	snprintf(outputs, sizeof(outputs), "%s", guc_log_outputs);
 	while ((output = strsep(&rest, ",")) != NULL)
@@ -181,7 +183,8 @@ check_log_files(void)
 static void
 check_archive(void)
 {
-	if (guc_archive_directory[0] != '\0' && access(guc_archive_directory, W_OK) != 0)
+	if (guc_archive_directory[0] != '\0' &&
+		access(guc_archive_directory, W_OK) != 0)
 		elog_warning("could not write to archive_directory \"%s\": %s",
 					 guc_archive_directory, strerror(errno));
 }
@@ -189,7 +192,7 @@ check_archive(void)
 static bool
 check_tokens(void)
 {
-	char		error[1024];
+	char error[1024];
 
 	if (tokencheck_setting(error, sizeof(error)))
 		return true;
@@ -200,7 +203,7 @@ check_tokens(void)
 static bool
 check_rules(void)
 {
-	char		error[1024];
+	char error[1024];
 
 	module_find_program();
 	if (clientaddr_check_setting(error, sizeof(error)) &&
@@ -236,8 +239,8 @@ check_data_dir(void)
 static bool
 may_write(const char *path, bool may_make_parents)
 {
-	char		above[PATH_MAX];
-	char	   *slash;
+	char above[PATH_MAX];
+	char *slash;
 
 	if (access(path, W_OK) == 0)
 		return true;

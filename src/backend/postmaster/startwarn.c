@@ -1,6 +1,6 @@
 /*
  * startwarn.c
- *	  Guards against ways of running the server that expose its data.
+ *    Guards against ways of running the server that expose its data.
  */
 #include "server.h"
 
@@ -26,7 +26,7 @@ static bool is_public(const Listener *listener);
 void
 startwarn_limit_core_files(void)
 {
-	int			fd;
+	int fd;
 
 	if (guc_core_files)
 		return;
@@ -43,7 +43,8 @@ void
 startwarn_check_user(void)
 {
 	if (geteuid() == 0)
-		elog_write(LOG_LEVEL_WARNING, NULL, "Give the server a user of its own.",
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Give the server a user of its own.",
 				   "the server runs as root");
 }
 
@@ -52,7 +53,7 @@ void
 startwarn_check_listeners(const Listener *listeners, int n)
 {
 	static bool was_off;
-	bool		is_off = !atomic_load(&store_status()->auth_enabled);
+	bool is_off = !atomic_load(&store_status()->auth_enabled);
 
 	if (is_off == was_off)
 		return;
@@ -60,10 +61,12 @@ startwarn_check_listeners(const Listener *listeners, int n)
 	for (int i = 0; i < n && is_off; i++)
 	{
 		if (is_public(&listeners[i]))
-			elog_write(LOG_LEVEL_WARNING, NULL, "Run \"etcdctl auth enable\", or "
+			elog_write(LOG_LEVEL_WARNING, NULL,
+					   "Run \"etcdctl auth enable\", or "
 					   "demand client certificates with trusted_ca_file.",
 					   "authentication is off: everybody who reaches %s can "
-					   "read and change all data", listeners[i].address);
+					   "read and change all data",
+					   listeners[i].address);
 	}
 }
 
@@ -71,7 +74,8 @@ startwarn_check_listeners(const Listener *listeners, int n)
 static bool
 is_public(const Listener *listener)
 {
-	if (listener->is_tls && !listener->is_plain_too && guc_trusted_ca_file[0] != '\0')
+	if (listener->is_tls && !listener->is_plain_too &&
+		guc_trusted_ca_file[0] != '\0')
 		return false;
 	return listener->unix_path[0] == '\0' && !listen_is_loopback(listener);
 }

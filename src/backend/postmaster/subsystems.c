@@ -1,6 +1,6 @@
 /*
  * subsystems.c
- *	  The table that the postmaster passes to control_create().
+ *    The table that the postmaster passes to control_create().
  *
  * storage/ipc lies below the modules that have memory in the control area, so
  * it gets their functions from here.
@@ -25,8 +25,8 @@
 
 const Subsystem server_subsystems[SUBSYSTEM_COUNT] = {
 #define SUBSYSTEM(symbol, size_fn, init_fn, reap_fn, seal_fn) \
-	[symbol] = {.size = size_fn, .init = init_fn, .reap = reap_fn, \
-	.seal = seal_fn},
+	[symbol] = { \
+		.size = size_fn, .init = init_fn, .reap = reap_fn, .seal = seal_fn},
 #include "storage/ipc/subsystemlist.h"
 #undef SUBSYSTEM
 };

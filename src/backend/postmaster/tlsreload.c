@@ -1,6 +1,6 @@
 /*
  * tlsreload.c
- *	  Keeps the TLS context of new connections up to date with its files.
+ *    Keeps the TLS context of new connections up to date with its files.
  *
  * etcd reads the files in each handshake, so tools that renew certificates only
  * replace the files.  The postmaster therefore checks the files before each TLS
@@ -9,11 +9,11 @@
  * replaces all files at once with a symbolic link; stat() follows the link and
  * finds other inodes.
  *
- *	 files changed --load--> good: new connections use it; the old context goes
- *	                  |
- *	                  '----> broken, half-written, or a key that does not fit its
- *	                         certificate yet: the old context stays.  The log says
- *	                         so once, and the next change is another try.
+ *   files changed --load--> good: new connections use it; the old context goes
+ *                    |
+ *                    '----> broken, half-written, or a key that does not fit its
+ *                           certificate yet: the old context stays.  The log says
+ *                           so once, and the next change is another try.
  *
  * The signer uses the key in key_file.  A child process reads the key, checks
  * that it belongs to the certificate, puts it into the key store (keystore.h)
@@ -65,10 +65,10 @@ enum
 };
 
 static TlsContext *context;
-static int	keystore_fd = -1;
-static uint32_t keystore_slot;	/* of the last key */
-static FileMark marks[FILE_COUNT];	/* when the files were read */
-static char complaint[1024];	/* the last error in the log; empty: none */
+static int keystore_fd = -1;
+static uint32_t keystore_slot;	   /* of the last key */
+static FileMark marks[FILE_COUNT]; /* when the files were read */
+static char complaint[1024];	   /* the last error in the log; empty: none */
 static int64_t next_look_ms;
 
 static TlsOptions current_options(void);
@@ -83,7 +83,7 @@ static void warn_of_open_key(void);
 TlsContext *
 tlsreload_load(char *error, size_t error_size)
 {
-	TlsOptions	options = current_options();
+	TlsOptions options = current_options();
 
 	return tls_context_create(&options, error, error_size);
 }
@@ -91,8 +91,8 @@ tlsreload_load(char *error, size_t error_size)
 bool
 tlsreload_check_key(const TlsContext *tls, char *error, size_t error_size)
 {
-	TlsOptions	options = current_options();
-	EVP_PKEY   *key = tls_load_key(tls, &options, error, error_size);
+	TlsOptions options = current_options();
+	EVP_PKEY *key = tls_load_key(tls, &options, error, error_size);
 
 	EVP_PKEY_free(key);
 	return key != NULL;
@@ -105,7 +105,8 @@ tlsreload_start(char *error, size_t error_size)
 
 	keystore_fd = keystore_create();
 	if (keystore_fd < 0)
-		return errtext_fail(error, error_size, "could not create memory for keys: %s",
+		return errtext_fail(error, error_size,
+							"could not create memory for keys: %s",
 							strerror(errno));
 	first = load_settled(error, error_size);
 	if (first == NULL)
@@ -155,7 +156,7 @@ tlsreload_publish(void)
 bool
 tlsreload_if_changed(void)
 {
-	FileMark	now[FILE_COUNT];
+	FileMark now[FILE_COUNT];
 
 	if (context == NULL)
 		return false;
@@ -190,7 +191,7 @@ tlsreload_on_timer(void)
 int
 tlsreload_next_ms(void)
 {
-	int64_t		left = next_look_ms - clock_monotonic_ms();
+	int64_t left = next_look_ms - clock_monotonic_ms();
 
 	if (context == NULL)
 		return -1;
@@ -220,30 +221,33 @@ static bool
 store_key(const void *arg, char *error, size_t error_size)
 {
 	const TlsContext *fresh = arg;
-	TlsOptions	options = current_options();
-	EVP_PKEY   *key = tls_load_key(fresh, &options, error, error_size);
-	uint8_t		id[SIGNING_ID_BYTES];
+	TlsOptions options = current_options();
+	EVP_PKEY *key = tls_load_key(fresh, &options, error, error_size);
+	uint8_t id[SIGNING_ID_BYTES];
 
 	if (key == NULL)
 		return false;
-	if (tls_key_id(fresh, id) && keystore_put(keystore_fd, keystore_slot, id, key))
+	if (tls_key_id(fresh, id) &&
+		keystore_put(keystore_fd, keystore_slot, id, key))
 		return true;
-	return errtext_fail(error, error_size,
-						"key_file \"%s\": the key could not be kept for the signer: %s",
-						options.key_file, strerror(errno));
+	return errtext_fail(
+		error, error_size,
+		"key_file \"%s\": the key could not be kept for the signer: %s",
+		options.key_file, strerror(errno));
 }
 
 /* False if the files are not usable; the old context stays in force then. */
 static bool
 reload(void)
 {
-	char		error[sizeof(complaint)];
+	char error[sizeof(complaint)];
 	TlsContext *fresh = load_settled(error, sizeof(error));
 
 	if (fresh == NULL)
 	{
 		if (strcmp(error, complaint) != 0)
-			elog_write(LOG_LEVEL_ERROR, NULL, "New connections go on with the "
+			elog_write(LOG_LEVEL_ERROR, NULL,
+					   "New connections go on with the "
 					   "certificates loaded before.",
 					   "certificates not reloaded: %s", error);
 		strcpy(complaint, error);
@@ -270,7 +274,7 @@ load_settled(char *error, size_t error_size)
 	heapholes_release();
 	for (int i = 0; i < LOAD_TRIES && fresh == NULL; i++)
 	{
-		FileMark	after[FILE_COUNT];
+		FileMark after[FILE_COUNT];
 
 		mark_files(marks);
 		fresh = tlsreload_load(error, error_size);

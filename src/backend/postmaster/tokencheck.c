@@ -1,6 +1,6 @@
 /*
  * tokencheck.c
- *	  Can tokens be made and checked with the setting auth_token?
+ *    Can tokens be made and checked with the setting auth_token?
  *
  * The authenticator opens the keys of JWTs.  A mistake in them shall prevent
  * the start of the server, so they are opened here once, in a child: the
@@ -22,7 +22,7 @@ bool
 tokencheck_setting(char *error, size_t error_size)
 {
 	return strncmp(guc_auth_token, "jwt", 3) != 0 ||
-		run_in_child(open_jwt, guc_auth_token, error, error_size);
+		   run_in_child(open_jwt, guc_auth_token, error, error_size);
 }
 
 /* In a child. */

@@ -1,15 +1,15 @@
 /*
  * watchdog.c
- *	  Decides whether the raft worker is stalled, and when to replace it.
+ *    Decides whether the raft worker is stalled, and when to replace it.
  *
  * The worker can stall for two reasons:
  *
- *	the process		A signal, a debugger or a frozen cgroup has stopped it.
- *					The consensus thread's iteration count stays the same; it
- *					grows even while the disk hangs.  A new worker helps.
- *	the disk		A write of log, tables or archive spool does not finish.
- *					A new worker would wait for the same disk, so this one
- *					stays.
+ *  the process     A signal, a debugger or a frozen cgroup has stopped it.
+ *                  The consensus thread's iteration count stays the same; it
+ *                  grows even while the disk hangs.  A new worker helps.
+ *  the disk        A write of log, tables or archive spool does not finish.
+ *                  A new worker would wait for the same disk, so this one
+ *                  stays.
  *
  * A long computation (a large transaction, a compaction) is no stall: it runs
  * in the apply thread and stops neither count.
@@ -31,9 +31,9 @@ static bool is_stuck(uint64_t last, uint64_t now);
  */
 StallEvent
 watchdog_check(Watchdog *watch, const WorkerProgress *progress, int64_t now_ms,
-				int64_t timeout_ms)
+			   int64_t timeout_ms)
 {
-	int64_t		passed_ms = now_ms - watch->checked_ms;
+	int64_t passed_ms = now_ms - watch->checked_ms;
 	WorkerProgress last = watch->last;
 
 	Assert(now_ms > 0 && passed_ms >= 0 && timeout_ms >= 0);
@@ -53,16 +53,19 @@ watchdog_check(Watchdog *watch, const WorkerProgress *progress, int64_t now_ms,
 		return STALL_WORKER_STAYS;
 	}
 
-	watch->stopped_ms = progress->consensus_iterations != last.consensus_iterations ? 0 :
-		watch->stopped_ms + passed_ms;
+	watch->stopped_ms =
+		progress->consensus_iterations != last.consensus_iterations ?
+			0 :
+			watch->stopped_ms + passed_ms;
 	watch->disk_ms = is_stuck(last.log_writes, progress->log_writes) ||
-		is_stuck(last.table_waits, progress->table_waits) ?
-		watch->disk_ms + passed_ms : 0;
+							 is_stuck(last.table_waits, progress->table_waits) ?
+						 watch->disk_ms + passed_ms :
+						 0;
 
 	if (!watch->is_stalled)
 	{
-		watch->is_stalled = watch->stopped_ms >= STALL_MS ||
-			watch->disk_ms >= STALL_MS;
+		watch->is_stalled =
+			watch->stopped_ms >= STALL_MS || watch->disk_ms >= STALL_MS;
 		if (!watch->is_stalled)
 			return STALL_NONE;
 		return watch->stopped_ms >= STALL_MS ? STALL_STOPPED : STALL_DISK;

@@ -1,12 +1,12 @@
 /*
  * engine_configuration.c
- *	  The members of the cluster: encoded, applied, changed.
+ *    The members of the cluster: encoded, applied, changed.
  *
  * The library decodes without looking at lengths, so everything that comes
  * from disk or from a peer goes through engine_configuration_decode() first:
  *
- *	version (u8, 1), number (u64), then for each: id (u64), address with its
- *	final zero, role (u8); zeros up to a multiple of 8
+ *  version (u8, 1), number (u64), then for each: id (u64), address with its
+ *  final zero, role (u8); zeros up to a multiple of 8
  *
  * A change is one entry with a whole new configuration, which is in force as
  * soon as it is in a log.  It is made here from the present one, so that the
@@ -24,8 +24,7 @@
 
 static EngineChangeResult check_change(const RaftEngine *engine,
 									   const EngineChange *change,
-									   const EngineMember *members,
-									   uint32_t n);
+									   const EngineMember *members, uint32_t n);
 static EngineChangeResult change_members(EngineMember *members, uint32_t *n,
 										 const EngineChange *change);
 static uint32_t find_member(const EngineMember *members, uint32_t n,
@@ -39,14 +38,14 @@ engine_configuration_encode(const EngineMember *members, uint32_t n, Buf *out)
 {
 	struct raft_configuration c;
 	struct raft_buffer encoded;
-	int			rc = 0;
+	int rc = 0;
 
 	Assert(n > 0 && n <= ENGINE_MAX_MEMBERS);
 	raft_configuration_init(&c);
 	for (uint32_t i = 0; rc == 0 && i < n; i++)
-		rc = raft_configuration_add(&c, members[i].id, members[i].address,
-									members[i].role == MEMBER_VOTER ?
-									RAFT_VOTER : RAFT_STANDBY);
+		rc = raft_configuration_add(
+			&c, members[i].id, members[i].address,
+			members[i].role == MEMBER_VOTER ? RAFT_VOTER : RAFT_STANDBY);
 	if (rc == 0)
 		rc = raft_configuration_encode(&c, &encoded);
 	if (rc != 0)
@@ -64,9 +63,9 @@ engine_configuration_encode(const EngineMember *members, uint32_t n, Buf *out)
 uint32_t
 engine_configuration_decode(Bytes encoded, EngineMember *members, uint32_t max)
 {
-	Cursor		cur = cursor_make(encoded);
-	uint8_t		version;
-	uint64_t	n;
+	Cursor cur = cursor_make(encoded);
+	uint8_t version;
+	uint64_t n;
 
 	if (!cursor_get_u8(&cur, &version) || version != 1 ||
 		!cursor_get_u64(&cur, &n) || n == 0 || n > max)
@@ -75,8 +74,8 @@ engine_configuration_decode(Bytes encoded, EngineMember *members, uint32_t max)
 	{
 		EngineMember *member = &members[i];
 		const uint8_t *zero;
-		Bytes		address;
-		uint8_t		role;
+		Bytes address;
+		uint8_t role;
 
 		if (!cursor_get_u64(&cur, &member->id) || member->id == 0)
 			return 0;
@@ -101,9 +100,9 @@ void
 engine_configuration_to_raft(Bytes encoded, struct raft_configuration *c)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(encoded, members,
-												ENGINE_MAX_MEMBERS);
-	int			rc = 0;
+	uint32_t n =
+		engine_configuration_decode(encoded, members, ENGINE_MAX_MEMBERS);
+	int rc = 0;
 
 	/*
 	 * PANIC: a committed entry that is no configuration means that log or
@@ -114,9 +113,9 @@ engine_configuration_to_raft(Bytes encoded, struct raft_configuration *c)
 				   encoded.len);
 	raft_configuration_init(c);
 	for (uint32_t i = 0; rc == 0 && i < n; i++)
-		rc = raft_configuration_add(c, members[i].id, members[i].address,
-									members[i].role == MEMBER_VOTER ?
-									RAFT_VOTER : RAFT_STANDBY);
+		rc = raft_configuration_add(
+			c, members[i].id, members[i].address,
+			members[i].role == MEMBER_VOTER ? RAFT_VOTER : RAFT_STANDBY);
 	if (rc != 0)
 		engine_panic("configuration", rc);
 }
@@ -138,7 +137,7 @@ uint32_t
 engine_nvoters(const RaftEngine *engine)
 {
 	const struct raft_configuration *c = &engine->raft.configuration;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (unsigned i = 0; i < c->n; i++)
 		n += c->servers[i].role == RAFT_VOTER;
@@ -153,13 +152,13 @@ uint32_t
 engine_members(const RaftEngine *engine, EngineMember *members, uint32_t max)
 {
 	const struct raft_configuration *c = &engine->raft.configuration;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (unsigned i = 0; i < c->n && n < max; i++, n++)
 	{
 		members[n].id = c->servers[i].id;
-		members[n].role = c->servers[i].role == RAFT_VOTER ? MEMBER_VOTER :
-			MEMBER_LEARNER;
+		members[n].role =
+			c->servers[i].role == RAFT_VOTER ? MEMBER_VOTER : MEMBER_LEARNER;
 		snprintf(members[n].address, sizeof(members[n].address), "%s",
 				 c->servers[i].address);
 	}
@@ -170,7 +169,7 @@ engine_members(const RaftEngine *engine, EngineMember *members, uint32_t max)
 bool
 engine_is_sole_voter(uint64_t id, const EngineMember *members, uint32_t n)
 {
-	bool		found = false;
+	bool found = false;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -232,7 +231,7 @@ engine_configuration_at(const RaftEngine *engine, uint64_t index)
 void
 engine_forget_configurations(RaftEngine *engine, uint64_t index)
 {
-	uint32_t	drop = 0;
+	uint32_t drop = 0;
 
 	while (drop + 1 < engine->nconfigurations &&
 		   engine->configurations[drop + 1].index <= index)
@@ -256,9 +255,9 @@ engine_propose_configuration(RaftEngine *engine, uint64_t now_ms,
 {
 	/* has room for one that is added */
 	EngineMember members[ENGINE_MAX_MEMBERS + 1];
-	uint32_t	n = engine_members(engine, members, ENGINE_MAX_MEMBERS);
+	uint32_t n = engine_members(engine, members, ENGINE_MAX_MEMBERS);
 	EngineChangeResult result = check_change(engine, change, members, n);
-	Bytes		data;
+	Bytes data;
 
 	engine_update_begin(engine);
 	if (result == ENGINE_CHANGE_PROPOSED)
@@ -308,14 +307,14 @@ check_change(const RaftEngine *engine, const EngineChange *change,
 static EngineChangeResult
 change_members(EngineMember *members, uint32_t *n, const EngineChange *change)
 {
-	uint32_t	i = find_member(members, *n, change->member.id);
-	bool		is_new_address = change->kind == CHANGE_ADD ||
-		change->kind == CHANGE_ADDRESS;
+	uint32_t i = find_member(members, *n, change->member.id);
+	bool is_new_address =
+		change->kind == CHANGE_ADD || change->kind == CHANGE_ADDRESS;
 
 	Assert(*n > 0 && *n <= ENGINE_MAX_MEMBERS);
 	if ((change->kind == CHANGE_ADD) != (i == *n))
 		return change->kind == CHANGE_ADD ? ENGINE_CHANGE_EXISTS :
-			ENGINE_CHANGE_NO_MEMBER;
+											ENGINE_CHANGE_NO_MEMBER;
 	if (is_new_address && has_address(members, *n, change->member.address))
 		return ENGINE_CHANGE_EXISTS;
 	switch (change->kind)
@@ -332,8 +331,7 @@ change_members(EngineMember *members, uint32_t *n, const EngineChange *change)
 			break;
 		case CHANGE_REMOVE:
 			(*n)--;
-			memmove(members + i, members + i + 1,
-					(*n - i) * sizeof(*members));
+			memmove(members + i, members + i + 1, (*n - i) * sizeof(*members));
 			break;
 		case CHANGE_ADDRESS:
 			memcpy(members[i].address, change->member.address,
@@ -347,7 +345,7 @@ change_members(EngineMember *members, uint32_t *n, const EngineChange *change)
 static uint32_t
 find_member(const EngineMember *members, uint32_t n, uint64_t id)
 {
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	while (i < n && members[i].id != id)
 		i++;

@@ -1,6 +1,7 @@
 /*
  * engine_guards.c
- *	  The guards against what libraft 0.22.1 does wrong (doc/reference/raft.md 3).
+ *    The guards against what libraft 0.22.1 does wrong (doc/reference/raft.md
+ *    3).
  *
  * The simulator (regress/sim) found these cases.  It can leave out each guard,
  * to show what happens without it.  A guard only decides, or changes one or two
@@ -35,7 +36,7 @@ guard_is_on(int number)
 uint64_t
 engine_committed(const RaftEngine *engine)
 {
-	uint64_t	commit = raft_commit_index(&engine->raft);
+	uint64_t commit = raft_commit_index(&engine->raft);
 
 	return commit < engine->persisted ? commit : engine->persisted;
 }
@@ -51,8 +52,8 @@ engine_committed(const RaftEngine *engine)
 uint32_t
 guard1_piece(const EngineMessage *m, uint32_t from)
 {
-	uint32_t	n = m->append.nentries;
-	uint32_t	to = from + 1;
+	uint32_t n = m->append.nentries;
+	uint32_t to = from + 1;
 
 	Assert(from < m->append.nentries);
 	if (!guard_is_on(1))
@@ -74,8 +75,8 @@ guard2_is_stale(const RaftEngine *engine, const EngineMessage *m)
 {
 	Assert(m->kind == MESSAGE_APPEND_RESULT);
 	return guard_is_on(2) && m->append_result.rejected > 0 &&
-		m->term == raft_current_term(&engine->raft) &&
-		m->append_result.rejected <= engine_match_index(engine, m->from);
+		   m->term == raft_current_term(&engine->raft) &&
+		   m->append_result.rejected <= engine_match_index(engine, m->from);
 }
 
 /*
@@ -88,8 +89,8 @@ guard2_is_stale(const RaftEngine *engine, const EngineMessage *m)
 void
 guard3_trim(const RaftEngine *engine, EngineMessage *m)
 {
-	uint64_t	known = engine_committed(engine);
-	uint64_t	skip;
+	uint64_t known = engine_committed(engine);
+	uint64_t skip;
 
 	Assert(m->kind == MESSAGE_APPEND);
 	if (!guard_is_on(3) || engine->is_installing ||
@@ -99,8 +100,8 @@ guard3_trim(const RaftEngine *engine, EngineMessage *m)
 	skip = known - m->append.prev_index;
 	if (skip > m->append.nentries)
 		skip = m->append.nentries;
-	m->append.entries = skip == m->append.nentries ? NULL :
-		m->append.entries + skip;
+	m->append.entries =
+		skip == m->append.nentries ? NULL : m->append.entries + skip;
 	m->append.nentries -= (uint32_t) skip;
 	m->append.prev_index = known;
 	m->append.prev_term = engine_entry_term(engine, known);
@@ -120,13 +121,12 @@ guard3_trim(const RaftEngine *engine, EngineMessage *m)
 void
 guard4_give_hint(const RaftEngine *engine, EngineMessage *result)
 {
-	uint64_t	last = result->append_result.last_index;
-	uint64_t	floor = engine_committed(engine);
+	uint64_t last = result->append_result.last_index;
+	uint64_t floor = engine_committed(engine);
 
 	Assert(result->kind == MESSAGE_APPEND_RESULT);
 	if (!guard_is_on(4) || result->append_result.rejected == 0 ||
-		last >= result->append_result.rejected ||
-		engine->append_prev_term == 0)
+		last >= result->append_result.rejected || engine->append_prev_term == 0)
 		return;
 	last = engine_log_lower(engine, last, floor < last ? floor : last,
 							engine->append_prev_term);
@@ -138,13 +138,12 @@ guard4_give_hint(const RaftEngine *engine, EngineMessage *result)
 void
 guard4_take_hint(const RaftEngine *engine, EngineMessage *result)
 {
-	uint64_t	last = result->append_result.last_index;
-	uint64_t	lower;
+	uint64_t last = result->append_result.last_index;
+	uint64_t lower;
 
 	Assert(result->kind == MESSAGE_APPEND_RESULT);
 	if (!guard_is_on(4) || result->append_result.rejected == 0 ||
-		result->append_result.hint_term == 0 ||
-		last <= engine->first_index)
+		result->append_result.hint_term == 0 || last <= engine->first_index)
 		return;
 	lower = engine_log_lower(engine, last, engine->first_index,
 							 result->append_result.hint_term);
@@ -175,11 +174,11 @@ guard5_is_voter(const EngineMessage *m)
 bool
 guard5_is_caught_up(const RaftEngine *engine, uint64_t id)
 {
-	uint64_t	match = engine_match_index(engine, id);
+	uint64_t match = engine_match_index(engine, id);
 
 	return !guard_is_on(5) ||
-		(match >= engine->raft.configuration_committed_index &&
-		 match + PROMOTE_LAG_ENTRIES >= engine->last_index);
+		   (match >= engine->raft.configuration_committed_index &&
+			match + PROMOTE_LAG_ENTRIES >= engine->last_index);
 }
 
 /*
@@ -201,8 +200,7 @@ guard6_check(const RaftEngine *engine, const EngineChange *change)
 		return ENGINE_CHANGE_PROPOSED;
 	if (!engine_has_committed_in_term(engine))
 		return ENGINE_CHANGE_TOO_EARLY;
-	if (change->kind == CHANGE_REMOVE &&
-		change->member.id == engine->raft.id)
+	if (change->kind == CHANGE_REMOVE && change->member.id == engine->raft.id)
 		return ENGINE_CHANGE_OWN_REMOVAL;
 	return ENGINE_CHANGE_PROPOSED;
 }
@@ -218,8 +216,7 @@ guard6_check(const RaftEngine *engine, const EngineChange *change)
 bool
 guard7_is_late(const RaftEngine *engine)
 {
-	return guard_is_on(7) &&
-		engine->raft.state != RAFT_CANDIDATE;
+	return guard_is_on(7) && engine->raft.state != RAFT_CANDIDATE;
 }
 
 /*
@@ -235,7 +232,7 @@ guard8_is_in_log(const RaftEngine *engine, uint64_t index, uint64_t term)
 	if (!guard_is_on(8))
 		return index > engine->persisted;
 	return !engine->is_installing && index > engine->persisted &&
-		engine_entry_term(engine, index) == term;
+		   engine_entry_term(engine, index) == term;
 }
 
 /*
@@ -250,7 +247,7 @@ guard8_limit(const RaftEngine *engine, uint64_t commit)
 	if (engine->is_installing)
 		return 0;
 	return guard_is_on(8) && commit > engine->persisted ? engine->persisted :
-		commit;
+														  commit;
 }
 
 /*
@@ -266,7 +263,7 @@ guard8_limit(const RaftEngine *engine, uint64_t commit)
 uint64_t
 guard9_base(const RaftEngine *engine, const EngineMessage *m)
 {
-	uint64_t	index = engine_committed(engine);
+	uint64_t index = engine_committed(engine);
 
 	Assert(m->kind == MESSAGE_APPEND);
 	if (!guard_is_on(9) || m->append.prev_index != 0 ||
@@ -289,7 +286,7 @@ guard9_base(const RaftEngine *engine, const EngineMessage *m)
 uint64_t
 guard10_term(const RaftEngine *engine, uint64_t term, bool is_granted)
 {
-	uint64_t	own = raft_current_term(&engine->raft);
+	uint64_t own = raft_current_term(&engine->raft);
 
 	return guard_is_on(10) && !is_granted && own > term ? own : term;
 }
@@ -323,7 +320,7 @@ guard11_is_old(const RaftEngine *engine, const EngineMessage *m)
 uint64_t
 guard12_contacts_since(const RaftEngine *engine, uint64_t now_ms)
 {
-	uint64_t	timeout_ms = engine->raft.election_timeout;
+	uint64_t timeout_ms = engine->raft.election_timeout;
 
 	if (!guard_is_on(12) || engine->raft.state != RAFT_LEADER ||
 		now_ms - engine->raft.election_timer_start >= timeout_ms)
@@ -343,26 +340,27 @@ bool
 guard13_may_take_over(const RaftEngine *engine, uint64_t id)
 {
 	return guard_is_on(13) && engine->raft.state == RAFT_LEADER &&
-		raft_transferee(&engine->raft) == id &&
-		engine_match_index(engine, id) == engine->last_index;
+		   raft_transferee(&engine->raft) == id &&
+		   engine_match_index(engine, id) == engine->last_index;
 }
 
 /*
  * G14: does this follower still name a leader that it should forget?
  *
  * A follower that has a leader refuses its vote.  That should hold for the
- * shortest election timeout after the leader's last message (Raft thesis, section
- * 4.2.3).  The library holds on until the follower stands for election itself.
- * So an election waits for the slowest timer of a majority, and for ever if it
- * needs a member that has missed its promotion (G5).  The library also names the
- * old leader for a new term in which the follower has only voted.
+ * shortest election timeout after the leader's last message (Raft thesis,
+ * section 4.2.3).  The library holds on until the follower stands for election
+ * itself. So an election waits for the slowest timer of a majority, and for
+ * ever if it needs a member that has missed its promotion (G5).  The library
+ * also names the old leader for a new term in which the follower has only
+ * voted.
  */
 bool
 guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms)
 {
 	return guard_is_on(14) && engine->raft.state == RAFT_FOLLOWER &&
-		(engine->leader_term != raft_current_term(&engine->raft) ||
-		 now_ms - engine->leader_heard_ms >= engine->raft.election_timeout);
+		   (engine->leader_term != raft_current_term(&engine->raft) ||
+			now_ms - engine->leader_heard_ms >= engine->raft.election_timeout);
 }
 
 /*

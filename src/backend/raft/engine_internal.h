@@ -1,6 +1,6 @@
 /*
  * engine_internal.h
- *	  What the files of the engine share.
+ *    What the files of the engine share.
  */
 #ifndef RAFT_ENGINE_INTERNAL_H
 #define RAFT_ENGINE_INTERNAL_H
@@ -21,21 +21,22 @@
 #if !defined(RAFT_VERSION_NUMBER)
 #error "libraft 0.22.1 is needed: install libraft-dev from backports"
 #elif RAFT_VERSION_NUMBER != 2201
-#error "libraft 0.22.1 is needed; doc/reference/raft.md is true of no other version"
+#error \
+	"libraft 0.22.1 is needed; doc/reference/raft.md is true of no other version"
 #endif
 
 /* entries from first on (up to the next run) are of this term */
 typedef struct TermRun
 {
-	uint64_t	first;
-	uint64_t	term;
+	uint64_t first;
+	uint64_t term;
 } TermRun;
 
 /* a configuration that has been applied */
 typedef struct AppliedConfiguration
 {
-	uint64_t	index;
-	Buf			encoded;
+	uint64_t index;
+	Buf encoded;
 } AppliedConfiguration;
 
 struct RaftEngine
@@ -43,50 +44,51 @@ struct RaftEngine
 	struct raft raft;
 
 	/* index and term of the entries in the log, as runs */
-	TermRun    *runs;
-	uint32_t	nruns;
-	uint32_t	cap_runs;
-	uint64_t	first_index;
-	uint64_t	last_index;
+	TermRun *runs;
+	uint32_t nruns;
+	uint32_t cap_runs;
+	uint64_t first_index;
+	uint64_t last_index;
 
 	/* the last entry of the snapshot that is durable, or is being fetched */
-	uint64_t	base_index;
-	uint64_t	base_term;
+	uint64_t base_index;
+	uint64_t base_term;
 
-	uint64_t	persisted;
+	uint64_t persisted;
 
 	/* term and time of the last message of a leader (G14) */
-	uint64_t	leader_term;
-	uint64_t	leader_heard_ms;
+	uint64_t leader_term;
+	uint64_t leader_heard_ms;
 
 	/* the one in force at base_index, and those applied since; ascending */
 	AppliedConfiguration *configurations;
-	uint32_t	nconfigurations;
-	uint32_t	cap_configurations;
+	uint32_t nconfigurations;
+	uint32_t cap_configurations;
 
-	bool		is_installing;
-	EngineInstall install;		/* configuration points into the array above */
+	bool is_installing;
+	EngineInstall install; /* configuration points into the array above */
 
-	Buf			proposed;		/* a configuration of our own, encoded */
-	uint64_t	read_seq;
+	Buf proposed; /* a configuration of our own, encoded */
+	uint64_t read_seq;
 
 	/* the event that is being stepped */
-	const struct raft_entry *submitted; /* not the library's: see take_entries() */
-	uint64_t	append_term;	/* of the MESSAGE_APPEND; 0: another event */
-	uint64_t	append_prev_term;
-	bool		was_rejected;
+	const struct raft_entry
+		*submitted;		  /* not the library's: see take_entries() */
+	uint64_t append_term; /* of the MESSAGE_APPEND; 0: another event */
+	uint64_t append_prev_term;
+	bool was_rejected;
 
 	/* the update that is being made, from one step or several */
-	LogEntry   *entries;
-	uint32_t	nentries;
-	uint32_t	cap_entries;
+	LogEntry *entries;
+	uint32_t nentries;
+	uint32_t cap_entries;
 	EngineMessage *messages;
-	uint32_t	nmessages;
-	uint32_t	cap_messages;
-	bool		wants_install;
+	uint32_t nmessages;
+	uint32_t cap_messages;
+	bool wants_install;
 
-	uint64_t	last_term;		/* term and vote as last reported */
-	uint64_t	last_vote;
+	uint64_t last_term; /* term and vote as last reported */
+	uint64_t last_vote;
 };
 
 /* ---- engine_libraft.c: stepping, and who owns what ---- */
@@ -99,8 +101,7 @@ extern void engine_step(RaftEngine *engine, uint64_t now_ms,
 extern void engine_step_submit(RaftEngine *engine, uint64_t now_ms,
 							   enum raft_entry_type type, const Bytes *data,
 							   uint32_t n);
-extern void engine_panic(const char *what, int rc)
-			__attribute__((noreturn));
+extern void engine_panic(const char *what, int rc) __attribute__((noreturn));
 
 /* ---- engine_log.c ---- */
 
@@ -109,8 +110,7 @@ extern void engine_log_truncate(RaftEngine *engine, uint64_t index);
 /* forget entries before first_kept */
 extern void engine_log_forget(RaftEngine *engine, uint64_t first_kept);
 /* the log is empty, behind a snapshot that ends with this entry */
-extern void engine_log_reset(RaftEngine *engine, uint64_t index,
-							 uint64_t term);
+extern void engine_log_reset(RaftEngine *engine, uint64_t index, uint64_t term);
 /*
  * The last index between floor and index whose term is at most max_term, or
  * floor if there is none.
@@ -130,8 +130,8 @@ extern bool engine_is_voter(const RaftEngine *engine, uint64_t id);
 extern void engine_note_configuration(RaftEngine *engine, uint64_t index,
 									  Bytes encoded);
 /* the one that was in force at index */
-extern const AppliedConfiguration *engine_configuration_at(const RaftEngine *engine,
-														   uint64_t index);
+extern const AppliedConfiguration *engine_configuration_at(
+	const RaftEngine *engine, uint64_t index);
 /* keep those in force at index and later */
 extern void engine_forget_configurations(RaftEngine *engine, uint64_t index);
 
@@ -168,4 +168,4 @@ extern bool guard13_may_take_over(const RaftEngine *engine, uint64_t id);
 extern bool guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms);
 extern bool guard0_needs_round(void);
 
-#endif							/* RAFT_ENGINE_INTERNAL_H */
+#endif /* RAFT_ENGINE_INTERNAL_H */

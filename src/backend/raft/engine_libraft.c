@@ -1,17 +1,17 @@
 /*
  * engine_libraft.c
- *	  The engine behind raft/engine.h: libraft's raft_step().
+ *    The engine behind raft/engine.h: libraft's raft_step().
  *
  * libraft serves as a pure function: an event goes in, an update comes out.
  * Its raft_io, its libuv backend and its own log are not used; the library
  * knows only index and term of each entry.
  *
- *	events, and who owns their memory						this file
- *	messages from and to other members						engine_receive.c
- *	what the library needs around it, G1 to G14				engine_guards.c
- *	who is a member											engine_configuration.c
- *	index and term of the log								engine_log.c
- *	messages as bytes										engine_message.c
+ *  events, and who owns their memory                       this file
+ *  messages from and to other members                      engine_receive.c
+ *  what the library needs around it, G1 to G14             engine_guards.c
+ *  who is a member                                         engine_configuration.c
+ *  index and term of the log                               engine_log.c
+ *  messages as bytes                                       engine_message.c
  *
  * One call may take several steps, whose entries and messages are gathered into
  * one update, in order.
@@ -49,8 +49,8 @@
 
 /* these numbers are on disk, and the library must mean the same by them */
 static_assert((int) RAFT_COMMAND == ENTRY_COMMAND &&
-			  (int) RAFT_BARRIER == ENTRY_BARRIER &&
-			  (int) RAFT_CHANGE == ENTRY_CONFIGURATION,
+				  (int) RAFT_BARRIER == ENTRY_BARRIER &&
+				  (int) RAFT_CHANGE == ENTRY_CONFIGURATION,
 			  "libraft numbers its entries differently");
 
 /* With the library's default of 32, throughput under load is a quarter. */
@@ -116,8 +116,7 @@ engine_create(const EngineStart *start, uint64_t now_ms, EngineUpdate *update,
 static void
 set_up(RaftEngine *engine, const EngineStart *start)
 {
-	int			rc = raft_init(&engine->raft, NULL, NULL, start->id,
-							   start->address);
+	int rc = raft_init(&engine->raft, NULL, NULL, start->id, start->address);
 
 	if (rc != 0)
 		engine_panic("start", rc);
@@ -126,9 +125,8 @@ set_up(RaftEngine *engine, const EngineStart *start)
 	raft_seed(&engine->raft, start->seed);
 	raft_set_election_timeout(&engine->raft, start->election_timeout_ms);
 	raft_set_heartbeat_timeout(&engine->raft, start->heartbeat_ms);
-	raft_set_install_snapshot_timeout(&engine->raft,
-									  INSTALL_SNAPSHOT_TIMEOUTS *
-									  start->election_timeout_ms);
+	raft_set_install_snapshot_timeout(
+		&engine->raft, INSTALL_SNAPSHOT_TIMEOUTS * start->election_timeout_ms);
 	raft_set_pre_vote(&engine->raft, true);
 	raft_set_max_inflight_entries(&engine->raft, MAX_INFLIGHT_ENTRIES);
 
@@ -167,19 +165,23 @@ static bool
 check_start(const EngineStart *start, char *error, size_t error_size)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint64_t	term = 0;
+	uint64_t term = 0;
 
 	if (start->applied_index == 0 || start->applied_term == 0 ||
 		engine_configuration_decode(start->configuration, members,
 									ENGINE_MAX_MEMBERS) == 0)
-		return errtext_fail(error, error_size, "the tables hold no cluster "
-							"configuration: the data directory was not initialised");
+		return errtext_fail(
+			error, error_size,
+			"the tables hold no cluster "
+			"configuration: the data directory was not initialised");
 	if (start->first_index == 0 ||
 		start->first_index > start->applied_index + 1 ||
 		start->first_index + start->nentries <= start->applied_index)
-		return errtext_fail(error, error_size, "the log (first index %" PRIu64 ", %u "
-							"entries) does not reach the tables' index %" PRIu64,
-							start->first_index, start->nentries, start->applied_index);
+		return errtext_fail(
+			error, error_size,
+			"the log (first index %" PRIu64 ", %u "
+			"entries) does not reach the tables' index %" PRIu64,
+			start->first_index, start->nentries, start->applied_index);
 	for (uint32_t i = 0; i < start->nentries; i++)
 	{
 		const LogEntry *entry = &start->entries[i];
@@ -190,16 +192,21 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 			 entry->term != start->applied_term) ||
 			(entry->type == ENTRY_CONFIGURATION &&
 			 !configuration_fits(start, entry)))
-			return errtext_fail(error, error_size, "the log's entry at index %" PRIu64
-								" (term %" PRIu64 ") does not fit the entries before it",
+			return errtext_fail(error, error_size,
+								"the log's entry at index %" PRIu64
+								" (term %" PRIu64
+								") does not fit the entries before it",
 								entry->index, entry->term);
 		term = entry->term;
 	}
 	if (start->term < term || start->term < start->applied_term)
-		return errtext_fail(error, error_size, "the vote file knows term %" PRIu64
+		return errtext_fail(error, error_size,
+							"the vote file knows term %" PRIu64
 							", but the log holds entries of term %" PRIu64
-							": it is older than the log", start->term,
-							term > start->applied_term ? term : start->applied_term);
+							": it is older than the log",
+							start->term,
+							term > start->applied_term ? term :
+														 start->applied_term);
 	return true;
 }
 
@@ -223,8 +230,8 @@ static bool
 leads_alone(const EngineStart *start)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	Bytes		configuration = start->configuration;
-	uint32_t	n;
+	Bytes configuration = start->configuration;
+	uint32_t n;
 
 	for (uint32_t i = 0; i < start->nentries; i++)
 	{
@@ -234,8 +241,7 @@ leads_alone(const EngineStart *start)
 			entry->type == ENTRY_CONFIGURATION)
 			configuration = entry->data;
 	}
-	n = engine_configuration_decode(configuration, members,
-									ENGINE_MAX_MEMBERS);
+	n = engine_configuration_decode(configuration, members, ENGINE_MAX_MEMBERS);
 	return engine_is_sole_voter(start->id, members, n);
 }
 
@@ -281,8 +287,8 @@ void
 engine_tick(RaftEngine *engine, uint64_t now_ms, EngineUpdate *update)
 {
 	struct raft_event event = {.type = RAFT_TIMEOUT};
-	uint64_t	noted_ms = engine->raft.election_timer_start;
-	uint64_t	since_ms = guard12_contacts_since(engine, now_ms);
+	uint64_t noted_ms = engine->raft.election_timer_start;
+	uint64_t since_ms = guard12_contacts_since(engine, now_ms);
 
 	engine_update_begin(engine);
 	take_own_term(engine, now_ms);
@@ -302,7 +308,7 @@ static void
 take_own_term(RaftEngine *engine, uint64_t now_ms)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n;
+	uint32_t n;
 
 	if (engine->raft.state != RAFT_FOLLOWER || engine->is_installing ||
 		now_ms < raft_timeout(&engine->raft) ||
@@ -345,7 +351,7 @@ bool
 engine_may_submit(const RaftEngine *engine)
 {
 	return engine->raft.state == RAFT_LEADER &&
-		raft_transferee(&engine->raft) == 0;
+		   raft_transferee(&engine->raft) == 0;
 }
 
 /*
@@ -383,8 +389,7 @@ engine_configuration_applied(RaftEngine *engine, uint64_t now_ms,
 		engine_note_configuration(engine, index, configuration);
 		event.configuration.index = index;
 		/* from here on the decoded configuration is the library's */
-		engine_configuration_to_raft(configuration,
-									 &event.configuration.conf);
+		engine_configuration_to_raft(configuration, &event.configuration.conf);
 		engine_step(engine, now_ms, &event);
 	}
 	engine_update_end(engine, update);
@@ -418,12 +423,12 @@ engine_transfer(RaftEngine *engine, uint64_t now_ms, uint64_t target,
 				EngineUpdate *update)
 {
 	struct raft_event event = {.type = RAFT_TRANSFER};
-	bool		may_transfer = engine_may_submit(engine);
+	bool may_transfer = engine_may_submit(engine);
 
 	if (may_transfer && target == 0)
 		target = furthest_voter(engine);
 	may_transfer = may_transfer && target != engine->raft.id &&
-		engine_is_voter(engine, target);
+				   engine_is_voter(engine, target);
 	engine_update_begin(engine);
 	if (may_transfer)
 	{
@@ -439,16 +444,16 @@ static uint64_t
 furthest_voter(const RaftEngine *engine)
 {
 	const struct raft_configuration *c = &engine->raft.configuration;
-	uint64_t	best = 0;
+	uint64_t best = 0;
 
 	for (unsigned i = 0; i < c->n; i++)
 	{
-		uint64_t	id = c->servers[i].id;
+		uint64_t id = c->servers[i].id;
 
 		if (id == engine->raft.id || c->servers[i].role != RAFT_VOTER)
 			continue;
-		if (best == 0 || engine_match_index(engine, id) >
-			engine_match_index(engine, best))
+		if (best == 0 ||
+			engine_match_index(engine, id) > engine_match_index(engine, best))
 			best = id;
 	}
 	return best;
@@ -457,7 +462,7 @@ furthest_voter(const RaftEngine *engine)
 uint64_t
 engine_match_index(const RaftEngine *engine, uint64_t id)
 {
-	raft_index	index = 0;
+	raft_index index = 0;
 
 	/* an error means: this member does not lead, or there is no such member */
 	if (raft_match_index(&engine->raft, id, &index) != 0)
@@ -474,10 +479,10 @@ engine_majority_index(const RaftEngine *engine)
 bool
 engine_has_committed_in_term(const RaftEngine *engine)
 {
-	uint64_t	commit = engine_committed(engine);
+	uint64_t commit = engine_committed(engine);
 
 	return commit > 0 && engine_entry_term(engine, commit) ==
-		raft_current_term(&engine->raft);
+							 raft_current_term(&engine->raft);
 }
 
 /* ---- stepping ---- */
@@ -501,7 +506,7 @@ engine_update_end(RaftEngine *engine, EngineUpdate *update)
 		[RAFT_CANDIDATE] = ENGINE_CANDIDATE,
 		[RAFT_LEADER] = ENGINE_LEADER,
 	};
-	raft_id		leader = 0;
+	raft_id leader = 0;
 	const char *address = NULL;
 
 	raft_leader(&engine->raft, &leader, &address);
@@ -510,8 +515,7 @@ engine_update_end(RaftEngine *engine, EngineUpdate *update)
 		.voted_for = raft_voted_for(&engine->raft),
 		.entries = engine->nentries > 0 ? engine->entries : NULL,
 		.nentries = engine->nentries,
-		.commit_index = guard8_limit(engine,
-									 raft_commit_index(&engine->raft)),
+		.commit_index = guard8_limit(engine, raft_commit_index(&engine->raft)),
 		.role = roles[engine->raft.state],
 		.leader_id = leader,
 		.messages = engine->nmessages > 0 ? engine->messages : NULL,
@@ -519,7 +523,7 @@ engine_update_end(RaftEngine *engine, EngineUpdate *update)
 		.install = engine->wants_install ? &engine->install : NULL,
 	};
 	update->vote_changed = update->term != engine->last_term ||
-		update->voted_for != engine->last_vote;
+						   update->voted_for != engine->last_vote;
 	engine->last_term = update->term;
 	engine->last_vote = update->voted_for;
 }
@@ -528,7 +532,7 @@ engine_update_end(RaftEngine *engine, EngineUpdate *update)
 void
 engine_step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event)
 {
-	bool		was_leader = engine->raft.state == RAFT_LEADER;
+	bool was_leader = engine->raft.state == RAFT_LEADER;
 
 	step(engine, now_ms, event);
 	if (was_leader || engine->raft.state != RAFT_LEADER)
@@ -543,8 +547,8 @@ static void
 step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event)
 {
 	struct raft_update u;
-	uint32_t	nmessages = engine->nmessages;
-	int			rc;
+	uint32_t nmessages = engine->nmessages;
+	int rc;
 
 	memset(&u, 0, sizeof(u));
 	event->time = now_ms;
@@ -568,7 +572,7 @@ step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event)
 static void
 move_base(RaftEngine *engine, uint64_t now_ms)
 {
-	uint64_t	index = 0;
+	uint64_t index = 0;
 
 	for (uint32_t i = 0; i < engine->nmessages; i++)
 	{
@@ -592,7 +596,7 @@ move_base(RaftEngine *engine, uint64_t now_ms)
 static void
 take_entries(RaftEngine *engine, const struct raft_update *u)
 {
-	uint64_t	index = u->entries.index;
+	uint64_t index = u->entries.index;
 
 	/* a later step of one call may replace entries of an earlier one */
 	while (engine->nentries > 0 &&
@@ -610,7 +614,7 @@ take_entries(RaftEngine *engine, const struct raft_update *u)
 static void
 take_entry(RaftEngine *engine, uint64_t index, const struct raft_entry *from)
 {
-	LogEntry   *entry;
+	LogEntry *entry;
 
 	array_reserve(NULL, engine->entries, engine->cap_entries,
 				  engine->nentries + 1);
@@ -712,7 +716,7 @@ engine_step_base(RaftEngine *engine, uint64_t now_ms, uint64_t index,
 				 uint32_t keep)
 {
 	struct raft_event event = {.type = RAFT_SNAPSHOT};
-	uint64_t	term = engine_entry_term(engine, index);
+	uint64_t term = engine_entry_term(engine, index);
 
 	Assert(term != 0 && index > engine->base_index);
 	fill_metadata(engine, &event.snapshot.metadata, index, term);

@@ -1,6 +1,6 @@
 /*
  * engine_log.c
- *	  Index and term of what is in the log, as runs of one term each.
+ *    Index and term of what is in the log, as runs of one term each.
  *
  * The guards need the terms of earlier entries, and the library does not show
  * its own record of them.  A log has one run for each leader that it has seen,
@@ -46,7 +46,7 @@ engine_log_truncate(RaftEngine *engine, uint64_t index)
 void
 engine_log_forget(RaftEngine *engine, uint64_t first_kept)
 {
-	uint32_t	drop = 0;
+	uint32_t drop = 0;
 
 	Assert(first_kept <= engine->last_index + 1);
 	if (first_kept <= engine->first_index)

@@ -1,22 +1,22 @@
 /*
  * engine_message.c
- *	  Messages between members as bytes, without any use of libraft.
+ *    Messages between members as bytes, without any use of libraft.
  *
- *	version (u8, 1), kind (u8), flags (u8), from, to, term (u64 each), then
- *	  append			prev index, prev term, commit index (u64 each), n (u32),
- *						for each entry: term (u64), type (u8), data (bytes)
- *	  append result		rejected, last index, hint term
- *	  vote				last index, last term; flags 1: disrupt leader,
- *						2: pre-vote, 4: you are a voter
- *	  vote result		flags 1: granted, 2: pre-vote
- *	  snapshot			index, term, configuration index, configuration (bytes)
- *	  timeout now		last index, last term
- *	  read, its result	seq
- *	  read index		seq; its result: seq, index
- *	  commit			index
- *	  forward			origin, oldest seq, first seq, n (u32), n commands
- *						(bytes)
- *	  forward result	origin, seq, count
+ *  version (u8, 1), kind (u8), flags (u8), from, to, term (u64 each), then
+ *    append            prev index, prev term, commit index (u64 each), n (u32),
+ *                      for each entry: term (u64), type (u8), data (bytes)
+ *    append result     rejected, last index, hint term
+ *    vote              last index, last term; flags 1: disrupt leader,
+ *                      2: pre-vote, 4: you are a voter
+ *    vote result       flags 1: granted, 2: pre-vote
+ *    snapshot          index, term, configuration index, configuration (bytes)
+ *    timeout now       last index, last term
+ *    read, its result  seq
+ *    read index        seq; its result: seq, index
+ *    commit            index
+ *    forward           origin, oldest seq, first seq, n (u32), n commands
+ *                      (bytes)
+ *    forward result    origin, seq, count
  *
  * Numbers are little-endian; "bytes" is a length (u32) and the bytes.  An
  * entry's index is not sent: it follows from prev index.  The encoder writes
@@ -134,11 +134,11 @@ engine_message_encode(const EngineMessage *m, Buf *out)
 bool
 engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 {
-	Cursor		cur = cursor_make(encoded);
-	uint8_t		version;
-	uint8_t		kind;
-	uint8_t		flags;
-	bool		is_whole = false;
+	Cursor cur = cursor_make(encoded);
+	uint8_t version;
+	uint8_t kind;
+	uint8_t flags;
+	bool is_whole = false;
 
 	memset(m, 0, sizeof(*m));
 	if (!cursor_get_u8(&cur, &version) || version != MESSAGE_VERSION ||
@@ -155,7 +155,7 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 		case MESSAGE_APPEND_RESULT:
 			is_whole = get_two(&cur, &m->append_result.rejected,
 							   &m->append_result.last_index) &&
-				cursor_get_u64(&cur, &m->append_result.hint_term);
+					   cursor_get_u64(&cur, &m->append_result.hint_term);
 			break;
 		case MESSAGE_VOTE:
 			is_whole = get_two(&cur, &m->vote.last_index, &m->vote.last_term);
@@ -165,8 +165,8 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 			break;
 		case MESSAGE_SNAPSHOT:
 			is_whole = get_two(&cur, &m->snapshot.index, &m->snapshot.term) &&
-				cursor_get_u64(&cur, &m->snapshot.configuration_index) &&
-				get_data(&cur, &m->snapshot.configuration);
+					   cursor_get_u64(&cur, &m->snapshot.configuration_index) &&
+					   get_data(&cur, &m->snapshot.configuration);
 			break;
 		case MESSAGE_TIMEOUT_NOW:
 			is_whole = get_two(&cur, &m->timeout_now.last_index,
@@ -187,8 +187,9 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 			is_whole = get_forward(&cur, m, mcx);
 			break;
 		case MESSAGE_FORWARD_RESULT:
-			is_whole = get_two(&cur, &m->forward_result.origin, &m->forward_result.seq) &&
-				cursor_get_u64(&cur, &m->forward_result.count);
+			is_whole = get_two(&cur, &m->forward_result.origin,
+							   &m->forward_result.seq) &&
+					   cursor_get_u64(&cur, &m->forward_result.count);
 			break;
 	}
 	return is_whole && cursor_left(&cur) == 0 && take_flags(m, flags);
@@ -232,14 +233,13 @@ take_flags(EngineMessage *m, uint8_t flags)
 static bool
 get_append(Cursor *cur, EngineMessage *m, MemContext *mcx)
 {
-	LogEntry   *entries;
-	uint32_t	n;
+	LogEntry *entries;
+	uint32_t n;
 
 	Assert(m->kind == MESSAGE_APPEND);
 	if (!get_two(cur, &m->append.prev_index, &m->append.prev_term) ||
 		!cursor_get_u64(cur, &m->append.commit_index) ||
-		!cursor_get_u32(cur, &n) ||
-		n > cursor_left(cur) / ENTRY_MIN_BYTES)
+		!cursor_get_u32(cur, &n) || n > cursor_left(cur) / ENTRY_MIN_BYTES)
 		return false;
 	m->append.nentries = n;
 	if (n == 0)
@@ -259,16 +259,15 @@ static bool
 get_entry(Cursor *cur, LogEntry *entry)
 {
 	return cursor_get_u64(cur, &entry->term) &&
-		cursor_get_u8(cur, &entry->type) &&
-		get_data(cur, &entry->data);
+		   cursor_get_u8(cur, &entry->type) && get_data(cur, &entry->data);
 }
 
 /* Decode forwarded commands; there must be at least one. */
 static bool
 get_forward(Cursor *cur, EngineMessage *m, MemContext *mcx)
 {
-	Bytes	   *commands;
-	uint32_t	n;
+	Bytes *commands;
+	uint32_t n;
 
 	Assert(m->kind == MESSAGE_FORWARD);
 	if (!cursor_get_u64(cur, &m->forward.origin) ||
@@ -298,7 +297,7 @@ put_data(Buf *out, Bytes data)
 static bool
 get_data(Cursor *cur, Bytes *data)
 {
-	uint32_t	len;
+	uint32_t len;
 
 	return cursor_get_u32(cur, &len) && cursor_get_raw(cur, len, data);
 }

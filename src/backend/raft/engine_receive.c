@@ -1,6 +1,6 @@
 /*
  * engine_receive.c
- *	  Messages from and to other members: checked, guarded, stepped.
+ *    Messages from and to other members: checked, guarded, stepped.
  *
  * Each message is checked before the library sees it.  The library only
  * asserts, and Debian's is built without assertions.  Peers are authenticated
@@ -70,7 +70,7 @@ bool
 engine_receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m,
 			   EngineUpdate *update)
 {
-	bool		sane = is_sane(engine, m);
+	bool sane = is_sane(engine, m);
 
 	engine_update_begin(engine);
 	if (sane)
@@ -107,25 +107,26 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 			return m->append_result.last_index < UINT64_MAX;
 		case MESSAGE_VOTE:
 			return (m->vote.last_index == 0) == (m->vote.last_term == 0) &&
-				m->vote.last_term <= m->term;
+				   m->vote.last_term <= m->term;
 		case MESSAGE_VOTE_RESULT:
 			/* a pre-vote asks for the next term, a vote for the current one */
 			return !m->vote_result.is_granted ||
-				m->term <= raft_current_term(&engine->raft) + 1;
+				   m->term <= raft_current_term(&engine->raft) + 1;
 		case MESSAGE_SNAPSHOT:
 			if (engine->raft.state == RAFT_LEADER &&
 				m->term == raft_current_term(&engine->raft))
 				return false;
 			return m->snapshot.index > 0 && m->snapshot.index < UINT64_MAX &&
-				m->snapshot.term > 0 && m->snapshot.term <= m->term &&
-				m->snapshot.configuration_index > 0 &&
-				m->snapshot.configuration_index <= m->snapshot.index &&
-				is_configuration(m->snapshot.configuration);
+				   m->snapshot.term > 0 && m->snapshot.term <= m->term &&
+				   m->snapshot.configuration_index > 0 &&
+				   m->snapshot.configuration_index <= m->snapshot.index &&
+				   is_configuration(m->snapshot.configuration);
 		case MESSAGE_FORWARD:
 			return m->forward.oldest_seq <= m->forward.first_seq &&
-				m->forward.first_seq < UINT64_MAX - m->forward.ncommands;
+				   m->forward.first_seq < UINT64_MAX - m->forward.ncommands;
 		case MESSAGE_FORWARD_RESULT:
-			return m->forward_result.seq > 0 && m->forward_result.count <= INT64_MAX;
+			return m->forward_result.seq > 0 &&
+				   m->forward_result.count <= INT64_MAX;
 		case MESSAGE_TIMEOUT_NOW:
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
@@ -144,8 +145,8 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 static bool
 is_sane_append(const RaftEngine *engine, const EngineMessage *m)
 {
-	uint64_t	prev = m->append.prev_index;
-	uint32_t	n = m->append.nentries;
+	uint64_t prev = m->append.prev_index;
+	uint32_t n = m->append.nentries;
 
 	Assert(m->kind == MESSAGE_APPEND);
 	/* a term has one leader, and that is this member */
@@ -161,8 +162,7 @@ is_sane_append(const RaftEngine *engine, const EngineMessage *m)
 	for (uint32_t i = 0; i < n; i++)
 	{
 		if (!is_sane_entry(m, i) ||
-			!fits_committed(engine, m, prev + 1 + i,
-							m->append.entries[i].term))
+			!fits_committed(engine, m, prev + 1 + i, m->append.entries[i].term))
 			return false;
 	}
 	return true;
@@ -172,19 +172,19 @@ is_sane_append(const RaftEngine *engine, const EngineMessage *m)
  * False, with a line in the log, if the message would change a committed entry.
  */
 static bool
-fits_committed(const RaftEngine *engine, const EngineMessage *m,
-			   uint64_t index, uint64_t term)
+fits_committed(const RaftEngine *engine, const EngineMessage *m, uint64_t index,
+			   uint64_t term)
 {
-	uint64_t	own = index == 0 ? 0 : engine_entry_term(engine, index);
+	uint64_t own = index == 0 ? 0 : engine_entry_term(engine, index);
 
 	/* the library rejects an old leader's message, whatever entries it has */
-	if (own == 0 || own == term ||
-		m->term < raft_current_term(&engine->raft) ||
+	if (own == 0 || own == term || m->term < raft_current_term(&engine->raft) ||
 		index > raft_commit_index(&engine->raft))
 		return true;
-	elog_error("member %" PRIx64 " wants entry %" PRIu64 " to be of term %"
-			   PRIu64 ", but it is committed with term %" PRIu64, m->from,
-			   index, term, own);
+	elog_error("member %" PRIx64 " wants entry %" PRIu64
+			   " to be of term %" PRIu64
+			   ", but it is committed with term %" PRIu64,
+			   m->from, index, term, own);
 	return false;
 }
 
@@ -193,12 +193,12 @@ static bool
 is_sane_entry(const EngineMessage *m, uint32_t i)
 {
 	const LogEntry *entry = &m->append.entries[i];
-	uint64_t	before = i == 0 ? m->append.prev_term :
-		m->append.entries[i - 1].term;
+	uint64_t before =
+		i == 0 ? m->append.prev_term : m->append.entries[i - 1].term;
 
 	Assert(i < m->append.nentries);
-	if (entry->index != m->append.prev_index + 1 + i ||
-		entry->term < before || entry->term > m->term)
+	if (entry->index != m->append.prev_index + 1 + i || entry->term < before ||
+		entry->term > m->term)
 		return false;
 	if (entry->type == ENTRY_CONFIGURATION)
 		return is_configuration(entry->data);
@@ -212,8 +212,8 @@ is_configuration(Bytes encoded)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
 
-	return engine_configuration_decode(encoded, members,
-									   ENGINE_MAX_MEMBERS) > 0;
+	return engine_configuration_decode(encoded, members, ENGINE_MAX_MEMBERS) >
+		   0;
 }
 
 /* ---- messages from other members ---- */
@@ -246,9 +246,8 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 			break;
 		case MESSAGE_READ:
 			if (read_round_reply(m, engine->raft.id,
-								  raft_current_term(&engine->raft), &reply))
-				*add_message(engine, reply.kind, reply.to, reply.term) =
-					reply;
+								 raft_current_term(&engine->raft), &reply))
+				*add_message(engine, reply.kind, reply.to, reply.term) = reply;
 			break;
 		case MESSAGE_COMMIT:
 			receive_commit(engine, m);
@@ -270,7 +269,7 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 static void
 receive_append(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 {
-	uint32_t	done = 0;
+	uint32_t done = 0;
 
 	Assert(m.kind == MESSAGE_APPEND);
 	guard3_trim(engine, &m);
@@ -306,19 +305,20 @@ receive_append(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 static void
 step_append(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
-	uint32_t	n = m->append.nentries;
+	uint32_t n = m->append.nentries;
 	struct raft_entry *entries = NULL;
-	void	   *batch = NULL;
+	void *batch = NULL;
 	struct raft_message message = {
 		.type = RAFT_APPEND_ENTRIES,
 		.server_id = m->from,
-		.append_entries = {
-			.term = m->term,
-			.prev_log_index = m->append.prev_index,
-			.prev_log_term = m->append.prev_term,
-			.leader_commit = m->append.commit_index,
-			.n_entries = n,
-		},
+		.append_entries =
+			{
+				.term = m->term,
+				.prev_log_index = m->append.prev_index,
+				.prev_log_term = m->append.prev_term,
+				.leader_commit = m->append.commit_index,
+				.n_entries = n,
+			},
 	};
 
 	Assert(n == 0 || m->append.entries != NULL);
@@ -373,9 +373,9 @@ receive_append_result(RaftEngine *engine, uint64_t now_ms, EngineMessage m)
 	step_message(engine, now_ms, &message);
 	if (guard13_may_take_over(engine, m.from))
 	{
-		uint64_t	term = raft_current_term(&engine->raft);
-		EngineMessage *out = add_message(engine, MESSAGE_TIMEOUT_NOW, m.from,
-										 term);
+		uint64_t term = raft_current_term(&engine->raft);
+		EngineMessage *out =
+			add_message(engine, MESSAGE_TIMEOUT_NOW, m.from, term);
 
 		out->timeout_now.last_index = engine->last_index;
 		out->timeout_now.last_term = term;
@@ -404,23 +404,24 @@ static void
 receive_vote(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
 	struct raft_server self = {engine->raft.id, engine->raft.address,
-	RAFT_VOTER};
+							   RAFT_VOTER};
 	struct raft_configuration voting = {&self, 1};
 	struct raft_configuration own = engine->raft.configuration;
-	bool		acts_as_voter = engine->raft.state == RAFT_FOLLOWER &&
-		guard5_is_voter(m);
+	bool acts_as_voter =
+		engine->raft.state == RAFT_FOLLOWER && guard5_is_voter(m);
 	struct raft_message message = {
 		.type = RAFT_REQUEST_VOTE,
 		.server_id = m->from,
-		.request_vote = {
-			.version = VOTE_VERSION,
-			.term = m->term,
-			.candidate_id = m->from,
-			.last_log_index = m->vote.last_index,
-			.last_log_term = m->vote.last_term,
-			.disrupt_leader = m->vote.disrupt_leader,
-			.pre_vote = m->vote.is_pre_vote,
-		},
+		.request_vote =
+			{
+				.version = VOTE_VERSION,
+				.term = m->term,
+				.candidate_id = m->from,
+				.last_log_index = m->vote.last_index,
+				.last_log_term = m->vote.last_term,
+				.disrupt_leader = m->vote.disrupt_leader,
+				.pre_vote = m->vote.is_pre_vote,
+			},
 	};
 
 	forget_gone_leader(engine, now_ms);
@@ -444,19 +445,19 @@ forget_gone_leader(RaftEngine *engine, uint64_t now_ms)
 
 /* Pass a vote to libraft, unless it comes too late (guard 7). */
 static void
-receive_vote_result(RaftEngine *engine, uint64_t now_ms,
-					const EngineMessage *m)
+receive_vote_result(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
 	struct raft_message message = {
 		.type = RAFT_REQUEST_VOTE_RESULT,
 		.server_id = m->from,
-		.request_vote_result = {
-			.version = RESULT_VERSION,
-			.term = m->term,
-			.vote_granted = m->vote_result.is_granted,
-			.pre_vote = m->vote_result.is_pre_vote,
-			.features = FEATURE_CAPACITY,
-		},
+		.request_vote_result =
+			{
+				.version = RESULT_VERSION,
+				.term = m->term,
+				.vote_granted = m->vote_result.is_granted,
+				.pre_vote = m->vote_result.is_pre_vote,
+				.features = FEATURE_CAPACITY,
+			},
 	};
 
 	Assert(m->kind == MESSAGE_VOTE_RESULT);
@@ -473,18 +474,19 @@ receive_vote_result(RaftEngine *engine, uint64_t now_ms,
 static void
 receive_snapshot(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
-	bool		is_forgotten = engine->is_installing &&
-		m->term >= raft_current_term(&engine->raft);
+	bool is_forgotten =
+		engine->is_installing && m->term >= raft_current_term(&engine->raft);
 	struct raft_configuration *c;
 	struct raft_message message = {
 		.type = RAFT_INSTALL_SNAPSHOT,
 		.server_id = m->from,
-		.install_snapshot = {
-			.term = m->term,
-			.last_index = m->snapshot.index,
-			.last_term = m->snapshot.term,
-			.conf_index = m->snapshot.configuration_index,
-		},
+		.install_snapshot =
+			{
+				.term = m->term,
+				.last_index = m->snapshot.index,
+				.last_term = m->snapshot.term,
+				.conf_index = m->snapshot.configuration_index,
+			},
 	};
 
 	if (guard11_is_old(engine, m))
@@ -506,17 +508,17 @@ receive_snapshot(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 
 /* Pass on the leader's request that this member start an election at once. */
 static void
-receive_timeout_now(RaftEngine *engine, uint64_t now_ms,
-					const EngineMessage *m)
+receive_timeout_now(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 {
 	struct raft_message message = {
 		.type = RAFT_TIMEOUT_NOW,
 		.server_id = m->from,
-		.timeout_now = {
-			.term = m->term,
-			.last_log_index = m->timeout_now.last_index,
-			.last_log_term = m->timeout_now.last_term,
-		},
+		.timeout_now =
+			{
+				.term = m->term,
+				.last_log_index = m->timeout_now.last_index,
+				.last_log_term = m->timeout_now.last_term,
+			},
 	};
 
 	Assert(m->kind == MESSAGE_TIMEOUT_NOW);
@@ -543,15 +545,15 @@ step_message(RaftEngine *engine, uint64_t now_ms, struct raft_message *message)
 bool
 engine_append_is_current(const RaftEngine *engine, const EngineMessage *m)
 {
-	uint64_t	prev = m->append.prev_index;
+	uint64_t prev = m->append.prev_index;
 
 	Assert(m->kind == MESSAGE_APPEND);
 	return engine->raft.state == RAFT_LEADER &&
-		m->term == raft_current_term(&engine->raft) &&
-		(m->append.nentries == 0 ||
-		 (prev + 1 >= engine->first_index &&
-		  prev + m->append.nentries <= engine->last_index &&
-		  engine_entry_term(engine, prev) == m->append.prev_term));
+		   m->term == raft_current_term(&engine->raft) &&
+		   (m->append.nentries == 0 ||
+			(prev + 1 >= engine->first_index &&
+			 prev + m->append.nentries <= engine->last_index &&
+			 engine_entry_term(engine, prev) == m->append.prev_term));
 }
 
 /*
@@ -562,9 +564,9 @@ bool
 engine_read_begin(RaftEngine *engine, ReadRound *round, EngineUpdate *update)
 {
 	const struct raft_configuration *c = &engine->raft.configuration;
-	uint64_t	term = raft_current_term(&engine->raft);
-	bool		may_read = engine->raft.state == RAFT_LEADER &&
-		engine_has_committed_in_term(engine);
+	uint64_t term = raft_current_term(&engine->raft);
+	bool may_read = engine->raft.state == RAFT_LEADER &&
+					engine_has_committed_in_term(engine);
 
 	engine_update_begin(engine);
 	if (may_read)
@@ -575,8 +577,8 @@ engine_read_begin(RaftEngine *engine, ReadRound *round, EngineUpdate *update)
 		{
 			if (c->servers[i].role == RAFT_VOTER &&
 				c->servers[i].id != engine->raft.id)
-				add_message(engine, MESSAGE_READ, c->servers[i].id,
-							term)->read.seq = round->seq;
+				add_message(engine, MESSAGE_READ, c->servers[i].id, term)
+					->read.seq = round->seq;
 		}
 	}
 	engine_update_end(engine, update);
@@ -591,14 +593,14 @@ bool
 engine_read_is_done(const RaftEngine *engine, const ReadRound *round)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n;
+	uint32_t n;
 
 	if (engine->raft.state != RAFT_LEADER ||
 		raft_current_term(&engine->raft) != round->term)
 		return false;
 	n = engine_members(engine, members, ENGINE_MAX_MEMBERS);
 	return !guard0_needs_round() ||
-		read_round_is_done(round, engine->raft.id, members, n);
+		   read_round_is_done(round, engine->raft.id, members, n);
 }
 
 /*
@@ -609,7 +611,7 @@ uint64_t
 engine_read_without_round(const RaftEngine *engine,
 						  const EngineMessage *request)
 {
-	ReadRound	round = {
+	ReadRound round = {
 		.term = request->term,
 		.nreplies = 1,
 		.replies = {request->from},
@@ -617,8 +619,9 @@ engine_read_without_round(const RaftEngine *engine,
 
 	Assert(request->kind == MESSAGE_READ_INDEX);
 	return engine_has_committed_in_term(engine) &&
-		engine_read_is_done(engine, &round) ?
-		raft_commit_index(&engine->raft) : 0;
+				   engine_read_is_done(engine, &round) ?
+			   raft_commit_index(&engine->raft) :
+			   0;
 }
 
 void
@@ -638,8 +641,8 @@ add_message(RaftEngine *engine, EngineMessageKind kind, uint64_t to,
 	array_reserve(NULL, engine->messages, engine->cap_messages,
 				  engine->nmessages + 1);
 	m = &engine->messages[engine->nmessages++];
-	*m = (EngineMessage) {.kind = kind, .from = engine->raft.id, .to = to,
-		.term = term};
+	*m = (EngineMessage) {
+		.kind = kind, .from = engine->raft.id, .to = to, .term = term};
 	return m;
 }
 
@@ -649,14 +652,15 @@ take_message(RaftEngine *engine, const struct raft_message *m)
 {
 	const struct raft_append_entries *append = &m->append_entries;
 	const struct raft_request_vote *vote = &m->request_vote;
-	const struct raft_request_vote_result *vote_result = &m->request_vote_result;
+	const struct raft_request_vote_result *vote_result =
+		&m->request_vote_result;
 	EngineMessage *out;
 
 	switch (m->type)
 	{
 		case RAFT_APPEND_ENTRIES:
-			out = add_message(engine, MESSAGE_APPEND, m->server_id,
-							  append->term);
+			out =
+				add_message(engine, MESSAGE_APPEND, m->server_id, append->term);
 			out->append.prev_index = append->prev_log_index;
 			out->append.prev_term = append->prev_log_term;
 			out->append.commit_index = append->leader_commit;
@@ -706,13 +710,13 @@ static void
 take_append_result(RaftEngine *engine, EngineMessage *out,
 				   const struct raft_append_entries_result *r)
 {
-	bool		is_old = engine->append_term != 0 &&
-		engine->append_term < r->term;
+	bool is_old = engine->append_term != 0 && engine->append_term < r->term;
 
 	Assert(out->kind == MESSAGE_APPEND_RESULT);
 	out->append_result.rejected = r->rejected;
-	out->append_result.last_index = !is_old ? r->last_log_index :
-		r->rejected > 0 ? r->rejected - 1 : 0;
+	out->append_result.last_index = !is_old			? r->last_log_index :
+									r->rejected > 0 ? r->rejected - 1 :
+													  0;
 	if (!is_old && engine->append_term != 0)
 	{
 		engine->was_rejected = r->rejected > 0;
@@ -726,8 +730,8 @@ take_append_result(RaftEngine *engine, EngineMessage *out,
 static void
 describe_snapshot(const RaftEngine *engine, EngineMessage *m)
 {
-	const AppliedConfiguration *c = engine_configuration_at(engine,
-															engine->base_index);
+	const AppliedConfiguration *c =
+		engine_configuration_at(engine, engine->base_index);
 
 	Assert(m->kind == MESSAGE_SNAPSHOT && c != NULL);
 	m->snapshot.index = engine->base_index;

@@ -1,12 +1,12 @@
 /*
  * log.c
- *	  The raft log: a directory of segments.
+ *    The raft log: a directory of segments.
  *
- *	<data>/log/0000000000000001.log    segments, numbered without a gap
- *	<data>/log/spare-0000000000000007  full size, for the next segment
- *	<data>/log/new.tmp                 a segment that is being made
- *	<data>/log/spare.tmp               a spare that is being made
- *	<data>/log/vote                    see vote.c
+ *  <data>/log/0000000000000001.log    segments, numbered without a gap
+ *  <data>/log/spare-0000000000000007  full size, for the next segment
+ *  <data>/log/new.tmp                 a segment that is being made
+ *  <data>/log/spare.tmp               a spare that is being made
+ *  <data>/log/vote                    see vote.c
  *
  * A batch is one pwrite() and one fdatasync().  The file has its full size
  * before: it was filled with zeros, or held an earlier part of the log.  So a
@@ -55,81 +55,80 @@
 
 typedef struct SegmentInfo
 {
-	uint64_t	number;
-	uint64_t	first_index;
-	uint64_t	size;
-	SegmentChain begin;			/* before the first record */
+	uint64_t number;
+	uint64_t first_index;
+	uint64_t size;
+	SegmentChain begin; /* before the first record */
 } SegmentInfo;
 
 struct RaftLog
 {
-	char	   *dir;
-	uint64_t	segment_bytes;
-	uint64_t	cluster_id;
+	char *dir;
+	uint64_t segment_bytes;
+	uint64_t cluster_id;
 	const LogIo *io;
 
-	SegmentInfo *segments;		/* by number; at least one */
-	uint32_t	nsegments;
-	uint32_t	cap;
+	SegmentInfo *segments; /* by number; at least one */
+	uint32_t nsegments;
+	uint32_t cap;
 
 	/* the last segment */
-	int			fd;
-	bool		is_closed;		/* the next batch begins a new one */
+	int fd;
+	bool is_closed; /* the next batch begins a new one */
 	SegmentChain chain;
 
-	uint64_t	next_index;
+	uint64_t next_index;
 
-	uint64_t	spares[MAX_SPARES]; /* numbers in their names */
-	uint32_t	nspares;
-	uint64_t	next_spare;
-	int			spare_fd;		/* being filled; -1: none */
-	uint64_t	spare_filled;
+	uint64_t spares[MAX_SPARES]; /* numbers in their names */
+	uint32_t nspares;
+	uint64_t next_spare;
+	int spare_fd; /* being filled; -1: none */
+	uint64_t spare_filled;
 
-	Buf			buf;
-	bool		has_failed;
+	Buf buf;
+	bool has_failed;
 };
 
 /* The state of log_load() while it reads one segment. */
 typedef struct Loader
 {
-	void		(*fn) (void *arg, const LogEntry *entry);
-	void	   *arg;
-	uint64_t	limit;			/* later segments replace the entries above it */
+	void (*fn)(void *arg, const LogEntry *entry);
+	void *arg;
+	uint64_t limit; /* later segments replace the entries above it */
 } Loader;
 
 static RaftLog *log_make(const LogOptions *options);
 static bool list_dir(RaftLog *log, char *error, size_t error_size);
 static void add_spare(RaftLog *log, uint64_t number);
 static bool read_headers(RaftLog *log, char *error, size_t error_size);
-static int	read_file(const char *path, uint64_t offset, size_t size, Buf *out);
-static bool read_segment(RaftLog *log, uint32_t i, Loader *loader,
-						 char *error, size_t error_size);
+static int read_file(const char *path, uint64_t offset, size_t size, Buf *out);
+static bool read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
+						 size_t error_size);
 static bool check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 						 size_t error_size);
 static uint64_t lowest_first_index(const RaftLog *log, uint32_t from);
 static void deliver(void *arg, const LogEntry *entry);
-static int	check_batch(const RaftLog *log, const LogEntry *entries,
-						uint32_t n);
+static int check_batch(const RaftLog *log, const LogEntry *entries, uint32_t n);
 static uint32_t count_fitting(const LogEntry *entries, uint32_t n,
 							  uint64_t room, uint64_t *bytes);
-static int	append_here(RaftLog *log, const LogEntry *entries, uint32_t n);
-static int	append_new_segment(RaftLog *log, const LogEntry *entries,
-							   uint32_t n, uint64_t bytes);
-static int	open_new_file(RaftLog *log, uint64_t size, char *path, int *fd);
-static int	write_zeros(const LogIo *io, int fd, uint64_t from, uint64_t to);
-static int	write_records(const RaftLog *log, int fd, uint64_t offset);
-static int	write_all(const LogIo *io, int fd, const uint8_t *data, size_t n,
-					  uint64_t offset);
-static int	sync_file(const LogIo *io, int fd);
-static int	rename_file(const RaftLog *log, const char *from, const char *to);
-static int	retire_first_segment(RaftLog *log);
+static int append_here(RaftLog *log, const LogEntry *entries, uint32_t n);
+static int append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
+							  uint64_t bytes);
+static int open_new_file(RaftLog *log, uint64_t size, char *path, int *fd);
+static int write_zeros(const LogIo *io, int fd, uint64_t from, uint64_t to);
+static int write_records(const RaftLog *log, int fd, uint64_t offset);
+static int write_all(const LogIo *io, int fd, const uint8_t *data, size_t n,
+					 uint64_t offset);
+static int sync_file(const LogIo *io, int fd);
+static int rename_file(const RaftLog *log, const char *from, const char *to);
+static int retire_first_segment(RaftLog *log);
 static void add_segment(RaftLog *log, SegmentInfo info);
 static void segment_path(const RaftLog *log, uint64_t number, char *path);
 static void spare_path(const RaftLog *log, uint64_t number, char *path);
 static void release_buffer(RaftLog *log);
 static uint64_t random_salt(void);
-static int	fail_spare(RaftLog *log, const char *path, int rc);
-static int	fail(RaftLog *log, int rc);
+static int fail_spare(RaftLog *log, const char *path, int rc);
+static int fail(RaftLog *log, int rc);
 
 /*
  * Create the first segment of an empty log durably.  The log is not left open.
@@ -138,7 +137,7 @@ bool
 log_create(const LogOptions *options, uint64_t first_index, char *error,
 		   size_t error_size)
 {
-	RaftLog    *log = log_make(options);
+	RaftLog *log = log_make(options);
 	SegmentHeader header = {
 		.number = 1,
 		.cluster_id = options->cluster_id,
@@ -146,11 +145,11 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 		.size = log->segment_bytes,
 		.salt = random_salt(),
 	};
-	uint8_t		bytes[SEGMENT_HEADER_BYTES];
-	char		from[PATH_BYTES];
-	char		to[PATH_BYTES];
-	int			fd = -1;
-	int			rc;
+	uint8_t bytes[SEGMENT_HEADER_BYTES];
+	char from[PATH_BYTES];
+	char to[PATH_BYTES];
+	int fd = -1;
+	int rc;
 
 	segment_header_encode(&header, bytes);
 	buf_append(&log->buf, bytes, sizeof(bytes));
@@ -162,8 +161,8 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 	if (fd >= 0)
 		close(fd);
 	if (rc != 0)
-		snprintf(error, error_size, "could not make log segment \"%s\": %s",
-				 to, strerror(rc));
+		snprintf(error, error_size, "could not make log segment \"%s\": %s", to,
+				 strerror(rc));
 	log_close(log);
 	return rc == 0;
 }
@@ -174,12 +173,12 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
  */
 RaftLog *
 log_load(const LogOptions *options, uint64_t min_index,
-		 void (*fn) (void *arg, const LogEntry *entry), void *arg,
-		 char *error, size_t error_size)
+		 void (*fn)(void *arg, const LogEntry *entry), void *arg, char *error,
+		 size_t error_size)
 {
-	RaftLog    *log = log_make(options);
-	Loader		loader = {.fn = fn,.arg = arg};
-	int			rc;
+	RaftLog *log = log_make(options);
+	Loader loader = {.fn = fn, .arg = arg};
+	int rc;
 
 	if (!list_dir(log, error, error_size) ||
 		!read_headers(log, error, error_size))
@@ -239,7 +238,7 @@ log_close(RaftLog *log)
 int
 log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 {
-	int			rc;
+	int rc;
 
 	Assert(log->nsegments > 0);
 	if (log->has_failed)
@@ -250,13 +249,13 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 	if (rc != 0)
 		return rc;
 	if (entries[0].index < log->next_index)
-		log->is_closed = true;	/* a new segment replaces these entries */
+		log->is_closed = true; /* a new segment replaces these entries */
 	while (n > 0)
 	{
 		const SegmentInfo *last = &log->segments[log->nsegments - 1];
-		uint64_t	room = log->is_closed ? 0 : last->size - log->chain.offset;
-		uint64_t	bytes;
-		uint32_t	k = count_fitting(entries, n, room, &bytes);
+		uint64_t room = log->is_closed ? 0 : last->size - log->chain.offset;
+		uint64_t bytes;
+		uint32_t k = count_fitting(entries, n, room, &bytes);
 
 		if (k > 0)
 			rc = append_here(log, entries, k);
@@ -289,14 +288,14 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
  */
 int
 log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
-		 void (*fn) (void *arg, const LogEntry *entry), void *arg)
+		 void (*fn)(void *arg, const LogEntry *entry), void *arg)
 {
 	const SegmentInfo *info = &log->segments[log->nsegments - 1];
-	uint64_t	end = log->next_index;	/* of the segment's entries that count */
-	uint64_t	offset;
-	uint64_t	left;
-	char		path[PATH_BYTES];
-	LogEntry	entry;
+	uint64_t end = log->next_index; /* of the segment's entries that count */
+	uint64_t offset;
+	uint64_t left;
+	char path[PATH_BYTES];
+	LogEntry entry;
 
 	if (first < log_first_index(log) || first >= end)
 		return ERANGE;
@@ -311,10 +310,10 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 	/* the loop repeats if one record is larger than a step */
 	for (size_t size = READ_STEP_BYTES;; size *= 2)
 	{
-		int			rc = read_file(path, offset, size_min(size, left), room);
+		int rc = read_file(path, offset, size_min(size, left), room);
 
 		for (; rc == 0 && cursor->index < end &&
-			 segment_next(buf_bytes(room), offset, &cursor->chain, &entry);
+			   segment_next(buf_bytes(room), offset, &cursor->chain, &entry);
 			 cursor->index++)
 		{
 			if (entry.index >= first)
@@ -334,8 +333,8 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 int
 log_trim(RaftLog *log, uint64_t first_kept)
 {
-	bool		has_changed = false;
-	int			rc;
+	bool has_changed = false;
+	int rc;
 
 	Assert(log->nsegments > 0);
 	if (log->has_failed)
@@ -368,10 +367,10 @@ log_trim(RaftLog *log, uint64_t first_kept)
 int
 log_prepare_spare(RaftLog *log)
 {
-	char		from[PATH_BYTES];
-	char		to[PATH_BYTES];
-	uint64_t	until;
-	int			rc;
+	char from[PATH_BYTES];
+	char to[PATH_BYTES];
+	uint64_t until;
+	int rc;
 
 	if (log->has_failed)
 		return EIO;
@@ -380,8 +379,8 @@ log_prepare_spare(RaftLog *log)
 	snprintf(from, sizeof(from), "%s/spare.tmp", log->dir);
 	if (log->spare_fd < 0)
 	{
-		log->spare_fd = log->io->open(from, O_RDWR | O_CREAT | O_TRUNC |
-									  O_CLOEXEC, FILE_MODE);
+		log->spare_fd = log->io->open(
+			from, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
 		if (log->spare_fd < 0)
 			return fail_spare(log, from, errno);
 		log->spare_filled = 0;
@@ -431,7 +430,7 @@ log_last_index(const RaftLog *log)
 static RaftLog *
 log_make(const LogOptions *options)
 {
-	RaftLog    *log = xcalloc(1, sizeof(*log));
+	RaftLog *log = xcalloc(1, sizeof(*log));
 
 	log->dir = xmalloc(strlen(options->dir) + 1);
 	strcpy(log->dir, options->dir);
@@ -449,8 +448,8 @@ log_make(const LogOptions *options)
 static int
 compare_segments(const void *a, const void *b)
 {
-	uint64_t	x = ((const SegmentInfo *) a)->number;
-	uint64_t	y = ((const SegmentInfo *) b)->number;
+	uint64_t x = ((const SegmentInfo *) a)->number;
+	uint64_t y = ((const SegmentInfo *) b)->number;
 
 	return x < y ? -1 : x > y;
 }
@@ -459,24 +458,25 @@ compare_segments(const void *a, const void *b)
 static bool
 list_dir(RaftLog *log, char *error, size_t error_size)
 {
-	DIR		   *dir = opendir(log->dir);
+	DIR *dir = opendir(log->dir);
 	struct dirent *e;
 
 	if (dir == NULL)
-		return errtext_fail(error, error_size, "could not open log directory \"%s\": %s",
-							log->dir, strerror(errno));
+		return errtext_fail(error, error_size,
+							"could not open log directory \"%s\": %s", log->dir,
+							strerror(errno));
 	while ((e = readdir(dir)) != NULL)
 	{
-		char		path[PATH_BYTES];
-		uint64_t	number;
-		int			end = 0;
+		char path[PATH_BYTES];
+		uint64_t number;
+		int end = 0;
 		struct stat st;
 
 		snprintf(path, sizeof(path), "%s/%s", log->dir, e->d_name);
 		if (segment_name_decode(e->d_name, &number))
 			add_segment(log, (SegmentInfo) {.number = number});
-		else if (sscanf(e->d_name, "spare-%16" SCNx64 "%n", &number,
-						&end) == 1 &&
+		else if (sscanf(e->d_name, "spare-%16" SCNx64 "%n", &number, &end) ==
+					 1 &&
 				 end == 22 && e->d_name[end] == '\0')
 		{
 			if (log->nspares < MAX_SPARES && stat(path, &st) == 0 &&
@@ -492,8 +492,9 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 	closedir(dir);
 	if (log->nsegments == 0)
 	{
-		snprintf(error, error_size, "log directory \"%s\" holds no segment; "
-				 DAMAGE_ADVICE, log->dir);
+		snprintf(error, error_size,
+				 "log directory \"%s\" holds no segment; " DAMAGE_ADVICE,
+				 log->dir);
 		return false;
 	}
 	qsort(log->segments, log->nsegments, sizeof(*log->segments),
@@ -520,21 +521,21 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 	for (uint32_t i = 0; i < log->nsegments; i++)
 	{
 		SegmentInfo *info = &log->segments[i];
-		uint8_t		bytes[SEGMENT_HEADER_BYTES];
+		uint8_t bytes[SEGMENT_HEADER_BYTES];
 		SegmentHeader header;
 		struct stat st;
 		const char *why = NULL;
-		char		path[PATH_BYTES];
-		int			fd;
-		ssize_t		got = -1;
-		bool		is_valid;
+		char path[PATH_BYTES];
+		int fd;
+		ssize_t got = -1;
+		bool is_valid;
 
 		segment_path(log, info->number, path);
 		if (i > 0 && info->number != log->segments[i - 1].number + 1)
 		{
 			segment_path(log, log->segments[i - 1].number + 1, path);
-			snprintf(error, error_size, "log segment \"%s\" is missing; "
-					 DAMAGE_ADVICE, path);
+			snprintf(error, error_size,
+					 "log segment \"%s\" is missing; " DAMAGE_ADVICE, path);
 			return false;
 		}
 		fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -550,12 +551,13 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 			return false;
 		is_valid = segment_header_decode(bytes_make(bytes, (size_t) got),
 										 &header, &why) &&
-			segment_header_fits(&header, info->number, log->cluster_id,
-								(uint64_t) st.st_size, &why);
+				   segment_header_fits(&header, info->number, log->cluster_id,
+									   (uint64_t) st.st_size, &why);
 		if (!is_valid)
 		{
-			snprintf(error, error_size, "log segment \"%s\" is damaged: %s; "
-					 DAMAGE_ADVICE, path, why);
+			snprintf(error, error_size,
+					 "log segment \"%s\" is damaged: %s; " DAMAGE_ADVICE, path,
+					 why);
 			return false;
 		}
 		info->first_index = header.first_index;
@@ -572,8 +574,8 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 static int
 read_file(const char *path, uint64_t offset, size_t size, Buf *out)
 {
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	int			rc = 0;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int rc = 0;
 
 	if (fd < 0)
 		return errno;
@@ -584,8 +586,8 @@ read_file(const char *path, uint64_t offset, size_t size, Buf *out)
 	buf_reserve(out, size);
 	while (rc == 0 && out->len < size)
 	{
-		ssize_t		n = pread(fd, out->data + out->len, size - out->len,
-							  (off_t) (offset + out->len));
+		ssize_t n = pread(fd, out->data + out->len, size - out->len,
+						  (off_t) (offset + out->len));
 
 		if (n > 0)
 			out->len += (size_t) n;
@@ -605,14 +607,14 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 			 size_t error_size)
 {
 	SegmentInfo *info = &log->segments[i];
-	bool		is_last = i + 1 == log->nsegments;
+	bool is_last = i + 1 == log->nsegments;
 	SegmentHeader header;
 	SegmentScan scan;
 	const char *why;
-	char		path[PATH_BYTES];
-	Buf			data = {0};
-	Bytes		file;
-	int			rc;
+	char path[PATH_BYTES];
+	Buf data = {0};
+	Bytes file;
+	int rc;
 
 	segment_path(log, info->number, path);
 	rc = read_file(path, 0, (size_t) info->size, &data);
@@ -626,18 +628,20 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	file = buf_bytes(&data);
 	if (info->first_index > log->next_index)
 	{
-		char		before[PATH_BYTES];
+		char before[PATH_BYTES];
 
 		segment_path(log, log->segments[i - 1].number, before);
-		snprintf(error, error_size, "log segment \"%s\" is damaged: it ends "
+		snprintf(error, error_size,
+				 "log segment \"%s\" is damaged: it ends "
 				 "before index %" PRIu64 ", but \"%s\" begins at index %" PRIu64
-				 "; " DAMAGE_ADVICE, before, log->next_index, path, info->first_index);
+				 "; " DAMAGE_ADVICE,
+				 before, log->next_index, path, info->first_index);
 		buf_free(&data);
 		return false;
 	}
 	loader->limit = is_last ? UINT64_MAX : lowest_first_index(log, i + 1) - 1;
 	if (!segment_header_decode(file, &header, &why))
-		scan = (SegmentScan) {.end = SEGMENT_DAMAGED,.why = why};
+		scan = (SegmentScan) {.end = SEGMENT_DAMAGED, .why = why};
 	else
 		segment_scan(file, &header, deliver, loader, &scan);
 	buf_free(&data);
@@ -646,9 +650,10 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	/* damaged entries that a later segment replaces do not count */
 	if (scan.end == SEGMENT_DAMAGED && scan.next_index <= loader->limit)
 	{
-		snprintf(error, error_size, "log segment \"%s\" is damaged at offset %"
-				 PRIu64 ", index %" PRIu64 ": %s; " DAMAGE_ADVICE, path,
-				 scan.chain.offset, scan.next_index, scan.why);
+		snprintf(error, error_size,
+				 "log segment \"%s\" is damaged at offset %" PRIu64
+				 ", index %" PRIu64 ": %s; " DAMAGE_ADVICE,
+				 path, scan.chain.offset, scan.next_index, scan.why);
 		return false;
 	}
 	log->next_index = scan.next_index;
@@ -657,22 +662,24 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 
 	if (scan.end == SEGMENT_TORN)
 		elog_warning("the last write to log segment \"%s\" was not finished: "
-					 "cut at offset %" PRIu64 ", the log ends at index %" PRIu64,
+					 "cut at offset %" PRIu64
+					 ", the log ends at index %" PRIu64,
 					 path, scan.chain.offset, scan.next_index - 1);
 	/* behind a write that was cut short the log goes on in a new segment */
 	log->is_closed = scan.end != SEGMENT_CLEAN;
 	log->chain = scan.chain;
 	log->fd = log->io->open(path, O_RDWR | O_CLOEXEC, 0);
 	if (log->fd < 0)
-		return errtext_fail(error, error_size, "could not open log segment \"%s\": %s",
-							path, strerror(errno));
+		return errtext_fail(error, error_size,
+							"could not open log segment \"%s\": %s", path,
+							strerror(errno));
 	return true;
 }
 
 static void
 deliver(void *arg, const LogEntry *entry)
 {
-	Loader	   *loader = arg;
+	Loader *loader = arg;
 
 	if (entry->index <= loader->limit && loader->fn != NULL)
 		loader->fn(loader->arg, entry);
@@ -683,11 +690,12 @@ static bool
 check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 			 size_t error_size)
 {
-	uint64_t	first = lowest_first_index(log, 0);
+	uint64_t first = lowest_first_index(log, 0);
 
 	if (log->next_index - 1 < min_index)
 	{
-		snprintf(error, error_size, "the log in \"%s\" ends at index %" PRIu64
+		snprintf(error, error_size,
+				 "the log in \"%s\" ends at index %" PRIu64
 				 ", but the tables hold everything up to index %" PRIu64
 				 "; part of the log is gone; " DAMAGE_ADVICE,
 				 log->dir, log->next_index - 1, min_index);
@@ -695,9 +703,11 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 	}
 	if (first > min_index + 1)
 	{
-		snprintf(error, error_size, "the log in \"%s\" begins at index %" PRIu64
+		snprintf(error, error_size,
+				 "the log in \"%s\" begins at index %" PRIu64
 				 ", but the tables end at index %" PRIu64 "; what lies between "
-				 "is gone; " DAMAGE_ADVICE, log->dir, first, min_index);
+				 "is gone; " DAMAGE_ADVICE,
+				 log->dir, first, min_index);
 		return false;
 	}
 	return true;
@@ -707,7 +717,7 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 static uint64_t
 lowest_first_index(const RaftLog *log, uint32_t from)
 {
-	uint64_t	lowest = UINT64_MAX;
+	uint64_t lowest = UINT64_MAX;
 
 	Assert(from < log->nsegments);
 	for (uint32_t i = from; i < log->nsegments; i++)
@@ -741,12 +751,12 @@ static uint32_t
 count_fitting(const LogEntry *entries, uint32_t n, uint64_t room,
 			  uint64_t *bytes)
 {
-	uint32_t	k;
+	uint32_t k;
 
 	*bytes = 0;
 	for (k = 0; k < n; k++)
 	{
-		size_t		size = segment_record_size(entries[k].data.len);
+		size_t size = segment_record_size(entries[k].data.len);
 
 		if (*bytes + size > room)
 			break;
@@ -759,8 +769,8 @@ count_fitting(const LogEntry *entries, uint32_t n, uint64_t room,
 static int
 append_here(RaftLog *log, const LogEntry *entries, uint32_t n)
 {
-	uint64_t	offset = log->chain.offset;
-	int			rc;
+	uint64_t offset = log->chain.offset;
+	int rc;
 
 	Assert(n > 0 && log->fd >= 0 && !log->is_closed);
 	log->buf.len = 0;
@@ -785,11 +795,11 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 		.salt = random_salt(),
 	};
 	SegmentChain chain;
-	uint8_t		header_bytes[SEGMENT_HEADER_BYTES];
-	char		from[PATH_BYTES];
-	char		to[PATH_BYTES];
-	int			fd = -1;
-	int			rc;
+	uint8_t header_bytes[SEGMENT_HEADER_BYTES];
+	char from[PATH_BYTES];
+	char to[PATH_BYTES];
+	int fd = -1;
+	int rc;
 
 	if (SEGMENT_HEADER_BYTES + bytes > header.size)
 		header.size = SEGMENT_HEADER_BYTES + bytes;
@@ -826,8 +836,8 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 static int
 open_new_file(RaftLog *log, uint64_t size, char *path, int *fd)
 {
-	bool		is_standard = size == log->segment_bytes;
-	int			rc = 0;
+	bool is_standard = size == log->segment_bytes;
+	int rc = 0;
 
 	if (is_standard && log->nspares > 0)
 	{
@@ -836,8 +846,8 @@ open_new_file(RaftLog *log, uint64_t size, char *path, int *fd)
 		return *fd < 0 ? errno : 0;
 	}
 	snprintf(path, PATH_BYTES, "%s/%s", log->dir, NEW_FILE);
-	*fd = log->io->open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC,
-						FILE_MODE);
+	*fd =
+		log->io->open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
 	if (*fd < 0)
 		return errno;
 	if (is_standard)
@@ -848,13 +858,13 @@ open_new_file(RaftLog *log, uint64_t size, char *path, int *fd)
 static int
 write_zeros(const LogIo *io, int fd, uint64_t from, uint64_t to)
 {
-	uint8_t    *zeros = xcalloc(1, SPARE_STEP_BYTES);
-	int			rc = 0;
+	uint8_t *zeros = xcalloc(1, SPARE_STEP_BYTES);
+	int rc = 0;
 
 	Assert(from <= to);
 	while (rc == 0 && from < to)
 	{
-		size_t		n = size_min(SPARE_STEP_BYTES, (size_t) (to - from));
+		size_t n = size_min(SPARE_STEP_BYTES, (size_t) (to - from));
 
 		rc = write_all(io, fd, zeros, n, from);
 		from += n;
@@ -867,7 +877,7 @@ write_zeros(const LogIo *io, int fd, uint64_t from, uint64_t to)
 static int
 write_records(const RaftLog *log, int fd, uint64_t offset)
 {
-	int			rc = INJECTION_POINT("log-before-write");
+	int rc = INJECTION_POINT("log-before-write");
 
 	if (rc == 0)
 		rc = write_all(log->io, fd, log->buf.data, log->buf.len, offset);
@@ -881,7 +891,7 @@ write_all(const LogIo *io, int fd, const uint8_t *data, size_t n,
 {
 	while (n > 0)
 	{
-		int64_t		done = io->pwrite(fd, data, n, (int64_t) offset);
+		int64_t done = io->pwrite(fd, data, n, (int64_t) offset);
 
 		if (done <= 0)
 			return done == 0 ? EIO : errno;
@@ -895,7 +905,7 @@ write_all(const LogIo *io, int fd, const uint8_t *data, size_t n,
 static int
 sync_file(const LogIo *io, int fd)
 {
-	int			rc = INJECTION_POINT("log-before-sync");
+	int rc = INJECTION_POINT("log-before-sync");
 
 	if (rc != 0)
 		return rc;
@@ -908,7 +918,7 @@ sync_file(const LogIo *io, int fd)
 static int
 rename_file(const RaftLog *log, const char *from, const char *to)
 {
-	int			rc = INJECTION_POINT("log-before-rename");
+	int rc = INJECTION_POINT("log-before-rename");
 
 	if (rc != 0)
 		return rc;
@@ -929,14 +939,14 @@ static int
 retire_first_segment(RaftLog *log)
 {
 	SegmentInfo *first = &log->segments[0];
-	char		from[PATH_BYTES];
-	char		to[PATH_BYTES];
+	char from[PATH_BYTES];
+	char to[PATH_BYTES];
 
 	Assert(log->nsegments > 1);
 	segment_path(log, first->number, from);
 	if (first->size == log->segment_bytes && log->nspares < MAX_SPARES)
 	{
-		int			rc = INJECTION_POINT("log-before-recycle");
+		int rc = INJECTION_POINT("log-before-recycle");
 
 		if (rc != 0)
 			return rc;
@@ -986,7 +996,7 @@ release_buffer(RaftLog *log)
 static uint64_t
 random_salt(void)
 {
-	uint64_t	salt = 0;
+	uint64_t salt = 0;
 
 	/* the tag, its low half, must differ from the zeros of a new file */
 	while ((uint32_t) salt == 0)

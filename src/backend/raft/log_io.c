@@ -1,6 +1,6 @@
 /*
  * log_io.c
- *	  The system calls of the raft log.
+ *    The system calls of the raft log.
  *
  * Writes bypass the page cache (O_DIRECT) where the file system allows it.  A
  * small write and its sync then take half the processor time, and the log,
@@ -35,19 +35,19 @@
  */
 typedef struct LastFile
 {
-	int			fd;				/* -1: none */
-	bool		is_direct;
-	uint64_t	tail_start;
-	size_t		tail_bytes;
+	int fd; /* -1: none */
+	bool is_direct;
+	uint64_t tail_start;
+	size_t tail_bytes;
 } LastFile;
 
 static LastFile last = {.fd = -1};
 static alignas(BLOCK_BYTES) uint8_t buffer[BUFFER_BYTES];
 
-static int	system_open(const char *path, int flags, int mode);
+static int system_open(const char *path, int flags, int mode);
 static int64_t system_pwrite(int fd, const void *data, size_t n,
 							 int64_t offset);
-static int	system_fsync_dir(const char *path);
+static int system_fsync_dir(const char *path);
 static void switch_file(int fd);
 static bool set_direct(int fd, bool on);
 static bool read_tail(int fd, uint64_t start, size_t n);
@@ -64,7 +64,7 @@ const LogIo log_io_system = {
 static int
 system_open(const char *path, int flags, int mode)
 {
-	int			fd = open(path, flags, mode);
+	int fd = open(path, flags, mode);
 
 	/* a closed file may have had the same number */
 	if (fd == last.fd)
@@ -76,9 +76,9 @@ system_open(const char *path, int flags, int mode)
 static int64_t
 system_pwrite(int fd, const void *data, size_t n, int64_t offset)
 {
-	size_t		kept = (size_t) offset % BLOCK_BYTES;
-	uint64_t	start = (uint64_t) offset - kept;
-	int64_t		done;
+	size_t kept = (size_t) offset % BLOCK_BYTES;
+	uint64_t start = (uint64_t) offset - kept;
+	int64_t done;
 
 	if (fd != last.fd)
 		switch_file(fd);
@@ -101,9 +101,9 @@ system_pwrite(int fd, const void *data, size_t n, int64_t offset)
 static int
 system_fsync_dir(const char *path)
 {
-	int			fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int			saved;
-	int			rc;
+	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int saved;
+	int rc;
 
 	if (fd < 0)
 		return -1;
@@ -126,10 +126,10 @@ switch_file(int fd)
 static bool
 set_direct(int fd, bool on)
 {
-	int			flags = fcntl(fd, F_GETFL);
+	int flags = fcntl(fd, F_GETFL);
 
 	return flags >= 0 &&
-		fcntl(fd, F_SETFL, on ? flags | O_DIRECT : flags & ~O_DIRECT) == 0;
+		   fcntl(fd, F_SETFL, on ? flags | O_DIRECT : flags & ~O_DIRECT) == 0;
 }
 
 /*
@@ -139,7 +139,7 @@ set_direct(int fd, bool on)
 static bool
 read_tail(int fd, uint64_t start, size_t n)
 {
-	ssize_t		got;
+	ssize_t got;
 
 	Assert(start % BLOCK_BYTES == 0 && n < BLOCK_BYTES);
 	if (last.tail_bytes == n && last.tail_start == start)
@@ -158,10 +158,10 @@ read_tail(int fd, uint64_t start, size_t n)
 static int64_t
 write_blocks(int fd, uint64_t start, size_t kept, size_t n)
 {
-	size_t		bytes = kept + n;
-	size_t		whole = align_up(bytes, BLOCK_BYTES);
-	size_t		tail = bytes % BLOCK_BYTES;
-	size_t		written = 0;
+	size_t bytes = kept + n;
+	size_t whole = align_up(bytes, BLOCK_BYTES);
+	size_t tail = bytes % BLOCK_BYTES;
+	size_t written = 0;
 
 	Assert(start % BLOCK_BYTES == 0 && kept < BLOCK_BYTES && n > 0 &&
 		   whole <= BUFFER_BYTES);
@@ -172,8 +172,8 @@ write_blocks(int fd, uint64_t start, size_t kept, size_t n)
 	 */
 	while (written <= kept)
 	{
-		ssize_t		done = pwrite(fd, buffer + written, whole - written,
-								  (off_t) (start + written));
+		ssize_t done = pwrite(fd, buffer + written, whole - written,
+							  (off_t) (start + written));
 
 		if (done <= 0)
 			return done;

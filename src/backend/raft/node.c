@@ -1,13 +1,13 @@
 /*
  * node.c
- *	  One member's consensus loop as a step; see raft/node.h.
+ *    One member's consensus loop as a step; see raft/node.h.
  *
  * Entries.  From its proposal, or its arrival from the leader, to its commit an
  * entry is kept in a circular array by index:
  *
- *	first                unsaved                 next
- *	  | on disk here       | being written         |
- *	  | not yet committed  |                       |
+ *  first                unsaved                 next
+ *    | on disk here       | being written         |
+ *    | not yet committed  |                       |
  *
  * The engine never reports an entry as committed that is not on disk here
  * (guard G8), so the log has finished with an entry before apply gets it.
@@ -56,7 +56,7 @@ static RaftEntry **entry_at(const RaftNode *node, uint64_t index);
 RaftEntry *
 raft_entry_create(Bytes data)
 {
-	RaftEntry  *entry = xmalloc(sizeof(*entry) + data.len);
+	RaftEntry *entry = xmalloc(sizeof(*entry) + data.len);
 
 	memset(entry, 0, sizeof(*entry));
 	if (data.len > 0)
@@ -70,7 +70,7 @@ raft_entry_create(Bytes data)
 RaftNode *
 node_create(uint64_t applied_index)
 {
-	RaftNode   *node = xcalloc(1, sizeof(*node));
+	RaftNode *node = xcalloc(1, sizeof(*node));
 
 	node->applied = applied_index;
 	node->first = node->unsaved = node->next = applied_index + 1;
@@ -84,14 +84,14 @@ node_create(uint64_t applied_index)
 void
 node_load(RaftNode *node, const LogEntry *entry)
 {
-	LogEntry	loaded = *entry;
+	LogEntry loaded = *entry;
 
 	Assert(node->engine == NULL);
 	/* the tables hold what this entry did; the engine needs only its term */
 	loaded.data = BYTES_EMPTY;
 	if (entry->index > node->applied)
 	{
-		RaftEntry  *copy = raft_entry_create(entry->data);
+		RaftEntry *copy = raft_entry_create(entry->data);
 
 		loaded.data = copy->log.data;
 		copy->log = loaded;
@@ -163,7 +163,7 @@ bool
 node_step(RaftNode *node, uint64_t now_ms, const NodeEvent *event,
 		  NodeUpdate *update)
 {
-	bool		is_taken;
+	bool is_taken;
 
 	Assert(node->engine != NULL);
 	begin_update(node, now_ms);
@@ -212,10 +212,9 @@ end_update(RaftNode *node, NodeUpdate *update)
 	 * term is applied, everything that earlier leaders committed is, too.
 	 */
 	if (u->role == ENGINE_LEADER && !u->is_ready)
-		u->is_ready = engine_entry_term(node->engine, node->applied) ==
-			u->term;
+		u->is_ready = engine_entry_term(node->engine, node->applied) == u->term;
 	u->wants_applied = (u->role == ENGINE_LEADER && !u->is_ready) ||
-		node->reads.nconfirmed > 0;
+					   node->reads.nconfirmed > 0;
 	u->entries = node->written;
 	u->messages = node->messages;
 	u->responses = node->responses;
@@ -228,7 +227,7 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 {
 	RaftEngine *engine = node->engine;
 	EngineUpdate u;
-	bool		is_taken = true;
+	bool is_taken = true;
 
 	switch (event->kind)
 	{
@@ -270,8 +269,7 @@ step_engine(RaftNode *node, uint64_t now_ms, const NodeEvent *event)
 			return true;
 		case NODE_CHANGE:
 			node->update.change =
-				engine_propose_configuration(engine, now_ms, event->change,
-											 &u);
+				engine_propose_configuration(engine, now_ms, event->change, &u);
 			is_taken = node->update.change == ENGINE_CHANGE_PROPOSED;
 			break;
 		case NODE_TRANSFER:
@@ -311,7 +309,7 @@ void
 node_append(RaftNode *node, RaftEntry *list)
 {
 	EngineUpdate u;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	Assert(engine_may_submit(node->engine));
 	for (const RaftEntry *entry = list; entry != NULL; entry = entry->next)
@@ -352,7 +350,7 @@ note_persisted(RaftNode *node, uint64_t now_ms, uint64_t serial,
 static void
 note_checkpoint(RaftNode *node, uint64_t index)
 {
-	uint64_t	first_kept = engine_first_index(node->engine);
+	uint64_t first_kept = engine_first_index(node->engine);
 
 	if (first_kept > index + 1)
 		first_kept = index + 1;
@@ -370,7 +368,7 @@ static void
 take_update(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 {
 	NodeUpdate *update = &node->update;
-	uint64_t	leader_id = live_leader(node, u);
+	uint64_t leader_id = live_leader(node, u);
 
 	Assert(u->term >= update->term);
 	if (u->term != update->term || u->role != ENGINE_LEADER)
@@ -405,14 +403,16 @@ live_leader(const RaftNode *node, const EngineUpdate *u)
 	if (u->role == ENGINE_LEADER)
 		return node->id;
 	return node->now_ms - node->leader_heard_ms <
-		SILENT_LEADER_TIMEOUTS * node->election_timeout_ms ? u->leader_id : 0;
+				   SILENT_LEADER_TIMEOUTS * node->election_timeout_ms ?
+			   u->leader_id :
+			   0;
 }
 
 /* Entries for the log; the first one may replace older entries. */
 static void
 take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 {
-	uint64_t	first = u->entries[0].index;
+	uint64_t first = u->entries[0].index;
 
 	/*
 	 * PANIC: a committed entry is on its way into the tables, or there already,
@@ -421,7 +421,8 @@ take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 	if (first < node->first || first > node->next)
 		elog_panic("the raft engine appends at index %" PRIu64
 				   ", but entries up to %" PRIu64 " are committed and the last "
-				   "one is %" PRIu64, first, node->first - 1, node->next - 1);
+				   "one is %" PRIu64,
+				   first, node->first - 1, node->next - 1);
 	/* only the first entries of an update replace others */
 	Assert(node->update.nentries == 0 || first == node->next);
 	replace_from(node, first);
@@ -430,7 +431,7 @@ take_entries(RaftNode *node, const EngineUpdate *u, RaftEntry *submitted)
 	for (uint32_t i = 0; i < u->nentries; i++)
 	{
 		const LogEntry *log = &u->entries[i];
-		RaftEntry  *entry = submitted;
+		RaftEntry *entry = submitted;
 
 		if (entry != NULL)
 			submitted = entry->next;
@@ -455,13 +456,13 @@ static void
 hand_over_committed(RaftNode *node)
 {
 	NodeUpdate *update = &node->update;
-	EntryList	committed = {0};
+	EntryList committed = {0};
 
 	/* guard G8: the log has finished with these entries */
 	Assert(update->commit_index < node->unsaved);
 	for (; node->first <= update->commit_index; node->first++)
 	{
-		RaftEntry  *entry = *entry_at(node, node->first);
+		RaftEntry *entry = *entry_at(node, node->first);
 
 		node_count(node, entry, -1);
 		node_proposals_note_committed(node, entry);
@@ -478,7 +479,7 @@ announce_commit(RaftNode *node)
 {
 	for (uint32_t i = 0; i < engine_nmembers(node->engine); i++)
 	{
-		uint64_t	id = engine_member_id(node->engine, i);
+		uint64_t id = engine_member_id(node->engine, i);
 
 		if (id != node->id)
 			node_add_message(node, MESSAGE_COMMIT, id)->commit.index =
@@ -503,7 +504,7 @@ node_take_messages(RaftNode *node, const EngineUpdate *u)
 EngineMessage *
 node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 {
-	uint32_t	n = node->update.nmessages++;
+	uint32_t n = node->update.nmessages++;
 
 	array_reserve(NULL, node->messages, node->cap_messages, n + 1);
 	node->messages[n] = (EngineMessage) {
@@ -518,10 +519,10 @@ node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 NodeResponse *
 node_add_response(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
-	uint32_t	n = node->update.nresponses++;
+	uint32_t n = node->update.nresponses++;
 
 	array_reserve(NULL, node->responses, node->cap_responses, n + 1);
-	node->responses[n] = (NodeResponse) {.waiter = *waiter,.outcome = outcome};
+	node->responses[n] = (NodeResponse) {.waiter = *waiter, .outcome = outcome};
 	return &node->responses[n];
 }
 
@@ -540,12 +541,12 @@ node_count(RaftNode *node, const RaftEntry *entry, int sign)
 static void
 add_entry(RaftNode *node, RaftEntry *entry)
 {
-	uint64_t	n = node->next - node->first;
+	uint64_t n = node->next - node->first;
 
 	Assert(entry->log.index == node->next);
 	if (n == node->cap_entries)
 	{
-		uint32_t	cap = n == 0 ? 1024 : node->cap_entries * 2;
+		uint32_t cap = n == 0 ? 1024 : node->cap_entries * 2;
 		RaftEntry **grown = xmalloc(cap * sizeof(*grown));
 
 		for (uint64_t i = node->first; i < node->next; i++)
@@ -564,7 +565,7 @@ replace_from(RaftNode *node, uint64_t index)
 {
 	while (node->next > index)
 	{
-		RaftEntry  *entry = *entry_at(node, --node->next);
+		RaftEntry *entry = *entry_at(node, --node->next);
 
 		node_count(node, entry, -1);
 		node_proposals_note_replaced(node, entry);
@@ -585,7 +586,7 @@ free_replaced(RaftNode *node, uint64_t serial)
 
 	while (*link != NULL)
 	{
-		RaftEntry  *entry = *link;
+		RaftEntry *entry = *link;
 
 		if (entry->serial <= serial)
 		{
@@ -610,7 +611,7 @@ entry_at(const RaftNode *node, uint64_t index)
 uint64_t
 node_deadline_ms(const RaftNode *node)
 {
-	uint64_t	deadline_ms = engine_deadline_ms(node->engine);
+	uint64_t deadline_ms = engine_deadline_ms(node->engine);
 
 	if (deadline_ms > node_proposals_deadline_ms(node))
 		deadline_ms = node_proposals_deadline_ms(node);
@@ -628,8 +629,8 @@ node_engine(const RaftNode *node)
 const RaftEntry *
 node_uncommitted(const RaftNode *node, uint64_t index)
 {
-	return index >= node->first && index < node->next ?
-		*entry_at(node, index) : NULL;
+	return index >= node->first && index < node->next ? *entry_at(node, index) :
+														NULL;
 }
 
 /*
@@ -640,7 +641,7 @@ bool
 node_cut_append(const RaftNode *node, uint32_t max, EngineMessage *rest,
 				EngineMessage *piece)
 {
-	uint32_t	n = rest->append.nentries < max ? rest->append.nentries : max;
+	uint32_t n = rest->append.nentries < max ? rest->append.nentries : max;
 
 	Assert(rest->kind == MESSAGE_APPEND);
 	if (!engine_append_is_current(node->engine, rest))
@@ -651,8 +652,8 @@ node_cut_append(const RaftNode *node, uint32_t max, EngineMessage *rest,
 	if (rest->append.nentries > 0)
 	{
 		rest->append.prev_index += n;
-		rest->append.prev_term = engine_entry_term(node->engine,
-												   rest->append.prev_index);
+		rest->append.prev_term =
+			engine_entry_term(node->engine, rest->append.prev_index);
 	}
 	return true;
 }

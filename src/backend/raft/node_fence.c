@@ -1,13 +1,13 @@
 /*
  * node_fence.c
- *	  Keeps a delayed change of a user or role from undoing a later one.
+ *    Keeps a delayed change of a user or role from undoing a later one.
  *
  * A follower cannot take back a proposal that it has sent, and the network may
  * deliver the proposal long after its client has given up.  So such a command
  * has a base index, which its member had applied while the client still waited.
- * The leader drops the command if the log has a change of the same object behind
- * that index.  If the client still waits, its backend proposes the command
- * again with a newer base index (request/request.c).
+ * The leader drops the command if the log has a change of the same object
+ * behind that index.  If the client still waits, its backend proposes the
+ * command again with a newer base index (request/request.c).
  *
  * Changes from the command's own member do not count, because a member keeps
  * the order of its proposals (raftworker/authfence.c).  So many changes of one
@@ -34,18 +34,21 @@
 
 typedef struct LastChange
 {
-	uint64_t	origin;			/* the node that has proposed it */
-	uint64_t	index;
-	uint64_t	other_index;	/* of the last change from another origin */
+	uint64_t origin; /* the node that has proposed it */
+	uint64_t index;
+	uint64_t other_index; /* of the last change from another origin */
 
-	uint64_t	reserved_for;	/* an origin; counts until reserved_until_ms */
-	uint64_t	reserved_until_ms;
-	uint64_t	next_for;		/* the origin that gets the next reservation; 0: none */
+	uint64_t reserved_for; /* an origin; counts until reserved_until_ms */
+	uint64_t reserved_until_ms;
+	uint64_t next_for; /* the origin that gets the next reservation; 0: none */
 } LastChange;
 
-static bool must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin);
-static void request_reservation(const RaftNode *node, LastChange *last, uint64_t origin);
-static void set_reservation(const RaftNode *node, LastChange *last, uint64_t origin);
+static bool must_drop(RaftNode *node, const CommandFence *fence,
+					  uint64_t origin);
+static void request_reservation(const RaftNode *node, LastChange *last,
+								uint64_t origin);
+static void set_reservation(const RaftNode *node, LastChange *last,
+							uint64_t origin);
 static bool is_reserved(const RaftNode *node, const LastChange *last);
 static LastChange *last_change(const RaftNode *node, uint32_t object);
 
@@ -57,13 +60,13 @@ node_fence_reset(RaftNode *node, uint64_t term_start)
 }
 
 /*
- * May the leader append this command of `origin` at `index`?  If so, the command
- * counts as appended.
+ * May the leader append this command of `origin` at `index`?  If so, the
+ * command counts as appended.
  */
 bool
 node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 {
-	Fences	   *fences = &node->fences;
+	Fences *fences = &node->fences;
 	CommandFence fence;
 	LastChange *last;
 
@@ -92,12 +95,13 @@ node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 static bool
 must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 {
-	bool		drops = node->fences.term_start > fence->base_index;
+	bool drops = node->fences.term_start > fence->base_index;
 
 	for (uint32_t i = 0; i < fence->nobjects; i++)
 	{
 		LastChange *last = last_change(node, fence->objects[i]);
-		uint64_t	index = last->origin == origin ? last->other_index : last->index;
+		uint64_t index =
+			last->origin == origin ? last->other_index : last->index;
 
 		if (index > fence->base_index ||
 			(i == 0 && is_reserved(node, last) && last->reserved_for != origin))
@@ -123,7 +127,8 @@ static void
 set_reservation(const RaftNode *node, LastChange *last, uint64_t origin)
 {
 	last->reserved_for = origin;
-	last->reserved_until_ms = origin != 0 ? node->now_ms + node->election_timeout_ms : 0;
+	last->reserved_until_ms =
+		origin != 0 ? node->now_ms + node->election_timeout_ms : 0;
 	last->next_for = 0;
 }
 

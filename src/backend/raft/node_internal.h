@@ -1,6 +1,6 @@
 /*
  * node_internal.h
- *	  What the files of the node share.
+ *    What the files of the node share.
  */
 #ifndef RAFT_NODE_INTERNAL_H
 #define RAFT_NODE_INTERNAL_H
@@ -10,93 +10,93 @@
 
 typedef struct EntryList
 {
-	RaftEntry  *first;			/* NULL: empty */
-	RaftEntry  *last;
+	RaftEntry *first; /* NULL: empty */
+	RaftEntry *last;
 } EntryList;
 
 /* node_proposals.c */
 typedef struct Proposals
 {
-	EntryList	waiting;		/* in no log */
-	EntryList	in_doubt;		/* perhaps in the log of another member */
-	uint64_t	last_seq;
-	uint64_t	forwarded_bytes;	/* by all proposals that have a seq */
-	uint64_t	repeat_ms;		/* when those in doubt are forwarded again */
+	EntryList waiting;	/* in no log */
+	EntryList in_doubt; /* perhaps in the log of another member */
+	uint64_t last_seq;
+	uint64_t forwarded_bytes; /* by all proposals that have a seq */
+	uint64_t repeat_ms;		  /* when those in doubt are forwarded again */
 
 	/* a leader's record of what it has taken in its term */
 	struct Origin *origins;
-	uint32_t	norigins;
-	uint32_t	cap_origins;
+	uint32_t norigins;
+	uint32_t cap_origins;
 
-	Bytes	   *commands;		/* of the messages of this step */
-	uint32_t	ncommands;
-	uint32_t	cap_commands;
+	Bytes *commands; /* of the messages of this step */
+	uint32_t ncommands;
+	uint32_t cap_commands;
 } Proposals;
 
 /* node_fence.c */
 typedef struct Fences
 {
-	uint64_t	term_start;		/* the last index of earlier terms */
+	uint64_t term_start;		/* the last index of earlier terms */
 	struct LastChange *changes; /* of this term, by object; NULL: none */
 } Fences;
 
 /* node_reads.c */
 typedef struct Reads
 {
-	struct Read *queue;			/* oldest first */
-	uint32_t	n;
-	uint32_t	cap;
-	uint32_t	nconfirmed;		/* the first ones, which wait for apply */
-	uint32_t	nrequested;			/* the next ones */
-	uint64_t	retry_ms;
-	ReadRound	round;			/* the leader's round */
-	uint64_t	seq;			/* of the follower's request */
+	struct Read *queue; /* oldest first */
+	uint32_t n;
+	uint32_t cap;
+	uint32_t nconfirmed; /* the first ones, which wait for apply */
+	uint32_t nrequested; /* the next ones */
+	uint64_t retry_ms;
+	ReadRound round; /* the leader's round */
+	uint64_t seq;	 /* of the follower's request */
 } Reads;
 
 struct RaftNode
 {
 	RaftEngine *engine;
-	uint64_t	id;
-	uint64_t	origin;
-	uint32_t	election_timeout_ms;
-	uint32_t	timeout_ms;
-	NodeOps		ops;
-	uint64_t	now_ms;			/* of this step */
-	uint64_t	leader_heard_ms;
+	uint64_t id;
+	uint64_t origin;
+	uint32_t election_timeout_ms;
+	uint32_t timeout_ms;
+	NodeOps ops;
+	uint64_t now_ms; /* of this step */
+	uint64_t leader_heard_ms;
 
 	/* entries that are not committed yet; see the head of node.c */
-	RaftEntry **entries;		/* circular, by index */
-	uint32_t	cap_entries;	/* power of two */
-	uint64_t	first;
-	uint64_t	unsaved;
-	uint64_t	next;
-	uint64_t	last_serial;
-	RaftEntry  *replaced;		/* the log may still read these */
+	RaftEntry **entries;  /* circular, by index */
+	uint32_t cap_entries; /* power of two */
+	uint64_t first;
+	uint64_t unsaved;
+	uint64_t next;
+	uint64_t last_serial;
+	RaftEntry *replaced; /* the log may still read these */
 
-	uint64_t	committed_term; /* of the entry before first; 0: fetching */
-	uint64_t	applied;
-	uint64_t	first_kept;		/* as last reported */
-	RaftLoad	held;
+	uint64_t committed_term; /* of the entry before first; 0: fetching */
+	uint64_t applied;
+	uint64_t first_kept; /* as last reported */
+	RaftLoad held;
 
-	Proposals	proposals;
-	Fences		fences;
-	Reads		reads;
+	Proposals proposals;
+	Fences fences;
+	Reads reads;
 
 	/* index, term and configurations of the log, until node_start() */
-	LogEntry   *loaded;
-	uint32_t	nloaded;
-	uint32_t	cap_loaded;
+	LogEntry *loaded;
+	uint32_t nloaded;
+	uint32_t cap_loaded;
 
 	/* what the update of this step points to */
-	NodeUpdate	update;
+	NodeUpdate update;
 	RaftEntry **written;
-	uint32_t	cap_written;
+	uint32_t cap_written;
 	EngineMessage *messages;
-	uint32_t	cap_messages;
+	uint32_t cap_messages;
 	NodeResponse *responses;
-	uint32_t	cap_responses;
-	Bytes	   *commands;		/* for engine_submit() */
-	uint32_t	cap_commands;
+	uint32_t cap_responses;
+	Bytes *commands; /* for engine_submit() */
+	uint32_t cap_commands;
 };
 
 static inline void
@@ -122,14 +122,17 @@ extern EngineMessage *node_add_message(RaftNode *node, EngineMessageKind kind,
 									   uint64_t to);
 /* The same for a response. */
 extern NodeResponse *node_add_response(RaftNode *node, const RaftWaiter *waiter,
-								   NodeOutcome outcome);
+									   NodeOutcome outcome);
 
 /* ---- node_proposals.c ---- */
 
 extern void node_proposals_add(RaftNode *node, RaftEntry *entry);
-extern void node_proposals_receive(RaftNode *node, const EngineMessage *forward);
-extern void node_proposals_receive_result(RaftNode *node, const ForwardResult *result);
-extern void node_proposals_note_replaced(RaftNode *node, const RaftEntry *entry);
+extern void node_proposals_receive(RaftNode *node,
+								   const EngineMessage *forward);
+extern void node_proposals_receive_result(RaftNode *node,
+										  const ForwardResult *result);
+extern void node_proposals_note_replaced(RaftNode *node,
+										 const RaftEntry *entry);
 extern void node_proposals_note_committed(RaftNode *node, RaftEntry *entry);
 extern void node_proposals_advance(RaftNode *node);
 extern uint64_t node_proposals_deadline_ms(const RaftNode *node);
@@ -140,7 +143,7 @@ extern void node_proposals_fini(RaftNode *node);
 /* Forget all changes; the term begins behind this index. */
 extern void node_fence_reset(RaftNode *node, uint64_t term_start);
 extern bool node_fence_admit(RaftNode *node, Bytes command, uint64_t origin,
-						 uint64_t index);
+							 uint64_t index);
 
 /* ---- node_reads.c ---- */
 
@@ -149,4 +152,4 @@ extern void node_reads_receive(RaftNode *node, const EngineMessage *message);
 extern void node_reads_advance(RaftNode *node);
 extern uint64_t node_reads_deadline_ms(const RaftNode *node);
 
-#endif							/* RAFT_NODE_INTERNAL_H */
+#endif /* RAFT_NODE_INTERNAL_H */

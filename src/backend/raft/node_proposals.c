@@ -1,15 +1,15 @@
 /*
  * node_proposals.c
- *	  Brings the proposals of this member into the log: once, and in order.
+ *    Brings the proposals of this member into the log: once, and in order.
  *
- *	             this member leads                  committed
- *	waiting ------------------------> own log -------------------> apply
- *	  ^  |                               | replaced                  ^
- *	  |  |  forwarded to the leader      v                           |
- *	  |  '--------------------------> in doubt ----------------------'
- *	  |                                  |          committed
- *	  '----------------------------------'
- *	     an entry of a later term is committed
+ *               this member leads                  committed
+ *  waiting ------------------------> own log -------------------> apply
+ *    ^  |                               | replaced                  ^
+ *    |  |  forwarded to the leader      v                           |
+ *    |  '--------------------------> in doubt ----------------------'
+ *    |                                  |          committed
+ *    '----------------------------------'
+ *       an entry of a later term is committed
  *
  * A proposal is made for one term: a leader drops what was forwarded in another
  * one.  Terms never fall along the log.  So when an entry of a later term is
@@ -21,10 +21,10 @@
  * numbers in order only, so a follower may repeat its messages.  The leader
  * writes the number into the entry, before the command:
  *
- *	FORWARDED (u8), origin of the follower's node (u64), seq (u64)
+ *  FORWARDED (u8), origin of the follower's node (u64), seq (u64)
  *
- * By this tag the follower knows its entry, whichever leader sends it.  A member
- * that has proposed as leader knows its entry by index and term.
+ * By this tag the follower knows its entry, whichever leader sends it.  A
+ * member that has proposed as leader knows its entry by index and term.
  *
  * A proposal whose client has given up is neither appended nor sent any more.
  * If it has a sequence number, the follower repeats the number with an empty
@@ -46,8 +46,8 @@
 
 typedef struct Origin
 {
-	uint64_t	origin;
-	uint64_t	next_seq;
+	uint64_t origin;
+	uint64_t next_seq;
 } Origin;
 
 static bool may_append(const RaftNode *node);
@@ -72,21 +72,21 @@ static void prepend(EntryList *list, EntryList *front);
 Bytes
 raft_entry_command(const LogEntry *entry)
 {
-	Cursor		cur = cursor_make(entry->data);
-	uint64_t	origin;
-	uint64_t	seq;
+	Cursor cur = cursor_make(entry->data);
+	uint64_t origin;
+	uint64_t seq;
 
 	if (entry->type != ENTRY_COMMAND)
 		return BYTES_EMPTY;
 	return get_tag(&cur, &origin, &seq) ?
-		bytes_make(cur.pos, cursor_left(&cur)) : entry->data;
+			   bytes_make(cur.pos, cursor_left(&cur)) :
+			   entry->data;
 }
 
 bool
-raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
-						uint64_t *seq)
+raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin, uint64_t *seq)
 {
-	Cursor		cur = cursor_make(entry->data);
+	Cursor cur = cursor_make(entry->data);
 
 	return entry->type == ENTRY_COMMAND && get_tag(&cur, origin, seq);
 }
@@ -111,10 +111,10 @@ node_proposals_add(RaftNode *node, RaftEntry *entry)
 void
 node_proposals_receive(RaftNode *node, const EngineMessage *m)
 {
-	EntryList	taken = {0};
-	uint64_t	index = node->next;
-	Origin	   *origin;
-	Buf			tagged;
+	EntryList taken = {0};
+	uint64_t index = node->next;
+	Origin *origin;
+	Buf tagged;
 
 	if (m->term != node->update.term || !may_append(node))
 		return;
@@ -124,7 +124,7 @@ node_proposals_receive(RaftNode *node, const EngineMessage *m)
 	buf_init(&tagged, NULL);
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
-		Bytes		command = m->forward.commands[i];
+		Bytes command = m->forward.commands[i];
 
 		if (m->forward.first_seq + i != origin->next_seq)
 			continue;
@@ -150,14 +150,15 @@ node_proposals_receive(RaftNode *node, const EngineMessage *m)
 void
 node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
 {
-	EntryList  *in_doubt = &node->proposals.in_doubt;
-	RaftEntry  *entry = in_doubt->first;
+	EntryList *in_doubt = &node->proposals.in_doubt;
+	RaftEntry *entry = in_doubt->first;
 
 	while (entry != NULL && entry->seq != result->seq)
 		entry = entry->next;
 	if (entry == NULL || !entry->has_waiter || result->origin != node->origin)
 		return;
-	node_add_response(node, &entry->waiter, OUTCOME_APPLIED)->count = result->count;
+	node_add_response(node, &entry->waiter, OUTCOME_APPLIED)->count =
+		result->count;
 	entry->has_waiter = false;
 	if (entry == in_doubt->first)
 		release(node, take_first(in_doubt));
@@ -170,7 +171,7 @@ node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
 void
 node_proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
 {
-	RaftEntry  *copy;
+	RaftEntry *copy;
 
 	if (!entry->has_waiter)
 		return;
@@ -195,7 +196,7 @@ node_proposals_note_replaced(RaftNode *node, const RaftEntry *entry)
 void
 node_proposals_note_committed(RaftNode *node, RaftEntry *entry)
 {
-	Proposals  *p = &node->proposals;
+	Proposals *p = &node->proposals;
 
 	if (entry->log.term > node->committed_term)
 	{
@@ -216,7 +217,7 @@ node_proposals_note_committed(RaftNode *node, RaftEntry *entry)
 void
 node_proposals_advance(RaftNode *node)
 {
-	Proposals  *p = &node->proposals;
+	Proposals *p = &node->proposals;
 
 	expire(node, &p->in_doubt, OUTCOME_TIMEOUT);
 	expire(node, &p->waiting,
@@ -234,8 +235,8 @@ uint64_t
 node_proposals_deadline_ms(const RaftNode *node)
 {
 	const Proposals *p = &node->proposals;
-	const RaftEntry *oldest = p->in_doubt.first != NULL ? p->in_doubt.first :
-		p->waiting.first;
+	const RaftEntry *oldest =
+		p->in_doubt.first != NULL ? p->in_doubt.first : p->waiting.first;
 
 	return oldest != NULL ? oldest->expires_ms : UINT64_MAX;
 }
@@ -243,7 +244,7 @@ node_proposals_deadline_ms(const RaftNode *node)
 void
 node_proposals_fini(RaftNode *node)
 {
-	Proposals  *p = &node->proposals;
+	Proposals *p = &node->proposals;
 
 	prepend(&p->waiting, &p->in_doubt);
 	while (p->waiting.first != NULL)
@@ -256,16 +257,16 @@ static bool
 may_append(const RaftNode *node)
 {
 	return node->committed_term == node->update.term &&
-		engine_may_submit(node->engine);
+		   engine_may_submit(node->engine);
 }
 
 /* The leader's own proposals. */
 static void
 append_waiting(RaftNode *node)
 {
-	EntryList	taken = {0};
-	uint64_t	index = node->next;
-	RaftEntry  *entry;
+	EntryList taken = {0};
+	uint64_t index = node->next;
+	RaftEntry *entry;
 
 	while ((entry = take_awaited(node)) != NULL)
 	{
@@ -280,11 +281,10 @@ append_waiting(RaftNode *node)
 static void
 forward(RaftNode *node)
 {
-	Proposals  *p = &node->proposals;
-	RaftEntry  *unsent = NULL;
-	RaftEntry  *entry;
-	bool		sends_all = p->in_doubt.first == NULL ||
-		node->now_ms >= p->repeat_ms;
+	Proposals *p = &node->proposals;
+	RaftEntry *unsent = NULL;
+	RaftEntry *entry;
+	bool sends_all = p->in_doubt.first == NULL || node->now_ms >= p->repeat_ms;
 
 	while (may_forward(p) && (entry = take_awaited(node)) != NULL)
 	{
@@ -311,11 +311,13 @@ forward(RaftNode *node)
 		unsent = add_forward(node, unsent);
 }
 
-/* Take the first waiting proposal that is not abandoned; NULL: there is none. */
+/*
+ * Take the first waiting proposal that is not abandoned; NULL: there is none.
+ */
 static RaftEntry *
 take_awaited(RaftNode *node)
 {
-	EntryList  *waiting = &node->proposals.waiting;
+	EntryList *waiting = &node->proposals.waiting;
 
 	while (waiting->first != NULL && is_abandoned(node, waiting->first))
 		give_up(node, take_first(waiting), OUTCOME_DROPPED);
@@ -326,10 +328,12 @@ static bool
 is_abandoned(const RaftNode *node, const RaftEntry *entry)
 {
 	return entry->has_waiter && node->ops.is_abandoned != NULL &&
-		node->ops.is_abandoned(&entry->waiter);
+		   node->ops.is_abandoned(&entry->waiter);
 }
 
-/* The entry must be in no log of this member, because the log reads its data. */
+/*
+ * The entry must be in no log of this member, because the log reads its data.
+ */
 static void
 drop_command(RaftNode *node, RaftEntry *entry)
 {
@@ -342,16 +346,17 @@ static bool
 may_forward(const Proposals *p)
 {
 	return p->in_doubt.first == NULL ||
-		p->forwarded_bytes - p->in_doubt.first->bytes_before < NODE_FORWARD_BYTES;
+		   p->forwarded_bytes - p->in_doubt.first->bytes_before <
+			   NODE_FORWARD_BYTES;
 }
 
 /* One message for the proposals from entry on.  Returns the first one left. */
 static RaftEntry *
 add_forward(RaftNode *node, RaftEntry *entry)
 {
-	Proposals  *p = &node->proposals;
-	EngineMessage *m = node_add_message(node, MESSAGE_FORWARD,
-										node->update.leader_id);
+	Proposals *p = &node->proposals;
+	EngineMessage *m =
+		node_add_message(node, MESSAGE_FORWARD, node->update.leader_id);
 
 	m->forward.origin = node->origin;
 	m->forward.oldest_seq = p->in_doubt.first->seq;
@@ -388,22 +393,22 @@ find_origin(Proposals *p, uint64_t origin)
 static bool
 is_same(const RaftNode *node, const RaftEntry *proposal, const LogEntry *entry)
 {
-	uint64_t	origin;
-	uint64_t	seq;
+	uint64_t origin;
+	uint64_t seq;
 
 	if (proposal->seq == 0)
 		return proposal->log.index == entry->index;
 	return raft_entry_is_forwarded(entry, &origin, &seq) &&
-		origin == node->origin && seq == proposal->seq;
+		   origin == node->origin && seq == proposal->seq;
 }
 
 static bool
 get_tag(Cursor *cur, uint64_t *origin, uint64_t *seq)
 {
-	uint8_t		mark;
+	uint8_t mark;
 
 	return cursor_get_u8(cur, &mark) && mark == FORWARDED &&
-		cursor_get_u64(cur, origin) && cursor_get_u64(cur, seq);
+		   cursor_get_u64(cur, origin) && cursor_get_u64(cur, seq);
 }
 
 static void
@@ -439,7 +444,7 @@ release(RaftNode *node, RaftEntry *entry)
 static RaftEntry *
 take_first(EntryList *list)
 {
-	RaftEntry  *entry = list->first;
+	RaftEntry *entry = list->first;
 
 	list->first = entry->next;
 	return entry;

@@ -1,6 +1,6 @@
 /*
  * node_reads.c
- *	  Holds linearizable reads back until this member's state is recent enough.
+ *    Holds linearizable reads back until this member's state is recent enough.
  *
  * A read needs an index up to which the log holds every write that was
  * acknowledged before the read began (Raft thesis, section 6.4).  The leader
@@ -9,7 +9,7 @@
  * treats it as one more read.  One request at a time serves all reads that came
  * before it:
  *
- *	| confirmed: wait for apply | requested | wait for the next request |
+ *  | confirmed: wait for apply | requested | wait for the next request |
  *
  * A request is repeated after a change of leader, and after an election
  * timeout, because messages may be lost.
@@ -24,11 +24,11 @@
 
 typedef struct Read
 {
-	uint64_t	follower;		/* the requester; 0: a read of this member */
-	uint64_t	seq;			/* of the follower's request */
-	RaftWaiter	waiter;			/* of this member's read */
-	uint64_t	expires_ms;
-	uint64_t	index;			/* once it is confirmed */
+	uint64_t follower; /* the requester; 0: a read of this member */
+	uint64_t seq;	   /* of the follower's request */
+	RaftWaiter waiter; /* of this member's read */
+	uint64_t expires_ms;
+	uint64_t index; /* once it is confirmed */
 } Read;
 
 static void enqueue(RaftNode *node, Read read);
@@ -55,7 +55,7 @@ node_reads_receive(RaftNode *node, const EngineMessage *m)
 	else if (m->kind == MESSAGE_READ_INDEX &&
 			 node->update.role == ENGINE_LEADER)
 	{
-		Read		read = {
+		Read read = {
 			.follower = m->from,
 			.seq = m->read.seq,
 			.index = engine_read_without_round(node->engine, m),
@@ -75,7 +75,7 @@ node_reads_receive(RaftNode *node, const EngineMessage *m)
 void
 node_reads_advance(RaftNode *node)
 {
-	Reads	   *r = &node->reads;
+	Reads *r = &node->reads;
 
 	Assert(r->nconfirmed + r->nrequested <= r->n);
 	while (r->nconfirmed < r->n)
@@ -99,7 +99,7 @@ node_reads_deadline_ms(const RaftNode *node)
 static void
 enqueue(RaftNode *node, Read read)
 {
-	Reads	   *r = &node->reads;
+	Reads *r = &node->reads;
 
 	read.expires_ms = node->now_ms + node->timeout_ms;
 	array_reserve(NULL, r->queue, r->cap, r->n + 1);
@@ -110,15 +110,16 @@ enqueue(RaftNode *node, Read read)
 static bool
 request_read_index(RaftNode *node)
 {
-	Reads	   *r = &node->reads;
-	uint64_t	leader_id = node->update.leader_id;
+	Reads *r = &node->reads;
+	uint64_t leader_id = node->update.leader_id;
 	EngineUpdate u;
 
 	/* the reply to an earlier request says nothing about later reads */
 	r->seq++;
 	r->nrequested = 0;
 	if (node->update.role == ENGINE_FOLLOWER && leader_id != 0)
-		node_add_message(node, MESSAGE_READ_INDEX, leader_id)->read.seq = r->seq;
+		node_add_message(node, MESSAGE_READ_INDEX, leader_id)->read.seq =
+			r->seq;
 	else if (engine_read_begin(node->engine, &r->round, &u))
 		node_take_messages(node, &u);
 	else
@@ -134,11 +135,11 @@ request_read_index(RaftNode *node)
 static void
 confirm(RaftNode *node, uint64_t index)
 {
-	Reads	   *r = &node->reads;
+	Reads *r = &node->reads;
 
 	for (; r->nrequested > 0; r->nrequested--)
 	{
-		Read	   *read = &r->queue[r->nconfirmed++];
+		Read *read = &r->queue[r->nconfirmed++];
 
 		read->index = index;
 		if (read->follower != 0)
@@ -149,8 +150,8 @@ confirm(RaftNode *node, uint64_t index)
 static void
 reply_to_follower(RaftNode *node, const Read *read)
 {
-	EngineMessage *m = node_add_message(node, MESSAGE_READ_INDEX_RESULT,
-										read->follower);
+	EngineMessage *m =
+		node_add_message(node, MESSAGE_READ_INDEX_RESULT, read->follower);
 
 	m->read.seq = read->seq;
 	m->read.index = read->index;
@@ -160,19 +161,19 @@ reply_to_follower(RaftNode *node, const Read *read)
 static void
 finish_oldest(RaftNode *node)
 {
-	Reads	   *r = &node->reads;
-	uint32_t	n;
+	Reads *r = &node->reads;
+	uint32_t n;
 
 	for (n = 0; n < r->n; n++)
 	{
 		const Read *read = &r->queue[n];
-		bool		is_served = r->nconfirmed > 0 && read->index <= node->applied;
+		bool is_served = r->nconfirmed > 0 && read->index <= node->applied;
 
 		if (!is_served && node->now_ms < read->expires_ms)
 			break;
 		if (read->follower == 0)
 			node_add_response(node, &read->waiter,
-							is_served ? OUTCOME_READ : OUTCOME_TIMEOUT);
+							  is_served ? OUTCOME_READ : OUTCOME_TIMEOUT);
 		if (r->nconfirmed > 0)
 			r->nconfirmed--;
 		else if (r->nrequested > 0)

@@ -1,6 +1,6 @@
 /*
  * read_round.c
- *	  One round of the leader to its voters, so that reads need no log entry.
+ *    One round of the leader to its voters, so that reads need no log entry.
  *
  * Why it is safe: a later leader needs the votes of a majority, and a member
  * that votes leaves this leader's term for good.  Two majorities have a member
@@ -26,8 +26,7 @@ void
 read_round_note(ReadRound *round, const EngineMessage *result)
 {
 	if (result->kind != MESSAGE_READ_RESULT || result->term != round->term ||
-		result->read.seq != round->seq ||
-		has_replied(round, result->from) ||
+		result->read.seq != round->seq || has_replied(round, result->from) ||
 		round->nreplies == ENGINE_MAX_MEMBERS)
 		return;
 	round->replies[round->nreplies++] = result->from;
@@ -40,8 +39,8 @@ bool
 read_round_is_done(const ReadRound *round, uint64_t own_id,
 				   const EngineMember *members, uint32_t n)
 {
-	uint32_t	nvoters = 0;
-	uint32_t	nreplies = 0;
+	uint32_t nvoters = 0;
+	uint32_t nreplies = 0;
 
 	Assert(n <= ENGINE_MAX_MEMBERS);
 	for (uint32_t i = 0; i < n; i++)
@@ -49,8 +48,8 @@ read_round_is_done(const ReadRound *round, uint64_t own_id,
 		if (members[i].role != MEMBER_VOTER)
 			continue;
 		nvoters++;
-		nreplies += members[i].id == own_id ||
-			has_replied(round, members[i].id);
+		nreplies +=
+			members[i].id == own_id || has_replied(round, members[i].id);
 	}
 	return nreplies > nvoters / 2;
 }
@@ -61,7 +60,7 @@ read_round_is_done(const ReadRound *round, uint64_t own_id,
  */
 bool
 read_round_reply(const EngineMessage *request, uint64_t own_id,
-				  uint64_t own_term, EngineMessage *result)
+				 uint64_t own_term, EngineMessage *result)
 {
 	Assert(request->kind == MESSAGE_READ);
 	if (request->term != own_term)

@@ -1,6 +1,6 @@
 /*
  * read_round.h
- *	  One round of the leader to its voters, so that reads need no log entry.
+ *    One round of the leader to its voters, so that reads need no log entry.
  *
  * The leader notes its commit index and asks all voters whether they are still
  * in its term.  If a majority says yes, no later leader had committed anything
@@ -17,11 +17,11 @@
 
 typedef struct ReadRound
 {
-	uint64_t	term;
-	uint64_t	seq;			/* differs from round to round of a term */
-	uint64_t	index;
-	uint32_t	nreplies;
-	uint64_t	replies[ENGINE_MAX_MEMBERS];	/* ids */
+	uint64_t term;
+	uint64_t seq; /* differs from round to round of a term */
+	uint64_t index;
+	uint32_t nreplies;
+	uint64_t replies[ENGINE_MAX_MEMBERS]; /* ids */
 } ReadRound;
 
 extern void read_round_begin(ReadRound *round, uint64_t term, uint64_t seq,
@@ -33,6 +33,6 @@ extern bool read_round_is_done(const ReadRound *round, uint64_t own_id,
 							   const EngineMember *members, uint32_t n);
 /* a voter's reply; false: none, because the voter is in another term */
 extern bool read_round_reply(const EngineMessage *request, uint64_t own_id,
-							  uint64_t own_term, EngineMessage *result);
+							 uint64_t own_term, EngineMessage *result);
 
-#endif							/* RAFT_READ_ROUND_H */
+#endif /* RAFT_READ_ROUND_H */

@@ -1,25 +1,25 @@
 /*
  * segment.c
- *	  The bytes of one segment of the raft log.
+ *    The bytes of one segment of the raft log.
  *
  * A segment is a file of fixed size, written from front to back and never twice
  * at the same offset.  All numbers are little-endian.
  *
- *	header, 64 bytes
- *	   0  u64  magic "CLVGRLOG"        40  u64  size of the file
- *	   8  u32  format version          48  u64  salt (random)
- *	  12  u32  header bytes            56  u32  0
- *	  16  u64  segment number          60  u32  CRC32C of bytes 0 to 59
- *	  24  u64  cluster id
- *	  32  u64  first index
+ *  header, 64 bytes
+ *     0  u64  magic "CLVGRLOG"        40  u64  size of the file
+ *     8  u32  format version          48  u64  salt (random)
+ *    12  u32  header bytes            56  u32  0
+ *    16  u64  segment number          60  u32  CRC32C of bytes 0 to 59
+ *    24  u64  cluster id
+ *    32  u64  first index
  *
- *	record, 40 bytes and data, padded with zeros to a multiple of 8
- *	   0  u32  CRC32C of bytes 4 .. 39 and the data, begun with the CRC of
- *	           the record before (the first: with the header's CRC)
- *	   4  u32  length of the data      28  u32  records that follow in its batch
- *	   8  u64  index                   32  u32  tag: low half of the salt
- *	  16  u64  term                    36  u8   type; then 3 zero bytes
- *	  24  u32  batch, from 1 in each segment
+ *  record, 40 bytes and data, padded with zeros to a multiple of 8
+ *     0  u32  CRC32C of bytes 4 .. 39 and the data, begun with the CRC of
+ *             the record before (the first: with the header's CRC)
+ *     4  u32  length of the data      28  u32  records that follow in its batch
+ *     8  u64  index                   32  u32  tag: low half of the salt
+ *    16  u64  term                    36  u8   type; then 3 zero bytes
+ *    24  u32  batch, from 1 in each segment
  *
  * Chaining the CRCs makes old bytes harmless: what a recycled file held in an
  * earlier life was chained on another header with another salt.
@@ -30,11 +30,11 @@
  * reasons, and telling them apart decides between going on and refusing to
  * start:
  *
- *	clean    nothing was written there since the file was taken into use.
- *	torn     a batch was being written when the machine stopped.  The disk
- *	         may have kept any part of it, also a later part without an earlier
- *	         one.  No client had a response yet, so the batch is cut off.
- *	damaged  the batch had been synced: acknowledged entries are lost.
+ *  clean    nothing was written there since the file was taken into use.
+ *  torn     a batch was being written when the machine stopped.  The disk
+ *           may have kept any part of it, also a later part without an earlier
+ *           one.  No client had a response yet, so the batch is cut off.
+ *  damaged  the batch had been synced: acknowledged entries are lost.
  *
  * A batch is written only after the one before it has been synced.  So a record
  * of a later batch behind the bad record proves damage, and nothing else does.
@@ -60,19 +60,19 @@
 #include "raft/engine.h"
 #include "raft/segment.h"
 
-#define SEGMENT_MAGIC UINT64_C(0x474f4c5247564c43)	/* "CLVGRLOG" */
+#define SEGMENT_MAGIC UINT64_C(0x474f4c5247564c43) /* "CLVGRLOG" */
 #define RECORD_ALIGN 8
 
 typedef struct RecordHeader
 {
-	uint32_t	crc;
-	uint32_t	length;
-	uint64_t	index;
-	uint64_t	term;
-	uint32_t	batch;
-	uint32_t	left;
-	uint32_t	tag;
-	uint8_t		type;
+	uint32_t crc;
+	uint32_t length;
+	uint64_t index;
+	uint64_t term;
+	uint32_t batch;
+	uint32_t left;
+	uint32_t tag;
+	uint8_t type;
 } RecordHeader;
 
 static void judge_end(Bytes file, SegmentScan *scan);
@@ -90,7 +90,7 @@ static uint32_t crc_of(const uint8_t *data, size_t len, uint32_t seed);
 void
 segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
 {
-	Buf			buf;
+	Buf buf;
 
 	Assert(header->number > 0 && header->first_index > 0 &&
 		   header->size >= SEGMENT_HEADER_BYTES);
@@ -117,11 +117,11 @@ segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
 bool
 segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 {
-	Cursor		cur = cursor_make(file);
-	uint64_t	magic;
-	uint32_t	version;
-	uint32_t	header_bytes;
-	uint32_t	zero;
+	Cursor cur = cursor_make(file);
+	uint64_t magic;
+	uint32_t version;
+	uint32_t header_bytes;
+	uint32_t zero;
 
 	*why = "it is shorter than a header";
 	if (file.len < SEGMENT_HEADER_BYTES)
@@ -147,7 +147,7 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 		return false;
 	*why = "its header is malformed";
 	return header->number > 0 && header->first_index > 0 &&
-		header->size >= SEGMENT_HEADER_BYTES;
+		   header->size >= SEGMENT_HEADER_BYTES;
 }
 
 /* Does a valid header fit its file and its log?  If not, *why says why. */
@@ -168,10 +168,10 @@ segment_header_fits(const SegmentHeader *header, uint64_t number,
 bool
 segment_name_decode(const char *name, uint64_t *number)
 {
-	int			end = 0;
+	int end = 0;
 
 	return sscanf(name, "%16" SCNx64 ".log%n", number, &end) == 1 &&
-		end == 20 && name[end] == '\0';
+		   end == 20 && name[end] == '\0';
 }
 
 SegmentChain
@@ -207,10 +207,10 @@ segment_batch_encode(SegmentChain *chain, const LogEntry *entries, uint32_t n,
  */
 void
 segment_scan(Bytes file, const SegmentHeader *header,
-			 void (*fn) (void *arg, const LogEntry *entry), void *arg,
+			 void (*fn)(void *arg, const LogEntry *entry), void *arg,
 			 SegmentScan *scan)
 {
-	uint32_t	left = 0;		/* of the batch of the last valid record */
+	uint32_t left = 0; /* of the batch of the last valid record */
 	RecordHeader h;
 
 	*scan = (SegmentScan) {
@@ -221,7 +221,7 @@ segment_scan(Bytes file, const SegmentHeader *header,
 	while (record_peek(file, scan->chain.offset, &h) &&
 		   record_is_valid(file, &scan->chain, &h))
 	{
-		LogEntry	entry = record_entry(file, scan->chain.offset, &h);
+		LogEntry entry = record_entry(file, scan->chain.offset, &h);
 
 		/* the checksum is right, so this program wrote the record */
 		if (h.index != scan->next_index || h.term < scan->last_term ||
@@ -278,13 +278,13 @@ segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 static void
 judge_end(Bytes file, SegmentScan *scan)
 {
-	uint64_t	most = file.len / SEGMENT_RECORD_BYTES;
+	uint64_t most = file.len / SEGMENT_RECORD_BYTES;
 	RecordHeader h;
 
 	for (uint64_t at = scan->chain.offset;
 		 at + SEGMENT_RECORD_BYTES <= file.len; at += RECORD_ALIGN)
 	{
-		uint32_t	tag;
+		uint32_t tag;
 
 		/* nearly all offsets fail here; the loop may walk many megabytes */
 		memcpy(&tag, file.data + at + 32, sizeof(tag));
@@ -310,9 +310,9 @@ judge_end(Bytes file, SegmentScan *scan)
 static bool
 record_peek(Bytes file, uint64_t offset, RecordHeader *h)
 {
-	uint8_t		zeros[3];
-	Cursor		cur;
-	Bytes		pad;
+	uint8_t zeros[3];
+	Cursor cur;
+	Bytes pad;
 
 	if (offset > file.len || file.len - offset < SEGMENT_RECORD_BYTES)
 		return false;
@@ -325,18 +325,18 @@ record_peek(Bytes file, uint64_t offset, RecordHeader *h)
 		return false;
 	memset(zeros, 0, sizeof(zeros));
 	return h->type >= ENTRY_COMMAND && h->type <= ENTRY_CONFIGURATION &&
-		h->length <= SEGMENT_MAX_DATA_BYTES &&
-		segment_record_size(h->length) <= file.len - offset && h->batch > 0 &&
-		h->index > 0 && h->term > 0 &&
-		memcmp(pad.data, zeros, sizeof(zeros)) == 0;
+		   h->length <= SEGMENT_MAX_DATA_BYTES &&
+		   segment_record_size(h->length) <= file.len - offset &&
+		   h->batch > 0 && h->index > 0 && h->term > 0 &&
+		   memcmp(pad.data, zeros, sizeof(zeros)) == 0;
 }
 
 static bool
 record_is_valid(Bytes file, const SegmentChain *chain, const RecordHeader *h)
 {
 	return h->tag == chain->tag &&
-		crc_of(file.data + chain->offset + 4,
-			   SEGMENT_RECORD_BYTES - 4 + h->length, chain->crc) == h->crc;
+		   crc_of(file.data + chain->offset + 4,
+				  SEGMENT_RECORD_BYTES - 4 + h->length, chain->crc) == h->crc;
 }
 
 static LogEntry
@@ -346,8 +346,8 @@ record_entry(Bytes file, uint64_t offset, const RecordHeader *h)
 		.index = h->index,
 		.term = h->term,
 		.type = h->type,
-		.data = bytes_make(file.data + offset + SEGMENT_RECORD_BYTES,
-						   h->length),
+		.data =
+			bytes_make(file.data + offset + SEGMENT_RECORD_BYTES, h->length),
 	};
 }
 
@@ -366,9 +366,9 @@ record_encode(SegmentChain *chain, const LogEntry *entry, uint32_t left,
 			  Buf *out)
 {
 	static const uint8_t zeros[RECORD_ALIGN];
-	size_t		size = segment_record_size(entry->data.len);
-	size_t		start = out->len;
-	uint32_t	crc;
+	size_t size = segment_record_size(entry->data.len);
+	size_t start = out->len;
+	uint32_t crc;
 
 	Assert(entry->data.len <= SEGMENT_MAX_DATA_BYTES);
 	buf_put_u32(out, 0);
@@ -381,8 +381,8 @@ record_encode(SegmentChain *chain, const LogEntry *entry, uint32_t left,
 	buf_put_u8(out, entry->type);
 	buf_append(out, zeros, 3);
 	buf_append(out, entry->data.data, entry->data.len);
-	chain->crc = crc_of(out->data + start + 4, out->len - start - 4,
-						chain->crc);
+	chain->crc =
+		crc_of(out->data + start + 4, out->len - start - 4, chain->crc);
 	crc = htole32(chain->crc);
 	memcpy(out->data + start, &crc, sizeof(crc));
 	buf_append(out, zeros, size - (out->len - start));

@@ -1,12 +1,12 @@
 /*
  * vote.c
- *	  Term and vote on disk: two slots, written in turn.
+ *    Term and vote on disk: two slots, written in turn.
  *
- *	<data>/log/vote: two slots of 512 bytes, little-endian
- *	   0  u64  magic "CLVGVOTE"        24  u64  term
- *	   8  u32  format version          32  u64  voted for (0: nobody)
- *	  12  u32  0                       40  u32  CRC32C of bytes 0 to 39
- *	  16  u64  sequence number
+ *  <data>/log/vote: two slots of 512 bytes, little-endian
+ *     0  u64  magic "CLVGVOTE"        24  u64  term
+ *     8  u32  format version          32  u64  voted for (0: nobody)
+ *    12  u32  0                       40  u32  CRC32C of bytes 0 to 39
+ *    16  u64  sequence number
  *
  * Sequence number n goes to slot n modulo 2, and the newest valid slot counts.
  * A write that a crash has torn hits the older slot, and the member has not
@@ -34,7 +34,7 @@
 /* this layer and below */
 #include "raft/log.h"
 
-#define VOTE_MAGIC UINT64_C(0x45544f5647564c43)	/* "CLVGVOTE" */
+#define VOTE_MAGIC UINT64_C(0x45544f5647564c43) /* "CLVGVOTE" */
 #define VOTE_FORMAT_VERSION 1
 #define SLOT_BYTES 512
 #define SLOT_CRC_OFFSET 40
@@ -42,15 +42,15 @@
 
 typedef struct Vote
 {
-	uint64_t	sequence;
-	uint64_t	term;
-	uint64_t	voted_for;
+	uint64_t sequence;
+	uint64_t term;
+	uint64_t voted_for;
 } Vote;
 
 static void vote_path(const char *dir, char *path);
-static int	read_newest(int fd, Vote *vote, uint32_t *nvalid);
+static int read_newest(int fd, Vote *vote, uint32_t *nvalid);
 static bool slot_decode(Bytes slot, uint64_t position, Vote *vote);
-static int	slot_write(int fd, const Vote *vote);
+static int slot_write(int fd, const Vote *vote);
 
 /*
  * Create the vote file durably; the file must not exist.  Returns 0 or an
@@ -59,9 +59,9 @@ static int	slot_write(int fd, const Vote *vote);
 int
 vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 {
-	char		path[PATH_BYTES];
-	int			fd;
-	int			rc;
+	char path[PATH_BYTES];
+	int fd;
+	int rc;
 
 	vote_path(dir, path);
 	fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -83,11 +83,11 @@ bool
 vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 		  size_t error_size)
 {
-	char		path[PATH_BYTES];
-	Vote		vote;
-	uint32_t	nvalid = 0;
-	int			fd;
-	int			rc;
+	char path[PATH_BYTES];
+	Vote vote;
+	uint32_t nvalid = 0;
+	int fd;
+	int rc;
 
 	vote_path(dir, path);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -101,24 +101,30 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 	if (fd >= 0)
 		close(fd);
 	if (rc != 0 && rc != ENOENT)
-		return errtext_fail(error, error_size, "could not read vote file \"%s\": %s", path,
+		return errtext_fail(error, error_size,
+							"could not read vote file \"%s\": %s", path,
 							strerror(rc));
 	if (rc == ENOENT)
 	{
-		snprintf(error, error_size, "vote file \"%s\" is missing; a member must "
-				 "not forget how it voted; " DAMAGE_ADVICE, path);
+		snprintf(error, error_size,
+				 "vote file \"%s\" is missing; a member must "
+				 "not forget how it voted; " DAMAGE_ADVICE,
+				 path);
 		return false;
 	}
 	if (nvalid == 0)
 	{
-		snprintf(error, error_size, "vote file \"%s\" is damaged: neither of "
+		snprintf(error, error_size,
+				 "vote file \"%s\" is damaged: neither of "
 				 "its two copies is valid; a member must not forget how it "
-				 "voted; " DAMAGE_ADVICE, path);
+				 "voted; " DAMAGE_ADVICE,
+				 path);
 		return false;
 	}
 	if (nvalid == 1)
 		elog_warning("one of the two copies in vote file \"%s\" is not valid; "
-					 "the other is used", path);
+					 "the other is used",
+					 path);
 	*term = vote.term;
 	*voted_for = vote.voted_for;
 	return true;
@@ -131,11 +137,11 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 int
 vote_store(const char *dir, uint64_t term, uint64_t voted_for)
 {
-	char		path[PATH_BYTES];
-	Vote		vote;
-	uint32_t	nvalid;
-	int			fd;
-	int			rc;
+	char path[PATH_BYTES];
+	Vote vote;
+	uint32_t nvalid;
+	int fd;
+	int rc;
 
 	vote_path(dir, path);
 	fd = open(path, O_RDWR | O_CLOEXEC);
@@ -163,7 +169,7 @@ vote_path(const char *dir, char *path)
 static int
 read_newest(int fd, Vote *vote, uint32_t *nvalid)
 {
-	uint8_t		bytes[2 * SLOT_BYTES] = {0};
+	uint8_t bytes[2 * SLOT_BYTES] = {0};
 
 	*vote = (Vote) {0};
 	*nvalid = 0;
@@ -171,7 +177,7 @@ read_newest(int fd, Vote *vote, uint32_t *nvalid)
 		return errno;
 	for (uint64_t i = 0; i < 2; i++)
 	{
-		Vote		found;
+		Vote found;
 
 		if (!slot_decode(bytes_make(bytes + i * SLOT_BYTES, SLOT_BYTES), i,
 						 &found))
@@ -190,28 +196,30 @@ read_newest(int fd, Vote *vote, uint32_t *nvalid)
 static bool
 slot_decode(Bytes slot, uint64_t position, Vote *vote)
 {
-	Cursor		cur = cursor_make(slot);
-	uint64_t	magic;
-	uint32_t	version;
-	uint32_t	zero;
-	uint32_t	crc;
+	Cursor cur = cursor_make(slot);
+	uint64_t magic;
+	uint32_t version;
+	uint32_t zero;
+	uint32_t crc;
 
 	Assert(position < 2);
 	return cursor_get_u64(&cur, &magic) && cursor_get_u32(&cur, &version) &&
-		cursor_get_u32(&cur, &zero) && cursor_get_u64(&cur, &vote->sequence) &&
-		cursor_get_u64(&cur, &vote->term) &&
-		cursor_get_u64(&cur, &vote->voted_for) && cursor_get_u32(&cur, &crc) &&
-		magic == VOTE_MAGIC && version == VOTE_FORMAT_VERSION && zero == 0 &&
-		vote->sequence > 0 && vote->sequence % 2 == position &&
-		crc32_iscsi((unsigned char *) slot.data, SLOT_CRC_OFFSET, 0) == crc;
+		   cursor_get_u32(&cur, &zero) &&
+		   cursor_get_u64(&cur, &vote->sequence) &&
+		   cursor_get_u64(&cur, &vote->term) &&
+		   cursor_get_u64(&cur, &vote->voted_for) &&
+		   cursor_get_u32(&cur, &crc) && magic == VOTE_MAGIC &&
+		   version == VOTE_FORMAT_VERSION && zero == 0 && vote->sequence > 0 &&
+		   vote->sequence % 2 == position &&
+		   crc32_iscsi((unsigned char *) slot.data, SLOT_CRC_OFFSET, 0) == crc;
 }
 
 /* Write and sync.  After an error it is unknown what the slot holds. */
 static int
 slot_write(int fd, const Vote *vote)
 {
-	int			rc = INJECTION_POINT("vote-before-store");
-	Buf			buf;
+	int rc = INJECTION_POINT("vote-before-store");
+	Buf buf;
 
 	if (rc != 0)
 		return rc;
@@ -226,8 +234,7 @@ slot_write(int fd, const Vote *vote)
 	memset(buf_reserve(&buf, SLOT_BYTES - buf.len), 0, SLOT_BYTES - buf.len);
 	buf.len = SLOT_BYTES;
 	if (pwrite(fd, buf.data, buf.len,
-			   (off_t) (vote->sequence % 2) * SLOT_BYTES) !=
-		(ssize_t) buf.len)
+			   (off_t) (vote->sequence % 2) * SLOT_BYTES) != (ssize_t) buf.len)
 		rc = errno != 0 ? errno : EIO;
 	if (rc == 0)
 		rc = INJECTION_POINT("vote-before-sync");

@@ -1,7 +1,7 @@
 /*
  * applythread.c
- *	  The thread that carries out committed entries: the only writer of store
- *	  memory after the start.
+ *    The thread that carries out committed entries: the only writer of store
+ *    memory after the start.
  *
  * The thread applies committed entries in batches.  All entries of a batch go
  * into one draft; the thread publishes the draft, then responds to the waiting
@@ -65,7 +65,7 @@
 
 typedef struct Applied
 {
-	RaftEntry  *entry;
+	RaftEntry *entry;
 	ApplyResult result;
 } Applied;
 
@@ -73,11 +73,11 @@ typedef struct Applied
 typedef struct WatchJob
 {
 	STAILQ_ENTRY(WatchJob) link;
-	uint32_t	slot;
-	uint64_t	generation;
-	uint64_t	request_id;
-	size_t		len;
-	uint8_t		ops[];
+	uint32_t slot;
+	uint64_t generation;
+	uint64_t request_id;
+	size_t len;
+	uint8_t ops[];
 } WatchJob;
 
 typedef STAILQ_HEAD(WatchJobs, WatchJob) WatchJobs;
@@ -113,8 +113,8 @@ static RaftEntry *tail;
 static WatchJobs watch_jobs = STAILQ_HEAD_INITIALIZER(watch_jobs);
 static bool is_stopping;
 static bool wants_trim;
-static Buf	configuration;		/* the newest applied and not yet taken */
-static uint64_t configuration_index;	/* 0: none */
+static Buf configuration;			 /* the newest applied and not yet taken */
+static uint64_t configuration_index; /* 0: none */
 
 /* atomic: written by apply (and, the counts, by consensus) */
 static _Atomic uint64_t applied_index;
@@ -124,10 +124,12 @@ static _Atomic uint64_t pending_steps;
 static _Atomic bool wants_wakeups;
 static _Atomic bool has_member_change;
 
-/* protected by role_lock, whose holder acts as the apply thread; before `lock` */
+/*
+ * protected by role_lock, whose holder acts as the apply thread; before `lock`
+ */
 static pthread_mutex_t role_lock = PTHREAD_MUTEX_INITIALIZER;
 static Applied applied[BATCH_ENTRIES];
-static bool has_changes;		/* given to persist since the last submit */
+static bool has_changes; /* given to persist since the last submit */
 
 /* The tables stand at index; apply is the thread's until the end. */
 void
@@ -142,7 +144,7 @@ applythread_start(ApplyState *apply, uint64_t index)
 void
 applythread_submit(RaftEntry *first, RaftEntry *last, bool may_inline)
 {
-	RaftLoad	load = {0};
+	RaftLoad load = {0};
 
 	Assert(first != NULL && last->next == NULL);
 	for (const RaftEntry *entry = first; entry != NULL; entry = entry->next)
@@ -171,7 +173,7 @@ void
 applythread_watch(uint32_t slot, uint64_t generation, uint64_t request_id,
 				  Bytes ops)
 {
-	WatchJob   *job = xmalloc(sizeof(*job) + ops.len);
+	WatchJob *job = xmalloc(sizeof(*job) + ops.len);
 
 	*job = (WatchJob) {
 		.slot = slot,
@@ -257,12 +259,12 @@ applythread_stop(void)
 static bool
 is_small(const RaftEntry *first, const RaftLoad *load)
 {
-	if (load->entries > SMALL_BATCH_ENTRIES || load->bytes > SMALL_BATCH_BYTES ||
-		load->steps > 0)
+	if (load->entries > SMALL_BATCH_ENTRIES ||
+		load->bytes > SMALL_BATCH_BYTES || load->steps > 0)
 		return false;
 	for (const RaftEntry *entry = first; entry != NULL; entry = entry->next)
 	{
-		LogOpKind	kind;
+		LogOpKind kind;
 
 		if (!entry->has_waiter)
 			return false;
@@ -282,7 +284,7 @@ is_small(const RaftEntry *first, const RaftLoad *load)
 static bool
 try_apply(RaftEntry *first, const RaftLoad *load)
 {
-	bool		is_free;
+	bool is_free;
 
 	if (atomic_load(&pending_entries) > load->entries ||
 		INJECTION_POINT("apply-inline") != 0 ||
@@ -302,10 +304,10 @@ try_apply(RaftEntry *first, const RaftLoad *load)
 static void *
 applythread_main(void *arg)
 {
-	int64_t		idle_ms = QUIET_IDLE_MS;
-	uint32_t	quiet = 0;
-	RaftEntry  *first;
-	WatchJobs	jobs = STAILQ_HEAD_INITIALIZER(jobs);
+	int64_t idle_ms = QUIET_IDLE_MS;
+	uint32_t quiet = 0;
+	RaftEntry *first;
+	WatchJobs jobs = STAILQ_HEAD_INITIALIZER(jobs);
 
 	(void) pthread_setname_np(pthread_self(), "clav apply");
 	registry_init(store_draft());
@@ -339,9 +341,9 @@ applythread_main(void *arg)
 static bool
 take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
 {
-	int64_t		until_ms = clock_monotonic_ms() + idle_ms;
-	bool		is_time = false;
-	bool		go_on;
+	int64_t until_ms = clock_monotonic_ms() + idle_ms;
+	bool is_time = false;
+	bool go_on;
 
 	pthread_mutex_lock(&lock);
 	while (head == NULL && STAILQ_EMPTY(&watch_jobs) && !is_stopping &&
@@ -366,22 +368,24 @@ take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms)
 static void
 take_watches(WatchJobs *jobs)
 {
-	WatchJob   *job;
-	int64_t		until_ms;
+	WatchJob *job;
+	int64_t until_ms;
 
 	if (STAILQ_EMPTY(jobs))
 		return;
 	until_ms = clock_monotonic_ms() + WATCHES_MS;
-	while ((job = STAILQ_FIRST(jobs)) != NULL && clock_monotonic_ms() < until_ms)
+	while ((job = STAILQ_FIRST(jobs)) != NULL &&
+		   clock_monotonic_ms() < until_ms)
 	{
-		bool		is_valid = registry_take(job->slot, job->generation,
-											 bytes_make(job->ops, job->len));
+		bool is_valid = registry_take(job->slot, job->generation,
+									  bytes_make(job->ops, job->len));
 
 		(void) INJECTION_POINT("apply-watch-taken");
-		ring_complete(job->slot, job->generation, &(Completion) {
-			.request_id = job->request_id,
-			.error = is_valid ? ERR_NONE : ERR_INTERNAL,
-		});
+		ring_complete(job->slot, job->generation,
+					  &(Completion) {
+						  .request_id = job->request_id,
+						  .error = is_valid ? ERR_NONE : ERR_INTERNAL,
+					  });
 		STAILQ_REMOVE_HEAD(jobs, link);
 		free(job);
 	}
@@ -398,13 +402,13 @@ apply_batch(RaftEntry *first)
 	Assert(first != NULL);
 	while (first != NULL)
 	{
-		uint64_t	members_stamp = store_draft()->members_stamp;
-		uint64_t	bytes = 0;
-		uint64_t	steps = 0;
-		uint32_t	n = 0;
-		int64_t		until_ms = clock_coarse_ms() + BATCH_MS;
-		int64_t		begun_us;
-		bool		is_corrupt_check = false;
+		uint64_t members_stamp = store_draft()->members_stamp;
+		uint64_t bytes = 0;
+		uint64_t steps = 0;
+		uint32_t n = 0;
+		int64_t until_ms = clock_coarse_ms() + BATCH_MS;
+		int64_t begun_us;
+		bool is_corrupt_check = false;
 
 		(void) INJECTION_POINT("apply-before-batch");
 		begun_us = clock_monotonic_us();
@@ -487,22 +491,24 @@ respond(Applied *a)
 
 	if (!a->entry->has_waiter)
 		return;
-	/* not before apply: the backend may propose again, on the published version */
+	/*
+	 * not before apply: the backend may propose again, on the published version
+	 */
 	if (raft_entry_command(&a->entry->log).len == 0)
 		result->error = ERR_PROPOSAL_DROPPED;
 	fairqueue_refund(&a->entry->waiter);
 	memory_check_response(a->entry->waiter.slot, result);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,
 				  &(Completion) {
-		.request_id = a->entry->waiter.request_id,
-		.error = result->error,
-		.revision = result->revision,
-		.count = result->count,
-		.index = a->entry->log.index,
-		.body = result->body,
-		.body_len = result->body_len,
-		.nvaluerefs = result->nvaluerefs,
-	});
+					  .request_id = a->entry->waiter.request_id,
+					  .error = result->error,
+					  .revision = result->revision,
+					  .count = result->count,
+					  .index = a->entry->log.index,
+					  .body = result->body,
+					  .body_len = result->body_len,
+					  .nvaluerefs = result->nvaluerefs,
+				  });
 }
 
 /* Close the batch for the tables, with the index that was just published. */
@@ -522,9 +528,9 @@ submit_changes(void)
 static int64_t
 idle_round(uint32_t *quiet)
 {
-	bool		is_more = apply_idle_step(apply_state);
-	bool		is_sweeping;
-	size_t		waiting;
+	bool is_more = apply_idle_step(apply_state);
+	bool is_sweeping;
+	size_t waiting;
 
 	(void) INJECTION_POINT("apply-idle");
 	/* store removals together with the index at which they were made */
@@ -556,16 +562,17 @@ idle_round(uint32_t *quiet)
 static bool
 may_remove(int64_t revision)
 {
-	return registry_allows_removal(revision) && memory_allows_removal(revision) &&
-		snapshot_send_allows_removal(revision);
+	return registry_allows_removal(revision) &&
+		   memory_allows_removal(revision) &&
+		   snapshot_send_allows_removal(revision);
 }
 
 /* Give free memory back; takes some milliseconds for gigabytes. */
 static void
 trim_if_requested(void)
 {
-	bool		is_requested;
-	size_t		bytes;
+	bool is_requested;
+	size_t bytes;
 
 	pthread_mutex_lock(&lock);
 	is_requested = wants_trim;

@@ -1,7 +1,7 @@
 /*
  * authfence.c
- *	  Which user or role a change concerns, and the order of such changes within
- *	  this member.
+ *    Which user or role a change concerns, and the order of such changes within
+ *    this member.
  *
  * raft/node_fence.c keeps a change from undoing later changes of other members.
  * But within a member a backend may stall just before it submits a change,
@@ -39,13 +39,13 @@ static CommandFence fence_of(const LogOp *op);
 static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
 
 /*
- * May the operation join the batch?  Returns ERR_NONE and clears op->base_us, or
- * ERR_PROPOSAL_DROPPED.
+ * May the operation join the batch?  Returns ERR_NONE and clears op->base_us,
+ * or ERR_PROPOSAL_DROPPED.
  */
 ErrCode
 authfence_admit(LogOp *op)
 {
-	uint64_t	base_us = op->base_us;
+	uint64_t base_us = op->base_us;
 	CommandFence fence;
 
 	if (!logop_changes_auth(op->kind))
@@ -68,10 +68,11 @@ authfence_admit(LogOp *op)
 bool
 authfence_get(Bytes command, CommandFence *fence)
 {
-	LogOp		op;
+	LogOp op;
 
 	/* These kinds have no arrays, so decoding needs no memory. */
-	if (!logop_changes_auth(logop_peek_kind(command)) || !logop_decode(command, &op, NULL))
+	if (!logop_changes_auth(logop_peek_kind(command)) ||
+		!logop_decode(command, &op, NULL))
 		return false;
 	*fence = fence_of(&op);
 	return true;

@@ -1,17 +1,17 @@
 /*
  * confchange.c
- *	  Configuration changes: makes raft and the connections follow the member
- *	  table.
+ *    Configuration changes: makes raft and the connections follow the member
+ *    table.
  *
  * Clients change the member table by log operations, like any other state.  The
  * leader then changes the raft configuration, one member at a time:
  *
- *	new in the table	enters the configuration without a vote
- *	no learner			gets its vote when it is connected and has caught up
- *	removed				leaves the configuration; a leader hands over first
+ *  new in the table    enters the configuration without a vote
+ *  no learner          gets its vote when it is connected and has caught up
+ *  removed             leaves the configuration; a leader hands over first
  *
- * So a member that is added and never started costs no majority, and each leader
- * goes on where the last one stopped.
+ * So a member that is added and never started costs no majority, and each
+ * leader goes on where the last one stopped.
  *
  * Every member shows the configuration in RaftStatus.members.  The leader tells
  * the others how far each member is, in a frame with these for each member:
@@ -43,12 +43,12 @@ static_assert(STATUS_MAX_MEMBERS >= ENGINE_MAX_MEMBERS,
 typedef struct Configuration
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n;
+	uint32_t n;
 } Configuration;
 
 static Configuration applied;
-static Configuration newest;	/* in the log, as of the last look */
-static bool has_changed;		/* applied, since the last iteration */
+static Configuration newest; /* in the log, as of the last look */
+static bool has_changed;	 /* applied, since the last iteration */
 static int64_t next_look_ms;
 
 static bool add_or_promote(const StoreVersion *v);
@@ -71,7 +71,7 @@ static const EngineMember *find_member(const Configuration *c, uint64_t id);
 void
 confchange_init(Bytes configuration)
 {
-	char		error[1024];
+	char error[1024];
 
 	confchange_note_configuration(configuration);
 	look_at_log();
@@ -94,7 +94,7 @@ void
 confchange_work(void)
 {
 	const StoreVersion *v;
-	char		error[1024];
+	char error[1024];
 
 	has_changed |= applythread_take_member_change();
 	if (!has_changed && clock_coarse_ms() < next_look_ms)
@@ -120,14 +120,14 @@ confchange_work(void)
 bool
 confchange_take_progress(uint64_t from, Bytes frame)
 {
-	Cursor		cur = cursor_make(frame);
+	Cursor cur = cursor_make(frame);
 
 	while (cursor_left(&cur) > 0)
 	{
 		MemberStatus *status;
-		uint64_t	id;
-		uint64_t	match_index;
-		uint8_t		caught_up;
+		uint64_t id;
+		uint64_t match_index;
+		uint8_t caught_up;
 
 		if (!cursor_get_u64(&cur, &id) || id == 0 ||
 			!cursor_get_u64(&cur, &match_index) ||
@@ -160,12 +160,12 @@ confchange_hand_over(void)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
 	const StoreVersion *v = store_pin();
-	uint64_t	best = 0;
+	uint64_t best = 0;
 
 	look_at_log();
 	for (uint32_t i = 0; i < newest.n; i++)
 	{
-		uint64_t	id = newest.members[i].id;
+		uint64_t id = newest.members[i].id;
 
 		if (id != consensus->own_id && newest.members[i].role == MEMBER_VOTER &&
 			state_of(id) == PEER_CONNECTED && member_find(v, id) != NULL &&
@@ -173,8 +173,8 @@ confchange_hand_over(void)
 			best = id;
 	}
 	store_unpin();
-	return best != 0 &&
-		consensus_step(&(NodeEvent) {.kind = NODE_TRANSFER,.transfer_to = best});
+	return best != 0 && consensus_step(&(NodeEvent) {.kind = NODE_TRANSFER,
+													 .transfer_to = best});
 }
 
 /* ---- the leader changes the configuration ---- */
@@ -183,15 +183,15 @@ confchange_hand_over(void)
 static bool
 add_or_promote(const StoreVersion *v)
 {
-	COWTREE_FOREACH(item, &v->members)
+	COWTREE_FOREACH (item, &v->members)
 	{
-		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
+		MemberInfo info = member_info(container_of(item, MemberEntry, item));
 		const EngineMember *known = find_member(&newest, info.id);
 
 		if (known == NULL && newest.n < ENGINE_MAX_MEMBERS)
 			return change(CHANGE_ADD, &info, "gets the log");
-		if (known != NULL && known->role == MEMBER_LEARNER && !info.is_learner &&
-			is_caught_up(info.id))
+		if (known != NULL && known->role == MEMBER_LEARNER &&
+			!info.is_learner && is_caught_up(info.id))
 			return change(CHANGE_PROMOTE, &info, "has caught up and votes");
 	}
 	return false;
@@ -206,7 +206,7 @@ remove_one(const StoreVersion *v)
 {
 	for (uint32_t i = 0; i < newest.n; i++)
 	{
-		MemberInfo	info = {.id = newest.members[i].id};
+		MemberInfo info = {.id = newest.members[i].id};
 
 		if (info.id != consensus->own_id &&
 			member_find_removed(v, info.id) != NULL)
@@ -223,14 +223,15 @@ remove_one(const StoreVersion *v)
 static bool
 change(EngineChangeKind kind, const MemberInfo *info, const char *event)
 {
-	EngineChange c = {.kind = kind,.member = {.id = info->id,.role = MEMBER_LEARNER}};
-	Bytes		urls = info->peer_urls;
-	Bytes		url;
+	EngineChange c = {.kind = kind,
+					  .member = {.id = info->id, .role = MEMBER_LEARNER}};
+	Bytes urls = info->peer_urls;
+	Bytes url;
 
 	if (urls_next(&urls, &url))
 		snprintf(c.member.address, sizeof(c.member.address), "%" PRIx64 " %.*s",
 				 info->id, (int) url.len, url.data);
-	if (!consensus_step(&(NodeEvent) {.kind = NODE_CHANGE,.change = &c}))
+	if (!consensus_step(&(NodeEvent) {.kind = NODE_CHANGE, .change = &c}))
 		return false;
 	elog_info("member %" PRIx64 " %s", info->id, event);
 	return true;
@@ -240,7 +241,7 @@ static bool
 is_caught_up(uint64_t id)
 {
 	return state_of(id) == PEER_CONNECTED &&
-		engine_is_caught_up(node_engine(consensus->node), id);
+		   engine_is_caught_up(node_engine(consensus->node), id);
 }
 
 /*
@@ -250,7 +251,7 @@ static void
 send_progress(void)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
-	static Buf	frame;
+	static Buf frame;
 
 	frame.len = 0;
 	for (uint32_t i = 0; i < newest.n; i++)
@@ -262,7 +263,8 @@ send_progress(void)
 	for (uint32_t i = 0; i < newest.n; i++)
 	{
 		if (newest.members[i].id == consensus->own_id)
-			(void) confchange_take_progress(consensus->own_id, buf_bytes(&frame));
+			(void) confchange_take_progress(consensus->own_id,
+											buf_bytes(&frame));
 		else
 		{
 			(void) peer_send(newest.members[i].id, PEER_FRAME_PROGRESS,
@@ -283,26 +285,29 @@ static bool
 connect_members(const StoreVersion *v, char *error, size_t error_size)
 {
 	const CowTree *trees[] = {&v->members, &v->removed_members};
-	size_t		most = v->members.nitems + v->removed_members.nitems + newest.n;
+	size_t most = v->members.nitems + v->removed_members.nitems + newest.n;
 	PeerAddress *members = xcalloc(most, sizeof(*members));
-	uint32_t	nmembers = 0;
-	uint32_t	nremoved = 0;
+	uint32_t nmembers = 0;
+	uint32_t nremoved = 0;
 
 	for (size_t t = 0; t < lengthof(trees); t++)
 	{
-		COWTREE_FOREACH(item, trees[t])
+		COWTREE_FOREACH (item, trees[t])
 		{
-			MemberInfo	info = member_info(container_of(item, MemberEntry, item));
-			bool		is_removed = info.is_removed && !is_in_raft(info.id);
+			MemberInfo info =
+				member_info(container_of(item, MemberEntry, item));
+			bool is_removed = info.is_removed && !is_in_raft(info.id);
 
-			members[nmembers++] = (PeerAddress) {info.id, info.peer_urls, is_removed};
+			members[nmembers++] =
+				(PeerAddress) {info.id, info.peer_urls, is_removed};
 			nremoved += is_removed;
 		}
 	}
 	for (const EngineMember *m = newest.members; m < newest.members + newest.n;
 		 m++)
 	{
-		if (member_find(v, m->id) == NULL && member_find_removed(v, m->id) == NULL)
+		if (member_find(v, m->id) == NULL &&
+			member_find_removed(v, m->id) == NULL)
 			members[nmembers++] = (PeerAddress) {m->id, url_in_log(m), false};
 	}
 	peer_set_members(members, nmembers);
@@ -343,7 +348,7 @@ show_members(const StoreVersion *v)
 		atomic_store(&status->is_removed, true);
 	for (uint32_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
-		uint64_t	id = atomic_load(&status->members[i].id);
+		uint64_t id = atomic_load(&status->members[i].id);
 
 		if (id != 0 && find_member(&applied, id) == NULL)
 			atomic_store(&status->members[i].id, 0);
@@ -360,7 +365,7 @@ static void
 show_member(const EngineMember *member)
 {
 	MemberStatus *status = find_status(member->id);
-	PeerState	state = state_of(member->id);
+	PeerState state = state_of(member->id);
 
 	Assert(member->id != 0);
 	if (status == NULL)
@@ -408,7 +413,8 @@ look_at_log(void)
 static bool
 is_in_raft(uint64_t id)
 {
-	return find_member(&applied, id) != NULL || find_member(&newest, id) != NULL;
+	return find_member(&applied, id) != NULL ||
+		   find_member(&newest, id) != NULL;
 }
 
 static const EngineMember *

@@ -1,6 +1,6 @@
 /*
  * consensus.c
- *	  Gives an event to the node (raft/node.h), and carries out the update.
+ *    Gives an event to the node (raft/node.h), and carries out the update.
  *
  * The files above this one make the events (consensus_loop.c).  The files below
  * it do what the update demands: write, send, apply and respond.  None of those
@@ -45,18 +45,18 @@ typedef enum StartupPhase
 {
 	STARTUP_MUST_READ,
 	STARTUP_READING,
-	STARTUP_PUBLISHING,			/* its name and client URLs */
+	STARTUP_PUBLISHING, /* its name and client URLs */
 	STARTUP_SERVING
 } StartupPhase;
 
 static struct
 {
 	const char *log_dir;
-	int			death_fd;
+	int death_fd;
 
-	bool		has_written;	/* to the log, and the node does not know yet */
-	StartupPhase		startup_phase;
-	uint64_t	publish_again_ms;
+	bool has_written; /* to the log, and the node does not know yet */
+	StartupPhase startup_phase;
+	uint64_t publish_again_ms;
 } me;
 
 /* atomic: written by this thread */
@@ -85,8 +85,8 @@ consensus_begin(const ConsensusStart *start, const NodeUpdate *first)
 bool
 consensus_step(const NodeEvent *event)
 {
-	NodeUpdate	update;
-	bool		is_taken = node_step(consensus->node, now_ms(), event, &update);
+	NodeUpdate update;
+	bool is_taken = node_step(consensus->node, now_ms(), event, &update);
 
 	if (event->kind == NODE_SUBMIT)
 		(void) INJECTION_POINT("consensus-proposed");
@@ -103,11 +103,12 @@ consensus_has_written(void)
 void
 consensus_take_persisted(void)
 {
-	uint64_t	serial;
+	uint64_t serial;
 
 	me.has_written = false;
 	if (logthread_take_persisted(&serial))
-		consensus_step(&(NodeEvent) {.kind = NODE_PERSISTED,.persisted = serial});
+		consensus_step(
+			&(NodeEvent) {.kind = NODE_PERSISTED, .persisted = serial});
 }
 
 /* Take the next step towards serving clients, if one is left. */
@@ -117,7 +118,7 @@ consensus_advance_startup(void)
 	if (me.startup_phase == STARTUP_MUST_READ)
 	{
 		me.startup_phase = STARTUP_READING;
-		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read.slot = OWN_READ});
+		consensus_step(&(NodeEvent) {.kind = NODE_READ, .read.slot = OWN_READ});
 	}
 	if (me.startup_phase != STARTUP_PUBLISHING)
 		return;
@@ -165,7 +166,8 @@ watchdog_main(void *arg)
 		if (!is_inline)
 			continue;
 		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
-		if (poll(&(struct pollfd) {.fd = me.death_fd,.events = POLLIN}, 1, 0) > 0)
+		if (poll(&(struct pollfd) {.fd = me.death_fd, .events = POLLIN}, 1, 0) >
+			0)
 			consensus_end_as_orphan();
 	}
 	return NULL;
@@ -177,7 +179,7 @@ watchdog_main(void *arg)
 static bool
 publish(void)
 {
-	RaftEntry  *entry = publish_entry(store_pin(), consensus->own_id);
+	RaftEntry *entry = publish_entry(store_pin(), consensus->own_id);
 
 	store_unpin();
 	if (entry == NULL)
@@ -228,7 +230,8 @@ pass_to_log(const NodeUpdate *update)
 	/* responses that need no log must not wait for the disk */
 	if (is_inline)
 		ring_flush_completions();
-	me.has_written |= logthread_append(update->entries, update->nentries, is_inline);
+	me.has_written |=
+		logthread_append(update->entries, update->nentries, is_inline);
 	is_inline = false;
 }
 
@@ -251,7 +254,7 @@ may_inline(void)
 static void
 store_vote(const NodeUpdate *update)
 {
-	int			rc = vote_store(me.log_dir, update->term, update->voted_for);
+	int rc = vote_store(me.log_dir, update->term, update->voted_for);
 
 	/*
 	 * PANIC: whether the vote is on disk is unknown, and a member that forgets
@@ -263,8 +266,8 @@ store_vote(const NodeUpdate *update)
 }
 
 /*
- * Pass an outcome that does not come from apply to its backend.  The worker's own
- * first read advances its start instead.
+ * Pass an outcome that does not come from apply to its backend.  The worker's
+ * own first read advances its start instead.
  */
 static void
 respond(const NodeResponse *a)
@@ -283,8 +286,8 @@ respond(const NodeResponse *a)
 		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0)
 			elog_warning("no leader yet: this member serves clients when it "
 						 "reaches a majority of the members");
-		me.startup_phase = a->outcome == OUTCOME_READ ? STARTUP_PUBLISHING :
-			STARTUP_MUST_READ;
+		me.startup_phase =
+			a->outcome == OUTCOME_READ ? STARTUP_PUBLISHING : STARTUP_MUST_READ;
 		consensus_wake();
 		return;
 	}

@@ -1,15 +1,15 @@
 /*
  * consensus_loop.c
- *	  The main loop of the consensus thread: waits, and gathers the events for
- *	  the node (raft/node.h).
+ *    The main loop of the consensus thread: waits, and gathers the events for
+ *    the node (raft/node.h).
  *
- *	  submission.c --------> NODE_SUBMIT    --> log thread
- *	  replicate_receive.c -> NODE_MESSAGE   --> replicate.c
- *	  confchange.c ------------> NODE_CHANGE
- *	                         NODE_PERSISTED <-- log thread
- *	                         committed      --> apply thread
- *	                         NODE_APPLIED   <-- apply thread, if the node waits
- *	                         NODE_CHECKPOINT <-- persist thread
+ *    submission.c --------> NODE_SUBMIT    --> log thread
+ *    replicate_receive.c -> NODE_MESSAGE   --> replicate.c
+ *    confchange.c ------------> NODE_CHANGE
+ *                           NODE_PERSISTED <-- log thread
+ *                           committed      --> apply thread
+ *                           NODE_APPLIED   <-- apply thread, if the node waits
+ *                           NODE_CHECKPOINT <-- persist thread
  *
  * The thread owns the node and the vote file.  In a cluster it waits only for
  * descriptors and the node's deadline, and never for a disk, except for a vote,
@@ -43,12 +43,12 @@
 
 static struct
 {
-	int			death_fd;
-	int			waitset;
-	int			signal_fd;
+	int death_fd;
+	int waitset;
+	int signal_fd;
 
-	uint64_t	compacted;
-	uint64_t	hand_over_until_ms; /* a stop waits for the next leader */
+	uint64_t compacted;
+	uint64_t hand_over_until_ms; /* a stop waits for the next leader */
 } me;
 
 /* atomic: written by the persist thread, index last */
@@ -57,7 +57,7 @@ static _Atomic uint64_t durable_index;
 
 static void open_descriptors(void);
 static void wait_for_events(bool has_more);
-static int	sleep_ms(void);
+static int sleep_ms(void);
 static void read_signals(void);
 static void reload(void);
 static void begin_stop(void);
@@ -74,17 +74,18 @@ static uint64_t now_ms(void);
 void
 consensus_init(const ConsensusStart *start)
 {
-	NodeUpdate	update;
-	char		error[1024];
+	NodeUpdate update;
+	char error[1024];
 
 	Assert(start->node != NULL);
 	me.death_fd = start->death_fd;
 	consensus_state_init(start->node, start->options.engine.id);
 	replicate_init();
 	open_descriptors();
-	if (!node_start(consensus->node, &start->options, now_ms(), &update,
-					error, sizeof(error)))
-		elog_fatal_hint(NULL, DAMAGE_HINT, "could not start the raft engine: %s", error);
+	if (!node_start(consensus->node, &start->options, now_ms(), &update, error,
+					sizeof(error)))
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"could not start the raft engine: %s", error);
 	confchange_init(start->options.engine.configuration);
 	consensus_begin(start, &update);
 	submission_init();
@@ -97,7 +98,7 @@ consensus_init(const ConsensusStart *start)
 void
 consensus_run(void)
 {
-	bool		has_more = true;
+	bool has_more = true;
 
 	Assert(consensus->node != NULL);
 	/* as the other threads, for top and perf */
@@ -146,7 +147,7 @@ consensus_durable(uint64_t index, uint64_t term)
 static void
 open_descriptors(void)
 {
-	sigset_t	signals;
+	sigset_t signals;
 
 	sigemptyset(&signals);
 	sigaddset(&signals, CONTROL_STOP_SIGNAL);
@@ -168,16 +169,16 @@ open_descriptors(void)
 static void
 wait_for_events(bool has_more)
 {
-	int			ready[WAITSET_READY];
-	uint64_t	count;
-	int			n;
+	int ready[WAITSET_READY];
+	uint64_t count;
+	int n;
 
 	if (!has_more && !submission_may_sleep())
 		has_more = true;
 	n = waitset_wait(me.waitset, has_more ? 0 : sleep_ms(), ready);
 	for (int i = 0; i < n; i++)
 	{
-		int			fd = ready[i];
+		int fd = ready[i];
 
 		if (fd == me.signal_fd)
 			read_signals();
@@ -193,10 +194,12 @@ wait_for_events(bool has_more)
 static int
 sleep_ms(void)
 {
-	uint64_t	now = now_ms();
-	uint64_t	deadline = node_deadline_ms(consensus->node);
-	uint64_t	longest = consensus_is_alone() ? CONSENSUS_MAX_SLEEP_MS :
-		size_min(CONSENSUS_MAX_SLEEP_MS, (size_t) guc_heartbeat_interval);
+	uint64_t now = now_ms();
+	uint64_t deadline = node_deadline_ms(consensus->node);
+	uint64_t longest =
+		consensus_is_alone() ?
+			CONSENSUS_MAX_SLEEP_MS :
+			size_min(CONSENSUS_MAX_SLEEP_MS, (size_t) guc_heartbeat_interval);
 
 	if (confchange_is_disputed() || deadline > now + longest)
 		return (int) longest;
@@ -253,7 +256,7 @@ may_end(void)
 	if (consensus_is_alone())
 		return consensus->held.entries == 0 && applythread_load().entries == 0;
 	return now_ms() >= me.hand_over_until_ms ||
-		(consensus->role == ENGINE_FOLLOWER && consensus->leader_id != 0);
+		   (consensus->role == ENGINE_FOLLOWER && consensus->leader_id != 0);
 }
 
 /* ---- what the other threads have done ---- */
@@ -262,8 +265,8 @@ may_end(void)
 static void
 take_results(void)
 {
-	uint64_t	index;
-	Buf			configuration;
+	uint64_t index;
+	Buf configuration;
 
 	consensus_take_persisted();
 	buf_init(&configuration, NULL);
@@ -302,7 +305,7 @@ take_results(void)
 static bool
 may_forget(uint64_t index)
 {
-	uint64_t	oldest = snapshot_send_oldest_index();
+	uint64_t oldest = snapshot_send_oldest_index();
 
 	return oldest == 0 || index <= oldest;
 }
@@ -327,8 +330,9 @@ end_iteration(void)
 	replicate_flush();
 	replicate_pause_if_behind();
 	ring_flush_completions();
-	applythread_want_wakeups(submission_awaits_apply() || replicate_is_paused() ||
-							 consensus_awaits_apply() || consensus->is_stopping);
+	applythread_want_wakeups(
+		submission_awaits_apply() || replicate_is_paused() ||
+		consensus_awaits_apply() || consensus->is_stopping);
 }
 
 static uint64_t

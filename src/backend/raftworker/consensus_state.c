@@ -1,7 +1,7 @@
 /*
  * consensus_state.c
- *	  The node's state as of its last update, for the other files of the
- *	  consensus thread and for other processes.
+ *    The node's state as of its last update, for the other files of the
+ *    consensus thread and for other processes.
  *
  * Thread: consensus.
  */
@@ -36,7 +36,7 @@ consensus_state_take(const NodeUpdate *update)
 	RaftStatus *status = raftstatus_get();
 
 	/* even a learner could acknowledge a write before it is published here */
-	bool		reads_are_local = update->is_ready && consensus_is_alone();
+	bool reads_are_local = update->is_ready && consensus_is_alone();
 
 	if (reads_are_local != atomic_load(&status->reads_are_local))
 		atomic_store(&status->reads_are_local, reads_are_local);

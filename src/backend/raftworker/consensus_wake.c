@@ -1,6 +1,6 @@
 /*
  * consensus_wake.c
- *	  The descriptor by which the other threads wake the consensus thread.
+ *    The descriptor by which the other threads wake the consensus thread.
  */
 #include "server.h"
 
@@ -14,7 +14,7 @@
 #include "raftworker/worker_internal.h"
 
 /* set at start; any thread writes to the descriptor */
-static int	wake_fd = -1;
+static int wake_fd = -1;
 
 int
 consensus_wake_open(void)
@@ -28,7 +28,10 @@ consensus_wake_open(void)
 void
 consensus_wake(void)
 {
-	/* raftworker/bootstrap/force_new_cluster.c makes checkpoints before this thread has begun */
+	/*
+	 * raftworker/bootstrap/force_new_cluster.c makes checkpoints before this
+	 * thread has begun
+	 */
 	if (wake_fd < 0)
 		return;
 	/* EAGAIN: the counter, which nobody reads, is full after 2^64 calls */

@@ -1,6 +1,6 @@
 /*
  * fairqueue.c
- *	  Decides whose operation may enter the log next.
+ *    Decides whose operation may enter the log next.
  *
  * One thread applies all operations, so each one in the log delays all later
  * ones.  Each user has an account of the work that is logged and not yet
@@ -8,8 +8,8 @@
  * rings, where they can still be dropped if the client goes away.  Their slots
  * wait in the user's queue, and the queues take turns:
  *
- *	turns --> alice: slot 7, slot 3, slot 9
- *	          bob:   slot 4
+ *  turns --> alice: slot 7, slot 3, slot 9
+ *            bob:   slot 4
  *
  * So more connections give a user no more turns.  A connection without a user,
  * and each process of the server, has an account of its own.  Each member of a
@@ -33,14 +33,14 @@
 
 typedef struct Account
 {
-	Buf			user;
-	uint32_t	nslots;			/* whose last operation was this user's */
+	Buf user;
+	uint32_t nslots; /* whose last operation was this user's */
 	SLIST_ENTRY(Account) user_link;
 
 	/* The difference is in progress.  Only refunded is for other threads. */
-	uint64_t	charged;
+	uint64_t charged;
 	_Atomic uint64_t refunded;
-	uint64_t	overdrawn;		/* since the budget last had room */
+	uint64_t overdrawn; /* since the budget last had room */
 
 	TAILQ_HEAD(, Sender) queue;
 	TAILQ_ENTRY(Account) turn_link; /* while the queue has a slot */
@@ -49,10 +49,10 @@ typedef struct Account
 /* a process slot */
 typedef struct Sender
 {
-	Account    *account;		/* of its last operation */
-	Account		own;			/* for operations without a user */
-	bool		is_queued;
-	bool		is_expensive;	/* the operation that waits */
+	Account *account; /* of its last operation */
+	Account own;	  /* for operations without a user */
+	bool is_queued;
+	bool is_expensive; /* the operation that waits */
 	TAILQ_ENTRY(Sender) link;
 } Sender;
 
@@ -78,14 +78,14 @@ fairqueue_init(uint32_t nslots)
 bool
 fairqueue_begin(uint32_t slot, const Identity *identity)
 {
-	Sender	   *sender = &senders[slot];
+	Sender *sender = &senders[slot];
 
 	Assert(!sender->is_queued);
 	if (!bytes_equal(buf_bytes(&sender->account->user), identity->user))
 	{
 		sender->account->nslots--;
-		sender->account = identity->user.len == 0 ? &sender->own :
-			account_of(identity->user);
+		sender->account =
+			identity->user.len == 0 ? &sender->own : account_of(identity->user);
 		sender->account->nslots++;
 	}
 	return in_progress(sender->account) < FAIRQUEUE_BUDGET_STEPS;
@@ -94,7 +94,7 @@ fairqueue_begin(uint32_t slot, const Identity *identity)
 bool
 fairqueue_overdraw(uint32_t slot, uint64_t steps)
 {
-	Account    *account = senders[slot].account;
+	Account *account = senders[slot].account;
 
 	if (account->overdrawn + steps > OVERDRAFT_STEPS)
 		return false;
@@ -105,7 +105,7 @@ fairqueue_overdraw(uint32_t slot, uint64_t steps)
 void
 fairqueue_enqueue(uint32_t slot, bool is_expensive)
 {
-	Sender	   *sender = &senders[slot];
+	Sender *sender = &senders[slot];
 
 	Assert(!sender->is_queued);
 	if (TAILQ_EMPTY(&sender->account->queue))
@@ -119,9 +119,9 @@ fairqueue_enqueue(uint32_t slot, bool is_expensive)
 void
 fairqueue_dequeue(uint32_t slot)
 {
-	Sender	   *sender = &senders[slot];
-	Account    *account = sender->account;
-	bool		was_first = TAILQ_FIRST(&account->queue) == sender;
+	Sender *sender = &senders[slot];
+	Account *account = sender->account;
+	bool was_first = TAILQ_FIRST(&account->queue) == sender;
 
 	if (!sender->is_queued)
 		return;
@@ -144,7 +144,7 @@ fairqueue_next_turn(bool may_be_expensive)
 {
 	const Account *account;
 
-	TAILQ_FOREACH(account, &turns, turn_link)
+	TAILQ_FOREACH (account, &turns, turn_link)
 	{
 		const Sender *first = TAILQ_FIRST(&account->queue);
 
@@ -176,10 +176,10 @@ fairqueue_refund(const RaftWaiter *who)
 static Account *
 account_of(Bytes user)
 {
-	Account    *account;
-	Account    *idle = NULL;
+	Account *account;
+	Account *idle = NULL;
 
-	SLIST_FOREACH(account, &users, user_link)
+	SLIST_FOREACH (account, &users, user_link)
 	{
 		if (bytes_equal(buf_bytes(&account->user), user))
 			return account;

@@ -1,6 +1,6 @@
 /*
  * fairqueue.h
- *	  Decides whose operation may enter the log next.
+ *    Decides whose operation may enter the log next.
  *
  * Work is counted in steps of apply (mvcc_estimate_steps()), about 150 ns each.
  * Thread: consensus, unless a function says otherwise.
@@ -26,19 +26,21 @@ extern void fairqueue_init(uint32_t nslots);
 extern bool fairqueue_begin(uint32_t slot, const Identity *identity);
 
 /*
- * After fairqueue_begin() has refused a cleanup: may it pass nevertheless?  It is
- * charged like any operation, so the user's next ones wait that much longer.
+ * After fairqueue_begin() has refused a cleanup: may it pass nevertheless?  It
+ * is charged like any operation, so the user's next ones wait that much longer.
  */
 extern bool fairqueue_overdraw(uint32_t slot, uint64_t steps);
 
-/* The operation stays in its ring until fairqueue_next_turn() names the slot. */
+/*
+ * The operation stays in its ring until fairqueue_next_turn() names the slot.
+ */
 extern void fairqueue_enqueue(uint32_t slot, bool is_expensive);
 /* The slot's operation has gone.  Harmless if the slot does not wait. */
 extern void fairqueue_dequeue(uint32_t slot);
 extern bool fairqueue_has_queues(void);
 
 /* The slot whose turn it is, or -1.  The caller dequeues it. */
-extern int	fairqueue_next_turn(bool may_be_expensive);
+extern int fairqueue_next_turn(bool may_be_expensive);
 
 /* The operation of who->slot enters the log; fills in the rest of *who. */
 extern void fairqueue_charge(RaftWaiter *who, uint64_t steps);
@@ -48,4 +50,4 @@ extern void fairqueue_charge(RaftWaiter *who, uint64_t steps);
  */
 extern void fairqueue_refund(const RaftWaiter *who);
 
-#endif							/* RAFTWORKER_FAIRQUEUE_H */
+#endif /* RAFTWORKER_FAIRQUEUE_H */

@@ -1,11 +1,11 @@
 /*
  * leases.c
- *	  Keeps the leader's decisions about leases in step with its log.
+ *    Keeps the leader's decisions about leases in step with its log.
  *
  * The lessor judges a lease by its clock, and apply moves the clock.  So a
  * renewal that is in the log and not yet applied is unknown to the lessor:
  *
- *	log:	... applied | renew L | revoke L
+ *  log:    ... applied | renew L | revoke L
  *
  * The client would be told that L is renewed, and lose it in the next moment.
  * A checkpoint instead of the revoke would take the renewal back.  Therefore
@@ -34,15 +34,15 @@
 /* an entry that renews or revokes a lease */
 typedef struct Touch
 {
-	int64_t		id;
-	uint64_t	index;
+	int64_t id;
+	uint64_t index;
 } Touch;
 
 typedef struct TouchList
 {
-	Touch	   *items;
-	uint32_t	n;
-	uint32_t	cap;
+	Touch *items;
+	uint32_t n;
+	uint32_t cap;
 } TouchList;
 
 /* the index of an entry that is taken and not yet proposed */
@@ -51,11 +51,11 @@ typedef struct TouchList
 /* Go's client of etcd pauses for half a second before it tries again. */
 #define MIN_GRACE_MS 1000
 
-static TouchList in_log;		/* in the order of the log */
+static TouchList in_log; /* in the order of the log */
 static TouchList in_batch;
-static uint64_t checkpoint_index;	/* no checkpoint stands behind it */
-static uint64_t deletion_index; /* nor a deletion of a user behind this */
-static bool has_followed;		/* another leader, since the start */
+static uint64_t checkpoint_index; /* no checkpoint stands behind it */
+static uint64_t deletion_index;	  /* nor a deletion of a user behind this */
+static bool has_followed;		  /* another leader, since the start */
 
 static void take_over(void);
 static void note_entry(const RaftEntry *entry);
@@ -89,7 +89,8 @@ bool
 leases_is_lessors(const LogOp *op)
 {
 	return op->identity.kind == IDENTITY_INTERNAL &&
-		(op->kind == LOGOP_LEASE_REVOKE || op->kind == LOGOP_LEASE_CHECKPOINT);
+		   (op->kind == LOGOP_LEASE_REVOKE ||
+			op->kind == LOGOP_LEASE_CHECKPOINT);
 }
 
 /*
@@ -99,7 +100,7 @@ leases_is_lessors(const LogOp *op)
 ErrCode
 leases_admit(LogOp *op)
 {
-	ErrCode		error = ERR_NONE;
+	ErrCode error = ERR_NONE;
 
 	if (leases_is_lessors(op))
 	{
@@ -149,7 +150,7 @@ static void
 take_over(void)
 {
 	const StoreVersion *v = store_pin();
-	int64_t		grace_ms = 2 * guc_election_timeout;
+	int64_t grace_ms = 2 * guc_election_timeout;
 
 	if (!has_followed && !atomic_load(&raftstatus_get()->is_ready))
 		lease_restart_all(v, clock_monotonic_ms());
@@ -163,10 +164,11 @@ take_over(void)
 static void
 note_entry(const RaftEntry *entry)
 {
-	Bytes		command = raft_entry_command(&entry->log);
-	LogOp		op;
+	Bytes command = raft_entry_command(&entry->log);
+	LogOp op;
 
-	if (logop_peek_kind(command) == LOGOP_USER_DELETE && deletion_index != IN_BATCH)
+	if (logop_peek_kind(command) == LOGOP_USER_DELETE &&
+		deletion_index != IN_BATCH)
 		deletion_index = entry->log.index;
 	/* These kinds have no arrays, so decoding needs no memory. */
 	if (!leases_are_touched_by(logop_peek_kind(command)) ||
@@ -180,8 +182,8 @@ note_entry(const RaftEntry *entry)
 static void
 forget_applied(void)
 {
-	uint64_t	applied = applythread_applied();
-	uint32_t	nkept = 0;
+	uint64_t applied = applythread_applied();
+	uint32_t nkept = 0;
 
 	for (uint32_t i = 0; i < in_log.n; i++)
 	{
@@ -207,8 +209,8 @@ admit_expiry(const StoreVersion *v, int64_t id)
 static void
 sift_checkpoint(const StoreVersion *v, LogOp *op)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	uint32_t	nkept = 0;
+	int64_t now_ms = clock_monotonic_ms();
+	uint32_t nkept = 0;
 
 	for (uint32_t i = 0; i < op->checkpoint.n; i++)
 	{
@@ -216,7 +218,8 @@ sift_checkpoint(const StoreVersion *v, LogOp *op)
 		const LeaseEntry *lease = lease_find(v, rest.id);
 
 		if (lease != NULL && !is_touched(v, rest.id) &&
-			(lease_remaining_ms(lease, now_ms) + 999) / 1000 <= rest.remaining_sec)
+			(lease_remaining_ms(lease, now_ms) + 999) / 1000 <=
+				rest.remaining_sec)
 			op->checkpoint.leases[nkept++] = rest;
 	}
 	op->checkpoint.n = nkept;
@@ -228,14 +231,15 @@ static bool
 is_touched(const StoreVersion *v, int64_t id)
 {
 	return deletion_index > v->applied_index ||
-		list_has(&in_batch, id, v->applied_index) ||
-		list_has(&in_log, id, v->applied_index);
+		   list_has(&in_batch, id, v->applied_index) ||
+		   list_has(&in_log, id, v->applied_index);
 }
 
 static bool
 list_has(const TouchList *list, int64_t id, uint64_t after_index)
 {
-	for (uint32_t i = list->n; i > 0 && list->items[i - 1].index > after_index; i--)
+	for (uint32_t i = list->n; i > 0 && list->items[i - 1].index > after_index;
+		 i--)
 	{
 		if (list->items[i - 1].id == id)
 			return true;

@@ -1,7 +1,7 @@
 /*
  * logthread.c
- *	  The thread that writes the log: one write and one sync for all entries
- *	  that have queued up since the last one.
+ *    The thread that writes the log: one write and one sync for all entries
+ *    that have queued up since the last one.
  *
  * The log has its own thread because a sync may take long, and the consensus
  * thread must send its heartbeats in time.  While one sync runs, the next batch
@@ -43,9 +43,9 @@
 typedef struct EntryQueue
 {
 	RaftEntry **entries;
-	uint32_t	n;
-	uint32_t	cap;
-	uint64_t	bytes;
+	uint32_t n;
+	uint32_t cap;
+	uint64_t bytes;
 } EntryQueue;
 
 static pthread_t thread;
@@ -54,8 +54,8 @@ static pthread_t thread;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t has_work = PTHREAD_COND_INITIALIZER;
 static EntryQueue queued;
-static uint64_t trim_to;		/* 0: nothing to trim */
-static uint64_t persisted;		/* serial; 0: nothing new */
+static uint64_t trim_to;   /* 0: nothing to trim */
+static uint64_t persisted; /* serial; 0: nothing new */
 static LogRead *wanted_read;
 static bool is_stopping;
 
@@ -68,8 +68,8 @@ static RaftLog *raft_log;
 static EntryQueue writing;
 static LogEntry *batch;
 static uint32_t batch_cap;
-static bool spare_is_missing;	/* the disk is full; a warning was given */
-static uint64_t unprepared_bytes;	/* written since the last step to a spare */
+static bool spare_is_missing;	  /* the disk is full; a warning was given */
+static uint64_t unprepared_bytes; /* written since the last step to a spare */
 
 static void *logthread_main(void *arg);
 static bool wait_for_work(bool *is_idle);
@@ -93,7 +93,7 @@ logthread_start(RaftLog *log)
 bool
 logthread_append(RaftEntry *const *entries, uint32_t n, bool may_inline)
 {
-	bool		had_spare;
+	bool had_spare;
 
 	Assert(n > 0);
 	pthread_mutex_lock(&lock);
@@ -142,7 +142,7 @@ logthread_read(LogRead *read)
 uint64_t
 logthread_queued_bytes(void)
 {
-	uint64_t	bytes;
+	uint64_t bytes;
 
 	pthread_mutex_lock(&lock);
 	bytes = queued.bytes;
@@ -177,7 +177,7 @@ logthread_stop(void)
 static void *
 logthread_main(void *arg)
 {
-	bool		is_idle;
+	bool is_idle;
 
 	(void) pthread_setname_np(pthread_self(), "clav log");
 	while (wait_for_work(&is_idle))
@@ -196,14 +196,15 @@ logthread_main(void *arg)
 static bool
 wait_for_work(bool *is_idle)
 {
-	bool		go_on;
+	bool go_on;
 
 	pthread_mutex_lock(&lock);
 	while (has_no_work())
 	{
 		if (has_spare)
 			pthread_cond_wait(&has_work, &lock);
-		else if (!thread_wait_until(&has_work, &lock, clock_monotonic_ms() + IDLE_MS))
+		else if (!thread_wait_until(&has_work, &lock,
+									clock_monotonic_ms() + IDLE_MS))
 			break;
 	}
 	*is_idle = has_no_work();
@@ -216,9 +217,9 @@ wait_for_work(bool *is_idle)
 static void
 do_work(bool is_idle)
 {
-	uint64_t	trim;
-	LogRead    *read;
-	int			rc;
+	uint64_t trim;
+	LogRead *read;
+	int rc;
 
 	atomic_fetch_add(&raftstatus_get()->log_writes, 1);
 	take_work(&trim, &read);
@@ -238,7 +239,7 @@ do_work(bool is_idle)
 static void
 take_work(uint64_t *trim, LogRead **read)
 {
-	EntryQueue	empty = writing;
+	EntryQueue empty = writing;
 
 	empty.n = 0;
 	empty.bytes = 0;
@@ -263,10 +264,10 @@ has_no_work(void)
 static void
 write_batch(void)
 {
-	uint64_t	bytes = writing.bytes;
-	uint32_t	n = 0;
-	int64_t		begun_us;
-	int			rc;
+	uint64_t bytes = writing.bytes;
+	uint32_t n = 0;
+	int64_t begun_us;
+	int rc;
 
 	Assert(writing.n > 0);
 	array_reserve(NULL, batch, batch_cap, writing.n);
@@ -283,7 +284,8 @@ write_batch(void)
 	/* PANIC: see the head of this file */
 	if (rc != 0)
 		elog_panic("could not write %u entries from index %" PRIu64
-				   " to the log: %s", n, batch[0].index, strerror(rc));
+				   " to the log: %s",
+				   n, batch[0].index, strerror(rc));
 	histogram_observe(HISTOGRAM_LOG_SYNC, clock_monotonic_us() - begun_us);
 	counter_add(COUNTER_LOG_SYNCS, 1);
 	counter_add(COUNTER_LOG_BYTES, bytes);
@@ -309,7 +311,7 @@ write_batch(void)
 static void
 read_entries(LogRead *read)
 {
-	int			rc;
+	int rc;
 
 	read->n = 0;
 	rc = log_read(raft_log, &read->cursor, read->first, &read->room,
@@ -325,7 +327,7 @@ read_entries(LogRead *read)
 static void
 add_read_entry(void *arg, const LogEntry *entry)
 {
-	LogRead    *read = arg;
+	LogRead *read = arg;
 
 	array_reserve(NULL, read->entries, read->cap, read->n + 1);
 	read->entries[read->n++] = *entry;
@@ -335,13 +337,14 @@ add_read_entry(void *arg, const LogEntry *entry)
 static void
 prepare_spare(void)
 {
-	int			rc = log_prepare_spare(raft_log);
+	int rc = log_prepare_spare(raft_log);
 
 	unprepared_bytes = 0;
 	if (rc == ENOSPC || rc == EDQUOT)
 	{
 		if (!spare_is_missing)
-			elog_write(LOG_LEVEL_WARNING, NULL, "Make room before the running "
+			elog_write(LOG_LEVEL_WARNING, NULL,
+					   "Make room before the running "
 					   "segment is full, or the server will stop.",
 					   "could not prepare a segment of the log: %s",
 					   strerror(rc));

@@ -1,12 +1,12 @@
 /*
  * memory.c
- *	  Keeps the store within its memory: decides what gives way, and when.
+ *    Keeps the store within its memory: decides what gives way, and when.
  *
- *	| data: 3/4 of store_limit_bytes() | old versions | responses | reserve ...
+ *  | data: 3/4 of store_limit_bytes() | old versions | responses | reserve ...
  *
  * 1. Old versions beyond their share are marked as too old, the oldest first.
- *	  So are those that hold a compaction up when room is short.  Their readers
- *	  end with an error.  Responses beyond their share are dropped.
+ *    So are those that hold a compaction up when room is short.  Their readers
+ *    end with an error.  Responses beyond their share are dropped.
  * 2. A process that does not let go is evicted: the postmaster kills it.
  * 3. When data has used its share, this member proposes no more writes.
  * 4. Deletes, and entries that are in the log already, may use the reserve.
@@ -60,29 +60,29 @@
 /* a process that reads a version that is too old */
 typedef struct OldReader
 {
-	uint64_t	generation;
-	uint64_t	epoch;			/* it must release this and earlier ones */
-	int64_t		since_ms;		/* 0: it holds no such version */
+	uint64_t generation;
+	uint64_t epoch;	  /* it must release this and earlier ones */
+	int64_t since_ms; /* 0: it holds no such version */
 } OldReader;
 
 typedef struct Memory
 {
-	size_t		old_share;
-	size_t		responses_share;
+	size_t old_share;
+	size_t responses_share;
 
-	OldReader	   *old_readers;		/* by slot */
-	bool		has_old_readers;
-	int64_t		looked_ms;
-	int64_t		quiet_until_ms;
+	OldReader *old_readers; /* by slot */
+	bool has_old_readers;
+	int64_t looked_ms;
+	int64_t quiet_until_ms;
 
 	/* the compaction that waits for responses, and the last entry among them */
-	int64_t		removal_revision;
-	uint64_t	removal_index;
-	bool		is_removal_blocked;
+	int64_t removal_revision;
+	uint64_t removal_index;
+	bool is_removal_blocked;
 
 	/* the readers for which a compaction waits (0: none), and since when */
-	uint64_t	awaited_epoch;
-	int64_t		awaited_ms;
+	uint64_t awaited_epoch;
+	int64_t awaited_ms;
 } Memory;
 
 static Memory me;
@@ -123,7 +123,9 @@ ErrCode
 memory_admit(const LogOp *op)
 {
 	return unlikely(atomic_load(&raftstatus_get()->store_is_full)) &&
-		logop_cost(op) > 0 ? ERR_NO_SPACE : ERR_NONE;
+				   logop_cost(op) > 0 ?
+			   ERR_NO_SPACE :
+			   ERR_NONE;
 }
 
 /* Thread: consensus.  A server that stops must not wait for memory. */
@@ -136,8 +138,8 @@ memory_stop_waiting(void)
 void
 memory_init(void)
 {
-	size_t		eighth = store_limit_bytes() / 8;
-	size_t		wanted = atomic_load(&old_max_bytes);
+	size_t eighth = store_limit_bytes() / 8;
+	size_t wanted = atomic_load(&old_max_bytes);
 
 	me = (Memory) {
 		.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES),
@@ -160,10 +162,10 @@ memory_fini(void)
 void
 memory_look(void)
 {
-	int64_t		now_ms = clock_coarse_ms();
-	size_t		responses = ring_unread_bytes();
-	size_t		limit = store_limit_bytes();
-	size_t		share;
+	int64_t now_ms = clock_coarse_ms();
+	size_t responses = ring_unread_bytes();
+	size_t limit = store_limit_bytes();
+	size_t share;
 
 	show_full(is_full());
 	if (now_ms < me.looked_ms + LOOK_MS)
@@ -177,7 +179,8 @@ memory_look(void)
 	if (store_bytes_retired() > share && store_reclaim() > share)
 		mark_too_old(store_epoch_to_expire(share / 2));
 	mark_too_old(epoch_before_removal(now_ms));
-	if (me.has_old_readers || me.is_removal_blocked || responses > me.responses_share)
+	if (me.has_old_readers || me.is_removal_blocked ||
+		responses > me.responses_share)
 		look_at_processes(responses > me.responses_share, now_ms);
 }
 
@@ -189,7 +192,7 @@ memory_look(void)
 void
 memory_check_response(uint32_t slot, ApplyResult *result)
 {
-	size_t		own;
+	size_t own;
 
 	if (result->body_len <= SMALL_RESPONSE_BYTES ||
 		ring_unread_bytes() <= me.responses_share)
@@ -222,7 +225,7 @@ memory_allows_removal(int64_t revision)
 	me.is_removal_blocked = false;
 	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
 	{
-		uint64_t	index = ring_unread(slot).valueref_index;
+		uint64_t index = ring_unread(slot).valueref_index;
 
 		me.is_removal_blocked |= index != 0 && index <= me.removal_index;
 	}
@@ -237,8 +240,9 @@ memory_is_short(void)
 }
 
 /*
- * The waiter of store_alloc(), in the middle of an entry.  It frees only what the
- * draft does not use.  A server that starts has no readers that could give way.
+ * The waiter of store_alloc(), in the middle of an entry.  It frees only what
+ * the draft does not use.  A server that starts has no readers that could give
+ * way.
  */
 static bool
 wait_for_memory(void)
@@ -246,8 +250,10 @@ wait_for_memory(void)
 	if (is_told_to_stop() || !atomic_load(&raftstatus_get()->is_ready))
 		return false;
 	if (may_warn())
-		elog_write(LOG_LEVEL_ERROR, "Reads go on.", "Give the server more "
-				   "memory or address space.", "apply waits for memory");
+		elog_write(LOG_LEVEL_ERROR, "Reads go on.",
+				   "Give the server more "
+				   "memory or address space.",
+				   "apply waits for memory");
 	show_full(true);
 	mark_too_old(store_epoch_to_expire(0));
 	look_at_processes(true, clock_coarse_ms());
@@ -262,10 +268,11 @@ wait_for_memory(void)
 static bool
 is_told_to_stop(void)
 {
-	sigset_t	pending;
+	sigset_t pending;
 
 	return atomic_load(&is_stopping) ||
-		(sigpending(&pending) == 0 && sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
+		   (sigpending(&pending) == 0 &&
+			sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
 }
 
 /* ---- writes ---- */
@@ -274,7 +281,7 @@ is_told_to_stop(void)
 static size_t
 data_bytes(void)
 {
-	size_t		others = store_bytes_retired() + ring_unread_bytes();
+	size_t others = store_bytes_retired() + ring_unread_bytes();
 
 	Assert(others <= store_bytes_used());
 	return store_bytes_used() - others;
@@ -294,13 +301,13 @@ data_limit_bytes(void)
 static bool
 is_full(void)
 {
-	size_t		limit = store_limit_bytes();
-	size_t		page_bytes = store_reserved_bytes() - store_bytes_free();
-	size_t		passing = ring_unread_bytes() +
-		size_min(store_bytes_retired(), OLD_MAX_BYTES);
+	size_t limit = store_limit_bytes();
+	size_t page_bytes = store_reserved_bytes() - store_bytes_free();
+	size_t passing =
+		ring_unread_bytes() + size_min(store_bytes_retired(), OLD_MAX_BYTES);
 
-	return data_bytes() >= data_limit_bytes() || page_bytes >= limit + passing ||
-		store_bytes_free() < limit / 16;
+	return data_bytes() >= data_limit_bytes() ||
+		   page_bytes >= limit + passing || store_bytes_free() < limit / 16;
 }
 
 static void
@@ -312,7 +319,8 @@ show_full(bool is_full_now)
 		return;
 	atomic_store(&status->store_is_full, is_full_now);
 	if (is_full_now)
-		elog_write(LOG_LEVEL_WARNING, NULL, "Delete keys and compact, or give "
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Delete keys and compact, or give "
 				   "the server more memory (shared_memory_size).",
 				   "refusing writes: the store uses %zu of %zu bytes of memory",
 				   store_bytes_used(), store_limit_bytes());
@@ -327,7 +335,7 @@ static bool
 needs_removal(void)
 {
 	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 8 * 7 ||
-		memory_is_short();
+		   memory_is_short();
 }
 
 /* The epoch whose readers keep a needed compaction waiting; 0: none. */
@@ -341,7 +349,8 @@ epoch_before_removal(int64_t now_ms)
 		me.awaited_ms = now_ms;
 	}
 	return now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS && needs_removal() ?
-		me.awaited_epoch : 0;
+			   me.awaited_epoch :
+			   0;
 }
 
 /*
@@ -368,13 +377,13 @@ mark_too_old(uint64_t epoch)
 static void
 look_at_processes(bool wants_responses, int64_t now_ms)
 {
-	Eviction   *evictions = raftstatus_get()->evictions;
-	uint32_t	n = 0;
+	Eviction *evictions = raftstatus_get()->evictions;
+	uint32_t n = 0;
 
 	me.has_old_readers = false;
 	for (uint32_t slot = 0; slot < control_sizes()->nslots; slot++)
 	{
-		uint64_t	generation = control_generation((int) slot);
+		uint64_t generation = control_generation((int) slot);
 
 		if (generation % 2 == 0 || (int) slot == control_own_slot())
 			continue;
@@ -396,8 +405,8 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 static bool
 keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 {
-	uint64_t	too_old = atomic_load(&store_status()->too_old_epoch);
-	OldReader	   *reader = &me.old_readers[slot];
+	uint64_t too_old = atomic_load(&store_status()->too_old_epoch);
+	OldReader *reader = &me.old_readers[slot];
 
 	if (reader->generation != generation || !reads_up_to(slot, reader->epoch))
 		reader->since_ms = 0;
@@ -416,8 +425,8 @@ keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 static bool
 reads_up_to(uint32_t slot, uint64_t epoch)
 {
-	uint64_t	pinned = atomic_load(&control_slot((int) slot)->pin.epoch);
-	uint64_t	held = atomic_load(&control_slot((int) slot)->hold.epoch);
+	uint64_t pinned = atomic_load(&control_slot((int) slot)->pin.epoch);
+	uint64_t held = atomic_load(&control_slot((int) slot)->hold.epoch);
 
 	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
 }
@@ -428,19 +437,20 @@ reads_up_to(uint32_t slot, uint64_t epoch)
 static bool
 keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms)
 {
-	RingUnread	unread = ring_unread(slot);
+	RingUnread unread = ring_unread(slot);
 
 	if (unread.since_ms == 0 || now_ms < unread.since_ms + GRACE_MS)
 		return false;
 	return (wants_all && unread.bytes > OWN_RESPONSES_BYTES) ||
-		(me.is_removal_blocked && unread.valueref_index != 0 && needs_removal());
+		   (me.is_removal_blocked && unread.valueref_index != 0 &&
+			needs_removal());
 }
 
 /* Clients cause these lines, and must not fill the disk with them. */
 static bool
 may_warn(void)
 {
-	int64_t		now_ms = clock_coarse_ms();
+	int64_t now_ms = clock_coarse_ms();
 
 	if (now_ms < me.quiet_until_ms)
 		return false;

@@ -1,6 +1,6 @@
 /*
  * overload.c
- *	  Makes a leader hand over if its own log or apply cannot keep up.
+ *    Makes a leader hand over if its own log or apply cannot keep up.
  *
  * The followers can be a majority without the leader's disk, and they respond
  * to their clients from their own apply.  So nothing slows them down when the
@@ -26,7 +26,7 @@
 /* election timeouts for which the log may lack an entry that a majority has */
 #define LOG_TIMEOUTS 3
 
-static uint64_t awaited_index;	/* a majority has it */
+static uint64_t awaited_index; /* a majority has it */
 static int64_t awaited_since_ms;
 static int64_t next_attempt_ms;
 
@@ -46,18 +46,21 @@ overload_work(void)
 	if (clock_coarse_ms() < next_attempt_ms || !confchange_hand_over())
 		return;
 	next_attempt_ms = clock_coarse_ms() + guc_request_timeout_ms();
-	elog_write(LOG_LEVEL_WARNING, NULL, "Check the disk of this member.",
-			   "handing leadership over: this member cannot keep up with the others");
+	elog_write(
+		LOG_LEVEL_WARNING, NULL, "Check the disk of this member.",
+		"handing leadership over: this member cannot keep up with the others");
 }
 
 /* The limit leaves room for all that the members may have under way. */
 bool
 overload_is_full(void)
 {
-	RaftLoad	load = submission_unapplied_load();
+	RaftLoad load = submission_unapplied_load();
 
-	return load.bytes > OWN_BYTES + engine_nmembers(node_engine(consensus->node)) *
-		(NODE_FORWARD_BYTES + (uint64_t) guc_max_request_bytes);
+	return load.bytes >
+		   OWN_BYTES +
+			   engine_nmembers(node_engine(consensus->node)) *
+				   (NODE_FORWARD_BYTES + (uint64_t) guc_max_request_bytes);
 }
 
 /* consensus->commit_index counts only entries that are on the own disk. */
@@ -70,5 +73,6 @@ log_is_late(void)
 		awaited_since_ms = clock_coarse_ms();
 		return false;
 	}
-	return clock_coarse_ms() - awaited_since_ms > LOG_TIMEOUTS * guc_election_timeout;
+	return clock_coarse_ms() - awaited_since_ms >
+		   LOG_TIMEOUTS * guc_election_timeout;
 }

@@ -1,6 +1,6 @@
 /*
  * publish.c
- *	  Publishes this member's name and URLs to the cluster.
+ *    Publishes this member's name and URLs to the cluster.
  */
 #include "server.h"
 
@@ -32,18 +32,19 @@ raftworker_set_client_urls(const char *urls)
 RaftEntry *
 publish_entry(const StoreVersion *v, uint64_t member_id)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_MEMBER_PUBLISH,
 		.identity.kind = IDENTITY_INTERNAL,
-		.member = {
-			.id = member_id,
-			.name = bytes_from_cstr(guc_name),
-			.client_urls = bytes_from_cstr(client_urls),
-			.peer_urls = bytes_from_cstr(guc_initial_advertise_peer_urls),
-		},
+		.member =
+			{
+				.id = member_id,
+				.name = bytes_from_cstr(guc_name),
+				.client_urls = bytes_from_cstr(client_urls),
+				.peer_urls = bytes_from_cstr(guc_initial_advertise_peer_urls),
+			},
 	};
-	RaftEntry  *entry;
-	Buf			encoded;
+	RaftEntry *entry;
+	Buf encoded;
 
 	if (is_published(v, &op))
 		return NULL;
@@ -59,11 +60,11 @@ static bool
 is_published(const StoreVersion *v, const LogOp *op)
 {
 	const MemberEntry *member = member_find(v, op->member.id);
-	MemberInfo	info;
+	MemberInfo info;
 
 	if (member == NULL)
 		return member_find_removed(v, op->member.id) != NULL;
 	info = member_info(member);
 	return bytes_equal(info.name, op->member.name) &&
-		bytes_equal(info.client_urls, op->member.client_urls);
+		   bytes_equal(info.client_urls, op->member.client_urls);
 }

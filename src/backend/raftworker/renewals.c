@@ -1,6 +1,6 @@
 /*
  * renewals.c
- *	  The leader tells a follower the results of its clients' keepalives.
+ *    The leader tells a follower the results of its clients' keepalives.
  *
  * A member applies only entries that are on its own disk.  While that disk
  * hangs, its clients would get no responses and give their leases up, although
@@ -24,8 +24,8 @@
 
 typedef struct Renewal
 {
-	uint64_t	follower_id;
-	uint64_t	index;			/* of the entry */
+	uint64_t follower_id;
+	uint64_t index; /* of the entry */
 	ForwardResult result;
 } Renewal;
 
@@ -39,13 +39,15 @@ static uint32_t cap_queue;
 void
 renewals_note_applied(const RaftEntry *entry, const ApplyResult *result)
 {
-	Renewal		renewal = {.follower_id = entry->forwarded_by,.index = entry->log.index};
-	bool		is_first;
+	Renewal renewal = {.follower_id = entry->forwarded_by,
+					   .index = entry->log.index};
+	bool is_first;
 
 	if (entry->forwarded_by == 0 ||
 		logop_peek_kind(raft_entry_command(&entry->log)) != LOGOP_LEASE_RENEW ||
 		(result->error != ERR_NONE && result->error != ERR_LEASE_NOT_FOUND) ||
-		!raft_entry_is_forwarded(&entry->log, &renewal.result.origin, &renewal.result.seq))
+		!raft_entry_is_forwarded(&entry->log, &renewal.result.origin,
+								 &renewal.result.seq))
 		return;
 	/* the granted time, or 0 */
 	renewal.result.count = (uint64_t) result->count;
@@ -62,8 +64,8 @@ renewals_note_applied(const RaftEntry *entry, const ApplyResult *result)
 void
 renewals_work(void)
 {
-	Renewal    *taken;
-	uint32_t	n;
+	Renewal *taken;
+	uint32_t n;
 
 	pthread_mutex_lock(&lock);
 	taken = queue;
@@ -74,7 +76,8 @@ renewals_work(void)
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		if (engine_match_index(node_engine(consensus->node), taken[i].follower_id) < taken[i].index)
+		if (engine_match_index(node_engine(consensus->node),
+							   taken[i].follower_id) < taken[i].index)
 			replicate_send(&(EngineMessage) {
 				.kind = MESSAGE_FORWARD_RESULT,
 				.from = consensus->own_id,

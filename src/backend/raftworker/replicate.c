@@ -1,11 +1,11 @@
 /*
  * replicate.c
- *	  Carries the node's messages to the other members.
+ *    Carries the node's messages to the other members.
  *
  * The node names the entries that a member is to get; this file loads them when
  * the member's stream has room.  Mostly that is at once, and the node still has
- * them.  For a member that lags, the log thread reads them from disk.  So a slow
- * member costs the leader a few megabytes, however far behind it is.
+ * them.  For a member that lags, the log thread reads them from disk.  So a
+ * slow member costs the leader a few megabytes, however far behind it is.
  *
  * Thread: consensus.
  */
@@ -23,25 +23,27 @@
 /* a message takes no further entry when it has so much */
 #define MESSAGE_BYTES ((size_t) 1024 * 1024)
 #define MESSAGE_ENTRIES 1024
-/* the log is kept for a connected member that lags so many checkpoints at most */
+/*
+ * the log is kept for a connected member that lags so many checkpoints at most
+ */
 #define KEPT_CHECKPOINTS 16
 
 /* entries that a member is to get, and that its stream has not taken yet */
 typedef struct Backlog
 {
-	EngineMessage rest;			/* a MESSAGE_APPEND; no entries: none */
-	LogCursor	cursor;
+	EngineMessage rest; /* a MESSAGE_APPEND; no entries: none */
+	LogCursor cursor;
 } Backlog;
 
 static Backlog backlogs[ENGINE_MAX_MEMBERS];
 static uint32_t nbacklogs;
 
 static LogRead log_step;
-static Backlog *reader;			/* for which the log thread reads; NULL: none */
-static uint64_t read_up_to;		/* later entries may be replaced meanwhile */
-static uint32_t next_reader;	/* the backlogs take turns */
+static Backlog *reader;		 /* for which the log thread reads; NULL: none */
+static uint64_t read_up_to;	 /* later entries may be replaced meanwhile */
+static uint32_t next_reader; /* the backlogs take turns */
 
-static Buf	encoded;			/* the message that leaves */
+static Buf encoded; /* the message that leaves */
 
 static void add_to_backlog(const EngineMessage *m);
 static Backlog *find_backlog(uint64_t id);
@@ -87,16 +89,16 @@ replicate_flush(void)
 uint32_t
 replicate_entries_to_keep(uint64_t index)
 {
-	static uint64_t checkpoints[KEPT_CHECKPOINTS];	/* circular */
+	static uint64_t checkpoints[KEPT_CHECKPOINTS]; /* circular */
 	static uint32_t ncheckpoints;
 	const RaftEngine *engine = node_engine(consensus->node);
-	uint64_t   *oldest = &checkpoints[ncheckpoints++ % KEPT_CHECKPOINTS];
-	uint64_t	keep = (uint64_t) guc_snapshot_catchup_entries;
+	uint64_t *oldest = &checkpoints[ncheckpoints++ % KEPT_CHECKPOINTS];
+	uint64_t keep = (uint64_t) guc_snapshot_catchup_entries;
 
 	for (uint32_t i = 0; i < engine_nmembers(engine); i++)
 	{
-		uint64_t	id = engine_member_id(engine, i);
-		uint64_t	match = engine_match_index(engine, id);
+		uint64_t id = engine_member_id(engine, i);
+		uint64_t match = engine_match_index(engine, id);
 
 		if (id != consensus->own_id && peer_state(id) == PEER_CONNECTED &&
 			match > *oldest && match + keep <= index)
@@ -113,9 +115,10 @@ replicate_entries_to_keep(uint64_t index)
 static void
 add_to_backlog(const EngineMessage *m)
 {
-	Backlog    *backlog = find_backlog(m->to);
+	Backlog *backlog = find_backlog(m->to);
 	EngineMessage *rest = &backlog->rest;
-	bool		follows = rest->append.nentries > 0 && rest->term == m->term &&
+	bool follows =
+		rest->append.nentries > 0 && rest->term == m->term &&
 		rest->append.prev_index + rest->append.nentries == m->append.prev_index;
 
 	if (follows)
@@ -133,7 +136,7 @@ static Backlog *
 find_backlog(uint64_t id)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	nbacklogs = engine_nmembers(engine);
 	while (i + 1 < nbacklogs && engine_member_id(engine, i) != id)
@@ -153,7 +156,7 @@ has_room(const Backlog *backlog)
 static bool
 send_backlog(Backlog *backlog)
 {
-	bool		has_sent = false;
+	bool has_sent = false;
 
 	while (backlog->rest.append.nentries > 0 && has_room(backlog))
 	{
@@ -171,11 +174,11 @@ send_backlog(Backlog *backlog)
 static bool
 send_from_memory(Backlog *backlog)
 {
-	LogEntry	entries[MESSAGE_ENTRIES];
-	uint64_t	first = backlog->rest.append.prev_index + 1;
+	LogEntry entries[MESSAGE_ENTRIES];
+	uint64_t first = backlog->rest.append.prev_index + 1;
 	const RaftEntry *entry;
-	size_t		bytes = 0;
-	uint32_t	n = 0;
+	size_t bytes = 0;
+	uint32_t n = 0;
 
 	while (n < MESSAGE_ENTRIES && bytes < MESSAGE_BYTES &&
 		   (entry = node_uncommitted(consensus->node, first + n)) != NULL)
@@ -208,9 +211,9 @@ read_from_disk(Backlog *backlog)
 static void
 send_from_disk(void)
 {
-	Backlog    *backlog = reader;
-	uint32_t	n = (uint32_t) size_min(log_step.n,
-										read_up_to - log_step.first + 1);
+	Backlog *backlog = reader;
+	uint32_t n =
+		(uint32_t) size_min(log_step.n, read_up_to - log_step.first + 1);
 
 	reader = NULL;
 	if (n > 0 && backlog->rest.append.prev_index + 1 == log_step.first)

@@ -1,10 +1,10 @@
 /*
  * replicate_receive.c
- *	  Passes the frames of the other members to the node, or to the file that
- *	  they concern.
+ *    Passes the frames of the other members to the node, or to the file that
+ *    they concern.
  *
- * A follower whose log or apply cannot keep up leaves the leader's stream unread.
- * The leader then treats it as any slow member (replicate.c).
+ * A follower whose log or apply cannot keep up leaves the leader's stream
+ * unread. The leader then treats it as any slow member (replicate.c).
  *
  * Thread: consensus.
  */
@@ -25,8 +25,8 @@
 /* a follower stops reading when so much waits for its log and apply */
 #define FOLLOWER_BYTES ((uint64_t) 64 * 1024 * 1024)
 
-static uint64_t paused;			/* the member that is not read; 0: none */
-static MemContext *scratch;		/* of the message that has come */
+static uint64_t paused;		/* the member that is not read; 0: none */
+static MemContext *scratch; /* of the message that has come */
 
 static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
 static void on_connected(uint64_t id);
@@ -51,7 +51,7 @@ replicate_init(void)
 void
 replicate_pause_if_behind(void)
 {
-	uint64_t	id = 0;
+	uint64_t id = 0;
 
 	if (consensus->role == ENGINE_FOLLOWER &&
 		logthread_queued_bytes() + applythread_load().bytes > FOLLOWER_BYTES)
@@ -89,7 +89,7 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 static void
 on_connected(uint64_t id)
 {
-	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED,.connected_to = id});
+	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED, .connected_to = id});
 	corrupt_check_on_connected();
 }
 
@@ -109,11 +109,12 @@ take_message(uint64_t from, Bytes frame)
 		/* the follower repeats what it does not find in the log */
 		if (m.kind == MESSAGE_FORWARD && overload_is_full())
 			return true;
-		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE,.message = &m}))
+		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE, .message = &m}))
 			return true;
 	}
 	elog_error("member %" PRIx64 " has sent a malformed message: "
-			   "kind %d, %zu bytes", from, (int) m.kind, frame.len);
+			   "kind %d, %zu bytes",
+			   from, (int) m.kind, frame.len);
 	return false;
 }
 
@@ -121,11 +122,11 @@ take_message(uint64_t from, Bytes frame)
 static bool
 commands_are_valid(const EngineMessage *m)
 {
-	LogOp		op;
+	LogOp op;
 
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
-		Bytes		command = m->forward.commands[i];
+		Bytes command = m->forward.commands[i];
 
 		/* empty: the client has given up */
 		if (command.len > 0 && !logop_decode(command, &op, scratch))

@@ -1,16 +1,17 @@
 /*
  * rollback.c
- *	  Stops a member whose data directory has been rolled back.
+ *    Stops a member whose data directory has been rolled back.
  *
- * An older copy of the directory lacks entries that the member has acknowledged,
- * and perhaps its votes.  The leader still counts those entries as stored there,
- * and never sends them again.  A vote of that member could elect a leader that
- * lacks committed entries.  So the member stops, and ROLLBACK_FILE keeps it from
- * starting again, when the leader may be gone.
+ * An older copy of the directory lacks entries that the member has
+ * acknowledged, and perhaps its votes.  The leader still counts those entries
+ * as stored there, and never sends them again.  A vote of that member could
+ * elect a leader that lacks committed entries.  So the member stops, and
+ * ROLLBACK_FILE keeps it from starting again, when the leader may be gone.
  *
  * The leader tells each member its match index with each heartbeat interval:
  *
- *	the leader's term (u64), match index (u64), term of that entry (u64; 0: unknown)
+ *  the leader's term (u64), match index (u64), term of that entry (u64; 0:
+ * unknown)
  *
  * A leader of a later term knows nothing of the old acknowledgements and relies
  * on none of them.  It brings the member up to date like any that lags.
@@ -33,7 +34,9 @@ void
 rollback_check_mark(const char *log_dir)
 {
 	if (datadir_has(log_dir, ROLLBACK_FILE))
-		refuse("An earlier start has noticed that, and has made the file log/" ROLLBACK_FILE ".");
+		refuse(
+			"An earlier start has noticed that, and has made the file log/" ROLLBACK_FILE
+			".");
 }
 
 /* Tell a member how much of the log it has acknowledged.  This member leads. */
@@ -41,8 +44,8 @@ void
 rollback_send_match(uint64_t id)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
-	uint64_t	index = engine_match_index(engine, id);
-	static Buf	frame;
+	uint64_t index = engine_match_index(engine, id);
+	static Buf frame;
 
 	frame.len = 0;
 	buf_put_u64(&frame, consensus->term);
@@ -59,13 +62,13 @@ bool
 rollback_take_match(uint64_t from, Bytes frame)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
-	Cursor		cur = cursor_make(frame);
-	uint64_t	term;
-	uint64_t	index;
-	uint64_t	entry_term;
-	uint64_t	own_term;
-	char		text[PATH_MAX];
-	int			rc;
+	Cursor cur = cursor_make(frame);
+	uint64_t term;
+	uint64_t index;
+	uint64_t entry_term;
+	uint64_t own_term;
+	char text[PATH_MAX];
+	int rc;
 
 	if (!cursor_get_u64(&cur, &term) || !cursor_get_u64(&cur, &index) ||
 		!cursor_get_u64(&cur, &entry_term))
@@ -80,18 +83,23 @@ rollback_take_match(uint64_t from, Bytes frame)
 
 	datadir_path(text, guc_data_dir, "log");
 	if ((rc = datadir_touch(text, ROLLBACK_FILE)) != 0)
-		elog_error("could not create \"%s/%s\": %s", text, ROLLBACK_FILE, strerror(rc));
-	snprintf(text, sizeof(text), "It has acknowledged entry %" PRIu64 " to member %"
-			 PRIx64 ", but its log lacks that entry.", index, from);
+		elog_error("could not create \"%s/%s\": %s", text, ROLLBACK_FILE,
+				   strerror(rc));
+	snprintf(text, sizeof(text),
+			 "It has acknowledged entry %" PRIu64 " to member %" PRIx64
+			 ", but its log lacks that entry.",
+			 index, from);
 	refuse(text);
 }
 
 static void
 refuse(const char *detail)
 {
-	elog_fatal_hint(detail, "Remove the member (etcdctl member remove), add it again, and "
-					"start it with an empty data directory.  If no copy was put back, check "
-					"that the disk keeps synced writes.",
-					"this member has lost acknowledged writes: its data directory is an "
-					"older copy, or was emptied");
+	elog_fatal_hint(
+		detail,
+		"Remove the member (etcdctl member remove), add it again, and "
+		"start it with an empty data directory.  If no copy was put back, check "
+		"that the disk keeps synced writes.",
+		"this member has lost acknowledged writes: its data directory is an "
+		"older copy, or was emptied");
 }

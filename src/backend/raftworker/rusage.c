@@ -1,11 +1,12 @@
 /*
  * rusage.c
- *	  The processor time, memory, descriptors and disk space of the raft
- *	  worker, for /metrics.
+ *    The processor time, memory, descriptors and disk space of the raft
+ *    worker, for /metrics.
  *
- * Backends may not open files, so the raft worker reads its numbers itself, once
- * a second, and publishes them in its status.  A thread of its own does this,
- * because older kernels need milliseconds to count thousands of descriptors.
+ * Backends may not open files, so the raft worker reads its numbers itself,
+ * once a second, and publishes them in its status.  A thread of its own does
+ * this, because older kernels need milliseconds to count thousands of
+ * descriptors.
  */
 #include "server.h"
 
@@ -38,10 +39,9 @@ static uint64_t count_fds(void);
 void
 rusage_start(void)
 {
-	pthread_t	thread;
+	pthread_t thread;
 
-	atomic_store(&raftstatus_get()->usage.started_ms,
-				 clock_ms(CLOCK_BOOTTIME));
+	atomic_store(&raftstatus_get()->usage.started_ms, clock_ms(CLOCK_BOOTTIME));
 	/* so that the first backend finds numbers */
 	publish();
 	thread = thread_start(usage_main, "the usage thread");
@@ -69,11 +69,11 @@ publish(void)
 	struct timespec cpu;
 	struct rlimit limit;
 	struct statvfs disk;
-	uint64_t	nfds = count_fds();
+	uint64_t nfds = count_fds();
 
 	if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0)
 		atomic_store(&usage->cpu_us, (uint64_t) cpu.tv_sec * 1000000 +
-					 (uint64_t) cpu.tv_nsec / 1000);
+										 (uint64_t) cpu.tv_nsec / 1000);
 	if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
 		atomic_store(&usage->max_fds, limit.rlim_cur);
 	if (nfds > 0)
@@ -81,8 +81,10 @@ publish(void)
 	publish_memory(usage);
 	if (statvfs(guc_data_dir, &disk) == 0)
 	{
-		atomic_store(&usage->disk_free_bytes, (uint64_t) disk.f_bavail * disk.f_frsize);
-		atomic_store(&usage->disk_bytes, (uint64_t) disk.f_blocks * disk.f_frsize);
+		atomic_store(&usage->disk_free_bytes,
+					 (uint64_t) disk.f_bavail * disk.f_frsize);
+		atomic_store(&usage->disk_bytes,
+					 (uint64_t) disk.f_blocks * disk.f_frsize);
 	}
 }
 
@@ -93,11 +95,11 @@ publish(void)
 static void
 publish_memory(ProcessUsage *usage)
 {
-	int			fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-	uint64_t	page = (uint64_t) sysconf(_SC_PAGESIZE);
-	char		text[128];
-	ssize_t		n;
-	char	   *end;
+	int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+	uint64_t page = (uint64_t) sysconf(_SC_PAGESIZE);
+	char text[128];
+	ssize_t n;
+	char *end;
 
 	if (fd < 0)
 		return;
@@ -115,9 +117,9 @@ publish_memory(ProcessUsage *usage)
 static uint64_t
 count_fds(void)
 {
-	DIR		   *dir = opendir("/proc/self/fd");
+	DIR *dir = opendir("/proc/self/fd");
 	struct stat st;
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	if (dir == NULL)
 		return 0;

@@ -1,14 +1,14 @@
 /*
  * snapshot_receive.c
- *	  Fetches a snapshot from another member, and writes it as new tables.
+ *    Fetches a snapshot from another member, and writes it as new tables.
  *
  * A fetch is a series of calls.  If a call breaks, the next one requests the
  * same snapshot from the first record that is missing.  If the sender has
  * dropped that snapshot, or a record could not be taken, the fetch begins anew.
  *
  * The fetch gives up soon if it makes no progress, because the sender may be a
- * leader that has died, and the next leader may need this member's vote.  The old
- * tables and the log are untouched in any case.
+ * leader that has died, and the next leader may need this member's vote.  The
+ * old tables and the log are untouched in any case.
  */
 #include "server.h"
 
@@ -52,30 +52,30 @@
 typedef enum Outcome
 {
 	FETCH_OK,
-	FETCH_WAIT,					/* the sender is not ready */
-	FETCH_BROKEN,				/* the new tables can be continued */
-	FETCH_SPOILED,				/* the fetch must begin again */
-	FETCH_DISK_FAILED			/* likewise */
+	FETCH_WAIT,		  /* the sender is not ready */
+	FETCH_BROKEN,	  /* the new tables can be continued */
+	FETCH_SPOILED,	  /* the fetch must begin again */
+	FETCH_DISK_FAILED /* likewise */
 } Outcome;
 
 typedef struct Fetch
 {
 	const char *data_dir;
 	const SnapshotSource *source;
-	pid_t		parent;
-	int64_t		progress_ms;	/* of the last record, or the start */
-	int			nbroken;		/* calls since then */
-	int			nspoiled;
-	Buf			frame;
-	char		error[1024];
+	pid_t parent;
+	int64_t progress_ms; /* of the last record, or the start */
+	int nbroken;		 /* calls since then */
+	int nspoiled;
+	Buf frame;
+	char error[1024];
 
 	/* the snapshot that is being written */
-	uint64_t	snapshot_id;
-	SnapFrame	head;			/* without its body */
+	uint64_t snapshot_id;
+	SnapFrame head; /* without its body */
 	BulkTables *tables;
-	uint64_t	position;
-	uint64_t	nbytes;
-	int			nauth;			/* of the two records that must exist */
+	uint64_t position;
+	uint64_t nbytes;
+	int nauth; /* of the two records that must exist */
 } Fetch;
 
 /* consensus thread only, and fixed once the thread runs */
@@ -83,7 +83,7 @@ static pthread_t thread;
 static bool has_thread;
 static uint64_t thread_from;
 static uint64_t thread_min_index;
-static Buf	told_urls;
+static Buf told_urls;
 
 static _Atomic bool is_over;
 static _Atomic bool is_stopping;
@@ -103,8 +103,8 @@ static Outcome finish_tables(Fetch *f);
 static bool pause_for(const Fetch *f, int ms);
 static bool is_cancelled(const Fetch *f);
 static Outcome disk_outcome(Fetch *f, int rc);
-static Outcome fail(Fetch *f, Outcome outcome, const char *fmt,...)
-			__attribute__((format(printf, 3, 4)));
+static Outcome fail(Fetch *f, Outcome outcome, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
 
 void
 snapshot_receive_start(uint64_t from, uint64_t min_index)
@@ -140,21 +140,23 @@ snapshot_receive_stop(void)
 bool
 snapshot_receive_now(uint64_t from, uint64_t min_index)
 {
-	StoreHold	hold;
+	StoreHold hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
 	SnapshotSource source = {
 		.cluster_id = atomic_load(&raftstatus_get()->cluster_id),
 		.own_id = atomic_load(&raftstatus_get()->member_id),
-		.min_index = min_index > v->applied_index ? min_index : v->applied_index,
+		.min_index =
+			min_index > v->applied_index ? min_index : v->applied_index,
 	};
-	Buf			urls = {0};
-	bool		is_fetched;
+	Buf urls = {0};
+	bool is_fetched;
 
 	find_urls(v, from, &urls);
 	store_release_in_worker(&hold);
 	source.urls = buf_bytes(&urls);
 	elog_info("fetching a snapshot from member %" PRIx64 ", at index %" PRIu64
-			  " or later", from, source.min_index);
+			  " or later",
+			  from, source.min_index);
 	is_fetched = snapshot_receive_from(guc_data_dir, &source);
 	buf_free(&urls);
 	return is_fetched;
@@ -167,14 +169,14 @@ snapshot_receive_now(uint64_t from, uint64_t min_index)
 bool
 snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 {
-	int64_t		begun_ms = clock_monotonic_ms();
-	Fetch		f = {
+	int64_t begun_ms = clock_monotonic_ms();
+	Fetch f = {
 		.data_dir = data_dir,
 		.source = source,
 		.parent = getppid(),
 		.progress_ms = begun_ms,
 	};
-	Outcome		outcome;
+	Outcome outcome;
 
 	begin_anew(&f);
 	do
@@ -182,9 +184,10 @@ snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 	while (outcome != FETCH_OK && may_try_again(&f, outcome));
 
 	if (outcome == FETCH_OK)
-		elog_info("fetched a snapshot at index %" PRIu64 " in %" PRId64 " ms: %"
-				  PRIu64 " records, %" PRIu64 " bytes", f.head.index,
-				  clock_monotonic_ms() - begun_ms, f.position, f.nbytes);
+		elog_info("fetched a snapshot at index %" PRIu64 " in %" PRId64
+				  " ms: %" PRIu64 " records, %" PRIu64 " bytes",
+				  f.head.index, clock_monotonic_ms() - begun_ms, f.position,
+				  f.nbytes);
 	else if (!is_cancelled(&f))
 		elog_warning("gave up fetching the snapshot: %s", f.error);
 	bulk_close(f.tables);
@@ -209,7 +212,7 @@ static void
 find_urls(const StoreVersion *v, uint64_t from, Buf *out)
 {
 	const MemberEntry *member = member_find(v, from);
-	Bytes		known = member != NULL ? member_info(member).peer_urls : BYTES_EMPTY;
+	Bytes known = member != NULL ? member_info(member).peer_urls : BYTES_EMPTY;
 
 	buf_append(out, told_urls.data, told_urls.len);
 	if (known.len > 0 && !bytes_equal(known, buf_bytes(out)))
@@ -225,10 +228,10 @@ may_try_again(Fetch *f, Outcome outcome)
 		return false;
 	if (outcome == FETCH_WAIT)
 	{
-		int64_t		waited_ms = clock_monotonic_ms() - f->progress_ms;
+		int64_t waited_ms = clock_monotonic_ms() - f->progress_ms;
 
 		return waited_ms < MAX_WAIT_MS &&
-			pause_for(f, WAIT_PAUSE_MS + (int) (waited_ms / 20));
+			   pause_for(f, WAIT_PAUSE_MS + (int) (waited_ms / 20));
 	}
 	if (outcome == FETCH_BROKEN)
 		f->nbroken++;
@@ -242,7 +245,7 @@ may_try_again(Fetch *f, Outcome outcome)
 	elog_warning("fetching the snapshot again from record %" PRIu64 ": %s",
 				 f->position, f->error);
 	return pause_for(f, outcome == FETCH_DISK_FAILED ? DISK_PAUSE_MS :
-					 FAILURE_PAUSE_MS);
+													   FAILURE_PAUSE_MS);
 }
 
 static void
@@ -253,18 +256,19 @@ begin_anew(Fetch *f)
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
 	f->nauth = 0;
-	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) != sizeof(f->snapshot_id))
+	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) !=
+		sizeof(f->snapshot_id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
 }
 
 static Outcome
 call_once(Fetch *f)
 {
-	PeerCall   *call = peercall_open(f->source->urls, f->source->cluster_id,
-									  f->source->own_id,
-									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
-									  f->error, sizeof(f->error));
-	Outcome		outcome;
+	PeerCall *call =
+		peercall_open(f->source->urls, f->source->cluster_id, f->source->own_id,
+					  CALL_TIMEOUT_MS + (int) guc_election_timeout, f->error,
+					  sizeof(f->error));
+	Outcome outcome;
 
 	if (call == NULL)
 		return FETCH_BROKEN;
@@ -277,13 +281,13 @@ call_once(Fetch *f)
 static Outcome
 fetch_records(Fetch *f, PeerCall *call)
 {
-	SnapFrame	frame = {
+	SnapFrame frame = {
 		.kind = SNAPFRAME_GET_SNAPSHOT,
 		.snapshot_id = f->snapshot_id,
 		.position = f->position,
 		.index = f->source->min_index,
 	};
-	Outcome		outcome;
+	Outcome outcome;
 
 	snapwire_begin(&frame, &f->frame);
 	if (!peercall_send(call, snapwire_end(&f->frame)))
@@ -323,7 +327,9 @@ receive(Fetch *f, PeerCall *call, SnapFrameKind kind, SnapFrame *frame)
 				"%.*s", (int) size_min(frame->body.len, 200), frame->body.data);
 }
 
-/* An earlier call may have opened tables, and broken before the first record. */
+/*
+ * An earlier call may have opened tables, and broken before the first record.
+ */
 static Outcome
 open_tables(Fetch *f, const SnapFrame *head)
 {
@@ -337,12 +343,13 @@ open_tables(Fetch *f, const SnapFrame *head)
 		.compacted_revision = (int64_t) head->compacted_revision,
 		.configuration_index = head->configuration_index,
 	};
-	char		dir[PATH_MAX];
-	int			rc;
+	char dir[PATH_MAX];
+	int rc;
 
 	if (head->index < f->source->min_index)
 		return fail(f, FETCH_SPOILED, "the snapshot is too old");
-	if (engine_configuration_decode(head->body, members, lengthof(members)) == 0)
+	if (engine_configuration_decode(head->body, members, lengthof(members)) ==
+		0)
 		return fail(f, FETCH_SPOILED, "the snapshot has no configuration");
 	f->head = *head;
 	f->head.body = BYTES_EMPTY;
@@ -363,9 +370,9 @@ open_tables(Fetch *f, const SnapFrame *head)
 static Outcome
 take_records(Fetch *f, const SnapFrame *frame)
 {
-	Cursor		body = cursor_make(frame->body);
-	SnapRecord	record;
-	Outcome		outcome;
+	Cursor body = cursor_make(frame->body);
+	SnapRecord record;
+	Outcome outcome;
 
 	if (frame->index != f->head.index || frame->position != f->position)
 		return fail(f, FETCH_SPOILED, "records are out of order");
@@ -389,7 +396,7 @@ take_records(Fetch *f, const SnapFrame *frame)
 static Outcome
 take_record(Fetch *f, const SnapRecord *record)
 {
-	SnapMeta	meta = {
+	SnapMeta meta = {
 		.revision = (int64_t) f->head.revision,
 		.applied_index = f->head.index,
 	};
@@ -411,10 +418,11 @@ take_record(Fetch *f, const SnapRecord *record)
 static Outcome
 finish_tables(Fetch *f)
 {
-	int			rc;
+	int rc;
 
 	if (f->nauth != 2)
-		return fail(f, FETCH_SPOILED, "the snapshot does not say whether "
+		return fail(f, FETCH_SPOILED,
+					"the snapshot does not say whether "
 					"authentication is on");
 	rc = bulk_finish(f->tables);
 	bulk_close(f->tables);
@@ -435,11 +443,11 @@ pause_for(const Fetch *f, int ms)
 static bool
 is_cancelled(const Fetch *f)
 {
-	sigset_t	pending;
+	sigset_t pending;
 
 	return atomic_load(&is_stopping) || getppid() != f->parent ||
-		(sigpending(&pending) == 0 &&
-		 sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
+		   (sigpending(&pending) == 0 &&
+			sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
 }
 
 static Outcome
@@ -447,14 +455,15 @@ disk_outcome(Fetch *f, int rc)
 {
 	if (rc == 0)
 		return FETCH_OK;
-	return fail(f, FETCH_DISK_FAILED, "could not write new tables in \"%s\": %s",
-				f->data_dir, bdb_table_ops.text(NULL, rc));
+	return fail(f, FETCH_DISK_FAILED,
+				"could not write new tables in \"%s\": %s", f->data_dir,
+				bdb_table_ops.text(NULL, rc));
 }
 
 static Outcome
-fail(Fetch *f, Outcome outcome, const char *fmt,...)
+fail(Fetch *f, Outcome outcome, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(f->error, sizeof(f->error), fmt, args);

@@ -1,17 +1,17 @@
 /*
  * snapshot_send.c
- *	  Sends the list of members, or a snapshot, to a member that calls.
+ *    Sends the list of members, or a snapshot, to a member that calls.
  *
  * A snapshot that a member has requested is an offer.  It outlasts the call, so
  * that the receiver can resume when the call breaks.
  *
- *	FREE --start--> LISTING --> OPEN --received--> SENT --caught up--> FREE
- *	                              '--too slow, or memory is short--> FREE
+ *  FREE --start--> LISTING --> OPEN --received--> SENT --caught up--> FREE
+ *                                '--too slow, or memory is short--> FREE
  *
- * An open offer points to versions of keys (state/snapshot/snaplist.h), so later
- * compactions have to wait with their removal.  The apply thread drops an offer
- * that costs too much.  It never waits for the network to do so: a call reads the
- * list only under the lock, and sends without it.
+ * An open offer points to versions of keys (state/snapshot/snaplist.h), so
+ * later compactions have to wait with their removal.  The apply thread drops an
+ * offer that costs too much.  It never waits for the network to do so: a call
+ * reads the list only under the lock, and sends without it.
  */
 #include "server.h"
 
@@ -50,32 +50,32 @@
 typedef enum OfferState
 {
 	OFFER_FREE,
-	OFFER_LISTING,				/* only the call that lists may change it */
+	OFFER_LISTING, /* only the call that lists may change it */
 	OFFER_OPEN,
 	OFFER_SENT
 } OfferState;
 
 typedef struct Offer
 {
-	OfferState	state;
-	uint64_t	to;
-	uint64_t	snapshot_id;
-	uint64_t	index;			/* while listing: not above the snapshot's */
-	SnapList  *list;			/* while open */
-	uint64_t	live_bytes;		/* of the store, when it was listed */
-	uint64_t	position;		/* the furthest that was sent */
-	uint64_t	sent_bytes;		/* up to there */
-	int64_t		opened_ms;
-	int64_t		used_ms;
+	OfferState state;
+	uint64_t to;
+	uint64_t snapshot_id;
+	uint64_t index;		 /* while listing: not above the snapshot's */
+	SnapList *list;		 /* while open */
+	uint64_t live_bytes; /* of the store, when it was listed */
+	uint64_t position;	 /* the furthest that was sent */
+	uint64_t sent_bytes; /* up to there */
+	int64_t opened_ms;
+	int64_t used_ms;
 } Offer;
 
 typedef struct Sender
 {
-	PeerCall   *call;
-	uint64_t	to;
-	SnapFrame	request;			/* its position moves on */
-	uint64_t	nrecords;
-	Buf			frame;
+	PeerCall *call;
+	uint64_t to;
+	SnapFrame request; /* its position moves on */
+	uint64_t nrecords;
+	Buf frame;
 } Sender;
 
 /* protected by lock */
@@ -99,7 +99,7 @@ static bool make_offer(Sender *s, uint64_t index);
 static Offer *claim_offer(const Sender *s, uint64_t index);
 static void open_offer(Offer *offer);
 static bool send_records(Sender *s);
-static bool send_from_offer(Sender *s, void (*fill) (Sender *, Offer *));
+static bool send_from_offer(Sender *s, void (*fill)(Sender *, Offer *));
 static void fill_head(Sender *s, Offer *offer);
 static void fill_records(Sender *s, Offer *offer);
 static void fill_nothing(Sender *s, Offer *offer);
@@ -115,11 +115,11 @@ static void close_offer(Offer *offer, OfferState next);
 void
 snapshot_send_serve(PeerCall *call, uint64_t from)
 {
-	Sender		s = {.call = call,.to = from};
+	Sender s = {.call = call, .to = from};
 
 	if (peercall_receive(call, &s.frame))
 	{
-		bool		is_valid = snapwire_decode(buf_bytes(&s.frame), &s.request);
+		bool is_valid = snapwire_decode(buf_bytes(&s.frame), &s.request);
 
 		if (is_valid && s.request.kind == SNAPFRAME_GET_MEMBERS)
 			send_members(&s);
@@ -134,14 +134,15 @@ snapshot_send_serve(PeerCall *call, uint64_t from)
 uint64_t
 snapshot_send_oldest_index(void)
 {
-	uint64_t	oldest = 0;
+	uint64_t oldest = 0;
 
 	if (!atomic_load(&has_offers))
 		return 0;
 	pthread_mutex_lock(&lock);
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
-		if (offer->state != OFFER_FREE && (oldest == 0 || offer->index < oldest))
+		if (offer->state != OFFER_FREE &&
+			(oldest == 0 || offer->index < oldest))
 			oldest = offer->index;
 	}
 	pthread_mutex_unlock(&lock);
@@ -152,30 +153,32 @@ snapshot_send_oldest_index(void)
 void
 snapshot_send_take_settings(void)
 {
-	int64_t		half = guc_snapshot_send_rate / 2;
+	int64_t half = guc_snapshot_send_rate / 2;
 
 	atomic_store(&send_rate, guc_snapshot_send_rate);
-	atomic_store(&min_rate, guc_snapshot_min_rate < half ?
-				 guc_snapshot_min_rate : half);
+	atomic_store(&min_rate,
+				 guc_snapshot_min_rate < half ? guc_snapshot_min_rate : half);
 	atomic_store(&max_age_ms, guc_read_snapshot_max_age);
 	atomic_store(&quota_bytes, guc_effective_quota());
 }
 
 /*
  * Thread: apply.  The compaction to this revision has been published.  So an
- * offer that is claimed after this call lists nothing that the compaction frees.
+ * offer that is claimed after this call lists nothing that the compaction
+ * frees.
  */
 bool
 snapshot_send_allows_removal(int64_t revision)
 {
-	bool		is_allowed = true;
-	uint64_t	dropped = 0;
+	bool is_allowed = true;
+	uint64_t dropped = 0;
 
 	pthread_mutex_lock(&lock);
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
-		bool		is_in_way = offer->state == OFFER_OPEN &&
-			snaplist_head(offer->list)->compacted_revision < (uint64_t) revision;
+		bool is_in_way = offer->state == OFFER_OPEN &&
+						 snaplist_head(offer->list)->compacted_revision <
+							 (uint64_t) revision;
 
 		if (is_in_way && costs_too_much(offer))
 		{
@@ -187,8 +190,10 @@ snapshot_send_allows_removal(int64_t revision)
 	}
 	pthread_mutex_unlock(&lock);
 	if (dropped != 0)
-		elog_warning("dropped the snapshot for member %" PRIx64 ": a compaction "
-					 "has to free its memory", dropped);
+		elog_warning("dropped the snapshot for member %" PRIx64
+					 ": a compaction "
+					 "has to free its memory",
+					 dropped);
 	return is_allowed;
 }
 
@@ -196,9 +201,9 @@ snapshot_send_allows_removal(int64_t revision)
 void
 snapshot_send_sweep(void)
 {
-	uint64_t	dropped = 0;
-	bool		has_any = false;
-	int64_t		now_ms;
+	uint64_t dropped = 0;
+	bool has_any = false;
+	int64_t now_ms;
 
 	if (!atomic_load(&has_offers) || pthread_mutex_trylock(&lock) != 0)
 		return;
@@ -217,9 +222,12 @@ snapshot_send_sweep(void)
 	atomic_store(&has_offers, has_any);
 	pthread_mutex_unlock(&lock);
 	if (dropped != 0)
-		elog_write(LOG_LEVEL_WARNING, NULL, "For a slow network, lower "
-				   "snapshot_min_rate.", "dropped the snapshot for member %" PRIx64
-				   ": the member takes it too slowly", dropped);
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "For a slow network, lower "
+				   "snapshot_min_rate.",
+				   "dropped the snapshot for member %" PRIx64
+				   ": the member takes it too slowly",
+				   dropped);
 }
 
 /* ---- one call.  Functions that return false have ended it. ---- */
@@ -227,12 +235,12 @@ snapshot_send_sweep(void)
 static void
 send_members(Sender *s)
 {
-	SnapFrame	frame = {
+	SnapFrame frame = {
 		.kind = SNAPFRAME_MEMBERS,
 		.cluster_id = atomic_load(&raftstatus_get()->cluster_id),
 		.leader_id = atomic_load(&raftstatus_get()->leader_id),
 	};
-	StoreHold	hold;
+	StoreHold hold;
 
 	snapwire_begin(&frame, &s->frame);
 	snaplist_put_members(store_hold_in_worker(&hold), &s->frame);
@@ -247,15 +255,16 @@ send_members(Sender *s)
 static void
 send_snapshot(Sender *s)
 {
-	SnapFrame	reply;
-	uint64_t	index;
+	SnapFrame reply;
+	uint64_t index;
 
 	if (!may_have_snapshot(s, &index) ||
 		(s->request.position == 0 && !make_offer(s, index)) ||
 		!send_from_offer(s, fill_head))
 		return;
 	elog_info("sending a snapshot to member %" PRIx64 " from record %" PRIu64
-			  " of %" PRIu64, s->to, s->request.position, s->nrecords);
+			  " of %" PRIu64,
+			  s->to, s->request.position, s->nrecords);
 	if (send_records(s) && peercall_receive(s->call, &s->frame) &&
 		snapwire_decode(buf_bytes(&s->frame), &reply) &&
 		reply.kind == SNAPFRAME_DONE)
@@ -266,17 +275,18 @@ send_snapshot(Sender *s)
 static bool
 may_have_snapshot(Sender *s, uint64_t *index)
 {
-	StoreHold	hold;
+	StoreHold hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
-	bool		is_member = member_find(v, s->to) != NULL;
-	bool		is_in_raft = is_configured(v, s->to);
+	bool is_member = member_find(v, s->to) != NULL;
+	bool is_in_raft = is_configured(v, s->to);
 
 	*index = v->applied_index;
 	store_release_in_worker(&hold);
 	if (!is_member)
 		return decline(s, SNAPFRAME_REFUSED, "the caller is not a member");
 	if (!is_in_raft)
-		return decline(s, SNAPFRAME_WAIT, "no leader has taken the caller in yet");
+		return decline(s, SNAPFRAME_WAIT,
+					   "no leader has taken the caller in yet");
 	if (*index < s->request.index)
 		return decline(s, SNAPFRAME_WAIT, "the sender has not come so far yet");
 	return true;
@@ -286,8 +296,8 @@ static bool
 is_configured(const StoreVersion *v, uint64_t id)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(v->configuration, members,
-												lengthof(members));
+	uint32_t n = engine_configuration_decode(v->configuration, members,
+											 lengthof(members));
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -301,8 +311,8 @@ is_configured(const StoreVersion *v, uint64_t id)
 static bool
 make_offer(Sender *s, uint64_t index)
 {
-	Offer	   *offer = NULL;
-	bool		is_open;
+	Offer *offer = NULL;
+	bool is_open;
 
 	pthread_mutex_lock(&lock);
 	is_open = find_open(s) != NULL;
@@ -312,7 +322,8 @@ make_offer(Sender *s, uint64_t index)
 	if (is_open)
 		return true;
 	if (offer == NULL)
-		return decline(s, SNAPFRAME_WAIT, "the sender is busy with other snapshots");
+		return decline(s, SNAPFRAME_WAIT,
+					   "the sender is busy with other snapshots");
 	open_offer(offer);
 	return true;
 }
@@ -321,8 +332,8 @@ make_offer(Sender *s, uint64_t index)
 static Offer *
 claim_offer(const Sender *s, uint64_t index)
 {
-	Offer	   *slot = NULL;
-	int			nactive = 0;
+	Offer *slot = NULL;
+	int nactive = 0;
 
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
@@ -354,9 +365,9 @@ claim_offer(const Sender *s, uint64_t index)
 static void
 open_offer(Offer *offer)
 {
-	StoreHold	hold;
+	StoreHold hold;
 	const StoreVersion *v = store_hold_in_worker(&hold);
-	SnapList  *list = snaplist_create(v);
+	SnapList *list = snaplist_create(v);
 
 	pthread_mutex_lock(&lock);
 	Assert(offer->state == OFFER_LISTING);
@@ -374,18 +385,19 @@ static bool
 send_records(Sender *s)
 {
 	const int64_t step_us = PAUSE_STEP_MS * 1000;
-	int64_t		due_us = clock_monotonic_us();
+	int64_t due_us = clock_monotonic_us();
 
 	while (s->request.position < s->nrecords)
 	{
-		int64_t		pause_us = due_us - clock_monotonic_us();
+		int64_t pause_us = due_us - clock_monotonic_us();
 
 		if (pause_us > 0)
 			usleep((useconds_t) (pause_us < step_us ? pause_us : step_us));
 		if (pause_us < -step_us)
 			due_us += -pause_us - step_us;
 		if (INJECTION_POINT("snapshot-before-send") != 0 ||
-			!send_from_offer(s, pause_us > step_us ? fill_nothing : fill_records))
+			!send_from_offer(s,
+							 pause_us > step_us ? fill_nothing : fill_records))
 			return false;
 		due_us += (int64_t) s->frame.len * 1000000 / atomic_load(&send_rate);
 	}
@@ -394,12 +406,13 @@ send_records(Sender *s)
 
 /* Let fill() write a frame under the lock, and send it without. */
 static bool
-send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
+send_from_offer(Sender *s, void (*fill)(Sender *, Offer *))
 {
-	Offer	   *offer;
+	Offer *offer;
 
 	if (repair_is_marked())
-		return decline(s, SNAPFRAME_REFUSED, "the sender differs from the majority");
+		return decline(s, SNAPFRAME_REFUSED,
+					   "the sender differs from the majority");
 	pthread_mutex_lock(&lock);
 	offer = find_open(s);
 	if (offer != NULL)
@@ -409,7 +422,8 @@ send_from_offer(Sender *s, void (*fill) (Sender *, Offer *))
 	}
 	pthread_mutex_unlock(&lock);
 	if (offer == NULL)
-		return decline(s, SNAPFRAME_GONE, "the sender has dropped this snapshot");
+		return decline(s, SNAPFRAME_GONE,
+					   "the sender has dropped this snapshot");
 	return peercall_send(s->call, snapwire_end(&s->frame));
 }
 
@@ -439,7 +453,7 @@ fill_records(Sender *s, Offer *offer)
 static void
 fill_nothing(Sender *s, Offer *offer)
 {
-	SnapFrame	frame = {
+	SnapFrame frame = {
 		.kind = SNAPFRAME_RECORDS,
 		.position = s->request.position,
 		.index = offer->index,
@@ -451,7 +465,7 @@ fill_nothing(Sender *s, Offer *offer)
 static void
 note_sent(const Sender *s)
 {
-	Offer	   *offer;
+	Offer *offer;
 
 	pthread_mutex_lock(&lock);
 	offer = find_open(s);
@@ -464,7 +478,7 @@ note_sent(const Sender *s)
 static bool
 decline(Sender *s, SnapFrameKind kind, const char *reason)
 {
-	SnapFrame	frame = {.kind = kind,.body = bytes_from_cstr(reason)};
+	SnapFrame frame = {.kind = kind, .body = bytes_from_cstr(reason)};
 
 	snapwire_begin(&frame, &s->frame);
 	(void) peercall_send(s->call, snapwire_end(&s->frame));
@@ -489,11 +503,11 @@ find_open(const Sender *s)
 static bool
 is_too_slow(const Offer *offer, int64_t now_ms)
 {
-	int64_t		earned_ms = (int64_t) offer->sent_bytes * 1000 /
-		atomic_load(&min_rate);
+	int64_t earned_ms =
+		(int64_t) offer->sent_bytes * 1000 / atomic_load(&min_rate);
 
 	return now_ms - offer->used_ms > MAX_IDLE_MS ||
-		now_ms - offer->opened_ms > atomic_load(&max_age_ms) + earned_ms;
+		   now_ms - offer->opened_ms > atomic_load(&max_age_ms) + earned_ms;
 }
 
 /* Has the receiver caught up, or had its time to do so? */
@@ -510,7 +524,7 @@ is_loaded(const Offer *offer, int64_t now_ms)
 			return true;
 	}
 	return now_ms - offer->used_ms >
-		LOAD_MS + (int64_t) (offer->sent_bytes / LOAD_BYTES_PER_MS);
+		   LOAD_MS + (int64_t) (offer->sent_bytes / LOAD_BYTES_PER_MS);
 }
 
 /*
@@ -520,9 +534,9 @@ is_loaded(const Offer *offer, int64_t now_ms)
 static bool
 costs_too_much(const Offer *offer)
 {
-	uint64_t	limit = (uint64_t) atomic_load(&quota_bytes);
-	uint64_t	live = store_draft()->live_bytes;
-	uint64_t	grown = live > offer->live_bytes ? live - offer->live_bytes : 0;
+	uint64_t limit = (uint64_t) atomic_load(&quota_bytes);
+	uint64_t live = store_draft()->live_bytes;
+	uint64_t grown = live > offer->live_bytes ? live - offer->live_bytes : 0;
 
 	return live + grown >= limit || memory_is_short();
 }

@@ -1,7 +1,7 @@
 /*
  * submission.c
- *	  Takes what backends submit out of their rings, checks it, and gives it to
- *	  the node.
+ *    Takes what backends submit out of their rings, checks it, and gives it to
+ *    the node.
  *
  * Memory: when too much is proposed and not yet applied, the rings are left
  * alone until apply has caught up; backends whose rings are full then stop
@@ -59,8 +59,9 @@
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
 /*
- * A further expensive operation is taken while those in the log have fewer steps.
- * The last one comes on top, and a step through cold memory takes twice as long.
+ * A further expensive operation is taken while those in the log have fewer
+ * steps. The last one comes on top, and a step through cold memory takes twice
+ * as long.
  */
 #define EXPENSIVE_STEPS (FAIRQUEUE_BUDGET_STEPS / 4)
 /*
@@ -77,25 +78,25 @@
 typedef struct Intake
 {
 	/* the submission that was let out of its ring last, if it is a LOGOP */
-	MemContext *scratch;		/* what op needs besides the payload */
-	LogOp		op;
-	bool		op_is_valid;
-	uint64_t	op_steps;
+	MemContext *scratch; /* what op needs besides the payload */
+	LogOp op;
+	bool op_is_valid;
+	uint64_t op_steps;
 
 	/* not yet proposed */
-	uint64_t	batch_bytes;
-	uint64_t	batch_steps;	/* of expensive operations */
+	uint64_t batch_bytes;
+	uint64_t batch_steps; /* of expensive operations */
 
 	/*
 	 * The largest entries that may not be applied: of those up to an index, and
 	 * of those after it.
 	 */
-	uint64_t	largest_until;
-	uint64_t	largest_before;
-	uint64_t	largest_after;
+	uint64_t largest_until;
+	uint64_t largest_before;
+	uint64_t largest_after;
 
-	bool		serves_queues;	/* each batch begins with those that waited */
-	bool		is_throttled;	/* all wait in the rings */
+	bool serves_queues; /* each batch begins with those that waited */
+	bool is_throttled;	/* all wait in the rings */
 } Intake;
 
 static Intake me;
@@ -160,7 +161,7 @@ submission_awaits_apply(void)
 RaftLoad
 submission_unapplied_load(void)
 {
-	RaftLoad	load = applythread_load();
+	RaftLoad load = applythread_load();
 
 	load.entries += consensus->held.entries;
 	load.bytes += consensus->held.bytes;
@@ -175,11 +176,11 @@ submission_unapplied_load(void)
 void
 submission_take(bool *has_more)
 {
-	RaftEntry  *batch[BATCH_ENTRIES];
-	uint32_t	n = 0;
-	uint32_t	taken = 0;
-	Submission	s;
-	RaftWaiter	who = {0};
+	RaftEntry *batch[BATCH_ENTRIES];
+	uint32_t n = 0;
+	uint32_t taken = 0;
+	Submission s;
+	RaftWaiter who = {0};
 
 	*has_more = false;
 	me.batch_bytes = 0;
@@ -191,7 +192,7 @@ submission_take(bool *has_more)
 		who.request_id = s.request_id;
 		if (take_one(&s, &who, batch, &n))
 		{
-			uint64_t	bytes = raft_entry_bytes(batch[n - 1]);
+			uint64_t bytes = raft_entry_bytes(batch[n - 1]);
 
 			me.batch_bytes += bytes;
 			if (bytes > me.largest_after)
@@ -221,7 +222,7 @@ submission_take(bool *has_more)
 static bool
 next_submission(RaftWaiter *who, Submission *s)
 {
-	int			slot;
+	int slot;
 
 	while (me.serves_queues &&
 		   (slot = fairqueue_next_turn(may_take_expensive())) >= 0)
@@ -254,13 +255,14 @@ may_leave_ring(uint32_t slot, const Submission *s)
 		return RING_FILTER_TAKE;
 	mcx_reset(me.scratch);
 	me.op_steps = 0;
-	me.op_is_valid = s->payload.len > 0 &&
-		logop_decode(s->payload, &me.op, me.scratch);
+	me.op_is_valid =
+		s->payload.len > 0 && logop_decode(s->payload, &me.op, me.scratch);
 	if (!me.op_is_valid)
 		return RING_FILTER_TAKE;
 	if (!fairqueue_begin(slot, &me.op.identity))
-		return cleanup_may_pass(slot, s) ? RING_FILTER_TAKE :
-			throttle(slot, !mvcc_is_small(&me.op));
+		return cleanup_may_pass(slot, s) ?
+				   RING_FILTER_TAKE :
+				   throttle(slot, !mvcc_is_small(&me.op));
 	if (!mvcc_is_small(&me.op))
 		me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
@@ -309,16 +311,18 @@ throttle(uint32_t slot, bool is_expensive)
 static uint64_t
 estimate(const Submission *s)
 {
-	uint64_t	largest = me.largest_before > me.largest_after ?
-		me.largest_before : me.largest_after;
+	uint64_t largest = me.largest_before > me.largest_after ?
+						   me.largest_before :
+						   me.largest_after;
 	/*
 	 * read before the version is pinned: what is applied meanwhile counts twice
 	 */
 	MvccUnapplied unapplied = {
 		.largest = s->payload.len > largest ? s->payload.len : largest,
-		.total = submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
+		.total =
+			submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
 	};
-	uint64_t	steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
+	uint64_t steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
 
 	store_unpin();
 	return steps;
@@ -340,7 +344,7 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		submission_unapplied_load().steps + me.batch_steps < EXPENSIVE_STEPS;
+		   submission_unapplied_load().steps + me.batch_steps < EXPENSIVE_STEPS;
 }
 
 /*
@@ -353,21 +357,25 @@ static bool
 log_is_busy(void)
 {
 	return consensus->commit_index < consensus->last_index &&
-		atomic_load(&raftstatus_get()->reads_are_local);
+		   atomic_load(&raftstatus_get()->reads_are_local);
 }
 
 /* Is there room for more?  If not, apply wakes this thread when there is. */
 static bool
 may_take(void)
 {
-	RaftLoad	load = submission_unapplied_load();
-	bool		is_full;
+	RaftLoad load = submission_unapplied_load();
+	bool is_full;
 
-	/* the leader's entries must not stop keepalives at a slow disk (renewals.c) */
+	/*
+	 * the leader's entries must not stop keepalives at a slow disk (renewals.c)
+	 */
 	if (consensus->role == ENGINE_FOLLOWER)
-		load.entries -= size_min(consensus->held.entries,
-								 consensus->last_index - consensus->commit_index);
-	is_full = load.entries >= MAX_PENDING_ENTRIES || load.bytes >= MAX_PENDING_BYTES;
+		load.entries -=
+			size_min(consensus->held.entries,
+					 consensus->last_index - consensus->commit_index);
+	is_full =
+		load.entries >= MAX_PENDING_ENTRIES || load.bytes >= MAX_PENDING_BYTES;
 	if (is_full && !me.is_throttled)
 	{
 		me.is_throttled = true;
@@ -391,8 +399,8 @@ static bool
 take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		 uint32_t *n)
 {
-	RaftEntry  *entry;
-	ErrCode		error;
+	RaftEntry *entry;
+	ErrCode error;
 
 	/* The backend has given the request up, and only counts the reply. */
 	if (s->kind == SUBMIT_WITHDRAWN)
@@ -411,7 +419,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	else if (s->kind == SUBMIT_CLUSTER)
 		submission_response(who, move_leader(s, who));
 	else if (s->kind == SUBMIT_READ)
-		consensus_step(&(NodeEvent) {.kind = NODE_READ,.read = *who});
+		consensus_step(&(NodeEvent) {.kind = NODE_READ, .read = *who});
 	else if (s->kind == SUBMIT_LEASE_RENEW)
 		renew_lease(s, who);
 	else if (s->kind != SUBMIT_LOGOP)
@@ -420,8 +428,8 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	{
 		if (error == ERR_INTERNAL)
 			elog_error("a backend submitted a malformed operation: "
-					   "slot %u, request %" PRIu64 ", %zu bytes", who->slot,
-					   who->request_id, s->payload.len);
+					   "slot %u, request %" PRIu64 ", %zu bytes",
+					   who->slot, who->request_id, s->payload.len);
 		submission_response(who, error);
 	}
 	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
@@ -447,11 +455,12 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 static void
 defragment(const Submission *s, const RaftWaiter *who)
 {
-	AccessOp	need = {.need = NEED_ROLE_OR_ADMIN,.name = BYTES_LITERAL(AUTH_ROLE_COMPACT)};
-	const AccessList needs = {.ops = &need,.n = 1};
-	Bytes		payload = s->payload;
-	Identity	identity;
-	ErrCode		error = ERR_INTERNAL;
+	AccessOp need = {.need = NEED_ROLE_OR_ADMIN,
+					 .name = BYTES_LITERAL(AUTH_ROLE_COMPACT)};
+	const AccessList needs = {.ops = &need, .n = 1};
+	Bytes payload = s->payload;
+	Identity identity;
+	ErrCode error = ERR_INTERNAL;
 
 	if (identity_decode(&payload, &identity))
 	{
@@ -464,22 +473,23 @@ defragment(const Submission *s, const RaftWaiter *who)
 		return;
 	}
 	applythread_trim();
-	ring_complete(who->slot, who->generation, &(Completion) {
-		.request_id = who->request_id,
-		.count = (int64_t) persist_defragment(),
-	});
+	ring_complete(who->slot, who->generation,
+				  &(Completion) {
+					  .request_id = who->request_id,
+					  .count = (int64_t) persist_defragment(),
+				  });
 }
 
 /* Begin a transfer of leadership.  The backend waits for its end. */
 static ErrCode
 move_leader(const Submission *s, const RaftWaiter *who)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	NodeEvent	event = {.kind = NODE_TRANSFER};
-	Bytes		payload = s->payload;
-	Identity	identity;
-	Cursor		cur;
-	ErrCode		error;
+	AccessOp need = {.need = NEED_ADMIN};
+	NodeEvent event = {.kind = NODE_TRANSFER};
+	Bytes payload = s->payload;
+	Identity identity;
+	Cursor cur;
+	ErrCode error;
 
 	if (!identity_decode(&payload, &identity))
 		return ERR_INTERNAL;
@@ -487,14 +497,15 @@ move_leader(const Submission *s, const RaftWaiter *who)
 	if (!cursor_get_u64(&cur, &event.transfer_to))
 		return ERR_INTERNAL;
 	error = authorize_sender(who, &identity, store_pin(),
-							 &(AccessList) {.ops = &need,.n = 1});
+							 &(AccessList) {.ops = &need, .n = 1});
 	store_unpin();
 	if (error != ERR_NONE)
 		return error;
 	if (!engine_may_submit(node_engine(consensus->node)))
 		return ERR_NOT_LEADER;
-	return event.transfer_to != 0 && consensus_step(&event) ? ERR_NONE :
-		ERR_BAD_LEADER_TRANSFEREE;
+	return event.transfer_to != 0 && consensus_step(&event) ?
+			   ERR_NONE :
+			   ERR_BAD_LEADER_TRANSFEREE;
 }
 
 /*
@@ -507,7 +518,7 @@ move_leader(const Submission *s, const RaftWaiter *who)
 static ErrCode
 check_logop(const RaftWaiter *who)
 {
-	ErrCode		error;
+	ErrCode error;
 
 	if (!me.op_is_valid || !may_submit(who, &me.op))
 		return ERR_INTERNAL;
@@ -524,22 +535,22 @@ check_logop(const RaftWaiter *who)
 }
 
 /*
- * Refuse a user without the role root at 95 % of the quota, so that no such user
- * brings the alarm NOSPACE upon all.  Deletes are never refused, so each key
- * counts with its later tombstone.
+ * Refuse a user without the role root at 95 % of the quota, so that no such
+ * user brings the alarm NOSPACE upon all.  Deletes are never refused, so each
+ * key counts with its later tombstone.
  *
- * Entries that are not yet applied do not count.  The check is made here and not
- * in the backend, because fairqueue.c bounds those entries from here on.
+ * Entries that are not yet applied do not count.  The check is made here and
+ * not in the backend, because fairqueue.c bounds those entries from here on.
  */
 static ErrCode
 check_user_quota(void)
 {
 	static int64_t next_warning_ms;
 	const Identity *identity = &me.op.identity;
-	uint64_t	quota = (uint64_t) guc_effective_quota();
+	uint64_t quota = (uint64_t) guc_effective_quota();
 	const StoreVersion *v;
-	uint64_t	claim;
-	bool		is_refused;
+	uint64_t claim;
+	bool is_refused;
 
 	if (identity->user.len == 0)
 		return ERR_NONE;
@@ -548,18 +559,19 @@ check_user_quota(void)
 	/* only a backend that was taken over raises the alarm for such a user */
 	is_refused = (me.op.kind == LOGOP_QUOTA_REACHED ||
 				  (claim > 0 && prefixusage_store_claimed(v) + claim >
-				   quota - quota / ROOT_QUOTA_PART)) &&
-		auth_is_limited(v, identity, NULL);
+									quota - quota / ROOT_QUOTA_PART)) &&
+				 auth_is_limited(v, identity, NULL);
 	store_unpin();
 	if (!is_refused)
 		return ERR_NONE;
 	if (clock_coarse_ms() >= next_warning_ms)
 	{
 		next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Compact and delete keys, or raise quota_backend_bytes.",
-				   "the quota is nearly reached: refusing writes of user \"%.*s\"",
-				   (int) identity->user.len, identity->user.data);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Compact and delete keys, or raise quota_backend_bytes.",
+			"the quota is nearly reached: refusing writes of user \"%.*s\"",
+			(int) identity->user.len, identity->user.data);
 	}
 	return ERR_NO_SPACE;
 }
@@ -574,7 +586,7 @@ may_submit(const RaftWaiter *who, const LogOp *op)
 			return true;
 		case BY_AUXILIARY:
 			return control_is_internal((int) who->slot) &&
-				op->identity.kind == IDENTITY_INTERNAL;
+				   op->identity.kind == IDENTITY_INTERNAL;
 		case BY_RAFT_WORKER:
 			break;
 	}
@@ -589,20 +601,22 @@ check_sender(const RaftWaiter *who, const Identity *identity)
 		return ERR_NONE;
 	/* the token was revoked while the submission was on its way */
 	return sessionauth_has_covered((int) who->slot, who->generation, identity) ?
-		ERR_INVALID_AUTH_TOKEN : ERR_INTERNAL;
+			   ERR_INVALID_AUTH_TOKEN :
+			   ERR_INTERNAL;
 }
 
 /* Could a request that exceeds the quota have been refused on this member? */
 static bool
 quota_is_near(void)
 {
-	uint64_t	live_bytes = store_pin()->live_bytes;
+	uint64_t live_bytes = store_pin()->live_bytes;
 
 	store_unpin();
 	/* twice, because the cost of a request is an estimate */
 	return me.op.alarm.member_id == consensus->own_id &&
-		live_bytes + 2 * (uint64_t) guc_max_request_bytes + QUOTA_SLACK_BYTES >=
-		(uint64_t) guc_effective_quota();
+		   live_bytes + 2 * (uint64_t) guc_max_request_bytes +
+				   QUOTA_SLACK_BYTES >=
+			   (uint64_t) guc_effective_quota();
 }
 
 /*
@@ -610,14 +624,16 @@ quota_is_near(void)
  * again, because the backend may have been taken over.
  */
 static ErrCode
-authorize_sender(const RaftWaiter *who, const Identity *identity, const StoreVersion *v,
-				 const AccessList *needs)
+authorize_sender(const RaftWaiter *who, const Identity *identity,
+				 const StoreVersion *v, const AccessList *needs)
 {
-	ErrCode		error = check_sender(who, identity);
+	ErrCode error = check_sender(who, identity);
 
 	if (error == ERR_INTERNAL)
-		elog_error("a backend asks in the name of a client that it does not have: "
-				   "slot %u, request %" PRIu64, who->slot, who->request_id);
+		elog_error(
+			"a backend asks in the name of a client that it does not have: "
+			"slot %u, request %" PRIu64,
+			who->slot, who->request_id);
 	return error == ERR_NONE ? authorize(v, identity, needs) : error;
 }
 
@@ -629,11 +645,11 @@ static ErrCode
 authorize_lease(const RaftWaiter *who, const Identity *identity,
 				const StoreVersion *v, int64_t id)
 {
-	AccessOp	needs[] = {
+	AccessOp needs[] = {
 		{.need = NEED_IDENTITY},
 		{.need = NEED_LEASE_WRITE, .lease = id},
 	};
-	AccessList	list = {.ops = needs,.n = lengthof(needs)};
+	AccessList list = {.ops = needs, .n = lengthof(needs)};
 	const LeaseEntry *lease = lease_find(v, id);
 
 	if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
@@ -645,8 +661,8 @@ authorize_lease(const RaftWaiter *who, const Identity *identity,
 static ErrCode
 check_lease_permissions(const RaftWaiter *who)
 {
-	ErrCode		error = authorize_lease(who, &me.op.identity, store_pin(),
-										me.op.lease.id);
+	ErrCode error =
+		authorize_lease(who, &me.op.identity, store_pin(), me.op.lease.id);
 
 	store_unpin();
 	return error;
@@ -659,10 +675,10 @@ check_lease_permissions(const RaftWaiter *who)
 static ErrCode
 open_peer_port(const RaftWaiter *who)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	char		reason[1024];
-	ErrCode		error = authorize_sender(who, &me.op.identity, store_pin(),
-										 &(AccessList) {.ops = &need,.n = 1});
+	AccessOp need = {.need = NEED_ADMIN};
+	char reason[1024];
+	ErrCode error = authorize_sender(who, &me.op.identity, store_pin(),
+									 &(AccessList) {.ops = &need, .n = 1});
 
 	store_unpin();
 	if (error != ERR_NONE || peer_start(true, reason, sizeof(reason)))
@@ -678,7 +694,7 @@ open_peer_port(const RaftWaiter *who)
 static RaftEntry *
 make_entry(const Submission *s)
 {
-	Buf			encoded;
+	Buf encoded;
 
 	if (me.op.kind != LOGOP_LEASE_CHECKPOINT && !logop_changes_auth(me.op.kind))
 		return raft_entry_create(s->payload);
@@ -696,12 +712,12 @@ static void
 renew_lease(const Submission *s, const RaftWaiter *who)
 {
 	const StoreVersion *v = store_pin();
-	Completion	done = {
+	Completion done = {
 		.request_id = who->request_id,
 		.revision = v->kv_revision,
 	};
-	Bytes		payload = s->payload;
-	Identity	identity;
+	Bytes payload = s->payload;
+	Identity identity;
 	LeaseRenewal renewal;
 
 	if (!identity_decode(&payload, &identity) ||
@@ -739,5 +755,6 @@ propose(RaftEntry **batch, uint32_t n)
 static bool
 is_abandoned(const RaftWaiter *waiter)
 {
-	return ring_is_abandoned(waiter->slot, waiter->generation, waiter->request_id);
+	return ring_is_abandoned(waiter->slot, waiter->generation,
+							 waiter->request_id);
 }

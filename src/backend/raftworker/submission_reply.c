@@ -1,6 +1,6 @@
 /*
  * submission_reply.c
- *	  Responds to a submission whose result does not come from apply.
+ *    Responds to a submission whose result does not come from apply.
  *
  * Each response gives the submission's charge back to its user (fairqueue.c).
  *
@@ -18,17 +18,18 @@ void
 submission_response(const RaftWaiter *who, ErrCode error)
 {
 	fairqueue_refund(who);
-	ring_complete(who->slot, who->generation, &(Completion) {
-		.request_id = who->request_id,
-		.error = error,
-	});
+	ring_complete(who->slot, who->generation,
+				  &(Completion) {
+					  .request_id = who->request_id,
+					  .error = error,
+				  });
 }
 
 /* A success without a body, at this member's revision. */
 void
 submission_response_count(const RaftWaiter *who, int64_t count)
 {
-	Completion	done = {
+	Completion done = {
 		.request_id = who->request_id,
 		.revision = store_pin()->kv_revision,
 		.count = count,

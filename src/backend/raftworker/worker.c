@@ -1,11 +1,11 @@
 /*
  * worker.c
- *	  The raft worker process, from its start to its end.
+ *    The raft worker process, from its start to its end.
  *
  * Start: load the tables into store memory and the log from where the tables
  * end, then start the threads and the engine.  Entries that the tables do not
- * hold are applied as if they had just been committed.  raftworker/bootstrap/dryrun.c takes the
- * same steps for clav_check.
+ * hold are applied as if they had just been committed.
+ * raftworker/bootstrap/dryrun.c takes the same steps for clav_check.
  *
  * A stop in order (CONTROL_STOP_SIGNAL) writes and applies all proposed entries
  * and makes a last checkpoint, so the next start replays nothing.  After
@@ -51,7 +51,7 @@
 #define RESPONSE_AHEAD_MS 250
 #define EXIT_AT_ONCE 2
 
-static int	death_fd = -1;
+static int death_fd = -1;
 static char tables_dir[PATH_MAX];
 static char log_dir[PATH_MAX];
 
@@ -79,9 +79,9 @@ void
 RaftWorkerMain(int slot)
 {
 	PersistMeta meta;
-	LogOptions	options;
-	RaftNode   *node;
-	RaftLog    *log;
+	LogOptions options;
+	RaftNode *node;
+	RaftLog *log;
 
 	elog_set_process_name("raft worker");
 	proctitle_set("raft worker");
@@ -132,7 +132,7 @@ EngineStart
 worker_engine_start(const char *vote_dir, const PersistMeta *meta,
 					uint64_t last_index)
 {
-	char		error[1024];
+	char error[1024];
 	EngineStart engine = {
 		.id = meta->member_id,
 		.address = "",
@@ -163,7 +163,7 @@ set_signals(void)
 {
 	struct sigaction at_once = {.sa_handler = exit_at_once};
 	struct sigaction ignore = {.sa_handler = SIG_IGN};
-	sigset_t	blocked;
+	sigset_t blocked;
 
 	sigemptyset(&blocked);
 	sigaddset(&blocked, CONTROL_STOP_SIGNAL);
@@ -240,9 +240,9 @@ log_options(const PersistMeta *meta)
 static RaftLog *
 load_log(const PersistMeta *meta, RaftNode *node)
 {
-	LogOptions	options = log_options(meta);
-	char		error[2048];
-	RaftLog    *log;
+	LogOptions options = log_options(meta);
+	char error[2048];
+	RaftLog *log;
 
 	log = log_load(&options, meta->applied_index, take_entry, node, error,
 				   sizeof(error));
@@ -267,10 +267,11 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 {
 	ConsensusStart s = {
 		.node = node,
-		.options.timeout_ms = (uint32_t) guc_request_timeout_ms() -
-		RESPONSE_AHEAD_MS,
+		.options.timeout_ms =
+			(uint32_t) guc_request_timeout_ms() - RESPONSE_AHEAD_MS,
 		.options.ops = submission_node_ops,
-		.options.engine = worker_engine_start(log_dir, meta, log_last_index(log)),
+		.options.engine =
+			worker_engine_start(log_dir, meta, log_last_index(log)),
 		.log_dir = log_dir,
 		.death_fd = death_fd,
 	};

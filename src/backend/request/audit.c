@@ -1,6 +1,7 @@
 /*
  * audit.c
- *	  Tells modules with an audit sink what clients ask for, and what is decided.
+ *    Tells modules with an audit sink what clients ask for, and what is
+ *    decided.
  *
  * An event is sent when the decision is made, before anything is carried out,
  * so that it is not lost with a client that goes away.  The authenticator
@@ -55,9 +56,9 @@
 typedef struct AuditEvent
 {
 	STAILQ_ENTRY(AuditEvent) link;
-	Request    *req;			/* NULL: it has ended */
-	Buf			identity;			/* identity_encode() */
-	Buf			text;
+	Request *req; /* NULL: it has ended */
+	Buf identity; /* identity_encode() */
+	Buf text;
 } AuditEvent;
 
 /* events for which the authenticator has not replied yet, oldest first */
@@ -71,15 +72,18 @@ static AuditSettleFn settle;
 
 static void add_unchecked_login(Request *req);
 static bool is_on(const Request *req);
-static const char *class_of(const Request *req, const AccessList *access, ErrCode error);
+static const char *class_of(const Request *req, const AccessList *access,
+							ErrCode error);
 static void put_change(Buf *out, const LogOp *op);
-static void put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants, uint32_t nops);
+static void put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
+					  uint32_t nops);
 static bool put_need(Buf *out, const AccessOp *op, const AccessGrant *grant);
 static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
 static bool add_event(Request *req, Bytes text);
 static void send_events(void);
-static void on_kept(Request *none, const AuthRequest *authreq, const AuthReply *reply);
+static void on_kept(Request *none, const AuthRequest *authreq,
+					const AuthReply *reply);
 static void publish_unsent(void);
 static void finish_first(bool is_kept);
 
@@ -91,15 +95,17 @@ audit_init(AuditSettleFn fn)
 
 /* A refusal is noted for the console even if no module keeps an audit. */
 ErrCode
-audit_decision(Request *req, const StoreVersion *v, const AccessList *access, ErrCode error)
+audit_decision(Request *req, const StoreVersion *v, const AccessList *access,
+			   ErrCode error)
 {
 	AccessReport report = {.failed = NULL};
-	Buf			text;
+	Buf text;
 
 	if (error != ERR_NONE)
 	{
 		(void) explain_decision(v, &req->auth.identity, access, &report);
-		denials_note((uint16_t) req->rpc->id, req->auth.identity.user, report.failed, error);
+		denials_note((uint16_t) req->rpc->id, req->auth.identity.user,
+					 report.failed, error);
 	}
 	if (!is_on(req))
 		return error;
@@ -107,8 +113,9 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		(void) explain_decision(v, &req->auth.identity, access, &report);
 	buf_init(&text, request_scratch(req));
 	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
-			   class_of(req, access, error), strrchr(req->rpc->service, '.') + 1,
-			   req->rpc->method, error == ERR_NONE ? "permitted" : "denied");
+			   class_of(req, access, error),
+			   strrchr(req->rpc->service, '.') + 1, req->rpc->method,
+			   error == ERR_NONE ? "permitted" : "denied");
 	if (error != ERR_NONE)
 	{
 		buf_printf(&text, ",\"error\":");
@@ -120,7 +127,9 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 		if (access->op != NULL)
 			put_change(&text, access->op);
 		if (access->scan != NULL)
-			put_needs(&text, &(AccessOp) {.need = NEED_READ,.range = *access->scan}, NULL, 1);
+			put_needs(&text,
+					  &(AccessOp) {.need = NEED_READ, .range = *access->scan},
+					  NULL, 1);
 		else if (error == ERR_NONE)
 			put_needs(&text, access->ops, report.grants, access->n);
 		else if (report.failed != NULL)
@@ -129,7 +138,8 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 	/*
 	 * permissions may be checked twice, as before and after hashing a password
 	 */
-	if (!request_is_stream(req) && bytes_equal(buf_bytes(&text), req->audit.last_event))
+	if (!request_is_stream(req) &&
+		bytes_equal(buf_bytes(&text), req->audit.last_event))
 		return error;
 	if (!add_event(req, buf_bytes(&text)))
 		return guc_audit_required ? ERR_NOT_AUDITED : error;
@@ -140,8 +150,10 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access, Er
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
-	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED : ERR_NONE;
-	req->audit.delays_response = guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
+	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED :
+														   ERR_NONE;
+	req->audit.delays_response =
+		guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
 	return req->audit.delays_response;
 }
 
@@ -150,11 +162,13 @@ audit_forget(Request *req)
 {
 	AuditEvent *event;
 
-	if (req->audit.login_name != NULL && req->response.error != ERR_AUTH_NOT_ENABLED && control_hooks_have(MODULE_AUDIT))
+	if (req->audit.login_name != NULL &&
+		req->response.error != ERR_AUTH_NOT_ENABLED &&
+		control_hooks_have(MODULE_AUDIT))
 		add_unchecked_login(req);
 	if (req->audit.nevents == 0)
 		return;
-	STAILQ_FOREACH(event, &events, link)
+	STAILQ_FOREACH (event, &events, link)
 	{
 		if (event->req == req)
 			event->req = NULL;
@@ -174,15 +188,21 @@ requests_need_audit(void)
 	return guc_audit_required && nevents > 0;
 }
 
-/* The event of a login that has failed or was cancelled before the authenticator got it. */
+/*
+ * The event of a login that has failed or was cancelled before the
+ * authenticator got it.
+ */
 static void
 add_unchecked_login(Request *req)
 {
-	ErrCode		error = req->response.error != ERR_NONE ? req->response.error : ERR_NOT_CHECKED;
-	Buf			text;
+	ErrCode error =
+		req->response.error != ERR_NONE ? req->response.error : ERR_NOT_CHECKED;
+	Buf text;
 
 	buf_init(&text, req->mcx);
-	buf_printf(&text, "\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"denied\",\"name\":");
+	buf_printf(
+		&text,
+		"\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\",\"decision\":\"denied\",\"name\":");
 	jsontext_put_string(&text, bytes_from_cstr(req->audit.login_name));
 	buf_printf(&text, ",\"error\":");
 	jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
@@ -196,7 +216,8 @@ add_unchecked_login(Request *req)
 static bool
 is_on(const Request *req)
 {
-	return control_hooks_have(MODULE_AUDIT) && (req->rpc->flags & RPC_FLAG_OPEN) == 0;
+	return control_hooks_have(MODULE_AUDIT) &&
+		   (req->rpc->flags & RPC_FLAG_OPEN) == 0;
 }
 
 /* The class of an audit event: denied, auth, writes or reads. */
@@ -214,8 +235,10 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 	{
 		const AccessOp *op = &access->ops[i];
 
-		if (op->need == NEED_WRITE || op->need == NEED_LEASE_WRITE || op->need == NEED_ADMIN ||
-			(op->need == NEED_ROLE_OR_ADMIN && bytes_equal_cstr(op->name, AUTH_ROLE_COMPACT)))
+		if (op->need == NEED_WRITE || op->need == NEED_LEASE_WRITE ||
+			op->need == NEED_ADMIN ||
+			(op->need == NEED_ROLE_OR_ADMIN &&
+			 bytes_equal_cstr(op->name, AUTH_ROLE_COMPACT)))
 			return "writes";
 	}
 	return "reads";
@@ -246,8 +269,10 @@ put_change(Buf *out, const LogOp *op)
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			put_key(out, "target_role", op->role.name);
-			if (op->kind == LOGOP_ROLE_GRANT_PERMISSION && op->role.perm_type < lengthof(permissions))
-				buf_printf(out, ",\"permission\":\"%s\"", permissions[op->role.perm_type]);
+			if (op->kind == LOGOP_ROLE_GRANT_PERMISSION &&
+				op->role.perm_type < lengthof(permissions))
+				buf_printf(out, ",\"permission\":\"%s\"",
+						   permissions[op->role.perm_type]);
 			put_range(out, &op->role.range);
 			break;
 		case LOGOP_ROLE_ADD:
@@ -263,7 +288,8 @@ put_change(Buf *out, const LogOp *op)
 		case LOGOP_MEMBER_REMOVE:
 		case LOGOP_MEMBER_UPDATE:
 		case LOGOP_MEMBER_PROMOTE:
-			buf_printf(out, ",\"target_member\":\"%" PRIx64 "\"", op->change.id);
+			buf_printf(out, ",\"target_member\":\"%" PRIx64 "\"",
+					   op->change.id);
 			if (op->change.peer_urls.len > 0)
 				put_key(out, "peer_urls", op->change.peer_urls);
 			break;
@@ -277,12 +303,13 @@ put_change(Buf *out, const LogOp *op)
  * further event with the same members on a new line.  grants may be NULL.
  */
 static void
-put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants, uint32_t nops)
+put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
+		  uint32_t nops)
 {
 	const Bytes head = mcx_bytes_dup(out->mcx, buf_bytes(out));
-	size_t		event_at = 0;
-	bool		has_keys = false;
-	Buf			need;
+	size_t event_at = 0;
+	bool has_keys = false;
+	Buf need;
 
 	buf_init(&need, out->mcx);
 	for (uint32_t i = 0; i < nops; i++)
@@ -310,7 +337,7 @@ put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants, uint32_t nop
 static bool
 put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 {
-	bool		writes = op->need == NEED_WRITE || op->need == NEED_LEASE_WRITE;
+	bool writes = op->need == NEED_WRITE || op->need == NEED_LEASE_WRITE;
 
 	if (op->need == NEED_LEASE_READ || op->need == NEED_LEASE_WRITE)
 		buf_printf(out, "{\"access\":\"%s\",\"lease\":\"%" PRIx64 "\"",
@@ -343,8 +370,8 @@ put_range(Buf *out, const KeyRange *range)
 static void
 put_key(Buf *out, const char *name, Bytes key)
 {
-	bool		is_cut = key.len > MAX_KEY_BYTES;
-	char		text[BASE64_CHARS(MAX_KEY_BYTES)];
+	bool is_cut = key.len > MAX_KEY_BYTES;
+	char text[BASE64_CHARS(MAX_KEY_BYTES)];
 
 	if (is_cut)
 		key.len = MAX_KEY_BYTES;
@@ -376,7 +403,7 @@ add_event(Request *req, Bytes text)
 	for (size_t at = 0; at < text.len;)
 	{
 		const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
-		size_t		len = (end != NULL ? (size_t) (end - text.data) : text.len) - at;
+		size_t len = (end != NULL ? (size_t) (end - text.data) : text.len) - at;
 		AuditEvent *event = xcalloc(1, sizeof(*event));
 
 		event->req = req;
@@ -399,14 +426,15 @@ send_events(void)
 {
 	const AuditEvent *first = STAILQ_FIRST(&events);
 	const AuditEvent *event;
-	Buf			lines;
+	Buf lines;
 
 	buf_init(&lines, NULL);
-	STAILQ_FOREACH(event, &events, link)
+	STAILQ_FOREACH (event, &events, link)
 	{
 		if (nsent == AUDIT_MAX_BATCH ||
 			(nsent > 0 && lines.len + event->text.len > MAX_EVENT_BYTES) ||
-			!bytes_equal(buf_bytes(&event->identity), buf_bytes(&first->identity)))
+			!bytes_equal(buf_bytes(&event->identity),
+						 buf_bytes(&first->identity)))
 			break;
 		if (nsent > 0)
 			buf_put_u8(&lines, '\n');
@@ -414,11 +442,13 @@ send_events(void)
 		nsent++;
 	}
 	if (nsent > 0)
-		(void) servicecall_start(NULL, &(AuthRequest) {
-			.kind = AUTHREQ_AUDIT,
-			.user = buf_bytes(&first->identity),
-			.secret = buf_bytes(&lines),
-		}, on_kept);
+		(void) servicecall_start(NULL,
+								 &(AuthRequest) {
+									 .kind = AUTHREQ_AUDIT,
+									 .user = buf_bytes(&first->identity),
+									 .secret = buf_bytes(&lines),
+								 },
+								 on_kept);
 	buf_free(&lines);
 }
 
@@ -449,7 +479,7 @@ static void
 finish_first(bool is_kept)
 {
 	AuditEvent *event = STAILQ_FIRST(&events);
-	Request    *req = event->req;
+	Request *req = event->req;
 
 	Assert(nevents > 0 && settle != NULL);
 	STAILQ_REMOVE_HEAD(&events, link);
@@ -467,6 +497,7 @@ finish_first(bool is_kept)
 	if (req->audit.has_failed && guc_audit_required && request_is_stream(req) &&
 		!req->audit.delays_response)
 		settle(req, request_fail(req, ERR_NOT_AUDITED));
-	else if (req->audit.delays_response && (req->audit.nevents == 0 || req->audit.has_failed))
+	else if (req->audit.delays_response &&
+			 (req->audit.nevents == 0 || req->audit.has_failed))
 		settle(req, request_end(req));
 }

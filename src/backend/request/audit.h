@@ -1,9 +1,10 @@
 /*
  * audit.h
- *	  Tells modules with an audit sink what clients ask for, and what is decided.
+ *    Tells modules with an audit sink what clients ask for, and what is
+ *    decided.
  *
- *	request_authorize --> audit_decision --> authenticator --> modules
- *	request_settle  ----> audit_is_awaited
+ *  request_authorize --> audit_decision --> authenticator --> modules
+ *  request_settle  ----> audit_is_awaited
  *
  * With audit_required, no response is sent before its event is kept.
  *
@@ -20,13 +21,14 @@
  * request_settle(), which is in a higher layer.  The audit calls it for a
  * request that has waited for its events, and for a stream that has lost one.
  */
-typedef void (*AuditSettleFn) (Request *req, ReqResult result);
+typedef void (*AuditSettleFn)(Request *req, ReqResult result);
 
 extern void audit_init(AuditSettleFn fn);
 
 /*
  * The decision about a request, or about a message of a stream.  Returns the
- * decision, or ERR_NOT_AUDITED if audit_required is on and no event can be queued.
+ * decision, or ERR_NOT_AUDITED if audit_required is on and no event can be
+ * queued.
  */
 extern ErrCode audit_decision(Request *req, const StoreVersion *v,
 							  const AccessList *access, ErrCode error);
@@ -44,4 +46,4 @@ extern void audit_forget(Request *req);
 /* Events that are not yet kept, for the end of the process. */
 extern uint32_t audit_pending(void);
 
-#endif							/* REQUEST_AUDIT_H */
+#endif /* REQUEST_AUDIT_H */

@@ -1,15 +1,15 @@
 /*
  * authbarrier.c
- *	  Keeps a member that lags from deciding by outdated users and permissions.
+ *    Keeps a member that lags from deciding by outdated users and permissions.
  *
  * Apply checks a write again, and a linearizable read is checked after its read
  * barrier.  Other decisions need a barrier of their own, the auth barrier:
  *
- *	request_run --> TENTATIVE --permitted---------------------------> SETTLED
- *	                    |                                              ^  ^
- *	                    v refused, or state is stale        barrier    |  |
- *	                 WANTED ---------------> WAITING ------------------'  |
- *	request_run_after_auth_barrier -----------^  `--no leader--> CUT_OFF -'
+ *  request_run --> TENTATIVE --permitted---------------------------> SETTLED
+ *                      |                                              ^  ^
+ *                      v refused, or state is stale        barrier    |  |
+ *                   WANTED ---------------> WAITING ------------------'  |
+ *  request_run_after_auth_barrier -----------^  `--no leader--> CUT_OFF -'
  *
  * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
  * change nothing before its permissions are checked, and must fail if the check
@@ -75,9 +75,12 @@ authbarrier_on_expiry(Request *req, int64_t now_ms)
 		return run_cut_off(req);
 	}
 	if (now_ms >= req->auth_barrier.until_ms)
-		return request_fail(req, req->auth_barrier.until_ms == req->protocol.deadline_ms ?
-							ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT);
-	pending_set_expiry(req, clock_earlier(now_ms + POLL_MS, req->auth_barrier.until_ms));
+		return request_fail(req, req->auth_barrier.until_ms ==
+										 req->protocol.deadline_ms ?
+									 ERR_DEADLINE_EXCEEDED :
+									 ERR_TIMEOUT);
+	pending_set_expiry(
+		req, clock_earlier(now_ms + POLL_MS, req->auth_barrier.until_ms));
 	return REQ_PENDING;
 }
 
@@ -85,7 +88,7 @@ authbarrier_on_expiry(Request *req, int64_t now_ms)
 static ReqResult
 run_tentatively(Request *req)
 {
-	ReqResult	result = req->auth_barrier.handler(req);
+	ReqResult result = req->auth_barrier.handler(req);
 
 	if (req->auth_barrier.state != AUTHBARRIER_WANTED)
 	{
@@ -107,7 +110,8 @@ begin_wait(Request *req)
 	req->wait.on_completion = on_barrier;
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
 	req->auth_barrier.until_ms = req->pending.expires_ms;
-	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + POLL_MS, req->pending.expires_ms));
+	pending_set_expiry(req, clock_earlier(clock_coarse_ms() + POLL_MS,
+										  req->pending.expires_ms));
 	return REQ_PENDING;
 }
 
@@ -134,5 +138,6 @@ static bool
 is_cut_off(void)
 {
 	return atomic_load(&raftstatus_get()->leader_id) == 0 &&
-		staleness_silence_ms() > STALENESS_INTERVAL_MS + 3 * guc_election_timeout;
+		   staleness_silence_ms() >
+			   STALENESS_INTERVAL_MS + 3 * guc_election_timeout;
 }

@@ -1,6 +1,6 @@
 /*
  * authbarrier_check.c
- *	  Tells whether a member that may lag can decide about a request alone.
+ *    Tells whether a member that may lag can decide about a request alone.
  *
  * request_authorize() and request_permit() call this file.  If the member
  * cannot decide, authbarrier.c passes the auth barrier and runs the handler
@@ -43,8 +43,8 @@ authbarrier_refusal(Request *req, ErrCode error)
 }
 
 ErrCode
-authbarrier_decision(Request *req, const StoreVersion *v, const AccessList *access,
-				 ErrCode error)
+authbarrier_decision(Request *req, const StoreVersion *v,
+					 const AccessList *access, ErrCode error)
 {
 	if (req->auth_barrier.state == AUTHBARRIER_SETTLED ||
 		(error == ERR_NONE && !is_doubtful(req, v, access)))
@@ -62,12 +62,12 @@ authbarrier_proposer(Request *req)
 {
 	const Credentials *credentials = &req->protocol.credentials;
 
-	if (!req->auth.was_off || !authbarrier_may_lag() || credentials->has_token ||
-		credentials->common_name.len == 0 ||
+	if (!req->auth.was_off || !authbarrier_may_lag() ||
+		credentials->has_token || credentials->common_name.len == 0 ||
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
 		identity_needs_check(credentials))
 		return req->auth.identity;
-	return (Identity) {.kind = IDENTITY_CN,.user = credentials->common_name};
+	return (Identity) {.kind = IDENTITY_CN, .user = credentials->common_name};
 }
 
 /* This member permits the request.  Is an auth barrier needed all the same? */
@@ -77,11 +77,11 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
 		return req->auth.was_off &&
-			identity_needs_check(&req->protocol.credentials);
+			   identity_needs_check(&req->protocol.credentials);
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	return guc_auth_max_staleness == 0 ||
-		(v->auth_enabled && staleness_ms() > guc_auth_max_staleness * 1000);
+		   (v->auth_enabled && staleness_ms() > guc_auth_max_staleness * 1000);
 }
 
 static bool

@@ -1,6 +1,6 @@
 /*
  * callhistory.c
- *	  How often each RPC was called in each period of the last hours.
+ *    How often each RPC was called in each period of the last hours.
  *
  * The counters of rpcstats.c only grow.  Their differences are kept here, in a
  * ring that has one writer and no lock.  The writer fills the slot of the
@@ -19,14 +19,14 @@
 typedef struct CallHistory
 {
 	/* the admin worker's state; shared, so that it survives a restart */
-	int64_t		begun_ms;		/* CLOCK_MONOTONIC; 0: no period has begun */
-	RpcSums		totals[RPC_COUNT];	/* at that time */
+	int64_t begun_ms;		   /* CLOCK_MONOTONIC; 0: no period has begun */
+	RpcSums totals[RPC_COUNT]; /* at that time */
 
 	/* atomic: the number of the current period */
 	_Atomic uint64_t current;
 
 	/* period n is at n % CALLHISTORY_PERIODS */
-	CallPeriod	periods[CALLHISTORY_PERIODS];
+	CallPeriod periods[CALLHISTORY_PERIODS];
 } CallHistory;
 
 /* set before the first fork, the same in all processes */
@@ -48,9 +48,12 @@ int64_t
 callhistory_time_left(int64_t monotonic_ms)
 {
 	/* no matter how late a period ended, this one ends at a multiple */
-	int64_t		end_ms = (history->begun_ms / CALLHISTORY_PERIOD_MS + 1) * CALLHISTORY_PERIOD_MS;
+	int64_t end_ms =
+		(history->begun_ms / CALLHISTORY_PERIOD_MS + 1) * CALLHISTORY_PERIOD_MS;
 
-	return history->begun_ms == 0 || monotonic_ms >= end_ms ? 0 : end_ms - monotonic_ms;
+	return history->begun_ms == 0 || monotonic_ms >= end_ms ?
+			   0 :
+			   end_ms - monotonic_ms;
 }
 
 /*
@@ -58,9 +61,10 @@ callhistory_time_left(int64_t monotonic_ms)
  * next period.
  */
 void
-callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms, int64_t realtime_ms)
+callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms,
+					   int64_t realtime_ms)
 {
-	uint64_t	current = atomic_load(&history->current);
+	uint64_t current = atomic_load(&history->current);
 	CallPeriod *period = &history->periods[current % CALLHISTORY_PERIODS];
 
 	if (history->begun_ms != 0)
@@ -82,10 +86,11 @@ callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms, in
 uint64_t
 callhistory_first(void)
 {
-	uint64_t	current = callhistory_current();
+	uint64_t current = callhistory_current();
 
 	/* the slot of the oldest period may be overwritten at any moment */
-	return current < CALLHISTORY_PERIODS ? 0 : current - CALLHISTORY_PERIODS + 1;
+	return current < CALLHISTORY_PERIODS ? 0 :
+										   current - CALLHISTORY_PERIODS + 1;
 }
 
 uint64_t

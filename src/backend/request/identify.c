@@ -1,11 +1,11 @@
 /*
  * identify.c
- *	  Finds out which user sends a request, and whether that user is permitted.
+ *    Finds out which user sends a request, and whether that user is permitted.
  *
- *	dispatch --> request_identify --> handler --> request_authorize
- *	                |        ^
- *	                v        | on_token
- *	              authenticator, if the connection has not shown this token before
+ *  dispatch --> request_identify --> handler --> request_authorize
+ *                  |        ^
+ *                  v        | on_token
+ *                authenticator, if the connection has not shown this token before
  *
  * A request that only reads does not wait for the authenticator if its token is
  * in shared memory (a hit).  The authenticator then gets the token in the
@@ -49,7 +49,8 @@ static const IdentityOps *identity_ops;
 static uint32_t nunreported;
 
 static void note_usage(const Request *req, const AccessList *access);
-static void ignore_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply);
+static void ignore_reply(Request *req, const AuthRequest *authreq,
+						 const AuthReply *reply);
 static AuthRequest make_check(const Credentials *credentials);
 static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
@@ -67,13 +68,15 @@ static void keep_identity(Request *req, MemContext *mcx,
 
 /* ---- before the handler ---- */
 
-/* An error is kept in req->auth.identity_error; request_authorize() reports it. */
+/*
+ * An error is kept in req->auth.identity_error; request_authorize() reports it.
+ */
 ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
 	const Credentials *credentials = &req->protocol.credentials;
-	AuthRequest		authreq;
-	bool		is_known;
+	AuthRequest authreq;
+	bool is_known;
 
 	Assert(then != NULL && req->state != REQ_FINISHED);
 	if (req->state == REQ_RECEIVED)
@@ -94,12 +97,14 @@ request_identify(Request *req, ReqEventFn then)
 		return then(req);
 	if (credentials_text(credentials).len > MAX_TOKEN_BYTES)
 	{
-		elog_info("a token is refused: it has more than %d bytes", MAX_TOKEN_BYTES);
+		elog_info("a token is refused: it has more than %d bytes",
+				  MAX_TOKEN_BYTES);
 		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}
 	authreq = make_check(credentials);
-	if (credentials->has_token && req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
+	if (credentials->has_token &&
+		req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
 		authreq.kind = AUTHREQ_TOKEN_IF_KNOWN;
 	req->wait.on_completion = NULL;
 	req->auth.on_identified = then;
@@ -126,7 +131,7 @@ request_renew_credentials(const Credentials *credentials)
 void
 identify_on_revocations(void)
 {
-	uint32_t	slots = sessionauth_take_revoked();
+	uint32_t slots = sessionauth_take_revoked();
 
 	for (uint32_t slot = 0; slots != 0; slot++, slots >>= 1)
 	{
@@ -153,10 +158,9 @@ requests_have_unreported_hits(void)
 
 /* Each decision also goes to the audit. */
 ErrCode
-request_authorize(Request *req, const StoreVersion *v,
-				  const AccessList *access)
+request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 {
-	ErrCode		error = identity_error(req, v);
+	ErrCode error = identity_error(req, v);
 
 	Assert(req->state != REQ_RECEIVED);
 	if (error == ERR_NONE)
@@ -164,7 +168,8 @@ request_authorize(Request *req, const StoreVersion *v,
 	error = authbarrier_decision(req, v, access, error);
 	if (req->auth_barrier.state == AUTHBARRIER_WANTED)
 		return error;
-	if (unlikely(identity_ops != NULL) && req->auth.identity_error == ERR_NONE &&
+	if (unlikely(identity_ops != NULL) &&
+		req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
 		error = identity_ops->decided(v, &req->auth.identity, error);
 	error = audit_decision(req, v, access, error);
@@ -181,10 +186,11 @@ request_authorize(Request *req, const StoreVersion *v,
 }
 
 ErrCode
-request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint64_t since)
+request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
+				uint64_t since)
 {
-	AccessOp	read = {.need = NEED_READ,.range = *range};
-	ErrCode		error = ERR_NONE;
+	AccessOp read = {.need = NEED_READ, .range = *range};
+	ErrCode error = ERR_NONE;
 
 	Assert(request_is_permitted(req));
 	/* authorize() refuses it too, but this error makes a client log in again */
@@ -196,8 +202,10 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range, uint
 	if (req->auth.identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);
 	if (error == ERR_NONE)
-		error = authorize(v, &req->auth.identity, &(AccessList) {.ops = &read,.n = 1});
-	if (error == ERR_NONE && !authorize_read_since(v, since, &req->auth.identity, range))
+		error = authorize(v, &req->auth.identity,
+						  &(AccessList) {.ops = &read, .n = 1});
+	if (error == ERR_NONE &&
+		!authorize_read_since(v, since, &req->auth.identity, range))
 		error = ERR_PERMISSION_DENIED;
 	return error;
 }
@@ -227,11 +235,11 @@ note_usage(const Request *req, const AccessList *access)
 	/* a proxy has several users on one connection */
 	static struct
 	{
-		char		user[USAGE_USER_BYTES];
-		UsageSet	set;
-	}			known[8] LARGE_VARIABLE;
-	Bytes		user = req->auth.identity.user;
-	size_t		slot = 0;
+		char user[USAGE_USER_BYTES];
+		UsageSet set;
+	} known[8] LARGE_VARIABLE;
+	Bytes user = req->auth.identity.user;
+	size_t slot = 0;
 
 	if (user.len == 0 || user.len >= USAGE_USER_BYTES)
 		return;
@@ -246,13 +254,14 @@ note_usage(const Request *req, const AccessList *access)
 	for (uint32_t i = 0; i < access->n; i++)
 	{
 		const AccessOp *op = &access->ops[i];
-		UsageItem	item;
-		Buf			identity_text;
-		AuthRequest		authreq = {.kind = AUTHREQ_USAGE};
+		UsageItem item;
+		Buf identity_text;
+		AuthRequest authreq = {.kind = AUTHREQ_USAGE};
 
 		if (op->need != NEED_READ && op->need != NEED_WRITE)
 			continue;
-		item = keyusage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE, &op->range);
+		item = keyusage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE,
+							 &op->range);
 		if (!keyusage_add(&known[slot].set, &item))
 			continue;
 		buf_init(&identity_text, NULL);
@@ -284,9 +293,11 @@ static AuthRequest
 make_check(const Credentials *credentials)
 {
 	return (AuthRequest) {
-		.kind = credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
+		.kind =
+			credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
 		.secret = credentials_text(credentials),
-		.token_slot = sessiontoken_assign(credentials, request_stream_end_token),
+		.token_slot =
+			sessiontoken_assign(credentials, request_stream_end_token),
 	};
 }
 
@@ -321,11 +332,11 @@ static bool
 look_up(Request *req, const StoreVersion *v)
 {
 	MemContext *mcx = name_context(req);
-	Identity	identity;
-	ErrCode		error;
-	bool		is_due;
-	bool		is_known = identity_resolve(v, &req->protocol.credentials, mcx, &identity,
-											&error, &is_due);
+	Identity identity;
+	ErrCode error;
+	bool is_due;
+	bool is_known = identity_resolve(v, &req->protocol.credentials, mcx,
+									 &identity, &error, &is_due);
 
 	req->auth.was_off = !v->auth_enabled;
 	if (is_known)
@@ -346,8 +357,8 @@ look_up_shared(Request *req)
 {
 	const Credentials *credentials = &req->protocol.credentials;
 	MemContext *mcx;
-	Identity	identity;
-	bool		is_hit;
+	Identity identity;
+	bool is_hit;
 
 	if (!req->auth.only_reads || !credentials->has_token ||
 		!sessiontoken_may_hit(credentials))
@@ -364,7 +375,8 @@ look_up_shared(Request *req)
 	}
 	req->auth.identity_error = ERR_NONE;
 	keep_identity(req, mcx, &identity);
-	if (sessiontoken_begin_hit(credentials, &identity, request_stream_end_token))
+	if (sessiontoken_begin_hit(credentials, &identity,
+							   request_stream_end_token))
 	{
 		const AuthRequest authreq = make_check(credentials);
 
@@ -377,7 +389,8 @@ look_up_shared(Request *req)
 
 /* The authenticator has checked the token of a hit, or has died. */
 static void
-on_hit_checked(Request *none, const AuthRequest *authreq, const AuthReply *reply)
+on_hit_checked(Request *none, const AuthRequest *authreq,
+			   const AuthReply *reply)
 {
 	const Credentials credentials = credentials_make(true, authreq->secret);
 
@@ -400,17 +413,16 @@ on_hit_usage(Request *none, const AuthRequest *authreq, const AuthReply *reply)
 static void
 on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 {
-	const Credentials credentials =
-		credentials_make(authreq->kind != AUTHREQ_CONNECTION_USER,
-						 authreq->secret);
-	bool		is_invalid;
+	const Credentials credentials = credentials_make(
+		authreq->kind != AUTHREQ_CONNECTION_USER, authreq->secret);
+	bool is_invalid;
 
 	/*
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
 	is_invalid = reply->error != ERR_NOT_CHECKED &&
-		sessiontoken_keep(&credentials, reply);
+				 sessiontoken_keep(&credentials, reply);
 	if (req != NULL)
 	{
 		req->auth.identity_error = reply->error;

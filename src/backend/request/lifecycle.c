@@ -1,16 +1,17 @@
 /*
  * lifecycle.c
- *	  The life of a request, from its creation until it returns to its protocol.
+ *    The life of a request, from its creation until it returns to its protocol.
  *
- *	create, cancel     the protocol makes the request, or gives it up
- *	on_completions     the raft worker or the authenticator has replied:
- *	                   call the continuation of the request
- *	expire             a request has reached its timeout
- *	half_close,        an event continues a stream or a parked request
- *	writable, resume
+ *  create, cancel     the protocol makes the request, or gives it up
+ *  on_completions     the raft worker or the authenticator has replied:
+ *                     call the continuation of the request
+ *  expire             a request has reached its timeout
+ *  half_close,        an event continues a stream or a parked request
+ *  writable, resume
  *
- * ops->finished() may destroy the request and cancel others.  So this file touches
- * no request after request_settle(), and no loop keeps a pointer to the next one.
+ * ops->finished() may destroy the request and cancel others.  So this file
+ * touches no request after request_settle(), and no loop keeps a pointer to the
+ * next one.
  */
 #include "server.h"
 
@@ -61,7 +62,7 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 			   void *protocol_state)
 {
 	MemContext *mcx = mcx_create(parent, "request");
-	Request    *req = mcx_alloc0(mcx, sizeof(*req));
+	Request *req = mcx_alloc0(mcx, sizeof(*req));
 
 	Assert(rpc != NULL && ops->finished != NULL);
 	req->mcx = mcx;
@@ -84,7 +85,7 @@ Request *
 request_create_own(const RpcInfo *rpc, const Identity *identity,
 				   const RequestOps *ops, void *owner)
 {
-	Request    *req = request_create(NULL, rpc, ops, owner);
+	Request *req = request_create(NULL, rpc, ops, owner);
 
 	Assert(rpc->kind == RPC_UNARY);
 	req->started_us = clock_monotonic_us();
@@ -122,7 +123,8 @@ request_half_close(Request *req)
 {
 	Assert(request_is_stream(req));
 	request_settle(req, req->handler.on_half_close != NULL ?
-				   req->handler.on_half_close(req) : request_end(req));
+							req->handler.on_half_close(req) :
+							request_end(req));
 }
 
 void
@@ -130,7 +132,8 @@ request_writable(Request *req)
 {
 	Assert(request_is_stream(req));
 	/* the watches of a stream go on while its next message waits */
-	if (req->handler.on_writable != NULL && (!pending_has(req) || req->rpc->kind == RPC_BIDI))
+	if (req->handler.on_writable != NULL &&
+		(!pending_has(req) || req->rpc->kind == RPC_BIDI))
 		request_settle(req, req->handler.on_writable(req));
 }
 
@@ -144,12 +147,12 @@ request_resume(Request *req, ReqResult result)
 void
 requests_on_completions(void)
 {
-	uint64_t	limit = settle_response_bytes() + ITERATION_RESPONSE_BYTES;
-	Completion	done;
+	uint64_t limit = settle_response_bytes() + ITERATION_RESPONSE_BYTES;
+	Completion done;
 
 	while (settle_response_bytes() < limit && ring_completion_next(&done))
 	{
-		Request    *req = pending_find(done.request_id);
+		Request *req = pending_find(done.request_id);
 
 		if (done.request_id == WATCH_RING_ID)
 			watch_registered(&done);
@@ -168,9 +171,9 @@ requests_on_completions(void)
 int64_t
 requests_next_expiry_ms(void)
 {
-	return clock_earlier(clock_earlier(pending_next_expiry_ms(),
-									   timer_next_ms()),
-						 request_stream_next_check_ms());
+	return clock_earlier(
+		clock_earlier(pending_next_expiry_ms(), timer_next_ms()),
+		request_stream_next_check_ms());
 }
 
 /*
@@ -179,24 +182,25 @@ requests_next_expiry_ms(void)
 void
 requests_expire(int64_t now_ms)
 {
-	Request    *req;
+	Request *req;
 
 	run_timers(now_ms);
 	while ((req = pending_find_expired(now_ms)) != NULL)
 	{
-		bool		is_clients = req->protocol.deadline_ms > 0 &&
-			req->protocol.deadline_ms <= now_ms;
+		bool is_clients = req->protocol.deadline_ms > 0 &&
+						  req->protocol.deadline_ms <= now_ms;
 
 		if (req->auth_barrier.state == AUTHBARRIER_WAITING)
 		{
 			request_settle(req, authbarrier_on_expiry(req, now_ms));
 			continue;
 		}
-		if (!is_clients && req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_READ)
+		if (!is_clients && req->pending.ring_id != 0 &&
+			req->pending.ring_kind == SUBMIT_READ)
 			counter_add(COUNTER_READS_SLOW, 1);
 		pending_give_up(req);
-		request_settle(req, give_up(req, is_clients ?
-									ERR_DEADLINE_EXCEEDED : ERR_TIMEOUT));
+		request_settle(req, give_up(req, is_clients ? ERR_DEADLINE_EXCEEDED :
+													  ERR_TIMEOUT));
 	}
 	pending_send_unsent();
 	request_stream_check_leader(now_ms);
@@ -237,15 +241,16 @@ request_begin(Request *req)
 static void
 run_timers(int64_t now_ms)
 {
-	Request    *req;
+	Request *req;
 
 	timer_begin_iteration();
 	while ((req = timer_find_due(now_ms)) != NULL)
 	{
-		ReqTimerFn	on_timer = req->timer.on_timer;
+		ReqTimerFn on_timer = req->timer.on_timer;
 
 		timer_forget(req);
-		if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms <= now_ms)
+		if (req->protocol.deadline_ms > 0 &&
+			req->protocol.deadline_ms <= now_ms)
 			request_settle(req, request_fail(req, ERR_DEADLINE_EXCEEDED));
 		else
 			request_settle(req, on_timer(req));
@@ -276,12 +281,14 @@ continue_from_ring(Request *req, const Completion *done)
 static bool
 may_have_effect(ErrCode error)
 {
-	return error == ERR_NONE || error == ERR_TIMEOUT || error == ERR_RESPONSE_DROPPED;
+	return error == ERR_NONE || error == ERR_TIMEOUT ||
+		   error == ERR_RESPONSE_DROPPED;
 }
 
 /*
- * The request has reached its timeout.  A unary request fails.  The handler of a
- * stream gets the error and decides, because the timeout concerns one message only.
+ * The request has reached its timeout.  A unary request fails.  The handler of
+ * a stream gets the error and decides, because the timeout concerns one message
+ * only.
  */
 static ReqResult
 give_up(Request *req, ErrCode error)
@@ -295,7 +302,7 @@ give_up(Request *req, ErrCode error)
 static void
 free_buffers(void *arg)
 {
-	Request    *req = arg;
+	Request *req = arg;
 
 	buf_free(&req->response.body);
 	buf_free(&req->response.encoded);

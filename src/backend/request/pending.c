@@ -1,9 +1,9 @@
 /*
  * pending.c
- *	  The requests that wait for the raft worker or the authenticator.
+ *    The requests that wait for the raft worker or the authenticator.
  *
- * A hash table finds the request of a ring id.  Ids are consecutive, and at most
- * RING_MAX_OUTSTANDING are in use, so a bucket has about one request.
+ * A hash table finds the request of a ring id.  Ids are consecutive, and at
+ * most RING_MAX_OUTSTANDING are in use, so a bucket has about one request.
  *
  * A list of all requests serves for timeouts.  earliest_ms is a lower bound of
  * their times: removing a request does not change it.  So the event loop need
@@ -16,8 +16,8 @@
  *
  * If a request is given up, its record is withdrawn: an operation that is not
  * yet in the log must not get there later, and undo what other clients have
- * written meanwhile.  A request that cleans up after a client (Request.protocol.must_arrive) has no
- * timeout.
+ * written meanwhile.  A request that cleans up after a client
+ * (Request.protocol.must_arrive) has no timeout.
  */
 #include "server.h"
 
@@ -36,15 +36,15 @@
 typedef struct UnsentRecord
 {
 	STAILQ_ENTRY(UnsentRecord) link;
-	uint64_t	id;
-	SubmitKind	kind;
-	size_t		len;
-	uint8_t		payload[];
+	uint64_t id;
+	SubmitKind kind;
+	size_t len;
+	uint8_t payload[];
 } UnsentRecord;
 
 typedef LIST_HEAD(RequestList, Request) RequestList;
 
-#define NBUCKETS RING_MAX_OUTSTANDING	/* power of two */
+#define NBUCKETS RING_MAX_OUTSTANDING /* power of two */
 
 /* Request.pending.ring_position of a record that waits for room */
 #define PENDING_UNSENT UINT64_MAX
@@ -54,7 +54,7 @@ static RequestList pending;
 static uint32_t npending;
 static uint32_t nservice_calls; /* of them */
 static uint64_t last_ring_id;
-static int64_t earliest_ms;		/* valid while npending > 0 */
+static int64_t earliest_ms; /* valid while npending > 0 */
 static STAILQ_HEAD(, UnsentRecord) unsent = STAILQ_HEAD_INITIALIZER(unsent);
 static size_t unsent_bytes;
 
@@ -80,7 +80,7 @@ pending_init(void)
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 {
-	uint64_t	id = ++last_ring_id;
+	uint64_t id = ++last_ring_id;
 
 	Assert(!pending_has(req));
 	if (STAILQ_EMPTY(&unsent) && ring_submit(kind, id, payload))
@@ -121,7 +121,7 @@ pending_unsent_bytes(void)
 void
 pending_add_service_call(PendingCaller *caller, int64_t timeout_ms)
 {
-	Request    *req = caller->req;
+	Request *req = caller->req;
 
 	Assert(!pending_has(req));
 	req->pending.service_call = caller;
@@ -171,7 +171,8 @@ pending_give_up(Request *req)
 {
 	if (req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_LOGOP)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
-	if (req->pending.ring_id != 0 && req->pending.ring_position != PENDING_UNSENT)
+	if (req->pending.ring_id != 0 &&
+		req->pending.ring_position != PENDING_UNSENT)
 	{
 		ring_withdraw(req->pending.ring_position, req->pending.ring_id);
 		if (req->handler.make_cleanup_request != NULL)
@@ -183,9 +184,9 @@ pending_give_up(Request *req)
 Request *
 pending_find(uint64_t ring_id)
 {
-	Request    *req;
+	Request *req;
 
-	LIST_FOREACH(req, bucket_of(ring_id), pending.bucket_link)
+	LIST_FOREACH (req, bucket_of(ring_id), pending.bucket_link)
 	{
 		if (req->pending.ring_id == ring_id)
 			return req;
@@ -197,12 +198,12 @@ pending_find(uint64_t ring_id)
 Request *
 pending_find_expired(int64_t now_ms)
 {
-	int64_t		earliest = INT64_MAX;
-	Request    *req;
+	int64_t earliest = INT64_MAX;
+	Request *req;
 
 	if (npending == 0 || now_ms < earliest_ms)
 		return NULL;
-	LIST_FOREACH(req, &pending, pending.link)
+	LIST_FOREACH (req, &pending, pending.link)
 	{
 		if (req->pending.expires_ms <= now_ms)
 			return req;
@@ -230,7 +231,7 @@ pending_has_cleanup(void)
 {
 	const Request *req;
 
-	LIST_FOREACH(req, &pending, pending.link)
+	LIST_FOREACH (req, &pending, pending.link)
 	{
 		if (req->protocol.must_arrive)
 			return true;
@@ -254,13 +255,13 @@ enqueue_unsent(SubmitKind kind, uint64_t id, Bytes payload)
 }
 
 /*
- * Returns false if the ring still has no room.  A record whose request has ended is
- * dropped, which counts as sent.
+ * Returns false if the ring still has no room.  A record whose request has
+ * ended is dropped, which counts as sent.
  */
 static bool
 send_record(const UnsentRecord *record)
 {
-	Request    *req = pending_find(record->id);
+	Request *req = pending_find(record->id);
 
 	if (req == NULL)
 		return true;
@@ -280,7 +281,8 @@ pass_record(const Request *req, Request *cleanup)
 	cleanup->pending.ring_kind = req->pending.ring_kind;
 	cleanup->pending.ring_position = req->pending.ring_position;
 	cleanup->pending.nproposals = 1;
-	LIST_INSERT_HEAD(bucket_of(cleanup->pending.ring_id), cleanup, pending.bucket_link);
+	LIST_INSERT_HEAD(bucket_of(cleanup->pending.ring_id), cleanup,
+					 pending.bucket_link);
 	enter(cleanup, guc_request_timeout_ms());
 }
 
@@ -289,9 +291,10 @@ static void
 enter(Request *req, int64_t timeout_ms)
 {
 	Assert(timeout_ms > 0);
-	req->pending.expires_ms = req->protocol.must_arrive ? INT64_MAX :
-		clock_coarse_ms() + timeout_ms;
-	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < req->pending.expires_ms)
+	req->pending.expires_ms =
+		req->protocol.must_arrive ? INT64_MAX : clock_coarse_ms() + timeout_ms;
+	if (req->protocol.deadline_ms > 0 &&
+		req->protocol.deadline_ms < req->pending.expires_ms)
 		req->pending.expires_ms = req->protocol.deadline_ms;
 	if (npending == 0 || req->pending.expires_ms < earliest_ms)
 		earliest_ms = req->pending.expires_ms;
@@ -306,9 +309,11 @@ static void
 show_wait(void)
 {
 	if (control_self() != NULL)
-		atomic_store_explicit(&control_self()->wait, nservice_calls > 0 ?
-							  SLOT_WAITS_FOR_AUTHENTICATOR : npending > 0 ?
-							  SLOT_WAITS_FOR_WORKER : SLOT_WAITS_FOR_CLIENT,
+		atomic_store_explicit(&control_self()->wait,
+							  nservice_calls > 0 ?
+								  SLOT_WAITS_FOR_AUTHENTICATOR :
+							  npending > 0 ? SLOT_WAITS_FOR_WORKER :
+											 SLOT_WAITS_FOR_CLIENT,
 							  memory_order_relaxed);
 }
 

@@ -1,6 +1,6 @@
 /*
  * quota.c
- *	  The quota on stored bytes.
+ *    The quota on stored bytes.
  *
  * The backend checks the quota on the version on which it checks the
  * permissions.  Requests that are on their way at the same time do not see each
@@ -30,8 +30,8 @@
 ErrCode
 quota_check(const StoreVersion *v, const LogOp *op)
 {
-	uint64_t	cost = logop_cost(op);
-	uint64_t	quota;
+	uint64_t cost = logop_cost(op);
+	uint64_t quota;
 
 	if (cost == 0)
 		return ERR_NONE;
@@ -47,8 +47,8 @@ quota_check(const StoreVersion *v, const LogOp *op)
 uint32_t
 quota_leases_per_user(void)
 {
-	int64_t		share = guc_effective_quota() / LEASE_SHARE / USER_SHARE /
-		LEASE_LIVE_BYTES;
+	int64_t share =
+		guc_effective_quota() / LEASE_SHARE / USER_SHARE / LEASE_LIVE_BYTES;
 
 	if (guc_max_leases_per_user > 0)
 		return (uint32_t) guc_max_leases_per_user;

@@ -1,6 +1,6 @@
 /*
  * quota.h
- *	  The quota on stored bytes.
+ *    The quota on stored bytes.
  */
 #ifndef REQUEST_QUOTA_H
 #define REQUEST_QUOTA_H
@@ -19,4 +19,4 @@ extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
 /* The limit on a user's leases, which a grant takes along to apply. */
 extern uint32_t quota_leases_per_user(void);
 
-#endif							/* REQUEST_QUOTA_H */
+#endif /* REQUEST_QUOTA_H */

@@ -1,6 +1,6 @@
 /*
  * reqstate.c
- *	  The states of a request, and the transitions that are allowed.
+ *    The states of a request, and the transitions that are allowed.
  */
 #include "server.h"
 
@@ -12,10 +12,10 @@
 
 /* the states that may follow each state */
 static const uint8_t next_states[] = {
-	[REQ_RECEIVED] = BIT(REQ_IDENTIFYING) | BIT(REQ_PERMITTED) |
-	BIT(REQ_FINISHED),
-	[REQ_IDENTIFYING] = BIT(REQ_BARRIER) | BIT(REQ_PERMITTED) |
-	BIT(REQ_FINISHED),
+	[REQ_RECEIVED] =
+		BIT(REQ_IDENTIFYING) | BIT(REQ_PERMITTED) | BIT(REQ_FINISHED),
+	[REQ_IDENTIFYING] =
+		BIT(REQ_BARRIER) | BIT(REQ_PERMITTED) | BIT(REQ_FINISHED),
 	[REQ_BARRIER] = BIT(REQ_PERMITTED) | BIT(REQ_FINISHED),
 	[REQ_PERMITTED] = BIT(REQ_WAITING) | BIT(REQ_FINISHED),
 	[REQ_WAITING] = BIT(REQ_WAITING) | BIT(REQ_FINISHED),
@@ -31,7 +31,7 @@ request_move(Request *req, ReqState next)
 	Assert((next_states[req->state] & BIT(next)) != 0);
 	req->state = next;
 	request_set_awaited(req, next == REQ_WAITING && req->auth.was_permitted &&
-						(req->rpc->flags & RPC_FLAG_ENDLESS) != 0);
+								 (req->rpc->flags & RPC_FLAG_ENDLESS) != 0);
 }
 
 /* Set req->is_awaited, and keep the number of requests that have it set. */

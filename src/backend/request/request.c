@@ -1,17 +1,18 @@
 /*
  * request.c
- *	  The functions that a handler calls to propose, to wait for a linearizable
- *	  read, and to make a service call.
+ *    The functions that a handler calls to propose, to wait for a linearizable
+ *    read, and to make a service call.
  *
  * Every change of data goes through request_propose(), which checks the
  * client's permissions first.  So no handler can forget the check.
  *
  * A change of users or roles takes three steps, which make its base index
- * (raft/node_fence.c) older than any change that began after the client gave up:
+ * (raft/node_fence.c) older than any change that began after the client gave
+ * up:
  *
- *	take_base_index --> the event loop reads the socket --> submit_auth_change
- *	       ^                                                       |
- *	       '-------------------- it was dropped -------------------'
+ *  take_base_index --> the event loop reads the socket --> submit_auth_change
+ *         ^                                                       |
+ *         '-------------------- it was dropped -------------------'
  *
  * While input waits unread, the client's cancellation may be behind it.  Then a
  * change that was dropped is not proposed again.
@@ -46,14 +47,14 @@
 /* a change of users or roles, kept for another proposal */
 typedef struct AuthChange
 {
-	LogOp		op;				/* borrows from the request's memory only */
-	ReqCompletionFn on_completion;	/* the handler's */
-	int64_t		until_ms;		/* no further proposal after this time */
-	uint32_t	ndropped;
+	LogOp op;					   /* borrows from the request's memory only */
+	ReqCompletionFn on_completion; /* the handler's */
+	int64_t until_ms;			   /* no further proposal after this time */
+	uint32_t ndropped;
 } AuthChange;
 
 /* the entry being encoded; pending_submit_ring() copies it at once */
-static Buf	entry;
+static Buf entry;
 
 static bool has_unread_input;
 
@@ -66,7 +67,7 @@ static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult on_alarm_proposed(Request *req, const Completion *done);
 static void on_service_reply(Request *req, const AuthRequest *authreq,
-							   const AuthReply *reply);
+							 const AuthReply *reply);
 
 void
 requests_note_input(bool is_all_read)
@@ -78,8 +79,8 @@ ErrCode
 request_permit(Request *req, const LogOp *op)
 {
 	const StoreVersion *v = store_pin();
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, request_scratch(req));
 	required_add_logop(&access, op);
@@ -96,7 +97,7 @@ request_permit(Request *req, const LogOp *op)
 ReqResult
 request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 {
-	ErrCode		error = request_permit(req, op);
+	ErrCode error = request_permit(req, op);
 
 	Assert(req->state != REQ_RECEIVED && req->state != REQ_FINISHED);
 	if (error == ERR_NO_SPACE)
@@ -107,9 +108,10 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
 		op->lease.max_owned = quota_leases_per_user();
 	req->wait.on_read = NULL;
-	req->wait.on_completion = on_completion != NULL ? on_completion : result_take;
+	req->wait.on_completion =
+		on_completion != NULL ? on_completion : result_take;
 	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
-		submit_entry(req, op);
+										  submit_entry(req, op);
 }
 
 ReqResult
@@ -130,7 +132,8 @@ request_worker_barrier(Request *req, ReqReadFn on_read)
 	pending_submit_ring(req, SUBMIT_READ, BYTES_EMPTY);
 	/* a request that is permitted already is checked again after the wait */
 	if (req->state != REQ_BARRIER)
-		request_move(req, request_is_permitted(req) ? REQ_WAITING : REQ_BARRIER);
+		request_move(req,
+					 request_is_permitted(req) ? REQ_WAITING : REQ_BARRIER);
 	return REQ_PENDING;
 }
 
@@ -139,8 +142,8 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 {
 	const StoreVersion *v = store_pin();
 	LeaseRenewal renewal = lease_renewal_make(v, id);
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	Assert(on_completion != NULL);
 	required_init(&access, request_scratch(req));
@@ -160,9 +163,10 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 }
 
 ReqResult
-request_call_service(Request *req, const AuthRequest *authreq, ReqReplyFn on_reply)
+request_call_service(Request *req, const AuthRequest *authreq,
+					 ReqReplyFn on_reply)
 {
-	ErrCode		error;
+	ErrCode error;
 
 	if (!request_is_permitted(req))
 	{
@@ -207,7 +211,7 @@ static ReqResult
 propose_auth_change(Request *req, const LogOp *op)
 {
 	AuthChange *change = mcx_alloc0(req->mcx, sizeof(*change));
-	Buf			encoded;
+	Buf encoded;
 
 	buf_init(&encoded, req->mcx);
 	logop_encode(op, &encoded);
@@ -220,7 +224,9 @@ propose_auth_change(Request *req, const LogOp *op)
 	return request_wait_until(req, 0, take_base_index);
 }
 
-/* Runs as a timer, so the loop reads the socket before it runs the next timer. */
+/*
+ * Runs as a timer, so the loop reads the socket before it runs the next timer.
+ */
 static ReqResult
 take_base_index(Request *req)
 {
@@ -236,7 +242,8 @@ submit_auth_change(Request *req)
 	const AuthChange *change = req->wait.auth_change;
 
 	if (change->ndropped > 0 && has_unread_input)
-		return change->on_completion(req, &(Completion) {.error = ERR_PROPOSAL_DROPPED});
+		return change->on_completion(
+			req, &(Completion) {.error = ERR_PROPOSAL_DROPPED});
 	return submit_entry(req, &change->op);
 }
 
@@ -244,12 +251,13 @@ static ReqResult
 on_auth_change(Request *req, const Completion *done)
 {
 	AuthChange *change = req->wait.auth_change;
-	int64_t		now_ms = clock_coarse_ms();
+	int64_t now_ms = clock_coarse_ms();
 
 	if (done->error != ERR_PROPOSAL_DROPPED || now_ms >= change->until_ms)
 		return change->on_completion(req, done);
-	return request_wait_until(req, change->ndropped++ == 0 ? 0 : now_ms + AUTH_CHANGE_PAUSE_MS,
-							  take_base_index);
+	return request_wait_until(
+		req, change->ndropped++ == 0 ? 0 : now_ms + AUTH_CHANGE_PAUSE_MS,
+		take_base_index);
 }
 
 /*
@@ -258,7 +266,7 @@ on_auth_change(Request *req, const Completion *done)
 static ReqResult
 submit_entry(Request *req, const LogOp *op)
 {
-	bool		fits;
+	bool fits;
 
 	Assert(op->identity.kind == req->auth.identity.kind || req->auth.was_off);
 	entry.len = 0;
@@ -290,21 +298,22 @@ begin_wait(Request *req)
 static ReqResult
 refuse_no_space(Request *req, const LogOp *refused)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_QUOTA_REACHED,
 		.identity = req->auth.identity,
 		.alarm.member_id = atomic_load(&raftstatus_get()->member_id),
 	};
 	const StoreVersion *v = store_pin();
-	AccessList	admin = {.ops = &(AccessOp) {.need = NEED_ADMIN},.n = 1};
-	bool		raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
-		quota_check(v, refused) == ERR_NO_SPACE &&
-		authorize(v, &req->auth.identity, &admin) == ERR_NONE;
+	AccessList admin = {.ops = &(AccessOp) {.need = NEED_ADMIN}, .n = 1};
+	bool raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
+				  quota_check(v, refused) == ERR_NO_SPACE &&
+				  authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
 	if (!raises)
 		return request_fail(req, ERR_NO_SPACE);
-	elog_write(LOG_LEVEL_WARNING, NULL, "Compact and delete keys, then clear "
+	elog_write(LOG_LEVEL_WARNING, NULL,
+			   "Compact and delete keys, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
 			   "the quota on stored bytes is reached: raising alarm NOSPACE");
 	req->wait.on_completion = on_alarm_proposed;
@@ -319,7 +328,8 @@ on_alarm_proposed(Request *req, const Completion *done)
 }
 
 static void
-on_service_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply)
+on_service_reply(Request *req, const AuthRequest *authreq,
+				 const AuthReply *reply)
 {
 	if (req != NULL)
 		request_settle(req, req->wait.on_reply(req, reply));

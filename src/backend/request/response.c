@@ -1,6 +1,6 @@
 /*
  * response.c
- *	  What the client gets: an error, or the header and the body.
+ *    What the client gets: an error, or the header and the body.
  */
 #include "server.h"
 
@@ -39,10 +39,11 @@ request_fail(Request *req, ErrCode error)
 }
 
 ReqResult
-request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,...)
+request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,
+				  ...)
 {
-	char		text[512];
-	va_list		args;
+	char text[512];
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(text, sizeof(text), fmt, args);
@@ -61,8 +62,8 @@ request_fail_text(Request *req, ErrCode error, int grpc_code, const char *fmt,..
 void
 request_make_response(Request *req)
 {
-	uint8_t		room[HEADER_MAX_BYTES];
-	Buf			header = {.data = room,.cap = sizeof(room),.mcx = req->mcx};
+	uint8_t room[HEADER_MAX_BYTES];
+	Buf header = {.data = room, .cap = sizeof(room), .mcx = req->mcx};
 
 	Assert(req->response.error == ERR_NONE && req->response.encoded.len == 0);
 	if ((req->rpc->flags & RPC_FLAG_NO_HEADER) == 0)
@@ -70,8 +71,8 @@ request_make_response(Request *req)
 		request_put_header(req, &header);
 		buf_reserve(&req->response.body, header.len);
 		if (req->response.body.len > 0)
-			memmove(req->response.body.data + header.len, req->response.body.data,
-					req->response.body.len);
+			memmove(req->response.body.data + header.len,
+					req->response.body.data, req->response.body.len);
 		memcpy(req->response.body.data, header.data, header.len);
 		req->response.body.len += header.len;
 	}
@@ -83,15 +84,16 @@ void
 request_put_header(const Request *req, Buf *out)
 {
 	const RaftStatus *status = raftstatus_get();
-	int64_t		revision = 0;
-	size_t		start;
+	int64_t revision = 0;
+	size_t start;
 
 	if ((req->rpc->flags & RPC_FLAG_NO_REVISION) == 0 &&
 		req->response.header_revision != HEADER_REVISION_ZERO)
-		revision = req->response.header_revision != 0 ? req->response.header_revision :
-			current_revision();
+		revision = req->response.header_revision != 0 ?
+					   req->response.header_revision :
+					   current_revision();
 	pbwire_tag(out, HEADER_FIELD, PBWIRE_BYTES);
-	buf_put_u8(out, 0);			/* the length, which is set below */
+	buf_put_u8(out, 0); /* the length, which is set below */
 	start = out->len;
 	pbwire_put_uint(out, HEADER_CLUSTER_ID, atomic_load(&status->cluster_id));
 	pbwire_put_uint(out, HEADER_MEMBER_ID, atomic_load(&status->member_id));
@@ -104,7 +106,7 @@ request_put_header(const Request *req, Buf *out)
 static int64_t
 current_revision(void)
 {
-	int64_t		revision = store_pin()->kv_revision;
+	int64_t revision = store_pin()->kv_revision;
 
 	store_unpin();
 	return revision;

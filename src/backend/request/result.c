@@ -1,6 +1,6 @@
 /*
  * result.c
- *	  Makes the response of a request from the result of its log entry.
+ *    Makes the response of a request from the result of its log entry.
  *
  * A large result points to keys and values in the store (common/valueref.h),
  * and this process copies them.  Apply can make such results much faster than a
@@ -31,8 +31,8 @@
 
 typedef struct WaitingResult
 {
-	Completion	done;			/* its body is a copy */
-	StoreHold	hold;
+	Completion done; /* its body is a copy */
+	StoreHold hold;
 } WaitingResult;
 
 static size_t waiting_bytes;
@@ -68,8 +68,8 @@ begin_waiting(Request *req, const Completion *done)
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	result = mcx_alloc0(req->mcx, sizeof(*result));
 	result->done = *done;
-	result->done.body = memcpy(mcx_alloc(req->mcx, done->body_len), done->body,
-							   done->body_len);
+	result->done.body =
+		memcpy(mcx_alloc(req->mcx, done->body_len), done->body, done->body_len);
 	(void) store_hold(&result->hold);
 	waiting_bytes += done->body_len;
 	mcx_on_reset(req->mcx, end_waiting, result);
@@ -82,7 +82,7 @@ static ReqResult
 poll_for_room(Request *req)
 {
 	WaitingResult *result = req->handler.state;
-	ReqResult	outcome;
+	ReqResult outcome;
 
 	if (req->protocol.ops->has_room(req))
 		outcome = assemble(req, &result->done);
@@ -111,9 +111,9 @@ assemble(Request *req, const Completion *done)
 {
 	const ValueRef *refs = done->body;
 	const uint8_t *fields = (const uint8_t *) (refs + done->nvaluerefs);
-	size_t		fields_len = done->body_len - done->nvaluerefs * sizeof(ValueRef);
-	size_t		total = fields_len;
-	size_t		at = 0;
+	size_t fields_len = done->body_len - done->nvaluerefs * sizeof(ValueRef);
+	size_t total = fields_len;
+	size_t at = 0;
 
 	for (uint32_t i = 0; i < done->nvaluerefs; i++)
 		total += refs[i].bytes.len;

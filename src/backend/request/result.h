@@ -1,6 +1,6 @@
 /*
  * result.h
- *	  Makes the response of a request from the result of its log entry.
+ *    Makes the response of a request from the result of its log entry.
  */
 #ifndef REQUEST_RESULT_H
 #define REQUEST_RESULT_H
@@ -10,4 +10,4 @@
 /* The continuation of most proposals.  It may replace req->handler.state. */
 extern ReqResult result_take(Request *req, const Completion *done);
 
-#endif							/* REQUEST_RESULT_H */
+#endif /* REQUEST_RESULT_H */

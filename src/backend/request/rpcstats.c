@@ -1,10 +1,10 @@
 /*
  * rpcstats.c
- *	  How often each RPC was called and how it ended.
+ *    How often each RPC was called and how it ended.
  *
  * The cells of one RPC:
  *
- *	started | received | sent | handled[17] | times if failed | times if succeeded
+ *  started | received | sent | handled[17] | times if failed | times if succeeded
  *
  * A Get takes only a few microseconds, so nothing is counted that other cells
  * imply.  A unary call receives one message, and sends one if it succeeds.  The
@@ -44,12 +44,23 @@ enum
 	VERSION_NONE
 };
 
-static const char *const code_names[RPCSTATS_CODES] = {
-	"OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded",
-	"NotFound", "AlreadyExists", "PermissionDenied", "ResourceExhausted",
-	"FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented", "Internal",
-	"Unavailable", "DataLoss", "Unauthenticated"
-};
+static const char *const code_names[RPCSTATS_CODES] = {"OK",
+													   "Canceled",
+													   "Unknown",
+													   "InvalidArgument",
+													   "DeadlineExceeded",
+													   "NotFound",
+													   "AlreadyExists",
+													   "PermissionDenied",
+													   "ResourceExhausted",
+													   "FailedPrecondition",
+													   "Aborted",
+													   "OutOfRange",
+													   "Unimplemented",
+													   "Internal",
+													   "Unavailable",
+													   "DataLoss",
+													   "Unauthenticated"};
 
 /* the RPC table is in a higher layer; only the kinds are needed here */
 static const uint8_t rpc_kinds[RPC_COUNT] = {
@@ -66,12 +77,14 @@ static uint32_t version_of(Bytes text);
 void
 rpcstats_started(const Request *req)
 {
-	bool		is_stream = req->rpc->kind != RPC_UNARY;
+	bool is_stream = req->rpc->kind != RPC_UNARY;
 
 	add(req, CELL_STARTED, 1);
 	if (req->rpc->id != RPC_NONE)
-		stat_add(CELLS_VERSIONS + 2 * version_of(req->protocol.client_api_version) +
-				 is_stream, 1);
+		stat_add(CELLS_VERSIONS +
+					 2 * version_of(req->protocol.client_api_version) +
+					 is_stream,
+				 1);
 }
 
 void
@@ -94,18 +107,20 @@ rpcstats_sent(const Request *req, size_t bytes)
 void
 rpcstats_handled(const Request *req, int code, int64_t end_us)
 {
-	bool		succeeded = code == 0;
-	int64_t		took_us = end_us - req->started_us;
+	bool succeeded = code == 0;
+	int64_t took_us = end_us - req->started_us;
 
 	if (code < 0 || code >= RPCSTATS_CODES)
-		code = 2;				/* gRPC's "Unknown" */
+		code = 2; /* gRPC's "Unknown" */
 	if (!succeeded)
 		add(req, CELL_HANDLED + (uint32_t) code, 1);
 	if (req->rpc->id == RPC_NONE)
 		return;
 	stat_observe(STATS_RPCS + (uint32_t) req->rpc->id * CELLS_PER_RPC +
-				 CELL_TIMES + succeeded * STAT_TIMES_CELLS, took_us);
-	if (req->rpc->id == RPC_KV_RANGE && took_us > guc_warning_apply_duration * 1000)
+					 CELL_TIMES + succeeded * STAT_TIMES_CELLS,
+				 took_us);
+	if (req->rpc->id == RPC_KV_RANGE &&
+		took_us > guc_warning_apply_duration * 1000)
 		counter_add(COUNTER_SLOW, 1);
 }
 
@@ -123,8 +138,9 @@ rpcstats_get(RpcId id, RpcStats *stats)
 	for (uint32_t i = 0; i < RPCSTATS_CODES; i++)
 		stats->handled[i] = get(id, CELL_HANDLED + i);
 	for (uint32_t i = 0; i < 2; i++)
-		stat_get_times(STATS_RPCS + (uint32_t) id * CELLS_PER_RPC +
-					   CELL_TIMES + i * STAT_TIMES_CELLS, &stats->times[i]);
+		stat_get_times(STATS_RPCS + (uint32_t) id * CELLS_PER_RPC + CELL_TIMES +
+						   i * STAT_TIMES_CELLS,
+					   &stats->times[i]);
 	for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
 		stats->handled[0] += stats->times[1].counts[i];
 	if (rpc_kinds[id] == RPC_UNARY)
@@ -137,7 +153,7 @@ rpcstats_get(RpcId id, RpcStats *stats)
 RpcSums
 rpcstats_sum(const RpcStats *stats)
 {
-	RpcSums		sums = {.took_us = stats->times[0].sum_us + stats->times[1].sum_us};
+	RpcSums sums = {.took_us = stats->times[0].sum_us + stats->times[1].sum_us};
 
 	for (int code = 0; code < RPCSTATS_CODES; code++)
 		sums.ended += stats->handled[code];
@@ -164,8 +180,22 @@ const char *
 rpcstats_version_name(uint32_t version)
 {
 	static const char *const names[RPCSTATS_VERSIONS] = {
-		"3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7", "3.8", "3.9",
-		"3.10", "3.11", "3.12", "3.13", "3.14", "3.15",
+		"3.0",
+		"3.1",
+		"3.2",
+		"3.3",
+		"3.4",
+		"3.5",
+		"3.6",
+		"3.7",
+		"3.8",
+		"3.9",
+		"3.10",
+		"3.11",
+		"3.12",
+		"3.13",
+		"3.14",
+		"3.15",
 		[VERSION_OTHER] = "other",
 		[VERSION_NONE] = "unknown",
 	};
@@ -178,7 +208,7 @@ rpcstats_version_name(uint32_t version)
 static uint32_t
 version_of(Bytes text)
 {
-	uint32_t	minor = 0;
+	uint32_t minor = 0;
 
 	if (text.len == 0)
 		return VERSION_NONE;
@@ -198,7 +228,8 @@ static void
 add(const Request *req, uint32_t cell, uint64_t n)
 {
 	if (req->rpc->id != RPC_NONE)
-		stat_add(STATS_RPCS + (uint32_t) req->rpc->id * CELLS_PER_RPC + cell, n);
+		stat_add(STATS_RPCS + (uint32_t) req->rpc->id * CELLS_PER_RPC + cell,
+				 n);
 }
 
 static uint64_t

@@ -1,7 +1,7 @@
 /*
  * servicecall.c
- *	  Service calls: the requests of this connection to the authenticator and
- *	  the admin worker.  Each channel carries one call at a time.
+ *    Service calls: the requests of this connection to the authenticator and
+ *    the admin worker.  Each channel carries one call at a time.
  */
 #include "server.h"
 
@@ -32,41 +32,49 @@ typedef struct ServiceCall
 	STAILQ_ENTRY(ServiceCall) link;
 	PendingCaller caller;
 	ServiceCallDoneFn done;
-	Buf			text;			/* the encoded AuthRequest */
+	Buf text; /* the encoded AuthRequest */
 } ServiceCall;
 
 typedef struct CallQueue
 {
 	STAILQ_HEAD(, ServiceCall) waiting;
-	int64_t		length;
+	int64_t length;
 } CallQueue;
 
 /* by MailboxChannel; only the first call of each queue has been sent */
 static CallQueue queues[] = {
-	[MAILBOX_PASSWORDS] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_PASSWORDS].waiting)},
-	[MAILBOX_TOKENS] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_TOKENS].waiting)},
+	[MAILBOX_PASSWORDS] = {.waiting = STAILQ_HEAD_INITIALIZER(
+							   queues[MAILBOX_PASSWORDS].waiting)},
+	[MAILBOX_TOKENS] = {.waiting = STAILQ_HEAD_INITIALIZER(
+							queues[MAILBOX_TOKENS].waiting)},
 	/* stays empty: the backend calls the signer in another way */
-	[MAILBOX_SIGNATURES] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_SIGNATURES].waiting)},
-	[MAILBOX_AUDIT] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_AUDIT].waiting)},
-	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(queues[MAILBOX_ADMIN].waiting)},
+	[MAILBOX_SIGNATURES] = {.waiting = STAILQ_HEAD_INITIALIZER(
+								queues[MAILBOX_SIGNATURES].waiting)},
+	[MAILBOX_AUDIT] = {.waiting = STAILQ_HEAD_INITIALIZER(
+						   queues[MAILBOX_AUDIT].waiting)},
+	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(
+						   queues[MAILBOX_ADMIN].waiting)},
 };
 
-static ErrCode enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
-					   ServiceCallDoneFn done);
+static ErrCode enqueue(MailboxChannel channel, Request *req,
+					   const AuthRequest *authreq, ServiceCallDoneFn done);
 static MailboxChannel channel_of(AuthRequestKind kind);
 static void send_first(MailboxChannel channel);
 static ServiceCall *remove_first(CallQueue *queue);
 static void destroy(ServiceCall *call);
-static void deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes);
+static void deliver_reply(ServiceCall *first, MailboxState state,
+						  Bytes reply_bytes);
 
 ErrCode
-servicecall_start(Request *req, const AuthRequest *authreq, ServiceCallDoneFn done)
+servicecall_start(Request *req, const AuthRequest *authreq,
+				  ServiceCallDoneFn done)
 {
 	return enqueue(channel_of(authreq->kind), req, authreq, done);
 }
 
 void
-servicecall_start_after_tokens(const AuthRequest *authreq, ServiceCallDoneFn done)
+servicecall_start_after_tokens(const AuthRequest *authreq,
+							   ServiceCallDoneFn done)
 {
 	Assert(authreq->kind == AUTHREQ_USAGE);
 	(void) enqueue(MAILBOX_TOKENS, NULL, authreq, done);
@@ -77,15 +85,15 @@ servicecall_on_replies(void)
 {
 	for (MailboxChannel channel = 0; channel < lengthof(queues); channel++)
 	{
-		CallQueue	   *queue = &queues[channel];
+		CallQueue *queue = &queues[channel];
 		MailboxState state;
-		Bytes		reply_bytes;
+		Bytes reply_bytes;
 
 		while (!STAILQ_EMPTY(&queue->waiting) &&
 			   (state = mailbox_poll(channel, &reply_bytes)) != MAILBOX_WAITING)
 		{
 			ServiceCall *first = remove_first(queue);
-			Buf			copy;
+			Buf copy;
 
 			/*
 			 * Send the next call before the request continues, so that the
@@ -108,7 +116,7 @@ static ErrCode
 enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 		ServiceCallDoneFn done)
 {
-	CallQueue	   *queue = &queues[channel];
+	CallQueue *queue = &queues[channel];
 	ServiceCall *last;
 
 	Assert(done != NULL);
@@ -123,7 +131,8 @@ enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 	queue->length++;
 	if (req != NULL)
 		pending_add_service_call(&last->caller, channel == MAILBOX_TOKENS ?
-							 TOKEN_TIMEOUT_MS : PASSWORD_TIMEOUT_MS);
+													TOKEN_TIMEOUT_MS :
+													PASSWORD_TIMEOUT_MS);
 	if (STAILQ_FIRST(&queue->waiting) == last)
 		send_first(channel);
 	return ERR_NONE;
@@ -156,7 +165,7 @@ channel_of(AuthRequestKind kind)
 static void
 send_first(MailboxChannel channel)
 {
-	CallQueue	   *queue = &queues[channel];
+	CallQueue *queue = &queues[channel];
 	ServiceCall *first;
 
 	while ((first = STAILQ_FIRST(&queue->waiting)) != NULL &&
@@ -184,9 +193,9 @@ remove_first(CallQueue *queue)
 static void
 deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 {
-	Request    *req = first->caller.req;
-	AuthRequest		authreq;
-	AuthReply		reply = {.error = ERR_NONE};
+	Request *req = first->caller.req;
+	AuthRequest authreq;
+	AuthReply reply = {.error = ERR_NONE};
 
 	if (state == MAILBOX_LOST)
 		reply.error = ERR_NOT_CHECKED;

@@ -1,7 +1,7 @@
 /*
  * servicecall.h
- *	  Service calls: the requests of this connection to the authenticator and
- *	  the admin worker.
+ *    Service calls: the requests of this connection to the authenticator and
+ *    the admin worker.
  *
  * For the files of request/.  Each mailbox channel has its own queue, so that a
  * request with a token does not wait until a password is hashed.  The service
@@ -19,8 +19,8 @@
  * this returns.  req is NULL if no request waits for the reply, or if the
  * request has ended.
  */
-typedef void (*ServiceCallDoneFn) (Request *req, const AuthRequest *authreq,
-							   const AuthReply *reply);
+typedef void (*ServiceCallDoneFn)(Request *req, const AuthRequest *authreq,
+								  const AuthReply *reply);
 
 /*
  * Copy authreq and append it to its queue.  The request becomes pending
@@ -28,15 +28,16 @@ typedef void (*ServiceCallDoneFn) (Request *req, const AuthRequest *authreq,
  * ERR_TOO_MANY_LOGINS if too many passwords of this connection wait already.
  */
 extern ErrCode servicecall_start(Request *req, const AuthRequest *authreq,
-					   ServiceCallDoneFn done);
+								 ServiceCallDoneFn done);
 
 /*
  * The same for an AUTHREQ_USAGE that the authenticator must not get before the
  * tokens that wait now.
  */
-extern void servicecall_start_after_tokens(const AuthRequest *authreq, ServiceCallDoneFn done);
+extern void servicecall_start_after_tokens(const AuthRequest *authreq,
+										   ServiceCallDoneFn done);
 
 /* Take the replies that have come, and call the function `done` of each. */
 extern void servicecall_on_replies(void);
 
-#endif							/* REQUEST_SERVICECALL_H */
+#endif /* REQUEST_SERVICECALL_H */

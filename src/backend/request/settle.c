@@ -1,7 +1,7 @@
 /*
  * settle.c
- *	  Acts on the result of a handler: the request goes on waiting, or returns
- *	  to its protocol.
+ *    Acts on the result of a handler: the request goes on waiting, or returns
+ *    to its protocol.
  *
  * finish() ensures that no request succeeds without permission.  It checks the
  * state, which only request_authorize() and request_permit_stream() can move to
@@ -41,7 +41,7 @@ static void count_failure(ErrCode error);
 void
 request_settle(Request *req, ReqResult result)
 {
-	ErrCode		audit_error;
+	ErrCode audit_error;
 
 	Assert(req->state != REQ_FINISHED);
 	if (result == REQ_PENDING && req->response.error == ERR_NONE)
@@ -110,7 +110,7 @@ goes_on(Request *req)
 static void
 finish(Request *req)
 {
-	int64_t		end_us = clock_monotonic_us();
+	int64_t end_us = clock_monotonic_us();
 
 	if (req->response.error == ERR_NONE && !request_is_permitted(req))
 	{
@@ -135,32 +135,41 @@ finish(Request *req)
 		response_bytes += req->response.encoded.len;
 		rpcstats_sent(req, req->response.encoded.len);
 	}
-	settle_report_end(req, req->response.error == ERR_NONE ? GRPC_OK :
-					  status_of_request(req).code, end_us);
+	settle_report_end(
+		req,
+		req->response.error == ERR_NONE ? GRPC_OK : status_of_request(req).code,
+		end_us);
 	if (requests_outstanding() == 0)
 		activity_show_rpc(RPC_NONE);
 	req->protocol.ops->finished(req);
 }
 
-/* etcd sends these three to its leader, and reports a timeout as "no leader". */
+/*
+ * etcd sends these three to its leader, and reports a timeout as "no leader".
+ */
 static bool
 has_missed_leader(const Request *req)
 {
-	if (req->response.error != ERR_TIMEOUT && req->response.error != ERR_DEADLINE_EXCEEDED)
+	if (req->response.error != ERR_TIMEOUT &&
+		req->response.error != ERR_DEADLINE_EXCEEDED)
 		return false;
 	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
 			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
-		atomic_load(&raftstatus_get()->leader_id) == 0;
+		   atomic_load(&raftstatus_get()->leader_id) == 0;
 }
 
-/* Refusals for lack of room share one code of gRPC, but need different remedies. */
+/*
+ * Refusals for lack of room share one code of gRPC, but need different
+ * remedies.
+ */
 static void
 count_failure(ErrCode error)
 {
 	counter_add(COUNTER_REQUESTS_FAILED, 1);
 	if (error == ERR_NO_SPACE)
 		counter_add(COUNTER_NO_SPACE, 1);
-	else if (error == ERR_BYTE_LIMIT || error == ERR_LEASE_LIMIT || error == ERR_TOO_MANY_LEASES)
+	else if (error == ERR_BYTE_LIMIT || error == ERR_LEASE_LIMIT ||
+			 error == ERR_TOO_MANY_LEASES)
 		counter_add(COUNTER_OVER_LIMIT, 1);
 }

@@ -1,6 +1,6 @@
 /*
  * settle.h
- *	  The end of a request, beside request_settle().  For lifecycle.c.
+ *    The end of a request, beside request_settle().  For lifecycle.c.
  */
 #ifndef REQUEST_SETTLE_H
 #define REQUEST_SETTLE_H
@@ -15,4 +15,4 @@ extern uint64_t settle_response_bytes(void);
 /* Count a request that has ended with this code of gRPC, and log it if slow. */
 extern void settle_report_end(const Request *req, int code, int64_t end_us);
 
-#endif							/* REQUEST_SETTLE_H */
+#endif /* REQUEST_SETTLE_H */

@@ -1,8 +1,9 @@
 /*
  * slowlog.c
- *	  Logs requests and statements that took long.
+ *    Logs requests and statements that took long.
  *
- *	duration: 312.042 ms  rpc="Put" outcome=OK address=10.0.0.7:51234 user="alice"
+ *  duration: 312.042 ms  rpc="Put" outcome=OK address=10.0.0.7:51234
+ * user="alice"
  *
  * log_min_duration logs each of them.  etcd's warning_unary_request_duration is
  * always on, so it gives at most one warning a second for each connection.  A
@@ -27,12 +28,12 @@
 
 typedef struct SlowLine
 {
-	LogLevel	level;
-	int64_t		took_us;
-	const char *kind;			/* "rpc" or "statement" */
+	LogLevel level;
+	int64_t took_us;
+	const char *kind; /* "rpc" or "statement" */
 	const char *name;
 	const char *outcome;
-	Bytes		user;
+	Bytes user;
 } SlowLine;
 
 #define WARNING_INTERVAL_US 1000000
@@ -44,25 +45,28 @@ void
 slowlog_request(const Request *req, int code, int64_t end_us)
 {
 	static int64_t quiet_until_us;
-	int64_t		took_us = end_us - req->started_us;
-	bool		warns = took_us > guc_warning_unary_request_duration * 1000 &&
-		end_us >= quiet_until_us;
+	int64_t took_us = end_us - req->started_us;
+	bool warns = took_us > guc_warning_unary_request_duration * 1000 &&
+				 end_us >= quiet_until_us;
 
 	if (likely(!warns && !reaches_minimum(took_us)))
 		return;
 	/* clients decide how long a stream or the wait for a lock lasts */
-	if (req->rpc->kind != RPC_UNARY || (req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
+	if (req->rpc->kind != RPC_UNARY ||
+		(req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
 		return;
 	if (warns)
 		quiet_until_us = end_us + WARNING_INTERVAL_US;
 	else if (req->rpc->id == RPC_NONE || activity_is_in_statement())
-		return;					/* the server has made this request itself */
+		return; /* the server has made this request itself */
 	write_line(&(SlowLine) {
 		.level = warns ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
 		.took_us = took_us,
 		.kind = "rpc",
 		.name = req->rpc->method,
-		.outcome = code >= 0 && code < RPCSTATS_CODES ? rpcstats_code_name(code) : "Unknown",
+		.outcome = code >= 0 && code < RPCSTATS_CODES ?
+					   rpcstats_code_name(code) :
+					   "Unknown",
 		.user = req->auth.identity.user,
 	});
 }
@@ -93,14 +97,16 @@ static void
 write_line(const SlowLine *line)
 {
 	const ProcSlot *self = control_self();
-	Buf			user;
+	Buf user;
 
 	buf_init(&user, NULL);
-	jsontext_put_string(&user, bytes_make(line->user.data,
-									  size_min(line->user.len, SLOT_USER_BYTES - 1)));
+	jsontext_put_string(
+		&user, bytes_make(line->user.data,
+						  size_min(line->user.len, SLOT_USER_BYTES - 1)));
 	elog_write(line->level, NULL, NULL,
 			   "duration: %.3f ms  %s=\"%s\" outcome=%s address=%s user=%.*s",
-			   (double) line->took_us / 1000, line->kind, line->name, line->outcome,
-			   self != NULL ? self->peer : "unknown", (int) user.len, user.data);
+			   (double) line->took_us / 1000, line->kind, line->name,
+			   line->outcome, self != NULL ? self->peer : "unknown",
+			   (int) user.len, user.data);
 	buf_free(&user);
 }

@@ -1,6 +1,6 @@
 /*
  * status.c
- *	  The end of a call: gRPC status code and message.
+ *    The end of a call: gRPC status code and message.
  *
  * One call must change the store at most once, but client libraries repeat a
  * call by themselves after some statuses (doc/design/cluster.md has the list).
@@ -31,7 +31,7 @@ status_of_error(ErrCode error)
 GrpcStatus
 status_of_request(const Request *req)
 {
-	GrpcStatus	status = status_of_error(req->response.error);
+	GrpcStatus status = status_of_error(req->response.error);
 
 	Assert(req->response.error != ERR_NONE);
 	if (req->response.error_text != NULL)
@@ -48,7 +48,7 @@ GrpcStatus
 status_of_interruption(const Request *req, ErrCode error)
 {
 	return req == NULL ? status_of_error(error) :
-		prevent_retry(req, status_of_error(error));
+						 prevent_retry(req, status_of_error(error));
 }
 
 /* Bytes outside printable ASCII, and '%', are percent-encoded. */
@@ -56,13 +56,13 @@ Bytes
 status_encode_message(MemContext *mcx, const char *text)
 {
 	static const char hex[] = "0123456789ABCDEF";
-	size_t		len = size_min(strlen(text), MESSAGE_MAX_BYTES);
-	uint8_t    *out = mcx_alloc(mcx, len * 3);
-	size_t		n = 0;
+	size_t len = size_min(strlen(text), MESSAGE_MAX_BYTES);
+	uint8_t *out = mcx_alloc(mcx, len * 3);
+	size_t n = 0;
 
 	for (size_t i = 0; i < len; i++)
 	{
-		uint8_t		c = (uint8_t) text[i];
+		uint8_t c = (uint8_t) text[i];
 
 		if (c >= 0x20 && c <= 0x7e && c != '%')
 		{
@@ -88,7 +88,8 @@ prevent_retry(const Request *req, GrpcStatus status)
 		return status;
 	if (status.code == GRPC_DEADLINE_EXCEEDED || status.code == GRPC_CANCELED)
 		status = status_of_error(ERR_TIMEOUT);
-	if (status.code == GRPC_UNAVAILABLE && (req->rpc->flags & RPC_FLAG_RETRIED) != 0)
+	if (status.code == GRPC_UNAVAILABLE &&
+		(req->rpc->flags & RPC_FLAG_RETRIED) != 0)
 		status.code = GRPC_UNKNOWN;
 	return status;
 }

@@ -1,9 +1,9 @@
 /*
  * stream.c
- *	  Requests with many messages: bidirectional and server streams.
+ *    Requests with many messages: bidirectional and server streams.
  *
- *	request_takes_messages   may the protocol pass the next message to dispatch?
- *	request_send             pass one message of the response to the protocol
+ *  request_takes_messages   may the protocol pass the next message to dispatch?
+ *  request_send             pass one message of the response to the protocol
  *
  * Memory.  A stream keeps its current message (step_mcx, reset for the next
  * one), the identity of its client (identity_mcx), and the state of its
@@ -32,8 +32,8 @@
 bool
 request_takes_messages(Request *req)
 {
-	bool		takes = !pending_has(req) && !req->stream.is_parked &&
-		request_may_send(req);
+	bool takes =
+		!pending_has(req) && !req->stream.is_parked && request_may_send(req);
 
 	Assert(req->rpc->kind == RPC_BIDI);
 	req->stream.has_refused_message = !takes;
@@ -53,13 +53,12 @@ request_permit_stream(Request *req)
 void
 request_send(Request *req, Buf *fields)
 {
-	static Buf	message;
+	static Buf message;
 
 	Assert(request_is_stream(req) && req->state != REQ_FINISHED);
 	if (!request_is_permitted(req))
 	{
-		elog_error("%s was about to send without permission",
-				   req->rpc->method);
+		elog_error("%s was about to send without permission", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 		fields->len = 0;
 		return;

@@ -1,8 +1,8 @@
 /*
  * stream_abort.c
- *	  Ends long requests when their token is revoked or the leader is missing.
+ *    Ends long requests when their token is revoked or the leader is missing.
  *
- * A client may require that the cluster has a leader (metadata hasleader).  Such
+ * A client may require that the cluster has a leader (metadata hasleader). Such
  * a stream ends when this member has seen no leader for three election
  * timeouts, as in etcd, so that the client tries another member.
  */
@@ -26,13 +26,13 @@
 
 /* requests that may go on for any time */
 static LIST_HEAD(, Request) lasting;
-static uint64_t nrevocations;	/* calls of request_stream_end_token() */
+static uint64_t nrevocations; /* calls of request_stream_end_token() */
 
 /* streams whose client requires a leader */
 static LIST_HEAD(, Request) guarded;
-static int64_t next_check_ms;	/* valid while the list is not empty */
-static int64_t leaderless_ms;	/* when the leader was missed first; 0: there is
-								 * a leader */
+static int64_t next_check_ms; /* valid while the list is not empty */
+static int64_t
+	leaderless_ms; /* when the leader was missed first; 0: there is a leader */
 
 void
 request_stream_guard(Request *req)
@@ -85,12 +85,13 @@ requests_count_revocations(void)
 void
 request_stream_end_token(const Credentials *credentials)
 {
-	Request    *req = LIST_FIRST(&lasting);
+	Request *req = LIST_FIRST(&lasting);
 
 	nrevocations++;
 	while (req != NULL)
 	{
-		if (!sessiontoken_same_credentials(&req->protocol.credentials, credentials))
+		if (!sessiontoken_same_credentials(&req->protocol.credentials,
+										   credentials))
 		{
 			req = LIST_NEXT(req, stream.lasting_link);
 			continue;
@@ -101,7 +102,9 @@ request_stream_end_token(const Credentials *credentials)
 		 * a client that is still allowed logs in again and resumes its watches
 		 */
 		request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
-		/* start at the front: request_settle() may destroy other requests too */
+		/*
+		 * start at the front: request_settle() may destroy other requests too
+		 */
 		req = LIST_FIRST(&lasting);
 	}
 }
@@ -119,7 +122,7 @@ request_stream_next_check_ms(void)
 void
 request_stream_check_leader(int64_t now_ms)
 {
-	Request    *req;
+	Request *req;
 
 	if (LIST_EMPTY(&guarded) || now_ms < next_check_ms)
 		return;

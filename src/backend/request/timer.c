@@ -1,7 +1,7 @@
 /*
  * timer.c
- *	  Requests that continue at a given time, or in the next iteration of the
- *	  event loop.
+ *    Requests that continue at a given time, or in the next iteration of the
+ *    event loop.
  *
  * A request that takes long does a slice of its work in each iteration, so that
  * it does not delay the other requests of the connection.  A request that waits
@@ -72,10 +72,10 @@ timer_count(void)
 int64_t
 timer_next_ms(void)
 {
-	int64_t		next = -1;
-	Request    *req;
+	int64_t next = -1;
+	Request *req;
 
-	TAILQ_FOREACH(req, &timers, timer.link)
+	TAILQ_FOREACH (req, &timers, timer.link)
 	{
 		if (next < 0 || req->timer.at_ms < next)
 			next = req->timer.at_ms;
@@ -96,9 +96,9 @@ timer_begin_iteration(void)
 Request *
 timer_find_due(int64_t now_ms)
 {
-	Request    *req;
+	Request *req;
 
-	TAILQ_FOREACH(req, &timers, timer.link)
+	TAILQ_FOREACH (req, &timers, timer.link)
 	{
 		if (req->timer.at_ms <= now_ms && req->timer.iteration < iteration)
 			return req;
@@ -110,7 +110,7 @@ timer_find_due(int64_t now_ms)
 static void
 timer_set(Request *req, int64_t at_ms, ReqTimerFn on_timer)
 {
-	ReqTimer   *timer = &req->timer;
+	ReqTimer *timer = &req->timer;
 
 	Assert(on_timer != NULL);
 	timer_forget(req);

@@ -1,6 +1,6 @@
 /*
  * timer.h
- *	  Requests that continue at a given time.  For the files of request/.
+ *    Requests that continue at a given time.  For the files of request/.
  *
  * request_wait_until() sets the timer of a request, which has one at most.
  */
@@ -30,4 +30,4 @@ extern int64_t timer_next_ms(void);
 extern void timer_begin_iteration(void);
 extern Request *timer_find_due(int64_t now_ms);
 
-#endif							/* REQUEST_TIMER_H */
+#endif /* REQUEST_TIMER_H */

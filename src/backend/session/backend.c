@@ -1,13 +1,13 @@
 /*
  * backend.c
- *	  One client connection, from the accepted socket to its end.
+ *    One client connection, from the accepted socket to its end.
  *
  * One event loop moves bytes between the socket and the protocol session, and
  * continues requests when the raft worker or the authenticator has finished its
  * part.  The loop never waits for a single request, because the connection may
  * have others.
  *
- *	handshake (TLS) -> first bytes (which protocol) -> serving -> draining
+ *  handshake (TLS) -> first bytes (which protocol) -> serving -> draining
  *
  * Handshake and first bytes must arrive within handshake_timeout.  After that,
  * the client has first_request_timeout for one request that succeeds, or that
@@ -84,33 +84,33 @@
 
 typedef struct Backend
 {
-	Conn	   *conn;
-	Session    *session;
+	Conn *conn;
+	Session *session;
 	MemContext *mcx;
-	int			waitset;
-	WaitTimer	timer;
-	int			signal_fd;
-	int			death_fd;		/* its end of file: the postmaster is gone */
-	bool		has_rings;		/* it may serve requests */
-	uint32_t	polled;			/* events that epoll reports for the socket */
-	bool		is_blocked;		/* the socket accepts no output now */
-	bool		has_streams;	/* HTTP/2 */
-	bool		has_sent;		/* with streams: since input was last read */
-	bool		has_yielded;	/* output continues in the next iteration */
-	int64_t		blocked_ms;		/* when it last accepted output */
-	int64_t		first_request_ms;		/* a request must succeed until then; -1: done */
-	bool		is_readable;	/* by the last epoll_wait() */
-	bool		has_more_input; /* read_input() has stopped before the end */
-	bool		peer_closed;
-	bool		is_ending;		/* told to finish */
-	int64_t		deadline_ms;	/* of this phase; -1: none */
-	uint64_t	reload_generation;
-	uint64_t	certificate_generation;
-	Buf			user;			/* of requests without a token; see authn/connuser.h */
-	Bytes		output;			/* pulled from the session, not yet sent */
-	size_t		input_len;		/* first bytes before the session exists */
+	int waitset;
+	WaitTimer timer;
+	int signal_fd;
+	int death_fd;			  /* its end of file: the postmaster is gone */
+	bool has_rings;			  /* it may serve requests */
+	uint32_t polled;		  /* events that epoll reports for the socket */
+	bool is_blocked;		  /* the socket accepts no output now */
+	bool has_streams;		  /* HTTP/2 */
+	bool has_sent;			  /* with streams: since input was last read */
+	bool has_yielded;		  /* output continues in the next iteration */
+	int64_t blocked_ms;		  /* when it last accepted output */
+	int64_t first_request_ms; /* a request must succeed until then; -1: done */
+	bool is_readable;		  /* by the last epoll_wait() */
+	bool has_more_input;	  /* read_input() has stopped before the end */
+	bool peer_closed;
+	bool is_ending;		 /* told to finish */
+	int64_t deadline_ms; /* of this phase; -1: none */
+	uint64_t reload_generation;
+	uint64_t certificate_generation;
+	Buf user;		  /* of requests without a token; see authn/connuser.h */
+	Bytes output;	  /* pulled from the session, not yet sent */
+	size_t input_len; /* first bytes before the session exists */
 	/* last, so that an idle backend touches one page of this struct */
-	uint8_t		input[READ_BYTES];
+	uint8_t input[READ_BYTES];
 } Backend;
 
 /* a backend is one process with one connection */
@@ -122,7 +122,7 @@ static void prepare_signals(void);
 static void set_user(Bytes user);
 static bool handshake(void);
 static size_t call_signer(const SigningRequest *request, uint8_t *signature,
-						 size_t size);
+						  size_t size);
 static MailboxState await_signer(Bytes *reply);
 static SessionProtocol sniff_protocol(ListenerUse use);
 static void open_session(const BackendStart *start, SessionProtocol protocol);
@@ -175,7 +175,8 @@ BackendMain(const BackendStart *start)
 	if (!handshake())
 		end_process(0);
 	set_user(connuser_find(backend.conn));
-	sessionauth_set_handshake(conn_is_tls(backend.conn), buf_bytes(&backend.user));
+	sessionauth_set_handshake(conn_is_tls(backend.conn),
+							  buf_bytes(&backend.user));
 	protocol = sniff_protocol(start->use);
 	if (protocol == PROTOCOL_UNKNOWN)
 		end_process(0);
@@ -227,14 +228,15 @@ attach(const BackendStart *start)
 static void
 give_way(void)
 {
-	(void) setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + CONSOLE_NICE_STEP);
+	(void) setpriority(PRIO_PROCESS, 0,
+					   getpriority(PRIO_PROCESS, 0) + CONSOLE_NICE_STEP);
 }
 
 /* Create the waitset, and receive signals through a descriptor in it. */
 static void
 prepare_signals(void)
 {
-	sigset_t	signals;
+	sigset_t signals;
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGQUIT, SIG_DFL);
@@ -263,7 +265,7 @@ handshake(void)
 {
 	for (;;)
 	{
-		ConnResult	result = conn_handshake(backend.conn);
+		ConnResult result = conn_handshake(backend.conn);
 
 		(void) INJECTION_POINT("tls-handshake");
 		switch (result)
@@ -281,7 +283,8 @@ handshake(void)
 			case CONN_CLOSED:
 				/* load balancers do this every second to check the server */
 				elog_debug("%s closed the connection before its TLS handshake "
-						   "was done", conn_peer_name(backend.conn));
+						   "was done",
+						   conn_peer_name(backend.conn));
 				return false;
 			case CONN_FAILED:
 				counter_add(COUNTER_HANDSHAKES_FAILED, 1);
@@ -311,8 +314,8 @@ handshake(void)
 static size_t
 call_signer(const SigningRequest *request, uint8_t *signature, size_t size)
 {
-	Buf			text;
-	Bytes		reply;
+	Buf text;
+	Bytes reply;
 	MailboxState state = MAILBOX_LOST;
 
 	buf_init(&text, backend.mcx);
@@ -339,7 +342,8 @@ await_signer(Bytes *reply)
 
 	backend.is_readable = false;
 	while ((state = mailbox_poll(MAILBOX_SIGNATURES, reply)) ==
-		   MAILBOX_WAITING && !backend.is_ending && !backend.is_readable &&
+			   MAILBOX_WAITING &&
+		   !backend.is_ending && !backend.is_readable &&
 		   clock_coarse_ms() < backend.deadline_ms)
 		wait_for_events();
 	return state;
@@ -354,20 +358,19 @@ sniff_protocol(ListenerUse use)
 {
 	for (;;)
 	{
-		size_t		got = 0;
-		ConnResult	result = conn_read(backend.conn,
-									   backend.input + backend.input_len,
-									   PREAUTH_READ_BYTES -
-									   backend.input_len, &got);
+		size_t got = 0;
+		ConnResult result =
+			conn_read(backend.conn, backend.input + backend.input_len,
+					  PREAUTH_READ_BYTES - backend.input_len, &got);
 
 		if (result == CONN_OK)
 		{
 			SessionProtocol protocol;
 
 			backend.input_len += got;
-			protocol = session_sniff(bytes_make(backend.input,
-												backend.input_len),
-									 conn_alpn(backend.conn), use);
+			protocol =
+				session_sniff(bytes_make(backend.input, backend.input_len),
+							  conn_alpn(backend.conn), use);
 			if (protocol == PROTOCOL_UNKNOWN && backend.input[0] == 0x16 &&
 				!conn_is_tls(backend.conn))
 				elog_info("%s tried TLS on a plain port",
@@ -388,7 +391,7 @@ sniff_protocol(ListenerUse use)
 static void
 open_session(const BackendStart *start, SessionProtocol protocol)
 {
-	HttpConn	conn = {
+	HttpConn conn = {
 		.common_name = buf_bytes(&backend.user),
 		.is_tls = conn_is_tls(backend.conn),
 		.has_certificate = conn_has_certificate(backend.conn),
@@ -405,11 +408,14 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		atomic_store(&control_self()->state, SLOT_IDLE);
 		atomic_store(&control_self()->is_tls, conn.is_tls);
 		atomic_store(&control_self()->has_certificate, conn.has_certificate);
-		atomic_store(&control_self()->protocol, protocol == PROTOCOL_HTTP2 ? SLOT_PROTOCOL_GRPC :
-					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP : SLOT_PROTOCOL_CONSOLE);
+		atomic_store(&control_self()->protocol,
+					 protocol == PROTOCOL_HTTP2 ? SLOT_PROTOCOL_GRPC :
+					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP :
+												  SLOT_PROTOCOL_CONSOLE);
 		backend.deadline_ms = -1;
 		if (guc_first_request_timeout > 0)
-			backend.first_request_ms = clock_coarse_ms() + guc_first_request_timeout;
+			backend.first_request_ms =
+				clock_coarse_ms() + guc_first_request_timeout;
 	}
 	else
 		backend.deadline_ms = clock_coarse_ms() + DEAD_END_LIFETIME_MS;
@@ -417,12 +423,14 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 	preauth_begin(start, backend.user.len > 0);
 	if (protocol == PROTOCOL_POSTGRES)
 	{
-		const PgConn console = consoleconn_make(backend.conn, start, conn.common_name);
+		const PgConn console =
+			consoleconn_make(backend.conn, start, conn.common_name);
 
 		backend.session = session_create_console(backend.mcx, &console);
 	}
 	else
-		backend.session = session_create(backend.mcx, protocol, &conn, start->use);
+		backend.session =
+			session_create(backend.mcx, protocol, &conn, start->use);
 	if (!give_input(backend.input_len))
 		session_shutdown(backend.session);
 	backend.input_len = 0;
@@ -452,8 +460,9 @@ serve(void)
 		/* a socket that is not polled reports only that the client has gone */
 		if (backend.is_readable && backend.polled == 0 && preauth_must_wait())
 			return;
-		if (may_read() && (backend.is_readable ||
-						   conn_has_pending(backend.conn)) && !read_input())
+		if (may_read() &&
+			(backend.is_readable || conn_has_pending(backend.conn)) &&
+			!read_input())
 			return;
 		/* the requests of a client that has gone must not go on */
 		if (!backend.peer_closed || backend.output.len > 0)
@@ -465,8 +474,8 @@ serve(void)
 static void
 send_rest(void)
 {
-	struct pollfd socket = {.fd = conn_fd(backend.conn),.events = POLLOUT};
-	int64_t		until_ms = clock_coarse_ms() + LINGER_MS;
+	struct pollfd socket = {.fd = conn_fd(backend.conn), .events = POLLOUT};
+	int64_t until_ms = clock_coarse_ms() + LINGER_MS;
 
 	while (backend.output.len > 0 && clock_coarse_ms() < until_ms &&
 		   poll(&socket, 1, LINGER_MS) > 0 && write_output())
@@ -477,11 +486,12 @@ send_rest(void)
 static bool
 is_time_over(void)
 {
-	if (backend.is_blocked && clock_coarse_ms() >= backend.blocked_ms +
-		guc_client_send_timeout)
+	if (backend.is_blocked &&
+		clock_coarse_ms() >= backend.blocked_ms + guc_client_send_timeout)
 	{
-		elog_info("closing the connection of %s: it does not read its responses",
-				  conn_peer_name(backend.conn));
+		elog_info(
+			"closing the connection of %s: it does not read its responses",
+			conn_peer_name(backend.conn));
 		return true;
 	}
 	return backend.deadline_ms >= 0 && clock_coarse_ms() >= backend.deadline_ms;
@@ -492,8 +502,8 @@ static bool
 may_read(void)
 {
 	return !backend.peer_closed && (!backend.is_blocked || backend.has_sent) &&
-		!requests_are_congested() && !preauth_must_wait() &&
-		(backend.session == NULL || session_wants_input(backend.session));
+		   !requests_are_congested() && !preauth_must_wait() &&
+		   (backend.session == NULL || session_wants_input(backend.session));
 }
 
 /* False when the connection is broken. */
@@ -502,9 +512,9 @@ read_input(void)
 {
 	for (int i = 0; i < READS_PER_ITERATION && may_read(); i++)
 	{
-		size_t		got = 0;
-		size_t		size = preauth_is_limited() ? PREAUTH_READ_BYTES : READ_BYTES;
-		ConnResult	result = conn_read(backend.conn, backend.input, size, &got);
+		size_t got = 0;
+		size_t size = preauth_is_limited() ? PREAUTH_READ_BYTES : READ_BYTES;
+		ConnResult result = conn_read(backend.conn, backend.input, size, &got);
 
 		backend.has_sent = false;
 		switch (result)
@@ -545,8 +555,8 @@ read_input(void)
 static bool
 give_input(size_t len)
 {
-	bool		goes_on = session_receive(backend.session,
-										  bytes_make(backend.input, len));
+	bool goes_on =
+		session_receive(backend.session, bytes_make(backend.input, len));
 
 	secret_wipe(backend.input, len);
 	preauth_measure_memory();
@@ -560,13 +570,13 @@ give_input(size_t len)
 static bool
 write_output(void)
 {
-	size_t		iteration_bytes = 0;
+	size_t iteration_bytes = 0;
 
 	backend.has_yielded = false;
 	for (;;)
 	{
-		size_t		sent = 0;
-		ConnResult	result;
+		size_t sent = 0;
+		ConnResult result;
 
 		if (backend.output.len == 0)
 			backend.output = session_pull(backend.session);
@@ -592,7 +602,8 @@ write_output(void)
 				backend.blocked_ms = clock_coarse_ms();
 			backend.is_blocked = true;
 			poll_socket(result == CONN_WANT_READ ? EPOLLIN :
-						may_read() ? EPOLLIN | EPOLLOUT : EPOLLOUT);
+						may_read()				 ? EPOLLIN | EPOLLOUT :
+												   EPOLLOUT);
 			return true;
 		}
 		if (result != CONN_OK)
@@ -610,7 +621,8 @@ write_output(void)
 static void
 count_bytes(_Atomic uint64_t *total, size_t n)
 {
-	atomic_store_explicit(total, atomic_load_explicit(total, memory_order_relaxed) + n,
+	atomic_store_explicit(total,
+						  atomic_load_explicit(total, memory_order_relaxed) + n,
 						  memory_order_relaxed);
 }
 
@@ -629,9 +641,9 @@ poll_socket(uint32_t events)
 static void
 wait_for_events(void)
 {
-	int			ready[WAITSET_READY];
-	int64_t		until_ms = next_timer_ms();
-	int			n;
+	int ready[WAITSET_READY];
+	int64_t until_ms = next_timer_ms();
+	int n;
 
 	if (backend.has_rings)
 	{
@@ -649,7 +661,7 @@ wait_for_events(void)
 	backend.has_more_input = false;
 	for (int i = 0; i < n; i++)
 	{
-		int			fd = ready[i];
+		int fd = ready[i];
 
 		if (fd == backend.death_fd)
 			end_process(0);
@@ -670,10 +682,11 @@ wait_for_events(void)
 static int64_t
 next_timer_ms(void)
 {
-	int64_t		next = clock_earlier(backend.deadline_ms, backend.first_request_ms);
+	int64_t next = clock_earlier(backend.deadline_ms, backend.first_request_ms);
 
 	if (backend.is_blocked)
-		next = clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
+		next =
+			clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
 	if (backend.session != NULL)
 	{
 		next = clock_earlier(next, session_next_timer_ms(backend.session));
@@ -689,7 +702,7 @@ next_timer_ms(void)
 static void
 on_timers(void)
 {
-	int64_t		now = clock_coarse_ms();
+	int64_t now = clock_coarse_ms();
 
 	session_on_timer(backend.session, now);
 	if (backend.first_request_ms >= 0)
@@ -742,7 +755,7 @@ on_signals(void)
 	while (read(backend.signal_fd, &info, sizeof(info)) == sizeof(info))
 	{
 		if (info.ssi_signo == SIGHUP)
-			continue;			/* see reload_if_requested() */
+			continue; /* see reload_if_requested() */
 		if (info.ssi_signo == CONTROL_CANCEL_SIGNAL)
 		{
 			if (backend.session != NULL)
@@ -764,14 +777,17 @@ on_signals(void)
 	}
 }
 
-/* Ends the process if the client's certificate is no longer valid, or the connection has lost its user. */
+/*
+ * Ends the process if the client's certificate is no longer valid, or the
+ * connection has lost its user.
+ */
 static void
 reload_if_requested(void)
 {
-	uint64_t	settings = control_reload_generation();
-	uint64_t	certificates = control_certificate_generation();
+	uint64_t settings = control_reload_generation();
+	uint64_t certificates = control_certificate_generation();
 
-	bool		is_limited_anew = false;
+	bool is_limited_anew = false;
 
 	if (settings == backend.reload_generation &&
 		certificates == backend.certificate_generation && !connuser_is_stale())
@@ -784,13 +800,16 @@ reload_if_requested(void)
 	backend.reload_generation = settings;
 	backend.certificate_generation = certificates;
 	if (!is_still_welcome())
-		elog_info("closing the connection of %s: its client certificate is revoked "
-				  "or no longer trusted, or client_cert_auth has changed",
-				  conn_peer_name(backend.conn));
-	else if (!bytes_equal(connuser_find(backend.conn), buf_bytes(&backend.user)) ||
+		elog_info(
+			"closing the connection of %s: its client certificate is revoked "
+			"or no longer trusted, or client_cert_auth has changed",
+			conn_peer_name(backend.conn));
+	else if (!bytes_equal(connuser_find(backend.conn),
+						  buf_bytes(&backend.user)) ||
 			 (is_limited_anew && backend.user.len > 0))
-		elog_info("closing the connection of %s: the new rules change its user or permissions",
-				  conn_peer_name(backend.conn));
+		elog_info(
+			"closing the connection of %s: the new rules change its user or permissions",
+			conn_peer_name(backend.conn));
 	else
 		return;
 	session_shutdown(backend.session);
@@ -805,11 +824,11 @@ reload_if_requested(void)
 static bool
 take_settings(uint64_t generation)
 {
-	char		error[512];
-	Buf			text;
-	char	   *old_modules = strdup(hba_modules_setting());
-	bool		had_rbac = guc_rbac;
-	bool		has_changed;
+	char error[512];
+	Buf text;
+	char *old_modules = strdup(hba_modules_setting());
+	bool had_rbac = guc_rbac;
+	bool has_changed;
 
 	published_take_settings();
 	activity_write_title();
@@ -822,22 +841,23 @@ take_settings(uint64_t generation)
 			elog_error("HBA rules not reloaded: %s", error);
 	}
 	buf_free(&text);
-	has_changed = strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac;
+	has_changed =
+		strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac;
 	free(old_modules);
 	return has_changed;
 }
 
 /*
- * Is the client's certificate still valid by the certificates and lists that the
- * postmaster has in force?
+ * Is the client's certificate still valid by the certificates and lists that
+ * the postmaster has in force?
  */
 static bool
 is_still_welcome(void)
 {
-	char		error[512];
+	char error[512];
 	TlsContext *now = NULL;
-	Buf			trust;
-	bool		is_good = true;
+	Buf trust;
+	bool is_good = true;
 
 	if (!conn_is_tls(backend.conn))
 		return true;
@@ -846,7 +866,8 @@ is_still_welcome(void)
 	{
 		now = tls_trust_create(buf_bytes(&trust), error, sizeof(error));
 		if (now == NULL)
-			elog_error("could not check the client's certificate again: %s", error);
+			elog_error("could not check the client's certificate again: %s",
+					   error);
 		is_good = now != NULL && conn_is_still_good(backend.conn, now);
 	}
 	tls_context_destroy(now);
@@ -884,11 +905,13 @@ end_process(int status)
 static void
 finish_cleanup(void)
 {
-	int64_t		until = clock_monotonic_ms() + LAST_WORDS_MS;
-	long		pause_ms = 1;
+	int64_t until = clock_monotonic_ms() + LAST_WORDS_MS;
+	long pause_ms = 1;
 
-	while ((requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS) ||
-			requests_have_unreported_hits()) && clock_monotonic_ms() < until)
+	while ((requests_outstanding() > 0 ||
+			mailbox_is_unread(MAILBOX_PASSWORDS) ||
+			requests_have_unreported_hits()) &&
+		   clock_monotonic_ms() < until)
 	{
 		nanosleep(&(struct timespec) {.tv_nsec = pause_ms * 1000000}, NULL);
 		/* many backends may wait for an authenticator that is stopped */
@@ -907,9 +930,10 @@ finish_cleanup(void)
 static void
 await_cleanups(void)
 {
-	struct pollfd death = {.fd = backend.death_fd,.events = POLLIN};
+	struct pollfd death = {.fd = backend.death_fd, .events = POLLIN};
 
-	while ((requests_are_cleaning_up() || requests_need_audit()) && !backend.is_ending &&
+	while ((requests_are_cleaning_up() || requests_need_audit()) &&
+		   !backend.is_ending &&
 		   poll(&death, 1, requests_need_audit() ? 1 : CLEANUP_POLL_MS) <= 0)
 	{
 		on_signals();

@@ -1,6 +1,6 @@
 /*
  * consoleconn.c
- *	  What a console session is told of its connection.
+ *    What a console session is told of its connection.
  */
 #include "server.h"
 
@@ -33,8 +33,8 @@ PgConn
 consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 {
 	const HbaOrigin origin = sessionauth_origin(control_own_slot());
-	const bool	offers_tls = start->tls != NULL;
-	const bool	is_clear = offers_tls && !conn_is_tls(conn);
+	const bool offers_tls = start->tls != NULL;
+	const bool is_clear = offers_tls && !conn_is_tls(conn);
 
 	return (PgConn) {
 		.common_name = user,
@@ -57,17 +57,17 @@ static bool
 is_loopback(const HbaOrigin *origin)
 {
 	static const uint8_t v6[16] = {[15] = 1};
-	static const uint8_t v4_prefix[13] = {[10] = 0xff,[11] = 0xff,[12] = 127};
+	static const uint8_t v4_prefix[13] = {[10] = 0xff, [11] = 0xff, [12] = 127};
 
 	return memcmp(origin->address, v6, sizeof(v6)) == 0 ||
-		memcmp(origin->address, v4_prefix, sizeof(v4_prefix)) == 0;
+		   memcmp(origin->address, v4_prefix, sizeof(v4_prefix)) == 0;
 }
 
 /* Make a random key other than 0, and write it to the slot. */
 static uint32_t
 make_cancel_key(void)
 {
-	uint32_t	key = 0;
+	uint32_t key = 0;
 
 	while (key == 0)
 	{
@@ -85,9 +85,9 @@ make_cancel_key(void)
 static bool
 claim_slot(void)
 {
-	const bool	is_local = sessionauth_origin(control_own_slot()).is_local;
+	const bool is_local = sessionauth_origin(control_own_slot()).is_local;
 	const uint64_t user_key = sessionauth_user_key(control_own_slot());
-	int			n = 0;
+	int n = 0;
 
 	preauth_end();
 	/* without authentication there are no users to keep apart */
@@ -95,15 +95,18 @@ claim_slot(void)
 		return true;
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		HbaOrigin	origin;
+		HbaOrigin origin;
 
 		/* a free slot has an even generation; its pages stay untouched */
-		if (control_generation(slot) % 2 == 0 || !atomic_load(&control_slot(slot)->claims_identity))
+		if (control_generation(slot) % 2 == 0 ||
+			!atomic_load(&control_slot(slot)->claims_identity))
 			continue;
 		origin = sessionauth_origin(slot);
-		n += origin.is_console && origin.is_local == is_local && sessionauth_user_key(slot) == user_key;
+		n += origin.is_console && origin.is_local == is_local &&
+			 sessionauth_user_key(slot) == user_key;
 	}
-	return n <= (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
+	return n <=
+		   (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
 }
 
 /*
@@ -113,17 +116,19 @@ claim_slot(void)
 static void
 cancel(int32_t pid, uint32_t key)
 {
-	char		number[16];
-	Buf			text;
-	Bytes		reply;
+	char number[16];
+	Buf text;
+	Bytes reply;
 
 	snprintf(number, sizeof(number), "%d", pid);
 	buf_init(&text, NULL);
-	authmsg_encode_request(&(AuthRequest) {
-		.kind = AUTHREQ_CANCEL,
-		.user = bytes_from_cstr(number),
-		.secret = bytes_make(&key, sizeof(key)),
-	}, &text);
+	authmsg_encode_request(
+		&(AuthRequest) {
+			.kind = AUTHREQ_CANCEL,
+			.user = bytes_from_cstr(number),
+			.secret = bytes_make(&key, sizeof(key)),
+		},
+		&text);
 	mailbox_send(MAILBOX_ADMIN, buf_bytes(&text));
 	buf_free(&text);
 	for (int ms = 0; ms < CANCEL_MS; ms++)

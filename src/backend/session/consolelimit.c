@@ -1,10 +1,10 @@
 /*
  * consolelimit.c
- *	  Limits that the kernel enforces on a backend of the console.
+ *    Limits that the kernel enforces on a backend of the console.
  *
  * A query is a program that the client writes.  The console refuses the usual
- * excesses with an error.  These two limits hold for all other code, without its
- * help, and end the process.
+ * excesses with an error.  These two limits hold for all other code, without
+ * its help, and end the process.
  *
  * Memory: RLIMIT_DATA counts all private memory of the process, and not the
  * shared store.
@@ -36,7 +36,7 @@ static rlim_t data_bytes(void);
 void
 consolelimit_begin(void)
 {
-	sigset_t	signals;
+	sigset_t signals;
 
 	limit_memory();
 	/* the program that started the server may have ignored or blocked it */
@@ -51,17 +51,22 @@ consolelimit_begin(void)
 void
 consolelimit_restart_timer(void)
 {
-	const struct itimerval timer = {.it_value = {.tv_sec = CONSOLELIMIT_BUSY_SECONDS}};
+	const struct itimerval timer = {
+		.it_value = {.tv_sec = CONSOLELIMIT_BUSY_SECONDS}};
 
 	if (is_limited && setitimer(ITIMER_PROF, &timer, NULL) != 0)
-		elog_fatal("could not limit the time of this process: %s", strerror(errno));
+		elog_fatal("could not limit the time of this process: %s",
+				   strerror(errno));
 }
 
-/* Permit sqlexec_memory_bytes() more than the process has now.  A lower limit stays. */
+/*
+ * Permit sqlexec_memory_bytes() more than the process has now.  A lower limit
+ * stays.
+ */
 static void
 limit_memory(void)
 {
-	rlim_t		bytes = data_bytes() + (rlim_t) sqlexec_memory_bytes();
+	rlim_t bytes = data_bytes() + (rlim_t) sqlexec_memory_bytes();
 	struct rlimit old;
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -69,15 +74,20 @@ limit_memory(void)
 	bytes = RLIM_INFINITY;
 #endif
 	if (getrlimit(RLIMIT_DATA, &old) != 0 ||
-		(bytes < old.rlim_cur && setrlimit(RLIMIT_DATA, &(struct rlimit) {bytes, bytes}) != 0))
-		elog_fatal("could not limit the memory of this process: %s", strerror(errno));
+		(bytes < old.rlim_cur &&
+		 setrlimit(RLIMIT_DATA, &(struct rlimit) {bytes, bytes}) != 0))
+		elog_fatal("could not limit the memory of this process: %s",
+				   strerror(errno));
 }
 
-/* The private memory of this process.  0 without /proc, which makes the limit stricter. */
+/*
+ * The private memory of this process.  0 without /proc, which makes the limit
+ * stricter.
+ */
 static rlim_t
 data_bytes(void)
 {
-	FILE	   *file = fopen("/proc/self/statm", "re");
+	FILE *file = fopen("/proc/self/statm", "re");
 	unsigned long pages;
 
 	if (file == NULL)

@@ -1,6 +1,6 @@
 /*
  * preauth.c
- *	  The limits of a backend whose client has not authenticated.
+ *    The limits of a backend whose client has not authenticated.
  *
  * A client authenticates with a password, a token or a certificate.  Where
  * authentication is off, a permitted request is enough, unless it is open to
@@ -11,11 +11,11 @@
  * unread responses.  This file measures the growth of the heap, which covers
  * all protocols at once:
  *
- *	above FREE_BYTES     the backend reads only with a permit from admission.c;
- *	                     the number of permits bounds the total memory
- *	above BUSY_BYTES     it does not read while requests run; one of them may
- *	                     authenticate the client
- *	above MAX_MESSAGES   it closes the connection
+ *  above FREE_BYTES     the backend reads only with a permit from admission.c;
+ *                       the number of permits bounds the total memory
+ *  above BUSY_BYTES     it does not read while requests run; one of them may
+ *                       authenticate the client
+ *  above MAX_MESSAGES   it closes the connection
  *
  * An identity ends these limits only if its user may have one more connection
  * (max_connections_per_user).  Otherwise the first request that is not open to
@@ -53,15 +53,15 @@
 /* a backend is one process with one connection */
 static struct
 {
-	bool		is_limited;
-	bool		is_reserved;
-	bool		is_for_metrics;
-	ErrCode		refusal;		/* not ERR_NONE: the session must end */
-	bool		needs_permit;	/* the few slots of other kinds need none */
-	bool		must_wait;
-	bool		holds_too_much;
-	int			permit_fd;
-	size_t		first_bytes;	/* of the heap, before the session */
+	bool is_limited;
+	bool is_reserved;
+	bool is_for_metrics;
+	ErrCode refusal;   /* not ERR_NONE: the session must end */
+	bool needs_permit; /* the few slots of other kinds need none */
+	bool must_wait;
+	bool holds_too_much;
+	int permit_fd;
+	size_t first_bytes; /* of the heap, before the session */
 } preauth;
 
 #ifdef __SANITIZE_ADDRESS__
@@ -81,7 +81,8 @@ static size_t heap_bytes(void);
 void
 preauth_begin(const BackendStart *start, bool has_user)
 {
-	static const IdentityOps ops = {.decided = on_decision,.logged_in = on_login};
+	static const IdentityOps ops = {.decided = on_decision,
+									.logged_in = on_login};
 
 	preauth.permit_fd = start->permit_fd;
 	preauth.is_reserved = start->is_reserved;
@@ -101,8 +102,8 @@ preauth_begin(const BackendStart *start, bool has_user)
 	}
 	requests_report_identity(&ops);
 	preauth.is_limited = true;
-	preauth.needs_permit = !start->is_reserved && !start->is_refused &&
-		!preauth.is_for_metrics;
+	preauth.needs_permit =
+		!start->is_reserved && !start->is_refused && !preauth.is_for_metrics;
 	preauth.first_bytes = heap_bytes();
 	outbox_set_room(UNREAD_BYTES);
 }
@@ -128,15 +129,16 @@ preauth_is_refused(void)
 void
 preauth_measure_memory(void)
 {
-	size_t		bytes;
-	bool		is_busy;
+	size_t bytes;
+	bool is_busy;
 
 	if (likely(!preauth.is_limited))
 		return;
 	bytes = size_max(heap_bytes(), preauth.first_bytes) - preauth.first_bytes;
 	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
-	preauth.holds_too_much = !is_busy &&
-		bytes > MAX_MESSAGES * size_max(recvlimit_max_bytes(), MIN_MESSAGE_BYTES);
+	preauth.holds_too_much =
+		!is_busy && bytes > MAX_MESSAGES * size_max(recvlimit_max_bytes(),
+													MIN_MESSAGE_BYTES);
 	preauth.must_wait = is_busy || preauth.holds_too_much;
 	/* a permit is kept, because freed memory may stay with the process */
 	if (preauth.needs_permit && bytes > FREE_BYTES)
@@ -170,27 +172,31 @@ on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
 		return preauth.refusal;
 	}
-	if (v->auth_enabled ? identity->kind != IDENTITY_NONE : decision == ERR_NONE)
+	if (v->auth_enabled ? identity->kind != IDENTITY_NONE :
+						  decision == ERR_NONE)
 		become_authenticated();
 	return decision;
 }
 
-/* May the connection stay with this identity?  Returns ERR_NONE or the refusal. */
+/*
+ * May the connection stay with this identity?  Returns ERR_NONE or the refusal.
+ */
 static ErrCode
 admit_user(const StoreVersion *v, const Identity *identity)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	const AccessList admin = {.ops = &need,.n = 1};
+	AccessOp need = {.need = NEED_ADMIN};
+	const AccessList admin = {.ops = &need, .n = 1};
 
 	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
 		return ERR_NONE;
 	if (preauth.is_reserved)
 		return ERR_TOO_MANY_CONNECTIONS;
-	if (!v->auth_enabled || identity->kind == IDENTITY_NONE || claim_user_slot())
+	if (!v->auth_enabled || identity->kind == IDENTITY_NONE ||
+		claim_user_slot())
 		return ERR_NONE;
 	elog_warning("too many connections for user \"%.*s\": "
-				 "max_connections_per_user allows %u", (int) identity->user.len,
-				 identity->user.data, user_limit());
+				 "max_connections_per_user allows %u",
+				 (int) identity->user.len, identity->user.data, user_limit());
 	return ERR_USER_CONNECTION_LIMIT;
 }
 
@@ -206,9 +212,9 @@ static bool
 claim_user_slot(void)
 {
 	const uint64_t user_key = sessionauth_user_key(control_own_slot());
-	const int	nslots = (int) control_sizes()->nslots;
-	uint32_t	nused = 0;
-	uint32_t	nown = 0;
+	const int nslots = (int) control_sizes()->nslots;
+	uint32_t nused = 0;
+	uint32_t nown = 0;
 
 	if (user_key == 0 || preauth.is_for_metrics)
 		return true;
@@ -224,7 +230,7 @@ claim_user_slot(void)
 		return true;
 	for (int slot = 0; slot < nslots; slot++)
 		nown += control_generation(slot) % 2 == 1 &&
-			atomic_load(&control_slot(slot)->counted_user) == user_key;
+				atomic_load(&control_slot(slot)->counted_user) == user_key;
 	if (nown <= user_limit())
 		return true;
 	atomic_store(&control_self()->counted_user, 0);
@@ -234,7 +240,7 @@ claim_user_slot(void)
 static uint32_t
 user_limit(void)
 {
-	uint32_t	all = control_sizes()->max_connections;
+	uint32_t all = control_sizes()->max_connections;
 
 	if (guc_max_connections_per_user > 0)
 		return (uint32_t) guc_max_connections_per_user;
@@ -248,7 +254,8 @@ user_limit(void)
 static void
 on_login(void)
 {
-	if (!preauth.is_reserved && preauth.refusal == ERR_NONE && claim_user_slot())
+	if (!preauth.is_reserved && preauth.refusal == ERR_NONE &&
+		claim_user_slot())
 		become_authenticated();
 }
 

@@ -1,6 +1,6 @@
 /*
  * preauth.h
- *	  The limits of a backend whose client has not authenticated.
+ *    The limits of a backend whose client has not authenticated.
  */
 #ifndef SESSION_PREAUTH_H
 #define SESSION_PREAUTH_H
@@ -25,4 +25,4 @@ extern bool preauth_must_wait(void);
 /* close the connection */
 extern bool preauth_holds_too_much(void);
 
-#endif							/* SESSION_PREAUTH_H */
+#endif /* SESSION_PREAUTH_H */

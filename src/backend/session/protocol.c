@@ -1,6 +1,6 @@
 /*
  * protocol.c
- *	  Detects the protocol of a connection and calls its implementation.
+ *    Detects the protocol of a connection and calls its implementation.
  */
 #include "server.h"
 
@@ -19,19 +19,21 @@ struct Session
 {
 	GrpcSession *grpc;
 	HttpSession *http;
-	PgSession  *pg;
+	PgSession *pg;
 };
 
 /* the function with this name of the session's protocol */
 #define CALL(session, function, ...) \
-	((session)->grpc != NULL ? grpc_session_##function((session)->grpc, ##__VA_ARGS__) : \
-	 (session)->http != NULL ? http_session_##function((session)->http, ##__VA_ARGS__) : \
-	 pgsession_##function((session)->pg, ##__VA_ARGS__))
+	((session)->grpc != NULL ? \
+		 grpc_session_##function((session)->grpc, ##__VA_ARGS__) : \
+	 (session)->http != NULL ? \
+		 http_session_##function((session)->http, ##__VA_ARGS__) : \
+		 pgsession_##function((session)->pg, ##__VA_ARGS__))
 
 SessionProtocol
 session_sniff(Bytes first, const char *alpn, ListenerUse use)
 {
-	size_t		n = size_min(first.len, sizeof(h2_preface) - 1);
+	size_t n = size_min(first.len, sizeof(h2_preface) - 1);
 
 	if (first.len == 0)
 		return PROTOCOL_UNDECIDED;
@@ -42,7 +44,7 @@ session_sniff(Bytes first, const char *alpn, ListenerUse use)
 		if (strcmp(alpn, "http/1.1") == 0 || use == LISTENER_FOR_METRICS)
 			return PROTOCOL_UNKNOWN;
 		return n == sizeof(h2_preface) - 1 ? PROTOCOL_HTTP2 :
-			PROTOCOL_UNDECIDED;
+											 PROTOCOL_UNDECIDED;
 	}
 	if (strcmp(alpn, "h2") == 0 || use == LISTENER_FOR_GRPC ||
 		!http_starts_here(first))
@@ -58,7 +60,7 @@ Session *
 session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 			   ListenerUse use)
 {
-	Session    *session = mcx_alloc0(mcx, sizeof(*session));
+	Session *session = mcx_alloc0(mcx, sizeof(*session));
 	GrpcOptions options = {
 		.common_name = conn->common_name,
 		.refuse_with = conn->refuse_with,
@@ -81,7 +83,7 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 Session *
 session_create_console(MemContext *mcx, const PgConn *conn)
 {
-	Session    *session = mcx_alloc0(mcx, sizeof(*session));
+	Session *session = mcx_alloc0(mcx, sizeof(*session));
 
 	session->pg = pgsession_create(mcx, conn);
 	return session;
@@ -102,9 +104,9 @@ session_receive(Session *session, Bytes data)
 bool
 session_wants_input(const Session *session)
 {
-	return session->grpc != NULL || (session->http != NULL ?
-									 http_session_wants_input(session->http) :
-									 pgsession_wants_input(session->pg));
+	return session->grpc != NULL ||
+		   (session->http != NULL ? http_session_wants_input(session->http) :
+									pgsession_wants_input(session->pg));
 }
 
 Bytes

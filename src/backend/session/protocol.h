@@ -1,13 +1,13 @@
 /*
  * protocol.h
- *	  Detects the protocol of a connection and calls its implementation.
+ *    Detects the protocol of a connection and calls its implementation.
  *
- *	"PRI * HTTP/2.0..."     gRPC, and JSON over HTTP/2 (protocol/grpc/)
- *	a method of HTTP/1.1    JSON and the plain pages (protocol/http/)
- *	by its listener         PostgreSQL's protocol (console/)
+ *  "PRI * HTTP/2.0..."     gRPC, and JSON over HTTP/2 (protocol/grpc/)
+ *  a method of HTTP/1.1    JSON and the plain pages (protocol/http/)
+ *  by its listener         PostgreSQL's protocol (console/)
  *
- * protocol/grpc/grpc.h, protocol/http/http.h and console/pgsession.h say what the functions
- * with the same names do.
+ * protocol/grpc/grpc.h, protocol/http/http.h and console/pgsession.h say what
+ * the functions with the same names do.
  */
 #ifndef SESSION_PROTOCOL_H
 #define SESSION_PROTOCOL_H
@@ -25,7 +25,7 @@ typedef struct Session Session;
 
 typedef enum SessionProtocol
 {
-	PROTOCOL_UNDECIDED,			/* more bytes are needed */
+	PROTOCOL_UNDECIDED, /* more bytes are needed */
 	PROTOCOL_HTTP2,
 	PROTOCOL_HTTP1,
 	PROTOCOL_POSTGRES,
@@ -60,4 +60,4 @@ extern void session_on_timer(Session *session, int64_t now_ms);
 extern bool session_has_succeeded(const Session *session);
 extern uint32_t session_streams(const Session *session);
 
-#endif							/* SESSION_PROTOCOL_H */
+#endif /* SESSION_PROTOCOL_H */

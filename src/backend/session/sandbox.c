@@ -1,6 +1,6 @@
 /*
  * sandbox.c
- *	  Forbids a backend all system calls that serving does not need.
+ *    Forbids a backend all system calls that serving does not need.
  *
  * The filter makes the protection of shared memory final (control_seal()):
  * without mprotect() nobody can take it back.  It also keeps a backend that was
@@ -12,11 +12,11 @@
  * systemd's group @system-service lacks.
  *
  * Allowed calls with conditions:
- *	ioctl     is the log a terminal?
- *	read      signals.  An eventfd that others wait for must not be read.
- *	mmap      private memory without a file, not executable: for malloc()
- *	mremap    fails, and then glibc's realloc() copies.  It could reach neighbouring
- *	          pages of shared memory.
+ *  ioctl     is the log a terminal?
+ *  read      signals.  An eventfd that others wait for must not be read.
+ *  mmap      private memory without a file, not executable: for malloc()
+ *  mremap    fails, and then glibc's realloc() copies.  It could reach neighbouring
+ *            pages of shared memory.
  */
 #include "server.h"
 
@@ -69,12 +69,14 @@ static bool try_filter(const void *unused, char *error, size_t error_size);
 bool
 sandbox_prepare(char *error, size_t error_size)
 {
-	char		why[128];
+	char why[128];
 
 	if (!guc_backend_sandbox || !is_possible())
 		return true;
 	if (!make_filter(why, sizeof(why)))
-		return errtext_fail(error, error_size, "could not make the filter for system calls: %s", why);
+		return errtext_fail(error, error_size,
+							"could not make the filter for system calls: %s",
+							why);
 	if (run_in_child(try_filter, NULL, error, error_size))
 		return true;
 	filter.len = 0;
@@ -85,9 +87,9 @@ sandbox_prepare(char *error, size_t error_size)
 void
 sandbox_raise_oom_score(bool is_console)
 {
-	int			fd = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
-	long		score = is_console ? CONSOLE_OOM_STEP : BACKEND_OOM_STEP;
-	char		text[24] = "";
+	int fd = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
+	long score = is_console ? CONSOLE_OOM_STEP : BACKEND_OOM_STEP;
+	char text[24] = "";
 
 	if (fd < 0)
 		return;
@@ -122,12 +124,14 @@ sandbox_enter(int signal_fd)
 static bool
 install(struct sock_filter *program)
 {
-	struct sock_fprog whole = {.len = filter.len,.filter = program};
+	struct sock_fprog whole = {.len = filter.len, .filter = program};
 
-	/* not dumpable: other processes of this user cannot read its memory either */
+	/*
+	 * not dumpable: other processes of this user cannot read its memory either
+	 */
 	return prctl(PR_SET_DUMPABLE, 0) == 0 &&
-		prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-		prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &whole) == 0;
+		   prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+		   prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &whole) == 0;
 }
 
 /* In a child: is the filter there, and does it forbid? */
@@ -135,12 +139,15 @@ static bool
 try_filter(const void *unused, char *error, size_t error_size)
 {
 	if (!install(instructions))
-		return errtext_fail(error, error_size, "the system has no filters for system "
-							"calls: %s", strerror(errno));
+		return errtext_fail(error, error_size,
+							"the system has no filters for system "
+							"calls: %s",
+							strerror(errno));
 	/* without the filter, a call for no bytes succeeds */
 	if (mprotect(NULL, 0, PROT_READ) != 0 && errno == EPERM)
 		return true;
-	return errtext_fail(error, error_size, "the filter for system calls has no effect");
+	return errtext_fail(error, error_size,
+						"the filter for system calls has no effect");
 }
 
 /* Sanitizers and injection points open files and send signals at any moment. */
@@ -161,9 +168,9 @@ is_possible(void)
 static bool
 make_filter(char *error, size_t error_size)
 {
-	int			fd = memfd_create("filter", MFD_CLOEXEC);
-	bool		is_compiled;
-	ssize_t		bytes;
+	int fd = memfd_create("filter", MFD_CLOEXEC);
+	bool is_compiled;
+	ssize_t bytes;
 
 	if (fd < 0)
 		return errtext_fail(error, error_size, "%s", strerror(errno));
@@ -180,32 +187,50 @@ make_filter(char *error, size_t error_size)
 }
 
 /*
- * Write the filter to the descriptor *arg.  This function runs in a child of the
- * postmaster, because after a failed allocation libseccomp 2.5 crashes, loops
- * for ever, or reports success with a wrong filter.  The end of the child frees
- * the rules.
+ * Write the filter to the descriptor *arg.  This function runs in a child of
+ * the postmaster, because after a failed allocation libseccomp 2.5 crashes,
+ * loops for ever, or reports success with a wrong filter.  The end of the child
+ * frees the rules.
  */
 static bool
 compile(const void *arg, char *error, size_t error_size)
 {
 	/* arm64 has neither epoll_wait nor poll, and glibc uses their successors */
 	static const int allowed[] = {
-		SCMP_SYS(write), SCMP_SYS(recvfrom), SCMP_SYS(sendto),
-		SCMP_SYS(epoll_wait), SCMP_SYS(epoll_pwait), SCMP_SYS(epoll_ctl),
-		SCMP_SYS(futex), SCMP_SYS(clock_gettime), SCMP_SYS(clock_nanosleep),
-		SCMP_SYS(nanosleep), SCMP_SYS(restart_syscall), SCMP_SYS(getrandom),
-		SCMP_SYS(getpid), SCMP_SYS(gettid), SCMP_SYS(brk), SCMP_SYS(munmap),
-		SCMP_SYS(close), SCMP_SYS(shutdown), SCMP_SYS(rt_sigreturn),
-		SCMP_SYS(rt_sigprocmask), SCMP_SYS(exit), SCMP_SYS(exit_group),
-		SCMP_SYS(poll), SCMP_SYS(ppoll), SCMP_SYS(timerfd_settime),
+		SCMP_SYS(write),
+		SCMP_SYS(recvfrom),
+		SCMP_SYS(sendto),
+		SCMP_SYS(epoll_wait),
+		SCMP_SYS(epoll_pwait),
+		SCMP_SYS(epoll_ctl),
+		SCMP_SYS(futex),
+		SCMP_SYS(clock_gettime),
+		SCMP_SYS(clock_nanosleep),
+		SCMP_SYS(nanosleep),
+		SCMP_SYS(restart_syscall),
+		SCMP_SYS(getrandom),
+		SCMP_SYS(getpid),
+		SCMP_SYS(gettid),
+		SCMP_SYS(brk),
+		SCMP_SYS(munmap),
+		SCMP_SYS(close),
+		SCMP_SYS(shutdown),
+		SCMP_SYS(rt_sigreturn),
+		SCMP_SYS(rt_sigprocmask),
+		SCMP_SYS(exit),
+		SCMP_SYS(exit_group),
+		SCMP_SYS(poll),
+		SCMP_SYS(ppoll),
+		SCMP_SYS(timerfd_settime),
 		SCMP_SYS(setitimer),
 	};
-	const int  *fd = arg;
+	const int *fd = arg;
 	scmp_filter_ctx rules;
-	int			rc;
+	int rc;
 
 	/* this fails only if the limit is lower already */
-	(void) setrlimit(RLIMIT_CPU, &(struct rlimit) {COMPILE_MAX_SECONDS, COMPILE_MAX_SECONDS});
+	(void) setrlimit(RLIMIT_CPU, &(struct rlimit) {COMPILE_MAX_SECONDS,
+												   COMPILE_MAX_SECONDS});
 	errno = 0;
 	rules = seccomp_init(SCMP_ACT_ERRNO(EPERM));
 	/* a tree instead of a list, because the kernel runs it for each call */
@@ -213,14 +238,15 @@ compile(const void *arg, char *error, size_t error_size)
 	for (size_t i = 0; i < lengthof(allowed) && rc == 0; i++)
 		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
 	rc = rc ||
-		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
-						 SCMP_A0(SCMP_CMP_EQ, READABLE_FD, 0)) ||
-		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
-						 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),
-						 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS, 0)) ||
-		seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
-						 SCMP_A1(SCMP_CMP_EQ, TCGETS, 0)) ||
-		seccomp_export_bpf(rules, *fd);
+		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
+						  SCMP_A0(SCMP_CMP_EQ, READABLE_FD, 0)) ||
+		 seccomp_rule_add(
+			 rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
+			 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),
+			 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS, 0)) ||
+		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
+						  SCMP_A1(SCMP_CMP_EQ, TCGETS, 0)) ||
+		 seccomp_export_bpf(rules, *fd);
 	if (errno == ENOMEM)
 		return errtext_fail(error, error_size, "out of memory");
 	return rc == 0 || errtext_fail(error, error_size, "libseccomp refuses it");

@@ -1,6 +1,6 @@
 /*
  * array.c
- *	  Arrays that grow.
+ *    Arrays that grow.
  */
 #include "server.h"
 
@@ -15,13 +15,13 @@ void *
 array_grow(MemContext *mcx, void *items, uint32_t *cap, size_t n,
 		   size_t item_bytes)
 {
-	size_t		room = size_max(size_max(FIRST_ITEMS, n), 2 * (size_t) *cap);
-	size_t		old_bytes = *cap * item_bytes;
+	size_t room = size_max(size_max(FIRST_ITEMS, n), 2 * (size_t) *cap);
+	size_t old_bytes = *cap * item_bytes;
 
 	Assert(n > *cap && (items == NULL) == (*cap == 0));
 	if (unlikely(room > UINT32_MAX))
 		elog_fatal("an array of %zu items is too large", n);
 	*cap = (uint32_t) room;
 	return mcx == NULL ? xrealloc(items, room * item_bytes) :
-		mcx_grow(mcx, items, old_bytes, room * item_bytes);
+						 mcx_grow(mcx, items, old_bytes, room * item_bytes);
 }

@@ -1,6 +1,6 @@
 /*
  * base64.c
- *	  Base64 without padding, read strictly.
+ *    Base64 without padding, read strictly.
  *
  * JSON requests contain base64 in any form, with padding or without.
  * protocol/http/jsonin.c decodes those.
@@ -14,13 +14,13 @@ bool
 base64_decode(Base64Alphabet alphabet, Bytes text, uint8_t *out,
 			  size_t max_bytes, size_t *out_len)
 {
-	uint32_t	bits = 0;
-	int			nbits = 0;
-	size_t		made = 0;
+	uint32_t bits = 0;
+	int nbits = 0;
+	size_t made = 0;
 
 	for (size_t i = 0; i < text.len; i++)
 	{
-		int			value = base64_value(alphabet, text.data[i]);
+		int value = base64_value(alphabet, text.data[i]);
 
 		if (value < 0)
 			return false;
@@ -43,17 +43,18 @@ base64_decode(Base64Alphabet alphabet, Bytes text, uint8_t *out,
 size_t
 base64_encode(Base64Alphabet alphabet, Bytes data, char *out)
 {
-	const char *digits = alphabet == BASE64_URL ?
-		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_" :
-		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	uint32_t	bits;
-	size_t		n = 0;
-	size_t		i = 0;
+	const char *digits =
+		alphabet == BASE64_URL ?
+			"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_" :
+			"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	uint32_t bits;
+	size_t n = 0;
+	size_t i = 0;
 
 	for (; i + 2 < data.len; i += 3)
 	{
 		bits = (uint32_t) data.data[i] << 16 |
-			(uint32_t) data.data[i + 1] << 8 | data.data[i + 2];
+			   (uint32_t) data.data[i + 1] << 8 | data.data[i + 2];
 		out[n++] = digits[bits >> 18];
 		out[n++] = digits[bits >> 12 & 63];
 		out[n++] = digits[bits >> 6 & 63];

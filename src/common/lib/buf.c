@@ -1,6 +1,6 @@
 /*
  * buf.c
- *	  Growing output buffer and bounded input cursor.
+ *    Growing output buffer and bounded input cursor.
  */
 #include "server.h"
 
@@ -118,8 +118,8 @@ buf_put_u64be(Buf *buf, uint64_t v)
 void
 buf_put_varint(Buf *buf, uint64_t v)
 {
-	uint8_t    *out = buf_reserve(buf, 10);
-	size_t		n = 0;
+	uint8_t *out = buf_reserve(buf, 10);
+	size_t n = 0;
 
 	while (v >= 0x80)
 	{
@@ -141,7 +141,7 @@ void
 buf_put_hex(Buf *buf, Bytes b)
 {
 	static const char digits[] = "0123456789abcdef";
-	uint8_t    *to = buf_reserve(buf, 2 * b.len);
+	uint8_t *to = buf_reserve(buf, 2 * b.len);
 
 	for (size_t i = 0; i < b.len; i++)
 	{
@@ -155,14 +155,14 @@ buf_put_hex(Buf *buf, Bytes b)
 bool
 buf_put_unhex(Buf *buf, Bytes digits)
 {
-	uint8_t    *to = buf_reserve(buf, digits.len / 2 + 1);
+	uint8_t *to = buf_reserve(buf, digits.len / 2 + 1);
 
 	if (digits.len % 2 != 0)
 		return false;
 	for (size_t i = 0; i < digits.len; i += 2)
 	{
-		int			high = hex_digit(digits.data[i]);
-		int			low = hex_digit(digits.data[i + 1]);
+		int high = hex_digit(digits.data[i]);
+		int low = hex_digit(digits.data[i + 1]);
 
 		if (high < 0 || low < 0)
 			return false;
@@ -188,10 +188,10 @@ buf_put_quoted(Buf *buf, Bytes text, char quote, char escape)
 
 /* Append text without its final zero, which stands behind the buffer's end. */
 void
-buf_printf(Buf *buf, const char *fmt,...)
+buf_printf(Buf *buf, const char *fmt, ...)
 {
-	va_list		args;
-	int			len;
+	va_list args;
+	int len;
 
 	va_start(args, fmt);
 	len = vsnprintf(NULL, 0, fmt, args);
@@ -295,7 +295,7 @@ bool
 cursor_get_varint(Cursor *cur, uint64_t *v)
 {
 	const uint8_t *pos = cur->pos;
-	uint64_t	value = 0;
+	uint64_t value = 0;
 
 	for (unsigned shift = 0; shift < 64; shift += 7)
 	{
@@ -318,7 +318,7 @@ cursor_get_varint(Cursor *cur, uint64_t *v)
 bool
 cursor_get_short_varint(Cursor *cur, uint64_t *v)
 {
-	Cursor		save = *cur;
+	Cursor save = *cur;
 
 	if (!cursor_get_varint(cur, v))
 		return false;
@@ -332,8 +332,8 @@ cursor_get_short_varint(Cursor *cur, uint64_t *v)
 bool
 cursor_get_bytes(Cursor *cur, Bytes *b)
 {
-	Cursor		save = *cur;
-	uint64_t	len;
+	Cursor save = *cur;
+	uint64_t len;
 
 	if (cursor_get_varint(cur, &len) && len <= cursor_left(cur) &&
 		cursor_get_raw(cur, (size_t) len, b))
@@ -346,7 +346,7 @@ cursor_get_bytes(Cursor *cur, Bytes *b)
 static void
 grow(Buf *buf, size_t n)
 {
-	size_t		cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
+	size_t cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
 
 	while (cap - buf->len < n)
 		cap *= 2;

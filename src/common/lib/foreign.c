@@ -1,6 +1,6 @@
 /*
  * foreign.c
- *	  Did another user put this file into the server's directory?
+ *    Did another user put this file into the server's directory?
  *
  * Volumes are often open to everybody (mode 0777).  A user of the same machine
  * could prepare settings there, a certificate whose key that user knows, or
@@ -29,13 +29,13 @@ static bool is_owner_of_new_files(const char *dir, uid_t user);
 bool
 foreign_entry(const char *dir, const char *name, uid_t *owner)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 	struct stat entry;
 	struct stat around;
 
 	if (snprintf(path, sizeof(path), "%s/%s", dir, name) >=
-		(int) sizeof(path) || lstat(path, &entry) != 0 ||
-		is_trusted(entry.st_uid))
+			(int) sizeof(path) ||
+		lstat(path, &entry) != 0 || is_trusted(entry.st_uid))
 		return false;
 	if (stat(dir, &around) == 0 && is_trusted(around.st_uid) &&
 		(around.st_mode & S_IWOTH) == 0)
@@ -51,7 +51,7 @@ foreign_entry(const char *dir, const char *name, uid_t *owner)
 bool
 foreign_to_root(const char *dir)
 {
-	uid_t		owner;
+	uid_t owner;
 
 	return geteuid() == 0 && foreign_entry(dir, ".", &owner);
 }
@@ -69,10 +69,10 @@ is_trusted(uid_t user)
 static bool
 is_owner_of_new_files(const char *dir, uid_t user)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 	struct stat st;
-	int			fd;
-	bool		is_owner;
+	int fd;
+	bool is_owner;
 
 	if (snprintf(path, sizeof(path), "%s/.claviger.XXXXXX", dir) >=
 		(int) sizeof(path))

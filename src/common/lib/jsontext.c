@@ -1,6 +1,6 @@
 /*
  * jsontext.c
- *	  Strings in JSON.
+ *    Strings in JSON.
  */
 #include "server.h"
 
@@ -13,13 +13,13 @@ static void put_escaped(Buf *out, uint8_t c);
 void
 jsontext_put_string(Buf *out, Bytes text)
 {
-	size_t		i = 0;
+	size_t i = 0;
 
 	buf_put_u8(out, '"');
 	while (i < text.len)
 	{
-		size_t		from = i;
-		size_t		n;
+		size_t from = i;
+		size_t n;
 
 		/* copy characters that need no escape in one piece */
 		while (i < text.len && text.data[i] >= 0x20 && text.data[i] < 0x7f &&

@@ -1,13 +1,13 @@
 /*
  * proctitle.c
- *	  The command line that ps shows for a process.
+ *    The command line that ps shows for a process.
  *
  * Linux reads /proc/PID/cmdline from the memory where exec() has put the
  * arguments.  If their last byte is not zero, it reads on into the environment,
  * up to the next zero.  So a title needs no system call.
  *
- *	| arguments        | environment                       |
- *	| claviger: name activity 0 0 0 0 | rest, not touched  |
+ *  | arguments        | environment                       |
+ *  | claviger: name activity 0 0 0 0 | rest, not touched  |
  *
  * Every local user can read the title, and the environment may hold secrets.
  * So the area is cleared before the first title, and its last byte stays zero.
@@ -26,12 +26,12 @@
 /* enough for a user's name, an IPv6 address and an activity */
 #define WANTED_BYTES 160
 
-static MemContext *copies;		/* of the strings that were in the area */
-static char *area;				/* NULL: this program has no titles */
+static MemContext *copies; /* of the strings that were in the area */
+static char *area;		   /* NULL: this program has no titles */
 static size_t area_bytes;
-static size_t dirty_bytes;		/* the rest of the area is zero */
+static size_t dirty_bytes; /* the rest of the area is zero */
 static char *activity_at;
-static size_t activity_room;	/* 0: no title yet, or the name fills the area */
+static size_t activity_room; /* 0: no title yet, or the name fills the area */
 
 static void take_string(char **string);
 static size_t append(size_t used, const char *text);
@@ -56,7 +56,7 @@ proctitle_init(int argc, char **argv)
 void
 proctitle_set(const char *name)
 {
-	size_t		used;
+	size_t used;
 
 	if (area == NULL)
 		return;
@@ -91,7 +91,7 @@ take_string(char **string)
 static size_t
 append(size_t used, const char *text)
 {
-	size_t		len = strnlen(text, area_bytes - 1 - used);
+	size_t len = strnlen(text, area_bytes - 1 - used);
 
 	Assert(used < area_bytes);
 	memcpy(area + used, text, len);

@@ -1,6 +1,6 @@
 /*
  * quote.c
- *	  Quotes a client's text for a message or a log line.
+ *    Quotes a client's text for a message or a log line.
  */
 #include "server.h"
 
@@ -13,13 +13,13 @@
 const char *
 quote_text(MemContext *mcx, Bytes text)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, mcx);
 	buf_put_u8(&out, '"');
 	for (size_t i = 0; i < size_min(text.len, QUOTE_MAX_BYTES); i++)
 	{
-		uint8_t		c = text.data[i];
+		uint8_t c = text.data[i];
 
 		if (c == '"' || c == '\\')
 			buf_put_u8(&out, '\\');

@@ -1,6 +1,6 @@
 /*
  * regexp.c
- *	  Regular expressions: PCRE2 with limits.
+ *    Regular expressions: PCRE2 with limits.
  *
  * A newline is an ordinary character: a dot matches it, and $ matches only at
  * the very end.  With PCRE2's defaults, "root\n" would match ^root$, and
@@ -42,28 +42,29 @@
 
 typedef struct Search
 {
-	uint32_t	steps_left;
-	bool		(*keep_going) (void);
+	uint32_t steps_left;
+	bool (*keep_going)(void);
 } Search;
 
 static Regexp *refuse(char *problem, const char *reason);
-static int	count_step(pcre2_callout_block *block, void *arg);
+static int count_step(pcre2_callout_block *block, void *arg);
 
 /* A Regexp is a pcre2_code, under a name that needs no header of PCRE2. */
 Regexp *
 regexp_compile(Bytes pattern, RegexpUnit unit,
 			   char problem[REGEXP_PROBLEM_BYTES])
 {
-	uint32_t	options = OPTIONS |
+	uint32_t options =
+		OPTIONS |
 		(unit == REGEXP_UTF8 ? PCRE2_UTF | PCRE2_MATCH_INVALID_UTF : 0);
 	pcre2_compile_context *context;
 	pcre2_code *code;
-	size_t		bytes;
-	size_t		offset;
-	int			error;
+	size_t bytes;
+	size_t offset;
+	int error;
 
 	if (pattern.len == 0)
-		pattern = BYTES_LITERAL("");	/* PCRE2 refuses a null pointer */
+		pattern = BYTES_LITERAL(""); /* PCRE2 refuses a null pointer */
 	if (pattern.len > MAX_PATTERN_BYTES)
 		return refuse(problem, "regular expression is too long");
 	/* (*UTF), (*UCP), (*CR), (*LIMIT_MATCH=) and so on count only there */
@@ -103,13 +104,13 @@ regexp_free(void *regexp)
 
 RegexpResult
 regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
-			  bool (*keep_going) (void))
+			  bool (*keep_going)(void))
 {
-	uint64_t	steps = BASE_STEPS + (uint64_t) subject.len * STEPS_PER_BYTE;
-	Search		search = {steps < UINT32_MAX ? steps : UINT32_MAX, keep_going};
+	uint64_t steps = BASE_STEPS + (uint64_t) subject.len * STEPS_PER_BYTE;
+	Search search = {steps < UINT32_MAX ? steps : UINT32_MAX, keep_going};
 	pcre2_match_context *context = pcre2_match_context_create(NULL);
 	pcre2_match_data *data = pcre2_match_data_create(2, NULL);
-	int			rc = PCRE2_ERROR_NOMEMORY;
+	int rc = PCRE2_ERROR_NOMEMORY;
 
 	if (subject.len == 0)
 		subject = BYTES_LITERAL("");
@@ -127,8 +128,10 @@ regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
 		const size_t *offsets = pcre2_get_ovector_pointer(data);
 
 		/* rc is 1 if no group has matched; an unset group has equal offsets */
-		*group = rc == 1 || offsets[2] >= offsets[3] ? BYTES_EMPTY :
-			bytes_make(subject.data + offsets[2], offsets[3] - offsets[2]);
+		*group =
+			rc == 1 || offsets[2] >= offsets[3] ?
+				BYTES_EMPTY :
+				bytes_make(subject.data + offsets[2], offsets[3] - offsets[2]);
 	}
 	pcre2_match_data_free(data);
 	pcre2_match_context_free(context);
@@ -148,7 +151,7 @@ refuse(char *problem, const char *reason)
 static int
 count_step(pcre2_callout_block *block, void *arg)
 {
-	Search	   *search = arg;
+	Search *search = arg;
 
 	if (--search->steps_left == 0)
 		return PCRE2_ERROR_MATCHLIMIT;

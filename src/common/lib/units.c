@@ -1,6 +1,6 @@
 /*
  * units.c
- *	  Numbers with units: times as Go writes them, and sizes.
+ *    Numbers with units: times as Go writes them, and sizes.
  *
  * etcd's flags carry Go's durations, so settings and the options of a token
  * provider take the same.  A fraction is taken only if it is a whole number of
@@ -17,14 +17,14 @@
 typedef struct Unit
 {
 	const char *name;
-	int64_t		factor;
+	int64_t factor;
 } Unit;
 
 static const Unit time_units[] = {
 	{"ns", 1},
 	{"us", INT64_C(1000)},
-	{"\xc2\xb5s", INT64_C(1000)},	/* U+00B5, the micro sign */
-	{"\xce\xbcs", INT64_C(1000)},	/* U+03BC, the Greek letter */
+	{"\xc2\xb5s", INT64_C(1000)}, /* U+00B5, the micro sign */
+	{"\xce\xbcs", INT64_C(1000)}, /* U+03BC, the Greek letter */
 	{"ms", INT64_C(1000000)},
 	{"s", INT64_C(1000000000)},
 	{"m", INT64_C(60000000000)},
@@ -61,14 +61,14 @@ unit_factor(UnitKind kind, const char *name)
 bool
 unit_parse(UnitKind kind, const char *text, int64_t *sum)
 {
-	bool		is_negative = *text == '-';
-	int64_t		total = 0;
+	bool is_negative = *text == '-';
+	int64_t total = 0;
 
 	if (is_negative)
 		text++;
 	do
 	{
-		int64_t		term;
+		int64_t term;
 
 		if (!parse_term(kind, &text, &term) ||
 			!multiply_add(total, 1, term, &total))
@@ -83,8 +83,7 @@ static int64_t
 find_factor(UnitKind kind, const char *name, size_t len)
 {
 	const Unit *units = kind == UNIT_TIME ? time_units : size_units;
-	size_t		n = kind == UNIT_TIME ? lengthof(time_units) :
-		lengthof(size_units);
+	size_t n = kind == UNIT_TIME ? lengthof(time_units) : lengthof(size_units);
 
 	for (size_t i = 0; i < n; i++)
 	{
@@ -101,10 +100,10 @@ parse_term(UnitKind kind, const char **pos, int64_t *term)
 {
 	const char *p = *pos;
 	const char *name;
-	int64_t		factor;
-	int64_t		whole = 0;
-	int64_t		fraction = 0;
-	int64_t		scale = 1;
+	int64_t factor;
+	int64_t whole = 0;
+	int64_t fraction = 0;
+	int64_t scale = 1;
 
 	if (!isdigit((unsigned char) *p))
 		return false;
@@ -115,7 +114,7 @@ parse_term(UnitKind kind, const char **pos, int64_t *term)
 	}
 	if (*p == '.')
 	{
-		int			ndigits = 0;
+		int ndigits = 0;
 
 		for (p++; isdigit((unsigned char) *p); p++)
 		{

@@ -1,6 +1,6 @@
 /*
  * waitset.c
- *	  The descriptors that the event loop of a process waits for (epoll).
+ *    The descriptors that the event loop of a process waits for (epoll).
  */
 #include "server.h"
 
@@ -18,18 +18,17 @@ static bool start_timer(WaitTimer *timer, int64_t due_ms);
 int
 waitset_open(void)
 {
-	int			set = epoll_create1(EPOLL_CLOEXEC);
+	int set = epoll_create1(EPOLL_CLOEXEC);
 
 	if (set < 0)
-		elog_fatal("could not create an epoll descriptor: %s",
-				   strerror(errno));
+		elog_fatal("could not create an epoll descriptor: %s", strerror(errno));
 	return set;
 }
 
 void
 waitset_watch(int set, int fd, uint32_t events)
 {
-	struct epoll_event event = {.events = events,.data.fd = fd};
+	struct epoll_event event = {.events = events, .data.fd = fd};
 
 	Assert(set >= 0 && fd >= 0);
 	if (epoll_ctl(set, EPOLL_CTL_MOD, fd, &event) != 0 &&
@@ -41,17 +40,17 @@ void
 waitset_forget(int set, int fd)
 {
 	if (epoll_ctl(set, EPOLL_CTL_DEL, fd, NULL) != 0)
-		elog_fatal("could not stop waiting for a descriptor: %s", strerror(errno));
+		elog_fatal("could not stop waiting for a descriptor: %s",
+				   strerror(errno));
 }
 
 int
 waitset_watch_signals(int set, const sigset_t *signals)
 {
-	int			fd = signalfd(-1, signals, SFD_NONBLOCK | SFD_CLOEXEC);
+	int fd = signalfd(-1, signals, SFD_NONBLOCK | SFD_CLOEXEC);
 
 	if (fd < 0)
-		elog_fatal("could not create a signal descriptor: %s",
-				   strerror(errno));
+		elog_fatal("could not create a signal descriptor: %s", strerror(errno));
 	waitset_watch(set, fd, EPOLLIN);
 	return fd;
 }
@@ -60,8 +59,8 @@ int
 waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY])
 {
 	struct epoll_event events[WAITSET_READY];
-	int			timeout = timeout_ms > INT_MAX ? INT_MAX : (int) timeout_ms;
-	int			n = epoll_wait(set, events, WAITSET_READY, timeout);
+	int timeout = timeout_ms > INT_MAX ? INT_MAX : (int) timeout_ms;
+	int n = epoll_wait(set, events, WAITSET_READY, timeout);
 
 	Assert(timeout_ms >= -1);
 	if (n < 0 && errno != EINTR)
@@ -74,13 +73,13 @@ waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY])
 WaitTimer
 waitset_add_timer(int set)
 {
-	int			fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+	int fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
 
 	if (fd < 0)
 		elog_fatal("could not create a timer descriptor: %s", strerror(errno));
 	/* with EPOLLET the descriptor need not be read */
 	waitset_watch(set, fd, EPOLLIN | EPOLLET);
-	return (WaitTimer) {.fd = fd,.due_ms = -1};
+	return (WaitTimer) {.fd = fd, .due_ms = -1};
 }
 
 /* A running timer is left alone, unless it would expire too late. */
@@ -88,9 +87,9 @@ int
 waitset_wait_until(int set, WaitTimer *timer, int64_t until_ms,
 				   int ready[WAITSET_READY])
 {
-	bool		may_sleep = clock_earlier(timer->due_ms, until_ms) == timer->due_ms ||
-		start_timer(timer, until_ms);
-	int			n = waitset_wait(set, may_sleep ? -1 : 0, ready);
+	bool may_sleep = clock_earlier(timer->due_ms, until_ms) == timer->due_ms ||
+					 start_timer(timer, until_ms);
+	int n = waitset_wait(set, may_sleep ? -1 : 0, ready);
 
 	for (int i = 0; i < n; i++)
 	{
@@ -101,13 +100,13 @@ waitset_wait_until(int set, WaitTimer *timer, int64_t until_ms,
 }
 
 /*
- * Returns false if the time has passed.  The kernel gets a duration: its clock is
- * ahead of the coarse one, so a point in time would make the caller spin.
+ * Returns false if the time has passed.  The kernel gets a duration: its clock
+ * is ahead of the coarse one, so a point in time would make the caller spin.
  */
 static bool
 start_timer(WaitTimer *timer, int64_t due_ms)
 {
-	int64_t		ms = due_ms - clock_coarse_ms();
+	int64_t ms = due_ms - clock_coarse_ms();
 	struct itimerspec setting = {.it_value = {ms / 1000, ms % 1000 * 1000000}};
 
 	if (ms <= 0)

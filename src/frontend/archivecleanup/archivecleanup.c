@@ -1,10 +1,12 @@
 /*
  * archivecleanup.c
- *	  clav_archivecleanup: removes the files of an archive that a snapshot replaces.
+ *    clav_archivecleanup: removes the files of an archive that a snapshot
+ *    replaces.
  *
  * The whole snapshot is checked first, since it becomes the only copy of that
  * past.  The file with the snapshot's last entry stays, because a recovery
- * compares the two.  The oldest file goes first, so an interruption leaves no gap.
+ * compares the two.  The oldest file goes first, so an interruption leaves no
+ * gap.
  */
 #include "server.h"
 
@@ -29,8 +31,7 @@ static const struct option long_options[] = {
 	{"dry-run", no_argument, NULL, 'n'},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0}
-};
+	{NULL, 0, NULL, 0}};
 
 static void read_snapshot(const char *path, SnapMeta *meta);
 static void clean(const char *dir, const SnapMeta *meta, bool is_dry_run);
@@ -39,9 +40,9 @@ static void print_help(void);
 int
 main(int argc, char **argv)
 {
-	bool		is_dry_run = false;
-	SnapMeta	meta;
-	int			c;
+	bool is_dry_run = false;
+	SnapMeta meta;
+	int c;
 
 	elog_set_process_name("clav_archivecleanup");
 	guc_init_defaults();
@@ -66,23 +67,24 @@ main(int argc, char **argv)
 static void
 read_snapshot(const char *path, SnapMeta *meta)
 {
-	Bytes		file = snapinput_map(path);
-	uint64_t	counts[8] = {0};
+	Bytes file = snapinput_map(path);
+	uint64_t counts[8] = {0};
 
 	snapinput_open_store();
 	snapinput_check(path, file, meta, counts);
 	snapinput_check_hash(path, file);
 	if (meta->timeline == 0)
-		elog_fatal("snapshot \"%s\" is not from a member that was archiving", path);
+		elog_fatal("snapshot \"%s\" is not from a member that was archiving",
+				   path);
 }
 
 static void
 clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 {
 	ArchiveList list = {0};
-	uint32_t	nremoved = 0;
-	uint32_t	nothers = 0;
-	int			rc = archive_list_add(&list, dir);
+	uint32_t nremoved = 0;
+	uint32_t nothers = 0;
+	int rc = archive_list_add(&list, dir);
 
 	if (rc != 0)
 		elog_fatal("could not read directory \"%s\": %s", dir, strerror(rc));
@@ -91,31 +93,36 @@ clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 		const ArchiveFile *file = &list.files[i];
 
 		nothers += file->name.timeline != meta->timeline;
-		if (file->name.timeline != meta->timeline || file->name.last_index == 0 ||
+		if (file->name.timeline != meta->timeline ||
+			file->name.last_index == 0 ||
 			file->name.last_index >= meta->applied_index)
 			continue;
 		if (is_dry_run)
 			printf("%s\n", file->path);
 		else if (unlink(file->path) != 0 && errno != ENOENT)
-			elog_fatal("could not remove \"%s\": %s", file->path, strerror(errno));
+			elog_fatal("could not remove \"%s\": %s", file->path,
+					   strerror(errno));
 		nremoved++;
 	}
 	if (!is_dry_run)
-		printf("removed %u of %u files of timeline " ARCHIVE_TIMELINE "; %u files belong to "
-			   "other timelines\n", nremoved, list.n - nothers, meta->timeline, nothers);
+		printf("removed %u of %u files of timeline " ARCHIVE_TIMELINE
+			   "; %u files belong to "
+			   "other timelines\n",
+			   nremoved, list.n - nothers, meta->timeline, nothers);
 	archive_list_free(&list);
 }
 
 static void
 print_help(void)
 {
-	printf("clav_archivecleanup removes the files of an archive that a snapshot replaces.\n"
-		   "\n"
-		   "usage: clav_archivecleanup DIR FILE [OPTION ...]\n"
-		   "\n"
-		   "  -n, --dry-run                   print the files and remove none\n"
-		   "  -h, --help    -V, --version\n"
-		   "\n"
-		   "DIR is the archive, and FILE the oldest snapshot that you keep of a member.\n"
-		   "Only files of that snapshot's timeline are removed.  The server may be running.\n");
+	printf(
+		"clav_archivecleanup removes the files of an archive that a snapshot replaces.\n"
+		"\n"
+		"usage: clav_archivecleanup DIR FILE [OPTION ...]\n"
+		"\n"
+		"  -n, --dry-run                   print the files and remove none\n"
+		"  -h, --help    -V, --version\n"
+		"\n"
+		"DIR is the archive, and FILE the oldest snapshot that you keep of a member.\n"
+		"Only files of that snapshot's timeline are removed.  The server may be running.\n");
 }

@@ -1,6 +1,6 @@
 /*
  * bench.c
- *	  clav_bench: puts load on an etcd endpoint and measures it.
+ *    clav_bench: puts load on an etcd endpoint and measures it.
  *
  * A closed loop: each connection keeps `streams` requests outstanding; a new
  * one is sent when one is answered.  Everything runs in one thread, so that
@@ -28,31 +28,31 @@
 typedef struct Slot
 {
 	struct Bench *bench;
-	Client	   *client;
-	bool		polls_write;
+	Client *client;
+	bool polls_write;
 } Slot;
 
 typedef struct Bench
 {
 	const BenchOptions *options;
-	SSL_CTX    *tls;
-	Slot	   *slots;
-	int			epoll_fd;
-	Buf			message;
-	uint64_t	rng;
-	uint64_t	next_key;		/* BENCH load: in order */
-	uint64_t	remaining;		/* load: puts still to send */
-	bool		is_sending;
-	bool		is_loading;
-	int64_t		began_us;
+	SSL_CTX *tls;
+	Slot *slots;
+	int epoll_fd;
+	Buf message;
+	uint64_t rng;
+	uint64_t next_key;	/* BENCH load: in order */
+	uint64_t remaining; /* load: puts still to send */
+	bool is_sending;
+	bool is_loading;
+	int64_t began_us;
 	BenchResult result;
-	uint64_t	progress_count;
-	uint64_t	nwatches;		/* watch: created so far */
-	uint64_t	nputs;			/* answered */
-	uint64_t	nevents;
-	int64_t		put_us;			/* when the last one was sent */
-	uint64_t	first_lease;	/* keepalive: the number of the first */
-	char		token[4096];
+	uint64_t progress_count;
+	uint64_t nwatches; /* watch: created so far */
+	uint64_t nputs;	   /* answered */
+	uint64_t nevents;
+	int64_t put_us;		  /* when the last one was sent */
+	uint64_t first_lease; /* keepalive: the number of the first */
+	char token[4096];
 } Bench;
 
 /* SIGINT: the load ends early, and is reported */
@@ -103,7 +103,7 @@ main(int argc, char **argv)
 		.value_bytes = 256,
 		.label = "",
 	};
-	Bench		bench = {.options = &options,.rng = 0x9E3779B97F4A7C15};
+	Bench bench = {.options = &options, .rng = 0x9E3779B97F4A7C15};
 
 	elog_set_process_name("clav_bench");
 	elog_set_format(LOG_FORMAT_CONSOLE);
@@ -157,8 +157,8 @@ on_interrupt(int signo UNUSED)
 static void
 run(Bench *bench, double seconds)
 {
-	int64_t		end_us;
-	int64_t		last_us;
+	int64_t end_us;
+	int64_t last_us;
 
 	memset(&bench->result, 0, sizeof(bench->result));
 	bench->progress_count = 0;
@@ -172,15 +172,15 @@ run(Bench *bench, double seconds)
 	}
 	for (;;)
 	{
-		int64_t		now_us = clock_monotonic_us();
+		int64_t now_us = clock_monotonic_us();
 
 		if (now_us >= end_us || is_interrupted)
 			break;
 		show_progress(bench, now_us, &last_us);
 		wait_once(bench, 100);
 	}
-	bench->result.seconds = (double) (clock_monotonic_us() -
-									  bench->began_us) / 1e6;
+	bench->result.seconds =
+		(double) (clock_monotonic_us() - bench->began_us) / 1e6;
 	bench->is_sending = false;
 	end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 	while (!all_idle(bench) && clock_monotonic_us() < end_us)
@@ -191,14 +191,14 @@ run(Bench *bench, double seconds)
 static void
 run_connect(Bench *bench, double seconds)
 {
-	int64_t		end_us;
+	int64_t end_us;
 
 	bench->began_us = clock_monotonic_us();
 	end_us = bench->began_us + (int64_t) (seconds * 1e6);
 	while (clock_monotonic_us() < end_us && !is_interrupted)
 	{
-		int64_t		start_us = clock_monotonic_us();
-		uint64_t	errors = bench->result.errors;
+		int64_t start_us = clock_monotonic_us();
+		uint64_t errors = bench->result.errors;
 
 		open_connection(&bench->slots[0]);
 		ask_and_wait(&bench->slots[0]);
@@ -208,8 +208,8 @@ run_connect(Bench *bench, double seconds)
 			histogram_add(&bench->result.latency,
 						  (uint64_t) (clock_monotonic_us() - start_us));
 	}
-	bench->result.seconds = (double) (clock_monotonic_us() -
-									  bench->began_us) / 1e6;
+	bench->result.seconds =
+		(double) (clock_monotonic_us() - bench->began_us) / 1e6;
 }
 
 /*
@@ -219,7 +219,7 @@ run_connect(Bench *bench, double seconds)
 static void
 run_idle(Bench *bench, double seconds)
 {
-	int64_t		end_us;
+	int64_t end_us;
 
 	for (int i = 0; i < bench->options->connections; i++)
 	{
@@ -243,10 +243,10 @@ run_idle(Bench *bench, double seconds)
 static void
 run_watch(Bench *bench, double seconds)
 {
-	uint64_t	nwatches = (uint64_t) bench->options->connections *
-		(uint64_t) bench->options->streams;
-	int64_t		end_us;
-	int64_t		last_us;
+	uint64_t nwatches = (uint64_t) bench->options->connections *
+						(uint64_t) bench->options->streams;
+	int64_t end_us;
+	int64_t last_us;
 
 	open_connections(bench);
 	open_connection(&bench->slots[bench->options->connections]);
@@ -265,11 +265,12 @@ run_watch(Bench *bench, double seconds)
 	bench->is_sending = false;
 	end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 	while (clock_monotonic_us() < end_us &&
-		   (client_outstanding(bench->slots[bench->options->connections].client) > 0 ||
+		   (client_outstanding(
+				bench->slots[bench->options->connections].client) > 0 ||
 			bench->nevents < bench->nputs * nwatches))
 		wait_once(bench, 100);
-	bench->result.seconds = (double) (clock_monotonic_us() -
-									  bench->began_us) / 1e6;
+	bench->result.seconds =
+		(double) (clock_monotonic_us() - bench->began_us) / 1e6;
 	if (bench->nevents != bench->nputs * nwatches &&
 		bench->result.errors++ == 0)
 		snprintf(bench->result.first_error, sizeof(bench->result.first_error),
@@ -284,10 +285,10 @@ run_watch(Bench *bench, double seconds)
 static void
 make_watches(Bench *bench)
 {
-	size_t		nrequests = (size_t) bench->options->streams;
-	Bytes	   *requests = xcalloc(nrequests, sizeof(Bytes));
-	uint64_t	nwatches = 0;
-	int64_t		end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
+	size_t nrequests = (size_t) bench->options->streams;
+	Bytes *requests = xcalloc(nrequests, sizeof(Bytes));
+	uint64_t nwatches = 0;
+	int64_t end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 
 	request_build(bench->options, BENCH_WATCH, 0, &bench->message);
 	for (size_t n = 0; n < nrequests; n++)
@@ -322,9 +323,9 @@ put_watched(Bench *bench)
 static void
 on_event(Slot *slot, Bytes body)
 {
-	Bench	   *bench = slot->bench;
-	int			n = response_events(body);
-	int64_t		latency_us = clock_monotonic_us() - bench->put_us;
+	Bench *bench = slot->bench;
+	int n = response_events(body);
+	int64_t latency_us = clock_monotonic_us() - bench->put_us;
 
 	if (n < 0 && bench->result.errors++ == 0)
 		snprintf(bench->result.first_error, sizeof(bench->result.first_error),
@@ -341,8 +342,8 @@ on_event(Slot *slot, Bytes body)
 static void
 ask_and_wait(Slot *slot)
 {
-	Bench	   *bench = slot->bench;
-	int64_t		end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
+	Bench *bench = slot->bench;
+	int64_t end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 
 	send_next(slot);
 	flush_slot(slot);
@@ -391,14 +392,15 @@ load_keys(Bench *bench)
 static void
 make_leases(Bench *bench)
 {
-	int			n = bench->options->connections * bench->options->streams;
+	int n = bench->options->connections * bench->options->streams;
 
 	bench->first_lease = (uint64_t) clock_realtime_ms() * 1000;
 	for (int i = 0; i < n; i++)
 	{
-		Slot	   *slot = &bench->slots[i % bench->options->connections];
+		Slot *slot = &bench->slots[i % bench->options->connections];
 
-		send_request(slot, BENCH_LEASE_GRANT, bench->first_lease + (uint64_t) i);
+		send_request(slot, BENCH_LEASE_GRANT,
+					 bench->first_lease + (uint64_t) i);
 		/* a few at a time */
 		if (i % 64 == 63 || i == n - 1)
 		{
@@ -420,17 +422,18 @@ make_leases(Bench *bench)
 static void
 begin_asking(Slot *slot)
 {
-	Bench	   *bench = slot->bench;
+	Bench *bench = slot->bench;
 	const BenchOptions *options = bench->options;
-	uint64_t	first = (uint64_t) (slot - bench->slots);
+	uint64_t first = (uint64_t) (slot - bench->slots);
 
 	for (int n = 0; n < options->streams; n++)
 	{
 		if (options->op != BENCH_KEEP_ALIVE)
 			send_next(slot);
 		else
-			send_request(slot, BENCH_KEEP_ALIVE, bench->first_lease + first +
-						 (uint64_t) (n * options->connections));
+			send_request(slot, BENCH_KEEP_ALIVE,
+						 bench->first_lease + first +
+							 (uint64_t) (n * options->connections));
 	}
 }
 
@@ -438,9 +441,9 @@ begin_asking(Slot *slot)
 static void
 send_next(Slot *slot)
 {
-	Bench	   *bench = slot->bench;
-	BenchOp		op;
-	uint64_t	key;
+	Bench *bench = slot->bench;
+	BenchOp op;
+	uint64_t key;
 
 	if (bench->is_loading)
 	{
@@ -462,7 +465,7 @@ send_next(Slot *slot)
 static void
 send_request(Slot *slot, BenchOp op, uint64_t key)
 {
-	Bytes		message;
+	Bytes message;
 
 	request_build(slot->bench->options, op, key, &slot->bench->message);
 	message = buf_bytes(&slot->bench->message);
@@ -474,9 +477,9 @@ send_request(Slot *slot, BenchOp op, uint64_t key)
 static bool
 on_response(void *arg, const ClientResponse *response)
 {
-	Slot	   *slot = arg;
-	Bench	   *bench = slot->bench;
-	int			status = response->status;
+	Slot *slot = arg;
+	Bench *bench = slot->bench;
+	int status = response->status;
 
 	if (response->kind != CALL_UNARY && response->is_last)
 		elog_fatal("a stream ended: code %d: %s", status, response->error);
@@ -501,8 +504,7 @@ on_response(void *arg, const ClientResponse *response)
 	}
 	else if (bench->is_sending && bench->options->op == BENCH_KEEP_ALIVE)
 	{
-		if (response_ttl(response->message) == 0 &&
-			bench->result.errors++ == 0)
+		if (response_ttl(response->message) == 0 && bench->result.errors++ == 0)
 			snprintf(bench->result.first_error,
 					 sizeof(bench->result.first_error), "a lease is gone");
 		histogram_add(&bench->result.latency, response->latency_us);
@@ -525,12 +527,11 @@ static void
 wait_once(Bench *bench, int timeout_ms)
 {
 	struct epoll_event events[256];
-	int			n = epoll_wait(bench->epoll_fd, events, lengthof(events),
-							   timeout_ms);
+	int n = epoll_wait(bench->epoll_fd, events, lengthof(events), timeout_ms);
 
 	for (int i = 0; i < n; i++)
 	{
-		Slot	   *slot = events[i].data.ptr;
+		Slot *slot = events[i].data.ptr;
 
 		client_on_ready(slot->client);
 		poll_slot(slot);
@@ -551,7 +552,7 @@ flush_slot(Slot *slot)
 static void
 poll_slot(Slot *slot)
 {
-	bool		wants = client_wants_write(slot->client);
+	bool wants = client_wants_write(slot->client);
 
 	if (client_error(slot->client) != NULL)
 		elog_fatal("\"%s\": %s", slot->bench->options->remote.endpoint,
@@ -587,13 +588,13 @@ open_connections(Bench *bench)
 static void
 open_connection(Slot *slot)
 {
-	Bench	   *bench = slot->bench;
+	Bench *bench = slot->bench;
 
 	slot->client = client_open(bench->options->remote.endpoint, bench->tls,
 							   bench->token, on_response, slot);
 	slot->polls_write = false;
 	epoll_ctl(bench->epoll_fd, EPOLL_CTL_ADD, client_fd(slot->client),
-			  &(struct epoll_event) {.events = EPOLLIN,.data.ptr = slot});
+			  &(struct epoll_event) {.events = EPOLLIN, .data.ptr = slot});
 	poll_slot(slot);
 }
 
@@ -613,7 +614,7 @@ close_connections(Bench *bench)
 static void
 log_in(Bench *bench)
 {
-	Remote	   *remote = remote_create(&bench->options->remote);
+	Remote *remote = remote_create(&bench->options->remote);
 	const char *token = remote_token(remote);
 
 	if (token == NULL)
@@ -638,14 +639,15 @@ raise_descriptor_limit(void)
 static void
 show_progress(Bench *bench, int64_t now_us, int64_t *last_us)
 {
-	double		elapsed = (double) (now_us - *last_us) / 1e6;
+	double elapsed = (double) (now_us - *last_us) / 1e6;
 
 	if (bench->options->quiet || elapsed < 1.0)
 		return;
 	fprintf(stderr, "%5.0f s  %9.0f requests/s  p99 so far %" PRIu64 " us\n",
 			(double) (now_us - bench->began_us) / 1e6,
 			(double) (bench->result.latency.count - bench->progress_count) /
-			elapsed, histogram_quantile(&bench->result.latency, 0.99));
+				elapsed,
+			histogram_quantile(&bench->result.latency, 0.99));
 	bench->progress_count = bench->result.latency.count;
 	*last_us = now_us;
 }
@@ -672,17 +674,16 @@ report(const Bench *bench)
 	static const double quantiles[] = {0.5, 0.9, 0.99, 0.999};
 	const BenchResult *r = &bench->result;
 	const Histogram *h = &r->latency;
-	double		rate = (double) h->count / r->seconds;
-	double		mean = h->count == 0 ? 0
-		: (double) h->sum_us / (double) h->count;
+	double rate = (double) h->count / r->seconds;
+	double mean = h->count == 0 ? 0 : (double) h->sum_us / (double) h->count;
 
 	if (bench->options->json)
 	{
 		printf("{\"label\":\"%s\",\"requests\":%" PRIu64 ",\"seconds\":%.3f,"
 			   "\"rate\":%.1f,\"errors\":%" PRIu64 ",\"mean_us\":%.1f,"
-			   "\"p50_us\":%" PRIu64 ",\"p90_us\":%" PRIu64 ",\"p99_us\":%"
-			   PRIu64 ",\"p999_us\":%" PRIu64 ",\"max_us\":%" PRIu64
-			   ",\"first_error\":\"%s\"}\n",
+			   "\"p50_us\":%" PRIu64 ",\"p90_us\":%" PRIu64
+			   ",\"p99_us\":%" PRIu64 ",\"p999_us\":%" PRIu64
+			   ",\"max_us\":%" PRIu64 ",\"first_error\":\"%s\"}\n",
 			   bench->options->label, h->count, r->seconds, rate, r->errors,
 			   mean, histogram_quantile(h, quantiles[0]),
 			   histogram_quantile(h, quantiles[1]),
@@ -692,7 +693,8 @@ report(const Bench *bench)
 		return;
 	}
 	printf("%" PRIu64 " requests in %.2f s: %.0f requests/s, %" PRIu64
-		   " errors\n", h->count, r->seconds, rate, r->errors);
+		   " errors\n",
+		   h->count, r->seconds, rate, r->errors);
 	if (r->errors > 0)
 		printf("first error: %s\n", r->first_error);
 	printf("latency: mean %.0f us", mean);
@@ -729,16 +731,16 @@ parse_options(int argc, char **argv, BenchOptions *options)
 		{"quiet", no_argument, NULL, 'q'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0}
-	};
+		{NULL, 0, NULL, 0}};
 	/* in the order of BenchOp */
-	static const char *const ops[] = {"put", "range", "login", "cas", "",
-	"keepalive", "mixed", "connect", "idle", "watch"};
-	int			c;
-	bool		ok = true;
+	static const char *const ops[] = {"put",  "range",	   "login", "cas",
+									  "",	  "keepalive", "mixed", "connect",
+									  "idle", "watch"};
+	int c;
+	bool ok = true;
 
-	while ((c = getopt_long(argc, argv, "e:o:c:s:t:k:n:v:r:u:LjqhV", long_options,
-							NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "e:o:c:s:t:k:n:v:r:u:LjqhV",
+							long_options, NULL)) != -1)
 	{
 		switch (c)
 		{
@@ -816,13 +818,13 @@ parse_options(int argc, char **argv, BenchOptions *options)
 		}
 	}
 	ok = ok && optind == argc && options->connections > 0 &&
-		options->streams > 0 && options->seconds > 0 && options->keys > 0 &&
-		options->range_keys > 0 && options->range_keys <= options->keys &&
-		(options->remote.user == NULL ||
-		 strchr(options->remote.user, ':') != NULL) &&
-		(options->op != BENCH_LOGIN || options->remote.user != NULL) &&
-		(options->remote.cert_file == NULL) ==
-		(options->remote.key_file == NULL);
+		 options->streams > 0 && options->seconds > 0 && options->keys > 0 &&
+		 options->range_keys > 0 && options->range_keys <= options->keys &&
+		 (options->remote.user == NULL ||
+		  strchr(options->remote.user, ':') != NULL) &&
+		 (options->op != BENCH_LOGIN || options->remote.user != NULL) &&
+		 (options->remote.cert_file == NULL) ==
+			 (options->remote.key_file == NULL);
 	if (!ok)
 	{
 		print_help(stderr);
@@ -833,31 +835,33 @@ parse_options(int argc, char **argv, BenchOptions *options)
 static void
 print_help(FILE *out)
 {
-	fprintf(out, "Usage: clav_bench [OPTION ...]\n\n"
-			"clav_bench measures the speed of a Claviger or etcd server.\n\n"
-			"  -e, --endpoint URL      http://host:port or https://host:port\n"
-			"  -o, --op OP             put, range, mixed, login,\n"
-			"                          cas (a Txn that puts if the value is as loaded),\n"
-			"                          keepalive (of a lease on each open stream),\n"
-			"                          connect (a range on a new connection each time),\n"
-			"                          idle (hold connections, and say so),\n"
-			"                          watch (one writer; each stream watches its key)\n"
-			"  -r, --read-percent N    share of ranges in mixed (90)\n"
-			"  -c, --connections N     connections (1)\n"
-			"  -s, --streams N         requests at one time on each (1)\n"
-			"  -t, --seconds S         how long (10)\n"
-			"  -k, --keys N            number of different keys (10000)\n"
-			"  -n, --range-keys N      keys that one range asks for (1)\n"
-			"  -v, --value-size N      bytes of a value (256)\n"
-			"  -u, --user NAME:PASS    log in once, send the token; for login:\n"
-			"                          the credentials to check\n"
-			"  -L, --load              put every key once before\n"
-			"      --serializable      ranges need no quorum\n"
-			"      --cacert FILE  --cert FILE  --key FILE\n"
-			"  -j, --json              one line of JSON\n"
-			"      --label TEXT        goes into the JSON\n"
-			"  -q, --quiet             no progress\n"
-			"  -h, --help    -V, --version\n"
-			"\nSIGINT ends it early, with its report.\n\n"
-			"Exit status: 0 done, 1 a request failed, 2 wrong use.\n");
+	fprintf(
+		out,
+		"Usage: clav_bench [OPTION ...]\n\n"
+		"clav_bench measures the speed of a Claviger or etcd server.\n\n"
+		"  -e, --endpoint URL      http://host:port or https://host:port\n"
+		"  -o, --op OP             put, range, mixed, login,\n"
+		"                          cas (a Txn that puts if the value is as loaded),\n"
+		"                          keepalive (of a lease on each open stream),\n"
+		"                          connect (a range on a new connection each time),\n"
+		"                          idle (hold connections, and say so),\n"
+		"                          watch (one writer; each stream watches its key)\n"
+		"  -r, --read-percent N    share of ranges in mixed (90)\n"
+		"  -c, --connections N     connections (1)\n"
+		"  -s, --streams N         requests at one time on each (1)\n"
+		"  -t, --seconds S         how long (10)\n"
+		"  -k, --keys N            number of different keys (10000)\n"
+		"  -n, --range-keys N      keys that one range asks for (1)\n"
+		"  -v, --value-size N      bytes of a value (256)\n"
+		"  -u, --user NAME:PASS    log in once, send the token; for login:\n"
+		"                          the credentials to check\n"
+		"  -L, --load              put every key once before\n"
+		"      --serializable      ranges need no quorum\n"
+		"      --cacert FILE  --cert FILE  --key FILE\n"
+		"  -j, --json              one line of JSON\n"
+		"      --label TEXT        goes into the JSON\n"
+		"  -q, --quiet             no progress\n"
+		"  -h, --help    -V, --version\n"
+		"\nSIGINT ends it early, with its report.\n\n"
+		"Exit status: 0 done, 1 a request failed, 2 wrong use.\n");
 }

@@ -1,7 +1,7 @@
 /*
  * histogram.c
- *	  Log-linear latency histogram: exact below 32 us, then 32 buckets for
- *	  each power of two.
+ *    Log-linear latency histogram: exact below 32 us, then 32 buckets for
+ *    each power of two.
  */
 #include "server.h"
 
@@ -26,8 +26,8 @@ histogram_add(Histogram *h, uint64_t us)
 uint64_t
 histogram_quantile(const Histogram *h, double fraction)
 {
-	uint64_t	want = (uint64_t) (fraction * (double) h->count);
-	uint64_t	seen = 0;
+	uint64_t want = (uint64_t) (fraction * (double) h->count);
+	uint64_t seen = 0;
 
 	Assert(fraction >= 0 && fraction <= 1);
 	if (h->count == 0)
@@ -37,7 +37,7 @@ histogram_quantile(const Histogram *h, double fraction)
 		seen += h->buckets[i];
 		if (seen > want)
 		{
-			uint64_t	top = bucket_top(i);
+			uint64_t top = bucket_top(i);
 
 			return top < h->max_us ? top : h->max_us;
 		}
@@ -49,25 +49,25 @@ histogram_quantile(const Histogram *h, double fraction)
 static uint32_t
 bucket_of(uint64_t us)
 {
-	uint32_t	shift;
+	uint32_t shift;
 
 	if (us < SUB_COUNT)
 		return (uint32_t) us;
 	shift = 63 - (uint32_t) __builtin_clzll(us) - HISTOGRAM_SUB_BITS;
-	return ((shift + 1) << HISTOGRAM_SUB_BITS) +
-		(uint32_t) (us >> shift) - SUB_COUNT;
+	return ((shift + 1) << HISTOGRAM_SUB_BITS) + (uint32_t) (us >> shift) -
+		   SUB_COUNT;
 }
 
 /* The greatest latency in a bucket. */
 static uint64_t
 bucket_top(uint32_t bucket)
 {
-	uint32_t	shift;
+	uint32_t shift;
 
 	Assert(bucket < HISTOGRAM_BUCKETS);
 	if (bucket < SUB_COUNT)
 		return bucket;
 	shift = (bucket >> HISTOGRAM_SUB_BITS) - 1;
-	return (((uint64_t) (bucket & (SUB_COUNT - 1)) + SUB_COUNT + 1) << shift)
-		- 1;
+	return (((uint64_t) (bucket & (SUB_COUNT - 1)) + SUB_COUNT + 1) << shift) -
+		   1;
 }

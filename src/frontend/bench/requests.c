@@ -1,6 +1,6 @@
 /*
  * requests.c
- *	  Makes the messages that clav_bench sends, and reads the responses.
+ *    Makes the messages that clav_bench sends, and reads the responses.
  */
 #include "server.h"
 
@@ -11,7 +11,7 @@
 /* this program */
 #include "bench.h"
 
-#define KEY_BYTES 24			/* "bench/" and 18 digits */
+#define KEY_BYTES 24 /* "bench/" and 18 digits */
 #define LEASE_TTL_SEC 600
 
 static void put_range(const BenchOptions *options, uint64_t number, Buf *out);
@@ -92,8 +92,9 @@ request_next_op(const BenchOptions *options, uint64_t *rng)
 {
 	if (options->op != BENCH_MIXED)
 		return options->op;
-	return (int) (request_random(rng) % 100) < options->read_percent
-		? BENCH_RANGE : BENCH_PUT;
+	return (int) (request_random(rng) % 100) < options->read_percent ?
+			   BENCH_RANGE :
+			   BENCH_PUT;
 }
 
 /* xorshift64: fast, and the same sequence for the same seed */
@@ -109,10 +110,10 @@ request_random(uint64_t *rng)
 uint64_t
 response_ttl(Bytes body)
 {
-	Cursor		cur = cursor_make(body);
-	uint64_t	tag;
-	uint64_t	number;
-	Bytes		field;
+	Cursor cur = cursor_make(body);
+	uint64_t tag;
+	uint64_t number;
+	Bytes field;
 
 	while (cursor_get_varint(&cur, &tag))
 	{
@@ -132,11 +133,11 @@ response_ttl(Bytes body)
 int
 response_events(Bytes body)
 {
-	Cursor		cur = cursor_make(body);
-	uint64_t	tag;
-	uint64_t	number;
-	Bytes		field;
-	int			n = 0;
+	Cursor cur = cursor_make(body);
+	uint64_t tag;
+	uint64_t number;
+	Bytes field;
+	int n = 0;
 
 	while (cursor_get_varint(&cur, &tag))
 	{
@@ -156,10 +157,10 @@ response_events(Bytes body)
 static void
 put_cas(const BenchOptions *options, uint64_t number, Buf *out)
 {
-	static Buf	part;
+	static Buf part;
 
 	part.len = 0;
-	pbwire_put_uint(&part, 2, 3);	/* target VALUE; result EQUAL is 0 */
+	pbwire_put_uint(&part, 2, 3); /* target VALUE; result EQUAL is 0 */
 	pbwire_tag(&part, 3, PBWIRE_BYTES);
 	buf_put_varint(&part, KEY_BYTES);
 	put_key_bytes(options, number, &part);
@@ -180,7 +181,7 @@ put_cas(const BenchOptions *options, uint64_t number, Buf *out)
 static void
 put_nested(Buf *out, unsigned outer, unsigned inner, const Buf *message)
 {
-	size_t		len = pbwire_bytes_size(inner, buf_bytes(message));
+	size_t len = pbwire_bytes_size(inner, buf_bytes(message));
 
 	pbwire_tag(out, outer, PBWIRE_BYTES);
 	buf_put_varint(out, len);
@@ -203,7 +204,7 @@ put_value(const BenchOptions *options, unsigned field, Buf *out)
 static void
 put_range(const BenchOptions *options, uint64_t number, Buf *out)
 {
-	uint64_t	first = number % (options->keys - options->range_keys + 1);
+	uint64_t first = number % (options->keys - options->range_keys + 1);
 
 	Assert(options->range_keys >= 1 && options->range_keys <= options->keys);
 	if (options->range_keys == 1)
@@ -215,8 +216,8 @@ put_range(const BenchOptions *options, uint64_t number, Buf *out)
 	pbwire_tag(out, 2, PBWIRE_BYTES);
 	buf_put_varint(out, KEY_BYTES + 1);
 	put_key_bytes(options, first + options->range_keys - 1, out);
-	buf_put_u8(out, 0);			/* the end of the range is the first
-								 * possible key behind the last one */
+	buf_put_u8(out, 0); /* the end of the range is the first possible key behind
+						   the last one */
 }
 
 static void
@@ -230,7 +231,7 @@ put_key(const BenchOptions *options, uint64_t number, Buf *out)
 static void
 put_key_bytes(const BenchOptions *options, uint64_t number, Buf *out)
 {
-	char		key[KEY_BYTES + 1];
+	char key[KEY_BYTES + 1];
 
 	snprintf(key, sizeof(key), "bench/%018" PRIu64,
 			 (number % options->keys) % 1000000000000000000u);

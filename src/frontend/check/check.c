@@ -1,6 +1,6 @@
 /*
  * check.c
- *	  clav_check: verifies a stopped data directory (doc/inspecting.md).
+ *    clav_check: verifies a stopped data directory (doc/inspecting.md).
  *
  * Only the server's own code can tell whether a server would start.  That code
  * writes, for example when Berkeley DB recovers, and it ends the process when
@@ -47,36 +47,37 @@ static const struct option long_options[] = {
 	{"temp-dir", required_argument, NULL, 'T'},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0}
-};
+	{NULL, 0, NULL, 0}};
 
 static const char *const outcome_texts[] = {
 	[OUTCOME_VALID] = "valid: a server starts with this data",
-	[OUTCOME_REFUSED] = "unusable: a server of this release refuses this data\n\n"
-	"If a newer release has written the data, use that release.  If not:\n"
-	REPLACE_ADVICE,
+	[OUTCOME_REFUSED] =
+		"unusable: a server of this release refuses this data\n\n"
+		"If a newer release has written the data, use that release.  If not:\n" REPLACE_ADVICE,
 	[OUTCOME_UNKNOWN] = "unknown: the check could not be completed",
-	[OUTCOME_FLAWED] = "flawed: a server loads this data, but see the errors "
-	"above\n\nUnless an error has a hint of its own:\n" REPLACE_ADVICE,
+	[OUTCOME_FLAWED] =
+		"flawed: a server loads this data, but see the errors "
+		"above\n\nUnless an error has a hint of its own:\n" REPLACE_ADVICE,
 };
 
 static Options read_options(int argc, char **argv);
 static void make_scratch_dir(const Options *options, char *path);
-static CheckOutcome check_in_child(const char *data_dir, const char *scratch_dir,
-							  const sigset_t *signals);
+static CheckOutcome check_in_child(const char *data_dir,
+								   const char *scratch_dir,
+								   const sigset_t *signals);
 static bool wait_for_child(pid_t pid, const sigset_t *signals);
-static int	remove_entry(const char *path, const struct stat *st, int type,
-						 struct FTW *walk);
+static int remove_entry(const char *path, const struct stat *st, int type,
+						struct FTW *walk);
 static void print_help(void);
 
 int
 main(int argc, char **argv)
 {
 	static const int awaited[] = {SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-	Options		options = read_options(argc, argv);
-	char		scratch_dir[PATH_MAX];
-	sigset_t	signals;
-	CheckOutcome		outcome;
+	Options options = read_options(argc, argv);
+	char scratch_dir[PATH_MAX];
+	sigset_t signals;
+	CheckOutcome outcome;
 
 	umask(0077);
 	setlinebuf(stdout);
@@ -95,7 +96,8 @@ main(int argc, char **argv)
 
 	make_scratch_dir(&options, scratch_dir);
 	outcome = check_in_child(options.data_dir, scratch_dir, &signals);
-	if (nftw(scratch_dir, remove_entry, WALK_DESCRIPTORS, FTW_DEPTH | FTW_PHYS) != 0)
+	if (nftw(scratch_dir, remove_entry, WALK_DESCRIPTORS,
+			 FTW_DEPTH | FTW_PHYS) != 0)
 		warn("could not remove the copy of the data in \"%s\"", scratch_dir);
 	printf("result:   %s\n", outcome_texts[outcome]);
 	return (int) outcome;
@@ -105,8 +107,8 @@ main(int argc, char **argv)
 static Options
 read_options(int argc, char **argv)
 {
-	Options		options = {0};
-	int			c;
+	Options options = {0};
+	int c;
 
 	while ((c = getopt_long(argc, argv, "D:T:hV", long_options, NULL)) != -1)
 	{
@@ -139,8 +141,8 @@ read_options(int argc, char **argv)
 static void
 make_scratch_dir(const Options *options, char *path)
 {
-	char		data[PATH_MAX];
-	char		temp[PATH_MAX];
+	char data[PATH_MAX];
+	char temp[PATH_MAX];
 
 	if (realpath(options->data_dir, data) == NULL)
 		err(OUTCOME_UNKNOWN, "could not open \"%s\"", options->data_dir);
@@ -148,7 +150,8 @@ make_scratch_dir(const Options *options, char *path)
 		err(OUTCOME_UNKNOWN, "could not open \"%s\"", options->temp_dir);
 	if (snprintf(path, PATH_MAX, "%s/clav_check.XXXXXX", temp) >= PATH_MAX)
 		errx(EXIT_USAGE, "the path of --temp-dir is too long");
-	if (bytes_has_prefix(bytes_from_cstr(path), data) && path[strlen(data)] == '/')
+	if (bytes_has_prefix(bytes_from_cstr(path), data) &&
+		path[strlen(data)] == '/')
 		errx(EXIT_USAGE, "--temp-dir must be outside the data directory");
 	if (mkdtemp(path) == NULL)
 		err(OUTCOME_UNKNOWN, "could not make a directory in --temp-dir \"%s\"",
@@ -159,9 +162,10 @@ static CheckOutcome
 check_in_child(const char *data_dir, const char *scratch_dir,
 			   const sigset_t *signals)
 {
-	volatile CheckOutcome *outcome = mmap(NULL, sizeof(CheckOutcome), PROT_READ | PROT_WRITE,
-									 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	pid_t		pid = -1;
+	volatile CheckOutcome *outcome =
+		mmap(NULL, sizeof(CheckOutcome), PROT_READ | PROT_WRITE,
+			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	pid_t pid = -1;
 
 	if (outcome != MAP_FAILED)
 	{
@@ -192,9 +196,9 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 static bool
 wait_for_child(pid_t pid, const sigset_t *signals)
 {
-	int			status;
-	int			signo;
-	pid_t		ended;
+	int status;
+	int signo;
+	pid_t ended;
 
 	while ((ended = waitpid(pid, &status, WNOHANG)) == 0)
 	{
@@ -208,7 +212,8 @@ wait_for_child(pid_t pid, const sigset_t *signals)
 }
 
 static int
-remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+remove_entry(const char *path, const struct stat *st, int type,
+			 struct FTW *walk)
 {
 	return remove(path);
 }
@@ -216,16 +221,17 @@ remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk
 static void
 print_help(void)
 {
-	printf("clav_check verifies the data directory of a stopped server.\n"
-		   "\n"
-		   "usage: clav_check --data-dir DIR [--temp-dir DIR]\n"
-		   "\n"
-		   "  -D, --data-dir DIR    the data directory; it is not changed\n"
-		   "  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
-		   "                        (default $TMPDIR, else /var/tmp)\n"
-		   "  -h, --help    -V, --version\n"
-		   "\n"
-		   "Exit status: 0 the data is valid, 1 a server refuses it, 2 wrong usage,\n"
-		   "3 the check could not be completed, 4 a server loads the data, but it\n"
-		   "has flaws.\n");
+	printf(
+		"clav_check verifies the data directory of a stopped server.\n"
+		"\n"
+		"usage: clav_check --data-dir DIR [--temp-dir DIR]\n"
+		"\n"
+		"  -D, --data-dir DIR    the data directory; it is not changed\n"
+		"  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
+		"                        (default $TMPDIR, else /var/tmp)\n"
+		"  -h, --help    -V, --version\n"
+		"\n"
+		"Exit status: 0 the data is valid, 1 a server refuses it, 2 wrong usage,\n"
+		"3 the check could not be completed, 4 a server loads the data, but it\n"
+		"has flaws.\n");
 }

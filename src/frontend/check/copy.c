@@ -1,13 +1,13 @@
 /*
  * copy.c
- *	  Copies the files that a start reads.
+ *    Copies the files that a start reads.
  *
- * This is the only file that opens the data directory, and it opens nothing there
- * for writing.  A shared lock keeps servers out while the copy is made.
+ * This is the only file that opens the data directory, and it opens nothing
+ * there for writing.  A shared lock keeps servers out while the copy is made.
  *
- * The owner of the data can prepare symbolic links, or a log of Berkeley DB that
- * names other files.  So root becomes that user before it reads a file.  The copy
- * lies below a directory that only the caller can enter.
+ * The owner of the data can prepare symbolic links, or a log of Berkeley DB
+ * that names other files.  So root becomes that user before it reads a file.
+ * The copy lies below a directory that only the caller can enter.
  */
 #include "server.h"
 
@@ -35,9 +35,8 @@
 #define COPY_DIR "copy"
 #define CHUNK_BYTES (64 * 1024)
 
-static const char *const top_files[] = {
-	MARKER_FILE, PROGRESS_FILE, RESTORE_FILE, FORCE_FILE
-};
+static const char *const top_files[] = {MARKER_FILE, PROGRESS_FILE,
+										RESTORE_FILE, FORCE_FILE};
 static const char *const subdirs[] = {"tables", "tables.new", "log", SPOOL_DIR};
 
 static void become_owner(const struct stat *st);
@@ -46,15 +45,15 @@ static bool is_wanted(const char *name);
 static void warn_if_read_only(int data_fd, const char *path);
 static void copy_file(int data_fd, const char *path);
 static void copy_contents(int from, const char *path);
-static int	open_source(int data_fd, const char *path);
+static int open_source(int data_fd, const char *path);
 static void fail_to_read(const char *path) __attribute__((noreturn));
 static void fail_to_write(void) __attribute__((noreturn));
 
 void
 copy_and_enter(const char *data_dir, const char *scratch_dir)
 {
-	int			data_fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int			lock_fd;
+	int data_fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int lock_fd;
 	struct stat st;
 
 	/* the root of a volume may belong to root although the data does not */
@@ -73,7 +72,8 @@ copy_and_enter(const char *data_dir, const char *scratch_dir)
 	if (lock_fd >= 0 && flock(lock_fd, LOCK_SH | LOCK_NB) != 0)
 		elog_fatal_hint(NULL, "Stop the server first.",
 						"could not lock data directory \"%s\": %s", data_dir,
-						errno == EWOULDBLOCK ? "it is in use" : strerror(errno));
+						errno == EWOULDBLOCK ? "it is in use" :
+											   strerror(errno));
 	for (size_t i = 0; i < lengthof(top_files); i++)
 		copy_file(data_fd, top_files[i]);
 	for (size_t i = 0; i < lengthof(subdirs); i++)
@@ -89,11 +89,11 @@ static void
 become_owner(const struct stat *st)
 {
 	const struct passwd *account = getpwuid(st->st_uid);
-	gid_t		group = account != NULL ? account->pw_gid : st->st_gid;
+	gid_t group = account != NULL ? account->pw_gid : st->st_gid;
 
 	if (chown(".", st->st_uid, group) != 0 ||
 		(account != NULL ? initgroups(account->pw_name, group) :
-		 setgroups(0, NULL)) != 0 ||
+						   setgroups(0, NULL)) != 0 ||
 		setgid(group) != 0 || setuid(st->st_uid) != 0)
 		elog_fatal("could not become the owner of the data (uid %u): %s",
 				   (unsigned) st->st_uid, strerror(errno));
@@ -102,14 +102,15 @@ become_owner(const struct stat *st)
 static void
 copy_subdir(int data_fd, const char *name)
 {
-	int			fd = open_source(data_fd, name);
-	char		path[PATH_MAX];
-	DIR		   *dir;
+	int fd = open_source(data_fd, name);
+	char path[PATH_MAX];
+	DIR *dir;
 	struct dirent *e;
 
 	/* a link to a volume that is not mounted */
 	if (fd < 0 && readlinkat(data_fd, name, path, sizeof(path)) >= 0)
-		elog_fatal("could not read \"%s\": the target of the link is missing", name);
+		elog_fatal("could not read \"%s\": the target of the link is missing",
+				   name);
 	if (fd < 0)
 		return;
 	if ((dir = fdopendir(fd)) == NULL)
@@ -134,10 +135,11 @@ static bool
 is_wanted(const char *name)
 {
 	if (strcmp(name, "DB_CONFIG") == 0)
-		elog_fatal_hint(NULL, "Claviger does not make this file.  Move it away.",
+		elog_fatal_hint(NULL,
+						"Claviger does not make this file.  Move it away.",
 						"tables with a file DB_CONFIG cannot be checked");
 	return !datadir_ignores(name) &&
-		!bytes_has_prefix(bytes_from_cstr(name), "spare");
+		   !bytes_has_prefix(bytes_from_cstr(name), "spare");
 }
 
 /* Only a warning, because a backup may be read-only on purpose. */
@@ -154,13 +156,14 @@ warn_if_read_only(int data_fd, const char *path)
 }
 
 /*
- * A file that is missing or not regular is missing in the copy.  For the state of
- * the spool that would hide the damage, because a server creates a missing one.
+ * A file that is missing or not regular is missing in the copy.  For the state
+ * of the spool that would hide the damage, because a server creates a missing
+ * one.
  */
 static void
 copy_file(int data_fd, const char *path)
 {
-	int			fd = open_source(data_fd, path);
+	int fd = open_source(data_fd, path);
 	struct stat st;
 
 	if (fd < 0)
@@ -170,7 +173,8 @@ copy_file(int data_fd, const char *path)
 	if (S_ISREG(st.st_mode))
 		copy_contents(fd, path);
 	else if (strcmp(path, SPOOL_DIR "/" SPOOL_STATE_FILE) == 0)
-		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "\"%s\" is not a regular file", path);
+		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "\"%s\" is not a regular file",
+						path);
 	close(fd);
 }
 
@@ -180,15 +184,16 @@ copy_contents(int from, const char *path)
 {
 	static uint8_t zeros[CHUNK_BYTES];
 	static uint8_t chunk[CHUNK_BYTES];
-	FILE	   *to = fopen(path, "wxe");
-	ssize_t		n;
+	FILE *to = fopen(path, "wxe");
+	ssize_t n;
 
 	if (to == NULL)
 		fail_to_write();
 	while ((n = read(from, chunk, sizeof(chunk))) > 0)
 	{
-		if (memcmp(chunk, zeros, (size_t) n) == 0 ? fseeko(to, n, SEEK_CUR) != 0 :
-			fwrite(chunk, (size_t) n, 1, to) != 1)
+		if (memcmp(chunk, zeros, (size_t) n) == 0 ?
+				fseeko(to, n, SEEK_CUR) != 0 :
+				fwrite(chunk, (size_t) n, 1, to) != 1)
 			fail_to_write();
 	}
 	if (n < 0)
@@ -197,12 +202,14 @@ copy_contents(int from, const char *path)
 		fail_to_write();
 }
 
-/* Returns -1 if there is no such file.  Does not wait for the writer of a FIFO. */
+/*
+ * Returns -1 if there is no such file.  Does not wait for the writer of a FIFO.
+ */
 static int
 open_source(int data_fd, const char *path)
 {
-	int			fd = openat(data_fd, path,
-							O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+	int fd =
+		openat(data_fd, path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 
 	if (fd < 0 && errno != ENOENT)
 		fail_to_read(path);
@@ -212,14 +219,16 @@ open_source(int data_fd, const char *path)
 static void
 fail_to_read(const char *path)
 {
-	elog_fatal("could not read \"%s\" with uid %u: %s", path, (unsigned) getuid(),
-			   strerror(errno));
+	elog_fatal("could not read \"%s\" with uid %u: %s", path,
+			   (unsigned) getuid(), strerror(errno));
 }
 
 static void
 fail_to_write(void)
 {
-	elog_fatal_hint(NULL, "Name a directory with room for tables and log with "
-					"--temp-dir.", "could not write the copy of the data: %s",
+	elog_fatal_hint(NULL,
+					"Name a directory with room for tables and log with "
+					"--temp-dir.",
+					"could not write the copy of the data: %s",
 					strerror(errno));
 }

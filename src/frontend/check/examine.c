@@ -1,7 +1,7 @@
 /*
  * examine.c
- *	  Does a dry run of a start on the copy, looks for further flaws, and prints
- *	  what the data holds.
+ *    Does a dry run of a start on the copy, looks for further flaws, and prints
+ *    what the data holds.
  */
 #include "server.h"
 
@@ -36,8 +36,8 @@ static void verify_spool_file(const char *path);
 void
 examine_copy(volatile CheckOutcome *result)
 {
-	DryRun	dry_run;
-	uint64_t	nflaws;
+	DryRun dry_run;
+	uint64_t nflaws;
 
 	outcome = result;
 	elog_set_observer(on_message);
@@ -47,7 +47,8 @@ examine_copy(volatile CheckOutcome *result)
 	if (!datadir_is_initialised("."))
 	{
 		set_outcome(OUTCOME_UNKNOWN);
-		elog_fatal("the directory has no data: its first start was interrupted");
+		elog_fatal(
+			"the directory has no data: its first start was interrupted");
 	}
 	dryrun_load_tables(".", &dry_run);
 	printf("member:   %" PRIx64 " of cluster %" PRIx64 "\n",
@@ -94,18 +95,18 @@ static void
 print_position(const char *label, const StoreVersion *v)
 {
 	printf("%-9s index %" PRIu64 ", revision %" PRId64 ", compacted %" PRId64
-		   ", hashkv %" PRIu32 ", hash %" PRIu32 "\n", label, v->applied_index,
-		   v->kv_revision, v->compacted_revision, hash_state(v, true),
-		   hash_state(v, false));
+		   ", hashkv %" PRIu32 ", hash %" PRIu32 "\n",
+		   label, v->applied_index, v->kv_revision, v->compacted_revision,
+		   hash_state(v, true), hash_state(v, false));
 }
 
 /* The hash that HashKV, or Hash, would return. */
 static uint32_t
 hash_state(const StoreVersion *v, bool keys_only)
 {
-	uint32_t	hash = SNAPSHOT_HASH_BEGIN;
+	uint32_t hash = SNAPSHOT_HASH_BEGIN;
 	SnapshotWalk walk;
-	SnapRecord	record;
+	SnapRecord record;
 
 	snapshot_walk_begin(&walk, v, v->kv_revision, keys_only);
 	while (snapshot_walk_next(&walk, &record))
@@ -121,7 +122,7 @@ print_contents(const StoreVersion *v)
 		   ", roles %" PRIu64 ", members %" PRIu64 ", authentication %s\n",
 		   cowtree_live(&v->keys), v->leases.nitems, v->users.nitems,
 		   v->roles.nitems, v->members.nitems, v->auth_enabled ? "on" : "off");
-	COWTREE_FOREACH(item, &v->alarms)
+	COWTREE_FOREACH (item, &v->alarms)
 	{
 		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);
 
@@ -135,16 +136,20 @@ static uint64_t
 report_dry_run(const DryRun *dry_run)
 {
 	if (dry_run->is_forced)
-		elog_warning("force_new_cluster was interrupted: the next start removes "
-					 "all other members");
+		elog_warning(
+			"force_new_cluster was interrupted: the next start removes "
+			"all other members");
 	if (dry_run->has_mismatch)
-		elog_write(LOG_LEVEL_ERROR, NULL, "Start the member.  It fetches the "
+		elog_write(LOG_LEVEL_ERROR, NULL,
+				   "Start the member.  It fetches the "
 				   "state of another one before it serves.",
 				   "this member has differed from the majority");
 	if (dry_run->undecodable_index != 0)
-		elog_write(LOG_LEVEL_ERROR, "The entry has been applied here, but a member "
-				   "that lags may still need it.", NULL, "log entry %" PRIu64
-				   " cannot be decoded", dry_run->undecodable_index);
+		elog_write(LOG_LEVEL_ERROR,
+				   "The entry has been applied here, but a member "
+				   "that lags may still need it.",
+				   NULL, "log entry %" PRIu64 " cannot be decoded",
+				   dry_run->undecodable_index);
 	return (uint64_t) dry_run->has_mismatch + (dry_run->undecodable_index != 0);
 }
 
@@ -152,17 +157,21 @@ report_dry_run(const DryRun *dry_run)
 static uint64_t
 verify_pages(void)
 {
-	uint64_t	ndamaged = 0;
+	uint64_t ndamaged = 0;
 
 	for (TableId table = 0; table < TABLE_COUNT; table++)
 	{
-		int			rc = table_verify("tables", table);
+		int rc = table_verify("tables", table);
 
 		if (rc == 0)
 			continue;
-		elog_write(LOG_LEVEL_ERROR, "Records may be missing, or a later "
-				   "write may fail.", NULL, "the pages of table \"%s\" are not "
-				   "valid: %s", table_name(table), bdb_table_ops.text(NULL, rc));
+		elog_write(LOG_LEVEL_ERROR,
+				   "Records may be missing, or a later "
+				   "write may fail.",
+				   NULL,
+				   "the pages of table \"%s\" are not "
+				   "valid: %s",
+				   table_name(table), bdb_table_ops.text(NULL, rc));
 		ndamaged++;
 	}
 	return ndamaged;
@@ -174,8 +183,8 @@ verify_spool(void)
 {
 	const char *path = SPOOL_DIR "/" SPOOL_STATE_FILE;
 	ArchiveList list = {0};
-	SpoolState	state;
-	int			rc = archive_list_add(&list, SPOOL_DIR);
+	SpoolState state;
+	int rc = archive_list_add(&list, SPOOL_DIR);
 
 	if (rc != 0 && rc != ENOENT)
 		elog_fatal("could not read \"%s\": %s", SPOOL_DIR, strerror(rc));
@@ -186,7 +195,8 @@ verify_spool(void)
 	rc = archive_read_state(path, &state);
 	if (rc == 0 || rc == ENOENT)
 		return 0;
-	elog_write(LOG_LEVEL_ERROR, "A server with archive_directory does not start.",
+	elog_write(LOG_LEVEL_ERROR,
+			   "A server with archive_directory does not start.",
 			   SPOOL_STATE_HINT, "could not read \"%s\": %s", path,
 			   rc == EBADMSG ? "it is damaged" : strerror(rc));
 	return 1;
@@ -196,11 +206,11 @@ verify_spool(void)
 static void
 verify_spool_file(const char *path)
 {
-	Buf			contents = {0};
+	Buf contents = {0};
 	ArchiveReader reader;
 	ArchiveRecord record;
-	int			rc = archive_read_file(path, &contents);
-	size_t		bad_bytes = contents.len;
+	int rc = archive_read_file(path, &contents);
+	size_t bad_bytes = contents.len;
 
 	if (rc != 0)
 		elog_fatal("could not read \"%s\": %s", path, strerror(rc));
@@ -212,7 +222,9 @@ verify_spool_file(const char *path)
 	}
 	if (bad_bytes > 0)
 		elog_write(LOG_LEVEL_WARNING, "The archive may get a gap.",
-				   "Take a snapshot after the start.", "the last %zu bytes of "
-				   "\"%s\" are unfinished or damaged", bad_bytes, path);
+				   "Take a snapshot after the start.",
+				   "the last %zu bytes of "
+				   "\"%s\" are unfinished or damaged",
+				   bad_bytes, path);
 	buf_free(&contents);
 }

@@ -1,10 +1,10 @@
 /*
  * invariants.c
- *	  Rules between records that a start does not check.
+ *    Rules between records that a start does not check.
  *
- * The loader checks each record, and that the leases of keys exist.  It does not
- * notice a lost record, such as after a write that the disk has dropped, or with
- * tables from two backups.  Messages name revisions, never keys or values.
+ * The loader checks each record, and that the leases of keys exist.  It does
+ * not notice a lost record, such as after a write that the disk has dropped, or
+ * with tables from two backups.  Messages name revisions, never keys or values.
  */
 #include "server.h"
 
@@ -37,7 +37,7 @@ static void check_history(const StoreVersion *v);
 static void check_no_gap(int64_t revision, int64_t until);
 static bool follows_previous(const KvVersion *kv);
 static const char *show_name(Bytes name, char out[SHOWN_NAME_BYTES]);
-static void flaw(const char *fmt,...) __attribute__((format(printf, 1, 2)));
+static void flaw(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 uint64_t
 invariants_check(const StoreVersion *v, uint64_t own_id)
@@ -55,16 +55,17 @@ static void
 check_users(const StoreVersion *v)
 {
 	const UserEntry *root = auth_user(v, BYTES_LITERAL(AUTH_ROOT_USER));
-	char		user_name[SHOWN_NAME_BYTES];
-	char		role_name[SHOWN_NAME_BYTES];
+	char user_name[SHOWN_NAME_BYTES];
+	char role_name[SHOWN_NAME_BYTES];
 
 	if (v->auth_enabled && (root == NULL || !root->is_admin))
-		flaw("authentication is on, but there is no user root with the role root");
-	COWTREE_FOREACH(item, &v->users)
+		flaw(
+			"authentication is on, but there is no user root with the role root");
+	COWTREE_FOREACH (item, &v->users)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
 		RoleNameCursor roles = user_roles(user);
-		Bytes		role;
+		Bytes role;
 
 		show_name(cowitem_key(item), user_name);
 		if (user->cred_rev > v->auth_revision)
@@ -79,13 +80,15 @@ check_users(const StoreVersion *v)
 	}
 }
 
-/* Raft's configuration follows the table, so the table may have more members. */
+/*
+ * Raft's configuration follows the table, so the table may have more members.
+ */
 static void
 check_members(const StoreVersion *v, uint64_t own_id)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(v->configuration, members,
-												lengthof(members));
+	uint32_t n = engine_configuration_decode(v->configuration, members,
+											 lengthof(members));
 
 	/* earlier releases made their data directories without a record */
 	if (n == 1 && members[0].id == own_id && v->members.nitems == 0)
@@ -107,13 +110,15 @@ check_member_is_known(const StoreVersion *v, uint64_t id)
 		flaw("member %" PRIx64 " is missing in the table of members", id);
 }
 
-/* The history after the compacted revision is whole.  Revision 1 has no change. */
+/*
+ * The history after the compacted revision is whole.  Revision 1 has no change.
+ */
 static void
 check_history(const StoreVersion *v)
 {
-	int64_t		whole_after = v->compacted_revision > 1 ? v->compacted_revision : 1;
-	int64_t		revision = whole_after;
-	uint32_t	next_sub = 0;
+	int64_t whole_after = v->compacted_revision > 1 ? v->compacted_revision : 1;
+	int64_t revision = whole_after;
+	uint32_t next_sub = 0;
 
 	for (uint64_t at = v->log.first; at < v->log.end; at++)
 	{
@@ -125,8 +130,10 @@ check_history(const StoreVersion *v)
 		if (kv->sub_revision != (kv->mod_revision == revision ? next_sub : 0))
 			flaw("a part of revision %" PRId64 " is missing", kv->mod_revision);
 		if (!follows_previous(kv))
-			flaw("revision %" PRId64 ".%" PRIu32 " does not follow the previous "
-				 "version of its key", kv->mod_revision, kv->sub_revision);
+			flaw("revision %" PRId64 ".%" PRIu32
+				 " does not follow the previous "
+				 "version of its key",
+				 kv->mod_revision, kv->sub_revision);
 		revision = kv->mod_revision;
 		next_sub = kv->sub_revision + 1;
 	}
@@ -151,15 +158,15 @@ follows_previous(const KvVersion *kv)
 	if (prev == NULL || kvversion_is_tombstone(prev))
 		return kv->version == 1;
 	return kvversion_is_tombstone(kv) ||
-		(kv->version - 1 == prev->version &&
-		 kv->create_revision == prev->create_revision);
+		   (kv->version - 1 == prev->version &&
+			kv->create_revision == prev->create_revision);
 }
 
 /* The beginning of a name, safe for a terminal. */
 static const char *
 show_name(Bytes name, char out[SHOWN_NAME_BYTES])
 {
-	size_t		n = size_min(name.len, SHOWN_NAME_BYTES - 1);
+	size_t n = size_min(name.len, SHOWN_NAME_BYTES - 1);
 
 	for (size_t i = 0; i < n; i++)
 		out[i] = isprint(name.data[i]) ? (char) name.data[i] : '?';
@@ -168,10 +175,10 @@ show_name(Bytes name, char out[SHOWN_NAME_BYTES])
 }
 
 static void
-flaw(const char *fmt,...)
+flaw(const char *fmt, ...)
 {
-	char		text[256];
-	va_list		args;
+	char text[256];
+	va_list args;
 
 	if (++nflaws > MAX_SHOWN_FLAWS)
 		return;

@@ -1,10 +1,10 @@
 /*
  * candidates.c
- *	  Names that fit where the Tab key was pressed: from the server, from the
- *	  disk, and our own words.
+ *    Names that fit where the Tab key was pressed: from the server, from the
+ *    disk, and our own words.
  *
- * Keys are offered like files: one level up to the next "/" at a time.  So a few
- * short queries are enough, however many keys there are.
+ * Keys are offered like files: one level up to the next "/" at a time.  So a
+ * few short queries are enough, however many keys there are.
  */
 #include "server.h"
 
@@ -32,30 +32,30 @@
 typedef struct Source
 {
 	const char *name;
-	const char *query;			/* NULL: by a function; %s: a string constant */
+	const char *query; /* NULL: by a function; %s: a string constant */
 } Source;
 
 static const Source sources[] = {
 	{"@tables", "SELECT c.relname FROM pg_catalog.pg_class c"
-		" JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
-		" WHERE c.relkind IN ('r', 'v') AND starts_with(c.relname, %s)"
-		" AND pg_catalog.pg_table_is_visible(c.oid)"
-	" AND n.nspname <> 'pg_catalog' ORDER BY 1 LIMIT 100"},
+				" JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
+				" WHERE c.relkind IN ('r', 'v') AND starts_with(c.relname, %s)"
+				" AND pg_catalog.pg_table_is_visible(c.oid)"
+				" AND n.nspname <> 'pg_catalog' ORDER BY 1 LIMIT 100"},
 	{"@columns", "SELECT DISTINCT a.attname FROM pg_catalog.pg_attribute a"
-		" JOIN pg_catalog.pg_class c ON c.oid = a.attrelid"
-		" JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
-		" WHERE a.attnum > 0 AND c.relkind IN ('r', 'v')"
-		" AND starts_with(a.attname, %s)"
-		" AND pg_catalog.pg_table_is_visible(c.oid)"
-	" AND n.nspname <> 'pg_catalog' ORDER BY 1 LIMIT 100"},
+				 " JOIN pg_catalog.pg_class c ON c.oid = a.attrelid"
+				 " JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
+				 " WHERE a.attnum > 0 AND c.relkind IN ('r', 'v')"
+				 " AND starts_with(a.attname, %s)"
+				 " AND pg_catalog.pg_table_is_visible(c.oid)"
+				 " AND n.nspname <> 'pg_catalog' ORDER BY 1 LIMIT 100"},
 	{"@users", "SELECT rolname FROM pg_catalog.pg_roles"
-		" WHERE rolcanlogin AND starts_with(rolname, %s)"
-	" ORDER BY 1 LIMIT 100"},
+			   " WHERE rolcanlogin AND starts_with(rolname, %s)"
+			   " ORDER BY 1 LIMIT 100"},
 	{"@roles", "SELECT rolname FROM pg_catalog.pg_roles"
-		" WHERE NOT rolcanlogin AND starts_with(rolname, %s)"
-	" ORDER BY 1 LIMIT 100"},
+			   " WHERE NOT rolcanlogin AND starts_with(rolname, %s)"
+			   " ORDER BY 1 LIMIT 100"},
 	{"@settings", "SELECT name FROM pg_catalog.pg_settings"
-	" WHERE starts_with(name, %s) ORDER BY 1 LIMIT 100"},
+				  " WHERE starts_with(name, %s) ORDER BY 1 LIMIT 100"},
 };
 
 static const char *const statements[] = {
@@ -88,7 +88,7 @@ candidates_find(Session *session, const char *offers, Bytes word,
 {
 	while (*offers != '\0')
 	{
-		size_t		len = strcspn(offers, " ");
+		size_t len = strcspn(offers, " ");
 
 		if (offers[0] == '@')
 			add_source(session, offers, len, word, candidates);
@@ -116,8 +116,7 @@ add(Candidates *candidates, const char *item)
 static void
 add_words(const char *offers, Bytes word, Candidates *candidates)
 {
-	char	   *item = mcx_strndup(candidates->mcx, offers,
-								   strcspn(offers, " "));
+	char *item = mcx_strndup(candidates->mcx, offers, strcspn(offers, " "));
 
 	if (!begins_with(item, word))
 		return;
@@ -132,7 +131,7 @@ static void
 add_source(Session *session, const char *name, size_t len, Bytes word,
 		   Candidates *candidates)
 {
-	Bytes		source = bytes_make(name, len);
+	Bytes source = bytes_make(name, len);
 
 	if (bytes_equal_cstr(source, "@keys"))
 		add_keys(session, word, candidates);
@@ -156,11 +155,10 @@ add_names(Session *session, const char *query, Bytes word,
 		  Candidates *candidates)
 {
 	const char *typed = mcx_strndup(candidates->mcx, word.data, word.len);
-	PGresult   *rows = query_ask(session, query, typed);
+	PGresult *rows = query_ask(session, query, typed);
 
 	for (int i = 0; i < PQntuples(rows); i++)
-		add(candidates, name_to_type(candidates->mcx,
-									 PQgetvalue(rows, i, 0)));
+		add(candidates, name_to_type(candidates->mcx, PQgetvalue(rows, i, 0)));
 	PQclear(rows);
 }
 
@@ -175,14 +173,16 @@ add_keys(Session *session, Bytes word, Candidates *candidates)
 	const char *typed = unquote(mcx, word);
 	const char *pattern = like_pattern(mcx, typed);
 	const char *next = typed;
-	int			nkeys = KEYS_AT_ONCE;
+	int nkeys = KEYS_AT_ONCE;
 
 	for (int i = 0; i < MAX_KEY_QUERIES && nkeys == KEYS_AT_ONCE; i++)
 	{
-		PGresult   *rows = query_ask(session, "SELECT key FROM keys"
-									 " WHERE key >= %s AND key LIKE %s"
-									 " ORDER BY key LIMIT "
-									 NUMBER_TEXT(KEYS_AT_ONCE), next, pattern);
+		PGresult *rows =
+			query_ask(session,
+					  "SELECT key FROM keys"
+					  " WHERE key >= %s AND key LIKE %s"
+					  " ORDER BY key LIMIT " NUMBER_TEXT(KEYS_AT_ONCE),
+					  next, pattern);
 
 		nkeys = PQntuples(rows);
 		for (int row = 0; row < nkeys; row++)
@@ -198,16 +198,17 @@ add_keys(Session *session, Bytes word, Candidates *candidates)
 }
 
 /*
- * Offer the key up to the first "/" behind what is typed.  Returns where the next
- * offer begins: in the order of keys, '0' follows '/', and "a\1" follows "a".
+ * Offer the key up to the first "/" behind what is typed.  Returns where the
+ * next offer begins: in the order of keys, '0' follows '/', and "a\1" follows
+ * "a".
  */
 static const char *
 add_level(Candidates *candidates, const char *key, size_t typed_len)
 {
 	MemContext *mcx = candidates->mcx;
 	const char *slash = strchr(key + typed_len, '/');
-	char	   *level = mcx_strndup(mcx, key, slash == NULL ? strlen(key) :
-									(size_t) (slash + 1 - key));
+	char *level = mcx_strndup(
+		mcx, key, slash == NULL ? strlen(key) : (size_t) (slash + 1 - key));
 
 	if (can_be_typed(level))
 		add(candidates, quote(mcx, level, '\'', slash == NULL));
@@ -222,9 +223,9 @@ add_level(Candidates *candidates, const char *key, size_t typed_len)
 static void
 add_files(Bytes word, Candidates *candidates)
 {
-	char	   *pattern = mcx_printf(candidates->mcx, "%.*s*", (int) word.len,
-									 (const char *) word.data);
-	glob_t		found;
+	char *pattern = mcx_printf(candidates->mcx, "%.*s*", (int) word.len,
+							   (const char *) word.data);
+	glob_t found;
 
 	if (glob(pattern, GLOB_MARK | GLOB_TILDE, NULL, &found) != 0)
 		return;
@@ -255,7 +256,7 @@ can_be_typed(const char *text)
 static const char *
 name_to_type(MemContext *mcx, const char *name)
 {
-	size_t		n = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_");
+	size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_");
 
 	if (n > 0 && name[n] == '\0' && !isdigit((unsigned char) name[0]))
 		return name;
@@ -269,8 +270,8 @@ name_to_type(MemContext *mcx, const char *name)
 static char *
 quote(MemContext *mcx, const char *text, char mark, bool is_closed)
 {
-	char	   *quoted = mcx_alloc(mcx, 2 * strlen(text) + 3);
-	char	   *to = quoted;
+	char *quoted = mcx_alloc(mcx, 2 * strlen(text) + 3);
+	char *to = quoted;
 
 	Assert(mark != '\0');
 	*to++ = mark;
@@ -290,8 +291,8 @@ quote(MemContext *mcx, const char *text, char mark, bool is_closed)
 static const char *
 unquote(MemContext *mcx, Bytes word)
 {
-	char	   *text = mcx_strndup(mcx, word.data, word.len);
-	char	   *to = text;
+	char *text = mcx_strndup(mcx, word.data, word.len);
+	char *to = text;
 
 	if (word.len == 0 || text[0] != '\'')
 		return text;
@@ -309,8 +310,8 @@ unquote(MemContext *mcx, Bytes word)
 static const char *
 like_pattern(MemContext *mcx, const char *begin)
 {
-	char	   *pattern = mcx_alloc(mcx, 2 * strlen(begin) + 2);
-	char	   *to = pattern;
+	char *pattern = mcx_alloc(mcx, 2 * strlen(begin) + 2);
+	char *to = pattern;
 
 	for (; *begin != '\0'; begin++)
 	{

@@ -1,13 +1,13 @@
 /*
  * clavsql.c
- *	  clavsql: the console of a running server, for people and scripts.
+ *    clavsql: the console of a running server, for people and scripts.
  *
- *	clavsql.c      options; what to run
- *	input.c      texts to statements (splitter.c), from scripts or the terminal
- *	              (editor.c, history.c, complete.c, candidates.c)
- *	query.c      statements to the server, results back (connect.c, session.c)
- *	result.c     rows to where they go (table.c, records.c, safetext.c)
- *	command.c    backslash commands (describe.c, help.c)
+ *  clavsql.c      options; what to run
+ *  input.c      texts to statements (splitter.c), from scripts or the terminal
+ *                (editor.c, history.c, complete.c, candidates.c)
+ *  query.c      statements to the server, results back (connect.c, session.c)
+ *  result.c     rows to where they go (table.c, records.c, safetext.c)
+ *  command.c    backslash commands (describe.c, help.c)
  */
 #include "server.h"
 
@@ -29,21 +29,27 @@
 typedef struct Action
 {
 	const char *text;
-	bool		is_file;
+	bool is_file;
 } Action;
 
 typedef struct Options
 {
-	Action	   *actions;		/* room for one of each argument */
-	int			nactions;
+	Action *actions; /* room for one of each argument */
+	int nactions;
 	const char *output;
 	const char *password_file;
 } Options;
 
 enum
 {
-	OPTION_PASSWORD_FILE = 256, OPTION_SSLMODE, OPTION_CACERT, OPTION_CERT,
-	OPTION_KEY, OPTION_JSON, OPTION_CSV, OPTION_HELP
+	OPTION_PASSWORD_FILE = 256,
+	OPTION_SSLMODE,
+	OPTION_CACERT,
+	OPTION_CERT,
+	OPTION_KEY,
+	OPTION_JSON,
+	OPTION_CSV,
+	OPTION_HELP
 };
 
 static void read_options(int argc, char **argv, Options *options,
@@ -52,7 +58,7 @@ static void read_option(int c, Options *options, Session *session);
 static void take_connection(Target *target, char *argument);
 static void run_actions(const Options *options, Session *session);
 static void greet(Session *session);
-static int	exit_status(const Session *session);
+static int exit_status(const Session *session);
 static void fail_usage(const char *format, const char *what) NORETURN;
 
 /*
@@ -61,20 +67,20 @@ static void fail_usage(const char *format, const char *what) NORETURN;
 int
 main(int argc, char **argv)
 {
-	Session		session = {
-		.style = {.for_terminal = isatty(STDOUT_FILENO),.null_text = ""},
+	Session session = {
+		.style = {.for_terminal = isatty(STDOUT_FILENO), .null_text = ""},
 		.out = stdout,
 		.uses_pager = true,
 	};
-	Options		options = {.actions = xcalloc((size_t) argc, sizeof(Action))};
+	Options options = {.actions = xcalloc((size_t) argc, sizeof(Action))};
 
 	elog_set_process_name("clavsql");
 	safetext_set_locale();
 	buf_init(&session.last, NULL);
 	connect_read_environment(&session.target);
 	read_options(argc, argv, &options, &session);
-	session.is_interactive = options.nactions == 0 && isatty(STDIN_FILENO) &&
-		isatty(STDOUT_FILENO);
+	session.is_interactive =
+		options.nactions == 0 && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
 
 	if (session_connect(&session))
 	{
@@ -131,11 +137,10 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		{"output", required_argument, NULL, 'o'},
 		{"help", no_argument, NULL, OPTION_HELP},
 		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0}
-	};
-	Target	   *target = &session->target;
-	FILE	   *out;
-	int			c;
+		{NULL, 0, NULL, 0}};
+	Target *target = &session->target;
+	FILE *out;
+	int c;
 
 	while ((c = getopt_long(argc, argv, "D:h:p:U:wc:f:kAtxo:V", long_options,
 							NULL)) != -1)
@@ -152,7 +157,8 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		target->password = secretline_read_file(options->password_file, &why);
 		if (target->password == NULL)
 		{
-			fprintf(stderr, "clavsql: could not take a password from \"%s\": %s\n",
+			fprintf(stderr,
+					"clavsql: could not take a password from \"%s\": %s\n",
 					options->password_file, why);
 			exit(EXIT_WRONG_USAGE);
 		}
@@ -170,8 +176,8 @@ read_options(int argc, char **argv, Options *options, Session *session)
 static void
 read_option(int c, Options *options, Session *session)
 {
-	Target	   *target = &session->target;
-	Style	   *style = &session->style;
+	Target *target = &session->target;
+	Style *style = &session->style;
 
 	switch (c)
 	{
@@ -242,15 +248,20 @@ read_option(int c, Options *options, Session *session)
 	}
 }
 
-/* The argument may contain a password, which every user of the machine could read. */
+/*
+ * The argument may contain a password, which every user of the machine could
+ * read.
+ */
 static void
 take_connection(Target *target, char *argument)
 {
-	bool		is_uri = strstr(argument, "://") != NULL;
+	bool is_uri = strstr(argument, "://") != NULL;
 
 	if (!is_uri && strchr(argument, '=') == NULL)
-		fail_usage("\"%s\" is no connection; write \"host=... user=...\", a URI, "
-				   "or options", argument);
+		fail_usage(
+			"\"%s\" is no connection; write \"host=... user=...\", a URI, "
+			"or options",
+			argument);
 	target->conninfo = secret_take_argument(argument, is_uri ? ':' : '=');
 }
 
@@ -298,5 +309,6 @@ static int
 exit_status(const Session *session)
 {
 	return session->is_unreachable ? EXIT_NO_CONNECTION :
-		session->has_failed ? EXIT_STATEMENT_FAILED : EXIT_ALL_DONE;
+		   session->has_failed	   ? EXIT_STATEMENT_FAILED :
+									 EXIT_ALL_DONE;
 }

@@ -1,6 +1,6 @@
 /*
  * clavsql.h
- *	  What the parts of clavsql share: the session with the server.
+ *    What the parts of clavsql share: the session with the server.
  */
 #ifndef CLAVSQL_H
 #define CLAVSQL_H
@@ -21,25 +21,25 @@
 
 typedef struct Session
 {
-	Target		target;
-	char	   *user;			/* of \c; the target points to it */
-	PGconn	   *conn;			/* NULL: it is lost */
+	Target target;
+	char *user;	  /* of \c; the target points to it */
+	PGconn *conn; /* NULL: it is lost */
 
-	Style		style;
-	char	   *null_text;		/* of \null; the style points to it */
-	FILE	   *out;			/* stdout, or the file of \o */
-	bool		uses_pager;
-	bool		shows_times;
+	Style style;
+	char *null_text; /* of \null; the style points to it */
+	FILE *out;		 /* stdout, or the file of \o */
+	bool uses_pager;
+	bool shows_times;
 
-	bool		is_interactive;
-	bool		keeps_going;	/* scripts go on after an error */
-	bool		has_failed;		/* a statement, or a command */
-	bool		is_unreachable; /* no connection could be made */
-	bool		is_over;		/* \q, or nothing more can be done */
+	bool is_interactive;
+	bool keeps_going;	 /* scripts go on after an error */
+	bool has_failed;	 /* a statement, or a command */
+	bool is_unreachable; /* no connection could be made */
+	bool is_over;		 /* \q, or nothing more can be done */
 
-	const char *source;			/* name of the script, or NULL */
-	uint32_t	line;			/* of the statement in it */
-	Buf			last;			/* the last statement, for \watch */
+	const char *source; /* name of the script, or NULL */
+	uint32_t line;		/* of the statement in it */
+	Buf last;			/* the last statement, for \watch */
 } Session;
 
 /* ---- session.c ---- */
@@ -52,8 +52,8 @@ extern void session_close(Session *session);
 extern void session_set_output(Session *session, FILE *out);
 
 /* An error of a command: a message, with file and line if it is in a script. */
-extern void session_fail(Session *session, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
+extern void session_fail(Session *session, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 /* "file:line: " before an error, as compilers write it */
 extern void session_show_location(const Session *session);
 
@@ -71,18 +71,18 @@ extern bool query_run(Session *session, const char *statement);
  * rows; NULL, without a message, if there are none to be had (PQntuples() and
  * PQclear() take NULL).
  */
-extern bool query_print(Session *session, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
-extern PGresult *query_ask(Session *session, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
+extern bool query_print(Session *session, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+extern PGresult *query_ask(Session *session, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* ---- result.c: where results go ---- */
 
 /* How much of a result is printed already, if it comes in parts. */
 typedef struct PrintProgress
 {
-	uint64_t	nrows;
-	bool		has_begun;
+	uint64_t nrows;
+	bool has_begun;
 } PrintProgress;
 
 /* true if results should come row by row, because nothing needs all of them */
@@ -102,8 +102,8 @@ extern void input_run_terminal(Session *session);
 /* ---- command.c: what begins with a backslash ---- */
 
 /*
- * Run a command such as "\d keys".  `statement` is what was typed before it, and
- * becomes empty if the command has used it.
+ * Run a command such as "\d keys".  `statement` is what was typed before it,
+ * and becomes empty if the command has used it.
  */
 extern void command_run(Session *session, const char *line, Buf *statement);
 /* "\\?" and so on; NULL behind the last one */
@@ -122,4 +122,4 @@ extern void help_print_usage(FILE *out);
 /* \h: one statement, or a list of all if the name is empty */
 extern void help_print_statement(FILE *out, const char *name);
 
-#endif							/* CLAVSQL_H */
+#endif /* CLAVSQL_H */

@@ -1,6 +1,6 @@
 /*
  * command.c
- *	  What begins with a backslash: commands for clavsql, not for the server.
+ *    What begins with a backslash: commands for clavsql, not for the server.
  */
 #include "server.h"
 
@@ -25,7 +25,7 @@ typedef struct Command
 {
 	const char *name;
 	/* argument: the rest of the line without blanks around it */
-	void		(*run) (Session *session, const char *argument);
+	void (*run)(Session *session, const char *argument);
 	const char *operand;
 	const char *text;
 } Command;
@@ -52,7 +52,8 @@ static void run_shell(Session *session, const char *argument);
 
 static const Command commands[] = {
 	{"\\?", run_help, "", "this list"},
-	{"\\h", run_statement_help, "[STATEMENT]", "explain a statement, or list them"},
+	{"\\h", run_statement_help, "[STATEMENT]",
+	 "explain a statement, or list them"},
 	{"\\q", run_quit, "", "quit; also Ctrl-D"},
 	{"\\dt", describe_tables, "[BEGINNING]", "the tables"},
 	{"\\d", describe_table, "[TABLE]", "the columns of a table"},
@@ -65,9 +66,11 @@ static const Command commands[] = {
 	{"\\t", run_rows_only, "", "rows without names of columns, or with them"},
 	{"\\null", run_null, "[TEXT]", "what stands for a value that is NULL"},
 	{"\\pager", run_pager, "", "show long results in $PAGER, or at once"},
-	{"\\o", run_output, "[FILE]", "write results to a file, or to the terminal again"},
+	{"\\o", run_output, "[FILE]",
+	 "write results to a file, or to the terminal again"},
 	{"\\i", run_script, "FILE", "run a script"},
-	{"\\g", run_again, "", "run the statement before it, or the last one again"},
+	{"\\g", run_again, "",
+	 "run the statement before it, or the last one again"},
 	{"\\watch", run_watch, "[SECONDS]", "run it again and again, until Ctrl-C"},
 	{"\\timing", run_timing, "", "show how long statements take, or not"},
 	{"\\c", run_connect, "[USER]", "connect again, perhaps as another user"},
@@ -88,12 +91,13 @@ static char *ask_new_password(Session *session, const char *user);
 void
 command_run(Session *session, const char *line, Buf *statement)
 {
-	size_t		name_len = line[1] == '!' || line[1] == '?' ? 2 :
-		1 + strcspn(line + 1, " \t\r;\\");
+	size_t name_len = line[1] == '!' || line[1] == '?' ?
+						  2 :
+						  1 + strcspn(line + 1, " \t\r;\\");
 	const char *rest = line + name_len + strspn(line + name_len, " \t");
-	size_t		rest_len = strlen(rest);
-	char	   *name = xcalloc(1, name_len + 1);
-	char	   *argument = xcalloc(1, rest_len + 1);
+	size_t rest_len = strlen(rest);
+	char *name = xcalloc(1, name_len + 1);
+	char *argument = xcalloc(1, rest_len + 1);
 	const Command *command;
 
 	Assert(line[0] == '\\');
@@ -110,8 +114,10 @@ command_run(Session *session, const char *line, Buf *statement)
 
 		for (size_t i = 0; i < lengthof(commands); i++)
 			names[i] = commands[i].name;
-		session_fail(session, "there is no command %s; did you mean %s?  "
-					 "\\? lists them", name, nearest_name(name, names));
+		session_fail(session,
+					 "there is no command %s; did you mean %s?  "
+					 "\\? lists them",
+					 name, nearest_name(name, names));
 	}
 	else
 	{
@@ -150,7 +156,8 @@ static void
 run_help(Session *session, const char *argument UNUSED)
 {
 	fputs("A statement ends with a semicolon and may have several lines.  "
-		  "Tab completes.\n\n", session->out);
+		  "Tab completes.\n\n",
+		  session->out);
 	for (size_t i = 0; i < lengthof(commands); i++)
 		fprintf(session->out, "  %-9s %-12s %s\n", commands[i].name,
 				commands[i].operand, commands[i].text);
@@ -202,11 +209,10 @@ toggle_format(Session *session, Format format)
 		[FORMAT_EXPANDED] = "Results have a line for each value.",
 		[FORMAT_UNALIGNED] = "Results are values with | between them.",
 		[FORMAT_CSV] = "Results are CSV.",
-		[FORMAT_JSON] = "Results are JSON."
-	};
+		[FORMAT_JSON] = "Results are JSON."};
 
-	session->style.format = session->style.format == format ?
-		FORMAT_ALIGNED : format;
+	session->style.format =
+		session->style.format == format ? FORMAT_ALIGNED : format;
 	say(session, names[session->style.format]);
 }
 
@@ -215,7 +221,7 @@ run_rows_only(Session *session, const char *argument UNUSED)
 {
 	session->style.rows_only = !session->style.rows_only;
 	say(session, session->style.rows_only ? "Only rows are shown." :
-		"Names of columns are shown.");
+											"Names of columns are shown.");
 }
 
 static void
@@ -231,21 +237,21 @@ run_pager(Session *session, const char *argument UNUSED)
 {
 	session->uses_pager = !session->uses_pager;
 	say(session, session->uses_pager ? "Long results go to the pager." :
-		"The pager is off.");
+									   "The pager is off.");
 }
 
 static void
 run_timing(Session *session, const char *argument UNUSED)
 {
 	session->shows_times = !session->shows_times;
-	say(session, session->shows_times ? "Times are shown." :
-		"Times are not shown.");
+	say(session,
+		session->shows_times ? "Times are shown." : "Times are not shown.");
 }
 
 static void
 run_output(Session *session, const char *argument)
 {
-	FILE	   *file = argument[0] == '\0' ? stdout : fopen(argument, "we");
+	FILE *file = argument[0] == '\0' ? stdout : fopen(argument, "we");
 
 	if (file == NULL)
 	{
@@ -290,8 +296,8 @@ run_again(Session *session, const char *argument UNUSED)
 static void
 run_watch(Session *session, const char *argument)
 {
-	char	   *end;
-	double		seconds = strtod(argument, &end);
+	char *end;
+	double seconds = strtod(argument, &end);
 
 	if (argument[0] == '\0')
 		seconds = WATCH_SECONDS;
@@ -307,8 +313,8 @@ run_watch(Session *session, const char *argument)
 	}
 	do
 	{
-		time_t		now = time(NULL);
-		char		text[64];
+		time_t now = time(NULL);
+		char text[64];
 
 		strftime(text, sizeof(text), "%F %T", localtime(&now));
 		if (session->style.format <= FORMAT_EXPANDED)
@@ -329,9 +335,9 @@ run_watch(Session *session, const char *argument)
 static void
 run_connect(Session *session, const char *argument)
 {
-	PGconn	   *before = session->conn;
-	char	   *user_before = session->user;
-	Target		target_before = session->target;
+	PGconn *before = session->conn;
+	char *user_before = session->user;
+	Target target_before = session->target;
 
 	if (argument[0] != '\0')
 	{
@@ -370,10 +376,10 @@ run_connect(Session *session, const char *argument)
 static void
 run_password(Session *session, const char *argument)
 {
-	char	   *password;
-	char	   *name;
-	char	   *constant;
-	Buf			statement;
+	char *password;
+	char *name;
+	char *constant;
+	Buf statement;
 
 	if (!session_connect(session))
 		return;
@@ -406,9 +412,9 @@ run_password(Session *session, const char *argument)
 static char *
 ask_new_password(Session *session, const char *user)
 {
-	char		prompt[256];
-	char	   *first;
-	char	   *second = NULL;
+	char prompt[256];
+	char *first;
+	char *second = NULL;
 
 	snprintf(prompt, sizeof(prompt), "New password for %s: ", user);
 	first = password_ask(prompt);
@@ -419,8 +425,9 @@ ask_new_password(Session *session, const char *user)
 		secret_free(second);
 		return first;
 	}
-	session_fail(session, second == NULL ? "no password was typed" :
-				 "the two differ; the password stays as it was");
+	session_fail(session, second == NULL ?
+							  "no password was typed" :
+							  "the two differ; the password stays as it was");
 	secret_free(first);
 	secret_free(second);
 	return NULL;
@@ -430,9 +437,9 @@ ask_new_password(Session *session, const char *user)
 static void
 run_connection_info(Session *session, const char *argument UNUSED)
 {
-	PGconn	   *conn = session->conn;
+	PGconn *conn = session->conn;
 	const char *version;
-	char		where[256];
+	char where[256];
 
 	if (conn == NULL)
 	{
@@ -442,9 +449,11 @@ run_connection_info(Session *session, const char *argument UNUSED)
 	connect_describe(conn, where, sizeof(where));
 	version = PQparameterStatus(conn, "server_version");
 	fprintf(session->out, "You are \"%s\" at %s (%s), server version %s.\n",
-			PQuser(conn), where, PQsslInUse(conn) ?
-			PQsslAttribute(conn, "protocol") : where[0] == '/' ?
-			"a Unix socket" : "not encrypted", version == NULL ? "?" : version);
+			PQuser(conn), where,
+			PQsslInUse(conn) ? PQsslAttribute(conn, "protocol") :
+			where[0] == '/'	 ? "a Unix socket" :
+							   "not encrypted",
+			version == NULL ? "?" : version);
 }
 
 static void
@@ -454,7 +463,8 @@ run_shell(Session *session, const char *argument)
 
 	fflush(NULL);
 	if (system(argument[0] != '\0' ? argument :
-			   shell != NULL ? shell : "/bin/sh") != 0)
+			   shell != NULL	   ? shell :
+									 "/bin/sh") != 0)
 		session->has_failed = true;
 	(void) interrupt_take();
 }

@@ -1,6 +1,6 @@
 /*
  * complete.c
- *	  What fits at a position in a statement, by the words before it.
+ *    What fits at a position in a statement, by the words before it.
  */
 #include "server.h"
 
@@ -16,8 +16,8 @@
 
 typedef struct Words
 {
-	Bytes		items[MAX_WORDS];
-	uint32_t	n;
+	Bytes items[MAX_WORDS];
+	uint32_t n;
 } Words;
 
 typedef struct CompletionRule
@@ -45,22 +45,25 @@ static bool word_matches(const char *pattern, size_t len, Bytes word);
 const char *
 complete_offers(Bytes text, size_t *word_begin)
 {
-	Words		words = {.n = 0};
-	size_t		pos = 0;
+	Words words = {.n = 0};
+	size_t pos = 0;
 
 	*word_begin = text.len;
 	while (pos < text.len)
 	{
-		size_t		end = word_end(text, pos);
+		size_t end = word_end(text, pos);
 
 		if (isspace(text.data[pos]))
 		{
 			pos++;
 			continue;
 		}
-		/* the last word is being typed, unless it is "=" or has its second quote */
-		if (end == text.len && (is_word(text.data[pos]) ||
-								string_end(text, pos) > text.len))
+		/*
+		 * the last word is being typed, unless it is "=" or has its second
+		 * quote
+		 */
+		if (end == text.len &&
+			(is_word(text.data[pos]) || string_end(text, pos) > text.len))
 		{
 			*word_begin = pos;
 			break;
@@ -82,7 +85,7 @@ complete_offers(Bytes text, size_t *word_begin)
 static size_t
 word_end(Bytes text, size_t begin)
 {
-	size_t		end = begin;
+	size_t end = begin;
 
 	if (text.data[begin] == '\'' || text.data[begin] == '"')
 		return size_min(string_end(text, begin), text.len);
@@ -95,7 +98,7 @@ word_end(Bytes text, size_t begin)
 static size_t
 string_end(Bytes text, size_t begin)
 {
-	uint8_t		quote = text.data[begin];
+	uint8_t quote = text.data[begin];
 
 	if (quote != '\'' && quote != '"')
 		return begin;
@@ -120,7 +123,7 @@ is_word(uint8_t c)
 static bool
 matches(const char *pattern, const Words *words, uint32_t first)
 {
-	size_t		len = strcspn(pattern, " ");
+	size_t len = strcspn(pattern, " ");
 	const char *rest = pattern + len + strspn(pattern + len, " ");
 
 	Assert(first <= words->n);
@@ -134,8 +137,8 @@ matches(const char *pattern, const Words *words, uint32_t first)
 		return false;
 	}
 	return first < words->n &&
-		word_matches(pattern, len, words->items[first]) &&
-		matches(rest, words, first + 1);
+		   word_matches(pattern, len, words->items[first]) &&
+		   matches(rest, words, first + 1);
 }
 
 /* One of the words between the bars; "_" is any, "\_" any command. */
@@ -146,7 +149,7 @@ word_matches(const char *pattern, size_t len, Bytes word)
 
 	while (pattern < end)
 	{
-		size_t		n = strcspn(pattern, "| ");
+		size_t n = strcspn(pattern, "| ");
 
 		if (n == 1 && pattern[0] == '_')
 			return true;

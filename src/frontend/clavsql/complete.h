@@ -1,6 +1,6 @@
 /*
  * complete.h
- *	  What the Tab key offers.
+ *    What the Tab key offers.
  *
  * complete.c reads the statement and knows what fits; candidates.c asks the
  * server for names.
@@ -22,10 +22,10 @@ extern const char *complete_offers(Bytes text, size_t *word_begin);
 typedef struct Candidates
 {
 	MemContext *mcx;
-	char	  **items;			/* as they are to be inserted */
-	uint32_t	n;
-	uint32_t	cap;
-	bool		is_cut;			/* there are more */
+	char **items; /* as they are to be inserted */
+	uint32_t n;
+	uint32_t cap;
+	bool is_cut; /* there are more */
 } Candidates;
 
 struct Session;
@@ -34,4 +34,4 @@ struct Session;
 extern void candidates_find(struct Session *session, const char *offers,
 							Bytes word, Candidates *candidates);
 
-#endif							/* CLAVSQL_COMPLETE_H */
+#endif /* CLAVSQL_COMPLETE_H */

@@ -1,8 +1,8 @@
 /*
  * completionlist.h
- *	  What the Tab key offers: one line for each position in a statement.
+ *    What the Tab key offers: one line for each position in a statement.
  *
- *	COMPLETION(words before the cursor, offers)
+ *  COMPLETION(words before the cursor, offers)
  *
  * The first line that matches all words before the cursor counts.  "_" is any
  * word or string, "..." any number of them, "a|b" one of both.  An offer with @

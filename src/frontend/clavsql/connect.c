@@ -1,6 +1,6 @@
 /*
  * connect.c
- *	  From options to a connection.
+ *    From options to a connection.
  *
  * A data directory means the server that runs there, by its Unix socket.  If it
  * does not run, nothing else is tried: on localhost another server may listen,
@@ -27,16 +27,16 @@
 
 /* These name a PostgreSQL server and the way into it.  PGSSLMODE stays. */
 static const char *const postgresql_only[] = {
-	"PGHOST", "PGHOSTADDR", "PGPORT", "PGUSER", "PGDATABASE", "PGPASSWORD",
-	"PGSERVICE", "PGOPTIONS", "PGREQUIREAUTH", "PGCHANNELBINDING"
-};
+	"PGHOST",		 "PGHOSTADDR",		"PGPORT",	 "PGUSER",
+	"PGDATABASE",	 "PGPASSWORD",		"PGSERVICE", "PGOPTIONS",
+	"PGREQUIREAUTH", "PGCHANNELBINDING"};
 
 /* for PQconnectdbParams(): a later value of the same name counts */
 typedef struct Parameters
 {
 	const char *names[MAX_PARAMETERS + 1];
 	const char *values[MAX_PARAMETERS + 1];
-	size_t		n;
+	size_t n;
 } Parameters;
 
 static const char *environment(const char *name);
@@ -77,10 +77,10 @@ connect_read_environment(Target *target)
 PGconn *
 connect_open(Target *target)
 {
-	bool		is_local = target->data_dir != NULL && target->host == NULL &&
-		target->port == NULL && target->conninfo == NULL;
-	char	   *socket_dir = is_local ? find_socket(target) : NULL;
-	PGconn	   *conn;
+	bool is_local = target->data_dir != NULL && target->host == NULL &&
+					target->port == NULL && target->conninfo == NULL;
+	char *socket_dir = is_local ? find_socket(target) : NULL;
+	PGconn *conn;
 
 	if (is_local && socket_dir == NULL)
 		return NULL;
@@ -106,7 +106,8 @@ connect_describe(const PGconn *conn, char *out, size_t out_size)
 	if (host != NULL && host[0] == '/')
 		snprintf(out, out_size, "%s", host);
 	else
-		snprintf(out, out_size, "%s:%s", host == NULL ? "" : host, PQport(conn));
+		snprintf(out, out_size, "%s:%s", host == NULL ? "" : host,
+				 PQport(conn));
 }
 
 /* An empty value is none. */
@@ -125,7 +126,7 @@ environment(const char *name)
 static PGconn *
 try_once(const Target *target, const char *socket_dir)
 {
-	Parameters	parameters = {.n = 0};
+	Parameters parameters = {.n = 0};
 
 	add(&parameters, "host", "localhost");
 	add(&parameters, "port", CONSOLE_PORT);
@@ -134,9 +135,11 @@ try_once(const Target *target, const char *socket_dir)
 	add(&parameters, "connect_timeout", CONNECT_TIMEOUT_SEC);
 	add(&parameters, "client_encoding", "UTF8");
 	add(&parameters, "fallback_application_name", "clavsql");
-	/* libpq replaces a connection string by what is in it; options count more */
-	add(&parameters, "dbname", target->conninfo == NULL ? "claviger" :
-		target->conninfo);
+	/*
+	 * libpq replaces a connection string by what is in it; options count more
+	 */
+	add(&parameters, "dbname",
+		target->conninfo == NULL ? "claviger" : target->conninfo);
 	add(&parameters, "host", socket_dir);
 	add(&parameters, "host", target->host);
 	add(&parameters, "port", target->port);
@@ -162,8 +165,8 @@ add(Parameters *parameters, const char *name, const char *value)
 static char *
 find_socket(const Target *target)
 {
-	char	   *directory = realpath(target->data_dir, NULL);
-	char		path[PATH_MAX + 32];
+	char *directory = realpath(target->data_dir, NULL);
+	char path[PATH_MAX + 32];
 	struct stat st;
 
 	if (directory != NULL)
@@ -172,7 +175,8 @@ find_socket(const Target *target)
 		if (stat(path, &st) == 0)
 			return directory;
 	}
-	fprintf(stderr, "clavsql: no server listens in \"%s\": %s\n"
+	fprintf(stderr,
+			"clavsql: no server listens in \"%s\": %s\n"
 			"HINT:  Does it run?  clav_ctl status -D %s\n"
 			"If it has no Unix socket, name its address with -h and -p.\n",
 			target->data_dir, strerror(errno), target->data_dir);
@@ -191,7 +195,7 @@ system_user(void)
 static bool
 ask_password(Target *target, const PGconn *conn)
 {
-	char		prompt[256];
+	char prompt[256];
 
 	if (target->never_asks || target->password != NULL)
 		return false;
@@ -210,6 +214,8 @@ explain_failure(const Target *target, const PGconn *conn)
 			  stderr);
 	else if (target->user == NULL && target->conninfo == NULL &&
 			 PQconnectionUsedPassword(conn))
-		fprintf(stderr, "HINT:  You did not say who you are, so the user was "
-				"\"%s\".  Name another one with -U.\n", PQuser(conn));
+		fprintf(stderr,
+				"HINT:  You did not say who you are, so the user was "
+				"\"%s\".  Name another one with -U.\n",
+				PQuser(conn));
 }

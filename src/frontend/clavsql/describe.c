@@ -1,6 +1,6 @@
 /*
  * describe.c
- *	  \dt, \d, \du and \dr: tables, users and roles.
+ *    \dt, \d, \du and \dr: tables, users and roles.
  *
  * They are queries that anybody could type: over PostgreSQL's catalogue for
  * tables, which has their comments, and over the server's tables for the rest.
@@ -13,57 +13,65 @@
 void
 describe_tables(Session *session, const char *argument)
 {
-	(void) query_print(session,
-					   "SELECT c.relname AS \"Table\","
-					   " pg_catalog.obj_description(c.oid, 'pg_class') AS \"What it shows\""
-					   " FROM pg_catalog.pg_class c"
-					   " JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
-					   " WHERE c.relkind IN ('r', 'v')"
-					   " AND pg_catalog.pg_table_is_visible(c.oid)"
-					   " AND n.nspname <> 'pg_catalog'"
-					   " AND starts_with(c.relname, %s) ORDER BY 1", argument);
+	(void) query_print(
+		session,
+		"SELECT c.relname AS \"Table\","
+		" pg_catalog.obj_description(c.oid, 'pg_class') AS \"What it shows\""
+		" FROM pg_catalog.pg_class c"
+		" JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
+		" WHERE c.relkind IN ('r', 'v')"
+		" AND pg_catalog.pg_table_is_visible(c.oid)"
+		" AND n.nspname <> 'pg_catalog'"
+		" AND starts_with(c.relname, %s) ORDER BY 1",
+		argument);
 }
 
 /* \d: list the columns of a table, or all tables if none is named. */
 void
 describe_table(Session *session, const char *argument)
 {
-	PGresult   *rows;
+	PGresult *rows;
 
 	if (argument[0] == '\0')
 	{
 		describe_tables(session, argument);
 		return;
 	}
-	rows = query_ask(session, "SELECT 1 FROM pg_catalog.pg_class"
-					 " WHERE relname = %s LIMIT 1", argument);
+	rows = query_ask(session,
+					 "SELECT 1 FROM pg_catalog.pg_class"
+					 " WHERE relname = %s LIMIT 1",
+					 argument);
 	if (PQntuples(rows) == 0)
 		session_fail(session, "there is no table \"%s\"; \\dt lists them",
 					 argument);
 	else
-		(void) query_print(session,
-						   "SELECT a.attname AS \"Column\","
-						   " pg_catalog.format_type(a.atttypid, a.atttypmod) AS \"Type\","
-						   " pg_catalog.col_description(a.attrelid, a.attnum) AS \"Meaning\""
-						   " FROM pg_catalog.pg_attribute a"
-						   " JOIN pg_catalog.pg_class c ON c.oid = a.attrelid"
-						   " WHERE c.relname = %s AND a.attnum > 0"
-						   " AND NOT a.attisdropped ORDER BY a.attnum", argument);
+		(void) query_print(
+			session,
+			"SELECT a.attname AS \"Column\","
+			" pg_catalog.format_type(a.atttypid, a.atttypmod) AS \"Type\","
+			" pg_catalog.col_description(a.attrelid, a.attnum) AS \"Meaning\""
+			" FROM pg_catalog.pg_attribute a"
+			" JOIN pg_catalog.pg_class c ON c.oid = a.attrelid"
+			" WHERE c.relname = %s AND a.attnum > 0"
+			" AND NOT a.attisdropped ORDER BY a.attnum",
+			argument);
 	PQclear(rows);
 }
 
 void
 describe_users(Session *session, const char *argument)
 {
-	(void) query_print(session,
-					   "SELECT name AS \"User\","
-					   " array_to_string(roles, ', ') AS \"Roles\","
-					   " CASE WHEN is_admin THEN 'everything'"
-					   " ELSE 'what its roles allow' END AS \"May do\","
-					   " CASE WHEN has_password THEN 'password ' || coalesce(password_scheme, '')"
-					   " ELSE 'certificate' END AS \"Logs in with\""
-					   " FROM users WHERE starts_with(name, %s)"
-					   " ORDER BY 1", argument);
+	(void) query_print(
+		session,
+		"SELECT name AS \"User\","
+		" array_to_string(roles, ', ') AS \"Roles\","
+		" CASE WHEN is_admin THEN 'everything'"
+		" ELSE 'what its roles allow' END AS \"May do\","
+		" CASE WHEN has_password THEN 'password ' || coalesce(password_scheme, '')"
+		" ELSE 'certificate' END AS \"Logs in with\""
+		" FROM users WHERE starts_with(name, %s)"
+		" ORDER BY 1",
+		argument);
 }
 
 void
@@ -75,5 +83,6 @@ describe_roles(Session *session, const char *argument)
 					   " CASE WHEN r.name = 'root' THEN 'ALL KEYS'"
 					   " ELSE p.keys END AS \"Keys\" FROM roles r"
 					   " LEFT JOIN permissions p ON p.role = r.name"
-					   " WHERE starts_with(r.name, %s) ORDER BY 1, 3", argument);
+					   " WHERE starts_with(r.name, %s) ORDER BY 1, 3",
+					   argument);
 }

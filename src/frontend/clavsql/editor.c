@@ -1,9 +1,9 @@
 /*
  * editor.c
- *	  Lines from a terminal, with history and completion (libedit).
+ *    Lines from a terminal, with history and completion (libedit).
  *
- * libedit reads through our own function, so that a Ctrl-C ends the line without
- * a jump out of a signal handler.
+ * libedit reads through our own function, so that a Ctrl-C ends the line
+ * without a jump out of a signal handler.
  */
 #include "server.h"
 
@@ -29,17 +29,17 @@
 
 struct Editor
 {
-	Session    *session;
-	const Buf  *statement;
+	Session *session;
+	const Buf *statement;
 	const char *prompt;
-	EditLine   *edit;
-	History    *history;
-	mbstate_t	read_state;		/* of a character of several bytes */
+	EditLine *edit;
+	History *history;
+	mbstate_t read_state; /* of a character of several bytes */
 };
 
 static Editor *editor_of(EditLine *edit);
 static char *get_prompt(EditLine *edit);
-static int	read_char(EditLine *edit, wchar_t *c);
+static int read_char(EditLine *edit, wchar_t *c);
 static void add_to_history(void *arg, const char *statement);
 static unsigned char complete(EditLine *edit, int c);
 static unsigned char insert_candidates(EditLine *edit, Bytes word,
@@ -54,8 +54,8 @@ static void show_candidates(const Candidates *candidates);
 Editor *
 editor_open(Session *session, const Buf *statement)
 {
-	Editor	   *editor = xcalloc(1, sizeof(*editor));
-	HistEvent	event;
+	Editor *editor = xcalloc(1, sizeof(*editor));
+	HistEvent event;
 
 	Assert(session->is_interactive);
 	editor->session = session;
@@ -98,7 +98,7 @@ EditorEnd
 editor_read(Editor *editor, const char *prompt, Buf *line)
 {
 	const char *text;
-	int			len;
+	int len;
 
 	editor->prompt = prompt;
 	(void) interrupt_take();
@@ -135,7 +135,7 @@ editor_remember(Editor *editor, const char *statement)
 static Editor *
 editor_of(EditLine *edit)
 {
-	void	   *editor;
+	void *editor;
 
 	el_get(edit, EL_CLIENTDATA, &editor);
 	return editor;
@@ -151,12 +151,12 @@ get_prompt(EditLine *edit)
 static int
 read_char(EditLine *edit, wchar_t *c)
 {
-	Editor	   *editor = editor_of(edit);
+	Editor *editor = editor_of(edit);
 
 	for (;;)
 	{
-		char		byte;
-		size_t		n;
+		char byte;
+		size_t n;
 
 		if (!interrupt_wait(STDIN_FILENO, -1))
 			return -1;
@@ -174,8 +174,8 @@ read_char(EditLine *edit, wchar_t *c)
 static void
 add_to_history(void *arg, const char *statement)
 {
-	Editor	   *editor = arg;
-	HistEvent	event;
+	Editor *editor = arg;
+	HistEvent event;
 
 	history(editor->history, &event, H_ENTER, statement);
 }
@@ -186,13 +186,13 @@ add_to_history(void *arg, const char *statement)
 static unsigned char
 complete(EditLine *edit, int c UNUSED)
 {
-	Editor	   *editor = editor_of(edit);
+	Editor *editor = editor_of(edit);
 	const LineInfo *info = el_line(edit);
-	Candidates	candidates = {.mcx = mcx_create(NULL, "completion")};
+	Candidates candidates = {.mcx = mcx_create(NULL, "completion")};
 	const char *offers;
-	size_t		begin;
+	size_t begin;
 	unsigned char result;
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, candidates.mcx);
 	buf_append(&text, editor->statement->data, editor->statement->len);
@@ -201,8 +201,8 @@ complete(EditLine *edit, int c UNUSED)
 	candidates_find(editor->session, offers,
 					bytes_make(text.data + begin, text.len - begin),
 					&candidates);
-	result = insert_candidates(edit, bytes_make(text.data + begin,
-												text.len - begin), &candidates);
+	result = insert_candidates(
+		edit, bytes_make(text.data + begin, text.len - begin), &candidates);
 	mcx_destroy(candidates.mcx);
 	/* a Ctrl-C has ended a query for names, not the line */
 	(void) interrupt_take();
@@ -213,9 +213,9 @@ complete(EditLine *edit, int c UNUSED)
 static unsigned char
 insert_candidates(EditLine *edit, Bytes word, const Candidates *candidates)
 {
-	size_t		common = common_length(candidates);
-	char	   *text;
-	size_t		nchars = 0;
+	size_t common = common_length(candidates);
+	char *text;
+	size_t nchars = 0;
 
 	if (candidates->n == 0)
 		return CC_ERROR;
@@ -225,9 +225,10 @@ insert_candidates(EditLine *edit, Bytes word, const Candidates *candidates)
 		return CC_REDISPLAY;
 	}
 	/* a name is whole, unless it is a level of keys or a directory */
-	text = mcx_printf(candidates->mcx, "%.*s%s", (int) common,
-					  candidates->items[0], candidates->n > 1 ||
-					  candidates->items[0][common - 1] == '/' ? "" : " ");
+	text = mcx_printf(
+		candidates->mcx, "%.*s%s", (int) common, candidates->items[0],
+		candidates->n > 1 || candidates->items[0][common - 1] == '/' ? "" :
+																	   " ");
 	/* libedit counts characters */
 	for (size_t i = 0; i < word.len; i++)
 		nchars += (word.data[i] & 0xc0) != 0x80;
@@ -241,14 +242,14 @@ insert_candidates(EditLine *edit, Bytes word, const Candidates *candidates)
 static size_t
 common_length(const Candidates *candidates)
 {
-	size_t		len = candidates->n == 0 ? 0 : strlen(candidates->items[0]);
+	size_t len = candidates->n == 0 ? 0 : strlen(candidates->items[0]);
 
 	for (uint32_t i = 1; i < candidates->n; i++)
 	{
-		size_t		same = 0;
+		size_t same = 0;
 
-		while (same < len && candidates->items[i][same] ==
-			   candidates->items[0][same])
+		while (same < len &&
+			   candidates->items[i][same] == candidates->items[0][same])
 			same++;
 		len = same;
 	}
@@ -262,15 +263,15 @@ static void
 show_candidates(const Candidates *candidates)
 {
 	struct winsize size = {0};
-	size_t		width = 0;
-	size_t		per_line;
+	size_t width = 0;
+	size_t per_line;
 
 	Assert(candidates->n > 0);
 	for (uint32_t i = 0; i < candidates->n; i++)
 		width = size_max(width, strlen(candidates->items[i]) + 2);
 	(void) ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
-	per_line = size_max(1, (size.ws_col == 0 ? DEFAULT_COLUMNS : size.ws_col) /
-						width);
+	per_line =
+		size_max(1, (size.ws_col == 0 ? DEFAULT_COLUMNS : size.ws_col) / width);
 	for (uint32_t i = 0; i < candidates->n; i++)
 		printf("%s%-*s", i % per_line == 0 ? "\n" : "", (int) width,
 			   candidates->items[i]);

@@ -1,6 +1,6 @@
 /*
  * editor.h
- *	  Lines from a terminal, with history and completion (libedit).
+ *    Lines from a terminal, with history and completion (libedit).
  */
 #ifndef CLAVSQL_EDITOR_H
 #define CLAVSQL_EDITOR_H
@@ -12,8 +12,8 @@ typedef struct Editor Editor;
 typedef enum EditorEnd
 {
 	EDITOR_LINE,
-	EDITOR_INTERRUPTED,			/* Ctrl-C */
-	EDITOR_END					/* Ctrl-D in an empty line */
+	EDITOR_INTERRUPTED, /* Ctrl-C */
+	EDITOR_END			/* Ctrl-D in an empty line */
 } EditorEnd;
 
 /* statement: the lines before the one that is typed, for completion */
@@ -26,4 +26,4 @@ extern EditorEnd editor_read(Editor *editor, const char *prompt, Buf *line);
 /* Put a statement into the history, unless it has a password. */
 extern void editor_remember(Editor *editor, const char *statement);
 
-#endif							/* CLAVSQL_EDITOR_H */
+#endif /* CLAVSQL_EDITOR_H */

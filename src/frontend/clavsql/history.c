@@ -1,6 +1,6 @@
 /*
  * history.c
- *	  The statements of earlier sessions: ~/.clavsql_history.
+ *    The statements of earlier sessions: ~/.clavsql_history.
  *
  * Each statement is one line, in which \n stands for a line break and \\ for a
  * backslash.  A session adds a statement when it runs, so sessions at the same
@@ -32,19 +32,19 @@ static void shorten(FILE *file);
  * long is shortened.
  */
 void
-history_file_load(void (*fn) (void *arg, const char *statement), void *arg)
+history_file_load(void (*fn)(void *arg, const char *statement), void *arg)
 {
-	FILE	   *file = open_file("r+", O_RDWR);
-	char	   *line = NULL;
-	size_t		size = 0;
-	ssize_t		len;
+	FILE *file = open_file("r+", O_RDWR);
+	char *line = NULL;
+	size_t size = 0;
+	ssize_t len;
 
 	if (file == NULL)
 		return;
 	shorten(file);
 	while ((len = getline(&line, &size, file)) > 0)
 	{
-		char	   *to = line;
+		char *to = line;
 
 		for (const char *from = line; *from != '\0' && *from != '\n'; from++)
 		{
@@ -67,8 +67,8 @@ history_file_load(void (*fn) (void *arg, const char *statement), void *arg)
 void
 history_file_add(const char *statement)
 {
-	FILE	   *file;
-	Buf			line;
+	FILE *file;
+	Buf line;
 
 	if (strlen(statement) > MAX_STATEMENT_BYTES)
 		return;
@@ -99,9 +99,9 @@ static FILE *
 open_file(const char *mode, int flags)
 {
 	const char *home = getenv("HOME");
-	char		path[PATH_MAX];
-	FILE	   *file;
-	int			fd;
+	char path[PATH_MAX];
+	FILE *file;
+	int fd;
 
 	if (home == NULL || home[0] == '\0')
 		return NULL;
@@ -120,10 +120,10 @@ open_file(const char *mode, int flags)
 static void
 shorten(FILE *file)
 {
-	char	   *kept = NULL;
-	size_t		size = 0;
+	char *kept = NULL;
+	size_t size = 0;
 	struct stat st;
-	Buf			rest;
+	Buf rest;
 
 	if (fstat(fileno(file), &st) != 0 || st.st_size <= MAX_FILE_BYTES)
 		return;
@@ -131,7 +131,7 @@ shorten(FILE *file)
 	fseek(file, (long) st.st_size - MAX_FILE_BYTES / 2, SEEK_SET);
 	if (getline(&kept, &size, file) > 0)
 	{
-		ssize_t		len;
+		ssize_t len;
 
 		while ((len = getline(&kept, &size, file)) > 0)
 			buf_append(&rest, kept, (size_t) len);

@@ -1,6 +1,6 @@
 /*
  * input.c
- *	  Texts with statements and commands: scripts, arguments, the terminal.
+ *    Texts with statements and commands: scripts, arguments, the terminal.
  *
  * All of them are read line by line into one buffer.  A statement runs as soon
  * as its semicolon is read, a command at the end of its line.
@@ -25,11 +25,11 @@
 
 typedef struct Input
 {
-	Session    *session;
-	Buf			text;			/* read, but not run */
-	Splitter	splitter;
-	uint32_t	line;			/* of its first character */
-	Editor	   *editor;			/* NULL: it is a script, which an error ends */
+	Session *session;
+	Buf text; /* read, but not run */
+	Splitter splitter;
+	uint32_t line;	/* of its first character */
+	Editor *editor; /* NULL: it is a script, which an error ends */
 } Input;
 
 static void input_begin(Input *input, Session *session);
@@ -49,20 +49,21 @@ static void make_prompt(const Input *input, char *out, size_t out_size);
 bool
 input_run_file(Session *session, const char *path)
 {
-	static int	depth;
-	bool		is_stdin = strcmp(path, "-") == 0;
-	FILE	   *file = is_stdin ? stdin : fopen(path, "re");
+	static int depth;
+	bool is_stdin = strcmp(path, "-") == 0;
+	FILE *file = is_stdin ? stdin : fopen(path, "re");
 	const char *source = session->source;
-	uint32_t	source_line = session->line;
-	char	   *line = NULL;
-	size_t		size = 0;
-	ssize_t		len;
-	Input		input;
+	uint32_t source_line = session->line;
+	char *line = NULL;
+	size_t size = 0;
+	ssize_t len;
+	Input input;
 
 	if (file == NULL || depth >= MAX_DEPTH)
 	{
-		session_fail(session, "could not run \"%s\": %s", path, file == NULL ?
-					 strerror(errno) : "scripts call each other too deeply");
+		session_fail(session, "could not run \"%s\": %s", path,
+					 file == NULL ? strerror(errno) :
+									"scripts call each other too deeply");
 		if (file != NULL)
 			fclose(file);
 		return false;
@@ -87,7 +88,7 @@ input_run_file(Session *session, const char *path)
 void
 input_run_text(Session *session, const char *text)
 {
-	Input		input;
+	Input input;
 
 	input_begin(&input, session);
 	input_add(&input, bytes_from_cstr(text));
@@ -101,10 +102,10 @@ input_run_text(Session *session, const char *text)
 void
 input_run_terminal(Session *session)
 {
-	Input		input;
-	EditorEnd	end;
-	char		prompt[PROMPT_BYTES];
-	Buf			line;
+	Input input;
+	EditorEnd end;
+	char prompt[PROMPT_BYTES];
+	Buf line;
 
 	input_begin(&input, session);
 	buf_init(&line, NULL);
@@ -133,7 +134,7 @@ input_run_terminal(Session *session)
 static void
 input_begin(Input *input, Session *session)
 {
-	*input = (Input) {.session = session,.line = 1};
+	*input = (Input) {.session = session, .line = 1};
 	buf_init(&input->text, NULL);
 }
 
@@ -144,7 +145,7 @@ input_add(Input *input, Bytes line)
 	buf_append(&input->text, line.data, line.len);
 	while (goes_on(input))
 	{
-		SplitEnd	end = split_next(&input->splitter, buf_bytes(&input->text));
+		SplitEnd end = split_next(&input->splitter, buf_bytes(&input->text));
 
 		if (end == SPLIT_UNFINISHED)
 			break;
@@ -179,9 +180,9 @@ input_end(Input *input)
 static void
 run_statement(Input *input, size_t len)
 {
-	Session    *session = input->session;
+	Session *session = input->session;
 	const char *text = (const char *) input->text.data;
-	size_t		begin = 0;
+	size_t begin = 0;
 
 	Assert(len <= input->text.len);
 	session->line = input->line;
@@ -204,13 +205,12 @@ run_statement(Input *input, size_t len)
 static void
 run_command(Input *input)
 {
-	size_t		begin = input->splitter.pos;
+	size_t begin = input->splitter.pos;
 	const char *text = (const char *) input->text.data + begin;
 	const char *end = memchr(text, '\n', input->text.len - begin);
-	size_t		len = end == NULL ? input->text.len - begin :
-		(size_t) (end - text);
-	char	   *line = xcalloc(1, len + 1);
-	Buf			statement;
+	size_t len = end == NULL ? input->text.len - begin : (size_t) (end - text);
+	char *line = xcalloc(1, len + 1);
+	Buf statement;
 
 	memcpy(line, text, len);
 	memset(input->text.data + begin, ' ', len);
@@ -248,24 +248,22 @@ goes_on(const Input *input)
 	if (session->is_over)
 		return false;
 	return input->editor != NULL || session->keeps_going ||
-		!(session->has_failed || session->is_unreachable);
+		   !(session->has_failed || session->is_unreachable);
 }
 
-/* "alice@localhost> ", and below it "'> " in a string or "-> " in a statement. */
+/*
+ * "alice@localhost> ", and below it "'> " in a string or "-> " in a statement.
+ */
 static void
 make_prompt(const Input *input, char *out, size_t out_size)
 {
 	static const char *const inside[] = {
-		[INSIDE_NOTHING] = "-> ",
-		[INSIDE_STRING] = "'> ",
-		[INSIDE_ESCAPE_STRING] = "'> ",
-		[INSIDE_NAME] = "\"> ",
-		[INSIDE_DOLLAR] = "$> ",
-		[INSIDE_COMMENT] = "*> "
-	};
+		[INSIDE_NOTHING] = "-> ",		[INSIDE_STRING] = "'> ",
+		[INSIDE_ESCAPE_STRING] = "'> ", [INSIDE_NAME] = "\"> ",
+		[INSIDE_DOLLAR] = "$> ",		[INSIDE_COMMENT] = "*> "};
 	const PGconn *conn = input->session->conn;
-	char		where[PROMPT_BYTES];
-	int			width;
+	char where[PROMPT_BYTES];
+	int width;
 
 	if (conn == NULL)
 	{

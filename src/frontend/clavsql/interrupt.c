@@ -1,6 +1,6 @@
 /*
  * interrupt.c
- *	  Ctrl-C: ends what the user waits for, not the program.
+ *    Ctrl-C: ends what the user waits for, not the program.
  *
  * System calls go on after the signal, so that the standard library loses no
  * output.  Only interrupt_wait() returns early.
@@ -38,7 +38,7 @@ interrupt_is_pending(void)
 bool
 interrupt_take(void)
 {
-	bool		was_interrupted = is_interrupted != 0;
+	bool was_interrupted = is_interrupted != 0;
 
 	is_interrupted = 0;
 	return was_interrupted;
@@ -51,11 +51,11 @@ interrupt_take(void)
 bool
 interrupt_wait(int fd, int timeout_ms)
 {
-	struct pollfd poll_fd = {.fd = fd,.events = POLLIN};
+	struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
 	struct timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
-	sigset_t	with_sigint;
-	sigset_t	before;
-	int			rc = -1;
+	sigset_t with_sigint;
+	sigset_t before;
+	int rc = -1;
 
 	/* ppoll() lets the signal in: none is lost between the look and the wait */
 	sigemptyset(&with_sigint);

@@ -1,6 +1,6 @@
 /*
  * interrupt.h
- *	  Ctrl-C: ends what the user waits for, not the program.
+ *    Ctrl-C: ends what the user waits for, not the program.
  */
 #ifndef CLAVSQL_INTERRUPT_H
 #define CLAVSQL_INTERRUPT_H
@@ -21,4 +21,4 @@ extern bool interrupt_take(void);
  */
 extern bool interrupt_wait(int fd, int timeout_ms);
 
-#endif							/* CLAVSQL_INTERRUPT_H */
+#endif /* CLAVSQL_INTERRUPT_H */

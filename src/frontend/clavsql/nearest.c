@@ -1,6 +1,6 @@
 /*
  * nearest.c
- *	  Which name did the user mean?  The distance of Damerau and Levenshtein.
+ *    Which name did the user mean?  The distance of Damerau and Levenshtein.
  */
 #include "server.h"
 
@@ -22,15 +22,15 @@ const char *
 nearest_name(const char *typed, const char *const *names)
 {
 	const char *best = names[0];
-	unsigned	least = UINT_MAX;
+	unsigned least = UINT_MAX;
 
 	Assert(names[0] != NULL);
 	for (; *names != NULL; names++)
 	{
-		size_t		len = size_min(strlen(typed), strlen(*names));
+		size_t len = size_min(strlen(typed), strlen(*names));
 		/* "quit" is meant by "q", and the other way round */
-		unsigned	d = strncasecmp(typed, *names, len) == 0 ? 1 :
-			distance(typed, *names);
+		unsigned d =
+			strncasecmp(typed, *names, len) == 0 ? 1 : distance(typed, *names);
 
 		if (d < least)
 		{
@@ -45,9 +45,9 @@ nearest_name(const char *typed, const char *const *names)
 static unsigned
 distance(const char *a, const char *b)
 {
-	unsigned	cost[MAX_LETTERS + 1][MAX_LETTERS + 1];
-	size_t		na = size_min(strlen(a), MAX_LETTERS);
-	size_t		nb = size_min(strlen(b), MAX_LETTERS);
+	unsigned cost[MAX_LETTERS + 1][MAX_LETTERS + 1];
+	size_t na = size_min(strlen(a), MAX_LETTERS);
+	size_t nb = size_min(strlen(b), MAX_LETTERS);
 
 	for (size_t i = 0; i <= na; i++)
 		cost[i][0] = (unsigned) i;
@@ -56,8 +56,8 @@ distance(const char *a, const char *b)
 	for (size_t i = 1; i <= na; i++)
 		for (size_t j = 1; j <= nb; j++)
 		{
-			unsigned	least = cost[i - 1][j - 1] +
-				!same_letter(a[i - 1], b[j - 1]);
+			unsigned least =
+				cost[i - 1][j - 1] + !same_letter(a[i - 1], b[j - 1]);
 
 			least = least < cost[i - 1][j] + 1 ? least : cost[i - 1][j] + 1;
 			least = least < cost[i][j - 1] + 1 ? least : cost[i][j - 1] + 1;

@@ -1,6 +1,6 @@
 /*
  * nearest.h
- *	  Which name did the user mean?
+ *    Which name did the user mean?
  */
 #ifndef CLAVSQL_NEAREST_H
 #define CLAVSQL_NEAREST_H
@@ -12,4 +12,4 @@
  */
 extern const char *nearest_name(const char *typed, const char *const *names);
 
-#endif							/* CLAVSQL_NEAREST_H */
+#endif /* CLAVSQL_NEAREST_H */

@@ -1,6 +1,6 @@
 /*
  * password.c
- *	  Asks a person for a password.
+ *    Asks a person for a password.
  */
 #include "server.h"
 
@@ -27,11 +27,11 @@ static bool read_line(int fd, char *line);
 char *
 password_ask(const char *prompt)
 {
-	char		line[MAX_PASSWORD_BYTES];
-	char	   *password = NULL;
+	char line[MAX_PASSWORD_BYTES];
+	char *password = NULL;
 	struct termios before;
 	struct termios silent;
-	int			fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
+	int fd = open("/dev/tty", O_RDWR | O_CLOEXEC);
 
 	if (fd < 0)
 		return NULL;
@@ -58,7 +58,7 @@ close_terminal:
 static bool
 read_line(int fd, char *line)
 {
-	size_t		len = 0;
+	size_t len = 0;
 
 	while (len < MAX_PASSWORD_BYTES - 1)
 	{

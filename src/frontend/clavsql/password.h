@@ -1,6 +1,6 @@
 /*
  * password.h
- *	  Asks a person for a password.
+ *    Asks a person for a password.
  */
 #ifndef CLAVSQL_PASSWORD_H
 #define CLAVSQL_PASSWORD_H
@@ -12,4 +12,4 @@
  */
 extern char *password_ask(const char *prompt);
 
-#endif							/* CLAVSQL_PASSWORD_H */
+#endif /* CLAVSQL_PASSWORD_H */

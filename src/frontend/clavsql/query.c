@@ -1,6 +1,6 @@
 /*
  * query.c
- *	  Statements, and their results.
+ *    Statements, and their results.
  *
  * The program waits in interrupt_wait(), so that a Ctrl-C becomes a cancel
  * request.  The server still responds, with an error that reports the
@@ -26,7 +26,8 @@
 static char *make_query(PGconn *conn, const char *format, va_list args);
 static PGresult *next_result(Session *session);
 static bool send_cancel(PGconn *conn);
-static bool take_result(Session *session, PrintProgress *progress, PGresult *result);
+static bool take_result(Session *session, PrintProgress *progress,
+						PGresult *result);
 static void copy_out(Session *session);
 static void show_error(Session *session, const char *message);
 static void check_connection(Session *session);
@@ -38,10 +39,10 @@ static void check_connection(Session *session);
 bool
 query_run(Session *session, const char *statement)
 {
-	int64_t		began_us = clock_monotonic_us();
-	PrintProgress		progress = {0};
-	PGresult   *result;
-	bool		is_done = true;
+	int64_t began_us = clock_monotonic_us();
+	PrintProgress progress = {0};
+	PGresult *result;
+	bool is_done = true;
 
 	if (!session_connect(session))
 		return false;
@@ -72,11 +73,11 @@ query_run(Session *session, const char *statement)
 }
 
 bool
-query_print(Session *session, const char *format,...)
+query_print(Session *session, const char *format, ...)
 {
-	char	   *query;
-	bool		is_done;
-	va_list		args;
+	char *query;
+	bool is_done;
+	va_list args;
 
 	if (!session_connect(session))
 		return false;
@@ -93,12 +94,12 @@ query_print(Session *session, const char *format,...)
  * or NULL on error.
  */
 PGresult *
-query_ask(Session *session, const char *format,...)
+query_ask(Session *session, const char *format, ...)
 {
-	PGresult   *rows = NULL;
-	PGresult   *result;
-	char	   *query;
-	va_list		args;
+	PGresult *rows = NULL;
+	PGresult *result;
+	char *query;
+	va_list args;
 
 	if (session->conn == NULL ||
 		PQtransactionStatus(session->conn) == PQTRANS_INERROR)
@@ -124,7 +125,7 @@ query_ask(Session *session, const char *format,...)
 static char *
 make_query(PGconn *conn, const char *format, va_list args)
 {
-	Buf			query;
+	Buf query;
 
 	buf_init(&query, NULL);
 	for (const char *c = format; *c != '\0'; c++)
@@ -132,7 +133,7 @@ make_query(PGconn *conn, const char *format, va_list args)
 		if (c[0] == '%' && c[1] == 's')
 		{
 			const char *value = va_arg(args, const char *);
-			char	   *constant = PQescapeLiteral(conn, value, strlen(value));
+			char *constant = PQescapeLiteral(conn, value, strlen(value));
 
 			/* NULL: it is not UTF-8 */
 			buf_printf(&query, "%s", constant == NULL ? "''" : constant);
@@ -155,7 +156,7 @@ make_query(PGconn *conn, const char *format, va_list args)
 static PGresult *
 next_result(Session *session)
 {
-	int			ncancels = 0;
+	int ncancels = 0;
 
 	if (session->conn == NULL)
 		return NULL;
@@ -171,7 +172,7 @@ next_result(Session *session)
 			if (++ncancels > MAX_CANCELS || !send_cancel(session->conn))
 			{
 				session_fail(session, "the server does not answer; the "
-							 "connection is closed");
+									  "connection is closed");
 				PQfinish(session->conn);
 				session->conn = NULL;
 				return NULL;
@@ -186,10 +187,9 @@ next_result(Session *session)
 static bool
 send_cancel(PGconn *conn)
 {
-	char		error[256];
-	PGcancel   *cancel = PQgetCancel(conn);
-	bool		is_sent = cancel != NULL &&
-		PQcancel(cancel, error, sizeof(error));
+	char error[256];
+	PGcancel *cancel = PQgetCancel(conn);
+	bool is_sent = cancel != NULL && PQcancel(cancel, error, sizeof(error));
 
 	if (cancel != NULL)
 		PQfreeCancel(cancel);
@@ -230,12 +230,14 @@ take_result(Session *session, PrintProgress *progress, PGresult *result)
 	}
 }
 
-/* The lines of COPY (SELECT ...) TO STDOUT are for programs: nothing is added. */
+/*
+ * The lines of COPY (SELECT ...) TO STDOUT are for programs: nothing is added.
+ */
 static void
 copy_out(Session *session)
 {
-	char	   *line;
-	int			len;
+	char *line;
+	int len;
 
 	while ((len = PQgetCopyData(session->conn, &line, 0)) > 0)
 	{
@@ -258,7 +260,9 @@ show_error(Session *session, const char *message)
 	safetext_print(stderr, message);
 }
 
-/* If the server has closed the connection, the next statement makes a new one. */
+/*
+ * If the server has closed the connection, the next statement makes a new one.
+ */
 static void
 check_connection(Session *session)
 {

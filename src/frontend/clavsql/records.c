@@ -1,9 +1,9 @@
 /*
  * records.c
- *	  Rows for programs: JSON, CSV (RFC 4180), or values with | between them.
+ *    Rows for programs: JSON, CSV (RFC 4180), or values with | between them.
  *
- * JSON is one array with an object for each row, also if there is none.  CSV and
- * plain values are the bytes of the server, except on a terminal.
+ * JSON is one array with an object for each row, also if there is none.  CSV
+ * and plain values are the bytes of the server, except on a terminal.
  */
 #include "server.h"
 
@@ -33,7 +33,7 @@ static void flush_line(FILE *out, Buf *line, const Style *style);
 void
 records_begin(FILE *out, const Rowset *rows, const Style *style)
 {
-	Buf			line;
+	Buf line;
 
 	if (style->format == FORMAT_JSON)
 	{
@@ -57,7 +57,7 @@ void
 records_print(FILE *out, const Rowset *rows, const Style *style,
 			  uint64_t nbefore)
 {
-	Buf			line;
+	Buf line;
 
 	buf_init(&line, NULL);
 	for (uint32_t i = 0; i < rows->nrows && !ferror(out); i++)
@@ -135,15 +135,15 @@ put_json_value(Buf *line, const Cell *cell, ValueKind kind)
 static void
 put_json_array(Buf *line, Bytes text)
 {
-	size_t		pos = 0;
-	bool		is_first = true;
-	Buf			element;
+	size_t pos = 0;
+	bool is_first = true;
+	Buf element;
 
 	buf_init(&element, NULL);
 	buf_put_u8(line, '[');
 	while (pos < text.len)
 	{
-		bool		is_null;
+		bool is_null;
 
 		if (strchr("{},", text.data[pos]) != NULL)
 		{
@@ -167,12 +167,12 @@ put_json_array(Buf *line, Bytes text)
 static size_t
 array_element(Bytes text, size_t pos, Buf *element, bool *is_null)
 {
-	bool		is_quoted = text.data[pos] == '"';
+	bool is_quoted = text.data[pos] == '"';
 
 	element->len = 0;
 	for (pos += is_quoted; pos < text.len; pos++)
 	{
-		uint8_t		c = text.data[pos];
+		uint8_t c = text.data[pos];
 
 		if (is_quoted ? c == '"' : c == ',' || c == '}')
 			break;
@@ -210,12 +210,12 @@ put_json_string(Buf *line, Bytes text)
 static void
 put_json_chars(Buf *line, Bytes text, bool is_string)
 {
-	size_t		n;
+	size_t n;
 
 	for (size_t pos = 0; pos < text.len; pos += n)
 	{
-		uint32_t	code;
-		int			columns;
+		uint32_t code;
+		int columns;
 
 		n = safetext_next(text, pos, &code, &columns);
 		if (is_string && (code == '"' || code == '\\'))
@@ -258,7 +258,7 @@ put_value(Buf *line, Bytes text, const Style *style)
 static void
 put_csv_value(Buf *line, Bytes text)
 {
-	bool		needs_quotes = text.len == 0;
+	bool needs_quotes = text.len == 0;
 
 	for (size_t i = 0; i < text.len && !needs_quotes; i++)
 		needs_quotes = strchr(",\"\r\n", text.data[i]) != NULL;
@@ -277,7 +277,7 @@ flush_line(FILE *out, Buf *line, const Style *style)
 {
 	if (style->for_terminal)
 	{
-		Buf			safe;
+		Buf safe;
 
 		buf_init(&safe, NULL);
 		(void) safetext_put(&safe, buf_bytes(line), SAFE_KEEP_LINES);

@@ -1,7 +1,7 @@
 /*
  * result.c
- *	  Where results go: stdout, a file, or a pager if they are longer than the
- *	  terminal.
+ *    Where results go: stdout, a file, or a pager if they are longer than the
+ *    terminal.
  *
  * For programs the rows are printed as they come, so that the size of a result
  * does not matter.  A table for people needs all of them for its widths.
@@ -23,9 +23,17 @@
 /* numbers of PostgreSQL's types, which the server uses */
 enum
 {
-	TYPE_BOOL = 16, TYPE_INT8 = 20, TYPE_INT2 = 21, TYPE_INT4 = 23,
-	TYPE_OID = 26, TYPE_JSON = 114, TYPE_FLOAT4 = 700, TYPE_FLOAT8 = 701,
-	TYPE_TEXT_ARRAY = 1009, TYPE_NAME_ARRAY = 1003, TYPE_NUMERIC = 1700,
+	TYPE_BOOL = 16,
+	TYPE_INT8 = 20,
+	TYPE_INT2 = 21,
+	TYPE_INT4 = 23,
+	TYPE_OID = 26,
+	TYPE_JSON = 114,
+	TYPE_FLOAT4 = 700,
+	TYPE_FLOAT8 = 701,
+	TYPE_TEXT_ARRAY = 1009,
+	TYPE_NAME_ARRAY = 1003,
+	TYPE_NUMERIC = 1700,
 	TYPE_JSONB = 3802
 };
 
@@ -52,11 +60,12 @@ void
 result_print(Session *session, PrintProgress *progress, const PGresult *result,
 			 bool is_last)
 {
-	Rowset		rows = rowset_create(result);
-	Style		style = session->style;
-	FILE	   *pager = is_for_people(session) ?
-		pager_open(session, count_lines(&rows, style.format)) : NULL;
-	FILE	   *out = pager == NULL ? session->out : pager;
+	Rowset rows = rowset_create(result);
+	Style style = session->style;
+	FILE *pager = is_for_people(session) ?
+					  pager_open(session, count_lines(&rows, style.format)) :
+					  NULL;
+	FILE *out = pager == NULL ? session->out : pager;
 
 	style.for_terminal &= session->out == stdout;
 	if (style.format == FORMAT_ALIGNED)
@@ -86,12 +95,12 @@ result_print(Session *session, PrintProgress *progress, const PGresult *result,
 static Rowset
 rowset_create(const PGresult *result)
 {
-	uint32_t	ncolumns = (uint32_t) PQnfields(result);
-	uint32_t	nrows = (uint32_t) PQntuples(result);
-	Column	   *columns = xcalloc(size_max(ncolumns, 1), sizeof(*columns));
-	Cell	   *cells = xcalloc(size_max((size_t) nrows * ncolumns, 1),
-								sizeof(*cells));
-	Cell	   *cell = cells;
+	uint32_t ncolumns = (uint32_t) PQnfields(result);
+	uint32_t nrows = (uint32_t) PQntuples(result);
+	Column *columns = xcalloc(size_max(ncolumns, 1), sizeof(*columns));
+	Cell *cells =
+		xcalloc(size_max((size_t) nrows * ncolumns, 1), sizeof(*cells));
+	Cell *cell = cells;
 
 	for (uint32_t j = 0; j < ncolumns; j++)
 	{
@@ -148,7 +157,7 @@ static bool
 is_for_people(const Session *session)
 {
 	return session->uses_pager && session->out == stdout &&
-		session->style.for_terminal && isatty(STDIN_FILENO);
+		   session->style.for_terminal && isatty(STDIN_FILENO);
 }
 
 static uint64_t
@@ -166,7 +175,7 @@ pager_open(const Session *session, uint64_t nlines)
 	struct sigaction action = {.sa_handler = on_broken_pipe};
 	struct winsize size = {0};
 	const char *program = getenv("PAGER");
-	FILE	   *pager;
+	FILE *pager;
 
 	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0 ||
 		nlines < size.ws_row)

@@ -1,6 +1,6 @@
 /*
  * rowset.h
- *	  The rows of a result, as the files that print them see them.
+ *    The rows of a result, as the files that print them see them.
  */
 #ifndef CLAVSQL_ROWSET_H
 #define CLAVSQL_ROWSET_H
@@ -16,29 +16,29 @@ typedef enum ValueKind
 {
 	VALUE_TEXT,
 	VALUE_NUMBER,
-	VALUE_BOOL,					/* "t" or "f" */
+	VALUE_BOOL, /* "t" or "f" */
 	VALUE_JSON,
-	VALUE_ARRAY					/* PostgreSQL's form of text[]: {a,"b c",NULL} */
+	VALUE_ARRAY /* PostgreSQL's form of text[]: {a,"b c",NULL} */
 } ValueKind;
 
 typedef struct Column
 {
 	const char *name;
-	ValueKind	kind;
+	ValueKind kind;
 } Column;
 
 typedef struct Cell
 {
-	Bytes		text;
-	bool		is_null;
+	Bytes text;
+	bool is_null;
 } Cell;
 
 typedef struct Rowset
 {
 	const Column *columns;
-	uint32_t	ncolumns;
-	const Cell *cells;			/* row by row */
-	uint32_t	nrows;
+	uint32_t ncolumns;
+	const Cell *cells; /* row by row */
+	uint32_t nrows;
 } Rowset;
 
 static inline const Cell *
@@ -50,17 +50,17 @@ rowset_cell(const Rowset *rows, uint32_t row, uint32_t column)
 typedef enum Format
 {
 	FORMAT_ALIGNED,
-	FORMAT_EXPANDED,			/* a line for each value */
-	FORMAT_UNALIGNED,			/* values with | between them */
+	FORMAT_EXPANDED,  /* a line for each value */
+	FORMAT_UNALIGNED, /* values with | between them */
 	FORMAT_CSV,
 	FORMAT_JSON
 } Format;
 
 typedef struct Style
 {
-	Format		format;
-	bool		rows_only;		/* no names of columns, no count of rows */
-	bool		for_terminal;	/* escape what would harm it */
+	Format format;
+	bool rows_only;	   /* no names of columns, no count of rows */
+	bool for_terminal; /* escape what would harm it */
 	const char *null_text;
 } Style;
 
@@ -84,4 +84,4 @@ extern void records_print(FILE *out, const Rowset *rows, const Style *style,
 						  uint64_t nbefore);
 extern void records_end(FILE *out, const Style *style, uint64_t nrows);
 
-#endif							/* CLAVSQL_ROWSET_H */
+#endif /* CLAVSQL_ROWSET_H */

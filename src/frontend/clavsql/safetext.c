@@ -1,6 +1,6 @@
 /*
  * safetext.c
- *	  Text of others on a terminal: how wide it is, and what must be escaped.
+ *    Text of others on a terminal: how wide it is, and what must be escaped.
  */
 #include "server.h"
 
@@ -15,7 +15,7 @@
 /* this program */
 #include "safetext.h"
 
-#define ESCAPE_BYTES 12			/* "\\U0001f600" and its zero byte */
+#define ESCAPE_BYTES 12 /* "\\U0001f600" and its zero byte */
 
 static bool changes_direction(uint32_t code);
 static size_t write_escape(char out[ESCAPE_BYTES], uint32_t code, bool is_byte);
@@ -35,13 +35,13 @@ safetext_set_locale(void)
 size_t
 safetext_put(Buf *out, Bytes text, SafeLines lines)
 {
-	size_t		width = 0;
-	size_t		n;
+	size_t width = 0;
+	size_t n;
 
 	for (size_t pos = 0; pos < text.len; pos += n)
 	{
-		uint32_t	code;
-		int			columns;
+		uint32_t code;
+		int columns;
 
 		n = safetext_next(text, pos, &code, &columns);
 		if (columns < 0 && lines == SAFE_KEEP_LINES &&
@@ -49,8 +49,8 @@ safetext_put(Buf *out, Bytes text, SafeLines lines)
 			columns = 0;
 		if (columns < 0)
 		{
-			char		escape[ESCAPE_BYTES];
-			size_t		len = write_escape(escape, code, n == 1);
+			char escape[ESCAPE_BYTES];
+			size_t len = write_escape(escape, code, n == 1);
 
 			buf_append(out, escape, len);
 			width += len;
@@ -68,18 +68,18 @@ safetext_put(Buf *out, Bytes text, SafeLines lines)
 size_t
 safetext_width(Bytes text)
 {
-	size_t		width = 0;
-	size_t		n;
+	size_t width = 0;
+	size_t n;
 
 	for (size_t pos = 0; pos < text.len; pos += n)
 	{
-		char		escape[ESCAPE_BYTES];
-		uint32_t	code;
-		int			columns;
+		char escape[ESCAPE_BYTES];
+		uint32_t code;
+		int columns;
 
 		n = safetext_next(text, pos, &code, &columns);
-		width += columns < 0 ? write_escape(escape, code, n == 1) :
-			(size_t) columns;
+		width +=
+			columns < 0 ? write_escape(escape, code, n == 1) : (size_t) columns;
 	}
 	return width;
 }
@@ -87,7 +87,7 @@ safetext_width(Bytes text)
 void
 safetext_print(FILE *out, const char *text)
 {
-	Buf			safe;
+	Buf safe;
 
 	buf_init(&safe, NULL);
 	(void) safetext_put(&safe, bytes_from_cstr(text), SAFE_KEEP_LINES);
@@ -103,7 +103,7 @@ size_t
 safetext_next(Bytes text, size_t pos, uint32_t *code, int *columns)
 {
 	const uint8_t *p = text.data + pos;
-	size_t		n = utf8_sequence(p, text.len - pos);
+	size_t n = utf8_sequence(p, text.len - pos);
 
 	Assert(pos < text.len);
 	*code = p[0];
@@ -130,8 +130,8 @@ static bool
 changes_direction(uint32_t code)
 {
 	return code == 0x061c || code == 0x200e || code == 0x200f ||
-		(code >= 0x2028 && code <= 0x202e) ||
-		(code >= 0x2066 && code <= 0x2069) || code == 0xfeff;
+		   (code >= 0x2028 && code <= 0x202e) ||
+		   (code >= 0x2066 && code <= 0x2069) || code == 0xfeff;
 }
 
 /* Returns the number of characters, without the zero byte. */
@@ -140,7 +140,9 @@ write_escape(char out[ESCAPE_BYTES], uint32_t code, bool is_byte)
 {
 	if (code == '\n' || code == '\r' || code == '\t')
 		return (size_t) snprintf(out, ESCAPE_BYTES, "\\%c",
-								 code == '\n' ? 'n' : code == '\r' ? 'r' : 't');
+								 code == '\n' ? 'n' :
+								 code == '\r' ? 'r' :
+												't');
 	if (is_byte)
 		return (size_t) snprintf(out, ESCAPE_BYTES, "\\x%02x", code & 0xff);
 	if (code <= 0xffff)

@@ -1,6 +1,6 @@
 /*
  * safetext.h
- *	  Text of others on a terminal: how wide it is, and what must be escaped.
+ *    Text of others on a terminal: how wide it is, and what must be escaped.
  *
  * A key or value may have any character, also those that move the cursor,
  * change the title of the window or change the direction of writing.  On a
@@ -20,8 +20,8 @@ extern void safetext_set_locale(void);
 
 typedef enum SafeLines
 {
-	SAFE_ONE_LINE,				/* a line break is shown as \n */
-	SAFE_KEEP_LINES				/* it stays one, and so does a tab */
+	SAFE_ONE_LINE,	/* a line break is shown as \n */
+	SAFE_KEEP_LINES /* it stays one, and so does a tab */
 } SafeLines;
 
 /*
@@ -43,4 +43,4 @@ extern void safetext_print(FILE *out, const char *text);
 extern size_t safetext_next(Bytes text, size_t pos, uint32_t *code,
 							int *columns);
 
-#endif							/* CLAVSQL_SAFETEXT_H */
+#endif /* CLAVSQL_SAFETEXT_H */

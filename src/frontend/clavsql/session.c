@@ -1,6 +1,6 @@
 /*
  * session.c
- *	  The session with the server: its connection, its output, its errors.
+ *    The session with the server: its connection, its output, its errors.
  */
 #include "server.h"
 
@@ -51,10 +51,10 @@ session_set_output(Session *session, FILE *out)
 }
 
 void
-session_fail(Session *session, const char *format,...)
+session_fail(Session *session, const char *format, ...)
 {
-	char		message[1024];
-	va_list		args;
+	char message[1024];
+	va_list args;
 
 	va_start(args, format);
 	vsnprintf(message, sizeof(message), format, args);

@@ -1,6 +1,6 @@
 /*
  * splitter.c
- *	  Finds where a statement ends.
+ *    Finds where a statement ends.
  *
  * The scanner remembers its position, so that a statement of many lines is read
  * once, not once for each line.  It knows PostgreSQL's strings, names and
@@ -67,8 +67,8 @@ split_next(Splitter *splitter, Bytes text)
 static void
 read_plain(Splitter *splitter, Bytes text)
 {
-	size_t		pos = splitter->pos++;
-	uint8_t		c = text.data[pos];
+	size_t pos = splitter->pos++;
+	uint8_t c = text.data[pos];
 
 	if (begins_with(text, pos, "--"))
 	{
@@ -85,8 +85,8 @@ read_plain(Splitter *splitter, Bytes text)
 	if (!isspace(c))
 		splitter->has_words = true;
 	if (c == '\'')
-		splitter->inside = is_escape_string(text, pos) ?
-			INSIDE_ESCAPE_STRING : INSIDE_STRING;
+		splitter->inside =
+			is_escape_string(text, pos) ? INSIDE_ESCAPE_STRING : INSIDE_STRING;
 	else if (c == '"')
 		splitter->inside = INSIDE_NAME;
 	else if (c == '$' && dollar_tag(text, pos) > 0)
@@ -102,13 +102,13 @@ read_plain(Splitter *splitter, Bytes text)
 static void
 read_quoted(Splitter *splitter, Bytes text, char quote)
 {
-	uint8_t		c = text.data[splitter->pos++];
+	uint8_t c = text.data[splitter->pos++];
 
 	if (c == '\\' && splitter->inside == INSIDE_ESCAPE_STRING)
 		splitter->pos = size_min(splitter->pos + 1, text.len);
 	else if (c == quote && splitter->inside == INSIDE_ESCAPE_STRING &&
 			 begins_with(text, splitter->pos, "'"))
-		splitter->pos++;		/* the rest of the string still has escapes */
+		splitter->pos++; /* the rest of the string still has escapes */
 	else if (c == quote)
 		splitter->inside = INSIDE_NOTHING;
 }
@@ -159,7 +159,7 @@ skip_line(Splitter *splitter, Bytes text)
 static size_t
 dollar_tag(Bytes text, size_t pos)
 {
-	size_t		end = pos + 1;
+	size_t end = pos + 1;
 
 	if (pos > 0 && is_word(text.data[pos - 1]))
 		return 0;
@@ -175,7 +175,7 @@ static bool
 is_escape_string(Bytes text, size_t quote)
 {
 	return quote > 0 && (text.data[quote - 1] | 0x20) == 'e' &&
-		(quote == 1 || !is_word(text.data[quote - 2]));
+		   (quote == 1 || !is_word(text.data[quote - 2]));
 }
 
 static bool
@@ -187,7 +187,7 @@ is_word(uint8_t c)
 static bool
 begins_with(Bytes text, size_t pos, const char *what)
 {
-	size_t		len = strlen(what);
+	size_t len = strlen(what);
 
 	return text.len - pos >= len && memcmp(text.data + pos, what, len) == 0;
 }

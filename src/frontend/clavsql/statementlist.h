@@ -1,8 +1,8 @@
 /*
  * statementlist.h
- *	  The statements of the console, for \h and for the Tab key.
+ *    The statements of the console, for \h and for the Tab key.
  *
- *	STATEMENT(name, syntax, what it does, example)
+ *  STATEMENT(name, syntax, what it does, example)
  *
  * The syntax is that of src/backend/console/parser/grammar.y.  No include guard:
  * expanded where needed.

@@ -1,11 +1,11 @@
 /*
  * table.c
- *	  Rows for people: an aligned table, or a line for each value.
+ *    Rows for people: an aligned table, or a line for each value.
  *
- *	 key    | version        -[ ROW 1 ]---------
- *	--------+---------       key     | /app/a
- *	 /app/a |       3        version | 3
- *	(1 row)
+ *   key    | version        -[ ROW 1 ]---------
+ *  --------+---------       key     | /app/a
+ *   /app/a |       3        version | 3
+ *  (1 row)
  *
  * Every text is escaped for a terminal (safetext.h), also if the output is a
  * file: a file is read on a terminal later.
@@ -38,8 +38,8 @@ static bool is_stopped(FILE *out);
 void
 table_print(FILE *out, const Rowset *rows, const Style *style)
 {
-	size_t	   *widths = measure_columns(rows, style);
-	Buf			line;
+	size_t *widths = measure_columns(rows, style);
+	Buf line;
 
 	buf_init(&line, NULL);
 	if (!style->rows_only)
@@ -64,13 +64,13 @@ table_print(FILE *out, const Rowset *rows, const Style *style)
 void
 table_print_expanded(FILE *out, const Rowset *rows, const Style *style)
 {
-	size_t		name_width = 0;
-	Buf			text;
+	size_t name_width = 0;
+	Buf text;
 
 	buf_init(&text, NULL);
 	for (uint32_t i = 0; i < rows->ncolumns; i++)
-		name_width = size_max(name_width, safetext_width(
-			bytes_from_cstr(rows->columns[i].name)));
+		name_width = size_max(
+			name_width, safetext_width(bytes_from_cstr(rows->columns[i].name)));
 	for (uint32_t i = 0; i < rows->nrows && !is_stopped(out); i++)
 	{
 		if (!style->rows_only)
@@ -98,15 +98,16 @@ table_print_expanded(FILE *out, const Rowset *rows, const Style *style)
 static size_t *
 measure_columns(const Rowset *rows, const Style *style)
 {
-	size_t	   *widths = xcalloc(size_max(rows->ncolumns, 1), sizeof(*widths));
+	size_t *widths = xcalloc(size_max(rows->ncolumns, 1), sizeof(*widths));
 
 	for (uint32_t j = 0; j < rows->ncolumns; j++)
 	{
 		if (!style->rows_only)
 			widths[j] = safetext_width(bytes_from_cstr(rows->columns[j].name));
 		for (uint32_t i = 0; i < rows->nrows; i++)
-			widths[j] = size_max(widths[j], safetext_width(
-				cell_text(rowset_cell(rows, i, j), style)));
+			widths[j] = size_max(
+				widths[j],
+				safetext_width(cell_text(rowset_cell(rows, i, j), style)));
 	}
 	return widths;
 }
@@ -117,8 +118,8 @@ put_names(Buf *line, const Rowset *rows, const size_t *widths)
 	for (uint32_t j = 0; j < rows->ncolumns; j++)
 	{
 		buf_append(line, j == 0 ? " " : " | ", j == 0 ? 1 : 3);
-		put_cell(line, bytes_from_cstr(rows->columns[j].name), widths[j],
-				 false, j + 1 == rows->ncolumns);
+		put_cell(line, bytes_from_cstr(rows->columns[j].name), widths[j], false,
+				 j + 1 == rows->ncolumns);
 	}
 	buf_put_u8(line, '\n');
 }
@@ -153,7 +154,7 @@ put_row(Buf *line, const Rowset *rows, uint32_t row, const size_t *widths,
 static void
 put_cell(Buf *line, Bytes text, size_t width, bool is_right, bool is_last)
 {
-	size_t		used;
+	size_t used;
 
 	if (is_right)
 		put_fill(line, ' ', width - safetext_width(text));
@@ -169,7 +170,7 @@ put_value_lines(Buf *out, Bytes text, size_t indent)
 	while (text.len > 0)
 	{
 		const uint8_t *end = memchr(text.data, '\n', text.len);
-		size_t		n = end == NULL ? text.len : (size_t) (end - text.data);
+		size_t n = end == NULL ? text.len : (size_t) (end - text.data);
 
 		(void) safetext_put(out, bytes_make(text.data, n), SAFE_ONE_LINE);
 		n = size_min(n + 1, text.len);

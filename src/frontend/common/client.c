@@ -1,6 +1,6 @@
 /*
  * client.c
- *	  The gRPC client of the tools: socket, TLS, HTTP/2 session and calls.
+ *    The gRPC client of the tools: socket, TLS, HTTP/2 session and calls.
  *
  * The first failure of a connection is kept.  After it, the functions do
  * nothing, and no callback runs.
@@ -39,37 +39,37 @@
 #define MESSAGE_MAX_BYTES INT32_MAX
 
 #define NV(name, value) \
-	{(uint8_t *) (name), (uint8_t *) (value), sizeof(name) - 1, \
-	 strlen(value), NGHTTP2_NV_FLAG_NO_COPY_NAME}
+	{(uint8_t *) (name), (uint8_t *) (value), sizeof(name) - 1, strlen(value), \
+	 NGHTTP2_NV_FLAG_NO_COPY_NAME}
 
 typedef struct Call
 {
-	CallKind	kind;
-	int64_t		sent_us;
-	Buf			request;		/* the messages with their prefixes */
-	size_t		request_sent;
-	Buf			response;		/* bytes that the callback has not seen */
-	int			status;			/* gRPC code; -1: none seen */
-	char		error[256];
+	CallKind kind;
+	int64_t sent_us;
+	Buf request; /* the messages with their prefixes */
+	size_t request_sent;
+	Buf response; /* bytes that the callback has not seen */
+	int status;	  /* gRPC code; -1: none seen */
+	char error[256];
 	SLIST_ENTRY(Call) all_link;
 	SLIST_ENTRY(Call) free_link;
 } Call;
 
 struct Client
 {
-	int			fd;
-	SSL		   *ssl;
+	int fd;
+	SSL *ssl;
 	nghttp2_session *session;
-	char		authority[300];
+	char authority[300];
 	const char *token;
-	ResponseFn	on_response;
-	void	   *arg;
-	uint32_t	outstanding;
+	ResponseFn on_response;
+	void *arg;
+	uint32_t outstanding;
 	SLIST_HEAD(, Call) all_calls;
-	SLIST_HEAD(, Call) free_calls;	/* ended, and kept for reuse */
-	Buf			output;			/* frames from nghttp2 */
-	size_t		output_sent;
-	char		error[256];
+	SLIST_HEAD(, Call) free_calls; /* ended, and kept for reuse */
+	Buf output;					   /* frames from nghttp2 */
+	size_t output_sent;
+	char error[256];
 };
 
 static bool connect_socket(Client *client, const char *host, const char *port);
@@ -84,19 +84,18 @@ static bool next_message(Cursor *cur, Bytes *message);
 static ssize_t read_request(nghttp2_session *session, int32_t stream_id,
 							uint8_t *data, size_t length, uint32_t *flags,
 							nghttp2_data_source *source, void *user_data);
-static int	on_header(nghttp2_session *session, const nghttp2_frame *frame,
-					  const uint8_t *name, size_t name_len,
-					  const uint8_t *value, size_t value_len, uint8_t flags,
-					  void *user_data);
-static int	on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
-					const uint8_t *data, size_t len, void *user_data);
-static int	on_close(nghttp2_session *session, int32_t stream_id,
-					 uint32_t error_code, void *user_data);
+static int on_header(nghttp2_session *session, const nghttp2_frame *frame,
+					 const uint8_t *name, size_t name_len, const uint8_t *value,
+					 size_t value_len, uint8_t flags, void *user_data);
+static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
+				   const uint8_t *data, size_t len, void *user_data);
+static int on_close(nghttp2_session *session, int32_t stream_id,
+					uint32_t error_code, void *user_data);
 
 SSL_CTX *
 client_make_tls(const RemoteOptions *options)
 {
-	SSL_CTX    *tls;
+	SSL_CTX *tls;
 
 	if (strncmp(options->endpoint, "https://", 8) != 0 &&
 		options->ca_file == NULL && options->cert_file == NULL)
@@ -104,12 +103,14 @@ client_make_tls(const RemoteOptions *options)
 	/* OpenSSL writes without MSG_NOSIGNAL. */
 	signal(SIGPIPE, SIG_IGN);
 	tls = SSL_CTX_new(TLS_client_method());
-	if (tls == NULL || SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION) != 1 ||
+	if (tls == NULL ||
+		SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION) != 1 ||
 		SSL_CTX_set_alpn_protos(tls, (const uint8_t *) "\x02h2", 3) != 0)
 		elog_fatal("OpenSSL could not be set up");
 	SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
-	if (options->ca_file == NULL ? SSL_CTX_set_default_verify_paths(tls) != 1
-		: SSL_CTX_load_verify_locations(tls, options->ca_file, NULL) != 1)
+	if (options->ca_file == NULL ?
+			SSL_CTX_set_default_verify_paths(tls) != 1 :
+			SSL_CTX_load_verify_locations(tls, options->ca_file, NULL) != 1)
 		elog_fatal("could not read the CA certificates: %s",
 				   ERR_reason_error_string(ERR_peek_last_error()));
 	if (options->cert_file != NULL &&
@@ -125,12 +126,12 @@ Client *
 client_open(const char *endpoint, SSL_CTX *tls, const char *token,
 			ResponseFn on_response, void *arg)
 {
-	Client	   *client = xmalloc(sizeof(*client));
+	Client *client = xmalloc(sizeof(*client));
 	const char *scheme_end = strstr(endpoint, "://");
 	const char *authority = scheme_end != NULL ? scheme_end + 3 : endpoint;
 	const char *colon = strrchr(authority, ':');
-	char		host[sizeof(client->authority)];
-	int			brackets;
+	char host[sizeof(client->authority)];
+	int brackets;
 
 	if (colon == NULL || colon == authority || colon[1] == '\0' ||
 		strlen(authority) >= sizeof(host))
@@ -139,8 +140,7 @@ client_open(const char *endpoint, SSL_CTX *tls, const char *token,
 	snprintf(host, sizeof(host), "%.*s",
 			 (int) (colon - authority) - 2 * brackets, authority + brackets);
 	*client = (Client) {
-		.fd = -1,.token = token,.on_response = on_response,.arg = arg
-	};
+		.fd = -1, .token = token, .on_response = on_response, .arg = arg};
 	strcpy(client->authority, authority);
 	if (connect_socket(client, host, colon + 1) &&
 		(tls == NULL || connect_tls(client, tls, host)))
@@ -151,7 +151,7 @@ client_open(const char *endpoint, SSL_CTX *tls, const char *token,
 void
 client_close(Client *client)
 {
-	Call	   *call;
+	Call *call;
 
 	nghttp2_session_del(client->session);
 	SSL_free(client->ssl);
@@ -178,7 +178,7 @@ void
 client_call(Client *client, CallKind kind, const char *path,
 			const Bytes *requests, size_t nrequests)
 {
-	nghttp2_nv	headers[] = {
+	nghttp2_nv headers[] = {
 		NV(":method", "POST"),
 		NV(":scheme", client->ssl != NULL ? "https" : "http"),
 		NV(":path", path),
@@ -187,9 +187,9 @@ client_call(Client *client, CallKind kind, const char *path,
 		NV("te", "trailers"),
 		NV("token", client->token),
 	};
-	size_t		nheaders = lengthof(headers) - (client->token[0] == '\0');
+	size_t nheaders = lengthof(headers) - (client->token[0] == '\0');
 	nghttp2_data_provider provider = {.read_callback = read_request};
-	Call	   *call;
+	Call *call;
 
 	if (client_error(client) != NULL)
 		return;
@@ -220,7 +220,7 @@ client_flush(Client *client)
 	while (client_error(client) == NULL)
 	{
 		const uint8_t *data;
-		size_t		n;
+		size_t n;
 
 		if (!client_wants_write(client))
 			gather_frames(client);
@@ -229,8 +229,8 @@ client_flush(Client *client)
 		data = client->output.data + client->output_sent;
 		n = client->output.len - client->output_sent;
 		n = bytes_moved(client, client->ssl != NULL ?
-						SSL_write(client->ssl, data, (int) n) :
-						send(client->fd, data, n, MSG_NOSIGNAL));
+									SSL_write(client->ssl, data, (int) n) :
+									send(client->fd, data, n, MSG_NOSIGNAL));
 		if (n == 0)
 			return;
 		client->output_sent += n;
@@ -256,11 +256,12 @@ client_wants_write(const Client *client)
 void
 client_on_ready(Client *client)
 {
-	uint8_t		data[READ_BYTES];
+	uint8_t data[READ_BYTES];
 
 	while (client_error(client) == NULL)
 	{
-		size_t		n = bytes_moved(client, client->ssl != NULL ?
+		size_t n =
+			bytes_moved(client, client->ssl != NULL ?
 									SSL_read(client->ssl, data, sizeof(data)) :
 									recv(client->fd, data, sizeof(data), 0));
 
@@ -277,8 +278,7 @@ client_wait(Client *client, int timeout_ms)
 {
 	struct pollfd ready = {
 		.fd = client->fd,
-		.events = POLLIN | (client_wants_write(client) ? POLLOUT : 0)
-	};
+		.events = POLLIN | (client_wants_write(client) ? POLLOUT : 0)};
 
 	if (client_error(client) == NULL && poll(&ready, 1, timeout_ms) == 0)
 		return false;
@@ -295,15 +295,15 @@ connect_socket(Client *client, const char *host, const char *port)
 	const struct timeval time = {.tv_sec = CONNECT_TIMEOUT_SEC};
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	struct addrinfo *list;
-	int			rc = getaddrinfo(host, port, &hints, &list);
+	int rc = getaddrinfo(host, port, &hints, &list);
 
 	if (rc != 0)
 		return fail(client, gai_strerror(rc), NULL);
 	for (struct addrinfo *ai = list; ai != NULL && client->fd < 0;
 		 ai = ai->ai_next)
 	{
-		int			fd = socket(ai->ai_family, ai->ai_socktype | SOCK_CLOEXEC,
-								ai->ai_protocol);
+		int fd = socket(ai->ai_family, ai->ai_socktype | SOCK_CLOEXEC,
+						ai->ai_protocol);
 
 		if (fd >= 0 &&
 			setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &time, sizeof(time)) == 0 &&
@@ -364,13 +364,12 @@ open_session(Client *client)
 	nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
 	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks,
 															  on_data);
-	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks,
-														   on_close);
+	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
 	if (nghttp2_session_client_new(&client->session, callbacks, client) != 0 ||
 		nghttp2_submit_settings(client->session, NGHTTP2_FLAG_NONE, settings,
 								lengthof(settings)) != 0 ||
-		nghttp2_session_set_local_window_size(client->session, NGHTTP2_FLAG_NONE,
-											  0, WINDOW_BYTES) != 0)
+		nghttp2_session_set_local_window_size(
+			client->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES) != 0)
 		elog_fatal("out of memory");
 	nghttp2_session_callbacks_del(callbacks);
 	if (fcntl(client->fd, F_SETFL, O_NONBLOCK) != 0)
@@ -382,7 +381,7 @@ open_session(Client *client)
 static Call *
 take_call(Client *client)
 {
-	Call	   *call = SLIST_FIRST(&client->free_calls);
+	Call *call = SLIST_FIRST(&client->free_calls);
 
 	if (call != NULL)
 		SLIST_REMOVE_HEAD(&client->free_calls, free_link);
@@ -414,7 +413,7 @@ static void
 gather_frames(Client *client)
 {
 	const uint8_t *frame;
-	ssize_t		n = 0;
+	ssize_t n = 0;
 
 	client->output.len = client->output_sent = 0;
 	while (client->output.len < WRITE_BYTES &&
@@ -428,16 +427,16 @@ gather_frames(Client *client)
 static size_t
 bytes_moved(Client *client, ssize_t n)
 {
-	bool		would_block = n < 0 && errno == EAGAIN;
+	bool would_block = n < 0 && errno == EAGAIN;
 
 	if (n > 0)
 		return (size_t) n;
 	if (client->ssl != NULL)
 	{
-		int			error = SSL_get_error(client->ssl, (int) n);
+		int error = SSL_get_error(client->ssl, (int) n);
 
-		would_block = error == SSL_ERROR_WANT_READ ||
-			error == SSL_ERROR_WANT_WRITE;
+		would_block =
+			error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
 	}
 	if (!would_block)
 		(void) fail(client, "the connection broke", NULL);
@@ -462,9 +461,9 @@ fail(Client *client, const char *what, const char *why)
 static bool
 next_message(Cursor *cur, Bytes *message)
 {
-	Cursor		next = *cur;
-	uint8_t		is_compressed;
-	uint32_t	len;
+	Cursor next = *cur;
+	uint8_t is_compressed;
+	uint32_t len;
 
 	if (!cursor_get_u8(&next, &is_compressed) || is_compressed ||
 		!cursor_get_u32be(&next, &len) || !cursor_get_raw(&next, len, message))
@@ -479,8 +478,8 @@ read_request(nghttp2_session *session, int32_t stream_id, uint8_t *data,
 			 size_t length, uint32_t *flags, nghttp2_data_source *source,
 			 void *user_data)
 {
-	Call	   *call = source->ptr;
-	size_t		n = size_min(length, call->request.len - call->request_sent);
+	Call *call = source->ptr;
+	size_t n = size_min(length, call->request.len - call->request_sent);
 
 	memcpy(data, call->request.data + call->request_sent, n);
 	call->request_sent += n;
@@ -497,9 +496,9 @@ on_header(nghttp2_session *session, const nghttp2_frame *frame,
 		  const uint8_t *name, size_t name_len, const uint8_t *value,
 		  size_t value_len, uint8_t flags, void *user_data)
 {
-	Call	   *call = nghttp2_session_get_stream_user_data(session,
-															frame->hd.stream_id);
-	Bytes		key = bytes_make(name, name_len);
+	Call *call =
+		nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+	Bytes key = bytes_make(name, name_len);
 
 	if (call != NULL && bytes_equal_cstr(key, "grpc-status"))
 		call->status = atoi((const char *) value);
@@ -508,15 +507,17 @@ on_header(nghttp2_session *session, const nghttp2_frame *frame,
 	return 0;
 }
 
-/* Pass on the complete messages of a stream.  A unary call waits for its end. */
+/*
+ * Pass on the complete messages of a stream.  A unary call waits for its end.
+ */
 static int
 on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
 		const uint8_t *data, size_t len, void *user_data)
 {
-	Client	   *client = user_data;
-	Call	   *call = nghttp2_session_get_stream_user_data(session, stream_id);
+	Client *client = user_data;
+	Call *call = nghttp2_session_get_stream_user_data(session, stream_id);
 	ClientResponse response = {.error = ""};
-	Cursor		cur;
+	Cursor cur;
 
 	if (call == NULL || call->response.len > MESSAGE_MAX_BYTES)
 		return NGHTTP2_ERR_CALLBACK_FAILURE;
@@ -525,7 +526,7 @@ on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
 	cur = cursor_make(buf_bytes(&call->response));
 	while (call->kind != CALL_UNARY && next_message(&cur, &response.message))
 	{
-		int64_t		now_us = clock_monotonic_us();
+		int64_t now_us = clock_monotonic_us();
 
 		response.latency_us = (uint64_t) (now_us - call->sent_us);
 		if (client->on_response(client->arg, &response) &&
@@ -551,10 +552,10 @@ static int
 on_close(nghttp2_session *session, int32_t stream_id, uint32_t error_code,
 		 void *user_data)
 {
-	Client	   *client = user_data;
-	Call	   *call = nghttp2_session_get_stream_user_data(session, stream_id);
-	ClientResponse response = {.is_last = true,.status = -1};
-	Cursor		cur;
+	Client *client = user_data;
+	Call *call = nghttp2_session_get_stream_user_data(session, stream_id);
+	ClientResponse response = {.is_last = true, .status = -1};
+	Cursor cur;
 
 	if (call == NULL)
 		return 0;

@@ -1,6 +1,6 @@
 /*
  * client.h
- *	  The gRPC client of the tools: one connection with many calls at a time.
+ *    The gRPC client of the tools: one connection with many calls at a time.
  *
  * Only client_open() and client_wait() block.  clav_bench serves many clients
  * from its own event loop; remote.h makes blocking calls on one.  Unusable
@@ -15,18 +15,18 @@
 
 typedef struct RemoteOptions
 {
-	const char *endpoint;		/* host:port, http://host:port or https://... */
-	char	   *user;			/* "name:password", or NULL; heap */
-	const char *ca_file;		/* NULL: the system's */
-	const char *cert_file;		/* NULL: none */
+	const char *endpoint;  /* host:port, http://host:port or https://... */
+	char *user;			   /* "name:password", or NULL; heap */
+	const char *ca_file;   /* NULL: the system's */
+	const char *cert_file; /* NULL: none */
 	const char *key_file;
 } RemoteOptions;
 
 typedef enum CallKind
 {
-	CALL_UNARY,					/* one request, one response */
-	CALL_STREAM,				/* some requests, any number of responses */
-	CALL_REPEAT					/* the same request again after each response */
+	CALL_UNARY,	 /* one request, one response */
+	CALL_STREAM, /* some requests, any number of responses */
+	CALL_REPEAT	 /* the same request again after each response */
 } CallKind;
 
 /*
@@ -35,19 +35,19 @@ typedef enum CallKind
  */
 typedef struct ClientResponse
 {
-	CallKind	kind;
-	Bytes		message;
-	bool		is_last;
-	int			status;			/* gRPC code; -1: the server broke the protocol */
-	const char *error;			/* the text of a status other than 0 */
-	uint64_t	latency_us;		/* since the request was queued */
+	CallKind kind;
+	Bytes message;
+	bool is_last;
+	int status;			 /* gRPC code; -1: the server broke the protocol */
+	const char *error;	 /* the text of a status other than 0 */
+	uint64_t latency_us; /* since the request was queued */
 } ClientResponse;
 
 /*
  * The callback may queue calls, but must not flush or close the client.  For a
  * CALL_REPEAT, it returns whether to send the request again.
  */
-typedef bool (*ResponseFn) (void *arg, const ClientResponse *response);
+typedef bool (*ResponseFn)(void *arg, const ClientResponse *response);
 
 typedef struct Client Client;
 
@@ -80,11 +80,11 @@ extern uint32_t client_outstanding(const Client *client);
 extern void client_flush(Client *client);
 
 /* For an event loop.  client_on_ready() reads, calls back, and flushes. */
-extern int	client_fd(const Client *client);
+extern int client_fd(const Client *client);
 extern bool client_wants_write(const Client *client);
 extern void client_on_ready(Client *client);
 
 /* Wait for the socket, then call client_on_ready().  False after a timeout. */
 extern bool client_wait(Client *client, int timeout_ms);
 
-#endif							/* FRONTEND_COMMON_CLIENT_H */
+#endif /* FRONTEND_COMMON_CLIENT_H */

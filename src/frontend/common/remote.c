@@ -1,6 +1,6 @@
 /*
  * remote.c
- *	  Blocking gRPC calls for tools, one at a time.
+ *    Blocking gRPC calls for tools, one at a time.
  *
  * The socket is read only when the caller asks for a message that is not there
  * yet.  So a slow caller slows the server down, and the memory needed does not
@@ -27,18 +27,18 @@
 struct Remote
 {
 	const RemoteOptions *options;
-	Client	   *client;			/* NULL: not connected */
-	char		token[4096];
+	Client *client; /* NULL: not connected */
+	char token[4096];
 
 	/* the current call */
 	const char *path;
-	Buf			messages;		/* received, as buf_put_bytes() writes them */
-	Cursor		unread;			/* in messages */
-	bool		is_over;
-	int			status;			/* gRPC code; -1: none seen */
-	char		text[256];
+	Buf messages;  /* received, as buf_put_bytes() writes them */
+	Cursor unread; /* in messages */
+	bool is_over;
+	int status; /* gRPC code; -1: none seen */
+	char text[256];
 
-	char		error[1024];
+	char error[1024];
 };
 
 static bool make_ready(Remote *remote);
@@ -54,7 +54,7 @@ static bool on_response(void *arg, const ClientResponse *response);
 Remote *
 remote_create(const RemoteOptions *options)
 {
-	Remote	   *remote = xcalloc(1, sizeof(Remote));
+	Remote *remote = xcalloc(1, sizeof(Remote));
 
 	remote->options = options;
 	buf_init(&remote->messages, NULL);
@@ -81,7 +81,7 @@ remote_call(Remote *remote, const char *path, Bytes request, Bytes *response)
 	if (exchange(remote, path, request, response))
 		return true;
 	return remote->status == REMOTE_UNAUTHENTICATED && make_ready(remote) &&
-		exchange(remote, path, request, response);
+		   exchange(remote, path, request, response);
 }
 
 /* The requests are all that the client sends in this call. */
@@ -128,10 +128,10 @@ remote_token(Remote *remote)
 }
 
 bool
-remote_fail(Remote *remote, const char *fmt,...)
+remote_fail(Remote *remote, const char *fmt, ...)
 {
-	char		reason[512];
-	va_list		args;
+	char reason[512];
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(reason, sizeof(reason), fmt, args);
@@ -167,7 +167,7 @@ make_ready(Remote *remote)
 		disconnect(remote);
 	if (remote->client == NULL)
 	{
-		SSL_CTX    *tls = client_make_tls(remote->options);
+		SSL_CTX *tls = client_make_tls(remote->options);
 
 		remote->client = client_open(remote->options->endpoint, tls,
 									 remote->token, on_response, remote);
@@ -176,7 +176,7 @@ make_ready(Remote *remote)
 			return remote_fail(remote, "%s", client_error(remote->client));
 	}
 	return remote->options->user == NULL || remote->token[0] != '\0' ||
-		log_in(remote);
+		   log_in(remote);
 }
 
 static void
@@ -194,11 +194,11 @@ log_in(Remote *remote)
 {
 	const char *user = remote->options->user;
 	const char *colon = strchr(user, ':');
-	Buf			message;
-	Bytes		response;
-	Bytes		token;
-	Cursor		fields;
-	bool		has_response;
+	Buf message;
+	Bytes response;
+	Bytes token;
+	Cursor fields;
+	bool has_response;
 
 	if (colon == NULL)
 		elog_fatal("--user must be name:password");
@@ -206,7 +206,7 @@ log_in(Remote *remote)
 	pbwire_put_bytes(&message, 1, bytes_make(user, (size_t) (colon - user)));
 	pbwire_put_bytes(&message, 2, bytes_from_cstr(colon + 1));
 	has_response = exchange(remote, "/etcdserverpb.Auth/Authenticate",
-						   buf_bytes(&message), &response);
+							buf_bytes(&message), &response);
 	secret_wipe(message.data, message.len);
 	buf_free(&message);
 	if (!has_response)
@@ -250,7 +250,8 @@ check_status(Remote *remote)
 	if (remote->status < 0)
 		return remote_fail(remote, "%s", remote->text);
 	snprintf(remote->error, sizeof(remote->error), "\"%s\" answered %s: %s",
-			 remote->options->endpoint, strrchr(remote->path, '/') + 1, remote->text);
+			 remote->options->endpoint, strrchr(remote->path, '/') + 1,
+			 remote->text);
 
 	/*
 	 * etcd refuses a JWT with one of these texts after any change of
@@ -268,7 +269,7 @@ check_status(Remote *remote)
 static bool
 on_response(void *arg, const ClientResponse *response)
 {
-	Remote	   *remote = arg;
+	Remote *remote = arg;
 
 	if (!response->is_last ||
 		(response->kind == CALL_UNARY && response->status == 0))

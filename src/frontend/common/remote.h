@@ -1,6 +1,6 @@
 /*
  * remote.h
- *	  Blocking gRPC calls for tools, one at a time.
+ *    Blocking gRPC calls for tools, one at a time.
  *
  * A Remote connects and logs in when a call needs it, also after a failure.
  * Unusable options end the program.  All other failures are returned, and
@@ -23,14 +23,14 @@
 #define REMOTE_RESOURCE_EXHAUSTED 8
 #define REMOTE_FAILED_PRECONDITION 9
 #define REMOTE_OUT_OF_RANGE 11
-#define REMOTE_UNAVAILABLE 14	/* also each failure of the connection */
+#define REMOTE_UNAVAILABLE 14 /* also each failure of the connection */
 #define REMOTE_UNAUTHENTICATED 16
 
 typedef enum RemoteEvent
 {
 	REMOTE_MESSAGE,
-	REMOTE_END,					/* the call has ended without an error */
-	REMOTE_SILENT,				/* nothing arrived in time; the call goes on */
+	REMOTE_END,	   /* the call has ended without an error */
+	REMOTE_SILENT, /* nothing arrived in time; the call goes on */
 	REMOTE_FAILED
 } RemoteEvent;
 
@@ -53,9 +53,9 @@ extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *response);
 extern const char *remote_token(Remote *remote);
 
 /* Close the connection and keep this reason.  Returns false. */
-extern bool remote_fail(Remote *remote, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
-extern int	remote_code(const Remote *remote);
+extern bool remote_fail(Remote *remote, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
+extern int remote_code(const Remote *remote);
 extern const char *remote_error(const Remote *remote);
 
-#endif							/* FRONTEND_COMMON_REMOTE_H */
+#endif /* FRONTEND_COMMON_REMOTE_H */

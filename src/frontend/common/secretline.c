@@ -1,11 +1,11 @@
 /*
  * secretline.c
- *	  Reads a password from the first line of a file or a pipe.
+ *    Reads a password from the first line of a file or a pipe.
  *
  * The bytes are read one by one, so that no copy stays in a buffer of the C
  * library.  A line is refused if its owner could not log in with it: etcd's API
- * carries passwords as UTF-8, and nobody types the carriage return that an editor
- * on Windows adds.
+ * carries passwords as UTF-8, and nobody types the carriage return that an
+ * editor on Windows adds.
  */
 #include "server.h"
 
@@ -25,9 +25,9 @@ static const char *find_fault(Bytes line);
 char *
 secretline_read(int fd, const char **why)
 {
-	char	   *line = xmalloc(SECRETLINE_MAX_BYTES + 1);
-	size_t		len = 0;
-	ssize_t		n = 0;
+	char *line = xmalloc(SECRETLINE_MAX_BYTES + 1);
+	size_t len = 0;
+	ssize_t n = 0;
 
 	while (len <= SECRETLINE_MAX_BYTES && (n = read(fd, line + len, 1)) == 1 &&
 		   line[len] != '\n')
@@ -46,8 +46,8 @@ secretline_read(int fd, const char **why)
 char *
 secretline_read_file(const char *path, const char **why)
 {
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	char	   *line;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char *line;
 
 	if (fd < 0)
 	{

@@ -1,6 +1,6 @@
 /*
  * snapinput.c
- *	  Reads and checks a snapshot file for a tool.
+ *    Reads and checks a snapshot file for a tool.
  *
  * A tool uses a file only after all of it was checked.  So the file is read
  * twice, and mapped into memory for that.  To check users, roles and leases,
@@ -45,8 +45,8 @@ static const char *snapinput_check_record(const SnapMeta *meta,
 Bytes
 snapinput_map(const char *path)
 {
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	Bytes		file;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	Bytes file;
 
 	if (fd < 0)
 		elog_fatal("could not open snapshot \"%s\": %s", path, strerror(errno));
@@ -59,7 +59,7 @@ Bytes
 snapinput_map_fd(int fd, const char *path)
 {
 	struct stat st;
-	void	   *data;
+	void *data;
 
 	Assert(fd >= 0);
 	if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode))
@@ -87,15 +87,17 @@ FILE *
 snapinput_create_temporary(void)
 {
 	const char *dir = snapinput_temporary_dir();
-	char		path[PATH_MAX];
-	FILE	   *file;
-	int			fd;
+	char path[PATH_MAX];
+	FILE *file;
+	int fd;
 
 	snprintf(path, sizeof(path), "%s/claviger-XXXXXX", dir);
 	fd = mkostemp(path, O_CLOEXEC);
 	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
-		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT, "could not make a "
-						"temporary file in \"%s\": %s", dir, strerror(errno));
+		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT,
+						"could not make a "
+						"temporary file in \"%s\": %s",
+						dir, strerror(errno));
 	return file;
 }
 
@@ -103,17 +105,19 @@ snapinput_create_temporary(void)
 FILE *
 snapinput_fetch(const RemoteOptions *options)
 {
-	Remote	   *remote = remote_create(options);
-	FILE	   *file = snapinput_create_temporary();
+	Remote *remote = remote_create(options);
+	FILE *file = snapinput_create_temporary();
 	RemoteEvent event;
-	Bytes		message;
-	Bytes		blob;
+	Bytes message;
+	Bytes blob;
 
-	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot", &BYTES_EMPTY, 1))
+	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot",
+					  &BYTES_EMPTY, 1))
 		elog_fatal("%s", remote_error(remote));
-	while ((event = remote_next(remote, REMOTE_TIMEOUT_MS, &message)) == REMOTE_MESSAGE)
+	while ((event = remote_next(remote, REMOTE_TIMEOUT_MS, &message)) ==
+		   REMOTE_MESSAGE)
 	{
-		Cursor		fields = cursor_make(message);
+		Cursor fields = cursor_make(message);
 
 		if (pbfields_next_of(&fields, FIELD_BLOB, &blob) &&
 			fwrite(blob.data, 1, blob.len, file) != blob.len)
@@ -121,7 +125,8 @@ snapinput_fetch(const RemoteOptions *options)
 	}
 	if (ferror(file) || fflush(file) != 0)
 		elog_fatal_hint(NULL, SNAPINPUT_TEMPORARY_HINT,
-						"could not write to a temporary file: %s", strerror(errno));
+						"could not write to a temporary file: %s",
+						strerror(errno));
 	if (event != REMOTE_END)
 		elog_fatal("%s", remote_error(remote));
 	remote_destroy(remote);
@@ -132,9 +137,9 @@ snapinput_fetch(const RemoteOptions *options)
 bool
 snapinput_append_hash(FILE *file)
 {
-	uint8_t		hash[SNAPFILE_HASH_BYTES];
-	size_t		len;
-	void	   *data;
+	uint8_t hash[SNAPFILE_HASH_BYTES];
+	size_t len;
+	void *data;
 
 	if (fflush(file) != 0 || fseeko(file, 0, SEEK_END) != 0)
 		return false;
@@ -160,24 +165,25 @@ snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES])
 void
 snapinput_check_hash(const char *path, Bytes file)
 {
-	uint8_t		hash[SNAPFILE_HASH_BYTES];
+	uint8_t hash[SNAPFILE_HASH_BYTES];
 
 	if (file.len < sizeof(hash))
 		elog_fatal("snapshot \"%s\" cannot be used: it is too short", path);
 	snapinput_hash(file, hash);
 	if (memcmp(hash, file.data + file.len - sizeof(hash), sizeof(hash)) != 0)
 		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
-				   "the SHA-256 at its end", path);
+				   "the SHA-256 at its end",
+				   path);
 }
 
 void
 snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 				uint64_t counts[8])
 {
-	SnapReader	reader;
-	SnapRecord	record;
+	SnapReader reader;
+	SnapRecord record;
 	const char *problem = NULL;
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	if (!snapreader_open(&reader, file))
 		elog_fatal("snapshot \"%s\" cannot be used: %s (at byte %" PRIu64 ")",
@@ -194,18 +200,23 @@ snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 				   path, reader.error, reader.offset);
 	if (problem != NULL)
 		elog_fatal("snapshot \"%s\" cannot be used: record %" PRIu64
-				   " (%s): %s", path, n, snaptable_name(record.table), problem);
+				   " (%s): %s",
+				   path, n, snaptable_name(record.table), problem);
 	if (counts[SNAP_AUTH] != 2)
 		elog_fatal("snapshot \"%s\" cannot be used: it does not say whether "
-				   "authentication is on", path);
+				   "authentication is on",
+				   path);
 	*meta = reader.meta;
 }
 
-/* The store may grow to the memory of the machine, or as far as ulimit allows. */
+/*
+ * The store may grow to the memory of the machine, or as far as ulimit allows.
+ */
 void
 snapinput_open_store(void)
 {
-	size_t		bytes = (size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize() + STORE_BYTES;
+	size_t bytes =
+		(size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize() + STORE_BYTES;
 
 	store_use_populate_thread(false);
 	while (!store_create(bytes))
@@ -230,7 +241,7 @@ static const char *
 snapinput_check_record(const SnapMeta *meta, const SnapRecord *record)
 {
 	const char *problem = snapshot_check_record(record, meta);
-	bool		is_new = true;
+	bool is_new = true;
 
 	if (problem != NULL)
 		return problem;

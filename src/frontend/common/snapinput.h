@@ -1,6 +1,6 @@
 /*
  * snapinput.h
- *	  Reads and checks a snapshot file for a tool.
+ *    Reads and checks a snapshot file for a tool.
  */
 #ifndef FRONTEND_COMMON_SNAPINPUT_H
 #define FRONTEND_COMMON_SNAPINPUT_H
@@ -32,7 +32,9 @@ extern FILE *snapinput_fetch(const RemoteOptions *options);
 /* End a file with its SHA-256, and flush it.  False with errno. */
 extern bool snapinput_append_hash(FILE *file);
 
-/* FATAL unless the SHA-256 at the end of the file matches the bytes before it. */
+/*
+ * FATAL unless the SHA-256 at the end of the file matches the bytes before it.
+ */
 extern void snapinput_check_hash(const char *path, Bytes file);
 /* the SHA-256 that should stand at the end of the file */
 extern void snapinput_hash(Bytes file, uint8_t hash[SNAPFILE_HASH_BYTES]);
@@ -49,4 +51,4 @@ extern void snapinput_check(const char *path, Bytes file, SnapMeta *meta,
 /* Create an empty store in this process; snapinput_check() needs one. */
 extern void snapinput_open_store(void);
 
-#endif							/* FRONTEND_COMMON_SNAPINPUT_H */
+#endif /* FRONTEND_COMMON_SNAPINPUT_H */

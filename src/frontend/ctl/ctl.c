@@ -1,7 +1,7 @@
 /*
  * ctl.c
- *	  clav_ctl: prepares, starts, stops and reloads a server, and shows its
- *	  status.
+ *    clav_ctl: prepares, starts, stops and reloads a server, and shows its
+ *    status.
  */
 #include "server.h"
 
@@ -15,20 +15,24 @@
 typedef struct CtlCommand
 {
 	const char *name;
-	int			(*run) (const CtlOptions *options);
+	int (*run)(const CtlOptions *options);
 	const char *text;
 } CtlCommand;
 
 static const CtlCommand commands[] = {
-	{"init", ctl_init, "prepare a data directory with a commented settings file"},
+	{"init", ctl_init,
+	 "prepare a data directory with a commented settings file"},
 	{"start", ctl_start, "start a server and wait until it serves"},
 	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)"},
 	{"status", ctl_status, "say whether it runs, and where it listens"},
 	{"reload", ctl_reload, "read settings and certificates again"},
-	{"force-new-cluster", ctl_force_new_cluster, "start it as the only member, after the quorum is lost"},
-	{"renew", ctl_cluster_renew, "make new certificates for a cluster of init --cluster"},
+	{"force-new-cluster", ctl_force_new_cluster,
+	 "start it as the only member, after the quorum is lost"},
+	{"renew", ctl_cluster_renew,
+	 "make new certificates for a cluster of init --cluster"},
 	{"rescue", ctl_rescue, "give root a new password at the next start"},
-	{"hba-check", ctl_hba_check, "show the HBA rule for a USER from an ADDRESS"},
+	{"hba-check", ctl_hba_check,
+	 "show the HBA rule for a USER from an ADDRESS"},
 };
 
 static const CtlCommand *find_command(const char *name);
@@ -48,9 +52,8 @@ main(int argc, char **argv)
 		{"add", required_argument, NULL, 'A'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0}
-	};
-	CtlOptions	options = {
+		{NULL, 0, NULL, 0}};
+	CtlOptions options = {
 		.data_dir = getenv("CLAVIGER_DATA_DIR"),
 		.mode = "smart",
 		.hosts = "localhost,127.0.0.1",
@@ -58,10 +61,11 @@ main(int argc, char **argv)
 		.program = argv[0],
 	};
 	const CtlCommand *command;
-	int			c;
+	int c;
 
-	while ((c = getopt_long(argc, argv, "+D:l:m:t:hV", long_options,
-							NULL)) == 'h' || c == 'V')
+	while ((c = getopt_long(argc, argv, "+D:l:m:t:hV", long_options, NULL)) ==
+			   'h' ||
+		   c == 'V')
 	{
 		if (c == 'V')
 			printf("clav_ctl %s\n", CLAVIGER_VERSION);
@@ -83,8 +87,8 @@ main(int argc, char **argv)
 	}
 
 	optind++;
-	while ((c = getopt_long(argc, argv, "+D:l:m:t:h", long_options,
-							NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "+D:l:m:t:h", long_options, NULL)) !=
+		   -1)
 	{
 		switch (c)
 		{
@@ -128,14 +132,16 @@ main(int argc, char **argv)
 	}
 	else if (options.nserver_args > 0 && strcmp(argv[optind - 1], "--") != 0)
 	{
-		fprintf(stderr, "clav_ctl: \"%s\" is not an option; settings of the "
-				"server go behind \"--\"\n", argv[optind]);
+		fprintf(stderr,
+				"clav_ctl: \"%s\" is not an option; settings of the "
+				"server go behind \"--\"\n",
+				argv[optind]);
 		return CTL_USAGE;
 	}
 	if (options.data_dir == NULL || options.data_dir[0] == '\0')
 	{
 		fprintf(stderr, "clav_ctl: no data directory; use -D DIR or set "
-				"CLAVIGER_DATA_DIR\n");
+						"CLAVIGER_DATA_DIR\n");
 		return CTL_USAGE;
 	}
 	if (options.timeout_sec <= 0)
@@ -161,22 +167,24 @@ static void
 print_help(FILE *out)
 {
 	fprintf(out, "clav_ctl prepares, starts and stops a Claviger server.\n\n"
-			"Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
-			"[-- SERVER SETTING ...]\n\nCommands:\n");
+				 "Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
+				 "[-- SERVER SETTING ...]\n\nCommands:\n");
 	for (size_t i = 0; i < lengthof(commands); i++)
 		fprintf(out, "  %-17s  %s\n", commands[i].name, commands[i].text);
-	fprintf(out, "\nOptions:\n"
-			"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
-			"  -l, --log FILE       start: append the server's log to FILE\n"
-			"  -m, --mode MODE      stop: smart (finish running requests),\n"
-			"                       fast (cut them), immediate (no checkpoint)\n"
-			"  -t, --timeout SEC    how long to wait (60)\n"
-			"      --tls            init: make a CA and certificates as well\n"
-			"      --hosts LIST     init --tls: names and addresses of the\n"
-			"                       server (localhost,127.0.0.1)\n"
-			"      --cluster LIST   init: a directory in DIR for each member, with\n"
-			"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
-			"      --add MEMBER     init: one more member for the cluster in DIR\n"
-			"  -h, --help    -V, --version\n"
-			"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running.\n");
+	fprintf(
+		out,
+		"\nOptions:\n"
+		"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
+		"  -l, --log FILE       start: append the server's log to FILE\n"
+		"  -m, --mode MODE      stop: smart (finish running requests),\n"
+		"                       fast (cut them), immediate (no checkpoint)\n"
+		"  -t, --timeout SEC    how long to wait (60)\n"
+		"      --tls            init: make a CA and certificates as well\n"
+		"      --hosts LIST     init --tls: names and addresses of the\n"
+		"                       server (localhost,127.0.0.1)\n"
+		"      --cluster LIST   init: a directory in DIR for each member, with\n"
+		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
+		"      --add MEMBER     init: one more member for the cluster in DIR\n"
+		"  -h, --help    -V, --version\n"
+		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running.\n");
 }

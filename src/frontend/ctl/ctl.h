@@ -1,6 +1,6 @@
 /*
  * ctl.h
- *	  What the parts of clav_ctl share.
+ *    What the parts of clav_ctl share.
  */
 #ifndef CTL_H
 #define CTL_H
@@ -12,19 +12,18 @@
 typedef struct CtlOptions
 {
 	const char *data_dir;
-	const char *log_file;		/* start: where the server's lines go */
-	const char *mode;			/* stop: smart, fast, immediate */
-	const char *hosts;			/* init --tls: names for the certificate */
-	const char *cluster;		/* init: the members of a new cluster */
-	const char *new_member;		/* init: one more member for it */
-	int			timeout_sec;
-	bool		with_tls;
-	int			nserver_args;	/* behind "--" */
-	char	  **server_args;
-	int			noperands;		/* hba-check: what follows the options */
-	char	  **operands;
-	const char *program;		/* argv[0]; the server is in the same
-								 * directory */
+	const char *log_file;	/* start: where the server's lines go */
+	const char *mode;		/* stop: smart, fast, immediate */
+	const char *hosts;		/* init --tls: names for the certificate */
+	const char *cluster;	/* init: the members of a new cluster */
+	const char *new_member; /* init: one more member for it */
+	int timeout_sec;
+	bool with_tls;
+	int nserver_args; /* behind "--" */
+	char **server_args;
+	int noperands; /* hba-check: what follows the options */
+	char **operands;
+	const char *program; /* argv[0]; the server is in the same directory */
 } CtlOptions;
 
 /* exit statuses, as an init system understands them */
@@ -33,17 +32,17 @@ typedef struct CtlOptions
 #define CTL_USAGE 2
 #define CTL_NOT_RUNNING 3
 
-extern int	ctl_init(const CtlOptions *options);
-extern int	ctl_cluster_init(const CtlOptions *options);
-extern int	ctl_cluster_add(const CtlOptions *options);
-extern int	ctl_cluster_renew(const CtlOptions *options);
-extern int	ctl_start(const CtlOptions *options);
-extern int	ctl_force_new_cluster(const CtlOptions *options);
-extern int	ctl_stop(const CtlOptions *options);
-extern int	ctl_status(const CtlOptions *options);
-extern int	ctl_reload(const CtlOptions *options);
-extern int	ctl_rescue(const CtlOptions *options);
-extern int	ctl_hba_check(const CtlOptions *options);
+extern int ctl_init(const CtlOptions *options);
+extern int ctl_cluster_init(const CtlOptions *options);
+extern int ctl_cluster_add(const CtlOptions *options);
+extern int ctl_cluster_renew(const CtlOptions *options);
+extern int ctl_start(const CtlOptions *options);
+extern int ctl_force_new_cluster(const CtlOptions *options);
+extern int ctl_stop(const CtlOptions *options);
+extern int ctl_status(const CtlOptions *options);
+extern int ctl_reload(const CtlOptions *options);
+extern int ctl_rescue(const CtlOptions *options);
+extern int ctl_hba_check(const CtlOptions *options);
 
 /*
  * Make the arguments for execv(): the path of the server, flag if it is not
@@ -54,16 +53,16 @@ extern char **ctl_server_args(const CtlOptions *options, const char *flag);
 
 /* ---- ctl_startlog.c: what a server writes while it starts ---- */
 
-#define STARTLOG_SOURCES 2		/* the server's stderr, and log_outputs */
+#define STARTLOG_SOURCES 2 /* the server's stderr, and log_outputs */
 #define STARTLOG_BYTES 4096
 
 typedef struct StartLog
 {
-	int			write_fd;		/* for the server's stdout and stderr */
-	int			read_fds[STARTLOG_SOURCES]; /* -1: none */
-	char		text[STARTLOG_BYTES];	/* the newest that was read */
-	size_t		len;
-	bool		is_cut;			/* there was more before it */
+	int write_fd;					/* for the server's stdout and stderr */
+	int read_fds[STARTLOG_SOURCES]; /* -1: none */
+	char text[STARTLOG_BYTES];		/* the newest that was read */
+	size_t len;
+	bool is_cut; /* there was more before it */
 } StartLog;
 
 /*
@@ -88,18 +87,18 @@ extern void startlog_print(StartLog *log, FILE *out);
 
 typedef struct CtlMember
 {
-	char		name[64];
-	char		host[200];
-	char		url_host[202];	/* an IPv6 address in brackets */
-	bool		is_loopback;
-	int			client_port;
-	int			peer_port;
+	char name[64];
+	char host[200];
+	char url_host[202]; /* an IPv6 address in brackets */
+	bool is_loopback;
+	int client_port;
+	int peer_port;
 } CtlMember;
 
 typedef struct CtlMembers
 {
-	int			n;
-	CtlMember	all[CTL_MAX_MEMBERS];
+	int n;
+	CtlMember all[CTL_MAX_MEMBERS];
 } CtlMembers;
 
 /* Add the members of a list, or of a file.  False after a message. */
@@ -115,4 +114,4 @@ extern void ctl_members_print(const CtlMembers *members, FILE *out);
 /* CA, server and root-user certificates in dir; false after a message */
 extern bool ctl_make_certificates(const char *dir, const char *hosts);
 
-#endif							/* CTL_H */
+#endif /* CTL_H */

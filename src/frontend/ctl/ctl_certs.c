@@ -1,10 +1,10 @@
 /*
  * ctl_certs.c
- *	  A CA and certificates for a first start with TLS.
+ *    A CA and certificates for a first start with TLS.
  *
- *	ca.key, ca.crt           the CA: keep the key elsewhere afterwards
- *	server.key, server.crt   for the hosts given
- *	root.key, root.crt       client certificate with CN=root
+ *  ca.key, ca.crt           the CA: keep the key elsewhere afterwards
+ *  server.key, server.crt   for the hosts given
+ *  root.key, root.crt       client certificate with CN=root
  *
  * ECDSA on P-256; the CA for ten years, the others for one.
  */
@@ -27,10 +27,10 @@ static bool issue(const char *dir, const char *name, const CertRequest *request,
 bool
 ctl_make_certificates(const char *dir, const char *hosts)
 {
-	char		names[2048];
-	X509	   *certs[3] = {NULL};
-	EVP_PKEY   *keys[3] = {NULL};
-	bool		ok;
+	char names[2048];
+	X509 *certs[3] = {NULL};
+	EVP_PKEY *keys[3] = {NULL};
+	bool ok;
 
 	if (!certmake_alternative_names(hosts, names, sizeof(names)))
 	{
@@ -38,21 +38,27 @@ ctl_make_certificates(const char *dir, const char *hosts)
 		return false;
 	}
 	errno = 0;
-	ok = issue(dir, "ca", &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS},
-			   NULL, NULL, &certs[0], &keys[0]) &&
-		issue(dir, "server", &(CertRequest) {"claviger", names,
-											 "serverAuth,clientAuth", CTL_LEAF_DAYS},
-			  certs[0], keys[0], &certs[1], &keys[1]) &&
-		issue(dir, "root", &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
-			  certs[0], keys[0], &certs[2], &keys[2]);
+	ok = issue(dir, "ca",
+			   &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS}, NULL,
+			   NULL, &certs[0], &keys[0]) &&
+		 issue(dir, "server",
+			   &(CertRequest) {"claviger", names, "serverAuth,clientAuth",
+							   CTL_LEAF_DAYS},
+			   certs[0], keys[0], &certs[1], &keys[1]) &&
+		 issue(dir, "root",
+			   &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
+			   certs[0], keys[0], &certs[2], &keys[2]);
 	if (!ok && errno == EEXIST)
-		fprintf(stderr, "clav_ctl: %s has certificates already; move them away "
-				"to make new ones\n", dir);
+		fprintf(stderr,
+				"clav_ctl: %s has certificates already; move them away "
+				"to make new ones\n",
+				dir);
 	else if (!ok)
 	{
 		fprintf(stderr, "clav_ctl: could not make certificates in %s: %s\n",
-				dir, errno != 0 ? strerror(errno)
-				: ERR_reason_error_string(ERR_peek_last_error()));
+				dir,
+				errno != 0 ? strerror(errno) :
+							 ERR_reason_error_string(ERR_peek_last_error()));
 	}
 	for (size_t i = 0; i < lengthof(certs); i++)
 	{
@@ -67,12 +73,12 @@ static bool
 issue(const char *dir, const char *name, const CertRequest *request, X509 *ca,
 	  EVP_PKEY *ca_key, X509 **cert, EVP_PKEY **key)
 {
-	char		cert_path[PATH_MAX];
-	char		key_path[PATH_MAX];
+	char cert_path[PATH_MAX];
+	char key_path[PATH_MAX];
 
 	snprintf(cert_path, sizeof(cert_path), "%s/%s.crt", dir, name);
 	snprintf(key_path, sizeof(key_path), "%s/%s.key", dir, name);
 	return certmake_issue(request, ca, ca_key, cert, key) &&
-		certmake_write(key_path, NULL, *key) &&
-		certmake_write(cert_path, *cert, NULL);
+		   certmake_write(key_path, NULL, *key) &&
+		   certmake_write(cert_path, *cert, NULL);
 }

@@ -1,21 +1,21 @@
 /*
  * ctl_cluster.c
- *	  Prepares the data directories of a cluster, and renews their certificates.
+ *    Prepares the data directories of a cluster, and renews their certificates.
  *
- *	DIR/admin/members           the members, one on each line
- *	DIR/admin/peer-uris         the peer URIs of all certificates so far
- *	DIR/admin/ca.*              the CA of clients and client ports
- *	DIR/admin/peer-ca.*         the CA of members
- *	DIR/admin/root.*            client certificate with CN=root
- *	DIR/NAME/claviger.conf      a member's settings
- *	DIR/NAME/tls/               its certificates and keys; no key of a CA
+ *  DIR/admin/members           the members, one on each line
+ *  DIR/admin/peer-uris         the peer URIs of all certificates so far
+ *  DIR/admin/ca.*              the CA of clients and client ports
+ *  DIR/admin/peer-ca.*         the CA of members
+ *  DIR/admin/root.*            client certificate with CN=root
+ *  DIR/NAME/claviger.conf      a member's settings
+ *  DIR/NAME/tls/               its certificates and keys; no key of a CA
  *
  * There are two CAs, so that no client's certificate is good for a member.  The
  * server creates tables and log at its first start, on its own host.
  *
  * While a CA is being changed, its .crt file has two certificates, and its .key
- * file decides which of them signs.  A member's files of trusted CAs are written
- * once, with its directory.  After that only the operator changes them.
+ * file decides which of them signs.  A member's files of trusted CAs are
+ * written once, with its directory.  After that only the operator changes them.
  */
 #include "server.h"
 
@@ -42,25 +42,26 @@
 
 typedef struct Pair
 {
-	X509	   *cert;
-	EVP_PKEY   *key;
-	STACK_OF(X509) *trusted;	/* all certificates in the file of a CA */
+	X509 *cert;
+	EVP_PKEY *key;
+	STACK_OF(X509) *trusted; /* all certificates in the file of a CA */
 } Pair;
 
 /* lives until the program ends */
 static struct
 {
 	MemContext *mcx;
-	char		dir[PATH_MAX];	/* absolute, for the settings */
+	char dir[PATH_MAX]; /* absolute, for the settings */
 	const char *admin;
-	CtlMembers	members;
-	Pair		ca;
-	Pair		peer_ca;
+	CtlMembers members;
+	Pair ca;
+	Pair peer_ca;
 } cluster;
 
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
-static void check_trust(const CtlMember *member, const char *name, const Pair *ca);
+static void check_trust(const CtlMember *member, const char *name,
+						const Pair *ca);
 static void prepare_member(const CtlMember *member, uint64_t token);
 static void print_settings(FILE *out, const CtlMember *member, uint64_t token);
 static void write_members(void);
@@ -81,18 +82,21 @@ static void must(bool is_done, const char *verb, const char *path);
 int
 ctl_cluster_init(const CtlOptions *options)
 {
-	uint64_t	token;
+	uint64_t token;
 
 	if (!ctl_members_add(&cluster.members, options->cluster))
 		return CTL_USAGE;
-	must(mkdir(options->data_dir, 0700) == 0 || errno == EEXIST, "create", options->data_dir);
+	must(mkdir(options->data_dir, 0700) == 0 || errno == EEXIST, "create",
+		 options->data_dir);
 	find_directory(options);
 	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
-	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make", "a token");
+	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make",
+		 "a token");
 	issue(path_of(cluster.admin, "ca"),
 		  &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS}, &(Pair) {0});
 	issue(path_of(cluster.admin, "peer-ca"),
-		  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS}, &(Pair) {0});
+		  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS},
+		  &(Pair) {0});
 	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
 	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
 	certify_root();
@@ -105,10 +109,11 @@ ctl_cluster_init(const CtlOptions *options)
 		print_start(&cluster.members.all[i]);
 	printf("connect as the user root:\n");
 	print_etcdctl(cluster.members.n);
-	printf(" endpoint health\n"
-		   "keep %s secret: its keys can make certificates for every user and member\n"
-		   "the certificates last %d days; \"clav_ctl renew -D %s\" makes new ones\n",
-		   cluster.admin, CTL_LEAF_DAYS, cluster.dir);
+	printf(
+		" endpoint health\n"
+		"keep %s secret: its keys can make certificates for every user and member\n"
+		"the certificates last %d days; \"clav_ctl renew -D %s\" makes new ones\n",
+		cluster.admin, CTL_LEAF_DAYS, cluster.dir);
 	return CTL_OK;
 }
 
@@ -116,7 +121,7 @@ int
 ctl_cluster_add(const CtlOptions *options)
 {
 	const CtlMember *member;
-	int			nold;
+	int nold;
 
 	open_cluster(options);
 	nold = cluster.members.n;
@@ -130,9 +135,12 @@ ctl_cluster_add(const CtlOptions *options)
 	member = &cluster.members.all[nold];
 	if (is_certified(member))
 	{
-		fprintf(stderr, "clav_ctl: the certificate of an earlier member would be valid for this one; "
-				"choose another peer port, or revoke that certificate and delete the line %s "
-				"from %s/peer-uris\n", peer_uri(member), cluster.admin);
+		fprintf(
+			stderr,
+			"clav_ctl: the certificate of an earlier member would be valid for this one; "
+			"choose another peer port, or revoke that certificate and delete the line %s "
+			"from %s/peer-uris\n",
+			peer_uri(member), cluster.admin);
 		return CTL_FAILED;
 	}
 	prepare_member(member, 0);
@@ -140,10 +148,11 @@ ctl_cluster_add(const CtlOptions *options)
 
 	printf("announce the member, then start it:\n");
 	print_etcdctl(nold);
-	printf(" member add %s --peer-urls=https://%s:%d\n", member->name, member->url_host,
-		   member->peer_port);
+	printf(" member add %s --peer-urls=https://%s:%d\n", member->name,
+		   member->url_host, member->peer_port);
 	print_start(member);
-	printf("when you remove a member, delete its line from %s/members\n", cluster.admin);
+	printf("when you remove a member, delete its line from %s/members\n",
+		   cluster.admin);
 	return CTL_OK;
 }
 
@@ -160,10 +169,12 @@ ctl_cluster_renew(const CtlOptions *options)
 		must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
 		certify_member(member);
 		if (!member->is_loopback)
-			printf("copy server.* and peer.* from %s/tls to %s\n", dir, member->host);
+			printf("copy server.* and peer.* from %s/tls to %s\n", dir,
+				   member->host);
 	}
-	printf("the new certificates last %d days; running members take them by themselves\n",
-		   CTL_LEAF_DAYS);
+	printf(
+		"the new certificates last %d days; running members take them by themselves\n",
+		CTL_LEAF_DAYS);
 	return CTL_OK;
 }
 
@@ -173,13 +184,16 @@ find_directory(const CtlOptions *options)
 	struct stat st;
 
 	umask(077);
-	must(realpath(options->data_dir, cluster.dir) != NULL && stat(cluster.dir, &st) == 0,
+	must(realpath(options->data_dir, cluster.dir) != NULL &&
+			 stat(cluster.dir, &st) == 0,
 		 "find", options->data_dir);
 	/* a member could not read keys that another user has written */
 	if (st.st_uid != geteuid() || strpbrk(cluster.dir, "\"\\") != NULL)
 	{
-		fprintf(stderr, "clav_ctl: %s %s\n", cluster.dir, st.st_uid != geteuid() ?
-				"belongs to another user" : "has a quote or a backslash in its name");
+		fprintf(stderr, "clav_ctl: %s %s\n", cluster.dir,
+				st.st_uid != geteuid() ?
+					"belongs to another user" :
+					"has a quote or a backslash in its name");
 		exit(CTL_FAILED);
 	}
 	cluster.mcx = mcx_create(NULL, "cluster");
@@ -208,39 +222,45 @@ open_cluster(const CtlOptions *options)
 static void
 check_trust(const CtlMember *member, const char *name, const Pair *ca)
 {
-	const char *path = mcx_printf(cluster.mcx, "%s/%s/tls/%s", cluster.dir, member->name, name);
+	const char *path = mcx_printf(cluster.mcx, "%s/%s/tls/%s", cluster.dir,
+								  member->name, name);
 	STACK_OF(X509) *trusted;
-	int			nfound = 0;
+	int nfound = 0;
 
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return;
 	trusted = read_certificates(path);
 	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
 	{
-		bool		is_found = false;
+		bool is_found = false;
 
 		for (int k = 0; k < sk_X509_num(trusted); k++)
-			is_found |= X509_cmp(sk_X509_value(ca->trusted, i), sk_X509_value(trusted, k)) == 0;
+			is_found |= X509_cmp(sk_X509_value(ca->trusted, i),
+								 sk_X509_value(trusted, k)) == 0;
 		nfound += is_found;
 	}
 	sk_X509_pop_free(trusted, X509_free);
 	if (nfound == sk_X509_num(ca->trusted))
 		return;
-	fprintf(stderr, "clav_ctl: %s/%s has a CA that %s lacks; if that CA is the new one, copy "
-			"the file to each member; if it is retired, put the new certificate and its key into %s\n",
-			cluster.admin, name, path, cluster.admin);
+	fprintf(
+		stderr,
+		"clav_ctl: %s/%s has a CA that %s lacks; if that CA is the new one, copy "
+		"the file to each member; if it is retired, put the new certificate and its key into %s\n",
+		cluster.admin, name, path, cluster.admin);
 	exit(CTL_FAILED);
 }
 
 /* ---- settings ---- */
 
-/* token: of a new cluster; 0 if the member joins.  Its directory must be new. */
+/*
+ * token: of a new cluster; 0 if the member joins.  Its directory must be new.
+ */
 static void
 prepare_member(const CtlMember *member, uint64_t token)
 {
 	const char *dir = path_of(cluster.dir, member->name);
 	const char *path = path_of(dir, "claviger.conf");
-	FILE	   *file;
+	FILE *file;
 
 	must(mkdir(dir, 0700) == 0, "create", dir);
 	certify_member(member);
@@ -255,35 +275,40 @@ prepare_member(const CtlMember *member, uint64_t token)
 	if (member->is_loopback)
 		printf("data directory %s is ready\n", dir);
 	else
-		printf("data directory %s is ready; copy it to the same path on %s\n", dir,
-			   member->host);
+		printf("data directory %s is ready; copy it to the same path on %s\n",
+			   dir, member->host);
 }
 
 static void
 print_settings(FILE *out, const CtlMember *member, uint64_t token)
 {
 	static const char *const files[][2] = {
-		{"cert_file", "server.crt"},
-		{"key_file", "server.key"},
-		{"trusted_ca_file", "ca.crt"},
-		{"peer_cert_file", "peer.crt"},
-		{"peer_key_file", "peer.key"},
-		{"peer_trusted_ca_file", "peer-ca.crt"},
+		{"cert_file", "server.crt"},   {"key_file", "server.key"},
+		{"trusted_ca_file", "ca.crt"}, {"peer_cert_file", "peer.crt"},
+		{"peer_key_file", "peer.key"}, {"peer_trusted_ca_file", "peer-ca.crt"},
 	};
 	const char *host = member->url_host;
-	const char *listen = member->is_loopback ? host : host[0] == '[' ? "[::]" : "0.0.0.0";
+	const char *listen = member->is_loopback ? host :
+						 host[0] == '['		 ? "[::]" :
+											   "0.0.0.0";
 
-	fprintf(out, "\n/* added by clav_ctl init */\nname = \"%s\";\n", member->name);
-	fprintf(out, "listen_client_urls = \"https://%s:%d\";\n", listen, member->client_port);
-	fprintf(out, "advertise_client_urls = \"https://%s:%d\";\n", host, member->client_port);
-	fprintf(out, "listen_peer_urls = \"https://%s:%d\";\n", listen, member->peer_port);
-	fprintf(out, "initial_advertise_peer_urls = \"https://%s:%d\";\n", host, member->peer_port);
+	fprintf(out, "\n/* added by clav_ctl init */\nname = \"%s\";\n",
+			member->name);
+	fprintf(out, "listen_client_urls = \"https://%s:%d\";\n", listen,
+			member->client_port);
+	fprintf(out, "advertise_client_urls = \"https://%s:%d\";\n", host,
+			member->client_port);
+	fprintf(out, "listen_peer_urls = \"https://%s:%d\";\n", listen,
+			member->peer_port);
+	fprintf(out, "initial_advertise_peer_urls = \"https://%s:%d\";\n", host,
+			member->peer_port);
 	fprintf(out, "initial_cluster = \"");
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		const CtlMember *m = &cluster.members.all[i];
 
-		fprintf(out, "%s%s=https://%s:%d", i > 0 ? "," : "", m->name, m->url_host, m->peer_port);
+		fprintf(out, "%s%s=https://%s:%d", i > 0 ? "," : "", m->name,
+				m->url_host, m->peer_port);
 	}
 	fprintf(out, "\";\n");
 	if (token != 0)
@@ -291,8 +316,8 @@ print_settings(FILE *out, const CtlMember *member, uint64_t token)
 	else
 		fprintf(out, "initial_cluster_state = \"existing\";\n");
 	for (size_t i = 0; i < lengthof(files); i++)
-		fprintf(out, "%s = \"%s/%s/tls/%s\";\n", files[i][0], cluster.dir, member->name,
-				files[i][1]);
+		fprintf(out, "%s = \"%s/%s/tls/%s\";\n", files[i][0], cluster.dir,
+				member->name, files[i][1]);
 	fprintf(out, "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
 }
 
@@ -301,7 +326,7 @@ write_members(void)
 {
 	const char *path = path_of(cluster.admin, "members");
 	const char *temporary = path_of(cluster.admin, "members.new");
-	FILE	   *file = fopen(temporary, "we");
+	FILE *file = fopen(temporary, "we");
 
 	must(file != NULL, "create", temporary);
 	ctl_members_print(&cluster.members, file);
@@ -316,10 +341,11 @@ print_etcdctl(int nmembers)
 {
 	printf("  etcdctl --endpoints=");
 	for (int i = 0; i < nmembers; i++)
-		printf("%shttps://%s:%d", i > 0 ? "," : "", cluster.members.all[i].url_host,
+		printf("%shttps://%s:%d", i > 0 ? "," : "",
+			   cluster.members.all[i].url_host,
 			   cluster.members.all[i].client_port);
-	printf(" --cacert=%s/ca.crt --cert=%s/root.crt --key=%s/root.key", cluster.admin,
-		   cluster.admin, cluster.admin);
+	printf(" --cacert=%s/ca.crt --cert=%s/root.crt --key=%s/root.key",
+		   cluster.admin, cluster.admin, cluster.admin);
 }
 
 static void
@@ -336,39 +362,51 @@ static void
 certify_root(void)
 {
 	issue(path_of(cluster.admin, "root"),
-		  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS}, &cluster.ca);
+		  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
+		  &cluster.ca);
 }
 
-/* A connection within one host may come from 127.0.0.1, whatever it has dialled. */
+/*
+ * A connection within one host may come from 127.0.0.1, whatever it has
+ * dialled.
+ */
 static void
 certify_member(const CtlMember *member)
 {
 	const char *dir = path_of(path_of(cluster.dir, member->name), "tls");
-	const char *hosts = mcx_printf(cluster.mcx, "%s,localhost,127.0.0.1", member->host);
-	char		names[512];
+	const char *hosts =
+		mcx_printf(cluster.mcx, "%s,localhost,127.0.0.1", member->host);
+	char names[512];
 
-	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify", hosts);
+	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify",
+		 hosts);
 	must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
 	issue(path_of(dir, "server"),
-		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS}, &cluster.ca);
+		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS},
+		  &cluster.ca);
 	if (!is_certified(member))
 	{
 		const char *path = path_of(cluster.admin, "peer-uris");
-		FILE	   *file = fopen(path, "ae");
+		FILE *file = fopen(path, "ae");
 
-		must(file != NULL && fprintf(file, "%s\n", peer_uri(member)) > 0 && fclose(file) == 0,
+		must(file != NULL && fprintf(file, "%s\n", peer_uri(member)) > 0 &&
+				 fclose(file) == 0,
 			 "write", path);
 	}
 	issue(path_of(dir, "peer"),
-		  &(CertRequest) {member->name, mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
-			  "serverAuth,clientAuth", CTL_LEAF_DAYS}, &cluster.peer_ca);
+		  &(CertRequest) {
+			  member->name,
+			  mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
+			  "serverAuth,clientAuth", CTL_LEAF_DAYS},
+		  &cluster.peer_ca);
 }
 
 /* The alternative name that binds a peer certificate to this member. */
 static const char *
 peer_uri(const CtlMember *member)
 {
-	return mcx_printf(cluster.mcx, PEER_URI_SCHEME "://%s:%d", member->url_host, member->peer_port);
+	return mcx_printf(cluster.mcx, PEER_URI_SCHEME "://%s:%d", member->url_host,
+					  member->peer_port);
 }
 
 /* Has a certificate been made for this member's peer URL? */
@@ -376,9 +414,9 @@ static bool
 is_certified(const CtlMember *member)
 {
 	const char *path = path_of(cluster.admin, "peer-uris");
-	FILE	   *file = fopen(path, "re");
-	char		uri[512];
-	bool		is_found = false;
+	FILE *file = fopen(path, "re");
+	char uri[512];
+	bool is_found = false;
 
 	must(file != NULL || errno == ENOENT, "read", path);
 	if (file == NULL)
@@ -389,13 +427,16 @@ is_certified(const CtlMember *member)
 	return is_found;
 }
 
-/* Write STEM.key and STEM.crt.  With an empty ca the certificate signs itself. */
+/*
+ * Write STEM.key and STEM.crt.  With an empty ca the certificate signs itself.
+ */
 static void
 issue(const char *stem, const CertRequest *request, const Pair *ca)
 {
-	Pair		new;
+	Pair new;
 
-	must(certmake_issue(request, ca->cert, ca->key, &new.cert, &new.key), "issue", stem);
+	must(certmake_issue(request, ca->cert, ca->key, &new.cert, &new.key),
+		 "issue", stem);
 	replace_pem(mcx_printf(cluster.mcx, "%s.key", stem), NULL, new.key);
 	replace_pem(mcx_printf(cluster.mcx, "%s.crt", stem), new.cert, NULL);
 	X509_free(new.cert);
@@ -407,14 +448,18 @@ static Pair
 read_pair(const char *stem)
 {
 	const char *path = mcx_printf(cluster.mcx, "%s.key", stem);
-	Pair		pair = {.trusted = read_certificates(mcx_printf(cluster.mcx, "%s.crt", stem))};
-	FILE	   *file = fopen(path, "re");
+	Pair pair = {
+		.trusted = read_certificates(mcx_printf(cluster.mcx, "%s.crt", stem))};
+	FILE *file = fopen(path, "re");
 
-	must(file != NULL && PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL, "read", path);
+	must(file != NULL &&
+			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
+		 "read", path);
 	fclose(file);
 	for (int i = 0; i < sk_X509_num(pair.trusted); i++)
 	{
-		if (X509_check_private_key(sk_X509_value(pair.trusted, i), pair.key) == 1)
+		if (X509_check_private_key(sk_X509_value(pair.trusted, i), pair.key) ==
+			1)
 			pair.cert = sk_X509_value(pair.trusted, i);
 	}
 	must(pair.cert != NULL, "find the certificate of", path);
@@ -427,8 +472,8 @@ static STACK_OF(X509) *
 read_certificates(const char *path)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
-	FILE	   *file = fopen(path, "re");
-	X509	   *cert;
+	FILE *file = fopen(path, "re");
+	X509 *cert;
 
 	must(file != NULL, "read", path);
 	while ((cert = PEM_read_X509(file, NULL, NULL, NULL)) != NULL)
@@ -443,12 +488,14 @@ read_certificates(const char *path)
 static void
 write_trust(const char *path, const Pair *ca)
 {
-	FILE	   *file = fopen(path, "wxe");
+	FILE *file = fopen(path, "wxe");
 
 	must(file != NULL, "create", path);
 	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
-		must(PEM_write_X509(file, sk_X509_value(ca->trusted, i)) == 1, "write", path);
-	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0, "write", path);
+		must(PEM_write_X509(file, sk_X509_value(ca->trusted, i)) == 1, "write",
+			 path);
+	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
+		 "write", path);
 }
 
 /* A running member sees the old file or the new one. */
@@ -458,7 +505,8 @@ replace_pem(const char *path, X509 *cert, EVP_PKEY *key)
 	const char *temporary = mcx_printf(cluster.mcx, "%s.new", path);
 
 	(void) unlink(temporary);
-	must(certmake_write(temporary, cert, key) && rename(temporary, path) == 0, "write", path);
+	must(certmake_write(temporary, cert, key) && rename(temporary, path) == 0,
+		 "write", path);
 }
 
 static const char *
@@ -467,11 +515,14 @@ path_of(const char *dir, const char *name)
 	return mcx_printf(cluster.mcx, "%s/%s", dir, name);
 }
 
-/* Ends the program unless the step is done, with the reason of OpenSSL or errno. */
+/*
+ * Ends the program unless the step is done, with the reason of OpenSSL or
+ * errno.
+ */
 static void
 must(bool is_done, const char *verb, const char *path)
 {
-	int			error = errno;
+	int error = errno;
 	const char *reason;
 
 	if (is_done)

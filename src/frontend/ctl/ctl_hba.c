@@ -1,6 +1,6 @@
 /*
  * ctl_hba.c
- *	  clav_ctl hba-check: which HBA rule applies to a user from an address?
+ *    clav_ctl hba-check: which HBA rule applies to a user from an address?
  *
  * Reads the files as the server would at its next start or reload.  It does not
  * ask a running server, so the roles of the user must be named.
@@ -19,14 +19,14 @@
 
 #define FILE_MAX_BYTES (1024 * 1024)
 
-static int	check(const CtlOptions *options, MemContext *mcx);
-static bool read_file(const char *data_dir, const char *setting, const char *name,
-					  bool *exists, Buf *text);
+static int check(const CtlOptions *options, MemContext *mcx);
+static bool read_file(const char *data_dir, const char *setting,
+					  const char *name, bool *exists, Buf *text);
 static bool has_role(const HbaUser *user, Bytes role);
-static const HbaRule *decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user,
-							 const char *kind);
-static void print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
-						const char *kind);
+static const HbaRule *decide(const Hba *hba, HbaOrigin *origin,
+							 const HbaUser *user, const char *kind);
+static void print_rules(const Hba *hba, const HbaOrigin *origin,
+						const HbaUser *user, const char *kind);
 static void explain(const HbaRule *rule);
 
 /*
@@ -37,7 +37,7 @@ int
 ctl_hba_check(const CtlOptions *options)
 {
 	MemContext *mcx = mcx_create(NULL, "rules");
-	int			status = check(options, mcx);
+	int status = check(options, mcx);
 
 	mcx_destroy(mcx);
 	return status;
@@ -46,29 +46,33 @@ ctl_hba_check(const CtlOptions *options)
 static int
 check(const CtlOptions *options, MemContext *mcx)
 {
-	char		data_dir[PATH_MAX];
-	char	   *arguments[] = {(char *) options->program, data_dir, NULL};
-	GucCommand	command;
-	char		error[1024];
-	HbaOrigin	origin = {.is_local = false};
-	HbaUser		user = {.has_role = has_role,.arg = options};
-	bool		has_rules;
-	bool		has_maps;
-	Buf			rules;
-	Buf			maps;
-	Hba		   *hba;
+	char data_dir[PATH_MAX];
+	char *arguments[] = {(char *) options->program, data_dir, NULL};
+	GucCommand command;
+	char error[1024];
+	HbaOrigin origin = {.is_local = false};
+	HbaUser user = {.has_role = has_role, .arg = options};
+	bool has_rules;
+	bool has_maps;
+	Buf rules;
+	Buf maps;
+	Hba *hba;
 
 	if (options->noperands < 2)
 	{
-		fprintf(stderr, "usage: clav_ctl hba-check -D DIR USER ADDRESS [ROLE ...]\n"
-				"ADDRESS is an IP address, or \"local\" for a Unix socket; ROLEs are those of the user.\n");
+		fprintf(
+			stderr,
+			"usage: clav_ctl hba-check -D DIR USER ADDRESS [ROLE ...]\n"
+			"ADDRESS is an IP address, or \"local\" for a Unix socket; ROLEs are those of the user.\n");
 		return CTL_USAGE;
 	}
 	user.name = bytes_from_cstr(options->operands[0]);
 	origin.is_local = strcmp(options->operands[1], "local") == 0;
-	if (!origin.is_local && !hba_parse_address(options->operands[1], origin.address))
+	if (!origin.is_local &&
+		!hba_parse_address(options->operands[1], origin.address))
 	{
-		fprintf(stderr, "clav_ctl: \"%s\" is no IP address\n", options->operands[1]);
+		fprintf(stderr, "clav_ctl: \"%s\" is no IP address\n",
+				options->operands[1]);
 		return CTL_USAGE;
 	}
 	snprintf(data_dir, sizeof(data_dir), "--data-dir=%s", options->data_dir);
@@ -79,15 +83,19 @@ check(const CtlOptions *options, MemContext *mcx)
 		fprintf(stderr, "clav_ctl: %s\n", error);
 		return CTL_FAILED;
 	}
-	if (!read_file(options->data_dir, guc_hba_file, HBA_FILE, &has_rules, &rules) ||
-		!read_file(options->data_dir, guc_ident_file, IDENT_FILE, &has_maps, &maps))
+	if (!read_file(options->data_dir, guc_hba_file, HBA_FILE, &has_rules,
+				   &rules) ||
+		!read_file(options->data_dir, guc_ident_file, IDENT_FILE, &has_maps,
+				   &maps))
 		return CTL_FAILED;
 	if (!has_rules)
 	{
-		printf("There is no " HBA_FILE ": everybody may log in from everywhere, as with etcd.\n");
+		printf("There is no " HBA_FILE
+			   ": everybody may log in from everywhere, as with etcd.\n");
 		return CTL_OK;
 	}
-	hba = hba_parse(buf_bytes(&rules), buf_bytes(&maps), mcx, error, sizeof(error));
+	hba = hba_parse(buf_bytes(&rules), buf_bytes(&maps), mcx, error,
+					sizeof(error));
 	if (hba == NULL)
 	{
 		fprintf(stderr, "clav_ctl: %s\n", error);
@@ -105,13 +113,14 @@ check(const CtlOptions *options, MemContext *mcx)
 
 /* False after a message. */
 static bool
-read_file(const char *data_dir, const char *setting, const char *name, bool *exists,
-		  Buf *text)
+read_file(const char *data_dir, const char *setting, const char *name,
+		  bool *exists, Buf *text)
 {
-	char		path[PATH_MAX];
-	FILE	   *file;
+	char path[PATH_MAX];
+	FILE *file;
 
-	snprintf(path, sizeof(path), "%s%s%s", setting[0] != '\0' ? setting : data_dir,
+	snprintf(path, sizeof(path), "%s%s%s",
+			 setting[0] != '\0' ? setting : data_dir,
 			 setting[0] != '\0' ? "" : "/", setting[0] != '\0' ? "" : name);
 	file = fopen(path, "re");
 	*exists = file != NULL;
@@ -119,11 +128,13 @@ read_file(const char *data_dir, const char *setting, const char *name, bool *exi
 		return true;
 	if (file != NULL)
 	{
-		text->len = fread(buf_reserve(text, FILE_MAX_BYTES), 1, FILE_MAX_BYTES, file);
+		text->len =
+			fread(buf_reserve(text, FILE_MAX_BYTES), 1, FILE_MAX_BYTES, file);
 		fclose(file);
 		return true;
 	}
-	fprintf(stderr, "clav_ctl: could not read \"%s\": %s\n", path, strerror(errno));
+	fprintf(stderr, "clav_ctl: could not read \"%s\": %s\n", path,
+			strerror(errno));
 	return false;
 }
 
@@ -141,12 +152,15 @@ has_role(const HbaUser *user, Bytes role)
 	return false;
 }
 
-/* Print and return the rule that decides; also print the console's if it differs. */
+/*
+ * Print and return the rule that decides; also print the console's if it
+ * differs.
+ */
 static const HbaRule *
 decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user, const char *kind)
 {
 	const HbaRule *first = hba_find(hba, origin, user, NULL);
-	HbaOrigin	console = *origin;
+	HbaOrigin console = *origin;
 
 	print_rules(hba, origin, user, kind);
 	console.is_console = true;
@@ -157,7 +171,8 @@ decide(const Hba *hba, HbaOrigin *origin, const HbaUser *user, const char *kind)
 
 /* Print the first rule that fits; after a module, also the next one. */
 static void
-print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user, const char *kind)
+print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
+			const char *kind)
 {
 	const HbaRule *first = hba_find(hba, origin, user, NULL);
 	const HbaRule *rule = first;
@@ -166,10 +181,11 @@ print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user, const 
 		printf("%sno rule fits: refused\n", kind);
 	while (rule != NULL)
 	{
-		printf("%s" HBA_FILE " line %d: %.*s\n", rule == first ? kind : "", rule->line,
-			   (int) rule->text.len, rule->text.data);
+		printf("%s" HBA_FILE " line %d: %.*s\n", rule == first ? kind : "",
+			   rule->line, (int) rule->text.len, rule->text.data);
 		explain(rule);
-		rule = rule->method == HBA_MODULE ? hba_find(hba, origin, user, rule) : NULL;
+		rule = rule->method == HBA_MODULE ? hba_find(hba, origin, user, rule) :
+											NULL;
 	}
 }
 
@@ -184,7 +200,8 @@ explain(const HbaRule *rule)
 		[HBA_TOKEN] = "tokens of the server, but no login",
 		[HBA_PEER] = "the user of the operating system must be this user",
 		[HBA_REJECT] = "refused",
-		[HBA_MODULE] = "the module decides; if it does not know this kind of credentials:",
+		[HBA_MODULE] =
+			"the module decides; if it does not know this kind of credentials:",
 	};
 
 	printf("    %s\n", texts[rule->method]);

@@ -1,6 +1,6 @@
 /*
  * ctl_init.c
- *	  clav_ctl init: prepares a data directory.
+ *    clav_ctl init: prepares a data directory.
  *
  * The server itself creates the tables and the log (claviger --init-only), so
  * that only one program knows their format.  clav_ctl adds the sample settings
@@ -24,12 +24,12 @@
 /* what clav_ctl init --tls has made, for the settings and for the user */
 typedef struct TlsSetup
 {
-	char		dir[PATH_MAX];
-	char		endpoint[512];	/* a URL that the server's certificate covers */
-	const char *listen;			/* the URL to listen on */
+	char dir[PATH_MAX];
+	char endpoint[512]; /* a URL that the server's certificate covers */
+	const char *listen; /* the URL to listen on */
 } TlsSetup;
 
-static int	init_members(const CtlOptions *options);
+static int init_members(const CtlOptions *options);
 static bool run_server_init(const CtlOptions *options);
 static bool prepare_tls(const CtlOptions *options, const char *data_dir,
 						TlsSetup *tls);
@@ -44,15 +44,17 @@ static void print_first_steps(const char *data_dir, const TlsSetup *tls);
 int
 ctl_init(const CtlOptions *options)
 {
-	char		data_dir[PATH_MAX];
-	TlsSetup	tls;
+	char data_dir[PATH_MAX];
+	TlsSetup tls;
 
 	if (options->cluster != NULL || options->new_member != NULL)
 		return init_members(options);
 	if (foreign_to_root(options->data_dir))
 	{
-		fprintf(stderr, "clav_ctl: %s belongs to another user; run this as that "
-				"user, with runuser -u\n", options->data_dir);
+		fprintf(stderr,
+				"clav_ctl: %s belongs to another user; run this as that "
+				"user, with runuser -u\n",
+				options->data_dir);
 		return CTL_FAILED;
 	}
 	if (!run_server_init(options))
@@ -83,20 +85,22 @@ init_members(const CtlOptions *options)
 	if (options->nserver_args > 0 ||
 		(options->cluster != NULL && options->new_member != NULL))
 	{
-		fprintf(stderr, "clav_ctl: use either --cluster or --add, and no settings "
+		fprintf(stderr,
+				"clav_ctl: use either --cluster or --add, and no settings "
 				"behind \"--\"\n");
 		return CTL_USAGE;
 	}
-	return options->cluster != NULL ? ctl_cluster_init(options) : ctl_cluster_add(options);
+	return options->cluster != NULL ? ctl_cluster_init(options) :
+									  ctl_cluster_add(options);
 }
 
 /* Run the server with --init-only.  Returns true if it succeeded. */
 static bool
 run_server_init(const CtlOptions *options)
 {
-	char	  **args = ctl_server_args(options, "--init-only");
-	pid_t		pid = fork();
-	int			status;
+	char **args = ctl_server_args(options, "--init-only");
+	pid_t pid = fork();
+	int status;
 
 	if (pid == 0)
 	{
@@ -105,8 +109,8 @@ run_server_init(const CtlOptions *options)
 				strerror(errno));
 		_exit(127);
 	}
-	return pid > 0 && waitpid(pid, &status, 0) == pid &&
-		WIFEXITED(status) && WEXITSTATUS(status) == 0;
+	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
+		   WEXITSTATUS(status) == 0;
 }
 
 /*
@@ -117,21 +121,22 @@ static bool
 prepare_tls(const CtlOptions *options, const char *data_dir, TlsSetup *tls)
 {
 	const char *host = options->hosts + strspn(options->hosts, ",");
-	int			len = (int) strcspn(host, ",");
-	bool		is_ipv6 = memchr(host, ':', (size_t) len) != NULL;
+	int len = (int) strcspn(host, ",");
+	bool is_ipv6 = memchr(host, ':', (size_t) len) != NULL;
 
 	if (snprintf(tls->dir, sizeof(tls->dir), "%s/tls", data_dir) >=
-		(int) sizeof(tls->dir) ||
+			(int) sizeof(tls->dir) ||
 		snprintf(tls->endpoint, sizeof(tls->endpoint), "https://%s%.*s%s:2379",
-				 is_ipv6 ? "[" : "", len, host, is_ipv6 ? "]" : "") >=
-		(int) sizeof(tls->endpoint))
+				 is_ipv6 ? "[" : "", len, host,
+				 is_ipv6 ? "]" : "") >= (int) sizeof(tls->endpoint))
 	{
 		fprintf(stderr, "clav_ctl: the data directory's or the first host's "
-				"name is too long\n");
+						"name is too long\n");
 		return false;
 	}
 	tls->listen = strcmp(tls->endpoint, "https://localhost:2379") == 0 ?
-		tls->endpoint : "https://0.0.0.0:2379";
+					  tls->endpoint :
+					  "https://0.0.0.0:2379";
 	if (mkdir(tls->dir, 0700) != 0 && errno != EEXIST)
 	{
 		fprintf(stderr, "clav_ctl: could not create %s: %s\n", tls->dir,
@@ -148,9 +153,9 @@ prepare_tls(const CtlOptions *options, const char *data_dir, TlsSetup *tls)
 static bool
 write_settings(const char *data_dir, const TlsSetup *tls)
 {
-	char		path[PATH_MAX];
-	int			fd;
-	FILE	   *file;
+	char path[PATH_MAX];
+	int fd;
+	FILE *file;
 
 	if (snprintf(path, sizeof(path), "%s/claviger.conf", data_dir) >=
 		(int) sizeof(path))
@@ -162,7 +167,7 @@ write_settings(const char *data_dir, const TlsSetup *tls)
 		if (tls != NULL)
 		{
 			fprintf(stderr, "clav_ctl: add these lines to use the new "
-					"certificates:\n");
+							"certificates:\n");
 			print_tls_settings(stderr, tls);
 		}
 		return true;
@@ -193,13 +198,14 @@ write_settings(const char *data_dir, const TlsSetup *tls)
 static void
 print_tls_settings(FILE *out, const TlsSetup *tls)
 {
-	fprintf(out, "listen_client_urls = \"%s\";\n"
+	fprintf(out,
+			"listen_client_urls = \"%s\";\n"
 			"advertise_client_urls = \"%s\";\n"
 			"cert_file = \"%s/server.crt\";\n"
 			"key_file = \"%s/server.key\";\n"
 			"trusted_ca_file = \"%s/ca.crt\";\n"
-			"client_cert_auth = true;\n", tls->listen, tls->endpoint, tls->dir,
-			tls->dir, tls->dir);
+			"client_cert_auth = true;\n",
+			tls->listen, tls->endpoint, tls->dir, tls->dir, tls->dir);
 }
 
 /* Complete commands, to be copied from the terminal. */
@@ -207,12 +213,14 @@ static void
 print_first_steps(const char *data_dir, const TlsSetup *tls)
 {
 	printf("start the server:\n"
-		   "  clav_ctl start -D %s -l %s.log\n", data_dir, data_dir);
+		   "  clav_ctl start -D %s -l %s.log\n",
+		   data_dir, data_dir);
 	if (tls == NULL)
 		return;
-	printf("connect as the user root:\n"
-		   "  etcdctl --endpoints=%s --cacert=%s/ca.crt --cert=%s/root.crt "
-		   "--key=%s/root.key endpoint health\n"
-		   "keep %s/ca.key elsewhere: it can make certificates for every user\n",
-		   tls->endpoint, tls->dir, tls->dir, tls->dir, tls->dir);
+	printf(
+		"connect as the user root:\n"
+		"  etcdctl --endpoints=%s --cacert=%s/ca.crt --cert=%s/root.crt "
+		"--key=%s/root.key endpoint health\n"
+		"keep %s/ca.key elsewhere: it can make certificates for every user\n",
+		tls->endpoint, tls->dir, tls->dir, tls->dir, tls->dir);
 }

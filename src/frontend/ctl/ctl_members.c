@@ -1,8 +1,8 @@
 /*
  * ctl_members.c
- *	  The list of members for which clav_ctl prepares a cluster.
+ *    The list of members for which clav_ctl prepares a cluster.
  *
- *	member := NAME=HOST[:CLIENT_PORT[:PEER_PORT]]
+ *  member := NAME=HOST[:CLIENT_PORT[:PEER_PORT]]
  *
  * An IPv6 address stands in brackets.  Members without ports get 2379 and 2380;
  * further ones on the same host get 2389 and 2390, and so on.
@@ -15,7 +15,10 @@
 #define FIRST_PORT 2379
 #define PORT_STEP 10
 #define SEPARATORS ", \n"
-/* Names become paths and settings, so they have no character that needs quoting. */
+/*
+ * Names become paths and settings, so they have no character that needs
+ * quoting.
+ */
 #define NAME_CHARS "a-zA-Z0-9_.-"
 
 static const char *add_member(CtlMembers *members, const char *text);
@@ -29,8 +32,8 @@ ctl_members_add(CtlMembers *members, const char *list)
 	list += strspn(list, SEPARATORS);
 	do
 	{
-		int			len = (int) strcspn(list, SEPARATORS);
-		char		text[512];
+		int len = (int) strcspn(list, SEPARATORS);
+		char text[512];
 		const char *problem;
 
 		snprintf(text, sizeof(text), "%.*s", len, list);
@@ -48,13 +51,15 @@ ctl_members_add(CtlMembers *members, const char *list)
 bool
 ctl_members_read(CtlMembers *members, const char *path)
 {
-	FILE	   *file = fopen(path, "re");
-	char		text[sizeof(*members)];
+	FILE *file = fopen(path, "re");
+	char text[sizeof(*members)];
 
 	if (file == NULL)
 	{
-		fprintf(stderr, "clav_ctl: could not read %s: %s; use the directory that "
-				"\"init --cluster\" has made\n", path, strerror(errno));
+		fprintf(stderr,
+				"clav_ctl: could not read %s: %s; use the directory that "
+				"\"init --cluster\" has made\n",
+				path, strerror(errno));
 		return false;
 	}
 	text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
@@ -66,14 +71,15 @@ void
 ctl_members_print(const CtlMembers *members, FILE *out)
 {
 	for (const CtlMember *m = members->all; m < members->all + members->n; m++)
-		fprintf(out, "%s=%s:%d:%d\n", m->name, m->url_host, m->client_port, m->peer_port);
+		fprintf(out, "%s=%s:%d:%d\n", m->name, m->url_host, m->client_port,
+				m->peer_port);
 }
 
 /* Returns what is wrong with the member, or NULL. */
 static const char *
 add_member(CtlMembers *members, const char *text)
 {
-	CtlMember	member = {0};
+	CtlMember member = {0};
 
 	if (!parse_member(text, &member))
 		return "is not NAME=HOST[:CLIENT_PORT[:PEER_PORT]]";
@@ -93,7 +99,8 @@ add_member(CtlMembers *members, const char *text)
 		if (shares_a_port(members, &member))
 			member.client_port = 0;
 	}
-	if (member.client_port == member.peer_port || shares_a_port(members, &member))
+	if (member.client_port == member.peer_port ||
+		shares_a_port(members, &member))
 		return "has a port that is taken";
 	members->all[members->n++] = member;
 	return NULL;
@@ -102,16 +109,20 @@ add_member(CtlMembers *members, const char *text)
 static bool
 parse_member(const char *text, CtlMember *m)
 {
-	int			used = 0;
-	bool		is_ipv6 = strstr(text, "=[") != NULL;
+	int used = 0;
+	bool is_ipv6 = strstr(text, "=[") != NULL;
 
-	if (sscanf(text, is_ipv6 ? "%63[" NAME_CHARS "]=[%199[0-9a-fA-F:.]]%n" :
-			   "%63[" NAME_CHARS "]=%199[" NAME_CHARS "]%n", m->name, m->host, &used) != 2 ||
+	if (sscanf(text,
+			   is_ipv6 ? "%63[" NAME_CHARS "]=[%199[0-9a-fA-F:.]]%n" :
+						 "%63[" NAME_CHARS "]=%199[" NAME_CHARS "]%n",
+			   m->name, m->host, &used) != 2 ||
 		used == 0)
 		return false;
-	snprintf(m->url_host, sizeof(m->url_host), is_ipv6 ? "[%s]" : "%s", m->host);
-	m->is_loopback = strcmp(m->host, "localhost") == 0 || strcmp(m->host, "::1") == 0 ||
-		strncmp(m->host, "127.", 4) == 0;
+	snprintf(m->url_host, sizeof(m->url_host), is_ipv6 ? "[%s]" : "%s",
+			 m->host);
+	m->is_loopback = strcmp(m->host, "localhost") == 0 ||
+					 strcmp(m->host, "::1") == 0 ||
+					 strncmp(m->host, "127.", 4) == 0;
 	text += used;
 	if (take_port(&text, &m->client_port) && !take_port(&text, &m->peer_port))
 		m->peer_port = m->client_port + 1;
@@ -122,8 +133,8 @@ parse_member(const char *text, CtlMember *m)
 static bool
 take_port(const char **text, int *port)
 {
-	char	   *end = NULL;
-	long		number = **text == ':' ? strtol(*text + 1, &end, 10) : 0;
+	char *end = NULL;
+	long number = **text == ':' ? strtol(*text + 1, &end, 10) : 0;
 
 	if (number < 1 || number > UINT16_MAX)
 		return false;
@@ -138,9 +149,12 @@ shares_a_port(const CtlMembers *members, const CtlMember *member)
 {
 	for (const CtlMember *m = members->all; m < members->all + members->n; m++)
 	{
-		if ((strcmp(m->host, member->host) == 0 || (m->is_loopback && member->is_loopback)) &&
-			(m->client_port == member->client_port || m->client_port == member->peer_port ||
-			 m->peer_port == member->client_port || m->peer_port == member->peer_port))
+		if ((strcmp(m->host, member->host) == 0 ||
+			 (m->is_loopback && member->is_loopback)) &&
+			(m->client_port == member->client_port ||
+			 m->client_port == member->peer_port ||
+			 m->peer_port == member->client_port ||
+			 m->peer_port == member->peer_port))
 			return true;
 	}
 	return false;

@@ -1,6 +1,6 @@
 /*
  * ctl_server.c
- *	  clav_ctl start, stop, status, reload.
+ *    clav_ctl start, stop, status, reload.
  *
  * DATA/claviger.pid (postmaster/pidfile.h) has the server's process id.  A
  * running server also holds a lock on the lock file, which has the same process
@@ -31,24 +31,25 @@
 
 #define LOCK_FILE_NAME "claviger.lock"
 #define POLL_MS 20
-#define WAITING_TEXT "it waits for other members, and serves when a majority runs"
+#define WAITING_TEXT \
+	"it waits for other members, and serves when a majority runs"
 
-static int	start_with(const CtlOptions *options, const char *flag);
-static int	find_server(const CtlOptions *options, PidFile *pidfile);
-static int	signal_server(const CtlOptions *options, int signo,
-						  PidFile *pidfile);
+static int start_with(const CtlOptions *options, const char *flag);
+static int find_server(const CtlOptions *options, PidFile *pidfile);
+static int signal_server(const CtlOptions *options, int signo,
+						 PidFile *pidfile);
 static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
 static bool read_settings(char **args);
 static bool is_same_path(const char *a, const char *b);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
 static void server_path(const CtlOptions *options, char *path, size_t size);
-static int	wait_until_ready(const CtlOptions *options, pid_t pid,
-							 StartLog *log);
+static int wait_until_ready(const CtlOptions *options, pid_t pid,
+							StartLog *log);
 static bool is_waiting(const PidFile *pidfile);
 static void report_exit(int status);
-static int	report_reload(const PidFile *pidfile);
+static int report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
-			__attribute__((noreturn));
+	__attribute__((noreturn));
 static void sleep_ms(int ms);
 
 /*
@@ -64,7 +65,7 @@ ctl_start(const CtlOptions *options)
 int
 ctl_force_new_cluster(const CtlOptions *options)
 {
-	char		marker[PATH_MAX];
+	char marker[PATH_MAX];
 
 	snprintf(marker, sizeof(marker), "%s/claviger.version", options->data_dir);
 	if (access(marker, F_OK) == 0)
@@ -77,12 +78,12 @@ ctl_force_new_cluster(const CtlOptions *options)
 static int
 start_with(const CtlOptions *options, const char *flag)
 {
-	char	  **args = ctl_server_args(options, flag);
-	PidFile		pidfile;
-	StartLog	log;
+	char **args = ctl_server_args(options, flag);
+	PidFile pidfile;
+	StartLog log;
 	const char *log_outputs = "stderr";
-	pid_t		pid;
-	int			status = find_server(options, &pidfile);
+	pid_t pid;
+	int status = find_server(options, &pidfile);
 
 	if (status == CTL_OK)
 	{
@@ -97,9 +98,10 @@ start_with(const CtlOptions *options, const char *flag)
 		log_outputs = guc_log_outputs;
 		if (!is_same_path(guc_data_dir, options->data_dir))
 		{
-			fprintf(stderr, "clav_ctl: the settings file names the data "
-					"directory %s, not %s; use -D %s\n", guc_data_dir,
-					options->data_dir, guc_data_dir);
+			fprintf(stderr,
+					"clav_ctl: the settings file names the data "
+					"directory %s, not %s; use -D %s\n",
+					guc_data_dir, options->data_dir, guc_data_dir);
 			return CTL_FAILED;
 		}
 	}
@@ -128,15 +130,15 @@ start_with(const CtlOptions *options, const char *flag)
 static bool
 read_settings(char **args)
 {
-	GucCommand	command = GUC_RUN;
-	char		error[1024];
-	int			n = 0;
+	GucCommand command = GUC_RUN;
+	char error[1024];
+	int n = 0;
 
 	while (args[n] != NULL)
 		n++;
 	guc_init_defaults();
 	return guc_load(n, args, &command, error, sizeof(error)) &&
-		command == GUC_RUN;
+		   command == GUC_RUN;
 }
 
 /* Also true for two names of one directory, if it exists. */
@@ -149,19 +151,19 @@ is_same_path(const char *a, const char *b)
 	if (strcmp(a, b) == 0)
 		return true;
 	return stat(a, &a_stat) == 0 && stat(b, &b_stat) == 0 &&
-		a_stat.st_dev == b_stat.st_dev && a_stat.st_ino == b_stat.st_ino;
+		   a_stat.st_dev == b_stat.st_dev && a_stat.st_ino == b_stat.st_ino;
 }
 
 /* Wait until the server serves, waits for others, ends, or time is over. */
 static int
 wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 {
-	int64_t		deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
-	PidFile		pidfile;
+	int64_t deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
+	PidFile pidfile;
 
 	while (clock_monotonic_ms() < deadline)
 	{
-		int			status;
+		int status;
 
 		/* read the log, because the server blocks when the pipe is full */
 		startlog_follow(log);
@@ -178,14 +180,16 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 			if (is_waiting(&pidfile))
 				puts(WAITING_TEXT);
 			if (options->log_file == NULL && log->read_fds[1] < 0)
-				printf("its log is not kept; start it with -l FILE to keep it\n");
+				printf(
+					"its log is not kept; start it with -l FILE to keep it\n");
 			return CTL_OK;
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr, "clav_ctl: the server (process %d) does not serve after "
-			"%d seconds; it is left running\n", (int) pid,
-			options->timeout_sec);
+	fprintf(stderr,
+			"clav_ctl: the server (process %d) does not serve after "
+			"%d seconds; it is left running\n",
+			(int) pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
@@ -216,13 +220,12 @@ ctl_stop(const CtlOptions *options)
 	static const struct
 	{
 		const char *name;
-		int			signo;
-	}			modes[] = {{"smart", SIGTERM}, {"fast", SIGINT},
-	{"immediate", SIGQUIT}};
-	PidFile		pidfile;
-	int64_t		deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
-	int			signo = 0;
-	int			status;
+		int signo;
+	} modes[] = {{"smart", SIGTERM}, {"fast", SIGINT}, {"immediate", SIGQUIT}};
+	PidFile pidfile;
+	int64_t deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
+	int signo = 0;
+	int status;
 
 	for (size_t i = 0; i < lengthof(modes); i++)
 	{
@@ -231,8 +234,10 @@ ctl_stop(const CtlOptions *options)
 	}
 	if (signo == 0)
 	{
-		fprintf(stderr, "clav_ctl: unknown mode \"%s\" (smart, fast, "
-				"immediate)\n", options->mode);
+		fprintf(stderr,
+				"clav_ctl: unknown mode \"%s\" (smart, fast, "
+				"immediate)\n",
+				options->mode);
 		return CTL_USAGE;
 	}
 	status = signal_server(options, signo, &pidfile);
@@ -247,23 +252,25 @@ ctl_stop(const CtlOptions *options)
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr, "clav_ctl: the server (process %d) still runs after %d "
-			"seconds; try -m fast\n", (int) pidfile.pid, options->timeout_sec);
+	fprintf(stderr,
+			"clav_ctl: the server (process %d) still runs after %d "
+			"seconds; try -m fast\n",
+			(int) pidfile.pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
 int
 ctl_status(const CtlOptions *options)
 {
-	PidFile		pidfile;
-	int			status = find_server(options, &pidfile);
+	PidFile pidfile;
+	int status = find_server(options, &pidfile);
 
 	if (status == CTL_NOT_RUNNING)
 		printf("no server runs on %s\n", options->data_dir);
 	if (status != CTL_OK)
 		return status;
-	printf("server runs on %s: process %d, %s%s%s\n",
-		   options->data_dir, (int) pidfile.pid, pidfile.state,
+	printf("server runs on %s: process %d, %s%s%s\n", options->data_dir,
+		   (int) pidfile.pid, pidfile.state,
 		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
 	if (is_waiting(&pidfile))
@@ -275,11 +282,11 @@ ctl_status(const CtlOptions *options)
 int
 ctl_reload(const CtlOptions *options)
 {
-	int64_t		deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
-	int64_t		asked_us = clock_monotonic_us();
-	PidFile		pidfile;
-	pid_t		pid;
-	int			status = signal_server(options, SIGHUP, &pidfile);
+	int64_t deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
+	int64_t asked_us = clock_monotonic_us();
+	PidFile pidfile;
+	pid_t pid;
+	int status = signal_server(options, SIGHUP, &pidfile);
 
 	if (status != CTL_OK)
 		return status;
@@ -296,9 +303,10 @@ ctl_reload(const CtlOptions *options)
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr, "clav_ctl: the server (process %d) has not said within %d "
-			"seconds whether it took the settings; see its log\n", (int) pid,
-			options->timeout_sec);
+	fprintf(stderr,
+			"clav_ctl: the server (process %d) has not said within %d "
+			"seconds whether it took the settings; see its log\n",
+			(int) pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
@@ -321,7 +329,7 @@ ctl_server_args(const CtlOptions *options, const char *flag)
 {
 	static char path[PATH_MAX];
 	static char **args;
-	int			n = 0;
+	int n = 0;
 
 	args = calloc((size_t) options->nserver_args + 5, sizeof(char *));
 	if (args == NULL)
@@ -347,15 +355,16 @@ ctl_server_args(const CtlOptions *options, const char *flag)
 static int
 find_server(const CtlOptions *options, PidFile *pidfile)
 {
-	pid_t		holder;
+	pid_t holder;
 
 	if (!lock_is_held(options->data_dir, &holder))
 	{
 		if (errno != EACCES)
 			return CTL_NOT_RUNNING;
-		fprintf(stderr, "clav_ctl: could not look into %s: %s; run clav_ctl as "
-				"the user to whom the directory belongs\n", options->data_dir,
-				strerror(errno));
+		fprintf(stderr,
+				"clav_ctl: could not look into %s: %s; run clav_ctl as "
+				"the user to whom the directory belongs\n",
+				options->data_dir, strerror(errno));
 		return CTL_FAILED;
 	}
 	/*
@@ -375,11 +384,12 @@ find_server(const CtlOptions *options, PidFile *pidfile)
 static int
 signal_server(const CtlOptions *options, int signo, PidFile *pidfile)
 {
-	int			status = find_server(options, pidfile);
+	int status = find_server(options, pidfile);
 
 	if (status == CTL_NOT_RUNNING)
 		fprintf(stderr, "clav_ctl: no server runs on %s\n", options->data_dir);
-	if (status != CTL_OK || signal_as_owner(options->data_dir, pidfile->pid, signo))
+	if (status != CTL_OK ||
+		signal_as_owner(options->data_dir, pidfile->pid, signo))
 		return status;
 	fprintf(stderr, "clav_ctl: could not signal process %d: %s\n",
 			(int) pidfile->pid, strerror(errno));
@@ -393,9 +403,9 @@ signal_server(const CtlOptions *options, int signo, PidFile *pidfile)
 static bool
 signal_as_owner(const char *data_dir, pid_t pid, int signo)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 	struct stat st;
-	bool		is_sent;
+	bool is_sent;
 
 	if (!foreign_to_root(data_dir))
 		return kill(pid, signo) == 0;
@@ -414,10 +424,10 @@ signal_as_owner(const char *data_dir, pid_t pid, int signo)
 static bool
 lock_is_held(const char *data_dir, pid_t *holder)
 {
-	char		path[PATH_MAX];
-	char		text[32] = "";
-	int			fd;
-	bool		held;
+	char path[PATH_MAX];
+	char text[32] = "";
+	int fd;
+	bool held;
 
 	errno = ENAMETOOLONG;
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, LOCK_FILE_NAME) >=
@@ -438,8 +448,8 @@ lock_is_held(const char *data_dir, pid_t *holder)
 static void
 server_path(const CtlOptions *options, char *path, size_t size)
 {
-	char		self[PATH_MAX];
-	ssize_t		len = readlink("/proc/self/exe", self, sizeof(self) - 1);
+	char self[PATH_MAX];
+	ssize_t len = readlink("/proc/self/exe", self, sizeof(self) - 1);
 
 	if (len <= 0)
 		len = snprintf(self, sizeof(self), "%s", options->program);
@@ -451,7 +461,7 @@ server_path(const CtlOptions *options, char *path, size_t size)
 static void
 exec_server(char *const *args, int log_fd)
 {
-	int			null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+	int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
 	Assert(log_fd >= 0);
 	setsid();

@@ -1,11 +1,11 @@
 /*
  * ctl_startlog.c
- *	  Reads the server's log while clav_ctl start waits for the server.
+ *    Reads the server's log while clav_ctl start waits for the server.
  *
  * The server may write to two places: to its stderr, which clav_ctl gives it
- * (the file of -l, or a pipe), and to the file named by the setting log_outputs.
- * clav_ctl follows both from where they ended before the start, and shows the
- * last lines if the start fails.
+ * (the file of -l, or a pipe), and to the file named by the setting
+ * log_outputs. clav_ctl follows both from where they ended before the start,
+ * and shows the last lines if the start fails.
  */
 #include "server.h"
 
@@ -19,15 +19,15 @@
 /* this program */
 #include "ctl.h"
 
-static int	open_at_end(const char *path);
+static int open_at_end(const char *path);
 static char *log_outputs_file(const char *log_outputs);
 static void take(StartLog *log, const char *text, size_t len);
 
 bool
 startlog_open(StartLog *log, const char *log_file, const char *log_outputs)
 {
-	char	   *second;
-	int			fds[2];
+	char *second;
+	int fds[2];
 
 	*log = (StartLog) {.read_fds = {-1, -1}};
 	if (log_file == NULL)
@@ -44,8 +44,8 @@ startlog_open(StartLog *log, const char *log_file, const char *log_outputs)
 	}
 	else
 	{
-		log->write_fd = open(log_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC,
-							 0600);
+		log->write_fd =
+			open(log_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 		if (log->write_fd < 0)
 		{
 			fprintf(stderr, "clav_ctl: could not open log file %s: %s\n",
@@ -71,8 +71,8 @@ startlog_begin(StartLog *log)
 void
 startlog_follow(StartLog *log)
 {
-	char		text[STARTLOG_BYTES];
-	ssize_t		len;
+	char text[STARTLOG_BYTES];
+	ssize_t len;
 
 	for (int i = 0; i < STARTLOG_SOURCES; i++)
 	{
@@ -87,7 +87,7 @@ void
 startlog_print(StartLog *log, FILE *out)
 {
 	const char *text = log->text;
-	size_t		len;
+	size_t len;
 
 	startlog_follow(log);
 	len = log->len;
@@ -111,8 +111,9 @@ startlog_print(StartLog *log, FILE *out)
 static void
 take(StartLog *log, const char *text, size_t len)
 {
-	size_t		too_many = log->len + len > sizeof(log->text) ?
-		log->len + len - sizeof(log->text) : 0;
+	size_t too_many = log->len + len > sizeof(log->text) ?
+						  log->len + len - sizeof(log->text) :
+						  0;
 
 	Assert(len <= sizeof(log->text));
 	if (too_many > 0)
@@ -132,7 +133,7 @@ take(StartLog *log, const char *text, size_t len)
 static int
 open_at_end(const char *path)
 {
-	int			fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
+	int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
 
 	if (fd >= 0)
 		(void) lseek(fd, 0, SEEK_END);
@@ -146,9 +147,9 @@ open_at_end(const char *path)
 static char *
 log_outputs_file(const char *log_outputs)
 {
-	char		names[PATH_MAX];
-	char	   *rest = names;
-	char	   *name;
+	char names[PATH_MAX];
+	char *rest = names;
+	char *name;
 
 	snprintf(names, sizeof(names), "%s", log_outputs);
 	while ((name = strsep(&rest, ",")) != NULL)

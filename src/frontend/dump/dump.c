@@ -1,13 +1,14 @@
 /*
  * dump.c
- *	  clav_dump: prints a snapshot file as JSON, one object on each line.
+ *    clav_dump: prints a snapshot file as JSON, one object on each line.
  *
  * The first line describes the snapshot.  Each further line is a record, in the
  * order of the file.  Keys and values that are not UTF-8 are printed in base64,
  * under a name that ends in _base64.  Hashes of passwords are printed only with
  * --show-password-hashes.
  *
- * With --format etcd, frontend/common/etcdfile/export.c writes a snapshot for etcd instead.
+ * With --format etcd, frontend/common/etcdfile/export.c writes a snapshot for
+ * etcd instead.
  */
 #include "server.h"
 
@@ -39,12 +40,12 @@
 
 typedef struct Options
 {
-	const char *file;			/* or endpoint, for messages */
+	const char *file; /* or endpoint, for messages */
 	RemoteOptions fetch;
-	bool		shows_hashes;
-	bool		skip_hash_check;
-	bool		is_summary;
-	bool		is_for_etcd;
+	bool shows_hashes;
+	bool skip_hash_check;
+	bool is_summary;
+	bool is_for_etcd;
 	ExportOptions export;
 } Options;
 
@@ -68,10 +69,10 @@ static void print_help(FILE *out);
 int
 main(int argc, char **argv)
 {
-	Options		options = {0};
-	uint64_t	counts[8] = {0};
-	SnapMeta	meta;
-	Bytes		file;
+	Options options = {0};
+	uint64_t counts[8] = {0};
+	SnapMeta meta;
+	Bytes file;
 
 	elog_set_process_name("clav_dump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
@@ -116,10 +117,9 @@ read_options(int argc, char **argv, Options *options)
 		{"drop-limits", no_argument, NULL, 'L'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0}
-	};
+		{NULL, 0, NULL, 0}};
 	const char *format = "json";
-	int			c;
+	int c;
 
 	while ((c = getopt_long(argc, argv, "e:u:o:shV", long_options, NULL)) != -1)
 	{
@@ -177,8 +177,8 @@ read_options(int argc, char **argv, Options *options)
 		print_help(stderr);
 		exit(EXIT_USAGE);
 	}
-	options->file = options->fetch.endpoint != NULL ?
-		options->fetch.endpoint : argv[optind];
+	options->file = options->fetch.endpoint != NULL ? options->fetch.endpoint :
+													  argv[optind];
 	take_format(options, format);
 }
 
@@ -202,7 +202,7 @@ take_format(Options *options, const char *format)
 	else if (export->output != NULL || export->root_password_file != NULL ||
 			 export->drops_limits)
 		problem = "--output, --root-password-file and --drop-limits need "
-			"--format etcd";
+				  "--format etcd";
 	if (problem != NULL)
 		errx(EXIT_USAGE, "%s", problem);
 }
@@ -211,7 +211,8 @@ static void
 dump_for_etcd(const Options *options, Bytes file, const SnapMeta *meta)
 {
 	export_snapshot(file, &options->export);
-	printf("wrote revision %" PRId64 " to %s, for \"etcdutl snapshot restore\"\n",
+	printf("wrote revision %" PRId64
+		   " to %s, for \"etcdutl snapshot restore\"\n",
 		   meta->revision, options->export.output);
 }
 
@@ -223,11 +224,11 @@ dump_meta(const SnapMeta *meta, const uint64_t counts[8])
 		   ",\"revision\":%" PRId64 ",\"compacted_revision\":%" PRId64
 		   ",\"applied_index\":%" PRIu64 ",\"applied_term\":%" PRIu64
 		   ",\"versions\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"users\":%" PRIu64
-		   ",\"roles\":%" PRIu64, snapfile_format(meta), meta->cluster_id,
-		   meta->member_id, meta->created_ms, meta->revision,
-		   meta->compacted_revision, meta->applied_index, meta->applied_term,
-		   counts[SNAP_KEYS], counts[SNAP_LEASES], counts[SNAP_USERS],
-		   counts[SNAP_ROLES]);
+		   ",\"roles\":%" PRIu64,
+		   snapfile_format(meta), meta->cluster_id, meta->member_id,
+		   meta->created_ms, meta->revision, meta->compacted_revision,
+		   meta->applied_index, meta->applied_term, counts[SNAP_KEYS],
+		   counts[SNAP_LEASES], counts[SNAP_USERS], counts[SNAP_ROLES]);
 	if (meta->timeline != 0)
 		printf(",\"timeline\":\"%016" PRIx64 "\"", meta->timeline);
 	printf("}}\n");
@@ -237,8 +238,8 @@ dump_meta(const SnapMeta *meta, const uint64_t counts[8])
 static void
 dump_records(const Options *options, Bytes file)
 {
-	SnapReader	reader;
-	SnapRecord	record;
+	SnapReader reader;
+	SnapRecord record;
 
 	(void) snapreader_open(&reader, file);
 	while (snapreader_next(&reader, &record))
@@ -272,8 +273,8 @@ dump_records(const Options *options, Bytes file)
 static void
 dump_auth(const SnapRecord *record)
 {
-	Cursor		cur = cursor_make(record->value);
-	uint64_t	revision = 0;
+	Cursor cur = cursor_make(record->value);
+	uint64_t revision = 0;
 
 	put_text("name", record->key);
 	if (record->value.len == 1)
@@ -289,9 +290,9 @@ dump_role(const SnapRecord *record)
 	static const char *const types[] = {"read", "write", "readwrite"};
 	const RoleEntry *role = auth_role(store_draft(), record->key);
 	RolePermCursor cursor;
-	uint32_t	type;
-	KeyRange	range;
-	bool		is_first = true;
+	uint32_t type;
+	KeyRange range;
+	bool is_first = true;
 
 	put_text("name", record->key);
 	printf(",\"permissions\":[");
@@ -304,7 +305,8 @@ dump_role(const SnapRecord *record)
 		if (range.kind == KEYRANGE_SPAN)
 			put_text("range_end", range.end);
 		printf(",\"covers\":\"%s\"}", range.kind == KEYRANGE_POINT ? "key" :
-			   range.kind == KEYRANGE_FROM ? "from key" : "range");
+									  range.kind == KEYRANGE_FROM ? "from key" :
+																	"range");
 		is_first = false;
 	}
 	printf("]");
@@ -315,7 +317,7 @@ dump_role(const SnapRecord *record)
 static void
 dump_limits(const CowTree *limits)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const char *comma = "";
 
 	printf(",\"limits\":[");
@@ -340,15 +342,15 @@ dump_user(const SnapRecord *record, bool shows_hash)
 {
 	const UserEntry *user = auth_user(store_draft(), record->key);
 	RoleNameCursor cursor = user_roles(user);
-	uint8_t		text[AUTH_MAX_PHC_BYTES];
-	Bytes		phc = user_phc(user, text);
-	Bytes		role;
-	bool		is_first = true;
+	uint8_t text[AUTH_MAX_PHC_BYTES];
+	Bytes phc = user_phc(user, text);
+	Bytes role;
+	bool is_first = true;
 
 	put_text("name", record->key);
 	printf(",\"credential_revision\":%" PRIu64 ",\"no_password\":%s"
-		   ",\"has_password\":%s,\"roles\":[", user->cred_rev,
-		   user->no_password ? "true" : "false",
+		   ",\"has_password\":%s,\"roles\":[",
+		   user->cred_rev, user->no_password ? "true" : "false",
 		   phc.len > 0 ? "true" : "false");
 	while (role_names_next(&cursor, &role))
 	{
@@ -365,8 +367,8 @@ dump_user(const SnapRecord *record, bool shows_hash)
 static void
 dump_lease(const SnapRecord *record)
 {
-	Cursor		cur = cursor_make(record->key);
-	uint64_t	id = 0;
+	Cursor cur = cursor_make(record->key);
+	uint64_t id = 0;
 	const LeaseEntry *lease;
 
 	(void) cursor_get_u64be(&cur, &id);
@@ -374,8 +376,9 @@ dump_lease(const SnapRecord *record)
 	printf(",\"id\":\"%" PRIx64 "\"", id);
 	if (lease != NULL)
 		printf(",\"granted_ttl\":%" PRId64 ",\"remaining_ttl\":%" PRId64,
-			   lease->granted_sec, lease->remaining_sec > 0 ?
-			   lease->remaining_sec : lease->granted_sec);
+			   lease->granted_sec,
+			   lease->remaining_sec > 0 ? lease->remaining_sec :
+										  lease->granted_sec);
 	if (lease != NULL && lease->owner != NULL)
 		put_text("owner", cowitem_key(&lease->owner->item));
 }
@@ -384,9 +387,9 @@ dump_lease(const SnapRecord *record)
 static void
 dump_key(const SnapRecord *record)
 {
-	KvRecord	kv;
-	int64_t		mod;
-	uint32_t	sub;
+	KvRecord kv;
+	int64_t mod;
+	uint32_t sub;
 
 	(void) kvrecord_key_decode(record->key, &mod, &sub);
 	(void) kvrecord_decode(record->value, &kv);
@@ -428,9 +431,9 @@ put_string(Bytes text)
 	putchar('"');
 	for (size_t i = 0; i < text.len; i++)
 	{
-		uint8_t		c = text.data[i];
-		size_t		n = utf8_sequence(text.data + i, text.len - i);
-		uint32_t	control = utf8_control(text.data + i, n);
+		uint8_t c = text.data[i];
+		size_t n = utf8_sequence(text.data + i, text.len - i);
+		uint32_t control = utf8_control(text.data + i, n);
 
 		if (control != 0)
 		{
@@ -454,7 +457,7 @@ put_base64(Bytes bytes)
 
 	for (size_t i = 0; i < bytes.len; i += 48)
 	{
-		size_t		n = size_min(48, bytes.len - i);
+		size_t n = size_min(48, bytes.len - i);
 
 		printf("%.*s", EVP_EncodeBlock(out, bytes.data + i, (int) n), out);
 	}
@@ -463,32 +466,33 @@ put_base64(Bytes bytes)
 static void
 print_help(FILE *out)
 {
-	fprintf(out,
-			"clav_dump writes a snapshot in a readable form, one JSON object a "
-			"line.\n"
-			"\n"
-			"usage: clav_dump FILE [OPTION ...]\n"
-			"       clav_dump --endpoint HOST:PORT [OPTION ...]\n"
-			"\n"
-			"  -e, --endpoint URL        take a snapshot of a running server\n"
-			"  -u, --user NAME:PASSWORD  log in as (an admin, if auth is on)\n"
-			"  --cacert FILE  --cert FILE  --key FILE\n"
-			"  -s, --summary             only what the file is and how much is "
-			"in it\n"
-			"  --show-password-hashes    users with the hashes of their "
-			"passwords\n"
-			"  --skip-hash-check         read a file whose SHA-256 does not "
-			"match\n"
-			"  --format json|etcd        json (default), or etcd: a snapshot "
-			"for etcd\n"
-			"  -o, --output FILE         the new file, with --format etcd\n"
-			"  --root-password-file FILE\n"
-			"                            root's password in etcd; - is standard "
-			"input\n"
-			"  --drop-limits             accept that roles have no limits in "
-			"etcd\n"
-			"  -h, --help    -V, --version\n"
-			"\n"
-			"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"
-			"FILE may also be a snapshot or a data directory of etcd.\n");
+	fprintf(
+		out,
+		"clav_dump writes a snapshot in a readable form, one JSON object a "
+		"line.\n"
+		"\n"
+		"usage: clav_dump FILE [OPTION ...]\n"
+		"       clav_dump --endpoint HOST:PORT [OPTION ...]\n"
+		"\n"
+		"  -e, --endpoint URL        take a snapshot of a running server\n"
+		"  -u, --user NAME:PASSWORD  log in as (an admin, if auth is on)\n"
+		"  --cacert FILE  --cert FILE  --key FILE\n"
+		"  -s, --summary             only what the file is and how much is "
+		"in it\n"
+		"  --show-password-hashes    users with the hashes of their "
+		"passwords\n"
+		"  --skip-hash-check         read a file whose SHA-256 does not "
+		"match\n"
+		"  --format json|etcd        json (default), or etcd: a snapshot "
+		"for etcd\n"
+		"  -o, --output FILE         the new file, with --format etcd\n"
+		"  --root-password-file FILE\n"
+		"                            root's password in etcd; - is standard "
+		"input\n"
+		"  --drop-limits             accept that roles have no limits in "
+		"etcd\n"
+		"  -h, --help    -V, --version\n"
+		"\n"
+		"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"
+		"FILE may also be a snapshot or a data directory of etcd.\n");
 }

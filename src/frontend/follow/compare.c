@@ -1,11 +1,11 @@
 /*
  * compare.c
- *	  Compares two servers, and prints the differences.
+ *    Compares two servers, and prints the differences.
  *
  * Keys are compared as clients see them, by Range.  This does not rely on the
- * code that imports etcd's files.  History, leases, users and roles are compared
- * in a new snapshot of each server, because no other call shows password hashes.
- * Values and hashes are never printed.
+ * code that imports etcd's files.  History, leases, users and roles are
+ * compared in a new snapshot of each server, because no other call shows
+ * password hashes. Values and hashes are never printed.
  */
 #include "server.h"
 
@@ -34,12 +34,12 @@
 /* the state of one server */
 typedef struct State
 {
-	Bytes		file;
-	SnapMeta	meta;
-	SnapRecord *records;		/* sorted by table and key */
-	size_t		nrecords;
-	uint32_t	capacity;
-	uint64_t	counts[SNAP_KEYS + 1];
+	Bytes file;
+	SnapMeta meta;
+	SnapRecord *records; /* sorted by table and key */
+	size_t nrecords;
+	uint32_t capacity;
+	uint64_t counts[SNAP_KEYS + 1];
 } State;
 
 static bool pages_are_equal(const Etcdserverpb__RangeResponse *a,
@@ -47,7 +47,7 @@ static bool pages_are_equal(const Etcdserverpb__RangeResponse *a,
 static Bytes as_bytes(ProtobufCBinaryData data);
 static void fetch_state(Side *side, bool is_etcd, State *state);
 static void sort_records(State *state, int64_t compacted_revision);
-static int	order_records(const void *left, const void *right);
+static int order_records(const void *left, const void *right);
 static bool states_are_equal(const State *from, const State *to);
 static bool records_are_equal(const SnapRecord *from, const SnapRecord *to);
 static bool users_are_equal(const SnapRecord *from, const SnapRecord *to);
@@ -59,7 +59,7 @@ void
 compare_keys(Side *from, Side *to, KeyComparison *result)
 {
 	Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-	Buf			next;
+	Buf next;
 
 	buf_init(&next, NULL);
 	request.key = request.range_end = ALL_KEYS;
@@ -67,12 +67,16 @@ compare_keys(Side *from, Side *to, KeyComparison *result)
 	request.limit = FIRST_PAGE_KEYS;
 	for (;;)
 	{
-		/* Claviger first: it refuses a page that would cost etcd much memory. */
+		/*
+		 * Claviger first: it refuses a page that would cost etcd much memory.
+		 */
 		Etcdserverpb__RangeResponse *b = side_range(to, &request);
-		Etcdserverpb__RangeResponse *a = b != NULL ? side_range(from, &request) : NULL;
-		Side	   *last = b != NULL ? from : to;
+		Etcdserverpb__RangeResponse *a =
+			b != NULL ? side_range(from, &request) : NULL;
+		Side *last = b != NULL ? from : to;
 
-		if (a == NULL && remote_code(last->remote) == REMOTE_RESOURCE_EXHAUSTED &&
+		if (a == NULL &&
+			remote_code(last->remote) == REMOTE_RESOURCE_EXHAUSTED &&
 			request.limit > 1)
 		{
 			request.limit /= 2;
@@ -88,26 +92,27 @@ compare_keys(Side *from, Side *to, KeyComparison *result)
 		if (result->differs || a->n_kvs == 0)
 			break;
 		next.len = 0;
-		buf_append(&next, a->kvs[a->n_kvs - 1]->key.data, a->kvs[a->n_kvs - 1]->key.len);
+		buf_append(&next, a->kvs[a->n_kvs - 1]->key.data,
+				   a->kvs[a->n_kvs - 1]->key.len);
 		buf_put_u8(&next, 0);
 		request.key = (ProtobufCBinaryData) {next.len, next.data};
-		request.limit = (int64_t) size_min(4 * a->n_kvs,
-										   1 + a->n_kvs * PAGE_BYTES /
-										   protobuf_c_message_get_packed_size(&a->base));
+		request.limit = (int64_t) size_min(
+			4 * a->n_kvs, 1 + a->n_kvs * PAGE_BYTES /
+								  protobuf_c_message_get_packed_size(&a->base));
 	}
 	buf_free(&next);
 }
 
 /*
- * True if etcd and Claviger are both at this revision and have the same history,
- * leases, users and roles.  A failed call is FATAL.
+ * True if etcd and Claviger are both at this revision and have the same
+ * history, leases, users and roles.  A failed call is FATAL.
  */
 bool
 compare_snapshots(Side *from, Side *to, int64_t revision)
 {
-	State		a = {0};
-	State		b = {0};
-	bool		is_equal;
+	State a = {0};
+	State b = {0};
+	bool is_equal;
 
 	snapinput_open_store();
 	fetch_state(to, false, &b);
@@ -119,16 +124,18 @@ compare_snapshots(Side *from, Side *to, int64_t revision)
 	}
 	if (b.meta.compacted_revision > a.meta.compacted_revision)
 	{
-		printf("history before revision %" PRId64 ": only at --from\n", b.meta.compacted_revision);
+		printf("history before revision %" PRId64 ": only at --from\n",
+			   b.meta.compacted_revision);
 		return false;
 	}
 	sort_records(&a, a.meta.compacted_revision);
 	sort_records(&b, a.meta.compacted_revision);
 	is_equal = states_are_equal(&a, &b);
 	if (is_equal)
-		printf("equal: %" PRIu64 " changes in the history, %" PRIu64 " leases, %" PRIu64
-			   " users, %" PRIu64 " roles\n", a.counts[SNAP_KEYS], a.counts[SNAP_LEASES],
-			   a.counts[SNAP_USERS], a.counts[SNAP_ROLES]);
+		printf("equal: %" PRIu64 " changes in the history, %" PRIu64
+			   " leases, %" PRIu64 " users, %" PRIu64 " roles\n",
+			   a.counts[SNAP_KEYS], a.counts[SNAP_LEASES], a.counts[SNAP_USERS],
+			   a.counts[SNAP_ROLES]);
 	free(a.records);
 	free(b.records);
 	return is_equal;
@@ -142,14 +149,18 @@ pages_are_equal(const Etcdserverpb__RangeResponse *a,
 	{
 		const Mvccpb__KeyValue *x = i < a->n_kvs ? a->kvs[i] : NULL;
 		const Mvccpb__KeyValue *y = i < b->n_kvs ? b->kvs[i] : NULL;
-		int			order = x == NULL ? 1 : y == NULL ? -1 :
-			bytes_compare(as_bytes(x->key), as_bytes(y->key));
+		int order =
+			x == NULL ? 1 :
+			y == NULL ? -1 :
+						bytes_compare(as_bytes(x->key), as_bytes(y->key));
 
 		if (order != 0 || x->create_revision != y->create_revision ||
 			x->mod_revision != y->mod_revision || x->version != y->version ||
-			x->lease != y->lease || !bytes_equal(as_bytes(x->value), as_bytes(y->value)))
+			x->lease != y->lease ||
+			!bytes_equal(as_bytes(x->value), as_bytes(y->value)))
 		{
-			print_difference("key", as_bytes(order > 0 ? y->key : x->key), order);
+			print_difference("key", as_bytes(order > 0 ? y->key : x->key),
+							 order);
 			return false;
 		}
 	}
@@ -162,14 +173,16 @@ as_bytes(ProtobufCBinaryData data)
 	return bytes_make(data.data, data.len);
 }
 
-/* The kind of the server is checked, so that no server is compared with itself. */
+/*
+ * The kind of the server is checked, so that no server is compared with itself.
+ */
 static void
 fetch_state(Side *side, bool is_etcd, State *state)
 {
 	const char *name = side->options.endpoint;
-	FILE	   *file = snapinput_fetch(&side->options);
-	SnapReader	reader;
-	char		path[64];
+	FILE *file = snapinput_fetch(&side->options);
+	SnapReader reader;
+	char path[64];
 
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(file));
 	if (etcdsource_is_at(path) != is_etcd)
@@ -177,27 +190,33 @@ fetch_state(Side *side, bool is_etcd, State *state)
 	state->file = import_map(path, false);
 	fclose(file);
 	if (!snapreader_open(&reader, state->file))
-		elog_fatal("the snapshot of \"%s\" cannot be used: %s", name, reader.error);
+		elog_fatal("the snapshot of \"%s\" cannot be used: %s", name,
+				   reader.error);
 	state->meta = reader.meta;
 }
 
-/* Compacted versions are left out, because each server drops them in its own time. */
+/*
+ * Compacted versions are left out, because each server drops them in its own
+ * time.
+ */
 static void
 sort_records(State *state, int64_t compacted_revision)
 {
-	SnapReader	reader;
-	SnapRecord	record;
-	int64_t		revision;
-	uint32_t	sub;
+	SnapReader reader;
+	SnapRecord record;
+	int64_t revision;
+	uint32_t sub;
 
 	(void) snapreader_open(&reader, state->file);
 	while (snapreader_next(&reader, &record))
 	{
 		if (record.table > SNAP_KEYS ||
-			(record.table == SNAP_KEYS && kvrecord_key_decode(record.key, &revision, &sub) &&
+			(record.table == SNAP_KEYS &&
+			 kvrecord_key_decode(record.key, &revision, &sub) &&
 			 revision <= compacted_revision))
 			continue;
-		array_reserve(NULL, state->records, state->capacity, state->nrecords + 1);
+		array_reserve(NULL, state->records, state->capacity,
+					  state->nrecords + 1);
 		state->records[state->nrecords++] = record;
 		state->counts[record.table]++;
 	}
@@ -213,29 +232,33 @@ order_records(const void *left, const void *right)
 	const SnapRecord *a = left;
 	const SnapRecord *b = right;
 
-	return a->table != b->table ? (int) a->table - (int) b->table : bytes_compare(a->key, b->key);
+	return a->table != b->table ? (int) a->table - (int) b->table :
+								  bytes_compare(a->key, b->key);
 }
 
 static bool
 states_are_equal(const State *from, const State *to)
 {
-	uint64_t	ndifferences = 0;
-	bool		auth_differs = false;
-	size_t		i = 0;
-	size_t		j = 0;
+	uint64_t ndifferences = 0;
+	bool auth_differs = false;
+	size_t i = 0;
+	size_t j = 0;
 
 	while (i < from->nrecords || j < to->nrecords)
 	{
 		const SnapRecord *a = from->records + i;
 		const SnapRecord *b = to->records + j;
-		int			order = i == from->nrecords ? 1 :
-			j == to->nrecords ? -1 : order_records(a, b);
+		int order = i == from->nrecords ? 1 :
+					j == to->nrecords	? -1 :
+										  order_records(a, b);
 
 		i += order <= 0;
 		j += order >= 0;
 		if (order == 0 && records_are_equal(a, b))
 			continue;
-		/* An imported user contains the auth revision, so all would be listed. */
+		/*
+		 * An imported user contains the auth revision, so all would be listed.
+		 */
 		if (order == 0 && a->table == SNAP_USERS && auth_differs)
 			continue;
 		auth_differs |= order == 0 && a->table == SNAP_AUTH;
@@ -243,7 +266,8 @@ states_are_equal(const State *from, const State *to)
 			print_record(order > 0 ? b : a, order);
 	}
 	if (ndifferences > SHOWN_DIFFERENCES)
-		printf("and %" PRIu64 " more differences\n", ndifferences - SHOWN_DIFFERENCES);
+		printf("and %" PRIu64 " more differences\n",
+			   ndifferences - SHOWN_DIFFERENCES);
 	return ndifferences == 0;
 }
 
@@ -258,8 +282,10 @@ records_are_equal(const SnapRecord *from, const SnapRecord *to)
 		return true;
 	if (from->table == SNAP_USERS)
 		return users_are_equal(from, to);
-	return from->table == SNAP_LEASES && lease_decode(from->key, from->value, &a) &&
-		lease_decode(to->key, to->value, &b) && a.granted_sec == b.granted_sec;
+	return from->table == SNAP_LEASES &&
+		   lease_decode(from->key, from->value, &a) &&
+		   lease_decode(to->key, to->value, &b) &&
+		   a.granted_sec == b.granted_sec;
 }
 
 /*
@@ -273,11 +299,12 @@ users_are_equal(const SnapRecord *from, const SnapRecord *to)
 {
 	StoreVersion a = {0};
 	StoreVersion b = {0};
-	uint8_t		text[AUTH_MAX_PHC_BYTES];
-	Buf			rehashed;
-	bool		is_equal;
+	uint8_t text[AUTH_MAX_PHC_BYTES];
+	Buf rehashed;
+	bool is_equal;
 
-	if (!user_load(&a, from->key, from->value) || !user_load(&b, to->key, to->value) ||
+	if (!user_load(&a, from->key, from->value) ||
+		!user_load(&b, to->key, to->value) ||
 		!bytes_has_prefix(user_phc(auth_user(&b, to->key), text), "$argon2id$"))
 		return false;
 	buf_init(&rehashed, NULL);
@@ -291,22 +318,26 @@ users_are_equal(const SnapRecord *from, const SnapRecord *to)
 static void
 print_record(const SnapRecord *record, int order)
 {
-	KvRecord	kv;
+	KvRecord kv;
 	LeaseRecord lease;
-	char		id[32];
+	char id[32];
 
 	if (record->table == SNAP_KEYS && kvrecord_decode(record->value, &kv))
 		print_difference("history of key", kv.key, order);
-	else if (record->table == SNAP_LEASES && lease_decode(record->key, record->value, &lease))
+	else if (record->table == SNAP_LEASES &&
+			 lease_decode(record->key, record->value, &lease))
 	{
 		snprintf(id, sizeof(id), "%016" PRIx64, (uint64_t) lease.id);
-		print_difference(lease.id == TRIAL_MARK_LEASE ? "mark of a trial copy" : "lease",
+		print_difference(lease.id == TRIAL_MARK_LEASE ? "mark of a trial copy" :
+														"lease",
 						 bytes_from_cstr(id), order);
 	}
 	else
-		print_difference(record->table == SNAP_USERS ? "user" :
-						 record->table == SNAP_ROLES ? "role" :
-						 snaptable_name(record->table), record->key, order);
+		print_difference(
+			record->table == SNAP_USERS ? "user" :
+			record->table == SNAP_ROLES ? "role" :
+										  snaptable_name(record->table),
+			record->key, order);
 }
 
 /* Below 0, only --from has the item; above 0, only --to. */
@@ -316,6 +347,8 @@ print_difference(const char *kind, Bytes name, int order)
 	MemContext *mcx = mcx_create(NULL, "difference");
 
 	printf("%s %s: %s\n", kind, etcdrecord_quote(mcx, name),
-		   order < 0 ? "only at --from" : order > 0 ? "only at --to" : "differs");
+		   order < 0 ? "only at --from" :
+		   order > 0 ? "only at --to" :
+					   "differs");
 	mcx_destroy(mcx);
 }

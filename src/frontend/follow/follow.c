@@ -1,6 +1,6 @@
 /*
  * follow.c
- *	  clav_follow: its options and commands.
+ *    clav_follow: its options and commands.
  */
 #include "server.h"
 
@@ -69,9 +69,8 @@ read_options(int argc, char **argv)
 		{"to-key", required_argument, NULL, OF_TARGET + 'K'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0}
-	};
-	int			c;
+		{NULL, 0, NULL, 0}};
+	int c;
 
 	while ((c = getopt_long(argc, argv, "hV", long_options, NULL)) != -1)
 	{
@@ -105,7 +104,8 @@ read_options(int argc, char **argv)
 				exit(EXIT_USAGE);
 		}
 	}
-	if (optind != argc - 1 || !is_complete(&from.options) || !is_complete(&to.options))
+	if (optind != argc - 1 || !is_complete(&from.options) ||
+		!is_complete(&to.options))
 	{
 		print_help(stderr);
 		exit(EXIT_USAGE);
@@ -116,15 +116,19 @@ read_options(int argc, char **argv)
 static bool
 is_complete(const RemoteOptions *options)
 {
-	return options->endpoint != NULL && (options->cert_file == NULL) == (options->key_file == NULL);
+	return options->endpoint != NULL &&
+		   (options->cert_file == NULL) == (options->key_file == NULL);
 }
 
-/* The first line.  Messages omit the path: it may be a password given by mistake. */
+/*
+ * The first line.  Messages omit the path: it may be a password given by
+ * mistake.
+ */
 static char *
 read_login(const char *path)
 {
 	const char *why;
-	char	   *line = secretline_read_file(path, &why);
+	char *line = secretline_read_file(path, &why);
 
 	if (line == NULL)
 		elog_fatal("could not read a login file: %s", why);
@@ -136,19 +140,23 @@ read_login(const char *path)
 static bool
 check_all(void)
 {
-	int64_t		revision = revision_of(&from);
-	int64_t		to_revision = revision_of(&to);
-	bool		is_equal = revision == to_revision;
+	int64_t revision = revision_of(&from);
+	int64_t to_revision = revision_of(&to);
+	bool is_equal = revision == to_revision;
 
 	if (!is_equal)
-		printf("revision: %" PRId64 " at --from, %" PRId64 " at --to\n", revision, to_revision);
-	is_equal = is_equal && check_keys(revision) && compare_snapshots(&from, &to, revision);
-	if (is_equal && (revision_of(&from) != revision || revision_of(&to) != revision))
+		printf("revision: %" PRId64 " at --from, %" PRId64 " at --to\n",
+			   revision, to_revision);
+	is_equal = is_equal && check_keys(revision) &&
+			   compare_snapshots(&from, &to, revision);
+	if (is_equal &&
+		(revision_of(&from) != revision || revision_of(&to) != revision))
 	{
 		printf("keys were written during the check\n");
 		is_equal = false;
 	}
-	puts(is_equal ? "the servers are equal" : "the servers differ: do not move the clients");
+	puts(is_equal ? "the servers are equal" :
+					"the servers differ: do not move the clients");
 	return is_equal;
 }
 
@@ -161,7 +169,8 @@ check_keys(int64_t revision)
 	if (keys.failed != NULL)
 		elog_fatal("%s", remote_error(keys.failed->remote));
 	if (!keys.differs)
-		printf("equal: %" PRIu64 " keys at revision %" PRId64 "; --from is at %" PRId64 "\n",
+		printf("equal: %" PRIu64 " keys at revision %" PRId64
+			   "; --from is at %" PRId64 "\n",
 			   keys.nkeys, revision, revision_of(&from));
 	return !keys.differs;
 }
@@ -169,7 +178,7 @@ check_keys(int64_t revision)
 static int64_t
 revision_of(Side *side)
 {
-	int64_t		revision;
+	int64_t revision;
 
 	if (!side_revision(side, 0, &revision))
 		elog_fatal("%s", remote_error(side->remote));
@@ -179,31 +188,32 @@ revision_of(Side *side)
 static void
 print_help(FILE *out)
 {
-	fprintf(out,
-			"clav_follow keeps a copy of a running etcd current, and checks a move.\n"
-			"\n"
-			"usage: clav_follow COMMAND --from URL --to URL [OPTION ...]\n"
-			"\n"
-			"Commands:\n"
-			"  run                 repeat each change of keys at a trial copy\n"
-			"  check-keys          compare all keys at the revision of --to\n"
-			"  keep-leases         renew all leases of both servers until stopped\n"
-			"  check               compare keys, history, leases, users and roles\n"
-			"\n"
-			"Options:\n"
-			"  --from URL          a member of etcd\n"
-			"  --from-login FILE   has the line NAME:PASSWORD of an admin\n"
-			"  --from-cacert FILE  the CA of the server's certificate\n"
-			"  --from-cert FILE    a client certificate\n"
-			"  --from-key FILE     the key of the client certificate\n"
-			"  --to URL            a member of Claviger\n"
-			"  --to-login FILE     like --from-login\n"
-			"  --to-cacert FILE    like --from-cacert\n"
-			"  --to-cert FILE      like --from-cert\n"
-			"  --to-key FILE       like --from-key\n"
-			"  -h, --help          show this help\n"
-			"  -V, --version       show the version\n"
-			"\n"
-			"A trial copy is made by clav_restore --trial.  A check ends with status\n"
-			"0 only if the servers are equal.  doc/migration.md has the procedure.\n");
+	fprintf(
+		out,
+		"clav_follow keeps a copy of a running etcd current, and checks a move.\n"
+		"\n"
+		"usage: clav_follow COMMAND --from URL --to URL [OPTION ...]\n"
+		"\n"
+		"Commands:\n"
+		"  run                 repeat each change of keys at a trial copy\n"
+		"  check-keys          compare all keys at the revision of --to\n"
+		"  keep-leases         renew all leases of both servers until stopped\n"
+		"  check               compare keys, history, leases, users and roles\n"
+		"\n"
+		"Options:\n"
+		"  --from URL          a member of etcd\n"
+		"  --from-login FILE   has the line NAME:PASSWORD of an admin\n"
+		"  --from-cacert FILE  the CA of the server's certificate\n"
+		"  --from-cert FILE    a client certificate\n"
+		"  --from-key FILE     the key of the client certificate\n"
+		"  --to URL            a member of Claviger\n"
+		"  --to-login FILE     like --from-login\n"
+		"  --to-cacert FILE    like --from-cacert\n"
+		"  --to-cert FILE      like --from-cert\n"
+		"  --to-key FILE       like --from-key\n"
+		"  -h, --help          show this help\n"
+		"  -V, --version       show the version\n"
+		"\n"
+		"A trial copy is made by clav_restore --trial.  A check ends with status\n"
+		"0 only if the servers are equal.  doc/migration.md has the procedure.\n");
 }

@@ -1,6 +1,6 @@
 /*
  * leases.c
- *	  Lists, grants, revokes and renews leases.
+ *    Lists, grants, revokes and renews leases.
  */
 #include "server.h"
 
@@ -26,16 +26,17 @@ static void *keep_in_thread(void *unused);
 static NORETURN void keep(Side *side);
 static bool renew_all(Side *side, MemContext *mcx);
 static bool renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n);
-static int	compare_ids(const void *a, const void *b);
+static int compare_ids(const void *a, const void *b);
 
 bool
 leases_list(Side *side, MemContext *mcx, LeaseIds *list)
 {
-	Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+	Etcdserverpb__LeaseLeasesRequest request =
+		ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
 	Etcdserverpb__LeaseLeasesResponse *response;
 
 	response = side_call(side, "/etcdserverpb.Lease/LeaseLeases", &request.base,
-					   &etcdserverpb__lease_leases_response__descriptor);
+						 &etcdserverpb__lease_leases_response__descriptor);
 	if (response == NULL)
 		return false;
 	list->n = response->n_leases;
@@ -49,21 +50,23 @@ leases_list(Side *side, MemContext *mcx, LeaseIds *list)
 bool
 leases_contain(const LeaseIds *list, int64_t id)
 {
-	return bsearch(&id, list->ids, list->n, sizeof(int64_t), compare_ids) != NULL;
+	return bsearch(&id, list->ids, list->n, sizeof(int64_t), compare_ids) !=
+		   NULL;
 }
 
 /* A lease that exists already is no failure. */
 bool
 leases_grant_for_trial(Side *side, int64_t id)
 {
-	Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+	Etcdserverpb__LeaseGrantRequest request =
+		ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
 
 	Assert(id != 0);
 	request.id = id;
 	request.ttl = TRIAL_LEASE_SEC;
 	return side_call(side, "/etcdserverpb.Lease/LeaseGrant", &request.base,
 					 &etcdserverpb__lease_grant_response__descriptor) != NULL ||
-		remote_code(side->remote) == REMOTE_FAILED_PRECONDITION;
+		   remote_code(side->remote) == REMOTE_FAILED_PRECONDITION;
 }
 
 /*
@@ -73,8 +76,10 @@ leases_grant_for_trial(Side *side, int64_t id)
 bool
 leases_revoke_if_empty(Side *side, int64_t id)
 {
-	Etcdserverpb__LeaseTimeToLiveRequest ask = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-	Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+	Etcdserverpb__LeaseTimeToLiveRequest ask =
+		ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+	Etcdserverpb__LeaseRevokeRequest request =
+		ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
 	Etcdserverpb__LeaseTimeToLiveResponse *lease;
 
 	ask.id = request.id = id;
@@ -86,8 +91,9 @@ leases_revoke_if_empty(Side *side, int64_t id)
 	if (lease->n_keys > 0 || lease->grantedttl != TRIAL_LEASE_SEC)
 		return true;
 	return side_call(side, "/etcdserverpb.Lease/LeaseRevoke", &request.base,
-					 &etcdserverpb__lease_revoke_response__descriptor) != NULL ||
-		remote_code(side->remote) == REMOTE_NOT_FOUND;
+					 &etcdserverpb__lease_revoke_response__descriptor) !=
+			   NULL ||
+		   remote_code(side->remote) == REMOTE_NOT_FOUND;
 }
 
 /*
@@ -113,16 +119,17 @@ static void
 keep(Side *side)
 {
 	MemContext *mcx = mcx_create(NULL, "renewals");
-	int			reported_code = -1;
+	int reported_code = -1;
 
 	for (;;)
 	{
-		int			code = renew_all(side, mcx) ? 0 : remote_code(side->remote);
+		int code = renew_all(side, mcx) ? 0 : remote_code(side->remote);
 
 		if (code != reported_code && code == 0)
 			elog_info("renewing the leases of \"%s\"", side->options.endpoint);
 		else if (code != reported_code)
-			elog_warning("leases are not renewed: %s", remote_error(side->remote));
+			elog_warning("leases are not renewed: %s",
+						 remote_error(side->remote));
 		reported_code = code;
 		mcx_reset(mcx);
 		usleep(RENEW_PAUSE_US);
@@ -132,7 +139,7 @@ keep(Side *side)
 static bool
 renew_all(Side *side, MemContext *mcx)
 {
-	LeaseIds	list;
+	LeaseIds list;
 
 	if (!leases_list(side, mcx, &list))
 		return false;
@@ -147,9 +154,10 @@ renew_all(Side *side, MemContext *mcx)
 static bool
 renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 {
-	Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-	Bytes		requests[RENEW_BATCH];
-	Bytes		response;
+	Etcdserverpb__LeaseKeepAliveRequest request =
+		ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+	Bytes requests[RENEW_BATCH];
+	Bytes response;
 	RemoteEvent event;
 
 	Assert(n <= RENEW_BATCH);
@@ -158,7 +166,8 @@ renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 		request.id = ids[i];
 		requests[i] = side_pack(mcx, &request.base);
 	}
-	if (!remote_begin(side->remote, "/etcdserverpb.Lease/LeaseKeepAlive", requests, n))
+	if (!remote_begin(side->remote, "/etcdserverpb.Lease/LeaseKeepAlive",
+					  requests, n))
 		return false;
 	do
 		event = remote_next(side->remote, REMOTE_TIMEOUT_MS, &response);
@@ -169,8 +178,8 @@ renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 static int
 compare_ids(const void *a, const void *b)
 {
-	int64_t		x = *(const int64_t *) a;
-	int64_t		y = *(const int64_t *) b;
+	int64_t x = *(const int64_t *) a;
+	int64_t y = *(const int64_t *) b;
 
 	return (x > y) - (x < y);
 }

@@ -1,6 +1,6 @@
 /*
  * replay.c
- *	  Repeats each revision of etcd as one transaction at a trial copy.
+ *    Repeats each revision of etcd as one transaction at a trial copy.
  *
  * The copy starts from a snapshot, and each transaction uses one revision.  So
  * the copy counts like etcd, and its revision is all the state that following
@@ -28,17 +28,17 @@
 
 typedef struct Replay
 {
-	Side	   *from;
-	Side	   *to;
-	Side		watch;			/* a second connection to `from` */
-	MemContext *mcx;			/* of one step */
-	int64_t		revision;		/* the copy equals etcd up to here; 0: unknown */
-	int64_t		from_revision;	/* at the last look */
-	int64_t		reported_revision;
-	int64_t		progress_ms;	/* when the copy last advanced or was current */
-	int64_t		next_look_ms;
-	int64_t		next_report_ms;
-	bool		is_interrupted; /* a warning has said so */
+	Side *from;
+	Side *to;
+	Side watch;			   /* a second connection to `from` */
+	MemContext *mcx;	   /* of one step */
+	int64_t revision;	   /* the copy equals etcd up to here; 0: unknown */
+	int64_t from_revision; /* at the last look */
+	int64_t reported_revision;
+	int64_t progress_ms; /* when the copy last advanced or was current */
+	int64_t next_look_ms;
+	int64_t next_report_ms;
+	bool is_interrupted; /* a warning has said so */
 } Replay;
 
 static bool find_position(Replay *replay);
@@ -46,17 +46,22 @@ static bool begin_watch(Replay *replay);
 static bool step(Replay *replay);
 static bool look_at_both(Replay *replay);
 static bool drop_ended_leases(Replay *replay);
-static bool apply_response(Replay *replay, const Etcdserverpb__WatchResponse *response);
+static bool apply_response(Replay *replay,
+						   const Etcdserverpb__WatchResponse *response);
 static bool apply_revision(Replay *replay, Mvccpb__Event **events, size_t n);
-static Etcdserverpb__TxnResponse *send_txn(Replay *replay, Mvccpb__Event **events, size_t n);
-static Etcdserverpb__RequestOp *make_operation(MemContext *mcx, const Mvccpb__Event *event);
+static Etcdserverpb__TxnResponse *send_txn(Replay *replay,
+										   Mvccpb__Event **events, size_t n);
+static Etcdserverpb__RequestOp *make_operation(MemContext *mcx,
+											   const Mvccpb__Event *event);
 static bool interrupt(Replay *replay, const Side *side);
 
-/* Follow until the program is ended, or until the copy cannot follow (FATAL). */
+/*
+ * Follow until the program is ended, or until the copy cannot follow (FATAL).
+ */
 void
 replay_run(Side *from, Side *to)
 {
-	Replay		replay = {.from = from,.to = to,.watch.options = from->options};
+	Replay replay = {.from = from, .to = to, .watch.options = from->options};
 
 	replay.mcx = mcx_create(NULL, "step");
 	side_open(&replay.watch);
@@ -80,14 +85,15 @@ static bool
 find_position(Replay *replay)
 {
 	KeyComparison keys = {0};
-	LeaseIds	leases;
+	LeaseIds leases;
 
 	if (!side_revision(replay->to, 0, &keys.revision) ||
 		!leases_list(replay->to, replay->mcx, &leases))
 		return interrupt(replay, replay->to);
 	if (!leases_contain(&leases, TRIAL_MARK_LEASE))
-		elog_fatal_hint(NULL, "Make its data directory with clav_restore --trial.",
-						"\"%s\" is not a trial copy", replay->to->options.endpoint);
+		elog_fatal_hint(
+			NULL, "Make its data directory with clav_restore --trial.",
+			"\"%s\" is not a trial copy", replay->to->options.endpoint);
 
 	/*
 	 * etcd would also accept a watch from exactly its compacted revision, but
@@ -110,34 +116,38 @@ find_position(Replay *replay)
 static bool
 begin_watch(Replay *replay)
 {
-	Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+	Etcdserverpb__WatchCreateRequest create =
+		ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
 	Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-	Bytes		message;
+	Bytes message;
 
 	create.key = create.range_end = ALL_KEYS;
 	create.start_revision = replay->revision + 1;
-	request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+	request.request_union_case =
+		ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
 	request.create_request = &create;
 	message = side_pack(replay->mcx, &request.base);
 	replay->progress_ms = clock_monotonic_ms();
-	return remote_begin(replay->watch.remote, "/etcdserverpb.Watch/Watch", &message, 1) ||
-		interrupt(replay, &replay->watch);
+	return remote_begin(replay->watch.remote, "/etcdserverpb.Watch/Watch",
+						&message, 1) ||
+		   interrupt(replay, &replay->watch);
 }
 
 /* Wait for one response of the watch, and apply it.  False ends the session. */
 static bool
 step(Replay *replay)
 {
-	Side	   *watch = &replay->watch;
+	Side *watch = &replay->watch;
 	Etcdserverpb__WatchResponse *response = NULL;
-	Bytes		message;
+	Bytes message;
 
 	if (clock_monotonic_ms() >= replay->next_look_ms && !look_at_both(replay))
 		return false;
 	switch (remote_next(watch->remote, LOOK_INTERVAL_MS, &message))
 	{
 		case REMOTE_MESSAGE:
-			response = side_unpack(watch, message, &etcdserverpb__watch_response__descriptor);
+			response = side_unpack(watch, message,
+								   &etcdserverpb__watch_response__descriptor);
 			break;
 		case REMOTE_SILENT:
 			if (clock_monotonic_ms() - replay->progress_ms < REMOTE_TIMEOUT_MS)
@@ -149,15 +159,16 @@ step(Replay *replay)
 		case REMOTE_FAILED:
 			break;
 	}
-	return response != NULL ? apply_response(replay, response) : interrupt(replay, watch);
+	return response != NULL ? apply_response(replay, response) :
+							  interrupt(replay, watch);
 }
 
 /* Notice a dead server or a foreign write even while etcd has no changes. */
 static bool
 look_at_both(Replay *replay)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		to_revision;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t to_revision;
 
 	replay->next_look_ms = now_ms + LOOK_INTERVAL_MS;
 	if (!side_revision(replay->from, 0, &replay->from_revision))
@@ -172,18 +183,21 @@ look_at_both(Replay *replay)
 		return true;
 	replay->next_report_ms = now_ms + REPORT_INTERVAL_MS;
 	if (to_revision != replay->reported_revision)
-		elog_info("the copy is at revision %" PRId64 ", %" PRId64 " behind etcd",
+		elog_info("the copy is at revision %" PRId64 ", %" PRId64
+				  " behind etcd",
 				  to_revision, replay->from_revision - to_revision);
 	replay->reported_revision = to_revision;
 	return drop_ended_leases(replay);
 }
 
-/* If a revision that is still to come needs such a lease, it is granted again. */
+/*
+ * If a revision that is still to come needs such a lease, it is granted again.
+ */
 static bool
 drop_ended_leases(Replay *replay)
 {
-	LeaseIds	live;
-	LeaseIds	copied;
+	LeaseIds live;
+	LeaseIds copied;
 
 	if (!leases_list(replay->from, replay->mcx, &live))
 		return interrupt(replay, replay->from);
@@ -191,7 +205,8 @@ drop_ended_leases(Replay *replay)
 		return interrupt(replay, replay->to);
 	for (size_t i = 0; i < copied.n; i++)
 	{
-		if (copied.ids[i] != TRIAL_MARK_LEASE && !leases_contain(&live, copied.ids[i]) &&
+		if (copied.ids[i] != TRIAL_MARK_LEASE &&
+			!leases_contain(&live, copied.ids[i]) &&
 			!leases_revoke_if_empty(replay->to, copied.ids[i]))
 			return interrupt(replay, replay->to);
 	}
@@ -204,12 +219,14 @@ drop_ended_leases(Replay *replay)
 static bool
 apply_response(Replay *replay, const Etcdserverpb__WatchResponse *response)
 {
-	size_t		end = 0;
+	size_t end = 0;
 
 	if (response->canceled)
 	{
 		(void) remote_fail(replay->watch.remote, "the watch was cancelled: %s",
-						   response->compact_revision != 0 ? "compacted" : response->cancel_reason);
+						   response->compact_revision != 0 ?
+							   "compacted" :
+							   response->cancel_reason);
 		return interrupt(replay, &replay->watch);
 	}
 	if (response->created)
@@ -250,11 +267,15 @@ apply_revision(Replay *replay, Mvccpb__Event **events, size_t n)
 	}
 	if (response == NULL)
 		return interrupt(replay, replay->to);
-	if (response->header == NULL || response->header->revision != events[0]->kv->mod_revision)
-		elog_fatal_hint(NULL, HINT_NEW_COPY,
-						"another client has changed the copy after revision %" PRId64,
-						replay->revision);
-	/* The next session finds out whether an earlier try has made this revision. */
+	if (response->header == NULL ||
+		response->header->revision != events[0]->kv->mod_revision)
+		elog_fatal_hint(
+			NULL, HINT_NEW_COPY,
+			"another client has changed the copy after revision %" PRId64,
+			replay->revision);
+	/*
+	 * The next session finds out whether an earlier try has made this revision.
+	 */
 	if (!response->succeeded)
 		return false;
 	replay->revision++;
@@ -277,8 +298,10 @@ send_txn(Replay *replay, Mvccpb__Event **events, size_t n)
 	const Mvccpb__KeyValue *first = events[0]->kv;
 
 	is_older.key = exists.key = first->key;
-	is_older.target = exists.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-	is_older.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+	is_older.target = exists.target =
+		ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+	is_older.target_union_case =
+		ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
 	is_older.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS;
 	is_older.mod_revision = first->mod_revision;
 	exists.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
@@ -303,8 +326,10 @@ make_operation(MemContext *mcx, const Mvccpb__Event *event)
 	etcdserverpb__request_op__init(op);
 	if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE)
 	{
-		op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
-		op->request_delete_range = mcx_alloc(mcx, sizeof(*op->request_delete_range));
+		op->request_case =
+			ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+		op->request_delete_range =
+			mcx_alloc(mcx, sizeof(*op->request_delete_range));
 		etcdserverpb__delete_range_request__init(op->request_delete_range);
 		op->request_delete_range->key = event->kv->key;
 		return op;
@@ -328,15 +353,19 @@ interrupt(Replay *replay, const Side *side)
 	const char *error = remote_error(side->remote);
 
 	if (remote_code(side->remote) == REMOTE_OUT_OF_RANGE)
-		elog_fatal_hint(NULL, HINT_NEW_COPY,
-						"%s: %s", strstr(error, "compacted") != NULL ?
-						"the copy is too far behind" :
-						"the copy has changes that etcd lacks", error);
+		elog_fatal_hint(NULL, HINT_NEW_COPY, "%s: %s",
+						strstr(error, "compacted") != NULL ?
+							"the copy is too far behind" :
+							"the copy has changes that etcd lacks",
+						error);
 	if (replay->revision == 0 || !side_failure_may_pass(side))
-		elog_fatal_hint(NULL, strstr(error, "too many operations") != NULL ||
-						strstr(error, " large") != NULL ?
-						"Start the copy with higher --max-txn-ops and --max-request-bytes." : NULL,
-						"%s", error);
+		elog_fatal_hint(
+			NULL,
+			strstr(error, "too many operations") != NULL ||
+					strstr(error, " large") != NULL ?
+				"Start the copy with higher --max-txn-ops and --max-request-bytes." :
+				NULL,
+			"%s", error);
 	if (!replay->is_interrupted)
 		elog_warning("interrupted, trying again: %s", error);
 	replay->is_interrupted = true;

@@ -1,6 +1,6 @@
 /*
  * side.c
- *	  Calls of the etcd API at one of the two servers.
+ *    Calls of the etcd API at one of the two servers.
  */
 #include "server.h"
 
@@ -20,7 +20,7 @@ side_open(Side *side)
 Bytes
 side_pack(MemContext *mcx, const ProtobufCMessage *message)
 {
-	uint8_t    *data = mcx_alloc(mcx, protobuf_c_message_get_packed_size(message));
+	uint8_t *data = mcx_alloc(mcx, protobuf_c_message_get_packed_size(message));
 
 	return bytes_make(data, protobuf_c_message_pack(message, data));
 }
@@ -34,7 +34,8 @@ side_unpack(Side *side, Bytes message, const ProtobufCMessageDescriptor *type)
 	mcx_reset(side->response);
 	unpacked = protobuf_c_message_unpack(type, NULL, message.len, message.data);
 	if (unpacked == NULL)
-		(void) remote_fail(side->remote, "the response is not a %s", type->short_name);
+		(void) remote_fail(side->remote, "the response is not a %s",
+						   type->short_name);
 	else
 		mcx_on_reset(side->response, free_message, unpacked);
 	return unpacked;
@@ -45,10 +46,11 @@ void *
 side_call(Side *side, const char *path, const ProtobufCMessage *request,
 		  const ProtobufCMessageDescriptor *type)
 {
-	Bytes		response;
+	Bytes response;
 
 	mcx_reset(side->response);
-	if (!remote_call(side->remote, path, side_pack(side->response, request), &response))
+	if (!remote_call(side->remote, path, side_pack(side->response, request),
+					 &response))
 		return NULL;
 	return side_unpack(side, response, type);
 }
@@ -86,13 +88,13 @@ side_revision(Side *side, int64_t readable, int64_t *current)
 bool
 side_failure_may_pass(const Side *side)
 {
-	int			code = remote_code(side->remote);
+	int code = remote_code(side->remote);
 
 	return code == REMOTE_UNAVAILABLE || code == REMOTE_DEADLINE_EXCEEDED ||
-		code == REMOTE_CANCELLED || code == REMOTE_UNKNOWN ||
-		code == REMOTE_UNAUTHENTICATED ||
-		strstr(remote_error(side->remote), "too many requests") != NULL ||
-		strstr(remote_error(side->remote), "too many connections") != NULL;
+		   code == REMOTE_CANCELLED || code == REMOTE_UNKNOWN ||
+		   code == REMOTE_UNAUTHENTICATED ||
+		   strstr(remote_error(side->remote), "too many requests") != NULL ||
+		   strstr(remote_error(side->remote), "too many connections") != NULL;
 }
 
 static void

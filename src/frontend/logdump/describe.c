@@ -1,6 +1,6 @@
 /*
  * describe.c
- *	  Decodes an entry of the log and names its fields.
+ *    Decodes an entry of the log and names its fields.
  *
  * Hashes of passwords and of tokens are never shown.  Neither are the bytes of
  * an entry that cannot be decoded, because they may hold such hashes.
@@ -18,22 +18,17 @@
 
 #define KIND_NAME_BYTES 32
 
-static const char *const identity_names[] = {
-	"none", "token", "certificate", "server", "module", NULL
-};
-static const char *const permission_names[] = {
-	"read", "write", "readwrite", NULL
-};
+static const char *const identity_names[] = {"none",   "token",	 "certificate",
+											 "server", "module", NULL};
+static const char *const permission_names[] = {"read", "write", "readwrite",
+											   NULL};
 static const char *const order_names[] = {"none", "ascend", "descend", NULL};
-static const char *const sort_names[] = {
-	"key", "version", "create", "mod", "value", NULL
-};
-static const char *const result_names[] = {
-	"equal", "greater", "less", "not-equal", NULL
-};
-static const char *const target_names[] = {
-	"version", "create", "mod", "value", "lease", NULL
-};
+static const char *const sort_names[] = {"key", "version", "create",
+										 "mod", "value",   NULL};
+static const char *const result_names[] = {"equal", "greater", "less",
+										   "not-equal", NULL};
+static const char *const target_names[] = {"version", "create", "mod",
+										   "value",	  "lease",	NULL};
 
 static void show_configuration(Line *line, const DecodedEntry *entry);
 static void show_identity(Line *line, const Identity *identity);
@@ -64,12 +59,13 @@ describe_decode(const LogEntry *log, MemContext *mcx)
 #undef LOGOP
 	};
 	DecodedEntry entry = {.log = log, .kind = KIND_UNDECODABLE};
-	Bytes		command = raft_entry_command(log);
-	LogOp		op;
+	Bytes command = raft_entry_command(log);
+	LogOp op;
 
 	if (log->type == ENTRY_CONFIGURATION)
 	{
-		entry.members = mcx_alloc0(mcx, ENGINE_MAX_MEMBERS * sizeof(EngineMember));
+		entry.members =
+			mcx_alloc0(mcx, ENGINE_MAX_MEMBERS * sizeof(EngineMember));
 		entry.nmembers = engine_configuration_decode(log->data, entry.members,
 													 ENGINE_MAX_MEMBERS);
 		if (entry.nmembers > 0)
@@ -93,9 +89,8 @@ describe_kind(EntryKind kind)
 #define LOGOP(symbol, number, name, submitter) name,
 #include "common/logoplist.h"
 #undef LOGOP
-		"barrier", "configuration", "undecodable"
-	};
-	char	   *space;
+		"barrier", "configuration", "undecodable"};
+	char *space;
 
 	Assert(kind < KIND_COUNT);
 	while ((space = strchr(names[kind], ' ')) != NULL)
@@ -106,8 +101,8 @@ describe_kind(EntryKind kind)
 void
 describe_entry(Line *line, const DecodedEntry *entry, bool with_values)
 {
-	uint64_t	origin;
-	uint64_t	sequence;
+	uint64_t origin;
+	uint64_t sequence;
 
 	line_uint(line, "index", entry->log->index);
 	line_uint(line, "term", entry->log->term);
@@ -165,8 +160,8 @@ show_identity(Line *line, const Identity *identity)
 static void
 show_limits(Line *line, Bytes limits)
 {
-	Cursor		items;
-	PolicyItem	limit;
+	Cursor items;
+	PolicyItem limit;
 
 	line_flag(line, "limits_replace_roles",
 			  policy_open(limits, &items) & POLICY_REPLACE_ROLES);
@@ -174,7 +169,8 @@ show_limits(Line *line, Bytes limits)
 	while (policy_next(&items, &limit))
 	{
 		line_open(line, NULL, '{');
-		line_word(line, "effect", limit.flags & POLICY_ALLOW ? "allow" : "deny");
+		line_word(line, "effect",
+				  limit.flags & POLICY_ALLOW ? "allow" : "deny");
 		line_flag(line, "read", limit.flags & POLICY_READ);
 		line_flag(line, "write", limit.flags & POLICY_WRITE);
 		show_keys(line, &limit.range);
@@ -406,9 +402,9 @@ show_login(Line *line, const LogOp *op)
 static void
 show_login_uses(Line *line, Bytes uses)
 {
-	Cursor		cur = cursor_make(uses);
-	uint64_t	index;
-	uint64_t	age_ms;
+	Cursor cur = cursor_make(uses);
+	uint64_t index;
+	uint64_t age_ms;
 
 	line_open(line, "logins", '[');
 	while (cursor_get_u64(&cur, &index) && cursor_get_u64(&cur, &age_ms))
@@ -424,8 +420,8 @@ show_login_uses(Line *line, Bytes uses)
 static void
 show_member_change(Line *line, const MemberChangeOp *change)
 {
-	Cursor		voters = cursor_make(change->active_voter_ids);
-	uint64_t	id;
+	Cursor voters = cursor_make(change->active_voter_ids);
+	uint64_t id;
 
 	line_id(line, "member", change->id);
 	if (change->peer_urls.len > 0)
@@ -445,7 +441,7 @@ static void
 show_roles(Line *line, const char *name, Bytes roles)
 {
 	RoleNameCursor names;
-	Bytes		role;
+	Bytes role;
 
 	if (roles.len == 0)
 		return;

@@ -1,6 +1,6 @@
 /*
  * describe.h
- *	  Decodes an entry of the log and names its fields.
+ *    Decodes an entry of the log and names its fields.
  */
 #ifndef LOGDUMP_DESCRIBE_H
 #define LOGDUMP_DESCRIBE_H
@@ -25,10 +25,10 @@ typedef enum EntryKind
 typedef struct DecodedEntry
 {
 	const LogEntry *log;
-	EntryKind	kind;
-	LogOp		op;				/* all zeros unless the entry is an operation */
-	EngineMember *members;		/* KIND_CONFIGURATION */
-	uint32_t	nmembers;
+	EntryKind kind;
+	LogOp op;			   /* all zeros unless the entry is an operation */
+	EngineMember *members; /* KIND_CONFIGURATION */
+	uint32_t nmembers;
 } DecodedEntry;
 
 /* The result borrows from the entry and from mcx. */
@@ -39,4 +39,4 @@ extern const char *describe_kind(EntryKind kind);
 extern void describe_entry(Line *line, const DecodedEntry *entry,
 						   bool with_values);
 
-#endif							/* LOGDUMP_DESCRIBE_H */
+#endif /* LOGDUMP_DESCRIBE_H */

@@ -1,6 +1,6 @@
 /*
  * filter.c
- *	  Chooses entries by index, kind, user and keys.
+ *    Chooses entries by index, kind, user and keys.
  *
  * An operator who asks who has deleted a key must also find a deletion of a
  * wider range, or one inside a transaction.  So a prefix matches every range
@@ -23,9 +23,10 @@ bool
 filter_accepts(const Filter *filter, const DecodedEntry *entry)
 {
 	return entry->log->index >= filter->first_index &&
-		entry->log->index <= filter->last_index &&
-		(!filter->has_user || bytes_equal(user_of(&entry->op), filter->user)) &&
-		accepts_operation(filter, entry);
+		   entry->log->index <= filter->last_index &&
+		   (!filter->has_user ||
+			bytes_equal(user_of(&entry->op), filter->user)) &&
+		   accepts_operation(filter, entry);
 }
 
 /* The server proposes a login, but the login counts as its user's. */
@@ -55,7 +56,7 @@ accepts_operation(const Filter *filter, const DecodedEntry *entry)
 			return wants_range(filter, &op->role.range);
 		case LOGOP_ROLE_LIMIT:
 			return begins_with(op->limit.prefix, filter->prefix) ||
-				begins_with(filter->prefix, op->limit.prefix);
+				   begins_with(filter->prefix, op->limit.prefix);
 		default:
 			return !filter->has_prefix;
 	}
@@ -64,8 +65,8 @@ accepts_operation(const Filter *filter, const DecodedEntry *entry)
 static bool
 accepts_txn(const Filter *filter, const TxnOp *txn)
 {
-	bool		wants_txn = wants_kind(filter, KIND_LOGOP_TXN);
-	bool		is_found = wants_txn && !filter->has_prefix;
+	bool wants_txn = wants_kind(filter, KIND_LOGOP_TXN);
+	bool is_found = wants_txn && !filter->has_prefix;
 
 	for (uint32_t i = 0; wants_txn && !is_found && i < txn->ncompares; i++)
 		is_found = wants_range(filter, &txn->compares[i].range);
@@ -79,7 +80,7 @@ accepts_txn(const Filter *filter, const TxnOp *txn)
 static bool
 accepts_part(const Filter *filter, const KvOp *op)
 {
-	bool		wants_txn = wants_kind(filter, KIND_LOGOP_TXN);
+	bool wants_txn = wants_kind(filter, KIND_LOGOP_TXN);
 
 	switch (op->kind)
 	{
@@ -87,10 +88,10 @@ accepts_part(const Filter *filter, const KvOp *op)
 			return wants_txn && wants_range(filter, &op->range.range);
 		case KVOP_PUT:
 			return (wants_txn || wants_kind(filter, KIND_LOGOP_PUT)) &&
-				begins_with(op->put.key, filter->prefix);
+				   begins_with(op->put.key, filter->prefix);
 		case KVOP_DELETE:
 			return (wants_txn || wants_kind(filter, KIND_LOGOP_DELETE)) &&
-				wants_range(filter, &op->delete.range);
+				   wants_range(filter, &op->delete.range);
 		case KVOP_TXN:
 			return accepts_txn(filter, &op->txn);
 	}
@@ -103,17 +104,19 @@ wants_kind(const Filter *filter, EntryKind kind)
 	return !filter->has_kinds || filter->kinds[kind];
 }
 
-/* The range begins among the keys with the prefix, or holds the first of them. */
+/*
+ * The range begins among the keys with the prefix, or holds the first of them.
+ */
 static bool
 wants_range(const Filter *filter, const KeyRange *range)
 {
 	return begins_with(range->begin, filter->prefix) ||
-		keyrange_contains(range, filter->prefix);
+		   keyrange_contains(range, filter->prefix);
 }
 
 static bool
 begins_with(Bytes key, Bytes prefix)
 {
 	return key.len >= prefix.len &&
-		bytes_equal(bytes_make(key.data, prefix.len), prefix);
+		   bytes_equal(bytes_make(key.data, prefix.len), prefix);
 }

@@ -1,6 +1,6 @@
 /*
  * line.c
- *	  One line of named fields, as text or as JSON.
+ *    One line of named fields, as text or as JSON.
  *
  * Clients choose keys and names, so a line has printable ASCII only.  Strings
  * are those of JSON in both forms.  Bytes that are not text appear as in the
@@ -96,7 +96,7 @@ line_int(Line *line, const char *name, int64_t number)
 void
 line_id(Line *line, const char *name, uint64_t id)
 {
-	char		digits[2 * sizeof(id) + 1];
+	char digits[2 * sizeof(id) + 1];
 
 	snprintf(digits, sizeof(digits), "%" PRIx64, id);
 	line_word(line, name, digits);
@@ -132,8 +132,8 @@ put_name(Line *line, const char *name)
 static size_t
 put_character(Buf *out, const uint8_t *p, size_t left)
 {
-	size_t		n = utf8_sequence(p, left);
-	uint32_t	code = n == 1 ? p[0] : p[0] & (0x7fu >> n);
+	size_t n = utf8_sequence(p, left);
+	uint32_t code = n == 1 ? p[0] : p[0] & (0x7fu >> n);
 
 	Assert(n > 0);
 	for (size_t i = 1; i < n; i++)

@@ -1,6 +1,6 @@
 /*
  * line.h
- *	  One line of named fields, as text or as JSON.
+ *    One line of named fields, as text or as JSON.
  */
 #ifndef LOGDUMP_LINE_H
 #define LOGDUMP_LINE_H
@@ -9,9 +9,9 @@
 
 typedef struct Line
 {
-	Buf			text;
-	bool		is_json;
-	bool		is_first;		/* no field yet in the open list or object */
+	Buf text;
+	bool is_json;
+	bool is_first; /* no field yet in the open list or object */
 } Line;
 
 extern void line_begin(Line *line);
@@ -34,4 +34,4 @@ extern void line_id(Line *line, const char *name, uint64_t id);
 extern void line_optional(Line *line, const char *name, int64_t number);
 extern void line_flag(Line *line, const char *name, bool is_set);
 
-#endif							/* LOGDUMP_LINE_H */
+#endif /* LOGDUMP_LINE_H */

@@ -1,6 +1,6 @@
 /*
  * logdump.c
- *	  clav_logdump: prints the raft log (doc/inspecting.md).
+ *    clav_logdump: prints the raft log (doc/inspecting.md).
  *
  * reader.c delivers the entries, filter.c chooses among them, and describe.c
  * makes a line of each.  This file has the options and the statistics.
@@ -40,25 +40,25 @@ enum
 
 typedef struct Count
 {
-	uint64_t	entries;
-	uint64_t	replaced;
-	uint64_t	bytes;
-	uint64_t	first_index;
-	uint64_t	last_index;
+	uint64_t entries;
+	uint64_t replaced;
+	uint64_t bytes;
+	uint64_t first_index;
+	uint64_t last_index;
 } Count;
 
 typedef struct Dump
 {
-	Reader		reader;
-	Filter		filter;
-	bool		with_values;
-	bool		with_offsets;
-	bool		is_stats;
-	bool		is_archive;
-	Line		line;
+	Reader reader;
+	Filter filter;
+	bool with_values;
+	bool with_offsets;
+	bool is_stats;
+	bool is_archive;
+	Line line;
 	MemContext *entry_mcx;
-	Count		counts[KIND_COUNT];
-	Count		total;
+	Count counts[KIND_COUNT];
+	Count total;
 } Dump;
 
 static const struct option long_options[] = {
@@ -77,15 +77,15 @@ static const struct option long_options[] = {
 	{"stats", no_argument, NULL, OPTION_STATS},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0}
-};
+	{NULL, 0, NULL, 0}};
 
 static void read_options(int argc, char **argv, Dump *dump);
 static void take_option(Dump *dump, int option);
 static uint64_t parse_index(const char *text);
 static Bytes parse_bytes(const char *text, MemContext *mcx);
 static void parse_kinds(char *list, Filter *filter);
-static void take_entry(void *arg, const LogEntry *log, const EntryLocation *location);
+static void take_entry(void *arg, const LogEntry *log,
+					   const EntryLocation *location);
 static void print_entry(Dump *dump, const DecodedEntry *entry,
 						const EntryLocation *location);
 static void describe_record(Line *line, const EntryLocation *location);
@@ -99,7 +99,7 @@ int
 main(int argc, char **argv)
 {
 	MemContext *mcx = mcx_create(NULL, "logdump");
-	Dump		dump = {
+	Dump dump = {
 		.reader = {.on_entry = take_entry, .arg = &dump, .mcx = mcx},
 		.filter.last_index = UINT64_MAX,
 		.line.text.mcx = mcx,
@@ -110,7 +110,8 @@ main(int argc, char **argv)
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &dump);
 	if (dump.is_archive)
-		reader_run_archive(&dump.reader, dump.filter.first_index, dump.filter.last_index);
+		reader_run_archive(&dump.reader, dump.filter.first_index,
+						   dump.filter.last_index);
 	else
 		reader_run(&dump.reader);
 	if (dump.is_stats)
@@ -130,7 +131,7 @@ static void
 read_options(int argc, char **argv, Dump *dump)
 {
 	const char *data_dir = NULL;
-	int			c;
+	int c;
 
 	while ((c = getopt_long(argc, argv, "D:s:e:u:p:k:jhV", long_options,
 							NULL)) != -1)
@@ -141,9 +142,11 @@ read_options(int argc, char **argv, Dump *dump)
 			take_option(dump, c);
 	}
 	if ((data_dir != NULL) + (optind < argc) + dump->is_archive != 1)
-		errx(EXIT_USAGE, "give either --data-dir or the paths of segments or --archive");
+		errx(EXIT_USAGE,
+			 "give either --data-dir or the paths of segments or --archive");
 	if (dump->is_archive ? dump->with_offsets : dump->reader.timeline != 0)
-		errx(EXIT_USAGE, "--timeline is for an archive, and --offsets for segments");
+		errx(EXIT_USAGE,
+			 "--timeline is for an archive, and --offsets for segments");
 	if (dump->filter.first_index > dump->filter.last_index)
 		errx(EXIT_USAGE, "--start is greater than --end");
 	if (data_dir != NULL)
@@ -155,7 +158,7 @@ read_options(int argc, char **argv, Dump *dump)
 static void
 take_option(Dump *dump, int option)
 {
-	Filter	   *filter = &dump->filter;
+	Filter *filter = &dump->filter;
 
 	switch (option)
 	{
@@ -214,8 +217,8 @@ take_option(Dump *dump, int option)
 static uint64_t
 parse_index(const char *text)
 {
-	char	   *end;
-	uint64_t	index;
+	char *end;
+	uint64_t index;
 
 	errno = 0;
 	index = strtoull(text, &end, 10);
@@ -227,7 +230,7 @@ parse_index(const char *text)
 static Bytes
 parse_bytes(const char *text, MemContext *mcx)
 {
-	Buf			room = {.mcx = mcx};
+	Buf room = {.mcx = mcx};
 
 	return keytext_bytes(bytes_from_cstr(text), &room);
 }
@@ -240,7 +243,7 @@ parse_kinds(char *list, Filter *filter)
 	filter->has_kinds = true;
 	while ((name = strsep(&list, ",")) != NULL)
 	{
-		EntryKind	kind = 0;
+		EntryKind kind = 0;
 
 		while (kind < KIND_COUNT && strcmp(name, describe_kind(kind)) != 0)
 			kind++;
@@ -256,7 +259,7 @@ parse_kinds(char *list, Filter *filter)
 static void
 take_entry(void *arg, const LogEntry *log, const EntryLocation *location)
 {
-	Dump	   *dump = arg;
+	Dump *dump = arg;
 	DecodedEntry entry;
 
 	mcx_reset(dump->entry_mcx);
@@ -265,12 +268,14 @@ take_entry(void *arg, const LogEntry *log, const EntryLocation *location)
 	{
 		fflush(stdout);
 		if (location->record != NULL)
-			warnx("entry %" PRIu64 " of timeline " ARCHIVE_TIMELINE " cannot be decoded; "
-				  "a newer release may have written it", log->index, location->timeline);
+			warnx("entry %" PRIu64 " of timeline " ARCHIVE_TIMELINE
+				  " cannot be decoded; "
+				  "a newer release may have written it",
+				  log->index, location->timeline);
 		else
 			warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
-				  "decoded; a newer release may have written it", log->index,
-				  location->offset, location->path);
+				  "decoded; a newer release may have written it",
+				  log->index, location->offset, location->path);
 		dump->reader.has_damage = true;
 	}
 	if (!filter_accepts(&dump->filter, &entry))
@@ -282,9 +287,10 @@ take_entry(void *arg, const LogEntry *log, const EntryLocation *location)
 }
 
 static void
-print_entry(Dump *dump, const DecodedEntry *entry, const EntryLocation *location)
+print_entry(Dump *dump, const DecodedEntry *entry,
+			const EntryLocation *location)
 {
-	Line	   *line = &dump->line;
+	Line *line = &dump->line;
 
 	line_begin(line);
 	line_flag(line, "replaced", location->is_replaced);
@@ -295,7 +301,8 @@ print_entry(Dump *dump, const DecodedEntry *entry, const EntryLocation *location
 	{
 		line_id(line, "segment", location->segment);
 		line_uint(line, "offset", location->offset);
-		line_uint(line, "record_bytes", segment_record_size(entry->log->data.len));
+		line_uint(line, "record_bytes",
+				  segment_record_size(entry->log->data.len));
 	}
 	print_line(line);
 }
@@ -304,7 +311,7 @@ print_entry(Dump *dump, const DecodedEntry *entry, const EntryLocation *location
 static void
 describe_record(Line *line, const EntryLocation *location)
 {
-	char		text[TIMETEXT_BYTES];
+	char text[TIMETEXT_BYTES];
 
 	snprintf(text, sizeof(text), ARCHIVE_TIMELINE, location->timeline);
 	line_word(line, "timeline", text);
@@ -347,8 +354,9 @@ print_count(Line *line, const char *kind, const Count *count)
 	if (!line->is_json)
 	{
 		printf("%-24s %9" PRIu64 " %8" PRIu64 " %11" PRIu64 " %11" PRIu64
-			   " %11" PRIu64 "\n", kind, count->entries, count->replaced,
-			   count->bytes, count->first_index, count->last_index);
+			   " %11" PRIu64 "\n",
+			   kind, count->entries, count->replaced, count->bytes,
+			   count->first_index, count->last_index);
 		return;
 	}
 	line_begin(line);
@@ -372,30 +380,31 @@ print_line(Line *line)
 static void
 print_help(void)
 {
-	printf("clav_logdump prints the raft log, one line for each entry.\n"
-		   "\n"
-		   "usage: clav_logdump --data-dir DIR [OPTION ...]\n"
-		   "       clav_logdump PATH ... [OPTION ...]\n"
-		   "       clav_logdump --archive DIR [OPTION ...]\n"
-		   "\n"
-		   "  -D, --data-dir DIR    the data directory; its server may be running\n"
-		   "  --archive DIR         an archive, with times and outcomes; repeatable\n"
-		   "  --timeline ID         only this timeline of the archive\n"
-		   "  -s, --start INDEX     only entries from this index on\n"
-		   "  -e, --end INDEX       only entries up to this index\n"
-		   "  -u, --user NAME       only requests and logins of this user\n"
-		   "  -p, --prefix KEY      only entries about keys with this prefix\n"
-		   "  -k, --kind KIND,...   only entries of these kinds\n"
-		   "  --list-kinds          print the names of all kinds\n"
-		   "  -j, --json            print each line as a JSON object\n"
-		   "  --values              also print the values of keys\n"
-		   "  --offsets             also print the segment and offset of each entry\n"
-		   "  --stats               print counts and sizes by kind instead of entries\n"
-		   "  -h, --help    -V, --version\n"
-		   "\n"
-		   "A PATH is a segment file or a directory of segments.  Password hashes\n"
-		   "and tokens are never printed.\n"
-		   "\n"
-		   "Exit status: 0 no damage, 1 the log is damaged, 2 wrong usage, 3 a file\n"
-		   "could not be read or the output could not be written.\n");
+	printf(
+		"clav_logdump prints the raft log, one line for each entry.\n"
+		"\n"
+		"usage: clav_logdump --data-dir DIR [OPTION ...]\n"
+		"       clav_logdump PATH ... [OPTION ...]\n"
+		"       clav_logdump --archive DIR [OPTION ...]\n"
+		"\n"
+		"  -D, --data-dir DIR    the data directory; its server may be running\n"
+		"  --archive DIR         an archive, with times and outcomes; repeatable\n"
+		"  --timeline ID         only this timeline of the archive\n"
+		"  -s, --start INDEX     only entries from this index on\n"
+		"  -e, --end INDEX       only entries up to this index\n"
+		"  -u, --user NAME       only requests and logins of this user\n"
+		"  -p, --prefix KEY      only entries about keys with this prefix\n"
+		"  -k, --kind KIND,...   only entries of these kinds\n"
+		"  --list-kinds          print the names of all kinds\n"
+		"  -j, --json            print each line as a JSON object\n"
+		"  --values              also print the values of keys\n"
+		"  --offsets             also print the segment and offset of each entry\n"
+		"  --stats               print counts and sizes by kind instead of entries\n"
+		"  -h, --help    -V, --version\n"
+		"\n"
+		"A PATH is a segment file or a directory of segments.  Password hashes\n"
+		"and tokens are never printed.\n"
+		"\n"
+		"Exit status: 0 no damage, 1 the log is damaged, 2 wrong usage, 3 a file\n"
+		"could not be read or the output could not be written.\n");
 }

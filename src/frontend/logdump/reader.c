@@ -1,17 +1,17 @@
 /*
  * reader.c
- *	  Reads segments of the raft log without changing them.
+ *    Reads segments of the raft log without changing them.
  *
- * raft/segment.c knows the format.  Unlike log_load(), this reader also delivers
- * replaced entries, and goes on with the next segment after damage.
+ * raft/segment.c knows the format.  Unlike log_load(), this reader also
+ * delivers replaced entries, and goes on with the next segment after damage.
  *
  * A server may be writing the log, and the reader takes no lock:
  * - A read may miss one batch and see the next, which looks like damage.  So
- *	 damage counts only if a second read ends at the same offset.
+ *   damage counts only if a second read ends at the same offset.
  * - The server renames a segment before it uses the file again.  So the bytes
- *	 count only if the name still exists after the read.
+ *   count only if the name still exists after the read.
  * - The server's writes bypass the page cache (raft/log_io.c).  These reads do
- *	 so too, and leave no outdated pages there for the server to read.
+ *   so too, and leave no outdated pages there for the server to read.
  */
 #include "server.h"
 
@@ -38,25 +38,25 @@
 typedef struct SegmentFile
 {
 	const char *path;
-	bool		is_listed;		/* found in a directory, not named by the user */
-	uint64_t	number;
-	uint64_t	file_bytes;
-	SegmentHeader header;		/* all zeros if it cannot be decoded */
-	uint64_t	last_valid;		/* later segments replace the entries above it */
-	uint64_t	next_index;		/* behind its entries; 0: not known */
+	bool is_listed; /* found in a directory, not named by the user */
+	uint64_t number;
+	uint64_t file_bytes;
+	SegmentHeader header; /* all zeros if it cannot be decoded */
+	uint64_t last_valid;  /* later segments replace the entries above it */
+	uint64_t next_index;  /* behind its entries; 0: not known */
 } SegmentFile;
 
 typedef struct Delivery
 {
 	const Reader *reader;
 	const SegmentFile *file;
-	EntryLocation	location;
+	EntryLocation location;
 } Delivery;
 
 static void add_directory(Reader *reader, const char *path);
 static void add_file(Reader *reader, SegmentFile file);
 static const char *join(MemContext *mcx, const char *dir, const char *name);
-static int	compare_files(const void *a, const void *b);
+static int compare_files(const void *a, const void *b);
 static void check_gap(Reader *reader, const SegmentFile *before,
 					  const SegmentFile *file);
 static void read_segment(Reader *reader, SegmentFile *file, Buf *room);
@@ -86,9 +86,9 @@ reader_add(Reader *reader, const char *path)
 void
 reader_run(Reader *reader)
 {
-	uint64_t	last_valid = UINT64_MAX;
-	uint64_t	cluster_id = 0;
-	Buf			room = {0};
+	uint64_t last_valid = UINT64_MAX;
+	uint64_t cluster_id = 0;
+	Buf room = {0};
 
 	if (reader->nfiles == 0)
 		return;
@@ -122,8 +122,8 @@ reader_run(Reader *reader)
 static void
 add_directory(Reader *reader, const char *path)
 {
-	DIR		   *dir = opendir(path);
-	uint32_t	nbefore = reader->nfiles;
+	DIR *dir = opendir(path);
+	uint32_t nbefore = reader->nfiles;
 	struct dirent *e;
 
 	if (dir == NULL)
@@ -154,8 +154,8 @@ add_directory(Reader *reader, const char *path)
 static void
 add_file(Reader *reader, SegmentFile file)
 {
-	Buf			room = {0};
-	Bytes		bytes;
+	Buf room = {0};
+	Bytes bytes;
 	const char *why;
 
 	if (read_front(reader, &file, SEGMENT_HEADER_BYTES, &room, &bytes) &&
@@ -174,7 +174,7 @@ add_file(Reader *reader, SegmentFile file)
 static const char *
 join(MemContext *mcx, const char *dir, const char *name)
 {
-	Buf			path = {.mcx = mcx};
+	Buf path = {.mcx = mcx};
 
 	buf_printf(&path, "%s/%s", dir, name);
 	buf_put_u8(&path, '\0');
@@ -194,12 +194,13 @@ compare_files(const void *a, const void *b)
 static void
 check_gap(Reader *reader, const SegmentFile *before, const SegmentFile *file)
 {
-	uint64_t	step = file->number - before->number;
+	uint64_t step = file->number - before->number;
 
 	if (step == 0 && file->number != 0)
 	{
 		warnx("\"%s\" and \"%s\" have the same segment number: read one log at "
-			  "a time", before->path, file->path);
+			  "a time",
+			  before->path, file->path);
 		reader->has_failed = true;
 	}
 	else if (step > 1 && file->is_listed && before->is_listed)
@@ -212,8 +213,8 @@ check_gap(Reader *reader, const SegmentFile *before, const SegmentFile *file)
 			 file->header.first_index > before->next_index)
 	{
 		warnx("log segment \"%s\" is damaged: it ends before index %" PRIu64
-			  ", but the next one begins at index %" PRIu64, before->path,
-			  before->next_index, file->header.first_index);
+			  ", but the next one begins at index %" PRIu64,
+			  before->path, before->next_index, file->header.first_index);
 		reader->has_damage = true;
 	}
 }
@@ -221,14 +222,14 @@ check_gap(Reader *reader, const SegmentFile *before, const SegmentFile *file)
 static void
 read_segment(Reader *reader, SegmentFile *file, Buf *room)
 {
-	Delivery	delivery = {
+	Delivery delivery = {
 		.reader = reader,
 		.file = file,
 		.location = {file->path, file->number, SEGMENT_HEADER_BYTES, false},
 	};
 	SegmentScan scan;
 	SegmentScan again;
-	Bytes		bytes;
+	Bytes bytes;
 
 	if (!read_front(reader, file, file->header.size, room, &bytes))
 		return;
@@ -251,7 +252,7 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 static void
 deliver(void *arg, const LogEntry *entry)
 {
-	Delivery   *d = arg;
+	Delivery *d = arg;
 
 	d->location.is_replaced = entry->index > d->file->last_valid;
 	d->reader->on_entry(d->reader->arg, entry, &d->location);
@@ -264,17 +265,18 @@ report_end(Reader *reader, SegmentFile *file, const SegmentScan *scan)
 {
 	if (scan->end == SEGMENT_DAMAGED && scan->next_index <= file->last_valid)
 	{
-		warnx("log segment \"%s\" is damaged at offset %" PRIu64 ", index %"
-			  PRIu64 ": %s", file->path, scan->chain.offset, scan->next_index,
-			  scan->why);
+		warnx("log segment \"%s\" is damaged at offset %" PRIu64
+			  ", index %" PRIu64 ": %s",
+			  file->path, scan->chain.offset, scan->next_index, scan->why);
 		reader->has_damage = true;
 		return;
 	}
 	file->next_index = scan->next_index;
 	if (scan->end == SEGMENT_TORN && file->last_valid == UINT64_MAX)
-		warnx("log segment \"%s\" ends with an unfinished write at offset %"
-			  PRIu64 ", index %" PRIu64, file->path, scan->chain.offset,
-			  scan->next_index);
+		warnx(
+			"log segment \"%s\" ends with an unfinished write at offset %" PRIu64
+			", index %" PRIu64,
+			file->path, scan->chain.offset, scan->next_index);
 }
 
 /*
@@ -286,9 +288,10 @@ read_front(Reader *reader, SegmentFile *file, uint64_t size, Buf *room,
 		   Bytes *bytes)
 {
 	/* O_NONBLOCK: the name may be that of a FIFO */
-	int			fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	int fd = open(file->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	struct stat st;
-	bool		is_read = fd >= 0 && fstat(fd, &st) == 0 &&
+	bool is_read =
+		fd >= 0 && fstat(fd, &st) == 0 &&
 		read_blocks(fd, size_min(size, (size_t) st.st_size), room, bytes) &&
 		access(file->path, F_OK) == 0;
 
@@ -307,15 +310,15 @@ read_front(Reader *reader, SegmentFile *file, uint64_t size, Buf *room,
 static bool
 read_blocks(int fd, size_t size, Buf *room, Bytes *bytes)
 {
-	size_t		whole = align_up(size, BLOCK_BYTES);
-	uint8_t    *data = buf_reserve(room, whole + BLOCK_BYTES);
-	bool		is_direct = fcntl(fd, F_SETFL, O_DIRECT) == 0;
-	size_t		done = 0;
+	size_t whole = align_up(size, BLOCK_BYTES);
+	uint8_t *data = buf_reserve(room, whole + BLOCK_BYTES);
+	bool is_direct = fcntl(fd, F_SETFL, O_DIRECT) == 0;
+	size_t done = 0;
 
 	data += BLOCK_BYTES - (uintptr_t) data % BLOCK_BYTES;
 	while (done < size)
 	{
-		ssize_t		n = pread(fd, data + done, whole - done, (off_t) done);
+		ssize_t n = pread(fd, data + done, whole - done, (off_t) done);
 
 		if (n == 0)
 			break;

@@ -1,7 +1,7 @@
 /*
  * calls.c
- *	  Calls the functions of the loaded module, and offers it those of the
- *	  server.
+ *    Calls the functions of the loaded module, and offers it those of the
+ *    server.
  *
  * There is one request at a time, so the state of a call is static.
  */
@@ -33,52 +33,53 @@
 
 struct ClavLogin
 {
-	char	   *user;
-	char	   *canonical_user; /* "": the same */
-	char	   *password;
-	char	   *token;			/* from the metadata; "": none */
-	char	   *address;
+	char *user;
+	char *canonical_user; /* "": the same */
+	char *password;
+	char *token; /* from the metadata; "": none */
+	char *address;
 };
 
 struct ClavGrant
 {
-	char	   *user;			/* NULL: the module has named no user */
-	bool		is_stored;
-	bool		is_by_token;
-	char	  **roles;
-	uint32_t	nroles;
-	uint32_t	roles_cap;
-	size_t		roles_bytes;
-	int64_t		expires_s;
-	int64_t		recheck_s;
+	char *user; /* NULL: the module has named no user */
+	bool is_stored;
+	bool is_by_token;
+	char **roles;
+	uint32_t nroles;
+	uint32_t roles_cap;
+	size_t roles_bytes;
+	int64_t expires_s;
+	int64_t recheck_s;
 };
 
 struct ClavSubject
 {
-	char	   *user;
-	char	   *address;
-	Bytes		roles;			/* role_names_add() */
-	ClavGrant  *missing;		/* collects the roles that the module has tested
-								 * and the user lacks */
+	char *user;
+	char *address;
+	Bytes roles;		/* role_names_add() */
+	ClavGrant *missing; /* collects the roles that the module has tested and the
+						   user lacks */
 };
 
 struct ClavPolicy
 {
-	Buf			encoded;			/* common/policy.h */
-	int64_t		recheck_s;
+	Buf encoded; /* common/policy.h */
+	int64_t recheck_s;
 };
 
 static HostReportFn send_report;
-static MemContext *mcx;			/* of the request */
+static MemContext *mcx; /* of the request */
 static char *explanation;
 
 static ClavResult call(const ClavModule *module, const ModuleRequest *request,
 					   const ClavLogin *login, ClavGrant *grant);
-static void report_policy(const ClavModule *module, const ModuleRequest *request);
+static void report_policy(const ClavModule *module,
+						  const ModuleRequest *request);
 static bool start(const ClavModule *module, Bytes settings);
 static void check_grant(ClavResult *result, const ClavGrant *grant);
 static void encode_roles(const ClavGrant *grant, Buf *out);
-static int	compare_names(const void *a, const void *b);
+static int compare_names(const void *a, const void *b);
 static ClavResult keep_events(const ClavModule *module, char *lines);
 static char *text_of(Bytes b);
 static uint64_t host_functions(const ClavModule *module);
@@ -96,11 +97,11 @@ host_set_report(HostReportFn report)
 ClavResult
 host_handle_request(const ClavModule *module, const ModuleRequest *request)
 {
-	ClavLogin	login;
-	ClavGrant	grant = {.user = NULL};
+	ClavLogin login;
+	ClavGrant grant = {.user = NULL};
 	ModuleReport report = {.kind = MODULE_RESPONSE};
-	Buf			roles;
-	ClavResult	result;
+	Buf roles;
+	ClavResult result;
 
 	Assert(module != NULL);
 	mcx = mcx_create(NULL, "request");
@@ -141,7 +142,8 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		else if (grant.is_by_token && clav_login_token(&login) == login.user)
 			report.n = MODULE_TOKEN_AS_NAME;
 	}
-	else if (result == CLAV_REFUSED && grant.user != NULL && strlen(grant.user) <= MAX_NAME_BYTES)
+	else if (result == CLAV_REFUSED && grant.user != NULL &&
+			 strlen(grant.user) <= MAX_NAME_BYTES)
 		report.user = bytes_from_cstr(grant.user);
 	report.text = bytes_from_cstr(explanation);
 	send_report(&report);
@@ -167,12 +169,15 @@ call(const ClavModule *module, const ModuleRequest *request,
 				return module->authenticate(login, grant);
 			break;
 		case MODULE_CHECK_PASSWORD:
-			return module->check_password == NULL ? CLAV_OK : module->check_password(login);
+			return module->check_password == NULL ?
+					   CLAV_OK :
+					   module->check_password(login);
 		case MODULE_ADMIT:
 			return module->admit == NULL ? CLAV_OK : module->admit(login);
 		case MODULE_OUTCOME:
-			return module->outcome == NULL ? CLAV_OK :
-				module->outcome(login, (ClavResult) request->result);
+			return module->outcome == NULL ?
+					   CLAV_OK :
+					   module->outcome(login, (ClavResult) request->result);
 		case MODULE_AUDIT:
 			return keep_events(module, text_of(request->event));
 		case MODULE_LIMIT:
@@ -187,12 +192,12 @@ call(const ClavModule *module, const ModuleRequest *request,
 static ClavResult
 keep_events(const ClavModule *module, char *lines)
 {
-	ClavResult	result = CLAV_OK;
-	char	   *event;
+	ClavResult result = CLAV_OK;
+	char *event;
 
 	while (module->audit != NULL && (event = strsep(&lines, "\n")) != NULL)
 	{
-		ClavResult	one = module->audit(event);
+		ClavResult one = module->audit(event);
 
 		if (one != CLAV_OK)
 			result = one;
@@ -207,16 +212,16 @@ keep_events(const ClavModule *module, char *lines)
 static void
 report_policy(const ClavModule *module, const ModuleRequest *request)
 {
-	ClavGrant	missing = {.user = NULL};
+	ClavGrant missing = {.user = NULL};
 	const ClavSubject subject = {
 		.user = text_of(request->user),
 		.address = text_of(request->address),
 		.roles = request->roles,
 		.missing = &missing,
 	};
-	ClavPolicy	policy = {.recheck_s = 0};
+	ClavPolicy policy = {.recheck_s = 0};
 	ModuleReport report = {.kind = MODULE_RESPONSE};
-	Buf			roles;
+	Buf roles;
 
 	buf_init(&roles, mcx);
 	buf_init(&policy.encoded, mcx);
@@ -224,13 +229,15 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 		report.result = (uint8_t) module->limit(&subject, &policy);
 	if (policy.encoded.len > MAX_POLICY_BYTES)
 	{
-		clav_log(CLAV_ERROR, "a user is refused: the ranges have more than %d bytes",
+		clav_log(CLAV_ERROR,
+				 "a user is refused: the ranges have more than %d bytes",
 				 MAX_POLICY_BYTES);
 		report.result = CLAV_REFUSED;
 	}
 	if (missing.roles_bytes > MAX_ROLES_BYTES)
 	{
-		clav_log(CLAV_ERROR, "a user is refused: the module asks for too many roles");
+		clav_log(CLAV_ERROR,
+				 "a user is refused: the module asks for too many roles");
 		report.result = CLAV_REFUSED;
 	}
 	if (report.result == CLAV_OK)
@@ -247,7 +254,7 @@ static bool
 start(const ClavModule *module, Bytes settings)
 {
 	return settings_take(module, settings) &&
-		(module->start == NULL || module->start());
+		   (module->start == NULL || module->start());
 }
 
 /*
@@ -262,7 +269,8 @@ check_grant(ClavResult *result, const ClavGrant *grant)
 
 	if ((unsigned) *result > CLAV_UNAVAILABLE)
 		fault = "its result is not a ClavResult";
-	else if (*result == CLAV_OK && (grant->user == NULL || grant->user[0] == '\0'))
+	else if (*result == CLAV_OK &&
+			 (grant->user == NULL || grant->user[0] == '\0'))
 		fault = "it accepts a login and names no user";
 	else if (*result == CLAV_OK && strlen(grant->user) > MAX_NAME_BYTES)
 		excess = "the name has more than 1024 bytes";
@@ -285,7 +293,8 @@ static void
 encode_roles(const ClavGrant *grant, Buf *out)
 {
 	if (grant->nroles > 0)
-		qsort(grant->roles, grant->nroles, sizeof(*grant->roles), compare_names);
+		qsort(grant->roles, grant->nroles, sizeof(*grant->roles),
+			  compare_names);
 	for (uint32_t i = 0; i < grant->nroles; i++)
 	{
 		if (i == 0 || strcmp(grant->roles[i], grant->roles[i - 1]) != 0)
@@ -317,7 +326,8 @@ clav_login_user(const ClavLogin *login)
 const char *
 clav_login_canonical_user(const ClavLogin *login)
 {
-	return login->canonical_user[0] != '\0' ? login->canonical_user : login->user;
+	return login->canonical_user[0] != '\0' ? login->canonical_user :
+											  login->user;
 }
 
 const char *
@@ -403,9 +413,9 @@ clav_subject_address(const ClavSubject *subject)
 bool
 clav_subject_has_role(const ClavSubject *subject, const char *role)
 {
-	Cursor		roles = cursor_make(subject->roles);
-	uint32_t	len;
-	Bytes		name;
+	Cursor roles = cursor_make(subject->roles);
+	uint32_t len;
+	Bytes name;
 
 	while (cursor_get_u32(&roles, &len) && cursor_get_raw(&roles, len, &name))
 	{
@@ -423,21 +433,24 @@ clav_subject_has_role(const ClavSubject *subject, const char *role)
 
 /* flags: 0 or POLICY_ALLOW */
 static void
-add_policy_item(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key, Bytes end)
+add_policy_item(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key,
+				Bytes end)
 {
 	/* more is refused in report_policy() */
 	if (policy->encoded.len > MAX_POLICY_BYTES)
 		return;
 	policy_begin(&policy->encoded, 0);
-	policy_add(&policy->encoded, flags | (uint8_t) (access & CLAV_READWRITE), key, end);
+	policy_add(&policy->encoded, flags | (uint8_t) (access & CLAV_READWRITE),
+			   key, end);
 }
 
 /* Add an item for all keys that begin with prefix. */
 static void
-add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access, const char *prefix)
+add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access,
+		   const char *prefix)
 {
-	char	   *end = mcx_strdup(mcx, prefix);
-	size_t		len = strlen(end);
+	char *end = mcx_strdup(mcx, prefix);
+	size_t len = strlen(end);
 
 	/* the end of a prefix: its last byte that can grow, one greater */
 	while (len > 0 && (uint8_t) end[len - 1] == 0xff)
@@ -445,14 +458,15 @@ add_prefix(ClavPolicy *policy, uint8_t flags, ClavAccess access, const char *pre
 	if (len > 0)
 		end[len - 1]++;
 	add_policy_item(policy, flags, access, bytes_from_cstr(prefix),
-			  len > 0 ? bytes_make(end, len) : BYTES_LITERAL("\0"));
+					len > 0 ? bytes_make(end, len) : BYTES_LITERAL("\0"));
 }
 
 void
-clav_deny(ClavPolicy *policy, ClavAccess access, const void *key, size_t key_len,
-		  const void *end, size_t end_len)
+clav_deny(ClavPolicy *policy, ClavAccess access, const void *key,
+		  size_t key_len, const void *end, size_t end_len)
 {
-	add_policy_item(policy, 0, access, bytes_make(key, key_len), bytes_make(end, end_len));
+	add_policy_item(policy, 0, access, bytes_make(key, key_len),
+					bytes_make(end, end_len));
 }
 
 void
@@ -462,11 +476,11 @@ clav_deny_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix)
 }
 
 void
-clav_allow(ClavPolicy *policy, ClavAccess access, const void *key, size_t key_len,
-		   const void *end, size_t end_len)
+clav_allow(ClavPolicy *policy, ClavAccess access, const void *key,
+		   size_t key_len, const void *end, size_t end_len)
 {
 	add_policy_item(policy, POLICY_ALLOW, access, bytes_make(key, key_len),
-			  bytes_make(end, end_len));
+					bytes_make(end, end_len));
 }
 
 void
@@ -488,10 +502,10 @@ clav_recheck_all(void)
 }
 
 void
-clav_explain(const char *format,...)
+clav_explain(const char *format, ...)
 {
-	char		text[1024];
-	va_list		args;
+	char text[1024];
+	va_list args;
 
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
@@ -500,10 +514,10 @@ clav_explain(const char *format,...)
 }
 
 void
-clav_log(ClavLogLevel level, const char *format,...)
+clav_log(ClavLogLevel level, const char *format, ...)
 {
-	char		text[2048];
-	va_list		args;
+	char text[2048];
+	va_list args;
 
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
@@ -529,20 +543,22 @@ clav_count(const char *name, uint64_t n)
 static uint64_t
 host_functions(const ClavModule *module)
 {
-	return (module->authenticate != NULL ? MODULE_HAS(MODULE_AUTHENTICATE) : 0) |
-		(module->check_password != NULL ? MODULE_HAS(MODULE_CHECK_PASSWORD) : 0) |
-		(module->admit != NULL ? MODULE_HAS(MODULE_ADMIT) : 0) |
-		(module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
-		(module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
-		(module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
+	return (module->authenticate != NULL ? MODULE_HAS(MODULE_AUTHENTICATE) :
+										   0) |
+		   (module->check_password != NULL ? MODULE_HAS(MODULE_CHECK_PASSWORD) :
+											 0) |
+		   (module->admit != NULL ? MODULE_HAS(MODULE_ADMIT) : 0) |
+		   (module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
+		   (module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
+		   (module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
 }
 
 const char *
 clav_regex_check(const char *expression)
 {
 	static char problem[REGEXP_PROBLEM_BYTES];
-	Regexp	   *regexp = regexp_compile(bytes_from_cstr(expression),
-										REGEXP_BYTES, problem);
+	Regexp *regexp =
+		regexp_compile(bytes_from_cstr(expression), REGEXP_BYTES, problem);
 
 	if (regexp == NULL)
 		return problem;
@@ -554,11 +570,13 @@ clav_regex_check(const char *expression)
 bool
 clav_regex_search(const char *expression, const char *name, bool *matches)
 {
-	char		problem[REGEXP_PROBLEM_BYTES];
-	Regexp	   *regexp = regexp_compile(bytes_from_cstr(expression),
-										REGEXP_BYTES, problem);
-	RegexpResult result = regexp == NULL ? REGEXP_FAILED :
-		regexp_search(regexp, bytes_from_cstr(name), NULL, NULL);
+	char problem[REGEXP_PROBLEM_BYTES];
+	Regexp *regexp =
+		regexp_compile(bytes_from_cstr(expression), REGEXP_BYTES, problem);
+	RegexpResult result =
+		regexp == NULL ?
+			REGEXP_FAILED :
+			regexp_search(regexp, bytes_from_cstr(name), NULL, NULL);
 
 	regexp_free(regexp);
 	*matches = result == REGEXP_MATCH;

@@ -1,6 +1,6 @@
 /*
  * host.h
- *	  clav_module: shared by its files.
+ *    clav_module: shared by its files.
  */
 #ifndef MODULE_HOST_H
 #define MODULE_HOST_H
@@ -13,7 +13,7 @@
 /* ---- calls.c ---- */
 
 /* Where reports go: to the server, or to a person. */
-typedef void (*HostReportFn) (const ModuleReport *report);
+typedef void (*HostReportFn)(const ModuleReport *report);
 
 extern void host_set_report(HostReportFn report);
 
@@ -22,7 +22,8 @@ extern void host_set_report(HostReportFn report);
  * Malformed settings of MODULE_START are reported as log lines and
  * CLAV_REFUSED.  Returns the result.
  */
-extern ClavResult host_handle_request(const ClavModule *module, const ModuleRequest *request);
+extern ClavResult host_handle_request(const ClavModule *module,
+									  const ModuleRequest *request);
 
 /* ---- settings.c ---- */
 
@@ -32,4 +33,4 @@ extern ClavResult host_handle_request(const ClavModule *module, const ModuleRequ
  */
 extern bool settings_take(const ClavModule *module, Bytes list);
 
-#endif							/* MODULE_HOST_H */
+#endif /* MODULE_HOST_H */

@@ -1,6 +1,6 @@
 /*
  * main.c
- *	  clav_module: the program in which a module runs.
+ *    clav_module: the program in which a module runs.
  *
  * The server starts it with --serve FD.  People use it to try a module; see
  * print_help().
@@ -36,8 +36,8 @@
 typedef struct Command
 {
 	const char *name;
-	ModuleCall	call;
-	bool		needs_user;
+	ModuleCall call;
+	bool needs_user;
 } Command;
 
 static const Command commands[] = {
@@ -49,23 +49,23 @@ static const Command commands[] = {
 	{"audit", MODULE_AUDIT, false},
 };
 
-static int	server_fd = -1;
+static int server_fd = -1;
 static ClavResult last_result;
-static bool is_starting;		/* report_to_person() says nothing of success */
+static bool is_starting; /* report_to_person() says nothing of success */
 
 static const ClavModule *load(const char *dir, const char *name);
 static char *default_dir(void);
-static int	serve(const ClavModule *module, const char *name);
+static int serve(const ClavModule *module, const char *name);
 static void work_until_request(const ClavModule *module);
 static void report_to_server(const ModuleReport *report);
-static int	try_module(const ClavModule *module, int argc, char **argv);
+static int try_module(const ClavModule *module, int argc, char **argv);
 static const Command *find_command(const char *name);
 static Bytes read_secret(void);
 static void report_to_person(const ModuleReport *report);
 static void print_identity(const ModuleReport *report);
 static void print_policy(Bytes policy);
 static void describe(const ClavModule *module);
-static int	usage(void);
+static int usage(void);
 static void print_help(FILE *out);
 
 /*
@@ -127,9 +127,9 @@ main(int argc, char **argv)
 static const ClavModule *
 load(const char *dir, const char *name)
 {
-	char	   *path;
-	char	   *own_dir = dir == NULL ? default_dir() : NULL;
-	void	   *library;
+	char *path;
+	char *own_dir = dir == NULL ? default_dir() : NULL;
+	void *library;
 	const ClavModule *module;
 
 	if (strchr(name, '/') != NULL)
@@ -150,9 +150,10 @@ load(const char *dir, const char *name)
 	if (module == NULL || module->name == NULL)
 		clav_log(CLAV_ERROR, "%s.so is no module of Claviger", name);
 	else if (module->api != CLAV_MODULE_API)
-		clav_log(CLAV_ERROR, "module \"%s\" is built for version %" PRIu32 " of the "
-				 "interface, this server has version %d: build it anew", name,
-				 module->api, CLAV_MODULE_API);
+		clav_log(CLAV_ERROR,
+				 "module \"%s\" is built for version %" PRIu32 " of the "
+				 "interface, this server has version %d: build it anew",
+				 name, module->api, CLAV_MODULE_API);
 	else
 		return module;
 	return NULL;
@@ -162,16 +163,17 @@ load(const char *dir, const char *name)
 static char *
 default_dir(void)
 {
-	char		program[PATH_MAX];
-	ssize_t		n = readlink("/proc/self/exe", program, sizeof(program) - 1);
-	char	   *slash;
-	char	   *dir;
+	char program[PATH_MAX];
+	ssize_t n = readlink("/proc/self/exe", program, sizeof(program) - 1);
+	char *slash;
+	char *dir;
 
 	program[n < 0 ? 0 : n] = '\0';
 	slash = strrchr(program, '/');
 	if (slash != NULL)
 		*slash = '\0';
-	return asprintf(&dir, "%s/" DIR_FROM_PROGRAM, program) < 0 ? strdup("") : dir;
+	return asprintf(&dir, "%s/" DIR_FROM_PROGRAM, program) < 0 ? strdup("") :
+																 dir;
 }
 
 /* ---- for the server ---- */
@@ -184,8 +186,8 @@ static int
 serve(const ClavModule *module, const char *name)
 {
 	static uint8_t packet[MODULE_MAX_BYTES];
-	char		title[128];
-	ssize_t		n;
+	char title[128];
+	ssize_t n;
 
 	snprintf(title, sizeof(title), "module %s", name);
 	proctitle_set(title);
@@ -194,14 +196,15 @@ serve(const ClavModule *module, const char *name)
 	while ((n = recv(server_fd, packet, sizeof(packet), 0)) > 0)
 	{
 		ModuleRequest request;
-		bool		is_good;
+		bool is_good;
 
 		if (!module_request_decode(bytes_make(packet, (size_t) n), &request))
 		{
 			clav_log(CLAV_ERROR, "the server's request is malformed");
 			return 1;
 		}
-		is_good = host_handle_request(module, &request) == CLAV_OK || request.call != MODULE_START;
+		is_good = host_handle_request(module, &request) == CLAV_OK ||
+				  request.call != MODULE_START;
 		secret_wipe(packet, (size_t) n);
 		/* without its settings, the module cannot do anything */
 		if (!is_good)
@@ -218,32 +221,33 @@ serve(const ClavModule *module, const char *name)
 static void
 work_until_request(const ClavModule *module)
 {
-	static int64_t due_ms;		/* -1: never again; 0: now */
-	struct pollfd server = {.fd = server_fd,.events = POLLIN};
-	int			timeout_ms;
+	static int64_t due_ms; /* -1: never again; 0: now */
+	struct pollfd server = {.fd = server_fd, .events = POLLIN};
+	int timeout_ms;
 
 	if (module->work == NULL)
 		return;
 	do
 	{
-		int64_t		left_ms = due_ms - clock_monotonic_ms();
+		int64_t left_ms = due_ms - clock_monotonic_ms();
 
 		if (due_ms >= 0 && left_ms <= 0)
 		{
-			int64_t		pause_ms = module->work();
+			int64_t pause_ms = module->work();
 
 			due_ms = pause_ms < 0 ? -1 : clock_monotonic_ms() + pause_ms;
 			left_ms = pause_ms;
 		}
-		timeout_ms = due_ms < 0 ? -1 : left_ms > INT_MAX ? INT_MAX : (int) left_ms;
-	}
-	while (poll(&server, 1, timeout_ms) == 0);
+		timeout_ms = due_ms < 0		   ? -1 :
+					 left_ms > INT_MAX ? INT_MAX :
+										 (int) left_ms;
+	} while (poll(&server, 1, timeout_ms) == 0);
 }
 
 static void
 report_to_server(const ModuleReport *report)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, NULL);
 	module_report_encode(report, &text);
@@ -267,16 +271,17 @@ try_module(const ClavModule *module, int argc, char **argv)
 		.address = BYTES_LITERAL("local"),
 	};
 	const Command *command;
-	Buf			settings;
-	Buf			roles;
-	Bytes		secret = BYTES_EMPTY;
+	Buf settings;
+	Buf roles;
+	Bytes secret = BYTES_EMPTY;
 
 	buf_init(&settings, NULL);
 	for (; argc > 0 && strchr(argv[0], '=') != NULL; argc--, argv++)
 	{
-		char	   *value = strchr(argv[0], '=');
+		char *value = strchr(argv[0], '=');
 
-		module_setting_add(&settings, bytes_make(argv[0], (size_t) (value - argv[0])),
+		module_setting_add(&settings,
+						   bytes_make(argv[0], (size_t) (value - argv[0])),
 						   bytes_from_cstr(value + 1));
 	}
 	command = argc > 0 ? find_command(argv[0]) : NULL;
@@ -337,7 +342,8 @@ read_secret(void)
 static void
 report_to_person(const ModuleReport *report)
 {
-	static const char *const results[] = {"ok", "refused", "not mine", "unavailable"};
+	static const char *const results[] = {"ok", "refused", "not mine",
+										  "unavailable"};
 	static const char *const levels[] = {"debug", "info", "warning", "error"};
 
 	switch (report->kind)
@@ -355,12 +361,13 @@ report_to_person(const ModuleReport *report)
 			printf("\n");
 			break;
 		case MODULE_LOG:
-			fprintf(stderr, "%s: %.*s\n", levels[report->result % lengthof(levels)],
+			fprintf(stderr, "%s: %.*s\n",
+					levels[report->result % lengthof(levels)],
 					(int) report->text.len, report->text.data);
 			break;
 		case MODULE_COUNT:
-			fprintf(stderr, "count: %.*s + %" PRIu64 "\n", (int) report->text.len,
-					report->text.data, report->n);
+			fprintf(stderr, "count: %.*s + %" PRIu64 "\n",
+					(int) report->text.len, report->text.data, report->n);
 			break;
 		case MODULE_RECHECK_ALL:
 			fprintf(stderr, "all tokens are to be checked again\n");
@@ -374,9 +381,9 @@ report_to_person(const ModuleReport *report)
 static void
 print_identity(const ModuleReport *report)
 {
-	Cursor		roles = cursor_make(report->roles);
-	uint32_t	len;
-	Bytes		name;
+	Cursor roles = cursor_make(report->roles);
+	uint32_t len;
+	Bytes name;
 
 	printf(": user %.*s", (int) report->user.len, report->user.data);
 	if (report->is_stored)
@@ -393,18 +400,20 @@ print_identity(const ModuleReport *report)
 static void
 print_policy(Bytes policy)
 {
-	Cursor		items;
-	PolicyItem		item;
+	Cursor items;
+	PolicyItem item;
 
 	(void) policy_open(policy, &items);
 	while (policy_next(&items, &item))
 	{
-		Bytes		end = keyrange_wire_end(&item.range);
+		Bytes end = keyrange_wire_end(&item.range);
 
-		printf("\n\t%s %s%s [%.*s, %.*s)", (item.flags & POLICY_ALLOW) != 0 ? "allow" : "deny",
+		printf("\n\t%s %s%s [%.*s, %.*s)",
+			   (item.flags & POLICY_ALLOW) != 0 ? "allow" : "deny",
 			   (item.flags & POLICY_READ) != 0 ? "read" : "",
 			   (item.flags & POLICY_WRITE) != 0 ? "write" : "",
-			   (int) item.range.begin.len, item.range.begin.data, (int) end.len, end.data);
+			   (int) item.range.begin.len, item.range.begin.data, (int) end.len,
+			   end.data);
 	}
 }
 
@@ -413,7 +422,8 @@ static void
 describe(const ClavModule *module)
 {
 	printf("%s: %s\n", module->name, module->text == NULL ? "" : module->text);
-	for (const ClavSetting *s = module->settings; s != NULL && s->name != NULL; s++)
+	for (const ClavSetting *s = module->settings; s != NULL && s->name != NULL;
+		 s++)
 	{
 		printf("\t%s", s->name);
 		if (s->initial == NULL)
@@ -434,22 +444,23 @@ usage(void)
 static void
 print_help(FILE *out)
 {
-	fprintf(out,
-			"clav_module tries a module without a server.  Without a command it\n"
-			"describes the module.\n"
-			"\n"
-			"usage: clav_module [--dir DIR] NAME [[OPTION=VALUE ...] COMMAND]\n"
-			"\n"
-			"Commands:\n"
-			"  start                   check the module's options\n"
-			"  login USER              check the password on stdin\n"
-			"  token                   check the token on stdin\n"
-			"  password USER           check the new password on stdin\n"
-			"  limits USER [ROLE ...]  show the policy for this user\n"
-			"  audit                   record the event on stdin\n"
-			"\n"
-			"Options:\n"
-			"  --dir DIR    where modules lie (../lib/claviger beside this program)\n"
-			"  --serve FD   take requests on this descriptor; only the server uses it\n"
-			"  --help    --version\n");
+	fprintf(
+		out,
+		"clav_module tries a module without a server.  Without a command it\n"
+		"describes the module.\n"
+		"\n"
+		"usage: clav_module [--dir DIR] NAME [[OPTION=VALUE ...] COMMAND]\n"
+		"\n"
+		"Commands:\n"
+		"  start                   check the module's options\n"
+		"  login USER              check the password on stdin\n"
+		"  token                   check the token on stdin\n"
+		"  password USER           check the new password on stdin\n"
+		"  limits USER [ROLE ...]  show the policy for this user\n"
+		"  audit                   record the event on stdin\n"
+		"\n"
+		"Options:\n"
+		"  --dir DIR    where modules lie (../lib/claviger beside this program)\n"
+		"  --serve FD   take requests on this descriptor; only the server uses it\n"
+		"  --help    --version\n");
 }

@@ -1,6 +1,6 @@
 /*
  * settings.c
- *	  The settings of the loaded module.
+ *    The settings of the loaded module.
  */
 #include "server.h"
 
@@ -19,8 +19,8 @@
 typedef struct Value
 {
 	const ClavSetting *setting;
-	char	   *text;			/* on the heap */
-	int64_t		number;
+	char *text; /* on the heap */
+	int64_t number;
 } Value;
 
 static Value values[MAX_SETTINGS];
@@ -40,28 +40,31 @@ static const Value *get(const char *name);
 bool
 settings_take(const ClavModule *module, Bytes list)
 {
-	Cursor		cur = cursor_make(list);
-	Bytes		name;
-	Bytes		text;
+	Cursor cur = cursor_make(list);
+	Bytes name;
+	Bytes text;
 
 	nvalues = 0;
-	for (const ClavSetting *s = module->settings; s != NULL && s->name != NULL; s++)
+	for (const ClavSetting *s = module->settings; s != NULL && s->name != NULL;
+		 s++)
 	{
 		if (nvalues == MAX_SETTINGS)
 		{
-			clav_log(CLAV_ERROR, "the module has more than %d settings", MAX_SETTINGS);
+			clav_log(CLAV_ERROR, "the module has more than %d settings",
+					 MAX_SETTINGS);
 			return false;
 		}
 		values[nvalues++] = (Value) {.setting = s};
 	}
 	while (module_setting_next(&cur, &name, &text))
 	{
-		Value	   *value = find(name);
-		char	   *copy;
+		Value *value = find(name);
+		char *copy;
 
 		if (value == NULL)
 		{
-			clav_log(CLAV_ERROR, "unknown option \"%.*s\"", (int) name.len, name.data);
+			clav_log(CLAV_ERROR, "unknown option \"%.*s\"", (int) name.len,
+					 name.data);
 			return false;
 		}
 		copy = xmalloc(text.len + 1);
@@ -76,7 +79,8 @@ settings_take(const ClavModule *module, Bytes list)
 			continue;
 		if (value->setting->initial == NULL)
 		{
-			clav_log(CLAV_ERROR, "the option \"%s\" is missing", value->setting->name);
+			clav_log(CLAV_ERROR, "the option \"%s\" is missing",
+					 value->setting->name);
 			return false;
 		}
 		/* an empty default of a file means that there is none */
@@ -123,7 +127,8 @@ take_value(Value *value, const char *text)
 			if (text[0] == '/' && access(text, R_OK) == 0)
 				return true;
 			if (text[0] != '/')
-				clav_log(CLAV_ERROR, "%s=%s: this must be an absolute path", name, text);
+				clav_log(CLAV_ERROR, "%s=%s: this must be an absolute path",
+						 name, text);
 			else
 				clav_log(CLAV_ERROR, "%s=%s: %s", name, text, strerror(errno));
 			return false;
@@ -139,10 +144,13 @@ take_int(Value *value, const char *text)
 	const ClavSetting *setting = value->setting;
 
 	if (!parse_int(text, &value->number))
-		clav_log(CLAV_ERROR, "%s=%s: this must be a whole number", setting->name, text);
+		clav_log(CLAV_ERROR, "%s=%s: this must be a whole number",
+				 setting->name, text);
 	else if ((setting->least != 0 || setting->greatest != 0) &&
-			 (value->number < setting->least || value->number > setting->greatest))
-		clav_log(CLAV_ERROR, "%s=%s: this must be between %" PRId64 " and %" PRId64,
+			 (value->number < setting->least ||
+			  value->number > setting->greatest))
+		clav_log(CLAV_ERROR,
+				 "%s=%s: this must be between %" PRId64 " and %" PRId64,
 				 setting->name, text, setting->least, setting->greatest);
 	else
 		return true;
@@ -152,7 +160,7 @@ take_int(Value *value, const char *text)
 static bool
 parse_int(const char *text, int64_t *number)
 {
-	char	   *end;
+	char *end;
 
 	errno = 0;
 	*number = strtoll(text, &end, 10);
@@ -194,7 +202,8 @@ get(const char *name)
 
 	if (value != NULL)
 		return value;
-	clav_log(CLAV_ERROR, "the module asks for the setting \"%s\", which is not in its list",
+	clav_log(CLAV_ERROR,
+			 "the module asks for the setting \"%s\", which is not in its list",
 			 name);
 	exit(1);
 }

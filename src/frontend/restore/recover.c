@@ -1,12 +1,14 @@
 /*
  * recover.c
- *	  Point-in-time recovery: makes a later snapshot from a snapshot and an archive.
+ *    Point-in-time recovery: makes a later snapshot from a snapshot and an
+ *    archive.
  *
- * This file decides which entries are replayed and whether the target is reached;
- * replay.c applies them.  All of it happens in memory, so a recovery that fails
- * has written nothing.  The result is restored like any other snapshot.
+ * This file decides which entries are replayed and whether the target is
+ * reached; replay.c applies them.  All of it happens in memory, so a recovery
+ * that fails has written nothing.  The result is restored like any other
+ * snapshot.
  *
- * Only the snapshot's own timeline is certain to continue the snapshot.  Servers
+ * Only the snapshot's own timeline is certain to continue the snapshot. Servers
  * with the same settings have the same ids, and a restored server counts its
  * indexes from 1 again.  So the operator has to name any further timeline.
  */
@@ -33,18 +35,19 @@
 typedef struct Progress
 {
 	const Recovery *recovery;
-	SnapMeta	base;
+	SnapMeta base;
 
 	/* the state that has been reached */
-	uint64_t	index;
-	int64_t		revision;
-	int64_t		time_ms;
+	uint64_t index;
+	int64_t revision;
+	int64_t time_ms;
 } Progress;
 
 static void choose_timelines(Recovery *recovery, const SnapMeta *base);
 static void replay_to_target(Progress *p);
 static void check_end(const Progress *p, uint64_t known_index);
-static void refuse_gap(const Progress *p, uint64_t last_missing) __attribute__((noreturn));
+static void refuse_gap(const Progress *p, uint64_t last_missing)
+	__attribute__((noreturn));
 static const char *continuation_hint(const Progress *p);
 static bool continues(const Progress *p, uint64_t timeline);
 static void warn_of_successors(const Progress *p);
@@ -57,7 +60,7 @@ static void write_output(const char *path, Bytes file);
 const char *
 recover_add_archive(Recovery *recovery, const char *dir)
 {
-	int			rc = archive_list_add(&recovery->files, dir);
+	int rc = archive_list_add(&recovery->files, dir);
 
 	recovery->has_archive = true;
 	return rc == 0 ? NULL : strerror(rc);
@@ -66,29 +69,38 @@ recover_add_archive(Recovery *recovery, const char *dir)
 const char *
 recover_add_timeline(Recovery *recovery, const char *text)
 {
-	uint64_t	timeline;
+	uint64_t timeline;
 
 	if (!archive_parse_timeline(text, &timeline))
 		return "a timeline has 16 hexadecimal digits";
-	return archive_choice_add(&recovery->choice, timeline) ? NULL : "too many timelines";
+	return archive_choice_add(&recovery->choice, timeline) ?
+			   NULL :
+			   "too many timelines";
 }
 
-/* A time needs its zone, because a wrong guess would miss the moment by hours. */
+/*
+ * A time needs its zone, because a wrong guess would miss the moment by hours.
+ */
 const char *
 recover_set_target(Recovery *recovery, TargetKind kind, const char *text)
 {
-	char	   *end;
+	char *end;
 
 	if (recovery->target_kind != TARGET_END)
 		return "give only one target";
 	recovery->target_kind = kind;
 	if (kind == TARGET_TIME)
-		return strlen(text) > DATE_BYTES && strpbrk(text + DATE_BYTES, "Z+-") != NULL &&
-			timetext_read(bytes_from_cstr(text), 0, &recovery->target) ? NULL :
-			"give date, time and zone, as in 2026-12-25T14:30:00.250Z or \"2026-12-25 15:30+01\"";
+		return strlen(text) > DATE_BYTES &&
+					   strpbrk(text + DATE_BYTES, "Z+-") != NULL &&
+					   timetext_read(bytes_from_cstr(text), 0,
+									 &recovery->target) ?
+				   NULL :
+				   "give date, time and zone, as in 2026-12-25T14:30:00.250Z or \"2026-12-25 15:30+01\"";
 	errno = 0;
 	recovery->target = strtoll(text, &end, 10);
-	return errno == 0 && *end == '\0' && recovery->target > 0 ? NULL : "not a positive number";
+	return errno == 0 && *end == '\0' && recovery->target > 0 ?
+			   NULL :
+			   "not a positive number";
 }
 
 /* After all options were read. */
@@ -96,8 +108,11 @@ const char *
 recover_check_options(const Recovery *recovery)
 {
 	if (!recovery->has_archive)
-		return recovery->target_kind == TARGET_END && recovery->choice.ntimelines == 0 &&
-			recovery->output == NULL ? NULL : "a target, --timeline and --output need --archive";
+		return recovery->target_kind == TARGET_END &&
+					   recovery->choice.ntimelines == 0 &&
+					   recovery->output == NULL ?
+				   NULL :
+				   "a target, --timeline and --output need --archive";
 	if (recovery->output != NULL && access(recovery->output, F_OK) == 0)
 		return "the file of --output exists already";
 	/* no two recoveries give the same state: see void_tokens() in replay.c */
@@ -111,9 +126,10 @@ recover_check_options(const Recovery *recovery)
  * there is one.  FATAL if the target cannot be reached.
  */
 Bytes
-recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_check)
+recover_run(Recovery *recovery, const char *path, Bytes file,
+			bool skip_hash_check)
 {
-	Progress	p = {.recovery = recovery};
+	Progress p = {.recovery = recovery};
 
 	replay_begin(path, file, &p.base);
 	if (!skip_hash_check)
@@ -123,7 +139,8 @@ recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_che
 	p.time_ms = p.base.created_ms;
 	if (recovery->target_kind != TARGET_END && position(&p) > recovery->target)
 		elog_fatal_hint(NULL, "Begin with an earlier snapshot.",
-						"the target lies before the snapshot, which has %s", describe(&p));
+						"the target lies before the snapshot, which has %s",
+						describe(&p));
 	choose_timelines(recovery, &p.base);
 	replay_to_target(&p);
 	if (recovery->target_kind == TARGET_END)
@@ -134,12 +151,16 @@ recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_che
 	file = replay_end(p.base);
 	if (recovery->output != NULL)
 		write_output(recovery->output, file);
-	printf("replayed %" PRIu64 " entries up to %s\n", p.index - p.base.applied_index, describe(&p));
+	printf("replayed %" PRIu64 " entries up to %s\n",
+		   p.index - p.base.applied_index, describe(&p));
 	fflush(stdout);
-	elog_write(LOG_LEVEL_WARNING, NULL, "Repeat those changes before clients connect. "
-			   "clav_logdump --archive DIR --start INDEX lists the archived ones.",
-			   "any users, passwords and permissions that were withdrawn after index %" PRIu64
-			   " are valid again", p.index);
+	elog_write(
+		LOG_LEVEL_WARNING, NULL,
+		"Repeat those changes before clients connect. "
+		"clav_logdump --archive DIR --start INDEX lists the archived ones.",
+		"any users, passwords and permissions that were withdrawn after index %" PRIu64
+		" are valid again",
+		p.index);
 	return file;
 }
 
@@ -150,23 +171,28 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 	ArchiveChoice *choice = &recovery->choice;
 
 	if (base->cluster_id == 0)
-		elog_fatal_hint(NULL, "Begin with a snapshot that Claviger has made after the move.",
-						"no archive continues a snapshot of etcd");
+		elog_fatal_hint(
+			NULL,
+			"Begin with a snapshot that Claviger has made after the move.",
+			"no archive continues a snapshot of etcd");
 	/* the snapshot's last entry is read too, to compare it */
 	choice->first_index = base->applied_index;
 	if (base->timeline != 0 && !archive_choice_add(choice, base->timeline))
 		elog_fatal("too many timelines");
 	if (choice->ntimelines == 0)
-		elog_fatal_hint(NULL, "Name the timeline that continues it with --timeline.",
+		elog_fatal_hint(NULL,
+						"Name the timeline that continues it with --timeline.",
 						"the snapshot is not from a member that was archiving");
 	for (uint32_t i = 0; i < recovery->files.n; i++)
 	{
 		if (archive_choice_has(choice, recovery->files.files[i].name.timeline))
 			return;
 	}
-	elog_fatal_hint("Other timelines belong to other clusters, members or histories.",
-					"Name the right archive. To use that of another member, add --timeline.",
-					"the archive has no file of timeline " ARCHIVE_TIMELINE, choice->timelines[0]);
+	elog_fatal_hint(
+		"Other timelines belong to other clusters, members or histories.",
+		"Name the right archive. To use that of another member, add --timeline.",
+		"the archive has no file of timeline " ARCHIVE_TIMELINE,
+		choice->timelines[0]);
 }
 
 /* Only a later entry proves that no entry before a target time is missing. */
@@ -186,18 +212,20 @@ replay_to_target(Progress *p)
 			return;
 		}
 		if (source.cluster_id != p->base.cluster_id)
-			elog_fatal("timeline " ARCHIVE_TIMELINE " belongs to another cluster: %" PRIx64
-					   " instead of %" PRIx64, source.timeline, source.cluster_id,
-					   p->base.cluster_id);
+			elog_fatal("timeline " ARCHIVE_TIMELINE
+					   " belongs to another cluster: %" PRIx64
+					   " instead of %" PRIx64,
+					   source.timeline, source.cluster_id, p->base.cluster_id);
 		if (record.entry.index > p->index + 1)
 			refuse_gap(p, record.entry.index - 1);
-		if (recovery->target_kind == TARGET_TIME && record.entry.index > p->index &&
-			record.time_ms > recovery->target)
+		if (recovery->target_kind == TARGET_TIME &&
+			record.entry.index > p->index && record.time_ms > recovery->target)
 			break;
 		if (!replay_record(&record))
-			elog_fatal("timeline " ARCHIVE_TIMELINE " belongs to another history: its entry %"
-					   PRIu64 " does not fit the state at %s", source.timeline,
-					   record.entry.index, describe(p));
+			elog_fatal("timeline " ARCHIVE_TIMELINE
+					   " belongs to another history: its entry %" PRIu64
+					   " does not fit the state at %s",
+					   source.timeline, record.entry.index, describe(p));
 		p->index = record.entry.index;
 		p->revision = record.revision;
 		p->time_ms = record.time_ms;
@@ -215,15 +243,24 @@ check_end(const Progress *p, uint64_t known_index)
 		refuse_gap(p, known_index);
 	hint = continuation_hint(p);
 	if (p->recovery->target_kind != TARGET_END)
-		elog_fatal_hint(NULL, hint != NULL ? hint : "The newest entries are in the old data "
-						"directory: add --archive DATADIR/archive. Or give no target, to "
-						"recover to the end.", "the target was not reached: the archive has no "
-						"entry after %s", describe(p));
+		elog_fatal_hint(
+			NULL,
+			hint != NULL ?
+				hint :
+				"The newest entries are in the old data "
+				"directory: add --archive DATADIR/archive. Or give no target, to "
+				"recover to the end.",
+			"the target was not reached: the archive has no "
+			"entry after %s",
+			describe(p));
 	if (hint != NULL)
-		elog_fatal_hint(NULL, hint, "the timeline ends before the archive does, at %s", describe(p));
+		elog_fatal_hint(NULL, hint,
+						"the timeline ends before the archive does, at %s",
+						describe(p));
 	if (known_index < p->index)
 		elog_fatal_hint(NULL, "Restore the snapshot without --archive.",
-						"the archive ends before the snapshot, which has %s", describe(p));
+						"the archive ends before the snapshot, which has %s",
+						describe(p));
 }
 
 static void
@@ -231,20 +268,28 @@ refuse_gap(const Progress *p, uint64_t last_missing)
 {
 	const char *hint = continuation_hint(p);
 
-	elog_fatal_hint(NULL, hint != NULL ? hint : "Use a later snapshot or the archive of another "
-					"member, or stop before the gap with --target-index.",
-					"the archive lacks entries %" PRIu64 " to %" PRIu64 "; it is complete up to %s",
+	elog_fatal_hint(NULL,
+					hint != NULL ?
+						hint :
+						"Use a later snapshot or the archive of another "
+						"member, or stop before the gap with --target-index.",
+					"the archive lacks entries %" PRIu64 " to %" PRIu64
+					"; it is complete up to %s",
 					p->index + 1, last_missing, describe(p));
 }
 
-/* Names a timeline that was not chosen and seems to go on from here; NULL: none. */
+/*
+ * Names a timeline that was not chosen and seems to go on from here; NULL:
+ * none.
+ */
 static const char *
 continuation_hint(const Progress *p)
 {
 	static char hint[256];
 	const ArchiveList *list = &p->recovery->files;
 
-	for (uint32_t i = 0; i < list->n && list->files[i].name.first_index <= p->index; i++)
+	for (uint32_t i = 0;
+		 i < list->n && list->files[i].name.first_index <= p->index; i++)
 	{
 		const ArchiveName *name = &list->files[i].name;
 
@@ -252,35 +297,43 @@ continuation_hint(const Progress *p)
 			archive_choice_has(&p->recovery->choice, name->timeline) ||
 			!continues(p, name->timeline))
 			continue;
-		snprintf(hint, sizeof(hint), "Another member seems to have the next entries. Add "
-				 "--timeline " ARCHIVE_TIMELINE ", or stop here with --target-index %" PRIu64 ".",
+		snprintf(hint, sizeof(hint),
+				 "Another member seems to have the next entries. Add "
+				 "--timeline " ARCHIVE_TIMELINE
+				 ", or stop here with --target-index %" PRIu64 ".",
 				 name->timeline, p->index);
 		return hint;
 	}
 	return NULL;
 }
 
-/* Has another member of the cluster had the present state, and the next entry? */
+/*
+ * Has another member of the cluster had the present state, and the next entry?
+ */
 static bool
 continues(const Progress *p, uint64_t timeline)
 {
-	ArchiveChoice choice = {.timelines = {timeline},.ntimelines = 1,.first_index = p->index};
+	ArchiveChoice choice = {
+		.timelines = {timeline}, .ntimelines = 1, .first_index = p->index};
 	ArchiveScan *scan = archive_scan_begin(&p->recovery->files, &choice);
 	ArchiveRecord record;
 	ArchiveHeader source;
-	bool		goes_on = archive_scan_next(scan, &record, &source) &&
-		source.cluster_id == p->base.cluster_id && source.member_id != p->base.member_id &&
-		record.entry.index == p->index && replay_matches(&record) &&
-		archive_scan_next(scan, &record, &source) && record.entry.index == p->index + 1;
+	bool goes_on = archive_scan_next(scan, &record, &source) &&
+				   source.cluster_id == p->base.cluster_id &&
+				   source.member_id != p->base.member_id &&
+				   record.entry.index == p->index && replay_matches(&record) &&
+				   archive_scan_next(scan, &record, &source) &&
+				   record.entry.index == p->index + 1;
 
 	(void) archive_scan_end(scan);
 	return goes_on;
 }
 
 /*
- * The operator wants the newest state, but the member seems to have been restored
- * after the snapshot.  Then the replayed history was abandoned, perhaps because of
- * an accident in it.  Only the first file of each timeline is read.
+ * The operator wants the newest state, but the member seems to have been
+ * restored after the snapshot.  Then the replayed history was abandoned,
+ * perhaps because of an accident in it.  Only the first file of each timeline
+ * is read.
  */
 static void
 warn_of_successors(const Progress *p)
@@ -290,14 +343,18 @@ warn_of_successors(const Progress *p)
 
 	for (uint32_t i = 0; i < list->n; i++)
 	{
-		uint64_t	timeline = list->files[i].name.timeline;
+		uint64_t timeline = list->files[i].name.timeline;
 
-		if (!archive_choice_has(&seen, timeline) && archive_choice_add(&seen, timeline) &&
+		if (!archive_choice_has(&seen, timeline) &&
+			archive_choice_add(&seen, timeline) &&
 			is_successor(p, &list->files[i]))
-			elog_write(LOG_LEVEL_WARNING, NULL, "If the server was restored since this snapshot, "
-					   "begin with a snapshot that was taken after that.",
-					   "the archive has a later timeline of this member, " ARCHIVE_TIMELINE
-					   ", which was not replayed", timeline);
+			elog_write(
+				LOG_LEVEL_WARNING, NULL,
+				"If the server was restored since this snapshot, "
+				"begin with a snapshot that was taken after that.",
+				"the archive has a later timeline of this member, " ARCHIVE_TIMELINE
+				", which was not replayed",
+				timeline);
 	}
 }
 
@@ -305,14 +362,15 @@ warn_of_successors(const Progress *p)
 static bool
 is_successor(const Progress *p, const ArchiveFile *file)
 {
-	Buf			contents = {0};
+	Buf contents = {0};
 	ArchiveReader reader;
 	ArchiveRecord first;
-	bool		is_later = archive_read_file(file->path, &contents) == 0 &&
-		archive_reader_open(&reader, buf_bytes(&contents)) &&
-		reader.header.cluster_id == p->base.cluster_id &&
-		reader.header.member_id == p->base.member_id &&
-		archive_reader_next(&reader, &first) && first.time_ms > p->base.created_ms;
+	bool is_later = archive_read_file(file->path, &contents) == 0 &&
+					archive_reader_open(&reader, buf_bytes(&contents)) &&
+					reader.header.cluster_id == p->base.cluster_id &&
+					reader.header.member_id == p->base.member_id &&
+					archive_reader_next(&reader, &first) &&
+					first.time_ms > p->base.created_ms;
 
 	buf_free(&contents);
 	return is_later;
@@ -324,15 +382,17 @@ position(const Progress *p)
 {
 	if (p->recovery->target_kind == TARGET_TIME)
 		return p->time_ms;
-	return p->recovery->target_kind == TARGET_INDEX ? (int64_t) p->index : p->revision;
+	return p->recovery->target_kind == TARGET_INDEX ? (int64_t) p->index :
+													  p->revision;
 }
 
 static bool
 is_at_target(const Progress *p)
 {
-	TargetKind	kind = p->recovery->target_kind;
+	TargetKind kind = p->recovery->target_kind;
 
-	return (kind == TARGET_INDEX || kind == TARGET_REVISION) && position(p) == p->recovery->target;
+	return (kind == TARGET_INDEX || kind == TARGET_REVISION) &&
+		   position(p) == p->recovery->target;
 }
 
 /* Valid until the next call. */
@@ -340,10 +400,11 @@ static const char *
 describe(const Progress *p)
 {
 	static char text[128];
-	char		time[TIMETEXT_BYTES];
+	char time[TIMETEXT_BYTES];
 
 	timetext_write(p->time_ms, time);
-	snprintf(text, sizeof(text), "index %" PRIu64 ", revision %" PRId64 ", time %s", p->index,
+	snprintf(text, sizeof(text),
+			 "index %" PRIu64 ", revision %" PRId64 ", time %s", p->index,
 			 p->revision, time);
 	return text;
 }
@@ -351,7 +412,8 @@ describe(const Progress *p)
 static void
 write_output(const char *path, Bytes file)
 {
-	int			rc = archive_write_file(dirname(strdupa(path)), basename(strdupa(path)), file);
+	int rc = archive_write_file(dirname(strdupa(path)), basename(strdupa(path)),
+								file);
 
 	if (rc != 0)
 		elog_fatal("could not write \"%s\": %s", path, strerror(rc));

@@ -1,6 +1,7 @@
 /*
  * recover.h
- *	  Point-in-time recovery: makes a later snapshot from a snapshot and an archive.
+ *    Point-in-time recovery: makes a later snapshot from a snapshot and an
+ *    archive.
  */
 #ifndef RECOVER_H
 #define RECOVER_H
@@ -18,20 +19,22 @@ typedef enum TargetKind
 /* All zeros at first. */
 typedef struct Recovery
 {
-	bool		has_archive;
+	bool has_archive;
 	ArchiveList files;
 	ArchiveChoice choice;
-	TargetKind	target_kind;
-	int64_t		target;			/* a time is in ms since 1970 */
-	const char *output;			/* a file for the result, or NULL */
+	TargetKind target_kind;
+	int64_t target;		/* a time is in ms since 1970 */
+	const char *output; /* a file for the result, or NULL */
 } Recovery;
 
 /* For the options.  Each returns NULL, or what is wrong with the value. */
 extern const char *recover_add_archive(Recovery *recovery, const char *dir);
 extern const char *recover_add_timeline(Recovery *recovery, const char *text);
-extern const char *recover_set_target(Recovery *recovery, TargetKind kind, const char *text);
+extern const char *recover_set_target(Recovery *recovery, TargetKind kind,
+									  const char *text);
 extern const char *recover_check_options(const Recovery *recovery);
 
-extern Bytes recover_run(Recovery *recovery, const char *path, Bytes file, bool skip_hash_check);
+extern Bytes recover_run(Recovery *recovery, const char *path, Bytes file,
+						 bool skip_hash_check);
 
-#endif							/* RECOVER_H */
+#endif /* RECOVER_H */

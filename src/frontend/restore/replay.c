@@ -1,12 +1,13 @@
 /*
  * replay.c
- *	  A store in this process: filled from a snapshot, changed by archived entries.
+ *    A store in this process: filled from a snapshot, changed by archived
+ *    entries.
  *
  * The entries go through the server's apply.  But a snapshot has no logins,
- * members and alarms, and apply refuses entries because of those.  So the record
- * says whether the server has refused an entry, and such an entry is left out.
- * So are the entries about logins, members and alarms.  Every other entry must
- * succeed and lead to the recorded revisions.
+ * members and alarms, and apply refuses entries because of those.  So the
+ * record says whether the server has refused an entry, and such an entry is
+ * left out. So are the entries about logins, members and alarms.  Every other
+ * entry must succeed and lead to the recorded revisions.
  */
 #include "server.h"
 
@@ -32,11 +33,12 @@ static ApplyState *apply;
 static MemContext *scratch;
 
 static const char *load_keys(Bytes file);
-static int	compare_keys(const void *a, const void *b);
+static int compare_keys(const void *a, const void *b);
 static bool apply_record(const ArchiveRecord *record);
 static bool changes_snapshot(LogOpKind kind);
 static void void_tokens(StoreVersion *draft);
-static void write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out);
+static void write_snapshot(const StoreVersion *v, const SnapMeta *meta,
+						   Buf *out);
 
 /*
  * Check the snapshot and load it into the open, empty store.  FATAL if it is
@@ -45,7 +47,7 @@ static void write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out
 void
 replay_begin(const char *path, Bytes file, SnapMeta *meta)
 {
-	uint64_t	counts[8] = {0};
+	uint64_t counts[8] = {0};
 	StoreVersion *draft;
 	const char *problem;
 
@@ -64,14 +66,15 @@ replay_begin(const char *path, Bytes file, SnapMeta *meta)
 }
 
 /*
- * Apply the next entry, or take the last one of the snapshot.  False if the state
- * is then not what the record says.
+ * Apply the next entry, or take the last one of the snapshot.  False if the
+ * state is then not what the record says.
  */
 bool
 replay_record(const ArchiveRecord *record)
 {
-	return (record->entry.index == store_draft()->applied_index || apply_record(record)) &&
-		replay_matches(record);
+	return (record->entry.index == store_draft()->applied_index ||
+			apply_record(record)) &&
+		   replay_matches(record);
 }
 
 /* Could this record have led to the present state? */
@@ -80,8 +83,9 @@ replay_matches(const ArchiveRecord *record)
 {
 	const StoreVersion *v = store_draft();
 
-	return v->applied_term == record->entry.term && v->kv_revision == record->revision &&
-		v->auth_revision == record->auth_revision;
+	return v->applied_term == record->entry.term &&
+		   v->kv_revision == record->revision &&
+		   v->auth_revision == record->auth_revision;
 }
 
 /*
@@ -91,7 +95,7 @@ replay_matches(const ArchiveRecord *record)
 Bytes
 replay_end(SnapMeta meta)
 {
-	static Buf	file;
+	static Buf file;
 	StoreVersion *draft = store_draft();
 
 	void_tokens(draft);
@@ -109,15 +113,18 @@ replay_end(SnapMeta meta)
 	return buf_bytes(&file);
 }
 
-/* The store takes versions in the order of their revisions.  NULL, or a problem. */
+/*
+ * The store takes versions in the order of their revisions.  NULL, or a
+ * problem.
+ */
 static const char *
 load_keys(Bytes file)
 {
-	SnapReader	reader;
-	SnapRecord	record;
+	SnapReader reader;
+	SnapRecord record;
 	SnapRecord *records = NULL;
-	uint32_t	n = 0;
-	uint32_t	cap = 0;
+	uint32_t n = 0;
+	uint32_t cap = 0;
 	const char *problem;
 
 	(void) snapreader_open(&reader, file);
@@ -142,7 +149,8 @@ load_keys(Bytes file)
 static int
 compare_keys(const void *a, const void *b)
 {
-	return bytes_compare(((const SnapRecord *) a)->key, ((const SnapRecord *) b)->key);
+	return bytes_compare(((const SnapRecord *) a)->key,
+						 ((const SnapRecord *) b)->key);
 }
 
 /* False if apply refuses an entry that the server has carried out. */
@@ -150,9 +158,10 @@ static bool
 apply_record(const ArchiveRecord *record)
 {
 	const LogEntry *entry = &record->entry;
-	Bytes		command = record->is_refused ? BYTES_EMPTY : raft_entry_command(entry);
+	Bytes command =
+		record->is_refused ? BYTES_EMPTY : raft_entry_command(entry);
 	ApplyResult result;
-	LogOp		op;
+	LogOp op;
 
 	if (entry->term < store_draft()->applied_term)
 		return false;
@@ -162,8 +171,11 @@ apply_record(const ArchiveRecord *record)
 						"entry %" PRIu64 " cannot be decoded", entry->index);
 	if (command.len > 0 && !changes_snapshot(op.kind))
 	{
-		/* a revocation has raised the auth revision if it has found its login */
-		if (op.kind == LOGOP_TOKEN_REVOKE && record->auth_revision > store_draft()->auth_revision)
+		/*
+		 * a revocation has raised the auth revision if it has found its login
+		 */
+		if (op.kind == LOGOP_TOKEN_REVOKE &&
+			record->auth_revision > store_draft()->auth_revision)
 			store_draft()->auth_revision++;
 		command = BYTES_EMPTY;
 	}
@@ -208,22 +220,24 @@ changes_snapshot(LogOpKind kind)
 static void
 void_tokens(StoreVersion *draft)
 {
-	uint64_t	now = (uint64_t) clock_realtime_ms();
+	uint64_t now = (uint64_t) clock_realtime_ms();
 
-	draft->auth_revision = now > draft->auth_revision ? now : draft->auth_revision + 1;
+	draft->auth_revision =
+		now > draft->auth_revision ? now : draft->auth_revision + 1;
 	/* in place, because this store has no other reader */
-	COWTREE_FOREACH(item, &draft->users)
-		((UserEntry *) container_of(item, UserEntry, item))->cred_rev = draft->auth_revision;
+	COWTREE_FOREACH (item, &draft->users)
+		((UserEntry *) container_of(item, UserEntry, item))->cred_rev =
+			draft->auth_revision;
 }
 
 static void
 write_snapshot(const StoreVersion *v, const SnapMeta *meta, Buf *out)
 {
 	SnapshotWalk walk;
-	SnapWriter	writer;
-	SnapRecord	record;
-	Buf			hashes = {0};
-	uint8_t    *hash;
+	SnapWriter writer;
+	SnapRecord record;
+	Buf hashes = {0};
+	uint8_t *hash;
 
 	snapshot_list_hashes(v, &hashes);
 	snapshot_walk_begin(&walk, v, v->kv_revision, false);

@@ -1,6 +1,7 @@
 /*
  * replay.h
- *	  A store in this process: filled from a snapshot, changed by archived entries.
+ *    A store in this process: filled from a snapshot, changed by archived
+ *    entries.
  */
 #ifndef REPLAY_H
 #define REPLAY_H
@@ -13,4 +14,4 @@ extern bool replay_record(const ArchiveRecord *record);
 extern bool replay_matches(const ArchiveRecord *record);
 extern Bytes replay_end(SnapMeta meta);
 
-#endif							/* REPLAY_H */
+#endif /* REPLAY_H */

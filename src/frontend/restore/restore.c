@@ -1,13 +1,13 @@
 /*
  * restore.c
- *	  clav_restore: makes a new data directory from a snapshot.
+ *    clav_restore: makes a new data directory from a snapshot.
  *
- *	1. Check the whole file: hash, blocks, records.  The data of an etcd is
- *	   converted to such a file first (frontend/common/etcdfile/import.c).
- *	   With an archive, recover.c makes the file of the target first.
- *	2. A child process creates the directory as the server creates an empty one,
- *	   and fills the tables.
- *	3. The child writes the marker of a data directory last.
+ *  1. Check the whole file: hash, blocks, records.  The data of an etcd is
+ *     converted to such a file first (frontend/common/etcdfile/import.c).
+ *     With an archive, recover.c makes the file of the target first.
+ *  2. A child process creates the directory as the server creates an empty one,
+ *     and fills the tables.
+ *  3. The child writes the marker of a data directory last.
  *
  * Nothing is written before the file was checked.  If the child fails, its
  * files are removed.  If both processes are killed, the directory remains
@@ -69,11 +69,11 @@ typedef struct Options
 {
 	const char *file;
 	const char *data_dir;
-	int64_t		bump_revision;
-	bool		is_trial;
-	bool		mark_compacted;
-	bool		skip_hash_check;
-	Recovery	recovery;
+	int64_t bump_revision;
+	bool is_trial;
+	bool mark_compacted;
+	bool skip_hash_check;
+	Recovery recovery;
 } Options;
 
 static const struct option long_options[] = {
@@ -81,7 +81,7 @@ static const struct option long_options[] = {
 	{"name", required_argument, NULL, OPTION_NAME},
 	{"initial-cluster", required_argument, NULL, OPTION_INITIAL_CLUSTER},
 	{"initial-cluster-token", required_argument, NULL,
-	OPTION_INITIAL_CLUSTER_TOKEN},
+	 OPTION_INITIAL_CLUSTER_TOKEN},
 	{"initial-advertise-peer-urls", required_argument, NULL, OPTION_PEER_URLS},
 	{"trial", no_argument, NULL, OPTION_TRIAL},
 	{"bump-revision", required_argument, NULL, OPTION_BUMP_REVISION},
@@ -95,8 +95,7 @@ static const struct option long_options[] = {
 	{"output", required_argument, NULL, OPTION_OUTPUT},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0}
-};
+	{NULL, 0, NULL, 0}};
 
 static void read_options(int argc, char **argv, Options *options);
 static bool read_recovery_option(int option, Recovery *recovery);
@@ -108,19 +107,19 @@ static bool take_directory(const char *path);
 static bool restore_in_child(const Options *options, Bytes file,
 							 const SnapMeta *meta);
 static void restore(const Options *options, Bytes file, const SnapMeta *meta);
-static int	fill(void *arg, const TableOps *ops, TableEnv *env);
-static int	fill_trial(void *arg, const TableOps *ops, TableEnv *env);
+static int fill(void *arg, const TableOps *ops, TableEnv *env);
+static int fill_trial(void *arg, const TableOps *ops, TableEnv *env);
 static void remove_contents(int parent, const char *name);
 static void print_help(FILE *out);
 
 int
 main(int argc, char **argv)
 {
-	Options		options = {0};
-	uint64_t	counts[8] = {0};
-	SnapMeta	meta;
-	Bytes		file;
-	bool		is_new;
+	Options options = {0};
+	uint64_t counts[8] = {0};
+	SnapMeta meta;
+	Bytes file;
+	bool is_new;
 
 	elog_set_process_name("clav_restore");
 	umask(0077);
@@ -130,7 +129,8 @@ main(int argc, char **argv)
 	snapinput_open_store();
 	file = import_map(options.file, options.skip_hash_check);
 	if (options.recovery.has_archive)
-		file = recover_run(&options.recovery, options.file, file, options.skip_hash_check);
+		file = recover_run(&options.recovery, options.file, file,
+						   options.skip_hash_check);
 	if (options.data_dir == NULL)
 		return EXIT_SUCCESS;
 	check_file(&options, file, &meta, counts);
@@ -157,8 +157,8 @@ main(int argc, char **argv)
 static void
 read_options(int argc, char **argv, Options *options)
 {
-	char	   *end;
-	int			c;
+	char *end;
+	int c;
 
 	while ((c = getopt_long(argc, argv, "D:hV", long_options, NULL)) != -1)
 	{
@@ -184,7 +184,8 @@ read_options(int argc, char **argv, Options *options)
 				options->bump_revision = strtoll(optarg, &end, 10);
 				if (errno != 0 || end == optarg || *end != '\0' ||
 					options->bump_revision < 1)
-					errx(EXIT_USAGE, "--bump-revision: \"%s\" is not a number of revisions",
+					errx(EXIT_USAGE,
+						 "--bump-revision: \"%s\" is not a number of revisions",
 						 optarg);
 				break;
 			case OPTION_TRIAL:
@@ -255,8 +256,11 @@ check_destination(const Options *options)
 		errx(EXIT_USAGE, "%s", problem);
 	if (options->recovery.output != NULL)
 	{
-		if (options->data_dir != NULL || options->bump_revision > 0 || options->is_trial)
-			errx(EXIT_USAGE, "--output goes without --data-dir, --bump-revision and --trial");
+		if (options->data_dir != NULL || options->bump_revision > 0 ||
+			options->is_trial)
+			errx(
+				EXIT_USAGE,
+				"--output goes without --data-dir, --bump-revision and --trial");
 	}
 	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
 		errx(EXIT_USAGE, "give the new data directory with --data-dir");
@@ -265,7 +269,7 @@ check_destination(const Options *options)
 static void
 set_setting(const char *name, const char *value)
 {
-	char		error[1024];
+	char error[1024];
 
 	if (!guc_set(name, value, error, sizeof(error)))
 		errx(EXIT_USAGE, "%s", error);
@@ -293,7 +297,7 @@ check_file(const Options *options, Bytes file, SnapMeta *meta,
 static bool
 take_directory(const char *path)
 {
-	DIR		   *dir;
+	DIR *dir;
 	struct dirent *e;
 
 	if (datadir_create(path))
@@ -310,9 +314,12 @@ take_directory(const char *path)
 	while ((e = readdir(dir)) != NULL)
 	{
 		if (!datadir_ignores(e->d_name))
-			elog_fatal_hint(NULL, "Name a new or empty directory with "
-							"--data-dir.", "directory \"%s\" is not empty (it "
-							"holds \"%s\")", path, e->d_name);
+			elog_fatal_hint(NULL,
+							"Name a new or empty directory with "
+							"--data-dir.",
+							"directory \"%s\" is not empty (it "
+							"holds \"%s\")",
+							path, e->d_name);
 	}
 	closedir(dir);
 	return false;
@@ -327,8 +334,8 @@ take_directory(const char *path)
 static bool
 restore_in_child(const Options *options, Bytes file, const SnapMeta *meta)
 {
-	pid_t		pid = fork();
-	int			status;
+	pid_t pid = fork();
+	int status;
 
 	if (pid < 0)
 		elog_fatal("could not fork: %s", strerror(errno));
@@ -353,7 +360,7 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 		.fill = options->is_trial ? fill_trial : fill,
 		.arg = &file,
 	};
-	Buf			origin;
+	Buf origin;
 
 	if (options->mark_compacted)
 		first.compacted_revision = first.kv_revision;
@@ -376,10 +383,10 @@ static int
 fill(void *arg, const TableOps *ops, TableEnv *env)
 {
 	const Bytes *file = arg;
-	SnapReader	reader;
-	SnapRecord	record;
-	uint64_t	n = 0;
-	int			rc = 0;
+	SnapReader reader;
+	SnapRecord record;
+	uint64_t n = 0;
+	int rc = 0;
 
 	/* the file was checked before, but it may have changed since */
 	if (!snapreader_open(&reader, *file))
@@ -402,7 +409,7 @@ fill(void *arg, const TableOps *ops, TableEnv *env)
 static int
 fill_trial(void *arg, const TableOps *ops, TableEnv *env)
 {
-	int			rc = fill(arg, ops, env);
+	int rc = fill(arg, ops, env);
 
 	return rc != 0 ? rc : trial_write_leases(*(const Bytes *) arg, ops, env);
 }
@@ -414,8 +421,8 @@ fill_trial(void *arg, const TableOps *ops, TableEnv *env)
 static void
 remove_contents(int parent, const char *name)
 {
-	int			fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR		   *dir = fd < 0 ? NULL : fdopendir(fd);
+	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *e;
 
 	if (dir == NULL)
@@ -442,34 +449,35 @@ remove_contents(int parent, const char *name)
 static void
 print_help(FILE *out)
 {
-	fprintf(out,
-			"clav_restore makes a new data directory from a snapshot.\n"
-			"\n"
-			"usage: clav_restore FILE --data-dir DIR [OPTION ...]\n"
-			"\n"
-			"  -D, --data-dir DIR              new or empty directory\n"
-			"  --name NAME                     name of the member (default)\n"
-			"  --initial-advertise-peer-urls URLS\n"
-			"                                  peer URLs of the member\n"
-			"  --initial-cluster NAME=URL,...  all members of the new cluster\n"
-			"  --initial-cluster-token TOKEN   another one makes other ids\n"
-			"  --trial                         for clav_follow: leases do not expire\n"
-			"  --bump-revision N               go on N revisions further on\n"
-			"  --mark-compacted                and end watches on what was "
-			"before\n"
-			"  --skip-hash-check               take a file whose SHA-256 does "
-			"not match\n"
-			"  --archive DIR                   replay this archive on top of FILE; repeatable\n"
-			"  --target-revision N             stop at this revision, not at the end\n"
-			"  --target-index N                stop after this entry of the log\n"
-			"  --target-time TIME              stop at this time, such as 2026-12-25T14:30:00Z\n"
-			"  --timeline ID                   also use the files of another member; repeatable\n"
-			"  --output FILE                   recover into a snapshot file instead of DIR\n"
-			"  -h, --help    -V, --version\n"
-			"\n"
-			"FILE is a snapshot of Claviger or of etcd 3.4 to 3.7, or the data\n"
-			"directory of an etcd that was stopped cleanly.\n"
-			"\n"
-			"Restore each member from the same file, with the same list, token\n"
-			"and revision options.  Give the server the same name.\n");
+	fprintf(
+		out,
+		"clav_restore makes a new data directory from a snapshot.\n"
+		"\n"
+		"usage: clav_restore FILE --data-dir DIR [OPTION ...]\n"
+		"\n"
+		"  -D, --data-dir DIR              new or empty directory\n"
+		"  --name NAME                     name of the member (default)\n"
+		"  --initial-advertise-peer-urls URLS\n"
+		"                                  peer URLs of the member\n"
+		"  --initial-cluster NAME=URL,...  all members of the new cluster\n"
+		"  --initial-cluster-token TOKEN   another one makes other ids\n"
+		"  --trial                         for clav_follow: leases do not expire\n"
+		"  --bump-revision N               go on N revisions further on\n"
+		"  --mark-compacted                and end watches on what was "
+		"before\n"
+		"  --skip-hash-check               take a file whose SHA-256 does "
+		"not match\n"
+		"  --archive DIR                   replay this archive on top of FILE; repeatable\n"
+		"  --target-revision N             stop at this revision, not at the end\n"
+		"  --target-index N                stop after this entry of the log\n"
+		"  --target-time TIME              stop at this time, such as 2026-12-25T14:30:00Z\n"
+		"  --timeline ID                   also use the files of another member; repeatable\n"
+		"  --output FILE                   recover into a snapshot file instead of DIR\n"
+		"  -h, --help    -V, --version\n"
+		"\n"
+		"FILE is a snapshot of Claviger or of etcd 3.4 to 3.7, or the data\n"
+		"directory of an etcd that was stopped cleanly.\n"
+		"\n"
+		"Restore each member from the same file, with the same list, token\n"
+		"and revision options.  Give the server the same name.\n");
 }

@@ -1,6 +1,6 @@
 /*
  * trial.h
- *	  The leases of a trial copy, which clav_restore --trial makes.
+ *    The leases of a trial copy, which clav_restore --trial makes.
  *
  * A lease that expired at the copy would delete keys and so use a revision of
  * its own.  For that reason all leases of the copy are granted for ten years.
@@ -14,8 +14,9 @@
 #include "storage/bdb/tables.h"
 
 #define TRIAL_LEASE_SEC (10 * 365 * 24 * 3600)
-#define TRIAL_MARK_LEASE INT64_C(0x747269616c637079)	/* "trialcpy" */
+#define TRIAL_MARK_LEASE INT64_C(0x747269616c637079) /* "trialcpy" */
 
-extern int	trial_write_leases(Bytes snapshot, const TableOps *ops, TableEnv *env);
+extern int trial_write_leases(Bytes snapshot, const TableOps *ops,
+							  TableEnv *env);
 
-#endif							/* TRIAL_H */
+#endif /* TRIAL_H */

@@ -1,6 +1,6 @@
 /*
  * authmsg.h
- *	  The requests of backends to the authenticator, and its replies.
+ *    The requests of backends to the authenticator, and its replies.
  *
  * Both travel as bytes through a mailbox (storage/ipc/mailbox.h).  The
  * authenticator decodes a request like input from outside, because an attacker
@@ -18,35 +18,33 @@
 
 typedef enum AuthRequestKind
 {
-	AUTHREQ_LOGIN = 1,			/* check a password; gives a token */
-	AUTHREQ_HASH = 2,			/* hash this new password */
-	AUTHREQ_TOKEN = 3,			/* validate a token; gives its user */
-	AUTHREQ_STORED_HASHES = 4,	/* decrypt the password hashes of users, for a
-								 * snapshot */
-	AUTHREQ_AUDIT = 5,			/* keep these events */
-	AUTHREQ_USAGE = 6,			/* the user has read or written these keys
-								 * (authz/keyusage.h) */
+	AUTHREQ_LOGIN = 1, /* check a password; gives a token */
+	AUTHREQ_HASH = 2,  /* hash this new password */
+	AUTHREQ_TOKEN = 3, /* validate a token; gives its user */
+	AUTHREQ_STORED_HASHES =
+		4, /* decrypt the password hashes of users, for a snapshot */
+	AUTHREQ_AUDIT = 5, /* keep these events */
+	AUTHREQ_USAGE =
+		6, /* the user has read or written these keys (authz/keyusage.h) */
 
 	/*
 	 * to the admin worker (bgworker/adminworker.c); the process id is a decimal
 	 * number
 	 */
-	AUTHREQ_CANCEL = 7,			/* end the statement of this console session;
-								 * user: process id, secret: its key */
-	AUTHREQ_KILL = 8,			/* end this client's connection; user: process
-								 * id */
-	AUTHREQ_SET = 9,			/* user: name of a setting, secret: its value */
-	AUTHREQ_RESET = 10,			/* user: name of a setting */
-	AUTHREQ_RELOAD = 11,		/* read settings, rules and certificates
-								 * again */
+	AUTHREQ_CANCEL = 7,	 /* end the statement of this console session; user:
+							process id, secret: its key */
+	AUTHREQ_KILL = 8,	 /* end this client's connection; user: process id */
+	AUTHREQ_SET = 9,	 /* user: name of a setting, secret: its value */
+	AUTHREQ_RESET = 10,	 /* user: name of a setting */
+	AUTHREQ_RELOAD = 11, /* read settings, rules and certificates again */
 
-	AUTHREQ_LIST_TOKENS = 12,	/* to the authenticator, for administrators: see
-								 * authn/tokenlist.h; secret: only say whether
-								 * there is a token with this hash */
-	AUTHREQ_TOKEN_IF_KNOWN = 13,	/* as TOKEN, but ERR_NOT_CHECKED unless it
-									 * is a valid one of the server */
-	AUTHREQ_CONNECTION_USER = 14	/* as TOKEN, for a client without a token;
-									 * secret: the connection's user */
+	AUTHREQ_LIST_TOKENS =
+		12, /* to the authenticator, for administrators: see authn/tokenlist.h;
+			   secret: only say whether there is a token with this hash */
+	AUTHREQ_TOKEN_IF_KNOWN = 13, /* as TOKEN, but ERR_NOT_CHECKED unless it is a
+									valid one of the server */
+	AUTHREQ_CONNECTION_USER = 14 /* as TOKEN, for a client without a token;
+									secret: the connection's user */
 } AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */
@@ -60,13 +58,11 @@ typedef enum AuthRequestKind
 typedef struct AuthRequest
 {
 	AuthRequestKind kind;
-	Bytes		user;			/* LOGIN, HASH; AUDIT, USAGE:
-								 * identity_encode() */
-	Bytes		secret;			/* a password or a token; STORED_HASHES: a list
-								 * made with hashcipher_list_add(); AUDIT: for
-								 * each event a line with the members of a JSON
-								 * object; USAGE: a UsageItem */
-	uint32_t	token_slot;			/* TOKEN: see authn/sessionauth.h */
+	Bytes user;	  /* LOGIN, HASH; AUDIT, USAGE: identity_encode() */
+	Bytes secret; /* a password or a token; STORED_HASHES: a list made with
+					 hashcipher_list_add(); AUDIT: for each event a line with
+					 the members of a JSON object; USAGE: a UsageItem */
+	uint32_t token_slot; /* TOKEN: see authn/sessionauth.h */
 } AuthRequest;
 
 /*
@@ -75,21 +71,18 @@ typedef struct AuthRequest
  */
 typedef struct AuthReply
 {
-	ErrCode		error;
-	Bytes		text;			/* LOGIN: the token; HASH: a PHC string; of the
-								 * admin worker: a SQLSTATE and a message;
-								 * STORED_HASHES: a list of PHC strings, each
-								 * with its length (buf_put_bytes());
-								 * LIST_TOKENS: a list */
-	int64_t		revision;		/* LOGIN: key revision for the response
-								 * header */
-	Identity	identity;		/* TOKEN: its identity; LOGIN: only the user */
-	int64_t		good_ms;		/* TOKEN: how long the backend may use this
-								 * reply */
-	bool		is_revocable;	/* TOKEN: running watches end with it; see
-								 * authn/sessionauth.h */
+	ErrCode error;
+	Bytes
+		text; /* LOGIN: the token; HASH: a PHC string; of the admin worker: a
+				 SQLSTATE and a message; STORED_HASHES: a list of PHC strings,
+				 each with its length (buf_put_bytes()); LIST_TOKENS: a list */
+	int64_t revision;  /* LOGIN: key revision for the response header */
+	Identity identity; /* TOKEN: its identity; LOGIN: only the user */
+	int64_t good_ms;   /* TOKEN: how long the backend may use this reply */
+	bool is_revocable; /* TOKEN: running watches end with it; see
+						  authn/sessionauth.h */
 	/* this stays in the authenticator */
-	int64_t		expires_s;		/* TOKEN: its expiry, since 1970; 0: none */
+	int64_t expires_s; /* TOKEN: its expiry, since 1970; 0: none */
 } AuthReply;
 
 extern void authmsg_encode_request(const AuthRequest *authreq, Buf *out);
@@ -105,4 +98,4 @@ extern Bytes authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
 extern void authmsg_encode_reply(const AuthReply *reply, Buf *out);
 extern bool authmsg_decode_reply(Bytes text, AuthReply *reply);
 
-#endif							/* AUTHN_AUTHMSG_H */
+#endif /* AUTHN_AUTHMSG_H */

@@ -1,6 +1,6 @@
 /*
  * connuser.h
- *	  The user of a connection that shows no token.
+ *    The user of a connection that shows no token.
  *
  * Without HBA rules this is the CN of the client's certificate, if
  * client_cert_auth is on.  With rules, it is the user whom a rule with cert,
@@ -33,4 +33,4 @@ extern Bytes connuser_find(const Conn *conn);
  */
 extern bool connuser_is_stale(void);
 
-#endif							/* AUTHN_CONNUSER_H */
+#endif /* AUTHN_CONNUSER_H */

@@ -1,7 +1,7 @@
 /*
  * identity.h
- *	  Finds the user of a request from its token or the connection's
- *	  certificate.
+ *    Finds the user of a request from its token or the connection's
+ *    certificate.
  *
  * If the request has a token, the token alone decides: with a bad or empty one
  * the request is refused, whatever the certificate says.  Without a token, the
@@ -22,9 +22,9 @@
 
 typedef struct Credentials
 {
-	bool		has_token;		/* a token was sent, even an empty one */
-	Bytes		token;			/* without "Bearer " */
-	Bytes		common_name;	/* of the verified certificate; empty: none */
+	bool has_token;	   /* a token was sent, even an empty one */
+	Bytes token;	   /* without "Bearer " */
+	Bytes common_name; /* of the verified certificate; empty: none */
 } Credentials;
 
 /*
@@ -65,15 +65,15 @@ static inline Bytes
 credentials_text(const Credentials *credentials)
 {
 	return credentials->has_token ? credentials->token :
-		credentials->common_name;
+									credentials->common_name;
 }
 
 /* The reverse.  The result borrows from text. */
 static inline Credentials
 credentials_make(bool has_token, Bytes text)
 {
-	return has_token ? (Credentials) {.has_token = true,.token = text} :
-		(Credentials) {.common_name = text};
+	return has_token ? (Credentials) {.has_token = true, .token = text} :
+					   (Credentials) {.common_name = text};
 }
 
-#endif							/* AUTHN_IDENTITY_H */
+#endif /* AUTHN_IDENTITY_H */

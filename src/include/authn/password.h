@@ -1,6 +1,6 @@
 /*
  * password.h
- *	  Password hashes: argon2id in PHC string form, and bcrypt as etcd has it.
+ *    Password hashes: argon2id in PHC string form, and bcrypt as etcd has it.
  *
  * Computing one takes milliseconds, so only the threads of the authenticator do
  * it (authn/authenticator/hashpool.h).
@@ -17,9 +17,9 @@
 
 typedef struct PasswordCost
 {
-	uint32_t	memory_kib;
-	uint32_t	iterations;
-	uint32_t	parallelism;
+	uint32_t memory_kib;
+	uint32_t iterations;
+	uint32_t parallelism;
 } PasswordCost;
 
 /*
@@ -58,8 +58,8 @@ typedef enum PasswordResult
 {
 	PASSWORD_MATCHES,
 	PASSWORD_MISMATCH,
-	PASSWORD_MALFORMED,			/* the PHC string is malformed */
-	PASSWORD_NOT_COMPUTED		/* there was no memory or no thread */
+	PASSWORD_MALFORMED,	  /* the PHC string is malformed */
+	PASSWORD_NOT_COMPUTED /* there was no memory or no thread */
 } PasswordResult;
 
 /* Is this the password of the hash?  Compares in constant time. */
@@ -85,4 +85,4 @@ extern bool password_is_outdated(Bytes phc, const PasswordCost *cost);
  */
 extern uint64_t password_cost(Bytes phc);
 
-#endif							/* AUTHN_PASSWORD_H */
+#endif /* AUTHN_PASSWORD_H */

@@ -1,16 +1,16 @@
 /*
  * sessionauth.h
- *	  Session authorizations: the identities as which the client of each process
- *	  slot is authenticated.
+ *    Session authorizations: the identities as which the client of each process
+ *    slot is authenticated.
  *
  * A backend names the user of each operation that it submits.  The raft worker
  * believes it only if the record of the slot says the same:
  *
- *	token         the authenticator has checked it, and writes its user
- *	certificate   the backend writes the name once, after the TLS handshake and
- *	              before it reads the first request; then it can write no more.
- *	              If a module may add a policy, only an entry that the
- *	              authenticator has written counts.
+ *  token         the authenticator has checked it, and writes its user
+ *  certificate   the backend writes the name once, after the TLS handshake and
+ *                before it reads the first request; then it can write no more.
+ *                If a module may add a policy, only an entry that the
+ *                authenticator has written counts.
  *
  * So a backend that its client has compromised can act only as that client.
  *
@@ -70,15 +70,17 @@ extern void sessionauth_set_handshake(bool is_tls, Bytes name);
  * token for this identity.  Replaces the content of the token slot, 0 to
  * SESSIONAUTH_TOKENS - 1.
  */
-extern void sessionauth_set_token(int slot, uint64_t generation, uint32_t token_slot,
-							const Identity *identity);
+extern void sessionauth_set_token(int slot, uint64_t generation,
+								  uint32_t token_slot,
+								  const Identity *identity);
 
 /*
  * Authenticator: the login index of the simple token in this token slot, or 0.
  * The index is in shared memory, so that a restarted authenticator still knows
  * it.
  */
-extern void sessionauth_set_login(int slot, uint32_t token_slot, uint64_t login_index);
+extern void sessionauth_set_login(int slot, uint32_t token_slot,
+								  uint64_t login_index);
 extern uint64_t sessionauth_login(int slot, uint32_t token_slot);
 
 /*
@@ -95,7 +97,8 @@ extern void sessionauth_revoke_token(int slot, uint32_t token_slot);
 extern uint32_t sessionauth_take_revoked(void);
 
 /* Authenticator: it has accepted a password or a token of this client. */
-extern void sessionauth_note_accepted(int slot, uint64_t generation, Bytes user);
+extern void sessionauth_note_accepted(int slot, uint64_t generation,
+									  Bytes user);
 
 /* Has the slot's client ever shown a good password, token or certificate? */
 extern bool sessionauth_has_any(int slot);
@@ -124,18 +127,19 @@ extern uint32_t sessionauth_count(int slot);
  */
 typedef struct SessionAuthCopy
 {
-	char		user[AUTH_MAX_NAME_BYTES];
-	uint8_t		privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
+	char user[AUTH_MAX_NAME_BYTES];
+	uint8_t privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
 } SessionAuthCopy;
-extern bool sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
-					  Identity *identity);
+extern bool sessionauth_get(int slot, uint32_t token_slot,
+							SessionAuthCopy *copy, Identity *identity);
 
 /*
  * Is the client of this slot and generation authenticated as a user who has all
  * these permissions?  If not, an auxiliary process does nothing for its
  * backend.  True while authentication is off.
  */
-extern bool sessionauth_permits(int slot, uint64_t generation, const AccessList *access);
+extern bool sessionauth_permits(int slot, uint64_t generation,
+								const AccessList *access);
 
 /*
  * Is the client of this slot and generation authenticated as this identity?
@@ -143,12 +147,13 @@ extern bool sessionauth_permits(int slot, uint64_t generation, const AccessList 
  * may do.  Thread: consensus.
  */
 extern bool sessionauth_covers(int slot, uint64_t generation,
-						 const Identity *identity);
+							   const Identity *identity);
 
 /*
  * The same, but a revoked token counts, too: its user may have sent something
  * before that.
  */
-extern bool sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity);
+extern bool sessionauth_has_covered(int slot, uint64_t generation,
+									const Identity *identity);
 
-#endif							/* AUTHN_SESSIONAUTH_H */
+#endif /* AUTHN_SESSIONAUTH_H */

@@ -1,6 +1,6 @@
 /*
  * sessiontoken.h
- *	  The credentials of this connection that the authenticator has accepted.
+ *    The credentials of this connection that the authenticator has accepted.
  *
  * This table is the backend's side of the session authorizations
  * (authn/sessionauth.h): each entry has the same slot number in both.  The
@@ -27,10 +27,11 @@
  * has revoked them or cannot revoke them any more.  It may call the functions
  * below.
  */
-typedef void (*SessionTokenEndFn) (const Credentials *credentials);
+typedef void (*SessionTokenEndFn)(const Credentials *credentials);
 
 /* Are both for the same entry?  Compares the texts in constant time. */
-extern bool sessiontoken_same_credentials(const Credentials *a, const Credentials *b);
+extern bool sessiontoken_same_credentials(const Credentials *a,
+										  const Credentials *b);
 
 /*
  * Returns NULL if the authenticator has not accepted the credentials, or too
@@ -85,7 +86,7 @@ extern void sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
 extern bool sessiontoken_is_provisional(const Credentials *credentials);
 
 /* End the provisional tokens whose identities do not pass. */
-extern void sessiontoken_review(bool (*passes) (const Identity *identity),
+extern void sessiontoken_review(bool (*passes)(const Identity *identity),
 								SessionTokenEndFn end);
 
-#endif							/* AUTHN_SESSIONTOKEN_H */
+#endif /* AUTHN_SESSIONTOKEN_H */

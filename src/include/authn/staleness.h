@@ -1,6 +1,6 @@
 /*
  * staleness.h
- *	  How long ago this member knew all users and permissions of the cluster.
+ *    How long ago this member knew all users and permissions of the cluster.
  *
  * In a cluster the authenticator passes a read barrier from time to time, and
  * notes here when it began.  Backends can only read that.
@@ -31,4 +31,4 @@ extern void staleness_note_probe(int64_t time_ms);
 /* As staleness_ms(), but it counts from the first probe at the earliest. */
 extern int64_t staleness_silence_ms(void);
 
-#endif							/* AUTHN_STALENESS_H */
+#endif /* AUTHN_STALENESS_H */

@@ -1,6 +1,6 @@
 /*
  * token_simple.h
- *	  The text of simple tokens.
+ *    The text of simple tokens.
  *
  * A token is 22 random letters and digits (131 bits), a point, and the log
  * index of its login, as in etcd: "<random>.<index>".  The store holds the
@@ -24,7 +24,8 @@ extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 							  uint8_t hash[TOKEN_HASH_BYTES]);
 
 /* Find the hash and the log index of a token.  False if it is malformed. */
-extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index);
+extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
+						uint64_t *index);
 
 /* The SHA-256 of a text.  One thread of a process may use this file. */
 extern void token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES]);
@@ -42,4 +43,4 @@ token_renewal_ms(int64_t ttl_ms)
 	return ttl_ms / 8 < 1000 ? ttl_ms / 8 : 1000;
 }
 
-#endif							/* AUTHN_TOKEN_SIMPLE_H */
+#endif /* AUTHN_TOKEN_SIMPLE_H */

@@ -1,6 +1,6 @@
 /*
  * tokencache.h
- *	  The JWTs whose signatures this member has verified, in shared memory.
+ *    The JWTs whose signatures this member has verified, in shared memory.
  *
  * The authenticator is the only writer.  Backends map the cache read-only and
  * take no lock.  An entry only replaces the verification of the signature:
@@ -43,4 +43,4 @@ extern void tokencache_reset(uint64_t reload_generation);
 /* Authenticator: it has verified this token at now_s. */
 extern void tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims);
 
-#endif							/* AUTHN_TOKENCACHE_H */
+#endif /* AUTHN_TOKENCACHE_H */

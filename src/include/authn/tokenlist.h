@@ -1,7 +1,7 @@
 /*
  * tokenlist.h
- *	  The authenticator's list of valid tokens: the reply to
- *	  AUTHREQ_LIST_TOKENS.
+ *    The authenticator's list of valid tokens: the reply to
+ *    AUTHREQ_LIST_TOKENS.
  *
  * The reply has the position from which to continue (u64; 0: the list is
  * complete), and then the tokens.  The request's `user` is that position, or
@@ -18,11 +18,11 @@
 
 typedef struct ListedToken
 {
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	Bytes		user;
-	bool		is_from_module;		/* false: its user is stored */
-	uint64_t	login_index;
-	int64_t		left_ms;		/* it ends after this time without use */
+	uint8_t hash[TOKEN_HASH_BYTES];
+	Bytes user;
+	bool is_from_module; /* false: its user is stored */
+	uint64_t login_index;
+	int64_t left_ms; /* it ends after this time without use */
 } ListedToken;
 
 extern void tokenlist_put(const ListedToken *token, Buf *out);
@@ -32,4 +32,4 @@ extern void tokenlist_put(const ListedToken *token, Buf *out);
  */
 extern bool tokenlist_get(Cursor *list, ListedToken *token);
 
-#endif							/* AUTHN_TOKENLIST_H */
+#endif /* AUTHN_TOKENLIST_H */

@@ -1,6 +1,6 @@
 /*
  * tokenlookup.h
- *	  Finds the user of one of the server's own tokens in shared memory.
+ *    Finds the user of one of the server's own tokens in shared memory.
  *
  * A simple token is in the store (authstore/simpletoken.h), a verified JWT in
  * the token cache (authn/tokencache.h).  The authenticator and the backends run
@@ -28,9 +28,9 @@
 typedef struct TokenLookupOps
 {
 	/* Verify a token that is neither simple nor in the token cache. */
-	bool		(*verify_jwt) (Bytes token, int64_t now_s, JwtClaims *claims);
+	bool (*verify_jwt)(Bytes token, int64_t now_s, JwtClaims *claims);
 	/* Its age at a use that the store does not have yet; 0: there is none. */
-	int64_t		(*unreported_use_ms) (const SimpleToken *token);
+	int64_t (*unreported_use_ms)(const SimpleToken *token);
 } TokenLookupOps;
 
 /* subsystemlist.h */
@@ -47,17 +47,19 @@ extern void tokenlookup_shmem_init(void *memory, const ControlSizes *sizes);
  * may lag, so the reply may be wrong either way.
  */
 extern bool tokenlookup_find(const StoreVersion *v, Bytes token,
-						 const TokenLookupOps *ops, AuthReply *reply);
+							 const TokenLookupOps *ops, AuthReply *reply);
 
 /* The age of a simple token, as this member measures it. */
-extern int64_t tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token);
+extern int64_t tokenlookup_age_ms(const StoreVersion *v,
+								  const SimpleToken *token);
 
 /*
  * The time until a simple token expires without use; 0 or less: it has expired.
  * unreported_use_ms: as in TokenLookupOps.
  */
-extern int64_t tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
-							 int64_t unreported_use_ms);
+extern int64_t tokenlookup_left_ms(const StoreVersion *v,
+								   const SimpleToken *token,
+								   int64_t unreported_use_ms);
 
 /*
  * Authenticator, at its start.  No simple token is found before this call, or
@@ -68,4 +70,4 @@ extern void tokenlookup_begin(bool has_provider);
 /* Authenticator: it has found the member up to date at this applied index. */
 extern void tokenlookup_note_up_to_date(uint64_t applied_index);
 
-#endif							/* AUTHN_TOKENLOOKUP_H */
+#endif /* AUTHN_TOKENLOOKUP_H */

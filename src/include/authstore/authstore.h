@@ -1,6 +1,6 @@
 /*
  * authstore.h
- *	  Users and roles in store memory, and the operations that change them.
+ *    Users and roles in store memory, and the operations that change them.
  *
  * Users and roles are immutable items of the trees draft->users and
  * draft->roles; a change makes a new item and retires the old.  A user holds
@@ -33,11 +33,11 @@
  * Predefined roles.  Like root they work by their names, whether or not such a
  * role was added.  Each permits some calls that otherwise need the role root.
  */
-#define AUTH_ROLE_SNAPSHOT "clav_snapshot"	/* Snapshot */
-#define AUTH_ROLE_COMPACT "clav_compact"	/* Compact, Defragment */
-#define AUTH_ROLE_CONSOLE "clav_console"	/* using the console */
-#define AUTH_ROLE_STATUS "clav_status"	/* tables about the server; hashes of
-										 * readable data */
+#define AUTH_ROLE_SNAPSHOT "clav_snapshot" /* Snapshot */
+#define AUTH_ROLE_COMPACT "clav_compact"   /* Compact, Defragment */
+#define AUTH_ROLE_CONSOLE "clav_console"   /* using the console */
+#define AUTH_ROLE_STATUS \
+	"clav_status" /* tables about the server; hashes of readable data */
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024
@@ -46,44 +46,42 @@
 
 typedef struct UserEntry
 {
-	CowItem		item;			/* the name */
-	uint64_t	cred_rev;
-	uint32_t	size;			/* of the whole item */
-	uint32_t	nroles;
-	uint64_t	phc_nonce;		/* the hash is encrypted:
-								 * authstore/hashcipher.h */
-	uint32_t	phc_crc;		/* CRC32C of the plain hash, by which members
-								 * compare it.  Tells nothing without the
-								 * salt. */
-	uint32_t	phc_offset;		/* from the start of the item */
-	uint32_t	phc_len;		/* 0: no password can match */
-	uint32_t	roles_offset;	/* up to the end of the item, nroles times: u32
-								 * length, bytes; sorted */
-	bool		no_password;
-	bool		is_admin;		/* holds the role root */
+	CowItem item; /* the name */
+	uint64_t cred_rev;
+	uint32_t size; /* of the whole item */
+	uint32_t nroles;
+	uint64_t phc_nonce; /* the hash is encrypted: authstore/hashcipher.h */
+	uint32_t phc_crc; /* CRC32C of the plain hash, by which members compare it.
+						 Tells nothing without the salt. */
+	uint32_t phc_offset;   /* from the start of the item */
+	uint32_t phc_len;	   /* 0: no password can match */
+	uint32_t roles_offset; /* up to the end of the item, nroles times: u32
+							  length, bytes; sorted */
+	bool no_password;
+	bool is_admin; /* holds the role root */
 	/*
 	 * what stands before the salt, such as "$argon2id$v=19$m=65536,t=3,p=1";
 	 * may be cut
 	 */
-	char		phc_scheme[AUTH_SCHEME_BYTES];
+	char phc_scheme[AUTH_SCHEME_BYTES];
 } UserEntry;
 
 typedef struct RoleEntry
 {
-	CowItem		item;			/* the name */
-	uint32_t	size;
-	CowTree		perms;			/* PermEntry, by (key, range_end) */
-	IntervalTree	read;			/* intervals that may be read */
-	IntervalTree	write;
-	CowTree		limits;			/* ByteLimit, by prefix */
+	CowItem item; /* the name */
+	uint32_t size;
+	CowTree perms;	   /* PermEntry, by (key, range_end) */
+	IntervalTree read; /* intervals that may be read */
+	IntervalTree write;
+	CowTree limits; /* ByteLimit, by prefix */
 } RoleEntry;
 
 /* The role's users may fill a prefix up to max_bytes (doc/design/owners.md). */
 typedef struct ByteLimit
 {
-	CowItem		item;			/* the prefix; may be empty */
-	int64_t		max_bytes;		/* not negative */
-	uint8_t		prefix[];
+	CowItem item;	   /* the prefix; may be empty */
+	int64_t max_bytes; /* not negative */
+	uint8_t prefix[];
 } ByteLimit;
 
 /* ---- reading ---- */
@@ -112,7 +110,8 @@ typedef struct RoleNameCursor
 static inline RoleNameCursor
 role_names_begin(Bytes names)
 {
-	return (RoleNameCursor) {names.data, names.len == 0 ? names.data : names.data + names.len};
+	return (RoleNameCursor) {
+		names.data, names.len == 0 ? names.data : names.data + names.len};
 }
 extern RoleNameCursor user_roles(const UserEntry *user);
 extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
@@ -132,7 +131,7 @@ extern bool auth_is_limited(const StoreVersion *v, const Identity *identity,
  */
 typedef struct RolePermCursor
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 } RolePermCursor;
 extern void role_perms_begin(const RoleEntry *role, RolePermCursor *cursor);
@@ -151,12 +150,12 @@ extern bool role_find_perm(const RoleEntry *role, const KeyRange *range,
  */
 typedef struct AuthSink
 {
-	void		(*on_user) (void *arg, Bytes name, const UserEntry *entry);
-	void		(*on_role) (void *arg, Bytes name, const RoleEntry *entry);
-	void		(*on_auth) (void *arg, const StoreVersion *draft);
+	void (*on_user)(void *arg, Bytes name, const UserEntry *entry);
+	void (*on_role)(void *arg, Bytes name, const RoleEntry *entry);
+	void (*on_auth)(void *arg, const StoreVersion *draft);
 	/* the tokens of this user are invalid now; an empty name means all users */
-	void		(*on_tokens_invalid) (void *arg, Bytes user);
-	void	   *arg;
+	void (*on_tokens_invalid)(void *arg, Bytes user);
+	void *arg;
 } AuthSink;
 
 /*
@@ -187,4 +186,4 @@ extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
  */
 extern const char *auth_load(StoreVersion *draft, Bytes key, Bytes record);
 
-#endif							/* AUTHSTORE_AUTHSTORE_H */
+#endif /* AUTHSTORE_AUTHSTORE_H */

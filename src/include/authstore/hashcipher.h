@@ -1,6 +1,6 @@
 /*
  * hashcipher.h
- *	  Encrypts password hashes in store memory, which all backends can read.
+ *    Encrypts password hashes in store memory, which all backends can read.
  *
  * The key is random, made at each start of the server, and never leaves shared
  * memory.  control_seal() hides it from backends, so only the raft worker, the
@@ -45,4 +45,4 @@ extern void hashcipher_list_add(Buf *list, uint64_t nonce, Bytes encrypted);
  */
 extern bool hashcipher_list_decrypt(Bytes list, Buf *out);
 
-#endif							/* AUTHSTORE_HASHCIPHER_H */
+#endif /* AUTHSTORE_HASHCIPHER_H */

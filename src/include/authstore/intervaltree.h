@@ -1,6 +1,6 @@
 /*
  * intervaltree.h
- *	  Copy-on-write interval tree: the key ranges that are granted.
+ *    Copy-on-write interval tree: the key ranges that are granted.
  *
  * A balanced binary tree in store memory, ordered by (key, range_end).  Each
  * node knows the greatest end in its subtree.  An insert or delete copies one
@@ -21,7 +21,7 @@ typedef struct IntervalNode IntervalNode;
 typedef struct IntervalTree
 {
 	const IntervalNode *root;
-	uint64_t	nnodes;
+	uint64_t nnodes;
 } IntervalTree;
 
 /* how far grants reach: nowhere, up to (not including) end, or without end */
@@ -32,9 +32,9 @@ typedef struct IntervalReach
 		REACH_NOTHING,
 		REACH_END,
 		REACH_OPEN
-	}			kind;
-	Bytes		end;			/* REACH_END; point grant k ends at k + 0x00 */
-	bool		end_plus_zero;	/* true: the end is `end` followed by 0x00 */
+	} kind;
+	Bytes end;			/* REACH_END; point grant k ends at k + 0x00 */
+	bool end_plus_zero; /* true: the end is `end` followed by 0x00 */
 } IntervalReach;
 
 /*
@@ -47,11 +47,12 @@ extern bool intervaltree_delete(IntervalTree *tree, const KeyRange *range);
 extern void intervaltree_drop(IntervalTree *tree);
 
 /* Thread: apply.  A new tree of ranges sorted by (key, range_end), in O(n). */
-extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges, size_t n);
+extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges,
+							   size_t n);
 
 /* the greatest end among intervals that begin at or before key */
 extern IntervalReach intervaltree_reach(const IntervalTree *tree, Bytes key,
-								bool key_plus_zero);
+										bool key_plus_zero);
 
 /*
  * Do the ranges of several trees together cover this range without a gap?
@@ -59,10 +60,10 @@ extern IntervalReach intervaltree_reach(const IntervalTree *tree, Bytes key,
  * An empty range (begin not before end) is covered if its begin is, as in etcd
  * (doc/reference/etcd-auth.md 5).
  */
-extern bool intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
-								  const KeyRange *range);
+extern bool intervaltree_union_covers(const IntervalTree *const *trees,
+									  uint32_t n, const KeyRange *range);
 
 /* check order, balance and greatest ends; NULL if valid, else what is wrong */
 extern const char *intervaltree_check(const IntervalTree *tree);
 
-#endif							/* AUTHSTORE_INTERVALTREE_H */
+#endif /* AUTHSTORE_INTERVALTREE_H */

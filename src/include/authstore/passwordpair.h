@@ -1,14 +1,14 @@
 /*
  * passwordpair.h
- *	  The passwords of a user: the current one and, for some time, the one
- *	  before it.
+ *    The passwords of a user: the current one and, for some time, the one
+ *    before it.
  *
  * With the setting password_grace, programs can get a new password one after
  * the other.  The store keeps both hashes as one text, wherever a user has a
  * hash:
  *
- *	hash                             one password
- *	hash \n until " " earlier-hash   two; until: seconds since 1970 in decimal
+ *  hash                             one password
+ *  hash \n until " " earlier-hash   two; until: seconds since 1970 in decimal
  *
  * A change of the password comes as "hash \n until"; apply adds the earlier
  * hash.
@@ -23,9 +23,9 @@
 
 typedef struct PasswordPair
 {
-	Bytes		current;
-	Bytes		earlier;		/* empty: there is none */
-	int64_t		until_s;		/* the earlier one is good until then */
+	Bytes current;
+	Bytes earlier;	 /* empty: there is none */
+	int64_t until_s; /* the earlier one is good until then */
 } PasswordPair;
 
 /* The parts borrow from text.  A malformed text has no earlier password. */
@@ -39,6 +39,7 @@ extern Bytes passwordpair_change(Bytes change, Bytes old,
 								 uint8_t out[AUTH_MAX_PHC_BYTES]);
 
 /* Thread: apply.  The same with another hash of the current password. */
-extern Bytes passwordpair_rehash(Bytes hash, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES]);
+extern Bytes passwordpair_rehash(Bytes hash, Bytes old,
+								 uint8_t out[AUTH_MAX_PHC_BYTES]);
 
-#endif							/* AUTHSTORE_PASSWORDPAIR_H */
+#endif /* AUTHSTORE_PASSWORDPAIR_H */

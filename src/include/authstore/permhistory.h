@@ -1,6 +1,6 @@
 /*
  * permhistory.h
- *	  The latest changes of permissions to read, for running watches.
+ *    The latest changes of permissions to read, for running watches.
  */
 #ifndef AUTHSTORE_PERMHISTORY_H
 #define AUTHSTORE_PERMHISTORY_H
@@ -14,10 +14,10 @@
 
 typedef struct PermChange
 {
-	bool		is_grant;		/* else a revocation */
-	Bytes		user;			/* empty: it may concern any user */
-	Bytes		role;			/* by which a grant comes */
-	const KeyRange *range;		/* NULL: any keys */
+	bool is_grant;		   /* else a revocation */
+	Bytes user;			   /* empty: it may concern any user */
+	Bytes role;			   /* by which a grant comes */
+	const KeyRange *range; /* NULL: any keys */
 } PermChange;
 
 /*
@@ -38,4 +38,4 @@ extern bool permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 									 const Identity *identity,
 									 const KeyRange *range, Buf *roles);
 
-#endif							/* AUTHSTORE_PERMHISTORY_H */
+#endif /* AUTHSTORE_PERMHISTORY_H */

@@ -1,13 +1,13 @@
 /*
  * simpletoken.h
- *	  Simple tokens, as replicated state in the store.
+ *    Simple tokens, as replicated state in the store.
  *
  * A token is named by the log index of its login, which is also the second part
  * of its text (authn/token_simple.h).  It ends in one of three ways:
  *
- *	expired or evicted  it is removed; requests that run with it go on
- *	revoked             it is removed, and authorize() refuses its index
- *	invalidated         its user has new credentials, or auth was disabled
+ *  expired or evicted  it is removed; requests that run with it go on
+ *  revoked             it is removed, and authorize() refuses its index
+ *  invalidated         its user has new credentials, or auth was disabled
  *
  * The authenticators measure idle time, and say through the log what has been
  * used and what has expired (authn/authenticator/token_ttl.c).
@@ -30,30 +30,33 @@
 typedef struct SimpleToken
 {
 	/* the same on all members */
-	uint64_t	index;
-	uint8_t		hash[TOKEN_HASH_BYTES];
-	Identity	owner;			/* IDENTITY_TOKEN or IDENTITY_MODULE */
-	uint32_t	ttl_sec;		/* time without use after which it expires */
-	int64_t		expires_s;		/* end even if used, since 1970; 0: none */
-	int64_t		issued_ms;		/* since 1970, by the clock of its issuer */
-	int64_t		used_age_ms;	/* its age at the last reported use */
-	uint64_t	used_index;		/* log index of that report, or of the login */
+	uint64_t index;
+	uint8_t hash[TOKEN_HASH_BYTES];
+	Identity owner;		 /* IDENTITY_TOKEN or IDENTITY_MODULE */
+	uint32_t ttl_sec;	 /* time without use after which it expires */
+	int64_t expires_s;	 /* end even if used, since 1970; 0: none */
+	int64_t issued_ms;	 /* since 1970, by the clock of its issuer */
+	int64_t used_age_ms; /* its age at the last reported use */
+	uint64_t used_index; /* log index of that report, or of the login */
 
 	/* of this member, for its authenticator; apply decides nothing by them */
-	int64_t		born_ms;		/* CLOCK_MONOTONIC: not made later than this */
-	bool		is_inherited;	/* it was on disk when the server started */
+	int64_t born_ms;   /* CLOCK_MONOTONIC: not made later than this */
+	bool is_inherited; /* it was on disk when the server started */
 } SimpleToken;
 
 /* ---- reading; results are valid while the version is pinned ---- */
 
-extern const SimpleToken *simpletoken_find(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *simpletoken_find(const StoreVersion *v,
+										   uint64_t index);
 /* The first token with a greater index, or NULL. */
-extern const SimpleToken *simpletoken_after(const StoreVersion *v, uint64_t index);
+extern const SimpleToken *simpletoken_after(const StoreVersion *v,
+											uint64_t index);
 /* Reads all tokens, so it is for administrators only. */
-extern const SimpleToken *simpletoken_find_hash(const StoreVersion *v,
-										const uint8_t hash[TOKEN_HASH_BYTES]);
+extern const SimpleToken *simpletoken_find_hash(
+	const StoreVersion *v, const uint8_t hash[TOKEN_HASH_BYTES]);
 /* How many tokens were issued or used after the last use of this one. */
-extern uint64_t simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token);
+extern uint64_t simpletoken_count_newer(const StoreVersion *v,
+										const SimpleToken *token);
 /* Must requests that run with this token end?  False for index 0. */
 extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
@@ -62,54 +65,60 @@ extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 typedef struct SimpleTokenChange
 {
 	StoreVersion *draft;
-	uint64_t	index;			/* of the log entry */
-	int64_t		now_ms;			/* CLOCK_MONOTONIC, only for born_ms */
+	uint64_t index; /* of the log entry */
+	int64_t now_ms; /* CLOCK_MONOTONIC, only for born_ms */
 	/* a row of the table "auth" changes; an empty record removes it */
-	void		(*on_row) (void *arg, Bytes key, Bytes record);
-	void	   *arg;
+	void (*on_row)(void *arg, Bytes key, Bytes record);
+	void *arg;
 } SimpleTokenChange;
 
 /*
  * Add the token of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
  * least recently used tokens are evicted.
  */
-extern void simpletoken_add(const SimpleTokenChange *change, const LogOp *op, bool is_inherited);
+extern void simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
+							bool is_inherited);
 /* LOGOP_LOGINS_USED: record each use that is later than the recorded one. */
 extern void simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses);
 /* LOGOP_LOGINS_EXPIRED: remove each token, unless a later use is recorded. */
 extern void simpletoken_expire(const SimpleTokenChange *change, Bytes uses);
 /* Returns false if there is no such token. */
-extern bool simpletoken_revoke(const SimpleTokenChange *change, const uint8_t hash[TOKEN_HASH_BYTES]);
+extern bool simpletoken_revoke(const SimpleTokenChange *change,
+							   const uint8_t hash[TOKEN_HASH_BYTES]);
 /* Remove the tokens of a stored user; with an empty name, all tokens. */
-extern void simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user);
+extern void simpletoken_invalidate_all(const SimpleTokenChange *change,
+									   Bytes user);
 
 /* ---- rows of the table "auth" ---- */
 
 /* begins zeroed */
 typedef struct SimpleTokenWalk
 {
-	uint32_t	kind;			/* of the rows that are being listed */
-	uint64_t	index;			/* of the last one */
-	uint8_t		key[SIMPLETOKEN_ROW_KEY_BYTES];
+	uint32_t kind;	/* of the rows that are being listed */
+	uint64_t index; /* of the last one */
+	uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES];
 } SimpleTokenWalk;
 
 /*
  * List the rows, for other members.  The record is appended to the buffer; the
  * key borrows from the walk.  False at the end.
  */
-extern bool simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key, Buf *record);
+extern bool simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v,
+								  Bytes *key, Buf *record);
 
 /* Does this key of the table belong to this module? */
 extern bool simpletoken_owns_row(Bytes key);
 /* Thread: loader.  Returns NULL, or why the record is invalid. */
-extern const char *simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms);
+extern const char *simpletoken_load(StoreVersion *draft, Bytes key,
+									Bytes record, int64_t now_ms);
 /*
  * The same check without a store, for a snapshot at applied_index.  Any thread.
  */
-extern const char *simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index);
+extern const char *simpletoken_check_row(Bytes key, Bytes record,
+										 uint64_t applied_index);
 
 /* the name of a token's user, and the roles that a module has given */
-#define TOKEN_MAX_OWNER_BYTES 1024	/* AUTH_MAX_NAME_BYTES */
+#define TOKEN_MAX_OWNER_BYTES 1024 /* AUTH_MAX_NAME_BYTES */
 
 static inline bool
 simpletoken_owner_fits(Bytes user, Bytes roles)
@@ -117,4 +126,4 @@ simpletoken_owner_fits(Bytes user, Bytes roles)
 	return user.len > 0 && user.len + roles.len <= TOKEN_MAX_OWNER_BYTES;
 }
 
-#endif							/* AUTHSTORE_SIMPLETOKEN_H */
+#endif /* AUTHSTORE_SIMPLETOKEN_H */

@@ -1,6 +1,6 @@
 /*
  * tokenvalid.h
- *	  The one function that decides whether a token still stands for its user.
+ *    The one function that decides whether a token still stands for its user.
  */
 #ifndef AUTHSTORE_TOKENVALID_H
 #define AUTHSTORE_TOKENVALID_H
@@ -24,4 +24,4 @@
 extern bool token_is_valid(const StoreVersion *v, const Identity *identity,
 						   const UserEntry **user);
 
-#endif							/* AUTHSTORE_TOKENVALID_H */
+#endif /* AUTHSTORE_TOKENVALID_H */

@@ -1,6 +1,6 @@
 /*
  * authorize.h
- *	  The one function that decides whether a request is permitted.
+ *    The one function that decides whether a request is permitted.
  *
  * The backend calls it before it proposes an operation.  Apply calls it again
  * with the same list, on the state that the operation changes.  A kind of
@@ -18,50 +18,50 @@
 
 typedef enum AccessNeed
 {
-	NEED_NOBODY,				/* open to every client, also without a user */
-	NEED_ANY_NAME,				/* any user, and a verified certificate whose
-								 * name no user has */
-	NEED_IDENTITY,				/* any user who exists */
+	NEED_NOBODY,   /* open to every client, also without a user */
+	NEED_ANY_NAME, /* any user, and a verified certificate whose name no user
+					  has */
+	NEED_IDENTITY, /* any user who exists */
 	NEED_ADMIN,
-	NEED_READ,					/* on range */
-	NEED_WRITE,					/* on range */
-	NEED_SELF_OR_ADMIN,			/* name is the caller */
-	NEED_ROLE_OR_ADMIN,			/* the caller holds the role `name` */
-	NEED_LEASE_WRITE,			/* WRITE on every key attached to lease; range
-								 * is the key to attach, if any */
+	NEED_READ,			/* on range */
+	NEED_WRITE,			/* on range */
+	NEED_SELF_OR_ADMIN, /* name is the caller */
+	NEED_ROLE_OR_ADMIN, /* the caller holds the role `name` */
+	NEED_LEASE_WRITE, /* WRITE on every key attached to lease; range is the key
+						 to attach, if any */
 	NEED_LEASE_READ,
-	NEED_EVERY_LEASE_READ,		/* READ on all keys attached to any lease */
-	NEED_INTERNAL,				/* the server itself, also while auth is off */
-	NEED_REFUSED				/* never permitted: an unknown kind; the
-								 * last one */
+	NEED_EVERY_LEASE_READ, /* READ on all keys attached to any lease */
+	NEED_INTERNAL,		   /* the server itself, also while auth is off */
+	NEED_REFUSED		   /* never permitted: an unknown kind; the last one */
 } AccessNeed;
 
 typedef struct AccessOp
 {
-	AccessNeed	need;
-	KeyRange	range;
-	Bytes		name;
-	int64_t		lease;
+	AccessNeed need;
+	KeyRange range;
+	Bytes name;
+	int64_t lease;
 } AccessOp;
 
 typedef struct AccessList
 {
-	AccessOp   *ops;
-	uint32_t	n;
-	uint32_t	cap;
-	const LogOp *op;			/* for the audit: what is to be changed; NULL:
-								 * it only reads */
-	const KeyRange *scan;		/* for the audit: the console reads the
-								 * permitted keys of this range; NULL: none */
+	AccessOp *ops;
+	uint32_t n;
+	uint32_t cap;
+	const LogOp
+		*op; /* for the audit: what is to be changed; NULL: it only reads */
+	const KeyRange *scan; /* for the audit: the console reads the permitted keys
+							 of this range; NULL: none */
 	MemContext *mcx;
 } AccessList;
 
 extern void required_init(AccessList *list, MemContext *mcx);
 extern void required_add(AccessList *list, AccessNeed need);
 extern void required_add_range(AccessList *list, AccessNeed need,
-							 const KeyRange *range);
+							   const KeyRange *range);
 extern void required_add_name(AccessList *list, AccessNeed need, Bytes name);
-extern void required_add_lease(AccessList *list, AccessNeed need, int64_t lease);
+extern void required_add_lease(AccessList *list, AccessNeed need,
+							   int64_t lease);
 
 /*
  * The permissions that a key-value operation needs, nested transactions
@@ -97,16 +97,15 @@ extern bool authorize_read_since(const StoreVersion *v, uint64_t since,
 /* a permission of a role */
 typedef struct AccessGrant
 {
-	Bytes		role;			/* empty: the need was met without a grant */
-	KeyRange	range;			/* the role root has none: it may do
-								 * everything */
+	Bytes role;		/* empty: the need was met without a grant */
+	KeyRange range; /* the role root has none: it may do everything */
 } AccessGrant;
 
 typedef struct AccessReport
 {
-	const AccessOp *failed;		/* of the list; NULL: no need has failed */
-	uint32_t	ngrants;		/* needs that were met before that */
-	const AccessGrant *grants;	/* one for each of them */
+	const AccessOp *failed;	   /* of the list; NULL: no need has failed */
+	uint32_t ngrants;		   /* needs that were met before that */
+	const AccessGrant *grants; /* one for each of them */
 } AccessReport;
 
 /*
@@ -121,4 +120,4 @@ typedef struct AccessReport
 extern ErrCode explain_decision(const StoreVersion *v, const Identity *identity,
 								const AccessList *list, AccessReport *report);
 
-#endif							/* AUTHZ_AUTHORIZE_H */
+#endif /* AUTHZ_AUTHORIZE_H */

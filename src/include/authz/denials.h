@@ -1,6 +1,6 @@
 /*
  * denials.h
- *	  The last refusals of each connection, with their reasons: for the console.
+ *    The last refusals of each connection, with their reasons: for the console.
  *
  * A refusal stays until its slot has had ten newer ones, also when the
  * connection has ended.
@@ -18,24 +18,25 @@
 
 typedef struct Denial
 {
-	int64_t		at_ms;			/* CLOCK_REALTIME */
-	uint16_t	rpc;			/* RpcId; 0: another request */
-	uint16_t	error;			/* ErrCode */
-	uint8_t		need;			/* AccessNeed that was not met; NEED_NOBODY: the
-								 * user was not known */
-	uint8_t		range_kind;		/* KeyRangeKind, for NEED_READ and NEED_WRITE */
-	uint8_t		begin_len;		/* both keys are cut */
-	uint8_t		end_len;
-	uint8_t		begin[DENIAL_KEY_BYTES];
-	uint8_t		end[DENIAL_KEY_BYTES];
-	char		user[SLOT_USER_BYTES];	/* cut, NUL-terminated; empty: none */
-	char		peer[SLOT_PEER_BYTES];
+	int64_t at_ms;	/* CLOCK_REALTIME */
+	uint16_t rpc;	/* RpcId; 0: another request */
+	uint16_t error; /* ErrCode */
+	uint8_t need; /* AccessNeed that was not met; NEED_NOBODY: the user was not
+					 known */
+	uint8_t range_kind; /* KeyRangeKind, for NEED_READ and NEED_WRITE */
+	uint8_t begin_len;	/* both keys are cut */
+	uint8_t end_len;
+	uint8_t begin[DENIAL_KEY_BYTES];
+	uint8_t end[DENIAL_KEY_BYTES];
+	char user[SLOT_USER_BYTES]; /* cut, NUL-terminated; empty: none */
+	char peer[SLOT_PEER_BYTES];
 } Denial;
 
 /* failed may be NULL. */
-extern void denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error);
+extern void denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
+						 ErrCode error);
 
 /* The next refusal after *position, which begins at 0.  False at the end. */
 extern bool denials_next(uint32_t *position, Denial *denial);
 
-#endif							/* AUTHZ_DENIALS_H */
+#endif /* AUTHZ_DENIALS_H */

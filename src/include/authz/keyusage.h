@@ -1,10 +1,10 @@
 /*
  * keyusage.h
- *	  Which keys users have really read and written: for SUGGEST ROLE
- *	  (console/reports.c).
+ *    Which keys users have really read and written: for SUGGEST ROLE
+ *    (console/reports.c).
  *
- *	backend: keyusage_add() --new item--> authenticator: keyusage_keep()
- *	                                      --> table in shared memory
+ *  backend: keyusage_add() --new item--> authenticator: keyusage_keep()
+ *                                        --> table in shared memory
  *
  * The summary of a user is a short list of keys and prefixes.  When a directory
  * (up to a "/") has more than a few keys in it, the directory replaces them.
@@ -30,17 +30,16 @@
 
 typedef struct UsageItem
 {
-	uint8_t		access;			/* bits USAGE_x */
-	bool		is_prefix;		/* else a single key; an empty prefix is all
-								 * keys */
-	uint8_t		len;
-	uint8_t		text[USAGE_TEXT_BYTES];
+	uint8_t access; /* bits USAGE_x */
+	bool is_prefix; /* else a single key; an empty prefix is all keys */
+	uint8_t len;
+	uint8_t text[USAGE_TEXT_BYTES];
 } UsageItem;
 
 typedef struct UsageSet
 {
-	uint32_t	n;
-	UsageItem	items[USAGE_MAX_ITEMS];
+	uint32_t n;
+	UsageItem items[USAGE_MAX_ITEMS];
 } UsageSet;
 
 /*
@@ -71,4 +70,4 @@ extern uint32_t keyusage_get(Bytes user, UsageItem items[USAGE_MAX_ITEMS]);
 extern size_t keyusage_shmem_size(const ControlSizes *sizes);
 extern void keyusage_shmem_init(void *memory, const ControlSizes *sizes);
 
-#endif							/* AUTHZ_KEYUSAGE_H */
+#endif /* AUTHZ_KEYUSAGE_H */

@@ -1,6 +1,6 @@
 /*
  * claviger/jose.h
- *	  Signed JSON Web Tokens (JWS, RFC 7515), for the server and for modules.
+ *    Signed JSON Web Tokens (JWS, RFC 7515), for the server and for modules.
  *
  * These functions check the form, the header and the signature of a token.  The
  * caller chooses the algorithm and the key, and checks the claims.  They do no
@@ -66,18 +66,18 @@ extern bool jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason,
 typedef struct Jws
 {
 	/* for the caller; only jws_verify() shows that they can be trusted */
-	bool		is_jws;			/* false: the text is a token of another kind */
-	json_t	   *header;
-	json_t	   *claims;			/* NULL unless an object with unique names */
-	const char *alg;			/* of the header; NULL unless a string */
-	const char *kid;			/* likewise */
+	bool is_jws; /* false: the text is a token of another kind */
+	json_t *header;
+	json_t *claims;	 /* NULL unless an object with unique names */
+	const char *alg; /* of the header; NULL unless a string */
+	const char *kid; /* likewise */
 
 	/* private */
-	char	   *text;
-	size_t		text_bytes;
-	size_t		signed_bytes;	/* header, dot and claims */
-	uint8_t    *signature;
-	size_t		signature_bytes;
+	char *text;
+	size_t text_bytes;
+	size_t signed_bytes; /* header, dot and claims */
+	uint8_t *signature;
+	size_t signature_bytes;
 } Jws;
 
 /*
@@ -103,4 +103,4 @@ extern bool jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
 extern char *jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 					  const char *kid);
 
-#endif							/* CLAVIGER_JOSE_H */
+#endif /* CLAVIGER_JOSE_H */

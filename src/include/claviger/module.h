@@ -1,6 +1,6 @@
 /*
  * claviger/module.h
- *	  What a module of Claviger is made of.
+ *    What a module of Claviger is made of.
  *
  * A module is a shared object that defines `clav_module`.  It includes this
  * header only.  doc/extending.md builds one from the first line to its test.
@@ -31,13 +31,12 @@
 typedef enum ClavResult
 {
 	CLAV_OK = 0,
-	CLAV_REFUSED = 1,			/* wrong credentials, or the request is
-								 * denied */
-	CLAV_NOT_MINE = 2,			/* authenticate only: credentials of another
-								 * kind; the next rule that matches decides */
-	CLAV_UNAVAILABLE = 3,		/* the module cannot decide now; the client may
-								 * try again */
-	CLAV_DEFER = 4				/* admit only: the login waits for others */
+	CLAV_REFUSED = 1,  /* wrong credentials, or the request is denied */
+	CLAV_NOT_MINE = 2, /* authenticate only: credentials of another kind; the
+						  next rule that matches decides */
+	CLAV_UNAVAILABLE =
+		3,		   /* the module cannot decide now; the client may try again */
+	CLAV_DEFER = 4 /* admit only: the login waits for others */
 } ClavResult;
 
 /* ---- settings ---- */
@@ -46,21 +45,18 @@ typedef enum ClavSettingType
 {
 	CLAV_STRING,
 	CLAV_INT,
-	CLAV_BOOL,					/* on, off, true, false, 1, 0 */
-	CLAV_FILE					/* an absolute path of a file that can be
-								 * read */
+	CLAV_BOOL, /* on, off, true, false, 1, 0 */
+	CLAV_FILE  /* an absolute path of a file that can be read */
 } ClavSettingType;
 
 typedef struct ClavSetting
 {
-	const char *name;			/* lower case and underscores; NULL ends the
-								 * list */
+	const char *name; /* lower case and underscores; NULL ends the list */
 	ClavSettingType type;
-	const char *initial;		/* NULL: the setting must be given */
-	const char *text;			/* one sentence for the user */
-	int64_t		least;			/* CLAV_INT: the range, ends included; both 0:
-								 * any number */
-	int64_t		greatest;
+	const char *initial; /* NULL: the setting must be given */
+	const char *text;	 /* one sentence for the user */
+	int64_t least; /* CLAV_INT: the range, ends included; both 0: any number */
+	int64_t greatest;
 } ClavSetting;
 
 /*
@@ -84,12 +80,12 @@ typedef enum ClavLogLevel
  * Write a line into the server's log, which names the module.  Never write a
  * password or a token.
  */
-extern void clav_log(ClavLogLevel level, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
+extern void clav_log(ClavLogLevel level, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
 typedef struct ClavMetric
 {
-	const char *name;			/* ends in _total; NULL ends the list */
+	const char *name; /* ends in _total; NULL ends the list */
 	const char *text;
 } ClavMetric;
 
@@ -197,8 +193,8 @@ extern void clav_recheck_all(void);
  * Tell the client why its new password is refused.  Only for check_password;
  * after a failed login the client learns no reason.
  */
-extern void clav_explain(const char *format,...)
-			__attribute__((format(printf, 1, 2)));
+extern void clav_explain(const char *format, ...)
+	__attribute__((format(printf, 1, 2)));
 
 /* ---- authorization ---- */
 
@@ -239,7 +235,8 @@ typedef enum ClavAccess
  */
 extern void clav_deny(ClavPolicy *policy, ClavAccess access, const void *key,
 					  size_t key_len, const void *end, size_t end_len);
-extern void clav_deny_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix);
+extern void clav_deny_prefix(ClavPolicy *policy, ClavAccess access,
+							 const char *prefix);
 
 /*
  * Only if the server has the setting rbac=false: the roles say nothing about
@@ -247,7 +244,8 @@ extern void clav_deny_prefix(ClavPolicy *policy, ClavAccess access, const char *
  */
 extern void clav_allow(ClavPolicy *policy, ClavAccess access, const void *key,
 					   size_t key_len, const void *end, size_t end_len);
-extern void clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix);
+extern void clav_allow_prefix(ClavPolicy *policy, ClavAccess access,
+							  const char *prefix);
 
 /*
  * The policy is valid for this time, 60 s if not called; then the server calls
@@ -259,12 +257,12 @@ extern void clav_policy_recheck(ClavPolicy *policy, int64_t seconds);
 
 typedef struct ClavModule
 {
-	uint32_t	api;			/* CLAV_MODULE_API */
-	const char *name;			/* as the file is named, without .so */
-	const char *text;			/* one sentence for the user */
-	const ClavSetting *settings;	/* NULL: none */
-	const ClavMetric *metrics;	/* NULL: none */
-	uint32_t	max_processes;	/* 0: the server's limit */
+	uint32_t api;				 /* CLAV_MODULE_API */
+	const char *name;			 /* as the file is named, without .so */
+	const char *text;			 /* one sentence for the user */
+	const ClavSetting *settings; /* NULL: none */
+	const ClavMetric *metrics;	 /* NULL: none */
+	uint32_t max_processes;		 /* 0: the server's limit */
 
 	/*
 	 * Called once in each process, before all others, and to check the settings
@@ -272,7 +270,7 @@ typedef struct ClavModule
 	 * clav_log(CLAV_ERROR, ...), the server does not start, or keeps the old
 	 * rules at a reload.  NULL: nothing to do.
 	 */
-	bool		(*start) (void);
+	bool (*start)(void);
 
 	/*
 	 * Authentication method, for rules in claviger_hba.conf that name the
@@ -281,12 +279,12 @@ typedef struct ClavModule
 	 * in the same way: HBA rules and policies compare bytes.  Name it also
 	 * before CLAV_REFUSED, so that wrong passwords count for that account.
 	 */
-	ClavResult	(*authenticate) (const ClavLogin *login, ClavGrant *grant);
+	ClavResult (*authenticate)(const ClavLogin *login, ClavGrant *grant);
 
 	/*
 	 * May this user have this new password?  CLAV_REFUSED after clav_explain().
 	 */
-	ClavResult	(*check_password) (const ClavLogin *login);
+	ClavResult (*check_password)(const ClavLogin *login);
 
 	/*
 	 * Called before a name and a password are checked: CLAV_REFUSED lets the
@@ -294,7 +292,7 @@ typedef struct ClavModule
 	 * password.  After CLAV_DEFER the server calls again when another login
 	 * from this address has had its outcome, or after a second.
 	 */
-	ClavResult	(*admit) (const ClavLogin *login);
+	ClavResult (*admit)(const ClavLogin *login);
 
 	/*
 	 * How a login went that this module has admitted: CLAV_OK, CLAV_REFUSED, or
@@ -303,7 +301,7 @@ typedef struct ClavModule
 	 * fail as a wrong password does.  At a reload or in an overload, a call can
 	 * be missing or come without an admit.
 	 */
-	ClavResult	(*outcome) (const ClavLogin *login, ClavResult result);
+	ClavResult (*outcome)(const ClavLogin *login, ClavResult result);
 
 	/*
 	 * Authorization strategy: what may this user do?  Called when a user shows
@@ -311,14 +309,14 @@ typedef struct ClavModule
 	 * CLAV_REFUSED: nothing at all.  All ranges together have about 2000 bytes
 	 * at most.
 	 */
-	ClavResult	(*limit) (const ClavSubject *subject, ClavPolicy *policy);
+	ClavResult (*limit)(const ClavSubject *subject, ClavPolicy *policy);
 
 	/*
 	 * Audit sink: keep this event, a JSON object without a line end
 	 * (doc/audit.md).  CLAV_OK when it is kept; with the setting
 	 * audit_required, a client gets a response only if its event is kept.
 	 */
-	ClavResult	(*audit) (const char *event);
+	ClavResult (*audit)(const char *event);
 
 	/*
 	 * Work that no client asks for, such as looking whether a file has changed.
@@ -326,9 +324,9 @@ typedef struct ClavModule
 	 * -1: no more.  One process always runs; each process does this work.
 	 * Requests wait meanwhile.
 	 */
-	int64_t		(*work) (void);
+	int64_t (*work)(void);
 } ClavModule;
 
 extern const ClavModule clav_module;
 
-#endif							/* CLAVIGER_MODULE_H */
+#endif /* CLAVIGER_MODULE_H */

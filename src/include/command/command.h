@@ -1,6 +1,6 @@
 /*
  * command.h
- *	  The handlers of the RPCs in rpclist.h.
+ *    The handlers of the RPCs in rpclist.h.
  *
  * All functions are ReqHandlers.  Each checks the fields of the request and the
  * client's permissions, and then reads from a pinned version or proposes a log
@@ -82,4 +82,4 @@ extern ReqResult command_health_watch(Request *req);
  */
 extern ReqResult command_health_read(Request *req);
 
-#endif							/* COMMAND_COMMAND_H */
+#endif /* COMMAND_COMMAND_H */

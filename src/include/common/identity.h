@@ -1,6 +1,6 @@
 /*
  * identity.h
- *	  The user on whose behalf a request runs.
+ *    The user on whose behalf a request runs.
  *
  * Authentication produces an Identity, and authorization consumes it.  Each log
  * entry contains one, so common/logop.c has the encoding.
@@ -17,24 +17,23 @@
 /* these numbers are in the log: never renumber */
 typedef enum IdentityKind
 {
-	IDENTITY_NONE = 0,			/* anonymous, or auth was off */
-	IDENTITY_TOKEN = 1,			/* a stored user, by a token */
-	IDENTITY_CN = 2,			/* the user of the connection */
-	IDENTITY_INTERNAL = 3,		/* the server itself; never from a client */
-	IDENTITY_MODULE = 4			/* a module has given the name and the roles;
-								 * invalid while a stored user has the name */
+	IDENTITY_NONE = 0,	   /* anonymous, or auth was off */
+	IDENTITY_TOKEN = 1,	   /* a stored user, by a token */
+	IDENTITY_CN = 2,	   /* the user of the connection */
+	IDENTITY_INTERNAL = 3, /* the server itself; never from a client */
+	IDENTITY_MODULE = 4	   /* a module has given the name and the roles; invalid
+							  while a stored user has the name */
 } IdentityKind;
 
 typedef struct Identity
 {
 	IdentityKind kind;
-	Bytes		user;
-	uint64_t	cred_rev;		/* TOKEN: see authstore/authstore.h */
-	Bytes		roles;			/* MODULE: written by role_names_add() */
-	Bytes		policy;			/* the policy of modules (common/policy.h);
-								 * empty: none */
-	uint64_t	login_index;	/* of its simple token
-								 * (authstore/simpletoken.h), or 0 */
+	Bytes user;
+	uint64_t cred_rev; /* TOKEN: see authstore/authstore.h */
+	Bytes roles;	   /* MODULE: written by role_names_add() */
+	Bytes policy; /* the policy of modules (common/policy.h); empty: none */
+	uint64_t
+		login_index; /* of its simple token (authstore/simpletoken.h), or 0 */
 } Identity;
 
 /* The encoding of log entries, which messages between processes use too. */
@@ -56,4 +55,4 @@ extern Identity identity_copy(MemContext *mcx, const Identity *identity);
 extern void role_names_add(Buf *roles, Bytes name);
 extern bool role_names_are_valid(Bytes roles);
 
-#endif							/* COMMON_IDENTITY_H */
+#endif /* COMMON_IDENTITY_H */

@@ -1,6 +1,6 @@
 /*
  * keyrange.h
- *	  A range of keys, normalised once.
+ *    A range of keys, normalised once.
  *
  * In etcd's API, a range is a pair (key, range_end) with special cases.  More
  * than once, two places in etcd interpreted the same pair differently, and each
@@ -20,16 +20,16 @@
 
 typedef enum KeyRangeKind
 {
-	KEYRANGE_POINT,				/* exactly begin */
-	KEYRANGE_SPAN,				/* [begin, end) */
-	KEYRANGE_FROM				/* begin and everything after it */
+	KEYRANGE_POINT, /* exactly begin */
+	KEYRANGE_SPAN,	/* [begin, end) */
+	KEYRANGE_FROM	/* begin and everything after it */
 } KeyRangeKind;
 
 typedef struct KeyRange
 {
 	KeyRangeKind kind;
-	Bytes		begin;
-	Bytes		end;			/* KEYRANGE_SPAN only */
+	Bytes begin;
+	Bytes end; /* KEYRANGE_SPAN only */
 } KeyRange;
 
 extern KeyRange keyrange_make(Bytes key, Bytes range_end);
@@ -46,4 +46,4 @@ extern bool keyrange_overlaps(const KeyRange *a, const KeyRange *b);
 /* the range_end of etcd's pair, for stored permissions and messages */
 extern Bytes keyrange_wire_end(const KeyRange *range);
 
-#endif							/* COMMON_KEYRANGE_H */
+#endif /* COMMON_KEYRANGE_H */

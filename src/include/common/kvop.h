@@ -1,6 +1,6 @@
 /*
  * kvop.h
- *	  Key-value operations: ranges, puts, deletes and transactions.
+ *    Key-value operations: ranges, puts, deletes and transactions.
  *
  * The command layer makes them from a protobuf request.  authorize() checks
  * them, the log contains them (common/logop.h), and apply executes them.  All
@@ -34,34 +34,34 @@ typedef enum SortTarget
 
 typedef struct RangeOp
 {
-	KeyRange	range;
-	int64_t		limit;			/* <= 0: none */
-	int64_t		revision;		/* <= 0: current; see mvcc.h for txns */
-	int64_t		min_mod_revision;	/* 0: no bound, like the next three */
-	int64_t		max_mod_revision;
-	int64_t		min_create_revision;
-	int64_t		max_create_revision;
-	SortOrder	sort_order;
-	SortTarget	sort_target;
-	bool		serializable;
-	bool		keys_only;
-	bool		count_only;
+	KeyRange range;
+	int64_t limit;			  /* <= 0: none */
+	int64_t revision;		  /* <= 0: current; see mvcc.h for txns */
+	int64_t min_mod_revision; /* 0: no bound, like the next three */
+	int64_t max_mod_revision;
+	int64_t min_create_revision;
+	int64_t max_create_revision;
+	SortOrder sort_order;
+	SortTarget sort_target;
+	bool serializable;
+	bool keys_only;
+	bool count_only;
 } RangeOp;
 
 typedef struct PutOp
 {
-	Bytes		key;
-	Bytes		value;
-	int64_t		lease;			/* 0: none */
-	bool		prev_kv;
-	bool		ignore_value;
-	bool		ignore_lease;
+	Bytes key;
+	Bytes value;
+	int64_t lease; /* 0: none */
+	bool prev_kv;
+	bool ignore_value;
+	bool ignore_lease;
 } PutOp;
 
 typedef struct DeleteOp
 {
-	KeyRange	range;
-	bool		prev_kv;
+	KeyRange range;
+	bool prev_kv;
 } DeleteOp;
 
 typedef enum CompareResult
@@ -83,11 +83,11 @@ typedef enum CompareTarget
 
 typedef struct CompareOp
 {
-	KeyRange	range;
-	uint32_t	result;			/* CompareResult, or an unknown number */
-	uint32_t	target;			/* CompareTarget, likewise */
-	int64_t		number;			/* to compare with; not for VALUE */
-	Bytes		value;
+	KeyRange range;
+	uint32_t result; /* CompareResult, or an unknown number */
+	uint32_t target; /* CompareTarget, likewise */
+	int64_t number;	 /* to compare with; not for VALUE */
+	Bytes value;
 } CompareOp;
 
 typedef enum KvOpKind
@@ -102,24 +102,24 @@ typedef struct KvOp KvOp;
 
 typedef struct TxnOp
 {
-	uint32_t	ncompares;
-	uint32_t	nsuccess;
-	uint32_t	nfailure;
-	CompareOp  *compares;
-	KvOp	   *success;
-	KvOp	   *failure;
+	uint32_t ncompares;
+	uint32_t nsuccess;
+	uint32_t nfailure;
+	CompareOp *compares;
+	KvOp *success;
+	KvOp *failure;
 } TxnOp;
 
 struct KvOp
 {
-	KvOpKind	kind;
+	KvOpKind kind;
 	union
 	{
-		RangeOp		range;
-		PutOp		put;
-		DeleteOp	delete;
-		TxnOp		txn;
+		RangeOp range;
+		PutOp put;
+		DeleteOp delete;
+		TxnOp txn;
 	};
 };
 
-#endif							/* COMMON_KVOP_H */
+#endif /* COMMON_KVOP_H */

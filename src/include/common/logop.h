@@ -1,6 +1,6 @@
 /*
  * logop.h
- *	  The contents of a log entry, and their encoding.
+ *    The contents of a log entry, and their encoding.
  *
  * An entry has an operation and the identity of the client, as found by the
  * member that received the request.  Apply authorizes the operation again, on
@@ -31,9 +31,9 @@ typedef enum LogOpKind
 /* Which processes may submit an operation.  Zero is the strictest value. */
 typedef enum LogOpSubmitter
 {
-	BY_RAFT_WORKER,				/* no process: the raft worker proposes it */
-	BY_AUXILIARY,				/* auxiliary processes, as IDENTITY_INTERNAL */
-	BY_BACKEND					/* also backends, for their clients */
+	BY_RAFT_WORKER, /* no process: the raft worker proposes it */
+	BY_AUXILIARY,	/* auxiliary processes, as IDENTITY_INTERNAL */
+	BY_BACKEND		/* also backends, for their clients */
 } LogOpSubmitter;
 
 /* etcd's authpb.Permission.Type numbers; stored */
@@ -57,118 +57,119 @@ extern void login_uses_add(Buf *uses, uint64_t index, int64_t age_ms);
  */
 typedef struct LeaseCheckpoint
 {
-	int64_t		id;
-	int64_t		remaining_sec;	/* 0: all of it */
+	int64_t id;
+	int64_t remaining_sec; /* 0: all of it */
 } LeaseCheckpoint;
 
 /* A change of the member table; state/membership/change.c has the rules. */
 typedef struct MemberChangeOp
 {
-	uint64_t	id;
-	Bytes		peer_urls;		/* add, update: in normal form (state/membership/urls.h) */
-	bool		is_learner;		/* add */
+	uint64_t id;
+	Bytes peer_urls; /* add, update: in normal form (state/membership/urls.h) */
+	bool is_learner; /* add */
 
 	/* the settings of the member that received the request */
-	bool		is_strict;
-	uint32_t	max_learners;
+	bool is_strict;
+	uint32_t max_learners;
 
 	/*
 	 * remove, update: the voters, as the member that received the request saw
 	 * them
 	 */
-	Bytes		active_voter_ids;		/* ids of the active ones, by buf_put_u64() */
-	uint32_t	nsilent;		/* the number of the others that stay */
+	Bytes active_voter_ids; /* ids of the active ones, by buf_put_u64() */
+	uint32_t nsilent;		/* the number of the others that stay */
 } MemberChangeOp;
 
 typedef struct LogOp
 {
-	LogOpKind	kind;
-	Identity	identity;
-	uint64_t	base_index;		/* logop_changes_auth(): a log index that was
-								 * applied while the client still waited
-								 * (raft/node_fence.c); 0: unknown */
-	uint64_t	base_us;		/* clock_monotonic_us() at that time; only from a
-								 * backend to its raft worker, else 0 */
+	LogOpKind kind;
+	Identity identity;
+	uint64_t base_index; /* logop_changes_auth(): a log index that was applied
+							while the client still waited (raft/node_fence.c);
+							0: unknown */
+	uint64_t base_us; /* clock_monotonic_us() at that time; only from a backend
+						 to its raft worker, else 0 */
 	union
 	{
-		PutOp		put;		/* LOGOP_PUT */
-		DeleteOp	delete;		/* LOGOP_DELETE */
-		TxnOp		txn;		/* LOGOP_TXN */
-		int64_t		compact_revision;	/* LOGOP_COMPACT */
+		PutOp put;				  /* LOGOP_PUT */
+		DeleteOp delete;		  /* LOGOP_DELETE */
+		TxnOp txn;				  /* LOGOP_TXN */
+		int64_t compact_revision; /* LOGOP_COMPACT */
 		struct
 		{
-			int64_t		id;
-			int64_t		ttl_sec;	/* LEASE_GRANT only */
-			uint32_t	max_owned;	/* LEASE_GRANT: the user's limit on leases;
-									 * 0: the lease gets no owner */
-		}			lease;		/* LEASE_GRANT, LEASE_REVOKE, LEASE_RENEW */
+			int64_t id;
+			int64_t ttl_sec;	/* LEASE_GRANT only */
+			uint32_t max_owned; /* LEASE_GRANT: the user's limit on leases; 0:
+								   the lease gets no owner */
+		} lease;				/* LEASE_GRANT, LEASE_REVOKE, LEASE_RENEW */
 		struct
 		{
-			uint32_t	n;
+			uint32_t n;
 			LeaseCheckpoint *leases;
-		}			checkpoint; /* LEASE_CHECKPOINT */
+		} checkpoint; /* LEASE_CHECKPOINT */
 		struct
 		{
-			Bytes		name;
-			Bytes		phc;	/* empty: no password can match */
-			bool		no_password;
-		}			user;		/* USER_ADD, USER_DELETE, USER_CHANGE_PASSWORD */
+			Bytes name;
+			Bytes phc; /* empty: no password can match */
+			bool no_password;
+		} user; /* USER_ADD, USER_DELETE, USER_CHANGE_PASSWORD */
 		struct
 		{
-			Bytes		user;
-			Bytes		role;
-		}			grant;		/* USER_GRANT_ROLE, USER_REVOKE_ROLE */
+			Bytes user;
+			Bytes role;
+		} grant; /* USER_GRANT_ROLE, USER_REVOKE_ROLE */
 		struct
 		{
-			Bytes		name;
-			uint32_t	perm_type;	/* PermType, or unknown: grants nothing */
-			KeyRange	range;
-		}			role;		/* ROLE_*, but for ROLE_LIMIT */
+			Bytes name;
+			uint32_t perm_type; /* PermType, or unknown: grants nothing */
+			KeyRange range;
+		} role; /* ROLE_*, but for ROLE_LIMIT */
 		struct
 		{
-			Bytes		role;
-			Bytes		prefix;
-			int64_t		max_bytes;	/* negative: remove the limit */
-		}			limit;		/* ROLE_LIMIT */
+			Bytes role;
+			Bytes prefix;
+			int64_t max_bytes; /* negative: remove the limit */
+		} limit;			   /* ROLE_LIMIT */
 		struct
 		{
-			Bytes		user;
-			uint64_t	cred_rev;	/* against which the password was checked */
-			uint8_t		token_hash[TOKEN_HASH_BYTES];	/* of the random part; all that TOKEN_REVOKE has */
-			uint32_t	ttl_sec;
+			Bytes user;
+			uint64_t cred_rev; /* against which the password was checked */
+			uint8_t token_hash[TOKEN_HASH_BYTES]; /* of the random part; all
+													 that TOKEN_REVOKE has */
+			uint32_t ttl_sec;
 
 			/* a module may have authenticated the user */
-			bool		is_stored;	/* else cred_rev is 0, and roles are those given */
-			Bytes		roles;	/* as in Identity */
-			int64_t		expires_s;	/* of the module identity, since 1970; 0:
-									 * never */
+			bool is_stored; /* else cred_rev is 0, and roles are those given */
+			Bytes roles;	/* as in Identity */
+			int64_t
+				expires_s; /* of the module identity, since 1970; 0: never */
 
 			/* clock and settings of the member that proposes it */
-			int64_t		issued_ms;	/* since 1970 */
-			uint32_t	max_logins; /* at least 1 */
-			uint32_t	max_per_user;	/* at least 1 */
-		}			authenticate;	/* LOGIN, TOKEN_REVOKE */
-		Bytes		login_uses; /* LOGINS_USED, LOGINS_EXPIRED */
+			int64_t issued_ms;	   /* since 1970 */
+			uint32_t max_logins;   /* at least 1 */
+			uint32_t max_per_user; /* at least 1 */
+		} authenticate;			   /* LOGIN, TOKEN_REVOKE */
+		Bytes login_uses;		   /* LOGINS_USED, LOGINS_EXPIRED */
 		struct
 		{
-			Bytes		user;
-			uint64_t	cred_rev;	/* of the password that the new hash is of */
-			Bytes		phc;
-		}			rehash;		/* USER_REHASH */
+			Bytes user;
+			uint64_t cred_rev; /* of the password that the new hash is of */
+			Bytes phc;
+		} rehash; /* USER_REHASH */
 		struct
 		{
-			uint64_t	id;
-			Bytes		name;
-			Bytes		client_urls;	/* comma-separated */
-			Bytes		peer_urls;
-		}			member;		/* MEMBER_PUBLISH */
-		MemberChangeOp change;	/* the other MEMBER_* */
+			uint64_t id;
+			Bytes name;
+			Bytes client_urls; /* comma-separated */
+			Bytes peer_urls;
+		} member;			   /* MEMBER_PUBLISH */
+		MemberChangeOp change; /* the other MEMBER_* */
 		struct
 		{
-			bool		is_on;	/* raise it, or clear it */
-			uint64_t	member_id;
-			uint32_t	type;	/* AlarmType, or unknown: nothing happens */
-		}			alarm;		/* LOGOP_ALARM; LOGOP_QUOTA_REACHED: member_id */
+			bool is_on; /* raise it, or clear it */
+			uint64_t member_id;
+			uint32_t type; /* AlarmType, or unknown: nothing happens */
+		} alarm;		   /* LOGOP_ALARM; LOGOP_QUOTA_REACHED: member_id */
 	};
 } LogOp;
 
@@ -195,4 +196,4 @@ extern LogOpKind logop_peek_kind(Bytes data);
 /* how many bytes the operation may add to the store, by etcd's estimate */
 extern uint64_t logop_cost(const LogOp *op);
 
-#endif							/* COMMON_LOGOP_H */
+#endif /* COMMON_LOGOP_H */

@@ -1,6 +1,6 @@
 /*
  * logoplist.h
- *	  Kinds of log operations: LOGOP(symbol, number, name, submitter).
+ *    Kinds of log operations: LOGOP(symbol, number, name, submitter).
  *
  * The numbers are in logs on disk and are never reused; 31 and 33 are taken.
  * The submitter is a LogOpSubmitter (logop.h), which raftworker/submission.c

@@ -1,9 +1,9 @@
 /*
  * modulewire.h
- *	  The messages between the server and the processes of its modules.
+ *    The messages between the server and the processes of its modules.
  *
- *	authenticator --- ModuleRequest ---> clav_module, with the module loaded
- *	              <-- ModuleReport ------
+ *  authenticator --- ModuleRequest ---> clav_module, with the module loaded
+ *                <-- ModuleReport ------
  *
  * Each message is one packet of a socket of type SOCK_SEQPACKET.  The first
  * request to a process is MODULE_START.  The process may send log lines and
@@ -35,17 +35,17 @@ typedef enum ModuleCall
 
 typedef struct ModuleRequest
 {
-	ModuleCall	call;
-	uint8_t		result;			/* OUTCOME: ClavResult */
-	Bytes		user;
-	Bytes		password;
-	Bytes		token;			/* from the metadata of a request */
-	Bytes		address;
-	Bytes		settings;		/* START: module_setting_add() */
-	Bytes		roles;			/* LIMIT: of the user, role_names_add() */
-	Bytes		event;			/* AUDIT: JSON objects, one on each line */
-	Bytes		canonical_user; /* OUTCOME: as the method has named it; empty:
-								 * as `user` */
+	ModuleCall call;
+	uint8_t result; /* OUTCOME: ClavResult */
+	Bytes user;
+	Bytes password;
+	Bytes token; /* from the metadata of a request */
+	Bytes address;
+	Bytes settings;		  /* START: module_setting_add() */
+	Bytes roles;		  /* LIMIT: of the user, role_names_add() */
+	Bytes event;		  /* AUDIT: JSON objects, one on each line */
+	Bytes canonical_user; /* OUTCOME: as the method has named it; empty: as
+							 `user` */
 } ModuleRequest;
 
 typedef enum ModuleReportKind
@@ -60,21 +60,19 @@ typedef enum ModuleReportKind
 typedef struct ModuleReport
 {
 	ModuleReportKind kind;
-	uint8_t		result;			/* RESPONSE: ClavResult; LOG: ClavLogLevel */
-	bool		is_stored;		/* RESPONSE: the user is one of the server's */
-	Bytes		user;
-	Bytes		roles;			/* as role_names_add() writes them, sorted;
-								 * RESPONSE to LIMIT: those that the module has
-								 * tested and the user lacks */
-	Bytes		policy;			/* RESPONSE to LIMIT: see common/policy.h */
-	int64_t		expires_s;		/* seconds since 1970; 0: never */
-	int64_t		recheck_s;		/* 0: by default */
-	Bytes		text;			/* RESPONSE: the reason for the client; LOG: the
-								 * line; COUNT: name of the metric */
-	uint64_t	n;				/* COUNT: to be added; RESPONSE to START:
-								 * MODULE_HAS_x; to AUTHENTICATE:
-								 * ModuleCredential */
-	uint32_t	max_processes;	/* RESPONSE to START: 0: the server's limit */
+	uint8_t result; /* RESPONSE: ClavResult; LOG: ClavLogLevel */
+	bool is_stored; /* RESPONSE: the user is one of the server's */
+	Bytes user;
+	Bytes roles;  /* as role_names_add() writes them, sorted; RESPONSE to LIMIT:
+					 those that the module has tested and the user lacks */
+	Bytes policy; /* RESPONSE to LIMIT: see common/policy.h */
+	int64_t expires_s; /* seconds since 1970; 0: never */
+	int64_t recheck_s; /* 0: by default */
+	Bytes text; /* RESPONSE: the reason for the client; LOG: the line; COUNT:
+				   name of the metric */
+	uint64_t n; /* COUNT: to be added; RESPONSE to START: MODULE_HAS_x; to
+				   AUTHENTICATE: ModuleCredential */
+	uint32_t max_processes; /* RESPONSE to START: 0: the server's limit */
 } ModuleReport;
 
 /* The credential by which a module has authenticated the user of a login. */
@@ -101,4 +99,4 @@ extern void module_setting_add(Buf *settings, Bytes name, Bytes value);
 /* Take the next one from a list; false at its end. */
 extern bool module_setting_next(Cursor *settings, Bytes *name, Bytes *value);
 
-#endif							/* COMMON_MODULEWIRE_H */
+#endif /* COMMON_MODULEWIRE_H */

@@ -1,13 +1,13 @@
 /*
  * policy.h
- *	  The policy that modules add to the permissions of an identity: key ranges
- *	  that are denied or allowed.
+ *    The policy that modules add to the permissions of an identity: key ranges
+ *    that are denied or allowed.
  *
  * The policy is part of the identity (identity.h) and travels with it in log
  * entries, so that all members decide alike.  Its encoding is:
  *
- *	policy  := flags u8, item...
- *	item    := flags u8, key, range_end   as in etcd's API, with their lengths
+ *  policy  := flags u8, item...
+ *  item    := flags u8, key, range_end   as in etcd's API, with their lengths
  *
  * An empty text means that there is no policy.
  */
@@ -28,12 +28,12 @@
 /* flags of an item */
 #define POLICY_READ 1
 #define POLICY_WRITE 2
-#define POLICY_ALLOW 4			/* else it denies */
+#define POLICY_ALLOW 4 /* else it denies */
 
 typedef struct PolicyItem
 {
-	uint8_t		flags;
-	KeyRange	range;
+	uint8_t flags;
+	KeyRange range;
 } PolicyItem;
 
 /* Begin a policy if the buffer is empty, and set these flags of the policy. */
@@ -61,4 +61,4 @@ extern bool policy_denies_everything(Bytes policy);
 /* Is it allowed for all keys of the range, by the items together? */
 extern bool policy_allows(Bytes policy, uint8_t access, const KeyRange *range);
 
-#endif							/* COMMON_POLICY_H */
+#endif /* COMMON_POLICY_H */

@@ -1,6 +1,6 @@
 /*
  * console.h
- *	  What the files of the console share: errors, types, columns and values.
+ *    What the files of the console share: errors, types, columns and values.
  */
 #ifndef CONSOLE_CONSOLE_H
 #define CONSOLE_CONSOLE_H
@@ -13,17 +13,19 @@
 /* an error as PostgreSQL's clients show it; texts end with a zero byte */
 typedef struct ConsoleError
 {
-	char		sqlstate[6];	/* empty: there is no error */
-	char		message[512];
-	char		detail[512];	/* empty: none */
-	char		hint[512];
-	int			position;		/* in characters of the statement, from 1; 0: none */
-	char		name[256];		/* of what does not exist, to find its position; empty: not known */
+	char sqlstate[6]; /* empty: there is no error */
+	char message[512];
+	char detail[512]; /* empty: none */
+	char hint[512];
+	int position;	/* in characters of the statement, from 1; 0: none */
+	char name[256]; /* of what does not exist, to find its position; empty: not
+					   known */
 } ConsoleError;
 
 /* Set the error.  Returns false, so that a parser can end with it. */
-extern bool console_fail(ConsoleError *error, const char *sqlstate, const char *format,...)
-			__attribute__((format(printf, 3, 4)));
+extern bool console_fail(ConsoleError *error, const char *sqlstate,
+						 const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
 /* OIDs of PostgreSQL's types, which clients know */
 typedef enum PgType
@@ -57,17 +59,18 @@ typedef enum PgType
 typedef struct ConsoleColumn
 {
 	const char *name;
-	PgType		type;
+	PgType type;
 } ConsoleColumn;
 
 /*
- * A value of a row, or of a parameter, as text in PostgreSQL's form ("t", "12", "\x6162" for bytea,
+ * A value of a row, or of a parameter, as text in PostgreSQL's form ("t", "12",
+ * "\x6162" for bytea,
  * "{a,b}", "2026-12-23 08:00:00.123+00").
  */
 typedef struct ConsoleValue
 {
-	bool		is_null;
-	Bytes		text;
+	bool is_null;
+	Bytes text;
 } ConsoleValue;
 
-#endif							/* CONSOLE_CONSOLE_H */
+#endif /* CONSOLE_CONSOLE_H */

@@ -1,6 +1,7 @@
 /*
  * sql.h
- *	  Reads a statement: one grammar for queries and for administration (grammar.y).
+ *    Reads a statement: one grammar for queries and for administration
+ *    (grammar.y).
  *
  * A SELECT is written in SQLite's dialect while it is parsed.  Everything else
  * becomes a Statement with its parts.  No I/O, and no look at the server.
@@ -21,52 +22,55 @@ typedef enum StatementKind
 	STATEMENT_EMPTY,
 
 	/* with a query in sqlite */
-	STATEMENT_SELECT,			/* also VALUES, TABLE, WITH */
-	STATEMENT_COPY,				/* COPY (...) TO STDOUT: has_csv, has_header */
-	STATEMENT_DECLARE,			/* DECLARE name CURSOR FOR */
+	STATEMENT_SELECT,  /* also VALUES, TABLE, WITH */
+	STATEMENT_COPY,	   /* COPY (...) TO STDOUT: has_csv, has_header */
+	STATEMENT_DECLARE, /* DECLARE name CURSOR FOR */
 
 	/* of the session */
-	STATEMENT_FETCH,			/* name, number (INT64_MAX: ALL) */
-	STATEMENT_CLOSE,			/* name; empty: ALL */
-	STATEMENT_DEALLOCATE,		/* name; empty: ALL */
+	STATEMENT_FETCH,	  /* name, number (INT64_MAX: ALL) */
+	STATEMENT_CLOSE,	  /* name; empty: ALL */
+	STATEMENT_DEALLOCATE, /* name; empty: ALL */
 	STATEMENT_DISCARD,
-	STATEMENT_BEGIN,			/* also START TRANSACTION */
-	STATEMENT_COMMIT,			/* also END */
-	STATEMENT_ROLLBACK,			/* also ABORT */
+	STATEMENT_BEGIN,	/* also START TRANSACTION */
+	STATEMENT_COMMIT,	/* also END */
+	STATEMENT_ROLLBACK, /* also ABORT */
 	/*
-	 * name, value: of the session; also RESET (value empty; name empty: ALL).  SET
-	 * TRANSACTION has the name transaction_mode and the modes as its value:
+	 * name, value: of the session; also RESET (value empty; name empty: ALL).
+	 * SET TRANSACTION has the name transaction_mode and the modes as its value:
 	 * "isolation level serializable read only".
 	 */
 	STATEMENT_SET,
-	STATEMENT_SHOW,				/* name; empty: ALL */
+	STATEMENT_SHOW, /* name; empty: ALL */
 
 	/* users, roles, permissions */
-	STATEMENT_CREATE_USER,		/* names[0], password, has_password, roles (IN ROLE) */
-	STATEMENT_ALTER_USER,		/* names[0], password, has_password (false: PASSWORD NULL) */
-	STATEMENT_DROP_USER,		/* names, if_exists */
-	STATEMENT_CREATE_ROLE,		/* names */
-	STATEMENT_DROP_ROLE,		/* names, if_exists */
-	STATEMENT_GRANT_ROLE,		/* roles, to names */
+	STATEMENT_CREATE_USER, /* names[0], password, has_password, roles (IN ROLE)
+							*/
+	STATEMENT_ALTER_USER,  /* names[0], password, has_password (false: PASSWORD
+							  NULL) */
+	STATEMENT_DROP_USER,   /* names, if_exists */
+	STATEMENT_CREATE_ROLE, /* names */
+	STATEMENT_DROP_ROLE,   /* names, if_exists */
+	STATEMENT_GRANT_ROLE,  /* roles, to names */
 	STATEMENT_REVOKE_ROLE,
-	STATEMENT_GRANT_KEYS,		/* access, keys, to names */
+	STATEMENT_GRANT_KEYS, /* access, keys, to names */
 	STATEMENT_REVOKE_KEYS,
-	STATEMENT_LIMIT_ROLE,		/* names[0], value: the prefix, number: bytes; -1: no limit */
+	STATEMENT_LIMIT_ROLE, /* names[0], value: the prefix, number: bytes; -1: no
+							 limit */
 	STATEMENT_AUTH_ENABLE,
 	STATEMENT_AUTH_DISABLE,
-	STATEMENT_EXPLAIN_ACCESS,	/* names[0], access, keys */
-	STATEMENT_WHO_CAN,			/* access, keys: EXPLAIN WHO CAN READ KEY 'k' */
-	STATEMENT_SUGGEST_ROLE,		/* names[0]: SUGGEST ROLE FOR USER name */
+	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys */
+	STATEMENT_WHO_CAN,		  /* access, keys: EXPLAIN WHO CAN READ KEY 'k' */
+	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
 
 	/* data and server */
-	STATEMENT_PUT,				/* keys.begin, value */
-	STATEMENT_GET,				/* keys */
-	STATEMENT_DELETE,			/* keys */
-	STATEMENT_KILL_SESSION,		/* number */
-	STATEMENT_REVOKE_TOKEN,		/* value: its fingerprint */
-	STATEMENT_COMPACT,			/* number; 0: the current revision */
+	STATEMENT_PUT,			/* keys.begin, value */
+	STATEMENT_GET,			/* keys */
+	STATEMENT_DELETE,		/* keys */
+	STATEMENT_KILL_SESSION, /* number */
+	STATEMENT_REVOKE_TOKEN, /* value: its fingerprint */
+	STATEMENT_COMPACT,		/* number; 0: the current revision */
 	STATEMENT_CHECKPOINT,
-	STATEMENT_ALTER_SYSTEM,		/* name, value; value empty: RESET */
+	STATEMENT_ALTER_SYSTEM, /* name, value; value empty: RESET */
 	STATEMENT_RELOAD
 } StatementKind;
 
@@ -77,48 +81,53 @@ typedef enum StatementKind
 typedef struct Statement
 {
 	StatementKind kind;
-	const char *tag;			/* for CommandComplete, without a count: "SELECT", "CREATE ROLE" */
+	const char *
+		tag; /* for CommandComplete, without a count: "SELECT", "CREATE ROLE" */
 
 	/* SELECT, COPY, DECLARE */
 	const char *sqlite;
-	ConsoleColumn *columns;		/* type PG_UNKNOWN: SQLite knows it by its declaration */
-	uint32_t	ncolumns;		/* 0: "*" and the like: all by SQLite */
-	bool		has_csv;
-	bool		has_header;
+	ConsoleColumn
+		*columns;	   /* type PG_UNKNOWN: SQLite knows it by its declaration */
+	uint32_t ncolumns; /* 0: "*" and the like: all by SQLite */
+	bool has_csv;
+	bool has_header;
 
-	uint32_t	nparameters;	/* $1 to $n */
-	PgType	   *parameters;		/* their types; PG_UNKNOWN: a text will do */
+	uint32_t nparameters; /* $1 to $n */
+	PgType *parameters;	  /* their types; PG_UNKNOWN: a text will do */
 
 	const char *name;
 	const char **names;
-	uint32_t	nnames;
+	uint32_t nnames;
 	const char **roles;
-	uint32_t	nroles;
-	bool		if_exists;
-	bool		has_password;
-	Bytes		password;		/* the caller wipes it */
-	uint32_t	access;
-	KeyRange	keys;
-	Bytes		value;
-	int64_t		number;
+	uint32_t nroles;
+	bool if_exists;
+	bool has_password;
+	Bytes password; /* the caller wipes it */
+	uint32_t access;
+	KeyRange keys;
+	Bytes value;
+	int64_t number;
 } Statement;
 
-/* The length of the first statement, with its semicolon; see execute_first_length(). */
+/*
+ * The length of the first statement, with its semicolon; see
+ * execute_first_length().
+ */
 extern size_t sql_first_length(Bytes text);
 
 /*
- * The position of a name in a statement, in characters from 1; 0: it is not there.  name: "a", or "t.a".
- * is_quoted: whether it stands in double quotes.
+ * The position of a name in a statement, in characters from 1; 0: it is not
+ * there.  name: "a", or "t.a". is_quoted: whether it stands in double quotes.
  */
-extern int	sql_name_position(Bytes text, const char *name, bool *is_quoted);
+extern int sql_name_position(Bytes text, const char *name, bool *is_quoted);
 
 /*
  * Parse one statement.  The result is in mcx.  types: of the first parameters,
- * PG_UNKNOWN where the client does not say.  NULL with the error set: 42601 with a
- * position, 54001 if it is too long or too deeply nested, 0A000 for SQL that is not
- * supported.
+ * PG_UNKNOWN where the client does not say.  NULL with the error set: 42601
+ * with a position, 54001 if it is too long or too deeply nested, 0A000 for SQL
+ * that is not supported.
  */
-extern Statement *sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx,
-							ConsoleError *error);
+extern Statement *sql_parse(Bytes text, const PgType *types, uint32_t ntypes,
+							MemContext *mcx, ConsoleError *error);
 
-#endif							/* CONSOLE_SQL_H */
+#endif /* CONSOLE_SQL_H */

@@ -1,6 +1,6 @@
 /*
  * sqlexec.h
- *	  Runs a SELECT with SQLite over virtual tables on one version of the store.
+ *    Runs a SELECT with SQLite over virtual tables on one version of the store.
  *
  * The tables show only what the user may see: readable keys, and the user's own
  * name and roles; an administrator sees all.  sqlexec.c opens SQLite;
@@ -17,9 +17,15 @@
 typedef struct SqlExec SqlExec;
 typedef struct SqlExecQuery SqlExecQuery;
 
-/* Before the process restricts its system calls: SQLite must not open a file later. */
+/*
+ * Before the process restricts its system calls: SQLite must not open a file
+ * later.
+ */
 extern void sqlexec_prepare_process(void);
-/* The memory that a connection may allocate in all: 128 MiB, or more if max_request_bytes is above 8 MiB. */
+/*
+ * The memory that a connection may allocate in all: 128 MiB, or more if
+ * max_request_bytes is above 8 MiB.
+ */
 extern int64_t sqlexec_memory_bytes(void);
 
 /* NULL with the error set. */
@@ -28,49 +34,55 @@ extern void sqlexec_close(SqlExec *executor);
 
 /*
  * Prepare a statement without running it.  The columns are complete afterwards
- * (statement->columns is filled in, allocated in mcx).  NULL with the error set, with
- * PostgreSQL's SQLSTATE and words: 42P01 for a table that does not exist.
+ * (statement->columns is filled in, allocated in mcx).  NULL with the error
+ * set, with PostgreSQL's SQLSTATE and words: 42P01 for a table that does not
+ * exist.
  */
-extern SqlExecQuery *sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
-								   ConsoleError *error);
+extern SqlExecQuery *sqlexec_prepare(SqlExec *executor, Statement *statement,
+									 MemContext *mcx, ConsoleError *error);
 
 /*
- * The user for current_user and for what the tables show.  All is valid as long as the
- * query runs.
+ * The user for current_user and for what the tables show.  All is valid as long
+ * as the query runs.
  */
 typedef struct SqlExecReader
 {
 	const char *user;
 	const Identity *identity;
-	Bytes		tokens;			/* authn/tokenlist.h, if sqlexec_reads_tokens(); else empty */
+	Bytes tokens; /* authn/tokenlist.h, if sqlexec_reads_tokens(); else empty */
 
 	/*
 	 * Called before a table with stored keys is read in a range, which is valid
 	 * during the call.  True: sqlexec_next() returns SQLEXEC_PAUSE first.  May
 	 * be NULL.
 	 */
-	bool		(*on_scan) (void *arg, const KeyRange *range);
-	void	   *arg;
+	bool (*on_scan)(void *arg, const KeyRange *range);
+	void *arg;
 } SqlExecReader;
 
-/* Does the query read the table `tokens`, whose rows come from the authenticator? */
+/*
+ * Does the query read the table `tokens`, whose rows come from the
+ * authenticator?
+ */
 extern bool sqlexec_reads_tokens(const SqlExecQuery *query);
 
 /* Does it read a table with stored keys? */
 extern bool sqlexec_reads_keys(const SqlExecQuery *query);
 
 /*
- * Begin to run it: holds the current version of the store until sqlexec_end().  Several
- * queries may be running, but each of them only once at a time.
+ * Begin to run it: holds the current version of the store until sqlexec_end().
+ * Several queries may be running, but each of them only once at a time.
  */
 extern bool sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader,
-						 const ConsoleValue *parameters, uint32_t n, ConsoleError *error);
+						  const ConsoleValue *parameters, uint32_t n,
+						  ConsoleError *error);
 
 typedef enum SqlExecStep
 {
 	SQLEXEC_ROW,
 	SQLEXEC_DONE,
-	SQLEXEC_PAUSE,				/* has worked for some milliseconds without a row: call again */
+	SQLEXEC_PAUSE, /* has worked for some milliseconds without a row: call again
+					*/
 	SQLEXEC_FAILED
 } SqlExecStep;
 
@@ -79,8 +91,9 @@ typedef enum SqlExecStep
  * takes its version.  After SQLEXEC_PAUSE, only this query may run, and no
  * other may be prepared, until it goes on or sqlexec_end() is called.
  */
-extern SqlExecStep sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
-							  ConsoleError *error);
+extern SqlExecStep sqlexec_next(SqlExecQuery *query,
+								const ConsoleValue **values,
+								ConsoleError *error);
 extern void sqlexec_end(SqlExecQuery *query);
 
 /*
@@ -89,10 +102,13 @@ extern void sqlexec_end(SqlExecQuery *query);
  * with each change.  Release the versions whose time is over.
  */
 extern void sqlexec_expire(SqlExec *executor, int64_t now_ms);
-/* When sqlexec_expire() should be called, as clock_coarse_ms(); -1: no query runs. */
+/*
+ * When sqlexec_expire() should be called, as clock_coarse_ms(); -1: no query
+ * runs.
+ */
 extern int64_t sqlexec_next_expiry_ms(const SqlExec *executor);
 /* sqlexec_next() will fail with 72000. */
 extern bool sqlexec_is_expired(const SqlExecQuery *query);
 extern void sqlexec_forget(SqlExecQuery *query);
 
-#endif							/* CONSOLE_SQLEXEC_H */
+#endif /* CONSOLE_SQLEXEC_H */

@@ -1,10 +1,10 @@
 /*
  * sqlfunctionlist.h
- *	  Every function that a query may call: one line each.
+ *    Every function that a query may call: one line each.
  *
- *	SQL_FUNCTION(name, nargs, type)				the executor implements it
- *	SQL_BUILTIN(name, nargs, type, sqlite_name)	SQLite has it, under another name perhaps
- *	SQL_INTERNAL(name, nargs, type)				the same, for the grammar only
+ *  SQL_FUNCTION(name, nargs, type)             the executor implements it
+ *  SQL_BUILTIN(name, nargs, type, sqlite_name) SQLite has it, under another name perhaps
+ *  SQL_INTERNAL(name, nargs, type)             the same, for the grammar only
  *
  * nargs -1: one or more.  type PG_UNKNOWN: that of the arguments.  No include guard: expanded where needed.
  */

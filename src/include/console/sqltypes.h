@@ -1,6 +1,6 @@
 /*
  * sqltypes.h
- *	  PostgreSQL's types, as far as a translation needs them.
+ *    PostgreSQL's types, as far as a translation needs them.
  */
 #ifndef CONSOLE_SQLTYPES_H
 #define CONSOLE_SQLTYPES_H
@@ -10,13 +10,13 @@
 /* Types that the grammar treats alike. */
 typedef enum SqlKind
 {
-	SQL_KIND_TEXT,				/* also bytea, json and arrays, which are texts in SQLite */
+	SQL_KIND_TEXT, /* also bytea, json and arrays, which are texts in SQLite */
 	SQL_KIND_BOOL,
 	SQL_KIND_INTEGER,
 	SQL_KIND_REAL,
 	SQL_KIND_TIME,
 	SQL_KIND_INTERVAL,
-	SQL_KIND_OBJECT				/* regclass and the like: an oid that is shown as a name */
+	SQL_KIND_OBJECT /* regclass and the like: an oid that is shown as a name */
 } SqlKind;
 
 /*
@@ -38,4 +38,4 @@ extern PgType sqltype_wider(PgType a, PgType b);
 extern const char *sqltype_in_function(PgType type);
 extern const char *sqltype_out_function(PgType type);
 
-#endif							/* CONSOLE_SQLTYPES_H */
+#endif /* CONSOLE_SQLTYPES_H */

@@ -1,6 +1,6 @@
 /*
  * array.h
- *	  Arrays that grow: a pointer to the items, and how many there is room for.
+ *    Arrays that grow: a pointer to the items, and how many there is room for.
  */
 #ifndef LIB_ARRAY_H
 #define LIB_ARRAY_H
@@ -18,10 +18,11 @@
  */
 #define array_reserve(mcx, items, cap, n) \
 	((n) <= (cap) ? (void) 0 : \
-	 (void) ((items) = array_grow(mcx, items, &(cap), n, sizeof(*(items)))))
+					(void) ((items) = array_grow(mcx, items, &(cap), n, \
+												 sizeof(*(items)))))
 
 /* for array_reserve() only */
 extern void *array_grow(MemContext *mcx, void *items, uint32_t *cap, size_t n,
 						size_t item_bytes);
 
-#endif							/* LIB_ARRAY_H */
+#endif /* LIB_ARRAY_H */

@@ -1,6 +1,6 @@
 /*
  * base64.h
- *	  Base64 without padding: PHC strings, JSON Web Tokens, and values in JSON.
+ *    Base64 without padding: PHC strings, JSON Web Tokens, and values in JSON.
  */
 #ifndef LIB_BASE64_H
 #define LIB_BASE64_H
@@ -9,8 +9,8 @@
 
 typedef enum Base64Alphabet
 {
-	BASE64_PLAIN,				/* ends with + and / */
-	BASE64_URL					/* ends with - and _ */
+	BASE64_PLAIN, /* ends with + and / */
+	BASE64_URL	  /* ends with - and _ */
 } Base64Alphabet;
 
 /* characters that n bytes take */
@@ -31,6 +31,6 @@ extern bool base64_decode(Base64Alphabet alphabet, Bytes text, uint8_t *out,
 extern size_t base64_encode(Base64Alphabet alphabet, Bytes data, char *out);
 
 /* The value of a character, 0 to 63; -1 if it is not in the alphabet. */
-extern int	base64_value(Base64Alphabet alphabet, uint8_t c);
+extern int base64_value(Base64Alphabet alphabet, uint8_t c);
 
-#endif							/* LIB_BASE64_H */
+#endif /* LIB_BASE64_H */

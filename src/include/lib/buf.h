@@ -1,6 +1,6 @@
 /*
  * buf.h
- *	  Bytes out (Buf) and bytes in (Cursor), with the length always known.
+ *    Bytes out (Buf) and bytes in (Cursor), with the length always known.
  *
  * Fixed-width integers are little-endian unless the name says "be".  Getters
  * return false and change nothing when too little is left, so a decoder is a
@@ -17,10 +17,10 @@
 
 typedef struct Buf
 {
-	uint8_t    *data;
-	size_t		len;
-	size_t		cap;
-	MemContext *mcx;			/* NULL: the heap; release with buf_free() */
+	uint8_t *data;
+	size_t len;
+	size_t cap;
+	MemContext *mcx; /* NULL: the heap; release with buf_free() */
 } Buf;
 
 typedef struct Cursor
@@ -54,8 +54,8 @@ extern void buf_put_hex(Buf *buf, Bytes b);
 extern bool buf_put_unhex(Buf *buf, Bytes digits);
 /* text between quotes, with `escape` before each quote and each escape in it */
 extern void buf_put_quoted(Buf *buf, Bytes text, char quote, char escape);
-extern void buf_printf(Buf *buf, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+extern void buf_printf(Buf *buf, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 
 static inline Bytes
 buf_bytes(const Buf *buf)
@@ -90,4 +90,4 @@ extern bool cursor_get_bytes(Cursor *cur, Bytes *b);
 /* the next n bytes; b borrows from the input */
 extern bool cursor_get_raw(Cursor *cur, size_t n, Bytes *b);
 
-#endif							/* LIB_BUF_H */
+#endif /* LIB_BUF_H */

@@ -1,6 +1,6 @@
 /*
  * bytes.h
- *	  A run of bytes that somebody else owns.
+ *    A run of bytes that somebody else owns.
  *
  * Keys, values, names and messages may hold any byte, zero included, so they
  * are never C strings inside the server.  A Bytes borrows: it is valid as
@@ -17,8 +17,8 @@
 
 typedef struct Bytes
 {
-	const uint8_t *data;		/* may be NULL when len is 0 */
-	size_t		len;
+	const uint8_t *data; /* may be NULL when len is 0 */
+	size_t len;
 } Bytes;
 
 #define BYTES_EMPTY ((Bytes) {NULL, 0})
@@ -41,7 +41,7 @@ bytes_from_cstr(const char *s)
 static inline bool
 bytes_has_prefix(Bytes text, const char *prefix)
 {
-	size_t		n = strlen(prefix);
+	size_t n = strlen(prefix);
 
 	return text.len >= n && memcmp(text.data, prefix, n) == 0;
 }
@@ -50,8 +50,8 @@ bytes_has_prefix(Bytes text, const char *prefix)
 static inline int
 bytes_compare(Bytes a, Bytes b)
 {
-	size_t		n = a.len < b.len ? a.len : b.len;
-	int			c = n == 0 ? 0 : memcmp(a.data, b.data, n);
+	size_t n = a.len < b.len ? a.len : b.len;
+	int c = n == 0 ? 0 : memcmp(a.data, b.data, n);
 
 	if (c != 0)
 		return c;
@@ -76,7 +76,7 @@ static inline bool
 bytes_equal_nocase(Bytes a, const char *s)
 {
 	return a.len == strlen(s) &&
-		(a.len == 0 || strncasecmp((const char *) a.data, s, a.len) == 0);
+		   (a.len == 0 || strncasecmp((const char *) a.data, s, a.len) == 0);
 }
 
 /* The value of a hexadecimal digit; -1: it is none. */
@@ -89,4 +89,4 @@ hex_digit(uint8_t c)
 	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-#endif							/* LIB_BYTES_H */
+#endif /* LIB_BYTES_H */

@@ -1,6 +1,6 @@
 /*
  * errtext.h
- *	  For functions that return false and explain why in the caller's buffer.
+ *    For functions that return false and explain why in the caller's buffer.
  */
 #ifndef LIB_ERRTEXT_H
 #define LIB_ERRTEXT_H
@@ -12,4 +12,4 @@
 #define errtext_fail(error, error_size, ...) \
 	(snprintf(error, error_size, __VA_ARGS__), false)
 
-#endif							/* LIB_ERRTEXT_H */
+#endif /* LIB_ERRTEXT_H */

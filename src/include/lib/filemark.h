@@ -1,6 +1,6 @@
 /*
  * filemark.h
- *	  Notices that a file has changed, without reading it.
+ *    Notices that a file has changed, without reading it.
  */
 #ifndef LIB_FILEMARK_H
 #define LIB_FILEMARK_H
@@ -11,10 +11,10 @@
 /* changes if the file is written or replaced; zeros: there is no file */
 typedef struct FileMark
 {
-	dev_t		device;
-	ino_t		inode;
-	off_t		size;
-	struct timespec changed;	/* ctime: unlike mtime, nobody can set it */
+	dev_t device;
+	ino_t inode;
+	off_t size;
+	struct timespec changed; /* ctime: unlike mtime, nobody can set it */
 } FileMark;
 
 /* The path may be empty.  Symbolic links are followed. */
@@ -31,9 +31,9 @@ filemark_take(const char *path)
 static inline bool
 filemark_equal(const FileMark *a, const FileMark *b)
 {
-	return a->device == b->device && a->inode == b->inode && a->size == b->size &&
-		a->changed.tv_sec == b->changed.tv_sec &&
-		a->changed.tv_nsec == b->changed.tv_nsec;
+	return a->device == b->device && a->inode == b->inode &&
+		   a->size == b->size && a->changed.tv_sec == b->changed.tv_sec &&
+		   a->changed.tv_nsec == b->changed.tv_nsec;
 }
 
-#endif							/* LIB_FILEMARK_H */
+#endif /* LIB_FILEMARK_H */

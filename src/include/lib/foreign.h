@@ -1,6 +1,6 @@
 /*
  * foreign.h
- *	  Did another user put this file into the server's directory?
+ *    Did another user put this file into the server's directory?
  */
 #ifndef LIB_FOREIGN_H
 #define LIB_FOREIGN_H
@@ -17,4 +17,4 @@ extern bool foreign_entry(const char *dir, const char *name, uid_t *owner);
 /* True if this process is root and the directory belongs to another user. */
 extern bool foreign_to_root(const char *dir);
 
-#endif							/* LIB_FOREIGN_H */
+#endif /* LIB_FOREIGN_H */

@@ -1,6 +1,6 @@
 /*
  * jsontext.h
- *	  Strings in JSON.
+ *    Strings in JSON.
  */
 #ifndef LIB_JSONTEXT_H
 #define LIB_JSONTEXT_H
@@ -11,4 +11,4 @@
 /* Writes text in quotes; malformed UTF-8 becomes U+FFFD. */
 extern void jsontext_put_string(Buf *out, Bytes text);
 
-#endif							/* LIB_JSONTEXT_H */
+#endif /* LIB_JSONTEXT_H */

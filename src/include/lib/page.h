@@ -1,6 +1,6 @@
 /*
  * page.h
- *	  The size of a page of memory: 4 kB on x86-64, and up to 64 kB on arm64.
+ *    The size of a page of memory: 4 kB on x86-64, and up to 64 kB on arm64.
  *
  * The kernel protects whole pages.  So each part of shared memory that a
  * backend may write, or may not read, begins at a page and has whole pages.
@@ -28,4 +28,4 @@ page_align(size_t bytes)
 	return align_up(bytes, page_size());
 }
 
-#endif							/* LIB_PAGE_H */
+#endif /* LIB_PAGE_H */

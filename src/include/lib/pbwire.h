@@ -1,6 +1,6 @@
 /*
  * pbwire.h
- *	  Writes protobuf fields straight into a Buf.
+ *    Writes protobuf fields straight into a Buf.
  *
  * For responses that consist of stored keys and values: building a message tree
  * first would copy every value once more.  Fields with their default value are
@@ -55,7 +55,7 @@ pbwire_put_bytes_always(Buf *buf, unsigned field, Bytes b)
 static inline size_t
 pbwire_varint_size(uint64_t v)
 {
-	size_t		n = 1;
+	size_t n = 1;
 
 	while (v >= 0x80)
 	{
@@ -69,16 +69,16 @@ static inline size_t
 pbwire_int_size(unsigned field, int64_t v)
 {
 	return v == 0 ? 0 :
-		pbwire_varint_size((uint64_t) field << 3) +
-		pbwire_varint_size((uint64_t) v);
+					pbwire_varint_size((uint64_t) field << 3) +
+						pbwire_varint_size((uint64_t) v);
 }
 
 static inline size_t
 pbwire_bytes_size(unsigned field, Bytes b)
 {
 	return b.len == 0 ? 0 :
-		pbwire_varint_size((uint64_t) field << 3) +
-		pbwire_varint_size(b.len) + b.len;
+						pbwire_varint_size((uint64_t) field << 3) +
+							pbwire_varint_size(b.len) + b.len;
 }
 
-#endif							/* LIB_PBWIRE_H */
+#endif /* LIB_PBWIRE_H */

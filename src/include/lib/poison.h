@@ -1,6 +1,6 @@
 /*
  * poison.h
- *	  Tells AddressSanitizer which bytes of an allocator's own memory are free.
+ *    Tells AddressSanitizer which bytes of an allocator's own memory are free.
  *
  * In other builds the macros do nothing.
  */
@@ -16,4 +16,4 @@
 #define unpoison_piece(p, n) ((void) 0)
 #endif
 
-#endif							/* LIB_POISON_H */
+#endif /* LIB_POISON_H */

@@ -1,6 +1,6 @@
 /*
  * proctitle.h
- *	  The command line that ps shows for a process: "claviger: NAME ACTIVITY".
+ *    The command line that ps shows for a process: "claviger: NAME ACTIVITY".
  */
 #ifndef LIB_PROCTITLE_H
 #define LIB_PROCTITLE_H
@@ -8,7 +8,7 @@
 /* Padded with zeros, so that one copy of a fixed size replaces any other. */
 typedef struct ProcActivity
 {
-	char		text[24];
+	char text[24];
 } ProcActivity;
 
 /*
@@ -23,4 +23,4 @@ extern void proctitle_set(const char *name);
 /* Replace the text directly behind the name.  Cheap enough for each request. */
 extern void proctitle_set_activity(const ProcActivity *activity);
 
-#endif							/* LIB_PROCTITLE_H */
+#endif /* LIB_PROCTITLE_H */

@@ -1,6 +1,6 @@
 /*
  * quote.h
- *	  Quotes a client's text for a message or a log line.
+ *    Quotes a client's text for a message or a log line.
  */
 #ifndef LIB_QUOTE_H
 #define LIB_QUOTE_H
@@ -14,4 +14,4 @@
  */
 extern const char *quote_text(MemContext *mcx, Bytes text);
 
-#endif							/* LIB_QUOTE_H */
+#endif /* LIB_QUOTE_H */

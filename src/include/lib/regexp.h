@@ -1,6 +1,6 @@
 /*
  * regexp.h
- *	  Regular expressions: PCRE2 with limits.
+ *    Regular expressions: PCRE2 with limits.
  *
  * HBA rules, identity maps and modules decide about access with them, and the
  * console has them as the operator ~.  A client chooses the subject, and in the
@@ -19,8 +19,8 @@ typedef struct Regexp Regexp;
 
 typedef enum RegexpUnit
 {
-	REGEXP_BYTES,				/* for names: a dot matches every byte */
-	REGEXP_UTF8					/* for text: nothing matches an invalid byte */
+	REGEXP_BYTES, /* for names: a dot matches every byte */
+	REGEXP_UTF8	  /* for text: nothing matches an invalid byte */
 } RegexpUnit;
 
 typedef enum RegexpResult
@@ -51,6 +51,6 @@ extern void regexp_free(void *regexp);
  * calls keep_going often, and fails if that returns false.  Both may be NULL.
  */
 extern RegexpResult regexp_search(const Regexp *regexp, Bytes subject,
-								  Bytes *group, bool (*keep_going) (void));
+								  Bytes *group, bool (*keep_going)(void));
 
-#endif							/* LIB_REGEXP_H */
+#endif /* LIB_REGEXP_H */

@@ -1,6 +1,6 @@
 /*
  * thread.h
- *	  Starting a thread, and waiting for a condition with a deadline.
+ *    Starting a thread, and waiting for a condition with a deadline.
  */
 #ifndef LIB_THREAD_H
 #define LIB_THREAD_H
@@ -13,10 +13,10 @@
 
 /* Call run(NULL) in a new thread.  A failure is FATAL, and names `what`. */
 static inline pthread_t
-thread_start(void *(*run) (void *), const char *what)
+thread_start(void *(*run)(void *), const char *what)
 {
-	pthread_t	id;
-	int			rc = pthread_create(&id, NULL, run, NULL);
+	pthread_t id;
+	int rc = pthread_create(&id, NULL, run, NULL);
 
 	if (rc != 0)
 		elog_fatal("could not start %s: %s", what, strerror(rc));
@@ -25,15 +25,16 @@ thread_start(void *(*run) (void *), const char *what)
 
 /* Like pthread_cond_wait(); false if clock_monotonic_ms() reaches until_ms. */
 static inline bool
-thread_wait_until(pthread_cond_t *cond, pthread_mutex_t *mutex, int64_t until_ms)
+thread_wait_until(pthread_cond_t *cond, pthread_mutex_t *mutex,
+				  int64_t until_ms)
 {
 	struct timespec until = {
 		.tv_sec = until_ms / 1000,
 		.tv_nsec = until_ms % 1000 * 1000000,
 	};
 
-	return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC,
-								  &until) != ETIMEDOUT;
+	return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, &until) !=
+		   ETIMEDOUT;
 }
 
-#endif							/* LIB_THREAD_H */
+#endif /* LIB_THREAD_H */

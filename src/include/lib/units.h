@@ -1,7 +1,7 @@
 /*
  * units.h
- *	  Numbers with units: times as Go writes them (300ms, 1h30m), and sizes in
- *	  kB and MB (1000) or KiB and MiB (1024).
+ *    Numbers with units: times as Go writes them (300ms, 1h30m), and sizes in
+ *    kB and MB (1000) or KiB and MiB (1024).
  */
 #ifndef LIB_UNITS_H
 #define LIB_UNITS_H
@@ -11,8 +11,8 @@
 
 typedef enum UnitKind
 {
-	UNIT_TIME,					/* counted in nanoseconds */
-	UNIT_SIZE					/* counted in bytes */
+	UNIT_TIME, /* counted in nanoseconds */
+	UNIT_SIZE  /* counted in bytes */
 } UnitKind;
 
 /* how many nanoseconds or bytes one is; 0 if there is no such unit */
@@ -24,4 +24,4 @@ extern int64_t unit_factor(UnitKind kind, const char *name);
  */
 extern bool unit_parse(UnitKind kind, const char *text, int64_t *sum);
 
-#endif							/* LIB_UNITS_H */
+#endif /* LIB_UNITS_H */

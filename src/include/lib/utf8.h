@@ -1,6 +1,6 @@
 /*
  * utf8.h
- *	  Recognises valid UTF-8 sequences.
+ *    Recognises valid UTF-8 sequences.
  */
 #ifndef LIB_UTF8_H
 #define LIB_UTF8_H
@@ -18,9 +18,9 @@
 static inline size_t
 utf8_sequence(const uint8_t *p, size_t left)
 {
-	uint8_t		low = 0x80;
-	uint8_t		high = 0xbf;
-	size_t		n;
+	uint8_t low = 0x80;
+	uint8_t high = 0xbf;
+	size_t n;
 
 	if (p[0] < 0x80)
 		return 1;
@@ -49,7 +49,7 @@ utf8_sequence(const uint8_t *p, size_t left)
 static inline bool
 utf8_is_valid(Bytes text)
 {
-	size_t		n;
+	size_t n;
 
 	for (size_t i = 0; i < text.len; i += n)
 	{
@@ -65,7 +65,7 @@ static inline bool
 utf8_is_text(Bytes text)
 {
 	return text.len == 0 ||
-		(memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
+		   (memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
 }
 
 /*
@@ -75,15 +75,17 @@ utf8_is_text(Bytes text)
 static inline uint32_t
 utf8_control(const uint8_t *p, size_t n)
 {
-	uint32_t	code = p[0] & (0x7fu >> n);
+	uint32_t code = p[0] & (0x7fu >> n);
 
 	if (n < 2)
 		return 0;
 	for (size_t i = 1; i < n; i++)
 		code = code << 6 | (p[i] & 0x3f);
 	return code <= 0x9f || code == 0x061c || code == 0x200e || code == 0x200f ||
-		(code >= 0x2028 && code <= 0x202e) ||
-		(code >= 0x2066 && code <= 0x2069) ? code : 0;
+				   (code >= 0x2028 && code <= 0x202e) ||
+				   (code >= 0x2066 && code <= 0x2069) ?
+			   code :
+			   0;
 }
 
-#endif							/* LIB_UTF8_H */
+#endif /* LIB_UTF8_H */

@@ -1,6 +1,6 @@
 /*
  * conn.h
- *	  One connection as a stream of bytes, plain or TLS.
+ *    One connection as a stream of bytes, plain or TLS.
  *
  * Never blocks.  Used by a backend, which owns exactly one, and by
  * raftworker/transport/.
@@ -21,10 +21,10 @@ typedef struct Conn Conn;
 typedef enum ConnResult
 {
 	CONN_OK,
-	CONN_WANT_READ,				/* call again when readable */
+	CONN_WANT_READ, /* call again when readable */
 	CONN_WANT_WRITE,
-	CONN_CLOSED,				/* the peer has closed */
-	CONN_FAILED					/* conn_error() says why */
+	CONN_CLOSED, /* the peer has closed */
+	CONN_FAILED	 /* conn_error() says why */
 } ConnResult;
 
 /*
@@ -43,10 +43,13 @@ extern void conn_allow_plain(Conn *conn);
  * clear (SSLRequest).
  */
 extern void conn_allow_tls_request(Conn *conn);
-/* Call before the handshake of a dialled connection: the certificate must name this host. */
+/*
+ * Call before the handshake of a dialled connection: the certificate must name
+ * this host.
+ */
 extern void conn_expect_host(Conn *conn, const char *host);
-extern void conn_destroy(Conn *conn);	/* sends close_notify if it can */
-extern int	conn_fd(const Conn *conn);
+extern void conn_destroy(Conn *conn); /* sends close_notify if it can */
+extern int conn_fd(const Conn *conn);
 
 /* CONN_OK at once without TLS */
 extern ConnResult conn_handshake(Conn *conn);
@@ -72,9 +75,15 @@ extern Bytes conn_common_name(const Conn *conn);
 extern void conn_certificate_names(const Conn *conn, Buf *names);
 /* true if the client has shown a certificate, even without client_cert_auth */
 extern bool conn_has_certificate(const Conn *conn);
-/* The other side's certificate, borrowed; NULL unless a trusted CA vouches for it. */
+/*
+ * The other side's certificate, borrowed; NULL unless a trusted CA vouches for
+ * it.
+ */
 extern struct x509_st *conn_verified_certificate(const Conn *conn);
-/* When the first certificate of its chain expires; INT64_MAX if none was verified. */
+/*
+ * When the first certificate of its chain expires; INT64_MAX if none was
+ * verified.
+ */
 extern int64_t conn_valid_until_s(const Conn *conn);
 /* see tls_session_is_still_good(); always true without TLS */
 extern bool conn_is_still_good(const Conn *conn, TlsContext *now);
@@ -84,4 +93,4 @@ extern const char *conn_peer_name(const Conn *conn);
 /* Accept output only while the kernel has less than this to send.  TCP only. */
 extern void conn_limit_unsent(Conn *conn, int bytes);
 
-#endif							/* NET_CONN_H */
+#endif /* NET_CONN_H */

@@ -1,6 +1,6 @@
 /*
  * listen.h
- *	  Listening sockets from a list of URLs.
+ *    Listening sockets from a list of URLs.
  *
  * http://HOST:PORT, https://HOST:PORT, unix://PATH, unixs://PATH.  HOST is an
  * IPv4 address, an IPv6 address in brackets, or a name; [::] takes IPv4 as
@@ -22,36 +22,36 @@
 /* the protocols that a listener serves */
 typedef enum ListenerUse
 {
-	LISTENER_FOR_ALL,			/* gRPC and HTTP */
-	LISTENER_FOR_GRPC,			/* HTTP has listeners of its own */
-	LISTENER_FOR_HTTP,			/* the same pages and JSON, but no gRPC */
-	LISTENER_FOR_METRICS,		/* metrics and health pages */
-	LISTENER_FOR_CONSOLE		/* PostgreSQL's protocol */
+	LISTENER_FOR_ALL,	  /* gRPC and HTTP */
+	LISTENER_FOR_GRPC,	  /* HTTP has listeners of its own */
+	LISTENER_FOR_HTTP,	  /* the same pages and JSON, but no gRPC */
+	LISTENER_FOR_METRICS, /* metrics and health pages */
+	LISTENER_FOR_CONSOLE  /* PostgreSQL's protocol */
 } ListenerUse;
 
 typedef struct Listener
 {
-	int			fd;
-	bool		is_tls;			/* https, unixs */
-	bool		is_plain_too;	/* is_tls, but also listed without TLS */
+	int fd;
+	bool is_tls;	   /* https, unixs */
+	bool is_plain_too; /* is_tls, but also listed without TLS */
 	ListenerUse use;
-	char		url[256];		/* as given */
-	char		host[256];		/* host of the URL, without brackets; empty
-								 * for Unix sockets */
-	char		address[256];	/* the bound address: "127.0.0.1:2379" */
-	char		unix_path[108]; /* to unlink at the end; empty for TCP */
-	pid_t		owner;			/* the process that opened it */
+	char url[256];	/* as given */
+	char host[256]; /* host of the URL, without brackets; empty for Unix sockets
+					 */
+	char address[256];	 /* the bound address: "127.0.0.1:2379" */
+	char unix_path[108]; /* to unlink at the end; empty for TCP */
+	pid_t owner;		 /* the process that opened it */
 } Listener;
 
 /* a parsed URL */
 typedef struct ListenUrl
 {
-	char		text[256];
-	bool		is_tls;
-	bool		is_unix;
-	char		host[256];		/* without brackets; empty for unix */
-	char		port[8];
-	const char *path;			/* unix: points into text */
+	char text[256];
+	bool is_tls;
+	bool is_unix;
+	char host[256]; /* without brackets; empty for unix */
+	char port[8];
+	const char *path; /* unix: points into text */
 } ListenUrl;
 
 /* For the side that dials.  False if the text is not one valid URL. */
@@ -61,8 +61,8 @@ extern bool listen_parse_url(const char *text, size_t len, ListenUrl *url);
  * Open all URLs of a comma-separated list.  Returns the number of listeners,
  * or -1 with one line in error: the URL, the reason, and what to do.
  */
-extern int	listen_open(const char *urls, ListenerUse use, Listener *listeners,
-						int max, char *error, size_t error_size);
+extern int listen_open(const char *urls, ListenerUse use, Listener *listeners,
+					   int max, char *error, size_t error_size);
 
 /*
  * Check that each URL of the list is well formed, and that its host is an
@@ -73,8 +73,8 @@ extern bool listen_check(const char *urls, ListenerUse use, char *error,
 						 size_t error_size);
 
 /* Like listen_open(), but on any free ports, and without the Unix sockets. */
-extern int	listen_probe(const char *urls, ListenerUse use, Listener *listeners,
-						 int max, char *error, size_t error_size);
+extern int listen_probe(const char *urls, ListenerUse use, Listener *listeners,
+						int max, char *error, size_t error_size);
 
 /*
  * Copy a list of advertised URLs, and replace port 0 by the port that the
@@ -92,4 +92,4 @@ extern bool listen_is_loopback(const Listener *listener);
  */
 extern void listen_close(Listener *listeners, int n);
 
-#endif							/* NET_LISTEN_H */
+#endif /* NET_LISTEN_H */

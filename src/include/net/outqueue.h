@@ -1,18 +1,18 @@
 /*
  * outqueue.h
- *	  What a connection has still to send, and the one limit on it.
+ *    What a connection has still to send, and the one limit on it.
  *
  * A connection has one Outbox.  Each of its HTTP/2 streams has an OutQueue, and
  * so has an HTTP/1.1 session; the Outbox adds up their bytes.  Without a limit
  * a client that sends requests and reads no responses would fill the memory:
  *
- *	unsent bytes              what the connection may do
- *	below OUTBOX_MAX_BYTES    everything
- *	from there on             no request begins; a stream sends only when the
- *	                          client has taken all that it sent before
- *	from twice that on        no stream sends
- *	beyond four times         the connection is closed (HTTP/2 only: responses
- *	                          of concurrent requests were ready together)
+ *  unsent bytes              what the connection may do
+ *  below OUTBOX_MAX_BYTES    everything
+ *  from there on             no request begins; a stream sends only when the
+ *                            client has taken all that it sent before
+ *  from twice that on        no stream sends
+ *  beyond four times         the connection is closed (HTTP/2 only: responses
+ *                            of concurrent requests were ready together)
  *
  * gRPC calls with short responses may begin a little longer
  * (protocol/grpc/priority.c).
@@ -35,10 +35,10 @@
 /* of a connection; all zero at the start */
 typedef struct Outbox
 {
-	size_t		bytes;			/* unsent, of all queues */
-	uint32_t	nmoving;		/* queues with must_move that are not empty */
-	int64_t		moved_ms;		/* when one of those last moved */
-	bool		is_short;		/* a sender was told to wait for room */
+	size_t bytes;	  /* unsent, of all queues */
+	uint32_t nmoving; /* queues with must_move that are not empty */
+	int64_t moved_ms; /* when one of those last moved */
+	bool is_short;	  /* a sender was told to wait for room */
 } Outbox;
 
 typedef struct OutBlock OutBlock;
@@ -46,11 +46,11 @@ typedef struct OutBlock OutBlock;
 /* of a stream */
 typedef struct OutQueue
 {
-	Outbox	   *box;
+	Outbox *box;
 	TAILQ_HEAD(OutBlocks, OutBlock) blocks;
-	size_t		sent;			/* of the first block */
-	size_t		bytes;			/* unsent */
-	bool		must_move;		/* see nmoving; set while it is empty */
+	size_t sent;	/* of the first block */
+	size_t bytes;	/* unsent */
+	bool must_move; /* see nmoving; set while it is empty */
 } OutQueue;
 
 /* box must outlive the queue, and the queue must not be moved */
@@ -87,4 +87,4 @@ extern void outbox_set_room(size_t bytes);
 /* is there so much that the connection must be closed? */
 extern bool outbox_is_over(const Outbox *box);
 
-#endif							/* NET_OUTQUEUE_H */
+#endif /* NET_OUTQUEUE_H */

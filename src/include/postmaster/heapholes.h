@@ -1,6 +1,6 @@
 /*
  * heapholes.h
- *	  Keeps backends from allocating in the pages that they inherit.
+ *    Keeps backends from allocating in the pages that they inherit.
  */
 #ifndef POSTMASTER_HEAPHOLES_H
 #define POSTMASTER_HEAPHOLES_H
@@ -11,4 +11,4 @@ extern void heapholes_fill(void);
 /* Before the postmaster replaces much of its data, as at a reload. */
 extern void heapholes_release(void);
 
-#endif							/* POSTMASTER_HEAPHOLES_H */
+#endif /* POSTMASTER_HEAPHOLES_H */

@@ -1,6 +1,6 @@
 /*
  * pidfile.h
- *	  DATA/claviger.pid: how clav_ctl finds the server.
+ *    DATA/claviger.pid: how clav_ctl finds the server.
  *
  * One field a line: process id, start (ms since 1970), state ("joining",
  * "starting", "waiting" for other members, "ready", "stopping"),
@@ -23,15 +23,15 @@
 
 typedef struct PidFile
 {
-	pid_t		pid;
-	long long	started_ms;
-	char		state[16];
-	char		addresses[1024];	/* separated by blanks */
+	pid_t pid;
+	long long started_ms;
+	char state[16];
+	char addresses[1024]; /* separated by blanks */
 
-	long long	reloaded_us;	/* CLOCK_MONOTONIC; 0: no reload yet */
-	bool		reload_failed;
+	long long reloaded_us; /* CLOCK_MONOTONIC; 0: no reload yet */
+	bool reload_failed;
 	/* the reason, or after a success the settings that need a restart */
-	char		reload_text[1024];
+	char reload_text[1024];
 } PidFile;
 
 /* replaces the file in one step; false with errno set */
@@ -40,4 +40,4 @@ extern bool pidfile_write(const char *data_dir, const PidFile *pidfile);
 extern bool pidfile_read(const char *data_dir, PidFile *pidfile);
 extern void pidfile_remove(const char *data_dir);
 
-#endif							/* POSTMASTER_PIDFILE_H */
+#endif /* POSTMASTER_PIDFILE_H */

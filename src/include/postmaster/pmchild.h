@@ -1,6 +1,6 @@
 /*
  * pmchild.h
- *	  Forks the postmaster's children and keeps the list of them.
+ *    Forks the postmaster's children and keeps the list of them.
  *
  * The list has one entry per process slot.  It is private to the postmaster.
  */
@@ -15,39 +15,40 @@ typedef enum ChildKind
 {
 	CHILD_NONE,
 	CHILD_RAFT_WORKER,
-	CHILD_AUXILIARY,			/* which one: postmaster/auxproc.h */
+	CHILD_AUXILIARY, /* which one: postmaster/auxproc.h */
 	CHILD_BACKEND,
-	CHILD_RESERVED,				/* a backend in one of reserved_connections */
-	CHILD_METRICS,				/* a backend behind listen_metrics_urls */
-	CHILD_CONSOLE,				/* one behind listen_console */
-	CHILD_LOCAL_CONSOLE,		/* the same, by a Unix socket */
+	CHILD_RESERVED,		 /* a backend in one of reserved_connections */
+	CHILD_METRICS,		 /* a backend behind listen_metrics_urls */
+	CHILD_CONSOLE,		 /* one behind listen_console */
+	CHILD_LOCAL_CONSOLE, /* the same, by a Unix socket */
 	CHILD_DEAD_END
 } ChildKind;
 
 typedef struct Child
 {
-	ChildKind	kind;
-	pid_t		pid;
-	int			slot;
-	bool		is_killed;		/* by pmchild_kill_once() */
+	ChildKind kind;
+	pid_t pid;
+	int slot;
+	bool is_killed; /* by pmchild_kill_once() */
 } Child;
 
 /*
  * close_in_child runs first in each child and closes the descriptors that only
- * the postmaster uses.  This also raises the caller's priority, if that is allowed.
+ * the postmaster uses.  This also raises the caller's priority, if that is
+ * allowed.
  */
-extern void pmchild_init(uint32_t nslots, void (*close_in_child) (void));
+extern void pmchild_init(uint32_t nslots, void (*close_in_child)(void));
 extern void pmchild_fini(void);
 
 /*
  * fork() for a child that runs until the server stops or its work is done.  In
- * the child, SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL are blocked and may
- * be pending; its main function reads or ignores them.
+ * the child, SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL are blocked and
+ * may be pending; its main function reads or ignores them.
  */
 extern pid_t pmchild_fork(void);
 
 /* a descriptor that reaches its end of file when the postmaster is gone */
-extern int	pmchild_death_fd(void);
+extern int pmchild_death_fd(void);
 
 /* end of file for all children now; they end even if a signal misses them */
 extern void pmchild_close_death_pipe(void);
@@ -67,10 +68,10 @@ extern uint32_t pmchild_count_clients(void);
 extern void pmchild_signal_clients(int signo);
 extern void pmchild_signal_worker(int signo);
 /*
- * All of these wake a stopped process with SIGCONT, except for a reload: it would
- * not take a signal to end before it goes on, and the server would wait for it.
- * Others get no SIGCONT: it disturbs a debugger, and the search for leaks that a
- * backend of the asan build makes at its end would hang.
+ * All of these wake a stopped process with SIGCONT, except for a reload: it
+ * would not take a signal to end before it goes on, and the server would wait
+ * for it. Others get no SIGCONT: it disturbs a debugger, and the search for
+ * leaks that a backend of the asan build makes at its end would hang.
  */
 extern void pmchild_signal_process(pid_t pid, int signo);
 
@@ -80,4 +81,4 @@ extern pid_t pmchild_kill_once(int slot);
 /* Has a signal or a debugger stopped this child? */
 extern bool pmchild_is_stopped(pid_t pid);
 
-#endif							/* POSTMASTER_PMCHILD_H */
+#endif /* POSTMASTER_PMCHILD_H */

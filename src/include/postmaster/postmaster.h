@@ -1,20 +1,20 @@
 /*
  * postmaster.h
- *	  The first process: sockets, children, shared memory, reload, stop.
+ *    The first process: sockets, children, shared memory, reload, stop.
  */
 #ifndef POSTMASTER_POSTMASTER_H
 #define POSTMASTER_POSTMASTER_H
 
 /* runs until told to stop; returns the exit status of the program */
-extern int	PostmasterMain(void);
+extern int PostmasterMain(void);
 
 /*
  * Look whether PostmasterMain() would come to serve, and change nothing.  Logs
  * what is wrong; returns the exit status.
  */
-extern int	startcheck_run(void);
+extern int startcheck_run(void);
 
 /* only fill an empty data directory; returns the exit status */
-extern int	postmaster_initialise(void);
+extern int postmaster_initialise(void);
 
-#endif							/* POSTMASTER_POSTMASTER_H */
+#endif /* POSTMASTER_POSTMASTER_H */

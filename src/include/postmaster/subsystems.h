@@ -1,6 +1,6 @@
 /*
  * subsystems.h
- *	  The server's modules with memory in the control area.
+ *    The server's modules with memory in the control area.
  */
 #ifndef POSTMASTER_SUBSYSTEMS_H
 #define POSTMASTER_SUBSYSTEMS_H
@@ -10,4 +10,4 @@
 /* for control_create() */
 extern const Subsystem server_subsystems[SUBSYSTEM_COUNT];
 
-#endif							/* POSTMASTER_SUBSYSTEMS_H */
+#endif /* POSTMASTER_SUBSYSTEMS_H */

@@ -1,6 +1,6 @@
 /*
  * tlsreload.h
- *	  The TLS context of new connections, always by the files as they are.
+ *    The TLS context of new connections, always by the files as they are.
  *
  * For the postmaster.
  */
@@ -13,14 +13,14 @@
 #include "net/tls/tls.h"
 
 /*
- * By the settings and files as they are now, without the private key.  NULL and a
- * line in error.
+ * By the settings and files as they are now, without the private key.  NULL and
+ * a line in error.
  */
 extern TlsContext *tlsreload_load(char *error, size_t error_size);
 
 /*
- * Does key_file hold the key of its certificate?  For a process that neither serves
- * clients nor forks those that do.
+ * Does key_file hold the key of its certificate?  For a process that neither
+ * serves clients nor forks those that do.
  */
 extern bool tlsreload_check_key(const TlsContext *tls, char *error,
 								size_t error_size);
@@ -30,7 +30,7 @@ extern bool tlsreload_start(char *error, size_t error_size);
 extern void tlsreload_stop(void);
 
 /* The private keys in force, for the signer (keystore.h); -1 without TLS. */
-extern int	tlsreload_keystore_fd(void);
+extern int tlsreload_keystore_fd(void);
 /* in each child */
 extern void tlsreload_close_keystore(void);
 
@@ -48,8 +48,8 @@ extern void tlsreload_publish(void);
 extern bool tlsreload_if_changed(void);
 
 /*
- * Load the files whatever they are: the settings may have changed.  Returns false
- * with the reason; the old context then stays in force.
+ * Load the files whatever they are: the settings may have changed.  Returns
+ * false with the reason; the old context then stays in force.
  */
 extern bool tlsreload_reload(char *reason, size_t size);
 
@@ -60,6 +60,6 @@ extern bool tlsreload_reload(char *reason, size_t size);
 extern bool tlsreload_on_timer(void);
 
 /* ms until tlsreload_on_timer() has something to do; -1: never */
-extern int	tlsreload_next_ms(void);
+extern int tlsreload_next_ms(void);
 
-#endif							/* POSTMASTER_TLSRELOAD_H */
+#endif /* POSTMASTER_TLSRELOAD_H */

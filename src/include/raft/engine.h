@@ -1,6 +1,6 @@
 /*
  * engine.h
- *	  The consensus algorithm as a step: event in, update out.
+ *    The consensus algorithm as a step: event in, update out.
  *
  * The engine does no I/O, reads no clock and starts no thread; its caller does
  * all that.  Behind it stands libraft's raft_step() with the guards that the
@@ -50,9 +50,9 @@ typedef enum MemberRole
 
 typedef struct EngineMember
 {
-	uint64_t	id;
-	MemberRole	role;
-	char		address[ENGINE_ADDRESS_BYTES];
+	uint64_t id;
+	MemberRole role;
+	char address[ENGINE_ADDRESS_BYTES];
 } EngineMember;
 
 typedef struct RaftEngine RaftEngine;
@@ -79,9 +79,9 @@ typedef enum EngineMessageKind
 /* The leader has applied a forwarded command; see raftworker/renewals.c. */
 typedef struct ForwardResult
 {
-	uint64_t	origin;			/* as in the MESSAGE_FORWARD */
-	uint64_t	seq;
-	uint64_t	count;			/* ApplyResult.count; at most INT64_MAX */
+	uint64_t origin; /* as in the MESSAGE_FORWARD */
+	uint64_t seq;
+	uint64_t count; /* ApplyResult.count; at most INT64_MAX */
 } ForwardResult;
 
 /*
@@ -98,67 +98,67 @@ typedef struct ForwardResult
 typedef struct EngineMessage
 {
 	EngineMessageKind kind;
-	uint64_t	from;
-	uint64_t	to;
-	uint64_t	term;
+	uint64_t from;
+	uint64_t to;
+	uint64_t term;
 	union
 	{
 		struct
 		{
-			uint64_t	prev_index;
-			uint64_t	prev_term;
-			uint64_t	commit_index;
-			uint32_t	nentries;
+			uint64_t prev_index;
+			uint64_t prev_term;
+			uint64_t commit_index;
+			uint32_t nentries;
 			const LogEntry *entries;
-		}			append;
+		} append;
 		struct
 		{
-			uint64_t	rejected;	/* prev_index of what was rejected, or 0 */
-			uint64_t	last_index;
-			uint64_t	hint_term;	/* G4: term of last_index; 0: no hint */
-		}			append_result;
+			uint64_t rejected; /* prev_index of what was rejected, or 0 */
+			uint64_t last_index;
+			uint64_t hint_term; /* G4: term of last_index; 0: no hint */
+		} append_result;
 		struct
 		{
-			uint64_t	last_index;
-			uint64_t	last_term;
-			bool		disrupt_leader;
-			bool		is_pre_vote;
-			bool		is_voter;	/* G5: the sender counts the receiver as one */
-		}			vote;
+			uint64_t last_index;
+			uint64_t last_term;
+			bool disrupt_leader;
+			bool is_pre_vote;
+			bool is_voter; /* G5: the sender counts the receiver as one */
+		} vote;
 		struct
 		{
-			bool		is_granted;
-			bool		is_pre_vote;
-		}			vote_result;
+			bool is_granted;
+			bool is_pre_vote;
+		} vote_result;
 		struct
 		{
-			uint64_t	index;
-			uint64_t	term;	/* of index */
-			uint64_t	configuration_index;
-			Bytes		configuration;
-		}			snapshot;
+			uint64_t index;
+			uint64_t term; /* of index */
+			uint64_t configuration_index;
+			Bytes configuration;
+		} snapshot;
 		struct
 		{
-			uint64_t	last_index;
-			uint64_t	last_term;
-		}			timeout_now;
+			uint64_t last_index;
+			uint64_t last_term;
+		} timeout_now;
 		struct
 		{
-			uint64_t	seq;
-			uint64_t	index;	/* MESSAGE_READ_INDEX_RESULT only */
-		}			read;		/* all four kinds; raft/node_reads.c */
+			uint64_t seq;
+			uint64_t index; /* MESSAGE_READ_INDEX_RESULT only */
+		} read;				/* all four kinds; raft/node_reads.c */
 		struct
 		{
-			uint64_t	index;	/* of an entry of the message's term */
-		}			commit;
+			uint64_t index; /* of an entry of the message's term */
+		} commit;
 		struct
 		{
-			uint64_t	origin; /* NodeStart.origin of the sender */
-			uint64_t	oldest_seq;	/* that the sender still waits for */
-			uint64_t	first_seq;	/* of commands[0] */
-			uint32_t	ncommands;
+			uint64_t origin;	 /* NodeStart.origin of the sender */
+			uint64_t oldest_seq; /* that the sender still waits for */
+			uint64_t first_seq;	 /* of commands[0] */
+			uint32_t ncommands;
 			const Bytes *commands;
-		}			forward;	/* raft/node_proposals.c */
+		} forward; /* raft/node_proposals.c */
 		ForwardResult forward_result;
 	};
 } EngineMessage;
@@ -166,53 +166,53 @@ typedef struct EngineMessage
 /* a snapshot to fetch from another member; it replaces this member's state */
 typedef struct EngineInstall
 {
-	uint64_t	from;
-	uint64_t	index;
-	uint64_t	term;
-	uint64_t	configuration_index;
-	Bytes		configuration;
+	uint64_t from;
+	uint64_t index;
+	uint64_t term;
+	uint64_t configuration_index;
+	Bytes configuration;
 } EngineInstall;
 
 typedef struct EngineStart
 {
-	uint64_t	id;
+	uint64_t id;
 	const char *address;
-	uint64_t	term;
-	uint64_t	voted_for;
-	uint32_t	election_timeout_ms;
-	uint32_t	heartbeat_ms;
-	uint32_t	seed;
+	uint64_t term;
+	uint64_t voted_for;
+	uint32_t election_timeout_ms;
+	uint32_t heartbeat_ms;
+	uint32_t seed;
 	/* the tables hold everything up to here */
-	uint64_t	applied_index;
-	uint64_t	applied_term;
-	Bytes		configuration;	/* encoded, as of configuration_index */
-	uint64_t	configuration_index;
+	uint64_t applied_index;
+	uint64_t applied_term;
+	Bytes configuration; /* encoded, as of configuration_index */
+	uint64_t configuration_index;
 	/* the log: index, term, and the data of configurations after applied */
-	uint64_t	first_index;	/* of the log */
+	uint64_t first_index; /* of the log */
 	const LogEntry *entries;
-	uint32_t	nentries;
+	uint32_t nentries;
 } EngineStart;
 
 typedef struct EngineUpdate
 {
-	bool		vote_changed;	/* store term and voted_for before all else */
-	uint64_t	term;
-	uint64_t	voted_for;
+	bool vote_changed; /* store term and voted_for before all else */
+	uint64_t term;
+	uint64_t voted_for;
 
 	/* Append these to the log.  The first one may replace older entries. */
 	const LogEntry *entries;
-	uint32_t	nentries;
+	uint32_t nentries;
 
-	uint64_t	commit_index;	/* min(commit, persisted): apply up to here */
-	EngineRole	role;
-	uint64_t	leader_id;
+	uint64_t commit_index; /* min(commit, persisted): apply up to here */
+	EngineRole role;
+	uint64_t leader_id;
 
 	/*
 	 * Send these, after vote and term are stored.  A leader sends before its
 	 * own log is synced.
 	 */
 	const EngineMessage *messages;
-	uint32_t	nmessages;
+	uint32_t nmessages;
 
 	/*
 	 * Not NULL: fetch this snapshot or a later one.  From now on the engine has
@@ -269,8 +269,8 @@ extern void engine_configuration_applied(RaftEngine *engine, uint64_t now_ms,
  * there, except for the last `keep` of them, which slow members may need.
  */
 extern void engine_compacted(RaftEngine *engine, uint64_t now_ms,
-							 uint64_t index, uint64_t term,
-							 uint32_t keep, EngineUpdate *update);
+							 uint64_t index, uint64_t term, uint32_t keep,
+							 EngineUpdate *update);
 
 /* ---- peers ---- */
 
@@ -290,8 +290,8 @@ extern uint64_t engine_entry_term(const RaftEngine *engine, uint64_t index);
 
 typedef enum EngineChangeKind
 {
-	CHANGE_ADD,					/* member.role: a learner, or a voter at once */
-	CHANGE_PROMOTE,				/* a learner that has caught up */
+	CHANGE_ADD,		/* member.role: a learner, or a voter at once */
+	CHANGE_PROMOTE, /* a learner that has caught up */
 	CHANGE_REMOVE,
 	CHANGE_ADDRESS
 } EngineChangeKind;
@@ -299,28 +299,27 @@ typedef enum EngineChangeKind
 typedef struct EngineChange
 {
 	EngineChangeKind kind;
-	EngineMember member;		/* id; role for ADD; address for ADD, ADDRESS */
+	EngineMember member; /* id; role for ADD; address for ADD, ADDRESS */
 } EngineChange;
 
 typedef enum EngineChangeResult
 {
 	ENGINE_CHANGE_PROPOSED,
-	ENGINE_CHANGE_NOT_LEADER,	/* or handing leadership over */
-	ENGINE_CHANGE_IN_PROGRESS,	/* another one is not yet committed */
-	ENGINE_CHANGE_TOO_EARLY,	/* nothing of the own term is committed yet */
-	ENGINE_CHANGE_OWN_REMOVAL,	/* transfer leadership first */
+	ENGINE_CHANGE_NOT_LEADER,  /* or handing leadership over */
+	ENGINE_CHANGE_IN_PROGRESS, /* another one is not yet committed */
+	ENGINE_CHANGE_TOO_EARLY,   /* nothing of the own term is committed yet */
+	ENGINE_CHANGE_OWN_REMOVAL, /* transfer leadership first */
 	ENGINE_CHANGE_NOT_CAUGHT_UP,
 	ENGINE_CHANGE_NO_MEMBER,
 	ENGINE_CHANGE_NO_LEARNER,
-	ENGINE_CHANGE_EXISTS,		/* id or address */
+	ENGINE_CHANGE_EXISTS, /* id or address */
 	ENGINE_CHANGE_TOO_MANY
 } EngineChangeResult;
 
 /* one change of the configuration; update->entries then holds its entry */
-extern EngineChangeResult engine_propose_configuration(RaftEngine *engine,
-													   uint64_t now_ms,
-													   const EngineChange *change,
-													   EngineUpdate *update);
+extern EngineChangeResult engine_propose_configuration(
+	RaftEngine *engine, uint64_t now_ms, const EngineChange *change,
+	EngineUpdate *update);
 /*
  * Begin to hand leadership to a voter; 0: to the one with the longest log.
  * Nothing can be proposed until that voter leads, or an election timeout has
@@ -386,11 +385,11 @@ extern uint32_t engine_members(const RaftEngine *engine, EngineMember *members,
 extern bool engine_has_committed_in_term(const RaftEngine *engine);
 
 /* at least one member; ids and addresses differ */
-extern void engine_configuration_encode(const EngineMember *members,
-										uint32_t n, Buf *out);
+extern void engine_configuration_encode(const EngineMember *members, uint32_t n,
+										Buf *out);
 /* Returns the number of members; 0: no configuration, or more than max. */
 extern uint32_t engine_configuration_decode(Bytes encoded,
 											EngineMember *members,
 											uint32_t max);
 
-#endif							/* RAFT_ENGINE_H */
+#endif /* RAFT_ENGINE_H */

@@ -1,7 +1,7 @@
 /*
  * log.h
- *	  The raft log on disk: pre-zeroed, recycled segments, one write and one
- *	  fdatasync per batch.
+ *    The raft log on disk: pre-zeroed, recycled segments, one write and one
+ *    fdatasync per batch.
  *
  * The directory is drawn in log.c, a segment in segment.c.  Thread: log, or the
  * only thread before the log thread starts.
@@ -17,10 +17,10 @@
 
 typedef struct LogEntry
 {
-	uint64_t	index;
-	uint64_t	term;
-	uint8_t		type;			/* engine.h: ENTRY_* */
-	Bytes		data;
+	uint64_t index;
+	uint64_t term;
+	uint8_t type; /* engine.h: ENTRY_* */
+	Bytes data;
 } LogEntry;
 
 typedef struct RaftLog RaftLog;
@@ -28,28 +28,28 @@ typedef struct RaftLog RaftLog;
 /* Where the next record goes, and which checksum it continues. */
 typedef struct SegmentChain
 {
-	uint32_t	crc;
-	uint32_t	tag;
-	uint32_t	batch;			/* of the last record */
-	uint64_t	offset;
+	uint32_t crc;
+	uint32_t tag;
+	uint32_t batch; /* of the last record */
+	uint64_t offset;
 } SegmentChain;
 
 /* Where log_read() goes on.  All zeros at first; the fields are log.c's. */
 typedef struct LogCursor
 {
-	uint64_t	segment;
-	uint64_t	index;
+	uint64_t segment;
+	uint64_t index;
 	SegmentChain chain;
 } LogCursor;
 
 /* The system calls, so that tests can make the nth one fail. */
 typedef struct LogIo
 {
-	int			(*open) (const char *path, int flags, int mode);
-	int64_t		(*pwrite) (int fd, const void *data, size_t n, int64_t offset);
-	int			(*fdatasync) (int fd);
-	int			(*rename) (const char *from, const char *to);
-	int			(*fsync_dir) (const char *path);
+	int (*open)(const char *path, int flags, int mode);
+	int64_t (*pwrite)(int fd, const void *data, size_t n, int64_t offset);
+	int (*fdatasync)(int fd);
+	int (*rename)(const char *from, const char *to);
+	int (*fsync_dir)(const char *path);
 } LogIo;
 
 extern const LogIo log_io_system;
@@ -57,9 +57,9 @@ extern const LogIo log_io_system;
 typedef struct LogOptions
 {
 	const char *dir;
-	uint64_t	segment_bytes;
-	const LogIo *io;			/* NULL: log_io_system */
-	uint64_t	cluster_id;		/* stored in each segment's header */
+	uint64_t segment_bytes;
+	const LogIo *io;	 /* NULL: log_io_system */
+	uint64_t cluster_id; /* stored in each segment's header */
 } LogOptions;
 
 /* make an empty log, whose first entry will have index first_index */
@@ -75,7 +75,7 @@ extern bool log_create(const LogOptions *options, uint64_t first_index,
  */
 #define LOG_ANY_INDEX UINT64_MAX
 extern RaftLog *log_load(const LogOptions *options, uint64_t min_index,
-						 void (*fn) (void *arg, const LogEntry *entry),
+						 void (*fn)(void *arg, const LogEntry *entry),
 						 void *arg, char *error, size_t error_size);
 extern void log_close(RaftLog *log);
 
@@ -84,7 +84,7 @@ extern void log_close(RaftLog *log);
  * Returns 0 or an errno.  After an error it is unknown what is on disk: the log
  * refuses all further calls, and the caller ends the process with a PANIC.
  */
-extern int	log_append(RaftLog *log, const LogEntry *entries, uint32_t n);
+extern int log_append(RaftLog *log, const LogEntry *entries, uint32_t n);
 
 /*
  * Read about 1 MB of the log into *room, and call fn for the entries in it from
@@ -92,12 +92,12 @@ extern int	log_append(RaftLog *log, const LogEntry *entries, uint32_t n);
  * calls may only move the cursor towards that entry.  Returns 0, ERANGE if the
  * log does not have the entry, EBADMSG if it is damaged, or another errno.
  */
-extern int	log_read(const RaftLog *log, LogCursor *cursor, uint64_t first,
-					 Buf *room, void (*fn) (void *arg, const LogEntry *entry),
-					 void *arg);
+extern int log_read(const RaftLog *log, LogCursor *cursor, uint64_t first,
+					Buf *room, void (*fn)(void *arg, const LogEntry *entry),
+					void *arg);
 
 /* recycle segments that hold only entries below first_kept; 0 or an errno */
-extern int	log_trim(RaftLog *log, uint64_t first_kept);
+extern int log_trim(RaftLog *log, uint64_t first_kept);
 
 /*
  * Prepare a file for the next segment, in steps of 1 MB, so that an append
@@ -106,7 +106,7 @@ extern int	log_trim(RaftLog *log, uint64_t first_kept);
  * for it: the log still works, and log_append() fails when the running segment
  * is full.
  */
-extern int	log_prepare_spare(RaftLog *log);
+extern int log_prepare_spare(RaftLog *log);
 
 extern uint64_t log_first_index(const RaftLog *log);
 extern uint64_t log_last_index(const RaftLog *log);
@@ -114,10 +114,10 @@ extern uint64_t log_last_index(const RaftLog *log);
 /* ---- term and vote: a small double-slot file; synced on return ---- */
 
 /* make the file; 0 or an errno, EEXIST if there is one */
-extern int	vote_create(const char *dir, uint64_t term, uint64_t voted_for);
+extern int vote_create(const char *dir, uint64_t term, uint64_t voted_for);
 /* False, with an explanation, also if the file is missing: see vote.c. */
 extern bool vote_load(const char *dir, uint64_t *term, uint64_t *voted_for,
 					  char *error, size_t error_size);
-extern int	vote_store(const char *dir, uint64_t term, uint64_t voted_for);
+extern int vote_store(const char *dir, uint64_t term, uint64_t voted_for);
 
-#endif							/* RAFT_LOG_H */
+#endif /* RAFT_LOG_H */

@@ -1,6 +1,6 @@
 /*
  * node.h
- *	  One member's consensus loop as a step: event in, update out.
+ *    One member's consensus loop as a step: event in, update out.
  *
  * The node lies between the engine (raft/engine.h) and a driver.  It keeps the
  * entries that are not committed yet, knows which of them are on disk, brings
@@ -27,11 +27,11 @@
 /* The request that waits for an entry or a read.  The node only copies it. */
 typedef struct RaftWaiter
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	uint64_t	request_id;
-	struct Account *account;	/* raftworker/fairqueue.c; NULL: none */
-	uint64_t	charge;
+	uint32_t slot;
+	uint64_t generation;
+	uint64_t request_id;
+	struct Account *account; /* raftworker/fairqueue.c; NULL: none */
+	uint64_t charge;
 } RaftWaiter;
 
 typedef struct RaftEntry
@@ -41,39 +41,39 @@ typedef struct RaftEntry
 	 * holds such a queue, is copied, and a queue's head cannot be.
 	 */
 	struct RaftEntry *next;
-	LogEntry	log;			/* data lies in bytes[] */
+	LogEntry log; /* data lies in bytes[] */
 
 	/*
 	 * The node's count of entries given to the log.  Index and term do not
 	 * tell two writes apart: an entry can be replaced and come back.
 	 */
-	uint64_t	serial;
+	uint64_t serial;
 
-	bool		has_waiter;
-	RaftWaiter	waiter;
+	bool has_waiter;
+	RaftWaiter waiter;
 
 	/* A decision of this member as leader, which no other leader may get. */
-	bool		is_leader_only;
+	bool is_leader_only;
 
 	/* for node_proposals.c */
-	uint64_t	expires_ms;
-	uint64_t	seq;			/* 0: not forwarded */
-	uint64_t	bytes_before;	/* forwarded with all earlier proposals */
+	uint64_t expires_ms;
+	uint64_t seq;		   /* 0: not forwarded */
+	uint64_t bytes_before; /* forwarded with all earlier proposals */
 
 	/* the member from which this one has taken it as leader; 0: none */
-	uint64_t	forwarded_by;
+	uint64_t forwarded_by;
 
 	/* estimate of the time that apply needs; 0: little, or unknown */
-	uint64_t	steps;
+	uint64_t steps;
 
-	uint8_t		bytes[];
+	uint8_t bytes[];
 } RaftEntry;
 
 /* a copy of data as an entry without index; free() releases it */
 extern RaftEntry *raft_entry_create(Bytes data);
 /*
- * The command as it was submitted.  Empty for a proposal that was dropped on its
- * way, and for the other types of entries.
+ * The command as it was submitted.  Empty for a proposal that was dropped on
+ * its way, and for the other types of entries.
  */
 extern Bytes raft_entry_command(const LogEntry *entry);
 /* False unless a follower has forwarded the command; see node_proposals.c. */
@@ -90,9 +90,9 @@ extern bool raft_entry_is_forwarded(const LogEntry *entry, uint64_t *origin,
 /* sums over entries, for the limits on memory and on the time of apply */
 typedef struct RaftLoad
 {
-	uint64_t	entries;
-	uint64_t	bytes;
-	uint64_t	steps;
+	uint64_t entries;
+	uint64_t bytes;
+	uint64_t steps;
 } RaftLoad;
 
 /* the entry's share in RaftLoad.bytes */
@@ -104,16 +104,16 @@ raft_entry_bytes(const RaftEntry *entry)
 
 typedef enum NodeEventKind
 {
-	NODE_TIMER,					/* node_deadline_ms() has passed */
-	NODE_SUBMIT,				/* propose entries, here or at the leader */
-	NODE_READ,					/* a linearizable read */
-	NODE_PERSISTED,				/* the log has synced entries */
+	NODE_TIMER,		/* node_deadline_ms() has passed */
+	NODE_SUBMIT,	/* propose entries, here or at the leader */
+	NODE_READ,		/* a linearizable read */
+	NODE_PERSISTED, /* the log has synced entries */
 	NODE_APPLIED,
-	NODE_CHECKPOINT,			/* the tables are durable up to an index */
-	NODE_MESSAGE,				/* from a peer; refused if it is malformed */
-	NODE_CONNECTED,				/* messages to or from a peer may be lost */
-	NODE_CHANGE,				/* of the configuration; see update.change */
-	NODE_TRANSFER				/* of leadership; refused if impossible */
+	NODE_CHECKPOINT, /* the tables are durable up to an index */
+	NODE_MESSAGE,	 /* from a peer; refused if it is malformed */
+	NODE_CONNECTED,	 /* messages to or from a peer may be lost */
+	NODE_CHANGE,	 /* of the configuration; see update.change */
+	NODE_TRANSFER	 /* of leadership; refused if impossible */
 } NodeEventKind;
 
 typedef struct NodeEvent
@@ -123,40 +123,39 @@ typedef struct NodeEvent
 	{
 		struct
 		{
-			RaftEntry **entries;	/* become the node's */
-			uint32_t	n;
-		}			submit;
-		RaftWaiter	read;
-		uint64_t	persisted;	/* serial of the last entry that was synced */
+			RaftEntry **entries; /* become the node's */
+			uint32_t n;
+		} submit;
+		RaftWaiter read;
+		uint64_t persisted; /* serial of the last entry that was synced */
 		struct
 		{
-			uint64_t	index;	/* published up to here */
+			uint64_t index; /* published up to here */
 			/* the newest configuration applied since the last event, or 0 */
-			uint64_t	configuration_index;
-			Bytes		configuration;
-		}			applied;
+			uint64_t configuration_index;
+			Bytes configuration;
+		} applied;
 		struct
 		{
-			uint64_t	index;
-			uint64_t	term;
-			uint32_t	keep;	/* entries before index, for slow members */
-		}			checkpoint;
+			uint64_t index;
+			uint64_t term;
+			uint32_t keep; /* entries before index, for slow members */
+		} checkpoint;
 		const EngineMessage *message;
-		uint64_t	connected_to;
+		uint64_t connected_to;
 		const EngineChange *change;
-		uint64_t	transfer_to;	/* 0: the voter with the longest log */
+		uint64_t transfer_to; /* 0: the voter with the longest log */
 	};
 } NodeEvent;
 
 typedef enum NodeOutcome
 {
-	OUTCOME_READ,				/* the read may be served now */
-	OUTCOME_APPLIED,			/* by the leader, which has sent the result */
-	OUTCOME_NOT_LEADER,			/* an entry with is_leader_only is refused */
-	OUTCOME_NO_LEADER,			/* none in time: the entry is in no log */
-	OUTCOME_DROPPED,			/* abandoned: the entry is in no log */
-	OUTCOME_TIMEOUT				/* of a read, or of an entry that may still be
-								 * committed */
+	OUTCOME_READ,		/* the read may be served now */
+	OUTCOME_APPLIED,	/* by the leader, which has sent the result */
+	OUTCOME_NOT_LEADER, /* an entry with is_leader_only is refused */
+	OUTCOME_NO_LEADER,	/* none in time: the entry is in no log */
+	OUTCOME_DROPPED,	/* abandoned: the entry is in no log */
+	OUTCOME_TIMEOUT /* of a read, or of an entry that may still be committed */
 } NodeOutcome;
 
 /*
@@ -164,29 +163,29 @@ typedef enum NodeOutcome
  */
 typedef struct NodeResponse
 {
-	RaftWaiter	waiter;
+	RaftWaiter waiter;
 	NodeOutcome outcome;
-	uint64_t	count;			/* of OUTCOME_APPLIED: ForwardResult.count */
+	uint64_t count; /* of OUTCOME_APPLIED: ForwardResult.count */
 } NodeResponse;
 
 /* The driver carries an update out from top to bottom. */
 typedef struct NodeUpdate
 {
 	/* the state after the step */
-	uint64_t	term;
-	uint64_t	voted_for;
-	EngineRole	role;
-	uint64_t	leader_id;
-	uint64_t	last_index;
-	uint64_t	commit_index;	/* committed and on disk */
-	RaftLoad	held;			/* the entries that belong to the node */
+	uint64_t term;
+	uint64_t voted_for;
+	EngineRole role;
+	uint64_t leader_id;
+	uint64_t last_index;
+	uint64_t commit_index; /* committed and on disk */
+	RaftLoad held;		   /* the entries that belong to the node */
 	/* Leader, and all that earlier leaders committed is applied. */
-	bool		is_ready;
+	bool is_ready;
 	/* Something waits for apply: report NODE_APPLIED as soon as it gets on. */
-	bool		wants_applied;
+	bool wants_applied;
 
 	/* Store term and vote, and sync them, before anything else. */
-	bool		vote_changed;
+	bool vote_changed;
 
 	/*
 	 * Not NULL: fetch this snapshot or a later one.  The node commits nothing
@@ -199,24 +198,24 @@ typedef struct NodeUpdate
 	 * Write these to the log.  The first one may replace older entries.  The
 	 * entries stay readable until NODE_PERSISTED has reported them.
 	 */
-	RaftEntry  *const *entries;
-	uint32_t	nentries;
+	RaftEntry *const *entries;
+	uint32_t nentries;
 
 	/* Send these.  A leader does not wait for its own log. */
 	const EngineMessage *messages;
-	uint32_t	nmessages;
+	uint32_t nmessages;
 
 	/* Apply these: a list in order, now the caller's.  NULL: nothing. */
-	RaftEntry  *committed;
-	RaftEntry  *last_committed;
+	RaftEntry *committed;
+	RaftEntry *last_committed;
 
 	const NodeResponse *responses;
-	uint32_t	nresponses;
+	uint32_t nresponses;
 
 	/* Not 0: neither peers nor a restart need entries below this index. */
-	uint64_t	first_kept;
+	uint64_t first_kept;
 
-	EngineChangeResult change;	/* only after NODE_CHANGE */
+	EngineChangeResult change; /* only after NODE_CHANGE */
 } NodeUpdate;
 
 typedef struct RaftNode RaftNode;
@@ -226,28 +225,28 @@ typedef struct RaftNode RaftNode;
 /* What a command changes, and what its proposer had seen; see node_fence.c. */
 typedef struct CommandFence
 {
-	uint64_t	base_index;		/* 0: the command is never dropped */
-	uint32_t	nobjects;		/* at least 1 */
+	uint64_t base_index; /* 0: the command is never dropped */
+	uint32_t nobjects;	 /* at least 1 */
 	/* hashes: of the object that it changes, then of those that it names */
-	uint32_t	objects[COMMAND_FENCE_OBJECTS];
+	uint32_t objects[COMMAND_FENCE_OBJECTS];
 } CommandFence;
 
 /* Callbacks of the driver, called within node_step().  NULL: always false. */
 typedef struct NodeOps
 {
 	/* Has the client of this proposal given up? */
-	bool		(*is_abandoned) (const RaftWaiter *waiter);
+	bool (*is_abandoned)(const RaftWaiter *waiter);
 
 	/* False if the command has no fence.  The command may be a peer's. */
-	bool		(*get_fence) (Bytes command, CommandFence *fence);
+	bool (*get_fence)(Bytes command, CommandFence *fence);
 } NodeOps;
 
 typedef struct NodeStart
 {
-	EngineStart engine;			/* first_index: where an empty log begins */
-	uint64_t	origin;			/* random, new for each start of each member */
-	uint32_t	timeout_ms;		/* of proposals and reads */
-	NodeOps		ops;
+	EngineStart engine;	 /* first_index: where an empty log begins */
+	uint64_t origin;	 /* random, new for each start of each member */
+	uint32_t timeout_ms; /* of proposals and reads */
+	NodeOps ops;
 } NodeStart;
 
 /*
@@ -261,9 +260,8 @@ extern void node_load(RaftNode *node, const LogEntry *entry);
  * Start the engine with the loaded entries.  False with an explanation if log,
  * vote and tables do not fit together.
  */
-extern bool node_start(RaftNode *node, const NodeStart *start,
-					   uint64_t now_ms, NodeUpdate *update, char *error,
-					   size_t error_size);
+extern bool node_start(RaftNode *node, const NodeStart *start, uint64_t now_ms,
+					   NodeUpdate *update, char *error, size_t error_size);
 /* The log must not read entries any more. */
 extern void node_destroy(RaftNode *node);
 
@@ -287,4 +285,4 @@ extern const RaftEntry *node_uncommitted(const RaftNode *node, uint64_t index);
 extern bool node_cut_append(const RaftNode *node, uint32_t max,
 							EngineMessage *rest, EngineMessage *piece);
 
-#endif							/* RAFT_NODE_H */
+#endif /* RAFT_NODE_H */

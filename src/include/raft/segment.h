@@ -1,6 +1,6 @@
 /*
  * segment.h
- *	  The bytes of one segment of the raft log, without any I/O.
+ *    The bytes of one segment of the raft log, without any I/O.
  *
  * log.c reads and writes the files.  The format has functions of its own, so
  * that tests and fuzzing work in memory.  It is drawn in segment.c.
@@ -25,29 +25,29 @@
 
 typedef struct SegmentHeader
 {
-	uint64_t	number;			/* counts up by one from segment to segment */
-	uint64_t	cluster_id;
-	uint64_t	first_index;	/* of the first record */
-	uint64_t	size;			/* of the whole file */
-	uint64_t	salt;			/* random, new each time a file is used */
-	uint32_t	crc;			/* of the above; set by encode and decode */
+	uint64_t number; /* counts up by one from segment to segment */
+	uint64_t cluster_id;
+	uint64_t first_index; /* of the first record */
+	uint64_t size;		  /* of the whole file */
+	uint64_t salt;		  /* random, new each time a file is used */
+	uint32_t crc;		  /* of the above; set by encode and decode */
 } SegmentHeader;
 
 typedef enum SegmentEnd
 {
-	SEGMENT_CLEAN,				/* nothing was written behind the last record */
-	SEGMENT_TORN,				/* a crash cut the last write short */
-	SEGMENT_DAMAGED				/* bytes that had been synced are lost */
+	SEGMENT_CLEAN,	/* nothing was written behind the last record */
+	SEGMENT_TORN,	/* a crash cut the last write short */
+	SEGMENT_DAMAGED /* bytes that had been synced are lost */
 } SegmentEnd;
 
 typedef struct SegmentScan
 {
-	SegmentEnd	end;
-	SegmentChain chain;			/* behind the last valid record */
-	uint64_t	next_index;		/* first_index when there is no record */
-	uint64_t	last_term;		/* 0 when there is no record */
-	uint32_t	end_batch;		/* of the record that is missing at the end */
-	const char *why;			/* SEGMENT_DAMAGED: a literal */
+	SegmentEnd end;
+	SegmentChain chain;	 /* behind the last valid record */
+	uint64_t next_index; /* first_index when there is no record */
+	uint64_t last_term;	 /* 0 when there is no record */
+	uint32_t end_batch;	 /* of the record that is missing at the end */
+	const char *why;	 /* SEGMENT_DAMAGED: a literal */
 } SegmentScan;
 
 /* sets header->crc */
@@ -79,9 +79,11 @@ extern void segment_batch_encode(SegmentChain *chain, const LogEntry *entries,
  * NULL) gets each valid entry; its data borrows from file.
  */
 extern void segment_scan(Bytes file, const SegmentHeader *header,
-						 void (*fn) (void *arg, const LogEntry *entry),
+						 void (*fn)(void *arg, const LogEntry *entry),
 						 void *arg, SegmentScan *scan);
-/* After the scan of a named segment: a first batch that is not whole is damage. */
+/*
+ * After the scan of a named segment: a first batch that is not whole is damage.
+ */
 extern void segment_judge_first_batch(uint64_t number, SegmentScan *scan);
 
 /*
@@ -92,4 +94,4 @@ extern void segment_judge_first_batch(uint64_t number, SegmentScan *scan);
 extern bool segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 						 LogEntry *entry);
 
-#endif							/* RAFT_SEGMENT_H */
+#endif /* RAFT_SEGMENT_H */

@@ -1,6 +1,6 @@
 /*
  * snapshot_transfer.h
- *	  InstallSnapshot: sends a snapshot from one member to another.
+ *    InstallSnapshot: sends a snapshot from one member to another.
  *
  * The receiver calls the sender (state/snapshot/snapwire.h), and writes new
  * tables beside its own.  The new tables replace the old ones at the next start
@@ -52,21 +52,21 @@ extern bool snapshot_receive_is_over(void);
 extern void snapshot_receive_stop(void);
 
 /*
- * Fetch in the calling thread, after the tables were loaded.  False, after lines
- * in the log, if that has failed or the worker is asked to stop.
+ * Fetch in the calling thread, after the tables were loaded.  False, after
+ * lines in the log, if that has failed or the worker is asked to stop.
  */
 extern bool snapshot_receive_now(uint64_t from, uint64_t min_index);
 
 typedef struct SnapshotSource
 {
-	Bytes		urls;			/* of the sender */
-	uint64_t	cluster_id;
-	uint64_t	own_id;
-	uint64_t	min_index;
+	Bytes urls; /* of the sender */
+	uint64_t cluster_id;
+	uint64_t own_id;
+	uint64_t min_index;
 } SnapshotSource;
 
 /* The same without a store, for a member that joins. */
 extern bool snapshot_receive_from(const char *data_dir,
-								const SnapshotSource *source);
+								  const SnapshotSource *source);
 
-#endif							/* RAFTWORKER_SNAPSHOT_TRANSFER_H */
+#endif /* RAFTWORKER_SNAPSHOT_TRANSFER_H */

@@ -1,6 +1,6 @@
 /*
  * worker.h
- *	  The raft worker process: the only writer of store, log and tables.
+ *    The raft worker process: the only writer of store, log and tables.
  *
  * Threads: consensus (the process's main thread: engine, rings, timers), log
  * (write + fdatasync), apply (store memory, publish, responses), persist
@@ -58,8 +58,9 @@ extern void datadir_lock(const char *data_dir);
  * In a data directory that is empty: write cluster and member ids (from
  * initial_cluster, as etcd computes them), the first configuration, empty log
  * and tables.  FATAL with an explanation on failure; the directory then counts
- * as empty, because a marker file is written last.  A member that joins gets ids
- * and tables from the others.  Not in the postmaster: this reads private keys.
+ * as empty, because a marker file is written last.  A member that joins gets
+ * ids and tables from the others.  Not in the postmaster: this reads private
+ * keys.
  */
 extern void bootstrap_initialise(const char *data_dir);
 
@@ -70,21 +71,21 @@ extern void bootstrap_initialise(const char *data_dir);
  */
 typedef struct RaftInitialState
 {
-	int64_t		kv_revision;
-	int64_t		compacted_revision;
+	int64_t kv_revision;
+	int64_t compacted_revision;
 
 	/*
 	 * Distinguishes this initial state from all others.  It enters the id of a
 	 * cluster of several members, so that members with different data cannot
 	 * join.
 	 */
-	Bytes		origin;
+	Bytes origin;
 	PersistFillFn fill;
-	void	   *arg;
+	void *arg;
 } RaftInitialState;
 
 extern void bootstrap_restore(const char *data_dir,
-								  const RaftInitialState *first);
+							  const RaftInitialState *first);
 
 /* The next worker removes all other members.  FATAL with an explanation. */
 extern void bootstrap_force_new_cluster(const char *data_dir);
@@ -109,4 +110,4 @@ extern uint64_t bootstrap_member_id(const char *peer_urls, const char *token);
 /* Does initial_cluster name a member beside this one? */
 extern bool bootstrap_names_other_members(void);
 
-#endif							/* RAFTWORKER_WORKER_H */
+#endif /* RAFTWORKER_WORKER_H */

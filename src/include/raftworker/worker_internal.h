@@ -1,10 +1,10 @@
 /*
  * worker_internal.h
- *	  Calls between the threads of the raft worker.
+ *    Calls between the threads of the raft worker.
  *
- *	consensus --entries--> log        reads them until they are synced
- *	consensus --entries--> apply      when committed; apply frees them
- *	log, apply, persist --wake--> consensus
+ *  consensus --entries--> log        reads them until they are synced
+ *  consensus --entries--> apply      when committed; apply frees them
+ *  log, apply, persist --wake--> consensus
  *
  * The node (raft/node.h) owns an entry from its proposal to its commit; the log
  * thread only reads it, and has finished before the entry is committed.  From
@@ -41,10 +41,10 @@ worker_start_over(void)
 
 typedef struct ConsensusStart
 {
-	RaftNode   *node;			/* has the entries of the log */
-	NodeStart	options;		/* borrowed for the call */
-	const char *log_dir;		/* of the vote file */
-	int			death_fd;		/* -1: none */
+	RaftNode *node;		 /* has the entries of the log */
+	NodeStart options;	 /* borrowed for the call */
+	const char *log_dir; /* of the vote file */
+	int death_fd;		 /* -1: none */
 } ConsensusStart;
 
 extern void consensus_init(const ConsensusStart *start);
@@ -74,17 +74,17 @@ extern void consensus_end_as_orphan(void) NORETURN;
 /* as of the node's last update; see NodeUpdate */
 typedef struct ConsensusState
 {
-	RaftNode   *node;			/* for reading; events: consensus_step() */
-	uint64_t	own_id;
-	EngineRole	role;
-	uint64_t	term;
-	uint64_t	leader_id;
-	uint64_t	last_index;
-	uint64_t	commit_index;
-	RaftLoad	held;
-	bool		is_ready;
-	bool		wants_applied;	/* the node waits for apply */
-	bool		is_stopping;	/* CONTROL_STOP_SIGNAL has come */
+	RaftNode *node; /* for reading; events: consensus_step() */
+	uint64_t own_id;
+	EngineRole role;
+	uint64_t term;
+	uint64_t leader_id;
+	uint64_t last_index;
+	uint64_t commit_index;
+	RaftLoad held;
+	bool is_ready;
+	bool wants_applied; /* the node waits for apply */
+	bool is_stopping;	/* CONTROL_STOP_SIGNAL has come */
 } ConsensusState;
 
 extern const ConsensusState *const consensus;
@@ -101,7 +101,7 @@ extern bool consensus_is_alone(void);
 /* ---- consensus_wake.c ---- */
 
 /* Returns the eventfd to which consensus_wake() writes. */
-extern int	consensus_wake_open(void);
+extern int consensus_wake_open(void);
 /* Any thread: make consensus look at what the other threads have done. */
 extern void consensus_wake(void);
 
@@ -123,7 +123,8 @@ extern void submission_response_count(const RaftWaiter *who, int64_t count);
 
 /* ---- renewals.c ---- */
 
-extern void renewals_note_applied(const RaftEntry *entry, const ApplyResult *result);
+extern void renewals_note_applied(const RaftEntry *entry,
+								  const ApplyResult *result);
 extern void renewals_work(void);
 
 /* ---- leases.c.  Thread: consensus. ---- */
@@ -133,7 +134,9 @@ extern void leases_follow(const NodeUpdate *update);
 extern bool leases_is_lessors(const LogOp *op);
 /* Does an entry of this kind hold its lease's expiry up until it is applied? */
 extern bool leases_are_touched_by(LogOpKind kind);
-/* for each operation before it joins a batch, and after the batch is proposed */
+/*
+ * for each operation before it joins a batch, and after the batch is proposed
+ */
 extern ErrCode leases_admit(LogOp *op);
 extern void leases_end_batch(void);
 /* Must a renewal on this version go through the log? */
@@ -167,7 +170,9 @@ extern void confchange_work(void);
 extern bool confchange_take_progress(uint64_t from, Bytes frame);
 /* Is the cluster new, and one of its members part of another cluster? */
 extern bool confchange_is_disputed(void);
-/* Begin to hand leadership over.  False: not leader, or no other voter is up. */
+/*
+ * Begin to hand leadership over.  False: not leader, or no other voter is up.
+ */
 extern bool confchange_hand_over(void);
 
 /* ---- authfence.c.  Thread: consensus. ---- */
@@ -192,15 +197,15 @@ extern bool overload_is_full(void);
 /* a step of log_read(); all zeros at first */
 typedef struct LogRead
 {
-	LogCursor	cursor;
-	uint64_t	first;
+	LogCursor cursor;
+	uint64_t first;
 
 	/* the result; n may be 0 */
 	_Atomic bool is_done;
-	LogEntry   *entries;
-	uint32_t	n;
-	uint32_t	cap;
-	Buf			room;
+	LogEntry *entries;
+	uint32_t n;
+	uint32_t cap;
+	Buf room;
 } LogRead;
 
 extern void logthread_start(RaftLog *log);
@@ -208,7 +213,8 @@ extern void logthread_start(RaftLog *log);
  * The entries must stay until they are reported persisted.  may_inline: the
  * call may write them inline; it then returns true, and no wake-up follows.
  */
-extern bool logthread_append(RaftEntry *const *entries, uint32_t n, bool may_inline);
+extern bool logthread_append(RaftEntry *const *entries, uint32_t n,
+							 bool may_inline);
 extern void logthread_trim(uint64_t first_kept);
 /* One at a time.  *read is the log thread's until it sets is_done. */
 extern void logthread_read(LogRead *read);
@@ -216,7 +222,7 @@ extern void logthread_read(LogRead *read);
 extern uint64_t logthread_queued_bytes(void);
 /* serial of the last entry that was synced; false if there is nothing new */
 extern bool logthread_take_persisted(uint64_t *serial);
-extern void logthread_stop(void);	/* finishes what is queued */
+extern void logthread_stop(void); /* finishes what is queued */
 
 /* ---- applythread.c; called by consensus ---- */
 
@@ -225,7 +231,8 @@ extern void applythread_start(ApplyState *apply, uint64_t applied_index);
  * A list in order, all committed; taken over.  may_inline: the call may apply
  * it inline.
  */
-extern void applythread_submit(RaftEntry *first, RaftEntry *last, bool may_inline);
+extern void applythread_submit(RaftEntry *first, RaftEntry *last,
+							   bool may_inline);
 /* what a backend watches (SUBMIT_WATCH); copied, and apply replies */
 extern void applythread_watch(uint32_t slot, uint64_t generation,
 							  uint64_t request_id, Bytes ops);
@@ -267,7 +274,8 @@ extern EngineStart worker_engine_start(const char *vote_dir,
 /* ---- raftworker/bootstrap/force_new_cluster.c ---- */
 
 /* Carry bootstrap_force_new_cluster() out, after the tables were loaded. */
-extern void force_if_requested(const LogOptions *options, const PersistMeta *meta);
+extern void force_if_requested(const LogOptions *options,
+							   const PersistMeta *meta);
 
 /* ---- rusage.c ---- */
 
@@ -285,4 +293,4 @@ extern RaftEntry *publish_entry(const StoreVersion *v, uint64_t member_id);
 /* passes the changes of apply on to storage/bdb/persist.h */
 extern const ApplyPersist applythread_persist;
 
-#endif							/* RAFTWORKER_WORKER_INTERNAL_H */
+#endif /* RAFTWORKER_WORKER_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * activity.h
- *	  Shows what a backend does, in its process slot and in its title.
+ *    Shows what a backend does, in its process slot and in its title.
  */
 #ifndef REQUEST_ACTIVITY_H
 #define REQUEST_ACTIVITY_H
@@ -24,4 +24,4 @@ extern void activity_begin_statement(const char *tag);
 extern void activity_end_statement(void);
 extern bool activity_is_in_statement(void);
 
-#endif							/* REQUEST_ACTIVITY_H */
+#endif /* REQUEST_ACTIVITY_H */

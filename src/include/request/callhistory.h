@@ -1,6 +1,6 @@
 /*
  * callhistory.h
- *	  How often each RPC was called in each period of the last hours.
+ *    How often each RPC was called in each period of the last hours.
  *
  * For the console's table `call_history`.  The admin worker writes; every
  * process may read.
@@ -20,9 +20,10 @@
 
 typedef struct CallPeriod
 {
-	int64_t		end_ms;			/* CLOCK_REALTIME */
-	int64_t		length_ms;		/* about CALLHISTORY_PERIOD_MS; the first one is shorter */
-	RpcSums		calls[RPC_COUNT];
+	int64_t end_ms; /* CLOCK_REALTIME */
+	int64_t
+		length_ms; /* about CALLHISTORY_PERIOD_MS; the first one is shorter */
+	RpcSums calls[RPC_COUNT];
 } CallPeriod;
 
 /* subsystemlist.h */
@@ -36,13 +37,15 @@ extern void callhistory_shmem_init(void *memory, const ControlSizes *sizes);
  * CLOCK_REALTIME.
  */
 extern int64_t callhistory_time_left(int64_t monotonic_ms);
-extern void callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms,
-								   int64_t realtime_ms);
+extern void callhistory_end_period(const RpcSums totals[RPC_COUNT],
+								   int64_t monotonic_ms, int64_t realtime_ms);
 
-/* The number of the oldest period that is kept, and of the one that runs now. */
+/*
+ * The number of the oldest period that is kept, and of the one that runs now.
+ */
 extern uint64_t callhistory_first(void);
 extern uint64_t callhistory_current(void);
 /* Returns false if a newer period has overwritten this one. */
 extern bool callhistory_get(uint64_t number, CallPeriod *period);
 
-#endif							/* REQUEST_CALLHISTORY_H */
+#endif /* REQUEST_CALLHISTORY_H */

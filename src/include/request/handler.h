@@ -1,7 +1,7 @@
 /*
  * handler.h
- *	  The functions that a handler calls for its request: fail, check
- *	  permissions, propose, read, wait, send.
+ *    The functions that a handler calls for its request: fail, check
+ *    permissions, propose, read, wait, send.
  *
  * Backends only; thread: the event loop.  A function that returns a ReqResult
  * has dealt with the request, and the handler returns this result.
@@ -17,8 +17,8 @@ extern ReqResult request_fail(Request *req, ErrCode error);
  * code.
  */
 extern ReqResult request_fail_text(Request *req, ErrCode error, int grpc_code,
-								   const char *fmt,...)
-			__attribute__((format(printf, 4, 5)));
+								   const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
 
 /*
  * Is the client permitted to do everything in the list, on a version that the
@@ -147,7 +147,7 @@ extern void request_resume(Request *req, ReqResult result);
  * ERR_REQUEST_TOO_LARGE.
  */
 extern ReqResult request_call_service(Request *req, const AuthRequest *authreq,
-								 ReqReplyFn on_reply);
+									  ReqReplyFn on_reply);
 
 /*
  * Send the raft worker a record that is not a log operation (SubmitKind in
@@ -167,4 +167,4 @@ extern ReqResult request_submit(Request *req, SubmitKind kind, Bytes rest,
 extern ReqResult request_wait_until(Request *req, int64_t at_ms,
 									ReqTimerFn on_timer);
 
-#endif							/* REQUEST_HANDLER_H */
+#endif /* REQUEST_HANDLER_H */

@@ -1,6 +1,6 @@
 /*
  * identify.h
- *	  Finds out which user sends a request, before the handler runs.
+ *    Finds out which user sends a request, before the handler runs.
  *
  * For dispatch and the console.
  */
@@ -29,7 +29,8 @@ extern ReqResult request_run(Request *req, ReqEventFn handler);
  * For a request that neither apply nor a read barrier will check again: pass an
  * auth barrier first, unless this member is cut off.
  */
-extern ReqResult request_run_after_auth_barrier(Request *req, ReqEventFn handler);
+extern ReqResult request_run_after_auth_barrier(Request *req,
+												ReqEventFn handler);
 
 /*
  * Use the token without a request, so that it does not expire.  Does nothing
@@ -43,4 +44,4 @@ extern void request_renew_credentials(const Credentials *credentials);
  */
 extern uint64_t requests_count_revocations(void);
 
-#endif							/* REQUEST_IDENTIFY_H */
+#endif /* REQUEST_IDENTIFY_H */

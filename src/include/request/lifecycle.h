@@ -1,7 +1,7 @@
 /*
  * lifecycle.h
- *	  The life of a request, from its creation to its end.  For the protocols
- *	  and for the event loop of a backend.
+ *    The life of a request, from its creation to its end.  For the protocols
+ *    and for the event loop of a backend.
  *
  * Functions that begin with requests_ concern all requests of the connection.
  */
@@ -24,7 +24,7 @@ extern Request *request_create(MemContext *parent, const RpcInfo *rpc,
  * `identity`, whose name is copied, and lives until ops->finished() destroys
  * it.  The caller starts it, for example with
  *
- *	request_resume(req, request_propose(req, &op, NULL));
+ *  request_resume(req, request_propose(req, &op, NULL));
  *
  * rpc describes the request in log lines.  Its id is RPC_NONE, so that the
  * request is not counted as a client's.
@@ -80,7 +80,10 @@ extern void requests_on_completions(void);
 extern int64_t requests_next_expiry_ms(void);
 extern void requests_expire(int64_t now_ms);
 
-/* Before each requests_expire(): has the loop read all that the client has sent? */
+/*
+ * Before each requests_expire(): has the loop read all that the client has
+ * sent?
+ */
 extern void requests_note_input(bool is_all_read);
 
 /* How many requests wait for the raft worker, the authenticator or a timer? */
@@ -119,13 +122,13 @@ typedef struct IdentityOps
 	 * or none.  v is pinned.  Returns the decision of authorize(), or a refusal
 	 * instead.
 	 */
-	ErrCode		(*decided) (const StoreVersion *v, const Identity *identity,
-							ErrCode decision);
+	ErrCode (*decided)(const StoreVersion *v, const Identity *identity,
+					   ErrCode decision);
 	/* a password was accepted */
-	void		(*logged_in) (void);
+	void (*logged_in)(void);
 } IdentityOps;
 
 /* NULL ends the calls; a callback may do that */
 extern void requests_report_identity(const IdentityOps *ops);
 
-#endif							/* REQUEST_LIFECYCLE_H */
+#endif /* REQUEST_LIFECYCLE_H */

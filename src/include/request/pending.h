@@ -1,6 +1,6 @@
 /*
  * pending.h
- *	  The requests that wait for the raft worker or the authenticator.
+ *    The requests that wait for the raft worker or the authenticator.
  *
  * For the files of request/.  A request is in the table exactly while it has a
  * ring id or a service call.  A function that removes a request from the table
@@ -19,8 +19,8 @@
 /* The request of a service call.  Part of the call, which may outlive it. */
 typedef struct PendingCaller
 {
-	Request    *req;			/* NULL: no request waits for the reply */
-	bool		is_abandoned;	/* the request has left the table */
+	Request *req;	   /* NULL: no request waits for the reply */
+	bool is_abandoned; /* the request has left the table */
 } PendingCaller;
 
 extern void pending_init(void);
@@ -47,7 +47,9 @@ extern void pending_set_expiry(Request *req, int64_t at_ms);
 
 extern bool pending_has(const Request *req);
 
-/* Remove the request from the table.  Has no effect if it is not in the table. */
+/*
+ * Remove the request from the table.  Has no effect if it is not in the table.
+ */
 extern void pending_forget(Request *req);
 /*
  * The same for a request that ends without its reply.  Withdraws its record
@@ -71,4 +73,4 @@ extern uint32_t pending_count(void);
 /* Is a request with must_arrive in the table? */
 extern bool pending_has_cleanup(void);
 
-#endif							/* REQUEST_PENDING_H */
+#endif /* REQUEST_PENDING_H */

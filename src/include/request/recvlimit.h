@@ -1,6 +1,6 @@
 /*
  * recvlimit.h
- *	  How large a message may be, and how slowly it may come in.
+ *    How large a message may be, and how slowly it may come in.
  *
  * For the protocols, which receive messages, and for the handlers that split a
  * response into messages that a client accepts.
@@ -31,7 +31,7 @@ static inline int64_t
 recvlimit_due_ms(int64_t begun_ms, size_t bytes)
 {
 	return begun_ms + RECVLIMIT_MS +
-		(int64_t) (bytes / 1024) * RECVLIMIT_MS_PER_KB;
+		   (int64_t) (bytes / 1024) * RECVLIMIT_MS_PER_KB;
 }
 
-#endif							/* REQUEST_RECVLIMIT_H */
+#endif /* REQUEST_RECVLIMIT_H */

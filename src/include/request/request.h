@@ -1,18 +1,18 @@
 /*
  * request.h
- *	  One request of a client, over gRPC or the gateway.
+ *    One request of a client, over gRPC or the gateway.
  *
  * A Request's state only moves forward:
  *
- *	RECEIVED --> IDENTIFYING --> BARRIER --> PERMITTED --> WAITING --> FINISHED
+ *  RECEIVED --> IDENTIFYING --> BARRIER --> PERMITTED --> WAITING --> FINISHED
  *
- *	IDENTIFYING	the server finds out who sends the request, if necessary
- *				from the authenticator (identify.h), and runs the handler
- *	BARRIER		a linearizable read waits until the published version is
- *				recent enough.  The permissions are checked after that, on
- *				the version that the data comes from
- *	PERMITTED	authorize() has permitted the request
- *	WAITING		the request waits for the log or the authenticator, once or more
+ *  IDENTIFYING the server finds out who sends the request, if necessary
+ *              from the authenticator (identify.h), and runs the handler
+ *  BARRIER     a linearizable read waits until the published version is
+ *              recent enough.  The permissions are checked after that, on
+ *              the version that the data comes from
+ *  PERMITTED   authorize() has permitted the request
+ *  WAITING     the request waits for the log or the authenticator, once or more
  *
  * A request may skip BARRIER and WAITING.  A bidi stream goes from RECEIVED to
  * PERMITTED at once.  Before PERMITTED a request can be answered only with an
@@ -64,7 +64,7 @@ typedef enum ReqState
 /* on a member that may lag; request/authbarrier.c has the diagram */
 typedef enum AuthBarrierState
 {
-	AUTHBARRIER_SETTLED,			/* decisions are final */
+	AUTHBARRIER_SETTLED, /* decisions are final */
 	AUTHBARRIER_TENTATIVE,
 	AUTHBARRIER_WANTED,
 	AUTHBARRIER_WAITING,
@@ -78,20 +78,21 @@ typedef enum ReqResult
 	REQ_FAILED
 } ReqResult;
 
-typedef ReqResult (*ReqHandler) (Request *req);
+typedef ReqResult (*ReqHandler)(Request *req);
 /* continuations: called when the wait of a PENDING request is over */
-typedef ReqResult (*ReqCompletionFn) (Request *req, const Completion *done);
-typedef ReqResult (*ReqReadFn) (Request *req);
-typedef ReqResult (*ReqReplyFn) (Request *req, const AuthReply *reply);
+typedef ReqResult (*ReqCompletionFn)(Request *req, const Completion *done);
+typedef ReqResult (*ReqReadFn)(Request *req);
+typedef ReqResult (*ReqReplyFn)(Request *req, const AuthReply *reply);
 /* for streams: the decoded message is in request_scratch() */
-typedef ReqResult (*ReqMessageFn) (Request *req, const void *message);
-typedef ReqResult (*ReqEventFn) (Request *req);
-typedef ReqResult (*ReqTimerFn) (Request *req);
+typedef ReqResult (*ReqMessageFn)(Request *req, const void *message);
+typedef ReqResult (*ReqEventFn)(Request *req);
+typedef ReqResult (*ReqTimerFn)(Request *req);
 
 typedef enum RpcId
 {
 	RPC_NONE = 0,
-#define RPC(symbol, service, method, kind, flags, request, response, handler) symbol,
+#define RPC(symbol, service, method, kind, flags, request, response, handler) \
+	symbol,
 #include "request/rpclist.h"
 #undef RPC
 	RPC_COUNT
@@ -104,28 +105,28 @@ typedef enum RpcKind
 	RPC_BIDI
 } RpcKind;
 
-#define RPC_FLAG_NO_HEADER		0x01	/* response has no ResponseHeader */
-#define RPC_FLAG_NO_REVISION	0x02	/* header without revision (Cluster) */
+#define RPC_FLAG_NO_HEADER 0x01	  /* response has no ResponseHeader */
+#define RPC_FLAG_NO_REVISION 0x02 /* header without revision (Cluster) */
 /* may last until the client leaves, so a shutdown does not wait for it */
-#define RPC_FLAG_ENDLESS	0x04
+#define RPC_FLAG_ENDLESS 0x04
 /*
  * Open to every client (Authenticate, health).  The server ignores token and
  * certificate, so that the call does not fail because of an old token.
  */
-#define RPC_FLAG_OPEN	0x08
+#define RPC_FLAG_OPEN 0x08
 /* A write that clientv3 or jetcd repeats after Unavailable; see status.c. */
-#define RPC_FLAG_RETRIED	0x10
+#define RPC_FLAG_RETRIED 0x10
 
 typedef struct RpcInfo
 {
-	RpcId		id;
-	const char *service;		/* "etcdserverpb.KV" */
-	const char *method;			/* "Range" */
-	RpcKind		kind;
-	uint32_t	flags;
+	RpcId id;
+	const char *service; /* "etcdserverpb.KV" */
+	const char *method;	 /* "Range" */
+	RpcKind kind;
+	uint32_t flags;
 	const ProtobufCMessageDescriptor *request;
 	const ProtobufCMessageDescriptor *response;
-	ReqHandler	handler;		/* NULL: Unimplemented */
+	ReqHandler handler; /* NULL: Unimplemented */
 } RpcInfo;
 
 /* The callbacks of a protocol: gRPC, HTTP or the console. */
@@ -135,10 +136,10 @@ typedef struct RequestOps
 	 * Called exactly once for each request, when it is FINISHED.  The protocol
 	 * copies or sends the response, and then calls request_destroy().
 	 */
-	void		(*finished) (Request *req);
+	void (*finished)(Request *req);
 
 	/* Has the connection room for a large response?  NULL: always. */
-	bool		(*has_room) (const Request *req);
+	bool (*has_room)(const Request *req);
 
 	/*
 	 * The others are for streams.  They are NULL in a protocol without streams.
@@ -147,21 +148,21 @@ typedef struct RequestOps
 	 * or takes over the memory, and leaves the Buf empty.  It must not call
 	 * functions of request/.
 	 */
-	void		(*message) (Request *req, Buf *message);
+	void (*message)(Request *req, Buf *message);
 
 	/*
 	 * How many bytes given to message() has the client not received yet?  If
 	 * the whole connection holds too much, the protocol returns a larger
 	 * number, so that the stream stops sending.
 	 */
-	size_t		(*backlog) (const Request *req);
+	size_t (*backlog)(const Request *req);
 
 	/*
 	 * The stream takes messages again, after request_takes_messages() has
 	 * returned false.  The protocol must not call functions of request/ here;
 	 * it passes the next message on later, from the event loop.
 	 */
-	void		(*ready) (Request *req);
+	void (*ready)(Request *req);
 } RequestOps;
 
 /* a stream may send while fewer bytes than this wait for the client */
@@ -176,54 +177,54 @@ typedef struct RequestOps
 typedef struct ReqProtocol
 {
 	const RequestOps *ops;
-	void	   *state;			/* the protocol's stream; NULL once cancelled */
+	void *state; /* the protocol's stream; NULL once cancelled */
 	Credentials credentials;
-	Bytes		client_api_version; /* empty: not sent */
-	bool		require_leader; /* metadata hasleader: true */
-	int64_t		deadline_ms;	/* CLOCK_MONOTONIC, 0: none */
-	bool		must_arrive;	/* cleans up after a client that has gone; has
-								 * no time limit */
+	Bytes client_api_version; /* empty: not sent */
+	bool require_leader;	  /* metadata hasleader: true */
+	int64_t deadline_ms;	  /* CLOCK_MONOTONIC, 0: none */
+	bool must_arrive; /* cleans up after a client that has gone; has no time
+						 limit */
 } ReqProtocol;
 
 /* Owner: request/identify.c.  The identity is set before the handler runs. */
 typedef struct ReqAuth
 {
-	Identity	identity;		/* the user who sends the request */
-	ErrCode		identity_error; /* request_authorize() returns it */
-	bool		only_reads;		/* set by dispatch: the request needs no session
-								 * authorization */
-	bool		was_off;		/* when the identity was looked up */
-	bool		was_permitted;	/* by request_authorize(), at least once */
-	ReqEventFn	on_identified;	/* called when the authenticator has replied */
-	MemContext *identity_mcx;	/* has a stream's user name; NULL: none yet */
+	Identity identity;		  /* the user who sends the request */
+	ErrCode identity_error;	  /* request_authorize() returns it */
+	bool only_reads;		  /* set by dispatch: the request needs no session
+								 authorization */
+	bool was_off;			  /* when the identity was looked up */
+	bool was_permitted;		  /* by request_authorize(), at least once */
+	ReqEventFn on_identified; /* called when the authenticator has replied */
+	MemContext *identity_mcx; /* has a stream's user name; NULL: none yet */
 } ReqAuth;
 
 /* Owner: request/authbarrier.c, with authbarrier_check.c. */
 typedef struct ReqAuthBarrier
 {
 	AuthBarrierState state;
-	ReqEventFn	handler;		/* runs again after the barrier */
-	int64_t		until_ms;		/* CLOCK_MONOTONIC; the wait ends then */
+	ReqEventFn handler; /* runs again after the barrier */
+	int64_t until_ms;	/* CLOCK_MONOTONIC; the wait ends then */
 } ReqAuthBarrier;
 
 /* Owner: the handler of the RPC (command/). */
 typedef struct ReqHandlerData
 {
-	void	   *state;			/* allocated in Request.mcx */
+	void *state; /* allocated in Request.mcx */
 
 	/*
 	 * Called if the request is given up while the raft worker has its record.
 	 * Returns a request of the server's own, whose wait.on_completion gets the
 	 * worker's reply.  NULL: the reply is dropped.
 	 */
-	Request    *(*make_cleanup_request) (Request *req);
+	Request *(*make_cleanup_request)(Request *req);
 
 	/* the events of a stream */
-	ReqMessageFn on_message;	/* bidi: the client's next message */
-	ReqEventFn	on_half_close;	/* the client sends no more messages; NULL: the
-								 * stream ends without an error */
-	ReqEventFn	on_writable;	/* request_may_send() is true again; NULL: the
-								 * handler does not wait for this */
+	ReqMessageFn on_message;  /* bidi: the client's next message */
+	ReqEventFn on_half_close; /* the client sends no more messages; NULL: the
+								 stream ends without an error */
+	ReqEventFn on_writable;	  /* request_may_send() is true again; NULL: the
+								 handler does not wait for this */
 } ReqHandlerData;
 
 /*
@@ -234,19 +235,19 @@ typedef struct ReqWait
 {
 	/* the raft worker has replied; a stream also gets ERR_TIMEOUT here */
 	ReqCompletionFn on_completion;
-	ReqReadFn	on_read;		/* the published version is recent enough */
-	ReqReplyFn on_reply;		/* a service call has its reply */
+	ReqReadFn on_read;				/* the published version is recent enough */
+	ReqReplyFn on_reply;			/* a service call has its reply */
 	struct AuthChange *auth_change; /* kept for another proposal */
 } ReqWait;
 
 /* Owner: request/stream.c, with stream_abort.c. */
 typedef struct ReqStream
 {
-	MemContext *step_mcx;		/* request_scratch(); NULL: not used yet */
-	bool		is_parked;		/* from request_park() to request_resume() */
-	bool		has_refused_message;	/* the protocol waits for ops->ready */
-	bool		is_guarded;		/* in the list of streams that need a leader */
-	bool		is_lasting;		/* in the list of requests without a timeout */
+	MemContext *step_mcx;	  /* request_scratch(); NULL: not used yet */
+	bool is_parked;			  /* from request_park() to request_resume() */
+	bool has_refused_message; /* the protocol waits for ops->ready */
+	bool is_guarded;		  /* in the list of streams that need a leader */
+	bool is_lasting;		  /* in the list of requests without a timeout */
 	LIST_ENTRY(Request) guarded_link;
 	LIST_ENTRY(Request) lasting_link;
 } ReqStream;
@@ -255,7 +256,7 @@ typedef struct ReqStream
 typedef struct ReqAudit
 {
 	/* set by the console: further members of each event, each after a comma */
-	Bytes		members;
+	Bytes members;
 
 	/*
 	 * Set by the handler of a login.  servicecall.c clears it when the
@@ -263,33 +264,33 @@ typedef struct ReqAudit
 	 */
 	const char *login_name;
 
-	Bytes		last_event;		/* of a unary request */
-	uint32_t	nevents;		/* that are not yet kept */
-	bool		has_failed;		/* an event could not be kept */
-	bool		delays_response;	/* the request is done, and waits */
+	Bytes last_event;	  /* of a unary request */
+	uint32_t nevents;	  /* that are not yet kept */
+	bool has_failed;	  /* an event could not be kept */
+	bool delays_response; /* the request is done, and waits */
 } ReqAudit;
 
 /* Owner: request/pending.c. */
 typedef struct ReqPending
 {
-	uint64_t	ring_id;		/* of its record in the ring; 0: it has none */
-	SubmitKind	ring_kind;		/* kind of that record */
-	uint64_t	ring_position;	/* for ring_withdraw() */
+	uint64_t ring_id;		/* of its record in the ring; 0: it has none */
+	SubmitKind ring_kind;	/* kind of that record */
+	uint64_t ring_position; /* for ring_withdraw() */
 	struct PendingCaller *service_call; /* NULL: it waits for none */
-	int64_t		expires_ms;		/* CLOCK_MONOTONIC */
+	int64_t expires_ms;					/* CLOCK_MONOTONIC */
 	LIST_ENTRY(Request) bucket_link;
 	LIST_ENTRY(Request) link;
 
 	/* that were applied, or may still be; lifecycle.c subtracts refused ones */
-	uint32_t	nproposals;
+	uint32_t nproposals;
 } ReqPending;
 
 /* Owner: request/timer.c. */
 typedef struct ReqTimer
 {
-	ReqTimerFn	on_timer;		/* NULL: not set */
-	int64_t		at_ms;			/* CLOCK_MONOTONIC */
-	uint64_t	iteration;			/* loop iteration that set it */
+	ReqTimerFn on_timer; /* NULL: not set */
+	int64_t at_ms;		 /* CLOCK_MONOTONIC */
+	uint64_t iteration;	 /* loop iteration that set it */
 	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 
@@ -302,36 +303,36 @@ typedef struct ReqTimer
  */
 typedef struct ReqResponse
 {
-	ErrCode		error;			/* if set, body and encoded are empty */
-	const char *error_text;		/* NULL: the text of errlist.h */
-	int			error_grpc_code;	/* -1: the code of errlist.h */
-	int64_t		header_revision;	/* 0: the current revision; a stream sets it
-									 * before each message */
-	Buf			body;			/* without the header; on the heap */
-	Buf			encoded;		/* the header and the body */
+	ErrCode error;			 /* if set, body and encoded are empty */
+	const char *error_text;	 /* NULL: the text of errlist.h */
+	int error_grpc_code;	 /* -1: the code of errlist.h */
+	int64_t header_revision; /* 0: the current revision; a stream sets it before
+								each message */
+	Buf body;				 /* without the header; on the heap */
+	Buf encoded;			 /* the header and the body */
 } ReqResponse;
 
 struct Request
 {
 	/* Owner: request/lifecycle.c, with reqstate.c. */
-	MemContext *mcx;			/* everything of this request */
+	MemContext *mcx; /* everything of this request */
 	const RpcInfo *rpc;
-	void	   *message;		/* of type rpc->request; dispatch decodes it */
-	ReqState	state;
-	bool		is_awaited;		/* counted by requests_are_awaited() */
-	int64_t		started_ms;		/* CLOCK_MONOTONIC */
-	int64_t		started_us;		/* the same time, for metrics and the log */
+	void *message; /* of type rpc->request; dispatch decodes it */
+	ReqState state;
+	bool is_awaited;	/* counted by requests_are_awaited() */
+	int64_t started_ms; /* CLOCK_MONOTONIC */
+	int64_t started_us; /* the same time, for metrics and the log */
 
 	ReqProtocol protocol;
-	ReqAuth		auth;
+	ReqAuth auth;
 	ReqAuthBarrier auth_barrier;
 	ReqHandlerData handler;
-	ReqWait		wait;
-	ReqStream	stream;
-	ReqAudit	audit;
-	ReqPending	pending;
-	ReqTimer	timer;
+	ReqWait wait;
+	ReqStream stream;
+	ReqAudit audit;
+	ReqPending pending;
+	ReqTimer timer;
 	ReqResponse response;
 };
 
-#endif							/* REQUEST_REQUEST_H */
+#endif /* REQUEST_REQUEST_H */

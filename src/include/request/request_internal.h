@@ -1,6 +1,6 @@
 /*
  * request_internal.h
- *	  How a request moves from state to state: for request/ and its dispatch/.
+ *    How a request moves from state to state: for request/ and its dispatch/.
  */
 #ifndef REQUEST_REQUEST_INTERNAL_H
 #define REQUEST_REQUEST_INTERNAL_H
@@ -37,7 +37,9 @@ extern void request_settle(Request *req, ReqResult result);
  */
 extern void identify_on_revocations(void);
 
-/* Give an identity to a request that the server itself has made (identify.c). */
+/*
+ * Give an identity to a request that the server itself has made (identify.c).
+ */
 extern void request_act_as(Request *req, const Identity *identity);
 
 /*
@@ -76,4 +78,4 @@ request_is_stream(const Request *req)
 	return req->rpc->kind != RPC_UNARY;
 }
 
-#endif							/* REQUEST_REQUEST_INTERNAL_H */
+#endif /* REQUEST_REQUEST_INTERNAL_H */

@@ -1,8 +1,8 @@
 /*
  * rpclist.h
- *	  One entry for each RPC.
+ *    One entry for each RPC.
  *
- *	RPC(symbol, service, method, kind, flags, request, response, handler)
+ *  RPC(symbol, service, method, kind, flags, request, response, handler)
  *
  * An RPC that is not listed, or whose handler is NULL, is answered with
  * Unimplemented.  The handler passes the permissions that the RPC needs

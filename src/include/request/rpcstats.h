@@ -1,6 +1,6 @@
 /*
  * rpcstats.h
- *	  How often each RPC was called and how it ended.
+ *    How often each RPC was called and how it ended.
  *
  * The numbers are cells of the control area (storage/ipc/control.h), so every
  * backend can report those of all backends.  Counting costs one or two relaxed
@@ -25,11 +25,11 @@ extern void rpcstats_handled(const Request *req, int code, int64_t end_us);
 
 typedef struct RpcStats
 {
-	uint64_t	started;
-	uint64_t	received;		/* messages */
-	uint64_t	sent;
-	uint64_t	handled[RPCSTATS_CODES];
-	HistogramValues times[2];	/* [0]: of failed requests, [1]: of others */
+	uint64_t started;
+	uint64_t received; /* messages */
+	uint64_t sent;
+	uint64_t handled[RPCSTATS_CODES];
+	HistogramValues times[2]; /* [0]: of failed requests, [1]: of others */
 } RpcStats;
 
 extern void rpcstats_get(RpcId id, RpcStats *stats);
@@ -37,9 +37,9 @@ extern void rpcstats_get(RpcId id, RpcStats *stats);
 /* the same in few numbers */
 typedef struct RpcSums
 {
-	uint64_t	ended;
-	uint64_t	failed;			/* of them */
-	uint64_t	took_us;		/* all that ended, together */
+	uint64_t ended;
+	uint64_t failed;  /* of them */
+	uint64_t took_us; /* all that ended, together */
 } RpcSums;
 
 extern RpcSums rpcstats_sum(const RpcStats *stats);
@@ -55,4 +55,4 @@ extern uint64_t rpcstats_get_version(uint32_t version, bool is_stream);
 /* for a label: "3.5", "other", "unknown" (none was sent) */
 extern const char *rpcstats_version_name(uint32_t version);
 
-#endif							/* REQUEST_RPCSTATS_H */
+#endif /* REQUEST_RPCSTATS_H */

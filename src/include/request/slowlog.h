@@ -1,6 +1,6 @@
 /*
  * slowlog.h
- *	  Logs requests and statements that took long.
+ *    Logs requests and statements that took long.
  */
 #ifndef REQUEST_SLOWLOG_H
 #define REQUEST_SLOWLOG_H
@@ -13,6 +13,7 @@
 extern void slowlog_request(const Request *req, int code, int64_t end_us);
 
 /* A statement of the console has ended.  The outcome is "OK" or a SQLSTATE. */
-extern void slowlog_statement(const char *tag, const char *outcome, int64_t took_us);
+extern void slowlog_statement(const char *tag, const char *outcome,
+							  int64_t took_us);
 
-#endif							/* REQUEST_SLOWLOG_H */
+#endif /* REQUEST_SLOWLOG_H */

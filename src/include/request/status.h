@@ -1,6 +1,6 @@
 /*
  * status.h
- *	  The end of a call: gRPC status code and message.
+ *    The end of a call: gRPC status code and message.
  */
 #ifndef REQUEST_STATUS_H
 #define REQUEST_STATUS_H
@@ -24,9 +24,9 @@
 
 typedef struct GrpcStatus
 {
-	int			code;
-	int			http_status;	/* 200, unless the request is no gRPC call */
-	const char *text;			/* before percent encoding */
+	int code;
+	int http_status;  /* 200, unless the request is no gRPC call */
+	const char *text; /* before percent encoding */
 } GrpcStatus;
 
 extern GrpcStatus status_of_error(ErrCode error);
@@ -42,7 +42,9 @@ extern GrpcStatus status_of_error(ErrCode error);
 extern GrpcStatus status_of_request(const Request *req);
 extern GrpcStatus status_of_interruption(const Request *req, ErrCode error);
 
-/* The value of the header grpc-message.  Cut to a length that clients accept. */
+/*
+ * The value of the header grpc-message.  Cut to a length that clients accept.
+ */
 extern Bytes status_encode_message(MemContext *mcx, const char *text);
 
-#endif							/* REQUEST_STATUS_H */
+#endif /* REQUEST_STATUS_H */

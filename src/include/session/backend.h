@@ -1,6 +1,6 @@
 /*
  * backend.h
- *	  The process of one client connection.
+ *    The process of one client connection.
  */
 #ifndef SESSION_BACKEND_H
 #define SESSION_BACKEND_H
@@ -13,23 +13,22 @@
 
 typedef struct BackendStart
 {
-	int			fd;				/* accepted socket */
-	int			slot;
-	bool		is_refused;		/* refuse every request and end */
-	bool		is_reserved;	/* serve an administrator only */
-	int			permit_fd;		/* an eventfd that wakes the postmaster when the
-								 * backend's need for a permit changes */
-	int			death_fd;		/* its end of file: the postmaster is gone */
-	TlsContext *tls;			/* NULL: plain */
-	bool		is_plain_too;	/* with tls: the client may do without */
-	bool		is_loopback;	/* the address of the listener */
-	uint64_t	reload_generation;	/* of the settings */
-	uint64_t	certificate_generation; /* of tls */
+	int fd; /* accepted socket */
+	int slot;
+	bool is_refused;  /* refuse every request and end */
+	bool is_reserved; /* serve an administrator only */
+	int permit_fd;	  /* an eventfd that wakes the postmaster when the backend's
+						 need for a permit changes */
+	int death_fd;	  /* its end of file: the postmaster is gone */
+	TlsContext *tls;  /* NULL: plain */
+	bool is_plain_too;				 /* with tls: the client may do without */
+	bool is_loopback;				 /* the address of the listener */
+	uint64_t reload_generation;		 /* of the settings */
+	uint64_t certificate_generation; /* of tls */
 	ListenerUse use;
 } BackendStart;
 
 /* Serve one client connection from its start to its end. */
-extern void BackendMain(const BackendStart *start)
-			__attribute__((noreturn));
+extern void BackendMain(const BackendStart *start) __attribute__((noreturn));
 
-#endif							/* SESSION_BACKEND_H */
+#endif /* SESSION_BACKEND_H */

@@ -1,6 +1,6 @@
 /*
  * sandbox.h
- *	  Forbids a backend all system calls that serving does not need.
+ *    Forbids a backend all system calls that serving does not need.
  */
 #ifndef SESSION_SANDBOX_H
 #define SESSION_SANDBOX_H
@@ -9,9 +9,9 @@
 #include <stddef.h>
 
 /*
- * Postmaster, before the first fork: make the filter, and try it in a child.  Does
- * nothing if the setting backend_sandbox is off.  False with a line in error if the
- * system has no such filters.
+ * Postmaster, before the first fork: make the filter, and try it in a child.
+ * Does nothing if the setting backend_sandbox is off.  False with a line in
+ * error if the system has no such filters.
  */
 extern bool sandbox_prepare(char *error, size_t error_size);
 
@@ -28,4 +28,4 @@ extern void sandbox_raise_oom_score(bool is_console);
  */
 extern void sandbox_enter(int signal_fd);
 
-#endif							/* SESSION_SANDBOX_H */
+#endif /* SESSION_SANDBOX_H */

@@ -1,6 +1,6 @@
 /*
  * clock.h
- *	  Time, in milliseconds; the only place where clocks are read.
+ *    Time, in milliseconds; the only place where clocks are read.
  */
 #ifndef UTILS_CLOCK_H
 #define UTILS_CLOCK_H
@@ -59,4 +59,4 @@ clock_earlier(int64_t a, int64_t b)
 	return a < b ? a : b;
 }
 
-#endif							/* UTILS_CLOCK_H */
+#endif /* UTILS_CLOCK_H */

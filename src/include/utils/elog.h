@@ -1,6 +1,6 @@
 /*
  * elog.h
- *	  The log, and the two ways for a process to end itself.
+ *    The log, and the two ways for a process to end itself.
  *
  * A message says what happened.  The detail gives facts, and the hint says what
  * to do, both as full sentences.  None of them contains a password, a token or
@@ -32,8 +32,7 @@ typedef enum LogLevel
 
 typedef enum LogFormat
 {
-	LOG_FORMAT_AUTO,			/* for people or programs; see
-								 * elog_set_format() */
+	LOG_FORMAT_AUTO, /* for people or programs; see elog_set_format() */
 	LOG_FORMAT_CONSOLE,
 	LOG_FORMAT_JSON
 } LogFormat;
@@ -50,7 +49,7 @@ extern LogLevel elog_level(void);
  * where the environment has ELOG_FOR_PEOPLE.  Elsewhere it writes JSON,
  * because programs that read etcd's log expect it.
  */
-#define ELOG_FOR_PEOPLE "CLAVIGER_LOG_FOR_PEOPLE"	/* set by clav_ctl start */
+#define ELOG_FOR_PEOPLE "CLAVIGER_LOG_FOR_PEOPLE" /* set by clav_ctl start */
 extern void elog_set_format(LogFormat format);
 
 /* "postmaster", "backend", "raft worker": shown in each line */
@@ -88,14 +87,15 @@ extern bool elog_reopen(void);
 
 /*
  * For processes that must not open files.  If a log file is among the outputs,
- * elog_make_pipe() makes a pipe, which children inherit.  A process that has called
- * elog_use_pipe() closes the log files and writes the lines for them into the pipe.
- * Another one copies them.  elog_make_pipe() returns false with errno set.
+ * elog_make_pipe() makes a pipe, which children inherit.  A process that has
+ * called elog_use_pipe() closes the log files and writes the lines for them
+ * into the pipe. Another one copies them.  elog_make_pipe() returns false with
+ * errno set.
  */
 extern bool elog_make_pipe(void);
 extern void elog_use_pipe(void);
 /* the end to copy from, -1: no pipe; only processes that copy keep it open */
-extern int	elog_pipe_end(void);
+extern int elog_pipe_end(void);
 extern void elog_close_pipe_end(void);
 /* Copy the lines that wait, a limited number.  False if there was none. */
 extern bool elog_copy_lines(int pipe_end);
@@ -104,12 +104,16 @@ extern bool elog_copy_lines(int pipe_end);
  * Called with each line that is logged, in any thread.  process and message are
  * valid until it returns.
  */
-typedef void (*ElogObserver) (LogLevel level, int64_t at_ms, const char *process,
-							  const char *message);
+typedef void (*ElogObserver)(LogLevel level, int64_t at_ms, const char *process,
+							 const char *message);
 extern void elog_set_observer(ElogObserver fn);
 
-/* What to do about a damaged data directory: as the end of a message, and as a hint. */
-#define DAMAGE_ADVICE "in a cluster, remove this member and add it again with an empty " \
+/*
+ * What to do about a damaged data directory: as the end of a message, and as a
+ * hint.
+ */
+#define DAMAGE_ADVICE \
+	"in a cluster, remove this member and add it again with an empty " \
 	"data directory; restore a snapshot (clav_restore) only for a single server, or " \
 	"for all members together"
 #define DAMAGE_HINT "The data cannot be repaired: " DAMAGE_ADVICE "."
@@ -122,7 +126,7 @@ extern const char *elog_errno_hint(int errnum);
  * for it, else 0.  Warnings and worse get that hint automatically if the
  * caller passes none.
  */
-extern int	elog_message_errno(const char *message);
+extern int elog_message_errno(const char *message);
 
 /* The source location of a call, for the log format json. */
 #define ELOG_TEXT(x) #x
@@ -131,18 +135,18 @@ extern int	elog_message_errno(const char *message);
 
 /* detail and hint may be NULL */
 extern void elog_write_at(const char *caller, LogLevel level,
-						  const char *detail, const char *hint,
-						  const char *fmt,...)
-			__attribute__((format(printf, 5, 6), cold));
+						  const char *detail, const char *hint, const char *fmt,
+						  ...) __attribute__((format(printf, 5, 6), cold));
 extern void elog_fatal_at(const char *caller, const char *detail,
-						  const char *hint, const char *fmt,...)
-			__attribute__((format(printf, 4, 5), noreturn));
-extern void elog_panic_at(const char *caller, const char *fmt,...)
-			__attribute__((format(printf, 2, 3), noreturn));
+						  const char *hint, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5), noreturn));
+extern void elog_panic_at(const char *caller, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3), noreturn));
 
 #define elog_write(...) elog_write_at(ELOG_HERE, __VA_ARGS__)
 #define elog_debug(...) \
-	do { \
+	do \
+	{ \
 		if (elog_level() <= LOG_LEVEL_DEBUG) \
 			elog_write(LOG_LEVEL_DEBUG, NULL, NULL, __VA_ARGS__); \
 	} while (0)
@@ -153,4 +157,4 @@ extern void elog_panic_at(const char *caller, const char *fmt,...)
 #define elog_fatal_hint(...) elog_fatal_at(ELOG_HERE, __VA_ARGS__)
 #define elog_panic(...) elog_panic_at(ELOG_HERE, __VA_ARGS__)
 
-#endif							/* UTILS_ELOG_H */
+#endif /* UTILS_ELOG_H */

@@ -1,6 +1,6 @@
 /*
  * errcodes.h
- *	  The error table: one symbol, its gRPC code, HTTP status, SQLSTATE, text.
+ *    The error table: one symbol, its gRPC code, HTTP status, SQLSTATE, text.
  */
 #ifndef UTILS_ERRCODES_H
 #define UTILS_ERRCODES_H
@@ -17,8 +17,8 @@ typedef enum ErrCode
 typedef struct ErrInfo
 {
 	const char *symbol;
-	int			grpc_code;
-	int			http_status;
+	int grpc_code;
+	int http_status;
 	const char *sqlstate;
 	const char *text;
 } ErrInfo;
@@ -26,4 +26,4 @@ typedef struct ErrInfo
 /* Never NULL; a number outside the table is treated as ERR_INTERNAL. */
 extern const ErrInfo *err_info(ErrCode code);
 
-#endif							/* UTILS_ERRCODES_H */
+#endif /* UTILS_ERRCODES_H */

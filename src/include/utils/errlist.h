@@ -1,8 +1,8 @@
 /*
  * errlist.h
- *	  Every error that a client can be told: one line each.
+ *    Every error that a client can be told: one line each.
  *
- *	ERR(symbol, gRPC code, HTTP status, SQLSTATE, text)
+ *  ERR(symbol, gRPC code, HTTP status, SQLSTATE, text)
  *
  * The texts are API (doc/reference/etcd-api.md 4): clients compare
  * them.  HTTP statuses follow the gRPC code (section 11).  A code is chosen

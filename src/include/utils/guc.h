@@ -1,6 +1,6 @@
 /*
  * guc.h
- *	  Settings: one list (guclist.h), one variable each (guc_<name>).
+ *    Settings: one list (guclist.h), one variable each (guc_<name>).
  *
  * Settings are read from the command line, the environment and a file.  They
  * are checked together before the first variable is assigned, so assigning
@@ -24,7 +24,8 @@ typedef enum GucWhen
 } GucWhen;
 
 #define GUC_STRING(name, def, when, text) extern const char *guc_##name;
-#define GUC_INT(name, def, min, max, unit, when, text) extern int64_t guc_##name;
+#define GUC_INT(name, def, min, max, unit, when, text) \
+	extern int64_t guc_##name;
 #define GUC_BOOL(name, def, when, text) extern bool guc_##name;
 #define GUC_IGNORED(name, text)
 #include "utils/guclist.h"
@@ -62,16 +63,16 @@ extern bool guc_load(int argc, char **argv, GucCommand *command, char *error,
 					 size_t error_size);
 
 /* False with a line in error. */
-typedef bool (*GucTrial) (char *error, size_t error_size);
+typedef bool (*GucTrial)(char *error, size_t error_size);
 
 /*
  * Open the log files again and read all settings again.  Assigns the
  * GUC_RELOAD settings, and warns of GUC_START settings that differ.  A mistake
  * changes nothing.  Children take the settings over with guc_import().
  *
- * take_files: loads the files that the settings name; NULL: there are none.  It is
- * called while the new values are in the variables.  If it fails, the old ones
- * come back.
+ * take_files: loads the files that the settings name; NULL: there are none.  It
+ * is called while the new values are in the variables.  If it fails, the old
+ * ones come back.
  *
  * text: after a mistake one line as from guc_load(), otherwise the names of
  * the settings that need a restart, separated by commas.
@@ -102,16 +103,16 @@ extern bool guc_set(const char *name, const char *value, char *error,
 typedef struct GucInfo
 {
 	const char *name;
-	const char *group;			/* the heading that it is under */
+	const char *group; /* the heading that it is under */
 	const char *text;
-	const char *kind;			/* "string", "integer", "bool" */
-	const char *unit;			/* "" if it has none */
-	GucWhen		when;
+	const char *kind; /* "string", "integer", "bool" */
+	const char *unit; /* "" if it has none */
+	GucWhen when;
 	/* as in the file; of a string, the variable itself */
 	const char *value;
 	const char *default_value;
-	char		number[24];
-	char		default_number[24];
+	char number[24];
+	char default_number[24];
 } GucInfo;
 
 /*
@@ -128,7 +129,8 @@ extern bool guc_describe(size_t i, GucInfo *info);
  * text: on failure what is wrong; otherwise a notice (the setting needs a
  * restart), or empty.
  */
-extern bool guc_alter_system(const char *name, const char *value, char *text, size_t size);
+extern bool guc_alter_system(const char *name, const char *value, char *text,
+							 size_t size);
 
 /* the longest value that it takes, so that the audit has each value whole */
 #define GUC_ALTER_MAX_BYTES 128
@@ -143,7 +145,7 @@ extern void guc_print_sample(FILE *out);
 extern void guc_print_manual(FILE *out);
 
 /* derived */
-extern int64_t guc_effective_quota(void);	/* 0 = 2 GiB, <0 = INT64_MAX */
+extern int64_t guc_effective_quota(void); /* 0 = 2 GiB, <0 = INT64_MAX */
 extern int64_t guc_effective_hash_slots(void);
 /* ms, or revisions if that is the mode; 0: off */
 extern int64_t guc_effective_auto_compaction_retention(void);
@@ -157,4 +159,4 @@ guc_request_timeout_ms(void)
 	return 5000 + 2 * guc_election_timeout;
 }
 
-#endif							/* UTILS_GUC_H */
+#endif /* UTILS_GUC_H */

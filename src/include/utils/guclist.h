@@ -1,17 +1,17 @@
 /*
  * guclist.h
- *	  Every setting: one line each.
+ *    Every setting: one line each.
  *
- *	GUC_STRING(name, default, when, text)
- *	GUC_INT(name, default, min, max, unit, when, text)
- *	GUC_BOOL(name, default, when, text)
- *	GUC_GROUP(title)                 heading of the settings that follow
- *	GUC_ALIAS(spelling, name)        another spelling of our setting
- *	GUC_IGNORED(name, text)          etcd flags that we accept with a warning;
- *	GUC_IGNORED_BOOL(name, text)     the latter take no separate value
- *	GUC_REFUSED(name, text)          etcd flags that stop the start, because it
- *	GUC_REFUSED_BOOL(name, text)     would be dangerous to pass over them; empty,
- *	                                 off and false are accepted
+ *  GUC_STRING(name, default, when, text)
+ *  GUC_INT(name, default, min, max, unit, when, text)
+ *  GUC_BOOL(name, default, when, text)
+ *  GUC_GROUP(title)                 heading of the settings that follow
+ *  GUC_ALIAS(spelling, name)        another spelling of our setting
+ *  GUC_IGNORED(name, text)          etcd flags that we accept with a warning;
+ *  GUC_IGNORED_BOOL(name, text)     the latter take no separate value
+ *  GUC_REFUSED(name, text)          etcd flags that stop the start, because it
+ *  GUC_REFUSED_BOOL(name, text)     would be dangerous to pass over them; empty,
+ *                                   off and false are accepted
  *
  * name is etcd's flag with underscores; --flag-name, CLAVIGER_FLAG_NAME,
  * ETCD_FLAG_NAME and flag_name in claviger.conf are the same setting, in this

@@ -1,6 +1,6 @@
 /*
  * mmgr.h
- *	  Memory contexts: memory that belongs to a lifetime.
+ *    Memory contexts: memory that belongs to a lifetime.
  *
  * A context is created for a process, a connection, a request or a log entry.
  * Pieces are never freed one by one.  Resetting or destroying a context frees
@@ -42,11 +42,11 @@ extern void *mcx_memdup(MemContext *mcx, const void *data, size_t len);
 extern char *mcx_strdup(MemContext *mcx, const char *s);
 extern char *mcx_strndup(MemContext *mcx, const void *data, size_t len);
 extern Bytes mcx_bytes_dup(MemContext *mcx, Bytes b);
-extern char *mcx_printf(MemContext *mcx, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+extern char *mcx_printf(MemContext *mcx, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 
 /* call fn(arg) when the context is next reset or destroyed */
-extern void mcx_on_reset(MemContext *mcx, void (*fn) (void *arg), void *arg);
+extern void mcx_on_reset(MemContext *mcx, void (*fn)(void *arg), void *arg);
 
 /* bytes taken from the system by this context and its children */
 extern size_t mcx_total_bytes(const MemContext *mcx);
@@ -72,4 +72,4 @@ extern char *secret_take_argument(char *arg, char from);
 /* a string from the heap, or NULL: overwritten, then freed */
 extern void secret_free(char *secret);
 
-#endif							/* UTILS_MMGR_H */
+#endif /* UTILS_MMGR_H */

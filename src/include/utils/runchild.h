@@ -1,6 +1,6 @@
 /*
  * runchild.h
- *	  Work of the postmaster that leaves nothing in its memory.
+ *    Work of the postmaster that leaves nothing in its memory.
  */
 #ifndef UTILS_RUNCHILD_H
 #define UTILS_RUNCHILD_H
@@ -9,13 +9,13 @@
 #include <stddef.h>
 
 /* False with a line in error. */
-typedef bool (*ChildFn) (const void *arg, char *error, size_t error_size);
+typedef bool (*ChildFn)(const void *arg, char *error, size_t error_size);
 
 /*
- * Call work in a child that ends afterwards, and wait for it.  Returns its result,
- * with its error.
+ * Call work in a child that ends afterwards, and wait for it.  Returns its
+ * result, with its error.
  */
 extern bool run_in_child(ChildFn work, const void *arg, char *error,
-					   size_t error_size);
+						 size_t error_size);
 
-#endif							/* UTILS_RUNCHILD_H */
+#endif /* UTILS_RUNCHILD_H */

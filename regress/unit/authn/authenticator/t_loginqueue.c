@@ -1,6 +1,6 @@
 /*
  * t_loginqueue.c
- *	  The turn of an honest login behind floods of several kinds.
+ *    The turn of an honest login behind floods of several kinds.
  */
 #include "server.h"
 
@@ -21,19 +21,21 @@
 typedef struct Login
 {
 	LoginQueueEntry entry;
-	HbaOrigin	origin;
-	char		name[16];
+	HbaOrigin origin;
+	char name[16];
 } Login;
 
 static Login logins[20 * FLOOD];
-static int	nlogins;
+static int nlogins;
 static LoginQueue *queue;
 
-/* A login on a new connection.  Each has another address in its IPv6 network. */
+/*
+ * A login on a new connection.  Each has another address in its IPv6 network.
+ */
 static LoginQueueEntry *
 make(int network, const char *name)
 {
-	Login	   *login = &logins[nlogins++];
+	Login *login = &logins[nlogins++];
 
 	memcpy(login->origin.address, &network, sizeof(network));
 	memcpy(login->origin.address + 12, &nlogins, sizeof(nlogins));
@@ -58,7 +60,7 @@ flood(int network, int nnetworks, const char *name)
 static int
 turn_of(LoginQueueEntry *entry)
 {
-	int			turn = 0;
+	int turn = 0;
 
 	loginqueue_add(queue, entry);
 	for (int i = 1; loginqueue_count(queue) > 0; i++)
@@ -89,7 +91,7 @@ static void
 test_latest_turn(void **state)
 {
 	LoginQueueEntry *last = make(6, "eve");
-	int			turns = 1;
+	int turns = 1;
 
 	flood(6, 1, "eve");
 	loginqueue_add(queue, last);

@@ -1,6 +1,6 @@
 /*
  * t_hba.c
- *	  HBA rules and identity maps: what they mean, and where mistakes are.
+ *    HBA rules and identity maps: what they mean, and where mistakes are.
  */
 #include "server.h"
 
@@ -24,16 +24,19 @@ has_role(const HbaUser *user, Bytes role)
 	return user->arg != NULL && bytes_equal_cstr(role, user->arg);
 }
 
-/* The line of the rule that decides; 0: none.  where: "local", "ssl ADDRESS", "plain ADDRESS". */
+/*
+ * The line of the rule that decides; 0: none.  where: "local", "ssl ADDRESS",
+ * "plain ADDRESS".
+ */
 static int
 decides(const Hba *hba, const char *name, const char *role, const char *where)
 {
-	HbaOrigin	origin = {
+	HbaOrigin origin = {
 		.is_local = strcmp(where, "local") == 0,
 		.is_tls = strncmp(where, "ssl", 3) == 0,
 		.is_plain = strncmp(where, "plain", 5) == 0,
 	};
-	HbaUser		user = {bytes_from_cstr(name), has_role, role};
+	HbaUser user = {bytes_from_cstr(name), has_role, role};
 	const HbaRule *rule;
 
 	if (!origin.is_local)
@@ -45,8 +48,8 @@ decides(const Hba *hba, const char *name, const char *role, const char *where)
 static Hba *
 parse(const char *rules, const char *maps)
 {
-	Hba		   *hba = hba_parse(bytes_from_cstr(rules), bytes_from_cstr(maps), mcx,
-								error, sizeof(error));
+	Hba *hba = hba_parse(bytes_from_cstr(rules), bytes_from_cstr(maps), mcx,
+						 error, sizeof(error));
 
 	if (hba != NULL)
 		assert_string_equal(error, "");
@@ -58,23 +61,23 @@ test_first_rule_decides(void **state)
 {
 	static const char rules[] =
 		"# a comment\n"
-		"local all peer\n"		/* 2 */
-		"host mallory all reject\n" /* 3 */
-		"hostssl alice,bob 10.1.0.0/16 password # why\n"	/* 4 */
-		"hostnossl all 127.0.0.1 trust\n"	/* 5 */
-		"host +staff 2001:db8::/33 token\n" /* 6 */
-		"host \"+staff\" all \\\n"	/* 7 */
+		"local all peer\n"								 /* 2 */
+		"host mallory all reject\n"						 /* 3 */
+		"hostssl alice,bob 10.1.0.0/16 password # why\n" /* 4 */
+		"hostnossl all 127.0.0.1 trust\n"				 /* 5 */
+		"host +staff 2001:db8::/33 token\n"				 /* 6 */
+		"host \"+staff\" all \\\n"						 /* 7 */
 		"  password\n"
-		"host /^ci-[0-9]+$ 192.168.0.0 255.255.255.0 password\n"	/* 9 */
-		"host \"all\" 0.0.0.0/0 password\n" /* 10 */
-		"host \"a \"\"b\"\"\" all password\n";	/* 11 */
+		"host /^ci-[0-9]+$ 192.168.0.0 255.255.255.0 password\n" /* 9 */
+		"host \"all\" 0.0.0.0/0 password\n"						 /* 10 */
+		"host \"a \"\"b\"\"\" all password\n";					 /* 11 */
 	static const struct
 	{
 		const char *name;
 		const char *role;
 		const char *where;
-		int			line;
-	}			cases[] = {
+		int line;
+	} cases[] = {
 		{"alice", NULL, "local", 2},
 		{"mallory", NULL, "ssl 10.1.2.3", 3},
 		{"alice", NULL, "ssl 10.1.2.3", 4},
@@ -99,12 +102,12 @@ test_first_rule_decides(void **state)
 		{"mallory", NULL, "either 1.2.3.4", 3},
 		{"alice", NULL, "either 10.1.2.3", 0},
 	};
-	Hba		   *hba = parse(rules, "");
+	Hba *hba = parse(rules, "");
 
 	assert_non_null(hba);
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		int			line = decides(hba, cases[i].name, cases[i].role, cases[i].where);
+		int line = decides(hba, cases[i].name, cases[i].role, cases[i].where);
 
 		if (line != cases[i].line)
 			fail_msg("%s from %s: line %d instead of %d", cases[i].name,
@@ -115,13 +118,14 @@ test_first_rule_decides(void **state)
 static void
 test_module_options(void **state)
 {
-	Hba		   *hba = parse("host all all auth_x a=1 filter=\"(x=a, b)\" only=,x,y\n"
-							"host all all auth_y\n", "");
-	HbaOrigin	origin = {.is_tls = true};
+	Hba *hba = parse("host all all auth_x a=1 filter=\"(x=a, b)\" only=,x,y\n"
+					 "host all all auth_y\n",
+					 "");
+	HbaOrigin origin = {.is_tls = true};
 	const HbaRule *rule = hba_next(hba, &origin, NULL);
-	Cursor		settings;
-	Bytes		name;
-	Bytes		value;
+	Cursor settings;
+	Bytes name;
+	Bytes value;
 
 	assert_int_equal(rule->method, HBA_MODULE);
 	assert_string_equal(rule->module, "auth_x");
@@ -129,9 +133,11 @@ test_module_options(void **state)
 	assert_true(module_setting_next(&settings, &name, &value));
 	assert_true(bytes_equal_cstr(name, "a") && bytes_equal_cstr(value, "1"));
 	assert_true(module_setting_next(&settings, &name, &value));
-	assert_true(bytes_equal_cstr(name, "filter") && bytes_equal_cstr(value, "(x=a, b)"));
+	assert_true(bytes_equal_cstr(name, "filter") &&
+				bytes_equal_cstr(value, "(x=a, b)"));
 	assert_true(module_setting_next(&settings, &name, &value));
-	assert_true(bytes_equal_cstr(name, "only") && bytes_equal_cstr(value, ",x,y"));
+	assert_true(bytes_equal_cstr(name, "only") &&
+				bytes_equal_cstr(value, ",x,y"));
 	assert_false(module_setting_next(&settings, &name, &value));
 	rule = hba_next(hba, &origin, rule);
 	assert_string_equal(rule->module, "auth_y");
@@ -139,12 +145,13 @@ test_module_options(void **state)
 }
 
 static void
-assert_maps(const Hba *hba, const HbaRule *rule, const char *system, const char *expected)
+assert_maps(const Hba *hba, const HbaRule *rule, const char *system,
+			const char *expected)
 {
-	Buf			users;
-	Buf			text;
-	Cursor		cur;
-	Bytes		user;
+	Buf users;
+	Buf text;
+	Cursor cur;
+	Bytes user;
 
 	buf_init(&users, mcx);
 	buf_init(&text, mcx);
@@ -159,16 +166,16 @@ assert_maps(const Hba *hba, const HbaRule *rule, const char *system, const char 
 static void
 test_maps(void **state)
 {
-	static const char maps[] =
-		"people alice.smith alice\n"
-		"people /^(.*)@example\\.org$ \\1\n"
-		"people alice.smith admin\n"
-		"other  alice.smith root\n"
-		"people URI:/^spiffe://prod/(.*)$ svc-\\1\n"
-		"people DNS:/^.*(^|\\.)corp\\.example$ host\n"
-		"people DNS:host.example host\n";
-	Hba		   *hba = parse("hostssl all all cert map=people\nhostssl all all cert\n", maps);
-	HbaOrigin	origin = {.is_tls = true};
+	static const char maps[] = "people alice.smith alice\n"
+							   "people /^(.*)@example\\.org$ \\1\n"
+							   "people alice.smith admin\n"
+							   "other  alice.smith root\n"
+							   "people URI:/^spiffe://prod/(.*)$ svc-\\1\n"
+							   "people DNS:/^.*(^|\\.)corp\\.example$ host\n"
+							   "people DNS:host.example host\n";
+	Hba *hba =
+		parse("hostssl all all cert map=people\nhostssl all all cert\n", maps);
+	HbaOrigin origin = {.is_tls = true};
 	const HbaRule *mapped = hba_next(hba, &origin, NULL);
 	const HbaRule *plain = hba_next(hba, &origin, mapped);
 
@@ -193,44 +200,61 @@ test_maps(void **state)
 static void
 test_search_at_limit_refuses(void **state)
 {
-	static const char name[] = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!";
-	Hba		   *hba = parse("local /^(a|aa)+$|! reject\nlocal all peer map=m\n",
-							"m /(a|aa)+$|! guest\nm /. admin\n");
+	static const char name[] =
+		"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!";
+	Hba *hba = parse("local /^(a|aa)+$|! reject\nlocal all peer map=m\n",
+					 "m /(a|aa)+$|! guest\nm /. admin\n");
 	const HbaRule *peer = hba_next_rule(hba, hba_next_rule(hba, NULL));
-	Buf			users;
+	Buf users;
 
 	assert_int_equal(decides(hba, "aa!", NULL, "local"), 1);
 	assert_int_equal(decides(hba, "b", NULL, "local"), 2);
 	assert_int_equal(decides(hba, name, NULL, "local"), 0);
 	buf_init(&users, mcx);
-	assert_false(hba_map(hba, peer, bytes_from_cstr(mcx_printf(mcx, "OS:%s", name)),
-						 &users));
+	assert_false(hba_map(
+		hba, peer, bytes_from_cstr(mcx_printf(mcx, "OS:%s", name)), &users));
 }
 
 static void
 test_mistakes(void **state)
 {
 	static const char *const cases[][3] = {
-		{"hots all all trust", "", "claviger_hba.conf line 1 column 1: \"hots\""},
-		{"\n\nhost all 10.0.0.0/33 trust", "", "claviger_hba.conf line 3 column 19: the length"},
-		{"host all 10.0.0.1/8 trust", "", "claviger_hba.conf line 1 column 10: \"10.0.0.1/8\" has bits"},
-		{"host all nowhere trust", "", "claviger_hba.conf line 1 column 10: \"nowhere\""},
+		{"hots all all trust", "",
+		 "claviger_hba.conf line 1 column 1: \"hots\""},
+		{"\n\nhost all 10.0.0.0/33 trust", "",
+		 "claviger_hba.conf line 3 column 19: the length"},
+		{"host all 10.0.0.1/8 trust", "",
+		 "claviger_hba.conf line 1 column 10: \"10.0.0.1/8\" has bits"},
+		{"host all nowhere trust", "",
+		 "claviger_hba.conf line 1 column 10: \"nowhere\""},
 		{"host all all", "", "claviger_hba.conf line 1 column 13: the method"},
 		{"host all", "", "claviger_hba.conf line 1 column 9: the address"},
 		{"host", "", "claviger_hba.conf line 1 column 5: the user"},
-		{"host all all md5-x", "", "claviger_hba.conf line 1 column 14: \"md5-x\""},
-		{"host all all trust map=x", "", "claviger_hba.conf line 1 column 20: the method trust"},
-		{"host all all peer", "", "claviger_hba.conf line 1 column 1: the method peer"},
-		{"host all all cert", "", "claviger_hba.conf line 1 column 1: the method cert"},
-		{"hostssl all all cert map=x", "", "claviger_hba.conf line 1 column 22: there is no map"},
-		{"host /( all trust", "", "claviger_hba.conf line 1 column 6: regular expression \"(\": missing closing"},
-		{"", "m /(*UTF)a x", "claviger_ident.conf line 1 column 3: regular expression \"(*UTF)a\": options"},
-		{"host \"all all trust", "", "claviger_hba.conf line 1 column 6: a quote"},
-		{"host a,,b all trust", "", "claviger_hba.conf line 1 column 8: a word"},
-		{"host a, all trust", "", "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},
-		{"host all all trust token", "", "claviger_hba.conf line 1 column 20: an option"},
+		{"host all all md5-x", "",
+		 "claviger_hba.conf line 1 column 14: \"md5-x\""},
+		{"host all all trust map=x", "",
+		 "claviger_hba.conf line 1 column 20: the method trust"},
+		{"host all all peer", "",
+		 "claviger_hba.conf line 1 column 1: the method peer"},
+		{"host all all cert", "",
+		 "claviger_hba.conf line 1 column 1: the method cert"},
+		{"hostssl all all cert map=x", "",
+		 "claviger_hba.conf line 1 column 22: there is no map"},
+		{"host /( all trust", "",
+		 "claviger_hba.conf line 1 column 6: regular expression \"(\": missing closing"},
+		{"", "m /(*UTF)a x",
+		 "claviger_ident.conf line 1 column 3: regular expression \"(*UTF)a\": options"},
+		{"host \"all all trust", "",
+		 "claviger_hba.conf line 1 column 6: a quote"},
+		{"host a,,b all trust", "",
+		 "claviger_hba.conf line 1 column 8: a word"},
+		{"host a, all trust", "",
+		 "claviger_hba.conf line 1 column 13: \"trust\" is no IP"},
+		{"host all all trust token", "",
+		 "claviger_hba.conf line 1 column 20: an option"},
 		{"", "m x", "claviger_ident.conf line 1 column 1: a line has"},
-		{"", "\nm /[ x", "claviger_ident.conf line 2 column 3: regular expression \"[\": missing terminating"},
+		{"", "\nm /[ x",
+		 "claviger_ident.conf line 2 column 3: regular expression \"[\": missing terminating"},
 		{"", "m DNS: x", "claviger_ident.conf line 1 column 3: a name"},
 	};
 
@@ -260,10 +284,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_first_rule_decides, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_first_rule_decides, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_module_options, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_maps, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_search_at_limit_refuses, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_search_at_limit_refuses, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_mistakes, setup, teardown),
 	};
 

@@ -1,7 +1,7 @@
 /*
  * t_token_jwt.c
- *	  JSON Web Tokens: made and checked with each algorithm, and refused for each
- *	  reason; keys in all forms, and their exchange.
+ *    JSON Web Tokens: made and checked with each algorithm, and refused for
+ *    each reason; keys in all forms, and their exchange.
  */
 #include "server.h"
 
@@ -43,33 +43,27 @@ static char dir[] = "/tmp/t_token_jwt.XXXXXX";
 static const struct
 {
 	const char *alg;
-	const char *key;			/* KEY.pem and KEY.pub */
-	const char *other;			/* another of the same kind */
+	const char *key;   /* KEY.pem and KEY.pub */
+	const char *other; /* another of the same kind */
 } kinds[] = {
-	{"RS256", "rsa", "rsa2"},
-	{"RS384", "rsa", "rsa2"},
-	{"RS512", "rsa", "rsa2"},
-	{"PS256", "rsa", "rsa2"},
-	{"PS384", "rsa", "rsa2"},
-	{"PS512", "rsa", "rsa2"},
-	{"ES256", "p256", "p256b"},
-	{"ES384", "p384", "p384b"},
-	{"ES512", "p521", "p521b"},
-	{"EdDSA", "ed", "edb"},
-	{"HS256", "hmac", "hmac2"},
-	{"HS384", "hmac", "hmac2"},
+	{"RS256", "rsa", "rsa2"},	{"RS384", "rsa", "rsa2"},
+	{"RS512", "rsa", "rsa2"},	{"PS256", "rsa", "rsa2"},
+	{"PS384", "rsa", "rsa2"},	{"PS512", "rsa", "rsa2"},
+	{"ES256", "p256", "p256b"}, {"ES384", "p384", "p384b"},
+	{"ES512", "p521", "p521b"}, {"EdDSA", "ed", "edb"},
+	{"HS256", "hmac", "hmac2"}, {"HS384", "hmac", "hmac2"},
 	{"HS512", "hmac", "hmac2"},
 };
 
 /* ---- files and commands ---- */
 
-static void run(const char *fmt,...) __attribute__((format(printf, 1, 2)));
+static void run(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 static void
-run(const char *fmt,...)
+run(const char *fmt, ...)
 {
-	char		command[4096];
-	va_list		args;
+	char command[4096];
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(command, sizeof(command), fmt, args);
@@ -81,7 +75,7 @@ run(const char *fmt,...)
 static void
 write_file(const char *name, const void *data, size_t len)
 {
-	FILE	   *file = fopen(name, "w");
+	FILE *file = fopen(name, "w");
 
 	assert_non_null(file);
 	assert_int_equal(fwrite(data, 1, len, file), len);
@@ -91,8 +85,8 @@ write_file(const char *name, const void *data, size_t len)
 static size_t
 read_file(const char *name, void *data, size_t size)
 {
-	FILE	   *file = fopen(name, "r");
-	size_t		len;
+	FILE *file = fopen(name, "r");
+	size_t len;
 
 	assert_non_null(file);
 	len = fread(data, 1, size, file);
@@ -105,8 +99,8 @@ make_keys(void **state)
 {
 	static const char *const rsa[] = {"rsa", "rsa2"};
 	static const char *const ec[][2] = {
-		{"p256", "P-256"}, {"p256b", "P-256"}, {"p384", "P-384"},
-		{"p384b", "P-384"}, {"p521", "P-521"}, {"p521b", "P-521"},
+		{"p256", "P-256"},	{"p256b", "P-256"}, {"p384", "P-384"},
+		{"p384b", "P-384"}, {"p521", "P-521"},	{"p521b", "P-521"},
 	};
 
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0)
@@ -115,7 +109,8 @@ make_keys(void **state)
 		run("openssl genpkey -quiet -algorithm RSA -out %s.pem", rsa[i]);
 	for (size_t i = 0; i < lengthof(ec); i++)
 		run("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:%s "
-			"-out %s.pem", ec[i][1], ec[i][0]);
+			"-out %s.pem",
+			ec[i][1], ec[i][0]);
 	run("for k in ed edb; do openssl genpkey -algorithm ED25519 -out $k.pem; done");
 	run("for k in *.pem; do openssl pkey -in $k -pubout -out ${k%%.pem}.pub; done");
 	write_file("hmac.pem", SECRET, strlen(SECRET));
@@ -128,7 +123,7 @@ make_keys(void **state)
 static int
 remove_keys(void **state)
 {
-	char		command[64];
+	char command[64];
 
 	snprintf(command, sizeof(command), "rm -rf %s", dir);
 	return chdir("/") == 0 ? system(command) : -1;
@@ -139,7 +134,7 @@ remove_keys(void **state)
 static JwtProvider *
 open_provider(const char *setting)
 {
-	char		text[1024];
+	char text[1024];
 	JwtProvider *provider = token_jwt_open(setting, text, sizeof(text));
 
 	if (provider == NULL)
@@ -151,7 +146,7 @@ open_provider(const char *setting)
 static JwtProvider *
 open_kind(const char *alg, const char *key)
 {
-	char		setting[256];
+	char setting[256];
 
 	snprintf(setting, sizeof(setting),
 			 "jwt,pub-key=%s.pub,priv-key=%s.pem,sign-method=%s", key, key,
@@ -162,7 +157,7 @@ open_kind(const char *alg, const char *key)
 static void
 assert_not_opened(const char *setting, const char *reason)
 {
-	char		text[1024];
+	char text[1024];
 
 	assert_null(token_jwt_open(setting, text, sizeof(text)));
 	if (strstr(text, reason) == NULL)
@@ -173,7 +168,7 @@ assert_not_opened(const char *setting, const char *reason)
 static char *
 sign(JwtProvider *provider)
 {
-	Buf			token;
+	Buf token;
 	const char *why;
 
 	buf_init(&token, NULL);
@@ -186,7 +181,7 @@ sign(JwtProvider *provider)
 static void
 assert_good(JwtProvider *provider, const char *token)
 {
-	JwtClaims	claims;
+	JwtClaims claims;
 	const char *why;
 
 	if (!token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims, &why))
@@ -202,10 +197,11 @@ static void
 assert_refused_at(JwtProvider *provider, const char *token, int64_t now_s,
 				  const char *reason)
 {
-	JwtClaims	claims;
+	JwtClaims claims;
 	const char *why;
 
-	if (token_jwt_verify(provider, bytes_from_cstr(token), now_s, &claims, &why))
+	if (token_jwt_verify(provider, bytes_from_cstr(token), now_s, &claims,
+						 &why))
 		fail_msg("taken instead of \"%s\": %s", reason, token);
 	if (strcmp(why, reason) != 0)
 		fail_msg("\"%s\" instead of \"%s\": %s", why, reason, token);
@@ -220,7 +216,7 @@ assert_refused(JwtProvider *provider, const char *token, const char *reason)
 static void
 append_base64(char *out, const void *data, size_t len)
 {
-	size_t		used = strlen(out);
+	size_t used = strlen(out);
 
 	used += base64_encode(BASE64_URL, bytes_make(data, len), out + used);
 	out[used] = '\0';
@@ -235,7 +231,7 @@ craft(const char *header, size_t header_len, const char *claims,
 	  size_t claims_len, const char *secret, size_t secret_len)
 {
 	static char token[64 * 1024];
-	uint8_t		mac[32];
+	uint8_t mac[32];
 
 	token[0] = '\0';
 	append_base64(token, header, header_len);
@@ -267,11 +263,11 @@ test_each_alg(void **state)
 	{
 		JwtProvider *provider = open_kind(kinds[i].alg, kinds[i].key);
 		JwtProvider *other = open_kind(kinds[i].alg, kinds[i].other);
-		char	   *token = sign(provider);
-		char	   *signature = strrchr(token, '.') + 1;
-		char		text[128] = "";
-		char		header[64];
-		char		longer[1024];
+		char *token = sign(provider);
+		char *signature = strrchr(token, '.') + 1;
+		char text[128] = "";
+		char header[64];
+		char longer[1024];
 
 		/* header and claims letter by letter as etcd writes them */
 		snprintf(header, sizeof(header), "{\"alg\":\"%s\",\"typ\":\"JWT\"}",
@@ -313,7 +309,7 @@ test_algs_do_not_mix(void **state)
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
 		JwtProvider *provider = open_kind(kinds[i].alg, kinds[i].key);
-		char	   *token = sign(provider);
+		char *token = sign(provider);
 
 		for (size_t j = 0; j < lengthof(kinds); j++)
 		{
@@ -343,20 +339,22 @@ test_examples_of_the_rfcs(void **state)
 		const char *pem;
 		const char *token;
 		const char *reason;
-	}			rows[] = {
-		{"RS256", RFC7515_A2_PEM, RFC7515_A2, "the claim username is missing or not a string"},
-		{"ES256", RFC7515_A3_PEM, RFC7515_A3, "the claim username is missing or not a string"},
+	} rows[] = {
+		{"RS256", RFC7515_A2_PEM, RFC7515_A2,
+		 "the claim username is missing or not a string"},
+		{"ES256", RFC7515_A3_PEM, RFC7515_A3,
+		 "the claim username is missing or not a string"},
 		{"ES512", RFC7515_A4_PEM, RFC7515_A4, "the claims are malformed"},
 		{"EdDSA", RFC8037_A2_PEM, RFC8037_A4, "the claims are malformed"},
 	};
-	uint8_t		secret[64];
-	size_t		len;
+	uint8_t secret[64];
+	size_t len;
 	JwtProvider *provider;
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		char		setting[64];
-		char		token[1024];
+		char setting[64];
+		char token[1024];
 
 		write_file("rfc.pub", rows[i].pem, strlen(rows[i].pem));
 		snprintf(setting, sizeof(setting), "jwt,pub-key=rfc.pub,sign-method=%s",
@@ -387,8 +385,8 @@ test_tokens_of_etcd(void **state)
 	{
 		const char *alg;
 		const char *token;
-		int64_t		expires_s;
-	}			rows[] = {
+		int64_t expires_s;
+	} rows[] = {
 		{"RS256", ETCD_RS256, 1797613478},
 		{"PS256", ETCD_PS256, 1797613480},
 	};
@@ -396,16 +394,16 @@ test_tokens_of_etcd(void **state)
 	write_file("etcd.pub", ETCD_PEM, strlen(ETCD_PEM));
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		char		setting[64];
+		char setting[64];
 		JwtProvider *provider;
-		JwtClaims	claims;
+		JwtClaims claims;
 		const char *why;
 
-		snprintf(setting, sizeof(setting), "jwt,pub-key=etcd.pub,sign-method=%s",
-				 rows[i].alg);
+		snprintf(setting, sizeof(setting),
+				 "jwt,pub-key=etcd.pub,sign-method=%s", rows[i].alg);
 		provider = open_provider(setting);
 		assert_true(token_jwt_verify(provider, bytes_from_cstr(rows[i].token),
-								   rows[i].expires_s - 1, &claims, &why));
+									 rows[i].expires_s - 1, &claims, &why));
 		assert_int_equal(claims.revision, 4);
 		assert_int_equal(claims.expires_s, rows[i].expires_s);
 		assert_int_equal(claims.user_len, 4);
@@ -417,8 +415,8 @@ test_tokens_of_etcd(void **state)
 }
 
 /*
- * Tokens that the openssl command signs, and ours checked by it.  For PS it signs
- * with the longest salt, as old issuers do; ours must have the RFC's.
+ * Tokens that the openssl command signs, and ours checked by it.  For PS it
+ * signs with the longest salt, as old issuers do; ours must have the RFC's.
  */
 static void
 test_tokens_of_openssl(void **state)
@@ -429,24 +427,25 @@ test_tokens_of_openssl(void **state)
 		const char *key;
 		const char *sign;
 		const char *verify;
-	}			rows[] = {
+	} rows[] = {
 		{"RS512", "rsa", "dgst -sha512 -sign rsa.pem -out sig input",
-		"dgst -sha512 -verify rsa.pub -signature sig input"},
-		{"PS384", "rsa", "dgst -sha384 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max -sign rsa.pem -out sig input",
-		"dgst -sha384 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:-1 -verify rsa.pub -signature sig input"},
+		 "dgst -sha512 -verify rsa.pub -signature sig input"},
+		{"PS384", "rsa",
+		 "dgst -sha384 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max -sign rsa.pem -out sig input",
+		 "dgst -sha384 -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:-1 -verify rsa.pub -signature sig input"},
 		{"EdDSA", "ed", "pkeyutl -sign -rawin -inkey ed.pem -in input -out sig",
-		"pkeyutl -verify -rawin -pubin -inkey ed.pub -in input -sigfile sig"},
+		 "pkeyutl -verify -rawin -pubin -inkey ed.pub -in input -sigfile sig"},
 	};
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
 		JwtProvider *provider = open_kind(rows[i].alg, rows[i].key);
-		char	   *ours = sign(provider);
-		char	   *signature = strrchr(ours, '.');
-		char		token[2048] = "";
-		char		header[64];
-		uint8_t		raw[1024];
-		size_t		len;
+		char *ours = sign(provider);
+		char *signature = strrchr(ours, '.');
+		char token[2048] = "";
+		char header[64];
+		uint8_t raw[1024];
+		size_t len;
 
 		snprintf(header, sizeof(header), "{\"alg\":\"%s\"}", rows[i].alg);
 		append_base64(token, header, strlen(header));
@@ -472,11 +471,12 @@ test_tokens_of_openssl(void **state)
 static void
 test_forms_refused(void **state)
 {
-	static const char *const no_parts[] = {"", ".", "a", "aaaa.bbbb", "abcDEFghiJKLmnoP.31"};
+	static const char *const no_parts[] = {"", ".", "a", "aaaa.bbbb",
+										   "abcDEFghiJKLmnoP.31"};
 	JwtProvider *provider = open_kind("HS256", "hmac");
-	char	   *good = sign(provider);
-	char	   *token = malloc(TOKEN_JWT_MAX_BYTES + 2);
-	JwtClaims	claims;
+	char *good = sign(provider);
+	char *token = malloc(TOKEN_JWT_MAX_BYTES + 2);
+	JwtClaims claims;
 	const char *why;
 
 	for (size_t i = 0; i < lengthof(no_parts); i++)
@@ -520,7 +520,7 @@ test_headers_refused(void **state)
 	{
 		const char *header;
 		const char *reason;
-	}			rows[] = {
+	} rows[] = {
 		{"{\"alg\":\"none\"}", BAD_ALG},
 		{"{\"alg\":\"None\"}", BAD_ALG},
 		{"{\"alg\":\"hs256\"}", BAD_ALG},
@@ -540,13 +540,15 @@ test_headers_refused(void **state)
 		{"[\"alg\",\"HS256\"]", "the header is malformed"},
 		{"\"HS256\"", "the header is malformed"},
 		{"", "the header is malformed"},
-		{"{\"alg\":\"HS256\",\"crit\":[\"exp\"]}", "the header has a member crit"},
+		{"{\"alg\":\"HS256\",\"crit\":[\"exp\"]}",
+		 "the header has a member crit"},
 		{"{\"alg\":\"HS256\",\"crit\":null}", "the header has a member crit"},
 		{"{\"alg\":\"HS256\",\"kid\":1}", "the header's kid is not a string"},
 	};
 	static const char *const good[] = {
 		"{\"alg\":\"HS256\",\"typ\":\"at+jwt\"}",
-		HS256_HEADER, " { \"alg\" : \"\\u0048S256\" } ",
+		HS256_HEADER,
+		" { \"alg\" : \"\\u0048S256\" } ",
 		"{\"alg\":\"HS256\",\"kid\":\"of another issuer\",\"jku\":\"http://evil\"}",
 	};
 	JwtProvider *provider = open_kind("HS256", "hmac");
@@ -572,7 +574,7 @@ test_claims_refused(void **state)
 	{
 		const char *claims;
 		const char *reason;
-	}			rows[] = {
+	} rows[] = {
 		{"{\"revision\":7}", USER},
 		{"{\"revision\":7,\"username\":7}", USER},
 		{"{\"revision\":7,\"username\":null}", USER},
@@ -581,8 +583,10 @@ test_claims_refused(void **state)
 		{"{\"revision\":7,\"username\":\"alice\\u0000\"}", MALFORMED},
 		{"{\"revision\":7,\"username\":\"\xff\"}", MALFORMED},
 		{"{\"revision\":7,\"username\":\"\\ud800\"}", MALFORMED},
-		{"{\"revision\":7,\"username\":\"a\",\"username\":\"root\"}", MALFORMED},
-		{"{\"revision\":7,\"username\":\"a\",\"user\\u006eame\":\"root\"}", MALFORMED},
+		{"{\"revision\":7,\"username\":\"a\",\"username\":\"root\"}",
+		 MALFORMED},
+		{"{\"revision\":7,\"username\":\"a\",\"user\\u006eame\":\"root\"}",
+		 MALFORMED},
 		{"{\"username\":\"a\"}", REVISION},
 		{"{\"username\":\"a\",\"revision\":\"7\"}", REVISION},
 		{"{\"username\":\"a\",\"revision\":true}", REVISION},
@@ -597,40 +601,46 @@ test_claims_refused(void **state)
 		{"{\"username\":\"a\",\"revision\":7,\"exp\":1700000300.5}", EXP},
 		{"{\"username\":\"a\",\"revision\":7,\"exp\":1e10}", EXP},
 		{"{\"username\":\"a\",\"revision\":7,\"exp\":-1}", EXP},
-		{"{\"username\":\"a\",\"revision\":7,\"exp\":0}", "the token has expired"},
-		{"{\"username\":\"a\",\"revision\":7,\"exp\":1700000000}", "the token has expired"},
+		{"{\"username\":\"a\",\"revision\":7,\"exp\":0}",
+		 "the token has expired"},
+		{"{\"username\":\"a\",\"revision\":7,\"exp\":1700000000}",
+		 "the token has expired"},
 		{"{\"username\":\"a\",\"revision\":7,\"nbf\":\"1\"}", NBF},
 		{"{\"username\":\"a\",\"revision\":7,\"nbf\":-1}", NBF},
-		{"{\"username\":\"a\",\"revision\":7,\"nbf\":1700000001}", "the token is not valid yet"},
+		{"{\"username\":\"a\",\"revision\":7,\"nbf\":1700000001}",
+		 "the token is not valid yet"},
 		{"[]", MALFORMED},
 		{"", MALFORMED},
 	};
 	JwtProvider *provider = open_kind("HS256", "hmac");
-	char		long_name[AUTH_MAX_NAME_BYTES + 64];
-	JwtClaims	claims;
+	char long_name[AUTH_MAX_NAME_BYTES + 64];
+	JwtClaims claims;
 	const char *why;
-	char	   *token;
+	char *token;
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 		assert_refused(provider, craft_text(HS256_HEADER, rows[i].claims),
 					   rows[i].reason);
 	/* the longest name, and one more */
-	snprintf(long_name, sizeof(long_name), "{\"revision\":0,\"username\":\"%0*d\"}",
-			 AUTH_MAX_NAME_BYTES, 0);
+	snprintf(long_name, sizeof(long_name),
+			 "{\"revision\":0,\"username\":\"%0*d\"}", AUTH_MAX_NAME_BYTES, 0);
 	token = craft_text(HS256_HEADER, long_name);
-	assert_true(token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims,
-							   &why));
+	assert_true(
+		token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims, &why));
 	assert_int_equal(claims.user_len, AUTH_MAX_NAME_BYTES);
 	assert_int_equal(claims.revision, 0);
 	/* etcd: without exp a token never expires */
 	assert_int_equal(claims.expires_s, INT64_MAX);
-	snprintf(long_name, sizeof(long_name), "{\"revision\":0,\"username\":\"%0*d\"}",
-			 AUTH_MAX_NAME_BYTES + 1, 0);
+	snprintf(long_name, sizeof(long_name),
+			 "{\"revision\":0,\"username\":\"%0*d\"}", AUTH_MAX_NAME_BYTES + 1,
+			 0);
 	assert_refused(provider, craft_text(HS256_HEADER, long_name), USER_LEN);
 	/* nbf as of now, and claims that mean nothing to us */
-	assert_good(provider, craft_text(HS256_HEADER,
-									 "{\"exp\":1700000300,\"revision\":7,\"username\":\"alice\","
-									 "\"nbf\":1700000000,\"iat\":1800000000,\"aud\":[\"x\"]}"));
+	assert_good(
+		provider,
+		craft_text(HS256_HEADER,
+				   "{\"exp\":1700000300,\"revision\":7,\"username\":\"alice\","
+				   "\"nbf\":1700000000,\"iat\":1800000000,\"aud\":[\"x\"]}"));
 	token_jwt_close(provider);
 }
 
@@ -639,10 +649,10 @@ static void
 test_public_key_is_no_secret(void **state)
 {
 	JwtProvider *provider = open_kind("RS256", "rsa");
-	char		pem[2048];
-	size_t		len = read_file("rsa.pub", pem, sizeof(pem));
-	char	   *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
-							  strlen(GOOD_CLAIMS), pem, len);
+	char pem[2048];
+	size_t len = read_file("rsa.pub", pem, sizeof(pem));
+	char *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
+						strlen(GOOD_CLAIMS), pem, len);
 
 	assert_refused(provider, token, BAD_ALG);
 	token_jwt_close(provider);
@@ -655,16 +665,16 @@ static void
 test_jose_refuses_confused_keys(void **state)
 {
 	const JwsAlg *hs256 = jws_alg_find("HS256");
-	char		pem[2048];
-	size_t		len = read_file("rsa.pub", pem, sizeof(pem));
-	BIO		   *bio = BIO_new_mem_buf(pem, (int) len);
-	EVP_PKEY   *pkey = PEM_read_bio_PUBKEY(bio, NULL, NULL, NULL);
-	Jwk		   *public = jwk_from_pkey(pkey, false);
-	Jwk		   *secret = jwk_from_secret(pem, len);
-	Jwk		   *empty = jwk_from_secret("", 0);
-	char	   *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
-							  strlen(GOOD_CLAIMS), pem, len);
-	Jws			jws;
+	char pem[2048];
+	size_t len = read_file("rsa.pub", pem, sizeof(pem));
+	BIO *bio = BIO_new_mem_buf(pem, (int) len);
+	EVP_PKEY *pkey = PEM_read_bio_PUBKEY(bio, NULL, NULL, NULL);
+	Jwk *public = jwk_from_pkey(pkey, false);
+	Jwk *secret = jwk_from_secret(pem, len);
+	Jwk *empty = jwk_from_secret("", 0);
+	char *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
+						strlen(GOOD_CLAIMS), pem, len);
+	Jws jws;
 
 	assert_null(jws_alg_find("none"));
 	assert_null(jws_parse(&jws, token, strlen(token)));
@@ -691,14 +701,14 @@ test_clocks_differ(void **state)
 {
 	JwtProvider *issuer = open_kind("ES256", "p256");
 	JwtProvider *member = open_kind("ES256", "p256");
-	char	   *token = sign(issuer);
-	JwtClaims	claims;
+	char *token = sign(issuer);
+	JwtClaims claims;
 	const char *why;
 
 	assert_true(token_jwt_verify(member, bytes_from_cstr(token), NOW - 86400,
-							   &claims, &why));
+								 &claims, &why));
 	assert_true(token_jwt_verify(member, bytes_from_cstr(token), NOW + TTL - 1,
-							   &claims, &why));
+								 &claims, &why));
 	assert_refused_at(member, token, NOW + TTL, "the token has expired");
 	assert_refused_at(member, token, INT64_MAX, "the token has expired");
 	free(token);
@@ -714,37 +724,46 @@ test_options(void **state)
 		{"jwtx,sign-method=RS256", "\"jwtx\" is not jwt"},
 		{"jwt", "sign-method is missing"},
 		{"jwt,sign-method=", "sign-method is missing"},
-		{"jwt,pub-key=rsa.pub,sign-method=none", "sign-method \"none\" is not one of"},
-		{"jwt,pub-key=rsa.pub,sign-method=rs256", "sign-method \"rs256\" is not one of"},
+		{"jwt,pub-key=rsa.pub,sign-method=none",
+		 "sign-method \"none\" is not one of"},
+		{"jwt,pub-key=rsa.pub,sign-method=rs256",
+		 "sign-method \"rs256\" is not one of"},
 		{"jwt,pub-key=rsa.pub,sign-method=RS256,", "\"\" is not OPTION=VALUE"},
 		{"jwt,pub-key,sign-method=RS256", "\"pub-key\" is not OPTION=VALUE"},
-		{"jwt,pub-key=a=b,sign-method=RS256", "\"pub-key=a=b\" is not OPTION=VALUE"},
+		{"jwt,pub-key=a=b,sign-method=RS256",
+		 "\"pub-key=a=b\" is not OPTION=VALUE"},
 		{"jwt,ttl=5m,ttl=5m,sign-method=RS256", "ttl is given twice"},
 		{"jwt,sign-method=RS256", "pub-key and priv-key are missing"},
 		{"jwt,pub-key=rsa.pub,sign-method=HS256", "priv-key is missing"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=300", "ttl \"300\" is not a time"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=-5m", "ttl \"-5m\" is not a time"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=0s", "ttl \"0s\" is not a time"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=999ms", "ttl \"999ms\" is not a time"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=5x", "ttl \"5x\" is not a time"},
-		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=9999999h", "ttl \"9999999h\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=300",
+		 "ttl \"300\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=-5m",
+		 "ttl \"-5m\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=0s",
+		 "ttl \"0s\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=999ms",
+		 "ttl \"999ms\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=5x",
+		 "ttl \"5x\" is not a time"},
+		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=9999999h",
+		 "ttl \"9999999h\" is not a time"},
 	};
 	static const struct
 	{
 		const char *ttl;
-		int64_t		sec;
-	}			ttls[] = {
+		int64_t sec;
+	} ttls[] = {
 		{"1s", 1}, {"1h30m", 5400}, {"1.5s", 2}, {"2500ms", 3}, {"", 300},
 	};
-	char		text[256];
+	char text[256];
 	JwtProvider *provider;
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 		assert_not_opened(rows[i][0], rows[i][1]);
 	for (size_t i = 0; i < lengthof(ttls); i++)
 	{
-		char		setting[128];
-		char	   *token;
+		char setting[128];
+		char *token;
 
 		snprintf(setting, sizeof(setting),
 				 "jwt,ttl=%s,sign-method=HS256,priv-key=hmac.pem", ttls[i].ttl);
@@ -755,18 +774,18 @@ test_options(void **state)
 		assert_refused_at(provider, token, NOW + ttls[i].sec - 1 + TTL,
 						  "the token has expired");
 		{
-			JwtClaims	claims;
+			JwtClaims claims;
 			const char *why;
 
 			assert_true(token_jwt_verify(provider, bytes_from_cstr(token),
-									   NOW + ttls[i].sec - 1, &claims, &why));
+										 NOW + ttls[i].sec - 1, &claims, &why));
 		}
 		free(token);
 		token_jwt_close(provider);
 	}
 	/* etcd warns as well */
 	provider = token_jwt_open("jwt,foo=bar,sign-method=HS256,priv-key=hmac.pem",
-							text, sizeof(text));
+							  text, sizeof(text));
 	assert_non_null(provider);
 	assert_string_equal(text, "option \"foo\" is unknown and has no effect");
 	token_jwt_close(provider);
@@ -778,9 +797,9 @@ test_key_forms(void **state)
 	static const struct
 	{
 		const char *alg;
-		const char *issuer;		/* options of a provider that signs */
-		const char *checker;	/* and of one that checks */
-	}			rows[] = {
+		const char *issuer;	 /* options of a provider that signs */
+		const char *checker; /* and of one that checks */
+	} rows[] = {
 		{"RS256", "priv-key=rsa.pem", "pub-key=rsa.pub"},
 		{"RS256", "priv-key=pkcs1.pem,pub-key=pkcs1.pub", "pub-key=rsa.crt"},
 		{"PS256", "priv-key=pkcs1.pem,pub-key=rsa.crt", "pub-key=pkcs1.pub"},
@@ -803,11 +822,11 @@ test_key_forms(void **state)
 		"grep -q 'BEGIN EC PRIVATE KEY' sec1.pem");
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		char		setting[128];
+		char setting[128];
 		JwtProvider *issuer;
 		JwtProvider *checker;
-		char	   *token;
-		Buf			none;
+		char *token;
+		Buf none;
 		const char *why;
 
 		snprintf(setting, sizeof(setting), "jwt,%s,sign-method=%s",
@@ -822,8 +841,8 @@ test_key_forms(void **state)
 		free(token);
 		assert_false(token_jwt_can_sign(checker));
 		buf_init(&none, NULL);
-		assert_false(token_jwt_sign(checker, BYTES_LITERAL("alice"), 7, NOW, &none,
-								  &why));
+		assert_false(token_jwt_sign(checker, BYTES_LITERAL("alice"), 7, NOW,
+									&none, &why));
 		assert_string_equal(why, "there is no private key to sign with");
 		assert_int_equal(none.len, 0);
 		token_jwt_close(issuer);
@@ -832,8 +851,9 @@ test_key_forms(void **state)
 	/* the authority behind a certificate does not sign tokens */
 	{
 		JwtProvider *authority = open_kind("RS256", "rsa2");
-		JwtProvider *checker = open_provider("jwt,pub-key=chain.crt,sign-method=RS256");
-		char	   *token = sign(authority);
+		JwtProvider *checker =
+			open_provider("jwt,pub-key=chain.crt,sign-method=RS256");
+		char *token = sign(authority);
 
 		assert_refused(checker, token, BAD_SIGNATURE);
 		free(token);
@@ -846,31 +866,47 @@ static void
 test_keys_refused(void **state)
 {
 	static const char *const rows[][3] = {
-		{"RS256", "pub-key=nofile", "pub-key \"nofile\" cannot be read: No such file"},
-		{"RS256", "priv-key=.", "priv-key \".\" cannot be read: Is a directory"},
+		{"RS256", "pub-key=nofile",
+		 "pub-key \"nofile\" cannot be read: No such file"},
+		{"RS256", "priv-key=.",
+		 "priv-key \".\" cannot be read: Is a directory"},
 		{"RS256", "pub-key=empty", "pub-key \"empty\" holds no public key"},
-		{"RS256", "priv-key=rsa.pub", "priv-key \"rsa.pub\" holds no private key"},
+		{"RS256", "priv-key=rsa.pub",
+		 "priv-key \"rsa.pub\" holds no private key"},
 		{"RS256", "pub-key=rsa.pem", "pub-key \"rsa.pem\" holds a private key"},
-		{"RS256", "pub-key=p256.pub", "holds a key of type EC, but RS256 needs RSA"},
-		{"RS256", "priv-key=ed.pem", "holds a key of type ED25519, but RS256 needs RSA"},
-		{"PS256", "priv-key=pss.pem", "holds a key of type RSA-PSS, but PS256 needs RSA"},
-		{"ES256", "pub-key=rsa.pub", "holds a key of type RSA, but ES256 needs EC"},
-		{"ES256", "pub-key=p384.pub", "on the curve secp384r1, but ES256 needs prime256v1"},
-		{"ES512", "priv-key=p256.pem", "on the curve prime256v1, but ES512 needs secp521r1"},
-		{"EdDSA", "pub-key=ed448.pub", "holds a key of type ED448, but EdDSA needs ED25519"},
-		{"RS256", "pub-key=small.pub", "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
-		{"RS256", "priv-key=small.pem", "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
-		{"RS256", "pub-key=rsa.pub,priv-key=rsa2.pem", "priv-key \"rsa2.pem\" does not belong to the key in pub-key"},
-		{"RS256", "pub-key=rsa.pub,priv-key=nofile", "priv-key \"nofile\" cannot be read"},
+		{"RS256", "pub-key=p256.pub",
+		 "holds a key of type EC, but RS256 needs RSA"},
+		{"RS256", "priv-key=ed.pem",
+		 "holds a key of type ED25519, but RS256 needs RSA"},
+		{"PS256", "priv-key=pss.pem",
+		 "holds a key of type RSA-PSS, but PS256 needs RSA"},
+		{"ES256", "pub-key=rsa.pub",
+		 "holds a key of type RSA, but ES256 needs EC"},
+		{"ES256", "pub-key=p384.pub",
+		 "on the curve secp384r1, but ES256 needs prime256v1"},
+		{"ES512", "priv-key=p256.pem",
+		 "on the curve prime256v1, but ES512 needs secp521r1"},
+		{"EdDSA", "pub-key=ed448.pub",
+		 "holds a key of type ED448, but EdDSA needs ED25519"},
+		{"RS256", "pub-key=small.pub",
+		 "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
+		{"RS256", "priv-key=small.pem",
+		 "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
+		{"RS256", "pub-key=rsa.pub,priv-key=rsa2.pem",
+		 "priv-key \"rsa2.pem\" does not belong to the key in pub-key"},
+		{"RS256", "pub-key=rsa.pub,priv-key=nofile",
+		 "priv-key \"nofile\" cannot be read"},
 		{"RS256", "priv-key=locked.pem", "has a passphrase"},
 		{"RS256", "priv-key=locked1.pem", "has a passphrase"},
 		{"RS256", "pub-key=torn.pub", "that is damaged"},
 		{"RS256", "pub-key=torn2.pub", "that is damaged"},
 		{"RS256", "priv-key=torn.pem", "holds a private key that is damaged"},
-		{"RS256", "pub-key=mixed.pub", "holds a certificate after a public key"},
+		{"RS256", "pub-key=mixed.pub",
+		 "holds a certificate after a public key"},
 		{"RS256", "pub-key=many.pub", "holds more than 8 keys"},
 		{"RS256", "pub-key=large", "is larger than 65536 bytes"},
-		{"HS256", "priv-key=short.key", "has 31 bytes, but the secret of HS256 needs 32"},
+		{"HS256", "priv-key=short.key",
+		 "has 31 bytes, but the secret of HS256 needs 32"},
 		{"HS256", "priv-key=rsa.crt", "is public, and HS256 needs a secret"},
 	};
 
@@ -888,7 +924,7 @@ test_keys_refused(void **state)
 	run("for i in 1 2 3 4 5 6 7 8 9; do cat rsa.pub; done >many.pub");
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		char		setting[128];
+		char setting[128];
 
 		snprintf(setting, sizeof(setting), "jwt,%s,sign-method=%s", rows[i][1],
 				 rows[i][0]);
@@ -902,12 +938,12 @@ test_keys_are_exchanged(void **state)
 {
 	JwtProvider *a;
 	JwtProvider *b;
-	char		error[512];
-	char		kid[17] = "";
-	char		header[128];
-	char		text[128] = "";
-	char	   *old;
-	char	   *new;
+	char error[512];
+	char kid[17] = "";
+	char header[128];
+	char text[128] = "";
+	char *old;
+	char *new;
 
 	run("cp rsa.pem now.pem; cp rsa.pub now.pub");
 	a = open_kind("RS256", "now");
@@ -942,7 +978,8 @@ test_keys_are_exchanged(void **state)
 	/* a file that is wrong changes nothing */
 	run("cp p256.pub now.pub");
 	assert_false(token_jwt_reload(a, error, sizeof(error)));
-	assert_non_null(strstr(error, "pub-key \"now.pub\" holds a key of type EC"));
+	assert_non_null(
+		strstr(error, "pub-key \"now.pub\" holds a key of type EC"));
 	assert_true(token_jwt_can_sign(a));
 	assert_good(a, old);
 	assert_good(a, new);
@@ -963,12 +1000,12 @@ static void
 test_kid_chooses_one_key(void **state)
 {
 	JwtProvider *provider;
-	char	   *token;
-	char		forged[2048] = "";
-	uint8_t		signature[512];
-	size_t		len;
-	char		kid[17] = "";
-	char		header[128];
+	char *token;
+	char forged[2048] = "";
+	uint8_t signature[512];
+	size_t len;
+	char kid[17] = "";
+	char header[128];
 
 	run("cat rsa.pub rsa2.pub >two.pub; cp rsa.pem two.pem");
 	provider = open_kind("RS256", "two");
@@ -996,15 +1033,19 @@ static void
 test_names(void **state)
 {
 	JwtProvider *provider = open_kind("HS256", "hmac");
-	char		longest[AUTH_MAX_NAME_BYTES + 1];
+	char longest[AUTH_MAX_NAME_BYTES + 1];
 	const Bytes good[] = {
-		BYTES_LITERAL("a"), BYTES_LITERAL("\"\\</a>&\x7f\x01\n"),
+		BYTES_LITERAL("a"),
+		BYTES_LITERAL("\"\\</a>&\x7f\x01\n"),
 		BYTES_LITERAL("J\xc3\xbcrgen \xf0\x9f\x94\x91"),
 		bytes_make(longest, AUTH_MAX_NAME_BYTES),
 	};
 	const Bytes bad[] = {
-		BYTES_EMPTY, BYTES_LITERAL("a\0b"), BYTES_LITERAL("\xff"),
-		BYTES_LITERAL("\xed\xa0\x80"), bytes_make(longest, sizeof(longest)),
+		BYTES_EMPTY,
+		BYTES_LITERAL("a\0b"),
+		BYTES_LITERAL("\xff"),
+		BYTES_LITERAL("\xed\xa0\x80"),
+		bytes_make(longest, sizeof(longest)),
 	};
 	const char *why;
 
@@ -1012,22 +1053,22 @@ test_names(void **state)
 	memset(longest, '\x02', sizeof(longest));
 	for (size_t i = 0; i < lengthof(good); i++)
 	{
-		Buf			token;
-		JwtClaims	claims;
+		Buf token;
+		JwtClaims claims;
 
 		buf_init(&token, NULL);
-		assert_true(token_jwt_sign(provider, good[i], INT64_MAX, NOW, &token,
-								 &why));
-		assert_true(token_jwt_verify(provider, buf_bytes(&token), NOW, &claims,
-								   &why));
-		assert_true(bytes_equal(good[i],
-								bytes_make(claims.user, claims.user_len)));
+		assert_true(
+			token_jwt_sign(provider, good[i], INT64_MAX, NOW, &token, &why));
+		assert_true(
+			token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why));
+		assert_true(
+			bytes_equal(good[i], bytes_make(claims.user, claims.user_len)));
 		assert_int_equal(claims.revision, INT64_MAX);
 		buf_free(&token);
 	}
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
-		Buf			token;
+		Buf token;
 
 		buf_init(&token, NULL);
 		assert_false(token_jwt_sign(provider, bad[i], 7, NOW, &token, &why));

@@ -1,7 +1,7 @@
 /*
  * t_array.c
- *	  Growing arrays: items keep their values while the array moves, on the heap
- *	  and in a memory context, and the room doubles.
+ *    Growing arrays: items keep their values while the array moves, on the heap
+ *    and in a memory context, and the room doubles.
  */
 #include "server.h"
 
@@ -16,11 +16,11 @@
 static void
 fill(MemContext *mcx, uint64_t **items, uint32_t *cap, uint32_t n)
 {
-	uint32_t	moves = 0;
+	uint32_t moves = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		uint32_t	before = *cap;
+		uint32_t before = *cap;
 
 		array_reserve(mcx, *items, *cap, i + 1);
 		assert_true(*cap > i);
@@ -37,8 +37,8 @@ static void
 test_items_stay(void **state UNUSED)
 {
 	MemContext *mcx = mcx_create(NULL, "test");
-	uint64_t   *items = NULL;
-	uint32_t	cap = 0;
+	uint64_t *items = NULL;
+	uint32_t cap = 0;
 
 	fill(NULL, &items, &cap, 10000);
 	free(items);
@@ -51,8 +51,8 @@ test_items_stay(void **state UNUSED)
 static void
 test_many_at_once(void **state UNUSED)
 {
-	uint16_t   *items = NULL;
-	uint32_t	cap = 0;
+	uint16_t *items = NULL;
+	uint32_t cap = 0;
 
 	array_reserve(NULL, items, cap, 1000);
 	assert_int_equal(cap, 1000);

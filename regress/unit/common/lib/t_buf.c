@@ -1,7 +1,7 @@
 /*
  * t_buf.c
- *	  Buffers, cursors and protobuf fields: what is written is read back, and
- *	  nothing is read beyond the end.
+ *    Buffers, cursors and protobuf fields: what is written is read back, and
+ *    nothing is read beyond the end.
  */
 #include "server.h"
 
@@ -17,12 +17,12 @@
 static void
 test_integers_round_trip(void **state UNUSED)
 {
-	Buf			buf;
-	Cursor		cur;
-	uint8_t		u8;
-	uint16_t	u16;
-	uint32_t	u32;
-	uint64_t	u64;
+	Buf buf;
+	Cursor cur;
+	uint8_t u8;
+	uint16_t u16;
+	uint32_t u32;
+	uint64_t u64;
 
 	buf_init(&buf, NULL);
 	buf_put_u8(&buf, 0xab);
@@ -52,14 +52,14 @@ test_integers_round_trip(void **state UNUSED)
 static void
 test_varints_round_trip(void **state UNUSED)
 {
-	static const uint64_t values[] = {0, 1, 127, 128, 16383, 16384,
-		UINT32_MAX, INT64_MAX, UINT64_MAX};
+	static const uint64_t values[] = {
+		0, 1, 127, 128, 16383, 16384, UINT32_MAX, INT64_MAX, UINT64_MAX};
 
 	for (size_t i = 0; i < lengthof(values); i++)
 	{
-		Buf			buf;
-		Cursor		cur;
-		uint64_t	got;
+		Buf buf;
+		Cursor cur;
+		uint64_t got;
 
 		buf_init(&buf, NULL);
 		buf_put_varint(&buf, values[i]);
@@ -81,12 +81,12 @@ test_varints_round_trip(void **state UNUSED)
 static void
 test_varint_too_long_is_refused(void **state UNUSED)
 {
-	static const uint8_t eleven[] = {0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
-		0x80, 0x80, 0x80, 0x00};
-	static const uint8_t overflow[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
-		0xff, 0xff, 0xff, 0x02};
-	uint64_t	got;
-	Cursor		cur = cursor_make(bytes_make(eleven, sizeof(eleven)));
+	static const uint8_t eleven[] = {0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
+									 0x80, 0x80, 0x80, 0x80, 0x00};
+	static const uint8_t overflow[] = {0xff, 0xff, 0xff, 0xff, 0xff,
+									   0xff, 0xff, 0xff, 0xff, 0x02};
+	uint64_t got;
+	Cursor cur = cursor_make(bytes_make(eleven, sizeof(eleven)));
 
 	assert_false(cursor_get_varint(&cur, &got));
 	cur = cursor_make(bytes_make(overflow, sizeof(overflow)));
@@ -96,9 +96,9 @@ test_varint_too_long_is_refused(void **state UNUSED)
 static void
 test_bytes_longer_than_input_are_refused(void **state UNUSED)
 {
-	Buf			buf;
-	Cursor		cur;
-	Bytes		got;
+	Buf buf;
+	Cursor cur;
+	Bytes got;
 
 	buf_init(&buf, NULL);
 	buf_put_bytes(&buf, BYTES_LITERAL("hello"));
@@ -124,7 +124,7 @@ test_growth_keeps_content(void **state UNUSED)
 
 	for (int in_context = 0; in_context < 2; in_context++)
 	{
-		Buf			buf;
+		Buf buf;
 
 		buf_init(&buf, in_context ? mcx : NULL);
 		for (uint32_t i = 0; i < 20000; i++)
@@ -132,8 +132,8 @@ test_growth_keeps_content(void **state UNUSED)
 		buf_printf(&buf, "%s-%d", "end", 7);
 		for (uint32_t i = 0; i < 20000; i++)
 		{
-			Cursor		cur = cursor_make(bytes_make(buf.data + i * 4, 4));
-			uint32_t	got;
+			Cursor cur = cursor_make(bytes_make(buf.data + i * 4, 4));
+			uint32_t got;
 
 			assert_true(cursor_get_u32be(&cur, &got) && got == i);
 		}
@@ -146,7 +146,7 @@ test_growth_keeps_content(void **state UNUSED)
 static void
 test_default_fields_are_left_out(void **state UNUSED)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, NULL);
 	pbwire_put_uint(&buf, 1, 0);
@@ -157,7 +157,10 @@ test_default_fields_are_left_out(void **state UNUSED)
 	pbwire_put_uint(&buf, 1, 300);
 	pbwire_put_bytes(&buf, 2, BYTES_LITERAL("ab"));
 	assert_int_equal(buf.len, 9);
-	assert_memory_equal(buf.data, "\x1a\0\x08\xac\x02\x12\x02" "ab", 9);
+	assert_memory_equal(buf.data,
+						"\x1a\0\x08\xac\x02\x12\x02"
+						"ab",
+						9);
 	buf_free(&buf);
 }
 
@@ -167,7 +170,8 @@ test_order_of_keys(void **state UNUSED)
 	assert_true(bytes_compare(BYTES_EMPTY, BYTES_LITERAL("\0")) < 0);
 	assert_true(bytes_compare(BYTES_LITERAL("a"), BYTES_LITERAL("a\0")) < 0);
 	assert_true(bytes_compare(BYTES_LITERAL("a\xff"), BYTES_LITERAL("b")) < 0);
-	assert_true(bytes_compare(BYTES_LITERAL("\x80"), BYTES_LITERAL("\x7f")) > 0);
+	assert_true(bytes_compare(BYTES_LITERAL("\x80"), BYTES_LITERAL("\x7f")) >
+				0);
 	assert_true(bytes_compare(BYTES_EMPTY, BYTES_EMPTY) == 0);
 }
 

@@ -1,6 +1,6 @@
 /*
  * t_regexp.c
- *	  Regular expressions: what they match, what is refused, and the limits.
+ *    Regular expressions: what they match, what is refused, and the limits.
  */
 #include "server.h"
 
@@ -15,12 +15,12 @@
 #include "lib/regexp.h"
 
 static char problem[REGEXP_PROBLEM_BYTES];
-static int	checks_left;
+static int checks_left;
 
 static RegexpResult
 search(const char *pattern, RegexpUnit unit, Bytes subject, Bytes *group)
 {
-	Regexp	   *regexp = regexp_compile(bytes_from_cstr(pattern), unit, problem);
+	Regexp *regexp = regexp_compile(bytes_from_cstr(pattern), unit, problem);
 	RegexpResult result;
 
 	if (regexp == NULL)
@@ -45,7 +45,7 @@ test_matches(void **state)
 		const char *pattern;
 		const char *yes[4];
 		const char *no[4];
-	}			cases[] = {
+	} cases[] = {
 		{"", {"", "a"}, {NULL}},
 		{"b", {"abc"}, {"", "ac"}},
 		{"^(users)$", {"users"}, {"users2", "user", " users"}},
@@ -53,7 +53,9 @@ test_matches(void **state)
 		{"r|p", {"r", "xp"}, {"q"}},
 		{"^(a|bc|d|ef)$", {"a", "bc", "d", "ef"}, {"b", "c", "abc", "e"}},
 		{"^(a\\$b\\[]\\-)$", {"a$b[]-"}, {"ab"}},
-		{"^pg_(toast|temp_[0-9]{1,3})", {"pg_toast", "pg_temp_1"}, {"pg_temp_"}},
+		{"^pg_(toast|temp_[0-9]{1,3})",
+		 {"pg_toast", "pg_temp_1"},
+		 {"pg_temp_"}},
 		{"[a-c_]", {"xb", "_"}, {"x"}},
 		{"^[^a-c]$", {"x", "\xc3\xa9"}, {"a", ""}},
 		{"^[]x-]$", {"]", "-", "x"}, {"a"}},
@@ -71,9 +73,11 @@ test_matches(void **state)
 	{
 		for (int k = 0; k < 4 && cases[i].yes[k] != NULL; k++)
 			if (search_text(cases[i].pattern, cases[i].yes[k]) != REGEXP_MATCH)
-				fail_msg("%s does not match %s", cases[i].pattern, cases[i].yes[k]);
+				fail_msg("%s does not match %s", cases[i].pattern,
+						 cases[i].yes[k]);
 		for (int k = 0; k < 4 && cases[i].no[k] != NULL; k++)
-			if (search_text(cases[i].pattern, cases[i].no[k]) != REGEXP_NO_MATCH)
+			if (search_text(cases[i].pattern, cases[i].no[k]) !=
+				REGEXP_NO_MATCH)
 				fail_msg("%s matches %s", cases[i].pattern, cases[i].no[k]);
 	}
 }
@@ -122,8 +126,11 @@ test_special_bytes(void **state)
 	assert_true(NAME_MATCHES("^ci-.*$", "ci-\n\r\0\xff\xc3x"));
 	assert_true(NAME_MATCHES("^..$", "\xc3\xa9"));
 	assert_false(NAME_MATCHES("\\w|[[:alpha:]]", "\xc3\xa9"));
-	assert_int_equal(search_text("b$", "a\xff" "b"), REGEXP_MATCH);
-	assert_int_equal(search("^$", REGEXP_BYTES, BYTES_EMPTY, NULL), REGEXP_MATCH);
+	assert_int_equal(search_text("b$", "a\xff"
+									   "b"),
+					 REGEXP_MATCH);
+	assert_int_equal(search("^$", REGEXP_BYTES, BYTES_EMPTY, NULL),
+					 REGEXP_MATCH);
 }
 
 static void
@@ -140,10 +147,11 @@ test_group(void **state)
 
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Bytes		group = BYTES_LITERAL("stale");
+		Bytes group = BYTES_LITERAL("stale");
 
 		assert_int_equal(search(cases[i][0], REGEXP_BYTES,
-								bytes_from_cstr(cases[i][1]), &group), REGEXP_MATCH);
+								bytes_from_cstr(cases[i][1]), &group),
+						 REGEXP_MATCH);
 		assert_true(bytes_equal_cstr(group, cases[i][2]));
 	}
 }
@@ -176,13 +184,14 @@ static void
 test_cancel(void **state)
 {
 	static char text[1000001];
-	Regexp	   *regexp = regexp_compile(BYTES_LITERAL("[a-z]*[0-9]"),
-										REGEXP_UTF8, problem);
+	Regexp *regexp =
+		regexp_compile(BYTES_LITERAL("[a-z]*[0-9]"), REGEXP_UTF8, problem);
 
 	memset(text, 'a', sizeof(text) - 1);
 	checks_left = 3;
-	assert_int_equal(regexp_search(regexp, bytes_from_cstr(text), NULL, count_check),
-					 REGEXP_FAILED);
+	assert_int_equal(
+		regexp_search(regexp, bytes_from_cstr(text), NULL, count_check),
+		REGEXP_FAILED);
 	assert_int_equal(checks_left, 0);
 	regexp_free(regexp);
 }
@@ -191,12 +200,9 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_matches),
-		cmocka_unit_test(test_refused),
-		cmocka_unit_test(test_special_bytes),
-		cmocka_unit_test(test_group),
-		cmocka_unit_test(test_limits),
-		cmocka_unit_test(test_cancel),
+		cmocka_unit_test(test_matches),		  cmocka_unit_test(test_refused),
+		cmocka_unit_test(test_special_bytes), cmocka_unit_test(test_group),
+		cmocka_unit_test(test_limits),		  cmocka_unit_test(test_cancel),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

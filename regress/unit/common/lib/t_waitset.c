@@ -1,6 +1,6 @@
 /*
  * t_waitset.c
- *	  A set of descriptors: who is ready, which events count, and signals.
+ *    A set of descriptors: who is ready, which events count, and signals.
  */
 #include "server.h"
 
@@ -19,10 +19,10 @@
 static void
 test_events(void **state UNUSED)
 {
-	int			set = waitset_open();
-	int			ready[WAITSET_READY];
-	int			a[2];
-	int			b[2];
+	int set = waitset_open();
+	int ready[WAITSET_READY];
+	int a[2];
+	int b[2];
 
 	assert_int_equal(pipe(a), 0);
 	assert_int_equal(pipe(b), 0);
@@ -54,10 +54,10 @@ test_events(void **state UNUSED)
 static void
 test_signals(void **state UNUSED)
 {
-	int			set = waitset_open();
-	int			ready[WAITSET_READY];
-	sigset_t	signals;
-	int			fd;
+	int set = waitset_open();
+	int ready[WAITSET_READY];
+	sigset_t signals;
+	int fd;
 
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGUSR1);
@@ -75,8 +75,8 @@ test_signals(void **state UNUSED)
 static int
 sleep_until(int set, WaitTimer *timer, int64_t until_ms)
 {
-	int			ready[WAITSET_READY];
-	int			n = 0;
+	int ready[WAITSET_READY];
+	int n = 0;
 
 	for (; clock_coarse_ms() < until_ms; n++)
 		(void) waitset_wait_until(set, timer, until_ms, ready);
@@ -86,13 +86,13 @@ sleep_until(int set, WaitTimer *timer, int64_t until_ms)
 static void
 test_timer(void **state UNUSED)
 {
-	int			set = waitset_open();
-	WaitTimer	timer = waitset_add_timer(set);
-	int64_t		late_ms = clock_coarse_ms() + 3600 * 1000;
-	int			ready[WAITSET_READY];
-	int			busy[2];
+	int set = waitset_open();
+	WaitTimer timer = waitset_add_timer(set);
+	int64_t late_ms = clock_coarse_ms() + 3600 * 1000;
+	int ready[WAITSET_READY];
+	int busy[2];
 
-	alarm(60);					/* a lost timeout would hang the test */
+	alarm(60); /* a lost timeout would hang the test */
 	assert_int_equal(pipe(busy), 0);
 	waitset_watch(set, busy[1], EPOLLOUT);
 	assert_int_equal(waitset_wait_until(set, &timer, late_ms, ready), 1);
@@ -105,7 +105,8 @@ test_timer(void **state UNUSED)
 	waitset_forget(set, busy[1]);
 	assert_int_equal(waitset_wait_until(set, &timer, 0, ready), 0);
 	for (int i = 0; i < 3; i++)
-		assert_in_range(sleep_until(set, &timer, clock_coarse_ms() + 30), 0, 100);
+		assert_in_range(sleep_until(set, &timer, clock_coarse_ms() + 30), 0,
+						100);
 	assert_int_equal(waitset_wait(set, 0, ready), 0);
 	alarm(0);
 	close(busy[0]);

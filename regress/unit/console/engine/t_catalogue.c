@@ -1,6 +1,6 @@
 /*
  * t_catalogue.c
- *	  What PostgreSQL's clients ask, through the grammar and the engine.
+ *    What PostgreSQL's clients ask, through the grammar and the engine.
  */
 #include "server.h"
 
@@ -17,8 +17,8 @@
 #define RECORDED "regress/console/data/statements.txt"
 
 /*
- * Why a recorded query may fail: it is about the tables of the server that it was recorded
- * with, or it would change something.
+ * Why a recorded query may fail: it is about the tables of the server that it
+ * was recorded with, or it would change something.
  */
 static bool
 is_expected(const char *answer)
@@ -36,20 +36,24 @@ is_expected(const char *answer)
 	return false;
 }
 
-/* An error is known by its SQLSTATE: no recorded query has a result that begins so. */
+/*
+ * An error is known by its SQLSTATE: no recorded query has a result that begins
+ * so.
+ */
 static bool
 is_error(const char *answer)
 {
-	return strlen(answer) > 6 && answer[5] == ' ' && strspn(answer, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == 5;
+	return strlen(answer) > 6 && answer[5] == ' ' &&
+		   strspn(answer, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == 5;
 }
 
 static void
 test_recorded(void **state)
 {
 	static char text[200000];
-	FILE	   *file = fopen(RECORDED, "r");
-	size_t		len;
-	int			nqueries = 0;
+	FILE *file = fopen(RECORDED, "r");
+	size_t len;
+	int nqueries = 0;
 
 	assert_non_null(file);
 	len = fread(text, 1, sizeof(text) - 1, file);
@@ -59,7 +63,7 @@ test_recorded(void **state)
 	become("root");
 	for (char *at = text; at < text + len; at += strlen(at) + 1)
 	{
-		Statement  *statement;
+		Statement *statement;
 		const char *answer;
 
 		*strchrnul(at, 0x1e) = '\0';
@@ -82,19 +86,29 @@ test_psql(void **state)
 {
 	add_people();
 	become("root");
-	assert_response("SELECT r.rolname, r.rolsuper, r.rolcanlogin, ARRAY(SELECT b.rolname FROM pg_catalog.pg_auth_members m "
-				  "JOIN pg_catalog.pg_roles b ON (m.roleid = b.oid) WHERE m.member = r.oid) as memberof "
-				  "FROM pg_catalog.pg_roles r WHERE r.rolname !~ '^pg_' ORDER BY 1",
-				  "alice|f|t|{app} app|f|f|{} bob|f|t|{clav_status} clav_status|f|f|{} other|f|f|{} root|t|t|{}");
-	assert_response("SELECT n.nspname, c.relname, c.relkind, pg_catalog.pg_get_userbyid(c.relowner) FROM pg_catalog.pg_class c "
-				  "LEFT JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('v','') "
-				  "AND n.nspname = 'public' ORDER BY 1,2 LIMIT 2", "public|alarms|v|root public|call_history|v|root");
-	assert_response("SELECT d.datname, pg_catalog.pg_encoding_to_char(d.encoding) FROM pg_catalog.pg_database d", "claviger|UTF8");
-	assert_response("SELECT a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod), a.attnotnull FROM pg_catalog.pg_attribute a "
-				  "WHERE a.attrelid = '20003' AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum LIMIT 3",
-				  "name|text|t roles|text[]|t is_admin|boolean|t");
-	assert_response("SELECT rolname FROM pg_catalog.pg_roles WHERE rolname LIKE 'al%'", "alice");
-	assert_response("SELECT 'pg_class'::regclass, 20001::regclass, 'keys'::regclass::oid", "pg_class|keys|20001");
+	assert_response(
+		"SELECT r.rolname, r.rolsuper, r.rolcanlogin, ARRAY(SELECT b.rolname FROM pg_catalog.pg_auth_members m "
+		"JOIN pg_catalog.pg_roles b ON (m.roleid = b.oid) WHERE m.member = r.oid) as memberof "
+		"FROM pg_catalog.pg_roles r WHERE r.rolname !~ '^pg_' ORDER BY 1",
+		"alice|f|t|{app} app|f|f|{} bob|f|t|{clav_status} clav_status|f|f|{} other|f|f|{} root|t|t|{}");
+	assert_response(
+		"SELECT n.nspname, c.relname, c.relkind, pg_catalog.pg_get_userbyid(c.relowner) FROM pg_catalog.pg_class c "
+		"LEFT JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('v','') "
+		"AND n.nspname = 'public' ORDER BY 1,2 LIMIT 2",
+		"public|alarms|v|root public|call_history|v|root");
+	assert_response(
+		"SELECT d.datname, pg_catalog.pg_encoding_to_char(d.encoding) FROM pg_catalog.pg_database d",
+		"claviger|UTF8");
+	assert_response(
+		"SELECT a.attname, pg_catalog.format_type(a.atttypid, a.atttypmod), a.attnotnull FROM pg_catalog.pg_attribute a "
+		"WHERE a.attrelid = '20003' AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum LIMIT 3",
+		"name|text|t roles|text[]|t is_admin|boolean|t");
+	assert_response(
+		"SELECT rolname FROM pg_catalog.pg_roles WHERE rolname LIKE 'al%'",
+		"alice");
+	assert_response(
+		"SELECT 'pg_class'::regclass, 20001::regclass, 'keys'::regclass::oid",
+		"pg_class|keys|20001");
 }
 
 /* What people type. */
@@ -105,15 +119,23 @@ test_people(void **state)
 	put("/b", "2");
 	add_people();
 	become("root");
-	assert_response("SELECT key, value FROM keys WHERE key LIKE '/a/%'", "/a/1|{\"port\": 80}");
+	assert_response("SELECT key, value FROM keys WHERE key LIKE '/a/%'",
+					"/a/1|{\"port\": 80}");
 	assert_response("SELECT name FROM users WHERE 'app' = ANY(roles)", "alice");
 	assert_response("SELECT name FROM users WHERE is_admin", "root");
-	assert_response("SELECT name FROM users WHERE is_admin = 't' OR name IN ('bob')", "bob root");
-	assert_response("SELECT username, keys FROM effective_permissions WHERE access <> 'READ' AND username = 'alice'",
-				  "alice|KEY 'it''s'");
-	assert_response("SELECT count(*) FROM sessions WHERE since > now() - interval '1 hour'", "0");
-	assert_response("SELECT revision, keys, quota_bytes FROM storage", "3|2|2147483648");
-	assert_response("SELECT * FROM kees", "42P01 relation \"kees\" does not exist");
+	assert_response(
+		"SELECT name FROM users WHERE is_admin = 't' OR name IN ('bob')",
+		"bob root");
+	assert_response(
+		"SELECT username, keys FROM effective_permissions WHERE access <> 'READ' AND username = 'alice'",
+		"alice|KEY 'it''s'");
+	assert_response(
+		"SELECT count(*) FROM sessions WHERE since > now() - interval '1 hour'",
+		"0");
+	assert_response("SELECT revision, keys, quota_bytes FROM storage",
+					"3|2|2147483648");
+	assert_response("SELECT * FROM kees",
+					"42P01 relation \"kees\" does not exist");
 }
 
 int

@@ -1,6 +1,6 @@
 /*
  * t_fiber.c
- *	  The fiber runs with the signal mask of the process.
+ *    The fiber runs with the signal mask of the process.
  */
 #include "server.h"
 
@@ -26,7 +26,7 @@ read_mask_after_pause(void *mask)
 static void
 test_signal_mask(void **state)
 {
-	sigset_t	mask;
+	sigset_t mask;
 
 	sigemptyset(&mask);
 	sigaddset(&mask, SIGPROF);

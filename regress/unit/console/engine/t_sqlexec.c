@@ -1,6 +1,7 @@
 /*
  * t_sqlexec.c
- *	  Queries in SQLite's dialect: what they return, to whom, and that a long one pauses.
+ *    Queries in SQLite's dialect: what they return, to whom, and that a long
+ *    one pauses.
  */
 #include "server.h"
 
@@ -26,29 +27,39 @@
 static void
 test_keys(void **state)
 {
-	put("/a/1", "one");			/* 2 */
+	put("/a/1", "one"); /* 2 */
 	put("/a/2", "two");
 	put("/b/1", "three");
-	put("/a/1", "ONE");			/* 5 */
+	put("/a/1", "ONE"); /* 5 */
 	del("/a/2");
 
 	assert_rows("SELECT * FROM keys", "/a/1|ONE|2|5|2|0 /b/1|three|4|4|1|0");
 	assert_rows("SELECT value FROM keys WHERE key = '/b/1'", "three");
-	assert_rows("SELECT value FROM public.keys WHERE key IN ('/b/1', '/a/1', '/a/2')", "ONE three");
-	assert_rows("SELECT key FROM keys WHERE key > '/a/1' ORDER BY key LIMIT 1", "/b/1");
-	assert_rows("SELECT key FROM keys WHERE key >= '/a/1' AND key < '/b/1'", "/a/1");
-	assert_rows("SELECT key FROM keys WHERE key <= '/b/1' ORDER BY key DESC", "/b/1 /a/1");
+	assert_rows(
+		"SELECT value FROM public.keys WHERE key IN ('/b/1', '/a/1', '/a/2')",
+		"ONE three");
+	assert_rows("SELECT key FROM keys WHERE key > '/a/1' ORDER BY key LIMIT 1",
+				"/b/1");
+	assert_rows("SELECT key FROM keys WHERE key >= '/a/1' AND key < '/b/1'",
+				"/a/1");
+	assert_rows("SELECT key FROM keys WHERE key <= '/b/1' ORDER BY key DESC",
+				"/b/1 /a/1");
 	assert_rows("SELECT key FROM keys WHERE key > '/b' AND key < '/a'", "");
 	assert_rows("SELECT key FROM keys WHERE key = NULL", "");
-	assert_rows("SELECT key FROM keys WHERE key = '/a/1' OR mod_revision = 4 OR key = '/b/1'", "/a/1 /b/1");
+	assert_rows(
+		"SELECT key FROM keys WHERE key = '/a/1' OR mod_revision = 4 OR key = '/b/1'",
+		"/a/1 /b/1");
 	assert_rows("SELECT count(*), sum(version) FROM keys", "2|3");
-	assert_string_equal(ask_with("SELECT value FROM keys WHERE key = ?1", "/b/1"), "three");
-	assert_string_equal(ask_with("SELECT value FROM keys WHERE mod_revision = ?1", "4"), "three");
+	assert_string_equal(
+		ask_with("SELECT value FROM keys WHERE key = ?1", "/b/1"), "three");
+	assert_string_equal(
+		ask_with("SELECT value FROM keys WHERE mod_revision = ?1", "4"),
+		"three");
 }
 
 /*
- * Bytes that are not text have the form \\x..., in both directions, and keep their place in
- * the order.
+ * Bytes that are not text have the form \\x..., in both directions, and keep
+ * their place in the order.
  */
 static void
 test_keys_that_are_not_text(void **state)
@@ -59,25 +70,30 @@ test_keys_that_are_not_text(void **state)
 	put_with_lease(B("b"), B(""), 0);
 	store_publish();
 
-	assert_rows("SELECT key, value FROM keys", "\\x00ff|1 \\x5c783631|3 \\x61ff|\\xfe b|");
+	assert_rows("SELECT key, value FROM keys",
+				"\\x00ff|1 \\x5c783631|3 \\x61ff|\\xfe b|");
 	assert_rows("SELECT value FROM keys WHERE key = '\\x00FF'", "1");
 	assert_rows("SELECT key FROM keys WHERE key = '\\x62'", "b");
-	assert_rows("SELECT key FROM keys WHERE key > '\\x5d' ORDER BY key DESC", "b \\x61ff");
+	assert_rows("SELECT key FROM keys WHERE key > '\\x5d' ORDER BY key DESC",
+				"b \\x61ff");
 	assert_rows("SELECT max(key), min(key) FROM keys", "b|\\x00ff");
 }
 
 static void
 test_history(void **state)
 {
-	put("a", "1");				/* 2 */
+	put("a", "1"); /* 2 */
 	put("b", "2");
 	put("a", "3");
-	del("a");					/* 5 */
+	del("a"); /* 5 */
 	put("a", "6");
 
-	assert_rows("SELECT key, revision, change, value, version FROM history",
-				"a|6|put|6|1 a|5|delete|-|- a|4|put|3|2 a|2|put|1|1 b|3|put|2|1");
-	assert_rows("SELECT value FROM history WHERE key = 'a' AND revision <= 4 ORDER BY revision", "1 3");
+	assert_rows(
+		"SELECT key, revision, change, value, version FROM history",
+		"a|6|put|6|1 a|5|delete|-|- a|4|put|3|2 a|2|put|1|1 b|3|put|2|1");
+	assert_rows(
+		"SELECT value FROM history WHERE key = 'a' AND revision <= 4 ORDER BY revision",
+		"1 3");
 	assert_int_equal(mvcc_compact_begin(store_draft(), 5), ERR_NONE);
 	store_publish();
 	assert_rows("SELECT key, revision FROM history", "a|6 b|3");
@@ -88,10 +104,13 @@ test_errors(void **state)
 {
 	assert_rows("SELECT * FROM kees", "42P01 relation \"kees\" does not exist");
 	assert_rows("SELECT kee FROM keys", "42703 column \"kee\" does not exist");
-	assert_rows("SELECT \"kee\" FROM keys", "42703 column \"kee\" does not exist");
+	assert_rows("SELECT \"kee\" FROM keys",
+				"42703 column \"kee\" does not exist");
 	assert_rows("SELECT f(1)", "42883 function f() does not exist");
-	assert_rows("SELECT key FROM keys a, keys b", "42702 column reference \"key\" is ambiguous");
-	assert_rows("SELECT 1 UNION SELECT 1, 2", "42601 each UNION query must have the same number of columns");
+	assert_rows("SELECT key FROM keys a, keys b",
+				"42702 column reference \"key\" is ambiguous");
+	assert_rows("SELECT 1 UNION SELECT 1, 2",
+				"42601 each UNION query must have the same number of columns");
 	assert_rows("SELECT FROM", "42601 syntax error at or near \"FROM\"");
 }
 
@@ -100,12 +119,26 @@ static void
 test_only_reads(void **state)
 {
 	static const char *const refused[] = {
-		"ATTACH '/tmp/x' AS x", "CREATE TABLE t(a)", "CREATE TEMP TABLE t(a)", "PRAGMA temp_store = 1",
-		"SELECT * FROM pragma_database_list", "SELECT load_extension('x')", "INSERT INTO keys VALUES (1)",
-		"BEGIN", "VACUUM INTO '/tmp/x'", "SELECT * FROM sqlite_schema", "SELECT rowid FROM keys",
-		"SELECT 1 FROM users u ORDER BY u.oid", "SELECT count(*) FROM SQLITE_SCHEMA",
-		"SELECT sqlite_version()", "SELECT fts3_tokenizer('simple')", "SELECT instr('a', 'b')",
-		"SELECT 'a' GLOB 'b'", "SELECT total(1)", "SELECT ntile(1) OVER ()", "SELECT CURRENT_TIME",
+		"ATTACH '/tmp/x' AS x",
+		"CREATE TABLE t(a)",
+		"CREATE TEMP TABLE t(a)",
+		"PRAGMA temp_store = 1",
+		"SELECT * FROM pragma_database_list",
+		"SELECT load_extension('x')",
+		"INSERT INTO keys VALUES (1)",
+		"BEGIN",
+		"VACUUM INTO '/tmp/x'",
+		"SELECT * FROM sqlite_schema",
+		"SELECT rowid FROM keys",
+		"SELECT 1 FROM users u ORDER BY u.oid",
+		"SELECT count(*) FROM SQLITE_SCHEMA",
+		"SELECT sqlite_version()",
+		"SELECT fts3_tokenizer('simple')",
+		"SELECT instr('a', 'b')",
+		"SELECT 'a' GLOB 'b'",
+		"SELECT total(1)",
+		"SELECT ntile(1) OVER ()",
+		"SELECT CURRENT_TIME",
 	};
 
 	for (size_t i = 0; i < lengthof(refused); i++)
@@ -116,8 +149,10 @@ test_only_reads(void **state)
 			fail_msg("%s: %s", refused[i], answer);
 	}
 	assert_rows("DELETE FROM keys", "22000 table keys may not be modified");
-	assert_rows("SELECT * FROM dbstat", "42P01 relation \"dbstat\" does not exist");
-	assert_rows("SELECT * FROM json_tree('1')", "42P01 relation \"json_tree\" does not exist");
+	assert_rows("SELECT * FROM dbstat",
+				"42P01 relation \"dbstat\" does not exist");
+	assert_rows("SELECT * FROM json_tree('1')",
+				"42P01 relation \"json_tree\" does not exist");
 }
 
 /* Such a query needs a read barrier, and the audit names its target. */
@@ -132,7 +167,7 @@ test_reads_keys_in_any_spelling(void **state)
 
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
-		Statement	statement;
+		Statement statement;
 		SqlExecQuery *query = prepare(texts[i], &statement);
 
 		assert_true(sqlexec_reads_keys(query));
@@ -147,18 +182,22 @@ test_users(void **state)
 {
 	add_people();
 	become("root");
-	assert_rows("SELECT * FROM users",
-				"alice|{app}|f|t|2|- bob|{clav_status}|f|t|3|- root|{root}|t|t|13|-");
+	assert_rows(
+		"SELECT * FROM users",
+		"alice|{app}|f|t|2|- bob|{clav_status}|f|t|3|- root|{root}|t|t|13|-");
 	assert_rows("SELECT username FROM memberships WHERE role = 'app'", "alice");
 	assert_rows("SELECT role, access, keys FROM permissions",
 				"app|READ|PREFIX '/a/' app|READWRITE|KEY 'it''s' "
 				"other|WRITE|RANGE 'x' TO 'z' other|WRITE|FROM KEY '\\xff'");
-	assert_rows("SELECT username, access, keys, role FROM effective_permissions",
-				"alice|READ|PREFIX '/a/'|app alice|READWRITE|KEY 'it''s'|app root|READWRITE|ALL KEYS|root");
+	assert_rows(
+		"SELECT username, access, keys, role FROM effective_permissions",
+		"alice|READ|PREFIX '/a/'|app alice|READWRITE|KEY 'it''s'|app root|READWRITE|ALL KEYS|root");
 	assert_rows("SELECT rolname, rolsuper, rolcanlogin FROM pg_roles",
 				"alice|f|t bob|f|t root|t|t app|f|f clav_status|f|f other|f|f");
-	assert_rows("SELECT u.rolname, r.rolname FROM pg_auth_members m JOIN pg_roles u ON u.oid = m.member "
-				"JOIN pg_roles r ON r.oid = m.roleid", "alice|app bob|clav_status");
+	assert_rows(
+		"SELECT u.rolname, r.rolname FROM pg_auth_members m JOIN pg_roles u ON u.oid = m.member "
+		"JOIN pg_roles r ON r.oid = m.roleid",
+		"alice|app bob|clav_status");
 
 	become("alice");
 	assert_rows("SELECT name FROM users", "alice");
@@ -173,7 +212,9 @@ test_users(void **state)
 	assert_rows("SELECT count(*) FROM storage", "0");
 	become("bob");
 	assert_rows("SELECT name FROM users", "bob");
-	assert_rows("SELECT value, needs_restart FROM settings WHERE name = 'max_txn_ops'", "128|t");
+	assert_rows(
+		"SELECT value, needs_restart FROM settings WHERE name = 'max_txn_ops'",
+		"128|t");
 	assert_rows("SELECT count(*) FROM storage", "1");
 	become(NULL);
 	assert_rows("SELECT count(*) FROM users", "0");
@@ -184,14 +225,17 @@ test_users(void **state)
 static void
 test_user_of_a_module(void **state)
 {
-	Buf			roles;
+	Buf roles;
 
 	add_people();
 	buf_init(&roles, mcx);
 	role_names_add(&roles, B("app"));
-	reader = (Identity) {.kind = IDENTITY_MODULE,.user = B("carol"),.roles = buf_bytes(&roles)};
+	reader = (Identity) {.kind = IDENTITY_MODULE,
+						 .user = B("carol"),
+						 .roles = buf_bytes(&roles)};
 	assert_rows("SELECT * FROM memberships", "carol|app");
-	assert_rows("SELECT username, keys FROM effective_permissions", "carol|PREFIX '/a/' carol|KEY 'it''s'");
+	assert_rows("SELECT username, keys FROM effective_permissions",
+				"carol|PREFIX '/a/' carol|KEY 'it''s'");
 	assert_rows("SELECT name FROM users", "");
 	reader.user = B("bob");
 	assert_rows("SELECT * FROM memberships", "");
@@ -208,7 +252,8 @@ test_permissions_to_keys(void **state)
 	add_people();
 	become("alice");
 	assert_rows("SELECT key FROM keys", "/a/1 /a/2 it's");
-	assert_rows("SELECT key FROM keys WHERE key >= '/a/' AND key < '/a0'", "/a/1 /a/2");
+	assert_rows("SELECT key FROM keys WHERE key >= '/a/' AND key < '/a0'",
+				"/a/1 /a/2");
 	assert_rows("SELECT key FROM keys WHERE key = '/b/1'", "");
 	assert_rows("SELECT key FROM history", "/a/1 /a/2 it's");
 	become("bob");
@@ -223,7 +268,8 @@ test_permissions_to_keys(void **state)
 static void
 test_keys_of_several_roles(void **state)
 {
-	static const char *const keys[] = {"a", "b", "b1", "b2", "c", "d", "e", "f", "g", "h"};
+	static const char *const keys[] = {"a", "b", "b1", "b2", "c",
+									   "d", "e", "f",  "g",	 "h"};
 
 	for (size_t i = 0; i < lengthof(keys); i++)
 		put(keys[i], "1");
@@ -245,7 +291,8 @@ test_keys_of_several_roles(void **state)
 	assert_rows("SELECT key FROM history", "b b1 c d g");
 	assert_rows("SELECT key FROM keys WHERE key > 'b' AND key < 'd'", "b1 c");
 	assert_rows("SELECT key FROM keys WHERE key >= 'd'", "d g");
-	assert_rows("SELECT key FROM keys WHERE key IN ('a', 'b', 'e', 'g')", "b g");
+	assert_rows("SELECT key FROM keys WHERE key IN ('a', 'b', 'e', 'g')",
+				"b g");
 	give_perm("two", PERM_READ, B("f"), OPEN_END);
 	store_publish();
 	assert_rows("SELECT key FROM keys", "b b1 c d f g h");
@@ -260,10 +307,13 @@ test_leases(void **state)
 	put_with_lease(B("/b/1"), B("v"), -1);
 	put_with_lease(B("/a/2"), B("v"), 17);
 	store_publish();
-	assert_rows("SELECT * FROM leases", "17|0000000000000011|60|-|2|- -1|ffffffffffffffff|100|-|1|-");
+	assert_rows("SELECT * FROM leases",
+				"17|0000000000000011|60|-|2|- -1|ffffffffffffffff|100|-|1|-");
 	assert_rows("SELECT ttl FROM leases WHERE id = -1", "100");
 	assert_rows("SELECT ttl FROM leases WHERE id = 18", "");
-	assert_rows("SELECT k.key, l.ttl FROM keys k JOIN leases l ON l.id = k.lease", "/a/1|60 /a/2|60 /b/1|100");
+	assert_rows(
+		"SELECT k.key, l.ttl FROM keys k JOIN leases l ON l.id = k.lease",
+		"/a/1|60 /a/2|60 /b/1|100");
 	assert_rows("SELECT key FROM lease_keys WHERE lease = 17", "/a/1 /a/2");
 	add_people();
 	become("alice");
@@ -281,12 +331,12 @@ test_leases(void **state)
 static void
 test_sessions(void **state)
 {
-	int			slots[] = {control_claim_slot(), control_claim_slot()};
+	int slots[] = {control_claim_slot(), control_claim_slot()};
 
 	add_people();
 	for (size_t i = 0; i < lengthof(slots); i++)
 	{
-		ProcSlot   *slot = control_slot(slots[i]);
+		ProcSlot *slot = control_slot(slots[i]);
 
 		atomic_store(&slot->pid, (int32_t) (100 + i));
 		atomic_store(&slot->state, SLOT_IDLE);
@@ -294,16 +344,18 @@ test_sessions(void **state)
 		snprintf(slot->peer, sizeof(slot->peer), "10.0.0.1:%zu", i);
 	}
 	become("alice");
-	assert_rows("SELECT pid, username, address, state, rpc FROM sessions", "100|alice|10.0.0.1:0|idle|-");
+	assert_rows("SELECT pid, username, address, state, rpc FROM sessions",
+				"100|alice|10.0.0.1:0|idle|-");
 	become("bob");
 	assert_rows("SELECT pid FROM sessions", "100 101");
-	assert_rows("SELECT pid, usename, state FROM pg_stat_activity", "100|alice|idle 101|bob|idle");
+	assert_rows("SELECT pid, usename, state FROM pg_stat_activity",
+				"100|alice|idle 101|bob|idle");
 	assert_rows("SELECT kind, reading FROM processes", "client|- client|-");
 }
 
 /*
- * Every table can be read, all of its columns have a type that the catalogue knows, and no
- * two have the same oid.
+ * Every table can be read, all of its columns have a type that the catalogue
+ * knows, and no two have the same oid.
  */
 static void
 test_every_table(void **state)
@@ -314,22 +366,36 @@ test_every_table(void **state)
 	{
 		const char *answer;
 
-		answer = ask(mcx_printf(mcx, "SELECT count(*), count(\"%s\") FROM %s%s", table->columns[0].name,
-								strcmp(table->schema, "information_schema") == 0 ?
-								"information_schema_" : "", table->name));
+		answer =
+			ask(mcx_printf(mcx, "SELECT count(*), count(\"%s\") FROM %s%s",
+						   table->columns[0].name,
+						   strcmp(table->schema, "information_schema") == 0 ?
+							   "information_schema_" :
+							   "",
+						   table->name));
 		if (strchr(answer, ' ') != NULL)
 			fail_msg("%s: %s", table->name, answer);
 	}
-	assert_rows("SELECT oid FROM pg_class GROUP BY oid HAVING count(*) > 1", "");
+	assert_rows("SELECT oid FROM pg_class GROUP BY oid HAVING count(*) > 1",
+				"");
 	assert_rows("SELECT count(*) FROM pg_attribute a WHERE NOT EXISTS "
-				"(SELECT 1 FROM pg_type t WHERE t.oid = a.atttypid)", "0");
+				"(SELECT 1 FROM pg_type t WHERE t.oid = a.atttypid)",
+				"0");
 	assert_rows("SELECT count(*) FROM pg_class c WHERE relnatts <> "
-				"(SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid)", "0");
-	assert_rows("SELECT relname, relkind, relhasindex, tableoid FROM pg_catalog.pg_class WHERE oid = '20001'",
-				"keys|v|f|1259");
-	assert_rows("SELECT attname FROM pg_attribute WHERE attrelid = 20001 AND attnum > 4", "version lease");
-	assert_rows("SELECT description FROM pg_description WHERE objoid = 20001 AND objsubid = 0", "Keys and their values.");
-	assert_rows("SELECT table_name FROM information_schema_tables WHERE table_schema = 'public' LIMIT 2", "keys history");
+				"(SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid)",
+				"0");
+	assert_rows(
+		"SELECT relname, relkind, relhasindex, tableoid FROM pg_catalog.pg_class WHERE oid = '20001'",
+		"keys|v|f|1259");
+	assert_rows(
+		"SELECT attname FROM pg_attribute WHERE attrelid = 20001 AND attnum > 4",
+		"version lease");
+	assert_rows(
+		"SELECT description FROM pg_description WHERE objoid = 20001 AND objsubid = 0",
+		"Keys and their values.");
+	assert_rows(
+		"SELECT table_name FROM information_schema_tables WHERE table_schema = 'public' LIMIT 2",
+		"keys history");
 }
 
 static void
@@ -339,9 +405,10 @@ test_secrets_in_options(void **state)
 	{
 		const char *text;
 		const char *shown;
-	}			cases[] = {
+	} cases[] = {
 		{"ldap server=a password=b c=d", "ldap server=a password=*** c=d"},
-		{"host all all ldap password=\"b c\" d=e", "host all all ldap password=*** d=e"},
+		{"host all all ldap password=\"b c\" d=e",
+		 "host all all ldap password=*** d=e"},
 		{"m password=\"b \"\"c d\"\"\" e=f; n", "m password=*** e=f; n"},
 		{"m password=b\" c\" d", "m password=*** d"},
 		{"m \"password=b c\" d=e", "m \"password=*** d=e"},
@@ -349,7 +416,9 @@ test_secrets_in_options(void **state)
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
-		assert_string_equal(bytes_text(tables_without_secrets(mcx, bytes_from_cstr(cases[i].text))), cases[i].shown);
+		assert_string_equal(bytes_text(tables_without_secrets(
+								mcx, bytes_from_cstr(cases[i].text))),
+							cases[i].shown);
 }
 
 /* ---- functions ---- */
@@ -365,10 +434,12 @@ check(const Case *cases, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 	{
-		const char *answer = ask(mcx_printf(mcx, "SELECT %s", cases[i].expression));
+		const char *answer =
+			ask(mcx_printf(mcx, "SELECT %s", cases[i].expression));
 
 		if (strcmp(answer, cases[i].result) != 0)
-			fail_msg("%s: %s, expected %s", cases[i].expression, answer, cases[i].result);
+			fail_msg("%s: %s, expected %s", cases[i].expression, answer,
+					 cases[i].result);
 	}
 }
 
@@ -376,23 +447,59 @@ static void
 test_functions_of_text(void **state)
 {
 	static const Case cases[] = {
-		{"'abc' LIKE 'a%'", "1"}, {"'Abc' LIKE 'a%'", "0"}, {"'abc' LIKE '_b_'", "1"}, {"'\xc3\xa9' LIKE '_'", "1"},
-		{"'a%c' LIKE 'a\\%c'", "1"}, {"'abc' LIKE 'a\\%c'", "0"}, {"'aXbXc' LIKE '%X%c'", "1"}, {"'ab' LIKE '%b%b'", "0"},
-		{"'' LIKE '%'", "1"}, {"'\\x2f61ff' LIKE '/a%'", "1"}, {"NULL LIKE 'a'", "-"},
-		{"'users' REGEXP '^(users)$'", "1"}, {"'x' REGEXP '('", "2201B invalid regular expression: missing closing parenthesis"},
-		{"'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!' REGEXP '^(a|aa)+$'", "54001 regular expression is too complex for this text"},
-		{"quote_ident('abc')", "abc"}, {"quote_ident('A\"b')", "\"A\"\"b\""}, {"quote_literal('it''s')", "'it''s'"},
-		{"\"left\"('\xc3\xa9tat', 2)", "\xc3\xa9t"}, {"\"left\"('abc', -1)", "ab"}, {"\"right\"('abc', 2)", "bc"}, {"\"right\"('abc', -5)", ""},
-		{"split_part('a/b/c', '/', 2)", "b"}, {"split_part('a/b/c', '/', 4)", ""}, {"concat('a', NULL, 1)", "a1"},
-		{"starts_with('abc', 'ab')", "1"}, {"octet_length('\\x0001')", "2"}, {"encode('abc', 'base64')", "YWJj"},
-		{"encode('ab', 'base64')", "YWI="}, {"encode('\\x00ff', 'hex')", "00ff"}, {"decode('YWI=', 'base64')", "\\x6162"},
-		{"convert_from('\\x6162', 'UTF8')", "ab"}, {"pg_bool('t')", "1"}, {"pg_bool('of')", "0"},
-		{"pg_bool('x')", "22P02 invalid input syntax for type boolean: \"x\""}, {"pg_size_pretty(123456789)", "118 MB"},
-		{"pg_size_pretty(100)", "100 bytes"}, {"pg_size_pretty(9223372036854775807)", "8388608 TB"},
-		{"strpos('\xc3\xa9tat', 'a')", "3"}, {"strpos('abc', 'x')", "0"}, {"strpos('abc', '')", "1"}, {"strpos('abc', NULL)", "-"},
-		{"replace('a-b-', '-', '/*')", "a/*b/*"}, {"replace('abc', '', 'x')", "abc"}, {"replace('abc', 'x', '')", "abc"}, {"replace('aaa', 'aa', NULL)", "-"},
-		{"btrim('  a b ')", "a b"}, {"ltrim('xyabx', 'yx')", "abx"}, {"rtrim('xab\xc3\xa9x', 'x\xc3\xa9')", "xab"},
-		{"btrim('\xc3\xa9\xc3\xa9', '\xc3\xa9')", ""}, {"btrim(' a ', '')", " a "}, {"btrim('a', NULL)", "-"},
+		{"'abc' LIKE 'a%'", "1"},
+		{"'Abc' LIKE 'a%'", "0"},
+		{"'abc' LIKE '_b_'", "1"},
+		{"'\xc3\xa9' LIKE '_'", "1"},
+		{"'a%c' LIKE 'a\\%c'", "1"},
+		{"'abc' LIKE 'a\\%c'", "0"},
+		{"'aXbXc' LIKE '%X%c'", "1"},
+		{"'ab' LIKE '%b%b'", "0"},
+		{"'' LIKE '%'", "1"},
+		{"'\\x2f61ff' LIKE '/a%'", "1"},
+		{"NULL LIKE 'a'", "-"},
+		{"'users' REGEXP '^(users)$'", "1"},
+		{"'x' REGEXP '('",
+		 "2201B invalid regular expression: missing closing parenthesis"},
+		{"'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!' REGEXP '^(a|aa)+$'",
+		 "54001 regular expression is too complex for this text"},
+		{"quote_ident('abc')", "abc"},
+		{"quote_ident('A\"b')", "\"A\"\"b\""},
+		{"quote_literal('it''s')", "'it''s'"},
+		{"\"left\"('\xc3\xa9tat', 2)", "\xc3\xa9t"},
+		{"\"left\"('abc', -1)", "ab"},
+		{"\"right\"('abc', 2)", "bc"},
+		{"\"right\"('abc', -5)", ""},
+		{"split_part('a/b/c', '/', 2)", "b"},
+		{"split_part('a/b/c', '/', 4)", ""},
+		{"concat('a', NULL, 1)", "a1"},
+		{"starts_with('abc', 'ab')", "1"},
+		{"octet_length('\\x0001')", "2"},
+		{"encode('abc', 'base64')", "YWJj"},
+		{"encode('ab', 'base64')", "YWI="},
+		{"encode('\\x00ff', 'hex')", "00ff"},
+		{"decode('YWI=', 'base64')", "\\x6162"},
+		{"convert_from('\\x6162', 'UTF8')", "ab"},
+		{"pg_bool('t')", "1"},
+		{"pg_bool('of')", "0"},
+		{"pg_bool('x')", "22P02 invalid input syntax for type boolean: \"x\""},
+		{"pg_size_pretty(123456789)", "118 MB"},
+		{"pg_size_pretty(100)", "100 bytes"},
+		{"pg_size_pretty(9223372036854775807)", "8388608 TB"},
+		{"strpos('\xc3\xa9tat', 'a')", "3"},
+		{"strpos('abc', 'x')", "0"},
+		{"strpos('abc', '')", "1"},
+		{"strpos('abc', NULL)", "-"},
+		{"replace('a-b-', '-', '/*')", "a/*b/*"},
+		{"replace('abc', '', 'x')", "abc"},
+		{"replace('abc', 'x', '')", "abc"},
+		{"replace('aaa', 'aa', NULL)", "-"},
+		{"btrim('  a b ')", "a b"},
+		{"ltrim('xyabx', 'yx')", "abx"},
+		{"rtrim('xab\xc3\xa9x', 'x\xc3\xa9')", "xab"},
+		{"btrim('\xc3\xa9\xc3\xa9', '\xc3\xa9')", ""},
+		{"btrim(' a ', '')", " a "},
+		{"btrim('a', NULL)", "-"},
 	};
 
 	check(cases, lengthof(cases));
@@ -402,16 +509,36 @@ static void
 test_functions_of_arrays(void **state)
 {
 	static const Case cases[] = {
-		{"pg_array('a', 'b c', NULL, '', 'null', 1)", "{a,\"b c\",NULL,\"\",\"null\",1}"}, {"pg_array()", "{}"},
-		{"pg_json('{a,\"b \\\"c\",NULL,12,007}')", "[\"a\",\"b \\\"c\",null,12,\"007\"]"}, {"pg_json('1 2')", "[1,2]"}, {"pg_json('{}')", "[]"},
-		{"pg_element('{a,b}', 2)", "b"}, {"pg_element('{a,b}', 3)", "-"}, {"pg_element('{a,b}', -9223372036854775807 - 1)", "-"}, {"pg_element('7 8', 0)", "7"},
-		{"pg_array_cat('{a}', '{b,c}')", "{a,b,c}"}, {"pg_array_cat('{a}', 'b')", "{a,b}"},
-		{"array_to_string('{a,NULL,b}', ', ')", "a, b"}, {"string_to_array('a,b,', ',')", "{a,b,\"\"}"}, {"string_to_array('', ',')", "{}"},
-		{"array_upper('{a,b}', 1)", "2"}, {"array_upper('{}', 1)", "-"}, {"array_lower('{a}', 1)", "1"}, {"cardinality('{}')", "0"},
-		{"generate_series(1, 3)", "{1,2,3}"}, {"generate_series(3, 1, -2)", "{3,1}"}, {"generate_series(3, 1)", "{}"},
-		{"generate_series(1, 1000000000)", "54001 too many rows: generate_series() returns at most 100000"},
-		{"parse_ident('public.\"a.b\"')", "{public,a.b}"}, {"array_agg(value) FROM json_each('[1,\"x\"]')", "{1,x}"},
-		{"pg_array_sort('{b,10,NULL,9,\"a b\"}', 0)", "{9,10,\"a b\",b,NULL}"}, {"pg_array_sort('{1,2}', 1)", "{2,1}"}, {"pg_array_sort('{}', 0)", "{}"},
+		{"pg_array('a', 'b c', NULL, '', 'null', 1)",
+		 "{a,\"b c\",NULL,\"\",\"null\",1}"},
+		{"pg_array()", "{}"},
+		{"pg_json('{a,\"b \\\"c\",NULL,12,007}')",
+		 "[\"a\",\"b \\\"c\",null,12,\"007\"]"},
+		{"pg_json('1 2')", "[1,2]"},
+		{"pg_json('{}')", "[]"},
+		{"pg_element('{a,b}', 2)", "b"},
+		{"pg_element('{a,b}', 3)", "-"},
+		{"pg_element('{a,b}', -9223372036854775807 - 1)", "-"},
+		{"pg_element('7 8', 0)", "7"},
+		{"pg_array_cat('{a}', '{b,c}')", "{a,b,c}"},
+		{"pg_array_cat('{a}', 'b')", "{a,b}"},
+		{"array_to_string('{a,NULL,b}', ', ')", "a, b"},
+		{"string_to_array('a,b,', ',')", "{a,b,\"\"}"},
+		{"string_to_array('', ',')", "{}"},
+		{"array_upper('{a,b}', 1)", "2"},
+		{"array_upper('{}', 1)", "-"},
+		{"array_lower('{a}', 1)", "1"},
+		{"cardinality('{}')", "0"},
+		{"generate_series(1, 3)", "{1,2,3}"},
+		{"generate_series(3, 1, -2)", "{3,1}"},
+		{"generate_series(3, 1)", "{}"},
+		{"generate_series(1, 1000000000)",
+		 "54001 too many rows: generate_series() returns at most 100000"},
+		{"parse_ident('public.\"a.b\"')", "{public,a.b}"},
+		{"array_agg(value) FROM json_each('[1,\"x\"]')", "{1,x}"},
+		{"pg_array_sort('{b,10,NULL,9,\"a b\"}', 0)", "{9,10,\"a b\",b,NULL}"},
+		{"pg_array_sort('{1,2}', 1)", "{2,1}"},
+		{"pg_array_sort('{}', 0)", "{}"},
 		{"array_agg(key) FROM keys", "-"},
 		{"3 IN (SELECT value FROM json_each(pg_json('{1,3}')))", "1"},
 	};
@@ -424,21 +551,36 @@ test_functions_of_time(void **state)
 {
 	static const Case cases[] = {
 		{"pg_timestamptz('2026-12-23')", "2026-12-23 00:00:00.000+00"},
-		{"pg_timestamptz('2026-12-23T08:30:01.5Z')", "2026-12-23 08:30:01.500+00"},
-		{"pg_timestamptz('2026-12-23 08:30+01:30')", "2026-12-23 07:00:00.000+00"},
-		{"pg_timestamptz('1969-12-31 23:59:59.9-01')", "1970-01-01 00:59:59.900+00"},
+		{"pg_timestamptz('2026-12-23T08:30:01.5Z')",
+		 "2026-12-23 08:30:01.500+00"},
+		{"pg_timestamptz('2026-12-23 08:30+01:30')",
+		 "2026-12-23 07:00:00.000+00"},
+		{"pg_timestamptz('1969-12-31 23:59:59.9-01')",
+		 "1970-01-01 00:59:59.900+00"},
 		{"pg_timestamptz('epoch')", "1970-01-01 00:00:00.000+00"},
-		{"pg_timestamptz('soon')", "22P02 invalid input syntax for type timestamp with time zone: \"soon\""},
-		{"now() = pg_timestamptz('now')", "1"}, {"pg_timestamptz('today') <= now()", "1"},
-		{"pg_interval('1 day 2 hours')", "93600"}, {"pg_interval('-00:05:00')", "-300"}, {"pg_interval('1.5 s')", "1.5"},
-		{"pg_interval('1 moon')", "22P02 invalid input syntax for type interval: \"1 moon\""},
-		{"pg_time_add(pg_timestamptz('2026-12-31'), pg_interval('1 day'))", "2027-01-01 00:00:00.000+00"},
-		{"pg_time_diff('2026-12-31', '2026-12-30')", "86400"}, {"to_timestamp(1.5)", "1970-01-01 00:00:01.500+00"},
+		{"pg_timestamptz('soon')",
+		 "22P02 invalid input syntax for type timestamp with time zone: \"soon\""},
+		{"now() = pg_timestamptz('now')", "1"},
+		{"pg_timestamptz('today') <= now()", "1"},
+		{"pg_interval('1 day 2 hours')", "93600"},
+		{"pg_interval('-00:05:00')", "-300"},
+		{"pg_interval('1.5 s')", "1.5"},
+		{"pg_interval('1 moon')",
+		 "22P02 invalid input syntax for type interval: \"1 moon\""},
+		{"pg_time_add(pg_timestamptz('2026-12-31'), pg_interval('1 day'))",
+		 "2027-01-01 00:00:00.000+00"},
+		{"pg_time_diff('2026-12-31', '2026-12-30')", "86400"},
+		{"to_timestamp(1.5)", "1970-01-01 00:00:01.500+00"},
 		{"to_timestamp(1e300)", "9999-12-31 23:59:59.999+00"},
-		{"extract('epoch', '1970-01-02')", "86400"}, {"extract('hour', 7200)", "2"}, {"extract('YEAR', '2026-12-23')", "2026"},
-		{"extract('moon', '2026-12-23')", "22P02 invalid input syntax: there is no unit \"moon\""},
-		{"date_trunc('week', '2026-12-23 08:00')", "2026-12-21 00:00:00.000+00"},
-		{"date_trunc('quarter', '2026-12-23 08:00')", "2026-10-01 00:00:00.000+00"},
+		{"extract('epoch', '1970-01-02')", "86400"},
+		{"extract('hour', 7200)", "2"},
+		{"extract('YEAR', '2026-12-23')", "2026"},
+		{"extract('moon', '2026-12-23')",
+		 "22P02 invalid input syntax: there is no unit \"moon\""},
+		{"date_trunc('week', '2026-12-23 08:00')",
+		 "2026-12-21 00:00:00.000+00"},
+		{"date_trunc('quarter', '2026-12-23 08:00')",
+		 "2026-10-01 00:00:00.000+00"},
 	};
 
 	check(cases, lengthof(cases));
@@ -448,17 +590,36 @@ static void
 test_functions_of_the_catalogue(void **state)
 {
 	static const Case cases[] = {
-		{"pg_regclass_in('pg_catalog.pg_class')", "1259"}, {"pg_regclass_in('keys')", "20001"}, {"pg_regclass_in('20001')", "20001"},
-		{"pg_regclass_in('kees')", "42P01 relation \"kees\" does not exist"}, {"to_regclass('kees')", "-"}, {"pg_regclass_out(20001)", "keys"},
-		{"pg_regtype_in('text[]')", "1009"}, {"format_type(23, -1)", "integer"}, {"pg_regtype_out(1009)", "text[]"}, {"to_regtype('hstore')", "-"},
-		{"pg_regproc_in('pg_catalog.array_in')", "750"}, {"pg_regproc_out(750)", "array_in"},
-		{"pg_regnamespace_out(2200)", "public"}, {"pg_regrole_in('alice')", "100000"}, {"pg_get_userbyid(100000)", "alice"},
-		{"pg_get_userbyid(10)", "root"}, {"pg_get_userbyid(100005)", "other"}, {"pg_get_userbyid(7)", "unknown (OID=7)"},
-		{"pg_table_is_visible(20001)", "1"}, {"col_description(20001, 1) LIKE 'The key%'", "1"}, {"obj_description(20001, 'pg_class')", "Keys and their values."},
-		{"current_setting('server_version_num')", "150000"}, {"current_setting('max_txn_ops')", "128"},
-		{"current_setting('x')", "42704 unrecognized configuration parameter \"x\""}, {"current_setting('x', 1)", "-"},
-		{"pg_current_user()", "tester"}, {"current_schemas(1)", "{pg_catalog,public}"},
-		{"pg_terminate_backend(1)", "0A000 not supported: pg_terminate_backend(); say KILL and the pid"},
+		{"pg_regclass_in('pg_catalog.pg_class')", "1259"},
+		{"pg_regclass_in('keys')", "20001"},
+		{"pg_regclass_in('20001')", "20001"},
+		{"pg_regclass_in('kees')", "42P01 relation \"kees\" does not exist"},
+		{"to_regclass('kees')", "-"},
+		{"pg_regclass_out(20001)", "keys"},
+		{"pg_regtype_in('text[]')", "1009"},
+		{"format_type(23, -1)", "integer"},
+		{"pg_regtype_out(1009)", "text[]"},
+		{"to_regtype('hstore')", "-"},
+		{"pg_regproc_in('pg_catalog.array_in')", "750"},
+		{"pg_regproc_out(750)", "array_in"},
+		{"pg_regnamespace_out(2200)", "public"},
+		{"pg_regrole_in('alice')", "100000"},
+		{"pg_get_userbyid(100000)", "alice"},
+		{"pg_get_userbyid(10)", "root"},
+		{"pg_get_userbyid(100005)", "other"},
+		{"pg_get_userbyid(7)", "unknown (OID=7)"},
+		{"pg_table_is_visible(20001)", "1"},
+		{"col_description(20001, 1) LIKE 'The key%'", "1"},
+		{"obj_description(20001, 'pg_class')", "Keys and their values."},
+		{"current_setting('server_version_num')", "150000"},
+		{"current_setting('max_txn_ops')", "128"},
+		{"current_setting('x')",
+		 "42704 unrecognized configuration parameter \"x\""},
+		{"current_setting('x', 1)", "-"},
+		{"pg_current_user()", "tester"},
+		{"current_schemas(1)", "{pg_catalog,public}"},
+		{"pg_terminate_backend(1)",
+		 "0A000 not supported: pg_terminate_backend(); say KILL and the pid"},
 	};
 
 	add_people();
@@ -475,39 +636,48 @@ put_many(void)
 {
 	for (int i = 0; i < MANY; i++)
 	{
-		char		key[16];
-		int			len = snprintf(key, sizeof(key), "/k/%06d", i);
+		char key[16];
+		int len = snprintf(key, sizeof(key), "/k/%06d", i);
 
 		put_with_lease(bytes_make(key, (size_t) len), B("v"), 0);
 	}
 	store_publish();
 }
 
-/* Keys that the reader may not see take no time, which would tell that they exist. */
+/*
+ * Keys that the reader may not see take no time, which would tell that they
+ * exist.
+ */
 static void
 test_hidden_keys(void **state)
 {
 	put_many();
 	add_people();
 	become("alice");
-	assert_rows("SELECT count(k.key) FROM json_each(pg_json(generate_series(1, 10000))) j "
-				"LEFT JOIN keys k ON k.key > '/k/' AND k.version <> j.value", "0");
+	assert_rows(
+		"SELECT count(k.key) FROM json_each(pg_json(generate_series(1, 10000))) j "
+		"LEFT JOIN keys k ON k.key > '/k/' AND k.version <> j.value",
+		"0");
 }
 
-/* A query with little to show and much to do: other work goes on, and the query sees none of it. */
+/*
+ * A query with little to show and much to do: other work goes on, and the query
+ * sees none of it.
+ */
 static void
 test_pause(void **state)
 {
-	Statement	statement;
+	Statement statement;
 	SqlExecQuery *query;
-	const SqlExecReader who = {.user = "tester",.identity = &reader};
+	const SqlExecReader who = {.user = "tester", .identity = &reader};
 	const ConsoleValue *values;
-	SqlExecStep	step;
-	int			npauses = 0;
+	SqlExecStep step;
+	int npauses = 0;
 
 	put_many();
-	query = prepare("SELECT count(*), sum(length(value)), max(key) FROM keys WHERE value NOT IN ('a', 'b')",
-					&statement);
+	query = prepare(
+		"SELECT count(*), sum(length(value)), max(key) FROM keys WHERE value NOT IN ('a', 'b')",
+		&statement);
 	assert_non_null(query);
 	assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
 	for (;;)
@@ -533,7 +703,7 @@ test_pause(void **state)
 static SqlExecStep
 next_row(SqlExecQuery *query, const ConsoleValue **values)
 {
-	SqlExecStep	step;
+	SqlExecStep step;
 
 	do
 		step = sqlexec_next(query, values, &error);
@@ -545,14 +715,16 @@ next_row(SqlExecQuery *query, const ConsoleValue **values)
 static void
 test_end_early(void **state)
 {
-	Statement	statement;
+	Statement statement;
 	SqlExecQuery *query;
 	SqlExecQuery *long_query;
-	const SqlExecReader who = {.user = "tester",.identity = &reader};
+	const SqlExecReader who = {.user = "tester", .identity = &reader};
 	const ConsoleValue *values;
 
 	put_many();
-	query = prepare("SELECT count(*) FROM keys a, keys b WHERE a.value < b.value", &statement);
+	query =
+		prepare("SELECT count(*) FROM keys a, keys b WHERE a.value < b.value",
+				&statement);
 	for (int i = 0; i < 2; i++)
 	{
 		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
@@ -586,21 +758,21 @@ test_end_early(void **state)
 static void
 test_expiry(void **state)
 {
-	const char *texts[] = {
-		"SELECT count(*) FROM keys a, keys b", "SELECT key FROM keys"
-	};
-	const SqlExecReader who = {.user = "tester",.identity = &reader};
+	const char *texts[] = {"SELECT count(*) FROM keys a, keys b",
+						   "SELECT key FROM keys"};
+	const SqlExecReader who = {.user = "tester", .identity = &reader};
 
 	put_many();
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
-		Statement	statement;
+		Statement statement;
 		const ConsoleValue *values;
 		SqlExecQuery *query = prepare(texts[i], &statement);
-		int64_t		end_ms;
+		int64_t end_ms;
 
 		assert_true(sqlexec_begin(query, &who, NULL, 0, &error));
-		assert_int_equal(i == 0 ? sqlexec_next(query, &values, &error) : next_row(query, &values),
+		assert_int_equal(i == 0 ? sqlexec_next(query, &values, &error) :
+								  next_row(query, &values),
 						 i == 0 ? SQLEXEC_PAUSE : SQLEXEC_ROW);
 		end_ms = sqlexec_next_expiry_ms(engine);
 		assert_true(end_ms > 0);
@@ -618,20 +790,26 @@ test_expiry(void **state)
 
 /* expressions for long texts of zeros */
 #define TIMES_TEN(text) "replace(" text ", '0', '0000000000')"
-#define MEGABYTE TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN("'0000000000'")))))
+#define MEGABYTE \
+	TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN(TIMES_TEN("'0000000000'")))))
 
 static void
 test_limits(void **state)
 {
 	static const Case cases[] = {
-		{"count(*) FROM (WITH RECURSIVE t(x) AS (SELECT " MEGABYTE " UNION SELECT x || 'x' FROM t) SELECT x FROM t ORDER BY x)",
-		"53200 out of memory"},
+		{"count(*) FROM (WITH RECURSIVE t(x) AS (SELECT " MEGABYTE
+		 " UNION SELECT x || 'x' FROM t) SELECT x FROM t ORDER BY x)",
+		 "53200 out of memory"},
 		{"length(x) FROM (WITH RECURSIVE t(x) AS (SELECT 'abcd' UNION ALL SELECT concat(x, x) FROM t) SELECT x FROM t) WHERE length(x) < 0",
-		"54000 a value is too large"},
-		{"length(array_agg(" MEGABYTE ")) FROM pg_attribute, pg_class", "54000 a value is too large"},
-		{"length(x || x) FROM (SELECT " TIMES_TEN(MEGABYTE) " AS x)", "54000 a value is too large"},
-		{"length(array_to_string(generate_series(1, 100000), " MEGABYTE "))", "54000 a value is too large"},
-		{"length(replace(" MEGABYTE ", '0', 'twenty characters...'))", "54000 a value is too large"},
+		 "54000 a value is too large"},
+		{"length(array_agg(" MEGABYTE ")) FROM pg_attribute, pg_class",
+		 "54000 a value is too large"},
+		{"length(x || x) FROM (SELECT " TIMES_TEN(MEGABYTE) " AS x)",
+		 "54000 a value is too large"},
+		{"length(array_to_string(generate_series(1, 100000), " MEGABYTE "))",
+		 "54000 a value is too large"},
+		{"length(replace(" MEGABYTE ", '0', 'twenty characters...'))",
+		 "54000 a value is too large"},
 		{"1", "1"},
 	};
 
@@ -649,9 +827,13 @@ test_long_texts(void **state)
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
-		assert_rows(mcx_printf(mcx, "SELECT %s FROM (SELECT p || p AS t, p FROM (SELECT m || m AS p "
-							   "FROM (SELECT " MEGABYTE " AS m)))",
-							   cases[i].expression), cases[i].result);
+		assert_rows(
+			mcx_printf(
+				mcx,
+				"SELECT %s FROM (SELECT p || p AS t, p FROM (SELECT m || m AS p "
+				"FROM (SELECT " MEGABYTE " AS m)))",
+				cases[i].expression),
+			cases[i].result);
 }
 
 /* ---- the sandbox ---- */
@@ -661,8 +843,10 @@ static void
 ask_in_sandbox(void)
 {
 	static const Case cases[] = {
-		{"count(*), max(key) FROM keys WHERE value REGEXP '^v+$'", "100000|/k/099999"},
-		{"count(*) FROM (SELECT DISTINCT key, value FROM keys ORDER BY mod_revision DESC)", "100000"},
+		{"count(*), max(key) FROM keys WHERE value REGEXP '^v+$'",
+		 "100000|/k/099999"},
+		{"count(*) FROM (SELECT DISTINCT key, value FROM keys ORDER BY mod_revision DESC)",
+		 "100000"},
 		{"now() > '2020-01-01'", "1"},
 		{"to_timestamp(0) < '1971'", "1"},
 		{"count(*) > 20 FROM pg_class", "1"},
@@ -675,9 +859,9 @@ ask_in_sandbox(void)
 static void
 test_sandbox(void **state)
 {
-	char		text[256];
-	int			status;
-	pid_t		pid;
+	char text[256];
+	int status;
+	pid_t pid;
 
 	put_many();
 	assert_true(sandbox_prepare(text, sizeof(text)));

@@ -1,6 +1,7 @@
 /*
  * t_sql.c
- *	  The console's grammar: what a query becomes, the parts of other statements, and where errors are.
+ *    The console's grammar: what a query becomes, the parts of other
+ *    statements, and where errors are.
  */
 #include "server.h"
 
@@ -33,14 +34,11 @@ column_double(const char *name)
 	static const struct
 	{
 		const char *name;
-		SqlColumn	column;
-	}			columns[] = {
-		{"has_password", {PG_BOOL, false}},
-		{"version", {PG_INT8, false}},
-		{"key", {PG_TEXT, false}},
-		{"created", {PG_TIMESTAMPTZ, true}},
-		{"comment", {PG_TEXT, true}},
-		{"relation", {PG_REGCLASS, false}},
+		SqlColumn column;
+	} columns[] = {
+		{"has_password", {PG_BOOL, false}}, {"version", {PG_INT8, false}},
+		{"key", {PG_TEXT, false}},			{"created", {PG_TIMESTAMPTZ, true}},
+		{"comment", {PG_TEXT, true}},		{"relation", {PG_REGCLASS, false}},
 	};
 
 	for (size_t i = 0; i < lengthof(columns); i++)
@@ -74,15 +72,18 @@ no_result(sqlite3_context *context)
 static sqlite3 *
 open_sqlite(void)
 {
-	sqlite3    *db;
+	sqlite3 *db;
 
 	assert_int_equal(sqlite3_open(":memory:", &db), SQLITE_OK);
 #define SQL_FUNCTION(name, nargs, type) \
-	sqlite3_create_function(db, #name, nargs, SQLITE_UTF8, NULL, no_function, NULL, NULL);
+	sqlite3_create_function(db, #name, nargs, SQLITE_UTF8, NULL, no_function, \
+							NULL, NULL);
 #define SQL_INTERNAL(name, nargs, type) SQL_FUNCTION(name, nargs, type)
 #include "console/sqlfunctionlist.h"
-	sqlite3_create_function(db, "regexp", 2, SQLITE_UTF8, NULL, no_function, NULL, NULL);
-	sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, NULL, NULL, no_step, no_result);
+	sqlite3_create_function(db, "regexp", 2, SQLITE_UTF8, NULL, no_function,
+							NULL, NULL);
+	sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, NULL, NULL,
+							no_step, no_result);
 	return db;
 }
 
@@ -104,135 +105,140 @@ static const struct
 {
 	const char *query;
 	const char *sqlite;
-	const char *columns;		/* name:type, with a blank between them */
+	const char *columns; /* name:type, with a blank between them */
 } queries[] = {
 	{"SELECT name, u.Key AS \"Key\" FROM users u WHERE name ~ '^a'",
-		"SELECT \"name\" AS \"name\", \"u\".\"key\" AS \"Key\" FROM \"users\" AS \"u\" WHERE \"name\" REGEXP '^a'",
-	"name:0 Key:0"},
+	 "SELECT \"name\" AS \"name\", \"u\".\"key\" AS \"Key\" FROM \"users\" AS \"u\" WHERE \"name\" REGEXP '^a'",
+	 "name:0 Key:0"},
 	/* names of schemas */
 	{"select * from pg_catalog.pg_class, information_schema.tables, public.keys k",
-		"SELECT * FROM \"pg_class\", \"information_schema_tables\" AS \"tables\", \"keys\" AS \"k\"",
-	""},
+	 "SELECT * FROM \"pg_class\", \"information_schema_tables\" AS \"tables\", \"keys\" AS \"k\"",
+	 ""},
 	{"table users", "SELECT * FROM \"users\"", ""},
 
 	/* parentheses only where they are needed */
 	{"select (1 + 2) * 3, (1 * 2) + 3, 1 - (2 - 3), - -1",
-		"SELECT (1 + 2) * 3 AS \"?column?\", 1 * 2 + 3 AS \"?column?\", 1 - (2 - 3) AS \"?column?\", -(- 1) AS \"?column?\"",
-	"?column?:23 ?column?:23 ?column?:23 ?column?:23"},
+	 "SELECT (1 + 2) * 3 AS \"?column?\", 1 * 2 + 3 AS \"?column?\", 1 - (2 - 3) AS \"?column?\", -(- 1) AS \"?column?\"",
+	 "?column?:23 ?column?:23 ?column?:23 ?column?:23"},
 	{"select 1 where not (true or false) and a = b is null",
-		"SELECT 1 AS \"?column?\" WHERE NOT (1 OR 0) AND (\"a\" = \"b\") IS NULL",
-	"?column?:23"},
+	 "SELECT 1 AS \"?column?\" WHERE NOT (1 OR 0) AND (\"a\" = \"b\") IS NULL",
+	 "?column?:23"},
 
 	/* a constant takes the form of the value beside it */
 	{"select 1 where has_password = 't' and 'no' <> has_password and key = 't'",
-		"SELECT 1 AS \"?column?\" WHERE \"has_password\" = 1 AND 0 <> \"has_password\" AND \"key\" = 't'",
-	"?column?:23"},
+	 "SELECT 1 AS \"?column?\" WHERE \"has_password\" = 1 AND 0 <> \"has_password\" AND \"key\" = 't'",
+	 "?column?:23"},
 	{"select case has_password when 'f' then 'x' end, version between '1' and 2, relation = 'keys' from t",
-		"SELECT CASE \"has_password\" WHEN 0 THEN 'x' END AS \"case\", \"version\" BETWEEN 1 AND 2 AS \"?column?\", "
-		"\"relation\" = pg_regclass_in('keys') AS \"?column?\" FROM \"t\"",
-	"case:25 ?column?:16 ?column?:16"},
+	 "SELECT CASE \"has_password\" WHEN 0 THEN 'x' END AS \"case\", \"version\" BETWEEN 1 AND 2 AS \"?column?\", "
+	 "\"relation\" = pg_regclass_in('keys') AS \"?column?\" FROM \"t\"",
+	 "case:25 ?column?:16 ?column?:16"},
 	{"select created > now() - interval '5 min' from keys where created < '2026-01-01'",
-		"SELECT \"created\" > pg_time_add(now(), - pg_interval('5 min')) AS \"?column?\" FROM \"keys\" "
-		"WHERE \"created\" < pg_timestamptz('2026-01-01')",
-	"?column?:16"},
+	 "SELECT \"created\" > pg_time_add(now(), - pg_interval('5 min')) AS \"?column?\" FROM \"keys\" "
+	 "WHERE \"created\" < pg_timestamptz('2026-01-01')",
+	 "?column?:16"},
 
 	/* casts; an object is a number inside, and a name outside */
 	{"select key::text, version::text, '12'::int, 'keys'::regclass, relation::oid, relation from t",
-		"SELECT \"key\" AS \"key\", CAST(\"version\" AS TEXT) AS \"version\", 12 AS \"int4\", "
-		"pg_regclass_out(pg_regclass_in('keys')) AS \"regclass\", \"relation\" AS \"relation\", "
-		"pg_regclass_out(\"relation\") AS \"relation\" FROM \"t\"",
-	"key:25 version:25 int4:23 regclass:25 relation:26 relation:25"},
+	 "SELECT \"key\" AS \"key\", CAST(\"version\" AS TEXT) AS \"version\", 12 AS \"int4\", "
+	 "pg_regclass_out(pg_regclass_in('keys')) AS \"regclass\", \"relation\" AS \"relation\", "
+	 "pg_regclass_out(\"relation\") AS \"relation\" FROM \"t\"",
+	 "key:25 version:25 int4:23 regclass:25 relation:26 relation:25"},
 	{"select x from (select 'keys'::regclass as x) s",
-		"SELECT pg_regclass_out(\"x\") AS \"x\" FROM (SELECT pg_regclass_in('keys') AS \"x\") AS \"s\"",
-	"x:25"},
+	 "SELECT pg_regclass_out(\"x\") AS \"x\" FROM (SELECT pg_regclass_in('keys') AS \"x\") AS \"s\"",
+	 "x:25"},
 	{"select cast(a as double precision), a::character varying(10), timestamptz 'now' from t",
-		"SELECT CAST(\"a\" AS REAL) AS \"a\", CAST(\"a\" AS TEXT) AS \"a\", pg_timestamptz('now') AS \"timestamptz\" FROM \"t\"",
-	"a:701 a:1043 timestamptz:1184"},
+	 "SELECT CAST(\"a\" AS REAL) AS \"a\", CAST(\"a\" AS TEXT) AS \"a\", pg_timestamptz('now') AS \"timestamptz\" FROM \"t\"",
+	 "a:701 a:1043 timestamptz:1184"},
 
 	/* strings: bytes that are no text appear as in keys */
 	{"select E'a\\n\\x41\\101\\u00e4''\\'', $x$it's$x$, E'\\xff\\0'",
-		"SELECT 'a\nAAä''''' AS \"?column?\", 'it''s' AS \"?column?\", '\\xff00' AS \"?column?\"",
-	"?column?:25 ?column?:25 ?column?:25"},
+	 "SELECT 'a\nAAä''''' AS \"?column?\", 'it''s' AS \"?column?\", '\\xff00' AS \"?column?\"",
+	 "?column?:25 ?column?:25 ?column?:25"},
 
-	/* NULLS is written only where the order of SQLite differs, and a column may be null */
+	/*
+	 * NULLS is written only where the order of SQLite differs, and a column may
+	 * be null
+	 */
 	{"select key, comment from keys order by key, 1 desc, comment, 2 desc, comment nulls first, lower(key)",
-		"SELECT \"key\" AS \"key\", \"comment\" AS \"comment\" FROM \"keys\" ORDER BY \"key\", 1 DESC, "
-		"\"comment\" NULLS LAST, 2 DESC NULLS FIRST, \"comment\", lower(\"key\") NULLS LAST",
-	"key:0 comment:0"},
-	{"select key from keys limit all offset 2", "SELECT \"key\" AS \"key\" FROM \"keys\" LIMIT -1 OFFSET 2", "key:0"},
+	 "SELECT \"key\" AS \"key\", \"comment\" AS \"comment\" FROM \"keys\" ORDER BY \"key\", 1 DESC, "
+	 "\"comment\" NULLS LAST, 2 DESC NULLS FIRST, \"comment\", lower(\"key\") NULLS LAST",
+	 "key:0 comment:0"},
+	{"select key from keys limit all offset 2",
+	 "SELECT \"key\" AS \"key\" FROM \"keys\" LIMIT -1 OFFSET 2", "key:0"},
 
-	{"select 1 offset 2 rows fetch next 3 rows only", "SELECT 1 AS \"?column?\" LIMIT 3 OFFSET 2", "?column?:23"},
+	{"select 1 offset 2 rows fetch next 3 rows only",
+	 "SELECT 1 AS \"?column?\" LIMIT 3 OFFSET 2", "?column?:23"},
 
 	/* sets */
 	{"select u.name, r from users u, unnest(u.roles) r",
-		"SELECT \"u\".\"name\" AS \"name\", \"r\".value AS \"r\" FROM \"users\" AS \"u\", json_each(pg_json(\"u\".\"roles\")) AS \"r\"",
-	"name:0 r:25"},
+	 "SELECT \"u\".\"name\" AS \"name\", \"r\".value AS \"r\" FROM \"users\" AS \"u\", json_each(pg_json(\"u\".\"roles\")) AS \"r\"",
+	 "name:0 r:25"},
 	{"select pos.n from generate_series(1, 3) pos(n)",
-		"SELECT \"pos\".\"n\" AS \"n\" FROM (SELECT value AS \"n\" FROM json_each(pg_json(generate_series(1, 3)))) AS \"pos\"",
-	"n:23"},
+	 "SELECT \"pos\".\"n\" AS \"n\" FROM (SELECT value AS \"n\" FROM json_each(pg_json(generate_series(1, 3)))) AS \"pos\"",
+	 "n:23"},
 	{"select name, unnest(roles) from users",
-		"SELECT \"name\" AS \"name\", rows1 .value AS \"unnest\" FROM \"users\", json_each(pg_json(\"roles\")) AS rows1",
-	"name:0 unnest:25"},
+	 "SELECT \"name\" AS \"name\", rows1 .value AS \"unnest\" FROM \"users\", json_each(pg_json(\"roles\")) AS rows1",
+	 "name:0 unnest:25"},
 	{"select 'a' = any(roles), version <> all('{1,2}') from users",
-		"SELECT 'a' IN (SELECT CAST(value AS TEXT) FROM json_each(pg_json(\"roles\"))) AS \"?column?\", "
-		"\"version\" NOT IN (SELECT value FROM json_each(pg_json('{1,2}'))) AS \"?column?\" FROM \"users\"",
-	"?column?:16 ?column?:16"},
+	 "SELECT 'a' IN (SELECT CAST(value AS TEXT) FROM json_each(pg_json(\"roles\"))) AS \"?column?\", "
+	 "\"version\" NOT IN (SELECT value FROM json_each(pg_json('{1,2}'))) AS \"?column?\" FROM \"users\"",
+	 "?column?:16 ?column?:16"},
 	{"select array(select name from users order by 1), array[1, 2], roles[1] from users",
-		"SELECT (SELECT coalesce(array_agg(\"name\"), '{}') FROM (SELECT \"name\" AS \"name\" FROM \"users\" ORDER BY 1)) "
-		"AS \"array\", pg_array(1, 2) AS \"array\", pg_element(\"roles\", 1) AS \"roles\" FROM \"users\"",
-	"array:1009 array:1009 roles:25"},
+	 "SELECT (SELECT coalesce(array_agg(\"name\"), '{}') FROM (SELECT \"name\" AS \"name\" FROM \"users\" ORDER BY 1)) "
+	 "AS \"array\", pg_array(1, 2) AS \"array\", pg_element(\"roles\", 1) AS \"roles\" FROM \"users\"",
+	 "array:1009 array:1009 roles:25"},
 
 	{"select array_agg(a order by a desc), string_agg(distinct a, ', '), string_agg(a, b order by a), count(a order by b) from t",
-		"SELECT pg_array_sort(array_agg(\"a\"), 1) AS \"array_agg\", "
-		"array_to_string(array_agg(DISTINCT \"a\"), ', ') AS \"string_agg\", "
-		"array_to_string(pg_array_sort(array_agg(\"a\"), 0), \"b\") AS \"string_agg\", "
-		"count(\"a\") AS \"count\" FROM \"t\"",
-	"array_agg:1009 string_agg:25 string_agg:25 count:20"},
+	 "SELECT pg_array_sort(array_agg(\"a\"), 1) AS \"array_agg\", "
+	 "array_to_string(array_agg(DISTINCT \"a\"), ', ') AS \"string_agg\", "
+	 "array_to_string(pg_array_sort(array_agg(\"a\"), 0), \"b\") AS \"string_agg\", "
+	 "count(\"a\") AS \"count\" FROM \"t\"",
+	 "array_agg:1009 string_agg:25 string_agg:25 count:20"},
 
 	/* combinations */
 	{"select 1 union select 2 intersect select 3 order by 1",
-		"SELECT 1 AS \"?column?\" UNION SELECT * FROM (SELECT 2 AS \"?column?\" INTERSECT SELECT 3 AS \"?column?\") "
-		"ORDER BY 1 NULLS LAST",
-	"?column?:23"},
+	 "SELECT 1 AS \"?column?\" UNION SELECT * FROM (SELECT 2 AS \"?column?\" INTERSECT SELECT 3 AS \"?column?\") "
+	 "ORDER BY 1 NULLS LAST",
+	 "?column?:23"},
 	{"(select null limit 1) union all (values (true))",
-		"SELECT * FROM (SELECT NULL AS \"?column?\" LIMIT 1) UNION ALL VALUES (1)",
-	"?column?:16"},
+	 "SELECT * FROM (SELECT NULL AS \"?column?\" LIMIT 1) UNION ALL VALUES (1)",
+	 "?column?:16"},
 	{"with a(x) as (select has_password from users) select x from a where x",
-		"WITH \"a\"(\"x\") AS (SELECT \"has_password\" AS \"has_password\" FROM \"users\") SELECT \"x\" AS \"x\" FROM \"a\" WHERE \"x\"",
-	"x:0"},
+	 "WITH \"a\"(\"x\") AS (SELECT \"has_password\" AS \"has_password\" FROM \"users\") SELECT \"x\" AS \"x\" FROM \"a\" WHERE \"x\"",
+	 "x:0"},
 	{"select t.a from (values (1, 'x')) t(a, b)",
-		"SELECT \"t\".\"a\" AS \"a\" FROM (WITH renamed(\"a\", \"b\") AS (VALUES (1, 'x')) SELECT * FROM renamed) AS \"t\"",
-	"a:23"},
+	 "SELECT \"t\".\"a\" AS \"a\" FROM (WITH renamed(\"a\", \"b\") AS (VALUES (1, 'x')) SELECT * FROM renamed) AS \"t\"",
+	 "a:23"},
 
 	/* what * means is known for a sub-select, and not for a table */
 	{"select * from (select a = b as x, 'keys'::regclass from t) s",
-		"SELECT \"s\".\"x\" AS \"x\", pg_regclass_out(\"s\".\"regclass\") AS \"regclass\" "
-		"FROM (SELECT \"a\" = \"b\" AS \"x\", pg_regclass_in('keys') AS \"regclass\" FROM \"t\") AS \"s\"",
-	"x:16 regclass:25"},
+	 "SELECT \"s\".\"x\" AS \"x\", pg_regclass_out(\"s\".\"regclass\") AS \"regclass\" "
+	 "FROM (SELECT \"a\" = \"b\" AS \"x\", pg_regclass_in('keys') AS \"regclass\" FROM \"t\") AS \"s\"",
+	 "x:16 regclass:25"},
 	{"with a as (select version from keys) select a.*, * from a, t",
-		"WITH \"a\" AS (SELECT \"version\" AS \"version\" FROM \"keys\") "
-		"SELECT \"a\".\"version\" AS \"version\", * FROM \"a\", \"t\"",
-	""},
+	 "WITH \"a\" AS (SELECT \"version\" AS \"version\" FROM \"keys\") "
+	 "SELECT \"a\".\"version\" AS \"version\", * FROM \"a\", \"t\"",
+	 ""},
 	{"select * from (select 1 as a, 2 as a) s",
-		"SELECT * FROM (SELECT 1 AS \"a\", 2 AS \"a\") AS \"s\"",
-	""},
+	 "SELECT * FROM (SELECT 1 AS \"a\", 2 AS \"a\") AS \"s\"", ""},
 
 	/* names of columns */
 	{"select count(*), coalesce(a), exists(select 1), current_user, true, (select max(a) from t), a[1] as select from t",
-		"SELECT count(*) AS \"count\", (\"a\") AS \"coalesce\", EXISTS (SELECT 1 AS \"?column?\") AS \"exists\", "
-		"pg_current_user() AS \"current_user\", 1 AS \"bool\", (SELECT max(\"a\") AS \"max\" FROM \"t\") AS \"max\", "
-		"pg_element(\"a\", 1) AS \"select\" FROM \"t\"",
-	"count:20 coalesce:0 exists:16 current_user:19 bool:16 max:0 select:25"},
+	 "SELECT count(*) AS \"count\", (\"a\") AS \"coalesce\", EXISTS (SELECT 1 AS \"?column?\") AS \"exists\", "
+	 "pg_current_user() AS \"current_user\", 1 AS \"bool\", (SELECT max(\"a\") AS \"max\" FROM \"t\") AS \"max\", "
+	 "pg_element(\"a\", 1) AS \"select\" FROM \"t\"",
+	 "count:20 coalesce:0 exists:16 current_user:19 bool:16 max:0 select:25"},
 };
 
 static const char *
 columns_of(const Statement *statement)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, mcx);
 	for (uint32_t i = 0; i < statement->ncolumns; i++)
-		buf_printf(&buf, "%s%s:%d", i > 0 ? " " : "", statement->columns[i].name,
+		buf_printf(&buf, "%s%s:%d", i > 0 ? " " : "",
+				   statement->columns[i].name,
 				   (int) statement->columns[i].type);
 	buf_put_u8(&buf, 0);
 	return (const char *) buf.data;
@@ -241,11 +247,11 @@ columns_of(const Statement *statement)
 static void
 test_queries(void **state)
 {
-	sqlite3    *db = open_sqlite();
+	sqlite3 *db = open_sqlite();
 
 	for (size_t i = 0; i < lengthof(queries); i++)
 	{
-		Statement  *statement = parse(queries[i].query);
+		Statement *statement = parse(queries[i].query);
 
 		if (statement == NULL)
 			fail_msg("%s: %s", queries[i].query, error.message);
@@ -260,11 +266,13 @@ static void
 test_parameters(void **state)
 {
 	static const PgType types[] = {PG_UNKNOWN, PG_INT2};
-	Statement  *statement;
+	Statement *statement;
 
-	statement = sql_parse(BYTES_LITERAL("select $2, $1 from keys where version > $1 and created < $3 "
-										"and key = $5 and $6::regclass = relation limit $4"),
-						  types, lengthof(types), mcx, &error);
+	statement = sql_parse(
+		BYTES_LITERAL(
+			"select $2, $1 from keys where version > $1 and created < $3 "
+			"and key = $5 and $6::regclass = relation limit $4"),
+		types, lengthof(types), mcx, &error);
 	assert_non_null(statement);
 	assert_int_equal(statement->nparameters, 6);
 	assert_int_equal(statement->columns[0].type, PG_INT2);
@@ -274,7 +282,9 @@ test_parameters(void **state)
 	assert_int_equal(statement->parameters[3], PG_INT8);
 	assert_int_equal(statement->parameters[4], PG_TEXT);
 	assert_int_equal(statement->parameters[5], PG_TEXT);
-	assert_non_null(strstr(statement->sqlite, "pg_regclass_in(?6) = \"relation\" LIMIT CAST(?4 AS INTEGER)"));
+	assert_non_null(
+		strstr(statement->sqlite,
+			   "pg_regclass_in(?6) = \"relation\" LIMIT CAST(?4 AS INTEGER)"));
 }
 
 /* ---- what clients send ---- */
@@ -282,10 +292,10 @@ test_parameters(void **state)
 static char *
 read_recorded(size_t *len)
 {
-	FILE	   *file = fopen(RECORDED, "r");
-	char	   *text = NULL;
-	size_t		size = 0;
-	ssize_t		n;
+	FILE *file = fopen(RECORDED, "r");
+	char *text = NULL;
+	size_t size = 0;
+	ssize_t n;
 
 	assert_non_null(file);
 	n = getdelim(&text, &size, '\0', file);
@@ -295,7 +305,10 @@ read_recorded(size_t *len)
 	return text;
 }
 
-/* All that clients send is taken.  These are refused: mistakes, and proposals that were not chosen. */
+/*
+ * All that clients send is taken.  These are refused: mistakes, and proposals
+ * that were not chosen.
+ */
 static const struct
 {
 	const char *begin;
@@ -330,22 +343,24 @@ static const struct
 static void
 test_recorded(void **state)
 {
-	sqlite3    *db = open_sqlite();
-	size_t		len;
-	char	   *text = read_recorded(&len);
-	size_t		nrefused = 0;
-	size_t		n = 0;
+	sqlite3 *db = open_sqlite();
+	size_t len;
+	char *text = read_recorded(&len);
+	size_t nrefused = 0;
+	size_t n = 0;
 
 	for (char *at = text; at <= text + len; n++)
 	{
-		char	   *end = memchr(at, 0x1e, (size_t) (text + len - at));
-		size_t		bytes = (size_t) ((end == NULL ? text + len : end) - at);
-		Statement  *statement = sql_parse(bytes_make(at, bytes), NULL, 0, mcx, &error);
+		char *end = memchr(at, 0x1e, (size_t) (text + len - at));
+		size_t bytes = (size_t) ((end == NULL ? text + len : end) - at);
+		Statement *statement =
+			sql_parse(bytes_make(at, bytes), NULL, 0, mcx, &error);
 
 		if (statement == NULL)
 		{
 			if (nrefused == lengthof(refused) ||
-				strncmp(at, refused[nrefused].begin, strlen(refused[nrefused].begin)) != 0)
+				strncmp(at, refused[nrefused].begin,
+						strlen(refused[nrefused].begin)) != 0)
 				fail_msg("%s: %.*s", error.message, (int) bytes, at);
 			assert_string_equal(error.sqlstate, refused[nrefused].sqlstate);
 			nrefused++;
@@ -367,69 +382,99 @@ static const struct
 	const char *statement;
 	StatementKind kind;
 	const char *tag;
-	const char *parts;			/* see parts_of() */
+	const char *parts; /* see parts_of() */
 } statements[] = {
 	{"", STATEMENT_EMPTY, "", ""},
 	{" /* ping */ ; -- x", STATEMENT_EMPTY, "", ""},
 
 	{"COPY (SELECT 1) TO STDOUT", STATEMENT_COPY, "COPY", "query"},
-	{"COPY ( select * from users ) TO STDOUT csv header", STATEMENT_COPY, "COPY", "query csv header"},
-	{"copy users to stdout with (format csv, header true)", STATEMENT_COPY, "COPY", "query csv header"},
-	{"DECLARE \"Srv\" NO SCROLL CURSOR WITHOUT HOLD FOR select 1", STATEMENT_DECLARE, "DECLARE CURSOR", "query name=Srv"},
-	{"FETCH FORWARD 10 FROM \"Srv\"", STATEMENT_FETCH, "FETCH", "name=Srv number=10"},
-	{"fetch all in c", STATEMENT_FETCH, "FETCH", "name=c number=9223372036854775807"},
+	{"COPY ( select * from users ) TO STDOUT csv header", STATEMENT_COPY,
+	 "COPY", "query csv header"},
+	{"copy users to stdout with (format csv, header true)", STATEMENT_COPY,
+	 "COPY", "query csv header"},
+	{"DECLARE \"Srv\" NO SCROLL CURSOR WITHOUT HOLD FOR select 1",
+	 STATEMENT_DECLARE, "DECLARE CURSOR", "query name=Srv"},
+	{"FETCH FORWARD 10 FROM \"Srv\"", STATEMENT_FETCH, "FETCH",
+	 "name=Srv number=10"},
+	{"fetch all in c", STATEMENT_FETCH, "FETCH",
+	 "name=c number=9223372036854775807"},
 	{"fetch next from c", STATEMENT_FETCH, "FETCH", "name=c number=1"},
 	{"fetch c", STATEMENT_FETCH, "FETCH", "name=c number=1"},
 	{"CLOSE c", STATEMENT_CLOSE, "CLOSE CURSOR", "name=c"},
 	{"close all", STATEMENT_CLOSE, "CLOSE CURSOR ALL", ""},
-	{"DEALLOCATE PREPARE dbdpg_p1_1", STATEMENT_DEALLOCATE, "DEALLOCATE", "name=dbdpg_p1_1"},
+	{"DEALLOCATE PREPARE dbdpg_p1_1", STATEMENT_DEALLOCATE, "DEALLOCATE",
+	 "name=dbdpg_p1_1"},
 	{"DEALLOCATE ALL", STATEMENT_DEALLOCATE, "DEALLOCATE ALL", ""},
 	{"DISCARD ALL", STATEMENT_DISCARD, "DISCARD ALL", ""},
-	{"BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY", STATEMENT_BEGIN, "BEGIN", ""},
+	{"BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY", STATEMENT_BEGIN,
+	 "BEGIN", ""},
 	{"start transaction read only;", STATEMENT_BEGIN, "START TRANSACTION", ""},
 	{"end", STATEMENT_COMMIT, "COMMIT", ""},
 	{"abort work", STATEMENT_ROLLBACK, "ROLLBACK", ""},
 
-	{"SET application_name = 'a b'", STATEMENT_SET, "SET", "name=application_name value=a b"},
-	{"SET SESSION search_path TO public, \"X\"", STATEMENT_SET, "SET", "name=search_path value=public, X"},
+	{"SET application_name = 'a b'", STATEMENT_SET, "SET",
+	 "name=application_name value=a b"},
+	{"SET SESSION search_path TO public, \"X\"", STATEMENT_SET, "SET",
+	 "name=search_path value=public, X"},
 	{"set local x.y to -3", STATEMENT_SET, "SET", "name=x.y value=-3"},
 	{"set a = on", STATEMENT_SET, "SET", "name=a value=on"},
 	{"set a to default", STATEMENT_SET, "SET", "name=a"},
 	{"set time zone 'UTC'", STATEMENT_SET, "SET", "name=timezone value=UTC"},
-	{"set names 'utf8'", STATEMENT_SET, "SET", "name=client_encoding value=utf8"},
-	{"SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY", STATEMENT_SET, "SET", "name=transaction_mode value=read only"},
+	{"set names 'utf8'", STATEMENT_SET, "SET",
+	 "name=client_encoding value=utf8"},
+	{"SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY", STATEMENT_SET,
+	 "SET", "name=transaction_mode value=read only"},
 	{"reset a", STATEMENT_SET, "RESET", "name=a"},
 	{"reset all", STATEMENT_SET, "RESET", ""},
-	{"SHOW TRANSACTION ISOLATION LEVEL", STATEMENT_SHOW, "SHOW", "name=transaction_isolation"},
+	{"SHOW TRANSACTION ISOLATION LEVEL", STATEMENT_SHOW, "SHOW",
+	 "name=transaction_isolation"},
 	{"show key", STATEMENT_SHOW, "SHOW", "name=key"},
 	{"show all", STATEMENT_SHOW, "SHOW", ""},
 
 	{"CREATE USER Alice", STATEMENT_CREATE_USER, "CREATE ROLE", "names=alice"},
-	{"create user alice with login password 'x''y' in role a, \"B\"", STATEMENT_CREATE_USER, "CREATE ROLE",
-	"names=alice roles=a,B password=x'y"},
-	{"create user alice nologin", STATEMENT_CREATE_USER, "CREATE ROLE", "names=alice"},
-	{"alter user 'a@b' password ''", STATEMENT_ALTER_USER, "ALTER ROLE", "names=a@b password="},
-	{"alter role a password null", STATEMENT_ALTER_USER, "ALTER ROLE", "names=a"},
-	{"drop user if exists a, key", STATEMENT_DROP_USER, "DROP ROLE", "names=a,key if_exists"},
+	{"create user alice with login password 'x''y' in role a, \"B\"",
+	 STATEMENT_CREATE_USER, "CREATE ROLE",
+	 "names=alice roles=a,B password=x'y"},
+	{"create user alice nologin", STATEMENT_CREATE_USER, "CREATE ROLE",
+	 "names=alice"},
+	{"alter user 'a@b' password ''", STATEMENT_ALTER_USER, "ALTER ROLE",
+	 "names=a@b password="},
+	{"alter role a password null", STATEMENT_ALTER_USER, "ALTER ROLE",
+	 "names=a"},
+	{"drop user if exists a, key", STATEMENT_DROP_USER, "DROP ROLE",
+	 "names=a,key if_exists"},
 	{"create role a, b", STATEMENT_CREATE_ROLE, "CREATE ROLE", "names=a,b"},
 	{"drop role token", STATEMENT_DROP_ROLE, "DROP ROLE", "names=token"},
-	{"GRANT a, b TO USER c, d", STATEMENT_GRANT_ROLE, "GRANT ROLE", "names=c,d roles=a,b"},
-	{"revoke token from c", STATEMENT_REVOKE_ROLE, "REVOKE ROLE", "names=c roles=token"},
+	{"GRANT a, b TO USER c, d", STATEMENT_GRANT_ROLE, "GRANT ROLE",
+	 "names=c,d roles=a,b"},
+	{"revoke token from c", STATEMENT_REVOKE_ROLE, "REVOKE ROLE",
+	 "names=c roles=token"},
 
-	{"GRANT READ ON KEY 'k' TO r", STATEMENT_GRANT_KEYS, "GRANT", "names=r read [k]"},
-	{"grant select, insert on prefix '/a/' to role r, s", STATEMENT_GRANT_KEYS, "GRANT", "names=r,s read write [/a/,/a0)"},
-	{"grant write on prefix E'a\\xff\\xff' to r", STATEMENT_GRANT_KEYS, "GRANT", "names=r write [a\xff\xff,b)"},
-	{"grant write on prefix '\\xffff' to r", STATEMENT_GRANT_KEYS, "GRANT", "names=r write [\xff\xff,)"},
-	{"grant all privileges on prefix '' to r", STATEMENT_GRANT_KEYS, "GRANT", "names=r read write [\\0,)"},
-	{"revoke readwrite on range 'a' to 'b' from r", STATEMENT_REVOKE_KEYS, "REVOKE", "names=r read write [a,b)"},
-	{"revoke all on from key 'a' from r", STATEMENT_REVOKE_KEYS, "REVOKE", "names=r read write [a,)"},
-	{"grant all on all keys to r", STATEMENT_GRANT_KEYS, "GRANT", "names=r read write [\\0,)"},
+	{"GRANT READ ON KEY 'k' TO r", STATEMENT_GRANT_KEYS, "GRANT",
+	 "names=r read [k]"},
+	{"grant select, insert on prefix '/a/' to role r, s", STATEMENT_GRANT_KEYS,
+	 "GRANT", "names=r,s read write [/a/,/a0)"},
+	{"grant write on prefix E'a\\xff\\xff' to r", STATEMENT_GRANT_KEYS, "GRANT",
+	 "names=r write [a\xff\xff,b)"},
+	{"grant write on prefix '\\xffff' to r", STATEMENT_GRANT_KEYS, "GRANT",
+	 "names=r write [\xff\xff,)"},
+	{"grant all privileges on prefix '' to r", STATEMENT_GRANT_KEYS, "GRANT",
+	 "names=r read write [\\0,)"},
+	{"revoke readwrite on range 'a' to 'b' from r", STATEMENT_REVOKE_KEYS,
+	 "REVOKE", "names=r read write [a,b)"},
+	{"revoke all on from key 'a' from r", STATEMENT_REVOKE_KEYS, "REVOKE",
+	 "names=r read write [a,)"},
+	{"grant all on all keys to r", STATEMENT_GRANT_KEYS, "GRANT",
+	 "names=r read write [\\0,)"},
 
 	{"auth enable", STATEMENT_AUTH_ENABLE, "AUTH ENABLE", ""},
 	{"auth disable", STATEMENT_AUTH_DISABLE, "AUTH DISABLE", ""},
-	{"explain access alice read key '\\x6b'", STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", "names=alice read [k]"},
-	{"explain who can write prefix 'k'", STATEMENT_WHO_CAN, "EXPLAIN", "write [k,l)"},
-	{"suggest role for user app", STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", "names=app"},
+	{"explain access alice read key '\\x6b'", STATEMENT_EXPLAIN_ACCESS,
+	 "EXPLAIN", "names=alice read [k]"},
+	{"explain who can write prefix 'k'", STATEMENT_WHO_CAN, "EXPLAIN",
+	 "write [k,l)"},
+	{"suggest role for user app", STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE",
+	 "names=app"},
 
 	{"PUT 'a' 'b c'", STATEMENT_PUT, "PUT", "[a] value=b c"},
 	{"put E'\\x61' '\\x62'", STATEMENT_PUT, "PUT", "[a] value=b"},
@@ -441,7 +486,8 @@ static const struct
 	{"COMPACT", STATEMENT_COMPACT, "COMPACT", ""},
 	{"COMPACT TO 12", STATEMENT_COMPACT, "COMPACT", "number=12"},
 	{"CHECKPOINT", STATEMENT_CHECKPOINT, "CHECKPOINT", ""},
-	{"ALTER SYSTEM SET a = 'b'", STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM", "name=a value=b"},
+	{"ALTER SYSTEM SET a = 'b'", STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM",
+	 "name=a value=b"},
 	{"ALTER SYSTEM RESET a", STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM", "name=a"},
 	{"RELOAD", STATEMENT_RELOAD, "RELOAD", ""},
 };
@@ -464,7 +510,8 @@ add_keys(Buf *buf, const KeyRange *keys)
 	else
 		buf_append(buf, keys->begin.data, keys->begin.len);
 	if (keys->kind != KEYRANGE_POINT)
-		buf_printf(buf, ",%.*s)", (int) keys->end.len, keys->end.len == 0 ? "" : (const char *) keys->end.data);
+		buf_printf(buf, ",%.*s)", (int) keys->end.len,
+				   keys->end.len == 0 ? "" : (const char *) keys->end.data);
 	else
 		buf_printf(buf, "]");
 }
@@ -473,22 +520,25 @@ add_keys(Buf *buf, const KeyRange *keys)
 static const char *
 parts_of(const Statement *s)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, mcx);
-	buf_printf(&buf, "%s%s%s", s->sqlite == NULL ? "" : " query", s->has_csv ? " csv" : "",
-			   s->has_header ? " header" : "");
+	buf_printf(&buf, "%s%s%s", s->sqlite == NULL ? "" : " query",
+			   s->has_csv ? " csv" : "", s->has_header ? " header" : "");
 	if (*s->name != '\0')
 		buf_printf(&buf, " name=%s", s->name);
 	add_names(&buf, " names=", s->names, s->nnames);
 	add_names(&buf, " roles=", s->roles, s->nroles);
 	if (s->has_password)
-		buf_printf(&buf, " password=%.*s", (int) s->password.len, (const char *) s->password.data);
-	buf_printf(&buf, "%s%s%s", s->if_exists ? " if_exists" : "", s->access & ACCESS_READ ? " read" : "",
+		buf_printf(&buf, " password=%.*s", (int) s->password.len,
+				   (const char *) s->password.data);
+	buf_printf(&buf, "%s%s%s", s->if_exists ? " if_exists" : "",
+			   s->access & ACCESS_READ ? " read" : "",
 			   s->access & ACCESS_WRITE ? " write" : "");
 	add_keys(&buf, &s->keys);
 	if (s->value.len > 0)
-		buf_printf(&buf, " value=%.*s", (int) s->value.len, (const char *) s->value.data);
+		buf_printf(&buf, " value=%.*s", (int) s->value.len,
+				   (const char *) s->value.data);
 	if (s->number != 0)
 		buf_printf(&buf, " number=%" PRId64, s->number);
 	buf_put_u8(&buf, 0);
@@ -500,7 +550,7 @@ test_statements(void **state)
 {
 	for (size_t i = 0; i < lengthof(statements); i++)
 	{
-		Statement  *statement = parse(statements[i].statement);
+		Statement *statement = parse(statements[i].statement);
 
 		if (statement == NULL)
 			fail_msg("%s: %s", statements[i].statement, error.message);
@@ -516,56 +566,85 @@ static const struct
 {
 	const char *statement;
 	const char *sqlstate;
-	int			position;
+	int position;
 	const char *message;
-	const char *hint;			/* its beginning */
+	const char *hint; /* its beginning */
 } errors[] = {
-	{"select ä, ö from from x", "42601", 18, "syntax error at or near \"from\"", ""},
-	{" selec 1", "42601", 2, "syntax error at or near \"selec\"", "Statements begin with SELECT"},
+	{"select ä, ö from from x", "42601", 18, "syntax error at or near \"from\"",
+	 ""},
+	{" selec 1", "42601", 2, "syntax error at or near \"selec\"",
+	 "Statements begin with SELECT"},
 	{"select 1 +", "42601", 11, "syntax error at end of input", ""},
-	{"select 1; select 2", "42601", 11, "cannot insert multiple commands into a prepared statement", ""},
+	{"select 1; select 2", "42601", 11,
+	 "cannot insert multiple commands into a prepared statement", ""},
 	{"select 'ä' || 'x", "42601", 15, "unterminated quoted string", ""},
 	{"select 1 /* x", "42601", 10, "unterminated /* comment", ""},
 	{"select 12a", "42601", 8, "trailing junk after numeric literal", ""},
 	{"select \"\"", "42601", 8, "zero-length delimited identifier", ""},
-	{"select a_name_of_more_than_sixty_three_bytes_is_never_cut_to_another_one", "42622", 8,
-	"identifier is longer than 63 bytes", "Write long names"},
-	{"select \xff", "22021", 8, "invalid byte sequence for encoding \"UTF8\"", ""},
-	{"select load_extension('x')", "42883", 8, "function load_extension() does not exist", ""},
-	{"select lower()", "42883", 8, "function lower() does not exist with 0 arguments", ""},
-	{"select pg_array(1)", "42883", 8, "function pg_array() does not exist", ""},
+	{"select a_name_of_more_than_sixty_three_bytes_is_never_cut_to_another_one",
+	 "42622", 8, "identifier is longer than 63 bytes", "Write long names"},
+	{"select \xff", "22021", 8, "invalid byte sequence for encoding \"UTF8\"",
+	 ""},
+	{"select load_extension('x')", "42883", 8,
+	 "function load_extension() does not exist", ""},
+	{"select lower()", "42883", 8,
+	 "function lower() does not exist with 0 arguments", ""},
+	{"select pg_array(1)", "42883", 8, "function pg_array() does not exist",
+	 ""},
 	{"select 1 # 2", "42883", 10, "operator does not exist: #", ""},
 	{"select 'x'::int", "22P02", 8, "invalid input syntax for type int4", ""},
 	{"select 1::money", "42704", 11, "type \"money\" does not exist", ""},
 	{"select * from x.y", "3F000", 15, "schema \"x\" does not exist", ""},
-	{"select unnest(roles) || 'x' from users", "0A000", 8, "set-returning functions are not supported here", "Call it"},
-	{"select array_agg(a order by b) from t", "0A000", 29, "array_agg() can be sorted by its own argument only", ""},
+	{"select unnest(roles) || 'x' from users", "0A000", 8,
+	 "set-returning functions are not supported here", "Call it"},
+	{"select array_agg(a order by b) from t", "0A000", 29,
+	 "array_agg() can be sorted by its own argument only", ""},
 	{"select $0", "42P02", 8, "there is no such parameter", ""},
-	{"values (1), (2, 3)", "42601", 13, "VALUES lists must all be the same length", ""},
+	{"values (1), (2, 3)", "42601", 13,
+	 "VALUES lists must all be the same length", ""},
 
-	{"create table t (a int)", "0A000", 1, "CREATE TABLE is not supported", "This is a key-value store"},
-	{"  insert into keys values (1)", "0A000", 3, "INSERT is not supported", "Say PUT 'key' 'value'."},
-	{"delete from keys", "0A000", 1, "DELETE FROM is not supported", "Say DELETE KEY"},
-	{"savepoint a", "0A000", 1, "SAVEPOINT is not supported", "A transaction here"},
-	{"copy keys from stdin", "42601", 11, "syntax error at or near \"from\"", "The form is: COPY"},
-	{"copy (select 1) to 'file'", "42601", 20, "syntax error at or near a string constant", "The form is: COPY"},
+	{"create table t (a int)", "0A000", 1, "CREATE TABLE is not supported",
+	 "This is a key-value store"},
+	{"  insert into keys values (1)", "0A000", 3, "INSERT is not supported",
+	 "Say PUT 'key' 'value'."},
+	{"delete from keys", "0A000", 1, "DELETE FROM is not supported",
+	 "Say DELETE KEY"},
+	{"savepoint a", "0A000", 1, "SAVEPOINT is not supported",
+	 "A transaction here"},
+	{"copy keys from stdin", "42601", 11, "syntax error at or near \"from\"",
+	 "The form is: COPY"},
+	{"copy (select 1) to 'file'", "42601", 20,
+	 "syntax error at or near a string constant", "The form is: COPY"},
 	{"fetch backward 1 from c", "55000", 7, "cursor can only scan forward", ""},
 	{"begin deferred", "0A000", 7, "option \"deferred\" is not supported", ""},
 
-	{"grant read on \"/a\" to r", "42601", 15, "syntax error at or near \"\"/a\"\"", "The form is: GRANT role TO user, or GRANT READ"},
-	{"grant reed on key 'a' to r", "42601", 7, "unrecognized privilege", "The privileges are"},
-	{"grant read on key '' to r", "22023", 19, "a key has at least one byte", ""},
-	{"grant read on range 'b' to 'b' to r", "22023", 28, "the range has no keys", "RANGE 'a' TO 'b' has"},
-	{"kill session 1.5", "22003", 14, "a whole number up to 9223372036854775807 is expected", ""},
-	{"create user a nologin password 'x'", "42601", 32, "NOLOGIN excludes a password", "A user without"},
-	{"create user a password 'x' nologin", "42601", 28, "NOLOGIN excludes a password", "A user without"},
+	{"grant read on \"/a\" to r", "42601", 15,
+	 "syntax error at or near \"\"/a\"\"",
+	 "The form is: GRANT role TO user, or GRANT READ"},
+	{"grant reed on key 'a' to r", "42601", 7, "unrecognized privilege",
+	 "The privileges are"},
+	{"grant read on key '' to r", "22023", 19, "a key has at least one byte",
+	 ""},
+	{"grant read on range 'b' to 'b' to r", "22023", 28,
+	 "the range has no keys", "RANGE 'a' TO 'b' has"},
+	{"kill session 1.5", "22003", 14,
+	 "a whole number up to 9223372036854775807 is expected", ""},
+	{"create user a nologin password 'x'", "42601", 32,
+	 "NOLOGIN excludes a password", "A user without"},
+	{"create user a password 'x' nologin", "42601", 28,
+	 "NOLOGIN excludes a password", "A user without"},
 
 	/* no part of a password */
-	{"alter user a password secret", "42601", 23, "syntax error at the password", "The form is: ALTER USER"},
-	{"alter user a pasword 'secret'", "42601", 14, "syntax error at or near \"pasword\"", "The form is: ALTER USER"},
-	{"alter user a 'secret'", "42601", 14, "syntax error at or near a string constant", "The form is: ALTER USER"},
-	{"alter user a password 'secret", "42601", 23, "unterminated quoted string", ""},
-	{"alter user a password 'md50123456789abcdef0123456789abcdef'", "22023", 23, "the password is hashed already", "The server hashes"},
+	{"alter user a password secret", "42601", 23,
+	 "syntax error at the password", "The form is: ALTER USER"},
+	{"alter user a pasword 'secret'", "42601", 14,
+	 "syntax error at or near \"pasword\"", "The form is: ALTER USER"},
+	{"alter user a 'secret'", "42601", 14,
+	 "syntax error at or near a string constant", "The form is: ALTER USER"},
+	{"alter user a password 'secret", "42601", 23, "unterminated quoted string",
+	 ""},
+	{"alter user a password 'md50123456789abcdef0123456789abcdef'", "22023", 23,
+	 "the password is hashed already", "The server hashes"},
 };
 
 static void
@@ -584,11 +663,14 @@ test_errors(void **state)
 	}
 }
 
-/* begin, then n times part, then end: refused as too long or too deep, and with little memory */
+/*
+ * begin, then n times part, then end: refused as too long or too deep, and with
+ * little memory
+ */
 static void
 check_refused(const char *begin, const char *part, size_t n, const char *end)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, NULL);
 	buf_printf(&buf, "%s", begin);
@@ -618,7 +700,7 @@ test_limits(void **state)
 	/* but long lists are fine */
 	for (size_t i = 0; i < 2; i++)
 	{
-		Buf			buf;
+		Buf buf;
 
 		buf_init(&buf, mcx);
 		buf_printf(&buf, "select 1 from keys where key in ('a'");
@@ -635,8 +717,8 @@ test_first_length(void **state)
 	static const struct
 	{
 		const char *text;
-		size_t		len;
-	}			texts[] = {
+		size_t len;
+	} texts[] = {
 		{"", 0},
 		{"select 1", 8},
 		{"select 1; select 2", 9},
@@ -646,7 +728,8 @@ test_first_length(void **state)
 	};
 
 	for (size_t i = 0; i < lengthof(texts); i++)
-		assert_int_equal(sql_first_length(bytes_from_cstr(texts[i].text)), texts[i].len);
+		assert_int_equal(sql_first_length(bytes_from_cstr(texts[i].text)),
+						 texts[i].len);
 }
 
 static int

@@ -1,7 +1,7 @@
 /*
  * t_expiry.c
- *	  What the log says of the end of certificates, once each, and the copy for
- *	  /metrics.
+ *    What the log says of the end of certificates, once each, and the copy for
+ *    /metrics.
  */
 #include "server.h"
 
@@ -18,7 +18,7 @@
 #include "net/tls/expiry.h"
 
 #define DAY 86400
-#define NOW (20000 * (int64_t) DAY)	/* 2024-10-04 */
+#define NOW (20000 * (int64_t) DAY) /* 2024-10-04 */
 
 static char text[4096];
 
@@ -26,8 +26,8 @@ static char text[4096];
 static const char *
 warned(CertExpiry *validity, int64_t now_s)
 {
-	int			fds[2];
-	ssize_t		n;
+	int fds[2];
+	ssize_t n;
 
 	assert_int_equal(pipe(fds), 0);
 	elog_set_fd(fds[1]);
@@ -43,10 +43,10 @@ warned(CertExpiry *validity, int64_t now_s)
 static ValidityDate
 date_until(int64_t until_s)
 {
-	return (ValidityDate) {
-		.setting = "cert_file", .subject = "CN=server", .serial = "0A",
-		.until_s = until_s
-	};
+	return (ValidityDate) {.setting = "cert_file",
+						   .subject = "CN=server",
+						   .serial = "0A",
+						   .until_s = until_s};
 }
 
 static void
@@ -54,18 +54,20 @@ test_each_limit_is_told_once(void **state)
 {
 	static const struct
 	{
-		int64_t		left_s;
-		const char *says;		/* NULL: nothing */
-	}			rows[] = {
+		int64_t left_s;
+		const char *says; /* NULL: nothing */
+	} rows[] = {
 		{40 * DAY, NULL},
 		{30 * DAY + 1, NULL},
-		{30 * DAY - 1, "WARNING: cert_file: the certificate \"CN=server\" (serial 0A) expires in less than 30 days, at 2024-10-04 00:00:00 UTC"},
+		{30 * DAY - 1,
+		 "WARNING: cert_file: the certificate \"CN=server\" (serial 0A) expires in less than 30 days, at 2024-10-04 00:00:00 UTC"},
 		{29 * DAY, NULL},
 		{7 * DAY - 1, "in less than 7 days"},
 		{6 * DAY, NULL},
 		{DAY - 1, "in less than 1 day, at"},
 		{1, NULL},
-		{0, "ERROR: cert_file: the certificate \"CN=server\" (serial 0A) has expired: it was valid until"},
+		{0,
+		 "ERROR: cert_file: the certificate \"CN=server\" (serial 0A) has expired: it was valid until"},
 		{-DAY, NULL},
 		/* the clock was put back */
 		{6 * DAY, NULL},
@@ -80,7 +82,7 @@ test_each_limit_is_told_once(void **state)
 		const char *said = warned(&validity, NOW - rows[i].left_s);
 
 		if (rows[i].says == NULL ? said[0] != '\0' :
-			strstr(said, rows[i].says) == NULL)
+								   strstr(said, rows[i].says) == NULL)
 			fail_msg("row %zu: %s", i, said);
 	}
 }
@@ -101,7 +103,8 @@ test_lists_and_the_future(void **state)
 	strcpy(early.serial, "0B");
 	early.from_s = NOW + 10 * DAY;
 	expiry_add(&validity, &early);
-	assert_non_null(strstr(warned(&validity, NOW + DAY), "is not valid before 2024-10-14"));
+	assert_non_null(
+		strstr(warned(&validity, NOW + DAY), "is not valid before 2024-10-14"));
 	assert_string_equal(warned(&validity, NOW + DAY), "");
 }
 
@@ -133,7 +136,7 @@ test_publishing(void **state)
 	static CertExpiry copy;
 	ValidityDate date = date_until(NOW);
 	ControlSizes sizes = {.nslots = 1};
-	uint64_t   *memory = calloc(1, expiry_shmem_size(&sizes));
+	uint64_t *memory = calloc(1, expiry_shmem_size(&sizes));
 
 	expiry_shmem_init(memory, &sizes);
 	expiry_read(&copy);

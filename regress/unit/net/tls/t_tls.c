@@ -1,6 +1,6 @@
 /*
  * t_tls.c
- *	  TLS contexts and handshakes: who gets in, as whom, and why not.
+ *    TLS contexts and handshakes: who gets in, as whom, and why not.
  *
  * Makes its own CAs, certificates and revocation lists in a directory of its
  * own; the client is plain OpenSSL on the other end of a socket pair.
@@ -37,29 +37,29 @@
 
 typedef struct Pair
 {
-	X509	   *cert;
-	EVP_PKEY   *key;
+	X509 *cert;
+	EVP_PKEY *key;
 } Pair;
 
 /* what a certificate shall say */
 typedef struct Wish
 {
 	const char *cn;
-	size_t		cn_len;			/* 0: strlen */
+	size_t cn_len; /* 0: strlen */
 	const char *second_cn;
 	const char *san;
-	const char *usage;			/* extended key usage */
-	long		from;			/* seconds from now */
-	long		until;
-	bool		is_ca;
-	bool		has_key_ids;	/* SubjectKeyIdentifier, AuthorityKeyIdentifier */
-	long		serial;			/* 0: the next one */
+	const char *usage; /* extended key usage */
+	long from;		   /* seconds from now */
+	long until;
+	bool is_ca;
+	bool has_key_ids; /* SubjectKeyIdentifier, AuthorityKeyIdentifier */
+	long serial;	  /* 0: the next one */
 } Wish;
 
 static char dir[64];
 static Pair ca;
 static Pair other_ca;
-static Pair middle_ca;			/* signed by ca */
+static Pair middle_ca; /* signed by ca */
 static Pair server;
 static long serial = 1;
 static char error[512];
@@ -67,40 +67,40 @@ static char error[512];
 /* of the contexts made last */
 static struct
 {
-	uint8_t		id[SIGNING_ID_BYTES];
-	EVP_PKEY   *key;
+	uint8_t id[SIGNING_ID_BYTES];
+	EVP_PKEY *key;
 } keys[4];
 
 /* one handshake, as seen from both ends */
 typedef struct Result
 {
-	ConnResult	result;
-	char		error[256];
-	char		common_name[64];
-	size_t		common_name_len;
-	char		alpn[16];
-	bool		client_ok;		/* got the server's greeting */
-	bool		is_resumed;
+	ConnResult result;
+	char error[256];
+	char common_name[64];
+	size_t common_name_len;
+	char alpn[16];
+	bool client_ok; /* got the server's greeting */
+	bool is_resumed;
 	const char *cipher;
 } Result;
 
 /* what the client brings */
 typedef struct ClientSide
 {
-	const Pair *pair;			/* NULL: no certificate */
-	const Pair *chain;			/* sent behind it */
+	const Pair *pair;  /* NULL: no certificate */
+	const Pair *chain; /* sent behind it */
 	const char *alpn;
-	int			max_version;
-	SSL_SESSION **session;		/* in: to resume; out: the new one */
-	bool		plain_too;		/* the server would take it without TLS */
+	int max_version;
+	SSL_SESSION **session; /* in: to resume; out: the new one */
+	bool plain_too;		   /* the server would take it without TLS */
 } ClientSide;
 
 static const char *
 path(const char *name)
 {
 	static char paths[256][128];
-	static int	next;
-	char	   *p = paths[next++ % (int) lengthof(paths)];
+	static int next;
+	char *p = paths[next++ % (int) lengthof(paths)];
 
 	snprintf(p, sizeof(paths[0]), "%s/%s", dir, name);
 	return p;
@@ -111,7 +111,7 @@ path(const char *name)
 static void
 add_extension(X509 *cert, const Pair *issuer, int nid, const char *value)
 {
-	X509V3_CTX	ctx;
+	X509V3_CTX ctx;
 	X509_EXTENSION *ext;
 
 	X509V3_set_ctx(&ctx, issuer->cert, cert, NULL, NULL, 0);
@@ -125,8 +125,8 @@ add_extension(X509 *cert, const Pair *issuer, int nid, const char *value)
 static Pair
 make_pair(const Pair *issuer, Wish wish)
 {
-	Pair		pair = {X509_new(), EVP_EC_gen("P-256")};
-	X509_NAME  *name = X509_get_subject_name(pair.cert);
+	Pair pair = {X509_new(), EVP_EC_gen("P-256")};
+	X509_NAME *name = X509_get_subject_name(pair.cert);
 
 	if (issuer == NULL)
 		issuer = &pair;
@@ -140,15 +140,17 @@ make_pair(const Pair *issuer, Wish wish)
 	X509_NAME_add_entry_by_txt(name, "O", MBSTRING_UTF8,
 							   (const unsigned char *) "test", -1, -1, 0);
 	if (wish.cn != NULL)
-		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8,
-								   (const unsigned char *) wish.cn,
-								   wish.cn_len > 0 ? (int) wish.cn_len : -1, -1, 0);
+		X509_NAME_add_entry_by_txt(
+			name, "CN", MBSTRING_UTF8, (const unsigned char *) wish.cn,
+			wish.cn_len > 0 ? (int) wish.cn_len : -1, -1, 0);
 	if (wish.second_cn != NULL)
 		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8,
-								   (const unsigned char *) wish.second_cn, -1, -1, 0);
+								   (const unsigned char *) wish.second_cn, -1,
+								   -1, 0);
 	X509_set_issuer_name(pair.cert, X509_get_subject_name(issuer->cert));
 	if (wish.is_ca)
-		add_extension(pair.cert, issuer, NID_basic_constraints, "critical,CA:TRUE");
+		add_extension(pair.cert, issuer, NID_basic_constraints,
+					  "critical,CA:TRUE");
 	if (wish.san != NULL)
 		add_extension(pair.cert, issuer, NID_subject_alt_name, wish.san);
 	if (wish.usage != NULL)
@@ -172,7 +174,7 @@ free_pair(Pair *pair)
 static FILE *
 create(const char *name)
 {
-	FILE	   *file = fopen(path(name), "w");
+	FILE *file = fopen(path(name), "w");
 
 	assert_non_null(file);
 	return file;
@@ -181,7 +183,7 @@ create(const char *name)
 static void
 write_pair(const Pair *pair, const char *cert_name, const char *key_name)
 {
-	FILE	   *file = create(cert_name);
+	FILE *file = create(cert_name);
 
 	PEM_write_X509(file, pair->cert);
 	fclose(file);
@@ -195,7 +197,7 @@ write_pair(const Pair *pair, const char *cert_name, const char *key_name)
 static void
 write_text(const char *name, const char *text)
 {
-	FILE	   *file = create(name);
+	FILE *file = create(name);
 
 	fputs(text, file);
 	fclose(file);
@@ -206,8 +208,8 @@ static X509_CRL *
 make_crl(const Pair *issuer, const EVP_PKEY *signer, const Pair *revoked,
 		 long until)
 {
-	X509_CRL   *crl = X509_CRL_new();
-	ASN1_TIME  *now = ASN1_TIME_new();
+	X509_CRL *crl = X509_CRL_new();
+	ASN1_TIME *now = ASN1_TIME_new();
 
 	X509_CRL_set_version(crl, 1);
 	X509_CRL_set_issuer_name(crl, X509_get_subject_name(issuer->cert));
@@ -226,15 +228,15 @@ make_crl(const Pair *issuer, const EVP_PKEY *signer, const Pair *revoked,
 	X509_CRL_set1_nextUpdate(crl, now);
 	ASN1_TIME_free(now);
 	X509_CRL_sort(crl);
-	assert_true(X509_CRL_sign(crl, (EVP_PKEY *) (uintptr_t) signer,
-							  EVP_sha256()) > 0);
+	assert_true(
+		X509_CRL_sign(crl, (EVP_PKEY *) (uintptr_t) signer, EVP_sha256()) > 0);
 	return crl;
 }
 
 static void
 write_crl(const char *name, X509_CRL *crl, bool is_der)
 {
-	FILE	   *file = create(name);
+	FILE *file = create(name);
 
 	if (is_der)
 		i2d_X509_CRL_fp(file, crl);
@@ -249,16 +251,16 @@ static size_t
 sign(const SigningRequest *request, uint8_t *signature, size_t size)
 {
 	SigningRequest received;
-	Buf			bytes;
-	size_t		len = 0;
+	Buf bytes;
+	size_t len = 0;
 
 	buf_init(&bytes, NULL);
 	signing_encode(request, &bytes);
 	assert_true(signing_decode(buf_bytes(&bytes), &received));
 	for (size_t i = 0; i < lengthof(keys) && len == 0; i++)
 	{
-		if (keys[i].key != NULL && memcmp(keys[i].id, received.key_id,
-										  sizeof(keys[i].id)) == 0)
+		if (keys[i].key != NULL &&
+			memcmp(keys[i].id, received.key_id, sizeof(keys[i].id)) == 0)
 			len = signing_sign(keys[i].key, &received, signature, size);
 	}
 	buf_free(&bytes);
@@ -268,7 +270,7 @@ sign(const SigningRequest *request, uint8_t *signature, size_t size)
 static int
 group_setup(void **state)
 {
-	FILE	   *file;
+	FILE *file;
 
 	elog_set_level(LOG_LEVEL_ERROR);
 	provider_set_signer(sign);
@@ -293,7 +295,7 @@ group_setup(void **state)
 static int
 group_teardown(void **state)
 {
-	char		command[128];
+	char command[128];
 
 	free_pair(&ca);
 	free_pair(&other_ca);
@@ -311,14 +313,15 @@ static TlsOptions
 plain_options(void)
 {
 	return (TlsOptions) {
-		.cert_file = path("server.pem"), .key_file = path("server.key"),
+		.cert_file = path("server.pem"),
+		.key_file = path("server.key"),
 	};
 }
 
 static TlsOptions
 auth_options(void)
 {
-	TlsOptions	options = plain_options();
+	TlsOptions options = plain_options();
 
 	options.trusted_ca_file = path("ca.pem");
 	options.client_cert_auth = true;
@@ -329,8 +332,8 @@ static void
 keep_key(const char *cert_file, EVP_PKEY *key)
 {
 	static size_t next;
-	FILE	   *file = fopen(cert_file, "r");
-	X509	   *cert = PEM_read_X509(file, NULL, NULL, NULL);
+	FILE *file = fopen(cert_file, "r");
+	X509 *cert = PEM_read_X509(file, NULL, NULL, NULL);
 
 	EVP_PKEY_free(keys[next].key);
 	keys[next].key = key;
@@ -345,8 +348,8 @@ static TlsContext *
 load(const TlsOptions *options)
 {
 	TlsContext *tls = tls_context_create(options, error, sizeof(error));
-	EVP_PKEY   *key = tls == NULL ? NULL :
-		tls_load_key(tls, options, error, sizeof(error));
+	EVP_PKEY *key =
+		tls == NULL ? NULL : tls_load_key(tls, options, error, sizeof(error));
 
 	if (key != NULL)
 	{
@@ -381,7 +384,7 @@ assert_refused(TlsOptions options, const char *text)
 static SSL *
 make_client(SSL_CTX *ctx, const ClientSide *side, int fd)
 {
-	SSL		   *ssl;
+	SSL *ssl;
 
 	if (side->pair != NULL)
 	{
@@ -410,7 +413,7 @@ make_client(SSL_CTX *ctx, const ClientSide *side, int fd)
 static void
 keep_server_side(Result *result, const Conn *conn)
 {
-	Bytes		name = conn_common_name(conn);
+	Bytes name = conn_common_name(conn);
 
 	snprintf(result->error, sizeof(result->error), "%s", conn_error(conn));
 	snprintf(result->common_name, sizeof(result->common_name), "%.*s",
@@ -423,14 +426,14 @@ keep_server_side(Result *result, const Conn *conn)
 static Result
 shake_hands(TlsContext *tls, ClientSide side)
 {
-	Result		result = {.result = CONN_WANT_READ};
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	SSL		   *ssl;
-	Conn	   *conn;
-	char		data[16];
-	size_t		n;
-	bool		has_greeted = false;
-	int			fds[2];
+	Result result = {.result = CONN_WANT_READ};
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	SSL *ssl;
+	Conn *conn;
+	char data[16];
+	size_t n;
+	bool has_greeted = false;
+	int fds[2];
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	fcntl(fds[1], F_SETFL, O_NONBLOCK);
@@ -440,7 +443,7 @@ shake_hands(TlsContext *tls, ClientSide side)
 	ssl = make_client(ctx, &side, fds[1]);
 	for (int i = 0; i < 20; i++)
 	{
-		size_t		got = 0;
+		size_t got = 0;
 
 		if (SSL_read_ex(ssl, data, sizeof(data), &got) == 1)
 		{
@@ -458,7 +461,8 @@ shake_hands(TlsContext *tls, ClientSide side)
 		assert_int_equal(SSL_write(ssl, "world", 5), 5);
 		assert_int_equal(conn_read(conn, data, sizeof(data), &n), CONN_OK);
 		assert_int_equal(n, 5);
-		assert_int_equal(conn_read(conn, data, sizeof(data), &n), CONN_WANT_READ);
+		assert_int_equal(conn_read(conn, data, sizeof(data), &n),
+						 CONN_WANT_READ);
 		assert_true(conn_is_tls(conn));
 	}
 	keep_server_side(&result, conn);
@@ -486,7 +490,7 @@ static Result
 shake_once(TlsOptions options, ClientSide side)
 {
 	TlsContext *tls = make_context(options);
-	Result		result = shake_hands(tls, side);
+	Result result = shake_hands(tls, side);
 
 	tls_context_destroy(tls);
 	return result;
@@ -515,32 +519,34 @@ assert_kept_out(Result result, const char *text)
 static void
 test_plain_tls(void **state)
 {
-	Pair		client = make_pair(&ca, (Wish) {.cn = "root"});
+	Pair client = make_pair(&ca, (Wish) {.cn = "root"});
 
 	assert_let_in(shake_once(plain_options(), (ClientSide) {NULL}), "");
-	assert_let_in(shake_once(plain_options(), (ClientSide) {
-		.max_version = TLS1_2_VERSION
-	}), "");
+	assert_let_in(shake_once(plain_options(),
+							 (ClientSide) {.max_version = TLS1_2_VERSION}),
+				  "");
 	/* nobody asked for the certificate: its name is nobody's */
-	assert_let_in(shake_once(plain_options(), (ClientSide) {.pair = &client}), "");
+	assert_let_in(shake_once(plain_options(), (ClientSide) {.pair = &client}),
+				  "");
 	free_pair(&client);
 }
 
 static void
 test_versions(void **state)
 {
-	TlsOptions	options = plain_options();
+	TlsOptions options = plain_options();
 
-	assert_kept_out(shake_once(options, (ClientSide) {
-		.max_version = TLS1_1_VERSION
-	}), "unsupported protocol");
+	assert_kept_out(
+		shake_once(options, (ClientSide) {.max_version = TLS1_1_VERSION}),
+		"unsupported protocol");
 	options.min_version = "TLS1.3";
-	assert_kept_out(shake_once(options, (ClientSide) {
-		.max_version = TLS1_2_VERSION
-	}), "unsupported protocol");
+	assert_kept_out(
+		shake_once(options, (ClientSide) {.max_version = TLS1_2_VERSION}),
+		"unsupported protocol");
 	assert_let_in(shake_once(options, (ClientSide) {NULL}), "");
 	options.min_version = "TLS1.1";
-	assert_refused(options, "tls_min_version \"TLS1.1\" must be TLS1.2 or TLS1.3");
+	assert_refused(options,
+				   "tls_min_version \"TLS1.1\" must be TLS1.2 or TLS1.3");
 	options.min_version = "TLS1.3";
 	options.max_version = "TLS1.2";
 	assert_refused(options, "tls_max_version TLS1.2 is below");
@@ -549,8 +555,8 @@ test_versions(void **state)
 static void
 test_ciphers(void **state)
 {
-	TlsOptions	options = plain_options();
-	Result		result;
+	TlsOptions options = plain_options();
+	Result result;
 
 	/* IANA's name, as etcd takes it */
 	options.cipher_suites = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
@@ -568,11 +574,12 @@ test_ciphers(void **state)
 	options.cipher_suites = "TLS_AES_256_GCM_SHA384";
 	result = shake_once(options, (ClientSide) {NULL});
 	assert_string_equal(result.cipher, "TLS_AES_256_GCM_SHA384");
-	assert_kept_out(shake_once(options, (ClientSide) {
-		.max_version = TLS1_2_VERSION
-	}), "unsupported protocol");
+	assert_kept_out(
+		shake_once(options, (ClientSide) {.max_version = TLS1_2_VERSION}),
+		"unsupported protocol");
 	/* a suite that encrypts to the server's key is left out */
-	options.cipher_suites = "TLS_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
+	options.cipher_suites =
+		"TLS_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 	result = shake_once(options, (ClientSide) {.max_version = TLS1_2_VERSION});
 	assert_string_equal(result.cipher, "ECDHE-ECDSA-AES128-GCM-SHA256");
 	options.cipher_suites = "TLS_RSA_WITH_AES_128_GCM_SHA256";
@@ -589,7 +596,7 @@ static void
 test_alpn(void **state)
 {
 	TlsContext *tls = make_context(plain_options());
-	Result		result;
+	Result result;
 
 	result = shake_hands(tls, (ClientSide) {.alpn = ALPN_H2});
 	assert_let_in(result, "");
@@ -611,23 +618,23 @@ test_alpn(void **state)
 static void
 test_no_resumption(void **state)
 {
-	Pair		client = make_pair(&ca, (Wish) {.cn = "alice"});
-	int			versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
+	Pair client = make_pair(&ca, (Wish) {.cn = "alice"});
+	int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
 
 	for (int i = 0; i < 4; i++)
 	{
-		bool		has_client_certs = i >= 2;
-		TlsContext *tls = make_context(has_client_certs ? auth_options() :
-									   plain_options());
+		bool has_client_certs = i >= 2;
+		TlsContext *tls =
+			make_context(has_client_certs ? auth_options() : plain_options());
 		SSL_SESSION *session = NULL;
-		Result		result;
+		Result result;
 
 		for (int k = 0; k < 2; k++)
 		{
-			result = shake_hands(tls, (ClientSide) {
-				.pair = &client, .max_version = versions[i % 2],
-				.session = &session
-			});
+			result =
+				shake_hands(tls, (ClientSide) {.pair = &client,
+											   .max_version = versions[i % 2],
+											   .session = &session});
 			assert_let_in(result, has_client_certs ? "alice" : "");
 			assert_false(result.is_resumed);
 			assert_false(SSL_SESSION_has_ticket(session));
@@ -642,10 +649,10 @@ static void
 test_garbage(void **state)
 {
 	TlsContext *tls = make_context(plain_options());
-	int			fds[2];
-	Conn	   *conn;
-	char		data[4];
-	size_t		n;
+	int fds[2];
+	Conn *conn;
+	char data[4];
+	size_t n;
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	conn = conn_create(fds[0], tls);
@@ -672,10 +679,10 @@ static void
 test_plain_or_tls(void **state)
 {
 	TlsContext *tls = make_context(plain_options());
-	int			fds[2];
-	Conn	   *conn;
-	char		data[4];
-	size_t		n;
+	int fds[2];
+	Conn *conn;
+	char data[4];
+	size_t n;
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	conn = conn_create(fds[0], tls);
@@ -705,10 +712,10 @@ test_plain_or_tls(void **state)
 static Conn *
 shaken_hands(TlsContext *tls, int fds[2])
 {
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	ClientSide	side = {NULL};
-	Conn	   *conn;
-	SSL		   *ssl;
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	ClientSide side = {NULL};
+	Conn *conn;
+	SSL *ssl;
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	fcntl(fds[1], F_SETFL, O_NONBLOCK);
@@ -730,14 +737,14 @@ static void
 test_pending(void **state)
 {
 	TlsContext *tls = make_context(plain_options());
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	int			fds[2];
-	Conn	   *conn;
-	SSL		   *ssl;
-	char		data[1000];
-	size_t		n;
-	size_t		total = 0;
-	ClientSide	side = {NULL};
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	int fds[2];
+	Conn *conn;
+	SSL *ssl;
+	char data[1000];
+	size_t n;
+	size_t total = 0;
+	ClientSide side = {NULL};
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	fcntl(fds[1], F_SETFL, O_NONBLOCK);
@@ -784,20 +791,25 @@ test_pending(void **state)
 static void
 test_client_certificates(void **state)
 {
-	Pair		good = make_pair(&ca, (Wish) {.cn = "alice"});
-	Pair		foreign = make_pair(&other_ca, (Wish) {.cn = "alice"});
-	Pair		self = make_pair(NULL, (Wish) {.cn = "root"});
-	Pair		expired = make_pair(&ca, (Wish) {.cn = "alice", .from = -9 * DAY, .until = -DAY});
-	Pair		future = make_pair(&ca, (Wish) {.cn = "alice", .from = DAY, .until = 9 * DAY});
-	Pair		for_servers = make_pair(&ca, (Wish) {.cn = "alice", .usage = "serverAuth"});
-	Pair		for_clients = make_pair(&ca, (Wish) {.cn = "bob", .usage = "clientAuth"});
-	Pair		for_all = make_pair(&ca, (Wish) {.cn = "carol", .usage = "anyExtendedKeyUsage"});
-	int			versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
+	Pair good = make_pair(&ca, (Wish) {.cn = "alice"});
+	Pair foreign = make_pair(&other_ca, (Wish) {.cn = "alice"});
+	Pair self = make_pair(NULL, (Wish) {.cn = "root"});
+	Pair expired =
+		make_pair(&ca, (Wish) {.cn = "alice", .from = -9 * DAY, .until = -DAY});
+	Pair future =
+		make_pair(&ca, (Wish) {.cn = "alice", .from = DAY, .until = 9 * DAY});
+	Pair for_servers =
+		make_pair(&ca, (Wish) {.cn = "alice", .usage = "serverAuth"});
+	Pair for_clients =
+		make_pair(&ca, (Wish) {.cn = "bob", .usage = "clientAuth"});
+	Pair for_all =
+		make_pair(&ca, (Wish) {.cn = "carol", .usage = "anyExtendedKeyUsage"});
+	int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
 	TlsContext *tls = make_context(auth_options());
 
 	for (int i = 0; i < 2; i++)
 	{
-		ClientSide	side = {.max_version = versions[i]};
+		ClientSide side = {.max_version = versions[i]};
 
 		assert_kept_out(shake_hands(tls, side),
 						"peer did not return a certificate");
@@ -808,8 +820,9 @@ test_client_certificates(void **state)
 		side.pair = &for_all;
 		assert_let_in(shake_hands(tls, side), "carol");
 		side.pair = &foreign;
-		assert_kept_out(shake_hands(tls, side),
-						"client certificate refused: unable to get local issuer");
+		assert_kept_out(
+			shake_hands(tls, side),
+			"client certificate refused: unable to get local issuer");
 		side.pair = &self;
 		assert_kept_out(shake_hands(tls, side),
 						"client certificate refused: self-signed certificate");
@@ -819,8 +832,9 @@ test_client_certificates(void **state)
 		side.pair = &future;
 		assert_kept_out(shake_hands(tls, side), "certificate is not yet valid");
 		side.pair = &for_servers;
-		assert_kept_out(shake_hands(tls, side),
-						"client certificate refused: unsuitable certificate purpose");
+		assert_kept_out(
+			shake_hands(tls, side),
+			"client certificate refused: unsuitable certificate purpose");
 	}
 	tls_context_destroy(tls);
 	free_pair(&good);
@@ -837,8 +851,8 @@ test_client_certificates(void **state)
 static void
 test_trusted_ca_alone(void **state)
 {
-	TlsOptions	options = auth_options();
-	Pair		good = make_pair(&ca, (Wish) {.cn = "alice"});
+	TlsOptions options = auth_options();
+	Pair good = make_pair(&ca, (Wish) {.cn = "alice"});
 
 	options.client_cert_auth = false;
 	assert_kept_out(shake_once(options, (ClientSide) {NULL}),
@@ -852,19 +866,20 @@ test_common_names(void **state)
 {
 	static const struct
 	{
-		Wish		wish;
+		Wish wish;
 		const char *name;
-	}			rows[] = {
+	} rows[] = {
 		{{.cn = "first", .second_cn = "second"}, "second"},
 		{{.cn = NULL}, ""},
 		{{.cn = "m\xc3\xbcller"}, "m\xc3\xbcller"},
 	};
-	Pair		bad = make_pair(&ca, (Wish) {.cn = "root\0.evil.example", .cn_len = 18});
+	Pair bad =
+		make_pair(&ca, (Wish) {.cn = "root\0.evil.example", .cn_len = 18});
 	TlsContext *tls = make_context(auth_options());
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		Pair		pair = make_pair(&ca, rows[i].wish);
+		Pair pair = make_pair(&ca, rows[i].wish);
 
 		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &pair}),
 					  rows[i].name);
@@ -879,14 +894,14 @@ test_common_names(void **state)
 static void
 test_chains(void **state)
 {
-	Pair		client = make_pair(&middle_ca, (Wish) {.cn = "alice"});
-	TlsOptions	options = auth_options();
+	Pair client = make_pair(&middle_ca, (Wish) {.cn = "alice"});
+	TlsOptions options = auth_options();
 
 	assert_kept_out(shake_once(options, (ClientSide) {.pair = &client}),
 					"unable to get local issuer");
-	assert_let_in(shake_once(options, (ClientSide) {
-		.pair = &client, .chain = &middle_ca
-	}), "alice");
+	assert_let_in(shake_once(options, (ClientSide) {.pair = &client,
+													.chain = &middle_ca}),
+				  "alice");
 	/* an intermediate CA that is trusted itself */
 	write_pair(&middle_ca, "middle.pem", NULL);
 	options.trusted_ca_file = path("middle.pem");
@@ -901,8 +916,8 @@ test_hostnames(void **state)
 	{
 		const char *san;
 		const char *allowed;
-		bool		is_good;
-	}			rows[] = {
+		bool is_good;
+	} rows[] = {
 		{"DNS:a.example", "a.example", true},
 		{"DNS:a.example", "b.example, a.example", true},
 		{"DNS:a.example,DNS:c.example", "c.example", true},
@@ -916,16 +931,17 @@ test_hostnames(void **state)
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		Pair		pair = make_pair(&ca, (Wish) {.cn = "alice", .san = rows[i].san});
-		TlsOptions	options = auth_options();
-		Result		result;
+		Pair pair = make_pair(&ca, (Wish) {.cn = "alice", .san = rows[i].san});
+		TlsOptions options = auth_options();
+		Result result;
 
 		options.allowed_hostnames = rows[i].allowed;
 		result = shake_once(options, (ClientSide) {.pair = &pair});
 		if (rows[i].is_good)
 			assert_let_in(result, "alice");
 		else
-			assert_kept_out(result, "client certificate refused: hostname mismatch");
+			assert_kept_out(result,
+							"client certificate refused: hostname mismatch");
 		free_pair(&pair);
 	}
 }
@@ -933,13 +949,14 @@ test_hostnames(void **state)
 static void
 test_revocation(void **state)
 {
-	Pair		good = make_pair(&ca, (Wish) {.cn = "alice"});
-	Pair		revoked = make_pair(&ca, (Wish) {.cn = "mallory"});
-	TlsOptions	options = auth_options();
+	Pair good = make_pair(&ca, (Wish) {.cn = "alice"});
+	Pair revoked = make_pair(&ca, (Wish) {.cn = "mallory"});
+	TlsOptions options = auth_options();
 
 	write_crl("list.pem", make_crl(&ca, ca.key, &revoked, DAY), false);
 	write_crl("list.der", make_crl(&ca, ca.key, &revoked, DAY), true);
-	assert_let_in(shake_once(options, (ClientSide) {.pair = &revoked}), "mallory");
+	assert_let_in(shake_once(options, (ClientSide) {.pair = &revoked}),
+				  "mallory");
 	for (int i = 0; i < 2; i++)
 	{
 		TlsContext *tls;
@@ -958,12 +975,12 @@ test_revocation(void **state)
 static void
 test_revocation_in_chains(void **state)
 {
-	Pair		client = make_pair(&middle_ca, (Wish) {.cn = "alice"});
-	Pair		foreign = make_pair(&other_ca, (Wish) {.cn = "bob"});
-	TlsOptions	options = auth_options();
-	ClientSide	side = {.pair = &client, .chain = &middle_ca};
-	FILE	   *file;
-	X509_CRL   *crl;
+	Pair client = make_pair(&middle_ca, (Wish) {.cn = "alice"});
+	Pair foreign = make_pair(&other_ca, (Wish) {.cn = "bob"});
+	TlsOptions options = auth_options();
+	ClientSide side = {.pair = &client, .chain = &middle_ca};
+	FILE *file;
+	X509_CRL *crl;
 
 	/* the root's list does not speak of a certificate of the middle CA */
 	write_crl("root.pem", make_crl(&ca, ca.key, NULL, DAY), false);
@@ -978,7 +995,8 @@ test_revocation_in_chains(void **state)
 	assert_kept_out(shake_once(options, side), "certificate revoked");
 	options.trusted_ca_file = path("ca.pem");
 	/* nobody that is trusted signed the middle CA's list: its name is enough */
-	write_crl("middle-list.pem", make_crl(&middle_ca, middle_ca.key, &client, DAY), false);
+	write_crl("middle-list.pem",
+			  make_crl(&middle_ca, middle_ca.key, &client, DAY), false);
 	options.crl_file = path("middle-list.pem");
 	assert_kept_out(shake_once(options, side), "certificate revoked");
 	/* with both, a revoked CA takes its clients along */
@@ -991,7 +1009,9 @@ test_revocation_in_chains(void **state)
 	options.crl_file = path("all.pem");
 	assert_kept_out(shake_once(options, side), "certificate revoked");
 
-	/* two trusted CAs, a list of one: it does not concern the other's clients */
+	/*
+	 * two trusted CAs, a list of one: it does not concern the other's clients
+	 */
 	options.trusted_ca_file = path("both.pem");
 	options.crl_file = path("root.pem");
 	assert_let_in(shake_once(options, (ClientSide) {.pair = &foreign}), "bob");
@@ -1005,33 +1025,33 @@ test_revocation_in_chains(void **state)
  */
 typedef struct Namesakes
 {
-	Pair		cas[2];
-	Pair		clients[2];
-	Pair		revoked;		/* by the first */
-	Pair		innocent;		/* of the second, with the serial of the revoked */
+	Pair cas[2];
+	Pair clients[2];
+	Pair revoked;  /* by the first */
+	Pair innocent; /* of the second, with the serial of the revoked */
 } Namesakes;
 
 static Namesakes
 make_namesakes(bool has_key_ids)
 {
-	Namesakes	n;
-	FILE	   *file;
+	Namesakes n;
+	FILE *file;
 
 	for (int i = 0; i < 2; i++)
 	{
-		n.cas[i] = make_pair(NULL, (Wish) {
-			.cn = "same", .is_ca = true, .has_key_ids = has_key_ids
-		});
-		n.clients[i] = make_pair(&n.cas[i], (Wish) {
-			.cn = i == 0 ? "first" : "second", .has_key_ids = has_key_ids
-		});
+		n.cas[i] = make_pair(
+			NULL,
+			(Wish) {.cn = "same", .is_ca = true, .has_key_ids = has_key_ids});
+		n.clients[i] =
+			make_pair(&n.cas[i], (Wish) {.cn = i == 0 ? "first" : "second",
+										 .has_key_ids = has_key_ids});
 	}
-	n.revoked = make_pair(&n.cas[0], (Wish) {
-		.cn = "revoked", .has_key_ids = has_key_ids, .serial = 1000
-	});
-	n.innocent = make_pair(&n.cas[1], (Wish) {
-		.cn = "innocent", .has_key_ids = has_key_ids, .serial = 1000
-	});
+	n.revoked = make_pair(
+		&n.cas[0],
+		(Wish) {.cn = "revoked", .has_key_ids = has_key_ids, .serial = 1000});
+	n.innocent = make_pair(
+		&n.cas[1],
+		(Wish) {.cn = "innocent", .has_key_ids = has_key_ids, .serial = 1000});
 	for (int first = 0; first < 2; first++)
 	{
 		file = create(first == 0 ? "same-01.pem" : "same-10.pem");
@@ -1045,8 +1065,8 @@ make_namesakes(bool has_key_ids)
 static void
 write_lists(const char *name, const Namesakes *n, int nlists, long until)
 {
-	X509_CRL   *list = make_crl(&n->cas[0], n->cas[0].key, &n->revoked, until);
-	FILE	   *file = create(name);
+	X509_CRL *list = make_crl(&n->cas[0], n->cas[0].key, &n->revoked, until);
+	FILE *file = create(name);
 
 	PEM_write_X509_CRL(file, list);
 	X509_CRL_free(list);
@@ -1064,11 +1084,11 @@ test_cas_of_the_same_name(void **state)
 {
 	static const struct
 	{
-		bool		has_key_ids;
+		bool has_key_ids;
 		const char *trusted;
-		int			nlists;		/* of the first CA, and of the second */
-		long		list_until;
-	}			rows[] = {
+		int nlists; /* of the first CA, and of the second */
+		long list_until;
+	} rows[] = {
 		{false, "same-01.pem", 0, 0},
 		{false, "same-10.pem", 0, 0},
 		{true, "same-01.pem", 0, 0},
@@ -1086,8 +1106,8 @@ test_cas_of_the_same_name(void **state)
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		Namesakes	n = make_namesakes(rows[i].has_key_ids);
-		TlsOptions	options = auth_options();
+		Namesakes n = make_namesakes(rows[i].has_key_ids);
+		TlsOptions options = auth_options();
 		TlsContext *tls;
 
 		options.trusted_ca_file = path(rows[i].trusted);
@@ -1095,14 +1115,18 @@ test_cas_of_the_same_name(void **state)
 		if (rows[i].nlists > 0)
 			options.crl_file = path("same.crl");
 		tls = make_context(options);
-		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.clients[0]}), "first");
-		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.clients[1]}), "second");
-		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.innocent}), "innocent");
+		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.clients[0]}),
+					  "first");
+		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.clients[1]}),
+					  "second");
+		assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.innocent}),
+					  "innocent");
 		if (rows[i].nlists > 0)
 			assert_kept_out(shake_hands(tls, (ClientSide) {.pair = &n.revoked}),
 							"client certificate refused: certificate revoked");
 		else
-			assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.revoked}), "revoked");
+			assert_let_in(shake_hands(tls, (ClientSide) {.pair = &n.revoked}),
+						  "revoked");
 		tls_context_destroy(tls);
 		for (int k = 0; k < 2; k++)
 		{
@@ -1119,11 +1143,12 @@ test_cas_of_the_same_name(void **state)
 static void
 test_bad_files(void **state)
 {
-	TlsOptions	options = plain_options();
-	char		text[256];
+	TlsOptions options = plain_options();
+	char text[256];
 
 	options.cert_file = path("none.pem");
-	snprintf(text, sizeof(text), "cert_file \"%s\": No such file or directory", path("none.pem"));
+	snprintf(text, sizeof(text), "cert_file \"%s\": No such file or directory",
+			 path("none.pem"));
 	assert_refused(options, text);
 	options.cert_file = "";
 	assert_refused(options, "needs both cert_file and key_file");
@@ -1133,8 +1158,10 @@ test_bad_files(void **state)
 	options.key_file = path("server.pem");
 	assert_refused(options, "key_file");
 	options.key_file = path("other.key");
-	assert_refused(options, "the key does not belong to the certificate in cert_file");
-	write_text("junk.pem", "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----\n");
+	assert_refused(options,
+				   "the key does not belong to the certificate in cert_file");
+	write_text("junk.pem",
+			   "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----\n");
 	options = plain_options();
 	options.cert_file = path("junk.pem");
 	assert_refused(options, "junk.pem\": ");
@@ -1153,15 +1180,16 @@ test_bad_files(void **state)
 	assert_refused(options, "client_crl_file needs trusted_ca_file");
 	options.crl_file = NULL;
 	options.allowed_hostnames = "a";
-	assert_refused(options, "client_cert_allowed_hostname needs trusted_ca_file");
+	assert_refused(options,
+				   "client_cert_allowed_hostname needs trusted_ca_file");
 }
 
 /* as for programs that want one file */
 static void
 test_one_file_for_both(void **state)
 {
-	TlsOptions	options = plain_options();
-	FILE	   *file = create("one.pem");
+	TlsOptions options = plain_options();
+	FILE *file = create("one.pem");
 
 	PEM_write_PrivateKey(file, server.key, NULL, NULL, 0, NULL, NULL);
 	PEM_write_X509(file, server.cert);
@@ -1180,8 +1208,8 @@ test_one_file_for_both(void **state)
 static void
 test_half_a_ca_file(void **state)
 {
-	TlsOptions	options = auth_options();
-	FILE	   *file = create("half.pem");
+	TlsOptions options = auth_options();
+	FILE *file = create("half.pem");
 
 	/* one good certificate and a broken one: not silently the first only */
 	PEM_write_X509(file, ca.cert);
@@ -1194,7 +1222,7 @@ test_half_a_ca_file(void **state)
 static const ValidityDate *
 date_of(TlsContext *tls, const char *setting, const char *subject)
 {
-	CertExpiry   *validity = tls_context_validity(tls);
+	CertExpiry *validity = tls_context_validity(tls);
 
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
@@ -1209,10 +1237,13 @@ date_of(TlsContext *tls, const char *setting, const char *subject)
 static void
 test_dates(void **state)
 {
-	Pair		expired = make_pair(&ca, (Wish) {.cn = "late", .from = -9 * DAY, .until = -DAY, .serial = 0xabc});
-	TlsOptions	options = auth_options();
+	Pair expired = make_pair(&ca, (Wish) {.cn = "late",
+										  .from = -9 * DAY,
+										  .until = -DAY,
+										  .serial = 0xabc});
+	TlsOptions options = auth_options();
 	TlsContext *tls;
-	int64_t		now = time(NULL);
+	int64_t now = time(NULL);
 
 	/* an expired certificate is served all the same */
 	write_pair(&expired, "expired.pem", "expired.key");
@@ -1223,7 +1254,8 @@ test_dates(void **state)
 	tls = make_context(options);
 	assert_in_range(date_of(tls, "cert_file", "CN=late,O=test")->until_s,
 					now - DAY - 100, now - DAY + 100);
-	assert_string_equal(date_of(tls, "cert_file", "CN=late,O=test")->serial, "0ABC");
+	assert_string_equal(date_of(tls, "cert_file", "CN=late,O=test")->serial,
+						"0ABC");
 	assert_in_range(date_of(tls, "trusted_ca_file", "CN=ca,O=test")->until_s,
 					now + DAY - 100, now + DAY + 100);
 	assert_true(date_of(tls, "client_crl_file", "CN=ca,O=test")->is_list);
@@ -1235,8 +1267,8 @@ test_dates(void **state)
 static void
 test_encrypted_key(void **state)
 {
-	TlsOptions	options = plain_options();
-	FILE	   *file = create("secret.key");
+	TlsOptions options = plain_options();
+	FILE *file = create("secret.key");
 
 	PEM_write_PKCS8PrivateKey(file, server.key, EVP_aes_128_cbc(), "pass", 4,
 							  NULL, NULL);
@@ -1248,13 +1280,14 @@ test_encrypted_key(void **state)
 static void
 test_bad_crls(void **state)
 {
-	TlsOptions	options = auth_options();
+	TlsOptions options = auth_options();
 
 	options.crl_file = path("none");
 	assert_refused(options, "client_crl_file");
 	options.crl_file = path("ca.pem");
 	assert_refused(options, "there is no revocation list in it (PEM or DER)");
-	write_text("junk.crl", "-----BEGIN X509 CRL-----\nabc\n-----END X509 CRL-----\n");
+	write_text("junk.crl",
+			   "-----BEGIN X509 CRL-----\nabc\n-----END X509 CRL-----\n");
 	options.crl_file = path("junk.crl");
 	assert_refused(options, "client_crl_file");
 }
@@ -1263,9 +1296,9 @@ test_bad_crls(void **state)
 static void
 test_list_of_unknown_key(void **state)
 {
-	Pair		revoked = make_pair(&ca, (Wish) {.cn = "mallory"});
-	Pair		good = make_pair(&ca, (Wish) {.cn = "alice"});
-	TlsOptions	options = auth_options();
+	Pair revoked = make_pair(&ca, (Wish) {.cn = "mallory"});
+	Pair good = make_pair(&ca, (Wish) {.cn = "alice"});
+	TlsOptions options = auth_options();
 
 	write_crl("unknown.pem", make_crl(&ca, other_ca.key, &revoked, DAY), false);
 	options.crl_file = path("unknown.pem");
@@ -1280,14 +1313,15 @@ test_list_of_unknown_key(void **state)
 static void
 test_context_outlived(void **state)
 {
-	TlsOptions	options = auth_options();
-	Pair		client = make_pair(&ca, (Wish) {.cn = "alice", .san = "DNS:a.example"});
+	TlsOptions options = auth_options();
+	Pair client =
+		make_pair(&ca, (Wish) {.cn = "alice", .san = "DNS:a.example"});
 	TlsContext *tls;
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	ClientSide	side = {.pair = &client};
-	int			fds[2];
-	Conn	   *conn;
-	SSL		   *ssl;
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	ClientSide side = {.pair = &client};
+	int fds[2];
+	Conn *conn;
+	SSL *ssl;
 
 	options.allowed_hostnames = "a.example";
 	tls = make_context(options);
@@ -1310,14 +1344,16 @@ test_context_outlived(void **state)
 	free_pair(&client);
 }
 
-/* Is the client still good in a process that has only the text of this context? */
+/*
+ * Is the client still good in a process that has only the text of this context?
+ */
 static bool
 is_still_good(const Conn *conn, TlsOptions options)
 {
 	TlsContext *files = make_context(options);
-	TlsContext *published = tls_trust_create(tls_context_trust(files), error,
-											 sizeof(error));
-	bool		is_good;
+	TlsContext *published =
+		tls_trust_create(tls_context_trust(files), error, sizeof(error));
+	bool is_good;
 
 	if (published == NULL)
 		fail_msg("%s", error);
@@ -1331,14 +1367,15 @@ is_still_good(const Conn *conn, TlsOptions options)
 static void
 test_published_trust(void **state)
 {
-	Pair		client = make_pair(&ca, (Wish) {.cn = "alice", .san = "DNS:a.example"});
-	TlsOptions	options = auth_options();
+	Pair client =
+		make_pair(&ca, (Wish) {.cn = "alice", .san = "DNS:a.example"});
+	TlsOptions options = auth_options();
 	TlsContext *tls = make_context(options);
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	ClientSide	side = {.pair = &client};
-	int			fds[2];
-	Conn	   *conn;
-	SSL		   *ssl;
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	ClientSide side = {.pair = &client};
+	int fds[2];
+	Conn *conn;
+	SSL *ssl;
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
 	fcntl(fds[1], F_SETFL, O_NONBLOCK);
@@ -1377,8 +1414,9 @@ test_published_trust(void **state)
 
 	/* no part of a text is taken for a whole one */
 	for (size_t len = 0; len < tls_context_trust(tls).len; len++)
-		assert_null(tls_trust_create(bytes_make(tls_context_trust(tls).data, len),
-									 error, sizeof(error)));
+		assert_null(
+			tls_trust_create(bytes_make(tls_context_trust(tls).data, len),
+							 error, sizeof(error)));
 	tls_context_destroy(tls);
 	SSL_free(ssl);
 	SSL_CTX_free(ctx);

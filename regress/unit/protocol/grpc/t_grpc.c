@@ -1,7 +1,7 @@
 /*
  * t_grpc.c
- *	  The gRPC code alone: a client of nghttp2 on one side, a double of
- *	  dispatch on the other, memory between.
+ *    The gRPC code alone: a client of nghttp2 on one side, a double of
+ *    dispatch on the other, memory between.
  */
 #include "server.h"
 
@@ -30,42 +30,42 @@
 /* one call as the client sees it */
 typedef struct Call
 {
-	int32_t		id;
-	Buf			out;			/* body to send */
-	size_t		sent;
-	bool		stays_open;		/* no END_STREAM */
-	Buf			in;
-	int			http_status;
-	int			grpc_status;	/* -1: none yet */
-	char		message[512];
-	char		content_type[64];
-	bool		has_headers;
-	int			header_frames;
-	bool		is_closed;
-	uint32_t	close_code;
+	int32_t id;
+	Buf out; /* body to send */
+	size_t sent;
+	bool stays_open; /* no END_STREAM */
+	Buf in;
+	int http_status;
+	int grpc_status; /* -1: none yet */
+	char message[512];
+	char content_type[64];
+	bool has_headers;
+	int header_frames;
+	bool is_closed;
+	uint32_t close_code;
 } Call;
 
 typedef struct Field
 {
 	const char *name;
 	const char *value;
-	size_t		value_len;		/* 0: strlen */
+	size_t value_len; /* 0: strlen */
 } Field;
 
 static MemContext *mcx;
 static GrpcSession *server;
 static nghttp2_session *client;
 static Call *calls;
-static int	ncalls;
+static int ncalls;
 static uint32_t goaway_code;
-static int	goaways;
+static int goaways;
 static char goaway_text[64];
-static int	pings_answered;
-static int	pings_seen;
+static int pings_answered;
+static int pings_seen;
 static bool is_over;
-static size_t feed_bytes;		/* how much the server gets at a time */
-static const HttpHandlerOps *handler;	/* for what is no gRPC call */
-static bool is_deaf;			/* the client has seen nothing of the server yet */
+static size_t feed_bytes;			  /* how much the server gets at a time */
+static const HttpHandlerOps *handler; /* for what is no gRPC call */
+static bool is_deaf; /* the client has seen nothing of the server yet */
 
 /* ---- the client ---- */
 
@@ -74,8 +74,8 @@ client_header(nghttp2_session *h2, const nghttp2_frame *frame,
 			  const uint8_t *name, size_t name_len, const uint8_t *value,
 			  size_t value_len, uint8_t flags, void *arg)
 {
-	Call	   *call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
-	char		text[512];
+	Call *call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
+	char text[512];
 
 	snprintf(text, sizeof(text), "%.*s", (int) value_len, (const char *) value);
 	if (strcmp((const char *) name, ":status") == 0)
@@ -90,10 +90,10 @@ client_header(nghttp2_session *h2, const nghttp2_frame *frame,
 }
 
 static int
-client_data(nghttp2_session *h2, uint8_t flags, int32_t id,
-			const uint8_t *data, size_t len, void *arg)
+client_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint8_t *data,
+			size_t len, void *arg)
 {
-	Call	   *call = nghttp2_session_get_stream_user_data(h2, id);
+	Call *call = nghttp2_session_get_stream_user_data(h2, id);
 
 	buf_append(&call->in, data, len);
 	return 0;
@@ -102,12 +102,13 @@ client_data(nghttp2_session *h2, uint8_t flags, int32_t id,
 static int
 client_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 {
-	Call	   *call;
+	Call *call;
 
 	switch (frame->hd.type)
 	{
 		case NGHTTP2_HEADERS:
-			call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
+			call =
+				nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
 			call->header_frames++;
 			break;
 		case NGHTTP2_GOAWAY:
@@ -132,7 +133,7 @@ client_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 static int
 client_close(nghttp2_session *h2, int32_t id, uint32_t code, void *arg)
 {
-	Call	   *call = nghttp2_session_get_stream_user_data(h2, id);
+	Call *call = nghttp2_session_get_stream_user_data(h2, id);
 
 	if (call != NULL)
 	{
@@ -146,8 +147,8 @@ static ssize_t
 client_body(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 			uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
-	Call	   *call = nghttp2_session_get_stream_user_data(h2, id);
-	size_t		n = size_min(size, call->out.len - call->sent);
+	Call *call = nghttp2_session_get_stream_user_data(h2, id);
+	size_t n = size_min(size, call->out.len - call->sent);
 
 	if (n == 0 && call->stays_open)
 		return NGHTTP2_ERR_DEFERRED;
@@ -164,7 +165,8 @@ client_create(uint32_t window)
 {
 	nghttp2_session_callbacks *cb;
 	nghttp2_option *option;
-	nghttp2_settings_entry entry = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, window};
+	nghttp2_settings_entry entry = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
+									window};
 
 	nghttp2_session_callbacks_new(&cb);
 	nghttp2_session_callbacks_set_on_header_callback(cb, client_header);
@@ -192,7 +194,7 @@ put_message(Buf *out, const void *data, size_t len)
 static Call *
 call_new(const char *message)
 {
-	Call	   *call = &calls[ncalls++];
+	Call *call = &calls[ncalls++];
 
 	assert_true(ncalls <= CALLS_MAX);
 	*call = (Call) {.grpc_status = -1};
@@ -203,24 +205,29 @@ call_new(const char *message)
 	return call;
 }
 
-/* extra fields override the usual ones of the same name; value NULL: leave out */
+/*
+ * extra fields override the usual ones of the same name; value NULL: leave out
+ */
 static void
 call_send(Call *call, const Field *extra, size_t nextra)
 {
 	static const Field usual[] = {
-		{":method", "POST", 0}, {":scheme", "http", 0},
-		{":path", "/etcdserverpb.KV/Range", 0}, {":authority", "x", 0},
-		{"content-type", "application/grpc", 0}, {"te", "trailers", 0},
+		{":method", "POST", 0},
+		{":scheme", "http", 0},
+		{":path", "/etcdserverpb.KV/Range", 0},
+		{":authority", "x", 0},
+		{"content-type", "application/grpc", 0},
+		{"te", "trailers", 0},
 	};
-	nghttp2_nv	nv[lengthof(usual) + ENOUGH_FIELDS];
+	nghttp2_nv nv[lengthof(usual) + ENOUGH_FIELDS];
 	nghttp2_data_provider body = {.read_callback = client_body};
-	size_t		n = 0;
+	size_t n = 0;
 
 	for (size_t i = 0; i < lengthof(usual) + nextra; i++)
 	{
-		const Field *field = i < lengthof(usual) ? &usual[i] :
-			&extra[i - lengthof(usual)];
-		bool		is_overridden = false;
+		const Field *field =
+			i < lengthof(usual) ? &usual[i] : &extra[i - lengthof(usual)];
+		bool is_overridden = false;
 
 		for (size_t j = 0; i < lengthof(usual) && j < nextra; j++)
 			is_overridden |= strcmp(extra[j].name, field->name) == 0;
@@ -228,16 +235,15 @@ call_send(Call *call, const Field *extra, size_t nextra)
 			continue;
 		nv[n++] = (nghttp2_nv) {
 			(uint8_t *) (uintptr_t) field->name,
-				(uint8_t *) (uintptr_t) field->value, strlen(field->name),
-				field->value_len > 0 ? field->value_len : strlen(field->value), 0
-		};
+			(uint8_t *) (uintptr_t) field->value, strlen(field->name),
+			field->value_len > 0 ? field->value_len : strlen(field->value), 0};
 	}
 	/* pseudo fields must come first */
 	for (size_t i = 1; i < n; i++)
-		for (size_t j = i; j > 0 && nv[j].name[0] == ':' &&
-			 nv[j - 1].name[0] != ':'; j--)
+		for (size_t j = i;
+			 j > 0 && nv[j].name[0] == ':' && nv[j - 1].name[0] != ':'; j--)
 		{
-			nghttp2_nv	swap = nv[j];
+			nghttp2_nv swap = nv[j];
 
 			nv[j] = nv[j - 1];
 			nv[j - 1] = swap;
@@ -252,7 +258,7 @@ send_messages(int n, const uint8_t *message, size_t size)
 {
 	for (int i = 0; i < n; i++)
 	{
-		Call	   *call = call_new(NULL);
+		Call *call = call_new(NULL);
 
 		put_message(&call->out, message, size);
 		call_send(call, NULL, 0);
@@ -263,7 +269,7 @@ send_messages(int n, const uint8_t *message, size_t size)
 static bool
 server_to_client(void)
 {
-	Bytes		out = grpc_session_pull(server);
+	Bytes out = grpc_session_pull(server);
 
 	if (out.len == 0)
 		return false;
@@ -276,13 +282,13 @@ static bool
 client_to_server(void)
 {
 	const uint8_t *data;
-	ssize_t		n = nghttp2_session_mem_send(client, &data);
+	ssize_t n = nghttp2_session_mem_send(client, &data);
 
 	if (n <= 0)
 		return false;
 	for (size_t done = 0; done < (size_t) n && !is_over;)
 	{
-		size_t		chunk = size_min(feed_bytes, (size_t) n - done);
+		size_t chunk = size_min(feed_bytes, (size_t) n - done);
 
 		is_over = !grpc_session_receive(server, bytes_make(data + done, chunk));
 		done += chunk;
@@ -293,7 +299,7 @@ client_to_server(void)
 static void
 pump(void)
 {
-	bool		moved;
+	bool moved;
 
 	do
 	{
@@ -309,8 +315,8 @@ pump(void)
 static void
 read_goaway(void)
 {
-	Buf			all;
-	Bytes		out;
+	Buf all;
+	Bytes out;
 
 	buf_init(&all, mcx);
 	while ((out = grpc_session_pull(server)).len > 0)
@@ -318,14 +324,14 @@ read_goaway(void)
 	for (size_t at = 0; at + 9 <= all.len;)
 	{
 		const uint8_t *p = all.data + at;
-		size_t		len = (size_t) p[0] << 16 | (size_t) p[1] << 8 | p[2];
+		size_t len = (size_t) p[0] << 16 | (size_t) p[1] << 8 | p[2];
 
 		if (p[3] == NGHTTP2_GOAWAY)
 		{
 			goaways++;
 			goaway_code = p[16];
-			snprintf(goaway_text, sizeof(goaway_text), "%.*s",
-					 (int) len - 8, (const char *) p + 17);
+			snprintf(goaway_text, sizeof(goaway_text), "%.*s", (int) len - 8,
+					 (const char *) p + 17);
 		}
 		at += 9 + len;
 	}
@@ -334,7 +340,7 @@ read_goaway(void)
 static Call *
 call_simple(const char *message, const Field *extra, size_t nextra)
 {
-	Call	   *call = call_new(message);
+	Call *call = call_new(message);
 
 	call_send(call, extra, nextra);
 	pump();
@@ -452,8 +458,8 @@ test_byte_by_byte(void **state)
 static void
 test_one_write(void **state)
 {
-	Call	   *call = call_new("Ehello");
-	Bytes		out;
+	Call *call = call_new("Ehello");
+	Bytes out;
 
 	call_send(call, NULL, 0);
 	while (client_to_server())
@@ -470,10 +476,10 @@ test_metadata(void **state)
 {
 	const Field fields[] = {
 		{"token", "Bearer Bearer abc", 0}, {"token", "second", 0},
-		{"authorization", "other", 0}, {"hasleader", "true", 0},
-		{"client-api-version", "3.5", 0}, {"grpc-timeout", "5S", 0},
+		{"authorization", "other", 0},	   {"hasleader", "true", 0},
+		{"client-api-version", "3.5", 0},  {"grpc-timeout", "5S", 0},
 	};
-	int64_t		now_ms = clock_coarse_ms();
+	int64_t now_ms = clock_coarse_ms();
 
 	assert_response(call_simple("Ex", fields, lengthof(fields)), "Ex");
 	assert_true(doubled.has_token);
@@ -519,8 +525,11 @@ test_token_forms(void **state)
 static void
 test_invalid_token(void **state)
 {
-	const Field bad[] = {{"token", "a\x01" "b", 3}};
-	Call	   *call = call_simple("Ex", bad, 1);
+	const Field bad[] = {{"token",
+						  "a\x01"
+						  "b",
+						  3}};
+	Call *call = call_simple("Ex", bad, 1);
 
 	assert_int_equal(doubled.dispatched, 0);
 	assert_true(call->is_closed);
@@ -550,7 +559,7 @@ test_malformed_head(void **state)
 
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
-		Call	   *call = call_simple("Ex", &bad[i], 1);
+		Call *call = call_simple("Ex", &bad[i], 1);
 
 		assert_int_equal(doubled.dispatched, 0);
 		assert_true(call->is_closed);
@@ -571,7 +580,7 @@ takes(HeadCheck *check, const char *name, const char *value)
 static void
 test_head_fields(void **state)
 {
-	HeadCheck	check = {0};
+	HeadCheck check = {0};
 
 	assert_false(takes(&check, "Token", "t"));
 	assert_false(takes(&check, "", "t"));
@@ -617,35 +626,57 @@ test_head_errors(void **state)
 {
 	static const struct
 	{
-		Field		field;
-		int			http_status;
-		int			grpc_status;
+		Field field;
+		int http_status;
+		int grpc_status;
 		const char *message;
-	}			rows[] = {
+	} rows[] = {
 		{{":path", "/no.Such/Range", 0}, 200, 12, "unknown service no.Such"},
-		{{":path", "/etcdserverpb.KV/Rang", 0}, 200, 12,
-		"unknown method Rang for service etcdserverpb.KV"},
-		{{":path", "/etcdserverpb.KV/Range/x", 0}, 200, 12,
-		"unknown service etcdserverpb.KV/Range"},
-		{{":path", "/etcdserverpb.KV", 0}, 200, 12,
-		"malformed method name: \"/etcdserverpb.KV\""},
+		{{":path", "/etcdserverpb.KV/Rang", 0},
+		 200,
+		 12,
+		 "unknown method Rang for service etcdserverpb.KV"},
+		{{":path", "/etcdserverpb.KV/Range/x", 0},
+		 200,
+		 12,
+		 "unknown service etcdserverpb.KV/Range"},
+		{{":path", "/etcdserverpb.KV", 0},
+		 200,
+		 12,
+		 "malformed method name: \"/etcdserverpb.KV\""},
 		{{":path", "/", 0}, 200, 12, "malformed method name: \"/\""},
-		{{"content-type", "application/json", 0}, 415, 3,
-		"invalid gRPC request content-type \"application/json\""},
-		{{"content-type", "application/grpcx", 0}, 415, 3,
-		"invalid gRPC request content-type \"application/grpcx\""},
-		{{"content-type", NULL, 0}, 415, 3,
-		"invalid gRPC request content-type \"\""},
-		{{":method", "GET", 0}, 405, 13,
-		"Received a HEADERS frame with :method \"GET\" which should be POST"},
-		{{"grpc-encoding", "gzip", 0}, 200, 12,
-		"grpc: Decompressor is not installed for grpc-encoding \"gzip\""},
-		{{"grpc-timeout", "5", 0}, 400, 13,
-		"malformed grpc-timeout: transport: timeout string is too short: \"5\""},
-		{{"grpc-timeout", "123456789S", 0}, 400, 13,
-		"malformed grpc-timeout: transport: timeout string is too long: \"123456789S\""},
-		{{"grpc-timeout", "5x", 0}, 400, 13,
-		"malformed grpc-timeout: transport: timeout unit is not recognized: \"5x\""},
+		{{"content-type", "application/json", 0},
+		 415,
+		 3,
+		 "invalid gRPC request content-type \"application/json\""},
+		{{"content-type", "application/grpcx", 0},
+		 415,
+		 3,
+		 "invalid gRPC request content-type \"application/grpcx\""},
+		{{"content-type", NULL, 0},
+		 415,
+		 3,
+		 "invalid gRPC request content-type \"\""},
+		{{":method", "GET", 0},
+		 405,
+		 13,
+		 "Received a HEADERS frame with :method \"GET\" which should be POST"},
+		{{"grpc-encoding", "gzip", 0},
+		 200,
+		 12,
+		 "grpc: Decompressor is not installed for grpc-encoding \"gzip\""},
+		{{"grpc-timeout", "5", 0},
+		 400,
+		 13,
+		 "malformed grpc-timeout: transport: timeout string is too short: \"5\""},
+		{{"grpc-timeout", "123456789S", 0},
+		 400,
+		 13,
+		 "malformed grpc-timeout: transport: timeout string is too long: \"123456789S\""},
+		{{"grpc-timeout", "5x", 0},
+		 400,
+		 13,
+		 "malformed grpc-timeout: transport: timeout unit is not recognized: \"5x\""},
 		{{"grpc-timeout", "0n", 0}, 200, 4, "context deadline exceeded"},
 	};
 
@@ -685,7 +716,7 @@ test_request_errors(void **state)
 static Call *
 call_raw(const void *body, size_t len)
 {
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	buf_append(&call->out, body, len);
 	call_send(call, NULL, 0);
@@ -696,16 +727,20 @@ call_raw(const void *body, size_t len)
 static void
 test_body_errors(void **state)
 {
-	char		text[128];
+	char text[128];
 
-	assert_trailers_only(call_raw("\0\0\0\0\5Eabc", 9), 200, 13, "unexpected EOF");
+	assert_trailers_only(call_raw("\0\0\0\0\5Eabc", 9), 200, 13,
+						 "unexpected EOF");
 	assert_trailers_only(call_raw("\0\0\0", 3), 200, 13, "unexpected EOF");
-	assert_trailers_only(call_raw("", 0), 200, 13,
-						 "cardinality violation: received no request message from non-client-streaming RPC");
-	assert_trailers_only(call_raw("\0\0\0\0\1E\0\0\0\0\1E", 12), 200, 13,
-						 "cardinality violation: received multiple request messages for non-client-streaming RPC");
-	assert_trailers_only(call_raw("\1\0\0\0\1E", 6), 200, 13,
-						 "grpc: compressed flag set with identity or empty encoding");
+	assert_trailers_only(
+		call_raw("", 0), 200, 13,
+		"cardinality violation: received no request message from non-client-streaming RPC");
+	assert_trailers_only(
+		call_raw("\0\0\0\0\1E\0\0\0\0\1E", 12), 200, 13,
+		"cardinality violation: received multiple request messages for non-client-streaming RPC");
+	assert_trailers_only(
+		call_raw("\1\0\0\0\1E", 6), 200, 13,
+		"grpc: compressed flag set with identity or empty encoding");
 	assert_trailers_only(call_raw("\2\0\0\0\1E", 6), 200, 13,
 						 "grpc: received unexpected payload format 2");
 	snprintf(text, sizeof(text),
@@ -720,7 +755,7 @@ test_body_errors(void **state)
 static void
 test_memory_follows_bytes(void **state)
 {
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	buf_append(&call->out, "\0\0\x1f\0\0E", 6);
@@ -734,12 +769,12 @@ test_memory_follows_bytes(void **state)
 static void
 test_limit_is_exact(void **state)
 {
-	size_t		limit = 1572864 + 512 * 1024;
-	uint8_t    *message = xcalloc(1, limit + 1);
+	size_t limit = 1572864 + 512 * 1024;
+	uint8_t *message = xcalloc(1, limit + 1);
 
 	for (size_t over = 0; over < 2; over++)
 	{
-		Call	   *call = call_new(NULL);
+		Call *call = call_new(NULL);
 
 		put_message(&call->out, message, limit + over);
 		call_send(call, NULL, 0);
@@ -754,9 +789,9 @@ test_limit_is_exact(void **state)
 static void
 test_large_headers(void **state)
 {
-	char	   *value = xmalloc(30001);
-	Field		fields[3];
-	Call	   *call;
+	char *value = xmalloc(30001);
+	Field fields[3];
+	Call *call;
 
 	memset(value, 'x', 30000);
 	value[30000] = '\0';
@@ -777,7 +812,7 @@ static void
 test_bidi_unimplemented(void **state)
 {
 	const Field fields[] = {{":path", "/etcdserverpb.Watch/Watch", 0}};
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	call_send(call, fields, 1);
@@ -792,7 +827,7 @@ static void
 test_early_refusal(void **state)
 {
 	const Field fields[] = {{":path", "/no.Such/Range", 0}};
-	Call	   *call = call_new("Ex");
+	Call *call = call_new("Ex");
 
 	call->stays_open = true;
 	call_send(call, fields, 1);
@@ -816,11 +851,11 @@ static void
 test_deadline(void **state)
 {
 	const Field fields[] = {{"grpc-timeout", "50S", 0}};
-	int64_t		begun_ms = clock_monotonic_ms();
-	Call	   *call = call_simple("Pwait", fields, 1);
-	Call	   *other = call_simple("Pother", NULL, 0);
-	int64_t		due_ms = grpc_session_next_timer_ms(server);
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t begun_ms = clock_monotonic_ms();
+	Call *call = call_simple("Pwait", fields, 1);
+	Call *other = call_simple("Pother", NULL, 0);
+	int64_t due_ms = grpc_session_next_timer_ms(server);
+	int64_t now_ms = clock_monotonic_ms();
 
 	assert_int_equal(doubled.npending, 2);
 	assert_in_range(due_ms, begun_ms + 50001, now_ms + 50001);
@@ -844,7 +879,7 @@ static void
 test_deadline_in_body(void **state)
 {
 	const Field fields[] = {{"grpc-timeout", "1S", 0}};
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	buf_append(&call->out, "\0\0\0\0\5Ea", 7);
@@ -859,7 +894,7 @@ test_deadline_in_body(void **state)
 static void
 test_cancel(void **state)
 {
-	Call	   *call = call_simple("Pwait", NULL, 0);
+	Call *call = call_simple("Pwait", NULL, 0);
 
 	assert_int_equal(doubled.npending, 1);
 	nghttp2_submit_rst_stream(client, 0, call->id, NGHTTP2_CANCEL);
@@ -884,7 +919,7 @@ test_destroy_cancels(void **state)
 static void
 test_keepalive(void **state)
 {
-	int64_t		due_ms = grpc_session_next_timer_ms(server);
+	int64_t due_ms = grpc_session_next_timer_ms(server);
 
 	assert_in_range(due_ms, clock_coarse_ms() + 7190000,
 					clock_coarse_ms() + 7200000);
@@ -910,7 +945,7 @@ test_keepalive(void **state)
 static void
 test_shutdown(void **state)
 {
-	Call	   *running = call_simple("Prun", NULL, 0);
+	Call *running = call_simple("Prun", NULL, 0);
 
 	grpc_session_shutdown(server);
 	assert_true(server_to_client());
@@ -1015,11 +1050,11 @@ test_ping_interval_with_stream(void **state)
 static void
 test_rapid_reset(void **state)
 {
-	int			i;
+	int i;
 
 	for (i = 0; i < 8000 && !is_over; i++)
 	{
-		Call	   *call = call_new("Pwait");
+		Call *call = call_new("Pwait");
 
 		call_send(call, NULL, 0);
 		while (client_to_server())
@@ -1051,7 +1086,7 @@ test_settings_flood(void **state)
 static void
 test_empty_data_flood(void **state)
 {
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	call_send(call, NULL, 0);
@@ -1063,7 +1098,7 @@ test_empty_data_flood(void **state)
 static void
 test_padding_flood(void **state)
 {
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	call_send(call, NULL, 0);
@@ -1089,7 +1124,7 @@ test_window_update_flood(void **state)
 static void
 test_continuation_flood(void **state)
 {
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	call->stays_open = true;
 	call_send(call, NULL, 0);
@@ -1103,9 +1138,11 @@ test_continuation_flood(void **state)
 static void
 test_not_http2(void **state)
 {
-	GrpcSession *other = grpc_session_create(mcx, &(GrpcOptions) {.refuse_with = ERR_NONE});
+	GrpcSession *other =
+		grpc_session_create(mcx, &(GrpcOptions) {.refuse_with = ERR_NONE});
 
-	assert_false(grpc_session_receive(other, BYTES_LITERAL("GET / HTTP/1.1\r\nHost: x\r\n\r\n")));
+	assert_false(grpc_session_receive(
+		other, BYTES_LITERAL("GET / HTTP/1.1\r\nHost: x\r\n\r\n")));
 	assert_true(grpc_session_is_over(other));
 	grpc_session_destroy(other);
 }
@@ -1137,11 +1174,11 @@ test_unread_refusals(void **state)
 static void
 test_many_streams(void **state)
 {
-	const int	n = 900;
+	const int n = 900;
 
 	for (int i = 0; i < n; i++)
 	{
-		char		text[16];
+		char text[16];
 
 		snprintf(text, sizeof(text), "P%d", i);
 		call_send(call_new(text), NULL, 0);
@@ -1150,11 +1187,12 @@ test_many_streams(void **state)
 	assert_int_equal(doubled.npending, n);
 	assert_int_equal(grpc_session_streams(server), n);
 	while (doubled.npending > 0)
-		double_finish(doubled.pending[(doubled.npending * 7) % doubled.npending]);
+		double_finish(
+			doubled.pending[(doubled.npending * 7) % doubled.npending]);
 	pump();
 	for (int i = 0; i < n; i++)
 	{
-		char		text[16];
+		char text[16];
 
 		snprintf(text, sizeof(text), "P%d", i);
 		assert_response(&calls[i], text);
@@ -1176,8 +1214,8 @@ assert_pattern(const Call *call, size_t n)
 static void
 test_large_response(void **state)
 {
-	const char	ask[] = "B\x00\xa0\x00\x00";	/* 10 MB */
-	Call	   *call;
+	const char ask[] = "B\x00\xa0\x00\x00"; /* 10 MB */
+	Call *call;
 
 	/* the client opens its window by a few bytes at a time */
 	reopen(ERR_NONE, 1000);
@@ -1203,9 +1241,9 @@ static void
 test_large_messages(void **state)
 {
 	const size_t size = 1500000;
-	uint8_t    *message = xmalloc(size);
-	size_t		most = 0;
-	bool		moved;
+	uint8_t *message = xmalloc(size);
+	size_t most = 0;
+	bool moved;
 
 	for (size_t i = 0; i < size; i++)
 		message[i] = (uint8_t) (i % 253);
@@ -1231,7 +1269,7 @@ static void
 test_reservation_is_passed_on(void **state)
 {
 	const size_t size = 2000000;
-	uint8_t    *message = xcalloc(1, size);
+	uint8_t *message = xcalloc(1, size);
 
 	message[0] = 'P';
 	send_messages(6, message, size);
@@ -1256,8 +1294,8 @@ test_reservation_is_passed_on(void **state)
 static void
 test_unread_responses(void **state)
 {
-	const char	ask[] = "B\x01\x00\x00\x00";	/* 16 MB */
-	Call	   *call;
+	const char ask[] = "B\x01\x00\x00\x00"; /* 16 MB */
+	Call *call;
 
 	reopen(ERR_NONE, 10);
 	for (int i = 0; i < 8; i++)
@@ -1293,9 +1331,9 @@ test_unread_responses(void **state)
 static void
 test_closed_window(void **state)
 {
-	const char	ask[] = "B\x00\x00\xff\x00";
-	Call	   *call;
-	int64_t		now_ms;
+	const char ask[] = "B\x00\x00\xff\x00";
+	Call *call;
+	int64_t now_ms;
 
 	reopen(ERR_NONE, 10);
 	call = call_new(NULL);
@@ -1310,8 +1348,7 @@ test_closed_window(void **state)
 				clock_coarse_ms() + guc_client_send_timeout);
 	grpc_session_on_timer(server, now_ms + guc_client_send_timeout - 1);
 	assert_false(grpc_session_is_over(server));
-	grpc_session_on_timer(server, clock_coarse_ms() +
-						  guc_client_send_timeout);
+	grpc_session_on_timer(server, clock_coarse_ms() + guc_client_send_timeout);
 	assert_true(grpc_session_is_over(server));
 }
 
@@ -1326,7 +1363,7 @@ test_unread_responses_of_running(void **state)
 	assert_int_equal(doubled.npending, 4);
 	for (int n = 0; n < 4; n++)
 	{
-		Request    *req = doubled.pending[0];
+		Request *req = doubled.pending[0];
 
 		memset(buf_reserve(&req->response.encoded, size), 'x', size);
 		req->response.encoded.len = size;
@@ -1342,8 +1379,8 @@ open_halves(int n, size_t bytes, const Field *extra, size_t nextra)
 {
 	for (int i = 0; i < n; i++)
 	{
-		Call	   *call = call_new(NULL);
-		uint8_t		prefix[5];
+		Call *call = call_new(NULL);
+		uint8_t prefix[5];
 
 		call->stays_open = true;
 		grpcframe_write_prefix(prefix, (uint32_t) bytes + 1);
@@ -1360,9 +1397,9 @@ static void
 test_side_by_side(void **state)
 {
 	const size_t size = 60000;
-	uint8_t    *message = xcalloc(1, size);
-	size_t		most = 0;
-	bool		moved;
+	uint8_t *message = xcalloc(1, size);
+	size_t most = 0;
+	bool moved;
 
 	message[0] = 'x';
 	send_messages(1000, message, size);
@@ -1382,8 +1419,8 @@ test_side_by_side(void **state)
 static uint32_t
 window_told(void)
 {
-	return nghttp2_session_get_remote_settings(client,
-											   NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
+	return nghttp2_session_get_remote_settings(
+		client, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
 }
 
 static void
@@ -1402,17 +1439,19 @@ test_crowded_window(void **state)
 	assert_int_equal(server->stream_window, 16777);
 }
 
-/* what had a window, or most of it, when the windows shrank comes all the same */
+/*
+ * what had a window, or most of it, when the windows shrank comes all the same
+ */
 static void
 test_messages_survive_smaller_windows(void **state)
 {
 	const size_t sizes[] = {10, 16000, 17000, 40000, 65530, 70000, 1500000};
-	const int	nearly = (int) lengthof(sizes);
+	const int nearly = (int) lengthof(sizes);
 
 	for (int i = 0; i < nearly; i++)
 	{
-		Call	   *call = call_new(NULL);
-		uint8_t		prefix[5];
+		Call *call = call_new(NULL);
+		uint8_t prefix[5];
 
 		/* all but the last 10 bytes */
 		call->stays_open = true;
@@ -1440,12 +1479,13 @@ test_messages_survive_smaller_windows(void **state)
 static void
 test_unfinished_bodies(void **state)
 {
-	char		token[25001];
-	Field		field = {"token", token, 0};
-	int			nrefused = 0;
+	char token[25001];
+	Field field = {"token", token, 0};
+	int nrefused = 0;
 
 	open_halves(1000, 60000, NULL, 0);
-	assert_true(server->held_bytes + server->reserved_bytes <= 34 * 1024 * 1024);
+	assert_true(server->held_bytes + server->reserved_bytes <=
+				34 * 1024 * 1024);
 	for (int i = 0; i < 1000; i++)
 		assert_false(calls[i].is_closed);
 	reopen(ERR_NONE, 0);
@@ -1454,12 +1494,14 @@ test_unfinished_bodies(void **state)
 	memset(token, 't', sizeof(token) - 1);
 	token[sizeof(token) - 1] = '\0';
 	open_halves(1000, 20000, &field, 1);
-	assert_in_range(server->held_bytes, 16 * 1024 * 1024, 32 * 1024 * 1024 + 65536);
+	assert_in_range(server->held_bytes, 16 * 1024 * 1024,
+					32 * 1024 * 1024 + 65536);
 	for (int i = 0; i < 1000; i++)
 	{
 		if (!calls[i].is_closed)
 			continue;
-		assert_trailers_only(&calls[i], 200, 8, "etcdserver: too many requests");
+		assert_trailers_only(&calls[i], 200, 8,
+							 "etcdserver: too many requests");
 		nrefused++;
 	}
 	assert_in_range(nrefused, 20, 300);
@@ -1475,14 +1517,14 @@ test_unfinished_bodies(void **state)
 static void
 test_unfinished_heads(void **state)
 {
-	char	   *path = xmalloc(60001);
-	Field		field = {"token", path, 0};
+	char *path = xmalloc(60001);
+	Field field = {"token", path, 0};
 
 	memset(path, 't', 60000);
 	path[60000] = '\0';
 	for (int i = 0; i < 800; i++)
 	{
-		Call	   *call = call_new(NULL);
+		Call *call = call_new(NULL);
 
 		call->stays_open = true;
 		call_send(call, &field, 1);
@@ -1498,8 +1540,8 @@ test_unfinished_heads(void **state)
 static void
 test_trickled_body(void **state)
 {
-	Call	   *call;
-	int64_t		now_ms = clock_coarse_ms();
+	Call *call;
+	int64_t now_ms = clock_coarse_ms();
 
 	open_halves(1, 10, NULL, 0);
 	call = &calls[0];
@@ -1528,8 +1570,8 @@ test_has_succeeded(void **state)
 static void
 test_guard_refills(void **state)
 {
-	FloodLimit	limit;
-	int			n = 0;
+	FloodLimit limit;
+	int n = 0;
 
 	floodlimit_init(&limit, 1000);
 	while (floodlimit_count(&limit, FLOOD_SETTINGS, 1000))
@@ -1550,7 +1592,7 @@ test_guard_refills(void **state)
 static void
 test_guard_pings(void **state)
 {
-	FloodLimit	limit;
+	FloodLimit limit;
 
 	/* a client with a stream that keeps to the interval is never struck */
 	floodlimit_init(&limit, 0);
@@ -1572,8 +1614,8 @@ static const Field stream_path[] = {
 static Call *
 stream_open_call(const Field *extra, size_t nextra)
 {
-	Field		fields[4] = {stream_path[0]};
-	Call	   *call = call_new(NULL);
+	Field fields[4] = {stream_path[0]};
+	Call *call = call_new(NULL);
 
 	for (size_t i = 0; i < nextra; i++)
 		fields[i + 1] = extra[i];
@@ -1619,14 +1661,14 @@ say_and_stall(void)
 static int
 messages_of(const Call *call)
 {
-	size_t		at = 0;
-	int			n = 0;
+	size_t at = 0;
+	int n = 0;
 
 	while (at + 5 <= call->in.len)
 	{
 		const uint8_t *p = call->in.data + at;
-		size_t		len = (size_t) p[1] << 24 | (size_t) p[2] << 16 |
-			(size_t) p[3] << 8 | p[4];
+		size_t len = (size_t) p[1] << 24 | (size_t) p[2] << 16 |
+					 (size_t) p[3] << 8 | p[4];
 
 		assert_int_equal(p[0], 0);
 		if (at + 5 + len > call->in.len)
@@ -1641,8 +1683,12 @@ messages_of(const Call *call)
 static void
 stream_ask_many(Call *call, uint8_t n, uint32_t bytes)
 {
-	uint8_t		ask[6] = {'M', n, (uint8_t) (bytes >> 24),
-		(uint8_t) (bytes >> 16), (uint8_t) (bytes >> 8), (uint8_t) bytes};
+	uint8_t ask[6] = {'M',
+					  n,
+					  (uint8_t) (bytes >> 24),
+					  (uint8_t) (bytes >> 16),
+					  (uint8_t) (bytes >> 8),
+					  (uint8_t) bytes};
 
 	stream_put(call, ask, sizeof(ask));
 }
@@ -1650,7 +1696,7 @@ stream_ask_many(Call *call, uint8_t n, uint32_t bytes)
 static void
 test_stream_echo(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
+	Call *call = stream_open_call(NULL, 0);
 
 	assert_int_equal(doubled.opened, 1);
 	/* nothing is said before there is something to say */
@@ -1677,7 +1723,7 @@ test_stream_echo(void **state)
 static void
 test_stream_bytewise(void **state)
 {
-	Call	   *call;
+	Call *call;
 
 	feed_bytes = 1;
 	call = stream_open_call(NULL, 0);
@@ -1692,7 +1738,7 @@ test_stream_bytewise(void **state)
 static void
 test_stream_ends_by_itself(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
+	Call *call = stream_open_call(NULL, 0);
 
 	stream_say(call, "Ea");
 	stream_say(call, "D");
@@ -1716,7 +1762,7 @@ test_stream_ends_by_itself(void **state)
 static void
 test_stream_cut_message(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
+	Call *call = stream_open_call(NULL, 0);
 
 	buf_append(&call->out, "\0\0\0\0\5Eab", 8);
 	stream_half_close(call);
@@ -1734,7 +1780,7 @@ test_stream_cut_message(void **state)
 static void
 test_stream_cancel(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
+	Call *call = stream_open_call(NULL, 0);
 
 	stream_say(call, "Ea");
 	nghttp2_submit_rst_stream(client, 0, call->id, NGHTTP2_CANCEL);
@@ -1748,7 +1794,7 @@ static void
 test_stream_deadline(void **state)
 {
 	const Field timeout[] = {{"grpc-timeout", "50m", 0}};
-	Call	   *call = stream_open_call(timeout, 1);
+	Call *call = stream_open_call(timeout, 1);
 
 	stream_say(call, "Ea");
 	assert_true(doubled.deadline_ms > 0);
@@ -1763,7 +1809,7 @@ test_stream_deadline(void **state)
 static void
 test_stream_backlog(void **state)
 {
-	Call	   *call;
+	Call *call;
 
 	reopen(ERR_NONE, 1000);
 	call = stream_open_call(NULL, 0);
@@ -1782,7 +1828,7 @@ test_stream_backlog(void **state)
 static void
 test_stream_backlog_drains(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
+	Call *call = stream_open_call(NULL, 0);
 
 	stream_ask_many(call, 200, 10000);
 	stream_put(call, "Elast", 5);
@@ -1799,8 +1845,8 @@ test_stream_backlog_drains(void **state)
 static void
 test_stream_stall(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
-	char		big[30001];
+	Call *call = stream_open_call(NULL, 0);
+	char big[30001];
 
 	memset(big, 'E', sizeof(big) - 1);
 	big[sizeof(big) - 1] = '\0';
@@ -1827,9 +1873,9 @@ test_stream_stall(void **state)
 static void
 test_stream_large_message(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
-	size_t		size = 1500000;
-	char	   *big = xmalloc(size);
+	Call *call = stream_open_call(NULL, 0);
+	size_t size = 1500000;
+	char *big = xmalloc(size);
 
 	memset(big, 'E', size);
 	stream_put(call, big, size);
@@ -1846,7 +1892,7 @@ test_stream_large_message(void **state)
 static void
 test_stream_error_cuts(void **state)
 {
-	Call	   *call;
+	Call *call;
 
 	reopen(ERR_NONE, 15000);
 	call = stream_open_call(NULL, 0);
@@ -1866,8 +1912,8 @@ test_stream_error_cuts(void **state)
 static void
 test_stream_shutdown(void **state)
 {
-	Call	   *stream = stream_open_call(NULL, 0);
-	Call	   *unary = call_simple("Pwait", NULL, 0);
+	Call *stream = stream_open_call(NULL, 0);
+	Call *unary = call_simple("Pwait", NULL, 0);
 
 	stream_say(stream, "Ea");
 	grpc_session_shutdown(server);
@@ -1885,8 +1931,8 @@ test_stream_shutdown(void **state)
 static void
 test_stream_idle_keepalive(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
-	int64_t		now_ms = clock_coarse_ms();
+	Call *call = stream_open_call(NULL, 0);
+	int64_t now_ms = clock_coarse_ms();
 
 	stream_say(call, "Ea");
 	grpc_session_on_timer(server, now_ms + guc_grpc_keepalive_interval + 1000);
@@ -1900,8 +1946,8 @@ test_stream_idle_keepalive(void **state)
 static void
 test_stream_trickle(void **state)
 {
-	Call	   *call = stream_open_call(NULL, 0);
-	int64_t		now_ms = clock_coarse_ms();
+	Call *call = stream_open_call(NULL, 0);
+	int64_t now_ms = clock_coarse_ms();
 
 	/* an idle stream may wait for ever */
 	grpc_session_on_timer(server, now_ms + 10 * 60000);
@@ -1919,15 +1965,15 @@ test_stream_trickle(void **state)
 static void
 test_stream_many_stalled(void **state)
 {
-	Call	   *first = NULL;
-	Call	   *last;
-	uint8_t		ask[5] = {'B', 0, 0x10, 0, 0};	/* 1 MB */
+	Call *first = NULL;
+	Call *last;
+	uint8_t ask[5] = {'B', 0, 0x10, 0, 0}; /* 1 MB */
 
 	reopen(ERR_NONE, 100);
 	/* 64 MB may wait; a stream with nothing waiting may still send one */
 	for (int i = 0; i < 70; i++)
 	{
-		Call	   *call = call_new(NULL);
+		Call *call = call_new(NULL);
 
 		first = first == NULL ? call : first;
 		call->stays_open = true;
@@ -1963,7 +2009,7 @@ setup_web(void **state)
 static int
 teardown_web(void **state)
 {
-	int			rc = teardown(state);
+	int rc = teardown(state);
 
 	handler = NULL;
 	assert_int_equal(handled.alive, 0);
@@ -1974,10 +2020,12 @@ static Call *
 web_call(const char *path, const void *body, size_t len, bool stays_open)
 {
 	const Field fields[] = {
-		{":path", path, 0}, {"content-type", "application/json", 0},
-		{"te", NULL, 0}, {"authorization", "secret", 0},
+		{":path", path, 0},
+		{"content-type", "application/json", 0},
+		{"te", NULL, 0},
+		{"authorization", "secret", 0},
 	};
-	Call	   *call = call_new(NULL);
+	Call *call = call_new(NULL);
 
 	buf_append(&call->out, body, len);
 	call->stays_open = stays_open;
@@ -2001,7 +2049,7 @@ assert_web(const Call *call, int http_status, const void *body, size_t len)
 static void
 test_web_echo(void **state)
 {
-	Call	   *grpc;
+	Call *grpc;
 
 	assert_web(web_call("/x?y", "hello", 5, false), 200, "hello", 5);
 	assert_web(web_call("/x", "", 0, false), 200, "", 0);
@@ -2022,8 +2070,8 @@ test_web_echo(void **state)
 static void
 test_web_large(void **state)
 {
-	size_t		len = 6 * 1024 * 1024;
-	uint8_t    *body = mcx_alloc(mcx, len);
+	size_t len = 6 * 1024 * 1024;
+	uint8_t *body = mcx_alloc(mcx, len);
 
 	for (size_t i = 0; i < len; i++)
 		body[i] = (uint8_t) (i * 13 + i / 255);
@@ -2033,8 +2081,8 @@ test_web_large(void **state)
 static void
 test_web_early_response(void **state)
 {
-	uint8_t    *body = mcx_alloc0(mcx, 20 * 1024 * 1024);
-	Call	   *call = web_call("/early", body, 3 * 1024 * 1024, false);
+	uint8_t *body = mcx_alloc0(mcx, 20 * 1024 * 1024);
+	Call *call = web_call("/early", body, 3 * 1024 * 1024, false);
 
 	assert_web(call, 404, "early", 5);
 	/* but not for ever */
@@ -2047,7 +2095,7 @@ test_web_early_response(void **state)
 static void
 test_web_stream(void **state)
 {
-	Call	   *call = web_call("/stream", "one", 3, true);
+	Call *call = web_call("/stream", "one", 3, true);
 	HttpExchange *x = handled.last;
 
 	assert_int_equal(call->http_status, 200);
@@ -2066,7 +2114,7 @@ test_web_stream(void **state)
 static void
 test_web_body_waits(void **state)
 {
-	Call	   *call;
+	Call *call;
 
 	handled.wants_no_body = true;
 	call = web_call("/x", "hello", 5, false);
@@ -2080,7 +2128,7 @@ test_web_body_waits(void **state)
 static void
 test_web_reset_and_abort(void **state)
 {
-	Call	   *call = web_call("/wait", "", 0, false);
+	Call *call = web_call("/wait", "", 0, false);
 
 	assert_int_equal(handled.alive, 1);
 	nghttp2_submit_rst_stream(client, 0, call->id, NGHTTP2_CANCEL);
@@ -2098,10 +2146,12 @@ static void
 test_web_two_tokens(void **state)
 {
 	const Field fields[] = {
-		{":path", "/x", 0}, {"content-type", NULL, 0},
-		{"authorization", "a", 0}, {"authorization", "b", 0},
+		{":path", "/x", 0},
+		{"content-type", NULL, 0},
+		{"authorization", "a", 0},
+		{"authorization", "b", 0},
 	};
-	Call	   *call = call_simple(NULL, fields, lengthof(fields));
+	Call *call = call_simple(NULL, fields, lengthof(fields));
 
 	assert_true(call->is_closed);
 	assert_int_equal(call->close_code, NGHTTP2_PROTOCOL_ERROR);
@@ -2111,7 +2161,7 @@ test_web_two_tokens(void **state)
 static void
 test_web_shutdown(void **state)
 {
-	Call	   *call = web_call("/stream", "", 0, false);
+	Call *call = web_call("/stream", "", 0, false);
 
 	grpc_session_shutdown(server);
 	pump();
@@ -2125,8 +2175,8 @@ test_web_shutdown(void **state)
 static void
 test_web_slow_body(void **state)
 {
-	Call	   *call = web_call("/x", "hel", 3, true);
-	int64_t		limit_ms = grpc_session_next_timer_ms(server);
+	Call *call = web_call("/x", "hel", 3, true);
+	int64_t limit_ms = grpc_session_next_timer_ms(server);
 
 	assert_true(limit_ms <= clock_coarse_ms() + 60000);
 	grpc_session_on_timer(server, limit_ms);
@@ -2138,7 +2188,8 @@ test_web_slow_body(void **state)
 int
 main(void)
 {
-#define WEB_TEST(fn) cmocka_unit_test_setup_teardown(fn, setup_web, teardown_web)
+#define WEB_TEST(fn) \
+	cmocka_unit_test_setup_teardown(fn, setup_web, teardown_web)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		WEB_TEST(test_web_echo),

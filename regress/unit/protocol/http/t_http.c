@@ -1,7 +1,7 @@
 /*
  * t_http.c
- *	  HTTP/1.1: heads, bodies, and a session with a handler that
- *	  echoes.
+ *    HTTP/1.1: heads, bodies, and a session with a handler that
+ *    echoes.
  */
 #include "server.h"
 
@@ -22,9 +22,9 @@
 
 #include "http_echo.h"
 
-int64_t		guc_http_header_timeout = 10000;
-int64_t		guc_http_idle_timeout = 300000;
-int64_t		guc_max_request_bytes = 1572864;
+int64_t guc_http_header_timeout = 10000;
+int64_t guc_http_idle_timeout = 300000;
+int64_t guc_max_request_bytes = 1572864;
 
 /* ---- a session ---- */
 
@@ -36,7 +36,7 @@ static size_t output_len;
 static int
 setup(void **state UNUSED)
 {
-	HttpConn	conn = {.is_tls = false};
+	HttpConn conn = {.is_tls = false};
 
 	memset(&handled, 0, sizeof(handled));
 	mcx = mcx_create(NULL, "test");
@@ -64,8 +64,8 @@ receive(const char *text, size_t len)
 static const char *
 pull(void)
 {
-	char	   *date;
-	Bytes		out;
+	char *date;
+	Bytes out;
 
 	output_len = 0;
 	while ((out = http_session_pull(session)).len > 0)
@@ -77,7 +77,7 @@ pull(void)
 	output[output_len] = '\0';
 	while ((date = strstr(output, "Date: ")) != NULL)
 	{
-		char	   *end = strchr(date, '\n') + 1;
+		char *end = strchr(date, '\n') + 1;
 
 		memmove(date, end, strlen(end) + 1);
 	}
@@ -92,18 +92,24 @@ ask(const char *text)
 }
 
 #define GET(path) "GET " path " HTTP/1.1\r\nHost: h\r\n\r\n"
-#define OK(length, body) "HTTP/1.1 200 OK\r\nX-Test: ab\r\nContent-Length: " \
-	length "\r\n\r\n" body
+#define OK(length, body) \
+	"HTTP/1.1 200 OK\r\nX-Test: ab\r\nContent-Length: " length "\r\n\r\n" body
 
 static void
 test_echo(void **state UNUSED)
 {
-	assert_string_equal(ask("POST /x HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhello"), OK("5", "hello"));
+	assert_string_equal(
+		ask("POST /x HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhello"),
+		OK("5", "hello"));
 	assert_string_equal(ask(GET("/")), OK("0", ""));
-	assert_string_equal(ask("POST /x HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
-							"3\r\nhel\r\n0002\r\nlo\r\n0\r\n\r\n"), OK("5", "hello"));
+	assert_string_equal(
+		ask("POST /x HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
+			"3\r\nhel\r\n0002\r\nlo\r\n0\r\n\r\n"),
+		OK("5", "hello"));
 	/* to HEAD the length, not the body */
-	assert_string_equal(ask("HEAD / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx"), OK("1", ""));
+	assert_string_equal(
+		ask("HEAD / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx"),
+		OK("1", ""));
 	/* an empty line or two before a request */
 	assert_string_equal(ask("\r\n\r\n" GET("/")), OK("0", ""));
 	assert_true(http_session_has_succeeded(session));
@@ -113,7 +119,8 @@ test_echo(void **state UNUSED)
 static void
 test_one_byte_at_a_time(void **state UNUSED)
 {
-	static const char text[] = "POST /x HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
+	static const char text[] =
+		"POST /x HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
 		"3\r\nhel\r\n2\r\nlo\r\n0\r\n\r\n" GET("/");
 
 	for (size_t i = 0; i < sizeof(text) - 1; i++)
@@ -124,7 +131,8 @@ test_one_byte_at_a_time(void **state UNUSED)
 static void
 test_pipelining(void **state UNUSED)
 {
-	assert_string_equal(ask(GET("/a") GET("/b") GET("/wait") GET("/c")), OK("0", "") OK("0", ""));
+	assert_string_equal(ask(GET("/a") GET("/b") GET("/wait") GET("/c")),
+						OK("0", "") OK("0", ""));
 	assert_int_equal(handled.started, 3);
 	assert_int_equal(http_session_streams(session), 1);
 	answer(handled.last, 200, BYTES_LITERAL("late"));
@@ -136,7 +144,7 @@ test_pipelining(void **state UNUSED)
 static void
 test_pipelining_is_bounded(void **state UNUSED)
 {
-	int			n = 0;
+	int n = 0;
 
 	ask(GET("/wait"));
 	while (http_session_wants_input(session))
@@ -155,13 +163,14 @@ test_pipelining_is_bounded(void **state UNUSED)
 static void
 test_unread_responses_hold_requests(void **state UNUSED)
 {
-	size_t		size = OUTBOX_MAX_BYTES / 2;
-	char	   *body = xcalloc(1, size);
-	char		head[200];
-	size_t		answered = 0;
-	Bytes		out;
+	size_t size = OUTBOX_MAX_BYTES / 2;
+	char *body = xcalloc(1, size);
+	char head[200];
+	size_t answered = 0;
+	Bytes out;
 
-	snprintf(head, sizeof(head), "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: %zu\r\n\r\n", size);
+	snprintf(head, sizeof(head),
+			 "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: %zu\r\n\r\n", size);
 	for (int i = 0; i < 2; i++)
 	{
 		receive(head, strlen(head));
@@ -186,8 +195,9 @@ test_unread_responses_hold_requests(void **state UNUSED)
 static void
 test_close(void **state UNUSED)
 {
-	assert_string_equal(ask("GET / HTTP/1.1\r\nHost: h\r\nConnection: foo, Close\r\n\r\n"),
-						"HTTP/1.1 200 OK\r\nX-Test: ab\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+	assert_string_equal(
+		ask("GET / HTTP/1.1\r\nHost: h\r\nConnection: foo, Close\r\n\r\n"),
+		"HTTP/1.1 200 OK\r\nX-Test: ab\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
 	assert_true(http_session_is_over(session));
 	assert_false(receive(GET("/"), strlen(GET("/"))));
 }
@@ -197,7 +207,8 @@ test_http10(void **state UNUSED)
 {
 	assert_string_equal(ask("GET /stream HTTP/1.0\r\n\r\n"),
 						"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
-	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("abc"));
+	handled.last->transport->ops->write(handled.last->transport,
+										BYTES_LITERAL("abc"));
 	handled.last->transport->ops->end(handled.last->transport);
 	assert_string_equal(pull(), "abc");
 	assert_true(http_session_is_over(session));
@@ -206,11 +217,16 @@ test_http10(void **state UNUSED)
 static void
 test_stream(void **state UNUSED)
 {
-	assert_string_equal(ask(GET("/stream")), "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("0123456789abcdef"));
-	assert_int_equal(handled.last->transport->ops->backlog(handled.last->transport), 22);
+	assert_string_equal(
+		ask(GET("/stream")),
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
+	handled.last->transport->ops->write(handled.last->transport,
+										BYTES_LITERAL("0123456789abcdef"));
+	assert_int_equal(
+		handled.last->transport->ops->backlog(handled.last->transport), 22);
 	assert_string_equal(pull(), "10\r\n0123456789abcdef\r\n");
-	assert_int_equal(handled.last->transport->ops->backlog(handled.last->transport), 0);
+	assert_int_equal(
+		handled.last->transport->ops->backlog(handled.last->transport), 0);
 	assert_true(handled.turns > 0);
 	handled.last->transport->ops->end(handled.last->transport);
 	assert_string_equal(pull(), "0\r\n\r\n");
@@ -222,7 +238,8 @@ static void
 test_abort(void **state UNUSED)
 {
 	ask(GET("/stream"));
-	handled.last->transport->ops->write(handled.last->transport, BYTES_LITERAL("a"));
+	handled.last->transport->ops->write(handled.last->transport,
+										BYTES_LITERAL("a"));
 	handled.last->transport->ops->abort(handled.last->transport);
 	assert_string_equal(pull(), "1\r\na\r\n");
 	assert_true(http_session_is_over(session));
@@ -231,12 +248,14 @@ test_abort(void **state UNUSED)
 static void
 test_continue(void **state UNUSED)
 {
-	assert_string_equal(ask("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\nExpect: 100-Continue\r\n\r\n"),
-						"HTTP/1.1 100 Continue\r\n\r\n");
+	assert_string_equal(
+		ask("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\nExpect: 100-Continue\r\n\r\n"),
+		"HTTP/1.1 100 Continue\r\n\r\n");
 	assert_string_equal(ask("ab"), OK("2", "ab"));
 	/* the answer is there already: no 100, and the body is not waited for */
-	assert_string_equal(ask("POST /early HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"),
-						"HTTP/1.1 404 Not Found\r\nX-Test: ab\r\nContent-Length: 5\r\n\r\nearly");
+	assert_string_equal(
+		ask("POST /early HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"),
+		"HTTP/1.1 404 Not Found\r\nX-Test: ab\r\nContent-Length: 5\r\n\r\nearly");
 	ask("ab");
 	http_session_on_timer(session, clock_coarse_ms() + 2000);
 	assert_true(http_session_is_over(session));
@@ -268,7 +287,8 @@ static void
 test_handler_takes_no_body(void **state UNUSED)
 {
 	handled.wants_no_body = true;
-	assert_string_equal(ask("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\nab"), "");
+	assert_string_equal(
+		ask("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\nab"), "");
 	handled.wants_no_body = false;
 	assert_string_equal(pull(), OK("2", "ab"));
 }
@@ -306,7 +326,7 @@ test_shutdown_when_idle(void **state UNUSED)
 static void
 test_idle(void **state UNUSED)
 {
-	int64_t		limit_ms = http_session_next_timer_ms(session);
+	int64_t limit_ms = http_session_next_timer_ms(session);
 
 	assert_true(limit_ms > clock_coarse_ms() + 290000);
 	http_session_on_timer(session, limit_ms - 1);
@@ -319,7 +339,7 @@ test_idle(void **state UNUSED)
 static void
 test_slow_head(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	receive("GET / HT", 8);
 	limit_ms = http_session_next_timer_ms(session);
@@ -383,7 +403,7 @@ test_refused(void **state UNUSED)
 	{
 		const char *text;
 		const char *status;
-	}			cases[] = {
+	} cases[] = {
 		/* the request line */
 		{"GET /\r\n\r\n", "505"},
 		{"GET / HTTP/2.0\r\nHost: h\r\n\r\n", "505"},
@@ -412,7 +432,8 @@ test_refused(void **state UNUSED)
 		/* fields that count */
 		{"GET / HTTP/1.1\r\n\r\n", "400"},
 		{"GET / HTTP/1.1\r\nHost: h\r\nHost: i\r\n\r\n", "400"},
-		{"GET / HTTP/1.1\r\nHost: h\r\nAuthorization: a\r\nAuthorization: b\r\n\r\n", "400"},
+		{"GET / HTTP/1.1\r\nHost: h\r\nAuthorization: a\r\nAuthorization: b\r\n\r\n",
+		 "400"},
 		{HEAD "Expect: tea\r\n\r\n", "417"},
 		{HEAD "Content-Length: 5\r\nContent-Length: 5\r\n\r\nhello", "400"},
 		{HEAD "Content-Length: 5\r\nContent-Length: 6\r\n\r\nhello", "400"},
@@ -422,14 +443,21 @@ test_refused(void **state UNUSED)
 		{HEAD "Content-Length: 0x5\r\n\r\nhello", "400"},
 		{HEAD "Content-Length: \r\n\r\nhello", "400"},
 		{HEAD "Content-Length: 99999999999999999999\r\n\r\n", "400"},
-		{HEAD "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "400"},
-		{HEAD "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n", "400"},
-		{HEAD "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "400"},
+		{HEAD
+		 "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		 "400"},
+		{HEAD
+		 "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
+		 "400"},
+		{HEAD
+		 "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		 "400"},
 		{HEAD "Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", "501"},
 		{HEAD "Transfer-Encoding: chunked, identity\r\n\r\n0\r\n\r\n", ""},
 		{HEAD "Transfer-Encoding: identity\r\n\r\n", ""},
 		{HEAD "Transfer-Encoding: xchunked\r\n\r\n", ""},
-		{"POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "400"},
+		{"POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		 "400"},
 		/* chunks */
 		{CHUNKED "x\r\n", "400"},
 		{CHUNKED "\r\n", "400"},
@@ -451,8 +479,8 @@ test_refused(void **state UNUSED)
 static void
 test_large_heads(void **state UNUSED)
 {
-	char	   *text = xmalloc(200000);
-	size_t		n = (size_t) sprintf(text, "GET / HTTP/1.1\r\nHost: h\r\nX: ");
+	char *text = xmalloc(200000);
+	size_t n = (size_t) sprintf(text, "GET / HTTP/1.1\r\nHost: h\r\nX: ");
 
 	memset(text + n, 'x', 60000);
 	strcpy(text + n + 60000, "\r\n\r\n");
@@ -507,11 +535,12 @@ test_starts_here(void **state UNUSED)
 static void
 test_head_fields(void **state UNUSED)
 {
-	static const char text[] = "POST /v3/kv/put?a=b HTTP/1.1\r\nHOST:  h:2379 \r\n"
+	static const char text[] =
+		"POST /v3/kv/put?a=b HTTP/1.1\r\nHOST:  h:2379 \r\n"
 		"AUTHORIZATION:\tBearer x \r\nGrpc-Metadata-Token: t\r\nEmpty:\r\n"
 		"Content-Length: 17\r\nConnection: keep-alive\r\n\r\n";
 	MemContext *own = mcx_create(NULL, "test");
-	HttpHead1	head;
+	HttpHead1 head;
 	const char *why;
 
 	assert_int_equal(httphead_parse(BYTES_LITERAL(text), own, &head, &why), 0);
@@ -523,7 +552,8 @@ test_head_fields(void **state UNUSED)
 	assert_int_equal(head.head.nfields, 4);
 	assert_true(bytes_equal_cstr(head.head.fields[0].name, "authorization"));
 	assert_true(bytes_equal_cstr(head.head.fields[0].value, "Bearer x"));
-	assert_true(bytes_equal_cstr(head.head.fields[1].name, "grpc-metadata-token"));
+	assert_true(
+		bytes_equal_cstr(head.head.fields[1].name, "grpc-metadata-token"));
 	assert_true(bytes_equal_cstr(head.head.fields[2].name, "empty"));
 	assert_int_equal(head.head.fields[2].value.len, 0);
 	mcx_destroy(own);

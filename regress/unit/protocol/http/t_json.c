@@ -1,7 +1,7 @@
 /*
  * t_json.c
- *	  JSON to messages and back: a table of inputs with what must come of each
- *	  (vectors/json.in and json.ref), and what a table cannot show.
+ *    JSON to messages and back: a table of inputs with what must come of each
+ *    (vectors/json.in and json.ref), and what a table cannot show.
  *
  * With a file name as argument it writes what comes of the inputs there, to be
  * looked at and kept as json.ref.
@@ -31,7 +31,7 @@
 #define MAX_BYTES (1024 * 1024)
 #define MAX_VALUES 10000
 
-int64_t		guc_max_txn_ops = 128;
+int64_t guc_max_txn_ops = 128;
 
 static const ProtobufCMessageDescriptor *const types[] = {
 	&etcdserverpb__put_request__descriptor,
@@ -73,12 +73,12 @@ static void
 convert(const ProtobufCMessageDescriptor *type, Bytes text, Buf *out)
 {
 	MemContext *mcx = mcx_create(NULL, "test");
-	Cursor		input = cursor_make(text);
-	JsonSplit	split;
-	Buf			wire;
-	void	   *message;
+	Cursor input = cursor_make(text);
+	JsonSplit split;
+	Buf wire;
+	void *message;
 	const char *why = "";
-	char		error[256];
+	char error[256];
 
 	jsonsplit_init(&split, MAX_BYTES, MAX_VALUES);
 	buf_init(&wire, mcx);
@@ -92,7 +92,7 @@ convert(const ProtobufCMessageDescriptor *type, Bytes text, Buf *out)
 			break;
 		case JSONSPLIT_VALUE:
 			if (!jsonin_to_wire(type, buf_bytes(&split.value), &wire, error,
-							  sizeof(error)))
+								sizeof(error)))
 				buf_printf(out, "error: %s", error);
 			else if (decode_message(type, buf_bytes(&wire), mcx, &message,
 									&why) != ERR_NONE)
@@ -108,14 +108,14 @@ convert(const ProtobufCMessageDescriptor *type, Bytes text, Buf *out)
 static void
 convert_file(const char *path, Buf *out)
 {
-	FILE	   *file = fopen(path, "r");
-	char		line[4096];
+	FILE *file = fopen(path, "r");
+	char line[4096];
 
 	if (file == NULL)
 		fail_msg("cannot open %s: run this from the top of the tree", path);
 	while (fgets(line, sizeof(line), file) != NULL)
 	{
-		char	   *tab = strchr(line, '\t');
+		char *tab = strchr(line, '\t');
 
 		assert_non_null(tab);
 		line[strcspn(line, "\n")] = '\0';
@@ -129,11 +129,11 @@ convert_file(const char *path, Buf *out)
 static void
 test_vectors(void **state UNUSED)
 {
-	Buf			got;
-	FILE	   *file = fopen(VECTORS ".ref", "r");
-	char		want[4096];
+	Buf got;
+	FILE *file = fopen(VECTORS ".ref", "r");
+	char want[4096];
 	const char *line;
-	int			n = 0;
+	int n = 0;
 
 	buf_init(&got, NULL);
 	convert_file(VECTORS ".in", &got);
@@ -142,7 +142,7 @@ test_vectors(void **state UNUSED)
 	line = (const char *) got.data;
 	while (fgets(want, sizeof(want), file) != NULL)
 	{
-		size_t		len = strcspn(line, "\n");
+		size_t len = strcspn(line, "\n");
 
 		n++;
 		want[strcspn(want, "\n")] = '\0';
@@ -198,24 +198,25 @@ test_all_types(void **state UNUSED)
 static void
 test_split(void **state UNUSED)
 {
-	static const char text[] = " {\"a\":\"}\\\"{\"} \n{\"b\":[{},{\"c\":1}]}{}\t"
+	static const char text[] =
+		" {\"a\":\"}\\\"{\"} \n{\"b\":[{},{\"c\":1}]}{}\t"
 		"{\"n\":12345678901234567890,\"m\":-1234567890123456789,\"s\":"
 		"\"12345678901234567890\",\"t\":[1234567890123456789,123456789012345678]}";
 	static const char *const want[] = {
 		"{\"a\":\"}\\\"{\"}", "{\"b\":[{},{\"c\":1}]}", "{}",
 		"{\"n\":\"12345678901234567890\",\"m\":\"-1234567890123456789\",\"s\":"
-		"\"12345678901234567890\",\"t\":[\"1234567890123456789\",123456789012345678]}"
-	};
+		"\"12345678901234567890\",\"t\":[\"1234567890123456789\",123456789012345678]}"};
 
 	for (size_t piece = 1; piece < sizeof(text); piece++)
 	{
-		JsonSplit	split;
-		size_t		n = 0;
+		JsonSplit split;
+		size_t n = 0;
 
 		jsonsplit_init(&split, MAX_BYTES, MAX_VALUES);
 		for (size_t at = 0; at < sizeof(text) - 1; at += piece)
 		{
-			Cursor		input = cursor_make(bytes_make(text + at, size_min(piece, sizeof(text) - 1 - at)));
+			Cursor input = cursor_make(
+				bytes_make(text + at, size_min(piece, sizeof(text) - 1 - at)));
 
 			while (jsonsplit_feed(&split, &input) == JSONSPLIT_VALUE)
 			{
@@ -236,8 +237,8 @@ static void
 refused(const char *text, size_t len, size_t max_bytes, uint32_t max_values,
 		const char *why)
 {
-	Cursor		input = cursor_make(bytes_make(text, len));
-	JsonSplit	split;
+	Cursor input = cursor_make(bytes_make(text, len));
+	JsonSplit split;
 
 	jsonsplit_init(&split, max_bytes, max_values);
 	assert_int_equal(jsonsplit_feed(&split, &input), JSONSPLIT_BAD);
@@ -250,12 +251,13 @@ refused(const char *text, size_t len, size_t max_bytes, uint32_t max_values,
 static void
 test_split_limits(void **state UNUSED)
 {
-	char		deep[2000];
-	char		number[200];
+	char deep[2000];
+	char number[200];
 
 	refused("x", 1, MAX_BYTES, MAX_VALUES, "a JSON object is expected");
 	refused("[{}]", 4, MAX_BYTES, MAX_VALUES, "a JSON object is expected");
-	refused("{\"a\":\"bcdef\"}", 13, 10, MAX_VALUES, "the JSON value is too large");
+	refused("{\"a\":\"bcdef\"}", 13, 10, MAX_VALUES,
+			"the JSON value is too large");
 	refused("{\"a\":[1,2,3,4]}", 15, MAX_BYTES, 4, "too many values");
 	memset(deep, '[', sizeof(deep));
 	deep[0] = '{';
@@ -271,12 +273,12 @@ test_split_limits(void **state UNUSED)
 static void
 test_depth(void **state UNUSED)
 {
-	Buf			text;
-	Buf			wire;
-	Buf			back;
-	char		error[256];
-	JsonSplit	split;
-	Cursor		input;
+	Buf text;
+	Buf wire;
+	Buf back;
+	char error[256];
+	JsonSplit split;
+	Cursor input;
 
 	buf_init(&text, NULL);
 	buf_init(&wire, NULL);
@@ -290,10 +292,10 @@ test_depth(void **state UNUSED)
 	input = cursor_make(buf_bytes(&text));
 	assert_int_equal(jsonsplit_feed(&split, &input), JSONSPLIT_VALUE);
 	assert_true(jsonin_to_wire(&etcdserverpb__txn_request__descriptor,
-							 buf_bytes(&split.value), &wire, error,
-							 sizeof(error)));
+							   buf_bytes(&split.value), &wire, error,
+							   sizeof(error)));
 	assert_true(jsonout_from_wire(&etcdserverpb__txn_request__descriptor,
-							   buf_bytes(&wire), &back));
+								  buf_bytes(&wire), &back));
 	assert_true(bytes_equal(buf_bytes(&text), buf_bytes(&back)));
 	jsonsplit_free(&split);
 	buf_free(&text);
@@ -305,16 +307,16 @@ test_depth(void **state UNUSED)
 static void
 test_base64(void **state UNUSED)
 {
-	uint8_t		key[300];
+	uint8_t key[300];
 
 	for (size_t i = 0; i < sizeof(key); i++)
 		key[i] = (uint8_t) (i * 7);
 	for (size_t len = 1; len < sizeof(key); len++)
 	{
-		Buf			wire;
-		Buf			json;
-		Buf			again;
-		char		error[256];
+		Buf wire;
+		Buf json;
+		Buf again;
+		char error[256];
 
 		buf_init(&wire, NULL);
 		buf_init(&json, NULL);
@@ -322,10 +324,10 @@ test_base64(void **state UNUSED)
 		buf_put_u8(&wire, 0x0a);
 		buf_put_bytes(&wire, bytes_make(key, len));
 		assert_true(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
-								   buf_bytes(&wire), &json));
+									  buf_bytes(&wire), &json));
 		assert_true(jsonin_to_wire(&etcdserverpb__put_request__descriptor,
-								 buf_bytes(&json), &again, error,
-								 sizeof(error)));
+								   buf_bytes(&json), &again, error,
+								   sizeof(error)));
 		assert_true(bytes_equal(buf_bytes(&wire), buf_bytes(&again)));
 		buf_free(&wire);
 		buf_free(&json);
@@ -340,20 +342,23 @@ test_bad_wire(void **state UNUSED)
 	static const struct
 	{
 		const char *wire;
-		size_t		len;
-	}			bad[] = {
-		{"\x0a\x05" "ab", 4},	/* shorter than it says */
-		{"\x08\x01", 2},		/* a number where bytes belong */
-		{"\x1a\x01x", 3},		/* bytes where a number belongs */
-		{"\x00", 1},			/* field 0 */
-		{"\x0f\x01", 2},		/* a wire type that does not exist */
+		size_t len;
+	} bad[] = {
+		{"\x0a\x05"
+		 "ab",
+		 4},			  /* shorter than it says */
+		{"\x08\x01", 2},  /* a number where bytes belong */
+		{"\x1a\x01x", 3}, /* bytes where a number belongs */
+		{"\x00", 1},	  /* field 0 */
+		{"\x0f\x01", 2},  /* a wire type that does not exist */
 	};
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	for (size_t i = 0; i < lengthof(bad); i++)
 		assert_false(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
-									bytes_make(bad[i].wire, bad[i].len), &out));
+									   bytes_make(bad[i].wire, bad[i].len),
+									   &out));
 	buf_free(&out);
 }
 
@@ -363,21 +368,22 @@ test_wire_oddities(void **state UNUSED)
 	/* a field twice: the last counts; unknown ones are skipped; packed enums */
 	static const char put[] = "\x18\x05\x98\x06\x07\x18\x06";
 	static const char watch[] = "\x0a\x04\x2a\x02\x00\x01";
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	assert_true(jsonout_from_wire(&etcdserverpb__put_request__descriptor,
-							   BYTES_LITERAL(put), &out));
+								  BYTES_LITERAL(put), &out));
 	assert_true(bytes_equal_cstr(buf_bytes(&out), "{\"lease\":\"6\"}"));
 	out.len = 0;
 	assert_true(jsonout_from_wire(&etcdserverpb__watch_request__descriptor,
-							   bytes_make(watch, 6), &out));
-	assert_true(bytes_equal_cstr(buf_bytes(&out),
-								 "{\"create_request\":{\"filters\":[\"NOPUT\",\"NODELETE\"]}}"));
+								  bytes_make(watch, 6), &out));
+	assert_true(bytes_equal_cstr(
+		buf_bytes(&out),
+		"{\"create_request\":{\"filters\":[\"NOPUT\",\"NODELETE\"]}}"));
 	out.len = 0;
 	jsontext_put_string(&out, BYTES_LITERAL("a\xff\"\xe2\x82\xac\xc0"));
-	assert_true(bytes_equal_cstr(buf_bytes(&out),
-								 "\"a\xef\xbf\xbd\\\"\xe2\x82\xac\xef\xbf\xbd\""));
+	assert_true(bytes_equal_cstr(
+		buf_bytes(&out), "\"a\xef\xbf\xbd\\\"\xe2\x82\xac\xef\xbf\xbd\""));
 	buf_free(&out);
 }
 
@@ -385,21 +391,17 @@ int
 main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_vectors),
-		cmocka_unit_test(test_all_types),
-		cmocka_unit_test(test_split),
-		cmocka_unit_test(test_split_limits),
-		cmocka_unit_test(test_depth),
-		cmocka_unit_test(test_base64),
-		cmocka_unit_test(test_bad_wire),
-		cmocka_unit_test(test_wire_oddities),
+		cmocka_unit_test(test_vectors),	 cmocka_unit_test(test_all_types),
+		cmocka_unit_test(test_split),	 cmocka_unit_test(test_split_limits),
+		cmocka_unit_test(test_depth),	 cmocka_unit_test(test_base64),
+		cmocka_unit_test(test_bad_wire), cmocka_unit_test(test_wire_oddities),
 	};
 
 	jsonin_init();
 	if (argc > 1)
 	{
-		FILE	   *file = fopen(argv[1], "w");
-		Buf			out;
+		FILE *file = fopen(argv[1], "w");
+		Buf out;
 
 		buf_init(&out, NULL);
 		convert_file(VECTORS ".in", &out);

@@ -1,7 +1,7 @@
 /*
  * t_websocket.c
- *	  A WebSocket: handshake, messages, and every rule that a client may break.
- *	  Behind it is the handler that echoes.
+ *    A WebSocket: handshake, messages, and every rule that a client may break.
+ *    Behind it is the handler that echoes.
  */
 #include "server.h"
 
@@ -20,9 +20,9 @@
 
 #include "http_echo.h"
 
-int64_t		guc_http_header_timeout = 10000;
-int64_t		guc_http_idle_timeout = 300000;
-int64_t		guc_max_request_bytes = 1024;
+int64_t guc_http_header_timeout = 10000;
+int64_t guc_http_idle_timeout = 300000;
+int64_t guc_max_request_bytes = 1024;
 
 enum
 {
@@ -38,12 +38,12 @@ enum
 static MemContext *mcx;
 static HttpSession *session;
 /* what came and was not yet looked at */
-static Buf	output;
+static Buf output;
 
 static int
 setup(void **state UNUSED)
 {
-	HttpConn	conn = {.is_tls = false};
+	HttpConn conn = {.is_tls = false};
 
 	memset(&handled, 0, sizeof(handled));
 	mcx = mcx_create(NULL, "test");
@@ -71,7 +71,7 @@ receive(Bytes data)
 static void
 pull(void)
 {
-	Bytes		out;
+	Bytes out;
 
 	while ((out = http_session_pull(session)).len > 0)
 		buf_append(&output, out.data, out.len);
@@ -90,7 +90,8 @@ drop(size_t n)
 #define VERSION "Sec-WebSocket-Version: 13\r\n"
 #define UPGRADE "Upgrade: websocket\r\nConnection: Upgrade\r\n"
 #define HEAD(path) "GET " path " HTTP/1.1\r\nHost: h\r\n"
-#define SWITCHED "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n" \
+#define SWITCHED \
+	"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n" \
 	"Connection: Upgrade\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
 
 static const char *
@@ -131,23 +132,27 @@ test_handshake(void **state UNUSED)
 static void
 test_handshake_words(void **state UNUSED)
 {
-	open_path(HEAD("/ws") "upgrade: foo, WebSocket\r\nconnection: keep-alive, UPGRADE\r\n"
-			  "Sec-WebSocket-Extensions: permessage-deflate\r\n"
-			  "Sec-WebSocket-Protocol: chat, superchat\r\n" KEY VERSION "\r\n");
+	open_path(HEAD(
+		"/ws") "upgrade: foo, WebSocket\r\nconnection: keep-alive, UPGRADE\r\n"
+			   "Sec-WebSocket-Extensions: permessage-deflate\r\n"
+			   "Sec-WebSocket-Protocol: chat, superchat\r\n" KEY VERSION
+			   "\r\n");
 }
 
 static void
 test_token(void **state UNUSED)
 {
 	const HttpHead *head;
-	int			found = 0;
+	int found = 0;
 
-	assert_string_equal(ask(HEAD("/ws") UPGRADE KEY VERSION "Sec-WebSocket-Protocol: Bearer, abc.17\r\n\r\n"),
+	assert_string_equal(ask(HEAD("/ws") UPGRADE KEY VERSION
+							"Sec-WebSocket-Protocol: Bearer, abc.17\r\n\r\n"),
 						SWITCHED "Sec-WebSocket-Protocol: Bearer\r\n\r\n");
 	head = handled.last->head;
 	for (uint32_t i = 0; i < head->nfields; i++)
 	{
-		assert_false(bytes_equal_cstr(head->fields[i].name, "sec-websocket-protocol"));
+		assert_false(
+			bytes_equal_cstr(head->fields[i].name, "sec-websocket-protocol"));
 		if (bytes_equal_cstr(head->fields[i].name, "authorization"))
 		{
 			assert_true(bytes_equal_cstr(head->fields[i].value, "abc.17"));
@@ -165,10 +170,12 @@ test_no_websocket(void **state UNUSED)
 		HEAD("/") KEY VERSION "\r\n",
 		HEAD("/") "Upgrade: websocket\r\n" KEY VERSION "\r\n",
 		HEAD("/") "Connection: upgrade\r\n" KEY VERSION "\r\n",
-		HEAD("/") "Upgrade: websockets\r\nConnection: upgrade\r\n" KEY VERSION "\r\n",
+		HEAD("/") "Upgrade: websockets\r\nConnection: upgrade\r\n" KEY VERSION
+				  "\r\n",
 		HEAD("/") "Upgrade: h2c\r\nConnection: upgrade\r\n\r\n",
 		"GET / HTTP/1.0\r\nHost: h\r\n" UPGRADE KEY VERSION "\r\n",
-		"POST / HTTP/1.1\r\nHost: h\r\n" UPGRADE KEY VERSION "Content-Length: 0\r\n\r\n",
+		"POST / HTTP/1.1\r\nHost: h\r\n" UPGRADE KEY VERSION
+		"Content-Length: 0\r\n\r\n",
 	};
 
 	for (size_t i = 0; i < lengthof(heads); i++)
@@ -185,7 +192,8 @@ test_no_websocket(void **state UNUSED)
 static void
 test_refused_by_handler(void **state UNUSED)
 {
-	assert_non_null(strstr(ask(HEAD("/early") UPGRADE KEY VERSION "\r\n"), "HTTP/1.1 404 Not Found\r\n"));
+	assert_non_null(strstr(ask(HEAD("/early") UPGRADE KEY VERSION "\r\n"),
+						   "HTTP/1.1 404 Not Found\r\n"));
 	output.len = 0;
 	/* and the connection goes on */
 	assert_non_null(strstr(ask(HEAD("/") "\r\n"), "HTTP/1.1 200 OK\r\n"));
@@ -198,7 +206,7 @@ test_bad_handshakes(void **state UNUSED)
 	{
 		const char *head;
 		const char *status;
-	}			cases[] = {
+	} cases[] = {
 		{HEAD("/ws") UPGRADE KEY "\r\n", "426"},
 		{HEAD("/ws") UPGRADE KEY "Sec-WebSocket-Version: 8\r\n\r\n", "426"},
 		{HEAD("/ws") UPGRADE KEY "Sec-WebSocket-Version: 13, 8\r\n\r\n", "426"},
@@ -206,17 +214,35 @@ test_bad_handshakes(void **state UNUSED)
 		{HEAD("/ws") UPGRADE KEY KEY VERSION "\r\n", "400"},
 		{HEAD("/ws") UPGRADE VERSION "\r\n", "400"},
 		{HEAD("/ws") UPGRADE VERSION "Sec-WebSocket-Key: \r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE VERSION "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE VERSION "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQA=\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE VERSION "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25j-Q==\r\n\r\n", "400"},
+		{HEAD("/ws") UPGRADE VERSION
+		 "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE VERSION
+		 "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQA=\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE VERSION
+		 "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25j-Q==\r\n\r\n",
+		 "400"},
 		{HEAD("/ws") UPGRADE KEY VERSION "Content-Length: 1\r\n\r\nx", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Sec-WebSocket-Protocol: Bearer\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Sec-WebSocket-Protocol: Bearer,\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Sec-WebSocket-Protocol: Bearer, a, b\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Sec-WebSocket-Protocol: Bearer, a\r\n"
-		"Sec-WebSocket-Protocol: Bearer, b\r\n\r\n", "400"},
-		{HEAD("/ws") UPGRADE KEY VERSION "Authorization: a\r\nSec-WebSocket-Protocol: Bearer, b\r\n\r\n", "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Sec-WebSocket-Protocol: Bearer\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Sec-WebSocket-Protocol: Bearer,\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Sec-WebSocket-Protocol: Bearer, a, b\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Sec-WebSocket-Protocol: Bearer, a\r\n"
+		 "Sec-WebSocket-Protocol: Bearer, b\r\n\r\n",
+		 "400"},
+		{HEAD("/ws") UPGRADE KEY VERSION
+		 "Authorization: a\r\nSec-WebSocket-Protocol: Bearer, b\r\n\r\n",
+		 "400"},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
@@ -225,10 +251,13 @@ test_bad_handshakes(void **state UNUSED)
 
 		setup(NULL);
 		text = ask(cases[i].head);
-		if (strncmp(text, "HTTP/1.1 ", 9) != 0 || strncmp(text + 9, cases[i].status, 3) != 0 ||
+		if (strncmp(text, "HTTP/1.1 ", 9) != 0 ||
+			strncmp(text + 9, cases[i].status, 3) != 0 ||
 			strstr(text, "Connection: close\r\n") == NULL)
-			fail_msg("got \"%s\", want %s, for \"%s\"", text, cases[i].status, cases[i].head);
-		assert_int_equal(strstr(text, "\r\nSec-WebSocket-Version: 13\r\n") != NULL,
+			fail_msg("got \"%s\", want %s, for \"%s\"", text, cases[i].status,
+					 cases[i].head);
+		assert_int_equal(strstr(text, "\r\nSec-WebSocket-Version: 13\r\n") !=
+							 NULL,
 						 strcmp(cases[i].status, "426") == 0);
 		assert_int_equal(handled.started, 0);
 		teardown(NULL);
@@ -264,7 +293,7 @@ put_frame(Buf *to, unsigned first, Bytes payload)
 static void
 send_frame(unsigned first, Bytes payload)
 {
-	Buf			frame;
+	Buf frame;
 
 	buf_init(&frame, NULL);
 	put_frame(&frame, first, payload);
@@ -279,9 +308,9 @@ send_frame(unsigned first, Bytes payload)
 static unsigned
 next_frame(Buf *payload)
 {
-	size_t		n = 2;
-	uint64_t	len;
-	unsigned	first;
+	size_t n = 2;
+	uint64_t len;
+	unsigned first;
 
 	pull();
 	payload->len = 0;
@@ -300,7 +329,7 @@ next_frame(Buf *payload)
 	}
 	else if (len == 127)
 	{
-		Cursor		cursor = cursor_make(bytes_make(output.data + 2, 8));
+		Cursor cursor = cursor_make(bytes_make(output.data + 2, 8));
 
 		assert_true(cursor_get_u64be(&cursor, &len) && len > 65535);
 		n = 10;
@@ -314,7 +343,7 @@ next_frame(Buf *payload)
 static void
 expect_frame(unsigned first, Bytes want)
 {
-	Buf			payload;
+	Buf payload;
 
 	buf_init(&payload, NULL);
 	assert_int_equal(next_frame(&payload), first);
@@ -337,7 +366,7 @@ expect_nothing(void)
 static void
 expect_failure(unsigned code)
 {
-	Buf			payload;
+	Buf payload;
 
 	buf_init(&payload, NULL);
 	assert_int_equal(next_frame(&payload), FIN | CLOSE);
@@ -355,7 +384,8 @@ expect_failure(unsigned code)
 static void
 write_message(const char *text)
 {
-	handled.last->transport->ops->write(handled.last->transport, bytes_from_cstr(text));
+	handled.last->transport->ops->write(handled.last->transport,
+										bytes_from_cstr(text));
 }
 
 static void
@@ -399,7 +429,7 @@ test_response_closes(void **state UNUSED)
 static void
 test_response_and_no_close_from_client(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	open_one();
 	SEND(FIN | TEXT, "hello");
@@ -419,7 +449,8 @@ test_client_closes(void **state UNUSED)
 {
 	open_one();
 	SEND(FIN | TEXT, "hello");
-	SEND(FIN | CLOSE, "\x0f\xa1" "bye");
+	SEND(FIN | CLOSE, "\x0f\xa1"
+					  "bye");
 	EXPECT(FIN | TEXT, "hello");
 	EXPECT(FIN | CLOSE, "\x0f\xa1");
 	assert_true(http_session_is_over(session));
@@ -439,7 +470,7 @@ test_client_closes_without_code(void **state UNUSED)
 static void
 test_client_closes_and_response_lasts(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	open_path(HEAD("/stream") UPGRADE KEY VERSION "\r\n");
 	SEND(FIN | CLOSE, NORMAL_CLOSE);
@@ -474,12 +505,16 @@ test_fragments(void **state UNUSED)
 	EXPECT(FIN | PONG, "in between");
 	SEND(CONTINUATION, "");
 	SEND(CONTINUATION, "\x82");
-	SEND(FIN | CONTINUATION, "\xac" "b");
+	SEND(FIN | CONTINUATION, "\xac"
+							 "b");
 	SEND(FIN | TEXT, "");
 	SEND(BINARY, "");
 	SEND(FIN | CONTINUATION, "c");
 	assert_int_equal(handled.last->body.len, 6);
-	assert_memory_equal(handled.last->body.data, "a\xe2\x82\xac" "bc", 6);
+	assert_memory_equal(handled.last->body.data,
+						"a\xe2\x82\xac"
+						"bc",
+						6);
 	expect_nothing();
 }
 
@@ -488,12 +523,13 @@ test_one_byte_at_a_time(void **state UNUSED)
 {
 	static char large[70000];
 	static char medium[300];
-	Buf			all;
+	Buf all;
 
 	memset(large, 'l', sizeof(large));
 	memset(medium, 'm', sizeof(medium));
 	buf_init(&all, NULL);
-	buf_append(&all, HEAD("/ws") UPGRADE KEY VERSION "\r\n", strlen(HEAD("/ws") UPGRADE KEY VERSION "\r\n"));
+	buf_append(&all, HEAD("/ws") UPGRADE KEY VERSION "\r\n",
+			   strlen(HEAD("/ws") UPGRADE KEY VERSION "\r\n"));
 	put_frame(&all, FIN | TEXT, BYTES_LITERAL("x"));
 	put_frame(&all, TEXT, bytes_make(medium, sizeof(medium)));
 	put_frame(&all, FIN | PING, BYTES_LITERAL("p"));
@@ -508,7 +544,8 @@ test_one_byte_at_a_time(void **state UNUSED)
 	buf_init(&all, NULL);
 	assert_int_equal(next_frame(&all), FIN | TEXT);
 	assert_int_equal(all.len, 1 + sizeof(medium) + sizeof(large));
-	assert_true(all.data[0] == 'x' && all.data[1] == 'm' && all.data[all.len - 1] == 'l');
+	assert_true(all.data[0] == 'x' && all.data[1] == 'm' &&
+				all.data[all.len - 1] == 'l');
 	buf_free(&all);
 	EXPECT(FIN | CLOSE, NORMAL_CLOSE);
 	assert_true(http_session_is_over(session));
@@ -519,7 +556,7 @@ test_sizes_of_responses(void **state UNUSED)
 {
 	static const size_t sizes[] = {0, 125, 126, 65535, 65536, 300000};
 	static char text[300000];
-	Buf			got;
+	Buf got;
 
 	memset(text, 't', sizeof(text));
 	open_path(HEAD("/stream") UPGRADE KEY VERSION "\r\n");
@@ -544,62 +581,180 @@ test_protocol_errors(void **state UNUSED)
 {
 	static const struct
 	{
-		Bytes		input;
-		unsigned	code;
-	}			cases[] = {
+		Bytes input;
+		unsigned code;
+	} cases[] = {
 #define CASE(text, code) {BYTES_LITERAL(text), code}
 		/* not masked, and with bytes to come */
 		CASE("\x81\x01x", 1002),
 		CASE("\x81\x7e\x10\x00x", 1002),
 		CASE("\x88\x00", 1002),
 		/* reserved bits and opcodes */
-		CASE("\xc1\x81" "0000" "H", 1002),
-		CASE("\xa1\x80" "0000", 1002),
-		CASE("\x91\x80" "0000", 1002),
-		CASE("\xc9\x80" "0000", 1002),
-		CASE("\x83\x80" "0000", 1002),
-		CASE("\x87\x80" "0000", 1002),
-		CASE("\x8b\x80" "0000", 1002),
-		CASE("\x8f\x80" "0000", 1002),
+		CASE("\xc1\x81"
+			 "0000"
+			 "H",
+			 1002),
+		CASE("\xa1\x80"
+			 "0000",
+			 1002),
+		CASE("\x91\x80"
+			 "0000",
+			 1002),
+		CASE("\xc9\x80"
+			 "0000",
+			 1002),
+		CASE("\x83\x80"
+			 "0000",
+			 1002),
+		CASE("\x87\x80"
+			 "0000",
+			 1002),
+		CASE("\x8b\x80"
+			 "0000",
+			 1002),
+		CASE("\x8f\x80"
+			 "0000",
+			 1002),
 		/* fragments that do not fit */
-		CASE("\x80\x80" "0000", 1002),
-		CASE("\x00\x80" "0000", 1002),
-		CASE("\x01\x80" "0000" "\x81\x80" "0000", 1002),
-		CASE("\x01\x80" "0000" "\x80\x80" "0000" "\x80\x80" "0000", 1002),
+		CASE("\x80\x80"
+			 "0000",
+			 1002),
+		CASE("\x00\x80"
+			 "0000",
+			 1002),
+		CASE("\x01\x80"
+			 "0000"
+			 "\x81\x80"
+			 "0000",
+			 1002),
+		CASE("\x01\x80"
+			 "0000"
+			 "\x80\x80"
+			 "0000"
+			 "\x80\x80"
+			 "0000",
+			 1002),
 		/* control frames in pieces, or too long */
-		CASE("\x09\x80" "0000", 1002),
-		CASE("\x08\x80" "0000", 1002),
-		CASE("\x89\xfe\x00\x7e" "0000", 1002),
+		CASE("\x09\x80"
+			 "0000",
+			 1002),
+		CASE("\x08\x80"
+			 "0000",
+			 1002),
+		CASE("\x89\xfe\x00\x7e"
+			 "0000",
+			 1002),
 		/* lengths with more bytes than they need, or with a sign */
-		CASE("\x81\xfe\x00\x01" "0000" "H", 1002),
-		CASE("\x81\xff\x00\x00\x00\x00\x00\x00\xff\xff" "0000", 1002),
-		CASE("\x81\xff\x80\x00\x00\x00\x00\x01\x00\x00" "0000", 1002),
+		CASE("\x81\xfe\x00\x01"
+			 "0000"
+			 "H",
+			 1002),
+		CASE("\x81\xff\x00\x00\x00\x00\x00\x00\xff\xff"
+			 "0000",
+			 1002),
+		CASE("\x81\xff\x80\x00\x00\x00\x00\x01\x00\x00"
+			 "0000",
+			 1002),
 		/* Close: one byte, codes that nobody may send, no UTF-8 */
-		CASE("\x88\x81" "\0\0\0\0" "\x03", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x00\x00", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x03\xe7", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x03\xec", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x03\xed", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x03\xee", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x03\xf7", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x0b\xb7", 1002),
-		CASE("\x88\x82" "\0\0\0\0" "\x13\x88", 1002),
-		CASE("\x88\x83" "\0\0\0\0" "\x03\xe8\xff", 1007),
-		CASE("\x88\x83" "\0\0\0\0" "\x03\xe8\xc3", 1007),
+		CASE("\x88\x81"
+			 "\0\0\0\0"
+			 "\x03",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x00\x00",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x03\xe7",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x03\xec",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x03\xed",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x03\xee",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x03\xf7",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x0b\xb7",
+			 1002),
+		CASE("\x88\x82"
+			 "\0\0\0\0"
+			 "\x13\x88",
+			 1002),
+		CASE("\x88\x83"
+			 "\0\0\0\0"
+			 "\x03\xe8\xff",
+			 1007),
+		CASE("\x88\x83"
+			 "\0\0\0\0"
+			 "\x03\xe8\xc3",
+			 1007),
 		/* text that is no UTF-8 */
-		CASE("\x81\x81" "\0\0\0\0" "\x80", 1007),
-		CASE("\x81\x81" "\0\0\0\0" "\xff", 1007),
-		CASE("\x81\x82" "\0\0\0\0" "\xc0\x80", 1007),
-		CASE("\x81\x82" "\0\0\0\0" "\xc1\xbf", 1007),
-		CASE("\x81\x83" "\0\0\0\0" "\xe0\x9f\xbf", 1007),
-		CASE("\x81\x83" "\0\0\0\0" "\xed\xa0\x80", 1007),
-		CASE("\x81\x84" "\0\0\0\0" "\xf0\x8f\xbf\xbf", 1007),
-		CASE("\x81\x84" "\0\0\0\0" "\xf4\x90\x80\x80", 1007),
-		CASE("\x81\x82" "\0\0\0\0" "\xc3(", 1007),
+		CASE("\x81\x81"
+			 "\0\0\0\0"
+			 "\x80",
+			 1007),
+		CASE("\x81\x81"
+			 "\0\0\0\0"
+			 "\xff",
+			 1007),
+		CASE("\x81\x82"
+			 "\0\0\0\0"
+			 "\xc0\x80",
+			 1007),
+		CASE("\x81\x82"
+			 "\0\0\0\0"
+			 "\xc1\xbf",
+			 1007),
+		CASE("\x81\x83"
+			 "\0\0\0\0"
+			 "\xe0\x9f\xbf",
+			 1007),
+		CASE("\x81\x83"
+			 "\0\0\0\0"
+			 "\xed\xa0\x80",
+			 1007),
+		CASE("\x81\x84"
+			 "\0\0\0\0"
+			 "\xf0\x8f\xbf\xbf",
+			 1007),
+		CASE("\x81\x84"
+			 "\0\0\0\0"
+			 "\xf4\x90\x80\x80",
+			 1007),
+		CASE("\x81\x82"
+			 "\0\0\0\0"
+			 "\xc3(",
+			 1007),
 		/* a character that is cut off, and one that is cut off later */
-		CASE("\x81\x82" "\0\0\0\0" "\xe2\x82", 1007),
-		CASE("\x01\x81" "\0\0\0\0" "\xe2" "\x80\x81" "\0\0\0\0" "\x82", 1007),
-		CASE("\x01\x81" "\0\0\0\0" "\xe2" "\x80\x80" "\0\0\0\0", 1007),
+		CASE("\x81\x82"
+			 "\0\0\0\0"
+			 "\xe2\x82",
+			 1007),
+		CASE("\x01\x81"
+			 "\0\0\0\0"
+			 "\xe2"
+			 "\x80\x81"
+			 "\0\0\0\0"
+			 "\x82",
+			 1007),
+		CASE("\x01\x81"
+			 "\0\0\0\0"
+			 "\xe2"
+			 "\x80\x80"
+			 "\0\0\0\0",
+			 1007),
 #undef CASE
 	};
 
@@ -622,12 +777,15 @@ static void
 test_valid_text(void **state UNUSED)
 {
 	/* the first and the last of each length, and those beside the surrogates */
-	static const char text[] = "\x01\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"
+	static const char text[] =
+		"\x01\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"
 		"\xf0\x90\x80\x80\xf4\x8f\xbf\xbf";
 
 	open_one();
-	SEND(FIN | TEXT, "\x01\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"
-		 "\xf0\x90\x80\x80\xf4\x8f\xbf\xbf");
+	SEND(
+		FIN | TEXT,
+		"\x01\x7f\xc2\x80\xdf\xbf\xe0\xa0\x80\xed\x9f\xbf\xee\x80\x80\xef\xbf\xbf"
+		"\xf0\x90\x80\x80\xf4\x8f\xbf\xbf");
 	SEND(FIN | CLOSE, "\x0b\xb8");
 	expect_frame(FIN | TEXT, BYTES_LITERAL(text));
 	EXPECT(FIN | CLOSE, "\x0b\xb8");
@@ -637,8 +795,8 @@ test_valid_text(void **state UNUSED)
 static void
 test_size_of_message(void **state UNUSED)
 {
-	size_t		max = json_max_bytes();
-	char	   *text = xmalloc(max + 1);
+	size_t max = json_max_bytes();
+	char *text = xmalloc(max + 1);
 
 	memset(text, ' ', max + 1);
 	open_path(HEAD("/stream") UPGRADE KEY VERSION "\r\n");
@@ -661,7 +819,9 @@ test_size_of_message(void **state UNUSED)
 	/* it is refused when it is announced */
 	setup(NULL);
 	open_one();
-	receive(BYTES_LITERAL("\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xff" "0000" "x"));
+	receive(BYTES_LITERAL("\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xff"
+						  "0000"
+						  "x"));
 	expect_failure(1009);
 	free(text);
 }
@@ -681,7 +841,7 @@ test_handler_takes_no_body(void **state UNUSED)
 	assert_int_equal(http_session_next_timer_ms(session), -1);
 	for (int i = 0; i < 100 && http_session_wants_input(session); i++)
 	{
-		char		text[4000] = {0};
+		char text[4000] = {0};
 
 		send_frame(FIN | BINARY, bytes_make(text, sizeof(text)));
 	}
@@ -696,10 +856,10 @@ test_handler_takes_no_body(void **state UNUSED)
 static void
 test_ping_flood(void **state UNUSED)
 {
-	char		payload[125] = "p";
-	size_t		sent = 0;
-	size_t		got = 0;
-	Bytes		out;
+	char payload[125] = "p";
+	size_t sent = 0;
+	size_t got = 0;
+	Bytes out;
 
 	open_one();
 	while (http_session_wants_input(session))
@@ -707,7 +867,8 @@ test_ping_flood(void **state UNUSED)
 		assert_true(++sent < 10000);
 		send_frame(FIN | PING, bytes_make(payload, sizeof(payload)));
 	}
-	assert_true(handled.last->transport->ops->backlog(handled.last->transport) < 70 * 1024);
+	assert_true(handled.last->transport->ops->backlog(handled.last->transport) <
+				70 * 1024);
 	while ((out = http_session_pull(session)).len > 0)
 	{
 		assert_true(out.len < 70 * 1024);
@@ -722,7 +883,7 @@ test_ping_flood(void **state UNUSED)
 static void
 test_first_message_is_late(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	open_one();
 	limit_ms = http_session_next_timer_ms(session);
@@ -740,11 +901,12 @@ test_first_message_is_late(void **state UNUSED)
 static void
 test_message_is_late(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	open_one();
 	SEND(FIN | TEXT, "whole");
-	assert_true(http_session_next_timer_ms(session) > clock_coarse_ms() + 290000);
+	assert_true(http_session_next_timer_ms(session) >
+				clock_coarse_ms() + 290000);
 	SEND(TEXT, "part");
 	limit_ms = http_session_next_timer_ms(session);
 	assert_true(limit_ms <= clock_coarse_ms() + 60000);
@@ -758,7 +920,7 @@ test_message_is_late(void **state UNUSED)
 static void
 test_silence(void **state UNUSED)
 {
-	int64_t		limit_ms;
+	int64_t limit_ms;
 
 	open_path(HEAD("/stream") UPGRADE KEY VERSION "\r\n");
 	SEND(FIN | TEXT, "{}");
@@ -774,7 +936,8 @@ test_silence(void **state UNUSED)
 	limit_ms = http_session_next_timer_ms(session);
 	http_session_on_timer(session, limit_ms);
 	EXPECT(FIN | PING, "");
-	assert_int_equal(http_session_next_timer_ms(session), limit_ms + guc_http_idle_timeout);
+	assert_int_equal(http_session_next_timer_ms(session),
+					 limit_ms + guc_http_idle_timeout);
 	http_session_on_timer(session, limit_ms + guc_http_idle_timeout - 1);
 	assert_false(http_session_is_over(session));
 	http_session_on_timer(session, limit_ms + guc_http_idle_timeout);

@@ -1,7 +1,7 @@
 /*
  * t_archive.c
- *	  Files of an archive: every cut and changed bit is noticed, names are strict,
- *	  and a scan joins files that overlap.
+ *    Files of an archive: every cut and changed bit is noticed, names are
+ *    strict, and a scan joins files that overlap.
  */
 #include "server.h"
 
@@ -21,12 +21,14 @@
 static Buf
 make_file(const ArchiveName *name)
 {
-	Buf			file = {0};
+	Buf file = {0};
 
-	archive_put_header(&(ArchiveHeader) {name->timeline, 7, 8, name->first_index}, &file);
+	archive_put_header(
+		&(ArchiveHeader) {name->timeline, 7, 8, name->first_index}, &file);
 	for (uint64_t i = name->first_index; i <= name->last_index; i++)
 	{
-		ArchiveRecord record = {.entry = {i, 1, ENTRY_COMMAND, BYTES_LITERAL("data")}};
+		ArchiveRecord record = {
+			.entry = {i, 1, ENTRY_COMMAND, BYTES_LITERAL("data")}};
 
 		record.time_ms = name->tag;
 		archive_put_record(name->timeline, &record, &file);
@@ -39,7 +41,7 @@ count_records(const Buf *file, size_t len)
 {
 	ArchiveReader reader;
 	ArchiveRecord record;
-	int			n = 0;
+	int n = 0;
 
 	if (!archive_reader_open(&reader, bytes_make(file->data, len)))
 		return 0;
@@ -51,7 +53,7 @@ count_records(const Buf *file, size_t len)
 static void
 test_damage(void **state)
 {
-	Buf			file = make_file(&(ArchiveName) {1, 2, 4, 0});
+	Buf file = make_file(&(ArchiveName) {1, 2, 4, 0});
 
 	assert_int_equal(count_records(&file, file.len), 3);
 	for (size_t bit = 0; bit < 8 * file.len; bit++)
@@ -69,22 +71,29 @@ test_names(void **state)
 {
 	ArchiveName name;
 
-	assert_true(archive_parse_name("00000000000000a1-00000000000002-12345678.partial", &name));
-	assert_true(name.timeline == 0xa1 && name.last_index == 0 && name.tag == 0x12345678);
-	assert_false(archive_parse_name("00000000000000a1-00000000000002-12345678.archive", &name));
-	assert_false(archive_parse_name("00000000000000a1-00000000000002-12345678.partial.gz", &name));
-	assert_false(archive_parse_name("00000000000000a1-00000000000002-00000000000001-12345678.archive",
-									&name));
+	assert_true(archive_parse_name(
+		"00000000000000a1-00000000000002-12345678.partial", &name));
+	assert_true(name.timeline == 0xa1 && name.last_index == 0 &&
+				name.tag == 0x12345678);
+	assert_false(archive_parse_name(
+		"00000000000000a1-00000000000002-12345678.archive", &name));
+	assert_false(archive_parse_name(
+		"00000000000000a1-00000000000002-12345678.partial.gz", &name));
+	assert_false(archive_parse_name(
+		"00000000000000a1-00000000000002-00000000000001-12345678.archive",
+		&name));
 	assert_false(archive_parse_name("timeline", &name));
 }
 
 static void
 test_scan(void **state)
 {
-	static const ArchiveName names[] = {{1, 2, 6, 30}, {2, 4, 5, 20}, {1, 9, 9, 40}, {3, 2, 12, 10}};
-	static const int times[] = {[3] = 30,[4] = 20,[5] = 20,[6] = 30,[9] = 40};
-	char		dir[] = "/tmp/t_archive-XXXXXX";
-	char		text[ARCHIVE_NAME_BYTES];
+	static const ArchiveName names[] = {
+		{1, 2, 6, 30}, {2, 4, 5, 20}, {1, 9, 9, 40}, {3, 2, 12, 10}};
+	static const int times[] = {
+		[3] = 30, [4] = 20, [5] = 20, [6] = 30, [9] = 40};
+	char dir[] = "/tmp/t_archive-XXXXXX";
+	char text[ARCHIVE_NAME_BYTES];
 	ArchiveList list = {0};
 	ArchiveScan *scan;
 	ArchiveRecord record;
@@ -93,7 +102,7 @@ test_scan(void **state)
 	assert_non_null(mkdtemp(dir));
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
-		Buf			file = make_file(&names[i]);
+		Buf file = make_file(&names[i]);
 
 		archive_format_name(&names[i], text);
 		assert_int_equal(archive_write_file(dir, text, buf_bytes(&file)), 0);

@@ -1,6 +1,7 @@
 /*
  * t_digest.c
- *	  Each change of the state shows in the hash of its table, and nothing else does.
+ *    Each change of the state shows in the hash of its table, and nothing else
+ *    does.
  */
 #include "server.h"
 
@@ -25,7 +26,7 @@
 
 static MemContext *scratch;
 static Digest last;
-static int	requests_left;
+static int requests_left;
 
 static bool
 always(void)
@@ -37,8 +38,8 @@ always(void)
 static unsigned
 changed(void)
 {
-	Digest		before = last;
-	unsigned	tables = 0;
+	Digest before = last;
+	unsigned tables = 0;
 
 	store_publish();
 	assert_true(digest_compute(store_draft(), always, &last));
@@ -72,14 +73,17 @@ teardown(void **state)
 static void
 set(Bytes key, Bytes value)
 {
-	MvccSink	sink = {0};
-	MvccWrite	w;
+	MvccSink sink = {0};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &sink, scratch);
 	if (value.len > 0)
-		assert_int_equal(mvcc_put(&w, &(PutOp) {.key = key,.value = value}, NULL), ERR_NONE);
+		assert_int_equal(
+			mvcc_put(&w, &(PutOp) {.key = key, .value = value}, NULL),
+			ERR_NONE);
 	else
-		mvcc_delete_range(&w, &(DeleteOp) {.range = keyrange_make(key, BYTES_EMPTY)}, NULL);
+		mvcc_delete_range(
+			&w, &(DeleteOp) {.range = keyrange_make(key, BYTES_EMPTY)}, NULL);
 	mvcc_write_end(&w);
 }
 
@@ -98,14 +102,17 @@ ignore_row(void *arg, Bytes key, Bytes record)
 static void
 change_permissions(void)
 {
-	LogOp		user = {.kind = LOGOP_USER_ADD,.user = {B("u"), B("$one")}};
-	LogOp		role = {
+	LogOp user = {.kind = LOGOP_USER_ADD, .user = {B("u"), B("$one")}};
+	LogOp role = {
 		.kind = LOGOP_ROLE_ADD,
 		.role = {B("r"), PERM_READ, keyrange_make(B("k"), BYTES_EMPTY)},
 	};
-	LogOp		login = {
+	LogOp login = {
 		.kind = LOGOP_LOGIN,
-		.authenticate = {.user = B("u"),.is_stored = true,.max_logins = 9,.max_per_user = 9},
+		.authenticate = {.user = B("u"),
+						 .is_stored = true,
+						 .max_logins = 9,
+						 .max_per_user = 9},
 	};
 
 	assert_int_equal(changed_by(&user), T(USERS) | T(AUTH));
@@ -123,14 +130,17 @@ change_permissions(void)
 
 	store_draft()->auth_enabled = true;
 	assert_int_equal(changed(), T(AUTH));
-	simpletoken_add(&(SimpleTokenChange) {.draft = store_draft(),.index = 5,.on_row = ignore_row}, &login, false);
+	simpletoken_add(&(SimpleTokenChange) {.draft = store_draft(),
+										  .index = 5,
+										  .on_row = ignore_row},
+					&login, false);
 	assert_int_equal(changed(), T(SIMPLE_TOKENS));
 }
 
 static void
 test_each_table(void **state)
 {
-	uint64_t	all = 0;
+	uint64_t all = 0;
 
 	set(B("k"), B("v"));
 	assert_int_equal(changed(), T(KEYS));
@@ -140,7 +150,7 @@ test_each_table(void **state)
 	assert_int_equal(changed(), T(LEASES));
 	alarm_raise(store_draft(), 1, ALARM_NO_SPACE);
 	assert_int_equal(changed(), T(ALARMS));
-	member_put(store_draft(), &(MemberInfo) {.id = 1,.name = B("m")});
+	member_put(store_draft(), &(MemberInfo) {.id = 1, .name = B("m")});
 	assert_int_equal(changed(), T(MEMBERS));
 	member_remove(store_draft(), 1);
 	assert_int_equal(changed(), T(MEMBERS));
@@ -157,14 +167,15 @@ test_each_table(void **state)
 static void
 test_removal_does_not_count(void **state)
 {
-	unsigned	seed = 14;
+	unsigned seed = 14;
 
 	for (int round = 0; round < 200; round++)
 	{
 		for (int i = 0; i < 12; i++)
 			set(bytes_make(&"abcde"[rand_r(&seed) % 5], 1),
 				rand_r(&seed) % 2 ? B("v") : BYTES_EMPTY);
-		(void) mvcc_compact_begin(store_draft(), store_draft()->kv_revision - rand_r(&seed) % 4);
+		(void) mvcc_compact_begin(store_draft(), store_draft()->kv_revision -
+													 rand_r(&seed) % 4);
 		(void) changed();
 		for (int steps = rand_r(&seed) % 40; steps > 0; steps--)
 		{

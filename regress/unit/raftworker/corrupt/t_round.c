@@ -1,9 +1,10 @@
 /*
  * t_round.c
- *	  The result of comparing members' digests, and the frames that carry them.
+ *    The result of comparing members' digests, and the frames that carry them.
  *
  * A cluster is a string with a character for each member: a small letter is the
- * state of a voter, a capital one that of a learner, "-" a voter without report.
+ * state of a voter, a capital one that of a learner, "-" a voter without
+ * report.
  */
 #include "server.h"
 
@@ -25,14 +26,15 @@
 static Round
 round_of(const char *cluster)
 {
-	Round		round;
+	Round round;
 
 	round_begin(&round, INDEX, 0);
 	for (size_t i = 0; cluster[i] != '\0'; i++)
 		round_add_member(&round, i + 1, !isupper(cluster[i]));
 	for (size_t i = 0; cluster[i] != '\0'; i++)
 	{
-		Digest		digest = {.hashes[DIGEST_ROLES] = (uint64_t) tolower(cluster[i])};
+		Digest digest = {.hashes[DIGEST_ROLES] =
+							 (uint64_t) tolower(cluster[i])};
 
 		if (cluster[i] != '-')
 			assert_true(round_report(&round, i + 1, &digest));
@@ -55,8 +57,8 @@ standings(const Round *round)
 static Buf
 frame_of(const char *cluster)
 {
-	Round		round = round_of(cluster);
-	Buf			frame;
+	Round round = round_of(cluster);
+	Buf frame;
 
 	buf_init(&frame, NULL);
 	round_encode(&round, &frame);
@@ -69,9 +71,9 @@ test_results(void **state)
 	static const struct
 	{
 		const char *cluster;
-		CheckResult		result;
+		CheckResult result;
 		const char *standings;
-	}			cases[] = {
+	} cases[] = {
 		{"a-", CHECK_RESULT_OPEN, "?-"},
 		{"aa", CHECK_RESULT_EQUAL, "=="},
 		{"ab", CHECK_RESULT_SPLIT, "??"},
@@ -98,22 +100,24 @@ test_results(void **state)
 
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Round		round = round_of(cases[i].cluster);
+		Round round = round_of(cases[i].cluster);
 
 		assert_string_equal(standings(&round), cases[i].standings);
 		assert_int_equal(round.result, cases[i].result);
 	}
 }
 
-/* Members act on a part of the reports, so no later one may prove them wrong. */
+/*
+ * Members act on a part of the reports, so no later one may prove them wrong.
+ */
 static void
 test_decisions_are_final(void **state)
 {
 	for (unsigned code = 0; code < 1 << 10; code++)
 	{
-		char		cluster[7] = "-";
-		Round		before;
-		Round		after;
+		char cluster[7] = "-";
+		Round before;
+		Round after;
 
 		for (int i = 0; i < 5; i++)
 			cluster[i + 1] = "-abc"[(code >> (2 * i)) & 3];
@@ -130,49 +134,59 @@ test_decisions_are_final(void **state)
 static void
 test_tables_are_named(void **state)
 {
-	Round		round = round_of("aab");
+	Round round = round_of("aab");
 	const RoundMember *third = round_member(&round, 3);
 
-	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES), ROUND_MEMBER_MISMATCH);
-	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS), ROUND_MEMBER_EQUAL);
+	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES),
+					 ROUND_MEMBER_MISMATCH);
+	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS),
+					 ROUND_MEMBER_EQUAL);
 	round = round_of("a-b");
-	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES), ROUND_MEMBER_UNDECIDED);
-	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS), ROUND_MEMBER_EQUAL);
+	assert_int_equal(round_table_status(&round, third, DIGEST_ROLES),
+					 ROUND_MEMBER_UNDECIDED);
+	assert_int_equal(round_table_status(&round, third, DIGEST_KEYS),
+					 ROUND_MEMBER_EQUAL);
 }
 
 static void
 test_reports_are_relayed(void **state)
 {
-	Round		round = round_of("--b");
-	Buf			frame = frame_of("aaaa");
+	Round round = round_of("--b");
+	Buf frame = frame_of("aaaa");
 
 	/* the frame can neither replace the own digest nor add a member */
-	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)), ROUND_CHANGED);
+	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)),
+					 ROUND_CHANGED);
 	assert_string_equal(standings(&round), "==!");
-	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)), ROUND_NOTHING_NEW);
+	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)),
+					 ROUND_NOTHING_NEW);
 	buf_free(&frame);
 }
 
 static void
 test_frames_that_do_not_count(void **state)
 {
-	Round		round = round_of("--b");
-	Buf			frame = frame_of("a--");
+	Round round = round_of("--b");
+	Buf frame = frame_of("a--");
 
 	for (size_t len = 0; len < frame.len; len++)
 		assert_int_equal(round_receive(&round, 1, bytes_make(frame.data, len)),
 						 len == 12 ? ROUND_NOTHING_NEW : ROUND_MALFORMED);
 	frame.data[4] = INDEX + 1;
-	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)), ROUND_NOTHING_NEW);
+	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)),
+					 ROUND_NOTHING_NEW);
 	assert_string_equal(standings(&round), "--?");
 
 	/* a later release, with one more table */
 	frame.data[4] = INDEX;
 	frame.data[0] = DIGEST_DEFINITION + 1;
 	buf_put_u64(&frame, 1);
-	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)), ROUND_CHANGED);
-	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)), ROUND_CHANGED);
-	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)), ROUND_NOTHING_NEW);
+	assert_int_equal(round_receive(&round, 1, buf_bytes(&frame)),
+					 ROUND_CHANGED);
+	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)),
+					 ROUND_CHANGED);
+	assert_int_equal(round_receive(&round, 2, buf_bytes(&frame)),
+					 ROUND_NOTHING_NEW);
 	assert_string_equal(standings(&round), "oo?");
 	assert_int_equal(round.result, CHECK_RESULT_OPEN);
 	buf_free(&frame);

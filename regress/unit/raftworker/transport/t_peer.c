@@ -1,6 +1,6 @@
 /*
  * t_peer.c
- *	  Streams and calls between members, without consensus.
+ *    Streams and calls between members, without consensus.
  *
  * The test is member 1.  Member 2 is a second process of this program, which
  * sends every frame back.  Other members are played with dial_run().
@@ -37,17 +37,18 @@
 #define MB (1024 * 1024)
 
 #define run_until(condition) \
-	for (int64_t end_ms = clock_monotonic_ms() + LIMIT_MS; !(condition); iterate()) \
-		assert_true(clock_monotonic_ms() < end_ms)
+	for (int64_t end_ms = clock_monotonic_ms() + LIMIT_MS; !(condition); \
+		 iterate()) \
+	assert_true(clock_monotonic_ms() < end_ms)
 
 static RaftStatus status;
 static char error[1024];
 static char urls[3][32];
 static bool is_echo;
 static pid_t echo_pid;
-static int	nframes;
-static int	nconnects;
-static Buf	received;
+static int nframes;
+static int nconnects;
+static Buf received;
 static uint8_t pattern[5 * MB];
 
 RaftStatus *
@@ -78,7 +79,7 @@ on_connected(uint64_t id)
 static void
 on_call(PeerCall *call, uint64_t from)
 {
-	Buf			frame;
+	Buf frame;
 
 	buf_init(&frame, NULL);
 	while (peercall_receive(call, &frame))
@@ -181,16 +182,21 @@ stop(void **state)
 }
 
 static Channel *
-dial_expecting(uint64_t cluster, uint64_t from, uint64_t to, WireHelloResult result)
+dial_expecting(uint64_t cluster, uint64_t from, uint64_t to,
+			   WireHelloResult result)
 {
-	Dial		dial = {
-		.hello = {.cluster_id = cluster, .from = from, .to = to, .is_call = to == 0},
+	Dial dial = {
+		.hello = {.cluster_id = cluster,
+				  .from = from,
+				  .to = to,
+				  .is_call = to == 0},
 		.connect_ms = LIMIT_MS,
 		.handshake_ms = LIMIT_MS,
 	};
-	Channel    *channel;
+	Channel *channel;
 
-	snprintf(dial.urls, sizeof(dial.urls), "nonsense,unix://gone:1,%s", urls[1]);
+	snprintf(dial.urls, sizeof(dial.urls), "nonsense,unix://gone:1,%s",
+			 urls[1]);
 	channel = dial_run(&dial);
 	assert_int_equal(dial.reply.result, result);
 	assert_int_equal(channel != NULL, result == WIRE_ACCEPTED);
@@ -206,7 +212,7 @@ say(Channel *channel, const char *text)
 static void
 expect_end(Channel *channel)
 {
-	WireFrame	frame;
+	WireFrame frame;
 
 	channel_flush(channel);
 	run_until(channel_read(channel, &frame) >= CONN_CLOSED);
@@ -216,12 +222,14 @@ expect_end(Channel *channel)
 static void
 frames_of_all_sizes_keep_their_order(void **scheme)
 {
-	size_t		total = 0;
-	int			n = 0;
+	size_t total = 0;
+	int n = 0;
 
 	start_with_echo(*scheme, "30000");
-	for (size_t len = 0; total + len <= sizeof(pattern); total += len, len += len / 2 + 1, n++)
-		assert_true(peer_send(2, PEER_FRAME_HASH, bytes_make(pattern + total, len)));
+	for (size_t len = 0; total + len <= sizeof(pattern);
+		 total += len, len += len / 2 + 1, n++)
+		assert_true(
+			peer_send(2, PEER_FRAME_HASH, bytes_make(pattern + total, len)));
 	assert_true(peer_unsent_bytes(2) > total);
 	run_until(nframes == n);
 	assert_true(bytes_equal(buf_bytes(&received), bytes_make(pattern, total)));
@@ -233,7 +241,7 @@ frames_of_all_sizes_keep_their_order(void **scheme)
 static void
 a_paused_member_is_alive_and_a_stopped_one_is_not(void **state)
 {
-	int64_t		until_ms;
+	int64_t until_ms;
 
 	start_with_echo("unixs", "1000");
 	kill(echo_pid, SIGSTOP);
@@ -255,7 +263,7 @@ a_paused_member_is_alive_and_a_stopped_one_is_not(void **state)
 static void
 unsent_bytes_are_bounded(void **state)
 {
-	int			n = 0;
+	int n = 0;
 
 	start_with_echo("unix", "30000");
 	while (n < 300 && peer_send(2, PEER_FRAME_RAFT, bytes_make(pattern, MB)))
@@ -268,8 +276,8 @@ unsent_bytes_are_bounded(void **state)
 static void
 a_new_stream_drops_the_bytes_of_the_old(void **state)
 {
-	Channel    *old;
-	Channel    *new;
+	Channel *old;
+	Channel *new;
 
 	start(1, "unix", "30000");
 	old = dial_expecting(CLUSTER, 2, 1, WIRE_ACCEPTED);
@@ -298,7 +306,7 @@ a_new_stream_drops_the_bytes_of_the_old(void **state)
 static void
 hellos_are_judged(void **state)
 {
-	Channel    *guest;
+	Channel *guest;
 
 	init(1, "unix", "30000");
 	assert_true(peer_start(false, error, sizeof(error)));
@@ -337,12 +345,14 @@ a_member_is_dialled_at_the_urls_that_it_tells(void **state)
 static void
 calls_are_answered_until_the_stop(void **state)
 {
-	PeerCall   *call;
+	PeerCall *call;
 
 	start(1, "unixs", "30000");
-	assert_null(peercall_open(bytes_from_cstr(urls[1]), 0xc2, 2, LIMIT_MS, error, sizeof(error)));
+	assert_null(peercall_open(bytes_from_cstr(urls[1]), 0xc2, 2, LIMIT_MS,
+							  error, sizeof(error)));
 	assert_non_null(strstr(error, "cluster ID mismatch"));
-	call = peercall_open(bytes_from_cstr(urls[1]), CLUSTER, 2, LIMIT_MS, error, sizeof(error));
+	call = peercall_open(bytes_from_cstr(urls[1]), CLUSTER, 2, LIMIT_MS, error,
+						 sizeof(error));
 	assert_non_null(call);
 	assert_true(peercall_send(call, bytes_make(pattern, MB)));
 	assert_true(peercall_receive(call, &received));
@@ -357,11 +367,13 @@ static void
 other_hosts_must_be_authenticated(void **state)
 {
 	init(1, "unix", "30000");
-	assert_null(peercall_open(BYTES_LITERAL("https://192.0.2.1:1"), 0, 0, 1, error, sizeof(error)));
+	assert_null(peercall_open(BYTES_LITERAL("https://192.0.2.1:1"), 0, 0, 1,
+							  error, sizeof(error)));
 	assert_non_null(strstr(error, "peer_allow_unauthenticated"));
 	set("listen_peer_urls", "http://localhost:0,https://0.0.0.0:0");
 	assert_false(peer_start(true, error, sizeof(error)));
-	assert_non_null(strstr(error, "https://0.0.0.0:0 would not be authenticated"));
+	assert_non_null(
+		strstr(error, "https://0.0.0.0:0 would not be authenticated"));
 	assert_true(peer_check(false, error, sizeof(error)));
 	assert_false(peer_check(true, error, sizeof(error)));
 	set("peer_allow_unauthenticated", "true");
@@ -376,18 +388,23 @@ main(int argc, char **argv)
 	static char plain[] = "unix";
 	static char tls[] = "unixs";
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_prestate_setup_teardown(frames_of_all_sizes_keep_their_order, NULL, stop, plain),
-		cmocka_unit_test_prestate_setup_teardown(frames_of_all_sizes_keep_their_order, NULL, stop, tls),
-		cmocka_unit_test_teardown(a_paused_member_is_alive_and_a_stopped_one_is_not, stop),
+		cmocka_unit_test_prestate_setup_teardown(
+			frames_of_all_sizes_keep_their_order, NULL, stop, plain),
+		cmocka_unit_test_prestate_setup_teardown(
+			frames_of_all_sizes_keep_their_order, NULL, stop, tls),
+		cmocka_unit_test_teardown(
+			a_paused_member_is_alive_and_a_stopped_one_is_not, stop),
 		cmocka_unit_test_teardown(unsent_bytes_are_bounded, stop),
-		cmocka_unit_test_teardown(a_new_stream_drops_the_bytes_of_the_old, stop),
+		cmocka_unit_test_teardown(a_new_stream_drops_the_bytes_of_the_old,
+								  stop),
 		cmocka_unit_test_teardown(hellos_are_judged, stop),
-		cmocka_unit_test_teardown(a_member_is_dialled_at_the_urls_that_it_tells, stop),
+		cmocka_unit_test_teardown(a_member_is_dialled_at_the_urls_that_it_tells,
+								  stop),
 		cmocka_unit_test_teardown(calls_are_answered_until_the_stop, stop),
 		cmocka_unit_test_teardown(other_hosts_must_be_authenticated, stop),
 	};
-	char		dir[] = "/tmp/t_peer.XXXXXX";
-	int			nfailed;
+	char dir[] = "/tmp/t_peer.XXXXXX";
+	int nfailed;
 
 	is_echo = argc > 1;
 	if (is_echo)

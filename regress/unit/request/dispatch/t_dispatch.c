@@ -1,6 +1,6 @@
 /*
  * t_dispatch.c
- *	  The life of a request, with doubles for everything around dispatch.
+ *    The life of a request, with doubles for everything around dispatch.
  */
 #include "server.h"
 
@@ -88,15 +88,16 @@ every_rpc_is_found_by_its_name(void **state)
 
 		assert_int_equal(rpc->id, i);
 		assert_ptr_equal(rpc_find(bytes_from_cstr(rpc->service),
-								  bytes_from_cstr(rpc->method)), rpc);
+								  bytes_from_cstr(rpc->method)),
+						 rpc);
 		assert_true(rpc_service_exists(bytes_from_cstr(rpc->service)));
 	}
 	assert_null(rpc_info(RPC_NONE));
 	assert_null(rpc_info(RPC_COUNT));
-	assert_null(rpc_find(BYTES_LITERAL("etcdserverpb.KV"),
-						 BYTES_LITERAL("range")));
-	assert_null(rpc_find(BYTES_LITERAL("etcdserverpb.K"),
-						 BYTES_LITERAL("VRange")));
+	assert_null(
+		rpc_find(BYTES_LITERAL("etcdserverpb.KV"), BYTES_LITERAL("range")));
+	assert_null(
+		rpc_find(BYTES_LITERAL("etcdserverpb.K"), BYTES_LITERAL("VRange")));
 	assert_null(rpc_find(BYTES_EMPTY, BYTES_EMPTY));
 	assert_false(rpc_service_exists(BYTES_LITERAL("etcdserverpb")));
 }
@@ -104,8 +105,8 @@ every_rpc_is_found_by_its_name(void **state)
 static void
 rpc_without_handler_is_unimplemented(void **state)
 {
-	RpcInfo		info = *rpc_info(RPC_KV_PUT);
-	Request    *req = double_request(RPC_KV_PUT, NULL);
+	RpcInfo info = *rpc_info(RPC_KV_PUT);
+	Request *req = double_request(RPC_KV_PUT, NULL);
 
 	info.handler = NULL;
 	req->rpc = &info;
@@ -113,7 +114,7 @@ rpc_without_handler_is_unimplemented(void **state)
 	expect_error(ERR_UNIMPLEMENTED);
 	assert_int_equal(world.answer.grpc_code, 12);
 	assert_string_equal(world.answer.text, "unknown method Put for service "
-						"etcdserverpb.KV");
+										   "etcdserverpb.KV");
 	/* nobody was asked anything */
 	assert_int_equal(world.nauthorized, 0);
 }
@@ -124,7 +125,7 @@ static void
 unpacked_message_takes_the_same_road(void **state)
 {
 	Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
-	LogOp		op;
+	LogOp op;
 
 	put.key.data = (uint8_t *) "alice/a";
 	put.key.len = 7;
@@ -158,11 +159,11 @@ own_request_acts_as_somebody(void **state)
 		.method = "Test",
 		.flags = RPC_FLAG_NO_HEADER,
 	};
-	char		name[] = "alice";
-	Identity	identity = {.kind = IDENTITY_CN,.user = bytes_from_cstr(name)};
-	LogOp		op = {.kind = LOGOP_PUT,.put.key = BYTES_LITERAL("alice/a")};
+	char name[] = "alice";
+	Identity identity = {.kind = IDENTITY_CN, .user = bytes_from_cstr(name)};
+	LogOp op = {.kind = LOGOP_PUT, .put.key = BYTES_LITERAL("alice/a")};
 	Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
-	Request    *req;
+	Request *req;
 
 	world.version.auth_enabled = true;
 	req = request_create_own(&rpc, &identity, &double_ops, NULL);
@@ -206,7 +207,8 @@ put_goes_through_the_states(void **state)
 	assert_int_equal(requests_outstanding(), 1);
 	assert_int_equal(world.kind, SUBMIT_LOGOP);
 	assert_int_equal(world.slot.current_rpc, RPC_KV_PUT);
-	double_complete(&(Completion) {.revision = 43,.body = body,.body_len = 2});
+	double_complete(
+		&(Completion) {.revision = 43, .body = body, .body_len = 2});
 	expect_done();
 	assert_int_equal(world.slot.current_rpc, RPC_NONE);
 	assert_int_equal(world.counters[COUNTER_REQUESTS], 1);
@@ -220,7 +222,8 @@ answer_is_header_and_body(void **state)
 	Etcdserverpb__PutResponse *answer;
 
 	send_put(NULL, "k");
-	double_complete(&(Completion) {.revision = 43,.body = body,.body_len = 2});
+	double_complete(
+		&(Completion) {.revision = 43, .body = body, .body_len = 2});
 	answer = etcdserverpb__put_response__unpack(NULL, world.answer.len,
 												world.answer.bytes);
 	assert_non_null(answer);
@@ -330,8 +333,7 @@ status_tells_what_the_member_knows(void **state)
 	assert_int_equal(answer->raftappliedindex, 11);
 	assert_int_equal(answer->raftterm, TEST_TERM);
 	assert_int_equal(answer->dbsize, answer->dbsizeinuse);
-	assert_int_equal(answer->dbsizeinuse,
-					 store_bytes_in_use(&world.version));
+	assert_int_equal(answer->dbsizeinuse, store_bytes_in_use(&world.version));
 	assert_int_equal(answer->dbsizequota, world.quota);
 	assert_int_equal(answer->n_errors, 1);
 	assert_string_equal(answer->errors[0], "etcdserver: no leader");
@@ -353,7 +355,7 @@ answers_without_asking(Request *req)
 static ReqResult
 hashes_without_asking(Request *req)
 {
-	AuthRequest		authreq = {.kind = AUTHREQ_HASH,.secret = BYTES_LITERAL("x")};
+	AuthRequest authreq = {.kind = AUTHREQ_HASH, .secret = BYTES_LITERAL("x")};
 
 	return request_call_service(req, &authreq, NULL);
 }
@@ -373,8 +375,8 @@ fails_without_reason(Request *req)
 static void
 run_with_handler(ReqHandler handler)
 {
-	RpcInfo		rpc = *rpc_info(RPC_KV_RANGE);
-	Request    *req = double_request(RPC_KV_RANGE, NULL);
+	RpcInfo rpc = *rpc_info(RPC_KV_RANGE);
+	Request *req = double_request(RPC_KV_RANGE, NULL);
 
 	rpc.handler = handler;
 	req->rpc = &rpc;
@@ -415,8 +417,8 @@ failure_without_reason_is_no_success(void **state)
 static ReqResult
 asks_for_nothing(Request *req)
 {
-	AccessList	access;
-	ErrCode		error;
+	AccessList access;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	error = request_authorize(req, &world.version, &access);
@@ -449,7 +451,7 @@ refusal_costs_no_log_entry(void **state)
 static void
 proposal_carries_the_identity(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	world.version.auth_enabled = true;
 	send_put("alice", "alice/1");
@@ -492,7 +494,7 @@ learner_serves_little(void **state)
 static void
 client_version_must_be_utf8(void **state)
 {
-	Request    *req = double_request(RPC_KV_RANGE, NULL);
+	Request *req = double_request(RPC_KV_RANGE, NULL);
 
 	req->protocol.client_api_version = BYTES_LITERAL("3.\xff");
 	dispatch_request(req, BYTES_EMPTY);
@@ -502,7 +504,7 @@ client_version_must_be_utf8(void **state)
 static void
 hasleader_without_leader(void **state)
 {
-	Request    *req = double_request(RPC_KV_RANGE, NULL);
+	Request *req = double_request(RPC_KV_RANGE, NULL);
 
 	atomic_store(&world.raft.leader_id, 0);
 	req->protocol.require_leader = true;
@@ -531,7 +533,8 @@ static void
 malformed_messages_are_refused(void **state)
 {
 	/* truncated: length beyond the end, half a varint, half a fixed64 */
-	expect_undecodable(RPC_KV_PUT, BYTES_LITERAL("\x0a\x05" "ab"));
+	expect_undecodable(RPC_KV_PUT, BYTES_LITERAL("\x0a\x05"
+												 "ab"));
 	expect_undecodable(RPC_KV_PUT, BYTES_LITERAL("\x18\x80"));
 	expect_undecodable(RPC_KV_PUT, BYTES_LITERAL("\x79\x01\x02"));
 	/* field number 0, group, tag and length beyond 32 bits */
@@ -562,11 +565,13 @@ static void
 strings_are_utf8_without_zero(void **state)
 {
 	/* UserGet, name: field 1 */
-	expect_undecodable(RPC_AUTH_USER_GET, BYTES_LITERAL("\x0a\x02" "a\xff"));
+	expect_undecodable(RPC_AUTH_USER_GET, BYTES_LITERAL("\x0a\x02"
+														"a\xff"));
 	expect_undecodable(RPC_AUTH_USER_GET, BYTES_LITERAL("\x0a\x06root\x00x"));
 	/* in a nested message it would be found as well: none of ours has one */
 	double_send_bytes(RPC_AUTH_USER_GET, NULL,
-					  BYTES_LITERAL("\x0a\x05" "alice"));
+					  BYTES_LITERAL("\x0a\x05"
+									"alice"));
 	expect_done();
 }
 
@@ -576,16 +581,28 @@ utf8_table(void **state)
 	static const struct
 	{
 		const char *text;
-		bool		is_valid;
-	}			cases[] = {
-		{"", true}, {"abc", true}, {"\xc3\xa4", true}, {"\xe2\x82\xac", true},
-		{"\xf0\x9f\x98\x80", true}, {"\xf4\x8f\xbf\xbf", true},
-		{"\xed\x9f\xbf", true}, {"\xee\x80\x80", true},
-		{"\x80", false}, {"\xc0\x80", false}, {"\xc1\xbf", false},
-		{"\xe0\x9f\xbf", false}, {"\xed\xa0\x80", false},
-		{"\xf0\x8f\xbf\xbf", false}, {"\xf4\x90\x80\x80", false},
-		{"\xf5\x80\x80\x80", false}, {"\xc3", false}, {"\xe2\x82", false},
-		{"\xe2\x82z", false}, {"a\xc3(", false},
+		bool is_valid;
+	} cases[] = {
+		{"", true},
+		{"abc", true},
+		{"\xc3\xa4", true},
+		{"\xe2\x82\xac", true},
+		{"\xf0\x9f\x98\x80", true},
+		{"\xf4\x8f\xbf\xbf", true},
+		{"\xed\x9f\xbf", true},
+		{"\xee\x80\x80", true},
+		{"\x80", false},
+		{"\xc0\x80", false},
+		{"\xc1\xbf", false},
+		{"\xe0\x9f\xbf", false},
+		{"\xed\xa0\x80", false},
+		{"\xf0\x8f\xbf\xbf", false},
+		{"\xf4\x90\x80\x80", false},
+		{"\xf5\x80\x80\x80", false},
+		{"\xc3", false},
+		{"\xe2\x82", false},
+		{"\xe2\x82z", false},
+		{"a\xc3(", false},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
@@ -606,15 +623,15 @@ static size_t
 nest_txn(uint8_t *out, size_t cap, unsigned n, const uint8_t *leaf,
 		 size_t leaf_len)
 {
-	size_t		pos = cap - leaf_len;
+	size_t pos = cap - leaf_len;
 
 	if (leaf_len > 0)
 		memcpy(out + pos, leaf, leaf_len);
 	for (unsigned i = 0; i < 2 * n; i++)
 	{
-		size_t		len = cap - pos;
-		uint8_t		head[12];
-		size_t		used = 0;
+		size_t len = cap - pos;
+		uint8_t head[12];
+		size_t used = 0;
 
 		head[used++] = i % 2 == 0 ? 4 << 3 | 2 : 2 << 3 | 2;
 		for (; len >= 0x80; len >>= 7)
@@ -631,8 +648,8 @@ static void
 deep_nesting_ends_with_an_error(void **state)
 {
 	const size_t cap = 1536 * 1024;
-	uint8_t    *bytes = xmalloc(cap);
-	size_t		len;
+	uint8_t *bytes = xmalloc(cap);
+	size_t len;
 
 	/* as deep as a message of the greatest size can be */
 	len = nest_txn(bytes, cap, 160000, NULL, 0);
@@ -640,7 +657,7 @@ deep_nesting_ends_with_an_error(void **state)
 	double_send_bytes(RPC_KV_TXN, NULL, bytes_make(bytes, len));
 	expect_error(ERR_TOO_MANY_OPS);
 	assert_string_equal(world.answer.text, "etcdserver: too many operations "
-						"in txn request");
+										   "in txn request");
 
 	/* malformed is more than too deep, if it can be seen */
 	bytes[len] = 0xff;
@@ -653,9 +670,9 @@ deep_nesting_ends_with_an_error(void **state)
 static void
 number_of_fields_is_bounded(void **state)
 {
-	const uint8_t unknown[] = {0xf8, 0x01, 0x00};	/* field 31, varint 0 */
+	const uint8_t unknown[] = {0xf8, 0x01, 0x00}; /* field 31, varint 0 */
 	const uint8_t key[] = {0x0a, 0x01, 'k'};
-	Buf			message;
+	Buf message;
 
 	buf_init(&message, NULL);
 	buf_append(&message, key, sizeof(key));
@@ -671,7 +688,7 @@ number_of_fields_is_bounded(void **state)
 	double_send_bytes(RPC_KV_PUT, NULL, buf_bytes(&message));
 	expect_error(ERR_INTERNAL);
 	assert_string_equal(world.answer.text, "grpc: error unmarshalling request: "
-						"too many fields");
+										   "too many fields");
 	buf_free(&message);
 }
 
@@ -680,8 +697,8 @@ nesting_bound_is_the_logs(void **state)
 {
 	/* failure { request_put { key "k" } } */
 	const uint8_t put[] = {0x1a, 0x05, 0x12, 0x03, 0x0a, 0x01, 'k'};
-	uint8_t		bytes[4096];
-	size_t		len;
+	uint8_t bytes[4096];
+	size_t len;
 
 	len = nest_txn(bytes, sizeof(bytes), LOGOP_MAX_TXN_DEPTH - 1, put,
 				   sizeof(put));
@@ -706,7 +723,7 @@ static void
 many_empty_operations_are_not_unpacked(void **state)
 {
 	const size_t n = 700000;
-	uint8_t    *bytes = xmalloc(2 * n);
+	uint8_t *bytes = xmalloc(2 * n);
 
 	for (size_t i = 0; i < n; i++)
 	{
@@ -842,7 +859,7 @@ gone_while_waiting_for_room(void **state)
 static void
 congestion_stops_the_input(void **state)
 {
-	char		key[50000];
+	char key[50000];
 
 	memset(key, 'k', sizeof(key) - 1);
 	key[sizeof(key) - 1] = '\0';
@@ -870,7 +887,7 @@ unknown_completion_is_dropped(void **state)
 static void
 cancel_while_in_the_ring(void **state)
 {
-	uint64_t	id;
+	uint64_t id;
 
 	send_put(NULL, "k");
 	id = world.id;
@@ -879,7 +896,7 @@ cancel_while_in_the_ring(void **state)
 	assert_int_equal(world.slot.current_rpc, RPC_NONE);
 	assert_int_equal(world.withdrawn, 1);
 	/* too late: the entry is applied all the same; nobody is told */
-	double_complete(&(Completion) {.request_id = id,.revision = 43});
+	double_complete(&(Completion) {.request_id = id, .revision = 43});
 	assert_int_equal(world.answer.n, 0);
 }
 
@@ -887,7 +904,7 @@ cancel_while_in_the_ring(void **state)
 static void
 what_must_arrive_is_not_given_up(void **state)
 {
-	Request    *req = double_request(RPC_KV_PUT, NULL);
+	Request *req = double_request(RPC_KV_PUT, NULL);
 
 	req->protocol.must_arrive = true;
 	dispatch_request(req, BYTES_LITERAL("\x0a\x01k"));
@@ -923,9 +940,9 @@ cancel_before_dispatch(void **state)
 static void
 request_times_out(void **state)
 {
-	int64_t		now = clock_coarse_ms();
-	int64_t		timeout = 5000 + 2 * guc_election_timeout;
-	uint64_t	id;
+	int64_t now = clock_coarse_ms();
+	int64_t timeout = 5000 + 2 * guc_election_timeout;
+	uint64_t id;
 
 	assert_int_equal(requests_next_expiry_ms(), -1);
 	send_put(NULL, "k");
@@ -947,8 +964,8 @@ request_times_out(void **state)
 static void
 clients_deadline_comes_first(void **state)
 {
-	Request    *req = double_request(RPC_KV_PUT, NULL);
-	int64_t		now = clock_coarse_ms();
+	Request *req = double_request(RPC_KV_PUT, NULL);
+	int64_t now = clock_coarse_ms();
 
 	req->protocol.deadline_ms = now + 50;
 	dispatch_request(req, BYTES_LITERAL("\x0a\x01k"));
@@ -980,12 +997,12 @@ many_are_outstanding(void **state)
 	{
 		N = 1500
 	};
-	uint64_t	ids[N];
-	int64_t		now = clock_coarse_ms();
+	uint64_t ids[N];
+	int64_t now = clock_coarse_ms();
 
 	for (int i = 0; i < N; i++)
 	{
-		Request    *req = double_request(RPC_KV_PUT, NULL);
+		Request *req = double_request(RPC_KV_PUT, NULL);
 
 		/* every third has a deadline of its own */
 		if (i % 3 == 0)
@@ -1044,7 +1061,7 @@ quota_refuses_what_adds(void **state)
 {
 	Etcdserverpb__DeleteRangeRequest del =
 		ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-	LogOp		op;
+	LogOp op;
 
 	world.quota = 1000;
 	world.version.live_bytes = 1000 - 256 - 1;
@@ -1085,16 +1102,17 @@ quota_refuses_what_adds(void **state)
 static void
 cost_is_that_of_the_more_expensive_branch(void **state)
 {
-	KvOp		puts[] = {
-		{.kind = KVOP_PUT,.put = {.key = BYTES_LITERAL("k"),
-			.value = BYTES_LITERAL("vv")}},
+	KvOp puts[] = {
+		{.kind = KVOP_PUT,
+		 .put = {.key = BYTES_LITERAL("k"), .value = BYTES_LITERAL("vv")}},
 		{.kind = KVOP_DELETE},
-		{.kind = KVOP_PUT,.put = {.key = BYTES_LITERAL("l")}},
+		{.kind = KVOP_PUT, .put = {.key = BYTES_LITERAL("l")}},
 	};
-	KvOp		nested = {.kind = KVOP_TXN,.txn = {.nsuccess = 3,
-			.success = puts}};
-	LogOp		txn = {.kind = LOGOP_TXN,.txn = {.nsuccess = 1,
-			.success = puts,.nfailure = 1,.failure = &nested}};
+	KvOp nested = {.kind = KVOP_TXN, .txn = {.nsuccess = 3, .success = puts}};
+	LogOp txn = {
+		.kind = LOGOP_TXN,
+		.txn = {
+			.nsuccess = 1, .success = puts, .nfailure = 1, .failure = &nested}};
 
 	assert_int_equal(logop_cost(&txn), 2 * 256 + 4);
 	txn.txn.failure = &puts[1];
@@ -1107,7 +1125,7 @@ static void
 size_of_the_entry_is_limited(void **state)
 {
 	Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
-	uint8_t		value[2000] = {0};
+	uint8_t value[2000] = {0};
 
 	guc_max_request_bytes = 2000;
 	put.key.data = (uint8_t *) "k";
@@ -1128,14 +1146,14 @@ size_of_the_entry_is_limited(void **state)
 
 static struct
 {
-	int			opened;
-	int			messages;
-	int64_t		watch_id;
-	int			half_closes;
-	int			writables;
-	ErrCode		told;
-	ErrCode		authorized;
-	void	   *scratch;
+	int opened;
+	int messages;
+	int64_t watch_id;
+	int half_closes;
+	int writables;
+	ErrCode told;
+	ErrCode authorized;
+	void *scratch;
 } seen;
 
 static RpcInfo stream_rpc;
@@ -1152,9 +1170,9 @@ static ReqResult
 stream_message(Request *req, const void *message)
 {
 	const Etcdserverpb__WatchRequest *watch = message;
-	LogOp		op = {.kind = LOGOP_PUT,.put = {.key = BYTES_LITERAL("k")}};
-	AccessList	access;
-	Buf			fields;
+	LogOp op = {.kind = LOGOP_PUT, .put = {.key = BYTES_LITERAL("k")}};
+	AccessList access;
+	Buf fields;
 
 	seen.messages++;
 	seen.scratch = mcx_alloc(request_scratch(req), 100000);
@@ -1208,7 +1226,7 @@ stream_opened(Request *req)
 static Request *
 stream_make(const char *token, ReqHandler handler)
 {
-	Request    *req = double_request(RPC_WATCH_WATCH, token);
+	Request *req = double_request(RPC_WATCH_WATCH, token);
 
 	memset(&seen, 0, sizeof(seen));
 	stream_rpc = *rpc_info(RPC_WATCH_WATCH);
@@ -1220,7 +1238,7 @@ stream_make(const char *token, ReqHandler handler)
 static Request *
 stream_new(const char *token)
 {
-	Request    *req = stream_make(token, stream_opened);
+	Request *req = stream_make(token, stream_opened);
 
 	dispatch_open(req);
 	return req;
@@ -1232,20 +1250,20 @@ stream_say(Request *req, int64_t watch_id)
 	Etcdserverpb__WatchRequest watch = ETCDSERVERPB__WATCH_REQUEST__INIT;
 	Etcdserverpb__WatchCancelRequest cancel =
 		ETCDSERVERPB__WATCH_CANCEL_REQUEST__INIT;
-	uint8_t		bytes[64];
+	uint8_t bytes[64];
 
 	cancel.watch_id = watch_id;
 	watch.request_union_case =
 		ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST;
 	watch.cancel_request = &cancel;
-	dispatch_message(req, bytes_make(bytes, protobuf_c_message_pack(&watch.base,
-																	bytes)));
+	dispatch_message(
+		req, bytes_make(bytes, protobuf_c_message_pack(&watch.base, bytes)));
 }
 
 static void
 stream_takes_messages_and_sends(void **state)
 {
-	Request    *req = stream_new(NULL);
+	Request *req = stream_new(NULL);
 	Etcdserverpb__WatchResponse *answer;
 
 	assert_int_equal(seen.opened, 1);
@@ -1255,8 +1273,8 @@ stream_takes_messages_and_sends(void **state)
 		stream_say(req, 1);
 	assert_int_equal(seen.messages, 50);
 	assert_int_equal(world.nmessages, 50);
-	answer = etcdserverpb__watch_response__unpack(NULL, world.sent_len,
-												  world.sent);
+	answer =
+		etcdserverpb__watch_response__unpack(NULL, world.sent_len, world.sent);
 	assert_non_null(answer);
 	assert_int_equal(answer->watch_id, 77);
 	assert_int_equal(answer->header->revision, TEST_REVISION);
@@ -1264,8 +1282,8 @@ stream_takes_messages_and_sends(void **state)
 	etcdserverpb__watch_response__free_unpacked(answer, NULL);
 	req->response.header_revision = HEADER_REVISION_ZERO;
 	stream_say(req, 1);
-	answer = etcdserverpb__watch_response__unpack(NULL, world.sent_len,
-												  world.sent);
+	answer =
+		etcdserverpb__watch_response__unpack(NULL, world.sent_len, world.sent);
 	assert_int_equal(answer->header->revision, 0);
 	etcdserverpb__watch_response__free_unpacked(answer, NULL);
 	/* 51 messages with 100 kB of scratch each have left nothing behind */
@@ -1298,7 +1316,7 @@ stream_unpermitted(Request *req)
 static void
 stream_without_permission_says_nothing(void **state)
 {
-	Request    *req = stream_make(NULL, stream_unpermitted);
+	Request *req = stream_make(NULL, stream_unpermitted);
 
 	dispatch_open(req);
 	stream_say(req, 1);
@@ -1319,12 +1337,12 @@ stream_without_permission_says_nothing(void **state)
 static void
 stream_waits_for_the_log(void **state)
 {
-	Request    *req = stream_new(NULL);
+	Request *req = stream_new(NULL);
 
 	stream_say(req, 2);
 	assert_int_equal(requests_outstanding(), 1);
 	assert_false(request_takes_messages(req));
-	double_complete(&(Completion) {.revision = 43,.error = ERR_NO_SPACE});
+	double_complete(&(Completion) {.revision = 43, .error = ERR_NO_SPACE});
 	assert_int_equal(seen.told, ERR_NO_SPACE);
 	assert_int_equal(world.nready, 1);
 	assert_int_equal(world.answer.n, 0);
@@ -1343,7 +1361,7 @@ stream_waits_for_the_log(void **state)
 static void
 stream_with_a_backlog_takes_nothing(void **state)
 {
-	Request    *req = stream_new(NULL);
+	Request *req = stream_new(NULL);
 
 	world.backlog = REQUEST_BACKLOG_BYTES;
 	assert_false(request_may_send(req));
@@ -1358,7 +1376,7 @@ stream_with_a_backlog_takes_nothing(void **state)
 static void
 stream_asks_again_who_it_is(void **state)
 {
-	Request    *req;
+	Request *req;
 
 	world.version.auth_enabled = true;
 	req = stream_new("alice");
@@ -1379,7 +1397,9 @@ stream_asks_again_who_it_is(void **state)
 
 /* ---- who sends the request ---- */
 
-static const AuthReply alice = {.identity = {.kind = IDENTITY_TOKEN,.user = BYTES_LITERAL("alice"),.cred_rev = 1}};
+static const AuthReply alice = {.identity = {.kind = IDENTITY_TOKEN,
+											 .user = BYTES_LITERAL("alice"),
+											 .cred_rev = 1}};
 static const AuthReply bad_token = {.error = ERR_INVALID_AUTH_TOKEN};
 
 static void
@@ -1415,7 +1435,7 @@ handler_waits_for_the_identity(void **state)
 static void
 auth_requests_take_turns(void **state)
 {
-	Request    *first;
+	Request *first;
 
 	world.version.auth_enabled = true;
 	send_put("opaque", "alice/a");
@@ -1474,7 +1494,7 @@ identity_that_never_comes_lets_nobody_in(void **state)
 static void
 stream_waits_for_the_identity(void **state)
 {
-	Request    *req;
+	Request *req;
 
 	world.version.auth_enabled = true;
 	req = stream_new("opaque");
@@ -1527,8 +1547,8 @@ credentials_are_looked_up_again_when_they_count(void **state)
 static void
 stream_without_leader_is_ended(void **state)
 {
-	Request    *req = stream_make(NULL, stream_opened);
-	int64_t		now_ms = clock_coarse_ms();
+	Request *req = stream_make(NULL, stream_opened);
+	int64_t now_ms = clock_coarse_ms();
 
 	req->protocol.require_leader = true;
 	dispatch_open(req);
@@ -1559,7 +1579,7 @@ stream_without_leader_is_ended(void **state)
 static void
 parked_stream_waits_and_goes_on(void **state)
 {
-	Request    *req = stream_new(NULL);
+	Request *req = stream_new(NULL);
 
 	stream_say(req, 6);
 	assert_false(request_takes_messages(req));

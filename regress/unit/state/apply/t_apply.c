@@ -1,7 +1,7 @@
 /*
  * t_apply.c
- *	  Log entries in, state, rows and responses out; with the real layers
- *	  below and a table in memory instead of Berkeley DB.
+ *    Log entries in, state, rows and responses out; with the real layers
+ *    below and a table in memory instead of Berkeley DB.
  */
 #include "server.h"
 
@@ -42,15 +42,15 @@
 
 typedef struct Row
 {
-	int			table;
-	Buf			key;
-	Buf			value;
+	int table;
+	Buf key;
+	Buf value;
 } Row;
 
 static Row *rows;
 static size_t nrows;
 static size_t rows_cap;
-static uint64_t nchanges;		/* puts and removes so far */
+static uint64_t nchanges; /* puts and removes so far */
 
 static int
 row_compare(const Row *row, int table, Bytes key)
@@ -64,7 +64,7 @@ row_compare(const Row *row, int table, Bytes key)
 static size_t
 row_find(int table, Bytes key, bool *found)
 {
-	size_t		i = 0;
+	size_t i = 0;
 
 	while (i < nrows && row_compare(&rows[i], table, key) < 0)
 		i++;
@@ -75,8 +75,8 @@ row_find(int table, Bytes key, bool *found)
 static void
 table_put(void *arg, int table, Bytes key, Bytes value)
 {
-	bool		found;
-	size_t		i = row_find(table, key, &found);
+	bool found;
+	size_t i = row_find(table, key, &found);
 
 	nchanges++;
 	if (!found)
@@ -98,8 +98,8 @@ table_put(void *arg, int table, Bytes key, Bytes value)
 static void
 table_remove(void *arg, int table, Bytes key)
 {
-	bool		found;
-	size_t		i = row_find(table, key, &found);
+	bool found;
+	size_t i = row_find(table, key, &found);
 
 	nchanges++;
 	assert_true(found);
@@ -175,7 +175,7 @@ teardown(void **state)
 static Bytes
 entry_of(const LogOp *op)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, mcx);
 	logop_encode(op, &buf);
@@ -210,7 +210,9 @@ identity_of(const char *name)
 	const UserEntry *user = auth_user(store_draft(), bytes_from_cstr(name));
 
 	assert_non_null(user);
-	return (Identity) {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(name),.cred_rev = user->cred_rev};
+	return (Identity) {.kind = IDENTITY_TOKEN,
+					   .user = bytes_from_cstr(name),
+					   .cred_rev = user->cred_rev};
 }
 
 /* ---- operations, asked for by root, or by nobody while auth is off ---- */
@@ -227,13 +229,13 @@ static ErrCode
 auth_switch(bool on)
 {
 	return run(&(LogOp) {.kind = on ? LOGOP_AUTH_ENABLE : LOGOP_AUTH_DISABLE,
-				.identity = admin()});
+						 .identity = admin()});
 }
 
 static ErrCode
 user_op(LogOpKind kind, const char *name)
 {
-	LogOp		op = {.kind = kind, .identity = admin()};
+	LogOp op = {.kind = kind, .identity = admin()};
 
 	op.user.name = bytes_from_cstr(name);
 	op.user.phc = PHC;
@@ -243,7 +245,7 @@ user_op(LogOpKind kind, const char *name)
 static ErrCode
 role_op(LogOpKind kind, const char *name)
 {
-	LogOp		op = {.kind = kind, .identity = admin()};
+	LogOp op = {.kind = kind, .identity = admin()};
 
 	op.role.name = bytes_from_cstr(name);
 	return run(&op);
@@ -252,7 +254,7 @@ role_op(LogOpKind kind, const char *name)
 static ErrCode
 grant_op(LogOpKind kind, const char *user, const char *role)
 {
-	LogOp		op = {.kind = kind, .identity = admin()};
+	LogOp op = {.kind = kind, .identity = admin()};
 
 	op.grant.user = bytes_from_cstr(user);
 	op.grant.role = bytes_from_cstr(role);
@@ -262,7 +264,7 @@ grant_op(LogOpKind kind, const char *user, const char *role)
 static ErrCode
 perm_op(LogOpKind kind, const char *role, const char *key, const char *end)
 {
-	LogOp		op = {.kind = kind, .identity = admin()};
+	LogOp op = {.kind = kind, .identity = admin()};
 
 	op.role.name = bytes_from_cstr(role);
 	op.role.perm_type = PERM_READWRITE;
@@ -287,7 +289,7 @@ enable_auth(void)
 static LogOp
 put_by(Identity identity, const char *key, const char *value)
 {
-	LogOp		op = {.kind = LOGOP_PUT, .identity = identity};
+	LogOp op = {.kind = LOGOP_PUT, .identity = identity};
 
 	op.put.key = bytes_from_cstr(key);
 	op.put.value = bytes_from_cstr(value);
@@ -305,7 +307,7 @@ dump_bytes(Buf *out, Bytes b)
 static void
 dump_keys(Buf *out, const StoreVersion *v)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
@@ -313,9 +315,11 @@ dump_keys(Buf *out, const StoreVersion *v)
 		for (const KvVersion *kv = (const KvVersion *) item; kv != NULL;
 			 kv = atomic_load(&kv->prev))
 		{
-			buf_printf(out, "key %" PRId64 ".%u %" PRId64 " %" PRId64 " "
-					   "%" PRId64 " ", kv->mod_revision, kv->sub_revision,
-					   kv->create_revision, kv->version, kv->lease);
+			buf_printf(out,
+					   "key %" PRId64 ".%u %" PRId64 " %" PRId64 " "
+					   "%" PRId64 " ",
+					   kv->mod_revision, kv->sub_revision, kv->create_revision,
+					   kv->version, kv->lease);
 			dump_bytes(out, kvversion_key(kv));
 			dump_bytes(out, kvversion_value(kv));
 		}
@@ -326,15 +330,16 @@ static Buf
 dump_state(void)
 {
 	const StoreVersion *v = store_draft();
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, mcx);
-	buf_printf(&out, "revision %" PRId64 " compacted %" PRId64 " auth %" PRIu64
-			   " %d live %" PRIu64 " keys %" PRIu64 "\n", v->kv_revision,
-			   v->compacted_revision, v->auth_revision, v->auth_enabled,
-			   v->live_bytes, v->keys.nitems);
+	buf_printf(&out,
+			   "revision %" PRId64 " compacted %" PRId64 " auth %" PRIu64
+			   " %d live %" PRIu64 " keys %" PRIu64 "\n",
+			   v->kv_revision, v->compacted_revision, v->auth_revision,
+			   v->auth_enabled, v->live_bytes, v->keys.nitems);
 	dump_keys(&out, v);
 	for (item = cowtree_seek(&v->users, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
@@ -345,7 +350,7 @@ dump_state(void)
 	for (item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY); item != NULL;
 		 item = cowtree_next(&cursor))
 	{
-		MemberInfo	info = member_info((const MemberEntry *) item);
+		MemberInfo info = member_info((const MemberEntry *) item);
 
 		member_encode(&info, &out);
 	}
@@ -355,7 +360,7 @@ dump_state(void)
 static Buf
 dump_rows(void)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, mcx);
 	for (size_t i = 0; i < nrows; i++)
@@ -378,11 +383,11 @@ assert_same(const Buf *a, const Buf *b)
 static void
 assert_refused(const LogOp *op, ErrCode want)
 {
-	Buf			state_before = dump_state();
-	Buf			rows_before = dump_rows();
-	uint64_t	changes_before = nchanges;
-	Buf			state_after;
-	Buf			rows_after;
+	Buf state_before = dump_state();
+	Buf rows_before = dump_rows();
+	uint64_t changes_before = nchanges;
+	Buf state_after;
+	Buf rows_after;
 	ApplyResult result = run_entry(entry_of(op), true);
 
 	assert_int_equal(result.error, want);
@@ -400,7 +405,7 @@ assert_refused(const LogOp *op, ErrCode want)
 static void
 test_put_responses(void **state)
 {
-	LogOp		op = put_by(admin(), "k", "one");
+	LogOp op = put_by(admin(), "k", "one");
 	Etcdserverpb__PutResponse *r;
 	ApplyResult result;
 
@@ -417,8 +422,8 @@ test_put_responses(void **state)
 	assert_non_null(result.body);
 	/* in the store, where a backend can read it */
 	assert_true((const char *) result.body > (const char *) store_header);
-	assert_true((const char *) result.body < (const char *) store_header +
-				store_reserved_bytes());
+	assert_true((const char *) result.body <
+				(const char *) store_header + store_reserved_bytes());
 	r = etcdserverpb__put_response__unpack(NULL, result.body_len, result.body);
 	assert_non_null(r);
 	assert_int_equal(r->prev_kv->mod_revision, 2);
@@ -435,12 +440,12 @@ test_put_responses(void **state)
 static void
 test_delete_and_txn_responses(void **state)
 {
-	LogOp		op = {.kind = LOGOP_DELETE};
-	CompareOp	compare = {.range = keyrange_make(B("a"), BYTES_EMPTY),
-		.target = COMPARE_VERSION};
-	KvOp		ops[1] = {{.kind = KVOP_PUT}};
-	LogOp		txn = {.kind = LOGOP_TXN};
-	LogOp		put = put_by(admin(), "a", "1");
+	LogOp op = {.kind = LOGOP_DELETE};
+	CompareOp compare = {.range = keyrange_make(B("a"), BYTES_EMPTY),
+						 .target = COMPARE_VERSION};
+	KvOp ops[1] = {{.kind = KVOP_PUT}};
+	LogOp txn = {.kind = LOGOP_TXN};
+	LogOp put = put_by(admin(), "a", "1");
 	ApplyResult result;
 
 	op.delete.range = keyrange_make(B("a"), B("\0"));
@@ -458,8 +463,8 @@ test_delete_and_txn_responses(void **state)
 
 	/* if absent, create */
 	ops[0].put.key = B("a");
-	txn.txn = (TxnOp) {.ncompares = 1, .compares = &compare, .nsuccess = 1,
-		.success = ops};
+	txn.txn = (TxnOp) {
+		.ncompares = 1, .compares = &compare, .nsuccess = 1, .success = ops};
 	result = run_entry(entry_of(&txn), false);
 	assert_int_equal(result.count, 1);
 	assert_int_equal(result.revision, 4);
@@ -473,11 +478,11 @@ test_delete_and_txn_responses(void **state)
 static void
 test_rows(void **state)
 {
-	LogOp		put = put_by(admin(), "key", "value");
-	LogOp		del = {.kind = LOGOP_DELETE};
-	KvRecord	kv;
-	int64_t		mod;
-	uint32_t	sub;
+	LogOp put = put_by(admin(), "key", "value");
+	LogOp del = {.kind = LOGOP_DELETE};
+	KvRecord kv;
+	int64_t mod;
+	uint32_t sub;
 
 	assert_int_equal(run(&put), ERR_NONE);
 	del.delete.range = keyrange_make(B("key"), BYTES_EMPTY);
@@ -514,8 +519,8 @@ test_barrier(void **state)
 static void
 test_skips_what_is_applied(void **state)
 {
-	LogOp		op = put_by(admin(), "k", "v");
-	Bytes		entry = entry_of(&op);
+	LogOp op = put_by(admin(), "k", "v");
+	Bytes entry = entry_of(&op);
 	ApplyResult result;
 
 	run_entry(entry, false);
@@ -536,8 +541,8 @@ static void
 assert_panics(uint64_t index, Bytes entry)
 {
 	ApplyResult result;
-	int			status;
-	pid_t		pid;
+	int status;
+	pid_t pid;
 
 	fflush(NULL);
 	pid = fork();
@@ -557,7 +562,7 @@ assert_panics(uint64_t index, Bytes entry)
 static void
 test_panics(void **state)
 {
-	LogOp		op = put_by(admin(), "k", "v");
+	LogOp op = put_by(admin(), "k", "v");
 
 	assert_panics(1, B("\x01\x63\x00"));
 	assert_panics(1, B("\0"));
@@ -569,8 +574,8 @@ test_panics(void **state)
 static void
 test_right_at_apply(void **state)
 {
-	LogOp		inside;
-	LogOp		outside;
+	LogOp inside;
+	LogOp outside;
 
 	enable_auth();
 	inside = put_by(identity_of("alice"), "b", "v");
@@ -599,7 +604,7 @@ test_right_at_apply(void **state)
 static void
 test_old_credentials_at_apply(void **state)
 {
-	LogOp		op;
+	LogOp op;
 
 	enable_auth();
 	op = put_by(identity_of("alice"), "b", "v");
@@ -621,9 +626,9 @@ test_old_credentials_at_apply(void **state)
 static void
 test_revoked_in_the_same_batch(void **state)
 {
-	LogOp		revoke = {.kind = LOGOP_USER_REVOKE_ROLE};
-	LogOp		put;
-	Bytes		entries[3];
+	LogOp revoke = {.kind = LOGOP_USER_REVOKE_ROLE};
+	LogOp put;
+	Bytes entries[3];
 	ApplyResult results[3];
 
 	enable_auth();
@@ -651,9 +656,9 @@ test_revoked_in_the_same_batch(void **state)
 static void
 test_right_in_nested_txn(void **state)
 {
-	KvOp		inner = {.kind = KVOP_PUT};
-	KvOp		outer = {.kind = KVOP_TXN};
-	LogOp		op = {.kind = LOGOP_TXN};
+	KvOp inner = {.kind = KVOP_PUT};
+	KvOp outer = {.kind = KVOP_TXN};
+	LogOp op = {.kind = LOGOP_TXN};
 
 	enable_auth();
 	inner.put.key = B("x");
@@ -668,7 +673,7 @@ test_right_in_nested_txn(void **state)
 static void
 test_admin_only(void **state)
 {
-	LogOp		op = {.kind = LOGOP_COMPACT};
+	LogOp op = {.kind = LOGOP_COMPACT};
 
 	enable_auth();
 	op.identity = identity_of("alice");
@@ -688,10 +693,10 @@ test_admin_only(void **state)
 static void
 test_failing_txn(void **state)
 {
-	KvOp		ops[3] = {{.kind = KVOP_PUT}, {.kind = KVOP_DELETE},
-	{.kind = KVOP_PUT}};
-	LogOp		op = {.kind = LOGOP_TXN};
-	LogOp		put = put_by(admin(), "old", "v");
+	KvOp ops[3] = {
+		{.kind = KVOP_PUT}, {.kind = KVOP_DELETE}, {.kind = KVOP_PUT}};
+	LogOp op = {.kind = LOGOP_TXN};
+	LogOp put = put_by(admin(), "old", "v");
 
 	assert_int_equal(run(&put), ERR_NONE);
 	op.txn = (TxnOp) {.nsuccess = 3, .success = ops};
@@ -715,7 +720,7 @@ test_failing_txn(void **state)
 static void
 test_failing_auth_op(void **state)
 {
-	LogOp		op = {.kind = LOGOP_AUTH_ENABLE};
+	LogOp op = {.kind = LOGOP_AUTH_ENABLE};
 
 	assert_refused(&op, ERR_ROOT_USER_NOT_EXIST);
 	op.kind = LOGOP_USER_DELETE;
@@ -730,14 +735,15 @@ test_failing_auth_op(void **state)
 
 typedef struct Login
 {
-	char		random[TOKEN_RANDOM_CHARS + 1];
-	LogOp		op;
+	char random[TOKEN_RANDOM_CHARS + 1];
+	LogOp op;
 } Login;
 
 static void
 make_login(Login *login, const char *user, uint64_t cred_rev)
 {
-	*login = (Login) {.op.kind = LOGOP_LOGIN,.op.identity.kind = IDENTITY_INTERNAL};
+	*login =
+		(Login) {.op.kind = LOGOP_LOGIN, .op.identity.kind = IDENTITY_INTERNAL};
 	token_make_random(login->random, login->op.authenticate.token_hash);
 	login->op.authenticate.user = bytes_from_cstr(user);
 	login->op.authenticate.cred_rev = cred_rev;
@@ -756,7 +762,7 @@ count_tokens(void)
 static void
 test_authenticate(void **state)
 {
-	Login		login;
+	Login login;
 
 	make_login(&login, "alice", 1);
 	assert_refused(&login.op, ERR_AUTH_NOT_ENABLED);
@@ -769,7 +775,8 @@ test_authenticate(void **state)
 
 	make_login(&login, "alice", identity_of("alice").cred_rev);
 	assert_int_equal(run(&login.op), ERR_NONE);
-	assert_true(bytes_equal(simpletoken_find(store_draft(), last_index)->owner.user, B("alice")));
+	assert_true(bytes_equal(
+		simpletoken_find(store_draft(), last_index)->owner.user, B("alice")));
 
 	/* password checked, then changed, then the login committed */
 	make_login(&login, "alice", identity_of("alice").cred_rev);
@@ -791,7 +798,7 @@ test_authenticate(void **state)
 static void
 test_replayed_logins_are_inherited(void **state)
 {
-	Login		login;
+	Login login;
 
 	/* entries 1 to 8 are of the log before the start; seven set auth up */
 	world_open(8);
@@ -812,11 +819,11 @@ static void
 test_member_publish(void **state)
 {
 	static const uint8_t key[8] = {0, 0, 0, 0, 0, 0, 0x12, 0x34};
-	LogOp		op = {.kind = LOGOP_MEMBER_PUBLISH};
-	MemberInfo	learner = {.id = 0x1234, .is_learner = true};
-	MemberInfo	info;
-	bool		found;
-	size_t		row;
+	LogOp op = {.kind = LOGOP_MEMBER_PUBLISH};
+	MemberInfo learner = {.id = 0x1234, .is_learner = true};
+	MemberInfo info;
+	bool found;
+	size_t row;
 
 	op.identity.kind = IDENTITY_INTERNAL;
 	op.member.id = 0x1234;
@@ -835,9 +842,8 @@ test_member_publish(void **state)
 	/* it cannot make itself a voter */
 	member_put(store_draft(), &learner);
 	assert_int_equal(run(&op), ERR_NONE);
-	info = member_info((const MemberEntry *)
-					   cowtree_get(&store_draft()->members,
-								   bytes_make(key, 8)));
+	info = member_info((const MemberEntry *) cowtree_get(
+		&store_draft()->members, bytes_make(key, 8)));
 	assert_true(info.is_learner);
 	assert_int_equal(info.peer_urls.len, 0);
 
@@ -854,16 +860,18 @@ test_member_publish(void **state)
 	assert_refused(&op, ERR_PERMISSION_DENIED);
 }
 
-/* what an alarm forbids is decided by the state, so it is the same everywhere */
+/*
+ * what an alarm forbids is decided by the state, so it is the same everywhere
+ */
 static void
 test_alarms(void **state)
 {
-	LogOp		alarm = {.kind = LOGOP_ALARM,.identity = admin()};
-	LogOp		quota = {.kind = LOGOP_QUOTA_REACHED,.identity = admin()};
-	LogOp		put = put_by(admin(), "a", "v");
-	LogOp		del = {.kind = LOGOP_DELETE,.identity = admin()};
-	uint8_t		key[ALARM_KEY_BYTES];
-	bool		found;
+	LogOp alarm = {.kind = LOGOP_ALARM, .identity = admin()};
+	LogOp quota = {.kind = LOGOP_QUOTA_REACHED, .identity = admin()};
+	LogOp put = put_by(admin(), "a", "v");
+	LogOp del = {.kind = LOGOP_DELETE, .identity = admin()};
+	uint8_t key[ALARM_KEY_BYTES];
+	bool found;
 
 	del.delete.range = keyrange_make(B("a"), BYTES_EMPTY);
 	alarm_key(7, ALARM_NO_SPACE, key);
@@ -912,9 +920,9 @@ test_alarms(void **state)
 static void
 test_compaction(void **state)
 {
-	LogOp		put = put_by(admin(), "a", "v");
-	LogOp		del = {.kind = LOGOP_DELETE};
-	LogOp		compact = {.kind = LOGOP_COMPACT, .compact_revision = 1003};
+	LogOp put = put_by(admin(), "a", "v");
+	LogOp del = {.kind = LOGOP_DELETE};
+	LogOp compact = {.kind = LOGOP_COMPACT, .compact_revision = 1003};
 	const StoreVersion *old;
 
 	/* revisions 2 to 1001, the tombstone 1002, and b at 1003 */
@@ -950,9 +958,9 @@ test_compaction(void **state)
 static void
 test_removal_needs_no_entry(void **state)
 {
-	LogOp		put = put_by(admin(), "a", "v");
-	LogOp		compact = {.kind = LOGOP_COMPACT, .compact_revision = 4};
-	int			steps = 0;
+	LogOp put = put_by(admin(), "a", "v");
+	LogOp compact = {.kind = LOGOP_COMPACT, .compact_revision = 4};
+	int steps = 0;
 
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(run(&put), ERR_NONE);
@@ -987,7 +995,7 @@ random_name(char c, uint32_t n)
 static KeyRange
 random_range(void)
 {
-	Bytes		key = bytes_from_cstr(random_name('k', 30));
+	Bytes key = bytes_from_cstr(random_name('k', 30));
 
 	if (rnd(3) > 0)
 		return keyrange_make(key, BYTES_EMPTY);
@@ -1013,8 +1021,8 @@ random_kvop(KvOp *op, unsigned depth)
 			op->delete.range = random_range();
 			break;
 		case KVOP_TXN:
-			op->txn = (TxnOp) {.ncompares = rnd(2), .nsuccess = rnd(3),
-				.nfailure = rnd(3)};
+			op->txn = (TxnOp) {
+				.ncompares = rnd(2), .nsuccess = rnd(3), .nfailure = rnd(3)};
 			op->txn.compares = mcx_alloc0(mcx, sizeof(CompareOp));
 			op->txn.compares[0].range = random_range();
 			op->txn.compares[0].result = rnd(4);
@@ -1035,16 +1043,24 @@ static Bytes
 random_entry(void)
 {
 	static const LogOpKind auth_kinds[] = {
-		LOGOP_USER_ADD, LOGOP_USER_DELETE, LOGOP_USER_CHANGE_PASSWORD,
-		LOGOP_USER_GRANT_ROLE, LOGOP_USER_REVOKE_ROLE, LOGOP_ROLE_ADD,
-		LOGOP_ROLE_DELETE, LOGOP_ROLE_GRANT_PERMISSION,
+		LOGOP_USER_ADD,
+		LOGOP_USER_DELETE,
+		LOGOP_USER_CHANGE_PASSWORD,
+		LOGOP_USER_GRANT_ROLE,
+		LOGOP_USER_REVOKE_ROLE,
+		LOGOP_ROLE_ADD,
+		LOGOP_ROLE_DELETE,
+		LOGOP_ROLE_GRANT_PERMISSION,
 		LOGOP_ROLE_REVOKE_PERMISSION,
 	};
-	LogOp		op = {.identity = {.kind = IDENTITY_TOKEN,.user = B("root"),.cred_rev = 2}};
-	KvOp		kv;
+	LogOp op = {
+		.identity = {.kind = IDENTITY_TOKEN, .user = B("root"), .cred_rev = 2}};
+	KvOp kv;
 
 	if (rnd(4) == 0)
-		op.identity = (Identity) {.kind = IDENTITY_TOKEN,.user = bytes_from_cstr(random_name('u', 4)),.cred_rev = rnd(60)};
+		op.identity = (Identity) {.kind = IDENTITY_TOKEN,
+								  .user = bytes_from_cstr(random_name('u', 4)),
+								  .cred_rev = rnd(60)};
 	if (rnd(40) == 0)
 	{
 		op.kind = LOGOP_COMPACT;
@@ -1098,9 +1114,10 @@ random_entry(void)
 
 /* run all entries in batches of some size; rest: steps until all is removed */
 static void
-run_entries(const Bytes *entries, uint32_t n, uint32_t batch, bool steps_between)
+run_entries(const Bytes *entries, uint32_t n, uint32_t batch,
+			bool steps_between)
 {
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	while (i < n)
 	{
@@ -1127,9 +1144,9 @@ rows_load(int table)
 {
 	for (size_t i = 0; i < nrows; i++)
 	{
-		Bytes		key = buf_bytes(&rows[i].key);
-		Bytes		value = buf_bytes(&rows[i].value);
-		KvRecord	kv;
+		Bytes key = buf_bytes(&rows[i].key);
+		Bytes value = buf_bytes(&rows[i].value);
+		KvRecord kv;
 
 		if (rows[i].table != table)
 			continue;
@@ -1151,7 +1168,7 @@ static void
 check_reload(const Buf *want, const StoreVersion *end)
 {
 	StoreVersion *draft;
-	Buf			got;
+	Buf got;
 
 	apply_destroy(apply);
 	store_destroy();
@@ -1179,9 +1196,9 @@ test_same_entries_same_state(void **state)
 		NENTRIES = 1500
 	};
 	MemContext *keep = mcx_create(NULL, "entries");
-	Bytes		entries[NENTRIES];
-	Buf			first_state;
-	Buf			first_rows;
+	Bytes entries[NENTRIES];
+	Buf first_state;
+	Buf first_rows;
 
 	for (uint64_t seed = 1; seed <= 4; seed++)
 	{
@@ -1205,8 +1222,8 @@ test_same_entries_same_state(void **state)
 
 		for (uint32_t batch = 7; batch <= 700; batch *= 10)
 		{
-			Buf			again_state;
-			Buf			again_rows;
+			Buf again_state;
+			Buf again_rows;
 
 			world_open(UINT64_MAX);
 			enable_auth();
@@ -1247,7 +1264,7 @@ main(void)
 		WITH_WORLD(test_removal_needs_no_entry),
 		cmocka_unit_test(test_same_entries_same_state),
 	};
-	int			rc = cmocka_run_group_tests(tests, NULL, NULL);
+	int rc = cmocka_run_group_tests(tests, NULL, NULL);
 
 	free(rows);
 	return rc;

@@ -1,6 +1,6 @@
 /*
  * t_lease.c
- *	  Leases: entries and what hangs on them, records, clocks, renewals.
+ *    Leases: entries and what hangs on them, records, clocks, renewals.
  */
 /* build: also tsan */
 #include "server.h"
@@ -59,8 +59,8 @@ teardown(void **state)
 static KvVersion *
 version(int64_t lease, const char *key)
 {
-	size_t		len = strlen(key);
-	KvVersion  *kv = store_alloc(sizeof(*kv) + len);
+	size_t len = strlen(key);
+	KvVersion *kv = store_alloc(sizeof(*kv) + len);
 
 	memset(kv, 0, sizeof(*kv));
 	kv->item.key_len = (uint32_t) len;
@@ -77,15 +77,14 @@ keys_of(const StoreVersion *v, int64_t id)
 {
 	static char text[256];
 	LeaseKeyCursor cursor;
-	size_t		used = 0;
+	size_t used = 0;
 
 	text[0] = '\0';
-	for (const KvVersion *kv = lease_keys_seek(lease_find(v, id), &cursor,
-											   BYTES_EMPTY);
+	for (const KvVersion *kv =
+			 lease_keys_seek(lease_find(v, id), &cursor, BYTES_EMPTY);
 		 kv != NULL; kv = lease_keys_next(&cursor))
 		used += (size_t) snprintf(text + used, sizeof(text) - used, "%s%.*s",
-								  used > 0 ? " " : "",
-								  (int) kv->item.key_len,
+								  used > 0 ? " " : "", (int) kv->item.key_len,
 								  (const char *) kv->bytes);
 	return text;
 }
@@ -158,7 +157,7 @@ test_keys_and_old_versions(void **state)
 static void
 test_memory_comes_back(void **state)
 {
-	size_t		before;
+	size_t before;
 
 	store_publish();
 	while (store_reclaim() > 0)
@@ -166,15 +165,15 @@ test_memory_comes_back(void **state)
 	before = store_bytes_used();
 	for (int round = 0; round < 3; round++)
 	{
-		KvVersion  *kvs[500];
+		KvVersion *kvs[500];
 
 		for (int64_t id = 1; id <= 50; id++)
 		{
 			assert_int_equal(lease_grant(store_draft(), id, 100), ERR_NONE);
 			for (int k = 0; k < 10; k++)
 			{
-				char		key[16];
-				KvVersion  *kv;
+				char key[16];
+				KvVersion *kv;
 
 				snprintf(key, sizeof(key), "k%d", k);
 				kv = kvs[(id - 1) * 10 + k] = version(id, key);
@@ -208,9 +207,9 @@ static void
 test_records(void **state)
 {
 	StoreVersion *draft = store_draft();
-	uint8_t		key[LEASE_KEY_BYTES];
+	uint8_t key[LEASE_KEY_BYTES];
 	const LeaseEntry *lease;
-	Buf			record;
+	Buf record;
 
 	buf_init(&record, NULL);
 	assert_int_equal(lease_grant(draft, -2, 300), ERR_NONE);
@@ -218,11 +217,11 @@ test_records(void **state)
 	lease_encode(lease_find(draft, -2), &record);
 	lease_key(-2, key);
 	/* twice is one too many */
-	assert_false(lease_load(draft, bytes_make(key, sizeof(key)),
-							buf_bytes(&record)));
+	assert_false(
+		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	lease_remove(draft, -2);
-	assert_true(lease_load(draft, bytes_make(key, sizeof(key)),
-						   buf_bytes(&record)));
+	assert_true(
+		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	lease = lease_find(draft, -2);
 	assert_int_equal(lease->granted_sec, 300);
 	assert_int_equal(lease->remaining_sec, 77);
@@ -233,8 +232,8 @@ test_records(void **state)
 		assert_false(lease_load(draft, bytes_make(key, sizeof(key)),
 								bytes_make(record.data, n)));
 	buf_put_u8(&record, 0);
-	assert_false(lease_load(draft, bytes_make(key, sizeof(key)),
-							buf_bytes(&record)));
+	assert_false(
+		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	/* never more than was granted, nor less than nothing */
 	assert_int_equal(lease_grant(draft, 3, 10), ERR_NONE);
 	assert_true(lease_set_remaining(draft, 3, 10));
@@ -305,9 +304,9 @@ test_renewals(void **state)
 	StoreVersion *draft = store_draft();
 	LeaseRenewal renewal;
 	LeaseRenewal decoded;
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		ttl_sec;
-	Buf			payload;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t ttl_sec;
+	Buf payload;
 
 	buf_init(&payload, NULL);
 	assert_int_equal(lease_grant(draft, 1, 10), ERR_NONE);
@@ -316,8 +315,8 @@ test_renewals(void **state)
 	assert_true(lease_renewal_decode(buf_bytes(&payload), &decoded));
 	assert_memory_equal(&renewal, &decoded, sizeof(renewal));
 	for (size_t n = 0; n < payload.len; n++)
-		assert_false(lease_renewal_decode(bytes_make(payload.data, n),
-										  &decoded));
+		assert_false(
+			lease_renewal_decode(bytes_make(payload.data, n), &decoded));
 	buf_put_u8(&payload, 0);
 	assert_false(lease_renewal_decode(buf_bytes(&payload), &decoded));
 	buf_free(&payload);
@@ -366,7 +365,7 @@ static _Atomic int race_ready;
 static void *
 race_renew(void *arg)
 {
-	int64_t    *answers = arg;
+	int64_t *answers = arg;
 
 	for (int i = 1; i <= RACES; i++)
 	{
@@ -384,8 +383,8 @@ test_renew_against_expire(void **state)
 {
 	static int64_t answers[RACES];
 	static bool ended[RACES];
-	pthread_t	thread;
-	int			nended = 0;
+	pthread_t thread;
+	int nended = 0;
 
 	assert_int_equal(lease_grant(store_draft(), 1, 10), ERR_NONE);
 	race_lease = lease_find(store_draft(), 1);

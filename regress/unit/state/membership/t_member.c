@@ -1,6 +1,6 @@
 /*
  * t_member.c
- *	  Members as items in store memory and as records.
+ *    Members as items in store memory and as records.
  */
 #include "server.h"
 
@@ -45,9 +45,9 @@ static void
 test_items(void **state)
 {
 	StoreVersion *draft = store_draft();
-	MemberInfo	info = example;
-	MemberInfo	nameless = {.id = 1,.is_learner = true};
-	MemberInfo	got;
+	MemberInfo info = example;
+	MemberInfo nameless = {.id = 1, .is_learner = true};
+	MemberInfo got;
 
 	member_put(draft, &info);
 	member_put(draft, &nameless);
@@ -74,8 +74,8 @@ test_items(void **state)
 static void
 test_records(void **state)
 {
-	MemberInfo	got;
-	Buf			record;
+	MemberInfo got;
+	Buf record;
 
 	buf_init(&record, NULL);
 	member_encode(&example, &record);
@@ -88,15 +88,15 @@ test_records(void **state)
 	assert_false(member_decode(buf_bytes(&record), &got));
 	record.len--;
 
-	record.data[0]++;			/* version */
+	record.data[0]++; /* version */
 	assert_false(member_decode(buf_bytes(&record), &got));
 	record.data[0]--;
-	record.data[9] = 4;			/* flags */
+	record.data[9] = 4; /* flags */
 	assert_false(member_decode(buf_bytes(&record), &got));
 	record.data[9] = 1;
 	assert_true(member_decode(buf_bytes(&record), &got));
 	assert_true(got.is_learner);
-	memset(record.data + 1, 0, 8);	/* id */
+	memset(record.data + 1, 0, 8); /* id */
 	assert_false(member_decode(buf_bytes(&record), &got));
 	buf_free(&record);
 }
@@ -105,9 +105,9 @@ static void
 test_removal(void **state)
 {
 	StoreVersion *draft = store_draft();
-	uint64_t	stamp = draft->members_stamp;
-	MemberInfo	info = member_info(member_remove(draft, example.id));
-	Buf			record;
+	uint64_t stamp = draft->members_stamp;
+	MemberInfo info = member_info(member_remove(draft, example.id));
+	Buf record;
 
 	assert_true(draft->members_stamp > stamp);
 	assert_null(member_find(draft, example.id));

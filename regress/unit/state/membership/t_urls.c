@@ -1,6 +1,6 @@
 /*
  * t_urls.c
- *	  Lists of URLs, and the form of a peer URL.
+ *    Lists of URLs, and the form of a peer URL.
  */
 #include "server.h"
 
@@ -20,13 +20,29 @@ static void
 test_form(void **state)
 {
 	static const char *const malformed[] = {
-		"", "bad", "a:1", "http://", "http://a", "http://a:", "http://:1",
-		"ftp://a:1", "http://a:1/", "http://a:1?x", "http://u@a:1",
-		"http://a:65536", "http://a:-1", "http://a:4294967297", "http://::1:1",
-		"http://[]:1", "http://[a]:1", "http://[::1]", "http://a b:1",
-		"http://a\n:1", "http://a:1,http://b:1",
+		"",
+		"bad",
+		"a:1",
+		"http://",
+		"http://a",
+		"http://a:",
+		"http://:1",
+		"ftp://a:1",
+		"http://a:1/",
+		"http://a:1?x",
+		"http://u@a:1",
+		"http://a:65536",
+		"http://a:-1",
+		"http://a:4294967297",
+		"http://::1:1",
+		"http://[]:1",
+		"http://[a]:1",
+		"http://[::1]",
+		"http://a b:1",
+		"http://a\n:1",
+		"http://a:1,http://b:1",
 	};
-	PeerUrl		url;
+	PeerUrl url;
 
 	for (size_t i = 0; i < lengthof(malformed); i++)
 		assert_false(urls_parse_peer(B(malformed[i]), &url));
@@ -39,8 +55,8 @@ test_form(void **state)
 static void
 test_normal_form(void **state)
 {
-	Buf			list;
-	Buf			out;
+	Buf list;
+	Buf out;
 
 	buf_init(&list, NULL);
 	buf_init(&out, NULL);
@@ -58,7 +74,7 @@ test_normal_form(void **state)
 static void
 test_overlap(void **state)
 {
-	Bytes		list = B("http://a:1,http://b:2");
+	Bytes list = B("http://a:1,http://b:2");
 
 	assert_true(urls_overlap(list, B("http://c:1,https://B:02")));
 	assert_false(urls_overlap(list, B("http://a:2,http://bb:2,unix://a:1")));

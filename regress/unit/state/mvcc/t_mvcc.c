@@ -1,6 +1,6 @@
 /*
  * t_mvcc.c
- *	  The key-value state against a model that keeps all of history.
+ *    The key-value state against a model that keeps all of history.
  *
  * Random puts, deletes, transactions, compactions and restarts run on both.
  * Answers are decoded with the generated protobuf code and written as text,
@@ -41,14 +41,14 @@
 /* a version that came to be: history of the model, and row on "disk" */
 typedef struct Event
 {
-	int			key;			/* index into key_names */
-	int64_t		mod;
-	uint32_t	sub;
-	int64_t		create;
-	int64_t		version;		/* 0: tombstone */
-	int64_t		lease;
-	char		value[16];
-	bool		has_row;		/* in table "key" */
+	int key; /* index into key_names */
+	int64_t mod;
+	uint32_t sub;
+	int64_t create;
+	int64_t version; /* 0: tombstone */
+	int64_t lease;
+	char value[16];
+	bool has_row; /* in table "key" */
 } Event;
 
 #define NKEYS 24
@@ -57,13 +57,13 @@ static char key_names[NKEYS][8];
 static struct
 {
 	MemContext *mcx;
-	Event	   *events;
-	size_t		n;
-	size_t		cap;
-	int64_t		revision;
-	int64_t		compacted;		/* -1: never */
-	size_t		announced;		/* events that on_version told of */
-	MvccCounts	counts;			/* of the step */
+	Event *events;
+	size_t n;
+	size_t cap;
+	int64_t revision;
+	int64_t compacted; /* -1: never */
+	size_t announced;  /* events that on_version told of */
+	MvccCounts counts; /* of the step */
 } model;
 
 static MemContext *scratch;
@@ -133,7 +133,9 @@ make_key_names(void)
 {
 	for (int i = 0; i < NKEYS; i++)
 		snprintf(key_names[i], sizeof(key_names[i]), "%c%s", 'a' + i / 3,
-				 i % 3 == 0 ? "" : i % 3 == 1 ? "a" : "z");
+				 i % 3 == 0 ? "" :
+				 i % 3 == 1 ? "a" :
+							  "z");
 }
 
 static void
@@ -148,7 +150,7 @@ model_reset(void)
 static void
 check_version(void *arg, const KvVersion *kv)
 {
-	Event	   *event;
+	Event *event;
 
 	assert_true(model.announced < model.n);
 	event = &model.events[model.announced++];
@@ -167,7 +169,7 @@ remove_row(void *arg, const KvVersion *kv)
 {
 	for (size_t i = 0; i < model.n; i++)
 	{
-		Event	   *event = &model.events[i];
+		Event *event = &model.events[i];
 
 		if (event->mod == kv->mod_revision && event->sub == kv->sub_revision)
 		{
@@ -215,11 +217,11 @@ model_at(int key, int64_t revision)
 static Event *
 model_add(int key, int64_t mod, uint32_t sub)
 {
-	Event	   *event;
+	Event *event;
 
 	if (model.n == model.cap)
 	{
-		size_t		cap = model.cap == 0 ? 1024 : model.cap * 2;
+		size_t cap = model.cap == 0 ? 1024 : model.cap * 2;
 
 		model.events = xrealloc(model.events, cap * sizeof(Event));
 		model.cap = cap;
@@ -232,8 +234,8 @@ model_add(int key, int64_t mod, uint32_t sub)
 static bool
 model_holds(const KeyRange *range, int key)
 {
-	Bytes		end = keyrange_wire_end(range);
-	Bytes		name = key_bytes(key);
+	Bytes end = keyrange_wire_end(range);
+	Bytes name = key_bytes(key);
 
 	if (end.len == 0)
 		return bytes_equal(range->begin, name);
@@ -248,8 +250,8 @@ static void
 text_event(Buf *text, const Event *event, bool keys_only)
 {
 	buf_printf(text, "%s:%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 "=%s;",
-			   key_names[event->key], event->create, event->mod,
-			   event->version, event->lease, keys_only ? "" : event->value);
+			   key_names[event->key], event->create, event->mod, event->version,
+			   event->lease, keys_only ? "" : event->value);
 }
 
 static int64_t
@@ -271,13 +273,12 @@ event_target(const Event *event, SortTarget target)
 static bool
 event_goes_before(const Event *a, const Event *b, const RangeOp *op)
 {
-	int64_t		c;
+	int64_t c;
 
 	if (op->sort_target == SORT_BY_VALUE)
 		c = strcmp(a->value, b->value);
 	else
-		c = event_target(a, op->sort_target) -
-			event_target(b, op->sort_target);
+		c = event_target(a, op->sort_target) - event_target(b, op->sort_target);
 	if (c == 0)
 		return a->key < b->key;
 	return op->sort_order == SORT_DESCEND ? c > 0 : c < 0;
@@ -288,9 +289,9 @@ model_range(const RangeOp *op, int64_t current, int64_t compacted,
 			int64_t newest, Buf *text)
 {
 	const Event *found[NKEYS];
-	int			n = 0;
-	int			count = 0;
-	int			shown;
+	int n = 0;
+	int count = 0;
+	int shown;
 
 	if (op->revision > current)
 		return ERR_FUTURE_REV;
@@ -299,7 +300,7 @@ model_range(const RangeOp *op, int64_t current, int64_t compacted,
 	for (int k = 0; k < NKEYS; k++)
 	{
 		const Event *event;
-		int			at;
+		int at;
 
 		if (!model_holds(&op->range, k))
 			continue;
@@ -345,11 +346,11 @@ model_put_check(const PutOp *op)
 static void
 model_put(const PutOp *op, uint32_t *sub, Buf *text)
 {
-	int			key = key_index(op->key);
+	int key = key_index(op->key);
 	const Event *found = model_at(key, INT64_MAX);
-	Event		old = {0};
-	bool		had = found != NULL;
-	Event	   *event;
+	Event old = {0};
+	bool had = found != NULL;
+	Event *event;
 
 	if (had)
 		old = *found;
@@ -372,8 +373,8 @@ model_put(const PutOp *op, uint32_t *sub, Buf *text)
 static void
 model_delete(const DeleteOp *op, uint32_t *sub, Buf *text)
 {
-	Buf			prev;
-	int			deleted = 0;
+	Buf prev;
+	int deleted = 0;
 
 	model.counts.deletes++;
 	buf_init(&prev, model.mcx);
@@ -397,7 +398,7 @@ static bool
 model_compare_kv(const CompareOp *op, const Event *event)
 {
 	static const Event missing;
-	int64_t		c = 0;
+	int64_t c = 0;
 
 	if (event == NULL)
 		event = &missing;
@@ -427,7 +428,7 @@ model_compares(const TxnOp *txn, int64_t revision)
 	for (uint32_t i = 0; i < txn->ncompares; i++)
 	{
 		const CompareOp *op = &txn->compares[i];
-		int			n = 0;
+		int n = 0;
 
 		for (int k = 0; k < NKEYS; k++)
 		{
@@ -450,13 +451,13 @@ model_compares(const TxnOp *txn, int64_t revision)
 static ErrCode
 model_txn_check_kind(const TxnOp *txn, KvOpKind kind)
 {
-	bool		hold = model_compares(txn, model.revision);
+	bool hold = model_compares(txn, model.revision);
 	const KvOp *ops = hold ? txn->success : txn->failure;
-	uint32_t	n = hold ? txn->nsuccess : txn->nfailure;
+	uint32_t n = hold ? txn->nsuccess : txn->nfailure;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		ErrCode		error = ERR_NONE;
+		ErrCode error = ERR_NONE;
 
 		if (ops[i].kind == KVOP_TXN)
 			error = model_txn_check_kind(&ops[i].txn, kind);
@@ -464,7 +465,7 @@ model_txn_check_kind(const TxnOp *txn, KvOpKind kind)
 			error = model_put_check(&ops[i].put);
 		else if (ops[i].kind == kind && kind == KVOP_RANGE)
 		{
-			int64_t		revision = ops[i].range.revision;
+			int64_t revision = ops[i].range.revision;
 
 			if (revision > model.revision)
 				error = ERR_FUTURE_REV;
@@ -480,7 +481,7 @@ model_txn_check_kind(const TxnOp *txn, KvOpKind kind)
 static ErrCode
 model_txn_check(const TxnOp *txn)
 {
-	ErrCode		error = model_txn_check_kind(txn, KVOP_PUT);
+	ErrCode error = model_txn_check_kind(txn, KVOP_PUT);
 
 	return error != ERR_NONE ? error : model_txn_check_kind(txn, KVOP_RANGE);
 }
@@ -488,15 +489,15 @@ model_txn_check(const TxnOp *txn)
 static void
 model_txn(const TxnOp *txn, uint32_t *sub, Buf *text)
 {
-	bool		hold = model_compares(txn, model.revision);
+	bool hold = model_compares(txn, model.revision);
 	const KvOp *ops = hold ? txn->success : txn->failure;
-	uint32_t	n = hold ? txn->nsuccess : txn->nfailure;
+	uint32_t n = hold ? txn->nsuccess : txn->nfailure;
 
 	buf_printf(text, "T(%d ", hold);
 	for (uint32_t i = 0; i < n; i++)
 	{
-		Buf			part;
-		int64_t		revision = 0;
+		Buf part;
+		int64_t revision = 0;
 
 		buf_init(&part, model.mcx);
 		switch (ops[i].kind)
@@ -504,8 +505,8 @@ model_txn(const TxnOp *txn, uint32_t *sub, Buf *text)
 			case KVOP_RANGE:
 				model.counts.ranges++;
 				assert_int_equal(model_range(&ops[i].range, model.revision,
-											 model.compacted, INT64_MAX,
-											 &part), ERR_NONE);
+											 model.compacted, INT64_MAX, &part),
+								 ERR_NONE);
 				revision = model.revision + (*sub > 0);
 				break;
 			case KVOP_PUT:
@@ -644,7 +645,7 @@ assert_same_text(const Buf *got, const Buf *want)
 static KeyRange
 random_range(void)
 {
-	Bytes		key = key_bytes((int) rnd(NKEYS));
+	Bytes key = key_bytes((int) rnd(NKEYS));
 
 	switch (rnd(6))
 	{
@@ -686,7 +687,7 @@ random_bound(void)
 static RangeOp
 random_rangeop(void)
 {
-	RangeOp		op = {.range = random_range()};
+	RangeOp op = {.range = random_range()};
 
 	op.limit = rnd(2) ? 0 : (int64_t) rnd(8) - 1;
 	op.revision = rnd(2) ? 0 : random_revision();
@@ -707,7 +708,7 @@ random_rangeop(void)
 static PutOp
 random_putop(void)
 {
-	PutOp		op = {.key = key_bytes((int) rnd(NKEYS))};
+	PutOp op = {.key = key_bytes((int) rnd(NKEYS))};
 
 	op.value = bytes_from_cstr(mcx_printf(scratch, "v%u", rnd(50)));
 	if (rnd(10) == 0)
@@ -722,7 +723,7 @@ random_putop(void)
 static DeleteOp
 random_deleteop(void)
 {
-	DeleteOp	op = {random_range(), rnd(2) == 0};
+	DeleteOp op = {random_range(), rnd(2) == 0};
 
 	/* not everything every time */
 	if (op.range.kind == KEYRANGE_FROM && rnd(8) > 0)
@@ -733,8 +734,8 @@ random_deleteop(void)
 static CompareOp
 random_compare(void)
 {
-	CompareOp	op = {.range = random_range(), .result = rnd(5),
-		.target = rnd(6)};
+	CompareOp op = {
+		.range = random_range(), .result = rnd(5), .target = rnd(6)};
 
 	op.number = rnd(2) ? rnd(4) : rnd((uint32_t) model.revision + 2);
 	op.value = bytes_from_cstr(mcx_printf(scratch, "v%u", rnd(50)));
@@ -746,7 +747,7 @@ static TxnOp random_txn(unsigned depth, bool readonly);
 static KvOp *
 random_kvops(uint32_t *n, unsigned depth, bool readonly)
 {
-	KvOp	   *ops;
+	KvOp *ops;
 
 	*n = rnd(4);
 	ops = mcx_alloc0(scratch, *n * sizeof(*ops));
@@ -774,7 +775,7 @@ random_kvops(uint32_t *n, unsigned depth, bool readonly)
 static TxnOp
 random_txn(unsigned depth, bool readonly)
 {
-	TxnOp		txn = {.ncompares = rnd(3)};
+	TxnOp txn = {.ncompares = rnd(3)};
 
 	txn.compares = mcx_alloc0(scratch, txn.ncompares * sizeof(*txn.compares));
 	for (uint32_t i = 0; i < txn.ncompares; i++)
@@ -790,18 +791,18 @@ random_txn(unsigned depth, bool readonly)
 static void
 step_write(void)
 {
-	KvOp		op = {.kind = (KvOpKind) (2 + rnd(3))};
+	KvOp op = {.kind = (KvOpKind) (2 + rnd(3))};
 	StoreVersion before = *store_draft();
-	bool		wants_response = rnd(5) > 0;
-	bool		succeeded = false;
-	uint32_t	sub = 0;
-	ErrCode		want = ERR_NONE;
-	ErrCode		got = ERR_NONE;
-	MvccWrite	w;
-	Buf			out;
-	Buf			got_text;
-	Buf			want_text;
-	Buf		   *answer = wants_response ? &out : NULL;
+	bool wants_response = rnd(5) > 0;
+	bool succeeded = false;
+	uint32_t sub = 0;
+	ErrCode want = ERR_NONE;
+	ErrCode got = ERR_NONE;
+	MvccWrite w;
+	Buf out;
+	Buf got_text;
+	Buf want_text;
+	Buf *answer = wants_response ? &out : NULL;
 
 	buf_init(&out, scratch);
 	buf_init(&got_text, scratch);
@@ -813,7 +814,8 @@ step_write(void)
 		op.put = random_putop();
 		/* outside a txn the lease is looked for first */
 		want = op.put.lease == 0 || op.put.lease == 7 || op.put.lease == 9 ?
-			model_put_check(&op.put) : ERR_LEASE_NOT_FOUND;
+				   model_put_check(&op.put) :
+				   ERR_LEASE_NOT_FOUND;
 		if (want == ERR_NONE)
 			model_put(&op.put, &sub, &want_text);
 		got = mvcc_put(&w, &op.put, answer);
@@ -865,19 +867,19 @@ step_write(void)
 static void
 step_range(const StoreVersion *v)
 {
-	RangeOp		op = random_rangeop();
-	int64_t		compacted = v->compacted_revision;
-	Buf			out;
-	Buf			got_text;
-	Buf			want_text;
-	ErrCode		want;
+	RangeOp op = random_rangeop();
+	int64_t compacted = v->compacted_revision;
+	Buf out;
+	Buf got_text;
+	Buf want_text;
+	ErrCode want;
 
 	buf_init(&out, scratch);
 	buf_init(&got_text, scratch);
 	buf_init(&want_text, scratch);
 	buf_printf(&out, "before");
-	want = model_range(&op, v->kv_revision, compacted, v->kv_revision,
-					   &want_text);
+	want =
+		model_range(&op, v->kv_revision, compacted, v->kv_revision, &want_text);
 	assert_int_equal(mvcc_range(v, &op, 0, scratch, &out), want);
 	assert_memory_equal(out.data, "before", 6);
 	if (want != ERR_NONE)
@@ -894,8 +896,8 @@ step_range(const StoreVersion *v)
 static void
 step_get(const StoreVersion *v)
 {
-	int			key = (int) rnd(NKEYS);
-	int64_t		revision = rnd(2) ? 0 : random_revision();
+	int key = (int) rnd(NKEYS);
+	int64_t revision = rnd(2) ? 0 : random_revision();
 	const KvVersion *kv = mvcc_get(v, key_bytes(key), revision);
 	const Event *event;
 
@@ -919,20 +921,21 @@ step_get(const StoreVersion *v)
 static void
 step_readonly_txn(void)
 {
-	TxnOp		txn = random_txn(0, true);
-	uint32_t	sub = 0;
-	ErrCode		want = model_txn_check(&txn);
-	MvccCounts	counts = {0};
-	Buf			out;
-	Buf			got_text;
-	Buf			want_text;
+	TxnOp txn = random_txn(0, true);
+	uint32_t sub = 0;
+	ErrCode want = model_txn_check(&txn);
+	MvccCounts counts = {0};
+	Buf out;
+	Buf got_text;
+	Buf want_text;
 
 	buf_init(&out, scratch);
 	buf_init(&got_text, scratch);
 	buf_init(&want_text, scratch);
 	assert_true(mvcc_txn_is_readonly(&txn));
-	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, 0, scratch, &out,
-									   &counts), want);
+	assert_int_equal(
+		mvcc_txn_readonly(store_draft(), &txn, 0, scratch, &out, &counts),
+		want);
 	if (want != ERR_NONE)
 	{
 		assert_int_equal(out.len, 0);
@@ -948,14 +951,14 @@ step_readonly_txn(void)
 static void
 step_compact(void)
 {
-	int64_t		revision = random_revision();
-	ErrCode		want = ERR_NONE;
+	int64_t revision = random_revision();
+	ErrCode want = ERR_NONE;
 
 	if (revision <= model.compacted)
 		want = ERR_COMPACTED;
 	else if (revision > model.revision)
 		want = ERR_FUTURE_REV;
-	else						/* see "Compacted revision" in mvcc.h */
+	else /* see "Compacted revision" in mvcc.h */
 		model.compacted = revision == 0 ? 1 : revision;
 	assert_int_equal(mvcc_compact_begin(store_draft(), revision), want);
 }
@@ -968,19 +971,18 @@ event_is_kept(const Event *event, int64_t compacted)
 {
 	if (event->mod >= compacted)
 		return true;
-	return event->version != 0 &&
-		model_newest(event->key, compacted) == event;
+	return event->version != 0 && model_newest(event->key, compacted) == event;
 }
 
 static size_t
 count_reachable(size_t *bytes)
 {
-	CowCursor	cursor;
-	size_t		n = 0;
+	CowCursor cursor;
+	size_t n = 0;
 
 	*bytes = 0;
-	for (const CowItem *item = cowtree_seek(&store_draft()->keys, &cursor,
-											BYTES_EMPTY);
+	for (const CowItem *item =
+			 cowtree_seek(&store_draft()->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
 	{
 		for (const KvVersion *kv = (const KvVersion *) item; kv != NULL;
@@ -996,13 +998,13 @@ count_reachable(size_t *bytes)
 static void
 check_all_removed(void)
 {
-	size_t		kept = 0;
-	size_t		bytes;
+	size_t kept = 0;
+	size_t bytes;
 
 	for (size_t i = 0; i < model.n; i++)
 	{
 		const Event *event = &model.events[i];
-		bool		want = event_is_kept(event, model.compacted);
+		bool want = event_is_kept(event, model.compacted);
 
 		assert_int_equal(event->has_row, want);
 		kept += want;
@@ -1028,14 +1030,14 @@ restart(void)
 
 		if (event->has_row)
 			mvcc_load_version(draft, &(KvRecord) {
-				.mod_revision = event->mod,
-				.sub_revision = event->sub,
-				.create_revision = event->create,
-				.version = event->version,
-				.lease = event->lease,
-				.key = key_bytes(event->key),
-				.value = bytes_from_cstr(event->value),
-			});
+										 .mod_revision = event->mod,
+										 .sub_revision = event->sub,
+										 .create_revision = event->create,
+										 .version = event->version,
+										 .lease = event->lease,
+										 .key = key_bytes(event->key),
+										 .value = bytes_from_cstr(event->value),
+									 });
 	}
 	draft->kv_revision = model.revision;
 	if (model.compacted > 0)
@@ -1050,14 +1052,14 @@ static void
 check_leases(const StoreVersion *v)
 {
 	static const int64_t ids[] = {7, 9};
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	for (size_t i = 0; i < lengthof(ids); i++)
 	{
 		const LeaseEntry *lease = lease_find(v, ids[i]);
 		LeaseKeyCursor keys;
 		const KvVersion *hangs = lease_keys_seek(lease, &keys, BYTES_EMPTY);
-		uint64_t	n = 0;
+		uint64_t n = 0;
 
 		for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
 			 item != NULL; item = cowtree_next(&cursor))
@@ -1081,8 +1083,8 @@ check_leases(const StoreVersion *v)
 static void
 check_live_keys(const StoreVersion *v)
 {
-	uint64_t	n = 0;
-	CowCursor	cursor;
+	uint64_t n = 0;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
@@ -1103,8 +1105,8 @@ move_pin(const StoreVersion **pinned)
 static const char *
 vlog_check(const VersionLog *log)
 {
-	int64_t		revision = log->kept_revision;
-	uint32_t	sub = 0;
+	int64_t revision = log->kept_revision;
+	uint32_t sub = 0;
 
 	if (log->first > log->end)
 		return "it begins behind its end";
@@ -1129,7 +1131,7 @@ static void
 check_log(const StoreVersion *v)
 {
 	const VersionLog *log = &v->log;
-	uint64_t	at = log->first;
+	uint64_t at = log->first;
 
 	assert_null(vlog_check(log));
 	for (size_t i = 0; i < model.n; i++)
@@ -1161,7 +1163,7 @@ static void
 run_model(uint64_t seed, int nsteps)
 {
 	const StoreVersion *pinned = NULL;
-	int			nremovals = 0;
+	int nremovals = 0;
 
 	rng = seed * UINT64_C(0x9e3779b97f4a7c15) + 1;
 	model.mcx = mcx_create(NULL, "model");
@@ -1170,7 +1172,7 @@ run_model(uint64_t seed, int nsteps)
 	store_open();
 	for (int i = 0; i < nsteps; i++)
 	{
-		uint32_t	what = rnd(100);
+		uint32_t what = rnd(100);
 
 		mcx_reset(scratch);
 		mcx_reset(model.mcx);
@@ -1275,9 +1277,8 @@ teardown(void **state)
 static void
 put(const char *key, const char *value)
 {
-	PutOp		op = {.key = bytes_from_cstr(key),
-		.value = bytes_from_cstr(value)};
-	MvccWrite	w;
+	PutOp op = {.key = bytes_from_cstr(key), .value = bytes_from_cstr(value)};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), NULL, scratch);
 	assert_int_equal(mvcc_put(&w, &op, NULL), ERR_NONE);
@@ -1287,8 +1288,8 @@ put(const char *key, const char *value)
 static void
 delete_from(const char *key)
 {
-	DeleteOp	op = {keyrange_make(bytes_from_cstr(key), B("\0")), false};
-	MvccWrite	w;
+	DeleteOp op = {keyrange_make(bytes_from_cstr(key), B("\0")), false};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), NULL, scratch);
 	mvcc_delete_range(&w, &op, NULL);
@@ -1313,8 +1314,8 @@ test_compact_fresh(void **state)
 static void
 test_compact_bounds(void **state)
 {
-	RangeOp		op = {.range = keyrange_make(B("a"), BYTES_EMPTY)};
-	Buf			out;
+	RangeOp op = {.range = keyrange_make(B("a"), BYTES_EMPTY)};
+	Buf out;
 
 	buf_init(&out, scratch);
 	for (int i = 0; i < 5; i++)
@@ -1331,12 +1332,14 @@ test_compact_bounds(void **state)
 					 ERR_FUTURE_REV);
 }
 
-/* many chunks, the directory grows, and is trimmed; old readers see their own */
+/*
+ * many chunks, the directory grows, and is trimmed; old readers see their own
+ */
 static void
 test_log_grows_and_is_trimmed(void **state)
 {
 	const StoreVersion *old;
-	size_t		used;
+	size_t used;
 
 	for (int i = 0; i < 20000; i++)
 		put("a", "1");
@@ -1421,7 +1424,7 @@ static void
 test_compact_waits_for_readers(void **state)
 {
 	const StoreVersion *old;
-	size_t		bytes;
+	size_t bytes;
 
 	put("a", "1");
 	put("a", "2");
@@ -1463,14 +1466,14 @@ test_compact_waits_for_readers(void **state)
 static void
 test_deadline(void **state)
 {
-	RangeOp		op = {.range = keyrange_make(B("\0"), B("\0"))};
-	TxnOp		txn = {.nsuccess = 1};
-	CompareOp	compare = {.range = op.range, .result = COMPARE_GREATER,
-		.target = COMPARE_MOD};
-	KvOp		range = {.kind = KVOP_RANGE, .range = op};
-	MvccCounts	counts = {0};
-	char		key[16];
-	Buf			out;
+	RangeOp op = {.range = keyrange_make(B("\0"), B("\0"))};
+	TxnOp txn = {.nsuccess = 1};
+	CompareOp compare = {
+		.range = op.range, .result = COMPARE_GREATER, .target = COMPARE_MOD};
+	KvOp range = {.kind = KVOP_RANGE, .range = op};
+	MvccCounts counts = {0};
+	char key[16];
+	Buf out;
 
 	buf_init(&out, scratch);
 	for (int i = 0; i < 1000; i++)
@@ -1478,23 +1481,27 @@ test_deadline(void **state)
 		snprintf(key, sizeof(key), "k%04d", i);
 		put(key, "v");
 	}
-	assert_int_equal(mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1,
-								scratch, &out), ERR_SNAPSHOT_TOO_OLD);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	op.sort_order = SORT_DESCEND;
-	assert_int_equal(mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1,
-								scratch, &out), ERR_SNAPSHOT_TOO_OLD);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	txn.success = &range;
 	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
-									   clock_monotonic_ms() - 1, scratch,
-									   &out, &counts), ERR_SNAPSHOT_TOO_OLD);
+									   clock_monotonic_ms() - 1, scratch, &out,
+									   &counts),
+					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	/* compares as well */
 	txn = (TxnOp) {.ncompares = 1, .compares = &compare};
 	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
-									   clock_monotonic_ms() - 1, scratch,
-									   &out, &counts), ERR_SNAPSHOT_TOO_OLD);
+									   clock_monotonic_ms() - 1, scratch, &out,
+									   &counts),
+					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	assert_int_equal(mvcc_range(store_draft(), &op,
 								clock_monotonic_ms() + 60000, scratch, &out),
@@ -1509,10 +1516,10 @@ test_deadline(void **state)
 static void
 test_counts_visit_no_keys(void **state)
 {
-	int64_t		over_ms = clock_monotonic_ms() - 1;
-	RangeOp		op = {.range = keyrange_make(B("k"), B("l"))};
-	char		key[16];
-	Buf			out;
+	int64_t over_ms = clock_monotonic_ms() - 1;
+	RangeOp op = {.range = keyrange_make(B("k"), B("l"))};
+	char key[16];
+	Buf out;
 
 	buf_init(&out, scratch);
 	for (int i = 0; i < 10000; i++)
@@ -1543,18 +1550,18 @@ test_counts_visit_no_keys(void **state)
 static ErrCode
 write_and_read(uint32_t ncompares, uint32_t nranges, const RangeOp *range)
 {
-	TxnOp		txn = {.ncompares = ncompares, .nsuccess = nranges + 1};
-	KvOp	   *ops = mcx_alloc0(scratch, txn.nsuccess * sizeof(*ops));
-	int64_t		before = store_draft()->kv_revision;
-	MvccWrite	w;
-	bool		succeeded;
-	ErrCode		error;
+	TxnOp txn = {.ncompares = ncompares, .nsuccess = nranges + 1};
+	KvOp *ops = mcx_alloc0(scratch, txn.nsuccess * sizeof(*ops));
+	int64_t before = store_draft()->kv_revision;
+	MvccWrite w;
+	bool succeeded;
+	ErrCode error;
 
-	txn.compares = mcx_alloc0(scratch, (ncompares + 1) *
-							  sizeof(*txn.compares));
+	txn.compares = mcx_alloc0(scratch, (ncompares + 1) * sizeof(*txn.compares));
 	for (uint32_t i = 0; i < ncompares; i++)
 		txn.compares[i] = (CompareOp) {.range = range->range,
-			.result = COMPARE_GREATER, .target = COMPARE_MOD};
+									   .result = COMPARE_GREATER,
+									   .target = COMPARE_MOD};
 	ops[0].kind = KVOP_PUT;
 	ops[0].put = (PutOp) {.key = B("k0000"), .value = B("v")};
 	for (uint32_t i = 0; i < nranges; i++)
@@ -1572,10 +1579,10 @@ write_and_read(uint32_t ncompares, uint32_t nranges, const RangeOp *range)
 static void
 test_writer_reads_little(void **state)
 {
-	RangeOp		all = {.range = keyrange_make(B("k"), B("l"))};
-	RangeOp		one = {.range = keyrange_make(B("big"), BYTES_EMPTY)};
-	char	   *big = mcx_alloc(scratch, 1024 * 1024 + 1);
-	char		key[16];
+	RangeOp all = {.range = keyrange_make(B("k"), B("l"))};
+	RangeOp one = {.range = keyrange_make(B("big"), BYTES_EMPTY)};
+	char *big = mcx_alloc(scratch, 1024 * 1024 + 1);
+	char key[16];
 
 	memset(big, 'x', 1024 * 1024);
 	big[1024 * 1024] = '\0';
@@ -1619,8 +1626,9 @@ test_writer_reads_little(void **state)
 	assert_int_equal(write_and_read(0, 101, &all), ERR_NONE);
 	all.revision = store_draft()->kv_revision;
 	assert_int_equal(write_and_read(0, 101, &all), ERR_TXN_READS_TOO_MUCH);
-	assert_int_equal(mvcc_compact_begin(store_draft(),
-										store_draft()->kv_revision), ERR_NONE);
+	assert_int_equal(
+		mvcc_compact_begin(store_draft(), store_draft()->kv_revision),
+		ERR_NONE);
 	all.revision = store_draft()->kv_revision;
 	assert_int_equal(write_and_read(0, 101, &all), ERR_NONE);
 }
@@ -1637,12 +1645,16 @@ steps_of(const LogOp *op)
 static uint64_t
 steps_of_txn(KvOp op)
 {
-	CompareOp	compare = {.range = keyrange_make(B("k0001"), BYTES_EMPTY)};
-	KvOp		put = {.kind = KVOP_PUT, .put = {.key = B("k0001")}};
-	KvOp		ops[2] = {put, op};
-	LogOp		log = {.kind = LOGOP_TXN, .txn = {.ncompares = 1, .nsuccess = 1,
-			.nfailure = 2, .compares = &compare, .success = &put,
-	.failure = ops}};
+	CompareOp compare = {.range = keyrange_make(B("k0001"), BYTES_EMPTY)};
+	KvOp put = {.kind = KVOP_PUT, .put = {.key = B("k0001")}};
+	KvOp ops[2] = {put, op};
+	LogOp log = {.kind = LOGOP_TXN,
+				 .txn = {.ncompares = 1,
+						 .nsuccess = 1,
+						 .nfailure = 2,
+						 .compares = &compare,
+						 .success = &put,
+						 .failure = ops}};
 
 	return steps_of(&log);
 }
@@ -1655,14 +1667,14 @@ test_estimates(void **state)
 	{
 		CHEAP = 256
 	};
-	LogOp		delete = {.kind = LOGOP_DELETE, .delete.range =
-		keyrange_make(B("k"), B("l"))};
-	LogOp		revoke = {.kind = LOGOP_LEASE_REVOKE, .lease.id = 7};
-	KvOp		range = {.kind = KVOP_RANGE, .range.range = delete.delete.range};
-	PutOp		leased = {.key = B("leased"), .lease = 7};
-	KvOp		small = {.kind = KVOP_PUT, .put = leased};
-	MvccWrite	w;
-	char		key[16];
+	LogOp delete = {.kind = LOGOP_DELETE,
+					.delete.range = keyrange_make(B("k"), B("l"))};
+	LogOp revoke = {.kind = LOGOP_LEASE_REVOKE, .lease.id = 7};
+	KvOp range = {.kind = KVOP_RANGE, .range.range = delete.delete.range};
+	PutOp leased = {.key = B("leased"), .lease = 7};
+	KvOp small = {.kind = KVOP_PUT, .put = leased};
+	MvccWrite w;
+	char key[16];
 
 	for (int i = 0; i < 2000; i++)
 	{
@@ -1682,10 +1694,10 @@ test_estimates(void **state)
 
 	assert_false(mvcc_is_small(&delete));
 	assert_false(mvcc_is_small(&revoke));
-	assert_true(mvcc_is_small(&(LogOp) {.kind = LOGOP_TXN, .txn = {
-			.nsuccess = 1, .success = &small}}));
-	assert_false(mvcc_is_small(&(LogOp) {.kind = LOGOP_TXN, .txn = {
-			.nsuccess = 1, .success = &range}}));
+	assert_true(mvcc_is_small(&(LogOp) {
+		.kind = LOGOP_TXN, .txn = {.nsuccess = 1, .success = &small}}));
+	assert_false(mvcc_is_small(&(LogOp) {
+		.kind = LOGOP_TXN, .txn = {.nsuccess = 1, .success = &range}}));
 
 	/* nothing is left to delete, whatever is still there */
 	delete_from("k");
@@ -1703,9 +1715,10 @@ static void
 test_estimate_of_old_value(void **state)
 {
 	static char value[1 << 20];
-	LogOp		op = {.kind = LOGOP_PUT, .put = {.key = B("k")}};
-	KvOp		range = {.kind = KVOP_RANGE, .range = {
-			.range = keyrange_make(B("k"), B("l")), .keys_only = true}};
+	LogOp op = {.kind = LOGOP_PUT, .put = {.key = B("k")}};
+	KvOp range = {
+		.kind = KVOP_RANGE,
+		.range = {.range = keyrange_make(B("k"), B("l")), .keys_only = true}};
 
 	memset(value, 'v', sizeof(value) - 1);
 	put("k", value);
@@ -1743,11 +1756,12 @@ put_long_keys(void)
 static void
 test_sort_of_long_keys(void **state)
 {
-	RangeOp		op = {.range = keyrange_make(B("k"), B("l")), .limit = 1,
-		.sort_order = SORT_DESCEND};
-	clock_t		begun = clock();
-	clock_t		stored;
-	Buf			out;
+	RangeOp op = {.range = keyrange_make(B("k"), B("l")),
+				  .limit = 1,
+				  .sort_order = SORT_DESCEND};
+	clock_t begun = clock();
+	clock_t stored;
+	Buf out;
 
 	put_long_keys();
 	put("kz", "v");
@@ -1757,7 +1771,8 @@ test_sort_of_long_keys(void **state)
 	for (int i = 0; i < 100; i++)
 	{
 		op.sort_target = i % 2 == 0 ? SORT_BY_KEY : SORT_BY_VERSION;
-		assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out), ERR_NONE);
+		assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
+						 ERR_NONE);
 	}
 	assert_true(clock() - stored <= stored - begun + CLOCKS_PER_SEC / 50);
 }
@@ -1767,11 +1782,13 @@ static void
 test_estimate_of_comparisons(void **state)
 {
 	static uint8_t value[1 << 18];
-	CompareOp	compare = {.range = keyrange_make(B("k"), B("l")),
-		.target = COMPARE_VALUE, .value = {value, sizeof(value)}};
-	LogOp		op = {.kind = LOGOP_TXN, .txn = {.ncompares = 1, .compares = &compare}};
-	KvOp		range = {.kind = KVOP_RANGE, .range = {
-			.range = compare.range, .keys_only = true}};
+	CompareOp compare = {.range = keyrange_make(B("k"), B("l")),
+						 .target = COMPARE_VALUE,
+						 .value = {value, sizeof(value)}};
+	LogOp op = {.kind = LOGOP_TXN,
+				.txn = {.ncompares = 1, .compares = &compare}};
+	KvOp range = {.kind = KVOP_RANGE,
+				  .range = {.range = compare.range, .keys_only = true}};
 
 	put_long_keys();
 	assert_true(steps_of(&op) >= 200000);
@@ -1783,11 +1800,11 @@ static void
 test_estimate_of_tombstones(void **state)
 {
 	static uint8_t long_key[1 << 18];
-	LogOp		delete = {.kind = LOGOP_DELETE, .delete.range =
-		keyrange_make(B("a"), B("l"))};
-	PutOp		leased = {.key = {long_key, sizeof(long_key)}, .lease = 7};
-	MvccWrite	w;
-	char		key[16];
+	LogOp delete = {.kind = LOGOP_DELETE,
+					.delete.range = keyrange_make(B("a"), B("l"))};
+	PutOp leased = {.key = {long_key, sizeof(long_key)}, .lease = 7};
+	MvccWrite w;
+	char key[16];
 
 	put_long_keys();
 	assert_true(steps_of(&delete) >= sizeof(long_key));
@@ -1803,8 +1820,8 @@ test_estimate_of_tombstones(void **state)
 	mvcc_write_begin(&w, store_draft(), NULL, scratch);
 	assert_int_equal(mvcc_put(&w, &leased, NULL), ERR_NONE);
 	mvcc_write_end(&w);
-	assert_true(steps_of(&(LogOp) {.kind = LOGOP_LEASE_REVOKE, .lease.id = 7}) >=
-				sizeof(long_key) / 32);
+	assert_true(steps_of(&(LogOp) {.kind = LOGOP_LEASE_REVOKE,
+								   .lease.id = 7}) >= sizeof(long_key) / 32);
 }
 
 /* Values that are not there yet count as if they were. */
@@ -1815,8 +1832,8 @@ test_estimate_before_a_put(void **state)
 	{
 		MEGABYTE = 1 << 20
 	};
-	KvOp		range = {.kind = KVOP_RANGE, .range.range =
-		keyrange_make(B("k1"), BYTES_EMPTY)};
+	KvOp range = {.kind = KVOP_RANGE,
+				  .range.range = keyrange_make(B("k1"), BYTES_EMPTY)};
 
 	put("k1", "v");
 	assert_true(steps_of_txn(range) < 256);
@@ -1833,7 +1850,9 @@ test_estimate_before_a_put(void **state)
 	unapplied = (MvccUnapplied) {0};
 }
 
-/* One key with many versions: the estimate looks at a few of them, or at none. */
+/*
+ * One key with many versions: the estimate looks at a few of them, or at none.
+ */
 static void
 test_estimate_of_long_history(void **state)
 {
@@ -1841,9 +1860,9 @@ test_estimate_of_long_history(void **state)
 	{
 		VERSIONS = 200100
 	};
-	KvOp		range = {.kind = KVOP_RANGE, .range.range =
-		keyrange_make(B("hot"), BYTES_EMPTY)};
-	int64_t		first;
+	KvOp range = {.kind = KVOP_RANGE,
+				  .range.range = keyrange_make(B("hot"), BYTES_EMPTY)};
+	int64_t first;
 
 	put("hot", "v");
 	first = store_draft()->kv_revision;
@@ -1857,8 +1876,9 @@ test_estimate_of_long_history(void **state)
 	assert_true(steps_of_txn(range) < 256);
 
 	/* apply refuses compacted revisions, and nobody may look behind them */
-	assert_int_equal(mvcc_compact_begin(store_draft(),
-										store_draft()->kv_revision), ERR_NONE);
+	assert_int_equal(
+		mvcc_compact_begin(store_draft(), store_draft()->kv_revision),
+		ERR_NONE);
 	range.range.revision = first;
 	assert_true(steps_of_txn(range) < 256);
 }
@@ -1867,18 +1887,19 @@ test_estimate_of_long_history(void **state)
 static void
 test_writer_reads_its_own(void **state)
 {
-	KvOp		ops[80];
-	TxnOp		txn = {.success = ops};
-	char	   *big = mcx_alloc(scratch, 1024 * 1024);
-	RangeOp		range = {.range = keyrange_make(B("a"), B("z"))};
-	MvccWrite	w;
-	bool		succeeded;
-	Buf			out;
+	KvOp ops[80];
+	TxnOp txn = {.success = ops};
+	char *big = mcx_alloc(scratch, 1024 * 1024);
+	RangeOp range = {.range = keyrange_make(B("a"), B("z"))};
+	MvccWrite w;
+	bool succeeded;
+	Buf out;
 
 	memset(big, 'x', 1024 * 1024);
 	buf_init(&out, NULL);
-	ops[0] = (KvOp) {.kind = KVOP_PUT, .put = {.key = B("k"),
-			.value = bytes_make(big, 1024 * 1024)}};
+	ops[0] =
+		(KvOp) {.kind = KVOP_PUT,
+				.put = {.key = B("k"), .value = bytes_make(big, 1024 * 1024)}};
 	for (int i = 1; i < 80; i++)
 		ops[i] = (KvOp) {.kind = KVOP_RANGE, .range = range};
 	txn.nsuccess = 16;
@@ -1902,10 +1923,11 @@ test_writer_reads_its_own(void **state)
 static void
 test_limit_after_sort(void **state)
 {
-	RangeOp		op = {.range = keyrange_make(B("\0"), B("\0")), .limit = 1,
-		.sort_target = SORT_BY_VALUE};
+	RangeOp op = {.range = keyrange_make(B("\0"), B("\0")),
+				  .limit = 1,
+				  .sort_target = SORT_BY_VALUE};
 	Etcdserverpb__RangeResponse *r;
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, scratch);
 	put("a", "3");
@@ -1925,8 +1947,8 @@ test_limit_after_sort(void **state)
 static void
 test_serializable(void **state)
 {
-	KvOp		ops[2] = {{.kind = KVOP_RANGE}, {.kind = KVOP_RANGE}};
-	TxnOp		txn = {0};
+	KvOp ops[2] = {{.kind = KVOP_RANGE}, {.kind = KVOP_RANGE}};
+	TxnOp txn = {0};
 
 	/* compares alone are to be linearizable */
 	assert_true(mvcc_txn_is_readonly(&txn));
@@ -1955,16 +1977,16 @@ test_long_responses(void **state)
 	static char value[20000];
 	Etcdserverpb__TxnResponse *r;
 	const Etcdserverpb__TxnResponse *level;
-	TxnOp		txn = {0};
-	MvccWrite	w;
-	bool		succeeded;
-	Buf			out;
+	TxnOp txn = {0};
+	MvccWrite w;
+	bool succeeded;
+	Buf out;
 
 	memset(value, 'x', sizeof(value) - 1);
 	put("a", value);
 	for (int i = 0; i <= DEPTH; i++)
 	{
-		KvOp	   *op = mcx_alloc0(scratch, sizeof(*op));
+		KvOp *op = mcx_alloc0(scratch, sizeof(*op));
 
 		op->kind = i == 0 ? KVOP_RANGE : KVOP_TXN;
 		if (i == 0)
@@ -2035,25 +2057,26 @@ static bool
 race_check_get(const StoreVersion *v, int key, int64_t revision)
 {
 	const KvVersion *kv = mvcc_get(v, key_bytes(key), revision);
-	int64_t		want = race_expected(key, revision);
-	char		value[32];
+	int64_t want = race_expected(key, revision);
+	char value[32];
 
 	if (want == 0)
 		return kv == NULL;
 	snprintf(value, sizeof(value), "%" PRId64, want);
 	return kv != NULL && kv->mod_revision == want &&
-		bytes_equal_cstr(kvversion_value(kv), value);
+		   bytes_equal_cstr(kvversion_value(kv), value);
 }
 
 static bool
 race_check_range(const StoreVersion *v, int64_t revision)
 {
-	RangeOp		op = {.range = keyrange_make(B("\0"), B("\0")),
-		.revision = revision, .sort_order = SORT_DESCEND};
+	RangeOp op = {.range = keyrange_make(B("\0"), B("\0")),
+				  .revision = revision,
+				  .sort_order = SORT_DESCEND};
 	Etcdserverpb__RangeResponse *r;
-	int64_t		want = 0;
-	bool		ok;
-	Buf			out;
+	int64_t want = 0;
+	bool ok;
+	Buf out;
 
 	mcx_reset(scratch);
 	buf_init(&out, scratch);
@@ -2076,14 +2099,12 @@ race_read(int me)
 	while (!atomic_load(&race->stop))
 	{
 		const StoreVersion *v = store_pin();
-		int64_t		lowest = v->compacted_revision > 0
-			? v->compacted_revision
-			: 1;
-		uint32_t	span = (uint32_t) (v->kv_revision - lowest) + 1;
+		int64_t lowest = v->compacted_revision > 0 ? v->compacted_revision : 1;
+		uint32_t span = (uint32_t) (v->kv_revision - lowest) + 1;
 
 		for (int i = 0; i < 50; i++)
 		{
-			int64_t		revision = lowest + (i % 2 ? rnd(span) : 0);
+			int64_t revision = lowest + (i % 2 ? rnd(span) : 0);
 
 			if (!race_check_get(v, (int) rnd(RACE_KEYS), revision))
 				return 10;
@@ -2106,17 +2127,18 @@ race_write(void)
 {
 	for (int64_t r = 2; r <= RACE_REVISIONS; r++)
 	{
-		char		value[32];
+		char value[32];
 
 		snprintf(value, sizeof(value), "%" PRId64, r);
 		if (r % 5 != 0)
 			put(key_names[r % RACE_KEYS], value);
 		else
 		{
-			DeleteOp	op = {keyrange_make(key_bytes((int) (r % RACE_KEYS)),
-											BYTES_EMPTY), false};
-			MvccWrite	w;
-			int64_t		deleted;
+			DeleteOp op = {
+				keyrange_make(key_bytes((int) (r % RACE_KEYS)), BYTES_EMPTY),
+				false};
+			MvccWrite w;
+			int64_t deleted;
 
 			mvcc_write_begin(&w, store_draft(), NULL, scratch);
 			deleted = mvcc_delete_range(&w, &op, NULL);
@@ -2139,7 +2161,7 @@ race_write(void)
 static void
 test_readers_beside_compaction(void **state)
 {
-	pid_t		pids[READERS];
+	pid_t pids[READERS];
 
 	race = mmap(NULL, sizeof(*race), PROT_READ | PROT_WRITE,
 				MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -2167,7 +2189,7 @@ test_readers_beside_compaction(void **state)
 	atomic_store(&race->stop, true);
 	for (int i = 0; i < READERS; i++)
 	{
-		int			status;
+		int status;
 
 		assert_int_equal(waitpid(pids[i], &status, 0), pids[i]);
 		assert_true(WIFEXITED(status));
@@ -2215,8 +2237,7 @@ main(void)
 										teardown),
 		cmocka_unit_test_setup_teardown(test_writer_reads_its_own, setup,
 										teardown),
-		cmocka_unit_test_setup_teardown(test_limit_after_sort, setup,
-										teardown),
+		cmocka_unit_test_setup_teardown(test_limit_after_sort, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_serializable, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_long_responses, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_log_grows_and_is_trimmed, setup,
@@ -2225,7 +2246,7 @@ main(void)
 										teardown),
 		cmocka_unit_test(test_readers_beside_compaction),
 	};
-	int			rc;
+	int rc;
 
 	make_key_names();
 	rc = cmocka_run_group_tests(tests, NULL, NULL);

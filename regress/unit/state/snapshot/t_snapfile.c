@@ -1,6 +1,6 @@
 /*
  * t_snapfile.c
- *	  The snapshot file: what is written is read, what is altered is refused.
+ *    The snapshot file: what is written is read, what is altered is refused.
  */
 #include "server.h"
 
@@ -31,15 +31,15 @@ static const SnapMeta meta = {
 static void
 make_file(Buf *file, uint32_t n, size_t value_bytes)
 {
-	uint8_t    *value = xcalloc(1, value_bytes + 1);
-	SnapWriter	w;
+	uint8_t *value = xcalloc(1, value_bytes + 1);
+	SnapWriter w;
 
 	buf_init(file, NULL);
 	snapwriter_begin(&w, &meta, NULL, file);
 	for (uint32_t i = 0; i < n; i++)
 	{
-		uint8_t		key[4] = {0, 0, (uint8_t) (i >> 8), (uint8_t) i};
-		SnapRecord	record = {
+		uint8_t key[4] = {0, 0, (uint8_t) (i >> 8), (uint8_t) i};
+		SnapRecord record = {
 			.table = i % 5 + 1,
 			.key = bytes_make(key, sizeof(key)),
 			.value = bytes_make(value, value_bytes),
@@ -62,9 +62,9 @@ make_file(Buf *file, uint32_t n, size_t value_bytes)
 static int64_t
 read_file(Bytes file, uint32_t value_bytes)
 {
-	SnapReader	r;
-	SnapRecord	record;
-	int64_t		n = 0;
+	SnapReader r;
+	SnapRecord record;
+	int64_t n = 0;
 
 	if (!snapreader_open(&r, file))
 	{
@@ -97,15 +97,15 @@ test_what_is_written_is_read(void **state)
 {
 	static const struct
 	{
-		uint32_t	n;
-		uint32_t	value_bytes;
-	}			cases[] = {
+		uint32_t n;
+		uint32_t value_bytes;
+	} cases[] = {
 		{0, 0}, {1, 0}, {1, 1}, {7, 300}, {3000, 100}, {3, 200000}, {513, 511},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Buf			file;
+		Buf file;
 
 		make_file(&file, cases[i].n, cases[i].value_bytes);
 		assert_int_equal(read_file(buf_bytes(&file), cases[i].value_bytes),
@@ -118,8 +118,8 @@ test_what_is_written_is_read(void **state)
 static int64_t
 read_copy(Bytes file)
 {
-	uint8_t    *copy = xmalloc(file.len == 0 ? 1 : file.len);
-	int64_t		n;
+	uint8_t *copy = xmalloc(file.len == 0 ? 1 : file.len);
+	int64_t n;
 
 	if (file.len > 0)
 		memcpy(copy, file.data, file.len);
@@ -131,7 +131,7 @@ read_copy(Bytes file)
 static void
 test_every_cut_is_refused(void **state)
 {
-	Buf			file;
+	Buf file;
 
 	make_file(&file, 40, 20);
 	for (size_t len = 0; len < file.len; len++)
@@ -147,7 +147,7 @@ test_every_cut_is_refused(void **state)
 static void
 test_every_flip_is_refused(void **state)
 {
-	Buf			file;
+	Buf file;
 
 	make_file(&file, 40, 20);
 	for (size_t i = 0; i < file.len - SNAPFILE_HASH_BYTES; i++)
@@ -167,13 +167,13 @@ test_every_flip_is_refused(void **state)
 static void
 test_blocks_out_of_place_are_refused(void **state)
 {
-	Buf			file;
-	Buf			other;
-	size_t		first = 12 + 9 + 56;
-	size_t		block;
-	Cursor		cur;
-	uint8_t		kind;
-	uint32_t	len;
+	Buf file;
+	Buf other;
+	size_t first = 12 + 9 + 56;
+	size_t block;
+	Cursor cur;
+	uint8_t kind;
+	uint32_t len;
 
 	make_file(&file, 3000, 100);
 	cur = cursor_make(bytes_make(file.data + first, file.len - first));
@@ -202,8 +202,8 @@ test_blocks_out_of_place_are_refused(void **state)
 static void
 test_foreign_files_say_so(void **state)
 {
-	SnapReader	r;
-	Buf			file;
+	SnapReader r;
+	Buf file;
 
 	make_file(&file, 1, 1);
 	file.data[0] = 'X';
@@ -213,7 +213,7 @@ test_foreign_files_say_so(void **state)
 	file.data[8] = 3;
 	assert_false(snapreader_open(&r, buf_bytes(&file)));
 	assert_string_equal(r.error, "the snapshot has a format that this version "
-						"cannot read");
+								 "cannot read");
 	assert_false(snapreader_open(&r, BYTES_EMPTY));
 	assert_string_equal(r.error, "the file is too short for a snapshot");
 	buf_free(&file);

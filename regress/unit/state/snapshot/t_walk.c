@@ -1,7 +1,7 @@
 /*
  * t_walk.c
- *	  The records of a version: what counts, in which order, and that the hash
- *	  depends on nothing else.
+ *    The records of a version: what counts, in which order, and that the hash
+ *    depends on nothing else.
  */
 #include "server.h"
 
@@ -61,9 +61,9 @@ teardown(void **state)
 static void
 put(const char *key, const char *value)
 {
-	PutOp		op = {.key = bytes_from_cstr(key),.value = bytes_from_cstr(value)};
-	MvccSink	sink = {0};
-	MvccWrite	w;
+	PutOp op = {.key = bytes_from_cstr(key), .value = bytes_from_cstr(value)};
+	MvccSink sink = {0};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &sink, scratch);
 	assert_int_equal(mvcc_put(&w, &op, NULL), ERR_NONE);
@@ -74,9 +74,9 @@ put(const char *key, const char *value)
 static void
 del(const char *key)
 {
-	DeleteOp	op = {.range = keyrange_make(bytes_from_cstr(key), BYTES_EMPTY)};
-	MvccSink	sink = {0};
-	MvccWrite	w;
+	DeleteOp op = {.range = keyrange_make(bytes_from_cstr(key), BYTES_EMPTY)};
+	MvccSink sink = {0};
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &sink, scratch);
 	mvcc_delete_range(&w, &op, NULL);
@@ -94,7 +94,7 @@ compact(int64_t revision)
 static void
 remove_all(void)
 {
-	MvccSink	sink = {0};
+	MvccSink sink = {0};
 
 	while (!mvcc_compact_step(store_draft(), 2, &sink))
 		store_publish();
@@ -107,16 +107,16 @@ static uint32_t
 walk_keys(const StoreVersion *v, int64_t revision, bool keys_only, Buf *text)
 {
 	SnapshotWalk walk;
-	SnapRecord	record;
-	uint32_t	hash = SNAPSHOT_HASH_BEGIN;
+	SnapRecord record;
+	uint32_t hash = SNAPSHOT_HASH_BEGIN;
 
 	text->len = 0;
 	snapshot_walk_begin(&walk, v, revision, keys_only);
 	while (snapshot_walk_next(&walk, &record))
 	{
-		KvRecord	kv;
-		int64_t		mod;
-		uint32_t	sub;
+		KvRecord kv;
+		int64_t mod;
+		uint32_t sub;
 
 		if (record.table != SNAP_KEYS)
 		{
@@ -153,21 +153,21 @@ history_of(const StoreVersion *v, Buf *text)
 static void
 test_what_counts(void **state)
 {
-	Buf			text;
-	StoreHold	hold = {0};
-	uint32_t	before;
-	uint32_t	early;
-	uint32_t	at_6;
+	Buf text;
+	StoreHold hold = {0};
+	uint32_t before;
+	uint32_t early;
+	uint32_t at_6;
 
 	buf_init(&text, NULL);
-	put("b", "1");				/* 2 */
-	put("a", "2");				/* 3 */
-	put("b", "3");				/* 4 */
-	del("a");					/* 5 */
-	put("c", "6");				/* 6 */
-	put("a", "7");				/* 7 */
-	del("c");					/* 8 */
-	put("b", "9");				/* 9 */
+	put("b", "1"); /* 2 */
+	put("a", "2"); /* 3 */
+	put("b", "3"); /* 4 */
+	del("a");	   /* 5 */
+	put("c", "6"); /* 6 */
+	put("a", "7"); /* 7 */
+	del("c");	   /* 8 */
+	put("b", "9"); /* 9 */
 
 	(void) history_of(store_pin(), &text);
 	assert_string_equal(text.data, "a@7 a@5- a@3 b@9 b@4 b@2 c@8- c@6");
@@ -218,7 +218,7 @@ test_what_counts(void **state)
 static void
 test_hash_differs(void **state)
 {
-	SnapRecord	records[] = {
+	SnapRecord records[] = {
 		{SNAP_KEYS, B("k"), B("v")}, {SNAP_USERS, B("k"), B("v")},
 		{SNAP_KEYS, B("kv"), B("")}, {SNAP_KEYS, B(""), B("kv")},
 		{SNAP_KEYS, B("k"), B("w")}, {SNAP_KEYS, B("k"), B("vv")},
@@ -235,8 +235,8 @@ test_hash_differs(void **state)
 static void
 user_op(LogOpKind kind, const char *user, const char *role)
 {
-	AuthSink	sink = {0};
-	LogOp		op = {.kind = kind};
+	AuthSink sink = {0};
+	LogOp op = {.kind = kind};
 
 	if (kind == LOGOP_USER_ADD)
 		op.user.name = bytes_from_cstr(user);
@@ -255,12 +255,12 @@ static void
 test_all_tables(void **state)
 {
 	static const SnapTable want[] = {
-		SNAP_AUTH, SNAP_AUTH, SNAP_ROLES, SNAP_USERS, SNAP_USERS, SNAP_LEASES,
-		SNAP_KEYS,
+		SNAP_AUTH,	SNAP_AUTH,	 SNAP_ROLES, SNAP_USERS,
+		SNAP_USERS, SNAP_LEASES, SNAP_KEYS,
 	};
 	SnapshotWalk walk;
-	SnapRecord	record;
-	size_t		n = 0;
+	SnapRecord record;
+	size_t n = 0;
 
 	put("k", "v");
 	user_op(LOGOP_USER_ADD, "bob", NULL);
@@ -288,16 +288,17 @@ test_all_tables(void **state)
 static uint32_t
 hash_of_role(PermType type)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ROLE_GRANT_PERMISSION,
 		.role = {B("r"), type, keyrange_make(B("k"), BYTES_EMPTY)},
 	};
-	Buf			record;
+	Buf record;
 
 	assert_int_equal(auth_apply(store_draft(), &op, &(AuthSink) {0}), ERR_NONE);
 	buf_init(&record, scratch);
 	role_encode(auth_role(store_draft(), B("r")), &record);
-	return snapshot_hash_add(0, &(SnapRecord) {SNAP_ROLES, B("r"), buf_bytes(&record)});
+	return snapshot_hash_add(
+		0, &(SnapRecord) {SNAP_ROLES, B("r"), buf_bytes(&record)});
 }
 
 static void
@@ -311,20 +312,20 @@ test_hash_sees_permissions(void **state)
 static void
 test_state_list(void **state)
 {
-	SnapList  *list;
-	Buf			records = {.mcx = scratch};
-	Buf			text = {.mcx = scratch};
-	SnapRecord	record;
-	KvRecord	kv;
+	SnapList *list;
+	Buf records = {.mcx = scratch};
+	Buf text = {.mcx = scratch};
+	SnapRecord record;
+	KvRecord kv;
 
-	put("z", "replaced");		/* 2 */
-	put("z", "kept");			/* 3 */
-	put("d", "deleted");		/* 4 */
-	del("d");					/* 5 */
-	put("a", "kept");			/* 6 */
-	put("m", "deleted");		/* 7 */
-	del("m");					/* 8 */
-	put("z", "newest");			/* 9 */
+	put("z", "replaced"); /* 2 */
+	put("z", "kept");	  /* 3 */
+	put("d", "deleted");  /* 4 */
+	del("d");			  /* 5 */
+	put("a", "kept");	  /* 6 */
+	put("m", "deleted");  /* 7 */
+	del("m");			  /* 8 */
+	put("z", "newest");	  /* 9 */
 	compact(8);
 	list = snaplist_create(store_pin());
 	store_unpin();
@@ -337,7 +338,8 @@ test_state_list(void **state)
 	for (Cursor cur = cursor_make(buf_bytes(&records));
 		 snapwire_get_record(&cur, &record);)
 	{
-		assert_null(snapshot_check_record(&record, &(SnapMeta) {.revision = 9}));
+		assert_null(
+			snapshot_check_record(&record, &(SnapMeta) {.revision = 9}));
 		if (record.table != SNAP_KEYS)
 			continue;
 		assert_null(kvrecord_read(record.key, record.value, 9, &kv));

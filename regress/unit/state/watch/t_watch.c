@@ -1,7 +1,7 @@
 /*
  * t_watch.c
- *	  A backend's watches and the worker's registry, over a real version log,
- *	  against a model.
+ *    A backend's watches and the worker's registry, over a real version log,
+ *    against a model.
  *
  * Both sides run in this one process; the rings between them are doubles.
  * Random puts, deletes and compactions go on while watches of random ranges
@@ -46,11 +46,11 @@ get_pin_word(uint32_t i)
 static ProcSlot slots[4];
 static uint64_t generations[4];
 static ControlSizes sizes = {.nslots = 4};
-static Buf	submitted;
+static Buf submitted;
 static bool has_submitted;
 static bool ring_is_full;
-static int	nnotified;
-static int	nsubmissions;
+static int nnotified;
+static int nsubmissions;
 
 uint64_t
 control_generation(int slot)
@@ -107,23 +107,23 @@ ring_flush_completions(void)
 
 typedef struct Event
 {
-	int			key;
-	int64_t		revision;
-	bool		is_delete;
+	int key;
+	int64_t revision;
+	bool is_delete;
 } Event;
 
 typedef struct TestWatch
 {
-	Watch		watch;			/* first */
-	char		begin[8];
-	char		end[8];
-	bool		is_used;
-	bool		is_blocked;
-	bool		is_forbidden;
-	size_t		next;			/* event that it must be told next */
-	ErrCode		ended;
-	int64_t		ended_at;		/* compacted revision then */
-	int			nevents;
+	Watch watch; /* first */
+	char begin[8];
+	char end[8];
+	bool is_used;
+	bool is_blocked;
+	bool is_forbidden;
+	size_t next; /* event that it must be told next */
+	ErrCode ended;
+	int64_t ended_at; /* compacted revision then */
+	int nevents;
 } TestWatch;
 
 static char keys[NKEYS][8];
@@ -132,7 +132,7 @@ static size_t nevents;
 static TestWatch watches[MAX_WATCHES];
 static MemContext *scratch;
 static uint64_t rng;
-static int64_t told_beyond;		/* no event after this revision may be told */
+static int64_t told_beyond; /* no event after this revision may be told */
 
 static uint32_t
 rnd(uint32_t n)
@@ -152,7 +152,8 @@ test_may_take(Watch *watch)
 static ErrCode
 test_authorize(Watch *watch, const StoreVersion *v)
 {
-	return ((TestWatch *) watch)->is_forbidden ? ERR_PERMISSION_DENIED : ERR_NONE;
+	return ((TestWatch *) watch)->is_forbidden ? ERR_PERMISSION_DENIED :
+												 ERR_NONE;
 }
 
 /* the model's next event that concerns the watch */
@@ -171,8 +172,8 @@ static void
 test_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 			size_t n)
 {
-	TestWatch  *w = (TestWatch *) watch;
-	size_t		at;
+	TestWatch *w = (TestWatch *) watch;
+	size_t at;
 
 	assert_true(n > 0);
 	assert_false(w->is_blocked);
@@ -181,8 +182,8 @@ test_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 		w->next = next_event(w, w->next);
 		assert_true(w->next < nevents);
 		assert_int_equal(kvs[i]->mod_revision, events[w->next].revision);
-		assert_true(bytes_equal_cstr(kvversion_key(kvs[i]),
-									 keys[events[w->next].key]));
+		assert_true(
+			bytes_equal_cstr(kvversion_key(kvs[i]), keys[events[w->next].key]));
 		assert_int_equal(kvversion_is_tombstone(kvs[i]),
 						 events[w->next].is_delete);
 		assert_true(kvs[i]->mod_revision <= v->kv_revision);
@@ -199,7 +200,7 @@ test_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 static void
 test_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 {
-	TestWatch  *w = (TestWatch *) watch;
+	TestWatch *w = (TestWatch *) watch;
 
 	assert_false(watch_is_started(watch));
 	w->ended = error;
@@ -270,20 +271,21 @@ static void
 write_one(int key, bool is_delete)
 {
 	StoreVersion *draft = store_draft();
-	KvOp		op = {.kind = is_delete ? KVOP_DELETE : KVOP_PUT};
-	MvccWrite	w;
-	int64_t		deleted = 1;
+	KvOp op = {.kind = is_delete ? KVOP_DELETE : KVOP_PUT};
+	MvccWrite w;
+	int64_t deleted = 1;
 
 	mcx_reset(scratch);
 	mvcc_write_begin(&w, draft, NULL, scratch);
 	if (is_delete)
 	{
-		op.delete.range = keyrange_make(bytes_from_cstr(keys[key]), BYTES_EMPTY);
+		op.delete.range =
+			keyrange_make(bytes_from_cstr(keys[key]), BYTES_EMPTY);
 		deleted = mvcc_delete_range(&w, &op.delete, NULL);
 	}
 	else
 	{
-		op.put = (PutOp) {.key = bytes_from_cstr(keys[key]),.value = B("v")};
+		op.put = (PutOp) {.key = bytes_from_cstr(keys[key]), .value = B("v")};
 		assert_int_equal(mvcc_put(&w, &op.put, NULL), ERR_NONE);
 	}
 	mvcc_write_end(&w);
@@ -296,21 +298,21 @@ static void
 write_many(int first, int n)
 {
 	StoreVersion *draft = store_draft();
-	MvccWrite	w;
+	MvccWrite w;
 
 	mcx_reset(scratch);
 	mvcc_write_begin(&w, draft, NULL, scratch);
 	for (int i = 0; i < n; i++)
 	{
-		PutOp		put = {.key = bytes_from_cstr(keys[(first + i) % NKEYS]),
-			.value = B("many")};
+		PutOp put = {.key = bytes_from_cstr(keys[(first + i) % NKEYS]),
+					 .value = B("many")};
 
 		assert_int_equal(mvcc_put(&w, &put, NULL), ERR_NONE);
 	}
 	mvcc_write_end(&w);
 	for (int i = 0; i < n; i++)
-		events[nevents++] = (Event) {(first + i) % NKEYS, draft->kv_revision,
-			false};
+		events[nevents++] =
+			(Event) {(first + i) % NKEYS, draft->kv_revision, false};
 }
 
 static void
@@ -339,8 +341,8 @@ start_watch(TestWatch *w, int64_t start)
 static void
 random_watch(TestWatch *w)
 {
-	int64_t		current;
-	int64_t		start;
+	int64_t current;
+	int64_t start;
 
 	memset(w, 0, sizeof(*w));
 	do
@@ -348,14 +350,14 @@ random_watch(TestWatch *w)
 		snprintf(w->begin, sizeof(w->begin), "%c%d", 'a' + rnd(3), rnd(10));
 		snprintf(w->end, sizeof(w->end), "%c%d", 'a' + rnd(3), rnd(10));
 		w->watch.range = (KeyRange) {.kind = (KeyRangeKind) rnd(3),
-			.begin = bytes_from_cstr(w->begin)};
+									 .begin = bytes_from_cstr(w->begin)};
 		if (w->watch.range.kind == KEYRANGE_SPAN)
 			w->watch.range.end = bytes_from_cstr(w->end);
 	} while (keyrange_is_empty(&w->watch.range));
 	current = store_pin()->kv_revision;
 	store_unpin();
 	start = rnd(3) == 0 ? 1 + rnd((uint32_t) current) :
-		current + 1 + (rnd(5) == 0 ? rnd(20) : 0);
+						  current + 1 + (rnd(5) == 0 ? rnd(20) : 0);
 	start_watch(w, start);
 }
 
@@ -388,8 +390,8 @@ settle(void)
 static void
 random_step(void)
 {
-	TestWatch  *w = &watches[rnd(MAX_WATCHES)];
-	uint32_t	what = rnd(100);
+	TestWatch *w = &watches[rnd(MAX_WATCHES)];
+	uint32_t what = rnd(100);
 
 	if (what < 25)
 		write_one((int) rnd(NKEYS), rnd(4) == 0);
@@ -424,8 +426,8 @@ random_step(void)
 		ring_is_full = !ring_is_full;
 	else if (what < 95)
 	{
-		(void) mvcc_compact_begin(store_draft(), 1 +
-								  rnd((uint32_t) store_draft()->kv_revision));
+		(void) mvcc_compact_begin(
+			store_draft(), 1 + rnd((uint32_t) store_draft()->kv_revision));
 		publish();
 		registry_notify(store_draft());
 	}
@@ -441,7 +443,7 @@ random_step(void)
 static void
 test_random(void **state)
 {
-	int			told = 0;
+	int told = 0;
 
 	for (uint64_t seed = 1; seed <= 10; seed++)
 	{
@@ -454,7 +456,7 @@ test_random(void **state)
 				settle();
 			for (int j = 0; j < MAX_WATCHES; j++)
 			{
-				TestWatch  *w = &watches[j];
+				TestWatch *w = &watches[j];
 
 				/* the only end here is by compaction, and not without reason */
 				if (w->ended == ERR_NONE)
@@ -656,14 +658,15 @@ test_too_many_ranges_become_all(void **state)
 {
 	static Watch many[20000];
 	static char names[20000][16];
-	KeyRange	all = {.kind = KEYRANGE_FROM};
-	Buf			ops;
+	KeyRange all = {.kind = KEYRANGE_FROM};
+	Buf ops;
 
 	world_open();
 	for (int i = 0; i < 20000; i++)
 	{
 		snprintf(names[i], sizeof(names[i]), "key%05d", i);
-		many[i] = (Watch) {.ops = &test_ops,
+		many[i] = (Watch) {
+			.ops = &test_ops,
 			.range = keyrange_make(bytes_from_cstr(names[i]), BYTES_EMPTY)};
 		many[i].start_revision = 1000000;
 		watch_start(&many[i], store_pin());
@@ -682,8 +685,8 @@ test_too_many_ranges_become_all(void **state)
 	buf_init(&ops, NULL);
 	for (int i = 0; i < 100001; i++)
 	{
-		char		name[16];
-		KeyRange	range;
+		char name[16];
+		KeyRange range;
 
 		snprintf(name, sizeof(name), "%d", i);
 		range = keyrange_make(bytes_from_cstr(name), BYTES_EMPTY);
@@ -701,8 +704,13 @@ test_too_many_ranges_become_all(void **state)
 	/* nonsense */
 	assert_false(registry_take(2, 11, B("\x09")));
 	assert_false(registry_take(2, 11, B("\x01\x07")));
-	assert_false(registry_take(2, 11, B("\x01\x00\x05" "ab")));
-	assert_false(registry_take(2, 11, B("\x01\x01\x01" "b\x01" "a")));
+	assert_false(registry_take(2, 11,
+							   B("\x01\x00\x05"
+								 "ab")));
+	assert_false(registry_take(2, 11,
+							   B("\x01\x01\x01"
+								 "b\x01"
+								 "a")));
 	assert_int_equal(raftstatus_get()->watch_ranges, 0);
 	buf_free(&ops);
 	world_close();
@@ -712,8 +720,8 @@ test_too_many_ranges_become_all(void **state)
 static void
 test_sweep(void **state)
 {
-	KeyRange	range = keyrange_make(B("a"), BYTES_EMPTY);
-	Buf			ops;
+	KeyRange range = keyrange_make(B("a"), BYTES_EMPTY);
+	Buf ops;
 
 	world_open();
 	buf_init(&ops, NULL);
@@ -737,9 +745,9 @@ test_sweep(void **state)
 static void
 test_many_matches_wake_everybody(void **state)
 {
-	KeyRange	all = {.kind = KEYRANGE_FROM};
-	KeyRange	other = keyrange_make(B("z"), BYTES_EMPTY);
-	Buf			ops;
+	KeyRange all = {.kind = KEYRANGE_FROM};
+	KeyRange other = keyrange_make(B("z"), BYTES_EMPTY);
+	Buf ops;
 
 	world_open();
 	buf_init(&ops, NULL);
@@ -769,13 +777,13 @@ test_many_matches_wake_everybody(void **state)
 static void
 register_overlapping(uint32_t slot, int n)
 {
-	Buf			ops;
+	Buf ops;
 
 	buf_init(&ops, NULL);
 	for (int i = 0; i < n; i++)
 	{
-		char		end[32];
-		KeyRange	range;
+		char end[32];
+		KeyRange range;
 
 		snprintf(end, sizeof(end), "z%d-%u", i, slot);
 		range = keyrange_make(B("!"), bytes_from_cstr(end));
@@ -795,7 +803,7 @@ test_overlapping_ranges_become_all(void **state)
 	register_overlapping(3, 1000);
 	for (int i = 0; i < 2; i++)
 	{
-		uint64_t	position = store_draft()->log.end;
+		uint64_t position = store_draft()->log.end;
 
 		slots[2].watch_from = slots[3].watch_from = 0;
 		write_many(0, 1);

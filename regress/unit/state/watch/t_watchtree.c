@@ -1,6 +1,6 @@
 /*
  * t_watchtree.c
- *	  The interval tree of watched ranges against a list that is searched.
+ *    The interval tree of watched ranges against a list that is searched.
  */
 #include "server.h"
 
@@ -17,17 +17,17 @@
 
 typedef struct Entry
 {
-	WatchItem	item;			/* first */
-	KeyRange	range;
-	char		begin[8];
-	char		end[8];
-	bool		is_in;
-	int			found;
+	WatchItem item; /* first */
+	KeyRange range;
+	char begin[8];
+	char end[8];
+	bool is_in;
+	int found;
 } Entry;
 
 static Entry entries[MAX_ITEMS];
 static uint64_t rng;
-static int	nfound;
+static int nfound;
 
 static uint32_t
 rnd(uint32_t n)
@@ -41,7 +41,7 @@ rnd(uint32_t n)
 static void
 random_key(char key[8])
 {
-	size_t		n = rnd(4);
+	size_t n = rnd(4);
 
 	for (size_t i = 0; i < n; i++)
 		key[i] = (char) ('a' + rnd(4));
@@ -58,8 +58,8 @@ count(WatchItem *item, void *arg)
 static void
 compare_all(const WatchTree *tree)
 {
-	char		key[8];
-	int			expected = 0;
+	char key[8];
+	int expected = 0;
 
 	random_key(key);
 	nfound = 0;
@@ -68,8 +68,8 @@ compare_all(const WatchTree *tree)
 	watchtree_find(tree, bytes_from_cstr(key), count, NULL);
 	for (int i = 0; i < MAX_ITEMS; i++)
 	{
-		bool		holds = entries[i].is_in &&
-			keyrange_contains(&entries[i].range, bytes_from_cstr(key));
+		bool holds = entries[i].is_in &&
+					 keyrange_contains(&entries[i].range, bytes_from_cstr(key));
 
 		assert_int_equal(entries[i].found, holds);
 		expected += holds;
@@ -96,19 +96,19 @@ make_range(Entry *entry)
 static void
 test_random(void **state)
 {
-	WatchTree	tree = {0};
-	uint64_t	nnodes = 0;
+	WatchTree tree = {0};
+	uint64_t nnodes = 0;
 
 	rng = 20261122;
 	for (int step = 0; step < 30000; step++)
 	{
-		Entry	   *entry = &entries[rnd(MAX_ITEMS)];
+		Entry *entry = &entries[rnd(MAX_ITEMS)];
 
 		if (entry->is_in)
 			nnodes -= watchtree_remove(&tree, &entry->item);
 		else
 		{
-			bool		is_new;
+			bool is_new;
 
 			make_range(entry);
 			is_new = watchtree_lookup(&tree, &entry->range) == NULL;
@@ -136,11 +136,11 @@ test_random(void **state)
 static void
 test_edges(void **state)
 {
-	WatchTree	tree = {0};
-	Entry		point = {0};
-	Entry		all = {0};
-	Entry		span = {0};
-	KeyRange	range = keyrange_make(B("k"), BYTES_EMPTY);
+	WatchTree tree = {0};
+	Entry point = {0};
+	Entry all = {0};
+	Entry span = {0};
+	KeyRange range = keyrange_make(B("k"), BYTES_EMPTY);
 
 	watchtree_find(&tree, B("k"), count, NULL);
 	assert_true(watchtree_add(&tree, &range, &point.item));
@@ -169,11 +169,12 @@ test_edges(void **state)
 static void
 test_many_on_one_range(void **state)
 {
-	WatchTree	tree = {0};
-	KeyRange	range = keyrange_make(B("hot"), BYTES_EMPTY);
+	WatchTree tree = {0};
+	KeyRange range = keyrange_make(B("hot"), BYTES_EMPTY);
 
 	for (int i = 0; i < MAX_ITEMS; i++)
-		assert_int_equal(watchtree_add(&tree, &range, &entries[i].item), i == 0);
+		assert_int_equal(watchtree_add(&tree, &range, &entries[i].item),
+						 i == 0);
 	nfound = 0;
 	watchtree_find(&tree, B("hot"), count, NULL);
 	assert_int_equal(nfound, MAX_ITEMS);

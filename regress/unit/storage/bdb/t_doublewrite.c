@@ -1,8 +1,8 @@
 /*
  * t_doublewrite.c
- *	  Pages that were torn by an end in the middle of writing them are put
- *	  right; a batch that is not whole is not believed; after an error no
- *	  checkpoint succeeds; what was thrown out of the cache is read back.
+ *    Pages that were torn by an end in the middle of writing them are put
+ *    right; a batch that is not whole is not believed; after an error no
+ *    checkpoint succeeds; what was thrown out of the cache is read back.
  */
 #include "server.h"
 
@@ -34,16 +34,16 @@
 #define VALUE "some value of some length"
 
 static char dir[] = "/tmp/t_doublewrite.XXXXXX";
-static char home[64];			/* of the environment */
+static char home[64]; /* of the environment */
 
 /* ---- helpers ---- */
 
 static TableEnv *
 new_env(void)
 {
-	DIR		   *d = opendir(home);
+	DIR *d = opendir(home);
 	struct dirent *entry;
-	TableEnv   *env;
+	TableEnv *env;
 
 	if (d != NULL)
 	{
@@ -61,11 +61,11 @@ put_keys(TableEnv *env, int from, int n, Bytes value)
 	assert_int_equal(OPS->txn_begin(env), 0);
 	for (int i = from; i < from + n; i++)
 	{
-		uint8_t		key[KVRECORD_KEY_BYTES];
+		uint8_t key[KVRECORD_KEY_BYTES];
 
 		kvrecord_key(i, 0, key);
-		assert_int_equal(OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
-								  value), 0);
+		assert_int_equal(
+			OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)), value), 0);
 	}
 	assert_int_equal(OPS->commit(env), 0);
 }
@@ -80,7 +80,7 @@ count_record(void *arg, Bytes key, Bytes value)
 static int
 count_keys(TableEnv *env)
 {
-	int			n = 0;
+	int n = 0;
 
 	assert_int_equal(OPS->scan(env, TABLE_KEY, count_record, &n), 0);
 	return n;
@@ -89,10 +89,10 @@ count_keys(TableEnv *env)
 static Buf
 read_batch(void)
 {
-	char		path[128];
-	Buf			batch;
-	ssize_t		n;
-	int			fd;
+	char path[128];
+	Buf batch;
+	ssize_t n;
+	int fd;
 
 	snprintf(path, sizeof(path), "%s/%s", home, DOUBLEWRITE_NAME);
 	fd = open(path, O_RDONLY);
@@ -118,13 +118,13 @@ count_page(void *arg, Bytes name, uint64_t offset, Bytes page)
 static void
 die_at(const char *point)
 {
-	char		list[128];
-	pid_t		pid = fork();
-	int			status;
+	char list[128];
+	pid_t pid = fork();
+	int status;
 
 	if (pid == 0)
 	{
-		TableEnv   *env = new_env();
+		TableEnv *env = new_env();
 
 		put_keys(env, 1, NKEYS, BYTES_LITERAL(VALUE));
 		snprintf(list, sizeof(list), "%s=kill", point);
@@ -141,8 +141,8 @@ die_at(const char *point)
 static bool
 tear(void *arg, Bytes name, uint64_t offset, Bytes page)
 {
-	char		path[192];
-	int			fd;
+	char path[192];
+	int fd;
 
 	snprintf(path, sizeof(path), "%s/%.*s", home, (int) name.len,
 			 (const char *) name.data);
@@ -160,9 +160,9 @@ tear(void *arg, Bytes name, uint64_t offset, Bytes page)
 static void
 test_torn_pages(void **state)
 {
-	TableEnv   *env;
-	Buf			batch;
-	int			ntorn = 0;
+	TableEnv *env;
+	Buf batch;
+	int ntorn = 0;
 
 	die_at("doublewrite-after-sync");
 	batch = read_batch();
@@ -179,12 +179,12 @@ test_torn_pages(void **state)
 static void
 test_torn_pages_without(void **state)
 {
-	TableEnv   *env;
-	Buf			batch;
-	int			ntorn = 0;
-	char		path[128];
-	pid_t		pid;
-	int			status;
+	TableEnv *env;
+	Buf batch;
+	int ntorn = 0;
+	char path[128];
+	pid_t pid;
+	int status;
 
 	die_at("doublewrite-after-sync");
 	batch = read_batch();
@@ -205,14 +205,14 @@ static void
 test_ends_anywhere(void **state)
 {
 	static const char *const points[] = {
-		"doublewrite-before-batch", "doublewrite-before-sync",
-		"doublewrite-after-sync", "doublewrite-page-placed",
+		"doublewrite-before-batch",	 "doublewrite-before-sync",
+		"doublewrite-after-sync",	 "doublewrite-page-placed",
 		"doublewrite-page-placed@9", "doublewrite-placed",
 	};
 
 	for (size_t i = 0; i < lengthof(points); i++)
 	{
-		TableEnv   *env;
+		TableEnv *env;
 
 		die_at(points[i]);
 		assert_int_equal(OPS->open(home, false, &env), 0);
@@ -224,10 +224,10 @@ test_ends_anywhere(void **state)
 static void
 test_decode(void **state)
 {
-	Buf			batch;
-	int			npages = 0;
-	int			n = 0;
-	uint8_t		nothing[64] = {0};
+	Buf batch;
+	int npages = 0;
+	int n = 0;
+	uint8_t nothing[64] = {0};
 
 	die_at("doublewrite-after-sync");
 	batch = read_batch();
@@ -238,8 +238,8 @@ test_decode(void **state)
 	assert_false(doublewrite_decode(bytes_make(nothing, sizeof(nothing)),
 									count_page, &n));
 	for (size_t len = 1; len < (size_t) npages * 16384; len += 4111)
-		assert_false(doublewrite_decode(bytes_make(batch.data, len),
-										count_page, &n));
+		assert_false(
+			doublewrite_decode(bytes_make(batch.data, len), count_page, &n));
 	for (size_t at = 0; at < (size_t) npages * 16384; at += 4111)
 	{
 		batch.data[at] ^= 4;
@@ -254,9 +254,9 @@ test_decode(void **state)
 static void
 test_invalid_at_end(void **state)
 {
-	TableEnv   *env = new_env();
-	Buf			batch;
-	int			n = 0;
+	TableEnv *env = new_env();
+	Buf batch;
+	int n = 0;
 
 	put_keys(env, 1, NKEYS, BYTES_LITERAL(VALUE));
 	assert_int_equal(OPS->checkpoint(env), 0);
@@ -274,16 +274,18 @@ static void
 test_error_stays(void **state)
 {
 	static const char *const points[] = {
-		"doublewrite-before-batch", "doublewrite-before-sync",
-		"doublewrite-page-placed", "doublewrite-placed",
+		"doublewrite-before-batch",
+		"doublewrite-before-sync",
+		"doublewrite-page-placed",
+		"doublewrite-placed",
 	};
 
 	for (size_t i = 0; i < lengthof(points); i++)
 	{
-		TableEnv   *env = new_env();
-		char		list[128];
-		pid_t		pid;
-		int			status;
+		TableEnv *env = new_env();
+		char list[128];
+		pid_t pid;
+		int status;
 
 		OPS->close(env);
 		/* the library keeps what failed until the process ends */
@@ -312,8 +314,8 @@ test_error_stays(void **state)
 static void
 test_read_back(void **state)
 {
-	TableEnv   *env = new_env();
-	Buf			value;
+	TableEnv *env = new_env();
+	Buf value;
 
 	buf_init(&value, NULL);
 	memset(buf_reserve(&value, 5000), 'v', 5000);
@@ -342,11 +344,11 @@ static void
 expect_with_zeros(int page, int from, int expected)
 {
 	static const uint8_t zeros[16384];
-	TableEnv   *env = new_env();
-	char		path[128];
-	int			n = 0;
-	int			fd;
-	int			status;
+	TableEnv *env = new_env();
+	char path[128];
+	int n = 0;
+	int fd;
+	int status;
 
 	put_keys(env, 1, 1000, BYTES_LITERAL(VALUE));
 	assert_int_equal(OPS->checkpoint(env), 0);
@@ -395,7 +397,7 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-	DIR		   *d = opendir(home);
+	DIR *d = opendir(home);
 	struct dirent *entry;
 
 	while (d != NULL && (entry = readdir(d)) != NULL)

@@ -1,7 +1,7 @@
 /*
  * t_persist.c
- *	  From apply to the tables and back: what was written is what is loaded,
- *	  also after kill -9 and after errors; nothing invalid is loaded.
+ *    From apply to the tables and back: what was written is what is loaded,
+ *    also after kill -9 and after errors; nothing invalid is loaded.
  *
  * Entry i of the workload is made from i alone.  So the state at any index can
  * be built twice: once from the tables, once by carrying out the entries in a
@@ -59,21 +59,21 @@ typedef struct Shared
 
 static char dir[] = "/tmp/t_persist.XXXXXX";
 static char home[64];
-static int	log_fd;
+static int log_fd;
 static Shared *shared;
 
 /* ---- tables that fail, wait and watch on command ---- */
 
 static struct
 {
-	int			fail_put;		/* the nth from now fails with EIO; 0: none */
-	int			fail_remove;
-	int			fail_begin;
-	int			fail_commit;
-	int			fail_checkpoint;
-	uint64_t	put_index;		/* last value of appliedIndex */
-	uint64_t	committed_index;
-	uint64_t	checkpoint_index;	/* committed when the last one began */
+	int fail_put; /* the nth from now fails with EIO; 0: none */
+	int fail_remove;
+	int fail_begin;
+	int fail_commit;
+	int fail_checkpoint;
+	uint64_t put_index; /* last value of appliedIndex */
+	uint64_t committed_index;
+	uint64_t checkpoint_index; /* committed when the last one began */
 } twin;
 
 static bool
@@ -95,7 +95,7 @@ twin_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 		return EIO;
 	if (table == TABLE_META && bytes_equal_cstr(key, "appliedIndex"))
 	{
-		Cursor		cur = {value.data + 1, value.data + value.len};
+		Cursor cur = {value.data + 1, value.data + value.len};
 
 		cursor_get_u64be(&cur, &twin.put_index);
 	}
@@ -105,14 +105,15 @@ twin_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 static int
 twin_remove(TableEnv *env, TableId table, Bytes key)
 {
-	return counts_down(&twin.fail_remove) ? EIO :
-		bdb_table_ops.remove(env, table, key);
+	return counts_down(&twin.fail_remove) ?
+			   EIO :
+			   bdb_table_ops.remove(env, table, key);
 }
 
 static int
 twin_commit(TableEnv *env)
 {
-	int			rc;
+	int rc;
 
 	while (atomic_load(&shared->is_blocked))
 		usleep(500);
@@ -138,7 +139,7 @@ twin_checkpoint(TableEnv *env)
 static TableOps
 twin_ops(void)
 {
-	TableOps	ops = bdb_table_ops;
+	TableOps ops = bdb_table_ops;
 
 	ops.txn_begin = twin_txn_begin;
 	ops.put = twin_put;
@@ -160,7 +161,7 @@ mix(uint64_t x)
 }
 
 static bool has_tables;
-static Buf	record;
+static Buf record;
 
 static void
 save(int table, Bytes key)
@@ -173,7 +174,7 @@ save(int table, Bytes key)
 static void
 on_version(void *arg, const KvVersion *kv)
 {
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	uint8_t key[KVRECORD_KEY_BYTES];
 
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
 	kvrecord_encode(kv, &record);
@@ -183,7 +184,7 @@ on_version(void *arg, const KvVersion *kv)
 static void
 on_removed(void *arg, const KvVersion *kv)
 {
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	uint8_t key[KVRECORD_KEY_BYTES];
 
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
 	if (has_tables)
@@ -251,12 +252,12 @@ entry_kv(uint64_t r)
 {
 	static uint8_t value[3000];
 	MemContext *scratch = mcx_create(NULL, "scratch");
-	MvccWrite	w;
+	MvccWrite w;
 
 	mvcc_write_begin(&w, store_draft(), &kv_sink, scratch);
 	if (r % 8 != 0)
 	{
-		PutOp		put = {.key = nth_key(r >> 8)};
+		PutOp put = {.key = nth_key(r >> 8)};
 
 		memset(value, (int) (r >> 16), sizeof(value));
 		put.value = bytes_make(value, (r >> 24) % sizeof(value));
@@ -264,9 +265,9 @@ entry_kv(uint64_t r)
 	}
 	else
 	{
-		DeleteOp	delete = {.range = keyrange_make(nth_key(r >> 8),
-													  r % 16 == 0 ? B("key-2")
-													  : BYTES_EMPTY)};
+		DeleteOp delete = {
+			.range = keyrange_make(nth_key(r >> 8),
+								   r % 16 == 0 ? B("key-2") : BYTES_EMPTY)};
 
 		mvcc_delete_range(&w, &delete, NULL);
 	}
@@ -278,16 +279,24 @@ static void
 entry_auth(uint64_t r)
 {
 	static const LogOpKind kinds[] = {
-		LOGOP_USER_ADD, LOGOP_USER_DELETE, LOGOP_USER_CHANGE_PASSWORD,
-		LOGOP_USER_GRANT_ROLE, LOGOP_USER_REVOKE_ROLE, LOGOP_ROLE_ADD,
-		LOGOP_ROLE_DELETE, LOGOP_ROLE_GRANT_PERMISSION,
-		LOGOP_ROLE_REVOKE_PERMISSION, LOGOP_USER_ADD, LOGOP_ROLE_ADD,
-		LOGOP_USER_GRANT_ROLE, LOGOP_ROLE_GRANT_PERMISSION,
+		LOGOP_USER_ADD,
+		LOGOP_USER_DELETE,
+		LOGOP_USER_CHANGE_PASSWORD,
+		LOGOP_USER_GRANT_ROLE,
+		LOGOP_USER_REVOKE_ROLE,
+		LOGOP_ROLE_ADD,
+		LOGOP_ROLE_DELETE,
+		LOGOP_ROLE_GRANT_PERMISSION,
+		LOGOP_ROLE_REVOKE_PERMISSION,
+		LOGOP_USER_ADD,
+		LOGOP_ROLE_ADD,
+		LOGOP_USER_GRANT_ROLE,
+		LOGOP_ROLE_GRANT_PERMISSION,
 	};
-	LogOp		op = {.kind = kinds[r % lengthof(kinds)]};
-	char		user[16];
-	char		role[16];
-	char		phc[64];
+	LogOp op = {.kind = kinds[r % lengthof(kinds)]};
+	char user[16];
+	char role[16];
+	char phc[64];
 
 	snprintf(user, sizeof(user), "user%d", (int) (r >> 8) % 4);
 	snprintf(role, sizeof(role), "role%d", (int) (r >> 16) % 4);
@@ -308,9 +317,9 @@ entry_auth(uint64_t r)
 		default:
 			op.role.name = bytes_from_cstr(role);
 			op.role.perm_type = (uint32_t) (r >> 24) % 3;
-			op.role.range = keyrange_make(nth_key((r >> 28) % 5),
-										  (r >> 32) % 2 ? B("key-3")
-										  : BYTES_EMPTY);
+			op.role.range =
+				keyrange_make(nth_key((r >> 28) % 5),
+							  (r >> 32) % 2 ? B("key-3") : BYTES_EMPTY);
 	}
 	(void) auth_apply(store_draft(), &op, &auth_sink);
 }
@@ -318,9 +327,9 @@ entry_auth(uint64_t r)
 static void
 entry_member(uint64_t r)
 {
-	char		url[32];
-	MemberInfo	info = {.id = r % 3 + 1, .name = B("m"), .is_learner = r % 2};
-	uint8_t		key[8] = {0};
+	char url[32];
+	MemberInfo info = {.id = r % 3 + 1, .name = B("m"), .is_learner = r % 2};
+	uint8_t key[8] = {0};
 
 	snprintf(url, sizeof(url), "http://a:%d", (int) (r >> 8) % 100);
 	info.client_urls = info.peer_urls = bytes_from_cstr(url);
@@ -333,8 +342,8 @@ entry_member(uint64_t r)
 static void
 entry(uint64_t i)
 {
-	uint64_t	r = mix(i);
-	uint64_t	kind = r % 100;
+	uint64_t r = mix(i);
+	uint64_t kind = r % 100;
 
 	r >>= 8;
 	if (kind < 80)
@@ -344,9 +353,8 @@ entry(uint64_t i)
 	else if (kind < 98)
 		entry_member(r);
 	else
-		(void) mvcc_compact_begin(store_draft(),
-								  store_draft()->kv_revision -
-								  (int64_t) (r % 50));
+		(void) mvcc_compact_begin(store_draft(), store_draft()->kv_revision -
+													 (int64_t) (r % 50));
 }
 
 /* Batches end where a multiple of 7 or 10 stands. */
@@ -377,9 +385,9 @@ run_entries(uint64_t from, uint64_t to)
 /* ---- the whole state as text ---- */
 
 static void
-dump_tree(Buf *out, const CowTree *tree, void (*one) (Buf *, const CowItem *))
+dump_tree(Buf *out, const CowTree *tree, void (*one)(Buf *, const CowItem *))
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	buf_printf(out, "%" PRIu64 "\n", tree->nitems);
 	for (const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
@@ -405,7 +413,7 @@ dump_role(Buf *out, const CowItem *item)
 static void
 dump_member(Buf *out, const CowItem *item)
 {
-	MemberInfo	info = member_info((const MemberEntry *) item);
+	MemberInfo info = member_info((const MemberEntry *) item);
 
 	member_encode(&info, out);
 }
@@ -414,7 +422,7 @@ dump_member(Buf *out, const CowItem *item)
 static void
 dump_keys(Buf *out, const StoreVersion *v)
 {
-	int64_t		first = v->compacted_revision > 1 ? v->compacted_revision : 1;
+	int64_t first = v->compacted_revision > 1 ? v->compacted_revision : 1;
 
 	for (uint64_t k = 0; k < NKEYS; k++)
 	{
@@ -442,14 +450,15 @@ static void
 dump(void)
 {
 	const StoreVersion *v = store_draft();
-	Buf			out;
-	uint64_t	hash = UINT64_C(0xcbf29ce484222325);
+	Buf out;
+	uint64_t hash = UINT64_C(0xcbf29ce484222325);
 
 	buf_init(&out, NULL);
-	buf_printf(&out, "%" PRId64 " %" PRId64 " %" PRIu64 " %d %" PRIu64 " %"
-			   PRIu64 "\n", v->kv_revision, v->compacted_revision,
-			   v->auth_revision, v->auth_enabled, v->applied_index,
-			   v->applied_term);
+	buf_printf(&out,
+			   "%" PRId64 " %" PRId64 " %" PRIu64 " %d %" PRIu64 " %" PRIu64
+			   "\n",
+			   v->kv_revision, v->compacted_revision, v->auth_revision,
+			   v->auth_enabled, v->applied_index, v->applied_term);
 	dump_tree(&out, &v->users, dump_user);
 	dump_tree(&out, &v->roles, dump_role);
 	dump_tree(&out, &v->members, dump_member);
@@ -465,14 +474,14 @@ dump(void)
 
 typedef struct Life
 {
-	uint64_t	until;			/* run entries up to here; 0: only load */
-	uint64_t	from;			/* without tables: start empty and run */
+	uint64_t until; /* run entries up to here; 0: only load */
+	uint64_t from;	/* without tables: start empty and run */
 	const char *inject;
-	uint64_t	queue_bytes;
-	uint64_t	checkpoint_bytes;
-	uint32_t	checkpoint_ms;
-	bool		no_stop;		/* wait to be killed */
-	bool		defragments;
+	uint64_t queue_bytes;
+	uint64_t checkpoint_bytes;
+	uint32_t checkpoint_ms;
+	bool no_stop; /* wait to be killed */
+	bool defragments;
 } Life;
 
 static void
@@ -497,7 +506,7 @@ on_defragmented(void *arg, uint64_t ticket)
 static void
 live_defragmenting(uint64_t from, uint64_t to)
 {
-	uint64_t	ticket;
+	uint64_t ticket;
 
 	for (uint64_t i = from; i <= to; i += 100)
 	{
@@ -523,17 +532,17 @@ make_store(void)
 static void
 live(const Life *life)
 {
-	TableOps	ops = twin_ops();
+	TableOps ops = twin_ops();
 	PersistMeta meta;
 	PersistOptions options = {
 		.ops = &ops,
 		.dir = home,
 		.load = apply_load_tables,
 		.queue_bytes = life->queue_bytes ? life->queue_bytes : 200000,
-		.checkpoint_bytes = life->checkpoint_bytes ? life->checkpoint_bytes
-			: 100000,
-		.checkpoint_interval_ms = life->checkpoint_ms ? life->checkpoint_ms
-			: 60000,
+		.checkpoint_bytes =
+			life->checkpoint_bytes ? life->checkpoint_bytes : 100000,
+		.checkpoint_interval_ms =
+			life->checkpoint_ms ? life->checkpoint_ms : 60000,
 		.on_durable = on_durable,
 		.on_defragmented = on_defragmented,
 	};
@@ -579,9 +588,9 @@ live_without_tables(const Life *life)
 }
 
 static pid_t
-spawn(void (*fn) (const Life *life), const Life *life)
+spawn(void (*fn)(const Life *life), const Life *life)
 {
-	pid_t		pid;
+	pid_t pid;
 
 	assert_int_equal(ftruncate(log_fd, 0), 0);
 	pid = fork();
@@ -597,7 +606,7 @@ static const char *
 log_text(void)
 {
 	static char buf[65536];
-	ssize_t		n = pread(log_fd, buf, sizeof(buf) - 1, 0);
+	ssize_t n = pread(log_fd, buf, sizeof(buf) - 1, 0);
 
 	buf[n < 0 ? 0 : n] = '\0';
 	return buf;
@@ -607,7 +616,7 @@ log_text(void)
 static int
 await(pid_t pid)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
@@ -616,7 +625,7 @@ await(pid_t pid)
 static void
 expect_end(pid_t pid, int status)
 {
-	int			got = await(pid);
+	int got = await(pid);
 
 	if (got != status)
 		fail_msg("ended with %d instead of %d: %s", got, status, log_text());
@@ -634,7 +643,7 @@ expect_log(const char *text)
 static void
 remove_home(void)
 {
-	DIR		   *d = opendir(home);
+	DIR *d = opendir(home);
 	struct dirent *e;
 
 	if (d == NULL)
@@ -669,10 +678,10 @@ fresh(void)
 static uint64_t
 expect_prefix(uint64_t least, uint64_t most)
 {
-	Life		load = {0};
-	uint64_t	hash;
-	uint64_t	bytes;
-	uint64_t	index;
+	Life load = {0};
+	uint64_t hash;
+	uint64_t bytes;
+	uint64_t index;
 
 	expect_end(spawn(live, &load), 0);
 	hash = atomic_load(&shared->dump_hash);
@@ -721,17 +730,18 @@ static void
 test_kill(void **state)
 {
 	static const char *const injections[] = {
-		"persist-before-commit@3=kill", "persist-after-commit@4=kill",
+		"persist-before-commit@3=kill",		"persist-after-commit@4=kill",
 		"persist-before-checkpoint@2=kill", "persist-after-checkpoint@2=kill",
-		"persist-before-commit=kill", "persist-after-commit=kill",
+		"persist-before-commit=kill",		"persist-after-commit=kill",
 	};
-	uint64_t	index = 0;
+	uint64_t index = 0;
 
 	fresh();
 	for (size_t i = 0; i < lengthof(injections); i++)
 	{
-		Life		life = {.until = index + 600, .inject = injections[i],
-			.checkpoint_bytes = 30000};
+		Life life = {.until = index + 600,
+					 .inject = injections[i],
+					 .checkpoint_bytes = 30000};
 
 		expect_end(spawn(live, &life), 128 + SIGKILL);
 		index = expect_prefix(atomic_load(&shared->durable), life.until);
@@ -739,10 +749,10 @@ test_kill(void **state)
 	/* and at any moment */
 	for (int i = 0; i < 4; i++)
 	{
-		Life		life = {.until = index + 500, .no_stop = true,
-			.checkpoint_bytes = 40000};
-		uint64_t	kill_at = index + 100 + 90 * (uint64_t) i;
-		pid_t		pid;
+		Life life = {
+			.until = index + 500, .no_stop = true, .checkpoint_bytes = 40000};
+		uint64_t kill_at = index + 100 + 90 * (uint64_t) i;
+		pid_t pid;
 
 		atomic_store(&shared->submitted, 0);
 		pid = spawn(live, &life);
@@ -759,7 +769,7 @@ test_kill(void **state)
 static void
 test_defragment(void **state)
 {
-	uint64_t	index = 0;
+	uint64_t index = 0;
 
 	fresh();
 	expect_end(spawn(live, &(Life) {.until = 900, .defragments = true}), 0);
@@ -767,9 +777,11 @@ test_defragment(void **state)
 	/* a step for each table at least */
 	for (int i = 1; i <= TABLE_COUNT; i++)
 	{
-		char		inject[64];
-		Life		life = {.until = index + 300, .inject = inject,
-			.checkpoint_bytes = 30000, .defragments = true};
+		char inject[64];
+		Life life = {.until = index + 300,
+					 .inject = inject,
+					 .checkpoint_bytes = 30000,
+					 .defragments = true};
 
 		snprintf(inject, sizeof(inject), "persist-defragment-step@%d=kill", i);
 		expect_end(spawn(live, &life), 128 + SIGKILL);
@@ -786,10 +798,10 @@ test_errors(void **state)
 {
 	static const struct
 	{
-		int		   *counter;
-		int			n;
+		int *counter;
+		int n;
 		const char *message;
-	}			cases[] = {
+	} cases[] = {
 		{&twin.fail_put, 1, "could not write to the tables in"},
 		{&twin.fail_put, 150, "could not write to the tables in"},
 		{&twin.fail_remove, 2, "could not remove from the tables in"},
@@ -799,14 +811,15 @@ test_errors(void **state)
 		{&twin.fail_checkpoint, 1, "could not checkpoint the tables in"},
 		{&twin.fail_checkpoint, 3, "could not checkpoint the tables in"},
 	};
-	uint64_t	index = 0;
+	uint64_t index = 0;
 
 	fresh();
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
 		/* a small queue, so that there are several transactions */
-		Life		life = {.until = index + 400, .checkpoint_bytes = 30000,
-			.queue_bytes = 20000};
+		Life life = {.until = index + 400,
+					 .checkpoint_bytes = 30000,
+					 .queue_bytes = 20000};
 
 		*cases[i].counter = cases[i].n;
 		expect_end(spawn(live, &life), ELOG_EXIT_PANIC);
@@ -815,8 +828,10 @@ test_errors(void **state)
 		*cases[i].counter = 0;
 		index = expect_prefix(atomic_load(&shared->durable), life.until);
 	}
-	expect_end(spawn(live, &(Life) {.until = index + 100,
-			   .inject = "persist-before-commit=error:28"}), ELOG_EXIT_PANIC);
+	expect_end(
+		spawn(live, &(Life) {.until = index + 100,
+							 .inject = "persist-before-commit=error:28"}),
+		ELOG_EXIT_PANIC);
 	expect_log("No space left on device");
 }
 
@@ -824,9 +839,9 @@ test_errors(void **state)
 static bool
 is_asleep(pid_t pid)
 {
-	char		path[64];
-	char		state_letter = '?';
-	FILE	   *file;
+	char path[64];
+	char state_letter = '?';
+	FILE *file;
 
 	snprintf(path, sizeof(path), "/proc/%d/stat", (int) pid);
 	file = fopen(path, "r");
@@ -840,11 +855,11 @@ is_asleep(pid_t pid)
 static void
 test_back_pressure(void **state)
 {
-	Life		life = {.until = 1000, .queue_bytes = 50000};
-	uint64_t	submitted = 0;
-	uint64_t	before;
-	int64_t		until;
-	pid_t		pid;
+	Life life = {.until = 1000, .queue_bytes = 50000};
+	uint64_t submitted = 0;
+	uint64_t before;
+	int64_t until;
+	pid_t pid;
 
 	fresh();
 	atomic_store(&shared->is_blocked, true);
@@ -875,11 +890,13 @@ test_back_pressure(void **state)
 static void
 test_checkpoints(void **state)
 {
-	Life		life = {.until = 50, .no_stop = true, .checkpoint_ms = 150,
-		.checkpoint_bytes = INT64_MAX};
-	int64_t		begin;
-	uint64_t	ndurable;
-	pid_t		pid;
+	Life life = {.until = 50,
+				 .no_stop = true,
+				 .checkpoint_ms = 150,
+				 .checkpoint_bytes = INT64_MAX};
+	int64_t begin;
+	uint64_t ndurable;
+	pid_t pid;
 
 	/* by time, with nothing more coming */
 	fresh();
@@ -910,9 +927,12 @@ write_configuration(const Life *life)
 {
 	PersistMeta meta;
 	PersistOptions options = {
-		.ops = &bdb_table_ops, .dir = home, .load = apply_load_tables,
+		.ops = &bdb_table_ops,
+		.dir = home,
+		.load = apply_load_tables,
 		.queue_bytes = 1000,
-		.checkpoint_bytes = 1000, .checkpoint_interval_ms = 1000,
+		.checkpoint_bytes = 1000,
+		.checkpoint_interval_ms = 1000,
 	};
 
 	make_store();
@@ -942,14 +962,15 @@ static void
 change_record(TableId table, Bytes key, Bytes value, Buf *old, bool *was_there)
 {
 	const TableOps *ops = &bdb_table_ops;
-	TableEnv   *env;
+	TableEnv *env;
 
 	assert_int_equal(ops->open(home, false, &env), 0);
 	if (old != NULL)
 		assert_int_equal(ops->get(env, table, key, old, was_there), 0);
 	assert_int_equal(ops->txn_begin(env), 0);
-	assert_int_equal(value.data == NULL ? ops->remove(env, table, key)
-					 : ops->put(env, table, key, value), 0);
+	assert_int_equal(value.data == NULL ? ops->remove(env, table, key) :
+										  ops->put(env, table, key, value),
+					 0);
 	assert_int_equal(ops->commit(env), 0);
 	assert_int_equal(ops->checkpoint(env), 0);
 	ops->close(env);
@@ -963,80 +984,111 @@ test_refusals(void **state)
 {
 	static const struct
 	{
-		TableId		table;
-		Bytes		key;
-		Bytes		value;		/* data NULL: take the record away */
+		TableId table;
+		Bytes key;
+		Bytes value; /* data NULL: take the record away */
 		const char *message;
-	}			cases[] = {
-		{TABLE_META, B("format"), {0}, "table \"meta\" is invalid at key "
-		"0x666f726d6174 (\"format\"): the record is missing"},
-		{TABLE_META, B("format"), NUMBER("\2"), "the tables have format 2; "
-		"this release reads format 1"},
-		{TABLE_META, B("clusterId"), {0}, "(\"clusterId\"): the record is "
-		"missing"},
+	} cases[] = {
+		{TABLE_META,
+		 B("format"),
+		 {0},
+		 "table \"meta\" is invalid at key "
+		 "0x666f726d6174 (\"format\"): the record is missing"},
+		{TABLE_META, B("format"), NUMBER("\2"),
+		 "the tables have format 2; "
+		 "this release reads format 1"},
+		{TABLE_META,
+		 B("clusterId"),
+		 {0},
+		 "(\"clusterId\"): the record is "
+		 "missing"},
 		{TABLE_META, B("clusterId"), NUMBER("\0"), "a cluster id is never 0"},
 		{TABLE_META, B("memberId"), B("\2\0\0\0\0\0\0\0\1"),
-		"(\"memberId\"): the record is of an unknown version"},
+		 "(\"memberId\"): the record is of an unknown version"},
 		{TABLE_META, B("memberId"), B("\1\0\0\0\0\0\0\1"),
-		"the record is not a number"},
-		{TABLE_META, B("appliedIndex"), {0}, "(\"appliedIndex\"): the record "
-		"is missing"},
-		{TABLE_META, B("appliedTerm"), NUMBER("\7"), "term 7 does not fit "
-		"applied index 0"},
-		{TABLE_META, B("kvRevision"), NUMBER("\0"), "a revision is never "
-		"below 1"},
+		 "the record is not a number"},
+		{TABLE_META,
+		 B("appliedIndex"),
+		 {0},
+		 "(\"appliedIndex\"): the record "
+		 "is missing"},
+		{TABLE_META, B("appliedTerm"), NUMBER("\7"),
+		 "term 7 does not fit "
+		 "applied index 0"},
+		{TABLE_META, B("kvRevision"), NUMBER("\0"),
+		 "a revision is never "
+		 "below 1"},
 		{TABLE_META, B("kvRevision"), B("\1\x80\0\0\0\0\0\0\1"),
-		"the record is not a revision"},
-		{TABLE_META, B("compactedRevision"), NUMBER("\2"), "compacted "
-		"revision 2 is beyond revision 1"},
-		{TABLE_META, B("configuration"), {0}, "(\"configuration\"): the "
-		"record is missing"},
+		 "the record is not a revision"},
+		{TABLE_META, B("compactedRevision"), NUMBER("\2"),
+		 "compacted "
+		 "revision 2 is beyond revision 1"},
+		{TABLE_META,
+		 B("configuration"),
+		 {0},
+		 "(\"configuration\"): the "
+		 "record is missing"},
 		{TABLE_META, B("configurationIndex"), {0}, "(\"configurationIndex\")"},
-		{TABLE_AUTH, B("authEnabled"), {0}, "table \"auth\" is invalid at "
-		"key 0x61757468456e61626c6564 (\"authEnabled\"): the record is "
-		"missing"},
+		{TABLE_AUTH,
+		 B("authEnabled"),
+		 {0},
+		 "table \"auth\" is invalid at "
+		 "key 0x61757468456e61626c6564 (\"authEnabled\"): the record is "
+		 "missing"},
 		{TABLE_AUTH, B("authEnabled"), B("\2"), "neither on nor off"},
-		{TABLE_AUTH, B("authRevision"), {0}, "(\"authRevision\"): the record "
-		"is missing"},
-		{TABLE_AUTH, B("authRevision"), B("\0\0\0\0\0\0\0\0"), "not an auth "
-		"revision"},
-		{TABLE_USERS, B("eve"), B("\1rubbish"), "table \"authUsers\" is not "
-		"sound at key 0x657665 (\"eve\"): the record is not a user"},
-		{TABLE_ROLES, B("r\n"), B("\1"), "table \"authRoles\" is invalid at "
-		"key 0x720a: the record is not a role"},
+		{TABLE_AUTH,
+		 B("authRevision"),
+		 {0},
+		 "(\"authRevision\"): the record "
+		 "is missing"},
+		{TABLE_AUTH, B("authRevision"), B("\0\0\0\0\0\0\0\0"),
+		 "not an auth "
+		 "revision"},
+		{TABLE_USERS, B("eve"), B("\1rubbish"),
+		 "table \"authUsers\" is not "
+		 "sound at key 0x657665 (\"eve\"): the record is not a user"},
+		{TABLE_ROLES, B("r\n"), B("\1"),
+		 "table \"authRoles\" is invalid at "
+		 "key 0x720a: the record is not a role"},
 		{TABLE_MEMBER, B("short"), B(""), "the key is not a member id"},
-		{TABLE_MEMBER, B("\0\0\0\0\0\0\0\1"), B("\1"), "the record is not "
-		"this member"},
-		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1"), "table \"lease\" is not "
-		"sound at key 0x0000000000000001: the record is not a lease"},
+		{TABLE_MEMBER, B("\0\0\0\0\0\0\0\1"), B("\1"),
+		 "the record is not "
+		 "this member"},
+		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1"),
+		 "table \"lease\" is not "
+		 "sound at key 0x0000000000000001: the record is not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\144\0\0"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\144\144"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\0\0"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\0"), B("\1\144\0"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\2\144\0"), "not a lease"},
 		{TABLE_LEASE, B("\1"), B("\1\144\0"), "the key is not a lease id"},
-		{TABLE_KEY, KEY("\1", "\0"), B("\1\0\1\1\7\1k"), "revision 1.0 hangs "
-		"on lease 7, which does not exist"},
+		{TABLE_KEY, KEY("\1", "\0"), B("\1\0\1\1\7\1k"),
+		 "revision 1.0 hangs "
+		 "on lease 7, which does not exist"},
 		{TABLE_ALARM, B("a"), B("\1"), "the key is not an alarm"},
 		{TABLE_ALARM, B("\0\0\0\0\0\0\0\1\0\0\0\7"), B("\1"),
-		"the key is not an alarm"},
+		 "the key is not an alarm"},
 		{TABLE_ALARM, B("\0\0\0\0\0\0\0\1\0\0\0\1"), B("\2"),
-		"the record is of an unknown version"},
+		 "the record is of an unknown version"},
 		{TABLE_KEY, B("short"), B("\1"), "the key is not a revision"},
-		{TABLE_KEY, KEY("\1", "\0"), B("\2\0\1\1\0\1k"), "table \"key\" is "
-		"invalid at key 0x000000000000000100000000: the record of revision "
-		"1.0 is not a version of a key"},
-		{TABLE_KEY, KEY("\2", "\0"), B("\1\0\2\1\0\1k"), "revision 2 is "
-		"beyond the last, 1"},
-		{TABLE_KEY, KEY("\1", "\3"), B("\1\0\1\2\0\1k"), "revision 1.3 has "
-		"version 2, but was created at 1"},
+		{TABLE_KEY, KEY("\1", "\0"), B("\2\0\1\1\0\1k"),
+		 "table \"key\" is "
+		 "invalid at key 0x000000000000000100000000: the record of revision "
+		 "1.0 is not a version of a key"},
+		{TABLE_KEY, KEY("\2", "\0"), B("\1\0\2\1\0\1k"),
+		 "revision 2 is "
+		 "beyond the last, 1"},
+		{TABLE_KEY, KEY("\1", "\3"), B("\1\0\1\2\0\1k"),
+		 "revision 1.3 has "
+		 "version 2, but was created at 1"},
 	};
 
 	fresh();
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Buf			old;
-		bool		was_there;
+		Buf old;
+		bool was_there;
 
 		buf_init(&old, NULL);
 		change_record(cases[i].table, cases[i].key, cases[i].value, &old,

@@ -1,7 +1,7 @@
 /*
  * t_tables.c
- *	  The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
- *	  commits, damage on disk.
+ *    The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
+ *    commits, damage on disk.
  */
 #include "server.h"
 
@@ -31,15 +31,15 @@
 #define B(s) BYTES_LITERAL(s)
 
 static char dir[] = "/tmp/t_tables.XXXXXX";
-static char home[64];			/* of the environment */
-static int	log_fd;
+static char home[64]; /* of the environment */
+static int log_fd;
 
 /* ---- helpers ---- */
 
 static void
 remove_home(void)
 {
-	DIR		   *d = opendir(home);
+	DIR *d = opendir(home);
 	struct dirent *entry;
 
 	if (d == NULL)
@@ -53,7 +53,7 @@ remove_home(void)
 static TableEnv *
 open_env(bool create)
 {
-	TableEnv   *env;
+	TableEnv *env;
 
 	assert_int_equal(OPS->open(home, create, &env), 0);
 	return env;
@@ -69,8 +69,8 @@ new_env(void)
 static void
 expect(TableEnv *env, TableId table, Bytes key, const char *value)
 {
-	Buf			out;
-	bool		found;
+	Buf out;
+	bool found;
 
 	buf_init(&out, NULL);
 	assert_int_equal(OPS->get(env, table, key, &out, &found), 0);
@@ -84,7 +84,7 @@ static bool
 log_has(const char *text)
 {
 	static char buf[65536];
-	ssize_t		n = pread(log_fd, buf, sizeof(buf) - 1, 0);
+	ssize_t n = pread(log_fd, buf, sizeof(buf) - 1, 0);
 
 	assert_true(n >= 0);
 	buf[n] = '\0';
@@ -96,12 +96,12 @@ log_has(const char *text)
 static void
 test_round_trip(void **state)
 {
-	TableEnv   *env = new_env();
+	TableEnv *env = new_env();
 
 	assert_int_equal(OPS->txn_begin(env), 0);
 	for (int t = 0; t < TABLE_COUNT; t++)
-		assert_int_equal(OPS->put(env, t, B("k"),
-								  bytes_from_cstr(table_name(t))), 0);
+		assert_int_equal(
+			OPS->put(env, t, B("k"), bytes_from_cstr(table_name(t))), 0);
 	assert_int_equal(OPS->put(env, TABLE_AUTH, B("empty"), BYTES_EMPTY), 0);
 	assert_int_equal(OPS->put(env, TABLE_AUTH, B("\0z\xff"), B("v")), 0);
 	assert_int_equal(OPS->put(env, TABLE_AUTH, B("twice"), B("1")), 0);
@@ -134,11 +134,11 @@ test_round_trip(void **state)
 static void
 test_open_mistakes(void **state)
 {
-	TableEnv   *env = new_env();
-	char		path[128];
+	TableEnv *env = new_env();
+	char path[128];
 	struct stat st;
-	DIR		   *d;
-	int			nfiles = 0;
+	DIR *d;
+	int nfiles = 0;
 
 	OPS->close(env);
 	assert_int_equal(OPS->open(home, true, &env), EEXIST);
@@ -172,21 +172,20 @@ test_open_mistakes(void **state)
 
 typedef struct Scan
 {
-	uint32_t	n;
-	uint32_t	stop_at;
-	bool		is_wrong;
+	uint32_t n;
+	uint32_t stop_at;
+	bool is_wrong;
 } Scan;
 
 /* record i has the key of revision i+1 and i % 5000 bytes, the last 3 MB */
 static bool
 see_record(void *arg, Bytes key, Bytes value)
 {
-	Scan	   *scan = arg;
-	int64_t		mod;
-	uint32_t	sub;
+	Scan *scan = arg;
+	int64_t mod;
+	uint32_t sub;
 
-	if (!kvrecord_key_decode(key, &mod, &sub) ||
-		mod != (int64_t) scan->n + 1 ||
+	if (!kvrecord_key_decode(key, &mod, &sub) || mod != (int64_t) scan->n + 1 ||
 		value.len != (scan->n == 3000 ? 3000000 : scan->n % 5000) ||
 		(value.len > 0 && value.data[value.len - 1] != (uint8_t) scan->n))
 		scan->is_wrong = true;
@@ -197,9 +196,9 @@ see_record(void *arg, Bytes key, Bytes value)
 static void
 test_scan(void **state)
 {
-	TableEnv   *env = new_env();
-	uint8_t    *value = xmalloc(3000000);
-	Scan		scan = {0};
+	TableEnv *env = new_env();
+	uint8_t *value = xmalloc(3000000);
+	Scan scan = {0};
 
 	assert_int_equal(OPS->scan(env, TABLE_KEY, see_record, &scan), 0);
 	assert_int_equal(scan.n, 0);
@@ -207,14 +206,14 @@ test_scan(void **state)
 	/* written backwards, to be found forwards */
 	for (int i = 3000; i >= 0; i--)
 	{
-		uint8_t		key[KVRECORD_KEY_BYTES];
+		uint8_t key[KVRECORD_KEY_BYTES];
 
 		kvrecord_key(i + 1, 0, key);
 		memset(value, i, i == 3000 ? 3000000 : i % 5000);
-		assert_int_equal(OPS->put(env, TABLE_KEY,
-								  bytes_make(key, sizeof(key)),
-								  bytes_make(value, i == 3000 ? 3000000
-											 : i % 5000)), 0);
+		assert_int_equal(
+			OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
+					 bytes_make(value, i == 3000 ? 3000000 : i % 5000)),
+			0);
 	}
 	assert_int_equal(OPS->commit(env), 0);
 	assert_int_equal(OPS->scan(env, TABLE_KEY, see_record, &scan), 0);
@@ -235,7 +234,7 @@ test_scan(void **state)
 
 typedef struct Progress
 {
-	_Atomic uint64_t durable;	/* index of the last finished checkpoint */
+	_Atomic uint64_t durable; /* index of the last finished checkpoint */
 	_Atomic uint64_t committed;
 } Progress;
 
@@ -243,15 +242,15 @@ typedef struct Progress
 static void
 write_until_killed(Progress *progress, uint64_t i)
 {
-	TableEnv   *env;
+	TableEnv *env;
 
 	if (OPS->open(home, false, &env) != 0)
 		_exit(1);
 	for (;; i++)
 	{
-		uint8_t		key[KVRECORD_KEY_BYTES];
-		char		text[300];
-		int			rc = OPS->txn_begin(env);
+		uint8_t key[KVRECORD_KEY_BYTES];
+		char text[300];
+		int rc = OPS->txn_begin(env);
 
 		for (uint32_t sub = 0; sub < KEYS_PER_COMMIT; sub++)
 		{
@@ -264,8 +263,8 @@ write_until_killed(Progress *progress, uint64_t i)
 		if (i > 100)
 			rc |= OPS->remove(env, TABLE_KEY, bytes_make(key, sizeof(key)));
 		snprintf(text, sizeof(text), "%" PRIu64, i);
-		rc |= OPS->put(env, TABLE_META, B("appliedIndex"),
-					   bytes_from_cstr(text));
+		rc |=
+			OPS->put(env, TABLE_META, B("appliedIndex"), bytes_from_cstr(text));
 		rc |= OPS->commit(env);
 		if (rc != 0)
 			_exit(2);
@@ -281,19 +280,19 @@ write_until_killed(Progress *progress, uint64_t i)
 
 typedef struct Prefix
 {
-	uint64_t	last;			/* the commit that is the end */
-	uint64_t	commit;			/* being seen */
-	uint32_t	sub;
-	bool		is_wrong;
+	uint64_t last;	 /* the commit that is the end */
+	uint64_t commit; /* being seen */
+	uint32_t sub;
+	bool is_wrong;
 } Prefix;
 
 static bool
 see_commit(void *arg, Bytes key, Bytes value)
 {
-	Prefix	   *p = arg;
-	char		text[300];
-	int64_t		mod;
-	uint32_t	sub;
+	Prefix *p = arg;
+	char text[300];
+	int64_t mod;
+	uint32_t sub;
 
 	if (p->sub == KEYS_PER_COMMIT)
 	{
@@ -313,19 +312,19 @@ see_commit(void *arg, Bytes key, Bytes value)
 static void
 test_kill(void **state)
 {
-	Progress   *progress = mmap(NULL, sizeof(*progress), PROT_READ | PROT_WRITE,
-								MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	uint64_t	start = 0;
+	Progress *progress = mmap(NULL, sizeof(*progress), PROT_READ | PROT_WRITE,
+							  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	uint64_t start = 0;
 
 	OPS->close(new_env());
 	for (int round = 0; round < ROUNDS; round++)
 	{
-		pid_t		pid = fork();
-		TableEnv   *env;
-		Buf			out;
-		bool		found;
-		Prefix		prefix = {.commit = 1};
-		int			status;
+		pid_t pid = fork();
+		TableEnv *env;
+		Buf out;
+		bool found;
+		Prefix prefix = {.commit = 1};
+		int status;
 
 		if (pid == 0)
 			write_until_killed(progress, start + 1);
@@ -342,8 +341,8 @@ test_kill(void **state)
 
 		env = open_env(false);
 		buf_init(&out, NULL);
-		assert_int_equal(OPS->get(env, TABLE_META, B("appliedIndex"), &out,
-								  &found), 0);
+		assert_int_equal(
+			OPS->get(env, TABLE_META, B("appliedIndex"), &out, &found), 0);
 		if (found)
 		{
 			buf_put_u8(&out, 0);
@@ -381,9 +380,9 @@ count_record(void *arg, Bytes key, Bytes value)
 static void
 damage(const char *name, off_t offset)
 {
-	char		path[128];
-	uint8_t		byte;
-	int			fd;
+	char path[128];
+	uint8_t byte;
+	int fd;
 
 	snprintf(path, sizeof(path), "%s/%s", home, name);
 	fd = open(path, O_RDWR);
@@ -397,9 +396,9 @@ damage(const char *name, off_t offset)
 static int
 scan_damaged(void)
 {
-	TableEnv   *env;
-	uint32_t	n = 0;
-	int			rc = OPS->open(home, false, &env);
+	TableEnv *env;
+	uint32_t n = 0;
+	int rc = OPS->open(home, false, &env);
 
 	if (rc != 0)
 		return 1;
@@ -413,17 +412,17 @@ scan_damaged(void)
 static int
 open_damaged(void)
 {
-	TableEnv   *env;
+	TableEnv *env;
 
 	return OPS->open(home, false, &env) != 0 && env == NULL ? 0 : 1;
 }
 
 /* after damage the library gives up without giving back its memory */
 static int
-in_child(int (*fn) (void))
+in_child(int (*fn)(void))
 {
-	pid_t		pid = fork();
-	int			status;
+	pid_t pid = fork();
+	int status;
 
 	if (pid == 0)
 		_exit(fn());
@@ -434,17 +433,17 @@ in_child(int (*fn) (void))
 static void
 test_damage(void **state)
 {
-	TableEnv   *env = new_env();
+	TableEnv *env = new_env();
 
 	assert_int_equal(OPS->txn_begin(env), 0);
 	for (int i = 1; i <= 5000; i++)
 	{
-		uint8_t		key[KVRECORD_KEY_BYTES];
+		uint8_t key[KVRECORD_KEY_BYTES];
 
 		kvrecord_key(i, 0, key);
-		assert_int_equal(OPS->put(env, TABLE_KEY,
-								  bytes_make(key, sizeof(key)),
-								  B("some value of some length")), 0);
+		assert_int_equal(OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
+								  B("some value of some length")),
+						 0);
 	}
 	assert_int_equal(OPS->commit(env), 0);
 	assert_int_equal(OPS->checkpoint(env), 0);
@@ -469,11 +468,11 @@ test_damage(void **state)
 static int
 make_small(void)
 {
-	TableEnv   *env = new_env();
+	TableEnv *env = new_env();
 
 	for (int i = 0; i < SMALL_RECORDS; i++)
 	{
-		char		key[16];
+		char key[16];
 
 		snprintf(key, sizeof(key), "k%02d", i);
 		if (OPS->txn_begin(env) != 0 ||
@@ -491,8 +490,8 @@ make_small(void)
 static int
 check_small(void)
 {
-	TableEnv   *env;
-	uint32_t	n[2] = {0, 0};
+	TableEnv *env;
+	uint32_t n[2] = {0, 0};
 
 	if (OPS->open(home, false, &env) != 0)
 		return 10;
@@ -506,8 +505,8 @@ check_small(void)
 static int
 open_without_read(void)
 {
-	TableEnv   *env;
-	int			rc;
+	TableEnv *env;
+	int rc;
 
 	injection_reload();
 	rc = OPS->open(home, false, &env);
@@ -521,13 +520,13 @@ open_without_read(void)
 static void
 test_failed_read(void **state)
 {
-	int			nth = 0;
-	int			status;
+	int nth = 0;
+	int status;
 
 	assert_int_equal(in_child(make_small), 0);
 	do
 	{
-		char		inject[64];
+		char inject[64];
 
 		snprintf(inject, sizeof(inject), "bdb-read-log@%d=error:5", ++nth);
 		setenv("CLAVIGER_INJECT", inject, 1);
@@ -535,8 +534,7 @@ test_failed_read(void **state)
 		unsetenv("CLAVIGER_INJECT");
 		assert_true(status == 0 || status == 50);
 		assert_int_equal(in_child(check_small), 0);
-	}
-	while (status != 0);
+	} while (status != 0);
 	assert_true(nth > 2);
 }
 
@@ -544,12 +542,12 @@ test_failed_read(void **state)
 static void
 test_damaged_log(void **state)
 {
-	int			nrefused = 0;
+	int nrefused = 0;
 
 	/* through the making of the tables, record after record */
 	for (off_t at = 200; at < 140000; at += 12007)
 	{
-		int			status;
+		int status;
 
 		assert_int_equal(in_child(make_small), 0);
 		damage("log.0000000001", at);
@@ -557,7 +555,7 @@ test_damaged_log(void **state)
 		nrefused += status == ELOG_EXIT_FATAL;
 		for (int i = 0; i < TABLE_COUNT; i++)
 		{
-			char		path[128];
+			char path[128];
 
 			snprintf(path, sizeof(path), "%s/%s.db", home,
 					 table_name((TableId) i));
@@ -577,7 +575,7 @@ test_damaged_log(void **state)
 extern void *__libc_malloc(size_t size);
 extern void *__libc_realloc(void *old, size_t size);
 
-static int	allocations_left;	/* 0: not counted */
+static int allocations_left; /* 0: not counted */
 
 static bool
 allocation_fails(void)
@@ -597,13 +595,13 @@ realloc(void *old, size_t size)
 	return allocation_fails() ? NULL : __libc_realloc(old, size);
 }
 
-static int	nth_allocation;
+static int nth_allocation;
 
 static int
 open_without_memory(void)
 {
-	TableEnv   *env;
-	int			rc;
+	TableEnv *env;
+	int rc;
 
 	allocations_left = nth_allocation;
 	rc = OPS->open(home, false, &env);
@@ -616,7 +614,7 @@ open_without_memory(void)
 static void
 test_failed_allocation(void **state)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(in_child(make_small), 0);
 	nth_allocation = 0;
@@ -630,8 +628,7 @@ test_failed_allocation(void **state)
 		/* where the library took the log to end, none would be good any more */
 		if (nth_allocation % 40 == 0)
 			assert_int_equal(in_child(check_small), 0);
-	}
-	while (status != 0);
+	} while (status != 0);
 	assert_true(nth_allocation > 100);
 	assert_int_equal(in_child(check_small), 0);
 }

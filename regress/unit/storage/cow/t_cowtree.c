@@ -1,6 +1,6 @@
 /*
  * t_cowtree.c
- *	  The copy-on-write tree against a sorted array, old versions included.
+ *    The copy-on-write tree against a sorted array, old versions included.
  */
 #include "server.h"
 
@@ -21,23 +21,23 @@
 
 typedef struct Item
 {
-	CowItem		item;
-	uint64_t	value;
-	uint8_t		key[];
+	CowItem item;
+	uint64_t value;
+	uint8_t key[];
 } Item;
 
 /* what the tree should hold */
 typedef struct Model
 {
-	Item	  **items;
-	uint32_t	n;
-	uint32_t	cap;
+	Item **items;
+	uint32_t n;
+	uint32_t cap;
 } Model;
 
 typedef struct Snapshot
 {
-	const StoreVersion *version;	/* NULL: not taken */
-	Model		model;
+	const StoreVersion *version; /* NULL: not taken */
+	Model model;
 } Snapshot;
 
 static StorePinWord pin_words[NSNAPSHOTS + 1];
@@ -97,7 +97,7 @@ tree(void)
 static Item *
 item_create(Bytes key)
 {
-	Item	   *item = store_alloc(sizeof(*item) + key.len);
+	Item *item = store_alloc(sizeof(*item) + key.len);
 
 	item->item.key_len = (uint32_t) key.len;
 	item->item.key_offset = offsetof(Item, key);
@@ -128,8 +128,8 @@ static Bytes
 random_key(uint8_t *buf, uint32_t range)
 {
 	static const uint8_t alphabet[] = {0x00, 0x01, 'a', 0x7f, 0x80, 0xff};
-	uint32_t	kind = next_random(100);
-	size_t		len = 0;
+	uint32_t kind = next_random(100);
+	size_t len = 0;
 
 	if (kind < 5)
 	{
@@ -162,12 +162,12 @@ random_key(uint8_t *buf, uint32_t range)
 static uint32_t
 model_find(const Model *m, Bytes key, bool *is_equal)
 {
-	uint32_t	low = 0;
-	uint32_t	high = m->n;
+	uint32_t low = 0;
+	uint32_t high = m->n;
 
 	while (low < high)
 	{
-		uint32_t	mid = (low + high) / 2;
+		uint32_t mid = (low + high) / 2;
 
 		if (bytes_compare(item_key(m->items[mid]), key) < 0)
 			low = mid + 1;
@@ -197,7 +197,7 @@ model_live_from(const Model *m, int64_t at)
 static uint64_t
 model_count_live(const Model *m, int64_t end)
 {
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	for (int64_t i = 0; i < end; i++)
 		n += !m->items[i]->item.is_tombstone;
@@ -217,9 +217,9 @@ model_copy(Model *to, const Model *from)
 static void
 step_put(Model *m, Bytes key)
 {
-	bool		is_equal;
-	uint32_t	at = model_find(m, key, &is_equal);
-	Item	   *item = item_create(key);
+	bool is_equal;
+	uint32_t at = model_find(m, key, &is_equal);
+	Item *item = item_create(key);
 	const CowItem *old = cowtree_put(tree(), &item->item);
 
 	if (is_equal)
@@ -235,8 +235,7 @@ step_put(Model *m, Bytes key)
 		m->cap = m->cap * 2 + 64;
 		m->items = xrealloc(m->items, m->cap * sizeof(*m->items));
 	}
-	memmove(&m->items[at + 1], &m->items[at],
-			(m->n - at) * sizeof(*m->items));
+	memmove(&m->items[at + 1], &m->items[at], (m->n - at) * sizeof(*m->items));
 	m->items[at] = item;
 	m->n++;
 }
@@ -244,8 +243,8 @@ step_put(Model *m, Bytes key)
 static void
 step_delete(Model *m, Bytes key)
 {
-	bool		is_equal;
-	uint32_t	at = model_find(m, key, &is_equal);
+	bool is_equal;
+	uint32_t at = model_find(m, key, &is_equal);
 	const CowItem *old = cowtree_delete(tree(), key);
 
 	assert_ptr_equal(old, is_equal ? m->items[at] : NULL);
@@ -253,17 +252,16 @@ step_delete(Model *m, Bytes key)
 		return;
 	store_retire(m->items[at], item_bytes(m->items[at]));
 	m->n--;
-	memmove(&m->items[at], &m->items[at + 1],
-			(m->n - at) * sizeof(*m->items));
+	memmove(&m->items[at], &m->items[at + 1], (m->n - at) * sizeof(*m->items));
 }
 
 /* get and seek, and some steps from there */
 static void
 step_look(const CowTree *t, const Model *m, Bytes key)
 {
-	bool		is_equal;
-	int64_t		at = model_find(m, key, &is_equal);
-	CowCursor	cursor;
+	bool is_equal;
+	int64_t at = model_find(m, key, &is_equal);
+	CowCursor cursor;
 
 	assert_ptr_equal(cowtree_get(t, key), is_equal ? model_at(m, at) : NULL);
 	assert_ptr_equal(cowtree_seek(t, &cursor, key), model_at(m, at));
@@ -277,13 +275,12 @@ step_look(const CowTree *t, const Model *m, Bytes key)
 static void
 step_look_live(const CowTree *t, const Model *m, Bytes key)
 {
-	bool		is_equal;
-	int64_t		first = model_find(m, key, &is_equal);
-	int64_t		at = model_live_from(m, first);
-	CowCursor	cursor;
+	bool is_equal;
+	int64_t first = model_find(m, key, &is_equal);
+	int64_t at = model_live_from(m, first);
+	CowCursor cursor;
 
-	assert_int_equal(cowtree_live_below(t, key),
-					 model_count_live(m, first));
+	assert_int_equal(cowtree_live_below(t, key), model_count_live(m, first));
 	assert_ptr_equal(cowtree_seek_live(t, &cursor, key), model_at(m, at));
 	for (uint32_t i = next_random(100); i > 0 && at < m->n; i--)
 	{
@@ -298,9 +295,9 @@ static void
 check_whole(const CowTree *t, const Model *m)
 {
 	const char *fault = cowtree_check(t);
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	if (fault != NULL)
 		fail_msg("%s", fault);
@@ -359,11 +356,11 @@ static void
 run_batches(Model *m, Snapshot *snapshots, uint32_t nbatches,
 			uint32_t put_percent)
 {
-	uint8_t		buf[KEY_MAX_BYTES];
+	uint8_t buf[KEY_MAX_BYTES];
 
 	for (uint32_t batch = 0; batch < nbatches; batch++)
 	{
-		uint32_t	which = next_random(NSNAPSHOTS);
+		uint32_t which = next_random(NSNAPSHOTS);
 
 		for (uint32_t n = 1 + next_random(150); n > 0; n--)
 		{
@@ -372,7 +369,7 @@ run_batches(Model *m, Snapshot *snapshots, uint32_t nbatches,
 				step_put(m, random_key(buf, 3000));
 			else if (m->n > 0 && next_random(10) > 0)
 			{
-				Bytes		key = item_key(m->items[next_random(m->n)]);
+				Bytes key = item_key(m->items[next_random(m->n)]);
 
 				step_delete(m, key);
 			}
@@ -401,16 +398,16 @@ run_batches(Model *m, Snapshot *snapshots, uint32_t nbatches,
 static void
 random_steps_match_the_model(void **state)
 {
-	Model		m = {0};
-	Snapshot	snapshots[NSNAPSHOTS] = {0};
+	Model m = {0};
+	Snapshot snapshots[NSNAPSHOTS] = {0};
 
-	run_batches(&m, snapshots, 120, 90);	/* grow */
+	run_batches(&m, snapshots, 120, 90); /* grow */
 	assert_true(tree()->height >= 3);
-	tombstone_percent = 98;		/* whole nodes without a live item */
+	tombstone_percent = 98; /* whole nodes without a live item */
 	run_batches(&m, snapshots, 120, 90);
 	tombstone_percent = 50;
 	run_batches(&m, snapshots, 120, 50);
-	run_batches(&m, snapshots, 160, 10);	/* shrink */
+	run_batches(&m, snapshots, 160, 10); /* shrink */
 	tombstone_percent = 0;
 	run_batches(&m, snapshots, 60, 90);
 	for (uint32_t i = 0; i < NSNAPSHOTS; i++)
@@ -436,8 +433,8 @@ keys_in_order(void **state)
 	{
 		NKEYS = 6000
 	};
-	uint8_t		buf[KEY_MAX_BYTES];
-	Model		m = {0};
+	uint8_t buf[KEY_MAX_BYTES];
+	Model m = {0};
 
 	for (uint32_t i = 0; i < NKEYS; i++)
 	{
@@ -480,9 +477,9 @@ keys_in_order(void **state)
 static void
 empty_tree_and_empty_key(void **state)
 {
-	CowCursor	cursor;
-	Model		m = {0};
-	uint8_t		zero = 0;
+	CowCursor cursor;
+	Model m = {0};
+	uint8_t zero = 0;
 
 	assert_null(cowtree_get(tree(), BYTES_EMPTY));
 	assert_null(cowtree_delete(tree(), BYTES_EMPTY));
@@ -508,10 +505,10 @@ empty_tree_and_empty_key(void **state)
 static void
 a_batch_copies_each_path_once(void **state)
 {
-	uint8_t		buf[KEY_MAX_BYTES];
-	Model		m = {0};
-	size_t		waiting;
-	Bytes		key;
+	uint8_t buf[KEY_MAX_BYTES];
+	Model m = {0};
+	size_t waiting;
+	Bytes key;
 
 	for (uint32_t i = 0; i < 10000; i++)
 		step_put(&m, number_key(buf, i));
@@ -524,8 +521,8 @@ a_batch_copies_each_path_once(void **state)
 	key = number_key(buf, 5000);
 	step_put(&m, key);
 	waiting = store_reclaim();
-	assert_int_equal(waiting, tree()->height * 1024 +
-					 item_bytes(m.items[5000]));
+	assert_int_equal(waiting,
+					 tree()->height * 1024 + item_bytes(m.items[5000]));
 	step_put(&m, key);
 	assert_int_equal(store_reclaim(), waiting + item_bytes(m.items[5000]));
 	/* what is not there copies nothing */
@@ -541,9 +538,9 @@ a_batch_copies_each_path_once(void **state)
 static void
 a_dropped_tree_lives_on_for_readers(void **state)
 {
-	uint8_t		buf[KEY_MAX_BYTES];
-	Snapshot	snapshot = {0};
-	Model		m = {0};
+	uint8_t buf[KEY_MAX_BYTES];
+	Snapshot snapshot = {0};
+	Model m = {0};
 
 	for (uint32_t i = 0; i < 2000; i++)
 		step_put(&m, number_key(buf, i));
@@ -569,9 +566,9 @@ a_dropped_tree_lives_on_for_readers(void **state)
 static void
 check_sees_faults(void **state)
 {
-	uint8_t		buf[KEY_MAX_BYTES];
-	Model		m = {0};
-	CowTree		broken;
+	uint8_t buf[KEY_MAX_BYTES];
+	Model m = {0};
+	CowTree broken;
 
 	for (uint32_t i = 0; i < 1000; i++)
 		step_put(&m, number_key(buf, i));

@@ -1,6 +1,6 @@
 /*
  * t_slab.c
- *	  The allocator of the store against a plain list of what it gave out.
+ *    The allocator of the store against a plain list of what it gave out.
  */
 #include "server.h"
 
@@ -20,21 +20,21 @@
 
 typedef struct Piece
 {
-	uint8_t    *p;
-	size_t		size;
-	uint8_t		fill;
+	uint8_t *p;
+	size_t size;
+	uint8_t fill;
 } Piece;
 
 typedef struct Fixture
 {
-	uint8_t    *base;
-	Slab	   *slab;
-	bool		is_backed[64];
-	uint32_t	nbacked;
-	uint32_t	ncommits;
-	uint32_t	nreleases;
-	uint32_t	max_backed;		/* commit fails beyond it */
-	uint64_t	seed;
+	uint8_t *base;
+	Slab *slab;
+	bool is_backed[64];
+	uint32_t nbacked;
+	uint32_t ncommits;
+	uint32_t nreleases;
+	uint32_t max_backed; /* commit fails beyond it */
+	uint64_t seed;
 } Fixture;
 
 static uint32_t
@@ -47,15 +47,17 @@ next_random(Fixture *f, uint32_t below)
 static bool
 test_commit(void *arg, size_t offset, bool is_fresh)
 {
-	Fixture    *f = arg;
-	size_t		ext = offset / SLAB_EXTENT_BYTES;
+	Fixture *f = arg;
+	size_t ext = offset / SLAB_EXTENT_BYTES;
 
-	assert_true(offset % SLAB_EXTENT_BYTES == 0 && ext < lengthof(f->is_backed));
+	assert_true(offset % SLAB_EXTENT_BYTES == 0 &&
+				ext < lengthof(f->is_backed));
 	assert_false(f->is_backed[ext]);
 	if (f->nbacked == f->max_backed)
 		return false;
-	assert_int_equal(mprotect(f->base + offset, SLAB_EXTENT_BYTES,
-							  PROT_READ | PROT_WRITE), 0);
+	assert_int_equal(
+		mprotect(f->base + offset, SLAB_EXTENT_BYTES, PROT_READ | PROT_WRITE),
+		0);
 	f->is_backed[ext] = true;
 	f->nbacked++;
 	f->ncommits++;
@@ -66,13 +68,14 @@ test_commit(void *arg, size_t offset, bool is_fresh)
 static bool
 test_release(void *arg, size_t offset)
 {
-	Fixture    *f = arg;
-	size_t		ext = offset / SLAB_EXTENT_BYTES;
+	Fixture *f = arg;
+	size_t ext = offset / SLAB_EXTENT_BYTES;
 
 	assert_true(f->is_backed[ext]);
-	assert_int_equal(madvise(f->base + offset, SLAB_EXTENT_BYTES,
-							 MADV_DONTNEED), 0);
-	assert_int_equal(mprotect(f->base + offset, SLAB_EXTENT_BYTES, PROT_NONE), 0);
+	assert_int_equal(
+		madvise(f->base + offset, SLAB_EXTENT_BYTES, MADV_DONTNEED), 0);
+	assert_int_equal(mprotect(f->base + offset, SLAB_EXTENT_BYTES, PROT_NONE),
+					 0);
 	f->is_backed[ext] = false;
 	f->nbacked--;
 	f->nreleases++;
@@ -87,7 +90,7 @@ static const SlabOps test_ops = {
 static int
 setup(void **state)
 {
-	Fixture    *f = xcalloc(1, sizeof(*f));
+	Fixture *f = xcalloc(1, sizeof(*f));
 
 	f->base = mmap(NULL, RANGE_BYTES, PROT_NONE,
 				   MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -102,7 +105,7 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-	Fixture    *f = *state;
+	Fixture *f = *state;
 
 	slab_destroy(f->slab);
 	munmap(f->base, RANGE_BYTES);
@@ -114,7 +117,7 @@ teardown(void **state)
 static size_t
 random_size(Fixture *f)
 {
-	uint32_t	kind = next_random(f, 1000);
+	uint32_t kind = next_random(f, 1000);
 
 	if (kind < 700)
 		return next_random(f, 512);
@@ -149,13 +152,14 @@ sizes_waste_little(void **state)
 {
 	for (size_t size = 1; size < 40000; size++)
 	{
-		size_t		rounded = slab_rounded_bytes(size);
+		size_t rounded = slab_rounded_bytes(size);
 
 		assert_true(rounded >= size && rounded % 16 == 0);
 		if (size <= 128)
 			assert_true(rounded - size < 16);
 		else
-			assert_true(rounded - size <= size / 8 || size > SLAB_SMALL_MAX_BYTES);
+			assert_true(rounded - size <= size / 8 ||
+						size > SLAB_SMALL_MAX_BYTES);
 		assert_true(rounded - size < SLAB_PAGE_BYTES);
 	}
 }
@@ -163,17 +167,18 @@ sizes_waste_little(void **state)
 static void
 random_pieces_do_not_overlap(void **state)
 {
-	Fixture    *f = *state;
+	Fixture *f = *state;
 	enum
 	{
-		NPIECES = 3000, NSTEPS = 30000
+		NPIECES = 3000,
+		NSTEPS = 30000
 	};
-	Piece	   *pieces = xcalloc(NPIECES, sizeof(*pieces));
-	size_t		expected = 0;
+	Piece *pieces = xcalloc(NPIECES, sizeof(*pieces));
+	size_t expected = 0;
 
 	for (uint32_t step = 0; step < NSTEPS; step++)
 	{
-		Piece	   *piece = &pieces[next_random(f, NPIECES)];
+		Piece *piece = &pieces[next_random(f, NPIECES)];
 
 		if (piece->p != NULL)
 		{
@@ -187,7 +192,7 @@ random_pieces_do_not_overlap(void **state)
 			piece->size = random_size(f);
 			piece->p = slab_alloc(f->slab, piece->size);
 			if (piece->p == NULL)
-				continue;		/* full: the next ones are freed */
+				continue; /* full: the next ones are freed */
 			assert_int_equal((uintptr_t) piece->p % 16, 0);
 			assert_true(piece->p >= f->base &&
 						piece->p + piece->size <= f->base + RANGE_BYTES);
@@ -220,9 +225,9 @@ random_pieces_do_not_overlap(void **state)
 static void
 free_extents_go_back(void **state)
 {
-	Fixture    *f = *state;
-	void	   *pieces[60];
-	SlabUsage	usage;
+	Fixture *f = *state;
+	void *pieces[60];
+	SlabUsage usage;
 
 	for (uint32_t i = 0; i < lengthof(pieces); i++)
 	{
@@ -251,9 +256,9 @@ free_extents_go_back(void **state)
 static void
 full_range_and_refused_memory_give_null(void **state)
 {
-	Fixture    *f = *state;
-	void	   *large;
-	void	   *small;
+	Fixture *f = *state;
+	void *large;
+	void *small;
 
 	assert_null(slab_alloc(f->slab, RANGE_BYTES + 1));
 	assert_null(slab_alloc(f->slab, SIZE_MAX));
@@ -281,11 +286,11 @@ full_range_and_refused_memory_give_null(void **state)
 static void
 wrong_frees_are_refused(void **state)
 {
-	Fixture    *f = *state;
-	uint8_t    *small = slab_alloc(f->slab, 200);
-	uint8_t    *large = slab_alloc(f->slab, 100000);
-	size_t		used = slab_usage(f->slab).used_bytes;
-	int			other;
+	Fixture *f = *state;
+	uint8_t *small = slab_alloc(f->slab, 200);
+	uint8_t *large = slab_alloc(f->slab, 100000);
+	size_t used = slab_usage(f->slab).used_bytes;
+	int other;
 
 	assert_non_null(slab_free(f->slab, &other, 200));
 	assert_non_null(slab_free(f->slab, f->base + RANGE_BYTES - 16, 16));
@@ -312,20 +317,20 @@ free_runs_join(void **state)
 	static const uint8_t order[][3] = {
 		{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0},
 	};
-	Fixture    *f = *state;
+	Fixture *f = *state;
 
 	for (uint32_t i = 0; i < lengthof(order); i++)
 	{
-		uint8_t    *run[3];
-		uint8_t    *whole;
+		uint8_t *run[3];
+		uint8_t *whole;
 
 		for (uint32_t k = 0; k < 3; k++)
 			run[k] = slab_alloc(f->slab, SLAB_EXTENT_BYTES / 4);
 		assert_ptr_equal(run[1], run[0] + SLAB_EXTENT_BYTES / 4);
 		for (uint32_t k = 0; k < 3; k++)
 		{
-			assert_null(slab_free(f->slab, run[order[i][k]],
-								  SLAB_EXTENT_BYTES / 4));
+			assert_null(
+				slab_free(f->slab, run[order[i][k]], SLAB_EXTENT_BYTES / 4));
 			assert_null(slab_check(f->slab));
 		}
 		whole = slab_alloc(f->slab, SLAB_EXTENT_BYTES);
@@ -342,10 +347,10 @@ free_runs_join(void **state)
 static void
 short_run_does_not_hide_new_one(void **state)
 {
-	Fixture    *f = *state;
-	size_t		short_bytes = 260 * SLAB_PAGE_BYTES;
-	size_t		wanted_bytes = 293 * SLAB_PAGE_BYTES;
-	void	   *p = slab_alloc(f->slab, short_bytes);
+	Fixture *f = *state;
+	size_t short_bytes = 260 * SLAB_PAGE_BYTES;
+	size_t wanted_bytes = 293 * SLAB_PAGE_BYTES;
+	void *p = slab_alloc(f->slab, short_bytes);
 
 	assert_non_null(p);
 	assert_non_null(slab_alloc(f->slab, SLAB_EXTENT_BYTES - short_bytes));

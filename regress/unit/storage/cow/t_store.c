@@ -1,6 +1,6 @@
 /*
  * t_store.c
- *	  The store between processes: one writes, others read, some are killed.
+ *    The store between processes: one writes, others read, some are killed.
  *
  * The test program is the postmaster here: it creates the store and forks the
  * writer and the readers.  A child says what it found by its exit status.
@@ -50,13 +50,13 @@ typedef struct Shared
 {
 	StorePinWord words[NWORDS];
 	_Atomic bool stop_readers;
-	_Atomic bool stop;			/* the writer; when no reader is left */
+	_Atomic bool stop; /* the writer; when no reader is left */
 	_Atomic uint32_t stage;
 	_Atomic uint64_t npublished;
 	_Atomic uint64_t nwalks;
-	_Atomic size_t waiting;		/* what the writer's reclaim returned last */
+	_Atomic size_t waiting; /* what the writer's reclaim returned last */
 	_Atomic size_t max_waiting;
-	char		fault[200];		/* written by the child that failed */
+	char fault[200]; /* written by the child that failed */
 } Shared;
 
 static Shared *shared;
@@ -92,9 +92,9 @@ teardown(void **state)
 /* ---- children ---- */
 
 static pid_t
-child_start(void (*fn) (uint32_t arg), uint32_t arg)
+child_start(void (*fn)(uint32_t arg), uint32_t arg)
 {
-	pid_t		pid = fork();
+	pid_t pid = fork();
 
 	assert_true(pid >= 0);
 	if (pid == 0)
@@ -113,7 +113,7 @@ child_start(void (*fn) (uint32_t arg), uint32_t arg)
 static int
 child_wait(pid_t pid)
 {
-	int			status;
+	int status;
 
 	while (waitpid(pid, &status, 0) < 0)
 		assert_int_equal(errno, EINTR);
@@ -123,7 +123,7 @@ child_wait(pid_t pid)
 static void
 assert_exit(pid_t pid, int expected)
 {
-	int			status = child_wait(pid);
+	int status = child_wait(pid);
 
 	if (WIFSIGNALED(status))
 		fail_msg("child was ended by signal %d", WTERMSIG(status));
@@ -150,7 +150,7 @@ sleep_ms(long ms)
 static bool
 stage_wait(uint32_t stage)
 {
-	int64_t		until = clock_monotonic_ms() + WAIT_MAX_MS;
+	int64_t until = clock_monotonic_ms() + WAIT_MAX_MS;
 
 	while (atomic_load(&shared->stage) != stage)
 	{
@@ -169,11 +169,11 @@ stage_wait(uint32_t stage)
  */
 typedef struct Item
 {
-	CowItem		item;
-	uint64_t	value;
-	uint64_t	seal;			/* value times a constant, plus the key */
-	uint32_t	size;			/* of it all; varies */
-	uint8_t		key[8];
+	CowItem item;
+	uint64_t value;
+	uint64_t seal; /* value times a constant, plus the key */
+	uint32_t size; /* of it all; varies */
+	uint8_t key[8];
 } Item;
 
 #define KEY_RANGE 3000
@@ -199,7 +199,7 @@ static uint32_t
 number_of(const Item *item)
 {
 	return (uint32_t) item->key[4] << 24 | (uint32_t) item->key[5] << 16 |
-		(uint32_t) item->key[6] << 8 | item->key[7];
+		   (uint32_t) item->key[6] << 8 | item->key[7];
 }
 
 static uint32_t
@@ -218,12 +218,12 @@ item_retire(const Item *item)
 static void
 write_one(StoreVersion *draft, uint64_t *seed)
 {
-	uint32_t	number = next_random(seed, KEY_RANGE);
+	uint32_t number = next_random(seed, KEY_RANGE);
 	const Item *old;
-	Item	   *item;
-	uint32_t	size;
-	uint8_t		buf[8];
-	Bytes		key = make_key(buf, number);
+	Item *item;
+	uint32_t size;
+	uint8_t buf[8];
+	Bytes key = make_key(buf, number);
 
 	if (next_random(seed, 100) < 40)
 		old = (const Item *) cowtree_delete(&draft->keys, key);
@@ -251,9 +251,9 @@ write_one(StoreVersion *draft, uint64_t *seed)
 static bool
 version_holds_together(const StoreVersion *v)
 {
-	CowCursor	cursor;
-	uint64_t	sum = 0;
-	uint64_t	n = 0;
+	CowCursor cursor;
+	uint64_t sum = 0;
+	uint64_t n = 0;
 	const Item *item;
 
 	for (item = (const Item *) cowtree_seek(&v->keys, &cursor, BYTES_EMPTY);
@@ -265,8 +265,7 @@ version_holds_together(const StoreVersion *v)
 		sum += item->value;
 		n++;
 	}
-	return sum == v->live_bytes && n == v->applied_index &&
-		n == v->keys.nitems;
+	return sum == v->live_bytes && n == v->applied_index && n == v->keys.nitems;
 }
 
 /* random keys one by one must agree with a walk to the same place */
@@ -275,9 +274,9 @@ lookups_hold_together(const StoreVersion *v, uint64_t *seed)
 {
 	for (uint32_t i = 0; i < 50; i++)
 	{
-		uint8_t		buf[8];
-		Bytes		key = make_key(buf, next_random(seed, KEY_RANGE));
-		CowCursor	cursor;
+		uint8_t buf[8];
+		Bytes key = make_key(buf, next_random(seed, KEY_RANGE));
+		CowCursor cursor;
 		const CowItem *item = cowtree_get(&v->keys, key);
 		const CowItem *from = cowtree_seek(&v->keys, &cursor, key);
 
@@ -294,9 +293,9 @@ lookups_hold_together(const StoreVersion *v, uint64_t *seed)
 static void
 writer_empty_and_check(void)
 {
-	size_t		bytes_empty = 2 * slab_rounded_bytes(sizeof(StoreVersion));
+	size_t bytes_empty = 2 * slab_rounded_bytes(sizeof(StoreVersion));
 	StoreVersion *draft = store_draft();
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&draft->keys, &cursor, BYTES_EMPTY);
 		 item != NULL; item = cowtree_next(&cursor))
@@ -324,16 +323,16 @@ touch_store(uint32_t arg)
 static bool
 store_descriptor_is_open(int *found)
 {
-	DIR		   *dir = opendir("/proc/self/fd");
+	DIR *dir = opendir("/proc/self/fd");
 	struct dirent *entry;
-	bool		is_open = false;
+	bool is_open = false;
 
 	assert_non_null(dir);
 	while ((entry = readdir(dir)) != NULL)
 	{
-		char		target[256];
-		ssize_t		n = readlinkat(dirfd(dir), entry->d_name, target,
-								   sizeof(target) - 1);
+		char target[256];
+		ssize_t n =
+			readlinkat(dirfd(dir), entry->d_name, target, sizeof(target) - 1);
 
 		if (n <= 0)
 			continue;
@@ -352,29 +351,31 @@ store_descriptor_is_open(int *found)
 static void
 try_to_write(uint32_t arg)
 {
-	uint8_t		byte = 1;
-	int			mem;
+	uint8_t byte = 1;
+	int mem;
 
 	child_expect(!store_descriptor_is_open(NULL),
 				 "a descriptor of the store is open in a reader");
-	child_expect(mprotect(store_header, 2 * MB,
-						  PROT_READ | PROT_WRITE) != 0 && errno == EACCES,
+	child_expect(mprotect(store_header, 2 * MB, PROT_READ | PROT_WRITE) != 0 &&
+					 errno == EACCES,
 				 "mprotect did not fail with EACCES");
 	child_expect(mprotect(store_header, store_reserved_bytes(),
-						  PROT_READ | PROT_WRITE) != 0 && errno == EACCES,
+						  PROT_READ | PROT_WRITE) != 0 &&
+					 errno == EACCES,
 				 "mprotect of the whole did not fail with EACCES");
 	mem = open("/proc/self/mem", O_RDWR);
 	if (mem >= 0)
-		child_expect(pwrite(mem, &byte, 1, (off_t) (uintptr_t) store_header) < 0,
+		child_expect(pwrite(mem, &byte, 1, (off_t) (uintptr_t) store_header) <
+						 0,
 					 "the store was written through /proc/self/mem");
 }
 
 static void
 readers_cannot_write(void **state)
 {
-	int			fd;
+	int fd;
 	struct stat st;
-	int			status;
+	int status;
 
 	/* until the worker is forked the postmaster has it; mode 0400 */
 	assert_true(store_descriptor_is_open(&fd));
@@ -382,8 +383,9 @@ readers_cannot_write(void **state)
 	assert_int_equal(st.st_mode & 07777, S_IRUSR);
 
 	store_close_writer_fd();
-	assert_int_equal(mprotect(store_header, store_reserved_bytes(),
-							  PROT_READ | PROT_WRITE), -1);
+	assert_int_equal(
+		mprotect(store_header, store_reserved_bytes(), PROT_READ | PROT_WRITE),
+		-1);
 	assert_int_equal(errno, EACCES);
 	assert_exit(child_start(try_to_write, 0), CHILD_OK);
 
@@ -463,17 +465,18 @@ misuse_is_fatal(void **state)
 static void
 holds_last(void **state)
 {
-	StoreHold	first = {0};
-	StoreHold	second = {0};
+	StoreHold first = {0};
+	StoreHold second = {0};
 	const StoreVersion *v;
-	uint64_t	mark;
+	uint64_t mark;
 
 	store_attach_writer();
 	store_set_own_pin_word(&shared->words[0]);
 	store_set_own_hold_word(&shared->words[NWORDS - 1]);
 	v = store_hold(&first);
 	assert_int_equal(atomic_load(&shared->words[0].epoch), 0);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch), first.epoch);
+	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
+					 first.epoch);
 	store_draft()->kv_revision = 2;
 	store_publish();
 	assert_int_equal(store_pin()->kv_revision, 2);
@@ -485,7 +488,8 @@ holds_last(void **state)
 	/* the word has the oldest, and moves on when that is let go */
 	assert_int_equal(store_hold(&second)->kv_revision, 2);
 	assert_true(second.epoch > first.epoch);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch), first.epoch);
+	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
+					 first.epoch);
 	store_release(&first);
 	store_release(&first);
 	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
@@ -503,8 +507,8 @@ holds_last(void **state)
 static void
 worker_holds_last(void **state)
 {
-	StoreHold	first = {0};
-	StoreHold	second = {0};
+	StoreHold first = {0};
+	StoreHold second = {0};
 
 	store_attach_writer();
 	store_set_configuration(BYTES_LITERAL("one"), 1);
@@ -549,8 +553,8 @@ static void
 retired_memory_waits_for_readers(void **state)
 {
 	const size_t size = 1000;
-	void	   *piece;
-	size_t		used;
+	void *piece;
+	size_t used;
 
 	store_attach_writer();
 	store_publish();
@@ -588,7 +592,7 @@ retired_memory_waits_for_readers(void **state)
 static void
 marks_wait_for_readers_of_their_time(void **state)
 {
-	uint64_t	mark;
+	uint64_t mark;
 
 	store_attach_writer();
 	store_set_own_pin_word(&shared->words[0]);
@@ -618,7 +622,7 @@ static StorePinWord *late_word;
 static void
 publish_and_let_go(int signo)
 {
-	size_t		page = (size_t) sysconf(_SC_PAGESIZE);
+	size_t page = (size_t) sysconf(_SC_PAGESIZE);
 
 	/* a fault of the code under test, not of the thread that holds locks */
 	store_publish();
@@ -637,13 +641,13 @@ get_late_word(uint32_t i)
 static void
 a_late_pin_sees_the_newest_version(void **state)
 {
-	size_t		page = (size_t) sysconf(_SC_PAGESIZE);
-	uint8_t    *pages = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE,
-							 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	size_t page = (size_t) sysconf(_SC_PAGESIZE);
+	uint8_t *pages = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE,
+						  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	struct sigaction action = {.sa_handler = publish_and_let_go};
 	struct sigaction old;
 	const StoreVersion *v;
-	uint64_t	before;
+	uint64_t before;
 
 #ifdef __SANITIZE_THREAD__
 	/* it puts off signals that arrive inside an atomic: the fault repeats */
@@ -684,7 +688,7 @@ static void
 reclaim_is_bounded(void **state)
 {
 	const uint32_t n = STORE_RECLAIM_MAX + 1000;
-	size_t		used;
+	size_t used;
 
 	store_attach_writer();
 	store_publish();
@@ -705,7 +709,7 @@ reclaim_is_bounded(void **state)
 static int
 store_descriptor_dup(void)
 {
-	int			fd;
+	int fd;
 
 	child_expect(store_descriptor_is_open(&fd), "no descriptor to be found");
 	return dup(fd);
@@ -729,7 +733,7 @@ fill_reserved_size(uint32_t arg)
 static void
 fill_without_memory(uint32_t arg)
 {
-	int			fd = store_descriptor_dup();
+	int fd = store_descriptor_dup();
 
 	store_attach_writer();
 	child_expect(ftruncate(fd, 16 * MB) == 0, "ftruncate failed");
@@ -740,8 +744,8 @@ fill_without_memory(uint32_t arg)
 static void
 populate_without_memory(uint32_t arg)
 {
-	int			fd = store_descriptor_dup();
-	int64_t		until = clock_monotonic_ms() + WAIT_MAX_MS;
+	int fd = store_descriptor_dup();
+	int64_t until = clock_monotonic_ms() + WAIT_MAX_MS;
 
 	child_expect(ftruncate(fd, 16 * MB) == 0, "ftruncate failed");
 	store_use_populate_thread(true);
@@ -775,7 +779,7 @@ running_out_is_an_error(void **state)
 static void
 wrong_free(uint32_t arg)
 {
-	void	   *p;
+	void *p;
 
 	store_attach_writer();
 	p = store_alloc(100);
@@ -801,8 +805,8 @@ memory_of(int fd)
 static void
 grow_and_shrink(uint32_t arg)
 {
-	int			fd = store_descriptor_dup();
-	void	   *pieces[100];
+	int fd = store_descriptor_dup();
+	void *pieces[100];
 
 	store_attach_writer();
 	for (uint32_t i = 0; i < lengthof(pieces); i++)
@@ -835,13 +839,13 @@ free_memory_goes_back(void **state)
 static void
 writer_main(uint32_t seed_number)
 {
-	uint64_t	seed = seed_number;
+	uint64_t seed = seed_number;
 
 	store_attach_writer();
 	store_set_wipe_freed(true);
 	while (!atomic_load(&shared->stop))
 	{
-		size_t		waiting;
+		size_t waiting;
 
 		for (uint32_t n = 1 + next_random(&seed, 8); n > 0; n--)
 			write_one(store_draft(), &seed);
@@ -867,7 +871,7 @@ writer_main(uint32_t seed_number)
 static void
 hold_for_a_while(uint64_t *seed)
 {
-	StoreHold	hold = {0};
+	StoreHold hold = {0};
 	const StoreVersion *v = store_hold(&hold);
 	const StoreVersion copy = *v;
 
@@ -910,7 +914,7 @@ pin_for_a_while(uint64_t *seed)
 static void
 reader_main(uint32_t slot)
 {
-	uint64_t	seed = (uint64_t) getpid() * 77;
+	uint64_t seed = (uint64_t) getpid() * 77;
 
 	store_set_own_pin_word(&shared->words[slot]);
 	store_set_own_hold_word(&shared->words[HOLD_WORD(slot)]);
@@ -925,7 +929,7 @@ reader_main(uint32_t slot)
 static void
 reader_replace(pid_t *pids, uint32_t slot)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(kill(pids[slot], SIGKILL), 0);
 	status = child_wait(pids[slot]);
@@ -939,11 +943,11 @@ reader_replace(pid_t *pids, uint32_t slot)
 static void
 readers_see_whole_versions(void **state)
 {
-	pid_t		readers[NREADERS];
-	pid_t		writer = child_start(writer_main, 99);
-	int64_t		until = clock_monotonic_ms() + LOAD_MS;
-	uint64_t	seed = 5;
-	uint32_t	nkilled = 0;
+	pid_t readers[NREADERS];
+	pid_t writer = child_start(writer_main, 99);
+	int64_t until = clock_monotonic_ms() + LOAD_MS;
+	uint64_t seed = 5;
+	uint32_t nkilled = 0;
 
 	store_close_writer_fd();
 	for (uint32_t i = 0; i < NREADERS; i++)
@@ -966,7 +970,8 @@ readers_see_whole_versions(void **state)
 	/* it checks by itself that all memory came back */
 	assert_exit(writer, CHILD_OK);
 	print_message("%" PRIu64 " versions, %" PRIu64 " walks, %u readers killed, "
-				  "at most %zu KB waited\n", atomic_load(&shared->npublished),
+				  "at most %zu KB waited\n",
+				  atomic_load(&shared->npublished),
 				  atomic_load(&shared->nwalks), nkilled,
 				  atomic_load(&shared->max_waiting) / 1024);
 	assert_true(atomic_load(&shared->npublished) > 200);
@@ -988,8 +993,8 @@ stuck_reader_main(uint32_t slot)
 static size_t
 wait_for_publishes(uint64_t n)
 {
-	uint64_t	target = atomic_load(&shared->npublished) + n;
-	int64_t		until = clock_monotonic_ms() + WAIT_MAX_MS;
+	uint64_t target = atomic_load(&shared->npublished) + n;
+	int64_t until = clock_monotonic_ms() + WAIT_MAX_MS;
 
 	while (atomic_load(&shared->npublished) < target)
 	{
@@ -1002,8 +1007,8 @@ wait_for_publishes(uint64_t n)
 static void
 a_killed_reader_holds_memory_until_cleared(void **state)
 {
-	pid_t		writer = child_start(writer_main, 7);
-	pid_t		reader;
+	pid_t writer = child_start(writer_main, 7);
+	pid_t reader;
 
 	store_close_writer_fd();
 	wait_for_publishes(100);

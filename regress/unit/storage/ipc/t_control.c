@@ -1,7 +1,7 @@
 /*
  * t_control.c
- *	  The control area: slots given away and put right, generations, counters
- *	  from several processes, subsystems.
+ *    The control area: slots given away and put right, generations, counters
+ *    from several processes, subsystems.
  */
 #include "server.h"
 
@@ -32,7 +32,8 @@ static const ControlSizes sizes = {
 static int
 setup(void **state)
 {
-	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 : -1;
+	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 :
+																			-1;
 }
 
 static int
@@ -55,11 +56,14 @@ generation_of(int slot)
 	return control_generation(slot);
 }
 
-/* A backend that was taken over says that its slot is free, and wants to share it. */
+/*
+ * A backend that was taken over says that its slot is free, and wants to share
+ * it.
+ */
 static void
 test_only_the_postmaster_frees_a_slot(void **state)
 {
-	int			slot = control_claim_slot();
+	int slot = control_claim_slot();
 
 	atomic_store(&control_slot(slot)->state, SLOT_FREE);
 	for (uint32_t i = 1; i < sizes.nslots; i++)
@@ -88,12 +92,12 @@ test_auxiliary_slots_are_apart(void **state)
 static void
 test_claim_all_and_reap(void **state)
 {
-	bool		taken[NSLOTS] = {false};
-	int			again;
+	bool taken[NSLOTS] = {false};
+	int again;
 
 	for (int i = 0; i < NSLOTS; i++)
 	{
-		int			slot = control_claim_slot();
+		int slot = control_claim_slot();
 
 		assert_in_range(slot, 0, NSLOTS - 1);
 		assert_false(taken[slot]);
@@ -122,7 +126,7 @@ test_slots_are_given_out_in_turn(void **state)
 {
 	for (int i = 0; i < 3 * NSLOTS; i++)
 	{
-		int			slot = control_claim_slot();
+		int slot = control_claim_slot();
 
 		assert_int_equal(slot, i % NSLOTS);
 		control_reap_slot(slot);
@@ -133,8 +137,8 @@ test_slots_are_given_out_in_turn(void **state)
 static void
 leave_everything(int slot)
 {
-	ProcSlot   *self;
-	char		longest[300];
+	ProcSlot *self;
+	char longest[300];
 
 	assert_int_equal(control_own_slot(), -1);
 	assert_null(control_self());
@@ -156,10 +160,10 @@ leave_everything(int slot)
 static void
 test_reap_puts_right_what_a_killed_child_left(void **state)
 {
-	int			slot = control_claim_slot();
-	ProcSlot   *entry = control_slot(slot);
-	pid_t		pid = fork();
-	int			status;
+	int slot = control_claim_slot();
+	ProcSlot *entry = control_slot(slot);
+	pid_t pid = fork();
+	int status;
 
 	assert_true(pid >= 0);
 	if (pid == 0)
@@ -193,7 +197,7 @@ test_reap_puts_right_what_a_killed_child_left(void **state)
 static void
 test_texts_are_replaced_whole(void **state)
 {
-	int			slot = control_claim_slot();
+	int slot = control_claim_slot();
 
 	control_set_user("nobody has a slot yet");
 	control_attach_slot(slot);
@@ -208,8 +212,8 @@ test_texts_are_replaced_whole(void **state)
 static void
 test_counters_of_many_processes_add_up(void **state)
 {
-	pid_t		pids[4];
-	int			status;
+	pid_t pids[4];
+	int status;
 
 	for (size_t i = 0; i < lengthof(pids); i++)
 	{

@@ -1,6 +1,6 @@
 /*
  * t_mailbox.c
- *	  Requests and replies between processes, and what a death costs.
+ *    Requests and replies between processes, and what a death costs.
  */
 #include "server.h"
 
@@ -48,7 +48,8 @@ static const ControlSizes sizes = {
 static int
 setup(void **state)
 {
-	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 : -1;
+	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 :
+																			-1;
 }
 
 static int
@@ -60,9 +61,9 @@ teardown(void **state)
 }
 
 static pid_t
-start(int *slot, void (*run) (void))
+start(int *slot, void (*run)(void))
 {
-	pid_t		pid;
+	pid_t pid;
 
 	*slot = control_claim_slot();
 	assert_true(*slot >= 0);
@@ -81,7 +82,7 @@ start(int *slot, void (*run) (void))
 static void
 assert_ends_well(pid_t pid, int slot)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
@@ -103,7 +104,7 @@ doze(void)
 		.fd = wakeup_fd(control_own_slot()),
 		.events = POLLIN,
 	};
-	uint64_t	count;
+	uint64_t count;
 
 	CHECK(poll(&look, 1, DEADLINE_MS) == 1);
 	CHECK(read(look.fd, &count, sizeof(count)) == sizeof(count));
@@ -132,12 +133,12 @@ run_service(void)
 	{
 		while (mailbox_next(CHANNEL, &request))
 		{
-			uint8_t		answer[MAILBOX_MAX_BYTES];
+			uint8_t answer[MAILBOX_MAX_BYTES];
 
 			for (size_t i = 0; i < request.text.len; i++)
 				answer[i] = request.text.data[request.text.len - 1 - i];
 			mailbox_reply(CHANNEL, request.slot, request.id,
-						   bytes_make(answer, request.text.len));
+						  bytes_make(answer, request.text.len));
 			if (request.text.len == 3)
 				return;
 		}
@@ -165,11 +166,11 @@ static void
 run_ask_often(void)
 {
 	static uint8_t text[MAILBOX_MAX_BYTES];
-	Bytes		answer;
+	Bytes answer;
 
 	for (size_t i = 0; i < 500; i++)
 	{
-		size_t		len = i % 7 == 0 ? MAILBOX_MAX_BYTES : 4 + i;
+		size_t len = i % 7 == 0 ? MAILBOX_MAX_BYTES : 4 + i;
 
 		memset(text, (int) getpid() & 0x7f, len);
 		text[0] = (uint8_t) i;
@@ -186,7 +187,7 @@ run_ask_often(void)
 static void
 run_ask_and_lose(void)
 {
-	Bytes		answer;
+	Bytes answer;
 
 	mailbox_send(CHANNEL, bytes_from_cstr("question"));
 	CHECK(await(CHANNEL, &answer) == MAILBOX_LOST);
@@ -199,7 +200,7 @@ run_ask_and_lose(void)
 static void
 run_ask_end(void)
 {
-	Bytes		answer;
+	Bytes answer;
 
 	mailbox_send(CHANNEL, bytes_from_cstr("end"));
 	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
@@ -218,10 +219,10 @@ run_ask_and_sleep(void)
 static void
 test_requests_of_many(void **state)
 {
-	int			service_slot;
-	int			slots[6];
-	pid_t		pids[6];
-	pid_t		service = start(&service_slot, run_service);
+	int service_slot;
+	int slots[6];
+	pid_t pids[6];
+	pid_t service = start(&service_slot, run_service);
 
 	for (size_t i = 0; i < lengthof(pids); i++)
 		pids[i] = start(&slots[i], run_ask_often);
@@ -235,11 +236,11 @@ test_requests_of_many(void **state)
 static void
 test_death_of_the_service(void **state)
 {
-	int			slot;
-	int			service_slot;
-	pid_t		service = start(&service_slot, run_silent_service);
-	pid_t		requester = start(&slot, run_ask_and_lose);
-	int64_t		deadline = clock_monotonic_ms() + DEADLINE_MS;
+	int slot;
+	int service_slot;
+	pid_t service = start(&service_slot, run_silent_service);
+	pid_t requester = start(&slot, run_ask_and_lose);
+	int64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
 
 	while (atomic_load(&control_slot(service_slot)->nstreams) == 0)
 		assert_true(clock_monotonic_ms() < deadline);
@@ -254,10 +255,10 @@ test_death_of_the_service(void **state)
 static void
 test_request_waits_for_a_service(void **state)
 {
-	int			slot;
-	int			service_slot;
-	pid_t		requester = start(&slot, run_ask_end);
-	pid_t		service;
+	int slot;
+	int service_slot;
+	pid_t requester = start(&slot, run_ask_end);
+	pid_t service;
 
 	usleep(20000);
 	service = start(&service_slot, run_service);
@@ -269,10 +270,10 @@ test_request_waits_for_a_service(void **state)
 static void
 test_death_of_a_requester(void **state)
 {
-	int			slot;
-	int			service_slot;
-	pid_t		service;
-	pid_t		requester = start(&slot, run_ask_and_sleep);
+	int slot;
+	int service_slot;
+	pid_t service;
+	pid_t requester = start(&slot, run_ask_and_sleep);
 
 	usleep(20000);
 	end_now(requester, slot);
@@ -299,10 +300,10 @@ run_steal(void)
 {
 	const Bytes secret = BYTES_LITERAL("the token of the victim");
 	MailboxRequest request;
-	Mailbox    *box;
-	uint64_t	id;
-	int			slot;
-	pid_t		victim = start(&slot, run_ask_and_end);
+	Mailbox *box;
+	uint64_t id;
+	int slot;
+	pid_t victim = start(&slot, run_ask_and_end);
 
 	mailbox_serve(CHANNEL);
 	CHECK(waitpid(victim, NULL, 0) == victim);
@@ -316,8 +317,8 @@ run_steal(void)
 	atomic_store(&box->request_id, request.id);
 	mailbox_reply(CHANNEL, slot, request.id, secret);
 	CHECK(atomic_load(&box->reply_id) != request.id);
-	CHECK(memmem(control_subsystem(SUBSYSTEM_MAILBOXES), mailbox_shmem_size(&sizes),
-				 secret.data, secret.len) == NULL);
+	CHECK(memmem(control_subsystem(SUBSYSTEM_MAILBOXES),
+				 mailbox_shmem_size(&sizes), secret.data, secret.len) == NULL);
 
 	/* and the id of a request that the next owner will ask */
 	id = (control_generation(slot) + 2) << 24 | 1;
@@ -330,8 +331,8 @@ run_steal(void)
 static void
 test_responses_are_for_who_asked(void **state)
 {
-	int			slot;
-	pid_t		all = start(&slot, run_steal);
+	int slot;
+	pid_t all = start(&slot, run_steal);
 
 	assert_ends_well(all, slot);
 }
@@ -348,9 +349,9 @@ run_ask_too_much(void)
 static void
 test_request_that_does_not_fit(void **state)
 {
-	int			slot;
-	pid_t		requester = start(&slot, run_ask_too_much);
-	int			status;
+	int slot;
+	pid_t requester = start(&slot, run_ask_too_much);
+	int status;
 
 	assert_int_equal(waitpid(requester, &status, 0), requester);
 	assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 0);

@@ -1,6 +1,6 @@
 /*
  * t_published.c
- *	  One process replaces texts while others copy them: no copy is a mixture.
+ *    One process replaces texts while others copy them: no copy is a mixture.
  */
 #include "server.h"
 
@@ -27,7 +27,7 @@
 static int
 setup(void **state)
 {
-	static const ControlSizes sizes = {.nslots = 4,.max_request_bytes = 4096};
+	static const ControlSizes sizes = {.nslots = 4, .max_request_bytes = 4096};
 
 	return control_create(&sizes, double_subsystems) ? 0 : -1;
 }
@@ -42,7 +42,7 @@ teardown(void **state)
 static void
 assert_published(PublishedText which, const char *text)
 {
-	Buf			copy;
+	Buf copy;
 
 	buf_init(&copy, NULL);
 	buf_put_u8(&copy, '>');
@@ -55,7 +55,7 @@ assert_published(PublishedText which, const char *text)
 static void
 test_texts_are_separate(void **state)
 {
-	Buf			copy;
+	Buf copy;
 
 	buf_init(&copy, NULL);
 	assert_false(published_get(PUBLISHED_SETTINGS, &copy));
@@ -74,11 +74,11 @@ test_texts_are_separate(void **state)
 static void
 test_too_large(void **state)
 {
-	size_t		len = 4 * 1024 * 1024;
-	void	   *large = calloc(1, len);
-	char		line[1024];
-	int			fds[2];
-	ssize_t		n;
+	size_t len = 4 * 1024 * 1024;
+	void *large = calloc(1, len);
+	char line[1024];
+	int fds[2];
+	ssize_t n;
 
 	assert_true(published_set(PUBLISHED_SETTINGS, BYTES_LITERAL("a=1")));
 	assert_int_equal(pipe(fds), 0);
@@ -99,7 +99,7 @@ test_too_large(void **state)
 static Bytes
 text_number(uint8_t *memory, uint32_t i)
 {
-	size_t		len = 1 + i * 7919 % 50000;
+	size_t len = 1 + i * 7919 % 50000;
 
 	memset(memory, (int) (len % 251), len);
 	return bytes_make(memory, len);
@@ -109,9 +109,9 @@ text_number(uint8_t *memory, uint32_t i)
 static uint32_t
 read_until_end(void)
 {
-	size_t		last = 0;
-	uint32_t	nseen = 0;
-	Buf			copy;
+	size_t last = 0;
+	uint32_t nseen = 0;
+	Buf copy;
 
 	buf_init(&copy, NULL);
 	for (;;)
@@ -135,7 +135,7 @@ static void
 test_no_reader_gets_a_mixture(void **state)
 {
 	static uint8_t memory[50000];
-	pid_t		pids[READERS];
+	pid_t pids[READERS];
 
 	assert_true(published_set(PUBLISHED_TRUST, text_number(memory, 0)));
 	for (int i = 0; i < READERS; i++)
@@ -158,7 +158,7 @@ test_no_reader_gets_a_mixture(void **state)
 	assert_true(published_set(PUBLISHED_TRUST, BYTES_EMPTY));
 	for (int i = 0; i < READERS; i++)
 	{
-		int			status;
+		int status;
 
 		assert_int_equal(waitpid(pids[i], &status, 0), pids[i]);
 		assert_int_equal(status, 0);
@@ -169,7 +169,8 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_texts_are_separate, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_texts_are_separate, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_too_large, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_no_reader_gets_a_mixture, setup,
 										teardown),

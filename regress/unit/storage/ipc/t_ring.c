@@ -1,7 +1,7 @@
 /*
  * t_ring.c
- *	  The rings between processes: contents and order, wrapping, full rings,
- *	  broken and killed backends, slots that change hands, wake-ups.
+ *    The rings between processes: contents and order, wrapping, full rings,
+ *    broken and killed backends, slots that change hands, wake-ups.
  *
  * The test process is postmaster and, in most cases, raft worker; backends are
  * forked.  A backend tells what it found by its exit status: 0, or the line of
@@ -46,11 +46,12 @@
 #define DEADLINE_MS 60000
 /* of a whole test, for children that nobody waits for any more */
 #define ALARM_SEC 600
-#define FORGET_ID UINT64_MAX	/* a submission that ends the forked worker */
+#define FORGET_ID UINT64_MAX /* a submission that ends the forked worker */
 
 /* in a child: cmocka's assertions would return into the parent's tests */
 #define CHECK(condition) \
-	do { \
+	do \
+	{ \
 		if (!(condition)) \
 		{ \
 			fprintf(stderr, "%s:%d: %s\n", __FILE__, __LINE__, #condition); \
@@ -66,15 +67,15 @@ static const ControlSizes sizes = {
 /* a backend that the test runs step by step */
 typedef struct Backend
 {
-	int			slot;
-	uint64_t	generation;
-	pid_t		pid;
-	int			go;				/* a byte written here lets it go on */
-	int			report;			/* it writes a byte here when it has come far */
+	int slot;
+	uint64_t generation;
+	pid_t pid;
+	int go;		/* a byte written here lets it go on */
+	int report; /* it writes a byte here when it has come far */
 } Backend;
 
-static int	child_go;
-static int	child_report;
+static int child_go;
+static int child_report;
 
 static int
 group_setup(void **state)
@@ -117,11 +118,11 @@ see_all_of_the_store(void)
 }
 
 static Backend
-start_backend(void (*run) (void))
+start_backend(void (*run)(void))
 {
-	Backend		backend;
-	int			go[2];
-	int			report[2];
+	Backend backend;
+	int go[2];
+	int report[2];
 
 	backend.slot = control_claim_slot();
 	assert_true(backend.slot >= 0);
@@ -154,7 +155,7 @@ start_backend(void (*run) (void))
 static void
 pause_here(void)
 {
-	char		c = '.';
+	char c = '.';
 
 	CHECK(write(child_report, &c, 1) == 1);
 	CHECK(read(child_go, &c, 1) == 1);
@@ -163,7 +164,7 @@ pause_here(void)
 static void
 wait_paused(const Backend *backend)
 {
-	char		c;
+	char c;
 
 	assert_int_equal(read(backend->report, &c, 1), 1);
 }
@@ -178,7 +179,7 @@ let_on(const Backend *backend)
 static int
 end_backend(const Backend *backend)
 {
-	int			status;
+	int status;
 
 	assert_int_equal(waitpid(backend->pid, &status, 0), backend->pid);
 	close(backend->go);
@@ -190,7 +191,7 @@ end_backend(const Backend *backend)
 static void
 assert_ended_well(const Backend *backend)
 {
-	int			status = end_backend(backend);
+	int status = end_backend(backend);
 
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), 0);
@@ -200,7 +201,7 @@ assert_ended_well(const Backend *backend)
 static size_t
 payload_len(uint64_t n)
 {
-	uint64_t	h = n * UINT64_C(0x9e3779b97f4a7c15);
+	uint64_t h = n * UINT64_C(0x9e3779b97f4a7c15);
 
 	h ^= h >> 29;
 	if (n % 97 == 0)
@@ -219,7 +220,7 @@ payload_byte(uint64_t n, size_t i)
 static Bytes
 make_payload(uint8_t *buffer, uint64_t n)
 {
-	size_t		len = payload_len(n);
+	size_t len = payload_len(n);
 
 	for (size_t i = 0; i < len; i++)
 		buffer[i] = payload_byte(n, i);
@@ -242,8 +243,8 @@ payload_is(Bytes payload, uint64_t n)
 static void
 sleep_on(int fd)
 {
-	struct pollfd look = {.fd = fd,.events = POLLIN};
-	uint64_t	count;
+	struct pollfd look = {.fd = fd, .events = POLLIN};
+	uint64_t count;
 
 	poll(&look, 1, DEADLINE_MS);
 	/* poll() knows no edges */
@@ -255,7 +256,7 @@ sleep_on(int fd)
 static Completion
 await_completion(void)
 {
-	Completion	done;
+	Completion done;
 
 	while (!ring_completion_next(&done))
 	{
@@ -269,7 +270,7 @@ await_completion(void)
 static void
 await_submission(uint32_t *slot, uint64_t *generation, Submission *sub)
 {
-	int64_t		deadline = clock_monotonic_ms() + DEADLINE_MS;
+	int64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
 
 	while (!ring_submission_next(slot, generation, sub))
 	{
@@ -298,7 +299,7 @@ answer_to(uint64_t request_id)
 static void
 check_stream_completion(const Completion *done, bool *seen)
 {
-	uint64_t	n = done->request_id;
+	uint64_t n = done->request_id;
 
 	CHECK(n < STREAM_RECORDS && !seen[n]);
 	seen[n] = true;
@@ -321,18 +322,18 @@ run_stream_backend(void)
 {
 	static uint8_t buffer[MAX_PAYLOAD];
 	static bool seen[STREAM_RECORDS];
-	Completion	done;
-	uint64_t	sent = 0;
-	uint64_t	received = 0;
+	Completion done;
+	uint64_t sent = 0;
+	uint64_t received = 0;
 
 	while (received < STREAM_RECORDS)
 	{
-		bool		is_full = sent == STREAM_RECORDS;
+		bool is_full = sent == STREAM_RECORDS;
 
 		if (!is_full)
 		{
-			is_full = !ring_submit(SUBMIT_LOGOP, sent,
-								   make_payload(buffer, sent));
+			is_full =
+				!ring_submit(SUBMIT_LOGOP, sent, make_payload(buffer, sent));
 			sent += !is_full;
 		}
 		while (ring_completion_next(&done))
@@ -353,11 +354,11 @@ static struct
 {
 	pthread_mutex_t mutex;
 	pthread_cond_t changed;
-	uint64_t	ids[RING_MAX_OUTSTANDING];
-	int			n;
-	bool		stop;
-	uint32_t	slot;
-	uint64_t	generation;
+	uint64_t ids[RING_MAX_OUTSTANDING];
+	int n;
+	bool stop;
+	uint32_t slot;
+	uint64_t generation;
 } to_apply = {
 	.mutex = PTHREAD_MUTEX_INITIALIZER,
 	.changed = PTHREAD_COND_INITIALIZER,
@@ -366,8 +367,8 @@ static struct
 static void
 answer_with_body(uint64_t n)
 {
-	Completion	answer = answer_to(n);
-	uint8_t    *body = store_alloc(1 + n % 500);
+	Completion answer = answer_to(n);
+	uint8_t *body = store_alloc(1 + n % 500);
 
 	for (size_t i = 0; i < 1 + n % 500; i++)
 		body[i] = payload_byte(n, i);
@@ -379,12 +380,12 @@ answer_with_body(uint64_t n)
 static void *
 run_apply(void *unused)
 {
-	bool		stop = false;
+	bool stop = false;
 
 	while (!stop)
 	{
-		uint64_t	ids[RING_MAX_OUTSTANDING];
-		int			n;
+		uint64_t ids[RING_MAX_OUTSTANDING];
+		int n;
 
 		pthread_mutex_lock(&to_apply.mutex);
 		while (to_apply.n == 0 && !to_apply.stop)
@@ -415,9 +416,9 @@ hand_to_apply(uint64_t id)
 static void
 test_stream_of_random_sizes(void **state)
 {
-	size_t		used_before = store_bytes_used();
-	Backend		backend = start_backend(run_stream_backend);
-	pthread_t	apply;
+	size_t used_before = store_bytes_used();
+	Backend backend = start_backend(run_stream_backend);
+	pthread_t apply;
 
 	to_apply.slot = (uint32_t) backend.slot;
 	to_apply.generation = backend.generation;
@@ -425,9 +426,9 @@ test_stream_of_random_sizes(void **state)
 	assert_int_equal(pthread_create(&apply, NULL, run_apply, NULL), 0);
 	for (uint64_t n = 0; n < STREAM_RECORDS; n++)
 	{
-		uint32_t	slot;
-		uint64_t	generation;
-		Submission	sub;
+		uint32_t slot;
+		uint64_t generation;
+		Submission sub;
 
 		await_submission(&slot, &generation, &sub);
 		assert_int_equal(slot, backend.slot);
@@ -439,7 +440,7 @@ test_stream_of_random_sizes(void **state)
 			hand_to_apply(n);
 		else
 		{
-			Completion	answer = answer_to(n);
+			Completion answer = answer_to(n);
 
 			ring_complete(slot, generation, &answer);
 			ring_flush_completions();
@@ -473,15 +474,15 @@ run_ping_backend(void)
 static void
 test_no_wakeup_is_lost(void **state)
 {
-	Backend		backend = start_backend(run_ping_backend);
+	Backend backend = start_backend(run_ping_backend);
 
 	/* a lost one shows as the deadline of either side */
 	for (uint64_t n = 0; n < PINGS; n++)
 	{
-		uint32_t	slot;
-		uint64_t	generation;
-		Submission	sub;
-		Completion	answer = answer_to(n);
+		uint32_t slot;
+		uint64_t generation;
+		Submission sub;
+		Completion answer = answer_to(n);
 
 		await_submission(&slot, &generation, &sub);
 		assert_int_equal(sub.request_id, n);
@@ -498,9 +499,9 @@ test_no_wakeup_is_lost(void **state)
 static void
 run_busy_ping_backend(void)
 {
-	int64_t		end_ms = clock_monotonic_ms() + BUSY_MS;
-	Completion	done;
-	uint64_t	n;
+	int64_t end_ms = clock_monotonic_ms() + BUSY_MS;
+	Completion done;
+	uint64_t n;
 
 	for (n = 0; n % 64 != 0 || clock_monotonic_ms() < end_ms; n++)
 	{
@@ -518,14 +519,14 @@ run_busy_ping_backend(void)
 static void
 test_no_submission_is_overlooked(void **state)
 {
-	Backend		backend = start_backend(run_busy_ping_backend);
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	Backend backend = start_backend(run_busy_ping_backend);
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	for (;;)
 	{
-		Completion	answer;
+		Completion answer;
 
 		await_submission(&slot, &generation, &sub);
 		if (sub.request_id == FORGET_ID)
@@ -550,7 +551,7 @@ filter_by_number(uint32_t slot, const Submission *sub)
 	ngate_requests++;
 	nseen_before += sub->was_throttled;
 	return sub->request_id >= put_off_from ? RING_FILTER_THROTTLE :
-		RING_FILTER_TAKE_ONE;
+											 RING_FILTER_TAKE_ONE;
 }
 
 static void
@@ -564,9 +565,9 @@ run_submit_three(void)
 static void
 assert_next_submission(const Backend *from, uint64_t request_id)
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	assert_true(ring_submission_next(&slot, &generation, &sub));
 	assert_int_equal(slot, from->slot);
@@ -576,9 +577,9 @@ assert_next_submission(const Backend *from, uint64_t request_id)
 static void
 assert_no_submission(void)
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	assert_false(ring_submission_next(&slot, &generation, &sub));
 	assert_true(ring_arm_submissions());
@@ -588,10 +589,10 @@ assert_no_submission(void)
 static void
 test_filter_throttles(void **state)
 {
-	Backend		a = start_backend(run_submit_three);
-	Backend		b = start_backend(run_submit_three);
-	uint64_t	generation;
-	Submission	sub;
+	Backend a = start_backend(run_submit_three);
+	Backend b = start_backend(run_submit_three);
+	uint64_t generation;
+	Submission sub;
 
 	wait_paused(&a);
 	wait_paused(&b);
@@ -624,7 +625,7 @@ test_filter_throttles(void **state)
 static void
 run_withdraw(void)
 {
-	uint64_t	first;
+	uint64_t first;
 
 	CHECK(ring_submit(SUBMIT_READ, 1, BYTES_EMPTY));
 	first = ring_last_position();
@@ -640,10 +641,10 @@ run_withdraw(void)
 static void
 test_withdrawn_before_it_was_taken(void **state)
 {
-	Backend		backend = start_backend(run_withdraw);
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	Backend backend = start_backend(run_withdraw);
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	wait_paused(&backend);
 	ring_set_submission_filter(filter_by_number);
@@ -671,7 +672,7 @@ test_withdrawn_before_it_was_taken(void **state)
 static void
 run_arm_late(void)
 {
-	Completion	done;
+	Completion done;
 
 	CHECK(ring_submit(SUBMIT_READ, 5, BYTES_EMPTY));
 	CHECK(!ring_completion_next(&done));
@@ -685,11 +686,11 @@ run_arm_late(void)
 static void
 test_arming_looks_again(void **state)
 {
-	Backend		backend;
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
-	Completion	answer = answer_to(5);
+	Backend backend;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
+	Completion answer = answer_to(5);
 
 	assert_false(ring_submission_next(&slot, &generation, &sub));
 	backend = start_backend(run_arm_late);
@@ -720,10 +721,10 @@ static void
 run_fill_backend(void)
 {
 	static uint8_t buffer[MAX_PAYLOAD];
-	Bytes		greatest = bytes_make(buffer, MAX_PAYLOAD);
-	uint64_t	nbig = 0;
-	uint64_t	nsmall = 0;
-	Completion	done;
+	Bytes greatest = bytes_make(buffer, MAX_PAYLOAD);
+	uint64_t nbig = 0;
+	uint64_t nsmall = 0;
+	Completion done;
 
 	/* at least two of the greatest fit */
 	while (ring_submit(SUBMIT_LOGOP, nbig, greatest))
@@ -751,14 +752,14 @@ run_fill_backend(void)
 static int
 answer_all(void)
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
-	int			n = 0;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
+	int n = 0;
 
 	while (ring_submission_next(&slot, &generation, &sub))
 	{
-		Completion	answer = answer_to(sub.request_id);
+		Completion answer = answer_to(sub.request_id);
 
 		ring_complete(slot, generation, &answer);
 		n++;
@@ -770,7 +771,7 @@ answer_all(void)
 static void
 test_full_rings_refuse_and_recover(void **state)
 {
-	Backend		backend = start_backend(run_fill_backend);
+	Backend backend = start_backend(run_fill_backend);
 
 	wait_paused(&backend);
 	assert_true(answer_all() >= 2);
@@ -785,7 +786,7 @@ static void
 run_quiet_backend(void)
 {
 	static uint8_t buffer[1000];
-	Completion	done;
+	Completion done;
 
 	for (int i = 0; i < 2000; i++)
 	{
@@ -800,18 +801,18 @@ run_quiet_backend(void)
 static void
 test_quiet_backend_stays_at_the_front(void **state)
 {
-	Backend		backend = start_backend(run_quiet_backend);
+	Backend backend = start_backend(run_quiet_backend);
 	unsigned char resident[256];
-	uint8_t    *memory = ring_submission_memory((uint32_t) backend.slot);
-	size_t		npages = 0;
+	uint8_t *memory = ring_submission_memory((uint32_t) backend.slot);
+	size_t npages = 0;
 
 	assert_true(ring_layout.submission_bytes / page_size() <= sizeof(resident));
 	for (int i = 0; i < 2000; i++)
 	{
-		uint32_t	slot;
-		uint64_t	generation;
-		Submission	sub;
-		Completion	answer = answer_to(1);
+		uint32_t slot;
+		uint64_t generation;
+		Submission sub;
+		Completion answer = answer_to(1);
 
 		await_submission(&slot, &generation, &sub);
 		assert_int_equal(sub.payload.len, 1000);
@@ -849,13 +850,13 @@ run_single_backend(void)
 static void
 test_busy_backend_does_not_shut_out_others(void **state)
 {
-	Backend		flood = start_backend(run_flood_backend);
-	Backend		single = start_backend(run_single_backend);
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
-	int			before = 0;
-	int			total = 0;
+	Backend flood = start_backend(run_flood_backend);
+	Backend single = start_backend(run_single_backend);
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
+	int before = 0;
+	int total = 0;
 
 	wait_paused(&flood);
 	wait_paused(&single);
@@ -885,7 +886,7 @@ own_control(void)
 static void
 await_rejection(void)
 {
-	Completion	done;
+	Completion done;
 
 	pause_here();
 	for (;;)
@@ -916,7 +917,7 @@ run_head_torn(void)
 static void
 damage_record(uint32_t kind, uint32_t payload_bytes)
 {
-	RingRecord	record = {.kind = kind,.payload_bytes = payload_bytes};
+	RingRecord record = {.kind = kind, .payload_bytes = payload_bytes};
 
 	CHECK(ring_submit(SUBMIT_READ, 1, BYTES_EMPTY));
 	ring_copy_in((uint32_t) control_own_slot(), 0, &record, sizeof(record));
@@ -953,13 +954,9 @@ run_wrap_beyond_head(void)
 	damage_record(RING_KIND_WRAP, 0);
 }
 
-static void (*const broken_backends[]) (void) = {
-	run_head_too_far,
-	run_head_torn,
-	run_unknown_kind,
-	run_kind_zero,
-	run_length_beyond_head,
-	run_length_beyond_limit,
+static void (*const broken_backends[])(void) = {
+	run_head_too_far,	  run_head_torn,		  run_unknown_kind,
+	run_kind_zero,		  run_length_beyond_head, run_length_beyond_limit,
 	run_wrap_beyond_head,
 };
 
@@ -967,11 +964,11 @@ static void (*const broken_backends[]) (void) = {
 static void
 assert_served(void)
 {
-	Backend		backend = start_backend(run_ask_once);
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
-	Completion	answer = answer_to(5);
+	Backend backend = start_backend(run_ask_once);
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
+	Completion answer = answer_to(5);
 
 	await_submission(&slot, &generation, &sub);
 	assert_int_equal(slot, backend.slot);
@@ -992,7 +989,7 @@ assert_all_slots_serve(void)
 static void
 assert_ended_by_rejection(const Backend *backend)
 {
-	int			status = end_backend(backend);
+	int status = end_backend(backend);
 
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), ELOG_EXIT_FATAL);
@@ -1003,11 +1000,11 @@ test_broken_submissions_are_dropped(void **state)
 {
 	for (size_t i = 0; i < lengthof(broken_backends); i++)
 	{
-		Backend		broken = start_backend(broken_backends[i]);
-		Completion	answer = answer_to(1);
-		uint32_t	slot;
-		uint64_t	generation;
-		Submission	sub;
+		Backend broken = start_backend(broken_backends[i]);
+		Completion answer = answer_to(1);
+		uint32_t slot;
+		uint64_t generation;
+		Submission sub;
 
 		wait_paused(&broken);
 		let_on(&broken);
@@ -1040,12 +1037,12 @@ run_consumed_too_far(void)
 static void
 test_broken_position_in_responses(void **state)
 {
-	Backend		broken = start_backend(run_consumed_too_far);
-	size_t		used_before = store_bytes_used();
-	Completion	answer = answer_to(1);
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	Backend broken = start_backend(run_consumed_too_far);
+	size_t used_before = store_bytes_used();
+	Completion answer = answer_to(1);
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	wait_paused(&broken);
 	assert_true(ring_submission_next(&slot, &generation, &sub));
@@ -1063,8 +1060,8 @@ test_broken_position_in_responses(void **state)
 static void
 test_unread_responses_are_bounded(void **state)
 {
-	Backend		lazy = start_backend(run_single_backend);
-	Completion	answer = answer_to(0);
+	Backend lazy = start_backend(run_single_backend);
+	Completion answer = answer_to(0);
 
 	wait_paused(&lazy);
 	for (int i = 0; i < 2 * RING_ENTRIES; i++)
@@ -1091,14 +1088,14 @@ run_die_with_everything_open(void)
 static void
 test_successor_hears_nothing_of_the_dead(void **state)
 {
-	size_t		used_before = store_bytes_used();
-	Backend		dead = start_backend(run_die_with_everything_open);
-	Completion	late = answer_to(100);
-	uint64_t	posted;
-	Backend		next;
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	size_t used_before = store_bytes_used();
+	Backend dead = start_backend(run_die_with_everything_open);
+	Completion late = answer_to(100);
+	uint64_t posted;
+	Backend next;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	wait_paused(&dead);
 	/* one taken and answered, one taken and not answered, one not taken */
@@ -1145,8 +1142,8 @@ static void
 run_with_foreign_entry(void)
 {
 	RingControl *control = own_control();
-	uint64_t	posted = atomic_load(&control->posted);
-	Completion	done;
+	uint64_t posted = atomic_load(&control->posted);
+	Completion done;
 
 	*ring_entry((uint32_t) control_own_slot(), posted) = (RingEntry) {
 		.generation = control_generation(control_own_slot()) - 2,
@@ -1161,7 +1158,7 @@ run_with_foreign_entry(void)
 static void
 test_entry_for_the_dead_is_passed_over(void **state)
 {
-	Backend		backend;
+	Backend backend;
 
 	for (int i = 0; i < NSLOTS; i++)
 		assert_served();
@@ -1173,8 +1170,8 @@ static void
 run_submit_after_the_worker_looked(void)
 {
 	/* set the bit with nothing to submit: the worker looks, and finds us */
-	atomic_fetch_or(&ring_layout.shared->pending[0],
-					UINT64_C(1) << control_own_slot());
+	atomic_fetch_or(&ring_layout.shared->pending[0], UINT64_C(1)
+														 << control_own_slot());
 	pause_here();
 	CHECK(ring_submit(SUBMIT_READ, 5, BYTES_EMPTY));
 }
@@ -1182,10 +1179,10 @@ run_submit_after_the_worker_looked(void)
 static void
 test_successor_begins_with_an_empty_ring(void **state)
 {
-	Backend		backend;
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	Backend backend;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	/* a slot of which much has been consumed, the only one to be had */
 	for (int i = 1; i < NSLOTS; i++)
@@ -1208,7 +1205,7 @@ test_successor_begins_with_an_empty_ring(void **state)
 static void
 run_submit_payload_2(void)
 {
-	uint8_t		buffer[64];
+	uint8_t buffer[64];
 
 	memset(buffer, '2', sizeof(buffer));
 	CHECK(ring_submit(SUBMIT_LOGOP, 2, bytes_make(buffer, sizeof(buffer))));
@@ -1218,7 +1215,7 @@ run_submit_payload_2(void)
 static void
 run_submit_payload_1(void)
 {
-	uint8_t		buffer[64];
+	uint8_t buffer[64];
 
 	memset(buffer, '1', sizeof(buffer));
 	CHECK(ring_submit(SUBMIT_LOGOP, 1, bytes_make(buffer, sizeof(buffer))));
@@ -1229,9 +1226,9 @@ run_submit_payload_1(void)
 static void
 run_worker_that_stops(uint64_t successor)
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
 
 	setenv("CLAVIGER_INJECT", "ring-copying@1=stop", 1);
 	injection_reload();
@@ -1247,9 +1244,9 @@ run_worker_that_stops(uint64_t successor)
 static void
 test_slot_changes_hands_under_the_copying_worker(void **state)
 {
-	Backend		backend;
-	pid_t		worker;
-	int			status;
+	Backend backend;
+	pid_t worker;
+	int status;
 
 	/* a slot that has been used, so that the successor has the same one */
 	for (int i = 1; i < NSLOTS; i++)
@@ -1289,13 +1286,13 @@ run_die_with_the_flag(void)
 static void
 test_killed_waker_does_not_leave_the_worker_asleep(void **state)
 {
-	uint32_t	slot;
-	uint64_t	generation;
-	Submission	sub;
-	Backend		dead;
-	struct pollfd fd = {.fd = ring_submission_fd(),.events = POLLIN};
-	uint64_t	count;
-	int			status;
+	uint32_t slot;
+	uint64_t generation;
+	Submission sub;
+	Backend dead;
+	struct pollfd fd = {.fd = ring_submission_fd(), .events = POLLIN};
+	uint64_t count;
+	int status;
 
 	assert_false(ring_submission_next(&slot, &generation, &sub));
 	assert_true(ring_arm_submissions());
@@ -1329,9 +1326,9 @@ run_use_much_memory(void)
 static void
 test_reaping_gives_memory_back(void **state)
 {
-	Backend		backend = start_backend(run_use_much_memory);
+	Backend backend = start_backend(run_use_much_memory);
 	const uint8_t *memory = ring_submission_memory((uint32_t) backend.slot);
-	int			status;
+	int status;
 
 	assert_int_equal(waitpid(backend.pid, &status, 0), backend.pid);
 	assert_int_equal(memory[100000], 'm');
@@ -1351,15 +1348,15 @@ test_reaping_gives_memory_back(void **state)
 static void
 run_worker(void)
 {
-	size_t		used_before = store_bytes_used();
+	size_t used_before = store_bytes_used();
 
 	for (;;)
 	{
-		uint32_t	slot;
-		uint64_t	generation;
-		Submission	sub;
-		Completion	answer;
-		uint8_t    *body;
+		uint32_t slot;
+		uint64_t generation;
+		Submission sub;
+		Completion answer;
+		uint8_t *body;
 
 		while (!ring_submission_next(&slot, &generation, &sub))
 		{
@@ -1394,7 +1391,7 @@ own_id(uint64_t n)
 static void
 check_own_completion(const Completion *done, uint64_t *expected)
 {
-	uint64_t	id;
+	uint64_t id;
 
 	CHECK(done->request_id == own_id(*expected));
 	CHECK(done->body_len == 32);
@@ -1408,15 +1405,15 @@ static void
 submit_and_check(uint64_t enough)
 {
 	static uint8_t buffer[MAX_PAYLOAD];
-	uint64_t	sent = 0;
-	uint64_t	expected = 0;
-	Completion	done;
+	uint64_t sent = 0;
+	uint64_t expected = 0;
+	Completion done;
 
 	while (expected < enough)
 	{
-		bool		is_full = sent - expected > 50 || sent == enough ||
-			!ring_submit(SUBMIT_LOGOP, own_id(sent),
-						 make_payload(buffer, sent & 0xffff));
+		bool is_full = sent - expected > 50 || sent == enough ||
+					   !ring_submit(SUBMIT_LOGOP, own_id(sent),
+									make_payload(buffer, sent & 0xffff));
 
 		sent += !is_full;
 		if (!is_full)
@@ -1455,10 +1452,10 @@ run_stop_worker(void)
 static void
 test_kill_nine_at_any_moment(void **state)
 {
-	pid_t		worker = fork();
-	Backend		victims[NSLOTS - 1];
-	Backend		last;
-	int			status;
+	pid_t worker = fork();
+	Backend victims[NSLOTS - 1];
+	Backend last;
+	int status;
 
 	assert_true(worker >= 0);
 	if (worker == 0)
@@ -1471,7 +1468,7 @@ test_kill_nine_at_any_moment(void **state)
 		victims[i] = start_backend(run_until_killed);
 	for (int round = 0; round < KILL_ROUNDS; round++)
 	{
-		Backend    *victim = &victims[round % lengthof(victims)];
+		Backend *victim = &victims[round % lengthof(victims)];
 
 		nanosleep(&(struct timespec) {.tv_nsec = round * 97 % 7000 * 1000L},
 				  NULL);
@@ -1491,7 +1488,7 @@ test_kill_nine_at_any_moment(void **state)
 	/* each slot serves its next owner */
 	for (int i = 0; i < NSLOTS; i++)
 	{
-		Backend		backend = start_backend(run_some);
+		Backend backend = start_backend(run_some);
 
 		assert_ended_well(&backend);
 	}

@@ -1,6 +1,6 @@
 /*
  * t_wakeup.c
- *	  An eventfd that a backend has filled.
+ *    An eventfd that a backend has filled.
  */
 #include "server.h"
 
@@ -20,18 +20,19 @@
 
 #define FULL_COUNTER (UINT64_MAX - 1)
 
-static const ControlSizes sizes = {.nslots = 4,.max_request_bytes = 1024};
+static const ControlSizes sizes = {.nslots = 4, .max_request_bytes = 1024};
 
 static int
 setup(void **state)
 {
-	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 : -1;
+	return control_create(&sizes, double_subsystems) && ring_create_fds() ? 0 :
+																			-1;
 }
 
 static uint64_t
 take_wakeups(int slot)
 {
-	eventfd_t	count;
+	eventfd_t count;
 
 	return eventfd_read(wakeup_fd(slot), &count) == 0 ? count : 0;
 }
@@ -39,7 +40,7 @@ take_wakeups(int slot)
 static void
 test_next_owner_can_be_woken(void **state)
 {
-	int			slot = control_claim_slot();
+	int slot = control_claim_slot();
 
 	assert_int_equal(eventfd_write(wakeup_fd(slot), FULL_COUNTER), 0);
 	control_reap_slot(slot);

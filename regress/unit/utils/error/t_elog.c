@@ -1,6 +1,6 @@
 /*
  * t_elog.c
- *	  The log: one line an event, nothing forged; the error table complete.
+ *    The log: one line an event, nothing forged; the error table complete.
  */
 #include "server.h"
 
@@ -23,10 +23,10 @@ static char text[16384];
 
 /* What is logged by fn, read back from a pipe. */
 static const char *
-logged(void (*fn) (void))
+logged(void (*fn)(void))
 {
-	int			fds[2];
-	ssize_t		n;
+	int fds[2];
+	ssize_t n;
 
 	assert_int_equal(pipe(fds), 0);
 	elog_set_fd(fds[1]);
@@ -72,15 +72,16 @@ test_a_line_cannot_be_forged(void **state UNUSED)
 	const char *line = logged(say_forged);
 
 	assert_non_null(strstr(line, "WARNING: user \"x\\x0a2026-01-01 LOG: "
-						   "forged\\x7f\" failed\n"));
+								 "forged\\x7f\" failed\n"));
 	assert_ptr_equal(strchr(line, '\n'), line + strlen(line) - 1);
 }
 
 static void
 test_detail_and_hint(void **state UNUSED)
 {
-	assert_non_null(strstr(logged(say_hint),
-						   "ERROR: it failed; DETAIL: Facts.; HINT: Do this.\n"));
+	assert_non_null(
+		strstr(logged(say_hint),
+			   "ERROR: it failed; DETAIL: Facts.; HINT: Do this.\n"));
 }
 
 static void
@@ -104,7 +105,7 @@ test_a_long_line_is_cut(void **state UNUSED)
 static void
 say_any_bytes(void)
 {
-	char		bytes[256];
+	char bytes[256];
 
 	for (int i = 0; i < 255; i++)
 		bytes[i] = (char) (i + 1);
@@ -127,10 +128,10 @@ say_all_long(void)
 
 /* The one object on the one line that fn logs; the caller frees it. */
 static json_t *
-logged_object(void (*fn) (void))
+logged_object(void (*fn)(void))
 {
 	const char *line;
-	json_t	   *object;
+	json_t *object;
 
 	elog_set_format(LOG_FORMAT_JSON);
 	line = logged(fn);
@@ -154,15 +155,19 @@ field(const json_t *object, const char *name)
 static void
 test_json_has_the_fields_of_etcd(void **state UNUSED)
 {
-	json_t	   *object = logged_object(say_hint);
-	char		end;
-	int			micros;
+	json_t *object = logged_object(say_hint);
+	char end;
+	int micros;
 
 	assert_string_equal(field(object, "level"), "error");
-	assert_int_equal(sscanf(field(object, "ts"), "%*4d-%*2d-%*2dT%*2d:%*2d:"
-							"%*2d.%6d%c", &micros, &end), 2);
+	assert_int_equal(sscanf(field(object, "ts"),
+							"%*4d-%*2d-%*2dT%*2d:%*2d:"
+							"%*2d.%6d%c",
+							&micros, &end),
+					 2);
 	assert_int_equal(end, 'Z');
-	assert_int_equal(strncmp(field(object, "caller"), "unit/utils/error/t_elog.c:", 14), 0);
+	assert_int_equal(
+		strncmp(field(object, "caller"), "unit/utils/error/t_elog.c:", 14), 0);
 	assert_string_equal(field(object, "msg"), "it failed");
 	assert_string_equal(field(object, "detail"), "Facts.");
 	assert_string_equal(field(object, "hint"), "Do this.");
@@ -175,10 +180,10 @@ test_json_has_the_fields_of_etcd(void **state UNUSED)
 static void
 test_json_is_valid_for_any_bytes(void **state UNUSED)
 {
-	json_t	   *object = logged_object(say_any_bytes);
+	json_t *object = logged_object(say_any_bytes);
 
 	assert_string_equal(field(object, "msg"), "caf\xc3\xa9 "
-						"\xef\xbf\xbd\xef\xbf\xbd");
+											  "\xef\xbf\xbd\xef\xbf\xbd");
 	assert_string_equal(field(object, "hint"), "Quote \" and \\.");
 	assert_int_equal(strncmp(field(object, "detail"), "\x01\x02", 2), 0);
 	json_decref(object);
@@ -187,7 +192,7 @@ test_json_is_valid_for_any_bytes(void **state UNUSED)
 static void
 test_json_is_cut_between_characters(void **state UNUSED)
 {
-	json_t	   *object = logged_object(say_all_long);
+	json_t *object = logged_object(say_all_long);
 
 	assert_true(strlen(field(object, "msg")) > 300);
 	assert_true(strlen(field(object, "detail")) > 300);
@@ -199,10 +204,10 @@ test_json_is_cut_between_characters(void **state UNUSED)
 static void
 test_the_journal_is_told_the_priority(void **state UNUSED)
 {
-	char		stream[64];
+	char stream[64];
 	struct stat st;
-	int			fds[2];
-	ssize_t		n;
+	int fds[2];
+	ssize_t n;
 
 	assert_int_equal(pipe(fds), 0);
 	assert_int_equal(fstat(fds[1], &st), 0);
@@ -224,8 +229,8 @@ test_the_journal_is_told_the_priority(void **state UNUSED)
 static void
 read_file(const char *path)
 {
-	FILE	   *file = fopen(path, "r");
-	size_t		n;
+	FILE *file = fopen(path, "r");
+	size_t n;
 
 	assert_non_null(file);
 	n = fread(text, 1, sizeof(text) - 1, file);
@@ -236,11 +241,11 @@ read_file(const char *path)
 static void
 test_files_are_opened_again(void **state UNUSED)
 {
-	char		dir[] = "/tmp/t_elog-XXXXXX";
-	char		path[64];
-	char		moved[64];
-	char		outputs[200];
-	char		error[200];
+	char dir[] = "/tmp/t_elog-XXXXXX";
+	char path[64];
+	char moved[64];
+	char outputs[200];
+	char error[200];
 
 	assert_non_null(mkdtemp(dir));
 	snprintf(path, sizeof(path), "%s/log", dir);
@@ -278,20 +283,20 @@ test_files_are_opened_again(void **state UNUSED)
 static void
 test_lines_through_the_pipe(void **state UNUSED)
 {
-	char		dir[] = "/tmp/t_elog-XXXXXX";
-	char		path[64];
-	char		moved[64];
-	char		outputs[200];
-	char		error[200];
-	int			status;
-	pid_t		pid;
+	char dir[] = "/tmp/t_elog-XXXXXX";
+	char path[64];
+	char moved[64];
+	char outputs[200];
+	char error[200];
+	int status;
+	pid_t pid;
 
 	assert_non_null(mkdtemp(dir));
 	snprintf(path, sizeof(path), "%s/log", dir);
 	snprintf(moved, sizeof(moved), "%s/log.1", dir);
 	snprintf(outputs, sizeof(outputs), "/dev/null,%s", path);
 	assert_true(elog_make_pipe());
-	assert_int_equal(elog_pipe_end(), -1);	/* no file needs it */
+	assert_int_equal(elog_pipe_end(), -1); /* no file needs it */
 	assert_true(elog_open(outputs, error, sizeof(error)));
 	assert_true(elog_make_pipe());
 	assert_false(elog_copy_lines(elog_pipe_end()));
@@ -302,7 +307,9 @@ test_lines_through_the_pipe(void **state UNUSED)
 		elog_info("first");
 		/* none of this concerns it any more */
 		_exit(rename(path, moved) == 0 && elog_reopen() &&
-			  access(path, F_OK) != 0 ? 0 : 1);
+					  access(path, F_OK) != 0 ?
+				  0 :
+				  1);
 	}
 	waitpid(pid, &status, 0);
 	assert_int_equal(status, 0);
@@ -340,8 +347,8 @@ test_lines_through_the_pipe(void **state UNUSED)
 static int
 exit_status_of(bool panic)
 {
-	int			status;
-	pid_t		pid = fork();
+	int status;
+	pid_t pid = fork();
 
 	if (pid == 0)
 	{

@@ -1,6 +1,6 @@
 /*
  * t_guc.c
- *	  Settings: sources and their strength, values, checks, mistakes, reload.
+ *    Settings: sources and their strength, values, checks, mistakes, reload.
  */
 #include "server.h"
 
@@ -22,9 +22,9 @@
 #define MAX_ARGS 32
 
 static char dir[] = "/tmp/t_guc.XXXXXX";
-static char file[256];			/* a settings file */
-static char pem[256];			/* any readable file */
-static int	log_fd;
+static char file[256]; /* a settings file */
+static char pem[256];  /* any readable file */
+static int log_fd;
 static char error[1024];
 static GucCommand command;
 
@@ -33,8 +33,8 @@ static GucCommand command;
 static bool
 load_args(const char *first, va_list rest)
 {
-	char	   *argv[MAX_ARGS + 1] = {(char *) "claviger"};
-	int			argc = 1;
+	char *argv[MAX_ARGS + 1] = {(char *) "claviger"};
+	int argc = 1;
 
 	for (const char *arg = first; arg != NULL; arg = va_arg(rest, char *))
 	{
@@ -48,10 +48,10 @@ load_args(const char *first, va_list rest)
 }
 
 static void
-good(const char *first,...)
+good(const char *first, ...)
 {
-	va_list		args;
-	bool		ok;
+	va_list args;
+	bool ok;
 
 	va_start(args, first);
 	ok = load_args(first, args);
@@ -63,7 +63,8 @@ good(const char *first,...)
 
 /* load is refused with exactly this message */
 #define bad(message, ...) \
-	do { \
+	do \
+	{ \
 		load_bad(__VA_ARGS__, NULL); \
 		assert_string_equal(error, message); \
 		/* nothing was assigned */ \
@@ -71,10 +72,10 @@ good(const char *first,...)
 	} while (0)
 
 static void
-load_bad(const char *first,...)
+load_bad(const char *first, ...)
 {
-	va_list		args;
-	bool		ok;
+	va_list args;
+	bool ok;
 
 	va_start(args, first);
 	ok = load_args(first, args);
@@ -85,7 +86,7 @@ load_bad(const char *first,...)
 static void
 write_file(const char *text)
 {
-	FILE	   *f = fopen(file, "w");
+	FILE *f = fopen(file, "w");
 
 	assert_non_null(f);
 	fputs(text, f);
@@ -96,7 +97,7 @@ static bool
 log_has(const char *text)
 {
 	static char buf[65536];
-	ssize_t		n = pread(log_fd, buf, sizeof(buf) - 1, 0);
+	ssize_t n = pread(log_fd, buf, sizeof(buf) - 1, 0);
 
 	assert_true(n >= 0);
 	buf[n] = '\0';
@@ -168,7 +169,7 @@ test_bools(void **state)
 {
 	static const char *const yes[] = {"", "=true", "=T", "=1", "=TRUE"};
 	static const char *const no[] = {"=false", "=f", "=0", "=False"};
-	char		flag[64];
+	char flag[64];
 
 	for (size_t i = 0; i < lengthof(yes); i++)
 	{
@@ -183,7 +184,8 @@ test_bools(void **state)
 		assert_false(guc_client_cert_auth);
 	}
 	bad("command line: setting \"client_cert_auth\": must be true or false, "
-		"not \"yes\"", "--client-cert-auth=yes");
+		"not \"yes\"",
+		"--client-cert-auth=yes");
 	/* a value by itself is none */
 	bad("\"false\" is not a valid flag", "--client-cert-auth", "false");
 }
@@ -208,9 +210,11 @@ test_flag_mistakes(void **state)
 	bad("\"-\" is not a valid flag", "-");
 	bad("\"x\" is not a valid flag", "--", "x");
 	bad("flag provided but not defined: -data-dri; did you mean "
-		"\"--data-dir\"?", "--data-dri=/x");
+		"\"--data-dir\"?",
+		"--data-dri=/x");
 	bad("flag provided but not defined: -hearbeat_interval; did you mean "
-		"\"--heartbeat-interval\"?", "--hearbeat_interval", "5");
+		"\"--heartbeat-interval\"?",
+		"--hearbeat_interval", "5");
 	bad("flag provided but not defined: -zzzzzz; see --help", "--zzzzzz");
 	bad("flag provided but not defined: --name; did you mean \"--name\"?",
 		"---name=x");
@@ -240,7 +244,8 @@ test_strength(void **state)
 	setenv("ETCD_HEARTBEAT_INTERVAL", "soon", 1);
 	bad("environment variable ETCD_HEARTBEAT_INTERVAL: setting "
 		"\"heartbeat_interval\": \"soon\" is not a time such as 500ms, 5s or "
-		"2h", "--heartbeat-interval=14");
+		"2h",
+		"--heartbeat-interval=14");
 	unsetenv("ETCD_HEARTBEAT_INTERVAL");
 	unsetenv("ETCD_MAX_TXN_OPS");
 	unsetenv("ETCD_MAX_CONNECTIONS");
@@ -272,76 +277,171 @@ test_environment(void **state)
 
 /* etcd's flags, 3.4 to 3.7; '!' marks those that take no value of their own */
 static const char *const etcd_flags[] = {
-	"name", "data-dir", "wal-dir", "snapshot-count", "heartbeat-interval",
-	"election-timeout", "initial-election-tick-advance!", "listen-peer-urls",
-	"listen-client-urls", "listen-client-http-urls", "max-wals",
-	"max-snapshots", "memory-mlock!", "experimental-memory-mlock!",
-	"quota-backend-bytes", "backend-bbolt-freelist-type",
-	"experimental-backend-bbolt-freelist-type", "backend-batch-interval",
-	"backend-batch-limit", "max-txn-ops", "max-request-bytes",
-	"max-concurrent-streams", "grpc-keepalive-min-time",
-	"grpc-keepalive-interval", "grpc-keepalive-timeout", "socket-reuse-port!",
-	"socket-reuse-address!", "enable-grpc-gateway!", "raft-read-timeout",
-	"raft-write-timeout", "feature-gates", "initial-advertise-peer-urls",
-	"initial-cluster", "initial-cluster-state", "initial-cluster-token",
-	"advertise-client-urls", "discovery", "discovery-proxy",
-	"discovery-token", "discovery-endpoints", "discovery-dial-timeout",
-	"discovery-request-timeout", "discovery-keepalive-time",
-	"discovery-keepalive-timeout", "discovery-insecure-transport!",
-	"discovery-insecure-skip-tls-verify!", "discovery-cert", "discovery-key",
-	"discovery-cacert", "discovery-user", "discovery-password",
-	"discovery-fallback", "discovery-srv", "discovery-srv-name",
-	"strict-reconfig-check!", "pre-vote!", "auto-compaction-retention",
-	"auto-compaction-mode", "v2-deprecation", "cert-file", "key-file",
-	"client-cert-auth!", "client-cert-file", "client-key-file",
-	"client-crl-file", "client-cert-allowed-hostname", "trusted-ca-file",
-	"auto-tls!", "peer-cert-file", "peer-key-file", "peer-client-cert-auth!",
-	"peer-client-cert-file", "peer-client-key-file", "peer-trusted-ca-file",
-	"peer-crl-file", "peer-auto-tls!", "peer-cert-allowed-cn",
-	"peer-cert-allowed-hostname", "peer-skip-client-san-verification!",
+	"name",
+	"data-dir",
+	"wal-dir",
+	"snapshot-count",
+	"heartbeat-interval",
+	"election-timeout",
+	"initial-election-tick-advance!",
+	"listen-peer-urls",
+	"listen-client-urls",
+	"listen-client-http-urls",
+	"max-wals",
+	"max-snapshots",
+	"memory-mlock!",
+	"experimental-memory-mlock!",
+	"quota-backend-bytes",
+	"backend-bbolt-freelist-type",
+	"experimental-backend-bbolt-freelist-type",
+	"backend-batch-interval",
+	"backend-batch-limit",
+	"max-txn-ops",
+	"max-request-bytes",
+	"max-concurrent-streams",
+	"grpc-keepalive-min-time",
+	"grpc-keepalive-interval",
+	"grpc-keepalive-timeout",
+	"socket-reuse-port!",
+	"socket-reuse-address!",
+	"enable-grpc-gateway!",
+	"raft-read-timeout",
+	"raft-write-timeout",
+	"feature-gates",
+	"initial-advertise-peer-urls",
+	"initial-cluster",
+	"initial-cluster-state",
+	"initial-cluster-token",
+	"advertise-client-urls",
+	"discovery",
+	"discovery-proxy",
+	"discovery-token",
+	"discovery-endpoints",
+	"discovery-dial-timeout",
+	"discovery-request-timeout",
+	"discovery-keepalive-time",
+	"discovery-keepalive-timeout",
+	"discovery-insecure-transport!",
+	"discovery-insecure-skip-tls-verify!",
+	"discovery-cert",
+	"discovery-key",
+	"discovery-cacert",
+	"discovery-user",
+	"discovery-password",
+	"discovery-fallback",
+	"discovery-srv",
+	"discovery-srv-name",
+	"strict-reconfig-check!",
+	"pre-vote!",
+	"auto-compaction-retention",
+	"auto-compaction-mode",
+	"v2-deprecation",
+	"cert-file",
+	"key-file",
+	"client-cert-auth!",
+	"client-cert-file",
+	"client-key-file",
+	"client-crl-file",
+	"client-cert-allowed-hostname",
+	"trusted-ca-file",
+	"auto-tls!",
+	"peer-cert-file",
+	"peer-key-file",
+	"peer-client-cert-auth!",
+	"peer-client-cert-file",
+	"peer-client-key-file",
+	"peer-trusted-ca-file",
+	"peer-crl-file",
+	"peer-auto-tls!",
+	"peer-cert-allowed-cn",
+	"peer-cert-allowed-hostname",
+	"peer-skip-client-san-verification!",
 	"experimental-peer-skip-client-san-verification!",
-	"self-signed-cert-validity", "cipher-suites", "cors", "host-whitelist",
-	"tls-min-version", "tls-max-version", "auth-token", "bcrypt-cost",
-	"auth-token-ttl", "enable-pprof!", "metrics", "listen-metrics-urls",
-	"logger", "log-outputs", "log-level", "log-format",
-	"enable-log-rotation!", "log-rotation-config-json",
+	"self-signed-cert-validity",
+	"cipher-suites",
+	"cors",
+	"host-whitelist",
+	"tls-min-version",
+	"tls-max-version",
+	"auth-token",
+	"bcrypt-cost",
+	"auth-token-ttl",
+	"enable-pprof!",
+	"metrics",
+	"listen-metrics-urls",
+	"logger",
+	"log-outputs",
+	"log-level",
+	"log-format",
+	"enable-log-rotation!",
+	"log-rotation-config-json",
 	"warning-unary-request-duration",
 	"experimental-warning-unary-request-duration",
-	"enable-distributed-tracing!", "distributed-tracing-address",
-	"distributed-tracing-service-name", "distributed-tracing-instance-id",
+	"enable-distributed-tracing!",
+	"distributed-tracing-address",
+	"distributed-tracing-service-name",
+	"distributed-tracing-instance-id",
 	"distributed-tracing-sampling-rate",
 	"experimental-enable-distributed-tracing!",
 	"experimental-distributed-tracing-address",
 	"experimental-distributed-tracing-service-name",
 	"experimental-distributed-tracing-instance-id",
-	"experimental-distributed-tracing-sampling-rate", "debug!",
-	"log-package-levels", "log-output", "corrupt-check-time",
-	"compact-hash-check-time", "compaction-batch-limit",
-	"compaction-sleep-interval", "watch-progress-notify-interval",
-	"warning-apply-duration", "bootstrap-defrag-threshold-megabytes",
-	"max-learners", "downgrade-check-time", "snapshot-catchup-entries",
-	"force-new-cluster!", "unsafe-no-fsync!",
-	"experimental-corrupt-check-time", "experimental-compact-hash-check-time",
+	"experimental-distributed-tracing-sampling-rate",
+	"debug!",
+	"log-package-levels",
+	"log-output",
+	"corrupt-check-time",
+	"compact-hash-check-time",
+	"compaction-batch-limit",
+	"compaction-sleep-interval",
+	"watch-progress-notify-interval",
+	"warning-apply-duration",
+	"bootstrap-defrag-threshold-megabytes",
+	"max-learners",
+	"downgrade-check-time",
+	"snapshot-catchup-entries",
+	"force-new-cluster!",
+	"unsafe-no-fsync!",
+	"experimental-corrupt-check-time",
+	"experimental-compact-hash-check-time",
 	"experimental-compaction-batch-limit",
 	"experimental-compaction-sleep-interval",
 	"experimental-watch-progress-notify-interval",
 	"experimental-warning-apply-duration",
 	"experimental-bootstrap-defrag-threshold-megabytes",
-	"experimental-max-learners", "experimental-downgrade-check-time",
+	"experimental-max-learners",
+	"experimental-downgrade-check-time",
 	"experimental-snapshot-catchup-entries",
 	"experimental-initial-corrupt-check!",
 	"experimental-compact-hash-check-enabled!",
 	"experimental-enable-lease-checkpoint!",
 	"experimental-enable-lease-checkpoint-persist!",
 	"experimental-stop-grpc-service-on-defrag!",
-	"experimental-txn-mode-write-with-shared-buffer!", "enable-v2!",
-	"experimental-enable-v2v3", "proxy", "proxy-failure-wait",
-	"proxy-refresh-interval", "proxy-dial-timeout", "proxy-write-timeout",
-	"proxy-read-timeout", "cluster-active-size!", "cluster-remove-delay!",
-	"cluster-sync-interval!", "config!", "force!", "max-result-buffer!",
-	"max-retry-attempts!", "peer-heartbeat-interval!",
-	"peer-election-timeout!", "retry-interval!", "snapshot!", "v!", "vv!",
-	"test.coverprofile!", "test.outputdir!", "config-file",
+	"experimental-txn-mode-write-with-shared-buffer!",
+	"enable-v2!",
+	"experimental-enable-v2v3",
+	"proxy",
+	"proxy-failure-wait",
+	"proxy-refresh-interval",
+	"proxy-dial-timeout",
+	"proxy-write-timeout",
+	"proxy-read-timeout",
+	"cluster-active-size!",
+	"cluster-remove-delay!",
+	"cluster-sync-interval!",
+	"config!",
+	"force!",
+	"max-result-buffer!",
+	"max-retry-attempts!",
+	"peer-heartbeat-interval!",
+	"peer-election-timeout!",
+	"retry-interval!",
+	"snapshot!",
+	"v!",
+	"vv!",
+	"test.coverprofile!",
+	"test.outputdir!",
+	"config-file",
 };
 
 /* Each is known, and takes its value from where etcd takes it. */
@@ -351,12 +451,12 @@ test_every_etcd_flag(void **state)
 	for (size_t i = 0; i < lengthof(etcd_flags); i++)
 	{
 		const char *name = etcd_flags[i];
-		bool		is_bool = name[strlen(name) - 1] == '!';
-		char		flag[128];
-		char		needs[192];
+		bool is_bool = name[strlen(name) - 1] == '!';
+		char flag[128];
+		char needs[192];
 
-		snprintf(flag, sizeof(flag), "--%.*s",
-				 (int) strlen(name) - is_bool, name);
+		snprintf(flag, sizeof(flag), "--%.*s", (int) strlen(name) - is_bool,
+				 name);
 		if (!is_bool)
 		{
 			snprintf(needs, sizeof(needs),
@@ -383,7 +483,7 @@ test_dangerous_flags_are_refused(void **state)
 {
 	load_bad("--discovery", "https://discovery.etcd.io/x", NULL);
 	assert_non_null(strstr(error, "\"discovery\" is refused: No cluster is "
-						   "discovered"));
+								  "discovered"));
 	load_bad("--discovery-srv=example.com", NULL);
 	load_bad("--discovery-token=x", NULL);
 	load_bad("--discovery-endpoints=http://a:1", NULL);
@@ -403,11 +503,12 @@ test_compaction(void **state)
 	static const struct
 	{
 		const char *retention;
-		int64_t		ms;
-	}			cases[] = {
-		{"0", 0}, {"1", 3600000}, {"72h", 259200000}, {"5m", 300000},
-		{"1us", 1}, {"1\xc2\xb5s", 1}, {"1\xce\xbcs", 1}, {"1500us", 2},
-		{"1h30m", 5400000}, {"10s", 10000}, {"0s", 0},
+		int64_t ms;
+	} cases[] = {
+		{"0", 0},		   {"1", 3600000}, {"72h", 259200000},
+		{"5m", 300000},	   {"1us", 1},	   {"1\xc2\xb5s", 1},
+		{"1\xce\xbcs", 1}, {"1500us", 2},  {"1h30m", 5400000},
+		{"10s", 10000},	   {"0s", 0},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
@@ -419,9 +520,11 @@ test_compaction(void **state)
 		 NULL);
 	assert_int_equal(guc_effective_auto_compaction_retention(), 1000);
 	bad("command line: setting \"auto_compaction_mode\": must be periodic or "
-		"revision, not \"x\"", "--auto-compaction-mode=x");
+		"revision, not \"x\"",
+		"--auto-compaction-mode=x");
 	bad("command line: setting \"auto_compaction_retention\": \"x\" is neither "
-		"hours nor a duration", "--auto-compaction-retention=x");
+		"hours nor a duration",
+		"--auto-compaction-retention=x");
 	good("--auto-compaction-retention=", "--metrics=", NULL);
 	assert_int_equal(guc_effective_auto_compaction_retention(), 0);
 	assert_string_equal(guc_metrics, "basic");
@@ -441,15 +544,15 @@ test_units(void **state)
 	{
 		const char *flag;
 		const int64_t *variable;
-		int64_t		value;
-	}			cases[] = {
+		int64_t value;
+	} cases[] = {
 		{"--grpc-keepalive-min-time=5s", &guc_grpc_keepalive_min_time, 5000},
 		{"--grpc-keepalive-min-time=0", &guc_grpc_keepalive_min_time, 0},
 		{"--grpc-keepalive-interval=2h", &guc_grpc_keepalive_interval, 7200000},
 		{"--grpc-keepalive-interval=1h30m5.5s", &guc_grpc_keepalive_interval,
-		5405500},
+		 5405500},
 		{"--grpc-keepalive-timeout=20000000us", &guc_grpc_keepalive_timeout,
-		20000},
+		 20000},
 		{"--heartbeat-interval=150ms", &guc_heartbeat_interval, 150},
 		{"--auth-token-ttl=5m", &guc_auth_token_ttl, 300},
 		{"--auth-token-ttl=77", &guc_auth_token_ttl, 77},
@@ -457,10 +560,10 @@ test_units(void **state)
 		{"--max-request-bytes=1.5 MB", &guc_max_request_bytes, 1500000},
 		{"--max-request-bytes=10kB", &guc_max_request_bytes, 10000},
 		{"--quota-backend-bytes=8GiB", &guc_quota_backend_bytes,
-		INT64_C(8) << 30},
+		 INT64_C(8) << 30},
 		{"--quota-backend-bytes=-1", &guc_quota_backend_bytes, -1},
-		{"--quota-backend-bytes=9223372036854775807",
-		&guc_quota_backend_bytes, INT64_MAX},
+		{"--quota-backend-bytes=9223372036854775807", &guc_quota_backend_bytes,
+		 INT64_MAX},
 		{"--argon2-memory=64MiB", &guc_argon2_memory, 65536},
 		{"--argon2-memory=100", &guc_argon2_memory, 100},
 	};
@@ -480,7 +583,7 @@ test_bad_numbers(void **state)
 	{
 		const char *value;
 		const char *reason;
-	}			times[] = {
+	} times[] = {
 		{"0", "0 ms is outside the range 1 to 50000"},
 		{"50001", "50001 ms is outside the range 1 to 50000"},
 		{"-5s", "-5000 ms is outside the range 1 to 50000"},
@@ -489,30 +592,36 @@ test_bad_numbers(void **state)
 		{"", "\"\" is not a time such as 500ms, 5s or 2h"},
 		{"1e3", "\"1e3\" is not a time such as 500ms, 5s or 2h"},
 		{" 5", "\" 5\" is not a time such as 500ms, 5s or 2h"},
-		{"9999999999999999999", "\"9999999999999999999\" is too large a number"},
+		{"9999999999999999999",
+		 "\"9999999999999999999\" is too large a number"},
 		{"9999999999999h", "\"9999999999999h\" is not a time such as 500ms, "
-		"5s or 2h"},
+						   "5s or 2h"},
 		{"1.1234567s", "\"1.1234567s\" is not a time such as 500ms, 5s or 2h"},
 	};
 
 	for (size_t i = 0; i < lengthof(times); i++)
 	{
-		char		flag[128];
-		char		message[256];
+		char flag[128];
+		char message[256];
 
 		snprintf(flag, sizeof(flag), "--heartbeat-interval=%s", times[i].value);
-		snprintf(message, sizeof(message), "command line: setting "
-				 "\"heartbeat_interval\": %s", times[i].reason);
+		snprintf(message, sizeof(message),
+				 "command line: setting "
+				 "\"heartbeat_interval\": %s",
+				 times[i].reason);
 		bad(message, flag);
 	}
 	bad("command line: setting \"max_txn_ops\": \"5s\" is not a whole number",
 		"--max-txn-ops=5s");
 	bad("command line: setting \"max_txn_ops\": 0 is outside the range 1 to "
-		"100000", "--max-txn-ops=0");
+		"100000",
+		"--max-txn-ops=0");
 	bad("command line: setting \"argon2_memory\": \"1500 B\" is not a whole "
-		"number of KiB", "--argon2-memory=1500 B");
+		"number of KiB",
+		"--argon2-memory=1500 B");
 	bad("command line: setting \"max_request_bytes\": \"1.5\" is not a size "
-		"such as 4096, 64MB or 2GiB", "--max-request-bytes=1.5");
+		"such as 4096, 64MB or 2GiB",
+		"--max-request-bytes=1.5");
 }
 
 static void
@@ -521,16 +630,16 @@ test_urls(void **state)
 	static const struct
 	{
 		const char *list;
-		const char *reason;		/* NULL: good */
-	}			cases[] = {
+		const char *reason; /* NULL: good */
+	} cases[] = {
 		{"http://127.0.0.1:2379", NULL},
 		{"http://localhost:0", NULL},
 		{"http://0.0.0.0:2379,http://10.0.0.1:2379", NULL},
 		{"http://[::1]:2379,unix:///tmp/x", NULL},
 		{"127.0.0.1:2379", "\"127.0.0.1:2379\" is not a URL "
-		"(scheme://host:port)"},
+						   "(scheme://host:port)"},
 		{"ftp://a:1", "\"ftp://a:1\" has a scheme other than http, https, "
-		"unix and unixs"},
+					  "unix and unixs"},
 		{"http://a:1,", "\"\" is not a URL (scheme://host:port)"},
 		{"http://a", "\"http://a\" lacks a port (host:port)"},
 		{"http://:2379", "\"http://:2379\" lacks a host (host:port)"},
@@ -540,20 +649,21 @@ test_urls(void **state)
 		{"http://a:", "\"http://a:\" has no valid port"},
 		{"http://a:+1", "\"http://a:+1\" has no valid port"},
 		{"http://::1:2379", "\"http://::1:2379\" must have an IPv6 address in "
-		"brackets"},
+							"brackets"},
 		{"http://[::1]", "\"http://[::1]\" lacks a port (host:port)"},
-		{"http://[]:1", "\"http://[]:1\" must have an IPv6 address in brackets"},
+		{"http://[]:1",
+		 "\"http://[]:1\" must have an IPv6 address in brackets"},
 		{"http://a b:1", "\"http://a b:1\" holds a blank"},
 		{"unix://", "\"unix://\" names no socket"},
 		{"https://a:1", "a URL with https or unixs needs cert_file and "
-		"key_file, or auto_tls"},
+						"key_file, or auto_tls"},
 		{"http://a:1,unixs:///x", "a URL with https or unixs needs cert_file "
-		"and key_file, or auto_tls"},
+								  "and key_file, or auto_tls"},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		char		message[512];
+		char message[512];
 
 		if (cases[i].reason == NULL)
 		{
@@ -561,12 +671,15 @@ test_urls(void **state)
 			assert_string_equal(guc_listen_client_urls, cases[i].list);
 			continue;
 		}
-		snprintf(message, sizeof(message), "command line: setting "
-				 "\"listen_client_urls\": %s", cases[i].reason);
+		snprintf(message, sizeof(message),
+				 "command line: setting "
+				 "\"listen_client_urls\": %s",
+				 cases[i].reason);
 		bad(message, "--listen-client-urls", cases[i].list);
 	}
 	bad("command line: setting \"advertise_client_urls\": \"http://a:x\" has "
-		"no valid port", "--advertise-client-urls=http://a:x");
+		"no valid port",
+		"--advertise-client-urls=http://a:x");
 	good("--listen-client-urls=https://a:1", "--cert-file", pem, "--key-file",
 		 pem, NULL);
 }
@@ -575,8 +688,9 @@ test_urls(void **state)
 static void
 test_lenient_urls(void **state)
 {
-	good("--listen-client-urls= http://a:1 , http://b:2,http://a:1,\thttp://a:11",
-		 "--advertise-client-urls=http://a:0", NULL);
+	good(
+		"--listen-client-urls= http://a:1 , http://b:2,http://a:1,\thttp://a:11",
+		"--advertise-client-urls=http://a:0", NULL);
 	assert_string_equal(guc_listen_client_urls,
 						"http://a:1,http://b:2,http://a:11");
 	assert_string_equal(guc_advertise_client_urls, "http://a:0");
@@ -595,9 +709,10 @@ test_advertised_urls(void **state)
 	{
 		const char *listen;
 		const char *advertised;
-	}			cases[] = {
+	} cases[] = {
 		{"http://10.0.0.1:2379", "http://10.0.0.1:2379"},
-		{"http://0.0.0.0:2379,http://localhost:23790", "http://localhost:23790"},
+		{"http://0.0.0.0:2379,http://localhost:23790",
+		 "http://localhost:23790"},
 		{"http://[::]:1,http://[::1]:1,unix:///s", "http://[::1]:1,unix:///s"},
 		{"http://0:0:2379", NULL},
 		{"http://0.0.0.0:2379", NULL},
@@ -631,7 +746,8 @@ test_http_urls(void **state)
 		 "--listen-client-http-urls=http://127.0.0.1:0", NULL);
 	bad("command line: setting \"listen_client_http_urls\": cannot bind both "
 		"--listen-client-urls and --listen-client-http-urls on the same url "
-		"http://a:1", "--listen-client-urls=http://b:1,http://a:1",
+		"http://a:1",
+		"--listen-client-urls=http://b:1,http://a:1",
 		"--listen-client-http-urls=http://a:1");
 	bad("command line: setting \"listen_client_http_urls\": a URL with https "
 		"or unixs needs cert_file and key_file, or auto_tls",
@@ -650,17 +766,22 @@ test_choices(void **state)
 	good("--log-level=fatal", NULL);
 	assert_int_equal(elog_level(), LOG_LEVEL_FATAL);
 	bad("command line: setting \"log_level\": must be debug, info, warning, "
-		"error, panic or fatal, not \"loud\"", "--log-level=loud");
+		"error, panic or fatal, not \"loud\"",
+		"--log-level=loud");
 	assert_int_equal(elog_level(), LOG_LEVEL_INFO);
 	bad("command line: setting \"tls_min_version\": must be TLS1.2 or TLS1.3, "
-		"not \"TLS1.0\"", "--tls-min-version=TLS1.0");
+		"not \"TLS1.0\"",
+		"--tls-min-version=TLS1.0");
 	bad("command line: setting \"initial_cluster_state\": must be new or "
-		"existing, not \"old\"", "--initial-cluster-state=old");
+		"existing, not \"old\"",
+		"--initial-cluster-state=old");
 	good("--auth-token=jwt,pub-key=/k,sign-method=RS256", NULL);
 	bad("command line: setting \"auth_token\": must be simple, jwt with its "
-		"options, or empty for certificates only", "--auth-token=other");
+		"options, or empty for certificates only",
+		"--auth-token=other");
 	bad("command line: setting \"log_format\": must be auto, console or json, not "
-		"\"xml\"", "--log-format=xml");
+		"\"xml\"",
+		"--log-format=xml");
 	bad("command line: setting \"log_outputs\": must not be empty",
 		"--log-outputs=");
 	bad("command line: setting \"name\": must not be empty", "--name=");
@@ -673,8 +794,8 @@ test_choices(void **state)
 static void
 test_together(void **state)
 {
-	char		message[512];
-	char		none[300];
+	char message[512];
+	char none[300];
 
 	good("--heartbeat-interval=200", "--election-timeout=1000", NULL);
 	bad("command line: setting \"election_timeout\": election_timeout "
@@ -692,20 +813,25 @@ test_together(void **state)
 	bad("command line: setting \"client_crl_file\": needs trusted_ca_file",
 		"--client-crl-file", pem);
 	bad("command line: setting \"client_cert_allowed_hostname\": needs "
-		"trusted_ca_file", "--client-cert-allowed-hostname=a");
+		"trusted_ca_file",
+		"--client-cert-allowed-hostname=a");
 	bad("command line: setting \"tls_max_version\": TLS1.2 is lower than "
-		"tls_min_version (TLS1.3)", "--tls-min-version=TLS1.3",
-		"--tls-max-version=TLS1.2");
+		"tls_min_version (TLS1.3)",
+		"--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2");
 	bad("command line: setting \"argon2_memory\": must be at least 8 KiB for "
-		"each of argon2_parallelism (4) lanes", "--argon2-memory=31",
-		"--argon2-parallelism=4");
+		"each of argon2_parallelism (4) lanes",
+		"--argon2-memory=31", "--argon2-parallelism=4");
 	snprintf(none, sizeof(none), "%s/none", dir);
-	snprintf(message, sizeof(message), "command line: setting "
+	snprintf(message, sizeof(message),
+			 "command line: setting "
 			 "\"trusted_ca_file\": cannot read \"%s\": No such file or "
-			 "directory", none);
+			 "directory",
+			 none);
 	bad(message, "--trusted-ca-file", none);
-	snprintf(message, sizeof(message), "command line: setting "
-			 "\"trusted_ca_file\": \"%s\" is not a regular file", dir);
+	snprintf(message, sizeof(message),
+			 "command line: setting "
+			 "\"trusted_ca_file\": \"%s\" is not a regular file",
+			 dir);
 	bad(message, "--trusted-ca-file", dir);
 
 	good("--cert-file", pem, "--key-file", pem, NULL);
@@ -719,11 +845,14 @@ test_initial_cluster(void **state)
 {
 	good("--initial-cluster=default=http://a:2380,default=http://b:2380", NULL);
 	bad("command line: setting \"initial_cluster\": \"http://a:2380\" is not "
-		"name=url", "--initial-cluster=http://a:2380");
+		"name=url",
+		"--initial-cluster=http://a:2380");
 	bad("command line: setting \"initial_cluster\": \"a:2380\" is not a URL "
-		"(scheme://host:port)", "--initial-cluster=default=a:2380");
+		"(scheme://host:port)",
+		"--initial-cluster=default=a:2380");
 	/* a member that has data may change its name */
-	good("--name=m3", "--initial-cluster=m1=http://a:2380,m2=http://b:2380", NULL);
+	good("--name=m3", "--initial-cluster=m1=http://a:2380,m2=http://b:2380",
+		 NULL);
 }
 
 /* ---- the file ---- */
@@ -752,8 +881,7 @@ test_file(void **state)
 	assert_true(guc_shared_memory_size == INT64_C(8589934593));
 	assert_string_equal(guc_listen_client_urls, "http://a:1,http://b:2");
 	assert_string_equal(guc_advertise_client_urls, "http://c:3");
-	assert_string_equal(guc_initial_cluster_token,
-						"a\"b 99999999999999999999");
+	assert_string_equal(guc_initial_cluster_token, "a\"b 99999999999999999999");
 	assert_true(log_has(in_file(":13: setting \"snapshot_count\" is accepted "
 								"and ignored")));
 	good_file("quota_backend_bytes = -5000000000;\n");
@@ -764,25 +892,30 @@ test_file(void **state)
 static void
 test_file_errors(void **state)
 {
-	char		message[512];
+	char message[512];
 
-	bad_file("name = \"a\";\n\nname = \"b\";\n",
-			 ":3: duplicate setting name");
+	bad_file("name = \"a\";\n\nname = \"b\";\n", ":3: duplicate setting name");
 	bad_file("\n\nname = ;\n", ":3: syntax error");
 	bad_file("name = \"unfinished\n", ":2: syntax error");
-	bad_file("\nheartbeat_interval = 0;\n", ":2: setting "
+	bad_file("\nheartbeat_interval = 0;\n",
+			 ":2: setting "
 			 "\"heartbeat_interval\": 0 ms is outside the range 1 to 50000");
-	bad_file("heartbeat_interval = 1.5;\n", ":1: setting "
+	bad_file("heartbeat_interval = 1.5;\n",
+			 ":1: setting "
 			 "\"heartbeat_interval\": must be a string, a whole number, true "
 			 "or false, or a list of strings");
-	bad_file("name = { a = 1; };\n", ":1: setting \"name\": must be a string, "
+	bad_file("name = { a = 1; };\n",
+			 ":1: setting \"name\": must be a string, "
 			 "a whole number, true or false, or a list of strings");
-	bad_file("listen_client_urls = [1, 2];\n", ":1: setting "
+	bad_file("listen_client_urls = [1, 2];\n",
+			 ":1: setting "
 			 "\"listen_client_urls\": must be a string, a whole number, true "
 			 "or false, or a list of strings");
-	bad_file("client_cert_auth = \"perhaps\";\n", ":1: setting "
+	bad_file("client_cert_auth = \"perhaps\";\n",
+			 ":1: setting "
 			 "\"client_cert_auth\": must be true or false, not \"perhaps\"");
-	bad_file("heart_beat_interval = 5;\n", ":1: unknown setting "
+	bad_file("heart_beat_interval = 5;\n",
+			 ":1: unknown setting "
 			 "\"heart_beat_interval\"; did you mean \"heartbeat_interval\"?");
 	bad_file("what_is_this = 5;\n", ":1: unknown setting \"what_is_this\"");
 	bad_file("# x\nquota_backend_bytes = 9999999999999999999;\n",
@@ -791,27 +924,33 @@ test_file_errors(void **state)
 			 ":1: the number 0x8000000000000000L is too large");
 	bad_file("@include \"/etc/passwd\"\n", ":1: @include is not supported");
 	bad_file("config_file = \"x\";\n", ":1: setting \"config_file\" cannot "
-			 "stand in the file itself");
-	snprintf(message, sizeof(message), ":2: setting \"max_txn_ops\" was given "
-			 "before (%s:1)", file);
+									   "stand in the file itself");
+	snprintf(message, sizeof(message),
+			 ":2: setting \"max_txn_ops\" was given "
+			 "before (%s:1)",
+			 file);
 	bad_file("max-txn-ops = 5;\nmax_txn_ops = 6;\n", message);
 	bad_file("client_cert_auth = true;\n", ":1: setting \"client_cert_auth\": "
-			 "needs trusted_ca_file");
+										   "needs trusted_ca_file");
 }
 
 static void
 test_file_unreadable(void **state)
 {
-	char		message[512];
-	char		none[300];
-	FILE	   *f;
+	char message[512];
+	char none[300];
+	FILE *f;
 
 	snprintf(none, sizeof(none), "%s/none.conf", dir);
-	snprintf(message, sizeof(message), "%s: cannot read the settings file: No "
-			 "such file or directory", none);
+	snprintf(message, sizeof(message),
+			 "%s: cannot read the settings file: No "
+			 "such file or directory",
+			 none);
 	bad(message, "--config-file", none);
-	snprintf(message, sizeof(message), "%s: the settings file is not a "
-			 "regular file", dir);
+	snprintf(message, sizeof(message),
+			 "%s: the settings file is not a "
+			 "regular file",
+			 dir);
 	bad(message, "--config-file", dir);
 
 	f = fopen(file, "w");
@@ -846,7 +985,8 @@ test_file_in_data_dir(void **state)
 	assert_string_equal(guc_name, "other");
 	write_file("data_dir = \"/elsewhere\";\n");
 	bad(in_file(":1: setting \"data_dir\" cannot stand in a file that was "
-				"found in the data directory"), "--data-dir", dir);
+				"found in the data directory"),
+		"--data-dir", dir);
 	/* named, it may */
 	good("--config-file", file, NULL);
 	assert_string_equal(guc_data_dir, "/elsewhere");
@@ -1004,12 +1144,13 @@ test_yaml(void **state)
 static void
 test_yaml_security(void **state)
 {
-	char		text[1024];
+	char text[1024];
 
-	snprintf(text, sizeof(text), "client-transport-security:\n"
+	snprintf(text, sizeof(text),
+			 "client-transport-security:\n"
 			 "  cert-file: %s\n  key-file: \"%s\"\n  client-cert-auth: true\n"
-			 "  trusted-ca-file: %s\n  allowed-hostname: [a, b]\n", pem, pem,
-			 pem);
+			 "  trusted-ca-file: %s\n  allowed-hostname: [a, b]\n",
+			 pem, pem, pem);
 	good_file(text);
 	assert_string_equal(guc_cert_file, pem);
 	assert_string_equal(guc_key_file, pem);
@@ -1022,38 +1163,44 @@ test_yaml_security(void **state)
 	bad_file("client-transport-security:\n  allowed-cn: [x]\n",
 			 ":2: unknown setting \"allowed-cn\" in "
 			 "\"client-transport-security\"");
-	bad_file("name: x\ntls-min-verson: TLS1.3\n", ":2: unknown setting "
+	bad_file("name: x\ntls-min-verson: TLS1.3\n",
+			 ":2: unknown setting "
 			 "\"tls-min-verson\"; did you mean \"tls_min_version\"?");
-	bad_file("client-transport-security: true\n", ":1: "
+	bad_file("client-transport-security: true\n",
+			 ":1: "
 			 "\"client-transport-security\" must hold settings of its own "
 			 "(name: value)");
 	bad_file("a: &a\n  client-cert-auth: true\n<<: *a\n",
 			 ":3: merge keys (<<) are not supported");
-	bad_file("discovery-config:\n  client: {endpoints: [a]}\n", ":2: setting "
-			 "\"discovery_endpoints\" is refused: No cluster is discovered: the "
-			 "member would run alone, beside those it was to join.");
+	bad_file(
+		"discovery-config:\n  client: {endpoints: [a]}\n",
+		":2: setting "
+		"\"discovery_endpoints\" is refused: No cluster is discovered: the "
+		"member would run alone, beside those it was to join.");
 }
 
 static void
 test_yaml_errors(void **state)
 {
-	char		message[512];
+	char message[512];
 
 	bad_file("name: x\nmax-txn-ops: many\n", ":2: setting \"max_txn_ops\": "
-			 "\"many\" is not a whole number");
+											 "\"many\" is not a whole number");
 	bad_file("name: x\n  max-txn-ops: 5\n",
 			 ":2: mapping values are not allowed in this context");
 	bad_file("name: \"x\n", ":2: found unexpected end of stream");
 	bad_file("--- [a]\n", ":1: the file does not consist of settings (name: "
-			 "value)");
-	bad_file("name: {a: b}\n", ":1: setting \"name\": must be a string, a whole "
+						  "value)");
+	bad_file("name: {a: b}\n",
+			 ":1: setting \"name\": must be a string, a whole "
 			 "number, true or false, or a list of strings");
 	bad_file("name: [[a]]\n", ":1: setting \"name\": must be a string, a whole "
-			 "number, true or false, or a list of strings");
-	bad_file("name: x\n[a]: b\n",
-			 ":2: the name of a setting must be a string");
-	snprintf(message, sizeof(message), ":2: setting \"name\" was given before "
-			 "(%s:1)", file);
+							  "number, true or false, or a list of strings");
+	bad_file("name: x\n[a]: b\n", ":2: the name of a setting must be a string");
+	snprintf(message, sizeof(message),
+			 ":2: setting \"name\" was given before "
+			 "(%s:1)",
+			 file);
 	bad_file("name: x\nname: y\n", message);
 }
 
@@ -1168,8 +1315,8 @@ test_reload(void **state)
 static void
 test_export(void **state)
 {
-	Buf			text;
-	Buf			again;
+	Buf text;
+	Buf again;
 
 	buf_init(&text, NULL);
 	buf_init(&again, NULL);
@@ -1203,13 +1350,16 @@ test_bad_import(void **state)
 {
 	static const struct
 	{
-		Bytes		text;
+		Bytes text;
 		const char *error;
-	}			rows[] = {
-		{BYTES_LITERAL("cors=x\0max_concurrent_streams=0\0"), "outside the range"},
-		{BYTES_LITERAL("cors=x\0tls_max_version=TLS1.2\0tls_min_version=TLS1.3\0"),
-		"is lower than tls_min_version"},
-		{BYTES_LITERAL("cors=x\0client_cert_auth=true\0"), "needs trusted_ca_file"},
+	} rows[] = {
+		{BYTES_LITERAL("cors=x\0max_concurrent_streams=0\0"),
+		 "outside the range"},
+		{BYTES_LITERAL(
+			 "cors=x\0tls_max_version=TLS1.2\0tls_min_version=TLS1.3\0"),
+		 "is lower than tls_min_version"},
+		{BYTES_LITERAL("cors=x\0client_cert_auth=true\0"),
+		 "needs trusted_ca_file"},
 		{BYTES_LITERAL("cors=x\0name=m2\0"), "cannot be read"},
 		{BYTES_LITERAL("cors=x\0unknown=1\0"), "cannot be read"},
 		{BYTES_LITERAL("cors=x\0cors\0"), "cannot be read"},
@@ -1254,8 +1404,8 @@ test_effective(void **state)
 	good("--quota-backend-bytes=-1", NULL);
 	assert_true(guc_effective_quota() == INT64_MAX);
 	assert_true(guc_effective_shared_memory() > INT64_C(8) << 30);
-	good("--quota-backend-bytes=9223372036854775807",
-		 "--auth-hash-slots=3", NULL);
+	good("--quota-backend-bytes=9223372036854775807", "--auth-hash-slots=3",
+		 NULL);
 	assert_true(guc_effective_shared_memory() > 0);
 	assert_int_equal(guc_effective_hash_slots(), 3);
 	good("--shared-memory-size=1GiB", NULL);
@@ -1269,10 +1419,10 @@ test_effective(void **state)
 static void
 test_sample(void **state)
 {
-	FILE	   *f = fopen(file, "w+");
-	char		text[65536];
-	size_t		n;
-	int			nsettings = 0;
+	FILE *f = fopen(file, "w+");
+	char text[65536];
+	size_t n;
+	int nsettings = 0;
 
 	guc_print_sample(f);
 	rewind(f);
@@ -1283,8 +1433,7 @@ test_sample(void **state)
 	for (char *line = strtok(text, "\n"); line != NULL;
 		 line = strtok(NULL, "\n"))
 	{
-		bool		is_setting = line[0] == '#' && line[1] != ' ' &&
-			line[1] != '\0';
+		bool is_setting = line[0] == '#' && line[1] != ' ' && line[1] != '\0';
 
 		nsettings += is_setting;
 		fprintf(f, "%s\n", line + is_setting);
@@ -1308,9 +1457,9 @@ test_sample(void **state)
 static void
 test_prints(void **state)
 {
-	char	   *text;
-	size_t		size;
-	FILE	   *f = open_memstream(&text, &size);
+	char *text;
+	size_t size;
+	FILE *f = open_memstream(&text, &size);
 
 	guc_print_help(f);
 	fflush(f);
@@ -1324,7 +1473,7 @@ test_prints(void **state)
 	guc_print_manual(f);
 	fflush(f);
 	assert_non_null(strstr(text, "| `--heartbeat-interval` | `100` | "
-						   "ms, 1 to 50000 | start |"));
+								 "ms, 1 to 50000 | start |"));
 	assert_non_null(strstr(text, "| `--wal-dir` | The raft log lies"));
 	assert_non_null(strstr(text, "| `--log-output` | same as `log_outputs` |"));
 	fclose(f);
@@ -1342,7 +1491,7 @@ setup(void **state)
 		if (strncmp(*var, "ETCD_", 5) == 0 ||
 			strncmp(*var, "CLAVIGER_", 9) == 0)
 		{
-			char	   *name = strndup(*var, strcspn(*var, "="));
+			char *name = strndup(*var, strcspn(*var, "="));
 
 			unsetenv(name);
 			free(name);

@@ -1,7 +1,7 @@
 /*
  * t_injection.c
- *	  Injection points: each action, the passage it fires at, trigger files,
- *	  and lists that cannot be read.
+ *    Injection points: each action, the passage it fires at, trigger files,
+ *    and lists that cannot be read.
  */
 /* build: also tsan */
 #include "server.h"
@@ -46,8 +46,8 @@ disarm(void **state)
 static int
 status_of(const char *list)
 {
-	pid_t		pid = fork();
-	int			status;
+	pid_t pid = fork();
+	int status;
 
 	assert_true(pid >= 0);
 	if (pid == 0)
@@ -58,7 +58,7 @@ status_of(const char *list)
 	assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
 	if (WIFSTOPPED(status))
 	{
-		int			last;
+		int last;
 
 		kill(pid, SIGKILL);
 		assert_int_equal(waitpid(pid, &last, 0), pid);
@@ -73,8 +73,9 @@ test_error_at_each_passage_or_at_one(void **state)
 	for (int i = 0; i < 5; i++)
 		assert_int_equal(INJECTION_POINT("here"), ENOSPC);
 	for (int i = 1; i <= 6; i++)
-		assert_int_equal(INJECTION_POINT("there"),
-						 i == 3 ? EIO : i == 4 ? ENXIO : 0);
+		assert_int_equal(INJECTION_POINT("there"), i == 3 ? EIO :
+												   i == 4 ? ENXIO :
+															0);
 	assert_int_equal(INJECTION_POINT("elsewhere"), 0);
 	assert_int_equal(INJECTION_POINT("her"), 0);
 	/* counted anew */
@@ -85,7 +86,7 @@ test_error_at_each_passage_or_at_one(void **state)
 static void
 test_sleep(void **state)
 {
-	int64_t		before = clock_monotonic_ms();
+	int64_t before = clock_monotonic_ms();
 
 	arm("here=sleep:60");
 	assert_int_equal(INJECTION_POINT("here"), 0);
@@ -103,10 +104,10 @@ remove_later(void *path)
 static void
 test_hold_until_the_file_is_removed(void **state)
 {
-	char		path[] = "/tmp/t_injection_hold_XXXXXX";
-	char		list[64];
-	pthread_t	thread;
-	int			fd = mkstemp(path);
+	char path[] = "/tmp/t_injection_hold_XXXXXX";
+	char list[64];
+	pthread_t thread;
+	int fd = mkstemp(path);
 
 	assert_true(fd >= 0);
 	close(fd);
@@ -123,7 +124,7 @@ test_hold_until_the_file_is_removed(void **state)
 static void
 test_ends(void **state)
 {
-	int			status = status_of("here=kill");
+	int status = status_of("here=kill");
 
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 	status = status_of("here=abort");
@@ -155,13 +156,13 @@ test_stop_stops_the_thread_that_passes(void **state)
 	assert_ptr_not_equal(went_on, MAP_FAILED);
 	for (int i = 0; i < 100; i++)
 	{
-		pid_t		pid = fork();
-		int			status;
+		pid_t pid = fork();
+		int status;
 
 		assert_true(pid >= 0);
 		if (pid == 0)
 		{
-			pthread_t	thread;
+			pthread_t thread;
 
 			alarm(60);
 			arm("here=stop");
@@ -183,9 +184,9 @@ test_stop_stops_the_thread_that_passes(void **state)
 static void
 test_trigger_file_fires_once(void **state)
 {
-	char		path[] = "/tmp/t_injection.XXXXXX";
-	int			fd = mkstemp(path);
-	char		list[128];
+	char path[] = "/tmp/t_injection.XXXXXX";
+	int fd = mkstemp(path);
+	char list[128];
 
 	assert_true(fd >= 0);
 	close(fd);
@@ -200,15 +201,19 @@ static void
 test_unreadable_lists_end_the_process(void **state)
 {
 	static const char *const bad[] = {
-		"here", "here=", "=kill", "here=die", "here=kill:1", "here=error",
-		"here=error:", "here=error:0", "here=error:x", "here=error:4096",
-		"here=error:-1", "here=sleep:9999999", "here@=kill", "here@0=kill",
-		"here@x=kill", "here=kill,there",
+		"here",			 "here=",
+		"=kill",		 "here=die",
+		"here=kill:1",	 "here=error",
+		"here=error:",	 "here=error:0",
+		"here=error:x",	 "here=error:4096",
+		"here=error:-1", "here=sleep:9999999",
+		"here@=kill",	 "here@0=kill",
+		"here@x=kill",	 "here=kill,there",
 	};
 
 	for (size_t i = 0; i < lengthof(bad); i++)
 	{
-		int			status = status_of(bad[i]);
+		int status = status_of(bad[i]);
 
 		if (!WIFEXITED(status) || WEXITSTATUS(status) != ELOG_EXIT_FATAL)
 			fail_msg("taken: %s", bad[i]);

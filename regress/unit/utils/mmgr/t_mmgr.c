@@ -1,6 +1,6 @@
 /*
  * t_mmgr.c
- *	  Memory contexts: alignment, lifetimes, cleanup order.
+ *    Memory contexts: alignment, lifetimes, cleanup order.
  */
 #include "server.h"
 
@@ -26,11 +26,11 @@ static void
 test_pieces_are_aligned_and_apart(void **state UNUSED)
 {
 	MemContext *mcx = mcx_create(NULL, "test");
-	uint8_t    *pieces[500];
+	uint8_t *pieces[500];
 
 	for (size_t i = 0; i < lengthof(pieces); i++)
 	{
-		size_t		size = (i * 37) % 3000;
+		size_t size = (i * 37) % 3000;
 
 		pieces[i] = mcx_alloc(mcx, size);
 		assert_int_equal((uintptr_t) pieces[i] % 16, 0);
@@ -38,7 +38,7 @@ test_pieces_are_aligned_and_apart(void **state UNUSED)
 	}
 	for (size_t i = 0; i < lengthof(pieces); i++)
 	{
-		size_t		size = (i * 37) % 3000;
+		size_t size = (i * 37) % 3000;
 
 		for (size_t j = 0; j < size; j++)
 			assert_int_equal(pieces[i][j], i & 0xff);
@@ -86,7 +86,7 @@ static void
 test_memory_is_reused_after_reset(void **state UNUSED)
 {
 	MemContext *mcx = mcx_create(NULL, "test");
-	size_t		first = 0;
+	size_t first = 0;
 
 	for (int round = 0; round < 100; round++)
 	{
@@ -105,7 +105,7 @@ static void
 test_strings(void **state UNUSED)
 {
 	MemContext *mcx = mcx_create(NULL, "test");
-	Bytes		copy = mcx_bytes_dup(mcx, BYTES_LITERAL("a\0b"));
+	Bytes copy = mcx_bytes_dup(mcx, BYTES_LITERAL("a\0b"));
 
 	assert_int_equal(copy.len, 3);
 	assert_memory_equal(copy.data, "a\0b", 3);

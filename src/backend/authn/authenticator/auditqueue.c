@@ -1,10 +1,10 @@
 /*
  * auditqueue.c
- *	  Completes the audit events of backends, and passes them to the modules
- *	  with an audit sink.  Also records key usage (authz/keyusage.h).
+ *    Completes the audit events of backends, and passes them to the modules
+ *    with an audit sink.  Also records key usage (authz/keyusage.h).
  *
- *	backend: request and decision      --+--> one JSON object
- *	this file: time, user, by, address --'      --> each audit sink
+ *  backend: request and decision      --+--> one JSON object
+ *  this file: time, user, by, address --'      --> each audit sink
  *
  * If events wait in a backend, it sends several at once, each on a line.
  *
@@ -38,24 +38,26 @@
 
 typedef struct AuditWork
 {
-	AuthRequester		requester;
-	bool		is_own;			/* an event of the authenticator: no
-								 * requester */
-	Buf			events;			/* one on each line */
-	uint32_t	next_hook;
-	AuditDoneFn done;			/* of an own event; may be NULL */
-	void	   *arg;
+	AuthRequester requester;
+	bool is_own; /* an event of the authenticator: no requester */
+	Buf events;	 /* one on each line */
+	uint32_t next_hook;
+	AuditDoneFn done; /* of an own event; may be NULL */
+	void *arg;
 } AuditWork;
 
-static uint64_t lost_before;	/* events at the last count */
-static bool has_events;			/* since the last report_losses() */
+static uint64_t lost_before; /* events at the last count */
+static bool has_events;		 /* since the last report_losses() */
 
 static int64_t report_losses(void);
-static bool complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events);
+static bool complete_all(const AuthRequester *requester,
+						 const AuthRequest *authreq, Buf *events);
 static void begin_event(Buf *event);
-static void complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members, Buf *event);
+static void complete(const AuthRequester *requester, Bytes encoded_identity,
+					 Bytes members, Buf *event);
 static bool are_valid(Bytes members);
-static void put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event);
+static void put_user(const AuthRequester *requester, Bytes encoded_identity,
+					 Buf *event);
 static void call_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
 static void finish(AuditWork *work, ErrCode error);
@@ -75,8 +77,8 @@ auditqueue_work(void)
 
 	while (mailbox_next(MAILBOX_AUDIT, &request))
 	{
-		AuditWork  *work = xcalloc(1, sizeof(*work));
-		AuthRequest		authreq = {.kind = 0};
+		AuditWork *work = xcalloc(1, sizeof(*work));
+		AuthRequest authreq = {.kind = 0};
 
 		work->requester = (AuthRequester) {
 			.channel = MAILBOX_AUDIT,
@@ -85,14 +87,17 @@ auditqueue_work(void)
 			.id = request.id,
 		};
 		buf_init(&work->events, NULL);
-		if (authmsg_decode_request(request.text, &authreq) && authreq.kind == AUTHREQ_USAGE)
+		if (authmsg_decode_request(request.text, &authreq) &&
+			authreq.kind == AUTHREQ_USAGE)
 		{
 			finish(work, auditqueue_keep_usage(&work->requester, &authreq));
 			continue;
 		}
-		if (authreq.kind != AUTHREQ_AUDIT || !complete_all(&work->requester, &authreq, &work->events))
+		if (authreq.kind != AUTHREQ_AUDIT ||
+			!complete_all(&work->requester, &authreq, &work->events))
 		{
-			elog_error("the event of slot %d for the audit is malformed", work->requester.slot);
+			elog_error("the event of slot %d for the audit is malformed",
+					   work->requester.slot);
 			finish(work, ERR_INTERNAL);
 			continue;
 		}
@@ -106,13 +111,15 @@ auditqueue_work(void)
  * authenticated.
  */
 ErrCode
-auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq)
+auditqueue_keep_usage(const AuthRequester *requester,
+					  const AuthRequest *authreq)
 {
-	Bytes		encoded_identity = authreq->user;
-	Identity	identity;
-	UsageItem	item;
+	Bytes encoded_identity = authreq->user;
+	Identity identity;
+	UsageItem item;
 
-	if (authreq->secret.len != sizeof(item) || !identity_decode(&encoded_identity, &identity) ||
+	if (authreq->secret.len != sizeof(item) ||
+		!identity_decode(&encoded_identity, &identity) ||
 		!sessionauth_covers(requester->slot, requester->generation, &identity))
 		return ERR_INTERNAL;
 	memcpy(&item, authreq->secret.data, sizeof(item));
@@ -125,36 +132,44 @@ auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq
 void
 auditqueue_note_rescue(const char *requester)
 {
-	AuditWork  *work = xcalloc(1, sizeof(*work));
+	AuditWork *work = xcalloc(1, sizeof(*work));
 
 	work->is_own = true;
 	buf_init(&work->events, NULL);
 	begin_event(&work->events);
-	buf_printf(&work->events, ",\"address\":\"local\",\"class\":\"auth\",\"rpc\":\"Control/Rescue\","
-			   "\"decision\":\"permitted\",\"target_user\":\"" AUTH_ROOT_USER "\",\"name\":");
+	buf_printf(
+		&work->events,
+		",\"address\":\"local\",\"class\":\"auth\",\"rpc\":\"Control/Rescue\","
+		"\"decision\":\"permitted\",\"target_user\":\"" AUTH_ROOT_USER
+		"\",\"name\":");
 	jsontext_put_string(&work->events, bytes_from_cstr(requester));
 	buf_put_u8(&work->events, '}');
 	call_next_sink(work);
 }
 
 void
-auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditDoneFn done, void *arg)
+auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
+					  AuditDoneFn done, void *arg)
 {
-	AuditWork  *work = xcalloc(1, sizeof(*work));
-	char		address[ADDRESS_TEXT_BYTES];
+	AuditWork *work = xcalloc(1, sizeof(*work));
+	char address[ADDRESS_TEXT_BYTES];
 
-	*work = (AuditWork) {.is_own = true,.done = done,.arg = arg};
+	*work = (AuditWork) {.is_own = true, .done = done, .arg = arg};
 	buf_init(&work->events, NULL);
 	begin_event(&work->events);
 	buf_printf(&work->events, ",\"address\":");
-	jsontext_put_string(&work->events, moduleuser_address_text(origin, address));
-	buf_printf(&work->events, ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
-			   "\"decision\":\"%s\",\"name\":", error == ERR_NONE ? "permitted" : "denied");
+	jsontext_put_string(&work->events,
+						moduleuser_address_text(origin, address));
+	buf_printf(&work->events,
+			   ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
+			   "\"decision\":\"%s\",\"name\":",
+			   error == ERR_NONE ? "permitted" : "denied");
 	jsontext_put_string(&work->events, name);
 	if (error != ERR_NONE && error != ERR_AUTH_FAILED)
 	{
 		buf_printf(&work->events, ",\"error\":");
-		jsontext_put_string(&work->events, bytes_from_cstr(err_info(error)->text));
+		jsontext_put_string(&work->events,
+							bytes_from_cstr(err_info(error)->text));
 	}
 	buf_put_u8(&work->events, '}');
 	call_next_sink(work);
@@ -167,9 +182,9 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error, AuditD
 static int64_t
 report_losses(void)
 {
-	static int64_t due_ms;		/* 0: there was no event since the last count */
-	int64_t		now_ms = clock_monotonic_ms();
-	uint64_t	lost;
+	static int64_t due_ms; /* 0: there was no event since the last count */
+	int64_t now_ms = clock_monotonic_ms();
+	uint64_t lost;
 
 	if (due_ms == 0 && has_events)
 		due_ms = now_ms + COUNT_MS;
@@ -179,23 +194,28 @@ report_losses(void)
 	due_ms = 0;
 	lost = counter_get(COUNTER_AUDIT_LOST);
 	if (lost > lost_before)
-		elog_write(LOG_LEVEL_WARNING, NULL, "With audit_required, clients wait for the audit instead.",
-				   "%" PRIu64 " events are missing in the audit: there were too many, or a module has failed",
-				   lost - lost_before);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"With audit_required, clients wait for the audit instead.",
+			"%" PRIu64
+			" events are missing in the audit: there were too many, or a module has failed",
+			lost - lost_before);
 	lost_before = lost;
 	return -1;
 }
 
 /* Returns false if the events are malformed or too many. */
 static bool
-complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *events)
+complete_all(const AuthRequester *requester, const AuthRequest *authreq,
+			 Buf *events)
 {
-	Bytes		rest = authreq->secret;
+	Bytes rest = authreq->secret;
 
 	for (int n = 0; n < AUDIT_MAX_BATCH; n++)
 	{
 		const uint8_t *end = memchr(rest.data, '\n', rest.len);
-		Bytes		members = bytes_make(rest.data, end == NULL ? rest.len : (size_t) (end - rest.data));
+		Bytes members = bytes_make(
+			rest.data, end == NULL ? rest.len : (size_t) (end - rest.data));
 
 		if (!are_valid(members))
 			return false;
@@ -212,10 +232,10 @@ complete_all(const AuthRequester *requester, const AuthRequest *authreq, Buf *ev
 static void
 begin_event(Buf *event)
 {
-	int64_t		now_ms = clock_realtime_ms();
-	time_t		now_s = (time_t) (now_ms / 1000);
-	char		text[32];
-	struct tm	tm;
+	int64_t now_ms = clock_realtime_ms();
+	time_t now_s = (time_t) (now_ms / 1000);
+	char text[32];
+	struct tm tm;
 
 	gmtime_r(&now_s, &tm);
 	strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &tm);
@@ -227,10 +247,11 @@ begin_event(Buf *event)
  * that a backend cannot forge them.
  */
 static void
-complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members, Buf *event)
+complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members,
+		 Buf *event)
 {
 	const HbaOrigin origin = sessionauth_origin(requester->slot);
-	char		text[ADDRESS_TEXT_BYTES];
+	char text[ADDRESS_TEXT_BYTES];
 
 	begin_event(event);
 	put_user(requester, encoded_identity, event);
@@ -245,10 +266,11 @@ complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members, 
 static bool
 are_valid(Bytes members)
 {
-	static const char *const own[] = {"time", "user", "by", "unproved", "address"};
-	Buf			text;
-	json_t	   *object;
-	bool		is_good;
+	static const char *const own[] = {"time", "user", "by", "unproved",
+									  "address"};
+	Buf text;
+	json_t *object;
+	bool is_good;
 
 	buf_init(&text, NULL);
 	buf_put_u8(&text, '{');
@@ -276,11 +298,13 @@ put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event)
 		[IDENTITY_CN] = "connection",
 		[IDENTITY_MODULE] = "module",
 	};
-	Identity	identity;
+	Identity identity;
 
-	if (!identity_decode(&encoded_identity, &identity) || identity.kind == IDENTITY_NONE)
+	if (!identity_decode(&encoded_identity, &identity) ||
+		identity.kind == IDENTITY_NONE)
 		return;
-	if (!sessionauth_has_covered(requester->slot, requester->generation, &identity))
+	if (!sessionauth_has_covered(requester->slot, requester->generation,
+								 &identity))
 	{
 		buf_printf(event, ",\"user\":null,\"unproved\":");
 		jsontext_put_string(event, identity.user);
@@ -298,7 +322,7 @@ put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event)
 static void
 call_next_sink(AuditWork *work)
 {
-	ModuleUse  *use;
+	ModuleUse *use;
 
 	has_events = true;
 	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
@@ -306,10 +330,12 @@ call_next_sink(AuditWork *work)
 		work->next_hook++;
 		if (!module_has_function(use, MODULE_AUDIT))
 			continue;
-		module_send(use, &(ModuleRequest) {
-			.call = MODULE_AUDIT,
-			.event = buf_bytes(&work->events),
-		}, on_sink, work);
+		module_send(use,
+					&(ModuleRequest) {
+						.call = MODULE_AUDIT,
+						.event = buf_bytes(&work->events),
+					},
+					on_sink, work);
 		return;
 	}
 	finish(work, ERR_NONE);

@@ -1,7 +1,7 @@
 /*
  * authconfig.c
- *	  The configuration that the authenticator has in force: the keys of JWTs,
- *	  the HBA rules, and the modules.
+ *    The configuration that the authenticator has in force: the keys of JWTs,
+ *    the HBA rules, and the modules.
  */
 #include "server.h"
 
@@ -18,7 +18,7 @@
 #include "storage/ipc/published.h"
 
 static JwtProvider *jwt;
-static uint64_t serial = 1;		/* of the HBA rules */
+static uint64_t serial = 1; /* of the HBA rules */
 static uint64_t noted_hooks;
 
 static void take_rules(void);
@@ -29,7 +29,7 @@ static void take_rules(void);
 void
 authconfig_open_jwt(uint64_t reload_generation)
 {
-	char		text[1024];
+	char text[1024];
 
 	if (strncmp(guc_auth_token, "jwt", 3) != 0)
 		return;
@@ -51,7 +51,7 @@ authconfig_jwt(void)
 void
 authconfig_reload(uint64_t reload_generation)
 {
-	char		error[1024];
+	char error[1024];
 
 	if (jwt != NULL)
 		tokencache_reset(reload_generation);
@@ -84,7 +84,7 @@ authconfig_choose_modules(void)
 void
 authconfig_note_hooks(void)
 {
-	uint64_t	functions = guc_rbac ? 0 : MODULE_HAS(MODULE_LIMIT);
+	uint64_t functions = guc_rbac ? 0 : MODULE_HAS(MODULE_LIMIT);
 	const ModuleUse *use;
 
 	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
@@ -115,8 +115,8 @@ authconfig_hba_serial(void)
 static void
 take_rules(void)
 {
-	char		error[1024];
-	Buf			text;
+	char error[1024];
+	Buf text;
 
 	buf_init(&text, NULL);
 	/* the postmaster has parsed the same text */

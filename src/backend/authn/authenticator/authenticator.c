@@ -1,12 +1,12 @@
 /*
  * authenticator.c
- *	  The process that checks passwords and tokens for all backends.
+ *    The process that checks passwords and tokens for all backends.
  *
- *	backend --mailbox--> authenticator --> hashing threads (hashpool.c)
- *	                          |      \--> the store (authstore/simpletoken.c)
- *	                          |       \-> modules (authn/module/manager.c)
- *	                          v
- *	                     raft worker: log entries for tokens
+ *  backend --mailbox--> authenticator --> hashing threads (hashpool.c)
+ *                            |      \--> the store (authstore/simpletoken.c)
+ *                            |       \-> modules (authn/module/manager.c)
+ *                            v
+ *                       raft worker: log entries for tokens
  *
  * login.c checks passwords, validate.c finds the users of tokens.  No other
  * process may propose the log entry that makes a token known to all members
@@ -32,7 +32,7 @@
 #include "storage/ipc/control.h"
 
 static uint64_t reload_generation;
-static bool had_rbac;			/* the setting, at the last reload */
+static bool had_rbac; /* the setting, at the last reload */
 
 static int64_t work(void);
 static void reload_if_requested(void);
@@ -64,7 +64,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 static int64_t
 work(void)
 {
-	int64_t		next_ms;
+	int64_t next_ms;
 
 	reload_if_requested();
 	module_work();
@@ -90,8 +90,8 @@ work(void)
 static void
 reload_if_requested(void)
 {
-	uint64_t	generation = control_reload_generation();
-	char	   *old_modules;
+	uint64_t generation = control_reload_generation();
+	char *old_modules;
 
 	if (generation == reload_generation)
 		return;

@@ -1,15 +1,15 @@
 /*
  * authenticator.h
- *	  Shared by the files of the authenticator.
+ *    Shared by the files of the authenticator.
  *
  * A file calls only files in lower rows.  The README says what each is for.
  *
- *	authenticator.c
- *	login.c  rescue.c  staleness_probe.c
- *	validate.c  faildelay.c
- *	revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c
- *	authconfig.c  authreply.c  moduleuser.c
- *	authn/module/manager.c
+ *  authenticator.c
+ *  login.c  rescue.c  staleness_probe.c
+ *  validate.c  faildelay.c
+ *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c
+ *  authconfig.c  authreply.c  moduleuser.c
+ *  authn/module/manager.c
  */
 #ifndef AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
 #define AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
@@ -30,10 +30,10 @@
 typedef struct AuthRequester
 {
 	MailboxChannel channel;
-	int			slot;
-	uint64_t	generation;		/* of the slot's owner */
-	uint64_t	id;
-	uint32_t	token_slot;			/* TOKEN: see authn/sessionauth.h */
+	int slot;
+	uint64_t generation; /* of the slot's owner */
+	uint64_t id;
+	uint32_t token_slot; /* TOKEN: see authn/sessionauth.h */
 } AuthRequester;
 
 /* ---- authreply.c ---- */
@@ -42,7 +42,8 @@ typedef struct AuthRequester
  * A reply with an error has no other content, except for ERR_PASSWORD_REFUSED,
  * whose text gives the reason.
  */
-extern void authreply_send(const AuthRequester *requester, const AuthReply *reply);
+extern void authreply_send(const AuthRequester *requester,
+						   const AuthReply *reply);
 extern void authreply_send_error(const AuthRequester *requester, ErrCode error);
 
 /* ---- authconfig.c ---- */
@@ -77,14 +78,15 @@ extern uint64_t authconfig_hba_serial(void);
  * user who does not exist, gives roles to the name of a stored user, or gives
  * more roles than fit.
  */
-extern ErrCode moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
-								 Identity *identity);
+extern ErrCode moduleuser_identity(const ModuleReport *response,
+								   const StoreVersion *v, Identity *identity);
 /* Does moduleuser_identity() keep a role of this name? */
 extern bool moduleuser_keeps_role(const StoreVersion *v, Bytes name);
 
 /* The address of a client as modules see it: "192.0.2.7", "local". */
 #define ADDRESS_TEXT_BYTES 48
-extern Bytes moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES]);
+extern Bytes moduleuser_address_text(const HbaOrigin *origin,
+									 char text[ADDRESS_TEXT_BYTES]);
 
 /* ---- login.c ---- */
 extern void login_begin(void);
@@ -109,7 +111,8 @@ extern void faildelay_note(HashJob *job);
  * queued_ms on.  Returns -1 if a measurement must end first; its end wakes the
  * authenticator.
  */
-extern int64_t faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds);
+extern int64_t faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms,
+									int64_t max_rounds);
 
 /* ---- validate.c ---- */
 extern void validate_begin(void);
@@ -125,7 +128,8 @@ extern bool tokenqueue_is_empty(void);
 /* For TokenLookupOps. */
 extern int64_t token_ttl_unreported_use_ms(const SimpleToken *token);
 /* The time until the token expires without use; 0 or less: it has expired. */
-extern int64_t token_ttl_left_ms(const StoreVersion *v, const SimpleToken *token);
+extern int64_t token_ttl_left_ms(const StoreVersion *v,
+								 const SimpleToken *token);
 extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *token);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t token_ttl_work(void);
@@ -137,7 +141,8 @@ extern int64_t staleness_probe_work(void);
 /* ---- auditqueue.c ---- */
 extern void auditqueue_begin(void);
 /* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
-extern ErrCode auditqueue_keep_usage(const AuthRequester *requester, const AuthRequest *authreq);
+extern ErrCode auditqueue_keep_usage(const AuthRequester *requester,
+									 const AuthRequest *authreq);
 /*
  * `clav_ctl rescue` has given root a new password.  requester: the person who
  * ran it.
@@ -145,14 +150,14 @@ extern ErrCode auditqueue_keep_usage(const AuthRequester *requester, const AuthR
 extern void auditqueue_note_rescue(const char *requester);
 
 /* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
-typedef void (*AuditDoneFn) (void *arg, ErrCode error);
+typedef void (*AuditDoneFn)(void *arg, ErrCode error);
 
 /*
  * Give the event of a login to the modules.  error: ERR_NONE if the login is
  * permitted.  done may be NULL, and may be called before this returns.
  */
-extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
-							  AuditDoneFn done, void *arg);
+extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name,
+								  ErrCode error, AuditDoneFn done, void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
 
@@ -161,24 +166,23 @@ extern int64_t auditqueue_work(void);
 /* A token that modules check again and again, until the client is gone. */
 typedef struct Revalidation
 {
-	AuthRequester		requester;
-	ModuleUse  *use;			/* the module that has accepted the token; NULL:
-								 * a token of the server */
-	bool		is_rechecked;	/* false: no module checks it, it only
-								 * expires */
-	Bytes		token;
-	Identity	identity;
-	int64_t		expires_s;		/* 0: never */
-	int64_t		recheck_s;		/* 0: by default */
-	uint64_t	begun_rechecks; /* revalidate_rechecks() before the modules got
-								 * the request */
+	AuthRequester requester;
+	ModuleUse *use; /* the module that has accepted the token; NULL: a token of
+					   the server */
+	bool is_rechecked; /* false: no module checks it, it only expires */
+	Bytes token;
+	Identity identity;
+	int64_t expires_s;		 /* 0: never */
+	int64_t recheck_s;		 /* 0: by default */
+	uint64_t begun_rechecks; /* revalidate_rechecks() before the modules got the
+								request */
 } Revalidation;
 
 /*
  * Have the modules check the token again.  The argument stays valid until it is
  * passed to revalidate_rechecked() with their result.
  */
-typedef void (*RevalidateFn) (Revalidation *revalidation);
+typedef void (*RevalidateFn)(Revalidation *revalidation);
 
 /* How often modules have wanted all tokens to be checked again. */
 extern uint64_t revalidate_rechecks(void);
@@ -187,8 +191,8 @@ extern void revalidate_keep(const Revalidation *revalidation);
 /* Drop the entry, because the token slot gets another token. */
 extern void revalidate_forget(int slot, uint32_t token_slot);
 /* The result of a RevalidateFn. */
-extern void revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply,
-								 int64_t recheck_s);
+extern void revalidate_rechecked(Revalidation *revalidation,
+								 const AuthReply *reply, int64_t recheck_s);
 /* The HBA rules have changed: revoke the tokens that they no longer permit. */
 extern void revalidate_apply_rules(void);
 /*
@@ -205,4 +209,4 @@ extern int64_t revalidate_work(void);
 /* The RevalidateFn. */
 extern void validate_recheck(Revalidation *revalidation);
 
-#endif							/* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */
+#endif /* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

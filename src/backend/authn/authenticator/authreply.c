@@ -1,6 +1,6 @@
 /*
  * authreply.c
- *	  Sends the authenticator's replies to backends.
+ *    Sends the authenticator's replies to backends.
  */
 #include "server.h"
 
@@ -15,16 +15,17 @@ void
 authreply_send(const AuthRequester *requester, const AuthReply *reply)
 {
 	/* static, so that all replies share one allocation */
-	static Buf	text;
+	static Buf text;
 
 	Assert(reply->error == ERR_NONE || reply->error == ERR_PASSWORD_REFUSED ||
 		   reply->text.len == 0);
 	if (reply->error == ERR_NONE && reply->identity.user.len > 0)
 		sessionauth_note_accepted(requester->slot, requester->generation,
-							reply->identity.user);
+								  reply->identity.user);
 	text.len = 0;
 	authmsg_encode_reply(reply, &text);
-	mailbox_reply(requester->channel, requester->slot, requester->id, buf_bytes(&text));
+	mailbox_reply(requester->channel, requester->slot, requester->id,
+				  buf_bytes(&text));
 	secret_wipe(text.data, text.len);
 }
 

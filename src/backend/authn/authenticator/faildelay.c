@@ -1,6 +1,6 @@
 /*
  * faildelay.c
- *	  How long does it take to check the slowest password hash that a user has?
+ *    How long does it take to check the slowest password hash that a user has?
  *
  * Refused logins wait so long (login.c), so that their time does not tell
  * which users exist.  The hashes of users differ in cost: after argon2_memory
@@ -33,7 +33,7 @@
 static int64_t slowest_ms;
 static int64_t slowest_before_ms;
 static int64_t window_ms;
-static uint32_t nmeasurements;	/* that are not done */
+static uint32_t nmeasurements; /* that are not done */
 
 static void find_costliest(HashJob *job);
 static uint64_t cost_of(const PasswordPair *pair);
@@ -44,7 +44,7 @@ static void submit(HashJob *job);
 void
 faildelay_measure(void)
 {
-	HashJob    *job = make_job();
+	HashJob *job = make_job();
 
 	if (window_ms == 0)
 		window_ms = clock_monotonic_ms();
@@ -57,8 +57,8 @@ faildelay_measure(void)
 void
 faildelay_measure_change(Bytes user, const char *phc)
 {
-	HashJob    *job = make_job();
-	uint8_t		text[AUTH_MAX_PHC_BYTES];
+	HashJob *job = make_job();
+	uint8_t text[AUTH_MAX_PHC_BYTES];
 	PasswordPair pair = {.current = bytes_from_cstr(phc)};
 	const UserEntry *entry = auth_user(store_pin(), user);
 
@@ -76,7 +76,7 @@ faildelay_measure_change(Bytes user, const char *phc)
 void
 faildelay_note(HashJob *job)
 {
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (job->took_ms > slowest_ms)
 		slowest_ms = job->took_ms;
@@ -96,10 +96,12 @@ faildelay_note(HashJob *job)
 int64_t
 faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 {
-	int64_t		slowest = slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
+	int64_t slowest =
+		slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
 	/* a little more, because no two hashes take the same time */
-	int64_t		round_ms = slowest + slowest / 4 + 1;
-	int64_t		turn_ms = queued_ms + clock_earlier(max_rounds * round_ms, MAX_TURN_MS);
+	int64_t round_ms = slowest + slowest / 4 + 1;
+	int64_t turn_ms =
+		queued_ms + clock_earlier(max_rounds * round_ms, MAX_TURN_MS);
 
 	if (nmeasurements > 0)
 		return -1;
@@ -114,13 +116,14 @@ static void
 find_costliest(HashJob *job)
 {
 	const StoreVersion *v = store_pin();
-	uint64_t	most = 0;
+	uint64_t most = 0;
 
-	COWTREE_FOREACH(item, &v->users)
+	COWTREE_FOREACH (item, &v->users)
 	{
-		uint8_t		text[AUTH_MAX_PHC_BYTES];
-		PasswordPair pair = passwordpair_split(user_phc((const UserEntry *) item, text));
-		uint64_t	cost;
+		uint8_t text[AUTH_MAX_PHC_BYTES];
+		PasswordPair pair =
+			passwordpair_split(user_phc((const UserEntry *) item, text));
+		uint64_t cost;
 
 		if (pair.until_s <= clock_realtime_ms() / 1000)
 			pair.earlier = BYTES_EMPTY;
@@ -156,7 +159,7 @@ set_hashes(HashJob *job, const PasswordPair *pair)
 static HashJob *
 make_job(void)
 {
-	HashJob    *job = xcalloc(1, sizeof(*job));
+	HashJob *job = xcalloc(1, sizeof(*job));
 
 	job->kind = HASH_JOB_VERIFY;
 	job->password_len = 1;

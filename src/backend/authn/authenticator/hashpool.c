@@ -1,10 +1,10 @@
 /*
  * hashpool.c
- *	  The threads of the authenticator that compute password hashes.
+ *    The threads of the authenticator that compute password hashes.
  *
- *	main thread				hashing threads
- *	hashpool_submit() --> waiting --> argon2 --> done
- *	hashpool_collect() <------ eventfd <----------'
+ *  main thread             hashing threads
+ *  hashpool_submit() --> waiting --> argon2 --> done
+ *  hashpool_collect() <------ eventfd <----------'
  *
  * The threads have the priority of the backends.  With a lower one, a few dozen
  * busy connections keep every client from logging in (doc/design/speed.md).
@@ -57,8 +57,8 @@ static PasswordResult check_unmatchable(const HashJob *job);
 void
 hashpool_start(uint32_t nthreads)
 {
-	sigset_t	all;
-	sigset_t	before;
+	sigset_t all;
+	sigset_t before;
 
 	Assert(nthreads > 0 && cost.parallelism > 0);
 	/* threads inherit the mask: signals are the main thread's */
@@ -93,7 +93,7 @@ hashpool_submit(HashJob *job)
 HashJob *
 hashpool_collect(void)
 {
-	HashJob    *job;
+	HashJob *job;
 
 	pthread_mutex_lock(&lock);
 	job = STAILQ_FIRST(&done);
@@ -120,7 +120,7 @@ run_jobs(void *unused)
 	(void) pthread_setname_np(pthread_self(), "clav hash");
 	for (;;)
 	{
-		HashJob    *job = take_waiting();
+		HashJob *job = take_waiting();
 
 		(void) INJECTION_POINT("hash-taken");
 		run_job(job);
@@ -133,7 +133,7 @@ run_jobs(void *unused)
 static HashJob *
 take_waiting(void)
 {
-	HashJob    *job;
+	HashJob *job;
 
 	pthread_mutex_lock(&lock);
 	while (STAILQ_EMPTY(&waiting))
@@ -163,7 +163,8 @@ run_job(HashJob *job)
 	else
 		verify_hash(job);
 	if (job->error != ERR_NONE)
-		elog_write(LOG_LEVEL_ERROR, NULL, "Lower argon2_memory or "
+		elog_write(LOG_LEVEL_ERROR, NULL,
+				   "Lower argon2_memory or "
 				   "auth_hash_slots if memory is short.",
 				   "a password hash could not be computed");
 	secret_wipe(job->password, job->password_len);
@@ -187,11 +188,11 @@ make_hash(HashJob *job)
 static void
 verify_hash(HashJob *job)
 {
-	Bytes		password = bytes_make(job->password, job->password_len);
-	size_t		phc_len = strnlen(job->phc, sizeof(job->phc));
-	PasswordResult result = password_check(password,
-										   bytes_make(job->phc, phc_len));
-	bool		is_malformed = result == PASSWORD_MALFORMED;
+	Bytes password = bytes_make(job->password, job->password_len);
+	size_t phc_len = strnlen(job->phc, sizeof(job->phc));
+	PasswordResult result =
+		password_check(password, bytes_make(job->phc, phc_len));
+	bool is_malformed = result == PASSWORD_MALFORMED;
 
 	if (is_malformed)
 	{
@@ -206,7 +207,8 @@ verify_hash(HashJob *job)
 		return;
 	}
 	job->matches = result == PASSWORD_MATCHES && !is_malformed;
-	if (job->matches && password_is_outdated(bytes_make(job->phc, phc_len), &job->cost))
+	if (job->matches &&
+		password_is_outdated(bytes_make(job->phc, phc_len), &job->cost))
 		(void) password_hash(password, &job->cost, job->new_phc);
 	if (result != PASSWORD_MATCHES && result != PASSWORD_MISMATCH)
 		job->error = ERR_INTERNAL;
@@ -219,7 +221,7 @@ verify_hash(HashJob *job)
 static PasswordResult
 check_unmatchable(const HashJob *job)
 {
-	char		unmatchable[PASSWORD_PHC_BYTES];
+	char unmatchable[PASSWORD_PHC_BYTES];
 
 	if (!password_make_unmatchable(&job->cost, unmatchable))
 		return PASSWORD_NOT_COMPUTED;

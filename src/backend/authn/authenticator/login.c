@@ -1,22 +1,22 @@
 /*
  * login.c
- *	  Passwords: logins, and the hashes of new passwords.
+ *    Passwords: logins, and the hashes of new passwords.
  *
- *	login         admission: may it be tried?      (modules with admit)
- *	                |
- *	              rule of claviger_hba.conf <----- module returns "not mine"
- *	                |            |
- *	              hash, compare  module's response
- *	                |            |
- *	              outcome: may it still succeed?   (modules with outcome)
- *	                |
- *	              event for the audit ---> refusal, when it is due
- *	                |
- *	              log entry of a simple token, or a signed JWT
+ *  login         admission: may it be tried?      (modules with admit)
+ *                  |
+ *                rule of claviger_hba.conf <----- module returns "not mine"
+ *                  |            |
+ *                hash, compare  module's response
+ *                  |            |
+ *                outcome: may it still succeed?   (modules with outcome)
+ *                  |
+ *                event for the audit ---> refusal, when it is due
+ *                  |
+ *                log entry of a simple token, or a signed JWT
  *
- *	new password  is it good enough?               (modules with check_password)
- *	                |
- *	              hash
+ *  new password  is it good enough?               (modules with check_password)
+ *                  |
+ *                hash
  *
  * A login that must fail is hashed all the same, so that it takes as long as
  * one with a wrong password, and gets the same error: an unknown user, a user
@@ -79,51 +79,50 @@ typedef struct PasswordWork
 {
 	TAILQ_ENTRY(PasswordWork) link;
 	MemContext *mcx;
-	AuthRequester		requester;
+	AuthRequester requester;
 	AuthRequestKind kind;
-	Buf			name;			/* of the user; may be a token */
-	Buf			secret;
-	HashJob		job;
+	Buf name; /* of the user; may be a token */
+	Buf secret;
+	HashJob job;
 	LoginQueueEntry queue_entry;
-	uint32_t	next_hook;		/* of the setting `modules`, */
-	uint64_t	hooks_serial;	/* as it was at this authconfig_hba_serial() */
+	uint32_t next_hook;	   /* of the setting `modules`, */
+	uint64_t hooks_serial; /* as it was at this authconfig_hba_serial() */
 
 	/* LOGIN */
-	HbaOrigin	origin;
-	const char *peer;			/* address and port, for the log */
-	uint32_t	nadmitted;		/* the first so many modules have admitted it */
-	int64_t		retry_ms;		/* a module has deferred it until then; 0: none
-								 * has */
-	bool		was_deferred;
-	bool		is_locked_out;	/* a module has not admitted it */
-	bool		is_barred;		/* it fails, whatever the password */
-	bool		is_trusted;		/* it succeeds, whatever the password */
-	const HbaRule *rule;		/* the last one whose module was called */
-	uint64_t	rule_serial;	/* for which `rule` is valid */
-	uint64_t	cred_rev;		/* credential revision of the user, */
-	uint64_t	auth_revision;	/* and auth revision, when the hash was read */
+	HbaOrigin origin;
+	const char *peer;	/* address and port, for the log */
+	uint32_t nadmitted; /* the first so many modules have admitted it */
+	int64_t retry_ms;	/* a module has deferred it until then; 0: none has */
+	bool was_deferred;
+	bool is_locked_out;		/* a module has not admitted it */
+	bool is_barred;			/* it fails, whatever the password */
+	bool is_trusted;		/* it succeeds, whatever the password */
+	const HbaRule *rule;	/* the last one whose module was called */
+	uint64_t rule_serial;	/* for which `rule` is valid */
+	uint64_t cred_rev;		/* credential revision of the user, */
+	uint64_t auth_revision; /* and auth revision, when the hash was read */
 	/* first part of the new token */
-	char		random[TOKEN_RANDOM_CHARS + 1];
-	Identity	identity;		/* whose token it will be; in mcx */
-	Bytes		canonical_user; /* as a module has named it; in mcx */
+	char random[TOKEN_RANDOM_CHARS + 1];
+	Identity identity;	  /* whose token it will be; in mcx */
+	Bytes canonical_user; /* as a module has named it; in mcx */
 	ModuleCredential credential;
-	int64_t		expires_s;		/* of a module's identity; 0: never */
-	int64_t		module_turn_ms; /* its latest possible turn at a module */
+	int64_t expires_s;		/* of a module's identity; 0: never */
+	int64_t module_turn_ms; /* its latest possible turn at a module */
 
 	/* from begin_hash() on */
-	int64_t		queued_ms;		/* 0: it is not counted in npending */
-	int64_t		max_rounds;		/* hashes of each thread that may come first */
-	bool		is_hashed;
+	int64_t queued_ms;	/* 0: it is not counted in npending */
+	int64_t max_rounds; /* hashes of each thread that may come first */
+	bool is_hashed;
 
 	/* from decide() on */
-	ErrCode		error;
-	bool		is_refused;		/* process_due() sends the error */
+	ErrCode error;
+	bool is_refused; /* process_due() sends the error */
 } PasswordWork;
 
 /* oldest first */
 static TAILQ_HEAD(, PasswordWork) works = TAILQ_HEAD_INITIALIZER(works);
-static bool has_new_work;		/* for process_due(), since it began */
-static int64_t npending;		/* works between begin_hash() and their reply */
+static bool has_new_work; /* for process_due(), since it began */
+static int64_t npending;  /* works between begin_hash() and their reply */
 static int64_t nthreads;
 static LoginQueue *hash_queue;
 
@@ -198,7 +197,7 @@ set_cost(void)
 int64_t
 login_work(void)
 {
-	int64_t		next_ms;
+	int64_t next_ms;
 
 	finish_hashes();
 	next_ms = process_due();
@@ -215,14 +214,15 @@ login_work(void)
 static int64_t
 process_due(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		next_ms = -1;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t next_ms = -1;
 	PasswordWork *next;
 
 	has_new_work = false;
 	for (PasswordWork *work = TAILQ_FIRST(&works); work != NULL; work = next)
 	{
-		bool		is_gone = control_generation(work->requester.slot) != work->requester.generation;
+		bool is_gone = control_generation(work->requester.slot) !=
+					   work->requester.generation;
 
 		next = TAILQ_NEXT(work, link);
 		/*
@@ -246,7 +246,7 @@ process_due(void)
 		}
 		else if (work->is_refused)
 		{
-			int64_t		due_ms = is_gone ? 0 : refusal_ms(work);
+			int64_t due_ms = is_gone ? 0 : refusal_ms(work);
 
 			if (due_ms > now_ms)
 				next_ms = clock_earlier(next_ms, due_ms - now_ms);
@@ -261,10 +261,13 @@ process_due(void)
 static int64_t
 refusal_ms(const PasswordWork *work)
 {
-	int64_t		due_ms = !work->is_hashed ? 0 :
-		faildelay_refusal_ms(work->job.begun_ms, work->queued_ms, work->max_rounds);
+	int64_t due_ms = !work->is_hashed ? 0 :
+										faildelay_refusal_ms(work->job.begun_ms,
+															 work->queued_ms,
+															 work->max_rounds);
 
-	return due_ms < 0 || due_ms > work->module_turn_ms ? due_ms : work->module_turn_ms;
+	return due_ms < 0 || due_ms > work->module_turn_ms ? due_ms :
+														 work->module_turn_ms;
 }
 
 static void
@@ -290,8 +293,8 @@ take_passwords(void)
 	while (mailbox_next(MAILBOX_PASSWORDS, &request))
 	{
 		PasswordWork *work = xcalloc(1, sizeof(*work));
-		AuthRequest		authreq;
-		ErrCode		error = ERR_INTERNAL;
+		AuthRequest authreq;
+		ErrCode error = ERR_INTERNAL;
 
 		TAILQ_INSERT_TAIL(&works, work, link);
 		work->mcx = mcx_create(NULL, "password");
@@ -317,7 +320,8 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 {
 	work->kind = authreq->kind;
 	work->origin = sessionauth_origin(work->requester.slot);
-	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1, control_slot(work->requester.slot)->peer);
+	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1,
+							control_slot(work->requester.slot)->peer);
 	buf_init(&work->name, NULL);
 	buf_append(&work->name, authreq->user.data, authreq->user.len);
 	buf_init(&work->secret, NULL);
@@ -326,7 +330,7 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 		.origin = &work->origin,
 		/* a new password comes from an administrator */
 		.user = work->kind == AUTHREQ_LOGIN ? buf_bytes(&work->name) :
-		BYTES_LITERAL(AUTH_ROOT_USER),
+											  BYTES_LITERAL(AUTH_ROOT_USER),
 		.slot = work->requester.slot,
 		.generation = work->requester.generation,
 	};
@@ -337,7 +341,7 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 static ErrCode
 check_possible(void)
 {
-	bool		is_enabled = store_pin()->auth_enabled;
+	bool is_enabled = store_pin()->auth_enabled;
 
 	store_unpin();
 	if (!is_enabled)
@@ -345,8 +349,9 @@ check_possible(void)
 	/* there are no tokens: clients need a certificate */
 	if (guc_auth_token[0] == '\0')
 		return ERR_AUTH_FAILED;
-	return authconfig_jwt() != NULL && !token_jwt_can_sign(authconfig_jwt()) ? ERR_VERIFY_ONLY_KEY :
-		ERR_NONE;
+	return authconfig_jwt() != NULL && !token_jwt_can_sign(authconfig_jwt()) ?
+			   ERR_VERIFY_ONLY_KEY :
+			   ERR_NONE;
 }
 
 /*
@@ -360,26 +365,30 @@ check_possible(void)
 static void
 call_next_hook(PasswordWork *work)
 {
-	bool		is_login = work->kind == AUTHREQ_LOGIN;
-	ModuleCall	call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
-	char		address[ADDRESS_TEXT_BYTES];
-	ModuleUse  *use;
+	bool is_login = work->kind == AUTHREQ_LOGIN;
+	ModuleCall call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
+	char address[ADDRESS_TEXT_BYTES];
+	ModuleUse *use;
 
 	/* if the modules have changed during a call, start again */
 	if (work->hooks_serial != authconfig_hba_serial())
 		work->next_hook = 0;
 	work->hooks_serial = authconfig_hba_serial();
-	for (; (use = authconfig_hook_module(work->next_hook)) != NULL; work->next_hook++)
+	for (; (use = authconfig_hook_module(work->next_hook)) != NULL;
+		 work->next_hook++)
 	{
 		work->nadmitted = work->next_hook;
 		if (!module_has_function(use, call))
 			continue;
-		module_send(use, &(ModuleRequest) {
-			.call = call,
-			.user = buf_bytes(&work->name),
-			.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
-			.address = moduleuser_address_text(&work->origin, address),
-		}, on_hook, work);
+		module_send(
+			use,
+			&(ModuleRequest) {
+				.call = call,
+				.user = buf_bytes(&work->name),
+				.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
+				.address = moduleuser_address_text(&work->origin, address),
+			},
+			on_hook, work);
 		return;
 	}
 	work->nadmitted = UINT32_MAX;
@@ -407,9 +416,9 @@ on_hook(void *arg, const ModuleReport *response)
 	if (response->result == CLAV_REFUSED && work->kind == AUTHREQ_HASH)
 	{
 		authreply_send(&work->requester, &(AuthReply) {
-			.error = ERR_PASSWORD_REFUSED,
-			.text = response->text,
-		});
+											 .error = ERR_PASSWORD_REFUSED,
+											 .text = response->text,
+										 });
 		end_work(work);
 	}
 	else if (response->result == CLAV_REFUSED)
@@ -442,10 +451,11 @@ resume_deferred(const PasswordWork *other)
 	PasswordWork *chosen = NULL;
 	PasswordWork *work;
 
-	TAILQ_FOREACH(work, &works, link)
+	TAILQ_FOREACH (work, &works, link)
 	{
 		if (work->retry_ms <= RETRY_NOW ||
-			memcmp(work->origin.address, other->origin.address, sizeof(work->origin.address)) != 0)
+			memcmp(work->origin.address, other->origin.address,
+				   sizeof(work->origin.address)) != 0)
 			continue;
 		if (bytes_equal(buf_bytes(&work->name), buf_bytes(&other->name)))
 		{
@@ -472,8 +482,8 @@ try_next_rule(PasswordWork *work)
 {
 	const Identity shown = shown_user(work);
 	const HbaRule *rule = NULL;
-	char		address[ADDRESS_TEXT_BYTES];
-	ModuleUse  *use;
+	char address[ADDRESS_TEXT_BYTES];
+	ModuleUse *use;
 
 	if (hba_current() == NULL)
 	{
@@ -483,32 +493,40 @@ try_next_rule(PasswordWork *work)
 	/* if the rules have changed during a module's call, start again */
 	if (work->rule_serial != authconfig_hba_serial())
 		work->rule = NULL;
-	rule = hba_find_for_identity(store_pin(), &work->origin, &shown, work->rule);
+	rule =
+		hba_find_for_identity(store_pin(), &work->origin, &shown, work->rule);
 	store_unpin();
 	work->rule = rule;
 	work->rule_serial = authconfig_hba_serial();
 	if (rule == NULL || rule->method != HBA_MODULE)
 	{
-		work->is_trusted = rule != NULL && rule->method == HBA_TRUST && is_stored(shown.user);
-		work->is_barred = !work->is_trusted &&
-			(rule == NULL || rule->method != HBA_PASSWORD);
+		work->is_trusted =
+			rule != NULL && rule->method == HBA_TRUST && is_stored(shown.user);
+		work->is_barred =
+			!work->is_trusted && (rule == NULL || rule->method != HBA_PASSWORD);
 		(void) moduleuser_address_text(&work->origin, address);
 		if (rule == NULL)
-			elog_info("a login from %s is refused: no HBA rule permits it", address);
+			elog_info("a login from %s is refused: no HBA rule permits it",
+					  address);
 		else if (work->is_barred)
-			elog_info("a login from %s is refused by the HBA rule in line %d", address, rule->line);
+			elog_info("a login from %s is refused by the HBA rule in line %d",
+					  address, rule->line);
 		begin_hash(work);
 		return;
 	}
 	use = module_use(rule->module, rule->settings);
-	work->module_turn_ms = clock_monotonic_ms() +
+	work->module_turn_ms =
+		clock_monotonic_ms() +
 		clock_earlier(module_latest_turn_ms(use), MAX_MODULE_TURN_MS);
-	module_send_for(&work->queue_entry, use, &(ModuleRequest) {
-		.call = MODULE_AUTHENTICATE,
-		.user = buf_bytes(&work->name),
-		.password = buf_bytes(&work->secret),
-		.address = moduleuser_address_text(&work->origin, address),
-	}, on_method, work);
+	module_send_for(
+		&work->queue_entry, use,
+		&(ModuleRequest) {
+			.call = MODULE_AUTHENTICATE,
+			.user = buf_bytes(&work->name),
+			.password = buf_bytes(&work->secret),
+			.address = moduleuser_address_text(&work->origin, address),
+		},
+		on_method, work);
 }
 
 /*
@@ -519,15 +537,16 @@ try_next_rule(PasswordWork *work)
 static Identity
 shown_user(const PasswordWork *work)
 {
-	size_t		len = size_min(work->name.len, AUTH_MAX_NAME_BYTES + 1);
+	size_t len = size_min(work->name.len, AUTH_MAX_NAME_BYTES + 1);
 
-	return (Identity) {.kind = IDENTITY_TOKEN,.user = bytes_make(work->name.data, len)};
+	return (Identity) {.kind = IDENTITY_TOKEN,
+					   .user = bytes_make(work->name.data, len)};
 }
 
 static bool
 is_stored(Bytes name)
 {
-	bool		is_there = auth_user(store_pin(), name) != NULL;
+	bool is_there = auth_user(store_pin(), name) != NULL;
 
 	store_unpin();
 	return is_there;
@@ -538,14 +557,15 @@ static void
 on_method(void *arg, const ModuleReport *response)
 {
 	PasswordWork *work = arg;
-	Identity	identity;
-	ErrCode		error = ERR_AUTH_FAILED;
+	Identity identity;
+	ErrCode error = ERR_AUTH_FAILED;
 
 	/*
 	 * If the rules have changed meanwhile, this module may no longer be the one
 	 * that decides.
 	 */
-	if (response->result == CLAV_NOT_MINE || work->rule_serial != authconfig_hba_serial())
+	if (response->result == CLAV_NOT_MINE ||
+		work->rule_serial != authconfig_hba_serial())
 	{
 		try_next_rule(work);
 		return;
@@ -579,13 +599,15 @@ static bool
 may_name(const PasswordWork *work, const Identity *identity)
 {
 	const Identity shown = shown_user(work);
-	bool		is_permitted = hba_permits_module_user(store_pin(), &work->origin, identity, &shown,
-												  work->rule);
+	bool is_permitted = hba_permits_module_user(store_pin(), &work->origin,
+												identity, &shown, work->rule);
 
 	store_unpin();
 	if (!is_permitted)
-		elog_warning("module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user",
-					 work->rule->module, (int) identity->user.len, identity->user.data, work->rule->line);
+		elog_warning(
+			"module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user",
+			work->rule->module, (int) identity->user.len, identity->user.data,
+			work->rule->line);
 	return is_permitted;
 }
 
@@ -610,11 +632,12 @@ end_of_login(const ModuleReport *response)
 static void
 begin_hash(PasswordWork *work)
 {
-	HashJob    *job = &work->job;
+	HashJob *job = &work->job;
 
 	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
 	{
-		decide(work, work->kind == AUTHREQ_LOGIN ? ERR_AUTH_FAILED : ERR_PASSWORD_TOO_LONG);
+		decide(work, work->kind == AUTHREQ_LOGIN ? ERR_AUTH_FAILED :
+												   ERR_PASSWORD_TOO_LONG);
 		return;
 	}
 	if (work->kind == AUTHREQ_LOGIN)
@@ -630,7 +653,8 @@ begin_hash(PasswordWork *work)
 	loginqueue_add(hash_queue, &work->queue_entry);
 	feed_threads();
 	if (loginqueue_count(hash_queue) > guc_auth_hash_queue)
-		decide(container_of(loginqueue_displace(hash_queue), PasswordWork, queue_entry),
+		decide(container_of(loginqueue_displace(hash_queue), PasswordWork,
+							queue_entry),
 			   ERR_TOO_MANY_LOGINS);
 }
 
@@ -643,8 +667,10 @@ feed_threads(void)
 {
 	LoginQueueEntry *queue_entry;
 
-	while (hashpool_count() < nthreads && (queue_entry = loginqueue_take(hash_queue)) != NULL)
-		hashpool_submit(&container_of(queue_entry, PasswordWork, queue_entry)->job);
+	while (hashpool_count() < nthreads &&
+		   (queue_entry = loginqueue_take(hash_queue)) != NULL)
+		hashpool_submit(
+			&container_of(queue_entry, PasswordWork, queue_entry)->job);
 }
 
 /*
@@ -660,10 +686,11 @@ look_up_user(PasswordWork *work)
 	work->auth_revision = v->auth_revision;
 	if (user != NULL && !work->is_barred)
 	{
-		uint8_t		text[AUTH_MAX_PHC_BYTES];
+		uint8_t text[AUTH_MAX_PHC_BYTES];
 		PasswordPair pair = passwordpair_split(user_phc(user, text));
 
-		static_assert(AUTH_MAX_PHC_BYTES < PASSWORD_PHC_BYTES, "a job has room for a hash");
+		static_assert(AUTH_MAX_PHC_BYTES < PASSWORD_PHC_BYTES,
+					  "a job has room for a hash");
 		work->cred_rev = user->cred_rev;
 		if (!user->no_password && pair.current.len > 0)
 			memcpy(work->job.phc, pair.current.data, pair.current.len);
@@ -677,7 +704,7 @@ look_up_user(PasswordWork *work)
 static void
 finish_hashes(void)
 {
-	HashJob    *job;
+	HashJob *job;
 
 	while ((job = hashpool_collect()) != NULL)
 	{
@@ -703,7 +730,8 @@ finish_hash(PasswordWork *work)
 	{
 		if (guc_password_grace > 0)
 			faildelay_measure_change(buf_bytes(&work->name), job->phc);
-		authreply_send(&work->requester, &(AuthReply) {.text = bytes_from_cstr(job->phc)});
+		authreply_send(&work->requester,
+					   &(AuthReply) {.text = bytes_from_cstr(job->phc)});
 		end_work(work);
 	}
 	else
@@ -714,7 +742,8 @@ finish_hash(PasswordWork *work)
 			.user = buf_bytes(&work->name),
 			.cred_rev = work->cred_rev,
 		};
-		decide(work, job->matches || work->is_trusted ? ERR_NONE : ERR_AUTH_FAILED);
+		decide(work,
+			   job->matches || work->is_trusted ? ERR_NONE : ERR_AUTH_FAILED);
 	}
 }
 
@@ -722,7 +751,7 @@ finish_hash(PasswordWork *work)
 static void
 renew_hash(const PasswordWork *work)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_USER_REHASH,
 		.rehash.user = buf_bytes(&work->name),
 		.rehash.cred_rev = work->cred_rev,
@@ -756,22 +785,28 @@ decide(PasswordWork *work, ErrCode error)
 static void
 tell_next_outcome(PasswordWork *work)
 {
-	ClavResult	result = work->error == ERR_NONE ? CLAV_OK :
-		work->error == ERR_AUTH_FAILED && !work->is_locked_out ? CLAV_REFUSED : CLAV_UNAVAILABLE;
-	char		address[ADDRESS_TEXT_BYTES];
-	ModuleUse  *use;
+	ClavResult result = work->error == ERR_NONE ? CLAV_OK :
+						work->error == ERR_AUTH_FAILED && !work->is_locked_out ?
+												  CLAV_REFUSED :
+												  CLAV_UNAVAILABLE;
+	char address[ADDRESS_TEXT_BYTES];
+	ModuleUse *use;
 
-	while (work->next_hook < work->nadmitted && (use = authconfig_hook_module(work->next_hook++)) != NULL)
+	while (work->next_hook < work->nadmitted &&
+		   (use = authconfig_hook_module(work->next_hook++)) != NULL)
 	{
 		if (!module_has_function(use, MODULE_OUTCOME))
 			continue;
-		module_send(use, &(ModuleRequest) {
-			.call = MODULE_OUTCOME,
-			.result = (uint8_t) result,
-			.user = buf_bytes(&work->name),
-			.canonical_user = work->canonical_user,
-			.address = moduleuser_address_text(&work->origin, address),
-		}, on_outcome, work);
+		module_send(
+			use,
+			&(ModuleRequest) {
+				.call = MODULE_OUTCOME,
+				.result = (uint8_t) result,
+				.user = buf_bytes(&work->name),
+				.canonical_user = work->canonical_user,
+				.address = moduleuser_address_text(&work->origin, address),
+			},
+			on_outcome, work);
 		return;
 	}
 	audit_login(work);
@@ -802,10 +837,12 @@ on_outcome(void *arg, const ModuleReport *report)
 static void
 audit_login(PasswordWork *work)
 {
-	Bytes		name = work->error == ERR_NONE ? work->identity.user : loggable_name(work);
+	Bytes name =
+		work->error == ERR_NONE ? work->identity.user : loggable_name(work);
 
 	if (guc_audit_required || work->error != ERR_NONE)
-		auditqueue_note_login(&work->origin, name, work->error, on_audited, work);
+		auditqueue_note_login(&work->origin, name, work->error, on_audited,
+							  work);
 	else
 	{
 		auditqueue_note_login(&work->origin, name, work->error, NULL, NULL);
@@ -833,7 +870,7 @@ on_audited(void *arg, ErrCode error)
 static Bytes
 loggable_name(const PasswordWork *work)
 {
-	Bytes		name = buf_bytes(&work->name);
+	Bytes name = buf_bytes(&work->name);
 
 	return authmsg_loggable_name(work->mcx, name, is_stored(name));
 }
@@ -847,7 +884,8 @@ issue_token(PasswordWork *work)
 	else if (work->credential == MODULE_TOKEN_AS_NAME)
 		return_token(work, buf_bytes(&work->name));
 	/* a JWT of the server names a stored user, who has the stored roles only */
-	else if (authconfig_jwt() != NULL && work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
+	else if (authconfig_jwt() != NULL &&
+			 work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
 	{
 		reply_with_jwt(work, work->identity.user);
 		end_work(work);
@@ -863,7 +901,9 @@ issue_token(PasswordWork *work)
 static void
 return_token(PasswordWork *work, Bytes token)
 {
-	AuthReply		reply = {.text = token,.revision = store_pin()->kv_revision,.identity.user = work->identity.user};
+	AuthReply reply = {.text = token,
+					   .revision = store_pin()->kv_revision,
+					   .identity.user = work->identity.user};
 
 	store_unpin();
 	authreply_send(&work->requester, &reply);
@@ -875,10 +915,10 @@ static void
 reply_with_jwt(PasswordWork *work, Bytes user)
 {
 	const StoreVersion *v = store_pin();
-	AuthReply		reply = {.revision = v->kv_revision,.identity.user = user};
+	AuthReply reply = {.revision = v->kv_revision, .identity.user = user};
 	const char *why;
-	Buf			token;
-	bool		is_signed;
+	Buf token;
+	bool is_signed;
 
 	buf_init(&token, NULL);
 	/*
@@ -886,8 +926,9 @@ reply_with_jwt(PasswordWork *work, Bytes user)
 	 * the password may have been changed since.
 	 */
 	is_signed = token_jwt_sign(authconfig_jwt(), user,
-							 work->auth_revision > 0 ? work->auth_revision : v->auth_revision,
-							 clock_realtime_ms() / 1000, &token, &why);
+							   work->auth_revision > 0 ? work->auth_revision :
+														 v->auth_revision,
+							   clock_realtime_ms() / 1000, &token, &why);
 	store_unpin();
 	reply.text = buf_bytes(&token);
 	if (!is_signed)
@@ -907,7 +948,7 @@ static bool
 propose_login(PasswordWork *work)
 {
 	const Identity *identity = &work->identity;
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_LOGIN,
 		.authenticate.user = identity->user,
 		.authenticate.cred_rev = identity->cred_rev,
@@ -932,7 +973,7 @@ static void
 on_login(void *arg, const Completion *done)
 {
 	PasswordWork *work = arg;
-	char		token[TOKEN_RANDOM_CHARS + TOKEN_INDEX_CHARS + 1];
+	char token[TOKEN_RANDOM_CHARS + TOKEN_INDEX_CHARS + 1];
 
 	if (done->error != ERR_NONE)
 	{
@@ -943,10 +984,10 @@ on_login(void *arg, const Completion *done)
 	/* "<random>.<index>", as in etcd */
 	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
 	authreply_send(&work->requester, &(AuthReply) {
-		.text = bytes_from_cstr(token),
-		.revision = done->revision,
-		.identity.user = work->identity.user,
-	});
+										 .text = bytes_from_cstr(token),
+										 .revision = done->revision,
+										 .identity.user = work->identity.user,
+									 });
 	secret_wipe(token, sizeof(token));
 	end_work(work);
 }

@@ -1,12 +1,12 @@
 /*
  * loginqueue.c
- *	  The order in which waiting logins get a hashing thread or a module's
- *	  process.
+ *    The order in which waiting logins get a hashing thread or a module's
+ *    process.
  *
  * Every second turn goes to the oldest entry.  The other turns go down a tree
  * of groups, in which the children of each group take turns:
  *
- *	all -> address -> user -> entry
+ *  all -> address -> user -> entry
  *
  * So a flood is one group among others at the first level where it differs from
  * an honest login.  The order does not depend on whether a user exists.
@@ -26,18 +26,18 @@
 typedef struct LoginGroup
 {
 	struct LoginGroup *parent;
-	uint64_t	key;			/* unique among the parent's children */
-	int64_t		nentries;
-	LoginQueueEntry *entry;		/* of a leaf */
-	TAILQ_HEAD(, LoginGroup) children;	/* the first has the next turn */
+	uint64_t key; /* unique among the parent's children */
+	int64_t nentries;
+	LoginQueueEntry *entry;			   /* of a leaf */
+	TAILQ_HEAD(, LoginGroup) children; /* the first has the next turn */
 	TAILQ_ENTRY(LoginGroup) link;
 } LoginGroup;
 
 struct LoginQueue
 {
-	LoginGroup	all;
+	LoginGroup all;
 	TAILQ_HEAD(, LoginQueueEntry) by_age;
-	uint64_t	nturns;
+	uint64_t nturns;
 };
 
 /* a host chooses the rest of its IPv6 address freely */
@@ -68,7 +68,7 @@ loginqueue_destroy(LoginQueue *queue)
 void
 loginqueue_add(LoginQueue *queue, LoginQueueEntry *entry)
 {
-	uint64_t	path[] = {
+	uint64_t path[] = {
 		address_key(entry->origin),
 		hash_of(entry->user.data, entry->user.len),
 		(uintptr_t) entry,
@@ -113,7 +113,8 @@ loginqueue_take(LoginQueue *queue)
 
 	if (queue->all.nentries == 0)
 		return NULL;
-	entry = queue->nturns++ % 2 == 0 ? TAILQ_FIRST(&queue->by_age) : rotate(queue);
+	entry =
+		queue->nturns++ % 2 == 0 ? TAILQ_FIRST(&queue->by_age) : rotate(queue);
 	loginqueue_remove(queue, entry);
 	return entry;
 }
@@ -131,7 +132,7 @@ loginqueue_displace(LoginQueue *queue)
 		LoginGroup *largest = TAILQ_FIRST(&group->children);
 		LoginGroup *child;
 
-		TAILQ_FOREACH(child, &group->children, link)
+		TAILQ_FOREACH (child, &group->children, link)
 		{
 			if (child->nentries >= largest->nentries)
 				largest = child;
@@ -191,8 +192,9 @@ rotate(LoginQueue *queue)
 static uint64_t
 address_key(const HbaOrigin *origin)
 {
-	size_t		len = hba_address_is_ipv4(origin->address) ?
-		sizeof(origin->address) : IPV6_NETWORK_BYTES;
+	size_t len = hba_address_is_ipv4(origin->address) ?
+					 sizeof(origin->address) :
+					 IPV6_NETWORK_BYTES;
 
 	return hash_of(origin->address, origin->is_local ? 0 : len);
 }
@@ -201,8 +203,8 @@ address_key(const HbaOrigin *origin)
 static uint64_t
 hash_of(const void *data, size_t len)
 {
-	uint8_t		digest[SHA256_DIGEST_LENGTH];
-	uint64_t	key;
+	uint8_t digest[SHA256_DIGEST_LENGTH];
+	uint64_t key;
 
 	if (SHA256(data, len, digest) == NULL)
 		elog_fatal("SHA-256 is not available");

@@ -1,7 +1,7 @@
 /*
  * moduleuser.c
- *	  Translates between the server's and a module's description of a client:
- *	  its identity, and its address.
+ *    Translates between the server's and a module's description of a client:
+ *    its identity, and its address.
  */
 #include "server.h"
 
@@ -27,7 +27,8 @@ static Bytes known_roles(const StoreVersion *v, Bytes roles);
  * to both.  authorize() enforces the same for a user who is added later.
  */
 ErrCode
-moduleuser_identity(const ModuleReport *response, const StoreVersion *v, Identity *identity)
+moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
+					Identity *identity)
 {
 	const UserEntry *user = auth_user(v, response->user);
 	const char *reason;
@@ -43,13 +44,14 @@ moduleuser_identity(const ModuleReport *response, const StoreVersion *v, Identit
 	if (response->is_stored && user == NULL)
 		reason = "no stored user has this name";
 	else if (!response->is_stored && user != NULL)
-		reason = "the module gives roles of its own, but a stored user has this name";
+		reason =
+			"the module gives roles of its own, but a stored user has this name";
 	else if (!simpletoken_owner_fits(identity->user, identity->roles))
 		reason = "the name and the roles have more than 1024 bytes together";
 	else
 		return ERR_NONE;
-	elog_warning("user \"%.*s\" of a module is refused: %s", (int) response->user.len,
-				 response->user.data, reason);
+	elog_warning("user \"%.*s\" of a module is refused: %s",
+				 (int) response->user.len, response->user.data, reason);
 	return ERR_AUTH_FAILED;
 }
 
@@ -58,18 +60,18 @@ bool
 moduleuser_keeps_role(const StoreVersion *v, Bytes name)
 {
 	return auth_role_is_known(v, name) ||
-		(hba_uses_roles() && hba_names_role(hba_current(), name));
+		   (hba_uses_roles() && hba_names_role(hba_current(), name));
 }
 
 /* The client's IP address, or "local".  The result points into text. */
 Bytes
 moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 {
-	bool		is_ipv4 = hba_address_is_ipv4(origin->address);
+	bool is_ipv4 = hba_address_is_ipv4(origin->address);
 
-	if (origin->is_local ||
-		inet_ntop(is_ipv4 ? AF_INET : AF_INET6, origin->address + (is_ipv4 ? 12 : 0),
-				  text, ADDRESS_TEXT_BYTES) == NULL)
+	if (origin->is_local || inet_ntop(is_ipv4 ? AF_INET : AF_INET6,
+									  origin->address + (is_ipv4 ? 12 : 0),
+									  text, ADDRESS_TEXT_BYTES) == NULL)
 		strcpy(text, "local");
 	return bytes_from_cstr(text);
 }
@@ -81,9 +83,9 @@ moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 static Bytes
 known_roles(const StoreVersion *v, Bytes roles)
 {
-	static Buf	known;
+	static Buf known;
 	RoleNameCursor names = role_names_begin(roles);
-	Bytes		name;
+	Bytes name;
 
 	known.len = 0;
 	while (role_names_next(&names, &name))

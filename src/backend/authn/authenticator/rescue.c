@@ -1,13 +1,13 @@
 /*
  * rescue.c
- *	  Gives root a new password at the start, if `clav_ctl rescue` has asked for
- *	  it.
+ *    Gives root a new password at the start, if `clav_ctl rescue` has asked for
+ *    it.
  *
  * The authenticator does it, one log entry after the other:
  *
- *	root exists?  no: add root; yes: change the password
- *	root has no role root?  grant it
- *	remove the file
+ *  root exists?  no: add root; yes: change the password
+ *  root has no role root?  grant it
+ *  remove the file
  *
  * The log refuses entries until the server is ready, so each step is tried
  * until it succeeds.  If the server ends in between, the next start begins
@@ -34,13 +34,13 @@
 
 typedef enum RescueStep
 {
-	RESCUE_NOTHING,				/* there is no file, or all is done */
+	RESCUE_NOTHING, /* there is no file, or all is done */
 	RESCUE_PASSWORD,
 	RESCUE_ROLE
 } RescueStep;
 
 static RescueStep step;
-static bool is_proposed;		/* the entry of this step is on its way */
+static bool is_proposed; /* the entry of this step is on its way */
 static char path[PATH_MAX];
 static char phc[PASSWORD_PHC_BYTES];
 static char requester[64];
@@ -53,8 +53,8 @@ static void finish(void);
 void
 rescue_begin(void)
 {
-	FILE	   *file;
-	bool		is_valid;
+	FILE *file;
+	bool is_valid;
 
 	snprintf(path, sizeof(path), "%s/" RESCUE_FILE, guc_data_dir);
 	file = fopen(path, "re");
@@ -65,20 +65,21 @@ rescue_begin(void)
 		return;
 	}
 	is_valid = read_line(file, phc, sizeof(phc)) &&
-		read_line(file, requester, sizeof(requester)) &&
-		password_phc_is_valid(bytes_from_cstr(phc));
+			   read_line(file, requester, sizeof(requester)) &&
+			   password_phc_is_valid(bytes_from_cstr(phc));
 	fclose(file);
 	if (is_valid)
 		step = RESCUE_PASSWORD;
 	else
-		elog_write(LOG_LEVEL_ERROR, NULL, "Remove it, and run clav_ctl rescue again.",
+		elog_write(LOG_LEVEL_ERROR, NULL,
+				   "Remove it, and run clav_ctl rescue again.",
 				   "\"%s\" was not written by clav_ctl rescue", path);
 }
 
 int64_t
 rescue_work(void)
 {
-	LogOp		op;
+	LogOp op;
 
 	if (step == RESCUE_NOTHING)
 		return -1;
@@ -95,7 +96,7 @@ rescue_work(void)
 static bool
 read_line(FILE *file, char *line, size_t size)
 {
-	size_t		len;
+	size_t len;
 
 	if (fgets(line, (int) size, file) == NULL)
 		return false;
@@ -113,19 +114,19 @@ find_next(LogOp *op)
 {
 	const Bytes name = BYTES_LITERAL(AUTH_ROOT_USER);
 	const UserEntry *root = auth_user(store_pin(), name);
-	bool		exists = root != NULL;
-	bool		is_admin = exists && root->is_admin;
+	bool exists = root != NULL;
+	bool is_admin = exists && root->is_admin;
 
 	store_unpin();
 	if (step == RESCUE_PASSWORD)
 		*op = (LogOp) {
 			.kind = exists ? LOGOP_USER_CHANGE_PASSWORD : LOGOP_USER_ADD,
-			.user = {.name = name,.phc = bytes_from_cstr(phc)},
+			.user = {.name = name, .phc = bytes_from_cstr(phc)},
 		};
 	else
 		*op = (LogOp) {
 			.kind = LOGOP_USER_GRANT_ROLE,
-			.grant = {.user = name,.role = BYTES_LITERAL(AUTH_ROOT_ROLE)},
+			.grant = {.user = name, .role = BYTES_LITERAL(AUTH_ROOT_ROLE)},
 		};
 	return step == RESCUE_PASSWORD || !is_admin;
 }
@@ -143,18 +144,22 @@ on_done(void *arg, const Completion *done)
 static void
 finish(void)
 {
-	const UserEntry *root = auth_user(store_pin(), BYTES_LITERAL(AUTH_ROOT_USER));
-	bool		has_password = root != NULL && !root->no_password;
+	const UserEntry *root =
+		auth_user(store_pin(), BYTES_LITERAL(AUTH_ROOT_USER));
+	bool has_password = root != NULL && !root->no_password;
 
 	store_unpin();
 	step = RESCUE_NOTHING;
 	auditqueue_note_rescue(requester);
 	if (unlink(path) != 0)
-		elog_error("could not remove \"%s\", so the next start sets the password of root again: %s",
-				   path, strerror(errno));
+		elog_error(
+			"could not remove \"%s\", so the next start sets the password of root again: %s",
+			path, strerror(errno));
 	if (has_password)
 		elog_warning("root has a new password: clav_ctl rescue, %s", requester);
 	else
-		elog_write(LOG_LEVEL_ERROR, NULL, "Use a certificate with the name root.",
-				   "clav_ctl rescue, %s: root was added without a password, and has none now", requester);
+		elog_write(
+			LOG_LEVEL_ERROR, NULL, "Use a certificate with the name root.",
+			"clav_ctl rescue, %s: root was added without a password, and has none now",
+			requester);
 }

@@ -1,7 +1,7 @@
 /*
  * revalidate.c
- *	  Revalidates the tokens that modules have accepted or given a policy, and
- *	  revokes session authorizations that expire.
+ *    Revalidates the tokens that modules have accepted or given a policy, and
+ *    revokes session authorizations that expire.
  *
  * A module may change its decision about a token: a key was removed, a user was
  * locked out.  So the module checks the token again from time to time, and at
@@ -44,12 +44,12 @@
 typedef struct RevalidationEntry
 {
 	LIST_ENTRY(RevalidationEntry) link;
-	Revalidation revalidation;			/* its texts are in mcx */
+	Revalidation revalidation; /* its texts are in mcx */
 	MemContext *mcx;
-	int64_t		due_ms;			/* of the next check; CLOCK_MONOTONIC */
-	uint32_t	unchecked;		/* checks in a row that gave no result */
-	bool		is_running;		/* a module is checking the token */
-	bool		is_forgotten;		/* forgotten during that check */
+	int64_t due_ms;		/* of the next check; CLOCK_MONOTONIC */
+	uint32_t unchecked; /* checks in a row that gave no result */
+	bool is_running;	/* a module is checking the token */
+	bool is_forgotten;	/* forgotten during that check */
 } RevalidationEntry;
 
 static LIST_HEAD(, RevalidationEntry) entries;
@@ -76,7 +76,8 @@ revalidate_begin(RevalidateFn revalidate)
 	 * The entries of an earlier authenticator died with it, so no process would
 	 * revoke those tokens later.
 	 */
-	if (hba_uses_method(HBA_MODULE) || (hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
+	if (hba_uses_method(HBA_MODULE) ||
+		(hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
 		revalidate_revoke_all();
 }
 
@@ -91,11 +92,13 @@ revalidate_keep(const Revalidation *revalidation)
 {
 	RevalidationEntry *entry = xcalloc(1, sizeof(*entry));
 
-	revalidate_forget(revalidation->requester.slot, revalidation->requester.token_slot);
+	revalidate_forget(revalidation->requester.slot,
+					  revalidation->requester.token_slot);
 	entry->mcx = mcx_create(NULL, "revalidation");
 	entry->revalidation = *revalidation;
 	entry->revalidation.token = mcx_bytes_dup(entry->mcx, revalidation->token);
-	entry->revalidation.identity = identity_copy(entry->mcx, &revalidation->identity);
+	entry->revalidation.identity =
+		identity_copy(entry->mcx, &revalidation->identity);
 	if (revalidation->recheck_s == 0)
 		entry->revalidation.recheck_s = RECHECK_S;
 	set_due(entry);
@@ -107,9 +110,10 @@ revalidate_forget(int slot, uint32_t token_slot)
 {
 	RevalidationEntry *entry;
 
-	LIST_FOREACH(entry, &entries, link)
+	LIST_FOREACH (entry, &entries, link)
 	{
-		if (entry->revalidation.requester.slot == slot && entry->revalidation.requester.token_slot == token_slot &&
+		if (entry->revalidation.requester.slot == slot &&
+			entry->revalidation.requester.token_slot == token_slot &&
 			!entry->is_forgotten)
 		{
 			forget(entry);
@@ -127,7 +131,8 @@ revalidate_apply_rules(void)
 	{
 		RevalidationEntry *next = LIST_NEXT(entry, link);
 
-		if (entry->revalidation.use != NULL && !module_is_needed(entry->revalidation.use))
+		if (entry->revalidation.use != NULL &&
+			!module_is_needed(entry->revalidation.use))
 			revoke(entry, "no rule names its module any more");
 		entry = next;
 	}
@@ -144,9 +149,9 @@ revalidate_apply_rules(void)
 int64_t
 revalidate_work(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		now_s = clock_realtime_ms() / 1000;
-	bool		roles_matter = follow_roles();
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t now_s = clock_realtime_ms() / 1000;
+	bool roles_matter = follow_roles();
 	RevalidationEntry *entry = LIST_FIRST(&entries);
 
 	follow_new_roles();
@@ -157,11 +162,14 @@ revalidate_work(void)
 
 		if (entry->is_running)
 			;
-		else if (control_generation(revalidation->requester.slot) != revalidation->requester.generation)
+		else if (control_generation(revalidation->requester.slot) !=
+				 revalidation->requester.generation)
 			forget(entry);
-		else if (revalidation->expires_s != 0 && revalidation->expires_s <= now_s)
+		else if (revalidation->expires_s != 0 &&
+				 revalidation->expires_s <= now_s)
 			revoke(entry, "its time is over");
-		else if (revalidation->is_rechecked && entry->due_ms <= now_ms && nrunning < RUNNING_MAX)
+		else if (revalidation->is_rechecked && entry->due_ms <= now_ms &&
+				 nrunning < RUNNING_MAX)
 		{
 			entry->is_running = true;
 			entry->revalidation.begun_rechecks = rechecks;
@@ -178,7 +186,8 @@ revalidate_revoke_all(void)
 {
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t token_slot = sessionauth_count(slot); token_slot > 0; token_slot--)
+		for (uint32_t token_slot = sessionauth_count(slot); token_slot > 0;
+			 token_slot--)
 		{
 			revalidate_forget(slot, token_slot - 1);
 			sessionauth_revoke_token(slot, token_slot - 1);
@@ -193,9 +202,11 @@ revalidate_revoke_all(void)
  * was unavailable UNCHECKED_MAX times in a row.
  */
 void
-revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply, int64_t recheck_s)
+revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply,
+					 int64_t recheck_s)
 {
-	RevalidationEntry *entry = container_of(revalidation, RevalidationEntry, revalidation);
+	RevalidationEntry *entry =
+		container_of(revalidation, RevalidationEntry, revalidation);
 
 	Assert(entry->is_running && nrunning > 0);
 	entry->is_running = false;
@@ -231,8 +242,8 @@ static bool
 follow_roles(void)
 {
 	static uint64_t seen_stamp;
-	bool		has_policy = control_hooks_have(MODULE_LIMIT);
-	uint64_t	stamp;
+	bool has_policy = control_hooks_have(MODULE_LIMIT);
+	uint64_t stamp;
 	RevalidationEntry *entry;
 
 	if (!has_policy && !hba_uses_roles())
@@ -242,7 +253,8 @@ follow_roles(void)
 	if (stamp == seen_stamp)
 		return true;
 	seen_stamp = stamp;
-	for (int slot = 0; hba_uses_roles() && slot < (int) control_sizes()->nslots; slot++)
+	for (int slot = 0; hba_uses_roles() && slot < (int) control_sizes()->nslots;
+		 slot++)
 	{
 		apply_rules_to(slot);
 		/* a backend itself checks the user of its connection */
@@ -251,7 +263,7 @@ follow_roles(void)
 	if (!has_policy)
 		return true;
 	rechecks++;
-	LIST_FOREACH(entry, &entries, link)
+	LIST_FOREACH (entry, &entries, link)
 	{
 		/* the roles of a module identity do not come from the store */
 		if (entry->revalidation.identity.kind != IDENTITY_MODULE)
@@ -268,7 +280,7 @@ static void
 follow_new_roles(void)
 {
 	static uint64_t seen_roles;
-	uint64_t	nroles = store_pin()->roles.nitems;
+	uint64_t nroles = store_pin()->roles.nitems;
 
 	store_unpin();
 	if (nroles > seen_roles)
@@ -286,9 +298,10 @@ recheck_roles(void)
 	RevalidationEntry *entry;
 
 	rechecks++;
-	LIST_FOREACH(entry, &entries, link)
+	LIST_FOREACH (entry, &entries, link)
 	{
-		if (entry->revalidation.use != NULL && entry->revalidation.identity.kind == IDENTITY_MODULE)
+		if (entry->revalidation.use != NULL &&
+			entry->revalidation.identity.kind == IDENTITY_MODULE)
 			entry->due_ms = 0;
 	}
 }
@@ -302,17 +315,18 @@ apply_rules_to(int slot)
 {
 	static SessionAuthCopy copy;
 	const HbaOrigin origin = sessionauth_origin(slot);
-	uint32_t	n = sessionauth_count(slot);
+	uint32_t n = sessionauth_count(slot);
 
 	for (uint32_t token_slot = 0; token_slot < n; token_slot++)
 	{
-		Identity	identity;
-		bool		is_permitted;
+		Identity identity;
+		bool is_permitted;
 
 		/*
 		 * the backend itself looks whether its connection still has this user
 		 */
-		if (!sessionauth_get(slot, token_slot, &copy, &identity) || identity.kind == IDENTITY_CN)
+		if (!sessionauth_get(slot, token_slot, &copy, &identity) ||
+			identity.kind == IDENTITY_CN)
 			continue;
 		is_permitted = hba_permits_token(store_pin(), &origin, &identity);
 		store_unpin();
@@ -335,9 +349,10 @@ recheck_all(ModuleUse *use)
 
 	rechecks++;
 	/* the module may be the issuer of a token, or give all tokens a policy */
-	LIST_FOREACH(entry, &entries, link)
+	LIST_FOREACH (entry, &entries, link)
 	{
-		if (entry->revalidation.use == use || module_has_function(use, MODULE_LIMIT))
+		if (entry->revalidation.use == use ||
+			module_has_function(use, MODULE_LIMIT))
 			entry->due_ms = 0;
 	}
 }
@@ -349,16 +364,18 @@ recheck_all(ModuleUse *use)
 static void
 set_due(RevalidationEntry *entry)
 {
-	entry->due_ms = entry->revalidation.begun_rechecks != rechecks ? 0 :
-		clock_monotonic_ms() + entry->revalidation.recheck_s * 1000;
+	entry->due_ms =
+		entry->revalidation.begun_rechecks != rechecks ?
+			0 :
+			clock_monotonic_ms() + entry->revalidation.recheck_s * 1000;
 }
 
 static bool
 is_same_identity(const Identity *a, const Identity *b)
 {
 	return a->kind == b->kind && a->cred_rev == b->cred_rev &&
-		bytes_equal(a->user, b->user) && bytes_equal(a->roles, b->roles) &&
-		bytes_equal(a->policy, b->policy);
+		   bytes_equal(a->user, b->user) && bytes_equal(a->roles, b->roles) &&
+		   bytes_equal(a->policy, b->policy);
 }
 
 /* Revoke the session authorization, wake its backend, and forget the entry. */
@@ -369,7 +386,8 @@ revoke(RevalidationEntry *entry, const char *why)
 
 	if (control_generation(requester->slot) == requester->generation)
 	{
-		elog_info("a token of user %.*s is no longer valid: %s", (int) entry->revalidation.identity.user.len,
+		elog_info("a token of user %.*s is no longer valid: %s",
+				  (int) entry->revalidation.identity.user.len,
 				  entry->revalidation.identity.user.data, why);
 		sessionauth_revoke_token(requester->slot, requester->token_slot);
 		wakeup_send(requester->slot);
@@ -385,7 +403,8 @@ forget(RevalidationEntry *entry)
 	if (entry->is_running)
 		return;
 	LIST_REMOVE(entry, link);
-	secret_wipe((void *) entry->revalidation.token.data, entry->revalidation.token.len);
+	secret_wipe((void *) entry->revalidation.token.data,
+				entry->revalidation.token.len);
 	mcx_destroy(entry->mcx);
 	free(entry);
 }

@@ -1,7 +1,7 @@
 /*
  * staleness_probe.c
- *	  Each second the authenticator probes the leader with a read barrier, and
- *	  tells the backends when this member was up to date (authn/staleness.h).
+ *    Each second the authenticator probes the leader with a read barrier, and
+ *    tells the backends when this member was up to date (authn/staleness.h).
  */
 #include "server.h"
 
@@ -29,7 +29,7 @@ int64_t
 staleness_probe_work(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (!is_probing && now_ms >= due_ms)
 	{

@@ -1,9 +1,9 @@
 /*
  * token_ttl.c
- *	  The authenticator measures for how long simple tokens have not been used.
+ *    The authenticator measures for how long simple tokens have not been used.
  *
- *	use at this member --> list of uses --LOGOP_LOGINS_USED--> all members
- *	the leader finds idle tokens --LOGOP_LOGINS_EXPIRED--> all members
+ *  use at this member --> list of uses --LOGOP_LOGINS_USED--> all members
+ *  the leader finds idle tokens --LOGOP_LOGINS_EXPIRED--> all members
  *
  * A member reports a use as the age that the token had then.  Each member
  * measures ages with its own monotonic clock, so the clocks need not agree, and
@@ -45,15 +45,15 @@
 typedef struct Use
 {
 	LIST_ENTRY(Use) link;
-	uint64_t	index;
-	int64_t		age_ms;
+	uint64_t index;
+	int64_t age_ms;
 } Use;
 
 static LIST_HEAD(, Use) uses[NBUCKETS];
 
 static int64_t due_ms;
 static uint32_t nproposed;
-static bool has_more;			/* a list of the last iteration was full */
+static bool has_more; /* a list of the last iteration was full */
 static uint64_t swept_index;
 
 static void list_uses(const StoreVersion *v, Buf *list);
@@ -67,7 +67,7 @@ static Use *find_use(uint64_t index);
 int64_t
 token_ttl_unreported_use_ms(const SimpleToken *token)
 {
-	const Use  *use = find_use(token->index);
+	const Use *use = find_use(token->index);
 
 	return use != NULL ? use->age_ms : 0;
 }
@@ -81,7 +81,7 @@ token_ttl_left_ms(const StoreVersion *v, const SimpleToken *token)
 void
 token_ttl_note_use(const StoreVersion *v, const SimpleToken *token)
 {
-	Use		   *use = find_use(token->index);
+	Use *use = find_use(token->index);
 
 	if (use == NULL)
 	{
@@ -95,12 +95,12 @@ token_ttl_note_use(const StoreVersion *v, const SimpleToken *token)
 int64_t
 token_ttl_work(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (nproposed == 0 && now_ms >= due_ms)
 	{
 		const StoreVersion *v = store_pin();
-		Buf			list;
+		Buf list;
 
 		due_ms = now_ms + token_renewal_ms(guc_auth_token_ttl * 1000);
 		has_more = false;
@@ -122,9 +122,10 @@ list_uses(const StoreVersion *v, Buf *list)
 {
 	for (size_t i = 0; i < NBUCKETS; i++)
 	{
-		Use		   *next;
+		Use *next;
 
-		for (Use *use = LIST_FIRST(&uses[i]); use != NULL && !is_full(list); use = next)
+		for (Use *use = LIST_FIRST(&uses[i]); use != NULL && !is_full(list);
+			 use = next)
 		{
 			const SimpleToken *token = simpletoken_find(v, use->index);
 
@@ -144,10 +145,12 @@ list_uses(const StoreVersion *v, Buf *list)
 static bool
 needs_report(const StoreVersion *v, const SimpleToken *token)
 {
-	int64_t		nnewer = (int64_t) simpletoken_count_newer(v, token);
+	int64_t nnewer = (int64_t) simpletoken_count_newer(v, token);
 
-	return tokenlookup_age_ms(v, token) - token->used_age_ms >= (int64_t) token->ttl_sec * 1000 / REPORTS_PER_TTL ||
-		2 * nnewer >= guc_token_max_per_user || 2 * nnewer >= guc_token_cache_size;
+	return tokenlookup_age_ms(v, token) - token->used_age_ms >=
+			   (int64_t) token->ttl_sec * 1000 / REPORTS_PER_TTL ||
+		   2 * nnewer >= guc_token_max_per_user ||
+		   2 * nnewer >= guc_token_cache_size;
 }
 
 /* Continues where the last iteration has stopped. */
@@ -169,7 +172,8 @@ list_expired(const StoreVersion *v, Buf *list)
 static bool
 is_full(const Buf *list)
 {
-	return list->len >= size_min(ITERATION_TOKENS * LOGIN_USE_BYTES, (size_t) guc_max_request_bytes / 2);
+	return list->len >= size_min(ITERATION_TOKENS * LOGIN_USE_BYTES,
+								 (size_t) guc_max_request_bytes / 2);
 }
 
 /*
@@ -179,7 +183,7 @@ is_full(const Buf *list)
 static void
 propose(LogOpKind kind, Buf *list)
 {
-	LogOp		op = {.kind = kind,.login_uses = buf_bytes(list)};
+	LogOp op = {.kind = kind, .login_uses = buf_bytes(list)};
 
 	if (list->len > 0 && auxprocess_propose(&op, on_applied, NULL))
 		nproposed++;
@@ -198,9 +202,9 @@ on_applied(void *arg, const Completion *done)
 static Use *
 find_use(uint64_t index)
 {
-	Use		   *use;
+	Use *use;
 
-	LIST_FOREACH(use, &uses[index % NBUCKETS], link)
+	LIST_FOREACH (use, &uses[index % NBUCKETS], link)
 	{
 		if (use->index == index)
 			break;

@@ -1,6 +1,6 @@
 /*
  * tokenqueue.c
- *	  The order in which the authenticator checks tokens.
+ *    The order in which the authenticator checks tokens.
  *
  * Any client can send forged JWTs, and each takes the main thread about a
  * millisecond for each key (doc/design/jwt.md).  So requests about tokens wait
@@ -27,16 +27,16 @@
 typedef struct QueuedToken
 {
 	LoginQueueEntry queue_entry;
-	HbaOrigin	origin;
+	HbaOrigin origin;
 	MailboxRequest request;
 	LIST_ENTRY(QueuedToken) link;
-	uint8_t		text[];			/* of the request */
+	uint8_t text[]; /* of the request */
 } QueuedToken;
 
 static LoginQueue *queue;
 static LIST_HEAD(, QueuedToken) waiting;
-static QueuedToken *current;	/* the caller borrows its text */
-static int64_t slice_end_us;	/* 0: between two slices */
+static QueuedToken *current; /* the caller borrows its text */
+static int64_t slice_end_us; /* 0: between two slices */
 
 static void enqueue(const MailboxRequest *request);
 static void drop_abandoned(void);

@@ -1,11 +1,11 @@
 /*
  * validate.c
- *	  Validates tokens: finds the user of a token, and that user's policy.
+ *    Validates tokens: finds the user of a token, and that user's policy.
  *
- *	token --> simple token ---------.
- *	      \-> JWT of the server ----+--> HBA rules --> policy of modules
- *	       \-> module of a rule ----'                      |
- *	                                 session authorization, reply
+ *  token --> simple token ---------.
+ *        \-> JWT of the server ----+--> HBA rules --> policy of modules
+ *         \-> module of a rule ----'                      |
+ *                                   session authorization, reply
  *
  * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a
  * cluster this member may lag behind, so that it has not yet applied the login
@@ -57,37 +57,42 @@
 /* a token that modules are checking; on the heap */
 typedef struct TokenWork
 {
-	AuthRequester		requester;
-	HbaOrigin	origin;
+	AuthRequester requester;
+	HbaOrigin origin;
 	MemContext *mcx;
-	Credentials credentials;	/* its text is in mcx */
-	uint64_t	begun_serial;	/* authconfig_hba_serial() at its begin */
-	uint64_t	begun_rechecks; /* revalidate_rechecks() at its begin */
-	AuthReply		reply;		/* its texts are in mcx */
-	Revalidation *recheck;	/* NULL: a client waits for the reply */
+	Credentials credentials; /* its text is in mcx */
+	uint64_t begun_serial;	 /* authconfig_hba_serial() at its begin */
+	uint64_t begun_rechecks; /* revalidate_rechecks() at its begin */
+	AuthReply reply;		 /* its texts are in mcx */
+	Revalidation *recheck;	 /* NULL: a client waits for the reply */
 
 	/* a token of another issuer */
-	ModuleUse  *issuer;			/* the module that has accepted it */
-	const HbaRule *rule;		/* the one whose module is called */
-	uint64_t	rule_serial;	/* for which `rule` is valid */
+	ModuleUse *issuer;	  /* the module that has accepted it */
+	const HbaRule *rule;  /* the one whose module is called */
+	uint64_t rule_serial; /* for which `rule` is valid */
 
 	/* the modules that may add a policy */
-	uint32_t	next_hook;
-	Buf			policy;
-	int64_t		recheck_s;
+	uint32_t next_hook;
+	Buf policy;
+	int64_t recheck_s;
 } TokenWork;
 
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
-static void check_credentials(const AuthRequester *requester, const Credentials *credentials, bool may_lag);
-static void list_tokens(const AuthRequester *requester, const AuthRequest *authreq);
+static void check_credentials(const AuthRequester *requester,
+							  const Credentials *credentials, bool may_lag);
+static void list_tokens(const AuthRequester *requester,
+						const AuthRequest *authreq);
 static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
-static void check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply);
+static void check_connection(const AuthRequester *requester, Bytes user,
+							 AuthReply *reply);
 static void send_hashes(const AuthRequester *requester, Bytes list);
 static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
-static void conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply);
-static TokenWork *begin_work(const AuthRequester *requester, const Credentials *credentials);
+static void conclude(const AuthRequester *requester,
+					 const Credentials *credentials, AuthReply *reply);
+static TokenWork *begin_work(const AuthRequester *requester,
+							 const Credentials *credentials);
 static void call_next_issuer(TokenWork *work);
 static void on_issuer(void *arg, const ModuleReport *response);
 static void accept_module_user(TokenWork *work, const ModuleReport *response);
@@ -96,7 +101,8 @@ static void on_policy(void *arg, const ModuleReport *response);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
-static void send_token_reply(const AuthRequester *requester, const AuthReply *reply);
+static void send_token_reply(const AuthRequester *requester,
+							 const AuthReply *reply);
 static void log_refusal(const HbaOrigin *origin, const char *reason);
 
 void
@@ -117,7 +123,7 @@ validate_work(void)
 void
 validate_preload(Bytes token)
 {
-	AuthReply		reply;
+	AuthReply reply;
 
 	(void) check_token(token, store_pin(), &reply);
 	store_unpin();
@@ -137,7 +143,8 @@ end_revoked(const StoreVersion *v)
 	auth_revision = v->auth_revision;
 	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
 	{
-		for (uint32_t token_slot = 0; token_slot < sessionauth_count(slot); token_slot++)
+		for (uint32_t token_slot = 0; token_slot < sessionauth_count(slot);
+			 token_slot++)
 		{
 			if (!simpletoken_is_revoked(v, sessionauth_login(slot, token_slot)))
 				continue;
@@ -159,13 +166,13 @@ take_tokens(void)
 
 	while (tokenqueue_next(&request))
 	{
-		AuthRequester		requester = {
+		AuthRequester requester = {
 			.channel = MAILBOX_TOKENS,
 			.slot = request.slot,
 			.generation = request.generation,
 			.id = request.id,
 		};
-		AuthRequest		authreq = {.token_slot = 0};
+		AuthRequest authreq = {.token_slot = 0};
 		Credentials credentials;
 
 		if (!authmsg_decode_request(request.text, &authreq))
@@ -175,14 +182,16 @@ take_tokens(void)
 									   authreq.secret);
 		if (authreq.kind == AUTHREQ_STORED_HASHES)
 			send_hashes(&requester, authreq.secret);
-		else if (authreq.kind == AUTHREQ_TOKEN || authreq.kind == AUTHREQ_CONNECTION_USER)
+		else if (authreq.kind == AUTHREQ_TOKEN ||
+				 authreq.kind == AUTHREQ_CONNECTION_USER)
 			check_credentials(&requester, &credentials, false);
 		else if (authreq.kind == AUTHREQ_TOKEN_IF_KNOWN)
 			check_credentials(&requester, &credentials, true);
 		else if (authreq.kind == AUTHREQ_LIST_TOKENS)
 			list_tokens(&requester, &authreq);
 		else if (authreq.kind == AUTHREQ_USAGE)
-			authreply_send_error(&requester, auditqueue_keep_usage(&requester, &authreq));
+			authreply_send_error(&requester,
+								 auditqueue_keep_usage(&requester, &authreq));
 		else
 			authreply_send_error(&requester, ERR_INTERNAL);
 	}
@@ -194,12 +203,13 @@ take_tokens(void)
  * module must see it either.
  */
 static void
-check_credentials(const AuthRequester *requester, const Credentials *credentials, bool may_lag)
+check_credentials(const AuthRequester *requester,
+				  const Credentials *credentials, bool may_lag)
 {
 	const StoreVersion *v = store_pin();
-	bool		has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
-	bool		is_early = false;
-	AuthReply		reply;
+	bool has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
+	bool is_early = false;
+	AuthReply reply;
 
 	if (credentials->has_token)
 		is_early = !check_token(credentials->token, v, &reply);
@@ -215,11 +225,12 @@ check_credentials(const AuthRequester *requester, const Credentials *credentials
 static void
 list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 {
-	AccessOp	need = {.need = NEED_ADMIN};
-	uint64_t	after_index = 0;
-	Buf			list;
+	AccessOp need = {.need = NEED_ADMIN};
+	uint64_t after_index = 0;
+	Buf list;
 
-	if (!sessionauth_permits(requester->slot, requester->generation, &(AccessList) {.ops = &need,.n = 1}))
+	if (!sessionauth_permits(requester->slot, requester->generation,
+							 &(AccessList) {.ops = &need, .n = 1}))
 	{
 		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 		return;
@@ -228,8 +239,11 @@ list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
 		memcpy(&after_index, authreq->user.data, sizeof(after_index));
 	if (authreq->secret.len == TOKEN_HASH_BYTES)
 	{
-		authreply_send_error(requester, simpletoken_find_hash(store_pin(), authreq->secret.data) != NULL ?
-					 ERR_NONE : ERR_INVALID_AUTH_TOKEN);
+		authreply_send_error(
+			requester,
+			simpletoken_find_hash(store_pin(), authreq->secret.data) != NULL ?
+				ERR_NONE :
+				ERR_INVALID_AUTH_TOKEN);
 		store_unpin();
 		return;
 	}
@@ -250,7 +264,8 @@ put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
 	const SimpleToken *simple = NULL;
 
 	buf_put_u64(list, 0);
-	while (list->len < MAX_LIST_BYTES && (simple = simpletoken_after(v, after_index)) != NULL)
+	while (list->len < MAX_LIST_BYTES &&
+		   (simple = simpletoken_after(v, after_index)) != NULL)
 	{
 		ListedToken token = {
 			.user = simple->owner.user,
@@ -272,13 +287,15 @@ put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
 static void
 check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
 {
-	static SessionAuthCopy copy;		/* the reply borrows from it */
-	Identity	identity;
+	static SessionAuthCopy copy; /* the reply borrows from it */
+	Identity identity;
 
 	*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
-	if (sessionauth_get(requester->slot, SESSIONAUTH_TOKENS, &copy, &identity) &&
+	if (sessionauth_get(requester->slot, SESSIONAUTH_TOKENS, &copy,
+						&identity) &&
 		bytes_equal(identity.user, user))
-		*reply = (AuthReply) {.identity = identity,.good_ms = TOKEN_RECHECK_MS};
+		*reply =
+			(AuthReply) {.identity = identity, .good_ms = TOKEN_RECHECK_MS};
 }
 
 /*
@@ -287,10 +304,11 @@ check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
  * the HBA rules, and gets a policy from modules.
  */
 static void
-conclude(const AuthRequester *requester, const Credentials *credentials, AuthReply *reply)
+conclude(const AuthRequester *requester, const Credentials *credentials,
+		 AuthReply *reply)
 {
 	const HbaOrigin origin = sessionauth_origin(requester->slot);
-	TokenWork  *work;
+	TokenWork *work;
 
 	if (reply->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
 		hba_uses_method(HBA_MODULE))
@@ -321,14 +339,15 @@ conclude(const AuthRequester *requester, const Credentials *credentials, AuthRep
 static void
 send_hashes(const AuthRequester *requester, Bytes list)
 {
-	AccessOp	need = {
+	AccessOp need = {
 		.need = NEED_ROLE_OR_ADMIN,
 		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
 	};
-	Buf			hashes;
+	Buf hashes;
 
 	buf_init(&hashes, NULL);
-	if (!sessionauth_permits(requester->slot, requester->generation, &(AccessList) {.ops = &need,.n = 1}))
+	if (!sessionauth_permits(requester->slot, requester->generation,
+							 &(AccessList) {.ops = &need, .n = 1}))
 		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 	else if (!hashcipher_list_decrypt(list, &hashes))
 		authreply_send_error(requester, ERR_INTERNAL);
@@ -346,11 +365,12 @@ check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 		.verify_jwt = verify_jwt,
 		.unreported_use_ms = token_ttl_unreported_use_ms,
 	};
-	bool		is_up_to_date = tokenlookup_find(v, token, &ops, reply);
+	bool is_up_to_date = tokenlookup_find(v, token, &ops, reply);
 
 	if (reply->error == ERR_NONE && reply->identity.login_index != 0)
 	{
-		const SimpleToken *simple = simpletoken_find(v, reply->identity.login_index);
+		const SimpleToken *simple =
+			simpletoken_find(v, reply->identity.login_index);
 
 		token_ttl_note_use(v, simple);
 		reply->good_ms = token_ttl_left_ms(v, simple);
@@ -380,15 +400,16 @@ verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 static TokenWork *
 begin_work(const AuthRequester *requester, const Credentials *credentials)
 {
-	TokenWork  *work = xcalloc(1, sizeof(*work));
+	TokenWork *work = xcalloc(1, sizeof(*work));
 
 	work->requester = *requester;
 	work->origin = sessionauth_origin(requester->slot);
 	work->begun_serial = authconfig_hba_serial();
 	work->begun_rechecks = revalidate_rechecks();
 	work->mcx = mcx_create(NULL, "token");
-	work->credentials = credentials_make(credentials->has_token,
-										 mcx_bytes_dup(work->mcx, credentials_text(credentials)));
+	work->credentials = credentials_make(
+		credentials->has_token,
+		mcx_bytes_dup(work->mcx, credentials_text(credentials)));
 	buf_init(&work->policy, work->mcx);
 	return work;
 }
@@ -397,23 +418,26 @@ void
 validate_recheck(Revalidation *revalidation)
 {
 	const Credentials credentials = credentials_make(true, revalidation->token);
-	TokenWork  *work = begin_work(&revalidation->requester, &credentials);
-	char		address[ADDRESS_TEXT_BYTES];
+	TokenWork *work = begin_work(&revalidation->requester, &credentials);
+	char address[ADDRESS_TEXT_BYTES];
 
 	work->recheck = revalidation;
 	work->issuer = revalidation->use;
 	if (revalidation->use == NULL)
 	{
-		work->reply.identity = identity_copy(work->mcx, &revalidation->identity);
+		work->reply.identity =
+			identity_copy(work->mcx, &revalidation->identity);
 		work->reply.identity.policy = BYTES_EMPTY;
 		call_next_policy(work);
 		return;
 	}
-	module_send(revalidation->use, &(ModuleRequest) {
-		.call = MODULE_AUTHENTICATE,
-		.token = revalidation->token,
-		.address = moduleuser_address_text(&work->origin, address),
-	}, on_issuer, work);
+	module_send(revalidation->use,
+				&(ModuleRequest) {
+					.call = MODULE_AUTHENTICATE,
+					.token = revalidation->token,
+					.address = moduleuser_address_text(&work->origin, address),
+				},
+				on_issuer, work);
 }
 
 /* Call the module of the next rule that has one. */
@@ -425,15 +449,16 @@ call_next_issuer(TokenWork *work)
 		.slot = work->requester.slot,
 		.generation = work->requester.generation,
 	};
-	char		address[ADDRESS_TEXT_BYTES];
+	char address[ADDRESS_TEXT_BYTES];
 
 	/* if the rules have changed during a module's call, start again */
 	if (work->rule_serial != authconfig_hba_serial())
 		work->rule = NULL;
 	work->rule_serial = authconfig_hba_serial();
 	do
-		work->rule = hba_current() == NULL ? NULL :
-			hba_next(hba_current(), &work->origin, work->rule);
+		work->rule = hba_current() == NULL ?
+						 NULL :
+						 hba_next(hba_current(), &work->origin, work->rule);
 	while (work->rule != NULL && work->rule->method != HBA_MODULE);
 	if (work->rule == NULL)
 	{
@@ -443,17 +468,20 @@ call_next_issuer(TokenWork *work)
 		return;
 	}
 	work->issuer = module_use(work->rule->module, work->rule->settings);
-	module_send_for(&client, work->issuer, &(ModuleRequest) {
-		.call = MODULE_AUTHENTICATE,
-		.token = work->credentials.token,
-		.address = moduleuser_address_text(&work->origin, address),
-	}, on_issuer, work);
+	module_send_for(
+		&client, work->issuer,
+		&(ModuleRequest) {
+			.call = MODULE_AUTHENTICATE,
+			.token = work->credentials.token,
+			.address = moduleuser_address_text(&work->origin, address),
+		},
+		on_issuer, work);
 }
 
 static void
 on_issuer(void *arg, const ModuleReport *response)
 {
-	TokenWork  *work = arg;
+	TokenWork *work = arg;
 
 	if (response->result == CLAV_NOT_MINE && work->recheck == NULL)
 	{
@@ -463,8 +491,9 @@ on_issuer(void *arg, const ModuleReport *response)
 	if (response->result == CLAV_OK)
 		accept_module_user(work, response);
 	else
-		work->reply.error = response->result == CLAV_UNAVAILABLE ? ERR_NOT_CHECKED :
-			ERR_INVALID_AUTH_TOKEN;
+		work->reply.error = response->result == CLAV_UNAVAILABLE ?
+								ERR_NOT_CHECKED :
+								ERR_INVALID_AUTH_TOKEN;
 	if (work->reply.error == ERR_NONE)
 		call_next_policy(work);
 	else
@@ -475,8 +504,8 @@ static void
 accept_module_user(TokenWork *work, const ModuleReport *response)
 {
 	const StoreVersion *v = store_pin();
-	Identity	identity;
-	ErrCode		error = moduleuser_identity(response, v, &identity);
+	Identity identity;
+	ErrCode error = moduleuser_identity(response, v, &identity);
 
 	/*
 	 * the rule may have gone while the module worked, or another one decides
@@ -484,9 +513,12 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	 */
 	if (error == ERR_NONE && work->recheck == NULL &&
 		(work->rule_serial != authconfig_hba_serial() ||
-		 !hba_permits_module_user(v, &work->origin, &identity, NULL, work->rule)))
+		 !hba_permits_module_user(v, &work->origin, &identity, NULL,
+								  work->rule)))
 	{
-		log_refusal(&work->origin, "the HBA rule of its module does not decide about its user");
+		log_refusal(
+			&work->origin,
+			"the HBA rule of its module does not decide about its user");
 		error = ERR_AUTH_FAILED;
 	}
 	store_unpin();
@@ -504,34 +536,39 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 static void
 call_next_policy(TokenWork *work)
 {
-	Identity   *identity = &work->reply.identity;
-	char		address[ADDRESS_TEXT_BYTES];
-	ModuleUse  *use;
+	Identity *identity = &work->reply.identity;
+	char address[ADDRESS_TEXT_BYTES];
+	ModuleUse *use;
 
 	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
 	{
-		Buf			roles;
+		Buf roles;
 
 		work->next_hook++;
 		if (!module_has_function(use, MODULE_LIMIT))
 			continue;
 		buf_init(&roles, work->mcx);
 		put_roles(identity, &roles);
-		module_send(use, &(ModuleRequest) {
-			.call = MODULE_LIMIT,
-			.user = identity->user,
-			.roles = buf_bytes(&roles),
-			.address = moduleuser_address_text(&work->origin, address),
-		}, on_policy, work);
+		module_send(
+			use,
+			&(ModuleRequest) {
+				.call = MODULE_LIMIT,
+				.user = identity->user,
+				.roles = buf_bytes(&roles),
+				.address = moduleuser_address_text(&work->origin, address),
+			},
+			on_policy, work);
 		return;
 	}
 	if (!guc_rbac)
 		policy_begin(&work->policy, POLICY_REPLACE_ROLES);
 	identity->policy = buf_bytes(&work->policy);
-	if (identity->roles.len + identity->policy.len > SESSIONAUTH_MAX_PRIVILEGE_BYTES)
+	if (identity->roles.len + identity->policy.len >
+		SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
-		elog_error("the modules give a user more than %d bytes of ranges and roles",
-				   SESSIONAUTH_MAX_PRIVILEGE_BYTES);
+		elog_error(
+			"the modules give a user more than %d bytes of ranges and roles",
+			SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 		work->reply.error = ERR_PERMISSION_DENIED;
 	}
 	finish(work);
@@ -540,18 +577,20 @@ call_next_policy(TokenWork *work)
 static void
 on_policy(void *arg, const ModuleReport *response)
 {
-	TokenWork  *work = arg;
+	TokenWork *work = arg;
 
 	if (response->result != CLAV_OK)
 	{
 		if (response->result == CLAV_REFUSED)
 			log_refusal(&work->origin, "a module denies its user all access");
-		work->reply.error = response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
-			ERR_NOT_CHECKED;
+		work->reply.error = response->result == CLAV_REFUSED ?
+								ERR_PERMISSION_DENIED :
+								ERR_NOT_CHECKED;
 		finish(work);
 		return;
 	}
-	if (work->reply.identity.kind == IDENTITY_MODULE && !are_all_kept(response->roles))
+	if (work->reply.identity.kind == IDENTITY_MODULE &&
+		!are_all_kept(response->roles))
 	{
 		work->reply.error = ERR_PERMISSION_DENIED;
 		finish(work);
@@ -575,16 +614,19 @@ are_all_kept(Bytes roles)
 {
 	const StoreVersion *v = store_pin();
 	RoleNameCursor names = role_names_begin(roles);
-	Bytes		name;
-	bool		is_kept = true;
+	Bytes name;
+	bool is_kept = true;
 
 	while (is_kept && role_names_next(&names, &name))
 		is_kept = moduleuser_keeps_role(v, name);
 	store_unpin();
 	if (!is_kept)
-		elog_write(LOG_LEVEL_ERROR, NULL, "Add the role, or remove the module's rule about it.",
-				   "users with roles from a module get no access: a module asks for the role "
-				   "\"%.*s\", which does not exist", (int) name.len, name.data);
+		elog_write(
+			LOG_LEVEL_ERROR, NULL,
+			"Add the role, or remove the module's rule about it.",
+			"users with roles from a module get no access: a module asks for the role "
+			"\"%.*s\", which does not exist",
+			(int) name.len, name.data);
 	return is_kept;
 }
 
@@ -593,7 +635,7 @@ static void
 put_roles(const Identity *identity, Buf *roles)
 {
 	const UserEntry *user;
-	Bytes		name;
+	Bytes name;
 
 	if (identity->kind == IDENTITY_MODULE)
 	{
@@ -643,7 +685,8 @@ finish(TokenWork *work)
 				.begun_rechecks = work->begun_rechecks,
 			});
 	}
-	secret_wipe((void *) work->credentials.token.data, work->credentials.token.len);
+	secret_wipe((void *) work->credentials.token.data,
+				work->credentials.token.len);
 	mcx_destroy(work->mcx);
 	free(work);
 }
@@ -654,11 +697,11 @@ finish(TokenWork *work)
 static void
 send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 {
-	AuthReply		capped = *reply;
+	AuthReply capped = *reply;
 
 	if (reply->expires_s != 0)
 	{
-		int64_t		left_ms = reply->expires_s * 1000 - clock_realtime_ms();
+		int64_t left_ms = reply->expires_s * 1000 - clock_realtime_ms();
 
 		if (left_ms <= 0)
 			capped = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
@@ -673,9 +716,10 @@ send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 		revalidate_forget(requester->slot, requester->token_slot);
 	if (capped.error == ERR_NONE)
 	{
-		sessionauth_set_login(requester->slot, requester->token_slot, reply->identity.login_index);
-		sessionauth_set_token(requester->slot, requester->generation, requester->token_slot,
-						&capped.identity);
+		sessionauth_set_login(requester->slot, requester->token_slot,
+							  reply->identity.login_index);
+		sessionauth_set_token(requester->slot, requester->generation,
+							  requester->token_slot, &capped.identity);
 	}
 	authreply_send(requester, &capped);
 	/*
@@ -693,7 +737,7 @@ send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 static void
 log_refusal(const HbaOrigin *origin, const char *reason)
 {
-	char		address[ADDRESS_TEXT_BYTES];
+	char address[ADDRESS_TEXT_BYTES];
 
 	(void) moduleuser_address_text(origin, address);
 	elog_info("a token from %s is refused: %s", address, reason);

@@ -1,14 +1,14 @@
 /*
  * hba.c
- *	  HBA rules: reads claviger_hba.conf, and finds the rule for a connection
- *	  and user.
+ *    HBA rules: reads claviger_hba.conf, and finds the rule for a connection
+ *    and user.
  *
- *	# TYPE     USER          ADDRESS        METHOD     OPTIONS
- *	local      root                         peer
- *	console    all           all            reject
- *	hostssl    alice,+staff  10.0.0.0/8     password
- *	host       /^ci-         all            reject
- *	hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
+ *  # TYPE     USER          ADDRESS        METHOD     OPTIONS
+ *  local      root                         peer
+ *  console    all           all            reject
+ *  hostssl    alice,+staff  10.0.0.0/8     password
+ *  host       /^ci-         all            reject
+ *  hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
  *
  * The rules are an array that is searched from its start, because there are few
  * and their order counts.
@@ -50,77 +50,76 @@ typedef enum UserItemKind
 typedef struct UserItem
 {
 	UserItemKind kind;
-	Bytes		name;			/* NAME, ROLE */
-	const Regexp *pattern;		/* PATTERN */
+	Bytes name;			   /* NAME, ROLE */
+	const Regexp *pattern; /* PATTERN */
 } UserItem;
 
 typedef struct Rule
 {
-	HbaRule		rule;			/* first */
+	HbaRule rule; /* first */
 	ConnectionType type;
-	UserItem   *users;
-	uint32_t	nusers;
-	bool		is_local;		/* the type local, or the address local of the
-								 * type console */
-	bool		is_any_address;
-	uint8_t		address[16];
-	unsigned	prefix_bits;	/* of 128 */
+	UserItem *users;
+	uint32_t nusers;
+	bool
+		is_local; /* the type local, or the address local of the type console */
+	bool is_any_address;
+	uint8_t address[16];
+	unsigned prefix_bits; /* of 128 */
 } Rule;
 
 struct Hba
 {
-	Rule	   *rules;
-	uint32_t	n;
+	Rule *rules;
+	uint32_t n;
 	const IdentMap *maps;
 };
 
 static const char *const type_names[] = {
-	[TYPE_LOCAL] = "local",
-	[TYPE_HOST] = "host",
-	[TYPE_HOSTSSL] = "hostssl",
-	[TYPE_HOSTNOSSL] = "hostnossl",
+	[TYPE_LOCAL] = "local",		[TYPE_HOST] = "host",
+	[TYPE_HOSTSSL] = "hostssl", [TYPE_HOSTNOSSL] = "hostnossl",
 	[TYPE_CONSOLE] = "console",
 };
 
 static const char *const method_names[] = {
-	[HBA_TRUST] = "trust",
-	[HBA_CERT] = "cert",
-	[HBA_PASSWORD] = "password",
-	[HBA_TOKEN] = "token",
-	[HBA_PEER] = "peer",
-	[HBA_REJECT] = "reject",
+	[HBA_TRUST] = "trust", [HBA_CERT] = "cert", [HBA_PASSWORD] = "password",
+	[HBA_TOKEN] = "token", [HBA_PEER] = "peer", [HBA_REJECT] = "reject",
 };
 
-static bool read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps,
-					  Rule *rule);
+static bool read_rule(HbaReader *reader, const HbaLine *line,
+					  const IdentMap *maps, Rule *rule);
 static bool read_type(HbaReader *reader, const HbaLine *line, Rule *rule);
 static bool read_users(HbaReader *reader, const HbaLine *line, Rule *rule);
 static bool read_address(HbaReader *reader, const HbaLine *line, uint32_t *at,
 						 Rule *rule);
 static bool read_prefix(const char *text, bool is_ipv4, unsigned *bits);
 static bool read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits);
-static bool read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
-						Rule *rule);
+static bool read_method(HbaReader *reader, const HbaLine *line,
+						const HbaWord *word, Rule *rule);
 static bool read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
 						 const IdentMap *maps, Rule *rule);
-static bool read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
-						const IdentMap *maps, Rule *rule, Buf *settings);
-static bool check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule);
+static bool read_option(HbaReader *reader, const HbaLine *line,
+						const HbaWord *word, const IdentMap *maps, Rule *rule,
+						Buf *settings);
+static bool check_rule(HbaReader *reader, const HbaLine *line,
+					   const Rule *rule);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
 static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
 
 /* Parse the maps first, because rules refer to them. */
 Hba *
-hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_size)
+hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
+		  size_t error_size)
 {
-	Hba		   *hba = mcx_alloc0(mcx, sizeof(*hba));
-	HbaReader	reader = {
-		.name = HBA_FILE,.rest = rules,.number = 1,.mcx = mcx,
-		.error = error,.error_size = error_size
-	};
-	HbaLine		line;
-	uint32_t	cap = 0;
+	Hba *hba = mcx_alloc0(mcx, sizeof(*hba));
+	HbaReader reader = {.name = HBA_FILE,
+						.rest = rules,
+						.number = 1,
+						.mcx = mcx,
+						.error = error,
+						.error_size = error_size};
+	HbaLine line;
+	uint32_t cap = 0;
 
 	Assert(error_size > 0);
 	error[0] = '\0';
@@ -136,17 +135,19 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error, size_t error_si
 
 /* Each module is read like the method and options of an HBA rule. */
 bool
-hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t *n,
-				  char *error, size_t error_size)
+hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
+				  uint32_t *n, char *error, size_t error_size)
 {
-	char	   *lines = mcx_strdup(mcx, text);
-	HbaReader	reader = {
-		.name = "setting \"modules\"",.rest = bytes_from_cstr(lines),.number = 1,
-		.mcx = mcx,.error = error,.error_size = error_size
-	};
-	HbaLine		line;
-	uint32_t	cap = 0;
-	bool		in_quotes = false;
+	char *lines = mcx_strdup(mcx, text);
+	HbaReader reader = {.name = "setting \"modules\"",
+						.rest = bytes_from_cstr(lines),
+						.number = 1,
+						.mcx = mcx,
+						.error = error,
+						.error_size = error_size};
+	HbaLine line;
+	uint32_t cap = 0;
+	bool in_quotes = false;
 
 	error[0] = '\0';
 	*list = NULL;
@@ -159,17 +160,18 @@ hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list, uint32_t 
 	}
 	while (tokenize_next_line(&reader, &line))
 	{
-		Rule		rule = {.rule.line = line.number};
+		Rule rule = {.rule.line = line.number};
 
 		array_reserve(mcx, *list, cap, *n + 1);
 		if (line.fields[0].n > 1)
-			return tokenize_complain(&reader, &line, line.fields[0].words[1].column,
-									"put a semicolon between modules, not a comma");
+			return tokenize_complain(
+				&reader, &line, line.fields[0].words[1].column,
+				"put a semicolon between modules, not a comma");
 		if (!read_method(&reader, &line, &line.fields[0].words[0], &rule))
 			return false;
 		if (rule.rule.method != HBA_MODULE)
 			return tokenize_complain(&reader, &line, 1, "\"%s\" is no module",
-									hba_method_name(&rule.rule));
+									 hba_method_name(&rule.rule));
 		if (!read_options(&reader, &line, 1, NULL, &rule))
 			return false;
 		(*list)[(*n)++] = (HbaModule) {rule.rule.module, rule.rule.settings};
@@ -203,7 +205,8 @@ hba_find(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 		if (result == REGEXP_FAILED)
 		{
 			elog_warning(HBA_FILE " line %d: the regular expression reached "
-						 "a limit, so the user is refused", rule->line);
+								  "a limit, so the user is refused",
+						 rule->line);
 			break;
 		}
 	}
@@ -262,7 +265,8 @@ hba_names_role(const Hba *hba, Bytes role)
 
 		for (uint32_t j = 0; j < rule->nusers; j++)
 		{
-			if (rule->users[j].kind == USER_ROLE && bytes_equal(rule->users[j].name, role))
+			if (rule->users[j].kind == USER_ROLE &&
+				bytes_equal(rule->users[j].name, role))
 				return true;
 		}
 	}
@@ -275,7 +279,8 @@ hba_only_user(const HbaRule *rule)
 	const Rule *whole = (const Rule *) rule;
 
 	return whole->nusers == 1 && whole->users[0].kind == USER_NAME ?
-		whole->users[0].name : BYTES_EMPTY;
+			   whole->users[0].name :
+			   BYTES_EMPTY;
 }
 
 bool
@@ -287,13 +292,14 @@ hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users)
 const char *
 hba_method_name(const HbaRule *rule)
 {
-	return rule->method == HBA_MODULE ? rule->module : method_names[rule->method];
+	return rule->method == HBA_MODULE ? rule->module :
+										method_names[rule->method];
 }
 
 bool
 hba_parse_address(const char *text, uint8_t address[16])
 {
-	static const uint8_t ipv4_prefix[12] = {[10] = 0xff,[11] = 0xff};
+	static const uint8_t ipv4_prefix[12] = {[10] = 0xff, [11] = 0xff};
 
 	if (inet_pton(AF_INET6, text, address) == 1)
 		return true;
@@ -317,30 +323,33 @@ hba_address_is_ipv4(const uint8_t address[16])
  * the reader's error set.
  */
 static bool
-read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps, Rule *rule)
+read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps,
+		  Rule *rule)
 {
-	uint32_t	at = 2;
+	uint32_t at = 2;
 
 	Assert(line->n > 0);
-	*rule = (Rule) {.rule.line = line->number,.rule.text = line->text};
+	*rule = (Rule) {.rule.line = line->number, .rule.text = line->text};
 	if (!read_type(reader, line, rule))
 		return false;
 	if (line->n < 2)
-		return tokenize_complain(reader, line, (int) line->text.len + 1,
-								"the user is missing: a name, +role, /pattern or all");
+		return tokenize_complain(
+			reader, line, (int) line->text.len + 1,
+			"the user is missing: a name, +role, /pattern or all");
 	if (!read_users(reader, line, rule) ||
 		(rule->type != TYPE_LOCAL && !read_address(reader, line, &at, rule)))
 		return false;
 	if (at >= line->n)
-		return tokenize_complain(reader, line, (int) line->text.len + 1,
-								"the method is missing: trust, cert, password, token, peer, reject or a module");
+		return tokenize_complain(
+			reader, line, (int) line->text.len + 1,
+			"the method is missing: trust, cert, password, token, peer, reject or a module");
 	if (line->fields[at].n > 1)
 		return tokenize_complain(reader, line, line->fields[at].words[1].column,
-								"a rule has one method");
+								 "a rule has one method");
 	if (!read_method(reader, line, &line->fields[at].words[0], rule))
 		return false;
 	return read_options(reader, line, at + 1, maps, rule) &&
-		check_rule(reader, line, rule);
+		   check_rule(reader, line, rule);
 }
 
 /* Read the first field of a rule, the type of connection. */
@@ -358,9 +367,10 @@ read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 			return true;
 		}
 	}
-	return tokenize_complain(reader, line, word->column,
-							"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
-							(int) word->text.len, word->text.data);
+	return tokenize_complain(
+		reader, line, word->column,
+		"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
+		(int) word->text.len, word->text.data);
 }
 
 /* Read the second field of a rule: names, +roles, /patterns or "all". */
@@ -374,8 +384,8 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 	for (rule->nusers = 0; rule->nusers < field->n; rule->nusers++)
 	{
 		const HbaWord *word = &field->words[rule->nusers];
-		UserItem   *item = &rule->users[rule->nusers];
-		uint8_t		sign = word->text.len == 0 ? '\0' : word->text.data[0];
+		UserItem *item = &rule->users[rule->nusers];
+		uint8_t sign = word->text.len == 0 ? '\0' : word->text.data[0];
 
 		/*
 		 * as in PostgreSQL, quotes make +role a name, but /pattern stays a
@@ -385,14 +395,17 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 			sign = '\0';
 		item->name = word->text;
 		item->kind = tokenize_word_is(word, "all") ? USER_ALL :
-			sign == '+' ? USER_ROLE : sign == '/' ? USER_PATTERN : USER_NAME;
+					 sign == '+'				   ? USER_ROLE :
+					 sign == '/'				   ? USER_PATTERN :
+													 USER_NAME;
 		if (sign == '+' || sign == '/')
 			item->name = bytes_make(word->text.data + 1, word->text.len - 1);
 		if (item->name.len == 0)
-			return tokenize_complain(reader, line, word->column, "a name is empty");
+			return tokenize_complain(reader, line, word->column,
+									 "a name is empty");
 		if (item->kind == USER_PATTERN &&
 			(item->pattern = ident_read_pattern(reader, line, word->column,
-												   item->name)) == NULL)
+												item->name)) == NULL)
 			return false;
 	}
 	return true;
@@ -403,35 +416,41 @@ static bool
 read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 {
 	const HbaWord *word;
-	char		text[INET6_ADDRSTRLEN + 5];
-	char	   *slash;
-	bool		is_ipv4;
-	unsigned	bits;
+	char text[INET6_ADDRSTRLEN + 5];
+	char *slash;
+	bool is_ipv4;
+	unsigned bits;
 
 	if (*at >= line->n)
-		return tokenize_complain(reader, line, (int) line->text.len + 1,
-								"the address is missing: 10.0.0.0/8, for example, or all");
+		return tokenize_complain(
+			reader, line, (int) line->text.len + 1,
+			"the address is missing: 10.0.0.0/8, for example, or all");
 	word = &line->fields[*at].words[0];
 	if (line->fields[*at].n > 1)
-		return tokenize_complain(reader, line, line->fields[*at].words[1].column,
-								"a rule has one address");
+		return tokenize_complain(reader, line,
+								 line->fields[*at].words[1].column,
+								 "a rule has one address");
 	(*at)++;
 	rule->is_any_address = tokenize_word_is(word, "all");
-	rule->is_local = rule->type == TYPE_CONSOLE && tokenize_word_is(word, "local");
+	rule->is_local =
+		rule->type == TYPE_CONSOLE && tokenize_word_is(word, "local");
 	if (rule->is_any_address || rule->is_local)
 		return true;
 	snprintf(text, sizeof(text), "%.*s", (int) word->text.len, word->text.data);
 	slash = strchr(text, '/');
 	if (slash != NULL)
 		*slash = '\0';
-	if (word->text.len >= sizeof(text) || !hba_parse_address(text, rule->address))
+	if (word->text.len >= sizeof(text) ||
+		!hba_parse_address(text, rule->address))
 		return tokenize_complain(reader, line, word->column,
-								"\"%.*s\" is no IP address", (int) word->text.len, word->text.data);
+								 "\"%.*s\" is no IP address",
+								 (int) word->text.len, word->text.data);
 	is_ipv4 = hba_address_is_ipv4(rule->address);
 	bits = is_ipv4 ? 32 : 128;
 	if (slash != NULL && !read_prefix(slash + 1, is_ipv4, &bits))
-		return tokenize_complain(reader, line, word->column + (int) (slash - text) + 1,
-								"the length of the network must be 0 to %d", is_ipv4 ? 32 : 128);
+		return tokenize_complain(
+			reader, line, word->column + (int) (slash - text) + 1,
+			"the length of the network must be 0 to %d", is_ipv4 ? 32 : 128);
 	/* as in PostgreSQL, a mask may follow instead */
 	if (slash == NULL && *at < line->n &&
 		read_mask(&line->fields[*at].words[0], is_ipv4, &bits))
@@ -440,9 +459,10 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
 	{
 		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)
-			return tokenize_complain(reader, line, word->column,
-									"\"%.*s\" has bits behind the length of the network",
-									(int) word->text.len, word->text.data);
+			return tokenize_complain(
+				reader, line, word->column,
+				"\"%.*s\" has bits behind the length of the network",
+				(int) word->text.len, word->text.data);
 	}
 	return true;
 }
@@ -451,7 +471,7 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 static bool
 read_prefix(const char *text, bool is_ipv4, unsigned *bits)
 {
-	char	   *end;
+	char *end;
 	unsigned long n;
 
 	if (text[0] < '0' || text[0] > '9')
@@ -465,10 +485,10 @@ read_prefix(const char *text, bool is_ipv4, unsigned *bits)
 static bool
 read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 {
-	char		text[INET6_ADDRSTRLEN];
-	uint8_t		mask[16];
-	unsigned	first = is_ipv4 ? 96 : 0;
-	unsigned	n = first;
+	char text[INET6_ADDRSTRLEN];
+	uint8_t mask[16];
+	unsigned first = is_ipv4 ? 96 : 0;
+	unsigned n = first;
 
 	if (word->text.len >= sizeof(text))
 		return false;
@@ -488,7 +508,8 @@ read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 
 /* A word that is no method of the server is the name of a module. */
 static bool
-read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *rule)
+read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
+			Rule *rule)
 {
 	rule->rule.method_column = word->column;
 	for (size_t i = 0; i < lengthof(method_names); i++)
@@ -501,37 +522,40 @@ read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word, Rule *r
 	}
 	for (size_t i = 0; i < word->text.len; i++)
 	{
-		uint8_t		c = word->text.data[i];
+		uint8_t c = word->text.data[i];
 
 		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '_')
-			return tokenize_complain(reader, line, word->column,
-									"\"%.*s\" is neither a method nor the name of a module",
-									(int) word->text.len, word->text.data);
+			return tokenize_complain(
+				reader, line, word->column,
+				"\"%.*s\" is neither a method nor the name of a module",
+				(int) word->text.len, word->text.data);
 	}
 	rule->rule.method = HBA_MODULE;
-	rule->rule.module = mcx_strndup(reader->mcx, word->text.data, word->text.len);
+	rule->rule.module =
+		mcx_strndup(reader->mcx, word->text.data, word->text.len);
 	return true;
 }
 
 /* From the field at `at` to the last. */
 static bool
-read_options(HbaReader *reader, const HbaLine *line, uint32_t at, const IdentMap *maps,
-			 Rule *rule)
+read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
+			 const IdentMap *maps, Rule *rule)
 {
-	Buf			settings;
+	Buf settings;
 
 	buf_init(&settings, reader->mcx);
 	for (; at < line->n; at++)
 	{
 		const HbaField *field = &line->fields[at];
-		HbaWord		whole = field->words[0];
-		Buf			text;
+		HbaWord whole = field->words[0];
+		Buf text;
 
 		/* here, commas belong to the value */
 		buf_init(&text, reader->mcx);
 		buf_append(&text, whole.text.data, whole.text.len);
 		for (uint32_t i = 1; i < field->n; i++)
-			buf_printf(&text, ",%.*s", (int) field->words[i].text.len, field->words[i].text.data);
+			buf_printf(&text, ",%.*s", (int) field->words[i].text.len,
+					   field->words[i].text.data);
 		whole.text = buf_bytes(&text);
 		if (!read_option(reader, line, &whole, maps, rule, &settings))
 			return false;
@@ -549,12 +573,12 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 			const IdentMap *maps, Rule *rule, Buf *settings)
 {
 	const uint8_t *equals = memchr(word->text.data, '=', word->text.len);
-	Bytes		name;
-	Bytes		value;
+	Bytes name;
+	Bytes value;
 
 	if (equals == NULL || equals == word->text.data)
 		return tokenize_complain(reader, line, word->column,
-								"an option has the form name=value");
+								 "an option has the form name=value");
 	name = bytes_make(word->text.data, (size_t) (equals - word->text.data));
 	value = bytes_make(equals + 1, word->text.len - name.len - 1);
 	if (rule->rule.method == HBA_MODULE)
@@ -564,13 +588,14 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	}
 	if ((rule->rule.method != HBA_CERT && rule->rule.method != HBA_PEER) ||
 		!bytes_equal_cstr(name, "map"))
-		return tokenize_complain(reader, line, word->column,
-								"the method %s has no option \"%.*s\"",
-								hba_method_name(&rule->rule), (int) name.len, name.data);
+		return tokenize_complain(
+			reader, line, word->column, "the method %s has no option \"%.*s\"",
+			hba_method_name(&rule->rule), (int) name.len, name.data);
 	rule->rule.map = mcx_strndup(reader->mcx, value.data, value.len);
 	if (!ident_exists(maps, rule->rule.map))
-		return tokenize_complain(reader, line, word->column, "there is no map \"%s\" in "
-								IDENT_FILE, rule->rule.map);
+		return tokenize_complain(reader, line, word->column,
+								 "there is no map \"%s\" in " IDENT_FILE,
+								 rule->rule.map);
 	return true;
 }
 
@@ -579,11 +604,14 @@ static bool
 check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 {
 	if (rule->rule.method == HBA_PEER && !rule->is_local)
-		return tokenize_complain(reader, line, 1,
-								"the method peer is for connections of the type local");
-	if (rule->rule.method == HBA_CERT && (rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
-		return tokenize_complain(reader, line, 1,
-								"the method cert is for connections of the types hostssl, local and console");
+		return tokenize_complain(
+			reader, line, 1,
+			"the method peer is for connections of the type local");
+	if (rule->rule.method == HBA_CERT &&
+		(rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
+		return tokenize_complain(
+			reader, line, 1,
+			"the method cert is for connections of the types hostssl, local and console");
 	return true;
 }
 
@@ -594,7 +622,8 @@ static bool
 fits_origin(const Rule *rule, const HbaOrigin *origin)
 {
 	/* for the console, the address "all" includes its Unix sockets */
-	if (rule->type == TYPE_CONSOLE && (!origin->is_console || rule->is_any_address))
+	if (rule->type == TYPE_CONSOLE &&
+		(!origin->is_console || rule->is_any_address))
 		return origin->is_console;
 	if (rule->is_local != origin->is_local)
 		return false;
@@ -602,18 +631,20 @@ fits_origin(const Rule *rule, const HbaOrigin *origin)
 		(rule->type == TYPE_HOSTNOSSL && !origin->is_plain))
 		return false;
 	return origin->is_local || rule->is_any_address ||
-		(hba_address_is_ipv4(rule->address) == hba_address_is_ipv4(origin->address) &&
-		 fits_address(rule, origin->address));
+		   (hba_address_is_ipv4(rule->address) ==
+				hba_address_is_ipv4(origin->address) &&
+			fits_address(rule, origin->address));
 }
 
 static bool
 fits_address(const Rule *rule, const uint8_t address[16])
 {
-	unsigned	whole = rule->prefix_bits / 8;
-	unsigned	rest = rule->prefix_bits % 8;
+	unsigned whole = rule->prefix_bits / 8;
+	unsigned rest = rule->prefix_bits % 8;
 
 	return memcmp(rule->address, address, whole) == 0 &&
-		(rest == 0 || (rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
+		   (rest == 0 ||
+			(rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
 }
 
 static RegexpResult
@@ -622,8 +653,10 @@ fits_user(const Rule *rule, const HbaUser *user)
 	for (uint32_t i = 0; i < rule->nusers; i++)
 	{
 		const UserItem *item = &rule->users[i];
-		RegexpResult result = item->kind != USER_PATTERN ? REGEXP_NO_MATCH :
-			regexp_search(item->pattern, user->name, NULL, NULL);
+		RegexpResult result =
+			item->kind != USER_PATTERN ?
+				REGEXP_NO_MATCH :
+				regexp_search(item->pattern, user->name, NULL, NULL);
 
 		if (result != REGEXP_NO_MATCH)
 			return result;

@@ -1,8 +1,8 @@
 /*
  * hba_check.c
- *	  The HBA rules in force, and what they permit.
+ *    The HBA rules in force, and what they permit.
  *
- *	text  has_rules u8, rules, maps, modules        with their lengths
+ *  text  has_rules u8, rules, maps, modules        with their lengths
  */
 #include "server.h"
 
@@ -27,17 +27,18 @@ static bool names_roles;
 static const char *modules_text = "";
 static HbaModule *hooks;
 static uint32_t nhooks;
-static MemContext *current_mcx; /* of all of them */
-static uint64_t generation = UINT64_MAX;	/* see hba_set_generation() */
+static MemContext *current_mcx;			 /* of all of them */
+static uint64_t generation = UINT64_MAX; /* see hba_set_generation() */
 
 static bool identity_has_role(const HbaUser *user, Bytes role);
 static bool rule_decides(const StoreVersion *v, const HbaOrigin *origin,
-				   const HbaRule *rule, Bytes name);
+						 const HbaRule *rule, Bytes name);
 static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 							 const HbaRule *rule, Bytes names, Buf *user);
 
 void
-hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules, Buf *out)
+hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
+				 Buf *out)
 {
 	buf_put_u8(out, has_rules);
 	buf_put_bytes(out, rules);
@@ -52,21 +53,23 @@ bool
 hba_install(Bytes text, char *error, size_t error_size)
 {
 	MemContext *mcx = mcx_create(NULL, "HBA rules");
-	Cursor		cur = cursor_make(text);
-	uint8_t		has_rules;
-	Bytes		rules;
-	Bytes		maps;
-	Bytes		modules;
-	const Hba  *fresh = NULL;
+	Cursor cur = cursor_make(text);
+	uint8_t has_rules;
+	Bytes rules;
+	Bytes maps;
+	Bytes modules;
+	const Hba *fresh = NULL;
 	const char *fresh_text;
-	HbaModule  *fresh_hooks;
-	uint32_t	n;
+	HbaModule *fresh_hooks;
+	uint32_t n;
 
 	if (!cursor_get_u8(&cur, &has_rules) || !cursor_get_bytes(&cur, &rules) ||
 		!cursor_get_bytes(&cur, &maps) || !cursor_get_bytes(&cur, &modules))
 		snprintf(error, error_size, "the HBA rules cannot be read");
-	else if ((fresh_text = mcx_strndup(mcx, modules.data, modules.len)) != NULL &&
-			 hba_parse_modules(fresh_text, mcx, &fresh_hooks, &n, error, error_size) &&
+	else if ((fresh_text = mcx_strndup(mcx, modules.data, modules.len)) !=
+				 NULL &&
+			 hba_parse_modules(fresh_text, mcx, &fresh_hooks, &n, error,
+							   error_size) &&
 			 (has_rules == 0 ||
 			  (fresh = hba_parse(rules, maps, mcx, error, error_size)) != NULL))
 	{
@@ -114,8 +117,8 @@ hba_hook_module(uint32_t i)
 }
 
 const HbaRule *
-hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin, const Identity *identity,
-		   const HbaRule *after)
+hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
+					  const Identity *identity, const HbaRule *after)
 {
 	const RoleLookup lookup = {v, identity};
 	const HbaUser user = {identity->user, identity_has_role, &lookup};
@@ -125,14 +128,17 @@ hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin, const Iden
 }
 
 bool
-hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin, const Identity *identity,
-				   const Identity *shown, const HbaRule *rule)
+hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
+						const Identity *identity, const Identity *shown,
+						const HbaRule *rule)
 {
 	const HbaRule *first = hba_find_for_identity(v, origin, identity, NULL);
 
 	while (first != NULL && first != rule && first->method == HBA_MODULE)
 	{
-		const HbaRule *called = shown == NULL ? first : hba_find_for_identity(v, origin, shown, NULL);
+		const HbaRule *called =
+			shown == NULL ? first :
+							hba_find_for_identity(v, origin, shown, NULL);
 
 		while (called != NULL && called != first)
 			called = hba_find_for_identity(v, origin, shown, called);
@@ -145,7 +151,7 @@ hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin, const Id
 
 bool
 hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
-				   const Identity *identity)
+				  const Identity *identity)
 {
 	const HbaRule *rule;
 
@@ -165,7 +171,7 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 /* The first rule that yields a user decides. */
 void
 hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
-					  Buf *user)
+					Buf *user)
 {
 	const HbaRule *rule = NULL;
 
@@ -173,12 +179,13 @@ hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 		return;
 	while ((rule = hba_next(current, origin, rule)) != NULL)
 	{
-		Bytes		only = hba_only_user(rule);
+		Bytes only = hba_only_user(rule);
 
 		if ((rule->method == HBA_CERT || rule->method == HBA_PEER) &&
 			find_mapped_user(v, origin, rule, names, user))
 			return;
-		if (rule->method == HBA_TRUST && only.len > 0 && rule_decides(v, origin, rule, only))
+		if (rule->method == HBA_TRUST && only.len > 0 &&
+			rule_decides(v, origin, rule, only))
 		{
 			buf_append(user, only.data, only.len);
 			return;
@@ -208,17 +215,20 @@ identity_has_role(const HbaUser *user, Bytes role)
 	const UserEntry *stored;
 
 	if (lookup->identity->kind == IDENTITY_MODULE)
-		return role_names_contain(role_names_begin(lookup->identity->roles), role);
+		return role_names_contain(role_names_begin(lookup->identity->roles),
+								  role);
 	stored = auth_user(lookup->v, user->name);
 	return stored != NULL && role_names_contain(user_roles(stored), role);
 }
 
 /* Is this rule the one that decides about the user? */
 static bool
-rule_decides(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
-	   Bytes name)
+rule_decides(const StoreVersion *v, const HbaOrigin *origin,
+			 const HbaRule *rule, Bytes name)
 {
-	return hba_find_for_identity(v, origin, &(Identity) {.kind = IDENTITY_CN,.user = name}, NULL) == rule;
+	return hba_find_for_identity(
+			   v, origin, &(Identity) {.kind = IDENTITY_CN, .user = name},
+			   NULL) == rule;
 }
 
 /*
@@ -227,19 +237,19 @@ rule_decides(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule
  * fails, returns true without a user, so that no later rule is tried.
  */
 static bool
-find_mapped_user(const StoreVersion *v, const HbaOrigin *origin, const HbaRule *rule,
-				 Bytes names, Buf *user)
+find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
+				 const HbaRule *rule, Bytes names, Buf *user)
 {
-	Cursor		systems = cursor_make(names);
-	Bytes		system;
-	Buf			mapped;
-	bool		is_decided = false;
+	Cursor systems = cursor_make(names);
+	Bytes system;
+	Buf mapped;
+	bool is_decided = false;
 
 	buf_init(&mapped, NULL);
 	while (!is_decided && cursor_get_bytes(&systems, &system))
 	{
-		Cursor		cur;
-		Bytes		name;
+		Cursor cur;
+		Bytes name;
 
 		/* each method believes its own names only */
 		if ((rule->method == HBA_PEER) !=

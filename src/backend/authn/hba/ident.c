@@ -1,12 +1,12 @@
 /*
  * ident.c
- *	  Identity maps: which user a certificate or a user of the operating system
- *	  is.
+ *    Identity maps: which user a certificate or a user of the operating system
+ *    is.
  *
- *	# MAP     SYSTEM-NAME                          USER
- *	people    alice.smith                          alice
- *	people    /^(.*)@example\.org$                 \1
- *	machines  URI:/^spiffe://prod/service/(.*)$    svc-\1
+ *  # MAP     SYSTEM-NAME                          USER
+ *  people    alice.smith                          alice
+ *  people    /^(.*)@example\.org$                 \1
+ *  machines  URI:/^spiffe://prod/service/(.*)$    svc-\1
  *
  * A system name without a kind is a CN, or a user of the operating system.  The
  * kinds DNS, URI and email are names in the certificate's subjectAltName.  The
@@ -28,16 +28,16 @@
 typedef struct Entry
 {
 	const char *map;
-	Bytes		kind;			/* "DNS:", "URI:", "email:"; empty: CN or OS */
-	Bytes		name;			/* unless there is a pattern */
+	Bytes kind; /* "DNS:", "URI:", "email:"; empty: CN or OS */
+	Bytes name; /* unless there is a pattern */
 	const Regexp *pattern;
-	Bytes		user;			/* may have \1 */
+	Bytes user; /* may have \1 */
 } Entry;
 
 struct IdentMap
 {
-	Entry	   *entries;
-	uint32_t	n;
+	Entry *entries;
+	uint32_t n;
 };
 
 static const char *const kinds[] = {"DNS:", "URI:", "email:"};
@@ -52,13 +52,15 @@ static void put_user(const Entry *entry, Bytes part, Buf *users);
 const IdentMap *
 ident_parse(Bytes text, MemContext *mcx, char *error, size_t error_size)
 {
-	IdentMap   *maps = mcx_alloc0(mcx, sizeof(*maps));
-	HbaReader	reader = {
-		.name = IDENT_FILE,.rest = text,.number = 1,.mcx = mcx,
-		.error = error,.error_size = error_size
-	};
-	HbaLine		line;
-	uint32_t	cap = 0;
+	IdentMap *maps = mcx_alloc0(mcx, sizeof(*maps));
+	HbaReader reader = {.name = IDENT_FILE,
+						.rest = text,
+						.number = 1,
+						.mcx = mcx,
+						.error = error,
+						.error_size = error_size};
+	HbaLine line;
+	uint32_t cap = 0;
 
 	while (tokenize_next_line(&reader, &line))
 	{
@@ -95,7 +97,7 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 	}
 	for (uint32_t i = 0; i < maps->n && name != NULL; i++)
 	{
-		Bytes		part = BYTES_EMPTY;
+		Bytes part = BYTES_EMPTY;
 		RegexpResult result;
 
 		if (strcmp(maps->entries[i].map, name) != 0)
@@ -103,8 +105,10 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 		result = entry_fits(&maps->entries[i], system, &part);
 		if (result == REGEXP_FAILED)
 		{
-			elog_warning(IDENT_FILE ": a regular expression of map \"%s\" "
-						 "reached a limit, so the client gets no user", name);
+			elog_warning(IDENT_FILE
+						 ": a regular expression of map \"%s\" "
+						 "reached a limit, so the client gets no user",
+						 name);
 			return false;
 		}
 		if (result == REGEXP_MATCH)
@@ -114,16 +118,16 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 }
 
 const Regexp *
-ident_read_pattern(HbaReader *reader, const HbaLine *line, int column, Bytes pattern)
+ident_read_pattern(HbaReader *reader, const HbaLine *line, int column,
+				   Bytes pattern)
 {
-	char		problem[REGEXP_PROBLEM_BYTES];
-	Regexp	   *regexp = regexp_compile(pattern, REGEXP_BYTES, problem);
+	char problem[REGEXP_PROBLEM_BYTES];
+	Regexp *regexp = regexp_compile(pattern, REGEXP_BYTES, problem);
 
 	if (regexp == NULL)
-		(void) tokenize_complain(reader, line, column,
-								"regular expression \"%.*s\": %s",
-								(int) size_min(pattern.len, 100), pattern.data,
-								problem);
+		(void) tokenize_complain(
+			reader, line, column, "regular expression \"%.*s\": %s",
+			(int) size_min(pattern.len, 100), pattern.data, problem);
 	else
 		mcx_on_reset(reader->mcx, regexp_free, regexp);
 	return regexp;
@@ -134,16 +138,17 @@ static bool
 read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 {
 	const HbaWord *system;
-	Bytes		name;
+	Bytes name;
 
 	if (line->n != 3)
-		return tokenize_complain(reader, line, 1,
-								"a line has three fields: map, system name, user");
+		return tokenize_complain(
+			reader, line, 1, "a line has three fields: map, system name, user");
 	for (uint32_t i = 0; i < line->n; i++)
 	{
 		if (line->fields[i].n > 1)
-			return tokenize_complain(reader, line, line->fields[i].words[1].column,
-									"put a name with commas in quotes");
+			return tokenize_complain(reader, line,
+									 line->fields[i].words[1].column,
+									 "put a name with commas in quotes");
 	}
 	system = &line->fields[1].words[0];
 	name = system->text;
@@ -162,10 +167,12 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 		}
 	}
 	if (name.len == 0 || entry->user.len == 0)
-		return tokenize_complain(reader, line, system->column, "a name is empty");
+		return tokenize_complain(reader, line, system->column,
+								 "a name is empty");
 	entry->name = name;
 	if (name.data[0] == '/')
-		entry->pattern = ident_read_pattern(reader, line, system->column, without(name, 1));
+		entry->pattern =
+			ident_read_pattern(reader, line, system->column, without(name, 1));
 	return entry->pattern != NULL || name.data[0] != '/';
 }
 
@@ -182,10 +189,12 @@ without(Bytes text, size_t n)
 static RegexpResult
 entry_fits(const Entry *entry, Bytes system, Bytes *part)
 {
-	size_t		kind_len = 0;
+	size_t kind_len = 0;
 
 	if (entry->kind.len > 0)
-		kind_len = bytes_has_prefix(system, (const char *) entry->kind.data) ? entry->kind.len : 0;
+		kind_len = bytes_has_prefix(system, (const char *) entry->kind.data) ?
+					   entry->kind.len :
+					   0;
 	for (size_t i = 0; i < lengthof(plain_kinds) && entry->kind.len == 0; i++)
 	{
 		if (bytes_has_prefix(system, plain_kinds[i]))
@@ -203,14 +212,14 @@ entry_fits(const Entry *entry, Bytes system, Bytes *part)
 static void
 put_user(const Entry *entry, Bytes part, Buf *users)
 {
-	Buf			user;
-	Bytes		text = entry->user;
+	Buf user;
+	Bytes text = entry->user;
 
 	buf_init(&user, NULL);
 	for (size_t i = 0; i < text.len; i++)
 	{
-		if (entry->pattern != NULL && text.data[i] == '\\' && i + 1 < text.len &&
-			text.data[i + 1] == '1')
+		if (entry->pattern != NULL && text.data[i] == '\\' &&
+			i + 1 < text.len && text.data[i + 1] == '1')
 		{
 			buf_append(&user, part.data, part.len);
 			i++;

@@ -1,7 +1,7 @@
 /*
  * tokenize.c
- *	  Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and
- *	  words.
+ *    Cuts claviger_hba.conf and claviger_ident.conf into lines, fields and
+ *    words.
  */
 #include "server.h"
 
@@ -17,11 +17,11 @@
 
 typedef struct Scanner
 {
-	HbaReader  *reader;
-	HbaLine    *line;
-	Bytes		text;			/* the line, with those that continue it */
-	size_t		at;
-	uint32_t	field_cap;
+	HbaReader *reader;
+	HbaLine *line;
+	Bytes text; /* the line, with those that continue it */
+	size_t at;
+	uint32_t field_cap;
 } Scanner;
 
 static Bytes take_line(HbaReader *reader, int *number);
@@ -36,7 +36,7 @@ tokenize_next_line(HbaReader *reader, HbaLine *line)
 {
 	while (reader->rest.len > 0 && reader->error[0] == '\0')
 	{
-		Scanner		s = {.reader = reader,.line = line};
+		Scanner s = {.reader = reader, .line = line};
 
 		*line = (HbaLine) {.n = 0};
 		s.text = take_line(reader, &line->number);
@@ -52,11 +52,12 @@ tokenize_next_line(HbaReader *reader, HbaLine *line)
 
 bool
 tokenize_complain(HbaReader *reader, const HbaLine *line, int column,
-				 const char *format,...)
+				  const char *format, ...)
 {
-	int			n = snprintf(reader->error, reader->error_size, "%s line %d column %d: ",
-							 reader->name, line->number, column);
-	va_list		args;
+	int n =
+		snprintf(reader->error, reader->error_size,
+				 "%s line %d column %d: ", reader->name, line->number, column);
+	va_list args;
 
 	if (n < 0 || (size_t) n >= reader->error_size)
 		return false;
@@ -76,7 +77,7 @@ tokenize_word_is(const HbaWord *word, const char *keyword)
 static Bytes
 take_line(HbaReader *reader, int *number)
 {
-	Buf			whole;
+	Buf whole;
 
 	buf_init(&whole, reader->mcx);
 	*number = reader->number;
@@ -84,9 +85,9 @@ take_line(HbaReader *reader, int *number)
 	{
 		const uint8_t *start = reader->rest.data;
 		const uint8_t *end = memchr(start, '\n', reader->rest.len);
-		size_t		len = end == NULL ? reader->rest.len : (size_t) (end - start);
-		size_t		taken = len + (end != NULL);
-		bool		goes_on;
+		size_t len = end == NULL ? reader->rest.len : (size_t) (end - start);
+		size_t taken = len + (end != NULL);
+		bool goes_on;
 
 		reader->rest = bytes_make(start + taken, reader->rest.len - taken);
 		reader->number++;
@@ -104,9 +105,9 @@ take_line(HbaReader *reader, int *number)
 static bool
 scan_field(Scanner *s)
 {
-	HbaLine    *line = s->line;
-	HbaField	field = {.n = 0};
-	uint32_t	cap = 0;
+	HbaLine *line = s->line;
+	HbaField field = {.n = 0};
+	uint32_t cap = 0;
 
 	for (;;)
 	{
@@ -129,15 +130,15 @@ scan_field(Scanner *s)
 static bool
 scan_word(Scanner *s, HbaWord *word)
 {
-	Buf			text;
-	bool		in_quotes = false;
+	Buf text;
+	bool in_quotes = false;
 
 	buf_init(&text, s->reader->mcx);
 	*word = (HbaWord) {.column = (int) s->at + 1};
 	word->is_quoted = !at_end(s) && here(s) == '"';
 	while (s->at < s->text.len && (in_quotes || !at_end(s)))
 	{
-		uint8_t		c = here(s);
+		uint8_t c = here(s);
 
 		if (!in_quotes && (c == ',' || c == ' ' || c == '\t'))
 			break;
@@ -155,10 +156,10 @@ scan_word(Scanner *s, HbaWord *word)
 	word->text = buf_bytes(&text);
 	if (in_quotes)
 		return tokenize_complain(s->reader, s->line, word->column,
-								"a quote is not closed");
+								 "a quote is not closed");
 	if (word->text.len == 0 && !word->is_quoted)
 		return tokenize_complain(s->reader, s->line, word->column,
-								"a word is missing beside the comma");
+								 "a word is missing beside the comma");
 	return true;
 }
 

@@ -1,6 +1,6 @@
 /*
  * jwt_internal.h
- *	  What the files of JSON Web Tokens share: options and keys.
+ *    What the files of JSON Web Tokens share: options and keys.
  *
  * One thread uses them, like the provider (authn/jwt/token_jwt.h).
  */
@@ -21,32 +21,32 @@
 /* the options of auth_token; the strings point into the parsed setting */
 typedef struct JwtOptions
 {
-	const JwsAlg *alg;			/* the option sign-method */
-	const char *pub_key;		/* file names; NULL: not given */
+	const JwsAlg *alg;	 /* the option sign-method */
+	const char *pub_key; /* file names; NULL: not given */
 	const char *priv_key;
-	int64_t		ttl_sec;
+	int64_t ttl_sec;
 } JwtOptions;
 
 /*
  * Read the options; cuts the setting into pieces.  On failure returns false
  * with the reason in text; otherwise text holds a warning or is empty.
  */
-extern bool token_jwt_parse_options(char *setting, JwtOptions *options, char *text,
-							size_t text_size);
+extern bool token_jwt_parse_options(char *setting, JwtOptions *options,
+									char *text, size_t text_size);
 
 typedef struct JwtKey
 {
-	Jwk		   *jwk;
-	EVP_PKEY   *pkey;			/* belongs to jwk; NULL: a secret */
-	char		kid[TOKEN_JWT_KID_CHARS + 1];
+	Jwk *jwk;
+	EVP_PKEY *pkey; /* belongs to jwk; NULL: a secret */
+	char kid[TOKEN_JWT_KID_CHARS + 1];
 } JwtKey;
 
 typedef struct JwtKeys
 {
-	JwtKey		keys[TOKEN_JWT_MAX_KEYS];	/* for verifying */
-	uint32_t	nkeys;
-	Jwk		   *private_key;	/* NULL: verify only */
-	uint32_t	private_at;		/* index of its public key in keys */
+	JwtKey keys[TOKEN_JWT_MAX_KEYS]; /* for verifying */
+	uint32_t nkeys;
+	Jwk *private_key;	 /* NULL: verify only */
+	uint32_t private_at; /* index of its public key in keys */
 } JwtKeys;
 
 /*
@@ -54,8 +54,8 @@ typedef struct JwtKeys
  * On failure returns false with option, file and reason in error, and keys
  * empty.
  */
-extern bool token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
-						size_t error_size);
+extern bool token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys,
+								char *error, size_t error_size);
 extern void token_jwt_unload_keys(JwtKeys *keys);
 
-#endif							/* AUTHN_JWT_JWT_INTERNAL_H */
+#endif /* AUTHN_JWT_JWT_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * key.c
- *	  The keys of JSON Web Tokens: from files to keys that fit the algorithm.
+ *    The keys of JSON Web Tokens: from files to keys that fit the algorithm.
  *
  * A faulty key is reported when it is loaded, not when the first user logs in.
  * For that the private key makes one signature, and its public key verifies it.
@@ -39,15 +39,15 @@ typedef enum PemPart
 	PEM_PUBLIC,
 	PEM_CERTIFICATE,
 	PEM_PRIVATE,
-	PEM_ENCRYPTED,				/* a private key with a passphrase */
+	PEM_ENCRYPTED, /* a private key with a passphrase */
 	PEM_DAMAGED
 } PemPart;
 
 typedef struct PemForm
 {
 	const char *name;
-	PemPart		part;
-	EVP_PKEY   *(*read) (const uint8_t *der, long len);
+	PemPart part;
+	EVP_PKEY *(*read)(const uint8_t *der, long len);
 } PemForm;
 
 /* a key file with its content, and the buffer for its error */
@@ -56,10 +56,10 @@ typedef struct KeyFile
 	const JwsAlg *alg;
 	const char *option;
 	const char *name;
-	char	   *error;
-	size_t		error_size;
-	uint8_t    *data;
-	size_t		len;
+	char *error;
+	size_t error_size;
+	uint8_t *data;
+	size_t len;
 } KeyFile;
 
 static bool load_secret(KeyFile *file, JwtKeys *keys);
@@ -76,8 +76,8 @@ static EVP_PKEY *read_public(const uint8_t *der, long len);
 static EVP_PKEY *read_rsa_public(const uint8_t *der, long len);
 static EVP_PKEY *read_certificate(const uint8_t *der, long len);
 static EVP_PKEY *read_private(const uint8_t *der, long len);
-static bool complain(const KeyFile *file, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+static bool complain(const KeyFile *file, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 
 static const PemForm forms[] = {
 	{"PUBLIC KEY", PEM_PUBLIC, read_public},
@@ -91,30 +91,33 @@ static const PemForm forms[] = {
 
 bool
 token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
-			size_t error_size)
+					size_t error_size)
 {
-	KeyFile		public = {
-		.alg = options->alg,.option = "pub-key",.name = options->pub_key,
-		.error = error,.error_size = error_size
-	};
-	KeyFile		private = public;
-	bool		is_hmac = jws_alg_is_hmac(options->alg);
-	bool		is_good;
+	KeyFile public = {.alg = options->alg,
+					  .option = "pub-key",
+					  .name = options->pub_key,
+					  .error = error,
+					  .error_size = error_size};
+	KeyFile private = public;
+	bool is_hmac = jws_alg_is_hmac(options->alg);
+	bool is_good;
 
 	private.option = "priv-key";
 	private.name = options->priv_key;
 	memset(keys, 0, sizeof(*keys));
 	error[0] = '\0';
 	if (private.name == NULL && (is_hmac || public.name == NULL))
-		return errtext_fail(error, error_size, is_hmac ?
-							"priv-key is missing: %s takes its secret from that file" :
-							"pub-key and priv-key are missing: %s needs one of them",
-							jws_alg_name(options->alg));
+		return errtext_fail(
+			error, error_size,
+			is_hmac ?
+				"priv-key is missing: %s takes its secret from that file" :
+				"pub-key and priv-key are missing: %s needs one of them",
+			jws_alg_name(options->alg));
 	if (is_hmac)
 		is_good = load_secret(&private, keys);
 	else
 		is_good = (public.name == NULL || load_public(&public, keys)) &&
-			(private.name == NULL || load_private(&private, keys));
+				  (private.name == NULL || load_private(&private, keys));
 	free_file(&public);
 	free_file(&private);
 	ERR_clear_error();
@@ -138,15 +141,16 @@ token_jwt_unload_keys(JwtKeys *keys)
 static bool
 load_secret(KeyFile *file, JwtKeys *keys)
 {
-	BIO		   *bio;
-	PemPart		part;
-	EVP_PKEY   *pkey = NULL;
-	bool		is_public = false;
+	BIO *bio;
+	PemPart part;
+	EVP_PKEY *pkey = NULL;
+	bool is_public = false;
 
 	if (!read_file(file))
 		return false;
 	if (file->len < MIN_SECRET_BYTES)
-		return complain(file, "has %zu bytes, but the secret of %s needs %d or "
+		return complain(file,
+						"has %zu bytes, but the secret of %s needs %d or "
 						"more; make one with \"openssl rand -hex 32\"",
 						file->len, jws_alg_name(file->alg), MIN_SECRET_BYTES);
 	bio = BIO_new_mem_buf(file->data, (int) file->len);
@@ -170,10 +174,10 @@ load_secret(KeyFile *file, JwtKeys *keys)
 static bool
 load_public(KeyFile *file, JwtKeys *keys)
 {
-	BIO		   *bio;
-	PemPart		part = PEM_PUBLIC;
-	EVP_PKEY   *pkey;
-	bool		is_good = true;
+	BIO *bio;
+	PemPart part = PEM_PUBLIC;
+	EVP_PKEY *pkey;
+	bool is_good = true;
 
 	if (!read_file(file))
 		return false;
@@ -181,13 +185,15 @@ load_public(KeyFile *file, JwtKeys *keys)
 	while (is_good && part != PEM_CERTIFICATE && next_key(bio, &part, &pkey))
 	{
 		if (part == PEM_PRIVATE || part == PEM_ENCRYPTED)
-			is_good = complain(file, "holds a private key; give priv-key that "
+			is_good =
+				complain(file, "holds a private key; give priv-key that "
 							   "file, and pub-key one with public keys only");
 		else if (pkey == NULL)
 			is_good = complain(file, "holds a public key or certificate that "
-							   "is damaged or of an unknown kind");
+									 "is damaged or of an unknown kind");
 		else if (part == PEM_CERTIFICATE && keys->nkeys > 0)
-			is_good = complain(file, "holds a certificate after a public key; "
+			is_good =
+				complain(file, "holds a certificate after a public key; "
 							   "of several keys each must be a public key");
 		else
 			is_good = add_key(file, keys, pkey);
@@ -203,10 +209,10 @@ load_public(KeyFile *file, JwtKeys *keys)
 static bool
 load_private(KeyFile *file, JwtKeys *keys)
 {
-	BIO		   *bio;
-	PemPart		part = PEM_PUBLIC;
-	EVP_PKEY   *pkey = NULL;
-	bool		is_good;
+	BIO *bio;
+	PemPart part = PEM_PUBLIC;
+	EVP_PKEY *pkey = NULL;
+	bool is_good;
 
 	if (!read_file(file))
 		return false;
@@ -220,11 +226,12 @@ load_private(KeyFile *file, JwtKeys *keys)
 	}
 	BIO_free(bio);
 	if (part == PEM_ENCRYPTED)
-		return complain(file, "has a passphrase, which nobody is there to type; "
+		return complain(file,
+						"has a passphrase, which nobody is there to type; "
 						"remove it with \"openssl pkey -in FILE -out FILE\"");
 	if (pkey == NULL && (part == PEM_PRIVATE || part == PEM_DAMAGED))
 		return complain(file, "holds a private key that is damaged or of an "
-						"unknown kind");
+							  "unknown kind");
 	if (pkey == NULL)
 		return complain(file, "holds no private key in PEM form");
 	keys->private_key = make_jwk(file, pkey, true);
@@ -240,7 +247,7 @@ load_private(KeyFile *file, JwtKeys *keys)
 static bool
 pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 {
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	Assert(keys->private_key != NULL);
 	if (keys->nkeys == 0 && !add_key(file, keys, pkey))
@@ -263,10 +270,10 @@ pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 static bool
 add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 {
-	JwtKey	   *key = &keys->keys[keys->nkeys];
-	uint8_t    *der = NULL;
-	uint8_t		hash[SHA256_DIGEST_LENGTH];
-	int			len;
+	JwtKey *key = &keys->keys[keys->nkeys];
+	uint8_t *der = NULL;
+	uint8_t hash[SHA256_DIGEST_LENGTH];
+	int len;
 
 	Assert(pkey != NULL);
 	if (keys->nkeys == TOKEN_JWT_MAX_KEYS)
@@ -292,13 +299,13 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 static bool
 signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public)
 {
-	json_t	   *claims = json_pack("{s:s}", "test", "any text");
-	char	   *token = jws_sign(claims, alg, private, NULL);
-	Jws			jws = {0};
-	bool		is_valid;
+	json_t *claims = json_pack("{s:s}", "test", "any text");
+	char *token = jws_sign(claims, alg, private, NULL);
+	Jws jws = {0};
+	bool is_valid;
 
 	is_valid = token != NULL && jws_parse(&jws, token, strlen(token)) == NULL &&
-		jws_verify(&jws, alg, public);
+			   jws_verify(&jws, alg, public);
 	jws_free(&jws);
 	free(token);
 	json_decref(claims);
@@ -309,8 +316,8 @@ signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public)
 static Jwk *
 make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
 {
-	Jwk		   *jwk = jwk_from_pkey(pkey, is_private);
-	char		reason[256] = "a key that cannot be written as PEM";
+	Jwk *jwk = jwk_from_pkey(pkey, is_private);
+	char reason[256] = "a key that cannot be written as PEM";
 
 	if (jwk != NULL && jwk_fits(jwk, file->alg, reason, sizeof(reason)))
 	{
@@ -333,8 +340,8 @@ make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
 static bool
 read_file(KeyFile *file)
 {
-	int			fd = open(file->name, O_RDONLY | O_CLOEXEC);
-	ssize_t		n = -1;
+	int fd = open(file->name, O_RDONLY | O_CLOEXEC);
+	ssize_t n = -1;
 
 	if (fd >= 0)
 	{
@@ -351,7 +358,8 @@ read_file(KeyFile *file)
 	if (fd >= 0)
 		close(fd);
 	if (n == 0 && file->len > TOKEN_JWT_MAX_FILE_BYTES)
-		return complain(file, "is larger than %zu bytes", TOKEN_JWT_MAX_FILE_BYTES);
+		return complain(file, "is larger than %zu bytes",
+						TOKEN_JWT_MAX_FILE_BYTES);
 	return n == 0;
 }
 
@@ -371,10 +379,10 @@ free_file(KeyFile *file)
 static bool
 next_key(BIO *bio, PemPart *part, EVP_PKEY **pkey)
 {
-	char	   *name;
-	char	   *header;
-	uint8_t    *data;
-	long		len;
+	char *name;
+	char *header;
+	uint8_t *data;
+	long len;
 
 	*pkey = NULL;
 	while (PEM_read_bio(bio, &name, &header, &data, &len) == 1)
@@ -422,8 +430,8 @@ read_rsa_public(const uint8_t *der, long len)
 static EVP_PKEY *
 read_certificate(const uint8_t *der, long len)
 {
-	X509	   *cert = d2i_X509(NULL, &der, len);
-	EVP_PKEY   *pkey = cert == NULL ? NULL : X509_get_pubkey(cert);
+	X509 *cert = d2i_X509(NULL, &der, len);
+	EVP_PKEY *pkey = cert == NULL ? NULL : X509_get_pubkey(cert);
 
 	X509_free(cert);
 	return pkey;
@@ -438,12 +446,12 @@ read_private(const uint8_t *der, long len)
 
 /* Writes option, file and reason into error; returns false for the caller. */
 static bool
-complain(const KeyFile *file, const char *fmt,...)
+complain(const KeyFile *file, const char *fmt, ...)
 {
-	int			saved_errno = errno;
-	int			used = snprintf(file->error, file->error_size, "%s \"%s\" ",
-								file->option, file->name);
-	va_list		args;
+	int saved_errno = errno;
+	int used = snprintf(file->error, file->error_size, "%s \"%s\" ",
+						file->option, file->name);
+	va_list args;
 
 	if (used < 0 || (size_t) used >= file->error_size)
 		return false;

@@ -1,7 +1,7 @@
 /*
  * option.c
- *	  The options of auth_token =
- *	  "jwt,pub-key=F,priv-key=F,sign-method=M,ttl=5m".
+ *    The options of auth_token =
+ *    "jwt,pub-key=F,priv-key=F,sign-method=M,ttl=5m".
  *
  * As in etcd, an empty value counts as a missing option, and an unknown option
  * is a warning.  Unlike etcd we refuse a ttl below one second, because its
@@ -31,9 +31,8 @@ typedef enum OptionName
 	OPTION_COUNT
 } OptionName;
 
-static const char *const names[OPTION_COUNT] = {
-	"pub-key", "priv-key", "sign-method", "ttl"
-};
+static const char *const names[OPTION_COUNT] = {"pub-key", "priv-key",
+												"sign-method", "ttl"};
 
 static bool take_option(char *option, const char *values[OPTION_COUNT],
 						char *text, size_t text_size);
@@ -42,11 +41,11 @@ static bool parse_ttl(const char *value, int64_t *ttl_sec);
 /* An option with an empty value counts as missing. */
 bool
 token_jwt_parse_options(char *setting, JwtOptions *options, char *text,
-				size_t text_size)
+						size_t text_size)
 {
 	const char *values[OPTION_COUNT] = {NULL};
-	char	   *rest = setting;
-	char	   *option = strsep(&rest, ",");
+	char *rest = setting;
+	char *option = strsep(&rest, ",");
 
 	text[0] = '\0';
 	if (strcmp(option, "jwt") != 0)
@@ -62,16 +61,20 @@ token_jwt_parse_options(char *setting, JwtOptions *options, char *text,
 			values[i] = NULL;
 	}
 	if (values[OPTION_SIGN_METHOD] == NULL)
-		return errtext_fail(text, text_size, "sign-method is missing: " ALG_NAMES);
+		return errtext_fail(text, text_size,
+							"sign-method is missing: " ALG_NAMES);
 	options->alg = jws_alg_find(values[OPTION_SIGN_METHOD]);
 	if (options->alg == NULL)
-		return errtext_fail(text, text_size, "sign-method \"%s\" is not one of "
-							ALG_NAMES, values[OPTION_SIGN_METHOD]);
+		return errtext_fail(text, text_size,
+							"sign-method \"%s\" is not one of " ALG_NAMES,
+							values[OPTION_SIGN_METHOD]);
 	if (values[OPTION_TTL] == NULL)
 		values[OPTION_TTL] = DEFAULT_TTL;
 	if (!parse_ttl(values[OPTION_TTL], &options->ttl_sec))
-		return errtext_fail(text, text_size, "ttl \"%s\" is not a time of 1s or more, "
-							"such as 30s, 5m or 1h30m", values[OPTION_TTL]);
+		return errtext_fail(text, text_size,
+							"ttl \"%s\" is not a time of 1s or more, "
+							"such as 30s, 5m or 1h30m",
+							values[OPTION_TTL]);
 	options->pub_key = values[OPTION_PUB_KEY];
 	options->priv_key = values[OPTION_PRIV_KEY];
 	return true;
@@ -82,10 +85,11 @@ static bool
 take_option(char *option, const char *values[OPTION_COUNT], char *text,
 			size_t text_size)
 {
-	char	   *value = strchr(option, '=');
+	char *value = strchr(option, '=');
 
 	if (value == NULL || strchr(value + 1, '=') != NULL)
-		return errtext_fail(text, text_size, "\"%s\" is not OPTION=VALUE", option);
+		return errtext_fail(text, text_size, "\"%s\" is not OPTION=VALUE",
+							option);
 	*value++ = '\0';
 	for (int i = 0; i < OPTION_COUNT; i++)
 	{
@@ -105,7 +109,7 @@ take_option(char *option, const char *values[OPTION_COUNT], char *text,
 static bool
 parse_ttl(const char *value, int64_t *ttl_sec)
 {
-	int64_t		ns;
+	int64_t ns;
 
 	if (!unit_parse(UNIT_TIME, value, &ns) || ns < NS_PER_SEC)
 		return false;

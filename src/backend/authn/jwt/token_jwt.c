@@ -1,8 +1,8 @@
 /*
  * token_jwt.c
- *	  The server's own JSON Web Tokens (RFC 7519), with etcd's claims.
+ *    The server's own JSON Web Tokens (RFC 7519), with etcd's claims.
  *
- *	{"alg":"RS256","typ":"JWT"}  {"exp":1700000000,"revision":7,"username":"a"}
+ *  {"alg":"RS256","typ":"JWT"}  {"exp":1700000000,"revision":7,"username":"a"}
  *
  * The order of the checks is: length, form, header, signature, claims.
  *
@@ -24,9 +24,9 @@
 
 struct JwtProvider
 {
-	char	   *setting;		/* cut into pieces; the options point into it */
-	JwtOptions	options;
-	JwtKeys		keys;
+	char *setting; /* cut into pieces; the options point into it */
+	JwtOptions options;
+	JwtKeys keys;
 };
 
 static const char *check_token(const JwtProvider *provider, const Jws *jws,
@@ -41,17 +41,19 @@ JwtProvider *
 token_jwt_open(const char *setting, char *text, size_t text_size)
 {
 	JwtProvider *provider = xcalloc(1, sizeof(*provider));
-	char		error[1024];
+	char error[1024];
 
 	provider->setting = xmalloc(strlen(setting) + 1);
 	strcpy(provider->setting, setting);
-	if (!token_jwt_parse_options(provider->setting, &provider->options, text, text_size))
+	if (!token_jwt_parse_options(provider->setting, &provider->options, text,
+								 text_size))
 	{
 		token_jwt_close(provider);
 		return NULL;
 	}
 	/* text may hold a warning already, which only an error replaces */
-	if (!token_jwt_load_keys(&provider->options, &provider->keys, error, sizeof(error)))
+	if (!token_jwt_load_keys(&provider->options, &provider->keys, error,
+							 sizeof(error)))
 	{
 		snprintf(text, text_size, "%s", error);
 		token_jwt_close(provider);
@@ -71,7 +73,7 @@ token_jwt_close(JwtProvider *provider)
 bool
 token_jwt_reload(JwtProvider *provider, char *error, size_t error_size)
 {
-	JwtKeys		fresh;
+	JwtKeys fresh;
 
 	if (!token_jwt_load_keys(&provider->options, &fresh, error, error_size))
 		return false;
@@ -88,11 +90,11 @@ token_jwt_can_sign(const JwtProvider *provider)
 
 bool
 token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
-			 int64_t now_s, Buf *token, const char **why)
+			   int64_t now_s, Buf *token, const char **why)
 {
 	const JwtKeys *keys = &provider->keys;
-	json_t	   *claims;
-	char	   *text;
+	json_t *claims;
+	char *text;
 
 	Assert(revision <= INT64_MAX);
 	*why = "there is no private key to sign with";
@@ -102,10 +104,10 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
 		memchr(user.data, '\0', user.len) != NULL)
 		return false;
-	claims = json_pack("{s:I,s:I,s:s%}",
-					   "exp", (json_int_t) (now_s + provider->options.ttl_sec),
-					   "revision", (json_int_t) revision,
-					   "username", (const char *) user.data, user.len);
+	claims = json_pack("{s:I,s:I,s:s%}", "exp",
+					   (json_int_t) (now_s + provider->options.ttl_sec),
+					   "revision", (json_int_t) revision, "username",
+					   (const char *) user.data, user.len);
 	*why = "the user's name is not UTF-8";
 	if (claims == NULL)
 		return false;
@@ -125,9 +127,9 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 
 bool
 token_jwt_verify(const JwtProvider *provider, Bytes token, int64_t now_s,
-			   JwtClaims *claims, const char **why)
+				 JwtClaims *claims, const char **why)
 {
-	Jws			jws;
+	Jws jws;
 
 	*why = "the token is longer than 16 KB";
 	if (token.len > TOKEN_JWT_MAX_BYTES)
@@ -187,9 +189,9 @@ static const char *
 read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 {
 	const json_t *user = json_object_get(object, "username");
-	size_t		user_len = json_string_length(user);
-	int64_t		revision;
-	int64_t		not_before_s;
+	size_t user_len = json_string_length(user);
+	int64_t revision;
+	int64_t not_before_s;
 
 	if (!json_is_string(user))
 		return "the claim username is missing or not a string";

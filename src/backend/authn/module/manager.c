@@ -1,11 +1,11 @@
 /*
  * manager.c
- *	  Sends requests to the processes of modules, and passes their responses
- *	  back.
+ *    Sends requests to the processes of modules, and passes their responses
+ *    back.
  *
- *	PROC_NONE --start--> PROC_STARTING --settings ok--> PROC_IDLE <-> PROC_BUSY
- *	    ^                     |                             |             |
- *	    '---- is gone ---- PROC_ENDING <-- died, killed, or not needed ---'
+ *  PROC_NONE --start--> PROC_STARTING --settings ok--> PROC_IDLE <-> PROC_BUSY
+ *      ^                     |                             |             |
+ *      '---- is gone ---- PROC_ENDING <-- died, killed, or not needed ---'
  *
  * Each process has one request at a time, so a module that crashes or hangs
  * fails that request only.  The next one starts another process.
@@ -43,7 +43,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 
-#define MAX_PROCESSES 64		/* setting module_processes */
+#define MAX_PROCESSES 64 /* setting module_processes */
 #define MAX_QUEUE 1000
 /* after a process that could not start */
 #define START_PAUSE_MS 1000
@@ -53,13 +53,11 @@
 typedef struct WaitingRequest
 {
 	TAILQ_ENTRY(WaitingRequest) link;
-	LoginQueueEntry client;			/* of module_send_for(); else its origin is
-									 * NULL */
-	Buf			text;
-	int64_t		since_ms;		/* when it was queued; later: given to a
-								 * process */
+	LoginQueueEntry client; /* of module_send_for(); else its origin is NULL */
+	Buf text;
+	int64_t since_ms; /* when it was queued; later: given to a process */
 	ModuleResponseFn done;
-	void	   *arg;
+	void *arg;
 } WaitingRequest;
 
 typedef enum ProcState
@@ -68,41 +66,38 @@ typedef enum ProcState
 	PROC_STARTING,
 	PROC_IDLE,
 	PROC_BUSY,
-	PROC_ENDING					/* killed or gone; its exit status is not yet
-								 * known */
+	PROC_ENDING /* killed or gone; its exit status is not yet known */
 } ProcState;
 
 typedef struct Proc
 {
 	ModuleProcess process;
-	ProcState	state;
-	int64_t		until_ms;		/* STARTING, BUSY */
-	WaitingRequest *request;	/* BUSY */
-	bool		is_expected;	/* ENDING: nothing to report */
+	ProcState state;
+	int64_t until_ms;		 /* STARTING, BUSY */
+	WaitingRequest *request; /* BUSY */
+	bool is_expected;		 /* ENDING: nothing to report */
 } Proc;
 
 struct ModuleUse
 {
 	LIST_ENTRY(ModuleUse) link;
-	char	   *module;
-	Buf			settings;
-	bool		is_needed;		/* named since module_begin_choice() */
-	uint64_t	functions;		/* MODULE_HAS_x; all until a process has
-								 * started */
-	uint32_t	max_processes;	/* of the module; 0: no limit of its own */
-	int64_t		pause_until_ms; /* start no process before */
-	TAILQ_HEAD(, WaitingRequest) queue;	/* all that wait, the oldest first */
-	uint32_t	nqueued;
-	LoginQueue *turns;			/* those of them that have a client */
-	int64_t		decided_ms;		/* the last response that was not
-								 * CLAV_UNAVAILABLE */
-	double		mean_response_ms; /* of recent requests that had a client */
-	Proc		procs[MAX_PROCESSES];
+	char *module;
+	Buf settings;
+	bool is_needed;			/* named since module_begin_choice() */
+	uint64_t functions;		/* MODULE_HAS_x; all until a process has started */
+	uint32_t max_processes; /* of the module; 0: no limit of its own */
+	int64_t pause_until_ms; /* start no process before */
+	TAILQ_HEAD(, WaitingRequest) queue; /* all that wait, the oldest first */
+	uint32_t nqueued;
+	LoginQueue *turns;	/* those of them that have a client */
+	int64_t decided_ms; /* the last response that was not CLAV_UNAVAILABLE */
+	double mean_response_ms; /* of recent requests that had a client */
+	Proc procs[MAX_PROCESSES];
 };
 
 static LIST_HEAD(, ModuleUse) uses;
-static int	waitset = -1;
-static void (*on_recheck) (ModuleUse *use);
+static int waitset = -1;
+static void (*on_recheck)(ModuleUse *use);
 
 static void serve_queue(ModuleUse *use);
 static WaitingRequest *dequeue(ModuleUse *use, WaitingRequest *request);
@@ -112,8 +107,10 @@ static uint32_t limit_of(const ModuleUse *use);
 static Proc *find(ModuleUse *use, ProcState state);
 static void give_request(Proc *proc, WaitingRequest *request);
 static void receive(ModuleUse *use, Proc *proc);
-static void on_response(ModuleUse *use, Proc *proc, const ModuleReport *response);
-static void on_started(ModuleUse *use, Proc *proc, const ModuleReport *response);
+static void on_response(ModuleUse *use, Proc *proc,
+						const ModuleReport *response);
+static void on_started(ModuleUse *use, Proc *proc,
+					   const ModuleReport *response);
 static void end_process(ModuleUse *use, Proc *proc, bool is_expected);
 static void reap(ModuleUse *use, Proc *proc);
 static void handle_timeouts(ModuleUse *use, int64_t now_ms);
@@ -128,9 +125,9 @@ static void end_if_unused(ModuleUse *use);
 void
 module_begin_choice(void)
 {
-	ModuleUse  *use;
+	ModuleUse *use;
 
-	LIST_FOREACH(use, &uses, link)
+	LIST_FOREACH (use, &uses, link)
 		use->is_needed = false;
 }
 
@@ -141,9 +138,9 @@ module_begin_choice(void)
 ModuleUse *
 module_use(const char *module, Bytes settings)
 {
-	ModuleUse  *use;
+	ModuleUse *use;
 
-	LIST_FOREACH(use, &uses, link)
+	LIST_FOREACH (use, &uses, link)
 	{
 		if (strcmp(use->module, module) == 0 &&
 			bytes_equal(buf_bytes(&use->settings), settings))
@@ -169,9 +166,9 @@ module_use(const char *module, Bytes settings)
 void
 module_end_choice(void)
 {
-	ModuleUse  *use;
+	ModuleUse *use;
 
-	LIST_FOREACH(use, &uses, link)
+	LIST_FOREACH (use, &uses, link)
 		serve_queue(use);
 }
 
@@ -182,7 +179,7 @@ module_is_needed(const ModuleUse *use)
 }
 
 void
-module_on_recheck(void (*recheck) (ModuleUse *use))
+module_on_recheck(void (*recheck)(ModuleUse *use))
 {
 	on_recheck = recheck;
 }
@@ -199,7 +196,8 @@ void
 module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 			void *arg)
 {
-	module_send_for(&(LoginQueueEntry) {.origin = NULL}, use, request, done, arg);
+	module_send_for(&(LoginQueueEntry) {.origin = NULL}, use, request, done,
+					arg);
 }
 
 /*
@@ -207,8 +205,8 @@ module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
  * this request fails, or one of the largest group of clients.
  */
 void
-module_send_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleRequest *request,
-				ModuleResponseFn done, void *arg)
+module_send_for(const LoginQueueEntry *client, ModuleUse *use,
+				const ModuleRequest *request, ModuleResponseFn done, void *arg)
 {
 	WaitingRequest *waiting = xcalloc(1, sizeof(*waiting));
 
@@ -220,8 +218,10 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleReque
 	waiting->arg = arg;
 	if (waiting->text.len > MODULE_MAX_BYTES)
 	{
-		elog_error("module %s: the request for user \"%.*s\" is too large (%zu bytes)",
-				   use->module, (int) request->user.len, request->user.data, waiting->text.len);
+		elog_error(
+			"module %s: the request for user \"%.*s\" is too large (%zu bytes)",
+			use->module, (int) request->user.len, request->user.data,
+			waiting->text.len);
 		finish(waiting, NULL);
 		return;
 	}
@@ -234,7 +234,8 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleReque
 		return;
 	elog_warning("module %s: too many requests wait for it", use->module);
 	if (client->origin != NULL)
-		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest, client);
+		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest,
+							   client);
 	finish(dequeue(use, waiting), NULL);
 }
 
@@ -244,8 +245,8 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use, const ModuleReque
 int64_t
 module_latest_turn_ms(const ModuleUse *use)
 {
-	int64_t		n = loginqueue_count(use->turns);
-	int64_t		rounds = n == 0 ? 0 : (2 * n + 2) / limit_of(use) + 1;
+	int64_t n = loginqueue_count(use->turns);
+	int64_t rounds = n == 0 ? 0 : (2 * n + 2) / limit_of(use) + 1;
 
 	return (int64_t) ((double) rounds * use->mean_response_ms);
 }
@@ -259,9 +260,9 @@ module_fd(void)
 void
 module_work(void)
 {
-	int64_t		now_ms;
-	int			ready[WAITSET_READY];
-	ModuleUse  *next;
+	int64_t now_ms;
+	int ready[WAITSET_READY];
+	ModuleUse *next;
 
 	if (waitset < 0)
 		return;
@@ -288,11 +289,11 @@ module_work(void)
 int64_t
 module_sleep_ms(void)
 {
-	int64_t		now_ms = clock_monotonic_ms();
-	int64_t		next_ms = -1;
-	ModuleUse  *use;
+	int64_t now_ms = clock_monotonic_ms();
+	int64_t next_ms = -1;
+	ModuleUse *use;
 
-	LIST_FOREACH(use, &uses, link)
+	LIST_FOREACH (use, &uses, link)
 	{
 		for (Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
 		{
@@ -313,18 +314,20 @@ module_sleep_ms(void)
 static void
 serve_queue(ModuleUse *use)
 {
-	Proc	   *idle;
+	Proc *idle;
 
 	while (use->nqueued > 0 && (idle = find(use, PROC_IDLE)) != NULL)
 	{
 		WaitingRequest *request = TAILQ_FIRST(&use->queue);
 
 		if (request->client.origin != NULL)
-			request = container_of(loginqueue_take(use->turns), WaitingRequest, client);
+			request = container_of(loginqueue_take(use->turns), WaitingRequest,
+								   client);
 		give_request(idle, dequeue(use, request));
 	}
-	if ((use->nqueued > 0 || (use->is_needed && count(use, PROC_IDLE) +
-							  count(use, PROC_BUSY) == 0)) &&
+	if ((use->nqueued > 0 ||
+		 (use->is_needed &&
+		  count(use, PROC_IDLE) + count(use, PROC_BUSY) == 0)) &&
 		count(use, PROC_STARTING) == 0 &&
 		MAX_PROCESSES - count(use, PROC_NONE) < limit_of(use) &&
 		clock_monotonic_ms() >= use->pause_until_ms && !start_process(use))
@@ -349,7 +352,7 @@ dequeue(ModuleUse *use, WaitingRequest *request)
 static bool
 start_process(ModuleUse *use)
 {
-	Proc	   *proc = find(use, PROC_NONE);
+	Proc *proc = find(use, PROC_NONE);
 	const ModuleRequest request = {
 		.call = MODULE_START,
 		.settings = buf_bytes(&use->settings),
@@ -373,18 +376,20 @@ start_process(ModuleUse *use)
 static uint32_t
 limit_of(const ModuleUse *use)
 {
-	uint32_t	limit = (uint32_t) guc_module_processes;
+	uint32_t limit = (uint32_t) guc_module_processes;
 
 	return use->max_processes > 0 && use->max_processes < limit ?
-		use->max_processes : limit;
+			   use->max_processes :
+			   limit;
 }
 
 static uint32_t
 count(const ModuleUse *use, ProcState state)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
-	for (const Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES; proc++)
+	for (const Proc *proc = use->procs; proc < use->procs + MAX_PROCESSES;
+		 proc++)
 		n += proc->state == state;
 	return n;
 }
@@ -467,7 +472,7 @@ static void
 on_response(ModuleUse *use, Proc *proc, const ModuleReport *response)
 {
 	WaitingRequest *request = proc->request;
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 
 	if (proc->state == PROC_STARTING)
 	{
@@ -486,7 +491,8 @@ on_response(ModuleUse *use, Proc *proc, const ModuleReport *response)
 		use->decided_ms = now_ms;
 	if (request->client.origin != NULL &&
 		(response->result == CLAV_OK || response->result == CLAV_REFUSED))
-		use->mean_response_ms += ((double) (now_ms - request->since_ms) - use->mean_response_ms) / 8;
+		use->mean_response_ms +=
+			((double) (now_ms - request->since_ms) - use->mean_response_ms) / 8;
 	finish(request, response);
 }
 
@@ -533,16 +539,19 @@ end_process(ModuleUse *use, Proc *proc, bool is_expected)
 static void
 reap(ModuleUse *use, Proc *proc)
 {
-	int			status;
+	int status;
 
 	if (waitpid(proc->process.pid, &status, WNOHANG) == 0)
 		return;
-	if (!proc->is_expected && WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL)
-		elog_error("module %s: its process was ended by signal %d; the request that it worked on has failed",
-				   use->module, WTERMSIG(status));
+	if (!proc->is_expected && WIFSIGNALED(status) &&
+		WTERMSIG(status) != SIGKILL)
+		elog_error(
+			"module %s: its process was ended by signal %d; the request that it worked on has failed",
+			use->module, WTERMSIG(status));
 	else if (!proc->is_expected)
-		elog_error("module %s: its process has ended; the request that it worked on has failed",
-				   use->module);
+		elog_error(
+			"module %s: its process has ended; the request that it worked on has failed",
+			use->module);
 	*proc = (Proc) {.state = PROC_NONE};
 }
 
@@ -574,13 +583,15 @@ handle_timeouts(ModuleUse *use, int64_t now_ms)
 static void
 drop_abandoned(ModuleUse *use)
 {
-	WaitingRequest *request = loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
+	WaitingRequest *request =
+		loginqueue_count(use->turns) > 0 ? TAILQ_FIRST(&use->queue) : NULL;
 
 	while (request != NULL)
 	{
 		const LoginQueueEntry *client = &request->client;
 
-		if (client->origin == NULL || control_generation(client->slot) == client->generation)
+		if (client->origin == NULL ||
+			control_generation(client->slot) == client->generation)
 			request = TAILQ_NEXT(request, link);
 		else
 		{
@@ -597,9 +608,10 @@ drop_abandoned(ModuleUse *use)
 static int64_t
 queue_deadline_ms(const ModuleUse *use)
 {
-	int64_t		since_ms = TAILQ_FIRST(&use->queue)->since_ms;
+	int64_t since_ms = TAILQ_FIRST(&use->queue)->since_ms;
 
-	return (since_ms > use->decided_ms ? since_ms : use->decided_ms) + guc_module_timeout;
+	return (since_ms > use->decided_ms ? since_ms : use->decided_ms) +
+		   guc_module_timeout;
 }
 
 /* End the requests that may not wait longer than until_ms. */
@@ -657,15 +669,15 @@ end_if_unused(ModuleUse *use)
  */
 uint64_t
 module_try(const char *module, Bytes settings, bool is_method, char *error,
-			size_t error_size)
+		   size_t error_size)
 {
 	ModuleProcess process;
 	struct pollfd fd = {.events = POLLIN};
-	const ModuleRequest request = {.call = MODULE_START,.settings = settings};
+	const ModuleRequest request = {.call = MODULE_START, .settings = settings};
 	ModuleReport report = {.n = 0};
-	bool		is_good = false;
-	int64_t		until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
-	int64_t		left_ms;
+	bool is_good = false;
+	int64_t until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
+	int64_t left_ms;
 
 	error[0] = '\0';
 	if (!module_process_start(module, &process))
@@ -679,7 +691,8 @@ module_try(const char *module, Bytes settings, bool is_method, char *error,
 		   module_process_receive(&process, &report) == MODULE_REPORTED)
 	{
 		if (report.kind == MODULE_LOG && report.result == CLAV_ERROR)
-			snprintf(error, error_size, "%.*s", (int) report.text.len, report.text.data);
+			snprintf(error, error_size, "%.*s", (int) report.text.len,
+					 report.text.data);
 		else if (report.kind == MODULE_LOG)
 			module_process_log(module, &report);
 		is_good = report.kind == MODULE_RESPONSE && report.result == CLAV_OK;
@@ -688,15 +701,20 @@ module_try(const char *module, Bytes settings, bool is_method, char *error,
 	}
 	if (!is_good && error[0] == '\0')
 		snprintf(error, error_size, "it does not start");
-	else if (is_good && is_method && (report.n & MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
+	else if (is_good && is_method &&
+			 (report.n & MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
-		snprintf(error, error_size, "it is no authentication method: name it in the setting \"modules\"");
+		snprintf(
+			error, error_size,
+			"it is no authentication method: name it in the setting \"modules\"");
 	}
-	else if (is_good && !is_method && (report.n & ~MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
+	else if (is_good && !is_method &&
+			 (report.n & ~MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
-		snprintf(error, error_size, "it is an authentication method: name it in " HBA_FILE);
+		snprintf(error, error_size,
+				 "it is an authentication method: name it in " HBA_FILE);
 	}
 	close(process.fd);
 	kill(process.pid, SIGKILL);

@@ -1,6 +1,6 @@
 /*
  * process.h
- *	  Starts the program clav_module with one module, and talks to it.
+ *    Starts the program clav_module with one module, and talks to it.
  */
 #ifndef AUTHN_MODULE_PROCESS_H
 #define AUTHN_MODULE_PROCESS_H
@@ -12,8 +12,8 @@
 
 typedef struct ModuleProcess
 {
-	pid_t		pid;			/* 0: there is none */
-	int			fd;				/* -1: closed */
+	pid_t pid; /* 0: there is none */
+	int fd;	   /* -1: closed */
 } ModuleProcess;
 
 /* False with errno set. */
@@ -24,21 +24,20 @@ extern bool module_process_start(const char *module, ModuleProcess *process);
  * ended or is stopped.
  */
 extern bool module_process_send(const ModuleProcess *process,
-							  const ModuleRequest *request);
+								const ModuleRequest *request);
 
 typedef enum ModuleReceipt
 {
-	MODULE_NOTHING,				/* no report waits */
+	MODULE_NOTHING, /* no report waits */
 	MODULE_REPORTED,
-	MODULE_ENDED				/* the process has ended, or its report is
-								 * malformed */
+	MODULE_ENDED /* the process has ended, or its report is malformed */
 } ModuleReceipt;
 
 /* Never blocks.  The report is valid until the next call. */
 extern ModuleReceipt module_process_receive(const ModuleProcess *process,
-										   ModuleReport *report);
+											ModuleReport *report);
 
 /* Write the log line of a report with the name of its module. */
 extern void module_process_log(const char *module, const ModuleReport *report);
 
-#endif							/* AUTHN_MODULE_PROCESS_H */
+#endif /* AUTHN_MODULE_PROCESS_H */

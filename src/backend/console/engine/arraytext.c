@@ -1,6 +1,6 @@
 /*
  * arraytext.c
- *	  PostgreSQL's arrays as text: {a,"b c",NULL}.
+ *    PostgreSQL's arrays as text: {a,"b c",NULL}.
  */
 #include "server.h"
 
@@ -52,7 +52,7 @@ arraytext_open(ArrayReader *reader, Bytes text)
 bool
 arraytext_next(ArrayReader *reader, Bytes *element)
 {
-	Cursor	   *text = &reader->text;
+	Cursor *text = &reader->text;
 
 	Assert(text->pos <= text->end);
 	while (reader->is_vector && text->pos < text->end && *text->pos == ' ')
@@ -87,7 +87,8 @@ needs_quotes(Bytes element)
 		return true;
 	for (size_t i = 0; i < element.len; i++)
 	{
-		if (element.data[i] != '\0' && strchr("{}\",\\ \t\n\r\v\f", element.data[i]) != NULL)
+		if (element.data[i] != '\0' &&
+			strchr("{}\",\\ \t\n\r\v\f", element.data[i]) != NULL)
 			return true;
 	}
 	return false;
@@ -99,7 +100,7 @@ needs_quotes(Bytes element)
 static Bytes
 read_quoted(ArrayReader *reader)
 {
-	Cursor	   *text = &reader->text;
+	Cursor *text = &reader->text;
 
 	Assert(text->pos < text->end && *text->pos == '"');
 	reader->element.len = 0;
@@ -119,11 +120,12 @@ read_quoted(ArrayReader *reader)
 static Bytes
 read_plain(ArrayReader *reader)
 {
-	Cursor	   *text = &reader->text;
+	Cursor *text = &reader->text;
 	const uint8_t *begin = text->pos;
 
 	while (text->pos < text->end &&
-		   (reader->is_vector ? *text->pos != ' ' : *text->pos != ',' && *text->pos != '}'))
+		   (reader->is_vector ? *text->pos != ' ' :
+								*text->pos != ',' && *text->pos != '}'))
 		text->pos++;
 	return bytes_make(begin, (size_t) (text->pos - begin));
 }

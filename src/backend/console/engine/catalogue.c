@@ -1,7 +1,7 @@
 /*
  * catalogue.c
- *	  PostgreSQL's catalogue: its tables as sources of rows, and the types that
- *	  it knows.
+ *    PostgreSQL's catalogue: its tables as sources of rows, and the types that
+ *    it knows.
  *
  * cataloguelist.h has the columns.  The rows come from catalogue_tables.c,
  * which describes all tables, and catalogue_server.c, which describes users,
@@ -16,20 +16,31 @@
 /* oid of the first user; see catalogue_user_oid() */
 #define FIRST_PERSON 100000
 
-#define CATALOGUE(schema, name, oid, rows) static const RowColumn name##_columns[] = {
+#define CATALOGUE(schema, name, oid, rows) \
+	static const RowColumn name##_columns[] = {
 #define COLUMN(name, type) {#name, PG_##type, NULL, true},
-#define CATALOGUE_END(name) };
+#define CATALOGUE_END(name) \
+	} \
+	;
 #include "cataloguelist.h"
 
 static const RowSource sources[] = {
-#define CATALOGUE(schema_, name_, oid_, rows) {.schema = #schema_, .name = #name_, .oid = oid_, \
-	ROW_COLUMNS(name_##_columns), .number_column = 1, .state_bytes = sizeof(CatalogueScan), .next = rows},
+#define CATALOGUE(schema_, name_, oid_, rows) \
+	{.schema = #schema_, \
+	 .name = #name_, \
+	 .oid = oid_, \
+	 ROW_COLUMNS(name_##_columns), \
+	 .number_column = 1, \
+	 .state_bytes = sizeof(CatalogueScan), \
+	 .next = rows},
 #define COLUMN(name, type)
 #define CATALOGUE_END(name)
 #include "cataloguelist.h"
 };
 
-/* those of results and of the catalogue, and their arrays; PostgreSQL's numbers */
+/*
+ * those of results and of the catalogue, and their arrays; PostgreSQL's numbers
+ */
 static const CatalogueType types[] = {
 	{16, "bool", "boolean", 1, 'B', 0, 1000, 1242, "boolin"},
 	{17, "bytea", "bytea", -1, 'U', 0, 1001, 1244, "byteain"},
@@ -55,7 +66,8 @@ static const CatalogueType types[] = {
 	{1007, "_int4", "integer[]", -1, 'A', 23, 0, 750, "array_in"},
 	{1008, "_regproc", "regproc[]", -1, 'A', 24, 0, 750, "array_in"},
 	{1009, "_text", "text[]", -1, 'A', 25, 0, 750, "array_in"},
-	{1015, "_varchar", "character varying[]", -1, 'A', 1043, 0, 750, "array_in"},
+	{1015, "_varchar", "character varying[]", -1, 'A', 1043, 0, 750,
+	 "array_in"},
 	{1016, "_int8", "bigint[]", -1, 'A', 20, 0, 750, "array_in"},
 	{1021, "_float4", "real[]", -1, 'A', 700, 0, 750, "array_in"},
 	{1022, "_float8", "double precision[]", -1, 'A', 701, 0, 750, "array_in"},
@@ -63,9 +75,12 @@ static const CatalogueType types[] = {
 	{1042, "bpchar", "bpchar", -1, 'S', 0, 1014, 1044, "bpcharin"},
 	{1043, "varchar", "character varying", -1, 'S', 0, 1015, 1046, "varcharin"},
 	{1082, "date", "date", 4, 'D', 0, 1182, 1084, "date_in"},
-	{1114, "timestamp", "timestamp without time zone", 8, 'D', 0, 1115, 1312, "timestamp_in"},
-	{1184, "timestamptz", "timestamp with time zone", 8, 'D', 0, 1185, 1150, "timestamptz_in"},
-	{1185, "_timestamptz", "timestamp with time zone[]", -1, 'A', 1184, 0, 750, "array_in"},
+	{1114, "timestamp", "timestamp without time zone", 8, 'D', 0, 1115, 1312,
+	 "timestamp_in"},
+	{1184, "timestamptz", "timestamp with time zone", 8, 'D', 0, 1185, 1150,
+	 "timestamptz_in"},
+	{1185, "_timestamptz", "timestamp with time zone[]", -1, 'A', 1184, 0, 750,
+	 "array_in"},
 	{1186, "interval", "interval", 16, 'T', 0, 1187, 1160, "interval_in"},
 	{1187, "_interval", "interval[]", -1, 'A', 1186, 0, 750, "array_in"},
 	{1231, "_numeric", "numeric[]", -1, 'A', 1700, 0, 750, "array_in"},
@@ -74,8 +89,10 @@ static const CatalogueType types[] = {
 	{2206, "regtype", "regtype", 4, 'N', 0, 2211, 2220, "regtypein"},
 	{2210, "_regclass", "regclass[]", -1, 'A', 2205, 0, 750, "array_in"},
 	{2211, "_regtype", "regtype[]", -1, 'A', 2206, 0, 750, "array_in"},
-	{4089, "regnamespace", "regnamespace", 4, 'N', 0, 4090, 4084, "regnamespacein"},
-	{4090, "_regnamespace", "regnamespace[]", -1, 'A', 4089, 0, 750, "array_in"},
+	{4089, "regnamespace", "regnamespace", 4, 'N', 0, 4090, 4084,
+	 "regnamespacein"},
+	{4090, "_regnamespace", "regnamespace[]", -1, 'A', 4089, 0, 750,
+	 "array_in"},
 	{4096, "regrole", "regrole", 4, 'N', 0, 4097, 4098, "regrolein"},
 	{4097, "_regrole", "regrole[]", -1, 'A', 4096, 0, 750, "array_in"},
 };
@@ -123,7 +140,8 @@ catalogue_schema_oid(const char *schema)
 {
 	if (strcmp(schema, "public") == 0)
 		return OID_PUBLIC;
-	return strcmp(schema, "pg_catalog") == 0 ? OID_PG_CATALOG : OID_INFORMATION_SCHEMA;
+	return strcmp(schema, "pg_catalog") == 0 ? OID_PG_CATALOG :
+											   OID_INFORMATION_SCHEMA;
 }
 
 const CatalogueType *
@@ -157,7 +175,8 @@ catalogue_user_oid(const StoreVersion *v, Bytes name)
 uint32_t
 catalogue_role_oid(const StoreVersion *v, Bytes name)
 {
-	return FIRST_PERSON + 1 + 2 * (uint32_t) cowtree_live_below(&v->roles, name);
+	return FIRST_PERSON + 1 +
+		   2 * (uint32_t) cowtree_live_below(&v->roles, name);
 }
 
 /*
@@ -169,7 +188,7 @@ catalogue_person(const StoreVersion *v, int64_t oid, bool *is_user)
 {
 	const CowTree *tree = oid % 2 == 0 ? &v->users : &v->roles;
 	const CowItem *item;
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	*is_user = oid % 2 == 0;
 	if (oid < FIRST_PERSON)

@@ -1,7 +1,7 @@
 /*
  * catalogue_server.c
- *	  What the catalogue says of the server: the database, users and roles,
- *	  settings, sessions.
+ *    What the catalogue says of the server: the database, users and roles,
+ *    settings, sessions.
  *
  * PostgreSQL has one list of users and roles, and clients read it as pg_roles.
  * Here both are in it, and rolcanlogin tells them apart.  A reader sees as much
@@ -21,7 +21,10 @@
 #include "rowaccess.h"
 #include "tables.h"
 
-/* Settings of PostgreSQL that clients ask for, with the values that are true here. */
+/*
+ * Settings of PostgreSQL that clients ask for, with the values that are true
+ * here.
+ */
 static const struct
 {
 	const char *name;
@@ -101,9 +104,9 @@ catalogue_roles(RowScan *scan, RowValue *row)
 	struct pg_roles_row *r = (struct pg_roles_row *) row;
 	const StoreVersion *v = scan->view->version;
 	CatalogueScan *s = scan->state;
-	bool		is_user = s->i == 0;
+	bool is_user = s->i == 0;
 	const CowItem *item = next_item(s, is_user ? &v->users : &v->roles);
-	Bytes		name;
+	Bytes name;
 
 	if (item == NULL)
 	{
@@ -111,12 +114,15 @@ catalogue_roles(RowScan *scan, RowValue *row)
 		return s->i++ == 0 ? ROW_HIDDEN : ROW_END;
 	}
 	name = cowitem_key(item);
-	if (!(is_user ? row_access_user(scan->view, name) : row_access_role(scan->view, name)))
+	if (!(is_user ? row_access_user(scan->view, name) :
+					row_access_role(scan->view, name)))
 		return ROW_HIDDEN;
 	catalogue_clear_row(scan, row);
-	r->oid = row_number(is_user ? catalogue_user_oid(v, name) : catalogue_role_oid(v, name));
+	r->oid = row_number(is_user ? catalogue_user_oid(v, name) :
+								  catalogue_role_oid(v, name));
 	r->rolname = row_stored(name);
-	r->rolsuper = row_number(is_user ? container_of(item, UserEntry, item)->is_admin :
+	r->rolsuper =
+		row_number(is_user ? container_of(item, UserEntry, item)->is_admin :
 							 bytes_equal_cstr(name, AUTH_ROOT_ROLE));
 	r->rolinherit = row_number(1);
 	r->rolcreaterole = r->rolsuper;
@@ -139,13 +145,17 @@ catalogue_user(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	catalogue_clear_row(scan, row);
 	r->usename = row_stored(cowitem_key(item));
-	r->usesysid = row_number(catalogue_user_oid(scan->view->version, cowitem_key(item)));
+	r->usesysid =
+		row_number(catalogue_user_oid(scan->view->version, cowitem_key(item)));
 	r->usesuper = row_number(container_of(item, UserEntry, item)->is_admin);
 	r->passwd = row_literal("********");
 	return ROW_FOUND;
 }
 
-/* Row j of a user is that user's role j.  A role that does not exist has no oid. */
+/*
+ * Row j of a user is that user's role j.  A role that does not exist has no
+ * oid.
+ */
 RowStep
 catalogue_auth_members(RowScan *scan, RowValue *row)
 {
@@ -154,8 +164,8 @@ catalogue_auth_members(RowScan *scan, RowValue *row)
 	CatalogueScan *s = scan->state;
 	const CowItem *item = s->item;
 	RoleNameCursor names;
-	Bytes		role = BYTES_EMPTY;
-	uint32_t	i = 0;
+	Bytes role = BYTES_EMPTY;
+	uint32_t i = 0;
 
 	if (item == NULL)
 	{
@@ -189,13 +199,15 @@ put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
 	struct pg_settings_row *r = (struct pg_settings_row *) row;
 
 	r->name = row_literal(info->name);
-	r->setting = row_text(tables_without_secrets(rowsource_row_memory(scan), bytes_from_cstr(info->value)));
+	r->setting = row_text(tables_without_secrets(rowsource_row_memory(scan),
+												 bytes_from_cstr(info->value)));
 	r->unit = row_literal(info->unit[0] != '\0' ? info->unit : NULL);
 	r->category = row_literal(info->group);
 	r->short_desc = row_literal(info->text);
 	r->context = row_literal(info->when == GUC_START ? "postmaster" : "sighup");
 	r->vartype = row_literal(info->kind);
-	r->boot_val = row_text(bytes_from_cstr(mcx_strdup(rowsource_row_memory(scan), info->default_value)));
+	r->boot_val = row_text(bytes_from_cstr(
+		mcx_strdup(rowsource_row_memory(scan), info->default_value)));
 	r->reset_val = r->setting;
 }
 
@@ -208,14 +220,15 @@ catalogue_settings(RowScan *scan, RowValue *row)
 {
 	struct pg_settings_row *r = (struct pg_settings_row *) row;
 	CatalogueScan *s = scan->state;
-	uint32_t	i = s->i++;
-	GucInfo		info;
+	uint32_t i = s->i++;
+	GucInfo info;
 
 	catalogue_clear_row(scan, row);
 	r->source = row_literal("default");
 	if (i >= lengthof(client_settings))
 	{
-		if (!row_access_server(scan->view) || !guc_describe(i - lengthof(client_settings), &info))
+		if (!row_access_server(scan->view) ||
+			!guc_describe(i - lengthof(client_settings), &info))
 			return ROW_END;
 		put_setting(scan, row, &info);
 		return ROW_FOUND;
@@ -237,7 +250,7 @@ catalogue_settings(RowScan *scan, RowValue *row)
 const char *
 catalogue_setting(const RowView *view, const char *name, MemContext *mcx)
 {
-	GucInfo		info;
+	GucInfo info;
 
 	for (size_t i = 0; i < lengthof(client_settings); i++)
 	{
@@ -248,7 +261,8 @@ catalogue_setting(const RowView *view, const char *name, MemContext *mcx)
 	{
 		if (strcasecmp(info.name, name) == 0)
 		{
-			Bytes		value = tables_without_secrets(mcx, bytes_from_cstr(info.value));
+			Bytes value =
+				tables_without_secrets(mcx, bytes_from_cstr(info.value));
 
 			return mcx_strndup(mcx, value.data, value.len);
 		}
@@ -261,8 +275,8 @@ RowStep
 catalogue_stat_activity(RowScan *scan, RowValue *row)
 {
 	struct pg_stat_activity_row *r = (struct pg_stat_activity_row *) row;
-	RowValue	session[SESSION_COLUMNS] = {0};
-	RowStep		step;
+	RowValue session[SESSION_COLUMNS] = {0};
+	RowStep step;
 
 	/* the table sessions uses the state of this scan */
 	Assert(table_sessions.state_bytes <= scan->source->state_bytes);

@@ -1,6 +1,7 @@
 /*
  * catalogue_tables.c
- *	  What the catalogue says of tables: their names, columns, types and comments.
+ *    What the catalogue says of tables: their names, columns, types and
+ *    comments.
  *
  * All of it is made from the descriptions of the tables (tables_get()), while
  * it is read.  The tables are shown as views, because clients do not query the
@@ -12,7 +13,8 @@
 #include "catalogue.h"
 #include "tables.h"
 
-static const char *const schemas[] = {"pg_catalog", "public", "information_schema"};
+static const char *const schemas[] = {"pg_catalog", "public",
+									  "information_schema"};
 
 static bool is_wanted(const RowScan *scan, uint32_t oid);
 static const RowSource *next_column(CatalogueScan *s, const RowScan *scan);
@@ -135,9 +137,10 @@ catalogue_description(RowScan *scan, RowValue *row)
 
 	while ((table = tables_get(s->i)) != NULL)
 	{
-		uint32_t	column = s->j++;
+		uint32_t column = s->j++;
 
-		if (table->comment == NULL || column > table->ncolumns || !is_wanted(scan, table->oid))
+		if (table->comment == NULL || column > table->ncolumns ||
+			!is_wanted(scan, table->oid))
 		{
 			s->i++;
 			s->j = 0;
@@ -146,7 +149,8 @@ catalogue_description(RowScan *scan, RowValue *row)
 		r->objoid = row_number(table->oid);
 		r->classoid = row_number(OID_PG_CLASS);
 		r->objsubid = row_number(column);
-		r->description = row_literal(column == 0 ? table->comment : table->columns[column - 1].comment);
+		r->description = row_literal(
+			column == 0 ? table->comment : table->columns[column - 1].comment);
 		scan->rowid = (int64_t) table->oid << 16 | column;
 		return ROW_FOUND;
 	}
@@ -225,7 +229,8 @@ catalogue_info_columns(RowScan *scan, RowValue *row)
 	r->column_name = row_literal(column->name);
 	r->ordinal_position = row_number(s->j);
 	r->is_nullable = row_literal(column->has_nulls ? "YES" : "NO");
-	r->data_type = row_literal(type->element != 0 && type->category == 'A' ? "ARRAY" : type->title);
+	r->data_type = row_literal(
+		type->element != 0 && type->category == 'A' ? "ARRAY" : type->title);
 	r->udt_catalog = row_literal(CATALOGUE_DATABASE);
 	r->udt_schema = row_literal("pg_catalog");
 	r->udt_name = row_literal(type->name);

@@ -1,10 +1,11 @@
 /*
  * cataloguelist.h
- *	  PostgreSQL's own tables, as version 15 has them: their names, oids and columns.
+ *    PostgreSQL's own tables, as version 15 has them: their names, oids and
+ *    columns.
  *
- *	CATALOGUE(schema, name, oid, rows)		rows: the function that gives them; catalogue_no_row: it is always empty
- *	COLUMN(name, type) ...					type: without PG_
- *	CATALOGUE_END(name)
+ *  CATALOGUE(schema, name, oid, rows)      rows: the function that gives them; catalogue_no_row: it is always empty
+ *  COLUMN(name, type) ...                  type: without PG_
+ *  CATALOGUE_END(name)
  *
  * Clients choose their queries by the version and then rely on all columns ("SELECT x.*").  So even an empty table has
  * them all.  Types that the console does not have are the nearest one.  No include guard: expanded where needed.

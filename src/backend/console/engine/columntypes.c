@@ -1,11 +1,11 @@
 /*
  * columntypes.c
- *	  What the grammar has to know of a column, by its name alone.
+ *    What the grammar has to know of a column, by its name alone.
  *
  * The grammar does not resolve names as SQLite does.  But nearly all columns of
  * the same name have the same type.  Where they differ, those of our own tables
- * count more than those of PostgreSQL's catalogue; a query can say the type with a
- * cast.
+ * count more than those of PostgreSQL's catalogue; a query can say the type
+ * with a cast.
  */
 #include "server.h"
 
@@ -21,8 +21,8 @@
 typedef struct NamedColumn
 {
 	const char *name;
-	SqlColumn	column;
-	bool		is_own;			/* not of PostgreSQL's catalogue */
+	SqlColumn column;
+	bool is_own; /* not of PostgreSQL's catalogue */
 } NamedColumn;
 
 /* sorted by name; made once, and kept */
@@ -31,8 +31,8 @@ static uint32_t ncolumns;
 
 static void collect(void);
 static void merge(void);
-static int	compare_columns(const void *a, const void *b);
-static int	compare_names(const void *a, const void *b);
+static int compare_columns(const void *a, const void *b);
+static int compare_names(const void *a, const void *b);
 static SqlColumn find(const char *name);
 
 void
@@ -51,18 +51,19 @@ static void
 collect(void)
 {
 	const RowSource *source;
-	uint32_t	cap = 0;
+	uint32_t cap = 0;
 
 	for (uint32_t i = 0; (source = tables_get(i)) != NULL; i++)
 		for (uint32_t k = 0; k < source->ncolumns; k++)
 		{
-			bool		is_key = k + 1 == source->key_column || k + 1 == source->number_column;
+			bool is_key =
+				k + 1 == source->key_column || k + 1 == source->number_column;
 
 			array_reserve(NULL, columns, cap, ncolumns + 1);
-			columns[ncolumns++] = (NamedColumn) {
-				source->columns[k].name, {source->columns[k].type, !is_key},
-				strcmp(source->schema, "public") == 0
-			};
+			columns[ncolumns++] =
+				(NamedColumn) {source->columns[k].name,
+							   {source->columns[k].type, !is_key},
+							   strcmp(source->schema, "public") == 0};
 		}
 }
 
@@ -70,7 +71,7 @@ collect(void)
 static void
 merge(void)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < ncolumns; i++)
 	{
@@ -96,7 +97,7 @@ compare_columns(const void *a, const void *b)
 {
 	const NamedColumn *x = a;
 	const NamedColumn *y = b;
-	int			order = strcmp(x->name, y->name);
+	int order = strcmp(x->name, y->name);
 
 	return order != 0 ? order : y->is_own - x->is_own;
 }
@@ -104,15 +105,16 @@ compare_columns(const void *a, const void *b)
 static int
 compare_names(const void *a, const void *b)
 {
-	return strcmp(((const NamedColumn *) a)->name, ((const NamedColumn *) b)->name);
+	return strcmp(((const NamedColumn *) a)->name,
+				  ((const NamedColumn *) b)->name);
 }
 
 static SqlColumn
 find(const char *name)
 {
 	NamedColumn wanted = {.name = name};
-	const NamedColumn *found = bsearch(&wanted, columns, ncolumns, sizeof(*columns),
-									   compare_names);
+	const NamedColumn *found =
+		bsearch(&wanted, columns, ncolumns, sizeof(*columns), compare_names);
 
 	return found == NULL ? (SqlColumn) {PG_UNKNOWN, false} : found->column;
 }

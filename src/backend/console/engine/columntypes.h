@@ -1,6 +1,6 @@
 /*
  * columntypes.h
- *	  What the grammar has to know of a column, by its name alone.
+ *    What the grammar has to know of a column, by its name alone.
  */
 #ifndef CONSOLE_ENGINE_COLUMNTYPES_H
 #define CONSOLE_ENGINE_COLUMNTYPES_H
@@ -11,4 +11,4 @@
  */
 extern void columntypes_prepare(void);
 
-#endif							/* CONSOLE_ENGINE_COLUMNTYPES_H */
+#endif /* CONSOLE_ENGINE_COLUMNTYPES_H */

@@ -1,19 +1,20 @@
 /*
  * fiber.c
- *	  Work that can pause in the middle: it runs on a stack of its own.
+ *    Work that can pause in the middle: it runs on a stack of its own.
  *
- *	fiber_run() ----swapcontext()---> loop() --> fn() --> ... --> fiber_rest()
- *	     ^                              |                              |
- *	     '---- fn has returned ---------'                              |
- *	     '---- the time is over ---------------------------------------'
+ *  fiber_run() ----swapcontext()---> loop() --> fn() --> ... --> fiber_rest()
+ *       ^                              |                              |
+ *       '---- fn has returned ---------'                              |
+ *       '---- the time is over ---------------------------------------'
  *
  * The stack is made once and stays until the process ends.  Below it is a page
  * that cannot be accessed, so that an overflow is a SIGSEGV and not a write
  * into other memory.
  *
- * Each side has a signal mask of its own, which swapcontext() sets with a system
- * call (rt_sigprocmask, which the sandbox permits).  The fiber copies the mask of
- * the process at the first fiber_run(), so the process must not change it later.
+ * Each side has a signal mask of its own, which swapcontext() sets with a
+ * system call (rt_sigprocmask, which the sandbox permits).  The fiber copies
+ * the mask of the process at the first fiber_run(), so the process must not
+ * change it later.
  */
 #include "server.h"
 
@@ -37,10 +38,10 @@
 
 typedef struct Side
 {
-	ucontext_t	context;
+	ucontext_t context;
 	/* for AddressSanitizer, which has to know on which stack the program is */
 	const void *stack;
-	size_t		stack_bytes;
+	size_t stack_bytes;
 } Side;
 
 static Side outside;
@@ -50,7 +51,7 @@ static bool is_inside;
 static bool is_paused;
 static bool is_cancelled;
 static int64_t deadline_us;
-static void (*work) (void *arg);
+static void (*work)(void *arg);
 static void *work_arg;
 
 static void make_context(void);
@@ -64,8 +65,8 @@ static void finish_switch(void *fake_stack, Side *from);
 bool
 fiber_prepare(void)
 {
-	size_t		guard = (size_t) sysconf(_SC_PAGESIZE);
-	uint8_t    *memory;
+	size_t guard = (size_t) sysconf(_SC_PAGESIZE);
+	uint8_t *memory;
 
 	if (inside.stack != NULL)
 		return true;
@@ -88,7 +89,7 @@ fiber_prepare(void)
  * it has paused.
  */
 bool
-fiber_run(void (*fn) (void *arg), void *arg, int64_t slice_us)
+fiber_run(void (*fn)(void *arg), void *arg, int64_t slice_us)
 {
 	Assert(fn != NULL);
 	Assert(inside.stack != NULL && !is_inside);
@@ -167,7 +168,7 @@ loop(void)
 static void
 switch_sides(Side *from, Side *to)
 {
-	void	   *fake_stack = NULL;
+	void *fake_stack = NULL;
 
 #ifdef __SANITIZE_ADDRESS__
 	__sanitizer_start_switch_fiber(&fake_stack, to->stack, to->stack_bytes);
@@ -181,6 +182,7 @@ static void
 finish_switch(void *fake_stack, Side *from)
 {
 #ifdef __SANITIZE_ADDRESS__
-	__sanitizer_finish_switch_fiber(fake_stack, &from->stack, &from->stack_bytes);
+	__sanitizer_finish_switch_fiber(fake_stack, &from->stack,
+									&from->stack_bytes);
 #endif
 }

@@ -1,6 +1,6 @@
 /*
  * functions.c
- *	  Makes PostgreSQL's functions known to SQLite.
+ *    Makes PostgreSQL's functions known to SQLite.
  */
 #include "server.h"
 
@@ -17,8 +17,8 @@
 typedef struct Function
 {
 	const char *name;
-	int			nargs;
-	void		(*call) (sqlite3_context *context, int n, sqlite3_value **args);
+	int nargs;
+	void (*call)(sqlite3_context *context, int n, sqlite3_value **args);
 } Function;
 
 /* an aggregate has other functions */
@@ -32,9 +32,12 @@ static const Function functions[] = {
 #include "console/sqlfunctionlist.h"
 };
 
-/* SQLite's own functions that a query may call; it counts two operators as such */
+/*
+ * SQLite's own functions that a query may call; it counts two operators as such
+ */
 static const char *const builtins[] = {
-	"->", "->>",
+	"->",
+	"->>",
 #define SQL_BUILTIN(name, nargs, type, sqlite_name) sqlite_name,
 #include "console/sqlfunctionlist.h"
 };
@@ -47,17 +50,17 @@ int
 functions_register(sqlite3 *db, const RowView *const *view)
 {
 	/* SQLite does not write there */
-	void	   *arg = (void *) (uintptr_t) view;
-	int			rc = sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, arg, NULL,
-											 fn_array_agg_step, fn_array_agg_final);
+	void *arg = (void *) (uintptr_t) view;
+	int rc = sqlite3_create_function(db, "array_agg", 1, SQLITE_UTF8, arg, NULL,
+									 fn_array_agg_step, fn_array_agg_final);
 
 	for (size_t i = 0; i < lengthof(functions) && rc == SQLITE_OK; i++)
 	{
 		const Function *f = &functions[i];
 
 		if (f->call != NULL)
-			rc = sqlite3_create_function(db, f->name, f->nargs, SQLITE_UTF8, arg, f->call,
-										 NULL, NULL);
+			rc = sqlite3_create_function(db, f->name, f->nargs, SQLITE_UTF8,
+										 arg, f->call, NULL, NULL);
 	}
 	return rc;
 }
@@ -102,7 +105,10 @@ fn_is_null(sqlite3_value *value)
 	return sqlite3_value_type(value) == SQLITE_NULL;
 }
 
-/* SQLite gets a copy, because its limit counts only the memory that it allocates. */
+/*
+ * SQLite gets a copy, because its limit counts only the memory that it
+ * allocates.
+ */
 void
 fn_give(sqlite3_context *context, Buf *out)
 {
@@ -113,8 +119,9 @@ fn_give(sqlite3_context *context, Buf *out)
 void
 fn_give_text(sqlite3_context *context, Bytes text)
 {
-	sqlite3_result_text64(context, text.len == 0 ? "" : (const char *) text.data, text.len,
-						  SQLITE_TRANSIENT, SQLITE_UTF8);
+	sqlite3_result_text64(context,
+						  text.len == 0 ? "" : (const char *) text.data,
+						  text.len, SQLITE_TRANSIENT, SQLITE_UTF8);
 }
 
 /*
@@ -124,7 +131,8 @@ fn_give_text(sqlite3_context *context, Bytes text)
 bool
 fn_append(sqlite3_context *context, Buf *out, Bytes text)
 {
-	size_t		limit = (size_t) sqlite3_limit(sqlite3_context_db_handle(context), SQLITE_LIMIT_LENGTH, -1);
+	size_t limit = (size_t) sqlite3_limit(sqlite3_context_db_handle(context),
+										  SQLITE_LIMIT_LENGTH, -1);
 
 	if (text.len <= limit && out->len <= limit - text.len)
 	{
@@ -137,10 +145,10 @@ fn_append(sqlite3_context *context, Buf *out, Bytes text)
 }
 
 void
-fn_fail(sqlite3_context *context, const char *format,...)
+fn_fail(sqlite3_context *context, const char *format, ...)
 {
-	char		text[512];
-	va_list		args;
+	char text[512];
+	va_list args;
 
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);

@@ -1,15 +1,16 @@
 /*
  * functions.h
- *	  PostgreSQL's functions in SQLite: what their files share.
+ *    PostgreSQL's functions in SQLite: what their files share.
  *
- * sqlfunctionlist.h has all of them.  The function NAME is fn_NAME(), whatever its number
- * of arguments.  It must leave its result or an error in the context; without either, the
- * result is NULL.  The first words of an error decide its SQLSTATE (sqlexec_error.c).
+ * sqlfunctionlist.h has all of them.  The function NAME is fn_NAME(), whatever
+ * its number of arguments.  It must leave its result or an error in the
+ * context; without either, the result is NULL.  The first words of an error
+ * decide its SQLSTATE (sqlexec_error.c).
  *
- *	functions_catalogue.c	what the catalogue knows of tables, types and users
- *	functions_array.c		arrays and sets
- *	functions_text.c		texts, LIKE and ~
- *	functions_time.c		times and intervals
+ *  functions_catalogue.c   what the catalogue knows of tables, types and users
+ *  functions_array.c       arrays and sets
+ *  functions_text.c        texts, LIKE and ~
+ *  functions_time.c        times and intervals
  */
 #ifndef CONSOLE_ENGINE_FUNCTIONS_H
 #define CONSOLE_ENGINE_FUNCTIONS_H
@@ -19,9 +20,12 @@
 #include "lib/buf.h"
 #include "rowsource.h"
 
-/* one for each function; several numbers of arguments declare it several times */
+/*
+ * one for each function; several numbers of arguments declare it several times
+ */
 #define SQL_FUNCTION(name, nargs, type) \
-	extern void fn_##name(sqlite3_context *context, int n, sqlite3_value **args);
+	extern void fn_##name(sqlite3_context *context, int n, \
+						  sqlite3_value **args);
 #define SQL_INTERNAL(name, nargs, type) SQL_FUNCTION(name, nargs, type)
 #include "console/sqlfunctionlist.h"
 
@@ -29,13 +33,17 @@ extern void fn_like(sqlite3_context *context, int n, sqlite3_value **args);
 extern void fn_regexp(sqlite3_context *context, int n, sqlite3_value **args);
 
 /* the aggregate array_agg */
-extern void fn_array_agg_step(sqlite3_context *context, int n, sqlite3_value **args);
+extern void fn_array_agg_step(sqlite3_context *context, int n,
+							  sqlite3_value **args);
 extern void fn_array_agg_final(sqlite3_context *context);
 
 /* The view of the query that calls the function. */
 extern const RowView *fn_view(sqlite3_context *context);
 
-/* The text of an argument, good until the function returns; data is NULL if the argument is. */
+/*
+ * The text of an argument, good until the function returns; data is NULL if the
+ * argument is.
+ */
 extern Bytes fn_text(sqlite3_value *value);
 extern bool fn_is_null(sqlite3_value *value);
 
@@ -44,11 +52,11 @@ extern void fn_give(sqlite3_context *context, Buf *out);
 /* The result is a copy. */
 extern void fn_give_text(sqlite3_context *context, Bytes text);
 /*
- * Append to the result in out.  False if it becomes longer than a value may be: then the error is set, and out is
- * freed.
+ * Append to the result in out.  False if it becomes longer than a value may be:
+ * then the error is set, and out is freed.
  */
 extern bool fn_append(sqlite3_context *context, Buf *out, Bytes text);
-extern void fn_fail(sqlite3_context *context, const char *format,...)
-			__attribute__((format(printf, 2, 3)));
+extern void fn_fail(sqlite3_context *context, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
-#endif							/* CONSOLE_ENGINE_FUNCTIONS_H */
+#endif /* CONSOLE_ENGINE_FUNCTIONS_H */

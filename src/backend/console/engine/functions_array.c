@@ -1,6 +1,6 @@
 /*
  * functions_array.c
- *	  Arrays and sets.
+ *    Arrays and sets.
  *
  * An array is a text in PostgreSQL's form (arraytext.h).  A function that
  * returns a set returns an array of its rows, which the grammar takes apart
@@ -24,15 +24,16 @@ static void add_elements(Buf *out, sqlite3_value *value);
 static int64_t count_elements(sqlite3_value *value);
 static void put_json(Buf *out, Bytes element);
 static bool is_json_number(Bytes element);
-static int	compare_elements(const void *a, const void *b);
-static void give_words(sqlite3_context *context, const char *const *words, size_t n);
+static int compare_elements(const void *a, const void *b);
+static void give_words(sqlite3_context *context, const char *const *words,
+					   size_t n);
 
 /* ---- making arrays ---- */
 
 void
 fn_pg_array(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	for (int i = 0; i < n; i++)
@@ -44,7 +45,7 @@ fn_pg_array(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_array_cat(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	add_elements(&out, args[0]);
@@ -57,7 +58,7 @@ fn_pg_array_cat(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_array_agg_step(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf		   *out = sqlite3_aggregate_context(context, sizeof(*out));
+	Buf *out = sqlite3_aggregate_context(context, sizeof(*out));
 
 	/* zeroed memory is an empty buffer on the heap */
 	if (out == NULL)
@@ -71,7 +72,7 @@ fn_array_agg_step(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_array_agg_final(sqlite3_context *context)
 {
-	Buf		   *out = sqlite3_aggregate_context(context, 0);
+	Buf *out = sqlite3_aggregate_context(context, 0);
 
 	/* the result for no rows is NULL */
 	if (out == NULL || out->len == 0)
@@ -84,9 +85,9 @@ fn_array_agg_final(sqlite3_context *context)
 void
 fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		separator = fn_text(args[1]);
-	Buf			out;
+	Bytes text = fn_text(args[0]);
+	Bytes separator = fn_text(args[1]);
+	Buf out;
 
 	Assert(n >= 2);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
@@ -94,14 +95,18 @@ fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_init(&out, NULL);
 	while (text.len > 0)
 	{
-		const uint8_t *end = separator.len == 0 ? NULL :
-			memmem(text.data, text.len, separator.data, separator.len);
-		Bytes		element = bytes_make(text.data, end == NULL ? text.len : (size_t) (end - text.data));
+		const uint8_t *end =
+			separator.len == 0 ?
+				NULL :
+				memmem(text.data, text.len, separator.data, separator.len);
+		Bytes element = bytes_make(
+			text.data, end == NULL ? text.len : (size_t) (end - text.data));
 
 		arraytext_add(&out, &element);
 		if (end == NULL)
 			break;
-		text = bytes_make(end + separator.len, text.len - element.len - separator.len);
+		text = bytes_make(end + separator.len,
+						  text.len - element.len - separator.len);
 		if (text.len == 0)
 			arraytext_add(&out, &text);
 	}
@@ -113,10 +118,10 @@ fn_string_to_array(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_parse_ident(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Buf			name;
-	Buf			out;
-	bool		is_quoted = false;
+	Bytes text = fn_text(args[0]);
+	Buf name;
+	Buf out;
+	bool is_quoted = false;
 
 	if (text.data == NULL)
 		return;
@@ -126,7 +131,7 @@ fn_parse_ident(sqlite3_context *context, int n, sqlite3_value **args)
 	{
 		if (i == text.len || (text.data[i] == '.' && !is_quoted))
 		{
-			Bytes		element = buf_bytes(&name);
+			Bytes element = buf_bytes(&name);
 
 			arraytext_add(&out, &element);
 			name.len = 0;
@@ -150,8 +155,8 @@ void
 fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	ArrayReader reader;
-	Bytes		element;
-	Buf			out;
+	Bytes element;
+	Buf out;
 
 	Assert(n >= 1);
 	if (fn_is_null(args[0]))
@@ -172,9 +177,9 @@ fn_pg_json(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_element(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		i = sqlite3_value_int64(args[1]);
+	int64_t i = sqlite3_value_int64(args[1]);
 	ArrayReader reader;
-	Bytes		element;
+	Bytes element;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
@@ -194,13 +199,13 @@ void
 fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	MemContext *mcx = mcx_create(NULL, "sorted array");
-	bool		is_descending = sqlite3_value_int(args[1]) != 0;
-	Bytes	   *elements = NULL;
-	uint32_t	cap = 0;
-	uint32_t	nelements = 0;
+	bool is_descending = sqlite3_value_int(args[1]) != 0;
+	Bytes *elements = NULL;
+	uint32_t cap = 0;
+	uint32_t nelements = 0;
 	ArrayReader reader;
-	Bytes		element;
-	Buf			out;
+	Bytes element;
+	Buf out;
 
 	if (!fn_is_null(args[0]))
 	{
@@ -209,8 +214,11 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 		{
 			array_reserve(mcx, elements, cap, nelements + 1);
 			/* strtoll() needs the zero byte */
-			elements[nelements++] = element.data == NULL ? BYTES_EMPTY :
-				bytes_make(mcx_strndup(mcx, element.data, element.len), element.len);
+			elements[nelements++] =
+				element.data == NULL ?
+					BYTES_EMPTY :
+					bytes_make(mcx_strndup(mcx, element.data, element.len),
+							   element.len);
 		}
 		arraytext_close(&reader);
 		if (nelements > 0)
@@ -218,7 +226,8 @@ fn_pg_array_sort(sqlite3_context *context, int n, sqlite3_value **args)
 		buf_init(&out, NULL);
 		for (uint32_t i = 0; i < nelements; i++)
 		{
-			const Bytes *next = &elements[is_descending ? nelements - 1 - i : i];
+			const Bytes *next =
+				&elements[is_descending ? nelements - 1 - i : i];
 
 			arraytext_add(&out, next->data == NULL ? NULL : next);
 		}
@@ -234,31 +243,32 @@ compare_elements(const void *a, const void *b)
 {
 	const Bytes *x = a;
 	const Bytes *y = b;
-	bool		x_is_number = x->data != NULL && is_json_number(*x);
-	bool		y_is_number = y->data != NULL && is_json_number(*y);
+	bool x_is_number = x->data != NULL && is_json_number(*x);
+	bool y_is_number = y->data != NULL && is_json_number(*y);
 
 	if (x->data == NULL || y->data == NULL)
 		return (x->data == NULL) - (y->data == NULL);
 	if (x_is_number && y_is_number)
 	{
-		long long	i = strtoll((const char *) x->data, NULL, 10);
-		long long	k = strtoll((const char *) y->data, NULL, 10);
+		long long i = strtoll((const char *) x->data, NULL, 10);
+		long long k = strtoll((const char *) y->data, NULL, 10);
 
 		return (i > k) - (i < k);
 	}
-	return x_is_number != y_is_number ? y_is_number - x_is_number : bytes_compare(*x, *y);
+	return x_is_number != y_is_number ? y_is_number - x_is_number :
+										bytes_compare(*x, *y);
 }
 
 /* array_to_string(array, separator); NULL elements are left out. */
 void
 fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		separator = fn_text(args[1]);
+	Bytes separator = fn_text(args[1]);
 	ArrayReader reader;
-	Bytes		element;
-	Buf			out;
-	bool		is_first = true;
-	bool		is_good = true;
+	Bytes element;
+	Buf out;
+	bool is_first = true;
+	bool is_good = true;
 
 	Assert(n >= 2);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
@@ -269,7 +279,8 @@ fn_array_to_string(sqlite3_context *context, int n, sqlite3_value **args)
 	{
 		if (element.data == NULL)
 			continue;
-		is_good = (is_first || fn_append(context, &out, separator)) && fn_append(context, &out, element);
+		is_good = (is_first || fn_append(context, &out, separator)) &&
+				  fn_append(context, &out, element);
 		is_first = false;
 	}
 	arraytext_close(&reader);
@@ -288,7 +299,7 @@ fn_cardinality(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_array_length(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		count = fn_is_null(args[0]) ? 0 : count_elements(args[0]);
+	int64_t count = fn_is_null(args[0]) ? 0 : count_elements(args[0]);
 
 	if (count > 0 && sqlite3_value_int(args[1]) == 1)
 		sqlite3_result_int64(context, count);
@@ -303,7 +314,8 @@ fn_array_upper(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_array_lower(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	if (!fn_is_null(args[0]) && count_elements(args[0]) > 0 && sqlite3_value_int(args[1]) == 1)
+	if (!fn_is_null(args[0]) && count_elements(args[0]) > 0 &&
+		sqlite3_value_int(args[1]) == 1)
 		sqlite3_result_int(context, 1);
 }
 
@@ -323,10 +335,10 @@ fn__pg_expandarray(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_generate_series(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		i = sqlite3_value_int64(args[0]);
-	int64_t		last = sqlite3_value_int64(args[1]);
-	int64_t		step = n == 3 ? sqlite3_value_int64(args[2]) : 1;
-	Buf			out;
+	int64_t i = sqlite3_value_int64(args[0]);
+	int64_t last = sqlite3_value_int64(args[1]);
+	int64_t step = n == 3 ? sqlite3_value_int64(args[2]) : 1;
+	Buf out;
 
 	buf_init(&out, NULL);
 	if (step == 0)
@@ -341,7 +353,9 @@ fn_generate_series(sqlite3_context *context, int n, sqlite3_value **args)
 		if (rows == MAX_ROWS)
 		{
 			buf_free(&out);
-			fn_fail(context, "too many rows: generate_series() returns at most %d", MAX_ROWS);
+			fn_fail(context,
+					"too many rows: generate_series() returns at most %d",
+					MAX_ROWS);
 			return;
 		}
 		buf_printf(&out, "%c%" PRId64, out.len == 0 ? '{' : ',', i);
@@ -357,7 +371,8 @@ void
 fn_pg_get_keywords(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	static const char *const words[] = {
-		"abort", "access", "analyze", "copy", "explain", "limit", "offset", "prefix", "returning", "show"};
+		"abort", "access", "analyze", "copy",	   "explain",
+		"limit", "offset", "prefix",  "returning", "show"};
 
 	give_words(context, words, lengthof(words));
 }
@@ -374,7 +389,7 @@ void
 fn_current_schemas(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	static const char *const words[] = {"pg_catalog", "public"};
-	int			skipped = sqlite3_value_int(args[0]) != 0 ? 0 : 1;
+	int skipped = sqlite3_value_int(args[0]) != 0 ? 0 : 1;
 
 	give_words(context, words + skipped, lengthof(words) - (size_t) skipped);
 }
@@ -384,7 +399,7 @@ fn_current_schemas(sqlite3_context *context, int n, sqlite3_value **args)
 static void
 add_value(Buf *out, sqlite3_value *value)
 {
-	Bytes		text = fn_text(value);
+	Bytes text = fn_text(value);
 
 	arraytext_add(out, fn_is_null(value) ? NULL : &text);
 }
@@ -393,9 +408,9 @@ add_value(Buf *out, sqlite3_value *value)
 static void
 add_elements(Buf *out, sqlite3_value *value)
 {
-	Bytes		text = fn_text(value);
+	Bytes text = fn_text(value);
 	ArrayReader reader;
-	Bytes		element;
+	Bytes element;
 
 	if (fn_is_null(value))
 		return;
@@ -414,8 +429,8 @@ static int64_t
 count_elements(sqlite3_value *value)
 {
 	ArrayReader reader;
-	Bytes		element;
-	int64_t		count = 0;
+	Bytes element;
+	int64_t count = 0;
 
 	arraytext_open(&reader, fn_text(value));
 	while (arraytext_next(&reader, &element))
@@ -437,7 +452,7 @@ put_json(Buf *out, Bytes element)
 		buf_put_u8(out, '"');
 		for (size_t i = 0; i < element.len; i++)
 		{
-			uint8_t		c = element.data[i];
+			uint8_t c = element.data[i];
 
 			if (c < 0x20)
 				buf_printf(out, "\\u%04x", c);
@@ -456,9 +471,10 @@ put_json(Buf *out, Bytes element)
 static bool
 is_json_number(Bytes element)
 {
-	size_t		i = element.len > 1 && element.data[0] == '-';
+	size_t i = element.len > 1 && element.data[0] == '-';
 
-	if (element.len == 0 || element.len > 18 || (element.data[i] == '0' && element.len > 1))
+	if (element.len == 0 || element.len > 18 ||
+		(element.data[i] == '0' && element.len > 1))
 		return false;
 	for (; i < element.len; i++)
 	{
@@ -472,12 +488,12 @@ is_json_number(Bytes element)
 static void
 give_words(sqlite3_context *context, const char *const *words, size_t n)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	for (size_t i = 0; i < n; i++)
 	{
-		Bytes		word = bytes_from_cstr(words[i]);
+		Bytes word = bytes_from_cstr(words[i]);
 
 		arraytext_add(&out, &word);
 	}

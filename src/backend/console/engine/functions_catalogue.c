@@ -1,6 +1,6 @@
 /*
  * functions_catalogue.c
- *	  What the catalogue knows: names of oids, comments, settings, the server.
+ *    What the catalogue knows: names of oids, comments, settings, the server.
  *
  * Clients call these functions for each row of a catalogue query.  So they look
  * into the descriptions themselves, and run no query.
@@ -26,13 +26,19 @@
 
 /* A function whose result is always the same. */
 #define ALWAYS_NULL(name) \
-	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) {}
+	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
+	{ \
+	}
 #define ALWAYS_NUMBER(name, number) \
 	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
-	{ sqlite3_result_int(context, number); }
+	{ \
+		sqlite3_result_int(context, number); \
+	}
 #define ALWAYS_TEXT(name, text) \
 	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
-	{ sqlite3_result_text(context, text, -1, SQLITE_STATIC); }
+	{ \
+		sqlite3_result_text(context, text, -1, SQLITE_STATIC); \
+	}
 
 /* there are no indexes, constraints, functions and partitions */
 ALWAYS_NULL(pg_get_partkeydef)
@@ -73,7 +79,8 @@ static const RowSource *find_table(Bytes name);
 static const RowSource *table_of_oid(sqlite3_value *value);
 static const CatalogueType *find_type(Bytes name);
 static bool pass_number(sqlite3_context *context, sqlite3_value *value);
-static void give_name_or_number(sqlite3_context *context, sqlite3_value *value, const char *name);
+static void give_name_or_number(sqlite3_context *context, sqlite3_value *value,
+								const char *name);
 static Bytes without_schema(Bytes name, const char *schema);
 static bool give_person(sqlite3_context *context, int64_t oid);
 
@@ -92,13 +99,13 @@ fn_to_regclass(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_regclass_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		name = fn_text(args[0]);
+	Bytes name = fn_text(args[0]);
 
 	if (pass_number(context, args[0]))
 		return;
 	if (find_table(name) == NULL)
-		fn_fail(context, "relation \"%.*s\" does not exist", (int) size_min(name.len, 100),
-				(const char *) name.data);
+		fn_fail(context, "relation \"%.*s\" does not exist",
+				(int) size_min(name.len, 100), (const char *) name.data);
 	else
 		fn_to_regclass(context, n, args);
 }
@@ -117,7 +124,8 @@ fn_pg_table_is_visible(sqlite3_context *context, int n, sqlite3_value **args)
 	const RowSource *table = table_of_oid(args[0]);
 
 	if (table != NULL)
-		sqlite3_result_int(context, strcmp(table->schema, "information_schema") != 0);
+		sqlite3_result_int(context,
+						   strcmp(table->schema, "information_schema") != 0);
 }
 
 /* obj_description(oid, 'pg_class') */
@@ -127,7 +135,8 @@ fn_obj_description(sqlite3_context *context, int n, sqlite3_value **args)
 	const RowSource *table = table_of_oid(args[0]);
 	const RowSource *kind = n == 2 ? find_table(fn_text(args[1])) : NULL;
 
-	if (table != NULL && table->comment != NULL && (n == 1 || (kind != NULL && kind->oid == OID_PG_CLASS)))
+	if (table != NULL && table->comment != NULL &&
+		(n == 1 || (kind != NULL && kind->oid == OID_PG_CLASS)))
 		sqlite3_result_text(context, table->comment, -1, SQLITE_STATIC);
 }
 
@@ -135,11 +144,12 @@ void
 fn_col_description(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	const RowSource *table = table_of_oid(args[0]);
-	int64_t		column = sqlite3_value_int64(args[1]);
+	int64_t column = sqlite3_value_int64(args[1]);
 
 	if (table != NULL && column > 0 && column <= table->ncolumns &&
 		table->columns[column - 1].comment != NULL)
-		sqlite3_result_text(context, table->columns[column - 1].comment, -1, SQLITE_STATIC);
+		sqlite3_result_text(context, table->columns[column - 1].comment, -1,
+							SQLITE_STATIC);
 }
 
 /* The text of an expression is stored as it is, and no table has any. */
@@ -164,13 +174,13 @@ fn_to_regtype(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_regtype_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		name = fn_text(args[0]);
+	Bytes name = fn_text(args[0]);
 
 	if (pass_number(context, args[0]))
 		return;
 	if (find_type(name) == NULL)
-		fn_fail(context, "type \"%.*s\" does not exist", (int) size_min(name.len, 100),
-				(const char *) name.data);
+		fn_fail(context, "type \"%.*s\" does not exist",
+				(int) size_min(name.len, 100), (const char *) name.data);
 	else
 		fn_to_regtype(context, n, args);
 }
@@ -178,7 +188,8 @@ fn_pg_regtype_in(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_regtype_out(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	const CatalogueType *type = catalogue_find_type((uint32_t) sqlite3_value_int64(args[0]));
+	const CatalogueType *type =
+		catalogue_find_type((uint32_t) sqlite3_value_int64(args[0]));
 
 	give_name_or_number(context, args[0], type == NULL ? NULL : type->title);
 }
@@ -186,17 +197,19 @@ fn_pg_regtype_out(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_format_type(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	const CatalogueType *type = catalogue_find_type((uint32_t) sqlite3_value_int64(args[0]));
+	const CatalogueType *type =
+		catalogue_find_type((uint32_t) sqlite3_value_int64(args[0]));
 
 	if (!fn_is_null(args[0]))
-		sqlite3_result_text(context, type == NULL ? "???" : type->title, -1, SQLITE_STATIC);
+		sqlite3_result_text(context, type == NULL ? "???" : type->title, -1,
+							SQLITE_STATIC);
 }
 
 /* The only functions with an oid are those by which types read a text. */
 void
 fn_pg_regproc_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		name = without_schema(fn_text(args[0]), "pg_catalog.");
+	Bytes name = without_schema(fn_text(args[0]), "pg_catalog.");
 	const CatalogueType *type;
 
 	if (pass_number(context, args[0]))
@@ -208,8 +221,8 @@ fn_pg_regproc_in(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, type->input);
 		return;
 	}
-	fn_fail(context, "function \"%.*s\" does not exist", (int) size_min(name.len, 100),
-			(const char *) name.data);
+	fn_fail(context, "function \"%.*s\" does not exist",
+			(int) size_min(name.len, 100), (const char *) name.data);
 }
 
 /*
@@ -218,11 +231,12 @@ fn_pg_regproc_in(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_regproc_out(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		oid = sqlite3_value_int64(args[0]);
+	int64_t oid = sqlite3_value_int64(args[0]);
 	const CatalogueType *type;
 	const char *name = oid == 0 ? "-" : NULL;
 
-	for (uint32_t i = 0; name == NULL && (type = catalogue_type(i)) != NULL; i++)
+	for (uint32_t i = 0; name == NULL && (type = catalogue_type(i)) != NULL;
+		 i++)
 	{
 		if (type->input == oid)
 			name = type->input_name;
@@ -232,13 +246,14 @@ fn_pg_regproc_out(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- schemas, users ---- */
 
-static const char *const schemas[] = {"pg_catalog", "public", "information_schema"};
+static const char *const schemas[] = {"pg_catalog", "public",
+									  "information_schema"};
 
 /* The cast to regnamespace: from the name of a schema to its oid. */
 void
 fn_pg_regnamespace_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		name = fn_text(args[0]);
+	Bytes name = fn_text(args[0]);
 
 	if (pass_number(context, args[0]))
 		return;
@@ -249,8 +264,8 @@ fn_pg_regnamespace_in(sqlite3_context *context, int n, sqlite3_value **args)
 		sqlite3_result_int64(context, catalogue_schema_oid(schemas[i]));
 		return;
 	}
-	fn_fail(context, "schema \"%.*s\" does not exist", (int) size_min(name.len, 100),
-			(const char *) name.data);
+	fn_fail(context, "schema \"%.*s\" does not exist",
+			(int) size_min(name.len, 100), (const char *) name.data);
 }
 
 void
@@ -274,34 +289,38 @@ void
 fn_pg_regrole_in(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	const StoreVersion *v = fn_view(context)->version;
-	Bytes		name = fn_text(args[0]);
+	Bytes name = fn_text(args[0]);
 
 	if (pass_number(context, args[0]))
 		return;
 	if (auth_user(v, name) != NULL && row_access_user(fn_view(context), name))
 		sqlite3_result_int64(context, catalogue_user_oid(v, name));
-	else if (auth_role(v, name) != NULL && row_access_role(fn_view(context), name))
+	else if (auth_role(v, name) != NULL &&
+			 row_access_role(fn_view(context), name))
 		sqlite3_result_int64(context, catalogue_role_oid(v, name));
 	else
-		fn_fail(context, "role \"%.*s\" does not exist", (int) size_min(name.len, 100),
-				(const char *) name.data);
+		fn_fail(context, "role \"%.*s\" does not exist",
+				(int) size_min(name.len, 100), (const char *) name.data);
 }
 
 void
 fn_pg_regrole_out(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	if (!fn_is_null(args[0]) && !give_person(context, sqlite3_value_int64(args[0])))
+	if (!fn_is_null(args[0]) &&
+		!give_person(context, sqlite3_value_int64(args[0])))
 		give_name_or_number(context, args[0], NULL);
 }
 
 void
 fn_pg_get_userbyid(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	char		text[64];
+	char text[64];
 
-	if (fn_is_null(args[0]) || give_person(context, sqlite3_value_int64(args[0])))
+	if (fn_is_null(args[0]) ||
+		give_person(context, sqlite3_value_int64(args[0])))
 		return;
-	snprintf(text, sizeof(text), "unknown (OID=%" PRId64 ")", (int64_t) sqlite3_value_int64(args[0]));
+	snprintf(text, sizeof(text), "unknown (OID=%" PRId64 ")",
+			 (int64_t) sqlite3_value_int64(args[0]));
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
 }
 
@@ -316,7 +335,8 @@ fn_pg_current_user(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_encoding_to_char(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	sqlite3_result_text(context, sqlite3_value_int(args[0]) == 6 ? "UTF8" : "", -1, SQLITE_STATIC);
+	sqlite3_result_text(context, sqlite3_value_int(args[0]) == 6 ? "UTF8" : "",
+						-1, SQLITE_STATIC);
 }
 
 /* current_setting(name [, missing_ok]) */
@@ -334,7 +354,8 @@ fn_current_setting(sqlite3_context *context, int n, sqlite3_value **args)
 	if (value != NULL)
 		fn_give_text(context, bytes_from_cstr(value));
 	else if (n == 1 || sqlite3_value_int(args[1]) == 0)
-		fn_fail(context, "unrecognized configuration parameter \"%.100s\"", name);
+		fn_fail(context, "unrecognized configuration parameter \"%.100s\"",
+				name);
 	mcx_destroy(mcx);
 }
 
@@ -350,8 +371,10 @@ fn_pg_database_size(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	const RowView *view = fn_view(context);
 
-	sqlite3_result_int64(context, row_access_server(view) ?
-						 (int64_t) store_bytes_in_use(view->version) : 0);
+	sqlite3_result_int64(context,
+						 row_access_server(view) ?
+							 (int64_t) store_bytes_in_use(view->version) :
+							 0);
 }
 
 void
@@ -362,19 +385,23 @@ fn_pg_backend_pid(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* When the raft worker was started, which lives as long as the server. */
 void
-fn_pg_postmaster_start_time(sqlite3_context *context, int n, sqlite3_value **args)
+fn_pg_postmaster_start_time(sqlite3_context *context, int n,
+							sqlite3_value **args)
 {
-	int64_t		boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
-	char		text[TIMETEXT_BYTES];
+	int64_t boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
+	char text[TIMETEXT_BYTES];
 
-	timetext_write(boot_ms + atomic_load(&raftstatus_get()->usage.started_ms), text);
+	timetext_write(boot_ms + atomic_load(&raftstatus_get()->usage.started_ms),
+				   text);
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
 }
 
 /* A query changes nothing. */
 #define REFUSED(name, instead) \
 	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
-	{ fn_fail(context, "not supported: " #name "(); say " instead); }
+	{ \
+		fn_fail(context, "not supported: " #name "(); say " instead); \
+	}
 
 REFUSED(pg_cancel_backend, "KILL and the pid")
 REFUSED(pg_terminate_backend, "KILL and the pid")
@@ -386,7 +413,7 @@ REFUSED(pg_reload_conf, "RELOAD")
 static Bytes
 without_schema(Bytes name, const char *schema)
 {
-	size_t		len = strlen(schema);
+	size_t len = strlen(schema);
 
 	if (name.len <= len || memcmp(name.data, schema, len) != 0)
 		return name;
@@ -405,11 +432,14 @@ find_table(Bytes name)
 		name = bytes_make(name.data + 1, name.len - 2);
 	for (uint32_t i = 0; (table = tables_get(i)) != NULL; i++)
 	{
-		size_t		len = strlen(table->schema);
+		size_t len = strlen(table->schema);
 
-		if (name.len > len + 1 && name.data[len] == '.' && memcmp(name.data, table->schema, len) == 0 ?
-			bytes_equal_cstr(bytes_make(name.data + len + 1, name.len - len - 1), table->name) :
-			bytes_equal_cstr(name, table->name))
+		if (name.len > len + 1 && name.data[len] == '.' &&
+					memcmp(name.data, table->schema, len) == 0 ?
+				bytes_equal_cstr(
+					bytes_make(name.data + len + 1, name.len - len - 1),
+					table->name) :
+				bytes_equal_cstr(name, table->name))
 			return table;
 	}
 	return NULL;
@@ -418,7 +448,7 @@ find_table(Bytes name)
 static const RowSource *
 table_of_oid(sqlite3_value *value)
 {
-	int64_t		oid = sqlite3_value_int64(value);
+	int64_t oid = sqlite3_value_int64(value);
 	const RowSource *table;
 
 	for (uint32_t i = 0; (table = tables_get(i)) != NULL; i++)
@@ -440,7 +470,8 @@ find_type(Bytes name)
 	name = without_schema(name, "pg_catalog.");
 	for (uint32_t i = 0; (type = catalogue_type(i)) != NULL; i++)
 	{
-		if (bytes_equal_cstr(name, type->name) || bytes_equal_cstr(name, type->title))
+		if (bytes_equal_cstr(name, type->name) ||
+			bytes_equal_cstr(name, type->title))
 			return type;
 	}
 	return bytes_equal_cstr(name, "int") ? catalogue_find_type(PG_INT4) : NULL;
@@ -459,7 +490,8 @@ pass_number(sqlite3_context *context, sqlite3_value *value)
 }
 
 static void
-give_name_or_number(sqlite3_context *context, sqlite3_value *value, const char *name)
+give_name_or_number(sqlite3_context *context, sqlite3_value *value,
+					const char *name)
 {
 	if (fn_is_null(value))
 		return;
@@ -469,17 +501,20 @@ give_name_or_number(sqlite3_context *context, sqlite3_value *value, const char *
 		fn_give_text(context, fn_text(value));
 }
 
-/* The name of a user or role that the reader may see; see catalogue_user_oid(). */
+/*
+ * The name of a user or role that the reader may see; see catalogue_user_oid().
+ */
 static bool
 give_person(sqlite3_context *context, int64_t oid)
 {
 	const RowView *view = fn_view(context);
-	bool		is_user;
-	Bytes		name = catalogue_person(view->version, oid, &is_user);
+	bool is_user;
+	Bytes name = catalogue_person(view->version, oid, &is_user);
 
 	if (oid == OID_OWNER)
 		name = BYTES_LITERAL(CATALOGUE_OWNER);
-	else if (name.len == 0 || !(is_user ? row_access_user(view, name) : row_access_role(view, name)))
+	else if (name.len == 0 || !(is_user ? row_access_user(view, name) :
+										  row_access_role(view, name)))
 		return false;
 	fn_give_text(context, name);
 	return true;

@@ -1,6 +1,6 @@
 /*
  * functions_text.c
- *	  Texts: LIKE, ~, quoting, parts.
+ *    Texts: LIKE, ~, quoting, parts.
  */
 #include "server.h"
 
@@ -35,15 +35,15 @@ static bool is_format(sqlite3_value *value, const char *name);
 static bool
 is_like(Bytes pattern, Bytes text)
 {
-	size_t		p = 0;
-	size_t		t = 0;
-	size_t		after_percent = SIZE_MAX;	/* in the pattern */
-	size_t		retry = 0;		/* in the text */
-	uint32_t	steps = 0;
+	size_t p = 0;
+	size_t t = 0;
+	size_t after_percent = SIZE_MAX; /* in the pattern */
+	size_t retry = 0;				 /* in the text */
+	uint32_t steps = 0;
 
 	while (t < text.len || p < pattern.len)
 	{
-		bool		is_escaped = p + 1 < pattern.len && pattern.data[p] == '\\';
+		bool is_escaped = p + 1 < pattern.len && pattern.data[p] == '\\';
 
 		if (++steps % STEPS_BETWEEN_RESTS == 0 && !fiber_rest())
 			return false;
@@ -57,7 +57,8 @@ is_like(Bytes pattern, Bytes text)
 			p++;
 			t += character_at(text, t);
 		}
-		else if (p < pattern.len && t < text.len && pattern.data[p + is_escaped] == text.data[t])
+		else if (p < pattern.len && t < text.len &&
+				 pattern.data[p + is_escaped] == text.data[t])
 		{
 			p += 1 + is_escaped;
 			t++;
@@ -80,12 +81,13 @@ is_like(Bytes pattern, Bytes text)
 void
 fn_like(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			buf;
+	Buf buf;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&buf, NULL);
-	sqlite3_result_int(context, is_like(fn_text(args[0]), keytext_bytes(fn_text(args[1]), &buf)));
+	sqlite3_result_int(context, is_like(fn_text(args[0]),
+										keytext_bytes(fn_text(args[1]), &buf)));
 	buf_free(&buf);
 }
 
@@ -96,9 +98,9 @@ fn_like(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_regexp(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Regexp	   *regexp = sqlite3_get_auxdata(context, 0);
-	bool		is_new = regexp == NULL;
-	char		problem[REGEXP_PROBLEM_BYTES];
+	Regexp *regexp = sqlite3_get_auxdata(context, 0);
+	bool is_new = regexp == NULL;
+	char problem[REGEXP_PROBLEM_BYTES];
 	RegexpResult result;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
@@ -122,12 +124,14 @@ fn_regexp(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_starts_with(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		prefix = fn_text(args[1]);
+	Bytes text = fn_text(args[0]);
+	Bytes prefix = fn_text(args[1]);
 
 	if (!fn_is_null(args[0]) && !fn_is_null(args[1]))
-		sqlite3_result_int(context, text.len >= prefix.len &&
-						   bytes_equal(bytes_make(text.data, prefix.len), prefix));
+		sqlite3_result_int(
+			context,
+			text.len >= prefix.len &&
+				bytes_equal(bytes_make(text.data, prefix.len), prefix));
 }
 
 /* ---- searching ---- */
@@ -148,26 +152,29 @@ find(Bytes text, Bytes part)
 void
 fn_strpos(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		part = fn_text(args[1]);
+	Bytes text = fn_text(args[0]);
+	Bytes part = fn_text(args[1]);
 	const uint8_t *found;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	found = find(text, part);
-	sqlite3_result_int64(context, found == NULL ? 0 :
-						 1 + (int64_t) count_characters(bytes_make(text.data, (size_t) (found - text.data))));
+	sqlite3_result_int64(context,
+						 found == NULL ?
+							 0 :
+							 1 + (int64_t) count_characters(bytes_make(
+									 text.data, (size_t) (found - text.data))));
 }
 
 /* replace(text, part, replacement) */
 void
 fn_replace(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		part = fn_text(args[1]);
-	Bytes		replacement = fn_text(args[2]);
+	Bytes text = fn_text(args[0]);
+	Bytes part = fn_text(args[1]);
+	Bytes replacement = fn_text(args[2]);
 	const uint8_t *found;
-	Buf			out;
+	Buf out;
 
 	Assert(n == 3);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]) || fn_is_null(args[2]))
@@ -175,7 +182,7 @@ fn_replace(sqlite3_context *context, int n, sqlite3_value **args)
 	buf_init(&out, NULL);
 	while (part.len > 0 && (found = find(text, part)) != NULL)
 	{
-		size_t		before = (size_t) (found - text.data);
+		size_t before = (size_t) (found - text.data);
 
 		if (!fn_append(context, &out, bytes_make(text.data, before)) ||
 			!fn_append(context, &out, replacement))
@@ -188,18 +195,19 @@ fn_replace(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* Remove characters of the set, or spaces, from the ends. */
 static void
-trim(sqlite3_context *context, int n, sqlite3_value **args, bool at_begin, bool at_end)
+trim(sqlite3_context *context, int n, sqlite3_value **args, bool at_begin,
+	 bool at_end)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		set = n > 1 ? fn_text(args[1]) : BYTES_LITERAL(" ");
-	size_t		steps = 0;
+	Bytes text = fn_text(args[0]);
+	Bytes set = n > 1 ? fn_text(args[1]) : BYTES_LITERAL(" ");
+	size_t steps = 0;
 
 	if (fn_is_null(args[0]) || (n > 1 && fn_is_null(args[1])))
 		return;
 	while (text.len > 0 && (at_begin || at_end))
 	{
-		size_t		at = at_begin ? 0 : last_character(text);
-		size_t		len = at_begin ? character_at(text, 0) : text.len - at;
+		size_t at = at_begin ? 0 : last_character(text);
+		size_t len = at_begin ? character_at(text, 0) : text.len - at;
 
 		if (find(set, bytes_make(text.data + at, len)) == NULL)
 		{
@@ -240,17 +248,19 @@ fn_rtrim(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_quote_ident(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	bool		is_plain = text.len > 0 && !(text.data[0] >= '0' && text.data[0] <= '9');
-	Buf			out;
+	Bytes text = fn_text(args[0]);
+	bool is_plain =
+		text.len > 0 && !(text.data[0] >= '0' && text.data[0] <= '9');
+	Buf out;
 
 	if (fn_is_null(args[0]))
 		return;
 	for (size_t i = 0; i < text.len; i++)
 	{
-		uint8_t		c = text.data[i];
+		uint8_t c = text.data[i];
 
-		is_plain = is_plain && ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_');
+		is_plain = is_plain && ((c >= 'a' && c <= 'z') ||
+								(c >= '0' && c <= '9') || c == '_');
 	}
 	if (is_plain)
 	{
@@ -266,13 +276,15 @@ fn_quote_ident(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_quote_literal(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Buf			out;
+	Bytes text = fn_text(args[0]);
+	Buf out;
 
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&out, NULL);
-	buf_printf(&out, text.len > 0 && memchr(text.data, '\\', text.len) != NULL ? "E'" : "'");
+	buf_printf(&out, text.len > 0 && memchr(text.data, '\\', text.len) != NULL ?
+						 "E'" :
+						 "'");
 	for (size_t i = 0; i < text.len; i++)
 	{
 		if (text.data[i] == '\'' || text.data[i] == '\\')
@@ -289,8 +301,8 @@ fn_quote_literal(sqlite3_context *context, int n, sqlite3_value **args)
 static size_t
 wanted_characters(Bytes text, sqlite3_value *value)
 {
-	int64_t		count = (int64_t) count_characters(text);
-	int64_t		wanted = sqlite3_value_int64(value);
+	int64_t count = (int64_t) count_characters(text);
+	int64_t wanted = sqlite3_value_int64(value);
 
 	if (wanted < 0)
 		wanted = wanted < -count ? 0 : count + wanted;
@@ -300,7 +312,7 @@ wanted_characters(Bytes text, sqlite3_value *value)
 void
 fn_left(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
+	Bytes text = fn_text(args[0]);
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
@@ -311,12 +323,13 @@ fn_left(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_right(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	size_t		begin;
+	Bytes text = fn_text(args[0]);
+	size_t begin;
 
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
-	begin = offset_of_character(text, count_characters(text) - wanted_characters(text, args[1]));
+	begin = offset_of_character(text, count_characters(text) -
+										  wanted_characters(text, args[1]));
 	fn_give_text(context, bytes_make(text.data + begin, text.len - begin));
 }
 
@@ -324,9 +337,9 @@ fn_right(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Bytes		separator = fn_text(args[1]);
-	int64_t		part = sqlite3_value_int64(args[2]);
+	Bytes text = fn_text(args[0]);
+	Bytes separator = fn_text(args[1]);
+	int64_t part = sqlite3_value_int64(args[2]);
 
 	Assert(n == 3);
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
@@ -338,13 +351,16 @@ fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 	}
 	for (;;)
 	{
-		const uint8_t *end = separator.len == 0 || text.len == 0 ? NULL :
-			memmem(text.data, text.len, separator.data, separator.len);
-		size_t		len = end == NULL ? text.len : (size_t) (end - text.data);
+		const uint8_t *end =
+			separator.len == 0 || text.len == 0 ?
+				NULL :
+				memmem(text.data, text.len, separator.data, separator.len);
+		size_t len = end == NULL ? text.len : (size_t) (end - text.data);
 
 		if (--part == 0 || end == NULL)
 		{
-			fn_give_text(context, part == 0 ? bytes_make(text.data, len) : BYTES_EMPTY);
+			fn_give_text(context,
+						 part == 0 ? bytes_make(text.data, len) : BYTES_EMPTY);
 			return;
 		}
 		text = bytes_make(end + separator.len, text.len - len - separator.len);
@@ -355,7 +371,7 @@ fn_split_part(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_concat(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, NULL);
 	for (int i = 0; i < n; i++)
@@ -372,12 +388,13 @@ fn_concat(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_octet_length(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			buf;
+	Buf buf;
 
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&buf, NULL);
-	sqlite3_result_int64(context, (int64_t) keytext_bytes(fn_text(args[0]), &buf).len);
+	sqlite3_result_int64(context,
+						 (int64_t) keytext_bytes(fn_text(args[0]), &buf).len);
 	buf_free(&buf);
 }
 
@@ -385,8 +402,8 @@ fn_octet_length(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_convert_from(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			buf;
-	Bytes		bytes;
+	Buf buf;
+	Bytes bytes;
 
 	if (fn_is_null(args[0]))
 		return;
@@ -403,9 +420,9 @@ fn_convert_from(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Buf			buf;
-	Buf			out;
-	Bytes		bytes;
+	Buf buf;
+	Buf out;
+	Bytes bytes;
 
 	Assert(n == 2);
 	if (fn_is_null(args[0]))
@@ -421,8 +438,9 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 	else if (is_format(args[1], "base64"))
 	{
 		/* two for the padding */
-		out.len = base64_encode(BASE64_PLAIN, bytes,
-								(char *) buf_reserve(&out, BASE64_CHARS(bytes.len) + 2));
+		out.len = base64_encode(
+			BASE64_PLAIN, bytes,
+			(char *) buf_reserve(&out, BASE64_CHARS(bytes.len) + 2));
 		while (out.len % 4 != 0)
 			buf_put_u8(&out, '=');
 		fn_give_text(context, buf_bytes(&out));
@@ -437,9 +455,9 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	Buf			bytes;
-	Buf			out;
+	Bytes text = fn_text(args[0]);
+	Buf bytes;
+	Buf out;
 
 	Assert(n == 2);
 	if (fn_is_null(args[0]))
@@ -452,7 +470,8 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 	{
 		while (text.len > 0 && text.data[text.len - 1] == '=')
 			text.len--;
-		(void) base64_decode(BASE64_PLAIN, text, buf_reserve(&bytes, text.len), text.len, &bytes.len);
+		(void) base64_decode(BASE64_PLAIN, text, buf_reserve(&bytes, text.len),
+							 text.len, &bytes.len);
 	}
 	if (bytes.len == 0 && text.len > 0)
 		fn_fail(context, "invalid input syntax: hex and base64 can be decoded");
@@ -474,14 +493,14 @@ fn_pg_bool(sqlite3_context *context, int n, sqlite3_value **args)
 	static const struct
 	{
 		const char *word;
-		int			least;		/* letters */
-		int			value;
-	}			words[] = {
-		{"true", 1, 1}, {"yes", 1, 1}, {"on", 2, 1}, {"1", 1, 1},
-		{"false", 1, 0}, {"no", 1, 0}, {"off", 2, 0}, {"0", 1, 0},
+		int least; /* letters */
+		int value;
+	} words[] = {
+		{"true", 1, 1},	 {"yes", 1, 1}, {"on", 2, 1},  {"1", 1, 1},
+		{"false", 1, 0}, {"no", 1, 0},	{"off", 2, 0}, {"0", 1, 0},
 	};
 	const char *text = (const char *) sqlite3_value_text(args[0]);
-	size_t		len = text == NULL ? 0 : strlen(text);
+	size_t len = text == NULL ? 0 : strlen(text);
 
 	if (fn_is_null(args[0]))
 		return;
@@ -506,21 +525,23 @@ void
 fn_pg_bool_out(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	if (!fn_is_null(args[0]))
-		sqlite3_result_text(context, sqlite3_value_int(args[0]) != 0 ? "true" : "false", -1,
-							SQLITE_STATIC);
+		sqlite3_result_text(context,
+							sqlite3_value_int(args[0]) != 0 ? "true" : "false",
+							-1, SQLITE_STATIC);
 }
 
 void
 fn_pg_size_pretty(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	static const char *const units[] = {"bytes", "kB", "MB", "GB", "TB"};
-	int64_t		size = sqlite3_value_int64(args[0]);
-	char		text[40];
-	size_t		unit = 0;
+	int64_t size = sqlite3_value_int64(args[0]);
+	char text[40];
+	size_t unit = 0;
 
 	if (fn_is_null(args[0]))
 		return;
-	for (; (size >= 10240 || size <= -10240) && unit + 1 < lengthof(units); unit++)
+	for (; (size >= 10240 || size <= -10240) && unit + 1 < lengthof(units);
+		 unit++)
 		size = size / 1024 + (size % 1024 + 512) / 1024;
 	snprintf(text, sizeof(text), "%" PRId64 " %s", size, units[unit]);
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
@@ -528,7 +549,10 @@ fn_pg_size_pretty(sqlite3_context *context, int n, sqlite3_value **args)
 
 /* ---- characters ---- */
 
-/* The length of the character there.  A byte that is none of UTF-8 counts as one. */
+/*
+ * The length of the character there.  A byte that is none of UTF-8 counts as
+ * one.
+ */
 static size_t
 character_at(Bytes text, size_t at)
 {
@@ -539,7 +563,7 @@ character_at(Bytes text, size_t at)
 static size_t
 last_character(Bytes text)
 {
-	size_t		at = text.len - 1;
+	size_t at = text.len - 1;
 
 	while (at > 0 && text.len - at < 4 && (text.data[at] & 0xc0) == 0x80)
 		at--;
@@ -549,7 +573,7 @@ last_character(Bytes text)
 static size_t
 count_characters(Bytes text)
 {
-	size_t		n = 0;
+	size_t n = 0;
 
 	for (size_t i = 0; i < text.len; i += character_at(text, i))
 		n++;
@@ -559,7 +583,7 @@ count_characters(Bytes text)
 static size_t
 offset_of_character(Bytes text, size_t number)
 {
-	size_t		i = 0;
+	size_t i = 0;
 
 	while (number-- > 0 && i < text.len)
 		i += character_at(text, i);

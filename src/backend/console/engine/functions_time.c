@@ -1,6 +1,6 @@
 /*
  * functions_time.c
- *	  Times and intervals.
+ *    Times and intervals.
  *
  * A time is a text (timetext.h), and an interval is a number of seconds.
  */
@@ -18,12 +18,15 @@
 /* far beyond the years that a time can have, and no overflow in ms */
 #define MAX_SECONDS 1e12
 
-static bool get_time(sqlite3_context *context, sqlite3_value *value, int64_t *realtime_ms);
+static bool get_time(sqlite3_context *context, sqlite3_value *value,
+					 int64_t *realtime_ms);
 static void give_time(sqlite3_context *context, int64_t realtime_ms);
 static void give_seconds(sqlite3_context *context, double seconds);
 static int64_t clip_to_ms(double seconds);
-static bool extract_of_time(const char *field, int64_t realtime_ms, double *result);
-static bool extract_of_interval(const char *field, double seconds, double *result);
+static bool extract_of_time(const char *field, int64_t realtime_ms,
+							double *result);
+static bool extract_of_interval(const char *field, double seconds,
+								double *result);
 
 void
 fn_now(sqlite3_context *context, int n, sqlite3_value **args)
@@ -34,7 +37,7 @@ fn_now(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_timestamptz(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		realtime_ms;
+	int64_t realtime_ms;
 
 	if (get_time(context, args[0], &realtime_ms))
 		give_time(context, realtime_ms);
@@ -51,8 +54,8 @@ fn_to_timestamp(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_interval(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	Bytes		text = fn_text(args[0]);
-	double		seconds;
+	Bytes text = fn_text(args[0]);
+	double seconds;
 
 	if (fn_is_null(args[0]))
 		return;
@@ -66,17 +69,18 @@ fn_pg_interval(sqlite3_context *context, int n, sqlite3_value **args)
 void
 fn_pg_time_add(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		realtime_ms;
+	int64_t realtime_ms;
 
 	if (!fn_is_null(args[1]) && get_time(context, args[0], &realtime_ms))
-		give_time(context, realtime_ms + clip_to_ms(sqlite3_value_double(args[1])));
+		give_time(context,
+				  realtime_ms + clip_to_ms(sqlite3_value_double(args[1])));
 }
 
 void
 fn_pg_time_diff(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	int64_t		a;
-	int64_t		b;
+	int64_t a;
+	int64_t b;
 
 	if (get_time(context, args[0], &a) && get_time(context, args[1], &b))
 		give_seconds(context, (double) (a - b) / 1000);
@@ -87,14 +91,15 @@ void
 fn_extract(sqlite3_context *context, int n, sqlite3_value **args)
 {
 	const char *field = (const char *) sqlite3_value_text(args[0]);
-	double		result = 0;
-	int64_t		realtime_ms;
-	bool		is_known;
+	double result = 0;
+	int64_t realtime_ms;
+	bool is_known;
 
 	if (field == NULL || fn_is_null(args[1]))
 		return;
 	if (sqlite3_value_type(args[1]) != SQLITE_TEXT)
-		is_known = extract_of_interval(field, sqlite3_value_double(args[1]), &result);
+		is_known =
+			extract_of_interval(field, sqlite3_value_double(args[1]), &result);
 	else if (get_time(context, args[1], &realtime_ms))
 		is_known = extract_of_time(field, realtime_ms, &result);
 	else
@@ -102,19 +107,21 @@ fn_extract(sqlite3_context *context, int n, sqlite3_value **args)
 	if (is_known)
 		give_seconds(context, result);
 	else
-		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"", field);
+		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"",
+				field);
 }
 
 /* date_trunc(unit, time), in UTC. */
 void
 fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 {
-	static const char *const units[] = {"year", "quarter", "month", "week", "day", "hour", "minute", "second"};
+	static const char *const units[] = {"year", "quarter", "month",	 "week",
+										"day",	"hour",	   "minute", "second"};
 	const char *field = (const char *) sqlite3_value_text(args[0]);
-	int64_t		realtime_ms;
-	time_t		seconds;
-	struct tm	tm;
-	size_t		unit = 0;
+	int64_t realtime_ms;
+	time_t seconds;
+	struct tm tm;
+	size_t unit = 0;
 
 	Assert(n >= 2);
 	if (field == NULL || !get_time(context, args[1], &realtime_ms))
@@ -123,7 +130,8 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 		unit++;
 	if (unit == lengthof(units))
 	{
-		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"", field);
+		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"",
+				field);
 		return;
 	}
 	seconds = (time_t) floor((double) realtime_ms / 1000);
@@ -153,16 +161,16 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 static bool
 extract_of_time(const char *field, int64_t realtime_ms, double *result)
 {
-	time_t		seconds = (time_t) floor((double) realtime_ms / 1000);
-	struct tm	tm;
+	time_t seconds = (time_t) floor((double) realtime_ms / 1000);
+	struct tm tm;
 
 	gmtime_r(&seconds, &tm);
 	{
 		const struct
 		{
 			const char *name;
-			double		value;
-		}			fields[] = {
+			double value;
+		} fields[] = {
 			{"epoch", (double) realtime_ms / 1000},
 			{"year", tm.tm_year + 1900},
 			{"quarter", tm.tm_mon / 3 + 1},
@@ -173,7 +181,9 @@ extract_of_time(const char *field, int64_t realtime_ms, double *result)
 			{"doy", tm.tm_yday + 1},
 			{"hour", tm.tm_hour},
 			{"minute", tm.tm_min},
-			{"second", tm.tm_sec + (double) (realtime_ms - (int64_t) seconds * 1000) / 1000},
+			{"second",
+			 tm.tm_sec +
+				 (double) (realtime_ms - (int64_t) seconds * 1000) / 1000},
 		};
 
 		for (size_t i = 0; i < lengthof(fields); i++)
@@ -210,13 +220,14 @@ extract_of_interval(const char *field, double seconds, double *result)
 static bool
 get_time(sqlite3_context *context, sqlite3_value *value, int64_t *realtime_ms)
 {
-	Bytes		text = fn_text(value);
+	Bytes text = fn_text(value);
 
 	if (fn_is_null(value))
 		return false;
 	if (timetext_read(text, fn_view(context)->now_ms, realtime_ms))
 		return true;
-	fn_fail(context, "invalid input syntax for type timestamp with time zone: \"%.*s\"",
+	fn_fail(context,
+			"invalid input syntax for type timestamp with time zone: \"%.*s\"",
 			(int) size_min(text.len, 100), (const char *) text.data);
 	return false;
 }
@@ -224,7 +235,7 @@ get_time(sqlite3_context *context, sqlite3_value *value, int64_t *realtime_ms)
 static void
 give_time(sqlite3_context *context, int64_t realtime_ms)
 {
-	char		text[TIMETEXT_BYTES];
+	char text[TIMETEXT_BYTES];
 
 	timetext_write(realtime_ms, text);
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);

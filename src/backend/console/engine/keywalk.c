@@ -1,6 +1,6 @@
 /*
  * keywalk.c
- *	  Walks over the keys of a scan that its reader may see.
+ *    Walks over the keys of a scan that its reader may see.
  */
 #include "server.h"
 
@@ -14,16 +14,16 @@
 typedef struct RangeList
 {
 	MemContext *mcx;
-	KeyRange   *ranges;
-	uint32_t	n;
-	uint32_t	cap;
+	KeyRange *ranges;
+	uint32_t n;
+	uint32_t cap;
 } RangeList;
 
 static void add_readable(RangeList *list, const RowScan *scan);
 static void add_role(RangeList *list, const RowScan *scan, Bytes name);
 static void clip(KeyRange *range, const KeyRange *to);
 static void merge(RangeList *list);
-static int	compare_begins(const void *a, const void *b);
+static int compare_begins(const void *a, const void *b);
 static void seek(KeyWalk *walk, const RowScan *scan);
 
 /*
@@ -33,7 +33,7 @@ static void seek(KeyWalk *walk, const RowScan *scan);
 void
 keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 {
-	RangeList	list = {.mcx = rowsource_scan_memory(scan)};
+	RangeList list = {.mcx = rowsource_scan_memory(scan)};
 
 	Assert(scan->view != NULL);
 	walk->has_deleted = has_deleted;
@@ -65,7 +65,8 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
 
 		if (kv != NULL && !keyrange_is_past(walk->ranges, kvversion_key(kv)))
 		{
-			walk->item = walk->has_deleted ? cowtree_next(&walk->cursor) : cowtree_next_live(&walk->cursor);
+			walk->item = walk->has_deleted ? cowtree_next(&walk->cursor) :
+											 cowtree_next_live(&walk->cursor);
 			return kv;
 		}
 		walk->ranges++;
@@ -85,7 +86,7 @@ add_readable(RangeList *list, const RowScan *scan)
 	const Identity *reader = scan->view->identity;
 	const UserEntry *user = auth_user(scan->view->version, reader->user);
 	RoleNameCursor names = {NULL, NULL};
-	Bytes		name;
+	Bytes name;
 
 	if (reader->kind == IDENTITY_MODULE)
 		names = role_names_begin(reader->roles);
@@ -101,8 +102,8 @@ add_role(RangeList *list, const RowScan *scan, Bytes name)
 {
 	const RoleEntry *role = auth_role(scan->view->version, name);
 	RolePermCursor perms;
-	uint32_t	type;
-	KeyRange	range;
+	uint32_t type;
+	KeyRange range;
 
 	if (role == NULL)
 		return;
@@ -125,8 +126,8 @@ clip(KeyRange *range, const KeyRange *to)
 		return;
 	if (bytes_compare(range->begin, to->begin) < 0)
 		range->begin = to->begin;
-	if (to->kind == KEYRANGE_SPAN &&
-		(range->kind == KEYRANGE_FROM || bytes_compare(range->end, to->end) > 0))
+	if (to->kind == KEYRANGE_SPAN && (range->kind == KEYRANGE_FROM ||
+									  bytes_compare(range->end, to->end) > 0))
 	{
 		range->kind = KEYRANGE_SPAN;
 		range->end = to->end;
@@ -137,14 +138,14 @@ clip(KeyRange *range, const KeyRange *to)
 static void
 merge(RangeList *list)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	if (list->n > 1)
 		qsort(list->ranges, list->n, sizeof(*list->ranges), compare_begins);
 	for (uint32_t i = 0; i < list->n; i++)
 	{
 		const KeyRange *next = &list->ranges[i];
-		KeyRange   *last = n == 0 ? NULL : &list->ranges[n - 1];
+		KeyRange *last = n == 0 ? NULL : &list->ranges[n - 1];
 
 		if (last == NULL || keyrange_is_past(last, next->begin))
 			list->ranges[n++] = *next;
@@ -159,7 +160,8 @@ merge(RangeList *list)
 static int
 compare_begins(const void *a, const void *b)
 {
-	return bytes_compare(((const KeyRange *) a)->begin, ((const KeyRange *) b)->begin);
+	return bytes_compare(((const KeyRange *) a)->begin,
+						 ((const KeyRange *) b)->begin);
 }
 
 /* To the first of the ranges. */
@@ -173,5 +175,6 @@ seek(KeyWalk *walk, const RowScan *scan)
 	else if (walk->has_deleted)
 		walk->item = cowtree_seek(keys, &walk->cursor, walk->ranges->begin);
 	else
-		walk->item = cowtree_seek_live(keys, &walk->cursor, walk->ranges->begin);
+		walk->item =
+			cowtree_seek_live(keys, &walk->cursor, walk->ranges->begin);
 }

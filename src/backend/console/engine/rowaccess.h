@@ -1,9 +1,9 @@
 /*
  * rowaccess.h
- *	  What a user may see in the tables of the console.
+ *    What a user may see in the tables of the console.
  *
- * authorize() decides, on the version that the query reads: an administrator sees all, and
- * so does everyone while authentication is off.
+ * authorize() decides, on the version that the query reads: an administrator
+ * sees all, and so does everyone while authentication is off.
  */
 #ifndef CONSOLE_ENGINE_ROWACCESS_H
 #define CONSOLE_ENGINE_ROWACCESS_H
@@ -16,7 +16,7 @@
 static inline bool
 row_access(const RowView *view, AccessOp op)
 {
-	const AccessList list = {.ops = &op,.n = 1};
+	const AccessList list = {.ops = &op, .n = 1};
 
 	return authorize(view->version, view->identity, &list) == ERR_NONE;
 }
@@ -28,39 +28,44 @@ row_access(const RowView *view, AccessOp op)
 static inline bool
 row_access_keys(const RowView *view, const KeyRange *range)
 {
-	return row_access(view, (AccessOp) {.need = NEED_READ,.range = *range});
+	return row_access(view, (AccessOp) {.need = NEED_READ, .range = *range});
 }
 
 static inline bool
 row_access_key(const RowView *view, Bytes key)
 {
-	return row_access(view, (AccessOp) {.need = NEED_READ,.range = {.kind = KEYRANGE_POINT,.begin = key}});
+	return row_access(
+		view, (AccessOp) {.need = NEED_READ,
+						  .range = {.kind = KEYRANGE_POINT, .begin = key}});
 }
 
 /* users see themselves */
 static inline bool
 row_access_user(const RowView *view, Bytes name)
 {
-	return row_access(view, (AccessOp) {.need = NEED_SELF_OR_ADMIN,.name = name});
+	return row_access(view,
+					  (AccessOp) {.need = NEED_SELF_OR_ADMIN, .name = name});
 }
 
 /*
- * The same for a name from control_copy_user().  A name that fills its field may
- * be the beginning of another user's, so only administrators pass.
+ * The same for a name from control_copy_user().  A name that fills its field
+ * may be the beginning of another user's, so only administrators pass.
  */
 static inline bool
 row_access_slot_user(const RowView *view, const char field[SLOT_USER_BYTES])
 {
-	size_t		len = strnlen(field, SLOT_USER_BYTES);
+	size_t len = strnlen(field, SLOT_USER_BYTES);
 
-	return row_access_user(view, bytes_make(field, len < SLOT_USER_BYTES - 1 ? len : 0));
+	return row_access_user(
+		view, bytes_make(field, len < SLOT_USER_BYTES - 1 ? len : 0));
 }
 
 /* and the roles that they hold */
 static inline bool
 row_access_role(const RowView *view, Bytes name)
 {
-	return row_access(view, (AccessOp) {.need = NEED_ROLE_OR_ADMIN,.name = name});
+	return row_access(view,
+					  (AccessOp) {.need = NEED_ROLE_OR_ADMIN, .name = name});
 }
 
 /* settings, all sessions, metrics */
@@ -70,4 +75,4 @@ row_access_server(const RowView *view)
 	return row_access_role(view, BYTES_LITERAL(AUTH_ROLE_STATUS));
 }
 
-#endif							/* CONSOLE_ENGINE_ROWACCESS_H */
+#endif /* CONSOLE_ENGINE_ROWACCESS_H */

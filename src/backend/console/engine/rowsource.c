@@ -1,11 +1,11 @@
 /*
  * rowsource.c
- *	  One virtual table of SQLite for all tables of the console.
+ *    One virtual table of SQLite for all tables of the console.
  *
- *	SQLite        xBestIndex    which conditions can be used?    --> a plan: a letter for each
- *	              xFilter       their values                     --> RowScan.keys, low, high; source->begin()
- *	              xNext                                          --> source->next()
- *	              xColumn                                        --> a value of the current row
+ *  SQLite        xBestIndex    which conditions can be used?    --> a plan: a letter for each
+ *                xFilter       their values                     --> RowScan.keys, low, high; source->begin()
+ *                xNext                                          --> source->next()
+ *                xColumn                                        --> a value of the current row
  *
  * A condition only narrows the scan.  SQLite checks it again, so a RowSource
  * may give too many rows, but never too few.
@@ -34,10 +34,10 @@ typedef enum PlanLetter
 	PLAN_KEY_EQUAL = 'a',
 	PLAN_KEY_BELOW,
 	PLAN_KEY_UP_TO,
-	PLAN_KEY_FROM,				/* also for above */
+	PLAN_KEY_FROM, /* also for above */
 	PLAN_KEY_LIKE,
 	PLAN_NUMBER_EQUAL,
-	PLAN_NUMBER_UP_TO,			/* also for below */
+	PLAN_NUMBER_UP_TO, /* also for below */
 	PLAN_NUMBER_FROM
 } PlanLetter;
 
@@ -51,28 +51,28 @@ typedef struct Binding
 {
 	const RowSource *source;
 	const RowView *const *view;
-	RowNeeds   *needs;
+	RowNeeds *needs;
 } Binding;
 
 typedef struct Table
 {
-	sqlite3_vtab base;			/* first */
+	sqlite3_vtab base; /* first */
 	const Binding *binding;
 } Table;
 
 typedef struct TableCursor
 {
-	sqlite3_vtab_cursor base;	/* first */
-	RowScan		scan;
-	bool		is_over;
-	int64_t		nrows;
-	Buf			begin;			/* of scan.keys */
-	Buf			end;
-	bool		has_end;
-	RowValue   *row;
-	MemContext *mcx;			/* rowsource_row_memory(); NULL: not used yet */
-	bool		has_memory;		/* there is something in it */
-	MemContext *scan_mcx;		/* rowsource_scan_memory(); NULL: not used yet */
+	sqlite3_vtab_cursor base; /* first */
+	RowScan scan;
+	bool is_over;
+	int64_t nrows;
+	Buf begin; /* of scan.keys */
+	Buf end;
+	bool has_end;
+	RowValue *row;
+	MemContext *mcx;	  /* rowsource_row_memory(); NULL: not used yet */
+	bool has_memory;	  /* there is something in it */
+	MemContext *scan_mcx; /* rowsource_scan_memory(); NULL: not used yet */
 } TableCursor;
 
 /*
@@ -81,7 +81,7 @@ typedef struct TableCursor
  */
 static const struct
 {
-	PgType		type;
+	PgType type;
 	const char *declaration;
 } declarations[] = {
 	{PG_BOOL, "INT bool"},
@@ -108,18 +108,20 @@ static const struct
 /* in sqlite3_declare_vtab(), which asks the authorizer of the connection */
 static bool is_declaring;
 
-static int	table_connect(sqlite3 *db, void *binding, int argc, const char *const *argv,
-						  sqlite3_vtab **table, char **error);
-static int	table_disconnect(sqlite3_vtab *table);
-static int	table_plan(sqlite3_vtab *table, sqlite3_index_info *info);
-static int	cursor_open(sqlite3_vtab *table, sqlite3_vtab_cursor **cursor);
-static int	cursor_close(sqlite3_vtab_cursor *cursor);
-static int	cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan,
-						  int nvalues, sqlite3_value **values);
-static int	cursor_next(sqlite3_vtab_cursor *cursor);
-static int	cursor_is_over(sqlite3_vtab_cursor *cursor);
-static int	cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column);
-static int	cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
+static int table_connect(sqlite3 *db, void *binding, int argc,
+						 const char *const *argv, sqlite3_vtab **table,
+						 char **error);
+static int table_disconnect(sqlite3_vtab *table);
+static int table_plan(sqlite3_vtab *table, sqlite3_index_info *info);
+static int cursor_open(sqlite3_vtab *table, sqlite3_vtab_cursor **cursor);
+static int cursor_close(sqlite3_vtab_cursor *cursor);
+static int cursor_filter(sqlite3_vtab_cursor *cursor, int unused,
+						 const char *plan, int nvalues, sqlite3_value **values);
+static int cursor_next(sqlite3_vtab_cursor *cursor);
+static int cursor_is_over(sqlite3_vtab_cursor *cursor);
+static int cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context,
+						 int column);
+static int cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
 static char plan_letter(const RowSource *source, int column, unsigned char op);
 static void narrow(TableCursor *cursor, char letter, sqlite3_value *value);
 static void narrow_keys(TableCursor *cursor, char letter, Bytes bytes);
@@ -144,15 +146,17 @@ static const sqlite3_module module = {
 };
 
 int
-rowsource_register(sqlite3 *db, const RowSource *source, const RowView *const *view,
-				   RowNeeds *needs)
+rowsource_register(sqlite3 *db, const RowSource *source,
+				   const RowView *const *view, RowNeeds *needs)
 {
-	Binding    *binding = xmalloc(sizeof(*binding));
-	char		name[128];
+	Binding *binding = xmalloc(sizeof(*binding));
+	char name[128];
 
 	*binding = (Binding) {source, view, needs};
 	snprintf(name, sizeof(name), "%s%s",
-			 strcmp(source->schema, "information_schema") == 0 ? "information_schema_" : "",
+			 strcmp(source->schema, "information_schema") == 0 ?
+				 "information_schema_" :
+				 "",
 			 source->name);
 	return sqlite3_create_module_v2(db, name, &module, binding, free);
 }
@@ -194,15 +198,17 @@ table_connect(sqlite3 *db, void *binding, int argc, const char *const *argv,
 			  sqlite3_vtab **table, char **error)
 {
 	const RowSource *source = ((const Binding *) binding)->source;
-	Table	   *t;
-	Buf			sql;
-	int			rc;
+	Table *t;
+	Buf sql;
+	int rc;
 
 	buf_init(&sql, NULL);
 	for (uint32_t i = 0; i < source->ncolumns; i++)
-		buf_printf(&sql, "%s\"%s\" %s%s", i == 0 ? "CREATE TABLE t(" : ", ",
-				   source->columns[i].name, declaration_of(source->columns[i].type),
-				   source->columns[i].type == PG_TEXT ? " COLLATE " KEYTEXT_COLLATION : "");
+		buf_printf(
+			&sql, "%s\"%s\" %s%s", i == 0 ? "CREATE TABLE t(" : ", ",
+			source->columns[i].name, declaration_of(source->columns[i].type),
+			source->columns[i].type == PG_TEXT ? " COLLATE " KEYTEXT_COLLATION :
+												 "");
 	buf_printf(&sql, ", tableoid INT HIDDEN)");
 	buf_put_u8(&sql, 0);
 	is_declaring = true;
@@ -233,17 +239,21 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 {
 	const Binding *binding = ((const Table *) table)->binding;
 	const RowSource *source = binding->source;
-	double		rows = source->usual_rows > 0 ? source->usual_rows : USUAL_ROWS;
-	char		plan[PLAN_MAX_CONDITIONS + 1] = "";
-	int			n = 0;
+	double rows = source->usual_rows > 0 ? source->usual_rows : USUAL_ROWS;
+	char plan[PLAN_MAX_CONDITIONS + 1] = "";
+	int n = 0;
 
-	/* SQLite's authorizer is not told of a table that is only joined with USING */
+	/*
+	 * SQLite's authorizer is not told of a table that is only joined with USING
+	 */
 	binding->needs->stored_keys |= source->has_stored_keys;
 	binding->needs->tokens |= source->has_tokens;
 	for (int i = 0; i < info->nConstraint && n < PLAN_MAX_CONDITIONS; i++)
 	{
-		char		letter = !info->aConstraint[i].usable ? '\0' :
-			plan_letter(source, info->aConstraint[i].iColumn, info->aConstraint[i].op);
+		char letter = !info->aConstraint[i].usable ?
+						  '\0' :
+						  plan_letter(source, info->aConstraint[i].iColumn,
+									  info->aConstraint[i].op);
 
 		if (letter == '\0')
 			continue;
@@ -258,8 +268,10 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 	info->needToFreeIdxStr = 1;
 	info->estimatedRows = (sqlite3_int64) rows;
 	info->estimatedCost = 10 + rows;
-	info->orderByConsumed = source->is_sorted && info->nOrderBy == 1 &&
-		info->aOrderBy[0].iColumn == (int) source->key_column - 1 && !info->aOrderBy[0].desc;
+	info->orderByConsumed =
+		source->is_sorted && info->nOrderBy == 1 &&
+		info->aOrderBy[0].iColumn == (int) source->key_column - 1 &&
+		!info->aOrderBy[0].desc;
 	return info->idxStr == NULL ? SQLITE_NOMEM : SQLITE_OK;
 }
 
@@ -267,7 +279,7 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 static char
 plan_letter(const RowSource *source, int column, unsigned char op)
 {
-	bool		is_key = column >= 0 && column + 1 == (int) source->key_column;
+	bool is_key = column >= 0 && column + 1 == (int) source->key_column;
 
 	if (!is_key && (column < 0 || column + 1 != (int) source->number_column))
 		return '\0';
@@ -330,8 +342,8 @@ cursor_close(sqlite3_vtab_cursor *cursor)
  * first row.
  */
 static int
-cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nvalues,
-			  sqlite3_value **values)
+cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan,
+			  int nvalues, sqlite3_value **values)
 {
 	TableCursor *c = (TableCursor *) cursor;
 	const RowSource *source = c->scan.source;
@@ -351,16 +363,17 @@ cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan, int nva
 	c->scan.high = INT64_MAX;
 	for (int i = 0; i < nvalues; i++)
 		narrow(c, plan[i], values[i]);
-	c->scan.keys = (KeyRange) {
-		.kind = c->has_end ? KEYRANGE_SPAN : KEYRANGE_FROM,
-		.begin = buf_bytes(&c->begin),
-		.end = c->has_end ? buf_bytes(&c->end) : BYTES_EMPTY};
+	c->scan.keys =
+		(KeyRange) {.kind = c->has_end ? KEYRANGE_SPAN : KEYRANGE_FROM,
+					.begin = buf_bytes(&c->begin),
+					.end = c->has_end ? buf_bytes(&c->end) : BYTES_EMPTY};
 	if (keyrange_is_empty(&c->scan.keys) || c->scan.low > c->scan.high)
 		c->is_over = true;
 	if (c->is_over)
 		return SQLITE_OK;
 	if (source->has_stored_keys && c->scan.view->on_scan != NULL &&
-		c->scan.view->on_scan(c->scan.view->arg, &c->scan.keys) && !fiber_pause())
+		c->scan.view->on_scan(c->scan.view->arg, &c->scan.keys) &&
+		!fiber_pause())
 		return SQLITE_INTERRUPT;
 	if (source->begin != NULL)
 		source->begin(&c->scan);
@@ -443,8 +456,8 @@ cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
 static void
 narrow(TableCursor *cursor, char letter, sqlite3_value *value)
 {
-	Buf			buf;
-	int			type = sqlite3_value_type(value);
+	Buf buf;
+	int type = sqlite3_value_type(value);
 
 	if (type == SQLITE_NULL)
 	{
@@ -464,7 +477,7 @@ narrow(TableCursor *cursor, char letter, sqlite3_value *value)
 	buf_init(&buf, NULL);
 	{
 		const void *text = sqlite3_value_text(value);
-		Bytes		bytes = bytes_make(text, (size_t) sqlite3_value_bytes(value));
+		Bytes bytes = bytes_make(text, (size_t) sqlite3_value_bytes(value));
 
 		if (letter == PLAN_KEY_LIKE)
 			narrow_to_pattern(cursor, bytes);
@@ -512,7 +525,7 @@ lower_end(TableCursor *cursor, Bytes bytes, bool is_included)
 static void
 narrow_to_pattern(TableCursor *cursor, Bytes pattern)
 {
-	Buf			prefix;
+	Buf prefix;
 
 	buf_init(&prefix, NULL);
 	for (size_t i = 0; i < pattern.len; i++)
@@ -552,7 +565,7 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 {
 	const TableCursor *c = (const TableCursor *) cursor;
 	const RowValue *value = &c->row[column];
-	char		time[TIMETEXT_BYTES];
+	char time[TIMETEXT_BYTES];
 
 	Assert(column <= (int) c->scan.source->ncolumns);
 	if (column == (int) c->scan.source->ncolumns)
@@ -591,19 +604,22 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 static void
 give_text(sqlite3_context *context, const RowValue *value)
 {
-	const char *text = value->bytes.len == 0 ? "" : (const char *) value->bytes.data;
+	const char *text =
+		value->bytes.len == 0 ? "" : (const char *) value->bytes.data;
 
 	sqlite3_result_text64(context, text, value->bytes.len,
-						  value->is_lasting ? SQLITE_STATIC : SQLITE_TRANSIENT, SQLITE_UTF8);
+						  value->is_lasting ? SQLITE_STATIC : SQLITE_TRANSIENT,
+						  SQLITE_UTF8);
 }
 
 static void
 give_hex(sqlite3_context *context, Bytes bytes)
 {
-	Buf			hex;
+	Buf hex;
 
 	buf_init(&hex, NULL);
 	keytext_put_hex(&hex, bytes);
-	sqlite3_result_text64(context, (const char *) hex.data, hex.len, SQLITE_TRANSIENT, SQLITE_UTF8);
+	sqlite3_result_text64(context, (const char *) hex.data, hex.len,
+						  SQLITE_TRANSIENT, SQLITE_UTF8);
 	buf_free(&hex);
 }

@@ -1,9 +1,10 @@
 /*
  * rowsource.h
- *	  How a table of the console is described, and how it gives its rows.
+ *    How a table of the console is described, and how it gives its rows.
  *
- * Each table is a RowSource: its columns, and two functions.  rowsource.c makes a virtual
- * table of SQLite from it, and catalogue.c describes it to PostgreSQL's clients.
+ * Each table is a RowSource: its columns, and two functions.  rowsource.c makes
+ * a virtual table of SQLite from it, and catalogue.c describes it to
+ * PostgreSQL's clients.
  */
 #ifndef CONSOLE_ENGINE_ROWSOURCE_H
 #define CONSOLE_ENGINE_ROWSOURCE_H
@@ -25,42 +26,42 @@ typedef struct RowView
 	const StoreVersion *version;
 	const Identity *identity;
 	const char *user;
-	int64_t		now_ms;			/* since 1970: when the query began */
-	Bytes		tokens;			/* see SqlExecReader */
-	bool		(*on_scan) (void *arg, const KeyRange *range);	/* likewise */
-	void	   *arg;
+	int64_t now_ms; /* since 1970: when the query began */
+	Bytes tokens;	/* see SqlExecReader */
+	bool (*on_scan)(void *arg, const KeyRange *range); /* likewise */
+	void *arg;
 } RowView;
 
 /* A value.  Zeroed, it is NULL.  The functions below make one. */
 typedef enum RowValueKind
 {
 	ROW_NULL,
-	ROW_NUMBER,					/* also for PG_BOOL: 0 or 1 */
+	ROW_NUMBER, /* also for PG_BOOL: 0 or 1 */
 	ROW_REAL,
-	ROW_TIME,					/* number: ms since 1970 */
+	ROW_TIME, /* number: ms since 1970 */
 	ROW_TEXT,
-	ROW_BYTES					/* shown as text: see keytext.h */
+	ROW_BYTES /* shown as text: see keytext.h */
 } RowValueKind;
 
 typedef struct RowValue
 {
 	RowValueKind kind;
 	/*
-	 * The bytes are good until the query ends, as those of the store are.  SQLite copies
-	 * others, which are good until the next row.
+	 * The bytes are good until the query ends, as those of the store are.
+	 * SQLite copies others, which are good until the next row.
 	 */
-	bool		is_lasting;
-	int64_t		number;
-	double		real;
-	Bytes		bytes;
+	bool is_lasting;
+	int64_t number;
+	double real;
+	Bytes bytes;
 } RowValue;
 
 typedef struct RowColumn
 {
 	const char *name;
-	PgType		type;
+	PgType type;
 	const char *comment;
-	bool		has_nulls;
+	bool has_nulls;
 } RowColumn;
 
 #define ROW_COLUMN(name, type, comment) {name, type, comment, false}
@@ -74,47 +75,54 @@ typedef struct RowScan
 	const RowSource *source;
 	const RowView *view;
 
-	/* Only rows in both are asked for.  The source may give others, too: SQLite checks again. */
-	KeyRange	keys;			/* of key_column */
-	int64_t		low;			/* of number_column, low <= x <= high */
-	int64_t		high;
-
-	void	   *state;			/* the source's own: state_bytes, zeroed at first */
 	/*
-	 * Differs from row to row, and is the same in each scan of a query.  rowsource.c counts
-	 * the rows; a source that does not begin each scan at the same row sets it itself.
+	 * Only rows in both are asked for.  The source may give others, too: SQLite
+	 * checks again.
 	 */
-	int64_t		rowid;
+	KeyRange keys; /* of key_column */
+	int64_t low;   /* of number_column, low <= x <= high */
+	int64_t high;
+
+	void *state; /* the source's own: state_bytes, zeroed at first */
+	/*
+	 * Differs from row to row, and is the same in each scan of a query.
+	 * rowsource.c counts the rows; a source that does not begin each scan at
+	 * the same row sets it itself.
+	 */
+	int64_t rowid;
 } RowScan;
 
 typedef enum RowStep
 {
 	ROW_FOUND,
-	ROW_HIDDEN,					/* the user may not see it: go on */
+	ROW_HIDDEN, /* the user may not see it: go on */
 	ROW_END
 } RowStep;
 
 struct RowSource
 {
-	const char *schema;			/* "public", "pg_catalog" or "information_schema" */
+	const char *schema; /* "public", "pg_catalog" or "information_schema" */
 	const char *name;
-	uint32_t	oid;			/* by which clients know the table */
+	uint32_t oid; /* by which clients know the table */
 	const char *comment;
 	const RowColumn *columns;
-	uint32_t	ncolumns;
+	uint32_t ncolumns;
 
 	/* the columns whose conditions a scan gets, counted from 1; 0: none */
-	uint32_t	key_column;
-	uint32_t	number_column;
-	bool		has_stored_keys;	/* RowView.on_scan is told of each scan */
-	bool		has_tokens;		/* it needs RowView.tokens */
-	bool		is_sorted;		/* by key_column, whose values all differ */
-	uint32_t	usual_rows;		/* for SQLite's plans; 0: a few */
+	uint32_t key_column;
+	uint32_t number_column;
+	bool has_stored_keys; /* RowView.on_scan is told of each scan */
+	bool has_tokens;	  /* it needs RowView.tokens */
+	bool is_sorted;		  /* by key_column, whose values all differ */
+	uint32_t usual_rows;  /* for SQLite's plans; 0: a few */
 
-	size_t		state_bytes;
-	void		(*begin) (RowScan *scan);	/* may be NULL */
-	/* Fill in the row: ncolumns values, all NULL before.  A step takes a few microseconds. */
-	RowStep		(*next) (RowScan *scan, RowValue *row);
+	size_t state_bytes;
+	void (*begin)(RowScan *scan); /* may be NULL */
+	/*
+	 * Fill in the row: ncolumns values, all NULL before.  A step takes a few
+	 * microseconds.
+	 */
+	RowStep (*next)(RowScan *scan, RowValue *row);
 };
 
 #define ROW_COLUMNS(array) .columns = (array), .ncolumns = lengthof(array)
@@ -122,31 +130,36 @@ struct RowSource
 /* what the tables of a query need before it runs */
 typedef struct RowNeeds
 {
-	bool		stored_keys;
-	bool		tokens;
+	bool stored_keys;
+	bool tokens;
 } RowNeeds;
 
 /*
- * Make the table known to SQLite.  *view is read when a scan begins, and *needs is
- * added to when SQLite plans one.  Returns an error code of SQLite.  The table is
- * found under any schema; one of information_schema has the name
+ * Make the table known to SQLite.  *view is read when a scan begins, and *needs
+ * is added to when SQLite plans one.  Returns an error code of SQLite.  The
+ * table is found under any schema; one of information_schema has the name
  * information_schema_NAME.  It has a hidden column more, tableoid.
  */
-extern int	rowsource_register(sqlite3 *db, const RowSource *source,
-							   const RowView *const *view, RowNeeds *needs);
+extern int rowsource_register(sqlite3 *db, const RowSource *source,
+							  const RowView *const *view, RowNeeds *needs);
 
 /*
- * For the authorizer: SQLite reads the declaration of a table at its first use as if it
- * were a statement of the query.
+ * For the authorizer: SQLite reads the declaration of a table at its first use
+ * as if it were a statement of the query.
  */
 extern bool rowsource_is_declaring(void);
 
-/* Memory for what a source makes for one row.  It is reset before the next one. */
+/*
+ * Memory for what a source makes for one row.  It is reset before the next one.
+ */
 extern MemContext *rowsource_row_memory(RowScan *scan);
 /* The same until the next scan begins. */
 extern MemContext *rowsource_scan_memory(RowScan *scan);
 
-/* The type in a declaration of rowsource_register(); PG_UNKNOWN for others and for NULL. */
+/*
+ * The type in a declaration of rowsource_register(); PG_UNKNOWN for others and
+ * for NULL.
+ */
 extern PgType rowsource_type(const char *declaration);
 
 /* ---- values ---- */
@@ -154,43 +167,42 @@ extern PgType rowsource_type(const char *declaration);
 static inline RowValue
 row_number(int64_t number)
 {
-	return (RowValue) {.kind = ROW_NUMBER,.number = number};
+	return (RowValue) {.kind = ROW_NUMBER, .number = number};
 }
 
 static inline RowValue
 row_time(int64_t realtime_ms)
 {
-	return (RowValue) {.kind = ROW_TIME,.number = realtime_ms};
+	return (RowValue) {.kind = ROW_TIME, .number = realtime_ms};
 }
 
 static inline RowValue
 row_real(double real)
 {
-	return (RowValue) {.kind = ROW_REAL,.real = real};
+	return (RowValue) {.kind = ROW_REAL, .real = real};
 }
 
 /* Made for this row, in rowsource_row_memory() for example. */
 static inline RowValue
 row_text(Bytes text)
 {
-	return (RowValue) {.kind = ROW_TEXT,.bytes = text};
+	return (RowValue) {.kind = ROW_TEXT, .bytes = text};
 }
 
 /* A literal, or NULL. */
 static inline RowValue
 row_literal(const char *text)
 {
-	return (RowValue) {
-		.kind = text == NULL ? ROW_NULL : ROW_TEXT,
-		.is_lasting = true,
-		.bytes = bytes_from_cstr(text)};
+	return (RowValue) {.kind = text == NULL ? ROW_NULL : ROW_TEXT,
+					   .is_lasting = true,
+					   .bytes = bytes_from_cstr(text)};
 }
 
 /* Of the version that the query reads. */
 static inline RowValue
 row_stored(Bytes bytes)
 {
-	return (RowValue) {.kind = ROW_BYTES,.is_lasting = true,.bytes = bytes};
+	return (RowValue) {.kind = ROW_BYTES, .is_lasting = true, .bytes = bytes};
 }
 
-#endif							/* CONSOLE_ENGINE_ROWSOURCE_H */
+#endif /* CONSOLE_ENGINE_ROWSOURCE_H */

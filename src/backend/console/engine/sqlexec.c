@@ -1,11 +1,11 @@
 /*
  * sqlexec.c
- *	  Runs a SELECT with SQLite over virtual tables on one version of the store.
+ *    Runs a SELECT with SQLite over virtual tables on one version of the store.
  *
- *	sqlexec_prepare()    sqlite3_prepare_v3()   the authorizer permits to read, and nothing else
- *	sqlexec_begin()      binds parameters, holds the version
- *	sqlexec_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
- *	sqlexec_end()        sqlite3_reset(), releases the version
+ *  sqlexec_prepare()    sqlite3_prepare_v3()   the authorizer permits to read, and nothing else
+ *  sqlexec_begin()      binds parameters, holds the version
+ *  sqlexec_next()       sqlite3_step() on the stack of fiber.c, so that it can pause
+ *  sqlexec_end()        sqlite3_reset(), releases the version
  *
  * SQLite opens no file: the database is in memory, and so are its temporary
  * tables.  What it reads from the system at its first use, it reads in
@@ -13,8 +13,8 @@
  *
  * A process serves one connection, and the kernel limits its memory to
  * sqlexec_memory_bytes() (session/consolelimit.c).  A failed allocation of our
- * own ends the process.  So SQLite's memory and a row have lower limits, at which
- * only the query fails.
+ * own ends the process.  So SQLite's memory and a row have lower limits, at
+ * which only the query fails.
  */
 #include "server.h"
 
@@ -40,7 +40,9 @@
 #define VALUE_BYTES ((int64_t) 16 * 1024 * 1024)
 /* the memory of the process, in such values */
 #define PROCESS_VALUES 8
-/* SQLite's part of it, for sorting and grouping too: about a million short rows */
+/*
+ * SQLite's part of it, for sorting and grouping too: about a million short rows
+ */
 #define SQLITE_VALUES 6
 /*
  * sqlexec_next() returns about then.
@@ -55,44 +57,47 @@
 
 struct SqlExec
 {
-	sqlite3    *db;
-	const RowView *view;		/* of the query that runs SQLite at this moment; else NULL */
-	const SqlExecQuery *paused;	/* the one that fiber.c holds; NULL: none */
-	RowNeeds	needs;			/* of the query that is being prepared */
-	LIST_HEAD(, SqlExecQuery) holders;	/* queries that hold a version */
+	sqlite3 *db;
+	const RowView
+		*view; /* of the query that runs SQLite at this moment; else NULL */
+	const SqlExecQuery *paused; /* the one that fiber.c holds; NULL: none */
+	RowNeeds needs;				/* of the query that is being prepared */
+	LIST_HEAD(, SqlExecQuery) holders; /* queries that hold a version */
 };
 
 struct SqlExecQuery
 {
-	SqlExec	   *executor;
+	SqlExec *executor;
 	sqlite3_stmt *stmt;
 	const ConsoleColumn *columns;
-	uint32_t	ncolumns;
+	uint32_t ncolumns;
 	ConsoleValue *values;
-	size_t	   *offsets;		/* of values in text; see put_value() */
-	Buf			text;			/* of the row, as far as SQLite does not have it */
+	size_t *offsets; /* of values in text; see put_value() */
+	Buf text;		 /* of the row, as far as SQLite does not have it */
 
-	RowNeeds	needs;
-	bool		is_running;
-	bool		is_expired;		/* the query runs, but has lost its version */
-	bool		is_too_old;	/* expired by the raft worker, not by age */
-	LIST_ENTRY(SqlExecQuery) link;	/* in holders, unless it is expired */
-	int64_t		end_ms;			/* of its time to hold the version */
-	StoreHold	hold;
-	RowView		view;
-	int			rc;				/* of the last sqlite3_step() */
+	RowNeeds needs;
+	bool is_running;
+	bool is_expired; /* the query runs, but has lost its version */
+	bool is_too_old; /* expired by the raft worker, not by age */
+	LIST_ENTRY(SqlExecQuery) link; /* in holders, unless it is expired */
+	int64_t end_ms;				   /* of its time to hold the version */
+	StoreHold hold;
+	RowView view;
+	int rc; /* of the last sqlite3_step() */
 };
 
 static int64_t value_bytes(void);
 static bool set_up(SqlExec *executor);
 static void set_limits(sqlite3 *db);
-static int	authorize_action(void *unused, int action, const char *a, const char *b,
-							 const char *database, const char *trigger);
-static int	on_progress(void *unused);
-static void complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx);
+static int authorize_action(void *unused, int action, const char *a,
+							const char *b, const char *database,
+							const char *trigger);
+static int on_progress(void *unused);
+static void complete_columns(SqlExecQuery *query, Statement *statement,
+							 MemContext *mcx);
 static PgType type_of_column(sqlite3_stmt *stmt, int i);
-static bool bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n,
-				 ConsoleError *error);
+static bool bind(SqlExecQuery *query, const ConsoleValue *parameters,
+				 uint32_t n, ConsoleError *error);
 static void release_version(SqlExecQuery *query);
 static void step(void *arg);
 static bool read_row(SqlExecQuery *query);
@@ -104,7 +109,7 @@ static void put_real(Buf *out, double real);
 void
 sqlexec_prepare_process(void)
 {
-	uint8_t		byte;
+	uint8_t byte;
 
 	if (!fiber_prepare())
 		elog_fatal("no memory for the console: %s", strerror(errno));
@@ -125,10 +130,10 @@ sqlexec_memory_bytes(void)
 SqlExec *
 sqlexec_open(ConsoleError *error)
 {
-	SqlExec	   *executor = xcalloc(1, sizeof(*executor));
-	int			rc = sqlite3_open_v2(":memory:", &executor->db,
-									 SQLITE_OPEN_READWRITE | SQLITE_OPEN_MEMORY |
-									 SQLITE_OPEN_NOMUTEX, NULL);
+	SqlExec *executor = xcalloc(1, sizeof(*executor));
+	int rc = sqlite3_open_v2(
+		":memory:", &executor->db,
+		SQLITE_OPEN_READWRITE | SQLITE_OPEN_MEMORY | SQLITE_OPEN_NOMUTEX, NULL);
 
 	if (rc == SQLITE_OK && set_up(executor))
 		return executor;
@@ -140,7 +145,7 @@ sqlexec_open(ConsoleError *error)
 void
 sqlexec_close(SqlExec *executor)
 {
-	int			rc = sqlite3_close(executor->db);
+	int rc = sqlite3_close(executor->db);
 
 	/* a query that was not forgotten */
 	Assert(rc == SQLITE_OK);
@@ -153,17 +158,18 @@ sqlexec_close(SqlExec *executor)
  * on error.
  */
 SqlExecQuery *
-sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx, ConsoleError *error)
+sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
+				ConsoleError *error)
 {
 	SqlExecQuery *query;
 	sqlite3_stmt *stmt = NULL;
-	int			rc;
+	int rc;
 
 	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
 	executor->needs = (RowNeeds) {0};
-	rc = sqlite3_prepare_v3(executor->db, statement->sqlite, -1, SQLITE_PREPARE_PERSISTENT,
-							&stmt, NULL);
+	rc = sqlite3_prepare_v3(executor->db, statement->sqlite, -1,
+							SQLITE_PREPARE_PERSISTENT, &stmt, NULL);
 	if (rc != SQLITE_OK)
 	{
 		(void) sqlexec_fail(executor->db, rc, error);
@@ -195,23 +201,22 @@ sqlexec_reads_keys(const SqlExecQuery *query)
  * read_snapshot_max_age.
  */
 bool
-sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader, const ConsoleValue *parameters,
-			 uint32_t n, ConsoleError *error)
+sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader,
+			  const ConsoleValue *parameters, uint32_t n, ConsoleError *error)
 {
-	SqlExec	   *executor = query->executor;
+	SqlExec *executor = query->executor;
 
 	Assert(n == 0 || parameters != NULL);
 	Assert(!query->is_running);
 	if (!bind(query, parameters, n, error))
 		return false;
-	query->view = (RowView) {
-		.version = store_hold(&query->hold),
-		.identity = reader->identity,
-		.user = reader->user,
-		.tokens = reader->tokens,
-		.on_scan = reader->on_scan,
-		.arg = reader->arg,
-		.now_ms = clock_realtime_ms()};
+	query->view = (RowView) {.version = store_hold(&query->hold),
+							 .identity = reader->identity,
+							 .user = reader->user,
+							 .tokens = reader->tokens,
+							 .on_scan = reader->on_scan,
+							 .arg = reader->arg,
+							 .now_ms = clock_realtime_ms()};
 	query->end_ms = clock_coarse_ms() + guc_read_snapshot_max_age;
 	LIST_INSERT_HEAD(&executor->holders, query, link);
 	query->is_running = true;
@@ -224,24 +229,33 @@ sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader, const ConsoleVal
  * means that the time slice is used up: call again.
  */
 SqlExecStep
-sqlexec_next(SqlExecQuery *query, const ConsoleValue **values, ConsoleError *error)
+sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
+			 ConsoleError *error)
 {
-	SqlExec	   *executor = query->executor;
-	bool		is_complete;
+	SqlExec *executor = query->executor;
+	bool is_complete;
 
-	Assert(query->is_running && (executor->paused == NULL || executor->paused == query));
+	Assert(query->is_running &&
+		   (executor->paused == NULL || executor->paused == query));
 	if (query->is_expired && query->is_too_old)
 	{
-		(void) console_fail(error, "72000", "the query was ended because its snapshot holds memory "
-							"that the server needs");
-		snprintf(error->hint, sizeof(error->hint), "See the setting read_snapshot_max_bytes.");
+		(void) console_fail(
+			error, "72000",
+			"the query was ended because its snapshot holds memory "
+			"that the server needs");
+		snprintf(error->hint, sizeof(error->hint),
+				 "See the setting read_snapshot_max_bytes.");
 		return SQLEXEC_FAILED;
 	}
 	if (query->is_expired)
 	{
-		(void) console_fail(error, "72000", "the query has read one version of the store for too long");
+		(void) console_fail(
+			error, "72000",
+			"the query has read one version of the store for too long");
 		snprintf(error->hint, sizeof(error->hint),
-				 "The limit is the setting read_snapshot_max_age, %" PRId64 " ms.", guc_read_snapshot_max_age);
+				 "The limit is the setting read_snapshot_max_age, %" PRId64
+				 " ms.",
+				 guc_read_snapshot_max_age);
 		return SQLEXEC_FAILED;
 	}
 	executor->view = &query->view;
@@ -259,7 +273,9 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values, ConsoleError *err
 	}
 	if (!read_row(query))
 	{
-		(void) console_fail(error, "54000", "a row is longer than %" PRId64 " bytes", value_bytes());
+		(void) console_fail(error, "54000",
+							"a row is longer than %" PRId64 " bytes",
+							value_bytes());
 		return SQLEXEC_FAILED;
 	}
 	*values = query->values;
@@ -304,9 +320,9 @@ int64_t
 sqlexec_next_expiry_ms(const SqlExec *executor)
 {
 	const SqlExecQuery *query;
-	int64_t		next_ms = -1;
+	int64_t next_ms = -1;
 
-	LIST_FOREACH(query, &executor->holders, link)
+	LIST_FOREACH (query, &executor->holders, link)
 	{
 		if (next_ms < 0 || query->end_ms < next_ms)
 			next_ms = query->end_ms;
@@ -334,7 +350,7 @@ static int64_t
 value_bytes(void)
 {
 	/* a value in hexadecimal, with \x */
-	int64_t		largest = 2 * guc_max_request_bytes + 2;
+	int64_t largest = 2 * guc_max_request_bytes + 2;
 
 	return largest > VALUE_BYTES ? largest : VALUE_BYTES;
 }
@@ -344,27 +360,30 @@ static bool
 set_up(SqlExec *executor)
 {
 	static const char *kept[] = {"json_each", NULL};
-	sqlite3    *db = executor->db;
+	sqlite3 *db = executor->db;
 	const RowSource *source;
-	int			rc;
+	int rc;
 
 	set_limits(db);
-	rc = sqlite3_exec(db, "PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF", NULL,
-					  NULL, NULL);
+	rc = sqlite3_exec(db,
+					  "PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF",
+					  NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_drop_modules(db, kept);
 	if (rc == SQLITE_OK)
 		rc = keytext_register(db);
 	if (rc == SQLITE_OK)
 		rc = functions_register(db, &executor->view);
-	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL; i++)
+	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL;
+		 i++)
 		rc = rowsource_register(db, source, &executor->view, &executor->needs);
 	/*
 	 * this table declares itself at its first use, which the authorizer
 	 * would refuse
 	 */
 	if (rc == SQLITE_OK)
-		rc = sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
+		rc =
+			sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_set_authorizer(db, authorize_action, NULL);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
@@ -394,8 +413,8 @@ set_limits(sqlite3 *db)
  * of sqlfunctionlist.h.
  */
 static int
-authorize_action(void *unused, int action, const char *a, const char *b, const char *database,
-				 const char *trigger)
+authorize_action(void *unused, int action, const char *a, const char *b,
+				 const char *database, const char *trigger)
 {
 	if (rowsource_is_declaring())
 		return SQLITE_OK;
@@ -409,8 +428,11 @@ authorize_action(void *unused, int action, const char *a, const char *b, const c
 			 * of many tables it is an address in shared memory, which would
 			 * help an attacker
 			 */
-			return strcmp(b, "ROWID") == 0 || sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
-				sqlite3_strnicmp(a, "pragma_", 7) == 0 ? SQLITE_DENY : SQLITE_OK;
+			return strcmp(b, "ROWID") == 0 ||
+						   sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
+						   sqlite3_strnicmp(a, "pragma_", 7) == 0 ?
+					   SQLITE_DENY :
+					   SQLITE_OK;
 		case SQLITE_FUNCTION:
 			return functions_is_listed(b) ? SQLITE_OK : SQLITE_DENY;
 		default:
@@ -431,12 +453,13 @@ on_progress(void *unused)
 static void
 complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx)
 {
-	uint32_t	n = (uint32_t) sqlite3_column_count(query->stmt);
+	uint32_t n = (uint32_t) sqlite3_column_count(query->stmt);
 	ConsoleColumn *columns = mcx_alloc0(mcx, (n + 1) * sizeof(*columns));
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		columns[i].name = mcx_strdup(mcx, sqlite3_column_name(query->stmt, (int) i));
+		columns[i].name =
+			mcx_strdup(mcx, sqlite3_column_name(query->stmt, (int) i));
 		if (statement->ncolumns == n)
 			columns[i].type = statement->columns[i].type;
 		if (columns[i].type == PG_UNKNOWN)
@@ -457,7 +480,7 @@ complete_columns(SqlExecQuery *query, Statement *statement, MemContext *mcx)
 static PgType
 type_of_column(sqlite3_stmt *stmt, int i)
 {
-	PgType		type = rowsource_type(sqlite3_column_decltype(stmt, i));
+	PgType type = rowsource_type(sqlite3_column_decltype(stmt, i));
 
 	switch (type)
 	{
@@ -472,11 +495,15 @@ type_of_column(sqlite3_stmt *stmt, int i)
 	}
 }
 
-/* Parameters are texts.  SQLite makes a number of them beside a column of numbers. */
+/*
+ * Parameters are texts.  SQLite makes a number of them beside a column of
+ * numbers.
+ */
 static bool
-bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleError *error)
+bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n,
+	 ConsoleError *error)
 {
-	int			rc = SQLITE_OK;
+	int rc = SQLITE_OK;
 
 	for (uint32_t i = 0; i < n && rc == SQLITE_OK; i++)
 	{
@@ -488,9 +515,10 @@ bind(SqlExecQuery *query, const ConsoleValue *parameters, uint32_t n, ConsoleErr
 		if (p->is_null)
 			rc = sqlite3_bind_null(query->stmt, (int) i + 1);
 		else
-			rc = sqlite3_bind_text64(query->stmt, (int) i + 1,
-									 p->text.len == 0 ? "" : (const char *) p->text.data,
-									 p->text.len, SQLITE_TRANSIENT, SQLITE_UTF8);
+			rc = sqlite3_bind_text64(
+				query->stmt, (int) i + 1,
+				p->text.len == 0 ? "" : (const char *) p->text.data,
+				p->text.len, SQLITE_TRANSIENT, SQLITE_UTF8);
 	}
 	return rc == SQLITE_OK || sqlexec_fail(query->executor->db, rc, error);
 }
@@ -537,7 +565,7 @@ step(void *arg)
 static bool
 read_row(SqlExecQuery *query)
 {
-	int64_t		row_bytes = 0;
+	int64_t row_bytes = 0;
 
 	query->text.len = 0;
 	for (uint32_t i = 0; i < query->ncolumns; i++)
@@ -545,7 +573,8 @@ read_row(SqlExecQuery *query)
 		ConsoleValue *value = &query->values[i];
 
 		query->offsets[i] = query->text.len;
-		value->is_null = sqlite3_column_type(query->stmt, (int) i) == SQLITE_NULL;
+		value->is_null =
+			sqlite3_column_type(query->stmt, (int) i) == SQLITE_NULL;
 		value->text = BYTES_EMPTY;
 		if (value->is_null || put_value(&query->text, query->stmt, (int) i,
 										query->columns[i].type))
@@ -556,7 +585,8 @@ read_row(SqlExecQuery *query)
 	for (uint32_t i = 0; i < query->ncolumns; i++)
 	{
 		ConsoleValue *value = &query->values[i];
-		size_t		end = i + 1 < query->ncolumns ? query->offsets[i + 1] : query->text.len;
+		size_t end =
+			i + 1 < query->ncolumns ? query->offsets[i + 1] : query->text.len;
 
 		if (end > query->offsets[i])
 			value->text = bytes_make(query->text.data + query->offsets[i],
@@ -573,14 +603,15 @@ read_row(SqlExecQuery *query)
 static bool
 put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type)
 {
-	int			kind = sqlite3_column_type(stmt, i);
+	int kind = sqlite3_column_type(stmt, i);
 
 	if (kind == SQLITE_BLOB)
 	{
 		/* the call of sqlite3_column_bytes() must be the second one */
 		const void *data = sqlite3_column_blob(stmt, i);
 
-		keytext_put_hex(out, bytes_make(data, (size_t) sqlite3_column_bytes(stmt, i)));
+		keytext_put_hex(
+			out, bytes_make(data, (size_t) sqlite3_column_bytes(stmt, i)));
 	}
 	else if (kind == SQLITE_INTEGER && type == PG_BOOL)
 		buf_put_u8(out, sqlite3_column_int(stmt, i) != 0 ? 't' : 'f');
@@ -597,9 +628,9 @@ put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type)
 static void
 put_number(Buf *out, int64_t number)
 {
-	uint64_t	rest = number < 0 ? -(uint64_t) number : (uint64_t) number;
-	char		text[24];
-	char	   *at = text + sizeof(text);
+	uint64_t rest = number < 0 ? -(uint64_t) number : (uint64_t) number;
+	char text[24];
+	char *at = text + sizeof(text);
 
 	do
 		*--at = (char) ('0' + rest % 10);
@@ -613,7 +644,7 @@ put_number(Buf *out, int64_t number)
 static void
 put_real(Buf *out, double real)
 {
-	char		text[64];
+	char text[64];
 
 	for (int digits = 15; digits <= 17; digits++)
 	{

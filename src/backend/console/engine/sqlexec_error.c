@@ -1,6 +1,6 @@
 /*
  * sqlexec_error.c
- *	  Errors of SQLite in PostgreSQL's words.
+ *    Errors of SQLite in PostgreSQL's words.
  *
  * Clients decide by the SQLSTATE, and people know the texts.  SQLite has a code
  * of its own for few errors; the others are recognised by the beginning of the
@@ -16,20 +16,25 @@
 
 typedef struct Phrase
 {
-	const char *sqlite;			/* how the text begins */
+	const char *sqlite; /* how the text begins */
 	const char *sqlstate;
-	const char *format;			/* %s: the rest of the text; none: the text of SQLite */
+	const char *format; /* %s: the rest of the text; none: the text of SQLite */
 } Phrase;
 
 static const Phrase phrases[] = {
 	{"no such table: ", "42P01", "relation \"%s\" does not exist"},
 	{"no such column: ", "42703", "column \"%s\" does not exist"},
 	{"no such function: ", "42883", "function %s() does not exist"},
-	{"wrong number of arguments to function ", "42883", "function %s does not exist with this number of arguments"},
-	{"ambiguous column name: ", "42702", "column reference \"%s\" is ambiguous"},
-	{"misuse of aggregate", "42803", "aggregate functions are not allowed here"},
-	{"misuse of window function", "42P20", "window functions are not allowed here"},
-	{"SELECTs to the left and right of ", "42601", "each %s query must have the same number of columns"},
+	{"wrong number of arguments to function ", "42883",
+	 "function %s does not exist with this number of arguments"},
+	{"ambiguous column name: ", "42702",
+	 "column reference \"%s\" is ambiguous"},
+	{"misuse of aggregate", "42803",
+	 "aggregate functions are not allowed here"},
+	{"misuse of window function", "42P20",
+	 "window functions are not allowed here"},
+	{"SELECTs to the left and right of ", "42601",
+	 "each %s query must have the same number of columns"},
 	{"Expression tree is too large", "54001", "statement is too complex"},
 	{"parser stack overflow", "54001", "statement is too complex"},
 	{"too many ", "54001", NULL},
@@ -63,8 +68,8 @@ sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 	for (size_t i = 0; i < lengthof(phrases); i++)
 	{
 		const Phrase *phrase = &phrases[i];
-		size_t		len = strlen(phrase->sqlite);
-		char		rest[256];
+		size_t len = strlen(phrase->sqlite);
+		char rest[256];
 
 		if (strncmp(text, phrase->sqlite, len) != 0)
 			continue;
@@ -86,8 +91,9 @@ sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 		snprintf(error->name, sizeof(error->name), "%s", rest);
 		/* name = "alice" is the usual mistake */
 		if (strcmp(phrase->sqlstate, "42703") == 0)
-			snprintf(error->hint, sizeof(error->hint),
-					 "A text has single quotes; in double quotes stands the name of a column.");
+			snprintf(
+				error->hint, sizeof(error->hint),
+				"A text has single quotes; in double quotes stands the name of a column.");
 		return false;
 	}
 	return console_fail(error, "22000", "%s", text);
@@ -101,8 +107,9 @@ fail_by_code(int rc, ConsoleError *error)
 	{
 		case SQLITE_NOMEM:
 			(void) console_fail(error, "53200", "out of memory");
-			snprintf(error->detail, sizeof(error->detail),
-					 "The query needs more memory than a connection to the console may use.");
+			snprintf(
+				error->detail, sizeof(error->detail),
+				"The query needs more memory than a connection to the console may use.");
 			snprintf(error->hint, sizeof(error->hint),
 					 "Ask for fewer rows, or leave out ORDER BY and GROUP BY.");
 			return true;
@@ -113,7 +120,8 @@ fail_by_code(int rc, ConsoleError *error)
 			(void) console_fail(error, "54000", "a value is too large");
 			return true;
 		case SQLITE_INTERRUPT:
-			(void) console_fail(error, "57014", "canceling statement due to user request");
+			(void) console_fail(error, "57014",
+								"canceling statement due to user request");
 			return true;
 		default:
 			return false;

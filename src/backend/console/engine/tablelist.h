@@ -1,6 +1,6 @@
 /*
  * tablelist.h
- *	  The tables of the console: TABLE(symbol) for the RowSource table_SYMBOL.
+ *    The tables of the console: TABLE(symbol) for the RowSource table_SYMBOL.
  *
  * No include guard: the list is expanded where it is needed.
  */

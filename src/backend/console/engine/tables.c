@@ -1,6 +1,6 @@
 /*
  * tables.c
- *	  The list of all tables.
+ *    The list of all tables.
  */
 #include "server.h"
 
@@ -17,5 +17,6 @@ tables_get(uint32_t i)
 #undef TABLE
 	};
 
-	return i < lengthof(tables) ? tables[i] : catalogue_get(i - lengthof(tables));
+	return i < lengthof(tables) ? tables[i] :
+								  catalogue_get(i - lengthof(tables));
 }

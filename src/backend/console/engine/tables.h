@@ -1,6 +1,6 @@
 /*
  * tables.h
- *	  The tables of the console (tablelist.h).
+ *    The tables of the console (tablelist.h).
  */
 #ifndef CONSOLE_ENGINE_TABLES_H
 #define CONSOLE_ENGINE_TABLES_H
@@ -43,7 +43,10 @@ extern const RowSource *tables_get(uint32_t i);
  */
 extern Bytes tables_without_secrets(MemContext *mcx, Bytes text);
 
-/* "etcdserverpb.KV/Put"; NULL for no RPC, or if another process has written nonsense. */
+/*
+ * "etcdserverpb.KV/Put"; NULL for no RPC, or if another process has written
+ * nonsense.
+ */
 extern const char *tables_rpc_name(uint32_t rpc);
 
-#endif							/* CONSOLE_ENGINE_TABLES_H */
+#endif /* CONSOLE_ENGINE_TABLES_H */

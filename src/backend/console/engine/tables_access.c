@@ -1,6 +1,6 @@
 /*
  * tables_access.c
- *	  The tables tokens and denials: current logins and refused requests.
+ *    The tables tokens and denials: current logins and refused requests.
  *
  * Backends do not know the idle time of tokens.  So the list comes from the
  * authenticator before the query begins (portal.c), and for administrators
@@ -24,9 +24,9 @@
 
 typedef struct TokensScan
 {
-	Cursor		list;
-	bool		has_begun;
-	char		fingerprint[TOKEN_HASH_BYTES * 2 + 1];
+	Cursor list;
+	bool has_begun;
+	char fingerprint[TOKEN_HASH_BYTES * 2 + 1];
 } TokensScan;
 
 /*
@@ -55,9 +55,12 @@ tokens_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn tokens_columns[] = {
-	ROW_COLUMN("fingerprint", PG_TEXT, "SHA-256 of the token's random part; REVOKE TOKEN takes it."),
+	ROW_COLUMN("fingerprint", PG_TEXT,
+			   "SHA-256 of the token's random part; REVOKE TOKEN takes it."),
 	ROW_COLUMN("username", PG_TEXT, "Whose token it is."),
-	ROW_COLUMN("source", PG_TEXT, "password: a login; module: a module has authenticated the user."),
+	ROW_COLUMN(
+		"source", PG_TEXT,
+		"password: a login; module: a module has authenticated the user."),
 	ROW_COLUMN("login_index", PG_INT8, "Log index of the login."),
 	ROW_COLUMN("expires", PG_TIMESTAMPTZ, "When it ends if it is not used."),
 };
@@ -78,8 +81,8 @@ const RowSource table_tokens = {
 
 typedef struct DenialsScan
 {
-	uint32_t	position;
-	Denial		denial;
+	uint32_t position;
+	Denial denial;
 } DenialsScan;
 
 /* The word that the table denials shows for a missing right. */
@@ -113,7 +116,7 @@ keys_of(RowScan *scan, const Denial *denial)
 		.begin = bytes_make(denial->begin, denial->begin_len),
 		.end = bytes_make(denial->end, denial->end_len),
 	};
-	Buf			text;
+	Buf text;
 
 	if (denial->need != NEED_READ && denial->need != NEED_WRITE)
 		return row_literal(NULL);
@@ -130,7 +133,7 @@ denied_next(RowScan *scan, RowValue *row)
 {
 	DenialsScan *s = scan->state;
 	const Denial *denial = &s->denial;
-	bool		is_own;
+	bool is_own;
 
 	if (!denials_next(&s->position, &s->denial))
 		return ROW_END;
@@ -141,21 +144,28 @@ denied_next(RowScan *scan, RowValue *row)
 	row[0] = row_time(denial->at_ms);
 	row[1] = row_text(bytes_from_cstr(denial->user));
 	row[2] = row_text(bytes_from_cstr(denial->peer));
-	row[3] = row_literal(denial->rpc == RPC_NONE ? "claviger.Console" : tables_rpc_name(denial->rpc));
+	row[3] =
+		row_literal(denial->rpc == RPC_NONE ? "claviger.Console" :
+											  tables_rpc_name(denial->rpc));
 	row[4] = row_literal(wanted(denial->need));
 	if (is_own)
 		row[5] = keys_of(scan, denial);
-	row[6] = row_literal(denial->error < ERR_COUNT ? err_info((ErrCode) denial->error)->text : NULL);
+	row[6] = row_literal(denial->error < ERR_COUNT ?
+							 err_info((ErrCode) denial->error)->text :
+							 NULL);
 	return ROW_FOUND;
 }
 
 static const RowColumn denials_columns[] = {
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was."),
-	ROW_COLUMN("username", PG_TEXT, "Who was refused; empty: nobody was logged in."),
+	ROW_COLUMN("username", PG_TEXT,
+			   "Who was refused; empty: nobody was logged in."),
 	ROW_COLUMN("address", PG_TEXT, "Where the request came from."),
 	ROW_COLUMN("rpc", PG_TEXT, "What was called."),
 	ROW_COLUMN("wanted", PG_TEXT, "READ, WRITE, ADMINISTER, or LOGIN."),
-	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators see them."),
+	ROW_COLUMN_OR_NULL(
+		"keys", PG_TEXT,
+		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators see them."),
 	ROW_COLUMN("reason", PG_TEXT, "The error that the client got."),
 };
 
@@ -163,7 +173,8 @@ const RowSource table_denials = {
 	.schema = "public",
 	.name = "denials",
 	.oid = 20022,
-	.comment = "The last requests of each connection that were refused, also logins.",
+	.comment =
+		"The last requests of each connection that were refused, also logins.",
 	ROW_COLUMNS(denials_columns),
 	.usual_rows = 100,
 	.state_bytes = sizeof(DenialsScan),

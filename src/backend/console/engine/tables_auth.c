@@ -1,7 +1,7 @@
 /*
  * tables_auth.c
- *	  Who may do what: users, roles, memberships, permissions, effective_permissions,
- *	  role_limits.
+ *    Who may do what: users, roles, memberships, permissions,
+ *    effective_permissions, role_limits.
  *
  * These tables show no password hash and no token.  tables_access.c has the
  * table "tokens", which lists simple tokens by their hashes.
@@ -22,21 +22,21 @@
 /* a walk over users or roles, and over what each of them has */
 typedef struct AuthScan
 {
-	CowCursor	cursor;
-	const CowItem *item;		/* the current user or role */
+	CowCursor cursor;
+	const CowItem *item; /* the current user or role */
 
 	/* next_user() */
-	bool		has_user;
-	bool		is_last;		/* the user is the reader, who is not stored */
-	Bytes		user;
-	RoleNameCursor names;		/* the rest of the user's roles */
+	bool has_user;
+	bool is_last; /* the user is the reader, who is not stored */
+	Bytes user;
+	RoleNameCursor names; /* the rest of the user's roles */
 
 	RolePermCursor perms;
-	bool		has_perms;		/* perms is open, for the role role_name */
-	Bytes		role_name;
+	bool has_perms; /* perms is open, for the role role_name */
+	Bytes role_name;
 
-	CowCursor	limits;
-	const CowItem *limit;		/* the next one of the current role */
+	CowCursor limits;
+	const CowItem *limit; /* the next one of the current role */
 } AuthScan;
 
 static const char *const access_names[] = {
@@ -48,7 +48,8 @@ static const char *const access_names[] = {
 static bool next_item(RowScan *scan, const CowTree *tree);
 static bool next_user(RowScan *scan);
 static void open_role(AuthScan *s, const RowView *view, Bytes name);
-static void put_permission(RowScan *scan, RowValue *row, uint32_t type, const KeyRange *range);
+static void put_permission(RowScan *scan, RowValue *row, uint32_t type,
+						   const KeyRange *range);
 
 /* ---- users ---- */
 
@@ -59,11 +60,11 @@ static void put_permission(RowScan *scan, RowValue *row, uint32_t type, const Ke
 static RowStep
 users_next(RowScan *scan, RowValue *row)
 {
-	AuthScan   *s = scan->state;
+	AuthScan *s = scan->state;
 	const UserEntry *user;
 	RoleNameCursor names;
-	Buf			roles;
-	Bytes		role;
+	Buf roles;
+	Bytes role;
 
 	if (!next_item(scan, &scan->view->version->users))
 		return ROW_END;
@@ -89,10 +90,16 @@ users_next(RowScan *scan, RowValue *row)
 static const RowColumn users_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The user's name."),
 	ROW_COLUMN("roles", PG_TEXT_ARRAY, "Roles that the user has."),
-	ROW_COLUMN("is_admin", PG_BOOL, "Whether one of them is root: such a user may do everything."),
-	ROW_COLUMN("has_password", PG_BOOL, "Whether the user may log in with a password."),
-	ROW_COLUMN("credential_revision", PG_INT8, "Revision at which the password was set; older tokens are invalid."),
-	ROW_COLUMN_OR_NULL("password_scheme", PG_TEXT, "How the password is hashed: algorithm, version and cost.  The hash is shown to nobody."),
+	ROW_COLUMN("is_admin", PG_BOOL,
+			   "Whether one of them is root: such a user may do everything."),
+	ROW_COLUMN("has_password", PG_BOOL,
+			   "Whether the user may log in with a password."),
+	ROW_COLUMN(
+		"credential_revision", PG_INT8,
+		"Revision at which the password was set; older tokens are invalid."),
+	ROW_COLUMN_OR_NULL(
+		"password_scheme", PG_TEXT,
+		"How the password is hashed: algorithm, version and cost.  The hash is shown to nobody."),
 };
 
 const RowSource table_users = {
@@ -113,7 +120,7 @@ const RowSource table_users = {
 static RowStep
 roles_next(RowScan *scan, RowValue *row)
 {
-	AuthScan   *s = scan->state;
+	AuthScan *s = scan->state;
 
 	if (!next_item(scan, &scan->view->version->roles))
 		return ROW_END;
@@ -121,13 +128,15 @@ roles_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	scan->rowid = (int64_t) (intptr_t) s->item;
 	row[0] = row_stored(cowitem_key(s->item));
-	row[1] = row_number((int64_t) container_of(s->item, RoleEntry, item)->perms.nitems);
+	row[1] = row_number(
+		(int64_t) container_of(s->item, RoleEntry, item)->perms.nitems);
 	return ROW_FOUND;
 }
 
 static const RowColumn roles_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The role's name."),
-	ROW_COLUMN("permissions", PG_INT8, "Number of its permissions (table permissions)."),
+	ROW_COLUMN("permissions", PG_INT8,
+			   "Number of its permissions (table permissions)."),
 };
 
 const RowSource table_roles = {
@@ -149,8 +158,8 @@ const RowSource table_roles = {
 static RowStep
 memberships_next(RowScan *scan, RowValue *row)
 {
-	AuthScan   *s = scan->state;
-	Bytes		role;
+	AuthScan *s = scan->state;
+	Bytes role;
 
 	if (s->has_user && role_names_next(&s->names, &role))
 	{
@@ -183,9 +192,9 @@ const RowSource table_memberships = {
 static RowStep
 permissions_next(RowScan *scan, RowValue *row)
 {
-	AuthScan   *s = scan->state;
-	uint32_t	type;
-	KeyRange	range;
+	AuthScan *s = scan->state;
+	uint32_t type;
+	KeyRange range;
 
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
 	{
@@ -203,9 +212,11 @@ permissions_next(RowScan *scan, RowValue *row)
 
 #define PERMISSION_COLUMNS \
 	ROW_COLUMN("access", PG_TEXT, "READ, WRITE or READWRITE."), \
-	ROW_COLUMN("keys", PG_TEXT, "The keys, in the words of GRANT."), \
-	ROW_COLUMN("range_begin", PG_TEXT, "The first key."), \
-	ROW_COLUMN_OR_NULL("range_end", PG_TEXT, "The key behind the last one; NULL: a single key, or no end.")
+		ROW_COLUMN("keys", PG_TEXT, "The keys, in the words of GRANT."), \
+		ROW_COLUMN("range_begin", PG_TEXT, "The first key."), \
+		ROW_COLUMN_OR_NULL( \
+			"range_end", PG_TEXT, \
+			"The key behind the last one; NULL: a single key, or no end.")
 
 static const RowColumn permissions_columns[] = {
 	ROW_COLUMN("role", PG_TEXT, "A role."),
@@ -239,9 +250,9 @@ put_root(RowScan *scan, RowValue *row)
 static RowStep
 effective_next(RowScan *scan, RowValue *row)
 {
-	AuthScan   *s = scan->state;
-	uint32_t	type;
-	KeyRange	range;
+	AuthScan *s = scan->state;
+	uint32_t type;
+	KeyRange range;
 
 	row[0] = row_stored(s->user);
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
@@ -283,14 +294,15 @@ static RowStep
 role_limits_next(RowScan *scan, RowValue *row)
 {
 	const StoreVersion *v = scan->view->version;
-	AuthScan   *s = scan->state;
+	AuthScan *s = scan->state;
 
 	if (s->limit != NULL)
 	{
 		row[0] = row_stored(cowitem_key(s->item));
 		row[1] = row_stored(cowitem_key(s->limit));
 		row[2] = row_number(container_of(s->limit, ByteLimit, item)->max_bytes);
-		row[3] = row_number((int64_t) prefixusage_read(v, cowitem_key(s->limit)));
+		row[3] =
+			row_number((int64_t) prefixusage_read(v, cowitem_key(s->limit)));
 		s->limit = cowtree_next(&s->limits);
 		return ROW_FOUND;
 	}
@@ -305,8 +317,11 @@ role_limits_next(RowScan *scan, RowValue *row)
 static const RowColumn role_limits_columns[] = {
 	ROW_COLUMN("role", PG_TEXT, "A role."),
 	ROW_COLUMN("prefix", PG_TEXT, "A prefix of keys."),
-	ROW_COLUMN("max_bytes", PG_INT8, "The role's users may fill the prefix up to this size."),
-	ROW_COLUMN("used_bytes", PG_INT8, "Bytes under the prefix now, with the history that is not compacted."),
+	ROW_COLUMN("max_bytes", PG_INT8,
+			   "The role's users may fill the prefix up to this size."),
+	ROW_COLUMN(
+		"used_bytes", PG_INT8,
+		"Bytes under the prefix now, with the history that is not compacted."),
 };
 
 const RowSource table_role_limits = {
@@ -323,7 +338,8 @@ const RowSource table_role_limits = {
 /* ---- walks ---- */
 
 /*
- * Go to the next user or role.  False: there is none in the range that is asked for.
+ * Go to the next user or role.  False: there is none in the range that is asked
+ * for.
  *
  * Only an administrator's query looks for a name.  Others go over all names, so
  * that the time of a query does not tell which names exist.
@@ -332,11 +348,13 @@ static bool
 next_item(RowScan *scan, const CowTree *tree)
 {
 	static const KeyRange all = {.kind = KEYRANGE_FROM};
-	AuthScan   *s = scan->state;
-	const KeyRange *wanted = row_access(scan->view, (AccessOp) {.need = NEED_ADMIN}) ? &scan->keys : &all;
+	AuthScan *s = scan->state;
+	const KeyRange *wanted =
+		row_access(scan->view, (AccessOp) {.need = NEED_ADMIN}) ? &scan->keys :
+																  &all;
 
 	s->item = s->item == NULL ? cowtree_seek(tree, &s->cursor, wanted->begin) :
-		cowtree_next(&s->cursor);
+								cowtree_next(&s->cursor);
 	return s->item != NULL && !keyrange_is_past(wanted, cowitem_key(s->item));
 }
 
@@ -350,7 +368,7 @@ next_user(RowScan *scan)
 {
 	const StoreVersion *v = scan->view->version;
 	const Identity *reader = scan->view->identity;
-	AuthScan   *s = scan->state;
+	AuthScan *s = scan->state;
 
 	if (s->is_last)
 		return false;
@@ -362,7 +380,8 @@ next_user(RowScan *scan)
 		if (row_access_user(scan->view, s->user))
 			s->names = user_roles(container_of(s->item, UserEntry, item));
 	}
-	else if (reader->kind != IDENTITY_MODULE || auth_user(v, reader->user) != NULL)
+	else if (reader->kind != IDENTITY_MODULE ||
+			 auth_user(v, reader->user) != NULL)
 		return false;
 	else
 	{
@@ -387,13 +406,15 @@ open_role(AuthScan *s, const RowView *view, Bytes name)
 
 /* Fill in PERMISSION_COLUMNS. */
 static void
-put_permission(RowScan *scan, RowValue *row, uint32_t type, const KeyRange *range)
+put_permission(RowScan *scan, RowValue *row, uint32_t type,
+			   const KeyRange *range)
 {
-	Buf			keys;
+	Buf keys;
 
 	buf_init(&keys, rowsource_row_memory(scan));
 	keytext_put_range(&keys, range);
-	row[0] = row_literal(type < lengthof(access_names) ? access_names[type] : "unknown");
+	row[0] = row_literal(type < lengthof(access_names) ? access_names[type] :
+														 "unknown");
 	row[1] = row_text(buf_bytes(&keys));
 	row[2] = row_stored(range->begin);
 	if (range->kind == KEYRANGE_SPAN)

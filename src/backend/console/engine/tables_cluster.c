@@ -1,6 +1,7 @@
 /*
  * tables_cluster.c
- *	  The cluster and what its data takes: members, alarms, storage, metrics, calls.
+ *    The cluster and what its data takes: members, alarms, storage, metrics,
+ *    calls.
  *
  * metrics has the counters of /metrics.  Its gauges are columns of members and
  * storage.
@@ -23,8 +24,8 @@
 
 typedef struct ClusterScan
 {
-	uint32_t	i;
-	CowCursor	cursor;
+	uint32_t i;
+	CowCursor cursor;
 	const CowItem *item;
 } ClusterScan;
 
@@ -33,7 +34,8 @@ next_item(RowScan *scan, const CowTree *tree)
 {
 	ClusterScan *s = scan->state;
 
-	s->item = s->i++ == 0 ? cowtree_seek(tree, &s->cursor, BYTES_EMPTY) : cowtree_next(&s->cursor);
+	s->item = s->i++ == 0 ? cowtree_seek(tree, &s->cursor, BYTES_EMPTY) :
+							cowtree_next(&s->cursor);
 	return s->item;
 }
 
@@ -41,7 +43,8 @@ next_item(RowScan *scan, const CowTree *tree)
 static RowValue
 hex_id(RowScan *scan, uint64_t id)
 {
-	return row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%" PRIx64, id)));
+	return row_text(bytes_from_cstr(
+		mcx_printf(rowsource_row_memory(scan), "%" PRIx64, id)));
 }
 
 /* ---- members ---- */
@@ -67,9 +70,10 @@ members_next(RowScan *scan, RowValue *row)
 {
 	const RaftStatus *status = raftstatus_get();
 	const CowItem *item = next_item(scan, &scan->view->version->members);
-	MemberInfo	info;
+	MemberInfo info;
 
-	if (item == NULL || !row_access(scan->view, (AccessOp) {.need = NEED_IDENTITY}))
+	if (item == NULL ||
+		!row_access(scan->view, (AccessOp) {.need = NEED_IDENTITY}))
 		return ROW_END;
 	info = member_info(container_of(item, MemberEntry, item));
 	row[0] = hex_id(scan, info.id);
@@ -94,17 +98,30 @@ static const RowColumn members_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "Its name; empty: it has not started yet."),
 	ROW_COLUMN("peer_urls", PG_TEXT, "Where other members reach it."),
 	ROW_COLUMN("client_urls", PG_TEXT, "Where clients reach it."),
-	ROW_COLUMN("is_learner", PG_BOOL, "Whether it gets no vote until it is promoted."),
-	ROW_COLUMN("is_leader", PG_BOOL, "Whether it leads, as far as this member knows."),
-	ROW_COLUMN("is_this", PG_BOOL, "Whether it is the member that runs the query.  Only that one fills the next four columns."),
+	ROW_COLUMN("is_learner", PG_BOOL,
+			   "Whether it gets no vote until it is promoted."),
+	ROW_COLUMN("is_leader", PG_BOOL,
+			   "Whether it leads, as far as this member knows."),
+	ROW_COLUMN(
+		"is_this", PG_BOOL,
+		"Whether it is the member that runs the query.  Only that one fills the next four columns."),
 	ROW_COLUMN_OR_NULL("term", PG_INT8, "Its raft term."),
 	ROW_COLUMN_OR_NULL("last_index", PG_INT8, "The last entry of its log."),
-	ROW_COLUMN_OR_NULL("commit_index", PG_INT8, "The last entry that is agreed."),
-	ROW_COLUMN_OR_NULL("applied_index", PG_INT8, "The last entry that is carried out."),
-	ROW_COLUMN_OR_NULL("has_vote", PG_BOOL, "Whether it votes.  A new member does when it has caught up."),
-	ROW_COLUMN_OR_NULL("is_connected", PG_BOOL, "Whether the member that runs the query reaches it."),
-	ROW_COLUMN_OR_NULL("match_index", PG_INT8, "The last entry that it has stored, as the leader has last reported."),
-	ROW_COLUMN_OR_NULL("lag", PG_INT8, "Entries by which it is behind the foremost member in that report."),
+	ROW_COLUMN_OR_NULL("commit_index", PG_INT8,
+					   "The last entry that is agreed."),
+	ROW_COLUMN_OR_NULL("applied_index", PG_INT8,
+					   "The last entry that is carried out."),
+	ROW_COLUMN_OR_NULL(
+		"has_vote", PG_BOOL,
+		"Whether it votes.  A new member does when it has caught up."),
+	ROW_COLUMN_OR_NULL("is_connected", PG_BOOL,
+					   "Whether the member that runs the query reaches it."),
+	ROW_COLUMN_OR_NULL(
+		"match_index", PG_INT8,
+		"The last entry that it has stored, as the leader has last reported."),
+	ROW_COLUMN_OR_NULL(
+		"lag", PG_INT8,
+		"Entries by which it is behind the foremost member in that report."),
 };
 
 const RowSource table_members = {
@@ -125,7 +142,8 @@ alarms_next(RowScan *scan, RowValue *row)
 	const CowItem *item = next_item(scan, &scan->view->version->alarms);
 	const AlarmEntry *alarm;
 
-	if (item == NULL || !row_access(scan->view, (AccessOp) {.need = NEED_ANY_NAME}))
+	if (item == NULL ||
+		!row_access(scan->view, (AccessOp) {.need = NEED_ANY_NAME}))
 		return ROW_END;
 	alarm = container_of(item, AlarmEntry, item);
 	row[0] = hex_id(scan, alarm->member_id);
@@ -135,7 +153,8 @@ alarms_next(RowScan *scan, RowValue *row)
 
 static const RowColumn alarms_columns[] = {
 	ROW_COLUMN("member", PG_TEXT, "Id of the member that has raised it."),
-	ROW_COLUMN("alarm", PG_TEXT, "NOSPACE: nothing can be put; CORRUPT: nothing can be changed."),
+	ROW_COLUMN("alarm", PG_TEXT,
+			   "NOSPACE: nothing can be put; CORRUPT: nothing can be changed."),
 };
 
 const RowSource table_alarms = {
@@ -174,13 +193,15 @@ storage_next(RowScan *scan, RowValue *row)
 
 static const RowColumn storage_columns[] = {
 	ROW_COLUMN("revision", PG_INT8, "Revision of the store."),
-	ROW_COLUMN("compacted_revision", PG_INT8, "Revision of the last compaction; 0: none."),
+	ROW_COLUMN("compacted_revision", PG_INT8,
+			   "Revision of the last compaction; 0: none."),
 	ROW_COLUMN("auth_revision", PG_INT8, "Revision of users and roles."),
 	ROW_COLUMN("keys", PG_INT8, "Number of keys."),
 	ROW_COLUMN("bytes", PG_INT8, "Bytes that the quota counts."),
 	ROW_COLUMN("quota_bytes", PG_INT8, "The quota (quota_backend_bytes)."),
 	ROW_COLUMN("memory_bytes", PG_INT8, "Shared memory that the data takes."),
-	ROW_COLUMN("retired_bytes", PG_INT8, "Part of it that is kept only for readers of older versions."),
+	ROW_COLUMN("retired_bytes", PG_INT8,
+			   "Part of it that is kept only for readers of older versions."),
 	ROW_COLUMN("disk_bytes", PG_INT8, "Size of the tables on disk."),
 };
 
@@ -205,8 +226,9 @@ put_module_counter(RowScan *scan, RowValue *row, uint32_t i)
 
 	if (counter == NULL)
 		return false;
-	row[0] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "claviger_module_%s_%s",
-												 counter->module, counter->name)));
+	row[0] = row_text(bytes_from_cstr(
+		mcx_printf(rowsource_row_memory(scan), "claviger_module_%s_%s",
+				   counter->module, counter->name)));
 	row[1] = row_real((double) atomic_load(&counter->value));
 	row[2] = row_literal("Counted by the module.");
 	return true;
@@ -218,14 +240,16 @@ put_histogram(RowScan *scan, RowValue *row, uint32_t i)
 {
 	const HistogramInfo *info = histogram_info((HistogramId) (i / 2));
 	HistogramValues values;
-	uint64_t	count = 0;
+	uint64_t count = 0;
 
 	histogram_get((HistogramId) (i / 2), &values);
 	for (uint32_t k = 0; k <= info->nbuckets; k++)
 		count += values.counts[k];
-	row[0] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%s_%s", info->name,
-												 i % 2 == 0 ? "count" : "sum")));
-	row[1] = row_real(i % 2 == 0 ? (double) count : (double) values.sum_us / 1e6);
+	row[0] = row_text(
+		bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%s_%s",
+								   info->name, i % 2 == 0 ? "count" : "sum")));
+	row[1] =
+		row_real(i % 2 == 0 ? (double) count : (double) values.sum_us / 1e6);
 	row[2] = row_literal(info->help);
 }
 
@@ -237,7 +261,7 @@ static RowStep
 metrics_next(RowScan *scan, RowValue *row)
 {
 	ClusterScan *s = scan->state;
-	uint32_t	i = s->i++;
+	uint32_t i = s->i++;
 
 	if (!row_access_server(scan->view))
 		return ROW_END;
@@ -254,12 +278,14 @@ metrics_next(RowScan *scan, RowValue *row)
 		put_histogram(scan, row, i);
 		return ROW_FOUND;
 	}
-	return put_module_counter(scan, row, i - 2 * HISTOGRAM_COUNT) ? ROW_FOUND : ROW_END;
+	return put_module_counter(scan, row, i - 2 * HISTOGRAM_COUNT) ? ROW_FOUND :
+																	ROW_END;
 }
 
 static const RowColumn metrics_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The name, as in /metrics."),
-	ROW_COLUMN("value", PG_FLOAT8, "The value since the server was started; times are in seconds."),
+	ROW_COLUMN("value", PG_FLOAT8,
+			   "The value since the server was started; times are in seconds."),
 	ROW_COLUMN("description", PG_TEXT, "What is counted."),
 };
 
@@ -292,9 +318,9 @@ static RowStep
 calls_next(RowScan *scan, RowValue *row)
 {
 	ClusterScan *s = scan->state;
-	uint32_t	id = RPC_NONE + 1 + s->i++;
-	RpcStats	stats;
-	RpcSums		sums;
+	uint32_t id = RPC_NONE + 1 + s->i++;
+	RpcStats stats;
+	RpcSums sums;
 
 	if (id >= RPC_COUNT || !row_access_server(scan->view))
 		return ROW_END;
@@ -337,10 +363,11 @@ const RowSource table_calls = {
 
 typedef struct CallHistoryScan
 {
-	bool		is_begun;
-	uint64_t	next;			/* period */
-	int			rpc;			/* the last one of this period that was given; RPC_COUNT - 1: read the next period */
-	CallPeriod	period;
+	bool is_begun;
+	uint64_t next; /* period */
+	int rpc; /* the last one of this period that was given; RPC_COUNT - 1: read
+				the next period */
+	CallPeriod period;
 } CallHistoryScan;
 
 /*
@@ -356,7 +383,9 @@ call_history_next(RowScan *scan, RowValue *row)
 	if (!row_access_server(scan->view))
 		return ROW_END;
 	if (!s->is_begun)
-		*s = (CallHistoryScan) {.is_begun = true,.next = callhistory_first(),.rpc = RPC_COUNT - 1};
+		*s = (CallHistoryScan) {.is_begun = true,
+								.next = callhistory_first(),
+								.rpc = RPC_COUNT - 1};
 	if (s->rpc == RPC_COUNT - 1)
 	{
 		if (s->next >= callhistory_current())
@@ -392,7 +421,8 @@ const RowSource table_call_history = {
 	.schema = "public",
 	.name = "call_history",
 	.oid = 20025,
-	.comment = "Calls of etcd's API in the last six hours, in periods of ten seconds.",
+	.comment =
+		"Calls of etcd's API in the last six hours, in periods of ten seconds.",
 	ROW_COLUMNS(call_history_columns),
 	.usual_rows = 10000,
 	.state_bytes = sizeof(CallHistoryScan),

@@ -1,6 +1,6 @@
 /*
  * tables_corrupt.c
- *	  The table corruption_checks: the members' hashes, and mismatches.
+ *    The table corruption_checks: the members' hashes, and mismatches.
  */
 #include "server.h"
 
@@ -12,8 +12,8 @@
 
 typedef struct CorruptionCheckScan
 {
-	uint32_t	i;				/* rows given */
-	CorruptStatus	status;
+	uint32_t i; /* rows given */
+	CorruptStatus status;
 } CorruptionCheckScan;
 
 static const char *const results[] = {
@@ -36,14 +36,17 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	row[0] = row_time(round->at_ms);
 	row[1] = row_number((int64_t) round->index);
 	row[2] = row_number(round == &s->status.latest);
-	row[3] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%" PRIx64, member->id)));
+	row[3] = row_text(bytes_from_cstr(
+		mcx_printf(rowsource_row_memory(scan), "%" PRIx64, member->id)));
 	if (entry != NULL)
 		row[4] = row_stored(member_info(entry).name);
 	row[5] = row_literal(digest_table_name(table));
 	/* a hash lets its reader test guesses of the data */
-	if (round_has_digest(member) && row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
-		row[6] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
-													 member->digest.hashes[table])));
+	if (round_has_digest(member) &&
+		row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
+		row[6] = row_text(bytes_from_cstr(
+			mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
+					   member->digest.hashes[table])));
 	row[7] = row_literal(results[round_table_status(round, member, table)]);
 }
 
@@ -57,7 +60,7 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 	CorruptionCheckScan *s = scan->state;
 	const Round *latest = &s->status.latest;
 	const Round *difference = &s->status.mismatch;
-	uint32_t	i = s->i++;
+	uint32_t i = s->i++;
 
 	if (!row_access_server(scan->view))
 		return ROW_END;
@@ -69,7 +72,8 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 		return ROW_FOUND;
 	}
 	i -= latest->nmembers * DIGEST_TABLES;
-	if (difference->index == latest->index || i >= difference->nmembers * DIGEST_TABLES)
+	if (difference->index == latest->index ||
+		i >= difference->nmembers * DIGEST_TABLES)
 		return ROW_END;
 	put_comparison(scan, row, difference, i);
 	return ROW_FOUND;
@@ -77,20 +81,27 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 
 static const RowColumn corruption_checks_columns[] = {
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When this member had hashed its tables."),
-	ROW_COLUMN("log_index", PG_INT8, "The entry of the log at which the members were compared."),
-	ROW_COLUMN("is_latest", PG_BOOL, "Whether it is the latest corruption check."),
+	ROW_COLUMN("log_index", PG_INT8,
+			   "The entry of the log at which the members were compared."),
+	ROW_COLUMN("is_latest", PG_BOOL,
+			   "Whether it is the latest corruption check."),
 	ROW_COLUMN("member", PG_TEXT, "Id of a member."),
 	ROW_COLUMN_OR_NULL("name", PG_TEXT, "Its name, unless it was removed."),
 	ROW_COLUMN("table_name", PG_TEXT, "The part of its state that was hashed."),
-	ROW_COLUMN_OR_NULL("hash", PG_TEXT, "The hash, if the member has reported one and the reader may take snapshots."),
-	ROW_COLUMN("result", PG_TEXT, "equal, differs (from the majority), no majority, missing, or other release."),
+	ROW_COLUMN_OR_NULL(
+		"hash", PG_TEXT,
+		"The hash, if the member has reported one and the reader may take snapshots."),
+	ROW_COLUMN(
+		"result", PG_TEXT,
+		"equal, differs (from the majority), no majority, missing, or other release."),
 };
 
 const RowSource table_corruption_checks = {
 	.schema = "public",
 	.name = "corruption_checks",
 	.oid = 20040,
-	.comment = "The latest corruption check, and the latest that found a mismatch.",
+	.comment =
+		"The latest corruption check, and the latest that found a mismatch.",
 	ROW_COLUMNS(corruption_checks_columns),
 	.usual_rows = 3 * DIGEST_TABLES,
 	.state_bytes = sizeof(CorruptionCheckScan),

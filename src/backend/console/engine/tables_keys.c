@@ -1,6 +1,6 @@
 /*
  * tables_keys.c
- *	  The tables keys and history.
+ *    The tables keys and history.
  *
  * keys is read in the order of the index, from the first key that the query can
  * want to the last one.  So a lookup takes O(log n), and a query with LIMIT
@@ -30,7 +30,7 @@ keys_begin(RowScan *scan)
 static RowStep
 keys_next(RowScan *scan, RowValue *row)
 {
-	KeyWalk    *walk = scan->state;
+	KeyWalk *walk = scan->state;
 	const KvVersion *kv = keywalk_next(walk, scan);
 
 	if (kv == NULL)
@@ -48,11 +48,14 @@ keys_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn keys_columns[] = {
-	ROW_COLUMN("key", PG_TEXT, "The key; \\x and hexadecimal digits if it is not text."),
+	ROW_COLUMN("key", PG_TEXT,
+			   "The key; \\x and hexadecimal digits if it is not text."),
 	ROW_COLUMN("value", PG_TEXT, "Its value, in the same form."),
-	ROW_COLUMN("create_revision", PG_INT8, "Revision at which the key was created."),
+	ROW_COLUMN("create_revision", PG_INT8,
+			   "Revision at which the key was created."),
 	ROW_COLUMN("mod_revision", PG_INT8, "Revision of the last change."),
-	ROW_COLUMN("version", PG_INT8, "Number of changes since the key was created."),
+	ROW_COLUMN("version", PG_INT8,
+			   "Number of changes since the key was created."),
 	ROW_COLUMN("lease", PG_INT8, "Lease that the key is attached to; 0: none."),
 };
 
@@ -75,8 +78,9 @@ const RowSource table_keys = {
 
 typedef struct HistoryScan
 {
-	KeyWalk		walk;
-	const KvVersion *kv;		/* the next version of the current key; NULL: go to the next key */
+	KeyWalk walk;
+	const KvVersion
+		*kv; /* the next version of the current key; NULL: go to the next key */
 } HistoryScan;
 
 static void
@@ -91,7 +95,8 @@ history_begin(RowScan *scan)
 static const KvVersion *
 history_before(const StoreVersion *v, const KvVersion *kv)
 {
-	return kv->mod_revision <= v->compacted_revision ? NULL : kvversion_prev(kv);
+	return kv->mod_revision <= v->compacted_revision ? NULL :
+													   kvversion_prev(kv);
 }
 
 /*
@@ -117,7 +122,7 @@ history_next(RowScan *scan, RowValue *row)
 {
 	const StoreVersion *v = scan->view->version;
 	const KvVersion *kv = history_find(scan);
-	bool		is_deletion;
+	bool is_deletion;
 
 	if (kv == NULL)
 		return ROW_END;
@@ -145,9 +150,12 @@ static const RowColumn history_columns[] = {
 	ROW_COLUMN("revision", PG_INT8, "Revision of the change."),
 	ROW_COLUMN("change", PG_TEXT, "put or delete."),
 	ROW_COLUMN_OR_NULL("value", PG_TEXT, "The value since then."),
-	ROW_COLUMN_OR_NULL("create_revision", PG_INT8, "Revision at which the key was created."),
-	ROW_COLUMN_OR_NULL("version", PG_INT8, "Number of changes since the key was created."),
-	ROW_COLUMN_OR_NULL("lease", PG_INT8, "Lease that the key was attached to; 0: none."),
+	ROW_COLUMN_OR_NULL("create_revision", PG_INT8,
+					   "Revision at which the key was created."),
+	ROW_COLUMN_OR_NULL("version", PG_INT8,
+					   "Number of changes since the key was created."),
+	ROW_COLUMN_OR_NULL("lease", PG_INT8,
+					   "Lease that the key was attached to; 0: none."),
 };
 
 const RowSource table_history = {

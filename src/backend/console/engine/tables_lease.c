@@ -1,6 +1,6 @@
 /*
  * tables_lease.c
- *	  The tables leases and lease_keys.
+ *    The tables leases and lease_keys.
  *
  * A lease is shown to its owner and with the role clav_status.  Its keys are
  * shown to users who may read all of them, as in etcd's API.
@@ -18,11 +18,11 @@
 
 typedef struct LeaseScan
 {
-	CowCursor	cursor;
-	const CowItem *item;		/* the current lease */
-	bool		is_alone;		/* the query wants this one only */
+	CowCursor cursor;
+	const CowItem *item; /* the current lease */
+	bool is_alone;		 /* the query wants this one only */
 	LeaseKeyCursor keys;
-	const KvVersion *kv;		/* the next key */
+	const KvVersion *kv; /* the next key */
 } LeaseScan;
 
 /* Go to the next lease.  An id that is asked for is found at once. */
@@ -30,8 +30,8 @@ static const LeaseEntry *
 next_lease(RowScan *scan)
 {
 	const CowTree *tree = &scan->view->version->leases;
-	LeaseScan  *s = scan->state;
-	uint8_t		key[LEASE_KEY_BYTES];
+	LeaseScan *s = scan->state;
+	uint8_t key[LEASE_KEY_BYTES];
 
 	if (s->is_alone)
 		return NULL;
@@ -51,7 +51,8 @@ next_lease(RowScan *scan)
 static bool
 may_see_keys(const RowView *view, const LeaseEntry *lease)
 {
-	return row_access(view, (AccessOp) {.need = NEED_LEASE_READ,.lease = lease->id});
+	return row_access(view,
+					  (AccessOp) {.need = NEED_LEASE_READ, .lease = lease->id});
 }
 
 /* Only the leader knows when a lease expires. */
@@ -59,7 +60,7 @@ static bool
 is_leader(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	uint64_t	leader = atomic_load(&status->leader_id);
+	uint64_t leader = atomic_load(&status->leader_id);
 
 	return leader != 0 && leader == atomic_load(&status->member_id);
 }
@@ -71,19 +72,22 @@ static RowStep
 leases_next(RowScan *scan, RowValue *row)
 {
 	const LeaseEntry *lease = next_lease(scan);
-	bool		is_own;
+	bool is_own;
 
 	if (lease == NULL)
 		return ROW_END;
-	is_own = lease->owner != NULL && row_access_user(scan->view, cowitem_key(&lease->owner->item));
+	is_own = lease->owner != NULL &&
+			 row_access_user(scan->view, cowitem_key(&lease->owner->item));
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
 	row[0] = row_number(lease->id);
-	row[1] = row_text(bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
+	row[1] = row_text(bytes_from_cstr(mcx_printf(
+		rowsource_row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
 	row[2] = row_number(lease->granted_sec);
 	if (is_leader())
-		row[3] = row_real((double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
+		row[3] = row_real(
+			(double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
 	row[4] = row_number((int64_t) lease_nkeys(lease));
 	if (is_own)
 		row[5] = row_stored(cowitem_key(&lease->owner->item));
@@ -91,12 +95,18 @@ leases_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn leases_columns[] = {
-	ROW_COLUMN("id", PG_INT8, "The lease's id, as in the column lease of keys."),
+	ROW_COLUMN("id", PG_INT8,
+			   "The lease's id, as in the column lease of keys."),
 	ROW_COLUMN("hex", PG_TEXT, "The same, as etcdctl writes it."),
-	ROW_COLUMN("ttl", PG_INT8, "Seconds that the lease lives after each keepalive."),
-	ROW_COLUMN_OR_NULL("remaining", PG_FLOAT8, "Seconds until it expires; NULL on a member that is not the leader."),
+	ROW_COLUMN("ttl", PG_INT8,
+			   "Seconds that the lease lives after each keepalive."),
+	ROW_COLUMN_OR_NULL(
+		"remaining", PG_FLOAT8,
+		"Seconds until it expires; NULL on a member that is not the leader."),
 	ROW_COLUMN("keys", PG_INT8, "Number of keys that are attached to it."),
-	ROW_COLUMN_OR_NULL("owner", PG_TEXT, "The user who has granted it; NULL: none, or one whom the reader may not see."),
+	ROW_COLUMN_OR_NULL(
+		"owner", PG_TEXT,
+		"The user who has granted it; NULL: none, or one whom the reader may not see."),
 };
 
 const RowSource table_leases = {
@@ -117,7 +127,7 @@ const RowSource table_leases = {
 static RowStep
 lease_keys_next_row(RowScan *scan, RowValue *row)
 {
-	LeaseScan  *s = scan->state;
+	LeaseScan *s = scan->state;
 	const LeaseEntry *lease;
 
 	if (s->kv != NULL)

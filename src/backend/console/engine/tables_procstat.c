@@ -1,6 +1,6 @@
 /*
  * tables_procstat.c
- *	  Tables over the process statistics (storage/ipc/procstat.h): watches, log.
+ *    Tables over the process statistics (storage/ipc/procstat.h): watches, log.
  */
 #include "server.h"
 
@@ -19,7 +19,7 @@
 
 typedef struct WatchesScan
 {
-	uint32_t	position;
+	uint32_t position;
 	ProcStatWatch entry;
 } WatchesScan;
 
@@ -31,10 +31,10 @@ watches_next(RowScan *scan, RowValue *row)
 {
 	WatchesScan *s = scan->state;
 	const ProcStatWatch *entry = &s->entry;
-	KeyRange	range;
-	int32_t		pid;
-	bool		is_own;
-	Buf			keys;
+	KeyRange range;
+	int32_t pid;
+	bool is_own;
+	Buf keys;
 
 	if (!procstat_watch_next(&s->position, &s->entry, &pid))
 		return ROW_END;
@@ -59,8 +59,11 @@ watches_next(RowScan *scan, RowValue *row)
 
 static const RowColumn watches_columns[] = {
 	ROW_COLUMN("pid", PG_INT4, "Process of the connection, as in sessions."),
-	ROW_COLUMN("username", PG_TEXT, "Who watches; empty: nobody was logged in."),
-	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "What is watched, as GRANT takes it; long keys are cut.  Of others, administrators see it."),
+	ROW_COLUMN("username", PG_TEXT,
+			   "Who watches; empty: nobody was logged in."),
+	ROW_COLUMN_OR_NULL(
+		"keys", PG_TEXT,
+		"What is watched, as GRANT takes it; long keys are cut.  Of others, administrators see it."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the watch began."),
 };
 
@@ -79,7 +82,7 @@ const RowSource table_watches = {
 
 typedef struct LogScan
 {
-	uint32_t	position;
+	uint32_t position;
 	ProcStatLogLine line;
 } LogScan;
 
@@ -87,16 +90,20 @@ typedef struct LogScan
 static RowStep
 log_next(RowScan *scan, RowValue *row)
 {
-	static const char *const levels[] = {"debug", "info", "warning", "error", "fatal", "panic"};
-	LogScan    *s = scan->state;
+	static const char *const levels[] = {"debug", "info",  "warning",
+										 "error", "fatal", "panic"};
+	LogScan *s = scan->state;
 	const ProcStatLogLine *line = &s->line;
 
-	if (!row_access_server(scan->view) || !procstat_log_next(&s->position, &s->line))
+	if (!row_access_server(scan->view) ||
+		!procstat_log_next(&s->position, &s->line))
 		return ROW_END;
 	scan->rowid = s->position;
 	row[0] = row_time(line->at_ms);
-	row[1] = row_literal(line->level >= 0 && line->level < (int32_t) lengthof(levels) ?
-						 levels[line->level] : NULL);
+	row[1] = row_literal(line->level >= 0 &&
+								 line->level < (int32_t) lengthof(levels) ?
+							 levels[line->level] :
+							 NULL);
 	row[2] = row_text(bytes_from_cstr(line->process));
 	row[3] = row_number(line->pid);
 	row[4] = row_text(bytes_from_cstr(line->message));

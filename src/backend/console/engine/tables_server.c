@@ -1,6 +1,6 @@
 /*
  * tables_server.c
- *	  This server: sessions, processes, settings, hba_file_rules, modules.
+ *    This server: sessions, processes, settings, hba_file_rules, modules.
  *
  * Users see their own sessions.  The role clav_status opens the rest.
  */
@@ -21,7 +21,7 @@
 
 typedef struct ServerScan
 {
-	uint32_t	i;
+	uint32_t i;
 	const HbaRule *rule;
 } ServerScan;
 
@@ -45,17 +45,14 @@ tables_rpc_name(uint32_t rpc)
 }
 
 static const char *const state_names[] = {
-	[SLOT_FREE] = "free",
-	[SLOT_STARTING] = "starting",
-	[SLOT_HANDSHAKE] = "handshake",
-	[SLOT_IDLE] = "idle",
-	[SLOT_ACTIVE] = "active",
-	[SLOT_DEAD] = "ended",
+	[SLOT_FREE] = "free",			[SLOT_STARTING] = "starting",
+	[SLOT_HANDSHAKE] = "handshake", [SLOT_IDLE] = "idle",
+	[SLOT_ACTIVE] = "active",		[SLOT_DEAD] = "ended",
 };
 
 /*
- * The next slot that belongs to a process; NULL: there are no more.  *state is one of
- * state_names.
+ * The next slot that belongs to a process; NULL: there are no more.  *state is
+ * one of state_names.
  */
 static const ProcSlot *
 next_slot(ServerScan *s, uint32_t *state)
@@ -75,7 +72,8 @@ next_slot(ServerScan *s, uint32_t *state)
 static bool
 may_see_session(const RowView *view, int i, const ProcSlot *slot)
 {
-	return i == control_own_slot() || row_access_server(view) || row_access_slot_user(view, slot->user);
+	return i == control_own_slot() || row_access_server(view) ||
+		   row_access_slot_user(view, slot->user);
 }
 
 static const char *const protocols[] = {NULL, "grpc", "http", "console"};
@@ -96,35 +94,42 @@ static RowStep
 sessions_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
-	uint32_t	state;
+	uint32_t state;
 	const ProcSlot *slot = next_slot(s, &state);
-	uint32_t	rpc;
-	uint32_t	nstreams;
+	uint32_t rpc;
+	uint32_t nstreams;
 
 	if (slot == NULL)
 		return ROW_END;
 	/* the first slots are those of the server's own processes */
-	if (s->i <= control_sizes()->auxiliary_slots || !may_see_session(scan->view, (int) s->i - 1, slot))
+	if (s->i <= control_sizes()->auxiliary_slots ||
+		!may_see_session(scan->view, (int) s->i - 1, slot))
 		return ROW_HIDDEN;
 	rpc = atomic_load_explicit(&slot->current_rpc, memory_order_relaxed);
 	/* this query began after the last count */
-	nstreams = (int) s->i - 1 == control_own_slot() ? 1 :
-		atomic_load_explicit(&slot->nstreams, memory_order_relaxed);
+	nstreams = (int) s->i - 1 == control_own_slot() ?
+				   1 :
+				   atomic_load_explicit(&slot->nstreams, memory_order_relaxed);
 	if (state == SLOT_IDLE && nstreams > 0)
 		state = SLOT_ACTIVE;
 	scan->rowid = s->i;
-	row[SESSION_PID] = row_number(atomic_load_explicit(&slot->pid, memory_order_relaxed));
+	row[SESSION_PID] =
+		row_number(atomic_load_explicit(&slot->pid, memory_order_relaxed));
 	row[SESSION_USERNAME] = slot_text(scan, slot->user, sizeof(slot->user));
 	row[SESSION_ADDRESS] = slot_text(scan, slot->peer, sizeof(slot->peer));
 	row[SESSION_STATE] = row_literal(state_names[state]);
 	row[SESSION_RPC] = row_literal(tables_rpc_name(rpc));
 	row[SESSION_STREAMS] = row_number(nstreams);
-	row[SESSION_WATCHES] = row_number(atomic_load_explicit(&slot->nwatches, memory_order_relaxed));
+	row[SESSION_WATCHES] =
+		row_number(atomic_load_explicit(&slot->nwatches, memory_order_relaxed));
 	row[SESSION_SINCE] = row_time(slot->started_ms);
-	row[SESSION_PROTOCOL] = name_of(protocols, lengthof(protocols), atomic_load(&slot->protocol));
+	row[SESSION_PROTOCOL] =
+		name_of(protocols, lengthof(protocols), atomic_load(&slot->protocol));
 	row[SESSION_TLS] = row_number(atomic_load(&slot->is_tls) != 0);
-	row[SESSION_CERTIFICATE] = row_number(atomic_load(&slot->has_certificate) != 0);
-	row[SESSION_WAIT] = name_of(waits, lengthof(waits), atomic_load(&slot->wait));
+	row[SESSION_CERTIFICATE] =
+		row_number(atomic_load(&slot->has_certificate) != 0);
+	row[SESSION_WAIT] =
+		name_of(waits, lengthof(waits), atomic_load(&slot->wait));
 	row[SESSION_RECEIVED] = row_number((int64_t) atomic_load(&slot->received));
 	row[SESSION_SENT] = row_number((int64_t) atomic_load(&slot->sent));
 	return ROW_FOUND;
@@ -132,17 +137,24 @@ sessions_next(RowScan *scan, RowValue *row)
 
 static const RowColumn sessions_columns[] = {
 	ROW_COLUMN("pid", PG_INT4, "Process that serves the connection."),
-	ROW_COLUMN("username", PG_TEXT, "The last user of the connection; empty: none yet."),
+	ROW_COLUMN("username", PG_TEXT,
+			   "The last user of the connection; empty: none yet."),
 	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
-	ROW_COLUMN("state", PG_TEXT, "handshake, idle or active: a call or a statement is open."),
+	ROW_COLUMN("state", PG_TEXT,
+			   "handshake, idle or active: a call or a statement is open."),
 	ROW_COLUMN_OR_NULL("rpc", PG_TEXT, "The call that runs; NULL: none."),
-	ROW_COLUMN("streams", PG_INT4, "Calls, streams and statements that are open."),
+	ROW_COLUMN("streams", PG_INT4,
+			   "Calls, streams and statements that are open."),
 	ROW_COLUMN("watches", PG_INT4, "Watches on these streams."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the connection began."),
-	ROW_COLUMN_OR_NULL("protocol", PG_TEXT, "grpc, http or console; NULL: not known yet."),
+	ROW_COLUMN_OR_NULL("protocol", PG_TEXT,
+					   "grpc, http or console; NULL: not known yet."),
 	ROW_COLUMN("tls", PG_BOOL, "Whether the connection is encrypted."),
-	ROW_COLUMN("certificate", PG_BOOL, "Whether the client has shown a certificate."),
-	ROW_COLUMN("wait", PG_TEXT, "What the connection waits for: client, raft worker or authenticator."),
+	ROW_COLUMN("certificate", PG_BOOL,
+			   "Whether the client has shown a certificate."),
+	ROW_COLUMN(
+		"wait", PG_TEXT,
+		"What the connection waits for: client, raft worker or authenticator."),
 	ROW_COLUMN("received", PG_INT8, "Bytes from the client."),
 	ROW_COLUMN("sent", PG_INT8, "Bytes to the client."),
 };
@@ -166,20 +178,22 @@ static RowStep
 processes_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
-	uint32_t	state;
+	uint32_t state;
 	const ProcSlot *slot = next_slot(s, &state);
-	int64_t		since_ms;
+	int64_t since_ms;
 
 	if (slot == NULL || !row_access_server(scan->view))
 		return ROW_END;
 	scan->rowid = s->i;
 	row[0] = row_number(atomic_load_explicit(&slot->pid, memory_order_relaxed));
-	row[1] = row_literal(control_is_internal((int) s->i - 1) ? "server" : "client");
+	row[1] =
+		row_literal(control_is_internal((int) s->i - 1) ? "server" : "client");
 	row[2] = row_literal(state_names[state]);
 	row[3] = row_time(slot->started_ms);
 	since_ms = atomic_load_explicit(&slot->hold.since_ms, memory_order_relaxed);
 	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) == 0)
-		since_ms = atomic_load_explicit(&slot->pin.since_ms, memory_order_relaxed);
+		since_ms =
+			atomic_load_explicit(&slot->pin.since_ms, memory_order_relaxed);
 	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) != 0 ||
 		atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0)
 		row[4] = row_real((double) (clock_monotonic_ms() - since_ms) / 1000);
@@ -188,17 +202,22 @@ processes_next(RowScan *scan, RowValue *row)
 
 static const RowColumn processes_columns[] = {
 	ROW_COLUMN("pid", PG_INT4, "The process."),
-	ROW_COLUMN("kind", PG_TEXT, "client: it serves a connection; server: it works for the server."),
+	ROW_COLUMN(
+		"kind", PG_TEXT,
+		"client: it serves a connection; server: it works for the server."),
 	ROW_COLUMN("state", PG_TEXT, "starting, handshake, idle or active."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When it was started."),
-	ROW_COLUMN_OR_NULL("reading", PG_FLOAT8, "Seconds that it has read one version of the store; NULL: it reads none."),
+	ROW_COLUMN_OR_NULL(
+		"reading", PG_FLOAT8,
+		"Seconds that it has read one version of the store; NULL: it reads none."),
 };
 
 const RowSource table_processes = {
 	.schema = "public",
 	.name = "processes",
 	.oid = 20011,
-	.comment = "Processes of the server, except the postmaster and the raft worker.",
+	.comment =
+		"Processes of the server, except the postmaster and the raft worker.",
 	ROW_COLUMNS(processes_columns),
 	.usual_rows = 100,
 	.state_bytes = sizeof(ServerScan),
@@ -212,14 +231,15 @@ static RowStep
 settings_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
-	GucInfo		info;
+	GucInfo info;
 
 	if (!row_access_server(scan->view) || !guc_describe(s->i++, &info))
 		return ROW_END;
 	row[0] = row_literal(info.name);
 	row[1] = row_without_secrets(scan, bytes_from_cstr(info.value));
 	row[2] = row_literal(info.unit);
-	row[3] = row_text(bytes_from_cstr(mcx_strdup(rowsource_row_memory(scan), info.default_value)));
+	row[3] = row_text(bytes_from_cstr(
+		mcx_strdup(rowsource_row_memory(scan), info.default_value)));
 	row[4] = row_number(info.when == GUC_START);
 	row[5] = row_literal(info.group);
 	row[6] = row_literal(info.text);
@@ -231,7 +251,9 @@ static const RowColumn settings_columns[] = {
 	ROW_COLUMN("value", PG_TEXT, "The value that is in force."),
 	ROW_COLUMN("unit", PG_TEXT, "Unit of the value; empty: none."),
 	ROW_COLUMN("default_value", PG_TEXT, "The value without any setting."),
-	ROW_COLUMN("needs_restart", PG_BOOL, "Whether a change has to wait for a restart; others need a reload."),
+	ROW_COLUMN(
+		"needs_restart", PG_BOOL,
+		"Whether a change has to wait for a restart; others need a reload."),
 	ROW_COLUMN("topic", PG_TEXT, "What the setting belongs to."),
 	ROW_COLUMN("description", PG_TEXT, "What it does."),
 };
@@ -267,7 +289,8 @@ hba_file_rules_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn hba_file_rules_columns[] = {
-	ROW_COLUMN("line", PG_INT4, "Line in claviger_hba.conf.  The first rule that fits decides."),
+	ROW_COLUMN("line", PG_INT4,
+			   "Line in claviger_hba.conf.  The first rule that fits decides."),
 	ROW_COLUMN("rule", PG_TEXT, "The rule."),
 	ROW_COLUMN("method", PG_TEXT, "The authentication method."),
 };
@@ -288,10 +311,10 @@ modules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 	const HbaModule *module = hba_hook_module(s->i++);
-	Cursor		settings;
-	Bytes		name;
-	Bytes		value;
-	Buf			text;
+	Cursor settings;
+	Bytes name;
+	Bytes value;
+	Buf text;
 
 	if (module == NULL || !row_access_server(scan->view))
 		return ROW_END;
@@ -302,8 +325,9 @@ modules_next(RowScan *scan, RowValue *row)
 		/* here the value has no quotes any more */
 		if (is_secret((const char *) name.data, name.len))
 			value = BYTES_LITERAL("***");
-		buf_printf(&text, "%s%.*s=%.*s", text.len > 0 ? " " : "", (int) name.len,
-				   (const char *) name.data, (int) value.len, (const char *) value.data);
+		buf_printf(&text, "%s%.*s=%.*s", text.len > 0 ? " " : "",
+				   (int) name.len, (const char *) name.data, (int) value.len,
+				   (const char *) value.data);
 	}
 	row[0] = row_text(bytes_from_cstr(module->module));
 	row[1] = row_text(buf_bytes(&text));
@@ -319,7 +343,8 @@ const RowSource table_modules = {
 	.schema = "public",
 	.name = "modules",
 	.oid = 20014,
-	.comment = "Modules of the setting modules; those of HBA rules are in hba_file_rules.",
+	.comment =
+		"Modules of the setting modules; those of HBA rules are in hba_file_rules.",
 	ROW_COLUMNS(modules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = modules_next,
@@ -337,11 +362,12 @@ row_without_secrets(RowScan *scan, Bytes text)
 static RowValue
 slot_text(RowScan *scan, const char *text, size_t size)
 {
-	size_t		len = strnlen(text, size);
+	size_t len = strnlen(text, size);
 
 	return (RowValue) {
 		.kind = ROW_BYTES,
-		.bytes = bytes_make(mcx_strndup(rowsource_row_memory(scan), text, len), len)};
+		.bytes = bytes_make(mcx_strndup(rowsource_row_memory(scan), text, len),
+							len)};
 }
 
 /*
@@ -351,7 +377,8 @@ slot_text(RowScan *scan, const char *text, size_t size)
 static bool
 is_secret(const char *name, size_t len)
 {
-	static const char *const words[] = {"password", "passwd", "secret", "token"};
+	static const char *const words[] = {"password", "passwd", "secret",
+										"token"};
 
 	if (len >= 5 && memcmp(name + len - 5, "_file", 5) == 0)
 		return false;
@@ -372,13 +399,13 @@ Bytes
 tables_without_secrets(MemContext *mcx, Bytes text)
 {
 	const char *pos = mcx_strndup(mcx, text.data, text.len);
-	bool		in_quotes = false;
-	Buf			out;
+	bool in_quotes = false;
+	Buf out;
 
 	buf_init(&out, mcx);
 	while (*pos != '\0')
 	{
-		size_t		name_len = strcspn(pos, " \t;,=\"");
+		size_t name_len = strcspn(pos, " \t;,=\"");
 
 		if (pos[name_len] != '=' || !is_secret(pos, name_len))
 		{
@@ -389,7 +416,8 @@ tables_without_secrets(MemContext *mcx, Bytes text)
 			continue;
 		}
 		buf_printf(&out, "%.*s=***", (int) name_len, pos);
-		for (pos += name_len + 1; *pos != '\0' && (in_quotes || strchr(" \t;", *pos) == NULL); pos++)
+		for (pos += name_len + 1;
+			 *pos != '\0' && (in_quotes || strchr(" \t;", *pos) == NULL); pos++)
 			in_quotes ^= *pos == '"';
 	}
 	return buf_bytes(&out);

@@ -1,6 +1,6 @@
 /*
  * grammar.y
- *	  PostgreSQL's queries, and administration in PostgreSQL's and etcd's words.
+ *    PostgreSQL's queries, and administration in PostgreSQL's and etcd's words.
  *
  * A query is written in SQLite's dialect while it is parsed, bottom up: query.c and
  * expr.c have the texts.  Any other statement becomes fields of a Statement,

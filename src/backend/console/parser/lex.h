@@ -1,6 +1,7 @@
 /*
  * lex.h
- *	  Between the scanner and the grammar: tokens, and the function that gives the next one.
+ *    Between the scanner and the grammar: tokens, and the function that gives
+ *    the next one.
  */
 #ifndef CONSOLE_PARSER_LEX_H
 #define CONSOLE_PARSER_LEX_H
@@ -10,7 +11,10 @@
 
 #include "console/grammar.h"
 
-/* scan.c.  Returns 0 at the end, and an error token once the parser has failed. */
-extern int	grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p);
+/*
+ * scan.c.  Returns 0 at the end, and an error token once the parser has failed.
+ */
+extern int grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location,
+					   Parser *p);
 
-#endif							/* CONSOLE_PARSER_LEX_H */
+#endif /* CONSOLE_PARSER_LEX_H */

@@ -1,6 +1,6 @@
 /*
  * parser.c
- *	  Memory, errors and texts while a statement is parsed.
+ *    Memory, errors and texts while a statement is parsed.
  */
 #include "server.h"
 
@@ -30,15 +30,16 @@ parser_spend(Parser *p, size_t steps)
 {
 	p->work += steps;
 	if (p->work > SQL_MAX_WORK_BYTES)
-		parser_fail(p, p->token_at, "54001", "statement is too long or too deeply nested");
+		parser_fail(p, p->token_at, "54001",
+					"statement is too long or too deeply nested");
 }
 
 /* Record an error at a byte offset.  Only the first error is kept. */
 void
-parser_fail(Parser *p, size_t at, const char *sqlstate, const char *format,...)
+parser_fail(Parser *p, size_t at, const char *sqlstate, const char *format, ...)
 {
-	char		message[sizeof(p->error->message)];
-	va_list		args;
+	char message[sizeof(p->error->message)];
+	va_list args;
 
 	if (parser_has_failed(p))
 		return;
@@ -50,8 +51,8 @@ parser_fail(Parser *p, size_t at, const char *sqlstate, const char *format,...)
 }
 
 void
-parser_fail_hint(Parser *p, size_t at, const char *sqlstate, const char *message,
-				 const char *hint)
+parser_fail_hint(Parser *p, size_t at, const char *sqlstate,
+				 const char *message, const char *hint)
 {
 	if (parser_has_failed(p))
 		return;
@@ -68,7 +69,7 @@ parser_has_failed(const Parser *p)
 int
 parser_position(Bytes text, size_t at)
 {
-	int			position = 1;
+	int position = 1;
 
 	for (size_t i = 0; i < at && i < text.len; i++)
 		position += (text.data[i] & 0xc0) != 0x80;
@@ -84,7 +85,7 @@ text_literal(Parser *p, const char *text)
 Text
 text_bytes(Parser *p, Bytes bytes)
 {
-	Piece	   *piece = parser_alloc(p, sizeof(*piece));
+	Piece *piece = parser_alloc(p, sizeof(*piece));
 
 	piece->text = (const char *) bytes.data;
 	piece->len = (uint32_t) bytes.len;
@@ -95,8 +96,8 @@ text_bytes(Parser *p, Bytes bytes)
 Text
 text_name(Parser *p, const char *name)
 {
-	char	   *quoted = parser_alloc(p, strlen(name) * 2 + 3);
-	char	   *out = quoted;
+	char *quoted = parser_alloc(p, strlen(name) * 2 + 3);
+	char *out = quoted;
 
 	*out++ = '"';
 	for (const char *c = name; *c != '\0'; c++)
@@ -117,9 +118,9 @@ Text
 text_string(Parser *p, Bytes string)
 {
 	static const char digits[] = "0123456789abcdef";
-	char	   *quoted = parser_alloc(p, string.len * 2 + 5);
-	char	   *out = quoted;
-	bool		is_plain = utf8_is_text(string);
+	char *quoted = parser_alloc(p, string.len * 2 + 5);
+	char *out = quoted;
+	bool is_plain = utf8_is_text(string);
 
 	*out++ = '\'';
 	if (!is_plain)
@@ -129,7 +130,7 @@ text_string(Parser *p, Bytes string)
 	}
 	for (size_t i = 0; i < string.len; i++)
 	{
-		uint8_t		c = string.data[i];
+		uint8_t c = string.data[i];
 
 		if (!is_plain)
 			*out++ = digits[c >> 4];
@@ -148,12 +149,12 @@ text_string(Parser *p, Bytes string)
 Text
 text_fill_array(Parser *p, const char *format, const Text *texts, size_t n)
 {
-	Text		whole = {NULL, NULL};
-	size_t		used = 0;
+	Text whole = {NULL, NULL};
+	size_t used = 0;
 
 	while (*format != '\0')
 	{
-		size_t		len = strcspn(format, "@");
+		size_t len = strcspn(format, "@");
 
 		if (len > 0)
 			text_add(&whole, text_bytes(p, bytes_make(format, len)));
@@ -183,7 +184,7 @@ text_add(Text *text, Text more)
 {
 	if (text_is_empty(more))
 		return;
-	Assert(more.last->next == NULL);	/* else it is used twice */
+	Assert(more.last->next == NULL); /* else it is used twice */
 	if (text_is_empty(*text))
 		text->first = more.first;
 	else
@@ -206,8 +207,8 @@ text_has_column(Parser *p, Text text)
 const char *
 text_join(Parser *p, Text text)
 {
-	char	   *whole = parser_alloc(p, length_of(text) + 1);
-	char	   *out = whole;
+	char *whole = parser_alloc(p, length_of(text) + 1);
+	char *out = whole;
 
 	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
 		out = mempcpy(out, piece->text, piece->len);
@@ -222,12 +223,13 @@ text_join(Parser *p, Text text)
 const char *
 text_write(Parser *p, Text text)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, p->work_mcx);
 	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
 	{
-		if (out.len > 0 && piece->len > 0 && !is_delimiter((char) out.data[out.len - 1]) &&
+		if (out.len > 0 && piece->len > 0 &&
+			!is_delimiter((char) out.data[out.len - 1]) &&
 			!is_delimiter(piece->text[0]))
 			buf_put_u8(&out, ' ');
 		buf_append(&out, piece->text, piece->len);
@@ -238,7 +240,7 @@ text_write(Parser *p, Text text)
 static size_t
 length_of(Text text)
 {
-	size_t		len = 0;
+	size_t len = 0;
 
 	for (const Piece *piece = text.first; piece != NULL; piece = piece->next)
 		len += piece->len;

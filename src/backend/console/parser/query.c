@@ -1,6 +1,6 @@
 /*
  * query.c
- *	  SELECT and its kind: put together in SQLite's dialect.
+ *    SELECT and its kind: put together in SQLite's dialect.
  */
 #include "server.h"
 
@@ -19,9 +19,10 @@
 typedef struct Output
 {
 	const char *name;
-	Expr	   *expr;
-	Piece	   *before;			/* both empty until query_finish(): around the column's text */
-	Piece	   *after;
+	Expr *expr;
+	Piece
+		*before; /* both empty until query_finish(): around the column's text */
+	Piece *after;
 } Output;
 
 /*
@@ -30,15 +31,15 @@ typedef struct Output
  */
 struct Query
 {
-	Text		text;
-	Output	   *outputs;
-	uint32_t	noutputs;
-	bool		has_star;
-	bool		is_simple;		/* may stand beside UNION as it is */
-	bool		is_values;
-	Scope	   *outer;			/* the scope around it */
-	Query	   *next;			/* the next SELECT of a combination */
-	Query	   *last;
+	Text text;
+	Output *outputs;
+	uint32_t noutputs;
+	bool has_star;
+	bool is_simple; /* may stand beside UNION as it is */
+	bool is_values;
+	Scope *outer; /* the scope around it */
+	Query *next;  /* the next SELECT of a combination */
+	Query *last;
 };
 
 /* WITH name AS (query) */
@@ -59,14 +60,15 @@ static PgType output_type(const Query *query, uint32_t i, bool *is_guess);
 static const Expr *sorted_expr(const Query *query, const Expr *by);
 static bool may_be_null(const Expr *e);
 static Text wrapped(Parser *p, const Query *query, bool always);
-static void add_outputs(Parser *p, const char *table, const Query *query, const NameList *names);
+static void add_outputs(Parser *p, const char *table, const Query *query,
+						const NameList *names);
 static void show_objects(const Query *query);
 
 /* Append a name to the list, which is created if it is NULL. */
 NameList *
 query_name_list(Parser *p, NameList *list, const char *name)
 {
-	uint32_t	cap;
+	uint32_t cap;
 
 	if (list == NULL)
 		list = parser_alloc(p, sizeof(*list));
@@ -82,7 +84,7 @@ query_name_list(Parser *p, NameList *list, const char *name)
 static Query *
 make(Parser *p, Scope *outer, uint32_t max_outputs)
 {
-	Query	   *query = parser_alloc(p, sizeof(*query));
+	Query *query = parser_alloc(p, sizeof(*query));
 
 	query->outputs = parser_alloc(p, max_outputs * sizeof(*query->outputs));
 	query->is_simple = true;
@@ -95,27 +97,31 @@ make(Parser *p, Scope *outer, uint32_t max_outputs)
 Query *
 query_select(Parser *p, const SelectParts *parts)
 {
-	ExprList   *list = without_stars(p, parts->columns);
-	Query	   *query = make(p, scope_outer(p->scope), list->n);
-	Text		columns = {NULL, NULL};
-	Text		from = parts->from;
-	Text		text;
+	ExprList *list = without_stars(p, parts->columns);
+	Query *query = make(p, scope_outer(p->scope), list->n);
+	Text columns = {NULL, NULL};
+	Text from = parts->from;
+	Text text;
 
 	Assert(p->scope != NULL);
 	if (list->n > MAX_COLUMNS)
-		parser_fail(p, list->first->at, "54011", "a query can have at most %d columns",
-					MAX_COLUMNS);
+		parser_fail(p, list->first->at, "54011",
+					"a query can have at most %d columns", MAX_COLUMNS);
 	for (Expr *e = list->first; e != NULL; e = e->next)
 		columns = text_list(p, columns, ", ", column_text(p, query, e, &from));
-	text = text_fill(p, parts->is_distinct ? "SELECT DISTINCT @" : "SELECT @", columns);
+	text = text_fill(p, parts->is_distinct ? "SELECT DISTINCT @" : "SELECT @",
+					 columns);
 	if (!text_is_empty(from))
 		text = text_fill(p, "@ FROM @", text, from);
 	if (parts->where != NULL)
-		text = text_fill(p, "@ WHERE @", text, expr_condition(p, parts->where, BIND_NONE));
+		text = text_fill(p, "@ WHERE @", text,
+						 expr_condition(p, parts->where, BIND_NONE));
 	if (parts->group != NULL)
-		text = text_fill(p, "@ GROUP BY @", text, expr_list_text(p, parts->group));
+		text =
+			text_fill(p, "@ GROUP BY @", text, expr_list_text(p, parts->group));
 	if (parts->having != NULL)
-		text = text_fill(p, "@ HAVING @", text, expr_condition(p, parts->having, BIND_NONE));
+		text = text_fill(p, "@ HAVING @", text,
+						 expr_condition(p, parts->having, BIND_NONE));
 	query->text = text;
 	return query;
 }
@@ -127,13 +133,13 @@ query_select(Parser *p, const SelectParts *parts)
 static ExprList *
 without_stars(Parser *p, const ExprList *columns)
 {
-	ExprList   *list = NULL;
-	Expr	   *next;
+	ExprList *list = NULL;
+	Expr *next;
 
 	for (Expr *e = columns->first; e != NULL; e = next)
 	{
 		const Source *source = e->is_star ? scope_columns(p, e->name) : NULL;
-		ExprList	named = {NULL, NULL, 0};
+		ExprList named = {NULL, NULL, 0};
 
 		next = e->next;
 		e->next = NULL;
@@ -141,7 +147,8 @@ without_stars(Parser *p, const ExprList *columns)
 			named = (ExprList) {e, e, 1};
 		/* the last column comes first */
 		for (; source != NULL; source = source->next)
-			(void) expr_list_prepend(expr_column(p, e->at, source->table, source->column), &named);
+			(void) expr_list_prepend(
+				expr_column(p, e->at, source->table, source->column), &named);
 		list = expr_list_join(p, list, &named);
 	}
 	return list;
@@ -151,9 +158,9 @@ without_stars(Parser *p, const ExprList *columns)
 static Text
 column_text(Parser *p, Query *query, Expr *e, Text *from)
 {
-	Output	   *output = &query->outputs[query->noutputs++];
-	Text		before;
-	Text		after;
+	Output *output = &query->outputs[query->noutputs++];
+	Text before;
+	Text after;
 
 	output->name = e->name == NULL ? "?column?" : e->name;
 	output->expr = e;
@@ -165,19 +172,23 @@ column_text(Parser *p, Query *query, Expr *e, Text *from)
 	output->before = empty_piece(p, &before);
 	output->after = empty_piece(p, &after);
 	return text_fill(p, "@@@ AS @", before,
-					 e->is_set ? set_as_table(p, e, from) : expr_text(p, e, BIND_NONE), after,
-					 text_name(p, output->name));
+					 e->is_set ? set_as_table(p, e, from) :
+								 expr_text(p, e, BIND_NONE),
+					 after, text_name(p, output->name));
 }
 
-/* SELECT unnest(a) FROM t is SELECT rows1.value FROM t, json_each(a) AS rows1. */
+/*
+ * SELECT unnest(a) FROM t is SELECT rows1.value FROM t, json_each(a) AS rows1.
+ */
 static Text
 set_as_table(Parser *p, Expr *e, Text *from)
 {
-	char	   *name = parser_alloc(p, 16);
+	char *name = parser_alloc(p, 16);
 
 	snprintf(name, 16, "rows%u", ++p->nsets);
 	*from = text_list(p, *from, ", ",
-					  text_fill(p, "json_each(pg_json(@)) AS @", e->text, text_literal(p, name)));
+					  text_fill(p, "json_each(pg_json(@)) AS @", e->text,
+								text_literal(p, name)));
 	return text_fill(p, "@.value", text_literal(p, name));
 }
 
@@ -193,20 +204,21 @@ Query *
 query_values(Parser *p, ExprList *rows)
 {
 	const ExprList *first = rows->first->row;
-	Query	   *query = make(p, p->scope, first->n);
-	Text		text = {NULL, NULL};
+	Query *query = make(p, p->scope, first->n);
+	Text text = {NULL, NULL};
 
 	Assert(rows->n > 0);
 	for (Expr *row = rows->first; row != NULL; row = row->next)
 	{
 		if (row->row->n != first->n)
-			parser_fail(p, row->at, "42601", "VALUES lists must all be the same length");
+			parser_fail(p, row->at, "42601",
+						"VALUES lists must all be the same length");
 		text = text_list(p, text, ", ", row->text);
 	}
 	for (Expr *e = first->first; e != NULL; e = e->next)
 	{
-		char	   *name = parser_alloc(p, 20);
-		Output	   *output = &query->outputs[query->noutputs++];
+		char *name = parser_alloc(p, 20);
+		Output *output = &query->outputs[query->noutputs++];
 
 		snprintf(name, 20, "column%u", query->noutputs);
 		output->name = name;
@@ -220,11 +232,12 @@ query_values(Parser *p, ExprList *rows)
 Query *
 query_table(Parser *p, uint32_t at, const char *schema, const char *name)
 {
-	Alias		alias = {NULL, NULL};
-	Query	   *query = make(p, p->scope, 1);
+	Alias alias = {NULL, NULL};
+	Query *query = make(p, p->scope, 1);
 
 	query->has_star = true;
-	query->text = text_fill(p, "SELECT * FROM @", query_from_table(p, at, schema, name, &alias));
+	query->text = text_fill(p, "SELECT * FROM @",
+							query_from_table(p, at, schema, name, &alias));
 	return query;
 }
 
@@ -234,7 +247,7 @@ query_table(Parser *p, uint32_t at, const char *schema, const char *name)
 Query *
 query_combine(Parser *p, Query *a, const char *what, Query *b)
 {
-	bool		is_several = b->last != b;
+	bool is_several = b->last != b;
 
 	Assert(a != b);
 	a->text = text_fill(p, "@ @ @", wrapped(p, a, false), text_literal(p, what),
@@ -250,19 +263,22 @@ query_combine(Parser *p, Query *a, const char *what, Query *b)
 static Text
 wrapped(Parser *p, const Query *query, bool always)
 {
-	return query->is_simple && !always ? query->text :
-		text_fill(p, "SELECT * FROM (@)", query->text);
+	return query->is_simple && !always ?
+			   query->text :
+			   text_fill(p, "SELECT * FROM (@)", query->text);
 }
 
 /* Add ORDER BY, LIMIT and OFFSET.  SQLite accepts OFFSET only after a LIMIT. */
 void
 query_tail(Parser *p, Query *query, const QueryTail *tail)
 {
-	Expr	   *limit = tail->limit != NULL && tail->limit->is_null ? NULL : tail->limit;
-	Text		text = wrapped(p, query, query->is_values);
+	Expr *limit =
+		tail->limit != NULL && tail->limit->is_null ? NULL : tail->limit;
+	Text text = wrapped(p, query, query->is_values);
 
 	if (tail->sorts != NULL)
-		text = text_fill(p, "@ ORDER BY @", text, query_sort_text(p, query, tail->sorts));
+		text = text_fill(p, "@ ORDER BY @", text,
+						 query_sort_text(p, query, tail->sorts));
 	if (limit != NULL)
 	{
 		expr_match(p, limit, PG_INT8, true);
@@ -271,8 +287,9 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
 	if (tail->offset != NULL)
 	{
 		expr_match(p, tail->offset, PG_INT8, true);
-		text = text_fill(p, limit == NULL ? "@ LIMIT -1 OFFSET @" : "@ OFFSET @", text,
-						 expr_text(p, tail->offset, BIND_NONE));
+		text =
+			text_fill(p, limit == NULL ? "@ LIMIT -1 OFFSET @" : "@ OFFSET @",
+					  text, expr_text(p, tail->offset, BIND_NONE));
 	}
 	query->text = text;
 	query->is_simple = false;
@@ -280,31 +297,35 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
 
 /*
  * PostgreSQL puts NULL behind all other values, and SQLite before them.  But a
- * virtual table that is sorted already gets neither ORDER BY nor LIMIT if NULLS is
- * written: then a million keys are read for the first five.  So it is written only
- * where it makes a difference.
+ * virtual table that is sorted already gets neither ORDER BY nor LIMIT if NULLS
+ * is written: then a million keys are read for the first five.  So it is
+ * written only where it makes a difference.
  */
 Text
 query_sort_text(Parser *p, const Query *query, Sort *sorts)
 {
-	Text		text = {NULL, NULL};
+	Text text = {NULL, NULL};
 
 	for (Sort *sort = sorts; sort != NULL; sort = sort->next)
 	{
-		bool		nulls_first = sort->is_descending;
+		bool nulls_first = sort->is_descending;
 		const char *format = sort->is_descending ? "@ DESC" : "@";
 
 		if (sort->nulls != NULL)
 		{
 			nulls_first = strcmp(sort->nulls, "first") == 0;
 			if (!nulls_first && strcmp(sort->nulls, "last") != 0)
-				parser_fail(p, sort->nulls_at, "42601", "NULLS is followed by FIRST or LAST");
+				parser_fail(p, sort->nulls_at, "42601",
+							"NULLS is followed by FIRST or LAST");
 		}
-		if (nulls_first == sort->is_descending && may_be_null(sorted_expr(query, sort->by)))
+		if (nulls_first == sort->is_descending &&
+			may_be_null(sorted_expr(query, sort->by)))
 			format = nulls_first ? "@ DESC NULLS FIRST" : "@ NULLS LAST";
-		text = text_list(p, text, ", ",
-						 text_fill_array(p, format,
-										 (const Text[]) {expr_text(p, sort->by, BIND_NONE)}, 1));
+		text = text_list(
+			p, text, ", ",
+			text_fill_array(p, format,
+							(const Text[]) {expr_text(p, sort->by, BIND_NONE)},
+							1));
 	}
 	return text;
 }
@@ -342,7 +363,8 @@ query_name(Parser *p, const char *name, const NameList *columns, Query *query)
 	named->columns = columns;
 	named->next = p->with;
 	p->with = named;
-	return text_fill(p, "@@ AS (@)", text_name(p, name), query_name_list_text(p, columns), query->text);
+	return text_fill(p, "@@ AS (@)", text_name(p, name),
+					 query_name_list_text(p, columns), query->text);
 }
 
 void
@@ -365,8 +387,8 @@ query_end(Parser *p, Query *query)
 Expr *
 query_as_value(Parser *p, uint32_t at, Query *query)
 {
-	Expr	   *e = expr_make(p, at, output_type(query, 0, NULL), BIND_WHOLE,
-							  text_fill(p, "(@)", query->text), NULL, NULL);
+	Expr *e = expr_make(p, at, output_type(query, 0, NULL), BIND_WHOLE,
+						text_fill(p, "(@)", query->text), NULL, NULL);
 
 	if (!query->has_star)
 		e->name = query->outputs[0].name;
@@ -377,15 +399,17 @@ query_as_value(Parser *p, uint32_t at, Query *query)
 Expr *
 query_as_array(Parser *p, uint32_t at, Query *query)
 {
-	Expr	   *e;
+	Expr *e;
 
 	if (query->has_star)
 		parser_fail(p, at, "0A000", "ARRAY(SELECT *) is not supported");
 	show_objects(query);
-	e = expr_make(p, at, PG_TEXT_ARRAY, BIND_WHOLE,
-				  text_fill(p, "(SELECT coalesce(array_agg(@), '{}') FROM (@))",
-							text_name(p, query->has_star ? "" : query->outputs[0].name),
-							query->text), NULL, NULL);
+	e = expr_make(
+		p, at, PG_TEXT_ARRAY, BIND_WHOLE,
+		text_fill(p, "(SELECT coalesce(array_agg(@), '{}') FROM (@))",
+				  text_name(p, query->has_star ? "" : query->outputs[0].name),
+				  query->text),
+		NULL, NULL);
 	e->name = "array";
 	return e;
 }
@@ -393,8 +417,8 @@ query_as_array(Parser *p, uint32_t at, Query *query)
 Expr *
 query_exists(Parser *p, uint32_t at, Query *query)
 {
-	Expr	   *e = expr_make(p, at, PG_BOOL, BIND_WHOLE, text_fill(p, "EXISTS (@)", query->text),
-							  NULL, NULL);
+	Expr *e = expr_make(p, at, PG_BOOL, BIND_WHOLE,
+						text_fill(p, "EXISTS (@)", query->text), NULL, NULL);
 
 	e->name = "exists";
 	return e;
@@ -406,11 +430,13 @@ query_in(Parser *p, Expr *e, Query *query, bool is_negated)
 	expr_match(p, e, output_type(query, 0, NULL), false);
 	return expr_make(p, e->at, PG_BOOL, BIND_EQUAL,
 					 text_fill(p, is_negated ? "@ NOT IN (@)" : "@ IN (@)",
-							   expr_text(p, e, BIND_LESS), query->text), e, NULL);
+							   expr_text(p, e, BIND_LESS), query->text),
+					 e, NULL);
 }
 
 Expr *
-query_any(Parser *p, Expr *e, uint32_t at, const char *name, Query *query, bool is_all)
+query_any(Parser *p, Expr *e, uint32_t at, const char *name, Query *query,
+		  bool is_all)
 {
 	if (strcmp(name, is_all ? "<>" : "=") != 0)
 		parser_fail(p, at, "0A000", "only = ANY and <> ALL are supported");
@@ -424,21 +450,25 @@ query_any(Parser *p, Expr *e, uint32_t at, const char *name, Query *query, bool 
  * scope.
  */
 Text
-query_from_table(Parser *p, uint32_t at, const char *schema, const char *name, const Alias *alias)
+query_from_table(Parser *p, uint32_t at, const char *schema, const char *name,
+				 const Alias *alias)
 {
 	const char *shown = alias->name != NULL ? alias->name : name;
 	const NamedQuery *with = schema == NULL ? p->with : NULL;
 
 	if (alias->columns != NULL)
-		parser_fail(p, at, "0A000", "names for the columns of a table are not supported");
+		parser_fail(p, at, "0A000",
+					"names for the columns of a table are not supported");
 	if (schema != NULL)
 		scope_add_unknown(p);
 	if (schema != NULL && strcmp(schema, "information_schema") == 0)
-		return text_fill(p, "@ AS @",
-						 text_name(p, text_join(p, text_fill(p, "information_schema_@",
-															 text_literal(p, name)))),
-						 text_name(p, shown));
-	if (schema != NULL && strcmp(schema, "pg_catalog") != 0 && strcmp(schema, "public") != 0)
+		return text_fill(
+			p, "@ AS @",
+			text_name(p, text_join(p, text_fill(p, "information_schema_@",
+												text_literal(p, name)))),
+			text_name(p, shown));
+	if (schema != NULL && strcmp(schema, "pg_catalog") != 0 &&
+		strcmp(schema, "public") != 0)
 		parser_fail(p, at, "3F000", "schema \"%s\" does not exist", schema);
 	while (with != NULL && strcmp(with->name, name) != 0)
 		with = with->next;
@@ -446,52 +476,61 @@ query_from_table(Parser *p, uint32_t at, const char *schema, const char *name, c
 		add_outputs(p, shown, with->query, with->columns);
 	else
 		scope_add_unknown(p);
-	return alias->name == NULL ? text_name(p, name) :
-		text_fill(p, "@ AS @", text_name(p, name), text_name(p, shown));
+	return alias->name == NULL ?
+			   text_name(p, name) :
+			   text_fill(p, "@ AS @", text_name(p, name), text_name(p, shown));
 }
 
 Text
 query_from_query(Parser *p, Query *query, const Alias *alias)
 {
-	Text		text = text_fill(p, "(@)", query->text);
+	Text text = text_fill(p, "(@)", query->text);
 
 	/* SQLite names the columns of a sub-select only by WITH. */
 	if (alias->columns != NULL)
 		text = text_fill(p, "(WITH renamed@ AS @ SELECT * FROM renamed)",
 						 query_name_list_text(p, alias->columns), text);
 	add_outputs(p, alias->name, query, alias->columns);
-	return alias->name == NULL ? text : text_fill(p, "@ AS @", text, text_name(p, alias->name));
+	return alias->name == NULL ?
+			   text :
+			   text_fill(p, "@ AS @", text, text_name(p, alias->name));
 }
 
 /*
  * A set is a sub-select, whose column has the right name.  But a sub-select in
- * FROM does not see the tables beside it.  So if the arguments name columns, the set
- * is the table-valued function itself, and scope.h renames its column.
+ * FROM does not see the tables beside it.  So if the arguments name columns,
+ * the set is the table-valued function itself, and scope.h renames its column.
  */
 Text
 query_from_function(Parser *p, Expr *call, const Alias *alias)
 {
 	const char *name = alias->name != NULL ? alias->name : call->name;
 	const char *column = alias->columns != NULL ? alias->columns->items[0] :
-		strcmp(call->name, "pg_get_keywords") == 0 ? "word" :
-		strcmp(call->name, "pg_timezone_names") == 0 ? "name" : name;
-	Source		source = {.table = name,.column = column,.type = call->type};
+						 strcmp(call->name, "pg_get_keywords") == 0	  ? "word" :
+						 strcmp(call->name, "pg_timezone_names") == 0 ? "name" :
+																		name;
+	Source source = {.table = name, .column = column, .type = call->type};
 
 	source.is_element = call->is_set && text_has_column(p, call->text);
 	if (call->is_set)
-		source.type = strcmp(call->name, "generate_series") == 0 ? PG_INT4 : PG_TEXT;
+		source.type =
+			strcmp(call->name, "generate_series") == 0 ? PG_INT4 : PG_TEXT;
 	scope_add(p, &source);
 	if (source.is_element)
-		return text_fill(p, "json_each(pg_json(@)) AS @", call->text, text_name(p, name));
-	return text_fill(p, call->is_set ? "(SELECT value AS @ FROM json_each(pg_json(@))) AS @" :
-					 "(SELECT @ AS @) AS @",
-					 call->is_set ? text_name(p, column) : call->text,
-					 call->is_set ? call->text : text_name(p, column), text_name(p, name));
+		return text_fill(p, "json_each(pg_json(@)) AS @", call->text,
+						 text_name(p, name));
+	return text_fill(
+		p,
+		call->is_set ? "(SELECT value AS @ FROM json_each(pg_json(@))) AS @" :
+					   "(SELECT @ AS @) AS @",
+		call->is_set ? text_name(p, column) : call->text,
+		call->is_set ? call->text : text_name(p, column), text_name(p, name));
 }
 
 /* The columns of a sub-select, for scope.h. */
 static void
-add_outputs(Parser *p, const char *table, const Query *query, const NameList *names)
+add_outputs(Parser *p, const char *table, const Query *query,
+			const NameList *names)
 {
 	if (query->has_star || table == NULL)
 	{
@@ -500,9 +539,10 @@ add_outputs(Parser *p, const char *table, const Query *query, const NameList *na
 	}
 	for (uint32_t i = 0; i < query->noutputs; i++)
 	{
-		Source		source = {.table = table};
+		Source source = {.table = table};
 
-		source.column = names != NULL && i < names->n ? names->items[i] : query->outputs[i].name;
+		source.column = names != NULL && i < names->n ? names->items[i] :
+														query->outputs[i].name;
 		source.type = output_type(query, i, &source.is_guess);
 		scope_add(p, &source);
 	}
@@ -511,7 +551,7 @@ add_outputs(Parser *p, const char *table, const Query *query, const NameList *na
 Text
 query_name_list_text(Parser *p, const NameList *names)
 {
-	Text		text = {NULL, NULL};
+	Text text = {NULL, NULL};
 
 	if (names == NULL)
 		return text;
@@ -529,8 +569,8 @@ query_name_list_text(Parser *p, const NameList *names)
 void
 query_finish(Parser *p, Query *query)
 {
-	Statement  *statement = p->statement;
-	bool		has_star = false;
+	Statement *statement = p->statement;
+	bool has_star = false;
 
 	for (const Query *part = query; part != NULL; part = part->next)
 		has_star |= part->has_star;
@@ -539,17 +579,20 @@ query_finish(Parser *p, Query *query)
 	if (has_star)
 		return;
 	statement->ncolumns = query->noutputs;
-	statement->columns = mcx_alloc0(p->mcx, query->noutputs * sizeof(*statement->columns));
+	statement->columns =
+		mcx_alloc0(p->mcx, query->noutputs * sizeof(*statement->columns));
 	for (uint32_t i = 0; i < query->noutputs; i++)
 	{
-		bool		is_guess;
-		PgType		type = output_type(query, i, &is_guess);
-		SqlKind		kind = sqltype_kind(type);
+		bool is_guess;
+		PgType type = output_type(query, i, &is_guess);
+		SqlKind kind = sqltype_kind(type);
 
 		/* SQLite knows the declared type of a column */
 		statement->columns[i].name = mcx_strdup(p->mcx, query->outputs[i].name);
-		statement->columns[i].type = kind == SQL_KIND_OBJECT ? PG_TEXT :
-			kind == SQL_KIND_INTERVAL ? PG_FLOAT8 : is_guess ? PG_UNKNOWN : type;
+		statement->columns[i].type = kind == SQL_KIND_OBJECT   ? PG_TEXT :
+									 kind == SQL_KIND_INTERVAL ? PG_FLOAT8 :
+									 is_guess				   ? PG_UNKNOWN :
+																 type;
 	}
 }
 
@@ -561,7 +604,7 @@ show_objects(const Query *query)
 		for (uint32_t i = 0; i < query->noutputs; i++)
 		{
 			const Output *output = &query->outputs[i];
-			PgType		type = expr_type(output->expr);
+			PgType type = expr_type(output->expr);
 
 			if (output->before == NULL || sqltype_kind(type) != SQL_KIND_OBJECT)
 				continue;
@@ -573,19 +616,21 @@ show_objects(const Query *query)
 }
 
 /*
- * Of the first SELECT that has one.  A constant is a text in the end.  *is_guess:
- * the type is that of other columns with the same name; may be NULL.
+ * Of the first SELECT that has one.  A constant is a text in the end.
+ * *is_guess: the type is that of other columns with the same name; may be NULL.
  */
 static PgType
 output_type(const Query *query, uint32_t i, bool *is_guess)
 {
-	PgType		type = PG_UNKNOWN;
-	bool		is_constant = true;
-	bool		guess = false;
+	PgType type = PG_UNKNOWN;
+	bool is_constant = true;
+	bool guess = false;
 
 	for (; query != NULL && type == PG_UNKNOWN; query = query->next)
 	{
-		const Expr *e = i < query->noutputs && !query->has_star ? query->outputs[i].expr : NULL;
+		const Expr *e = i < query->noutputs && !query->has_star ?
+							query->outputs[i].expr :
+							NULL;
 
 		if (e == NULL)
 			return PG_UNKNOWN;

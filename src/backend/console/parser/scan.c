@@ -1,13 +1,13 @@
 /*
  * scan.c
- *	  Cuts the text of a statement into tokens, by PostgreSQL's rules.
+ *    Cuts the text of a statement into tokens, by PostgreSQL's rules.
  *
  * scan_raw() finds where a token begins and ends, and allocates nothing;
  * scan_first_length() needs no more.  grammar_lex() makes values of the tokens:
  * keywords, names in lower case, and strings without their quotes and escapes.
  *
- * The text of a string constant is in no error, because it may be a password.  The
- * same goes for whatever follows the word PASSWORD.
+ * The text of a string constant is in no error, because it may be a password.
+ * The same goes for whatever follows the word PASSWORD.
  */
 #include "server.h"
 
@@ -20,8 +20,8 @@
 #include "scan.h"
 
 /*
- * PostgreSQL cuts longer names.  Here a name may be that of a role, and a shorter
- * name is another role.
+ * PostgreSQL cuts longer names.  Here a name may be that of a role, and a
+ * shorter name is another role.
  */
 #define NAME_MAX_BYTES 63
 
@@ -29,23 +29,23 @@ typedef enum RawKind
 {
 	RAW_END,
 	RAW_WORD,
-	RAW_QUOTED_NAME,			/* "a" */
-	RAW_STRING,					/* 'a' */
-	RAW_ESCAPED_STRING,			/* E'a' */
-	RAW_DOLLAR_STRING,			/* $tag$a$tag$ */
+	RAW_QUOTED_NAME,	/* "a" */
+	RAW_STRING,			/* 'a' */
+	RAW_ESCAPED_STRING, /* E'a' */
+	RAW_DOLLAR_STRING,	/* $tag$a$tag$ */
 	RAW_NUMBER,
-	RAW_PARAMETER,				/* $1 */
-	RAW_OPERATOR,				/* of one or more characters */
-	RAW_OTHER,					/* one character */
-	RAW_UNFINISHED				/* a string, quoted name or comment without its end */
+	RAW_PARAMETER, /* $1 */
+	RAW_OPERATOR,  /* of one or more characters */
+	RAW_OTHER,	   /* one character */
+	RAW_UNFINISHED /* a string, quoted name or comment without its end */
 } RawKind;
 
 typedef struct Raw
 {
-	RawKind		kind;
-	size_t		begin;
-	size_t		end;
-	size_t		tag_bytes;		/* RAW_DOLLAR_STRING: of $tag$ */
+	RawKind kind;
+	size_t begin;
+	size_t end;
+	size_t tag_bytes; /* RAW_DOLLAR_STRING: of $tag$ */
 } Raw;
 
 /* where a word is a keyword */
@@ -61,8 +61,8 @@ enum
 typedef struct Word
 {
 	const char *text;
-	int			token;
-	int			where;
+	int token;
+	int where;
 } Word;
 
 static const Word keywords[] = {
@@ -74,25 +74,26 @@ static const Word keywords[] = {
 static const char operator_characters[] = "~!@#^&|`?+-*/%<>=";
 
 static bool is_name(Bytes text, const Raw *raw, const char *name, size_t len);
-static Raw	scan_raw(Bytes text, size_t at);
+static Raw scan_raw(Bytes text, size_t at);
 static bool skip_blanks(Bytes text, size_t *at);
 static size_t skip_comment(Bytes text, size_t at);
 static size_t quoted_end(Bytes text, size_t at, bool has_escapes);
-static Raw	scan_dollar(Bytes text, Raw raw);
+static Raw scan_dollar(Bytes text, Raw raw);
 static size_t number_end(Bytes text, size_t at);
 static size_t operator_end(Bytes text, size_t at);
-static int	lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
-static int	find_word(Parser *p, const Raw *raw, const char *name);
-static int	lex_name(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
-static int	lex_number(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
-static int	lex_parameter(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
-static int	lex_operator(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
-static int	lex_other(Parser *p, const Raw *raw);
+static int lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
+static int find_word(Parser *p, const Raw *raw, const char *name);
+static int lex_name(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
+static int lex_number(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
+static int lex_parameter(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
+static int lex_operator(Parser *p, const Raw *raw, GRAMMAR_STYPE *value);
+static int lex_other(Parser *p, const Raw *raw);
 static void lex_unfinished(Parser *p, const Raw *raw);
 static Bytes unquote(Parser *p, const Raw *raw, char quote);
 static Bytes unescape(Parser *p, const Raw *raw);
 static size_t escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out);
-static size_t escape_unicode(Parser *p, size_t at, size_t end, size_t ndigits, uint8_t **out);
+static size_t escape_unicode(Parser *p, size_t at, size_t end, size_t ndigits,
+							 uint8_t **out);
 
 /* The byte at a position, or 0 behind the end.  The text has no zero bytes. */
 static inline uint8_t
@@ -110,7 +111,8 @@ is_digit(uint8_t c)
 static inline bool
 begins_word(uint8_t c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || c >= 0x80;
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' ||
+		   c >= 0x80;
 }
 
 static inline bool
@@ -140,12 +142,13 @@ bool
 scan_find_name(Bytes text, const char *name, size_t *at)
 {
 	const char *dot = strchr(name, '.');
-	size_t		len = dot == NULL ? strlen(name) : (size_t) (dot - name);
-	Raw			raw = scan_raw(text, 0);
+	size_t len = dot == NULL ? strlen(name) : (size_t) (dot - name);
+	Raw raw = scan_raw(text, 0);
 
-	for (; raw.kind != RAW_END && raw.kind != RAW_UNFINISHED; raw = scan_raw(text, raw.end))
+	for (; raw.kind != RAW_END && raw.kind != RAW_UNFINISHED;
+		 raw = scan_raw(text, raw.end))
 	{
-		Raw			second;
+		Raw second;
 
 		if (!is_name(text, &raw, name, len))
 			continue;
@@ -166,10 +169,11 @@ scan_find_name(Bytes text, const char *name, size_t *at)
 static bool
 is_name(Bytes text, const Raw *raw, const char *name, size_t len)
 {
-	bool		is_quoted = raw->kind == RAW_QUOTED_NAME;
+	bool is_quoted = raw->kind == RAW_QUOTED_NAME;
 	const uint8_t *word = text.data + raw->begin + is_quoted;
 
-	if ((!is_quoted && raw->kind != RAW_WORD) || raw->end - raw->begin != len + 2 * is_quoted)
+	if ((!is_quoted && raw->kind != RAW_WORD) ||
+		raw->end - raw->begin != len + 2 * is_quoted)
 		return false;
 	for (size_t i = 0; i < len; i++)
 	{
@@ -183,11 +187,11 @@ is_name(Bytes text, const Raw *raw, const char *name, size_t len)
 size_t
 scan_first_length(Bytes text)
 {
-	size_t		at = 0;
+	size_t at = 0;
 
 	for (;;)
 	{
-		Raw			raw = scan_raw(text, at);
+		Raw raw = scan_raw(text, at);
 
 		if (raw.kind == RAW_END || raw.kind == RAW_UNFINISHED)
 			return text.len;
@@ -204,13 +208,13 @@ scan_first_length(Bytes text)
 size_t
 scan_words(Bytes text, ScanWord *words, size_t n)
 {
-	size_t		first = 0;
-	size_t		at = 0;
+	size_t first = 0;
+	size_t at = 0;
 
 	for (size_t i = 0; i < n; i++)
 	{
-		Raw			raw = scan_raw(text, at);
-		size_t		len = raw.end - raw.begin;
+		Raw raw = scan_raw(text, at);
+		size_t len = raw.end - raw.begin;
 
 		words[i] = (ScanWord) {""};
 		if (raw.kind == RAW_WORD && len < sizeof(words[i].text))
@@ -229,10 +233,10 @@ scan_words(Bytes text, ScanWord *words, size_t n)
 static Raw
 scan_raw(Bytes text, size_t at)
 {
-	Raw			raw = {.kind = RAW_OTHER};
-	bool		is_whole = skip_blanks(text, &at);
-	uint8_t		c = byte_at(text, at);
-	uint8_t		next = byte_at(text, at + 1);
+	Raw raw = {.kind = RAW_OTHER};
+	bool is_whole = skip_blanks(text, &at);
+	uint8_t c = byte_at(text, at);
+	uint8_t next = byte_at(text, at + 1);
 
 	raw.begin = at;
 	raw.end = at + 1;
@@ -245,7 +249,9 @@ scan_raw(Bytes text, size_t at)
 	}
 	else if (c == '\'' || c == '"' || ((c | 32) == 'e' && next == '\''))
 	{
-		raw.kind = c == '\'' ? RAW_STRING : c == '"' ? RAW_QUOTED_NAME : RAW_ESCAPED_STRING;
+		raw.kind = c == '\'' ? RAW_STRING :
+				   c == '"'	 ? RAW_QUOTED_NAME :
+							   RAW_ESCAPED_STRING;
 		raw.end = quoted_end(text, at + (raw.kind == RAW_ESCAPED_STRING),
 							 raw.kind == RAW_ESCAPED_STRING);
 		if (raw.end == 0)
@@ -274,24 +280,27 @@ scan_raw(Bytes text, size_t at)
 	return raw;
 }
 
-/* Blanks and comments.  False if a comment has no end; *at is its begin then. */
+/*
+ * Blanks and comments.  False if a comment has no end; *at is its begin then.
+ */
 static bool
 skip_blanks(Bytes text, size_t *at)
 {
 	for (;;)
 	{
-		uint8_t		c = byte_at(text, *at);
+		uint8_t c = byte_at(text, *at);
 
 		if (c != 0 && strchr(" \t\n\r\f\v", c) != NULL)
 			(*at)++;
 		else if (c == '-' && byte_at(text, *at + 1) == '-')
 		{
-			while (*at < text.len && text.data[*at] != '\n' && text.data[*at] != '\r')
+			while (*at < text.len && text.data[*at] != '\n' &&
+				   text.data[*at] != '\r')
 				(*at)++;
 		}
 		else if (c == '/' && byte_at(text, *at + 1) == '*')
 		{
-			size_t		end = skip_comment(text, *at);
+			size_t end = skip_comment(text, *at);
 
 			if (end == 0)
 				return false;
@@ -306,11 +315,11 @@ skip_blanks(Bytes text, size_t *at)
 static size_t
 skip_comment(Bytes text, size_t at)
 {
-	size_t		depth = 0;
+	size_t depth = 0;
 
 	while (at < text.len)
 	{
-		uint8_t		next = byte_at(text, at + 1);
+		uint8_t next = byte_at(text, at + 1);
 
 		if (text.data[at] == '/' && next == '*')
 		{
@@ -329,11 +338,14 @@ skip_comment(Bytes text, size_t at)
 	return 0;
 }
 
-/* The offset after the quote that closes the one at `at`, or 0 if there is none. */
+/*
+ * The offset after the quote that closes the one at `at`, or 0 if there is
+ * none.
+ */
 static size_t
 quoted_end(Bytes text, size_t at, bool has_escapes)
 {
-	uint8_t		quote = text.data[at];
+	uint8_t quote = text.data[at];
 
 	for (at++; at < text.len; at++)
 	{
@@ -353,7 +365,7 @@ quoted_end(Bytes text, size_t at, bool has_escapes)
 static Raw
 scan_dollar(Bytes text, Raw raw)
 {
-	size_t		end = raw.begin + 1;
+	size_t end = raw.begin + 1;
 	const uint8_t *close;
 
 	if (is_digit(byte_at(text, end)))
@@ -370,7 +382,8 @@ scan_dollar(Bytes text, Raw raw)
 		return raw;
 	end++;
 	raw.tag_bytes = end - raw.begin;
-	close = memmem(text.data + end, text.len - end, text.data + raw.begin, raw.tag_bytes);
+	close = memmem(text.data + end, text.len - end, text.data + raw.begin,
+				   raw.tag_bytes);
 	raw.kind = close == NULL ? RAW_UNFINISHED : RAW_DOLLAR_STRING;
 	if (close != NULL)
 		raw.end = (size_t) (close - text.data) + raw.tag_bytes;
@@ -381,7 +394,7 @@ scan_dollar(Bytes text, Raw raw)
 static size_t
 number_end(Bytes text, size_t at)
 {
-	size_t		exponent;
+	size_t exponent;
 
 	Assert(at < text.len);
 	while (is_digit(byte_at(text, at)))
@@ -408,15 +421,16 @@ number_end(Bytes text, size_t at)
 static size_t
 operator_end(Bytes text, size_t at)
 {
-	size_t		end = at;
-	bool		may_end_in_sign = false;
+	size_t end = at;
+	bool may_end_in_sign = false;
 
 	while (is_operator(byte_at(text, end)))
 	{
-		uint8_t		c = text.data[end];
-		uint8_t		next = byte_at(text, end + 1);
+		uint8_t c = text.data[end];
+		uint8_t next = byte_at(text, end + 1);
 
-		if (end > at && ((c == '-' && next == '-') || (c == '/' && next == '*')))
+		if (end > at &&
+			((c == '-' && next == '-') || (c == '/' && next == '*')))
 			break;
 		if (strchr("~!@#^&|`?%", c) != NULL)
 			may_end_in_sign = true;
@@ -434,8 +448,8 @@ operator_end(Bytes text, size_t at)
 int
 grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 {
-	Raw			raw = scan_raw(p->text, p->at);
-	int			token = 0;
+	Raw raw = scan_raw(p->text, p->at);
+	int token = 0;
 
 	p->has_secret = p->token == PASSWORD;
 	p->has_string = false;
@@ -457,10 +471,13 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 		case RAW_ESCAPED_STRING:
 		case RAW_DOLLAR_STRING:
 			p->has_string = true;
-			value->string = raw.kind == RAW_STRING ? unquote(p, &raw, '\'') :
-				raw.kind == RAW_ESCAPED_STRING ? unescape(p, &raw) :
-				bytes_make(p->text.data + raw.begin + raw.tag_bytes,
-						   raw.end - raw.begin - 2 * raw.tag_bytes);
+			value->string =
+				raw.kind == RAW_STRING ?
+					unquote(p, &raw, '\'') :
+				raw.kind == RAW_ESCAPED_STRING ?
+					unescape(p, &raw) :
+					bytes_make(p->text.data + raw.begin + raw.tag_bytes,
+							   raw.end - raw.begin - 2 * raw.tag_bytes);
 			if (p->has_secret)
 				p->secret = value->string;
 			token = STRING;
@@ -482,7 +499,9 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 			break;
 	}
 	if (p->token == ';' && token != ';' && token != 0)
-		parser_fail(p, raw.begin, "42601", "cannot insert multiple commands into a prepared statement");
+		parser_fail(
+			p, raw.begin, "42601",
+			"cannot insert multiple commands into a prepared statement");
 	if (parser_has_failed(p))
 		return GRAMMAR_error;
 	if (p->token == 0 && token == '(')
@@ -495,9 +514,9 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 static int
 lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
-	size_t		len = raw->end - raw->begin;
-	char	   *name = parser_alloc(p, len + 1);
-	int			token;
+	size_t len = raw->end - raw->begin;
+	char *name = parser_alloc(p, len + 1);
+	int token;
 
 	Assert(raw->kind == RAW_WORD);
 	for (size_t i = 0; i < len; i++)
@@ -505,8 +524,9 @@ lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 	value->name = name;
 	token = find_word(p, raw, name);
 	if (token == NAME && len > NAME_MAX_BYTES)
-		parser_fail_hint(p, raw->begin, "42622", "identifier is longer than 63 bytes",
-						 "Write long names and keys as string constants: 'name'.");
+		parser_fail_hint(
+			p, raw->begin, "42622", "identifier is longer than 63 bytes",
+			"Write long names and keys as string constants: 'name'.");
 	return token;
 }
 
@@ -517,22 +537,26 @@ lex_word(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 static int
 find_word(Parser *p, const Raw *raw, const char *name)
 {
-	int			where = p->token == 0 ? FIRST : p->in_query ? QUERY : ADMIN;
+	int where = p->token == 0 ? FIRST : p->in_query ? QUERY : ADMIN;
 
 	if (p->token == AS || p->token == '.')
 		return NAME;
 	if (where == QUERY)
 	{
-		size_t		next = raw->end;
+		size_t next = raw->end;
 
-		where |= skip_blanks(p->text, &next) && byte_at(p->text, next) == '(' ? CALL : QUERY_NO_CALL;
+		where |= skip_blanks(p->text, &next) && byte_at(p->text, next) == '(' ?
+					 CALL :
+					 QUERY_NO_CALL;
 	}
 	for (size_t i = 0; i < lengthof(keywords); i++)
-		if ((keywords[i].where & where) != 0 && strcmp(keywords[i].text, name) == 0)
+		if ((keywords[i].where & where) != 0 &&
+			strcmp(keywords[i].text, name) == 0)
 		{
 			if (where == FIRST)
 				p->in_query = (keywords[i].where & QUERY) != 0 ||
-					keywords[i].token == COPY || keywords[i].token == DECLARE;
+							  keywords[i].token == COPY ||
+							  keywords[i].token == DECLARE;
 			return keywords[i].token;
 		}
 	return NAME;
@@ -542,13 +566,14 @@ find_word(Parser *p, const Raw *raw, const char *name)
 static int
 lex_name(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
-	Bytes		name = unquote(p, raw, '"');
+	Bytes name = unquote(p, raw, '"');
 
 	if (name.len == 0)
 		parser_fail(p, raw->begin, "42601", "zero-length delimited identifier");
 	else if (name.len > NAME_MAX_BYTES)
-		parser_fail_hint(p, raw->begin, "42622", "identifier is longer than 63 bytes",
-						 "Write long names and keys as string constants: 'name'.");
+		parser_fail_hint(
+			p, raw->begin, "42622", "identifier is longer than 63 bytes",
+			"Write long names and keys as string constants: 'name'.");
 	value->name = (const char *) name.data;
 	return NAME;
 }
@@ -556,22 +581,24 @@ lex_name(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 static int
 lex_number(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
-	size_t		len = raw->end - raw->begin;
-	char	   *number = parser_alloc(p, len + 1);
+	size_t len = raw->end - raw->begin;
+	char *number = parser_alloc(p, len + 1);
 
 	memcpy(number, p->text.data + raw->begin, len);
 	value->name = number;
 	if (continues_word(byte_at(p->text, raw->end)))
-		parser_fail(p, raw->begin, "42601", "trailing junk after numeric literal");
+		parser_fail(p, raw->begin, "42601",
+					"trailing junk after numeric literal");
 	return NUMBER;
 }
 
 static int
 lex_parameter(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
-	uint32_t	number = 0;
+	uint32_t number = 0;
 
-	for (size_t i = raw->begin + 1; i < raw->end && number <= SQL_MAX_PARAMETERS; i++)
+	for (size_t i = raw->begin + 1;
+		 i < raw->end && number <= SQL_MAX_PARAMETERS; i++)
 		number = number * 10 + (p->text.data[i] - '0');
 	if (number == 0 || number > SQL_MAX_PARAMETERS)
 		parser_fail(p, raw->begin, "42P02", "there is no such parameter");
@@ -586,8 +613,8 @@ lex_parameter(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 static int
 lex_operator(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 {
-	size_t		len = raw->end - raw->begin;
-	char	   *name = parser_alloc(p, len + 1);
+	size_t len = raw->end - raw->begin;
+	char *name = parser_alloc(p, len + 1);
 
 	Assert(raw->kind == RAW_OPERATOR);
 	memcpy(name, p->text.data + raw->begin, len);
@@ -604,21 +631,22 @@ lex_operator(Parser *p, const Raw *raw, GRAMMAR_STYPE *value)
 }
 
 /*
- * Punctuation.  A byte that belongs to no token is returned, too, and the parser
- * refuses it.
+ * Punctuation.  A byte that belongs to no token is returned, too, and the
+ * parser refuses it.
  */
 static int
 lex_other(Parser *p, const Raw *raw)
 {
-	uint8_t		c = p->text.data[raw->begin];
-	size_t		next = raw->end;
+	uint8_t c = p->text.data[raw->begin];
+	size_t next = raw->end;
 
 	if (c == ':' && byte_at(p->text, next) == ':')
 	{
 		p->at++;
 		return TYPECAST;
 	}
-	if (c == '[' && skip_blanks(p->text, &next) && byte_at(p->text, next) == ']')
+	if (c == '[' && skip_blanks(p->text, &next) &&
+		byte_at(p->text, next) == ']')
 	{
 		p->at = next + 1;
 		return BRACKETS;
@@ -629,19 +657,21 @@ lex_other(Parser *p, const Raw *raw)
 static void
 lex_unfinished(Parser *p, const Raw *raw)
 {
-	uint8_t		c = p->text.data[raw->begin];
+	uint8_t c = p->text.data[raw->begin];
 
 	parser_fail(p, raw->begin, "42601", "unterminated %s",
-				c == '"' ? "quoted identifier" : c == '/' ? "/* comment" :
-				c == '$' ? "dollar-quoted string" : "quoted string");
+				c == '"' ? "quoted identifier" :
+				c == '/' ? "/* comment" :
+				c == '$' ? "dollar-quoted string" :
+						   "quoted string");
 }
 
 /* The inside, with each doubled quote as one; a zero byte follows. */
 static Bytes
 unquote(Parser *p, const Raw *raw, char quote)
 {
-	uint8_t    *whole = parser_alloc(p, raw->end - raw->begin);
-	uint8_t    *out = whole;
+	uint8_t *whole = parser_alloc(p, raw->end - raw->begin);
+	uint8_t *out = whole;
 
 	for (size_t i = raw->begin + 1; i < raw->end - 1; i++)
 	{
@@ -656,13 +686,13 @@ unquote(Parser *p, const Raw *raw, char quote)
 static Bytes
 unescape(Parser *p, const Raw *raw)
 {
-	uint8_t    *whole = parser_alloc(p, raw->end - raw->begin);
-	uint8_t    *out = whole;
-	size_t		end = raw->end - 1;
+	uint8_t *whole = parser_alloc(p, raw->end - raw->begin);
+	uint8_t *out = whole;
+	size_t end = raw->end - 1;
 
 	for (size_t i = raw->begin + 2; i < end;)
 	{
-		uint8_t		c = p->text.data[i];
+		uint8_t c = p->text.data[i];
 
 		if (c == '\\')
 			i = escape_sequence(p, i + 1, end, &out);
@@ -684,10 +714,10 @@ escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out)
 {
 	static const char letters[] = "bfnrt";
 	static const char meanings[] = "\b\f\n\r\t";
-	uint8_t		c = p->text.data[at];
+	uint8_t c = p->text.data[at];
 	const char *letter = strchr(letters, c);
-	unsigned	value = 0;
-	size_t		from = at;
+	unsigned value = 0;
+	size_t from = at;
 
 	if (c == 'u' || c == 'U')
 		return escape_unicode(p, at + 1, end, c == 'u' ? 4 : 8, out);
@@ -700,7 +730,9 @@ escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out)
 	}
 	if (c >= '0' && c <= '7')
 	{
-		for (; at < from + 3 && p->text.data[at] >= '0' && p->text.data[at] <= '7'; at++)
+		for (; at < from + 3 && p->text.data[at] >= '0' &&
+			   p->text.data[at] <= '7';
+			 at++)
 			value = value * 8 + (p->text.data[at] - '0');
 		*(*out)++ = (uint8_t) value;
 		return at;
@@ -713,10 +745,11 @@ escape_sequence(Parser *p, size_t at, size_t end, uint8_t **out)
 static size_t
 escape_unicode(Parser *p, size_t at, size_t end, size_t ndigits, uint8_t **out)
 {
-	uint32_t	c = 0;
-	size_t		n = 0;
+	uint32_t c = 0;
+	size_t n = 0;
 
-	for (; n < ndigits && at + n < end && hex_digit(p->text.data[at + n]) >= 0; n++)
+	for (; n < ndigits && at + n < end && hex_digit(p->text.data[at + n]) >= 0;
+		 n++)
 		c = c << 4 | (uint32_t) hex_digit(p->text.data[at + n]);
 	if (n < ndigits || c == 0 || c > 0x10ffff || (c >= 0xd800 && c < 0xe000))
 	{
@@ -727,7 +760,7 @@ escape_unicode(Parser *p, size_t at, size_t end, size_t ndigits, uint8_t **out)
 		*(*out)++ = (uint8_t) c;
 	else
 	{
-		int			more = c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
+		int more = c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
 
 		*(*out)++ = (uint8_t) ((0xff00 >> (more + 1) & 0xff) | c >> (6 * more));
 		while (more-- > 0)

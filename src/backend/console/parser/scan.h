@@ -1,6 +1,6 @@
 /*
  * scan.h
- *	  Cuts the text of a statement into tokens, by PostgreSQL's rules.
+ *    Cuts the text of a statement into tokens, by PostgreSQL's rules.
  *
  * grammar.y calls the scanner as grammar_lex().
  */
@@ -10,8 +10,8 @@
 #include "lib/bytes.h"
 
 /*
- * The length of the first statement with its semicolon.  An unfinished string or
- * comment takes the rest.
+ * The length of the first statement with its semicolon.  An unfinished string
+ * or comment takes the rest.
  */
 extern size_t scan_first_length(Bytes text);
 
@@ -21,10 +21,12 @@ extern bool scan_find_name(Bytes text, const char *name, size_t *at);
 /* a word in lower case; empty: something else, or too long */
 typedef struct ScanWord
 {
-	char		text[32];
+	char text[32];
 } ScanWord;
 
-/* The first n tokens, if they are words.  Returns where the first one begins. */
+/*
+ * The first n tokens, if they are words.  Returns where the first one begins.
+ */
 extern size_t scan_words(Bytes text, ScanWord *words, size_t n);
 
-#endif							/* CONSOLE_PARSER_SCAN_H */
+#endif /* CONSOLE_PARSER_SCAN_H */

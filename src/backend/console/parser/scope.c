@@ -1,6 +1,6 @@
 /*
  * scope.c
- *	  What the columns in a SELECT refer to.
+ *    What the columns in a SELECT refer to.
  */
 #include "server.h"
 
@@ -10,10 +10,10 @@
 
 struct Scope
 {
-	Scope	   *outer;
-	Column	   *mentioned;
-	Source	   *sources;		/* the newest first */
-	bool		has_unknown;	/* and others */
+	Scope *outer;
+	Column *mentioned;
+	Source *sources;  /* the newest first */
+	bool has_unknown; /* and others */
 };
 
 static void settle(Parser *p, Column *column, const Source *source);
@@ -21,7 +21,7 @@ static void settle(Parser *p, Column *column, const Source *source);
 void
 scope_open(Parser *p)
 {
-	Scope	   *scope = parser_alloc(p, sizeof(*scope));
+	Scope *scope = parser_alloc(p, sizeof(*scope));
 
 	scope->outer = p->scope;
 	p->scope = scope;
@@ -40,8 +40,8 @@ scope_outer(const Scope *scope)
 void
 scope_close(Parser *p)
 {
-	Scope	   *scope = p->scope;
-	Column	   *next;
+	Scope *scope = p->scope;
+	Column *next;
 
 	Assert(scope != NULL);
 	for (Column *column = scope->mentioned; column != NULL; column = next)
@@ -51,7 +51,8 @@ scope_close(Parser *p)
 		next = column->next;
 		while (source != NULL && !parser_has_failed(p) &&
 			   (strcmp(source->column, column->name) != 0 ||
-				(column->table != NULL && strcmp(source->table, column->table) != 0)))
+				(column->table != NULL &&
+				 strcmp(source->table, column->table) != 0)))
 		{
 			parser_spend(p, 1);
 			source = source->next;
@@ -83,9 +84,12 @@ settle(Parser *p, Column *column, const Source *source)
 	}
 	if (source->is_element)
 	{
-		Text		text = text_fill(p, "@.value", text_name(p, source->table));
+		Text text = text_fill(p, "@.value", text_name(p, source->table));
 
-		/* the piece is already part of a text: it takes the bytes of the new ones */
+		/*
+		 * the piece is already part of a text: it takes the bytes of the new
+		 * ones
+		 */
 		column->piece->text = text_join(p, text);
 		column->piece->len = (uint32_t) strlen(column->piece->text);
 	}
@@ -98,8 +102,8 @@ settle(Parser *p, Column *column, const Source *source)
 Column *
 scope_mention(Parser *p, const char *table, const char *name, Text *text)
 {
-	Column	   *column = parser_alloc(p, sizeof(*column));
-	Text		quoted = text_name(p, name);
+	Column *column = parser_alloc(p, sizeof(*column));
+	Text quoted = text_name(p, name);
 
 	Assert(p->scope != NULL);
 	if (table != NULL)
@@ -111,7 +115,7 @@ scope_mention(Parser *p, const char *table, const char *name, Text *text)
 	column->name = name;
 	if (sql_column_hook != NULL)
 	{
-		SqlColumn	known = sql_column_hook(name);
+		SqlColumn known = sql_column_hook(name);
 
 		column->type = known.type;
 		column->is_guess = true;
@@ -125,7 +129,7 @@ scope_mention(Parser *p, const char *table, const char *name, Text *text)
 void
 scope_add(Parser *p, const Source *source)
 {
-	Source	   *copy = parser_alloc(p, sizeof(*copy));
+	Source *copy = parser_alloc(p, sizeof(*copy));
 
 	*copy = *source;
 	copy->next = p->scope->sources;
@@ -146,8 +150,8 @@ const Source *
 scope_columns(Parser *p, const char *table)
 {
 	const Source *sources = p->scope->sources;
-	Source	   *found = NULL;
-	Source	  **end = &found;
+	Source *found = NULL;
+	Source **end = &found;
 
 	if (table == NULL && p->scope->has_unknown)
 		return NULL;

@@ -1,11 +1,11 @@
 /*
  * scope.h
- *	  What the columns in a SELECT refer to.
+ *    What the columns in a SELECT refer to.
  *
  * PostgreSQL has functions in FROM whose column is named by an alias: FROM
  * unnest(roles) AS r.  In SQLite that is json_each(...) AS r, and its column is
- * r.value.  But the list of columns is parsed before FROM.  So each mention of a
- * column is remembered, and settled at the end of its SELECT.  The types of
+ * r.value.  But the list of columns is parsed before FROM.  So each mention of
+ * a column is remembered, and settled at the end of its SELECT.  The types of
  * columns that a sub-select makes are found in the same way.
  */
 #ifndef CONSOLE_PARSER_SCOPE_H
@@ -16,12 +16,13 @@
 typedef struct Column
 {
 	struct Column *next;
-	Piece	   *piece;
-	const char *table;			/* NULL: it is not said */
+	Piece *piece;
+	const char *table; /* NULL: it is not said */
 	const char *name;
-	PgType		type;			/* final when the SELECT has ended */
-	bool		is_guess;		/* from sql_column_hook: good for operators, not for clients */
-	bool		has_nulls;
+	PgType type;   /* final when the SELECT has ended */
+	bool is_guess; /* from sql_column_hook: good for operators, not for clients
+					*/
+	bool has_nulls;
 } Column;
 
 typedef struct Scope Scope;
@@ -30,13 +31,14 @@ extern void scope_open(Parser *p);
 extern Scope *scope_outer(const Scope *scope);
 
 /*
- * Settle what is mentioned in the innermost SELECT.  What is not of its own FROM
- * belongs to the one around it.
+ * Settle what is mentioned in the innermost SELECT.  What is not of its own
+ * FROM belongs to the one around it.
  */
 extern void scope_close(Parser *p);
 
 /* Mention a column. */
-extern Column *scope_mention(Parser *p, const char *table, const char *name, Text *text);
+extern Column *scope_mention(Parser *p, const char *table, const char *name,
+							 Text *text);
 
 /* a column of something in FROM */
 typedef struct Source
@@ -44,9 +46,9 @@ typedef struct Source
 	struct Source *next;
 	const char *table;
 	const char *column;
-	PgType		type;			/* PG_UNKNOWN: the text does not show it */
-	bool		is_guess;		/* the type is that of other columns of this name */
-	bool		is_element;		/* it is the value of a json_each() */
+	PgType type;	 /* PG_UNKNOWN: the text does not show it */
+	bool is_guess;	 /* the type is that of other columns of this name */
+	bool is_element; /* it is the value of a json_each() */
 } Source;
 
 /* FROM has this column.  Copies the source. */
@@ -56,9 +58,9 @@ extern void scope_add(Parser *p, const Source *source);
 extern void scope_add_unknown(Parser *p);
 
 /*
- * What * means, or table.* if a table is given: the last column first.  NULL if the text
- * does not show it.
+ * What * means, or table.* if a table is given: the last column first.  NULL if
+ * the text does not show it.
  */
 extern const Source *scope_columns(Parser *p, const char *table);
 
-#endif							/* CONSOLE_PARSER_SCOPE_H */
+#endif /* CONSOLE_PARSER_SCOPE_H */

@@ -1,7 +1,7 @@
 /*
  * sessionwords.c
- *	  Statements about the session: SET, SHOW, transactions, cursors, and the
- *	  options of COPY.
+ *    Statements about the session: SET, SHOW, transactions, cursors, and the
+ *    options of COPY.
  *
  * PostgreSQL has many words for these that stand in no other statement.  They
  * are no keywords here: the grammar gives lists of names, and this file knows
@@ -13,7 +13,8 @@
 #include "sqlhint.h"
 #include "statement.h"
 
-#define TRANSACTION_WORDS "transaction work isolation level serializable repeatable read " \
+#define TRANSACTION_WORDS \
+	"transaction work isolation level serializable repeatable read " \
 	"committed uncommitted write only not deferrable"
 
 static bool begin_with(const NameList *words, const char *expected);
@@ -22,25 +23,29 @@ static Bytes joined(Parser *p, const NameList *words, uint32_t from);
 bool
 statement_is_listed(const char *word, const char *list)
 {
-	size_t		len = strlen(word);
+	size_t len = strlen(word);
 
-	for (const char *at = strstr(list, word); at != NULL && len > 0; at = strstr(at + 1, word))
-		if ((at == list || at[-1] == ' ') && (at[len] == ' ' || at[len] == '\0'))
+	for (const char *at = strstr(list, word); at != NULL && len > 0;
+		 at = strstr(at + 1, word))
+		if ((at == list || at[-1] == ' ') &&
+			(at[len] == ' ' || at[len] == '\0'))
 			return true;
 	return false;
 }
 
 void
-statement_check_words(Parser *p, uint32_t at, const NameList *words, const char *allowed)
+statement_check_words(Parser *p, uint32_t at, const NameList *words,
+					  const char *allowed)
 {
 	for (uint32_t i = 0; words != NULL && i < words->n; i++)
 		if (!statement_is_listed(words->items[i], allowed))
-			parser_fail(p, at, "0A000", "option \"%s\" is not supported", words->items[i]);
+			parser_fail(p, at, "0A000", "option \"%s\" is not supported",
+						words->items[i]);
 }
 
 void
-statement_transaction(Parser *p, StatementKind kind, const char *tag, uint32_t at,
-					  const NameList *modes)
+statement_transaction(Parser *p, StatementKind kind, const char *tag,
+					  uint32_t at, const NameList *modes)
 {
 	statement_is(p, kind, tag);
 	statement_check_words(p, at, modes, TRANSACTION_WORDS);
@@ -57,7 +62,9 @@ statement_set(Parser *p, const NameList *words, Bytes value)
 		name = "timezone";
 	else if (words->n == 1 && strcmp(name, "names") == 0)
 		name = "client_encoding";
-	else if (words->n > 2 || (words->n == 2 && !statement_is_listed(words->items[0], "session local")))
+	else if (words->n > 2 ||
+			 (words->n == 2 &&
+			  !statement_is_listed(words->items[0], "session local")))
 		sqlhint_syntax_error(p);
 	statement_is(p, STATEMENT_SET, "SET");
 	statement_name(p, name);
@@ -71,13 +78,16 @@ statement_set(Parser *p, const NameList *words, Bytes value)
 void
 statement_set_words(Parser *p, uint32_t at, const NameList *words)
 {
-	uint32_t	from = begin_with(words, "transaction") ? 1 :
-		begin_with(words, "session characteristics as transaction") ? 4 : 0;
+	uint32_t from =
+		begin_with(words, "transaction")							? 1 :
+		begin_with(words, "session characteristics as transaction") ? 4 :
+																	  0;
 
 	statement_is(p, STATEMENT_SET, "SET");
 	if (from > 0 && words->n > from)
 	{
-		statement_check_words(p, at, words, "session characteristics as " TRANSACTION_WORDS);
+		statement_check_words(p, at, words,
+							  "session characteristics as " TRANSACTION_WORDS);
 		statement_name(p, "transaction_mode");
 		statement_value(p, joined(p, words, from));
 	}
@@ -116,7 +126,7 @@ begin_with(const NameList *words, const char *expected)
 {
 	for (uint32_t i = 0; i < words->n; i++)
 	{
-		size_t		len = strlen(words->items[i]);
+		size_t len = strlen(words->items[i]);
 
 		if (strncmp(expected, words->items[i], len) != 0)
 			return false;
@@ -132,7 +142,7 @@ begin_with(const NameList *words, const char *expected)
 static Bytes
 joined(Parser *p, const NameList *words, uint32_t from)
 {
-	Text		text = {NULL, NULL};
+	Text text = {NULL, NULL};
 
 	for (uint32_t i = from; i < words->n; i++)
 		text = text_list(p, text, " ", text_literal(p, words->items[i]));
@@ -141,8 +151,8 @@ joined(Parser *p, const NameList *words, uint32_t from)
 
 /* FETCH; a count of NULL means all rows. */
 void
-statement_fetch(Parser *p, uint32_t at, const char *direction, const char *count,
-				const char *cursor)
+statement_fetch(Parser *p, uint32_t at, const char *direction,
+				const char *count, const char *cursor)
 {
 	if (!statement_is_listed(direction, "next forward"))
 		parser_fail(p, at, "55000", "cursor can only scan forward");
@@ -156,11 +166,13 @@ statement_fetch(Parser *p, uint32_t at, const char *direction, const char *count
 
 /* FORMAT csv, HEADER true; also csv header */
 void
-statement_copy(Parser *p, uint32_t at, const char *to, const char *target, const NameList *options)
+statement_copy(Parser *p, uint32_t at, const char *to, const char *target,
+			   const NameList *options)
 {
 	if (strcmp(to, "to") != 0 || strcmp(target, "stdout") != 0)
-		parser_fail_hint(p, at, "0A000", "COPY to or from a file is not supported",
-						 "Say COPY (query) TO STDOUT, or \\copy (query) to 'file' in psql.");
+		parser_fail_hint(
+			p, at, "0A000", "COPY to or from a file is not supported",
+			"Say COPY (query) TO STDOUT, or \\copy (query) to 'file' in psql.");
 	statement_is(p, STATEMENT_COPY, "COPY");
 	statement_check_words(p, at, options, "format text csv header true on");
 	for (uint32_t i = 0; options != NULL && i < options->n; i++)

@@ -1,6 +1,6 @@
 /*
  * sql.c
- *	  Reads a statement: checks its text, parses it (grammar.y), and cleans up.
+ *    Reads a statement: checks its text, parses it (grammar.y), and cleans up.
  */
 #include "server.h"
 
@@ -26,7 +26,7 @@ sql_first_length(Bytes text)
 int
 sql_name_position(Bytes text, const char *name, bool *is_quoted)
 {
-	size_t		at;
+	size_t at;
 
 	if (!scan_find_name(text, name, &at))
 		return 0;
@@ -39,10 +39,11 @@ sql_name_position(Bytes text, const char *name, bool *is_quoted)
  * client has declared.  Returns NULL on error.
  */
 Statement *
-sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, ConsoleError *error)
+sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx,
+		  ConsoleError *error)
 {
 	MemContext *work_mcx = mcx_create(mcx, "sql");
-	Parser		p = {
+	Parser p = {
 		.mcx = mcx,
 		.work_mcx = work_mcx,
 		.error = error,
@@ -66,7 +67,8 @@ sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, Con
 	/* The Statement has a copy of its own, unless it failed. */
 	secret_wipe((void *) (uintptr_t) p.secret.data, p.secret.len);
 	if (parser_has_failed(&p))
-		secret_wipe((void *) (uintptr_t) p.statement->password.data, p.statement->password.len);
+		secret_wipe((void *) (uintptr_t) p.statement->password.data,
+					p.statement->password.len);
 	mcx_destroy(work_mcx);
 	return parser_has_failed(&p) ? NULL : p.statement;
 }
@@ -75,11 +77,12 @@ sql_parse(Bytes text, const PgType *types, uint32_t ntypes, MemContext *mcx, Con
 static bool
 is_valid_text(Parser *p)
 {
-	size_t		n;
+	size_t n;
 
 	if (p->text.len > SQL_MAX_BYTES)
 	{
-		parser_fail(p, 0, "54001", "statement is longer than %d bytes", SQL_MAX_BYTES);
+		parser_fail(p, 0, "54001", "statement is longer than %d bytes",
+					SQL_MAX_BYTES);
 		return false;
 	}
 	for (size_t i = 0; i < p->text.len; i += n)
@@ -87,7 +90,8 @@ is_valid_text(Parser *p)
 		n = utf8_sequence(p->text.data + i, p->text.len - i);
 		if (n == 0 || p->text.data[i] == 0)
 		{
-			parser_fail(p, i, "22021", "invalid byte sequence for encoding \"UTF8\"");
+			parser_fail(p, i, "22021",
+						"invalid byte sequence for encoding \"UTF8\"");
 			return false;
 		}
 	}

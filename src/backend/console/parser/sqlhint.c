@@ -1,6 +1,6 @@
 /*
  * sqlhint.c
- *	  What to tell a user whose statement is not understood.
+ *    What to tell a user whose statement is not understood.
  */
 #include "server.h"
 
@@ -13,13 +13,14 @@
 #include "statement.h"
 
 #define KEYS "KEY 'k' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS"
-#define STORE "This is a key-value store: SELECT reads its tables, " \
+#define STORE \
+	"This is a key-value store: SELECT reads its tables, " \
 	"PUT 'key' 'value' writes a key, DELETE KEY 'key' deletes it."
 
 typedef struct Hint
 {
 	const char *first;
-	const char *second;			/* NULL: any */
+	const char *second; /* NULL: any */
 	const char *hint;
 } Hint;
 
@@ -45,7 +46,8 @@ static const Hint foreign[] = {
 	{"truncate", NULL, "Say DELETE ALL KEYS."},
 	{"explain", "access", NULL},
 	{"explain", "who", NULL},
-	{"explain", NULL, "Say EXPLAIN ACCESS user READ KEY 'k', or EXPLAIN WHO CAN READ KEY 'k'."},
+	{"explain", NULL,
+	 "Say EXPLAIN ACCESS user READ KEY 'k', or EXPLAIN WHO CAN READ KEY 'k'."},
 	{"vacuum", NULL, "Say COMPACT to forget old versions of keys."},
 	{"analyze", NULL, STORE},
 	{"reindex", NULL, STORE},
@@ -57,10 +59,14 @@ static const Hint foreign[] = {
 	{"listen", NULL, "Changes of keys are told by etcd's API (watch)."},
 	{"notify", NULL, "Changes of keys are told by etcd's API (watch)."},
 	{"unlisten", NULL, "Changes of keys are told by etcd's API (watch)."},
-	{"savepoint", NULL, "A transaction here only reads; there is nothing to undo."},
-	{"release", NULL, "A transaction here only reads; there is nothing to undo."},
-	{"prepare", NULL, "Use the extended protocol: your driver's prepared statements."},
-	{"execute", NULL, "Use the extended protocol: your driver's prepared statements."},
+	{"savepoint", NULL,
+	 "A transaction here only reads; there is nothing to undo."},
+	{"release", NULL,
+	 "A transaction here only reads; there is nothing to undo."},
+	{"prepare", NULL,
+	 "Use the extended protocol: your driver's prepared statements."},
+	{"execute", NULL,
+	 "Use the extended protocol: your driver's prepared statements."},
 	{"import", NULL, STORE},
 	{"refresh", NULL, STORE},
 	{"security", NULL, STORE},
@@ -71,15 +77,20 @@ static const Hint foreign[] = {
 
 /* the form of each statement of ours */
 static const Hint forms[] = {
-	{"create", "user", "CREATE USER name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
+	{"create", "user",
+	 "CREATE USER name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
 	{"create", "role", "CREATE ROLE name, ..."},
 	{"alter", "user", "ALTER USER name PASSWORD 'text'"},
-	{"alter", "role", "ALTER ROLE name LIMIT bytes | 'size' | NULL ON PREFIX 'p', or ALTER USER name PASSWORD 'text'"},
+	{"alter", "role",
+	 "ALTER ROLE name LIMIT bytes | 'size' | NULL ON PREFIX 'p', or ALTER USER name PASSWORD 'text'"},
 	{"alter", "system", "ALTER SYSTEM SET name = value"},
 	{"drop", "user", "DROP USER [IF EXISTS] name, ..."},
 	{"drop", "role", "DROP ROLE [IF EXISTS] name, ..."},
-	{"grant", NULL, "GRANT role TO user, or GRANT READ | WRITE | ALL ON " KEYS " TO role"},
-	{"revoke", NULL, "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS " FROM role"},
+	{"grant", NULL,
+	 "GRANT role TO user, or GRANT READ | WRITE | ALL ON " KEYS " TO role"},
+	{"revoke", NULL,
+	 "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS
+	 " FROM role"},
 	{"auth", NULL, "AUTH ENABLE, or AUTH DISABLE"},
 	{"explain", "access", "EXPLAIN ACCESS user READ | WRITE " KEYS},
 	{"explain", "who", "EXPLAIN WHO CAN READ | WRITE " KEYS},
@@ -102,19 +113,20 @@ static const Hint *find(const Hint *hints, size_t n, const ScanWord *words);
 void
 sqlhint_refuse_foreign(Parser *p)
 {
-	ScanWord	words[2];
-	char		message[sizeof(words) + 32];
-	bool		has_object;
+	ScanWord words[2];
+	char message[sizeof(words) + 32];
+	bool has_object;
 	const Hint *hint;
-	size_t		at = scan_words(p->text, words, lengthof(words));
+	size_t at = scan_words(p->text, words, lengthof(words));
 
 	hint = find(foreign, lengthof(foreign), words);
 	if (hint == NULL || hint->hint == NULL)
 		return;
-	has_object = hint->second != NULL || (*words[1].text != '\0' &&
-										  statement_is_listed(words[0].text, "create alter drop"));
-	snprintf(message, sizeof(message), "%s%s%s", words[0].text, has_object ? " " : "",
-			 has_object ? words[1].text : "");
+	has_object = hint->second != NULL ||
+				 (*words[1].text != '\0' &&
+				  statement_is_listed(words[0].text, "create alter drop"));
+	snprintf(message, sizeof(message), "%s%s%s", words[0].text,
+			 has_object ? " " : "", has_object ? words[1].text : "");
 	for (char *c = message; *c != '\0'; c++)
 		*c = (char) toupper((unsigned char) *c);
 	strcat(message, " is not supported");
@@ -127,7 +139,8 @@ find(const Hint *hints, size_t n, const ScanWord *words)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(hints[i].first, words[0].text) == 0 &&
-			(hints[i].second == NULL || strcmp(hints[i].second, words[1].text) == 0))
+			(hints[i].second == NULL ||
+			 strcmp(hints[i].second, words[1].text) == 0))
 			return &hints[i];
 	return NULL;
 }
@@ -139,10 +152,10 @@ find(const Hint *hints, size_t n, const ScanWord *words)
 void
 sqlhint_syntax_error(Parser *p)
 {
-	ScanWord	words[2];
+	ScanWord words[2];
 	const Hint *form;
-	size_t		len = p->at - p->token_at;
-	size_t		first;
+	size_t len = p->at - p->token_at;
+	size_t first;
 
 	if (parser_has_failed(p))
 		return;
@@ -153,14 +166,18 @@ sqlhint_syntax_error(Parser *p)
 	else if (p->has_secret)
 		parser_fail(p, p->token_at, "42601", "syntax error at the password");
 	else if (p->has_string)
-		parser_fail(p, p->token_at, "42601", "syntax error at or near a string constant");
+		parser_fail(p, p->token_at, "42601",
+					"syntax error at or near a string constant");
 	else
 		parser_fail(p, p->token_at, "42601", "syntax error at or near \"%.*s\"",
-					(int) size_min(len, 63), (const char *) p->text.data + p->token_at);
+					(int) size_min(len, 63),
+					(const char *) p->text.data + p->token_at);
 	if (form != NULL)
-		snprintf(p->error->hint, sizeof(p->error->hint), "The form is: %s.", form->hint);
+		snprintf(p->error->hint, sizeof(p->error->hint), "The form is: %s.",
+				 form->hint);
 	else if (p->token_at == first)
-		snprintf(p->error->hint, sizeof(p->error->hint),
-				 "Statements begin with SELECT, SHOW, SET, GRANT, REVOKE, CREATE, ALTER, DROP, "
-				 "EXPLAIN, GET, PUT or DELETE, and a few rarer words.");
+		snprintf(
+			p->error->hint, sizeof(p->error->hint),
+			"Statements begin with SELECT, SHOW, SET, GRANT, REVOKE, CREATE, ALTER, DROP, "
+			"EXPLAIN, GET, PUT or DELETE, and a few rarer words.");
 }

@@ -1,6 +1,6 @@
 /*
  * sqlhint.h
- *	  What to tell a user whose statement is not understood.
+ *    What to tell a user whose statement is not understood.
  */
 #ifndef CONSOLE_PARSER_SQLHINT_H
 #define CONSOLE_PARSER_SQLHINT_H
@@ -8,12 +8,12 @@
 #include "parser.h"
 
 /*
- * Refuse SQL that this server has no use for, such as CREATE TABLE, and say what it
- * has instead.
+ * Refuse SQL that this server has no use for, such as CREATE TABLE, and say
+ * what it has instead.
  */
 extern void sqlhint_refuse_foreign(Parser *p);
 
 /* Refuse the statement at its last token, with the form that it should have. */
 extern void sqlhint_syntax_error(Parser *p);
 
-#endif							/* CONSOLE_PARSER_SQLHINT_H */
+#endif /* CONSOLE_PARSER_SQLHINT_H */

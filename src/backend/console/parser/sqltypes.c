@@ -1,6 +1,6 @@
 /*
  * sqltypes.c
- *	  Types and functions that a query may name.
+ *    Types and functions that a query may name.
  */
 #include "server.h"
 
@@ -11,42 +11,68 @@
 typedef struct TypeName
 {
 	const char *name;
-	PgType		type;
+	PgType type;
 } TypeName;
 
 typedef struct ObjectType
 {
-	PgType		type;
-	const char *in;				/* with its parenthesis */
+	PgType type;
+	const char *in; /* with its parenthesis */
 	const char *out;
 } ObjectType;
 
 /*
- * The first name of a type is the one that its column gets.  Types without a line
- * of their own in PgType are shown as the nearest one.
+ * The first name of a type is the one that its column gets.  Types without a
+ * line of their own in PgType are shown as the nearest one.
  */
 static const TypeName type_names[] = {
-	{"bool", PG_BOOL}, {"boolean", PG_BOOL},
+	{"bool", PG_BOOL},
+	{"boolean", PG_BOOL},
 	{"bytea", PG_BYTEA},
 	{"char", PG_CHAR},
-	{"name", PG_NAME}, {"sql_identifier", PG_NAME},
-	{"int8", PG_INT8}, {"bigint", PG_INT8},
-	{"int2", PG_INT2}, {"smallint", PG_INT2},
-	{"int4", PG_INT4}, {"integer", PG_INT4}, {"int", PG_INT4}, {"cardinal_number", PG_INT4},
-	{"text", PG_TEXT}, {"unknown", PG_TEXT}, {"pg_node_tree", PG_TEXT}, {"uuid", PG_TEXT}, {"inet", PG_TEXT},
-	{"oid", PG_OID}, {"xid", PG_OID},
-	{"json", PG_JSON}, {"jsonb", PG_JSON},
-	{"float8", PG_FLOAT8}, {"float4", PG_FLOAT8}, {"real", PG_FLOAT8}, {"double precision", PG_FLOAT8},
-	{"text[]", PG_TEXT_ARRAY}, {"int2vector", PG_TEXT_ARRAY}, {"oidvector", PG_TEXT_ARRAY},
-	{"varchar", PG_VARCHAR}, {"character varying", PG_VARCHAR}, {"bpchar", PG_VARCHAR}, {"character", PG_VARCHAR},
-	{"character_data", PG_VARCHAR}, {"yes_or_no", PG_VARCHAR},
-	{"timestamptz", PG_TIMESTAMPTZ}, {"timestamp", PG_TIMESTAMPTZ}, {"date", PG_TIMESTAMPTZ},
+	{"name", PG_NAME},
+	{"sql_identifier", PG_NAME},
+	{"int8", PG_INT8},
+	{"bigint", PG_INT8},
+	{"int2", PG_INT2},
+	{"smallint", PG_INT2},
+	{"int4", PG_INT4},
+	{"integer", PG_INT4},
+	{"int", PG_INT4},
+	{"cardinal_number", PG_INT4},
+	{"text", PG_TEXT},
+	{"unknown", PG_TEXT},
+	{"pg_node_tree", PG_TEXT},
+	{"uuid", PG_TEXT},
+	{"inet", PG_TEXT},
+	{"oid", PG_OID},
+	{"xid", PG_OID},
+	{"json", PG_JSON},
+	{"jsonb", PG_JSON},
+	{"float8", PG_FLOAT8},
+	{"float4", PG_FLOAT8},
+	{"real", PG_FLOAT8},
+	{"double precision", PG_FLOAT8},
+	{"text[]", PG_TEXT_ARRAY},
+	{"int2vector", PG_TEXT_ARRAY},
+	{"oidvector", PG_TEXT_ARRAY},
+	{"varchar", PG_VARCHAR},
+	{"character varying", PG_VARCHAR},
+	{"bpchar", PG_VARCHAR},
+	{"character", PG_VARCHAR},
+	{"character_data", PG_VARCHAR},
+	{"yes_or_no", PG_VARCHAR},
+	{"timestamptz", PG_TIMESTAMPTZ},
+	{"timestamp", PG_TIMESTAMPTZ},
+	{"date", PG_TIMESTAMPTZ},
 	{"time_stamp", PG_TIMESTAMPTZ},
 	{"interval", PG_INTERVAL},
-	{"numeric", PG_NUMERIC}, {"decimal", PG_NUMERIC},
+	{"numeric", PG_NUMERIC},
+	{"decimal", PG_NUMERIC},
 	{"regclass", PG_REGCLASS},
 	{"regtype", PG_REGTYPE},
-	{"regproc", PG_REGPROC}, {"regprocedure", PG_REGPROC},
+	{"regproc", PG_REGPROC},
+	{"regprocedure", PG_REGPROC},
 	{"regnamespace", PG_REGNAMESPACE},
 	{"regrole", PG_REGROLE},
 };
@@ -61,11 +87,12 @@ static const ObjectType object_types[] = {
 
 static const SqlFunction functions[] = {
 #define SQL_FUNCTION(name, nargs, type) {#name, #name, nargs, type},
-#define SQL_BUILTIN(name, nargs, type, sqlite_name) {#name, sqlite_name, nargs, type},
+#define SQL_BUILTIN(name, nargs, type, sqlite_name) \
+	{#name, sqlite_name, nargs, type},
 #include "console/sqlfunctionlist.h"
 };
 
-SqlColumn	(*sql_column_hook) (const char *name);
+SqlColumn (*sql_column_hook)(const char *name);
 
 static const ObjectType *object_type(PgType type);
 
@@ -139,9 +166,8 @@ sqltype_kind(PgType type)
 PgType
 sqltype_wider(PgType a, PgType b)
 {
-	static const PgType order[] = {
-		PG_INTERVAL, PG_FLOAT8, PG_NUMERIC, PG_INT8, PG_OID, PG_INT4, PG_INT2
-	};
+	static const PgType order[] = {PG_INTERVAL, PG_FLOAT8, PG_NUMERIC, PG_INT8,
+								   PG_OID,		PG_INT4,   PG_INT2};
 
 	for (size_t i = 0; i < lengthof(order); i++)
 		if (a == order[i] || b == order[i])

@@ -1,8 +1,8 @@
 /*
  * sqlwordlist.h
- *	  The words that are no names: one line each.
+ *    The words that are no names: one line each.
  *
- *	SQL_WORD(word, token, where)
+ *  SQL_WORD(word, token, where)
  *
  * where: FIRST (only as the first word of a statement), QUERY (in SELECT and its kind), ADMIN (in other
  * statements), CALL (in queries before a parenthesis), QUERY_NO_CALL (in queries elsewhere).  The first word

@@ -1,7 +1,7 @@
 /*
  * statement.c
- *	  The parts of statements that are no queries: checked, and put into the
- *	  Statement.
+ *    The parts of statements that are no queries: checked, and put into the
+ *    Statement.
  */
 #include "server.h"
 
@@ -31,7 +31,8 @@ statement_name(Parser *p, const char *name)
 }
 
 void
-statement_names(Parser *p, StatementKind kind, const char *tag, const NameList *names)
+statement_names(Parser *p, StatementKind kind, const char *tag,
+				const NameList *names)
 {
 	statement_is(p, kind, tag);
 	p->statement->names = copy_names(p, names);
@@ -64,12 +65,13 @@ statement_value(Parser *p, Bytes value)
 void
 statement_number(Parser *p, uint32_t at, const char *number)
 {
-	char	   *end;
+	char *end;
 
 	errno = 0;
 	p->statement->number = strtoll(number, &end, 10);
 	if (errno != 0 || *end != '\0')
-		parser_fail(p, at, "22003", "a whole number up to %" PRId64 " is expected", INT64_MAX);
+		parser_fail(p, at, "22003",
+					"a whole number up to %" PRId64 " is expected", INT64_MAX);
 }
 
 void
@@ -77,7 +79,8 @@ statement_size(Parser *p, uint32_t at, Bytes size)
 {
 	const char *text = text_join(p, text_bytes(p, size));
 
-	if (!unit_parse(UNIT_SIZE, text, &p->statement->number) || p->statement->number < 0)
+	if (!unit_parse(UNIT_SIZE, text, &p->statement->number) ||
+		p->statement->number < 0)
 		parser_fail_hint(p, at, "22023", "invalid size",
 						 "Sizes are written as 4096, '10MB' or '1.5GiB'.");
 }
@@ -93,15 +96,16 @@ statement_account(Parser *p, uint32_t at, Bytes string)
 }
 
 /*
- * psql's \password and others send a hash that PostgreSQL would store.  Stored as
- * a password, it would lock the user out.
+ * psql's \password and others send a hash that PostgreSQL would store.  Stored
+ * as a password, it would lock the user out.
  */
 void
 statement_password(Parser *p, uint32_t at, Bytes password)
 {
 	if (is_verifier(password))
-		parser_fail_hint(p, at, "22023", "the password is hashed already",
-						 "The server hashes passwords itself: ALTER USER name PASSWORD 'text'.");
+		parser_fail_hint(
+			p, at, "22023", "the password is hashed already",
+			"The server hashes passwords itself: ALTER USER name PASSWORD 'text'.");
 	p->statement->has_password = true;
 	p->statement->password = mcx_bytes_dup(p->mcx, password);
 	check_login(p, at);
@@ -114,7 +118,8 @@ is_verifier(Bytes password)
 	static const char scram[] = "SCRAM-SHA-256$";
 	const char *text = (const char *) password.data;
 
-	if (password.len >= strlen(scram) && memcmp(text, scram, strlen(scram)) == 0)
+	if (password.len >= strlen(scram) &&
+		memcmp(text, scram, strlen(scram)) == 0)
 		return true;
 	if (password.len != 35 || memcmp(text, "md5", 3) != 0)
 		return false;
@@ -135,15 +140,16 @@ static void
 check_login(Parser *p, uint32_t at)
 {
 	if (p->has_no_login && p->statement->has_password)
-		parser_fail_hint(p, at, "42601", "NOLOGIN excludes a password",
-						 "A user without a password can log in with a certificate only.");
+		parser_fail_hint(
+			p, at, "42601", "NOLOGIN excludes a password",
+			"A user without a password can log in with a certificate only.");
 }
 
 /* Turn the names of privileges into the bits ACCESS_READ and ACCESS_WRITE. */
 void
 statement_access(Parser *p, uint32_t at, const NameList *names)
 {
-	uint32_t	access = 0;
+	uint32_t access = 0;
 
 	for (uint32_t i = 0; i < names->n; i++)
 	{
@@ -153,7 +159,8 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 			access |= ACCESS_READ;
 		if (statement_is_listed(name, "write insert update delete readwrite"))
 			access |= ACCESS_WRITE;
-		if (!statement_is_listed(name, "read select readwrite write insert update delete"))
+		if (!statement_is_listed(
+				name, "read select readwrite write insert update delete"))
 			parser_fail_hint(p, at, "42601", "unrecognized privilege",
 							 "The privileges are READ, WRITE and READWRITE.");
 	}
@@ -165,7 +172,7 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 Bytes
 statement_bytes(Parser *p, Bytes string)
 {
-	Buf			buf;
+	Buf buf;
 
 	buf_init(&buf, p->mcx);
 	return keytext_bytes(string, &buf);
@@ -186,13 +193,13 @@ statement_key(Parser *p, uint32_t at, Bytes key)
 void
 statement_prefix(Parser *p, Bytes string)
 {
-	Bytes		prefix = mcx_bytes_dup(p->mcx, statement_bytes(p, string));
-	uint8_t    *end;
-	size_t		len = prefix.len;
+	Bytes prefix = mcx_bytes_dup(p->mcx, statement_bytes(p, string));
+	uint8_t *end;
+	size_t len = prefix.len;
 
 	/*
-	 * The first key behind them all: the last byte that can grow does, and the rest
-	 * is cut off.
+	 * The first key behind them all: the last byte that can grow does, and the
+	 * rest is cut off.
 	 */
 	while (len > 0 && prefix.data[len - 1] == 0xff)
 		len--;
@@ -203,20 +210,22 @@ statement_prefix(Parser *p, Bytes string)
 	}
 	end = mcx_memdup(p->mcx, prefix.data, len);
 	end[len - 1]++;
-	p->statement->keys = (KeyRange) {KEYRANGE_SPAN, prefix, bytes_make(end, len)};
+	p->statement->keys =
+		(KeyRange) {KEYRANGE_SPAN, prefix, bytes_make(end, len)};
 }
 
 void
 statement_range(Parser *p, uint32_t at, Bytes begin, Bytes end)
 {
-	KeyRange   *keys = &p->statement->keys;
+	KeyRange *keys = &p->statement->keys;
 
 	statement_keys_from(p, begin);
 	keys->kind = KEYRANGE_SPAN;
 	keys->end = mcx_bytes_dup(p->mcx, statement_bytes(p, end));
 	if (keyrange_is_empty(keys))
-		parser_fail_hint(p, at, "22023", "the range has no keys",
-						 "RANGE 'a' TO 'b' has the keys from a on that come before b.");
+		parser_fail_hint(
+			p, at, "22023", "the range has no keys",
+			"RANGE 'a' TO 'b' has the keys from a on that come before b.");
 }
 
 /* There is no empty key, and etcd's API writes the first one as a zero byte. */
@@ -225,7 +234,8 @@ statement_keys_from(Parser *p, Bytes begin)
 {
 	p->statement->keys = (KeyRange) {
 		.kind = KEYRANGE_FROM,
-		.begin = begin.len == 0 ? bytes_make("", 1) :
-		mcx_bytes_dup(p->mcx, statement_bytes(p, begin)),
+		.begin = begin.len == 0 ?
+					 bytes_make("", 1) :
+					 mcx_bytes_dup(p->mcx, statement_bytes(p, begin)),
 	};
 }

@@ -1,9 +1,10 @@
 /*
  * statement.h
- *	  The parts of statements that are no queries: checked, and put into the Statement.
+ *    The parts of statements that are no queries: checked, and put into the
+ *    Statement.
  *
- * grammar.y calls these functions.  What they refuse is noted in the parser, as in
- * parser.h.  Texts are copied into the memory of the statement.
+ * grammar.y calls these functions.  What they refuse is noted in the parser, as
+ * in parser.h.  Texts are copied into the memory of the statement.
  */
 #ifndef CONSOLE_PARSER_STATEMENT_H
 #define CONSOLE_PARSER_STATEMENT_H
@@ -15,7 +16,8 @@
 extern void statement_is(Parser *p, StatementKind kind, const char *tag);
 extern void statement_name(Parser *p, const char *name);
 /* a statement about users or roles */
-extern void statement_names(Parser *p, StatementKind kind, const char *tag, const NameList *names);
+extern void statement_names(Parser *p, StatementKind kind, const char *tag,
+							const NameList *names);
 extern void statement_roles(Parser *p, const NameList *roles);
 extern void statement_value(Parser *p, Bytes value);
 extern void statement_number(Parser *p, uint32_t at, const char *number);
@@ -46,19 +48,23 @@ extern void statement_keys_from(Parser *p, Bytes begin);
 /* list: words with a blank between them */
 extern bool statement_is_listed(const char *word, const char *list);
 /* Refuse words that are not in the list. */
-extern void statement_check_words(Parser *p, uint32_t at, const NameList *words, const char *allowed);
-extern void statement_transaction(Parser *p, StatementKind kind, const char *tag, uint32_t at,
+extern void statement_check_words(Parser *p, uint32_t at, const NameList *words,
+								  const char *allowed);
+extern void statement_transaction(Parser *p, StatementKind kind,
+								  const char *tag, uint32_t at,
 								  const NameList *modes);
-/* SET [SESSION | LOCAL] name TO value, SET TIME ZONE 'value', SET NAMES 'value' */
+/*
+ * SET [SESSION | LOCAL] name TO value, SET TIME ZONE 'value', SET NAMES 'value'
+ */
 extern void statement_set(Parser *p, const NameList *words, Bytes value);
 /* SET TRANSACTION modes, SET TIME ZONE value */
 extern void statement_set_words(Parser *p, uint32_t at, const NameList *words);
 extern void statement_show(Parser *p, const NameList *words);
 /* count NULL: ALL */
-extern void statement_fetch(Parser *p, uint32_t at, const char *direction, const char *count,
-							const char *cursor);
+extern void statement_fetch(Parser *p, uint32_t at, const char *direction,
+							const char *count, const char *cursor);
 /* COPY ... to stdout options */
-extern void statement_copy(Parser *p, uint32_t at, const char *to, const char *target,
-						   const NameList *options);
+extern void statement_copy(Parser *p, uint32_t at, const char *to,
+						   const char *target, const NameList *options);
 
-#endif							/* CONSOLE_PARSER_STATEMENT_H */
+#endif /* CONSOLE_PARSER_STATEMENT_H */

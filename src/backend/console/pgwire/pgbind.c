@@ -1,11 +1,12 @@
 /*
  * pgbind.c
- *	  Reads the message Bind: parameters of a statement, and formats of its columns.
+ *    Reads the message Bind: parameters of a statement, and formats of its
+ *    columns.
  *
- *	portal, statement       texts
- *	formats                 number, codes
- *	values                  number; for each its length (-1: null) and its bytes
- *	formats of the columns  number, codes
+ *  portal, statement       texts
+ *  formats                 number, codes
+ *  values                  number; for each its length (-1: null) and its bytes
+ *  formats of the columns  number, codes
  *
  * The whole message is checked first, then the values are read once more with
  * their types.
@@ -19,7 +20,8 @@
 
 static bool get_formats(Cursor *cur, PgFormats *formats);
 static bool get_value(Cursor *cur, bool *is_null, Bytes *value);
-static bool read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw, ConsoleError *error);
+static bool read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw,
+					   ConsoleError *error);
 
 /*
  * Check the layout of a Bind message.  *bind borrows from body; the values are
@@ -28,23 +30,27 @@ static bool read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw, Console
 bool
 pgbind_parse(Bytes body, PgBind *bind, ConsoleError *error)
 {
-	Cursor		cur = cursor_make(body);
-	bool		is_null;
-	Bytes		value;
-	bool		is_valid;
+	Cursor cur = cursor_make(body);
+	bool is_null;
+	Bytes value;
+	bool is_valid;
 
 	*bind = (PgBind) {.nvalues = 0};
 	is_valid = pgmessage_get_text(&cur, &bind->portal) &&
-		pgmessage_get_text(&cur, &bind->statement) && get_formats(&cur, &bind->formats) &&
-		cursor_get_u16be(&cur, &bind->nvalues);
+			   pgmessage_get_text(&cur, &bind->statement) &&
+			   get_formats(&cur, &bind->formats) &&
+			   cursor_get_u16be(&cur, &bind->nvalues);
 	bind->raw_values = cur;
 	for (uint16_t i = 0; is_valid && i < bind->nvalues; i++)
 		is_valid = get_value(&cur, &is_null, &value);
-	if (!is_valid || !get_formats(&cur, &bind->results) || cursor_left(&cur) > 0)
+	if (!is_valid || !get_formats(&cur, &bind->results) ||
+		cursor_left(&cur) > 0)
 		return pgmessage_malformed(error);
 	if (bind->formats.n > 1 && bind->formats.n != bind->nvalues)
-		return console_fail(error, "08P01", "bind message has %u parameter formats but %u parameters",
-							bind->formats.n, bind->nvalues);
+		return console_fail(
+			error, "08P01",
+			"bind message has %u parameter formats but %u parameters",
+			bind->formats.n, bind->nvalues);
 	return true;
 }
 
@@ -63,7 +69,7 @@ get_formats(Cursor *cur, PgFormats *formats)
 static bool
 get_value(Cursor *cur, bool *is_null, Bytes *value)
 {
-	uint32_t	len;
+	uint32_t len;
 
 	*value = BYTES_EMPTY;
 	if (!cursor_get_u32be(cur, &len))
@@ -79,21 +85,22 @@ get_value(Cursor *cur, bool *is_null, Bytes *value)
 bool
 pgbind_read_values(PgBind *bind, const PgType *types, ConsoleError *error)
 {
-	Cursor		cur = bind->raw_values;
-	size_t		at = 0;
+	Cursor cur = bind->raw_values;
+	size_t at = 0;
 
 	Assert(bind->values == NULL);
 	bind->values = xcalloc(bind->nvalues + 1u, sizeof(*bind->values));
 	buf_init(&bind->texts, NULL);
 	/* so much that it does not grow, which could leave copies of a secret */
 	(void) buf_reserve(&bind->texts, PGTYPES_MAX_TEXT(cursor_left(&cur)) +
-					   bind->nvalues * PGTYPES_MAX_TEXT(0));
+										 bind->nvalues * PGTYPES_MAX_TEXT(0));
 	for (uint16_t i = 0; i < bind->nvalues; i++)
 	{
-		Bytes		raw;
+		Bytes raw;
 
 		(void) get_value(&cur, &bind->values[i].is_null, &raw);
-		if (!bind->values[i].is_null && !read_value(bind, i, types[i], raw, error))
+		if (!bind->values[i].is_null &&
+			!read_value(bind, i, types[i], raw, error))
 			return false;
 	}
 	/* now the texts do not move any more */
@@ -107,15 +114,17 @@ pgbind_read_values(PgBind *bind, const PgType *types, ConsoleError *error)
 
 /* Append the text of a value to the others, and note its length. */
 static bool
-read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw, ConsoleError *error)
+read_value(PgBind *bind, uint16_t i, PgType type, Bytes raw,
+		   ConsoleError *error)
 {
-	size_t		begin = bind->texts.len;
-	Bytes		text;
+	size_t begin = bind->texts.len;
+	Bytes text;
 
 	if (!pgformats_is_binary(&bind->formats, i))
 		buf_append(&bind->texts, raw.data, raw.len);
 	else if (!pgtypes_to_text(type, raw, &bind->texts))
-		return console_fail(error, "22P03", "incorrect binary data format in bind parameter %d",
+		return console_fail(error, "22P03",
+							"incorrect binary data format in bind parameter %d",
 							i + 1);
 	text = bytes_make(bind->texts.data + begin, bind->texts.len - begin);
 	bind->values[i].text.len = text.len;

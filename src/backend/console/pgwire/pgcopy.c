@@ -1,10 +1,10 @@
 /*
  * pgcopy.c
- *	  Lines of COPY ... TO STDOUT: PostgreSQL's text format, and CSV.
+ *    Lines of COPY ... TO STDOUT: PostgreSQL's text format, and CSV.
  *
- *	        between values    null            special characters
- *	text    a tab             \N              \\ \t \n \r and so on
- *	CSV     a comma           nothing         the value is in quotes, and quotes in it are doubled
+ *          between values    null            special characters
+ *  text    a tab             \N              \\ \t \n \r and so on
+ *  CSV     a comma           nothing         the value is in quotes, and quotes in it are doubled
  *
  * In CSV an empty text is "", so that it differs from null.
  */
@@ -36,11 +36,12 @@ pgcopy_put_row(Buf *out, const ConsoleValue *values, uint32_t n, bool is_csv)
 }
 
 void
-pgcopy_put_header(Buf *out, const ConsoleColumn *columns, uint32_t n, bool is_csv)
+pgcopy_put_header(Buf *out, const ConsoleColumn *columns, uint32_t n,
+				  bool is_csv)
 {
 	for (uint32_t i = 0; i < n; i++)
 	{
-		Bytes		name = bytes_from_cstr(columns[i].name);
+		Bytes name = bytes_from_cstr(columns[i].name);
 
 		if (i > 0)
 			buf_put_u8(out, is_csv ? ',' : '\t');
@@ -56,11 +57,11 @@ pgcopy_put_header(Buf *out, const ConsoleColumn *columns, uint32_t n, bool is_cs
 static void
 put_text(Buf *out, Bytes value)
 {
-	size_t		done = 0;
+	size_t done = 0;
 
 	for (size_t i = 0; i < value.len; i++)
 	{
-		char		letter = escape_letter(value.data[i]);
+		char letter = escape_letter(value.data[i]);
 
 		if (letter == '\0')
 			continue;

@@ -1,6 +1,6 @@
 /*
  * pginput.c
- *	  Bytes that a client has sent and that are not read yet.
+ *    Bytes that a client has sent and that are not read yet.
  */
 #include "server.h"
 
@@ -20,7 +20,7 @@ static void make_room(PgInput *input, size_t n);
 void
 pginput_add(PgInput *input, Bytes data)
 {
-	size_t		skipped = size_min(input->to_skip, data.len);
+	size_t skipped = size_min(input->to_skip, data.len);
 
 	input->to_skip -= skipped;
 	if (data.len == skipped)
@@ -34,7 +34,8 @@ Bytes
 pginput_bytes(const PgInput *input)
 {
 	return input->begin == input->end ? BYTES_EMPTY :
-		bytes_make(input->data + input->begin, input->end - input->begin);
+										bytes_make(input->data + input->begin,
+												   input->end - input->begin);
 }
 
 /*
@@ -44,7 +45,7 @@ pginput_bytes(const PgInput *input)
 void
 pginput_take(PgInput *input, size_t n)
 {
-	size_t		here = size_min(n, input->end - input->begin);
+	size_t here = size_min(n, input->end - input->begin);
 
 	Assert(input->begin <= input->end && input->end <= input->cap);
 	Assert(input->to_skip == 0);
@@ -81,9 +82,9 @@ release(PgInput *input)
 static void
 make_room(PgInput *input, size_t n)
 {
-	size_t		held = input->end - input->begin;
-	size_t		cap = size_max(input->cap, FIRST_BYTES);
-	uint8_t    *data;
+	size_t held = input->end - input->begin;
+	size_t cap = size_max(input->cap, FIRST_BYTES);
+	uint8_t *data;
 
 	if (input->cap - input->end >= n)
 		return;
@@ -93,5 +94,5 @@ make_room(PgInput *input, size_t n)
 	if (held > 0)
 		memcpy(data, input->data + input->begin, held);
 	release(input);
-	*input = (PgInput) {.data = data,.end = held,.cap = cap};
+	*input = (PgInput) {.data = data, .end = held, .cap = cap};
 }

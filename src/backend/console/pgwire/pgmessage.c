@@ -1,6 +1,6 @@
 /*
  * pgmessage.c
- *	  The layout of PostgreSQL's messages, version 3.
+ *    The layout of PostgreSQL's messages, version 3.
  */
 #include "server.h"
 
@@ -18,7 +18,7 @@ static PgType known_type(PgType type);
 size_t
 pgmessage_begin(Buf *out, char type)
 {
-	size_t		begin = out->len;
+	size_t begin = out->len;
 
 	buf_put_u8(out, (uint8_t) type);
 	buf_put_u32be(out, 0);
@@ -41,7 +41,8 @@ pgmessage_put_text(Buf *out, const char *text)
 bool
 pgmessage_get_text(Cursor *cur, const char **text)
 {
-	const uint8_t *end = cursor_left(cur) == 0 ? NULL : memchr(cur->pos, '\0', cursor_left(cur));
+	const uint8_t *end =
+		cursor_left(cur) == 0 ? NULL : memchr(cur->pos, '\0', cursor_left(cur));
 
 	if (end == NULL)
 		return false;
@@ -54,14 +55,17 @@ pgmessage_get_text(Cursor *cur, const char **text)
 bool
 pgmessage_check_text(Bytes text, ConsoleError *error)
 {
-	size_t		n;
+	size_t n;
 
 	for (size_t i = 0; i < text.len; i += n)
 	{
-		n = text.data[i] == '\0' ? 0 : utf8_sequence(text.data + i, text.len - i);
+		n = text.data[i] == '\0' ? 0 :
+								   utf8_sequence(text.data + i, text.len - i);
 		if (n == 0)
-			return console_fail(error, "22021", "invalid byte sequence for encoding \"UTF8\": 0x%02x",
-								text.data[i]);
+			return console_fail(
+				error, "22021",
+				"invalid byte sequence for encoding \"UTF8\": 0x%02x",
+				text.data[i]);
 	}
 	return true;
 }
@@ -83,7 +87,7 @@ pgmessage_plain(Buf *out, char type)
 void
 pgmessage_authentication(Buf *out, uint32_t code)
 {
-	size_t		begin = pgmessage_begin(out, 'R');
+	size_t begin = pgmessage_begin(out, 'R');
 
 	buf_put_u32be(out, code);
 	pgmessage_end(out, begin);
@@ -92,7 +96,7 @@ pgmessage_authentication(Buf *out, uint32_t code)
 void
 pgmessage_parameter_status(Buf *out, const char *name, const char *value)
 {
-	size_t		begin = pgmessage_begin(out, 'S');
+	size_t begin = pgmessage_begin(out, 'S');
 
 	pgmessage_put_text(out, name);
 	put_clean_text(out, value);
@@ -103,8 +107,9 @@ pgmessage_parameter_status(Buf *out, const char *name, const char *value)
 void
 pgmessage_error(Buf *out, const char *severity, const ConsoleError *error)
 {
-	size_t		begin = pgmessage_begin(out, strcmp(severity, "WARNING") == 0 ? 'N' : 'E');
-	char		position[16] = "";
+	size_t begin =
+		pgmessage_begin(out, strcmp(severity, "WARNING") == 0 ? 'N' : 'E');
+	char position[16] = "";
 
 	Assert(strlen(error->sqlstate) == 5);
 	if (error->position > 0)
@@ -139,11 +144,11 @@ put_field(Buf *out, char type, const char *text)
 static void
 put_clean_text(Buf *out, const char *text)
 {
-	size_t		left = strlen(text);
+	size_t left = strlen(text);
 
 	while (left > 0)
 	{
-		size_t		n = utf8_sequence((const uint8_t *) text, left);
+		size_t n = utf8_sequence((const uint8_t *) text, left);
 
 		buf_append(out, n == 0 ? "?" : text, size_max(n, 1));
 		text += size_max(n, 1);
@@ -155,7 +160,7 @@ put_clean_text(Buf *out, const char *text)
 void
 pgmessage_ready(Buf *out, char transaction)
 {
-	size_t		begin = pgmessage_begin(out, 'Z');
+	size_t begin = pgmessage_begin(out, 'Z');
 
 	buf_put_u8(out, (uint8_t) transaction);
 	pgmessage_end(out, begin);
@@ -164,7 +169,7 @@ pgmessage_ready(Buf *out, char transaction)
 void
 pgmessage_complete(Buf *out, const char *tag)
 {
-	size_t		begin = pgmessage_begin(out, 'C');
+	size_t begin = pgmessage_begin(out, 'C');
 
 	pgmessage_put_text(out, tag);
 	pgmessage_end(out, begin);
@@ -178,12 +183,12 @@ void
 pgmessage_columns(Buf *out, const ConsoleColumn *columns, uint32_t n,
 				  const bool *is_binary)
 {
-	size_t		begin = pgmessage_begin(out, 'T');
+	size_t begin = pgmessage_begin(out, 'T');
 
 	buf_put_u16be(out, (uint16_t) n);
 	for (uint32_t i = 0; i < n; i++)
 	{
-		PgType		type = known_type(columns[i].type);
+		PgType type = known_type(columns[i].type);
 
 		pgmessage_put_text(out, columns[i].name);
 		buf_put_u32be(out, 0);
@@ -199,7 +204,7 @@ pgmessage_columns(Buf *out, const ConsoleColumn *columns, uint32_t n,
 void
 pgmessage_parameters(Buf *out, const PgType *types, uint32_t n)
 {
-	size_t		begin = pgmessage_begin(out, 't');
+	size_t begin = pgmessage_begin(out, 't');
 
 	buf_put_u16be(out, (uint16_t) n);
 	for (uint32_t i = 0; i < n; i++)
@@ -217,7 +222,7 @@ known_type(PgType type)
 void
 pgmessage_copy_out(Buf *out, uint32_t ncolumns)
 {
-	size_t		begin = pgmessage_begin(out, 'H');
+	size_t begin = pgmessage_begin(out, 'H');
 
 	buf_put_u8(out, 0);
 	buf_put_u16be(out, (uint16_t) ncolumns);

@@ -1,7 +1,7 @@
 /*
  * pgnames.c
- *	  Prepared statements and portals that the client has made by the protocol,
- *	  by name.
+ *    Prepared statements and portals that the client has made by the protocol,
+ *    by name.
  *
  * They are found by a search through the list, the newest first: a driver uses
  * some dozens.
@@ -28,7 +28,8 @@ pgnames_fini(PgNames *names)
 {
 	pgnames_drop_portals(names);
 	pgnames_drop_statements(names);
-	Assert(names->bytes == 0 && names->nportals == 0 && names->nstatements == 0);
+	Assert(names->bytes == 0 && names->nportals == 0 &&
+		   names->nstatements == 0);
 }
 
 PgStatement *
@@ -36,7 +37,7 @@ pgnames_statement(const PgNames *names, const char *name)
 {
 	PgStatement *statement;
 
-	TAILQ_FOREACH(statement, &names->statements, link)
+	TAILQ_FOREACH (statement, &names->statements, link)
 		if (strcmp(statement->name, name) == 0)
 			return statement;
 	return NULL;
@@ -45,49 +46,60 @@ pgnames_statement(const PgNames *names, const char *name)
 PgPortal *
 pgnames_portal(const PgNames *names, const char *name)
 {
-	PgPortal   *portal;
+	PgPortal *portal;
 
-	TAILQ_FOREACH(portal, &names->portals, link)
+	TAILQ_FOREACH (portal, &names->portals, link)
 		if (strcmp(portal->name, name) == 0)
 			return portal;
 	return NULL;
 }
 
 bool
-pgnames_admit_statement(PgNames *names, const char *name, size_t bytes, ConsoleError *error)
+pgnames_admit_statement(PgNames *names, const char *name, size_t bytes,
+						ConsoleError *error)
 {
 	PgStatement *old = pgnames_statement(names, name);
 
 	if (old != NULL && name[0] != '\0')
-		return console_fail(error, "42P05", "prepared statement \"%s\" already exists", name);
+		return console_fail(error, "42P05",
+							"prepared statement \"%s\" already exists", name);
 	pgnames_drop_statement(names, old);
-	return admit(names, name, bytes, names->nstatements >= PGNAMES_MAX_STATEMENTS, error);
+	return admit(names, name, bytes,
+				 names->nstatements >= PGNAMES_MAX_STATEMENTS, error);
 }
 
 bool
-pgnames_admit_portal(PgNames *names, const char *name, size_t bytes, ConsoleError *error)
+pgnames_admit_portal(PgNames *names, const char *name, size_t bytes,
+					 ConsoleError *error)
 {
-	PgPortal   *old = pgnames_portal(names, name);
+	PgPortal *old = pgnames_portal(names, name);
 
 	if (old != NULL && name[0] != '\0')
-		return console_fail(error, "42P03", "portal \"%s\" already exists", name);
+		return console_fail(error, "42P03", "portal \"%s\" already exists",
+							name);
 	pgnames_drop_portal(names, old);
-	return admit(names, name, bytes, names->nportals >= PGNAMES_MAX_PORTALS, error);
+	return admit(names, name, bytes, names->nportals >= PGNAMES_MAX_PORTALS,
+				 error);
 }
 
 static bool
-admit(PgNames *names, const char *name, size_t bytes, bool is_many, ConsoleError *error)
+admit(PgNames *names, const char *name, size_t bytes, bool is_many,
+	  ConsoleError *error)
 {
-	if (name[0] == '\0' || (!is_many && names->bytes + bytes <= PGNAMES_MAX_BYTES))
+	if (name[0] == '\0' ||
+		(!is_many && names->bytes + bytes <= PGNAMES_MAX_BYTES))
 		return true;
-	(void) console_fail(error, "54000", "too many prepared statements and portals are open");
-	strcpy(error->hint, "Close those that are not needed, or say DEALLOCATE ALL.");
+	(void) console_fail(error, "54000",
+						"too many prepared statements and portals are open");
+	strcpy(error->hint,
+		   "Close those that are not needed, or say DEALLOCATE ALL.");
 	return false;
 }
 
 /* Take ownership of a statement under an unused name. */
 PgStatement *
-pgnames_add_statement(PgNames *names, const char *name, size_t bytes, Prepared *prepared)
+pgnames_add_statement(PgNames *names, const char *name, size_t bytes,
+					  Prepared *prepared)
 {
 	PgStatement *statement = xcalloc(1, sizeof(*statement));
 
@@ -107,12 +119,13 @@ pgnames_add_statement(PgNames *names, const char *name, size_t bytes, Prepared *
  * session's limit.
  */
 PgPortal *
-pgnames_add_portal(PgNames *names, const char *name, size_t bytes, const Prepared *prepared,
-				   Portal *portal)
+pgnames_add_portal(PgNames *names, const char *name, size_t bytes,
+				   const Prepared *prepared, Portal *portal)
 {
 	const ConsoleColumn *columns;
-	uint32_t	ncolumns = execute_columns(prepared, &columns);
-	PgPortal   *added = xcalloc(1, sizeof(*added) + ncolumns * sizeof(added->is_binary[0]));
+	uint32_t ncolumns = execute_columns(prepared, &columns);
+	PgPortal *added =
+		xcalloc(1, sizeof(*added) + ncolumns * sizeof(added->is_binary[0]));
 
 	Assert(portal != NULL);
 	Assert(pgnames_portal(names, name) == NULL);
@@ -133,7 +146,7 @@ pgnames_add_portal(PgNames *names, const char *name, size_t bytes, const Prepare
 static char *
 copy_name(const char *name)
 {
-	size_t		size = strlen(name) + 1;
+	size_t size = strlen(name) + 1;
 
 	return memcpy(xmalloc(size), name, size);
 }

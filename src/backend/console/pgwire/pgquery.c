@@ -1,13 +1,13 @@
 /*
  * pgquery.c
- *	  Queries of a session that is logged in: what each message does.
+ *    Queries of a session that is logged in: what each message does.
  *
  * A message that has to wait is given again, and the fields of PgQuery know how
  * far it came:
  *
- *	Query      text_at, text_end: where the statement that runs stands; running: its portal, an unnamed one
- *	Execute    running: the portal
- *	others     end at once
+ *  Query      text_at, text_end: where the statement that runs stands; running: its portal, an unnamed one
+ *  Execute    running: the portal
+ *  others     end at once
  */
 #include "server.h"
 
@@ -28,44 +28,47 @@
 struct PgQuery
 {
 	ConsoleSession *session;
-	Buf		   *out;
-	PgNames		names;
+	Buf *out;
+	PgNames names;
 
 	/* the message under way */
-	PgPortal   *running;
-	bool		is_in_text;		/* a Query */
-	size_t		text_at;
-	size_t		text_end;
-	bool		has_answered;	/* one of its statements was not empty */
-	const char *cancel_reason;	/* not NULL: it shall end */
+	PgPortal *running;
+	bool is_in_text; /* a Query */
+	size_t text_at;
+	size_t text_end;
+	bool has_answered;		   /* one of its statements was not empty */
+	const char *cancel_reason; /* not NULL: it shall end */
 
-	bool		is_skipping;	/* up to the next Sync */
-	uint32_t	nrows;			/* put in this call of execute_run() */
-	ConsoleError row_error;		/* of a row that cannot be sent */
-	bool		has_reported;
-	char		reported_name[MAX_NAME_BYTES];
+	bool is_skipping;		/* up to the next Sync */
+	uint32_t nrows;			/* put in this call of execute_run() */
+	ConsoleError row_error; /* of a row that cannot be sent */
+	bool has_reported;
+	char reported_name[MAX_NAME_BYTES];
 };
 
 static void end_message(PgQuery *q);
-static ExecuteResult handle(PgQuery *q, char type, Bytes body, ConsoleError *error);
+static ExecuteResult handle(PgQuery *q, char type, Bytes body,
+							ConsoleError *error);
 static ExecuteResult handle_query(PgQuery *q, Bytes body, ConsoleError *error);
 static bool begin_text(PgQuery *q, Bytes body, ConsoleError *error);
 static bool begin_statement(PgQuery *q, Bytes body, ConsoleError *error);
-static int	count_characters(Bytes text);
+static int count_characters(Bytes text);
 static bool handle_parse(PgQuery *q, Cursor body, ConsoleError *error);
 static bool handle_bind(PgQuery *q, Bytes body, ConsoleError *error);
-static bool add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared, size_t bytes,
-					   ConsoleError *error);
+static bool add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared,
+					   size_t bytes, ConsoleError *error);
 static bool fail_unprepared(const char *name, ConsoleError *error);
 static bool fail_unbound(const char *name, ConsoleError *error);
 static bool handle_describe(PgQuery *q, Cursor body, ConsoleError *error);
 static bool describe_cursor(PgQuery *q, const char *name);
 static void describe_prepared(PgQuery *q, const Prepared *prepared);
-static void describe_columns(PgQuery *q, const ConsoleColumn *columns, uint32_t n,
-							 const bool *is_binary);
+static void describe_columns(PgQuery *q, const ConsoleColumn *columns,
+							 uint32_t n, const bool *is_binary);
 static bool handle_close(PgQuery *q, Cursor body, ConsoleError *error);
-static bool get_kind_and_name(Cursor body, uint8_t *kind, const char **name, ConsoleError *error);
-static ExecuteResult handle_execute(PgQuery *q, Cursor body, ConsoleError *error);
+static bool get_kind_and_name(Cursor body, uint8_t *kind, const char **name,
+							  ConsoleError *error);
+static ExecuteResult handle_execute(PgQuery *q, Cursor body,
+									ConsoleError *error);
 static PgPortal *portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows,
 							   ConsoleError *error);
 static ExecuteResult run(PgQuery *q, uint32_t max_rows, ConsoleError *error);
@@ -77,7 +80,7 @@ static bool put_copy_row(void *arg, const ConsoleValue *values, uint32_t n);
 PgQuery *
 pgquery_create(ConsoleSession *session, Buf *out)
 {
-	PgQuery    *q = xcalloc(1, sizeof(*q));
+	PgQuery *q = xcalloc(1, sizeof(*q));
 
 	q->session = session;
 	q->out = out;
@@ -145,7 +148,8 @@ pgquery_refuse(PgQuery *q, char type, const ConsoleError *error)
 	pgnames_drop_portal(&q->names, q->running);
 	end_message(q);
 	execute_note_failure(q->session);
-	pgmessage_error(q->out, execute_is_over(q->session) ? "FATAL" : "ERROR", error);
+	pgmessage_error(q->out, execute_is_over(q->session) ? "FATAL" : "ERROR",
+					error);
 	if (execute_is_over(q->session))
 		return;
 	if (type == 'Q' || type == 'F')
@@ -170,16 +174,17 @@ void
 pgquery_ready(PgQuery *q)
 {
 	const char *name = execute_setting(q->session, "application_name");
-	char		transaction = execute_transaction(q->session);
+	char transaction = execute_transaction(q->session);
 
 	if (transaction != 'T')
 		pgnames_drop_portals(&q->names);
-	if (name != NULL && (!q->has_reported ||
-						 strncmp(name, q->reported_name, MAX_NAME_BYTES - 1) != 0))
+	if (name != NULL && (!q->has_reported || strncmp(name, q->reported_name,
+													 MAX_NAME_BYTES - 1) != 0))
 	{
 		q->has_reported = true;
 		snprintf(q->reported_name, sizeof(q->reported_name), "%s", name);
-		pgmessage_parameter_status(q->out, "application_name", q->reported_name);
+		pgmessage_parameter_status(q->out, "application_name",
+								   q->reported_name);
 	}
 	pgmessage_ready(q->out, transaction);
 }
@@ -216,8 +221,8 @@ end_message(PgQuery *q)
 static ExecuteResult
 handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 {
-	Cursor		cur = cursor_make(body);
-	bool		is_done = true;
+	Cursor cur = cursor_make(body);
+	bool is_done = true;
 	ExecuteResult result;
 
 	/* this also comes between the statements of one Query */
@@ -247,7 +252,9 @@ handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 			pgquery_ready(q);
 			break;
 		case 'F':
-			is_done = console_fail(error, "0A000", "function calls are not supported by the protocol of this server");
+			is_done = console_fail(
+				error, "0A000",
+				"function calls are not supported by the protocol of this server");
 			break;
 		default:
 			/* Flush: responses are sent at once anyway */
@@ -284,7 +291,8 @@ handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 	q->running = NULL;
 	q->text_at = q->text_end;
 	/* blanks need no right: the last statement may have ended the login */
-	if (q->text_at + strspn((const char *) body.data + q->text_at, " \t\r\n") < body.len - 1)
+	if (q->text_at + strspn((const char *) body.data + q->text_at, " \t\r\n") <
+		body.len - 1)
 		return EXECUTE_FULL;
 	if (!q->has_answered)
 		pgmessage_plain(q->out, 'I');
@@ -307,20 +315,23 @@ begin_text(PgQuery *q, Bytes body, ConsoleError *error)
 	return true;
 }
 
-/* Bind the first statement from text_at on, and tell the client of its columns. */
+/*
+ * Bind the first statement from text_at on, and tell the client of its columns.
+ */
 static bool
 begin_statement(PgQuery *q, Bytes body, ConsoleError *error)
 {
-	Bytes		text = bytes_make(body.data + q->text_at, body.len - 1 - q->text_at);
+	Bytes text = bytes_make(body.data + q->text_at, body.len - 1 - q->text_at);
 	const PgType *types;
-	Prepared   *prepared;
-	bool		is_bound;
+	Prepared *prepared;
+	bool is_bound;
 
 	if (q->cancel_reason != NULL)
 		return console_fail(error, SQLSTATE_CANCELED, "%s", q->cancel_reason);
 	text.len = execute_first_length(text);
 	q->text_end = q->text_at + text.len;
-	Assert(q->text_end < body.len && (text.len > 0 || q->text_end == body.len - 1));
+	Assert(q->text_end < body.len &&
+		   (text.len > 0 || q->text_end == body.len - 1));
 	prepared = execute_prepare(q->session, text, NULL, 0, error);
 	if (prepared == NULL)
 		return false;
@@ -332,7 +343,8 @@ begin_statement(PgQuery *q, Bytes body, ConsoleError *error)
 	{
 		q->running = pgnames_portal(&q->names, "");
 		if (!q->running->is_copy && q->running->ncolumns > 0)
-			pgmessage_columns(q->out, q->running->columns, q->running->ncolumns, NULL);
+			pgmessage_columns(q->out, q->running->columns, q->running->ncolumns,
+							  NULL);
 	}
 	/* the portal keeps what it needs */
 	execute_forget(prepared);
@@ -342,9 +354,10 @@ begin_statement(PgQuery *q, Bytes body, ConsoleError *error)
 static int
 count_characters(Bytes text)
 {
-	int			n = 0;
+	int n = 0;
 
-	for (size_t i = 0; i < text.len; i += size_max(1, utf8_sequence(text.data + i, text.len - i)))
+	for (size_t i = 0; i < text.len;
+		 i += size_max(1, utf8_sequence(text.data + i, text.len - i)))
 		n++;
 	return n;
 }
@@ -355,15 +368,17 @@ count_characters(Bytes text)
 static bool
 handle_parse(PgQuery *q, Cursor body, ConsoleError *error)
 {
-	size_t		bytes = cursor_left(&body);
+	size_t bytes = cursor_left(&body);
 	const char *name;
 	const char *text;
-	uint16_t	ntypes;
-	PgType	   *types;
-	Prepared   *prepared;
+	uint16_t ntypes;
+	PgType *types;
+	Prepared *prepared;
 
-	if (!pgmessage_get_text(&body, &name) || !pgmessage_get_text(&body, &text) ||
-		!cursor_get_u16be(&body, &ntypes) || cursor_left(&body) != ntypes * sizeof(uint32_t))
+	if (!pgmessage_get_text(&body, &name) ||
+		!pgmessage_get_text(&body, &text) ||
+		!cursor_get_u16be(&body, &ntypes) ||
+		cursor_left(&body) != ntypes * sizeof(uint32_t))
 		return pgmessage_malformed(error);
 	if (!pgmessage_check_text(bytes_from_cstr(name), error) ||
 		!pgmessage_check_text(bytes_from_cstr(text), error) ||
@@ -372,12 +387,13 @@ handle_parse(PgQuery *q, Cursor body, ConsoleError *error)
 	types = xcalloc(ntypes + 1, sizeof(*types));
 	for (uint16_t i = 0; i < ntypes; i++)
 	{
-		uint32_t	type = 0;
+		uint32_t type = 0;
 
 		(void) cursor_get_u32be(&body, &type);
 		types[i] = (PgType) type;
 	}
-	prepared = execute_prepare(q->session, bytes_from_cstr(text), types, ntypes, error);
+	prepared = execute_prepare(q->session, bytes_from_cstr(text), types, ntypes,
+							   error);
 	free(types);
 	if (prepared == NULL)
 		return false;
@@ -390,11 +406,11 @@ handle_parse(PgQuery *q, Cursor body, ConsoleError *error)
 static bool
 handle_bind(PgQuery *q, Bytes body, ConsoleError *error)
 {
-	PgBind		bind;
+	PgBind bind;
 	PgStatement *statement;
 	const PgType *types;
-	uint32_t	n;
-	bool		is_done;
+	uint32_t n;
+	bool is_done;
 
 	if (!pgbind_parse(body, &bind, error) ||
 		!pgmessage_check_text(bytes_from_cstr(bind.portal), error) ||
@@ -405,10 +421,12 @@ handle_bind(PgQuery *q, Bytes body, ConsoleError *error)
 		return fail_unprepared(bind.statement, error);
 	n = execute_parameters(statement->prepared, &types);
 	if (bind.nvalues != n)
-		return console_fail(error, "08P01", "bind message supplies %u parameters, but prepared statement \"%s\" requires %u",
-							bind.nvalues, bind.statement, n);
+		return console_fail(
+			error, "08P01",
+			"bind message supplies %u parameters, but prepared statement \"%s\" requires %u",
+			bind.nvalues, bind.statement, n);
 	is_done = pgbind_read_values(&bind, types, error) &&
-		add_portal(q, &bind, statement->prepared, body.len, error);
+			  add_portal(q, &bind, statement->prepared, body.len, error);
 	pgbind_free(&bind);
 	if (is_done)
 		pgmessage_plain(q->out, '2');
@@ -421,19 +439,22 @@ add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared, size_t bytes,
 		   ConsoleError *error)
 {
 	const ConsoleColumn *columns;
-	uint32_t	ncolumns = execute_columns(prepared, &columns);
-	PgPortal   *added;
-	Portal	   *portal;
+	uint32_t ncolumns = execute_columns(prepared, &columns);
+	PgPortal *added;
+	Portal *portal;
 
 	if (bind->results.n > 1 && bind->results.n != ncolumns)
-		return console_fail(error, "08P01", "bind message has %u result formats but query has %u columns",
-							bind->results.n, ncolumns);
+		return console_fail(
+			error, "08P01",
+			"bind message has %u result formats but query has %u columns",
+			bind->results.n, ncolumns);
 	if (!pgnames_admit_portal(&q->names, bind->portal, bytes, error))
 		return false;
 	portal = execute_bind(prepared, bind->values, error);
 	if (portal == NULL)
 		return false;
-	added = pgnames_add_portal(&q->names, bind->portal, bytes, prepared, portal);
+	added =
+		pgnames_add_portal(&q->names, bind->portal, bytes, prepared, portal);
 	for (uint32_t i = 0; i < ncolumns; i++)
 		added->is_binary[i] = pgformats_is_binary(&bind->results, i);
 	return true;
@@ -443,7 +464,8 @@ add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared, size_t bytes,
 static bool
 fail_unprepared(const char *name, ConsoleError *error)
 {
-	return console_fail(error, "26000", "prepared statement \"%s\" does not exist", name);
+	return console_fail(error, "26000",
+						"prepared statement \"%s\" does not exist", name);
 }
 
 /* Always false. */
@@ -460,12 +482,12 @@ fail_unbound(const char *name, ConsoleError *error)
 static bool
 handle_describe(PgQuery *q, Cursor body, ConsoleError *error)
 {
-	uint8_t		kind;
+	uint8_t kind;
 	const char *name;
 	const PgStatement *statement;
 	const PgPortal *portal;
 	const PgType *types;
-	uint32_t	n;
+	uint32_t n;
 
 	if (!get_kind_and_name(body, &kind, &name, error))
 		return false;
@@ -482,20 +504,23 @@ handle_describe(PgQuery *q, Cursor body, ConsoleError *error)
 	portal = pgnames_portal(&q->names, name);
 	if (portal != NULL)
 	{
-		describe_columns(q, portal->columns, portal->is_copy ? 0 : portal->ncolumns,
+		describe_columns(q, portal->columns,
+						 portal->is_copy ? 0 : portal->ncolumns,
 						 portal->is_binary);
 		return true;
 	}
 	return describe_cursor(q, name) || fail_unbound(name, error);
 }
 
-/* The cursors of DECLARE are portals, too.  Returns false for an unknown name. */
+/*
+ * The cursors of DECLARE are portals, too.  Returns false for an unknown name.
+ */
 static bool
 describe_cursor(PgQuery *q, const char *name)
 {
 	MemContext *mcx = mcx_create(NULL, "cursor columns");
 	const ConsoleColumn *columns;
-	uint32_t	n = execute_cursor(q->session, name, mcx, &columns);
+	uint32_t n = execute_cursor(q->session, name, mcx, &columns);
 
 	if (n > 0)
 		describe_columns(q, columns, n, NULL);
@@ -507,13 +532,14 @@ static void
 describe_prepared(PgQuery *q, const Prepared *prepared)
 {
 	const ConsoleColumn *columns;
-	uint32_t	n = execute_columns(prepared, &columns);
+	uint32_t n = execute_columns(prepared, &columns);
 
 	describe_columns(q, columns, execute_is_copy(prepared) ? 0 : n, NULL);
 }
 
 static void
-describe_columns(PgQuery *q, const ConsoleColumn *columns, uint32_t n, const bool *is_binary)
+describe_columns(PgQuery *q, const ConsoleColumn *columns, uint32_t n,
+				 const bool *is_binary)
 {
 	if (n == 0)
 		pgmessage_plain(q->out, 'n');
@@ -525,7 +551,7 @@ describe_columns(PgQuery *q, const ConsoleColumn *columns, uint32_t n, const boo
 static bool
 handle_close(PgQuery *q, Cursor body, ConsoleError *error)
 {
-	uint8_t		kind;
+	uint8_t kind;
 	const char *name;
 
 	if (!get_kind_and_name(body, &kind, &name, error))
@@ -540,7 +566,8 @@ handle_close(PgQuery *q, Cursor body, ConsoleError *error)
 
 /* kind: 'S' for a statement, 'P' for a portal */
 static bool
-get_kind_and_name(Cursor body, uint8_t *kind, const char **name, ConsoleError *error)
+get_kind_and_name(Cursor body, uint8_t *kind, const char **name,
+				  ConsoleError *error)
 {
 	if (!cursor_get_u8(&body, kind) || !pgmessage_get_text(&body, name) ||
 		cursor_left(&body) > 0 || (*kind != 'S' && *kind != 'P'))
@@ -552,7 +579,7 @@ get_kind_and_name(Cursor body, uint8_t *kind, const char **name, ConsoleError *e
 static ExecuteResult
 handle_execute(PgQuery *q, Cursor body, ConsoleError *error)
 {
-	uint32_t	max_rows;
+	uint32_t max_rows;
 	ExecuteResult result;
 
 	q->running = portal_to_run(q, body, &max_rows, error);
@@ -574,10 +601,10 @@ static PgPortal *
 portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows, ConsoleError *error)
 {
 	const char *name;
-	PgPortal   *portal = NULL;
+	PgPortal *portal = NULL;
 
-	if (!pgmessage_get_text(&body, &name) || !cursor_get_u32be(&body, max_rows) ||
-		cursor_left(&body) > 0)
+	if (!pgmessage_get_text(&body, &name) ||
+		!cursor_get_u32be(&body, max_rows) || cursor_left(&body) > 0)
 		(void) pgmessage_malformed(error);
 	else if (pgmessage_check_text(bytes_from_cstr(name), error) &&
 			 (portal = pgnames_portal(&q->names, name)) == NULL)
@@ -586,7 +613,8 @@ portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows, ConsoleError *error)
 		return NULL;
 	if (portal->is_done)
 	{
-		(void) console_fail(error, "55000", "portal \"%s\" cannot be run", name);
+		(void) console_fail(error, "55000", "portal \"%s\" cannot be run",
+							name);
 		return NULL;
 	}
 	/*
@@ -607,8 +635,8 @@ portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows, ConsoleError *error)
 static ExecuteResult
 run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 {
-	PgPortal   *portal = q->running;
-	RowSink		sink = {.put = portal->is_copy ? put_copy_row : put_row,.arg = q};
+	PgPortal *portal = q->running;
+	RowSink sink = {.put = portal->is_copy ? put_copy_row : put_row, .arg = q};
 	ExecuteResult result;
 
 	if (portal->is_copy && !portal->has_begun)
@@ -632,7 +660,8 @@ run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 		pgmessage_plain(q->out, 'c');
 	if (execute_notice(portal->portal) != NULL)
 	{
-		(void) console_fail(error, "01000", "%s", execute_notice(portal->portal));
+		(void) console_fail(error, "01000", "%s",
+							execute_notice(portal->portal));
 		pgmessage_error(q->out, "WARNING", error);
 	}
 	if (execute_tag(portal->portal)[0] != '\0')
@@ -643,13 +672,14 @@ run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 static void
 begin_copy(PgQuery *q, const PgPortal *portal)
 {
-	size_t		begin;
+	size_t begin;
 
 	pgmessage_copy_out(q->out, portal->ncolumns);
 	if (!portal->has_header)
 		return;
 	begin = pgmessage_begin(q->out, 'd');
-	pgcopy_put_header(q->out, portal->columns, portal->ncolumns, portal->is_csv);
+	pgcopy_put_header(q->out, portal->columns, portal->ncolumns,
+					  portal->is_csv);
 	pgmessage_end(q->out, begin);
 }
 
@@ -664,8 +694,8 @@ has_room(PgQuery *q)
 static bool
 put_copy_row(void *arg, const ConsoleValue *values, uint32_t n)
 {
-	PgQuery    *q = arg;
-	size_t		begin;
+	PgQuery *q = arg;
+	size_t begin;
 
 	Assert(q->running->is_copy);
 	if (!has_room(q))
@@ -683,9 +713,9 @@ put_copy_row(void *arg, const ConsoleValue *values, uint32_t n)
 static bool
 put_row(void *arg, const ConsoleValue *values, uint32_t n)
 {
-	PgQuery    *q = arg;
+	PgQuery *q = arg;
 	const PgPortal *portal = q->running;
-	size_t		begin;
+	size_t begin;
 
 	Assert(n == portal->ncolumns);
 	if (!has_room(q))
@@ -694,20 +724,23 @@ put_row(void *arg, const ConsoleValue *values, uint32_t n)
 	buf_put_u16be(q->out, (uint16_t) n);
 	for (uint32_t i = 0; i < n; i++)
 	{
-		size_t		length_at = q->out->len;
+		size_t length_at = q->out->len;
 
 		buf_put_u32be(q->out, UINT32_MAX);
 		if (values[i].is_null)
 			continue;
 		if (!portal->is_binary[i])
 			buf_append(q->out, values[i].text.data, values[i].text.len);
-		else if (!pgtypes_to_binary(portal->columns[i].type, values[i].text, q->out))
+		else if (!pgtypes_to_binary(portal->columns[i].type, values[i].text,
+									q->out))
 		{
 			q->out->len = begin;
-			return console_fail(&q->row_error, "22P03", "a value of column \"%s\" has no binary form",
+			return console_fail(&q->row_error, "22P03",
+								"a value of column \"%s\" has no binary form",
 								portal->columns[i].name);
 		}
-		buf_set_u32be(q->out, length_at, (uint32_t) (q->out->len - length_at - sizeof(uint32_t)));
+		buf_set_u32be(q->out, length_at,
+					  (uint32_t) (q->out->len - length_at - sizeof(uint32_t)));
 	}
 	pgmessage_end(q->out, begin);
 	return true;

@@ -1,11 +1,11 @@
 /*
  * pgsession.c
- *	  PostgreSQL's protocol, version 3, on the server's side: the connection.
+ *    PostgreSQL's protocol, version 3, on the server's side: the connection.
  *
- *	STARTUP --CancelRequest--> OVER
- *	   |
- *	   '--user--> LOGIN --needs a password--> PASSWORD --> LOGIN
- *	                '--accepted--> READY --Terminate, shutdown, nonsense--> OVER
+ *  STARTUP --CancelRequest--> OVER
+ *     |
+ *     '--user--> LOGIN --needs a password--> PASSWORD --> LOGIN
+ *                  '--accepted--> READY --Terminate, shutdown, nonsense--> OVER
  *
  * Input is collected by pgsession_receive(), and all work is done by
  * pgsession_pull(), which the event loop calls after each event.  pgquery.c
@@ -16,9 +16,9 @@
  * pgsession_pull() stops in the middle when there is enough to send, and for
  * these reasons (Wait):
  *
- *	WAIT_RESUME   another process has to reply; ends with resume()
- *	WAIT_YIELD    the event loop has to handle its other events; ends with the
- *	              next pgsession_on_timer()
+ *  WAIT_RESUME   another process has to reply; ends with resume()
+ *  WAIT_YIELD    the event loop has to handle its other events; ends with the
+ *                next pgsession_on_timer()
  */
 #include "server.h"
 
@@ -40,7 +40,9 @@
 #define PASSWORD_MAX_BYTES (64 * 1024)
 /* longer ones are no messages: the client speaks something else */
 #define LENGTH_MAX_BYTES (1024 * 1024 * 1024)
-/* how much is read while a statement runs, to notice that the client has gone */
+/*
+ * how much is read while a statement runs, to notice that the client has gone
+ */
 #define READ_AHEAD_BYTES (64 * 1024)
 /* time limit for the work in one iteration of the event loop */
 #define ITERATION_MS 20
@@ -66,34 +68,34 @@ typedef enum Wait
 struct PgSession
 {
 	MemContext *mcx;
-	PgConn		conn;
-	Phase		phase;
-	Wait		wait;
-	bool		is_stopping;
-	bool		has_asked_tls;	/* each may be asked for once */
-	bool		has_asked_gss;
-	bool		has_succeeded;
+	PgConn conn;
+	Phase phase;
+	Wait wait;
+	bool is_stopping;
+	bool has_asked_tls; /* each may be asked for once */
+	bool has_asked_gss;
+	bool has_succeeded;
 
-	PgInput		input;
-	size_t		missing;		/* length of the message that is not complete; 0: none */
-	Buf			output;
-	Buf			sending;		/* the bytes of the last pull */
+	PgInput input;
+	size_t missing; /* length of the message that is not complete; 0: none */
+	Buf output;
+	Buf sending; /* the bytes of the last pull */
 
-	char	   *user;
+	char *user;
 	ConsoleSession *console;
-	PgQuery    *query;			/* not NULL: READY, or was */
+	PgQuery *query; /* not NULL: READY, or was */
 
-	int64_t		login_end_ms;
-	int64_t		iteration_ms;		/* start of this event loop iteration */
-	int64_t		statement_end_ms;	/* -1: none runs, or it has no limit */
+	int64_t login_end_ms;
+	int64_t iteration_ms;	  /* start of this event loop iteration */
+	int64_t statement_end_ms; /* -1: none runs, or it has no limit */
 };
 
 /* the next message of the input; it stays there until it is carried out */
 typedef struct Message
 {
-	char		type;
-	size_t		length;			/* of all of it */
-	Bytes		body;
+	char type;
+	size_t length; /* of all of it */
+	Bytes body;
 } Message;
 
 /* the parameters that are the same for all sessions */
@@ -129,7 +131,8 @@ static bool get_body(PgSession *session, Message *message);
 static void limit_statement(PgSession *session);
 static int64_t parse_ms(const char *text);
 static void end(PgSession *session);
-static void end_with(PgSession *session, const char *sqlstate, const char *message);
+static void end_with(PgSession *session, const char *sqlstate,
+					 const char *message);
 static void end_with_error(PgSession *session, const ConsoleError *error);
 static void resume(void *arg);
 static bool deallocate(void *arg, const char *name);
@@ -139,7 +142,7 @@ PgSession *
 pgsession_create(MemContext *mcx, const PgConn *conn)
 {
 	MemContext *own = mcx_create(mcx, "console session");
-	PgSession  *session = mcx_alloc0(own, sizeof(*session));
+	PgSession *session = mcx_alloc0(own, sizeof(*session));
 
 	session->mcx = own;
 	session->conn = *conn;
@@ -177,10 +180,12 @@ pgsession_receive(PgSession *session, Bytes data)
 bool
 pgsession_wants_input(const PgSession *session)
 {
-	size_t		ahead = session->has_succeeded ? READ_AHEAD_BYTES : PGSTARTUP_MAX_BYTES;
+	size_t ahead =
+		session->has_succeeded ? READ_AHEAD_BYTES : PGSTARTUP_MAX_BYTES;
 
 	return session->phase != PHASE_OVER &&
-		pginput_bytes(&session->input).len < size_max(session->missing, ahead);
+		   pginput_bytes(&session->input).len <
+			   size_max(session->missing, ahead);
 }
 
 /*
@@ -190,13 +195,14 @@ pgsession_wants_input(const PgSession *session)
 Bytes
 pgsession_pull(PgSession *session)
 {
-	Buf			sent = session->sending;
+	Buf sent = session->sending;
 
 	sent.len = 0;
 	advance(session);
 	session->sending = session->output;
 	session->output = sent;
-	if (session->sending.len == 0 && session->sending.cap + sent.cap > KEEP_BYTES)
+	if (session->sending.len == 0 &&
+		session->sending.cap + sent.cap > KEEP_BYTES)
 	{
 		buf_free(&session->sending);
 		buf_free(&session->output);
@@ -207,7 +213,8 @@ pgsession_pull(PgSession *session)
 bool
 pgsession_is_over(const PgSession *session)
 {
-	return session->phase == PHASE_OVER && session->output.len + session->sending.len == 0;
+	return session->phase == PHASE_OVER &&
+		   session->output.len + session->sending.len == 0;
 }
 
 void
@@ -229,7 +236,7 @@ pgsession_cancel(PgSession *session)
 int64_t
 pgsession_next_timer_ms(const PgSession *session)
 {
-	int64_t		timer_ms;
+	int64_t timer_ms;
 
 	if (session->phase == PHASE_OVER)
 		return -1;
@@ -238,8 +245,10 @@ pgsession_next_timer_ms(const PgSession *session)
 	if (!session->has_succeeded)
 		return session->login_end_ms;
 	timer_ms = execute_next_timer_ms(session->console);
-	return timer_ms < 0 || (session->statement_end_ms >= 0 && session->statement_end_ms < timer_ms) ?
-		session->statement_end_ms : timer_ms;
+	return timer_ms < 0 || (session->statement_end_ms >= 0 &&
+							session->statement_end_ms < timer_ms) ?
+			   session->statement_end_ms :
+			   timer_ms;
 }
 
 /*
@@ -261,7 +270,8 @@ pgsession_on_timer(PgSession *session, int64_t now_ms)
 	if (session->statement_end_ms >= 0 && now_ms >= session->statement_end_ms)
 	{
 		session->statement_end_ms = -1;
-		pgquery_cancel(session->query, "canceling statement due to statement timeout");
+		pgquery_cancel(session->query,
+					   "canceling statement due to statement timeout");
 		session->wait = WAIT_NONE;
 	}
 }
@@ -285,10 +295,12 @@ advance(PgSession *session)
 	while (session->phase != PHASE_OVER && session->wait == WAIT_NONE &&
 		   session->output.len < PGQUERY_OUTPUT_BYTES)
 	{
-		bool		is_running = session->query != NULL && pgquery_is_running(session->query);
+		bool is_running =
+			session->query != NULL && pgquery_is_running(session->query);
 
 		if (session->is_stopping && !is_running)
-			end_with(session, "57P01", "terminating connection due to administrator command");
+			end_with(session, "57P01",
+					 "terminating connection due to administrator command");
 		else if (clock_coarse_ms() - session->iteration_ms > ITERATION_MS)
 			session->wait = WAIT_YIELD;
 		else if (!step(session))
@@ -321,10 +333,10 @@ step(PgSession *session)
 static bool
 step_startup(PgSession *session)
 {
-	Cursor		cur = cursor_make(pginput_bytes(&session->input));
-	uint32_t	length;
-	Bytes		packet;
-	PgStartup	startup;
+	Cursor cur = cursor_make(pginput_bytes(&session->input));
+	uint32_t length;
+	Bytes packet;
+	PgStartup startup;
 	ConsoleError error;
 
 	if (!cursor_get_u32be(&cur, &length))
@@ -352,8 +364,8 @@ step_startup(PgSession *session)
 static void
 begin_startup(PgSession *session, const PgStartup *startup)
 {
-	bool	   *has_asked = startup->kind == PGSTARTUP_TLS ? &session->has_asked_tls :
-		&session->has_asked_gss;
+	bool *has_asked = startup->kind == PGSTARTUP_TLS ? &session->has_asked_tls :
+													   &session->has_asked_gss;
 
 	switch (startup->kind)
 	{
@@ -386,7 +398,8 @@ begin_startup(PgSession *session, const PgStartup *startup)
 static void
 begin_session(PgSession *session, const PgStartup *startup)
 {
-	ExecuteOps	ops = {.resume = resume,.deallocate = deallocate,.arg = session};
+	ExecuteOps ops = {
+		.resume = resume, .deallocate = deallocate, .arg = session};
 
 	Assert(session->console == NULL);
 	if (session->conn.lacks_certificate || session->conn.lacks_tls)
@@ -396,7 +409,8 @@ begin_session(PgSession *session, const PgStartup *startup)
 	}
 	pgstartup_negotiate(startup, &session->output);
 	session->user = mcx_strdup(session->mcx, startup->user);
-	session->console = execute_open(session->mcx, session->conn.common_name, &ops);
+	session->console =
+		execute_open(session->mcx, session->conn.common_name, &ops);
 	pgstartup_settings(startup, set_option, session);
 	session->phase = PHASE_LOGIN;
 }
@@ -408,12 +422,13 @@ begin_session(PgSession *session, const PgStartup *startup)
 static void
 refuse_clear(PgSession *session)
 {
-	bool		needs_certificate = session->conn.lacks_certificate;
+	bool needs_certificate = session->conn.lacks_certificate;
 	ConsoleError error;
 
 	(void) console_fail(&error, "28000", "the server demands %s of each client",
 						needs_certificate ? "a certificate" : "TLS");
-	snprintf(error.hint, sizeof(error.hint), "Connect with sslmode=require%s, or to the Unix socket.",
+	snprintf(error.hint, sizeof(error.hint),
+			 "Connect with sslmode=require%s, or to the Unix socket.",
 			 needs_certificate ? ", sslcert and sslkey" : "");
 	end_with_error(session, &error);
 }
@@ -437,7 +452,8 @@ login(PgSession *session, const char *password)
 	ConsoleError error;
 
 	Assert(session->console != NULL && !session->has_succeeded);
-	switch (execute_login(session->console, session->user, password, &demand, &error))
+	switch (execute_login(session->console, session->user, password, &demand,
+						  &error))
 	{
 		case EXECUTE_PENDING:
 			session->wait = WAIT_RESUME;
@@ -446,10 +462,12 @@ login(PgSession *session, const char *password)
 			Assert(demand == LOGIN_ACCEPTED || password == NULL);
 			if (demand != LOGIN_ACCEPTED)
 				request_password(session);
-			else if (session->conn.claim_slot == NULL || session->conn.claim_slot())
+			else if (session->conn.claim_slot == NULL ||
+					 session->conn.claim_slot())
 				greet(session);
 			else
-				end_with(session, "53300", "too many console connections for this user");
+				end_with(session, "53300",
+						 "too many console connections for this user");
 			break;
 		default:
 			end_with_error(session, &error);
@@ -473,18 +491,26 @@ request_password(PgSession *session)
 		session->phase = PHASE_PASSWORD;
 		return;
 	}
-	(void) console_fail(&error, "28000", "the connection is not encrypted, and a password could be read on its way");
-	strcpy(error.hint, session->conn.offers_tls ? "Connect with TLS, such as with sslmode=require." :
-		   "Use a Unix socket, or give the server a certificate (--cert-file) and connect with TLS.");
+	(void) console_fail(
+		&error, "28000",
+		"the connection is not encrypted, and a password could be read on its way");
+	strcpy(
+		error.hint,
+		session->conn.offers_tls ?
+			"Connect with TLS, such as with sslmode=require." :
+			"Use a Unix socket, or give the server a certificate (--cert-file) and connect with TLS.");
 	end_with_error(session, &error);
 }
 
-/* The password stays in the input, where it is wiped, until the login is decided. */
+/*
+ * The password stays in the input, where it is wiped, until the login is
+ * decided.
+ */
 static bool
 step_password(PgSession *session)
 {
-	Message		message;
-	Cursor		body;
+	Message message;
+	Cursor body;
 	const char *password;
 
 	if (!get_head(session, &message))
@@ -516,16 +542,19 @@ step_password(PgSession *session)
 static void
 greet(PgSession *session)
 {
-	Buf		   *out = &session->output;
-	size_t		begin;
+	Buf *out = &session->output;
+	size_t begin;
 
 	Assert(session->query == NULL);
 	pgmessage_authentication(out, 0);
 	for (size_t i = 0; i < lengthof(fixed_parameters); i++)
-		pgmessage_parameter_status(out, fixed_parameters[i][0], fixed_parameters[i][1]);
+		pgmessage_parameter_status(out, fixed_parameters[i][0],
+								   fixed_parameters[i][1]);
 	/* psql takes its prompt from it */
-	pgmessage_parameter_status(out, "is_superuser", execute_is_admin(session->console) ? "on" : "off");
-	pgmessage_parameter_status(out, "session_authorization", execute_user(session->console));
+	pgmessage_parameter_status(
+		out, "is_superuser", execute_is_admin(session->console) ? "on" : "off");
+	pgmessage_parameter_status(out, "session_authorization",
+							   execute_user(session->console));
 	begin = pgmessage_begin(out, 'K');
 	buf_put_u32be(out, (uint32_t) session->conn.pid);
 	buf_put_u32be(out, session->conn.cancel_key);
@@ -545,7 +574,7 @@ greet(PgSession *session)
 static bool
 step_message(PgSession *session)
 {
-	Message		message;
+	Message message;
 	ExecuteResult result;
 
 	Assert(session->phase == PHASE_READY && session->query != NULL);
@@ -593,7 +622,8 @@ refuse_long(PgSession *session, const Message *message)
 {
 	ConsoleError error;
 
-	(void) console_fail(&error, "54000", "the message is longer than %d bytes", MESSAGE_MAX_BYTES);
+	(void) console_fail(&error, "54000", "the message is longer than %d bytes",
+						MESSAGE_MAX_BYTES);
 	pgquery_refuse(session->query, message->type, &error);
 	pginput_take(&session->input, message->length);
 }
@@ -602,9 +632,9 @@ refuse_long(PgSession *session, const Message *message)
 static bool
 get_head(PgSession *session, Message *message)
 {
-	Cursor		cur = cursor_make(pginput_bytes(&session->input));
-	uint8_t		type;
-	uint32_t	length;
+	Cursor cur = cursor_make(pginput_bytes(&session->input));
+	uint8_t type;
+	uint32_t length;
 
 	session->missing = 0;
 	if (!cursor_get_u8(&cur, &type) || !cursor_get_u32be(&cur, &length))
@@ -621,7 +651,7 @@ get_head(PgSession *session, Message *message)
 static bool
 get_body(PgSession *session, Message *message)
 {
-	Bytes		here = pginput_bytes(&session->input);
+	Bytes here = pginput_bytes(&session->input);
 
 	Assert(message->length >= PGMESSAGE_HEAD_BYTES);
 	if (here.len < message->length)
@@ -643,7 +673,8 @@ get_body(PgSession *session, Message *message)
 static void
 limit_statement(PgSession *session)
 {
-	int64_t		limit_ms = parse_ms(execute_setting(session->console, "statement_timeout"));
+	int64_t limit_ms =
+		parse_ms(execute_setting(session->console, "statement_timeout"));
 
 	if (limit_ms > 0)
 		session->statement_end_ms = clock_coarse_ms() + limit_ms;
@@ -659,12 +690,11 @@ parse_ms(const char *text)
 	static const struct
 	{
 		const char *name;
-		int64_t		ms;
-	}			units[] = {
-		{"", 1}, {"ms", 1}, {"s", 1000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}
-	};
-	char	   *unit;
-	int64_t		value;
+		int64_t ms;
+	} units[] = {{"", 1},		 {"ms", 1},		 {"s", 1000},
+				 {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
+	char *unit;
+	int64_t value;
 
 	if (text == NULL)
 		return 0;
@@ -706,7 +736,7 @@ end_with_error(PgSession *session, const ConsoleError *error)
 static void
 resume(void *arg)
 {
-	PgSession  *session = arg;
+	PgSession *session = arg;
 
 	if (session->wait == WAIT_RESUME)
 		session->wait = WAIT_NONE;

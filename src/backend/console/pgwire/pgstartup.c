@@ -1,9 +1,9 @@
 /*
  * pgstartup.c
- *	  The first packets of a connection, which have no type.
+ *    The first packets of a connection, which have no type.
  *
- *	version 4 bytes: 3.0, or a code of a request
- *	name, value, ..., an empty name
+ *  version 4 bytes: 3.0, or a code of a request
+ *  name, value, ..., an empty name
  */
 #include "server.h"
 
@@ -35,9 +35,9 @@ static void read_assignment(char *text, PgSettingFn fn, void *arg);
 bool
 pgstartup_parse(Bytes packet, PgStartup *startup, ConsoleError *error)
 {
-	Cursor		cur = cursor_make(packet);
-	uint32_t	version;
-	uint32_t	pid;
+	Cursor cur = cursor_make(packet);
+	uint32_t version;
+	uint32_t pid;
 
 	*startup = (PgStartup) {.kind = PGSTARTUP_SESSION};
 	if (!cursor_get_u32be(&cur, &version))
@@ -54,15 +54,18 @@ pgstartup_parse(Bytes packet, PgStartup *startup, ConsoleError *error)
 			startup->kind = PGSTARTUP_CANCEL;
 			if (!cursor_get_u32be(&cur, &pid) ||
 				!cursor_get_u32be(&cur, &startup->cancel_key))
-				return console_fail(error, "08P01", "invalid length of cancel request");
+				return console_fail(error, "08P01",
+									"invalid length of cancel request");
 			startup->pid = (int32_t) pid;
 			return true;
 		default:
 			break;
 	}
 	if (version >> 16 != VERSION_3_0 >> 16)
-		return console_fail(error, "0A000", "unsupported frontend protocol %u.%u: server supports 3.0",
-							version >> 16, version & 0xffff);
+		return console_fail(
+			error, "0A000",
+			"unsupported frontend protocol %u.%u: server supports 3.0",
+			version >> 16, version & 0xffff);
 	startup->is_newer = version > VERSION_3_0;
 	startup->parameters = cur;
 	return parse_parameters(startup, error);
@@ -75,7 +78,7 @@ pgstartup_parse(Bytes packet, PgStartup *startup, ConsoleError *error)
 static bool
 parse_parameters(PgStartup *startup, ConsoleError *error)
 {
-	Cursor		cur = startup->parameters;
+	Cursor cur = startup->parameters;
 	const char *name;
 	const char *value;
 
@@ -84,18 +87,22 @@ parse_parameters(PgStartup *startup, ConsoleError *error)
 	{
 		if (!pgmessage_get_text(&cur, &name) ||
 			(name[0] != '\0' && !pgmessage_get_text(&cur, &value)))
-			return console_fail(error, "08P01", "invalid startup packet layout: expected terminator as last byte");
+			return console_fail(
+				error, "08P01",
+				"invalid startup packet layout: expected terminator as last byte");
 		if (name[0] == '\0')
 			break;
 		if (is_extension(name))
 			startup->nextensions++;
 		else if (strcmp(name, "user") == 0)
 			startup->user = value;
-		else if (strcmp(name, "replication") == 0 && strcasecmp(value, "false") != 0)
+		else if (strcmp(name, "replication") == 0 &&
+				 strcasecmp(value, "false") != 0)
 			return console_fail(error, "0A000", "replication is not supported");
 	}
 	if (startup->user == NULL || startup->user[0] == '\0')
-		return console_fail(error, "28000", "no user name specified in startup packet");
+		return console_fail(error, "28000",
+							"no user name specified in startup packet");
 	return pgmessage_check_text(bytes_from_cstr(startup->user), error);
 }
 
@@ -120,10 +127,10 @@ is_utf8(const char *text)
 void
 pgstartup_negotiate(const PgStartup *startup, Buf *out)
 {
-	Cursor		cur = startup->parameters;
+	Cursor cur = startup->parameters;
 	const char *name;
 	const char *value;
-	size_t		begin;
+	size_t begin;
 
 	if (!startup->is_newer && startup->nextensions == 0)
 		return;
@@ -146,14 +153,15 @@ pgstartup_negotiate(const PgStartup *startup, Buf *out)
 void
 pgstartup_settings(const PgStartup *startup, PgSettingFn fn, void *arg)
 {
-	Cursor		cur = startup->parameters;
+	Cursor cur = startup->parameters;
 	const char *name;
 	const char *value;
 
 	while (pgmessage_get_text(&cur, &name) && pgmessage_get_text(&cur, &value))
 	{
-		if (!is_utf8(name) || !is_utf8(value) || is_extension(name) || strcmp(name, "user") == 0 ||
-			strcmp(name, "database") == 0 || strcmp(name, "replication") == 0 ||
+		if (!is_utf8(name) || !is_utf8(value) || is_extension(name) ||
+			strcmp(name, "user") == 0 || strcmp(name, "database") == 0 ||
+			strcmp(name, "replication") == 0 ||
 			strcmp(name, "client_encoding") == 0)
 			continue;
 		if (strcmp(name, "options") == 0)
@@ -164,21 +172,22 @@ pgstartup_settings(const PgStartup *startup, PgSettingFn fn, void *arg)
 }
 
 /*
- * "-c name=value", "-cname=value" or "--name=value", as for PostgreSQL's server program (PGOPTIONS).  Its other options
- * are ignored.
+ * "-c name=value", "-cname=value" or "--name=value", as for PostgreSQL's server
+ * program (PGOPTIONS).  Its other options are ignored.
  */
 static void
 read_options(const char *options, PgSettingFn fn, void *arg)
 {
 	MemContext *mcx = mcx_create(NULL, "startup options");
-	char	   *text = mcx_strdup(mcx, options);
-	char	   *word;
+	char *text = mcx_strdup(mcx, options);
+	char *word;
 
 	while ((word = next_word(&text)) != NULL)
 	{
 		if (strcmp(word, "-c") == 0 && (word = next_word(&text)) != NULL)
 			read_assignment(word, fn, arg);
-		else if (word != NULL && (strncmp(word, "-c", 2) == 0 || strncmp(word, "--", 2) == 0))
+		else if (word != NULL &&
+				 (strncmp(word, "-c", 2) == 0 || strncmp(word, "--", 2) == 0))
 			read_assignment(word + 2, fn, arg);
 	}
 	mcx_destroy(mcx);
@@ -191,9 +200,9 @@ read_options(const char *options, PgSettingFn fn, void *arg)
 static char *
 next_word(char **text)
 {
-	char	   *from = *text + strspn(*text, " \t\n");
-	char	   *word = from;
-	char	   *to = from;
+	char *from = *text + strspn(*text, " \t\n");
+	char *word = from;
+	char *to = from;
 
 	if (*from == '\0')
 		return NULL;
@@ -212,7 +221,7 @@ next_word(char **text)
 static void
 read_assignment(char *text, PgSettingFn fn, void *arg)
 {
-	char	   *equals = strchr(text, '=');
+	char *equals = strchr(text, '=');
 
 	if (equals == NULL || equals == text)
 		return;

@@ -1,19 +1,19 @@
 /*
  * pgtypes.c
- *	  Binary forms of PostgreSQL's types, from and to their texts.
+ *    Binary forms of PostgreSQL's types, from and to their texts.
  *
  * The rest of the console knows values as text only.  Drivers that ask for
  * binary columns, or send binary parameters, get them here.  All numbers are
  * big-endian.
  *
- *	bool         1 byte
- *	int2, int4, int8, oid, float8
- *	timestamptz  int8: microseconds since 2000-01-01 00:00 UTC
- *	bytea, text and the like: the bytes
- *	text[]       dimensions (0 or 1), has nulls, type of the elements; for the dimension: number of elements, first
- *	             index; for each element: length (-1: null) and bytes
- *	numeric      number of digits, weight of the first, sign, digits behind the point as shown; then the digits, to
- *	             the base of 10000
+ *  bool         1 byte
+ *  int2, int4, int8, oid, float8
+ *  timestamptz  int8: microseconds since 2000-01-01 00:00 UTC
+ *  bytea, text and the like: the bytes
+ *  text[]       dimensions (0 or 1), has nulls, type of the elements; for the dimension: number of elements, first
+ *               index; for each element: length (-1: null) and bytes
+ *  numeric      number of digits, weight of the first, sign, digits behind the point as shown; then the digits, to
+ *               the base of 10000
  */
 #include "server.h"
 
@@ -40,10 +40,10 @@
 
 typedef struct TypeForm
 {
-	PgType		type;
-	int			size;
-	bool		(*to_binary) (Bytes text, Buf *out);
-	bool		(*to_text) (Bytes binary, Buf *out);
+	PgType type;
+	int size;
+	bool (*to_binary)(Bytes text, Buf *out);
+	bool (*to_text)(Bytes binary, Buf *out);
 } TypeForm;
 
 static bool bool_to_binary(Bytes text, Buf *out);
@@ -93,7 +93,7 @@ static bool parse_time(const char *text, int64_t *usec);
 static bool next_element(Cursor *text, Buf *element, bool *is_null);
 static bool is_zero(const char *group);
 static bool are_groups(Cursor cur);
-static int	next_group(Cursor *cur);
+static int next_group(Cursor *cur);
 
 int
 pgtypes_size(PgType type)
@@ -140,7 +140,7 @@ same(Bytes value, Buf *out)
 static bool
 bool_to_binary(Bytes text, Buf *out)
 {
-	bool		is_true = bytes_equal_cstr(text, "t");
+	bool is_true = bytes_equal_cstr(text, "t");
 
 	buf_put_u8(out, is_true);
 	return is_true || bytes_equal_cstr(text, "f");
@@ -158,7 +158,7 @@ bool_to_text(Bytes binary, Buf *out)
 static bool
 int2_to_binary(Bytes text, Buf *out)
 {
-	int64_t		value;
+	int64_t value;
 
 	if (!parse_int(text, INT16_MIN, INT16_MAX, &value))
 		return false;
@@ -169,7 +169,7 @@ int2_to_binary(Bytes text, Buf *out)
 static bool
 int4_to_binary(Bytes text, Buf *out)
 {
-	int64_t		value;
+	int64_t value;
 
 	if (!parse_int(text, INT32_MIN, INT32_MAX, &value))
 		return false;
@@ -180,7 +180,7 @@ int4_to_binary(Bytes text, Buf *out)
 static bool
 int8_to_binary(Bytes text, Buf *out)
 {
-	int64_t		value;
+	int64_t value;
 
 	if (!parse_int(text, INT64_MIN, INT64_MAX, &value))
 		return false;
@@ -191,7 +191,7 @@ int8_to_binary(Bytes text, Buf *out)
 static bool
 oid_to_binary(Bytes text, Buf *out)
 {
-	int64_t		value;
+	int64_t value;
 
 	if (!parse_int(text, 0, UINT32_MAX, &value))
 		return false;
@@ -206,10 +206,10 @@ oid_to_binary(Bytes text, Buf *out)
 static bool
 int_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	uint16_t	v2;
-	uint32_t	v4;
-	uint64_t	v8;
+	Cursor cur = cursor_make(binary);
+	uint16_t v2;
+	uint32_t v4;
+	uint64_t v8;
 
 	if (binary.len == 2 && cursor_get_u16be(&cur, &v2))
 		buf_printf(out, "%d", (int16_t) v2);
@@ -225,8 +225,8 @@ int_to_text(Bytes binary, Buf *out)
 static bool
 oid_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	uint32_t	value;
+	Cursor cur = cursor_make(binary);
+	uint32_t value;
 
 	if (binary.len != 4 || !cursor_get_u32be(&cur, &value))
 		return false;
@@ -237,10 +237,10 @@ oid_to_text(Bytes binary, Buf *out)
 static bool
 float8_to_binary(Bytes text, Buf *out)
 {
-	char		copy[NUMBER_MAX_CHARS + 1];
-	char	   *end;
-	double		value;
-	uint64_t	bits;
+	char copy[NUMBER_MAX_CHARS + 1];
+	char *end;
+	double value;
+	uint64_t bits;
 
 	if (!number_text(text, copy))
 		return false;
@@ -257,10 +257,10 @@ float8_to_binary(Bytes text, Buf *out)
 static bool
 float8_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	char		text[NUMBER_MAX_CHARS];
-	uint64_t	bits;
-	double		value;
+	Cursor cur = cursor_make(binary);
+	char text[NUMBER_MAX_CHARS];
+	uint64_t bits;
+	double value;
 
 	if (binary.len != 8 || !cursor_get_u64be(&cur, &bits))
 		return false;
@@ -298,8 +298,8 @@ number_text(Bytes text, char *copy)
 static bool
 parse_int(Bytes text, int64_t min, int64_t max, int64_t *value)
 {
-	char		copy[NUMBER_MAX_CHARS + 1];
-	char	   *end;
+	char copy[NUMBER_MAX_CHARS + 1];
+	char *end;
 
 	if (!number_text(text, copy))
 		return false;
@@ -313,8 +313,8 @@ parse_int(Bytes text, int64_t min, int64_t max, int64_t *value)
 static bool
 timestamp_to_binary(Bytes text, Buf *out)
 {
-	char		copy[NUMBER_MAX_CHARS + 1];
-	int64_t		usec;
+	char copy[NUMBER_MAX_CHARS + 1];
+	int64_t usec;
 
 	if (!number_text(text, copy) || !parse_time(copy, &usec))
 		return false;
@@ -326,23 +326,24 @@ timestamp_to_binary(Bytes text, Buf *out)
 static bool
 parse_time(const char *text, int64_t *usec)
 {
-	struct tm	tm = {0};
-	int			zone_hour;
-	int			zone_minute = 0;
-	int64_t		fraction = 0;
-	int64_t		zone;
-	int			n = 0;
+	struct tm tm = {0};
+	int zone_hour;
+	int zone_minute = 0;
+	int64_t fraction = 0;
+	int64_t zone;
+	int n = 0;
 
 	if (sscanf(text, "%6d-%2d-%2d %2d:%2d:%2d%n", &tm.tm_year, &tm.tm_mon,
-			   &tm.tm_mday, &tm.tm_hour, &tm.tm_min, &tm.tm_sec, &n) != 6 || n == 0 ||
-		tm.tm_year < 1 || tm.tm_year > 9999 || tm.tm_mon < 1 || tm.tm_mon > 12)
+			   &tm.tm_mday, &tm.tm_hour, &tm.tm_min, &tm.tm_sec, &n) != 6 ||
+		n == 0 || tm.tm_year < 1 || tm.tm_year > 9999 || tm.tm_mon < 1 ||
+		tm.tm_mon > 12)
 		return false;
 	tm.tm_year -= 1900;
 	tm.tm_mon--;
 	text += n;
 	if (*text == '.')
 	{
-		int64_t		unit = USEC_PER_SEC / 10;
+		int64_t unit = USEC_PER_SEC / 10;
 
 		for (text++; *text >= '0' && *text <= '9'; text++, unit /= 10)
 			fraction += (*text - '0') * unit;
@@ -361,11 +362,11 @@ parse_time(const char *text, int64_t *usec)
 static bool
 timestamp_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	uint64_t	bits;
-	int64_t		usec;
-	time_t		seconds;
-	struct tm	tm;
+	Cursor cur = cursor_make(binary);
+	uint64_t bits;
+	int64_t usec;
+	time_t seconds;
+	struct tm tm;
 
 	if (binary.len != 8 || !cursor_get_u64be(&cur, &bits))
 		return false;
@@ -376,10 +377,11 @@ timestamp_to_text(Bytes binary, Buf *out)
 		usec += USEC_PER_SEC;
 		seconds--;
 	}
-	if (gmtime_r(&seconds, &tm) == NULL || tm.tm_year + 1900 < 1 || tm.tm_year + 1900 > 9999)
+	if (gmtime_r(&seconds, &tm) == NULL || tm.tm_year + 1900 < 1 ||
+		tm.tm_year + 1900 > 9999)
 		return false;
-	buf_printf(out, "%04d-%02d-%02d %02d:%02d:%02d", tm.tm_year + 1900, tm.tm_mon + 1,
-			   tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec);
+	buf_printf(out, "%04d-%02d-%02d %02d:%02d:%02d", tm.tm_year + 1900,
+			   tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec);
 	if (usec != 0)
 	{
 		buf_printf(out, ".%06d", (int) usec);
@@ -396,7 +398,7 @@ static bool
 bytea_to_binary(Bytes text, Buf *out)
 {
 	return text.len >= 2 && memcmp(text.data, "\\x", 2) == 0 &&
-		buf_put_unhex(out, bytes_make(text.data + 2, text.len - 2));
+		   buf_put_unhex(out, bytes_make(text.data + 2, text.len - 2));
 }
 
 static bool
@@ -416,13 +418,13 @@ bytea_to_text(Bytes binary, Buf *out)
 static bool
 array_to_binary(Bytes text, Buf *out)
 {
-	Cursor		cur = cursor_make(text);
-	uint8_t		c;
-	size_t		head = out->len;
-	uint32_t	n = 0;
-	bool		has_nulls = false;
-	bool		is_valid = cursor_get_u8(&cur, &c) && c == '{';
-	Buf			element;
+	Cursor cur = cursor_make(text);
+	uint8_t c;
+	size_t head = out->len;
+	uint32_t n = 0;
+	bool has_nulls = false;
+	bool is_valid = cursor_get_u8(&cur, &c) && c == '{';
+	Buf element;
 
 	if (is_valid && bytes_equal_cstr(text, "{}"))
 	{
@@ -437,10 +439,11 @@ array_to_binary(Bytes text, Buf *out)
 	buf_init(&element, NULL);
 	for (c = ','; is_valid && c == ','; n++)
 	{
-		bool		is_null;
+		bool is_null;
 
 		element.len = 0;
-		is_valid = next_element(&cur, &element, &is_null) && cursor_get_u8(&cur, &c);
+		is_valid =
+			next_element(&cur, &element, &is_null) && cursor_get_u8(&cur, &c);
 		has_nulls |= is_null;
 		buf_put_u32be(out, is_null ? UINT32_MAX : (uint32_t) element.len);
 		if (!is_null)
@@ -459,14 +462,15 @@ array_to_binary(Bytes text, Buf *out)
 static bool
 next_element(Cursor *text, Buf *element, bool *is_null)
 {
-	bool		is_quoted = cursor_left(text) > 0 && *text->pos == '"';
-	uint8_t		c;
+	bool is_quoted = cursor_left(text) > 0 && *text->pos == '"';
+	uint8_t c;
 
 	*is_null = false;
 	if (is_quoted)
 		text->pos++;
 	while (cursor_left(text) > 0 &&
-		   (is_quoted ? *text->pos != '"' : *text->pos != ',' && *text->pos != '}'))
+		   (is_quoted ? *text->pos != '"' :
+						*text->pos != ',' && *text->pos != '}'))
 	{
 		(void) cursor_get_u8(text, &c);
 		/* arrays of arrays are not supported */
@@ -485,16 +489,18 @@ next_element(Cursor *text, Buf *element, bool *is_null)
 static bool
 array_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	uint32_t	dimensions;
-	uint32_t	has_nulls;
-	uint32_t	type;
-	uint32_t	n;
-	uint32_t	first;
+	Cursor cur = cursor_make(binary);
+	uint32_t dimensions;
+	uint32_t has_nulls;
+	uint32_t type;
+	uint32_t n;
+	uint32_t first;
 
-	if (!cursor_get_u32be(&cur, &dimensions) || !cursor_get_u32be(&cur, &has_nulls) ||
-		!cursor_get_u32be(&cur, &type) || dimensions > 1 ||
-		(type != PG_TEXT && type != PG_VARCHAR && type != PG_NAME && type != PG_UNKNOWN))
+	if (!cursor_get_u32be(&cur, &dimensions) ||
+		!cursor_get_u32be(&cur, &has_nulls) || !cursor_get_u32be(&cur, &type) ||
+		dimensions > 1 ||
+		(type != PG_TEXT && type != PG_VARCHAR && type != PG_NAME &&
+		 type != PG_UNKNOWN))
 		return false;
 	if (dimensions == 0)
 		n = 0;
@@ -503,8 +509,8 @@ array_to_text(Bytes binary, Buf *out)
 	buf_put_u8(out, '{');
 	for (uint32_t i = 0; i < n; i++)
 	{
-		uint32_t	len;
-		Bytes		element;
+		uint32_t len;
+		Bytes element;
 
 		if (i > 0)
 			buf_put_u8(out, ',');
@@ -531,15 +537,15 @@ array_to_text(Bytes binary, Buf *out)
 static bool
 numeric_to_binary(Bytes text, Buf *out)
 {
-	char		digits[NUMBER_MAX_CHARS + 2 * NUMERIC_BASE_DIGITS];
-	char		copy[NUMBER_MAX_CHARS + 1];
+	char digits[NUMBER_MAX_CHARS + 2 * NUMERIC_BASE_DIGITS];
+	char copy[NUMBER_MAX_CHARS + 1];
 	const char *number = copy;
 	const char *group;
-	int			weight;
-	size_t		whole;
-	size_t		behind = 0;
-	size_t		n;
-	bool		is_negative;
+	int weight;
+	size_t whole;
+	size_t behind = 0;
+	size_t n;
+	bool is_negative;
 
 	if (!number_text(text, copy))
 		return false;
@@ -553,7 +559,8 @@ numeric_to_binary(Bytes text, Buf *out)
 	if (is_negative)
 		number++;
 	whole = strspn(number, "0123456789");
-	n = (NUMERIC_BASE_DIGITS - whole % NUMERIC_BASE_DIGITS) % NUMERIC_BASE_DIGITS;
+	n = (NUMERIC_BASE_DIGITS - whole % NUMERIC_BASE_DIGITS) %
+		NUMERIC_BASE_DIGITS;
 	memset(digits, '0', sizeof(digits));
 	memcpy(digits + n, number, whole);
 	n += whole;
@@ -562,7 +569,8 @@ numeric_to_binary(Bytes text, Buf *out)
 		behind = strspn(number + whole + 1, "0123456789");
 		memcpy(digits + n, number + whole + 1, behind);
 	}
-	if (whole + behind == 0 || number[whole + (number[whole] == '.') + behind] != '\0')
+	if (whole + behind == 0 ||
+		number[whole + (number[whole] == '.') + behind] != '\0')
 		return false;
 	weight = (int) (n / NUMERIC_BASE_DIGITS) - 1;
 	n = (n + behind + NUMERIC_BASE_DIGITS - 1) / NUMERIC_BASE_DIGITS;
@@ -573,10 +581,12 @@ numeric_to_binary(Bytes text, Buf *out)
 		n--;
 	buf_put_u16be(out, (uint16_t) n);
 	buf_put_u16be(out, n == 0 ? 0 : (uint16_t) weight);
-	buf_put_u16be(out, is_negative && n > 0 ? NUMERIC_NEGATIVE : NUMERIC_POSITIVE);
+	buf_put_u16be(out,
+				  is_negative && n > 0 ? NUMERIC_NEGATIVE : NUMERIC_POSITIVE);
 	buf_put_u16be(out, (uint16_t) behind);
 	for (; n > 0; n--, group += NUMERIC_BASE_DIGITS)
-		buf_put_u16be(out, (uint16_t) ((group[0] - '0') * 1000 + (group[1] - '0') * 100 +
+		buf_put_u16be(out, (uint16_t) ((group[0] - '0') * 1000 +
+									   (group[1] - '0') * 100 +
 									   (group[2] - '0') * 10 + group[3] - '0'));
 	return true;
 }
@@ -594,14 +604,14 @@ is_zero(const char *group)
 static bool
 numeric_to_text(Bytes binary, Buf *out)
 {
-	Cursor		cur = cursor_make(binary);
-	uint16_t	n;
-	uint16_t	first;
-	uint16_t	sign;
-	uint16_t	behind;
-	int			weight;
-	size_t		whole;
-	size_t		point;
+	Cursor cur = cursor_make(binary);
+	uint16_t n;
+	uint16_t first;
+	uint16_t sign;
+	uint16_t behind;
+	int weight;
+	size_t whole;
+	size_t point;
 
 	if (!cursor_get_u16be(&cur, &n) || !cursor_get_u16be(&cur, &first) ||
 		!cursor_get_u16be(&cur, &sign) || !cursor_get_u16be(&cur, &behind))
@@ -609,16 +619,18 @@ numeric_to_text(Bytes binary, Buf *out)
 	if (sign == NUMERIC_NAN)
 		return same(BYTES_LITERAL("NaN"), out);
 	weight = (int16_t) first;
-	if ((sign != NUMERIC_POSITIVE && sign != NUMERIC_NEGATIVE) || cursor_left(&cur) != n * 2u ||
-		weight < -NUMERIC_MAX_DIGITS || behind > NUMERIC_MAX_DIGITS ||
-		(weight + 1) * NUMERIC_BASE_DIGITS + behind > NUMERIC_MAX_DIGITS || !are_groups(cur))
+	if ((sign != NUMERIC_POSITIVE && sign != NUMERIC_NEGATIVE) ||
+		cursor_left(&cur) != n * 2u || weight < -NUMERIC_MAX_DIGITS ||
+		behind > NUMERIC_MAX_DIGITS ||
+		(weight + 1) * NUMERIC_BASE_DIGITS + behind > NUMERIC_MAX_DIGITS ||
+		!are_groups(cur))
 		return false;
 	if (sign == NUMERIC_NEGATIVE)
 		buf_put_u8(out, '-');
 	whole = out->len;
 	for (int group = weight; group >= 0; group--)
 	{
-		int			value = next_group(&cur);
+		int value = next_group(&cur);
 
 		if (value > 0 || out->len > whole)
 			buf_printf(out, out->len > whole ? "%04d" : "%d", value);
@@ -648,7 +660,7 @@ are_groups(Cursor cur)
 static int
 next_group(Cursor *cur)
 {
-	uint16_t	value;
+	uint16_t value;
 
 	return cursor_get_u16be(cur, &value) ? value : 0;
 }

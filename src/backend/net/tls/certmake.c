@@ -1,6 +1,6 @@
 /*
  * certmake.c
- *	  Keys and certificates made here: for clav_ctl init --tls and auto_tls.
+ *    Keys and certificates made here: for clav_ctl init --tls and auto_tls.
  *
  * ECDSA on P-256.  A certificate is valid from five minutes ago, for clients
  * whose clock is slow.
@@ -52,15 +52,16 @@ certmake_issue(const CertRequest *request, X509 *ca, EVP_PKEY *ca_key,
 bool
 certmake_write(const char *path, X509 *cert, EVP_PKEY *key)
 {
-	int			fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	FILE	   *file = fd < 0 ? NULL : fdopen(fd, "w");
-	bool		ok;
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+	bool ok;
 
 	Assert((cert == NULL) != (key == NULL));
 	if (file == NULL)
 		return false;
-	ok = cert != NULL ? PEM_write_X509(file, cert) == 1
-		: PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1;
+	ok = cert != NULL ?
+			 PEM_write_X509(file, cert) == 1 :
+			 PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1;
 	ok = ok && fflush(file) == 0 && fsync(fd) == 0;
 	return fclose(file) == 0 && ok;
 }
@@ -68,17 +69,17 @@ certmake_write(const char *path, X509 *cert, EVP_PKEY *key)
 bool
 certmake_alternative_names(const char *hosts, char *text, size_t size)
 {
-	char	   *list = strdup(hosts);
-	char	   *rest = list;
-	char	   *host;
-	size_t		used = 0;
+	char *list = strdup(hosts);
+	char *rest = list;
+	char *host;
+	size_t used = 0;
 
 	text[0] = '\0';
 	while (list != NULL && (host = strsep(&rest, ",")) != NULL && used < size)
 	{
 		unsigned char address[16];
-		bool		is_ip = inet_pton(AF_INET, host, address) == 1 ||
-			inet_pton(AF_INET6, host, address) == 1;
+		bool is_ip = inet_pton(AF_INET, host, address) == 1 ||
+					 inet_pton(AF_INET6, host, address) == 1;
 
 		if (host[0] != '\0')
 			used += (size_t) snprintf(text + used, size - used, "%s%s:%s",
@@ -95,47 +96,48 @@ certmake_alternative_names(const char *hosts, char *text, size_t size)
 static bool
 fill_in(X509 *cert, const CertRequest *request, EVP_PKEY *key, const X509 *ca)
 {
-	X509_NAME  *subject = X509_get_subject_name(cert);
-	uint64_t	serial;
+	X509_NAME *subject = X509_get_subject_name(cert);
+	uint64_t serial;
 
 	return RAND_bytes((unsigned char *) &serial, sizeof(serial)) == 1 &&
-		X509_set_version(cert, 2) == 1 &&
-		ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1) &&
-		X509_gmtime_adj(X509_getm_notBefore(cert), -EARLIER_S) != NULL &&
-		X509_time_adj_ex(X509_getm_notAfter(cert), (int) request->days, 0,
-						 NULL) != NULL &&
-		X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8,
-								   (const unsigned char *) request->common_name,
-								   -1, -1, 0) == 1 &&
-		X509_set_issuer_name(cert, ca != NULL ? X509_get_subject_name(ca)
-							 : subject) == 1 &&
-		X509_set_pubkey(cert, key) == 1;
+		   X509_set_version(cert, 2) == 1 &&
+		   ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1) &&
+		   X509_gmtime_adj(X509_getm_notBefore(cert), -EARLIER_S) != NULL &&
+		   X509_time_adj_ex(X509_getm_notAfter(cert), (int) request->days, 0,
+							NULL) != NULL &&
+		   X509_NAME_add_entry_by_txt(
+			   subject, "CN", MBSTRING_UTF8,
+			   (const unsigned char *) request->common_name, -1, -1, 0) == 1 &&
+		   X509_set_issuer_name(cert, ca != NULL ? X509_get_subject_name(ca) :
+												   subject) == 1 &&
+		   X509_set_pubkey(cert, key) == 1;
 }
 
 /* A request without a usage makes the certificate of a CA. */
 static bool
 add_extensions(X509 *cert, const CertRequest *request, X509 *ca)
 {
-	bool		is_ca = request->usage == NULL;
+	bool is_ca = request->usage == NULL;
 
 	return add_extension(cert, ca, NID_basic_constraints,
 						 is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
-		add_extension(cert, ca, NID_key_usage,
-					  is_ca ? "critical,keyCertSign,cRLSign"
-					  : "critical,digitalSignature") &&
-		(is_ca || add_extension(cert, ca, NID_ext_key_usage, request->usage)) &&
-		(request->alternative_names == NULL ||
-		 add_extension(cert, ca, NID_subject_alt_name,
-					   request->alternative_names));
+		   add_extension(cert, ca, NID_key_usage,
+						 is_ca ? "critical,keyCertSign,cRLSign" :
+								 "critical,digitalSignature") &&
+		   (is_ca ||
+			add_extension(cert, ca, NID_ext_key_usage, request->usage)) &&
+		   (request->alternative_names == NULL ||
+			add_extension(cert, ca, NID_subject_alt_name,
+						  request->alternative_names));
 }
 
 /* The issuer is the certificate itself if it is NULL. */
 static bool
 add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 {
-	X509V3_CTX	context;
+	X509V3_CTX context;
 	X509_EXTENSION *extension;
-	bool		ok;
+	bool ok;
 
 	X509V3_set_ctx(&context, issuer != NULL ? issuer : cert, cert, NULL, NULL,
 				   0);

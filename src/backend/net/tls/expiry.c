@@ -1,6 +1,6 @@
 /*
  * expiry.c
- *	  Until when the certificates and revocation lists in force are valid.
+ *    Until when the certificates and revocation lists in force are valid.
  *
  * An expired certificate is served, as by etcd, because a server that does not
  * start would be worse.  So the log warns before the end, even if the server
@@ -31,7 +31,7 @@ static const int64_t limits_s[] = {30 * DAY_S, 7 * DAY_S, DAY_S, 0};
 typedef struct SharedValidity
 {
 	_Atomic uint64_t version;
-	CertExpiry	validity;
+	CertExpiry validity;
 } SharedValidity;
 
 static SharedValidity *shared;
@@ -66,8 +66,8 @@ expiry_warn(CertExpiry *validity, int64_t now_s)
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
 		ValidityDate *date = &validity->dates[i];
-		int64_t		left_s = date->until_s - now_s;
-		uint8_t		passed = 0;
+		int64_t left_s = date->until_s - now_s;
+		uint8_t passed = 0;
 
 		while (passed < lengthof(limits_s) && left_s <= limits_s[passed])
 			passed++;
@@ -89,7 +89,7 @@ expiry_warn(CertExpiry *validity, int64_t now_s)
 void
 expiry_publish(const CertExpiry *validity)
 {
-	uint64_t	version = atomic_load(&shared->version);
+	uint64_t version = atomic_load(&shared->version);
 
 	Assert(version % 2 == 0);
 	atomic_store(&shared->version, version + 1);
@@ -105,7 +105,7 @@ expiry_read(CertExpiry *validity)
 	Assert(shared != NULL);
 	for (int i = 0; i < READ_TRIES; i++)
 	{
-		uint64_t	version = atomic_load(&shared->version);
+		uint64_t version = atomic_load(&shared->version);
 
 		atomic_thread_fence(memory_order_seq_cst);
 		*validity = shared->validity;
@@ -135,7 +135,7 @@ expiry_shmem_init(void *memory, const ControlSizes *sizes)
 static void
 warn_of_begin(const ValidityDate *date)
 {
-	char		from[64];
+	char from[64];
 
 	validity_format_time(from, sizeof(from), date->from_s);
 	elog_write(LOG_LEVEL_WARNING, NULL, "Check the clock of this machine.",
@@ -149,31 +149,33 @@ warn_of_end(const ValidityDate *date, int64_t left_s)
 {
 	static const char renew[] =
 		"Replace the file; the next connection uses what is in it then.";
-	char		until[64];
+	char until[64];
 
 	validity_format_time(until, sizeof(until), date->until_s);
 	if (date->is_list)
-		elog_write(LOG_LEVEL_WARNING, NULL, renew,
-				   "%s: the revocation list of \"%s\" was to be replaced by %s; it stays in force",
-				   date->setting, date->subject, until);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, renew,
+			"%s: the revocation list of \"%s\" was to be replaced by %s; it stays in force",
+			date->setting, date->subject, until);
 	else if (left_s <= 0)
-		elog_write(LOG_LEVEL_ERROR, NULL, renew,
-				   "%s: the certificate \"%s\" (serial %s) has expired: it was valid until %s",
-				   date->setting, date->subject, date->serial, until);
+		elog_write(
+			LOG_LEVEL_ERROR, NULL, renew,
+			"%s: the certificate \"%s\" (serial %s) has expired: it was valid until %s",
+			date->setting, date->subject, date->serial, until);
 	else
-		elog_write(LOG_LEVEL_WARNING, NULL, renew,
-				   "%s: the certificate \"%s\" (serial %s) expires in less than %d day%s, at %s",
-				   date->setting, date->subject, date->serial,
-				   (int) (left_s / DAY_S) + 1, left_s < DAY_S ? "" : "s",
-				   until);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, renew,
+			"%s: the certificate \"%s\" (serial %s) expires in less than %d day%s, at %s",
+			date->setting, date->subject, date->serial,
+			(int) (left_s / DAY_S) + 1, left_s < DAY_S ? "" : "s", until);
 }
 
 /* "2026-12-31 23:59:59 UTC" */
 static void
 validity_format_time(char *out, size_t size, int64_t time_s)
 {
-	time_t		time = (time_t) time_s;
-	struct tm	tm;
+	time_t time = (time_t) time_s;
+	struct tm tm;
 
 	if (gmtime_r(&time, &tm) == NULL ||
 		strftime(out, size, "%Y-%m-%d %H:%M:%S UTC", &tm) == 0)

@@ -1,8 +1,8 @@
 /*
  * keystore.c
- *	  Private keys on their way from key_file to the signer.
+ *    Private keys on their way from key_file to the signer.
  *
- *	slot 0 | slot 1 | ...		each: id (32) | key in PEM | 0
+ *  slot 0 | slot 1 | ...       each: id (32) | key in PEM | 0
  *
  * A slot may be overwritten while the signer reads it.  So a writer first
  * clears the id and writes it again last, and a reader checks the id before and
@@ -34,11 +34,11 @@ static bool has_id(int fd, off_t at, const uint8_t id[SIGNING_ID_BYTES]);
 int
 keystore_create(void)
 {
-	int			fd = memfd_create("claviger keys", MFD_CLOEXEC);
+	int fd = memfd_create("claviger keys", MFD_CLOEXEC);
 
 	if (fd >= 0 && ftruncate(fd, KEYSTORE_SLOTS * SLOT_BYTES) != 0)
 	{
-		int			saved_errno = errno;
+		int saved_errno = errno;
 
 		close(fd);
 		errno = saved_errno;
@@ -56,13 +56,14 @@ keystore_put(int fd, uint32_t slot, const uint8_t id[SIGNING_ID_BYTES],
 			 EVP_PKEY *key)
 {
 	static const uint8_t none[SIGNING_ID_BYTES];
-	off_t		at = (off_t) slot * SLOT_BYTES;
-	BIO		   *text = BIO_new(BIO_s_mem());
-	bool		is_good;
+	off_t at = (off_t) slot * SLOT_BYTES;
+	BIO *text = BIO_new(BIO_s_mem());
+	bool is_good;
 
 	Assert(slot < KEYSTORE_SLOTS);
 	errno = ENOMEM;
-	is_good = text != NULL &&
+	is_good =
+		text != NULL &&
 		PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1 &&
 		pwrite(fd, none, sizeof(none), at) == sizeof(none) &&
 		write_text(fd, at + SIGNING_ID_BYTES, text) &&
@@ -78,17 +79,18 @@ keystore_put(int fd, uint32_t slot, const uint8_t id[SIGNING_ID_BYTES],
 EVP_PKEY *
 keystore_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
 {
-	char		text[TEXT_BYTES];
-	EVP_PKEY   *key = NULL;
+	char text[TEXT_BYTES];
+	EVP_PKEY *key = NULL;
 
 	for (int i = 0; i < KEYSTORE_SLOTS && key == NULL; i++)
 	{
-		off_t		at = (off_t) i * SLOT_BYTES;
-		BIO		   *bio;
+		off_t at = (off_t) i * SLOT_BYTES;
+		BIO *bio;
 
 		if (!has_id(fd, at, id) ||
 			pread(fd, text, sizeof(text), at + SIGNING_ID_BYTES) !=
-			sizeof(text) || !has_id(fd, at, id))
+				sizeof(text) ||
+			!has_id(fd, at, id))
 			continue;
 		text[sizeof(text) - 1] = '\0';
 		bio = BIO_new_mem_buf(text, -1);
@@ -107,8 +109,8 @@ keystore_get(int fd, const uint8_t id[SIGNING_ID_BYTES])
 static bool
 write_text(int fd, off_t at, BIO *text)
 {
-	char	   *data;
-	long		len;
+	char *data;
+	long len;
 
 	if (BIO_write(text, "", 1) != 1)
 		return false;
@@ -124,8 +126,8 @@ write_text(int fd, off_t at, BIO *text)
 static bool
 has_id(int fd, off_t at, const uint8_t id[SIGNING_ID_BYTES])
 {
-	uint8_t		found[SIGNING_ID_BYTES];
+	uint8_t found[SIGNING_ID_BYTES];
 
 	return pread(fd, found, sizeof(found), at) == sizeof(found) &&
-		memcmp(found, id, sizeof(found)) == 0;
+		   memcmp(found, id, sizeof(found)) == 0;
 }

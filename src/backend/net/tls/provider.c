@@ -1,18 +1,18 @@
 /*
  * provider.c
- *	  A private key for OpenSSL that another process holds.
+ *    A private key for OpenSSL that another process holds.
  *
- * OpenSSL 3 finds its algorithms in providers, which are tables of functions.  This
- * provider has one kind of key and one kind of signature:
+ * OpenSSL 3 finds its algorithms in providers, which are tables of functions.
+ * This provider has one kind of key and one kind of signature:
  *
- *	libssl --digest_sign()--> SigningRequest --provider_set_signer()--> signer
+ *  libssl --digest_sign()--> SigningRequest --provider_set_signer()--> signer
  *
  * The kind of key wraps the public key of OpenSSL's own provider, which
  * supplies all parameters that libssl queries: bits, curve, size of a
  * signature.
  *
- * The provider lives in a library context of its own.  In the default context, a
- * search for "RSA" could find these functions for any key of the process.
+ * The provider lives in a library context of its own.  In the default context,
+ * a search for "RSA" could find these functions for any key of the process.
  *
  * The provider does not decrypt.  Only suites without forward secrecy need
  * that, and a backend could read recorded connections with it.
@@ -49,8 +49,8 @@
 typedef struct RemoteKey
 {
 	const char *type;
-	uint8_t		id[SIGNING_ID_BYTES];
-	EVP_PKEY   *public_key;		/* NULL before key_import() */
+	uint8_t id[SIGNING_ID_BYTES];
+	EVP_PKEY *public_key; /* NULL before key_import() */
 } RemoteKey;
 
 /* one signature */
@@ -61,16 +61,16 @@ typedef struct Signature
 	SigningPadding padding;
 } Signature;
 
-typedef void (*ProviderFn) (void);
+typedef void (*ProviderFn)(void);
 
 static OSSL_LIB_CTX *library;
 static RemoteKeySignFn sign_remotely;
 
 static bool load_provider(void);
 static bool is_set_to(const OSSL_PARAM *param, const char *word, int number);
-static int	start_provider(const OSSL_CORE_HANDLE *handle,
-						   const OSSL_DISPATCH *in, const OSSL_DISPATCH **out,
-						   void **provider);
+static int start_provider(const OSSL_CORE_HANDLE *handle,
+						  const OSSL_DISPATCH *in, const OSSL_DISPATCH **out,
+						  void **provider);
 
 void
 provider_set_signer(RemoteKeySignFn sign)
@@ -85,24 +85,23 @@ provider_set_signer(RemoteKeySignFn sign)
 EVP_PKEY *
 provider_create(const X509 *cert)
 {
-	EVP_PKEY   *public_key = X509_get0_pubkey(cert);
-	uint8_t		id[SIGNING_ID_BYTES];
-	OSSL_PARAM	with_id[] = {
+	EVP_PKEY *public_key = X509_get0_pubkey(cert);
+	uint8_t id[SIGNING_ID_BYTES];
+	OSSL_PARAM with_id[] = {
 		OSSL_PARAM_octet_string(PARAM_KEY_ID, id, sizeof(id)),
 		OSSL_PARAM_END,
 	};
 	OSSL_PARAM *numbers = NULL;
-	OSSL_PARAM *all = NULL;		/* borrows from both */
+	OSSL_PARAM *all = NULL; /* borrows from both */
 	EVP_PKEY_CTX *ctx = NULL;
-	EVP_PKEY   *key = NULL;
+	EVP_PKEY *key = NULL;
 
 	if (public_key != NULL && load_provider() && signing_key_id(cert, id) &&
 		EVP_PKEY_todata(public_key, EVP_PKEY_PUBLIC_KEY, &numbers) == 1)
 		all = OSSL_PARAM_merge(numbers, with_id);
 	if (all != NULL)
-		ctx = EVP_PKEY_CTX_new_from_name(library,
-										 EVP_PKEY_get0_type_name(public_key),
-										 NULL);
+		ctx = EVP_PKEY_CTX_new_from_name(
+			library, EVP_PKEY_get0_type_name(public_key), NULL);
 	if (ctx == NULL || EVP_PKEY_fromdata_init(ctx) != 1 ||
 		EVP_PKEY_fromdata(ctx, &key, EVP_PKEY_KEYPAIR, all) != 1)
 		key = NULL;
@@ -139,7 +138,7 @@ load_provider(void)
 static void *
 key_new(const char *type)
 {
-	RemoteKey  *key = xcalloc(1, sizeof(*key));
+	RemoteKey *key = xcalloc(1, sizeof(*key));
 
 	key->type = type;
 	return key;
@@ -147,7 +146,10 @@ key_new(const char *type)
 
 /* OpenSSL does not say which type it wants, so each has a function. */
 #define KEY_NEW(name, type) \
-	static void *name(void *provider) { return key_new(type); }
+	static void *name(void *provider) \
+	{ \
+		return key_new(type); \
+	}
 KEY_NEW(new_rsa, "RSA")
 KEY_NEW(new_rsa_pss, "RSA-PSS")
 KEY_NEW(new_ec, "EC")
@@ -157,7 +159,7 @@ KEY_NEW(new_ed448, "ED448")
 static void
 key_free(void *data)
 {
-	RemoteKey  *key = data;
+	RemoteKey *key = data;
 
 	EVP_PKEY_free(key->public_key);
 	free(key);
@@ -167,19 +169,19 @@ key_free(void *data)
 static int
 key_import(void *data, int selection, const OSSL_PARAM params[])
 {
-	RemoteKey  *key = data;
+	RemoteKey *key = data;
 	const OSSL_PARAM *id = OSSL_PARAM_locate_const(params, PARAM_KEY_ID);
-	void	   *to = key->id;
+	void *to = key->id;
 	EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new_from_name(NULL, key->type, NULL);
-	bool		is_good;
+	bool is_good;
 
 	/* fromdata() does not change them */
 	is_good = ctx != NULL && key->public_key == NULL &&
-		(id == NULL || OSSL_PARAM_get_octet_string(id, &to, sizeof(key->id),
-												   NULL) == 1) &&
-		EVP_PKEY_fromdata_init(ctx) == 1 &&
-		EVP_PKEY_fromdata(ctx, &key->public_key, EVP_PKEY_PUBLIC_KEY,
-						  (OSSL_PARAM *) (uintptr_t) params) == 1;
+			  (id == NULL || OSSL_PARAM_get_octet_string(
+								 id, &to, sizeof(key->id), NULL) == 1) &&
+			  EVP_PKEY_fromdata_init(ctx) == 1 &&
+			  EVP_PKEY_fromdata(ctx, &key->public_key, EVP_PKEY_PUBLIC_KEY,
+								(OSSL_PARAM *) (uintptr_t) params) == 1;
 	EVP_PKEY_CTX_free(ctx);
 	return is_good;
 }
@@ -256,7 +258,7 @@ signature_free(void *data)
 static int
 signature_set_params(void *data, const OSSL_PARAM params[])
 {
-	Signature  *signature = data;
+	Signature *signature = data;
 	const OSSL_PARAM *padding;
 	const OSSL_PARAM *salt;
 
@@ -279,7 +281,7 @@ signature_set_params(void *data, const OSSL_PARAM params[])
 static bool
 is_set_to(const OSSL_PARAM *param, const char *word, int number)
 {
-	int			value;
+	int value;
 
 	if (param->data_type == OSSL_PARAM_UTF8_STRING)
 		return strcmp(param->data, word) == 0;
@@ -303,14 +305,15 @@ static int
 signature_init(void *data, const char *digest, void *key,
 			   const OSSL_PARAM params[])
 {
-	Signature  *signature = data;
+	Signature *signature = data;
 
 	signature->key = key;
 	/* the padding of RSA unless libssl sets another */
 	signature->padding = EVP_PKEY_is_a(signature->key->public_key, "RSA") ?
-		SIGNING_PKCS1 : SIGNING_NO_PADDING;
+							 SIGNING_PKCS1 :
+							 SIGNING_NO_PADDING;
 	return signing_digest_by_name(digest, &signature->digest) &&
-		signature_set_params(data, params);
+		   signature_set_params(data, params);
 }
 
 /* Without room for a signature: how long can it be? */
@@ -350,7 +353,8 @@ signature_sign(void *data, unsigned char *out, size_t *len, size_t size,
 		{OSSL_FUNC_KEYMGMT_IMPORT_TYPES, (ProviderFn) key_import_types}, \
 		{OSSL_FUNC_KEYMGMT_GET_PARAMS, (ProviderFn) key_get_params}, \
 		{OSSL_FUNC_KEYMGMT_GETTABLE_PARAMS, (ProviderFn) key_gettable_params}, \
-		{OSSL_FUNC_KEYMGMT_QUERY_OPERATION_NAME, (ProviderFn) key_operation_name}, \
+		{OSSL_FUNC_KEYMGMT_QUERY_OPERATION_NAME, \
+		 (ProviderFn) key_operation_name}, \
 		{0, NULL}, \
 	}
 KEY_FUNCTIONS(rsa_functions, new_rsa);
@@ -364,7 +368,7 @@ static const OSSL_DISPATCH signature_functions[] = {
 	{OSSL_FUNC_SIGNATURE_FREECTX, (ProviderFn) signature_free},
 	{OSSL_FUNC_SIGNATURE_SET_CTX_PARAMS, (ProviderFn) signature_set_params},
 	{OSSL_FUNC_SIGNATURE_SETTABLE_CTX_PARAMS,
-	(ProviderFn) signature_settable_params},
+	 (ProviderFn) signature_settable_params},
 	{OSSL_FUNC_SIGNATURE_DIGEST_SIGN_INIT, (ProviderFn) signature_init},
 	{OSSL_FUNC_SIGNATURE_DIGEST_SIGN, (ProviderFn) signature_sign},
 	{0, NULL},

@@ -1,6 +1,6 @@
 /*
  * signing.c
- *	  Requests to the signer: their format, their validation, and signing.
+ *    Requests to the signer: their format, their validation, and signing.
  *
  * A request comes from a process that an attacker may have taken over.  The
  * check is here, beside the format, and has no state, so that a test can feed
@@ -23,10 +23,8 @@
 #define NAMED_CURVE 3
 
 static const char *const digest_names[SIGNING_DIGESTS] = {
-	[SIGNING_NO_DIGEST] = "",
-	[SIGNING_SHA224] = "SHA2-224",
-	[SIGNING_SHA256] = "SHA2-256",
-	[SIGNING_SHA384] = "SHA2-384",
+	[SIGNING_NO_DIGEST] = "",	   [SIGNING_SHA224] = "SHA2-224",
+	[SIGNING_SHA256] = "SHA2-256", [SIGNING_SHA384] = "SHA2-384",
 	[SIGNING_SHA512] = "SHA2-512",
 };
 
@@ -37,24 +35,25 @@ static bool fits(const EVP_PKEY *key, const SigningRequest *request);
 bool
 signing_key_id(const X509 *cert, uint8_t id[SIGNING_ID_BYTES])
 {
-	unsigned	len;
+	unsigned len;
 
 	return X509_pubkey_digest(cert, EVP_sha256(), id, &len) == 1 &&
-		len == SIGNING_ID_BYTES;
+		   len == SIGNING_ID_BYTES;
 }
 
 bool
 signing_digest_by_name(const char *name, SigningDigest *digest)
 {
-	EVP_MD	   *md;
-	bool		is_known = false;
+	EVP_MD *md;
+	bool is_known = false;
 
 	*digest = SIGNING_NO_DIGEST;
 	if (name == NULL || name[0] == '\0')
 		return true;
 	/* it has several names */
 	md = EVP_MD_fetch(NULL, name, NULL);
-	for (SigningDigest d = SIGNING_SHA224; d < SIGNING_DIGESTS && !is_known; d++)
+	for (SigningDigest d = SIGNING_SHA224; d < SIGNING_DIGESTS && !is_known;
+		 d++)
 	{
 		is_known = EVP_MD_is_a(md, digest_names[d]) == 1;
 		*digest = d;
@@ -77,10 +76,10 @@ signing_encode(const SigningRequest *request, Buf *out)
 bool
 signing_decode(Bytes bytes, SigningRequest *request)
 {
-	Cursor		cursor = cursor_make(bytes);
-	Bytes		id;
-	uint8_t		digest;
-	uint8_t		padding;
+	Cursor cursor = cursor_make(bytes);
+	Bytes id;
+	uint8_t digest;
+	uint8_t padding;
 
 	if (!cursor_get_raw(&cursor, SIGNING_ID_BYTES, &id) ||
 		!cursor_get_u8(&cursor, &digest) || digest >= SIGNING_DIGESTS ||
@@ -91,27 +90,29 @@ signing_decode(Bytes bytes, SigningRequest *request)
 	request->padding = padding;
 	request->message = bytes_make(cursor.pos, cursor_left(&cursor));
 	return is_certificate_verify(request->message) ||
-		is_server_key_exchange(request->message);
+		   is_server_key_exchange(request->message);
 }
 
 size_t
-signing_sign(EVP_PKEY *key, const SigningRequest *request,
-			 uint8_t *signature, size_t size)
+signing_sign(EVP_PKEY *key, const SigningRequest *request, uint8_t *signature,
+			 size_t size)
 {
-	const char *digest = request->digest == SIGNING_NO_DIGEST ? NULL :
-		digest_names[request->digest];
+	const char *digest = request->digest == SIGNING_NO_DIGEST ?
+							 NULL :
+							 digest_names[request->digest];
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 	EVP_PKEY_CTX *key_ctx = NULL;
-	size_t		len = size;
-	bool		is_signed;
+	size_t len = size;
+	bool is_signed;
 
-	is_signed = ctx != NULL && fits(key, request) &&
-		EVP_DigestSignInit_ex(ctx, &key_ctx, digest, NULL, NULL, key,
-							  NULL) == 1 &&
+	is_signed =
+		ctx != NULL && fits(key, request) &&
+		EVP_DigestSignInit_ex(ctx, &key_ctx, digest, NULL, NULL, key, NULL) ==
+			1 &&
 		(request->padding != SIGNING_PSS ||
 		 (EVP_PKEY_CTX_set_rsa_padding(key_ctx, RSA_PKCS1_PSS_PADDING) > 0 &&
-		  EVP_PKEY_CTX_set_rsa_pss_saltlen(key_ctx,
-										   RSA_PSS_SALTLEN_DIGEST) > 0)) &&
+		  EVP_PKEY_CTX_set_rsa_pss_saltlen(key_ctx, RSA_PSS_SALTLEN_DIGEST) >
+			  0)) &&
 		EVP_DigestSign(ctx, signature, &len, request->message.data,
 					   request->message.len) == 1;
 	EVP_MD_CTX_free(ctx);
@@ -126,7 +127,7 @@ static bool
 is_certificate_verify(Bytes message)
 {
 	static const char context[] = "TLS 1.3, server CertificateVerify";
-	size_t		hash_bytes = message.len - RANDOMS_BYTES - sizeof(context);
+	size_t hash_bytes = message.len - RANDOMS_BYTES - sizeof(context);
 
 	if (message.len <= RANDOMS_BYTES + sizeof(context))
 		return false;
@@ -136,9 +137,9 @@ is_certificate_verify(Bytes message)
 			return false;
 	}
 	/* the suites of TLS 1.3 hash with SHA-256 or SHA-384 */
-	return memcmp(message.data + RANDOMS_BYTES, context,
-				  sizeof(context)) == 0 &&
-		(hash_bytes == 32 || hash_bytes == 48);
+	return memcmp(message.data + RANDOMS_BYTES, context, sizeof(context)) ==
+			   0 &&
+		   (hash_bytes == 32 || hash_bytes == 48);
 }
 
 /*
@@ -148,24 +149,24 @@ is_certificate_verify(Bytes message)
 static bool
 is_server_key_exchange(Bytes message)
 {
-	Cursor		cursor = cursor_make(message);
-	Bytes		randoms;
-	uint8_t		curve_type;
-	uint16_t	curve;
-	uint8_t		point_bytes;
+	Cursor cursor = cursor_make(message);
+	Bytes randoms;
+	uint8_t curve_type;
+	uint16_t curve;
+	uint8_t point_bytes;
 
 	return cursor_get_raw(&cursor, RANDOMS_BYTES, &randoms) &&
-		cursor_get_u8(&cursor, &curve_type) && curve_type == NAMED_CURVE &&
-		cursor_get_u16(&cursor, &curve) &&
-		cursor_get_u8(&cursor, &point_bytes) &&
-		cursor_left(&cursor) == point_bytes;
+		   cursor_get_u8(&cursor, &curve_type) && curve_type == NAMED_CURVE &&
+		   cursor_get_u16(&cursor, &curve) &&
+		   cursor_get_u8(&cursor, &point_bytes) &&
+		   cursor_left(&cursor) == point_bytes;
 }
 
 /* Does the request name digest and padding as keys of this type need them? */
 static bool
 fits(const EVP_PKEY *key, const SigningRequest *request)
 {
-	bool		has_digest = request->digest != SIGNING_NO_DIGEST;
+	bool has_digest = request->digest != SIGNING_NO_DIGEST;
 
 	if (EVP_PKEY_is_a(key, "RSA"))
 		return has_digest && request->padding != SIGNING_NO_PADDING;

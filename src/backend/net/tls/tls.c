@@ -1,6 +1,6 @@
 /*
  * tls.c
- *	  The TLS settings of a port as one checked context.
+ *    The TLS settings of a port as one checked context.
  *
  * Mistakes in files are found when the context is made, so that a handshake
  * fails only because of what the client sent.  An expired certificate is no
@@ -8,16 +8,16 @@
  * tlsverify.c checks the certificates of clients.
  *
  * Decisions:
- *	- TLS 1.2 and 1.3; for 1.2 only ECDHE with AES-GCM or ChaCha20, because
- *	  HTTP/2 forbids the rest (RFC 9113, 9.2.2), unless cipher_suites says else.
- *	- No session is resumed: see forbid_resumption().  So every handshake checks
- *	  the revocation list.
- *	- The context has the certificate and a key that calls the signer
- *	  (provider.h); the private key is in no process that talks to clients.
- *	- When a reload revokes a certificate or removes its CA, the connections of
- *	  that client end (tls_session_is_still_good).
- *	- The policy for the verify callback belongs to the SSL_CTX, because
- *	  connections may outlive the TlsContext after a reload.
+ *  - TLS 1.2 and 1.3; for 1.2 only ECDHE with AES-GCM or ChaCha20, because
+ *    HTTP/2 forbids the rest (RFC 9113, 9.2.2), unless cipher_suites says else.
+ *  - No session is resumed: see forbid_resumption().  So every handshake checks
+ *    the revocation list.
+ *  - The context has the certificate and a key that calls the signer
+ *    (provider.h); the private key is in no process that talks to clients.
+ *  - When a reload revokes a certificate or removes its CA, the connections of
+ *    that client end (tls_session_is_still_good).
+ *  - The policy for the verify callback belongs to the SSL_CTX, because
+ *    connections may outlive the TlsContext after a reload.
  */
 #include "server.h"
 
@@ -45,12 +45,12 @@
 
 struct TlsContext
 {
-	SSL_CTX    *ctx;
-	CertExpiry   *validity;
-	Buf			trust;
+	SSL_CTX *ctx;
+	CertExpiry *validity;
+	Buf trust;
 };
 
-static int	policy_index = -1;
+static int policy_index = -1;
 
 static bool begin_context(TlsJob *job);
 static TlsContext *finish_context(TlsJob *job, bool is_good);
@@ -60,20 +60,20 @@ static bool set_versions(TlsJob *job);
 static bool version_number(TlsJob *job, const char *setting, const char *text,
 						   int *version);
 static bool set_ciphers(TlsJob *job);
-static bool add_cipher(TlsJob *job, const char *name, char *tls12,
-					   char *tls13, size_t size);
+static bool add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13,
+					   size_t size);
 static bool is_strong(const SSL_CIPHER *cipher);
 static const SSL_CIPHER *find_cipher(SSL_CTX *ctx, const char *name);
 static bool load_certificate(TlsJob *job);
 static bool use_remote_key(TlsJob *job);
 static bool use_key_file(TlsJob *job);
 static bool use_self_signed(TlsJob *job);
-static int	refuse_passphrase(char *buf, int size, int rwflag, void *was_called);
+static int refuse_passphrase(char *buf, int size, int rwflag, void *was_called);
 static bool set_client_certificates(TlsJob *job);
 static void forbid_resumption(SSL_CTX *ctx);
-static int	choose_alpn(SSL *ssl, const unsigned char **out,
-						unsigned char *out_len, const unsigned char *in,
-						unsigned in_len, void *arg);
+static int choose_alpn(SSL *ssl, const unsigned char **out,
+					   unsigned char *out_len, const unsigned char *in,
+					   unsigned in_len, void *arg);
 static void policy_free(void *parent, void *ptr, CRYPTO_EX_DATA *ad, int idx,
 						long argl, void *argp);
 static void note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
@@ -84,7 +84,7 @@ static int64_t seconds_of(const ASN1_TIME *time);
 TlsContext *
 tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 {
-	TlsJob		job = {.options = options, .error = error, .error_size = error_size};
+	TlsJob job = {.options = options, .error = error, .error_size = error_size};
 
 	Assert(options != NULL && error_size > 0);
 	if (options->role == TLS_SERVES_CLIENTS &&
@@ -95,19 +95,20 @@ tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 	}
 	if (!begin_context(&job))
 		return NULL;
-	SSL_CTX_set_options(job.ctx, SSL_OP_CIPHER_SERVER_PREFERENCE |
-						SSL_OP_PRIORITIZE_CHACHA | SSL_OP_NO_RENEGOTIATION |
-						SSL_OP_NO_COMPRESSION);
+	SSL_CTX_set_options(
+		job.ctx, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA |
+					 SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 	SSL_CTX_set_mode(job.ctx, SSL_MODE_ENABLE_PARTIAL_WRITE |
-					 SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+								  SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
 	/* one recv() for each record instead of two */
 	SSL_CTX_set_read_ahead(job.ctx, 1);
 	forbid_resumption(job.ctx);
 
 	return finish_context(&job, set_versions(&job) && set_ciphers(&job) &&
-						  (options->role == TLS_SERVES_CLIENTS ?
-						   prepare_for_clients(&job) : prepare_for_peers(&job)) &&
-						  set_client_certificates(&job));
+									(options->role == TLS_SERVES_CLIENTS ?
+										 prepare_for_clients(&job) :
+										 prepare_for_peers(&job)) &&
+									set_client_certificates(&job));
 }
 
 Bytes
@@ -124,7 +125,8 @@ tls_trust_create(Bytes trust, char *error, size_t error_size)
 		.trusted_ca_file = "(published)",
 		.crl_file = "(published)",
 	};
-	TlsJob		job = {.options = &options, .error = error, .error_size = error_size};
+	TlsJob job = {
+		.options = &options, .error = error, .error_size = error_size};
 
 	if (!begin_context(&job))
 		return NULL;
@@ -142,28 +144,32 @@ EVP_PKEY *
 tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 			 size_t error_size)
 {
-	TlsJob		job = {.options = options, .error = error, .error_size = error_size};
+	TlsJob job = {.options = options, .error = error, .error_size = error_size};
 	const char *path = options->key_file;
-	BIO		   *bio = tls_open_file(&job, tls_names(&job)->key, path);
-	bool		is_encrypted = false;
-	EVP_PKEY   *key;
+	BIO *bio = tls_open_file(&job, tls_names(&job)->key, path);
+	bool is_encrypted = false;
+	EVP_PKEY *key;
 
 	if (bio == NULL)
 		return NULL;
 	key = PEM_read_bio_PrivateKey(bio, NULL, refuse_passphrase, &is_encrypted);
 	BIO_free(bio);
 	if (is_encrypted)
-		tls_complain(&job, "%s \"%s\": the private key has a passphrase, which nobody is there to type; remove it with \"openssl pkey -in FILE -out FILE\"",
-					 tls_names(&job)->key, path);
+		tls_complain(
+			&job,
+			"%s \"%s\": the private key has a passphrase, which nobody is there to type; remove it with \"openssl pkey -in FILE -out FILE\"",
+			tls_names(&job)->key, path);
 	else if (key == NULL)
 		tls_complain_openssl(&job, tls_names(&job)->key, path);
-	else if (X509_check_private_key(SSL_CTX_get0_certificate(tls->ctx),
-									key) == 1)
+	else if (X509_check_private_key(SSL_CTX_get0_certificate(tls->ctx), key) ==
+			 1)
 		return key;
 	else
-		tls_complain(&job, "%s \"%s\": the key does not belong to the certificate in %s \"%s\"",
-					 tls_names(&job)->key, path, tls_names(&job)->cert,
-					 options->cert_file);
+		tls_complain(
+			&job,
+			"%s \"%s\": the key does not belong to the certificate in %s \"%s\"",
+			tls_names(&job)->key, path, tls_names(&job)->cert,
+			options->cert_file);
 	ERR_clear_error();
 	EVP_PKEY_free(key);
 	return NULL;
@@ -183,7 +189,7 @@ tls_context_destroy(TlsContext *tls)
 SSL *
 tls_session_create(TlsContext *tls)
 {
-	SSL		   *ssl = SSL_new(tls->ctx);
+	SSL *ssl = SSL_new(tls->ctx);
 
 	if (ssl == NULL)
 		return NULL;
@@ -198,11 +204,11 @@ int64_t
 tls_session_valid_until_s(const SSL *ssl)
 {
 	STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
-	int64_t		until_s = INT64_MAX;
+	int64_t until_s = INT64_MAX;
 
 	for (int i = 0; i < sk_X509_num(chain); i++)
 	{
-		int64_t		end_s = seconds_of(X509_get0_notAfter(sk_X509_value(chain, i)));
+		int64_t end_s = seconds_of(X509_get0_notAfter(sk_X509_value(chain, i)));
 
 		if (end_s < until_s)
 			until_s = end_s;
@@ -214,8 +220,7 @@ const TlsSettingNames *
 tls_names(const TlsJob *job)
 {
 	static const TlsSettingNames of_client_port = {
-		"cert_file", "key_file", "trusted_ca_file", "client_crl_file"
-	};
+		"cert_file", "key_file", "trusted_ca_file", "client_crl_file"};
 
 	return job->options->names != NULL ? job->options->names : &of_client_port;
 }
@@ -244,7 +249,7 @@ tls_error_text(char *text, size_t size)
 {
 	/* the first error in the queue is the cause */
 	const char *own;
-	int			flags;
+	int flags;
 	unsigned long code = ERR_peek_error_data(&own, &flags);
 	const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
 
@@ -266,10 +271,11 @@ begin_context(TlsJob *job)
 {
 	ERR_clear_error();
 	if (policy_index < 0)
-		policy_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL,
-												policy_free);
+		policy_index =
+			SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, policy_free);
 	job->ctx = SSL_CTX_new(job->options->role == TLS_DIALS_PEERS ?
-						   TLS_client_method() : TLS_server_method());
+							   TLS_client_method() :
+							   TLS_server_method());
 	job->policy = xcalloc(1, sizeof(*job->policy));
 	/* from then on the context frees the policy */
 	if (job->ctx == NULL || policy_index < 0 ||
@@ -320,11 +326,12 @@ prepare_for_peers(TlsJob *job)
 	const TlsOptions *options = job->options;
 
 	job->policy->role = options->role;
-	job->policy->needs_server_usage = options->needs_server_usage ||
-		options->role == TLS_DIALS_PEERS;
+	job->policy->needs_server_usage =
+		options->needs_server_usage || options->role == TLS_DIALS_PEERS;
 	if (tls_is_set(options->allowed_common_names))
 	{
-		job->policy->common_names = xmalloc(strlen(options->allowed_common_names) + 1);
+		job->policy->common_names =
+			xmalloc(strlen(options->allowed_common_names) + 1);
 		strcpy(job->policy->common_names, options->allowed_common_names);
 	}
 	/* one recv() for several records */
@@ -338,8 +345,8 @@ prepare_for_peers(TlsJob *job)
 static bool
 set_versions(TlsJob *job)
 {
-	int			lowest = TLS1_2_VERSION;
-	int			highest = 0;
+	int lowest = TLS1_2_VERSION;
+	int highest = 0;
 
 	if (!version_number(job, "tls_min_version", job->options->min_version,
 						&lowest) ||
@@ -356,8 +363,7 @@ set_versions(TlsJob *job)
 
 /* If the setting is empty, *version stays as it is. */
 static bool
-version_number(TlsJob *job, const char *setting, const char *text,
-			   int *version)
+version_number(TlsJob *job, const char *setting, const char *text, int *version)
 {
 	if (!tls_is_set(text))
 		return true;
@@ -366,7 +372,8 @@ version_number(TlsJob *job, const char *setting, const char *text,
 	else if (strcmp(text, "TLS1.3") == 0)
 		*version = TLS1_3_VERSION;
 	else
-		return tls_complain(job, "%s \"%s\" must be TLS1.2 or TLS1.3", setting, text);
+		return tls_complain(job, "%s \"%s\" must be TLS1.2 or TLS1.3", setting,
+							text);
 	return true;
 }
 
@@ -378,15 +385,16 @@ version_number(TlsJob *job, const char *setting, const char *text,
 static bool
 set_ciphers(TlsJob *job)
 {
-	char		tls12[2048] = "";
-	char		tls13[2048] = "";
-	char		names[2048];
-	char	   *save = NULL;
+	char tls12[2048] = "";
+	char tls13[2048] = "";
+	char names[2048];
+	char *save = NULL;
 
 	if (!tls_is_set(job->options->cipher_suites))
 	{
 		if (SSL_CTX_set_cipher_list(job->ctx, DEFAULT_CIPHERS) != 1)
-			return tls_complain(job, "OpenSSL does not have the default ciphers");
+			return tls_complain(job,
+								"OpenSSL does not have the default ciphers");
 		return true;
 	}
 	if (strlen(job->options->cipher_suites) >= sizeof(names))
@@ -398,15 +406,20 @@ set_ciphers(TlsJob *job)
 			return false;
 
 	if (tls12[0] == '\0' && tls13[0] == '\0')
-		return tls_complain(job, "cipher_suites names no suite with forward secrecy");
+		return tls_complain(
+			job, "cipher_suites names no suite with forward secrecy");
 	if (tls13[0] != '\0' && SSL_CTX_set_ciphersuites(job->ctx, tls13) != 1)
-		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"", tls13);
+		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"",
+							tls13);
 	if (tls12[0] != '\0' && SSL_CTX_set_cipher_list(job->ctx, tls12) != 1)
-		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"", tls12);
+		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"",
+							tls12);
 	if (tls12[0] == '\0')
 	{
 		if (SSL_CTX_get_max_proto_version(job->ctx) == TLS1_2_VERSION)
-			return tls_complain(job, "cipher_suites has nothing for TLS 1.2, and tls_max_version allows nothing else");
+			return tls_complain(
+				job,
+				"cipher_suites has nothing for TLS 1.2, and tls_max_version allows nothing else");
 		SSL_CTX_set_min_proto_version(job->ctx, TLS1_3_VERSION);
 	}
 	return true;
@@ -414,13 +427,12 @@ set_ciphers(TlsJob *job)
 
 /* Append a suite to the list of its TLS version. */
 static bool
-add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13,
-		   size_t size)
+add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13, size_t size)
 {
-	char		long_name[128];
+	char long_name[128];
 	const char *known = OPENSSL_cipher_name(name);
-	char	   *list = tls12;
-	size_t		used;
+	char *list = tls12;
+	size_t used;
 
 	/* etcd's manual uses Go's old names, which lack the hash */
 	if (strcmp(known, "(NONE)") == 0)
@@ -441,8 +453,12 @@ add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13,
 	else if (strpbrk(known, ":+!@=") != NULL || strchr(known, '-') == NULL ||
 			 SSL_CTX_set_cipher_list(job->ctx, known) != 1 ||
 			 !is_strong(find_cipher(job->ctx, known)))
-		return tls_complain(job, "cipher_suites: \"%s\" is unknown or insecure", name);
-	/* The client would encrypt with the server's key, and the signer only signs. */
+		return tls_complain(job, "cipher_suites: \"%s\" is unknown or insecure",
+							name);
+	/*
+	 * The client would encrypt with the server's key, and the signer only
+	 * signs.
+	 */
 	else if (SSL_CIPHER_get_kx_nid(find_cipher(job->ctx, known)) == NID_kx_rsa)
 		return true;
 
@@ -461,7 +477,7 @@ static bool
 is_strong(const SSL_CIPHER *cipher)
 {
 	return cipher != NULL && SSL_CIPHER_get_bits(cipher, NULL) >= 128 &&
-		SSL_CIPHER_get_auth_nid(cipher) != NID_auth_null;
+		   SSL_CIPHER_get_auth_nid(cipher) != NID_auth_null;
 }
 
 /* The one that is in the context's list now; NULL: it is not. */
@@ -488,10 +504,12 @@ load_certificate(TlsJob *job)
 
 	if (!tls_load_chain(job))
 		return false;
-	tls_note_certificate(job, tls_names(job)->cert, SSL_CTX_get0_certificate(job->ctx));
+	tls_note_certificate(job, tls_names(job)->cert,
+						 SSL_CTX_get0_certificate(job->ctx));
 	SSL_CTX_get0_chain_certs(job->ctx, &chain);
 	for (int i = 0; i < sk_X509_num(chain); i++)
-		tls_note_certificate(job, tls_names(job)->cert, sk_X509_value(chain, i));
+		tls_note_certificate(job, tls_names(job)->cert,
+							 sk_X509_value(chain, i));
 	return true;
 }
 
@@ -499,28 +517,28 @@ load_certificate(TlsJob *job)
 static bool
 use_remote_key(TlsJob *job)
 {
-	EVP_PKEY   *key = provider_create(SSL_CTX_get0_certificate(job->ctx));
-	bool		is_good = key != NULL &&
-		SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
+	EVP_PKEY *key = provider_create(SSL_CTX_get0_certificate(job->ctx));
+	bool is_good = key != NULL && SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
 
 	EVP_PKEY_free(key);
-	return is_good || tls_complain(job, "%s \"%s\": TLS cannot use a key of this type",
-								   tls_names(job)->cert, job->options->cert_file);
+	return is_good ||
+		   tls_complain(job, "%s \"%s\": TLS cannot use a key of this type",
+						tls_names(job)->cert, job->options->cert_file);
 }
 
 static bool
 use_key_file(TlsJob *job)
 {
-	EVP_PKEY   *key = tls_load_key(&(TlsContext) {.ctx = job->ctx}, job->options,
-								   job->error, job->error_size);
-	bool		is_good;
+	EVP_PKEY *key = tls_load_key(&(TlsContext) {.ctx = job->ctx}, job->options,
+								 job->error, job->error_size);
+	bool is_good;
 
 	if (key == NULL)
 		return false;
 	is_good = SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
 	EVP_PKEY_free(key);
-	return is_good ||
-		tls_complain_openssl(job, tls_names(job)->key, job->options->key_file);
+	return is_good || tls_complain_openssl(job, tls_names(job)->key,
+										   job->options->key_file);
 }
 
 /* No peer can check this certificate, so its name and dates do not matter. */
@@ -532,10 +550,10 @@ use_self_signed(TlsJob *job)
 		.usage = "serverAuth,clientAuth",
 		.days = SELF_SIGNED_DAYS,
 	};
-	X509	   *cert;
-	EVP_PKEY   *key;
-	bool		is_good = certmake_issue(&request, NULL, NULL, &cert, &key) &&
-		SSL_CTX_use_cert_and_key(job->ctx, cert, key, NULL, 1) == 1;
+	X509 *cert;
+	EVP_PKEY *key;
+	bool is_good = certmake_issue(&request, NULL, NULL, &cert, &key) &&
+				   SSL_CTX_use_cert_and_key(job->ctx, cert, key, NULL, 1) == 1;
 
 	X509_free(cert);
 	EVP_PKEY_free(key);
@@ -562,7 +580,8 @@ set_client_certificates(TlsJob *job)
 		if (tls_is_set(options->crl_file))
 			return tls_complain(job, "client_crl_file needs trusted_ca_file");
 		if (tls_is_set(options->allowed_hostnames))
-			return tls_complain(job, "client_cert_allowed_hostname needs trusted_ca_file");
+			return tls_complain(
+				job, "client_cert_allowed_hostname needs trusted_ca_file");
 	}
 	return tls_read_trust(job) && tls_use_trust(job);
 }
@@ -592,8 +611,8 @@ choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
 	static const unsigned char ours[] = "\x02h2\x08http/1.1";
 	unsigned char *chosen;
 
-	if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1,
-							  in, in_len) != OPENSSL_NPN_NEGOTIATED)
+	if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1, in,
+							  in_len) != OPENSSL_NPN_NEGOTIATED)
 		return SSL_TLSEXT_ERR_ALERT_FATAL;
 	*out = chosen;
 	return SSL_TLSEXT_ERR_OK;
@@ -610,7 +629,7 @@ policy_free(void *parent, void *ptr, CRYPTO_EX_DATA *ad, int idx, long argl,
 BIO *
 tls_open_file(TlsJob *job, const char *setting, const char *path)
 {
-	BIO		   *bio;
+	BIO *bio;
 
 	errno = 0;
 	bio = BIO_new_file(path, "r");
@@ -624,9 +643,9 @@ tls_open_file(TlsJob *job, const char *setting, const char *path)
 }
 
 bool
-tls_complain(TlsJob *job, const char *fmt,...)
+tls_complain(TlsJob *job, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(job->error, job->error_size, fmt, args);
@@ -638,15 +657,16 @@ tls_complain(TlsJob *job, const char *fmt,...)
 bool
 tls_complain_openssl(TlsJob *job, const char *setting, const char *path)
 {
-	char		reason[256];
+	char reason[256];
 
 	/* OpenSSL says "no start line" for a file that is not PEM */
 	if (ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_PEM &&
 		ERR_GET_REASON(ERR_peek_error()) == PEM_R_NO_START_LINE)
 	{
 		ERR_clear_error();
-		return tls_complain(job, "%s \"%s\": nothing of the expected kind in PEM format",
-							setting, path);
+		return tls_complain(
+			job, "%s \"%s\": nothing of the expected kind in PEM format",
+			setting, path);
 	}
 	tls_error_text(reason, sizeof(reason));
 	return tls_complain(job, "%s \"%s\": %s", setting, path, reason);
@@ -658,13 +678,13 @@ void
 tls_note_certificate(TlsJob *job, const char *setting, X509 *cert)
 {
 	ValidityDate date = {.is_list = false};
-	BIGNUM	   *serial = ASN1_INTEGER_to_BN(X509_get0_serialNumber(cert), NULL);
-	char	   *text = serial == NULL ? NULL : BN_bn2hex(serial);
+	BIGNUM *serial = ASN1_INTEGER_to_BN(X509_get0_serialNumber(cert), NULL);
+	char *text = serial == NULL ? NULL : BN_bn2hex(serial);
 
 	snprintf(date.setting, sizeof(date.setting), "%s", setting);
 	snprintf(date.serial, sizeof(date.serial), "%s", text == NULL ? "" : text);
-	note_date(job, &date, X509_get_subject_name(cert), X509_get0_notBefore(cert),
-			  X509_get0_notAfter(cert));
+	note_date(job, &date, X509_get_subject_name(cert),
+			  X509_get0_notBefore(cert), X509_get0_notAfter(cert));
 	OPENSSL_free(text);
 	BN_free(serial);
 }
@@ -686,11 +706,10 @@ static void
 note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 		  const ASN1_TIME *from, const ASN1_TIME *until)
 {
-	BIO		   *text = BIO_new(BIO_s_mem());
+	BIO *text = BIO_new(BIO_s_mem());
 
 	if (text != NULL &&
-		X509_NAME_print_ex(text, subject, 0,
-						   XN_FLAG_RFC2253) >= 0)
+		X509_NAME_print_ex(text, subject, 0, XN_FLAG_RFC2253) >= 0)
 		(void) BIO_read(text, date->subject, sizeof(date->subject) - 1);
 	BIO_free(text);
 	date->from_s = seconds_of(from);
@@ -702,7 +721,7 @@ note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 static int64_t
 seconds_of(const ASN1_TIME *time)
 {
-	struct tm	tm;
+	struct tm tm;
 
 	return ASN1_TIME_to_tm(time, &tm) == 1 ? (int64_t) timegm(&tm) : 0;
 }

@@ -1,6 +1,6 @@
 /*
  * tls_internal.h
- *	  What tls.c and the files around it share.
+ *    What tls.c and the files around it share.
  */
 #ifndef NET_TLS_TLS_INTERNAL_H
 #define NET_TLS_TLS_INTERNAL_H
@@ -17,34 +17,34 @@
 /* a list of client_crl_file */
 typedef struct RevocationList
 {
-	X509_CRL   *crl;
-	EVP_PKEY   *signer;			/* borrowed from a trusted CA; NULL: unknown */
+	X509_CRL *crl;
+	EVP_PKEY *signer; /* borrowed from a trusted CA; NULL: unknown */
 } RevocationList;
 
 /* for the verify callback; belongs to the SSL_CTX and lives as long */
 typedef struct TlsPolicy
 {
-	TlsRole		role;
-	bool		needs_server_usage;
-	char	   *common_names;	/* allowed ones, with commas; NULL: all */
-	bool		takes_common_name;	/* client_cert_auth */
-	char	   *hostnames;		/* allowed names, each with its zero */
-	size_t		hostnames_len;
+	TlsRole role;
+	bool needs_server_usage;
+	char *common_names;		/* allowed ones, with commas; NULL: all */
+	bool takes_common_name; /* client_cert_auth */
+	char *hostnames;		/* allowed names, each with its zero */
+	size_t hostnames_len;
 	RevocationList *lists;
-	uint32_t	nlists;
-	uint32_t	lists_cap;
+	uint32_t nlists;
+	uint32_t lists_cap;
 } TlsPolicy;
 
 /* the state of one call of tls_context_create() */
 typedef struct TlsJob
 {
 	const TlsOptions *options;
-	SSL_CTX    *ctx;
-	TlsPolicy  *policy;
-	CertExpiry   *validity;
-	Buf			trust;			/* see tls_context_trust() */
-	char	   *error;
-	size_t		error_size;
+	SSL_CTX *ctx;
+	TlsPolicy *policy;
+	CertExpiry *validity;
+	Buf trust; /* see tls_context_trust() */
+	char *error;
+	size_t error_size;
 } TlsJob;
 
 /* ---- tls.c ---- */
@@ -63,8 +63,8 @@ extern void tls_note_list(TlsJob *job, X509_CRL *crl);
 extern BIO *tls_open_file(TlsJob *job, const char *setting, const char *path);
 
 /* always false, so that a caller can return it */
-extern bool tls_complain(TlsJob *job, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+extern bool tls_complain(TlsJob *job, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 extern bool tls_complain_openssl(TlsJob *job, const char *setting,
 								 const char *path);
 
@@ -87,4 +87,4 @@ extern bool tls_read_trust(TlsJob *job);
 extern bool tls_use_trust(TlsJob *job);
 extern void tls_policy_destroy(TlsPolicy *policy);
 
-#endif							/* NET_TLS_TLS_INTERNAL_H */
+#endif /* NET_TLS_TLS_INTERNAL_H */

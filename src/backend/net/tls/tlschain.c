@@ -1,6 +1,6 @@
 /*
  * tlschain.c
- *	  Loads the server's certificate and those above it from cert_file.
+ *    Loads the server's certificate and those above it from cert_file.
  *
  * The file may contain the private key, too; cert_file and key_file are then
  * often the same file.  OpenSSL would decode the key on its way through the
@@ -34,10 +34,10 @@ static bool use_certificates(SSL_CTX *ctx, BIO *bio);
 bool
 tls_load_chain(TlsJob *job)
 {
-	size_t		len;
-	char	   *text = read_file(job, &len);
-	BIO		   *bio;
-	bool		is_good;
+	size_t len;
+	char *text = read_file(job, &len);
+	BIO *bio;
+	bool is_good;
 
 	if (text == NULL)
 		return false;
@@ -46,29 +46,30 @@ tls_load_chain(TlsJob *job)
 	is_good = bio != NULL && use_certificates(job->ctx, bio);
 	BIO_free(bio);
 	munmap(text, MAX_FILE_BYTES);
-	return is_good ||
-		tls_complain_openssl(job, tls_names(job)->cert, job->options->cert_file);
+	return is_good || tls_complain_openssl(job, tls_names(job)->cert,
+										   job->options->cert_file);
 }
 
 /* ---- static ---- */
 
 /*
- * In pages of its own, which the kernel takes back with all that was in them.  NULL
- * with the error set.
+ * In pages of its own, which the kernel takes back with all that was in them.
+ * NULL with the error set.
  */
 static char *
 read_file(TlsJob *job, size_t *len)
 {
 	const char *path = job->options->cert_file;
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	char	   *text = fd < 0 ? MAP_FAILED :
-		mmap(NULL, MAX_FILE_BYTES, PROT_READ | PROT_WRITE,
-			 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	ssize_t		n = 0;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char *text = fd < 0 ? MAP_FAILED :
+						  mmap(NULL, MAX_FILE_BYTES, PROT_READ | PROT_WRITE,
+							   MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	ssize_t n = 0;
 
 	if (text == MAP_FAILED)
 	{
-		tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path, strerror(errno));
+		tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
+					 strerror(errno));
 		if (fd >= 0)
 			close(fd);
 		return NULL;
@@ -96,22 +97,21 @@ blank_keys(char *text, size_t len)
 	static const char begin[] = "-----BEGIN ";
 	static const char end[] = "-----END ";
 	static const char kind[] = "PRIVATE KEY-----";
-	char	   *stop = text + len;
-	char	   *from = text;
+	char *stop = text + len;
+	char *from = text;
 
 	while ((from = memmem(from, (size_t) (stop - from), begin,
 						  sizeof(begin) - 1)) != NULL)
 	{
-		char	   *line_end = memchr(from, '\n', (size_t) (stop - from));
-		char	   *to = memmem(from, (size_t) (stop - from), end,
-								sizeof(end) - 1);
+		char *line_end = memchr(from, '\n', (size_t) (stop - from));
+		char *to = memmem(from, (size_t) (stop - from), end, sizeof(end) - 1);
 
 		if (line_end == NULL)
 			line_end = stop;
 		if (to == NULL)
 			to = stop;
-		if (memmem(from, (size_t) (line_end - from), kind,
-				   sizeof(kind) - 1) != NULL)
+		if (memmem(from, (size_t) (line_end - from), kind, sizeof(kind) - 1) !=
+			NULL)
 			memset(from, '\n', (size_t) (to - from));
 		from = to;
 	}
@@ -121,8 +121,8 @@ blank_keys(char *text, size_t len)
 static bool
 use_certificates(SSL_CTX *ctx, BIO *bio)
 {
-	X509	   *cert = PEM_read_bio_X509_AUX(bio, NULL, NULL, NULL);
-	bool		is_good = cert != NULL && SSL_CTX_use_certificate(ctx, cert) == 1;
+	X509 *cert = PEM_read_bio_X509_AUX(bio, NULL, NULL, NULL);
+	bool is_good = cert != NULL && SSL_CTX_use_certificate(ctx, cert) == 1;
 
 	X509_free(cert);
 	while (is_good && (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
@@ -133,7 +133,8 @@ use_certificates(SSL_CTX *ctx, BIO *bio)
 			X509_free(cert);
 	}
 	/* the end of the file is an error, too: "no start line" */
-	if (!is_good || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
+	if (!is_good ||
+		ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
 		return false;
 	ERR_clear_error();
 	return true;

@@ -1,19 +1,19 @@
 /*
  * tlsverify.c
- *	  Checks the certificates of clients and peers, and reads the name in them.
+ *    Checks the certificates of clients and peers, and reads the name in them.
  *
  * OpenSSL builds and checks the chain.  Where its rules differ from those of
  * Go, and so of etcd, this file decides, so that certificates that work with
  * etcd work here:
  *
  * - Several trusted CAs may have the same subject name.  OpenSSL would take the
- *	 first of them unless the certificate has an AuthorityKeyIdentifier; here a
- *	 CA counts as the issuer only if its key made the signature.
+ *   first of them unless the certificate has an AuthorityKeyIdentifier; here a
+ *   CA counts as the issuer only if its key made the signature.
  * - Each certificate of the chain that limits its usage must allow clientAuth,
- *	 or any usage (anyExtendedKeyUsage).
+ *   or any usage (anyExtendedKeyUsage).
  * - A revocation list speaks of the certificates of its own CA only.  One whose
- *	 nextUpdate has passed stays in force: a list that nobody renewed must
- *	 neither lock out all clients nor let the revoked ones in.
+ *   nextUpdate has passed stays in force: a list that nobody renewed must
+ *   neither lock out all clients nor let the revoked ones in.
  */
 #include "server.h"
 
@@ -46,17 +46,18 @@ static bool load_trusted_ca(TlsJob *job, Bytes text);
 static bool load_lists(TlsJob *job, Bytes text);
 static void add_list(TlsJob *job, X509_CRL *crl);
 static void set_hostnames(TlsJob *job, Bytes names);
-static int	is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
+static int is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
 static bool is_trusted(X509_STORE *store, const X509 *cert);
-static int	verify_client(int is_ok, X509_STORE_CTX *store);
-static int	check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy);
+static int verify_client(int is_ok, X509_STORE_CTX *store);
+static int check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy);
 static bool has_usage(X509 *cert, uint32_t usage);
 static bool matches_common_name(X509 *cert, const char *allowed);
 static bool is_revoked(const TlsPolicy *policy, X509 *cert, X509 *issuer);
 static bool matches_hostname(X509 *cert, const TlsPolicy *policy);
 static bool has_zero_in_name(X509 *cert);
 static bool last_common_name(X509 *cert, uint8_t **name, size_t *len);
-static void add_name(Buf *names, const char *kind, const uint8_t *name, size_t len);
+static void add_name(Buf *names, const char *kind, const uint8_t *name,
+					 size_t len);
 static bool verifies_now(SSL_CTX *now, X509 *cert, const SSL *ssl);
 
 /*
@@ -72,18 +73,18 @@ tls_read_trust(TlsJob *job)
 	buf_put_u8(&job->trust, options->client_cert_auth);
 	buf_put_bytes(&job->trust, bytes_from_cstr(options->allowed_hostnames));
 	return append_file(job, tls_names(job)->ca, options->trusted_ca_file) &&
-		append_file(job, tls_names(job)->crl, options->crl_file);
+		   append_file(job, tls_names(job)->crl, options->crl_file);
 }
 
 bool
 tls_use_trust(TlsJob *job)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(job->ctx);
-	Cursor		cursor = cursor_make(buf_bytes(&job->trust));
-	uint8_t		takes_common_name;
-	Bytes		hostnames;
-	Bytes		authorities;
-	Bytes		lists;
+	Cursor cursor = cursor_make(buf_bytes(&job->trust));
+	uint8_t takes_common_name;
+	Bytes hostnames;
+	Bytes authorities;
+	Bytes lists;
 
 	if (!cursor_get_u8(&cursor, &takes_common_name) ||
 		!cursor_get_bytes(&cursor, &hostnames) ||
@@ -96,7 +97,9 @@ tls_use_trust(TlsJob *job)
 	if (!load_trusted_ca(job, authorities) || !load_lists(job, lists))
 		return false;
 	set_hostnames(job, hostnames);
-	/* else the first search sorts them, while other threads walk through them */
+	/*
+	 * else the first search sorts them, while other threads walk through them
+	 */
 	sk_X509_OBJECT_sort(X509_STORE_get0_objects(store));
 	/*
 	 * all certificates in trusted_ca_file are trusted, roots or not (as in Go)
@@ -105,8 +108,9 @@ tls_use_trust(TlsJob *job)
 	/* check_certificate() checks the purpose instead */
 	X509_STORE_set_purpose(store, X509_PURPOSE_ANY);
 	X509_STORE_set_check_issued(store, is_issuer);
-	SSL_CTX_set_verify(job->ctx, SSL_VERIFY_PEER |
-					   SSL_VERIFY_FAIL_IF_NO_PEER_CERT, verify_client);
+	SSL_CTX_set_verify(job->ctx,
+					   SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+					   verify_client);
 	return true;
 }
 
@@ -124,7 +128,7 @@ tls_policy_destroy(TlsPolicy *policy)
 bool
 tls_session_common_name(const SSL *ssl, uint8_t **name, size_t *len)
 {
-	X509	   *cert = SSL_get0_peer_certificate(ssl);
+	X509 *cert = SSL_get0_peer_certificate(ssl);
 
 	if (!tls_policy(SSL_get_SSL_CTX(ssl))->takes_common_name || cert == NULL ||
 		SSL_get_verify_result(ssl) != X509_V_OK)
@@ -139,10 +143,10 @@ tls_session_common_name(const SSL *ssl, uint8_t **name, size_t *len)
 void
 tls_session_names(const SSL *ssl, Buf *names)
 {
-	X509	   *cert = SSL_get0_peer_certificate(ssl);
+	X509 *cert = SSL_get0_peer_certificate(ssl);
 	GENERAL_NAMES *others;
-	uint8_t    *name;
-	size_t		len;
+	uint8_t *name;
+	size_t len;
 
 	if (cert == NULL || SSL_get_verify_mode(ssl) == SSL_VERIFY_NONE ||
 		SSL_get_verify_result(ssl) != X509_V_OK)
@@ -156,8 +160,10 @@ tls_session_names(const SSL *ssl, Buf *names)
 	for (int i = 0; i < sk_GENERAL_NAME_num(others); i++)
 	{
 		const GENERAL_NAME *other = sk_GENERAL_NAME_value(others, i);
-		const char *kind = other->type == GEN_DNS ? "DNS:" : other->type == GEN_URI ? "URI:" :
-			other->type == GEN_EMAIL ? "email:" : NULL;
+		const char *kind = other->type == GEN_DNS	? "DNS:" :
+						   other->type == GEN_URI	? "URI:" :
+						   other->type == GEN_EMAIL ? "email:" :
+													  NULL;
 
 		/* all three are ASCII strings at the same offset */
 		if (kind != NULL)
@@ -171,8 +177,8 @@ tls_session_names(const SSL *ssl, Buf *names)
 bool
 tls_session_is_still_good(TlsContext *now, const SSL *ssl)
 {
-	SSL_CTX    *ctx = tls_context_ssl(now);
-	X509	   *cert = SSL_get0_peer_certificate(ssl);
+	SSL_CTX *ctx = tls_context_ssl(now);
+	X509 *cert = SSL_get0_peer_certificate(ssl);
 
 	if (tls_policy(SSL_get_SSL_CTX(ssl))->takes_common_name !=
 		tls_policy(ctx)->takes_common_name)
@@ -187,12 +193,13 @@ tls_authorities_overlap(const char *path, const char *other_path)
 {
 	STACK_OF(X509) *ones = read_certificates(path);
 	STACK_OF(X509) *others = read_certificates(other_path);
-	bool		overlap = false;
+	bool overlap = false;
 
 	for (int i = 0; i < sk_X509_num(ones); i++)
 	{
 		for (int k = 0; k < sk_X509_num(others) && !overlap; k++)
-			overlap = vouches_for(sk_X509_value(ones, i), sk_X509_value(others, k)) ||
+			overlap =
+				vouches_for(sk_X509_value(ones, i), sk_X509_value(others, k)) ||
 				vouches_for(sk_X509_value(others, k), sk_X509_value(ones, i));
 	}
 	sk_X509_pop_free(ones, X509_free);
@@ -208,10 +215,11 @@ static STACK_OF(X509) *
 read_certificates(const char *path)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
-	BIO		   *bio = BIO_new_file(path, "r");
-	X509	   *cert;
+	BIO *bio = BIO_new_file(path, "r");
+	X509 *cert;
 
-	while (bio != NULL && (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
+	while (bio != NULL &&
+		   (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
 	{
 		if (sk_X509_push(certs, cert) <= 0)
 			elog_fatal("out of memory");
@@ -225,18 +233,18 @@ static bool
 vouches_for(X509 *ca, X509 *other)
 {
 	return EVP_PKEY_eq(X509_get0_pubkey(ca), X509_get0_pubkey(other)) == 1 ||
-		(X509_check_issued(ca, other) == X509_V_OK &&
-		 X509_verify(other, X509_get0_pubkey(ca)) == 1);
+		   (X509_check_issued(ca, other) == X509_V_OK &&
+			X509_verify(other, X509_get0_pubkey(ca)) == 1);
 }
 
 /* Append the bytes of a file to the job's text. */
 static bool
 append_file(TlsJob *job, const char *setting, const char *path)
 {
-	BIO		   *bio;
-	Buf			text;
-	int			n;
-	bool		is_empty;
+	BIO *bio;
+	Buf text;
+	int n;
+	bool is_empty;
 
 	if (!tls_is_set(path))
 	{
@@ -259,7 +267,7 @@ append_file(TlsJob *job, const char *setting, const char *path)
 	if (n > 0)
 		return tls_complain(job, "%s \"%s\": larger than 1 GiB", setting, path);
 	return !is_empty ||
-		tls_complain(job, "%s \"%s\": the file is empty", setting, path);
+		   tls_complain(job, "%s \"%s\": the file is empty", setting, path);
 }
 
 /* NULL if there is no memory for it. */
@@ -278,17 +286,17 @@ static bool
 load_trusted_ca(TlsJob *job, Bytes text)
 {
 	const char *path = job->options->trusted_ca_file;
-	BIO		   *bio = open_text(text);
+	BIO *bio = open_text(text);
 	X509_STORE *store = SSL_CTX_get_cert_store(job->ctx);
-	X509	   *cert;
-	int			n = 0;
+	X509 *cert;
+	int n = 0;
 
 	if (bio == NULL)
 		return tls_complain_openssl(job, tls_names(job)->ca, path);
 	while ((cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
 	{
-		bool		is_added = X509_STORE_add_cert(store, cert) == 1 &&
-			SSL_CTX_add_client_CA(job->ctx, cert) == 1;
+		bool is_added = X509_STORE_add_cert(store, cert) == 1 &&
+						SSL_CTX_add_client_CA(job->ctx, cert) == 1;
 
 		/*
 		 * Decode the extensions before threads share the certificate.  OpenSSL
@@ -319,8 +327,8 @@ static bool
 load_lists(TlsJob *job, Bytes text)
 {
 	const char *path = job->options->crl_file;
-	BIO		   *bio;
-	X509_CRL   *crl;
+	BIO *bio;
+	X509_CRL *crl;
 
 	if (text.len == 0)
 		return true;
@@ -340,8 +348,9 @@ load_lists(TlsJob *job, Bytes text)
 	BIO_free(bio);
 	ERR_clear_error();
 	if (job->policy->nlists == 0)
-		return tls_complain(job, "%s \"%s\": there is no revocation list in it (PEM or DER)",
-							tls_names(job)->crl, path);
+		return tls_complain(
+			job, "%s \"%s\": there is no revocation list in it (PEM or DER)",
+			tls_names(job)->crl, path);
 	return true;
 }
 
@@ -349,7 +358,7 @@ load_lists(TlsJob *job, Bytes text)
 static void
 add_list(TlsJob *job, X509_CRL *crl)
 {
-	TlsPolicy  *policy = job->policy;
+	TlsPolicy *policy = job->policy;
 	RevocationList *list;
 	STACK_OF(X509_OBJECT) *objects =
 		X509_STORE_get0_objects(SSL_CTX_get_cert_store(job->ctx));
@@ -358,12 +367,14 @@ add_list(TlsJob *job, X509_CRL *crl)
 	array_reserve(NULL, policy->lists, policy->lists_cap, policy->nlists + 1);
 	list = &policy->lists[policy->nlists++];
 	*list = (RevocationList) {.crl = crl};
-	for (int i = 0; i < sk_X509_OBJECT_num(objects) && list->signer == NULL; i++)
+	for (int i = 0; i < sk_X509_OBJECT_num(objects) && list->signer == NULL;
+		 i++)
 	{
-		X509	   *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+		X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
 
-		if (ca != NULL && X509_NAME_cmp(X509_get_subject_name(ca),
-										X509_CRL_get_issuer(crl)) == 0 &&
+		if (ca != NULL &&
+			X509_NAME_cmp(X509_get_subject_name(ca),
+						  X509_CRL_get_issuer(crl)) == 0 &&
 			X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1)
 			list->signer = X509_get0_pubkey(ca);
 	}
@@ -372,8 +383,9 @@ add_list(TlsJob *job, X509_CRL *crl)
 	 * the first search sorts the list, whatever it looks for; do it once here,
 	 * not in each backend
 	 */
-	(void) X509_CRL_get0_by_serial(crl, &unused, X509_get0_serialNumber(
-		X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, 0))));
+	(void) X509_CRL_get0_by_serial(crl, &unused,
+								   X509_get0_serialNumber(X509_OBJECT_get0_X509(
+									   sk_X509_OBJECT_value(objects, 0))));
 	tls_note_list(job, crl);
 }
 
@@ -381,9 +393,9 @@ add_list(TlsJob *job, X509_CRL *crl)
 static void
 set_hostnames(TlsJob *job, Bytes names)
 {
-	TlsPolicy  *policy = job->policy;
-	char	   *copy;
-	char	   *save = NULL;
+	TlsPolicy *policy = job->policy;
+	char *copy;
+	char *save = NULL;
 
 	if (names.len == 0)
 		return;
@@ -412,9 +424,9 @@ set_hostnames(TlsJob *job, Bytes names)
 static int
 is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer)
 {
-	bool		is_one = X509_check_issued(issuer, cert) == X509_V_OK &&
-		(!is_trusted(X509_STORE_CTX_get0_store(store), issuer) ||
-		 X509_verify(cert, X509_get0_pubkey(issuer)) == 1);
+	bool is_one = X509_check_issued(issuer, cert) == X509_V_OK &&
+				  (!is_trusted(X509_STORE_CTX_get0_store(store), issuer) ||
+				   X509_verify(cert, X509_get0_pubkey(issuer)) == 1);
 
 	ERR_clear_error();
 	return is_one;
@@ -442,9 +454,9 @@ is_trusted(X509_STORE *store, const X509 *cert)
 static int
 verify_client(int is_ok, X509_STORE_CTX *store)
 {
-	SSL		   *ssl = X509_STORE_CTX_get_ex_data(store,
-												 SSL_get_ex_data_X509_STORE_CTX_idx());
-	int			error;
+	SSL *ssl =
+		X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+	int error;
 
 	if (!is_ok)
 		return 0;
@@ -461,7 +473,7 @@ verify_client(int is_ok, X509_STORE_CTX *store)
 static int
 check_certificate(X509_STORE_CTX *store, const TlsPolicy *policy)
 {
-	X509	   *cert = X509_STORE_CTX_get_current_cert(store);
+	X509 *cert = X509_STORE_CTX_get_current_cert(store);
 
 	if (cert == NULL)
 		return X509_V_OK;
@@ -494,17 +506,18 @@ has_usage(X509 *cert, uint32_t usage)
 static bool
 matches_common_name(X509 *cert, const char *allowed)
 {
-	uint8_t    *name;
-	size_t		len;
-	bool		matches = false;
+	uint8_t *name;
+	size_t len;
+	bool matches = false;
 
 	if (!last_common_name(cert, &name, &len))
 		return false;
 	while (*allowed != '\0' && !matches)
 	{
-		size_t		n = strcspn(allowed, ",");
+		size_t n = strcspn(allowed, ",");
 
-		matches = n > 0 && bytes_equal(bytes_make(allowed, n), bytes_make(name, len));
+		matches =
+			n > 0 && bytes_equal(bytes_make(allowed, n), bytes_make(name, len));
 		allowed += n + strspn(allowed + n, ", ");
 	}
 	free(name);
@@ -519,8 +532,8 @@ matches_common_name(X509 *cert, const char *allowed)
 static bool
 is_revoked(const TlsPolicy *policy, X509 *cert, X509 *issuer)
 {
-	const EVP_PKEY *key = issuer == NULL || issuer == cert ? NULL :
-		X509_get0_pubkey(issuer);
+	const EVP_PKEY *key =
+		issuer == NULL || issuer == cert ? NULL : X509_get0_pubkey(issuer);
 
 	for (uint32_t i = 0; i < policy->nlists; i++)
 	{
@@ -547,12 +560,14 @@ matches_hostname(X509 *cert, const TlsPolicy *policy)
 		 name += strlen(name) + 1)
 	{
 		struct in6_addr unused;
-		bool		is_address = inet_pton(AF_INET, name, &unused) == 1 ||
-			inet_pton(AF_INET6, name, &unused) == 1;
-		int			rc = is_address ? X509_check_ip_asc(cert, name, 0) :
-			X509_check_host(cert, name, strlen(name),
-							X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-							X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL);
+		bool is_address = inet_pton(AF_INET, name, &unused) == 1 ||
+						  inet_pton(AF_INET6, name, &unused) == 1;
+		int rc = is_address ?
+					 X509_check_ip_asc(cert, name, 0) :
+					 X509_check_host(cert, name, strlen(name),
+									 X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+										 X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
+									 NULL);
 
 		if (rc == 1)
 			return true;
@@ -563,9 +578,9 @@ matches_hostname(X509 *cert, const TlsPolicy *policy)
 static bool
 has_zero_in_name(X509 *cert)
 {
-	uint8_t    *name;
-	size_t		len;
-	bool		has_zero;
+	uint8_t *name;
+	size_t len;
+	bool has_zero;
 
 	if (!last_common_name(cert, &name, &len))
 		return false;
@@ -582,18 +597,18 @@ static bool
 last_common_name(X509 *cert, uint8_t **name, size_t *len)
 {
 	const X509_NAME *subject = X509_get_subject_name(cert);
-	int			last = -1;
-	int			next;
+	int last = -1;
+	int next;
 	unsigned char *utf8 = NULL;
-	int			utf8_len;
+	int utf8_len;
 
-	while ((next = X509_NAME_get_index_by_NID(subject, NID_commonName,
-											  last)) >= 0)
+	while ((next = X509_NAME_get_index_by_NID(subject, NID_commonName, last)) >=
+		   0)
 		last = next;
 	if (last < 0)
 		return false;
-	utf8_len = ASN1_STRING_to_UTF8(&utf8,
-								   X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
+	utf8_len = ASN1_STRING_to_UTF8(
+		&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
 	if (utf8_len < 0)
 	{
 		ERR_clear_error();
@@ -618,14 +633,14 @@ verifies_now(SSL_CTX *now, X509 *cert, const SSL *ssl)
 {
 	X509_STORE_CTX *store = X509_STORE_CTX_new();
 	/* the verify callback finds the policy through an SSL */
-	SSL		   *probe = SSL_new(now);
-	bool		is_good = store != NULL && probe != NULL &&
+	SSL *probe = SSL_new(now);
+	bool is_good =
+		store != NULL && probe != NULL &&
 		X509_STORE_CTX_init(store, SSL_CTX_get_cert_store(now), cert,
 							SSL_get_peer_cert_chain(ssl)) == 1 &&
-		X509_STORE_CTX_set_default(store, SSL_is_server(ssl) ?
-								   "ssl_client" : "ssl_server") == 1 &&
-		X509_STORE_CTX_set_ex_data(store,
-								   SSL_get_ex_data_X509_STORE_CTX_idx(),
+		X509_STORE_CTX_set_default(
+			store, SSL_is_server(ssl) ? "ssl_client" : "ssl_server") == 1 &&
+		X509_STORE_CTX_set_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx(),
 								   probe) == 1;
 
 	if (is_good)
@@ -643,7 +658,7 @@ verifies_now(SSL_CTX *now, X509 *cert, const SSL *ssl)
 static void
 add_name(Buf *names, const char *kind, const uint8_t *name, size_t len)
 {
-	Buf			text;
+	Buf text;
 
 	if (len == 0 || memchr(name, '\0', len) != NULL)
 		return;

@@ -1,6 +1,6 @@
 /*
  * tlswarm.c
- *	  A TLS handshake of the postmaster with itself, before the first fork.
+ *    A TLS handshake of the postmaster with itself, before the first fork.
  *
  * OpenSSL looks up an algorithm when a handshake first needs it, and keeps the
  * result.  The backends inherit these results from the postmaster.  So their
@@ -40,9 +40,9 @@ static void exchange(SSL *client, SSL *server);
 void
 tls_context_warm(TlsContext *tls)
 {
-	SSL_CTX    *ctx = SSL_CTX_new(TLS_client_method());
-	SSL		   *client = create_client(ctx);
-	SSL		   *server = create_server(tls);
+	SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+	SSL *client = create_client(ctx);
+	SSL *server = create_server(tls);
 
 	provider_set_signer(sign_here);
 	if (client != NULL && server != NULL && connect_pair(client, server))
@@ -61,7 +61,7 @@ static SSL *
 create_client(SSL_CTX *ctx)
 {
 	static const uint8_t h2[] = "\x02h2";
-	SSL		   *client = ctx == NULL ? NULL : SSL_new(ctx);
+	SSL *client = ctx == NULL ? NULL : SSL_new(ctx);
 
 	if (client == NULL)
 		return NULL;
@@ -80,11 +80,13 @@ static SSL *
 create_server(TlsContext *tls)
 {
 	CertRequest request = {
-		.common_name = "localhost",.usage = "serverAuth",.days = 1,
+		.common_name = "localhost",
+		.usage = "serverAuth",
+		.days = 1,
 	};
-	SSL		   *server = tls_session_create(tls);
-	X509	   *cert = NULL;
-	EVP_PKEY   *key = NULL;
+	SSL *server = tls_session_create(tls);
+	X509 *cert = NULL;
+	EVP_PKEY *key = NULL;
 
 	if (server == NULL ||
 		!certmake_issue(&request, NULL, NULL, &cert, &private_key))
@@ -109,8 +111,8 @@ sign_here(const SigningRequest *request, uint8_t *signature, size_t size)
 static bool
 connect_pair(SSL *client, SSL *server)
 {
-	BIO		   *client_bio;
-	BIO		   *server_bio;
+	BIO *client_bio;
+	BIO *server_bio;
 
 	if (BIO_new_bio_pair(&client_bio, 0, &server_bio, 0) != 1)
 		return false;
@@ -123,11 +125,11 @@ connect_pair(SSL *client, SSL *server)
 static void
 exchange(SSL *client, SSL *server)
 {
-	char		byte = 0;
+	char byte = 0;
 
 	for (int i = 0; i < MAX_ROUNDS; i++)
 	{
-		int			done = SSL_do_handshake(client);
+		int done = SSL_do_handshake(client);
 
 		if (SSL_do_handshake(server) == 1 && done == 1)
 			break;

@@ -1,9 +1,9 @@
 /*
  * admission.c
- *	  Accepts connections, and decides which of them get a process.
+ *    Accepts connections, and decides which of them get a process.
  *
- *	accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED --> done
- *	           '---- pending queue ---'
+ *  accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED --> done
+ *             '---- pending queue ---'
  *
  * A connection is pending (pendingconn.h) until its client has authenticated.
  * Until it has a backend, it waits in the pending queue.  The postmaster asks
@@ -20,8 +20,8 @@
  * each other.
  *
  * A backend may lie in its slot.  Its claim of an identity counts only with a
- * record that it cannot write while it serves (authn/sessionauth.h).  Its other claims
- * gain nothing that its client could not get by sending bytes.
+ * record that it cannot write while it serves (authn/sessionauth.h).  Its other
+ * claims gain nothing that its client could not get by sending bytes.
  */
 #include "server.h"
 
@@ -67,54 +67,53 @@
 #define ADMISSIONS_PER_ITERATION 8
 /* the usual grace is this part of handshake_timeout */
 #define GRACE_PART 10
-#define WAITING_POLL_MS 5		/* poll interval while a connection waits */
-#define IDLE_POLL_MS 100		/* while only a timeout may come */
-#define KILL_AFTER_MS 3000		/* for an evicted backend that does not exit */
-#define WARNING_MS 10000		/* between two lines about a full server */
+#define WAITING_POLL_MS 5  /* poll interval while a connection waits */
+#define IDLE_POLL_MS 100   /* while only a timeout may come */
+#define KILL_AFTER_MS 3000 /* for an evicted backend that does not exit */
+#define WARNING_MS 10000   /* between two lines about a full server */
 
 /* the resource that a pending connection waits for */
 typedef enum Want
 {
 	WANT_NOTHING,
-	WANT_SHARE,					/* of max_anonymous_per_address */
+	WANT_SHARE, /* of max_anonymous_per_address */
 	WANT_SLOT,
 	WANT_RESERVED_SLOT,
-	WANT_HANDSHAKE,				/* one of max_handshakes */
-	WANT_PERMIT					/* one of max_anonymous_uploads */
+	WANT_HANDSHAKE, /* one of max_handshakes */
+	WANT_PERMIT		/* one of max_anonymous_uploads */
 } Want;
 
 typedef struct ListenerPool
 {
-	ChildKind	kind;
-	uint32_t	max_backends;
-	uint32_t	queue_size;
-	PendingQueue	pending;
-	bool		is_open;		/* its listeners are polled */
-	int64_t		paused_until_ms;
-	int64_t		overloaded_until_ms;	/* overload lasts until then after an
-										 * eviction */
-	int64_t		handshake_ms;	/* when one was last finished */
+	ChildKind kind;
+	uint32_t max_backends;
+	uint32_t queue_size;
+	PendingQueue pending;
+	bool is_open; /* its listeners are polled */
+	int64_t paused_until_ms;
+	int64_t
+		overloaded_until_ms; /* overload lasts until then after an eviction */
+	int64_t handshake_ms;	 /* when one was last finished */
 } ListenerPool;
 
 static ListenerPool pools[] = {
 	{.kind = CHILD_BACKEND},
-	{.kind = CHILD_METRICS,.max_backends = METRICS_CONNECTIONS},
-	{.kind = CHILD_CONSOLE,.max_backends = CONSOLE_CONNECTIONS},
-	{.kind = CHILD_LOCAL_CONSOLE,.max_backends = LOCAL_CONSOLE_CONNECTIONS},
+	{.kind = CHILD_METRICS, .max_backends = METRICS_CONNECTIONS},
+	{.kind = CHILD_CONSOLE, .max_backends = CONSOLE_CONNECTIONS},
+	{.kind = CHILD_LOCAL_CONSOLE, .max_backends = LOCAL_CONSOLE_CONNECTIONS},
 };
 static ListenerPool *const client_pool = &pools[0];
 
 static struct
 {
 	const Listener *listeners;
-	int			nlisteners;
-	void		(*on_new_certificates) (void);
-	int			waitset;		/* listeners, silent connections, permit_fd */
-	int			permit_fd;		/* backends write it when their need for a
-								 * permit changes */
-	uint64_t	iteration;
-	int64_t		now_ms;			/* when this iteration began */
-	int64_t		next_ms;		/* see admission_next_ms() */
+	int nlisteners;
+	void (*on_new_certificates)(void);
+	int waitset;   /* listeners, silent connections, permit_fd */
+	int permit_fd; /* backends write it when their need for a permit changes */
+	uint64_t iteration;
+	int64_t now_ms;	 /* when this iteration began */
+	int64_t next_ms; /* see admission_next_ms() */
 } admission;
 
 static ListenerPool *pool_of(const Listener *listener);
@@ -133,39 +132,49 @@ static bool has_identity(int slot);
 static void admit_connections(ListenerPool *pool);
 static bool admit(ListenerPool *pool, PendingConn *conn);
 static ChildKind choose_kind(const ListenerPool *pool);
-static Want find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind);
+static Want find_want(const ListenerPool *pool, const PendingConn *conn,
+					  ChildKind kind);
 static void give_permits(ListenerPool *pool);
-static PendingConn *take_next(const ListenerPool *pool, bool (*waits) (const PendingConn *));
+static PendingConn *take_next(const ListenerPool *pool,
+							  bool (*waits)(const PendingConn *));
 static bool waits_for_slot(const PendingConn *conn);
 static bool waits_for_permit(const PendingConn *conn);
-static bool make_room(ListenerPool *pool, const PendingConn *newcomer, Want want);
-static bool holds(const PendingConn *conn, Want want, const PendingConn *newcomer);
+static bool make_room(ListenerPool *pool, const PendingConn *newcomer,
+					  Want want);
+static bool holds(const PendingConn *conn, Want want,
+				  const PendingConn *newcomer);
 static uint32_t count_holders(const ListenerPool *pool, Want want);
 static int64_t grace_ms(const ListenerPool *pool, const PendingConn *victim,
 						const PendingConn *newcomer, Want want);
 static void evict(ListenerPool *pool, PendingConn *conn);
-static void start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind);
+static void start_backend(ListenerPool *pool, PendingConn *conn,
+						  ChildKind kind);
 static pid_t fork_backend(const Listener *listener, int fd, const Child *child);
 static void warn_of_overload(void);
 
 uint32_t
 admission_max_connections(void)
 {
-	int64_t		files = files_for_clients();
+	int64_t files = files_for_clients();
 
 	return (uint32_t) (files >= guc_max_connections ? guc_max_connections :
-					   files > 0 ? files : 1);
+					   files > 0					? files :
+													  1);
 }
 
 void
 admission_check_files(void)
 {
 	if (admission_max_connections() < guc_max_connections)
-		elog_write(LOG_LEVEL_WARNING, "Each connection needs an open file in the "
-				   "raft worker.", "Raise the hard limit on open files (ulimit "
+		elog_write(LOG_LEVEL_WARNING,
+				   "Each connection needs an open file in the "
+				   "raft worker.",
+				   "Raise the hard limit on open files (ulimit "
 				   "-Hn, or LimitNOFILE in a unit of systemd), or lower "
-				   "max_connections.", "the limit on open files allows %u "
-				   "connections instead of %lld", admission_max_connections(),
+				   "max_connections.",
+				   "the limit on open files allows %u "
+				   "connections instead of %lld",
+				   admission_max_connections(),
 				   (long long) guc_max_connections);
 }
 
@@ -178,9 +187,9 @@ admission_has_files_for_console(void)
 uint32_t
 admission_count_slots(const Listener *listeners, int n)
 {
-	uint32_t	nslots = REFUSED_CONNECTIONS + admission_max_connections() +
-		(uint32_t) guc_reserved_connections;
-	bool		is_counted[lengthof(pools)] = {true};
+	uint32_t nslots = REFUSED_CONNECTIONS + admission_max_connections() +
+					  (uint32_t) guc_reserved_connections;
+	bool is_counted[lengthof(pools)] = {true};
 
 	for (int i = 0; i < n; i++)
 	{
@@ -193,9 +202,10 @@ admission_count_slots(const Listener *listeners, int n)
 }
 
 void
-admission_init(const Listener *listeners, int n, void (*on_new_certificates) (void))
+admission_init(const Listener *listeners, int n,
+			   void (*on_new_certificates)(void))
 {
-	uint32_t	nslots = admission_count_slots(listeners, n);
+	uint32_t nslots = admission_count_slots(listeners, n);
 
 	admission.listeners = listeners;
 	admission.nlisteners = n;
@@ -208,10 +218,11 @@ admission_init(const Listener *listeners, int n, void (*on_new_certificates) (vo
 	client_pool->max_backends = admission_max_connections();
 	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		size_t		size = pool == client_pool ? CLIENT_QUEUE_SIZE : OTHER_QUEUE_SIZE;
+		size_t size =
+			pool == client_pool ? CLIENT_QUEUE_SIZE : OTHER_QUEUE_SIZE;
 
-		pool->queue_size = (uint32_t)
-			size_max(MIN_QUEUE_SIZE, size * spare_files(nslots) / ALL_QUEUES_SIZE);
+		pool->queue_size = (uint32_t) size_max(
+			MIN_QUEUE_SIZE, size * spare_files(nslots) / ALL_QUEUES_SIZE);
 		TAILQ_INIT(&pool->pending.list);
 	}
 	pendingconn_init(nslots + ALL_QUEUES_SIZE);
@@ -232,8 +243,8 @@ admission_next_ms(void)
 void
 admission_work(bool serves_clients)
 {
-	int			ready[WAITSET_READY];
-	int			n = waitset_wait(admission.waitset, 0, ready);
+	int ready[WAITSET_READY];
+	int n = waitset_wait(admission.waitset, 0, ready);
 
 	admission.iteration++;
 	admission.now_ms = clock_monotonic_ms();
@@ -264,11 +275,11 @@ admission_work(bool serves_clients)
 void
 admission_on_exit(int slot)
 {
-	PendingConn    *conn;
+	PendingConn *conn;
 
 	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		TAILQ_FOREACH(conn, &pool->pending.list, link)
+		TAILQ_FOREACH (conn, &pool->pending.list, link)
 		{
 			if (conn->child.slot != slot)
 				continue;
@@ -283,18 +294,20 @@ pool_of(const Listener *listener)
 {
 	return &pools[listener->use == LISTENER_FOR_METRICS ? 1 :
 				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
-				  listener->unix_path[0] == '\0' ? 2 : 3];
+				  listener->unix_path[0] == '\0'		? 2 :
+														  3];
 }
 
 /*
- * What the hard limit on open files leaves for max_connections; may be negative.
- * The port of listen_console = auto is not counted, because the server does
- * without it if files are short.
+ * What the hard limit on open files leaves for max_connections; may be
+ * negative. The port of listen_console = auto is not counted, because the
+ * server does without it if files are short.
  */
 static int64_t
 files_for_clients(void)
 {
-	int64_t		taken = WORKER_FILES + REFUSED_CONNECTIONS + guc_reserved_connections;
+	int64_t taken =
+		WORKER_FILES + REFUSED_CONNECTIONS + guc_reserved_connections;
 	struct rlimit limit;
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max > INT64_MAX)
@@ -315,7 +328,7 @@ files_for_clients(void)
 static uint32_t
 spare_files(uint32_t nslots)
 {
-	size_t		taken = nslots + (size_t) admission.nlisteners + OWN_FILES;
+	size_t taken = nslots + (size_t) admission.nlisteners + OWN_FILES;
 	struct rlimit limit;
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max < taken)
@@ -339,7 +352,8 @@ set_pool_open(ListenerPool *pool, bool open)
 		return;
 	for (int i = 0; i < admission.nlisteners; i++)
 		if (pool_of(&admission.listeners[i]) == pool)
-			waitset_watch(admission.waitset, admission.listeners[i].fd, open ? EPOLLIN : 0);
+			waitset_watch(admission.waitset, admission.listeners[i].fd,
+						  open ? EPOLLIN : 0);
 	pool->is_open = open;
 }
 
@@ -347,14 +361,14 @@ set_pool_open(ListenerPool *pool, bool open)
 static void
 on_readable(int fd)
 {
-	PendingConn    *conn;
-	eventfd_t	nwakeups;
+	PendingConn *conn;
+	eventfd_t nwakeups;
 
 	if (fd == admission.permit_fd)
 		(void) eventfd_read(fd, &nwakeups);
 	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
 	{
-		TAILQ_FOREACH(conn, &pool->pending.list, link)
+		TAILQ_FOREACH (conn, &pool->pending.list, link)
 		{
 			if (conn->fd != fd)
 				continue;
@@ -367,17 +381,17 @@ on_readable(int fd)
 static void
 accept_connections(const Listener *listener)
 {
-	ListenerPool	   *pool = pool_of(listener);
+	ListenerPool *pool = pool_of(listener);
 	const uint32_t *count = pool->pending.count;
 
 	for (int i = 0; i < ACCEPTS_PER_ITERATION; i++)
 	{
 		struct sockaddr_storage peer;
-		socklen_t	peer_len = sizeof(peer);
-		PendingConn    *victim = NULL;
-		PendingConn    *conn;
-		HbaOrigin	origin;
-		int			fd;
+		socklen_t peer_len = sizeof(peer);
+		PendingConn *victim = NULL;
+		PendingConn *conn;
+		HbaOrigin origin;
+		int fd;
 
 		if (count[PENDING_SILENT] + count[PENDING_READY] >= pool->queue_size &&
 			(victim = queue_victim(pool)) == NULL)
@@ -418,29 +432,36 @@ accept_connections(const Listener *listener)
 static PendingConn *
 queue_victim(const ListenerPool *pool)
 {
-	PendingConn    *victim = NULL;
-	PendingConn    *conn;
+	PendingConn *victim = NULL;
+	PendingConn *conn;
 
-	TAILQ_FOREACH(conn, &pool->pending.list, link)
+	TAILQ_FOREACH (conn, &pool->pending.list, link)
 	{
 		if (conn->phase > PENDING_READY)
 			continue;
-		if (victim == NULL || pendingconn_count_address(conn) > pendingconn_count_address(victim) ||
-			(pendingconn_count_address(conn) == pendingconn_count_address(victim) &&
+		if (victim == NULL ||
+			pendingconn_count_address(conn) >
+				pendingconn_count_address(victim) ||
+			(pendingconn_count_address(conn) ==
+				 pendingconn_count_address(victim) &&
 			 conn->phase < victim->phase))
 			victim = conn;
 	}
 	Assert(victim != NULL);
-	if (pendingconn_count_address(victim) > 0 && admission.now_ms < pool->overloaded_until_ms)
+	if (pendingconn_count_address(victim) > 0 &&
+		admission.now_ms < pool->overloaded_until_ms)
 		return victim;
-	return admission.now_ms >= victim->since_ms + guc_handshake_timeout / GRACE_PART &&
-		!has_bytes(victim) ? victim : NULL;
+	return admission.now_ms >=
+					   victim->since_ms + guc_handshake_timeout / GRACE_PART &&
+				   !has_bytes(victim) ?
+			   victim :
+			   NULL;
 }
 
 static bool
 has_bytes(const PendingConn *conn)
 {
-	int			n = 0;
+	int n = 0;
 
 	return ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
 }
@@ -463,8 +484,8 @@ end_silence(ListenerPool *pool, PendingConn *conn)
 static void
 check_pending(ListenerPool *pool)
 {
-	PendingConn    *next = TAILQ_FIRST(&pool->pending.list);
-	PendingConn    *conn;
+	PendingConn *next = TAILQ_FIRST(&pool->pending.list);
+	PendingConn *conn;
 
 	while ((conn = next) != NULL)
 	{
@@ -509,17 +530,18 @@ check_backend(ListenerPool *pool, PendingConn *conn)
 static bool
 has_identity(int slot)
 {
-	return !atomic_load(&store_status()->auth_enabled) || sessionauth_has_any(slot);
+	return !atomic_load(&store_status()->auth_enabled) ||
+		   sessionauth_has_any(slot);
 }
 
 static void
 admit_connections(ListenerPool *pool)
 {
-	uint32_t	nready = pool->pending.count[PENDING_READY];
+	uint32_t nready = pool->pending.count[PENDING_READY];
 
 	for (int i = 0; i < ADMISSIONS_PER_ITERATION && nready > 0; i++)
 	{
-		PendingConn    *conn = take_next(pool, waits_for_slot);
+		PendingConn *conn = take_next(pool, waits_for_slot);
 
 		if (conn == NULL || !admit(pool, conn))
 			return;
@@ -535,8 +557,8 @@ admit_connections(ListenerPool *pool)
 static bool
 admit(ListenerPool *pool, PendingConn *conn)
 {
-	ChildKind	kind = choose_kind(pool);
-	Want		want = find_want(pool, conn, kind);
+	ChildKind kind = choose_kind(pool);
+	Want want = find_want(pool, conn, kind);
 
 	if (want == WANT_NOTHING)
 		start_backend(pool, conn, kind);
@@ -573,8 +595,9 @@ find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind)
 		conn->per_address->nbackends >= guc_max_anonymous_per_address)
 		return WANT_SHARE;
 	if (kind == CHILD_RESERVED)
-		return pmchild_count(kind) < guc_reserved_connections ? WANT_NOTHING :
-			WANT_RESERVED_SLOT;
+		return pmchild_count(kind) < guc_reserved_connections ?
+				   WANT_NOTHING :
+				   WANT_RESERVED_SLOT;
 	if (pmchild_count(kind) >= pool->max_backends)
 		return WANT_SLOT;
 	if (pool == client_pool &&
@@ -592,7 +615,7 @@ give_permits(ListenerPool *pool)
 {
 	for (int i = 0; i < ADMISSIONS_PER_ITERATION; i++)
 	{
-		PendingConn    *conn = take_next(pool, waits_for_permit);
+		PendingConn *conn = take_next(pool, waits_for_permit);
 
 		if (conn == NULL)
 			return;
@@ -614,15 +637,16 @@ give_permits(ListenerPool *pool)
  * count.  Each connection is returned once in an iteration.
  */
 static PendingConn *
-take_next(const ListenerPool *pool, bool (*waits) (const PendingConn *))
+take_next(const ListenerPool *pool, bool (*waits)(const PendingConn *))
 {
-	PendingConn    *next = NULL;
-	PendingConn    *conn;
+	PendingConn *next = NULL;
+	PendingConn *conn;
 
-	TAILQ_FOREACH(conn, &pool->pending.list, link)
+	TAILQ_FOREACH (conn, &pool->pending.list, link)
 	{
 		if (conn->iteration != admission.iteration &&
-			(next == NULL || pendingconn_count_address(conn) < pendingconn_count_address(next)) &&
+			(next == NULL || pendingconn_count_address(conn) <
+								 pendingconn_count_address(next)) &&
 			waits(conn))
 			next = conn;
 	}
@@ -635,15 +659,16 @@ static bool
 waits_for_slot(const PendingConn *conn)
 {
 	return conn->phase == PENDING_READY &&
-		(conn->per_address == NULL || conn->per_address->skipped_iteration != admission.iteration);
+		   (conn->per_address == NULL ||
+			conn->per_address->skipped_iteration != admission.iteration);
 }
 
 static bool
 waits_for_permit(const PendingConn *conn)
 {
 	return conn->phase == PENDING_SERVED && !conn->has_permit &&
-		conn->evicted_ms == 0 &&
-		atomic_load(&control_slot(conn->child.slot)->wants_permit);
+		   conn->evicted_ms == 0 &&
+		   atomic_load(&control_slot(conn->child.slot)->wants_permit);
 }
 
 /* ---- making room ---- */
@@ -656,23 +681,26 @@ waits_for_permit(const PendingConn *conn)
 static bool
 make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
 {
-	PendingConn    *victim = NULL;
-	PendingConn    *conn;
+	PendingConn *victim = NULL;
+	PendingConn *conn;
 
-	TAILQ_FOREACH(conn, &pool->pending.list, link)
+	TAILQ_FOREACH (conn, &pool->pending.list, link)
 	{
-		if (conn->iteration == admission.iteration || !holds(conn, want, newcomer))
+		if (conn->iteration == admission.iteration ||
+			!holds(conn, want, newcomer))
 			continue;
 		if (conn->evicted_ms != 0)
 		{
 			conn->iteration = admission.iteration;
 			return true;
 		}
-		if (victim == NULL || pendingconn_count_address(conn) > pendingconn_count_address(victim))
+		if (victim == NULL ||
+			pendingconn_count_address(conn) > pendingconn_count_address(victim))
 			victim = conn;
 	}
 	if (victim == NULL ||
-		admission.now_ms < victim->since_ms + grace_ms(pool, victim, newcomer, want))
+		admission.now_ms <
+			victim->since_ms + grace_ms(pool, victim, newcomer, want))
 		return false;
 	victim->iteration = admission.iteration;
 	evict(pool, victim);
@@ -688,7 +716,8 @@ holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
 	switch (want)
 	{
 		case WANT_SHARE:
-			return newcomer != NULL && conn->per_address == newcomer->per_address;
+			return newcomer != NULL &&
+				   conn->per_address == newcomer->per_address;
 		case WANT_SLOT:
 			return conn->child.kind != CHILD_RESERVED;
 		case WANT_RESERVED_SLOT:
@@ -707,29 +736,34 @@ static uint32_t
 count_holders(const ListenerPool *pool, Want want)
 {
 	const PendingConn *conn;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
-	TAILQ_FOREACH(conn, &pool->pending.list, link)
+	TAILQ_FOREACH (conn, &pool->pending.list, link)
 		n += holds(conn, want, NULL);
 	return n;
 }
 
 /* How long the victim may keep what this newcomer wants. */
 static int64_t
-grace_ms(const ListenerPool *pool, const PendingConn *victim, const PendingConn *newcomer,
-		 Want want)
+grace_ms(const ListenerPool *pool, const PendingConn *victim,
+		 const PendingConn *newcomer, Want want)
 {
-	int64_t		usual_ms = guc_handshake_timeout / GRACE_PART;
-	bool		is_full = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
+	int64_t usual_ms = guc_handshake_timeout / GRACE_PART;
+	bool is_full = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
 
-	if (pendingconn_count_address(victim) == 0 && pendingconn_count_address(newcomer) > 0)
+	if (pendingconn_count_address(victim) == 0 &&
+		pendingconn_count_address(newcomer) > 0)
 		return guc_handshake_timeout;
-	if (pendingconn_count_address(victim) > 0 && pendingconn_count_address(newcomer) == 0 &&
+	if (pendingconn_count_address(victim) > 0 &&
+		pendingconn_count_address(newcomer) == 0 &&
 		(is_full || admission.now_ms < pool->overloaded_until_ms))
 		return 0;
-	/* an upload takes its time, and so do handshakes that share the processor */
+	/*
+	 * an upload takes its time, and so do handshakes that share the processor
+	 */
 	if (want == WANT_PERMIT ||
-		(want == WANT_HANDSHAKE && admission.now_ms < pool->handshake_ms + usual_ms))
+		(want == WANT_HANDSHAKE &&
+		 admission.now_ms < pool->handshake_ms + usual_ms))
 		return guc_handshake_timeout / 2;
 	return usual_ms;
 }
@@ -765,8 +799,8 @@ evict(ListenerPool *pool, PendingConn *conn)
 static void
 start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
 {
-	Child		child = {.kind = kind,.pid = -1,.slot = -1};
-	int			fd = conn->fd;
+	Child child = {.kind = kind, .pid = -1, .slot = -1};
+	int fd = conn->fd;
 
 	Assert(conn->phase == PENDING_READY);
 	if (conn->listener->is_tls && tlsreload_if_changed())
@@ -796,7 +830,9 @@ start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
 static pid_t
 fork_backend(const Listener *listener, int fd, const Child *child)
 {
-	/* before the fork, because the child inherits the settings of this moment */
+	/*
+	 * before the fork, because the child inherits the settings of this moment
+	 */
 	const BackendStart start = {
 		.fd = fd,
 		.slot = child->slot,
@@ -811,7 +847,7 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 		.is_loopback = listen_is_loopback(listener),
 		.use = listener->use,
 	};
-	pid_t		pid;
+	pid_t pid;
 
 	heapholes_fill();
 	pid = pmchild_fork();
@@ -837,11 +873,13 @@ warn_of_overload(void)
 	n++;
 	if (admission.now_ms < next_ms)
 		return;
-	elog_write(LOG_LEVEL_WARNING, NULL, "Connections without an identity are "
+	elog_write(LOG_LEVEL_WARNING, NULL,
+			   "Connections without an identity are "
 			   "closed first.  If this is no attack, raise max_connections, "
 			   "max_handshakes or the settings max_anonymous_*.",
 			   "too many connections: no room for %" PRIu32
-			   " since the last such line", n);
+			   " since the last such line",
+			   n);
 	n = 0;
 	next_ms = admission.now_ms + WARNING_MS;
 }

@@ -1,6 +1,6 @@
 /*
  * clientaddr.c
- *	  The source address of a connection, as admission counts it.
+ *    The source address of a connection, as admission counts it.
  *
  * An IPv4 address is written as ::ffff:a.b.c.d, as for the HBA rules.
  */
@@ -19,28 +19,31 @@
 
 typedef struct Network
 {
-	uint8_t		address[16];
-	unsigned	bits;
+	uint8_t address[16];
+	unsigned bits;
 } Network;
 
 static bool take_network(const char **list, Network *network);
-static bool share_prefix(const uint8_t a[16], const uint8_t b[16], unsigned bits);
+static bool share_prefix(const uint8_t a[16], const uint8_t b[16],
+						 unsigned bits);
 
 HbaOrigin
 clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
 {
-	HbaOrigin	origin = {
+	HbaOrigin origin = {
 		.is_local = listener->unix_path[0] != '\0',
 		.is_console = listener->use == LISTENER_FOR_CONSOLE,
 		.is_tls = listener->is_tls && !listener->is_plain_too,
 		.is_plain = !listener->is_tls,
-		.address = {[10] = 0xff,[11] = 0xff},
+		.address = {[10] = 0xff, [11] = 0xff},
 	};
 
 	if (peer->ss_family == AF_INET)
-		memcpy(origin.address + 12, &((const struct sockaddr_in *) peer)->sin_addr, 4);
+		memcpy(origin.address + 12,
+			   &((const struct sockaddr_in *) peer)->sin_addr, 4);
 	else if (peer->ss_family == AF_INET6)
-		memcpy(origin.address, &((const struct sockaddr_in6 *) peer)->sin6_addr, 16);
+		memcpy(origin.address, &((const struct sockaddr_in6 *) peer)->sin6_addr,
+			   16);
 	return origin;
 }
 
@@ -55,7 +58,7 @@ bool
 clientaddr_is_exempt(const HbaOrigin *origin)
 {
 	const char *list = guc_load_balancers;
-	Network		network;
+	Network network;
 
 	while (take_network(&list, &network))
 	{
@@ -69,13 +72,14 @@ bool
 clientaddr_check_setting(char *error, size_t error_size)
 {
 	const char *list = guc_load_balancers;
-	Network		network;
+	Network network;
 
 	while (take_network(&list, &network))
 		continue;
 	if (*list == '\0')
 		return true;
-	snprintf(error, error_size, "setting \"load_balancers\": \"%.*s\" is neither "
+	snprintf(error, error_size,
+			 "setting \"load_balancers\": \"%.*s\" is neither "
 			 "an IP address nor a network such as 10.0.0.0/8",
 			 (int) strcspn(list, SEPARATORS), list);
 	return false;
@@ -85,9 +89,9 @@ clientaddr_check_setting(char *error, size_t error_size)
 static bool
 take_network(const char **list, Network *network)
 {
-	char		text[INET6_ADDRSTRLEN + 5];
-	char	   *prefix = text;
-	size_t		len;
+	char text[INET6_ADDRSTRLEN + 5];
+	char *prefix = text;
+	size_t len;
 
 	*list += strspn(*list, SEPARATORS);
 	len = strcspn(*list, SEPARATORS);
@@ -100,12 +104,12 @@ take_network(const char **list, Network *network)
 	network->bits = 128;
 	if (prefix != NULL)
 	{
-		size_t		digits = strspn(prefix, "0123456789");
+		size_t digits = strspn(prefix, "0123456789");
 
 		if (digits == 0 || digits > 3 || prefix[digits] != '\0')
 			return false;
 		network->bits = (unsigned) atoi(prefix) +
-			(hba_address_is_ipv4(network->address) ? 96 : 0);
+						(hba_address_is_ipv4(network->address) ? 96 : 0);
 	}
 	if (network->bits > 128)
 		return false;
@@ -116,9 +120,9 @@ take_network(const char **list, Network *network)
 static bool
 share_prefix(const uint8_t a[16], const uint8_t b[16], unsigned bits)
 {
-	unsigned	whole = bits / 8;
+	unsigned whole = bits / 8;
 
 	return memcmp(a, b, whole) == 0 &&
-		(bits % 8 == 0 || (a[whole] ^ b[whole]) >> (8 - bits % 8) == 0) &&
-		hba_address_is_ipv4(a) == hba_address_is_ipv4(b);
+		   (bits % 8 == 0 || (a[whole] ^ b[whole]) >> (8 - bits % 8) == 0) &&
+		   hba_address_is_ipv4(a) == hba_address_is_ipv4(b);
 }

@@ -1,6 +1,6 @@
 /*
  * pendingconn.c
- *	  The postmaster's list of connections without an identity.
+ *    The postmaster's list of connections without an identity.
  *
  * Each child of the postmaster first closes the sockets in this list, because a
  * backend must not reach the connections of others.  It then unmaps the list:
@@ -29,17 +29,19 @@
  */
 typedef struct Cell
 {
-	PendingConn		conn;
-	AddressCount		per_address;
+	PendingConn conn;
+	AddressCount per_address;
 } Cell;
 
-static Cell *cells;				/* NULL in a child */
+static Cell *cells; /* NULL in a child */
 static uint32_t ncells;
-static uint32_t ntouched;		/* later cells were never used */
-static TAILQ_HEAD(, PendingConn) free_conns = TAILQ_HEAD_INITIALIZER(free_conns);
+static uint32_t ntouched; /* later cells were never used */
+static TAILQ_HEAD(, PendingConn) free_conns =
+	TAILQ_HEAD_INITIALIZER(free_conns);
 static SLIST_HEAD(, AddressCount) free_counts;
 
-static AddressCount *find_address_count(const PendingQueue *pending, const HbaOrigin *origin);
+static AddressCount *find_address_count(const PendingQueue *pending,
+										const HbaOrigin *origin);
 static void forget_in_child(void);
 
 void
@@ -55,7 +57,7 @@ pendingconn_init(uint32_t max)
 PendingConn *
 pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
 {
-	PendingConn    *conn = TAILQ_FIRST(&free_conns);
+	PendingConn *conn = TAILQ_FIRST(&free_conns);
 
 	if (conn != NULL)
 		TAILQ_REMOVE(&free_conns, conn, link);
@@ -65,7 +67,7 @@ pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
 		SLIST_INSERT_HEAD(&free_counts, &cells[ntouched].per_address, link);
 		conn = &cells[ntouched++].conn;
 	}
-	*conn = (PendingConn) {.fd = fd,.origin = *origin,.child.slot = -1};
+	*conn = (PendingConn) {.fd = fd, .origin = *origin, .child.slot = -1};
 	if (!clientaddr_is_exempt(origin))
 	{
 		conn->per_address = find_address_count(pending, origin);
@@ -93,7 +95,7 @@ pendingconn_advance(PendingQueue *pending, PendingConn *conn)
 void
 pendingconn_remove(PendingQueue *pending, PendingConn *conn)
 {
-	AddressCount	   *per_address = conn->per_address;
+	AddressCount *per_address = conn->per_address;
 
 	Assert(pending->count[conn->phase] > 0);
 	if (conn->fd >= 0)
@@ -113,23 +115,26 @@ pendingconn_count_address(const PendingConn *conn)
 {
 	const AddressCount *per_address = conn->per_address;
 
-	return per_address != NULL && per_address->npending > FEW_CONNECTIONS ? per_address->npending : 0;
+	return per_address != NULL && per_address->npending > FEW_CONNECTIONS ?
+			   per_address->npending :
+			   0;
 }
 
 /* Returns an unused counter if no pending connection has this address. */
 static AddressCount *
 find_address_count(const PendingQueue *pending, const HbaOrigin *origin)
 {
-	PendingConn    *other;
-	AddressCount	   *per_address = SLIST_FIRST(&free_counts);
+	PendingConn *other;
+	AddressCount *per_address = SLIST_FIRST(&free_counts);
 
-	TAILQ_FOREACH(other, &pending->list, link)
+	TAILQ_FOREACH (other, &pending->list, link)
 	{
 		if (other->per_address != NULL &&
 			clientaddr_is_same(origin->address, other->origin.address))
 			return other->per_address;
 	}
-	Assert(per_address != NULL && per_address->npending == 0 && per_address->nbackends == 0);
+	Assert(per_address != NULL && per_address->npending == 0 &&
+		   per_address->nbackends == 0);
 	SLIST_REMOVE_HEAD(&free_counts, link);
 	return per_address;
 }

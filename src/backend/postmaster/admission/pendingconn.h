@@ -1,6 +1,6 @@
 /*
  * pendingconn.h
- *	  The postmaster's list of connections without an identity.
+ *    The postmaster's list of connections without an identity.
  */
 #ifndef POSTMASTER_ADMISSION_PENDINGCONN_H
 #define POSTMASTER_ADMISSION_PENDINGCONN_H
@@ -15,9 +15,9 @@
 
 typedef enum PendingPhase
 {
-	PENDING_SILENT,				/* has sent nothing */
-	PENDING_READY,				/* has sent bytes, and waits for a slot */
-	PENDING_HANDSHAKE,			/* has a backend, from here on */
+	PENDING_SILENT,	   /* has sent nothing */
+	PENDING_READY,	   /* has sent bytes, and waits for a slot */
+	PENDING_HANDSHAKE, /* has a backend, from here on */
 	PENDING_SERVED,
 	PENDING_PHASES
 } PendingPhase;
@@ -25,10 +25,10 @@ typedef enum PendingPhase
 /* counts the connections of one list that come from one address */
 typedef struct AddressCount
 {
-	SLIST_ENTRY(AddressCount) link;	/* while it is unused */
-	uint32_t	npending;
-	uint32_t	nbackends;		/* those with a backend */
-	uint64_t	skipped_iteration;	/* when the address was last at its limit */
+	SLIST_ENTRY(AddressCount) link; /* while it is unused */
+	uint32_t npending;
+	uint32_t nbackends;			/* those with a backend */
+	uint64_t skipped_iteration; /* when the address was last at its limit */
 } AddressCount;
 
 typedef struct PendingConn
@@ -36,33 +36,34 @@ typedef struct PendingConn
 	/* written by pendingconn.c */
 	TAILQ_ENTRY(PendingConn) link;
 	PendingPhase phase;
-	int			fd;				/* until it has a backend; then -1 */
-	HbaOrigin	origin;
-	AddressCount	   *per_address;			/* NULL: its address is exempt */
+	int fd; /* until it has a backend; then -1 */
+	HbaOrigin origin;
+	AddressCount *per_address; /* NULL: its address is exempt */
 
 	/* written by admission.c */
 	const Listener *listener;
-	Child		child;
-	int64_t		since_ms;		/* of accept, fork or permit: the last of them */
-	int64_t		evicted_ms;	/* 0: not evicted */
-	uint64_t	iteration;			/* the last one that has handled it */
-	bool		has_permit;
+	Child child;
+	int64_t since_ms;	/* of accept, fork or permit: the last of them */
+	int64_t evicted_ms; /* 0: not evicted */
+	uint64_t iteration; /* the last one that has handled it */
+	bool has_permit;
 } PendingConn;
 
 typedef struct PendingQueue
 {
 	TAILQ_HEAD(, PendingConn) list; /* oldest first */
-	uint32_t	count[PENDING_PHASES];
+	uint32_t count[PENDING_PHASES];
 } PendingQueue;
 
 /* max is the total for all lists.  A child has no PendingConn. */
 extern void pendingconn_init(uint32_t max);
 /* add a connection in PENDING_SILENT; it takes over fd */
-extern PendingConn *pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin);
+extern PendingConn *pendingconn_add(PendingQueue *pending, int fd,
+									const HbaOrigin *origin);
 /* to the next phase; at PENDING_HANDSHAKE the caller takes fd over */
 extern void pendingconn_advance(PendingQueue *pending, PendingConn *conn);
 extern void pendingconn_remove(PendingQueue *pending, PendingConn *conn);
 /* pending connections from the same address; 0 if there are only a few */
 extern uint32_t pendingconn_count_address(const PendingConn *conn);
 
-#endif							/* POSTMASTER_ADMISSION_PENDINGCONN_H */
+#endif /* POSTMASTER_ADMISSION_PENDINGCONN_H */

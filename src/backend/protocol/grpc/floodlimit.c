@@ -1,6 +1,6 @@
 /*
  * floodlimit.c
- *	  Limits on frames that cost the server work and carry no request.
+ *    Limits on frames that cost the server work and carry no request.
  *
  * An honest client sends a window update or a bandwidth ping (gRPC clients
  * measure with them) for about every frame it gets, and may cancel its
@@ -19,9 +19,9 @@
 typedef struct FloodRule
 {
 	const char *name;
-	int64_t		burst;
-	int64_t		per_second;
-	int64_t		per_sent;		/* for each HEADERS or DATA frame sent */
+	int64_t burst;
+	int64_t per_second;
+	int64_t per_sent; /* for each HEADERS or DATA frame sent */
 } FloodRule;
 
 static const FloodRule rules[FLOOD_KINDS] = {
@@ -89,12 +89,11 @@ floodlimit_sent(FloodLimit *limit)
  */
 bool
 floodlimit_ping(FloodLimit *limit, int64_t now_ms, bool has_streams,
-		   int64_t min_interval_ms)
+				int64_t min_interval_ms)
 {
-	int64_t		interval_ms = has_streams ? min_interval_ms :
-		IDLE_PING_INTERVAL_MS;
-	bool		is_early = limit->has_ping &&
-		now_ms - limit->last_ping_ms < interval_ms;
+	int64_t interval_ms = has_streams ? min_interval_ms : IDLE_PING_INTERVAL_MS;
+	bool is_early =
+		limit->has_ping && now_ms - limit->last_ping_ms < interval_ms;
 
 	limit->has_ping = true;
 	limit->last_ping_ms = now_ms;
@@ -116,7 +115,7 @@ floodlimit_ping(FloodLimit *limit, int64_t now_ms, bool has_streams,
 static void
 refill(FloodLimit *limit, int64_t now_ms)
 {
-	int64_t		elapsed_ms = now_ms - limit->refilled_ms;
+	int64_t elapsed_ms = now_ms - limit->refilled_ms;
 
 	/* whole seconds, so that no rounding is lost */
 	elapsed_ms -= elapsed_ms % 1000;
@@ -125,8 +124,8 @@ refill(FloodLimit *limit, int64_t now_ms)
 	limit->refilled_ms += elapsed_ms;
 	for (int i = 0; i < FLOOD_KINDS; i++)
 	{
-		int64_t		tokens = limit->tokens[i] +
-			rules[i].per_second * (elapsed_ms / 1000);
+		int64_t tokens =
+			limit->tokens[i] + rules[i].per_second * (elapsed_ms / 1000);
 
 		limit->tokens[i] = tokens < rules[i].burst ? tokens : rules[i].burst;
 	}

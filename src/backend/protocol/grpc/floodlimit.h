@@ -1,6 +1,6 @@
 /*
  * floodlimit.h
- *	  Limits on frames that cost the server work and carry no request.
+ *    Limits on frames that cost the server work and carry no request.
  *
  * There is a token bucket for each kind of frame.  Time refills it; for kinds
  * that honest clients send in reaction to the server, frames of the server do
@@ -15,24 +15,24 @@
 
 typedef enum FloodKind
 {
-	FLOOD_RESET,				/* RST_STREAM: "rapid reset" */
+	FLOOD_RESET, /* RST_STREAM: "rapid reset" */
 	FLOOD_SETTINGS,
 	FLOOD_PING,
 	FLOOD_WINDOW_UPDATE,
-	FLOOD_EMPTY,				/* DATA or HEADERS that carry nothing */
-	FLOOD_OTHER,				/* PRIORITY and the like */
+	FLOOD_EMPTY, /* DATA or HEADERS that carry nothing */
+	FLOOD_OTHER, /* PRIORITY and the like */
 	FLOOD_KINDS
 } FloodKind;
 
 typedef struct FloodLimit
 {
-	int64_t		refilled_ms;
-	int64_t		tokens[FLOOD_KINDS];
+	int64_t refilled_ms;
+	int64_t tokens[FLOOD_KINDS];
 	/* ping strikes */
-	int64_t		last_ping_ms;
-	int			strikes;
-	bool		has_ping;
-	bool		has_sent;		/* by the server, since the last ping */
+	int64_t last_ping_ms;
+	int strikes;
+	bool has_ping;
+	bool has_sent; /* by the server, since the last ping */
 } FloodLimit;
 
 extern void floodlimit_init(FloodLimit *limit, int64_t now_ms);
@@ -44,6 +44,6 @@ extern void floodlimit_sent(FloodLimit *limit);
 
 /* false: end the connection with "too_many_pings" */
 extern bool floodlimit_ping(FloodLimit *limit, int64_t now_ms, bool has_streams,
-					   int64_t min_interval_ms);
+							int64_t min_interval_ms);
 
-#endif							/* PROTOCOL_GRPC_FLOODLIMIT_H */
+#endif /* PROTOCOL_GRPC_FLOODLIMIT_H */

@@ -1,6 +1,6 @@
 /*
  * grpc.c
- *	  The gRPC protocol: HTTP/2 on one connection.
+ *    The gRPC protocol: HTTP/2 on one connection.
  *
  * nghttp2 parses and writes the frames, from and to memory; its callbacks turn
  * them into calls on streams (grpcstream.c).  This file handles the
@@ -39,7 +39,8 @@
  */
 #define SHUTDOWN_GRACE_MS 1000
 /*
- * limits of nghttp2 itself; higher than those of floodlimit.c, which log the reason
+ * limits of nghttp2 itself; higher than those of floodlimit.c, which log the
+ * reason
  */
 #define H2_RESET_BURST 10000
 #define H2_RESET_PER_SECOND 1000
@@ -63,30 +64,29 @@ static void check_keepalive(GrpcSession *session);
 static void check_responses_move(GrpcSession *session);
 static void final_goaway(GrpcSession *session);
 static void end_calmly(GrpcSession *session, const char *debug);
-static int	count_frame(GrpcSession *session, FloodKind kind);
+static int count_frame(GrpcSession *session, FloodKind kind);
 static bool carries_nothing(const nghttp2_frame_hd *hd);
-static int	on_ping(GrpcSession *session, const nghttp2_ping *ping);
+static int on_ping(GrpcSession *session, const nghttp2_ping *ping);
 
 static GrpcStream *find_stream(const GrpcSession *session, int32_t id);
-static int	on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd,
-						   void *arg);
-static int	on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame,
-							 void *arg);
-static int	on_header(nghttp2_session *h2, const nghttp2_frame *frame,
-					  const uint8_t *name, size_t name_len,
-					  const uint8_t *value, size_t value_len, uint8_t flags,
-					  void *arg);
-static int	malformed(nghttp2_session *h2, int32_t id);
+static int on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd,
+						  void *arg);
+static int on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame,
+							void *arg);
+static int on_header(nghttp2_session *h2, const nghttp2_frame *frame,
+					 const uint8_t *name, size_t name_len, const uint8_t *value,
+					 size_t value_len, uint8_t flags, void *arg);
+static int malformed(nghttp2_session *h2, int32_t id);
 static bool head_is_complete(const GrpcStream *stream,
 							 const nghttp2_frame *frame);
-static int	on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t id,
-						  const uint8_t *data, size_t len, void *arg);
-static int	on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame,
-						  void *arg);
-static int	on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame,
-						  void *arg);
-static int	on_stream_close(nghttp2_session *h2, int32_t id, uint32_t code,
-							void *arg);
+static int on_data_chunk(nghttp2_session *h2, uint8_t flags, int32_t id,
+						 const uint8_t *data, size_t len, void *arg);
+static int on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame,
+						 void *arg);
+static int on_frame_send(nghttp2_session *h2, const nghttp2_frame *frame,
+						 void *arg);
+static int on_stream_close(nghttp2_session *h2, int32_t id, uint32_t code,
+						   void *arg);
 
 static void *h2_malloc(size_t size, void *arg);
 static void h2_free(void *p, void *arg);
@@ -152,7 +152,7 @@ grpc_session_destroy(GrpcSession *session)
 bool
 grpc_session_receive(GrpcSession *session, Bytes data)
 {
-	ssize_t		n;
+	ssize_t n;
 
 	if (session->is_ending || session->is_broken)
 		return false;
@@ -181,16 +181,17 @@ grpc_session_receive(GrpcSession *session, Bytes data)
 Bytes
 grpc_session_pull(GrpcSession *session)
 {
-	Buf		   *out = &session->out;
+	Buf *out = &session->out;
 
-	if (unlikely(session->is_unauthenticated != NULL) && !session->is_unauthenticated())
+	if (unlikely(session->is_unauthenticated != NULL) &&
+		!session->is_unauthenticated())
 		end_preauth_limits(session);
 	out->len = 0;
 	while (out->len < OUT_ENOUGH_BYTES && !session->is_broken &&
 		   !(session->is_ending && session->is_goaway_sent))
 	{
 		const uint8_t *frame;
-		ssize_t		n;
+		ssize_t n;
 
 		grpcstream_run_waiting(session);
 		grpcmessages_run_due(session);
@@ -214,7 +215,7 @@ grpc_session_wants_output(const GrpcSession *session)
 	if (session->is_broken || (session->is_ending && session->is_goaway_sent))
 		return false;
 	return session->has_room || !LIST_EMPTY(&session->due) ||
-		nghttp2_session_want_write(session->h2);
+		   nghttp2_session_want_write(session->h2);
 }
 
 bool
@@ -253,10 +254,11 @@ grpc_session_shutdown(GrpcSession *session)
 int64_t
 grpc_session_next_timer_ms(const GrpcSession *session)
 {
-	int64_t		next_ms = session->earliest_deadline_ms;
-	int64_t		keepalive_ms = session->ping_sent_ms != 0 ?
-		session->ping_sent_ms + guc_grpc_keepalive_timeout :
-		session->last_receive_ms + guc_grpc_keepalive_interval;
+	int64_t next_ms = session->earliest_deadline_ms;
+	int64_t keepalive_ms =
+		session->ping_sent_ms != 0 ?
+			session->ping_sent_ms + guc_grpc_keepalive_timeout :
+			session->last_receive_ms + guc_grpc_keepalive_interval;
 
 	if (session->is_ending || session->is_broken)
 		return -1;
@@ -355,8 +357,7 @@ h2_callbacks(void)
 															  on_data_chunk);
 	nghttp2_session_callbacks_set_on_frame_recv_callback(cb, on_frame_recv);
 	nghttp2_session_callbacks_set_on_frame_send_callback(cb, on_frame_send);
-	nghttp2_session_callbacks_set_on_stream_close_callback(cb,
-														   on_stream_close);
+	nghttp2_session_callbacks_set_on_stream_close_callback(cb, on_stream_close);
 	return cb;
 }
 
@@ -366,7 +367,7 @@ submit_settings(GrpcSession *session)
 {
 	nghttp2_settings_entry entries[] = {
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
-		(uint32_t) guc_max_concurrent_streams},
+		 (uint32_t) guc_max_concurrent_streams},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, METADATA_MAX_BYTES},
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, session->stream_window},
 		{NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -374,10 +375,10 @@ submit_settings(GrpcSession *session)
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, entries,
 								lengthof(entries)) != 0 ||
-		nghttp2_session_set_local_window_size(session->h2, NGHTTP2_FLAG_NONE, 0,
-											  session->is_unauthenticated != NULL ?
-											  PREAUTH_WINDOW_BYTES :
-											  CONNECTION_WINDOW_BYTES) != 0)
+		nghttp2_session_set_local_window_size(
+			session->h2, NGHTTP2_FLAG_NONE, 0,
+			session->is_unauthenticated != NULL ? PREAUTH_WINDOW_BYTES :
+												  CONNECTION_WINDOW_BYTES) != 0)
 		elog_fatal("nghttp2 does not take our settings");
 }
 
@@ -409,8 +410,7 @@ drop_output_buffer(GrpcSession *session)
 static void
 check_output_queue(GrpcSession *session)
 {
-	size_t		max = 3 * (size_t) guc_max_concurrent_streams +
-		OUT_QUEUE_EXTRA;
+	size_t max = 3 * (size_t) guc_max_concurrent_streams + OUT_QUEUE_EXTRA;
 
 	if (likely(nghttp2_session_get_outbound_queue_size(session->h2) <= max))
 		return;
@@ -428,14 +428,14 @@ check_keepalive(GrpcSession *session)
 {
 	if (session->ping_sent_ms == 0)
 	{
-		if (session->now_ms < session->last_receive_ms +
-			guc_grpc_keepalive_interval)
+		if (session->now_ms <
+			session->last_receive_ms + guc_grpc_keepalive_interval)
 			return;
 		session->ping_sent_ms = session->now_ms;
 		nghttp2_submit_ping(session->h2, NGHTTP2_FLAG_NONE, keepalive_ping);
 	}
-	else if (session->now_ms >= session->ping_sent_ms +
-			 guc_grpc_keepalive_timeout)
+	else if (session->now_ms >=
+			 session->ping_sent_ms + guc_grpc_keepalive_timeout)
 	{
 		elog_info("closing a connection whose client does not answer pings");
 		session->is_broken = true;
@@ -454,7 +454,8 @@ check_responses_move(GrpcSession *session)
 	if (session->outbox.nmoving == 0 ||
 		session->now_ms < session->outbox.moved_ms + guc_client_send_timeout)
 		return;
-	elog_info("closing a connection whose client gives no window for its responses");
+	elog_info(
+		"closing a connection whose client gives no window for its responses");
 	session->is_broken = true;
 }
 
@@ -515,12 +516,13 @@ on_ping(GrpcSession *session, const nghttp2_ping *ping)
 	if (ping->hd.flags & NGHTTP2_FLAG_ACK)
 	{
 		if (session->shutdown_ms != 0 &&
-			memcmp(ping->opaque_data, shutdown_ping, sizeof(shutdown_ping)) == 0)
+			memcmp(ping->opaque_data, shutdown_ping, sizeof(shutdown_ping)) ==
+				0)
 			final_goaway(session);
 		return 0;
 	}
-	if (floodlimit_ping(&session->flood_limit, session->now_ms, session->nstreams > 0,
-				   guc_grpc_keepalive_min_time))
+	if (floodlimit_ping(&session->flood_limit, session->now_ms,
+						session->nstreams > 0, guc_grpc_keepalive_min_time))
 		return 0;
 	elog_info("closing a connection: too many pings");
 	end_calmly(session, "too_many_pings");
@@ -537,12 +539,15 @@ carries_nothing(const nghttp2_frame_hd *hd)
 	if (hd->flags & NGHTTP2_FLAG_END_STREAM)
 		return false;
 	return hd->length == 0 ||
-		((hd->flags & NGHTTP2_FLAG_PADDED) && hd->length <= PADDING_MAX);
+		   ((hd->flags & NGHTTP2_FLAG_PADDED) && hd->length <= PADDING_MAX);
 }
 
 /* ---- callbacks of nghttp2 ---- */
 
-/* NULL if it is closed or was refused.  Most frames belong to the newest stream. */
+/*
+ * NULL if it is closed or was refused.  Most frames belong to the newest
+ * stream.
+ */
 static GrpcStream *
 find_stream(const GrpcSession *session, int32_t id)
 {
@@ -569,11 +574,13 @@ on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd, void *arg)
 		case NGHTTP2_RST_STREAM:
 			return count_frame(session, FLOOD_RESET);
 		case NGHTTP2_SETTINGS:
-			return hd->flags & NGHTTP2_FLAG_ACK ? 0 :
-				count_frame(session, FLOOD_SETTINGS);
+			return hd->flags & NGHTTP2_FLAG_ACK ?
+					   0 :
+					   count_frame(session, FLOOD_SETTINGS);
 		case NGHTTP2_PING:
-			return hd->flags & NGHTTP2_FLAG_ACK ? 0 :
-				count_frame(session, FLOOD_PING);
+			return hd->flags & NGHTTP2_FLAG_ACK ?
+					   0 :
+					   count_frame(session, FLOOD_PING);
 		case NGHTTP2_WINDOW_UPDATE:
 			return count_frame(session, FLOOD_WINDOW_UPDATE);
 		default:
@@ -609,13 +616,13 @@ on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 
 /* Called by nghttp2: check one header field and pass it to its stream. */
 static int
-on_header(nghttp2_session *h2, const nghttp2_frame *frame,
-		  const uint8_t *name, size_t name_len, const uint8_t *value,
-		  size_t value_len, uint8_t flags, void *arg)
+on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
+		  size_t name_len, const uint8_t *value, size_t value_len,
+		  uint8_t flags, void *arg)
 {
 	GrpcStream *stream = find_stream(arg, frame->hd.stream_id);
-	Bytes		key = bytes_make(name, name_len);
-	Bytes		text = bytes_make(value, value_len);
+	Bytes key = bytes_make(name, name_len);
+	Bytes text = bytes_make(value, value_len);
 
 	if (stream == NULL || stream->phase != STREAM_HEADERS)
 		return 0;
@@ -693,7 +700,8 @@ on_frame_recv(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 		 * set before grpcstream_begin(): a response then needs no reset after
 		 * it
 		 */
-		stream->is_half_closed = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+		stream->is_half_closed =
+			(frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
 		grpcstream_begin(stream);
 	}
 	/* ignore streams whose headers were refused */

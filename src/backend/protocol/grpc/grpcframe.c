@@ -1,6 +1,6 @@
 /*
  * grpcframe.c
- *	  Messages of a request, cut out of DATA frames.
+ *    Messages of a request, cut out of DATA frames.
  */
 #include "server.h"
 
@@ -22,7 +22,7 @@ static void store(GrpcFrame *frame, Bytes data);
 GrpcFrameResult
 grpcframe_take(GrpcFrame *frame, Bytes *data, size_t limit)
 {
-	size_t		n;
+	size_t n;
 
 	if (!grpcframe_has_length(frame))
 	{
@@ -46,15 +46,16 @@ grpcframe_feed(GrpcFrame *frame, Bytes data, size_t limit)
 {
 	GrpcFrameResult result = grpcframe_take(frame, &data, limit);
 
-	return result == GRPC_FRAME_COMPLETE && data.len > 0 ?
-		GRPC_FRAME_SECOND : result;
+	return result == GRPC_FRAME_COMPLETE && data.len > 0 ? GRPC_FRAME_SECOND :
+														   result;
 }
 
 GrpcFrameResult
 grpcframe_end(const GrpcFrame *frame)
 {
 	return grpcframe_has_length(frame) && frame->len == frame->length ?
-		GRPC_FRAME_COMPLETE : GRPC_FRAME_MORE;
+			   GRPC_FRAME_COMPLETE :
+			   GRPC_FRAME_MORE;
 }
 
 /* Ready for the next message. Keeps a small buffer. */
@@ -89,8 +90,8 @@ grpcframe_write_prefix(uint8_t prefix[GRPC_PREFIX_BYTES], uint32_t length)
 static bool
 take_prefix(GrpcFrame *frame, Bytes *data)
 {
-	size_t		n = size_min(data->len,
-							 (size_t) (GRPC_PREFIX_BYTES - frame->prefix_len));
+	size_t n =
+		size_min(data->len, (size_t) (GRPC_PREFIX_BYTES - frame->prefix_len));
 	const uint8_t *p = frame->prefix;
 
 	if (n > 0)
@@ -100,7 +101,7 @@ take_prefix(GrpcFrame *frame, Bytes *data)
 	if (!grpcframe_has_length(frame))
 		return false;
 	frame->length = (uint32_t) p[1] << 24 | (uint32_t) p[2] << 16 |
-		(uint32_t) p[3] << 8 | p[4];
+					(uint32_t) p[3] << 8 | p[4];
 	return true;
 }
 
@@ -118,8 +119,8 @@ store(GrpcFrame *frame, Bytes data)
 		 * thousand of them; large ones double.  None grows beyond the length
 		 * that the client has announced.
 		 */
-		size_t		more = frame->cap < MANY_BYTES ? frame->cap / 4 : frame->cap;
-		size_t		cap = size_max(frame->cap + more, FIRST_BYTES);
+		size_t more = frame->cap < MANY_BYTES ? frame->cap / 4 : frame->cap;
+		size_t cap = size_max(frame->cap + more, FIRST_BYTES);
 
 		cap = size_max(cap, frame->len + data.len);
 		if (cap > frame->length)

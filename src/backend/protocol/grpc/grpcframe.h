@@ -1,11 +1,11 @@
 /*
  * grpcframe.h
- *	  Messages of a request, cut out of DATA frames.
+ *    Messages of a request, cut out of DATA frames.
  *
- *	+------+---------------------+------------------
- *	| flag | length, 4 bytes, be | message ...
- *	+------+---------------------+------------------
- *	  1: compressed
+ *  +------+---------------------+------------------
+ *  | flag | length, 4 bytes, be | message ...
+ *  +------+---------------------+------------------
+ *    1: compressed
  *
  * The buffer grows with the bytes that arrive, not with the length that a
  * client announces.
@@ -24,22 +24,22 @@
 /* all zero at the start */
 typedef struct GrpcFrame
 {
-	uint8_t		prefix[GRPC_PREFIX_BYTES];
-	uint8_t		prefix_len;
-	uint32_t	length;			/* of the message, once the prefix is there */
-	uint8_t    *data;			/* heap */
-	size_t		len;
-	size_t		cap;
+	uint8_t prefix[GRPC_PREFIX_BYTES];
+	uint8_t prefix_len;
+	uint32_t length; /* of the message, once the prefix is there */
+	uint8_t *data;	 /* heap */
+	size_t len;
+	size_t cap;
 } GrpcFrame;
 
 typedef enum GrpcFrameResult
 {
 	GRPC_FRAME_MORE,
 	GRPC_FRAME_COMPLETE,
-	GRPC_FRAME_TOO_LARGE,		/* announces more than the limit */
+	GRPC_FRAME_TOO_LARGE, /* announces more than the limit */
 	GRPC_FRAME_COMPRESSED,
-	GRPC_FRAME_BAD_FLAG,		/* prefix[0] is neither 0 nor 1 */
-	GRPC_FRAME_SECOND			/* bytes after the one message */
+	GRPC_FRAME_BAD_FLAG, /* prefix[0] is neither 0 nor 1 */
+	GRPC_FRAME_SECOND	 /* bytes after the one message */
 } GrpcFrameResult;
 
 /*
@@ -70,4 +70,4 @@ extern void grpcframe_free(GrpcFrame *frame);
 extern void grpcframe_write_prefix(uint8_t prefix[GRPC_PREFIX_BYTES],
 								   uint32_t length);
 
-#endif							/* PROTOCOL_GRPC_GRPCFRAME_H */
+#endif /* PROTOCOL_GRPC_GRPCFRAME_H */

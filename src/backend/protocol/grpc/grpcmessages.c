@@ -1,11 +1,11 @@
 /*
  * grpcmessages.c
- *	  The messages of a call: those of the client go to the request, one by
- *	  one; those of the request wait here until the client takes them.
+ *    The messages of a call: those of the client go to the request, one by
+ *    one; those of the request wait here until the client takes them.
  *
- *	client -- DATA --> frame --> dispatch_message
- *	                    \-> in, while the request takes no message
- *	client <-- DATA -- out <-- ops->message
+ *  client -- DATA --> frame --> dispatch_message
+ *                      \-> in, while the request takes no message
+ *  client <-- DATA -- out <-- ops->message
  *
  * How memory is limited:
  *
@@ -14,7 +14,8 @@
  *   window closes, so `in` holds one window at most.  It counts as held
  *   (GrpcSession.held_bytes), and a message must arrive in time, as for unary
  *   calls.
- * - out.  The handler stops sending when grpcmessages_backlog() is too large, and
+ * - out.  The handler stops sending when grpcmessages_backlog() is too large,
+ * and
  *   goes on when the client has taken half of it.  net/outqueue.h also limits
  *   what all streams of the connection have unsent.
  *
@@ -69,7 +70,7 @@ size_t
 grpcmessages_backlog(const Request *req)
 {
 	GrpcStream *stream = req->protocol.state;
-	size_t		backlog = outqueue_backlog(&stream->out);
+	size_t backlog = outqueue_backlog(&stream->out);
 
 	if (backlog >= REQUEST_BACKLOG_BYTES)
 		stream->wants_room = true;
@@ -89,7 +90,7 @@ grpcmessages_ready(Request *req)
 void
 grpcmessages_add(GrpcStream *stream, Buf *message)
 {
-	uint8_t		prefix[GRPC_PREFIX_BYTES];
+	uint8_t prefix[GRPC_PREFIX_BYTES];
 
 	Assert(message->len <= UINT32_MAX);
 	grpcframe_write_prefix(prefix, (uint32_t) message->len);
@@ -176,8 +177,7 @@ grpcmessages_run_due(GrpcSession *session)
 		unlink_due(stream);
 		if (!is_running(stream))
 			continue;
-		if (stream->wants_room &&
-			stream->out.bytes < REQUEST_BACKLOG_BYTES / 2)
+		if (stream->wants_room && stream->out.bytes < REQUEST_BACKLOG_BYTES / 2)
 		{
 			stream->wants_room = false;
 			request_writable(stream->req);
@@ -203,9 +203,9 @@ begin_response(GrpcStream *stream)
 	};
 
 	stream->has_begun = true;
-	grpcstream_submitted(stream, nghttp2_submit_response(stream->session->h2,
-													 stream->id, nv,
-													 lengthof(nv), &provider));
+	grpcstream_submitted(
+		stream, nghttp2_submit_response(stream->session->h2, stream->id, nv,
+										lengthof(nv), &provider));
 }
 
 /* Headers first, if they are not sent yet. */
@@ -226,7 +226,7 @@ read_messages(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 			  uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
 	GrpcStream *stream = source->ptr;
-	size_t		n = outqueue_read(&stream->out, out, size);
+	size_t n = outqueue_read(&stream->out, out, size);
 
 	if (stream->wants_room && stream->out.bytes < REQUEST_BACKLOG_BYTES / 2)
 		make_due(stream);
@@ -248,32 +248,32 @@ static void
 submit_trailers(GrpcStream *stream)
 {
 	static const nghttp2_nv ok[] = {NV_LITERAL("grpc-status", "0")};
-	char		code[8];
-	nghttp2_nv	nv[] = {
-		{(uint8_t *) (uintptr_t) "grpc-status", (uint8_t *) code, 11,
-		0, NGHTTP2_NV_FLAG_NO_COPY_NAME},
+	char code[8];
+	nghttp2_nv nv[] = {
+		{(uint8_t *) (uintptr_t) "grpc-status", (uint8_t *) code, 11, 0,
+		 NGHTTP2_NV_FLAG_NO_COPY_NAME},
 		{(uint8_t *) (uintptr_t) "grpc-message", NULL, 12, 0,
-		NGHTTP2_NV_FLAG_NO_COPY_NAME},
+		 NGHTTP2_NV_FLAG_NO_COPY_NAME},
 	};
-	Bytes		message = BYTES_EMPTY;
+	Bytes message = BYTES_EMPTY;
 
 	/* the usual end, without a copy of the field */
 	if (likely(stream->end.code == GRPC_OK && stream->end.text == NULL))
 	{
 		grpcstream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
-														stream->id, ok,
-														lengthof(ok)));
+															stream->id, ok,
+															lengthof(ok)));
 		return;
 	}
 	if (stream->end.text != NULL)
 		message = status_encode_message(stream->mcx, stream->end.text);
-	nv[0].valuelen = (size_t) snprintf(code, sizeof(code), "%d",
-									   stream->end.code);
+	nv[0].valuelen =
+		(size_t) snprintf(code, sizeof(code), "%d", stream->end.code);
 	nv[1].value = (uint8_t *) (uintptr_t) message.data;
 	nv[1].valuelen = message.len;
-	grpcstream_submitted(stream, nghttp2_submit_trailer(stream->session->h2,
-													stream->id, nv,
-													message.len > 0 ? 2 : 1));
+	grpcstream_submitted(stream,
+						 nghttp2_submit_trailer(stream->session->h2, stream->id,
+												nv, message.len > 0 ? 2 : 1));
 }
 
 /* ---- from the client ---- */
@@ -287,8 +287,8 @@ take_input(GrpcStream *stream)
 {
 	if (stream->in_taken < stream->in.len)
 	{
-		Bytes		rest = bytes_make(stream->in.data + stream->in_taken,
-									  stream->in.len - stream->in_taken);
+		Bytes rest = bytes_make(stream->in.data + stream->in_taken,
+								stream->in.len - stream->in_taken);
 
 		feed(stream, &rest);
 		if (!is_running(stream))
@@ -303,8 +303,8 @@ take_input(GrpcStream *stream)
 	if (!stream->is_half_closed || stream->has_reported_end)
 		return;
 	if (stream->frame.prefix_len > 0)
-		grpcstream_refuse(stream, (GrpcStatus) {GRPC_INTERNAL, 200,
-					  "unexpected EOF"});
+		grpcstream_refuse(stream,
+						  (GrpcStatus) {GRPC_INTERNAL, 200, "unexpected EOF"});
 	else if (request_takes_messages(stream->req))
 	{
 		stream->has_reported_end = true;
@@ -323,8 +323,8 @@ feed(GrpcStream *stream, Bytes *data)
 
 	while (data->len > 0 && request_takes_messages(stream->req))
 	{
-		GrpcFrame  *frame = &stream->frame;
-		size_t		before = data->len;
+		GrpcFrame *frame = &stream->frame;
+		size_t before = data->len;
 		GrpcFrameResult result;
 
 		if (frame->prefix_len == 0)
@@ -335,8 +335,10 @@ feed(GrpcStream *stream, Bytes *data)
 		grpcstream_note_held(stream);
 		if (result == GRPC_FRAME_MORE && !grpcstream_holds_too_much(session))
 		{
-			if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
-				session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
+			if (grpcstream_receive_deadline_ms(stream) <
+				session->earliest_deadline_ms)
+				session->earliest_deadline_ms =
+					grpcstream_receive_deadline_ms(stream);
 			return;
 		}
 		if (result == GRPC_FRAME_MORE)

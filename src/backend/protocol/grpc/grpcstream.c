@@ -1,7 +1,7 @@
 /*
  * grpcstream.c
- *	  One gRPC call: from headers and body to a Request, and the errors that
- *	  need no Request.
+ *    One gRPC call: from headers and body to a Request, and the errors that
+ *    need no Request.
  *
  * How memory is limited:
  *
@@ -104,8 +104,7 @@ static void release_reservation(GrpcStream *stream);
 static bool refuse_with_text(GrpcStream *stream, int code, int http_status,
 							 const char *text);
 static bool refuse_quoting(GrpcStream *stream, int code, int http_status,
-						   const char *before, Bytes quoted,
-						   const char *after);
+						   const char *before, Bytes quoted, const char *after);
 
 /* A new stream, without headers yet. Reuses a closed one if there is one. */
 GrpcStream *
@@ -196,7 +195,8 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 	if (result != GRPC_FRAME_MORE && result != GRPC_FRAME_COMPLETE)
 		grpcstream_refuse_frame(stream, result);
 	else if (grpcstream_holds_too_much(stream->session) &&
-			 (stream->reserved_bytes == 0 || is_unauthenticated(stream->session)))
+			 (stream->reserved_bytes == 0 ||
+			  is_unauthenticated(stream->session)))
 		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 	else if (result == GRPC_FRAME_MORE)
 	{
@@ -227,8 +227,9 @@ grpcstream_end(GrpcStream *stream)
 		start_if_room(stream);
 	}
 	else if (stream->frame.prefix_len == 0)
-		refuse_with_text(stream, GRPC_INTERNAL, 200,
-						 "cardinality violation: received no request message from non-client-streaming RPC");
+		refuse_with_text(
+			stream, GRPC_INTERNAL, 200,
+			"cardinality violation: received no request message from non-client-streaming RPC");
 	else
 		refuse_with_text(stream, GRPC_INTERNAL, 200, "unexpected EOF");
 }
@@ -241,7 +242,7 @@ void
 grpcstream_close(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
-	GrpcFrame	frame;
+	GrpcFrame frame;
 	MemContext *mcx = stream->mcx;
 
 	cancel(stream);
@@ -296,20 +297,20 @@ void
 grpcstream_refuse(GrpcStream *stream, GrpcStatus status)
 {
 	GrpcSession *session = stream->session;
-	char		http[8];
-	char		code[8];
-	nghttp2_nv	nv[] = {
+	char http[8];
+	char code[8];
+	nghttp2_nv nv[] = {
 		{(uint8_t *) (uintptr_t) ":status", (uint8_t *) http, 7,
-		(size_t) snprintf(http, sizeof(http), "%d", status.http_status),
-		NGHTTP2_NV_FLAG_NO_COPY_NAME},
+		 (size_t) snprintf(http, sizeof(http), "%d", status.http_status),
+		 NGHTTP2_NV_FLAG_NO_COPY_NAME},
 		NV_LITERAL("content-type", "application/grpc"),
 		{(uint8_t *) (uintptr_t) "grpc-status", (uint8_t *) code, 11,
-		(size_t) snprintf(code, sizeof(code), "%d", status.code),
-		NGHTTP2_NV_FLAG_NO_COPY_NAME},
+		 (size_t) snprintf(code, sizeof(code), "%d", status.code),
+		 NGHTTP2_NV_FLAG_NO_COPY_NAME},
 		{(uint8_t *) (uintptr_t) "grpc-message", NULL, 12, 0,
-		NGHTTP2_NV_FLAG_NO_COPY_NAME},
+		 NGHTTP2_NV_FLAG_NO_COPY_NAME},
 	};
-	Bytes		message = status_encode_message(stream->mcx, status.text);
+	Bytes message = status_encode_message(stream->mcx, status.text);
 
 	Assert(stream->phase != STREAM_FINISHED && stream->phase != STREAM_WEB);
 	cancel(stream);
@@ -325,9 +326,9 @@ grpcstream_refuse(GrpcStream *stream, GrpcStatus status)
 	}
 	nv[3].value = (uint8_t *) (uintptr_t) message.data;
 	nv[3].valuelen = message.len;
-	grpcstream_submitted(stream, nghttp2_submit_response(session->h2, stream->id, nv,
-													 message.len > 0 ? 4 : 3,
-													 NULL));
+	grpcstream_submitted(
+		stream, nghttp2_submit_response(session->h2, stream->id, nv,
+										message.len > 0 ? 4 : 3, NULL));
 }
 
 /*
@@ -337,20 +338,20 @@ grpcstream_refuse(GrpcStream *stream, GrpcStatus status)
 void
 grpcstream_expire_all(GrpcSession *session)
 {
-	int64_t		earliest_ms = INT64_MAX;
+	int64_t earliest_ms = INT64_MAX;
 	GrpcStream *stream;
 
 	if (session->now_ms < session->earliest_deadline_ms)
 		return;
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 	{
-		int64_t		receive_ms = grpcstream_receive_deadline_ms(stream);
+		int64_t receive_ms = grpcstream_receive_deadline_ms(stream);
 
 		if (stream->phase == STREAM_FINISHED || stream->phase == STREAM_WEB)
 			continue;
-		if (stream->deadline_ms != 0 &&
-			stream->deadline_ms <= session->now_ms)
-			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_DEADLINE_EXCEEDED));
+		if (stream->deadline_ms != 0 && stream->deadline_ms <= session->now_ms)
+			grpcstream_refuse(stream, status_of_interruption(
+										  stream->req, ERR_DEADLINE_EXCEEDED));
 		else if (receive_ms <= session->now_ms)
 			grpcstream_refuse(stream, status_of_error(ERR_TIMEOUT));
 		else
@@ -370,10 +371,11 @@ grpcstream_end_endless(GrpcSession *session)
 {
 	GrpcStream *stream;
 
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 		if (stream->phase != STREAM_FINISHED && stream->rpc != NULL &&
 			(stream->rpc->flags & RPC_FLAG_ENDLESS) != 0)
-			grpcstream_refuse(stream, status_of_interruption(stream->req, ERR_STOPPED));
+			grpcstream_refuse(stream,
+							  status_of_interruption(stream->req, ERR_STOPPED));
 }
 
 /*
@@ -389,7 +391,7 @@ grpcstream_run_waiting(GrpcSession *session)
 	if (outbox_has_relief(&session->outbox))
 	{
 		session->has_room = true;
-		TAILQ_FOREACH(stream, &session->streams, link)
+		TAILQ_FOREACH (stream, &session->streams, link)
 		{
 			grpcmessages_wake(stream);
 			webstream_wake(stream);
@@ -398,7 +400,7 @@ grpcstream_run_waiting(GrpcSession *session)
 	while (session->has_room)
 	{
 		session->has_room = false;
-		TAILQ_FOREACH(stream, &session->streams, link)
+		TAILQ_FOREACH (stream, &session->streams, link)
 		{
 			if (stream->wants_window)
 				grant_window(stream);
@@ -437,8 +439,9 @@ check_head(GrpcStream *stream)
 	const GrpcHead *head = &stream->head;
 
 	if (head->is_too_large)
-		return refuse_with_text(stream, GRPC_RESOURCE_EXHAUSTED, 431,
-								"claviger: the headers of the request are too large");
+		return refuse_with_text(
+			stream, GRPC_RESOURCE_EXHAUSTED, 431,
+			"claviger: the headers of the request are too large");
 	if (!metadata_is_grpc(head->content_type))
 		return refuse_quoting(stream, GRPC_INVALID_ARGUMENT, 415,
 							  "invalid gRPC request content-type ",
@@ -460,15 +463,17 @@ check_call(GrpcStream *stream)
 
 	if (stream->session->refuse_with != ERR_NONE)
 	{
-		grpcstream_refuse(stream, status_of_error(stream->session->refuse_with));
+		grpcstream_refuse(stream,
+						  status_of_error(stream->session->refuse_with));
 		return false;
 	}
 	if (!find_rpc(stream))
 		return false;
 	if (head->encoding.len > 0 && !bytes_equal_cstr(head->encoding, "identity"))
-		return refuse_quoting(stream, GRPC_UNIMPLEMENTED, 200,
-							  "grpc: Decompressor is not installed for grpc-encoding ",
-							  head->encoding, "");
+		return refuse_quoting(
+			stream, GRPC_UNIMPLEMENTED, 200,
+			"grpc: Decompressor is not installed for grpc-encoding ",
+			head->encoding, "");
 	return true;
 }
 
@@ -477,15 +482,15 @@ static bool
 find_rpc(GrpcStream *stream)
 {
 	MemContext *mcx = stream->mcx;
-	Bytes		service;
-	Bytes		method;
+	Bytes service;
+	Bytes method;
 	const char *text;
 
 	if (!metadata_split_path(stream->head.path, &service, &method))
 		return refuse_quoting(stream, GRPC_UNIMPLEMENTED, 200,
 							  "malformed method name: ", stream->head.path, "");
-	stream->rpc = stream->session->is_without_calls ? NULL :
-		rpc_find(service, method);
+	stream->rpc =
+		stream->session->is_without_calls ? NULL : rpc_find(service, method);
 	if (stream->rpc != NULL)
 		return true;
 	if (!stream->session->is_without_calls && rpc_service_exists(service))
@@ -503,17 +508,20 @@ static bool
 take_deadline(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
-	int64_t		timeout_ms;
+	int64_t timeout_ms;
 	const char *why;
 
 	if (!stream->head.has_timeout)
 		return true;
 	if (!metadata_timeout_ms(stream->head.timeout, &timeout_ms, &why))
-		return refuse_quoting(stream, GRPC_INTERNAL, 400,
-							  mcx_printf(stream->mcx,
-										 "malformed grpc-timeout: %s: ", why),
-							  stream->head.timeout, "");
-	/* Round up from the precise clock: the client's own timer should come first. */
+		return refuse_quoting(
+			stream, GRPC_INTERNAL, 400,
+			mcx_printf(stream->mcx, "malformed grpc-timeout: %s: ", why),
+			stream->head.timeout, "");
+	/*
+	 * Round up from the precise clock: the client's own timer should come
+	 * first.
+	 */
 	stream->deadline_ms = clock_monotonic_ms() + 1 + timeout_ms;
 	if (timeout_ms == 0)
 	{
@@ -534,7 +542,7 @@ take_deadline(GrpcStream *stream)
 uint32_t
 grpcstream_small_window(uint32_t nstreams)
 {
-	size_t		share;
+	size_t share;
 
 	Assert(nstreams > 0);
 	share = SMALL_WINDOWS_MAX_BYTES / nstreams;
@@ -551,10 +559,11 @@ announce_window(GrpcSession *session)
 {
 	nghttp2_settings_entry entry = {
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
-		session->is_narrowed ? NARROW_WINDOW_BYTES :
-		!session->has_small_window ? STREAM_WINDOW_BYTES :
-		grpcstream_small_window((uint32_t) guc_max_concurrent_streams)
-	};
+		session->is_narrowed ?
+			NARROW_WINDOW_BYTES :
+		!session->has_small_window ?
+			STREAM_WINDOW_BYTES :
+			grpcstream_small_window((uint32_t) guc_max_concurrent_streams)};
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
 		elog_fatal("nghttp2 does not take our settings");
@@ -583,7 +592,8 @@ grpcstream_end_narrowing(GrpcSession *session)
 static bool
 is_unauthenticated(const GrpcSession *session)
 {
-	return unlikely(session->is_unauthenticated != NULL) && session->is_unauthenticated();
+	return unlikely(session->is_unauthenticated != NULL) &&
+		   session->is_unauthenticated();
 }
 
 /*
@@ -595,13 +605,13 @@ grpcstream_settings_acknowledged(GrpcSession *session)
 {
 	GrpcStream *stream;
 
-	uint32_t	window = nghttp2_session_get_local_settings(
+	uint32_t window = nghttp2_session_get_local_settings(
 		session->h2, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
 
 	if (window == session->stream_window)
 		return;
 	session->stream_window = window;
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 	{
 		if (stream->phase != STREAM_BODY)
 			continue;
@@ -618,7 +628,8 @@ grpcstream_holds_too_much(const GrpcSession *session)
 	/* a single message has its own limit, which is higher for JSON */
 	if (is_unauthenticated(session) && session->nstreams > 1)
 		return session->held_bytes > PREAUTH_MIN_HELD_BYTES &&
-			session->held_bytes + session->reserved_bytes > PREAUTH_MAX_BYTES;
+			   session->held_bytes + session->reserved_bytes >
+				   PREAUTH_MAX_BYTES;
 	return session->held_bytes > HELD_MAX_BYTES;
 }
 
@@ -629,8 +640,8 @@ grpcstream_holds_too_much(const GrpcSession *session)
 void
 grpcstream_note_held(GrpcStream *stream)
 {
-	size_t		held = stream->head.bytes + stream->in.cap +
-		webstream_held_bytes(stream);
+	size_t held =
+		stream->head.bytes + stream->in.cap + webstream_held_bytes(stream);
 
 	if (stream->reserved_bytes == 0)
 		held += stream->frame.cap;
@@ -646,8 +657,9 @@ grpcstream_note_held(GrpcStream *stream)
 int64_t
 grpcstream_receive_deadline_ms(const GrpcStream *stream)
 {
-	bool		is_partial = stream->phase == STREAM_RUNNING &&
-		stream->rpc->kind == RPC_BIDI && stream->frame.prefix_len > 0;
+	bool is_partial = stream->phase == STREAM_RUNNING &&
+					  stream->rpc->kind == RPC_BIDI &&
+					  stream->frame.prefix_len > 0;
 
 	if ((stream->phase != STREAM_BODY && !is_partial) || stream->wants_window)
 		return INT64_MAX;
@@ -663,22 +675,27 @@ grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
 	switch (result)
 	{
 		case GRPC_FRAME_TOO_LARGE:
-			refuse_with_text(stream, GRPC_RESOURCE_EXHAUSTED, 200,
-							 mcx_printf(mcx, "grpc: received message larger than max (%u vs. %zu)",
-										stream->frame.length, recvlimit_max_bytes()));
+			refuse_with_text(
+				stream, GRPC_RESOURCE_EXHAUSTED, 200,
+				mcx_printf(
+					mcx, "grpc: received message larger than max (%u vs. %zu)",
+					stream->frame.length, recvlimit_max_bytes()));
 			break;
 		case GRPC_FRAME_COMPRESSED:
-			refuse_with_text(stream, GRPC_INTERNAL, 200,
-							 "grpc: compressed flag set with identity or empty encoding");
+			refuse_with_text(
+				stream, GRPC_INTERNAL, 200,
+				"grpc: compressed flag set with identity or empty encoding");
 			break;
 		case GRPC_FRAME_BAD_FLAG:
-			refuse_with_text(stream, GRPC_INTERNAL, 200,
-							 mcx_printf(mcx, "grpc: received unexpected payload format %u",
-										stream->frame.prefix[0]));
+			refuse_with_text(
+				stream, GRPC_INTERNAL, 200,
+				mcx_printf(mcx, "grpc: received unexpected payload format %u",
+						   stream->frame.prefix[0]));
 			break;
 		default:
-			refuse_with_text(stream, GRPC_INTERNAL, 200,
-							 "cardinality violation: received multiple request messages for non-client-streaming RPC");
+			refuse_with_text(
+				stream, GRPC_INTERNAL, 200,
+				"cardinality violation: received multiple request messages for non-client-streaming RPC");
 			break;
 	}
 }
@@ -693,7 +710,7 @@ reserve_if_large(GrpcStream *stream)
 	if (stream->wants_window || stream->reserved_bytes > 0 ||
 		!grpcframe_has_length(&stream->frame) ||
 		stream->frame.length + GRPC_PREFIX_BYTES <=
-		stream->session->stream_window)
+			stream->session->stream_window)
 		return;
 	stream->wants_window = !grant_window(stream);
 }
@@ -706,9 +723,9 @@ static bool
 grant_window(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
-	size_t		bytes = (size_t) stream->frame.length + GRPC_PREFIX_BYTES;
-	size_t		room = RESERVED_MESSAGES *
-		(recvlimit_max_bytes() + GRPC_PREFIX_BYTES);
+	size_t bytes = (size_t) stream->frame.length + GRPC_PREFIX_BYTES;
+	size_t room =
+		RESERVED_MESSAGES * (recvlimit_max_bytes() + GRPC_PREFIX_BYTES);
 
 	if (session->reserved_bytes + bytes > room ||
 		(session->reserved_bytes > 0 && is_unauthenticated(session)))
@@ -732,7 +749,8 @@ static void
 widen_window(GrpcStream *stream)
 {
 	grpcstream_submitted(stream, nghttp2_session_set_local_window_size(
-		stream->session->h2, 0, stream->id, (int32_t) stream->reserved_bytes));
+									 stream->session->h2, 0, stream->id,
+									 (int32_t) stream->reserved_bytes));
 }
 
 /* The request is answered, or never will be: others may have the room. */
@@ -776,8 +794,8 @@ start(GrpcStream *stream, Bytes message)
 static void
 make_request(GrpcStream *stream)
 {
-	Request    *req = request_create(stream->session->requests_mcx,
-									 stream->rpc, &request_ops, stream);
+	Request *req = request_create(stream->session->requests_mcx, stream->rpc,
+								  &request_ops, stream);
 
 	Assert(stream->req == NULL && stream->rpc != NULL);
 	fill_request(stream, req);
@@ -838,15 +856,18 @@ request_finished(Request *req)
 {
 	GrpcStream *stream = req->protocol.state;
 	GrpcSession *session = stream->session;
-	GrpcStatus	status = {GRPC_OK, 200, NULL};
+	GrpcStatus status = {GRPC_OK, 200, NULL};
 
 	Assert(stream->phase == STREAM_RUNNING && stream->req == req);
 	if (req->response.error != ERR_NONE)
 		status = status_of_request(req);
 	else if (req->response.encoded.len > INT32_MAX)
-		status = (GrpcStatus) {GRPC_RESOURCE_EXHAUSTED, 200,
-			mcx_printf(stream->mcx, "grpc: trying to send message larger than max (%zu vs. %d)",
-					   req->response.encoded.len, INT32_MAX)};
+		status = (GrpcStatus) {
+			GRPC_RESOURCE_EXHAUSTED, 200,
+			mcx_printf(
+				stream->mcx,
+				"grpc: trying to send message larger than max (%zu vs. %d)",
+				req->response.encoded.len, INT32_MAX)};
 	/* the request is over: grpcstream_refuse() must not cancel it */
 	stream->phase = STREAM_BODY;
 	stream->req = NULL;
@@ -895,8 +916,8 @@ grpcstream_resume(GrpcStream *stream)
 	if (!stream->is_deferred)
 		return;
 	stream->is_deferred = false;
-	grpcstream_submitted(stream, nghttp2_session_resume_data(stream->session->h2,
-														 stream->id));
+	grpcstream_submitted(
+		stream, nghttp2_session_resume_data(stream->session->h2, stream->id));
 }
 
 /* Close the connection if its client has far too much to read. */
@@ -914,7 +935,8 @@ grpcstream_check_outbox(GrpcSession *session)
  * check can return it.
  */
 static bool
-refuse_with_text(GrpcStream *stream, int code, int http_status, const char *text)
+refuse_with_text(GrpcStream *stream, int code, int http_status,
+				 const char *text)
 {
 	grpcstream_refuse(stream, (GrpcStatus) {code, http_status, text});
 	return false;

@@ -1,8 +1,8 @@
 /*
  * grpcstream.h
- *	  Sessions and streams of gRPC; private to protocol/grpc/.
+ *    Sessions and streams of gRPC; private to protocol/grpc/.
  *
- *	HEADERS -> BODY -> READY -> RUNNING -> FINISHED -> (closed)
+ *  HEADERS -> BODY -> READY -> RUNNING -> FINISHED -> (closed)
  *
  * An error leads from each phase to FINISHED, and a reset by the client closes
  * the stream.  In READY the request waits until the outbox has room.  FINISHED
@@ -44,7 +44,7 @@ typedef enum StreamPhase
 	STREAM_READY,
 	STREAM_RUNNING,
 	STREAM_FINISHED,
-	STREAM_WEB					/* no gRPC call: webstream.c */
+	STREAM_WEB /* no gRPC call: webstream.c */
 } StreamPhase;
 
 typedef struct WebStream WebStream;
@@ -52,41 +52,41 @@ typedef struct WebStream WebStream;
 typedef struct GrpcStream
 {
 	GrpcSession *session;
-	TAILQ_ENTRY(GrpcStream) link;	/* session->streams, or unused */
-	int32_t		id;
+	TAILQ_ENTRY(GrpcStream) link; /* session->streams, or unused */
+	int32_t id;
 	StreamPhase phase;
-	bool		is_half_closed; /* the client has sent END_STREAM */
-	bool		wants_window;	/* waits for a reservation */
-	MemContext *mcx;			/* of head */
-	GrpcHead	head;
-	HeadCheck	check;
-	Bytes		authority;		/* only if the session serves HTTP */
-	WebStream  *web;			/* NULL: certainly a gRPC call */
+	bool is_half_closed; /* the client has sent END_STREAM */
+	bool wants_window;	 /* waits for a reservation */
+	MemContext *mcx;	 /* of head */
+	GrpcHead head;
+	HeadCheck check;
+	Bytes authority; /* only if the session serves HTTP */
+	WebStream *web;	 /* NULL: certainly a gRPC call */
 	const RpcInfo *rpc;
-	int64_t		deadline_ms;	/* 0: none */
-	GrpcFrame	frame;
-	int64_t		begun_ms;		/* since when the message is awaited */
-	size_t		held_bytes;		/* part of session->held_bytes */
-	size_t		reserved_bytes; /* part of session->reserved_bytes */
-	Request    *req;			/* RUNNING */
+	int64_t deadline_ms; /* 0: none */
+	GrpcFrame frame;
+	int64_t begun_ms;	   /* since when the message is awaited */
+	size_t held_bytes;	   /* part of session->held_bytes */
+	size_t reserved_bytes; /* part of session->reserved_bytes */
+	Request *req;		   /* RUNNING */
 
 	/* the response: messages with their prefixes, or the body of a web page */
-	OutQueue	out;
-	bool		is_long;		/* has a lower priority; see priority.c */
+	OutQueue out;
+	bool is_long; /* has a lower priority; see priority.c */
 
 	/*
 	 * Bidi streams: bytes that came while the request takes no message.  It has
 	 * taken the first in_taken of them.
 	 */
-	Buf			in;
-	size_t		in_taken;
-	bool		has_reported_end;	/* the request knows of is_half_closed */
-	bool		has_begun;		/* the headers of the response are submitted */
-	bool		is_deferred;	/* nghttp2 waits for grpcstream_resume() */
-	bool		wants_room;		/* the handler waits until less is unsent */
-	bool		has_end;		/* end is known: trailers after out */
-	GrpcStatus	end;
-	bool		is_due;			/* in session->due */
+	Buf in;
+	size_t in_taken;
+	bool has_reported_end; /* the request knows of is_half_closed */
+	bool has_begun;		   /* the headers of the response are submitted */
+	bool is_deferred;	   /* nghttp2 waits for grpcstream_resume() */
+	bool wants_room;	   /* the handler waits until less is unsent */
+	bool has_end;		   /* end is known: trailers after out */
+	GrpcStatus end;
+	bool is_due; /* in session->due */
 	LIST_ENTRY(GrpcStream) due_link;
 } GrpcStream;
 
@@ -101,28 +101,28 @@ struct GrpcSession
 	 */
 	MemContext *requests_mcx;
 	nghttp2_session *h2;
-	Bytes		common_name;
-	ErrCode		refuse_with;
+	Bytes common_name;
+	ErrCode refuse_with;
 	const HttpHandlerOps *http; /* NULL: gRPC only */
-	bool		is_without_calls;	/* gRPC finds no service here */
-	HttpConn	conn;			/* for http */
-	uint32_t	nwebs;			/* streams that http answers */
-	bool		has_web_due;	/* one of them has called wake() */
-	FloodLimit		flood_limit;
-	Buf			out;
+	bool is_without_calls;		/* gRPC finds no service here */
+	HttpConn conn;				/* for http */
+	uint32_t nwebs;				/* streams that http answers */
+	bool has_web_due;			/* one of them has called wake() */
+	FloodLimit flood_limit;
+	Buf out;
 
-	GrpcStreams streams;		/* open ones, oldest first */
-	uint32_t	nstreams;
-	GrpcStreams unused;			/* closed ones, for reuse */
-	uint32_t	nunused;
-	uint32_t	stream_window;	/* what a stream may send before it is granted
-								 * more, as the client has acknowledged */
+	GrpcStreams streams; /* open ones, oldest first */
+	uint32_t nstreams;
+	GrpcStreams unused; /* closed ones, for reuse */
+	uint32_t nunused;
+	uint32_t stream_window; /* what a stream may send before it is granted more,
+							   as the client has acknowledged */
 	/* the first window is small, because many streams are open */
-	bool		has_small_window;
+	bool has_small_window;
 	/* the first window is minimal, because the client is unauthenticated */
-	bool		is_narrowed;
+	bool is_narrowed;
 	/* NULL: the client is not limited, or no longer */
-	bool		(*is_unauthenticated) (void);
+	bool (*is_unauthenticated)(void);
 
 	/*
 	 * Memory.  held_bytes: headers and small messages of requests that do not
@@ -130,31 +130,31 @@ struct GrpcSession
 	 * answered.  outbox: what the client has not taken.  has_room: one of the
 	 * last two has become smaller, so waiting streams may go on.
 	 */
-	size_t		held_bytes;
-	size_t		reserved_bytes;
-	Outbox		outbox;
-	bool		has_room;
-	LIST_HEAD(, GrpcStream) due;	/* grpcmessages.c has work for them */
-	bool		has_succeeded;	/* a request was answered without error */
+	size_t held_bytes;
+	size_t reserved_bytes;
+	Outbox outbox;
+	bool has_room;
+	LIST_HEAD(, GrpcStream) due; /* grpcmessages.c has work for them */
+	bool has_succeeded;			 /* a request was answered without error */
 
 	/* priority.c */
 	/* of unary responses in this loop iteration */
-	size_t		iteration_bytes;
+	size_t iteration_bytes;
 	/* a stream waits for the next iteration */
-	bool		wants_iteration;
+	bool wants_iteration;
 
 	/* time */
-	int64_t		now_ms;			/* when this call came in */
-	int64_t		earliest_deadline_ms;	/* or earlier; INT64_MAX: none */
-	int64_t		last_receive_ms;
-	int64_t		ping_sent_ms;	/* keepalive; 0: none outstanding */
-	int64_t		shutdown_ms;	/* 0: not shutting down */
-	bool		has_final_goaway;
+	int64_t now_ms;				  /* when this call came in */
+	int64_t earliest_deadline_ms; /* or earlier; INT64_MAX: none */
+	int64_t last_receive_ms;
+	int64_t ping_sent_ms; /* keepalive; 0: none outstanding */
+	int64_t shutdown_ms;  /* 0: not shutting down */
+	bool has_final_goaway;
 
 	/* the end */
-	bool		is_ending;		/* a last GOAWAY is on its way */
-	bool		is_goaway_sent;
-	bool		is_broken;		/* close without a GOAWAY */
+	bool is_ending; /* a last GOAWAY is on its way */
+	bool is_goaway_sent;
+	bool is_broken; /* close without a GOAWAY */
 };
 
 extern GrpcStream *grpcstream_open(GrpcSession *session, int32_t id);
@@ -229,6 +229,6 @@ extern void priority_next_iteration(GrpcSession *session);
 /* nghttp2 takes pointers without const but does not write */
 #define NV_LITERAL(name, value) \
 	{(uint8_t *) (uintptr_t) (name), (uint8_t *) (uintptr_t) (value), \
-		sizeof(name) - 1, sizeof(value) - 1, NV_STATIC}
+	 sizeof(name) - 1, sizeof(value) - 1, NV_STATIC}
 
-#endif							/* PROTOCOL_GRPC_GRPCSTREAM_H */
+#endif /* PROTOCOL_GRPC_GRPCSTREAM_H */

@@ -1,6 +1,6 @@
 /*
  * headcheck.c
- *	  Is the head of an HTTP/2 request well-formed?
+ *    Is the head of an HTTP/2 request well-formed?
  *
  * See headcheck.h for why nghttp2 does not do this here.  Code that reads
  * :authority must be ready for any bytes that a header may have.
@@ -60,13 +60,13 @@ pseudo_field(HeadCheck *check, Bytes name, Bytes value)
 {
 	if (bytes_equal_cstr(name, ":method"))
 		return once(&check->has_method) &&
-			nghttp2_check_method(value.data, value.len);
+			   nghttp2_check_method(value.data, value.len);
 	if (bytes_equal_cstr(name, ":scheme"))
 		return once(&check->has_scheme) && value.len > 0;
 	if (bytes_equal_cstr(name, ":path"))
 		return once(&check->has_path) && value.len > 0 &&
-			(value.data[0] == '/' || bytes_equal_cstr(value, "*")) &&
-			nghttp2_check_path(value.data, value.len);
+			   (value.data[0] == '/' || bytes_equal_cstr(value, "*")) &&
+			   nghttp2_check_path(value.data, value.len);
 	if (bytes_equal_cstr(name, ":authority"))
 		return once(&check->has_authority);
 	return false;
@@ -76,7 +76,7 @@ pseudo_field(HeadCheck *check, Bytes name, Bytes value)
 static bool
 once(bool *has)
 {
-	bool		is_first = !*has;
+	bool is_first = !*has;
 
 	*has = true;
 	return is_first;
@@ -87,10 +87,10 @@ static bool
 is_of_connection(Bytes name)
 {
 	return bytes_equal_cstr(name, "connection") ||
-		bytes_equal_cstr(name, "proxy-connection") ||
-		bytes_equal_cstr(name, "keep-alive") ||
-		bytes_equal_cstr(name, "transfer-encoding") ||
-		bytes_equal_cstr(name, "upgrade");
+		   bytes_equal_cstr(name, "proxy-connection") ||
+		   bytes_equal_cstr(name, "keep-alive") ||
+		   bytes_equal_cstr(name, "transfer-encoding") ||
+		   bytes_equal_cstr(name, "upgrade");
 }
 
 /* Read content-length.  Returns false if it is malformed or repeated. */

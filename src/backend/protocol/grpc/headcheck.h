@@ -1,6 +1,6 @@
 /*
  * headcheck.h
- *	  Is the head of an HTTP/2 request well-formed?
+ *    Is the head of an HTTP/2 request well-formed?
  *
  * These are the rules of RFC 9113, section 8, with one exception: :authority
  * may hold anything.  A grpc-go client whose endpoint is a URL sends the whole
@@ -18,14 +18,14 @@
 /* zeroed when the stream begins */
 typedef struct HeadCheck
 {
-	bool		has_method;
-	bool		has_scheme;
-	bool		has_path;
-	bool		has_authority;
-	bool		has_regular;	/* no pseudo-header may follow */
-	bool		has_length;
-	uint64_t	length;			/* content-length */
-	uint64_t	received;		/* bytes of DATA */
+	bool has_method;
+	bool has_scheme;
+	bool has_path;
+	bool has_authority;
+	bool has_regular; /* no pseudo-header may follow */
+	bool has_length;
+	uint64_t length;   /* content-length */
+	uint64_t received; /* bytes of DATA */
 } HeadCheck;
 
 /* the next field; false: the request is malformed */
@@ -36,4 +36,4 @@ extern bool headcheck_complete(const HeadCheck *check);
 extern bool headcheck_data(HeadCheck *check, size_t len);
 extern bool headcheck_end(const HeadCheck *check);
 
-#endif							/* PROTOCOL_GRPC_HEADCHECK_H */
+#endif /* PROTOCOL_GRPC_HEADCHECK_H */

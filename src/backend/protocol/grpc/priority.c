@@ -1,6 +1,6 @@
 /*
  * priority.c
- *	  Gives the short responses of a connection priority over the long ones.
+ *    Gives the short responses of a connection priority over the long ones.
  *
  * Sending.  nghttp2 would finish the oldest stream first.  Here a stream with
  * much to send gets a lower urgency (RFC 9218).  Such streams take turns frame
@@ -43,7 +43,7 @@ static Forecast forecast(const GrpcStream *stream);
 void
 priority_rank(GrpcStream *stream)
 {
-	bool		is_long = stream->out.bytes > SHORT_BYTES;
+	bool is_long = stream->out.bytes > SHORT_BYTES;
 	nghttp2_extpri priority = {
 		.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY + (is_long ? 1 : 0),
 		.inc = is_long,
@@ -53,11 +53,13 @@ priority_rank(GrpcStream *stream)
 		return;
 	stream->is_long = is_long;
 	/* fails only for a stream that is gone */
-	(void) nghttp2_session_change_extpri_stream_priority(stream->session->h2,
-														 stream->id, &priority, 1);
+	(void) nghttp2_session_change_extpri_stream_priority(
+		stream->session->h2, stream->id, &priority, 1);
 }
 
-/* May a READY stream start?  If not, grpcstream_run_waiting() will ask again. */
+/*
+ * May a READY stream start?  If not, grpcstream_run_waiting() will ask again.
+ */
 bool
 priority_may_start(const GrpcStream *stream)
 {
@@ -67,9 +69,11 @@ priority_may_start(const GrpcStream *stream)
 	/* no call passes if the connection has a lower limit than the usual one */
 	if (!outbox_has_room(&session->outbox))
 		return session->outbox.bytes >= OUTBOX_MAX_BYTES &&
-			session->outbox.bytes < OUTBOX_MAX_BYTES + OUTBOX_MAX_BYTES / 4 &&
-			forecast(stream) == FORECAST_SHORT;
-	if (session->iteration_bytes < ITERATION_BYTES || forecast(stream) != FORECAST_LONG)
+			   session->outbox.bytes <
+				   OUTBOX_MAX_BYTES + OUTBOX_MAX_BYTES / 4 &&
+			   forecast(stream) == FORECAST_SHORT;
+	if (session->iteration_bytes < ITERATION_BYTES ||
+		forecast(stream) != FORECAST_LONG)
 		return true;
 	session->wants_iteration = true;
 	return false;
@@ -92,9 +96,9 @@ priority_next_iteration(GrpcSession *session)
 static Forecast
 forecast(const GrpcStream *stream)
 {
-	Cursor		cur = cursor_make(bytes_make(stream->frame.data, stream->frame.len));
-	uint8_t		tag;
-	Bytes		key;
+	Cursor cur = cursor_make(bytes_make(stream->frame.data, stream->frame.len));
+	uint8_t tag;
+	Bytes key;
 
 	if (stream->rpc->kind != RPC_UNARY)
 		return FORECAST_UNKNOWN;
@@ -104,5 +108,5 @@ forecast(const GrpcStream *stream)
 		!cursor_get_bytes(&cur, &key))
 		return FORECAST_UNKNOWN;
 	return cursor_get_u8(&cur, &tag) && tag == RANGE_END_TAG ? FORECAST_LONG :
-		FORECAST_SHORT;
+															   FORECAST_SHORT;
 }

@@ -1,7 +1,7 @@
 /*
  * webstream.c
- *	  A stream of HTTP/2 that is no gRPC call: the JSON API and the plain pages
- *	  over the same connection.
+ *    A stream of HTTP/2 that is no gRPC call: the JSON API and the plain pages
+ *    over the same connection.
  *
  * The server returns the window of the stream as the handler takes the body.
  * Input that the handler does not take yet waits here, one window at most.
@@ -34,24 +34,25 @@
 
 struct WebStream
 {
-	HttpTransport transport;		/* first: callbacks come with its address */
+	HttpTransport transport; /* first: callbacks come with its address */
 	GrpcStream *stream;
-	HttpHead	head;
-	uint32_t	fields_size;
-	bool		is_bad;			/* a field that may come once came twice */
+	HttpHead head;
+	uint32_t fields_size;
+	bool is_bad; /* a field that may come once came twice */
 	HttpExchange *exchange;
-	Buf			in;				/* what the handler does not take yet */
-	size_t		body_bytes;
-	size_t		discarded_bytes;
-	bool		has_reported_end;	/* end_of_body() was called */
-	bool		has_response_head;
-	bool		is_finished;
-	bool		has_no_body;
-	bool		is_due;			/* resume() is to be called */
+	Buf in; /* what the handler does not take yet */
+	size_t body_bytes;
+	size_t discarded_bytes;
+	bool has_reported_end; /* end_of_body() was called */
+	bool has_response_head;
+	bool is_finished;
+	bool has_no_body;
+	bool is_due; /* resume() is to be called */
 };
 
-static void respond(HttpTransport *transport, int status, const HttpField *fields,
-					uint32_t nfields, int64_t body_bytes);
+static void respond(HttpTransport *transport, int status,
+					const HttpField *fields, uint32_t nfields,
+					int64_t body_bytes);
 static void write_body(HttpTransport *transport, Bytes data);
 static void end_response(HttpTransport *transport);
 static void abort_response(HttpTransport *transport);
@@ -59,8 +60,7 @@ static size_t backlog(const HttpTransport *transport);
 static void wake(HttpTransport *transport);
 
 static const HttpTransportOps transport_ops = {
-	respond, write_body, end_response, abort_response, backlog, wake
-};
+	respond, write_body, end_response, abort_response, backlog, wake};
 
 static WebStream *web_create(GrpcStream *stream);
 static bool check_head(GrpcStream *stream);
@@ -79,20 +79,20 @@ static nghttp2_nv nv_of(Bytes name, Bytes value);
 bool
 webstream_is_rpc_path(Bytes path)
 {
-	const uint8_t *slash = path.len < 2 ? NULL :
-		memchr(path.data + 1, '/', path.len - 1);
+	const uint8_t *slash =
+		path.len < 2 ? NULL : memchr(path.data + 1, '/', path.len - 1);
 
 	/* "/package.Service/Method" */
-	return slash != NULL && memchr(path.data, '.',
-								   (size_t) (slash - path.data)) != NULL;
+	return slash != NULL &&
+		   memchr(path.data, '.', (size_t) (slash - path.data)) != NULL;
 }
 
 /* Keep a field for the handler. An empty name only creates stream->web. */
 void
 webstream_header(GrpcStream *stream, Bytes name, Bytes value)
 {
-	WebStream  *web = stream->web != NULL ? stream->web : web_create(stream);
-	HttpHead   *head = &web->head;
+	WebStream *web = stream->web != NULL ? stream->web : web_create(stream);
+	HttpHead *head = &web->head;
 
 	if (name.len == 0)
 		return;
@@ -104,19 +104,17 @@ webstream_header(GrpcStream *stream, Bytes name, Bytes value)
 	}
 	if (bytes_equal_cstr(name, "authorization"))
 		for (uint32_t i = 0; i < head->nfields; i++)
-			web->is_bad |= bytes_equal_cstr(head->fields[i].name,
-											"authorization");
+			web->is_bad |=
+				bytes_equal_cstr(head->fields[i].name, "authorization");
 	if (head->nfields == web->fields_size)
 	{
-		head->fields = mcx_grow(stream->mcx, head->fields,
-								web->fields_size * sizeof(*head->fields),
-								(web->fields_size * 2 + 8) *
-								sizeof(*head->fields));
+		head->fields = mcx_grow(
+			stream->mcx, head->fields, web->fields_size * sizeof(*head->fields),
+			(web->fields_size * 2 + 8) * sizeof(*head->fields));
 		web->fields_size = web->fields_size * 2 + 8;
 	}
 	head->fields[head->nfields++] = (HttpField) {
-		mcx_bytes_dup(stream->mcx, name), mcx_bytes_dup(stream->mcx, value)
-	};
+		mcx_bytes_dup(stream->mcx, name), mcx_bytes_dup(stream->mcx, value)};
 }
 
 /*
@@ -127,7 +125,7 @@ void
 webstream_begin(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
-	WebStream  *web = stream->web;
+	WebStream *web = stream->web;
 
 	stream->phase = STREAM_WEB;
 	if (!check_head(stream))
@@ -143,8 +141,8 @@ webstream_begin(GrpcStream *stream)
 	}
 	stream->out.must_move = true;
 	web->has_no_body = bytes_equal_cstr(web->head.method, "HEAD");
-	web->transport = (HttpTransport) {&transport_ops, &session->conn,
-		session->requests_mcx};
+	web->transport =
+		(HttpTransport) {&transport_ops, &session->conn, session->requests_mcx};
 	session->nwebs++;
 	web->exchange = session->http->create(&web->transport, &web->head);
 	session->http->start(web->exchange);
@@ -154,7 +152,7 @@ webstream_begin(GrpcStream *stream)
 void
 webstream_data(GrpcStream *stream, Bytes data)
 {
-	WebStream  *web = stream->web;
+	WebStream *web = stream->web;
 
 	if (web->exchange == NULL)
 		return;
@@ -163,8 +161,8 @@ webstream_data(GrpcStream *stream, Bytes data)
 		web->discarded_bytes += data.len;
 	if (web->discarded_bytes > DISCARD_MAX_BYTES)
 		reset(stream, NGHTTP2_NO_ERROR);
-	if (web->in.len == 0 && (web->is_finished ||
-							 stream->session->http->wants_body(web->exchange)))
+	if (web->in.len == 0 &&
+		(web->is_finished || stream->session->http->wants_body(web->exchange)))
 		give(web, data);
 	else
 		buf_append(&web->in, data.data, data.len);
@@ -184,7 +182,7 @@ webstream_end(GrpcStream *stream)
 void
 webstream_close(GrpcStream *stream)
 {
-	WebStream  *web = stream->web;
+	WebStream *web = stream->web;
 
 	if (web == NULL)
 		return;
@@ -232,9 +230,9 @@ webstream_run_due(GrpcSession *session)
 	while (session->has_web_due)
 	{
 		session->has_web_due = false;
-		TAILQ_FOREACH(stream, &session->streams, link)
+		TAILQ_FOREACH (stream, &session->streams, link)
 		{
-			WebStream  *web = stream->web;
+			WebStream *web = stream->web;
 
 			if (web == NULL || !web->is_due)
 				continue;
@@ -255,7 +253,7 @@ webstream_stop_all(GrpcSession *session)
 
 	if (session->nwebs == 0)
 		return;
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 		if (stream->web != NULL && stream->web->exchange != NULL &&
 			!stream->web->is_finished)
 			session->http->stop(stream->web->exchange);
@@ -264,15 +262,15 @@ webstream_stop_all(GrpcSession *session)
 int64_t
 webstream_next_timer_ms(const GrpcSession *session)
 {
-	int64_t		next_ms = INT64_MAX;
+	int64_t next_ms = INT64_MAX;
 	GrpcStream *stream;
 
 	if (session->nwebs == 0)
 		return next_ms;
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 	{
 		const WebStream *web = stream->web;
-		int64_t		exchange_ms;
+		int64_t exchange_ms;
 
 		if (web == NULL || web->exchange == NULL)
 			continue;
@@ -298,9 +296,9 @@ webstream_on_timer(GrpcSession *session)
 
 	if (session->nwebs == 0)
 		return;
-	TAILQ_FOREACH(stream, &session->streams, link)
+	TAILQ_FOREACH (stream, &session->streams, link)
 	{
-		WebStream  *web = stream->web;
+		WebStream *web = stream->web;
 
 		if (web == NULL || web->exchange == NULL)
 			continue;
@@ -316,7 +314,7 @@ webstream_on_timer(GrpcSession *session)
 static WebStream *
 web_create(GrpcStream *stream)
 {
-	WebStream  *web = mcx_alloc0(stream->mcx, sizeof(*web));
+	WebStream *web = mcx_alloc0(stream->mcx, sizeof(*web));
 
 	web->stream = stream;
 	buf_init(&web->in, NULL);
@@ -332,14 +330,14 @@ web_create(GrpcStream *stream)
 static bool
 check_head(GrpcStream *stream)
 {
-	WebStream  *web = stream->web;
-	Bytes		target = stream->head.path;
+	WebStream *web = stream->web;
+	Bytes target = stream->head.path;
 
 	if (web->is_bad || stream->head.is_too_large ||
 		target.len > MAX_TARGET_BYTES)
 		return false;
-	if (target.len == 0 || (target.data[0] != '/' &&
-							!bytes_equal_cstr(target, "*")))
+	if (target.len == 0 ||
+		(target.data[0] != '/' && !bytes_equal_cstr(target, "*")))
 		return false;
 	for (size_t i = 0; i < target.len; i++)
 		if (target.data[i] <= 0x20 || target.data[i] >= 0x7f ||
@@ -359,7 +357,7 @@ take_body_bytes(HttpHead *head)
 	head->body_bytes = -1;
 	for (uint32_t i = 0; i < head->nfields; i++)
 	{
-		Bytes		value = head->fields[i].value;
+		Bytes value = head->fields[i].value;
 
 		if (!bytes_equal_cstr(head->fields[i].name, "content-length"))
 			continue;
@@ -422,16 +420,16 @@ static void
 respond(HttpTransport *transport, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)
 {
-	WebStream  *web = (WebStream *) transport;
+	WebStream *web = (WebStream *) transport;
 	GrpcStream *stream = web->stream;
 	nghttp2_data_provider provider = {
 		.source.ptr = web,
 		.read_callback = read_out,
 	};
-	char		status_text[8];
-	char		length_text[24];
+	char status_text[8];
+	char length_text[24];
 	nghttp2_nv *nv = mcx_alloc(stream->mcx, (nfields + 2) * sizeof(*nv));
-	size_t		n = 0;
+	size_t n = 0;
 
 	Assert(!web->has_response_head);
 	web->has_response_head = true;
@@ -439,21 +437,20 @@ respond(HttpTransport *transport, int status, const HttpField *fields,
 	snprintf(status_text, sizeof(status_text), "%d", status);
 	nv[n++] = nv_of(BYTES_LITERAL(":status"), bytes_from_cstr(status_text));
 	for (uint32_t i = 0; i < nfields; i++)
-		nv[n++] = nv_of(fields[i].name,
-						sendable(stream->mcx, fields[i].value));
+		nv[n++] = nv_of(fields[i].name, sendable(stream->mcx, fields[i].value));
 	snprintf(length_text, sizeof(length_text), "%" PRId64, body_bytes);
 	if (body_bytes >= 0)
 		nv[n++] = nv_of(BYTES_LITERAL("content-length"),
 						bytes_from_cstr(length_text));
-	grpcstream_submitted(stream, nghttp2_submit_response(stream->session->h2,
-													 stream->id, nv, n,
-													 &provider));
+	grpcstream_submitted(stream,
+						 nghttp2_submit_response(stream->session->h2,
+												 stream->id, nv, n, &provider));
 }
 
 static void
 write_body(HttpTransport *transport, Bytes data)
 {
-	WebStream  *web = (WebStream *) transport;
+	WebStream *web = (WebStream *) transport;
 
 	Assert(web->has_response_head && !web->is_finished);
 	if (web->has_no_body || data.len == 0)
@@ -467,7 +464,7 @@ write_body(HttpTransport *transport, Bytes data)
 static void
 end_response(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) transport;
+	WebStream *web = (WebStream *) transport;
 
 	Assert(web->has_response_head && !web->is_finished);
 	web->is_finished = true;
@@ -477,7 +474,7 @@ end_response(HttpTransport *transport)
 static void
 abort_response(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) transport;
+	WebStream *web = (WebStream *) transport;
 
 	web->is_finished = true;
 	reset(web->stream, NGHTTP2_INTERNAL_ERROR);
@@ -492,7 +489,7 @@ backlog(const HttpTransport *transport)
 static void
 wake(HttpTransport *transport)
 {
-	WebStream  *web = (WebStream *) transport;
+	WebStream *web = (WebStream *) transport;
 
 	web->is_due = true;
 	web->stream->session->has_web_due = true;
@@ -505,10 +502,10 @@ static ssize_t
 read_out(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 		 uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
-	WebStream  *web = source->ptr;
+	WebStream *web = source->ptr;
 	GrpcStream *stream = web->stream;
-	size_t		n = outqueue_read(&stream->out, out, size);
-	bool		is_empty = stream->out.bytes == 0;
+	size_t n = outqueue_read(&stream->out, out, size);
+	bool is_empty = stream->out.bytes == 0;
 
 	/* there is room: the handler may have waited for it */
 	if (is_empty && !web->is_finished)
@@ -552,8 +549,8 @@ receive_deadline_ms(const WebStream *web)
 static Bytes
 sendable(MemContext *mcx, Bytes value)
 {
-	uint8_t    *copy = mcx_alloc(mcx, value.len);
-	size_t		n = 0;
+	uint8_t *copy = mcx_alloc(mcx, value.len);
+	size_t n = 0;
 
 	for (size_t i = 0; i < value.len; i++)
 		if ((value.data[i] >= 0x20 && value.data[i] != 0x7f) ||

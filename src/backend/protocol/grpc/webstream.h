@@ -1,6 +1,6 @@
 /*
  * webstream.h
- *	  A stream of HTTP/2 that is no gRPC call: private to protocol/grpc/.
+ *    A stream of HTTP/2 that is no gRPC call: private to protocol/grpc/.
  *
  * The transport of protocol/httptransport.h for one stream.  The handler comes
  * from the creator of the session (GrpcOptions.http).  Without one, such a
@@ -35,4 +35,4 @@ extern void webstream_stop_all(GrpcSession *session);
 extern int64_t webstream_next_timer_ms(const GrpcSession *session);
 extern void webstream_on_timer(GrpcSession *session);
 
-#endif							/* PROTOCOL_GRPC_WEBSTREAM_H */
+#endif /* PROTOCOL_GRPC_WEBSTREAM_H */

@@ -1,7 +1,7 @@
 /*
  * exchange.c
- *	  What the files that answer an HTTP request need: the response, and the
- *	  parameters of the query.
+ *    What the files that answer an HTTP request need: the response, and the
+ *    parameters of the query.
  *
  * Which file answers is decided in route.c.
  */
@@ -15,15 +15,14 @@ void
 exchange_add_field(HttpExchange *x, const char *name, Bytes value)
 {
 	Assert(!x->has_begun && x->nfields < EXCHANGE_MAX_FIELDS);
-	x->fields[x->nfields++] = (HttpField) {
-		bytes_from_cstr(name), mcx_bytes_dup(x->mcx, value)
-	};
+	x->fields[x->nfields++] =
+		(HttpField) {bytes_from_cstr(name), mcx_bytes_dup(x->mcx, value)};
 }
 
 /* The whole response in one piece; content_type NULL means no such field. */
 void
 exchange_respond(HttpExchange *x, int status, const char *content_type,
-				Bytes body)
+				 Bytes body)
 {
 	HttpTransport *transport = x->transport;
 
@@ -32,7 +31,7 @@ exchange_respond(HttpExchange *x, int status, const char *content_type,
 		exchange_add_field(x, "content-type", bytes_from_cstr(content_type));
 	x->has_begun = true;
 	transport->ops->respond(transport, status, x->fields, x->nfields,
-						  (int64_t) body.len);
+							(int64_t) body.len);
 	transport->ops->write(transport, body);
 	exchange_end(x);
 }
@@ -80,27 +79,28 @@ exchange_is_read(HttpExchange *x)
 		bytes_equal_cstr(x->head->method, "HEAD"))
 		return true;
 	exchange_add_field(x, "allow", BYTES_LITERAL("GET"));
-	exchange_respond(x, 405, CONTENT_TEXT, BYTES_LITERAL("Method Not Allowed\n"));
+	exchange_respond(x, 405, CONTENT_TEXT,
+					 BYTES_LITERAL("Method Not Allowed\n"));
 	return false;
 }
 
 /*
- * Find the next pair NAME=VALUE, or NAME alone, from *at on, and move *at behind
- * it.  value borrows from the request.
+ * Find the next pair NAME=VALUE, or NAME alone, from *at on, and move *at
+ * behind it.  value borrows from the request.
  */
 bool
 exchange_query_next(const HttpExchange *x, const char *name, size_t *at,
 					Bytes *value)
 {
-	size_t		name_len = strlen(name);
+	size_t name_len = strlen(name);
 
 	Assert(name_len > 0);
 	while (*at < x->query.len)
 	{
 		const uint8_t *start = x->query.data + *at;
 		const uint8_t *end = memchr(start, '&', x->query.len - *at);
-		Bytes		pair = bytes_make(start, end == NULL ? x->query.len - *at :
-									  (size_t) (end - start));
+		Bytes pair = bytes_make(start, end == NULL ? x->query.len - *at :
+													 (size_t) (end - start));
 
 		*at += pair.len + 1;
 		if (pair.len < name_len || memcmp(pair.data, name, name_len) != 0)
@@ -108,8 +108,8 @@ exchange_query_next(const HttpExchange *x, const char *name, size_t *at,
 		if (pair.len == name_len)
 			*value = BYTES_EMPTY;
 		else if (pair.data[name_len] == '=')
-			*value = bytes_make(pair.data + name_len + 1,
-								pair.len - name_len - 1);
+			*value =
+				bytes_make(pair.data + name_len + 1, pair.len - name_len - 1);
 		else
 			continue;
 		return true;
@@ -120,8 +120,8 @@ exchange_query_next(const HttpExchange *x, const char *name, size_t *at,
 bool
 exchange_query_has(const HttpExchange *x, const char *name)
 {
-	size_t		at = 0;
-	Bytes		value;
+	size_t at = 0;
+	Bytes value;
 
 	return exchange_query_next(x, name, &at, &value);
 }

@@ -1,6 +1,6 @@
 /*
  * exchange.h
- *	  One HTTP request and its response, for the files that respond.
+ *    One HTTP request and its response, for the files that respond.
  *
  * A response is given in one piece, with exchange_respond(); or in several,
  * with exchange_begin(), exchange_write() as often as needed, and
@@ -27,19 +27,19 @@ typedef struct HealthRun HealthRun;
 
 struct HttpExchange
 {
-	MemContext *mcx;			/* of the exchange; its Request may live longer */
+	MemContext *mcx; /* of the exchange; its Request may live longer */
 	HttpTransport *transport;
 	const HttpHead *head;
-	Bytes		path;			/* "/v3beta/" has become "/v3/" */
-	Bytes		query;			/* behind the '?' */
+	Bytes path;	 /* "/v3beta/" has become "/v3/" */
+	Bytes query; /* behind the '?' */
 	/* header fields of the response */
-	HttpField	fields[EXCHANGE_MAX_FIELDS];
-	uint32_t	nfields;
-	bool		has_begun;		/* status and header fields are written */
-	bool		is_finished;
+	HttpField fields[EXCHANGE_MAX_FIELDS];
+	uint32_t nfields;
+	bool has_begun; /* status and header fields are written */
+	bool is_finished;
 	/* state of the file that answers: one of them is set, or none */
 	GatewayCall *call;
-	HealthRun  *health;
+	HealthRun *health;
 };
 
 /*
@@ -48,7 +48,7 @@ struct HttpExchange
 extern void exchange_add_field(HttpExchange *x, const char *name, Bytes value);
 /* the whole response; content_type NULL: no such field */
 extern void exchange_respond(HttpExchange *x, int status,
-							const char *content_type, Bytes body);
+							 const char *content_type, Bytes body);
 
 /* begin a response whose length is not known */
 extern void exchange_begin(HttpExchange *x, int status,
@@ -62,11 +62,11 @@ extern void exchange_end(HttpExchange *x);
 extern bool exchange_is_read(HttpExchange *x);
 
 /*
- * Get the next value of a query parameter.  *at is 0 for the first one.  Returns
+ * Get the next value of a query parameter.  *at is 0 for the first one. Returns
  * false if there is none.  Percent encoding is not decoded.
  */
 extern bool exchange_query_next(const HttpExchange *x, const char *name,
 								size_t *at, Bytes *value);
 extern bool exchange_query_has(const HttpExchange *x, const char *name);
 
-#endif							/* PROTOCOL_HTTP_EXCHANGE_H */
+#endif /* PROTOCOL_HTTP_EXCHANGE_H */

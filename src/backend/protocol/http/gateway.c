@@ -1,6 +1,6 @@
 /*
  * gateway.c
- *	  An RPC in JSON.
+ *    An RPC in JSON.
  *
  * A call becomes the same Request as in protocol/grpc/.  Header fields become
  * metadata, so the same code reads the token; the JSON object becomes the bytes
@@ -49,17 +49,17 @@ struct GatewayCall
 {
 	HttpExchange *x;
 	const RpcInfo *rpc;
-	GrpcHead	meta;
-	int64_t		deadline_ms;	/* CLOCK_MONOTONIC, 0: none */
-	JsonSplit	split;
-	bool		has_value;		/* not bidi: the object is there */
-	Request    *req;			/* NULL: not created yet, or answered */
+	GrpcHead meta;
+	int64_t deadline_ms; /* CLOCK_MONOTONIC, 0: none */
+	JsonSplit split;
+	bool has_value; /* not bidi: the object is there */
+	Request *req;	/* NULL: not created yet, or answered */
 	/* of streams */
-	Buf			rest;			/* of the body, while req takes no message */
-	bool		body_is_complete;
-	bool		has_reported_end;	/* request_half_close() was called */
-	bool		wants_room;		/* the handler waits until less is unsent */
-	bool		has_json_error;	/* a message could not be written as JSON */
+	Buf rest; /* of the body, while req takes no message */
+	bool body_is_complete;
+	bool has_reported_end; /* request_half_close() was called */
+	bool wants_room;	   /* the handler waits until less is unsent */
+	bool has_json_error;   /* a message could not be written as JSON */
 };
 
 static void request_finished(Request *req);
@@ -95,7 +95,7 @@ static void put_stream_error(Buf *out, int http_status, int code,
 static void respond_message(GatewayCall *call, Bytes message);
 static void add_field(GatewayCall *call, const char *name, Bytes value);
 static void respond(GatewayCall *call, int http_status, Bytes body);
-static int	http_status_of(int grpc_code);
+static int http_status_of(int grpc_code);
 static void wipe_and_free(Buf *buf);
 
 /*
@@ -114,7 +114,7 @@ gateway_start(HttpExchange *x, const RpcInfo *rpc)
 	buf_init(&call->rest, NULL);
 	jsonsplit_init(&call->split, json_max_bytes(),
 				   VALUES_PER_REQUEST +
-				   VALUES_PER_OP * (uint32_t) guc_max_txn_ops);
+					   VALUES_PER_OP * (uint32_t) guc_max_txn_ops);
 	if (x->head->is_websocket)
 		exchange_begin_websocket(x);
 	if (!take_fields(call) || !take_deadline(call))
@@ -139,7 +139,7 @@ gateway_wants_body(const GatewayCall *call)
 void
 gateway_body(GatewayCall *call, Bytes data)
 {
-	Cursor		input = cursor_make(data);
+	Cursor input = cursor_make(data);
 
 	Assert(call->rest.len == 0);
 	feed(call, &input);
@@ -159,7 +159,7 @@ gateway_body(GatewayCall *call, Bytes data)
 void
 gateway_end_of_body(GatewayCall *call)
 {
-	bool		was_complete = call->body_is_complete;
+	bool was_complete = call->body_is_complete;
 
 	call->body_is_complete = true;
 	if (call->x->head->is_websocket && ends_with_client(call))
@@ -184,7 +184,7 @@ gateway_resume(GatewayCall *call)
 		refuse_call(call, ERR_INTERNAL, -1, NULL);
 	if (call->wants_room && call->req != NULL &&
 		call->x->transport->ops->backlog(call->x->transport) <
-		REQUEST_BACKLOG_BYTES / 2)
+			REQUEST_BACKLOG_BYTES / 2)
 	{
 		call->wants_room = false;
 		request_writable(call->req);
@@ -196,7 +196,7 @@ gateway_resume(GatewayCall *call)
 void
 gateway_stop(GatewayCall *call)
 {
-	bool		has_begun = call->body_is_complete || call->req != NULL;
+	bool has_begun = call->body_is_complete || call->req != NULL;
 
 	/* over a WebSocket the request may never arrive */
 	if ((call->rpc->flags & RPC_FLAG_ENDLESS) ||
@@ -238,9 +238,10 @@ gateway_destroy(GatewayCall *call)
 }
 
 void
-gateway_respond_error(HttpExchange *x, int http_status, int code, const char *text)
+gateway_respond_error(HttpExchange *x, int http_status, int code,
+					  const char *text)
 {
-	Buf			out;
+	Buf out;
 
 	buf_init(&out, x->mcx);
 	put_error(&out, code, text);
@@ -259,7 +260,7 @@ take_fields(GatewayCall *call)
 {
 	const HttpHead *head = call->x->head;
 	MemContext *mcx = call->x->mcx;
-	size_t		prefix = strlen(METADATA_PREFIX);
+	size_t prefix = strlen(METADATA_PREFIX);
 
 	for (uint32_t i = 0; i < head->nfields; i++)
 		if (bytes_equal_cstr(head->fields[i].name, "authorization") ||
@@ -268,9 +269,10 @@ take_fields(GatewayCall *call)
 						 head->fields[i].value);
 	for (uint32_t i = 0; i < head->nfields; i++)
 	{
-		Bytes		name = head->fields[i].name;
+		Bytes name = head->fields[i].name;
 
-		if (name.len > prefix && memcmp(name.data, METADATA_PREFIX, prefix) == 0)
+		if (name.len > prefix &&
+			memcmp(name.data, METADATA_PREFIX, prefix) == 0)
 			metadata_add(&call->meta, mcx,
 						 bytes_make(name.data + prefix, name.len - prefix),
 						 head->fields[i].value);
@@ -286,7 +288,7 @@ take_fields(GatewayCall *call)
 static bool
 take_deadline(GatewayCall *call)
 {
-	int64_t		timeout_ms;
+	int64_t timeout_ms;
 	const char *why;
 
 	if (!call->meta.has_timeout)
@@ -313,15 +315,15 @@ ends_with_client(const GatewayCall *call)
 	if (call->rpc->kind == RPC_UNARY)
 		return !call->has_value && jsonsplit_is_between(&call->split);
 	return call->rpc->id != RPC_LEASE_LEASE_KEEP_ALIVE &&
-		((call->rpc->flags & RPC_FLAG_ENDLESS) != 0 || !call->has_value);
+		   ((call->rpc->flags & RPC_FLAG_ENDLESS) != 0 || !call->has_value);
 }
 
 static void
 make_request(GatewayCall *call)
 {
 	HttpTransport *transport = call->x->transport;
-	Request    *req = request_create(transport->mcx, call->rpc, &request_ops,
-									 call);
+	Request *req =
+		request_create(transport->mcx, call->rpc, &request_ops, call);
 
 	Assert(call->req == NULL);
 	metadata_fill_request(&call->meta, transport->conn->common_name, req);
@@ -334,7 +336,7 @@ make_request(GatewayCall *call)
 static void
 finish_body(GatewayCall *call)
 {
-	Buf			wire;
+	Buf wire;
 
 	if (!call->has_value && !jsonsplit_is_between(&call->split))
 	{
@@ -361,7 +363,7 @@ finish_body(GatewayCall *call)
 static void
 take_rest(GatewayCall *call)
 {
-	Cursor		input = cursor_make(buf_bytes(&call->rest));
+	Cursor input = cursor_make(buf_bytes(&call->rest));
 
 	feed(call, &input);
 	if (call->x->is_finished || call->req == NULL)
@@ -391,12 +393,12 @@ take_rest(GatewayCall *call)
 static void
 feed(GatewayCall *call, Cursor *input)
 {
-	bool		is_bidi = call->rpc->kind == RPC_BIDI;
+	bool is_bidi = call->rpc->kind == RPC_BIDI;
 
 	while (cursor_left(input) > 0 && !call->x->is_finished && !call->has_value)
 	{
-		if (is_bidi && (call->req == NULL ||
-						!request_takes_messages(call->req)))
+		if (is_bidi &&
+			(call->req == NULL || !request_takes_messages(call->req)))
 			return;
 		switch (jsonsplit_feed(&call->split, input))
 		{
@@ -419,7 +421,7 @@ feed(GatewayCall *call, Cursor *input)
 static void
 take_message(GatewayCall *call)
 {
-	Buf			wire;
+	Buf wire;
 
 	buf_init(&wire, NULL);
 	if (value_to_wire(call, buf_bytes(&call->split.value), &wire))
@@ -434,7 +436,7 @@ take_message(GatewayCall *call)
 static bool
 value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 {
-	char		error[256];
+	char error[256];
 
 	/* room for all: a buffer that grows would leave unwiped copies behind */
 	buf_reserve(wire, value.len + 64);
@@ -445,9 +447,11 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 	}
 	if (wire->len <= recvlimit_max_bytes())
 		return true;
-	refuse_call(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
-				mcx_printf(call->x->mcx, "grpc: received message larger than max (%zu vs. %zu)",
-						   wire->len, recvlimit_max_bytes()));
+	refuse_call(
+		call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
+		mcx_printf(call->x->mcx,
+				   "grpc: received message larger than max (%zu vs. %zu)",
+				   wire->len, recvlimit_max_bytes()));
 	return false;
 }
 
@@ -457,13 +461,15 @@ refuse_split(GatewayCall *call)
 {
 	const JsonSplit *split = &call->split;
 
-	refuse_call(call, ERR_NONE, split->is_too_large ? GRPC_RESOURCE_EXHAUSTED :
-				GRPC_INVALID_ARGUMENT,
-				split->is_too_large ?
-				mcx_printf(call->x->mcx, "claviger: the request is larger than max (%zu)",
-						   split->max_bytes) :
-				mcx_printf(call->x->mcx, "proto: syntax error (line 1:1): %s",
-						   split->why));
+	refuse_call(
+		call, ERR_NONE,
+		split->is_too_large ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT,
+		split->is_too_large ?
+			mcx_printf(call->x->mcx,
+					   "claviger: the request is larger than max (%zu)",
+					   split->max_bytes) :
+			mcx_printf(call->x->mcx, "proto: syntax error (line 1:1): %s",
+					   split->why));
 }
 
 /*
@@ -473,7 +479,7 @@ refuse_split(GatewayCall *call)
 static void
 refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 {
-	GrpcStatus	status = {code, 200, text};
+	GrpcStatus status = {code, 200, text};
 
 	if (error != ERR_NONE)
 		status = status_of_interruption(call->req, error);
@@ -484,7 +490,7 @@ refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 static void
 cancel_request(GatewayCall *call)
 {
-	Request    *req = call->req;
+	Request *req = call->req;
 
 	call->req = NULL;
 	if (req != NULL)
@@ -520,7 +526,7 @@ static void
 stream_message(Request *req, Buf *message)
 {
 	GatewayCall *call = req->protocol.state;
-	Buf			line;
+	Buf line;
 
 	buf_init(&line, NULL);
 	buf_printf(&line, "{\"result\":");
@@ -553,7 +559,7 @@ stream_backlog(const Request *req)
 {
 	GatewayCall *call = req->protocol.state;
 	HttpTransport *transport = call->x->transport;
-	size_t		backlog = transport->ops->backlog(transport);
+	size_t backlog = transport->ops->backlog(transport);
 
 	if (backlog >= REQUEST_BACKLOG_BYTES)
 		call->wants_room = true;
@@ -581,8 +587,8 @@ static void
 respond_status(GatewayCall *call, GrpcStatus status)
 {
 	HttpExchange *x = call->x;
-	int			http_status = http_status_of(status.code);
-	Buf			out;
+	int http_status = http_status_of(status.code);
+	Buf out;
 
 	if (status.code == 16)
 		add_field(call, "www-authenticate", bytes_from_cstr(status.text));
@@ -610,8 +616,9 @@ put_error(Buf *out, int code, const char *text)
 static void
 put_stream_error(Buf *out, int http_status, int code, const char *text)
 {
-	buf_printf(out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d,\"message\":",
-			   code, http_status);
+	buf_printf(
+		out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d,\"message\":", code,
+		http_status);
 	jsontext_put_string(out, bytes_from_cstr(text));
 	buf_printf(out, ",\"http_status\":");
 	jsontext_put_string(out, bytes_from_cstr(httptext_reason(http_status)));
@@ -622,7 +629,7 @@ put_stream_error(Buf *out, int http_status, int code, const char *text)
 static void
 respond_message(GatewayCall *call, Bytes message)
 {
-	Buf			out;
+	Buf out;
 
 	(void) INJECTION_POINT("gateway-before-response");
 	buf_init(&out, NULL);
@@ -676,13 +683,12 @@ respond(GatewayCall *call, int http_status, Bytes body)
 static int
 http_status_of(int grpc_code)
 {
-	static const int statuses[] = {
-		200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500,
-		503, 500, 401
-	};
+	static const int statuses[] = {200, 499, 500, 400, 504, 404, 409, 403, 429,
+								   400, 409, 400, 501, 500, 503, 500, 401};
 
 	return grpc_code >= 0 && (size_t) grpc_code < lengthof(statuses) ?
-		statuses[grpc_code] : 500;
+			   statuses[grpc_code] :
+			   500;
 }
 
 static void

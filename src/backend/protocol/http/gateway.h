@@ -1,6 +1,6 @@
 /*
  * gateway.h
- *	  An RPC in JSON.
+ *    An RPC in JSON.
  *
  * route.c passes on what the transport tells it (protocol/httptransport.h), as
  * long as the exchange is not answered.
@@ -34,6 +34,6 @@ extern size_t gateway_held_bytes(const GatewayCall *call);
 
 /* answer with the JSON of an error, where there is no call: code is gRPC's */
 extern void gateway_respond_error(HttpExchange *x, int http_status, int code,
-							  const char *text);
+								  const char *text);
 
-#endif							/* PROTOCOL_HTTP_GATEWAY_H */
+#endif /* PROTOCOL_HTTP_GATEWAY_H */

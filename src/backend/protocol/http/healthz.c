@@ -1,6 +1,6 @@
 /*
  * healthz.c
- *	  /health, /livez, /readyz: can this member work?
+ *    /health, /livez, /readyz: can this member work?
  *
  * The pages are those of etcd (doc/reference/etcd-api.md 13).  The
  * linearizable read always goes through the queue of the raft worker, even
@@ -56,8 +56,7 @@ typedef enum HealthCheck
 static const char *const page_paths[PAGES] = {"/health", "/livez", "/readyz"};
 
 static const char *const check_names[CHECKS] = {
-	"data_corruption", "serializable_read", "linearizable_read", "non_learner"
-};
+	"data_corruption", "serializable_read", "linearizable_read", "non_learner"};
 
 static const unsigned page_checks[PAGES] = {
 	[PAGE_LIVEZ] = BIT(CHECK_SERIALIZABLE_READ),
@@ -67,10 +66,10 @@ static const unsigned page_checks[PAGES] = {
 struct HealthRun
 {
 	HttpExchange *x;
-	HealthPage	page;
-	unsigned	checks;			/* those to be done */
-	const char *failures[CHECKS];	/* NULL: passed */
-	Request    *req;			/* the read that runs; or NULL */
+	HealthPage page;
+	unsigned checks;			  /* those to be done */
+	const char *failures[CHECKS]; /* NULL: passed */
+	Request *req;				  /* the read that runs; or NULL */
 };
 
 /* not in the table of RPCs, so no client can call it */
@@ -103,8 +102,8 @@ static void respond_checks(HealthRun *run);
 bool
 healthz_is_path(Bytes path)
 {
-	HealthPage	page;
-	Bytes		check;
+	HealthPage page;
+	Bytes check;
 
 	return find_page(path, &page, &check);
 }
@@ -112,8 +111,8 @@ healthz_is_path(Bytes path)
 void
 healthz_start(HttpExchange *x)
 {
-	HealthRun  *run;
-	Bytes		only;
+	HealthRun *run;
+	Bytes only;
 
 	if (!exchange_is_read(x))
 		return;
@@ -130,7 +129,7 @@ healthz_start(HttpExchange *x)
 void
 healthz_destroy(HealthRun *run)
 {
-	Request    *req = run->req;
+	Request *req = run->req;
 
 	run->req = NULL;
 	if (req != NULL)
@@ -147,7 +146,7 @@ find_page(Bytes path, HealthPage *page, Bytes *check)
 	*check = BYTES_EMPTY;
 	for (int i = 0; i < PAGES; i++)
 	{
-		size_t		n = strlen(page_paths[i]);
+		size_t n = strlen(page_paths[i]);
 
 		if (path.len < n || memcmp(path.data, page_paths[i], n) != 0)
 			continue;
@@ -174,9 +173,9 @@ run_health(HealthRun *run)
 {
 	HttpExchange *x = run->x;
 	const char *reason = NULL;
-	bool		is_local = false;
-	size_t		at = 0;
-	Bytes		value;
+	bool is_local = false;
+	size_t at = 0;
+	Bytes value;
 
 	if (has_alarm(ALARM_NO_SPACE) && !is_excluded(x, "NOSPACE"))
 		reason = "ALARM NOSPACE";
@@ -208,18 +207,18 @@ static void
 respond_health(HealthRun *run, const char *reason)
 {
 	HttpExchange *x = run->x;
-	Buf			out;
+	Buf out;
 
-	counter_add(reason == NULL ? COUNTER_HEALTH_SUCCESS :
-				COUNTER_HEALTH_FAILURES, 1);
+	counter_add(
+		reason == NULL ? COUNTER_HEALTH_SUCCESS : COUNTER_HEALTH_FAILURES, 1);
 	buf_init(&out, x->mcx);
 	buf_printf(&out, "{\"health\":\"%s\",\"reason\":",
 			   reason == NULL ? "true" : "false");
 	jsontext_put_string(&out, bytes_from_cstr(reason == NULL ? "" : reason));
 	buf_printf(&out, reason == NULL ? "}" : "}\n");
 	exchange_respond(x, reason == NULL ? 200 : 503,
-					reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
-					buf_bytes(&out));
+					 reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
+					 buf_bytes(&out));
 }
 
 /* ---- /livez and /readyz: each check by itself ---- */
@@ -234,8 +233,7 @@ run_checks(HealthRun *run, Bytes only)
 	const RaftStatus *status = raftstatus_get();
 
 	run->checks = wanted_checks(run, only);
-	if (run->checks & BIT(CHECK_DATA_CORRUPTION) &&
-		has_alarm(ALARM_CORRUPT))
+	if (run->checks & BIT(CHECK_DATA_CORRUPTION) && has_alarm(ALARM_CORRUPT))
 		run->failures[CHECK_DATA_CORRUPTION] = "alarm activated: CORRUPT";
 	if (run->checks & BIT(CHECK_SERIALIZABLE_READ))
 		run->failures[CHECK_SERIALIZABLE_READ] = read_locally(run->page);
@@ -252,7 +250,7 @@ run_checks(HealthRun *run, Bytes only)
 static unsigned
 wanted_checks(const HealthRun *run, Bytes only)
 {
-	unsigned	checks = 0;
+	unsigned checks = 0;
 
 	for (int c = 0; c < CHECKS; c++)
 		if ((page_checks[run->page] & BIT(c)) &&
@@ -270,9 +268,9 @@ static void
 respond_checks(HealthRun *run)
 {
 	HttpExchange *x = run->x;
-	bool		has_failed = false;
-	bool		is_verbose = exchange_query_has(x, "verbose");
-	Buf			out;
+	bool has_failed = false;
+	bool is_verbose = exchange_query_has(x, "verbose");
+	Buf out;
 
 	for (int c = 0; c < CHECKS; c++)
 		has_failed |= run->failures[c] != NULL;
@@ -297,8 +295,8 @@ respond_checks(HealthRun *run)
 static bool
 is_excluded(const HttpExchange *x, const char *name)
 {
-	size_t		at = 0;
-	Bytes		value;
+	size_t at = 0;
+	Bytes value;
 
 	while (exchange_query_next(x, "exclude", &at, &value))
 		if (bytes_equal_cstr(value, name))
@@ -311,7 +309,7 @@ is_excluded(const HttpExchange *x, const char *name)
 static bool
 has_alarm(AlarmType type)
 {
-	bool		is_on = alarm_is_on(store_pin(), type);
+	bool is_on = alarm_is_on(store_pin(), type);
 
 	store_unpin();
 	return is_on;
@@ -341,8 +339,8 @@ read_locally(HealthPage page)
 static void
 read_linearizably(HealthRun *run)
 {
-	Request    *req = request_create(run->x->transport->mcx, &read_rpc,
-									 &read_ops, run);
+	Request *req =
+		request_create(run->x->transport->mcx, &read_rpc, &read_ops, run);
 
 	req->protocol.deadline_ms = clock_monotonic_ms() + READ_TIMEOUT_MS;
 	run->req = req;
@@ -353,7 +351,7 @@ read_linearizably(HealthRun *run)
 static void
 read_finished(Request *req)
 {
-	HealthRun  *run = req->protocol.state;
+	HealthRun *run = req->protocol.state;
 	const char *failure = NULL;
 
 	run->req = NULL;
@@ -364,6 +362,8 @@ read_finished(Request *req)
 	if (run->page != PAGE_HEALTH)
 		respond_checks(run);
 	else
-		respond_health(run, failure == NULL ? NULL :
-					  mcx_printf(run->x->mcx, "RANGE ERROR:%s", failure));
+		respond_health(run,
+					   failure == NULL ?
+						   NULL :
+						   mcx_printf(run->x->mcx, "RANGE ERROR:%s", failure));
 }

@@ -1,14 +1,14 @@
 /*
  * http.c
- *	  The HTTP/1.1 protocol: one connection, one request after the other.
+ *    The HTTP/1.1 protocol: one connection, one request after the other.
  *
- *	HEAD --head is complete--> BODY --its end--> RESPONSE --its end--> HEAD
- *	  |                          |                  |
- *	  |                       101|                  |
- *	  |                          v                  |
- *	  |                      WEBSOCKET--both closed-+-------------> OVER
- *	  |                          |                  |
- *	  '--malformed, too late-----+------------------'----> LINGER --> OVER
+ *  HEAD --head is complete--> BODY --its end--> RESPONSE --its end--> HEAD
+ *    |                          |                  |
+ *    |                       101|                  |
+ *    |                          v                  |
+ *    |                      WEBSOCKET--both closed-+-------------> OVER
+ *    |                          |                  |
+ *    '--malformed, too late-----+------------------'----> LINGER --> OVER
  *
  * This is a transport of protocol/httptransport.h.  If a request is answered
  * before its whole body has arrived, the server reads and ignores the rest, if
@@ -64,45 +64,46 @@ typedef enum SessionPhase
 
 struct HttpSession
 {
-	HttpTransport transport;		/* first: callbacks come with its address */
-	HttpConn	conn;
+	HttpTransport transport; /* first: callbacks come with its address */
+	HttpConn conn;
 	const HttpHandlerOps *handler;
 	MemContext *mcx;
 	SessionPhase phase;
 
 	/* received and not yet read: in.data[in_pos .. in.len) */
-	Buf			in;
-	size_t		in_pos;
-	size_t		scanned;		/* of the head, by httphead_length() */
-	uint32_t	empty_lines;
-	Outbox		outbox;			/* of out alone */
-	OutQueue	out;
-	size_t		given;			/* bytes of out that the last pull() returned */
+	Buf in;
+	size_t in_pos;
+	size_t scanned; /* of the head, by httphead_length() */
+	uint32_t empty_lines;
+	Outbox outbox; /* of out alone */
+	OutQueue out;
+	size_t given; /* bytes of out that the last pull() returned */
 
 	/* the request under way */
 	MemContext *head_mcx;
-	HttpHead1	head;
-	HttpBody	body;
-	uint64_t	body_bytes;		/* so far */
+	HttpHead1 head;
+	HttpBody body;
+	uint64_t body_bytes; /* so far */
 	HttpExchange *exchange;
-	WebSocket  *websocket;		/* not NULL: to the end of the connection */
-	bool		has_response_head;
-	bool		is_finished;
-	bool		is_chunked;		/* the response */
-	bool		has_no_body;	/* the response: to HEAD, or 204 */
-	bool		is_aborted;
-	bool		closes;			/* after this response */
+	WebSocket *websocket; /* not NULL: to the end of the connection */
+	bool has_response_head;
+	bool is_finished;
+	bool is_chunked;  /* the response */
+	bool has_no_body; /* the response: to HEAD, or 204 */
+	bool is_aborted;
+	bool closes; /* after this response */
 
-	bool		is_advancing;
-	bool		is_stopping;
-	bool		has_succeeded;
-	int64_t		now_ms;
-	int64_t		phase_ms;		/* its begin; LINGER: its end */
-	bool		head_has_begun;
+	bool is_advancing;
+	bool is_stopping;
+	bool has_succeeded;
+	int64_t now_ms;
+	int64_t phase_ms; /* its begin; LINGER: its end */
+	bool head_has_begun;
 };
 
-static void respond(HttpTransport *transport, int status, const HttpField *fields,
-					uint32_t nfields, int64_t body_bytes);
+static void respond(HttpTransport *transport, int status,
+					const HttpField *fields, uint32_t nfields,
+					int64_t body_bytes);
 static void write_body(HttpTransport *transport, Bytes data);
 static void end_response(HttpTransport *transport);
 static void abort_response(HttpTransport *transport);
@@ -110,8 +111,7 @@ static size_t backlog(const HttpTransport *transport);
 static void wake(HttpTransport *transport);
 
 static const HttpTransportOps transport_ops = {
-	respond, write_body, end_response, abort_response, backlog, wake
-};
+	respond, write_body, end_response, abort_response, backlog, wake};
 
 static void advance(HttpSession *session);
 static bool advance_head(HttpSession *session);
@@ -140,7 +140,7 @@ http_starts_here(Bytes data)
 	/* methods are capital letters; the caller has recognized HTTP/2 before */
 	for (size_t i = 0; i < size_min(data.len, 8); i++)
 	{
-		uint8_t		c = data.data[i];
+		uint8_t c = data.data[i];
 
 		if (i > 0 && c == ' ')
 			return true;
@@ -216,7 +216,7 @@ http_session_wants_input(const HttpSession *session)
 Bytes
 http_session_pull(HttpSession *session)
 {
-	Bytes		next;
+	Bytes next;
 
 	session->now_ms = clock_coarse_ms();
 	/* the caller has sent what the last call returned */
@@ -257,7 +257,7 @@ http_session_shutdown(HttpSession *session)
 int64_t
 http_session_next_timer_ms(const HttpSession *session)
 {
-	int64_t		limit_ms = phase_limit_ms(session);
+	int64_t limit_ms = phase_limit_ms(session);
 
 	if (session->exchange == NULL || session->is_finished)
 		return limit_ms;
@@ -272,7 +272,7 @@ http_session_next_timer_ms(const HttpSession *session)
 void
 http_session_on_timer(HttpSession *session, int64_t now_ms)
 {
-	int64_t		limit_ms = phase_limit_ms(session);
+	int64_t limit_ms = phase_limit_ms(session);
 
 	session->now_ms = now_ms;
 	if (session->exchange != NULL && !session->is_finished)
@@ -283,12 +283,14 @@ http_session_on_timer(HttpSession *session, int64_t now_ms)
 			case PHASE_HEAD:
 				/* an idle connection just ends */
 				if (session->head_has_begun)
-					refuse_request(session, 408, "the request did not arrive in time");
+					refuse_request(session, 408,
+								   "the request did not arrive in time");
 				else
 					enter(session, PHASE_OVER);
 				break;
 			case PHASE_BODY:
-				refuse_request(session, 408, "the request did not arrive in time");
+				refuse_request(session, 408,
+							   "the request did not arrive in time");
 				break;
 			case PHASE_WEBSOCKET:
 				websocket_on_timer(session->websocket, is_held(session),
@@ -322,7 +324,7 @@ http_session_streams(const HttpSession *session)
 static void
 advance(HttpSession *session)
 {
-	bool		moves = !session->is_advancing;
+	bool moves = !session->is_advancing;
 
 	session->is_advancing = true;
 	while (moves)
@@ -358,8 +360,8 @@ advance(HttpSession *session)
 static bool
 advance_head(HttpSession *session)
 {
-	Bytes		data;
-	size_t		len;
+	Bytes data;
+	size_t len;
 
 	/* read no further request while the client leaves responses unread */
 	if (!outbox_has_room(&session->outbox))
@@ -377,7 +379,8 @@ advance_head(HttpSession *session)
 		return true;
 	}
 	len = httphead_length(data, &session->scanned);
-	if (len > HTTP_MAX_HEAD_BYTES || (len == 0 && data.len > HTTP_MAX_HEAD_BYTES))
+	if (len > HTTP_MAX_HEAD_BYTES ||
+		(len == 0 && data.len > HTTP_MAX_HEAD_BYTES))
 	{
 		refuse_request(session, 431, "the header of the request is too large");
 		return true;
@@ -388,7 +391,7 @@ advance_head(HttpSession *session)
 static void
 skip_empty_lines(HttpSession *session)
 {
-	Bytes		data;
+	Bytes data;
 
 	while ((data = unread(session)).len >= 2 && !session->head_has_begun &&
 		   data.data[0] == '\r' && data.data[1] == '\n' &&
@@ -404,8 +407,7 @@ static bool
 begin_request(HttpSession *session, Bytes head)
 {
 	const char *why;
-	int			status = httphead_parse(head, session->head_mcx,
-										&session->head, &why);
+	int status = httphead_parse(head, session->head_mcx, &session->head, &why);
 
 	if (status == 0)
 		status = websocket_check_head(&session->head, &why);
@@ -417,13 +419,14 @@ begin_request(HttpSession *session, Bytes head)
 	take_input(session, head.len);
 	httpbody_init(&session->body, session->head.head.body_bytes);
 	session->body_bytes = 0;
-	session->has_response_head = session->is_finished = session->is_aborted = false;
+	session->has_response_head = session->is_finished = session->is_aborted =
+		false;
 	session->has_no_body = bytes_equal_cstr(session->head.head.method, "HEAD");
 	session->closes = session->head.wants_close || session->is_stopping ||
-		session->conn.refuse_with != ERR_NONE;
+					  session->conn.refuse_with != ERR_NONE;
 	enter(session, PHASE_BODY);
-	session->exchange = session->handler->create(&session->transport,
-												 &session->head.head);
+	session->exchange =
+		session->handler->create(&session->transport, &session->head.head);
 	session->handler->start(session->exchange);
 	/*
 	 * a client that sent Expect: 100-continue skips the body once it has a
@@ -447,9 +450,9 @@ begin_request(HttpSession *session, Bytes head)
 static bool
 advance_body(HttpSession *session)
 {
-	Cursor		input = cursor_make(unread(session));
-	size_t		before = cursor_left(&input);
-	Bytes		piece;
+	Cursor input = cursor_make(unread(session));
+	size_t before = cursor_left(&input);
+	Bytes piece;
 
 	Assert(session->exchange != NULL);
 	/*
@@ -514,13 +517,13 @@ advance_response(HttpSession *session)
 static bool
 advance_websocket(HttpSession *session)
 {
-	WebSocket  *ws = session->websocket;
+	WebSocket *ws = session->websocket;
 
 	if (session->is_finished)
 	{
-		websocket_close(ws, session->is_aborted ? WEBSOCKET_INTERNAL_ERROR :
-						session->is_stopping ? WEBSOCKET_GOING_AWAY :
-						WEBSOCKET_NORMAL);
+		websocket_close(ws, session->is_aborted	 ? WEBSOCKET_INTERNAL_ERROR :
+							session->is_stopping ? WEBSOCKET_GOING_AWAY :
+												   WEBSOCKET_NORMAL);
 		end_exchange(session);
 	}
 	switch (websocket_state(ws))
@@ -541,12 +544,12 @@ advance_websocket(HttpSession *session)
 static bool
 take_messages(HttpSession *session)
 {
-	WebSocket  *ws = session->websocket;
+	WebSocket *ws = session->websocket;
 	HttpExchange *x = session->exchange;
-	Cursor		input = cursor_make(unread(session));
-	size_t		before = cursor_left(&input);
-	Bytes		piece;
-	bool		moves;
+	Cursor input = cursor_make(unread(session));
+	size_t before = cursor_left(&input);
+	Bytes piece;
+	bool moves;
 
 	if (x != NULL && !session->handler->wants_body(x))
 		return false;
@@ -590,7 +593,7 @@ static void
 refuse_request(HttpSession *session, int status, const char *why)
 {
 	const char *reason = httptext_reason(status);
-	Buf			text;
+	Buf text;
 
 	if (session->has_response_head && session->exchange != NULL)
 	{
@@ -611,7 +614,8 @@ refuse_request(HttpSession *session, int status, const char *why)
 			   "%d %s: %s\n",
 			   status, reason, strlen(reason) + strlen(why) + 7,
 			   status == 426 ? "Upgrade: websocket\r\n"
-			   "Sec-WebSocket-Version: 13\r\n" : "",
+							   "Sec-WebSocket-Version: 13\r\n" :
+							   "",
 			   status, reason, why);
 	outqueue_write(&session->out, buf_bytes(&text));
 	linger(session);
@@ -692,12 +696,13 @@ phase_limit_ms(const HttpSession *session)
 	{
 		case PHASE_HEAD:
 			return session->phase_ms + (session->head_has_begun ?
-										guc_http_header_timeout :
-										guc_http_idle_timeout);
+											guc_http_header_timeout :
+											guc_http_idle_timeout);
 		case PHASE_BODY:
 			/* the messages of a stream may come at any time */
-			return session->has_response_head && !session->is_finished ? -1 :
-				recvlimit_due_ms(session->phase_ms, session->body_bytes);
+			return session->has_response_head && !session->is_finished ?
+					   -1 :
+					   recvlimit_due_ms(session->phase_ms, session->body_bytes);
 		case PHASE_WEBSOCKET:
 			return websocket_next_timer_ms(session->websocket,
 										   is_held(session));
@@ -732,7 +737,7 @@ respond(HttpTransport *transport, int status, const HttpField *fields,
 		uint32_t nfields, int64_t body_bytes)
 {
 	HttpSession *session = session_of(transport);
-	Buf			head;
+	Buf head;
 
 	Assert(!session->has_response_head);
 	session->has_response_head = true;
@@ -740,14 +745,14 @@ respond(HttpTransport *transport, int status, const HttpField *fields,
 	{
 		session->is_chunked = false;
 		session->closes = true;
-		session->websocket = websocket_create(session->mcx, &session->head,
-											  &session->out);
+		session->websocket =
+			websocket_create(session->mcx, &session->head, &session->out);
 		enter(session, PHASE_WEBSOCKET);
 		return;
 	}
 	session->has_succeeded |= status < 300;
-	session->is_chunked = body_bytes < 0 && !session->head.is_http10 &&
-		!session->has_no_body;
+	session->is_chunked =
+		body_bytes < 0 && !session->head.is_http10 && !session->has_no_body;
 	if (session->phase == PHASE_BODY && session->body.state != HTTPBODY_END &&
 		!rest_of_body_is_small(session))
 		session->closes = true;
@@ -780,7 +785,7 @@ static void
 write_body(HttpTransport *transport, Bytes data)
 {
 	HttpSession *session = session_of(transport);
-	char		size[24];
+	char size[24];
 
 	Assert(session->has_response_head && !session->is_finished);
 	if (session->websocket != NULL)

@@ -1,6 +1,6 @@
 /*
  * httpbody.c
- *	  The body of an HTTP/1.1 request: by its length, or in chunks.
+ *    The body of an HTTP/1.1 request: by its length, or in chunks.
  *
  * Chunk extensions and trailers are refused.  No client of this API sends
  * them, and programs differ in how they parse them.
@@ -34,8 +34,8 @@ httpbody_init(HttpBody *body, int64_t length)
 Bytes
 httpbody_next(HttpBody *body, Cursor *input)
 {
-	Bytes		piece = BYTES_EMPTY;
-	uint8_t		c;
+	Bytes piece = BYTES_EMPTY;
+	uint8_t c;
 
 	while (body->state != HTTPBODY_PLAIN && body->state != HTTPBODY_DATA)
 	{
@@ -44,12 +44,14 @@ httpbody_next(HttpBody *body, Cursor *input)
 			return BYTES_EMPTY;
 		take_framing(body, c);
 	}
-	cursor_get_raw(input, body->left < cursor_left(input) ?
-				   (size_t) body->left : cursor_left(input), &piece);
+	cursor_get_raw(input,
+				   body->left < cursor_left(input) ? (size_t) body->left :
+													 cursor_left(input),
+				   &piece);
 	body->left -= piece.len;
 	if (body->left == 0)
-		body->state = body->state == HTTPBODY_PLAIN ? HTTPBODY_END :
-			HTTPBODY_DATA_CR;
+		body->state =
+			body->state == HTTPBODY_PLAIN ? HTTPBODY_END : HTTPBODY_DATA_CR;
 	return piece;
 }
 
@@ -63,8 +65,8 @@ take_framing(HttpBody *body, uint8_t c)
 			take_size(body, c);
 			break;
 		case HTTPBODY_SIZE_LF:
-			expect(body, c, '\n', body->left > 0 ? HTTPBODY_DATA :
-				   HTTPBODY_LAST_CR);
+			expect(body, c, '\n',
+				   body->left > 0 ? HTTPBODY_DATA : HTTPBODY_LAST_CR);
 			break;
 		case HTTPBODY_DATA_CR:
 			expect(body, c, '\r', HTTPBODY_DATA_LF);
@@ -89,7 +91,7 @@ take_framing(HttpBody *body, uint8_t c)
 static void
 take_size(HttpBody *body, uint8_t c)
 {
-	int			digit = hex_digit(c);
+	int digit = hex_digit(c);
 
 	if (c == '\r' && body->ndigits > 0)
 		body->state = HTTPBODY_SIZE_LF;

@@ -1,6 +1,6 @@
 /*
  * httpbody.h
- *	  The body of an HTTP/1.1 request: by its length, or in chunks.
+ *    The body of an HTTP/1.1 request: by its length, or in chunks.
  */
 #ifndef PROTOCOL_HTTP_HTTPBODY_H
 #define PROTOCOL_HTTP_HTTPBODY_H
@@ -29,8 +29,8 @@ typedef enum HttpBodyState
 typedef struct HttpBody
 {
 	HttpBodyState state;
-	uint64_t	left;			/* of the body, or of the chunk */
-	unsigned	ndigits;		/* of the size of a chunk */
+	uint64_t left;	  /* of the body, or of the chunk */
+	unsigned ndigits; /* of the size of a chunk */
 } HttpBody;
 
 /* length -1: the body comes in chunks */
@@ -42,4 +42,4 @@ extern void httpbody_init(HttpBody *body, int64_t length);
  */
 extern Bytes httpbody_next(HttpBody *body, Cursor *input);
 
-#endif							/* PROTOCOL_HTTP_HTTPBODY_H */
+#endif /* PROTOCOL_HTTP_HTTPBODY_H */

@@ -1,6 +1,6 @@
 /*
  * httphead.c
- *	  The head of an HTTP/1.x request: from bytes to fields, or a refusal.
+ *    The head of an HTTP/1.x request: from bytes to fields, or a refusal.
  *
  * The session collects the head up to its empty line; this file then parses it
  * as a whole, with http-parser.  Debian builds http-parser without its strict
@@ -27,20 +27,20 @@
 
 typedef struct HeadParse
 {
-	HttpHead1  *head;
+	HttpHead1 *head;
 	MemContext *mcx;
-	HttpField	fields[HTTP_MAX_FIELDS];
-	uint32_t	nfields;
-	bool		is_complete;
-	int			status;			/* of the refusal; 0: none */
+	HttpField fields[HTTP_MAX_FIELDS];
+	uint32_t nfields;
+	bool is_complete;
+	int status; /* of the refusal; 0: none */
 	const char *why;
 } HeadParse;
 
-static int	on_url(http_parser *parser, const char *at, size_t len);
-static int	on_field(http_parser *parser, const char *at, size_t len);
-static int	on_value(http_parser *parser, const char *at, size_t len);
-static int	on_complete(http_parser *parser);
-static int	refuse_head(HeadParse *parse, int status, const char *why);
+static int on_url(http_parser *parser, const char *at, size_t len);
+static int on_field(http_parser *parser, const char *at, size_t len);
+static int on_value(http_parser *parser, const char *at, size_t len);
+static int on_complete(http_parser *parser);
+static int refuse_head(HeadParse *parse, int status, const char *why);
 static bool has_valid_lines(Bytes data, HeadParse *parse);
 static bool is_valid_line(Bytes line);
 static bool check_version(HeadParse *parse, const http_parser *parser);
@@ -56,9 +56,11 @@ size_t
 httphead_length(Bytes data, size_t *from)
 {
 	/* the first bytes of the empty line may have been seen before */
-	size_t		at = *from > 3 ? *from - 3 : 0;
-	const uint8_t *end = data.len - at < 4 ? NULL :
-		memmem(data.data + at, data.len - at, "\r\n\r\n", 4);
+	size_t at = *from > 3 ? *from - 3 : 0;
+	const uint8_t *end =
+		data.len - at < 4 ?
+			NULL :
+			memmem(data.data + at, data.len - at, "\r\n\r\n", 4);
 
 	*from = data.len;
 	return end == NULL ? 0 : (size_t) (end - data.data) + 4;
@@ -73,7 +75,7 @@ httphead_parse(Bytes data, MemContext *mcx, HttpHead1 *head, const char **why)
 		.on_header_value = on_value,
 		.on_headers_complete = on_complete,
 	};
-	HeadParse  *parse = mcx_alloc0(mcx, sizeof(*parse));
+	HeadParse *parse = mcx_alloc0(mcx, sizeof(*parse));
 	http_parser parser;
 
 	*head = (HttpHead1) {.head.body_bytes = 0};
@@ -105,7 +107,7 @@ httphead_is_token(Bytes name)
 
 	for (size_t i = 0; i < name.len; i++)
 	{
-		uint8_t		c = name.data[i];
+		uint8_t c = name.data[i];
 
 		if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
 			  (c >= 'A' && c <= 'Z') ||
@@ -120,8 +122,8 @@ httphead_trim(Bytes text)
 {
 	while (text.len > 0 && (text.data[0] == ' ' || text.data[0] == '\t'))
 		text = bytes_make(text.data + 1, text.len - 1);
-	while (text.len > 0 && (text.data[text.len - 1] == ' ' ||
-							text.data[text.len - 1] == '\t'))
+	while (text.len > 0 &&
+		   (text.data[text.len - 1] == ' ' || text.data[text.len - 1] == '\t'))
 		text.len--;
 	return text;
 }
@@ -136,7 +138,7 @@ httphead_trim(Bytes text)
 static int
 on_url(http_parser *parser, const char *at, size_t len)
 {
-	HeadParse  *parse = parser->data;
+	HeadParse *parse = parser->data;
 
 	if (parse->head->head.target.len > 0)
 		return refuse_head(parse, 400, "malformed request line");
@@ -148,7 +150,7 @@ on_url(http_parser *parser, const char *at, size_t len)
 static int
 on_field(http_parser *parser, const char *at, size_t len)
 {
-	HeadParse  *parse = parser->data;
+	HeadParse *parse = parser->data;
 
 	if (parse->nfields == HTTP_MAX_FIELDS)
 		return refuse_head(parse, 431, "too many header fields");
@@ -160,7 +162,7 @@ on_field(http_parser *parser, const char *at, size_t len)
 static int
 on_value(http_parser *parser, const char *at, size_t len)
 {
-	HeadParse  *parse = parser->data;
+	HeadParse *parse = parser->data;
 
 	if (parse->nfields == 0)
 		return refuse_head(parse, 400, "malformed header field");
@@ -172,7 +174,7 @@ on_value(http_parser *parser, const char *at, size_t len)
 static int
 on_complete(http_parser *parser)
 {
-	HeadParse  *parse = parser->data;
+	HeadParse *parse = parser->data;
 
 	parse->is_complete = true;
 	return 1;
@@ -196,13 +198,13 @@ refuse_head(HeadParse *parse, int status, const char *why)
 static bool
 has_valid_lines(Bytes data, HeadParse *parse)
 {
-	size_t		at = 0;
-	bool		is_first = true;
+	size_t at = 0;
+	bool is_first = true;
 
 	while (at < data.len)
 	{
 		const uint8_t *end = memchr(data.data + at, '\n', data.len - at);
-		Bytes		line;
+		Bytes line;
 
 		if (end == NULL || end == data.data + at || end[-1] != '\r')
 			return refuse_head(parse, 400, "malformed line") == 0;
@@ -241,13 +243,14 @@ check_version(HeadParse *parse, const http_parser *parser)
 static bool
 check_target(HeadParse *parse)
 {
-	Bytes		target = parse->head->head.target;
+	Bytes target = parse->head->head.target;
 
 	if (target.len > MAX_TARGET_BYTES)
 		return refuse_head(parse, 414, "the request target is too long") == 0;
-	if (target.len == 0 || (target.data[0] != '/' &&
-							!bytes_equal_cstr(target, "*")))
-		return refuse_head(parse, 400, "absolute request targets are not served") == 0;
+	if (target.len == 0 ||
+		(target.data[0] != '/' && !bytes_equal_cstr(target, "*")))
+		return refuse_head(parse, 400,
+						   "absolute request targets are not served") == 0;
 	for (size_t i = 0; i < target.len; i++)
 		if (target.data[i] <= 0x20 || target.data[i] >= 0x7f ||
 			target.data[i] == '#')
@@ -271,18 +274,19 @@ enum
 static bool
 take_fields(HeadParse *parse)
 {
-	HttpHead   *head = &parse->head->head;
-	unsigned	seen = 0;
+	HttpHead *head = &parse->head->head;
+	unsigned seen = 0;
 
-	head->fields = mcx_alloc(parse->mcx,
-							 (parse->nfields + 1) * sizeof(*head->fields));
+	head->fields =
+		mcx_alloc(parse->mcx, (parse->nfields + 1) * sizeof(*head->fields));
 	for (uint32_t i = 0; i < parse->nfields; i++)
 		if (!take_field(parse, &parse->fields[i], &seen))
 			return false;
 	if (!(seen & SEEN_HOST) && !parse->head->is_http10)
 		return refuse_head(parse, 400, "missing required Host header") == 0;
 	if ((seen & SEEN_LENGTH) && (seen & SEEN_ENCODING))
-		return refuse_head(parse, 400, "both Content-Length and Transfer-Encoding") == 0;
+		return refuse_head(parse, 400,
+						   "both Content-Length and Transfer-Encoding") == 0;
 	if ((seen & SEEN_ENCODING) && parse->head->is_http10)
 		return refuse_head(parse, 400, "Transfer-Encoding in HTTP/1.0") == 0;
 	return true;
@@ -305,9 +309,9 @@ once(HeadParse *parse, unsigned *seen, unsigned which, const char *why)
 static bool
 take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 {
-	HttpHead   *head = &parse->head->head;
-	Bytes		value = httphead_trim(field->value);
-	Bytes		name;
+	HttpHead *head = &parse->head->head;
+	Bytes value = httphead_trim(field->value);
+	Bytes name;
 
 	if (!httphead_is_token(field->name))
 		return refuse_head(parse, 400, "malformed header field") == 0;
@@ -318,14 +322,17 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 		return once(parse, seen, SEEN_HOST, "too many Host headers");
 	}
 	if (bytes_equal_cstr(name, "content-length"))
-		return once(parse, seen, SEEN_LENGTH, "Content-Length is given twice") &&
-			take_length(parse, value);
+		return once(parse, seen, SEEN_LENGTH,
+					"Content-Length is given twice") &&
+			   take_length(parse, value);
 	if (bytes_equal_cstr(name, "transfer-encoding"))
 	{
-		if (!once(parse, seen, SEEN_ENCODING, "Transfer-Encoding is given twice"))
+		if (!once(parse, seen, SEEN_ENCODING,
+				  "Transfer-Encoding is given twice"))
 			return false;
 		if (!bytes_equal_nocase(value, "chunked"))
-			return refuse_head(parse, 501, "unsupported transfer encoding") == 0;
+			return refuse_head(parse, 501, "unsupported transfer encoding") ==
+				   0;
 		parse->head->is_chunked = true;
 		head->body_bytes = -1;
 		return true;
@@ -341,11 +348,11 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 		parse->head->expects_continue = !parse->head->is_http10;
 	}
 	if (bytes_equal_cstr(name, "authorization") &&
-		!once(parse, seen, SEEN_AUTHORIZATION, "too many Authorization headers"))
+		!once(parse, seen, SEEN_AUTHORIZATION,
+			  "too many Authorization headers"))
 		return false;
-	head->fields[head->nfields++] = (HttpField) {
-		name, mcx_bytes_dup(parse->mcx, value)
-	};
+	head->fields[head->nfields++] =
+		(HttpField) {name, mcx_bytes_dup(parse->mcx, value)};
 	return true;
 }
 
@@ -353,7 +360,7 @@ take_field(HeadParse *parse, HttpField *field, unsigned *seen)
 static bool
 take_length(HeadParse *parse, Bytes value)
 {
-	int64_t		n = 0;
+	int64_t n = 0;
 
 	if (value.len == 0 || value.len > 15)
 		return refuse_head(parse, 400, "malformed Content-Length") == 0;
@@ -381,16 +388,15 @@ take_connection(HeadParse *parse, Bytes value)
 static bool
 lists_word(Bytes list, const char *word)
 {
-	size_t		at = 0;
+	size_t at = 0;
 
 	while (at < list.len)
 	{
 		const uint8_t *comma = memchr(list.data + at, ',', list.len - at);
-		size_t		end = comma == NULL ? list.len :
-			(size_t) (comma - list.data);
+		size_t end = comma == NULL ? list.len : (size_t) (comma - list.data);
 
-		if (bytes_equal_nocase(httphead_trim(bytes_make(list.data + at, end - at)),
-							   word))
+		if (bytes_equal_nocase(
+				httphead_trim(bytes_make(list.data + at, end - at)), word))
 			return true;
 		at = end + 1;
 	}
@@ -400,7 +406,7 @@ lists_word(Bytes list, const char *word)
 static Bytes
 lower_dup(MemContext *mcx, Bytes text)
 {
-	uint8_t    *lower = mcx_memdup(mcx, text.data, text.len);
+	uint8_t *lower = mcx_memdup(mcx, text.data, text.len);
 
 	for (size_t i = 0; i < text.len; i++)
 		if (lower[i] >= 'A' && lower[i] <= 'Z')

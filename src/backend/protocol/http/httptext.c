@@ -1,6 +1,6 @@
 /*
  * httptext.c
- *	  Text of an HTTP/1.1 response: status line, header fields, the date.
+ *    Text of an HTTP/1.1 response: status line, header fields, the date.
  */
 #include "server.h"
 
@@ -24,7 +24,9 @@ httptext_reason(int status)
 	{
 		case 499:
 			return "Client Closed Request";
-#define STATUS(number, symbol, text) case number: return #text;
+#define STATUS(number, symbol, text) \
+	case number: \
+		return #text;
 			HTTP_STATUS_MAP(STATUS)
 #undef STATUS
 		default:
@@ -39,12 +41,12 @@ httptext_reason(int status)
 void
 httptext_put_name(Buf *out, Bytes name)
 {
-	bool		is_first = true;
+	bool is_first = true;
 
 	for (size_t i = 0; i < name.len; i++)
 	{
-		buf_put_u8(out, is_first ? (uint8_t) toupper(name.data[i]) :
-				   name.data[i]);
+		buf_put_u8(out,
+				   is_first ? (uint8_t) toupper(name.data[i]) : name.data[i]);
 		is_first = name.data[i] == '-';
 	}
 }
@@ -68,12 +70,12 @@ httptext_put_date(Buf *out)
 {
 	static char line[64];
 	static int64_t line_s = -1;
-	int64_t		now_s = clock_realtime_ms() / 1000;
+	int64_t now_s = clock_realtime_ms() / 1000;
 
 	if (now_s != line_s)
 	{
-		time_t		t = (time_t) now_s;
-		struct tm	tm;
+		time_t t = (time_t) now_s;
+		struct tm tm;
 
 		gmtime_r(&t, &tm);
 		/* English names: the server never calls setlocale() */

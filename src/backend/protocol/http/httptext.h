@@ -1,6 +1,6 @@
 /*
  * httptext.h
- *	  Text of an HTTP/1.1 response: status line, header fields, the date.
+ *    Text of an HTTP/1.1 response: status line, header fields, the date.
  */
 #ifndef PROTOCOL_HTTP_HTTPTEXT_H
 #define PROTOCOL_HTTP_HTTPTEXT_H
@@ -17,4 +17,4 @@ extern void httptext_put_value(Buf *out, Bytes value);
 /* the line "Date: ..." */
 extern void httptext_put_date(Buf *out);
 
-#endif							/* PROTOCOL_HTTP_HTTPTEXT_H */
+#endif /* PROTOCOL_HTTP_HTTPTEXT_H */

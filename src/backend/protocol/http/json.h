@@ -1,6 +1,6 @@
 /*
  * json.h
- *	  JSON to protobuf and back, along the descriptors of the messages.
+ *    JSON to protobuf and back, along the descriptors of the messages.
  *
  * The form is etcd's (doc/reference/etcd-api.md 10).  A request's JSON becomes
  * protobuf bytes, not a message, so that dispatch decodes and checks it as it
@@ -26,14 +26,14 @@ extern void jsonin_init(void);
  * line in error if it does not; wire then holds part of it.
  */
 extern bool jsonin_to_wire(const ProtobufCMessageDescriptor *type, Bytes text,
-						 Buf *wire, char *error, size_t error_size);
+						   Buf *wire, char *error, size_t error_size);
 
 /*
  * Append the message as compact JSON: names as in the .proto file, fields in
  * the order of their numbers, defaults left out.  False if wire is not such a
  * message; out then holds part of it.
  */
-extern bool jsonout_from_wire(const ProtobufCMessageDescriptor *type, Bytes wire,
-						   Buf *out);
+extern bool jsonout_from_wire(const ProtobufCMessageDescriptor *type,
+							  Bytes wire, Buf *out);
 
-#endif							/* PROTOCOL_HTTP_JSON_H */
+#endif /* PROTOCOL_HTTP_JSON_H */

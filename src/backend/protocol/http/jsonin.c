@@ -1,6 +1,6 @@
 /*
  * jsonin.c
- *	  From JSON to a message on the wire.
+ *    From JSON to a message on the wire.
  *
  * Names are those of the .proto file or their lowerCamelCase form; unknown
  * ones are skipped, null is "not there".  64-bit numbers may be strings,
@@ -41,13 +41,13 @@
 
 typedef struct JsonIn
 {
-	char	   *error;
-	size_t		error_size;
-	Buf		   *wire;
+	char *error;
+	size_t error_size;
+	Buf *wire;
 } JsonIn;
 
-static bool fail(JsonIn *in, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+static bool fail(JsonIn *in, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 static void *json_alloc(size_t size);
 static void json_free(void *p);
 static bool put_message(JsonIn *in, const ProtobufCMessageDescriptor *type,
@@ -74,8 +74,7 @@ static bool put_enum(JsonIn *in, const ProtobufCFieldDescriptor *field,
 					 const json_t *value);
 static bool put_integer(JsonIn *in, const ProtobufCFieldDescriptor *field,
 						const json_t *value);
-static void put_varint_field(JsonIn *in,
-							 const ProtobufCFieldDescriptor *field,
+static void put_varint_field(JsonIn *in, const ProtobufCFieldDescriptor *field,
 							 uint64_t v);
 static bool wrong_value(JsonIn *in, const ProtobufCFieldDescriptor *field);
 static bool integer_of(const json_t *value, bool *is_negative, uint64_t *v);
@@ -89,7 +88,7 @@ void
 jsonin_init(void)
 {
 	static bool is_done;
-	uint32_t	seed;
+	uint32_t seed;
 
 	if (is_done)
 		return;
@@ -106,12 +105,12 @@ jsonin_init(void)
 
 bool
 jsonin_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
-			 char *error, size_t error_size)
+			   char *error, size_t error_size)
 {
-	JsonIn		in = {error, error_size, wire};
+	JsonIn in = {error, error_size, wire};
 	json_error_t why;
-	json_t	   *root;
-	bool		ok;
+	json_t *root;
+	bool ok;
 
 	jsonin_init();
 	root = json_loadb((const char *) text.data, text.len,
@@ -125,7 +124,8 @@ jsonin_to_wire(const ProtobufCMessageDescriptor *type, Bytes text, Buf *wire,
 	if (json_is_object(root))
 		ok = put_message(&in, type, root);
 	else
-		ok = fail(&in, "proto: syntax error (line 1:1): a JSON object is expected");
+		ok = fail(&in,
+				  "proto: syntax error (line 1:1): a JSON object is expected");
 	json_decref(root);
 	return ok;
 }
@@ -143,7 +143,7 @@ leave_out_input(char *reason)
 
 	for (size_t i = 0; i < lengthof(behind); i++)
 	{
-		char	   *at = strstr(reason, behind[i]);
+		char *at = strstr(reason, behind[i]);
 
 		if (at != NULL)
 			*at = '\0';
@@ -151,9 +151,9 @@ leave_out_input(char *reason)
 }
 
 static bool
-fail(JsonIn *in, const char *fmt,...)
+fail(JsonIn *in, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(in->error, in->error_size, fmt, args);
@@ -188,14 +188,14 @@ static bool
 put_message(JsonIn *in, const ProtobufCMessageDescriptor *type,
 			const json_t *object)
 {
-	bool		seen[MAX_FIELDS] = {false};
+	bool seen[MAX_FIELDS] = {false};
 	const char *name;
-	json_t	   *value;
+	json_t *value;
 
 	if (type->n_fields > MAX_FIELDS)
 		return fail(in, "proto: %s has too many fields", type->short_name);
 	/* the macro takes no const object, but does not change it */
-	json_object_foreach((json_t *) (uintptr_t) object, name, value)
+	json_object_foreach ((json_t *) (uintptr_t) object, name, value)
 	{
 		const ProtobufCFieldDescriptor *field = find_field(type, name);
 
@@ -243,7 +243,7 @@ static bool
 note_field(JsonIn *in, const ProtobufCMessageDescriptor *type,
 		   const ProtobufCFieldDescriptor *field, bool *seen)
 {
-	bool		is_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
+	bool is_oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
 
 	for (unsigned i = 0; i < type->n_fields; i++)
 	{
@@ -256,8 +256,9 @@ note_field(JsonIn *in, const ProtobufCMessageDescriptor *type,
 		/* the arms of a oneof share the word that says which is set */
 		if (is_oneof && (other->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) &&
 			other->quantifier_offset == field->quantifier_offset)
-			return fail(in, "proto: error parsing \"%s\", oneof %s.%s is already set",
-						field->name, type->short_name, other->name);
+			return fail(
+				in, "proto: error parsing \"%s\", oneof %s.%s is already set",
+				field->name, type->short_name, other->name);
 	}
 	seen[field - type->fields] = true;
 	return true;
@@ -268,14 +269,14 @@ static bool
 put_field(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		  const json_t *value)
 {
-	size_t		i;
-	json_t	   *element;
+	size_t i;
+	json_t *element;
 
 	if (field->label != PROTOBUF_C_LABEL_REPEATED)
 		return put_value(in, field, value);
 	if (!json_is_array(value))
 		return wrong_value(in, field);
-	json_array_foreach((json_t *) (uintptr_t) value, i, element)
+	json_array_foreach ((json_t *) (uintptr_t) value, i, element)
 		if (!put_value(in, field, element))
 			return false;
 	return true;
@@ -317,10 +318,10 @@ static bool
 put_nested(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		   const json_t *value)
 {
-	Buf		   *wire = in->wire;
-	size_t		start;
-	size_t		len;
-	size_t		prefix;
+	Buf *wire = in->wire;
+	size_t start;
+	size_t len;
+	size_t prefix;
 
 	if (!json_is_object(value))
 		return wrong_value(in, field);
@@ -344,9 +345,9 @@ static bool
 put_bytes(JsonIn *in, const ProtobufCFieldDescriptor *field,
 		  const json_t *value)
 {
-	Buf		   *wire = in->wire;
-	size_t		len;
-	size_t		start;
+	Buf *wire = in->wire;
+	size_t len;
+	size_t start;
 
 	if (!json_is_string(value))
 		return wrong_value(in, field);
@@ -372,15 +373,14 @@ put_string(JsonIn *in, const ProtobufCFieldDescriptor *field,
 {
 	if (!json_is_string(value))
 		return wrong_value(in, field);
-	pbwire_put_bytes_always(in->wire, field->id,
-							bytes_make(json_string_value(value),
-									   json_string_length(value)));
+	pbwire_put_bytes_always(
+		in->wire, field->id,
+		bytes_make(json_string_value(value), json_string_length(value)));
 	return true;
 }
 
 static bool
-put_bool(JsonIn *in, const ProtobufCFieldDescriptor *field,
-		 const json_t *value)
+put_bool(JsonIn *in, const ProtobufCFieldDescriptor *field, const json_t *value)
 {
 	if (!json_is_boolean(value))
 		return wrong_value(in, field);
@@ -390,17 +390,16 @@ put_bool(JsonIn *in, const ProtobufCFieldDescriptor *field,
 
 /* Append an enum value that is given by its name or its number. */
 static bool
-put_enum(JsonIn *in, const ProtobufCFieldDescriptor *field,
-		 const json_t *value)
+put_enum(JsonIn *in, const ProtobufCFieldDescriptor *field, const json_t *value)
 {
 	const ProtobufCEnumValue *named;
-	bool		is_negative;
-	uint64_t	v;
+	bool is_negative;
+	uint64_t v;
 
 	if (json_is_string(value))
 	{
-		named = protobuf_c_enum_descriptor_get_value_by_name(field->descriptor,
-															 json_string_value(value));
+		named = protobuf_c_enum_descriptor_get_value_by_name(
+			field->descriptor, json_string_value(value));
 		if (named == NULL)
 			return wrong_value(in, field);
 		put_varint_field(in, field, (uint64_t) (int64_t) named->value);
@@ -417,14 +416,14 @@ static bool
 put_integer(JsonIn *in, const ProtobufCFieldDescriptor *field,
 			const json_t *value)
 {
-	bool		is_signed = field->type == PROTOBUF_C_TYPE_INT32 ||
-		field->type == PROTOBUF_C_TYPE_INT64;
-	bool		is_wide = field->type == PROTOBUF_C_TYPE_INT64 ||
-		field->type == PROTOBUF_C_TYPE_UINT64;
-	uint64_t	max = is_wide ? (is_signed ? INT64_MAX : UINT64_MAX) :
-		(is_signed ? INT32_MAX : UINT32_MAX);
-	bool		is_negative;
-	uint64_t	v;
+	bool is_signed = field->type == PROTOBUF_C_TYPE_INT32 ||
+					 field->type == PROTOBUF_C_TYPE_INT64;
+	bool is_wide = field->type == PROTOBUF_C_TYPE_INT64 ||
+				   field->type == PROTOBUF_C_TYPE_UINT64;
+	uint64_t max = is_wide ? (is_signed ? INT64_MAX : UINT64_MAX) :
+							 (is_signed ? INT32_MAX : UINT32_MAX);
+	bool is_negative;
+	uint64_t v;
 
 	if (!integer_of(value, &is_negative, &v) ||
 		(is_negative ? !is_signed || v > max + 1 : v > max))
@@ -454,7 +453,7 @@ wrong_value(JsonIn *in, const ProtobufCFieldDescriptor *field)
 static bool
 integer_of(const json_t *value, bool *is_negative, uint64_t *v)
 {
-	json_int_t	i;
+	json_int_t i;
 
 	switch (json_typeof(value))
 	{
@@ -479,9 +478,9 @@ integer_of(const json_t *value, bool *is_negative, uint64_t *v)
 static bool
 integer_of_text(const char *text, bool *is_negative, uint64_t *v)
 {
-	bool		is_whole;
+	bool is_whole;
 	const char *p = text;
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	if (strlen(text) > 64 || !is_number_text(text, &is_whole))
 		return false;
@@ -491,7 +490,7 @@ integer_of_text(const char *text, bool *is_negative, uint64_t *v)
 		p++;
 	for (; *p != '\0'; p++)
 	{
-		unsigned	digit = (unsigned) (*p - '0');
+		unsigned digit = (unsigned) (*p - '0');
 
 		if (n > (UINT64_MAX - digit) / 10)
 			return false;
@@ -554,21 +553,23 @@ is_number_text(const char *text, bool *is_whole)
 /* ---- base64 ---- */
 
 /*
- * Append the decoded bytes to out.  Accepts both alphabets, but not mixed, with or
- * without padding.  Returns false if the text is malformed.
+ * Append the decoded bytes to out.  Accepts both alphabets, but not mixed, with
+ * or without padding.  Returns false if the text is malformed.
  */
 static bool
 decode_base64(const char *text, size_t len, Buf *out)
 {
-	Base64Alphabet alphabet = memchr(text, '-', len) != NULL ||
-		memchr(text, '_', len) != NULL ? BASE64_URL : BASE64_PLAIN;
-	size_t		ndigits = 0;
-	size_t		npadding = 0;
-	uint32_t	bits = 0;
+	Base64Alphabet alphabet =
+		memchr(text, '-', len) != NULL || memchr(text, '_', len) != NULL ?
+			BASE64_URL :
+			BASE64_PLAIN;
+	size_t ndigits = 0;
+	size_t npadding = 0;
+	uint32_t bits = 0;
 
 	for (size_t i = 0; i < len; i++)
 	{
-		int			digit;
+		int digit;
 
 		/* as Go's decoder: lines may be broken */
 		if (text[i] == '\r' || text[i] == '\n')

@@ -1,6 +1,6 @@
 /*
  * jsonout.c
- *	  From a message on the wire to JSON.
+ *    From a message on the wire to JSON.
  *
  * The response may be large, so it is not unpacked: that would copy every
  * value.  This file reads the protobuf bytes themselves.  For each message it
@@ -29,23 +29,23 @@
 /* a field with its value, one of the two by its wire type */
 typedef struct WireField
 {
-	uint32_t	id;
-	unsigned	wire_type;
-	uint64_t	number;
-	Bytes		bytes;
+	uint32_t id;
+	unsigned wire_type;
+	uint64_t number;
+	Bytes bytes;
 } WireField;
 
 /* where a field begins in its message */
 typedef struct FieldPosition
 {
-	const uint8_t *first;		/* NULL: the field is not there */
-	uint32_t	count;
+	const uint8_t *first; /* NULL: the field is not there */
+	uint32_t count;
 } FieldPosition;
 
 static bool put_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 						unsigned depth, Buf *out);
 static bool find_positions(const ProtobufCMessageDescriptor *type, Bytes wire,
-						FieldPosition *positions);
+						   FieldPosition *positions);
 static bool next_field(Cursor *cur, WireField *field);
 static bool last_value(const ProtobufCFieldDescriptor *field,
 					   const FieldPosition *position, const uint8_t *end,
@@ -53,8 +53,8 @@ static bool last_value(const ProtobufCFieldDescriptor *field,
 static bool is_shown(const ProtobufCFieldDescriptor *field,
 					 const WireField *value);
 static bool put_array(const ProtobufCFieldDescriptor *field,
-					  const FieldPosition *position, const uint8_t *end, unsigned depth,
-					  Buf *out);
+					  const FieldPosition *position, const uint8_t *end,
+					  unsigned depth, Buf *out);
 static bool put_value(const ProtobufCFieldDescriptor *field,
 					  const WireField *value, unsigned depth, Buf *out);
 static void put_enum(const ProtobufCEnumDescriptor *type, int value, Buf *out);
@@ -77,9 +77,9 @@ static bool
 put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 			Buf *out)
 {
-	FieldPosition		positions[MAX_FIELDS] = {{NULL, 0}};
+	FieldPosition positions[MAX_FIELDS] = {{NULL, 0}};
 	const uint8_t *end = cursor_make(wire).end;
-	char		separator = '{';
+	char separator = '{';
 
 	if (type->n_fields > MAX_FIELDS || depth > MAX_DEPTH ||
 		!find_positions(type, wire, positions))
@@ -87,8 +87,8 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 	for (unsigned i = 0; i < type->n_fields; i++)
 	{
 		const ProtobufCFieldDescriptor *field = &type->fields[i];
-		bool		is_repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
-		WireField	value;
+		bool is_repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
+		WireField value;
 
 		if (positions[i].count == 0)
 			continue;
@@ -104,7 +104,7 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
 		jsontext_put_string(out, bytes_from_cstr(field->name));
 		buf_put_u8(out, ':');
 		if (!(is_repeated ? put_array(field, &positions[i], end, depth, out) :
-			  put_value(field, &value, depth, out)))
+							put_value(field, &value, depth, out)))
 			return false;
 	}
 	if (separator == '{')
@@ -118,16 +118,17 @@ put_message(const ProtobufCMessageDescriptor *type, Bytes wire, unsigned depth,
  * often.
  */
 static bool
-find_positions(const ProtobufCMessageDescriptor *type, Bytes wire, FieldPosition *positions)
+find_positions(const ProtobufCMessageDescriptor *type, Bytes wire,
+			   FieldPosition *positions)
 {
-	Cursor		cur = cursor_make(wire);
+	Cursor cur = cursor_make(wire);
 
 	while (cursor_left(&cur) > 0)
 	{
 		const uint8_t *start = cur.pos;
 		const ProtobufCFieldDescriptor *known;
-		WireField	field;
-		FieldPosition	   *position;
+		WireField field;
+		FieldPosition *position;
 
 		if (!next_field(&cur, &field))
 			return false;
@@ -144,7 +145,7 @@ find_positions(const ProtobufCMessageDescriptor *type, Bytes wire, FieldPosition
 static bool
 next_field(Cursor *cur, WireField *field)
 {
-	uint64_t	tag;
+	uint64_t tag;
 
 	*field = (WireField) {0};
 	if (!cursor_get_varint(cur, &tag) || tag > UINT32_MAX || tag >> 3 == 0)
@@ -155,7 +156,7 @@ next_field(Cursor *cur, WireField *field)
 		return cursor_get_varint(cur, &field->number);
 	/* fixed widths do not occur in the API */
 	return field->wire_type == PBWIRE_BYTES &&
-		cursor_get_bytes(cur, &field->bytes);
+		   cursor_get_bytes(cur, &field->bytes);
 }
 
 /* If a field occurs more than once, proto3 uses the last value. */
@@ -163,9 +164,9 @@ static bool
 last_value(const ProtobufCFieldDescriptor *field, const FieldPosition *position,
 		   const uint8_t *end, WireField *value)
 {
-	Cursor		cur = {position->first, end};
-	uint32_t	seen = 0;
-	WireField	one;
+	Cursor cur = {position->first, end};
+	uint32_t seen = 0;
+	WireField one;
 
 	Assert(position->first != NULL && position->count > 0);
 	while (seen < position->count)
@@ -191,7 +192,7 @@ is_shown(const ProtobufCFieldDescriptor *field, const WireField *value)
 		(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
 		return true;
 	return value->wire_type == PBWIRE_BYTES ? value->bytes.len > 0 :
-		value->number != 0;
+											  value->number != 0;
 }
 
 /* Append all values of a repeated field, packed or not, as a JSON array. */
@@ -199,15 +200,15 @@ static bool
 put_array(const ProtobufCFieldDescriptor *field, const FieldPosition *position,
 		  const uint8_t *end, unsigned depth, Buf *out)
 {
-	Cursor		cur = {position->first, end};
-	char		separator = '[';
-	uint32_t	seen = 0;
+	Cursor cur = {position->first, end};
+	char separator = '[';
+	uint32_t seen = 0;
 
 	Assert(field->label == PROTOBUF_C_LABEL_REPEATED && position->count > 0);
 	while (seen < position->count)
 	{
-		WireField	value;
-		Cursor		packed;
+		WireField value;
+		Cursor packed;
 
 		if (!next_field(&cur, &value))
 			return false;
@@ -304,9 +305,9 @@ put_enum(const ProtobufCEnumDescriptor *type, int value, Buf *out)
 static void
 put_base64(Buf *out, Bytes bytes)
 {
-	size_t		padded = (bytes.len + 2) / 3 * 4;
-	char	   *to = (char *) buf_reserve(out, padded + 2);
-	size_t		n = 1;
+	size_t padded = (bytes.len + 2) / 3 * 4;
+	char *to = (char *) buf_reserve(out, padded + 2);
+	size_t n = 1;
 
 	to[0] = '"';
 	n += base64_encode(BASE64_PLAIN, bytes, to + 1);
@@ -320,6 +321,6 @@ static bool
 expects_bytes(const ProtobufCFieldDescriptor *field)
 {
 	return field->type == PROTOBUF_C_TYPE_MESSAGE ||
-		field->type == PROTOBUF_C_TYPE_BYTES ||
-		field->type == PROTOBUF_C_TYPE_STRING;
+		   field->type == PROTOBUF_C_TYPE_BYTES ||
+		   field->type == PROTOBUF_C_TYPE_STRING;
 }

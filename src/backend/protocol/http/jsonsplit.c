@@ -1,6 +1,6 @@
 /*
  * jsonsplit.c
- *	  Where one JSON value ends and the next begins.
+ *    Where one JSON value ends and the next begins.
  *
  * jansson parses each value afterwards and finds syntax errors.  So this file
  * only has to find the end of correct values, and to limit the size of all
@@ -45,7 +45,7 @@ jsonsplit_free(JsonSplit *split)
 JsonSplitResult
 jsonsplit_feed(JsonSplit *split, Cursor *input)
 {
-	uint8_t		c;
+	uint8_t c;
 
 	if (split->why != NULL)
 		return JSONSPLIT_BAD;
@@ -164,7 +164,7 @@ static bool
 is_number_char(uint8_t c)
 {
 	return (c >= '0' && c <= '9') || c == '-' || c == '+' || c == '.' ||
-		c == 'e' || c == 'E';
+		   c == 'e' || c == 'E';
 }
 
 /*
@@ -174,9 +174,9 @@ is_number_char(uint8_t c)
 static void
 quote_number(JsonSplit *split)
 {
-	Buf		   *value = &split->value;
-	size_t		len = value->len - split->number_at;
-	uint8_t    *number = value->data + split->number_at;
+	Buf *value = &split->value;
+	size_t len = value->len - split->number_at;
+	uint8_t *number = value->data + split->number_at;
 
 	split->in_number = false;
 	for (size_t i = 0; i < len; i++)

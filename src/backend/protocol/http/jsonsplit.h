@@ -1,6 +1,6 @@
 /*
  * jsonsplit.h
- *	  Where one JSON value ends and the next begins.
+ *    Where one JSON value ends and the next begins.
  *
  * The body of a stream is a sequence of JSON objects, in pieces of any size.
  * This file cuts out the objects, and limits their depth, values and bytes
@@ -27,30 +27,30 @@
 
 typedef enum JsonSplitResult
 {
-	JSONSPLIT_MORE,				/* all input taken */
-	JSONSPLIT_VALUE,			/* an object is complete in value */
-	JSONSPLIT_BAD				/* split->why; no more can be read */
+	JSONSPLIT_MORE,	 /* all input taken */
+	JSONSPLIT_VALUE, /* an object is complete in value */
+	JSONSPLIT_BAD	 /* split->why; no more can be read */
 } JsonSplitResult;
 
 typedef struct JsonSplit
 {
 	/* set by jsonsplit_init() */
-	size_t		max_bytes;
-	uint32_t	max_values;
+	size_t max_bytes;
+	uint32_t max_values;
 
 	/*
 	 * The object so far; on the heap.  Integers of 19 digits and more are put
 	 * into quotes, because jansson has no unsigned 64-bit numbers.
 	 */
-	Buf			value;
+	Buf value;
 	const char *why;
-	bool		is_too_large;	/* why is that one: more than max_bytes */
-	uint32_t	depth;
-	uint32_t	nvalues;
-	size_t		number_at;		/* where the number under way begins */
-	bool		in_number;
-	bool		in_string;
-	bool		is_escaped;
+	bool is_too_large; /* why is that one: more than max_bytes */
+	uint32_t depth;
+	uint32_t nvalues;
+	size_t number_at; /* where the number under way begins */
+	bool in_number;
+	bool in_string;
+	bool is_escaped;
 } JsonSplit;
 
 /* most bytes of a message in JSON */
@@ -73,4 +73,4 @@ extern void jsonsplit_next(JsonSplit *split);
 /* true if no part of a further value has come */
 extern bool jsonsplit_is_between(const JsonSplit *split);
 
-#endif							/* PROTOCOL_HTTP_JSONSPLIT_H */
+#endif /* PROTOCOL_HTTP_JSONSPLIT_H */

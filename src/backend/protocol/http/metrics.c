@@ -1,7 +1,7 @@
 /*
  * metrics.c
- *	  /metrics: counters and present values of the server, in the text format of
- *	  Prometheus.
+ *    /metrics: counters and present values of the server, in the text format of
+ *    Prometheus.
  *
  * Names are etcd's where they mean the same, claviger_... otherwise
  * (doc/operations, Health and metrics).  Everything comes from shared memory,
@@ -29,18 +29,18 @@ typedef struct GaugeSource
 {
 	const StoreVersion *v;
 	const RaftStatus *status;
-	uint32_t	slots[SLOT_DEAD + 1];	/* backends by state */
-	uint64_t	connections;
-	uint64_t	streams;
-	uint64_t	watches;
-	uint64_t	reads;			/* processes that have a version pinned */
+	uint32_t slots[SLOT_DEAD + 1]; /* backends by state */
+	uint64_t connections;
+	uint64_t streams;
+	uint64_t watches;
+	uint64_t reads; /* processes that have a version pinned */
 } GaugeSource;
 
 typedef struct Gauge
 {
 	const char *name;
 	const char *help;
-	uint64_t	(*get) (const GaugeSource *s);
+	uint64_t (*get)(const GaugeSource *s);
 } Gauge;
 
 /* a gauge with one value for each of the other members */
@@ -48,20 +48,19 @@ typedef struct PeerGauge
 {
 	const char *name;
 	const char *help;
-	uint64_t	(*get) (const MemberStatus *peer);
+	uint64_t (*get)(const MemberStatus *peer);
 } PeerGauge;
 
 #define GAUGE_GET(name, expression) \
-	static uint64_t \
-	name(const GaugeSource *s) \
+	static uint64_t name(const GaugeSource *s) \
 	{ \
 		return (uint64_t) (expression); \
 	}
 
 GAUGE_GET(get_has_leader, atomic_load(&s->status->leader_id) != 0)
 GAUGE_GET(get_is_leader, atomic_load(&s->status->leader_id) != 0 &&
-		  atomic_load(&s->status->leader_id) ==
-		  atomic_load(&s->status->member_id))
+							 atomic_load(&s->status->leader_id) ==
+								 atomic_load(&s->status->member_id))
 GAUGE_GET(get_is_learner, atomic_load(&s->status->is_learner))
 GAUGE_GET(get_committed, atomic_load(&s->status->commit_index))
 GAUGE_GET(get_applied, s->v->applied_index)
@@ -98,8 +97,8 @@ GAUGE_GET(get_max_connections, control_sizes()->max_connections)
 static uint64_t
 get_watch_streams(const GaugeSource *s)
 {
-	RpcStats	stats;
-	uint64_t	ended = 0;
+	RpcStats stats;
+	uint64_t ended = 0;
 
 	rpcstats_get(RPC_WATCH_WATCH, &stats);
 	for (int code = 0; code < RPCSTATS_CODES; code++)
@@ -111,54 +110,93 @@ get_watch_streams(const GaugeSource *s)
 static uint64_t
 get_pending(const GaugeSource *s)
 {
-	uint64_t	last = atomic_load(&s->status->last_index);
+	uint64_t last = atomic_load(&s->status->last_index);
 
 	return last > s->v->applied_index ? last - s->v->applied_index : 0;
 }
 
 static const Gauge gauges[] = {
-	{"etcd_server_has_leader", "Whether a leader is known: 1 or 0.", get_has_leader},
-	{"etcd_server_is_leader", "Whether this member is the leader: 1 or 0.", get_is_leader},
-	{"etcd_server_is_learner", "Whether this member is a learner: 1 or 0.", get_is_learner},
-	{"etcd_server_proposals_committed_total", "Index of the last committed entry of the log.", get_committed},
-	{"etcd_server_proposals_applied_total", "Index of the last applied entry of the log.", get_applied},
-	{"etcd_server_proposals_pending", "Entries in the log that are not applied.", get_pending},
+	{"etcd_server_has_leader", "Whether a leader is known: 1 or 0.",
+	 get_has_leader},
+	{"etcd_server_is_leader", "Whether this member is the leader: 1 or 0.",
+	 get_is_leader},
+	{"etcd_server_is_learner", "Whether this member is a learner: 1 or 0.",
+	 get_is_learner},
+	{"etcd_server_proposals_committed_total",
+	 "Index of the last committed entry of the log.", get_committed},
+	{"etcd_server_proposals_applied_total",
+	 "Index of the last applied entry of the log.", get_applied},
+	{"etcd_server_proposals_pending",
+	 "Entries in the log that are not applied.", get_pending},
 	{"etcd_server_quota_backend_bytes", "Quota on stored bytes.", get_quota},
 	/*
 	 * Usual alerts compare the first value with the quota, and the second with
 	 * the first.  So both are the bytes that the quota counts; the size of the
 	 * table files does not matter for it.
 	 */
-	{"etcd_mvcc_db_total_size_in_bytes", "Bytes that the quota counts: keys, values, headers and leases.", get_bytes_in_use},
+	{"etcd_mvcc_db_total_size_in_bytes",
+	 "Bytes that the quota counts: keys, values, headers and leases.",
+	 get_bytes_in_use},
 	{"etcd_mvcc_db_total_size_in_use_in_bytes", "The same.", get_bytes_in_use},
-	{"etcd_debugging_mvcc_db_total_size_in_bytes", "The same, as etcd 3.3 called it.", get_bytes_in_use},
-	{"claviger_quota_claimed_bytes", "Bytes that the quota counts for users without the role root: each key with its later tombstone.", get_claimed},
-	{"claviger_disk_size_bytes", "Size of the file system of the data directory; 0 if it is not known.", get_disk},
-	{"claviger_disk_free_bytes", "Bytes of it that the server can still use.", get_disk_free},
-	{"claviger_tables_bytes", "Size of the tables on disk, log files of Berkeley DB included.", get_tables_bytes},
-	{"etcd_mvcc_db_open_read_transactions", "Processes that are reading a version of the store, this one included.", get_reads},
-	{"etcd_debugging_mvcc_current_revision", "Revision of the store.", get_revision},
-	{"etcd_debugging_mvcc_compact_revision", "Revision of the last compaction.", get_compacted},
-	{"etcd_debugging_auth_revision", "Revision of users and roles.", get_auth_revision},
-	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.", get_live_keys},
-	{"claviger_store_used_bytes", "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.", get_store_used},
-	{"claviger_store_retired_bytes", "Bytes of it that nobody can reach any more, but readers that began earlier.", get_store_retired},
-	{"claviger_store_response_bytes", "Bytes of it in responses that their backends have not taken.", get_store_responses},
-	{"claviger_store_data_limit_bytes", "Used bytes, without retired ones and responses, at which this member refuses writes.", get_store_limit},
-	{"claviger_store_full", "1 while this member refuses writes for lack of memory.", get_store_full},
-	{"claviger_store_keys", "Keys in the index; deleted ones until they are compacted.", get_keys},
-	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.", get_auth_enabled},
+	{"etcd_debugging_mvcc_db_total_size_in_bytes",
+	 "The same, as etcd 3.3 called it.", get_bytes_in_use},
+	{"claviger_quota_claimed_bytes",
+	 "Bytes that the quota counts for users without the role root: each key with its later tombstone.",
+	 get_claimed},
+	{"claviger_disk_size_bytes",
+	 "Size of the file system of the data directory; 0 if it is not known.",
+	 get_disk},
+	{"claviger_disk_free_bytes", "Bytes of it that the server can still use.",
+	 get_disk_free},
+	{"claviger_tables_bytes",
+	 "Size of the tables on disk, log files of Berkeley DB included.",
+	 get_tables_bytes},
+	{"etcd_mvcc_db_open_read_transactions",
+	 "Processes that are reading a version of the store, this one included.",
+	 get_reads},
+	{"etcd_debugging_mvcc_current_revision", "Revision of the store.",
+	 get_revision},
+	{"etcd_debugging_mvcc_compact_revision", "Revision of the last compaction.",
+	 get_compacted},
+	{"etcd_debugging_auth_revision", "Revision of users and roles.",
+	 get_auth_revision},
+	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.",
+	 get_live_keys},
+	{"claviger_store_used_bytes",
+	 "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.",
+	 get_store_used},
+	{"claviger_store_retired_bytes",
+	 "Bytes of it that nobody can reach any more, but readers that began earlier.",
+	 get_store_retired},
+	{"claviger_store_response_bytes",
+	 "Bytes of it in responses that their backends have not taken.",
+	 get_store_responses},
+	{"claviger_store_data_limit_bytes",
+	 "Used bytes, without retired ones and responses, at which this member refuses writes.",
+	 get_store_limit},
+	{"claviger_store_full",
+	 "1 while this member refuses writes for lack of memory.", get_store_full},
+	{"claviger_store_keys",
+	 "Keys in the index; deleted ones until they are compacted.", get_keys},
+	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.",
+	 get_auth_enabled},
 	{"claviger_users", "Users.", get_users},
 	{"claviger_roles", "Roles.", get_roles},
 	{"claviger_leases", "Leases.", get_leases},
-	{"claviger_members", "Members of the cluster, learners included.", get_members},
+	{"claviger_members", "Members of the cluster, learners included.",
+	 get_members},
 	{"claviger_raft_term", "Term of the member.", get_term},
 	{"etcd_debugging_mvcc_watcher_total", "Watches.", get_watches},
-	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", get_watch_streams},
+	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.",
+	 get_watch_streams},
 	{"claviger_streams", "Requests and streams that are open.", get_streams},
-	{"claviger_watch_ranges", "Ranges of keys that connections watch.", get_watch_ranges},
-	{"claviger_open_connections", "Connections that are served, those for metrics and the console included.", get_connections},
-	{"claviger_max_connections", "Setting max_connections.", get_max_connections},
+	{"claviger_watch_ranges", "Ranges of keys that connections watch.",
+	 get_watch_ranges},
+	{"claviger_open_connections",
+	 "Connections that are served, those for metrics and the console included.",
+	 get_connections},
+	{"claviger_max_connections", "Setting max_connections.",
+	 get_max_connections},
 };
 
 static void count_slots(GaugeSource *s);
@@ -166,20 +204,21 @@ static void put_gauges(Buf *out, const GaugeSource *s);
 static void put_names(Buf *out, const GaugeSource *s);
 static void put_alarms(Buf *out, const GaugeSource *s);
 static void put_peers(Buf *out, const GaugeSource *s);
-static void put_peer_gauge(Buf *out, const GaugeSource *s, const PeerGauge *gauge);
+static void put_peer_gauge(Buf *out, const GaugeSource *s,
+						   const PeerGauge *gauge);
 static void put_connections(Buf *out, const GaugeSource *s);
 static void put_counters(Buf *out);
 static void put_module_counters(Buf *out);
 static void put_versions(Buf *out);
 static void put_rpcs(Buf *out);
 static void put_rpc_counter(Buf *out, const char *name, const char *help,
-							uint64_t (*get) (const RpcStats *stats));
+							uint64_t (*get)(const RpcStats *stats));
 static void put_rpc_handled(Buf *out);
 
 void
 metrics_write(Buf *out)
 {
-	GaugeSource		s = {.v = store_pin(), .status = raftstatus_get()};
+	GaugeSource s = {.v = store_pin(), .status = raftstatus_get()};
 
 	count_slots(&s);
 	put_gauges(out, &s);
@@ -206,20 +245,21 @@ count_slots(GaugeSource *s)
 	for (uint32_t i = 0; i < control_sizes()->nslots; i++)
 	{
 		const ProcSlot *slot = control_slot((int) i);
-		uint32_t	state = atomic_load_explicit(&slot->state,
-												 memory_order_relaxed);
+		uint32_t state =
+			atomic_load_explicit(&slot->state, memory_order_relaxed);
 
 		if (state > SLOT_DEAD || state == SLOT_FREE)
 			continue;
 		s->slots[state]++;
-		s->connections += atomic_load_explicit(&slot->protocol,
-											   memory_order_relaxed) != SLOT_PROTOCOL_UNKNOWN;
-		s->reads += atomic_load_explicit(&slot->pin.epoch,
-										 memory_order_relaxed) != 0;
-		s->watches += atomic_load_explicit(&slot->nwatches,
-										   memory_order_relaxed);
-		s->streams += atomic_load_explicit(&slot->nstreams,
-										   memory_order_relaxed);
+		s->connections +=
+			atomic_load_explicit(&slot->protocol, memory_order_relaxed) !=
+			SLOT_PROTOCOL_UNKNOWN;
+		s->reads +=
+			atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0;
+		s->watches +=
+			atomic_load_explicit(&slot->nwatches, memory_order_relaxed);
+		s->streams +=
+			atomic_load_explicit(&slot->nstreams, memory_order_relaxed);
 	}
 }
 
@@ -269,7 +309,8 @@ put_alarms(Buf *out, const GaugeSource *s)
 	metrics_put_head(out, "etcd_debugging_server_alarms", "gauge",
 					 "Whether an alarm is on, for any member: 1 or 0.");
 	for (size_t i = 0; i < lengthof(types); i++)
-		buf_printf(out, "etcd_debugging_server_alarms{server_id=\"%" PRIx64
+		buf_printf(out,
+				   "etcd_debugging_server_alarms{server_id=\"%" PRIx64
 				   "\",alarm_type=\"%s\"} %d\n",
 				   atomic_load(&s->status->member_id), alarm_name(types[i]),
 				   alarm_is_on(s->v, types[i]));
@@ -285,8 +326,11 @@ static void
 put_peers(Buf *out, const GaugeSource *s)
 {
 	static const PeerGauge peer_gauges[] = {
-		{"etcd_network_active_peers", "Whether this member reaches the other one: 1 or 0.", get_is_connected},
-		{"claviger_peer_lag_entries", "Log entries by which the other member is behind.", member_lag},
+		{"etcd_network_active_peers",
+		 "Whether this member reaches the other one: 1 or 0.",
+		 get_is_connected},
+		{"claviger_peer_lag_entries",
+		 "Log entries by which the other member is behind.", member_lag},
 	};
 
 	if (s->v->members.nitems <= 1)
@@ -298,17 +342,19 @@ put_peers(Buf *out, const GaugeSource *s)
 static void
 put_peer_gauge(Buf *out, const GaugeSource *s, const PeerGauge *gauge)
 {
-	uint64_t	own_id = atomic_load(&s->status->member_id);
+	uint64_t own_id = atomic_load(&s->status->member_id);
 
 	metrics_put_head(out, gauge->name, "gauge", gauge->help);
 	for (size_t i = 0; i < lengthof(s->status->members); i++)
 	{
 		const MemberStatus *peer = &s->status->members[i];
-		uint64_t	id = atomic_load(&peer->id);
+		uint64_t id = atomic_load(&peer->id);
 
 		if (id != 0 && id != own_id)
-			buf_printf(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %"
-					   PRIu64 "\n", gauge->name, own_id, id, gauge->get(peer));
+			buf_printf(out,
+					   "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64
+					   "\"} %" PRIu64 "\n",
+					   gauge->name, own_id, id, gauge->get(peer));
 	}
 }
 
@@ -317,8 +363,9 @@ put_connections(Buf *out, const GaugeSource *s)
 {
 	static const char name[] = "claviger_processes";
 
-	metrics_put_head(out, name, "gauge",
-					 "Processes with a slot: one for each connection, and those of the server itself.");
+	metrics_put_head(
+		out, name, "gauge",
+		"Processes with a slot: one for each connection, and those of the server itself.");
 	buf_printf(out, "%s{state=\"starting\"} %u\n", name,
 			   s->slots[SLOT_STARTING]);
 	buf_printf(out, "%s{state=\"handshake\"} %u\n", name,
@@ -335,8 +382,8 @@ put_counters(Buf *out)
 	static const struct
 	{
 		const char *name;
-		CounterId	id;
-	}			older[] = {
+		CounterId id;
+	} older[] = {
 		{"etcd_debugging_mvcc_put_total", COUNTER_PUTS},
 		{"etcd_debugging_mvcc_delete_total", COUNTER_DELETES},
 		{"etcd_debugging_mvcc_txn_total", COUNTER_TXNS},
@@ -365,9 +412,10 @@ put_module_counters(Buf *out)
 
 	for (uint32_t i = 0; (counter = namedcounter_get(i)) != NULL; i++)
 	{
-		char		name[160];
+		char name[160];
 
-		snprintf(name, sizeof(name), "claviger_module_%s_%s", counter->module, counter->name);
+		snprintf(name, sizeof(name), "claviger_module_%s_%s", counter->module,
+				 counter->name);
 		metrics_put_head(out, name, "counter", "Counted by the module.");
 		buf_printf(out, "%s %" PRIu64 "\n", name, atomic_load(&counter->value));
 	}
@@ -396,10 +444,10 @@ put_rpcs(Buf *out)
 {
 	put_rpc_counter(out, "grpc_server_started_total",
 					"Calls begun, in JSON too.", get_started);
-	put_rpc_counter(out, "grpc_server_msg_received_total",
-					"Messages received.", get_received);
-	put_rpc_counter(out, "grpc_server_msg_sent_total",
-					"Messages sent.", get_sent);
+	put_rpc_counter(out, "grpc_server_msg_received_total", "Messages received.",
+					get_received);
+	put_rpc_counter(out, "grpc_server_msg_sent_total", "Messages sent.",
+					get_sent);
 	put_rpc_handled(out);
 }
 
@@ -409,35 +457,39 @@ put_versions(Buf *out)
 {
 	static const char name[] = "etcd_server_client_requests_total";
 
-	metrics_put_head(out, name, "counter",
-					 "Requests begun, by the version of the API that the client names.");
+	metrics_put_head(
+		out, name, "counter",
+		"Requests begun, by the version of the API that the client names.");
 	for (uint32_t i = 0; i < 2 * RPCSTATS_VERSIONS; i++)
 	{
-		bool		is_stream = i % 2 == 1;
-		uint64_t	n = rpcstats_get_version(i / 2, is_stream);
+		bool is_stream = i % 2 == 1;
+		uint64_t n = rpcstats_get_version(i / 2, is_stream);
 
 		if (n > 0)
-			buf_printf(out, "%s{type=\"%s\",client_api_version=\"%s\"} %"
-					   PRIu64 "\n", name, is_stream ? "stream" : "unary",
-					   rpcstats_version_name(i / 2), n);
+			buf_printf(
+				out, "%s{type=\"%s\",client_api_version=\"%s\"} %" PRIu64 "\n",
+				name, is_stream ? "stream" : "unary",
+				rpcstats_version_name(i / 2), n);
 	}
 }
 
 /* Write a metric with one line for each RPC; get() chooses the number. */
 static void
 put_rpc_counter(Buf *out, const char *name, const char *help,
-				uint64_t (*get) (const RpcStats *stats))
+				uint64_t (*get)(const RpcStats *stats))
 {
 	metrics_put_head(out, name, "counter", help);
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		const RpcInfo *rpc = rpc_info(id);
-		RpcStats	stats;
+		RpcStats stats;
 
 		rpcstats_get(id, &stats);
-		buf_printf(out, "%s{grpc_method=\"%s\",grpc_service=\"%s\","
-				   "grpc_type=\"%s\"} %" PRIu64 "\n", name, rpc->method,
-				   rpc->service, metrics_kind_name(rpc->kind), get(&stats));
+		buf_printf(out,
+				   "%s{grpc_method=\"%s\",grpc_service=\"%s\","
+				   "grpc_type=\"%s\"} %" PRIu64 "\n",
+				   name, rpc->method, rpc->service,
+				   metrics_kind_name(rpc->kind), get(&stats));
 	}
 }
 
@@ -450,7 +502,7 @@ put_rpc_handled(Buf *out)
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		const RpcInfo *rpc = rpc_info(id);
-		RpcStats	stats;
+		RpcStats stats;
 
 		rpcstats_get(id, &stats);
 		for (int code = 0; code < RPCSTATS_CODES; code++)
@@ -461,7 +513,8 @@ put_rpc_handled(Buf *out)
 			 */
 			if (stats.handled[code] == 0 && code != 0)
 				continue;
-			buf_printf(out, "grpc_server_handled_total{grpc_code=\"%s\","
+			buf_printf(out,
+					   "grpc_server_handled_total{grpc_code=\"%s\","
 					   "grpc_method=\"%s\",grpc_service=\"%s\","
 					   "grpc_type=\"%s\"} %" PRIu64 "\n",
 					   rpcstats_code_name(code), rpc->method, rpc->service,

@@ -1,6 +1,6 @@
 /*
  * metrics.h
- *	  /metrics and /debug/vars: for the files that write them.
+ *    /metrics and /debug/vars: for the files that write them.
  */
 #ifndef PROTOCOL_HTTP_METRICS_H
 #define PROTOCOL_HTTP_METRICS_H
@@ -39,4 +39,4 @@ extern void metrics_write_archive(Buf *out);
 /* vars.c: the JSON object of /debug/vars */
 extern void vars_write(Buf *out);
 
-#endif							/* PROTOCOL_HTTP_METRICS_H */
+#endif /* PROTOCOL_HTTP_METRICS_H */

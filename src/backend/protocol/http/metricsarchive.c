@@ -1,6 +1,6 @@
 /*
  * metricsarchive.c
- *	  claviger_archive_...: how far the archive is, and whether it has a gap.
+ *    claviger_archive_...: how far the archive is, and whether it has a gap.
  */
 #include "server.h"
 
@@ -11,20 +11,23 @@
 #include "metrics.h"
 #include "storage/ipc/raftstatus.h"
 
-static void put(Buf *out, const char *name, const char *type, const char *help, double value);
+static void put(Buf *out, const char *name, const char *type, const char *help,
+				double value);
 
 void
 metrics_write_archive(Buf *out)
 {
 	const ArchiveStatus *status = &raftstatus_get()->archive;
-	int64_t		since_ms = status->pending_since_ms;
+	int64_t since_ms = status->pending_since_ms;
 
 	if (status->timeline == 0)
 		return;
 	put(out, "claviger_archive_index", "gauge",
-		"Index of the last entry in the archive.", (double) status->archived_index);
+		"Index of the last entry in the archive.",
+		(double) status->archived_index);
 	put(out, "claviger_archive_pending_bytes", "gauge",
-		"Bytes in the data directory that wait for the archive.", (double) status->pending_bytes);
+		"Bytes in the data directory that wait for the archive.",
+		(double) status->pending_bytes);
 	put(out, "claviger_archive_lag_seconds", "gauge",
 		"Age of the oldest entry that waits for the archive.",
 		since_ms == 0 ? 0 : (double) (clock_realtime_ms() - since_ms) / 1e3);
@@ -36,7 +39,8 @@ metrics_write_archive(Buf *out)
 }
 
 static void
-put(Buf *out, const char *name, const char *type, const char *help, double value)
+put(Buf *out, const char *name, const char *type, const char *help,
+	double value)
 {
 	metrics_put_head(out, name, type, help);
 	buf_printf(out, "%s %.15g\n", name, value);

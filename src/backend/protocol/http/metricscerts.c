@@ -1,7 +1,7 @@
 /*
  * metricscerts.c
- *	  claviger_certificate_...: until when certificates and revocation lists are
- *	  valid.
+ *    claviger_certificate_...: until when certificates and revocation lists are
+ *    valid.
  *
  * The dates are those of the certificates in use.  These differ from the files
  * while a new file is invalid, so the postmaster publishes the dates.
@@ -34,8 +34,9 @@ put_certificates(Buf *out, const CertExpiry *validity)
 {
 	static const char name[] = "claviger_certificate_expiry_time_seconds";
 
-	metrics_put_head(out, name, "gauge",
-					 "When a certificate in force expires, in seconds since 1970.");
+	metrics_put_head(
+		out, name, "gauge",
+		"When a certificate in force expires, in seconds since 1970.");
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
 		const ValidityDate *date = &validity->dates[i];
@@ -53,8 +54,9 @@ put_certificates(Buf *out, const CertExpiry *validity)
 static void
 put_lists(Buf *out, const CertExpiry *validity)
 {
-	static const char name[] = "claviger_revocation_list_next_update_time_seconds";
-	bool		has_head = false;
+	static const char name[] =
+		"claviger_revocation_list_next_update_time_seconds";
+	bool has_head = false;
 
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
@@ -63,8 +65,9 @@ put_lists(Buf *out, const CertExpiry *validity)
 		if (!date->is_list)
 			continue;
 		if (!has_head)
-			metrics_put_head(out, name, "gauge",
-							 "When a revocation list is to be replaced, in seconds since 1970; it stays in force.");
+			metrics_put_head(
+				out, name, "gauge",
+				"When a revocation list is to be replaced, in seconds since 1970; it stays in force.");
 		has_head = true;
 		buf_printf(out, "%s{setting=\"%s\"", name, date->setting);
 		put_label(out, "issuer", date->subject);

@@ -1,6 +1,6 @@
 /*
  * metricspeers.c
- *	  What the connections between members have carried, and how they failed.
+ *    What the connections between members have carried, and how they failed.
  *
  * The bytes are those of the frames on streams, without TLS, keepalives and
  * calls.
@@ -15,21 +15,31 @@ typedef struct TrafficCounter
 {
 	const char *name;
 	const char *help;
-	const char *label;			/* for the other member; NULL: both are named */
-	size_t		offset;			/* in PeerTraffic */
+	const char *label; /* for the other member; NULL: both are named */
+	size_t offset;	   /* in PeerTraffic */
 } TrafficCounter;
 
 static const TrafficCounter counters[] = {
-	{"etcd_network_peer_sent_bytes_total", "Bytes sent to the other member.", "To", offsetof(PeerTraffic, sent_bytes)},
-	{"etcd_network_peer_received_bytes_total", "Bytes received from the other member.", "From", offsetof(PeerTraffic, received_bytes)},
-	{"etcd_network_peer_sent_failures_total", "Messages that found no connection.", "To", offsetof(PeerTraffic, sent_failures)},
-	{"etcd_network_peer_received_failures_total", "Messages that were not valid.", "From", offsetof(PeerTraffic, received_failures)},
-	{"etcd_network_disconnected_peers_total", "Connections to the other member that have ended.", NULL, offsetof(PeerTraffic, disconnects)},
+	{"etcd_network_peer_sent_bytes_total", "Bytes sent to the other member.",
+	 "To", offsetof(PeerTraffic, sent_bytes)},
+	{"etcd_network_peer_received_bytes_total",
+	 "Bytes received from the other member.", "From",
+	 offsetof(PeerTraffic, received_bytes)},
+	{"etcd_network_peer_sent_failures_total",
+	 "Messages that found no connection.", "To",
+	 offsetof(PeerTraffic, sent_failures)},
+	{"etcd_network_peer_received_failures_total",
+	 "Messages that were not valid.", "From",
+	 offsetof(PeerTraffic, received_failures)},
+	{"etcd_network_disconnected_peers_total",
+	 "Connections to the other member that have ended.", NULL,
+	 offsetof(PeerTraffic, disconnects)},
 };
 
-static void put_value(Buf *out, const char *name, const char *type, const char *help,
-					  uint64_t value);
-static void put_traffic(Buf *out, const RaftStatus *status, const TrafficCounter *counter);
+static void put_value(Buf *out, const char *name, const char *type,
+					  const char *help, uint64_t value);
+static void put_traffic(Buf *out, const RaftStatus *status,
+						const TrafficCounter *counter);
 
 void
 metrics_write_peers(Buf *out)
@@ -40,24 +50,28 @@ metrics_write_peers(Buf *out)
 	put_value(out, "claviger_peer_failed_handshakes_total", "counter",
 			  "Peer connections that failed before their hello was answered.",
 			  peers->failed_handshakes);
-	put_value(out, "claviger_peer_refused_hellos_total", "counter",
-			  "Peer connections that this member or the other side has refused.",
-			  peers->refused_hellos);
-	put_value(out, "claviger_peer_other_cluster", "gauge",
-			  "Whether this member has lately met a member of another cluster: 1 or 0.",
-			  peers->other_cluster_id != 0);
+	put_value(
+		out, "claviger_peer_refused_hellos_total", "counter",
+		"Peer connections that this member or the other side has refused.",
+		peers->refused_hellos);
+	put_value(
+		out, "claviger_peer_other_cluster", "gauge",
+		"Whether this member has lately met a member of another cluster: 1 or 0.",
+		peers->other_cluster_id != 0);
 	if (!peers->has_peers)
 		return;
 	if (peers->valid_until_s > 0)
-		put_value(out, "claviger_peer_certificate_expiry_time_seconds", "gauge",
-				  "When the first certificate of the peer settings expires, in seconds since 1970.",
-				  (uint64_t) peers->valid_until_s);
+		put_value(
+			out, "claviger_peer_certificate_expiry_time_seconds", "gauge",
+			"When the first certificate of the peer settings expires, in seconds since 1970.",
+			(uint64_t) peers->valid_until_s);
 	for (size_t i = 0; i < lengthof(counters); i++)
 		put_traffic(out, status, &counters[i]);
 }
 
 static void
-put_value(Buf *out, const char *name, const char *type, const char *help, uint64_t value)
+put_value(Buf *out, const char *name, const char *type, const char *help,
+		  uint64_t value)
 {
 	metrics_put_head(out, name, type, help);
 	buf_printf(out, "%s %" PRIu64 "\n", name, value);
@@ -70,8 +84,9 @@ put_traffic(Buf *out, const RaftStatus *status, const TrafficCounter *counter)
 	for (size_t i = 0; i < lengthof(status->peers.traffic); i++)
 	{
 		const PeerTraffic *traffic = &status->peers.traffic[i];
-		const		_Atomic uint64_t *value = (const void *) ((const char *) traffic + counter->offset);
-		uint64_t	id = traffic->id;
+		const _Atomic uint64_t *value =
+			(const void *) ((const char *) traffic + counter->offset);
+		uint64_t id = traffic->id;
 
 		if (id == 0)
 			continue;
@@ -80,6 +95,7 @@ put_traffic(Buf *out, const RaftStatus *status, const TrafficCounter *counter)
 		else
 			buf_printf(out, "%s{Local=\"%" PRIx64 "\",Remote", counter->name,
 					   atomic_load(&status->member_id));
-		buf_printf(out, "=\"%" PRIx64 "\"} %" PRIu64 "\n", id, atomic_load(value));
+		buf_printf(out, "=\"%" PRIx64 "\"} %" PRIu64 "\n", id,
+				   atomic_load(value));
 	}
 }

@@ -1,11 +1,11 @@
 /*
  * metricsproc.c
- *	  process_..., os_fd_...: what the raft worker uses of the machine.
+ *    process_..., os_fd_...: what the raft worker uses of the machine.
  *
  * Of all processes it is the one that holds the store, writes the log and lives
- * as long as the server; a backend is gone with its connection.  The raft worker
- * publishes the numbers (raftworker/rusage.c).  Numbers that it does not know
- * are left out.
+ * as long as the server; a backend is gone with its connection.  The raft
+ * worker publishes the numbers (raftworker/rusage.c).  Numbers that it does not
+ * know are left out.
  */
 #include "server.h"
 
@@ -25,9 +25,9 @@ void
 metrics_write_process(Buf *out)
 {
 	const ProcessUsage *usage = &raftstatus_get()->usage;
-	int64_t		boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
-	uint64_t	nfds = atomic_load(&usage->open_fds);
-	uint64_t	max_fds = atomic_load(&usage->max_fds);
+	int64_t boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
+	uint64_t nfds = atomic_load(&usage->open_fds);
+	uint64_t max_fds = atomic_load(&usage->max_fds);
 
 	put_seconds(out, "process_cpu_seconds_total", "counter",
 				"Processor time of the raft worker.",

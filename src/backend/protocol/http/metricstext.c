@@ -1,6 +1,6 @@
 /*
  * metricstext.c
- *	  Text that all parts of /metrics write in the same way.
+ *    Text that all parts of /metrics write in the same way.
  */
 #include "server.h"
 
@@ -8,8 +8,7 @@
 #include "metrics.h"
 
 void
-metrics_put_head(Buf *out, const char *name, const char *type,
-				 const char *help)
+metrics_put_head(Buf *out, const char *name, const char *type, const char *help)
 {
 	buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }

@@ -1,7 +1,7 @@
 /*
  * metricstimes.c
- *	  The histograms of /metrics: how long requests, applied operations and
- *	  writes take.
+ *    The histograms of /metrics: how long requests, applied operations and
+ *    writes take.
  */
 #include "server.h"
 
@@ -69,17 +69,21 @@ put_maintenance(Buf *out)
 	{
 		const char *name;
 		const char *help;
-		RpcId		rpc;
-	}			rows[] = {
-		{"etcd_mvcc_hash_duration_seconds", "Time of a Hash.", RPC_MAINTENANCE_HASH},
-		{"etcd_mvcc_hash_rev_duration_seconds", "Time of a HashKV.", RPC_MAINTENANCE_HASH_KV},
-		{"etcd_disk_backend_snapshot_duration_seconds", "Time to send a snapshot.", RPC_MAINTENANCE_SNAPSHOT},
-		{"etcd_disk_backend_defrag_duration_seconds", "Time of a Defragment.", RPC_MAINTENANCE_DEFRAGMENT},
+		RpcId rpc;
+	} rows[] = {
+		{"etcd_mvcc_hash_duration_seconds", "Time of a Hash.",
+		 RPC_MAINTENANCE_HASH},
+		{"etcd_mvcc_hash_rev_duration_seconds", "Time of a HashKV.",
+		 RPC_MAINTENANCE_HASH_KV},
+		{"etcd_disk_backend_snapshot_duration_seconds",
+		 "Time to send a snapshot.", RPC_MAINTENANCE_SNAPSHOT},
+		{"etcd_disk_backend_defrag_duration_seconds", "Time of a Defragment.",
+		 RPC_MAINTENANCE_DEFRAGMENT},
 	};
 
 	for (size_t i = 0; i < lengthof(rows); i++)
 	{
-		RpcStats	stats;
+		RpcStats stats;
 
 		rpcstats_get(rows[i].rpc, &stats);
 		metrics_put_head(out, rows[i].name, "histogram", rows[i].help);
@@ -93,7 +97,7 @@ put_ranges(Buf *out)
 {
 	static const char name[] = "etcd_server_range_duration_seconds";
 
-	RpcStats	stats;
+	RpcStats stats;
 
 	rpcstats_get(RPC_KV_RANGE, &stats);
 	metrics_put_head(out, name, "histogram", "Time of a Range.");
@@ -114,18 +118,18 @@ put_requests(Buf *out)
 					 "Time from a request to its response, by its type.");
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
-		char		type[LABEL_BYTES / 2];
-		RpcStats	stats;
+		char type[LABEL_BYTES / 2];
+		RpcStats stats;
 
 		if (request_type(rpc_info(id), type, sizeof(type)) == NULL)
 			continue;
 		rpcstats_get(id, &stats);
 		for (int succeeded = 0; succeeded < 2; succeeded++)
 		{
-			char		labels[LABEL_BYTES];
+			char labels[LABEL_BYTES];
 
-			snprintf(labels, sizeof(labels), "type=\"%s\",success=\"%s\"",
-					 type, succeeded ? "true" : "false");
+			snprintf(labels, sizeof(labels), "type=\"%s\",success=\"%s\"", type,
+					 succeeded ? "true" : "false");
 			put_labelled(out, name, labels, &stats.times[succeeded]);
 		}
 	}
@@ -138,7 +142,7 @@ put_requests(Buf *out)
 static const char *
 request_type(const RpcInfo *rpc, char *text, size_t size)
 {
-	bool		is_auth = strcmp(rpc->service, "etcdserverpb.Auth") == 0;
+	bool is_auth = strcmp(rpc->service, "etcdserverpb.Auth") == 0;
 
 	if (rpc->kind != RPC_UNARY ||
 		(!is_auth && strcmp(rpc->service, "etcdserverpb.KV") != 0 &&
@@ -147,8 +151,8 @@ request_type(const RpcInfo *rpc, char *text, size_t size)
 	if (rpc->id == RPC_KV_COMPACT)
 		snprintf(text, size, "Compaction");
 	else
-		snprintf(text, size, "%s%s", is_auth &&
-				 strncmp(rpc->method, "Auth", 4) != 0 ? "Auth" : "",
+		snprintf(text, size, "%s%s",
+				 is_auth && strncmp(rpc->method, "Auth", 4) != 0 ? "Auth" : "",
 				 rpc->method);
 	return text;
 }
@@ -163,8 +167,8 @@ put_operations(Buf *out)
 					 "Time to apply an operation of the log.");
 	for (uint32_t i = 0; i < 2 * OPSTATS_KINDS; i++)
 	{
-		bool		succeeded = i % 2 == 1;
-		char		labels[LABEL_BYTES];
+		bool succeeded = i % 2 == 1;
+		char labels[LABEL_BYTES];
 		HistogramValues times;
 
 		if (opstats_name(i / 2) == NULL)
@@ -190,13 +194,14 @@ put_rpcs(Buf *out)
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		const RpcInfo *rpc = rpc_info(id);
-		char		labels[LABEL_BYTES];
-		RpcStats	stats;
+		char labels[LABEL_BYTES];
+		RpcStats stats;
 
 		rpcstats_get(id, &stats);
-		snprintf(labels, sizeof(labels), "grpc_method=\"%s\","
-				 "grpc_service=\"%s\",grpc_type=\"%s\"", rpc->method,
-				 rpc->service, metrics_kind_name(rpc->kind));
+		snprintf(labels, sizeof(labels),
+				 "grpc_method=\"%s\","
+				 "grpc_service=\"%s\",grpc_type=\"%s\"",
+				 rpc->method, rpc->service, metrics_kind_name(rpc->kind));
 		for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
 			stats.times[1].counts[i] += stats.times[0].counts[i];
 		stats.times[1].sum_us += stats.times[0].sum_us;
@@ -209,7 +214,7 @@ static void
 put_labelled(Buf *out, const char *name, const char *labels,
 			 const HistogramValues *values)
 {
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
 		n += values->counts[i];
@@ -227,8 +232,8 @@ put_buckets(Buf *out, const char *name, const char *labels, uint64_t first_us,
 			uint32_t nbuckets, const HistogramValues *values)
 {
 	const char *comma = labels[0] == '\0' ? "" : ",";
-	char		braced[LABEL_BYTES + 3] = "";
-	uint64_t	sum = 0;
+	char braced[LABEL_BYTES + 3] = "";
+	uint64_t sum = 0;
 
 	for (uint32_t i = 0; i < nbuckets; i++)
 	{

@@ -1,13 +1,13 @@
 /*
  * route.c
- *	  What an HTTP request asks for, and which file answers it.
+ *    What an HTTP request asks for, and which file answers it.
  *
- *	/v3/...              an RPC in JSON (gateway.c), if enable_grpc_gateway is on
- *	/health /livez ...   healthz.c
- *	/metrics             metrics.c
- *	/debug/vars          vars.c
- *	/version             here
- *	everything else      404
+ *  /v3/...              an RPC in JSON (gateway.c), if enable_grpc_gateway is on
+ *  /health /livez ...   healthz.c
+ *  /metrics             metrics.c
+ *  /debug/vars          vars.c
+ *  /version             here
+ *  everything else      404
  *
  * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
  * TLS the Host must be in host_whitelist: otherwise a web page could reach the
@@ -48,7 +48,7 @@
 static const struct
 {
 	const char *path;
-	RpcId		rpc;
+	RpcId rpc;
 } routes[] = {
 #define ROUTE(path, rpc) {path, rpc},
 #include "routelist.h"
@@ -94,7 +94,7 @@ static const RpcInfo *find_route(Bytes path);
 static void respond_metrics(HttpExchange *x);
 static void respond_version(HttpExchange *x);
 static void respond_written(HttpExchange *x, const char *content_type,
-						   void (*write) (Buf *out));
+							void (*write)(Buf *out));
 static void respond_not_found(HttpExchange *x);
 static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
@@ -122,7 +122,7 @@ route_create(HttpTransport *transport, const HttpHead *head)
 static void
 route_start(HttpExchange *x)
 {
-	ErrCode		refuse_with = x->transport->conn->refuse_with;
+	ErrCode refuse_with = x->transport->conn->refuse_with;
 
 	counter_add(COUNTER_HTTP_REQUESTS, 1);
 	split_target(x);
@@ -131,8 +131,8 @@ route_start(HttpExchange *x)
 	add_cors_fields(x);
 	if (refuse_with != ERR_NONE)
 		gateway_respond_error(x, err_info(refuse_with)->http_status,
-						  err_info(refuse_with)->grpc_code,
-						  err_info(refuse_with)->text);
+							  err_info(refuse_with)->grpc_code,
+							  err_info(refuse_with)->text);
 	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
 		exchange_respond(x, 200, NULL, BYTES_EMPTY);
 	else
@@ -208,7 +208,7 @@ route_destroy(HttpExchange *x)
 static void
 split_target(HttpExchange *x)
 {
-	Bytes		target = x->head->target;
+	Bytes target = x->head->target;
 	const uint8_t *mark = memchr(target.data, '?', target.len);
 
 	x->path = target;
@@ -219,10 +219,9 @@ split_target(HttpExchange *x)
 	}
 	if (bytes_has_prefix(x->path, OLD_PREFIX))
 	{
-		size_t		skip = strlen(OLD_PREFIX);
-		char	   *path = mcx_printf(x->mcx, "/v3/%.*s",
-									  (int) (x->path.len - skip),
-									  (const char *) x->path.data + skip);
+		size_t skip = strlen(OLD_PREFIX);
+		char *path = mcx_printf(x->mcx, "/v3/%.*s", (int) (x->path.len - skip),
+								(const char *) x->path.data + skip);
 
 		x->path = bytes_from_cstr(path);
 	}
@@ -243,8 +242,8 @@ check_host(HttpExchange *x)
 }
 
 /*
- * With TLS the browser compares the host with the certificate.  Only the operator
- * knows all names of an address other than loopback.
+ * With TLS the browser compares the host with the certificate.  Only the
+ * operator knows all names of an address other than loopback.
  */
 static bool
 is_allowed_host(const HttpConn *conn, Bytes host)
@@ -256,11 +255,14 @@ is_allowed_host(const HttpConn *conn, Bytes host)
 	return !conn->is_loopback || is_own_host(host);
 }
 
-/* True if no foreign DNS server decides on this host.  Browsers always send one. */
+/*
+ * True if no foreign DNS server decides on this host.  Browsers always send
+ * one.
+ */
 static bool
 is_own_host(Bytes host)
 {
-	char		name[256] = "";
+	char name[256] = "";
 	struct in6_addr address;
 
 	if (host.len == 0)
@@ -269,12 +271,12 @@ is_own_host(Bytes host)
 		return false;
 	memcpy(name, host.data, host.len);
 	return strcasecmp(name, "localhost") == 0 ||
-		inet_pton(AF_INET, name, &address) == 1 ||
-		inet_pton(AF_INET6, name, &address) == 1 ||
-		urls_have_host(guc_advertise_client_urls, name) ||
-		urls_have_host(guc_listen_client_urls, name) ||
-		urls_have_host(guc_listen_client_http_urls, name) ||
-		urls_have_host(guc_listen_metrics_urls, name);
+		   inet_pton(AF_INET, name, &address) == 1 ||
+		   inet_pton(AF_INET6, name, &address) == 1 ||
+		   urls_have_host(guc_advertise_client_urls, name) ||
+		   urls_have_host(guc_listen_client_urls, name) ||
+		   urls_have_host(guc_listen_client_http_urls, name) ||
+		   urls_have_host(guc_listen_metrics_urls, name);
 }
 
 /*
@@ -284,7 +286,7 @@ is_own_host(Bytes host)
 static void
 add_cors_fields(HttpExchange *x)
 {
-	Bytes		origin = find_field(x->head, "origin");
+	Bytes origin = find_field(x->head, "origin");
 
 	if (list_has(guc_cors, BYTES_LITERAL("*")))
 		origin = BYTES_LITERAL("*");
@@ -319,14 +321,13 @@ is_of_foreign_page(const HttpExchange *x)
 {
 	const HttpConn *conn = x->transport->conn;
 	const char *scheme = conn->is_tls ? "https://" : "http://";
-	Bytes		origin = find_field(x->head, "origin");
-	size_t		n = strlen(scheme);
+	Bytes origin = find_field(x->head, "origin");
+	size_t n = strlen(scheme);
 
 	if (origin.len == 0 || list_has(guc_cors, origin))
 		return false;
 	if (bytes_has_prefix(origin, scheme) &&
-		bytes_equal(bytes_make(origin.data + n, origin.len - n),
-					x->head->host))
+		bytes_equal(bytes_make(origin.data + n, origin.len - n), x->head->host))
 		return false;
 	return conn->has_certificate || !list_has(guc_cors, BYTES_LITERAL("*"));
 }
@@ -366,13 +367,14 @@ route_call(HttpExchange *x)
 		gateway_respond_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
 	}
 	else if (is_of_foreign_page(x))
-		gateway_respond_error(x, 403, GRPC_PERMISSION_DENIED,
-						  x->transport->conn->has_certificate ?
-						  "claviger: a page of another origin may not use the "
-						  "client certificate; if it shall, name its origin in "
-						  "cors" :
-						  "claviger: a page of an origin that cors does not "
-						  "name may not use the API");
+		gateway_respond_error(
+			x, 403, GRPC_PERMISSION_DENIED,
+			x->transport->conn->has_certificate ?
+				"claviger: a page of another origin may not use the "
+				"client certificate; if it shall, name its origin in "
+				"cors" :
+				"claviger: a page of an origin that cors does not "
+				"name may not use the API");
 	else
 		gateway_start(x, rpc);
 }
@@ -397,7 +399,7 @@ respond_metrics(HttpExchange *x)
 	if (x->transport->conn->is_for_metrics &&
 		!atomic_load(&raftstatus_get()->is_ready))
 		exchange_respond(x, 503, CONTENT_TEXT,
-						BYTES_LITERAL("the member waits for its cluster\n"));
+						 BYTES_LITERAL("the member waits for its cluster\n"));
 	else
 		respond_written(x, METRICS_CONTENT, metrics_write);
 }
@@ -405,9 +407,9 @@ respond_metrics(HttpExchange *x)
 static void
 respond_version(HttpExchange *x)
 {
-	static const char text[] =
-		"{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\""
-		ETCD_CLUSTER_VERSION "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
+	static const char text[] = "{\"etcdserver\":\"" ETCD_API_VERSION
+							   "\",\"etcdcluster\":\"" ETCD_CLUSTER_VERSION
+							   "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
 
 	if (exchange_is_read(x))
 		exchange_respond(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
@@ -416,9 +418,9 @@ respond_version(HttpExchange *x)
 /* Answer with the text that write() appends to its buffer. */
 static void
 respond_written(HttpExchange *x, const char *content_type,
-			   void (*write) (Buf *out))
+				void (*write)(Buf *out))
 {
-	Buf			out;
+	Buf out;
 
 	if (!exchange_is_read(x))
 		return;
@@ -432,7 +434,8 @@ static void
 respond_not_found(HttpExchange *x)
 {
 	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_respond(x, 404, CONTENT_TEXT, BYTES_LITERAL("404 page not found\n"));
+	exchange_respond(x, 404, CONTENT_TEXT,
+					 BYTES_LITERAL("404 page not found\n"));
 }
 
 /* ---- small things ---- */
@@ -455,8 +458,8 @@ list_has(const char *list, Bytes word)
 {
 	while (*list != '\0')
 	{
-		size_t		n = strcspn(list, ",");
-		Bytes		one = bytes_make(list, n);
+		size_t n = strcspn(list, ",");
+		Bytes one = bytes_make(list, n);
 
 		while (one.len > 0 && one.data[0] == ' ')
 			one = bytes_make(one.data + 1, one.len - 1);
@@ -473,7 +476,7 @@ list_has(const char *list, Bytes word)
 static bool
 urls_have_host(const char *urls, const char *host)
 {
-	size_t		len = strlen(host);
+	size_t len = strlen(host);
 
 	while ((urls = strstr(urls, "://")) != NULL)
 	{
@@ -495,10 +498,11 @@ host_name(Bytes host)
 	if (host.len > 0 && host.data[0] == '[')
 	{
 		end = memchr(host.data, ']', host.len);
-		return end == NULL ? host :
-			bytes_make(host.data + 1, (size_t) (end - host.data) - 1);
+		return end == NULL ?
+				   host :
+				   bytes_make(host.data + 1, (size_t) (end - host.data) - 1);
 	}
 	end = host.len == 0 ? NULL : memrchr(host.data, ':', host.len);
 	return end == NULL ? host :
-		bytes_make(host.data, (size_t) (end - host.data));
+						 bytes_make(host.data, (size_t) (end - host.data));
 }

@@ -1,6 +1,6 @@
 /*
  * routelist.h
- *	  The path of every RPC in the JSON API: ROUTE(path, rpc).
+ *    The path of every RPC in the JSON API: ROUTE(path, rpc).
  *
  * All are POST.  No include guard: expanded where
  * needed.

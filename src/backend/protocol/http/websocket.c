@@ -1,11 +1,11 @@
 /*
  * websocket.c
- *	  A connection that has become a WebSocket (RFC 6455): handshake, messages
- *	  both ways, and its end.
+ *    A connection that has become a WebSocket (RFC 6455): handshake, messages
+ *    both ways, and its end.
  *
- *	OPEN --the client's Close--> ENDED --the response ends--> OVER
- *	 | '--the response ends--> CLOSING --the client's Close--> OVER
- *	 '--the client breaks a rule--> FAILED
+ *  OPEN --the client's Close--> ENDED --the response ends--> OVER
+ *   | '--the response ends--> CLOSING --the client's Close--> OVER
+ *   '--the client breaks a rule--> FAILED
  *
  * wslay reads and writes single frames: headers, masks, lengths.  Its functions
  * for whole messages are not used, for two reasons.  They never wipe their
@@ -40,7 +40,7 @@
 
 /* RFC 6455 1.3 */
 #define ACCEPT_GUID "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
-#define KEY_BYTES 24			/* 16 in base64 */
+#define KEY_BYTES 24 /* 16 in base64 */
 #define SHA1_BYTES 20
 #define SUBPROTOCOL "Bearer"
 
@@ -52,8 +52,8 @@
 
 /* RFC 6455 7.4.1; the others are in the header */
 #define CODE_PROTOCOL_ERROR 1002
-#define CODE_NONE 1005			/* never sent */
-#define CODE_ABNORMAL 1006		/* never sent */
+#define CODE_NONE 1005	   /* never sent */
+#define CODE_ABNORMAL 1006 /* never sent */
 #define CODE_INVALID_TEXT 1007
 #define CODE_POLICY 1008
 #define CODE_TOO_BIG 1009
@@ -64,48 +64,48 @@
  */
 typedef struct Utf8
 {
-	unsigned	left;
-	uint8_t		low;
-	uint8_t		high;
+	unsigned left;
+	uint8_t low;
+	uint8_t high;
 } Utf8;
 
 struct WebSocket
 {
 	WebSocketState state;
-	OutQueue   *out;
+	OutQueue *out;
 	struct wslay_frame_context *frames;
 
 	/*
 	 * for feed(), the callback of wslay: its input, and whether all of it is
 	 * read
 	 */
-	Cursor	   *input;
-	bool		is_starved;
+	Cursor *input;
+	bool is_starved;
 
 	/* the frame that arrives, and the message that it belongs to */
-	uint64_t	frame_left;
-	bool		in_message;
-	bool		is_text;
-	Utf8		utf8;
-	uint64_t	message_bytes;	/* that its frames have announced */
-	size_t		received_bytes;
-	int64_t		message_ms;		/* when it began; at first, when ws was created */
-	bool		has_message;	/* one has come */
+	uint64_t frame_left;
+	bool in_message;
+	bool is_text;
+	Utf8 utf8;
+	uint64_t message_bytes; /* that its frames have announced */
+	size_t received_bytes;
+	int64_t message_ms; /* when it began; at first, when ws was created */
+	bool has_message;	/* one has come */
 
-	uint8_t		control[CONTROL_MAX_BYTES];
-	size_t		control_len;
-	size_t		pong_bytes;
-	unsigned	client_code;	/* of the client's Close */
-	int64_t		close_ms;		/* when the first Close came or went */
-	int64_t		heard_ms;		/* when the client last sent something */
-	bool		is_pinged;		/* since ping_ms, and not heard since */
-	int64_t		ping_ms;
+	uint8_t control[CONTROL_MAX_BYTES];
+	size_t control_len;
+	size_t pong_bytes;
+	unsigned client_code; /* of the client's Close */
+	int64_t close_ms;	  /* when the first Close came or went */
+	int64_t heard_ms;	  /* when the client last sent something */
+	bool is_pinged;		  /* since ping_ms, and not heard since */
+	int64_t ping_ms;
 };
 
 static HttpField *find_once(HttpHead *head, const char *name, bool *is_twice);
 static bool is_key(Bytes key);
-static int	take_subprotocol(HttpHead1 *head, HttpField *field,
-							 const char **why);
+static int take_subprotocol(HttpHead1 *head, HttpField *field,
+							const char **why);
 static void put_accept(Buf *out, Bytes key);
 static ssize_t feed(uint8_t *to, size_t size, int flags, void *arg);
 static ssize_t put(const uint8_t *data, size_t len, int flags, void *arg);
@@ -134,11 +134,11 @@ static bool utf8_begin(Utf8 *utf8, uint8_t c);
 int
 websocket_check_head(HttpHead1 *head1, const char **why)
 {
-	HttpHead   *head = &head1->head;
-	bool		is_twice = false;
-	HttpField  *version;
-	HttpField  *key;
-	HttpField  *protocol;
+	HttpHead *head = &head1->head;
+	bool is_twice = false;
+	HttpField *version;
+	HttpField *key;
+	HttpField *protocol;
 
 	if (!head1->wants_upgrade || !head1->names_websocket || head1->is_http10 ||
 		!bytes_equal_cstr(head->method, "GET"))
@@ -178,8 +178,8 @@ websocket_create(MemContext *mcx, const HttpHead1 *head, OutQueue *out)
 		.send_callback = put,
 		.recv_callback = feed,
 	};
-	WebSocket  *ws = mcx_alloc0(mcx, sizeof(*ws));
-	Buf			text;
+	WebSocket *ws = mcx_alloc0(mcx, sizeof(*ws));
+	Buf text;
 
 	Assert(head->head.is_websocket);
 	ws->out = out;
@@ -187,10 +187,9 @@ websocket_create(MemContext *mcx, const HttpHead1 *head, OutQueue *out)
 	if (wslay_frame_context_init(&ws->frames, &callbacks, ws) != 0)
 		elog_fatal("out of memory for a WebSocket");
 	buf_init(&text, mcx);
-	buf_printf(&text,
-			   "HTTP/1.1 101 Switching Protocols\r\n"
-			   "Upgrade: websocket\r\n"
-			   "Connection: Upgrade\r\n");
+	buf_printf(&text, "HTTP/1.1 101 Switching Protocols\r\n"
+					  "Upgrade: websocket\r\n"
+					  "Connection: Upgrade\r\n");
 	put_accept(&text, head->websocket_key);
 	if (head->has_bearer)
 		buf_printf(&text, "Sec-WebSocket-Protocol: " SUBPROTOCOL "\r\n");
@@ -210,7 +209,7 @@ websocket_destroy(WebSocket *ws)
 static HttpField *
 find_once(HttpHead *head, const char *name, bool *is_twice)
 {
-	HttpField  *found = NULL;
+	HttpField *found = NULL;
 
 	for (uint32_t i = 0; i < head->nfields; i++)
 		if (bytes_equal_cstr(head->fields[i].name, name))
@@ -226,7 +225,7 @@ static bool
 is_key(Bytes key)
 {
 	static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-		"abcdefghijklmnopqrstuvwxyz0123456789+/";
+								   "abcdefghijklmnopqrstuvwxyz0123456789+/";
 
 	if (key.len != KEY_BYTES || memcmp(key.data + KEY_BYTES - 2, "==", 2) != 0)
 		return false;
@@ -245,9 +244,9 @@ is_key(Bytes key)
 static int
 take_subprotocol(HttpHead1 *head, HttpField *field, const char **why)
 {
-	Bytes		value = field->value;
-	size_t		n = strlen(SUBPROTOCOL);
-	bool		is_twice = false;
+	Bytes value = field->value;
+	size_t n = strlen(SUBPROTOCOL);
+	bool is_twice = false;
 
 	if (value.len < n || memcmp(value.data, SUBPROTOCOL, n) != 0 ||
 		(value.len > n && value.data[n] != ',' && value.data[n] != ' '))
@@ -274,10 +273,10 @@ take_subprotocol(HttpHead1 *head, HttpField *field, const char **why)
 static void
 put_accept(Buf *out, Bytes key)
 {
-	char		text[KEY_BYTES + sizeof(ACCEPT_GUID)];
-	uint8_t		digest[SHA1_BYTES];
-	uint8_t		encoded[SHA1_BYTES / 3 * 4 + 5];
-	int			len;
+	char text[KEY_BYTES + sizeof(ACCEPT_GUID)];
+	uint8_t digest[SHA1_BYTES];
+	uint8_t encoded[SHA1_BYTES / 3 * 4 + 5];
+	int len;
 
 	len = snprintf(text, sizeof(text), "%.*s" ACCEPT_GUID, (int) key.len,
 				   (const char *) key.data);
@@ -303,7 +302,7 @@ bool
 websocket_next(WebSocket *ws, Cursor *input, Bytes *piece)
 {
 	struct wslay_frame_iocb frame = {.fin = 0};
-	ssize_t		n;
+	ssize_t n;
 
 	*piece = BYTES_EMPTY;
 	if ((ws->state != WEBSOCKET_OPEN && ws->state != WEBSOCKET_CLOSING) ||
@@ -332,10 +331,9 @@ websocket_next(WebSocket *ws, Cursor *input, Bytes *piece)
 static ssize_t
 feed(uint8_t *to, size_t size, int flags, void *arg)
 {
-	WebSocket  *ws = arg;
-	size_t		n = ws->input == NULL ? 0 : size_min(size,
-													 cursor_left(ws->input));
-	Bytes		data;
+	WebSocket *ws = arg;
+	size_t n = ws->input == NULL ? 0 : size_min(size, cursor_left(ws->input));
+	Bytes data;
 
 	if (n == 0 || !cursor_get_raw(ws->input, n, &data))
 	{
@@ -370,10 +368,10 @@ take_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 static bool
 begin_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 {
-	uint64_t	max_bytes = json_max_bytes();
-	bool		is_known = frame->opcode <= WSLAY_BINARY_FRAME ||
-		(frame->opcode >= WSLAY_CONNECTION_CLOSE &&
-		 frame->opcode <= WSLAY_PONG);
+	uint64_t max_bytes = json_max_bytes();
+	bool is_known = frame->opcode <= WSLAY_BINARY_FRAME ||
+					(frame->opcode >= WSLAY_CONNECTION_CLOSE &&
+					 frame->opcode <= WSLAY_PONG);
 
 	if (!frame->mask)
 		fail(ws, CODE_PROTOCOL_ERROR, "a client must mask its frames");
@@ -409,11 +407,11 @@ begin_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 static Bytes
 take_text(WebSocket *ws, const struct wslay_frame_iocb *frame)
 {
-	Bytes		data = bytes_make(frame->data, frame->data_length);
-	bool		is_end = frame->fin && ws->frame_left == 0;
+	Bytes data = bytes_make(frame->data, frame->data_length);
+	bool is_end = frame->fin && ws->frame_left == 0;
 
-	if (ws->is_text && (!utf8_take(&ws->utf8, data) ||
-						(is_end && ws->utf8.left > 0)))
+	if (ws->is_text &&
+		(!utf8_take(&ws->utf8, data) || (is_end && ws->utf8.left > 0)))
 	{
 		fail(ws, CODE_INVALID_TEXT, "the text is not UTF-8");
 		return BYTES_EMPTY;
@@ -453,16 +451,16 @@ take_control(WebSocket *ws, const struct wslay_frame_iocb *frame)
 static void
 take_close(WebSocket *ws, Bytes payload)
 {
-	Utf8		utf8 = {.left = 0};
-	unsigned	code = CODE_NONE;
+	Utf8 utf8 = {.left = 0};
+	unsigned code = CODE_NONE;
 
 	if (payload.len >= 2)
 		code = (unsigned) payload.data[0] << 8 | payload.data[1];
 	if (payload.len == 1 || (payload.len >= 2 && !is_close_code(code)))
 		fail(ws, CODE_PROTOCOL_ERROR, "malformed Close");
 	else if (payload.len > 2 &&
-			 (!utf8_take(&utf8, bytes_make(payload.data + 2,
-										   payload.len - 2)) ||
+			 (!utf8_take(&utf8,
+						 bytes_make(payload.data + 2, payload.len - 2)) ||
 			  utf8.left > 0))
 		fail(ws, CODE_INVALID_TEXT, "the text is not UTF-8");
 	else if (ws->state == WEBSOCKET_CLOSING)
@@ -479,9 +477,9 @@ take_close(WebSocket *ws, Bytes payload)
 static bool
 is_close_code(unsigned code)
 {
-	return (code >= 1000 && code <= 1014 && code != 1004 &&
-			code != CODE_NONE && code != CODE_ABNORMAL) ||
-		(code >= 3000 && code <= 4999);
+	return (code >= 1000 && code <= 1014 && code != 1004 && code != CODE_NONE &&
+			code != CODE_ABNORMAL) ||
+		   (code >= 3000 && code <= 4999);
 }
 
 /* The client has broken a rule: tell it which, and end the connection. */
@@ -552,7 +550,7 @@ put_frame(WebSocket *ws, uint8_t opcode, Bytes payload)
 		.data = payload.data,
 		.data_length = payload.len,
 	};
-	ssize_t		n = wslay_frame_send(ws->frames, &frame);
+	ssize_t n = wslay_frame_send(ws->frames, &frame);
 
 	/* put() accepts everything */
 	Assert(n == (ssize_t) payload.len);
@@ -563,8 +561,8 @@ put_frame(WebSocket *ws, uint8_t opcode, Bytes payload)
 static void
 put_close(WebSocket *ws, unsigned code, const char *why)
 {
-	uint8_t		payload[CONTROL_MAX_BYTES];
-	size_t		n = strlen(why);
+	uint8_t payload[CONTROL_MAX_BYTES];
+	size_t n = strlen(why);
 
 	Assert(n + 2 <= sizeof(payload));
 	payload[0] = (uint8_t) (code >> 8);
@@ -578,7 +576,7 @@ put_close(WebSocket *ws, unsigned code, const char *why)
 static ssize_t
 put(const uint8_t *data, size_t len, int flags, void *arg)
 {
-	WebSocket  *ws = arg;
+	WebSocket *ws = arg;
 
 	outqueue_write(ws->out, bytes_make(data, len));
 	return (ssize_t) len;
@@ -600,7 +598,8 @@ websocket_next_timer_ms(const WebSocket *ws, bool is_held)
 	{
 		case WEBSOCKET_OPEN:
 			return is_held ? -1 :
-				clock_earlier(receive_limit_ms(ws), silence_limit_ms(ws));
+							 clock_earlier(receive_limit_ms(ws),
+										   silence_limit_ms(ws));
 		case WEBSOCKET_ENDED:
 		case WEBSOCKET_CLOSING:
 			return ws->close_ms + CLOSE_MS;
@@ -616,8 +615,8 @@ websocket_next_timer_ms(const WebSocket *ws, bool is_held)
 void
 websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 {
-	int64_t		limit_ms = websocket_next_timer_ms(ws, is_held);
-	int64_t		receive_ms = receive_limit_ms(ws);
+	int64_t limit_ms = websocket_next_timer_ms(ws, is_held);
+	int64_t receive_ms = receive_limit_ms(ws);
 
 	if (limit_ms < 0 || now_ms < limit_ms)
 		return;
@@ -653,8 +652,7 @@ receive_limit_ms(const WebSocket *ws)
 static int64_t
 silence_limit_ms(const WebSocket *ws)
 {
-	return (ws->is_pinged ? ws->ping_ms : ws->heard_ms) +
-		guc_http_idle_timeout;
+	return (ws->is_pinged ? ws->ping_ms : ws->heard_ms) + guc_http_idle_timeout;
 }
 
 /* ---- UTF-8 in pieces: Unicode 15, table 3-7 ---- */
@@ -665,7 +663,7 @@ utf8_take(Utf8 *utf8, Bytes text)
 {
 	for (size_t i = 0; i < text.len; i++)
 	{
-		uint8_t		c = text.data[i];
+		uint8_t c = text.data[i];
 
 		if (utf8->left == 0)
 		{

@@ -1,7 +1,7 @@
 /*
  * websocket.h
- *	  A connection that has become a WebSocket (RFC 6455): handshake, messages
- *	  both ways, and its end.
+ *    A connection that has become a WebSocket (RFC 6455): handshake, messages
+ *    both ways, and its end.
  *
  * http.c reads the frames of such a connection with these functions, as it
  * reads the body of a request with those of httpbody.h.
@@ -27,10 +27,10 @@ typedef struct WebSocket WebSocket;
 typedef enum WebSocketState
 {
 	WEBSOCKET_OPEN,
-	WEBSOCKET_ENDED,			/* the client has sent Close, the server has not */
-	WEBSOCKET_CLOSING,			/* the server has sent Close, the client has not */
-	WEBSOCKET_OVER,				/* both have, or the client took too long */
-	WEBSOCKET_FAILED			/* the client has broken a rule */
+	WEBSOCKET_ENDED,   /* the client has sent Close, the server has not */
+	WEBSOCKET_CLOSING, /* the server has sent Close, the client has not */
+	WEBSOCKET_OVER,	   /* both have, or the client took too long */
+	WEBSOCKET_FAILED   /* the client has broken a rule */
 } WebSocketState;
 
 /*
@@ -39,7 +39,7 @@ typedef enum WebSocketState
  * the HTTP status to refuse the request with; then *why is the reason, a
  * literal.
  */
-extern int	websocket_check_head(HttpHead1 *head, const char **why);
+extern int websocket_check_head(HttpHead1 *head, const char **why);
 
 /*
  * Answer a request that has is_websocket with 101.  The WebSocket writes its
@@ -77,4 +77,4 @@ extern void websocket_flushed(WebSocket *ws);
 extern int64_t websocket_next_timer_ms(const WebSocket *ws, bool is_held);
 extern void websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms);
 
-#endif							/* PROTOCOL_HTTP_WEBSOCKET_H */
+#endif /* PROTOCOL_HTTP_WEBSOCKET_H */

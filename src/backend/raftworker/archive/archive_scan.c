@@ -1,11 +1,11 @@
 /*
  * archive_scan.c
- *	  Reads the files of some timelines as one sequence of records.
+ *    Reads the files of some timelines as one sequence of records.
  *
  * Files overlap: each member archives each entry, and after a crash a member
- * archives some entries again.  All files that have the next index are read side
- * by side.  Their records must agree, and the earliest time counts, because it is
- * nearest to the commit.
+ * archives some entries again.  All files that have the next index are read
+ * side by side.  Their records must agree, and the earliest time counts,
+ * because it is nearest to the commit.
  *
  * A damaged file counts up to the damage and causes a warning, since another
  * file may have the rest.  The caller notices missing entries by their indexes.
@@ -22,21 +22,21 @@
 typedef struct OpenFile
 {
 	const ArchiveFile *file;
-	Buf			contents;
+	Buf contents;
 	ArchiveReader reader;
-	ArchiveRecord record;		/* the last one read; index 0: none yet */
+	ArchiveRecord record; /* the last one read; index 0: none yet */
 } OpenFile;
 
 struct ArchiveScan
 {
 	const ArchiveList *list;
 	ArchiveChoice choice;
-	uint32_t	next_file;		/* in the list */
-	uint64_t	next_index;
-	uint64_t	known_index;	/* see archive_scan_end() */
-	OpenFile   *open;
-	uint32_t	nopen;
-	uint32_t	cap;
+	uint32_t next_file; /* in the list */
+	uint64_t next_index;
+	uint64_t known_index; /* see archive_scan_end() */
+	OpenFile *open;
+	uint32_t nopen;
+	uint32_t cap;
 };
 
 static void advance_open_files(ArchiveScan *scan);
@@ -82,11 +82,12 @@ archive_scan_begin(const ArchiveList *list, const ArchiveChoice *choice)
 
 /*
  * The record with the next higher index, valid until the next call, and the
- * header of a file that has it.  False at the end.  FATAL if a file cannot be read
- * or if two files disagree.
+ * header of a file that has it.  False at the end.  FATAL if a file cannot be
+ * read or if two files disagree.
  */
 bool
-archive_scan_next(ArchiveScan *scan, ArchiveRecord *record, ArchiveHeader *source)
+archive_scan_next(ArchiveScan *scan, ArchiveRecord *record,
+				  ArchiveHeader *source)
 {
 	advance_open_files(scan);
 	open_due_files(scan);
@@ -101,10 +102,13 @@ archive_scan_next(ArchiveScan *scan, ArchiveRecord *record, ArchiveHeader *sourc
 
 		if (other->reader.header.cluster_id != source->cluster_id ||
 			!archive_records_agree(record, &other->record))
-			elog_fatal_hint(NULL, "Leave out the timeline or the files of the history that you "
-							"do not want.", "\"%s\" and \"%s\" belong to different histories: "
-							"they disagree about entry %" PRIu64, scan->open[0].file->path,
-							other->file->path, scan->next_index);
+			elog_fatal_hint(
+				NULL,
+				"Leave out the timeline or the files of the history that you "
+				"do not want.",
+				"\"%s\" and \"%s\" belong to different histories: "
+				"they disagree about entry %" PRIu64,
+				scan->open[0].file->path, other->file->path, scan->next_index);
 		if (other->record.time_ms < record->time_ms)
 			record->time_ms = other->record.time_ms;
 	}
@@ -114,12 +118,13 @@ archive_scan_next(ArchiveScan *scan, ArchiveRecord *record, ArchiveHeader *sourc
 
 /*
  * Returns the highest index that has existed according to the records and file
- * names seen.  If that is above the last record, the end of the archive is damaged.
+ * names seen.  If that is above the last record, the end of the archive is
+ * damaged.
  */
 uint64_t
 archive_scan_end(ArchiveScan *scan)
 {
-	uint64_t	known_index = scan->known_index;
+	uint64_t known_index = scan->known_index;
 
 	for (uint32_t i = 0; i < scan->nopen; i++)
 		buf_free(&scan->open[i].contents);
@@ -132,7 +137,7 @@ archive_scan_end(ArchiveScan *scan)
 static void
 advance_open_files(ArchiveScan *scan)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < scan->nopen; i++)
 	{
@@ -162,7 +167,8 @@ open_due_files(ArchiveScan *scan)
 		}
 		note_index(scan, file->name.first_index - 1);
 		note_index(scan, file->name.last_index);
-		if (file->name.last_index == 0 || file->name.last_index >= scan->next_index)
+		if (file->name.last_index == 0 ||
+			file->name.last_index >= scan->next_index)
 			open_file(scan, file);
 	}
 }
@@ -171,9 +177,9 @@ open_due_files(ArchiveScan *scan)
 static void
 open_file(ArchiveScan *scan, const ArchiveFile *file)
 {
-	OpenFile	open = {.file = file};
-	int			rc = archive_read_file(file->path, &open.contents);
-	bool		is_open;
+	OpenFile open = {.file = file};
+	int rc = archive_read_file(file->path, &open.contents);
+	bool is_open;
 
 	if (rc != 0)
 		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
@@ -181,10 +187,9 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT)
 		elog_fatal_hint(NULL, "Use the release that wrote the archive.",
 						"\"%s\" has archive format %u, but this release reads "
-						"format %d", file->path, open.reader.format,
-						ARCHIVE_FORMAT);
-	if (!is_open ||
-		open.reader.header.timeline != file->name.timeline ||
+						"format %d",
+						file->path, open.reader.format, ARCHIVE_FORMAT);
+	if (!is_open || open.reader.header.timeline != file->name.timeline ||
 		open.reader.header.first_index != file->name.first_index)
 		elog_warning("\"%s\" is damaged or renamed", file->path);
 	else if (advance(&open, scan->next_index))
@@ -206,10 +211,13 @@ advance(OpenFile *open, uint64_t index)
 	{
 		if (archive_reader_next(reader, &open->record))
 			continue;
-		if (cursor_left(&reader->rest) > 0 || reader->next_index <= open->file->name.last_index)
-			elog_warning("\"%s\" is damaged or cut at entry %" PRIu64 " (byte %zu of %zu)",
+		if (cursor_left(&reader->rest) > 0 ||
+			reader->next_index <= open->file->name.last_index)
+			elog_warning("\"%s\" is damaged or cut at entry %" PRIu64
+						 " (byte %zu of %zu)",
 						 open->file->path, reader->next_index,
-						 open->contents.len - cursor_left(&reader->rest), open->contents.len);
+						 open->contents.len - cursor_left(&reader->rest),
+						 open->contents.len);
 		return false;
 	}
 	return true;

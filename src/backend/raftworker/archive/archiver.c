@@ -1,14 +1,15 @@
 /*
  * archiver.c
- *	  The thread that moves closed files from the spool to archive_directory.
+ *    The thread that moves closed files from the spool to archive_directory.
  *
- * A file is copied durably, then the state is written, then the file is removed.
- * After a crash or a failure the same steps give the same file again.  No other
- * thread touches the archive or waits for this thread, except briefly at a stop.
+ * A file is copied durably, then the state is written, then the file is
+ * removed. After a crash or a failure the same steps give the same file again.
+ * No other thread touches the archive or waits for this thread, except briefly
+ * at a stop.
  *
- * <data>/archive/timeline has the state, as text: the timeline, the last archived
- * index, and the time of the last gap.  Files move in the order of their indexes,
- * so this thread sees every gap, whatever has caused it.
+ * <data>/archive/timeline has the state, as text: the timeline, the last
+ * archived index, and the time of the last gap.  Files move in the order of
+ * their indexes, so this thread sees every gap, whatever has caused it.
  */
 #include "server.h"
 
@@ -33,7 +34,7 @@
 #define STOP_WAIT_SEC 5
 
 /* set by archiver_start(), never changed */
-static ArchiveStatus *status;	/* NULL: archiving is off */
+static ArchiveStatus *status; /* NULL: archiving is off */
 static char *spool_dir;
 static char *archive_dir;
 static pthread_t thread;
@@ -43,7 +44,7 @@ static int64_t warn_again_ms;
 
 static bool load_state(void);
 static void begin_timeline(uint64_t applied_index);
-static int	store_state(void);
+static int store_state(void);
 static void *archiver_main(void *arg);
 static bool move_closed_files(void);
 static bool move_file(const ArchiveFile *file);
@@ -51,7 +52,9 @@ static bool copy_records(ArchiveName name, Bytes contents);
 static void note_archived(const ArchiveName *name);
 static bool succeeds(int rc, const char *action, const char *path);
 
-/* FATAL if the data directory cannot have a spool.  The archive need not work. */
+/*
+ * FATAL if the data directory cannot have a spool.  The archive need not work.
+ */
 void
 archiver_start(const PersistMeta *meta)
 {
@@ -65,11 +68,12 @@ archiver_start(const PersistMeta *meta)
 	if (!load_state())
 		begin_timeline(meta->applied_index);
 	spool_open(spool_dir, &(ArchiveHeader) {
-		.timeline = status->timeline,
-		.cluster_id = meta->cluster_id,
-		.member_id = meta->member_id,
-	});
-	elog_info("archiving timeline " ARCHIVE_TIMELINE " to \"%s\"", status->timeline, archive_dir);
+							  .timeline = status->timeline,
+							  .cluster_id = meta->cluster_id,
+							  .member_id = meta->member_id,
+						  });
+	elog_info("archiving timeline " ARCHIVE_TIMELINE " to \"%s\"",
+			  status->timeline, archive_dir);
 	thread = thread_start(archiver_main, "the archive thread");
 }
 
@@ -80,11 +84,14 @@ archiver_stop(void)
 	if (status == NULL)
 		return;
 	spool_close();
-	(void) pthread_timedjoin_np(thread, NULL, &(struct timespec) {
-		.tv_sec = clock_realtime_ms() / 1000 + STOP_WAIT_SEC,
-	});
+	(void) pthread_timedjoin_np(
+		thread, NULL,
+		&(struct timespec) {
+			.tv_sec = clock_realtime_ms() / 1000 + STOP_WAIT_SEC,
+		});
 	if (status->pending_bytes > 0)
-		elog_warning("%" PRIu64 " bytes in \"%s\" are not archived until the next start",
+		elog_warning("%" PRIu64
+					 " bytes in \"%s\" are not archived until the next start",
 					 status->pending_bytes, spool_dir);
 }
 
@@ -92,17 +99,17 @@ archiver_stop(void)
 static bool
 load_state(void)
 {
-	char		path[PATH_MAX];
-	SpoolState	state;
-	int			rc;
+	char path[PATH_MAX];
+	SpoolState state;
+	int rc;
 
 	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
 	rc = archive_read_state(path, &state);
 	if (rc == ENOENT)
 		return false;
 	if (rc != 0)
-		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "could not read \"%s\": %s", path,
-						rc == EBADMSG ? "it is damaged" : strerror(rc));
+		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "could not read \"%s\": %s",
+						path, rc == EBADMSG ? "it is damaged" : strerror(rc));
 	status->timeline = state.timeline;
 	status->archived_index = state.archived_index;
 	status->gap_ms = state.gap_ms;
@@ -115,9 +122,12 @@ begin_timeline(uint64_t applied_index)
 	status->timeline = spool_random();
 	status->archived_index = applied_index;
 	if ((mkdir(spool_dir, 0700) != 0 && errno != EEXIST) ||
-		log_io_system.fsync_dir(guc_data_dir) != 0 || (errno = store_state()) != 0)
-		elog_fatal("could not create \"%s/%s\": %s", spool_dir, SPOOL_STATE_FILE, strerror(errno));
-	elog_write(LOG_LEVEL_INFO, NULL, "Take a snapshot, because a recovery begins with one.",
+		log_io_system.fsync_dir(guc_data_dir) != 0 ||
+		(errno = store_state()) != 0)
+		elog_fatal("could not create \"%s/%s\": %s", spool_dir,
+				   SPOOL_STATE_FILE, strerror(errno));
+	elog_write(LOG_LEVEL_INFO, NULL,
+			   "Take a snapshot, because a recovery begins with one.",
 			   "a new timeline begins after index %" PRIu64, applied_index);
 }
 
@@ -125,19 +135,21 @@ begin_timeline(uint64_t applied_index)
 static int
 store_state(void)
 {
-	char		text[128];
+	char text[128];
 
 	snprintf(text, sizeof(text),
-			 "timeline " ARCHIVE_TIMELINE "\narchived %" PRIu64 "\ngap %" PRId64 "\n",
+			 "timeline " ARCHIVE_TIMELINE "\narchived %" PRIu64 "\ngap %" PRId64
+			 "\n",
 			 status->timeline, status->archived_index, status->gap_ms);
-	return archive_write_file(spool_dir, SPOOL_STATE_FILE, bytes_from_cstr(text));
+	return archive_write_file(spool_dir, SPOOL_STATE_FILE,
+							  bytes_from_cstr(text));
 }
 
 /* Thread: archive, like all functions below. */
 static void *
 archiver_main(void *arg)
 {
-	bool		is_done;
+	bool is_done;
 
 	(void) pthread_setname_np(pthread_self(), "clav archive");
 	do
@@ -155,7 +167,7 @@ static bool
 move_closed_files(void)
 {
 	ArchiveList list = {0};
-	bool		ok = succeeds(archive_list_add(&list, spool_dir), "read", spool_dir);
+	bool ok = succeeds(archive_list_add(&list, spool_dir), "read", spool_dir);
 
 	for (uint32_t i = 0; ok && i < list.n; i++)
 	{
@@ -166,7 +178,8 @@ move_closed_files(void)
 		ok = move_file(&list.files[i]);
 	}
 	archive_list_free(&list);
-	if (!ok || !succeeds(access(archive_dir, W_OK) == 0 ? 0 : errno, "write to", archive_dir))
+	if (!ok || !succeeds(access(archive_dir, W_OK) == 0 ? 0 : errno, "write to",
+						 archive_dir))
 		return false;
 	if (warn_again_ms != 0)
 		elog_info("archiving works again");
@@ -177,8 +190,10 @@ move_closed_files(void)
 static bool
 move_file(const ArchiveFile *file)
 {
-	Buf			contents = {0};
-	bool		ok = succeeds(archive_read_file(file->path, &contents), "read", file->path) &&
+	Buf contents = {0};
+	bool ok =
+		succeeds(archive_read_file(file->path, &contents), "read",
+				 file->path) &&
 		copy_records(file->name, buf_bytes(&contents)) &&
 		succeeds(unlink(file->path) == 0 ? 0 : errno, "remove", file->path);
 
@@ -192,12 +207,13 @@ move_file(const ArchiveFile *file)
 static bool
 copy_records(ArchiveName name, Bytes contents)
 {
-	char		text[ARCHIVE_NAME_BYTES];
+	char text[ARCHIVE_NAME_BYTES];
 	ArchiveReader reader;
 	ArchiveRecord record;
-	int			rc;
+	int rc;
 
-	if (!archive_reader_open(&reader, contents) || !archive_reader_next(&reader, &record))
+	if (!archive_reader_open(&reader, contents) ||
+		!archive_reader_next(&reader, &record))
 		return true;
 	status->pending_since_ms = record.time_ms;
 	do
@@ -213,7 +229,10 @@ copy_records(ArchiveName name, Bytes contents)
 		return false;
 	(void) INJECTION_POINT("archive-after-copy");
 	note_archived(&name);
-	/* The file goes anyway, to free a full disk.  An old state only causes a false alarm. */
+	/*
+	 * The file goes anyway, to free a full disk.  An old state only causes a
+	 * false alarm.
+	 */
 	(void) succeeds(store_state(), "write to", spool_dir);
 	return true;
 }
@@ -221,17 +240,19 @@ copy_records(ArchiveName name, Bytes contents)
 static void
 note_archived(const ArchiveName *name)
 {
-	uint64_t	expected = status->archived_index + 1;
+	uint64_t expected = status->archived_index + 1;
 
 	if (name->timeline != status->timeline)
 		return;
 	if (name->first_index > expected)
 	{
 		status->gap_ms = clock_realtime_ms();
-		elog_write(LOG_LEVEL_ERROR, "The member has fetched a snapshot, has run without "
-				   "archiving, or could not keep the entries.", SPOOL_GAP_HINT,
-				   "the archive lacks entries %" PRIu64 " to %" PRIu64, expected,
-				   name->first_index - 1);
+		elog_write(LOG_LEVEL_ERROR,
+				   "The member has fetched a snapshot, has run without "
+				   "archiving, or could not keep the entries.",
+				   SPOOL_GAP_HINT,
+				   "the archive lacks entries %" PRIu64 " to %" PRIu64,
+				   expected, name->first_index - 1);
 	}
 	if (name->last_index >= expected)
 		status->archived_index = name->last_index;
@@ -247,8 +268,10 @@ succeeds(int rc, const char *action, const char *path)
 	if (clock_monotonic_ms() < warn_again_ms)
 		return false;
 	warn_again_ms = clock_monotonic_ms() + WARN_MS;
-	elog_write(LOG_LEVEL_WARNING, "Entries wait in the data directory, up to "
-			   "archive_max_pending_bytes. The server tries again each second.", NULL,
-			   "archiving fails: could not %s \"%s\": %s", action, path, strerror(rc));
+	elog_write(LOG_LEVEL_WARNING,
+			   "Entries wait in the data directory, up to "
+			   "archive_max_pending_bytes. The server tries again each second.",
+			   NULL, "archiving fails: could not %s \"%s\": %s", action, path,
+			   strerror(rc));
 	return false;
 }

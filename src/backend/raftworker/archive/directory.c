@@ -1,6 +1,6 @@
 /*
  * directory.c
- *	  Lists, reads and writes the files of an archive.
+ *    Lists, reads and writes the files of an archive.
  *
  * Functions with an int result return 0 or an errno.
  */
@@ -20,22 +20,22 @@
 
 #define READ_BYTES ((size_t) 256 * 1024)
 
-static int	compare_files(const void *a, const void *b);
-static int	write_new_file(const char *path, Bytes contents);
+static int compare_files(const void *a, const void *b);
+static int write_new_file(const char *path, Bytes contents);
 
 /* Add the archive files of a directory.  Files with other names are ignored. */
 int
 archive_list_add(ArchiveList *list, const char *dir)
 {
-	DIR		   *stream = opendir(dir);
+	DIR *stream = opendir(dir);
 	struct dirent *e;
-	int			rc;
+	int rc;
 
 	if (stream == NULL)
 		return errno;
 	for (errno = 0; (e = readdir(stream)) != NULL; errno = 0)
 	{
-		size_t		size = strlen(dir) + strlen(e->d_name) + sizeof("/");
+		size_t size = strlen(dir) + strlen(e->d_name) + sizeof("/");
 		ArchiveFile file;
 
 		if (!archive_parse_name(e->d_name, &file.name))
@@ -65,9 +65,9 @@ archive_list_free(ArchiveList *list)
 int
 archive_read_file(const char *path, Buf *out)
 {
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	ssize_t		n;
-	int			rc;
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t n;
+	int rc;
 
 	if (fd < 0)
 		return errno;
@@ -82,13 +82,15 @@ archive_read_file(const char *path, Buf *out)
 int
 archive_read_state(const char *path, SpoolState *state)
 {
-	Buf			text = {0};
-	int			rc = archive_read_file(path, &text);
+	Buf text = {0};
+	int rc = archive_read_file(path, &text);
 
 	buf_put_u8(&text, '\0');
 	if (rc == 0 &&
-		(sscanf((char *) text.data, "timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
-				&state->timeline, &state->archived_index, &state->gap_ms) != 3 ||
+		(sscanf((char *) text.data,
+				"timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
+				&state->timeline, &state->archived_index,
+				&state->gap_ms) != 3 ||
 		 state->timeline == 0))
 		rc = EBADMSG;
 	buf_free(&text);
@@ -96,17 +98,18 @@ archive_read_state(const char *path, SpoolState *state)
 }
 
 /*
- * Create or replace a file durably, for its owner only.  It gets its name when it
- * is whole.  The next call for the same name removes what a crash has left.
+ * Create or replace a file durably, for its owner only.  It gets its name when
+ * it is whole.  The next call for the same name removes what a crash has left.
  */
 int
 archive_write_file(const char *dir, const char *name, Bytes contents)
 {
-	char		from[PATH_MAX];
-	char		to[PATH_MAX];
-	int			rc;
+	char from[PATH_MAX];
+	char to[PATH_MAX];
+	int rc;
 
-	if (snprintf(from, sizeof(from), "%s/.%s.tmp", dir, name) >= (int) sizeof(from))
+	if (snprintf(from, sizeof(from), "%s/.%s.tmp", dir, name) >=
+		(int) sizeof(from))
 		return ENAMETOOLONG;
 	snprintf(to, sizeof(to), "%s/%s", dir, name);
 	(void) unlink(from);
@@ -125,7 +128,7 @@ archive_write_all(int fd, Bytes bytes)
 {
 	for (size_t done = 0; done < bytes.len;)
 	{
-		ssize_t		n = write(fd, bytes.data + done, bytes.len - done);
+		ssize_t n = write(fd, bytes.data + done, bytes.len - done);
 
 		if (n <= 0)
 			return n == 0 ? EIO : errno;
@@ -148,8 +151,8 @@ compare_files(const void *a, const void *b)
 static int
 write_new_file(const char *path, Bytes contents)
 {
-	int			fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	int			rc;
+	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	int rc;
 
 	if (fd < 0)
 		return errno;

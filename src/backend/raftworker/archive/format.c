@@ -1,18 +1,20 @@
 /*
  * format.c
- *	  The bytes and the name of one file of an archive.
+ *    The bytes and the name of one file of an archive.
  *
- *	file   := "CLAVARCH", frame with the header, frame with a record ...
- *	frame  := CRC32C u32, length u32, so many bytes
- *	header := format u32, timeline, cluster id, member id, first index (u64 each)
- *	record := index, term, time, revision, auth revision (varint each),
- *	          type u8, refused u8, the data of the log entry
+ *  file   := "CLAVARCH", frame with the header, frame with a record ...
+ *  frame  := CRC32C u32, length u32, so many bytes
+ *  header := format u32, timeline, cluster id, member id, first index (u64
+ * each)
+ *  record := index, term, time, revision, auth revision (varint each),
+ *            type u8, refused u8, the data of the log entry
  *
- * Fixed-width numbers are little-endian.  A CRC covers length and bytes, and that
- * of a record begins with the timeline.  Indexes have no gap within a file.
+ * Fixed-width numbers are little-endian.  A CRC covers length and bytes, and
+ * that of a record begins with the timeline.  Indexes have no gap within a
+ * file.
  *
- *	TIMELINE-FIRST-TAG.partial        in a data directory; may end in a torn write
- *	TIMELINE-FIRST-LAST-TAG.archive   complete; the name shows if the file was cut
+ *  TIMELINE-FIRST-TAG.partial        in a data directory; may end in a torn write
+ *  TIMELINE-FIRST-LAST-TAG.archive   complete; the name shows if the file was cut
  */
 #include "server.h"
 
@@ -39,7 +41,7 @@ static bool get_int64(Cursor *cur, int64_t *value);
 void
 archive_put_header(const ArchiveHeader *header, Buf *out)
 {
-	size_t		start;
+	size_t start;
 
 	buf_append(out, MAGIC, strlen(MAGIC));
 	start = frame_begin(out);
@@ -54,7 +56,7 @@ archive_put_header(const ArchiveHeader *header, Buf *out)
 void
 archive_put_record(uint64_t timeline, const ArchiveRecord *record, Buf *out)
 {
-	size_t		start = frame_begin(out);
+	size_t start = frame_begin(out);
 
 	buf_put_varint(out, record->entry.index);
 	buf_put_varint(out, record->entry.term);
@@ -75,19 +77,23 @@ bool
 archive_reader_open(ArchiveReader *reader, Bytes file)
 {
 	ArchiveHeader *h = &reader->header;
-	Bytes		magic;
-	Cursor		body;
+	Bytes magic;
+	Cursor body;
 
 	*reader = (ArchiveReader) {.rest = cursor_make(file)};
-	if (!cursor_get_raw(&reader->rest, strlen(MAGIC), &magic) || !bytes_equal_cstr(magic, MAGIC) ||
+	if (!cursor_get_raw(&reader->rest, strlen(MAGIC), &magic) ||
+		!bytes_equal_cstr(magic, MAGIC) ||
 		!frame_get(&reader->rest, HEADER_SEED, &body) ||
 		!cursor_get_u32(&body, &reader->format) ||
 		reader->format != ARCHIVE_FORMAT ||
-		!cursor_get_u64(&body, &h->timeline) || !cursor_get_u64(&body, &h->cluster_id) ||
-		!cursor_get_u64(&body, &h->member_id) || !cursor_get_u64(&body, &h->first_index))
+		!cursor_get_u64(&body, &h->timeline) ||
+		!cursor_get_u64(&body, &h->cluster_id) ||
+		!cursor_get_u64(&body, &h->member_id) ||
+		!cursor_get_u64(&body, &h->first_index))
 		return false;
 	reader->next_index = h->first_index;
-	return cursor_left(&body) == 0 && h->first_index > 0 && h->first_index <= INT64_MAX;
+	return cursor_left(&body) == 0 && h->first_index > 0 &&
+		   h->first_index <= INT64_MAX;
 }
 
 /*
@@ -97,19 +103,21 @@ archive_reader_open(ArchiveReader *reader, Bytes file)
 bool
 archive_reader_next(ArchiveReader *reader, ArchiveRecord *record)
 {
-	LogEntry   *entry = &record->entry;
-	Cursor		rest = reader->rest;
-	Cursor		body;
-	uint8_t		refused;
+	LogEntry *entry = &record->entry;
+	Cursor rest = reader->rest;
+	Cursor body;
+	uint8_t refused;
 
 	if (!frame_get(&rest, reader->header.timeline, &body) ||
-		!cursor_get_short_varint(&body, &entry->index) || entry->index != reader->next_index ||
+		!cursor_get_short_varint(&body, &entry->index) ||
+		entry->index != reader->next_index ||
 		!cursor_get_short_varint(&body, &entry->term) ||
-		!get_int64(&body, &record->time_ms) || !get_int64(&body, &record->revision) ||
+		!get_int64(&body, &record->time_ms) ||
+		!get_int64(&body, &record->revision) ||
 		!cursor_get_short_varint(&body, &record->auth_revision) ||
-		!cursor_get_u8(&body, &entry->type) ||
-		entry->type < ENTRY_COMMAND || entry->type > ENTRY_CONFIGURATION ||
-		!cursor_get_u8(&body, &refused) || refused > 1)
+		!cursor_get_u8(&body, &entry->type) || entry->type < ENTRY_COMMAND ||
+		entry->type > ENTRY_CONFIGURATION || !cursor_get_u8(&body, &refused) ||
+		refused > 1)
 		return false;
 	record->is_refused = refused;
 	entry->data = bytes_make(body.pos, cursor_left(&body));
@@ -123,31 +131,35 @@ bool
 archive_records_agree(const ArchiveRecord *a, const ArchiveRecord *b)
 {
 	return a->entry.index == b->entry.index && a->entry.term == b->entry.term &&
-		a->entry.type == b->entry.type && bytes_equal(a->entry.data, b->entry.data) &&
-		a->is_refused == b->is_refused && a->revision == b->revision &&
-		a->auth_revision == b->auth_revision;
+		   a->entry.type == b->entry.type &&
+		   bytes_equal(a->entry.data, b->entry.data) &&
+		   a->is_refused == b->is_refused && a->revision == b->revision &&
+		   a->auth_revision == b->auth_revision;
 }
 
 void
 archive_format_name(const ArchiveName *name, char text[ARCHIVE_NAME_BYTES])
 {
 	if (name->last_index == 0)
-		snprintf(text, ARCHIVE_NAME_BYTES, ARCHIVE_TIMELINE "-%014" PRIu64 "-%08x.partial",
+		snprintf(text, ARCHIVE_NAME_BYTES,
+				 ARCHIVE_TIMELINE "-%014" PRIu64 "-%08x.partial",
 				 name->timeline, name->first_index, name->tag);
 	else
 		snprintf(text, ARCHIVE_NAME_BYTES,
 				 ARCHIVE_TIMELINE "-%014" PRIu64 "-%014" PRIu64 "-%08x.archive",
-				 name->timeline, name->first_index, name->last_index, name->tag);
+				 name->timeline, name->first_index, name->last_index,
+				 name->tag);
 }
 
 /* Accepts only what archive_format_name() writes. */
 bool
 archive_parse_name(const char *text, ArchiveName *name)
 {
-	char		again[ARCHIVE_NAME_BYTES];
+	char again[ARCHIVE_NAME_BYTES];
 
-	if (sscanf(text, "%16" SCNx64 "-%18" SCNu64 "-%18" SCNu64 "-%8x", &name->timeline,
-			   &name->first_index, &name->last_index, &name->tag) != 4)
+	if (sscanf(text, "%16" SCNx64 "-%18" SCNu64 "-%18" SCNu64 "-%8x",
+			   &name->timeline, &name->first_index, &name->last_index,
+			   &name->tag) != 4)
 	{
 		name->last_index = 0;
 		if (sscanf(text, "%16" SCNx64 "-%18" SCNu64 "-%8x", &name->timeline,
@@ -156,14 +168,15 @@ archive_parse_name(const char *text, ArchiveName *name)
 	}
 	archive_format_name(name, again);
 	return strcmp(text, again) == 0 && name->first_index > 0 &&
-		(name->last_index == 0 || name->last_index >= name->first_index);
+		   (name->last_index == 0 || name->last_index >= name->first_index);
 }
 
 bool
 archive_parse_timeline(const char *text, uint64_t *timeline)
 {
 	*timeline = strtoull(text, NULL, 16);
-	return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16 && *timeline != 0;
+	return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16 &&
+		   *timeline != 0;
 }
 
 /* Returns the start for frame_end(). */
@@ -177,9 +190,9 @@ frame_begin(Buf *out)
 static void
 frame_end(Buf *out, size_t start, uint64_t seed)
 {
-	uint8_t    *frame = out->data + start;
-	uint32_t	len = (uint32_t) (out->len - start - FRAME_HEAD_BYTES);
-	uint32_t	field = htole32(len);
+	uint8_t *frame = out->data + start;
+	uint32_t len = (uint32_t) (out->len - start - FRAME_HEAD_BYTES);
+	uint32_t field = htole32(len);
 
 	memcpy(frame + sizeof(field), &field, sizeof(field));
 	field = htole32(frame_crc(frame, len, seed));
@@ -190,9 +203,9 @@ static bool
 frame_get(Cursor *cur, uint64_t seed, Cursor *body)
 {
 	const uint8_t *frame = cur->pos;
-	uint32_t	crc;
-	uint32_t	len;
-	Bytes		bytes;
+	uint32_t crc;
+	uint32_t len;
+	Bytes bytes;
 
 	if (!cursor_get_u32(cur, &crc) || !cursor_get_u32(cur, &len) ||
 		len > INT_MAX - FRAME_HEAD_BYTES || !cursor_get_raw(cur, len, &bytes))
@@ -212,7 +225,7 @@ frame_crc(const uint8_t *frame, uint32_t len, uint64_t seed)
 static bool
 get_int64(Cursor *cur, int64_t *value)
 {
-	uint64_t	number;
+	uint64_t number;
 
 	if (!cursor_get_short_varint(cur, &number))
 		return false;

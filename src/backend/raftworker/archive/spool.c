@@ -1,6 +1,6 @@
 /*
  * spool.c
- *	  Keeps applied entries in <data>/archive until the archive has them.
+ *    Keeps applied entries in <data>/archive until the archive has them.
  *
  * Each batch is written before its responses are sent, so the times of entries
  * survive a killed process.  The file is synced before the tables get the
@@ -12,8 +12,8 @@
  * entries stay, because they continue the last snapshot.
  *
  * The lock is held during system calls on the open file, because the archive
- * thread closes that file after archive_timeout.  It is never held during a call
- * on the archive, which may hang.
+ * thread closes that file after archive_timeout.  It is never held during a
+ * call on the archive, which may hang.
  */
 #include "server.h"
 
@@ -36,34 +36,36 @@
 
 /* a larger batch is written in parts */
 #define WRITE_BYTES ((size_t) 256 * 1024)
-/* after a failed write, so that a full disk does not get a file for each batch */
+/*
+ * after a failed write, so that a full disk does not get a file for each batch
+ */
 #define FAILURE_PAUSE_MS 1000
 
 static struct
 {
 	/* set by spool_open(), never changed */
-	const char *dir;			/* NULL: archiving is off */
+	const char *dir; /* NULL: archiving is off */
 	ArchiveStatus *status;
-	uint64_t	max_bytes;
-	uint64_t	max_file_bytes;
-	int64_t		timeout_ms;
+	uint64_t max_bytes;
+	uint64_t max_file_bytes;
+	int64_t timeout_ms;
 
 	/* only for the thread that applies (raftworker/applythread.c) */
-	ArchiveHeader header;		/* first_index is that of the batch */
-	Buf			batch;
-	bool		is_losing;
-	bool		is_half_full;
-	int64_t		pause_until_ms;
+	ArchiveHeader header; /* first_index is that of the batch */
+	Buf batch;
+	bool is_losing;
+	bool is_half_full;
+	int64_t pause_until_ms;
 
 	/* protected by lock */
-	int			fd;				/* -1: no file is open */
+	int fd; /* -1: no file is open */
 	ArchiveName name;
-	uint64_t	file_bytes;
-	int64_t		opened_ms;		/* since 1970 */
-	int64_t		close_at_ms;	/* monotonic */
-	bool		is_dirty;
-	bool		has_closed_file;
-	bool		is_over;
+	uint64_t file_bytes;
+	int64_t opened_ms;	 /* since 1970 */
+	int64_t close_at_ms; /* monotonic */
+	bool is_dirty;
+	bool has_closed_file;
+	bool is_over;
 } spool = {.fd = -1};
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -73,9 +75,9 @@ static bool is_dispensable(const LogEntry *entry);
 static void end_file(void);
 static bool has_room(void);
 static void lose_batch(const char *why);
-static int	write_batch(void);
-static int	open_file(void);
-static int	append(Bytes bytes);
+static int write_batch(void);
+static int open_file(void);
+static int append(Bytes bytes);
 static void close_file(void);
 static void sync_and_close(int fd);
 
@@ -84,7 +86,7 @@ void
 spool_open(const char *dir, const ArchiveHeader *header)
 {
 	ArchiveList list = {0};
-	int			rc = archive_list_add(&list, dir);
+	int rc = archive_list_add(&list, dir);
 	struct stat st;
 
 	if (rc != 0)
@@ -93,11 +95,13 @@ spool_open(const char *dir, const ArchiveHeader *header)
 	spool.header = *header;
 	spool.status = &raftstatus_get()->archive;
 	spool.max_bytes = (uint64_t) guc_archive_max_pending_bytes;
-	spool.max_file_bytes = size_min((size_t) guc_raft_log_segment_bytes, spool.max_bytes / 4);
+	spool.max_file_bytes =
+		size_min((size_t) guc_raft_log_segment_bytes, spool.max_bytes / 4);
 	spool.timeout_ms = guc_archive_timeout;
 	for (uint32_t i = 0; i < list.n; i++)
 	{
-		if (list.files[i].name.last_index == 0 && stat(list.files[i].path, &st) == 0)
+		if (list.files[i].name.last_index == 0 &&
+			stat(list.files[i].path, &st) == 0)
 			spool.status->pending_bytes += (uint64_t) st.st_size;
 	}
 	archive_list_free(&list);
@@ -118,7 +122,7 @@ spool_close(void)
 uint64_t
 spool_random(void)
 {
-	uint64_t	number;
+	uint64_t number;
 
 	if (getrandom(&number, sizeof(number), 0) != (ssize_t) sizeof(number))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
@@ -141,13 +145,16 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 	}
 	if (spool.batch.len == 0)
 		spool.header.first_index = entry->index;
-	archive_put_record(spool.header.timeline, &(ArchiveRecord) {
-		.entry = *entry,
-		.time_ms = clock_realtime_ms(),
-		.is_refused = result->error != ERR_NONE && result->error != ERR_RESPONSE_DROPPED,
-		.revision = store_draft()->kv_revision,
-		.auth_revision = store_draft()->auth_revision,
-	}, &spool.batch);
+	archive_put_record(spool.header.timeline,
+					   &(ArchiveRecord) {
+						   .entry = *entry,
+						   .time_ms = clock_realtime_ms(),
+						   .is_refused = result->error != ERR_NONE &&
+										 result->error != ERR_RESPONSE_DROPPED,
+						   .revision = store_draft()->kv_revision,
+						   .auth_revision = store_draft()->auth_revision,
+					   },
+					   &spool.batch);
 	if (spool.batch.len >= WRITE_BYTES)
 		spool_end_batch();
 }
@@ -155,7 +162,7 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 void
 spool_end_batch(void)
 {
-	int			rc;
+	int rc;
 
 	if (likely(spool.batch.len == 0))
 		return;
@@ -171,8 +178,10 @@ spool_end_batch(void)
 	else if (spool.is_losing)
 	{
 		spool.is_losing = false;
-		elog_write(LOG_LEVEL_WARNING, NULL, SPOOL_GAP_HINT, "entries are kept for the archive "
-				   "again from index %" PRIu64, spool.header.first_index);
+		elog_write(LOG_LEVEL_WARNING, NULL, SPOOL_GAP_HINT,
+				   "entries are kept for the archive "
+				   "again from index %" PRIu64,
+				   spool.header.first_index);
 	}
 	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	spool.batch.len = 0;
@@ -182,7 +191,7 @@ spool_end_batch(void)
 void
 spool_sync(void)
 {
-	int			fd = -1;
+	int fd = -1;
 
 	if (likely(spool.dir == NULL))
 		return;
@@ -202,17 +211,19 @@ spool_sync(void)
 bool
 spool_wait(int64_t until_ms)
 {
-	bool		go_on;
+	bool go_on;
 
 	pthread_mutex_lock(&lock);
 	for (;;)
 	{
-		int64_t		now_ms = clock_monotonic_ms();
-		int64_t		wake_ms = clock_earlier(until_ms, spool.fd < 0 ? -1 : spool.close_at_ms);
+		int64_t now_ms = clock_monotonic_ms();
+		int64_t wake_ms =
+			clock_earlier(until_ms, spool.fd < 0 ? -1 : spool.close_at_ms);
 
 		if (now_ms >= spool.close_at_ms)
 			close_file();
-		if (spool.has_closed_file || spool.is_over || (until_ms >= 0 && now_ms >= until_ms))
+		if (spool.has_closed_file || spool.is_over ||
+			(until_ms >= 0 && now_ms >= until_ms))
 			break;
 		if (wake_ms < 0)
 			pthread_cond_wait(&has_news, &lock);
@@ -228,11 +239,11 @@ spool_wait(int64_t until_ms)
 bool
 spool_is_writing(const ArchiveName *name)
 {
-	bool		is_writing;
+	bool is_writing;
 
 	pthread_mutex_lock(&lock);
 	is_writing = spool.fd >= 0 && name->first_index == spool.name.first_index &&
-		name->tag == spool.name.tag;
+				 name->tag == spool.name.tag;
 	pthread_mutex_unlock(&lock);
 	return is_writing;
 }
@@ -255,7 +266,8 @@ static bool
 is_dispensable(const LogEntry *entry)
 {
 	return entry->index <= spool.status->archived_index &&
-		spool.status->pending_bytes + spool.batch.len + entry->data.len > spool.max_bytes / 2;
+		   spool.status->pending_bytes + spool.batch.len + entry->data.len >
+			   spool.max_bytes / 2;
 }
 
 /* The next batch begins a new file. */
@@ -267,19 +279,24 @@ end_file(void)
 	pthread_mutex_unlock(&lock);
 }
 
-/* A full spool takes entries again when it is half empty, so that gaps are few. */
+/*
+ * A full spool takes entries again when it is half empty, so that gaps are few.
+ */
 static bool
 has_room(void)
 {
-	uint64_t	pending = spool.status->pending_bytes;
-	bool		was_half_full = spool.is_half_full;
+	uint64_t pending = spool.status->pending_bytes;
+	bool was_half_full = spool.is_half_full;
 
 	spool.is_half_full = pending > spool.max_bytes / 2;
 	if (spool.is_half_full && !was_half_full)
-		elog_write(LOG_LEVEL_WARNING, "At archive_max_pending_bytes the archive gets a gap.", NULL,
-				   "%" PRIu64 " bytes in \"%s\" wait for the archive", pending, spool.dir);
+		elog_write(LOG_LEVEL_WARNING,
+				   "At archive_max_pending_bytes the archive gets a gap.", NULL,
+				   "%" PRIu64 " bytes in \"%s\" wait for the archive", pending,
+				   spool.dir);
 	if (spool.is_losing)
-		return !spool.is_half_full && clock_monotonic_ms() >= spool.pause_until_ms;
+		return !spool.is_half_full &&
+			   clock_monotonic_ms() >= spool.pause_until_ms;
 	return pending < spool.max_bytes;
 }
 
@@ -290,8 +307,11 @@ lose_batch(const char *why)
 	if (spool.is_losing)
 		return;
 	spool.is_losing = true;
-	elog_write(LOG_LEVEL_ERROR, "The server goes on, and its own data is complete.", SPOOL_GAP_HINT,
-			   "entries from index %" PRIu64 " are not kept for the archive in \"%s\": %s",
+	elog_write(LOG_LEVEL_ERROR,
+			   "The server goes on, and its own data is complete.",
+			   SPOOL_GAP_HINT,
+			   "entries from index %" PRIu64
+			   " are not kept for the archive in \"%s\": %s",
 			   spool.header.first_index, spool.dir, why);
 	end_file();
 }
@@ -300,7 +320,7 @@ lose_batch(const char *why)
 static int
 write_batch(void)
 {
-	int			rc;
+	int rc;
 
 	pthread_mutex_lock(&lock);
 	rc = spool.fd < 0 ? open_file() : 0;
@@ -318,10 +338,10 @@ write_batch(void)
 static int
 open_file(void)
 {
-	char		name[ARCHIVE_NAME_BYTES];
-	char		path[PATH_MAX + ARCHIVE_NAME_BYTES];
-	Buf			header = {0};
-	int			rc;
+	char name[ARCHIVE_NAME_BYTES];
+	char path[PATH_MAX + ARCHIVE_NAME_BYTES];
+	Buf header = {0};
+	int rc;
 
 	spool.name = (ArchiveName) {
 		.timeline = spool.header.timeline,
@@ -350,7 +370,7 @@ open_file(void)
 static int
 append(Bytes bytes)
 {
-	int			rc = archive_write_all(spool.fd, bytes);
+	int rc = archive_write_all(spool.fd, bytes);
 
 	if (rc != 0)
 		return rc;
@@ -380,7 +400,8 @@ sync_and_close(int fd)
 	if (fdatasync(fd) != 0)
 	{
 		spool.status->failures++;
-		elog_error("could not sync a file in \"%s\": %s", spool.dir, strerror(errno));
+		elog_error("could not sync a file in \"%s\": %s", spool.dir,
+				   strerror(errno));
 	}
 	close(fd);
 }

@@ -1,6 +1,6 @@
 /*
  * datadir.c
- *	  The data directory: its owner, its contents and its lock.
+ *    The data directory: its owner, its contents and its lock.
  *
  * A directory that an operator makes for the server has mode 0700 and belongs
  * to the server's user.  The root of a volume often does not: it has a
@@ -36,9 +36,9 @@
 #define OTHERS (S_IRWXG | S_IRWXO)
 #define LEFTOVERS_WAIT_MS 10000
 
-static int	lock_fd = -1;
+static int lock_fd = -1;
 
-static int	sync_dir(const char *dir);
+static int sync_dir(const char *dir);
 static bool make_with_parents(char *path);
 static bool take_lock(const char *path, pid_t *holder);
 static void check_format(const char *data_dir);
@@ -54,7 +54,7 @@ static void check_contents(const char *data_dir);
 bool
 datadir_create(const char *data_dir)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	if (mkdir(data_dir, 0700) == 0)
 		return true;
@@ -77,27 +77,32 @@ datadir_create(const char *data_dir)
 void
 datadir_check_owner(const char *data_dir)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 	struct stat st;
 
 	if (stat(data_dir, &st) != 0)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not look at data directory \"%s\": %s",
-						data_dir, strerror(errno));
+						"could not look at data directory \"%s\": %s", data_dir,
+						strerror(errno));
 	if (!S_ISDIR(st.st_mode))
 		elog_fatal("data directory \"%s\" is not a directory", data_dir);
 	if ((st.st_mode & OTHERS) != 0)
-		elog_write(LOG_LEVEL_WARNING, (st.st_mode & S_IWOTH) != 0 ?
-				   "Other users can put files of theirs in the place of the "
-				   "data." : "The data is in subdirectories with mode 0700.",
-				   "If no other user needs the directory, close it "
-				   "with chmod 700.", "data directory \"%s\" is open to other "
-				   "users (mode %04o)", data_dir,
-				   (unsigned) st.st_mode & 07777);
+		elog_write(
+			LOG_LEVEL_WARNING,
+			(st.st_mode & S_IWOTH) != 0 ?
+				"Other users can put files of theirs in the place of the "
+				"data." :
+				"The data is in subdirectories with mode 0700.",
+			"If no other user needs the directory, close it "
+			"with chmod 700.",
+			"data directory \"%s\" is open to other "
+			"users (mode %04o)",
+			data_dir, (unsigned) st.st_mode & 07777);
 
 	datadir_path(path, data_dir, MARKER_FILE);
 	if (geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0)
-		elog_fatal_hint(NULL, "Run the server as that user, or give the "
+		elog_fatal_hint(NULL,
+						"Run the server as that user, or give the "
 						"directory to root with chown -R.",
 						"the data in \"%s\" belongs to another user (uid %u)",
 						data_dir, (unsigned) st.st_uid);
@@ -110,10 +115,10 @@ datadir_check_owner(const char *data_dir)
 void
 datadir_lock(const char *data_dir)
 {
-	char		path[PATH_MAX];
-	char		text[32] = "";
-	pid_t		holder;
-	int			n;
+	char path[PATH_MAX];
+	char text[32] = "";
+	pid_t holder;
+	int n;
 
 	datadir_check_owner(data_dir);
 	datadir_path(path, data_dir, LOCK_FILE);
@@ -123,13 +128,13 @@ datadir_lock(const char *data_dir)
 						"could not open lock file \"%s\": %s", path,
 						strerror(errno));
 	if (!take_lock(path, &holder))
-		elog_fatal_hint(NULL, "Stop that server first, or name another "
+		elog_fatal_hint(NULL,
+						"Stop that server first, or name another "
 						"directory with --data-dir.",
 						"data directory \"%s\" is in use by process %d",
 						data_dir, (int) holder);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
-	if (ftruncate(lock_fd, 0) != 0 ||
-		pwrite(lock_fd, text, (size_t) n, 0) != n)
+	if (ftruncate(lock_fd, 0) != 0 || pwrite(lock_fd, text, (size_t) n, 0) != n)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
 						"could not write lock file \"%s\": %s", path,
 						strerror(errno));
@@ -175,7 +180,7 @@ datadir_path(char *path, const char *dir, const char *name)
 bool
 datadir_has(const char *dir, const char *name)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 	struct stat st;
 
 	datadir_path(path, dir, name);
@@ -186,9 +191,9 @@ datadir_has(const char *dir, const char *name)
 int
 datadir_touch(const char *dir, const char *name)
 {
-	char		path[PATH_MAX];
-	int			fd;
-	int			rc;
+	char path[PATH_MAX];
+	int fd;
+	int rc;
 
 	datadir_path(path, dir, name);
 	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -202,8 +207,8 @@ datadir_touch(const char *dir, const char *name)
 int
 datadir_rename(const char *dir, const char *from, const char *to)
 {
-	char		from_path[PATH_MAX];
-	char		to_path[PATH_MAX];
+	char from_path[PATH_MAX];
+	char to_path[PATH_MAX];
 
 	datadir_path(from_path, dir, from);
 	datadir_path(to_path, dir, to);
@@ -213,7 +218,7 @@ datadir_rename(const char *dir, const char *from, const char *to)
 int
 datadir_remove(const char *dir, const char *name)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	datadir_path(path, dir, name);
 	return remove(path) == 0 ? sync_dir(dir) : errno;
@@ -223,9 +228,9 @@ datadir_remove(const char *dir, const char *name)
 int
 datadir_clear(const char *path, const char *kept)
 {
-	DIR		   *dir = opendir(path);
+	DIR *dir = opendir(path);
 	struct dirent *e;
-	int			rc = 0;
+	int rc = 0;
 
 	if (dir == NULL)
 		return errno;
@@ -255,16 +260,17 @@ sync_dir(const char *dir)
 static bool
 take_lock(const char *path, pid_t *holder)
 {
-	int64_t		deadline = clock_monotonic_ms() + LEFTOVERS_WAIT_MS;
+	int64_t deadline = clock_monotonic_ms() + LEFTOVERS_WAIT_MS;
 
 	Assert(lock_fd >= 0);
 	while (flock(lock_fd, LOCK_EX | LOCK_NB) != 0)
 	{
-		char		text[32] = "";
+		char text[32] = "";
 
 		if (errno != EWOULDBLOCK)
 			elog_fatal("could not lock \"%s\": %s", path, strerror(errno));
-		*holder = pread(lock_fd, text, sizeof(text) - 1, 0) > 0 ? atoi(text) : 0;
+		*holder =
+			pread(lock_fd, text, sizeof(text) - 1, 0) > 0 ? atoi(text) : 0;
 		if (*holder <= 0 || kill(*holder, 0) == 0 || errno != ESRCH ||
 			clock_monotonic_ms() >= deadline)
 			return false;
@@ -277,8 +283,8 @@ take_lock(const char *path, pid_t *holder)
 static bool
 make_with_parents(char *path)
 {
-	char	   *slash;
-	bool		is_made;
+	char *slash;
+	bool is_made;
 
 	if (mkdir(path, 0700) == 0 || errno == EEXIST)
 		return true;
@@ -295,9 +301,9 @@ make_with_parents(char *path)
 static void
 check_makers(const char *data_dir)
 {
-	DIR		   *dir = opendir(data_dir);
+	DIR *dir = opendir(data_dir);
 	struct dirent *e;
-	uid_t		owner;
+	uid_t owner;
 
 	/* the callers report a directory that is missing or cannot be read */
 	if (dir == NULL)
@@ -307,7 +313,8 @@ check_makers(const char *data_dir)
 		if (!datadir_ignores(e->d_name) &&
 			foreign_entry(data_dir, e->d_name, &owner))
 			elog_fatal_hint("Other users can write into the directory, and may "
-							"have prepared it.", "If the data is the server's, "
+							"have prepared it.",
+							"If the data is the server's, "
 							"give it to the server's user with chown -R; else "
 							"name another directory with --data-dir.",
 							"\"%s/%s\" belongs to another user (uid %u)",
@@ -320,8 +327,9 @@ check_makers(const char *data_dir)
 static void
 close_to_others(const char *data_dir)
 {
-	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls", "archive"};
-	char		path[PATH_MAX];
+	static const char *const subdirs[] = {"tables", "tables.new", "log", "tls",
+										  "archive"};
+	char path[PATH_MAX];
 	struct stat st;
 
 	for (size_t i = 0; i < lengthof(subdirs); i++)
@@ -331,8 +339,8 @@ close_to_others(const char *data_dir)
 			chmod(path, 0700) != 0)
 			elog_write(LOG_LEVEL_WARNING, NULL, elog_errno_hint(errno),
 					   "other users can read \"%s\" (mode %04o), which could "
-					   "not be changed: %s", path,
-					   (unsigned) st.st_mode & 07777, strerror(errno));
+					   "not be changed: %s",
+					   path, (unsigned) st.st_mode & 07777, strerror(errno));
 	}
 }
 
@@ -341,16 +349,16 @@ static bool
 is_expected(const char *name)
 {
 	return datadir_ignores(name) ||
-		strncmp(name, "claviger.", strlen("claviger.")) == 0 ||
-		strncmp(name, "claviger_", strlen("claviger_")) == 0 ||
-		strcmp(name, "tls") == 0;
+		   strncmp(name, "claviger.", strlen("claviger.")) == 0 ||
+		   strncmp(name, "claviger_", strlen("claviger_")) == 0 ||
+		   strcmp(name, "tls") == 0;
 }
 
 /* FATAL if the directory holds anything that an initialisation could harm. */
 static void
 check_contents(const char *data_dir)
 {
-	DIR		   *dir = opendir(data_dir);
+	DIR *dir = opendir(data_dir);
 	struct dirent *e;
 
 	if (dir == NULL && errno == ENOENT)
@@ -363,15 +371,14 @@ check_contents(const char *data_dir)
 		elog_fatal_hint("Claviger cannot read it and has changed nothing.",
 						"Name another directory with --data-dir.  clav_restore "
 						"can fill it with the data of this one.",
-						"directory \"%s\" holds the data of an etcd",
-						data_dir);
+						"directory \"%s\" holds the data of an etcd", data_dir);
 	while ((e = readdir(dir)) != NULL)
 	{
 		if (!is_expected(e->d_name))
 			elog_fatal_hint(NULL, "Name an empty directory with --data-dir.",
 							"directory \"%s\" is not empty (it holds \"%s\") "
-							"and was not made by claviger", data_dir,
-							e->d_name);
+							"and was not made by claviger",
+							data_dir, e->d_name);
 	}
 	closedir(dir);
 }
@@ -380,10 +387,10 @@ check_contents(const char *data_dir)
 static void
 check_format(const char *data_dir)
 {
-	char		path[PATH_MAX];
-	char		text[256] = "";
-	int			format = 0;
-	int			fd;
+	char path[PATH_MAX];
+	char text[256] = "";
+	int format = 0;
+	int fd;
 
 	datadir_path(path, data_dir, MARKER_FILE);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -394,11 +401,14 @@ check_format(const char *data_dir)
 	if (sscanf(text, "format %d\n", &format) != 1)
 		elog_fatal_hint(NULL, DAMAGE_HINT,
 						"\"%s\" is damaged: it does not tell the format of the "
-						"data directory", path);
+						"data directory",
+						path);
 	if (format != DATA_FORMAT)
-		elog_fatal_hint(NULL, "Start the release that last used the directory.  "
+		elog_fatal_hint(NULL,
+						"Start the release that last used the directory.  "
 						"See doc/upgrade.md for the way to another release.",
 						"data directory \"%s\" has format %d, which is %s than "
-						"this release reads (%d)", data_dir, format,
+						"this release reads (%d)",
+						data_dir, format,
 						format > DATA_FORMAT ? "newer" : "older", DATA_FORMAT);
 }

@@ -1,10 +1,10 @@
 /*
  * dryrun.c
- *	  The start of a raft worker without threads and peers, for clav_check.
+ *    The start of a raft worker without threads and peers, for clav_check.
  *
  * The steps and their order are those of RaftWorkerMain().  A new step there
- * that can refuse the data belongs here too; regress/t/tools/clav_check.t compares the
- * two.  Entries are applied to the store only, not to the tables.
+ * that can refuse the data belongs here too; regress/t/tools/clav_check.t
+ * compares the two.  Entries are applied to the store only, not to the tables.
  */
 #include "server.h"
 
@@ -22,8 +22,8 @@
 
 typedef struct Replay
 {
-	DryRun  *dryrun;
-	RaftNode   *node;
+	DryRun *dryrun;
+	RaftNode *node;
 	ApplyState *apply;
 	MemContext *scratch;
 } Replay;
@@ -36,7 +36,7 @@ static void start_engine(const char *log_dir, const Replay *replay);
 void
 dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 {
-	char		dir[PATH_MAX];
+	char dir[PATH_MAX];
 	PersistOptions options = {
 		.ops = &bdb_table_ops,
 		.dir = dir,
@@ -57,20 +57,20 @@ void
 dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 {
 	const PersistMeta *meta = &dryrun->meta;
-	char		dir[PATH_MAX];
-	char		error[2048];
-	LogOptions	options = {
+	char dir[PATH_MAX];
+	char error[2048];
+	LogOptions options = {
 		.dir = dir,
 		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
 		.cluster_id = meta->cluster_id,
 	};
-	Replay		replay = {
+	Replay replay = {
 		.dryrun = dryrun,
 		.node = node_create(meta->applied_index),
 		.apply = apply_create(&apply_no_tables, UINT64_MAX),
 		.scratch = mcx_create(NULL, "dry run"),
 	};
-	RaftLog    *log;
+	RaftLog *log;
 
 	datadir_path(dir, data_dir, "log");
 	snapshot_install_fit_log(data_dir, &options, meta);
@@ -118,8 +118,8 @@ static bool
 is_decodable(const LogEntry *entry, MemContext *scratch)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	Bytes		command = raft_entry_command(entry);
-	LogOp		op;
+	Bytes command = raft_entry_command(entry);
+	LogOp op;
 
 	if (entry->type == ENTRY_CONFIGURATION)
 		return engine_configuration_decode(entry->data, members,
@@ -132,13 +132,13 @@ is_decodable(const LogEntry *entry, MemContext *scratch)
 static void
 start_engine(const char *log_dir, const Replay *replay)
 {
-	DryRun  *dryrun = replay->dryrun;
-	NodeStart	start = {
-		.engine = worker_engine_start(log_dir, &dryrun->meta,
-									  dryrun->last_index),
+	DryRun *dryrun = replay->dryrun;
+	NodeStart start = {
+		.engine =
+			worker_engine_start(log_dir, &dryrun->meta, dryrun->last_index),
 	};
-	NodeUpdate	update;
-	char		error[1024];
+	NodeUpdate update;
+	char error[1024];
 
 	dryrun->term = start.engine.term;
 	dryrun->voted_for = start.engine.voted_for;

@@ -1,6 +1,6 @@
 /*
  * force_new_cluster.c
- *	  Makes this member the only one of its cluster (force_new_cluster).
+ *    Makes this member the only one of its cluster (force_new_cluster).
  *
  * The lost members may have committed any entry of this member's log, so all
  * entries are applied.  Then the other members are marked as removed, and
@@ -8,9 +8,9 @@
  * later member gets them with its first snapshot.
  *
  * Tables with entries that were never committed must not return to the old
- * cluster.  So the file claviger.force is written first, and stays until a worker
- * finds the work complete on disk.  After a crash the work goes on, with or
- * without the setting.
+ * cluster.  So the file claviger.force is written first, and stays until a
+ * worker finds the work complete on disk.  After a crash the work goes on, with
+ * or without the setting.
  */
 #include "server.h"
 
@@ -39,12 +39,14 @@ static void submit(void);
 void
 bootstrap_force_new_cluster(const char *data_dir)
 {
-	int			rc = datadir_touch(data_dir, FORCE_FILE);
+	int rc = datadir_touch(data_dir, FORCE_FILE);
 
 	if (rc != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(rc), "could not create \"%s/%s\": %s",
-						data_dir, FORCE_FILE, strerror(rc));
-	elog_write(LOG_LEVEL_WARNING, NULL, "Leave the setting out at the next start, "
+		elog_fatal_hint(NULL, elog_errno_hint(rc),
+						"could not create \"%s/%s\": %s", data_dir, FORCE_FILE,
+						strerror(rc));
+	elog_write(LOG_LEVEL_WARNING, NULL,
+			   "Leave the setting out at the next start, "
 			   "or members that join meanwhile are removed too.",
 			   "force_new_cluster: this member becomes the only one");
 }
@@ -53,24 +55,27 @@ bootstrap_force_new_cluster(const char *data_dir)
 void
 force_if_requested(const LogOptions *options, const PersistMeta *meta)
 {
-	uint64_t	last_index;
+	uint64_t last_index;
 
 	if (!datadir_has(guc_data_dir, FORCE_FILE))
 		return;
 	/* the new cluster relies on nothing that this member has acknowledged */
 	(void) datadir_remove(options->dir, ROLLBACK_FILE);
-	/* first, because this also syncs the log, and the tables must not be ahead */
+	/*
+	 * first, because this also syncs the log, and the tables must not be ahead
+	 */
 	last_index = read_log(options, meta, NULL);
 	if (last_index == meta->applied_index &&
 		is_alone(store_draft(), meta->member_id))
 	{
 		if ((errno = datadir_remove(guc_data_dir, FORCE_FILE)) != 0)
-			elog_fatal("could not remove \"%s/%s\": %s", guc_data_dir, FORCE_FILE,
-					   strerror(errno));
+			elog_fatal("could not remove \"%s/%s\": %s", guc_data_dir,
+					   FORCE_FILE, strerror(errno));
 		return;
 	}
 	persist_start_thread();
-	(void) read_log(options, meta, apply_create(&applythread_persist, last_index));
+	(void) read_log(options, meta,
+					apply_create(&applythread_persist, last_index));
 	(void) INJECTION_POINT("force-log-applied");
 	remove_others(store_draft(), meta->member_id);
 	become_sole_voter(store_draft(), meta->member_id);
@@ -84,11 +89,11 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 static uint64_t
 read_log(const LogOptions *options, const PersistMeta *meta, ApplyState *apply)
 {
-	char		error[2048];
-	RaftLog    *log = log_load(options, meta->applied_index,
-							   apply != NULL ? apply_now : NULL, apply, error,
-							   sizeof(error));
-	uint64_t	last_index;
+	char error[2048];
+	RaftLog *log =
+		log_load(options, meta->applied_index, apply != NULL ? apply_now : NULL,
+				 apply, error, sizeof(error));
+	uint64_t last_index;
 
 	if (log == NULL)
 		elog_fatal("%s", error);
@@ -106,8 +111,8 @@ apply_now(void *arg, const LogEntry *entry)
 	if (entry->index <= store_draft()->applied_index)
 		return;
 	apply_batch_begin(arg);
-	apply_entry(arg, entry->index, entry->term, raft_entry_command(entry), false,
-				&result);
+	apply_entry(arg, entry->index, entry->term, raft_entry_command(entry),
+				false, &result);
 	spool_add(entry, &result);
 	spool_end_batch();
 	apply_batch_end(arg);
@@ -119,19 +124,20 @@ is_alone(const StoreVersion *v, uint64_t own_id)
 {
 	EngineMember only;
 
-	return find_other(v, own_id) == 0 && member_find_removed(v, own_id) == NULL &&
-		engine_configuration_decode(v->configuration, &only, 1) == 1 &&
-		only.id == own_id && only.role == MEMBER_VOTER;
+	return find_other(v, own_id) == 0 &&
+		   member_find_removed(v, own_id) == NULL &&
+		   engine_configuration_decode(v->configuration, &only, 1) == 1 &&
+		   only.id == own_id && only.role == MEMBER_VOTER;
 }
 
 static void
 remove_others(StoreVersion *draft, uint64_t own_id)
 {
-	uint64_t	id;
+	uint64_t id;
 
 	while ((id = find_other(draft, own_id)) != 0)
 	{
-		MemberInfo	info = member_info(member_remove(draft, id));
+		MemberInfo info = member_info(member_remove(draft, id));
 
 		write_member(&info);
 		elog_info("member %" PRIx64 " is removed by force", id);
@@ -142,9 +148,9 @@ remove_others(StoreVersion *draft, uint64_t own_id)
 static uint64_t
 find_other(const StoreVersion *v, uint64_t own_id)
 {
-	COWTREE_FOREACH(item, &v->members)
+	COWTREE_FOREACH (item, &v->members)
 	{
-		uint64_t	id = container_of(item, MemberEntry, item)->id;
+		uint64_t id = container_of(item, MemberEntry, item)->id;
 
 		if (id != own_id)
 			return id;
@@ -152,19 +158,21 @@ find_other(const StoreVersion *v, uint64_t own_id)
 	return 0;
 }
 
-/* The only data that is left may be that of a learner or of a removed member. */
+/*
+ * The only data that is left may be that of a learner or of a removed member.
+ */
 static void
 become_sole_voter(const StoreVersion *v, uint64_t own_id)
 {
 	const MemberEntry *own = member_find(v, own_id);
-	EngineMember voter = {.id = own_id,.role = MEMBER_VOTER};
-	Buf			configuration = {0};
+	EngineMember voter = {.id = own_id, .role = MEMBER_VOTER};
+	Buf configuration = {0};
 
 	if (own == NULL)
 		own = member_find_removed(v, own_id);
 	if (own != NULL)
 	{
-		MemberInfo	info = member_info(own);
+		MemberInfo info = member_info(own);
 
 		info.is_learner = info.is_removed = false;
 		write_member(&info);
@@ -178,8 +186,8 @@ become_sole_voter(const StoreVersion *v, uint64_t own_id)
 static void
 write_member(const MemberInfo *info)
 {
-	uint8_t		key[MEMBER_KEY_BYTES];
-	Buf			record = {0};
+	uint8_t key[MEMBER_KEY_BYTES];
+	Buf record = {0};
 
 	member_key(info->id, key);
 	member_encode(info, &record);

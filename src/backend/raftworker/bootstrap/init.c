@@ -1,6 +1,6 @@
 /*
  * init.c
- *	  Fills a data directory: ids, first configuration, empty tables and log.
+ *    Fills a data directory: ids, first configuration, empty tables and log.
  *
  * If an initialisation is interrupted, it leaves claviger.init and no marker,
  * and the next one removes what was made and begins again.  So a directory is
@@ -59,9 +59,9 @@ static void make_empty_dir(const char *data_dir, const char *name);
 static void begin_data_dir(const char *data_dir, const char *progress_file);
 static void end_data_dir(const char *data_dir, const char *progress_file);
 static void make_initial_state(const char *data_dir, NewCluster *cluster);
-static int	fill_tables(void *arg, const TableOps *ops, TableEnv *env);
-static int	put_member(const InitialMember *member, const TableOps *ops,
-					   TableEnv *env);
+static int fill_tables(void *arg, const TableOps *ops, TableEnv *env);
+static int put_member(const InitialMember *member, const TableOps *ops,
+					  TableEnv *env);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
 /*
@@ -73,8 +73,8 @@ bootstrap_initialise(const char *data_dir)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
 	RaftInitialState empty = {.kv_revision = 1};
-	NewCluster	cluster = {initial_cluster_read(mcx), &empty};
-	bool		is_new = strcmp(guc_initial_cluster_state, "new") == 0;
+	NewCluster cluster = {initial_cluster_read(mcx), &empty};
+	bool is_new = strcmp(guc_initial_cluster_state, "new") == 0;
 
 	if (is_new)
 		join_check_new(cluster.members, mcx);
@@ -91,7 +91,7 @@ void
 bootstrap_restore(const char *data_dir, const RaftInitialState *first)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
-	NewCluster	cluster = {initial_cluster_read(mcx), first};
+	NewCluster cluster = {initial_cluster_read(mcx), first};
 
 	begin_data_dir(data_dir, RESTORE_FILE);
 	make_initial_state(data_dir, &cluster);
@@ -132,7 +132,7 @@ end_data_dir(const char *data_dir, const char *progress_file)
 static void
 write_marker(const char *data_dir)
 {
-	char		text[128];
+	char text[128];
 
 	snprintf(text, sizeof(text), "format %d\nmade by claviger %s\n",
 			 DATA_FORMAT, CLAVIGER_VERSION);
@@ -150,12 +150,13 @@ write_marker(const char *data_dir)
 static void
 write_file(const char *dir, const char *name, const char *text)
 {
-	char		path[PATH_MAX];
-	size_t		len = strlen(text);
-	int			fd;
+	char path[PATH_MAX];
+	size_t len = strlen(text);
+	int fd;
 
 	datadir_path(path, dir, name);
-	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	fd =
+		open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd < 0)
 		elog_fatal("could not create \"%s\": %s", path, strerror(errno));
 	(void) INJECTION_POINT("init-file-opened");
@@ -168,14 +169,13 @@ static void
 sync_dir(const char *dir)
 {
 	if (log_io_system.fsync_dir(dir) != 0)
-		elog_fatal("could not sync directory \"%s\": %s", dir,
-				   strerror(errno));
+		elog_fatal("could not sync directory \"%s\": %s", dir, strerror(errno));
 }
 
 static void
 make_empty_dir(const char *data_dir, const char *name)
 {
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	datadir_path(path, data_dir, name);
 	if (mkdir(path, 0700) == 0)
@@ -197,8 +197,8 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	EngineMember voters[ENGINE_MAX_MEMBERS] = {0};
 	PersistMeta meta = {
 		/* a single member cannot disagree with others, and keeps etcd's id */
-		.cluster_id = initial_cluster_cluster_id(first, first->n == 1 ? BYTES_EMPTY :
-											  cluster->state->origin),
+		.cluster_id = initial_cluster_cluster_id(
+			first, first->n == 1 ? BYTES_EMPTY : cluster->state->origin),
 		.member_id = first->own->id,
 		.applied_index = FIRST_INDEX,
 		.applied_term = FIRST_TERM,
@@ -206,7 +206,7 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 		.compacted_revision = cluster->state->compacted_revision,
 		.configuration_index = FIRST_INDEX,
 	};
-	char		path[PATH_MAX];
+	char path[PATH_MAX];
 
 	for (uint32_t i = 0; i < first->n; i++)
 	{
@@ -231,7 +231,7 @@ static int
 fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 {
 	const NewCluster *cluster = arg;
-	int			rc = ops->txn_begin(env);
+	int rc = ops->txn_begin(env);
 
 	for (uint32_t i = 0; rc == 0 && i < cluster->members->n; i++)
 		rc = put_member(&cluster->members->members[i], ops, env);
@@ -246,14 +246,14 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 static int
 put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 {
-	MemberInfo	info = {
+	MemberInfo info = {
 		.id = member->id,
 		.name = bytes_from_cstr(member->name),
 		.peer_urls = bytes_from_cstr(member->peer_urls),
 	};
-	uint8_t		key[MEMBER_KEY_BYTES];
-	Buf			record;
-	int			rc;
+	uint8_t key[MEMBER_KEY_BYTES];
+	Buf record;
+	int rc;
 
 	member_key(member->id, key);
 	buf_init(&record, NULL);
@@ -268,14 +268,14 @@ put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 static void
 make_log(const char *data_dir, uint64_t cluster_id)
 {
-	char		path[PATH_MAX];
-	char		error[1024];
-	LogOptions	options = {
+	char path[PATH_MAX];
+	char error[1024];
+	LogOptions options = {
 		.dir = path,
 		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
 		.cluster_id = cluster_id,
 	};
-	int			rc;
+	int rc;
 
 	datadir_path(path, data_dir, "log");
 	if (!log_create(&options, FIRST_INDEX + 1, error, sizeof(error)))

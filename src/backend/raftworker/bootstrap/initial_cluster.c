@@ -1,6 +1,6 @@
 /*
  * initial_cluster.c
- *	  Reads the setting initial_cluster, and computes the ids of a new cluster.
+ *    Reads the setting initial_cluster, and computes the ids of a new cluster.
  *
  * The ids are those that etcd computes.  A member's id follows from its peer
  * URLs and the token, and the cluster's id from the ids of all members.  So
@@ -29,8 +29,8 @@
 
 typedef struct List
 {
-	char	  **items;
-	uint32_t	n;
+	char **items;
+	uint32_t n;
 } List;
 
 static void read_pairs(MemContext *mcx, InitialCluster *first);
@@ -40,18 +40,18 @@ static InitialMember *find_by_name(InitialCluster *first, const char *name);
 static void check_url(const char *setting, const char *url);
 static uint64_t sha1_prefix(const Buf *input);
 static List split_sorted(MemContext *mcx, Bytes text, const char *separators);
-static int	compare_strings(const void *a, const void *b);
-static int	compare_ids(const void *a, const void *b);
-static int	compare_members(const void *a, const void *b);
+static int compare_strings(const void *a, const void *b);
+static int compare_ids(const void *a, const void *b);
+static int compare_members(const void *a, const void *b);
 
 /* An empty initial_cluster lists this member alone.  The result is in mcx. */
 const InitialCluster *
 initial_cluster_read(MemContext *mcx)
 {
 	InitialCluster *first = mcx_alloc0(mcx, sizeof(*first));
-	Bytes		advertised = bytes_from_cstr(guc_initial_advertise_peer_urls);
-	List		own = split_sorted(mcx, advertised, ", ");
-	Buf			normal = {.mcx = mcx};
+	Bytes advertised = bytes_from_cstr(guc_initial_advertise_peer_urls);
+	List own = split_sorted(mcx, advertised, ", ");
+	Buf normal = {.mcx = mcx};
 
 	for (uint32_t i = 0; i < own.n; i++)
 	{
@@ -62,20 +62,24 @@ initial_cluster_read(MemContext *mcx)
 	read_pairs(mcx, first);
 	for (uint32_t i = 0; i < first->n; i++)
 		first->members[i].id = bootstrap_member_id(first->members[i].peer_urls,
-											  guc_initial_cluster_token);
+												   guc_initial_cluster_token);
 	qsort(first->members, first->n, sizeof(InitialMember), compare_members);
 
 	first->own = find_by_name(first, guc_name);
 	if (first->own == NULL)
-		elog_fatal_hint(NULL, "Give this member one of the names in "
-						"initial-cluster.", "couldn't find local name \"%s\" "
-						"in the initial cluster configuration", guc_name);
+		elog_fatal_hint(NULL,
+						"Give this member one of the names in "
+						"initial-cluster.",
+						"couldn't find local name \"%s\" "
+						"in the initial cluster configuration",
+						guc_name);
 	if (!urls_normalize(advertised, &normal) ||
 		!bytes_equal_cstr(buf_bytes(&normal), first->own->peer_urls))
 		elog_fatal_hint(NULL, "Write the same URLs in both settings.",
 						"--initial-cluster has %s=%s but missing from "
-						"--initial-advertise-peer-urls=%s", guc_name,
-						first->own->peer_urls, guc_initial_advertise_peer_urls);
+						"--initial-advertise-peer-urls=%s",
+						guc_name, first->own->peer_urls,
+						guc_initial_advertise_peer_urls);
 	return first;
 }
 
@@ -83,10 +87,10 @@ initial_cluster_read(MemContext *mcx)
 uint64_t
 initial_cluster_cluster_id(const InitialCluster *first, Bytes origin)
 {
-	uint64_t	sorted[ENGINE_MAX_MEMBERS];
-	uint32_t	n = first->n;
-	Buf			input;
-	uint64_t	id;
+	uint64_t sorted[ENGINE_MAX_MEMBERS];
+	uint32_t n = first->n;
+	Buf input;
+	uint64_t id;
 
 	Assert(n > 0 && n <= ENGINE_MAX_MEMBERS);
 	for (uint32_t i = 0; i < n; i++)
@@ -106,9 +110,9 @@ uint64_t
 bootstrap_member_id(const char *peer_urls, const char *token)
 {
 	MemContext *mcx = mcx_create(NULL, "member id");
-	List		urls = split_sorted(mcx, bytes_from_cstr(peer_urls), ", ");
-	Buf			input;
-	uint64_t	id;
+	List urls = split_sorted(mcx, bytes_from_cstr(peer_urls), ", ");
+	Buf input;
+	uint64_t id;
 
 	buf_init(&input, mcx);
 	for (uint32_t i = 0; i < urls.n; i++)
@@ -122,7 +126,8 @@ bootstrap_member_id(const char *peer_urls, const char *token)
 bool
 bootstrap_names_other_members(void)
 {
-	for (const char *pair = guc_initial_cluster; *pair != '\0'; pair += *pair == ',')
+	for (const char *pair = guc_initial_cluster; *pair != '\0';
+		 pair += *pair == ',')
 	{
 		if (!bytes_equal_cstr(bytes_make(pair, strcspn(pair, "=")), guc_name))
 			return true;
@@ -135,13 +140,12 @@ bootstrap_names_other_members(void)
 static void
 read_pairs(MemContext *mcx, InitialCluster *first)
 {
-	List		pairs = split_sorted(mcx, bytes_from_cstr(guc_initial_cluster),
-									 ",");
+	List pairs = split_sorted(mcx, bytes_from_cstr(guc_initial_cluster), ",");
 	const char **urls = mcx_alloc(mcx, (pairs.n + 1) * sizeof(*urls));
 
 	for (uint32_t i = 0; i < pairs.n; i++)
 	{
-		char	   *equals = strchr(pairs.items[i], '=');
+		char *equals = strchr(pairs.items[i], '=');
 
 		/* the setting was checked when it was read */
 		Assert(equals != NULL);
@@ -160,7 +164,8 @@ read_pairs(MemContext *mcx, InitialCluster *first)
 
 /* Add a URL to the member of this name, which is created if it is new. */
 static void
-add_url(MemContext *mcx, InitialCluster *first, const char *name, const char *url)
+add_url(MemContext *mcx, InitialCluster *first, const char *name,
+		const char *url)
 {
 	InitialMember *member = find_by_name(first, name);
 
@@ -191,10 +196,11 @@ find_by_name(InitialCluster *first, const char *name)
 static void
 check_url(const char *setting, const char *url)
 {
-	PeerUrl		parsed;
+	PeerUrl parsed;
 
 	if (!urls_parse_peer(bytes_from_cstr(url), &parsed))
-		elog_fatal_hint(NULL, "Write it as http://host:port or "
+		elog_fatal_hint(NULL,
+						"Write it as http://host:port or "
 						"https://host:port, without a path.",
 						"%s: \"%s\" is not a peer URL", setting, url);
 }
@@ -203,13 +209,14 @@ check_url(const char *setting, const char *url)
 static uint64_t
 sha1_prefix(const Buf *input)
 {
-	uint8_t		digest[EVP_MAX_MD_SIZE];
-	unsigned	len = 0;
-	uint64_t	prefix = 0;
+	uint8_t digest[EVP_MAX_MD_SIZE];
+	unsigned len = 0;
+	uint64_t prefix = 0;
 
 	/* SHA-1 because etcd uses it; the result is an id and protects nothing */
-	if (EVP_Digest(input->data, input->len, digest, &len, EVP_sha1(),
-				   NULL) != 1 || len != SHA1_BYTES)
+	if (EVP_Digest(input->data, input->len, digest, &len, EVP_sha1(), NULL) !=
+			1 ||
+		len != SHA1_BYTES)
 		elog_fatal("SHA-1 is not available from OpenSSL");
 	for (int i = 0; i < 8; i++)
 		prefix = prefix << 8 | digest[i];
@@ -220,9 +227,9 @@ sha1_prefix(const Buf *input)
 static List
 split_sorted(MemContext *mcx, Bytes text, const char *separators)
 {
-	char	   *copy = mcx_strndup(mcx, text.data, text.len);
-	List		list = {mcx_alloc(mcx, (text.len / 2 + 1) * sizeof(char *)), 0};
-	char	   *rest = NULL;
+	char *copy = mcx_strndup(mcx, text.data, text.len);
+	List list = {mcx_alloc(mcx, (text.len / 2 + 1) * sizeof(char *)), 0};
+	char *rest = NULL;
 
 	for (char *item = strtok_r(copy, separators, &rest); item != NULL;
 		 item = strtok_r(NULL, separators, &rest))
@@ -240,8 +247,8 @@ compare_strings(const void *a, const void *b)
 static int
 compare_ids(const void *a, const void *b)
 {
-	uint64_t	x = *(const uint64_t *) a;
-	uint64_t	y = *(const uint64_t *) b;
+	uint64_t x = *(const uint64_t *) a;
+	uint64_t y = *(const uint64_t *) b;
 
 	return (x > y) - (x < y);
 }

@@ -1,6 +1,6 @@
 /*
  * initial_cluster.h
- *	  The members that the setting initial_cluster lists.
+ *    The members that the setting initial_cluster lists.
  */
 #ifndef RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H
 #define RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H
@@ -13,15 +13,15 @@
 
 typedef struct InitialMember
 {
-	uint64_t	id;				/* in a new cluster */
+	uint64_t id; /* in a new cluster */
 	const char *name;
-	const char *peer_urls;		/* sorted, separated by commas */
+	const char *peer_urls; /* sorted, separated by commas */
 } InitialMember;
 
 typedef struct InitialCluster
 {
-	InitialMember members[ENGINE_MAX_MEMBERS];	/* sorted by id */
-	uint32_t	n;
+	InitialMember members[ENGINE_MAX_MEMBERS]; /* sorted by id */
+	uint32_t n;
 	const InitialMember *own;
 } InitialCluster;
 
@@ -30,6 +30,6 @@ extern const InitialCluster *initial_cluster_read(MemContext *mcx);
 
 /* etcd's id if origin is empty; see RaftInitialState */
 extern uint64_t initial_cluster_cluster_id(const InitialCluster *first,
-										Bytes origin);
+										   Bytes origin);
 
-#endif							/* RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H */
+#endif /* RAFTWORKER_BOOTSTRAP_INITIAL_CLUSTER_H */

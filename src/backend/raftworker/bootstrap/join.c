@@ -1,14 +1,15 @@
 /*
  * join.c
- *	  Queries the other members when this member's data directory is empty.
+ *    Queries the other members when this member's data directory is empty.
  *
- * A member that joins gets its id from the list of members, where the entry with
- * its peer URLs is its own.  As in etcd, that list has to have the URLs of
+ * A member that joins gets its id from the list of members, where the entry
+ * with its peer URLs is its own.  As in etcd, that list has to have the URLs of
  * initial_cluster; names and token do not count.
  *
- * A member that has lost its data must not run under its old id.  It has forgotten
- * its votes and the entries that it has acknowledged, so the cluster could get two
- * leaders or lose writes.  A member has run if it has published client URLs.
+ * A member that has lost its data must not run under its old id.  It has
+ * forgotten its votes and the entries that it has acknowledged, so the cluster
+ * could get two leaders or lose writes.  A member has run if it has published
+ * client URLs.
  *
  * XXX A member of a new cluster cannot wait for replies, because it may be the
  * first.  So the loss of its data is not noticed while no other member replies.
@@ -40,25 +41,26 @@
 #define PATIENCE_ELECTIONS 3
 #define PAUSE_MS 250
 
-#define REPLACE_HINT "Remove the member (etcdctl member remove), add it again " \
+#define REPLACE_HINT \
+	"Remove the member (etcdctl member remove), add it again " \
 	"(etcdctl member add), and start it with initial-cluster-state \"existing\"."
 
 /* the reply of one member */
 typedef struct View
 {
-	const char *urls;			/* of that member */
-	uint64_t	cluster_id;
-	uint64_t	leader_id;
-	MemberInfo *members;		/* the removed ones too */
-	uint32_t	n;
-	uint32_t	cap;
+	const char *urls; /* of that member */
+	uint64_t cluster_id;
+	uint64_t leader_id;
+	MemberInfo *members; /* the removed ones too */
+	uint32_t n;
+	uint32_t cap;
 } View;
 
 typedef struct Survey
 {
-	View		views[ENGINE_MAX_MEMBERS];
-	uint32_t	n;
-	char		error[1024];	/* of the last call that failed */
+	View views[ENGINE_MAX_MEMBERS];
+	uint32_t n;
+	char error[1024]; /* of the last call that failed */
 } Survey;
 
 static const View *find_view(const InitialCluster *first, MemContext *mcx,
@@ -70,14 +72,15 @@ static void refuse_if_used(const Survey *survey, uint64_t id);
 static bool is_from_leader(const View *view);
 static const MemberInfo *find_by_urls(const View *view, const char *urls);
 static bool has_urls(const MemberInfo *member, const char *urls);
-static void query_all(const InitialCluster *first, MemContext *mcx, Survey *survey);
+static void query_all(const InitialCluster *first, MemContext *mcx,
+					  Survey *survey);
 static void query_member(const char *urls, MemContext *mcx, Survey *survey);
 static bool read_view(Bytes encoded, MemContext *mcx, View *view);
 
 void
 join_check_new(const InitialCluster *first, MemContext *mcx)
 {
-	Survey		survey;
+	Survey survey;
 
 	query_all(first, mcx, &survey);
 	refuse_if_used(&survey, first->own->id);
@@ -88,9 +91,10 @@ join_check_new(const InitialCluster *first, MemContext *mcx)
  * sends.
  */
 uint64_t
-join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx)
+join_existing(const char *data_dir, const InitialCluster *first,
+			  MemContext *mcx)
 {
-	Survey		survey;
+	Survey survey;
 	const View *view = find_view(first, mcx, &survey);
 	SnapshotSource source = {
 		.urls = bytes_from_cstr(view->urls),
@@ -105,7 +109,8 @@ join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx
 	for (uint32_t i = 0; i < survey.n; i++)
 	{
 		source.urls = bytes_from_cstr(survey.views[i].urls);
-		if (&survey.views[i] != view && snapshot_receive_from(data_dir, &source))
+		if (&survey.views[i] != view &&
+			snapshot_receive_from(data_dir, &source))
 			return source.cluster_id;
 	}
 	elog_fatal("could not fetch a snapshot from any member");
@@ -119,8 +124,8 @@ join_existing(const char *data_dir, const InitialCluster *first, MemContext *mcx
 static const View *
 find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
 {
-	int64_t		until_ms = clock_monotonic_ms() +
-		PATIENCE_ELECTIONS * guc_election_timeout;
+	int64_t until_ms =
+		clock_monotonic_ms() + PATIENCE_ELECTIONS * guc_election_timeout;
 	const char *own_urls = first->own->peer_urls;
 	const View *view;
 	const char *problem;
@@ -139,15 +144,19 @@ find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
 
 	if (survey->n == 0)
 		elog_fatal_hint(mcx_printf(mcx, "The last failure: %s.", survey->error),
-						NULL, "cannot fetch cluster info from peer urls: could "
+						NULL,
+						"cannot fetch cluster info from peer urls: could "
 						"not retrieve cluster information from the given URLs");
 	view = &survey->views[0];
 	problem = mismatch(first, view, mcx);
 	if (problem == NULL)
 		refuse_if_used(survey, find_by_urls(view, own_urls)->id);
-	elog_fatal_hint(NULL, "Add the member first, and give it the initial-cluster "
-					"that etcdctl member add prints.", "error validating "
-					"peerURLs {ClusterID:%" PRIx64 "}: %s", view->cluster_id,
+	elog_fatal_hint(NULL,
+					"Add the member first, and give it the initial-cluster "
+					"that etcdctl member add prints.",
+					"error validating "
+					"peerURLs {ClusterID:%" PRIx64 "}: %s",
+					view->cluster_id,
 					problem != NULL ? problem : "the members disagree");
 }
 
@@ -156,12 +165,12 @@ static const char *
 mismatch(const InitialCluster *first, const View *view, MemContext *mcx)
 {
 	const MemberInfo *unlisted = NULL;
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < view->n; i++)
 	{
 		const MemberInfo *member = &view->members[i];
-		bool		is_listed = false;
+		bool is_listed = false;
 
 		if (member->is_removed)
 			continue;
@@ -174,11 +183,15 @@ mismatch(const InitialCluster *first, const View *view, MemContext *mcx)
 	if (n != first->n)
 		return "member count is unequal";
 	if (unlisted != NULL)
-		return mcx_printf(mcx, "PeerURLs: no match found for existing member (%"
-						  PRIx64 ", [%.*s])", unlisted->id,
-						  (int) unlisted->peer_urls.len, unlisted->peer_urls.data);
-	return find_by_urls(view, first->own->peer_urls) != NULL ? NULL :
-		"no member has the URLs of this one";
+		return mcx_printf(
+			mcx,
+			"PeerURLs: no match found for existing member (%" PRIx64
+			", [%.*s])",
+			unlisted->id, (int) unlisted->peer_urls.len,
+			unlisted->peer_urls.data);
+	return find_by_urls(view, first->own->peer_urls) != NULL ?
+			   NULL :
+			   "no member has the URLs of this one";
 }
 
 /* NULL if no reply says that a member has used this id. */
@@ -234,9 +247,9 @@ find_by_urls(const View *view, const char *urls)
 static bool
 has_urls(const MemberInfo *member, const char *urls)
 {
-	Buf			normal = {0};
-	bool		is_equal = urls_normalize(member->peer_urls, &normal) &&
-		bytes_equal_cstr(buf_bytes(&normal), urls);
+	Buf normal = {0};
+	bool is_equal = urls_normalize(member->peer_urls, &normal) &&
+					bytes_equal_cstr(buf_bytes(&normal), urls);
 
 	buf_free(&normal);
 	return is_equal;
@@ -254,7 +267,7 @@ query_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
 	}
 	for (uint32_t i = 1; i < survey->n; i++)
 	{
-		View		view = survey->views[i];
+		View view = survey->views[i];
 
 		if (!is_from_leader(&view))
 			continue;
@@ -270,11 +283,11 @@ query_all(const InitialCluster *first, MemContext *mcx, Survey *survey)
 static void
 query_member(const char *urls, MemContext *mcx, Survey *survey)
 {
-	PeerCall   *call = peercall_open(bytes_from_cstr(urls), 0, 0,
-									  CALL_TIMEOUT_MS + (int) guc_election_timeout,
-									  survey->error, sizeof(survey->error));
-	View		view = {.urls = urls};
-	Buf			frame = {0};
+	PeerCall *call = peercall_open(bytes_from_cstr(urls), 0, 0,
+								   CALL_TIMEOUT_MS + (int) guc_election_timeout,
+								   survey->error, sizeof(survey->error));
+	View view = {.urls = urls};
+	Buf frame = {0};
 
 	if (call == NULL)
 		return;
@@ -296,9 +309,9 @@ query_member(const char *urls, MemContext *mcx, Survey *survey)
 static bool
 read_view(Bytes encoded, MemContext *mcx, View *view)
 {
-	SnapFrame	frame;
-	SnapRecord	record;
-	Cursor		body;
+	SnapFrame frame;
+	SnapRecord record;
+	Cursor body;
 
 	if (!snapwire_decode(encoded, &frame) || frame.kind != SNAPFRAME_MEMBERS ||
 		frame.cluster_id == 0)

@@ -1,6 +1,6 @@
 /*
  * join.h
- *	  Queries the other members when this member's data directory is empty.
+ *    Queries the other members when this member's data directory is empty.
  *
  * All functions end with FATAL if the member must not start.
  */
@@ -21,4 +21,4 @@ extern void join_check_new(const InitialCluster *first, MemContext *mcx);
 extern uint64_t join_existing(const char *data_dir, const InitialCluster *first,
 							  MemContext *mcx);
 
-#endif							/* RAFTWORKER_BOOTSTRAP_JOIN_H */
+#endif /* RAFTWORKER_BOOTSTRAP_JOIN_H */

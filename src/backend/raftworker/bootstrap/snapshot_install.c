@@ -1,16 +1,16 @@
 /*
  * snapshot_install.c
- *	  Installs a fetched snapshot: its tables replace the member's own.
+ *    Installs a fetched snapshot: its tables replace the member's own.
  *
  * The names in the data directory tell how far an installation has come, and
  * each start of the raft worker goes on from there.
  *
- *	tables.part/		is being written; a start removes it
- *	tables.new/			is whole and durable; from here on there is no way back
- *	tables.old/			was tables/, and is removed once tables.new has that name
- *	tables.differed/	is kept of tables.old if it had differed from the majority
- *	tables/fit-log		vote and log have not been compared with these tables
- *	tables/drop-log		they have, and the log has to begin anew
+ *  tables.part/        is being written; a start removes it
+ *  tables.new/         is whole and durable; from here on there is no way back
+ *  tables.old/         was tables/, and is removed once tables.new has that name
+ *  tables.differed/    is kept of tables.old if it had differed from the majority
+ *  tables/fit-log      vote and log have not been compared with these tables
+ *  tables/drop-log     they have, and the log has to begin anew
  *
  * The vote file always stays, because a member must never vote twice in a term.
  * The log stays if it has the last entry of the snapshot, because this member
@@ -41,14 +41,14 @@ static void raise_term(const char *log_dir, uint64_t term);
 static bool log_continues(const LogOptions *options, const PersistMeta *meta);
 static void note_term(void *arg, const LogEntry *entry);
 static void renew_log(const LogOptions *options, uint64_t first_index);
-static int	remove_dir(const char *data_dir, const char *name);
+static int remove_dir(const char *data_dir, const char *name);
 static void step(int rc, const char *dir);
 
 /* A commit whose last sync has failed may have left NEW_DIR; it is whole. */
 int
 snapshot_install_begin(const char *data_dir, char *dir)
 {
-	int			rc = remove_dir(data_dir, PART_DIR);
+	int rc = remove_dir(data_dir, PART_DIR);
 
 	datadir_path(dir, data_dir, PART_DIR);
 	if (rc == 0 && datadir_has(data_dir, NEW_DIR))
@@ -61,8 +61,8 @@ snapshot_install_begin(const char *data_dir, char *dir)
 int
 snapshot_install_commit(const char *data_dir)
 {
-	char		dir[PATH_MAX];
-	int			rc;
+	char dir[PATH_MAX];
+	int rc;
 
 	datadir_path(dir, data_dir, PART_DIR);
 	if ((rc = datadir_touch(dir, FIT_FILE)) != 0 ||
@@ -108,16 +108,18 @@ snapshot_install_tables(const char *data_dir)
 /* The decision is stored first: a half-removed log looks like a damaged one. */
 void
 snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
-			 const PersistMeta *meta)
+						 const PersistMeta *meta)
 {
-	char		dir[PATH_MAX];
+	char dir[PATH_MAX];
 
 	datadir_path(dir, data_dir, "tables");
 	if (datadir_has(dir, FIT_FILE))
 	{
 		raise_term(options->dir, meta->applied_term);
-		step(log_continues(options, meta) ? datadir_remove(dir, FIT_FILE) :
-			 datadir_rename(dir, FIT_FILE, DROP_FILE), dir);
+		step(log_continues(options, meta) ?
+				 datadir_remove(dir, FIT_FILE) :
+				 datadir_rename(dir, FIT_FILE, DROP_FILE),
+			 dir);
 	}
 	if (datadir_has(dir, DROP_FILE))
 	{
@@ -129,9 +131,9 @@ snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
 static void
 raise_term(const char *log_dir, uint64_t term)
 {
-	char		error[1024];
-	uint64_t	stored;
-	uint64_t	voted_for;
+	char error[1024];
+	uint64_t stored;
+	uint64_t voted_for;
 
 	if (!vote_load(log_dir, &stored, &voted_for, error, sizeof(error)))
 		elog_fatal("%s", error);
@@ -142,16 +144,16 @@ raise_term(const char *log_dir, uint64_t term)
 static bool
 log_continues(const LogOptions *options, const PersistMeta *meta)
 {
-	char		error[2048];
-	LogEntry	last = {.index = meta->applied_index};
-	RaftLog    *log = log_load(options, LOG_ANY_INDEX, note_term, &last, error,
-							   sizeof(error));
-	bool		continues;
+	char error[2048];
+	LogEntry last = {.index = meta->applied_index};
+	RaftLog *log = log_load(options, LOG_ANY_INDEX, note_term, &last, error,
+							sizeof(error));
+	bool continues;
 
 	if (log == NULL)
 		elog_fatal("%s", error);
 	continues = last.term == meta->applied_term ||
-		log_first_index(log) > meta->applied_index;
+				log_first_index(log) > meta->applied_index;
 	log_close(log);
 	return continues;
 }
@@ -159,7 +161,7 @@ log_continues(const LogOptions *options, const PersistMeta *meta)
 static void
 note_term(void *arg, const LogEntry *entry)
 {
-	LogEntry   *wanted = arg;
+	LogEntry *wanted = arg;
 
 	if (entry->index == wanted->index)
 		wanted->term = entry->term;
@@ -168,7 +170,7 @@ note_term(void *arg, const LogEntry *entry)
 static void
 renew_log(const LogOptions *options, uint64_t first_index)
 {
-	char		error[1024];
+	char error[1024];
 
 	step(datadir_clear(options->dir, "vote"), options->dir);
 	if (!log_create(options, first_index, error, sizeof(error)))
@@ -179,8 +181,8 @@ renew_log(const LogOptions *options, uint64_t first_index)
 static int
 remove_dir(const char *data_dir, const char *name)
 {
-	char		dir[PATH_MAX];
-	int			rc;
+	char dir[PATH_MAX];
+	int rc;
 
 	if (!datadir_has(data_dir, name))
 		return 0;

@@ -1,6 +1,6 @@
 /*
  * corrupt_check.c
- *	  Starts corruption checks, and acts on their results.
+ *    Starts corruption checks, and acts on their results.
  *
  * The leader proposes a LOGOP_COMPARE entry every corrupt_check_time, and each
  * member proposes one after its start.  A member's round begins when it has
@@ -11,9 +11,9 @@
  *
  * Each member computes the result itself (raftworker/corrupt/round.c):
  *
- *	MINORITY	all log it; a member that differs is repaired (repair.c)
- *	SPLIT		the leader raises the alarm CORRUPT
- *	DISPUTED	the same, once the missing voters have had their time
+ *  MINORITY    all log it; a member that differs is repaired (repair.c)
+ *  SPLIT       the leader raises the alarm CORRUPT
+ *  DISPUTED    the same, once the missing voters have had their time
  *
  * Thread: consensus.
  */
@@ -43,13 +43,13 @@
 /* this member's newest round, and what has been done about it */
 typedef struct CorruptCheck
 {
-	Round		round;
-	int64_t		begun_ms;
-	int64_t		hashing_ms;
-	bool		is_counted;
-	bool		is_mismatch_counted;
-	bool		has_seen_alarm;
-	RoundMemberStatus	logged[STATUS_MAX_MEMBERS];
+	Round round;
+	int64_t begun_ms;
+	int64_t hashing_ms;
+	bool is_counted;
+	bool is_mismatch_counted;
+	bool has_seen_alarm;
+	RoundMemberStatus logged[STATUS_MAX_MEMBERS];
 } CorruptCheck;
 
 static CorruptCheck current;
@@ -78,8 +78,8 @@ static void propose(LogOp *op, int64_t now_ms);
 void
 corrupt_check_work(void)
 {
-	int64_t		now_ms;
-	bool		needs_alarm;
+	int64_t now_ms;
+	bool needs_alarm;
 
 	if (consensus_is_alone())
 		return;
@@ -101,7 +101,7 @@ corrupt_check_work(void)
 bool
 corrupt_check_on_frame(uint64_t from, Bytes frame)
 {
-	RoundNews	news = round_receive(&current.round, from, frame);
+	RoundNews news = round_receive(&current.round, from, frame);
 
 	if (news == ROUND_CHANGED)
 		announce_round();
@@ -120,8 +120,8 @@ corrupt_check_on_connected(void)
 static void
 take_round(int64_t now_ms)
 {
-	Round		round;
-	int64_t		took_ms;
+	Round round;
+	int64_t took_ms;
 
 	if (!hashthread_take(&round, &took_ms))
 		return;
@@ -144,7 +144,8 @@ take_round(int64_t now_ms)
 static void
 announce_round(void)
 {
-	if (round_member(&current.round, consensus->own_id)->status == ROUND_MEMBER_MISMATCH)
+	if (round_member(&current.round, consensus->own_id)->status ==
+		ROUND_MEMBER_MISMATCH)
 		repair_mark(&current.round);
 	send_round();
 	log_members(ROUND_MEMBER_MISMATCH);
@@ -157,14 +158,15 @@ static void
 send_round(void)
 {
 	const Round *round = &current.round;
-	Buf			frame;
+	Buf frame;
 
 	buf_init(&frame, NULL);
 	round_encode(round, &frame);
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
 		if (round->members[i].id != consensus->own_id)
-			(void) peer_send(round->members[i].id, PEER_FRAME_HASH, buf_bytes(&frame));
+			(void) peer_send(round->members[i].id, PEER_FRAME_HASH,
+							 buf_bytes(&frame));
 	}
 	buf_free(&frame);
 }
@@ -213,9 +215,10 @@ log_members(RoundMemberStatus status)
 static bool
 lacks_alarm(void)
 {
-	CheckResult		result = current.round.result;
+	CheckResult result = current.round.result;
 
-	if ((result != CHECK_RESULT_DISPUTED && result != CHECK_RESULT_SPLIT) || current.has_seen_alarm)
+	if ((result != CHECK_RESULT_DISPUTED && result != CHECK_RESULT_SPLIT) ||
+		current.has_seen_alarm)
 		return false;
 	current.has_seen_alarm = alarm_is_on(store_pin(), ALARM_CORRUPT);
 	store_unpin();
@@ -228,8 +231,9 @@ static bool
 alarm_is_due(int64_t now_ms)
 {
 	return current.round.result == CHECK_RESULT_SPLIT ||
-		(now_ms >= current.begun_ms + DISPUTE_TIMEOUTS * guc_election_timeout &&
-		 !awaits_report(now_ms));
+		   (now_ms >=
+				current.begun_ms + DISPUTE_TIMEOUTS * guc_election_timeout &&
+			!awaits_report(now_ms));
 }
 
 static bool
@@ -241,8 +245,8 @@ check_is_due(int64_t now_ms)
 	if (current.round.index <= start_index)
 		return true;
 	return consensus->role == ENGINE_LEADER &&
-		now_ms >= current.begun_ms + guc_corrupt_check_time &&
-		!awaits_report(now_ms);
+		   now_ms >= current.begun_ms + guc_corrupt_check_time &&
+		   !awaits_report(now_ms);
 }
 
 /* May a member still be hashing? */
@@ -251,7 +255,8 @@ awaits_report(int64_t now_ms)
 {
 	const Round *round = &current.round;
 
-	if (now_ms >= current.begun_ms + REPORT_WAIT_MS + REPORT_WAIT_FACTOR * current.hashing_ms)
+	if (now_ms >= current.begun_ms + REPORT_WAIT_MS +
+					  REPORT_WAIT_FACTOR * current.hashing_ms)
 		return false;
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
@@ -266,14 +271,15 @@ awaits_report(int64_t now_ms)
 static void
 raise_alarm(int64_t now_ms)
 {
-	LogOp		op = {
+	LogOp op = {
 		.kind = LOGOP_ALARM,
-		.alarm = {.is_on = true,.type = ALARM_CORRUPT},
+		.alarm = {.is_on = true, .type = ALARM_CORRUPT},
 	};
 
 	elog_write(LOG_LEVEL_ERROR, NULL, CORRUPT_CHECK_HINT,
 			   "members differ at index %" PRIu64 " and no majority agrees: "
-			   "raising the alarm CORRUPT", current.round.index);
+			   "raising the alarm CORRUPT",
+			   current.round.index);
 	propose(&op, now_ms);
 }
 
@@ -281,8 +287,8 @@ raise_alarm(int64_t now_ms)
 static void
 propose(LogOp *op, int64_t now_ms)
 {
-	RaftEntry  *entry;
-	Buf			encoded;
+	RaftEntry *entry;
+	Buf encoded;
 
 	op->identity.kind = IDENTITY_INTERNAL;
 	buf_init(&encoded, NULL);

@@ -1,6 +1,6 @@
 /*
  * corrupt_report.c
- *	  Log lines that describe a mismatch between members.
+ *    Log lines that describe a mismatch between members.
  *
  * The lines have no hashes, because readers of the log could test guesses of
  * the data with them.
@@ -16,12 +16,13 @@
 
 void
 corrupt_report_mismatch(const StoreVersion *v, const Round *round,
-				   const RoundMember *member)
+						const RoundMember *member)
 {
 	const Digest *majority = round_majority(round);
 	const MemberEntry *entry = member_find(v, member->id);
-	Bytes		name = entry != NULL ? member_info(entry).name : BYTES_LITERAL("removed");
-	Buf			tables;
+	Bytes name =
+		entry != NULL ? member_info(entry).name : BYTES_LITERAL("removed");
+	Buf tables;
 
 	Assert(round_has_mismatch(round) && round_has_digest(member));
 	buf_init(&tables, NULL);
@@ -29,12 +30,14 @@ corrupt_report_mismatch(const StoreVersion *v, const Round *round,
 	{
 		if (round_table_status(round, member, t) == ROUND_MEMBER_EQUAL)
 			continue;
-		buf_printf(&tables, "%s%s", tables.len > 0 ? ", " : "", digest_table_name(t));
+		buf_printf(&tables, "%s%s", tables.len > 0 ? ", " : "",
+				   digest_table_name(t));
 	}
 	Assert(tables.len > 0);
 	elog_error("member %" PRIx64 " (%.*s) %s at index %" PRIu64 ": %.*s",
 			   member->id, (int) name.len, (const char *) name.data,
-			   majority != NULL ? "differs from the majority" : "has no majority for its state",
+			   majority != NULL ? "differs from the majority" :
+								  "has no majority for its state",
 			   round->index, (int) tables.len, (const char *) tables.data);
 	buf_free(&tables);
 }

@@ -1,6 +1,6 @@
 /*
  * corrupt_status.c
- *	  The results of corruption checks, for the other processes.
+ *    The results of corruption checks, for the other processes.
  *
  * They lie in store memory, so no backend can forge them.  The writer fills the
  * copy that is not current and then switches.  So a reader never waits for a
@@ -16,7 +16,7 @@ typedef struct SharedCorruptStatus
 {
 	/* atomic: copies[generation % 2] is current; consensus writes both */
 	_Atomic uint64_t generation;
-	CorruptStatus	copies[2];
+	CorruptStatus copies[2];
 } SharedCorruptStatus;
 
 void
@@ -31,21 +31,24 @@ corrupt_status_init(void)
 void
 corrupt_status_publish(const Round *round)
 {
-	SharedCorruptStatus *shared = atomic_load(&raftstatus_get()->corrupt_results);
-	uint64_t	generation = atomic_load(&shared->generation);
-	CorruptStatus   *next = &shared->copies[(generation + 1) % 2];
+	SharedCorruptStatus *shared =
+		atomic_load(&raftstatus_get()->corrupt_results);
+	uint64_t generation = atomic_load(&shared->generation);
+	CorruptStatus *next = &shared->copies[(generation + 1) % 2];
 
 	next->latest = *round;
 	next->mismatch = round_has_mismatch(round) ?
-		*round : shared->copies[generation % 2].mismatch;
+						 *round :
+						 shared->copies[generation % 2].mismatch;
 	atomic_store(&shared->generation, generation + 1);
 }
 
 void
 corrupt_status_read(CorruptStatus *copy)
 {
-	SharedCorruptStatus *shared = atomic_load(&raftstatus_get()->corrupt_results);
-	uint64_t	generation;
+	SharedCorruptStatus *shared =
+		atomic_load(&raftstatus_get()->corrupt_results);
+	uint64_t generation;
 
 	if (shared == NULL)
 	{

@@ -1,13 +1,13 @@
 /*
  * digest.c
- *	  A hash of each table of the replicated state, for corruption checks.
+ *    A hash of each table of the replicated state, for corruption checks.
  *
  * The hashes cover the records that a snapshot would have.  So they depend
  * neither on the shape of the trees, nor on the progress of a compaction, nor
  * on the key that hides the password hashes in this member's memory.
  *
- * The hash is CRC-64, which finds accidents at the speed of memory.  It must not
- * be CRC32C: many records end with their own CRC32C, which would cancel out
+ * The hash is CRC-64, which finds accidents at the speed of memory.  It must
+ * not be CRC32C: many records end with their own CRC32C, which would cancel out
  * their contents.
  */
 #include "server.h"
@@ -28,7 +28,8 @@
 #define SLICE_BYTES ((size_t) 1024 * 1024)
 #define RECORD_COST_BYTES 256
 
-static bool add_snapshot(Digest *digest, const StoreVersion *v, bool (*go_on) (void));
+static bool add_snapshot(Digest *digest, const StoreVersion *v,
+						 bool (*go_on)(void));
 static DigestTable table_of(const SnapRecord *record);
 static void add_tokens(uint64_t *hash, const StoreVersion *v);
 static void add_members(uint64_t *hash, const CowTree *members);
@@ -37,9 +38,9 @@ static void add_record(uint64_t *hash, Bytes key, Bytes value);
 static void add_numbers(uint64_t *hash, uint64_t a, uint64_t b);
 
 bool
-digest_compute(const StoreVersion *v, bool (*go_on) (void), Digest *digest)
+digest_compute(const StoreVersion *v, bool (*go_on)(void), Digest *digest)
 {
-	uint64_t   *hashes = digest->hashes;
+	uint64_t *hashes = digest->hashes;
 
 	memset(digest, 0, sizeof(*digest));
 	add_numbers(&hashes[DIGEST_KEYS], (uint64_t) v->kv_revision,
@@ -53,17 +54,18 @@ digest_compute(const StoreVersion *v, bool (*go_on) (void), Digest *digest)
 
 /* The tables that a client's snapshot has.  False if go_on has said no. */
 static bool
-add_snapshot(Digest *digest, const StoreVersion *v, bool (*go_on) (void))
+add_snapshot(Digest *digest, const StoreVersion *v, bool (*go_on)(void))
 {
 	SnapshotWalk walk;
-	SnapRecord	record;
-	size_t		work = 0;
-	bool		is_wanted = go_on();
+	SnapRecord record;
+	size_t work = 0;
+	bool is_wanted = go_on();
 
 	snapshot_walk_begin(&walk, v, v->kv_revision, false);
 	while (is_wanted && snapshot_walk_next(&walk, &record))
 	{
-		add_record(&digest->hashes[table_of(&record)], record.key, record.value);
+		add_record(&digest->hashes[table_of(&record)], record.key,
+				   record.value);
 		work += RECORD_COST_BYTES + record.value.len;
 		if (work >= SLICE_BYTES)
 		{
@@ -97,9 +99,9 @@ table_of(const SnapRecord *record)
 static void
 add_tokens(uint64_t *hash, const StoreVersion *v)
 {
-	SimpleTokenWalk	walk = {0};
-	Bytes		key;
-	Buf			record;
+	SimpleTokenWalk walk = {0};
+	Bytes key;
+	Buf record;
 
 	buf_init(&record, NULL);
 	while (simpletoken_walk_next(&walk, v, &key, &record))
@@ -113,12 +115,12 @@ add_tokens(uint64_t *hash, const StoreVersion *v)
 static void
 add_members(uint64_t *hash, const CowTree *members)
 {
-	Buf			record;
+	Buf record;
 
 	buf_init(&record, NULL);
-	COWTREE_FOREACH(item, members)
+	COWTREE_FOREACH (item, members)
 	{
-		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
+		MemberInfo info = member_info(container_of(item, MemberEntry, item));
 
 		record.len = 0;
 		member_encode(&info, &record);
@@ -131,7 +133,7 @@ add_members(uint64_t *hash, const CowTree *members)
 static void
 add_alarms(uint64_t *hash, const CowTree *alarms)
 {
-	COWTREE_FOREACH(item, alarms)
+	COWTREE_FOREACH (item, alarms)
 		add_record(hash, cowitem_key(item), BYTES_EMPTY);
 }
 
@@ -146,7 +148,7 @@ add_record(uint64_t *hash, Bytes key, Bytes value)
 static void
 add_numbers(uint64_t *hash, uint64_t a, uint64_t b)
 {
-	uint64_t	numbers[] = {htole64(a), htole64(b)};
+	uint64_t numbers[] = {htole64(a), htole64(b)};
 
 	*hash = crc64_ecma_refl(*hash, (const uint8_t *) numbers, sizeof(numbers));
 }

@@ -1,6 +1,6 @@
 /*
  * hashthread.c
- *	  The thread that hashes this member's state for a corruption check.
+ *    The thread that hashes this member's state for a corruption check.
  *
  * The apply thread holds the version of a LOGOP_COMPARE entry and goes on.  A
  * newer version replaces one that waits or is being hashed, because the other
@@ -42,7 +42,7 @@ static bool is_started;
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t has_work = PTHREAD_COND_INITIALIZER;
-static StoreHold *waiting;		/* heap; NULL: none */
+static StoreHold *waiting; /* heap; NULL: none */
 static bool is_stopping;
 static Round result;
 static int64_t result_took_ms;
@@ -65,8 +65,8 @@ static void drop(StoreHold *hold);
 void
 hashthread_submit(void)
 {
-	StoreHold  *hold = xcalloc(1, sizeof(*hold));
-	StoreHold  *replaced;
+	StoreHold *hold = xcalloc(1, sizeof(*hold));
+	StoreHold *replaced;
 
 	if (!is_started)
 		thread = thread_start(hashthread_main, "the hash thread");
@@ -116,7 +116,7 @@ hashthread_stop(void)
 static void *
 hashthread_main(void *arg)
 {
-	StoreHold  *hold;
+	StoreHold *hold;
 
 	(void) pthread_setname_np(pthread_self(), "clav hash");
 	(void) setpriority(PRIO_PROCESS, (id_t) gettid(), NICE_VALUE);
@@ -133,7 +133,7 @@ hashthread_main(void *arg)
 static StoreHold *
 next_version(void)
 {
-	StoreHold  *hold;
+	StoreHold *hold;
 
 	pthread_mutex_lock(&lock);
 	atomic_store(&is_busy, waiting != NULL);
@@ -151,16 +151,17 @@ next_version(void)
 static void
 hash_version(const StoreVersion *v)
 {
-	int64_t		begun_ms = clock_monotonic_ms();
-	Digest		digest;
-	Round		round;
+	int64_t begun_ms = clock_monotonic_ms();
+	Digest digest;
+	Round round;
 
 	(void) INJECTION_POINT("corrupt-check-before-hash");
 	if (!digest_compute(v, may_go_on, &digest))
 		return;
 	begin_round(&round, v);
 	/* a member that has just joined may not be in this configuration yet */
-	if (!round_report(&round, atomic_load(&raftstatus_get()->member_id), &digest))
+	if (!round_report(&round, atomic_load(&raftstatus_get()->member_id),
+					  &digest))
 		return;
 	pthread_mutex_lock(&lock);
 	result = round;
@@ -177,8 +178,8 @@ static void
 begin_round(Round *round, const StoreVersion *v)
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
-	uint32_t	n = engine_configuration_decode(v->configuration, members,
-												lengthof(members));
+	uint32_t n = engine_configuration_decode(v->configuration, members,
+											 lengthof(members));
 
 	round_begin(round, v->applied_index, clock_realtime_ms());
 	for (uint32_t i = 0; i < n; i++)
@@ -192,13 +193,14 @@ begin_round(Round *round, const StoreVersion *v)
 static bool
 may_go_on(void)
 {
-	uint64_t	retired = atomic_load(&store_status()->retired_bytes);
-	bool		is_wanted;
+	uint64_t retired = atomic_load(&store_status()->retired_bytes);
+	bool is_wanted;
 
 	if (store_hold_is_too_old(hashed))
 	{
 		elog_warning("this member skips a corruption check: %" PRIu64
-					 " bytes of memory wait to be freed", retired);
+					 " bytes of memory wait to be freed",
+					 retired);
 		return false;
 	}
 	pthread_mutex_lock(&lock);

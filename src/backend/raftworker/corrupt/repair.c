@@ -1,12 +1,13 @@
 /*
  * repair.c
- *	  Takes a member with a mismatch out of service, and fetches a snapshot.
+ *    Takes a member with a mismatch out of service, and fetches a snapshot.
  *
- *	serving --mismatch--> marked --restart--> fetching --restart--> serving
+ *  serving --mismatch--> marked --restart--> fetching --restart--> serving
  *
  * The mark is the file tables/differs.  It lies among the tables, so the rename
- * that replaces them also removes the mark (raftworker/bootstrap/snapshot_install.c).  It lists the members to
- * fetch from, by their ids in hexadecimal; an empty file means any other member.
+ * that replaces them also removes the mark
+ * (raftworker/bootstrap/snapshot_install.c).  It lists the members to fetch
+ * from, by their ids in hexadecimal; an empty file means any other member.
  *
  * The first restart of the worker ends all connections of clients and peers.  A
  * worker that finds the mark starts neither raft nor its listener, so the
@@ -39,8 +40,8 @@
 
 typedef struct Mark
 {
-	uint32_t	nsources;
-	uint64_t	sources[STATUS_MAX_MEMBERS];
+	uint32_t nsources;
+	uint64_t sources[STATUS_MAX_MEMBERS];
 } Mark;
 
 /* set at start */
@@ -51,7 +52,7 @@ static char mark_path[PATH_MAX];
 /* atomic: written by consensus */
 static _Atomic bool is_marked;
 
-static int	write_mark(const Round *round);
+static int write_mark(const Round *round);
 static Mark read_mark(void);
 static void add_other_members(Mark *mark);
 static bool pause_unless_stopped(void);
@@ -63,8 +64,8 @@ static bool pause_unless_stopped(void);
 void
 repair_if_marked(void)
 {
-	uint32_t	attempt = 0;
-	Mark		mark;
+	uint32_t attempt = 0;
+	Mark mark;
 
 	postmaster = getppid();
 	datadir_path(tables_dir, guc_data_dir, "tables");
@@ -86,11 +87,13 @@ repair_if_marked(void)
 	worker_start_over();
 }
 
-/* The consensus thread then hands leadership over, and the worker starts over. */
+/*
+ * The consensus thread then hands leadership over, and the worker starts over.
+ */
 void
 repair_mark(const Round *round)
 {
-	int			rc;
+	int rc;
 
 	Assert(round->result == CHECK_RESULT_MINORITY);
 	if (atomic_exchange(&is_marked, true))
@@ -99,8 +102,10 @@ repair_mark(const Round *round)
 	if ((rc = write_mark(round)) == 0)
 		return;
 	/* without the mark, the next worker would serve this state again */
-	elog_write(LOG_LEVEL_ERROR, "This member differs from the majority, so the server stops.",
-			   elog_errno_hint(rc), "could not write file \"%s\": %s", mark_path, strerror(rc));
+	elog_write(LOG_LEVEL_ERROR,
+			   "This member differs from the majority, so the server stops.",
+			   elog_errno_hint(rc), "could not write file \"%s\": %s",
+			   mark_path, strerror(rc));
 	if (getppid() == postmaster)
 		(void) kill(postmaster, SIGINT);
 }
@@ -111,13 +116,15 @@ repair_is_marked(void)
 	return atomic_load(&is_marked);
 }
 
-/* Returns 0 or an errno.  An empty file is a mark too, so a full disk will do. */
+/*
+ * Returns 0 or an errno.  An empty file is a mark too, so a full disk will do.
+ */
 static int
 write_mark(const Round *round)
 {
-	int			rc = INJECTION_POINT("repair-before-mark");
-	Buf			ids;
-	int			fd;
+	int rc = INJECTION_POINT("repair-before-mark");
+	Buf ids;
+	int fd;
 
 	if (rc != 0 || (rc = datadir_touch(tables_dir, MISMATCH_FILE)) != 0)
 		return rc;
@@ -129,8 +136,8 @@ write_mark(const Round *round)
 	}
 	fd = open(mark_path, O_WRONLY | O_SYNC | O_CLOEXEC);
 	if (fd < 0 || write(fd, ids.data, ids.len) < 0)
-		elog_warning("could not name the majority in file \"%s\": %s", mark_path,
-					 strerror(errno));
+		elog_warning("could not name the majority in file \"%s\": %s",
+					 mark_path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
 	buf_free(&ids);
@@ -141,23 +148,26 @@ write_mark(const Round *round)
 static Mark
 read_mark(void)
 {
-	FILE	   *file = fopen(mark_path, "re");
-	Mark		mark = {0};
+	FILE *file = fopen(mark_path, "re");
+	Mark mark = {0};
 
 	if (file == NULL)
-		elog_fatal("could not open file \"%s\": %s", mark_path, strerror(errno));
+		elog_fatal("could not open file \"%s\": %s", mark_path,
+				   strerror(errno));
 	while (mark.nsources < lengthof(mark.sources) &&
 		   fscanf(file, "%16" SCNx64 " ", &mark.sources[mark.nsources]) == 1)
 		mark.nsources++;
 	if (!feof(file))
-		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT, "file \"%s\" is not a list of member ids",
-						mark_path);
+		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT,
+						"file \"%s\" is not a list of member ids", mark_path);
 	fclose(file);
 	if (mark.nsources == 0)
 		add_other_members(&mark);
 	if (mark.nsources == 0)
-		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT, "file \"%s\" asks for a snapshot from "
-						"another member, but there is none", mark_path);
+		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT,
+						"file \"%s\" asks for a snapshot from "
+						"another member, but there is none",
+						mark_path);
 	return mark;
 }
 
@@ -166,13 +176,13 @@ static void
 add_other_members(Mark *mark)
 {
 	const StoreVersion *v = store_pin();
-	CowCursor	cursor;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&v->members, &cursor, BYTES_EMPTY);
 		 item != NULL && mark->nsources < lengthof(mark->sources);
 		 item = cowtree_next(&cursor))
 	{
-		uint64_t	id = container_of(item, MemberEntry, item)->id;
+		uint64_t id = container_of(item, MemberEntry, item)->id;
 
 		if (id != atomic_load(&raftstatus_get()->member_id))
 			mark->sources[mark->nsources++] = id;
@@ -184,10 +194,11 @@ add_other_members(Mark *mark)
 static bool
 pause_unless_stopped(void)
 {
-	sigset_t	stop;
+	sigset_t stop;
 
 	sigemptyset(&stop);
 	sigaddset(&stop, CONTROL_STOP_SIGNAL);
 	return getppid() == postmaster &&
-		sigtimedwait(&stop, NULL, &(struct timespec) {.tv_sec = PAUSE_SEC}) < 0;
+		   sigtimedwait(&stop, NULL, &(struct timespec) {.tv_sec = PAUSE_SEC}) <
+			   0;
 }

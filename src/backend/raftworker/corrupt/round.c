@@ -1,13 +1,13 @@
 /*
  * round.c
- *	  One corruption check: the members' digests at one index, and the result.
+ *    One corruption check: the members' digests at one index, and the result.
  *
  * A majority is more than half of all voters, whether they have reported or
  * not, with the same hash in every table.  So there is at most one majority,
  * and no later report can overturn it.  Learners are judged but not counted.
  *
- *	frame := definition u32, index u64, report ...
- *	report := member id u64, hash u64 for each table
+ *  frame := definition u32, index u64, report ...
+ *  report := member id u64, hash u64 for each table
  *
  * A frame has all reports that its sender knows.  So a member that reaches only
  * the leader comes to the same result as the others.  Definition and index keep
@@ -32,7 +32,8 @@ void
 round_begin(Round *round, uint64_t index, int64_t at_ms)
 {
 	Assert(index > 0);
-	*round = (Round) {.index = index,.at_ms = at_ms,.result = CHECK_RESULT_OPEN};
+	*round =
+		(Round) {.index = index, .at_ms = at_ms, .result = CHECK_RESULT_OPEN};
 }
 
 void
@@ -82,10 +83,10 @@ round_encode(const Round *round, Buf *out)
 RoundNews
 round_receive(Round *round, uint64_t from, Bytes frame)
 {
-	Cursor		cur = cursor_make(frame);
-	uint32_t	definition;
-	uint64_t	index;
-	bool		has_changed;
+	Cursor cur = cursor_make(frame);
+	uint32_t definition;
+	uint64_t index;
+	bool has_changed;
 
 	if (!cursor_get_u32(&cur, &definition) || !cursor_get_u64(&cur, &index))
 		return ROUND_MALFORMED;
@@ -118,15 +119,16 @@ round_member(const Round *round, uint64_t id)
  */
 RoundMemberStatus
 round_table_status(const Round *round, const RoundMember *member,
-					 DigestTable table)
+				   DigestTable table)
 {
 	const Digest *majority = round_majority(round);
-	uint64_t	hash = member->digest.hashes[table];
+	uint64_t hash = member->digest.hashes[table];
 
 	if (!round_has_digest(member) || !round_has_mismatch(round))
 		return member->status;
 	if (majority != NULL)
-		return hash == majority->hashes[table] ? ROUND_MEMBER_EQUAL : ROUND_MEMBER_MISMATCH;
+		return hash == majority->hashes[table] ? ROUND_MEMBER_EQUAL :
+												 ROUND_MEMBER_MISMATCH;
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
 		const RoundMember *other = &round->members[i];
@@ -158,13 +160,13 @@ find(Round *round, uint64_t id)
 static bool
 take_reports(Round *round, Cursor *cur)
 {
-	bool		has_changed = false;
-	uint64_t	id;
+	bool has_changed = false;
+	uint64_t id;
 
 	Assert(cursor_left(cur) % REPORT_BYTES == 0);
 	while (cursor_get_u64(cur, &id))
 	{
-		Digest		digest;
+		Digest digest;
 
 		for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 			(void) cursor_get_u64(cur, &digest.hashes[t]);
@@ -190,14 +192,14 @@ static CheckResult
 judge(Round *round)
 {
 	const Digest *best = NULL;
-	uint32_t	nbest = 0;
-	uint32_t	nvoters = 0;
-	uint32_t	nmissing = 0;
+	uint32_t nbest = 0;
+	uint32_t nvoters = 0;
+	uint32_t nmissing = 0;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
 		const RoundMember *member = &round->members[i];
-		uint32_t	nvotes;
+		uint32_t nvotes;
 
 		if (!member->is_voter)
 			continue;
@@ -214,13 +216,14 @@ judge(Round *round)
 		return hold_against(round, best);
 	if (nbest + nmissing == nvoters)
 		return CHECK_RESULT_OPEN;
-	return nbest + nmissing > nvoters / 2 ? CHECK_RESULT_DISPUTED : CHECK_RESULT_SPLIT;
+	return nbest + nmissing > nvoters / 2 ? CHECK_RESULT_DISPUTED :
+											CHECK_RESULT_SPLIT;
 }
 
 static CheckResult
 hold_against(Round *round, const Digest *majority)
 {
-	CheckResult		result = CHECK_RESULT_EQUAL;
+	CheckResult result = CHECK_RESULT_EQUAL;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
@@ -243,14 +246,14 @@ hold_against(Round *round, const Digest *majority)
 static uint32_t
 count_votes(const Round *round, const Digest *digest)
 {
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	for (uint32_t i = 0; i < round->nmembers; i++)
 	{
 		const RoundMember *member = &round->members[i];
 
 		n += member->is_voter && round_has_digest(member) &&
-			is_same(&member->digest, digest);
+			 is_same(&member->digest, digest);
 	}
 	return n;
 }

@@ -1,6 +1,6 @@
 /*
  * acceptor.c
- *	  The thread that accepts connections and reads their hellos.
+ *    The thread that accepts connections and reads their hellos.
  *
  * All handshakes share this thread and never block it.  So non-members get one
  * processor at most, and MAX_INCOMING descriptors for a limited time.  When all
@@ -33,18 +33,18 @@
 
 typedef struct Slot
 {
-	IncomingConn    *incoming;		/* NULL: free */
-	short		events;			/* that its handshake waits for */
-	char		host[INET6_ADDRSTRLEN];
+	IncomingConn *incoming; /* NULL: free */
+	short events;			/* that its handshake waits for */
+	char host[INET6_ADDRSTRLEN];
 } Slot;
 
 /* belongs to the thread */
 static struct
 {
 	const Listener *listeners;
-	int			nlisteners;
-	Slot		slots[MAX_INCOMING];
-	uint64_t	last_serial;
+	int nlisteners;
+	Slot slots[MAX_INCOMING];
+	uint64_t last_serial;
 } me;
 
 static void run(void *arg);
@@ -72,11 +72,11 @@ acceptor_start(const Listener *listeners, int nlisteners)
 static void
 run(void *arg)
 {
-	int64_t		next_look_ms = 0;
+	int64_t next_look_ms = 0;
 
 	while (serve_events())
 	{
-		int64_t		now_ms = clock_monotonic_ms();
+		int64_t now_ms = clock_monotonic_ms();
 
 		if (now_ms < next_look_ms)
 			continue;
@@ -101,7 +101,7 @@ static void
 publish_rules(void)
 {
 	PeerStatus *status = &raftstatus_get()->peers;
-	PeerRules	rules = credentials_rules();
+	PeerRules rules = credentials_rules();
 
 	status->has_tls = rules.has_tls;
 	status->has_ca = rules.has_ca;
@@ -113,16 +113,17 @@ static bool
 serve_events(void)
 {
 	struct pollfd fds[MAX_INCOMING + ACCEPTOR_MAX_LISTENERS + 1];
-	Slot	   *taken[MAX_INCOMING];
-	int			ntaken = 0;
-	nfds_t		n = 0;
+	Slot *taken[MAX_INCOMING];
+	int ntaken = 0;
+	nfds_t n = 0;
 
 	for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 	{
 		if (slot->incoming == NULL)
 			continue;
 		taken[ntaken++] = slot;
-		fds[n++] = (struct pollfd) {conn_fd(slot->incoming->channel->conn), slot->events, 0};
+		fds[n++] = (struct pollfd) {conn_fd(slot->incoming->channel->conn),
+									slot->events, 0};
 	}
 	for (int i = 0; i < me.nlisteners; i++)
 		fds[n++] = (struct pollfd) {me.listeners[i].fd, POLLIN, 0};
@@ -151,18 +152,18 @@ static void
 accept_one(const Listener *listener)
 {
 	HostAddress address = {0};
-	socklen_t	len = sizeof(address);
-	int			fd = accept4(listener->fd, &address.any, &len, SOCK_CLOEXEC);
-	Channel    *channel;
-	Slot	   *slot;
+	socklen_t len = sizeof(address);
+	int fd = accept4(listener->fd, &address.any, &len, SOCK_CLOEXEC);
+	Channel *channel;
+	Slot *slot;
 
 	Assert(listener->fd >= 0);
 	if (fd < 0)
 	{
 		if (errno == EAGAIN || errno == ECONNABORTED)
 			return;
-		peererror_report(PEERERROR_UNREACHABLE, "could not accept a peer connection",
-					   strerror(errno));
+		peererror_report(PEERERROR_UNREACHABLE,
+						 "could not accept a peer connection", strerror(errno));
 		(void) poll(NULL, 0, ACCEPT_PAUSE_MS);
 		return;
 	}
@@ -187,19 +188,19 @@ accept_one(const Listener *listener)
 static Slot *
 make_slot(void)
 {
-	Slot	   *victim = me.slots;
-	int			most = 0;
+	Slot *victim = me.slots;
+	int most = 0;
 
 	for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 	{
-		int			nsame = 0;
+		int nsame = 0;
 
 		if (slot->incoming == NULL)
 			return slot;
 		for (int i = 0; i < MAX_INCOMING; i++)
 			nsame += strcmp(me.slots[i].host, slot->host) == 0;
-		if (nsame > most ||
-			(nsame == most && slot->incoming->serial < victim->incoming->serial))
+		if (nsame > most || (nsame == most &&
+							 slot->incoming->serial < victim->incoming->serial))
 		{
 			victim = slot;
 			most = nsame;
@@ -216,15 +217,15 @@ make_slot(void)
 static void
 read_hello(Slot *slot)
 {
-	IncomingConn    *incoming = slot->incoming;
-	WireFrame	frame;
-	ConnResult	result = channel_read(incoming->channel, &frame);
+	IncomingConn *incoming = slot->incoming;
+	WireFrame frame;
+	ConnResult result = channel_read(incoming->channel, &frame);
 
 	Assert(incoming != NULL);
 	if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
 		slot->events = result == CONN_WANT_READ ? POLLIN : POLLOUT;
 	else if (result == CONN_CLOSED)
-		close_slot(slot, NULL);	/* as a check of the port does */
+		close_slot(slot, NULL); /* as a check of the port does */
 	else if (result == CONN_FAILED)
 		close_slot(slot, incoming->channel->error);
 	else if (!wire_get_hello(&frame, &incoming->hello))

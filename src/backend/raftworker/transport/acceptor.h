@@ -1,6 +1,6 @@
 /*
  * acceptor.h
- *	  The thread that accepts connections and reads their hellos.
+ *    The thread that accepts connections and reads their hellos.
  */
 #ifndef RAFTWORKER_TRANSPORT_ACCEPTOR_H
 #define RAFTWORKER_TRANSPORT_ACCEPTOR_H
@@ -12,4 +12,4 @@
 /* The listeners must stay open until task_stop_all().  False: no thread. */
 extern bool acceptor_start(const Listener *listeners, int nlisteners);
 
-#endif							/* RAFTWORKER_TRANSPORT_ACCEPTOR_H */
+#endif /* RAFTWORKER_TRANSPORT_ACCEPTOR_H */

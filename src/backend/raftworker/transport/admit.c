@@ -1,6 +1,6 @@
 /*
  * admit.c
- *	  Replies to a hello, and passes the connection on as a stream or a call.
+ *    Replies to a hello, and passes the connection on as a stream or a call.
  *
  * An incoming connection gets a thread only here, after TLS has checked its
  * certificate.  It needs one because the check of its address may wait for DNS.
@@ -9,10 +9,10 @@
  * A verified certificate limits the ids that its hello may claim.  binding.c
  * says which members a certificate names.
  *
- *	the certificate names		it may claim
- *	current members				their ids; 0, as a member that joins; an unknown id (*)
- *	removed members only		nothing
- *	no member					any id (*)
+ *  the certificate names       it may claim
+ *  current members             their ids; 0, as a member that joins; an unknown id (*)
+ *  removed members only        nothing
+ *  no member                   any id (*)
  *
  * (*) A member may have been added or have moved while this one was away.  A
  * member that has a leader learns of that from the log.  So it refuses these
@@ -42,30 +42,30 @@
 
 typedef struct KnownMember
 {
-	uint64_t	id;
-	bool		is_removed;
-	char	   *urls;
+	uint64_t id;
+	bool is_removed;
+	char *urls;
 } KnownMember;
 
 /* how a certificate fits the id in a hello */
 typedef enum Claim
 {
 	CLAIM_VALID,
-	CLAIM_UNVERIFIED,				/* the cases with (*) above */
+	CLAIM_UNVERIFIED, /* the cases with (*) above */
 	CLAIM_INVALID
 } Claim;
 
 static struct
 {
 	/* set before the first thread starts */
-	uint64_t	cluster_id;
-	uint64_t	own_id;
+	uint64_t cluster_id;
+	uint64_t own_id;
 	const PeerOps *ops;
 
 	/* protected by lock */
-	bool		has_others;
+	bool has_others;
 	KnownMember *members;
-	uint32_t	nmembers;
+	uint32_t nmembers;
 
 	_Atomic bool is_open;
 	_Atomic int nthreads;
@@ -76,7 +76,8 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void serve(void *arg);
 static WireHelloResult judge(const IncomingConn *incoming);
-static WireHelloResult judge_member(uint64_t id, const Channel *from, bool needs_verified_claim);
+static WireHelloResult judge_member(uint64_t id, const Channel *from,
+									bool needs_verified_claim);
 static Claim check_claim(uint64_t id, const Conn *conn);
 static void warn_if_unbound(uint64_t id, const Conn *conn);
 static const KnownMember *find_member(uint64_t id);
@@ -112,7 +113,7 @@ admit_set_members(const PeerAddress *members, uint32_t nmembers)
 	me.has_others = false;
 	for (const PeerAddress *m = members; me.nmembers < nmembers; m++)
 	{
-		char	   *urls = xcalloc(1, m->urls.len + 1);
+		char *urls = xcalloc(1, m->urls.len + 1);
 
 		if (m->urls.len > 0)
 			memcpy(urls, m->urls.data, m->urls.len);
@@ -149,8 +150,8 @@ admit_incoming(IncomingConn *incoming)
 void
 admit_close(IncomingConn *incoming, const char *reason)
 {
-	char		host[INET6_ADDRSTRLEN];
-	char		what[128];
+	char host[INET6_ADDRSTRLEN];
+	char what[128];
 
 	if (reason != NULL)
 	{
@@ -166,9 +167,9 @@ admit_close(IncomingConn *incoming, const char *reason)
 static void
 serve(void *arg)
 {
-	IncomingConn    *incoming = arg;
+	IncomingConn *incoming = arg;
 	WireHelloResult result = judge(incoming);
-	bool		is_call = result == WIRE_ACCEPTED && incoming->hello.is_call;
+	bool is_call = result == WIRE_ACCEPTED && incoming->hello.is_call;
 
 	if (is_call && ++me.ncalls > MAX_CALLS)
 		result = WIRE_BUSY;
@@ -205,7 +206,7 @@ judge(const IncomingConn *incoming)
 		return WIRE_WRONG_MEMBER;
 	return judge_member(hello->from, incoming->channel,
 						atomic_load(&raftstatus_get()->leader_id) != 0 &&
-						binding_has_peer_uri(incoming->channel->conn));
+							binding_has_peer_uri(incoming->channel->conn));
 }
 
 /* Even the last member of a cluster tells a removed one that it was removed. */
@@ -214,7 +215,7 @@ judge_member(uint64_t id, const Channel *from, bool needs_verified_claim)
 {
 	const KnownMember *member;
 	WireHelloResult result = WIRE_ACCEPTED;
-	Claim		claim = CLAIM_VALID;
+	Claim claim = CLAIM_VALID;
 
 	pthread_mutex_lock(&lock);
 	member = find_member(id);
@@ -225,7 +226,8 @@ judge_member(uint64_t id, const Channel *from, bool needs_verified_claim)
 	else if (from != NULL && conn_verified_certificate(from->conn) != NULL)
 		claim = check_claim(id, from->conn);
 	pthread_mutex_unlock(&lock);
-	if (claim == CLAIM_INVALID || (claim == CLAIM_UNVERIFIED && needs_verified_claim))
+	if (claim == CLAIM_INVALID ||
+		(claim == CLAIM_UNVERIFIED && needs_verified_claim))
 		return WIRE_WRONG_CERTIFICATE;
 	return result;
 }
@@ -234,8 +236,8 @@ judge_member(uint64_t id, const Channel *from, bool needs_verified_claim)
 static Claim
 check_claim(uint64_t id, const Conn *conn)
 {
-	bool		names_current = false;
-	bool		names_removed = false;
+	bool names_current = false;
+	bool names_removed = false;
 
 	for (const KnownMember *m = me.members; m < me.members + me.nmembers; m++)
 	{
@@ -255,7 +257,7 @@ check_claim(uint64_t id, const Conn *conn)
 static void
 warn_if_unbound(uint64_t id, const Conn *conn)
 {
-	char		reason[64] = "";
+	char reason[64] = "";
 	const KnownMember *member;
 
 	if (conn_verified_certificate(conn) == NULL)
@@ -264,11 +266,14 @@ warn_if_unbound(uint64_t id, const Conn *conn)
 	member = find_member(id);
 	if (member != NULL && !binding_names_member(conn, member->urls))
 		strcpy(reason, "it names none of the member's peer URLs");
-	for (uint32_t i = 0; member != NULL && i < me.nmembers && reason[0] == '\0'; i++)
+	for (uint32_t i = 0; member != NULL && i < me.nmembers && reason[0] == '\0';
+		 i++)
 	{
-		if (me.members[i].id != id && binding_names_member(conn, me.members[i].urls))
+		if (me.members[i].id != id &&
+			binding_names_member(conn, me.members[i].urls))
 			snprintf(reason, sizeof(reason), "it also names %smember %" PRIx64,
-					 me.members[i].is_removed ? "the removed " : "", me.members[i].id);
+					 me.members[i].is_removed ? "the removed " : "",
+					 me.members[i].id);
 	}
 	pthread_mutex_unlock(&lock);
 	if (reason[0] != '\0')
@@ -292,14 +297,15 @@ static bool
 send_reply(IncomingConn *incoming, WireHelloResult result)
 {
 	const WireHello *hello = &incoming->hello;
-	WireReply	reply = {
+	WireReply reply = {
 		.result = result,
-		.version = (uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
+		.version =
+			(uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
 		.cluster_id = me.cluster_id,
 		.member_id = me.own_id,
 	};
-	char		host[INET6_ADDRSTRLEN];
-	char		what[400];
+	char host[INET6_ADDRSTRLEN];
+	char what[400];
 
 	if (result != WIRE_ACCEPTED)
 	{
@@ -307,8 +313,9 @@ send_reply(IncomingConn *incoming, WireHelloResult result)
 		if (hello->is_call)
 			snprintf(what, sizeof(what), "refused a peer's call from %s", host);
 		else
-			snprintf(what, sizeof(what), "refused member %" PRIx64 " (%.255s) from %s",
-					 hello->from, hello->urls, host);
+			snprintf(what, sizeof(what),
+					 "refused member %" PRIx64 " (%.255s) from %s", hello->from,
+					 hello->urls, host);
 		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &reply);
 	}
 	wire_put_reply(&incoming->channel->out, &reply);
@@ -321,7 +328,7 @@ pass_on(IncomingConn *incoming)
 {
 	if (incoming->hello.is_call)
 	{
-		PeerCall   *call = peercall_create(incoming->channel, CALL_STEP_MS);
+		PeerCall *call = peercall_create(incoming->channel, CALL_STEP_MS);
 
 		if (me.ops->on_call != NULL)
 			me.ops->on_call(call, incoming->hello.from);

@@ -1,6 +1,6 @@
 /*
  * admit.h
- *	  Replies to a hello, and passes the connection on as a stream or a call.
+ *    Replies to a hello, and passes the connection on as a stream or a call.
  */
 #ifndef RAFTWORKER_TRANSPORT_ADMIT_H
 #define RAFTWORKER_TRANSPORT_ADMIT_H
@@ -12,15 +12,16 @@
 /* an accepted connection, until the reply to its hello is sent */
 typedef struct IncomingConn
 {
-	Channel    *channel;
+	Channel *channel;
 	HostAddress address;
-	uint64_t	serial;			/* in the order of accept() */
-	int64_t		deadline_ms;
-	WireHello	hello;
+	uint64_t serial; /* in the order of accept() */
+	int64_t deadline_ms;
+	WireHello hello;
 } IncomingConn;
 
 /* Thread: consensus.  Until admit_open() this member counts as alone. */
-extern void admit_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
+extern void admit_init(uint64_t cluster_id, uint64_t own_id,
+					   const PeerOps *ops);
 extern void admit_open(void);
 extern void admit_set_members(const PeerAddress *members, uint32_t nmembers);
 
@@ -34,4 +35,4 @@ extern void admit_incoming(IncomingConn *incoming);
  */
 extern void admit_close(IncomingConn *incoming, const char *reason);
 
-#endif							/* RAFTWORKER_TRANSPORT_ADMIT_H */
+#endif /* RAFTWORKER_TRANSPORT_ADMIT_H */

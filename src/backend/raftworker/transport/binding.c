@@ -1,6 +1,6 @@
 /*
  * binding.c
- *	  Which members does a peer's certificate name?
+ *    Which members does a peer's certificate name?
  *
  * A certificate names a member by one of the member's peer URLs.  Only an
  * administrator changes those, and no two members have the same.
@@ -40,18 +40,19 @@ binding_has_peer_uri(const Conn *conn)
 bool
 binding_names_member(const Conn *conn, const char *urls)
 {
-	X509	   *cert = conn_verified_certificate(conn);
-	bool		is_by_uri = binding_has_peer_uri(conn);
+	X509 *cert = conn_verified_certificate(conn);
+	bool is_by_uri = binding_has_peer_uri(conn);
 
 	Assert(cert != NULL);
 	while (*urls != '\0')
 	{
-		size_t		len = strcspn(urls, ",");
-		ListenUrl	url;
+		size_t len = strcspn(urls, ",");
+		ListenUrl url;
 
 		if (listen_parse_url(urls, len, &url) &&
-			(is_by_uri ? has_uri(conn, strstr(url.text, "://") + strlen("://")) :
-			 url.is_unix || has_host(cert, url.host)))
+			(is_by_uri ?
+				 has_uri(conn, strstr(url.text, "://") + strlen("://")) :
+				 url.is_unix || has_host(cert, url.host)))
 			return true;
 		urls += len + (urls[len] == ',');
 	}
@@ -63,18 +64,19 @@ static bool
 has_uri(const Conn *conn, const char *address)
 {
 	const size_t skip = strlen(URI_PREFIX);
-	Buf			names = {0};
-	Cursor		cursor;
-	Bytes		name;
-	bool		is_found = false;
+	Buf names = {0};
+	Cursor cursor;
+	Bytes name;
+	bool is_found = false;
 
 	conn_certificate_names(conn, &names);
 	cursor = cursor_make(buf_bytes(&names));
 	while (!is_found && cursor_get_bytes(&cursor, &name))
-		is_found = bytes_has_prefix(name, URI_PREFIX) &&
-			(address == NULL ||
-			 (name.len - skip == strlen(address) &&
-			  strncasecmp((const char *) name.data + skip, address, name.len - skip) == 0));
+		is_found =
+			bytes_has_prefix(name, URI_PREFIX) &&
+			(address == NULL || (name.len - skip == strlen(address) &&
+								 strncasecmp((const char *) name.data + skip,
+											 address, name.len - skip) == 0));
 	buf_free(&names);
 	return is_found;
 }
@@ -83,6 +85,8 @@ static bool
 has_host(X509 *cert, const char *host)
 {
 	return X509_check_ip_asc(cert, host, 0) == 1 ||
-		X509_check_host(cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-						X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+		   X509_check_host(cert, host, 0,
+						   X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+							   X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
+						   NULL) == 1;
 }

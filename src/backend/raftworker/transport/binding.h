@@ -1,6 +1,6 @@
 /*
  * binding.h
- *	  Which members does a peer's certificate name?
+ *    Which members does a peer's certificate name?
  */
 #ifndef RAFTWORKER_TRANSPORT_BINDING_H
 #define RAFTWORKER_TRANSPORT_BINDING_H
@@ -13,4 +13,4 @@
 extern bool binding_has_peer_uri(const Conn *conn);
 extern bool binding_names_member(const Conn *conn, const char *urls);
 
-#endif							/* RAFTWORKER_TRANSPORT_BINDING_H */
+#endif /* RAFTWORKER_TRANSPORT_BINDING_H */

@@ -1,6 +1,6 @@
 /*
  * channel.c
- *	  One connection to another member, as frames in and frames out.
+ *    One connection to another member, as frames in and frames out.
  *
  * Each direction has one flat buffer.  So a batch of frames leaves with one
  * write, and a frame is handed on where it was read.  The buffer for reading
@@ -37,9 +37,9 @@ channel_create(int fd, bool is_tls, TlsRole role)
 {
 	Assert(fd >= 0);
 	/* read first, so that a reload in between causes another check */
-	uint64_t	generation = credentials_generation();
-	Conn	   *conn = is_tls ? credentials_connect(fd, role) : conn_create(fd, NULL);
-	Channel    *channel;
+	uint64_t generation = credentials_generation();
+	Conn *conn = is_tls ? credentials_connect(fd, role) : conn_create(fd, NULL);
+	Channel *channel;
 
 	if (conn == NULL)
 	{
@@ -74,14 +74,15 @@ channel_destroy(Channel *channel)
 ConnResult
 channel_fill(Channel *channel, size_t *got)
 {
-	size_t		room = size_min(READ_BYTES, channel->max_frame_bytes);
-	ConnResult	result = conn_handshake(channel->conn);
+	size_t room = size_min(READ_BYTES, channel->max_frame_bytes);
+	ConnResult result = conn_handshake(channel->conn);
 
 	Assert(channel->taken <= channel->in.len);
 	*got = 0;
 	drop_front(&channel->in, &channel->taken);
 	if (result == CONN_OK)
-		result = conn_read(channel->conn, buf_reserve(&channel->in, room), room, got);
+		result = conn_read(channel->conn, buf_reserve(&channel->in, room), room,
+						   got);
 	channel->in.len += *got;
 	return note_result(channel, result);
 }
@@ -93,8 +94,8 @@ channel_fill(Channel *channel, size_t *got)
 ConnResult
 channel_take(Channel *channel, WireFrame *frame)
 {
-	Cursor		rest;
-	WireResult	result;
+	Cursor rest;
+	WireResult result;
 
 	Assert(channel->taken <= channel->in.len);
 	if (channel->taken == channel->in.len)
@@ -104,7 +105,8 @@ channel_take(Channel *channel, WireFrame *frame)
 	result = wire_get_frame(&rest, channel->max_frame_bytes, frame);
 	if (result == WIRE_TOO_LONG)
 	{
-		channel_fail(channel, "the other side does not speak Claviger's peer protocol");
+		channel_fail(channel,
+					 "the other side does not speak Claviger's peer protocol");
 		return CONN_FAILED;
 	}
 	channel->taken = channel->in.len - cursor_left(&rest);
@@ -115,8 +117,8 @@ channel_take(Channel *channel, WireFrame *frame)
 ConnResult
 channel_read(Channel *channel, WireFrame *frame)
 {
-	ConnResult	result;
-	size_t		got;
+	ConnResult result;
+	size_t got;
 
 	while ((result = channel_take(channel, frame)) == CONN_WANT_READ)
 	{
@@ -131,12 +133,12 @@ channel_read(Channel *channel, WireFrame *frame)
 ConnResult
 channel_flush(Channel *channel)
 {
-	ConnResult	result = CONN_OK;
+	ConnResult result = CONN_OK;
 
 	Assert(channel->sent <= channel->out.len);
 	while (result == CONN_OK && channel_unsent_bytes(channel) > 0)
 	{
-		size_t		sent;
+		size_t sent;
 
 		result = conn_write(channel->conn, channel->out.data + channel->sent,
 							channel_unsent_bytes(channel), &sent);
@@ -160,7 +162,7 @@ channel_shrink(Channel *channel)
 bool
 channel_is_still_trusted(Channel *channel)
 {
-	uint64_t	generation = credentials_generation();
+	uint64_t generation = credentials_generation();
 
 	if (channel->valid_until_s == 0)
 		channel->valid_until_s = conn_valid_until_s(channel->conn);
@@ -176,7 +178,7 @@ channel_is_still_trusted(Channel *channel)
 bool
 channel_flush_until(Channel *channel, int64_t deadline_ms)
 {
-	ConnResult	result = channel_flush(channel);
+	ConnResult result = channel_flush(channel);
 
 	while (result != CONN_OK && wait_for(channel, result, deadline_ms))
 		result = channel_flush(channel);
@@ -186,7 +188,7 @@ channel_flush_until(Channel *channel, int64_t deadline_ms)
 bool
 channel_read_until(Channel *channel, WireFrame *frame, int64_t deadline_ms)
 {
-	ConnResult	result = channel_read(channel, frame);
+	ConnResult result = channel_read(channel, frame);
 
 	while (result != CONN_OK && wait_for(channel, result, deadline_ms))
 		result = channel_read(channel, frame);
@@ -207,9 +209,11 @@ wait_for(Channel *channel, ConnResult wanted, int64_t deadline_ms)
 	if (wanted != CONN_WANT_READ && wanted != CONN_WANT_WRITE)
 		return false;
 	return task_wait(conn_fd(channel->conn),
-					 wanted == CONN_WANT_READ ? POLLIN : POLLOUT, deadline_ms) ||
-		channel_fail(channel, errno == ETIMEDOUT ?
-					 "the other side did not reply in time" : "the server stops");
+					 wanted == CONN_WANT_READ ? POLLIN : POLLOUT,
+					 deadline_ms) ||
+		   channel_fail(channel, errno == ETIMEDOUT ?
+									 "the other side did not reply in time" :
+									 "the server stops");
 }
 
 static ConnResult

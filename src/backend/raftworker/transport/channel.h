@@ -1,6 +1,6 @@
 /*
  * channel.h
- *	  One connection to another member, as frames in and frames out.
+ *    One connection to another member, as frames in and frames out.
  */
 #ifndef RAFTWORKER_TRANSPORT_CHANNEL_H
 #define RAFTWORKER_TRANSPORT_CHANNEL_H
@@ -19,18 +19,18 @@
 typedef struct Channel
 {
 	/* for its owner */
-	Conn	   *conn;
-	Buf			out;			/* append frames with wire.h */
-	size_t		max_frame_bytes;	/* at first that of a hello */
-	char		error[256];		/* after a failure */
+	Conn *conn;
+	Buf out;				/* append frames with wire.h */
+	size_t max_frame_bytes; /* at first that of a hello */
+	char error[256];		/* after a failure */
 
 	/* for channel.c */
-	TlsRole		role;
-	size_t		sent;			/* of out */
-	Buf			in;
-	size_t		taken;			/* of in */
-	uint64_t	generation;		/* of the credentials that last accepted it */
-	int64_t		valid_until_s;	/* 0: not known yet */
+	TlsRole role;
+	size_t sent; /* of out */
+	Buf in;
+	size_t taken;		   /* of in */
+	uint64_t generation;   /* of the credentials that last accepted it */
+	int64_t valid_until_s; /* 0: not known yet */
 } Channel;
 
 /* Takes over fd.  NULL if TLS is wanted and this member has no certificate. */
@@ -49,7 +49,9 @@ extern ConnResult channel_read(Channel *channel, WireFrame *frame);
 extern ConnResult channel_flush(Channel *channel);
 /* Free large buffers that are empty. */
 extern void channel_shrink(Channel *channel);
-/* After the handshake: false if the certificate has expired or is now refused. */
+/*
+ * After the handshake: false if the certificate has expired or is now refused.
+ */
 extern bool channel_is_still_trusted(Channel *channel);
 
 static inline size_t
@@ -67,4 +69,4 @@ extern bool channel_read_until(Channel *channel, WireFrame *frame,
 /* Set the error.  Returns false, so that a caller can return the result. */
 extern bool channel_fail(Channel *channel, const char *reason);
 
-#endif							/* RAFTWORKER_TRANSPORT_CHANNEL_H */
+#endif /* RAFTWORKER_TRANSPORT_CHANNEL_H */

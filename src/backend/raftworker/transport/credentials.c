@@ -1,6 +1,6 @@
 /*
  * credentials.c
- *	  The peer settings and their files, as TLS contexts for all threads.
+ *    The peer settings and their files, as TLS contexts for all threads.
  *
  * The consensus thread only copies the settings.  The acceptor reads the files
  * when they or the settings have changed, so a slow disk delays no heartbeat.
@@ -30,31 +30,29 @@
 /* The strings are those of the settings, which a reload does not free. */
 typedef struct PeerSettings
 {
-	uint64_t	serial;			/* 0: not taken yet */
-	TlsOptions	tls;
+	uint64_t serial; /* 0: not taken yet */
+	TlsOptions tls;
 	const char *client_cert_file;
 	const char *client_key_file;
-	const char *clients_ca_file;	/* of the client port */
-	bool		demands_ca;
-	bool		is_auto_tls;
-	bool		skips_address;
-	bool		allows_unauthenticated;
+	const char *clients_ca_file; /* of the client port */
+	bool demands_ca;
+	bool is_auto_tls;
+	bool skips_address;
+	bool allows_unauthenticated;
 } PeerSettings;
 
 typedef struct Credentials
 {
-	PeerRules	rules;
-	TlsContext *accepting;		/* both NULL unless rules.has_tls */
+	PeerRules rules;
+	TlsContext *accepting; /* both NULL unless rules.has_tls */
 	TlsContext *dialling;
 } Credentials;
 
-static const TlsSettingNames names = {
-	"peer_cert_file", "peer_key_file", "peer_trusted_ca_file", "peer_crl_file"
-};
+static const TlsSettingNames names = {"peer_cert_file", "peer_key_file",
+									  "peer_trusted_ca_file", "peer_crl_file"};
 static const TlsSettingNames client_names = {
 	"peer_client_cert_file", "peer_client_key_file", "peer_trusted_ca_file",
-	"peer_crl_file"
-};
+	"peer_crl_file"};
 
 /* held while files are read; taken before lock */
 static pthread_mutex_t load_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -63,7 +61,7 @@ static FileMark tried_marks[NFILES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static PeerSettings settings;
-static Credentials in_force;	/* changed only under both locks */
+static Credentials in_force; /* changed only under both locks */
 
 static _Atomic uint64_t generation;
 static _Atomic bool wants_warnings;
@@ -71,8 +69,8 @@ static _Atomic bool wants_warnings;
 static bool note_changes(PeerSettings *now);
 static bool load(const PeerSettings *from, char *error, size_t error_size);
 static const char *find_contradiction(const PeerSettings *from);
-static bool make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
-						  size_t error_size);
+static bool make_contexts(const PeerSettings *from, Credentials *fresh,
+						  char *error, size_t error_size);
 static void note_expiry(PeerRules *rules, const CertExpiry *validity);
 static void replace(Credentials fresh);
 static TlsContext *context_for(TlsRole role);
@@ -85,19 +83,20 @@ credentials_take_settings(void)
 	pthread_mutex_lock(&lock);
 	settings = (PeerSettings) {
 		.serial = settings.serial + 1,
-		.tls = {
-			.role = TLS_ACCEPTS_PEERS,
-			.names = &names,
-			.cert_file = guc_peer_cert_file,
-			.key_file = guc_peer_key_file,
-			.trusted_ca_file = guc_peer_trusted_ca_file,
-			.crl_file = guc_peer_crl_file,
-			.allowed_hostnames = guc_peer_cert_allowed_hostname,
-			.allowed_common_names = guc_peer_cert_allowed_cn,
-			.cipher_suites = guc_cipher_suites,
-			.min_version = guc_tls_min_version,
-			.max_version = guc_tls_max_version,
-		},
+		.tls =
+			{
+				.role = TLS_ACCEPTS_PEERS,
+				.names = &names,
+				.cert_file = guc_peer_cert_file,
+				.key_file = guc_peer_key_file,
+				.trusted_ca_file = guc_peer_trusted_ca_file,
+				.crl_file = guc_peer_crl_file,
+				.allowed_hostnames = guc_peer_cert_allowed_hostname,
+				.allowed_common_names = guc_peer_cert_allowed_cn,
+				.cipher_suites = guc_cipher_suites,
+				.min_version = guc_tls_min_version,
+				.max_version = guc_tls_max_version,
+			},
 		.client_cert_file = guc_peer_client_cert_file,
 		.client_key_file = guc_peer_client_key_file,
 		.clients_ca_file = guc_trusted_ca_file,
@@ -113,7 +112,7 @@ bool
 credentials_load(char *error, size_t error_size)
 {
 	PeerSettings now;
-	bool		is_loaded;
+	bool is_loaded;
 
 	pthread_mutex_lock(&load_lock);
 	(void) note_changes(&now);
@@ -125,7 +124,7 @@ credentials_load(char *error, size_t error_size)
 bool
 credentials_ensure(char *error, size_t error_size)
 {
-	bool		has_settings;
+	bool has_settings;
 
 	pthread_mutex_lock(&lock);
 	has_settings = settings.serial > 0;
@@ -143,13 +142,14 @@ void
 credentials_refresh(void)
 {
 	PeerSettings now;
-	char		error[1024];
+	char error[1024];
 
 	pthread_mutex_lock(&load_lock);
 	if (note_changes(&now))
 	{
 		if (!load(&now, error, sizeof(error)))
-			elog_write(wants_warnings ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL,
+			elog_write(wants_warnings ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING,
+					   NULL,
 					   "Members go on with the certificates loaded before.",
 					   "peer certificates not reloaded: %s", error);
 		else if (in_force.rules.has_tls && wants_warnings)
@@ -172,10 +172,11 @@ credentials_warn(void)
 {
 	wants_warnings = true;
 	if (credentials_rules().admits_clients)
-		elog_write(LOG_LEVEL_WARNING,
-				   "A client whose certificate is like a member's can act as a member, and so read and change all data.",
-				   "Give peer_trusted_ca_file a CA of its own, or name the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
-				   "clients and members have the same CA");
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"A client whose certificate is like a member's can act as a member, and so read and change all data.",
+			"Give peer_trusted_ca_file a CA of its own, or name the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
+			"clients and members have the same CA");
 }
 
 void
@@ -190,18 +191,20 @@ credentials_forget(void)
 
 /* The listeners were judged by the old rules, and stay open. */
 bool
-credentials_may_follow(PeerRules old, PeerRules new, char *error, size_t error_size)
+credentials_may_follow(PeerRules old, PeerRules new, char *error,
+					   size_t error_size)
 {
 	if ((new.has_tls || !old.has_tls) && (new.has_ca || !old.has_ca))
 		return true;
-	return errtext_fail(error, error_size,
-						"peer_cert_file and peer_trusted_ca_file can be removed only by a restart");
+	return errtext_fail(
+		error, error_size,
+		"peer_cert_file and peer_trusted_ca_file can be removed only by a restart");
 }
 
 PeerRules
 credentials_rules(void)
 {
-	PeerRules	rules;
+	PeerRules rules;
 
 	pthread_mutex_lock(&lock);
 	rules = in_force.rules;
@@ -218,7 +221,7 @@ credentials_generation(void)
 Conn *
 credentials_connect(int fd, TlsRole role)
 {
-	Conn	   *conn;
+	Conn *conn;
 
 	pthread_mutex_lock(&lock);
 	conn = in_force.rules.has_tls ? conn_create(fd, context_for(role)) : NULL;
@@ -230,12 +233,13 @@ credentials_connect(int fd, TlsRole role)
 bool
 credentials_accept(const Conn *conn, TlsRole role)
 {
-	bool		is_good;
+	bool is_good;
 
 	if (!conn_is_tls(conn))
 		return true;
 	pthread_mutex_lock(&lock);
-	is_good = in_force.rules.has_tls &&
+	is_good =
+		in_force.rules.has_tls &&
 		in_force.rules.has_ca == (conn_verified_certificate(conn) != NULL) &&
 		conn_is_still_good(conn, context_for(role));
 	pthread_mutex_unlock(&lock);
@@ -250,11 +254,12 @@ static bool
 note_changes(PeerSettings *now)
 {
 	const char *const *paths[NFILES] = {
-		&now->tls.cert_file, &now->tls.key_file, &now->tls.trusted_ca_file,
-		&now->tls.crl_file, &now->client_cert_file, &now->client_key_file,
+		&now->tls.cert_file,	   &now->tls.key_file,
+		&now->tls.trusted_ca_file, &now->tls.crl_file,
+		&now->client_cert_file,	   &now->client_key_file,
 		&now->clients_ca_file,
 	};
-	bool		has_changed;
+	bool has_changed;
 
 	pthread_mutex_lock(&lock);
 	*now = settings;
@@ -264,7 +269,7 @@ note_changes(PeerSettings *now)
 	tried_serial = now->serial;
 	for (int i = 0; i < NFILES; i++)
 	{
-		FileMark	mark = filemark_take(*paths[i]);
+		FileMark mark = filemark_take(*paths[i]);
 
 		has_changed |= !filemark_equal(&mark, &tried_marks[i]);
 		tried_marks[i] = mark;
@@ -289,8 +294,9 @@ load(const PeerSettings *from, char *error, size_t error_size)
 		return false;
 	if (problem != NULL)
 		return errtext_fail(error, error_size, "%s", problem);
-	fresh.rules.admits_clients = fresh.rules.has_ca &&
-		!is_set(tls->allowed_common_names) && !is_set(tls->allowed_hostnames) &&
+	fresh.rules.admits_clients =
+		fresh.rules.has_ca && !is_set(tls->allowed_common_names) &&
+		!is_set(tls->allowed_hostnames) &&
 		tls_authorities_overlap(tls->trusted_ca_file, from->clients_ca_file);
 	if (fresh.rules.has_tls && !make_contexts(from, &fresh, error, error_size))
 		return false;
@@ -310,7 +316,9 @@ find_contradiction(const PeerSettings *from)
 	if (is_set(from->client_cert_file) != is_set(from->client_key_file))
 		return "peer_client_cert_file and peer_client_key_file must be given together";
 	if (is_set(tls->trusted_ca_file))
-		return is_set(tls->cert_file) ? NULL : "peer_trusted_ca_file needs peer_cert_file";
+		return is_set(tls->cert_file) ?
+				   NULL :
+				   "peer_trusted_ca_file needs peer_cert_file";
 	if (from->demands_ca)
 		return "peer_client_cert_auth needs peer_trusted_ca_file";
 	if (is_set(tls->crl_file))
@@ -327,11 +335,11 @@ static bool
 make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 			  size_t error_size)
 {
-	TlsOptions	options = from->tls;
+	TlsOptions options = from->tls;
 
 	/* members that have a second certificate for dialling show no serverAuth */
-	options.needs_server_usage = fresh->rules.admits_clients &&
-		!is_set(from->client_cert_file);
+	options.needs_server_usage =
+		fresh->rules.admits_clients && !is_set(from->client_cert_file);
 	fresh->accepting = tls_context_create(&options, error, error_size);
 	if (fresh->accepting == NULL)
 		return false;
@@ -356,7 +364,8 @@ make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
 static void
 note_expiry(PeerRules *rules, const CertExpiry *validity)
 {
-	for (const ValidityDate *date = validity->dates; date < validity->dates + validity->n; date++)
+	for (const ValidityDate *date = validity->dates;
+		 date < validity->dates + validity->n; date++)
 	{
 		if (!date->is_list &&
 			(rules->valid_until_s == 0 || date->until_s < rules->valid_until_s))

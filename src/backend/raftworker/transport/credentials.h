@@ -1,6 +1,6 @@
 /*
  * credentials.h
- *	  The peer settings and their files, as TLS contexts for all threads.
+ *    The peer settings and their files, as TLS contexts for all threads.
  */
 #ifndef RAFTWORKER_TRANSPORT_CREDENTIALS_H
 #define RAFTWORKER_TRANSPORT_CREDENTIALS_H
@@ -14,12 +14,12 @@
 /* what follows from the settings and files in force */
 typedef struct PeerRules
 {
-	bool		has_tls;		/* this member has a certificate */
-	bool		has_ca;			/* certificates are checked */
-	bool		admits_clients; /* the clients' CA is trusted, with any name */
-	bool		checks_address; /* of a member that dials */
-	bool		allows_unauthenticated;
-	int64_t		valid_until_s;	/* of all loaded certificates; 0: none */
+	bool has_tls;		 /* this member has a certificate */
+	bool has_ca;		 /* certificates are checked */
+	bool admits_clients; /* the clients' CA is trusted, with any name */
+	bool checks_address; /* of a member that dials */
+	bool allows_unauthenticated;
+	int64_t valid_until_s; /* of all loaded certificates; 0: none */
 } PeerRules;
 
 /* Copy the settings for the next load.  Only this function reads them. */
@@ -47,4 +47,4 @@ extern Conn *credentials_connect(int fd, TlsRole role);
 /* Would the contexts in force accept the other side's certificate? */
 extern bool credentials_accept(const Conn *conn, TlsRole role);
 
-#endif							/* RAFTWORKER_TRANSPORT_CREDENTIALS_H */
+#endif /* RAFTWORKER_TRANSPORT_CREDENTIALS_H */

@@ -1,6 +1,6 @@
 /*
  * dial.c
- *	  From a list of URLs to a channel whose hello was accepted.
+ *    From a list of URLs to a channel whose hello was accepted.
  *
  * Streams and calls both begin here.  Names are looked up for each attempt,
  * because a member may come back at another address.
@@ -26,7 +26,7 @@
 static Channel *try_url(Dial *dial, const ListenUrl *url);
 static Channel *try_address(Dial *dial, const ListenUrl *url,
 							const HostAddress *address);
-static int	open_socket(const HostAddress *address, int timeout_ms);
+static int open_socket(const HostAddress *address, int timeout_ms);
 static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
 static void note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
 						 const char *reason);
@@ -38,7 +38,7 @@ static void note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
 Channel *
 dial_run(Dial *dial)
 {
-	Channel    *channel = NULL;
+	Channel *channel = NULL;
 	const char *next = dial->urls;
 
 	dial->hello.oldest_version = WIRE_OLDEST_VERSION;
@@ -46,15 +46,16 @@ dial_run(Dial *dial)
 	dial->reason[0] = '\0';
 	while (channel == NULL && *next != '\0')
 	{
-		size_t		len = strcspn(next, ",");
-		ListenUrl	url;
+		size_t len = strcspn(next, ",");
+		ListenUrl url;
 
 		if (listen_parse_url(next, len, &url))
 			channel = try_url(dial, &url);
 		next += len + (next[len] == ',');
 	}
 	if (channel == NULL)
-		note_failure(dial, dial->urls, PEERERROR_UNREACHABLE, "there is no valid URL");
+		note_failure(dial, dial->urls, PEERERROR_UNREACHABLE,
+					 "there is no valid URL");
 	return channel;
 }
 
@@ -62,8 +63,8 @@ dial_run(Dial *dial)
 static Channel *
 try_url(Dial *dial, const ListenUrl *url)
 {
-	Channel    *channel = NULL;
-	Resolved	found;
+	Channel *channel = NULL;
+	Resolved found;
 
 	if (url->is_unix)
 	{
@@ -74,10 +75,11 @@ try_url(Dial *dial, const ListenUrl *url)
 		strcpy(address.local.sun_path, url->path);
 		return try_address(dial, url, &address);
 	}
-	if (!resolve_host(url->host, url->port, clock_monotonic_ms() + dial->handshake_ms,
-					  &found))
+	if (!resolve_host(url->host, url->port,
+					  clock_monotonic_ms() + dial->handshake_ms, &found))
 	{
-		note_failure(dial, url->text, PEERERROR_UNREACHABLE, gai_strerror(found.error));
+		note_failure(dial, url->text, PEERERROR_UNREACHABLE,
+					 gai_strerror(found.error));
 		return NULL;
 	}
 	for (uint32_t i = 0; i < found.naddresses && channel == NULL; i++)
@@ -92,15 +94,16 @@ try_url(Dial *dial, const ListenUrl *url)
 static Channel *
 try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 {
-	PeerRules	rules = credentials_rules();
-	Channel    *channel;
-	int			fd;
+	PeerRules rules = credentials_rules();
+	Channel *channel;
+	int fd;
 
 	if (!(url->is_tls && rules.has_ca) && !resolve_is_local(address) &&
 		!rules.allows_unauthenticated)
 	{
-		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
-					 "the member would not be authenticated; use https with peer_trusted_ca_file, or set peer_allow_unauthenticated");
+		note_failure(
+			dial, url->text, PEERERROR_HANDSHAKE,
+			"the member would not be authenticated; use https with peer_trusted_ca_file, or set peer_allow_unauthenticated");
 		return NULL;
 	}
 	fd = open_socket(address, dial->connect_ms);
@@ -112,8 +115,9 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 	channel = channel_create(fd, url->is_tls, TLS_DIALS_PEERS);
 	if (channel == NULL)
 	{
-		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
-					 "TLS needs peer_cert_file and peer_key_file, or peer_auto_tls");
+		note_failure(
+			dial, url->text, PEERERROR_HANDSHAKE,
+			"TLS needs peer_cert_file and peer_key_file, or peer_auto_tls");
 		return NULL;
 	}
 	if (url->is_tls && !url->is_unix)
@@ -128,18 +132,19 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 static int
 open_socket(const HostAddress *address, int timeout_ms)
 {
-	int			fd = socket(address->any.sa_family,
-							SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	const int	on = 1;
-	int			error = 0;
-	socklen_t	len = sizeof(error);
+	int fd = socket(address->any.sa_family,
+					SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	const int on = 1;
+	int error = 0;
+	socklen_t len = sizeof(error);
 
 	if (fd < 0)
 		return -1;
 	/* the kernel may choose the port on which a stopped member will listen */
 	(void) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	if (connect(fd, &address->any, address->any.sa_family == AF_UNIX ?
-				sizeof(address->local) : sizeof(address->v6)) != 0 &&
+	if (connect(fd, &address->any,
+				address->any.sa_family == AF_UNIX ? sizeof(address->local) :
+													sizeof(address->v6)) != 0 &&
 		(errno != EINPROGRESS ||
 		 !task_wait(fd, POLLOUT, clock_monotonic_ms() + timeout_ms) ||
 		 getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0))
@@ -158,10 +163,10 @@ open_socket(const HostAddress *address, int timeout_ms)
 static bool
 say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 {
-	int64_t		deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
-	WireFrame	frame;
-	WireReply	reply;
-	char		reason[sizeof(dial->reason)];
+	int64_t deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
+	WireFrame frame;
+	WireReply reply;
+	char reason[sizeof(dial->reason)];
 
 	wire_put_hello(&channel->out, &dial->hello);
 	if (!channel_flush_until(channel, deadline_ms) ||
@@ -172,7 +177,8 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 		return false;
 	}
 	/* TLS has compared the host, which several members may share */
-	if (binding_has_peer_uri(channel->conn) && !binding_names_member(channel->conn, url->text))
+	if (binding_has_peer_uri(channel->conn) &&
+		!binding_names_member(channel->conn, url->text))
 	{
 		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
 					 "the certificate there is for another peer URL");
@@ -180,7 +186,8 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 	}
 	if (!wire_get_reply(&frame, &reply))
 	{
-		note_failure(dial, url->text, PEERERROR_HANDSHAKE, "the reply is not valid");
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
+					 "the reply is not valid");
 		return false;
 	}
 	if (reply.result == WIRE_ACCEPTED)
@@ -194,7 +201,8 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 
 /* Keeps the first of the failures that came furthest. */
 static void
-note_failure(Dial *dial, const char *url, PeerErrorKind error_kind, const char *reason)
+note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
+			 const char *reason)
 {
 	if (dial->reason[0] != '\0' && error_kind <= dial->error_kind)
 		return;

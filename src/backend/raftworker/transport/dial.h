@@ -1,6 +1,6 @@
 /*
  * dial.h
- *	  From a list of URLs to a channel whose hello was accepted.
+ *    From a list of URLs to a channel whose hello was accepted.
  */
 #ifndef RAFTWORKER_TRANSPORT_DIAL_H
 #define RAFTWORKER_TRANSPORT_DIAL_H
@@ -11,19 +11,19 @@
 typedef struct Dial
 {
 	/* set by the caller */
-	char		urls[WIRE_MAX_URLS_BYTES];
-	WireHello	hello;			/* but for the versions */
-	int			connect_ms;		/* for each address */
-	int			handshake_ms;	/* also for the lookup of a name */
+	char urls[WIRE_MAX_URLS_BYTES];
+	WireHello hello;  /* but for the versions */
+	int connect_ms;	  /* for each address */
+	int handshake_ms; /* also for the lookup of a name */
 
 	/* after a failure: of the attempt that came furthest */
 	PeerErrorKind error_kind;
-	WireReply	reply;			/* with PEERERROR_WAS_REFUSED */
-	char		url[256];
-	char		reason[256];
+	WireReply reply; /* with PEERERROR_WAS_REFUSED */
+	char url[256];
+	char reason[256];
 } Dial;
 
 /* Try each address of each URL; this waits.  NULL if none accepts the hello. */
 extern Channel *dial_run(Dial *dial);
 
-#endif							/* RAFTWORKER_TRANSPORT_DIAL_H */
+#endif /* RAFTWORKER_TRANSPORT_DIAL_H */

@@ -1,6 +1,6 @@
 /*
  * handover.c
- *	  New streams on their way to the consensus thread.
+ *    New streams on their way to the consensus thread.
  *
  * After the handover only the consensus thread touches a stream, so frames
  * need no lock and no change of thread.
@@ -17,7 +17,7 @@
 /* this layer and below */
 #include "handover.h"
 
-static int	wake_fd = -1;
+static int wake_fd = -1;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static STAILQ_HEAD(, Handover) queue = STAILQ_HEAD_INITIALIZER(queue);
 
@@ -33,7 +33,7 @@ handover_open(void)
 void
 handover_clear(void)
 {
-	Handover	handover;
+	Handover handover;
 
 	while (handover_take(&handover))
 		channel_destroy(handover.channel);
@@ -42,7 +42,7 @@ handover_clear(void)
 void
 handover_put(const Handover *handover)
 {
-	Handover   *copy = xmalloc(sizeof(*copy));
+	Handover *copy = xmalloc(sizeof(*copy));
 
 	*copy = *handover;
 	pthread_mutex_lock(&lock);
@@ -64,7 +64,7 @@ handover_wake(void)
 bool
 handover_take(Handover *handover)
 {
-	Handover   *first;
+	Handover *first;
 
 	pthread_mutex_lock(&lock);
 	first = STAILQ_FIRST(&queue);

@@ -1,11 +1,11 @@
 /*
  * links.c
- *	  Keeps a stream to and a stream from each other member.
+ *    Keeps a stream to and a stream from each other member.
  *
- *	           tick, or a stream from the member
- *	  waiting ----------------------------------> dialling ----> connected
- *	   ^   ^------------------ failed ---------------'               |
- *	   '------------------------ broken or silent -------------------'
+ *             tick, or a stream from the member
+ *    waiting ----------------------------------> dialling ----> connected
+ *     ^   ^------------------ failed ---------------'               |
+ *     '------------------------ broken or silent -------------------'
  *
  * A guest is a member that has dialled this one, but is not in its list yet.
  * The link to a guest lasts as long as the stream from it.
@@ -44,37 +44,37 @@
 
 typedef struct Link
 {
-	uint64_t	id;				/* 0: the slot is free */
-	PeerStream	out;
-	PeerStream	in;
-	uint64_t	in_serial;		/* of the newest stream from the member */
-	uint64_t	attempt;		/* serial of the running one; 0: none */
-	bool		is_urgent;		/* if that attempt fails, dial again at once */
-	int			wait_ticks;		/* before the next attempt */
-	PeerState	failure;		/* of the last attempt */
-	bool		is_guest;
-	char		urls[WIRE_MAX_URLS_BYTES];	/* from the list of members */
-	char		told_urls[WIRE_MAX_URLS_BYTES]; /* from its last hello */
+	uint64_t id; /* 0: the slot is free */
+	PeerStream out;
+	PeerStream in;
+	uint64_t in_serial; /* of the newest stream from the member */
+	uint64_t attempt;	/* serial of the running one; 0: none */
+	bool is_urgent;		/* if that attempt fails, dial again at once */
+	int wait_ticks;		/* before the next attempt */
+	PeerState failure;	/* of the last attempt */
+	bool is_guest;
+	char urls[WIRE_MAX_URLS_BYTES];		 /* from the list of members */
+	char told_urls[WIRE_MAX_URLS_BYTES]; /* from its last hello */
 } Link;
 
 typedef struct Attempt
 {
-	uint64_t	serial;
-	Dial		dial;
+	uint64_t serial;
+	Dial dial;
 } Attempt;
 
 static struct
 {
 	const PeerOps *ops;
-	WireHello	hello;			/* but for the member that is dialled */
-	int			waitset;
-	int			wake_fd;
-	int			timer_fd;
-	bool		is_started;
-	bool		is_ticking;
-	uint64_t	paused_id;
-	uint64_t	last_attempt;
-	uint32_t	nlinks;			/* all slots from here on are free */
+	WireHello hello; /* but for the member that is dialled */
+	int waitset;
+	int wake_fd;
+	int timer_fd;
+	bool is_started;
+	bool is_ticking;
+	uint64_t paused_id;
+	uint64_t last_attempt;
+	uint32_t nlinks; /* all slots from here on are free */
 } me;
 
 /* a link has the same position here and in PeerStatus.traffic */
@@ -111,8 +111,9 @@ links_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 		elog_fatal("could not create a timer: %s", strerror(errno));
 	waitset_watch(me.waitset, me.wake_fd, EPOLLIN);
 	waitset_watch(me.waitset, me.timer_fd, EPOLLIN);
-	peerstream_setup(me.waitset, ops,
-					 (int64_t) size_max(2 * (size_t) guc_election_timeout, MIN_SILENCE_MS));
+	peerstream_setup(
+		me.waitset, ops,
+		(int64_t) size_max(2 * (size_t) guc_election_timeout, MIN_SILENCE_MS));
 }
 
 void
@@ -177,8 +178,8 @@ peer_fd(void)
 void
 peer_receive(void)
 {
-	int			ready[WAITSET_READY];
-	int			n = me.is_started ? waitset_wait(me.waitset, 0, ready) : 0;
+	int ready[WAITSET_READY];
+	int n = me.is_started ? waitset_wait(me.waitset, 0, ready) : 0;
 
 	for (int i = 0; i < n; i++)
 	{
@@ -202,7 +203,7 @@ peer_pause(uint64_t id)
 bool
 peer_send(uint64_t to, PeerFrameKind kind, Bytes frame)
 {
-	Link	   *link = find_link(to);
+	Link *link = find_link(to);
 
 	return link != NULL && peerstream_send(&link->out, (uint8_t) kind, frame);
 }
@@ -219,8 +220,9 @@ peer_unsent_bytes(uint64_t to)
 {
 	const Link *link = find_link(to);
 
-	return link == NULL || link->out.channel == NULL ? 0 :
-		channel_unsent_bytes(link->out.channel);
+	return link == NULL || link->out.channel == NULL ?
+			   0 :
+			   channel_unsent_bytes(link->out.channel);
 }
 
 PeerState
@@ -248,7 +250,7 @@ peer_told_urls(uint64_t id)
 static void
 set_member(const PeerAddress *member)
 {
-	Link	   *link = find_link(member->id);
+	Link *link = find_link(member->id);
 
 	if (link == NULL && (link = add_link(member->id)) == NULL)
 		return;
@@ -269,7 +271,8 @@ serve_descriptor(int fd)
 	{
 		if (link->in.channel != NULL && conn_fd(link->in.channel->conn) == fd)
 			peerstream_serve(&link->in);
-		else if (link->out.channel != NULL && conn_fd(link->out.channel->conn) == fd)
+		else if (link->out.channel != NULL &&
+				 conn_fd(link->out.channel->conn) == fd)
 			peerstream_serve(&link->out);
 	}
 }
@@ -281,7 +284,7 @@ serve_descriptor(int fd)
 static void
 on_wake(void)
 {
-	Handover	handover;
+	Handover handover;
 
 	(void) take_count(me.wake_fd);
 	while (handover_take(&handover))
@@ -307,7 +310,7 @@ on_wake(void)
 static void
 take_dialled(const Handover *handover)
 {
-	Link	   *link = find_link(handover->member_id);
+	Link *link = find_link(handover->member_id);
 
 	Assert(handover->was_dialled);
 	if (link == NULL || link->attempt != handover->serial)
@@ -335,8 +338,8 @@ take_dialled(const Handover *handover)
 static void
 take_accepted(const Handover *handover)
 {
-	uint64_t	id = handover->member_id;
-	Link	   *link = find_link(id);
+	uint64_t id = handover->member_id;
+	Link *link = find_link(id);
 
 	/* the list of members may have changed since the hello was accepted */
 	if (!admit_allows_link(id, handover->channel))
@@ -381,20 +384,21 @@ on_tick(void)
 /* ---- dialling ---- */
 
 /*
- * Does nothing if there is a stream or an attempt.  The URLs that the member has
- * told come last.  They count if it has moved while this member was away.
+ * Does nothing if there is a stream or an attempt.  The URLs that the member
+ * has told come last.  They count if it has moved while this member was away.
  */
 static void
 start_attempt(Link *link)
 {
-	Attempt    *attempt;
-	char		urls[2 * WIRE_MAX_URLS_BYTES];
-	bool		has_moved;
+	Attempt *attempt;
+	char urls[2 * WIRE_MAX_URLS_BYTES];
+	bool has_moved;
 
 	if (!me.is_started || link->id == 0 || link->out.channel != NULL ||
 		link->attempt != 0)
 		return;
-	has_moved = link->in.channel != NULL && strcmp(link->urls, link->told_urls) != 0;
+	has_moved =
+		link->in.channel != NULL && strcmp(link->urls, link->told_urls) != 0;
 	snprintf(urls, sizeof(urls), "%s%s%s", link->urls, has_moved ? "," : "",
 			 has_moved ? link->told_urls : "");
 	attempt = xcalloc(1, sizeof(*attempt));
@@ -402,8 +406,8 @@ start_attempt(Link *link)
 	wire_copy_urls(attempt->dial.urls, bytes_from_cstr(urls));
 	attempt->dial.hello = me.hello;
 	attempt->dial.hello.to = link->id;
-	attempt->dial.connect_ms = (int) size_max((size_t) guc_election_timeout / 4,
-											  MIN_CONNECT_MS);
+	attempt->dial.connect_ms =
+		(int) size_max((size_t) guc_election_timeout / 4, MIN_CONNECT_MS);
 	attempt->dial.handshake_ms = CHANNEL_HANDSHAKE_MS;
 	link->is_urgent = false;
 	link->wait_ticks = 0;
@@ -417,8 +421,8 @@ start_attempt(Link *link)
 static void
 run_attempt(void *arg)
 {
-	Attempt    *attempt = arg;
-	Handover	handover = {
+	Attempt *attempt = arg;
+	Handover handover = {
 		.was_dialled = true,
 		.member_id = attempt->dial.hello.to,
 		.serial = attempt->serial,
@@ -437,19 +441,22 @@ run_attempt(void *arg)
 static PeerState
 report_failure(const Dial *dial)
 {
-	char		what[400];
+	char what[400];
 
-	snprintf(what, sizeof(what), "could not connect to member %" PRIx64 " at %s",
-			 dial->hello.to, dial->url);
+	snprintf(what, sizeof(what),
+			 "could not connect to member %" PRIx64 " at %s", dial->hello.to,
+			 dial->url);
 	if (dial->error_kind != PEERERROR_WAS_REFUSED)
 	{
 		peererror_report(dial->error_kind, what, dial->reason);
 		return PEER_UNREACHABLE;
 	}
-	peererror_report_refusal(dial->error_kind, what, &dial->hello, &dial->reply);
+	peererror_report_refusal(dial->error_kind, what, &dial->hello,
+							 &dial->reply);
 	if (dial->reply.result == WIRE_OTHER_CLUSTER)
 		return PEER_OTHER_CLUSTER;
-	return dial->reply.result == WIRE_REMOVED ? PEER_SAYS_REMOVED : PEER_UNREACHABLE;
+	return dial->reply.result == WIRE_REMOVED ? PEER_SAYS_REMOVED :
+												PEER_UNREACHABLE;
 }
 
 /* ---- the table ---- */
@@ -470,7 +477,7 @@ static Link *
 add_link(uint64_t id)
 {
 	PeerTraffic *traffic;
-	uint32_t	i = 0;
+	uint32_t i = 0;
 
 	Assert(id != 0 && id != me.hello.from);
 	while (i < me.nlinks && links[i].id != 0)
@@ -478,7 +485,7 @@ add_link(uint64_t id)
 	if (i == lengthof(links))
 	{
 		peererror_report(PEERERROR_UNREACHABLE, "could not connect to a member",
-					   "there are too many members");
+						 "there are too many members");
 		return NULL;
 	}
 	if (i == me.nlinks)
@@ -489,7 +496,9 @@ add_link(uint64_t id)
 	links[i] = (Link) {
 		.id = id,
 		.out = {.member_id = id, .traffic = traffic, .is_outgoing = true},
-		.in = {.member_id = id, .traffic = traffic, .is_paused = id == me.paused_id},
+		.in = {.member_id = id,
+			   .traffic = traffic,
+			   .is_paused = id == me.paused_id},
 		.is_guest = true,
 	};
 	set_timer();
@@ -516,11 +525,13 @@ drop_link(Link *link)
 static void
 set_timer(void)
 {
-	bool		is_needed = me.is_started && me.nlinks > 0;
-	struct timespec period = {.tv_nsec = is_needed ? STREAM_TICK_MS * 1000000L : 0};
+	bool is_needed = me.is_started && me.nlinks > 0;
+	struct timespec period = {.tv_nsec =
+								  is_needed ? STREAM_TICK_MS * 1000000L : 0};
 
 	if (is_needed != me.is_ticking &&
-		timerfd_settime(me.timer_fd, 0, &(struct itimerspec) {period, period}, NULL) != 0)
+		timerfd_settime(me.timer_fd, 0, &(struct itimerspec) {period, period},
+						NULL) != 0)
 		elog_fatal("could not set a timer: %s", strerror(errno));
 	me.is_ticking = is_needed;
 }
@@ -529,7 +540,7 @@ set_timer(void)
 static bool
 take_count(int fd)
 {
-	uint64_t	count;
+	uint64_t count;
 
 	return read(fd, &count, sizeof(count)) == (ssize_t) sizeof(count);
 }

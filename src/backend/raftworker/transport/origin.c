@@ -1,6 +1,6 @@
 /*
  * origin.c
- *	  Does a certificate name the address that its connection comes from?
+ *    Does a certificate name the address that its connection comes from?
  *
  * This makes a stolen certificate useless on other hosts.  The certificate may
  * have the address itself, a name that has the address, or a wildcard for such
@@ -18,10 +18,10 @@
 
 typedef struct Origin
 {
-	X509	   *cert;
+	X509 *cert;
 	const HostAddress *address;
-	char		text[INET6_ADDRSTRLEN];
-	int64_t		deadline_ms;
+	char text[INET6_ADDRSTRLEN];
+	int64_t deadline_ms;
 } Origin;
 
 static bool name_matches(const Origin *origin, const ASN1_STRING *name);
@@ -33,19 +33,20 @@ static bool has_address(const Origin *origin, const char *host);
  * admits no clients.
  */
 bool
-origin_is_allowed(const Conn *conn, const HostAddress *from, int64_t deadline_ms)
+origin_is_allowed(const Conn *conn, const HostAddress *from,
+				  int64_t deadline_ms)
 {
-	PeerRules	rules = credentials_rules();
-	Origin		origin = {conn_verified_certificate(conn), from, "", deadline_ms};
+	PeerRules rules = credentials_rules();
+	Origin origin = {conn_verified_certificate(conn), from, "", deadline_ms};
 	GENERAL_NAMES *names;
-	bool		names_a_host = false;
-	bool		matches;
+	bool names_a_host = false;
+	bool matches;
 
 	if (origin.cert == NULL || from->any.sa_family == AF_UNIX)
 		return true;
 	resolve_format(from, origin.text);
 	matches = !rules.checks_address ||
-		X509_check_ip_asc(origin.cert, origin.text, 0) == 1;
+			  X509_check_ip_asc(origin.cert, origin.text, 0) == 1;
 	names = X509_get_ext_d2i(origin.cert, NID_subject_alt_name, NULL, NULL);
 	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++)
 	{
@@ -66,9 +67,9 @@ origin_is_allowed(const Conn *conn, const HostAddress *from, int64_t deadline_ms
 static bool
 name_matches(const Origin *origin, const ASN1_STRING *name)
 {
-	char		host[RESOLVE_NAME_BYTES];
-	int			len = ASN1_STRING_length(name);
-	Resolved	found;
+	char host[RESOLVE_NAME_BYTES];
+	int len = ASN1_STRING_length(name);
+	Resolved found;
 
 	Assert(origin->cert != NULL);
 	snprintf(host, sizeof(host), "%.*s", len, ASN1_STRING_get0_data(name));
@@ -78,23 +79,24 @@ name_matches(const Origin *origin, const ASN1_STRING *name)
 		return has_address(origin, host);
 	/* the owner of an address can give it any name, so look that name up too */
 	return resolve_address(origin->address, origin->deadline_ms, &found) &&
-		X509_check_host(origin->cert, found.name, 0,
-						X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-						X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1 &&
-		has_address(origin, found.name);
+		   X509_check_host(origin->cert, found.name, 0,
+						   X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
+							   X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
+						   NULL) == 1 &&
+		   has_address(origin, found.name);
 }
 
 /* Does the host name resolve to the connection's address? */
 static bool
 has_address(const Origin *origin, const char *host)
 {
-	Resolved	found;
+	Resolved found;
 
 	if (!resolve_host(host, "0", origin->deadline_ms, &found))
 		return false;
 	for (uint32_t i = 0; i < found.naddresses; i++)
 	{
-		char		text[INET6_ADDRSTRLEN];
+		char text[INET6_ADDRSTRLEN];
 
 		resolve_format(&found.addresses[i], text);
 		if (strcmp(text, origin->text) == 0)

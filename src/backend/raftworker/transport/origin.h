@@ -1,6 +1,6 @@
 /*
  * origin.h
- *	  Does a certificate name the address that its connection comes from?
+ *    Does a certificate name the address that its connection comes from?
  */
 #ifndef RAFTWORKER_TRANSPORT_ORIGIN_H
 #define RAFTWORKER_TRANSPORT_ORIGIN_H
@@ -12,4 +12,4 @@
 extern bool origin_is_allowed(const Conn *conn, const HostAddress *from,
 							  int64_t deadline_ms);
 
-#endif							/* RAFTWORKER_TRANSPORT_ORIGIN_H */
+#endif /* RAFTWORKER_TRANSPORT_ORIGIN_H */

@@ -1,10 +1,10 @@
 /*
  * peer.c
- *	  Starts and stops the transport, and decides where a member may listen.
+ *    Starts and stops the transport, and decides where a member may listen.
  *
  * A process that passes for a member can read and change all data.  So a member
- * with peers listens without checking certificates only where other hosts cannot
- * reach it, unless peer_allow_unauthenticated is set.
+ * with peers listens without checking certificates only where other hosts
+ * cannot reach it, unless peer_allow_unauthenticated is set.
  *
  * A member that is alone admits no connection, so it may listen anywhere.  It
  * listens to notice members that take it for a part of their cluster.
@@ -29,11 +29,11 @@
 #define DEFAULT_URL "http://localhost:2380"
 
 static Listener listeners[ACCEPTOR_MAX_LISTENERS];
-static int	nlisteners;			/* above 0: the acceptor runs */
+static int nlisteners; /* above 0: the acceptor runs */
 
 static bool start_listening(bool has_peers, char *error, size_t error_size);
-static bool check_listeners(const Listener *list, int n, bool has_peers, char *error,
-							size_t error_size);
+static bool check_listeners(const Listener *list, int n, bool has_peers,
+							char *error, size_t error_size);
 static void warn_of_risks(const Listener *list, int n);
 static bool authenticates(const Listener *listener);
 static bool is_local(const Listener *listener);
@@ -64,12 +64,13 @@ peer_start(bool has_peers, char *error, size_t error_size)
 	{
 		if (nlisteners == 0 && guc_listen_peer_urls[0] != '\0' &&
 			!start_listening(false, error, error_size))
-			peererror_report(PEERERROR_UNREACHABLE, "this member cannot accept other members",
-						   error);
+			peererror_report(PEERERROR_UNREACHABLE,
+							 "this member cannot accept other members", error);
 		return true;
 	}
-	if (nlisteners == 0 ? !start_listening(true, error, error_size) :
-		!check_listeners(listeners, nlisteners, true, error, error_size))
+	if (nlisteners == 0 ?
+			!start_listening(true, error, error_size) :
+			!check_listeners(listeners, nlisteners, true, error, error_size))
 		return false;
 	warn_of_risks(listeners, nlisteners);
 	status->has_peers = true;
@@ -89,7 +90,9 @@ peer_stop(void)
 	raftstatus_get()->peers.has_peers = false;
 }
 
-/* The acceptor reads the files, and each stream checks itself at its next tick. */
+/*
+ * The acceptor reads the files, and each stream checks itself at its next tick.
+ */
 void
 peer_reload(void)
 {
@@ -103,16 +106,17 @@ peer_reload(void)
 bool
 peer_check(bool has_peers, char *error, size_t error_size)
 {
-	Listener	probes[ACCEPTOR_MAX_LISTENERS];
-	int			n;
-	bool		is_good;
+	Listener probes[ACCEPTOR_MAX_LISTENERS];
+	int n;
+	bool is_good;
 
 	credentials_take_settings();
 	if (!credentials_load(error, error_size))
 		return false;
-	n = listen_probe(listen_urls(), LISTENER_FOR_ALL, probes, lengthof(probes), error,
-					 error_size);
-	is_good = n >= 0 && check_listeners(probes, n, has_peers, error, error_size);
+	n = listen_probe(listen_urls(), LISTENER_FOR_ALL, probes, lengthof(probes),
+					 error, error_size);
+	is_good =
+		n >= 0 && check_listeners(probes, n, has_peers, error, error_size);
 	if (is_good && has_peers)
 		warn_of_risks(probes, n);
 	listen_close(probes, n);
@@ -123,24 +127,25 @@ bool
 peer_check_reload(char *error, size_t error_size)
 {
 	const PeerStatus *status = &raftstatus_get()->peers;
-	PeerRules	in_force = {.has_tls = status->has_tls, .has_ca = status->has_ca};
+	PeerRules in_force = {.has_tls = status->has_tls, .has_ca = status->has_ca};
 
 	credentials_take_settings();
 	return credentials_load(error, error_size) &&
-		credentials_may_follow(in_force, credentials_rules(), error, error_size);
+		   credentials_may_follow(in_force, credentials_rules(), error,
+								  error_size);
 }
 
 /* Load the credentials, open the listeners and start the acceptor. */
 static bool
 start_listening(bool has_peers, char *error, size_t error_size)
 {
-	int			n;
+	int n;
 
 	Assert(nlisteners == 0);
 	if (!credentials_load(error, error_size))
 		return false;
-	n = listen_open(listen_urls(), LISTENER_FOR_ALL, listeners, lengthof(listeners),
-					error, error_size);
+	n = listen_open(listen_urls(), LISTENER_FOR_ALL, listeners,
+					lengthof(listeners), error, error_size);
 	if (n < 0)
 		return false;
 	if (!check_listeners(listeners, n, has_peers, error, error_size))
@@ -152,7 +157,8 @@ start_listening(bool has_peers, char *error, size_t error_size)
 		elog_fatal("could not start the thread that accepts members");
 	nlisteners = n;
 	for (int i = 0; i < n; i++)
-		elog_info("accepting members on %s (%s)", listeners[i].url, listeners[i].address);
+		elog_info("accepting members on %s (%s)", listeners[i].url,
+				  listeners[i].address);
 	return true;
 
 fail:
@@ -168,19 +174,23 @@ static bool
 check_listeners(const Listener *list, int n, bool has_peers, char *error,
 				size_t error_size)
 {
-	PeerRules	rules = credentials_rules();
+	PeerRules rules = credentials_rules();
 
 	Assert(n >= 0 && n <= ACCEPTOR_MAX_LISTENERS);
 	for (const Listener *listener = list; listener < list + n; listener++)
 	{
 		if (listener->is_tls && !rules.has_tls)
-			return errtext_fail(error, error_size, "peer URL %s needs peer_cert_file and peer_key_file, or peer_auto_tls",
-								listener->url);
+			return errtext_fail(
+				error, error_size,
+				"peer URL %s needs peer_cert_file and peer_key_file, or peer_auto_tls",
+				listener->url);
 		if (has_peers && !authenticates(listener) && !is_local(listener) &&
 			!rules.allows_unauthenticated)
 		{
-			snprintf(error, error_size, "members on %s would not be authenticated, so any host could read and change all data; use https with peer_cert_file, peer_key_file and peer_trusted_ca_file, or set peer_allow_unauthenticated",
-					 listener->url);
+			snprintf(
+				error, error_size,
+				"members on %s would not be authenticated, so any host could read and change all data; use https with peer_cert_file, peer_key_file and peer_trusted_ca_file, or set peer_allow_unauthenticated",
+				listener->url);
 			return false;
 		}
 	}
@@ -193,12 +203,14 @@ warn_of_risks(const Listener *list, int n)
 	for (int i = 0; i < n; i++)
 	{
 		/* one URL may have several addresses */
-		if (authenticates(&list[i]) || (i > 0 && strcmp(list[i].url, list[i - 1].url) == 0))
+		if (authenticates(&list[i]) ||
+			(i > 0 && strcmp(list[i].url, list[i - 1].url) == 0))
 			continue;
-		elog_write(LOG_LEVEL_WARNING,
-				   "Every process that reaches this address can read and change all data.",
-				   "Use https with peer_cert_file, peer_key_file and peer_trusted_ca_file.",
-				   "members on %s are not authenticated", list[i].url);
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"Every process that reaches this address can read and change all data.",
+			"Use https with peer_cert_file, peer_key_file and peer_trusted_ca_file.",
+			"members on %s are not authenticated", list[i].url);
 	}
 	credentials_warn();
 }
@@ -206,23 +218,27 @@ warn_of_risks(const Listener *list, int n)
 static bool
 authenticates(const Listener *listener)
 {
-	return listener->is_tls && !listener->is_plain_too && credentials_rules().has_ca;
+	return listener->is_tls && !listener->is_plain_too &&
+		   credentials_rules().has_ca;
 }
 
-/* Judged by the address that the socket is bound to, not by the name in the URL. */
+/*
+ * Judged by the address that the socket is bound to, not by the name in the
+ * URL.
+ */
 static bool
 is_local(const Listener *listener)
 {
 	HostAddress address = {0};
-	socklen_t	len = sizeof(address);
+	socklen_t len = sizeof(address);
 
 	return getsockname(listener->fd, &address.any, &len) == 0 &&
-		resolve_is_local(&address);
+		   resolve_is_local(&address);
 }
 
 /*
- * Operators leave the initial_* settings out after the first start.  The default
- * URL would then open a port without TLS, which no member dials.
+ * Operators leave the initial_* settings out after the first start.  The
+ * default URL would then open a port without TLS, which no member dials.
  */
 static const char *
 listen_urls(void)

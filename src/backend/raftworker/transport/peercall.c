@@ -1,6 +1,6 @@
 /*
  * peercall.c
- *	  A connection of its own for one request with a long reply.
+ *    A connection of its own for one request with a long reply.
  *
  * Both sides wait in their own threads.  The frames mean nothing to the
  * transport.  A call that has failed once stays broken.
@@ -18,8 +18,8 @@
 
 struct PeerCall
 {
-	Channel    *channel;
-	int			timeout_ms;
+	Channel *channel;
+	int timeout_ms;
 };
 
 static bool is_usable(PeerCall *call);
@@ -27,7 +27,7 @@ static bool is_usable(PeerCall *call);
 PeerCall *
 peercall_create(Channel *channel, int timeout_ms)
 {
-	PeerCall   *call = xmalloc(sizeof(*call));
+	PeerCall *call = xmalloc(sizeof(*call));
 
 	*call = (PeerCall) {channel, timeout_ms};
 	channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
@@ -40,14 +40,14 @@ peercall_create(Channel *channel, int timeout_ms)
  */
 PeerCall *
 peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
-			   char *error, size_t error_size)
+			  char *error, size_t error_size)
 {
-	Dial		dial = {
+	Dial dial = {
 		.hello = {.is_call = true, .cluster_id = cluster_id, .from = own_id},
 		.connect_ms = timeout_ms,
 		.handshake_ms = timeout_ms,
 	};
-	Channel    *channel;
+	Channel *channel;
 
 	Assert(timeout_ms > 0);
 	if (!credentials_ensure(error, error_size))
@@ -68,17 +68,19 @@ peercall_send(PeerCall *call, Bytes frame)
 	if (frame.len > WIRE_MAX_FRAME_BYTES)
 		return channel_fail(call->channel, "a frame is too long");
 	wire_put_frame(&call->channel->out, WIRE_CALL, frame);
-	return channel_flush_until(call->channel, clock_monotonic_ms() + call->timeout_ms);
+	return channel_flush_until(call->channel,
+							   clock_monotonic_ms() + call->timeout_ms);
 }
 
 /* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
 bool
 peercall_receive(PeerCall *call, Buf *frame)
 {
-	WireFrame	next;
+	WireFrame next;
 
 	if (!is_usable(call) ||
-		!channel_read_until(call->channel, &next, clock_monotonic_ms() + call->timeout_ms))
+		!channel_read_until(call->channel, &next,
+							clock_monotonic_ms() + call->timeout_ms))
 		return false;
 	if (next.kind != WIRE_CALL)
 		return channel_fail(call->channel, "a frame is not valid");
@@ -107,5 +109,6 @@ is_usable(PeerCall *call)
 {
 	if (task_is_stopping())
 		return channel_fail(call->channel, "the server stops");
-	return call->channel->error[0] == '\0' && channel_is_still_trusted(call->channel);
+	return call->channel->error[0] == '\0' &&
+		   channel_is_still_trusted(call->channel);
 }

@@ -1,6 +1,6 @@
 /*
  * peercall.h
- *	  A connection of its own for one request with a long reply.
+ *    A connection of its own for one request with a long reply.
  */
 #ifndef RAFTWORKER_TRANSPORT_PEERCALL_H
 #define RAFTWORKER_TRANSPORT_PEERCALL_H
@@ -11,4 +11,4 @@
 /* Takes over a channel whose hello was accepted. */
 extern PeerCall *peercall_create(Channel *channel, int timeout_ms);
 
-#endif							/* RAFTWORKER_TRANSPORT_PEERCALL_H */
+#endif /* RAFTWORKER_TRANSPORT_PEERCALL_H */

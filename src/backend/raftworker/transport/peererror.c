@@ -1,6 +1,6 @@
 /*
  * peererror.c
- *	  Connections that fail: texts for the log, and counters.
+ *    Connections that fail: texts for the log, and counters.
  *
  * Members dial several times a second, and non-members as often as they like.
  * So the log gets each line once a minute, and few lines of each kind.
@@ -24,13 +24,14 @@
 /* a refused member dials once a second */
 #define OTHER_CLUSTER_MS 10000
 
-#define HANDSHAKE_HINT "Compare the peer URLs (port, http or https) and the " \
+#define HANDSHAKE_HINT \
+	"Compare the peer URLs (port, http or https) and the " \
 	"peer_* settings of both members.  The log of the other member may say more."
 
 typedef struct LoggedLine
 {
-	int64_t		quiet_until_ms;
-	char		text[LINE_BYTES];
+	int64_t quiet_until_ms;
+	char text[LINE_BYTES];
 } LoggedLine;
 
 static const struct
@@ -38,27 +39,34 @@ static const struct
 	const char *reason;
 	const char *hint;
 } refusals[] = {
-	[WIRE_OTHER_VERSION] = {"the two releases have no protocol version in common",
-	"Give all members the same release; see doc/upgrade.md."},
-	[WIRE_OTHER_CLUSTER] = {"cluster ID mismatch",
-	"Compare --initial-cluster and --initial-cluster-token: they must be the same at the first start of all members.  A member that was started with others needs an empty data directory."},
-	[WIRE_WRONG_MEMBER] = {"member ID mismatch",
-	"Compare the peer URLs in \"etcdctl member list\" with --listen-peer-urls and --data-dir of each member."},
-	[WIRE_REMOVED] = {"the dialling member has been permanently removed from the cluster",
-	"Stop the removed member.  To use it again, add it anew with an empty data directory."},
-	[WIRE_ALONE] = {"the dialled member is alone in its cluster",
-	"Announce a new member with \"etcdctl member add\" before it starts."},
-	[WIRE_WRONG_ADDRESS] = {"the certificate does not name the address that the connection comes from",
-	"Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
+	[WIRE_OTHER_VERSION] =
+		{"the two releases have no protocol version in common",
+		 "Give all members the same release; see doc/upgrade.md."},
+	[WIRE_OTHER_CLUSTER] =
+		{"cluster ID mismatch",
+		 "Compare --initial-cluster and --initial-cluster-token: they must be the same at the first start of all members.  A member that was started with others needs an empty data directory."},
+	[WIRE_WRONG_MEMBER] =
+		{"member ID mismatch",
+		 "Compare the peer URLs in \"etcdctl member list\" with --listen-peer-urls and --data-dir of each member."},
+	[WIRE_REMOVED] =
+		{"the dialling member has been permanently removed from the cluster",
+		 "Stop the removed member.  To use it again, add it anew with an empty data directory."},
+	[WIRE_ALONE] =
+		{"the dialled member is alone in its cluster",
+		 "Announce a new member with \"etcdctl member add\" before it starts."},
+	[WIRE_WRONG_ADDRESS] =
+		{"the certificate does not name the address that the connection comes from",
+		 "Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
 	[WIRE_BUSY] = {"the dialled member serves too many calls", NULL},
-	[WIRE_WRONG_CERTIFICATE] = {"the certificate is not that of the member",
-	"Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
+	[WIRE_WRONG_CERTIFICATE] =
+		{"the certificate is not that of the member",
+		 "Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
 	[WIRE_REFUSED] = {"refused for a reason that this release does not know",
-	"See the log of the dialled member."},
+					  "See the log of the dialled member."},
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static LoggedLine logged[PEERERROR_KINDS][LINES_OF_A_KIND];	/* under lock */
+static LoggedLine logged[PEERERROR_KINDS][LINES_OF_A_KIND]; /* under lock */
 static _Atomic int64_t other_cluster_ms;
 
 static void write_line(PeerErrorKind kind, const char *what, const char *reason,
@@ -70,23 +78,25 @@ peererror_report(PeerErrorKind kind, const char *what, const char *reason)
 {
 	if (kind != PEERERROR_UNREACHABLE)
 		raftstatus_get()->peers.failed_handshakes++;
-	write_line(kind, what, reason, kind == PEERERROR_UNREACHABLE ? NULL : HANDSHAKE_HINT);
+	write_line(kind, what, reason,
+			   kind == PEERERROR_UNREACHABLE ? NULL : HANDSHAKE_HINT);
 }
 
 /* Count and log a hello that this member or the other one has refused. */
 void
-peererror_report_refusal(PeerErrorKind kind, const char *what, const WireHello *hello,
-					   const WireReply *reply)
+peererror_report_refusal(PeerErrorKind kind, const char *what,
+						 const WireHello *hello, const WireReply *reply)
 {
 	PeerStatus *status = &raftstatus_get()->peers;
-	char		reason[256];
+	char reason[256];
 
 	status->refused_hellos++;
 	if (reply->result == WIRE_OTHER_CLUSTER)
 	{
 		other_cluster_ms = clock_monotonic_ms();
 		status->other_cluster_id = kind == PEERERROR_HAS_REFUSED ?
-			hello->cluster_id : reply->cluster_id;
+									   hello->cluster_id :
+									   reply->cluster_id;
 	}
 	peererror_explain(hello, reply, reason, sizeof(reason));
 	write_line(kind, what, reason, refusals[reply->result].hint);
@@ -95,11 +105,13 @@ peererror_report_refusal(PeerErrorKind kind, const char *what, const WireHello *
 void
 peererror_report_unbound(uint64_t id, const char *reason)
 {
-	char		what[128];
+	char what[128];
 
-	snprintf(what, sizeof(what), "the certificate of member %" PRIx64 " is not bound to it", id);
-	write_line(PEERERROR_UNBOUND, what, reason,
-			   "A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
+	snprintf(what, sizeof(what),
+			 "the certificate of member %" PRIx64 " is not bound to it", id);
+	write_line(
+		PEERERROR_UNBOUND, what, reason,
+		"A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */
@@ -113,42 +125,49 @@ peererror_expire(void)
 /* Write the reason for a refused hello, with the ids that differ. */
 void
 peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
-				size_t size)
+				  size_t size)
 {
 	const char *reason = refusals[reply->result].reason;
 
 	Assert(reply->result != WIRE_ACCEPTED);
 	if (reply->result == WIRE_OTHER_CLUSTER)
-		snprintf(text, size, "%s: a member of cluster %" PRIx64 " has dialled one of cluster %" PRIx64,
+		snprintf(text, size,
+				 "%s: a member of cluster %" PRIx64
+				 " has dialled one of cluster %" PRIx64,
 				 reason, hello->cluster_id, reply->cluster_id);
 	else if (reply->result == WIRE_WRONG_MEMBER)
-		snprintf(text, size, "%s: member %" PRIx64 " has dialled %" PRIx64 " and reached %" PRIx64,
+		snprintf(text, size,
+				 "%s: member %" PRIx64 " has dialled %" PRIx64
+				 " and reached %" PRIx64,
 				 reason, hello->from, hello->to, reply->member_id);
 	else
 		snprintf(text, size, "%s", reason);
 }
 
 static void
-write_line(PeerErrorKind kind, const char *what, const char *reason, const char *hint)
+write_line(PeerErrorKind kind, const char *what, const char *reason,
+		   const char *hint)
 {
-	bool		is_mismatch = kind == PEERERROR_WAS_REFUSED || kind == PEERERROR_HAS_REFUSED;
-	char		text[LINE_BYTES];
+	bool is_mismatch =
+		kind == PEERERROR_WAS_REFUSED || kind == PEERERROR_HAS_REFUSED;
+	char text[LINE_BYTES];
 
 	snprintf(text, sizeof(text), "%s: %s", what, reason);
 	if (is_news(kind, text))
-		elog_write(is_mismatch ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL, hint,
-				   "%s", text);
+		elog_write(is_mismatch ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL,
+				   hint, "%s", text);
 }
 
 /* Remembers the line if it is to be logged. */
 static bool
 is_news(PeerErrorKind kind, const char *text)
 {
-	int64_t		now_ms = clock_monotonic_ms();
+	int64_t now_ms = clock_monotonic_ms();
 	LoggedLine *slot = NULL;
 
 	pthread_mutex_lock(&lock);
-	for (LoggedLine *line = logged[kind]; line < logged[kind] + LINES_OF_A_KIND; line++)
+	for (LoggedLine *line = logged[kind]; line < logged[kind] + LINES_OF_A_KIND;
+		 line++)
 	{
 		if (line->quiet_until_ms <= now_ms)
 			slot = line;

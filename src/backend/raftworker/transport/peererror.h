@@ -1,6 +1,6 @@
 /*
  * peererror.h
- *	  Connections that fail: texts for the log, and counters.
+ *    Connections that fail: texts for the log, and counters.
  */
 #ifndef RAFTWORKER_TRANSPORT_PEERERROR_H
 #define RAFTWORKER_TRANSPORT_PEERERROR_H
@@ -16,12 +16,12 @@
  */
 typedef enum PeerErrorKind
 {
-	PEERERROR_UNREACHABLE,		/* no connection to a member */
-	PEERERROR_HANDSHAKE,			/* a connection, but no reply to the hello */
-	PEERERROR_NOT_A_MEMBER,			/* an accepted connection without a hello */
+	PEERERROR_UNREACHABLE,	/* no connection to a member */
+	PEERERROR_HANDSHAKE,	/* a connection, but no reply to the hello */
+	PEERERROR_NOT_A_MEMBER, /* an accepted connection without a hello */
 	PEERERROR_WAS_REFUSED,
 	PEERERROR_HAS_REFUSED,
-	PEERERROR_UNBOUND,			/* a certificate does not identify its member */
+	PEERERROR_UNBOUND, /* a certificate does not identify its member */
 	PEERERROR_KINDS
 } PeerErrorKind;
 
@@ -29,10 +29,12 @@ typedef enum PeerErrorKind
  * Count a failure, and log "WHAT: REASON" unless the log has had that lately.
  * Any thread of the raft worker.
  */
-extern void peererror_report(PeerErrorKind kind, const char *what, const char *reason);
+extern void peererror_report(PeerErrorKind kind, const char *what,
+							 const char *reason);
 /* The same for a hello that one of the two sides has refused. */
 extern void peererror_report_refusal(PeerErrorKind kind, const char *what,
-								   const WireHello *hello, const WireReply *reply);
+									 const WireHello *hello,
+									 const WireReply *reply);
 /* Warn that a member's certificate does not set it apart from the others. */
 extern void peererror_report_unbound(uint64_t id, const char *reason);
 /* Stop showing another cluster that has not been heard for a while. */
@@ -40,6 +42,6 @@ extern void peererror_expire(void);
 
 /* Why a hello was refused, in words that fit both sides.  Any process. */
 extern void peererror_explain(const WireHello *hello, const WireReply *reply,
-							char *text, size_t size);
+							  char *text, size_t size);
 
-#endif							/* RAFTWORKER_TRANSPORT_PEERERROR_H */
+#endif /* RAFTWORKER_TRANSPORT_PEERERROR_H */

@@ -1,9 +1,9 @@
 /*
  * peerstream.c
- *	  The frames to or from one member, and whether that member is alive.
+ *    The frames to or from one member, and whether that member is alive.
  *
- *	dialling member  -- frames, keepalives -->  accepting member
- *	                 <----- keepalives -------
+ *  dialling member  -- frames, keepalives -->  accepting member
+ *                   <----- keepalives -------
  *
  * TCP takes minutes to notice a partition, and never notices a stopped process.
  * So both ends send a keepalive with each tick, and close a stream that stays
@@ -32,9 +32,9 @@
 
 static struct
 {
-	int			waitset;
+	int waitset;
 	const PeerOps *ops;
-	int			max_silent_ticks;
+	int max_silent_ticks;
 } me;
 
 static void write_out(PeerStream *stream);
@@ -80,9 +80,10 @@ peerstream_close(PeerStream *stream, const char *reason)
 	if (stream->channel == NULL)
 		return;
 	if (reason != NULL)
-		elog_write(stream->is_outgoing ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, NULL, NULL,
-				   "lost the stream %s member %" PRIx64 ": %s",
-				   stream->is_outgoing ? "to" : "from", stream->member_id, reason);
+		elog_write(stream->is_outgoing ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
+				   NULL, NULL, "lost the stream %s member %" PRIx64 ": %s",
+				   stream->is_outgoing ? "to" : "from", stream->member_id,
+				   reason);
 	if (stream->is_outgoing)
 		add_to(&stream->traffic->disconnects, 1);
 	channel_destroy(stream->channel);
@@ -155,7 +156,7 @@ peerstream_pause(PeerStream *stream, bool is_paused)
 void
 peerstream_tick(PeerStream *stream)
 {
-	Channel    *channel = stream->channel;
+	Channel *channel = stream->channel;
 
 	if (channel == NULL)
 		return;
@@ -174,7 +175,7 @@ peerstream_tick(PeerStream *stream)
 static void
 write_out(PeerStream *stream)
 {
-	ConnResult	result = channel_flush(stream->channel);
+	ConnResult result = channel_flush(stream->channel);
 
 	stream->is_blocked = result != CONN_OK;
 	if (result == CONN_CLOSED || result == CONN_FAILED)
@@ -190,11 +191,11 @@ write_out(PeerStream *stream)
 static void
 read_in(PeerStream *stream)
 {
-	size_t		got;
+	size_t got;
 
 	for (size_t total = 0; total < ITERATION_BYTES; total += got)
 	{
-		ConnResult	result = channel_fill(stream->channel, &got);
+		ConnResult result = channel_fill(stream->channel, &got);
 
 		if (result == CONN_CLOSED || result == CONN_FAILED)
 			peerstream_close(stream, stream->channel->error);
@@ -213,21 +214,23 @@ deliver(PeerStream *stream)
 {
 	while (!stream->is_paused)
 	{
-		WireFrame	frame;
-		ConnResult	result = channel_take(stream->channel, &frame);
+		WireFrame frame;
+		ConnResult result = channel_take(stream->channel, &frame);
 
 		if (result == CONN_WANT_READ)
 			return true;
 		if (result == CONN_OK && frame.kind == WIRE_KEEPALIVE)
 			continue;
-		if (result != CONN_OK || stream->is_outgoing || frame.kind >= WIRE_HELLO ||
+		if (result != CONN_OK || stream->is_outgoing ||
+			frame.kind >= WIRE_HELLO ||
 			!me.ops->on_frame(stream->member_id, frame.kind, frame.body))
 		{
 			add_to(&stream->traffic->received_failures, 1);
 			peerstream_close(stream, "a frame is not valid");
 			break;
 		}
-		add_to(&stream->traffic->received_bytes, WIRE_HEAD_BYTES + frame.body.len);
+		add_to(&stream->traffic->received_bytes,
+			   WIRE_HEAD_BYTES + frame.body.len);
 	}
 	return false;
 }
@@ -246,8 +249,8 @@ come_back(PeerStream *stream)
 static void
 watch(PeerStream *stream)
 {
-	uint32_t	events = (stream->is_paused ? EPOLLET : EPOLLIN) |
-		(stream->is_blocked ? EPOLLOUT : 0);
+	uint32_t events = (stream->is_paused ? EPOLLET : EPOLLIN) |
+					  (stream->is_blocked ? EPOLLOUT : 0);
 
 	if (events != stream->events)
 		waitset_watch(me.waitset, conn_fd(stream->channel->conn), events);
@@ -269,6 +272,7 @@ abandon(PeerStream *stream, const char *reason)
 static void
 add_to(_Atomic uint64_t *counter, uint64_t n)
 {
-	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
-						  memory_order_relaxed);
+	atomic_store_explicit(
+		counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
+		memory_order_relaxed);
 }

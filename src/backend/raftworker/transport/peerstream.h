@@ -1,6 +1,6 @@
 /*
  * peerstream.h
- *	  The frames to or from one member, and whether that member is alive.
+ *    The frames to or from one member, and whether that member is alive.
  */
 #ifndef RAFTWORKER_TRANSPORT_PEERSTREAM_H
 #define RAFTWORKER_TRANSPORT_PEERSTREAM_H
@@ -16,27 +16,30 @@
 typedef struct PeerStream
 {
 	/* set once by the owner */
-	uint64_t	member_id;
-	bool		is_outgoing;
+	uint64_t member_id;
+	bool is_outgoing;
 	PeerTraffic *traffic;
 
 	/* the owner may read these */
-	Channel    *channel;		/* NULL: closed */
-	bool		is_paused;
-	bool		has_unread;		/* bytes that epoll does not report */
+	Channel *channel; /* NULL: closed */
+	bool is_paused;
+	bool has_unread; /* bytes that epoll does not report */
 
-	bool		is_blocked;		/* the socket takes no more */
-	uint32_t	events;			/* that epoll watches */
-	int			silent_ticks;
+	bool is_blocked; /* the socket takes no more */
+	uint32_t events; /* that epoll watches */
+	int silent_ticks;
 } PeerStream;
 
 /* Streams add their descriptors to the waitset. */
-extern void peerstream_setup(int waitset, const PeerOps *ops, int64_t silence_ms);
+extern void peerstream_setup(int waitset, const PeerOps *ops,
+							 int64_t silence_ms);
 
 /* Takes over the channel.  An earlier one is closed, and its bytes are lost. */
 extern void peerstream_open(PeerStream *stream, Channel *channel);
 
-/* The rest may also be called for a closed stream, and may close an open one. */
+/*
+ * The rest may also be called for a closed stream, and may close an open one.
+ */
 
 /* The reason goes to the log unless it is NULL. */
 extern void peerstream_close(PeerStream *stream, const char *reason);
@@ -48,4 +51,4 @@ extern void peerstream_pause(PeerStream *stream, bool is_paused);
 /* Call every STREAM_TICK_MS. */
 extern void peerstream_tick(PeerStream *stream);
 
-#endif							/* RAFTWORKER_TRANSPORT_PEERSTREAM_H */
+#endif /* RAFTWORKER_TRANSPORT_PEERSTREAM_H */

@@ -1,6 +1,6 @@
 /*
  * resolve.c
- *	  Names and addresses of hosts, with a limit on the time.
+ *    Names and addresses of hosts, with a limit on the time.
  *
  * The resolver of the C library cannot be interrupted.  So each lookup runs in
  * a thread that shares no memory with the requester and replies through a
@@ -24,16 +24,17 @@
 
 typedef struct Lookup
 {
-	char		host[RESOLVE_NAME_BYTES];	/* empty: find the name of address */
-	char		port[8];
+	char host[RESOLVE_NAME_BYTES]; /* empty: find the name of address */
+	char port[8];
 	HostAddress address;
-	int			reply_fd;
+	int reply_fd;
 } Lookup;
 
-static bool run_lookup(const Lookup *request, int64_t deadline_ms, Resolved *found);
+static bool run_lookup(const Lookup *request, int64_t deadline_ms,
+					   Resolved *found);
 static void *look_up(void *arg);
-static int	add_addresses(const char *host, const char *port, int flags,
-						  Resolved *found);
+static int add_addresses(const char *host, const char *port, int flags,
+						 Resolved *found);
 
 /*
  * Find the addresses of a host.  Blocks until the deadline at most;
@@ -43,7 +44,7 @@ bool
 resolve_host(const char *host, const char *port, int64_t deadline_ms,
 			 Resolved *found)
 {
-	Lookup		request = {0};
+	Lookup request = {0};
 
 	memset(found, 0, sizeof(*found));
 	/* as in net/listen.c, localhost does not depend on /etc/hosts */
@@ -62,7 +63,8 @@ resolve_host(const char *host, const char *port, int64_t deadline_ms,
 }
 
 bool
-resolve_address(const HostAddress *address, int64_t deadline_ms, Resolved *found)
+resolve_address(const HostAddress *address, int64_t deadline_ms,
+				Resolved *found)
 {
 	return run_lookup(&(Lookup) {.address = *address}, deadline_ms, found);
 }
@@ -89,11 +91,11 @@ resolve_format(const HostAddress *address, char text[INET6_ADDRSTRLEN])
 bool
 resolve_is_local(const HostAddress *address)
 {
-	char		text[INET6_ADDRSTRLEN];
+	char text[INET6_ADDRSTRLEN];
 
 	resolve_format(address, text);
 	return address->any.sa_family == AF_UNIX || strncmp(text, "127.", 4) == 0 ||
-		strcmp(text, "::1") == 0;
+		   strcmp(text, "::1") == 0;
 }
 
 /*
@@ -103,9 +105,9 @@ resolve_is_local(const HostAddress *address)
 static bool
 run_lookup(const Lookup *request, int64_t deadline_ms, Resolved *found)
 {
-	Lookup	   *copy;
-	pthread_t	thread;
-	int			fds[2];
+	Lookup *copy;
+	pthread_t thread;
+	int fds[2];
 
 	found->error = EAI_AGAIN;
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0)
@@ -128,16 +130,16 @@ run_lookup(const Lookup *request, int64_t deadline_ms, Resolved *found)
 static void *
 look_up(void *arg)
 {
-	Lookup	   *lookup = arg;
-	Resolved	found = {0};
+	Lookup *lookup = arg;
+	Resolved found = {0};
 
 	pthread_detach(pthread_self());
 	if (lookup->host[0] != '\0')
 		found.error = add_addresses(lookup->host, lookup->port, 0, &found);
 	else
-		found.error = getnameinfo(&lookup->address.any, sizeof(lookup->address),
-								  found.name, sizeof(found.name), NULL, 0,
-								  NI_NAMEREQD);
+		found.error =
+			getnameinfo(&lookup->address.any, sizeof(lookup->address),
+						found.name, sizeof(found.name), NULL, 0, NI_NAMEREQD);
 	(void) send(lookup->reply_fd, &found, sizeof(found), MSG_NOSIGNAL);
 	close(lookup->reply_fd);
 	free(lookup);
@@ -153,15 +155,17 @@ add_addresses(const char *host, const char *port, int flags, Resolved *found)
 		.ai_socktype = SOCK_STREAM,
 	};
 	struct addrinfo *first;
-	int			rc = getaddrinfo(host, port, &hints, &first);
+	int rc = getaddrinfo(host, port, &hints, &first);
 
 	if (rc != 0)
 		return rc;
 	for (struct addrinfo *ai = first;
-		 ai != NULL && found->naddresses < RESOLVE_MAX_ADDRESSES; ai = ai->ai_next)
+		 ai != NULL && found->naddresses < RESOLVE_MAX_ADDRESSES;
+		 ai = ai->ai_next)
 	{
 		Assert(ai->ai_addrlen <= sizeof(HostAddress));
-		memcpy(&found->addresses[found->naddresses++], ai->ai_addr, ai->ai_addrlen);
+		memcpy(&found->addresses[found->naddresses++], ai->ai_addr,
+			   ai->ai_addrlen);
 	}
 	freeaddrinfo(first);
 	return 0;

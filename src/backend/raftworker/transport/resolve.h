@@ -1,6 +1,6 @@
 /*
  * resolve.h
- *	  Names and addresses of hosts, with a limit on the time.
+ *    Names and addresses of hosts, with a limit on the time.
  */
 #ifndef RAFTWORKER_TRANSPORT_RESOLVE_H
 #define RAFTWORKER_TRANSPORT_RESOLVE_H
@@ -23,22 +23,23 @@ typedef union HostAddress
 
 typedef struct Resolved
 {
-	int			error;			/* for gai_strerror(); 0: none */
-	uint32_t	naddresses;
+	int error; /* for gai_strerror(); 0: none */
+	uint32_t naddresses;
 	HostAddress addresses[RESOLVE_MAX_ADDRESSES];
-	char		name[RESOLVE_NAME_BYTES];
+	char name[RESOLVE_NAME_BYTES];
 } Resolved;
 
 /* Find the addresses of a host.  False with found->error set. */
-extern bool resolve_host(const char *host, const char *port, int64_t deadline_ms,
-						 Resolved *found);
+extern bool resolve_host(const char *host, const char *port,
+						 int64_t deadline_ms, Resolved *found);
 /* Find the name of an address.  False with found->error set. */
 extern bool resolve_address(const HostAddress *address, int64_t deadline_ms,
 							Resolved *found);
 
 /* "10.0.0.1", "::1" or "unix".  IPv4 in IPv6 form is written as IPv4. */
-extern void resolve_format(const HostAddress *address, char text[INET6_ADDRSTRLEN]);
+extern void resolve_format(const HostAddress *address,
+						   char text[INET6_ADDRSTRLEN]);
 /* Is it a loopback address or a Unix socket? */
 extern bool resolve_is_local(const HostAddress *address);
 
-#endif							/* RAFTWORKER_TRANSPORT_RESOLVE_H */
+#endif /* RAFTWORKER_TRANSPORT_RESOLVE_H */

@@ -1,6 +1,6 @@
 /*
  * task.c
- *	  Threads that wait for the network, and how they are stopped.
+ *    Threads that wait for the network, and how they are stopped.
  *
  * Each attempt to dial and each call has a thread, so a silent host delays no
  * other one.  The threads are detached and only counted, so that the consensus
@@ -28,15 +28,15 @@
 
 typedef struct Task
 {
-	void		(*work) (void *arg);
-	void	   *arg;
+	void (*work)(void *arg);
+	void *arg;
 } Task;
 
 static _Atomic int stop_fd = -1;
 static _Atomic bool is_stopping;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t count_changed = PTHREAD_COND_INITIALIZER;
-static int	nrunning;			/* protected by lock */
+static int nrunning; /* protected by lock */
 
 static void *run(void *arg);
 static void count(int change);
@@ -77,10 +77,10 @@ task_is_stopping(void)
 
 /* Run work(arg) in a new thread.  Returns false if no thread can be created. */
 bool
-task_start(void (*work) (void *arg), void *arg)
+task_start(void (*work)(void *arg), void *arg)
 {
-	Task	   *task = xmalloc(sizeof(*task));
-	pthread_t	thread;
+	Task *task = xmalloc(sizeof(*task));
+	pthread_t thread;
 
 	Assert(work != NULL);
 	*task = (Task) {work, arg};
@@ -100,11 +100,11 @@ bool
 task_wait(int fd, short events, int64_t deadline_ms)
 {
 	struct pollfd fds[] = {{stop_fd, POLLIN, 0}, {fd, events, 0}};
-	int			n;
+	int n;
 
 	do
 	{
-		int64_t		left_ms = deadline_ms - clock_monotonic_ms();
+		int64_t left_ms = deadline_ms - clock_monotonic_ms();
 
 		n = poll(fds, lengthof(fds), left_ms > 0 ? (int) left_ms : 0);
 	} while (n < 0 && errno == EINTR);
@@ -118,7 +118,7 @@ task_wait(int fd, short events, int64_t deadline_ms)
 static void *
 run(void *arg)
 {
-	Task	   *task = arg;
+	Task *task = arg;
 
 	Assert(task->work != NULL);
 	pthread_detach(pthread_self());

@@ -1,11 +1,11 @@
 /*
  * wire.c
- *	  The bytes between two members: frames, the hello and its reply.
+ *    The bytes between two members: frames, the hello and its reply.
  *
- *	frame   := length of the body u32, kind u8, body
- *	hello   := "CLVP", oldest version u16, newest version u16, is call u8,
- *	           cluster u64, from u64, to u64, URLs with their length
- *	reply  := "CLVP", result u8, version u16, cluster u64, member u64
+ *  frame   := length of the body u32, kind u8, body
+ *  hello   := "CLVP", oldest version u16, newest version u16, is call u8,
+ *             cluster u64, from u64, to u64, URLs with their length
+ *  reply  := "CLVP", result u8, version u16, cluster u64, member u64
  *
  * Numbers are little-endian.  The side that dials sends the hello and waits for
  * the reply.  Bytes behind the known fields of both are ignored, so that a
@@ -36,8 +36,8 @@ wire_put_frame(Buf *out, uint8_t kind, Bytes body)
 WireResult
 wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame)
 {
-	Cursor		rest = *in;
-	uint32_t	len;
+	Cursor rest = *in;
+	uint32_t len;
 
 	if (!cursor_get_u32(&rest, &len))
 		return WIRE_INCOMPLETE;
@@ -53,7 +53,7 @@ wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame)
 void
 wire_put_hello(Buf *out, const WireHello *hello)
 {
-	Buf			body;
+	Buf body;
 
 	buf_init(&body, NULL);
 	buf_put_u32(&body, MAGIC);
@@ -75,9 +75,9 @@ wire_put_hello(Buf *out, const WireHello *hello)
 bool
 wire_get_hello(const WireFrame *frame, WireHello *hello)
 {
-	Cursor		body;
-	uint8_t		is_call;
-	Bytes		urls;
+	Cursor body;
+	uint8_t is_call;
+	Bytes urls;
 
 	if (!open_body(frame, WIRE_HELLO, &body) ||
 		!cursor_get_u16(&body, &hello->oldest_version) ||
@@ -104,7 +104,7 @@ wire_get_hello(const WireFrame *frame, WireHello *hello)
 void
 wire_put_reply(Buf *out, const WireReply *reply)
 {
-	Buf			body;
+	Buf body;
 
 	buf_init(&body, NULL);
 	buf_put_u32(&body, MAGIC);
@@ -120,15 +120,15 @@ wire_put_reply(Buf *out, const WireReply *reply)
 bool
 wire_get_reply(const WireFrame *frame, WireReply *reply)
 {
-	Cursor		body;
-	uint8_t		result;
+	Cursor body;
+	uint8_t result;
 
 	if (!open_body(frame, WIRE_REPLY, &body) || !cursor_get_u8(&body, &result))
 		return false;
 	reply->result = result < WIRE_REFUSED ? result : WIRE_REFUSED;
 	return cursor_get_u16(&body, &reply->version) &&
-		cursor_get_u64(&body, &reply->cluster_id) &&
-		cursor_get_u64(&body, &reply->member_id);
+		   cursor_get_u64(&body, &reply->cluster_id) &&
+		   cursor_get_u64(&body, &reply->member_id);
 }
 
 /* Copy as many whole URLs as fit. */
@@ -149,8 +149,9 @@ wire_copy_urls(char copy[WIRE_MAX_URLS_BYTES], Bytes urls)
 static bool
 open_body(const WireFrame *frame, uint8_t kind, Cursor *body)
 {
-	uint32_t	magic;
+	uint32_t magic;
 
 	*body = cursor_make(frame->body);
-	return frame->kind == kind && cursor_get_u32(body, &magic) && magic == MAGIC;
+	return frame->kind == kind && cursor_get_u32(body, &magic) &&
+		   magic == MAGIC;
 }

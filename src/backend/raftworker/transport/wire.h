@@ -1,6 +1,6 @@
 /*
  * wire.h
- *	  The bytes between two members: frames, the hello and its reply.
+ *    The bytes between two members: frames, the hello and its reply.
  */
 #ifndef RAFTWORKER_TRANSPORT_WIRE_H
 #define RAFTWORKER_TRANSPORT_WIRE_H
@@ -11,8 +11,8 @@
 #include "lib/buf.h"
 
 /*
- * The versions of the protocol that this release speaks.  The members of earlier
- * versions cannot decode our log entries (doc/upgrade.md).
+ * The versions of the protocol that this release speaks.  The members of
+ * earlier versions cannot decode our log entries (doc/upgrade.md).
  */
 #define WIRE_OLDEST_VERSION 4
 #define WIRE_NEWEST_VERSION 4
@@ -31,14 +31,14 @@ enum
 {
 	WIRE_HELLO = 128,
 	WIRE_REPLY = 129,
-	WIRE_KEEPALIVE = 130,			/* empty: the sender is alive */
+	WIRE_KEEPALIVE = 130, /* empty: the sender is alive */
 	WIRE_CALL = 131
 };
 
 typedef struct WireFrame
 {
-	uint8_t		kind;
-	Bytes		body;			/* borrowed */
+	uint8_t kind;
+	Bytes body; /* borrowed */
 } WireFrame;
 
 typedef enum WireResult
@@ -50,13 +50,13 @@ typedef enum WireResult
 
 typedef struct WireHello
 {
-	uint16_t	oldest_version;
-	uint16_t	newest_version;
-	bool		is_call;
-	uint64_t	cluster_id;		/* 0 in the call of a member that joins */
-	uint64_t	from;			/* likewise */
-	uint64_t	to;				/* 0 in a call */
-	char		urls[WIRE_MAX_URLS_BYTES];	/* the sender's; printable ASCII */
+	uint16_t oldest_version;
+	uint16_t newest_version;
+	bool is_call;
+	uint64_t cluster_id;			/* 0 in the call of a member that joins */
+	uint64_t from;					/* likewise */
+	uint64_t to;					/* 0 in a call */
+	char urls[WIRE_MAX_URLS_BYTES]; /* the sender's; printable ASCII */
 } WireHello;
 
 /* these numbers are sent on the wire */
@@ -71,20 +71,21 @@ typedef enum WireHelloResult
 	WIRE_WRONG_ADDRESS = 6,
 	WIRE_BUSY = 7,
 	WIRE_WRONG_CERTIFICATE = 8,
-	WIRE_REFUSED				/* any reason of a later release */
+	WIRE_REFUSED /* any reason of a later release */
 } WireHelloResult;
 
 typedef struct WireReply
 {
 	WireHelloResult result;
-	uint16_t	version;		/* the newest that both sides speak */
-	uint64_t	cluster_id;		/* of the member that replies */
-	uint64_t	member_id;
+	uint16_t version;	 /* the newest that both sides speak */
+	uint64_t cluster_id; /* of the member that replies */
+	uint64_t member_id;
 } WireReply;
 
 extern void wire_put_frame(Buf *out, uint8_t kind, Bytes body);
 /* Moves the cursor only if the frame is complete. */
-extern WireResult wire_get_frame(Cursor *in, size_t max_bytes, WireFrame *frame);
+extern WireResult wire_get_frame(Cursor *in, size_t max_bytes,
+								 WireFrame *frame);
 
 /* These append and read whole frames.  False: the frame is something else. */
 extern void wire_put_hello(Buf *out, const WireHello *hello);
@@ -95,4 +96,4 @@ extern bool wire_get_reply(const WireFrame *frame, WireReply *reply);
 /* Copy as many whole URLs of a list as fit. */
 extern void wire_copy_urls(char copy[WIRE_MAX_URLS_BYTES], Bytes urls);
 
-#endif							/* RAFTWORKER_TRANSPORT_WIRE_H */
+#endif /* RAFTWORKER_TRANSPORT_WIRE_H */

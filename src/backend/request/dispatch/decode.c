@@ -1,23 +1,23 @@
 /*
  * decode.c
- *	  Decodes the messages of clients.
+ *    Decodes the messages of clients.
  *
  * protobuf-c unpacks the message, but it was not written for hostile input.  So
  * this file walks over the bytes first, along the same descriptors, and refuses
  * what protobuf-c handles badly:
  *
- *	- Depth.  protobuf-c recurses for each nested message: 1.5 MB of nested
- *	  transactions would overflow the stack.
- *	- Number of elements.  protobuf-c allocates all of them: 700 000 empty
- *	  operations cost 100 MB.
- *	- Number of fields.  protobuf-c keeps 32 bytes for each field while it
- *	  unpacks, and 40 for each unknown one: 64 kB of two-byte fields would cost
- *	  2 MB for as long as a login waits for its hash.
- *	- A message field that is given twice.  protobuf-c merges the two into a new
- *	  array, in quadratic time.  No encoder writes such a field.
- *	- Strings.  protobuf-c does not check UTF-8, and returns strings without
- *	  their length, so that "root\0x" would become "root".  A zero byte is
- *	  refused.
+ *  - Depth.  protobuf-c recurses for each nested message: 1.5 MB of nested
+ *    transactions would overflow the stack.
+ *  - Number of elements.  protobuf-c allocates all of them: 700 000 empty
+ *    operations cost 100 MB.
+ *  - Number of fields.  protobuf-c keeps 32 bytes for each field while it
+ *    unpacks, and 40 for each unknown one: 64 kB of two-byte fields would cost
+ *    2 MB for as long as a login waits for its hash.
+ *  - A message field that is given twice.  protobuf-c merges the two into a new
+ *    array, in quadratic time.  No encoder writes such a field.
+ *  - Strings.  protobuf-c does not check UTF-8, and returns strings without
+ *    their length, so that "root\0x" would become "root".  A zero byte is
+ *    refused.
  *
  * Only a transaction can be nested too deep or have too many elements.  The
  * error is etcd's, "too many operations in txn request".  (etcd limits the
@@ -52,9 +52,9 @@
 
 typedef struct Scan
 {
-	const char *why;			/* the error; NULL: none so far */
-	bool		exceeds;		/* nested too deep, or too many elements */
-	uint64_t	nfields;		/* at all depths */
+	const char *why;  /* the error; NULL: none so far */
+	bool exceeds;	  /* nested too deep, or too many elements */
+	uint64_t nfields; /* at all depths */
 } Scan;
 
 static void scan_message(Scan *scan, const ProtobufCMessageDescriptor *type,
@@ -78,7 +78,7 @@ decode_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 			   MemContext *mcx, void **message, const char **why)
 {
 	ProtobufCAllocator arena = {arena_alloc, arena_free, mcx};
-	Scan		scan = {NULL, false, 0};
+	Scan scan = {NULL, false, 0};
 
 	Assert(mcx != NULL);
 	scan_message(&scan, type, wire, 1);
@@ -106,8 +106,8 @@ static void
 scan_message(Scan *scan, const ProtobufCMessageDescriptor *type, Bytes wire,
 			 unsigned depth)
 {
-	uint32_t	seen[MAX_FIELDS] = {0};
-	Cursor		cur = cursor_make(wire);
+	uint32_t seen[MAX_FIELDS] = {0};
+	Cursor cur = cursor_make(wire);
 
 	if (type->n_fields > MAX_FIELDS)
 	{
@@ -117,10 +117,9 @@ scan_message(Scan *scan, const ProtobufCMessageDescriptor *type, Bytes wire,
 	while (scan->why == NULL && cursor_left(&cur) > 0)
 	{
 		const ProtobufCFieldDescriptor *field;
-		uint64_t	tag;
+		uint64_t tag;
 
-		if (!cursor_get_varint(&cur, &tag) || tag > UINT32_MAX ||
-			tag >> 3 == 0)
+		if (!cursor_get_varint(&cur, &tag) || tag > UINT32_MAX || tag >> 3 == 0)
 		{
 			scan->why = "invalid tag";
 			return;
@@ -146,7 +145,7 @@ static bool
 scan_field(Scan *scan, const ProtobufCFieldDescriptor *field,
 		   unsigned wire_type, Cursor *cur, unsigned depth)
 {
-	Bytes		content;
+	Bytes content;
 
 	if (wire_type != WIRE_LENGTH)
 	{
@@ -179,8 +178,8 @@ scan_field(Scan *scan, const ProtobufCFieldDescriptor *field,
 static bool
 skip_scalar(Cursor *cur, unsigned wire_type)
 {
-	uint64_t	number;
-	uint32_t	number32;
+	uint64_t number;
+	uint32_t number32;
 
 	switch (wire_type)
 	{
@@ -191,7 +190,7 @@ skip_scalar(Cursor *cur, unsigned wire_type)
 		case WIRE_FIXED32:
 			return cursor_get_u32(cur, &number32);
 		default:
-			return false;		/* groups and undefined types */
+			return false; /* groups and undefined types */
 	}
 }
 
@@ -221,8 +220,8 @@ count_field(Scan *scan, const ProtobufCFieldDescriptor *field, uint32_t seen)
 static bool
 count_any_field(Scan *scan)
 {
-	uint64_t	max = FIELDS_PER_REQUEST +
-		FIELDS_PER_OP * (uint64_t) guc_max_txn_ops;
+	uint64_t max =
+		FIELDS_PER_REQUEST + FIELDS_PER_OP * (uint64_t) guc_max_txn_ops;
 
 	if (++scan->nfields <= max)
 		return true;
@@ -250,5 +249,5 @@ static void
 arena_free(void *mcx, void *p)
 {
 	(void) mcx;
-	(void) p;					/* freed with the memory context */
+	(void) p; /* freed with the memory context */
 }

@@ -1,6 +1,6 @@
 /*
  * decode.h
- *	  Decodes the messages of clients.
+ *    Decodes the messages of clients.
  */
 #ifndef REQUEST_DISPATCH_DECODE_H
 #define REQUEST_DISPATCH_DECODE_H
@@ -25,4 +25,4 @@ extern ErrCode decode_message(const ProtobufCMessageDescriptor *type,
 							  Bytes wire, MemContext *mcx, void **message,
 							  const char **why);
 
-#endif							/* REQUEST_DISPATCH_DECODE_H */
+#endif /* REQUEST_DISPATCH_DECODE_H */

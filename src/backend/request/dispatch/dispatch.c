@@ -1,11 +1,11 @@
 /*
  * dispatch.c
- *	  Passes requests and messages to the handlers of their RPCs.
+ *    Passes requests and messages to the handlers of their RPCs.
  *
- *	dispatch_request    decode, do the common checks, call the handler
- *	dispatch_unpacked   the same for a message that the server has built itself
- *	dispatch_open       the same for a bidi stream, which has no message yet
- *	dispatch_message    decode the next message of a stream, call on_message
+ *  dispatch_request    decode, do the common checks, call the handler
+ *  dispatch_unpacked   the same for a message that the server has built itself
+ *  dispatch_open       the same for a bidi stream, which has no message yet
+ *  dispatch_message    decode the next message of a stream, call on_message
  *
  * request/ has the functions that a handler calls, and passes the response to
  * the protocol.
@@ -84,12 +84,12 @@ static ReqResult
 decode_and_run(Request *req, Bytes wire)
 {
 	const char *why = "";
-	ErrCode		decoded;
+	ErrCode decoded;
 
 	if (req->rpc->handler == NULL)
 		return fail_unknown_method(req);
-	decoded = decode_message(req->rpc->request, wire, req->mcx, &req->message,
-							 &why);
+	decoded =
+		decode_message(req->rpc->request, wire, req->mcx, &req->message, &why);
 	if (decoded == ERR_INTERNAL)
 		return fail_unmarshalling(req, why);
 	return run_handler(req, decoded);
@@ -103,7 +103,7 @@ decode_and_run(Request *req, Bytes wire)
 static ReqResult
 run_handler(Request *req, ErrCode decoded)
 {
-	ErrCode		refused;
+	ErrCode refused;
 
 	if (req->rpc->handler == NULL)
 		return fail_unknown_method(req);
@@ -128,7 +128,7 @@ static ReqResult
 take_message(Request *req, Bytes wire)
 {
 	const char *why = "";
-	ErrCode		decoded;
+	ErrCode decoded;
 
 	Assert(req->rpc->kind == RPC_BIDI);
 	mcx_reset(request_scratch(req));
@@ -158,8 +158,9 @@ static ReqResult
 run(Request *req, ReqEventFn handler)
 {
 	req->auth.only_reads = only_reads(req);
-	return needs_auth_barrier(req) ? request_run_after_auth_barrier(req, handler) :
-		request_run(req, handler);
+	return needs_auth_barrier(req) ?
+			   request_run_after_auth_barrier(req, handler) :
+			   request_run(req, handler);
 }
 
 /*
@@ -181,7 +182,7 @@ only_reads(const Request *req)
 		case RPC_KV_TXN:
 			/* as mvcc_txn_is_readonly(): a nested Txn goes through the log */
 			return are_all_ranges(txn->success, txn->n_success) &&
-				are_all_ranges(txn->failure, txn->n_failure);
+				   are_all_ranges(txn->failure, txn->n_failure);
 		default:
 			return false;
 	}
@@ -214,9 +215,10 @@ needs_auth_barrier(const Request *req)
 	{
 		case RPC_WATCH_WATCH:
 			return watch->request_union_case ==
-				ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+				   ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
 		case RPC_MAINTENANCE_ALARM:
-			return alarm->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
+			return alarm->action ==
+				   ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
 		case RPC_MAINTENANCE_DEFRAGMENT:
 		case RPC_MAINTENANCE_DOWNGRADE:
 		case RPC_MAINTENANCE_HASH:
@@ -255,7 +257,7 @@ serves_on_learner(const Request *req)
 
 	switch (req->rpc->id)
 	{
-		case RPC_NONE:			/* the read of the health pages */
+		case RPC_NONE: /* the read of the health pages */
 		case RPC_MAINTENANCE_STATUS:
 		case RPC_MAINTENANCE_SNAPSHOT:
 			return true;

@@ -1,6 +1,6 @@
 /*
  * metadata.c
- *	  Reads the headers of a request: credentials, deadline, content type, path.
+ *    Reads the headers of a request: credentials, deadline, content type, path.
  *
  * All protocols use these functions, so that gRPC and JSON treat a token alike
  * (doc/reference/etcd-api.md 1 and 2).  Other fields count towards the limits,
@@ -21,8 +21,8 @@
 /* a copy of a secret, which is wiped when its request ends */
 typedef struct SecretCopy
 {
-	void	   *data;
-	size_t		len;
+	void *data;
+	size_t len;
 } SecretCopy;
 
 static void wipe_copy(void *arg);
@@ -34,7 +34,7 @@ static void metadata_credentials(const GrpcHead *head, Bytes common_name,
 void
 metadata_add(GrpcHead *head, MemContext *mcx, Bytes name, Bytes value)
 {
-	bool		seen;
+	bool seen;
 
 	head->bytes += name.len + value.len + FIELD_OVERHEAD_BYTES;
 	head->fields++;
@@ -76,8 +76,8 @@ metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 	Credentials *credentials = &req->protocol.credentials;
 
 	metadata_credentials(head, common_name, credentials);
-	credentials->common_name = mcx_bytes_dup(req->mcx,
-											 credentials->common_name);
+	credentials->common_name =
+		mcx_bytes_dup(req->mcx, credentials->common_name);
 	if (credentials->token.len > 0)
 	{
 		SecretCopy *copy = mcx_alloc(req->mcx, sizeof(*copy));
@@ -87,16 +87,16 @@ metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 		credentials->token = bytes_make(copy->data, copy->len);
 		mcx_on_reset(req->mcx, wipe_copy, copy);
 	}
-	req->protocol.client_api_version = mcx_bytes_dup(req->mcx,
-											head->client_api_version);
+	req->protocol.client_api_version =
+		mcx_bytes_dup(req->mcx, head->client_api_version);
 	req->protocol.require_leader = head->require_leader;
 }
 
 bool
 metadata_timeout_ms(Bytes text, int64_t *ms, const char **why)
 {
-	uint64_t	n = 0;
-	size_t		digits;
+	uint64_t n = 0;
+	size_t digits;
 
 	if (text.len < 2)
 	{
@@ -154,7 +154,7 @@ metadata_is_grpc(Bytes content_type)
 	if (content_type.len == sizeof(base) - 1)
 		return true;
 	return content_type.data[sizeof(base) - 1] == '+' ||
-		content_type.data[sizeof(base) - 1] == ';';
+		   content_type.data[sizeof(base) - 1] == ';';
 }
 
 bool
@@ -201,13 +201,13 @@ static void
 metadata_credentials(const GrpcHead *head, Bytes common_name,
 					 Credentials *credentials)
 {
-	Bytes		token = head->has_token ? head->token : head->authorization;
+	Bytes token = head->has_token ? head->token : head->authorization;
 
 	if (bytes_has_prefix(token, BEARER))
-		token = bytes_make(token.data + strlen(BEARER),
-						   token.len - strlen(BEARER));
+		token =
+			bytes_make(token.data + strlen(BEARER), token.len - strlen(BEARER));
 	credentials->has_token = head->has_token || head->has_authorization;
 	credentials->token = token;
-	credentials->common_name = head->is_from_gateway ? BYTES_EMPTY :
-		common_name;
+	credentials->common_name =
+		head->is_from_gateway ? BYTES_EMPTY : common_name;
 }

@@ -1,6 +1,6 @@
 /*
  * rpctable.c
- *	  The table of RPCs, made from rpclist.h.
+ *    The table of RPCs, made from rpclist.h.
  */
 #include "server.h"
 
@@ -16,8 +16,8 @@
 
 static const RpcInfo rpc_table[RPC_COUNT] = {
 #define RPC(symbol, service, method, kind, flags, request, response, handler) \
-	[symbol] = {symbol, service, method, kind, flags, &request, &response, \
-		handler},
+	[symbol] = {symbol, service,  method,	 kind, \
+				flags,	&request, &response, handler},
 #include "request/rpclist.h"
 #undef RPC
 };
@@ -25,8 +25,8 @@ static const RpcInfo rpc_table[RPC_COUNT] = {
 /* both names of each RPC with their lengths, which decide most comparisons */
 static const struct
 {
-	Bytes		service;
-	Bytes		method;
+	Bytes service;
+	Bytes method;
 } names[RPC_COUNT] = {
 #define RPC(symbol, service, method, kind, flags, request, response, handler) \
 	[symbol] = {BYTES_LITERAL(service), BYTES_LITERAL(method)},
@@ -45,7 +45,8 @@ const RpcInfo *
 rpc_find(Bytes service, Bytes method)
 {
 	for (int i = RPC_NONE + 1; i < RPC_COUNT; i++)
-		if (bytes_equal(method, names[i].method) && bytes_equal(service, names[i].service))
+		if (bytes_equal(method, names[i].method) &&
+			bytes_equal(service, names[i].service))
 			return &rpc_table[i];
 	return NULL;
 }

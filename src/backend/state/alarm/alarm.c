@@ -1,6 +1,6 @@
 /*
  * alarm.c
- *	  Which alarms are on, and what they forbid.
+ *    Which alarms are on, and what they forbid.
  *
  * There are only a few alarms, so a search visits all of them.  Usually there
  * is none, and the search is one comparison.
@@ -29,7 +29,7 @@ alarm_is_on(const StoreVersion *v, AlarmType type)
 	Assert(type != ALARM_NONE);
 	if (likely(v->alarms.nitems == 0))
 		return false;
-	COWTREE_FOREACH(item, &v->alarms)
+	COWTREE_FOREACH (item, &v->alarms)
 	{
 		if (container_of(item, AlarmEntry, item)->type == type)
 			return true;
@@ -66,8 +66,8 @@ alarm_name(uint32_t type)
 void
 alarm_put_field(Buf *out, unsigned field, uint64_t member_id, uint32_t type)
 {
-	size_t		len = pbwire_int_size(MEMBER_ID, (int64_t) member_id) +
-		pbwire_int_size(MEMBER_ALARM, type);
+	size_t len = pbwire_int_size(MEMBER_ID, (int64_t) member_id) +
+				 pbwire_int_size(MEMBER_ALARM, type);
 
 	Assert(field > 0);
 	pbwire_tag(out, field, PBWIRE_BYTES);

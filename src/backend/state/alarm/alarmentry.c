@@ -1,6 +1,6 @@
 /*
  * alarmentry.c
- *	  Alarms as items of the tree "alarms": raising and clearing them.
+ *    Alarms as items of the tree "alarms": raising and clearing them.
  *
  * Thread: apply, or the loader before it.
  */
@@ -19,7 +19,7 @@ bool
 alarm_raise(StoreVersion *draft, uint64_t member_id, uint32_t type)
 {
 	AlarmEntry *entry;
-	uint8_t		key[ALARM_KEY_BYTES];
+	uint8_t key[ALARM_KEY_BYTES];
 
 	Assert(type_is_known(type));
 	alarm_key(member_id, type, key);
@@ -41,7 +41,7 @@ bool
 alarm_clear(StoreVersion *draft, uint64_t member_id, uint32_t type)
 {
 	const CowItem *item;
-	uint8_t		key[ALARM_KEY_BYTES];
+	uint8_t key[ALARM_KEY_BYTES];
 
 	Assert(type_is_known(type));
 	alarm_key(member_id, type, key);
@@ -64,9 +64,9 @@ alarm_key(uint64_t member_id, uint32_t type, uint8_t key[ALARM_KEY_BYTES])
 const char *
 alarm_load(StoreVersion *draft, Bytes key, Bytes record)
 {
-	Cursor		cur = cursor_make(key);
-	uint64_t	member_id;
-	uint32_t	type;
+	Cursor cur = cursor_make(key);
+	uint64_t member_id;
+	uint32_t type;
 
 	if (key.len != ALARM_KEY_BYTES || !cursor_get_u64be(&cur, &member_id) ||
 		!cursor_get_u32be(&cur, &type) || !type_is_known(type))

@@ -1,6 +1,6 @@
 /*
  * apply.c
- *	  Applies committed log entries to the state.
+ *    Applies committed log entries to the state.
  *
  * Each entry is decoded, authorized, and executed on the draft.  The backend
  * has already checked permissions, but they may have been revoked between
@@ -58,23 +58,23 @@
 struct ApplyState
 {
 	ApplyPersist persist;
-	uint64_t	replay_index;
-	StoreVersion *draft;		/* within a batch, else NULL */
-	MemContext *scratch;		/* emptied for each entry */
-	Buf			record;			/* the row that is being made; heap, reused */
-	MvccSink	on_version;
-	MvccSink	on_removed;
-	AuthSink	auth;
-	uint64_t	nremoved;		/* versions, by the idle step under way */
-	bool		has_revoked;	/* a token, in this batch */
-	int64_t		last_us;		/* when the last entry was done */
+	uint64_t replay_index;
+	StoreVersion *draft; /* within a batch, else NULL */
+	MemContext *scratch; /* emptied for each entry */
+	Buf record;			 /* the row that is being made; heap, reused */
+	MvccSink on_version;
+	MvccSink on_removed;
+	AuthSink auth;
+	uint64_t nremoved; /* versions, by the idle step under way */
+	bool has_revoked;  /* a token, in this batch */
+	int64_t last_us;   /* when the last entry was done */
 };
 
 typedef struct Entry
 {
-	uint64_t	index;
-	LogOp		op;
-	Buf		   *out;			/* the response's fields; NULL: not wanted */
+	uint64_t index;
+	LogOp op;
+	Buf *out; /* the response's fields; NULL: not wanted */
 	ApplyResult *result;
 } Entry;
 
@@ -159,9 +159,9 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 			bool want_result, ApplyResult *result)
 {
 	StoreVersion *draft = apply->draft;
-	Entry		entry = {.index = index, .result = result};
-	Buf			fields;
-	Buf			refs;
+	Entry entry = {.index = index, .result = result};
+	Buf fields;
+	Buf refs;
 
 	Assert(draft != NULL);
 	memset(result, 0, sizeof(*result));
@@ -214,7 +214,7 @@ apply_batch_end(ApplyState *apply)
 bool
 apply_idle_step(ApplyState *apply)
 {
-	bool		done;
+	bool done;
 
 	Assert(apply->draft == NULL);
 	apply->nremoved = 0;
@@ -238,7 +238,7 @@ apply_idle_step(ApplyState *apply)
 static void
 note_time(ApplyState *apply, const Entry *entry)
 {
-	int64_t		now_us = clock_monotonic_us();
+	int64_t now_us = clock_monotonic_us();
 
 	Assert(entry->result != NULL);
 	opstats_add(entry->op.kind, entry->result->error == ERR_NONE,
@@ -263,7 +263,7 @@ index_check(const StoreVersion *draft, uint64_t index)
 static ErrCode
 entry_execute(ApplyState *apply, Entry *entry)
 {
-	ErrCode		error = entry_authorize(apply, entry);
+	ErrCode error = entry_authorize(apply, entry);
 
 	/* alarms are replicated, so apply may refuse because of them */
 	if (error == ERR_NONE)
@@ -282,7 +282,7 @@ entry_execute(ApplyState *apply, Entry *entry)
 static ErrCode
 entry_authorize(ApplyState *apply, const Entry *entry)
 {
-	AccessList	list;
+	AccessList list;
 
 	required_init(&list, apply->scratch);
 	required_add_logop(&list, &entry->op);
@@ -299,8 +299,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_TXN:
 			return apply_kv(apply, entry);
 		case LOGOP_COMPACT:
-			return mvcc_compact_begin(apply->draft,
-									  entry->op.compact_revision);
+			return mvcc_compact_begin(apply->draft, entry->op.compact_revision);
 		case LOGOP_LEASE_GRANT:
 			return apply_lease_grant(apply, entry);
 		case LOGOP_LEASE_REVOKE:
@@ -359,9 +358,9 @@ static ErrCode
 apply_kv(ApplyState *apply, Entry *entry)
 {
 	const LogOp *op = &entry->op;
-	MvccWrite	w;
-	bool		succeeded = false;
-	ErrCode		error = ERR_INTERNAL;
+	MvccWrite w;
+	bool succeeded = false;
+	ErrCode error = ERR_INTERNAL;
 
 	Assert(apply->draft != NULL);
 	mvcc_write_begin(&w, apply->draft, &apply->on_version, apply->scratch);
@@ -371,8 +370,8 @@ apply_kv(ApplyState *apply, Entry *entry)
 			error = mvcc_put(&w, &op->put, entry->out);
 			break;
 		case LOGOP_DELETE:
-			entry->result->count = mvcc_delete_range(&w, &op->delete,
-													 entry->out);
+			entry->result->count =
+				mvcc_delete_range(&w, &op->delete, entry->out);
 			error = ERR_NONE;
 			break;
 		case LOGOP_TXN:
@@ -391,8 +390,8 @@ apply_kv(ApplyState *apply, Entry *entry)
 static ErrCode
 apply_lease_grant(ApplyState *apply, Entry *entry)
 {
-	int64_t		id = entry->op.lease.id;
-	ErrCode		error = owners_grant_lease(apply->draft, &entry->op);
+	int64_t id = entry->op.lease.id;
+	ErrCode error = owners_grant_lease(apply->draft, &entry->op);
 
 	if (error != ERR_NONE)
 		return error;
@@ -406,8 +405,8 @@ apply_lease_grant(ApplyState *apply, Entry *entry)
 static ErrCode
 apply_lease_revoke(ApplyState *apply, Entry *entry)
 {
-	int64_t		id = entry->op.lease.id;
-	MvccWrite	w;
+	int64_t id = entry->op.lease.id;
+	MvccWrite w;
 
 	if (!lease_exists(apply->draft, id))
 		return ERR_LEASE_NOT_FOUND;
@@ -428,7 +427,7 @@ apply_lease_revoke(ApplyState *apply, Entry *entry)
 static ErrCode
 apply_lease_renew(ApplyState *apply, Entry *entry)
 {
-	int64_t		id = entry->op.lease.id;
+	int64_t id = entry->op.lease.id;
 	const LeaseEntry *lease = lease_find(apply->draft, id);
 
 	if (lease == NULL)
@@ -462,7 +461,7 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 static ErrCode
 apply_auth(ApplyState *apply, const LogOp *op)
 {
-	ErrCode		error = auth_apply(apply->draft, op, &apply->auth);
+	ErrCode error = auth_apply(apply->draft, op, &apply->auth);
 
 	if (error != ERR_NONE)
 		return error;
@@ -481,8 +480,8 @@ apply_auth(ApplyState *apply, const LogOp *op)
 static void
 release_leases(ApplyState *apply, Bytes user)
 {
-	int64_t    *ids = NULL;
-	size_t		n = owners_list_leases(apply->draft, user, apply->scratch, &ids);
+	int64_t *ids = NULL;
+	size_t n = owners_list_leases(apply->draft, user, apply->scratch, &ids);
 
 	for (size_t i = 0; i < n; i++)
 	{
@@ -512,8 +511,9 @@ apply_login(ApplyState *apply, const Entry *entry)
 	if (!apply->draft->auth_enabled)
 		return ERR_AUTH_NOT_ENABLED;
 	if (op->authenticate.is_stored ?
-		user == NULL || user->cred_rev != op->authenticate.cred_rev :
-		user != NULL || !simpletoken_owner_fits(op->authenticate.user, op->authenticate.roles))
+			user == NULL || user->cred_rev != op->authenticate.cred_rev :
+			user != NULL || !simpletoken_owner_fits(op->authenticate.user,
+													op->authenticate.roles))
 		return ERR_AUTH_FAILED;
 	simpletoken_add(&change, op, entry->index <= apply->replay_index);
 	return ERR_NONE;
@@ -559,7 +559,7 @@ static void
 apply_member_publish(ApplyState *apply, const Entry *entry)
 {
 	const LogOp *op = &entry->op;
-	MemberInfo	info = {
+	MemberInfo info = {
 		.id = op->member.id,
 		.name = op->member.name,
 		.peer_urls = op->member.peer_urls,
@@ -583,7 +583,7 @@ apply_member_publish(ApplyState *apply, const Entry *entry)
 static ErrCode
 apply_member_change(ApplyState *apply, const Entry *entry)
 {
-	ErrCode		error = member_check_change(apply->draft, &entry->op);
+	ErrCode error = member_check_change(apply->draft, &entry->op);
 
 	if (error == ERR_NONE)
 		persist_member(apply, member_change(apply->draft, &entry->op));
@@ -598,9 +598,9 @@ static void
 apply_alarm(ApplyState *apply, const Entry *entry)
 {
 	const LogOp *op = &entry->op;
-	uint64_t	member_id = op->alarm.member_id;
-	uint32_t	type = op->alarm.type;
-	uint8_t		key[ALARM_KEY_BYTES];
+	uint64_t member_id = op->alarm.member_id;
+	uint32_t type = op->alarm.type;
+	uint8_t key[ALARM_KEY_BYTES];
 
 	if (type != ALARM_NO_SPACE && type != ALARM_CORRUPT)
 		return;
@@ -621,7 +621,7 @@ apply_alarm(ApplyState *apply, const Entry *entry)
 static void
 raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 {
-	uint8_t		key[ALARM_KEY_BYTES];
+	uint8_t key[ALARM_KEY_BYTES];
 
 	Assert(type == ALARM_NO_SPACE || type == ALARM_CORRUPT);
 	if (!alarm_raise(apply->draft, member_id, type))
@@ -677,7 +677,7 @@ static void
 persist_version(void *arg, const KvVersion *kv)
 {
 	ApplyState *apply = arg;
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	uint8_t key[KVRECORD_KEY_BYTES];
 
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
 	kvrecord_encode(kv, record_begin(apply));
@@ -688,7 +688,7 @@ static void
 persist_version_removed(void *arg, const KvVersion *kv)
 {
 	ApplyState *apply = arg;
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	uint8_t key[KVRECORD_KEY_BYTES];
 
 	Assert(kv->mod_revision > 0);
 	apply->nremoved++;
@@ -705,7 +705,7 @@ static void
 persist_lease(ApplyState *apply, int64_t id)
 {
 	const LeaseEntry *lease = lease_find(apply->draft, id);
-	uint8_t		key[LEASE_KEY_BYTES];
+	uint8_t key[LEASE_KEY_BYTES];
 
 	lease_key(id, key);
 	if (lease == NULL)
@@ -721,8 +721,8 @@ persist_lease(ApplyState *apply, int64_t id)
 static void
 persist_member(ApplyState *apply, const MemberEntry *member)
 {
-	MemberInfo	info = member_info(member);
-	uint8_t		key[MEMBER_KEY_BYTES];
+	MemberInfo info = member_info(member);
+	uint8_t key[MEMBER_KEY_BYTES];
 
 	member_key(info.id, key);
 	member_encode(&info, record_begin(apply));

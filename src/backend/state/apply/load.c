@@ -1,6 +1,6 @@
 /*
  * load.c
- *	  Puts the records of the tables into the store when the server starts.
+ *    Puts the records of the tables into the store when the server starts.
  *
  * storage/bdb reads the tables, and each module decodes its own records.  This
  * file knows the order of the tables and ends the start if a record is not
@@ -25,7 +25,7 @@
 typedef struct Loader
 {
 	StoreVersion *draft;
-	TableId		table;			/* being read */
+	TableId table; /* being read */
 } Loader;
 
 static void load_auth(const TableReader *reader, StoreVersion *draft,
@@ -40,9 +40,9 @@ static void attach_keys_to_leases(StoreVersion *draft);
 void
 apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 {
-	int64_t		begin_ms = clock_monotonic_ms();
+	int64_t begin_ms = clock_monotonic_ms();
 	StoreVersion *draft = store_draft();
-	uint64_t	nversions;
+	uint64_t nversions;
 
 	draft->kv_revision = meta->kv_revision;
 	draft->compacted_revision = meta->compacted_revision;
@@ -75,8 +75,8 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 static void
 load_auth(const TableReader *reader, StoreVersion *draft, Bytes key)
 {
-	Loader		loader = {.draft = draft, .table = TABLE_AUTH};
-	Buf			record;
+	Loader loader = {.draft = draft, .table = TABLE_AUTH};
+	Buf record;
 
 	buf_init(&record, NULL);
 	table_get(reader, TABLE_AUTH, key, &record);
@@ -87,7 +87,7 @@ load_auth(const TableReader *reader, StoreVersion *draft, Bytes key)
 static uint64_t
 load_table(const TableReader *reader, StoreVersion *draft, TableId table)
 {
-	Loader		loader = {.draft = draft, .table = table};
+	Loader loader = {.draft = draft, .table = table};
 
 	return table_scan(reader, table, take_record, &loader);
 }
@@ -96,8 +96,7 @@ static void
 take_record(void *arg, Bytes key, Bytes record)
 {
 	const Loader *loader = arg;
-	const char *reason = load_record(loader->draft, loader->table, key,
-									 record);
+	const char *reason = load_record(loader->draft, loader->table, key, record);
 
 	if (unlikely(reason != NULL))
 		table_refuse(loader->table, key, "%s", reason);
@@ -111,21 +110,22 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 	{
 		case TABLE_AUTH:
 			if (simpletoken_owns_row(key))
-				return simpletoken_load(draft, key, record, clock_monotonic_ms());
+				return simpletoken_load(draft, key, record,
+										clock_monotonic_ms());
 			return auth_load(draft, key, record);
 		case TABLE_ROLES:
 			return role_load(draft, key, record) ? NULL :
-				"the record is not a role";
+												   "the record is not a role";
 		case TABLE_USERS:
 			return user_load(draft, key, record) ? NULL :
-				"the record is not a user";
+												   "the record is not a user";
 		case TABLE_MEMBER:
 			return member_load(draft, key, record);
 		case TABLE_LEASE:
 			if (key.len != LEASE_KEY_BYTES)
 				return "the key is not a lease id";
 			return lease_load(draft, key, record) ? NULL :
-				"the record is not a lease";
+													"the record is not a lease";
 		case TABLE_ALARM:
 			return alarm_load(draft, key, record);
 		case TABLE_KEY:
@@ -140,13 +140,14 @@ static void
 attach_keys_to_leases(StoreVersion *draft)
 {
 	const KvVersion *kv = lease_load_keys(draft);
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	uint8_t key[KVRECORD_KEY_BYTES];
 
 	if (kv == NULL)
 		return;
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
-	table_refuse(TABLE_KEY, bytes_make(key, sizeof(key)), "revision %" PRId64
-				 ".%" PRIu32 " hangs on lease %" PRIx64 ", which does not "
-				 "exist", kv->mod_revision, kv->sub_revision,
-				 (uint64_t) kv->lease);
+	table_refuse(TABLE_KEY, bytes_make(key, sizeof(key)),
+				 "revision %" PRId64 ".%" PRIu32 " hangs on lease %" PRIx64
+				 ", which does not "
+				 "exist",
+				 kv->mod_revision, kv->sub_revision, (uint64_t) kv->lease);
 }

@@ -1,6 +1,6 @@
 /*
  * notables.c
- *	  The ApplyPersist of tools that apply entries to memory only.
+ *    The ApplyPersist of tools that apply entries to memory only.
  */
 #include "server.h"
 
@@ -10,7 +10,8 @@
 static void ignore_put(void *arg, int table, Bytes key, Bytes value);
 static void ignore_remove(void *arg, int table, Bytes key);
 
-const ApplyPersist apply_no_tables = {.put = ignore_put,.remove = ignore_remove};
+const ApplyPersist apply_no_tables = {.put = ignore_put,
+									  .remove = ignore_remove};
 
 static void
 ignore_put(void *arg, int table, Bytes key, Bytes value)

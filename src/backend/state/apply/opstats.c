@@ -1,6 +1,6 @@
 /*
  * opstats.c
- *	  How long it takes to apply log operations, for the metrics.
+ *    How long it takes to apply log operations, for the metrics.
  *
  * Each kind of operation has two histograms in the cells of the control area:
  * one for refused operations and one for successful ones.
@@ -14,7 +14,8 @@
 #include "state/apply/opstats.h"
 
 static_assert(STATS_OPERATIONS + OPSTATS_KINDS * 2 * STAT_TIMES_CELLS <=
-			  STAT_CELLS, "the cells of the control area are too few");
+				  STAT_CELLS,
+			  "the cells of the control area are too few");
 
 #define LOGOP(symbol, number, name, submitter) \
 	static_assert(number < OPSTATS_KINDS, "no cells for operation " name);

@@ -1,6 +1,6 @@
 /*
  * owners.c
- *	  The limits of users on leases, and of roles on bytes.
+ *    The limits of users on leases, and of roles on bytes.
  *
  * Apply enforces them, not the backend, so that concurrent requests cannot
  * exceed them together.  The limit on leases comes with the entry; the limits
@@ -25,7 +25,7 @@ ErrCode
 owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 {
 	RoleNameCursor roles;
-	Bytes		name;
+	Bytes name;
 
 	if (likely(draft->prefix_usages.nitems == 0) ||
 		!auth_is_limited(draft, &op->identity, &roles))
@@ -43,7 +43,7 @@ owners_check_bytes(const StoreVersion *draft, const LogOp *op)
 void
 owners_choose_prefixes(StoreVersion *draft)
 {
-	COWTREE_FOREACH(item, &draft->roles)
+	COWTREE_FOREACH (item, &draft->roles)
 		want_prefixes(draft, container_of(item, RoleEntry, item));
 	prefixusage_drop_unwanted(draft);
 }
@@ -52,9 +52,9 @@ owners_choose_prefixes(StoreVersion *draft)
 ErrCode
 owners_grant_lease(StoreVersion *draft, const LogOp *op)
 {
-	bool		is_owned = op->lease.max_owned > 0 && draft->auth_enabled;
+	bool is_owned = op->lease.max_owned > 0 && draft->auth_enabled;
 	const LeaseOwner *owner = lease_find_owner(draft, op->identity.user);
-	ErrCode		error;
+	ErrCode error;
 
 	if (is_owned && owner != NULL && owner->nleases >= op->lease.max_owned &&
 		auth_is_limited(draft, &op->identity, NULL))
@@ -71,13 +71,14 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 				   int64_t **ids)
 {
 	const LeaseOwner *owner = lease_find_owner(draft, user);
-	CowCursor	cursor;
-	size_t		n = 0;
+	CowCursor cursor;
+	size_t n = 0;
 
 	if (owner == NULL)
 		return 0;
 	*ids = mcx_alloc(mcx, owner->nleases * sizeof(**ids));
-	for (const CowItem *item = cowtree_seek(&draft->leases, &cursor, BYTES_EMPTY);
+	for (const CowItem *item =
+			 cowtree_seek(&draft->leases, &cursor, BYTES_EMPTY);
 		 item != NULL && n < owner->nleases; item = cowtree_next(&cursor))
 	{
 		if (lease_from_item(item)->owner == owner)
@@ -90,13 +91,13 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 static bool
 exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 {
-	COWTREE_FOREACH(item, &role->limits)
+	COWTREE_FOREACH (item, &role->limits)
 	{
 		const ByteLimit *limit = container_of(item, ByteLimit, item);
-		uint64_t	cost = prefixusage_cost(draft, op, cowitem_key(item));
+		uint64_t cost = prefixusage_cost(draft, op, cowitem_key(item));
 
-		if (cost > 0 &&
-			prefixusage_read(draft, cowitem_key(item)) + cost > (uint64_t) limit->max_bytes)
+		if (cost > 0 && prefixusage_read(draft, cowitem_key(item)) + cost >
+							(uint64_t) limit->max_bytes)
 			return true;
 	}
 	return false;
@@ -105,6 +106,6 @@ exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
 static void
 want_prefixes(StoreVersion *draft, const RoleEntry *role)
 {
-	COWTREE_FOREACH(item, &role->limits)
+	COWTREE_FOREACH (item, &role->limits)
 		prefixusage_want(draft, cowitem_key(item));
 }

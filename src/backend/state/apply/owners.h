@@ -1,6 +1,6 @@
 /*
  * owners.h
- *	  The limits of users on leases, and of roles on bytes.
+ *    The limits of users on leases, and of roles on bytes.
  */
 #ifndef STATE_APPLY_OWNERS_H
 #define STATE_APPLY_OWNERS_H
@@ -9,7 +9,9 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/* ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles. */
+/*
+ * ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles.
+ */
 extern ErrCode owners_check_bytes(const StoreVersion *draft, const LogOp *op);
 
 /*
@@ -24,4 +26,4 @@ extern ErrCode owners_grant_lease(StoreVersion *draft, const LogOp *op);
 extern size_t owners_list_leases(const StoreVersion *draft, Bytes user,
 								 MemContext *mcx, int64_t **ids);
 
-#endif							/* STATE_APPLY_OWNERS_H */
+#endif /* STATE_APPLY_OWNERS_H */

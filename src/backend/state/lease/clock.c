@@ -1,6 +1,6 @@
 /*
  * clock.c
- *	  The clocks of leases: renewing, expiring, starting over.
+ *    The clocks of leases: renewing, expiring, starting over.
  *
  * A keepalive and the expiry of the same lease may happen at the same time.
  * Each changes the deadline by compare-and-swap.  The first one wins; the other
@@ -21,7 +21,7 @@ static int64_t full_ms(const LeaseEntry *lease);
 int64_t
 lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms)
 {
-	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
 	return deadline_ms <= now_ms ? 0 : deadline_ms - now_ms;
 }
@@ -33,8 +33,8 @@ lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms)
 int64_t
 lease_renew(const LeaseEntry *lease, int64_t now_ms)
 {
-	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
-	int64_t		renewed_ms = now_ms + lease->granted_sec * 1000;
+	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
+	int64_t renewed_ms = now_ms + lease->granted_sec * 1000;
 
 	Assert(lease->granted_sec > 0 && lease->granted_sec <= LEASE_MAX_TTL_SEC);
 	do
@@ -58,7 +58,7 @@ lease_renew(const LeaseEntry *lease, int64_t now_ms)
 bool
 lease_expire(const LeaseEntry *lease, int64_t now_ms)
 {
-	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
 	do
 	{
@@ -79,7 +79,7 @@ bool
 lease_clocks_are_many(const StoreVersion *v)
 {
 	return v->members.nitems > 1 ||
-		!atomic_load(&raftstatus_get()->reads_are_local);
+		   !atomic_load(&raftstatus_get()->reads_are_local);
 }
 
 /*
@@ -95,8 +95,8 @@ lease_extend(const LeaseEntry *lease, int64_t now_ms)
 void
 lease_limit(const LeaseEntry *lease, int64_t now_ms)
 {
-	int64_t		limit_ms = now_ms + full_ms(lease);
-	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+	int64_t limit_ms = now_ms + full_ms(lease);
+	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
 	while (deadline_ms > limit_ms &&
 		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
@@ -108,7 +108,7 @@ lease_limit(const LeaseEntry *lease, int64_t now_ms)
 void
 lease_restart_all(const StoreVersion *v, int64_t now_ms)
 {
-	COWTREE_FOREACH(item, &v->leases)
+	COWTREE_FOREACH (item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
@@ -120,12 +120,13 @@ lease_restart_all(const StoreVersion *v, int64_t now_ms)
 void
 lease_promote(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
 {
-	COWTREE_FOREACH(item, &v->leases)
+	COWTREE_FOREACH (item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
-		int64_t		granted_ms = lease->granted_sec * 1000;
+		int64_t granted_ms = lease->granted_sec * 1000;
 
-		postpone(lease, now_ms + (grace_ms < granted_ms ? grace_ms : granted_ms));
+		postpone(lease,
+				 now_ms + (grace_ms < granted_ms ? grace_ms : granted_ms));
 	}
 }
 
@@ -133,7 +134,7 @@ lease_promote(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
 static void
 postpone(const LeaseEntry *lease, int64_t until_ms)
 {
-	int64_t		deadline_ms = atomic_load(&lease->clock->deadline_ms);
+	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
 
 	while (deadline_ms < until_ms &&
 		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
@@ -150,5 +151,6 @@ full_ms(const LeaseEntry *lease)
 {
 	Assert(lease->remaining_sec < lease->granted_sec);
 	return (lease->remaining_sec > 0 ? lease->remaining_sec :
-			lease->granted_sec) * 1000;
+									   lease->granted_sec) *
+		   1000;
 }

@@ -1,6 +1,6 @@
 /*
  * lease.c
- *	  Leases as part of the versions: granting, attaching, removing, loading.
+ *    Leases as part of the versions: granting, attaching, removing, loading.
  *
  * Most leases have one key (a service instance, a lock).  That key is kept in
  * the entry itself.  Only a second key makes a tree, because a leaf takes 1 KB
@@ -37,7 +37,7 @@ static bool get_seconds(Cursor *cur, int64_t *sec);
 const LeaseEntry *
 lease_find(const StoreVersion *v, int64_t id)
 {
-	uint8_t		key[LEASE_KEY_BYTES];
+	uint8_t key[LEASE_KEY_BYTES];
 	const CowItem *item;
 
 	lease_key(id, key);
@@ -63,8 +63,8 @@ lease_keys_seek(const LeaseEntry *lease, LeaseKeyCursor *cursor, Bytes key)
 {
 	cursor->lease = lease;
 	if (lease->only == NULL)
-		return kvversion_from_item(cowtree_seek(&lease->keys, &cursor->cursor,
-												key));
+		return kvversion_from_item(
+			cowtree_seek(&lease->keys, &cursor->cursor, key));
 	if (bytes_compare(kvversion_key(lease->only), key) >= 0)
 		return lease->only;
 	return NULL;
@@ -120,7 +120,7 @@ lease_find_owner(const StoreVersion *draft, Bytes user)
 void
 lease_remove(StoreVersion *draft, int64_t id)
 {
-	uint8_t		key[LEASE_KEY_BYTES];
+	uint8_t key[LEASE_KEY_BYTES];
 	const CowItem *item;
 	LeaseEntry *lease;
 
@@ -133,7 +133,7 @@ lease_remove(StoreVersion *draft, int64_t id)
 	/* drop a copy: a reader of an older StoreVersion still uses this entry */
 	if (lease->keys.nitems > 0)
 	{
-		CowTree		keys = lease->keys;
+		CowTree keys = lease->keys;
 
 		cowtree_drop(&keys);
 	}
@@ -154,8 +154,10 @@ lease_set_remaining(StoreVersion *draft, int64_t id, int64_t remaining_sec)
 	 * a lease never has more time than was granted, whatever the log entry
 	 * says
 	 */
-	lease->remaining_sec = remaining_sec < 0 ||
-		remaining_sec >= lease->granted_sec ? 0 : remaining_sec;
+	lease->remaining_sec =
+		remaining_sec < 0 || remaining_sec >= lease->granted_sec ?
+			0 :
+			remaining_sec;
 	return true;
 }
 
@@ -172,8 +174,8 @@ lease_attach(StoreVersion *draft, const KvVersion *kv)
 	if (lease == NULL)
 		return false;
 	if (lease->keys.nitems == 0 &&
-		(lease->only == NULL || bytes_equal(kvversion_key(lease->only),
-											kvversion_key(kv))))
+		(lease->only == NULL ||
+		 bytes_equal(kvversion_key(lease->only), kvversion_key(kv))))
 	{
 		lease->only = kv;
 		return true;
@@ -204,7 +206,7 @@ lease_detach(StoreVersion *draft, int64_t id, Bytes key)
 void
 lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES])
 {
-	uint64_t	be = htobe64((uint64_t) id);
+	uint64_t be = htobe64((uint64_t) id);
 
 	memcpy(key, &be, sizeof(be));
 }
@@ -224,10 +226,10 @@ lease_encode(const LeaseEntry *lease, Buf *out)
 bool
 lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 {
-	Cursor		key_cur = cursor_make(key);
-	Cursor		cur = cursor_make(record);
-	uint8_t		version;
-	uint64_t	id;
+	Cursor key_cur = cursor_make(key);
+	Cursor cur = cursor_make(record);
+	uint8_t version;
+	uint64_t id;
 
 	if (key.len != LEASE_KEY_BYTES || !cursor_get_u64be(&key_cur, &id) ||
 		!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
@@ -237,7 +239,7 @@ lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 		return false;
 	lease->id = (int64_t) id;
 	return cursor_left(&cur) == 0 && id != 0 && lease->granted_sec >= 1 &&
-		lease->remaining_sec < lease->granted_sec;
+		   lease->remaining_sec < lease->granted_sec;
 }
 
 bool
@@ -247,9 +249,9 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 
 	if (!lease_decode(key, record, &lease) || lease_exists(draft, lease.id))
 		return false;
-	cowtree_put(&draft->leases,
-				&entry_create(lease.id, lease.granted_sec,
-							  lease.remaining_sec)->item);
+	cowtree_put(
+		&draft->leases,
+		&entry_create(lease.id, lease.granted_sec, lease.remaining_sec)->item);
 	lease_set_owner(draft, lease.id, lease.owner);
 	draft->live_bytes += LEASE_LIVE_BYTES;
 	return true;
@@ -258,7 +260,7 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 const KvVersion *
 lease_load_keys(StoreVersion *draft)
 {
-	COWTREE_FOREACH(item, &draft->keys)
+	COWTREE_FOREACH (item, &draft->keys)
 	{
 		const KvVersion *kv = kvversion_from_item(item);
 
@@ -277,7 +279,7 @@ entry_create(int64_t id, int64_t granted_sec, int64_t remaining_sec)
 {
 	LeaseEntry *lease = store_alloc(sizeof(*lease));
 	LeaseClock *clock = store_alloc(sizeof(*clock));
-	int64_t		left_sec = remaining_sec > 0 ? remaining_sec : granted_sec;
+	int64_t left_sec = remaining_sec > 0 ? remaining_sec : granted_sec;
 
 	Assert(remaining_sec >= 0 && remaining_sec < granted_sec);
 	*lease = (LeaseEntry) {
@@ -349,12 +351,12 @@ owner_release(StoreVersion *draft, LeaseOwner *owner)
 static bool
 get_owner(Cursor *cur, Bytes *owner)
 {
-	uint64_t	len;
+	uint64_t len;
 
 	*owner = BYTES_EMPTY;
 	return cursor_left(cur) == 0 ||
-		(cursor_get_short_varint(cur, &len) && len > 0 && len <= UINT32_MAX &&
-		 cursor_get_raw(cur, (size_t) len, owner));
+		   (cursor_get_short_varint(cur, &len) && len > 0 &&
+			len <= UINT32_MAX && cursor_get_raw(cur, (size_t) len, owner));
 }
 
 /*
@@ -364,7 +366,7 @@ get_owner(Cursor *cur, Bytes *owner)
 static bool
 get_seconds(Cursor *cur, int64_t *sec)
 {
-	uint64_t	v;
+	uint64_t v;
 
 	if (!cursor_get_short_varint(cur, &v) || v > (uint64_t) LEASE_MAX_TTL_SEC)
 		return false;

@@ -1,6 +1,6 @@
 /*
  * renewal.c
- *	  Keepalives between backend and raft worker.
+ *    Keepalives between backend and raft worker.
  *
  * Payload: id, auth revision, changed; u64 little-endian each.
  */
@@ -35,8 +35,8 @@ lease_renewal_encode(const LeaseRenewal *renewal, Buf *out)
 bool
 lease_renewal_decode(Bytes payload, LeaseRenewal *renewal)
 {
-	Cursor		cur = cursor_make(payload);
-	uint64_t	id;
+	Cursor cur = cursor_make(payload);
+	uint64_t id;
 
 	if (!cursor_get_u64(&cur, &id) ||
 		!cursor_get_u64(&cur, &renewal->auth_revision) ||

@@ -1,6 +1,6 @@
 /*
  * change.c
- *	  The rules for adding, removing, updating and promoting members.
+ *    The rules for adding, removing, updating and promoting members.
  *
  * Apply judges each change on the table as the entries before it have left it.
  * So two changes that are harmless one by one, and were requested at different
@@ -23,7 +23,7 @@ static ErrCode check_remove(const StoreVersion *v, const MemberChangeOp *change,
 static ErrCode check_update(const StoreVersion *v, const MemberChangeOp *change,
 							const MemberInfo *member);
 static ErrCode check_active_voters(const StoreVersion *v,
-							   const MemberChangeOp *change);
+								   const MemberChangeOp *change);
 static bool is_active_voter(const MemberChangeOp *change, uint64_t id);
 static bool is_started_voter(const MemberInfo *member);
 static bool urls_are_normal(Bytes urls);
@@ -37,9 +37,9 @@ member_count(const StoreVersion *v, uint64_t except_id)
 {
 	MemberCounts counts = {0};
 
-	COWTREE_FOREACH(item, &v->members)
+	COWTREE_FOREACH (item, &v->members)
 	{
-		MemberInfo	member = member_info(container_of(item, MemberEntry, item));
+		MemberInfo member = member_info(container_of(item, MemberEntry, item));
 
 		if (member.id == except_id)
 			continue;
@@ -58,7 +58,7 @@ ErrCode
 member_check_change(const StoreVersion *v, const LogOp *op)
 {
 	const MemberEntry *entry = member_find(v, op->change.id);
-	MemberInfo	member;
+	MemberInfo member;
 
 	if (op->kind == LOGOP_MEMBER_ADD)
 		return check_add(v, &op->change);
@@ -81,7 +81,7 @@ const MemberEntry *
 member_change(StoreVersion *draft, const LogOp *op)
 {
 	const MemberChangeOp *change = &op->change;
-	MemberInfo	member = {.id = change->id, .is_learner = change->is_learner};
+	MemberInfo member = {.id = change->id, .is_learner = change->is_learner};
 
 	if (op->kind == LOGOP_MEMBER_REMOVE)
 		return member_remove(draft, change->id);
@@ -171,9 +171,9 @@ check_update(const StoreVersion *v, const MemberChangeOp *change,
 static ErrCode
 check_active_voters(const StoreVersion *v, const MemberChangeOp *change)
 {
-	uint32_t	nactive = 0;
+	uint32_t nactive = 0;
 
-	COWTREE_FOREACH(item, &v->members)
+	COWTREE_FOREACH (item, &v->members)
 	{
 		const MemberEntry *member = container_of(item, MemberEntry, item);
 
@@ -187,8 +187,8 @@ check_active_voters(const StoreVersion *v, const MemberChangeOp *change)
 static bool
 is_active_voter(const MemberChangeOp *change, uint64_t id)
 {
-	Cursor		cur = cursor_make(change->active_voter_ids);
-	uint64_t	voter;
+	Cursor cur = cursor_make(change->active_voter_ids);
+	uint64_t voter;
 
 	while (cursor_get_u64(&cur, &voter))
 	{
@@ -208,12 +208,12 @@ is_started_voter(const MemberInfo *member)
 static bool
 urls_are_normal(Bytes urls)
 {
-	Buf			normal;
-	bool		is_normal;
+	Buf normal;
+	bool is_normal;
 
 	buf_init(&normal, NULL);
-	is_normal = urls_normalize(urls, &normal) &&
-		bytes_equal(urls, buf_bytes(&normal));
+	is_normal =
+		urls_normalize(urls, &normal) && bytes_equal(urls, buf_bytes(&normal));
 	buf_free(&normal);
 	return is_normal;
 }
@@ -222,9 +222,9 @@ urls_are_normal(Bytes urls)
 static bool
 urls_are_taken(const StoreVersion *v, const MemberChangeOp *change)
 {
-	COWTREE_FOREACH(item, &v->members)
+	COWTREE_FOREACH (item, &v->members)
 	{
-		MemberInfo	other = member_info(container_of(item, MemberEntry, item));
+		MemberInfo other = member_info(container_of(item, MemberEntry, item));
 
 		if (other.id != change->id &&
 			urls_overlap(other.peer_urls, change->peer_urls))

@@ -1,6 +1,6 @@
 /*
  * member.c
- *	  Members of the cluster as items of the tree "members" and as records.
+ *    Members of the cluster as items of the tree "members" and as records.
  *
  * Record: version byte, id (u64), flags (u8), name, peer URLs, client URLs
  * (each varint length and bytes).
@@ -56,12 +56,12 @@ uint64_t
 member_lag(const MemberStatus *member)
 {
 	const RaftStatus *status = raftstatus_get();
-	uint64_t	own = atomic_load(&member->match_index);
-	uint64_t	foremost = own;
+	uint64_t own = atomic_load(&member->match_index);
+	uint64_t foremost = own;
 
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
-		uint64_t	index = atomic_load(&status->members[i].match_index);
+		uint64_t index = atomic_load(&status->members[i].match_index);
 
 		if (atomic_load(&status->members[i].id) != 0 && index > foremost)
 			foremost = index;
@@ -74,7 +74,7 @@ MemberInfo
 member_info(const MemberEntry *entry)
 {
 	const uint8_t *p = entry->bytes;
-	MemberInfo	info = {
+	MemberInfo info = {
 		.id = entry->id,
 		.is_learner = entry->is_learner,
 		.is_removed = entry->is_removed,
@@ -96,12 +96,11 @@ member_info(const MemberEntry *entry)
 void
 member_put(StoreVersion *draft, const MemberInfo *info)
 {
-	size_t		text = info->name.len + info->peer_urls.len +
-		info->client_urls.len;
-	size_t		key_offset = offsetof(MemberEntry, bytes) + text;
-	size_t		size = key_offset + MEMBER_KEY_BYTES;
+	size_t text = info->name.len + info->peer_urls.len + info->client_urls.len;
+	size_t key_offset = offsetof(MemberEntry, bytes) + text;
+	size_t size = key_offset + MEMBER_KEY_BYTES;
 	MemberEntry *entry = store_alloc(size);
-	uint8_t    *pos = entry->bytes;
+	uint8_t *pos = entry->bytes;
 
 	Assert(info->id != 0);
 	Assert(info->is_removed || member_find_removed(draft, info->id) == NULL);
@@ -123,8 +122,8 @@ member_put(StoreVersion *draft, const MemberInfo *info)
 
 	if (info->is_removed)
 	{
-		retire(cowtree_delete(&draft->members,
-							  bytes_make(pos, MEMBER_KEY_BYTES)));
+		retire(
+			cowtree_delete(&draft->members, bytes_make(pos, MEMBER_KEY_BYTES)));
 		retire(cowtree_put(&draft->removed_members, &entry->item));
 	}
 	else
@@ -137,7 +136,7 @@ const MemberEntry *
 member_remove(StoreVersion *draft, uint64_t id)
 {
 	const MemberEntry *entry = member_find(draft, id);
-	MemberInfo	info;
+	MemberInfo info;
 
 	if (entry == NULL)
 		return NULL;
@@ -151,7 +150,7 @@ member_remove(StoreVersion *draft, uint64_t id)
 void
 member_key(uint64_t id, uint8_t key[MEMBER_KEY_BYTES])
 {
-	uint64_t	be = htobe64(id);
+	uint64_t be = htobe64(id);
 
 	memcpy(key, &be, sizeof(be));
 }
@@ -175,9 +174,9 @@ member_encode(const MemberInfo *info, Buf *out)
 bool
 member_decode(Bytes record, MemberInfo *info)
 {
-	Cursor		cur = cursor_make(record);
-	uint8_t		version;
-	uint8_t		flags;
+	Cursor cur = cursor_make(record);
+	uint8_t version;
+	uint8_t flags;
 
 	if (!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
 		!cursor_get_u64(&cur, &info->id) || !cursor_get_u8(&cur, &flags) ||
@@ -188,7 +187,7 @@ member_decode(Bytes record, MemberInfo *info)
 	info->is_learner = (flags & FLAG_LEARNER) != 0;
 	info->is_removed = (flags & FLAG_REMOVED) != 0;
 	return cursor_left(&cur) == 0 && info->id != 0 &&
-		(flags & ~(FLAG_LEARNER | FLAG_REMOVED)) == 0;
+		   (flags & ~(FLAG_LEARNER | FLAG_REMOVED)) == 0;
 }
 
 /*
@@ -198,9 +197,9 @@ member_decode(Bytes record, MemberInfo *info)
 const char *
 member_load(StoreVersion *draft, Bytes key, Bytes record)
 {
-	Cursor		cur = cursor_make(key);
-	MemberInfo	info;
-	uint64_t	id;
+	Cursor cur = cursor_make(key);
+	MemberInfo info;
+	uint64_t id;
 
 	if (key.len != MEMBER_KEY_BYTES || !cursor_get_u64be(&cur, &id))
 		return "the key is not a member id";
@@ -214,7 +213,7 @@ member_load(StoreVersion *draft, Bytes key, Bytes record)
 static const MemberEntry *
 find_in(const CowTree *tree, uint64_t id)
 {
-	uint8_t		key[MEMBER_KEY_BYTES];
+	uint8_t key[MEMBER_KEY_BYTES];
 
 	member_key(id, key);
 	/* the item is the first member of the struct */

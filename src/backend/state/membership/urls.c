@@ -1,6 +1,6 @@
 /*
  * urls.c
- *	  Lists of URLs, separated by commas, and the form of a peer URL.
+ *    Lists of URLs, separated by commas, and the form of a peer URL.
  *
  * Apply judges URLs with these functions, so they resolve no names.  The normal
  * form keeps the spelling of each URL, because the ids of the first members are
@@ -21,7 +21,7 @@ static bool parse_port(Bytes text, uint16_t *port);
 static bool is_ipv6_address(Bytes text);
 static bool is_host_name(Bytes text);
 static bool list_has_address(Bytes list, const PeerUrl *wanted);
-static int	compare_urls(const void *a, const void *b);
+static int compare_urls(const void *a, const void *b);
 static Bytes trim(Bytes text);
 static Bytes skip(Bytes text, size_t n);
 
@@ -35,7 +35,7 @@ urls_next(Bytes *list, Bytes *item)
 	while (list->len > 0)
 	{
 		const uint8_t *comma = memchr(list->data, ',', list->len);
-		size_t		n = comma ? (size_t) (comma - list->data) : list->len;
+		size_t n = comma ? (size_t) (comma - list->data) : list->len;
 
 		*item = trim(bytes_make(list->data, n));
 		*list = skip(*list, comma ? n + 1 : n);
@@ -50,7 +50,7 @@ bool
 urls_parse_peer(Bytes text, PeerUrl *url)
 {
 	const uint8_t *colon;
-	size_t		host_len;
+	size_t host_len;
 
 	if (text.len > URL_MAX_BYTES || !take_scheme(&text, url))
 		return false;
@@ -59,7 +59,7 @@ urls_parse_peer(Bytes text, PeerUrl *url)
 		return false;
 	host_len = (size_t) (colon - text.data);
 	return parse_host(bytes_make(text.data, host_len), &url->host) &&
-		parse_port(skip(text, host_len + 1), &url->port);
+		   parse_port(skip(text, host_len + 1), &url->port);
 }
 
 /*
@@ -69,10 +69,10 @@ urls_parse_peer(Bytes text, PeerUrl *url)
 bool
 urls_normalize(Bytes list, Buf *out)
 {
-	Bytes		items[URLS_MAX];
-	Bytes		item;
-	PeerUrl		url;
-	size_t		n = 0;
+	Bytes items[URLS_MAX];
+	Bytes item;
+	PeerUrl url;
+	size_t n = 0;
 
 	while (urls_next(&list, &item))
 	{
@@ -96,8 +96,8 @@ urls_normalize(Bytes list, Buf *out)
 bool
 urls_overlap(Bytes a, Bytes b)
 {
-	Bytes		item;
-	PeerUrl		url;
+	Bytes item;
+	PeerUrl url;
 
 	while (urls_next(&a, &item))
 	{
@@ -114,8 +114,8 @@ take_scheme(Bytes *text, PeerUrl *url)
 	static const struct
 	{
 		const char *prefix;
-		PeerUrl		url;
-	}			schemes[] = {
+		PeerUrl url;
+	} schemes[] = {
 		{"http://", {.is_tls = false}},
 		{"https://", {.is_tls = true}},
 		{"unix://", {.is_unix = true}},
@@ -124,7 +124,7 @@ take_scheme(Bytes *text, PeerUrl *url)
 
 	for (size_t i = 0; i < lengthof(schemes); i++)
 	{
-		size_t		n = strlen(schemes[i].prefix);
+		size_t n = strlen(schemes[i].prefix);
 
 		if (!bytes_has_prefix(*text, schemes[i].prefix))
 			continue;
@@ -150,7 +150,7 @@ parse_host(Bytes text, Bytes *host)
 static bool
 parse_port(Bytes text, uint16_t *port)
 {
-	uint32_t	value = 0;
+	uint32_t value = 0;
 
 	for (size_t i = 0; i < text.len; i++)
 	{
@@ -167,7 +167,7 @@ parse_port(Bytes text, uint16_t *port)
 static bool
 is_ipv6_address(Bytes text)
 {
-	char		copy[INET6_ADDRSTRLEN] = "";
+	char copy[INET6_ADDRSTRLEN] = "";
 	struct in6_addr address;
 
 	if (text.len >= sizeof(copy))
@@ -182,7 +182,7 @@ is_host_name(Bytes text)
 {
 	for (size_t i = 0; i < text.len; i++)
 	{
-		uint8_t		c = text.data[i];
+		uint8_t c = text.data[i];
 
 		if (!(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') &&
 			!(c >= '0' && c <= '9') && c != '.' && c != '-' && c != '_')
@@ -194,8 +194,8 @@ is_host_name(Bytes text)
 static bool
 list_has_address(Bytes list, const PeerUrl *wanted)
 {
-	Bytes		item;
-	PeerUrl		url;
+	Bytes item;
+	PeerUrl url;
 
 	while (urls_next(&list, &item))
 	{

@@ -1,6 +1,6 @@
 /*
  * compact.c
- *	  Compaction: removing the history before a revision.
+ *    Compaction: removing the history before a revision.
  *
  * Compact(R) has two parts.  mvcc_compact_begin() runs with the log entry and
  * moves the compacted revision; only this belongs to the replicated state.
@@ -10,9 +10,9 @@
  * Of each key, the newest version at or below R stays, because a reader at R
  * sees it.  The versions behind it are removed:
  *
- *	tree --> 9 --> 7 --> 4 --> 2        R = 8: keep 7, cut its link,
- *	              keep   \____/         4 and 2 are the tail
- *	                      tail
+ *  tree --> 9 --> 7 --> 4 --> 2        R = 8: keep 7, cut its link,
+ *                keep   \____/         4 and 2 are the tail
+ *                        tail
  *
  * If the version to keep is a tombstone from before R, it is removed too, after
  * its tail: from the tree if it is the newest version, else by cutting the link
@@ -53,21 +53,21 @@
 typedef struct CompactState
 {
 	/* the compaction whose removal has not begun */
-	int64_t		wanted;			/* 0: none */
-	uint64_t	wanted_draft;	/* the draft that must be published first */
-	bool		has_mark;
-	uint64_t	mark;			/* epoch after that publish */
+	int64_t wanted;		   /* 0: none */
+	uint64_t wanted_draft; /* the draft that must be published first */
+	bool has_mark;
+	uint64_t mark; /* epoch after that publish */
 
 	/* the pass under way */
-	int64_t		pass;			/* its revision; 0: none */
-	Buf			key;			/* the key that it has reached; heap */
-	bool		key_is_done;	/* continue with the next key */
-	const KvVersion *tail;		/* cut off, to be freed */
+	int64_t pass;		   /* its revision; 0: none */
+	Buf key;			   /* the key that it has reached; heap */
+	bool key_is_done;	   /* continue with the next key */
+	const KvVersion *tail; /* cut off, to be freed */
 } CompactState;
 
 static CompactState compact;
 
-static bool (*removal_hook) (int64_t revision);
+static bool (*removal_hook)(int64_t revision);
 
 static bool pass_may_begin(StoreVersion *draft);
 static bool pass_step(StoreVersion *draft, uint32_t budget,
@@ -106,7 +106,7 @@ mvcc_compact_begin(StoreVersion *draft, int64_t revision)
 }
 
 void
-mvcc_compact_set_hook(bool (*is_open) (int64_t revision))
+mvcc_compact_set_hook(bool (*is_open)(int64_t revision))
 {
 	removal_hook = is_open;
 }
@@ -156,14 +156,15 @@ bool
 mvcc_compact_awaits_publish(const StoreVersion *draft)
 {
 	return compact.pass == 0 && compact.wanted != 0 &&
-		draft->number == compact.wanted_draft;
+		   draft->number == compact.wanted_draft;
 }
 
 uint64_t
 mvcc_compact_awaited_epoch(void)
 {
 	return compact.pass == 0 && compact.wanted != 0 && compact.has_mark ?
-		compact.mark : 0;
+			   compact.mark :
+			   0;
 }
 
 /*
@@ -229,7 +230,7 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 static const KvVersion *
 pass_next_key(const StoreVersion *draft)
 {
-	CowCursor	cursor;
+	CowCursor cursor;
 	const CowItem *item;
 
 	item = cowtree_seek(&draft->keys, &cursor, buf_bytes(&compact.key));
@@ -241,8 +242,7 @@ pass_next_key(const StoreVersion *draft)
 	if (!bytes_equal(cowitem_key(item), buf_bytes(&compact.key)))
 	{
 		compact.key.len = 0;
-		buf_append(&compact.key, cowitem_key(item).data,
-				   cowitem_key(item).len);
+		buf_append(&compact.key, cowitem_key(item).data, cowitem_key(item).len);
 	}
 	compact.key_is_done = false;
 	return kvversion_from_item(item);
@@ -258,7 +258,7 @@ key_examine(StoreVersion *draft, const KvVersion *newest,
 {
 	const KvVersion *above = NULL;
 	const KvVersion *keep = newest;
-	bool		is_old_tombstone;
+	bool is_old_tombstone;
 
 	Assert(compact.tail == NULL);
 	while (keep != NULL && keep->mod_revision > compact.pass)
@@ -269,8 +269,8 @@ key_examine(StoreVersion *draft, const KvVersion *newest,
 	compact.key_is_done = true;
 	if (keep == NULL)
 		return;
-	is_old_tombstone = kvversion_is_tombstone(keep) &&
-		keep->mod_revision < compact.pass;
+	is_old_tombstone =
+		kvversion_is_tombstone(keep) && keep->mod_revision < compact.pass;
 	keep = oldest_to_keep(keep);
 	if (kvversion_prev(keep) != NULL)
 	{

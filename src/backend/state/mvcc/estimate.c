@@ -1,6 +1,6 @@
 /*
  * estimate.c
- *	  How long apply will take for an operation, estimated before it is logged.
+ *    How long apply will take for an operation, estimated before it is logged.
  *
  * An operation in the log must be applied, and applied again after a crash.
  * All other writers wait meanwhile.  So the raft worker estimates the cost
@@ -54,9 +54,9 @@ typedef struct Look
 {
 	const StoreVersion *v;
 	const MvccUnapplied *unapplied;
-	ReadBudget	budget;			/* one for all ranges of the operation */
-	bool		is_over;		/* the budget is spent */
-	ReadBudget	delete_budget;	/* one for all deletes */
+	ReadBudget budget;		  /* one for all ranges of the operation */
+	bool is_over;			  /* the budget is spent */
+	ReadBudget delete_budget; /* one for all deletes */
 } Look;
 
 static bool copies_old_value(const PutOp *op);
@@ -94,21 +94,22 @@ mvcc_is_small(const LogOp *op)
 			return false;
 	}
 	return ops_are_small(txn->success, txn->nsuccess) &&
-		ops_are_small(txn->failure, txn->nfailure);
+		   ops_are_small(txn->failure, txn->nfailure);
 }
 
 uint64_t
 mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 					const MvccUnapplied *unapplied)
 {
-	Look		look = {
+	Look look = {
 		.v = v,
 		.unapplied = unapplied,
-		.budget = {
-			.deadline_ms = clock_monotonic_ms() + LOOK_MS,
-			.max_steps = LOOK_KEYS,
-			.max_bytes = UINT64_MAX,
-		},
+		.budget =
+			{
+				.deadline_ms = clock_monotonic_ms() + LOOK_MS,
+				.max_steps = LOOK_KEYS,
+				.max_bytes = UINT64_MAX,
+			},
 	};
 
 	look.delete_budget = look.budget;
@@ -153,9 +154,9 @@ ops_are_small(const KvOp *ops, uint32_t n)
 static uint64_t
 txn_steps(Look *look, const TxnOp *txn)
 {
-	uint64_t	success = branch_steps(look, txn->success, txn->nsuccess);
-	uint64_t	failure = branch_steps(look, txn->failure, txn->nfailure);
-	uint64_t	steps = success > failure ? success : failure;
+	uint64_t success = branch_steps(look, txn->success, txn->nsuccess);
+	uint64_t failure = branch_steps(look, txn->failure, txn->nfailure);
+	uint64_t steps = success > failure ? success : failure;
 
 	for (uint32_t i = 0; i < txn->ncompares; i++)
 		steps += compare_steps(look, &txn->compares[i]);
@@ -166,8 +167,8 @@ txn_steps(Look *look, const TxnOp *txn)
 static uint64_t
 branch_steps(Look *look, const KvOp *ops, uint32_t n)
 {
-	uint64_t	reads = 0;
-	uint64_t	changes = 0;
+	uint64_t reads = 0;
+	uint64_t changes = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -195,8 +196,8 @@ branch_steps(Look *look, const KvOp *ops, uint32_t n)
 static uint64_t
 compare_steps(const Look *look, const CompareOp *op)
 {
-	uint64_t	bytes = op->target == COMPARE_VALUE ? op->value.len : 0;
-	uint64_t	n;
+	uint64_t bytes = op->target == COMPARE_VALUE ? op->value.len : 0;
+	uint64_t n;
 
 	if (op->range.kind == KEYRANGE_POINT)
 		return 1;
@@ -210,24 +211,23 @@ compare_steps(const Look *look, const CompareOp *op)
 static uint64_t
 put_steps(Look *look, const PutOp *op)
 {
-	RangeOp		old = {.range = keyrange_make(op->key, BYTES_EMPTY)};
+	RangeOp old = {.range = keyrange_make(op->key, BYTES_EMPTY)};
 
-	return CHANGE_STEPS +
-		(copies_old_value(op) ? range_steps(look, &old) : 0);
+	return CHANGE_STEPS + (copies_old_value(op) ? range_steps(look, &old) : 0);
 }
 
 /* Visit the keys that the range will visit, while the budget lasts. */
 static uint64_t
 range_steps(Look *look, const RangeOp *op)
 {
-	uint64_t	max_visits = mvcc_range_max_visits(op);
+	uint64_t max_visits = mvcc_range_max_visits(op);
 	/* the response, or the sort, reads the values */
-	bool		needs_values = !op->count_only &&
-		(!op->keys_only || op->sort_target == SORT_BY_VALUE);
-	uint64_t	n = 0;
-	uint64_t	bytes = needs_values ? new_bytes(look, op) : 0;
-	uint64_t	most = needs_values ? TXN_MAX_READ_STEPS : MVCC_TXN_MAX_STEPS;
-	RangeScan	scan;
+	bool needs_values =
+		!op->count_only && (!op->keys_only || op->sort_target == SORT_BY_VALUE);
+	uint64_t n = 0;
+	uint64_t bytes = needs_values ? new_bytes(look, op) : 0;
+	uint64_t most = needs_values ? TXN_MAX_READ_STEPS : MVCC_TXN_MAX_STEPS;
+	RangeScan scan;
 	const KvVersion *kv;
 
 	if (look->is_over)
@@ -255,25 +255,27 @@ static uint64_t
 new_bytes(const Look *look, const RangeOp *op)
 {
 	const MvccUnapplied *unapplied = look->unapplied;
-	uint64_t	nkeys = op->range.kind == KEYRANGE_POINT ? 1 :
-		op->limit > 0 && op->sort_target != SORT_BY_VALUE ?
-		(uint64_t) op->limit : UINT64_MAX;
+	uint64_t nkeys = op->range.kind == KEYRANGE_POINT ? 1 :
+					 op->limit > 0 && op->sort_target != SORT_BY_VALUE ?
+														(uint64_t) op->limit :
+														UINT64_MAX;
 
 	if (op->revision > 0 && op->revision <= look->v->kv_revision)
 		return 0;
 	return unapplied->largest > 0 &&
-		nkeys < unapplied->total / unapplied->largest ?
-		nkeys * unapplied->largest : unapplied->total;
+				   nkeys < unapplied->total / unapplied->largest ?
+			   nkeys * unapplied->largest :
+			   unapplied->total;
 }
 
 static uint64_t
 delete_steps(Look *look, const DeleteOp *op)
 {
-	uint64_t	nkeys = count_keys(look->v, &op->range);
-	uint64_t	nseen = 0;
-	uint64_t	bytes = 0;
-	uint64_t	steps;
-	RangeScan	scan;
+	uint64_t nkeys = count_keys(look->v, &op->range);
+	uint64_t nseen = 0;
+	uint64_t bytes = 0;
+	uint64_t steps;
+	RangeScan scan;
 	const KvVersion *kv;
 
 	mvcc_scan_begin(&scan, look->v, &op->range, 0, &look->delete_budget);
@@ -289,30 +291,31 @@ static uint64_t
 lease_steps(const StoreVersion *v, int64_t id)
 {
 	const LeaseEntry *lease = lease_find(v, id);
-	uint64_t	nseen = 0;
-	uint64_t	bytes = 0;
+	uint64_t nseen = 0;
+	uint64_t bytes = 0;
 	LeaseKeyCursor cursor;
 
 	if (lease == NULL)
 		return 1;
 	for (const KvVersion *kv = lease_keys_seek(lease, &cursor, BYTES_EMPTY);
-		 kv != NULL && nseen < LOOK_KEYS; kv = lease_keys_next(&cursor), nseen++)
+		 kv != NULL && nseen < LOOK_KEYS;
+		 kv = lease_keys_next(&cursor), nseen++)
 		bytes += kvversion_key(kv).len;
 	return tombstone_steps(v, lease_nkeys(lease), nseen, bytes);
 }
 
 /*
- * Each tombstone is a copy of its key.  A key that was not visited counts as the
- * longest one, but all together as no more than the store has.
+ * Each tombstone is a copy of its key.  A key that was not visited counts as
+ * the longest one, but all together as no more than the store has.
  */
 static uint64_t
 tombstone_steps(const StoreVersion *v, uint64_t nkeys, uint64_t nseen,
 				uint64_t seen_bytes)
 {
-	uint64_t	bytes = seen_bytes + (nkeys - nseen) * v->longest_key;
+	uint64_t bytes = seen_bytes + (nkeys - nseen) * v->longest_key;
 
 	return 1 + CHANGE_STEPS * nkeys +
-		size_min(bytes, v->tombstones_due) / BYTES_PER_STEP;
+		   size_min(bytes, v->tombstones_due) / BYTES_PER_STEP;
 }
 
 /*
@@ -321,8 +324,8 @@ tombstone_steps(const StoreVersion *v, uint64_t nkeys, uint64_t nseen,
 static uint64_t
 count_keys(const StoreVersion *v, const KeyRange *range)
 {
-	ReadBudget	unlimited = {0};
-	RangeScan	scan;
+	ReadBudget unlimited = {0};
+	RangeScan scan;
 
 	mvcc_scan_begin(&scan, v, range, 0, &unlimited);
 	return mvcc_scan_count_rest(&scan);

@@ -1,6 +1,6 @@
 /*
  * kvrecord.c
- *	  Versions of keys to records of the table "key", and back.
+ *    Versions of keys to records of the table "key", and back.
  */
 #include "server.h"
 
@@ -26,8 +26,8 @@ kvrecord_key(int64_t mod_revision, uint32_t sub_revision,
 bool
 kvrecord_key_decode(Bytes key, int64_t *mod_revision, uint32_t *sub_revision)
 {
-	Cursor		cur = cursor_make(key);
-	uint64_t	mod;
+	Cursor cur = cursor_make(key);
+	uint64_t mod;
 
 	if (key.len != KVRECORD_KEY_BYTES || !cursor_get_u64be(&cur, &mod) ||
 		!cursor_get_u32be(&cur, sub_revision))
@@ -39,7 +39,7 @@ kvrecord_key_decode(Bytes key, int64_t *mod_revision, uint32_t *sub_revision)
 void
 kvrecord_encode(const KvVersion *kv, Buf *out)
 {
-	KvRecord	record = {
+	KvRecord record = {
 		.create_revision = kv->create_revision,
 		.version = kv->version,
 		.lease = kv->lease,
@@ -65,16 +65,15 @@ kvrecord_write(const KvRecord *kv, Buf *out)
 bool
 kvrecord_decode(Bytes record, KvRecord *kv)
 {
-	Cursor		cur = cursor_make(record);
-	uint8_t		version;
-	uint8_t		flags;
-	uint64_t	lease;
+	Cursor cur = cursor_make(record);
+	uint8_t version;
+	uint8_t flags;
+	uint64_t lease;
 
 	if (!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
 		!cursor_get_u8(&cur, &flags) || (flags & ~FLAG_TOMBSTONE) != 0 ||
 		!get_revision(&cur, &kv->create_revision) ||
-		!get_revision(&cur, &kv->version) ||
-		!cursor_get_varint(&cur, &lease) ||
+		!get_revision(&cur, &kv->version) || !cursor_get_varint(&cur, &lease) ||
 		!cursor_get_bytes(&cur, &kv->key) ||
 		!cursor_get_raw(&cur, cursor_left(&cur), &kv->value))
 		return false;
@@ -92,25 +91,29 @@ kvrecord_read(Bytes key, Bytes record, int64_t last_revision, KvRecord *kv)
 		return "the key is not a revision";
 	if (kv->mod_revision > last_revision)
 	{
-		snprintf(reason, size, "revision %" PRId64 " is beyond the last, %"
-				 PRId64, kv->mod_revision, last_revision);
+		snprintf(reason, size,
+				 "revision %" PRId64 " is beyond the last, %" PRId64,
+				 kv->mod_revision, last_revision);
 		return reason;
 	}
 	if (!kvrecord_decode(record, kv))
 	{
-		snprintf(reason, size, "the record of revision %" PRId64 ".%" PRIu32
-				 " is not a version of a key", kv->mod_revision,
-				 kv->sub_revision);
+		snprintf(reason, size,
+				 "the record of revision %" PRId64 ".%" PRIu32
+				 " is not a version of a key",
+				 kv->mod_revision, kv->sub_revision);
 		return reason;
 	}
 	/* the first version creates the key, and the others come later */
-	if (kv->version > 0 && (kv->version == 1
-							? kv->create_revision != kv->mod_revision
-							: kv->create_revision >= kv->mod_revision))
+	if (kv->version > 0 &&
+		(kv->version == 1 ? kv->create_revision != kv->mod_revision :
+							kv->create_revision >= kv->mod_revision))
 	{
-		snprintf(reason, size, "revision %" PRId64 ".%" PRIu32 " has version %"
-				 PRId64 ", but was created at %" PRId64, kv->mod_revision,
-				 kv->sub_revision, kv->version, kv->create_revision);
+		snprintf(reason, size,
+				 "revision %" PRId64 ".%" PRIu32 " has version %" PRId64
+				 ", but was created at %" PRId64,
+				 kv->mod_revision, kv->sub_revision, kv->version,
+				 kv->create_revision);
 		return reason;
 	}
 	return NULL;
@@ -120,7 +123,7 @@ kvrecord_read(Bytes key, Bytes record, int64_t last_revision, KvRecord *kv)
 static bool
 get_revision(Cursor *cur, int64_t *v)
 {
-	uint64_t	number;
+	uint64_t number;
 
 	if (!cursor_get_varint(cur, &number) || number > INT64_MAX)
 		return false;
@@ -136,7 +139,7 @@ is_valid(const KvRecord *kv, bool is_tombstone)
 		kv->value.len > UINT32_MAX)
 		return false;
 	if (is_tombstone)
-		return kv->version == 0 && kv->create_revision == 0 &&
-			kv->lease == 0 && kv->value.len == 0;
+		return kv->version == 0 && kv->create_revision == 0 && kv->lease == 0 &&
+			   kv->value.len == 0;
 	return kv->version > 0 && kv->create_revision > 0;
 }

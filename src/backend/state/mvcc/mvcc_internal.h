@@ -1,6 +1,6 @@
 /*
  * mvcc_internal.h
- *	  What the files of state/mvcc share; no other directory includes it.
+ *    What the files of state/mvcc share; no other directory includes it.
  */
 #ifndef STATE_MVCC_MVCC_INTERNAL_H
 #define STATE_MVCC_MVCC_INTERNAL_H
@@ -39,25 +39,25 @@
  */
 typedef struct ReadBudget
 {
-	int64_t		deadline_ms;	/* CLOCK_MONOTONIC; 0: none */
-	uint32_t	work;			/* since the clock was last read */
-	uint64_t	max_steps;		/* 0: no bounds */
-	uint64_t	max_bytes;
-	uint64_t	steps;
-	uint64_t	bytes;			/* compared, or to be copied */
+	int64_t deadline_ms; /* CLOCK_MONOTONIC; 0: none */
+	uint32_t work;		 /* since the clock was last read */
+	uint64_t max_steps;	 /* 0: no bounds */
+	uint64_t max_bytes;
+	uint64_t steps;
+	uint64_t bytes; /* compared, or to be copied */
 } ReadBudget;
 
 /* a walk over the live keys of a range at a revision, in key order */
 typedef struct RangeScan
 {
 	const KeyRange *range;
-	int64_t		revision;		/* <= 0: newest */
-	int64_t		compacted_revision;
+	int64_t revision; /* <= 0: newest */
+	int64_t compacted_revision;
 	const CowTree *keys;
-	CowCursor	cursor;
-	const CowItem *next;		/* not yet looked at */
+	CowCursor cursor;
+	const CowItem *next; /* not yet looked at */
 	ReadBudget *budget;
-	ErrCode		error;			/* why it ended early */
+	ErrCode error; /* why it ended early */
 } RangeScan;
 
 /*
@@ -84,7 +84,8 @@ extern uint64_t mvcc_range_max_visits(const RangeOp *op);
 
 /*
  * ERR_SNAPSHOT_TOO_OLD after the deadline, ERR_TXN_READS_TOO_MUCH beyond the
- * bounds, else ERR_NONE.  A read with a deadline may get ERR_SNAPSHOT_RECLAIMED.
+ * bounds, else ERR_NONE.  A read with a deadline may get
+ * ERR_SNAPSHOT_RECLAIMED.
  */
 extern ErrCode mvcc_budget_check(ReadBudget *budget);
 
@@ -103,8 +104,10 @@ extern void valueref_put_field(Buf *out, unsigned field, Bytes bytes);
 extern size_t valueref_bytes_from(const Buf *out, size_t start);
 extern void valueref_shift(const Buf *out, size_t start, size_t inserted);
 
-/* mvcc_put() in two halves: the first changes nothing, the second cannot fail */
+/*
+ * mvcc_put() in two halves: the first changes nothing, the second cannot fail
+ */
 extern ErrCode mvcc_put_check(const StoreVersion *v, const PutOp *op);
 extern void mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out);
 
-#endif							/* STATE_MVCC_MVCC_INTERNAL_H */
+#endif /* STATE_MVCC_MVCC_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * prefixusage.c
- *	  Counts the bytes that are stored under chosen prefixes, history included.
+ *    Counts the bytes that are stored under chosen prefixes, history included.
  *
  * Each such prefix has a counter, which is an item of a tree in the
  * StoreVersion.  The counters follow from the keys, so they are not on disk.
@@ -22,18 +22,18 @@
 
 typedef struct PrefixUsage
 {
-	CowItem		item;			/* the prefix */
-	_Atomic uint64_t bytes;		/* written by the apply thread, read by all */
-	bool		is_wanted;		/* apply thread only */
-	uint8_t		prefix[];
+	CowItem item;			/* the prefix */
+	_Atomic uint64_t bytes; /* written by the apply thread, read by all */
+	bool is_wanted;			/* apply thread only */
+	uint8_t prefix[];
 } PrefixUsage;
 
 /* a walk over the puts of an operation */
 typedef struct Costing
 {
 	const StoreVersion *v;
-	Bytes		prefix;
-	bool		counts_tombstones;
+	Bytes prefix;
+	bool counts_tombstones;
 } Costing;
 
 static uint64_t op_cost(Costing *costing, const LogOp *op);
@@ -47,7 +47,8 @@ static size_t common_length(Bytes a, Bytes b);
 uint64_t
 prefixusage_read(const StoreVersion *v, Bytes prefix)
 {
-	const PrefixUsage *usage = (const PrefixUsage *) cowtree_get(&v->prefix_usages, prefix);
+	const PrefixUsage *usage =
+		(const PrefixUsage *) cowtree_get(&v->prefix_usages, prefix);
 
 	return usage == NULL ? 0 : atomic_load(&usage->bytes);
 }
@@ -55,22 +56,25 @@ prefixusage_read(const StoreVersion *v, Bytes prefix)
 uint64_t
 prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
 {
-	return op_cost(&(Costing) {.v = v,.prefix = prefix}, op);
+	return op_cost(&(Costing) {.v = v, .prefix = prefix}, op);
 }
 
-/* An overwrite needs no further tombstone, but finding that out costs a search. */
+/*
+ * An overwrite needs no further tombstone, but finding that out costs a search.
+ */
 uint64_t
 prefixusage_claim(const StoreVersion *v, const LogOp *op)
 {
 	if (op->kind == LOGOP_LEASE_GRANT)
 		return LEASE_LIVE_BYTES;
-	return op_cost(&(Costing) {.v = v,.counts_tombstones = true}, op);
+	return op_cost(&(Costing) {.v = v, .counts_tombstones = true}, op);
 }
 
 void
 prefixusage_want(StoreVersion *draft, Bytes prefix)
 {
-	PrefixUsage	   *usage = (PrefixUsage *) cowtree_get(&draft->prefix_usages, prefix);
+	PrefixUsage *usage =
+		(PrefixUsage *) cowtree_get(&draft->prefix_usages, prefix);
 
 	if (usage == NULL)
 	{
@@ -93,13 +97,14 @@ prefixusage_want(StoreVersion *draft, Bytes prefix)
 void
 prefixusage_drop_unwanted(StoreVersion *draft)
 {
-	CowCursor	cursor;
-	const CowItem *item = cowtree_seek(&draft->prefix_usages, &cursor, BYTES_EMPTY);
+	CowCursor cursor;
+	const CowItem *item =
+		cowtree_seek(&draft->prefix_usages, &cursor, BYTES_EMPTY);
 
 	while (item != NULL)
 	{
-		PrefixUsage	   *usage = (PrefixUsage *) item;
-		Bytes		prefix = cowitem_key(item);
+		PrefixUsage *usage = (PrefixUsage *) item;
+		Bytes prefix = cowitem_key(item);
 
 		if (usage->is_wanted)
 		{
@@ -122,14 +127,14 @@ prefixusage_drop_unwanted(StoreVersion *draft)
 void
 prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 {
-	Bytes		key = kvversion_key(kv);
-	size_t		common;
+	Bytes key = kvversion_key(kv);
+	size_t common;
 
 	for (size_t len = 0; len <= key.len; len = common + 1)
 	{
-		CowCursor	cursor;
-		PrefixUsage	   *usage = (PrefixUsage *) cowtree_seek(&draft->prefix_usages, &cursor,
-												   bytes_make(key.data, len));
+		CowCursor cursor;
+		PrefixUsage *usage = (PrefixUsage *) cowtree_seek(
+			&draft->prefix_usages, &cursor, bytes_make(key.data, len));
 
 		if (usage == NULL)
 			return;
@@ -148,8 +153,9 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 void
 prefixusage_recount(StoreVersion *draft)
 {
-	COWTREE_FOREACH(item, &draft->prefix_usages)
-		atomic_store(&((PrefixUsage *) item)->bytes, count_prefix(draft, cowitem_key(item)));
+	COWTREE_FOREACH (item, &draft->prefix_usages)
+		atomic_store(&((PrefixUsage *) item)->bytes,
+					 count_prefix(draft, cowitem_key(item)));
 }
 
 static uint64_t
@@ -163,8 +169,8 @@ op_cost(Costing *costing, const LogOp *op)
 static uint64_t
 txn_cost(Costing *costing, const TxnOp *txn)
 {
-	uint64_t	success = branch_cost(costing, txn->success, txn->nsuccess);
-	uint64_t	failure = branch_cost(costing, txn->failure, txn->nfailure);
+	uint64_t success = branch_cost(costing, txn->success, txn->nsuccess);
+	uint64_t failure = branch_cost(costing, txn->failure, txn->nfailure);
 
 	return success > failure ? success : failure;
 }
@@ -172,7 +178,7 @@ txn_cost(Costing *costing, const TxnOp *txn)
 static uint64_t
 branch_cost(Costing *costing, const KvOp *ops, uint32_t n)
 {
-	uint64_t	cost = 0;
+	uint64_t cost = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
@@ -188,21 +194,21 @@ branch_cost(Costing *costing, const KvOp *ops, uint32_t n)
 static uint64_t
 put_cost(Costing *costing, const PutOp *put)
 {
-	uint64_t	bare = VERSION_BYTES + put->key.len;
+	uint64_t bare = VERSION_BYTES + put->key.len;
 	const KvVersion *old;
 
 	if (common_length(costing->prefix, put->key) < costing->prefix.len)
 		return 0;
 	old = put->ignore_value ? mvcc_get(costing->v, put->key, 0) : NULL;
 	return (costing->counts_tombstones ? 2 * bare : bare) +
-		(old != NULL ? old->value_len : put->value.len);
+		   (old != NULL ? old->value_len : put->value.len);
 }
 
 static uint64_t
 count_prefix(const StoreVersion *v, Bytes prefix)
 {
-	uint64_t	bytes = 0;
-	CowCursor	cursor;
+	uint64_t bytes = 0;
+	CowCursor cursor;
 
 	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, prefix);
 		 item != NULL && common_length(prefix, cowitem_key(item)) == prefix.len;
@@ -210,7 +216,8 @@ count_prefix(const StoreVersion *v, Bytes prefix)
 	{
 		const KvVersion *kv = kvversion_from_item(item);
 
-		for (; kv != NULL && kv->mod_revision > v->compacted_revision; kv = kvversion_prev(kv))
+		for (; kv != NULL && kv->mod_revision > v->compacted_revision;
+			 kv = kvversion_prev(kv))
 			bytes += version_bytes(kv);
 		if (kv != NULL && !kvversion_is_tombstone(kv))
 			bytes += version_bytes(kv);
@@ -228,7 +235,7 @@ version_bytes(const KvVersion *kv)
 static size_t
 common_length(Bytes a, Bytes b)
 {
-	size_t		n = 0;
+	size_t n = 0;
 
 	while (n < a.len && n < b.len && a.data[n] == b.data[n])
 		n++;

@@ -1,6 +1,6 @@
 /*
  * read.c
- *	  Reading keys at a revision: get, range, and the walk under both.
+ *    Reading keys at a revision: get, range, and the walk under both.
  *
  * A reader pins a StoreVersion and needs no lock.  The key tree of that
  * StoreVersion holds the newest version of each key.  The reader finds an older
@@ -44,8 +44,8 @@ enum
 typedef struct KvArray
 {
 	const KvVersion **items;
-	size_t		n;
-	uint32_t	cap;
+	size_t n;
+	uint32_t cap;
 	MemContext *mcx;
 } KvArray;
 
@@ -53,7 +53,7 @@ typedef struct KvArray
 typedef struct RankedKv
 {
 	const KvVersion *kv;
-	int64_t		rank;			/* its position in key order */
+	int64_t rank; /* its position in key order */
 } RankedKv;
 
 static ErrCode range_direct(const StoreVersion *v, const RangeOp *op,
@@ -72,9 +72,9 @@ static bool in_key_order(const RangeOp *op);
 static bool has_filter(const RangeOp *op);
 static bool passes_filter(const RangeOp *op, const KvVersion *kv);
 static void collected_sort(KvArray *kvs, const RangeOp *op);
-static int	compare_for_sort(const void *a, const void *b, void *arg);
-static int	compare_target(const RankedKv *a, const RankedKv *b,
-						   SortTarget target);
+static int compare_for_sort(const void *a, const void *b, void *arg);
+static int compare_target(const RankedKv *a, const RankedKv *b,
+						  SortTarget target);
 static void kvarray_add(KvArray *kvs, const KvVersion *kv);
 static ErrCode version_at(const KvVersion *newest, int64_t revision,
 						  ReadBudget *budget, const KvVersion **found);
@@ -88,7 +88,7 @@ mvcc_get(const StoreVersion *v, Bytes key, int64_t revision)
 {
 	const CowItem *item;
 	const KvVersion *kv;
-	ReadBudget	unlimited = {0};
+	ReadBudget unlimited = {0};
 
 	/* what lies behind the compacted revision may be freed under our feet */
 	if (revision > 0 && revision < v->compacted_revision)
@@ -108,9 +108,9 @@ ErrCode
 mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
 		   MemContext *scratch, Buf *out)
 {
-	ReadBudget	budget = {.deadline_ms = deadline_ms};
-	size_t		start = out->len;
-	ErrCode		error;
+	ReadBudget budget = {.deadline_ms = deadline_ms};
+	size_t start = out->len;
+	ErrCode error;
 
 	if (op->revision > v->kv_revision)
 		return ERR_FUTURE_REV;
@@ -134,9 +134,9 @@ ErrCode
 mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 				uint64_t max_keys, int64_t deadline_ms, Buf *out)
 {
-	ReadBudget	budget = {.deadline_ms = deadline_ms};
-	KeyRange	rest = op->range;
-	RangeScan	scan;
+	ReadBudget budget = {.deadline_ms = deadline_ms};
+	KeyRange rest = op->range;
+	RangeScan scan;
 	const KvVersion *kv;
 
 	Assert(!has_filter(op));
@@ -161,7 +161,7 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 			 * rest begins with the bytes of part->next, which are overwritten
 			 * here: the scan has ended, so nothing reads rest any more
 			 */
-			Bytes		key = kvversion_key(kv);
+			Bytes key = kvversion_key(kv);
 
 			part->is_last = false;
 			part->next.len = 0;
@@ -180,19 +180,18 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
  * are written in place.
  */
 void
-mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
-				  bool keys_only)
+mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 {
-	Bytes		key = kvversion_key(kv);
-	Bytes		value = keys_only ? BYTES_EMPTY : kvversion_value(kv);
-	size_t		size;
+	Bytes key = kvversion_key(kv);
+	Bytes value = keys_only ? BYTES_EMPTY : kvversion_value(kv);
+	size_t size;
 
 	size = pbwire_bytes_size(KV_KEY, key) +
-		pbwire_int_size(KV_CREATE_REVISION, kv->create_revision) +
-		pbwire_int_size(KV_MOD_REVISION, kv->mod_revision) +
-		pbwire_int_size(KV_VERSION, kv->version) +
-		pbwire_bytes_size(KV_VALUE, value) +
-		pbwire_int_size(KV_LEASE, kv->lease);
+		   pbwire_int_size(KV_CREATE_REVISION, kv->create_revision) +
+		   pbwire_int_size(KV_MOD_REVISION, kv->mod_revision) +
+		   pbwire_int_size(KV_VERSION, kv->version) +
+		   pbwire_bytes_size(KV_VALUE, value) +
+		   pbwire_int_size(KV_LEASE, kv->lease);
 	pbwire_tag(out, field, PBWIRE_BYTES);
 	buf_put_varint(out, size);
 	valueref_put_field(out, KV_KEY, key);
@@ -273,8 +272,8 @@ mvcc_scan_next(RangeScan *scan)
 uint64_t
 mvcc_scan_count_rest(const RangeScan *scan)
 {
-	Bytes		next;
-	uint64_t	until;
+	Bytes next;
+	uint64_t until;
 
 	Assert(scan->revision <= 0);
 	if (scan->next == NULL)
@@ -284,9 +283,9 @@ mvcc_scan_count_rest(const RangeScan *scan)
 		return 0;
 	if (scan->range->kind == KEYRANGE_POINT)
 		return !scan->next->is_tombstone;
-	until = scan->range->kind == KEYRANGE_SPAN
-		? cowtree_live_below(scan->keys, scan->range->end)
-		: cowtree_live(scan->keys);
+	until = scan->range->kind == KEYRANGE_SPAN ?
+				cowtree_live_below(scan->keys, scan->range->end) :
+				cowtree_live(scan->keys);
 	return until - cowtree_live_below(scan->keys, next);
 }
 
@@ -302,7 +301,8 @@ mvcc_range_max_visits(const RangeOp *op)
 	if (op->count_only)
 		return 0;
 	return op->limit > 0 && in_key_order(op) && !has_filter(op) ?
-		(uint64_t) op->limit : UINT64_MAX;
+			   (uint64_t) op->limit :
+			   UINT64_MAX;
 }
 
 /*
@@ -321,7 +321,7 @@ mvcc_budget_check(ReadBudget *budget)
 	if (store_pin_is_too_old())
 		return ERR_SNAPSHOT_RECLAIMED;
 	return clock_monotonic_ms() < budget->deadline_ms ? ERR_NONE :
-		ERR_SNAPSHOT_TOO_OLD;
+														ERR_SNAPSHOT_TOO_OLD;
 }
 
 /* ---- ranges ---- */
@@ -334,12 +334,12 @@ static ErrCode
 range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 			 Buf *out)
 {
-	RangeScan	scan;
+	RangeScan scan;
 	const KvVersion *kv;
-	uint64_t	max_visits = mvcc_range_max_visits(op);
-	size_t		start = out->len;
-	int64_t		count = 0;
-	ErrCode		error = ERR_NONE;
+	uint64_t max_visits = mvcc_range_max_visits(op);
+	size_t start = out->len;
+	int64_t count = 0;
+	ErrCode error = ERR_NONE;
 
 	mvcc_scan_begin(&scan, v, &op->range, op->revision, budget);
 	while (error == ERR_NONE && (uint64_t) count < max_visits &&
@@ -367,11 +367,11 @@ static ErrCode
 range_collected(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 				MemContext *scratch, Buf *out)
 {
-	KvArray		kvs = {.mcx = scratch};
-	size_t		start = out->len;
-	int64_t		count;
-	size_t		nshown;
-	ErrCode		error = collect(v, op, budget, &kvs, &count);
+	KvArray kvs = {.mcx = scratch};
+	size_t start = out->len;
+	int64_t count;
+	size_t nshown;
+	ErrCode error = collect(v, op, budget, &kvs, &count);
 
 	Assert(!op->count_only);
 	if (error != ERR_NONE)
@@ -401,14 +401,14 @@ static ErrCode
 sorted_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 			uint64_t max_keys, ReadBudget *budget, Buf *out)
 {
-	size_t		left;
+	size_t left;
 
 	Assert(part->next_sorted <= part->nsorted);
 	if (part->sorted == NULL)
 	{
-		KvArray		kvs = {.mcx = part->mcx};
-		int64_t		count;
-		ErrCode		error = collect(v, op, budget, &kvs, &count);
+		KvArray kvs = {.mcx = part->mcx};
+		int64_t count;
+		ErrCode error = collect(v, op, budget, &kvs, &count);
 
 		if (error != ERR_NONE)
 			return error;
@@ -433,7 +433,7 @@ static ErrCode
 collect(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		KvArray *kvs, int64_t *count)
 {
-	RangeScan	scan;
+	RangeScan scan;
 	const KvVersion *kv;
 
 	*count = 0;
@@ -457,13 +457,13 @@ static ErrCode
 append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 		  size_t start, Buf *out)
 {
-	size_t		before = out->len;
+	size_t before = out->len;
 
 	Assert(start <= out->len);
 	mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only);
 	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
 	return out->len - start > MVCC_MAX_RESPONSE_BYTES ? ERR_RESPONSE_TOO_LARGE :
-		ERR_NONE;
+														ERR_NONE;
 }
 
 /* True if the response has the order of the key tree. */
@@ -477,7 +477,7 @@ static bool
 has_filter(const RangeOp *op)
 {
 	return op->min_mod_revision != 0 || op->max_mod_revision != 0 ||
-		op->min_create_revision != 0 || op->max_create_revision != 0;
+		   op->min_create_revision != 0 || op->max_create_revision != 0;
 }
 
 /* Is the version within the revision bounds of a Range?  0 is no bound. */
@@ -492,7 +492,7 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
 		kv->create_revision > op->max_create_revision)
 		return false;
 	return op->min_create_revision == 0 ||
-		kv->create_revision >= op->min_create_revision;
+		   kv->create_revision >= op->min_create_revision;
 }
 
 /*
@@ -503,7 +503,7 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
 static void
 collected_sort(KvArray *kvs, const RangeOp *op)
 {
-	RankedKv   *ranked;
+	RankedKv *ranked;
 
 	if (kvs->n <= 1 || in_key_order(op))
 		return;
@@ -524,7 +524,7 @@ static int
 compare_for_sort(const void *a, const void *b, void *arg)
 {
 	const RangeOp *op = arg;
-	int			c = compare_target(a, b, op->sort_target);
+	int c = compare_target(a, b, op->sort_target);
 
 	if (c != 0)
 		return op->sort_order == SORT_DESCEND ? -c : c;
@@ -541,7 +541,7 @@ compare_int64(int64_t a, int64_t b)
 static int
 compare_target(const RankedKv *a, const RankedKv *b, SortTarget target)
 {
-	int			c = 0;
+	int c = 0;
 
 	switch (target)
 	{
@@ -593,7 +593,7 @@ version_at(const KvVersion *newest, int64_t revision, ReadBudget *budget,
 	budget->work++;
 	while (revision > 0 && kv != NULL && kv->mod_revision > revision)
 	{
-		ErrCode		error = mvcc_budget_check(budget);
+		ErrCode error = mvcc_budget_check(budget);
 
 		if (error != ERR_NONE)
 			return error;

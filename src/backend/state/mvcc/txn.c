@@ -1,6 +1,6 @@
 /*
  * txn.c
- *	  Transactions: compares, then one branch, nested ones included.
+ *    Transactions: compares, then one branch, nested ones included.
  *
  * A transaction runs in two passes.
  *
@@ -56,34 +56,34 @@ enum
 
 typedef struct TxnRun
 {
-	const StoreVersion *v;		/* the draft when writing */
-	MvccWrite  *w;				/* NULL: read-only */
+	const StoreVersion *v; /* the draft when writing */
+	MvccWrite *w;		   /* NULL: read-only */
 	MvccCounts *counts;
-	ReadBudget	budget;
+	ReadBudget budget;
 	MemContext *scratch;
-	Buf		   *out;			/* NULL: no response wanted */
-	size_t		out_start;
+	Buf *out; /* NULL: no response wanted */
+	size_t out_start;
 
 	/*
 	 * one byte for each transaction that runs, outer before nested: did its
 	 * compares hold?
 	 */
-	Buf			choices;
-	size_t		next_choice;
+	Buf choices;
+	size_t next_choice;
 
 	/*
 	 * puts that ranges_check() has passed: the ranges behind them will see
 	 * them
 	 */
 	const PutOp **puts;
-	uint32_t	nputs;
-	uint32_t	cap_puts;
+	uint32_t nputs;
+	uint32_t cap_puts;
 } TxnRun;
 
 typedef struct Branch
 {
 	const KvOp *ops;
-	uint32_t	n;
+	uint32_t n;
 } Branch;
 
 static ErrCode txn_prepare(TxnRun *run, const TxnOp *txn);
@@ -122,10 +122,12 @@ static void message_end(Buf *out, size_t start);
 ErrCode
 mvcc_txn(MvccWrite *w, const TxnOp *op, bool *succeeded, Buf *out)
 {
-	TxnRun		run = {
-		.v = w->draft, .w = w, .counts = &w->counts,
-		.scratch = w->scratch, .out = out};
-	ErrCode		error;
+	TxnRun run = {.v = w->draft,
+				  .w = w,
+				  .counts = &w->counts,
+				  .scratch = w->scratch,
+				  .out = out};
+	ErrCode error;
 
 	Assert(w->next_sub == 0);
 	run.budget.max_steps = MVCC_TXN_MAX_STEPS;
@@ -151,11 +153,13 @@ ErrCode
 mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, int64_t deadline_ms,
 				  MemContext *scratch, Buf *out, MvccCounts *counts)
 {
-	size_t		start = out->len;
-	TxnRun		run = {
-		.v = v, .counts = counts, .scratch = scratch, .out = out,
-		.out_start = start};
-	ErrCode		error;
+	size_t start = out->len;
+	TxnRun run = {.v = v,
+				  .counts = counts,
+				  .scratch = scratch,
+				  .out = out,
+				  .out_start = start};
+	ErrCode error;
 
 	Assert(mvcc_txn_is_readonly(txn));
 	run.budget.deadline_ms = deadline_ms;
@@ -191,8 +195,8 @@ bool
 mvcc_txn_is_serializable(const TxnOp *txn)
 {
 	return txn->nsuccess + txn->nfailure > 0 &&
-		ops_are_serializable(txn->success, txn->nsuccess) &&
-		ops_are_serializable(txn->failure, txn->nfailure);
+		   ops_are_serializable(txn->success, txn->nsuccess) &&
+		   ops_are_serializable(txn->failure, txn->nfailure);
 }
 
 /* ---- first pass: decide and check ---- */
@@ -204,9 +208,9 @@ mvcc_txn_is_serializable(const TxnOp *txn)
 static ErrCode
 txn_prepare(TxnRun *run, const TxnOp *txn)
 {
-	bool		hold;
-	Branch		branch;
-	ErrCode		error = compares_hold(run->v, txn, &run->budget, &hold);
+	bool hold;
+	Branch branch;
+	ErrCode error = compares_hold(run->v, txn, &run->budget, &hold);
 
 	Assert(run->v != NULL);
 	if (error != ERR_NONE)
@@ -246,9 +250,9 @@ put_check(TxnRun *run, const KvOp *op)
 static ErrCode
 ranges_check(TxnRun *run, const TxnOp *txn)
 {
-	bool		succeeded = choice_take(run);
-	Branch		branch = branch_of(txn, succeeded);
-	ErrCode		error = ERR_NONE;
+	bool succeeded = choice_take(run);
+	Branch branch = branch_of(txn, succeeded);
+	ErrCode error = ERR_NONE;
 
 	for (uint32_t i = 0; error == ERR_NONE && i < branch.n; i++)
 	{
@@ -265,7 +269,7 @@ ranges_check(TxnRun *run, const TxnOp *txn)
 static ErrCode
 range_check(TxnRun *run, const RangeOp *op)
 {
-	ErrCode		error = revision_check(run->v, op->revision);
+	ErrCode error = revision_check(run->v, op->revision);
 
 	if (error == ERR_NONE && run->w != NULL)
 		error = range_measure(run, op);
@@ -282,22 +286,22 @@ static ErrCode
 range_measure(TxnRun *run, const RangeOp *op)
 {
 	ReadBudget *budget = &run->budget;
-	bool		is_sorted = op->sort_target != SORT_BY_KEY ||
-		op->sort_order == SORT_DESCEND;
-	uint64_t	limit = op->limit > 0 ? (uint64_t) op->limit : UINT64_MAX;
-	uint64_t	max_visits = mvcc_range_max_visits(op);
-	uint64_t	n = 0;
-	uint64_t	bytes = 0;
-	uint64_t	largest = 0;
-	RangeScan	scan;
+	bool is_sorted =
+		op->sort_target != SORT_BY_KEY || op->sort_order == SORT_DESCEND;
+	uint64_t limit = op->limit > 0 ? (uint64_t) op->limit : UINT64_MAX;
+	uint64_t max_visits = mvcc_range_max_visits(op);
+	uint64_t n = 0;
+	uint64_t bytes = 0;
+	uint64_t largest = 0;
+	RangeScan scan;
 	const KvVersion *kv;
 
 	Assert(run->w != NULL);
 	mvcc_scan_begin(&scan, run->v, &op->range, op->revision, budget);
 	while (n < max_visits && (kv = mvcc_scan_next(&scan)) != NULL)
 	{
-		uint64_t	size = KV_OVERHEAD_BYTES + kvversion_key(kv).len +
-			(op->keys_only ? 0 : kvversion_value(kv).len);
+		uint64_t size = KV_OVERHEAD_BYTES + kvversion_key(kv).len +
+						(op->keys_only ? 0 : kvversion_value(kv).len);
 
 		if (is_sorted)
 			budget->steps += SORT_STEPS;
@@ -318,7 +322,7 @@ range_measure(TxnRun *run, const RangeOp *op)
 
 		if (keyrange_contains(&op->range, put->key))
 			bytes += KV_OVERHEAD_BYTES + put->key.len +
-				(op->keys_only ? 0 : put->value.len);
+					 (op->keys_only ? 0 : put->value.len);
 	}
 	if (is_sorted && limit < n && limit * largest < bytes)
 		bytes = limit * largest;
@@ -354,16 +358,16 @@ revision_check(const StoreVersion *v, int64_t revision)
 static ErrCode
 txn_execute(TxnRun *run, const TxnOp *txn)
 {
-	bool		succeeded = choice_take(run);
-	Branch		branch = branch_of(txn, succeeded);
+	bool succeeded = choice_take(run);
+	Branch branch = branch_of(txn, succeeded);
 
 	Assert(run->w != NULL || run->out != NULL);
 	if (run->out != NULL)
 		pbwire_put_uint(run->out, TXN_SUCCEEDED, succeeded);
 	for (uint32_t i = 0; i < branch.n; i++)
 	{
-		size_t		response = 0;
-		ErrCode		error;
+		size_t response = 0;
+		ErrCode error;
 
 		if (run->out != NULL)
 			response = message_begin(run->out, TXN_RESPONSES);
@@ -406,16 +410,16 @@ op_execute(TxnRun *run, const KvOp *op)
 static ErrCode
 range_execute(TxnRun *run, const RangeOp *op)
 {
-	size_t		arm;
-	ErrCode		error;
+	size_t arm;
+	ErrCode error;
 
 	run->counts->ranges++;
 	if (run->out == NULL)
 		return ERR_NONE;
 	arm = message_begin(run->out, OP_RANGE);
 	nested_header(run->out, revision_so_far(run));
-	error = mvcc_range(run->v, op, run->budget.deadline_ms, run->scratch,
-					   run->out);
+	error =
+		mvcc_range(run->v, op, run->budget.deadline_ms, run->scratch, run->out);
 	message_end(run->out, arm);
 	return error;
 }
@@ -424,7 +428,7 @@ range_execute(TxnRun *run, const RangeOp *op)
 static void
 put_execute(TxnRun *run, const PutOp *op)
 {
-	size_t		arm;
+	size_t arm;
 
 	Assert(run->w != NULL);
 	if (run->out == NULL)
@@ -444,9 +448,9 @@ put_execute(TxnRun *run, const PutOp *op)
 static void
 delete_execute(TxnRun *run, const DeleteOp *op)
 {
-	ReadBudget	unlimited = {0};
-	RangeScan	scan;
-	size_t		arm;
+	ReadBudget unlimited = {0};
+	RangeScan scan;
+	size_t arm;
 
 	Assert(run->w != NULL);
 	if (run->out == NULL)
@@ -455,11 +459,14 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 		return;
 	}
 
-	/* the header comes first, and has a new revision if a key will be deleted */
+	/*
+	 * the header comes first, and has a new revision if a key will be deleted
+	 */
 	mvcc_scan_begin(&scan, run->v, &op->range, 0, &unlimited);
 	arm = message_begin(run->out, OP_DELETE_RANGE);
-	nested_header(run->out, mvcc_scan_next(&scan) != NULL ? run->w->revision :
-				  revision_so_far(run));
+	nested_header(run->out, mvcc_scan_next(&scan) != NULL ?
+								run->w->revision :
+								revision_so_far(run));
 	mvcc_delete_range(run->w, op, run->out);
 	message_end(run->out, arm);
 }
@@ -468,8 +475,8 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 static ErrCode
 nested_execute(TxnRun *run, const TxnOp *txn)
 {
-	size_t		arm;
-	ErrCode		error;
+	size_t arm;
+	ErrCode error;
 
 	if (run->out == NULL)
 		return txn_execute(run, txn);
@@ -480,7 +487,10 @@ nested_execute(TxnRun *run, const TxnOp *txn)
 	return error;
 }
 
-/* Did the compares of the next transaction hold?  In the order of txn_prepare(). */
+/*
+ * Did the compares of the next transaction hold?  In the order of
+ * txn_prepare().
+ */
 static bool
 choice_take(TxnRun *run)
 {
@@ -500,7 +510,7 @@ branch_of(const TxnOp *txn, bool succeeded)
 static void
 nested_header(Buf *out, int64_t revision)
 {
-	size_t		header = message_begin(out, NESTED_HEADER);
+	size_t header = message_begin(out, NESTED_HEADER);
 
 	pbwire_put_int(out, HEADER_REVISION, revision);
 	message_end(out, header);
@@ -528,7 +538,7 @@ compares_hold(const StoreVersion *v, const TxnOp *txn, ReadBudget *budget,
 	*hold = true;
 	for (uint32_t i = 0; *hold && i < txn->ncompares; i++)
 	{
-		ErrCode		error = compare_holds(v, &txn->compares[i], budget, hold);
+		ErrCode error = compare_holds(v, &txn->compares[i], budget, hold);
 
 		if (error != ERR_NONE)
 			return error;
@@ -546,9 +556,9 @@ static ErrCode
 compare_holds(const StoreVersion *v, const CompareOp *op, ReadBudget *budget,
 			  bool *holds)
 {
-	RangeScan	scan;
+	RangeScan scan;
 	const KvVersion *kv;
-	bool		found = false;
+	bool found = false;
 
 	*holds = true;
 	mvcc_scan_begin(&scan, v, &op->range, 0, budget);
@@ -570,7 +580,7 @@ compare_holds(const StoreVersion *v, const CompareOp *op, ReadBudget *budget,
 static bool
 version_satisfies(const CompareOp *op, const KvVersion *kv)
 {
-	int64_t		number = 0;
+	int64_t number = 0;
 
 	switch (op->target)
 	{
@@ -588,8 +598,9 @@ version_satisfies(const CompareOp *op, const KvVersion *kv)
 			break;
 		case COMPARE_VALUE:
 			return kv != NULL &&
-				result_satisfies(op->result,
-								 bytes_compare(kvversion_value(kv), op->value));
+				   result_satisfies(
+					   op->result,
+					   bytes_compare(kvversion_value(kv), op->value));
 		default:
 			/* etcd treats an unknown target as equal */
 			return result_satisfies(op->result, 0);
@@ -653,9 +664,9 @@ message_begin(Buf *out, unsigned field)
 static void
 message_end(Buf *out, size_t start)
 {
-	size_t		len = out->len - start;
-	size_t		whole_len = len + valueref_bytes_from(out, start);
-	size_t		extra = pbwire_varint_size(whole_len) - 1;
+	size_t len = out->len - start;
+	size_t whole_len = len + valueref_bytes_from(out, start);
+	size_t extra = pbwire_varint_size(whole_len) - 1;
 
 	Assert(start > 0 && start <= out->len);
 	if (extra > 0)

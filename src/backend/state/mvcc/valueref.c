@@ -1,6 +1,6 @@
 /*
  * valueref.c
- *	  Leaves keys and values out of the large responses that apply makes.
+ *    Leaves keys and values out of the large responses that apply makes.
  *
  * A transaction of a few bytes may return 64 MB.  All writers would wait while
  * the apply thread copies them, and the copy would take shared memory.  So the
@@ -47,7 +47,7 @@ valueref_end(void)
 void
 valueref_put_field(Buf *out, unsigned field, Bytes bytes)
 {
-	ValueRef		ref = {.bytes = bytes};
+	ValueRef ref = {.bytes = bytes};
 
 	if (out != borrower || bytes.len < MIN_VALUEREF_BYTES ||
 		out->len + bytes.len <= COPIED_BYTES)
@@ -65,9 +65,9 @@ valueref_put_field(Buf *out, unsigned field, Bytes bytes)
 size_t
 valueref_bytes_from(const Buf *out, size_t start)
 {
-	size_t		n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
+	size_t n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
 	const ValueRef *list = n > 0 ? (const ValueRef *) refs->data : NULL;
-	size_t		bytes = 0;
+	size_t bytes = 0;
 
 	while (n > 0 && list[--n].offset >= start)
 		bytes += list[n].bytes.len;
@@ -78,8 +78,8 @@ valueref_bytes_from(const Buf *out, size_t start)
 void
 valueref_shift(const Buf *out, size_t start, size_t inserted)
 {
-	size_t		n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
-	ValueRef	   *list = n > 0 ? (ValueRef *) refs->data : NULL;
+	size_t n = out == borrower ? refs->len / sizeof(ValueRef) : 0;
+	ValueRef *list = n > 0 ? (ValueRef *) refs->data : NULL;
 
 	while (n > 0 && list[--n].offset >= start)
 		list[n].offset += inserted;

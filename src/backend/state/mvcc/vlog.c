@@ -1,6 +1,6 @@
 /*
  * vlog.c
- *	  The version log: all versions in the order in which they came to be.
+ *    The version log: all versions in the order in which they came to be.
  *
  * vlog.h says what readers may rely on.  They need no lock: a reader reads the
  * positions [first, end) of the StoreVersion that it pinned.  These slots were
@@ -30,9 +30,9 @@ typedef struct VlogChunk
 
 struct VlogDirectory
 {
-	uint64_t	base;			/* the number of the chunk in chunks[0] */
-	uint64_t	cap;
-	VlogChunk  *chunks[];
+	uint64_t base; /* the number of the chunk in chunks[0] */
+	uint64_t cap;
+	VlogChunk *chunks[];
 };
 
 static VlogChunk *chunk_of(const VersionLog *log, uint64_t position);
@@ -47,12 +47,12 @@ static size_t directory_bytes(uint64_t cap);
 uint64_t
 vlog_seek(const VersionLog *log, int64_t revision)
 {
-	uint64_t	low = log->first;
-	uint64_t	high = log->end;
+	uint64_t low = log->first;
+	uint64_t high = log->end;
 
 	while (low < high)
 	{
-		uint64_t	middle = low + (high - low) / 2;
+		uint64_t middle = low + (high - low) / 2;
 
 		if (vlog_get(log, middle)->mod_revision < revision)
 			low = middle + 1;
@@ -98,7 +98,7 @@ vlog_previous(const VersionLog *log, const KvVersion *kv)
 void
 vlog_append(VersionLog *log, const KvVersion *kv)
 {
-	uint64_t	at = log->end % CHUNK_ENTRIES;
+	uint64_t at = log->end % CHUNK_ENTRIES;
 
 	Assert(kv->mod_revision >= log->kept_revision);
 	if (unlikely(at == 0))
@@ -114,8 +114,8 @@ vlog_append(VersionLog *log, const KvVersion *kv)
 void
 vlog_trim(VersionLog *log, int64_t revision)
 {
-	uint64_t	from = log->first / CHUNK_ENTRIES;
-	uint64_t	to;
+	uint64_t from = log->first / CHUNK_ENTRIES;
+	uint64_t to;
 
 	if (revision <= log->kept_revision)
 		return;
@@ -134,16 +134,16 @@ static VlogChunk *
 chunk_of(const VersionLog *log, uint64_t position)
 {
 	Assert(log->directory != NULL);
-	return log->directory->chunks[position / CHUNK_ENTRIES -
-								  log->directory->base];
+	return log->directory
+		->chunks[position / CHUNK_ENTRIES - log->directory->base];
 }
 
 /* Add the chunk for the position `end`, which is the first of a chunk. */
 static void
 chunk_open(VersionLog *log)
 {
-	uint64_t	number = log->end / CHUNK_ENTRIES;
-	VlogChunk  *chunk = store_alloc(sizeof(*chunk));
+	uint64_t number = log->end / CHUNK_ENTRIES;
+	VlogChunk *chunk = store_alloc(sizeof(*chunk));
 
 	Assert(log->end % CHUNK_ENTRIES == 0);
 	Assert(sizeof(*chunk) == 4096);
@@ -165,9 +165,9 @@ static void
 directory_renew(VersionLog *log)
 {
 	const struct VlogDirectory *old = log->directory;
-	uint64_t	base = log->first / CHUNK_ENTRIES;
-	uint64_t	n = log->end / CHUNK_ENTRIES - base;
-	uint64_t	cap = FIRST_CHUNKS;
+	uint64_t base = log->first / CHUNK_ENTRIES;
+	uint64_t n = log->end / CHUNK_ENTRIES - base;
+	uint64_t cap = FIRST_CHUNKS;
 	struct VlogDirectory *directory;
 
 	while (cap < 2 * n)

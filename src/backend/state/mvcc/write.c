@@ -1,6 +1,6 @@
 /*
  * write.c
- *	  Changing keys: put, delete range, revoke, and loading at start.
+ *    Changing keys: put, delete range, revoke, and loading at start.
  *
  * A change leaves the existing versions of a key as they are.  It makes a new
  * version, links it to the newest one so far, and puts it into the draft's key
@@ -67,7 +67,7 @@ mvcc_write_end(MvccWrite *w)
 ErrCode
 mvcc_put(MvccWrite *w, const PutOp *op, Buf *out)
 {
-	ErrCode		error;
+	ErrCode error;
 
 	/*
 	 * etcd checks the lease before the key here, but the key first in a
@@ -98,9 +98,9 @@ void
 mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 {
 	const KvVersion *before = NULL;
-	Bytes		value = op->value;
-	int64_t		lease = op->lease;
-	KvVersion  *kv;
+	Bytes value = op->value;
+	int64_t lease = op->lease;
+	KvVersion *kv;
 
 	if (op->ignore_value || op->ignore_lease)
 	{
@@ -140,12 +140,12 @@ mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 int64_t
 mvcc_delete_range(MvccWrite *w, const DeleteOp *op, Buf *out)
 {
-	ReadBudget	unlimited = {0};
-	RangeScan	scan;
+	ReadBudget unlimited = {0};
+	RangeScan scan;
 	const KvVersion *kv;
 	const KvVersion **victims = NULL;
-	size_t		n = 0;
-	uint32_t	cap = 0;
+	size_t n = 0;
+	uint32_t cap = 0;
 
 	w->counts.deletes++;
 	/*
@@ -179,7 +179,7 @@ mvcc_revoke_lease(MvccWrite *w, int64_t id)
 	const LeaseEntry *lease = lease_find(w->draft, id);
 	LeaseKeyCursor cursor;
 	const KvVersion *kv;
-	int64_t		n = 0;
+	int64_t n = 0;
 
 	Assert(lease != NULL);
 	/*
@@ -202,7 +202,7 @@ mvcc_revoke_lease(MvccWrite *w, int64_t id)
 void
 mvcc_load_version(StoreVersion *draft, const KvRecord *record)
 {
-	KvVersion  *kv = version_create(record->key, record->value);
+	KvVersion *kv = version_create(record->key, record->value);
 
 	kv->item.is_tombstone = record->version == 0;
 	kv->mod_revision = record->mod_revision;
@@ -221,7 +221,7 @@ mvcc_load(StoreVersion *draft, Bytes key, Bytes record)
 {
 	const VersionLog *log = &draft->log;
 	const KvVersion *last;
-	KvRecord	kv;
+	KvRecord kv;
 	const char *reason = kvrecord_read(key, record, draft->kv_revision, &kv);
 
 	if (reason != NULL)
@@ -241,7 +241,7 @@ mvcc_load(StoreVersion *draft, Bytes key, Bytes record)
 static KvVersion *
 version_create(Bytes key, Bytes value)
 {
-	KvVersion  *kv = store_alloc(sizeof(*kv) + key.len + value.len);
+	KvVersion *kv = store_alloc(sizeof(*kv) + key.len + value.len);
 
 	Assert(key.len <= UINT32_MAX && value.len <= UINT32_MAX);
 	memset(kv, 0, sizeof(*kv));
@@ -319,7 +319,7 @@ lease_moves(StoreVersion *draft, const KvVersion *before, const KvVersion *kv)
 static void
 delete_key(MvccWrite *w, const KvVersion *before)
 {
-	KvVersion  *tombstone = version_create(kvversion_key(before), BYTES_EMPTY);
+	KvVersion *tombstone = version_create(kvversion_key(before), BYTES_EMPTY);
 
 	Assert(lives(before));
 	tombstone->item.is_tombstone = true;

@@ -1,6 +1,6 @@
 /*
  * snapcheck.c
- *	  Checks a record of a snapshot before it is written to the tables.
+ *    Checks a record of a snapshot before it is written to the tables.
  *
  * A record that is not valid stops the start of the server.  So clav_restore,
  * and a member that fetches a snapshot, decode each record as the loader will.
@@ -23,9 +23,9 @@
 const char *
 snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
 {
-	Bytes		key = record->key;
-	Bytes		value = record->value;
-	KvRecord	kv;
+	Bytes key = record->key;
+	Bytes value = record->value;
+	KvRecord kv;
 	LeaseRecord lease;
 
 	switch (record->table)
@@ -36,13 +36,14 @@ snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
 			return auth_load(&(StoreVersion) {0}, key, value);
 		case SNAP_ROLES:
 			return role_load(NULL, key, value) ? NULL :
-				"the record is not a role";
+												 "the record is not a role";
 		case SNAP_USERS:
 			return user_load(NULL, key, value) ? NULL :
-				"the record is not a user";
+												 "the record is not a user";
 		case SNAP_LEASES:
-			return lease_decode(key, value, &lease) ? NULL :
-				"the record is not a lease";
+			return lease_decode(key, value, &lease) ?
+					   NULL :
+					   "the record is not a lease";
 		case SNAP_KEYS:
 			return kvrecord_read(key, value, meta->revision, &kv);
 		case SNAP_MEMBERS:
@@ -57,12 +58,9 @@ TableId
 snapshot_table_id(SnapTable table)
 {
 	static const TableId ids[] = {
-		[SNAP_AUTH] = TABLE_AUTH,
-		[SNAP_ROLES] = TABLE_ROLES,
-		[SNAP_USERS] = TABLE_USERS,
-		[SNAP_LEASES] = TABLE_LEASE,
-		[SNAP_KEYS] = TABLE_KEY,
-		[SNAP_MEMBERS] = TABLE_MEMBER,
+		[SNAP_AUTH] = TABLE_AUTH,	 [SNAP_ROLES] = TABLE_ROLES,
+		[SNAP_USERS] = TABLE_USERS,	 [SNAP_LEASES] = TABLE_LEASE,
+		[SNAP_KEYS] = TABLE_KEY,	 [SNAP_MEMBERS] = TABLE_MEMBER,
 		[SNAP_ALARMS] = TABLE_ALARM,
 	};
 

@@ -1,6 +1,6 @@
 /*
  * snapfile.c
- *	  Blocks and records of a snapshot file; the format is in the header.
+ *    Blocks and records of a snapshot file; the format is in the header.
  *
  * The hash at the end guards the whole; the CRC of each block tells where the
  * damage is, and lets a file be looked at without its end.
@@ -96,7 +96,7 @@ snapwriter_add(SnapWriter *w, const SnapRecord *record, Buf *out)
 void
 snapwriter_end(SnapWriter *w, Buf *out)
 {
-	size_t		used;
+	size_t used;
 
 	if (w->block.len > 0)
 		put_block(w, BLOCK_RECORDS, buf_bytes(&w->block), out);
@@ -112,7 +112,7 @@ snapwriter_end(SnapWriter *w, Buf *out)
 static void
 put_block(SnapWriter *w, uint8_t kind, Bytes payload, Buf *out)
 {
-	uint8_t    *header;
+	uint8_t *header;
 
 	Assert(payload.len <= INT32_MAX);
 	buf_reserve(out, BLOCK_HEADER_BYTES + payload.len);
@@ -129,7 +129,7 @@ static uint32_t
 block_crc(const uint8_t *header, Bytes payload)
 {
 	/* the library takes a pointer to non-const data, but only reads */
-	uint32_t	crc = crc32_iscsi((uint8_t *) (uintptr_t) header, 5, CRC_SEED);
+	uint32_t crc = crc32_iscsi((uint8_t *) (uintptr_t) header, 5, CRC_SEED);
 
 	if (payload.len > 0)
 		crc = crc32_iscsi((uint8_t *) (uintptr_t) payload.data,
@@ -146,30 +146,34 @@ block_crc(const uint8_t *header, Bytes payload)
 bool
 snapreader_open(SnapReader *r, Bytes file)
 {
-	Bytes		magic;
-	uint32_t	format;
-	uint8_t		kind;
-	Bytes		payload;
+	Bytes magic;
+	uint32_t format;
+	uint8_t kind;
+	Bytes payload;
 
 	*r = (SnapReader) {.start = file.data};
 	if (file.len < PREAMBLE_BYTES + SNAPFILE_HASH_BYTES)
-		return refuse_file(r, file.data, "the file is too short for a snapshot");
-	r->file = cursor_make(bytes_make(file.data,
-									 file.len - SNAPFILE_HASH_BYTES));
+		return refuse_file(r, file.data,
+						   "the file is too short for a snapshot");
+	r->file =
+		cursor_make(bytes_make(file.data, file.len - SNAPFILE_HASH_BYTES));
 	if (!cursor_get_raw(&r->file, strlen(SNAPFILE_MAGIC), &magic) ||
 		!bytes_equal_cstr(magic, SNAPFILE_MAGIC))
 		return refuse_file(r, file.data, "the file is no snapshot of claviger");
 	if (!cursor_get_u32(&r->file, &format) ||
 		(format != SNAPFILE_FORMAT && format != SNAPFILE_FORMAT_TIMELINE))
-		return refuse_file(r, r->file.pos, "the snapshot has a format that this "
+		return refuse_file(r, r->file.pos,
+						   "the snapshot has a format that this "
 						   "version cannot read");
 	if (file.len % SNAPFILE_ALIGN != SNAPFILE_HASH_BYTES)
-		return refuse_file(r, r->file.end, "the file has been cut or lengthened");
+		return refuse_file(r, r->file.end,
+						   "the file has been cut or lengthened");
 	if (!take_block(r, &kind, &payload))
 		return false;
 	if (kind != BLOCK_META || !get_meta(r, payload) ||
 		format != snapfile_format(&r->meta))
-		return refuse_file(r, payload.data, "the first block does not describe the "
+		return refuse_file(r, payload.data,
+						   "the first block does not describe the "
 						   "snapshot");
 	return true;
 }
@@ -188,8 +192,8 @@ snapreader_next(SnapReader *r, SnapRecord *record)
 static bool
 next_block(SnapReader *r)
 {
-	uint8_t		kind;
-	Bytes		payload;
+	uint8_t kind;
+	Bytes payload;
 
 	if (!take_block(r, &kind, &payload))
 		return false;
@@ -208,12 +212,12 @@ static bool
 take_block(SnapReader *r, uint8_t *kind, Bytes *payload)
 {
 	const uint8_t *header = r->file.pos;
-	uint32_t	len;
-	uint32_t	crc;
+	uint32_t len;
+	uint32_t crc;
 
 	if (!cursor_get_u8(&r->file, kind) || !cursor_get_u32(&r->file, &len) ||
-		!cursor_get_u32(&r->file, &crc) ||
-		len > INT32_MAX || !cursor_get_raw(&r->file, len, payload))
+		!cursor_get_u32(&r->file, &crc) || len > INT32_MAX ||
+		!cursor_get_raw(&r->file, len, payload))
 		return refuse_file(r, header, "a block is cut short");
 	if (block_crc(header, *payload) != crc)
 		return refuse_file(r, header, "a block does not match its checksum");
@@ -227,11 +231,11 @@ take_block(SnapReader *r, uint8_t *kind, Bytes *payload)
 static bool
 get_meta(SnapReader *r, Bytes payload)
 {
-	Cursor		cur = cursor_make(payload);
-	SnapMeta   *meta = &r->meta;
-	uint64_t	created;
-	uint64_t	revision;
-	uint64_t	compacted;
+	Cursor cur = cursor_make(payload);
+	SnapMeta *meta = &r->meta;
+	uint64_t created;
+	uint64_t revision;
+	uint64_t compacted;
 
 	if (!cursor_get_u64(&cur, &meta->cluster_id) ||
 		!cursor_get_u64(&cur, &meta->member_id) ||
@@ -240,9 +244,8 @@ get_meta(SnapReader *r, Bytes payload)
 		!cursor_get_u64(&cur, &meta->applied_index) ||
 		!cursor_get_u64(&cur, &meta->applied_term) ||
 		(cursor_get_u64(&cur, &meta->timeline) && meta->timeline == 0) ||
-		cursor_left(&cur) != 0 ||
-		revision < 1 || revision > INT64_MAX || compacted > revision ||
-		created > INT64_MAX)
+		cursor_left(&cur) != 0 || revision < 1 || revision > INT64_MAX ||
+		compacted > revision || created > INT64_MAX)
 		return false;
 	meta->created_ms = (int64_t) created;
 	meta->revision = (int64_t) revision;
@@ -257,8 +260,8 @@ get_meta(SnapReader *r, Bytes payload)
 static bool
 get_end(SnapReader *r, Bytes payload)
 {
-	Cursor		cur = cursor_make(payload);
-	uint64_t	nrecords;
+	Cursor cur = cursor_make(payload);
+	uint64_t nrecords;
 
 	if (!cursor_get_u64(&cur, &nrecords) || cursor_left(&cur) >= SNAPFILE_ALIGN)
 		return refuse_file(r, payload.data, "the last block is not valid");
@@ -279,7 +282,7 @@ static bool
 get_record(SnapReader *r, SnapRecord *record)
 {
 	const uint8_t *at = r->block.pos;
-	uint8_t		table;
+	uint8_t table;
 
 	if (!cursor_get_u8(&r->block, &table) || snaptable_name(table) == NULL ||
 		!cursor_get_bytes(&r->block, &record->key) ||

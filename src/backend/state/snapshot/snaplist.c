@@ -1,15 +1,15 @@
 /*
  * snaplist.c
- *	  A snapshot for another member, as numbered records.
+ *    A snapshot for another member, as numbered records.
  *
  * Beside the records of a snapshot file, this snapshot has members, alarms and
  * simple tokens.  The versions of keys come last, in the order of their
  * revisions.  That is the order of their table, so the receiver only appends.
  *
  * A held StoreVersion keeps every tree node that later writes replace, which is
- * many times the size of those writes.  So the list needs the version only while
- * it is made.  It copies the small tables, and keeps pointers to the versions of
- * keys, which never change and which only a compaction frees.
+ * many times the size of those writes.  So the list needs the version only
+ * while it is made.  It copies the small tables, and keeps pointers to the
+ * versions of keys, which never change and which only a compaction frees.
  */
 #include "server.h"
 
@@ -28,22 +28,22 @@
 
 typedef struct ListedVersion
 {
-	int64_t		sort_revision;	/* spares qsort() a cache miss */
+	int64_t sort_revision; /* spares qsort() a cache miss */
 	const KvVersion *kv;
 } ListedVersion;
 
 struct SnapList
 {
-	SnapFrame	head;
-	Buf			configuration;
+	SnapFrame head;
+	Buf configuration;
 
-	Buf			copied;			/* all records but the keys, as on the wire */
-	size_t	   *offsets;		/* of each in copied, and of their end */
-	size_t		ncopied;
+	Buf copied;		 /* all records but the keys, as on the wire */
+	size_t *offsets; /* of each in copied, and of their end */
+	size_t ncopied;
 
 	ListedVersion *versions;
-	size_t		nversions;
-	Buf			scratch;
+	size_t nversions;
+	Buf scratch;
 };
 
 static void put_walked(const StoreVersion *v, Buf *out);
@@ -53,7 +53,7 @@ static void put_alarms(const StoreVersion *v, Buf *out);
 static void index_copied(SnapList *list);
 static void list_versions(SnapList *list, const StoreVersion *v);
 static void list_compacted(SnapList *list, const StoreVersion *v);
-static int	compare_versions(const void *a, const void *b);
+static int compare_versions(const void *a, const void *b);
 
 /*
  * Number the records of a version.  Keys and values are not copied: the list
@@ -62,7 +62,7 @@ static int	compare_versions(const void *a, const void *b);
 SnapList *
 snaplist_create(const StoreVersion *v)
 {
-	SnapList  *list = xcalloc(1, sizeof(*list));
+	SnapList *list = xcalloc(1, sizeof(*list));
 
 	buf_append(&list->configuration, v->configuration.data,
 			   v->configuration.len);
@@ -109,8 +109,8 @@ snaplist_head(const SnapList *list)
 void
 snaplist_put_record(SnapList *list, uint64_t position, Buf *out)
 {
-	uint8_t		key[KVRECORD_KEY_BYTES];
-	SnapRecord	record = {.table = SNAP_KEYS,.key = {key, sizeof(key)}};
+	uint8_t key[KVRECORD_KEY_BYTES];
+	SnapRecord record = {.table = SNAP_KEYS, .key = {key, sizeof(key)}};
 	const KvVersion *kv;
 
 	Assert(position < list->head.nrecords);
@@ -140,8 +140,8 @@ static void
 put_walked(const StoreVersion *v, Buf *out)
 {
 	SnapshotWalk walk;
-	SnapRecord	record;
-	Buf			hashes = {0};
+	SnapRecord record;
+	Buf hashes = {0};
 
 	snapshot_list_hashes(v, &hashes);
 	snapshot_walk_begin(&walk, v, v->kv_revision, false);
@@ -157,9 +157,9 @@ put_walked(const StoreVersion *v, Buf *out)
 static void
 put_tokens(const StoreVersion *v, Buf *out)
 {
-	SimpleTokenWalk	walk = {0};
-	SnapRecord	record = {.table = SNAP_AUTH};
-	Buf			value = {0};
+	SimpleTokenWalk walk = {0};
+	SnapRecord record = {.table = SNAP_AUTH};
+	Buf value = {0};
 
 	for (; simpletoken_walk_next(&walk, v, &record.key, &value); value.len = 0)
 	{
@@ -173,12 +173,12 @@ put_tokens(const StoreVersion *v, Buf *out)
 static void
 put_member_tree(const CowTree *tree, Buf *out)
 {
-	Buf			value = {0};
+	Buf value = {0};
 
-	COWTREE_FOREACH(item, tree)
+	COWTREE_FOREACH (item, tree)
 	{
-		MemberInfo	info = member_info(container_of(item, MemberEntry, item));
-		SnapRecord	record = {.table = SNAP_MEMBERS,.key = cowitem_key(item)};
+		MemberInfo info = member_info(container_of(item, MemberEntry, item));
+		SnapRecord record = {.table = SNAP_MEMBERS, .key = cowitem_key(item)};
 
 		value.len = 0;
 		member_encode(&info, &value);
@@ -193,9 +193,9 @@ put_alarms(const StoreVersion *v, Buf *out)
 {
 	static const uint8_t version = TABLES_RECORD_VERSION;
 
-	COWTREE_FOREACH(item, &v->alarms)
+	COWTREE_FOREACH (item, &v->alarms)
 	{
-		SnapRecord	record = {SNAP_ALARMS, cowitem_key(item), {&version, 1}};
+		SnapRecord record = {SNAP_ALARMS, cowitem_key(item), {&version, 1}};
 
 		snapwire_put_record(&record, out);
 	}
@@ -204,8 +204,8 @@ put_alarms(const StoreVersion *v, Buf *out)
 static void
 index_copied(SnapList *list)
 {
-	Cursor		cur = cursor_make(buf_bytes(&list->copied));
-	SnapRecord	record;
+	Cursor cur = cursor_make(buf_bytes(&list->copied));
+	SnapRecord record;
 
 	while (snapwire_get_record(&cur, &record))
 		list->ncopied++;
@@ -219,7 +219,7 @@ index_copied(SnapList *list)
 static void
 list_versions(SnapList *list, const StoreVersion *v)
 {
-	uint64_t	first = vlog_seek(&v->log, v->compacted_revision);
+	uint64_t first = vlog_seek(&v->log, v->compacted_revision);
 
 	list->versions = xcalloc((size_t) (v->keys.nitems + v->log.end - first) + 1,
 							 sizeof(*list->versions));
@@ -233,7 +233,7 @@ list_versions(SnapList *list, const StoreVersion *v)
 static void
 list_compacted(SnapList *list, const StoreVersion *v)
 {
-	COWTREE_FOREACH(item, &v->keys)
+	COWTREE_FOREACH (item, &v->keys)
 	{
 		const KvVersion *kv = kvversion_from_item(item);
 
@@ -258,5 +258,5 @@ compare_versions(const void *a, const void *b)
 	if (x->sort_revision != y->sort_revision)
 		return x->sort_revision < y->sort_revision ? -1 : 1;
 	return (x->kv->sub_revision > y->kv->sub_revision) -
-		(x->kv->sub_revision < y->kv->sub_revision);
+		   (x->kv->sub_revision < y->kv->sub_revision);
 }

@@ -1,7 +1,7 @@
 /*
  * snapwire.c
- *	  Encodes and decodes the frames of InstallSnapshot; the format is in the
- *	  header.
+ *    Encodes and decodes the frames of InstallSnapshot; the format is in the
+ *    header.
  *
  * Each frame has a checksum of its own, so that a fetch can resume behind any
  * frame.
@@ -40,7 +40,7 @@ snapwire_begin(const SnapFrame *frame, Buf *out)
 	buf_put_u8(out, (uint8_t) frame->kind);
 	for (size_t i = 0; i < lengthof(numbers); i++)
 	{
-		uint64_t	number;
+		uint64_t number;
 
 		memcpy(&number, (const char *) frame + numbers[i], sizeof(number));
 		buf_put_varint(out, number);
@@ -67,10 +67,10 @@ snapwire_end(Buf *out)
 bool
 snapwire_decode(Bytes encoded, SnapFrame *frame)
 {
-	Cursor		cur = cursor_make(encoded);
-	Bytes		covered;
-	uint32_t	crc;
-	uint8_t		kind;
+	Cursor cur = cursor_make(encoded);
+	Bytes covered;
+	uint32_t crc;
+	uint8_t kind;
 
 	if (encoded.len < CRC_BYTES || encoded.len > INT_MAX ||
 		!cursor_get_raw(&cur, encoded.len - CRC_BYTES, &covered) ||
@@ -83,7 +83,7 @@ snapwire_decode(Bytes encoded, SnapFrame *frame)
 	frame->kind = (SnapFrameKind) kind;
 	for (size_t i = 0; i < lengthof(numbers); i++)
 	{
-		uint64_t	number;
+		uint64_t number;
 
 		if (!cursor_get_short_varint(&cur, &number))
 			return false;
@@ -96,13 +96,13 @@ snapwire_decode(Bytes encoded, SnapFrame *frame)
 bool
 snapwire_get_record(Cursor *body, SnapRecord *record)
 {
-	uint8_t		table;
+	uint8_t table;
 
 	if (!cursor_get_u8(body, &table))
 		return false;
 	record->table = (SnapTable) table;
 	return cursor_get_bytes(body, &record->key) &&
-		cursor_get_bytes(body, &record->value);
+		   cursor_get_bytes(body, &record->value);
 }
 
 /* Tables with other numbers in "meta" could not be loaded. */
@@ -110,10 +110,11 @@ static bool
 head_is_valid(const SnapFrame *head)
 {
 	return head->configuration_index >= 1 &&
-		head->configuration_index <= head->index && head->index <= INT64_MAX &&
-		head->term >= 1 && head->term <= INT64_MAX &&
-		head->revision >= 1 && head->revision <= INT64_MAX &&
-		head->compacted_revision <= head->revision;
+		   head->configuration_index <= head->index &&
+		   head->index <= INT64_MAX && head->term >= 1 &&
+		   head->term <= INT64_MAX && head->revision >= 1 &&
+		   head->revision <= INT64_MAX &&
+		   head->compacted_revision <= head->revision;
 }
 
 static uint32_t

@@ -1,6 +1,6 @@
 /*
  * walk.c
- *	  Lists all records of a StoreVersion in order, and hashes them.
+ *    Lists all records of a StoreVersion in order, and hashes them.
  *
  * The versions of a key are read from the newest down, to the first one at or
  * below the compacted revision.  Older versions may be freed at any moment
@@ -24,8 +24,7 @@
 static bool stage_next(SnapshotWalk *walk, SnapRecord *record);
 static bool item_next(SnapshotWalk *walk, const CowTree *tree,
 					  const CowItem **item);
-static bool put_auth(SnapshotWalk *walk, Bytes name,
-					 SnapRecord *record);
+static bool put_auth(SnapshotWalk *walk, Bytes name, SnapRecord *record);
 static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
@@ -40,8 +39,8 @@ static void record_done(SnapshotWalk *walk, SnapTable table, Bytes key,
 						SnapRecord *record);
 
 void
-snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v,
-					int64_t revision, bool keys_only)
+snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
+					bool keys_only)
 {
 	Assert(revision >= v->compacted_revision);
 	*walk = (SnapshotWalk) {
@@ -64,9 +63,9 @@ snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes)
 void
 snapshot_list_hashes(const StoreVersion *v, Buf *out)
 {
-	uint8_t		phc[AUTH_MAX_PHC_BYTES];
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
 
-	COWTREE_FOREACH(item, &v->users)
+	COWTREE_FOREACH (item, &v->users)
 		buf_put_bytes(out, user_phc(container_of(item, UserEntry, item), phc));
 	secret_wipe(phc, sizeof(phc));
 }
@@ -96,9 +95,9 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 uint32_t
 snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 {
-	uint8_t		head[9] = {(uint8_t) record->table};
-	uint32_t	crc = ~hash;
-	size_t		value_len = record->value.len;
+	uint8_t head[9] = {(uint8_t) record->table};
+	uint32_t crc = ~hash;
+	size_t value_len = record->value.len;
 
 	Assert(record->key.len <= INT_MAX && record->value.len <= INT_MAX);
 	for (int i = 0; i < 4; i++)
@@ -194,7 +193,7 @@ put_user(SnapshotWalk *walk, SnapRecord *record)
 {
 	const CowItem *item;
 	const UserEntry *user;
-	Bytes		phc;
+	Bytes phc;
 
 	if (!item_next(walk, &walk->v->users, &item))
 		return false;

@@ -1,6 +1,6 @@
 /*
  * registry.c
- *	  Which backend watches which ranges: kept by the apply thread.
+ *    Which backend watches which ranges: kept by the apply thread.
  *
  * The registry is a tree of ranges, each with the backends that watch it, and a
  * list of ranges for each process slot.  It is private memory of the apply
@@ -10,8 +10,8 @@
  * When a backend dies, its ranges stay behind.  The generation of its process
  * slot has changed then; registry_sweep() finds them.
  *
- * Taking 100 000 ranges out of the tree would stop all writers for 0.2 s.  So the
- * ranges of a slot are only retired together: they stay in the tree without
+ * Taking 100 000 ranges out of the tree would stop all writers for 0.2 s.  So
+ * the ranges of a slot are only retired together: they stay in the tree without
  * effect until registry_sweep() or a new range frees them.
  *
  * Thread: apply.
@@ -36,7 +36,9 @@
 /* a backend beyond either limit is registered for all keys */
 #define SLOT_MAX_RANGES 100000
 #define SLOT_MAX_BYTES ((size_t) 16 * 1024 * 1024)
-/* a backend is also registered for all keys if more of its ranges hold one key */
+/*
+ * a backend is also registered for all keys if more of its ranges hold one key
+ */
 #define SLOT_MAX_MATCHES 32
 /* steps of one notification, a few ms; beyond them all backends are woken */
 #define NOTIFY_MAX_STEPS 100000
@@ -50,49 +52,49 @@
 
 typedef struct RangeItem
 {
-	WatchItem	item;			/* first */
-	uint32_t	slot;
-	uint64_t	epoch;			/* retired if not that of the slot */
-	TAILQ_ENTRY(RangeItem) link;	/* ranges of the slot, or retired ones */
+	WatchItem item; /* first */
+	uint32_t slot;
+	uint64_t epoch;				 /* retired if not that of the slot */
+	TAILQ_ENTRY(RangeItem) link; /* ranges of the slot, or retired ones */
 } RangeItem;
 
 typedef struct SlotRanges
 {
-	uint64_t	generation;		/* of the backend that owns them */
-	uint64_t	epoch;			/* counts calls of drop_slot() */
+	uint64_t generation; /* of the backend that owns them */
+	uint64_t epoch;		 /* counts calls of drop_slot() */
 	TAILQ_HEAD(, RangeItem) items;
-	uint64_t	n;
-	size_t		bytes;
-	bool		is_all;
-	uint64_t	told;			/* the last registry_notify() that woke it */
-	uint64_t	matched;		/* position of the last version in its ranges */
-	uint32_t	nmatches;		/* ranges that hold that version's key */
+	uint64_t n;
+	size_t bytes;
+	bool is_all;
+	uint64_t told;	   /* the last registry_notify() that woke it */
+	uint64_t matched;  /* position of the last version in its ranges */
+	uint32_t nmatches; /* ranges that hold that version's key */
 } SlotRanges;
 
 /* the search for the ranges that contain the keys of new versions */
 typedef struct Search
 {
-	uint64_t	position;
-	uint64_t	match_steps;	/* for each range that holds this key */
-	uint64_t	steps;
-	int			overflow_slot;	/* beyond SLOT_MAX_MATCHES; -1: none */
-	bool		is_over;
+	uint64_t position;
+	uint64_t match_steps; /* for each range that holds this key */
+	uint64_t steps;
+	int overflow_slot; /* beyond SLOT_MAX_MATCHES; -1: none */
+	bool is_over;
 } Search;
 
 static struct
 {
-	WatchTree	tree;
+	WatchTree tree;
 	SlotRanges *slots;
-	uint32_t	nslots;
-	uint64_t	nranges;		/* without the retired ones */
+	uint32_t nslots;
+	uint64_t nranges; /* without the retired ones */
 	TAILQ_HEAD(, RangeItem) retired;
-	uint64_t	notified;		/* position */
-	uint64_t	auth_stamp;
-	uint64_t	notification;			/* counts notifications */
-	bool		has_told;
-	int64_t		swept_ms;
-	int64_t		removal_revision;	/* that a compaction waits for; 0: none */
-	int64_t		removal_deadline_ms;		/* when the compaction stops waiting */
+	uint64_t notified; /* position */
+	uint64_t auth_stamp;
+	uint64_t notification; /* counts notifications */
+	bool has_told;
+	int64_t swept_ms;
+	int64_t removal_revision;	 /* that a compaction waits for; 0: none */
+	int64_t removal_deadline_ms; /* when the compaction stops waiting */
 } registry;
 
 static bool get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range);
@@ -133,7 +135,7 @@ registry_put_op(Buf *out, RegistryOpKind kind, const KeyRange *range)
 static bool
 get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range)
 {
-	uint8_t		byte;
+	uint8_t byte;
 
 	*range = (KeyRange) {.kind = KEYRANGE_FROM};
 	if (!cursor_get_u8(cur, &byte) || byte < REGISTRY_ADD ||
@@ -181,9 +183,9 @@ registry_fini(void)
 bool
 registry_take(uint32_t slot, uint64_t generation, Bytes ops)
 {
-	Cursor		cur = cursor_make(ops);
+	Cursor cur = cursor_make(ops);
 	RegistryOpKind kind;
-	KeyRange	range;
+	KeyRange range;
 
 	follow_generation(slot, generation);
 	while (cursor_left(&cur) > 0)
@@ -203,7 +205,7 @@ registry_take(uint32_t slot, uint64_t generation, Bytes ops)
 bool
 registry_notify(const StoreVersion *v)
 {
-	uint64_t	position = registry.notified;
+	uint64_t position = registry.notified;
 
 	Assert(position <= v->log.end);
 	registry.notification++;
@@ -234,9 +236,9 @@ bool
 registry_allows_removal(int64_t revision)
 {
 	const VersionLog *log = &store_draft()->log;
-	uint64_t	position = vlog_seek(log, revision);
-	int64_t		now_ms = clock_monotonic_ms();
-	bool		is_open = true;
+	uint64_t position = vlog_seek(log, revision);
+	int64_t now_ms = clock_monotonic_ms();
+	bool is_open = true;
 
 	if (revision != registry.removal_revision)
 	{
@@ -248,7 +250,7 @@ registry_allows_removal(int64_t revision)
 	}
 	for (uint32_t i = 0; i < registry.nslots && is_open; i++)
 		is_open = registry.slots[i].n == 0 || !is_alive(i) ||
-			atomic_load(&control_slot((int) i)->watch_read) >= position;
+				  atomic_load(&control_slot((int) i)->watch_read) >= position;
 	return is_open || now_ms >= registry.removal_deadline_ms;
 }
 
@@ -290,8 +292,8 @@ static void
 add(uint32_t slot, const KeyRange *range)
 {
 	SlotRanges *ranges = &registry.slots[slot];
-	size_t		bytes = sizeof(RangeItem) + watchtree_range_bytes(range);
-	RangeItem  *item;
+	size_t bytes = sizeof(RangeItem) + watchtree_range_bytes(range);
+	RangeItem *item;
 
 	if (ranges->is_all)
 		return;
@@ -317,14 +319,15 @@ add(uint32_t slot, const KeyRange *range)
 static void
 remove_range(uint32_t slot, const KeyRange *range)
 {
-	WatchNode  *node = watchtree_lookup(&registry.tree, range);
-	WatchItem  *item;
+	WatchNode *node = watchtree_lookup(&registry.tree, range);
+	WatchItem *item;
 
 	if (node == NULL || registry.slots[slot].is_all)
 		return;
-	LIST_FOREACH(item, &node->items, link)
+	LIST_FOREACH (item, &node->items, link)
 	{
-		if (((RangeItem *) item)->slot == slot && !is_retired((RangeItem *) item))
+		if (((RangeItem *) item)->slot == slot &&
+			!is_retired((RangeItem *) item))
 		{
 			drop((RangeItem *) item);
 			return;
@@ -336,8 +339,8 @@ remove_range(uint32_t slot, const KeyRange *range)
 static void
 take_all(uint32_t slot)
 {
-	KeyRange	all = {.kind = KEYRANGE_FROM};
-	uint64_t	generation = registry.slots[slot].generation;
+	KeyRange all = {.kind = KEYRANGE_FROM};
+	uint64_t generation = registry.slots[slot].generation;
 
 	if (registry.slots[slot].is_all)
 		return;
@@ -378,8 +381,8 @@ drop_slot(uint32_t slot)
 static bool
 free_retired(size_t bytes)
 {
-	RangeItem  *item;
-	size_t		freed = 0;
+	RangeItem *item;
+	size_t freed = 0;
 
 	while ((item = TAILQ_FIRST(&registry.retired)) != NULL && freed < bytes)
 	{
@@ -393,7 +396,8 @@ free_retired(size_t bytes)
 static size_t
 item_destroy(RangeItem *item)
 {
-	size_t		bytes = sizeof(*item) + watchtree_range_bytes(&item->item.node->range);
+	size_t bytes =
+		sizeof(*item) + watchtree_range_bytes(&item->item.node->range);
 
 	(void) watchtree_remove(&registry.tree, &item->item);
 	free(item);
@@ -411,8 +415,7 @@ static bool
 is_alive(uint32_t slot)
 {
 	Assert(slot < registry.nslots);
-	return control_generation((int) slot) ==
-		registry.slots[slot].generation;
+	return control_generation((int) slot) == registry.slots[slot].generation;
 }
 
 /* ---- notifying ---- */
@@ -420,17 +423,17 @@ is_alive(uint32_t slot)
 /*
  * Tell of all versions from this position on.  One client can make each key
  * match thousands of ranges, while all writers wait.  So after NOTIFY_MAX_STEPS
- * the backends search the remaining versions themselves.  The same happens when a
- * backend exceeds SLOT_MAX_MATCHES, which it can do only once.
+ * the backends search the remaining versions themselves.  The same happens when
+ * a backend exceeds SLOT_MAX_MATCHES, which it can do only once.
  */
 static void
 tell_from(const VersionLog *log, uint64_t position)
 {
-	Search		search = {.overflow_slot = -1};
+	Search search = {.overflow_slot = -1};
 
 	for (; position < log->end && !search.is_over; position++)
 	{
-		Bytes		key = kvversion_key(vlog_get(log, position));
+		Bytes key = kvversion_key(vlog_get(log, position));
 
 		search.position = position;
 		search.match_steps = 1 + key.len / KEY_BYTES_PER_STEP;
@@ -446,8 +449,8 @@ tell_from(const VersionLog *log, uint64_t position)
 static void
 tell_item(WatchItem *item, void *arg)
 {
-	Search	   *search = arg;
-	uint32_t	slot = ((RangeItem *) item)->slot;
+	Search *search = arg;
+	uint32_t slot = ((RangeItem *) item)->slot;
 	SlotRanges *ranges = &registry.slots[slot];
 
 	search->steps += search->match_steps;
@@ -473,8 +476,8 @@ tell_item(WatchItem *item, void *arg)
 static void
 tell(uint32_t slot, uint64_t position)
 {
-	ProcSlot   *proc = control_slot((int) slot);
-	uint64_t	nothing = 0;
+	ProcSlot *proc = control_slot((int) slot);
+	uint64_t nothing = 0;
 
 	Assert(slot < registry.nslots);
 	if (registry.slots[slot].told == registry.notification)

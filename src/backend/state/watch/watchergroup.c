@@ -1,13 +1,13 @@
 /*
  * watchergroup.c
- *	  The watches of a backend: reads the version log and calls their callbacks.
+ *    The watches of a backend: reads the version log and calls their callbacks.
  *
  * The event loop calls watch_work().  An iteration pins one StoreVersion and
  * has three steps:
  *
- *	check_permissions	if permissions have changed, check each watch again
- *	follow				read the new part of the log for synced watches
- *	catch_up			read a limited part for the watches that are behind
+ *  check_permissions   if permissions have changed, check each watch again
+ *  follow              read the new part of the log for synced watches
+ *  catch_up            read a limited part for the watches that are behind
  *
  * A synced watch has read everything up to the last iteration.  All synced
  * watches share one position (group.synced), so a watch whose keys do not
@@ -72,32 +72,31 @@
 typedef struct OpsRecord
 {
 	TAILQ_ENTRY(OpsRecord) link;
-	Buf			ops;			/* heap */
-	uint64_t	last_op;
+	Buf ops; /* heap */
+	uint64_t last_op;
 } OpsRecord;
 
 typedef TAILQ_HEAD(OpsQueue, OpsRecord) OpsQueue;
 
 static struct
 {
-	WatchTree	tree;
+	WatchTree tree;
 	LIST_HEAD(, Watch) all;
 	TAILQ_HEAD(, Watch) behind;
 	LIST_HEAD(, Watch) touched; /* those with a batch in this scan */
-	bool		is_following;	/* true: scan for synced watches; false: for
-								 * those behind */
-	uint32_t	nscanning;		/* how many watches behind the scan still
-								 * reads for */
-	Watch	   *cursor;			/* next watch of check_permissions(); see watch_stop() */
-	void		(*iteration_end) (const StoreVersion *v);
-	MemContext *scratch;		/* batches of a scan */
-	size_t		batch_bytes;
+	bool is_following; /* true: scan for synced watches; false: for those behind
+						*/
+	uint32_t nscanning; /* how many watches behind the scan still reads for */
+	Watch *cursor; /* next watch of check_permissions(); see watch_stop() */
+	void (*iteration_end)(const StoreVersion *v);
+	MemContext *scratch; /* batches of a scan */
+	size_t batch_bytes;
 
-	uint64_t	synced;			/* synced watches have read up to here */
-	int64_t		revision;		/* of the last iteration's version */
-	uint64_t	auth_stamp;		/* for which permissions were last checked */
-	uint64_t	nperm_changes;	/* the same */
-	bool		is_due;
+	uint64_t synced;		/* synced watches have read up to here */
+	int64_t revision;		/* of the last iteration's version */
+	uint64_t auth_stamp;	/* for which permissions were last checked */
+	uint64_t nperm_changes; /* the same */
+	bool is_due;
 
 	/*
 	 * Registration: records that are not yet sent.  Operations are
@@ -105,13 +104,13 @@ static struct
 	 * of the operation that added it (WatchNode.tag), or of the one that added
 	 * all keys (all_op).
 	 */
-	OpsQueue	records;
-	uint32_t	nrecords;
-	uint64_t	next_op;		/* number of the next; from 1 */
-	uint64_t	sent;			/* of the last one in the ring */
-	uint64_t	confirmed;
-	uint64_t	all_op;			/* of REGISTRY_ALL; 0: none */
-	bool		is_sending;
+	OpsQueue records;
+	uint32_t nrecords;
+	uint64_t next_op; /* number of the next; from 1 */
+	uint64_t sent;	  /* of the last one in the ring */
+	uint64_t confirmed;
+	uint64_t all_op; /* of REGISTRY_ALL; 0: none */
+	bool is_sending;
 } group = {
 	.behind = TAILQ_HEAD_INITIALIZER(group.behind),
 	.records = TAILQ_HEAD_INITIALIZER(group.records),
@@ -141,7 +140,7 @@ static void send_ops(void);
 
 typedef struct ScanAt
 {
-	uint64_t	position;
+	uint64_t position;
 	const KvVersion *kv;
 } ScanAt;
 
@@ -184,7 +183,7 @@ watch_start(Watch *watch, const StoreVersion *v)
 void
 watch_stop(Watch *watch)
 {
-	KeyRange	range = watch->range;
+	KeyRange range = watch->range;
 
 	if (!watch_is_started(watch))
 		return;
@@ -200,9 +199,9 @@ watch_stop(Watch *watch)
 void
 watch_go_on(const void *owner)
 {
-	Watch	   *watch;
+	Watch *watch;
 
-	TAILQ_FOREACH(watch, &group.behind, behind_link)
+	TAILQ_FOREACH (watch, &group.behind, behind_link)
 	{
 		if (watch->owner != owner || !watch->is_stalled)
 			continue;
@@ -224,7 +223,7 @@ watch_request_iteration(void)
 }
 
 void
-watch_set_iteration_end(void (*fn) (const StoreVersion *v))
+watch_set_iteration_end(void (*fn)(const StoreVersion *v))
 {
 	Assert(group.iteration_end == NULL || group.iteration_end == fn);
 	group.iteration_end = fn;
@@ -243,8 +242,8 @@ watch_is_due(void)
 void
 watch_work(void)
 {
-	uint64_t	notified = atomic_load(&raftstatus_get()->watch_notified);
-	uint64_t	woken = 0;
+	uint64_t notified = atomic_load(&raftstatus_get()->watch_notified);
+	uint64_t woken = 0;
 	const StoreVersion *v;
 
 	/* try again what did not fit into the ring */
@@ -314,14 +313,15 @@ watch_forget_all(void)
 static void
 check_permissions(const StoreVersion *v)
 {
-	if (store_auth_stamp(v) == group.auth_stamp && v->nperm_changes == group.nperm_changes)
+	if (store_auth_stamp(v) == group.auth_stamp &&
+		v->nperm_changes == group.nperm_changes)
 		return;
 	group.auth_stamp = store_auth_stamp(v);
 	group.nperm_changes = v->nperm_changes;
 	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)
 	{
-		Watch	   *watch = group.cursor;
-		ErrCode		error = ERR_NONE;
+		Watch *watch = group.cursor;
+		ErrCode error = ERR_NONE;
 
 		group.cursor = LIST_NEXT(watch, link);
 		if (watch->ops->authorize != NULL)
@@ -339,7 +339,7 @@ check_permissions(const StoreVersion *v)
 static void
 follow(const StoreVersion *v, uint64_t woken, uint64_t notified)
 {
-	uint64_t	from = woken != 0 ? woken - 1 : notified;
+	uint64_t from = woken != 0 ? woken - 1 : notified;
 
 	if (from < group.synced)
 		from = group.synced;
@@ -364,12 +364,12 @@ follow(const StoreVersion *v, uint64_t woken, uint64_t notified)
 static void
 catch_up(const StoreVersion *v)
 {
-	uint64_t	budget = CATCH_UP_VERSIONS;
-	Watch	   *leader;
+	uint64_t budget = CATCH_UP_VERSIONS;
+	Watch *leader;
 
 	for (;;)
 	{
-		TAILQ_FOREACH(leader, &group.behind, behind_link)
+		TAILQ_FOREACH (leader, &group.behind, behind_link)
 			if (is_eligible(leader))
 				break;
 		if (leader == NULL)
@@ -390,10 +390,10 @@ catch_up(const StoreVersion *v)
 static bool
 catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
 {
-	uint64_t	from;
-	uint64_t	to = v->log.end;
-	Watch	   *w;
-	Watch	   *next;
+	uint64_t from;
+	uint64_t to = v->log.end;
+	Watch *w;
+	Watch *next;
 
 	Assert(leader->is_behind);
 	/*
@@ -415,15 +415,15 @@ catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
 		to = from + *budget;
 		while (to > from && to < v->log.end &&
 			   vlog_get(&v->log, to)->mod_revision ==
-			   vlog_get(&v->log, to - 1)->mod_revision)
+				   vlog_get(&v->log, to - 1)->mod_revision)
 			to++;
 	}
 	*budget -= to - from < *budget ? to - from : *budget;
 	Assert(group.nscanning == 0);
-	TAILQ_FOREACH(w, &group.behind, behind_link)
+	TAILQ_FOREACH (w, &group.behind, behind_link)
 	{
 		w->is_scanning = w->position >= from && w->position <= to &&
-			!w->is_lost && is_eligible(w);
+						 !w->is_lost && is_eligible(w);
 		group.nscanning += w->is_scanning;
 	}
 	scan(v, from, to);
@@ -449,8 +449,8 @@ catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
 static void
 scan(const StoreVersion *v, uint64_t from, uint64_t to)
 {
-	ScanAt		at;
-	int64_t		revision = 0;
+	ScanAt at;
+	int64_t revision = 0;
 
 	Assert(from <= to && to <= v->log.end);
 	Assert(LIST_EMPTY(&group.touched));
@@ -478,7 +478,7 @@ scan(const StoreVersion *v, uint64_t from, uint64_t to)
 static void
 note(WatchItem *item, void *arg)
 {
-	Watch	   *watch = (Watch *) ((char *) item - offsetof(Watch, item));
+	Watch *watch = (Watch *) ((char *) item - offsetof(Watch, item));
 	const ScanAt *at = arg;
 
 	if (group.is_following == watch->is_behind)
@@ -496,8 +496,8 @@ note(WatchItem *item, void *arg)
 	array_reserve(group.scratch, watch->batch, watch->batch_cap,
 				  watch->nbatch + 1);
 	watch->batch[watch->nbatch++] = at->kv;
-	group.batch_bytes += BATCH_EVENT_BYTES + at->kv->item.key_len +
-		at->kv->value_len;
+	group.batch_bytes +=
+		BATCH_EVENT_BYTES + at->kv->item.key_len + at->kv->value_len;
 }
 
 /*
@@ -518,7 +518,7 @@ static void
 tell(Watch *watch, const StoreVersion *v)
 {
 	const KvVersion **batch = watch->batch;
-	size_t		n = watch->nbatch;
+	size_t n = watch->nbatch;
 
 	Assert(n > 0);
 	untouch(watch);
@@ -583,9 +583,9 @@ leave_behind(Watch *watch)
 static void
 all_fall_behind(uint64_t position)
 {
-	Watch	   *watch;
+	Watch *watch;
 
-	LIST_FOREACH(watch, &group.all, link)
+	LIST_FOREACH (watch, &group.all, link)
 		if (!watch->is_behind)
 			fall_behind(watch, position);
 	group.is_due = true;
@@ -608,10 +608,10 @@ untouch(Watch *watch)
 static void
 tell_how_far(void)
 {
-	uint64_t	position = group.synced;
-	Watch	   *watch;
+	uint64_t position = group.synced;
+	Watch *watch;
 
-	TAILQ_FOREACH(watch, &group.behind, behind_link)
+	TAILQ_FOREACH (watch, &group.behind, behind_link)
 		if (watch->position < position)
 			position = watch->position;
 	atomic_store(&control_self()->watch_read, position);
@@ -633,7 +633,7 @@ is_registered(const WatchNode *node)
 static void
 add_op(RegistryOpKind kind, const KeyRange *range)
 {
-	OpsRecord  *record = TAILQ_LAST(&group.records, OpsQueue);
+	OpsRecord *record = TAILQ_LAST(&group.records, OpsQueue);
 
 	group.next_op++;
 	if (group.all_op != 0)
@@ -659,7 +659,7 @@ add_op(RegistryOpKind kind, const KeyRange *range)
 static void
 drop_first_record(void)
 {
-	OpsRecord  *record = TAILQ_FIRST(&group.records);
+	OpsRecord *record = TAILQ_FIRST(&group.records);
 
 	Assert(record != NULL && group.nrecords > 0);
 	TAILQ_REMOVE(&group.records, record, link);
@@ -675,7 +675,7 @@ drop_first_record(void)
 static void
 send_ops(void)
 {
-	OpsRecord  *record = TAILQ_FIRST(&group.records);
+	OpsRecord *record = TAILQ_FIRST(&group.records);
 
 	if (group.is_sending || record == NULL ||
 		!ring_submit(SUBMIT_WATCH, WATCH_RING_ID, buf_bytes(&record->ops)))

@@ -1,6 +1,6 @@
 /*
  * watchtree.c
- *	  Interval tree in private memory: which ranges hold this key?
+ *    Interval tree in private memory: which ranges hold this key?
  *
  * A treap is a search tree by range and a heap by random priority.  So it is
  * balanced whatever ranges clients choose.  Each node points to the range in
@@ -16,8 +16,8 @@
 /* this layer and below */
 #include "state/watch/watchtree.h"
 
-static int	range_compare(const KeyRange *a, const KeyRange *b);
-static int	end_compare(const KeyRange *a, const KeyRange *b);
+static int range_compare(const KeyRange *a, const KeyRange *b);
+static int end_compare(const KeyRange *a, const KeyRange *b);
 static WatchNode *node_create(WatchTree *tree, const KeyRange *range);
 static void node_update(WatchNode *node);
 static WatchNode *node_insert(WatchNode *root, WatchNode *node);
@@ -33,8 +33,8 @@ static const char *check(const WatchNode *node, const KeyRange **before,
 bool
 watchtree_add(WatchTree *tree, const KeyRange *range, WatchItem *item)
 {
-	WatchNode  *node = watchtree_lookup(tree, range);
-	bool		is_new = node == NULL;
+	WatchNode *node = watchtree_lookup(tree, range);
+	bool is_new = node == NULL;
 
 	Assert(item->node == NULL);
 	Assert(!keyrange_is_empty(range));
@@ -52,7 +52,7 @@ watchtree_add(WatchTree *tree, const KeyRange *range, WatchItem *item)
 bool
 watchtree_remove(WatchTree *tree, WatchItem *item)
 {
-	WatchNode  *node = item->node;
+	WatchNode *node = item->node;
 
 	Assert(node != NULL && tree->nnodes > 0);
 	LIST_REMOVE(item, link);
@@ -68,11 +68,11 @@ watchtree_remove(WatchTree *tree, WatchItem *item)
 WatchNode *
 watchtree_lookup(const WatchTree *tree, const KeyRange *range)
 {
-	WatchNode  *node = tree->root;
+	WatchNode *node = tree->root;
 
 	while (node != NULL)
 	{
-		int			cmp = range_compare(range, &node->range);
+		int cmp = range_compare(range, &node->range);
 
 		if (cmp == 0)
 			return node;
@@ -84,7 +84,7 @@ watchtree_lookup(const WatchTree *tree, const KeyRange *range)
 void
 watchtree_find(const WatchTree *tree, Bytes key, WatchTreeFn fn, void *arg)
 {
-	const bool	never = false;
+	const bool never = false;
 
 	find(tree->root, key, fn, arg, &never);
 }
@@ -100,7 +100,7 @@ const char *
 watchtree_check(const WatchTree *tree)
 {
 	const KeyRange *before = NULL;
-	uint64_t	n = 0;
+	uint64_t n = 0;
 	const char *fault = check(tree->root, &before, &n);
 
 	if (fault == NULL && n != tree->nnodes)
@@ -114,7 +114,7 @@ watchtree_check(const WatchTree *tree)
 static int
 range_compare(const KeyRange *a, const KeyRange *b)
 {
-	int			cmp = bytes_compare(a->begin, b->begin);
+	int cmp = bytes_compare(a->begin, b->begin);
 
 	if (cmp != 0)
 		return cmp;
@@ -131,7 +131,7 @@ end_compare(const KeyRange *a, const KeyRange *b)
 		return (a->kind == KEYRANGE_FROM) - (b->kind == KEYRANGE_FROM);
 	if (a->kind == b->kind)
 		return a->kind == KEYRANGE_POINT ? bytes_compare(a->begin, b->begin) :
-			bytes_compare(a->end, b->end);
+										   bytes_compare(a->end, b->end);
 	if (a->kind == KEYRANGE_SPAN)
 		return bytes_compare(a->end, b->begin) > 0 ? 1 : -1;
 	return -end_compare(b, a);
@@ -143,8 +143,8 @@ end_compare(const KeyRange *a, const KeyRange *b)
 static WatchNode *
 node_create(WatchTree *tree, const KeyRange *range)
 {
-	WatchNode  *node = xmalloc(watchtree_range_bytes(range));
-	uint8_t    *bytes = (uint8_t *) (node + 1);
+	WatchNode *node = xmalloc(watchtree_range_bytes(range));
+	uint8_t *bytes = (uint8_t *) (node + 1);
 
 	*node = (WatchNode) {.range = {.kind = range->kind}};
 	if (range->begin.len > 0)
@@ -258,7 +258,7 @@ static void
 find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg,
 	 const bool *is_over)
 {
-	WatchItem  *item;
+	WatchItem *item;
 
 	while (node != NULL && !keyrange_is_past(&node->farthest->range, key))
 	{
@@ -266,7 +266,7 @@ find(const WatchNode *node, Bytes key, WatchTreeFn fn, void *arg,
 		if (*is_over || bytes_compare(node->range.begin, key) > 0)
 			return;
 		if (!keyrange_is_past(&node->range, key))
-			LIST_FOREACH(item, &node->items, link)
+			LIST_FOREACH (item, &node->items, link)
 				fn(item, arg);
 		node = node->right;
 	}
@@ -277,7 +277,7 @@ static const char *
 check(const WatchNode *node, const KeyRange **before, uint64_t *n)
 {
 	const char *fault;
-	WatchNode	again;
+	WatchNode again;
 
 	if (node == NULL)
 		return NULL;

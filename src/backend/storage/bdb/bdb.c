@@ -1,16 +1,16 @@
 /*
  * bdb.c
- *	  The tables on Berkeley DB 5.3: TableOps over one private environment.
+ *    The tables on Berkeley DB 5.3: TableOps over one private environment.
  *
  * Why these settings (measured; doc/reference/storage.md 1 and 2):
- *	DB_PRIVATE, no lock subsystem	one process, one writing thread
- *	DB_LOG_ZERO, 16 MB log files	no change of extents at a flush; the zeroing
- *									of a new file stalls 9 to 15 ms
- *	64 MB cache, 16 KB pages		without a key index on disk the cache hardly
- *									matters
- *	DB_CHKSUM						a flipped bit is an error instead of a value
- *	DB_AUTO_COMMIT nowhere			each change is in the transaction that also
- *									carries the applied index
+ *  DB_PRIVATE, no lock subsystem   one process, one writing thread
+ *  DB_LOG_ZERO, 16 MB log files    no change of extents at a flush; the zeroing
+ *                                  of a new file stalls 9 to 15 ms
+ *  64 MB cache, 16 KB pages        without a key index on disk the cache hardly
+ *                                  matters
+ *  DB_CHKSUM                       a flipped bit is an error instead of a value
+ *  DB_AUTO_COMMIT nowhere          each change is in the transaction that also
+ *                                  carries the applied index
  *
  * Commits use DB_TXN_NOSYNC.  After a crash the tables hold all transactions up
  * to some commit and none after it; the raft log has the rest.  A checkpoint
@@ -62,49 +62,47 @@ const char *
 __tsan_default_suppressions(void)
 {
 	return "deadlock:libdb-5.3.so\nmutex:libdb-5.3.so\n"
-		"called_from_lib:libdb-5.3.so\n";
+		   "called_from_lib:libdb-5.3.so\n";
 }
 #endif
 
 struct TableEnv
 {
-	DB_ENV	   *env;
-	DB		   *tables[TABLE_COUNT];
-	DB_TXN	   *txn;			/* the running one, or NULL */
-	char		dir[PATH_MAX];
+	DB_ENV *env;
+	DB *tables[TABLE_COUNT];
+	DB_TXN *txn; /* the running one, or NULL */
+	char dir[PATH_MAX];
 };
 
 /* the last errno that the library has reported; 0: none */
 static _Atomic int system_error;
 
-static int	bdb_open(const char *dir, bool create, TableEnv **result);
+static int bdb_open(const char *dir, bool create, TableEnv **result);
 static void bdb_close(TableEnv *env);
-static int	bdb_txn_begin(TableEnv *env);
-static int	bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value);
-static int	bdb_remove(TableEnv *env, TableId table, Bytes key);
-static int	bdb_commit(TableEnv *env);
+static int bdb_txn_begin(TableEnv *env);
+static int bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value);
+static int bdb_remove(TableEnv *env, TableId table, Bytes key);
+static int bdb_commit(TableEnv *env);
 static void bdb_abort(TableEnv *env);
-static int	bdb_checkpoint(TableEnv *env);
-static int	bdb_compact(TableEnv *env, TableId table, Buf *from);
-static int	find_stop(DB *db, const Buf *from, Buf *stop);
-static int	bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out,
-					bool *found);
-static int	bdb_scan(TableEnv *env, TableId table,
-					 bool (*fn) (void *arg, Bytes key, Bytes value),
-					 void *arg);
+static int bdb_checkpoint(TableEnv *env);
+static int bdb_compact(TableEnv *env, TableId table, Buf *from);
+static int find_stop(DB *db, const Buf *from, Buf *stop);
+static int bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out,
+				   bool *found);
+static int bdb_scan(TableEnv *env, TableId table,
+					bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
 static uint64_t bdb_size_bytes(TableEnv *env);
 static const char *bdb_text(TableEnv *env, int code);
 
-static int	find_tables(const char *dir);
-static int	environment_recover(TableEnv *env);
-static int	environment_open(TableEnv *env, uint32_t flags);
-static int	tables_open(TableEnv *env, bool create);
-static int	table_open(TableEnv *env, TableId table, bool create);
-static int	sync_dir(const char *dir);
-static int	scan_bulk(DBC *cursor, DBT *key, DBT *data,
-					  bool (*fn) (void *arg, Bytes key, Bytes value),
-					  void *arg);
-static DBT	dbt_make(Bytes b);
+static int find_tables(const char *dir);
+static int environment_recover(TableEnv *env);
+static int environment_open(TableEnv *env, uint32_t flags);
+static int tables_open(TableEnv *env, bool create);
+static int table_open(TableEnv *env, TableId table, bool create);
+static int sync_dir(const char *dir);
+static int scan_bulk(DBC *cursor, DBT *key, DBT *data,
+					 bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
+static DBT dbt_make(Bytes b);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
 static void on_message(const DB_ENV *env, const char *text);
 
@@ -127,9 +125,9 @@ const TableOps bdb_table_ops = {
 int
 table_verify(const char *dir, TableId table)
 {
-	char		path[PATH_MAX + 64];
-	DB		   *db;
-	int			rc = db_create(&db, NULL, 0);
+	char path[PATH_MAX + 64];
+	DB *db;
+	int rc = db_create(&db, NULL, 0);
 
 	if (rc != 0)
 		return rc;
@@ -146,8 +144,8 @@ table_verify(const char *dir, TableId table)
 static int
 bdb_open(const char *dir, bool create, TableEnv **result)
 {
-	TableEnv   *env;
-	int			rc;
+	TableEnv *env;
+	int rc;
 
 	*result = NULL;
 	if (strlen(dir) >= sizeof(env->dir))
@@ -220,9 +218,9 @@ bdb_txn_begin(TableEnv *env)
 static int
 bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 {
-	DB		   *db = env->tables[table];
-	DBT			k = dbt_make(key);
-	DBT			v = dbt_make(value);
+	DB *db = env->tables[table];
+	DBT k = dbt_make(key);
+	DBT v = dbt_make(value);
 
 	Assert(env->txn != NULL);
 	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
@@ -234,9 +232,9 @@ bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 static int
 bdb_remove(TableEnv *env, TableId table, Bytes key)
 {
-	DB		   *db = env->tables[table];
-	DBT			k = dbt_make(key);
-	int			rc;
+	DB *db = env->tables[table];
+	DBT k = dbt_make(key);
+	int rc;
 
 	Assert(env->txn != NULL);
 	rc = db->del(db, env->txn, &k, 0);
@@ -250,7 +248,7 @@ bdb_remove(TableEnv *env, TableId table, Bytes key)
 static int
 bdb_commit(TableEnv *env)
 {
-	DB_TXN	   *txn = env->txn;
+	DB_TXN *txn = env->txn;
 
 	Assert(txn != NULL);
 	/* commit() frees the handle even if it fails */
@@ -261,7 +259,7 @@ bdb_commit(TableEnv *env)
 static void
 bdb_abort(TableEnv *env)
 {
-	DB_TXN	   *txn = env->txn;
+	DB_TXN *txn = env->txn;
 
 	env->txn = NULL;
 	if (txn != NULL)
@@ -271,7 +269,7 @@ bdb_abort(TableEnv *env)
 static int
 bdb_checkpoint(TableEnv *env)
 {
-	int			rc = env->env->txn_checkpoint(env->env, 0, 0, 0);
+	int rc = env->env->txn_checkpoint(env->env, 0, 0, 0);
 
 	if (rc == 0)
 		rc = INJECTION_POINT("bdb-checkpointed");
@@ -286,12 +284,12 @@ bdb_checkpoint(TableEnv *env)
 static int
 bdb_compact(TableEnv *env, TableId table, Buf *from)
 {
-	DB		   *db = env->tables[table];
-	DB_COMPACT	compact = {0};
-	DBT			start = dbt_make(buf_bytes(from));
-	DBT			end;
-	Buf			stop;
-	int			rc;
+	DB *db = env->tables[table];
+	DB_COMPACT compact = {0};
+	DBT start = dbt_make(buf_bytes(from));
+	DBT end;
+	Buf stop;
+	int rc;
 
 	buf_init(&stop, NULL);
 	rc = find_stop(db, from, &stop);
@@ -319,10 +317,10 @@ bdb_compact(TableEnv *env, TableId table, Buf *from)
 static int
 find_stop(DB *db, const Buf *from, Buf *stop)
 {
-	DBT			key = {.flags = DB_DBT_REALLOC};
-	DBT			none = {.flags = DB_DBT_PARTIAL | DB_DBT_USERMEM};
-	DBC		   *cursor;
-	int			rc = db->cursor(db, NULL, &cursor, 0);
+	DBT key = {.flags = DB_DBT_REALLOC};
+	DBT none = {.flags = DB_DBT_PARTIAL | DB_DBT_USERMEM};
+	DBC *cursor;
+	int rc = db->cursor(db, NULL, &cursor, 0);
 
 	if (rc != 0)
 		return rc;
@@ -330,8 +328,8 @@ find_stop(DB *db, const Buf *from, Buf *stop)
 	key.size = (uint32_t) from->len;
 	if (from->len > 0)
 		memcpy(key.data, from->data, from->len);
-	rc = cursor->get(cursor, &key, &none, from->len > 0 ? DB_SET_RANGE :
-					 DB_FIRST);
+	rc = cursor->get(cursor, &key, &none,
+					 from->len > 0 ? DB_SET_RANGE : DB_FIRST);
 	for (int n = 0; rc == 0 && n < COMPACT_RECORDS; n++)
 		rc = cursor->get(cursor, &key, &none, DB_NEXT);
 	if (rc == 0)
@@ -345,10 +343,10 @@ find_stop(DB *db, const Buf *from, Buf *stop)
 static int
 bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 {
-	DB		   *db = env->tables[table];
-	DBT			k = dbt_make(key);
-	DBT			v = {.flags = DB_DBT_MALLOC};
-	int			rc = db->get(db, NULL, &k, &v, 0);
+	DB *db = env->tables[table];
+	DBT k = dbt_make(key);
+	DBT v = {.flags = DB_DBT_MALLOC};
+	int rc = db->get(db, NULL, &k, &v, 0);
 
 	*found = rc == 0;
 	if (rc == DB_NOTFOUND)
@@ -370,14 +368,14 @@ bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
  */
 static int
 bdb_scan(TableEnv *env, TableId table,
-		 bool (*fn) (void *arg, Bytes key, Bytes value), void *arg)
+		 bool (*fn)(void *arg, Bytes key, Bytes value), void *arg)
 {
-	DB		   *db = env->tables[table];
-	DBC		   *cursor;
-	DBT			key = {.flags = DB_DBT_REALLOC};
-	DBT			data = {.flags = DB_DBT_USERMEM, .ulen = SCAN_BYTES};
-	uint64_t	blank_reads = doublewrite_blank_reads();
-	int			rc = db->cursor(db, NULL, &cursor, DB_CURSOR_BULK);
+	DB *db = env->tables[table];
+	DBC *cursor;
+	DBT key = {.flags = DB_DBT_REALLOC};
+	DBT data = {.flags = DB_DBT_USERMEM, .ulen = SCAN_BYTES};
+	uint64_t blank_reads = doublewrite_blank_reads();
+	int rc = db->cursor(db, NULL, &cursor, DB_CURSOR_BULK);
 
 	if (rc != 0)
 		return rc;
@@ -405,9 +403,9 @@ bdb_scan(TableEnv *env, TableId table,
 static uint64_t
 bdb_size_bytes(TableEnv *env)
 {
-	DIR		   *dir = opendir(env->dir);
+	DIR *dir = opendir(env->dir);
 	struct dirent *entry;
-	uint64_t	sum = 0;
+	uint64_t sum = 0;
 
 	if (dir == NULL)
 		return 0;
@@ -434,7 +432,7 @@ bdb_text(TableEnv *env, int code)
 static int
 find_tables(const char *dir)
 {
-	char		path[PATH_MAX + 64];
+	char path[PATH_MAX + 64];
 	struct stat st;
 
 	snprintf(path, sizeof(path), "%s/%s.db", dir, table_name(TABLE_META));
@@ -442,7 +440,8 @@ find_tables(const char *dir)
 }
 
 /*
- * Open the environment with recovery, because the last process may have crashed.
+ * Open the environment with recovery, because the last process may have
+ * crashed.
  *
  * Recovery may read pages of zeros.  It rebuilds those that were never written,
  * but leaves damaged ones in the cache, where bdb_scan() would not notice them.
@@ -452,8 +451,8 @@ find_tables(const char *dir)
 static int
 environment_recover(TableEnv *env)
 {
-	uint64_t	blank_reads = doublewrite_blank_reads();
-	int			rc = environment_open(env, DB_RECOVER);
+	uint64_t blank_reads = doublewrite_blank_reads();
+	int rc = environment_open(env, DB_RECOVER);
 
 	if (rc != 0 || doublewrite_blank_reads() == blank_reads)
 		return rc;
@@ -465,8 +464,8 @@ environment_recover(TableEnv *env)
 static int
 environment_open(TableEnv *env, uint32_t flags)
 {
-	DB_ENV	   *dbenv;
-	int			rc = db_env_create(&env->env, 0);
+	DB_ENV *dbenv;
+	int rc = db_env_create(&env->env, 0);
 
 	if (rc != 0)
 	{
@@ -480,12 +479,13 @@ environment_open(TableEnv *env, uint32_t flags)
 		(rc = dbenv->set_lg_max(dbenv, LOG_FILE_BYTES)) != 0 ||
 		(rc = dbenv->set_lg_bsize(dbenv, LOG_BUFFER_BYTES)) != 0 ||
 		(rc = dbenv->set_lg_filemode(dbenv, FILE_MODE)) != 0 ||
-		(rc = dbenv->log_set_config(dbenv,
-									DB_LOG_ZERO | DB_LOG_AUTO_REMOVE, 1)) != 0)
+		(rc = dbenv->log_set_config(dbenv, DB_LOG_ZERO | DB_LOG_AUTO_REMOVE,
+									1)) != 0)
 		return rc;
 	return dbenv->open(dbenv, env->dir,
 					   DB_PRIVATE | DB_CREATE | DB_INIT_MPOOL | DB_INIT_TXN |
-					   DB_INIT_LOG | DB_THREAD | flags, FILE_MODE);
+						   DB_INIT_LOG | DB_THREAD | flags,
+					   FILE_MODE);
 }
 
 /*
@@ -494,13 +494,13 @@ environment_open(TableEnv *env, uint32_t flags)
 static int
 tables_open(TableEnv *env, bool create)
 {
-	int			rc = bdb_txn_begin(env);
+	int rc = bdb_txn_begin(env);
 
 	for (int i = 0; rc == 0 && i < TABLE_COUNT; i++)
 		rc = table_open(env, (TableId) i, create);
 	if (rc == 0)
 	{
-		DB_TXN	   *txn = env->txn;
+		DB_TXN *txn = env->txn;
 
 		env->txn = NULL;
 		return txn->commit(txn, DB_TXN_SYNC);
@@ -516,9 +516,9 @@ tables_open(TableEnv *env, bool create)
 static int
 table_open(TableEnv *env, TableId table, bool create)
 {
-	DB		   *db;
-	char		file[64];
-	int			rc = db_create(&db, env->env, 0);
+	DB *db;
+	char file[64];
+	int rc = db_create(&db, env->env, 0);
 
 	if (rc != 0)
 		return rc;
@@ -544,8 +544,8 @@ table_open(TableEnv *env, TableId table, bool create)
 static int
 sync_dir(const char *dir)
 {
-	int			fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int			rc = 0;
+	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int rc = 0;
 
 	if (fd < 0)
 		return errno;
@@ -561,16 +561,16 @@ sync_dir(const char *dir)
  */
 static int
 scan_bulk(DBC *cursor, DBT *key, DBT *data,
-		  bool (*fn) (void *arg, Bytes key, Bytes value), void *arg)
+		  bool (*fn)(void *arg, Bytes key, Bytes value), void *arg)
 {
-	void	   *run;
-	int			rc;
+	void *run;
+	int rc;
 
-	while ((rc = cursor->get(cursor, key, data,
-							 DB_NEXT | DB_MULTIPLE_KEY)) == DB_BUFFER_SMALL)
+	while ((rc = cursor->get(cursor, key, data, DB_NEXT | DB_MULTIPLE_KEY)) ==
+		   DB_BUFFER_SMALL)
 	{
 		/* the library reports the size it needs, and wants multiples of 1024 */
-		uint32_t	need = data->size > data->ulen ? data->size : data->ulen;
+		uint32_t need = data->size > data->ulen ? data->size : data->ulen;
 
 		if (need > UINT32_MAX / 2 - 1024)
 			return EFBIG;
@@ -582,10 +582,10 @@ scan_bulk(DBC *cursor, DBT *key, DBT *data,
 	DB_MULTIPLE_INIT(run, data);
 	for (;;)
 	{
-		void	   *k;
-		void	   *v;
-		size_t		klen;
-		size_t		vlen;
+		void *k;
+		void *v;
+		size_t klen;
+		size_t vlen;
 
 		DB_MULTIPLE_KEY_NEXT(run, data, k, klen, v, vlen);
 		if (run == NULL)
@@ -600,13 +600,13 @@ dbt_make(Bytes b)
 {
 	/* the library does not write to it */
 	return (DBT) {.data = (void *) (uintptr_t) b.data,
-		.size = (uint32_t) b.len};
+				  .size = (uint32_t) b.len};
 }
 
 static void
 on_error(const DB_ENV *env, const char *prefix, const char *text)
 {
-	int			error = elog_message_errno(text);
+	int error = elog_message_errno(text);
 
 	if (error != 0)
 		system_error = error;

@@ -1,6 +1,6 @@
 /*
  * bulk.c
- *	  Writes new tables in one go, without log and transactions.
+ *    Writes new tables in one go, without log and transactions.
  *
  * The persist thread writes a record four times: into a log file that was
  * zeroed before, into the file doublewrite, and into its table.  Tables that
@@ -34,25 +34,25 @@
 
 typedef struct BulkTable
 {
-	DB		   *db;
-	int			fd;				/* -1: not open */
-	size_t		unwritten_bytes;
+	DB *db;
+	int fd; /* -1: not open */
+	size_t unwritten_bytes;
 } BulkTable;
 
 struct BulkTables
 {
-	BulkTable	tables[TABLE_COUNT];
+	BulkTable tables[TABLE_COUNT];
 };
 
-static int	open_table(BulkTable *table, const char *dir, const char *name);
-static int	put_meta(void *arg, Bytes key, Bytes value);
+static int open_table(BulkTable *table, const char *dir, const char *name);
+static int put_meta(void *arg, Bytes key, Bytes value);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
 
 int
 bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 {
 	BulkTables *bulk = xcalloc(1, sizeof(*bulk));
-	int			rc = 0;
+	int rc = 0;
 
 	doublewrite_exempt_thread(true);
 	guard_exempt_thread(true);
@@ -73,11 +73,11 @@ bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 int
 bulk_put(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 {
-	BulkTable  *table = &bulk->tables[id];
+	BulkTable *table = &bulk->tables[id];
 
 	/* the library does not write to them */
-	DBT			k = {.data = (void *) (uintptr_t) key.data};
-	DBT			v = {.data = (void *) (uintptr_t) value.data};
+	DBT k = {.data = (void *) (uintptr_t) key.data};
+	DBT v = {.data = (void *) (uintptr_t) value.data};
 
 	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
 		return EFBIG;
@@ -100,11 +100,11 @@ bulk_put(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 int
 bulk_finish(BulkTables *bulk)
 {
-	int			rc = INJECTION_POINT("bulk-before-sync");
+	int rc = INJECTION_POINT("bulk-before-sync");
 
 	for (int i = 0; rc == 0 && i < TABLE_COUNT; i++)
 	{
-		BulkTable  *table = &bulk->tables[i];
+		BulkTable *table = &bulk->tables[i];
 
 		rc = table->db->sync(table->db, 0);
 		if (rc == 0 && fsync(table->fd) != 0)
@@ -120,7 +120,7 @@ bulk_close(BulkTables *bulk)
 		return;
 	for (int i = 0; i < TABLE_COUNT; i++)
 	{
-		BulkTable  *table = &bulk->tables[i];
+		BulkTable *table = &bulk->tables[i];
 
 		if (table->db != NULL)
 			(void) table->db->close(table->db, DB_NOSYNC);
@@ -136,9 +136,9 @@ bulk_close(BulkTables *bulk)
 static int
 open_table(BulkTable *table, const char *dir, const char *name)
 {
-	char		path[PATH_MAX];
-	DB		   *db;
-	int			rc;
+	char path[PATH_MAX];
+	DB *db;
+	int rc;
 
 	if (snprintf(path, sizeof(path), "%s/%s.db", dir, name) >= PATH_MAX)
 		return ENAMETOOLONG;

@@ -1,7 +1,7 @@
 /*
  * doublewrite.c
- *	  Protects the pages of the tables against writes that a power failure cuts
- *	  short.
+ *    Protects the pages of the tables against writes that a power failure cuts
+ *    short.
  *
  * Berkeley DB writes a page over its previous version, and its log has changes,
  * not whole pages.  A page has 16 KB, but a disk writes only 512 or 4096 bytes
@@ -10,10 +10,10 @@
  * and the tables cannot be opened any more.  As in InnoDB, each page is
  * therefore written twice:
  *
- *	pwrite of a page ->  pending (memory)
- *	sync of a file   ->  1. write all pending pages as one batch to the file
- *	                        "doublewrite", and sync it
- *	                     2. write each page to its table, and sync those files
+ *  pwrite of a page ->  pending (memory)
+ *  sync of a file   ->  1. write all pending pages as one batch to the file
+ *                          "doublewrite", and sync it
+ *                       2. write each page to its table, and sync those files
  *
  * At any time, a page is complete in its table or in the batch: step 1 changes
  * no table, and in step 2 the batch is durable.  The next start writes the
@@ -44,8 +44,8 @@
  *
  * The file has a fixed size and is allocated at the start, so that a full disk
  * cannot interrupt a checkpoint.  Its format (little-endian):
- *	u64 magic, u64 bytes of the body, u32 CRC32C of the body, body
- *	body, for each page: name, u64 offset, page (varint length and bytes each)
+ *  u64 magic, u64 bytes of the body, u32 CRC32C of the body, body
+ *  body, for each page: name, u64 offset, page (varint length and bytes each)
  */
 #include "server.h"
 
@@ -69,7 +69,7 @@
 /* this layer and below */
 #include "doublewrite.h"
 
-#define MAGIC 0x3157424456414c43u	/* "CLAVDBW1" */
+#define MAGIC 0x3157424456414c43u /* "CLAVDBW1" */
 #define HEADER_BYTES 20
 /* pending pages are written when they take this much, even without a sync */
 #define BATCH_BYTES ((size_t) 4 * 1024 * 1024)
@@ -85,32 +85,31 @@
 typedef struct OpenFile
 {
 	LIST_ENTRY(OpenFile) link;
-	int			fd;
-	bool		is_touched;		/* pages of this batch were written to it */
-	char		name[MAX_NAME_BYTES];
+	int fd;
+	bool is_touched; /* pages of this batch were written to it */
+	char name[MAX_NAME_BYTES];
 } OpenFile;
 
 /* No two of them overlap. */
 typedef struct PendingPage
 {
 	STAILQ_ENTRY(PendingPage) link;
-	OpenFile   *file;			/* valid: closing a file first writes its
-								 * pages */
-	off_t		offset;
-	size_t		len;
-	uint8_t		data[];
+	OpenFile *file; /* valid: closing a file first writes its pages */
+	off_t offset;
+	size_t len;
+	uint8_t data[];
 } PendingPage;
 
 static struct
 {
-	int			dir_fd;
-	int			fd;				/* of the file "doublewrite" */
-	LIST_HEAD(, OpenFile) files;	/* tables that the library has opened */
-	STAILQ_HEAD(, PendingPage) pages;	/* oldest first */
-	size_t		pending_bytes;
-	int			error;			/* the first error; no sync succeeds after it */
-	uint64_t	blank_reads;
-	bool		refuses_blanks;
+	int dir_fd;
+	int fd;							  /* of the file "doublewrite" */
+	LIST_HEAD(, OpenFile) files;	  /* tables that the library has opened */
+	STAILQ_HEAD(, PendingPage) pages; /* oldest first */
+	size_t pending_bytes;
+	int error; /* the first error; no sync succeeds after it */
+	uint64_t blank_reads;
+	bool refuses_blanks;
 } dw = {
 	.dir_fd = -1,
 	.fd = -1,
@@ -120,33 +119,31 @@ static struct
 /* the hooks pass the calls of this thread on, and do not look at dw */
 static _Thread_local bool is_exempt;
 
-static int	hook_open(const char *path, int flags,...);
-static int	hook_close(int fd);
+static int hook_open(const char *path, int flags, ...);
+static int hook_close(int fd);
 static ssize_t hook_pread(int fd, void *data, size_t n, off_t offset);
 static ssize_t hook_pwrite(int fd, const void *data, size_t n, off_t offset);
-static int	hook_fsync(int fd);
-static int	hook_ftruncate(int fd, off_t size);
+static int hook_fsync(int fd);
+static int hook_ftruncate(int fd, off_t size);
 static void set_hooks(bool ours);
-static int	open_batch_file(const char *dir);
-static int	put_back(void);
+static int open_batch_file(const char *dir);
+static int put_back(void);
 static bool put_back_page(void *arg, Bytes name, uint64_t offset, Bytes page);
 static ssize_t read_page(int fd, void *data, size_t n, off_t offset);
 static OpenFile *find_file(int fd);
 static bool is_table(const char *name);
-static PendingPage *find_overlap(const OpenFile *file, off_t offset,
-								 size_t n);
-static void add_page(OpenFile *file, const void *data, size_t n,
-					 off_t offset);
-static int	drain(void);
-static int	write_batch(void);
-static int	write_to_tables(void);
+static PendingPage *find_overlap(const OpenFile *file, off_t offset, size_t n);
+static void add_page(OpenFile *file, const void *data, size_t n, off_t offset);
+static int drain(void);
+static int write_batch(void);
+static int write_to_tables(void);
 static void forget_pages(void);
-static int	write_all(int fd, const void *data, size_t n, off_t offset);
+static int write_all(int fd, const void *data, size_t n, off_t offset);
 
 int
 doublewrite_begin(const char *dir)
 {
-	int			rc;
+	int rc;
 
 	Assert(dw.fd < 0);
 	rc = open_batch_file(dir);
@@ -165,7 +162,7 @@ doublewrite_begin(const char *dir)
 void
 doublewrite_end(void)
 {
-	OpenFile   *file;
+	OpenFile *file;
 
 	set_hooks(false);
 	/*
@@ -211,15 +208,16 @@ doublewrite_refuse_blanks(bool on)
 }
 
 bool
-doublewrite_decode(Bytes batch, bool (*fn) (void *arg, Bytes name,
-											uint64_t offset, Bytes page),
+doublewrite_decode(Bytes batch,
+				   bool (*fn)(void *arg, Bytes name, uint64_t offset,
+							  Bytes page),
 				   void *arg)
 {
-	Cursor		cur = cursor_make(batch);
-	uint64_t	magic;
-	uint64_t	body_bytes;
-	uint32_t	crc;
-	Bytes		body;
+	Cursor cur = cursor_make(batch);
+	uint64_t magic;
+	uint64_t body_bytes;
+	uint32_t crc;
+	Bytes body;
 
 	if (!cursor_get_u64(&cur, &magic) || magic != MAGIC ||
 		!cursor_get_u64(&cur, &body_bytes) || body_bytes > FILE_BYTES ||
@@ -231,9 +229,9 @@ doublewrite_decode(Bytes batch, bool (*fn) (void *arg, Bytes name,
 	cur = cursor_make(body);
 	while (cursor_left(&cur) > 0)
 	{
-		Bytes		name;
-		uint64_t	offset;
-		Bytes		page;
+		Bytes name;
+		uint64_t offset;
+		Bytes page;
 
 		if (!cursor_get_bytes(&cur, &name) || name.len == 0 ||
 			name.len >= MAX_NAME_BYTES ||
@@ -257,13 +255,13 @@ doublewrite_decode(Bytes batch, bool (*fn) (void *arg, Bytes name,
 static int
 open_batch_file(const char *dir)
 {
-	int			rc;
+	int rc;
 
 	dw.dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (dw.dir_fd < 0)
 		return errno;
-	dw.fd = openat(dw.dir_fd, DOUBLEWRITE_NAME, O_RDWR | O_CREAT | O_CLOEXEC,
-				   0600);
+	dw.fd =
+		openat(dw.dir_fd, DOUBLEWRITE_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (dw.fd < 0)
 		return errno;
 	rc = posix_fallocate(dw.fd, 0, (off_t) FILE_BYTES);
@@ -279,12 +277,12 @@ open_batch_file(const char *dir)
 static int
 put_back(void)
 {
-	uint8_t    *batch = xmalloc(FILE_BYTES);
-	ssize_t		n = pread(dw.fd, batch, FILE_BYTES, 0);
-	int			rc = n < 0 ? errno : 0;
+	uint8_t *batch = xmalloc(FILE_BYTES);
+	ssize_t n = pread(dw.fd, batch, FILE_BYTES, 0);
+	int rc = n < 0 ? errno : 0;
 
-	if (rc == 0 && doublewrite_decode(bytes_make(batch, (size_t) n),
-									  put_back_page, &rc))
+	if (rc == 0 &&
+		doublewrite_decode(bytes_make(batch, (size_t) n), put_back_page, &rc))
 		elog_debug("the pages that were written last have been put in place");
 	free(batch);
 	return rc;
@@ -294,9 +292,9 @@ put_back(void)
 static bool
 put_back_page(void *arg, Bytes name, uint64_t offset, Bytes page)
 {
-	int		   *rc = arg;
-	char		path[MAX_NAME_BYTES];
-	int			fd;
+	int *rc = arg;
+	char path[MAX_NAME_BYTES];
+	int fd;
 
 	snprintf(path, sizeof(path), "%.*s", (int) name.len,
 			 (const char *) name.data);
@@ -335,13 +333,13 @@ set_hooks(bool ours)
  * names of other new files durable.
  */
 static int
-hook_open(const char *path, int flags,...)
+hook_open(const char *path, int flags, ...)
 {
 	const char *slash = strrchr(path, '/');
 	const char *name = slash != NULL ? slash + 1 : path;
-	va_list		args;
-	mode_t		mode;
-	int			fd;
+	va_list args;
+	mode_t mode;
+	int fd;
 
 	va_start(args, flags);
 	mode = (mode_t) va_arg(args, int);
@@ -363,7 +361,7 @@ hook_open(const char *path, int flags,...)
 	}
 	if (fd >= 0 && is_table(name) && strlen(name) < MAX_NAME_BYTES)
 	{
-		OpenFile   *file = xcalloc(1, sizeof(*file));
+		OpenFile *file = xcalloc(1, sizeof(*file));
 
 		file->fd = fd;
 		strcpy(file->name, name);
@@ -378,7 +376,7 @@ hook_open(const char *path, int flags,...)
 static int
 hook_close(int fd)
 {
-	OpenFile   *file = find_file(fd);
+	OpenFile *file = find_file(fd);
 
 	if (file != NULL)
 	{
@@ -398,8 +396,8 @@ static ssize_t
 hook_pread(int fd, void *data, size_t n, off_t offset)
 {
 	const OpenFile *file = find_file(fd);
-	const PendingPage *page = file == NULL ? NULL :
-		find_overlap(file, offset, n);
+	const PendingPage *page =
+		file == NULL ? NULL : find_overlap(file, offset, n);
 
 	if (file == NULL)
 		return pread(fd, data, n, offset);
@@ -424,13 +422,15 @@ static ssize_t
 read_page(int fd, void *data, size_t n, off_t offset)
 {
 	static const uint8_t zeros[PAGE_ID_BYTES];
-	ssize_t		got = pread(fd, data, n, offset);
+	ssize_t got = pread(fd, data, n, offset);
 
 	if (offset > 0 && got >= PAGE_ID_BYTES &&
 		memcmp(data, zeros, sizeof(zeros)) == 0)
 	{
 		dw.blank_reads++;
-		/* after an error of this hook, the library would read the page itself */
+		/*
+		 * after an error of this hook, the library would read the page itself
+		 */
 		if (dw.refuses_blanks)
 			memset(data, 0xff, (size_t) got);
 	}
@@ -441,7 +441,7 @@ read_page(int fd, void *data, size_t n, off_t offset)
 static ssize_t
 hook_pwrite(int fd, const void *data, size_t n, off_t offset)
 {
-	OpenFile   *file = find_file(fd);
+	OpenFile *file = find_file(fd);
 
 	if (file == NULL)
 		return pwrite(fd, data, n, offset);
@@ -455,7 +455,7 @@ hook_pwrite(int fd, const void *data, size_t n, off_t offset)
 static int
 hook_fsync(int fd)
 {
-	int			rc;
+	int rc;
 
 	if (is_exempt)
 		return fdatasync(fd) == 0 ? 0 : errno;
@@ -469,7 +469,7 @@ hook_fsync(int fd)
 static int
 hook_ftruncate(int fd, off_t size)
 {
-	int			rc = find_file(fd) != NULL ? drain() : 0;
+	int rc = find_file(fd) != NULL ? drain() : 0;
 
 	if (rc == 0 && ftruncate(fd, size) != 0)
 		rc = errno;
@@ -482,11 +482,11 @@ hook_ftruncate(int fd, off_t size)
 static OpenFile *
 find_file(int fd)
 {
-	OpenFile   *file;
+	OpenFile *file;
 
 	if (is_exempt)
 		return NULL;
-	LIST_FOREACH(file, &dw.files, link)
+	LIST_FOREACH (file, &dw.files, link)
 	{
 		if (file->fd == fd)
 			return file;
@@ -497,7 +497,7 @@ find_file(int fd)
 static bool
 is_table(const char *name)
 {
-	size_t		len = strlen(name);
+	size_t len = strlen(name);
 
 	return len > 3 && strcmp(name + len - 3, ".db") == 0;
 }
@@ -511,7 +511,7 @@ find_overlap(const OpenFile *file, off_t offset, size_t n)
 {
 	PendingPage *page;
 
-	STAILQ_FOREACH(page, &dw.pages, link)
+	STAILQ_FOREACH (page, &dw.pages, link)
 	{
 		if (page->offset < offset + (off_t) n &&
 			page->offset + (off_t) page->len > offset &&
@@ -565,13 +565,13 @@ drain(void)
 static int
 write_batch(void)
 {
-	Buf			body;
-	Buf			head;
+	Buf body;
+	Buf head;
 	const PendingPage *page;
-	int			rc;
+	int rc;
 
 	buf_init(&body, NULL);
-	STAILQ_FOREACH(page, &dw.pages, link)
+	STAILQ_FOREACH (page, &dw.pages, link)
 	{
 		buf_put_bytes(&body, bytes_from_cstr(page->file->name));
 		buf_put_u64(&body, (uint64_t) page->offset);
@@ -602,10 +602,10 @@ static int
 write_to_tables(void)
 {
 	const PendingPage *page;
-	OpenFile   *file;
-	int			rc = 0;
+	OpenFile *file;
+	int rc = 0;
 
-	STAILQ_FOREACH(page, &dw.pages, link)
+	STAILQ_FOREACH (page, &dw.pages, link)
 	{
 		if (rc != 0)
 			return rc;
@@ -614,7 +614,7 @@ write_to_tables(void)
 		if (rc == 0)
 			rc = INJECTION_POINT("doublewrite-page-placed");
 	}
-	LIST_FOREACH(file, &dw.files, link)
+	LIST_FOREACH (file, &dw.files, link)
 	{
 		if (rc == 0 && file->is_touched && fdatasync(file->fd) != 0)
 			rc = errno;
@@ -646,7 +646,7 @@ write_all(int fd, const void *data, size_t n, off_t offset)
 
 	while (n > 0)
 	{
-		ssize_t		done = pwrite(fd, p, n, offset);
+		ssize_t done = pwrite(fd, p, n, offset);
 
 		if (done < 0 && errno == EINTR)
 			continue;

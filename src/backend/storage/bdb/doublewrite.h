@@ -1,7 +1,7 @@
 /*
  * doublewrite.h
- *	  Protects the pages of the tables against writes that a power failure cuts
- *	  short.
+ *    Protects the pages of the tables against writes that a power failure cuts
+ *    short.
  *
  * From doublewrite_begin() to doublewrite_end(),
  * Berkeley DB accesses its files through functions of doublewrite.c.  A process
@@ -24,7 +24,7 @@
  * directory of a new environment.  Returns 0 or an errno; after an error,
  * writes are not protected.
  */
-extern int	doublewrite_begin(const char *dir);
+extern int doublewrite_begin(const char *dir);
 
 /*
  * Call this after the environment was closed.  Pages that were written but
@@ -46,12 +46,13 @@ extern void doublewrite_exempt_thread(bool on);
 
 /*
  * Call fn for each page of a batch in order, until fn returns false.  The name
- * is that of a file in the directory, without any '/'.  Name and page point into
- * the batch.  Returns false if the batch is not complete or was never written.
+ * is that of a file in the directory, without any '/'.  Name and page point
+ * into the batch.  Returns false if the batch is not complete or was never
+ * written.
  */
-extern bool doublewrite_decode(Bytes batch, bool (*fn) (void *arg, Bytes name,
-														uint64_t offset,
-														Bytes page),
+extern bool doublewrite_decode(Bytes batch,
+							   bool (*fn)(void *arg, Bytes name,
+										  uint64_t offset, Bytes page),
 							   void *arg);
 
-#endif							/* STORAGE_BDB_DOUBLEWRITE_H */
+#endif /* STORAGE_BDB_DOUBLEWRITE_H */

@@ -1,6 +1,6 @@
 /*
  * guard.c
- *	  Keeps Berkeley DB from removing tables after an error.
+ *    Keeps Berkeley DB from removing tables after an error.
  *
  * When the library opens an environment, it reads its log forward until an
  * error, and takes that position for the end of the log.  The error may be a
@@ -13,13 +13,13 @@
  *
  * Three guards prevent this:
  * - An allocation that fails ends the process at once.  Recovery has written
- *	 nothing by then, so the next start can succeed.
+ *   nothing by then, so the next start can succeed.
  * - The whole log is read once before the library reads it.  Its own reads
- *	 cannot be checked, because with a function for them it takes the end of a
- *	 file for an error.
+ *   cannot be checked, because with a function for them it takes the end of a
+ *   file for an error.
  * - Only a process that makes new tables may remove or rename one.  If the log
- *	 is damaged where it says how the tables were made, the start fails and
- *	 leaves them.
+ *   is damaged where it says how the tables were made, the start fails and
+ *   leaves them.
  *
  * The library keeps these functions for the whole process.
  * Thread: the one that opens the environment; later persist also calls them.
@@ -49,15 +49,15 @@
 static bool makes_tables;
 static _Thread_local bool is_exempt;
 
-static int	read_through(int dir_fd, const char *name, void *buf);
-static int	guarded_unlink(const char *path);
-static int	guarded_rename(const char *from, const char *to);
+static int read_through(int dir_fd, const char *name, void *buf);
+static int guarded_unlink(const char *path);
+static int guarded_rename(const char *from, const char *to);
 static void check_not_table(const char *path);
 
 int
 guard_set(bool create)
 {
-	int			rc;
+	int rc;
 
 	makes_tables = create;
 	if ((rc = db_env_set_func_malloc(xmalloc)) != 0 ||
@@ -76,10 +76,10 @@ guard_exempt_thread(bool on)
 int
 guard_read_log(const char *dir)
 {
-	DIR		   *d = opendir(dir);
-	void	   *buf;
+	DIR *d = opendir(dir);
+	void *buf;
 	struct dirent *entry;
-	int			rc = 0;
+	int rc = 0;
 
 	if (d == NULL)
 		return errno;
@@ -102,9 +102,9 @@ guard_read_log(const char *dir)
 static int
 read_through(int dir_fd, const char *name, void *buf)
 {
-	int			fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
-	ssize_t		n;
-	int			rc = 0;
+	int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
+	ssize_t n;
+	int rc = 0;
 
 	if (fd < 0)
 		return errno;
@@ -115,8 +115,7 @@ read_through(int dir_fd, const char *name, void *buf)
 			rc = errno;
 		if (rc == 0)
 			rc = INJECTION_POINT("bdb-read-log");
-	}
-	while (rc == 0 && n != 0);
+	} while (rc == 0 && n != 0);
 	close(fd);
 	return rc;
 }
@@ -147,12 +146,13 @@ check_not_table(const char *path)
 		return;
 	for (int i = 0; i < TABLE_COUNT; i++)
 	{
-		size_t		len = strlen(table_name((TableId) i));
+		size_t len = strlen(table_name((TableId) i));
 
 		if (strncmp(name, table_name((TableId) i), len) == 0 &&
 			strcmp(name + len, ".db") == 0)
 			elog_fatal_hint(NULL, DAMAGE_HINT,
 							"the log of the tables is damaged: recovery would "
-							"remove table \"%s\"", table_name((TableId) i));
+							"remove table \"%s\"",
+							table_name((TableId) i));
 	}
 }

@@ -1,6 +1,6 @@
 /*
  * guard.h
- *	  Keeps Berkeley DB from removing tables after an error.
+ *    Keeps Berkeley DB from removing tables after an error.
  */
 #ifndef STORAGE_BDB_GUARD_H
 #define STORAGE_BDB_GUARD_H
@@ -9,15 +9,15 @@
  * Before an environment is opened, while nobody uses the library.  create: the
  * tables are made, which may fail and be taken back.  Returns 0 or an errno.
  */
-extern int	guard_set(bool create);
+extern int guard_set(bool create);
 
 /*
  * Before tables are opened: can all of the library's log be read?  Returns 0 or
  * an errno, after a message.
  */
-extern int	guard_read_log(const char *dir);
+extern int guard_read_log(const char *dir);
 
 /* For bulk.c: the calling thread makes tables outside the environment. */
 extern void guard_exempt_thread(bool on);
 
-#endif							/* STORAGE_BDB_GUARD_H */
+#endif /* STORAGE_BDB_GUARD_H */

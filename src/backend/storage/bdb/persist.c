@@ -1,19 +1,19 @@
 /*
  * persist.c
- *	  The queue from apply to the tables, and the thread that writes it.
+ *    The queue from apply to the tables, and the thread that writes it.
  *
- *	apply thread                       persist thread
- *	  persist_put ...  -> filling
- *	  persist_submit   -> queue (bounded) -> a moment later one transaction for
- *	                                         what is queued, up to ~2048
- *	                                         changes, with index, term,
- *	                                         revisions
- *	                                      -> checkpoint by bytes or time
- *	                                      -> on_durable(index, term)
+ *  apply thread                       persist thread
+ *    persist_put ...  -> filling
+ *    persist_submit   -> queue (bounded) -> a moment later one transaction for
+ *                                           what is queued, up to ~2048
+ *                                           changes, with index, term,
+ *                                           revisions
+ *                                        -> checkpoint by bytes or time
+ *                                        -> on_durable(index, term)
  *
  * A batch is one growing buffer of encoded changes:
- *	u8 what (1 put, 2 remove), u8 table, key, and for a put value
- *	(varint length and bytes each)
+ *  u8 what (1 put, 2 remove), u8 table, key, and for a put value
+ *  (varint length and bytes each)
  *
  * No request waits for the tables.  The thread therefore collects changes for
  * LINGER_MS, or up to LINGER_BYTES, because a transaction for each put would
@@ -66,14 +66,14 @@
 typedef struct Batch
 {
 	TAILQ_ENTRY(Batch) link;
-	Buf			changes;
-	uint32_t	nchanges;
-	uint32_t	nsubmits;
-	bool		is_urgent;		/* a checkpoint follows at once */
-	uint64_t	index;
-	uint64_t	term;
-	int64_t		kv_revision;
-	int64_t		compacted_revision;
+	Buf changes;
+	uint32_t nchanges;
+	uint32_t nsubmits;
+	bool is_urgent; /* a checkpoint follows at once */
+	uint64_t index;
+	uint64_t term;
+	int64_t kv_revision;
+	int64_t compacted_revision;
 } Batch;
 
 typedef TAILQ_HEAD(BatchQueue, Batch) BatchQueue;
@@ -82,38 +82,38 @@ typedef struct Persist
 {
 	/* set at open, never changed until the end */
 	PersistOptions options;
-	TableEnv   *env;
-	pthread_t	thread;
-	bool		has_thread;
+	TableEnv *env;
+	pthread_t thread;
+	bool has_thread;
 
 	/* apply thread only */
-	Batch	   *filling;
+	Batch *filling;
 
 	/* protected by lock */
 	pthread_mutex_t lock;
-	pthread_cond_t has_work;	/* for the persist thread */
-	pthread_cond_t has_room;	/* for the apply thread */
-	BatchQueue	queue;
-	uint64_t	queued_bytes;	/* with those being written */
-	uint64_t	waiting_bytes;	/* without them */
-	int64_t		waiting_since_ms;
-	bool		is_full;		/* apply waits for room */
-	Batch	   *spare;			/* an empty one to use again, or NULL */
-	bool		is_stopping;
-	int64_t		stop_until_ms;	/* then the rest of the queue is left out */
-	uint64_t	defragment_wanted;	/* last sequence number given */
+	pthread_cond_t has_work; /* for the persist thread */
+	pthread_cond_t has_room; /* for the apply thread */
+	BatchQueue queue;
+	uint64_t queued_bytes;	/* with those being written */
+	uint64_t waiting_bytes; /* without them */
+	int64_t waiting_since_ms;
+	bool is_full; /* apply waits for room */
+	Batch *spare; /* an empty one to use again, or NULL */
+	bool is_stopping;
+	int64_t stop_until_ms;		/* then the rest of the queue is left out */
+	uint64_t defragment_wanted; /* last sequence number given */
 
 	/* persist thread only */
-	uint64_t	defragment_running; /* current sequence number, or 0 */
-	uint64_t	defragment_done;
-	TableId		defragment_table;
-	Buf			defragment_from;
-	uint64_t	committed_index;
-	uint64_t	committed_term;
-	uint64_t	bytes_since_checkpoint;
-	bool		is_urgent;		/* such a batch waits for its checkpoint */
-	bool		is_dirty;		/* committed since the last checkpoint */
-	int64_t		dirty_since_ms;
+	uint64_t defragment_running; /* current sequence number, or 0 */
+	uint64_t defragment_done;
+	TableId defragment_table;
+	Buf defragment_from;
+	uint64_t committed_index;
+	uint64_t committed_term;
+	uint64_t bytes_since_checkpoint;
+	bool is_urgent; /* such a batch waits for its checkpoint */
+	bool is_dirty;	/* committed since the last checkpoint */
+	int64_t dirty_since_ms;
 } Persist;
 
 static Persist persist;
@@ -139,9 +139,9 @@ static bool checkpoint_is_due(void);
 static int64_t checkpoint_deadline_ms(void);
 static void checkpoint(void);
 static void check(int rc, const char *what);
-static int	put_meta(void *arg, Bytes key, Bytes value);
-static int	initialise_records(const TableOps *ops, TableEnv *env,
-							   const PersistMeta *meta);
+static int put_meta(void *arg, Bytes key, Bytes value);
+static int initialise_records(const TableOps *ops, TableEnv *env,
+							  const PersistMeta *meta);
 static void number_record_make(uint64_t number,
 							   uint8_t record[NUMBER_RECORD_BYTES]);
 
@@ -153,8 +153,8 @@ void
 persist_initialise(const TableOps *ops, const char *dir,
 				   const PersistMeta *meta, PersistFillFn fill, void *arg)
 {
-	TableEnv   *env;
-	int			rc = ops->open(dir, true, &env);
+	TableEnv *env;
+	int rc = ops->open(dir, true, &env);
 
 	if (rc == EEXIST)
 		elog_fatal_hint(NULL, "Give an empty data directory.",
@@ -170,7 +170,8 @@ persist_initialise(const TableOps *ops, const char *dir,
 		(fill != NULL && (rc = fill(arg, ops, env)) != 0) ||
 		(rc = ops->checkpoint(env)) != 0)
 		elog_fatal("could not write the first records of the tables in "
-				   "\"%s\": %s", dir, ops->text(env, rc));
+				   "\"%s\": %s",
+				   dir, ops->text(env, rc));
 	ops->close(env);
 }
 
@@ -179,9 +180,9 @@ tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
 {
 	const struct
 	{
-		Bytes		name;
-		uint64_t	number;
-	}			numbers[] = {
+		Bytes name;
+		uint64_t number;
+	} numbers[] = {
 		{META_FORMAT, TABLES_FORMAT_VERSION},
 		{META_CLUSTER_ID, meta->cluster_id},
 		{META_MEMBER_ID, meta->member_id},
@@ -191,12 +192,12 @@ tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
 		{META_COMPACTED_REVISION, (uint64_t) meta->compacted_revision},
 		{META_CONFIGURATION_INDEX, meta->configuration_index},
 	};
-	Buf			configuration;
-	int			rc = 0;
+	Buf configuration;
+	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < lengthof(numbers); i++)
 	{
-		uint8_t		record[NUMBER_RECORD_BYTES];
+		uint8_t record[NUMBER_RECORD_BYTES];
 
 		number_record_make(numbers[i].number, record);
 		rc = put(arg, numbers[i].name, bytes_make(record, sizeof(record)));
@@ -215,15 +216,15 @@ void
 persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 {
 	TableReader reader;
-	int			rc;
+	int rc;
 
 	Assert(options->load != NULL);
 	persist = (Persist) {.options = *options};
 	rc = options->ops->open(options->dir, false, &persist.env);
 	if (rc != 0)
 		elog_fatal_hint(NULL, tables_hint(rc),
-						"could not open the tables in \"%s\": %s",
-						options->dir, options->ops->text(NULL, rc));
+						"could not open the tables in \"%s\": %s", options->dir,
+						options->ops->text(NULL, rc));
 	pthread_mutex_init(&persist.lock, NULL);
 	pthread_cond_init(&persist.has_work, NULL);
 	pthread_cond_init(&persist.has_room, NULL);
@@ -260,8 +261,8 @@ persist_remove(int table, Bytes key)
 void
 persist_configuration(Bytes encoded, uint64_t index)
 {
-	Buf			record;
-	uint8_t		number[NUMBER_RECORD_BYTES];
+	Buf record;
+	uint8_t number[NUMBER_RECORD_BYTES];
 
 	buf_init(&record, NULL);
 	buf_put_u8(&record, TABLES_RECORD_VERSION);
@@ -288,9 +289,9 @@ void
 persist_submit(uint64_t applied_index, uint64_t applied_term,
 			   int64_t kv_revision, int64_t compacted_revision)
 {
-	Batch	   *batch = persist.filling;
-	uint64_t	bytes = sizeof(*batch) + batch->changes.len;
-	bool		wakes;
+	Batch *batch = persist.filling;
+	uint64_t bytes = sizeof(*batch) + batch->changes.len;
+	bool wakes;
 
 	Assert(persist.has_thread && applied_index >= batch->index);
 	batch->index = applied_index;
@@ -308,8 +309,8 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 	}
 	persist.is_full = false;
 	wakes = TAILQ_EMPTY(&persist.queue) ||
-		(persist.waiting_bytes < LINGER_BYTES &&
-		 persist.waiting_bytes + bytes >= LINGER_BYTES);
+			(persist.waiting_bytes < LINGER_BYTES &&
+			 persist.waiting_bytes + bytes >= LINGER_BYTES);
 	if (TAILQ_EMPTY(&persist.queue))
 		persist.waiting_since_ms = clock_monotonic_ms();
 	persist.queued_bytes += bytes;
@@ -326,7 +327,7 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 bool
 persist_keeps_up(void)
 {
-	bool		has_room;
+	bool has_room;
 
 	pthread_mutex_lock(&persist.lock);
 	has_room = persist.queued_bytes < persist.options.queue_bytes / 2;
@@ -337,7 +338,7 @@ persist_keeps_up(void)
 uint64_t
 persist_defragment(void)
 {
-	uint64_t	seqno;
+	uint64_t seqno;
 
 	pthread_mutex_lock(&persist.lock);
 	seqno = ++persist.defragment_wanted;
@@ -373,8 +374,8 @@ persist_stop(void)
 static void
 leave_rest(void)
 {
-	uint64_t	n = 0;
-	Batch	   *batch;
+	uint64_t n = 0;
+	Batch *batch;
 
 	while ((batch = TAILQ_FIRST(&persist.queue)) != NULL)
 	{
@@ -383,8 +384,8 @@ leave_rest(void)
 		batch_destroy(batch);
 	}
 	if (n > 0)
-		elog_info("%" PRIu64 " changes of the tables are left to the next start",
-				  n);
+		elog_info(
+			"%" PRIu64 " changes of the tables are left to the next start", n);
 }
 
 uint64_t
@@ -396,7 +397,7 @@ persist_size_bytes(void)
 static Batch *
 batch_create(void)
 {
-	Batch	   *batch = xcalloc(1, sizeof(*batch));
+	Batch *batch = xcalloc(1, sizeof(*batch));
 
 	batch->nsubmits = 1;
 	buf_init(&batch->changes, NULL);
@@ -436,7 +437,7 @@ batch_recycle(Batch *batch)
 static void
 enqueue(Batch *batch)
 {
-	Batch	   *tail = TAILQ_LAST(&persist.queue, BatchQueue);
+	Batch *tail = TAILQ_LAST(&persist.queue, BatchQueue);
 
 	if (tail != NULL && !batch->is_urgent &&
 		tail->nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
@@ -468,7 +469,7 @@ batch_bytes(const Batch *batch)
 static void
 add_change(uint8_t what, int table, Bytes key, Bytes value)
 {
-	Buf		   *changes = &persist.filling->changes;
+	Buf *changes = &persist.filling->changes;
 
 	Assert(table >= 0 && table < TABLE_COUNT && key.len > 0);
 	buf_put_u8(changes, what);
@@ -483,7 +484,7 @@ add_change(uint8_t what, int table, Bytes key, Bytes value)
 static void *
 persist_main(void *arg)
 {
-	BatchQueue	batches;
+	BatchQueue batches;
 
 	(void) pthread_setname_np(pthread_self(), "clav persist");
 	while (take_batches(&batches))
@@ -509,10 +510,10 @@ persist_main(void *arg)
 static bool
 take_batches(BatchQueue *batches)
 {
-	Batch	   *batch;
-	uint32_t	nchanges = 0;
-	bool		is_time = false;
-	bool		go_on;
+	Batch *batch;
+	uint32_t nchanges = 0;
+	bool is_time = false;
+	bool go_on;
 
 	TAILQ_INIT(batches);
 	pthread_mutex_lock(&persist.lock);
@@ -549,11 +550,11 @@ take_batches(BatchQueue *batches)
 static void
 linger(void)
 {
-	int64_t		until_ms = persist.waiting_since_ms + LINGER_MS;
+	int64_t until_ms = persist.waiting_since_ms + LINGER_MS;
 
 	while (!TAILQ_EMPTY(&persist.queue) &&
-		   persist.waiting_bytes < LINGER_BYTES &&
-		   !persist.is_full && !persist.is_stopping)
+		   persist.waiting_bytes < LINGER_BYTES && !persist.is_full &&
+		   !persist.is_stopping)
 	{
 		if (!thread_wait_until(&persist.has_work, &persist.lock, until_ms))
 			return;
@@ -565,16 +566,16 @@ static void
 write_batches(BatchQueue *batches)
 {
 	const TableOps *ops = persist.options.ops;
-	int64_t		begun_us;
-	uint64_t	bytes = 0;
+	int64_t begun_us;
+	uint64_t bytes = 0;
 	const Batch *last = TAILQ_LAST(batches, BatchQueue);
-	Batch	   *batch;
+	Batch *batch;
 
 	if (persist.options.before_write != NULL)
 		persist.options.before_write();
 	begun_us = clock_monotonic_us();
 	check(ops->txn_begin(persist.env), "begin a transaction on");
-	TAILQ_FOREACH(batch, batches, link)
+	TAILQ_FOREACH (batch, batches, link)
 	{
 		apply_changes(batch);
 		check(INJECTION_POINT("persist-in-transaction"), "write to");
@@ -640,8 +641,8 @@ static void
 defragment_step(void)
 {
 	const TableOps *ops = persist.options.ops;
-	int			rc = ops->compact(persist.env, persist.defragment_table,
-								  &persist.defragment_from);
+	int rc = ops->compact(persist.env, persist.defragment_table,
+						  &persist.defragment_from);
 
 	(void) INJECTION_POINT("persist-defragment-step");
 	if (rc != 0)
@@ -667,16 +668,16 @@ static void
 apply_changes(const Batch *batch)
 {
 	const TableOps *ops = persist.options.ops;
-	Cursor		cur = cursor_make(buf_bytes(&batch->changes));
-	uint8_t		what;
-	uint8_t		table;
-	Bytes		key;
-	Bytes		value;
+	Cursor cur = cursor_make(buf_bytes(&batch->changes));
+	uint8_t what;
+	uint8_t table;
+	Bytes key;
+	Bytes value;
 
 	while (cursor_left(&cur) > 0)
 	{
-		bool		ok = cursor_get_u8(&cur, &what) &&
-			cursor_get_u8(&cur, &table) && cursor_get_bytes(&cur, &key);
+		bool ok = cursor_get_u8(&cur, &what) && cursor_get_u8(&cur, &table) &&
+				  cursor_get_bytes(&cur, &key);
 
 		if (ok && what == CHANGE_PUT)
 		{
@@ -708,7 +709,7 @@ put_progress(const Batch *last)
 static void
 put_number(Bytes name, uint64_t number)
 {
-	uint8_t		record[NUMBER_RECORD_BYTES];
+	uint8_t record[NUMBER_RECORD_BYTES];
 
 	number_record_make(number, record);
 	check(persist.options.ops->put(persist.env, TABLE_META, name,
@@ -720,8 +721,9 @@ static bool
 checkpoint_is_due(void)
 {
 	return persist.is_dirty &&
-		(persist.bytes_since_checkpoint >= persist.options.checkpoint_bytes ||
-		 clock_monotonic_ms() >= checkpoint_deadline_ms());
+		   (persist.bytes_since_checkpoint >=
+				persist.options.checkpoint_bytes ||
+			clock_monotonic_ms() >= checkpoint_deadline_ms());
 }
 
 static int64_t
@@ -734,7 +736,7 @@ checkpoint_deadline_ms(void)
 static void
 checkpoint(void)
 {
-	bool		has_news = persist.is_dirty;
+	bool has_news = persist.is_dirty;
 
 	check(INJECTION_POINT("persist-before-checkpoint"), "checkpoint");
 	check(persist.options.ops->checkpoint(persist.env), "checkpoint");
@@ -743,8 +745,7 @@ checkpoint(void)
 	persist.bytes_since_checkpoint = 0;
 	(void) INJECTION_POINT("persist-before-durable");
 	if (has_news && persist.options.on_durable != NULL)
-		persist.options.on_durable(persist.options.arg,
-								   persist.committed_index,
+		persist.options.on_durable(persist.options.arg, persist.committed_index,
 								   persist.committed_term);
 }
 
@@ -764,7 +765,7 @@ initialise_records(const TableOps *ops, TableEnv *env, const PersistMeta *meta)
 {
 	static const uint8_t off[] = {0};
 	static const uint8_t one[] = {0, 0, 0, 0, 0, 0, 0, 1};
-	int			rc = tables_write_meta(meta, put_meta, &(TableReader) {ops, env});
+	int rc = tables_write_meta(meta, put_meta, &(TableReader) {ops, env});
 
 	if (rc == 0)
 		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED,

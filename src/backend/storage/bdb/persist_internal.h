@@ -1,6 +1,6 @@
 /*
  * persist_internal.h
- *	  What the files of this directory share.
+ *    What the files of this directory share.
  */
 #ifndef STORAGE_BDB_PERSIST_INTERNAL_H
 #define STORAGE_BDB_PERSIST_INTERNAL_H
@@ -37,7 +37,7 @@ tables_hint(int rc)
 extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);
 
 /* Call put for each record of a new table "meta"; 0, or its first error. */
-typedef int (*MetaPutFn) (void *arg, Bytes key, Bytes value);
-extern int	tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg);
+typedef int (*MetaPutFn)(void *arg, Bytes key, Bytes value);
+extern int tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg);
 
-#endif							/* STORAGE_BDB_PERSIST_INTERNAL_H */
+#endif /* STORAGE_BDB_PERSIST_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * tables_read.c
- *	  Reads the tables at start, and refuses invalid records.
+ *    Reads the tables at start, and refuses invalid records.
  *
  * A table may be damaged, or written by another release or by another program.
  * A record that is missing, cannot be decoded or is out of order stops the
@@ -29,8 +29,8 @@
 typedef struct Scan
 {
 	TableRecordFn fn;
-	void	   *arg;
-	uint64_t	nrecords;
+	void *arg;
+	uint64_t nrecords;
 } Scan;
 
 static bool scan_record(void *arg, Bytes key, Bytes value);
@@ -42,8 +42,8 @@ static void show_key(Bytes key, Buf *out);
 void
 table_get(const TableReader *reader, TableId table, Bytes key, Buf *out)
 {
-	bool		found;
-	int			rc = reader->ops->get(reader->env, table, key, out, &found);
+	bool found;
+	int rc = reader->ops->get(reader->env, table, key, out, &found);
 
 	if (rc != 0)
 		elog_fatal_hint(NULL, tables_hint(rc),
@@ -58,13 +58,14 @@ uint64_t
 table_scan(const TableReader *reader, TableId table, TableRecordFn fn,
 		   void *arg)
 {
-	Scan		scan = {.fn = fn, .arg = arg};
-	int			rc = reader->ops->scan(reader->env, table, scan_record, &scan);
+	Scan scan = {.fn = fn, .arg = arg};
+	int rc = reader->ops->scan(reader->env, table, scan_record, &scan);
 
 	if (rc != 0)
 		elog_fatal_hint(NULL, tables_hint(rc),
 						"could not read table \"%s\" after %" PRIu64
-						" records: %s", table_name(table), scan.nrecords,
+						" records: %s",
+						table_name(table), scan.nrecords,
 						reader->ops->text(reader->env, rc));
 	return scan.nrecords;
 }
@@ -72,7 +73,7 @@ table_scan(const TableReader *reader, TableId table, TableRecordFn fn,
 static bool
 scan_record(void *arg, Bytes key, Bytes value)
 {
-	Scan	   *scan = arg;
+	Scan *scan = arg;
 
 	scan->fn(scan->arg, key, value);
 	scan->nrecords++;
@@ -80,19 +81,18 @@ scan_record(void *arg, Bytes key, Bytes value)
 }
 
 void
-table_refuse(TableId table, Bytes key, const char *fmt,...)
+table_refuse(TableId table, Bytes key, const char *fmt, ...)
 {
-	char		reason[256];
-	Buf			text;
-	va_list		args;
+	char reason[256];
+	Buf text;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(reason, sizeof(reason), fmt, args);
 	va_end(args);
 	buf_init(&text, NULL);
 	show_key(key, &text);
-	elog_fatal_hint(NULL, DAMAGE_HINT,
-					"table \"%s\" is invalid at key %s: %s",
+	elog_fatal_hint(NULL, DAMAGE_HINT, "table \"%s\" is invalid at key %s: %s",
 					table_name(table), (char *) text.data, reason);
 }
 
@@ -100,13 +100,15 @@ table_refuse(TableId table, Bytes key, const char *fmt,...)
 void
 tables_read_meta(const TableReader *reader, PersistMeta *meta)
 {
-	uint64_t	format = get_number(reader, META_FORMAT);
+	uint64_t format = get_number(reader, META_FORMAT);
 
 	if (format != TABLES_FORMAT_VERSION)
-		elog_fatal_hint(NULL, "Start the release that wrote them, or give "
+		elog_fatal_hint(NULL,
+						"Start the release that wrote them, or give "
 						"another data directory.",
 						"the tables have format %" PRIu64 "; this release "
-						"reads format %d", format, TABLES_FORMAT_VERSION);
+						"reads format %d",
+						format, TABLES_FORMAT_VERSION);
 	meta->cluster_id = get_number(reader, META_CLUSTER_ID);
 	if (meta->cluster_id == 0)
 		table_refuse(TABLE_META, META_CLUSTER_ID, "a cluster id is never 0");
@@ -121,11 +123,13 @@ tables_read_meta(const TableReader *reader, PersistMeta *meta)
 					 meta->applied_term, meta->applied_index);
 	meta->kv_revision = get_revision(reader, META_KV_REVISION);
 	if (meta->kv_revision < 1)
-		table_refuse(TABLE_META, META_KV_REVISION, "a revision is never below 1");
+		table_refuse(TABLE_META, META_KV_REVISION,
+					 "a revision is never below 1");
 	meta->compacted_revision = get_revision(reader, META_COMPACTED_REVISION);
 	if (meta->compacted_revision > meta->kv_revision)
 		table_refuse(TABLE_META, META_COMPACTED_REVISION,
-					 "compacted revision %" PRId64 " is beyond revision %" PRId64,
+					 "compacted revision %" PRId64
+					 " is beyond revision %" PRId64,
 					 meta->compacted_revision, meta->kv_revision);
 	meta->configuration_index = get_number(reader, META_CONFIGURATION_INDEX);
 	buf_init(&meta->configuration, NULL);
@@ -136,9 +140,9 @@ tables_read_meta(const TableReader *reader, PersistMeta *meta)
 static uint64_t
 get_number(const TableReader *reader, Bytes name)
 {
-	Buf			record;
-	Cursor		cur;
-	uint64_t	number;
+	Buf record;
+	Cursor cur;
+	uint64_t number;
 
 	buf_init(&record, NULL);
 	get_versioned(reader, name, &record);
@@ -152,7 +156,7 @@ get_number(const TableReader *reader, Bytes name)
 static int64_t
 get_revision(const TableReader *reader, Bytes name)
 {
-	uint64_t	number = get_number(reader, name);
+	uint64_t number = get_number(reader, name);
 
 	if (number > INT64_MAX)
 		table_refuse(TABLE_META, name, "the record is not a revision");
@@ -173,8 +177,8 @@ get_versioned(const TableReader *reader, Bytes name, Buf *out)
 static void
 show_key(Bytes key, Buf *out)
 {
-	size_t		n = size_min(key.len, SHOWN_KEY_BYTES);
-	bool		is_text = n > 0;
+	size_t n = size_min(key.len, SHOWN_KEY_BYTES);
+	bool is_text = n > 0;
 
 	buf_printf(out, "0x");
 	for (size_t i = 0; i < n; i++)

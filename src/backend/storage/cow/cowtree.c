@@ -1,16 +1,16 @@
 /*
  * cowtree.c
- *	  Copy-on-write B+tree with key heads.
+ *    Copy-on-write B+tree with key heads.
  *
- *	inner, 1 KB                            leaf, 1 KB
- *	+-----------------------------------+  +--------------------------------+
- *	| stamp | n | skip | nlive          |  | stamp | n | skip | live        |
- *	| heads    h0    h1    ...  h(n-1)  |  | heads  h0   h1   ...  h(n-1)   |
- *	| seps     s0    s1    ...  s(n-1)  |  | items  i0   i1   ...  i(n-1)   |
- *	| children c0   c1   c2  ...  cn    |  +---------+----+-----------------+
- *	+------------|----------------------+            |    |
- *	             v                                   v    v
- *	       s0 <= keys < s1                        CowItem ... key ...
+ *  inner, 1 KB                            leaf, 1 KB
+ *  +-----------------------------------+  +--------------------------------+
+ *  | stamp | n | skip | nlive          |  | stamp | n | skip | live        |
+ *  | heads    h0    h1    ...  h(n-1)  |  | heads  h0   h1   ...  h(n-1)   |
+ *  | seps     s0    s1    ...  s(n-1)  |  | items  i0   i1   ...  i(n-1)   |
+ *  | children c0   c1   c2  ...  cn    |  +---------+----+-----------------+
+ *  +------------|----------------------+            |    |
+ *               v                                   v    v
+ *         s0 <= keys < s1                        CowItem ... key ...
  *
  * Heads.  A head is 8 bytes of a key as a big-endian number.  The heads of a
  * node are side by side, so most comparisons read one integer and not the key.
@@ -53,8 +53,8 @@
 #include "storage/cow/store.h"
 
 #define NODE_BYTES 1024
-#define LEAF_MAX 62				/* items; the field live has a bit for each */
-#define INNER_MAX 41			/* separators; one child more */
+#define LEAF_MAX 62	 /* items; the field live has a bit for each */
+#define INNER_MAX 41 /* separators; one child more */
 
 /* a deletion joins or balances a node that has less than this */
 #define LEAF_MIN (LEAF_MAX / 4)
@@ -71,49 +71,49 @@
 
 typedef struct Separator
 {
-	uint32_t	len;
-	uint8_t		bytes[];
+	uint32_t len;
+	uint8_t bytes[];
 } Separator;
 
 struct CowNode
 {
-	uint64_t	stamp;			/* number of the draft that made it */
-	uint32_t	skip;			/* heads begin behind this many bytes */
-	uint16_t	n;				/* items or separators */
-	bool		is_leaf;
+	uint64_t stamp; /* number of the draft that made it */
+	uint32_t skip;	/* heads begin behind this many bytes */
+	uint16_t n;		/* items or separators */
+	bool is_leaf;
 	union
 	{
-		uint64_t	live;		/* leaf: bit i is set if item i is live */
-		uint64_t	nlive;	/* inner node: live items below it */
+		uint64_t live;	/* leaf: bit i is set if item i is live */
+		uint64_t nlive; /* inner node: live items below it */
 	};
 };
 
 typedef struct Leaf
 {
-	CowNode		node;
-	uint64_t	heads[LEAF_MAX];
+	CowNode node;
+	uint64_t heads[LEAF_MAX];
 	const CowItem *items[LEAF_MAX];
 } Leaf;
 
 typedef struct Inner
 {
-	CowNode		node;
-	uint64_t	heads[INNER_MAX];
+	CowNode node;
+	uint64_t heads[INNER_MAX];
 	const Separator *seps[INNER_MAX];
-	CowNode    *children[INNER_MAX + 1];
+	CowNode *children[INNER_MAX + 1];
 } Inner;
 
 static_assert(sizeof(Leaf) <= NODE_BYTES && sizeof(Inner) <= NODE_BYTES,
 			  "a node fits its size class");
 static_assert(offsetof(Leaf, heads) == sizeof(CowNode) &&
-			  offsetof(Inner, heads) == sizeof(CowNode),
+				  offsetof(Inner, heads) == sizeof(CowNode),
 			  "heads follow the node in both kinds");
 
 /* the separators around a node; NULL at the edge of the tree */
 typedef struct Fences
 {
-	const Separator *low;		/* <= every key */
-	const Separator *high;		/* > every key */
+	const Separator *low;  /* <= every key */
+	const Separator *high; /* > every key */
 } Fences;
 
 static const Leaf *leaf_of(const CowNode *node);
@@ -126,7 +126,8 @@ static uint64_t children_live(const Inner *inner, uint32_t from, uint32_t to);
 static bool live_is_right(const Inner *inner);
 static uint64_t bits_below(uint32_t n);
 static void prefetch_node(const CowNode *node);
-static const CowNode *descend(const CowTree *tree, CowCursor *cursor, Bytes key);
+static const CowNode *descend(const CowTree *tree, CowCursor *cursor,
+							  Bytes key);
 static const CowItem *step_forward(CowCursor *cursor);
 static const CowItem *live_from(CowCursor *cursor, uint32_t at);
 static bool enter_live(CowCursor *cursor, uint32_t level, uint32_t from);
@@ -154,8 +155,8 @@ const CowItem *
 cowtree_get(const CowTree *tree, Bytes key)
 {
 	const CowNode *node = descend(tree, NULL, key);
-	bool		is_equal;
-	uint32_t	at;
+	bool is_equal;
+	uint32_t at;
 
 	if (node == NULL)
 		return NULL;
@@ -171,8 +172,8 @@ const CowItem *
 cowtree_seek(const CowTree *tree, CowCursor *cursor, Bytes key)
 {
 	const CowNode *node = descend(tree, cursor, key);
-	bool		is_equal;
-	uint32_t	at;
+	bool is_equal;
+	uint32_t at;
 
 	if (node == NULL)
 		return NULL;
@@ -187,7 +188,7 @@ const CowItem *
 cowtree_next(CowCursor *cursor)
 {
 	const CowNode *node;
-	uint32_t	at;
+	uint32_t at;
 
 	if (cursor->depth == 0)
 		return NULL;
@@ -207,10 +208,10 @@ const CowItem *
 cowtree_seek_live(const CowTree *tree, CowCursor *cursor, Bytes key)
 {
 	const CowNode *node = descend(tree, cursor, key);
-	bool		is_equal;
+	bool is_equal;
 
 	return node == NULL ? NULL :
-		live_from(cursor, leaf_find(node, key, &is_equal));
+						  live_from(cursor, leaf_find(node, key, &is_equal));
 }
 
 const CowItem *
@@ -232,15 +233,15 @@ uint64_t
 cowtree_live_below(const CowTree *tree, Bytes key)
 {
 	const CowNode *node = tree->root;
-	uint64_t	n = 0;
-	bool		is_equal;
+	uint64_t n = 0;
+	bool is_equal;
 
 	if (node == NULL)
 		return 0;
 	while (!node->is_leaf)
 	{
 		const Inner *inner = inner_of(node);
-		uint32_t	at = inner_find(node, key);
+		uint32_t at = inner_find(node, key);
 
 		/* count on the side that has fewer children */
 		if (at <= node->n / 2)
@@ -250,9 +251,8 @@ cowtree_live_below(const CowTree *tree, Bytes key)
 		node = inner->children[at];
 		prefetch_node(node);
 	}
-	return n + (uint64_t) __builtin_popcountll(node->live &
-											   bits_below(leaf_find(node, key,
-																	&is_equal)));
+	return n + (uint64_t) __builtin_popcountll(
+				   node->live & bits_below(leaf_find(node, key, &is_equal)));
 }
 
 /* ---- changing ---- */
@@ -264,16 +264,16 @@ cowtree_live_below(const CowTree *tree, Bytes key)
 const CowItem *
 cowtree_put(CowTree *tree, const CowItem *item)
 {
-	Bytes		key = cowitem_key(item);
-	Fences		fences = {NULL, NULL};
+	Bytes key = cowitem_key(item);
+	Fences fences = {NULL, NULL};
 	const CowItem *old = NULL;
-	Inner	   *path[COWTREE_MAX_HEIGHT];
-	uint32_t	depth = 0;
-	CowNode    *node;
-	uint64_t	live;
-	bool		is_equal;
-	bool		is_append;
-	uint32_t	at;
+	Inner *path[COWTREE_MAX_HEIGHT];
+	uint32_t depth = 0;
+	CowNode *node;
+	uint64_t live;
+	bool is_equal;
+	bool is_append;
+	uint32_t at;
 
 	if (tree->root == NULL)
 	{
@@ -284,7 +284,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 	tree->root = node;
 	if (needs_split(node, key, true, &is_append))
 	{
-		Inner	   *root = (Inner *) node_create(false, 0);
+		Inner *root = (Inner *) node_create(false, 0);
 
 		root->children[0] = node;
 		root->node.nlive = node_live(node);
@@ -295,7 +295,7 @@ cowtree_put(CowTree *tree, const CowItem *item)
 	}
 	while (!node->is_leaf)
 	{
-		Inner	   *parent = (Inner *) node;
+		Inner *parent = (Inner *) node;
 
 		path[depth++] = parent;
 		at = inner_find(node, key);
@@ -331,7 +331,7 @@ const CowItem *
 cowtree_delete(CowTree *tree, Bytes key)
 {
 	const CowItem *old;
-	CowNode    *root;
+	CowNode *root;
 
 	/* a key that does not exist must not cause a copy of the path */
 	if (cowtree_get(tree, key) == NULL)
@@ -341,7 +341,7 @@ cowtree_delete(CowTree *tree, Bytes key)
 	tree->nitems--;
 	while (root != NULL && root->n == 0)
 	{
-		CowNode    *only = root->is_leaf ? NULL : ((Inner *) root)->children[0];
+		CowNode *only = root->is_leaf ? NULL : ((Inner *) root)->children[0];
 
 		node_discard(root);
 		root = only;
@@ -367,14 +367,14 @@ static uint64_t
 node_live(const CowNode *node)
 {
 	return node->is_leaf ? (uint64_t) __builtin_popcountll(node->live) :
-		node->nlive;
+						   node->nlive;
 }
 
 /* The number of live items below the children [from, to). */
 static uint64_t
 children_live(const Inner *inner, uint32_t from, uint32_t to)
 {
-	uint64_t	n = 0;
+	uint64_t n = 0;
 
 	/* let the fetches overlap */
 	for (uint32_t i = from; i < to; i++)
@@ -388,8 +388,7 @@ children_live(const Inner *inner, uint32_t from, uint32_t to)
 static bool
 live_is_right(const Inner *inner)
 {
-	return inner->node.nlive ==
-		children_live(inner, 0, inner->node.n + 1);
+	return inner->node.nlive == children_live(inner, 0, inner->node.n + 1);
 }
 
 /* A leaf has at most 62 items, so the shift is defined. */
@@ -407,13 +406,13 @@ bits_below(uint32_t n)
 static const CowItem *
 live_from(CowCursor *cursor, uint32_t at)
 {
-	uint32_t	leaf_at = cursor->depth - 1;
+	uint32_t leaf_at = cursor->depth - 1;
 	const CowNode *node = cursor->path[leaf_at].node;
-	uint64_t	live = node->live & ~bits_below(at);
+	uint64_t live = node->live & ~bits_below(at);
 
 	if (unlikely(live == 0))
 	{
-		uint32_t	level = leaf_at;
+		uint32_t level = leaf_at;
 
 		do
 		{
@@ -486,7 +485,7 @@ sep_key(const Separator *sep)
 static uint64_t
 key_head(Bytes key, uint32_t skip)
 {
-	uint64_t	head = 0;
+	uint64_t head = 0;
 
 	Assert(key.len >= skip);
 	if (likely(key.len - skip >= sizeof(head)))
@@ -507,8 +506,8 @@ compare_behind(Bytes a, Bytes b, uint32_t skip)
 static uint32_t
 common_prefix(Bytes a, Bytes b)
 {
-	size_t		n = size_min(a.len, b.len);
-	size_t		i = 0;
+	size_t n = size_min(a.len, b.len);
+	size_t i = 0;
 
 	while (i < n && a.data[i] == b.data[i])
 		i++;
@@ -529,7 +528,7 @@ heads_below(const uint64_t *heads, uint32_t n, uint64_t head)
 		return 0;
 	while (n > 1)
 	{
-		uint32_t	half = n / 2;
+		uint32_t half = n / 2;
 
 		from = from[half - 1] < head ? from + half : from;
 		n -= half;
@@ -545,16 +544,16 @@ static uint32_t
 inner_find(const CowNode *node, Bytes key)
 {
 	const Inner *inner = inner_of(node);
-	uint64_t	head = key_head(key, node->skip);
-	uint32_t	low = heads_below(inner->heads, node->n, head);
-	uint32_t	high = low;
+	uint64_t head = key_head(key, node->skip);
+	uint32_t low = heads_below(inner->heads, node->n, head);
+	uint32_t high = low;
 
 	/* compare the keys where the heads are equal */
 	while (high < node->n && inner->heads[high] == head)
 		high++;
 	while (low < high)
 	{
-		uint32_t	mid = (low + high) / 2;
+		uint32_t mid = (low + high) / 2;
 
 		if (compare_behind(sep_key(inner->seps[mid]), key, node->skip) <= 0)
 			low = mid + 1;
@@ -569,9 +568,9 @@ static uint32_t
 leaf_find(const CowNode *node, Bytes key, bool *is_equal)
 {
 	const Leaf *leaf = leaf_of(node);
-	uint64_t	head = key_head(key, node->skip);
-	uint32_t	low = heads_below(leaf->heads, node->n, head);
-	uint32_t	high = low;
+	uint64_t head = key_head(key, node->skip);
+	uint32_t low = heads_below(leaf->heads, node->n, head);
+	uint32_t high = low;
 
 	*is_equal = false;
 	/* the key of an item with a large header is in the next cache line */
@@ -582,9 +581,8 @@ leaf_find(const CowNode *node, Bytes key, bool *is_equal)
 		high++;
 	while (low < high)
 	{
-		uint32_t	mid = (low + high) / 2;
-		int			c = compare_behind(cowitem_key(leaf->items[mid]), key,
-									   node->skip);
+		uint32_t mid = (low + high) / 2;
+		int c = compare_behind(cowitem_key(leaf->items[mid]), key, node->skip);
 
 		if (c == 0)
 		{
@@ -620,13 +618,13 @@ static const CowNode *
 descend(const CowTree *tree, CowCursor *cursor, Bytes key)
 {
 	const CowNode *node = tree->root;
-	uint32_t	depth = 0;
+	uint32_t depth = 0;
 
 	if (node != NULL)
 	{
 		while (!node->is_leaf)
 		{
-			uint32_t	at = inner_find(node, key);
+			uint32_t at = inner_find(node, key);
 
 			if (cursor != NULL)
 			{
@@ -651,8 +649,8 @@ descend(const CowTree *tree, CowCursor *cursor, Bytes key)
 static const CowItem *
 step_forward(CowCursor *cursor)
 {
-	uint32_t	leaf_at = cursor->depth - 1;
-	uint32_t	at = leaf_at;
+	uint32_t leaf_at = cursor->depth - 1;
+	uint32_t at = leaf_at;
 
 	do
 	{
@@ -680,7 +678,7 @@ step_forward(CowCursor *cursor)
 static CowNode *
 node_create(bool is_leaf, uint32_t skip)
 {
-	CowNode    *node = store_alloc(NODE_BYTES);
+	CowNode *node = store_alloc(NODE_BYTES);
 
 	node->stamp = store_draft()->number;
 	node->skip = skip;
@@ -697,8 +695,8 @@ node_create(bool is_leaf, uint32_t skip)
 static CowNode *
 node_writable(CowNode *node)
 {
-	uint64_t	number = store_draft()->number;
-	CowNode    *copy;
+	uint64_t number = store_draft()->number;
+	CowNode *copy;
 
 	if (node->stamp == number)
 		return node;
@@ -737,8 +735,8 @@ child_writable(Inner *parent, uint32_t at)
 static const Separator *
 sep_create(Bytes below, Bytes from)
 {
-	uint32_t	len = common_prefix(below, from) + 1;
-	Separator  *sep = store_alloc(sizeof(*sep) + len);
+	uint32_t len = common_prefix(below, from) + 1;
+	Separator *sep = store_alloc(sizeof(*sep) + len);
 
 	Assert(bytes_compare(below, from) < 0);
 	sep->len = len;
@@ -788,7 +786,7 @@ live_bit(const CowItem *item, uint32_t at)
 static void
 leaf_insert(Leaf *leaf, uint32_t at, const CowItem *item)
 {
-	uint32_t	behind = leaf->node.n - at;
+	uint32_t behind = leaf->node.n - at;
 
 	Assert(leaf->node.n < LEAF_MAX);
 	memmove(&leaf->heads[at + 1], &leaf->heads[at],
@@ -798,7 +796,8 @@ leaf_insert(Leaf *leaf, uint32_t at, const CowItem *item)
 	leaf->heads[at] = key_head(cowitem_key(item), leaf->node.skip);
 	leaf->items[at] = item;
 	leaf->node.live = (leaf->node.live & bits_below(at)) |
-		(leaf->node.live & ~bits_below(at)) << 1 | live_bit(item, at);
+					  (leaf->node.live & ~bits_below(at)) << 1 |
+					  live_bit(item, at);
 	leaf->node.n++;
 }
 
@@ -819,7 +818,7 @@ static const CowItem *
 leaf_remove(Leaf *leaf, uint32_t at)
 {
 	const CowItem *item = leaf->items[at];
-	uint32_t	behind = --leaf->node.n - at;
+	uint32_t behind = --leaf->node.n - at;
 
 	Assert(at <= leaf->node.n);
 	memmove(&leaf->heads[at], &leaf->heads[at + 1],
@@ -827,7 +826,7 @@ leaf_remove(Leaf *leaf, uint32_t at)
 	memmove(&leaf->items[at], &leaf->items[at + 1],
 			behind * sizeof(leaf->items[0]));
 	leaf->node.live = (leaf->node.live & bits_below(at)) |
-		(leaf->node.live >> 1 & ~bits_below(at));
+					  (leaf->node.live >> 1 & ~bits_below(at));
 	return item;
 }
 
@@ -839,7 +838,7 @@ leaf_remove(Leaf *leaf, uint32_t at)
 static void
 inner_insert(Inner *inner, uint32_t at, const Separator *sep, CowNode *child)
 {
-	uint32_t	behind = inner->node.n - at;
+	uint32_t behind = inner->node.n - at;
 
 	Assert(inner->node.n < INNER_MAX);
 	memmove(&inner->heads[at + 1], &inner->heads[at],
@@ -858,7 +857,7 @@ inner_insert(Inner *inner, uint32_t at, const Separator *sep, CowNode *child)
 static void
 inner_remove(Inner *inner, uint32_t at)
 {
-	uint32_t	behind = --inner->node.n - at;
+	uint32_t behind = --inner->node.n - at;
 
 	Assert(at <= inner->node.n);
 	memmove(&inner->heads[at], &inner->heads[at + 1],
@@ -953,11 +952,10 @@ inner_cut(Inner *inner, uint32_t n, uint32_t skip)
  * the key comes behind all others of the tree.
  */
 static bool
-needs_split(const CowNode *node, Bytes key, bool is_right_edge,
-			bool *is_append)
+needs_split(const CowNode *node, Bytes key, bool is_right_edge, bool *is_append)
 {
-	bool		is_equal = false;
-	uint32_t	at;
+	bool is_equal = false;
+	uint32_t at;
 
 	if (likely(node->n < (node->is_leaf ? LEAF_MAX : INNER_MAX)))
 		return false;
@@ -976,8 +974,8 @@ needs_split(const CowNode *node, Bytes key, bool is_right_edge,
 static const Separator *
 leaf_split(Leaf *left, Leaf *right, Fences fences, bool is_append)
 {
-	uint32_t	n = left->node.n;
-	uint32_t	nleft = is_append ? n - 1 : n / 2;
+	uint32_t n = left->node.n;
+	uint32_t nleft = is_append ? n - 1 : n / 2;
 	const Separator *sep = sep_create(cowitem_key(left->items[nleft - 1]),
 									  cowitem_key(left->items[nleft]));
 
@@ -995,8 +993,8 @@ leaf_split(Leaf *left, Leaf *right, Fences fences, bool is_append)
 static const Separator *
 inner_split(Inner *left, Inner *right, Fences fences, bool is_append)
 {
-	uint32_t	n = left->node.n;
-	uint32_t	nleft = is_append ? n - 2 : n / 2;
+	uint32_t n = left->node.n;
+	uint32_t nleft = is_append ? n - 2 : n / 2;
 	const Separator *sep = left->seps[nleft];
 
 	Assert(n == INNER_MAX && right->node.n == 0);
@@ -1013,9 +1011,9 @@ inner_split(Inner *left, Inner *right, Fences fences, bool is_append)
 static void
 child_split(Inner *parent, uint32_t at, Fences around, bool is_append)
 {
-	CowNode    *left = parent->children[at];
-	CowNode    *right = node_create(left->is_leaf, 0);
-	Fences		fences = child_fences(parent, at, around);
+	CowNode *left = parent->children[at];
+	CowNode *right = node_create(left->is_leaf, 0);
+	Fences fences = child_fences(parent, at, around);
 	const Separator *sep;
 
 	Assert(parent->node.n < INNER_MAX);
@@ -1033,13 +1031,13 @@ static const CowItem *
 delete_below(CowNode *node, Fences fences, Bytes key)
 {
 	const CowItem *old;
-	Inner	   *parent;
-	CowNode    *child;
-	uint32_t	at;
+	Inner *parent;
+	CowNode *child;
+	uint32_t at;
 
 	if (node->is_leaf)
 	{
-		bool		is_equal;
+		bool is_equal;
 
 		at = leaf_find(node, key, &is_equal);
 		Assert(is_equal);
@@ -1063,13 +1061,13 @@ delete_below(CowNode *node, Fences fences, Bytes key)
 static bool
 leaves_join(Inner *parent, uint32_t at, Fences around)
 {
-	Leaf	   *left = (Leaf *) parent->children[at];
-	Leaf	   *right = (Leaf *) parent->children[at + 1];
-	Fences		low = child_fences(parent, at, around);
-	Fences		high = child_fences(parent, at + 1, around);
+	Leaf *left = (Leaf *) parent->children[at];
+	Leaf *right = (Leaf *) parent->children[at + 1];
+	Fences low = child_fences(parent, at, around);
+	Fences high = child_fences(parent, at + 1, around);
 	const CowItem *items[LEAF_MAX * 2];
-	uint32_t	n = left->node.n + right->node.n;
-	uint32_t	nleft = n / 2;
+	uint32_t n = left->node.n + right->node.n;
+	uint32_t nleft = n / 2;
 	const Separator *sep;
 
 	memcpy(items, left->items, left->node.n * sizeof(items[0]));
@@ -1096,16 +1094,16 @@ leaves_join(Inner *parent, uint32_t at, Fences around)
 static bool
 inners_join(Inner *parent, uint32_t at, Fences around)
 {
-	Inner	   *left = (Inner *) parent->children[at];
-	Inner	   *right = (Inner *) parent->children[at + 1];
-	Fences		low = child_fences(parent, at, around);
-	Fences		high = child_fences(parent, at + 1, around);
+	Inner *left = (Inner *) parent->children[at];
+	Inner *right = (Inner *) parent->children[at + 1];
+	Fences low = child_fences(parent, at, around);
+	Fences high = child_fences(parent, at + 1, around);
 	const Separator *seps[INNER_MAX * 2 + 1];
-	CowNode    *children[INNER_MAX * 2 + 2];
-	uint32_t	nl = left->node.n;
-	uint32_t	nr = right->node.n;
-	uint32_t	n = nl + nr + 1;
-	uint32_t	nleft = n / 2;
+	CowNode *children[INNER_MAX * 2 + 2];
+	uint32_t nl = left->node.n;
+	uint32_t nr = right->node.n;
+	uint32_t n = nl + nr + 1;
+	uint32_t nleft = n / 2;
 
 	memcpy(seps, left->seps, nl * sizeof(seps[0]));
 	seps[nl] = parent->seps[at];
@@ -1134,7 +1132,7 @@ inners_join(Inner *parent, uint32_t at, Fences around)
 static void
 child_refill(Inner *parent, uint32_t at, Fences around)
 {
-	CowNode    *right;
+	CowNode *right;
 
 	Assert(parent->node.n > 0);
 	if (at > 0)
@@ -1159,7 +1157,7 @@ drop_below(CowNode *node)
 {
 	if (!node->is_leaf)
 	{
-		Inner	   *inner = (Inner *) node;
+		Inner *inner = (Inner *) node;
 
 		for (uint32_t i = 0; i < node->n; i++)
 			sep_retire(inner->seps[i]);
@@ -1173,9 +1171,9 @@ drop_below(CowNode *node)
 
 typedef struct CheckState
 {
-	uint32_t	height;
-	uint64_t	nitems;
-	const CowItem *last;		/* the item before, over all leaves */
+	uint32_t height;
+	uint64_t nitems;
+	const CowItem *last; /* the item before, over all leaves */
 } CheckState;
 
 /*
@@ -1189,19 +1187,19 @@ check_leaf(const Leaf *leaf, Fences fences, CheckState *state)
 		return "leaf has marks behind its items";
 	for (uint32_t i = 0; i < leaf->node.n; i++)
 	{
-		Bytes		key = cowitem_key(leaf->items[i]);
+		Bytes key = cowitem_key(leaf->items[i]);
 
 		if (state->last != NULL &&
 			bytes_compare(cowitem_key(state->last), key) >= 0)
 			return "items are not in ascending order";
 		if (fences.low != NULL && bytes_compare(key, sep_key(fences.low)) < 0)
 			return "item is below the separator on its left";
-		if (fences.high != NULL && bytes_compare(key, sep_key(fences.high)) >= 0)
+		if (fences.high != NULL &&
+			bytes_compare(key, sep_key(fences.high)) >= 0)
 			return "item is not below the separator on its right";
 		if (leaf->heads[i] != key_head(key, leaf->node.skip))
 			return "head of an item is wrong";
-		if ((leaf->node.live & UINT64_C(1) << i) !=
-			live_bit(leaf->items[i], i))
+		if ((leaf->node.live & UINT64_C(1) << i) != live_bit(leaf->items[i], i))
 			return "live item is marked as deleted, or the reverse";
 		state->last = leaf->items[i];
 		state->nitems++;
@@ -1222,8 +1220,7 @@ check_seps(const Inner *inner, Fences fences)
 	{
 		const Separator *sep = inner->seps[i];
 
-		if (before != NULL &&
-			bytes_compare(sep_key(before), sep_key(sep)) >= 0)
+		if (before != NULL && bytes_compare(sep_key(before), sep_key(sep)) >= 0)
 			return "separators are not in ascending order";
 		if (inner->heads[i] != key_head(sep_key(sep), inner->node.skip))
 			return "head of a separator is wrong";
@@ -1274,12 +1271,13 @@ check_below(const CowNode *node, Fences fences, uint32_t depth,
 const char *
 cowtree_check(const CowTree *tree)
 {
-	CheckState	state = {.height = tree->height};
+	CheckState state = {.height = tree->height};
 	const char *fault;
 
 	if (tree->root == NULL)
-		return tree->nitems == 0 && tree->height == 0 ? NULL :
-			"empty tree has items or a height";
+		return tree->nitems == 0 && tree->height == 0 ?
+				   NULL :
+				   "empty tree has items or a height";
 	if (tree->height > COWTREE_MAX_HEIGHT)
 		return "tree is too high";
 	fault = check_below(tree->root, (Fences) {NULL, NULL}, 1, &state);

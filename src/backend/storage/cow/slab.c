@@ -1,10 +1,10 @@
 /*
  * slab.c
- *	  Allocator for store memory: extents, runs of pages, pieces of one size.
+ *    Allocator for store memory: extents, runs of pages, pieces of one size.
  *
- *	range	|ext 0   |ext 1   |ext 2   | ... |high          total|
- *	pages	|rrrrrrrr|rr..LLLL|LL......|     | never used so far |
- *	              r: chunk of one size class     L: large piece   .: free run
+ *  range   |ext 0   |ext 1   |ext 2   | ... |high          total|
+ *  pages   |rrrrrrrr|rr..LLLL|LL......|     | never used so far |
+ *                r: chunk of one size class     L: large piece   .: free run
  *
  * A small piece (up to 32 KB) comes from a chunk, which is a run of pages cut
  * into pieces of one size class.  A bitmap of at most 64 words marks the free
@@ -43,10 +43,10 @@
 
 #define PAGES_PER_EXTENT ((uint32_t) (SLAB_EXTENT_BYTES / SLAB_PAGE_BYTES))
 
-#define STEP_BYTES 16			/* of the small classes, and the alignment */
+#define STEP_BYTES 16 /* of the small classes, and the alignment */
 #define STEP_MAX_BYTES 128
 #define NSTEPS (STEP_MAX_BYTES / STEP_BYTES)
-#define EIGHTHS 8				/* classes per power of two above that */
+#define EIGHTHS 8 /* classes per power of two above that */
 #define NCLASSES (NSTEPS + EIGHTHS * 8) /* 128 bytes to 32 KB: 8 doublings */
 
 #define CHUNK_MIN_PAGES 16
@@ -68,9 +68,9 @@
 
 typedef enum PageKind
 {
-	PAGE_UNUSED,				/* above high */
-	PAGE_FREE,					/* in a free run */
-	PAGE_LARGE,					/* first page of a large piece */
+	PAGE_UNUSED, /* above high */
+	PAGE_FREE,	 /* in a free run */
+	PAGE_LARGE,	 /* first page of a large piece */
 	PAGE_LARGE_REST,
 	PAGE_CHUNK
 } PageKind;
@@ -78,60 +78,58 @@ typedef enum PageKind
 /* a run of pages cut into pieces of one class */
 typedef struct Chunk
 {
-	LIST_ENTRY(Chunk) link;		/* Slab.partial, while a piece is free */
-	uint32_t	first_page;
-	uint32_t	class;
-	uint32_t	npieces;
-	uint32_t	nfree;
-	uint64_t	summary;		/* bit i: free_bits[i] is not 0 */
-	uint64_t	free_bits[];
+	LIST_ENTRY(Chunk) link; /* Slab.partial, while a piece is free */
+	uint32_t first_page;
+	uint32_t class;
+	uint32_t npieces;
+	uint32_t nfree;
+	uint64_t summary; /* bit i: free_bits[i] is not 0 */
+	uint64_t free_bits[];
 } Chunk;
 
 typedef struct PageEntry
 {
 	union
 	{
-		Chunk	   *chunk;		/* PAGE_CHUNK */
+		Chunk *chunk; /* PAGE_CHUNK */
 		struct
 		{
 			/* first page of a free run: its neighbours in the list */
-			uint32_t	next;	/* page number + 1; 0: none */
-			uint32_t	prev;
-		}			link;
+			uint32_t next; /* page number + 1; 0: none */
+			uint32_t prev;
+		} link;
 	};
-	uint32_t	npages;			/* length of a free run (in its first and
-								 * last page) or of a large piece (in its
-								 * first) */
-	uint32_t	kind;			/* PageKind */
+	uint32_t npages; /* length of a free run (in its first and last page) or of
+						a large piece (in its first) */
+	uint32_t kind;	 /* PageKind */
 } PageEntry;
 
 typedef struct ExtentEntry
 {
-	uint16_t	used_pages;
-	bool		is_backed;
-	bool		was_used;
+	uint16_t used_pages;
+	bool is_backed;
+	bool was_used;
 } ExtentEntry;
 
 struct Slab
 {
-	uint8_t    *base;
-	uint32_t	total_pages;
-	uint32_t	high;			/* pages from here on were never used */
+	uint8_t *base;
+	uint32_t total_pages;
+	uint32_t high; /* pages from here on were never used */
 	const SlabOps *ops;
-	void	   *ops_arg;
-	bool		wipe_freed;
+	void *ops_arg;
+	bool wipe_freed;
 
-	PageEntry  *pages;			/* total_pages entries; those above high
-								 * take no memory */
+	PageEntry *pages; /* total_pages entries; those above high take no memory */
 	ExtentEntry *extents;
-	LIST_HEAD(, Chunk) partial[NCLASSES];	/* chunks with a free piece */
-	uint32_t	bucket[NBUCKETS];	/* first page + 1 of the first run, 0 = none */
-	uint64_t	bucket_bits[BUCKET_WORDS];
+	LIST_HEAD(, Chunk) partial[NCLASSES]; /* chunks with a free piece */
+	uint32_t bucket[NBUCKETS]; /* first page + 1 of the first run, 0 = none */
+	uint64_t bucket_bits[BUCKET_WORDS];
 
-	size_t		used_bytes;
-	size_t		run_pages;
-	size_t		backed_extents;
-	size_t		free_extents;	/* backed and wholly free */
+	size_t used_bytes;
+	size_t run_pages;
+	size_t backed_extents;
+	size_t free_extents; /* backed and wholly free */
 };
 
 static uint32_t class_of(size_t size);
@@ -164,7 +162,7 @@ static void *table_map(size_t bytes);
 Slab *
 slab_create(void *base, size_t bytes, const SlabOps *ops, void *arg)
 {
-	Slab	   *slab = xcalloc(1, sizeof(*slab));
+	Slab *slab = xcalloc(1, sizeof(*slab));
 
 	Assert(bytes % SLAB_EXTENT_BYTES == 0);
 	/* page numbers plus one must fit 32 bits: 16 TB */
@@ -187,11 +185,11 @@ slab_destroy(Slab *slab)
 		return;
 	for (uint32_t page = 0; page < slab->high; page++)
 	{
-		PageEntry  *entry = &slab->pages[page];
+		PageEntry *entry = &slab->pages[page];
 
 		if (entry->kind == PAGE_CHUNK && entry->chunk->first_page == page)
 		{
-			uint32_t	npages = class_pages(entry->chunk->class);
+			uint32_t npages = class_pages(entry->chunk->class);
 
 			free(entry->chunk);
 			page += npages - 1;
@@ -207,7 +205,7 @@ slab_destroy(Slab *slab)
 void *
 slab_alloc(Slab *slab, size_t size)
 {
-	void	   *p;
+	void *p;
 
 	if (likely(size <= SLAB_SMALL_MAX_BYTES))
 		p = small_alloc(slab, class_of(size));
@@ -224,7 +222,7 @@ slab_alloc(Slab *slab, size_t size)
 const char *
 slab_free(Slab *slab, void *p, size_t size)
 {
-	uint8_t    *piece = p;
+	uint8_t *piece = p;
 
 	if (unlikely(piece < slab->base ||
 				 piece >= slab->base + (size_t) slab->high * SLAB_PAGE_BYTES))
@@ -257,12 +255,12 @@ slab_usage(const Slab *slab)
 size_t
 slab_trim(Slab *slab)
 {
-	size_t		before = slab->backed_extents;
+	size_t before = slab->backed_extents;
 
 	for (uint32_t ext = 0; ext < slab->high / PAGES_PER_EXTENT; ext++)
 	{
-		if (slab->extents[ext].is_backed && slab->extents[ext].used_pages == 0 &&
-			!extent_release(slab, ext))
+		if (slab->extents[ext].is_backed &&
+			slab->extents[ext].used_pages == 0 && !extent_release(slab, ext))
 			break;
 	}
 	return (before - slab->backed_extents) * SLAB_EXTENT_BYTES;
@@ -295,8 +293,8 @@ floor_log2(uint32_t n)
 static uint32_t
 class_of(size_t size)
 {
-	uint32_t	n;
-	uint32_t	log2;
+	uint32_t n;
+	uint32_t log2;
 
 	Assert(size <= SLAB_SMALL_MAX_BYTES);
 	if (size <= STEP_MAX_BYTES)
@@ -310,7 +308,7 @@ class_of(size_t size)
 static size_t
 class_bytes(uint32_t class)
 {
-	uint32_t	log2;
+	uint32_t log2;
 
 	Assert(class < NCLASSES);
 	if (class < NSTEPS)
@@ -318,16 +316,16 @@ class_bytes(uint32_t class)
 	class -= NSTEPS;
 	log2 = 7 + class / EIGHTHS;
 	return ((size_t) 1 << log2) +
-		((size_t) (class % EIGHTHS + 1) << (log2 - 3));
+		   ((size_t) (class % EIGHTHS + 1) << (log2 - 3));
 }
 
 /* The length of a chunk: at least 16 pages, and at least 16 pieces. */
 static uint32_t
 class_pages(uint32_t class)
 {
-	size_t		bytes = class_bytes(class) * CHUNK_MIN_PIECES;
-	uint32_t	npages = (uint32_t) ((bytes + SLAB_PAGE_BYTES - 1) /
-									 SLAB_PAGE_BYTES);
+	size_t bytes = class_bytes(class) * CHUNK_MIN_PIECES;
+	uint32_t npages =
+		(uint32_t) ((bytes + SLAB_PAGE_BYTES - 1) / SLAB_PAGE_BYTES);
 
 	return npages < CHUNK_MIN_PAGES ? CHUNK_MIN_PAGES : npages;
 }
@@ -341,10 +339,10 @@ class_pages(uint32_t class)
 static void *
 small_alloc(Slab *slab, uint32_t class)
 {
-	Chunk	   *chunk = LIST_FIRST(&slab->partial[class]);
-	uint32_t	word;
-	uint32_t	bit;
-	size_t		bytes = class_bytes(class);
+	Chunk *chunk = LIST_FIRST(&slab->partial[class]);
+	uint32_t word;
+	uint32_t bit;
+	size_t bytes = class_bytes(class);
 
 	if (unlikely(chunk == NULL))
 	{
@@ -362,21 +360,21 @@ small_alloc(Slab *slab, uint32_t class)
 		LIST_REMOVE(chunk, link);
 	slab->used_bytes += bytes;
 	return slab->base + (size_t) chunk->first_page * SLAB_PAGE_BYTES +
-		(word * 64 + bit) * bytes;
+		   (word * 64 + bit) * bytes;
 }
 
 /* Returns NULL, or what is wrong with the pointer. */
 static const char *
 small_free(Slab *slab, uint8_t *p, size_t size)
 {
-	size_t		offset = (size_t) (p - slab->base);
-	PageEntry  *entry = &slab->pages[offset / SLAB_PAGE_BYTES];
-	uint32_t	class = class_of(size);
-	uint32_t	bytes = (uint32_t) class_bytes(class);
-	Chunk	   *chunk;
-	uint32_t	within;
-	uint32_t	index;
-	uint64_t	mask;
+	size_t offset = (size_t) (p - slab->base);
+	PageEntry *entry = &slab->pages[offset / SLAB_PAGE_BYTES];
+	uint32_t class = class_of(size);
+	uint32_t bytes = (uint32_t) class_bytes(class);
+	Chunk *chunk;
+	uint32_t within;
+	uint32_t index;
+	uint64_t mask;
 
 	if (unlikely(entry->kind != PAGE_CHUNK))
 		return "no small piece is there";
@@ -420,12 +418,12 @@ small_free(Slab *slab, uint8_t *p, size_t size)
 static Chunk *
 chunk_create(Slab *slab, uint32_t class)
 {
-	uint32_t	npages = class_pages(class);
-	uint32_t	npieces = (uint32_t) (npages * SLAB_PAGE_BYTES /
-									  class_bytes(class));
-	uint32_t	nwords = (npieces + 63) / 64;
-	uint32_t	first;
-	Chunk	   *chunk;
+	uint32_t npages = class_pages(class);
+	uint32_t npieces =
+		(uint32_t) (npages * SLAB_PAGE_BYTES / class_bytes(class));
+	uint32_t nwords = (npieces + 63) / 64;
+	uint32_t first;
+	Chunk *chunk;
 
 	Assert(nwords <= 64);
 	if (!run_alloc(slab, npages, &first))
@@ -437,15 +435,15 @@ chunk_create(Slab *slab, uint32_t class)
 	chunk->nfree = npieces;
 	for (uint32_t i = 0; i < nwords; i++)
 	{
-		uint32_t	left = npieces - i * 64;
+		uint32_t left = npieces - i * 64;
 
-		chunk->free_bits[i] = left >= 64 ? UINT64_MAX :
-			((uint64_t) 1 << left) - 1;
+		chunk->free_bits[i] =
+			left >= 64 ? UINT64_MAX : ((uint64_t) 1 << left) - 1;
 		chunk->summary |= (uint64_t) 1 << i;
 	}
 	for (uint32_t i = 0; i < npages; i++)
-		slab->pages[first + i] = (PageEntry) {.chunk = chunk,
-											  .kind = PAGE_CHUNK};
+		slab->pages[first + i] =
+			(PageEntry) {.chunk = chunk, .kind = PAGE_CHUNK};
 	poison_piece(slab->base + (size_t) first * SLAB_PAGE_BYTES,
 				 npages * SLAB_PAGE_BYTES);
 	LIST_INSERT_HEAD(&slab->partial[class], chunk, link);
@@ -466,8 +464,8 @@ chunk_destroy(Slab *slab, Chunk *chunk)
 static void *
 large_alloc(Slab *slab, size_t size)
 {
-	size_t		npages = align_up(size, SLAB_PAGE_BYTES) / SLAB_PAGE_BYTES;
-	uint32_t	first;
+	size_t npages = align_up(size, SLAB_PAGE_BYTES) / SLAB_PAGE_BYTES;
+	uint32_t first;
 
 	/* align_up() of a size near SIZE_MAX is 0 */
 	if (size > slab_total_bytes(slab) || npages > slab->total_pages)
@@ -486,9 +484,9 @@ large_alloc(Slab *slab, size_t size)
 static const char *
 large_free(Slab *slab, uint8_t *p, size_t size)
 {
-	size_t		offset = (size_t) (p - slab->base);
-	uint32_t	first = (uint32_t) (offset / SLAB_PAGE_BYTES);
-	size_t		bytes = align_up(size, SLAB_PAGE_BYTES);
+	size_t offset = (size_t) (p - slab->base);
+	uint32_t first = (uint32_t) (offset / SLAB_PAGE_BYTES);
+	size_t bytes = align_up(size, SLAB_PAGE_BYTES);
 
 	if (offset % SLAB_PAGE_BYTES != 0 || slab->pages[first].kind != PAGE_LARGE)
 		return "no large piece starts there";
@@ -514,8 +512,8 @@ large_free(Slab *slab, uint8_t *p, size_t size)
 static bool
 run_alloc(Slab *slab, uint32_t npages, uint32_t *first)
 {
-	uint32_t	found;
-	uint32_t	length;
+	uint32_t found;
+	uint32_t length;
 
 	Assert(npages > 0);
 	if (!run_find(slab, npages, &found))
@@ -535,8 +533,8 @@ run_alloc(Slab *slab, uint32_t npages, uint32_t *first)
 static void
 run_free(Slab *slab, uint32_t first, uint32_t npages)
 {
-	uint32_t	freed_first = first;
-	uint32_t	freed_pages = npages;
+	uint32_t freed_first = first;
+	uint32_t freed_pages = npages;
 
 	Assert(npages > 0 && first + npages <= slab->high);
 	slab->run_pages -= npages;
@@ -547,7 +545,7 @@ run_free(Slab *slab, uint32_t first, uint32_t npages)
 		slab->pages[first + i] = (PageEntry) {.kind = PAGE_FREE};
 	if (first > 0 && slab->pages[first - 1].kind == PAGE_FREE)
 	{
-		uint32_t	before = slab->pages[first - 1].npages;
+		uint32_t before = slab->pages[first - 1].npages;
 
 		free_run_remove(slab, first - before);
 		first -= before;
@@ -556,7 +554,7 @@ run_free(Slab *slab, uint32_t first, uint32_t npages)
 	if (first + npages < slab->high &&
 		slab->pages[first + npages].kind == PAGE_FREE)
 	{
-		uint32_t	after = slab->pages[first + npages].npages;
+		uint32_t after = slab->pages[first + npages].npages;
 
 		free_run_remove(slab, first + npages);
 		npages += after;
@@ -569,22 +567,22 @@ run_free(Slab *slab, uint32_t first, uint32_t npages)
 static uint32_t
 bucket_of(uint32_t npages)
 {
-	uint32_t	log2;
+	uint32_t log2;
 
 	Assert(npages > 0);
 	if (npages <= EXACT_BUCKETS)
 		return npages - 1;
 	log2 = floor_log2(npages);
 	return EXACT_BUCKETS + (log2 - 6) * BUCKETS_PER_DOUBLING +
-		((npages >> (log2 - 2)) & (BUCKETS_PER_DOUBLING - 1));
+		   ((npages >> (log2 - 2)) & (BUCKETS_PER_DOUBLING - 1));
 }
 
 /* The first list from this one on that has a run, or NBUCKETS. */
 static uint32_t
 bucket_next(const Slab *slab, uint32_t bucket)
 {
-	uint32_t	word = bucket / 64;
-	uint64_t	bits;
+	uint32_t word = bucket / 64;
+	uint64_t bits;
 
 	if (bucket >= NBUCKETS)
 		return NBUCKETS;
@@ -605,9 +603,9 @@ bucket_next(const Slab *slab, uint32_t bucket)
 static bool
 run_find(Slab *slab, uint32_t npages, uint32_t *first)
 {
-	uint32_t	own = bucket_of(npages);
-	uint32_t	bucket;
-	bool		grown;
+	uint32_t own = bucket_of(npages);
+	uint32_t bucket;
+	bool grown;
 
 	if (run_find_in_bucket(slab, own, npages, BUCKET_SCAN, first))
 		return true;
@@ -625,17 +623,17 @@ run_find(Slab *slab, uint32_t npages, uint32_t *first)
 		return true;
 	bucket = bucket_next(slab, own + 1);
 	return grown && bucket < NBUCKETS &&
-		run_find_in_bucket(slab, bucket, npages, 1, first);
+		   run_find_in_bucket(slab, bucket, npages, 1, first);
 }
 
 /* Find a run of at least npages among the first nlook runs of a list. */
 static bool
-run_find_in_bucket(Slab *slab, uint32_t bucket, uint32_t npages,
-				   uint32_t nlook, uint32_t *first)
+run_find_in_bucket(Slab *slab, uint32_t bucket, uint32_t npages, uint32_t nlook,
+				   uint32_t *first)
 {
 	for (uint32_t at = slab->bucket[bucket]; at != 0 && nlook > 0; nlook--)
 	{
-		PageEntry  *entry = &slab->pages[at - 1];
+		PageEntry *entry = &slab->pages[at - 1];
 
 		if (entry->npages >= npages)
 		{
@@ -654,9 +652,9 @@ run_find_in_bucket(Slab *slab, uint32_t bucket, uint32_t npages,
 static bool
 grow(Slab *slab, uint32_t npages)
 {
-	uint32_t	start = slab->high;
-	uint32_t	before = 0;
-	uint64_t	new_high;
+	uint32_t start = slab->high;
+	uint32_t before = 0;
+	uint64_t new_high;
 
 	if (start > 0 && slab->pages[start - 1].kind == PAGE_FREE)
 		before = slab->pages[start - 1].npages;
@@ -676,8 +674,8 @@ grow(Slab *slab, uint32_t npages)
 static void
 free_run_add(Slab *slab, uint32_t first, uint32_t npages)
 {
-	uint32_t	bucket = bucket_of(npages);
-	uint32_t	head = slab->bucket[bucket];
+	uint32_t bucket = bucket_of(npages);
+	uint32_t head = slab->bucket[bucket];
 
 	Assert(npages > 0 && slab->pages[first].kind == PAGE_FREE);
 	slab->pages[first + npages - 1].npages = npages;
@@ -694,8 +692,8 @@ free_run_add(Slab *slab, uint32_t first, uint32_t npages)
 static void
 free_run_remove(Slab *slab, uint32_t first)
 {
-	PageEntry  *entry = &slab->pages[first];
-	uint32_t	bucket = bucket_of(entry->npages);
+	PageEntry *entry = &slab->pages[first];
+	uint32_t bucket = bucket_of(entry->npages);
 
 	Assert(entry->kind == PAGE_FREE);
 	if (entry->link.next != 0)
@@ -714,10 +712,10 @@ free_run_remove(Slab *slab, uint32_t first)
 static uint32_t
 pages_in_extent(uint32_t ext, uint32_t first, uint32_t npages)
 {
-	uint32_t	ext_first = ext * PAGES_PER_EXTENT;
-	uint32_t	from = first > ext_first ? first : ext_first;
-	uint32_t	to = (uint32_t) size_min((size_t) first + npages,
-										 (size_t) ext_first + PAGES_PER_EXTENT);
+	uint32_t ext_first = ext * PAGES_PER_EXTENT;
+	uint32_t from = first > ext_first ? first : ext_first;
+	uint32_t to = (uint32_t) size_min((size_t) first + npages,
+									  (size_t) ext_first + PAGES_PER_EXTENT);
 
 	return to - from;
 }
@@ -729,8 +727,8 @@ pages_in_extent(uint32_t ext, uint32_t first, uint32_t npages)
 static bool
 extents_take(Slab *slab, uint32_t first, uint32_t npages)
 {
-	uint32_t	first_ext = first / PAGES_PER_EXTENT;
-	uint32_t	last_ext = (first + npages - 1) / PAGES_PER_EXTENT;
+	uint32_t first_ext = first / PAGES_PER_EXTENT;
+	uint32_t last_ext = (first + npages - 1) / PAGES_PER_EXTENT;
 
 	for (uint32_t ext = first_ext; ext <= last_ext; ext++)
 	{
@@ -756,7 +754,7 @@ extents_take(Slab *slab, uint32_t first, uint32_t npages)
 static void
 extents_give(Slab *slab, uint32_t first, uint32_t npages)
 {
-	uint32_t	last_ext = (first + npages - 1) / PAGES_PER_EXTENT;
+	uint32_t last_ext = (first + npages - 1) / PAGES_PER_EXTENT;
 
 	for (uint32_t ext = first / PAGES_PER_EXTENT; ext <= last_ext; ext++)
 	{
@@ -813,12 +811,13 @@ extent_commit(Slab *slab, uint32_t ext)
 static void *
 table_map(size_t bytes)
 {
-	void	   *table = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
-							 MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+	void *table = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+					   MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 
 	if (table == MAP_FAILED)
 		elog_fatal("out of memory: cannot map %zu bytes for the page table "
-				   "of the store: %s", bytes, strerror(errno));
+				   "of the store: %s",
+				   bytes, strerror(errno));
 	return table;
 }
 
@@ -826,10 +825,10 @@ table_map(size_t bytes)
 
 typedef struct CheckSums
 {
-	size_t		used_bytes;
-	size_t		run_pages;
-	size_t		free_runs;
-	size_t		partial_chunks;
+	size_t used_bytes;
+	size_t run_pages;
+	size_t free_runs;
+	size_t partial_chunks;
 } CheckSums;
 
 /* Compare a chunk with the entries of its pages, and add it to the sums. */
@@ -837,7 +836,7 @@ static const char *
 check_chunk(const Slab *slab, uint32_t page, CheckSums *sums)
 {
 	const Chunk *chunk = slab->pages[page].chunk;
-	uint32_t	nfree = 0;
+	uint32_t nfree = 0;
 
 	if (chunk->first_page != page)
 		return "chunk begins at another page";
@@ -865,14 +864,14 @@ check_chunk(const Slab *slab, uint32_t page, CheckSums *sums)
 static const char *
 check_pages(const Slab *slab, CheckSums *sums)
 {
-	uint32_t	page = 0;
-	bool		after_free = false;
+	uint32_t page = 0;
+	bool after_free = false;
 
 	while (page < slab->high)
 	{
 		const PageEntry *entry = &slab->pages[page];
 		const char *fault = NULL;
-		uint32_t	npages = entry->npages;
+		uint32_t npages = entry->npages;
 
 		switch (entry->kind)
 		{
@@ -906,14 +905,14 @@ check_pages(const Slab *slab, CheckSums *sums)
 const char *
 slab_check(const Slab *slab)
 {
-	CheckSums	sums = {0};
+	CheckSums sums = {0};
 	const char *fault = check_pages(slab, &sums);
 	const Chunk *chunk;
-	size_t		listed = 0;
-	size_t		partial = 0;
-	size_t		backed = 0;
-	size_t		wholly_free = 0;
-	size_t		used_pages = 0;
+	size_t listed = 0;
+	size_t partial = 0;
+	size_t backed = 0;
+	size_t wholly_free = 0;
+	size_t used_pages = 0;
 
 	if (fault != NULL)
 		return fault;
@@ -925,8 +924,8 @@ slab_check(const Slab *slab)
 				return "free run is in the wrong list";
 			listed++;
 		}
-	for (uint32_t class = 0; class < NCLASSES; class++)
-		LIST_FOREACH(chunk, &slab->partial[class], link)
+	for (uint32_t class = 0; class < NCLASSES; class ++)
+		LIST_FOREACH (chunk, &slab->partial[class], link)
 			partial += chunk->class == class;
 	for (uint32_t ext = 0; ext < slab->high / PAGES_PER_EXTENT; ext++)
 	{

@@ -1,6 +1,6 @@
 /*
  * slab.h
- *	  Allocator for a range of shared memory, with its tables outside of it.
+ *    Allocator for a range of shared memory, with its tables outside of it.
  *
  * Many processes read the range, but only one allocates in it.  So free lists,
  * bitmaps and page table are in the heap of that process, and an allocation
@@ -37,23 +37,23 @@ typedef struct SlabOps
 	 * Back the extent at this offset with memory.  Returns false if there is
 	 * none.  If is_fresh is false, the extent was used before and released.
 	 */
-	bool		(*commit) (void *arg, size_t offset, bool is_fresh);
+	bool (*commit)(void *arg, size_t offset, bool is_fresh);
 
 	/*
 	 * Release the memory of the extent at this offset.  Returns false if that
 	 * failed; the extent then stays backed.
 	 */
-	bool		(*release) (void *arg, size_t offset);
+	bool (*release)(void *arg, size_t offset);
 } SlabOps;
 
 typedef struct Slab Slab;
 
 typedef struct SlabUsage
 {
-	size_t		used_bytes;		/* in pieces given out, rounded to their class */
-	size_t		run_bytes;		/* in runs of pages that hold such pieces */
-	size_t		backed_bytes;	/* in extents that are backed */
-	size_t		free_extents;	/* backed and wholly free */
+	size_t used_bytes;	 /* in pieces given out, rounded to their class */
+	size_t run_bytes;	 /* in runs of pages that hold such pieces */
+	size_t backed_bytes; /* in extents that are backed */
+	size_t free_extents; /* backed and wholly free */
 } SlabUsage;
 
 /*
@@ -96,4 +96,4 @@ extern void slab_set_wipe_freed(Slab *slab, bool on);
 /* tests: check all tables.  Returns NULL, or what is wrong. */
 extern const char *slab_check(const Slab *slab);
 
-#endif							/* STORAGE_COW_SLAB_H */
+#endif /* STORAGE_COW_SLAB_H */

@@ -1,11 +1,11 @@
 /*
  * store.c
- *	  The memory of the store, which only one process can write.
+ *    The memory of the store, which only one process can write.
  *
- *	base                2 MB                                  reserved size
- *	| StoreHeader       | extents: versions, trees, items ... |  never used |
- *	                                            high mark ----^   ^
- *	                            populated ahead, up to 64 MB -----'
+ *  base                2 MB                                  reserved size
+ *  | StoreHeader       | extents: versions, trees, items ... |  never used |
+ *                                              high mark ----^   ^
+ *                              populated ahead, up to 64 MB -----'
  *
  * The memory is a memfd of the reserved size.  The read-only mapping comes from
  * a second open of the memfd, with O_RDONLY, so the kernel refuses to make it
@@ -22,8 +22,8 @@
  *
  * Each backend needs its own page tables and page faults for the store.  Huge
  * pages save most of both.  By default Linux ignores MADV_HUGEPAGE for shared
- * memory, so the thread also uses MADV_COLLAPSE (Linux 6.1).  An extent that was
- * given back and is used again gets only the advice.
+ * memory, so the thread also uses MADV_COLLAPSE (Linux 6.1).  An extent that
+ * was given back and is used again gets only the advice.
  */
 #include "server.h"
 
@@ -64,31 +64,31 @@ StoreHeader *store_header;
 
 static size_t reserved_bytes;
 static size_t limit_bytes;
-static int	writer_fd = -1;
+static int writer_fd = -1;
 static bool use_huge_pages;
 
 /* ---- of the writer ---- */
 static Slab *slab;
 static bool use_populate_thread = true;
-static bool populate_is_supported;	/* apply thread; the other has its own */
+static bool populate_is_supported; /* apply thread; the other has its own */
 static bool release_is_supported;
-static bool commit_has_failed;	/* at the last attempt */
-static bool (*waiter) (void);
+static bool commit_has_failed; /* at the last attempt */
+static bool (*waiter)(void);
 
 /* the populate thread, and what it shares with the apply thread */
 static struct
 {
-	pthread_t	thread;
-	bool		is_running;		/* apply thread only */
+	pthread_t thread;
+	bool is_running; /* apply thread only */
 
 	pthread_mutex_t mutex;
 	pthread_cond_t changed;
-	size_t		wanted;			/* mutex: populate up to this offset */
-	bool		stop;			/* mutex */
+	size_t wanted; /* mutex: populate up to this offset */
+	bool stop;	   /* mutex */
 
 	/* atomic: written by the thread, read by the writer */
-	_Atomic size_t done;		/* populated up to this offset */
-	_Atomic bool failed;		/* no memory at the last attempt */
+	_Atomic size_t done; /* populated up to this offset */
+	_Atomic bool failed; /* no memory at the last attempt */
 } populate;
 
 static void *reserve_address_range(size_t bytes);
@@ -115,11 +115,11 @@ static const SlabOps slab_ops = {
 bool
 store_create(size_t reserve_bytes)
 {
-	size_t		bytes = align_up(reserve_bytes, SLAB_EXTENT_BYTES);
-	char		path[64];
-	void	   *base = NULL;
-	int			read_fd = -1;
-	int			saved_errno;
+	size_t bytes = align_up(reserve_bytes, SLAB_EXTENT_BYTES);
+	char path[64];
+	void *base = NULL;
+	int read_fd = -1;
+	int saved_errno;
 
 	Assert(store_header == NULL);
 	if (bytes < reserve_bytes || bytes > SSIZE_MAX)
@@ -265,16 +265,17 @@ store_limit_bytes(void)
 void *
 store_alloc(size_t size)
 {
-	void	   *p;
+	void *p;
 
 	while (unlikely((p = store_try_alloc(size)) == NULL))
 	{
 		if (waiter == NULL || !waiter())
-			elog_fatal_hint(NULL, "Give the server more memory or address "
+			elog_fatal_hint(NULL,
+							"Give the server more memory or address "
 							"space, and raise shared_memory_size.",
 							"out of memory in the store: cannot get %zu bytes, "
-							"%zu of %zu bytes are in use", size,
-							store_bytes_used(), reserved_bytes);
+							"%zu of %zu bytes are in use",
+							size, store_bytes_used(), reserved_bytes);
 	}
 	return p;
 }
@@ -290,7 +291,7 @@ store_try_alloc(size_t size)
 }
 
 void
-store_set_waiter(bool (*wait) (void))
+store_set_waiter(bool (*wait)(void))
 {
 	waiter = wait;
 }
@@ -334,7 +335,7 @@ store_bytes_used(void)
 size_t
 store_bytes_free(void)
 {
-	SlabUsage	usage;
+	SlabUsage usage;
 
 	if (slab == NULL)
 		return 0;
@@ -363,10 +364,10 @@ store_check(void)
 static void *
 reserve_address_range(size_t bytes)
 {
-	size_t		room = bytes + SLAB_EXTENT_BYTES;
-	uint8_t    *start;
-	uint8_t    *base;
-	size_t		before;
+	size_t room = bytes + SLAB_EXTENT_BYTES;
+	uint8_t *start;
+	uint8_t *base;
+	size_t before;
 
 	start = mmap(NULL, room, PROT_NONE,
 				 MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -386,7 +387,7 @@ write_header(int fd, void *base, size_t bytes)
 {
 	StoreHeader *where = base;
 	StoreHeader header;
-	ssize_t		n;
+	ssize_t n;
 
 	memset(&header, 0, sizeof(header));
 	header.magic = STORE_MAGIC;
@@ -422,7 +423,7 @@ advise_mapping(void)
 static bool
 populate_range(size_t offset, size_t bytes)
 {
-	int			rc;
+	int rc;
 
 	Assert(offset + bytes <= reserved_bytes);
 	do
@@ -440,8 +441,8 @@ populate_range(size_t offset, size_t bytes)
 static bool
 commit_extent(void *arg, size_t offset, bool is_fresh)
 {
-	size_t		from = HEADER_BYTES + offset;
-	size_t		to = from + SLAB_EXTENT_BYTES;
+	size_t from = HEADER_BYTES + offset;
+	size_t to = from + SLAB_EXTENT_BYTES;
 
 	if (is_fresh)
 	{
@@ -478,7 +479,8 @@ release_extent(void *arg, size_t offset)
 				SLAB_EXTENT_BYTES, MADV_REMOVE) == 0)
 		return true;
 	elog_warning("could not give memory of the store back: %s; it is kept "
-				 "for use from now on", strerror(errno));
+				 "for use from now on",
+				 strerror(errno));
 	release_is_supported = false;
 	return false;
 }
@@ -489,23 +491,23 @@ release_extent(void *arg, size_t offset)
 static void
 populate_start(void)
 {
-	sigset_t	all;
-	sigset_t	old;
+	sigset_t all;
+	sigset_t old;
 
 	Assert(!populate.is_running);
 	pthread_mutex_init(&populate.mutex, NULL);
 	pthread_cond_init(&populate.changed, NULL);
 	populate.stop = false;
-	populate.wanted = size_min(HEADER_BYTES + POPULATE_AHEAD_BYTES,
-							   reserved_bytes);
+	populate.wanted =
+		size_min(HEADER_BYTES + POPULATE_AHEAD_BYTES, reserved_bytes);
 	atomic_store(&populate.done, HEADER_BYTES);
 	atomic_store(&populate.failed, false);
 
 	/* other threads handle the signals */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &old);
-	populate.thread = thread_start(populate_main,
-								   "the thread that populates the store");
+	populate.thread =
+		thread_start(populate_main, "the thread that populates the store");
 	pthread_sigmask(SIG_SETMASK, &old, NULL);
 	pthread_setname_np(populate.thread, "store populate");
 	populate.is_running = true;
@@ -535,8 +537,8 @@ populate_want(size_t offset)
 	if (!populate.is_running)
 		return;
 	pthread_mutex_lock(&populate.mutex);
-	populate.wanted = size_max(populate.wanted,
-							   size_min(offset, reserved_bytes));
+	populate.wanted =
+		size_max(populate.wanted, size_min(offset, reserved_bytes));
 	pthread_cond_signal(&populate.changed);
 	pthread_mutex_unlock(&populate.mutex);
 }
@@ -548,14 +550,14 @@ populate_want(size_t offset)
 static size_t
 populate_wait(size_t done, bool failed)
 {
-	size_t		wanted;
-	int64_t		until_ms = clock_monotonic_ms() + POPULATE_RETRY_MS;
-	bool		is_time = false;
+	size_t wanted;
+	int64_t until_ms = clock_monotonic_ms() + POPULATE_RETRY_MS;
+	bool is_time = false;
 
 	pthread_mutex_lock(&populate.mutex);
 	while (!populate.stop && failed && !is_time)
-		is_time = !thread_wait_until(&populate.changed, &populate.mutex,
-									 until_ms);
+		is_time =
+			!thread_wait_until(&populate.changed, &populate.mutex, until_ms);
 	while (!populate.stop && populate.wanted <= done)
 		pthread_cond_wait(&populate.changed, &populate.mutex);
 	wanted = populate.stop ? 0 : populate.wanted;
@@ -565,22 +567,24 @@ populate_wait(size_t done, bool failed)
 
 /*
  * Thread: populate, because the kernel may have to compact memory first.  The
- * extent keeps its content, also if it is in use.  A failure leaves small pages.
+ * extent keeps its content, also if it is in use.  A failure leaves small
+ * pages.
  */
 static void
 try_huge_page(size_t offset)
 {
 	/* the kernel does not collapse an extent without a page */
 	if (use_huge_pages && populate_range(offset, SLAB_PAGE_BYTES))
-		(void) madvise((uint8_t *) store_header + offset, SLAB_EXTENT_BYTES, MADV_COLLAPSE);
+		(void) madvise((uint8_t *) store_header + offset, SLAB_EXTENT_BYTES,
+					   MADV_COLLAPSE);
 }
 
 /* Thread: populate. */
 static void *
 populate_main(void *arg)
 {
-	size_t		done = HEADER_BYTES;
-	bool		failed = false;
+	size_t done = HEADER_BYTES;
+	bool failed = false;
 
 	try_huge_page(0);
 	while (populate_wait(done, failed) > 0)

@@ -1,6 +1,6 @@
 /*
  * store_private.h
- *	  What the files of storage/cow share among themselves.
+ *    What the files of storage/cow share among themselves.
  */
 #ifndef STORAGE_COW_STORE_PRIVATE_H
 #define STORAGE_COW_STORE_PRIVATE_H
@@ -21,12 +21,12 @@
 typedef struct StoreHeader
 {
 	/* set at creation, never changed */
-	uint64_t	magic;
-	uint64_t	reserved_bytes;
+	uint64_t magic;
+	uint64_t reserved_bytes;
 
 	/* atomic: see the order in store.h */
 	alignas(64) _Atomic(const StoreVersion *) root;
-	_Atomic uint64_t epoch;		/* from 1 */
+	_Atomic uint64_t epoch; /* from 1 */
 
 	/* atomic, each field by itself */
 	alignas(64) StoreStatus status;
@@ -45,4 +45,4 @@ extern StoreHeader *store_header;
 extern void store_open_draft(void);
 extern void store_forget_versions(void);
 
-#endif							/* STORAGE_COW_STORE_PRIVATE_H */
+#endif /* STORAGE_COW_STORE_PRIVATE_H */

@@ -1,14 +1,14 @@
 /*
  * version.c
- *	  Which version readers see, and when its memory may be used again.
+ *    Which version readers see, and when its memory may be used again.
  *
- *	writer                               reader
- *	------                               ------
- *	build the draft                      e = epoch
- *	root = draft          (seq_cst)      own pin word = e       (seq_cst)
- *	epoch = epoch + 1     (seq_cst)      v = root               (seq_cst)
- *	look at all pin words (seq_cst)      ... read v ...
- *	free what is older than all          own pin word = 0       (release)
+ *  writer                               reader
+ *  ------                               ------
+ *  build the draft                      e = epoch
+ *  root = draft          (seq_cst)      own pin word = e       (seq_cst)
+ *  epoch = epoch + 1     (seq_cst)      v = root               (seq_cst)
+ *  look at all pin words (seq_cst)      ... read v ...
+ *  free what is older than all          own pin word = 0       (release)
  *
  * A piece that was retired in epoch E cannot be reached by a reader that pinned
  * a later epoch, because the root is replaced before the epoch moves.  If the
@@ -39,8 +39,8 @@
 typedef struct Retired
 {
 	const void *p;
-	size_t		size;
-	uint64_t	epoch;			/* readers of this one or older may see it */
+	size_t size;
+	uint64_t epoch; /* readers of this one or older may see it */
 } Retired;
 
 #define RETIRED_PER_BLOCK 1024
@@ -48,9 +48,9 @@ typedef struct Retired
 typedef struct RetiredBlock
 {
 	TAILQ_ENTRY(RetiredBlock) link;
-	uint32_t	head;			/* the oldest is pieces[head] */
-	uint32_t	tail;
-	Retired		pieces[RETIRED_PER_BLOCK];
+	uint32_t head; /* the oldest is pieces[head] */
+	uint32_t tail;
+	Retired pieces[RETIRED_PER_BLOCK];
 } RetiredBlock;
 
 typedef TAILQ_HEAD(BlockQueue, RetiredBlock) BlockQueue;
@@ -65,19 +65,19 @@ static const StoreVersion *pinned_version;
 static StorePinWord *own_hold_word;
 static HoldList holds;
 
-static StorePinWord *(*pin_word_get) (uint32_t i);
+static StorePinWord *(*pin_word_get)(uint32_t i);
 static uint32_t npin_words;
-static uint32_t (*pin_word_next) (uint32_t i);	/* see store_skip_pin_words() */
+static uint32_t (*pin_word_next)(uint32_t i); /* see store_skip_pin_words() */
 
 /* ---- of the raft worker's threads; changed under worker_holds_lock ---- */
 static pthread_mutex_t worker_holds_lock = PTHREAD_MUTEX_INITIALIZER;
 static HoldList worker_holds;
-static _Atomic uint64_t worker_hold_epoch;	/* a pin word for all of them */
+static _Atomic uint64_t worker_hold_epoch; /* a pin word for all of them */
 
 /* ---- of the writer ---- */
 static StoreVersion *draft;
 static const StoreVersion *published;
-static BlockQueue retired = TAILQ_HEAD_INITIALIZER(retired);	/* oldest first */
+static BlockQueue retired = TAILQ_HEAD_INITIALIZER(retired); /* oldest first */
 static RetiredBlock *spare_block;
 static size_t retired_bytes;
 
@@ -98,7 +98,7 @@ static void retired_pop(void);
 /* ---- readers ---- */
 
 void
-store_set_pin_words(StorePinWord *(*get) (uint32_t i), uint32_t n)
+store_set_pin_words(StorePinWord *(*get)(uint32_t i), uint32_t n)
 {
 	pin_word_get = get;
 	npin_words = get == NULL ? 0 : n;
@@ -106,7 +106,7 @@ store_set_pin_words(StorePinWord *(*get) (uint32_t i), uint32_t n)
 }
 
 void
-store_skip_pin_words(uint32_t (*next) (uint32_t i))
+store_skip_pin_words(uint32_t (*next)(uint32_t i))
 {
 	pin_word_next = next;
 }
@@ -126,7 +126,7 @@ store_set_own_pin_word(StorePinWord *word)
 const StoreVersion *
 store_pin(void)
 {
-	uint64_t	epoch;
+	uint64_t epoch;
 
 	if (pin_depth > 0)
 	{
@@ -207,11 +207,14 @@ store_hold_is_too_old(const StoreHold *hold)
 bool
 store_pin_is_too_old(void)
 {
-	return pin_depth > 0 && atomic_load(&own_pin_word->epoch) <=
-		atomic_load(&store_header->status.too_old_epoch);
+	return pin_depth > 0 &&
+		   atomic_load(&own_pin_word->epoch) <=
+			   atomic_load(&store_header->status.too_old_epoch);
 }
 
-/* Any thread.  As in store_pin(), the epoch is shown before the root is read. */
+/*
+ * Any thread.  As in store_pin(), the epoch is shown before the root is read.
+ */
 const StoreVersion *
 store_hold_in_worker(StoreHold *hold)
 {
@@ -241,10 +244,10 @@ store_release_in_worker(StoreHold *hold)
 static uint64_t
 oldest_hold(const HoldList *list)
 {
-	uint64_t	oldest = 0;
+	uint64_t oldest = 0;
 	const StoreHold *hold;
 
-	LIST_FOREACH(hold, list, link)
+	LIST_FOREACH (hold, list, link)
 	{
 		if (oldest == 0 || hold->epoch < oldest)
 			oldest = hold->epoch;
@@ -255,7 +258,7 @@ oldest_hold(const HoldList *list)
 static void
 show_oldest_hold(void)
 {
-	uint64_t	oldest = oldest_hold(&holds);
+	uint64_t oldest = oldest_hold(&holds);
 
 	if (oldest == atomic_load(&own_hold_word->epoch))
 		return;
@@ -277,7 +280,7 @@ store_draft(void)
 void
 store_set_configuration(Bytes encoded, uint64_t index)
 {
-	void	   *copy = NULL;
+	void *copy = NULL;
 
 	if (encoded.len > 0)
 		copy = memcpy(store_alloc(encoded.len), encoded.data, encoded.len);
@@ -358,12 +361,12 @@ store_bytes_retired(void)
 uint64_t
 store_epoch_to_expire(size_t keep_bytes)
 {
-	uint64_t	current = atomic_load(&store_header->epoch);
-	uint64_t	epoch = 0;
-	size_t		left = retired_bytes;
+	uint64_t current = atomic_load(&store_header->epoch);
+	uint64_t epoch = 0;
+	size_t left = retired_bytes;
 	const RetiredBlock *block;
 
-	TAILQ_FOREACH(block, &retired, link)
+	TAILQ_FOREACH (block, &retired, link)
 	{
 		for (uint32_t i = block->head; i < block->tail; i++)
 		{
@@ -383,7 +386,7 @@ store_epoch_to_expire(size_t keep_bytes)
 uint64_t
 store_epoch_mark(void)
 {
-	uint64_t	mark = atomic_fetch_add(&store_header->epoch, 1);
+	uint64_t mark = atomic_fetch_add(&store_header->epoch, 1);
 
 	/*
 	 * Readers that pin from now on carry the new epoch, and still see what the
@@ -392,7 +395,7 @@ store_epoch_mark(void)
 	for (RetiredBlock *block = draft_block; block != NULL;
 		 block = TAILQ_NEXT(block, link))
 	{
-		uint32_t	first = block == draft_block ? draft_index : block->head;
+		uint32_t first = block == draft_block ? draft_index : block->head;
 
 		for (uint32_t i = first; i < block->tail; i++)
 			block->pieces[i].epoch = mark + 1;
@@ -479,16 +482,17 @@ skip_none(uint32_t i)
 static uint64_t
 oldest_pinned_epoch(void)
 {
-	uint64_t	oldest = atomic_load(&store_header->epoch);
-	uint64_t	held = atomic_load(&worker_hold_epoch);
+	uint64_t oldest = atomic_load(&store_header->epoch);
+	uint64_t held = atomic_load(&worker_hold_epoch);
 
 	if (held != 0)
 		oldest = held;
 	if (npin_words == 0)
 		return oldest;
-	for (uint32_t i = pin_word_next(0); i < npin_words; i = pin_word_next(i + 1))
+	for (uint32_t i = pin_word_next(0); i < npin_words;
+		 i = pin_word_next(i + 1))
 	{
-		uint64_t	epoch = atomic_load(&pin_word_get(i)->epoch);
+		uint64_t epoch = atomic_load(&pin_word_get(i)->epoch);
 
 		if (epoch != 0 && epoch < oldest)
 			oldest = epoch;
@@ -517,8 +521,8 @@ retired_push(const void *p, size_t size)
 	block->pieces[block->tail++] = (Retired) {
 		.p = p,
 		.size = size,
-		.epoch = atomic_load_explicit(&store_header->epoch,
-									  memory_order_relaxed),
+		.epoch =
+			atomic_load_explicit(&store_header->epoch, memory_order_relaxed),
 	};
 	retired_bytes += size;
 }

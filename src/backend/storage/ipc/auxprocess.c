@@ -1,6 +1,6 @@
 /*
  * auxprocess.c
- *	  What all auxiliary processes share: start, waiting, proposals, end.
+ *    What all auxiliary processes share: start, waiting, proposals, end.
  *
  * An auxiliary process has the same rings as a backend, and sleeps by the same
  * rule: arm the wakeup, look for completions, wait.
@@ -42,20 +42,20 @@
 
 typedef struct Proposal
 {
-	uint64_t	id;				/* 0: the entry is free */
+	uint64_t id; /* 0: the entry is free */
 	AuxiliaryDoneFn done;
-	void	   *arg;
+	void *arg;
 } Proposal;
 
-static int	waitset = -1;
-static int	signal_fd = -1;
-static int	death_fd = -1;
+static int waitset = -1;
+static int signal_fd = -1;
+static int death_fd = -1;
 static bool is_stopping;
 static uint64_t reload_generation;
 static Proposal proposals[MAX_PROPOSALS];
 static uint64_t last_id;
 static uint32_t noutstanding;
-static Buf	entry;
+static Buf entry;
 
 static bool submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done,
 				   void *arg);
@@ -81,7 +81,7 @@ auxprocess_begin(const AuxiliaryStart *start, const char *name)
 	atomic_store(&control_self()->state, SLOT_ACTIVE);
 	waitset_watch(waitset, ring_completion_fd(), EPOLLIN | EPOLLET);
 	if (death_fd >= 0)
-		waitset_watch(waitset, death_fd, 0);	/* epoll always reports EPOLLHUP */
+		waitset_watch(waitset, death_fd, 0); /* epoll always reports EPOLLHUP */
 	(void) INJECTION_POINT("auxiliary-attached");
 }
 
@@ -109,7 +109,7 @@ auxprocess_wait(int64_t timeout_ms)
 bool
 auxprocess_wait_outstanding(int64_t timeout_ms)
 {
-	int64_t		until_ms = clock_monotonic_ms() + timeout_ms;
+	int64_t until_ms = clock_monotonic_ms() + timeout_ms;
 
 	Assert(timeout_ms >= 0);
 	deliver();
@@ -129,7 +129,7 @@ auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg)
 	entry.len = 0;
 	logop_encode(op, &entry);
 	return entry.len <= (uint64_t) guc_max_request_bytes &&
-		submit(SUBMIT_LOGOP, buf_bytes(&entry), done, arg);
+		   submit(SUBMIT_LOGOP, buf_bytes(&entry), done, arg);
 }
 
 bool
@@ -144,7 +144,7 @@ auxprocess_is_leader(void)
 	const RaftStatus *status = raftstatus_get();
 
 	return atomic_load(&status->is_ready) &&
-		atomic_load(&status->leader_id) == atomic_load(&status->member_id);
+		   atomic_load(&status->leader_id) == atomic_load(&status->member_id);
 }
 
 void
@@ -157,12 +157,12 @@ auxprocess_end(void)
 static bool
 submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
 {
-	Proposal   *stored = &proposals[(last_id + 1) % MAX_PROPOSALS];
+	Proposal *stored = &proposals[(last_id + 1) % MAX_PROPOSALS];
 
 	Assert(noutstanding <= MAX_PROPOSALS);
 	if (stored->id != 0 || !ring_submit(kind, last_id + 1, payload))
 		return false;
-	*stored = (Proposal) {.id = ++last_id,.done = done,.arg = arg};
+	*stored = (Proposal) {.id = ++last_id, .done = done, .arg = arg};
 	noutstanding++;
 	return true;
 }
@@ -173,7 +173,7 @@ submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
 static void
 set_signals(void)
 {
-	sigset_t	signals;
+	sigset_t signals;
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGINT, SIG_IGN);
@@ -194,9 +194,9 @@ set_signals(void)
 static void
 sleep_until(int64_t until_ms)
 {
-	int			ready[WAITSET_READY];
-	int64_t		timeout = -1;
-	int			n;
+	int ready[WAITSET_READY];
+	int64_t timeout = -1;
+	int n;
 
 	if (until_ms >= 0)
 	{
@@ -239,12 +239,12 @@ read_signals(void)
 static void
 deliver(void)
 {
-	Completion	done;
+	Completion done;
 
 	while (ring_completion_next(&done))
 	{
-		Proposal   *stored = &proposals[done.request_id % MAX_PROPOSALS];
-		Proposal	proposal = *stored;
+		Proposal *stored = &proposals[done.request_id % MAX_PROPOSALS];
+		Proposal proposal = *stored;
 
 		/* free the entry first, because the callback may propose again */
 		if (proposal.id == done.request_id)
@@ -266,7 +266,7 @@ deliver(void)
 static void
 reload_if_requested(void)
 {
-	uint64_t	generation = control_reload_generation();
+	uint64_t generation = control_reload_generation();
 
 	if (generation == reload_generation)
 		return;

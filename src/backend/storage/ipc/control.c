@@ -1,8 +1,8 @@
 /*
  * control.c
- *	  The control area: shared memory that every process may write.
+ *    The control area: shared memory that every process may write.
  *
- *	ControlHeader, SlotTitle[nslots] | Counters | SlotPage[nslots] | subsystem | ...
+ *  ControlHeader, SlotTitle[nslots] | Counters | SlotPage[nslots] | subsystem | ...
  *
  * The postmaster makes this shared anonymous mapping before the first fork, so
  * it has the same address in all processes.  It reserves address space for the
@@ -14,19 +14,19 @@
  * process that has just been killed could hold one.  The generation of a slot
  * is odd while a process owns the slot:
  *
- *	FREE g=2 --claim--> STARTING g=3 --attach--> HANDSHAKE, IDLE, ACTIVE g=3
- *	 ^                                                |
- *	 '-- pin cleared, rings empty <-- DEAD g=4 <------' process is gone
+ *  FREE g=2 --claim--> STARTING g=3 --attach--> HANDSHAKE, IDLE, ACTIVE g=3
+ *   ^                                                |
+ *   '-- pin cleared, rings empty <-- DEAD g=4 <------' process is gone
  *
  * Races that look harmful and are not:
  * - The raft worker may write a reply for the dead owner while the postmaster
- *	 reaps the slot, or while the next owner runs.  Each entry carries the
- *	 generation of the owner that it is for; see ring.c.
+ *   reaps the slot, or while the next owner runs.  Each entry carries the
+ *   generation of the owner that it is for; see ring.c.
  * - The store's writer may see the pin of a dead process until the postmaster
- *	 clears it.  That only delays freeing.
+ *   clears it.  That only delays freeing.
  * - Readers of the activity view may see user and peer half written.  The
- *	 strings always end within their arrays, because the last byte is never
- *	 written.
+ *   strings always end within their arrays, because the last byte is never
+ *   written.
  */
 #include "server.h"
 
@@ -64,7 +64,8 @@ static_assert(STAT_TIMES_BUCKETS <= HISTOGRAM_MAX_BUCKETS, "too many buckets");
 /* not sharded, because few processes write one */
 typedef struct Histogram
 {
-	alignas(CACHE_LINE_BYTES) _Atomic uint64_t counts[HISTOGRAM_MAX_BUCKETS + 1];
+	alignas(
+		CACHE_LINE_BYTES) _Atomic uint64_t counts[HISTOGRAM_MAX_BUCKETS + 1];
 	_Atomic uint64_t sum_us;
 } Histogram;
 
@@ -90,7 +91,7 @@ typedef struct SlotTitle
 /* all processes write these */
 typedef struct Counters
 {
-	Histogram	histograms[HISTOGRAM_COUNT];
+	Histogram histograms[HISTOGRAM_COUNT];
 	CounterShard shards[COUNTER_SHARDS];
 } Counters;
 
@@ -112,7 +113,8 @@ static const HistogramInfo histogram_infos[HISTOGRAM_COUNT] = {
 };
 
 #define HISTOGRAM(symbol, name, first_us, buckets, help) \
-	static_assert(buckets <= HISTOGRAM_MAX_BUCKETS, "too many buckets in " name);
+	static_assert(buckets <= HISTOGRAM_MAX_BUCKETS, \
+				  "too many buckets in " name);
 #include "storage/ipc/histogramlist.h"
 #undef HISTOGRAM
 
@@ -131,14 +133,14 @@ static _Atomic uint64_t *claimed;
 static Counters *counters;
 static void *subsystem_memory[SUBSYSTEM_COUNT];
 
-uint8_t    *slot_pages;
-size_t		slot_page_bytes;
+uint8_t *slot_pages;
+size_t slot_page_bytes;
 
 /* postmaster: where to look first for a free slot */
 static uint32_t claim_hint;
 
 /* set by control_attach_slot() */
-static int	own_slot = -1;
+static int own_slot = -1;
 
 static size_t lay_out(const ControlSizes *sizes,
 					  size_t offsets[SUBSYSTEM_COUNT]);
@@ -158,8 +160,8 @@ static void set_text(char *field, size_t size, const char *text);
 bool
 control_create(const ControlSizes *sizes, const Subsystem *table)
 {
-	size_t		offsets[SUBSYSTEM_COUNT];
-	size_t		bytes;
+	size_t offsets[SUBSYSTEM_COUNT];
+	size_t bytes;
 
 	Assert(area == NULL);
 	if (sizes->nslots == 0 || sizes->nslots > MAX_SLOTS)
@@ -227,13 +229,13 @@ control_sizes(void)
 int
 control_claim_slot(void)
 {
-	uint32_t	first = area_sizes.auxiliary_slots;
-	uint32_t	count = area_sizes.nslots - first;
+	uint32_t first = area_sizes.auxiliary_slots;
+	uint32_t count = area_sizes.nslots - first;
 
 	/* begin after the last one, so that a freed slot stays readable for long */
 	for (uint32_t n = 0; n < count; n++)
 	{
-		uint32_t	i = (claim_hint + n) % count;
+		uint32_t i = (claim_hint + n) % count;
 
 		if (!claim(first + i))
 			continue;
@@ -262,7 +264,7 @@ control_claim_auxiliary_slot(void)
 static bool
 claim(uint32_t i)
 {
-	ProcSlot   *slot = &slot_page(i)->slot;
+	ProcSlot *slot = &slot_page(i)->slot;
 
 	if ((atomic_load(&claimed[i / 64]) >> i % 64 & 1) != 0)
 		return false;
@@ -289,7 +291,7 @@ control_mark_internal(int slot)
 void
 control_reap_slot(int slot_number)
 {
-	ProcSlot   *slot = control_slot(slot_number);
+	ProcSlot *slot = control_slot(slot_number);
 
 	Assert(control_generation(slot_number) % 2 == 1);
 
@@ -337,7 +339,7 @@ control_is_internal(int slot)
 void
 control_attach_slot(int slot_number)
 {
-	ProcSlot   *slot = control_slot(slot_number);
+	ProcSlot *slot = control_slot(slot_number);
 
 	own_slot = slot_number;
 	atomic_store(&slot->pid, (int32_t) getpid());
@@ -417,8 +419,9 @@ control_note_watches(int change)
 		return;
 	n = &slot_page(own_slot)->slot.nwatches;
 	/* only this process writes it, so no atomic addition is needed */
-	atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) +
-						  (uint32_t) change, memory_order_relaxed);
+	atomic_store_explicit(
+		n, atomic_load_explicit(n, memory_order_relaxed) + (uint32_t) change,
+		memory_order_relaxed);
 }
 
 /* ---- reload, counters, subsystems ---- */
@@ -463,7 +466,8 @@ bool
 control_hooks_have(uint32_t call)
 {
 	return header != NULL &&
-		(atomic_load_explicit(&header->hooks, memory_order_relaxed) >> call & 1) != 0;
+		   (atomic_load_explicit(&header->hooks, memory_order_relaxed) >> call &
+			1) != 0;
 }
 
 bool
@@ -487,7 +491,7 @@ counter_add(CounterId id, uint64_t n)
 uint64_t
 counter_get(CounterId id)
 {
-	uint64_t	sum = 0;
+	uint64_t sum = 0;
 
 	for (int i = 0; header != NULL && i < COUNTER_SHARDS; i++)
 		sum += atomic_load_explicit(&counters->shards[i].counters[id],
@@ -508,7 +512,7 @@ stat_add(uint32_t cell, uint64_t n)
 uint64_t
 stat_get(uint32_t cell)
 {
-	uint64_t	sum = 0;
+	uint64_t sum = 0;
 
 	Assert(cell < STAT_CELLS);
 	for (int i = 0; header != NULL && i < COUNTER_SHARDS; i++)
@@ -521,9 +525,8 @@ void
 histogram_observe(HistogramId id, int64_t us)
 {
 	const HistogramInfo *info = &histogram_infos[id];
-	uint64_t	time_us = us < 0 ? 0 : (uint64_t) us;
-	uint32_t	bucket = histogram_bucket(info->first_us, info->nbuckets,
-										  time_us);
+	uint64_t time_us = us < 0 ? 0 : (uint64_t) us;
+	uint32_t bucket = histogram_bucket(info->first_us, info->nbuckets, time_us);
 
 	if (header == NULL)
 		return;
@@ -544,9 +547,8 @@ histogram_get(HistogramId id, HistogramValues *values)
 	if (header == NULL)
 		return;
 	for (uint32_t i = 0; i <= histogram_infos[id].nbuckets; i++)
-		values->counts[i] =
-			atomic_load_explicit(&counters->histograms[id].counts[i],
-								 memory_order_relaxed);
+		values->counts[i] = atomic_load_explicit(
+			&counters->histograms[id].counts[i], memory_order_relaxed);
 	values->sum_us = atomic_load_explicit(&counters->histograms[id].sum_us,
 										  memory_order_relaxed);
 }
@@ -561,17 +563,19 @@ histogram_info(HistogramId id)
 void
 stat_observe(uint32_t cell, int64_t us)
 {
-	uint64_t	time_us = us < 0 ? 0 : (uint64_t) us;
+	uint64_t time_us = us < 0 ? 0 : (uint64_t) us;
 
 	stat_add(cell + histogram_bucket(STAT_TIMES_FIRST_US, STAT_TIMES_BUCKETS,
-									 time_us), 1);
+									 time_us),
+			 1);
 	stat_add(cell + STAT_TIMES_BUCKETS + 1, time_us);
 }
 
 void
 stat_get_times(uint32_t cell, HistogramValues *values)
 {
-	*values = (HistogramValues) {.sum_us = stat_get(cell + STAT_TIMES_BUCKETS + 1)};
+	*values =
+		(HistogramValues) {.sum_us = stat_get(cell + STAT_TIMES_BUCKETS + 1)};
 	for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
 		values->counts[i] = stat_get(cell + i);
 }
@@ -601,7 +605,7 @@ control_subsystem(SubsystemId id)
 static uint32_t
 histogram_bucket(uint64_t first_us, uint32_t nbuckets, uint64_t us)
 {
-	uint32_t	bucket = 0;
+	uint32_t bucket = 0;
 
 	while (bucket < nbuckets && us > first_us << bucket)
 		bucket++;
@@ -619,7 +623,7 @@ own_shard(void)
 static size_t
 lay_out(const ControlSizes *sizes, size_t offsets[SUBSYSTEM_COUNT])
 {
-	size_t		bytes = pages_offset(sizes) + sizes->nslots * page_size();
+	size_t bytes = pages_offset(sizes) + sizes->nslots * page_size();
 
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
 	{
@@ -639,8 +643,9 @@ claimed_words(const ControlSizes *sizes)
 static size_t
 counters_offset(const ControlSizes *sizes)
 {
-	return page_align(sizeof(ControlHeader) + sizes->nslots * sizeof(SlotTitle) +
-					claimed_words(sizes) * sizeof(*claimed));
+	return page_align(sizeof(ControlHeader) +
+					  sizes->nslots * sizeof(SlotTitle) +
+					  claimed_words(sizes) * sizeof(*claimed));
 }
 
 static size_t
@@ -689,7 +694,7 @@ blank_slot(ProcSlot *slot)
 static StorePinWord *
 pin_word(uint32_t i)
 {
-	ProcSlot   *slot = &slot_page(i / 2)->slot;
+	ProcSlot *slot = &slot_page(i / 2)->slot;
 
 	return i % 2 == 0 ? &slot->pin : &slot->hold;
 }
@@ -701,8 +706,8 @@ next_pin_word(uint32_t i)
 	for (uint32_t slot = i / 2; slot < area_sizes.nslots;
 		 slot = (slot / 64 + 1) * 64)
 	{
-		uint64_t	owned = atomic_load(&claimed[slot / 64]) >> slot % 64;
-		uint32_t	first;
+		uint64_t owned = atomic_load(&claimed[slot / 64]) >> slot % 64;
+		uint32_t first;
 
 		if (owned == 0)
 			continue;
@@ -716,7 +721,7 @@ next_pin_word(uint32_t i)
 static void
 set_text(char *field, size_t size, const char *text)
 {
-	size_t		len = text == NULL ? 0 : strnlen(text, size - 1);
+	size_t len = text == NULL ? 0 : strnlen(text, size - 1);
 
 	if (len > 0)
 		memcpy(field, text, len);

@@ -1,9 +1,9 @@
 /*
  * mailbox.c
- *	  Requests from backends to the authenticator, the signer and the admin
- *	  worker.
+ *    Requests from backends to the authenticator, the signer and the admin
+ *    worker.
  *
- *	MailboxService[channels] | bitmaps | request, reply of each slot and channel
+ *  MailboxService[channels] | bitmaps | request, reply of each slot and channel
  *
  * The control words of a mailbox are in the page of its slot (slotpage.h).
  *
@@ -15,10 +15,10 @@
  * Slots get new owners, and a requester may replace its request.  Both are
  * harmless:
  * - The service copies a request and then checks that `request_id` is
- *	 unchanged.
+ *   unchanged.
  * - The service may write a reply for a dead owner into the mailbox of its
- *	 successor.  The successor waits for another id, and the service takes the
- *	 successor's request afterwards.
+ *   successor.  The successor waits for another id, and the service takes the
+ *   successor's request afterwards.
  *
  * The bitmap of slots with requests works like that of the rings (ring.c): the
  * requester writes the request and then sets the bit; the service clears the
@@ -42,7 +42,8 @@
 #include "storage/ipc/wakeup.h"
 
 /* the requests and replies of one slot; whole pages */
-#define TEXTS_BYTES page_align((size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES)
+#define TEXTS_BYTES \
+	page_align((size_t) MAILBOX_CHANNELS * 2 * MAILBOX_MAX_BYTES)
 
 /* of an id; the rest is the generation */
 #define COUNTER_BITS 24
@@ -97,14 +98,14 @@ mailbox_shmem_size(const ControlSizes *sizes)
 void
 mailbox_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	uint8_t    *at = memory;
+	uint8_t *at = memory;
 
 	nslots = sizes->nslots;
 	npending_words = (nslots + 63) / 64;
 	services = memory;
 	for (int i = 0; i < MAILBOX_CHANNELS; i++)
-		pending[i] = (_Atomic uint64_t *) (at + page_size() +
-										   i * pending_bytes(sizes));
+		pending[i] =
+			(_Atomic uint64_t *) (at + page_size() + i * pending_bytes(sizes));
 	texts = at + texts_offset(sizes);
 }
 
@@ -139,13 +140,13 @@ mailbox_reap(int slot)
 void
 mailbox_send(MailboxChannel channel, Bytes request)
 {
-	int			slot = control_own_slot();
-	Mailbox    *own = mailbox(slot, channel);
+	int slot = control_own_slot();
+	Mailbox *own = mailbox(slot, channel);
 
 	check_length(request);
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
-	awaited[channel] = control_generation(control_own_slot()) << COUNTER_BITS |
-		counter;
+	awaited[channel] =
+		control_generation(control_own_slot()) << COUNTER_BITS | counter;
 	/* a service that copies the text meanwhile finds no request afterwards */
 	atomic_store(&own->request_id, 0);
 	if (request.len > 0)
@@ -161,7 +162,8 @@ void
 mailbox_wake_service(MailboxChannel channel)
 {
 	/* tools apply entries without the control area */
-	uint32_t	service = services == NULL ? 0 : atomic_load(&services[channel].slot);
+	uint32_t service =
+		services == NULL ? 0 : atomic_load(&services[channel].slot);
 
 	/* without a service: the next one looks at all slots */
 	if (service != 0 && service <= nslots)
@@ -171,17 +173,17 @@ mailbox_wake_service(MailboxChannel channel)
 MailboxState
 mailbox_poll(MailboxChannel channel, Bytes *reply)
 {
-	int			slot = control_own_slot();
-	Mailbox    *own = mailbox(slot, channel);
+	int slot = control_own_slot();
+	Mailbox *own = mailbox(slot, channel);
 
 	*reply = BYTES_EMPTY;
 	if (awaited[channel] == 0)
 		return MAILBOX_WAITING;
 	if (atomic_load(&own->reply_id) == awaited[channel])
 	{
-		*reply = bytes_make(reply_text(slot, channel),
-							 size_min(atomic_load(&own->reply_bytes),
-									  MAILBOX_MAX_BYTES));
+		*reply = bytes_make(
+			reply_text(slot, channel),
+			size_min(atomic_load(&own->reply_bytes), MAILBOX_MAX_BYTES));
 		awaited[channel] = 0;
 		(void) INJECTION_POINT("mailbox-replied");
 		return MAILBOX_REPLIED;
@@ -195,7 +197,9 @@ mailbox_poll(MailboxChannel channel, Bytes *reply)
 bool
 mailbox_is_unread(MailboxChannel channel)
 {
-	return awaited[channel] != 0 && atomic_load(&mailbox(control_own_slot(), channel)->read) != awaited[channel];
+	return awaited[channel] != 0 &&
+		   atomic_load(&mailbox(control_own_slot(), channel)->read) !=
+			   awaited[channel];
 }
 
 void
@@ -228,14 +232,13 @@ mailbox_next(MailboxChannel channel, MailboxRequest *request)
 	copied = 0;
 	for (uint32_t i = 0; i < npending_words; i++)
 	{
-		uint64_t	word;
+		uint64_t word;
 
 		while ((word = atomic_load(&pending[channel][i])) != 0)
 		{
-			uint32_t	slot = i * 64 + (uint32_t) __builtin_ctzll(word);
+			uint32_t slot = i * 64 + (uint32_t) __builtin_ctzll(word);
 
-			atomic_fetch_and(&pending[channel][i],
-							 ~(UINT64_C(1) << slot % 64));
+			atomic_fetch_and(&pending[channel][i], ~(UINT64_C(1) << slot % 64));
 			if (slot < nslots && take(channel, (int) slot, request))
 				return true;
 		}
@@ -257,12 +260,13 @@ mailbox_has_more(MailboxChannel channel)
 void
 mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes reply)
 {
-	Mailbox    *box = mailbox(slot, channel);
+	Mailbox *box = mailbox(slot, channel);
 
 	Assert(taken[channel][slot] == id);
 	check_length(reply);
 	taken[channel][slot] = 0;
-	if (atomic_load(&box->request_id) != id || !is_of(id, control_generation(slot)))
+	if (atomic_load(&box->request_id) != id ||
+		!is_of(id, control_generation(slot)))
 	{
 		/*
 		 * the requester is gone, or its next request has waited for this reply
@@ -300,8 +304,7 @@ check_length(Bytes text)
 static bool
 is_of(uint64_t id, uint64_t generation)
 {
-	return id >> COUNTER_BITS ==
-		(generation & (UINT64_MAX >> COUNTER_BITS));
+	return id >> COUNTER_BITS == (generation & (UINT64_MAX >> COUNTER_BITS));
 }
 
 static size_t
@@ -328,7 +331,7 @@ static uint8_t *
 request_text(int slot, MailboxChannel channel)
 {
 	return texts + (size_t) slot * TEXTS_BYTES +
-		(size_t) channel * 2 * MAILBOX_MAX_BYTES;
+		   (size_t) channel * 2 * MAILBOX_MAX_BYTES;
 }
 
 static uint8_t *
@@ -341,7 +344,7 @@ reply_text(int slot, MailboxChannel channel)
 static void
 wipe(int slot, MailboxChannel channel)
 {
-	Mailbox    *box = mailbox(slot, channel);
+	Mailbox *box = mailbox(slot, channel);
 
 	secret_wipe(request_text(slot, channel),
 				size_min(atomic_load(&box->request_bytes), MAILBOX_MAX_BYTES));
@@ -359,11 +362,11 @@ set_pending(MailboxChannel channel, int slot)
 static bool
 take(MailboxChannel channel, int slot, MailboxRequest *request)
 {
-	Mailbox    *box = mailbox(slot, channel);
+	Mailbox *box = mailbox(slot, channel);
 	/* not from the id, which a broken backend may have made up */
-	uint64_t	generation = control_generation(slot);
-	uint64_t	id = atomic_load(&box->request_id);
-	uint32_t	len = atomic_load(&box->request_bytes);
+	uint64_t generation = control_generation(slot);
+	uint64_t id = atomic_load(&box->request_id);
+	uint32_t len = atomic_load(&box->request_bytes);
 
 	if (id == 0 || id == atomic_load(&box->reply_id) ||
 		id == atomic_load(&box->lost) || taken[channel][slot] != 0)
@@ -404,8 +407,8 @@ lose_requests(MailboxChannel channel)
 	atomic_store(&services[channel].slot, 0);
 	for (uint32_t i = 0; i < nslots; i++)
 	{
-		Mailbox    *box = mailbox((int) i, channel);
-		uint64_t	id = atomic_load(&box->request_id);
+		Mailbox *box = mailbox((int) i, channel);
+		uint64_t id = atomic_load(&box->request_id);
 
 		if (id == 0 || id == atomic_load(&box->reply_id))
 			continue;

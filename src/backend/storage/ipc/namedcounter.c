@@ -1,7 +1,7 @@
 /*
  * namedcounter.c
- *	  Counters whose names are known at run time only: those of modules, for
- *	  /metrics.
+ *    Counters whose names are known at run time only: those of modules, for
+ *    /metrics.
  */
 #include "server.h"
 
@@ -28,13 +28,15 @@ namedcounter_shmem_init(void *memory, const ControlSizes *sizes)
 const NamedCounter *
 namedcounter_get(uint32_t i)
 {
-	return i < COUNTERS && atomic_load(&counters[i].is_named) != 0 ? &counters[i] : NULL;
+	return i < COUNTERS && atomic_load(&counters[i].is_named) != 0 ?
+			   &counters[i] :
+			   NULL;
 }
 
 void
 namedcounter_add(const char *module, Bytes name, uint64_t n)
 {
-	char		text[sizeof(counters->name)];
+	char text[sizeof(counters->name)];
 
 	snprintf(text, sizeof(text), "%.*s", (int) name.len, name.data);
 	if (text[0] == '\0' ||

@@ -1,8 +1,8 @@
 /*
  * procstat.c
- *	  Process statistics: small records that each process shows to the console.
+ *    Process statistics: small records that each process shows to the console.
  *
- *	records of slot 0 | records of slot 1 | ... | records of the postmaster
+ *  records of slot 0 | records of slot 1 | ... | records of the postmaster
  *
  * Each record has a version, which is odd while it is written.  The memory of
  * unused records is never touched.
@@ -18,19 +18,18 @@
 /* this layer and below */
 #include "storage/ipc/procstat.h"
 
-
 typedef struct ProcStatRecord
 {
-	_Atomic uint32_t version;	/* 0: never used */
-	uint32_t	is_there;
-	uint64_t	generation;		/* of the slot's owner */
-	uint8_t		data[];
+	_Atomic uint32_t version; /* 0: never used */
+	uint32_t is_there;
+	uint64_t generation; /* of the slot's owner */
+	uint8_t data[];
 } ProcStatRecord;
 
 static const struct
 {
-	uint32_t	records;
-	uint32_t	bytes;
+	uint32_t records;
+	uint32_t bytes;
 } kinds[PROCSTAT_COUNT] = {
 #define PROCSTAT(symbol, records, bytes) {records, bytes},
 #include "storage/ipc/procstatlist.h"
@@ -70,7 +69,7 @@ void
 procstat_put(ProcStatId id, uint32_t index, const void *data, size_t bytes)
 {
 	ProcStatRecord *record;
-	uint32_t	version;
+	uint32_t version;
 
 	Assert(bytes <= kinds[id].bytes);
 	if (stats == NULL)
@@ -79,10 +78,12 @@ procstat_put(ProcStatId id, uint32_t index, const void *data, size_t bytes)
 	version = atomic_load(&record->version);
 	atomic_store(&record->version, version | 1);
 	record->is_there = 1;
-	record->generation = own_index() < nslots ? control_generation((int) own_index()) : 0;
+	record->generation =
+		own_index() < nslots ? control_generation((int) own_index()) : 0;
 	memcpy(record->data, data, bytes);
 	/* 0 would mean that it was never used */
-	atomic_store(&record->version, (version | 1) + 1 == 0 ? 2 : (version | 1) + 1);
+	atomic_store(&record->version,
+				 (version | 1) + 1 == 0 ? 2 : (version | 1) + 1);
 }
 
 void
@@ -94,14 +95,16 @@ procstat_remove(ProcStatId id, uint32_t index)
 
 /* A record that changes while it is copied is skipped. */
 bool
-procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes, int *slot, bool *is_current)
+procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes,
+			  int *slot, bool *is_current)
 {
 	Assert(bytes <= kinds[id].bytes);
 	while (stats != NULL && *position < (nslots + 1) * kinds[id].records)
 	{
-		uint32_t	owner = *position / kinds[id].records;
-		const ProcStatRecord *record = record_at(owner, id, *position % kinds[id].records);
-		uint32_t	version = atomic_load(&record->version);
+		uint32_t owner = *position / kinds[id].records;
+		const ProcStatRecord *record =
+			record_at(owner, id, *position % kinds[id].records);
+		uint32_t version = atomic_load(&record->version);
 
 		/* records are used in order, from the first one */
 		if (version == 0)
@@ -112,8 +115,10 @@ procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes, int *
 		(*position)++;
 		memcpy(data, record->data, bytes);
 		*slot = owner < nslots ? (int) owner : -1;
-		*is_current = owner == nslots || control_generation((int) owner) == record->generation;
-		if (record->is_there != 0 && version % 2 == 0 && atomic_load(&record->version) == version)
+		*is_current = owner == nslots ||
+					  control_generation((int) owner) == record->generation;
+		if (record->is_there != 0 && version % 2 == 0 &&
+			atomic_load(&record->version) == version)
 			return true;
 	}
 	return false;
@@ -129,7 +134,7 @@ record_bytes(ProcStatId id)
 static size_t
 owner_bytes(void)
 {
-	size_t		bytes = 0;
+	size_t bytes = 0;
 
 	for (ProcStatId id = 0; id < PROCSTAT_COUNT; id++)
 		bytes += kinds[id].records * record_bytes(id);
@@ -145,7 +150,7 @@ own_index(void)
 static ProcStatRecord *
 record_at(uint32_t owner, ProcStatId id, uint32_t index)
 {
-	uint8_t    *at = stats + owner * owner_bytes();
+	uint8_t *at = stats + owner * owner_bytes();
 
 	for (ProcStatId before = 0; before < id; before++)
 		at += kinds[before].records * record_bytes(before);

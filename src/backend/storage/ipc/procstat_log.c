@@ -1,6 +1,6 @@
 /*
  * procstat_log.c
- *	  The last log lines of each process, for the console.
+ *    The last log lines of each process, for the console.
  *
  * Debug lines are not kept: they would push out the others.
  */
@@ -17,7 +17,8 @@
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/procstat_log.h"
 
-static void keep(LogLevel level, int64_t at_ms, const char *process, const char *message);
+static void keep(LogLevel level, int64_t at_ms, const char *process,
+				 const char *message);
 
 void
 procstat_log_begin(void)
@@ -34,10 +35,11 @@ procstat_log_end(void)
 bool
 procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 {
-	int			slot;
-	bool		is_current;
+	int slot;
+	bool is_current;
 
-	if (!procstat_next(PROCSTAT_LOG, position, line, sizeof(*line), &slot, &is_current))
+	if (!procstat_next(PROCSTAT_LOG, position, line, sizeof(*line), &slot,
+					   &is_current))
 		return false;
 	line->process[sizeof(line->process) - 1] = '\0';
 	line->message[sizeof(line->message) - 1] = '\0';
@@ -49,11 +51,13 @@ static void
 keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 {
 	static _Atomic uint32_t index;
-	ProcStatLogLine line = {.at_ms = at_ms,.pid = getpid(),.level = (int32_t) level};
+	ProcStatLogLine line = {
+		.at_ms = at_ms, .pid = getpid(), .level = (int32_t) level};
 
 	if (level == LOG_LEVEL_DEBUG)
 		return;
 	snprintf(line.process, sizeof(line.process), "%s", process);
 	snprintf(line.message, sizeof(line.message), "%s", message);
-	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&index, 1), &line, sizeof(line));
+	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&index, 1), &line,
+				 sizeof(line));
 }

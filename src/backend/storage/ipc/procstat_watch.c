@@ -1,6 +1,6 @@
 /*
  * procstat_watch.c
- *	  What the clients of each backend watch, for the console.
+ *    What the clients of each backend watch, for the console.
  */
 #include "server.h"
 
@@ -23,14 +23,15 @@ procstat_watch_add(const KeyRange *range, Bytes user)
 		.began_ms = clock_realtime_ms(),
 		.range_kind = (uint32_t) range->kind,
 	};
-	int			index = 0;
+	int index = 0;
 
 	while (index < PROCSTAT_MAX_WATCHES && is_used[index])
 		index++;
 	if (index == PROCSTAT_MAX_WATCHES)
 		return -1;
 	is_used[index] = true;
-	entry.begin_len = copy_bytes(entry.begin, sizeof(entry.begin), range->begin);
+	entry.begin_len =
+		copy_bytes(entry.begin, sizeof(entry.begin), range->begin);
 	entry.end_len = copy_bytes(entry.end, sizeof(entry.end), range->end);
 	control_copy_user(entry.user, user);
 	procstat_put(PROCSTAT_WATCHES, (uint32_t) index, &entry, sizeof(entry));
@@ -53,15 +54,17 @@ procstat_watch_remove(int index)
 bool
 procstat_watch_next(uint32_t *position, ProcStatWatch *entry, int32_t *pid)
 {
-	int			slot;
-	bool		is_current = false;
+	int slot;
+	bool is_current = false;
 
 	while (!is_current)
 	{
-		if (!procstat_next(PROCSTAT_WATCHES, position, entry, sizeof(*entry), &slot, &is_current))
+		if (!procstat_next(PROCSTAT_WATCHES, position, entry, sizeof(*entry),
+						   &slot, &is_current))
 			return false;
 	}
-	entry->begin_len = (uint32_t) size_min(entry->begin_len, sizeof(entry->begin));
+	entry->begin_len =
+		(uint32_t) size_min(entry->begin_len, sizeof(entry->begin));
 	entry->end_len = (uint32_t) size_min(entry->end_len, sizeof(entry->end));
 	entry->user[sizeof(entry->user) - 1] = '\0';
 	*pid = slot < 0 ? 0 : atomic_load(&control_slot(slot)->pid);
@@ -72,7 +75,7 @@ procstat_watch_next(uint32_t *position, ProcStatWatch *entry, int32_t *pid)
 static uint32_t
 copy_bytes(void *to, size_t size, Bytes from)
 {
-	size_t		len = size_min(size, from.len);
+	size_t len = size_min(size, from.len);
 
 	if (len > 0)
 		memcpy(to, from.data, len);

@@ -1,16 +1,17 @@
 /*
  * published.c
- *	  Texts of the postmaster that running processes take over at a reload.
+ *    Texts of the postmaster that running processes take over at a reload.
  *
- *	SharedText[PUBLISHED_COUNT] | settings ... | trust ... | HBA rules ...
+ *  SharedText[PUBLISHED_COUNT] | settings ... | trust ... | HBA rules ...
  *
  * Each text has address space for its greatest size.  The kernel provides pages
  * when they are written.
  *
- * The postmaster takes no lock.  The version of a text is odd while the postmaster
- * writes, and increases by two for each new text.  A reader that finds the version
- * odd, or changed after copying, returns without a text.  It does not have to try
- * again: the postmaster announces the new text when it is complete.
+ * The postmaster takes no lock.  The version of a text is odd while the
+ * postmaster writes, and increases by two for each new text.  A reader that
+ * finds the version odd, or changed after copying, returns without a text.  It
+ * does not have to try again: the postmaster announces the new text when it is
+ * complete.
  */
 #include "server.h"
 
@@ -34,7 +35,7 @@ typedef struct SharedText
 static const struct
 {
 	const char *name;
-	size_t		max_bytes;
+	size_t max_bytes;
 } kinds[PUBLISHED_COUNT] = {
 	/* a settings file has at most 1 MiB */
 	[PUBLISHED_SETTINGS] = {"the settings", 2 * MIB},
@@ -53,16 +54,17 @@ bool
 published_set(PublishedText which, Bytes text)
 {
 	SharedText *entry = &shared[which];
-	uint64_t	version = atomic_load(&entry->version);
+	uint64_t version = atomic_load(&entry->version);
 
 	Assert(version % 2 == 0);
 	if (text.len > kinds[which].max_bytes)
 	{
-		elog_write(LOG_LEVEL_WARNING, NULL, "Restart the server, or let clients "
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Restart the server, or let clients "
 				   "connect again, to bring the change into force for all.",
 				   "%s are too large for running connections to take over: %zu "
-				   "bytes of at most %zu", kinds[which].name, text.len,
-				   kinds[which].max_bytes);
+				   "bytes of at most %zu",
+				   kinds[which].name, text.len, kinds[which].max_bytes);
 		return false;
 	}
 	/* no reader misses a text that has not changed */
@@ -83,8 +85,8 @@ bool
 published_get(PublishedText which, Buf *out)
 {
 	const SharedText *entry = &shared[which];
-	uint64_t	version = atomic_load(&entry->version);
-	uint64_t	len = atomic_load(&entry->len);
+	uint64_t version = atomic_load(&entry->version);
+	uint64_t len = atomic_load(&entry->len);
 
 	if (version == 0 || version % 2 == 1 || len > kinds[which].max_bytes)
 		return false;
@@ -101,7 +103,7 @@ published_get(PublishedText which, Buf *out)
 size_t
 published_shmem_size(const ControlSizes *sizes)
 {
-	size_t		bytes = PUBLISHED_COUNT * sizeof(SharedText);
+	size_t bytes = PUBLISHED_COUNT * sizeof(SharedText);
 
 	for (int i = 0; i < PUBLISHED_COUNT; i++)
 		bytes += kinds[i].max_bytes;
@@ -119,7 +121,7 @@ published_shmem_init(void *memory, const ControlSizes *sizes)
 static uint8_t *
 text_of(PublishedText which)
 {
-	uint8_t    *text = (uint8_t *) (shared + PUBLISHED_COUNT);
+	uint8_t *text = (uint8_t *) (shared + PUBLISHED_COUNT);
 
 	for (int i = 0; i < (int) which; i++)
 		text += kinds[i].max_bytes;

@@ -1,6 +1,6 @@
 /*
  * raftstatus.c
- *	  The location of the raft worker's status.
+ *    The location of the raft worker's status.
  *
  * The status lies in store memory, and not in the control area, which every
  * process can write.  A backend that could set reads_are_local or is_ready

@@ -1,6 +1,6 @@
 /*
  * ring.c
- *	  The rings' memory and descriptors, and the rules that both sides keep.
+ *    The rings' memory and descriptors, and the rules that both sides keep.
  *
  * This file is the postmaster's part: layout, descriptors, reaping.  The two
  * sides are ring_backend.c and ring_worker.c.
@@ -8,10 +8,10 @@
  * Sleeping and waking.  Both directions use the same protocol.  All its steps
  * are sequentially consistent:
  *
- *	sleeper									waker
- *	1. flag := asleep						1. state := something to do
- *	2. look at the state again				2. take the flag (exchange with 0)
- *	3. sleep if there is nothing to do		3. if it was set: write the eventfd
+ *  sleeper                                 waker
+ *  1. flag := asleep                       1. state := something to do
+ *  2. look at the state again              2. take the flag (exchange with 0)
+ *  3. sleep if there is nothing to do      3. if it was set: write the eventfd
  *
  * In any order of the first two steps, either the sleeper sees the new state or
  * the waker sees the flag.  So no wake-up is lost, and waking a busy partner
@@ -35,20 +35,20 @@
  * generation again for the new owner.  A process that sees head at 0 therefore
  * also sees a new generation.  Then:
  * - The worker may be copying a record of the old owner while the new owner
- *	 overwrites it.  The worker looks at the generation after the copy and
- *	 discards the copy if the generation has changed.
+ *   overwrites it.  The worker looks at the generation after the copy and
+ *   discards the copy if the generation has changed.
  * - The worker notices a new generation when it first looks at the slot.  It
- *	 sets its tail to 0 and stores the generation in tail_generation.  Until
- *	 then the new owner takes tail as 0, because nothing of its ring has been
- *	 consumed.
+ *   sets its tail to 0 and stores the generation in tail_generation.  Until
+ *   then the new owner takes tail as 0, because nothing of its ring has been
+ *   consumed.
  * - The worker may have checked the generation and then write a reply for the
- *	 old owner after the new owner has attached.  The entry carries the
- *	 generation, so the new owner skips it.  There is at most one such entry,
- *	 because the worker checks the generation for each; RING_ENTRIES has room
- *	 for it.  posted is never set back, so the new owner begins at its current
- *	 value.
+ *   old owner after the new owner has attached.  The entry carries the
+ *   generation, so the new owner skips it.  There is at most one such entry,
+ *   because the worker checks the generation for each; RING_ENTRIES has room
+ *   for it.  posted is never set back, so the new owner begins at its current
+ *   value.
  * - When the pages of a ring have been given back to the kernel, a late read by
- *	 the worker gets zeros, and a late write gets a new page.
+ *   the worker gets zeros, and a late write gets a new page.
  *
  * The worker checks everything that a backend writes.  A backend trusts the
  * worker.
@@ -75,7 +75,7 @@
  */
 #define KEEP_BYTES (2 * RING_RESTART_BYTES)
 
-RingLayout	ring_layout = {
+RingLayout ring_layout = {
 	.worker_eventfd = -1,
 };
 
@@ -87,14 +87,14 @@ static void ring_release_memory(int slot);
 size_t
 ring_shmem_size(const ControlSizes *sizes)
 {
-	return shared_bytes(sizes) + sizes->nslots *
-		(entries_bytes() + submission_bytes(sizes));
+	return shared_bytes(sizes) +
+		   sizes->nslots * (entries_bytes() + submission_bytes(sizes));
 }
 
 void
 ring_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	uint8_t    *at = memory;
+	uint8_t *at = memory;
 
 	Assert((uintptr_t) memory % page_size() == 0 && sizes->nslots > 0);
 
@@ -124,7 +124,7 @@ ring_create_fds(void)
 void
 ring_close_fds(void)
 {
-	int			saved_errno = errno;
+	int saved_errno = errno;
 
 	if (ring_layout.worker_eventfd >= 0)
 		close(ring_layout.worker_eventfd);
@@ -133,18 +133,22 @@ ring_close_fds(void)
 	errno = saved_errno;
 }
 
-/* Subsystem.seal: the rings of others have their keys, values and new passwords. */
+/*
+ * Subsystem.seal: the rings of others have their keys, values and new
+ * passwords.
+ */
 void
 ring_seal(int slot)
 {
-	control_hide(ring_layout.slot_memory, ring_layout.nslots *
-				 (ring_layout.entries_bytes + ring_layout.submission_bytes));
-	control_allow_write(ring_layout.shared,
-						(size_t) (ring_layout.slot_memory -
-								  (uint8_t *) ring_layout.shared));
+	control_hide(ring_layout.slot_memory,
+				 ring_layout.nslots * (ring_layout.entries_bytes +
+									   ring_layout.submission_bytes));
+	control_allow_write(
+		ring_layout.shared,
+		(size_t) (ring_layout.slot_memory - (uint8_t *) ring_layout.shared));
 	control_allow_write(ring_entry((uint32_t) slot, 0),
 						ring_layout.entries_bytes +
-						ring_layout.submission_bytes);
+							ring_layout.submission_bytes);
 }
 
 /*
@@ -155,7 +159,7 @@ void
 ring_reap(int slot)
 {
 	RingControl *control = ring_control((uint32_t) slot);
-	uint64_t	head = atomic_load(&control->head);
+	uint64_t head = atomic_load(&control->head);
 
 	Assert(control_generation(slot) % 2 == 0);
 	atomic_store(&control->head, 0);
@@ -174,9 +178,9 @@ ring_reap(int slot)
 void
 ring_copy_in(uint32_t slot, uint64_t position, const void *data, size_t len)
 {
-	uint8_t    *memory = ring_submission_memory(slot);
-	size_t		offset = position & (ring_layout.submission_bytes - 1);
-	size_t		first = size_min(len, ring_layout.submission_bytes - offset);
+	uint8_t *memory = ring_submission_memory(slot);
+	size_t offset = position & (ring_layout.submission_bytes - 1);
+	size_t first = size_min(len, ring_layout.submission_bytes - offset);
 
 	Assert(slot < ring_layout.nslots && len <= ring_layout.submission_bytes);
 	if (len == 0)
@@ -190,8 +194,8 @@ void
 ring_copy_out(uint32_t slot, uint64_t position, void *data, size_t len)
 {
 	const uint8_t *memory = ring_submission_memory(slot);
-	size_t		offset = position & (ring_layout.submission_bytes - 1);
-	size_t		first = size_min(len, ring_layout.submission_bytes - offset);
+	size_t offset = position & (ring_layout.submission_bytes - 1);
+	size_t first = size_min(len, ring_layout.submission_bytes - offset);
 
 	Assert(slot < ring_layout.nslots && len <= ring_layout.submission_bytes);
 	if (len == 0)
@@ -209,9 +213,9 @@ ring_copy_out(uint32_t slot, uint64_t position, void *data, size_t len)
 static size_t
 submission_bytes(const ControlSizes *sizes)
 {
-	size_t		wanted = 2 * ((size_t) sizes->max_request_bytes +
-							  RING_PAYLOAD_SLACK + sizeof(RingRecord));
-	size_t		bytes = page_size();
+	size_t wanted = 2 * ((size_t) sizes->max_request_bytes +
+						 RING_PAYLOAD_SLACK + sizeof(RingRecord));
+	size_t bytes = page_size();
 
 	while (bytes < wanted)
 		bytes *= 2;
@@ -222,14 +226,14 @@ static size_t
 entries_bytes(void)
 {
 	return page_align(RING_ENTRIES * sizeof(RingEntry) +
-					RING_MAX_OUTSTANDING * sizeof(uint64_t));
+					  RING_MAX_OUTSTANDING * sizeof(uint64_t));
 }
 
 static size_t
 shared_bytes(const ControlSizes *sizes)
 {
 	return page_align(sizeof(RingShared) +
-					(sizes->nslots + 63) / 64 * sizeof(uint64_t));
+					  (sizes->nslots + 63) / 64 * sizeof(uint64_t));
 }
 
 /* punch out the pages of a slot that nobody owns */

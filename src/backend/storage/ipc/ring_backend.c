@@ -1,6 +1,6 @@
 /*
  * ring_backend.c
- *	  A backend's side of the rings: submit, and take replies.
+ *    A backend's side of the rings: submit, and take replies.
  *
  * One thread of the process uses this (the event loop).  See ring.c for the
  * protocol and for why its races are harmless.
@@ -68,8 +68,8 @@ ring_completion_fd(void)
 bool
 ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 {
-	uint64_t	record_bytes = ring_record_bytes(payload.len);
-	uint64_t	tail = consumer_tail();
+	uint64_t record_bytes = ring_record_bytes(payload.len);
+	uint64_t tail = consumer_tail();
 
 	Assert(control != NULL && kind != SUBMIT_WITHDRAWN);
 	Assert(payload.len <= ring_layout.max_payload);
@@ -101,9 +101,9 @@ ring_last_position(void)
 void
 ring_withdraw(uint64_t position, uint64_t request_id)
 {
-	uint64_t	tail = consumer_tail();
-	uint8_t    *record = ring_submission_memory(slot) +
-		(position & (ring_layout.submission_bytes - 1));
+	uint64_t tail = consumer_tail();
+	uint8_t *record = ring_submission_memory(slot) +
+					  (position & (ring_layout.submission_bytes - 1));
 
 	Assert(control != NULL && position < head);
 	note_withdrawn(request_id);
@@ -185,8 +185,8 @@ static uint64_t
 consumer_tail(void)
 {
 	/* until the worker sees our generation, tail is of an earlier owner */
-	if (atomic_load_explicit(&control->tail_generation,
-							 memory_order_acquire) != generation)
+	if (atomic_load_explicit(&control->tail_generation, memory_order_acquire) !=
+		generation)
 		return 0;
 	return atomic_load_explicit(&control->tail, memory_order_acquire);
 }
@@ -200,9 +200,9 @@ consumer_tail(void)
 static uint64_t
 restart_skip(uint64_t tail, uint64_t record_bytes)
 {
-	uint64_t	offset = head & (ring_layout.submission_bytes - 1);
-	uint64_t	skip = ring_layout.submission_bytes - offset;
-	RingRecord	wrap = {.kind = RING_KIND_WRAP};
+	uint64_t offset = head & (ring_layout.submission_bytes - 1);
+	uint64_t skip = ring_layout.submission_bytes - offset;
+	RingRecord wrap = {.kind = RING_KIND_WRAP};
 
 	if (head != tail || offset < RING_RESTART_BYTES ||
 		skip + record_bytes > ring_layout.submission_bytes)
@@ -215,7 +215,7 @@ restart_skip(uint64_t tail, uint64_t record_bytes)
 static void
 put_record(SubmitKind kind, uint64_t request_id, Bytes payload)
 {
-	RingRecord	record = {
+	RingRecord record = {
 		.kind = (uint32_t) kind,
 		.payload_bytes = (uint32_t) payload.len,
 		.request_id = request_id,
@@ -236,7 +236,7 @@ wake_worker(void)
 {
 	RingShared *shared = ring_layout.shared;
 	_Atomic uint64_t *word = &shared->pending[slot / 64];
-	uint64_t	bit = UINT64_C(1) << slot % 64;
+	uint64_t bit = UINT64_C(1) << slot % 64;
 
 	if ((atomic_load(word) & bit) == 0)
 		atomic_fetch_or(word, bit);

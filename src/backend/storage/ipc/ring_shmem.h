@@ -1,11 +1,11 @@
 /*
  * ring_shmem.h
- *	  What the rings look like in shared memory: for storage/ipc/ring*.c only.
+ *    What the rings look like in shared memory: for storage/ipc/ring*.c only.
  *
- *	RingShared with the bitmap | slot memory[nslots]; RingControl: slotpage.h
+ *  RingShared with the bitmap | slot memory[nslots]; RingControl: slotpage.h
  *
- *	slot memory:  completion entries, withdrawn ids | submission bytes
- *	              (whole pages each)
+ *  slot memory:  completion entries, withdrawn ids | submission bytes
+ *                (whole pages each)
  *
  * The words that both sides look at are kept apart from the bytes, so that the
  * bytes of a slot can be punched out when nobody owns it.
@@ -28,7 +28,7 @@
 #define RING_ENTRIES (RING_MAX_OUTSTANDING + 64)
 
 #define RING_RECORD_ALIGN 16
-#define RING_KIND_WRAP 0x57524150	/* skip to the front; internal SubmitKind */
+#define RING_KIND_WRAP 0x57524150 /* skip to the front; internal SubmitKind */
 #define RING_KIND_LAST SUBMIT_WITHDRAWN
 
 /*
@@ -40,22 +40,22 @@
 /* head of a record in the submission ring; payload follows, then padding */
 typedef struct RingRecord
 {
-	uint32_t	kind;
-	uint32_t	payload_bytes;
-	uint64_t	request_id;
+	uint32_t kind;
+	uint32_t payload_bytes;
+	uint64_t request_id;
 } RingRecord;
 
 typedef struct RingEntry
 {
-	uint64_t	generation;		/* of the owner it is for */
-	uint64_t	request_id;
-	int64_t		revision;
-	int64_t		count;
-	uint64_t	index;
+	uint64_t generation; /* of the owner it is for */
+	uint64_t request_id;
+	int64_t revision;
+	int64_t count;
+	uint64_t index;
 	const void *body;
-	uint64_t	body_len;
-	uint32_t	error;
-	uint32_t	nvaluerefs;
+	uint64_t body_len;
+	uint32_t error;
+	uint32_t nvaluerefs;
 } RingEntry;
 
 typedef struct RingShared
@@ -73,16 +73,16 @@ typedef struct RingShared
  */
 typedef struct RingLayout
 {
-	uint32_t	nslots;
-	uint32_t	npending_words;
-	uint32_t	max_payload;
-	size_t		submission_bytes;	/* power of two */
-	size_t		entries_bytes;
+	uint32_t nslots;
+	uint32_t npending_words;
+	uint32_t max_payload;
+	size_t submission_bytes; /* power of two */
+	size_t entries_bytes;
 	RingShared *shared;
-	uint8_t    *slot_memory;
+	uint8_t *slot_memory;
 
 	/* made by ring_create_fds() */
-	int			worker_eventfd;
+	int worker_eventfd;
 } RingLayout;
 
 extern RingLayout ring_layout;
@@ -90,7 +90,8 @@ extern RingLayout ring_layout;
 static inline RingEntry *
 ring_entry(uint32_t slot, uint64_t position)
 {
-	uint8_t    *memory = ring_layout.slot_memory +
+	uint8_t *memory =
+		ring_layout.slot_memory +
 		slot * (ring_layout.entries_bytes + ring_layout.submission_bytes);
 
 	return (RingEntry *) memory + position % RING_ENTRIES;
@@ -104,14 +105,14 @@ static inline _Atomic uint64_t *
 ring_withdrawn_id(uint32_t slot, uint64_t request_id)
 {
 	return (_Atomic uint64_t *) (ring_entry(slot, 0) + RING_ENTRIES) +
-		request_id % RING_MAX_OUTSTANDING;
+		   request_id % RING_MAX_OUTSTANDING;
 }
 
 static inline uint8_t *
 ring_submission_memory(uint32_t slot)
 {
 	return ring_layout.slot_memory + ring_layout.entries_bytes +
-		slot * (ring_layout.entries_bytes + ring_layout.submission_bytes);
+		   slot * (ring_layout.entries_bytes + ring_layout.submission_bytes);
 }
 
 /* bytes that a record takes in the ring; no overflow for sizes checked */
@@ -119,7 +120,7 @@ static inline uint64_t
 ring_record_bytes(uint64_t payload_bytes)
 {
 	return (sizeof(RingRecord) + payload_bytes + RING_RECORD_ALIGN - 1) &
-		~(uint64_t) (RING_RECORD_ALIGN - 1);
+		   ~(uint64_t) (RING_RECORD_ALIGN - 1);
 }
 
 /* copy in or out of the ring's bytes, around its end */
@@ -128,4 +129,4 @@ extern void ring_copy_in(uint32_t slot, uint64_t position, const void *data,
 extern void ring_copy_out(uint32_t slot, uint64_t position, void *data,
 						  size_t len);
 
-#endif							/* STORAGE_IPC_RING_SHMEM_H */
+#endif /* STORAGE_IPC_RING_SHMEM_H */

@@ -1,6 +1,6 @@
 /*
  * ring_worker.c
- *	  The raft worker's side of the rings: take submissions, post replies.
+ *    The raft worker's side of the rings: take submissions, post replies.
  *
  * Only the consensus thread takes submissions.  The consensus and the apply
  * thread post replies, under a private lock per slot.  The bodies of replies
@@ -32,34 +32,34 @@
 #include "storage/ipc/ring.h"
 #include "storage/ipc/wakeup.h"
 
-#define TURN_RECORDS 16			/* taken from one slot, then the next */
-#define COLLECT_BODIES 64		/* taken from a slot's queue under its lock */
+#define TURN_RECORDS 16	  /* taken from one slot, then the next */
+#define COLLECT_BODIES 64 /* taken from a slot's queue under its lock */
 #define FIRST_BODIES 16
 
 typedef struct Body
 {
-	void	   *data;
-	size_t		len;
-	uint64_t	generation;		/* of the backend it is for; 0: none, free it */
-	uint64_t	position;		/* of its entry */
-	int64_t		posted_ms;
-	uint64_t	valueref_index;		/* log index if it has a ValueRef; else 0 */
+	void *data;
+	size_t len;
+	uint64_t generation; /* of the backend it is for; 0: none, free it */
+	uint64_t position;	 /* of its entry */
+	int64_t posted_ms;
+	uint64_t valueref_index; /* log index if it has a ValueRef; else 0 */
 } Body;
 
 typedef struct WorkerSlot
 {
 	/* consensus thread only */
-	uint64_t	generation;		/* of the owner whose records we read */
-	uint64_t	tail;
-	bool		is_throttled;		/* the record at tail */
+	uint64_t generation; /* of the owner whose records we read */
+	uint64_t tail;
+	bool is_throttled; /* the record at tail */
 
 	/* protected by lock */
 	pthread_mutex_t lock;
-	uint64_t	posted;
-	Body	   *bodies;			/* circular */
-	uint32_t	bodies_cap;		/* power of two, or 0 */
-	uint32_t	bodies_first;
-	uint32_t	bodies_count;
+	uint64_t posted;
+	Body *bodies;		 /* circular */
+	uint32_t bodies_cap; /* power of two, or 0 */
+	uint32_t bodies_first;
+	uint32_t bodies_count;
 } WorkerSlot;
 
 typedef enum TakeResult
@@ -75,11 +75,11 @@ static _Atomic uint64_t *unannounced;
 
 /* atomic, a bit per slot: the slot's queue has bodies */
 static _Atomic uint64_t *with_bodies;
-static _Atomic size_t body_bytes;	/* in all queues */
+static _Atomic size_t body_bytes; /* in all queues */
 
 /* consensus thread only */
 static bool is_armed;
-static int	turn_slot = -1;
+static int turn_slot = -1;
 static uint32_t turn_left;
 static uint32_t next_slot;
 static RingFilter submission_filter;
@@ -112,7 +112,7 @@ static void set_bit(_Atomic uint64_t *words, uint32_t i);
 void
 ring_attach_worker(void)
 {
-	uint32_t	nwords = ring_layout.npending_words;
+	uint32_t nwords = ring_layout.npending_words;
 
 	Assert(worker_slots == NULL && nwords > 0);
 	worker_slots = xcalloc(ring_layout.nslots, sizeof(*worker_slots));
@@ -238,7 +238,7 @@ ring_is_abandoned(uint32_t slot, uint64_t generation, uint64_t request_id)
 	Assert(slot < ring_layout.nslots);
 	return (atomic_load(&ring_control(slot)->has_withdrawn) &&
 			atomic_load(ring_withdrawn_id(slot, request_id)) >= request_id) ||
-		!can_reply(slot, generation);
+		   !can_reply(slot, generation);
 }
 
 /* ---- replies; Thread: consensus and apply ---- */
@@ -253,14 +253,14 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 {
 	WorkerSlot *ws = &worker_slots[slot];
 	RingControl *control = ring_control(slot);
-	bool		is_overrun = false;
+	bool is_overrun = false;
 
 	Assert(slot < ring_layout.nslots);
 	pthread_mutex_lock(&ws->lock);
 	if (can_reply(slot, generation))
 	{
 		/* a position beyond ours gives a huge number, as it is unsigned */
-		uint64_t	unread = ws->posted - atomic_load(&control->consumed);
+		uint64_t unread = ws->posted - atomic_load(&control->consumed);
 
 		is_overrun = unread >= RING_ENTRIES;
 		if (!is_overrun)
@@ -272,7 +272,8 @@ ring_complete(uint32_t slot, uint64_t generation, const Completion *completion)
 		keep_body(slot, 0, completion, 0);
 	pthread_mutex_unlock(&ws->lock);
 	if (is_overrun)
-		reject(slot, generation, "its position in the completion ring is invalid");
+		reject(slot, generation,
+			   "its position in the completion ring is invalid");
 }
 
 /* Wake the backends that sleep and have new replies. */
@@ -281,14 +282,14 @@ ring_flush_completions(void)
 {
 	for (uint32_t i = 0; i < ring_layout.npending_words; i++)
 	{
-		uint64_t	word;
+		uint64_t word;
 
 		if (atomic_load(&unannounced[i]) == 0)
 			continue;
 		word = atomic_exchange(&unannounced[i], 0);
 		for (; word != 0; word &= word - 1)
 		{
-			uint32_t	slot = i * 64 + (uint32_t) __builtin_ctzll(word);
+			uint32_t slot = i * 64 + (uint32_t) __builtin_ctzll(word);
 
 			if (atomic_exchange(&control_slot((int) slot)->completions_armed,
 								0) != 0)
@@ -310,7 +311,7 @@ ring_collect_bodies(void)
 {
 	for (uint32_t i = 0; i < ring_layout.npending_words; i++)
 	{
-		uint64_t	word = atomic_load(&with_bodies[i]);
+		uint64_t word = atomic_load(&with_bodies[i]);
 
 		for (; word != 0; word &= word - 1)
 			collect_slot(i * 64 + (uint32_t) __builtin_ctzll(word));
@@ -321,8 +322,8 @@ RingUnread
 ring_unread(uint32_t slot)
 {
 	WorkerSlot *ws = &worker_slots[slot];
-	RingUnread	unread = {0};
-	uint64_t	generation;
+	RingUnread unread = {0};
+	uint64_t generation;
 
 	if ((atomic_load(&with_bodies[slot / 64]) >> slot % 64 & 1) == 0)
 		return unread;
@@ -330,8 +331,8 @@ ring_unread(uint32_t slot)
 	pthread_mutex_lock(&ws->lock);
 	for (uint32_t i = 0; i < ws->bodies_count; i++)
 	{
-		const Body *body = &ws->bodies[(ws->bodies_first + i) &
-									   (ws->bodies_cap - 1)];
+		const Body *body =
+			&ws->bodies[(ws->bodies_first + i) & (ws->bodies_cap - 1)];
 
 		if (body->generation != generation)
 			continue;
@@ -368,7 +369,7 @@ static bool
 begin_turn(void)
 {
 	return find_pending(next_slot, ring_layout.nslots) ||
-		find_pending(0, next_slot);
+		   find_pending(0, next_slot);
 }
 
 /* The next turn begins with the slot behind this one. */
@@ -389,7 +390,7 @@ end_turn(void)
 static uint64_t
 bits_of_slots(uint32_t word)
 {
-	uint32_t	nslots = ring_layout.nslots - word * 64;
+	uint32_t nslots = ring_layout.nslots - word * 64;
 
 	return nslots >= 64 ? UINT64_MAX : (UINT64_C(1) << nslots) - 1;
 }
@@ -405,16 +406,15 @@ find_pending(uint32_t from, uint32_t to)
 
 	while (from < to)
 	{
-		uint64_t	word = atomic_load(&pending[from / 64]) >> from % 64;
+		uint64_t word = atomic_load(&pending[from / 64]) >> from % 64;
 
 		if (word != 0)
 		{
-			uint32_t	slot = from + (uint32_t) __builtin_ctzll(word);
+			uint32_t slot = from + (uint32_t) __builtin_ctzll(word);
 
 			if (slot >= to)
 				return false;
-			atomic_fetch_and(&pending[slot / 64],
-							 ~(UINT64_C(1) << slot % 64));
+			atomic_fetch_and(&pending[slot / 64], ~(UINT64_C(1) << slot % 64));
 			turn_slot = (int) slot;
 			turn_left = TURN_RECORDS;
 			return true;
@@ -435,17 +435,17 @@ take_record(uint32_t slot, Submission *submission)
 {
 	WorkerSlot *ws = &worker_slots[slot];
 	RingControl *control = ring_control(slot);
-	uint64_t	generation = control_generation((int) slot);
-	RingRecord	record;
+	uint64_t generation = control_generation((int) slot);
+	RingRecord record;
 	RingFilterResult result;
-	uint64_t	head;
+	uint64_t head;
 
 	if (!follow_generation(slot, generation))
 		return TAKE_EMPTY;
 	head = atomic_load(&control->head);
 	while (head != ws->tail)
 	{
-		uint64_t	waiting = head - ws->tail;
+		uint64_t waiting = head - ws->tail;
 
 		if (waiting >= sizeof(record) &&
 			waiting <= ring_layout.submission_bytes)
@@ -477,7 +477,7 @@ take_record(uint32_t slot, Submission *submission)
 	submission->payload = bytes_make(payload, record.payload_bytes);
 	submission->was_throttled = ws->is_throttled;
 	result = submission_filter == NULL ? RING_FILTER_TAKE :
-		submission_filter(slot, submission);
+										 submission_filter(slot, submission);
 	if (result == RING_FILTER_THROTTLE)
 	{
 		ws->is_throttled = true;
@@ -513,8 +513,8 @@ follow_generation(uint32_t slot, uint64_t generation)
 static bool
 skip_wrap(uint32_t slot, uint64_t head)
 {
-	uint64_t	mask = ring_layout.submission_bytes - 1;
-	uint64_t	front = (worker_slots[slot].tail | mask) + 1;
+	uint64_t mask = ring_layout.submission_bytes - 1;
+	uint64_t front = (worker_slots[slot].tail | mask) + 1;
 
 	if (head - worker_slots[slot].tail < front - worker_slots[slot].tail)
 		return false;
@@ -526,8 +526,8 @@ static bool
 record_is_valid(const RingRecord *record, uint64_t waiting)
 {
 	return record->kind >= SUBMIT_LOGOP && record->kind <= RING_KIND_LAST &&
-		record->payload_bytes <= ring_layout.max_payload &&
-		ring_record_bytes(record->payload_bytes) <= waiting;
+		   record->payload_bytes <= ring_layout.max_payload &&
+		   ring_record_bytes(record->payload_bytes) <= waiting;
 }
 
 /*
@@ -558,9 +558,8 @@ static bool
 can_reply(uint32_t slot, uint64_t generation)
 {
 	return generation % 2 == 1 &&
-		control_generation((int) slot) == generation &&
-		atomic_load(&ring_control(slot)->rejected_generation) !=
-		generation;
+		   control_generation((int) slot) == generation &&
+		   atomic_load(&ring_control(slot)->rejected_generation) != generation;
 }
 
 /*
@@ -587,7 +586,7 @@ static void
 post_entry(uint32_t slot, uint64_t generation, const Completion *completion)
 {
 	WorkerSlot *ws = &worker_slots[slot];
-	RingEntry  *entry = ring_entry(slot, ws->posted);
+	RingEntry *entry = ring_entry(slot, ws->posted);
 
 	entry->generation = generation;
 	entry->request_id = completion->request_id;
@@ -610,7 +609,7 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 		  uint64_t position)
 {
 	WorkerSlot *ws = &worker_slots[slot];
-	uint32_t	at;
+	uint32_t at;
 
 	if (completion->body == NULL)
 		return;
@@ -634,8 +633,8 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 static void
 grow_bodies(WorkerSlot *ws)
 {
-	uint32_t	cap = ws->bodies_cap == 0 ? FIRST_BODIES : 2 * ws->bodies_cap;
-	Body	   *bodies = xmalloc(cap * sizeof(*bodies));
+	uint32_t cap = ws->bodies_cap == 0 ? FIRST_BODIES : 2 * ws->bodies_cap;
+	Body *bodies = xmalloc(cap * sizeof(*bodies));
 
 	for (uint32_t i = 0; i < ws->bodies_count; i++)
 		bodies[i] = ws->bodies[(ws->bodies_first + i) & (ws->bodies_cap - 1)];
@@ -649,8 +648,8 @@ grow_bodies(WorkerSlot *ws)
 static void
 collect_slot(uint32_t slot)
 {
-	Body		taken[COLLECT_BODIES];
-	uint32_t	n;
+	Body taken[COLLECT_BODIES];
+	uint32_t n;
 
 	do
 	{
@@ -668,7 +667,7 @@ static uint32_t
 take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 {
 	WorkerSlot *ws = &worker_slots[slot];
-	uint32_t	n = 0;
+	uint32_t n = 0;
 
 	pthread_mutex_lock(&ws->lock);
 	while (ws->bodies_count > 0 && n < COLLECT_BODIES &&
@@ -680,8 +679,7 @@ take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 		ws->bodies_count--;
 	}
 	if (ws->bodies_count == 0)
-		atomic_fetch_and(&with_bodies[slot / 64],
-						 ~(UINT64_C(1) << slot % 64));
+		atomic_fetch_and(&with_bodies[slot / 64], ~(UINT64_C(1) << slot % 64));
 	pthread_mutex_unlock(&ws->lock);
 	return n;
 }
@@ -694,19 +692,17 @@ take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 static bool
 body_is_free(uint32_t slot, const Body *body)
 {
-	uint64_t	consumed = atomic_load(&ring_control(slot)->consumed);
+	uint64_t consumed = atomic_load(&ring_control(slot)->consumed);
 
-	if (body->generation !=
-		control_generation((int) slot))
+	if (body->generation != control_generation((int) slot))
 		return true;
-	return consumed > body->position &&
-		consumed <= worker_slots[slot].posted;
+	return consumed > body->position && consumed <= worker_slots[slot].posted;
 }
 
 static void
 set_bit(_Atomic uint64_t *words, uint32_t i)
 {
-	uint64_t	bit = UINT64_C(1) << i % 64;
+	uint64_t bit = UINT64_C(1) << i % 64;
 
 	if ((atomic_load(&words[i / 64]) & bit) == 0)
 		atomic_fetch_or(&words[i / 64], bit);

@@ -1,6 +1,6 @@
 /*
  * slotpage.h
- *	  The page of each process slot: what its owner may write.
+ *    The page of each process slot: what its owner may write.
  *
  * A backend that has sealed itself (control_seal()) can write its own page, its
  * own rings and mailboxes, and some bitmaps and counters that all share.  So
@@ -58,8 +58,7 @@ typedef struct Mailbox
 	/* atomic: written by the service */
 	alignas(CACHE_LINE_BYTES) _Atomic uint64_t reply_id;
 	_Atomic uint32_t reply_bytes;
-	_Atomic uint64_t read;		/* the last request that the service has
-								 * taken */
+	_Atomic uint64_t read; /* the last request that the service has taken */
 
 	/* atomic: written by the postmaster; the request that a dead service had */
 	_Atomic uint64_t lost;
@@ -67,9 +66,9 @@ typedef struct Mailbox
 
 typedef struct SlotPage
 {
-	ProcSlot	slot;
+	ProcSlot slot;
 	RingControl ring;
-	Mailbox		mailboxes[MAILBOX_CHANNELS];
+	Mailbox mailboxes[MAILBOX_CHANNELS];
 } SlotPage;
 
 static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");
@@ -90,4 +89,4 @@ ring_control(uint32_t slot)
 	return &slot_page(slot)->ring;
 }
 
-#endif							/* STORAGE_IPC_SLOTPAGE_H */
+#endif /* STORAGE_IPC_SLOTPAGE_H */

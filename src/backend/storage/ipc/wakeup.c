@@ -1,6 +1,6 @@
 /*
  * wakeup.c
- *	  An eventfd for each process slot, inherited by all processes.
+ *    An eventfd for each process slot, inherited by all processes.
  */
 #include "server.h"
 
@@ -30,7 +30,7 @@ wakeup_create_fds(uint32_t nslots)
 	fds = xcalloc(nslots, sizeof(*fds));
 	for (nfds = 0; nfds < nslots; nfds++)
 	{
-		int			saved_errno;
+		int saved_errno;
 
 		fds[nfds] = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 		if (fds[nfds] >= 0)
@@ -60,11 +60,11 @@ wakeup_close_fds(void)
 void
 wakeup_forget_others(int own_slot)
 {
-	uint32_t	i = control_sizes()->auxiliary_slots;
+	uint32_t i = control_sizes()->auxiliary_slots;
 
 	while (i < nfds)
 	{
-		uint32_t	first = i++;
+		uint32_t first = i++;
 
 		if (first == (uint32_t) own_slot)
 			continue;
@@ -77,7 +77,7 @@ wakeup_forget_others(int own_slot)
 void
 wakeup_clear(int slot)
 {
-	uint64_t	count;
+	uint64_t count;
 
 	/* EAGAIN: the counter is 0 */
 	(void) eventfd_read(wakeup_fd(slot), &count);

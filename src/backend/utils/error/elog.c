@@ -1,13 +1,13 @@
 /*
  * elog.c
- *	  Writes log lines: levels, outputs, the journal, rotated log files.
+ *    Writes log lines: levels, outputs, the journal, rotated log files.
  *
  * Each event is one write() to each output.  logline.c makes the line.  If
  * standard error is the journal of systemd, the line begins with its priority
  * ("<6>"), which the journal removes.
  *
- * A backend does not have the log files open.  Its lines for them go through a pipe
- * (logpipe.c) to the logger.
+ * A backend does not have the log files open.  Its lines for them go through a
+ * pipe (logpipe.c) to the logger.
  */
 #include "server.h"
 
@@ -32,21 +32,18 @@
 
 typedef struct LogOutput
 {
-	int			fd;
-	char	   *path;			/* NULL: not opened by us */
-	bool		is_journal;		/* gets priorities */
-	bool		is_piped;		/* its lines go into the pipe; no fd */
-	bool		was_terminal;	/* if is_piped */
+	int fd;
+	char *path;		   /* NULL: not opened by us */
+	bool is_journal;   /* gets priorities */
+	bool is_piped;	   /* its lines go into the pipe; no fd */
+	bool was_terminal; /* if is_piped */
 } LogOutput;
 
 /* priorities of syslog, which the journal uses */
 static const int priorities[] = {
-	[LOG_LEVEL_DEBUG] = LOG_DEBUG,
-	[LOG_LEVEL_INFO] = LOG_INFO,
-	[LOG_LEVEL_WARNING] = LOG_WARNING,
-	[LOG_LEVEL_ERROR] = LOG_ERR,
-	[LOG_LEVEL_FATAL] = LOG_CRIT,
-	[LOG_LEVEL_PANIC] = LOG_CRIT,
+	[LOG_LEVEL_DEBUG] = LOG_DEBUG,	   [LOG_LEVEL_INFO] = LOG_INFO,
+	[LOG_LEVEL_WARNING] = LOG_WARNING, [LOG_LEVEL_ERROR] = LOG_ERR,
+	[LOG_LEVEL_FATAL] = LOG_CRIT,	   [LOG_LEVEL_PANIC] = LOG_CRIT,
 };
 
 /* a reload sets these two while other threads log */
@@ -54,12 +51,12 @@ static _Atomic LogLevel min_level = LOG_LEVEL_INFO;
 static _Atomic LogFormat format = LOG_FORMAT_CONSOLE;
 static const char *process_name = "claviger";
 static LogOutput outputs[MAX_OUTPUTS] = {{.fd = STDERR_FILENO}};
-static int	noutputs = 1;
+static int noutputs = 1;
 
 /* between elog_hold() and elog_release() */
 static bool is_holding;
 static LogEvent held[MAX_HELD];
-static int	nheld;
+static int nheld;
 
 static ElogObserver observer;
 
@@ -102,7 +99,7 @@ elog_set_process_name(const char *name)
 void
 elog_set_fd(int fd)
 {
-	LogOutput	output = output_of(fd);
+	LogOutput output = output_of(fd);
 
 	Assert(fd >= 0);
 	replace_outputs(&output, 1);
@@ -134,11 +131,11 @@ elog_release(void)
 bool
 elog_open(const char *names, char *error, size_t error_size)
 {
-	LogOutput	opened[MAX_OUTPUTS];
-	char	   *list = strdup(names);
-	char	   *rest = list;
-	char	   *name;
-	int			n = 0;
+	LogOutput opened[MAX_OUTPUTS];
+	char *list = strdup(names);
+	char *rest = list;
+	char *name;
+	int n = 0;
 
 	while (list != NULL && (name = strsep(&rest, ",")) != NULL)
 	{
@@ -168,7 +165,7 @@ elog_is_file(const char *output)
 {
 	/* under systemd, standard error is the journal */
 	static const char *const streams[] = {"stderr", "stdout", "default",
-	"systemd/journal"};
+										  "systemd/journal"};
 
 	for (size_t i = 0; i < lengthof(streams); i++)
 	{
@@ -181,11 +178,11 @@ elog_is_file(const char *output)
 bool
 elog_reopen(void)
 {
-	int			failure = 0;
+	int failure = 0;
 
 	for (int i = 0; i < noutputs; i++)
 	{
-		int			fd;
+		int fd;
 
 		if (outputs[i].path == NULL)
 			continue;
@@ -220,7 +217,7 @@ elog_use_pipe(void)
 {
 	for (int i = 0; i < noutputs; i++)
 	{
-		LogOutput  *output = &outputs[i];
+		LogOutput *output = &outputs[i];
 
 		if (output->path == NULL)
 			continue;
@@ -247,17 +244,18 @@ elog_close_pipe_end(void)
 bool
 elog_copy_lines(int pipe_end)
 {
-	char		message[LOGPIPE_MAX_BYTES];
-	int			n;
+	char message[LOGPIPE_MAX_BYTES];
+	int n;
 
 	for (n = 0; n < COPIES_PER_ITERATION; n++)
 	{
-		size_t		len = logpipe_read(pipe_end, message);
-		uint8_t		i = (uint8_t) message[0];
+		size_t len = logpipe_read(pipe_end, message);
+		uint8_t i = (uint8_t) message[0];
 
 		if (len == 0)
 			break;
-		if (len == LOGPIPE_HEAD_BYTES || i >= noutputs || outputs[i].path == NULL)
+		if (len == LOGPIPE_HEAD_BYTES || i >= noutputs ||
+			outputs[i].path == NULL)
 			continue;
 		/* a log that cannot be written must not stop the server */
 		if (write(outputs[i].fd, message + LOGPIPE_HEAD_BYTES,
@@ -269,9 +267,9 @@ elog_copy_lines(int pipe_end)
 
 void
 elog_write_at(const char *caller, LogLevel level, const char *detail,
-			  const char *hint, const char *fmt,...)
+			  const char *hint, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	/* while lines are kept back, the settings may still lower the level */
 	if (level < min_level && !is_holding)
@@ -283,9 +281,9 @@ elog_write_at(const char *caller, LogLevel level, const char *detail,
 
 void
 elog_fatal_at(const char *caller, const char *detail, const char *hint,
-			  const char *fmt,...)
+			  const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	log_event(caller, LOG_LEVEL_FATAL, detail, hint, fmt, args);
@@ -295,9 +293,9 @@ elog_fatal_at(const char *caller, const char *detail, const char *hint,
 }
 
 void
-elog_panic_at(const char *caller, const char *fmt,...)
+elog_panic_at(const char *caller, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	log_event(caller, LOG_LEVEL_PANIC, NULL, NULL, fmt, args);
@@ -319,8 +317,8 @@ static void
 log_event(const char *caller, LogLevel level, const char *detail,
 		  const char *hint, const char *fmt, va_list args)
 {
-	char		message[LOGLINE_MESSAGE_BYTES];
-	LogEvent	event = {
+	char message[LOGLINE_MESSAGE_BYTES];
+	LogEvent event = {
 		.level = level,
 		.pid = (int) getpid(),
 		.process = process_name,
@@ -329,7 +327,7 @@ log_event(const char *caller, LogLevel level, const char *detail,
 		.detail = detail,
 		.hint = hint,
 	};
-	int			saved_errno = errno;
+	int saved_errno = errno;
 
 	clock_gettime(CLOCK_REALTIME, &event.time);
 	vsnprintf(message, sizeof(message), fmt, args);
@@ -340,7 +338,9 @@ log_event(const char *caller, LogLevel level, const char *detail,
 	else
 		write_event(&event);
 	if (observer != NULL)
-		observer(level, (int64_t) event.time.tv_sec * 1000 + event.time.tv_nsec / 1000000,
+		observer(level,
+				 (int64_t) event.time.tv_sec * 1000 +
+					 event.time.tv_nsec / 1000000,
 				 process_name, message);
 	errno = saved_errno;
 }
@@ -349,15 +349,15 @@ log_event(const char *caller, LogLevel level, const char *detail,
 static void
 write_event(const LogEvent *event)
 {
-	char		buffer[LOGLINE_PRIORITY_BYTES + LOGLINE_MAX_BYTES];
-	char	   *line = buffer + LOGLINE_PRIORITY_BYTES;
+	char buffer[LOGLINE_PRIORITY_BYTES + LOGLINE_MAX_BYTES];
+	char *line = buffer + LOGLINE_PRIORITY_BYTES;
 
 	Assert(event->level < lengthof(priorities));
 	for (int i = 0; i < noutputs; i++)
 	{
-		size_t		before = outputs[i].is_journal ? LOGLINE_PRIORITY_BYTES : 0;
-		size_t		len = wants_json(&outputs[i]) ? logline_json(line, event) :
-			logline_console(line, event);
+		size_t before = outputs[i].is_journal ? LOGLINE_PRIORITY_BYTES : 0;
+		size_t len = wants_json(&outputs[i]) ? logline_json(line, event) :
+											   logline_console(line, event);
 
 		buffer[0] = '<';
 		buffer[1] = (char) ('0' + priorities[event->level]);
@@ -376,7 +376,7 @@ wants_json(const LogOutput *output)
 {
 	if (format == LOG_FORMAT_AUTO)
 		return getenv(ELOG_FOR_PEOPLE) == NULL &&
-			!(output->is_piped ? output->was_terminal : isatty(output->fd));
+			   !(output->is_piped ? output->was_terminal : isatty(output->fd));
 	return format == LOG_FORMAT_JSON;
 }
 
@@ -384,7 +384,7 @@ wants_json(const LogOutput *output)
 static void
 hold_event(const LogEvent *event)
 {
-	LogEvent   *copy = &held[nheld];
+	LogEvent *copy = &held[nheld];
 
 	if (nheld == MAX_HELD)
 		return;
@@ -404,7 +404,7 @@ hold_event(const LogEvent *event)
 static LogOutput
 output_of(int fd)
 {
-	LogOutput	output = {.fd = fd};
+	LogOutput output = {.fd = fd};
 	const char *stream = getenv("JOURNAL_STREAM");
 	unsigned long long device;
 	unsigned long long inode;
@@ -444,8 +444,8 @@ open_output(const char *name, LogOutput *output)
 {
 	if (!elog_is_file(name))
 	{
-		*output = output_of(strcmp(name, "stdout") == 0 ? STDOUT_FILENO
-							: STDERR_FILENO);
+		*output = output_of(strcmp(name, "stdout") == 0 ? STDOUT_FILENO :
+														  STDERR_FILENO);
 		return true;
 	}
 	*output = (LogOutput) {

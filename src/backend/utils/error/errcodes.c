@@ -1,6 +1,6 @@
 /*
  * errcodes.c
- *	  The error table, made from errlist.h.
+ *    The error table, made from errlist.h.
  */
 #include "server.h"
 

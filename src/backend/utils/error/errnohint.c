@@ -1,6 +1,6 @@
 /*
  * errnohint.c
- *	  Hints for an operator about errors of the system.
+ *    Hints for an operator about errors of the system.
  *
  * A full disk or a file with the wrong owner does not mean that the data is
  * damaged, so no hint advises to remove or restore data.
@@ -21,12 +21,12 @@ static const int known[] = {
 int
 elog_message_errno(const char *message)
 {
-	size_t		len = strlen(message);
+	size_t len = strlen(message);
 
 	for (size_t i = 0; i < lengthof(known); i++)
 	{
 		const char *text = strerror(known[i]);
-		size_t		n = strlen(text);
+		size_t n = strlen(text);
 
 		if (len >= n && strcmp(message + len - n, text) == 0)
 			return known[i];
@@ -43,23 +43,23 @@ elog_errno_hint(int errnum)
 			return "The disk is full: make room on it.";
 		case EDQUOT:
 			return "The disk quota of the server's user is used up: raise it, "
-				"or make room.";
+				   "or make room.";
 		case EROFS:
 			return "The file system is read-only: mount it for writing, or name "
-				"the directory in ReadWritePaths= of the systemd unit.  The "
-				"kernel's log may say more.";
+				   "the directory in ReadWritePaths= of the systemd unit.  The "
+				   "kernel's log may say more.";
 		case EACCES:
 		case EPERM:
 			return "The server's user has no right to this: look at the owner "
-				"and the mode of the file and of the directories above it.";
+				   "and the mode of the file and of the directories above it.";
 		case EMFILE:
 			return "The process has too many files open: raise its limit "
-				"(ulimit -n, or LimitNOFILE in a unit of systemd).";
+				   "(ulimit -n, or LimitNOFILE in a unit of systemd).";
 		case ENFILE:
 			return "The machine has too many files open: raise fs.file-max.";
 		case ENOMEM:
 			return "There is not enough memory: give the machine or the "
-				"server's cgroup more.";
+				   "server's cgroup more.";
 		case EIO:
 			return "The disk does not work: look at the kernel's log.";
 		default:

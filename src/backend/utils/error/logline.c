@@ -1,12 +1,12 @@
 /*
  * logline.c
- *	  The two formats of a log line.
+ *    The two formats of a log line.
  *
- *	console  2026-12-17T20:51:52.123Z [4711] postmaster LOG: message; DETAIL:
- *	         Facts.; HINT: What to do.
- *	json     {"level":"info","ts":"2026-12-17T20:51:52.123456Z",
- *	         "caller":"postmaster/postmaster.c:512","process":"postmaster",
- *	         "pid":4711,"msg":"message","detail":"Facts.","hint":"What to do."}
+ *  console  2026-12-17T20:51:52.123Z [4711] postmaster LOG: message; DETAIL:
+ *           Facts.; HINT: What to do.
+ *  json     {"level":"info","ts":"2026-12-17T20:51:52.123456Z",
+ *           "caller":"postmaster/postmaster.c:512","process":"postmaster",
+ *           "pid":4711,"msg":"message","detail":"Facts.","hint":"What to do."}
  *
  * The JSON fields level, ts, caller and msg are as in etcd.  Control characters
  * are escaped in both formats, so that a client cannot forge a line with the
@@ -44,14 +44,13 @@ static size_t put_time(char *line, const struct timespec *when);
 static size_t put_clean(char *line, size_t used, const char *text);
 static size_t put_field(char *line, size_t used, size_t room, const char *name,
 						const char *text);
-static size_t put_json(char *line, size_t used, size_t limit,
-					   const char *text);
+static size_t put_json(char *line, size_t used, size_t limit, const char *text);
 static const char *short_caller(const char *caller);
 
 size_t
 logline_console(char *line, const LogEvent *event)
 {
-	size_t		used = put_time(line, &event->time);
+	size_t used = put_time(line, &event->time);
 
 	Assert(event->level < lengthof(levels) && event->message != NULL);
 	used += (size_t) snprintf(line + used, LIMIT - used, ".%03ldZ [%d] %s %s: ",
@@ -76,15 +75,18 @@ logline_console(char *line, const LogEvent *event)
 size_t
 logline_json(char *line, const LogEvent *event)
 {
-	size_t		used = (size_t) snprintf(line, LIMIT, "{\"level\":\"%s\","
-										 "\"ts\":\"",
-										 levels[event->level].json);
+	size_t used = (size_t) snprintf(line, LIMIT,
+									"{\"level\":\"%s\","
+									"\"ts\":\"",
+									levels[event->level].json);
 
 	Assert(event->level < lengthof(levels) && event->message != NULL);
 	used += put_time(line + used, &event->time);
-	used += (size_t) snprintf(line + used, LIMIT - used, ".%06ldZ\","
+	used += (size_t) snprintf(line + used, LIMIT - used,
+							  ".%06ldZ\","
 							  "\"caller\":\"%s\",\"process\":\"%s\","
-							  "\"pid\":%d", event->time.tv_nsec / 1000,
+							  "\"pid\":%d",
+							  event->time.tv_nsec / 1000,
 							  short_caller(event->caller), event->process,
 							  event->pid);
 	used = put_field(line, used, DETAIL_ROOM, "msg", event->message);
@@ -92,15 +94,15 @@ logline_json(char *line, const LogEvent *event)
 		used = put_field(line, used, HINT_ROOM, "detail", event->detail);
 	if (event->hint != NULL)
 		used = put_field(line, used, 0, "hint", event->hint);
-	return used + (size_t) snprintf(line + used, LOGLINE_MAX_BYTES - used,
-									"}\n");
+	return used +
+		   (size_t) snprintf(line + used, LOGLINE_MAX_BYTES - used, "}\n");
 }
 
 /* Write the time in UTC, to the second.  Returns the number of bytes. */
 static size_t
 put_time(char *line, const struct timespec *when)
 {
-	struct tm	utc;
+	struct tm utc;
 
 	gmtime_r(&when->tv_sec, &utc);
 	return strftime(line, LIMIT, "%Y-%m-%dT%H:%M:%S", &utc);
@@ -117,15 +119,16 @@ put_clean(char *line, size_t used, const char *text)
 	for (; *text != '\0'; text++)
 	{
 		unsigned char c = (unsigned char) *text;
-		bool		plain = c >= 0x20 && c != 0x7f;
-		size_t		n = utf8_sequence((const uint8_t *) text, strnlen(text, 4));
-		uint32_t	control = utf8_control((const uint8_t *) text, n);
+		bool plain = c >= 0x20 && c != 0x7f;
+		size_t n = utf8_sequence((const uint8_t *) text, strnlen(text, 4));
+		uint32_t control = utf8_control((const uint8_t *) text, n);
 
 		if (used + (control != 0 ? 6 : plain ? 1 : 4) >= LIMIT)
 			break;
 		if (control != 0)
 		{
-			used += (size_t) snprintf(line + used, LIMIT - used, "\\u%04x", control);
+			used += (size_t) snprintf(line + used, LIMIT - used, "\\u%04x",
+									  control);
 			text += n - 1;
 		}
 		else if (plain)
@@ -154,21 +157,22 @@ put_field(char *line, size_t used, size_t room, const char *name,
 static size_t
 put_json(char *line, size_t used, size_t limit, const char *text)
 {
-	size_t		left = strlen(text);
+	size_t left = strlen(text);
 
 	Assert(used <= limit);
 	while (left > 0)
 	{
 		const uint8_t *p = (const uint8_t *) text;
-		size_t		n = utf8_sequence(p, left);
-		char		piece[8];
-		size_t		len = n;
+		size_t n = utf8_sequence(p, left);
+		char piece[8];
+		size_t len = n;
 
 		if (n == 0 || *p < 0x20 || *p == 0x7f)
 			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x",
 									n == 0 ? 0xfffdU : *p);
 		else if (utf8_control(p, n) != 0)
-			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x", utf8_control(p, n));
+			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x",
+									utf8_control(p, n));
 		else if (*p == '"' || *p == '\\')
 			len = (size_t) snprintf(piece, sizeof(piece), "\\%c", *p);
 		else

@@ -1,6 +1,6 @@
 /*
  * logline.h
- *	  The contents of a log line, and its two formats.
+ *    The contents of a log line, and its two formats.
  */
 #ifndef UTILS_ERROR_LOGLINE_H
 #define UTILS_ERROR_LOGLINE_H
@@ -11,8 +11,8 @@
 #include "utils/elog.h"
 
 /*
- * with its newline; a write of one byte more to a pipe is atomic (PIPE_BUF), see
- * logpipe.h
+ * with its newline; a write of one byte more to a pipe is atomic (PIPE_BUF),
+ * see logpipe.h
  */
 #define LOGLINE_MAX_BYTES 4095
 /* "<6>" before a line for the journal */
@@ -22,13 +22,13 @@
 typedef struct LogEvent
 {
 	struct timespec time;
-	LogLevel	level;
-	int			pid;
+	LogLevel level;
+	int pid;
 	const char *process;
-	const char *caller;			/* "src/backend/postmaster/main.c:93" */
+	const char *caller; /* "src/backend/postmaster/main.c:93" */
 	const char *message;
-	const char *detail;			/* NULL: none */
-	const char *hint;			/* NULL: none */
+	const char *detail; /* NULL: none */
+	const char *hint;	/* NULL: none */
 } LogEvent;
 
 /*
@@ -38,4 +38,4 @@ typedef struct LogEvent
 extern size_t logline_console(char *line, const LogEvent *event);
 extern size_t logline_json(char *line, const LogEvent *event);
 
-#endif							/* UTILS_ERROR_LOGLINE_H */
+#endif /* UTILS_ERROR_LOGLINE_H */

@@ -1,6 +1,6 @@
 /*
  * logpipe.c
- *	  The pipe that carries log lines to the process that has the log files.
+ *    The pipe that carries log lines to the process that has the log files.
  *
  * All backends write to one pipe.  The kernel keeps each write() as one packet
  * (O_DIRECT), because a message has at most PIPE_BUF bytes.
@@ -20,13 +20,15 @@
 /* this layer and below */
 #include "logpipe.h"
 
-/* the most that a process without privileges may ask for; a packet takes a page */
+/*
+ * the most that a process without privileges may ask for; a packet takes a page
+ */
 #define PIPE_BYTES (1024 * 1024)
 #define PATIENCE_MS 1000
 
 static_assert(LOGPIPE_MAX_BYTES <= PIPE_BUF, "a message is one packet");
 
-static int	ends[2] = {-1, -1};
+static int ends[2] = {-1, -1};
 
 bool
 logpipe_create(void)
@@ -57,7 +59,7 @@ void
 logpipe_write(uint8_t output, char *message, size_t len)
 {
 	static bool is_stuck;
-	struct pollfd room = {.fd = ends[1],.events = POLLOUT};
+	struct pollfd room = {.fd = ends[1], .events = POLLOUT};
 
 	Assert(len <= LOGPIPE_MAX_BYTES);
 	is_stuck = poll(&room, 1, is_stuck ? 0 : PATIENCE_MS) == 0;
@@ -70,7 +72,7 @@ logpipe_write(uint8_t output, char *message, size_t len)
 size_t
 logpipe_read(int reader, char message[LOGPIPE_MAX_BYTES])
 {
-	ssize_t		n = read(reader, message, LOGPIPE_MAX_BYTES);
+	ssize_t n = read(reader, message, LOGPIPE_MAX_BYTES);
 
 	if (n <= 0)
 		return 0;

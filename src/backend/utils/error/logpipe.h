@@ -1,8 +1,9 @@
 /*
  * logpipe.h
- *	  The pipe that carries log lines to the process that has the log files.
+ *    The pipe that carries log lines to the process that has the log files.
  *
- * A message is one byte, the number of the output, and the line with its newline.
+ * A message is one byte, the number of the output, and the line with its
+ * newline.
  */
 #ifndef UTILS_ERROR_LOGPIPE_H
 #define UTILS_ERROR_LOGPIPE_H
@@ -16,10 +17,12 @@
 #define LOGPIPE_HEAD_BYTES 1
 #define LOGPIPE_MAX_BYTES (LOGPIPE_HEAD_BYTES + LOGLINE_MAX_BYTES)
 
-/* Both ends stay open in this process and its children.  False with errno set. */
+/*
+ * Both ends stay open in this process and its children.  False with errno set.
+ */
 extern bool logpipe_create(void);
 /* the end to read from; -1: there is no pipe */
-extern int	logpipe_reader(void);
+extern int logpipe_reader(void);
 extern void logpipe_close_reader(void);
 
 /*
@@ -34,4 +37,4 @@ extern void logpipe_write(uint8_t output, char *message, size_t len);
  */
 extern size_t logpipe_read(int reader, char message[LOGPIPE_MAX_BYTES]);
 
-#endif							/* UTILS_ERROR_LOGPIPE_H */
+#endif /* UTILS_ERROR_LOGPIPE_H */

@@ -1,14 +1,14 @@
 /*
  * guc.c
- *	  The table of settings, their variables, loading and reloading.
+ *    The table of settings, their variables, loading and reloading.
  *
- *	command line   environment   file
- *	      \             |         /        guc_source.c, guc_file.c, guc_yaml.c
- *	       +-----> draft <-------+         text to value: guc_parse.c
- *	                 |
- *	              checks                   guc_check.c
- *	                 |
- *	             variables                 here; cannot fail
+ *  command line   environment   file
+ *        \             |         /        guc_source.c, guc_file.c, guc_yaml.c
+ *         +-----> draft <-------+         text to value: guc_parse.c
+ *                   |
+ *                checks                   guc_check.c
+ *                   |
+ *               variables                 here; cannot fail
  *
  * All values are read and checked before the first variable changes, so that a
  * mistake changes nothing.
@@ -50,15 +50,31 @@
 /* ---- the table ---- */
 const GucEntry guc_entries[] = {
 #define GUC_STRING(name_, def, when_, text_) \
-	{.kind = GUC_KIND_STRING, .name = #name_, .text = text_, .when = when_, \
-	 .unit = "", .string_default = def, .variable = &guc_##name_},
+	{.kind = GUC_KIND_STRING, \
+	 .name = #name_, \
+	 .text = text_, \
+	 .when = when_, \
+	 .unit = "", \
+	 .string_default = def, \
+	 .variable = &guc_##name_},
 #define GUC_INT(name_, def, min_, max_, unit_, when_, text_) \
-	{.kind = GUC_KIND_INT, .name = #name_, .text = text_, .when = when_, \
-	 .unit = unit_, .int_default = def, .min = min_, .max = max_, \
+	{.kind = GUC_KIND_INT, \
+	 .name = #name_, \
+	 .text = text_, \
+	 .when = when_, \
+	 .unit = unit_, \
+	 .int_default = def, \
+	 .min = min_, \
+	 .max = max_, \
 	 .variable = &guc_##name_},
 #define GUC_BOOL(name_, def, when_, text_) \
-	{.kind = GUC_KIND_BOOL, .name = #name_, .text = text_, .when = when_, \
-	 .unit = "", .bool_default = def, .variable = &guc_##name_},
+	{.kind = GUC_KIND_BOOL, \
+	 .name = #name_, \
+	 .text = text_, \
+	 .when = when_, \
+	 .unit = "", \
+	 .bool_default = def, \
+	 .variable = &guc_##name_},
 #define GUC_IGNORED(name_, text_) \
 	{.kind = GUC_KIND_IGNORED, .name = #name_, .text = text_},
 #define GUC_IGNORED_BOOL(name_, text_) \
@@ -85,7 +101,7 @@ static uint32_t held_strings_cap;
 
 /* for guc_reload(); a copy, because a process title may overwrite argv */
 static char **saved_argv;
-static int	saved_argc;
+static int saved_argc;
 /* the process that called guc_load(); its children do not log a reload */
 static pid_t loader_pid;
 
@@ -134,8 +150,8 @@ bool
 guc_load(int argc, char **argv, GucCommand *command, char *error,
 		 size_t error_size)
 {
-	GucDraft	draft;
-	bool		ok;
+	GucDraft draft;
+	bool ok;
 
 	guc_draft_init(&draft, error, error_size);
 	*command = GUC_RUN;
@@ -153,9 +169,9 @@ guc_load(int argc, char **argv, GucCommand *command, char *error,
 bool
 guc_reload(GucTrial take_files, char *text, size_t size)
 {
-	GucDraft	draft;
-	GucCommand	command = GUC_RUN;
-	bool		ok;
+	GucDraft draft;
+	GucCommand command = GUC_RUN;
+	bool ok;
 
 	/*
 	 * before the settings, so that log rotation works even if they have a
@@ -166,14 +182,17 @@ guc_reload(GucTrial take_files, char *text, size_t size)
 	guc_draft_init(&draft, text, size);
 	draft.is_reload = true;
 	ok = draft_fill(&draft, saved_argc, saved_argv, &command) &&
-		(take_files == NULL || draft_try(&draft, take_files));
+		 (take_files == NULL || draft_try(&draft, take_files));
 	if (ok)
 		draft_assign(&draft, false);
 	mcx_destroy(draft.mcx);
 	return ok;
 }
 
-/* The text is name=value, each with a zero byte behind it, as in an environment. */
+/*
+ * The text is name=value, each with a zero byte behind it, as in an
+ * environment.
+ */
 void
 guc_export(Buf *out)
 {
@@ -197,8 +216,8 @@ guc_export(Buf *out)
 bool
 guc_import(Bytes text, char *error, size_t error_size)
 {
-	GucDraft	draft;
-	bool		ok;
+	GucDraft draft;
+	bool ok;
 
 	guc_draft_init(&draft, error, error_size);
 	draft.is_reload = true;
@@ -214,8 +233,8 @@ bool
 guc_set(const char *name, const char *value, char *error, size_t error_size)
 {
 	const GucEntry *entry = guc_lookup(bytes_from_cstr(name));
-	GucDraft	draft;
-	bool		ok;
+	GucDraft draft;
+	bool ok;
 
 	guc_draft_init(&draft, error, error_size);
 	if (entry == NULL)
@@ -254,7 +273,7 @@ guc_metrics_are_extensive(void)
 int64_t
 guc_effective_auto_compaction_retention(void)
 {
-	int64_t		retention;
+	int64_t retention;
 
 	/* guc_check_together() has checked it, so this cannot fail */
 	if (!guc_parse_retention(guc_auto_compaction_retention,
@@ -267,7 +286,7 @@ guc_effective_auto_compaction_retention(void)
 int64_t
 guc_effective_hash_slots(void)
 {
-	long		cores;
+	long cores;
 
 	if (guc_auth_hash_slots > 0)
 		return guc_auth_hash_slots;
@@ -282,7 +301,7 @@ guc_effective_hash_slots(void)
 int64_t
 guc_effective_shared_memory(void)
 {
-	int64_t		quota = guc_effective_quota();
+	int64_t quota = guc_effective_quota();
 
 	if (guc_shared_memory_size > 0)
 		return guc_shared_memory_size;
@@ -315,14 +334,14 @@ const char *
 guc_closest_name(Bytes name, MemContext *mcx)
 {
 	const char *best = NULL;
-	size_t		best_distance = size_max(2, name.len / 4) + 1;
+	size_t best_distance = size_max(2, name.len / 4) + 1;
 
 	if (name.len > 64)
 		return NULL;
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
-		size_t		distance;
+		size_t distance;
 
 		if (entry->kind == GUC_KIND_GROUP || entry->kind == GUC_KIND_ALIAS)
 			continue;
@@ -345,9 +364,9 @@ guc_draft_value(const GucDraft *draft, const GucEntry *entry)
 }
 
 bool
-guc_draft_fail(GucDraft *draft, const char *fmt,...)
+guc_draft_fail(GucDraft *draft, const char *fmt, ...)
 {
-	va_list		args;
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(draft->error, draft->error_size, fmt, args);
@@ -360,9 +379,9 @@ bool
 guc_draft_put(GucDraft *draft, const GucEntry *entry, const char *text,
 			  GucSource source, const char *where)
 {
-	GucValue   *value = guc_draft_value(draft, entry);
-	GucValue	stronger = *value;
-	char		reason[256];
+	GucValue *value = guc_draft_value(draft, entry);
+	GucValue stronger = *value;
+	char reason[256];
 
 	value->source = source;
 	value->where = mcx_strdup(draft->mcx, where);
@@ -379,7 +398,8 @@ guc_draft_put(GucDraft *draft, const GucEntry *entry, const char *text,
 			break;
 		case GUC_KIND_BOOL:
 			if (!guc_parse_bool(text, &value->boolean))
-				return guc_draft_fail(draft, "%s: setting \"%s\": "
+				return guc_draft_fail(draft,
+									  "%s: setting \"%s\": "
 									  "must be true or false, not \"%s\"",
 									  where, entry->name, text);
 			break;
@@ -405,8 +425,8 @@ guc_draft_init(GucDraft *draft, char *error, size_t error_size)
 	};
 	if (error_size > 0)
 		error[0] = '\0';
-	draft->values = mcx_alloc0(draft->mcx,
-							   guc_nentries * sizeof(*draft->values));
+	draft->values =
+		mcx_alloc0(draft->mcx, guc_nentries * sizeof(*draft->values));
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		draft->values[i] = (GucValue) {
@@ -424,7 +444,7 @@ static bool
 draft_fill(GucDraft *draft, int argc, char *const *argv, GucCommand *command)
 {
 	const GucGiven *file;
-	bool		ok;
+	bool ok;
 
 	if (!guc_read_command_line(draft, argc, argv, command))
 		return false;
@@ -437,15 +457,15 @@ draft_fill(GucDraft *draft, int argc, char *const *argv, GucCommand *command)
 	else
 		ok = draft_fill_without_file(draft);
 	return ok && guc_read_system(draft) && guc_check_together(draft) &&
-		guc_check_files(draft);
+		   guc_check_files(draft);
 }
 
 /* The command line or the environment names a file. */
 static bool
 draft_fill_with_file(GucDraft *draft, const char *path)
 {
-	Buf			text;
-	bool		ok;
+	Buf text;
+	bool ok;
 
 	buf_init(&text, draft->mcx);
 	if (!guc_read_text(draft, path, false, &text))
@@ -454,7 +474,7 @@ draft_fill_with_file(GucDraft *draft, const char *path)
 		ok = guc_drop_given(draft, path) && guc_read_yaml(draft, path, &text);
 	else
 		ok = guc_take_given(draft) &&
-			guc_read_libconfig(draft, path, &text, false);
+			 guc_read_libconfig(draft, path, &text, false);
 	draft_settle_data_dir(draft);
 	return ok;
 }
@@ -468,8 +488,8 @@ draft_fill_without_file(GucDraft *draft)
 {
 	const char *dir;
 	const char *path;
-	uid_t		owner;
-	Buf			text;
+	uid_t owner;
+	Buf text;
 
 	if (!guc_take_given(draft))
 		return false;
@@ -477,9 +497,11 @@ draft_fill_without_file(GucDraft *draft)
 	dir = guc_draft_value(draft, setting("data_dir"))->string;
 	path = mcx_printf(draft->mcx, "%s/claviger.conf", dir);
 	if (foreign_entry(dir, "claviger.conf", &owner))
-		return guc_draft_fail(draft, "%s: the settings file belongs to another "
+		return guc_draft_fail(draft,
+							  "%s: the settings file belongs to another "
 							  "user (uid %u), and other users can write into "
-							  "its directory", path, (unsigned) owner);
+							  "its directory",
+							  path, (unsigned) owner);
 	buf_init(&text, draft->mcx);
 	if (!guc_read_text(draft, path, true, &text))
 		return false;
@@ -490,7 +512,7 @@ draft_fill_without_file(GucDraft *draft)
 static void
 draft_settle_data_dir(GucDraft *draft)
 {
-	GucValue   *value = guc_draft_value(draft, setting("data_dir"));
+	GucValue *value = guc_draft_value(draft, setting("data_dir"));
 	const char *name = guc_draft_value(draft, setting("name"))->string;
 
 	if (value->string[0] == '\0')
@@ -503,7 +525,7 @@ guc_draft_copy_current(GucDraft *draft)
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
-		GucValue   *value = &draft->values[i];
+		GucValue *value = &draft->values[i];
 
 		value->source = GUC_SOURCE_FILE;
 		if (entry->kind == GUC_KIND_STRING)
@@ -519,18 +541,23 @@ guc_draft_copy_current(GucDraft *draft)
 static bool
 draft_import(GucDraft *draft, Bytes text)
 {
-	Cursor		cursor = cursor_make(text);
+	Cursor cursor = cursor_make(text);
 
 	while (cursor_left(&cursor) > 0)
 	{
 		const uint8_t *end = memchr(cursor.pos, '\0', cursor_left(&cursor));
-		const uint8_t *equals = end == NULL ? NULL :
-			memchr(cursor.pos, '=', (size_t) (end - cursor.pos));
-		const GucEntry *entry = equals == NULL ? NULL :
-			guc_lookup(bytes_make(cursor.pos, (size_t) (equals - cursor.pos)));
+		const uint8_t *equals =
+			end == NULL ? NULL :
+						  memchr(cursor.pos, '=', (size_t) (end - cursor.pos));
+		const GucEntry *entry =
+			equals == NULL ? NULL :
+							 guc_lookup(bytes_make(
+								 cursor.pos, (size_t) (equals - cursor.pos)));
 
-		if (entry == NULL || entry->variable == NULL || entry->when != GUC_RELOAD)
-			return guc_draft_fail(draft, "the settings of the postmaster cannot "
+		if (entry == NULL || entry->variable == NULL ||
+			entry->when != GUC_RELOAD)
+			return guc_draft_fail(draft,
+								  "the settings of the postmaster cannot "
 								  "be read");
 		if (!guc_draft_put(draft, entry, (const char *) equals + 1,
 						   GUC_SOURCE_FILE, "postmaster"))
@@ -541,14 +568,14 @@ draft_import(GucDraft *draft, Bytes text)
 }
 
 /*
- * Let take_files see the new values.  The old ones come back in any case, so that
- * draft_assign() logs only changes that stay.
+ * Let take_files see the new values.  The old ones come back in any case, so
+ * that draft_assign() logs only changes that stay.
  */
 static bool
 draft_try(const GucDraft *draft, GucTrial take_files)
 {
-	GucDraft	old;
-	bool		ok;
+	GucDraft old;
+	bool ok;
 
 	guc_draft_init(&old, draft->error, draft->error_size);
 	guc_draft_copy_current(&old);
@@ -568,7 +595,7 @@ draft_try(const GucDraft *draft, GucTrial take_files)
 static void
 draft_assign(const GucDraft *draft, bool all)
 {
-	bool		is_loader = getpid() == loader_pid;
+	bool is_loader = getpid() == loader_pid;
 
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
@@ -586,7 +613,7 @@ draft_assign(const GucDraft *draft, bool all)
 		}
 		else
 		{
-			size_t		used = strlen(draft->error);
+			size_t used = strlen(draft->error);
 
 			snprintf(draft->error + used, draft->error_size - used, "%s%s",
 					 used == 0 ? "" : ", ", entry->name);
@@ -594,7 +621,8 @@ draft_assign(const GucDraft *draft, bool all)
 				elog_write(LOG_LEVEL_WARNING, NULL,
 						   "Restart the server to bring it into force.",
 						   "%s: setting \"%s\" cannot change while the server "
-						   "runs", value->where, entry->name);
+						   "runs",
+						   value->where, entry->name);
 		}
 	}
 	apply_log_settings();
@@ -606,7 +634,8 @@ assign_reloaded(const GucDraft *draft)
 {
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
-		if (guc_entries[i].variable != NULL && guc_entries[i].when == GUC_RELOAD)
+		if (guc_entries[i].variable != NULL &&
+			guc_entries[i].when == GUC_RELOAD)
 			assign(&guc_entries[i], &draft->values[i]);
 	}
 }
@@ -642,8 +671,8 @@ is_current(const GucEntry *entry, const GucValue *value)
 static const char *
 hold_string(const char *s)
 {
-	size_t		size = strlen(s) + 1;
-	char	   *copy = xmalloc(size);
+	size_t size = strlen(s) + 1;
+	char *copy = xmalloc(size);
 
 	array_reserve(NULL, held_strings, held_strings_cap, nheld_strings + 1);
 	held_strings[nheld_strings++] = copy;
@@ -665,7 +694,7 @@ save_argv(int argc, char *const *argv)
 	saved_argv = xcalloc((size_t) argc + 1, sizeof(*saved_argv));
 	for (int i = 0; i < argc; i++)
 	{
-		size_t		size = strlen(argv[i]) + 1;
+		size_t size = strlen(argv[i]) + 1;
 
 		saved_argv[i] = memcpy(xmalloc(size), argv[i], size);
 	}
@@ -678,8 +707,8 @@ apply_log_settings(void)
 	static const struct
 	{
 		const char *name;
-		LogLevel	level;
-	}			levels[] = {
+		LogLevel level;
+	} levels[] = {
 		{"debug", LOG_LEVEL_DEBUG},
 		{"info", LOG_LEVEL_INFO},
 		{"warning", LOG_LEVEL_WARNING},
@@ -696,7 +725,8 @@ apply_log_settings(void)
 	}
 	elog_set_format(strcmp(guc_log_format, "json") == 0 ? LOG_FORMAT_JSON :
 					strcmp(guc_log_format, "console") == 0 ?
-					LOG_FORMAT_CONSOLE : LOG_FORMAT_AUTO);
+														  LOG_FORMAT_CONSOLE :
+														  LOG_FORMAT_AUTO);
 }
 
 /* Find a setting that is known to be in the list. */
@@ -717,7 +747,7 @@ name_matches(const char *name, Bytes given)
 		return false;
 	for (size_t i = 0; i < given.len; i++)
 	{
-		char		c = (char) given.data[i];
+		char c = (char) given.data[i];
 
 		if ((c == '-' ? '_' : c) != name[i])
 			return false;
@@ -729,8 +759,8 @@ name_matches(const char *name, Bytes given)
 static size_t
 edit_distance(Bytes a, const char *b)
 {
-	size_t		row[128];
-	size_t		blen = strlen(b);
+	size_t row[128];
+	size_t blen = strlen(b);
 
 	if (blen >= lengthof(row))
 		return SIZE_MAX;
@@ -738,15 +768,15 @@ edit_distance(Bytes a, const char *b)
 		row[j] = j;
 	for (size_t i = 1; i <= a.len; i++)
 	{
-		size_t		diagonal = row[0];
-		char		c = (char) a.data[i - 1];
+		size_t diagonal = row[0];
+		char c = (char) a.data[i - 1];
 
 		row[0] = i;
 		for (size_t j = 1; j <= blen; j++)
 		{
-			size_t		above = row[j];
-			size_t		change = diagonal +
-				((c == '-' ? '_' : c) == b[j - 1] ? 0 : 1);
+			size_t above = row[j];
+			size_t change =
+				diagonal + ((c == '-' ? '_' : c) == b[j - 1] ? 0 : 1);
 
 			row[j] = change;
 			if (above + 1 < row[j])

@@ -1,6 +1,6 @@
 /*
  * guc_check.c
- *	  Checks settings: each by itself, and all together.
+ *    Checks settings: each by itself, and all together.
  *
  * A check of one value is a row in value_checks[].  The checks of values
  * together run once for each load or reload, on the whole draft.  A message
@@ -24,11 +24,11 @@
 /* the draft's value of a setting, by its name in the list */
 #define VALUE(draft, name) value_of(draft, &guc_##name)
 
-typedef bool (*ValueCheck) (GucDraft *draft, const GucEntry *entry,
-							GucValue *value);
+typedef bool (*ValueCheck)(GucDraft *draft, const GucEntry *entry,
+						   GucValue *value);
 
-static bool fail(GucDraft *draft, const GucValue *value, const char *fmt,...)
-			__attribute__((format(printf, 3, 4)));
+static bool fail(GucDraft *draft, const GucValue *value, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4)));
 static bool check_name(GucDraft *draft, const GucEntry *entry, GucValue *value);
 static bool check_urls(GucDraft *draft, const GucEntry *entry, GucValue *value);
 static bool check_initial_cluster(GucDraft *draft, const GucEntry *entry,
@@ -51,7 +51,7 @@ static bool check_log_outputs(GucDraft *draft, const GucEntry *entry,
 static const struct
 {
 	const void *variable;
-	ValueCheck	check;
+	ValueCheck check;
 } value_checks[] = {
 	{&guc_name, check_name},
 	{&guc_listen_client_urls, check_urls},
@@ -89,8 +89,7 @@ guc_check_value(GucDraft *draft, const GucEntry *entry)
 	for (size_t i = 0; i < lengthof(value_checks); i++)
 	{
 		if (value_checks[i].variable == entry->variable &&
-			!value_checks[i].check(draft, entry,
-								   guc_draft_value(draft, entry)))
+			!value_checks[i].check(draft, entry, guc_draft_value(draft, entry)))
 			return false;
 	}
 	return true;
@@ -100,10 +99,9 @@ bool
 guc_check_together(GucDraft *draft)
 {
 	return check_timers(draft) && check_http_urls(draft) &&
-		settle_advertised_urls(draft) &&
-		check_compaction(draft) &&
-		check_certificates(draft) && check_client_certificates(draft) &&
-		check_tls_versions(draft) && check_argon2(draft);
+		   settle_advertised_urls(draft) && check_compaction(draft) &&
+		   check_certificates(draft) && check_client_certificates(draft) &&
+		   check_tls_versions(draft) && check_argon2(draft);
 }
 
 bool
@@ -120,7 +118,7 @@ guc_check_files(GucDraft *draft)
 	{
 		const char *path = files[i]->string;
 		struct stat st;
-		int			fd;
+		int fd;
 
 		if (path[0] == '\0')
 			continue;
@@ -143,10 +141,10 @@ guc_check_files(GucDraft *draft)
  * reason.  Returns false.
  */
 static bool
-fail(GucDraft *draft, const GucValue *value, const char *fmt,...)
+fail(GucDraft *draft, const GucValue *value, const char *fmt, ...)
 {
-	char		reason[512];
-	va_list		args;
+	char reason[512];
+	va_list args;
 
 	va_start(args, fmt);
 	vsnprintf(reason, sizeof(reason), fmt, args);
@@ -197,8 +195,8 @@ check_urls(GucDraft *draft, const GucEntry *entry, GucValue *value)
 static bool
 check_initial_cluster(GucDraft *draft, const GucEntry *entry, GucValue *value)
 {
-	char	   *rest;
-	char	   *pair;
+	char *rest;
+	char *pair;
 
 	value->string = guc_trim_list(draft->mcx, value->string);
 	if (value->string[0] == '\0')
@@ -206,7 +204,7 @@ check_initial_cluster(GucDraft *draft, const GucEntry *entry, GucValue *value)
 	rest = mcx_strdup(draft->mcx, value->string);
 	while ((pair = strsep(&rest, ",")) != NULL)
 	{
-		char	   *url = strchr(pair, '=');
+		char *url = strchr(pair, '=');
 		const char *problem;
 
 		if (url == NULL || url == pair)
@@ -254,7 +252,8 @@ check_auth_token(GucDraft *draft, const GucEntry *entry, GucValue *value)
 	if (strncmp(value->string, "jwt,", 4) == 0)
 		return true;
 	/* without the value, which may contain names of key files */
-	return fail(draft, value, "must be simple, jwt with its options, or empty "
+	return fail(draft, value,
+				"must be simple, jwt with its options, or empty "
 				"for certificates only");
 }
 
@@ -274,8 +273,8 @@ check_metrics(GucDraft *draft, const GucEntry *entry, GucValue *value)
 static bool
 check_log_level(GucDraft *draft, const GucEntry *entry, GucValue *value)
 {
-	static const char *const levels[] = {"debug", "info", "warning", "error",
-	"panic", "fatal"};
+	static const char *const levels[] = {"debug", "info",  "warning",
+										 "error", "panic", "fatal"};
 
 	/* the word for warning in etcd */
 	if (strcmp(value->string, "warn") == 0)
@@ -285,8 +284,10 @@ check_log_level(GucDraft *draft, const GucEntry *entry, GucValue *value)
 		if (strcmp(value->string, levels[i]) == 0)
 			return true;
 	}
-	return fail(draft, value, "must be debug, info, warning, error, panic or "
-				"fatal, not \"%s\"", value->string);
+	return fail(draft, value,
+				"must be debug, info, warning, error, panic or "
+				"fatal, not \"%s\"",
+				value->string);
 }
 
 static bool
@@ -318,8 +319,9 @@ check_timers(GucDraft *draft)
 
 	if (election->integer >= heartbeat->integer * 5)
 		return true;
-	return fail(draft, election->source == GUC_SOURCE_DEFAULT ? heartbeat
-				: election, "election_timeout (%" PRId64 " ms) must be at "
+	return fail(draft,
+				election->source == GUC_SOURCE_DEFAULT ? heartbeat : election,
+				"election_timeout (%" PRId64 " ms) must be at "
 				"least five times heartbeat_interval (%" PRId64 " ms)",
 				election->integer, heartbeat->integer);
 }
@@ -329,12 +331,13 @@ static bool
 check_http_urls(GucDraft *draft)
 {
 	const GucValue *http = VALUE(draft, listen_client_http_urls);
-	const char *both = guc_urls_in_common(draft->mcx, http->string,
-										  VALUE(draft, listen_client_urls)->string);
+	const char *both = guc_urls_in_common(
+		draft->mcx, http->string, VALUE(draft, listen_client_urls)->string);
 
-	return both == NULL ||
-		fail(draft, http, "cannot bind both --listen-client-urls and "
-			 "--listen-client-http-urls on the same url %s", both);
+	return both == NULL || fail(draft, http,
+								"cannot bind both --listen-client-urls and "
+								"--listen-client-http-urls on the same url %s",
+								both);
 }
 
 /*
@@ -345,16 +348,19 @@ static bool
 settle_advertised_urls(GucDraft *draft)
 {
 	const GucValue *listen = VALUE(draft, listen_client_urls);
-	GucValue   *advertise = VALUE(draft, advertise_client_urls);
+	GucValue *advertise = VALUE(draft, advertise_client_urls);
 
 	if (advertise->source != GUC_SOURCE_DEFAULT ||
 		listen->source == GUC_SOURCE_DEFAULT)
 		return true;
 	advertise->string = guc_urls_to_advertise(draft->mcx, listen->string);
 	return advertise->string[0] != '\0' ||
-		fail(draft, listen, "--advertise-client-urls is required when "
-			 "--listen-client-urls is set explicitly and names no address that "
-			 "a client could connect to (%s)", listen->string);
+		   fail(
+			   draft, listen,
+			   "--advertise-client-urls is required when "
+			   "--listen-client-urls is set explicitly and names no address that "
+			   "a client could connect to (%s)",
+			   listen->string);
 }
 
 /* Does auto_compaction_retention fit auto_compaction_mode? */
@@ -363,8 +369,8 @@ check_compaction(GucDraft *draft)
 {
 	const GucValue *mode = VALUE(draft, auto_compaction_mode);
 	const GucValue *retention = VALUE(draft, auto_compaction_retention);
-	bool		by_revision = strcmp(mode->string, "revision") == 0;
-	int64_t		number;
+	bool by_revision = strcmp(mode->string, "revision") == 0;
+	int64_t number;
 
 	if (!by_revision && strcmp(mode->string, "periodic") != 0)
 		return fail(draft, mode, "must be periodic or revision, not \"%s\"",
@@ -374,8 +380,10 @@ check_compaction(GucDraft *draft)
 		(guc_parse_retention(retention->string, by_revision, &number) &&
 		 number >= 0))
 		return true;
-	return fail(draft, retention, by_revision ? "\"%s\" is not a number of "
-				"revisions" : "\"%s\" is neither hours nor a duration",
+	return fail(draft, retention,
+				by_revision ? "\"%s\" is not a number of "
+							  "revisions" :
+							  "\"%s\" is neither hours nor a duration",
 				retention->string);
 }
 
@@ -393,17 +401,21 @@ check_certificates(GucDraft *draft)
 	{
 		const GucValue *urls;
 		const char *missing;
-	}			listen[] = {
-		{VALUE(draft, listen_client_urls), "a URL with https or unixs needs "
-		"cert_file and key_file, or auto_tls"},
-		{VALUE(draft, listen_client_http_urls), "a URL with https or unixs "
-		"needs cert_file and key_file, or auto_tls"},
-		{VALUE(draft, listen_metrics_urls), "client TLS key/cert (--cert-file, "
-		"--key-file) must be provided for metrics secure url"},
-		{VALUE(draft, listen_console), "a URL with postgresqls needs cert_file and key_file, or auto_tls"},
+	} listen[] = {
+		{VALUE(draft, listen_client_urls),
+		 "a URL with https or unixs needs "
+		 "cert_file and key_file, or auto_tls"},
+		{VALUE(draft, listen_client_http_urls),
+		 "a URL with https or unixs "
+		 "needs cert_file and key_file, or auto_tls"},
+		{VALUE(draft, listen_metrics_urls),
+		 "client TLS key/cert (--cert-file, "
+		 "--key-file) must be provided for metrics secure url"},
+		{VALUE(draft, listen_console),
+		 "a URL with postgresqls needs cert_file and key_file, or auto_tls"},
 	};
-	bool		has_cert = cert->string[0] != '\0';
-	bool		has_key = key->string[0] != '\0';
+	bool has_cert = cert->string[0] != '\0';
+	bool has_key = key->string[0] != '\0';
 
 	if (has_cert && !has_key)
 		return fail(draft, cert, "needs key_file as well");
@@ -412,8 +424,10 @@ check_certificates(GucDraft *draft)
 	for (size_t i = 0; i < lengthof(listen); i++)
 	{
 		if (!has_cert && !VALUE(draft, auto_tls)->boolean &&
-			(guc_urls_have_scheme(listen[i].urls->string, "https://", "unixs://") ||
-			 guc_urls_have_scheme(listen[i].urls->string, "postgresqls://", "postgresqls://")))
+			(guc_urls_have_scheme(listen[i].urls->string, "https://",
+								  "unixs://") ||
+			 guc_urls_have_scheme(listen[i].urls->string, "postgresqls://",
+								  "postgresqls://")))
 			return fail(draft, listen[i].urls, "%s", listen[i].missing);
 	}
 	if (has_cert && !draft->is_reload &&
@@ -475,8 +489,10 @@ check_argon2(GucDraft *draft)
 
 	if (memory->integer >= lanes->integer * 8)
 		return true;
-	return fail(draft, memory, "must be at least 8 KiB for each of "
-				"argon2_parallelism (%" PRId64 ") lanes", lanes->integer);
+	return fail(draft, memory,
+				"must be at least 8 KiB for each of "
+				"argon2_parallelism (%" PRId64 ") lanes",
+				lanes->integer);
 }
 
 /* ---- table ---- */

@@ -1,6 +1,6 @@
 /*
  * guc_describe.c
- *	  The settings one by one, with the values that are in force.
+ *    The settings one by one, with the values that are in force.
  */
 #include "server.h"
 

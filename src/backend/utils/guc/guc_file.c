@@ -1,9 +1,9 @@
 /*
  * guc_file.c
- *	  Reads settings from claviger.conf, a file in libconfig's syntax.
+ *    Reads settings from claviger.conf, a file in libconfig's syntax.
  *
- *	name = "m1";  heartbeat_interval = 100;  grpc_keepalive_interval = "2h";
- *	listen_client_urls = ["https://10.0.0.1:2379", "http://127.0.0.1:2379"];
+ *  name = "m1";  heartbeat_interval = 100;  grpc_keepalive_interval = "2h";
+ *  listen_client_urls = ["https://10.0.0.1:2379", "http://127.0.0.1:2379"];
  *
  * libconfig 1.5 reads an integer of more than 32 bits without the suffix L as a
  * different number, without an error.  So a first pass over the text adds the
@@ -44,9 +44,9 @@ bool
 guc_read_libconfig(GucDraft *draft, const char *path, const Buf *text,
 				   bool in_data_dir)
 {
-	Buf			widened;
-	config_t	config;
-	bool		ok;
+	Buf widened;
+	config_t config;
+	bool ok;
 
 	Assert(text->len > 0 && text->data[text->len - 1] == '\0');
 	buf_init(&widened, draft->mcx);
@@ -54,9 +54,9 @@ guc_read_libconfig(GucDraft *draft, const char *path, const Buf *text,
 		return false;
 	config_init(&config);
 	if (config_read_string(&config, (const char *) widened.data) != CONFIG_TRUE)
-		ok = guc_draft_fail(draft, "%s:%d: %s", path,
-							config_error_line(&config),
-							config_error_text(&config));
+		ok =
+			guc_draft_fail(draft, "%s:%d: %s", path, config_error_line(&config),
+						   config_error_text(&config));
 	else
 		ok = take_settings(draft, path, config_root_setting(&config),
 						   in_data_dir);
@@ -67,29 +67,33 @@ guc_read_libconfig(GucDraft *draft, const char *path, const Buf *text,
 bool
 guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 {
-	int			fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	struct stat st;
-	ssize_t		n = 0;
+	ssize_t n = 0;
 
 	if (fd < 0 && may_miss && (errno == ENOENT || errno == ENOTDIR))
 		return true;
 	if (fd < 0 || fstat(fd, &st) < 0)
 	{
-		int			err = errno;
+		int err = errno;
 
 		if (fd >= 0)
 			close(fd);
 		/* the file may be absent, so EACCES is about the directory */
 		return guc_draft_fail(draft, "%s: cannot read the settings file: %s%s",
-							  path, strerror(err), may_miss && err == EACCES ?
-							  "; does the data directory belong to another "
-							  "user?" : "");
+							  path, strerror(err),
+							  may_miss && err == EACCES ?
+								  "; does the data directory belong to another "
+								  "user?" :
+								  "");
 	}
 	if (!S_ISREG(st.st_mode))
 	{
 		close(fd);
-		return guc_draft_fail(draft, "%s: the settings file is not a regular "
-							  "file", path);
+		return guc_draft_fail(draft,
+							  "%s: the settings file is not a regular "
+							  "file",
+							  path);
 	}
 	do
 	{
@@ -105,8 +109,10 @@ guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 	if (n < 0)
 		return false;
 	if (text->len > FILE_MAX_BYTES)
-		return guc_draft_fail(draft, "%s: the settings file is larger than "
-							  "1 MiB", path);
+		return guc_draft_fail(draft,
+							  "%s: the settings file is larger than "
+							  "1 MiB",
+							  path);
 	if (memchr(text->data, '\0', text->len) != NULL)
 		return guc_draft_fail(draft, "%s: the settings file holds a zero byte",
 							  path);
@@ -123,13 +129,13 @@ static bool
 widen_integers(GucDraft *draft, const char *path, const Buf *text, Buf *out)
 {
 	const char *p = (const char *) text->data;
-	int			line = 1;
+	int line = 1;
 
 	while (*p != '\0')
 	{
 		const char *end = skip_quiet(p);
-		bool		needs_suffix = false;
-		bool		fits = true;
+		bool needs_suffix = false;
+		bool fits = true;
 
 		if (end == p && isdigit((unsigned char) *p))
 			end = integer_end(p, &needs_suffix, &fits);
@@ -192,8 +198,8 @@ skip_quiet(const char *p)
 static const char *
 integer_end(const char *p, bool *needs_suffix, bool *fits)
 {
-	bool		is_hex = p[0] == '0' && (p[1] == 'x' || p[1] == 'X');
-	char	   *end;
+	bool is_hex = p[0] == '0' && (p[1] == 'x' || p[1] == 'X');
+	char *end;
 	unsigned long long value;
 
 	Assert(isdigit((unsigned char) *p));
@@ -221,7 +227,7 @@ static bool
 take_settings(GucDraft *draft, const char *path, const config_setting_t *root,
 			  bool in_data_dir)
 {
-	int			n = config_setting_length(root);
+	int n = config_setting_length(root);
 
 	for (int i = 0; i < n; i++)
 	{
@@ -246,7 +252,8 @@ take_setting(GucDraft *draft, const char *where, const config_setting_t *item,
 	if (entry == NULL)
 		return guc_fail_unknown(draft, name, where);
 	if (entry->variable == &guc_data_dir && in_data_dir)
-		return guc_draft_fail(draft, "%s: setting \"data_dir\" cannot stand in "
+		return guc_draft_fail(draft,
+							  "%s: setting \"data_dir\" cannot stand in "
 							  "a file that was found in the data directory",
 							  where);
 	return guc_take_from_file(draft, entry, value_text(draft, item), where);
@@ -259,8 +266,10 @@ guc_take_from_file(GucDraft *draft, const GucEntry *entry, const char *text,
 	if (entry->variable == NULL)
 		return guc_pass_over(draft, entry, text, where);
 	if (entry->variable == &guc_config_file)
-		return guc_draft_fail(draft, "%s: setting \"config_file\" cannot stand "
-							  "in the file itself", where);
+		return guc_draft_fail(draft,
+							  "%s: setting \"config_file\" cannot stand "
+							  "in the file itself",
+							  where);
 	/*
 	 * libconfig refuses a name that is given twice, but not two spellings of a
 	 * name
@@ -270,9 +279,11 @@ guc_take_from_file(GucDraft *draft, const GucEntry *entry, const char *text,
 							  where, entry->name,
 							  guc_draft_value(draft, entry)->where);
 	if (text == NULL)
-		return guc_draft_fail(draft, "%s: setting \"%s\": must be a string, a "
+		return guc_draft_fail(draft,
+							  "%s: setting \"%s\": must be a string, a "
 							  "whole number, true or false, or a list of "
-							  "strings", where, entry->name);
+							  "strings",
+							  where, entry->name);
 	return guc_draft_put(draft, entry, text, draft->file_source, where);
 }
 
@@ -283,8 +294,10 @@ guc_fail_unknown(GucDraft *draft, const char *name, const char *where)
 
 	if (closest == NULL)
 		return guc_draft_fail(draft, "%s: unknown setting \"%s\"", where, name);
-	return guc_draft_fail(draft, "%s: unknown setting \"%s\"; did you mean "
-						  "\"%s\"?", where, name, closest);
+	return guc_draft_fail(draft,
+						  "%s: unknown setting \"%s\"; did you mean "
+						  "\"%s\"?",
+						  where, name, closest);
 }
 
 /* The value as on the command line, or NULL if it cannot be written there. */
@@ -316,7 +329,7 @@ value_text(GucDraft *draft, const config_setting_t *item)
 static const char *
 list_text(GucDraft *draft, const config_setting_t *item)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, draft->mcx);
 	for (int i = 0; i < config_setting_length(item); i++)

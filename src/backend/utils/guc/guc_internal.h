@@ -1,6 +1,6 @@
 /*
  * guc_internal.h
- *	  What the files of utils/guc share: the table of settings, and a draft.
+ *    What the files of utils/guc share: the table of settings, and a draft.
  *
  * A draft holds a value for each setting, and where the value was given.  The
  * sources fill the draft, guc_check.c checks it, and guc.c assigns it.
@@ -34,17 +34,17 @@ typedef enum GucKind
 /* one row of guclist.h */
 typedef struct GucEntry
 {
-	GucKind		kind;
-	const char *name;			/* with underscores */
-	const char *text;			/* alias: the setting's name */
-	GucWhen		when;
-	const char *unit;			/* GUC_KIND_INT; "" if it has none */
+	GucKind kind;
+	const char *name; /* with underscores */
+	const char *text; /* alias: the setting's name */
+	GucWhen when;
+	const char *unit; /* GUC_KIND_INT; "" if it has none */
 	const char *string_default;
-	int64_t		int_default;
-	int64_t		min;
-	int64_t		max;
-	bool		bool_default;
-	void	   *variable;
+	int64_t int_default;
+	int64_t min;
+	int64_t max;
+	bool bool_default;
+	void *variable;
 } GucEntry;
 
 extern const GucEntry guc_entries[];
@@ -55,7 +55,7 @@ typedef enum GucSource
 {
 	GUC_SOURCE_DEFAULT,
 	GUC_SOURCE_FILE,
-	GUC_SOURCE_SYSTEM,			/* ALTER SYSTEM; see guc_system.c */
+	GUC_SOURCE_SYSTEM, /* ALTER SYSTEM; see guc_system.c */
 	GUC_SOURCE_ENV_ETCD,
 	GUC_SOURCE_ENV_CLAVIGER,
 	GUC_SOURCE_COMMAND_LINE
@@ -64,10 +64,10 @@ typedef enum GucSource
 typedef struct GucValue
 {
 	const char *string;
-	int64_t		integer;
-	bool		boolean;
-	GucSource	source;
-	const char *where;			/* "claviger.conf:12", "command line" */
+	int64_t integer;
+	bool boolean;
+	GucSource source;
+	const char *where; /* "claviger.conf:12", "command line" */
 } GucValue;
 
 /*
@@ -78,20 +78,20 @@ typedef struct GucGiven
 {
 	const GucEntry *entry;
 	const char *text;
-	GucSource	source;
+	GucSource source;
 	const char *where;
 } GucGiven;
 
 typedef struct GucDraft
 {
-	MemContext *mcx;			/* all that the values point to */
-	GucValue   *values;			/* by position in guc_entries */
-	GucGiven   *given;
-	size_t		ngiven;
-	bool		is_reload;		/* do not repeat the warnings of the start */
-	GucSource	file_source;	/* which file is being read */
-	char	   *error;
-	size_t		error_size;
+	MemContext *mcx;  /* all that the values point to */
+	GucValue *values; /* by position in guc_entries */
+	GucGiven *given;
+	size_t ngiven;
+	bool is_reload;		   /* do not repeat the warnings of the start */
+	GucSource file_source; /* which file is being read */
+	char *error;
+	size_t error_size;
 } GucDraft;
 
 /* ---- guc.c ---- */
@@ -110,8 +110,8 @@ extern const GucEntry *guc_lookup(Bytes name);
 extern const char *guc_closest_name(Bytes name, MemContext *mcx);
 extern GucValue *guc_draft_value(const GucDraft *draft, const GucEntry *entry);
 /* writes the message and returns false */
-extern bool guc_draft_fail(GucDraft *draft, const char *fmt,...)
-			__attribute__((format(printf, 2, 3)));
+extern bool guc_draft_fail(GucDraft *draft, const char *fmt, ...)
+	__attribute__((format(printf, 2, 3)));
 /*
  * Set a value from a source.  The value is checked in any case, but it does
  * not replace one from a stronger source.
@@ -150,8 +150,8 @@ extern const char *guc_urls_to_advertise(MemContext *mcx, const char *list);
 
 /* ---- guc_source.c: where values come from ---- */
 /* both fill draft->given, strong sources first */
-extern bool guc_read_command_line(GucDraft *draft, int argc,
-								  char *const *argv, GucCommand *command);
+extern bool guc_read_command_line(GucDraft *draft, int argc, char *const *argv,
+								  GucCommand *command);
 extern void guc_read_environment(GucDraft *draft);
 /* the strongest value given for a setting, or NULL */
 extern const GucGiven *guc_find_given(const GucDraft *draft,
@@ -210,4 +210,4 @@ extern bool guc_check_together(GucDraft *draft);
 /* can the files that the values name be read? */
 extern bool guc_check_files(GucDraft *draft);
 
-#endif							/* UTILS_GUC_GUC_INTERNAL_H */
+#endif /* UTILS_GUC_GUC_INTERNAL_H */

@@ -1,6 +1,6 @@
 /*
  * guc_parse.c
- *	  Parses numbers and booleans.
+ *    Parses numbers and booleans.
  *
  * Numbers may have a unit: Go's durations (300ms, 5s, 1h30m) for a time, as in
  * etcd's flags; kB, MB (1000) and KiB, MiB (1024) for a size.  A number without
@@ -47,13 +47,13 @@ guc_parse_bool(const char *text, bool *value)
 bool
 guc_parse_retention(const char *text, bool by_revision, int64_t *retention)
 {
-	static const GucEntry hours = {.kind = GUC_KIND_INT,.unit = "",
-	.max = MAX_RETENTION_MS / 3600000};
-	static const GucEntry revisions = {.kind = GUC_KIND_INT,.unit = "",
-	.max = INT64_MAX};
-	static const GucEntry duration = {.kind = GUC_KIND_INT,.unit = "ms",
-	.max = MAX_RETENTION_MS};
-	char		reason[256];
+	static const GucEntry hours = {
+		.kind = GUC_KIND_INT, .unit = "", .max = MAX_RETENTION_MS / 3600000};
+	static const GucEntry revisions = {
+		.kind = GUC_KIND_INT, .unit = "", .max = INT64_MAX};
+	static const GucEntry duration = {
+		.kind = GUC_KIND_INT, .unit = "ms", .max = MAX_RETENTION_MS};
+	char reason[256];
 
 	if (by_revision)
 		return guc_parse_int(&revisions, text, retention, reason,
@@ -74,38 +74,42 @@ bool
 guc_parse_int(const GucEntry *entry, const char *text, int64_t *value,
 			  char *reason, size_t reason_size)
 {
-	char	   *end;
-	long long	number;
+	char *end;
+	long long number;
 
 	Assert(entry->kind == GUC_KIND_INT && entry->min <= entry->max);
 	errno = 0;
 	number = strtoll(text, &end, 10);
 	if (end == text || isspace((unsigned char) text[0]) || *end != '\0')
 	{
-		bool		is_time = unit_factor(UNIT_TIME, entry->unit) != 0;
-		UnitKind	kind = is_time ? UNIT_TIME : UNIT_SIZE;
-		int64_t		factor = unit_factor(kind, entry->unit);
-		int64_t		sum;
+		bool is_time = unit_factor(UNIT_TIME, entry->unit) != 0;
+		UnitKind kind = is_time ? UNIT_TIME : UNIT_SIZE;
+		int64_t factor = unit_factor(kind, entry->unit);
+		int64_t sum;
 
 		if (factor == 0 || !unit_parse(kind, text, &sum))
 			return errtext_fail(reason, reason_size, "\"%s\" is not %s", text,
 								is_time ? "a time such as 500ms, 5s or 2h" :
-								factor != 0 ? "a size such as 4096, 64MB or 2GiB" :
-								"a whole number");
+								factor != 0 ?
+										  "a size such as 4096, 64MB or 2GiB" :
+										  "a whole number");
 		number = sum / factor;
 		if (sum % factor != 0 && is_time)
 			number += sum < 0 ? -1 : 1;
 		else if (sum % factor != 0)
-			return errtext_fail(reason, reason_size, "\"%s\" is not a whole number of %s",
-								text, entry->unit);
+			return errtext_fail(reason, reason_size,
+								"\"%s\" is not a whole number of %s", text,
+								entry->unit);
 	}
 	else if (errno == ERANGE)
-		return errtext_fail(reason, reason_size, "\"%s\" is too large a number", text);
+		return errtext_fail(reason, reason_size, "\"%s\" is too large a number",
+							text);
 	if (number < entry->min || number > entry->max)
 		return errtext_fail(reason, reason_size,
-							"%lld%s%s is outside the range %" PRId64 " to %" PRId64,
-							number, entry->unit[0] != '\0' ? " " : "", entry->unit,
-							entry->min, entry->max);
+							"%lld%s%s is outside the range %" PRId64
+							" to %" PRId64,
+							number, entry->unit[0] != '\0' ? " " : "",
+							entry->unit, entry->min, entry->max);
 	*value = number;
 	return true;
 }

@@ -1,6 +1,6 @@
 /*
  * guc_print.c
- *	  What is made from the list: help, sample file, manual.
+ *    What is made from the list: help, sample file, manual.
  */
 #include "server.h"
 
@@ -16,21 +16,22 @@ static void put_literal(FILE *out, const GucEntry *entry);
 void
 guc_print_help(FILE *out)
 {
-	char		name[128];
+	char name[128];
 
-	fprintf(out,
-			"Usage: claviger [--flag=value ...]\n"
-			"\n"
-			"A key-value server with etcd's v3 API.  On an empty data "
-			"directory it\nmakes a new cluster and serves.\n"
-			"\n"
-			"  -h, --help    --version\n"
-			"  --check             look whether a start with these settings would "
-			"succeed,\n"
-			"                      change nothing, and end\n"
-			"  --init-only         create the data directory, and end\n"
-			"  --print-sample      print a settings file with all defaults\n"
-			"  --print-manual      print all settings, and etcd's other flags, in Markdown\n");
+	fprintf(
+		out,
+		"Usage: claviger [--flag=value ...]\n"
+		"\n"
+		"A key-value server with etcd's v3 API.  On an empty data "
+		"directory it\nmakes a new cluster and serves.\n"
+		"\n"
+		"  -h, --help    --version\n"
+		"  --check             look whether a start with these settings would "
+		"succeed,\n"
+		"                      change nothing, and end\n"
+		"  --init-only         create the data directory, and end\n"
+		"  --print-sample      print a settings file with all defaults\n"
+		"  --print-manual      print all settings, and etcd's other flags, in Markdown\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -91,8 +92,8 @@ guc_print_sample(FILE *out)
 void
 guc_print_manual(FILE *out)
 {
-	char		name[128];
-	bool		is_ignored_table = false;
+	char name[128];
+	bool is_ignored_table = false;
 
 	fprintf(out,
 			"# Settings\n"
@@ -117,9 +118,12 @@ guc_print_manual(FILE *out)
 		const GucEntry *entry = &guc_entries[i];
 
 		if (entry->kind == GUC_KIND_GROUP)
-			fprintf(out, "\n## %s\n\n"
-					"| flag | default | unit or kind, range | when | meaning |\n"
-					"|---|---|---|---|---|\n", entry->text);
+			fprintf(
+				out,
+				"\n## %s\n\n"
+				"| flag | default | unit or kind, range | when | meaning |\n"
+				"|---|---|---|---|---|\n",
+				entry->text);
 		if (entry->variable == NULL)
 			continue;
 		fprintf(out, "| `--%s` | ", flag_name(entry, name, sizeof(name)));
@@ -136,7 +140,8 @@ guc_print_manual(FILE *out)
 		if (entry->kind < GUC_KIND_IGNORED || entry->kind == GUC_KIND_GROUP)
 			continue;
 		if (!is_ignored_table)
-			fprintf(out, "\n## Other flags of etcd\n\n"
+			fprintf(out,
+					"\n## Other flags of etcd\n\n"
 					"Accepted; the first kind means a setting of ours, the "
 					"others do nothing and give a warning.\n\n"
 					"| flag | instead |\n|---|---|\n");
@@ -206,7 +211,7 @@ put_literal(FILE *out, const GucEntry *entry)
 	put_default(out, entry, "");
 	fprintf(out, "%s", quote);
 	/* libconfig wants the suffix beyond 32 bits */
-	if (entry->kind == GUC_KIND_INT && (entry->int_default > INT32_MAX ||
-										entry->int_default < INT32_MIN))
+	if (entry->kind == GUC_KIND_INT &&
+		(entry->int_default > INT32_MAX || entry->int_default < INT32_MIN))
 		fprintf(out, "L");
 }

@@ -1,6 +1,6 @@
 /*
  * guc_source.c
- *	  Reads settings from the command line and from the environment.
+ *    Reads settings from the command line and from the environment.
  *
  * The command line follows Go's flag package, which etcd uses: one dash or two,
  * --flag=value or --flag value.  A boolean flag is --flag or --flag=value.
@@ -32,7 +32,7 @@ static const char *const not_settings[] = {
 typedef struct Prefix
 {
 	const char *text;
-	GucSource	source;
+	GucSource source;
 } Prefix;
 
 static const Prefix prefixes[] = {
@@ -54,12 +54,12 @@ bool
 guc_read_command_line(GucDraft *draft, int argc, char *const *argv,
 					  GucCommand *command)
 {
-	int			i = 1;
+	int i = 1;
 
 	while (i < argc && *command == GUC_RUN)
 	{
 		const char *arg = argv[i];
-		bool		is_end = strcmp(arg, "--") == 0;
+		bool is_end = strcmp(arg, "--") == 0;
 
 		if (is_end && i + 1 == argc)
 			break;
@@ -112,10 +112,11 @@ guc_take_given(GucDraft *draft)
 	for (size_t i = 0; i < draft->ngiven; i++)
 	{
 		const GucGiven *given = &draft->given[i];
-		bool		ok = given->entry->variable == NULL ?
-			guc_pass_over(draft, given->entry, given->text, given->where) :
-			guc_draft_put(draft, given->entry, given->text, given->source,
-						  given->where);
+		bool ok =
+			given->entry->variable == NULL ?
+				guc_pass_over(draft, given->entry, given->text, given->where) :
+				guc_draft_put(draft, given->entry, given->text, given->source,
+							  given->where);
 
 		if (!ok)
 			return false;
@@ -128,7 +129,7 @@ bool
 guc_drop_given(GucDraft *draft, const char *yaml_path)
 {
 	const GucGiven *file = NULL;
-	Buf			names;
+	Buf names;
 
 	Assert(draft->ngiven > 0);
 	buf_init(&names, draft->mcx);
@@ -144,12 +145,13 @@ guc_drop_given(GucDraft *draft, const char *yaml_path)
 	}
 	buf_put_u8(&names, '\0');
 	if (names.len > 1 && !draft->is_reload)
-		elog_write(LOG_LEVEL_WARNING, NULL, "Move them into the file, or write "
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Move them into the file, or write "
 				   "the file as claviger.conf (name = value;), beside which "
 				   "they count.",
 				   "%s is YAML, so flags and environment variables do not "
-				   "count, as with etcd: %s", yaml_path,
-				   (const char *) names.data);
+				   "count, as with etcd: %s",
+				   yaml_path, (const char *) names.data);
 	return guc_draft_put(draft, file->entry, file->text, file->source,
 						 file->where);
 }
@@ -161,8 +163,8 @@ guc_pass_over(GucDraft *draft, const GucEntry *entry, const char *value,
 	Assert(entry->variable == NULL);
 	if (entry->kind == GUC_KIND_REFUSED || entry->kind == GUC_KIND_REFUSED_BOOL)
 		return is_unset_value(value) ||
-			guc_draft_fail(draft, "%s: setting \"%s\" is refused: %s", where,
-						   entry->name, entry->text);
+			   guc_draft_fail(draft, "%s: setting \"%s\" is refused: %s", where,
+							  entry->name, entry->text);
 	if (!draft->is_reload)
 		elog_write(LOG_LEVEL_WARNING, entry->text, NULL,
 				   "%s: setting \"%s\" is accepted and ignored", where,
@@ -177,7 +179,7 @@ guc_pass_over(GucDraft *draft, const GucEntry *entry, const char *value,
 static bool
 is_unset_value(const char *value)
 {
-	bool		is_on;
+	bool is_on;
 
 	return value != NULL && (value[0] == '\0' || strcmp(value, "off") == 0 ||
 							 (guc_parse_bool(value, &is_on) && !is_on));
@@ -191,8 +193,8 @@ read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 	const char *arg = argv[(*i)++];
 	const char *text = arg + (arg[1] == '-' ? 2 : 1);
 	const char *value = strchr(text, '=');
-	Bytes		name = bytes_make(text, value == NULL ? strlen(text)
-								  : (size_t) (value - text));
+	Bytes name = bytes_make(text, value == NULL ? strlen(text) :
+												  (size_t) (value - text));
 	const GucEntry *entry;
 
 	if (bytes_equal_cstr(name, "help") || bytes_equal_cstr(name, "h"))
@@ -202,11 +204,11 @@ read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 	}
 	if (bytes_equal_cstr(name, "version"))
 	{
-		bool		is_wanted = true;
+		bool is_wanted = true;
 
 		if (value != NULL && !guc_parse_bool(value + 1, &is_wanted))
 			return guc_draft_fail(draft, "command line: flag \"--version\" "
-								  "takes true or false");
+										 "takes true or false");
 		if (is_wanted)
 			*command = GUC_SHOW_VERSION;
 		return true;
@@ -231,14 +233,14 @@ read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 
 /* Remember a value until it is known whether it counts. */
 static void
-give(GucDraft *draft, const GucEntry *entry, const char *text,
-	 GucSource source, const char *where)
+give(GucDraft *draft, const GucEntry *entry, const char *text, GucSource source,
+	 const char *where)
 {
-	size_t		size = draft->ngiven * sizeof(*draft->given);
+	size_t size = draft->ngiven * sizeof(*draft->given);
 
 	Assert(entry != NULL && text != NULL);
-	draft->given = mcx_grow(draft->mcx, draft->given, size,
-							size + sizeof(*draft->given));
+	draft->given =
+		mcx_grow(draft->mcx, draft->given, size, size + sizeof(*draft->given));
 	draft->given[draft->ngiven++] = (GucGiven) {entry, text, source, where};
 }
 
@@ -247,19 +249,23 @@ static bool
 unknown_flag(GucDraft *draft, Bytes name)
 {
 	const char *closest = guc_closest_name(name, draft->mcx);
-	char	   *flag;
+	char *flag;
 
 	if (closest == NULL)
-		return guc_draft_fail(draft, "flag provided but not defined: -%.*s; "
-							  "see --help", (int) name.len, name.data);
+		return guc_draft_fail(draft,
+							  "flag provided but not defined: -%.*s; "
+							  "see --help",
+							  (int) name.len, name.data);
 	flag = mcx_strdup(draft->mcx, closest);
 	for (char *p = flag; *p != '\0'; p++)
 	{
 		if (*p == '_')
 			*p = '-';
 	}
-	return guc_draft_fail(draft, "flag provided but not defined: -%.*s; did you "
-						  "mean \"--%s\"?", (int) name.len, name.data, flag);
+	return guc_draft_fail(draft,
+						  "flag provided but not defined: -%.*s; did you "
+						  "mean \"--%s\"?",
+						  (int) name.len, name.data, flag);
 }
 
 /*
@@ -272,14 +278,14 @@ read_variable(GucDraft *draft, const Prefix *prefix, const char *assignment)
 {
 	const char *equals = strchr(assignment, '=');
 	const GucEntry *entry = NULL;
-	char	   *variable;
-	char	   *name;
-	bool		is_upper = true;
+	char *variable;
+	char *name;
+	bool is_upper = true;
 
 	if (equals == NULL || equals[1] == '\0')
 		return;
-	variable = mcx_strndup(draft->mcx, assignment,
-						   (size_t) (equals - assignment));
+	variable =
+		mcx_strndup(draft->mcx, assignment, (size_t) (equals - assignment));
 	if (is_not_a_setting(variable))
 		return;
 	name = mcx_strdup(draft->mcx, variable + strlen(prefix->text));

@@ -1,6 +1,6 @@
 /*
  * guc_system.c
- *	  Settings that ALTER SYSTEM has made, in claviger.auto.conf.
+ *    Settings that ALTER SYSTEM has made, in claviger.auto.conf.
  *
  * The file is written anew and renamed, so that a reader sees the old or the
  * new one.  One process writes it, the admin worker.
@@ -22,24 +22,29 @@
 static bool check_with_others(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
 static void put_string(Buf *out, const char *text);
-static bool replace_file(const char *dir, const char *path, const char *temporary, Bytes text);
+static bool replace_file(const char *dir, const char *path,
+						 const char *temporary, Bytes text);
 
 bool
 guc_read_system(GucDraft *draft)
 {
-	const char *dir = guc_draft_value(draft, guc_lookup(BYTES_LITERAL("data_dir")))->string;
+	const char *dir =
+		guc_draft_value(draft, guc_lookup(BYTES_LITERAL("data_dir")))->string;
 	const char *path = mcx_printf(draft->mcx, "%s/" SYSTEM_FILE, dir);
-	uid_t		owner;
-	Buf			text;
-	bool		ok;
+	uid_t owner;
+	Buf text;
+	bool ok;
 
 	if (foreign_entry(dir, SYSTEM_FILE, &owner))
-		return guc_draft_fail(draft, "%s: the file belongs to another user (uid %u), and other users can write into "
-							  "its directory", path, (unsigned) owner);
+		return guc_draft_fail(
+			draft,
+			"%s: the file belongs to another user (uid %u), and other users can write into "
+			"its directory",
+			path, (unsigned) owner);
 	buf_init(&text, draft->mcx);
 	draft->file_source = GUC_SOURCE_SYSTEM;
 	ok = guc_read_text(draft, path, true, &text) &&
-		(text.data == NULL || guc_read_libconfig(draft, path, &text, true));
+		 (text.data == NULL || guc_read_libconfig(draft, path, &text, true));
 	draft->file_source = GUC_SOURCE_FILE;
 	return ok;
 }
@@ -48,29 +53,35 @@ bool
 guc_alter_system(const char *name, const char *value, char *text, size_t size)
 {
 	const GucEntry *entry = guc_lookup(bytes_from_cstr(name));
-	GucDraft	draft;
-	bool		ok;
+	GucDraft draft;
+	bool ok;
 
 	text[0] = '\0';
 	guc_draft_init(&draft, text, size);
 	draft.is_reload = true;
-	guc_draft_value(&draft, guc_lookup(BYTES_LITERAL("data_dir")))->string = guc_data_dir;
+	guc_draft_value(&draft, guc_lookup(BYTES_LITERAL("data_dir")))->string =
+		guc_data_dir;
 	if (entry == NULL || entry->variable == NULL)
 		ok = guc_fail_unknown(&draft, name, "ALTER SYSTEM");
 	else if (!guc_is_alterable(name))
-		ok = guc_draft_fail(&draft, "setting \"%s\" can be changed in the settings file only", entry->name);
+		ok = guc_draft_fail(
+			&draft, "setting \"%s\" can be changed in the settings file only",
+			entry->name);
 	else if (value != NULL && strlen(value) > GUC_ALTER_MAX_BYTES)
-		ok = guc_draft_fail(&draft, "the value is longer than %d bytes", GUC_ALTER_MAX_BYTES);
+		ok = guc_draft_fail(&draft, "the value is longer than %d bytes",
+							GUC_ALTER_MAX_BYTES);
 	else
 		ok = guc_read_system(&draft);
 	if (ok && value == NULL)
 		guc_draft_value(&draft, entry)->source = GUC_SOURCE_DEFAULT;
 	else if (ok)
-		ok = guc_draft_put(&draft, entry, value, GUC_SOURCE_SYSTEM, "ALTER SYSTEM") &&
-			check_with_others(&draft, entry);
+		ok = guc_draft_put(&draft, entry, value, GUC_SOURCE_SYSTEM,
+						   "ALTER SYSTEM") &&
+			 check_with_others(&draft, entry);
 	ok = ok && write_system(&draft, guc_data_dir);
 	if (ok && entry->when == GUC_START)
-		snprintf(text, size, "\"%s\" changes at the next start of the server", entry->name);
+		snprintf(text, size, "\"%s\" changes at the next start of the server",
+				 entry->name);
 	mcx_destroy(draft.mcx);
 	return ok;
 }
@@ -86,18 +97,43 @@ bool
 guc_is_alterable(const char *name)
 {
 	static const char *const names[] = {
-		"auto_compaction_interval", "auto_compaction_mode", "auto_compaction_retention",
-		"checkpoint_bytes", "checkpoint_interval", "client_send_timeout", "console_max_rows",
-		"election_timeout", "grpc_keepalive_interval", "grpc_keepalive_timeout",
-		"heartbeat_interval", "huge_pages", "lease_checkpoint_interval", "log_format",
-		"log_level", "log_min_duration", "max_concurrent_streams", "max_connections",
+		"auto_compaction_interval",
+		"auto_compaction_mode",
+		"auto_compaction_retention",
+		"checkpoint_bytes",
+		"checkpoint_interval",
+		"client_send_timeout",
+		"console_max_rows",
+		"election_timeout",
+		"grpc_keepalive_interval",
+		"grpc_keepalive_timeout",
+		"heartbeat_interval",
+		"huge_pages",
+		"lease_checkpoint_interval",
+		"log_format",
+		"log_level",
+		"log_min_duration",
+		"max_concurrent_streams",
+		"max_connections",
 		"max_connections_per_user",
-		"max_learners", "max_leases_per_user", "max_request_bytes", "max_txn_ops",
-		"persist_queue_bytes", "quota_backend_bytes", "raft_log_segment_bytes",
-		"shared_memory_size", "snapshot_catchup_entries", "read_snapshot_max_age",
-		"read_snapshot_max_bytes", "snapshot_min_rate", "snapshot_send_rate",
-		"warning_apply_duration", "warning_unary_request_duration",
-		"watch_progress_notify_interval", "worker_restart_pause", "worker_stall_timeout",
+		"max_learners",
+		"max_leases_per_user",
+		"max_request_bytes",
+		"max_txn_ops",
+		"persist_queue_bytes",
+		"quota_backend_bytes",
+		"raft_log_segment_bytes",
+		"shared_memory_size",
+		"snapshot_catchup_entries",
+		"read_snapshot_max_age",
+		"read_snapshot_max_bytes",
+		"snapshot_min_rate",
+		"snapshot_send_rate",
+		"warning_apply_duration",
+		"warning_unary_request_duration",
+		"watch_progress_notify_interval",
+		"worker_restart_pause",
+		"worker_stall_timeout",
 	};
 	const GucEntry *entry = guc_lookup(bytes_from_cstr(name));
 
@@ -113,8 +149,8 @@ guc_is_alterable(const char *name)
 static bool
 check_with_others(GucDraft *draft, const GucEntry *entry)
 {
-	GucDraft	all;
-	bool		ok;
+	GucDraft all;
+	bool ok;
 
 	guc_draft_init(&all, draft->error, draft->error_size);
 	all.is_reload = true;
@@ -133,10 +169,12 @@ static bool
 write_system(GucDraft *draft, const char *dir)
 {
 	const char *path = mcx_printf(draft->mcx, "%s/" SYSTEM_FILE, dir);
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, draft->mcx);
-	buf_printf(&text, "# Written by ALTER SYSTEM.  Changes by hand stay, but comments do not.\n");
+	buf_printf(
+		&text,
+		"# Written by ALTER SYSTEM.  Changes by hand stay, but comments do not.\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -153,9 +191,11 @@ write_system(GucDraft *draft, const char *dir)
 			buf_printf(&text, "%s", value->boolean ? "true" : "false");
 		buf_printf(&text, ";\n");
 	}
-	if (replace_file(dir, path, mcx_printf(draft->mcx, "%s.new", path), buf_bytes(&text)))
+	if (replace_file(dir, path, mcx_printf(draft->mcx, "%s.new", path),
+					 buf_bytes(&text)))
 		return true;
-	return guc_draft_fail(draft, "could not write \"%s\": %s", path, strerror(errno));
+	return guc_draft_fail(draft, "could not write \"%s\": %s", path,
+						  strerror(errno));
 }
 
 /* as libconfig reads it */
@@ -168,7 +208,8 @@ put_string(Buf *out, const char *text)
 		if ((unsigned char) *text < 0x20)
 			buf_printf(out, "\\x%02x", (unsigned char) *text);
 		else
-			buf_printf(out, *text == '"' || *text == '\\' ? "\\%c" : "%c", *text);
+			buf_printf(out, *text == '"' || *text == '\\' ? "\\%c" : "%c",
+					   *text);
 	}
 	buf_put_u8(out, '"');
 }
@@ -178,14 +219,17 @@ put_string(Buf *out, const char *text)
  * stays.
  */
 static bool
-replace_file(const char *dir, const char *path, const char *temporary, Bytes text)
+replace_file(const char *dir, const char *path, const char *temporary,
+			 Bytes text)
 {
-	int			fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
-	int			dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool		ok = fd >= 0 && dir_fd >= 0 &&
-		write(fd, text.data, text.len) == (ssize_t) text.len && fsync(fd) == 0 &&
-		rename(temporary, path) == 0 && fsync(dir_fd) == 0;
-	int			saved_errno = errno;
+	int fd = open(temporary,
+				  O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+	int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool ok = fd >= 0 && dir_fd >= 0 &&
+			  write(fd, text.data, text.len) == (ssize_t) text.len &&
+			  fsync(fd) == 0 && rename(temporary, path) == 0 &&
+			  fsync(dir_fd) == 0;
+	int saved_errno = errno;
 
 	if (fd >= 0)
 		close(fd);

@@ -1,6 +1,6 @@
 /*
  * guc_url.c
- *	  Checks URLs in settings, and handles lists of them.
+ *    Checks URLs in settings, and handles lists of them.
  *
  * A list from guc_tidy_urls() has no blanks and no URL twice, so other code
  * only has to split it at commas.  net/listen.c finds out whether the server
@@ -28,7 +28,7 @@ const char *
 guc_url_problem(const char *url)
 {
 	const char *rest = strstr(url, "://");
-	size_t		scheme_len;
+	size_t scheme_len;
 
 	if (rest == NULL)
 		return "is not a URL (scheme://host:port)";
@@ -46,14 +46,14 @@ guc_url_problem(const char *url)
 char *
 guc_trim_list(MemContext *mcx, const char *list)
 {
-	char	   *trimmed = mcx_strdup(mcx, list);
-	char	   *end = trimmed;
+	char *trimmed = mcx_strdup(mcx, list);
+	char *end = trimmed;
 
 	for (const char *p = list; *p != '\0'; p++)
 	{
-		size_t		nblanks = strspn(p, " \t\r\n");
-		bool		is_at_edge = end == trimmed || end[-1] == ',' ||
-			p[nblanks] == ',' || p[nblanks] == '\0';
+		size_t nblanks = strspn(p, " \t\r\n");
+		bool is_at_edge = end == trimmed || end[-1] == ',' ||
+						  p[nblanks] == ',' || p[nblanks] == '\0';
 
 		if (nblanks > 0 && is_at_edge)
 			p += nblanks - 1;
@@ -67,8 +67,8 @@ guc_trim_list(MemContext *mcx, const char *list)
 const char *
 guc_tidy_urls(MemContext *mcx, const char **list)
 {
-	char	   *rest = guc_trim_list(mcx, *list);
-	char	   *url;
+	char *rest = guc_trim_list(mcx, *list);
+	char *url;
 
 	*list = "";
 	while ((url = strsep(&rest, ",")) != NULL)
@@ -99,8 +99,8 @@ guc_urls_have_scheme(const char *list, const char *a, const char *b)
 const char *
 guc_urls_in_common(MemContext *mcx, const char *list, const char *other)
 {
-	char	   *rest = mcx_strdup(mcx, list);
-	char	   *url;
+	char *rest = mcx_strdup(mcx, list);
+	char *url;
 
 	while ((url = strsep(&rest, ",")) != NULL)
 	{
@@ -118,8 +118,8 @@ const char *
 guc_urls_to_advertise(MemContext *mcx, const char *list)
 {
 	const char *advertised = "";
-	char	   *rest = mcx_strdup(mcx, list);
-	char	   *url;
+	char *rest = mcx_strdup(mcx, list);
+	char *url;
 
 	while ((url = strsep(&rest, ",")) != NULL)
 	{
@@ -138,7 +138,7 @@ host_port_problem(const char *text)
 {
 	const char *port = strrchr(text, ':');
 	const char *bracket = strrchr(text, ']');
-	size_t		ndigits;
+	size_t ndigits;
 
 	if (strchr(text, '/') != NULL)
 		return "must not hold a path";
@@ -148,8 +148,8 @@ host_port_problem(const char *text)
 		return "lacks a port (host:port)";
 	if (port == text)
 		return "lacks a host (host:port)";
-	if (text[0] == '[' ? bracket != port - 1 || bracket == text + 1
-		: memchr(text, ':', (size_t) (port - text)) != NULL)
+	if (text[0] == '[' ? bracket != port - 1 || bracket == text + 1 :
+						 memchr(text, ':', (size_t) (port - text)) != NULL)
 		return "must have an IPv6 address in brackets";
 	port++;
 	ndigits = strspn(port, "0123456789");
@@ -169,7 +169,7 @@ static bool
 list_has(const char *list, const char *url, bool any_scheme)
 {
 	const char *sought = any_scheme ? address_of(url) : url;
-	size_t		len = strlen(sought);
+	size_t len = strlen(sought);
 
 	for (const char *part = list; part != NULL;)
 	{
@@ -197,8 +197,8 @@ static bool
 is_any_address(const char *url)
 {
 	const char *host = address_of(url);
-	bool		has_brackets = host[0] == '[';
-	char		text[INET6_ADDRSTRLEN];
+	bool has_brackets = host[0] == '[';
+	char text[INET6_ADDRSTRLEN];
 	struct in_addr v4;
 	struct in6_addr v6;
 
@@ -217,5 +217,5 @@ join(MemContext *mcx, const char *list, const char *url)
 	if (list[0] == '\0')
 		return mcx_strdup(mcx, url);
 	return list_has(list, url, false) ? list :
-		mcx_printf(mcx, "%s,%s", list, url);
+										mcx_printf(mcx, "%s,%s", list, url);
 }

@@ -1,11 +1,11 @@
 /*
  * guc_yaml.c
- *	  Reads settings from etcd's own settings file, which is YAML or JSON.
+ *    Reads settings from etcd's own settings file, which is YAML or JSON.
  *
- *	name: m1
- *	listen-client-urls: https://10.0.0.1:2379
- *	client-transport-security:
- *	  cert-file: /etc/etcd/server.crt
+ *  name: m1
+ *  listen-client-urls: https://10.0.0.1:2379
+ *  client-transport-security:
+ *    cert-file: /etc/etcd/server.crt
  *
  * Keys are the names of flags; those for TLS are in blocks.  A key without a
  * value keeps the default.
@@ -43,7 +43,7 @@ static const struct
 	{"client-transport-security", "trusted-ca-file", "trusted_ca_file"},
 	{"client-transport-security", "auto-tls", "auto_tls"},
 	{"client-transport-security", "allowed-hostname",
-	"client_cert_allowed_hostname"},
+	 "client_cert_allowed_hostname"},
 	{"peer-transport-security", "cert-file", "peer_cert_file"},
 	{"peer-transport-security", "key-file", "peer_key_file"},
 	{"peer-transport-security", "client-cert-file", "peer_client_cert_file"},
@@ -53,9 +53,9 @@ static const struct
 	{"peer-transport-security", "auto-tls", "peer_auto_tls"},
 	{"peer-transport-security", "allowed-cn", "peer_cert_allowed_cn"},
 	{"peer-transport-security", "allowed-hostname",
-	"peer_cert_allowed_hostname"},
+	 "peer_cert_allowed_hostname"},
 	{"peer-transport-security", "skip-client-san-verification",
-	"peer_skip_client_san_verification"},
+	 "peer_skip_client_san_verification"},
 	{"socket-options", "reuse-port", "socket_reuse_port"},
 	{"socket-options", "reuse-address", "socket_reuse_address"},
 	{"discovery-config", "token", "discovery_token"},
@@ -67,23 +67,18 @@ static const struct
  * nanoseconds.  The list includes settings that are ignored here.
  */
 static const char *const durations[] = {
-	"backend_batch_interval",
-	"compact_hash_check_time",
-	"compaction_sleep_interval",
-	"corrupt_check_time",
-	"downgrade_check_time",
-	"grpc_keepalive_interval",
-	"grpc_keepalive_min_time",
-	"grpc_keepalive_timeout",
-	"warning_apply_duration",
-	"warning_unary_request_duration",
+	"backend_batch_interval",		  "compact_hash_check_time",
+	"compaction_sleep_interval",	  "corrupt_check_time",
+	"downgrade_check_time",			  "grpc_keepalive_interval",
+	"grpc_keepalive_min_time",		  "grpc_keepalive_timeout",
+	"warning_apply_duration",		  "warning_unary_request_duration",
 	"watch_progress_notify_interval",
 };
 
 /* the file that is being read */
 typedef struct YamlFile
 {
-	GucDraft   *draft;
+	GucDraft *draft;
 	const char *path;
 	yaml_document_t document;
 } YamlFile;
@@ -127,9 +122,9 @@ guc_is_yaml(const char *text)
 bool
 guc_read_yaml(GucDraft *draft, const char *path, const Buf *text)
 {
-	YamlFile	file = {.draft = draft, .path = path};
+	YamlFile file = {.draft = draft, .path = path};
 	yaml_parser_t parser;
-	bool		ok;
+	bool ok;
 
 	Assert(text->len > 0);
 	if (!yaml_parser_initialize(&parser))
@@ -137,10 +132,9 @@ guc_read_yaml(GucDraft *draft, const char *path, const Buf *text)
 	/* without the zero byte at the end */
 	yaml_parser_set_input_string(&parser, text->data, text->len - 1);
 	if (!yaml_parser_load(&parser, &file.document))
-		ok = guc_draft_fail(draft, "%s:%zu: %s", path,
-							parser.problem_mark.line + 1,
-							parser.problem != NULL ? parser.problem
-							: "this is no YAML");
+		ok = guc_draft_fail(
+			draft, "%s:%zu: %s", path, parser.problem_mark.line + 1,
+			parser.problem != NULL ? parser.problem : "this is no YAML");
 	else
 	{
 		ok = take_document(&file);
@@ -158,8 +152,10 @@ take_document(YamlFile *file)
 	if (root == NULL || is_null(root))
 		return true;
 	if (root->type != YAML_MAPPING_NODE)
-		return guc_draft_fail(file->draft, "%s: the file does not consist of "
-							  "settings (name: value)", location(file, root));
+		return guc_draft_fail(file->draft,
+							  "%s: the file does not consist of "
+							  "settings (name: value)",
+							  location(file, root));
 	return take_pairs(file, root, NULL);
 }
 
@@ -170,15 +166,17 @@ take_pairs(YamlFile *file, const yaml_node_t *mapping, const char *block)
 	for (const yaml_node_pair_t *pair = mapping->data.mapping.pairs.start;
 		 pair < mapping->data.mapping.pairs.top; pair++)
 	{
-		const yaml_node_t *key = yaml_document_get_node(&file->document,
-														pair->key);
-		const yaml_node_t *value = yaml_document_get_node(&file->document,
-														  pair->value);
+		const yaml_node_t *key =
+			yaml_document_get_node(&file->document, pair->key);
+		const yaml_node_t *value =
+			yaml_document_get_node(&file->document, pair->value);
 		const char *where = location(file, key);
 
 		if (key->type != YAML_SCALAR_NODE)
-			return guc_draft_fail(file->draft, "%s: the name of a setting must "
-								  "be a string", where);
+			return guc_draft_fail(file->draft,
+								  "%s: the name of a setting must "
+								  "be a string",
+								  where);
 		if (!take_pair(file, block, (const char *) key->data.scalar.value,
 					   value, where))
 			return false;
@@ -198,16 +196,20 @@ take_pair(YamlFile *file, const char *block, const char *key,
 
 	if (entry != NULL)
 		return is_null(value) ||
-			guc_take_from_file(file->draft, entry,
-							   value_text(file, entry, value), where);
+			   guc_take_from_file(file->draft, entry,
+								  value_text(file, entry, value), where);
 	if (block != NULL)
-		return guc_draft_fail(file->draft, "%s: unknown setting \"%s\" in "
-							  "\"%s\"", where, key, block);
+		return guc_draft_fail(file->draft,
+							  "%s: unknown setting \"%s\" in "
+							  "\"%s\"",
+							  where, key, block);
 	if (is_block(key))
 		return take_block(file, key, value, where);
 	if (strcmp(key, "<<") == 0)
-		return guc_draft_fail(file->draft, "%s: merge keys (<<) are not "
-							  "supported", where);
+		return guc_draft_fail(file->draft,
+							  "%s: merge keys (<<) are not "
+							  "supported",
+							  where);
 	if (guc_closest_name(bytes_from_cstr(key), file->draft->mcx) != NULL)
 		return guc_fail_unknown(file->draft, key, where);
 	if (!file->draft->is_reload)
@@ -223,8 +225,10 @@ take_block(YamlFile *file, const char *block, const yaml_node_t *value,
 	if (is_null(value))
 		return true;
 	if (value->type != YAML_MAPPING_NODE)
-		return guc_draft_fail(file->draft, "%s: \"%s\" must hold settings of its "
-							  "own (name: value)", where, block);
+		return guc_draft_fail(file->draft,
+							  "%s: \"%s\" must hold settings of its "
+							  "own (name: value)",
+							  where, block);
 	return take_pairs(file, value, block);
 }
 
@@ -278,7 +282,7 @@ is_null(const yaml_node_t *node)
 static const char *
 value_text(YamlFile *file, const GucEntry *entry, const yaml_node_t *node)
 {
-	Buf			text;
+	Buf text;
 
 	if (node->type == YAML_SCALAR_NODE)
 		return scalar_text(file, entry, node);
@@ -288,7 +292,8 @@ value_text(YamlFile *file, const GucEntry *entry, const yaml_node_t *node)
 	for (const yaml_node_item_t *item = node->data.sequence.items.start;
 		 item < node->data.sequence.items.top; item++)
 	{
-		const yaml_node_t *part = yaml_document_get_node(&file->document, *item);
+		const yaml_node_t *part =
+			yaml_document_get_node(&file->document, *item);
 
 		if (part->type != YAML_SCALAR_NODE)
 			return NULL;

@@ -1,6 +1,6 @@
 /*
  * injection.c
- *	  Makes a process die, stop or fail at a named point, for tests.
+ *    Makes a process die, stop or fail at a named point, for tests.
  *
  * The list is read from the environment once, at the first point that a process
  * passes; its children inherit it.  A list that cannot be parsed ends the
@@ -38,11 +38,11 @@ typedef enum InjectionAction
 typedef struct Injection
 {
 	/* set when the list is read */
-	char		point[MAX_POINT_BYTES];
-	uint64_t	at;				/* fires at this passage; 0 = at each */
-	char		trigger[MAX_TRIGGER_BYTES]; /* file that arms it; empty: armed */
+	char point[MAX_POINT_BYTES];
+	uint64_t at;					 /* fires at this passage; 0 = at each */
+	char trigger[MAX_TRIGGER_BYTES]; /* file that arms it; empty: armed */
 	InjectionAction action;
-	int			argument;
+	int argument;
 
 	/* atomic: any thread passes */
 	_Atomic uint64_t passages;
@@ -52,39 +52,36 @@ static const struct
 {
 	const char *word;
 	InjectionAction action;
-	int			max_argument;	/* 0: takes none */
+	int max_argument; /* 0: takes none */
 } actions[] = {
-	{"kill", INJECT_KILL, 0},
-	{"abort", INJECT_ABORT, 0},
-	{"stop", INJECT_STOP, 0},
-	{"error", INJECT_ERROR, 4095},
-	{"sleep", INJECT_SLEEP, 600000},
-	{"hold", INJECT_HOLD, 0},
+	{"kill", INJECT_KILL, 0},		 {"abort", INJECT_ABORT, 0},
+	{"stop", INJECT_STOP, 0},		 {"error", INJECT_ERROR, 4095},
+	{"sleep", INJECT_SLEEP, 600000}, {"hold", INJECT_HOLD, 0},
 };
 
 static pthread_once_t read_once = PTHREAD_ONCE_INIT;
 static Injection injections[MAX_INJECTIONS];
-static int	ninjections;
+static int ninjections;
 
 static void read_environment(void);
 static bool parse_injection(char *text, Injection *injection);
 static bool parse_action(char *text, Injection *injection);
 static bool parse_number(const char *text, uint64_t max, uint64_t *value);
 static bool take_trigger(const Injection *injection);
-static int	fire(const Injection *injection, uint64_t passage);
+static int fire(const Injection *injection, uint64_t passage);
 
 int
 injection_run(const char *point)
 {
-	int			error = 0;
+	int error = 0;
 
 	Assert(point != NULL);
 	pthread_once(&read_once, read_environment);
 	for (int i = 0; i < ninjections; i++)
 	{
-		Injection  *injection = &injections[i];
-		uint64_t	passage;
-		int			fired;
+		Injection *injection = &injections[i];
+		uint64_t passage;
+		int fired;
 
 		if (strcmp(injection->point, point) != 0)
 			continue;
@@ -113,8 +110,8 @@ static void
 read_environment(void)
 {
 	const char *list = getenv("CLAVIGER_INJECT");
-	char	   *copy;
-	char	   *save = NULL;
+	char *copy;
+	char *save = NULL;
 
 	ninjections = 0;
 	if (list == NULL || *list == '\0')
@@ -126,13 +123,14 @@ read_environment(void)
 		 item = strtok_r(NULL, ",", &save))
 	{
 		/* parsing changes the copy; the message quotes the original */
-		size_t		at = (size_t) (item - copy);
+		size_t at = (size_t) (item - copy);
 
 		if (ninjections == MAX_INJECTIONS)
 			elog_fatal("CLAVIGER_INJECT names more than %d points",
 					   MAX_INJECTIONS);
 		if (!parse_injection(item, &injections[ninjections]))
-			elog_fatal_hint(NULL, "Write point=action, point@N=action or "
+			elog_fatal_hint(NULL,
+							"Write point=action, point@N=action or "
 							"point?FILE=action; the actions are kill, abort, "
 							"stop, error:ERRNO, sleep:MS and, with a FILE, "
 							"hold.",
@@ -147,9 +145,9 @@ read_environment(void)
 static bool
 parse_injection(char *text, Injection *injection)
 {
-	char	   *action = strchr(text, '=');
-	char	   *at;
-	char	   *trigger;
+	char *action = strchr(text, '=');
+	char *at;
+	char *trigger;
 
 	if (action == NULL)
 		return false;
@@ -169,8 +167,7 @@ parse_injection(char *text, Injection *injection)
 	if (at != NULL)
 	{
 		*at++ = '\0';
-		if (!parse_number(at, UINT32_MAX, &injection->at) ||
-			injection->at == 0)
+		if (!parse_number(at, UINT32_MAX, &injection->at) || injection->at == 0)
 			return false;
 	}
 	if (*text == '\0' || strlen(text) >= sizeof(injection->point))
@@ -183,8 +180,8 @@ parse_injection(char *text, Injection *injection)
 static bool
 parse_action(char *text, Injection *injection)
 {
-	char	   *argument = strchr(text, ':');
-	uint64_t	value = 0;
+	char *argument = strchr(text, ':');
+	uint64_t value = 0;
 
 	if (argument != NULL)
 		*argument++ = '\0';
@@ -211,7 +208,7 @@ parse_action(char *text, Injection *injection)
 static bool
 parse_number(const char *text, uint64_t max, uint64_t *value)
 {
-	char	   *end;
+	char *end;
 
 	if (*text < '0' || *text > '9')
 		return false;
@@ -223,8 +220,8 @@ parse_number(const char *text, uint64_t max, uint64_t *value)
 static bool
 file_is_there(const char *path)
 {
-	int			save = errno;
-	bool		is_there = access(path, F_OK) == 0;
+	int save = errno;
+	bool is_there = access(path, F_OK) == 0;
 
 	errno = save;
 	return is_there;
@@ -238,9 +235,9 @@ static bool
 take_trigger(const Injection *injection)
 {
 	const char *trigger = injection->trigger;
-	char		own[MAX_TRIGGER_BYTES + 16];
-	int			save = errno;
-	bool		is_taken;
+	char own[MAX_TRIGGER_BYTES + 16];
+	int save = errno;
+	bool is_taken;
 
 	if (injection->action == INJECT_HOLD)
 		return file_is_there(trigger);
@@ -275,16 +272,16 @@ fire(const Injection *injection, uint64_t passage)
 		case INJECT_ERROR:
 			return injection->argument;
 		case INJECT_SLEEP:
-			{
-				struct timespec left = {
-					.tv_sec = injection->argument / 1000,
-					.tv_nsec = injection->argument % 1000 * 1000000L,
-				};
+		{
+			struct timespec left = {
+				.tv_sec = injection->argument / 1000,
+				.tv_nsec = injection->argument % 1000 * 1000000L,
+			};
 
-				while (nanosleep(&left, &left) != 0 && errno == EINTR)
-					continue;
-				return 0;
-			}
+			while (nanosleep(&left, &left) != 0 && errno == EINTR)
+				continue;
+			return 0;
+		}
 		case INJECT_HOLD:
 			while (file_is_there(injection->trigger))
 				nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
@@ -295,5 +292,5 @@ fire(const Injection *injection, uint64_t passage)
 
 #else
 /* ISO C wants something in each file */
-extern int	injection_is_not_built;
+extern int injection_is_not_built;
 #endif

@@ -1,6 +1,6 @@
 /*
  * mmgr.c
- *	  Memory contexts over malloc blocks.
+ *    Memory contexts over malloc blocks.
  *
  * A context is a list of blocks.  Small pieces are taken from the first block,
  * the open one.  A piece of more than a quarter of a block gets a block of its
@@ -29,26 +29,26 @@
 typedef struct Block
 {
 	SLIST_ENTRY(Block) link;
-	size_t		size;			/* of data[] */
-	size_t		used;
+	size_t size; /* of data[] */
+	size_t used;
 	alignas(PIECE_ALIGN) uint8_t data[];
 } Block;
 
 typedef struct Cleanup
 {
 	SLIST_ENTRY(Cleanup) link;
-	void		(*fn) (void *arg);
-	void	   *arg;
+	void (*fn)(void *arg);
+	void *arg;
 } Cleanup;
 
 struct MemContext
 {
 	MemContext *parent;
 	LIST_HEAD(, MemContext) children;
-	LIST_ENTRY(MemContext) link;	/* children of the parent */
+	LIST_ENTRY(MemContext) link; /* children of the parent */
 	const char *name;
 	SLIST_HEAD(, Block) blocks; /* the first one is open */
-	size_t		next_block_bytes;
+	size_t next_block_bytes;
 	SLIST_HEAD(, Cleanup) cleanups;
 };
 
@@ -76,8 +76,8 @@ mcx_create(MemContext *parent, const char *name)
 void
 mcx_reset(MemContext *mcx)
 {
-	Block	   *keep = NULL;
-	Block	   *block;
+	Block *keep = NULL;
+	Block *block;
 
 	while (!LIST_EMPTY(&mcx->children))
 		mcx_destroy(LIST_FIRST(&mcx->children));
@@ -114,9 +114,9 @@ mcx_destroy(MemContext *mcx)
 void *
 mcx_alloc(MemContext *mcx, size_t size)
 {
-	size_t		need = align_up(size == 0 ? 1 : size, PIECE_ALIGN);
-	Block	   *open = SLIST_FIRST(&mcx->blocks);
-	void	   *piece;
+	size_t need = align_up(size == 0 ? 1 : size, PIECE_ALIGN);
+	Block *open = SLIST_FIRST(&mcx->blocks);
+	void *piece;
 
 	Assert(open == NULL || open->used <= open->size);
 	if (unlikely(need < size))
@@ -141,7 +141,7 @@ mcx_alloc0(MemContext *mcx, size_t size)
 void *
 mcx_grow(MemContext *mcx, void *old, size_t old_size, size_t new_size)
 {
-	void	   *piece = mcx_alloc(mcx, new_size);
+	void *piece = mcx_alloc(mcx, new_size);
 
 	Assert(new_size >= old_size && (old != NULL || old_size == 0));
 	if (old_size > 0)
@@ -152,7 +152,7 @@ mcx_grow(MemContext *mcx, void *old, size_t old_size, size_t new_size)
 void *
 mcx_memdup(MemContext *mcx, const void *data, size_t len)
 {
-	void	   *copy = mcx_alloc(mcx, len);
+	void *copy = mcx_alloc(mcx, len);
 
 	if (len > 0)
 		memcpy(copy, data, len);
@@ -168,7 +168,7 @@ mcx_strdup(MemContext *mcx, const char *s)
 char *
 mcx_strndup(MemContext *mcx, const void *data, size_t len)
 {
-	char	   *copy = mcx_alloc(mcx, len + 1);
+	char *copy = mcx_alloc(mcx, len + 1);
 
 	if (len > 0)
 		memcpy(copy, data, len);
@@ -186,11 +186,11 @@ mcx_bytes_dup(MemContext *mcx, Bytes b)
 }
 
 char *
-mcx_printf(MemContext *mcx, const char *fmt,...)
+mcx_printf(MemContext *mcx, const char *fmt, ...)
 {
-	va_list		args;
-	int			len;
-	char	   *text;
+	va_list args;
+	int len;
+	char *text;
 
 	va_start(args, fmt);
 	len = vsnprintf(NULL, 0, fmt, args);
@@ -206,9 +206,9 @@ mcx_printf(MemContext *mcx, const char *fmt,...)
 
 /* The entry itself is allocated in the context. */
 void
-mcx_on_reset(MemContext *mcx, void (*fn) (void *arg), void *arg)
+mcx_on_reset(MemContext *mcx, void (*fn)(void *arg), void *arg)
 {
-	Cleanup    *cleanup = mcx_alloc(mcx, sizeof(*cleanup));
+	Cleanup *cleanup = mcx_alloc(mcx, sizeof(*cleanup));
 
 	Assert(fn != NULL);
 	cleanup->fn = fn;
@@ -219,13 +219,13 @@ mcx_on_reset(MemContext *mcx, void (*fn) (void *arg), void *arg)
 size_t
 mcx_total_bytes(const MemContext *mcx)
 {
-	size_t		total = sizeof(*mcx);
+	size_t total = sizeof(*mcx);
 	const Block *block;
 	const MemContext *child;
 
-	SLIST_FOREACH(block, &mcx->blocks, link)
+	SLIST_FOREACH (block, &mcx->blocks, link)
 		total += sizeof(*block) + block->size;
-	LIST_FOREACH(child, &mcx->children, link)
+	LIST_FOREACH (child, &mcx->children, link)
 		total += mcx_total_bytes(child);
 	return total;
 }
@@ -233,7 +233,7 @@ mcx_total_bytes(const MemContext *mcx)
 void *
 xmalloc(size_t size)
 {
-	void	   *p = malloc(size == 0 ? 1 : size);
+	void *p = malloc(size == 0 ? 1 : size);
 
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu bytes", size);
@@ -243,7 +243,7 @@ xmalloc(size_t size)
 void *
 xcalloc(size_t n, size_t size)
 {
-	void	   *p = calloc(n == 0 ? 1 : n, size == 0 ? 1 : size);
+	void *p = calloc(n == 0 ? 1 : n, size == 0 ? 1 : size);
 
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu times %zu bytes", n, size);
@@ -253,7 +253,7 @@ xcalloc(size_t n, size_t size)
 void *
 xrealloc(void *old, size_t size)
 {
-	void	   *p = realloc(old, size == 0 ? 1 : size);
+	void *p = realloc(old, size == 0 ? 1 : size);
 
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu bytes", size);
@@ -271,9 +271,9 @@ secret_wipe(void *p, size_t len)
 char *
 secret_take_argument(char *arg, char from)
 {
-	size_t		len = strlen(arg);
-	char	   *copy = xmalloc(len + 1);
-	char	   *secret = strchr(arg, from);
+	size_t len = strlen(arg);
+	char *copy = xmalloc(len + 1);
+	char *secret = strchr(arg, from);
 
 	memcpy(copy, arg, len + 1);
 	if (secret != NULL)
@@ -293,9 +293,9 @@ secret_free(char *secret)
 static void *
 alloc_in_new_block(MemContext *mcx, size_t size)
 {
-	Block	   *open = SLIST_FIRST(&mcx->blocks);
-	bool		is_large = size > mcx->next_block_bytes / 4;
-	Block	   *block = block_create(is_large ? size : mcx->next_block_bytes);
+	Block *open = SLIST_FIRST(&mcx->blocks);
+	bool is_large = size > mcx->next_block_bytes / 4;
+	Block *block = block_create(is_large ? size : mcx->next_block_bytes);
 
 	if (is_large && open != NULL)
 		SLIST_INSERT_AFTER(open, block, link);
@@ -311,7 +311,7 @@ alloc_in_new_block(MemContext *mcx, size_t size)
 static Block *
 block_create(size_t size)
 {
-	Block	   *block = xmalloc(sizeof(*block) + size);
+	Block *block = xmalloc(sizeof(*block) + size);
 
 	block->size = size;
 	block->used = 0;
@@ -323,7 +323,7 @@ block_create(size_t size)
 static void
 run_cleanups(MemContext *mcx)
 {
-	Cleanup    *cleanup;
+	Cleanup *cleanup;
 
 	while ((cleanup = SLIST_FIRST(&mcx->cleanups)) != NULL)
 	{

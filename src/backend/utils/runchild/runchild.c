@@ -1,6 +1,6 @@
 /*
  * runchild.c
- *	  Work of the postmaster that leaves nothing in its memory.
+ *    Work of the postmaster that leaves nothing in its memory.
  *
  * Backends inherit what the postmaster has in memory, freed pieces included.
  * So a private key is read and made in a child that ends with the work.
@@ -21,10 +21,10 @@
 bool
 run_in_child(ChildFn work, const void *arg, char *error, size_t error_size)
 {
-	int			errors[2];
-	int			status = -1;
-	ssize_t		n;
-	pid_t		pid;
+	int errors[2];
+	int status = -1;
+	ssize_t n;
+	pid_t pid;
 
 	Assert(error_size > 0);
 	if (pipe2(errors, O_CLOEXEC | O_NONBLOCK) != 0)

@@ -1,15 +1,15 @@
 /*
  * boltpage.h
- *	  The pages of a bbolt file, for its reader and its writer.
+ *    The pages of a bbolt file, for its reader and its writer.
  *
- *	page    := number u64, kind u16, elements u16, further pages u32, body
- *	meta    := magic u32, version u32, page size u32, flags u32, root u64,
- *	           sequence u64, free list u64, pages u64, transaction u64,
- *	           checksum u64
- *	leaf    := (flags u32, position u32, key bytes u32, value bytes u32) ...,
- *	           (key, value) ...
- *	branch  := (position u32, key bytes u32, child u64) ..., key ...
- *	bucket  := root u64, sequence u64; with root 0 a leaf page follows
+ *  page    := number u64, kind u16, elements u16, further pages u32, body
+ *  meta    := magic u32, version u32, page size u32, flags u32, root u64,
+ *             sequence u64, free list u64, pages u64, transaction u64,
+ *             checksum u64
+ *  leaf    := (flags u32, position u32, key bytes u32, value bytes u32) ...,
+ *             (key, value) ...
+ *  branch  := (position u32, key bytes u32, child u64) ..., key ...
+ *  bucket  := root u64, sequence u64; with root 0 a leaf page follows
  *
  * Numbers are little-endian.  A position counts from its own element.
  */
@@ -40,11 +40,11 @@ typedef enum BoltPageKind
 static inline uint64_t
 bolt_checksum(Bytes meta)
 {
-	uint64_t	sum = UINT64_C(0xcbf29ce484222325);
+	uint64_t sum = UINT64_C(0xcbf29ce484222325);
 
 	for (size_t i = 0; i < meta.len; i++)
 		sum = (sum ^ meta.data[i]) * UINT64_C(0x100000001b3);
 	return sum;
 }
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_BOLTPAGE_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_BOLTPAGE_H */

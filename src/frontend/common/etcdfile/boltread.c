@@ -1,10 +1,10 @@
 /*
  * boltread.c
- *	  Lists the keys of a bucket in a bbolt file that may be damaged or hostile.
+ *    Lists the keys of a bucket in a bbolt file that may be damaged or hostile.
  *
- * Only the meta pages have a checksum, so each number is checked.  A scan counts
- * the bytes of the pages that it enters, and stops when they exceed the file.
- * So loops and overlapping pages cannot make it long.
+ * Only the meta pages have a checksum, so each number is checked.  A scan
+ * counts the bytes of the pages that it enters, and stops when they exceed the
+ * file. So loops and overlapping pages cannot make it long.
  *
  * Pure: the caller has mapped the file, and nothing is allocated.
  */
@@ -23,28 +23,28 @@
 typedef struct Scan
 {
 	const BoltFile *bolt;
-	uint32_t	flags;			/* that all elements of leaves must have */
+	uint32_t flags; /* that all elements of leaves must have */
 	BoltRecordFn visit;
-	void	   *arg;
-	Bytes		last_key;
-	size_t		entered_bytes;
-	int			depth;
+	void *arg;
+	Bytes last_key;
+	size_t entered_bytes;
+	int depth;
 } Scan;
 
 typedef struct Page
 {
-	uint64_t	number;
-	uint16_t	kind;
-	uint16_t	nelements;
-	uint32_t	nfurther;
-	Cursor		elements;
-	Cursor		data;
+	uint64_t number;
+	uint16_t kind;
+	uint16_t nelements;
+	uint32_t nfurther;
+	Cursor elements;
+	Cursor data;
 } Page;
 
 typedef struct Bucket
 {
 	const char *name;
-	Bytes		value;
+	Bytes value;
 } Bucket;
 
 #define MIN_PAGE_BYTES 512
@@ -64,13 +64,13 @@ static const char *scan_leaf(Scan *scan, Page *page);
 bool
 bolt_has_magic(Bytes start)
 {
-	Cursor		cur = cursor_make(start);
-	Bytes		header;
-	uint32_t	magic;
+	Cursor cur = cursor_make(start);
+	Bytes header;
+	uint32_t magic;
 
 	return cursor_get_raw(&cur, BOLT_HEADER_BYTES, &header) &&
-		cursor_get_u32(&cur, &magic) &&
-		(magic == BOLT_MAGIC || bswap_32(magic) == BOLT_MAGIC);
+		   cursor_get_u32(&cur, &magic) &&
+		   (magic == BOLT_MAGIC || bswap_32(magic) == BOLT_MAGIC);
 }
 
 /*
@@ -80,8 +80,8 @@ bolt_has_magic(Bytes start)
 const char *
 bolt_open(BoltFile *bolt, Bytes file)
 {
-	BoltFile	second;
-	uint64_t	transactions[BOLT_META_PAGES];
+	BoltFile second;
+	uint64_t transactions[BOLT_META_PAGES];
 	const char *problem = get_meta(file, 0, bolt, &transactions[0]);
 
 	if (problem == NULL)
@@ -93,17 +93,20 @@ bolt_open(BoltFile *bolt, Bytes file)
 
 /* Call visit for each key of the bucket, in order.  The bucket must exist. */
 const char *
-bolt_scan(const BoltFile *bolt, const char *bucket, BoltRecordFn visit, void *arg)
+bolt_scan(const BoltFile *bolt, const char *bucket, BoltRecordFn visit,
+		  void *arg)
 {
-	Bucket		found = {.name = bucket};
-	Scan		names = {.bolt = bolt, .flags = BOLT_IS_BUCKET,
-	.visit = match_bucket, .arg = &found};
-	Scan		keys = {.bolt = bolt, .visit = visit, .arg = arg};
+	Bucket found = {.name = bucket};
+	Scan names = {.bolt = bolt,
+				  .flags = BOLT_IS_BUCKET,
+				  .visit = match_bucket,
+				  .arg = &found};
+	Scan keys = {.bolt = bolt, .visit = visit, .arg = arg};
 	const char *problem = scan_tree(&names, bolt->root);
-	Cursor		cur = cursor_make(found.value);
-	uint64_t	root;
-	uint64_t	sequence;
-	Page		page;
+	Cursor cur = cursor_make(found.value);
+	uint64_t root;
+	uint64_t sequence;
+	Page page;
 
 	if (problem != NULL)
 		return problem;
@@ -121,13 +124,13 @@ bolt_scan(const BoltFile *bolt, const char *bucket, BoltRecordFn visit, void *ar
 static const char *
 get_meta(Bytes file, size_t offset, BoltFile *bolt, uint64_t *transaction)
 {
-	Cursor		cur = cursor_make(file);
-	Bytes		unused;
-	Bytes		meta;
-	uint32_t	magic = 0;
-	uint32_t	version;
-	uint64_t	npages;
-	uint64_t	checksum;
+	Cursor cur = cursor_make(file);
+	Bytes unused;
+	Bytes meta;
+	uint32_t magic = 0;
+	uint32_t version;
+	uint64_t npages;
+	uint64_t checksum;
 
 	if (!cursor_get_raw(&cur, offset + BOLT_HEADER_BYTES, &unused) ||
 		!cursor_get_raw(&cur, BOLT_META_BYTES, &meta) ||
@@ -154,7 +157,7 @@ get_meta(Bytes file, size_t offset, BoltFile *bolt, uint64_t *transaction)
 static const char *
 match_bucket(void *arg, Bytes key, Bytes value)
 {
-	Bucket	   *bucket = arg;
+	Bucket *bucket = arg;
 
 	if (bytes_equal_cstr(key, bucket->name))
 		bucket->value = value;
@@ -166,9 +169,9 @@ static const char *
 scan_tree(Scan *scan, uint64_t number)
 {
 	const BoltFile *bolt = scan->bolt;
-	Cursor		rest = cursor_make(bolt->pages);
-	Bytes		own;
-	Page		page;
+	Cursor rest = cursor_make(bolt->pages);
+	Bytes own;
+	Page page;
 
 	if (number >= bolt->pages.len / bolt->page_bytes)
 		return "a page number points beyond the file";
@@ -192,7 +195,7 @@ scan_tree(Scan *scan, uint64_t number)
 static bool
 get_page(Cursor cur, Page *page)
 {
-	Bytes		elements;
+	Bytes elements;
 
 	if (!cursor_get_u64(&cur, &page->number) ||
 		!cursor_get_u16(&cur, &page->kind) ||
@@ -208,7 +211,8 @@ get_page(Cursor cur, Page *page)
 
 /*
  * bbolt leaves no gaps in a page, so each position follows from the lengths
- * before it.  Comparing both finds a damaged count or length, here and in leaves.
+ * before it.  Comparing both finds a damaged count or length, here and in
+ * leaves.
  */
 static const char *
 scan_branch(Scan *scan, Page *page)
@@ -217,13 +221,14 @@ scan_branch(Scan *scan, Page *page)
 
 	while (problem == NULL && cursor_left(&page->elements) > 0)
 	{
-		ptrdiff_t	distance = page->data.pos - page->elements.pos;
-		uint32_t	position;
-		uint32_t	key_bytes;
-		uint64_t	child;
-		Bytes		key;
+		ptrdiff_t distance = page->data.pos - page->elements.pos;
+		uint32_t position;
+		uint32_t key_bytes;
+		uint64_t child;
+		Bytes key;
 
-		if (!cursor_get_u32(&page->elements, &position) || position != distance ||
+		if (!cursor_get_u32(&page->elements, &position) ||
+			position != distance ||
 			!cursor_get_u32(&page->elements, &key_bytes) ||
 			!cursor_get_u64(&page->elements, &child) ||
 			!cursor_get_raw(&page->data, key_bytes, &key))
@@ -242,16 +247,17 @@ scan_leaf(Scan *scan, Page *page)
 
 	while (problem == NULL && cursor_left(&page->elements) > 0)
 	{
-		ptrdiff_t	distance = page->data.pos - page->elements.pos;
-		uint32_t	flags;
-		uint32_t	position;
-		uint32_t	key_bytes;
-		uint32_t	value_bytes;
-		Bytes		key;
-		Bytes		value;
+		ptrdiff_t distance = page->data.pos - page->elements.pos;
+		uint32_t flags;
+		uint32_t position;
+		uint32_t key_bytes;
+		uint32_t value_bytes;
+		Bytes key;
+		Bytes value;
 
 		if (!cursor_get_u32(&page->elements, &flags) || flags != scan->flags ||
-			!cursor_get_u32(&page->elements, &position) || position != distance ||
+			!cursor_get_u32(&page->elements, &position) ||
+			position != distance ||
 			!cursor_get_u32(&page->elements, &key_bytes) ||
 			!cursor_get_u32(&page->elements, &value_bytes) ||
 			!cursor_get_raw(&page->data, key_bytes, &key) ||

@@ -1,12 +1,12 @@
 /*
  * boltwrite.c
- *	  Writes a bbolt file in one pass, from sorted keys.
+ *    Writes a bbolt file in one pass, from sorted keys.
  *
- *	meta, meta, empty free list, (leaves, branches) of each bucket, root
+ *  meta, meta, empty free list, (leaves, branches) of each bucket, root
  *
  * Leaves are written as they fill.  Only the first key of each stays in memory,
- * for the branches above them.  The meta pages are written last, so an unfinished
- * file is no bbolt file.
+ * for the branches above them.  The meta pages are written last, so an
+ * unfinished file is no bbolt file.
  */
 #include "server.h"
 
@@ -23,20 +23,20 @@
 /* A list of pairs is (key, value) ..., each part by buf_put_bytes(). */
 typedef struct Pairs
 {
-	Buf			list;
-	size_t		n;
-	size_t		body_bytes;		/* that they take in a page */
+	Buf list;
+	size_t n;
+	size_t body_bytes; /* that they take in a page */
 } Pairs;
 
 struct BoltWriter
 {
-	FILE	   *file;
-	int			error;			/* errno of the first failure, or 0 */
-	uint64_t	npages;
-	Buf			page;
-	Pairs		pending;		/* for the next page */
-	Pairs		level;			/* first key and number of each written page */
-	Pairs		buckets;
+	FILE *file;
+	int error; /* errno of the first failure, or 0 */
+	uint64_t npages;
+	Buf page;
+	Pairs pending; /* for the next page */
+	Pairs level;   /* first key and number of each written page */
+	Pairs buckets;
 };
 
 /* bbolt takes the size from the file, whatever its machine has */
@@ -82,14 +82,14 @@ bolt_put(BoltWriter *w, Bytes key, Bytes value)
 void
 bolt_end_bucket(BoltWriter *w, const char *name)
 {
-	uint64_t	root = write_node(w, BOLT_LEAF, 0);
-	Buf			value = {0};
+	uint64_t root = write_node(w, BOLT_LEAF, 0);
+	Buf value = {0};
 
 	while (w->level.n > 1)
 		root = write_branches(w);
 	pairs_clear(&w->level);
 	buf_put_u64(&value, root);
-	buf_put_u64(&value, 0);		/* sequence */
+	buf_put_u64(&value, 0); /* sequence */
 	pairs_add(&w->buckets, bytes_from_cstr(name), buf_bytes(&value));
 	buf_free(&value);
 }
@@ -97,8 +97,8 @@ bolt_end_bucket(BoltWriter *w, const char *name)
 int
 bolt_end(BoltWriter *w)
 {
-	uint64_t	root;
-	int			error;
+	uint64_t root;
+	int error;
 
 	Assert(w->pending.n == 0);
 	buf_free(&w->pending.list);
@@ -119,21 +119,22 @@ static bool
 is_full(const BoltWriter *w, size_t more_bytes)
 {
 	return BOLT_HEADER_BYTES + w->pending.body_bytes + BOLT_ELEMENT_BYTES +
-		more_bytes > PAGE_BYTES;
+			   more_bytes >
+		   PAGE_BYTES;
 }
 
 /*
  * Write the level above w->level, which it replaces.  Returns its last page.
- * Each branch gets at least two children, because bbolt looks for a sibling when
- * deletions have made a page small.
+ * Each branch gets at least two children, because bbolt looks for a sibling
+ * when deletions have made a page small.
  */
 static uint64_t
 write_branches(BoltWriter *w)
 {
-	Pairs		children = w->level;
-	Cursor		cur = cursor_make(buf_bytes(&children.list));
-	Bytes		key;
-	Bytes		number;
+	Pairs children = w->level;
+	Cursor cur = cursor_make(buf_bytes(&children.list));
+	Bytes key;
+	Bytes number;
 
 	w->level = (Pairs) {0};
 	for (size_t left = children.n; pairs_next(&cur, &key, &number); left--)
@@ -152,11 +153,11 @@ write_branches(BoltWriter *w)
 static uint64_t
 write_node(BoltWriter *w, BoltPageKind kind, uint32_t flags)
 {
-	Cursor		pairs = cursor_make(buf_bytes(&w->pending.list));
-	uint64_t	number = w->npages;
-	uint64_t	stored = htole64(number);
-	Bytes		key;
-	Bytes		value;
+	Cursor pairs = cursor_make(buf_bytes(&w->pending.list));
+	uint64_t number = w->npages;
+	uint64_t stored = htole64(number);
+	Bytes key;
+	Bytes value;
 
 	begin_page(w, number, kind);
 	put_elements(w, kind, flags);
@@ -176,14 +177,14 @@ write_node(BoltWriter *w, BoltPageKind kind, uint32_t flags)
 static void
 put_elements(BoltWriter *w, BoltPageKind kind, uint32_t flags)
 {
-	Cursor		pairs = cursor_make(buf_bytes(&w->pending.list));
-	size_t		data_at = w->page.len + w->pending.n * BOLT_ELEMENT_BYTES;
-	Bytes		key;
-	Bytes		value;
+	Cursor pairs = cursor_make(buf_bytes(&w->pending.list));
+	size_t data_at = w->page.len + w->pending.n * BOLT_ELEMENT_BYTES;
+	Bytes key;
+	Bytes value;
 
 	while (pairs_next(&pairs, &key, &value))
 	{
-		uint32_t	position = (uint32_t) (data_at - w->page.len);
+		uint32_t position = (uint32_t) (data_at - w->page.len);
 
 		if (kind == BOLT_LEAF)
 			buf_put_u32(&w->page, flags);
@@ -200,15 +201,15 @@ put_elements(BoltWriter *w, BoltPageKind kind, uint32_t flags)
 static void
 write_meta(BoltWriter *w, uint64_t number, uint64_t root)
 {
-	Buf		   *page = &w->page;
+	Buf *page = &w->page;
 
 	begin_page(w, number, BOLT_META);
 	buf_put_u32(page, BOLT_MAGIC);
 	buf_put_u32(page, BOLT_VERSION);
 	buf_put_u32(page, PAGE_BYTES);
-	buf_put_u32(page, 0);		/* flags */
+	buf_put_u32(page, 0); /* flags */
 	buf_put_u64(page, root);
-	buf_put_u64(page, 0);		/* sequence */
+	buf_put_u64(page, 0); /* sequence */
 	buf_put_u64(page, FREE_LIST_PAGE);
 	buf_put_u64(page, w->npages);
 	/* bbolt keeps transactions with even numbers on page 0 */
@@ -222,7 +223,7 @@ write_meta(BoltWriter *w, uint64_t number, uint64_t root)
 static void
 begin_page(BoltWriter *w, uint64_t number, BoltPageKind kind)
 {
-	size_t		nbytes = BOLT_HEADER_BYTES + w->pending.body_bytes;
+	size_t nbytes = BOLT_HEADER_BYTES + w->pending.body_bytes;
 
 	Assert(w->pending.n < UINT16_MAX);
 	/* positions within a page have 32 bits */
@@ -241,7 +242,8 @@ end_page(BoltWriter *w)
 {
 	static const uint8_t zeros[PAGE_BYTES];
 
-	buf_append(&w->page, zeros, align_up(w->page.len, PAGE_BYTES) - w->page.len);
+	buf_append(&w->page, zeros,
+			   align_up(w->page.len, PAGE_BYTES) - w->page.len);
 	if (w->error == 0 && fwrite(w->page.data, w->page.len, 1, w->file) != 1)
 		w->error = errno;
 	return w->page.len / PAGE_BYTES;

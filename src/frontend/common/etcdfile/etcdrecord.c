@@ -1,8 +1,8 @@
 /*
  * etcdrecord.c
- *	  etcd's records of keys, leases and its own state.
+ *    etcd's records of keys, leases and its own state.
  *
- *	revision := main u64be, "_", sub u64be; then "t" in the key of a deletion
+ *  revision := main u64be, "_", sub u64be; then "t" in the key of a deletion
  *
  * Values are protobuf messages (doc/reference/etcd-files.md 3).  Pure.
  */
@@ -38,21 +38,23 @@ enum
 #define DELETION_MARK 't'
 #define MAX_QUOTED_BYTES 200
 
-static bool get_revision(Cursor *cur, int64_t *revision, uint32_t *sub_revision);
+static bool get_revision(Cursor *cur, int64_t *revision,
+						 uint32_t *sub_revision);
 static bool get_number(Bytes value, uint64_t *number);
 
 /* A compaction counts from the moment at which it was scheduled. */
 const char *
 etcdrecord_take_meta(void *arg, Bytes key, Bytes value)
 {
-	EtcdMeta   *meta = arg;
-	Cursor		cur = cursor_make(value);
-	int64_t		revision;
-	uint32_t	sub_revision;
+	EtcdMeta *meta = arg;
+	Cursor cur = cursor_make(value);
+	int64_t revision;
+	uint32_t sub_revision;
 
 	if (bytes_equal_cstr(key, "consistent_index"))
-		return get_number(value, &meta->applied_index) ? NULL :
-			"the applied index is malformed";
+		return get_number(value, &meta->applied_index) ?
+				   NULL :
+				   "the applied index is malformed";
 	if (bytes_equal_cstr(key, "term"))
 		meta->is_index_exact = true;
 	if (!bytes_equal_cstr(key, ETCD_SCHEDULED_COMPACTION) &&
@@ -69,9 +71,10 @@ etcdrecord_take_meta(void *arg, Bytes key, Bytes value)
 const char *
 etcdrecord_take_auth(void *arg, Bytes key, Bytes value)
 {
-	EtcdMeta   *meta = arg;
+	EtcdMeta *meta = arg;
 
-	if (bytes_equal(key, AUTH_KEY_ENABLED) && value.len == 1 && value.data[0] <= 1)
+	if (bytes_equal(key, AUTH_KEY_ENABLED) && value.len == 1 &&
+		value.data[0] <= 1)
 		meta->auth_enabled = value.data[0] == 1;
 	else if (!bytes_equal(key, AUTH_KEY_REVISION) ||
 			 !get_number(value, &meta->auth_revision) ||
@@ -87,9 +90,9 @@ etcdrecord_take_auth(void *arg, Bytes key, Bytes value)
 bool
 etcdrecord_get_version(Bytes key, Bytes value, KvRecord *kv)
 {
-	Cursor		cur = cursor_make(key);
-	PbField		fields[KV_FIELDS];
-	uint8_t		mark;
+	Cursor cur = cursor_make(key);
+	PbField fields[KV_FIELDS];
+	uint8_t mark;
 
 	*kv = (KvRecord) {0};
 	if (!get_revision(&cur, &kv->mod_revision, &kv->sub_revision) ||
@@ -105,14 +108,14 @@ etcdrecord_get_version(Bytes key, Bytes value, KvRecord *kv)
 	kv->value = fields[KV_VALUE].bytes;
 	kv->lease = (int64_t) fields[KV_LEASE].integer;
 	return kv->version > 0 &&
-		kv->mod_revision == (int64_t) fields[KV_MOD_REVISION].integer;
+		   kv->mod_revision == (int64_t) fields[KV_MOD_REVISION].integer;
 }
 
 bool
 etcdrecord_get_lease(Bytes key, Bytes value, LeaseRecord *lease)
 {
-	PbField		fields[LEASE_FIELDS];
-	uint64_t	id;
+	PbField fields[LEASE_FIELDS];
+	uint64_t id;
 
 	if (!get_number(key, &id) || !pbfields_read(value, "iii", fields))
 		return false;
@@ -164,13 +167,13 @@ etcdrecord_put_revision(int64_t revision, uint32_t sub_revision, Buf *out)
 const char *
 etcdrecord_quote(MemContext *mcx, Bytes name)
 {
-	Buf			text;
+	Buf text;
 
 	buf_init(&text, mcx);
 	buf_put_u8(&text, '"');
 	for (size_t i = 0; i < size_min(name.len, MAX_QUOTED_BYTES); i++)
 	{
-		uint8_t		c = name.data[i];
+		uint8_t c = name.data[i];
 
 		if (c < ' ' || c > '~' || c == '"' || c == '\\')
 			buf_printf(&text, "\\x%02x", c);
@@ -185,9 +188,9 @@ etcdrecord_quote(MemContext *mcx, Bytes name)
 static bool
 get_revision(Cursor *cur, int64_t *revision, uint32_t *sub_revision)
 {
-	uint64_t	first;
-	uint8_t		separator;
-	uint64_t	second;
+	uint64_t first;
+	uint8_t separator;
+	uint64_t second;
 
 	if (!cursor_get_u64be(cur, &first) || first > INT64_MAX ||
 		!cursor_get_u8(cur, &separator) || separator != REVISION_SEPARATOR ||
@@ -201,7 +204,7 @@ get_revision(Cursor *cur, int64_t *revision, uint32_t *sub_revision)
 static bool
 get_number(Bytes value, uint64_t *number)
 {
-	Cursor		cur = cursor_make(value);
+	Cursor cur = cursor_make(value);
 
 	return cursor_get_u64be(&cur, number) && cursor_left(&cur) == 0;
 }

@@ -1,6 +1,6 @@
 /*
  * etcdrecord.h
- *	  The records in etcd's buckets (doc/reference/etcd-files.md 3).
+ *    The records in etcd's buckets (doc/reference/etcd-files.md 3).
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_ETCDRECORD_H
 #define FRONTEND_COMMON_ETCDFILE_ETCDRECORD_H
@@ -38,11 +38,11 @@ enum
 /* what the buckets "meta" and "auth" say; begins with zeros */
 typedef struct EtcdMeta
 {
-	int64_t		compacted_revision;
-	uint64_t	applied_index;
-	bool		is_index_exact; /* etcd 3.5 or later */
-	bool		auth_enabled;
-	uint64_t	auth_revision;
+	int64_t compacted_revision;
+	uint64_t applied_index;
+	bool is_index_exact; /* etcd 3.5 or later */
+	bool auth_enabled;
+	uint64_t auth_revision;
 } EtcdMeta;
 
 /* BoltRecordFn callbacks for these two buckets; arg is an EtcdMeta */
@@ -62,4 +62,4 @@ extern void etcdrecord_put_revision(int64_t revision, uint32_t sub_revision,
 /* A name or key for a message: in quotes, in ASCII, and cut if it is long. */
 extern const char *etcdrecord_quote(MemContext *mcx, Bytes name);
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_ETCDRECORD_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_ETCDRECORD_H */

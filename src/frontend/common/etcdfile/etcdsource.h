@@ -1,6 +1,6 @@
 /*
  * etcdsource.h
- *	  Opens a snapshot of etcd, or the data directory of a stopped etcd.
+ *    Opens a snapshot of etcd, or the data directory of a stopped etcd.
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_ETCDSOURCE_H
 #define FRONTEND_COMMON_ETCDFILE_ETCDSOURCE_H
@@ -10,10 +10,10 @@
 
 typedef struct EtcdSource
 {
-	const char *path;			/* for messages */
-	Bytes		file;
-	BoltFile	bolt;
-	EtcdMeta	meta;
+	const char *path; /* for messages */
+	Bytes file;
+	BoltFile bolt;
+	EtcdMeta meta;
 } EtcdSource;
 
 /* Is this a directory, or a file that begins as etcd's files do? */
@@ -29,4 +29,4 @@ extern void etcdsource_scan(const EtcdSource *source, const char *bucket,
 
 extern void etcdsource_close(EtcdSource *source);
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_ETCDSOURCE_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_ETCDSOURCE_H */

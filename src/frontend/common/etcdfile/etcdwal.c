@@ -1,6 +1,6 @@
 /*
  * etcdwal.c
- *	  Finds the entries of etcd's log that its database may lack.
+ *    Finds the entries of etcd's log that its database may lack.
  *
  * The entries are not applied: that would need etcd's rules of the release that
  * wrote them.  Format: doc/reference/etcd-files.md 6.  Pure.
@@ -51,11 +51,11 @@ typedef enum RecordType
 
 /* fields of a request that change nothing that is imported */
 static const uint64_t harmless_fields[] = {
-	1, 100,						/* id, header */
-	3, 10, 11,					/* range, alarm, checkpoint of leases */
-	1012, 1013,					/* login, status of authentication */
-	1102, 1106, 1107, 1202,		/* reads of users and roles */
-	1300, 1301, 1302			/* versions and attributes of members */
+	1,	  100,				/* id, header */
+	3,	  10,	11,			/* range, alarm, checkpoint of leases */
+	1012, 1013,				/* login, status of authentication */
+	1102, 1106, 1107, 1202, /* reads of users and roles */
+	1300, 1301, 1302		/* versions and attributes of members */
 };
 
 static bool take_record(EtcdWal *wal, Bytes record);
@@ -67,14 +67,14 @@ static bool is_harmless(uint64_t field);
 bool
 etcdwal_read(EtcdWal *wal, Bytes file)
 {
-	Cursor		cur = cursor_make(file);
-	uint64_t	word;
+	Cursor cur = cursor_make(file);
+	uint64_t word;
 
 	while (cursor_get_u64(&cur, &word))
 	{
-		uint64_t	len = word & ((UINT64_C(1) << LENGTH_BITS) - 1);
-		Bytes		record;
-		Bytes		padding;
+		uint64_t len = word & ((UINT64_C(1) << LENGTH_BITS) - 1);
+		Bytes record;
+		Bytes padding;
 
 		/* the unused rest of a file is zeros */
 		if (word == 0)
@@ -90,9 +90,9 @@ etcdwal_read(EtcdWal *wal, Bytes file)
 static bool
 take_record(EtcdWal *wal, Bytes record)
 {
-	PbField		fields[RECORD_FIELDS];
-	uint64_t	type;
-	Bytes		data;
+	PbField fields[RECORD_FIELDS];
+	uint64_t type;
+	Bytes data;
 
 	if (!pbfields_read(record, "iib", fields))
 		return false;
@@ -116,7 +116,7 @@ take_record(EtcdWal *wal, Bytes record)
 static bool
 take_snapshot(EtcdWal *wal, Bytes data)
 {
-	PbField		fields[SNAPSHOT_FIELDS];
+	PbField fields[SNAPSHOT_FIELDS];
 
 	if (!pbfields_read(data, "i", fields))
 		return false;
@@ -130,7 +130,7 @@ take_snapshot(EtcdWal *wal, Bytes data)
 static bool
 take_entry(EtcdWal *wal, Bytes data)
 {
-	PbField		fields[ENTRY_FIELDS];
+	PbField fields[ENTRY_FIELDS];
 
 	if (!pbfields_read(data, "iiib", fields))
 		return false;
@@ -141,16 +141,18 @@ take_entry(EtcdWal *wal, Bytes data)
 	if (wal->first_put >= wal->last_index)
 		wal->first_put = 0;
 	return wal->last_index <= wal->applied_index ||
-		fields[ENTRY_TYPE].integer != NORMAL_ENTRY ||
-		take_request(wal, fields[ENTRY_REQUEST].bytes);
+		   fields[ENTRY_TYPE].integer != NORMAL_ENTRY ||
+		   take_request(wal, fields[ENTRY_REQUEST].bytes);
 }
 
-/* Note the request of the last entry.  An unknown request counts as a change. */
+/*
+ * Note the request of the last entry.  An unknown request counts as a change.
+ */
 static bool
 take_request(EtcdWal *wal, Bytes request)
 {
-	Cursor		cur = cursor_make(request);
-	PbField		field;
+	Cursor cur = cursor_make(request);
+	PbField field;
 
 	while (pbfields_next(&cur, &field))
 	{

@@ -1,6 +1,6 @@
 /*
  * export.c
- *	  Converts a snapshot of Claviger to one of etcd.
+ *    Converts a snapshot of Claviger to one of etcd.
  *
  * Our snapshots list versions by key and etcd's by revision, so pointers into
  * the mapped file are sorted: 32 bytes of memory for each version.
@@ -33,32 +33,32 @@
 
 typedef struct Version
 {
-	uint8_t		revision[KVRECORD_KEY_BYTES];
-	Bytes		record;
+	uint8_t revision[KVRECORD_KEY_BYTES];
+	Bytes record;
 } Version;
 
 typedef struct Export
 {
 	MemContext *mcx;
-	SnapMeta	meta;
-	Version    *versions;		/* heap */
-	uint32_t	nversions;
-	Bytes		root_hash;
+	SnapMeta meta;
+	Version *versions; /* heap */
+	uint32_t nversions;
+	Bytes root_hash;
 	BoltWriter *bolt;
-	Buf			key;
-	Buf			value;
+	Buf key;
+	Buf value;
 } Export;
 
 /* for the signal handler: the unfinished file */
 static char part_path[PATH_MAX];
 
 static void sort_versions(Export *export, Bytes snapshot);
-static int	compare_versions(const void *a, const void *b);
+static int compare_versions(const void *a, const void *b);
 static void check_revisions(const Export *export);
 static FILE *create_part(const char *output);
 static void on_signal(int signo);
 static bool finish_part(FILE *file, const char *output, MemContext *mcx);
-static int	write_buckets(Export *export, FILE *file);
+static int write_buckets(Export *export, FILE *file);
 static void write_versions(Export *export);
 static void write_leases(Export *export);
 static void write_compaction(Export *export);
@@ -67,16 +67,16 @@ static void put_record(Export *export);
 void
 export_snapshot(Bytes snapshot, const ExportOptions *options)
 {
-	Export		export = {.mcx = mcx_create(NULL, "export")};
-	FILE	   *file;
-	int			error;
+	Export export = {.mcx = mcx_create(NULL, "export")};
+	FILE *file;
+	int error;
 
 	buf_init(&export.key, export.mcx);
 	buf_init(&export.value, export.mcx);
 	exportauth_check_limits(options->drops_limits, export.mcx);
 	if (options->root_password_file != NULL)
-		export.root_hash = exportauth_hash_root(options->root_password_file,
-												export.mcx);
+		export.root_hash =
+			exportauth_hash_root(options->root_password_file, export.mcx);
 	sort_versions(&export, snapshot);
 	check_revisions(&export);
 
@@ -87,7 +87,8 @@ export_snapshot(Bytes snapshot, const ExportOptions *options)
 	if (error != 0)
 	{
 		(void) unlink(part_path);
-		elog_fatal("could not write \"%s\": %s", options->output, strerror(error));
+		elog_fatal("could not write \"%s\": %s", options->output,
+				   strerror(error));
 	}
 	if ((uint64_t) ftello(file) > ETCD_QUOTA_BYTES / 4 * 3)
 		elog_warning("the file has %" PRIu64 " MiB; start etcd with a larger "
@@ -103,19 +104,20 @@ export_snapshot(Bytes snapshot, const ExportOptions *options)
 static void
 sort_versions(Export *export, Bytes snapshot)
 {
-	SnapReader	reader;
-	SnapRecord	record;
-	uint32_t	cap = 0;
+	SnapReader reader;
+	SnapRecord record;
+	uint32_t cap = 0;
 
 	(void) snapreader_open(&reader, snapshot);
 	export->meta = reader.meta;
 	while (snapreader_next(&reader, &record))
 	{
-		Version    *version;
+		Version *version;
 
 		if (record.table != SNAP_KEYS)
 			continue;
-		array_reserve(NULL, export->versions, cap, (size_t) export->nversions + 1);
+		array_reserve(NULL, export->versions, cap,
+					  (size_t) export->nversions + 1);
 		version = &export->versions[export->nversions++];
 		memcpy(version->revision, record.key.data, KVRECORD_KEY_BYTES);
 		version->record = record.value;
@@ -138,24 +140,26 @@ compare_versions(const void *a, const void *b)
 static void
 check_revisions(const Export *export)
 {
-	int64_t		last = 1;
-	uint32_t	sub;
+	int64_t last = 1;
+	uint32_t sub;
 
 	for (uint32_t i = 0; i < export->nversions; i++)
 	{
 		const Version *version = &export->versions[i];
 
-		(void) kvrecord_key_decode(bytes_make(version->revision,
-											  KVRECORD_KEY_BYTES), &last, &sub);
+		(void) kvrecord_key_decode(
+			bytes_make(version->revision, KVRECORD_KEY_BYTES), &last, &sub);
 		if (i > 0 && compare_versions(version - 1, version) == 0)
-			elog_fatal("the snapshot has revision %" PRId64 ".%" PRIu32 " twice",
+			elog_fatal("the snapshot has revision %" PRId64 ".%" PRIu32
+					   " twice",
 					   last, sub);
 	}
 	if (export->meta.revision > last &&
 		export->meta.revision > export->meta.compacted_revision)
 		elog_fatal_hint(NULL, "Put any key, and take another snapshot.",
 						"etcd would not keep revision %" PRId64 ", at which no "
-						"key has changed", export->meta.revision);
+						"key has changed",
+						export->meta.revision);
 }
 
 /* ---- the file ---- */
@@ -165,8 +169,8 @@ static FILE *
 create_part(const char *output)
 {
 	struct stat st;
-	FILE	   *file;
-	int			fd;
+	FILE *file;
+	int fd;
 
 	if (lstat(output, &st) == 0)
 		elog_fatal_hint(NULL, "Name a new file with --output.",
@@ -194,8 +198,8 @@ static bool
 finish_part(FILE *file, const char *output, MemContext *mcx)
 {
 	return snapinput_append_hash(file) && fsync(fileno(file)) == 0 &&
-		rename(part_path, output) == 0 &&
-		log_io_system.fsync_dir(dirname(mcx_strdup(mcx, output))) == 0;
+		   rename(part_path, output) == 0 &&
+		   log_io_system.fsync_dir(dirname(mcx_strdup(mcx, output))) == 0;
 }
 
 /* ---- its contents ---- */
@@ -226,7 +230,7 @@ write_versions(Export *export)
 	for (uint32_t i = 0; i < export->nversions; i++)
 	{
 		const Version *version = &export->versions[i];
-		KvRecord	kv;
+		KvRecord kv;
 
 		(void) kvrecord_read(bytes_make(version->revision, KVRECORD_KEY_BYTES),
 							 version->record, export->meta.revision, &kv);
@@ -238,9 +242,10 @@ write_versions(Export *export)
 static void
 write_leases(Export *export)
 {
-	COWTREE_FOREACH(item, &store_draft()->leases)
+	COWTREE_FOREACH (item, &store_draft()->leases)
 	{
-		etcdrecord_put_lease(lease_from_item(item), &export->key, &export->value);
+		etcdrecord_put_lease(lease_from_item(item), &export->key,
+							 &export->value);
 		put_record(export);
 	}
 }
@@ -249,7 +254,7 @@ write_leases(Export *export)
 static void
 write_compaction(Export *export)
 {
-	Buf		   *value = &export->value;
+	Buf *value = &export->value;
 
 	if (export->meta.compacted_revision == 0)
 		return;

@@ -1,6 +1,6 @@
 /*
  * export.h
- *	  Converts a snapshot of Claviger to one of etcd.
+ *    Converts a snapshot of Claviger to one of etcd.
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_EXPORT_H
 #define FRONTEND_COMMON_ETCDFILE_EXPORT_H
@@ -9,9 +9,9 @@
 
 typedef struct ExportOptions
 {
-	const char *output;			/* must not exist */
+	const char *output;				/* must not exist */
 	const char *root_password_file; /* NULL: none; "-": standard input */
-	bool		drops_limits;	/* else roles with limits are refused */
+	bool drops_limits;				/* else roles with limits are refused */
 } ExportOptions;
 
 /*
@@ -21,4 +21,4 @@ typedef struct ExportOptions
  */
 extern void export_snapshot(Bytes snapshot, const ExportOptions *options);
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_EXPORT_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_EXPORT_H */

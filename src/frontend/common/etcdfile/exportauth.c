@@ -1,13 +1,13 @@
 /*
  * exportauth.c
- *	  Writes the users and roles of store_draft() as etcd keeps them.
+ *    Writes the users and roles of store_draft() as etcd keeps them.
  *
  * No user may gain a right.  A right that etcd cannot keep is left out with a
  * warning.  A restriction that it cannot keep needs the operator's consent.
  *
  * A user with an argon2id hash gets no hash, which no password matches.  The
- * option no_password would be wrong: root could never give that user a password.
- * Rules: doc/reference/etcd-files.md 4.
+ * option no_password would be wrong: root could never give that user a
+ * password. Rules: doc/reference/etcd-files.md 4.
  */
 #include "server.h"
 
@@ -34,10 +34,10 @@ typedef struct AuthExport
 {
 	MemContext *mcx;
 	BoltWriter *bolt;
-	Bytes		root_hash;
-	bool		admin_has_password;
-	Buf			record;
-	Buf			inner;			/* a message within the record */
+	Bytes root_hash;
+	bool admin_has_password;
+	Buf record;
+	Buf inner; /* a message within the record */
 } AuthExport;
 
 static void write_state(AuthExport *export, const StoreVersion *v);
@@ -52,9 +52,9 @@ static void end_record(AuthExport *export, Bytes key);
 void
 exportauth_check_limits(bool may_drop, MemContext *mcx)
 {
-	bool		has_limits = false;
+	bool has_limits = false;
 
-	COWTREE_FOREACH(item, &store_draft()->roles)
+	COWTREE_FOREACH (item, &store_draft()->roles)
 	{
 		if (container_of(item, RoleEntry, item)->limits.nitems == 0)
 			continue;
@@ -63,22 +63,24 @@ exportauth_check_limits(bool may_drop, MemContext *mcx)
 					 etcdrecord_quote(mcx, cowitem_key(item)));
 	}
 	if (has_limits && !may_drop)
-		elog_fatal_hint(NULL, "Accept this with --drop-limits.",
-						"users of these roles could store more in etcd than here");
+		elog_fatal_hint(
+			NULL, "Accept this with --drop-limits.",
+			"users of these roles could store more in etcd than here");
 }
 
 Bytes
 exportauth_hash_root(const char *path, MemContext *mcx)
 {
-	char	   *hash = mcx_alloc(mcx, PASSWORD_PHC_BYTES);
+	char *hash = mcx_alloc(mcx, PASSWORD_PHC_BYTES);
 	const char *why;
-	char	   *password;
+	char *password;
 
 	if (auth_user(store_draft(), BYTES_LITERAL(AUTH_ROOT_USER)) == NULL)
 		elog_fatal("the snapshot has no user root whose password could be set");
 	password = strcmp(path, "-") == 0 ? secretline_read(STDIN_FILENO, &why) :
-		secretline_read_file(path, &why);
-	if (password != NULL && !password_hash_bcrypt(bytes_from_cstr(password), hash))
+										secretline_read_file(path, &why);
+	if (password != NULL &&
+		!password_hash_bcrypt(bytes_from_cstr(password), hash))
 		why = "etcd's passwords have at most 72 bytes";
 	secret_free(password);
 	if (why != NULL)
@@ -90,26 +92,28 @@ void
 exportauth_write(BoltWriter *bolt, Bytes root_hash, MemContext *mcx)
 {
 	const StoreVersion *v = store_draft();
-	AuthExport	export = {.mcx = mcx, .bolt = bolt, .root_hash = root_hash};
+	AuthExport export = {.mcx = mcx, .bolt = bolt, .root_hash = root_hash};
 
 	buf_init(&export.record, mcx);
 	buf_init(&export.inner, mcx);
 	write_state(&export, v);
 	bolt_end_bucket(bolt, "auth");
-	COWTREE_FOREACH(item, &v->roles)
+	COWTREE_FOREACH (item, &v->roles)
 		write_role(&export, container_of(item, RoleEntry, item));
 	bolt_end_bucket(bolt, "authRoles");
-	COWTREE_FOREACH(item, &v->users)
+	COWTREE_FOREACH (item, &v->users)
 		write_user(&export, container_of(item, UserEntry, item));
 	bolt_end_bucket(bolt, "authUsers");
 
 	if (v->auth_enabled && !export.admin_has_password)
-		elog_write(LOG_LEVEL_WARNING, NULL, "Unless root has a client "
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Unless root has a client "
 				   "certificate, run this again with --root-password-file.",
 				   "no administrator can log in to etcd with a password");
 	if (v->auth_enabled)
-		elog_warning("etcd has no HBA rules, modules or limits per user; if they "
-					 "restrict a user here, revoke that user's roles");
+		elog_warning(
+			"etcd has no HBA rules, modules or limits per user; if they "
+			"restrict a user here, revoke that user's roles");
 }
 
 static void
@@ -117,7 +121,9 @@ write_state(AuthExport *export, const StoreVersion *v)
 {
 	buf_put_u8(&export->record, v->auth_enabled);
 	end_record(export, AUTH_KEY_ENABLED);
-	/* one more, so that etcd refuses all JWTs from here, also with the same key */
+	/*
+	 * one more, so that etcd refuses all JWTs from here, also with the same key
+	 */
 	buf_put_u64be(&export->record, v->auth_revision + 1);
 	end_record(export, AUTH_KEY_REVISION);
 }
@@ -125,10 +131,10 @@ write_state(AuthExport *export, const StoreVersion *v)
 static void
 write_role(AuthExport *export, const RoleEntry *role)
 {
-	Bytes		name = cowitem_key(&role->item);
+	Bytes name = cowitem_key(&role->item);
 	RolePermCursor cursor;
-	uint32_t	type;
-	KeyRange	range;
+	uint32_t type;
+	KeyRange range;
 
 	if (!accept_name(export, "role", name))
 		return;
@@ -138,7 +144,8 @@ write_role(AuthExport *export, const RoleEntry *role)
 	{
 		pbwire_put_int(&export->inner, ETCD_PERM_TYPE, (int32_t) type);
 		pbwire_put_bytes(&export->inner, ETCD_PERM_KEY, range.begin);
-		pbwire_put_bytes(&export->inner, ETCD_PERM_END, keyrange_wire_end(&range));
+		pbwire_put_bytes(&export->inner, ETCD_PERM_END,
+						 keyrange_wire_end(&range));
 		end_inner(export, ETCD_ROLE_PERM);
 	}
 	end_record(export, name);
@@ -147,8 +154,8 @@ write_role(AuthExport *export, const RoleEntry *role)
 static void
 write_user(AuthExport *export, const UserEntry *user)
 {
-	Bytes		name = cowitem_key(&user->item);
-	bool		has_hash;
+	Bytes name = cowitem_key(&user->item);
+	bool has_hash;
 
 	if (!accept_name(export, "user", name))
 		return;
@@ -166,12 +173,14 @@ write_user(AuthExport *export, const UserEntry *user)
 	end_record(export, name);
 }
 
-/* False if etcd cannot check the current password.  An earlier one is dropped. */
+/*
+ * False if etcd cannot check the current password.  An earlier one is dropped.
+ */
 static bool
 put_hash(AuthExport *export, const UserEntry *user)
 {
-	uint8_t		text[AUTH_MAX_PHC_BYTES];
-	Bytes		hash = passwordpair_split(user_phc(user, text)).current;
+	uint8_t text[AUTH_MAX_PHC_BYTES];
+	Bytes hash = passwordpair_split(user_phc(user, text)).current;
 
 	if (export->root_hash.len > 0 &&
 		bytes_equal_cstr(cowitem_key(&user->item), AUTH_ROOT_USER))
@@ -190,16 +199,17 @@ static void
 put_grants(AuthExport *export, const UserEntry *user)
 {
 	RoleNameCursor cursor = user_roles(user);
-	Bytes		role;
+	Bytes role;
 
 	while (role_names_next(&cursor, &role))
 	{
-		bool		is_root = bytes_equal_cstr(role, AUTH_ROOT_ROLE);
+		bool is_root = bytes_equal_cstr(role, AUTH_ROOT_ROLE);
 
 		if (!is_root && auth_role_is_predefined(role))
-			elog_warning("user %s loses the predefined permissions of role %s",
-						 etcdrecord_quote(export->mcx, cowitem_key(&user->item)),
-						 etcdrecord_quote(export->mcx, role));
+			elog_warning(
+				"user %s loses the predefined permissions of role %s",
+				etcdrecord_quote(export->mcx, cowitem_key(&user->item)),
+				etcdrecord_quote(export->mcx, role));
 		if (is_root ||
 			(auth_role(store_draft(), role) != NULL && utf8_is_valid(role)))
 			pbwire_put_bytes(&export->record, ETCD_USER_ROLE, role);

@@ -1,14 +1,14 @@
 /*
  * import.c
- *	  Converts etcd's data to a snapshot of Claviger.
+ *    Converts etcd's data to a snapshot of Claviger.
  *
  * The snapshot is a temporary file, which the tools then check and use like any
  * other.  It depends on nothing but keys, leases, users and roles, so members
  * that import the same data compute the same cluster id.
  *
  * Users, roles and leases are built in a StoreVersion by the server's own code.
- * Keys go from file to file.  If etcd has not finished a compaction, the versions
- * that are due come along, and the server removes them at its start.
+ * Keys go from file to file.  If etcd has not finished a compaction, the
+ * versions that are due come along, and the server removes them at its start.
  */
 #include "server.h"
 
@@ -32,14 +32,14 @@
 typedef struct Import
 {
 	MemContext *mcx;
-	EtcdSource	source;
-	StoreVersion state;			/* without keys */
-	void	   *orphans;		/* tsearch() tree of KvRecord, by key: newest
-								 * versions whose lease does not exist */
-	FILE	   *file;
-	SnapWriter	writer;
-	Buf			record;
-	Buf			out;
+	EtcdSource source;
+	StoreVersion state; /* without keys */
+	void *orphans; /* tsearch() tree of KvRecord, by key: newest versions whose
+					  lease does not exist */
+	FILE *file;
+	SnapWriter writer;
+	Buf record;
+	Buf out;
 } Import;
 
 /* numbers of protobuf fields */
@@ -58,7 +58,7 @@ static const char *take_lease(void *arg, Bytes key, Bytes value);
 static const char *report_alarm(void *arg, Bytes key, Bytes value);
 static const char *survey_version(void *arg, Bytes key, Bytes value);
 static KvRecord *find_orphan(const Import *import, const KvRecord *kv);
-static int	compare_keys(const void *a, const void *b);
+static int compare_keys(const void *a, const void *b);
 static Bytes write_snapshot(Import *import);
 static void write_state(Import *import);
 static const char *write_version(void *arg, Bytes key, Bytes value);
@@ -68,8 +68,8 @@ static void fail_to_write(void) NORETURN;
 Bytes
 import_map(const char *path, bool skip_hash_check)
 {
-	Import		import = {0};
-	Bytes		snapshot;
+	Import import = {0};
+	Bytes snapshot;
 
 	if (!etcdsource_is_at(path))
 		return snapinput_map(path);
@@ -94,8 +94,8 @@ read_state(Import *import)
 	StoreVersion *state = &import->state;
 
 	state->compacted_revision = source->meta.compacted_revision;
-	state->kv_revision = state->compacted_revision > 0 ?
-		state->compacted_revision : 1;
+	state->kv_revision =
+		state->compacted_revision > 0 ? state->compacted_revision : 1;
 	importauth_read(source, state, import->mcx);
 	etcdsource_scan(source, "alarm", report_alarm, NULL);
 	etcdsource_scan(source, "lease", take_lease, state);
@@ -123,7 +123,7 @@ take_lease(void *arg, Bytes key, Bytes value)
 static const char *
 report_alarm(void *arg, Bytes key, Bytes value)
 {
-	PbField		fields[ALARM_FIELDS];
+	PbField fields[ALARM_FIELDS];
 
 	if (!pbfields_read(key, "ii", fields))
 		return "an alarm is malformed";
@@ -136,14 +136,16 @@ report_alarm(void *arg, Bytes key, Bytes value)
 	return NULL;
 }
 
-/* The first pass over the keys finds the last revision, the size and orphans. */
+/*
+ * The first pass over the keys finds the last revision, the size and orphans.
+ */
 static const char *
 survey_version(void *arg, Bytes key, Bytes value)
 {
-	Import	   *import = arg;
+	Import *import = arg;
 	StoreVersion *state = &import->state;
-	KvRecord	kv;
-	KvRecord   *orphan;
+	KvRecord kv;
+	KvRecord *orphan;
 
 	if (!etcdrecord_get_version(key, value, &kv))
 		return BAD_VERSION;
@@ -168,7 +170,7 @@ survey_version(void *arg, Bytes key, Bytes value)
 static KvRecord *
 find_orphan(const Import *import, const KvRecord *kv)
 {
-	KvRecord  **found = tfind(kv, &import->orphans, compare_keys);
+	KvRecord **found = tfind(kv, &import->orphans, compare_keys);
 
 	return found == NULL ? NULL : *found;
 }
@@ -176,7 +178,8 @@ find_orphan(const Import *import, const KvRecord *kv)
 static int
 compare_keys(const void *a, const void *b)
 {
-	return bytes_compare(((const KvRecord *) a)->key, ((const KvRecord *) b)->key);
+	return bytes_compare(((const KvRecord *) a)->key,
+						 ((const KvRecord *) b)->key);
 }
 
 /* ---- writing ---- */
@@ -185,11 +188,11 @@ compare_keys(const void *a, const void *b)
 static Bytes
 write_snapshot(Import *import)
 {
-	SnapMeta	meta = {
+	SnapMeta meta = {
 		.revision = import->state.kv_revision,
 		.compacted_revision = import->state.compacted_revision,
 	};
-	Bytes		snapshot;
+	Bytes snapshot;
 
 	import->file = snapinput_create_temporary();
 	snapwriter_begin(&import->writer, &meta, import->mcx, &import->out);
@@ -210,8 +213,8 @@ write_state(Import *import)
 {
 	const StoreVersion *state = &import->state;
 	SnapshotWalk walk;
-	SnapRecord	record;
-	Buf			hashes;
+	SnapRecord record;
+	Buf hashes;
 
 	buf_init(&hashes, import->mcx);
 	snapshot_list_hashes(state, &hashes);
@@ -228,11 +231,12 @@ write_state(Import *import)
 static const char *
 write_version(void *arg, Bytes key, Bytes value)
 {
-	Import	   *import = arg;
-	uint8_t		revision[KVRECORD_KEY_BYTES];
-	SnapRecord	record = {.table = SNAP_KEYS, .key = {revision, sizeof(revision)}};
+	Import *import = arg;
+	uint8_t revision[KVRECORD_KEY_BYTES];
+	SnapRecord record = {.table = SNAP_KEYS,
+						 .key = {revision, sizeof(revision)}};
 	const KvRecord *orphan;
-	KvRecord	kv;
+	KvRecord kv;
 
 	if (!etcdrecord_get_version(key, value, &kv))
 		return BAD_VERSION;
@@ -242,8 +246,9 @@ write_version(void *arg, Bytes key, Bytes value)
 	orphan = find_orphan(import, &kv);
 	if (orphan != NULL && orphan->mod_revision == kv.mod_revision)
 	{
-		elog_warning("key %s stays without a lease: etcd has lost lease %" PRIx64,
-					 etcdrecord_quote(import->mcx, kv.key), (uint64_t) kv.lease);
+		elog_warning(
+			"key %s stays without a lease: etcd has lost lease %" PRIx64,
+			etcdrecord_quote(import->mcx, kv.key), (uint64_t) kv.lease);
 		kv.lease = 0;
 	}
 	kvrecord_key(kv.mod_revision, kv.sub_revision, revision);
@@ -259,7 +264,7 @@ write_version(void *arg, Bytes key, Bytes value)
 static void
 write_out(Import *import)
 {
-	Buf		   *out = &import->out;
+	Buf *out = &import->out;
 
 	if (out->len > 0 && fwrite(out->data, out->len, 1, import->file) != 1)
 		fail_to_write();

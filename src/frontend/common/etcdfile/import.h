@@ -1,6 +1,6 @@
 /*
  * import.h
- *	  Converts etcd's data to a snapshot of Claviger.
+ *    Converts etcd's data to a snapshot of Claviger.
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_IMPORT_H
 #define FRONTEND_COMMON_ETCDFILE_IMPORT_H
@@ -14,4 +14,4 @@
  */
 extern Bytes import_map(const char *path, bool skip_hash_check);
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_IMPORT_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_IMPORT_H */

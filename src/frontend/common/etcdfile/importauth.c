@@ -1,6 +1,6 @@
 /*
  * importauth.c
- *	  Takes over etcd's users and roles, so that no user gains a right.
+ *    Takes over etcd's users and roles, so that no user gains a right.
  *
  * Each record becomes the operations that an administrator would send.  Some
  * things give nothing in etcd and would give something here: the names of our
@@ -24,8 +24,8 @@ typedef struct AuthImport
 {
 	MemContext *mcx;
 	StoreVersion *state;
-	StoreVersion names;			/* etcd's roles, by their names there */
-	uint64_t	revision;		/* etcd's auth revision; at least 2 */
+	StoreVersion names; /* etcd's roles, by their names there */
+	uint64_t revision;	/* etcd's auth revision; at least 2 */
 } AuthImport;
 
 #define RENAMED_PREFIX "etcd_"
@@ -44,8 +44,8 @@ static const char *name_problem(const AuthImport *import, Bytes name);
 void
 importauth_read(const EtcdSource *source, StoreVersion *state, MemContext *mcx)
 {
-	uint64_t	revision = source->meta.auth_revision;
-	AuthImport	import = {
+	uint64_t revision = source->meta.auth_revision;
+	AuthImport import = {
 		.mcx = mcx,
 		.state = state,
 		.names.auth_revision = 1,
@@ -57,29 +57,30 @@ importauth_read(const EtcdSource *source, StoreVersion *state, MemContext *mcx)
 	etcdsource_scan(source, "authRoles", take_role, &import);
 	etcdsource_scan(source, "authUsers", take_user, &import);
 	state->auth_enabled = source->meta.auth_enabled;
-	state->auth_revision = revision > 1 || state->users.nitems > 0 ?
-		import.revision : 1;
+	state->auth_revision =
+		revision > 1 || state->users.nitems > 0 ? import.revision : 1;
 }
 
 static const char *
 note_role_name(void *arg, Bytes name, Bytes value)
 {
 	AuthImport *import = arg;
-	LogOp		op = {.kind = LOGOP_ROLE_ADD, .role.name = name};
+	LogOp op = {.kind = LOGOP_ROLE_ADD, .role.name = name};
 
-	return auth_apply(&import->names, &op, NULL) == ERR_NONE ? NULL :
-		name_problem(import, name);
+	return auth_apply(&import->names, &op, NULL) == ERR_NONE ?
+			   NULL :
+			   name_problem(import, name);
 }
 
 static const char *
 take_role(void *arg, Bytes name, Bytes value)
 {
 	AuthImport *import = arg;
-	Bytes		role = role_name_here(import, name);
-	LogOp		op = {.kind = LOGOP_ROLE_ADD, .role.name = role};
-	PbField		fields[ETCD_ROLE_FIELDS];
-	Cursor		cur = cursor_make(value);
-	Bytes		permission;
+	Bytes role = role_name_here(import, name);
+	LogOp op = {.kind = LOGOP_ROLE_ADD, .role.name = role};
+	PbField fields[ETCD_ROLE_FIELDS];
+	Cursor cur = cursor_make(value);
+	Bytes permission;
 	const char *problem = NULL;
 
 	if (!pbfields_read(value, "bb", fields) ||
@@ -87,10 +88,13 @@ take_role(void *arg, Bytes name, Bytes value)
 		auth_apply(import->state, &op, NULL) != ERR_NONE)
 		return BAD_ROLE;
 	if (!bytes_equal(role, name))
-		elog_warning("role %s is renamed to %s: its name would give more permissions "
-					 "here", etcdrecord_quote(import->mcx, name),
-					 etcdrecord_quote(import->mcx, role));
-	while (problem == NULL && pbfields_next_of(&cur, ETCD_ROLE_PERM, &permission))
+		elog_warning(
+			"role %s is renamed to %s: its name would give more permissions "
+			"here",
+			etcdrecord_quote(import->mcx, name),
+			etcdrecord_quote(import->mcx, role));
+	while (problem == NULL &&
+		   pbfields_next_of(&cur, ETCD_ROLE_PERM, &permission))
 		problem = take_permission(import, role, permission);
 	return problem;
 }
@@ -98,19 +102,21 @@ take_role(void *arg, Bytes name, Bytes value)
 static const char *
 take_permission(AuthImport *import, Bytes role, Bytes permission)
 {
-	LogOp		op = {.kind = LOGOP_ROLE_GRANT_PERMISSION, .role.name = role};
-	KeyRange   *range = &op.role.range;
-	PbField		fields[ETCD_PERM_FIELDS];
-	uint32_t	earlier;
+	LogOp op = {.kind = LOGOP_ROLE_GRANT_PERMISSION, .role.name = role};
+	KeyRange *range = &op.role.range;
+	PbField fields[ETCD_PERM_FIELDS];
+	uint32_t earlier;
 
 	if (!pbfields_read(permission, "ibb", fields))
 		return BAD_ROLE;
-	*range = keyrange_make(fields[ETCD_PERM_KEY].bytes, fields[ETCD_PERM_END].bytes);
+	*range =
+		keyrange_make(fields[ETCD_PERM_KEY].bytes, fields[ETCD_PERM_END].bytes);
 	if (fields[ETCD_PERM_TYPE].integer > PERM_READWRITE ||
 		range->begin.len == 0 || keyrange_is_empty(range))
 	{
 		elog_warning("a permission of role %s on %s is left out: its range or "
-					 "type is not valid", etcdrecord_quote(import->mcx, role),
+					 "type is not valid",
+					 etcdrecord_quote(import->mcx, role),
 					 etcdrecord_quote(import->mcx, range->begin));
 		return NULL;
 	}
@@ -126,9 +132,9 @@ static const char *
 take_user(void *arg, Bytes name, Bytes value)
 {
 	AuthImport *import = arg;
-	LogOp		op = {.kind = LOGOP_USER_ADD, .user.name = name};
-	PbField		fields[ETCD_USER_FIELDS];
-	PbField		options[ETCD_OPTION_FIELDS];
+	LogOp op = {.kind = LOGOP_USER_ADD, .user.name = name};
+	PbField fields[ETCD_USER_FIELDS];
+	PbField options[ETCD_OPTION_FIELDS];
 
 	if (!pbfields_read(value, "bbbb", fields) ||
 		!pbfields_read(fields[ETCD_USER_OPTIONS].bytes, "i", options) ||
@@ -138,11 +144,14 @@ take_user(void *arg, Bytes name, Bytes value)
 	if (password_is_bcrypt(fields[ETCD_USER_HASH].bytes))
 		op.user.phc = fields[ETCD_USER_HASH].bytes;
 	else if (!op.user.no_password)
-		elog_write(LOG_LEVEL_WARNING, NULL, bytes_equal_cstr(name, AUTH_ROOT_USER) ?
-				   "Set it with \"clav_ctl rescue\"." : NULL,
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   bytes_equal_cstr(name, AUTH_ROOT_USER) ?
+					   "Set it with \"clav_ctl rescue\"." :
+					   NULL,
 				   "user %s needs a new password: etcd has no bcrypt hash with "
 				   "a cost of at most %d for it",
-				   etcdrecord_quote(import->mcx, name), PASSWORD_MAX_BCRYPT_COST);
+				   etcdrecord_quote(import->mcx, name),
+				   PASSWORD_MAX_BCRYPT_COST);
 
 	/*
 	 * Date the credentials at etcd's last revision.  With an earlier one, a JWT
@@ -158,10 +167,10 @@ take_user(void *arg, Bytes name, Bytes value)
 static const char *
 take_grants(AuthImport *import, Bytes user, Bytes record)
 {
-	LogOp		op = {.kind = LOGOP_USER_GRANT_ROLE, .grant.user = user};
-	Cursor		cur = cursor_make(record);
-	Bytes		before = BYTES_EMPTY;
-	Bytes		role;
+	LogOp op = {.kind = LOGOP_USER_GRANT_ROLE, .grant.user = user};
+	Cursor cur = cursor_make(record);
+	Bytes before = BYTES_EMPTY;
+	Bytes role;
 
 	for (; pbfields_next_of(&cur, ETCD_USER_ROLE, &role); before = role)
 	{
@@ -180,11 +189,14 @@ take_grants(AuthImport *import, Bytes user, Bytes record)
 	return NULL;
 }
 
-/* The same name, or for one of our predefined roles a name that is not taken. */
+/*
+ * The same name, or for one of our predefined roles a name that is not taken.
+ */
 static Bytes
 role_name_here(const AuthImport *import, Bytes name)
 {
-	if (!auth_role_is_predefined(name) || bytes_equal_cstr(name, AUTH_ROOT_ROLE))
+	if (!auth_role_is_predefined(name) ||
+		bytes_equal_cstr(name, AUTH_ROOT_ROLE))
 		return name;
 	while (auth_role_is_known(&import->names, name))
 		name = bytes_from_cstr(mcx_printf(import->mcx, RENAMED_PREFIX "%.*s",

@@ -1,6 +1,6 @@
 /*
  * importauth.h
- *	  Takes over etcd's users and roles, so that no user gains a right.
+ *    Takes over etcd's users and roles, so that no user gains a right.
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H
 #define FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H
@@ -12,4 +12,4 @@
 extern void importauth_read(const EtcdSource *source, StoreVersion *state,
 							MemContext *mcx);
 
-#endif							/* FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H */
+#endif /* FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H */

@@ -1,6 +1,6 @@
 /*
  * pbfields.c
- *	  Reads the fields of a protobuf message without copying them.
+ *    Reads the fields of a protobuf message without copying them.
  */
 #include "server.h"
 
@@ -19,8 +19,8 @@ static bool get_value(Cursor *cur, PbField *field);
 bool
 pbfields_next(Cursor *cur, PbField *field)
 {
-	Cursor		ahead = *cur;
-	uint64_t	tag;
+	Cursor ahead = *cur;
+	uint64_t tag;
 
 	if (!cursor_get_varint(&ahead, &tag))
 		return false;
@@ -34,7 +34,7 @@ pbfields_next(Cursor *cur, PbField *field)
 bool
 pbfields_next_of(Cursor *cur, unsigned number, Bytes *value)
 {
-	PbField		field;
+	PbField field;
 
 	while (pbfields_next(cur, &field))
 	{
@@ -50,9 +50,9 @@ pbfields_next_of(Cursor *cur, unsigned number, Bytes *value)
 bool
 pbfields_read(Bytes message, const char *types, PbField *fields)
 {
-	Cursor		cur = cursor_make(message);
-	size_t		n = strlen(types);
-	PbField		field;
+	Cursor cur = cursor_make(message);
+	size_t n = strlen(types);
+	PbField field;
 
 	memset(fields, 0, (n + 1) * sizeof(*fields));
 	while (pbfields_next(&cur, &field))

@@ -1,6 +1,6 @@
 /*
  * hashpool.h
- *	  The threads of the authenticator that compute password hashes.
+ *    The threads of the authenticator that compute password hashes.
  *
  * A hash takes milliseconds of processor time and megabytes of memory.  The
  * main thread submits jobs and collects the finished ones.  A thread that has
@@ -27,25 +27,24 @@ typedef enum HashJobKind
 typedef struct HashJob
 {
 	HashJobKind kind;
-	void	   *owner;			/* the caller's */
-	char		password[AUTH_MAX_PASSWORD_BYTES];	/* wiped by the thread */
-	size_t		password_len;
-	char		phc[PASSWORD_PHC_BYTES];	/* MAKE: the result; VERIFY: the
-											 * stored hash; empty: no password
-											 * matches */
+	void *owner;							/* the caller's */
+	char password[AUTH_MAX_PASSWORD_BYTES]; /* wiped by the thread */
+	size_t password_len;
+	char phc[PASSWORD_PHC_BYTES]; /* MAKE: the result; VERIFY: the stored hash;
+									 empty: no password matches */
 	/* VERIFY: matches as well; empty: none */
-	char		earlier_phc[PASSWORD_PHC_BYTES];
-	PasswordCost cost;			/* set by hashpool_submit() */
-	ErrCode		error;			/* result; if set, there is no other result */
-	bool		matches;		/* VERIFY: the result */
+	char earlier_phc[PASSWORD_PHC_BYTES];
+	PasswordCost cost; /* set by hashpool_submit() */
+	ErrCode error;	   /* result; if set, there is no other result */
+	bool matches;	   /* VERIFY: the result */
 	/*
 	 * VERIFY: if the password matches and its hash is outdated, a new one; else
 	 * empty
 	 */
-	char		new_phc[PASSWORD_PHC_BYTES];
-	int64_t		begun_ms;		/* result: when a thread has taken the job;
-								 * CLOCK_MONOTONIC */
-	int64_t		took_ms;
+	char new_phc[PASSWORD_PHC_BYTES];
+	int64_t
+		begun_ms; /* result: when a thread has taken the job; CLOCK_MONOTONIC */
+	int64_t took_ms;
 	STAILQ_ENTRY(HashJob) link;
 } HashJob;
 
@@ -70,4 +69,4 @@ extern HashJob *hashpool_collect(void);
 /* jobs that were submitted and not yet collected */
 extern int64_t hashpool_count(void);
 
-#endif							/* AUTHN_AUTHENTICATOR_HASHPOOL_H */
+#endif /* AUTHN_AUTHENTICATOR_HASHPOOL_H */

@@ -1,7 +1,7 @@
 /*
  * loginqueue.h
- *	  The order in which waiting logins get a hashing thread or a module's
- *	  process.
+ *    The order in which waiting logins get a hashing thread or a module's
+ *    process.
  *
  * An entry that finds n others waiting is taken within 2 n + 2 turns, whatever
  * arrives later.  For the main thread of the authenticator.
@@ -18,12 +18,12 @@ typedef struct LoginQueueEntry
 {
 	/* set by the caller */
 	const HbaOrigin *origin;
-	Bytes		user;
-	int			slot;			/* the connection */
-	uint64_t	generation;
+	Bytes user;
+	int slot; /* the connection */
+	uint64_t generation;
 
 	/* private to the queue */
-	struct LoginGroup *group;	/* NULL: the entry is not queued */
+	struct LoginGroup *group; /* NULL: the entry is not queued */
 	TAILQ_ENTRY(LoginQueueEntry) link;
 } LoginQueueEntry;
 
@@ -45,4 +45,4 @@ extern LoginQueueEntry *loginqueue_displace(LoginQueue *queue);
 
 extern int64_t loginqueue_count(const LoginQueue *queue);
 
-#endif							/* AUTHN_AUTHENTICATOR_LOGINQUEUE_H */
+#endif /* AUTHN_AUTHENTICATOR_LOGINQUEUE_H */

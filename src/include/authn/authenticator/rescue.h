@@ -1,7 +1,7 @@
 /*
  * rescue.h
- *	  Carries out the request that `clav_ctl rescue` has left in the data
- *	  directory.
+ *    Carries out the request that `clav_ctl rescue` has left in the data
+ *    directory.
  */
 #ifndef AUTHN_AUTHENTICATOR_RESCUE_H
 #define AUTHN_AUTHENTICATOR_RESCUE_H
@@ -23,4 +23,4 @@ extern void rescue_begin(void);
  */
 extern int64_t rescue_work(void);
 
-#endif							/* AUTHN_AUTHENTICATOR_RESCUE_H */
+#endif /* AUTHN_AUTHENTICATOR_RESCUE_H */

@@ -1,6 +1,6 @@
 /*
  * hba.h
- *	  HBA rules: which user may connect from where, and by which method.
+ *    HBA rules: which user may connect from where, and by which method.
  *
  * The rules are those of claviger_hba.conf, as in PostgreSQL's pg_hba.conf.
  * The first rule that fits connection, user and address decides.  Rules with a
@@ -27,14 +27,11 @@
 
 typedef enum HbaMethod
 {
-	HBA_TRUST,					/* any password; without one, the rule's one
-								 * user */
-	HBA_CERT,					/* the client's certificate */
-	HBA_PASSWORD,				/* the password that is stored in the server,
-								 * then a token */
-	HBA_TOKEN,					/* a token of the server, but no login */
-	HBA_PEER,					/* the operating system's user behind a Unix
-								 * socket */
+	HBA_TRUST,	  /* any password; without one, the rule's one user */
+	HBA_CERT,	  /* the client's certificate */
+	HBA_PASSWORD, /* the password that is stored in the server, then a token */
+	HBA_TOKEN,	  /* a token of the server, but no login */
+	HBA_PEER,	  /* the operating system's user behind a Unix socket */
 	HBA_REJECT,
 	HBA_MODULE
 } HbaMethod;
@@ -42,25 +39,24 @@ typedef enum HbaMethod
 /* Where a connection comes from. */
 typedef struct HbaOrigin
 {
-	bool		is_local;		/* a Unix socket */
-	bool		is_console;		/* a listener of listen_console */
-	bool		is_tls;
-	bool		is_plain;		/* neither: the listener takes both, and the
-								 * client has not begun; then only the type host
-								 * fits */
-	uint8_t		address[16];	/* IPv6; IPv4 as ::ffff:a.b.c.d */
+	bool is_local;	 /* a Unix socket */
+	bool is_console; /* a listener of listen_console */
+	bool is_tls;
+	bool is_plain; /* neither: the listener takes both, and the client has not
+					  begun; then only the type host fits */
+	uint8_t address[16]; /* IPv6; IPv4 as ::ffff:a.b.c.d */
 } HbaOrigin;
 
 typedef struct HbaRule
 {
-	int			line;
-	int			method_column;
-	Bytes		text;			/* as in the file */
-	HbaMethod	method;
-	const char *module;			/* MODULE */
-	Bytes		settings;		/* MODULE: its options, module_setting_add() */
-	const char *map;			/* CERT, PEER: in claviger_ident.conf; NULL:
-								 * names are equal */
+	int line;
+	int method_column;
+	Bytes text; /* as in the file */
+	HbaMethod method;
+	const char *module; /* MODULE */
+	Bytes settings;		/* MODULE: its options, module_setting_add() */
+	const char
+		*map; /* CERT, PEER: in claviger_ident.conf; NULL: names are equal */
 } HbaRule;
 
 typedef struct Hba Hba;
@@ -76,22 +72,23 @@ extern Hba *hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 typedef struct HbaModule
 {
 	const char *module;
-	Bytes		settings;		/* module_setting_add() */
+	Bytes settings; /* module_setting_add() */
 } HbaModule;
 
 /*
  * Parse the setting `modules`: "NAME OPTION=VALUE ...; NAME ...".  The list is
  * in mcx.  Returns false with a line in error.
  */
-extern bool hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
-							  uint32_t *n, char *error, size_t error_size);
+extern bool hba_parse_modules(const char *text, MemContext *mcx,
+							  HbaModule **list, uint32_t *n, char *error,
+							  size_t error_size);
 
 /* The user whom a rule must fit. */
 typedef struct HbaUser
 {
-	Bytes		name;
-	bool		(*has_role) (const struct HbaUser *user, Bytes role);
-	const void *arg;			/* for has_role */
+	Bytes name;
+	bool (*has_role)(const struct HbaUser *user, Bytes role);
+	const void *arg; /* for has_role */
 } HbaUser;
 
 /*
@@ -127,7 +124,8 @@ extern Bytes hba_only_user(const HbaRule *rule);
  * the operating system are themselves.  Returns false if a regular expression
  * reaches a limit; then the caller must give the connection no user.
  */
-extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system, Buf *users);
+extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system,
+					Buf *users);
 
 extern const char *hba_method_name(const HbaRule *rule);
 
@@ -137,4 +135,4 @@ extern const char *hba_method_name(const HbaRule *rule);
 extern bool hba_parse_address(const char *text, uint8_t address[16]);
 extern bool hba_address_is_ipv4(const uint8_t address[16]);
 
-#endif							/* AUTHN_HBA_HBA_H */
+#endif /* AUTHN_HBA_HBA_H */

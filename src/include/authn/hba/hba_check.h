@@ -1,9 +1,9 @@
 /*
  * hba_check.h
- *	  The HBA rules in force, and what they permit.
+ *    The HBA rules in force, and what they permit.
  *
- *	files --postmaster--> hba_install() --fork--> backends, authenticator
- *	                  \-- PUBLISHED_HBA --at a reload--> hba_install()
+ *  files --postmaster--> hba_install() --fork--> backends, authenticator
+ *                    \-- PUBLISHED_HBA --at a reload--> hba_install()
  *
  * Without claviger_hba.conf there are no rules, and the server behaves like
  * etcd: the CN of a certificate counts if client_cert_auth is on, and everybody
@@ -23,8 +23,8 @@
  * Make the text that hba_install() reads.  has_rules: claviger_hba.conf exists.
  * modules: the setting of this name.
  */
-extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps, Bytes modules,
-						 Buf *out);
+extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps,
+							 Bytes modules, Buf *out);
 
 /*
  * Put rules into force in this process.  On a mistake returns false with a line
@@ -57,8 +57,10 @@ extern const HbaModule *hba_hook_module(uint32_t i);
  * The first rule behind `after` for this identity and origin; see hba_find().
  * The roles are those of a module identity, or of the stored user.
  */
-extern const HbaRule *hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
-								 const Identity *identity, const HbaRule *after);
+extern const HbaRule *hba_find_for_identity(const StoreVersion *v,
+											const HbaOrigin *origin,
+											const Identity *identity,
+											const HbaRule *after);
 
 /*
  * May the module of this rule let this user in?  No earlier rule may decide
@@ -66,13 +68,14 @@ extern const HbaRule *hba_find_for_identity(const StoreVersion *v, const HbaOrig
  * and has returned "not mine".  The modules that were called are those of the
  * rules that fit the user `shown`; NULL: all, because a token shows no name.
  */
-extern bool hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
-							   const Identity *identity, const Identity *shown,
-							   const HbaRule *rule);
+extern bool hba_permits_module_user(const StoreVersion *v,
+									const HbaOrigin *origin,
+									const Identity *identity,
+									const Identity *shown, const HbaRule *rule);
 
 /* May a client with this origin use a token of this user? */
 extern bool hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
-							   const Identity *identity);
+							  const Identity *identity);
 
 /*
  * The user of a connection that shows no token: the user whom its certificate,
@@ -81,7 +84,7 @@ extern bool hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
  * `user`; nothing: there is none.
  */
 extern void hba_connection_user(const StoreVersion *v, const HbaOrigin *origin,
-								  Bytes names, Buf *user);
+								Bytes names, Buf *user);
 
 /* Does any rule have this method? */
 extern bool hba_uses_method(HbaMethod method);
@@ -89,4 +92,4 @@ extern bool hba_uses_method(HbaMethod method);
 /* Can a change of roles change which rule decides? */
 extern bool hba_uses_roles(void);
 
-#endif							/* AUTHN_HBA_HBA_CHECK_H */
+#endif /* AUTHN_HBA_HBA_CHECK_H */

@@ -1,6 +1,6 @@
 /*
  * token_jwt.h
- *	  The token provider "jwt": signed tokens that carry the name of their user.
+ *    The token provider "jwt": signed tokens that carry the name of their user.
  *
  * Signing and verifying do no I/O; token_jwt_open() and token_jwt_reload() read
  * the key files.  A verified token proves that a key holder wrote its claims.
@@ -28,10 +28,10 @@ typedef struct JwtProvider JwtProvider;
 
 typedef struct JwtClaims
 {
-	uint64_t	revision;		/* the one given to token_jwt_sign() */
-	int64_t		expires_s;		/* INT64_MAX: never */
-	uint32_t	user_len;		/* 1 to AUTH_MAX_NAME_BYTES */
-	char		user[AUTH_MAX_NAME_BYTES];	/* UTF-8 without a zero byte */
+	uint64_t revision;				/* the one given to token_jwt_sign() */
+	int64_t expires_s;				/* INT64_MAX: never */
+	uint32_t user_len;				/* 1 to AUTH_MAX_NAME_BYTES */
+	char user[AUTH_MAX_NAME_BYTES]; /* UTF-8 without a zero byte */
 } JwtClaims;
 
 /*
@@ -42,7 +42,7 @@ typedef struct JwtClaims
  * the file and the reason.  Otherwise text holds a warning, or is empty.
  */
 extern JwtProvider *token_jwt_open(const char *setting, char *text,
-								 size_t text_size);
+								   size_t text_size);
 extern void token_jwt_close(JwtProvider *provider);
 
 /*
@@ -50,7 +50,7 @@ extern void token_jwt_close(JwtProvider *provider);
  * reason in error, and the keys stay as they were.
  */
 extern bool token_jwt_reload(JwtProvider *provider, char *error,
-						   size_t error_size);
+							 size_t error_size);
 
 /* False without a private key: then no user can log in with a password. */
 extern bool token_jwt_can_sign(const JwtProvider *provider);
@@ -61,8 +61,8 @@ extern bool token_jwt_can_sign(const JwtProvider *provider);
  * *why to a text that is never freed.
  */
 extern bool token_jwt_sign(const JwtProvider *provider, Bytes user,
-						 uint64_t revision, int64_t now_s, Buf *token,
-						 const char **why);
+						   uint64_t revision, int64_t now_s, Buf *token,
+						   const char **why);
 
 /*
  * Check a token that a client sent.  On failure returns false, and points *why
@@ -70,6 +70,7 @@ extern bool token_jwt_sign(const JwtProvider *provider, Bytes user,
  * only that the token is invalid.
  */
 extern bool token_jwt_verify(const JwtProvider *provider, Bytes token,
-						   int64_t now_s, JwtClaims *claims, const char **why);
+							 int64_t now_s, JwtClaims *claims,
+							 const char **why);
 
-#endif							/* AUTHN_JWT_TOKEN_JWT_H */
+#endif /* AUTHN_JWT_TOKEN_JWT_H */

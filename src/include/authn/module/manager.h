@@ -1,8 +1,8 @@
 /*
  * manager.h
- *	  The processes in which modules run, below the authenticator.
+ *    The processes in which modules run, below the authenticator.
  *
- *	module_send() --> module's queue --> idle process --> ModuleResponseFn
+ *  module_send() --> module's queue --> idle process --> ModuleResponseFn
  *
  * A ModuleUse is a module with its settings.  It has one process at least, and
  * starts further ones while requests wait, up to module_processes.  A process
@@ -28,7 +28,7 @@ typedef struct ModuleUse ModuleUse;
  * is CLAV_UNAVAILABLE if the process died or took too long, if too many
  * requests wait, or if the client of a waiting request has gone.
  */
-typedef void (*ModuleResponseFn) (void *arg, const ModuleReport *response);
+typedef void (*ModuleResponseFn)(void *arg, const ModuleReport *response);
 
 /*
  * Between these two calls, module_use() names all modules that are needed from
@@ -45,7 +45,7 @@ extern ModuleUse *module_use(const char *module, Bytes settings);
 extern bool module_is_needed(const ModuleUse *use);
 
 /* Called when the module wants all tokens to be checked again. */
-extern void module_on_recheck(void (*recheck) (ModuleUse *use));
+extern void module_on_recheck(void (*recheck)(ModuleUse *use));
 
 /* Copies the request.  May call done before it returns. */
 extern void module_send(ModuleUse *use, const ModuleRequest *request,
@@ -57,7 +57,8 @@ extern void module_send(ModuleUse *use, const ModuleRequest *request,
  * *client, whose origin and user must stay valid until done is called.
  */
 extern void module_send_for(const LoginQueueEntry *client, ModuleUse *use,
-							const ModuleRequest *request, ModuleResponseFn done, void *arg);
+							const ModuleRequest *request, ModuleResponseFn done,
+							void *arg);
 
 /*
  * In how many ms the module would respond to module_send_for() at the request's
@@ -74,7 +75,7 @@ extern bool module_has_function(const ModuleUse *use, ModuleCall call);
  * A descriptor that can be read when module_work() has something to do; -1: no
  * module.
  */
-extern int	module_fd(void);
+extern int module_fd(void);
 
 /* Receive responses, and handle timeouts. */
 extern void module_work(void);
@@ -88,10 +89,10 @@ extern int64_t module_sleep_ms(void);
  * for the setting `modules`.  Returns its functions, as bits MODULE_HAS(call);
  * 0 with its complaint in error.
  */
-extern uint64_t module_try(const char *module, Bytes settings, bool is_method, char *error,
-							size_t error_size);
+extern uint64_t module_try(const char *module, Bytes settings, bool is_method,
+						   char *error, size_t error_size);
 
 /* Postmaster, at its start: find clav_module beside the running program. */
 extern void module_find_program(void);
 
-#endif							/* AUTHN_MODULE_MANAGER_H */
+#endif /* AUTHN_MODULE_MANAGER_H */

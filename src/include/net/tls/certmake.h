@@ -1,6 +1,6 @@
 /*
  * certmake.h
- *	  Keys and certificates made here: for clav_ctl init --tls and auto_tls.
+ *    Keys and certificates made here: for clav_ctl init --tls and auto_tls.
  */
 #ifndef NET_TLS_CERTMAKE_H
 #define NET_TLS_CERTMAKE_H
@@ -14,9 +14,9 @@ struct evp_pkey_st;
 typedef struct CertRequest
 {
 	const char *common_name;
-	const char *alternative_names;	/* of certmake_alternative_names(); NULL */
-	const char *usage;			/* extended key usage; NULL: a CA */
-	long		days;
+	const char *alternative_names; /* of certmake_alternative_names(); NULL */
+	const char *usage;			   /* extended key usage; NULL: a CA */
+	long days;
 } CertRequest;
 
 /*
@@ -42,4 +42,4 @@ extern bool certmake_write(const char *path, struct x509_st *cert,
 extern bool certmake_alternative_names(const char *hosts, char *text,
 									   size_t size);
 
-#endif							/* NET_TLS_CERTMAKE_H */
+#endif /* NET_TLS_CERTMAKE_H */

@@ -1,6 +1,6 @@
 /*
  * expiry.h
- *	  Until when the certificates and revocation lists in force are valid.
+ *    Until when the certificates and revocation lists in force are valid.
  *
  * The postmaster fills a CertExpiry when it loads the files.  It logs warnings
  * from it, and publishes it in shared memory for /metrics.
@@ -19,19 +19,19 @@
 
 typedef struct ValidityDate
 {
-	char		setting[24];	/* the setting that names the file */
-	char		subject[128];	/* RFC 2253, cut; of a list: its CA */
-	char		serial[44];		/* hexadecimal; of a list: empty */
-	bool		is_list;
-	bool		is_early;		/* the log has a warning: not valid yet */
-	uint8_t		warned;			/* how many limits the log has warned of */
-	int64_t		from_s;			/* since 1970 */
-	int64_t		until_s;
+	char setting[24];  /* the setting that names the file */
+	char subject[128]; /* RFC 2253, cut; of a list: its CA */
+	char serial[44];   /* hexadecimal; of a list: empty */
+	bool is_list;
+	bool is_early;	/* the log has a warning: not valid yet */
+	uint8_t warned; /* how many limits the log has warned of */
+	int64_t from_s; /* since 1970 */
+	int64_t until_s;
 } ValidityDate;
 
 typedef struct CertExpiry
 {
-	uint32_t	n;
+	uint32_t n;
 	ValidityDate dates[VALIDITY_MAX];
 } CertExpiry;
 
@@ -57,4 +57,4 @@ extern void expiry_read(CertExpiry *validity);
 extern size_t expiry_shmem_size(const ControlSizes *sizes);
 extern void expiry_shmem_init(void *memory, const ControlSizes *sizes);
 
-#endif							/* NET_TLS_EXPIRY_H */
+#endif /* NET_TLS_EXPIRY_H */

@@ -1,13 +1,13 @@
 /*
  * keystore.h
- *	  Private keys on their way from key_file to the signer.
+ *    Private keys on their way from key_file to the signer.
  *
- *	key_file --> loader --> memfd --> signer
+ *  key_file --> loader --> memfd --> signer
  *
  * The loader is a child of the postmaster that checks the key and ends.  The
- * postmaster holds the memfd but never reads it, so the key is not in its memory,
- * which backends inherit.  A signer that is started again finds the keys in force
- * there, whatever has become of the files.
+ * postmaster holds the memfd but never reads it, so the key is not in its
+ * memory, which backends inherit.  A signer that is started again finds the
+ * keys in force there, whatever has become of the files.
  */
 #ifndef NET_TLS_KEYSTORE_H
 #define NET_TLS_KEYSTORE_H
@@ -24,7 +24,7 @@
 #define KEYSTORE_SLOTS 4
 
 /* A descriptor, or -1 with errno set. */
-extern int	keystore_create(void);
+extern int keystore_create(void);
 
 /* Replaces the key in a slot.  False with errno set. */
 extern bool keystore_put(int fd, uint32_t slot,
@@ -35,4 +35,4 @@ extern bool keystore_put(int fd, uint32_t slot,
 extern struct evp_pkey_st *keystore_get(int fd,
 										const uint8_t id[SIGNING_ID_BYTES]);
 
-#endif							/* NET_TLS_KEYSTORE_H */
+#endif /* NET_TLS_KEYSTORE_H */

@@ -1,6 +1,6 @@
 /*
  * provider.h
- *	  A private key for OpenSSL that another process holds.
+ *    A private key for OpenSSL that another process holds.
  *
  * libssl takes it like any private key and gets its signatures from it.  It has
  * only the public key and passes each signature on to the function set here.
@@ -20,8 +20,8 @@ struct x509_st;
  * Returns the length of the signature, or 0 if there is none.  Called within a
  * handshake, which waits for it.
  */
-typedef size_t (*RemoteKeySignFn) (const SigningRequest *request,
-								   uint8_t *signature, size_t size);
+typedef size_t (*RemoteKeySignFn)(const SigningRequest *request,
+								  uint8_t *signature, size_t size);
 
 /* For this process; without a function there are no signatures. */
 extern void provider_set_signer(RemoteKeySignFn sign);
@@ -32,4 +32,4 @@ extern void provider_set_signer(RemoteKeySignFn sign);
  */
 extern struct evp_pkey_st *provider_create(const struct x509_st *cert);
 
-#endif							/* NET_TLS_PROVIDER_H */
+#endif /* NET_TLS_PROVIDER_H */

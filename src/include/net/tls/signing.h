@@ -1,19 +1,19 @@
 /*
  * signing.h
- *	  The request that a backend sends to the signer in a TLS handshake.
+ *    The request that a backend sends to the signer in a TLS handshake.
  *
- *	key id (32) | digest (1) | padding (1) | message
+ *  key id (32) | digest (1) | padding (1) | message
  *
  * The message is what the server signs in a handshake, and nothing else passes
  * signing_decode():
  *
- *	TLS 1.3		64 blanks | "TLS 1.3, server CertificateVerify" | 0 | hash
- *				(RFC 8446, 4.4.3)
- *	TLS 1.2		client random (32) | server random (32) | ServerECDHParams
- *				(RFC 8422, 5.4)
+ *  TLS 1.3     64 blanks | "TLS 1.3, server CertificateVerify" | 0 | hash
+ *              (RFC 8446, 4.4.3)
+ *  TLS 1.2     client random (32) | server random (32) | ServerECDHParams
+ *              (RFC 8422, 5.4)
  *
- * So a backend that an attacker has taken over gets no signature that would be of
- * use elsewhere: on a certificate, a request for one, or a token.
+ * So a backend that an attacker has taken over gets no signature that would be
+ * of use elsewhere: on a certificate, a request for one, or a token.
  */
 #ifndef NET_TLS_SIGNING_H
 #define NET_TLS_SIGNING_H
@@ -35,7 +35,7 @@ struct x509_st;
 
 typedef enum SigningDigest
 {
-	SIGNING_NO_DIGEST,			/* Ed25519 and Ed448 hash themselves */
+	SIGNING_NO_DIGEST, /* Ed25519 and Ed448 hash themselves */
 	SIGNING_SHA224,
 	SIGNING_SHA256,
 	SIGNING_SHA384,
@@ -45,18 +45,18 @@ typedef enum SigningDigest
 
 typedef enum SigningPadding
 {
-	SIGNING_NO_PADDING,			/* no RSA key */
+	SIGNING_NO_PADDING, /* no RSA key */
 	SIGNING_PKCS1,
-	SIGNING_PSS,				/* the salt is as long as the digest */
+	SIGNING_PSS, /* the salt is as long as the digest */
 	SIGNING_PADDINGS
 } SigningPadding;
 
 typedef struct SigningRequest
 {
-	uint8_t		key_id[SIGNING_ID_BYTES];
+	uint8_t key_id[SIGNING_ID_BYTES];
 	SigningDigest digest;
 	SigningPadding padding;
-	Bytes		message;		/* borrowed */
+	Bytes message; /* borrowed */
 } SigningRequest;
 
 /* The id of a certificate's key pair.  False if OpenSSL fails. */
@@ -79,7 +79,7 @@ extern bool signing_decode(Bytes bytes, SigningRequest *request);
  * digest and padding or the signature needs more than size bytes.
  */
 extern size_t signing_sign(struct evp_pkey_st *key,
-						   const SigningRequest *request,
-						   uint8_t *signature, size_t size);
+						   const SigningRequest *request, uint8_t *signature,
+						   size_t size);
 
-#endif							/* NET_TLS_SIGNING_H */
+#endif /* NET_TLS_SIGNING_H */

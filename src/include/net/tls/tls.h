@@ -1,6 +1,6 @@
 /*
  * tls.h
- *	  The TLS settings of a port as one checked context.
+ *    The TLS settings of a port as one checked context.
  *
  * The postmaster makes the context at start and on reload, before it forks the
  * backends that use it.  So a backend reads no files.  The context contains no
@@ -46,21 +46,21 @@ typedef struct TlsSettingNames
 
 typedef struct TlsOptions
 {
-	TlsRole		role;
-	const TlsSettingNames *names;	/* NULL: those of the client port */
+	TlsRole role;
+	const TlsSettingNames *names; /* NULL: those of the client port */
 	const char *cert_file;
 	const char *key_file;
 	const char *trusted_ca_file;
 	const char *crl_file;
-	bool		client_cert_auth;
-	const char *allowed_hostnames;	/* commas; one must match a SAN */
-	const char *cipher_suites;	/* commas; IANA or OpenSSL names */
+	bool client_cert_auth;
+	const char *allowed_hostnames; /* commas; one must match a SAN */
+	const char *cipher_suites;	   /* commas; IANA or OpenSSL names */
 	const char *min_version;
 	const char *max_version;
 
 	/* for peers only: tls_context_trust() leaves these out */
-	const char *allowed_common_names;	/* commas; one must be the CN */
-	bool		needs_server_usage; /* even of the side that dials */
+	const char *allowed_common_names; /* commas; one must be the CN */
+	bool needs_server_usage;		  /* even of the side that dials */
 } TlsOptions;
 
 /*
@@ -86,15 +86,16 @@ extern struct evp_pkey_st *tls_load_key(const TlsContext *tls,
 extern CertExpiry *tls_context_validity(TlsContext *tls);
 /*
  * The context's criteria for a client's certificate:
- * client_cert_auth, the allowed names, the trusted CAs and the revocation lists.
- * Valid as long as the context.
+ * client_cert_auth, the allowed names, the trusted CAs and the revocation
+ * lists. Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
 /*
  * A context for conn_is_still_good() alone, from such a text.  Opens no file.
  * NULL and a line in error when the text is not valid.
  */
-extern TlsContext *tls_trust_create(Bytes trust, char *error, size_t error_size);
+extern TlsContext *tls_trust_create(Bytes trust, char *error,
+									size_t error_size);
 /*
  * Do two files of CAs have a key in common, or has a CA of one issued a CA of
  * the other?  False if a file cannot be read.
@@ -132,9 +133,10 @@ extern void tls_session_names(const struct ssl_st *ssl, Buf *names);
  * For connections that exist during a reload: would the new settings accept
  * the client's certificate, and treat its name in the same way?
  */
-extern bool tls_session_is_still_good(TlsContext *now, const struct ssl_st *ssl);
+extern bool tls_session_is_still_good(TlsContext *now,
+									  const struct ssl_st *ssl);
 
 /* the reason of the last failure as one line; empties OpenSSL's error queue */
 extern void tls_error_text(char *text, size_t size);
 
-#endif							/* NET_TLS_TLS_H */
+#endif /* NET_TLS_TLS_H */

@@ -1,6 +1,6 @@
 /*
  * admission.h
- *	  Accepts connections, and decides which of them get a process.
+ *    Accepts connections, and decides which of them get a process.
  */
 #ifndef POSTMASTER_ADMISSION_ADMISSION_H
 #define POSTMASTER_ADMISSION_ADMISSION_H
@@ -11,7 +11,8 @@
 #include "net/listen.h"
 
 /*
- * max_connections, or fewer if the hard limit on open files is too low; at least
+ * max_connections, or fewer if the hard limit on open files is too low; at
+ * least
  * 1.  It depends only on settings, so it is known before any listener is open.
  */
 extern uint32_t admission_max_connections(void);
@@ -30,18 +31,19 @@ extern uint32_t admission_count_slots(const Listener *listeners, int n);
  * TLS are found changed before a fork.
  */
 extern void admission_init(const Listener *listeners, int n,
-					  void (*on_new_certificates) (void));
+						   void (*on_new_certificates)(void));
 
 /*
- * While the server takes connections, call admission_work() when admission_fd() is readable,
- * a child has ended, or admission_next_ms() milliseconds have passed (-1: no limit).
- * Without serves_clients, only connections for metrics get a process.
+ * While the server takes connections, call admission_work() when admission_fd()
+ * is readable, a child has ended, or admission_next_ms() milliseconds have
+ * passed (-1: no limit). Without serves_clients, only connections for metrics
+ * get a process.
  */
-extern int	admission_fd(void);
+extern int admission_fd(void);
 extern int64_t admission_next_ms(void);
 extern void admission_work(bool serves_clients);
 
 /* the backend of this slot has ended */
 extern void admission_on_exit(int slot);
 
-#endif							/* POSTMASTER_ADMISSION_ADMISSION_H */
+#endif /* POSTMASTER_ADMISSION_ADMISSION_H */

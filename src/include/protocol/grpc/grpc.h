@@ -1,6 +1,6 @@
 /*
  * grpc.h
- *	  The gRPC protocol: HTTP/2 on one connection.
+ *    The gRPC protocol: HTTP/2 on one connection.
  *
  * A session takes and gives bytes; the backend's loop moves them from and to
  * the socket.  So tests can run a session from memory.
@@ -21,18 +21,18 @@ typedef struct GrpcSession GrpcSession;
 
 typedef struct GrpcOptions
 {
-	Bytes		common_name;	/* of the verified certificate */
+	Bytes common_name; /* of the verified certificate */
 	/* not ERR_NONE: answer every request with this (too many connections) */
-	ErrCode		refuse_with;
+	ErrCode refuse_with;
 	/* answers requests that are no gRPC calls; NULL: they are refused */
 	const HttpHandlerOps *http;
-	bool		is_without_calls;	/* no gRPC service here: Unimplemented */
+	bool is_without_calls; /* no gRPC service here: Unimplemented */
 	/* true while the client has no identity, and gets little memory; or NULL */
-	bool		(*is_unauthenticated) (void);
+	bool (*is_unauthenticated)(void);
 	/* for the handler only */
-	bool		is_tls;
-	bool		has_certificate;
-	bool		is_loopback;
+	bool is_tls;
+	bool has_certificate;
+	bool is_loopback;
 } GrpcOptions;
 
 /* mcx is for the requests: a cancelled one may live longer than the session */
@@ -65,4 +65,4 @@ extern bool grpc_session_has_succeeded(const GrpcSession *session);
 
 extern uint32_t grpc_session_streams(const GrpcSession *session);
 
-#endif							/* PROTOCOL_GRPC_GRPC_H */
+#endif /* PROTOCOL_GRPC_GRPC_H */

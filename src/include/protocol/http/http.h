@@ -1,6 +1,6 @@
 /*
  * http.h
- *	  The HTTP/1.1 protocol: one connection, one request after the other.
+ *    The HTTP/1.1 protocol: one connection, one request after the other.
  *
  * A session takes and gives bytes; the backend's loop moves them from and to
  * the socket, as for protocol/grpc/grpc.h.
@@ -56,4 +56,4 @@ extern bool http_session_has_succeeded(const HttpSession *session);
 /* requests that run: 0 or 1 */
 extern uint32_t http_session_streams(const HttpSession *session);
 
-#endif							/* PROTOCOL_HTTP_HTTP_H */
+#endif /* PROTOCOL_HTTP_HTTP_H */

@@ -1,6 +1,6 @@
 /*
  * route.h
- *	  The handler for all HTTP requests that are not gRPC calls.
+ *    The handler for all HTTP requests that are not gRPC calls.
  */
 #ifndef PROTOCOL_HTTP_ROUTE_H
 #define PROTOCOL_HTTP_ROUTE_H
@@ -12,4 +12,4 @@
  */
 extern const HttpHandlerOps gateway_handler;
 
-#endif							/* PROTOCOL_HTTP_ROUTE_H */
+#endif /* PROTOCOL_HTTP_ROUTE_H */

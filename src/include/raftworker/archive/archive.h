@@ -1,6 +1,7 @@
 /*
  * archive.h
- *	  The files of an archive: their bytes, their names, and reading many of them.
+ *    The files of an archive: their bytes, their names, and reading many of
+ *    them.
  *
  * An archive has the entries that a member has applied, each with its time and
  * outcome (doc/design/recovery.md).  raftworker/archive/archiver.h writes it.
@@ -20,25 +21,26 @@
 /* the spool in a data directory */
 #define SPOOL_DIR "archive"
 #define SPOOL_STATE_FILE "timeline"
-#define SPOOL_STATE_HINT "Remove the file to begin a new timeline, then take a snapshot."
+#define SPOOL_STATE_HINT \
+	"Remove the file to begin a new timeline, then take a snapshot."
 
 /* ---- format.c: no I/O ---- */
 
 typedef struct ArchiveHeader
 {
-	uint64_t	timeline;		/* random; names the life of one data directory */
-	uint64_t	cluster_id;
-	uint64_t	member_id;
-	uint64_t	first_index;
+	uint64_t timeline; /* random; names the life of one data directory */
+	uint64_t cluster_id;
+	uint64_t member_id;
+	uint64_t first_index;
 } ArchiveHeader;
 
 typedef struct ArchiveRecord
 {
-	LogEntry	entry;
-	int64_t		time_ms;		/* since 1970, when the member applied the entry */
-	bool		is_refused;		/* by apply, so the entry changed nothing */
-	int64_t		revision;		/* after the entry */
-	uint64_t	auth_revision;	/* after the entry */
+	LogEntry entry;
+	int64_t time_ms;		/* since 1970, when the member applied the entry */
+	bool is_refused;		/* by apply, so the entry changed nothing */
+	int64_t revision;		/* after the entry */
+	uint64_t auth_revision; /* after the entry */
 } ArchiveRecord;
 
 /* of a file, and of the log entries in it */
@@ -46,27 +48,30 @@ typedef struct ArchiveRecord
 
 typedef struct ArchiveReader
 {
-	uint32_t	format;			/* also set if it is refused; 0: unreadable */
+	uint32_t format; /* also set if it is refused; 0: unreadable */
 	ArchiveHeader header;
-	uint64_t	next_index;
-	Cursor		rest;			/* the bytes behind the last valid record */
+	uint64_t next_index;
+	Cursor rest; /* the bytes behind the last valid record */
 } ArchiveReader;
 
 typedef struct ArchiveName
 {
-	uint64_t	timeline;
-	uint64_t	first_index;
-	uint64_t	last_index;		/* 0: a partial file, whose end is not known */
-	uint32_t	tag;			/* random, so that no file replaces another */
+	uint64_t timeline;
+	uint64_t first_index;
+	uint64_t last_index; /* 0: a partial file, whose end is not known */
+	uint32_t tag;		 /* random, so that no file replaces another */
 } ArchiveName;
 
 extern void archive_put_header(const ArchiveHeader *header, Buf *out);
-extern void archive_put_record(uint64_t timeline, const ArchiveRecord *record, Buf *out);
+extern void archive_put_record(uint64_t timeline, const ArchiveRecord *record,
+							   Buf *out);
 extern bool archive_reader_open(ArchiveReader *reader, Bytes file);
 extern bool archive_reader_next(ArchiveReader *reader, ArchiveRecord *record);
-extern bool archive_records_agree(const ArchiveRecord *a, const ArchiveRecord *b);
+extern bool archive_records_agree(const ArchiveRecord *a,
+								  const ArchiveRecord *b);
 
-extern void archive_format_name(const ArchiveName *name, char text[ARCHIVE_NAME_BYTES]);
+extern void archive_format_name(const ArchiveName *name,
+								char text[ARCHIVE_NAME_BYTES]);
 extern bool archive_parse_name(const char *text, ArchiveName *name);
 extern bool archive_parse_timeline(const char *text, uint64_t *timeline);
 
@@ -75,30 +80,31 @@ extern bool archive_parse_timeline(const char *text, uint64_t *timeline);
 typedef struct ArchiveFile
 {
 	ArchiveName name;
-	char	   *path;
+	char *path;
 } ArchiveFile;
 
 /* All zeros at first. */
 typedef struct ArchiveList
 {
-	ArchiveFile *files;			/* by first index */
-	uint32_t	n;
-	uint32_t	cap;
+	ArchiveFile *files; /* by first index */
+	uint32_t n;
+	uint32_t cap;
 } ArchiveList;
 
 typedef struct SpoolState
 {
-	uint64_t	timeline;
-	uint64_t	archived_index;
-	int64_t		gap_ms;			/* since 1970; 0: no gap so far */
+	uint64_t timeline;
+	uint64_t archived_index;
+	int64_t gap_ms; /* since 1970; 0: no gap so far */
 } SpoolState;
 
-extern int	archive_list_add(ArchiveList *list, const char *dir);
+extern int archive_list_add(ArchiveList *list, const char *dir);
 extern void archive_list_free(ArchiveList *list);
-extern int	archive_read_file(const char *path, Buf *out);
-extern int	archive_read_state(const char *path, SpoolState *state);
-extern int	archive_write_file(const char *dir, const char *name, Bytes contents);
-extern int	archive_write_all(int fd, Bytes bytes);
+extern int archive_read_file(const char *path, Buf *out);
+extern int archive_read_state(const char *path, SpoolState *state);
+extern int archive_write_file(const char *dir, const char *name,
+							  Bytes contents);
+extern int archive_write_all(int fd, Bytes bytes);
 
 /* ---- archive_scan.c: for tools ---- */
 
@@ -106,9 +112,9 @@ extern int	archive_write_all(int fd, Bytes bytes);
 
 typedef struct ArchiveChoice
 {
-	uint64_t	timelines[ARCHIVE_MAX_TIMELINES];
-	uint32_t	ntimelines;
-	uint64_t	first_index;	/* earlier entries are left out */
+	uint64_t timelines[ARCHIVE_MAX_TIMELINES];
+	uint32_t ntimelines;
+	uint64_t first_index; /* earlier entries are left out */
 } ArchiveChoice;
 
 typedef struct ArchiveScan ArchiveScan;
@@ -116,8 +122,10 @@ typedef struct ArchiveScan ArchiveScan;
 extern bool archive_choice_add(ArchiveChoice *choice, uint64_t timeline);
 extern bool archive_choice_has(const ArchiveChoice *choice, uint64_t timeline);
 
-extern ArchiveScan *archive_scan_begin(const ArchiveList *list, const ArchiveChoice *choice);
-extern bool archive_scan_next(ArchiveScan *scan, ArchiveRecord *record, ArchiveHeader *source);
+extern ArchiveScan *archive_scan_begin(const ArchiveList *list,
+									   const ArchiveChoice *choice);
+extern bool archive_scan_next(ArchiveScan *scan, ArchiveRecord *record,
+							  ArchiveHeader *source);
 extern uint64_t archive_scan_end(ArchiveScan *scan);
 
-#endif							/* RAFTWORKER_ARCHIVE_ARCHIVE_H */
+#endif /* RAFTWORKER_ARCHIVE_ARCHIVE_H */

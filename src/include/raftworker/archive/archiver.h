@@ -1,6 +1,6 @@
 /*
  * archiver.h
- *	  Archives the entries that the raft worker applies.
+ *    Archives the entries that the raft worker applies.
  *
  * Without the setting archive_directory, these functions return at once.
  */
@@ -25,4 +25,4 @@ extern void spool_end_batch(void);
 /* Thread: persist.  PersistOptions.before_write. */
 extern void spool_sync(void);
 
-#endif							/* RAFTWORKER_ARCHIVE_ARCHIVER_H */
+#endif /* RAFTWORKER_ARCHIVE_ARCHIVER_H */

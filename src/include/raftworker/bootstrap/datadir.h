@@ -1,18 +1,18 @@
 /*
  * datadir.h
- *	  Names in the data directory, and durable changes of them.
+ *    Names in the data directory, and durable changes of them.
  *
- *	<data>/claviger.version    the marker: format and program; written last
- *	<data>/claviger.lock       locked by the running server, holds its pid
- *	<data>/claviger.init       there while an initialisation runs
- *	<data>/claviger.restore    there while clav_restore fills it
- *	<data>/claviger.force      there while the other members are removed
- *	<data>/tables/             Berkeley DB (storage/bdb)
- *	<data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
- *	<data>/tables.*            a fetched snapshot (snapshot_install.c)
- *	<data>/log/                raft log and vote (raft/log.c, raft/vote.c)
- *	<data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)
- *	<data>/archive/            entries that wait for the archive (archive/)
+ *  <data>/claviger.version    the marker: format and program; written last
+ *  <data>/claviger.lock       locked by the running server, holds its pid
+ *  <data>/claviger.init       there while an initialisation runs
+ *  <data>/claviger.restore    there while clav_restore fills it
+ *  <data>/claviger.force      there while the other members are removed
+ *  <data>/tables/             Berkeley DB (storage/bdb)
+ *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
+ *  <data>/tables.*            a fetched snapshot (snapshot_install.c)
+ *  <data>/log/                raft log and vote (raft/log.c, raft/vote.c)
+ *  <data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)
+ *  <data>/archive/            entries that wait for the archive (archive/)
  */
 #ifndef RAFTWORKER_BOOTSTRAP_DATADIR_H
 #define RAFTWORKER_BOOTSTRAP_DATADIR_H
@@ -28,9 +28,10 @@
 #define ROLLBACK_FILE "rolled-back"
 
 /*
- * Raise DATA_FORMAT when the last release could not read a log entry or a record
- * of this one, or would apply an entry differently.  Raise both versions in
- * raftworker/transport/wire.h and ARCHIVE_FORMAT with it, and add a row to doc/upgrade.md.
+ * Raise DATA_FORMAT when the last release could not read a log entry or a
+ * record of this one, or would apply an entry differently.  Raise both versions
+ * in raftworker/transport/wire.h and ARCHIVE_FORMAT with it, and add a row to
+ * doc/upgrade.md.
  */
 #define DATA_FORMAT 4
 
@@ -39,11 +40,11 @@ extern void datadir_path(char *path, const char *dir, const char *name);
 extern bool datadir_has(const char *dir, const char *name);
 
 /* These sync the directory, and return 0 or an errno. */
-extern int	datadir_touch(const char *dir, const char *name);
-extern int	datadir_rename(const char *dir, const char *from, const char *to);
+extern int datadir_touch(const char *dir, const char *name);
+extern int datadir_rename(const char *dir, const char *from, const char *to);
 /* a file, or an empty directory */
-extern int	datadir_remove(const char *dir, const char *name);
+extern int datadir_remove(const char *dir, const char *name);
 /* remove all files but the one named kept, which may be NULL */
-extern int	datadir_clear(const char *path, const char *kept);
+extern int datadir_clear(const char *path, const char *kept);
 
-#endif							/* RAFTWORKER_BOOTSTRAP_DATADIR_H */
+#endif /* RAFTWORKER_BOOTSTRAP_DATADIR_H */

@@ -1,6 +1,6 @@
 /*
  * snapshot_install.h
- *	  Installs a fetched snapshot: its tables replace the member's own.
+ *    Installs a fetched snapshot: its tables replace the member's own.
  */
 #ifndef RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
 #define RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
@@ -11,9 +11,9 @@
 /* ---- while a snapshot is fetched; results are 0 or an errno ---- */
 
 /* Make an empty directory for new tables; its path has PATH_MAX bytes. */
-extern int	snapshot_install_begin(const char *data_dir, char *dir);
+extern int snapshot_install_begin(const char *data_dir, char *dir);
 /* The files in it are durable: the next start of the worker takes them. */
-extern int	snapshot_install_commit(const char *data_dir);
+extern int snapshot_install_commit(const char *data_dir);
 /* Remove that directory, unless it was committed. */
 extern void snapshot_install_abandon(const char *data_dir);
 
@@ -22,7 +22,8 @@ extern void snapshot_install_abandon(const char *data_dir);
 /* before the tables are opened */
 extern void snapshot_install_tables(const char *data_dir);
 /* after they were loaded, and before log and vote are */
-extern void snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
-						 const PersistMeta *meta);
+extern void snapshot_install_fit_log(const char *data_dir,
+									 const LogOptions *options,
+									 const PersistMeta *meta);
 
-#endif							/* RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H */
+#endif /* RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H */

@@ -1,11 +1,11 @@
 /*
  * corrupt_check.h
- *	  Calls between the parts of the raft worker that check for corruption.
+ *    Calls between the parts of the raft worker that check for corruption.
  *
- *	apply --version--> hashthread.c --round--> corrupt_check.c <--frames--> peers
- *	                                                |
- *	                                                v  this member differs
- *	                                             repair.c
+ *  apply --version--> hashthread.c --round--> corrupt_check.c <--frames--> peers
+ *                                                  |
+ *                                                  v  this member differs
+ *                                               repair.c
  */
 #ifndef RAFTWORKER_CORRUPT_CORRUPT_CHECK_H
 #define RAFTWORKER_CORRUPT_CORRUPT_CHECK_H
@@ -43,4 +43,4 @@ extern void repair_if_marked(void);
 /* Has repair_mark() been called?  Any thread. */
 extern bool repair_is_marked(void);
 
-#endif							/* RAFTWORKER_CORRUPT_CORRUPT_CHECK_H */
+#endif /* RAFTWORKER_CORRUPT_CORRUPT_CHECK_H */

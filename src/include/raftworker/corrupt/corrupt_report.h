@@ -1,6 +1,6 @@
 /*
  * corrupt_report.h
- *	  Log lines that describe a mismatch between members.
+ *    Log lines that describe a mismatch between members.
  */
 #ifndef RAFTWORKER_CORRUPT_CORRUPT_REPORT_H
 #define RAFTWORKER_CORRUPT_CORRUPT_REPORT_H
@@ -9,6 +9,6 @@
 
 /* Log an error for a member that differs or is disputed.  v has the names. */
 extern void corrupt_report_mismatch(const StoreVersion *v, const Round *round,
-							   const RoundMember *member);
+									const RoundMember *member);
 
-#endif							/* RAFTWORKER_CORRUPT_CORRUPT_REPORT_H */
+#endif /* RAFTWORKER_CORRUPT_CORRUPT_REPORT_H */

@@ -1,6 +1,6 @@
 /*
  * digest.h
- *	  A hash of each table of the replicated state, for corruption checks.
+ *    A hash of each table of the replicated state, for corruption checks.
  */
 #ifndef RAFTWORKER_CORRUPT_DIGEST_H
 #define RAFTWORKER_CORRUPT_DIGEST_H
@@ -13,7 +13,8 @@
 /*
  * Raise this number whenever the same state gets another digest: for a new
  * table, or another form or order of records.  Members compare only digests of
- * one definition.  regress/unit/raftworker/corrupt/t_digest.c notices a forgotten change.
+ * one definition.  regress/unit/raftworker/corrupt/t_digest.c notices a
+ * forgotten change.
  */
 #define DIGEST_DEFINITION 1
 
@@ -27,14 +28,14 @@ typedef enum DigestTable
 
 typedef struct Digest
 {
-	uint64_t	hashes[DIGEST_TABLES];
+	uint64_t hashes[DIGEST_TABLES];
 } Digest;
 
 /*
  * Hash a version that the caller holds.  go_on is called about once in a
  * millisecond; if it returns false, the result is false.
  */
-extern bool digest_compute(const StoreVersion *v, bool (*go_on) (void),
+extern bool digest_compute(const StoreVersion *v, bool (*go_on)(void),
 						   Digest *digest);
 
 static inline const char *
@@ -49,4 +50,4 @@ digest_table_name(DigestTable table)
 	return names[table];
 }
 
-#endif							/* RAFTWORKER_CORRUPT_DIGEST_H */
+#endif /* RAFTWORKER_CORRUPT_DIGEST_H */

@@ -1,6 +1,6 @@
 /*
  * digestlist.h
- *	  The tables that members compare: DIGEST_TABLE(symbol, name).
+ *    The tables that members compare: DIGEST_TABLE(symbol, name).
  *
  * The list is part of DIGEST_DEFINITION.  No include guard.
  */

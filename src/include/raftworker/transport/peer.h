@@ -1,6 +1,6 @@
 /*
  * peer.h
- *	  Connections between the members of a cluster.
+ *    Connections between the members of a cluster.
  *
  * Two members have a stream each way, and each dials the one that it writes to.
  * A stream carries frames in order.  When it breaks, the frames that it still
@@ -23,16 +23,19 @@
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
-/* A certificate with the URI claviger-peer://HOST:PORT is for that peer URL only. */
+/*
+ * A certificate with the URI claviger-peer://HOST:PORT is for that peer URL
+ * only.
+ */
 #define PEER_URI_SCHEME "claviger-peer"
 
 /* these numbers are sent on the wire */
 typedef enum PeerFrameKind
 {
-	PEER_FRAME_RAFT = 1,		/* engine_message_encode() */
-	PEER_FRAME_PROGRESS = 2,	/* how far the leader has brought each member */
-	PEER_FRAME_HASH = 3,		/* hashes of the sender's state */
-	PEER_FRAME_MATCH = 4		/* the last entry that the receiver has acknowledged */
+	PEER_FRAME_RAFT = 1,	 /* engine_message_encode() */
+	PEER_FRAME_PROGRESS = 2, /* how far the leader has brought each member */
+	PEER_FRAME_HASH = 3,	 /* hashes of the sender's state */
+	PEER_FRAME_MATCH = 4 /* the last entry that the receiver has acknowledged */
 } PeerFrameKind;
 
 /* the stream to a member, or why there is none */
@@ -40,15 +43,15 @@ typedef enum PeerState
 {
 	PEER_UNREACHABLE,
 	PEER_CONNECTED,
-	PEER_OTHER_CLUSTER,			/* a member of another cluster has its URL */
-	PEER_SAYS_REMOVED			/* it says that this member was removed */
+	PEER_OTHER_CLUSTER, /* a member of another cluster has its URL */
+	PEER_SAYS_REMOVED	/* it says that this member was removed */
 } PeerState;
 
 typedef struct PeerAddress
 {
-	uint64_t	id;
-	Bytes		urls;			/* separated by commas */
-	bool		is_removed;
+	uint64_t id;
+	Bytes urls; /* separated by commas */
+	bool is_removed;
 } PeerAddress;
 
 typedef struct PeerCall PeerCall;
@@ -60,19 +63,19 @@ typedef struct PeerOps
 	 * The callback may send and pause, but not call peer_set_members().
 	 * Thread: consensus.
 	 */
-	bool		(*on_frame) (uint64_t from, PeerFrameKind kind, Bytes frame);
+	bool (*on_frame)(uint64_t from, PeerFrameKind kind, Bytes frame);
 
 	/*
 	 * A stream to or from this member is new, so earlier frames may have been
 	 * lost.  Thread: consensus.
 	 */
-	void		(*on_connected) (uint64_t id);
+	void (*on_connected)(uint64_t id);
 
 	/*
 	 * Serve a call; it is closed afterwards.  from is 0 if the caller is no
 	 * member yet.  Thread: one for each call.
 	 */
-	void		(*on_call) (PeerCall *call, uint64_t from);
+	void (*on_call)(PeerCall *call, uint64_t from);
 } PeerOps;
 
 /* ---- streams.  Thread: consensus.  None of these functions waits. ---- */
@@ -100,7 +103,7 @@ extern void peer_reload(void);
 extern void peer_set_members(const PeerAddress *members, uint32_t nmembers);
 
 /* Readable when peer_receive() has work.  The same from peer_init() on. */
-extern int	peer_fd(void);
+extern int peer_fd(void);
 /* Read a bounded amount from each stream, and write where there is room. */
 extern void peer_receive(void);
 /* Leave the frames of this member unread; 0: read from all again. */
@@ -108,7 +111,10 @@ extern void peer_pause(uint64_t id);
 
 /* Queue a copy of the frame.  False: there is no stream, the frame is lost. */
 extern bool peer_send(uint64_t to, PeerFrameKind kind, Bytes frame);
-/* Write what is queued: one system call for each stream, with TLS for each 16 kB. */
+/*
+ * Write what is queued: one system call for each stream, with TLS for each 16
+ * kB.
+ */
 extern void peer_flush(void);
 extern size_t peer_unsent_bytes(uint64_t to);
 extern PeerState peer_state(uint64_t id);
@@ -132,9 +138,8 @@ extern bool peer_check_reload(char *error, size_t error_size);
  * caller is no member yet.  Each step of the call waits for timeout_ms at most.
  * NULL with one line in error.
  */
-extern PeerCall *peercall_open(Bytes urls, uint64_t cluster_id,
-								uint64_t own_id, int timeout_ms, char *error,
-								size_t error_size);
+extern PeerCall *peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id,
+							   int timeout_ms, char *error, size_t error_size);
 /* False: the call has broken, and peercall_error() says why. */
 extern bool peercall_send(PeerCall *call, Bytes frame);
 /* The next frame replaces the contents of *frame. */
@@ -142,4 +147,4 @@ extern bool peercall_receive(PeerCall *call, Buf *frame);
 extern const char *peercall_error(const PeerCall *call);
 extern void peercall_close(PeerCall *call);
 
-#endif							/* RAFTWORKER_TRANSPORT_PEER_H */
+#endif /* RAFTWORKER_TRANSPORT_PEER_H */

@@ -1,6 +1,6 @@
 /*
  * dispatch.h
- *	  Passes requests and messages to the handlers of their RPCs.
+ *    Passes requests and messages to the handlers of their RPCs.
  *
  * For the protocols.  Used in backends only, which have one thread.  The
  * functions that take a Request may answer and destroy it before they return.
@@ -39,4 +39,4 @@ extern void dispatch_open(Request *req);
  */
 extern void dispatch_message(Request *req, Bytes message);
 
-#endif							/* REQUEST_DISPATCH_DISPATCH_H */
+#endif /* REQUEST_DISPATCH_DISPATCH_H */

@@ -1,6 +1,6 @@
 /*
  * metadata.h
- *	  Reads the headers of a request: credentials, deadline, content type, path.
+ *    Reads the headers of a request: credentials, deadline, content type, path.
  */
 #ifndef REQUEST_DISPATCH_METADATA_H
 #define REQUEST_DISPATCH_METADATA_H
@@ -23,22 +23,22 @@
  */
 typedef struct GrpcHead
 {
-	Bytes		method;
-	Bytes		path;
-	Bytes		content_type;
-	Bytes		encoding;
-	Bytes		timeout;
-	Bytes		token;			/* the first value, as it was sent */
-	Bytes		authorization;
-	Bytes		client_api_version;
-	bool		has_timeout;
-	bool		has_token;
-	bool		has_authorization;
-	bool		require_leader;
-	bool		is_from_gateway;	/* any grpcgateway-... field */
-	bool		is_too_large;
-	uint32_t	fields;
-	size_t		bytes;
+	Bytes method;
+	Bytes path;
+	Bytes content_type;
+	Bytes encoding;
+	Bytes timeout;
+	Bytes token; /* the first value, as it was sent */
+	Bytes authorization;
+	Bytes client_api_version;
+	bool has_timeout;
+	bool has_token;
+	bool has_authorization;
+	bool require_leader;
+	bool is_from_gateway; /* any grpcgateway-... field */
+	bool is_too_large;
+	uint32_t fields;
+	size_t bytes;
 } GrpcHead;
 
 /* Add one field of the headers.  Sets is_too_large when a limit is exceeded. */
@@ -65,4 +65,4 @@ extern bool metadata_is_grpc(Bytes content_type);
 /* Split "/package.Service/Method" at its last slash; false if it has none. */
 extern bool metadata_split_path(Bytes path, Bytes *service, Bytes *method);
 
-#endif							/* REQUEST_DISPATCH_METADATA_H */
+#endif /* REQUEST_DISPATCH_METADATA_H */

@@ -1,15 +1,15 @@
 /*
  * alarm.h
- *	  Alarms of members, and the operations that they forbid.
+ *    Alarms of members, and the operations that they forbid.
  *
  * An alarm is raised and cleared through the log.  So it is part of the
  * replicated state, and apply may refuse an operation because of it.  (The
  * quota is a setting, so apply must not look at it.)
  *
- *	NOSPACE		forbids operations that need space: puts, transactions with a
- *				put in either branch, new leases.  Deletes, compaction and
- *				changes of users and roles remain possible.
- *	CORRUPT		forbids all changes of keys and leases, and compaction.
+ *  NOSPACE     forbids operations that need space: puts, transactions with a
+ *              put in either branch, new leases.  Deletes, compaction and
+ *              changes of users and roles remain possible.
+ *  CORRUPT     forbids all changes of keys and leases, and compaction.
  */
 #ifndef STATE_ALARM_ALARM_H
 #define STATE_ALARM_ALARM_H
@@ -36,10 +36,10 @@ typedef enum AlarmType
 
 typedef struct AlarmEntry
 {
-	CowItem		item;
-	uint64_t	member_id;
-	uint32_t	type;
-	uint8_t		key[ALARM_KEY_BYTES];
+	CowItem item;
+	uint64_t member_id;
+	uint32_t type;
+	uint8_t key[ALARM_KEY_BYTES];
 } AlarmEntry;
 
 /* true if any member has this alarm */
@@ -60,10 +60,8 @@ extern void alarm_put_field(Buf *out, unsigned field, uint64_t member_id,
 extern const char *alarm_name(uint32_t type);
 
 /* Thread: apply or loader.  False if nothing changed. */
-extern bool alarm_raise(StoreVersion *draft, uint64_t member_id,
-						uint32_t type);
-extern bool alarm_clear(StoreVersion *draft, uint64_t member_id,
-						uint32_t type);
+extern bool alarm_raise(StoreVersion *draft, uint64_t member_id, uint32_t type);
+extern bool alarm_clear(StoreVersion *draft, uint64_t member_id, uint32_t type);
 
 extern void alarm_key(uint64_t member_id, uint32_t type,
 					  uint8_t key[ALARM_KEY_BYTES]);
@@ -73,4 +71,4 @@ extern void alarm_key(uint64_t member_id, uint32_t type,
  */
 extern const char *alarm_load(StoreVersion *draft, Bytes key, Bytes record);
 
-#endif							/* STATE_ALARM_ALARM_H */
+#endif /* STATE_ALARM_ALARM_H */

@@ -1,6 +1,6 @@
 /*
  * apply.h
- *	  Applies committed log entries, in order, in one thread.
+ *    Applies committed log entries, in order, in one thread.
  *
  * apply_batch_begin / apply_entry ... / apply_batch_end: the entries of a
  * batch go into one draft, which is published once at the end.  Only then may
@@ -21,17 +21,17 @@
 
 typedef struct ApplyResult
 {
-	ErrCode		error;
-	int64_t		revision;		/* for the response header */
-	int64_t		count;			/* deleted keys; txn: 1 if succeeded */
+	ErrCode error;
+	int64_t revision; /* for the response header */
+	int64_t count;	  /* deleted keys; txn: 1 if succeeded */
 	/*
 	 * the response's fields without the header; store_alloc()ed, or NULL; the
 	 * caller frees it
 	 */
-	void	   *body;
-	size_t		body_len;
-	uint32_t	nvaluerefs;			/* at the front of body; see common/valueref.h */
-	bool		is_corrupt_check;	/* the caller ends the batch and hashes it */
+	void *body;
+	size_t body_len;
+	uint32_t nvaluerefs;   /* at the front of body; see common/valueref.h */
+	bool is_corrupt_check; /* the caller ends the batch and hashes it */
 } ApplyResult;
 
 /*
@@ -40,9 +40,9 @@ typedef struct ApplyResult
  */
 typedef struct ApplyPersist
 {
-	void		(*put) (void *arg, int table, Bytes key, Bytes value);
-	void		(*remove) (void *arg, int table, Bytes key);
-	void	   *arg;
+	void (*put)(void *arg, int table, Bytes key, Bytes value);
+	void (*remove)(void *arg, int table, Bytes key);
+	void *arg;
 } ApplyPersist;
 
 /* for a store that has no tables: changes are dropped */
@@ -92,4 +92,4 @@ extern void apply_batch_end(ApplyState *apply);
  */
 extern bool apply_idle_step(ApplyState *apply);
 
-#endif							/* STATE_APPLY_APPLY_H */
+#endif /* STATE_APPLY_APPLY_H */

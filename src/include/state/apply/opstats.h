@@ -1,6 +1,6 @@
 /*
  * opstats.h
- *	  How long it takes to apply log operations, for the metrics.
+ *    How long it takes to apply log operations, for the metrics.
  */
 #ifndef STATE_APPLY_OPSTATS_H
 #define STATE_APPLY_OPSTATS_H
@@ -20,4 +20,4 @@ extern void opstats_get(uint32_t kind, bool succeeded, HistogramValues *times);
 /* the kind's name in etcd's metrics; NULL if there is no such kind */
 extern const char *opstats_name(uint32_t kind);
 
-#endif							/* STATE_APPLY_OPSTATS_H */
+#endif /* STATE_APPLY_OPSTATS_H */

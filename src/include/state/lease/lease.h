@@ -1,6 +1,6 @@
 /*
  * lease.h
- *	  Leases: their keys, and when they expire.
+ *    Leases: their keys, and when they expire.
  *
  * A lease is an item of StoreVersion.leases under its id (eight bytes,
  * big-endian), immutable like everything in a StoreVersion.  It points to the
@@ -8,18 +8,18 @@
  * StoreVersion sees keys, leases and permissions of the same moment, and the
  * cost of revoking a lease depends on its own keys only.
  *
- *	leases tree --> LeaseEntry --> keys: none | one KvVersion | tree of them
- *	                    |
- *	                    '--> LeaseClock, shared by all versions of the entry
+ *  leases tree --> LeaseEntry --> keys: none | one KvVersion | tree of them
+ *                      |
+ *                      '--> LeaseClock, shared by all versions of the entry
  *
  * The clock is not replicated: each member has its own, and only the leader's
  * counts.  It is one atomic word, so a keepalive changes no StoreVersion.  With
  * a single member it needs no log entry either:
  *
- *	granted -> deadline D --renew (D > now)--> deadline D' > D
- *	               |
- *	               '--expire (D <= now)--> over: the lease cannot be renewed;
- *	                                       a revoke goes into the log
+ *  granted -> deadline D --renew (D > now)--> deadline D' > D
+ *                 |
+ *                 '--expire (D <= now)--> over: the lease cannot be renewed;
+ *                                         a revoke goes into the log
  *
  * Both steps are compare-and-swap in the raft worker.  So once a keepalive is
  * acknowledged, the lease lives at least until its new deadline.
@@ -57,7 +57,7 @@
 typedef struct LeaseClock
 {
 	/* atomic: written in the raft worker by compare-and-swap, read by all */
-	_Atomic int64_t deadline_ms;	/* CLOCK_MONOTONIC, or LEASE_OVER */
+	_Atomic int64_t deadline_ms; /* CLOCK_MONOTONIC, or LEASE_OVER */
 } LeaseClock;
 
 /*
@@ -66,23 +66,23 @@ typedef struct LeaseClock
  */
 typedef struct LeaseOwner
 {
-	CowItem		item;			/* the name */
-	uint64_t	nleases;		/* in the draft; for the apply thread only */
-	uint8_t		name[];
+	CowItem item;	  /* the name */
+	uint64_t nleases; /* in the draft; for the apply thread only */
+	uint8_t name[];
 } LeaseOwner;
 
 typedef struct LeaseEntry
 {
-	CowItem		item;			/* id, u64 big-endian */
-	int64_t		id;
-	int64_t		granted_sec;
-	int64_t		remaining_sec;	/* by the last checkpoint; 0: granted_sec */
-	uint64_t	changed;		/* number of the draft that made this entry */
+	CowItem item; /* id, u64 big-endian */
+	int64_t id;
+	int64_t granted_sec;
+	int64_t remaining_sec; /* by the last checkpoint; 0: granted_sec */
+	uint64_t changed;	   /* number of the draft that made this entry */
 	LeaseClock *clock;
-	LeaseOwner *owner;			/* NULL: none */
-	const KvVersion *only;		/* the one key, while the tree is empty */
-	CowTree		keys;			/* items are KvVersion */
-	uint8_t		key[sizeof(uint64_t)];
+	LeaseOwner *owner;	   /* NULL: none */
+	const KvVersion *only; /* the one key, while the tree is empty */
+	CowTree keys;		   /* items are KvVersion */
+	uint8_t key[sizeof(uint64_t)];
 } LeaseEntry;
 
 /* ---- looking ---- */
@@ -107,7 +107,7 @@ extern uint64_t lease_nkeys(const LeaseEntry *lease);
 typedef struct LeaseKeyCursor
 {
 	const LeaseEntry *lease;
-	CowCursor	cursor;
+	CowCursor cursor;
 } LeaseKeyCursor;
 
 /* the first with key >= key, or NULL */
@@ -157,7 +157,8 @@ extern ErrCode lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec);
 extern void lease_set_owner(StoreVersion *draft, int64_t id, Bytes user);
 
 /* NULL: the user has no lease */
-extern const LeaseOwner *lease_find_owner(const StoreVersion *draft, Bytes user);
+extern const LeaseOwner *lease_find_owner(const StoreVersion *draft,
+										  Bytes user);
 
 /*
  * Remove a lease, which must exist.  The caller has deleted or detached its
@@ -189,10 +190,10 @@ extern void lease_encode(const LeaseEntry *lease, Buf *out);
 
 typedef struct LeaseRecord
 {
-	int64_t		id;
-	int64_t		granted_sec;
-	int64_t		remaining_sec;
-	Bytes		owner;			/* empty: none; borrows from the record */
+	int64_t id;
+	int64_t granted_sec;
+	int64_t remaining_sec;
+	Bytes owner; /* empty: none; borrows from the record */
 } LeaseRecord;
 
 /* false for what lease_key() and lease_encode() cannot have written */
@@ -210,4 +211,4 @@ extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
  */
 extern const KvVersion *lease_load_keys(StoreVersion *draft);
 
-#endif							/* STATE_LEASE_LEASE_H */
+#endif /* STATE_LEASE_LEASE_H */

@@ -1,7 +1,7 @@
 /*
  * renewal.h
- *	  A keepalive on its way from a backend to the raft worker
- *	  (SUBMIT_LEASE_RENEW).
+ *    A keepalive on its way from a backend to the raft worker
+ *    (SUBMIT_LEASE_RENEW).
  *
  * The backend checks whether the client may renew the lease.  That can mean
  * looking at many permissions, so the raft worker, which handles the keepalives
@@ -24,10 +24,10 @@
 
 typedef struct LeaseRenewal
 {
-	int64_t		id;
-	uint64_t	auth_revision;	/* 0: auth was off */
-	uint64_t	changed;		/* LeaseEntry.changed; 0: there was no such lease,
-								 * or auth was off */
+	int64_t id;
+	uint64_t auth_revision; /* 0: auth was off */
+	uint64_t changed; /* LeaseEntry.changed; 0: there was no such lease, or auth
+						 was off */
 } LeaseRenewal;
 
 /*
@@ -48,4 +48,4 @@ extern ErrCode lease_renewal_execute(const StoreVersion *v,
 									 const LeaseRenewal *renewal,
 									 int64_t now_ms, int64_t *ttl_sec);
 
-#endif							/* STATE_LEASE_RENEWAL_H */
+#endif /* STATE_LEASE_RENEWAL_H */

@@ -1,6 +1,6 @@
 /*
  * change.h
- *	  The rules for adding, removing, updating and promoting members.
+ *    The rules for adding, removing, updating and promoting members.
  */
 #ifndef STATE_MEMBERSHIP_CHANGE_H
 #define STATE_MEMBERSHIP_CHANGE_H
@@ -13,9 +13,9 @@
 
 typedef struct MemberCounts
 {
-	uint32_t	learners;
-	uint32_t	voters;			/* also those that still wait for their vote */
-	uint32_t	started;		/* voters that have published client URLs */
+	uint32_t learners;
+	uint32_t voters;  /* also those that still wait for their vote */
+	uint32_t started; /* voters that have published client URLs */
 } MemberCounts;
 
 /* Count all members but one; except_id 0: all. */
@@ -33,4 +33,4 @@ extern ErrCode member_check_change(const StoreVersion *v, const LogOp *op);
  */
 extern const MemberEntry *member_change(StoreVersion *draft, const LogOp *op);
 
-#endif							/* STATE_MEMBERSHIP_CHANGE_H */
+#endif /* STATE_MEMBERSHIP_CHANGE_H */

@@ -1,6 +1,6 @@
 /*
  * member.h
- *	  Members of the cluster: their names and URLs, as clients see them.
+ *    Members of the cluster: their names and URLs, as clients see them.
  *
  * A member is an item of StoreVersion.members and a row of table "member", both
  * under its id (u64 big-endian).  A removed member keeps its row, and its item
@@ -21,26 +21,26 @@
 
 typedef struct MemberEntry
 {
-	CowItem		item;			/* id, u64 big-endian */
-	uint64_t	id;
-	uint32_t	size;
-	bool		is_learner;
-	bool		is_removed;
+	CowItem item; /* id, u64 big-endian */
+	uint64_t id;
+	uint32_t size;
+	bool is_learner;
+	bool is_removed;
 	/* in bytes: name, peer URLs, client URLs (separated by commas), key */
-	uint32_t	name_len;
-	uint32_t	peer_urls_len;
-	uint32_t	client_urls_len;
-	uint8_t		bytes[];
+	uint32_t name_len;
+	uint32_t peer_urls_len;
+	uint32_t client_urls_len;
+	uint8_t bytes[];
 } MemberEntry;
 
 typedef struct MemberInfo
 {
-	uint64_t	id;
-	bool		is_learner;
-	bool		is_removed;
-	Bytes		name;
-	Bytes		peer_urls;
-	Bytes		client_urls;
+	uint64_t id;
+	bool is_learner;
+	bool is_removed;
+	Bytes name;
+	Bytes peer_urls;
+	Bytes client_urls;
 } MemberInfo;
 
 /* NULL if there is no such member */
@@ -79,4 +79,4 @@ extern bool member_decode(Bytes record, MemberInfo *info);
  */
 extern const char *member_load(StoreVersion *draft, Bytes key, Bytes record);
 
-#endif							/* STATE_MEMBERSHIP_MEMBER_H */
+#endif /* STATE_MEMBERSHIP_MEMBER_H */

@@ -1,6 +1,6 @@
 /*
  * urls.h
- *	  Lists of URLs, separated by commas, and the form of a peer URL.
+ *    Lists of URLs, separated by commas, and the form of a peer URL.
  */
 #ifndef STATE_MEMBERSHIP_URLS_H
 #define STATE_MEMBERSHIP_URLS_H
@@ -11,16 +11,16 @@
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
-#define URLS_MAX 64				/* peer URLs of one member */
+#define URLS_MAX 64 /* peer URLs of one member */
 #define URL_MAX_BYTES 255
 
 /* scheme://host:port */
 typedef struct PeerUrl
 {
-	bool		is_tls;			/* https or unixs */
-	bool		is_unix;
-	Bytes		host;			/* without the brackets of an IPv6 address */
-	uint16_t	port;
+	bool is_tls; /* https or unixs */
+	bool is_unix;
+	Bytes host; /* without the brackets of an IPv6 address */
+	uint16_t port;
 } PeerUrl;
 
 /*
@@ -42,4 +42,4 @@ extern bool urls_normalize(Bytes list, Buf *out);
 /* Do two lists have a host and port in common, with or without TLS? */
 extern bool urls_overlap(Bytes a, Bytes b);
 
-#endif							/* STATE_MEMBERSHIP_URLS_H */
+#endif /* STATE_MEMBERSHIP_URLS_H */

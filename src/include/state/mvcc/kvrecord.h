@@ -1,6 +1,6 @@
 /*
  * kvrecord.h
- *	  How one version of a key lies in the table "key".
+ *    How one version of a key lies in the table "key".
  *
  * Key: mod revision (u64 big-endian), sub revision (u32 big-endian), so that
  * a scan gives revision order.  Record: version byte, flags (1: tombstone),
@@ -26,14 +26,14 @@ extern void kvrecord_encode(const KvVersion *kv, Buf *out);
 typedef struct KvRecord
 {
 	/* from the key; kvrecord_decode() leaves them */
-	int64_t		mod_revision;
-	uint32_t	sub_revision;
+	int64_t mod_revision;
+	uint32_t sub_revision;
 
-	int64_t		create_revision;
-	int64_t		version;		/* 0: tombstone */
-	int64_t		lease;
-	Bytes		key;
-	Bytes		value;
+	int64_t create_revision;
+	int64_t version; /* 0: tombstone */
+	int64_t lease;
+	Bytes key;
+	Bytes value;
 } KvRecord;
 
 /* kvrecord_encode() for a version that is not in a store */
@@ -52,7 +52,7 @@ extern bool kvrecord_decode(Bytes record, KvRecord *kv);
  * last_revision, the last of the store.  Returns NULL, or why the record is not
  * valid.  That text is good until the next call, so one thread only.
  */
-extern const char *kvrecord_read(Bytes key, Bytes record,
-								 int64_t last_revision, KvRecord *kv);
+extern const char *kvrecord_read(Bytes key, Bytes record, int64_t last_revision,
+								 KvRecord *kv);
 
-#endif							/* STATE_MVCC_KVRECORD_H */
+#endif /* STATE_MVCC_KVRECORD_H */

@@ -1,8 +1,8 @@
 /*
  * kvversion.h
- *	  One version of one key: immutable but for its link to the older one.
+ *    One version of one key: immutable but for its link to the older one.
  *
- *	keys tree leaf --> newest KvVersion --prev--> older --prev--> ... NULL
+ *  keys tree leaf --> newest KvVersion --prev--> older --prev--> ... NULL
  *
  * A deletion is a version too, a tombstone: its `version` is 0.  Its item is
  * marked as well, because the key tree counts only live items.
@@ -21,15 +21,15 @@
 
 typedef struct KvVersion
 {
-	CowItem		item;			/* the key */
-	int64_t		mod_revision;
-	int64_t		create_revision;	/* 0 in a tombstone */
-	int64_t		version;		/* 0: tombstone */
-	int64_t		lease;
-	uint32_t	sub_revision;	/* position within the revision */
-	uint32_t	value_len;
+	CowItem item; /* the key */
+	int64_t mod_revision;
+	int64_t create_revision; /* 0 in a tombstone */
+	int64_t version;		 /* 0: tombstone */
+	int64_t lease;
+	uint32_t sub_revision; /* position within the revision */
+	uint32_t value_len;
 	_Atomic(const struct KvVersion *) prev;
-	uint8_t		bytes[];		/* key, then value */
+	uint8_t bytes[]; /* key, then value */
 } KvVersion;
 
 /* the version of an item of the key tree; NULL for NULL */
@@ -74,4 +74,4 @@ kvversion_prev(const KvVersion *kv)
 	return atomic_load_explicit(&kv->prev, memory_order_acquire);
 }
 
-#endif							/* STATE_MVCC_KVVERSION_H */
+#endif /* STATE_MVCC_KVVERSION_H */

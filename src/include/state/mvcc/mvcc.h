@@ -1,6 +1,6 @@
 /*
  * mvcc.h
- *	  The key-value state: reading it at a revision, and changing it.
+ *    The key-value state: reading it at a revision, and changing it.
  *
  * Reading works on any StoreVersion that the caller has pinned (or on the
  * draft, in apply).  Responses are written as protobuf straight into a Buf: the
@@ -64,17 +64,17 @@ typedef struct RangePart
 	/* set by the caller; holds the sorted keys if op asks for a sort */
 	MemContext *mcx;
 
-	uint64_t	nkeys;
-	bool		is_last;
+	uint64_t nkeys;
+	bool is_last;
 
 	/*
 	 * Where the next part begins: at a key (heap; the caller frees it), or at
 	 * an index of sorted.
 	 */
-	Buf			next;
+	Buf next;
 	const KvVersion **sorted;
-	size_t		nsorted;
-	size_t		next_sorted;
+	size_t nsorted;
+	size_t next_sorted;
 } RangePart;
 
 extern ErrCode mvcc_range_part(const StoreVersion *v, const RangeOp *op,
@@ -88,10 +88,10 @@ extern void mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
 /* The operations of an entry or a transaction, for the metrics. */
 typedef struct MvccCounts
 {
-	uint64_t	puts;
-	uint64_t	put_bytes;		/* keys and values */
-	uint64_t	deletes;		/* operations, not deleted keys */
-	uint64_t	ranges;
+	uint64_t puts;
+	uint64_t put_bytes; /* keys and values */
+	uint64_t deletes;	/* operations, not deleted keys */
+	uint64_t ranges;
 } MvccCounts;
 
 /*
@@ -114,8 +114,8 @@ extern bool mvcc_txn_is_serializable(const TxnOp *txn);
  */
 typedef struct MvccUnapplied
 {
-	uint64_t	largest;		/* bytes of the largest one */
-	uint64_t	total;			/* bytes of all */
+	uint64_t largest; /* bytes of the largest one */
+	uint64_t total;	  /* bytes of all */
 } MvccUnapplied;
 
 /*
@@ -140,18 +140,18 @@ extern bool mvcc_is_small(const LogOp *op);
  */
 typedef struct MvccSink
 {
-	void		(*on_version) (void *arg, const KvVersion *kv);
-	void	   *arg;
+	void (*on_version)(void *arg, const KvVersion *kv);
+	void *arg;
 } MvccSink;
 
 typedef struct MvccWrite
 {
 	StoreVersion *draft;
 	const MvccSink *sink;
-	MemContext *scratch;		/* per entry */
-	int64_t		revision;		/* of this entry: draft->kv_revision + 1 */
-	uint32_t	next_sub;		/* 0: nothing changed so far */
-	MvccCounts	counts;
+	MemContext *scratch; /* per entry */
+	int64_t revision;	 /* of this entry: draft->kv_revision + 1 */
+	uint32_t next_sub;	 /* 0: nothing changed so far */
+	MvccCounts counts;
 } MvccWrite;
 
 /*
@@ -216,7 +216,7 @@ extern bool mvcc_compact_awaits_publish(const StoreVersion *draft);
  * a watcher that is a little late need not be cancelled.  It must return true
  * in the end.  NULL: always true.
  */
-extern void mvcc_compact_set_hook(bool (*is_open) (int64_t revision));
+extern void mvcc_compact_set_hook(bool (*is_open)(int64_t revision));
 
 /*
  * Begin a full removal if the draft was ever compacted, because a crash may
@@ -250,4 +250,4 @@ extern void mvcc_load_version(StoreVersion *draft, const KvRecord *record);
  */
 extern const char *mvcc_load(StoreVersion *draft, Bytes key, Bytes record);
 
-#endif							/* STATE_MVCC_MVCC_H */
+#endif /* STATE_MVCC_MVCC_H */

@@ -1,6 +1,6 @@
 /*
  * prefixusage.h
- *	  Counts the bytes that are stored under chosen prefixes, history included.
+ *    Counts the bytes that are stored under chosen prefixes, history included.
  *
  * The usage of a prefix counts all versions above the compacted revision, and
  * the keys that lived at that revision.  It leaves out the versions that wait
@@ -25,9 +25,12 @@ extern uint64_t prefixusage_read(const StoreVersion *v, Bytes prefix);
  * The bytes that the puts of an operation would add under a prefix, which need
  * not be counted.  Of a transaction, the larger branch counts.
  */
-extern uint64_t prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix);
+extern uint64_t prefixusage_cost(const StoreVersion *v, const LogOp *op,
+								 Bytes prefix);
 
-/* The room in the quota that an operation needs, with a tombstone for each put. */
+/*
+ * The room in the quota that an operation needs, with a tombstone for each put.
+ */
 extern uint64_t prefixusage_claim(const StoreVersion *v, const LogOp *op);
 
 /* The size of this member's store if all keys were deleted now. */
@@ -53,4 +56,4 @@ extern void prefixusage_add(StoreVersion *draft, const KvVersion *kv);
 /* Count everything anew, because the compacted revision has moved. */
 extern void prefixusage_recount(StoreVersion *draft);
 
-#endif							/* STATE_MVCC_PREFIXUSAGE_H */
+#endif /* STATE_MVCC_PREFIXUSAGE_H */

@@ -1,17 +1,17 @@
 /*
  * vlog.h
- *	  The version log: all versions in the order in which they came to be.
+ *    The version log: all versions in the order in which they came to be.
  *
  * Watchers read it.  Each KvVersion has one position in the log.  Positions
  * count up from the start of the process and never change, so a reader that
  * remembers its position continues there in any later StoreVersion.
  *
- *	directory --> | chunk | chunk | chunk | ...     grows, replaced when full
- *	                 |
- *	                 v
- *	              | KvVersion * x 512 |
+ *  directory --> | chunk | chunk | chunk | ...     grows, replaced when full
+ *                   |
+ *                   v
+ *                | KvVersion * x 512 |
  *
- *	positions:    ... trimmed | first ........ end | being written ...
+ *  positions:    ... trimmed | first ........ end | being written ...
  *
  * The log is part of a StoreVersion: first, end and the directory are that
  * version's.  A chunk, and a directory with room, are shared by versions: the
@@ -56,4 +56,4 @@ extern void vlog_append(VersionLog *log, const KvVersion *kv);
 /* Remove the entries of revisions before this one. */
 extern void vlog_trim(VersionLog *log, int64_t revision);
 
-#endif							/* STATE_MVCC_VLOG_H */
+#endif /* STATE_MVCC_VLOG_H */

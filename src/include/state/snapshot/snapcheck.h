@@ -1,6 +1,6 @@
 /*
  * snapcheck.h
- *	  Checks a record of a snapshot before it is written to the tables.
+ *    Checks a record of a snapshot before it is written to the tables.
  */
 #ifndef STATE_SNAPSHOT_SNAPCHECK_H
 #define STATE_SNAPSHOT_SNAPCHECK_H
@@ -18,4 +18,4 @@ extern const char *snapshot_check_record(const SnapRecord *record,
 /* where a record belongs that has passed the check */
 extern TableId snapshot_table_id(SnapTable table);
 
-#endif							/* STATE_SNAPSHOT_SNAPCHECK_H */
+#endif /* STATE_SNAPSHOT_SNAPCHECK_H */

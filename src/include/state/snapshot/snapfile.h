@@ -1,17 +1,17 @@
 /*
  * snapfile.h
- *	  The snapshot file: what Maintenance.Snapshot streams, clav_restore reads.
+ *    The snapshot file: what Maintenance.Snapshot streams, clav_restore reads.
  *
- *	file   := "CLAVSNAP", format u32, block ..., SHA-256 of all before it
- *	block  := kind u8, payload bytes u32, CRC32C u32, payload
- *	          (the CRC is of kind, length and payload)
+ *  file   := "CLAVSNAP", format u32, block ..., SHA-256 of all before it
+ *  block  := kind u8, payload bytes u32, CRC32C u32, payload
+ *            (the CRC is of kind, length and payload)
  *
- *	kind 1	meta, the first: cluster id, member id, created (ms since 1970),
- *			revision, compacted revision, applied index, applied term (u64 each)
- *			and in format 2 the timeline (u64)
- *	kind 2	records: table u8, key, value (length varint and bytes each)
- *	kind 3	end, the last: number of records (u64), and zeros until the file is
- *			a multiple of 512 bytes long
+ *  kind 1  meta, the first: cluster id, member id, created (ms since 1970),
+ *          revision, compacted revision, applied index, applied term (u64 each)
+ *          and in format 2 the timeline (u64)
+ *  kind 2  records: table u8, key, value (length varint and bytes each)
+ *  kind 3  end, the last: number of records (u64), and zeros until the file is
+ *          a multiple of 512 bytes long
  *
  * Fixed-width numbers are little-endian.  Records are those of the tables in
  * Berkeley DB (storage/bdb/tables.h).  The length with its 32 bytes of hash is
@@ -50,14 +50,14 @@ typedef enum SnapTable
 
 typedef struct SnapMeta
 {
-	uint64_t	cluster_id;
-	uint64_t	member_id;
-	int64_t		created_ms;
-	int64_t		revision;
-	int64_t		compacted_revision; /* 0: never compacted */
-	uint64_t	applied_index;
-	uint64_t	applied_term;
-	uint64_t	timeline;		/* of the member's archive; 0: it has none */
+	uint64_t cluster_id;
+	uint64_t member_id;
+	int64_t created_ms;
+	int64_t revision;
+	int64_t compacted_revision; /* 0: never compacted */
+	uint64_t applied_index;
+	uint64_t applied_term;
+	uint64_t timeline; /* of the member's archive; 0: it has none */
 } SnapMeta;
 
 /* Without a timeline the file stays readable for earlier releases. */
@@ -69,9 +69,9 @@ snapfile_format(const SnapMeta *meta)
 
 typedef struct SnapRecord
 {
-	SnapTable	table;
-	Bytes		key;
-	Bytes		value;
+	SnapTable table;
+	Bytes key;
+	Bytes value;
 } SnapRecord;
 
 /* the name of a table, or NULL */
@@ -81,9 +81,9 @@ extern const char *snaptable_name(uint32_t table);
 
 typedef struct SnapWriter
 {
-	Buf			block;			/* payload of the records' block being filled */
-	uint64_t	nbytes;			/* appended so far */
-	uint64_t	nrecords;
+	Buf block;		 /* payload of the records' block being filled */
+	uint64_t nbytes; /* appended so far */
+	uint64_t nrecords;
 } SnapWriter;
 
 extern void snapwriter_begin(SnapWriter *w, const SnapMeta *meta,
@@ -96,16 +96,16 @@ extern void snapwriter_end(SnapWriter *w, Buf *out);
 
 typedef struct SnapReader
 {
-	SnapMeta	meta;
-	const char *error;			/* what is wrong; NULL: nothing */
-	uint64_t	offset;			/* where, in the file */
+	SnapMeta meta;
+	const char *error; /* what is wrong; NULL: nothing */
+	uint64_t offset;   /* where, in the file */
 
 	/* snapfile.c only */
 	const uint8_t *start;
-	Cursor		file;
-	Cursor		block;
-	uint64_t	nrecords;
-	bool		is_over;
+	Cursor file;
+	Cursor block;
+	uint64_t nrecords;
+	bool is_over;
 } SnapReader;
 
 /* The whole file, hash included.  False: r->error. */
@@ -117,4 +117,4 @@ extern bool snapreader_open(SnapReader *r, Bytes file);
  */
 extern bool snapreader_next(SnapReader *r, SnapRecord *record);
 
-#endif							/* STATE_SNAPSHOT_SNAPFILE_H */
+#endif /* STATE_SNAPSHOT_SNAPFILE_H */

@@ -1,6 +1,6 @@
 /*
  * snaplist.h
- *	  A snapshot for another member, as numbered records.
+ *    A snapshot for another member, as numbered records.
  */
 #ifndef STATE_SNAPSHOT_SNAPLIST_H
 #define STATE_SNAPSHOT_SNAPLIST_H
@@ -32,4 +32,4 @@ extern void snaplist_put_record(SnapList *list, uint64_t position, Buf *out);
 /* Append the records of all members, also of the removed ones. */
 extern void snaplist_put_members(const StoreVersion *v, Buf *out);
 
-#endif							/* STATE_SNAPSHOT_SNAPLIST_H */
+#endif /* STATE_SNAPSHOT_SNAPLIST_H */

@@ -1,6 +1,6 @@
 /*
  * walk.h
- *	  Lists all records of a StoreVersion, for snapshots and hashes.
+ *    Lists all records of a StoreVersion, for snapshots and hashes.
  *
  * The caller holds the StoreVersion during the walk (store_hold()).  The
  * records come in a fixed order: auth state, roles, users and leases, each by
@@ -39,18 +39,16 @@ typedef enum WalkStage
 typedef struct SnapshotWalk
 {
 	const StoreVersion *v;
-	int64_t		revision;		/* versions of keys above it are left out */
-	bool		is_state;		/* only the version of each key that lived
-								 * at the revision */
-	WalkStage	stage;
-	bool		is_begun;		/* the stage has its cursor */
-	CowCursor	cursor;
-	Cursor		hashes;			/* see snapshot_walk_give_hashes() */
-	bool		has_hashes;
-	const KvVersion *kv;		/* the next version of the current key, or
-								 * NULL */
-	Buf			record;			/* value of the last record; heap */
-	uint8_t		key[KVRECORD_KEY_BYTES];
+	int64_t revision; /* versions of keys above it are left out */
+	bool is_state; /* only the version of each key that lived at the revision */
+	WalkStage stage;
+	bool is_begun; /* the stage has its cursor */
+	CowCursor cursor;
+	Cursor hashes; /* see snapshot_walk_give_hashes() */
+	bool has_hashes;
+	const KvVersion *kv; /* the next version of the current key, or NULL */
+	Buf record;			 /* value of the last record; heap */
+	uint8_t key[KVRECORD_KEY_BYTES];
 } SnapshotWalk;
 
 /*
@@ -83,4 +81,4 @@ extern void snapshot_walk_end(SnapshotWalk *walk);
 #define SNAPSHOT_HASH_BEGIN UINT32_C(1)
 extern uint32_t snapshot_hash_add(uint32_t hash, const SnapRecord *record);
 
-#endif							/* STATE_SNAPSHOT_WALK_H */
+#endif /* STATE_SNAPSHOT_WALK_H */

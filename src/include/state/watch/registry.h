@@ -1,17 +1,17 @@
 /*
  * registry.h
- *	  Which backend watches which ranges: kept by the apply thread.
+ *    Which backend watches which ranges: kept by the apply thread.
  *
  * Backends send the ranges that they watch through the ring (SUBMIT_WATCH),
  * many in one record.  After each batch, the registry looks up the new versions
  * and wakes each backend that watches one of them, once.  The worker tells a
  * backend:
  *
- *	ProcSlot.watch_from			0: nothing; else 1 + the position in the version
- *								log of the first version that concerns it since
- *								it last took this word (exchange with 0)
- *	RaftStatus.watch_notified	all backends have been told of the versions
- *								before this position
+ *  ProcSlot.watch_from         0: nothing; else 1 + the position in the version
+ *                              log of the first version that concerns it since
+ *                              it last took this word (exchange with 0)
+ *  RaftStatus.watch_notified   all backends have been told of the versions
+ *                              before this position
  *
  * and a backend tells the worker ProcSlot.watch_read, the position up to which
  * all its watches have read.
@@ -82,4 +82,4 @@ extern bool registry_sweep(void);
 /* tests: NULL if the tree is valid, else what is wrong */
 extern const char *registry_check(void);
 
-#endif							/* STATE_WATCH_REGISTRY_H */
+#endif /* STATE_WATCH_REGISTRY_H */

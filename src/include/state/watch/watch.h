@@ -1,6 +1,6 @@
 /*
  * watch.h
- *	  Watches in a backend: callbacks for changes of keys.
+ *    Watches in a backend: callbacks for changes of keys.
  *
  * A Watch is a range of keys, a start revision, and callbacks.  The callbacks
  * get each version of a key in the range from the start revision on, in order,
@@ -40,27 +40,28 @@ typedef struct WatchOps
 	 * Can the watch take more events now?  If not, it falls behind until
 	 * watch_go_on() is called for its owner.  NULL: always.
 	 */
-	bool		(*may_take) (Watch *watch);
+	bool (*may_take)(Watch *watch);
 
 	/*
-	 * May the user of the watch still read its range, on this version and on all
-	 * since the last check?  Called whenever permissions have changed, before any
-	 * event of a version with the change.  NULL: the watch belongs to the server itself.
+	 * May the user of the watch still read its range, on this version and on
+	 * all since the last check?  Called whenever permissions have changed,
+	 * before any event of a version with the change.  NULL: the watch belongs
+	 * to the server itself.
 	 */
-	ErrCode		(*authorize) (Watch *watch, const StoreVersion *v);
+	ErrCode (*authorize)(Watch *watch, const StoreVersion *v);
 
 	/*
 	 * n > 0 changes, in order: all changes of one or more revisions.  A
 	 * tombstone is a deletion.  The versions are valid during the call.
 	 */
-	void		(*events) (Watch *watch, const StoreVersion *v,
-						   const KvVersion *const *kvs, size_t n);
+	void (*events)(Watch *watch, const StoreVersion *v,
+				   const KvVersion *const *kvs, size_t n);
 
 	/*
 	 * The watch has ended and is already stopped.  The error is ERR_COMPACTED
 	 * (see v->compacted_revision) or the result of authorize.
 	 */
-	void		(*ended) (Watch *watch, const StoreVersion *v, ErrCode error);
+	void (*ended)(Watch *watch, const StoreVersion *v, ErrCode error);
 } WatchOps;
 
 struct Watch
@@ -70,27 +71,27 @@ struct Watch
 	 * range
 	 */
 	const WatchOps *ops;
-	void	   *owner;			/* for watch_go_on(); e.g. the stream */
-	KeyRange	range;			/* not empty */
-	int64_t		start_revision; /* may lie in the future */
+	void *owner;			/* for watch_go_on(); e.g. the stream */
+	KeyRange range;			/* not empty */
+	int64_t start_revision; /* may lie in the future */
 
 	/* StoreVersion.nperm_changes of the last check; authorize may read it */
-	uint64_t	checked_changes;
+	uint64_t checked_changes;
 
 	/* state/watch/watchergroup.c only */
-	WatchItem	item;			/* item.node is NULL: not started */
-	LIST_ENTRY(Watch) link;		/* all watches */
-	bool		is_behind;		/* reads from its own position */
-	bool		is_lost;		/* its start was compacted already */
-	bool		is_stalled;		/* may_take said no */
-	bool		is_scanning;	/* the current scan reads for it */
-	uint64_t	position;		/* next to read, if behind */
+	WatchItem item;			/* item.node is NULL: not started */
+	LIST_ENTRY(Watch) link; /* all watches */
+	bool is_behind;			/* reads from its own position */
+	bool is_lost;			/* its start was compacted already */
+	bool is_stalled;		/* may_take said no */
+	bool is_scanning;		/* the current scan reads for it */
+	uint64_t position;		/* next to read, if behind */
 	TAILQ_ENTRY(Watch) behind_link;
 	/* what this scan has found */
 	const KvVersion **batch;
-	size_t		nbatch;
-	uint32_t	batch_cap;
-	uint64_t	batch_position; /* of the first */
+	size_t nbatch;
+	uint32_t batch_cap;
+	uint64_t batch_position; /* of the first */
 	LIST_ENTRY(Watch) touched_link;
 };
 
@@ -125,7 +126,7 @@ extern void watch_request_iteration(void);
  * version pinned.  Watches that are synced have got all events of that version.
  * There is one such function in a process; it may do what callbacks may do.
  */
-extern void watch_set_iteration_end(void (*fn) (const StoreVersion *v));
+extern void watch_set_iteration_end(void (*fn)(const StoreVersion *v));
 
 /* ---- for the backend's loop ---- */
 
@@ -144,4 +145,4 @@ extern void watch_registered(const Completion *done);
 /* tests: return to the state of a new process; no watch may be started */
 extern void watch_forget_all(void);
 
-#endif							/* STATE_WATCH_WATCH_H */
+#endif /* STATE_WATCH_WATCH_H */

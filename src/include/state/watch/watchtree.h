@@ -1,6 +1,6 @@
 /*
  * watchtree.h
- *	  Interval tree in private memory: which ranges hold this key?
+ *    Interval tree in private memory: which ranges hold this key?
  *
  * A treap over distinct ranges, ordered by (begin, kind, end).  Each node knows
  * the range in its subtree that reaches farthest.  A range may have many items.
@@ -22,34 +22,34 @@ typedef struct WatchNode WatchNode;
 /* embedded in the struct that is put into a tree */
 typedef struct WatchItem
 {
-	WatchNode  *node;			/* NULL: in no tree */
+	WatchNode *node;			/* NULL: in no tree */
 	LIST_ENTRY(WatchItem) link; /* items of the same range */
 } WatchItem;
 
 struct WatchNode
 {
-	KeyRange	range;			/* the tree's own copy */
+	KeyRange range; /* the tree's own copy */
 	LIST_HEAD(, WatchItem) items;
 
 	/* free for the user of the tree; 0 in a new node */
-	uint64_t	tag;
+	uint64_t tag;
 
 	/* watchtree.c only */
-	uint64_t	priority;
-	WatchNode  *left;
-	WatchNode  *right;
-	const WatchNode *farthest;	/* in this subtree */
+	uint64_t priority;
+	WatchNode *left;
+	WatchNode *right;
+	const WatchNode *farthest; /* in this subtree */
 };
 
 /* all zero is an empty tree */
 typedef struct WatchTree
 {
-	WatchNode  *root;
-	uint64_t	nnodes;
-	uint64_t	random;
+	WatchNode *root;
+	uint64_t nnodes;
+	uint64_t random;
 } WatchTree;
 
-typedef void (*WatchTreeFn) (WatchItem *item, void *arg);
+typedef void (*WatchTreeFn)(WatchItem *item, void *arg);
 
 /*
  * Add an item under a range, which must not be empty and is copied.  Returns
@@ -65,13 +65,16 @@ extern bool watchtree_remove(WatchTree *tree, WatchItem *item);
 extern WatchNode *watchtree_lookup(const WatchTree *tree,
 								   const KeyRange *range);
 
-/* call fn for each item whose range holds the key; fn may not change the tree */
+/*
+ * call fn for each item whose range holds the key; fn may not change the tree
+ */
 extern void watchtree_find(const WatchTree *tree, Bytes key, WatchTreeFn fn,
 						   void *arg);
 
 /* the same, but visits no further range once fn has set *is_over */
-extern void watchtree_find_until(const WatchTree *tree, Bytes key, WatchTreeFn fn,
-								 void *arg, const bool *is_over);
+extern void watchtree_find_until(const WatchTree *tree, Bytes key,
+								 WatchTreeFn fn, void *arg,
+								 const bool *is_over);
 
 /*
  * check order, priorities and farthest ranges; NULL if valid, else what is
@@ -86,4 +89,4 @@ watchtree_range_bytes(const KeyRange *range)
 	return sizeof(WatchNode) + range->begin.len + range->end.len;
 }
 
-#endif							/* STATE_WATCH_WATCHTREE_H */
+#endif /* STATE_WATCH_WATCHTREE_H */

@@ -1,6 +1,6 @@
 /*
  * bulk.h
- *	  Writes new tables in one go, without log and transactions.
+ *    Writes new tables in one go, without log and transactions.
  *
  * The tables are valid only after bulk_finish(), so the caller writes them in a
  * directory that nothing opens after a crash.  All calls come from one thread,
@@ -15,13 +15,13 @@
 typedef struct BulkTables BulkTables;
 
 /* dir exists and is empty.  Only the table "meta" is filled. */
-extern int	bulk_open(const char *dir, const PersistMeta *meta,
-					  BulkTables **result);
+extern int bulk_open(const char *dir, const PersistMeta *meta,
+					 BulkTables **result);
 /* Fastest in the order of the keys.  A key that comes twice is an error. */
-extern int	bulk_put(BulkTables *bulk, TableId table, Bytes key, Bytes value);
+extern int bulk_put(BulkTables *bulk, TableId table, Bytes key, Bytes value);
 /* Make the files durable; the caller syncs the directory. */
-extern int	bulk_finish(BulkTables *bulk);
+extern int bulk_finish(BulkTables *bulk);
 /* harmless with NULL */
 extern void bulk_close(BulkTables *bulk);
 
-#endif							/* STORAGE_BDB_BULK_H */
+#endif /* STORAGE_BDB_BULK_H */

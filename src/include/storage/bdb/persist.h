@@ -1,6 +1,6 @@
 /*
  * persist.h
- *	  Writes the changes of apply to the tables, and reads the tables at start.
+ *    Writes the changes of apply to the tables, and reads the tables at start.
  *
  * Apply collects changed records in a batch, and submits it with its applied
  * index.  The persist thread writes the batch and that index in one
@@ -24,32 +24,34 @@
 
 typedef struct PersistMeta
 {
-	uint64_t	cluster_id;
-	uint64_t	member_id;
-	uint64_t	applied_index;
-	uint64_t	applied_term;
-	int64_t		kv_revision;
-	int64_t		compacted_revision;
-	Buf			configuration;	/* encoded by raft/engine.h; heap */
-	uint64_t	configuration_index;
+	uint64_t cluster_id;
+	uint64_t member_id;
+	uint64_t applied_index;
+	uint64_t applied_term;
+	int64_t kv_revision;
+	int64_t compacted_revision;
+	Buf configuration; /* encoded by raft/engine.h; heap */
+	uint64_t configuration_index;
 } PersistMeta;
 
 typedef struct PersistOptions
 {
 	const TableOps *ops;
-	const char *dir;			/* of the environment */
+	const char *dir; /* of the environment */
 	/* Loads the records of all tables into the store: apply_load_tables(). */
-	void		(*load) (const TableReader *reader, const PersistMeta *meta);
-	uint64_t	queue_bytes;
-	uint64_t	checkpoint_bytes;
-	uint32_t	checkpoint_interval_ms;
-	/* Thread: persist.  Submitted batches are about to be written; may be NULL. */
-	void		(*before_write) (void);
+	void (*load)(const TableReader *reader, const PersistMeta *meta);
+	uint64_t queue_bytes;
+	uint64_t checkpoint_bytes;
+	uint32_t checkpoint_interval_ms;
+	/*
+	 * Thread: persist.  Submitted batches are about to be written; may be NULL.
+	 */
+	void (*before_write)(void);
 	/* Thread: persist.  The tables are durable up to this index. */
-	void		(*on_durable) (void *arg, uint64_t index, uint64_t term);
+	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
 	/* Thread: persist.  See persist_defragment(); may be NULL. */
-	void		(*on_defragmented) (void *arg, uint64_t seqno);
-	void	   *arg;
+	void (*on_defragmented)(void *arg, uint64_t seqno);
+	void *arg;
 } PersistOptions;
 
 /*
@@ -58,7 +60,7 @@ typedef struct PersistOptions
  * in transactions of its own, and returns 0 or an error code.  FATAL if dir
  * has tables already, or on any failure.
  */
-typedef int (*PersistFillFn) (void *arg, const TableOps *ops, TableEnv *env);
+typedef int (*PersistFillFn)(void *arg, const TableOps *ops, TableEnv *env);
 extern void persist_initialise(const TableOps *ops, const char *dir,
 							   const PersistMeta *meta, PersistFillFn fill,
 							   void *arg);
@@ -107,4 +109,4 @@ extern void persist_stop(void);
 /* the size of the environment's files; any thread, between open and stop */
 extern uint64_t persist_size_bytes(void);
 
-#endif							/* STORAGE_BDB_PERSIST_H */
+#endif /* STORAGE_BDB_PERSIST_H */

@@ -1,27 +1,27 @@
 /*
  * tables.h
- *	  The tables in Berkeley DB: their records, and the functions to use them.
+ *    The tables in Berkeley DB: their records, and the functions to use them.
  *
  * Only the raft worker opens the environment, and only its persist thread
  * writes.  Numbers in keys are big-endian, so that records are in order.  Each
  * record begins with a version byte (TABLES_RECORD_VERSION), except the two of
  * auth.
  *
- *	table      key                          record
- *	auth       "authEnabled"                u8 0 or 1
- *	           "authRevision"               u64 big-endian
- *	           name of 8 bytes, log index   see authstore/simpletoken.c
- *	authUsers  user name                    user_encode()
- *	authRoles  role name                    role_encode()
- *	key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
- *	lease      lease id u64be               lease_encode()
- *	member     member id u64be              memberrecord, state/membership/member.h
- *	alarm      member id u64be, type u32be  version
- *	meta       "format", "clusterId", "memberId", "appliedIndex",
- *	           "appliedTerm", "kvRevision", "compactedRevision",
- *	           "configuration", "configurationIndex":
- *	                                        version, u64 big-endian; for
- *	                                        "configuration" its bytes
+ *  table      key                          record
+ *  auth       "authEnabled"                u8 0 or 1
+ *             "authRevision"               u64 big-endian
+ *             name of 8 bytes, log index   see authstore/simpletoken.c
+ *  authUsers  user name                    user_encode()
+ *  authRoles  role name                    role_encode()
+ *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
+ *  lease      lease id u64be               lease_encode()
+ *  member     member id u64be              memberrecord, state/membership/member.h
+ *  alarm      member id u64be, type u32be  version
+ *  meta       "format", "clusterId", "memberId", "appliedIndex",
+ *             "appliedTerm", "kvRevision", "compactedRevision",
+ *             "configuration", "configurationIndex":
+ *                                          version, u64 big-endian; for
+ *                                          "configuration" its bytes
  */
 #ifndef STORAGE_BDB_TABLES_H
 #define STORAGE_BDB_TABLES_H
@@ -69,36 +69,34 @@ typedef struct TableEnv TableEnv;
  */
 typedef struct TableOps
 {
-	int			(*open) (const char *dir, bool create, TableEnv **env);
-	void		(*close) (TableEnv *env);
-	int			(*txn_begin) (TableEnv *env);
-	int			(*put) (TableEnv *env, TableId table, Bytes key, Bytes value);
-	int			(*remove) (TableEnv *env, TableId table, Bytes key);
-	int			(*commit) (TableEnv *env);	/* DB_TXN_NOSYNC */
-	void		(*abort) (TableEnv *env);
-	int			(*checkpoint) (TableEnv *env);	/* durable when it returns */
+	int (*open)(const char *dir, bool create, TableEnv **env);
+	void (*close)(TableEnv *env);
+	int (*txn_begin)(TableEnv *env);
+	int (*put)(TableEnv *env, TableId table, Bytes key, Bytes value);
+	int (*remove)(TableEnv *env, TableId table, Bytes key);
+	int (*commit)(TableEnv *env); /* DB_TXN_NOSYNC */
+	void (*abort)(TableEnv *env);
+	int (*checkpoint)(TableEnv *env); /* durable when it returns */
 
 	/*
 	 * Move records together, and release the free end of the file.  One call
 	 * handles some thousand records from *from on, in its own transaction.  It
 	 * sets *from to the next key, and to an empty one at the end.
 	 */
-	int			(*compact) (TableEnv *env, TableId table, Buf *from);
+	int (*compact)(TableEnv *env, TableId table, Buf *from);
 	/*
 	 * copies the value to out; without a transaction, and only before the
 	 * first write
 	 */
-	int			(*get) (TableEnv *env, TableId table, Bytes key, Buf *out,
-						bool *found);
+	int (*get)(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found);
 	/*
 	 * calls fn for each record in key order; if fn returns false, the scan
 	 * stops and returns ECANCELED
 	 */
-	int			(*scan) (TableEnv *env, TableId table,
-						 bool (*fn) (void *arg, Bytes key, Bytes value),
-						 void *arg);
-	uint64_t	(*size_bytes) (TableEnv *env);
-	const char *(*text) (TableEnv *env, int code);
+	int (*scan)(TableEnv *env, TableId table,
+				bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
+	uint64_t (*size_bytes)(TableEnv *env);
+	const char *(*text)(TableEnv *env, int code);
 } TableOps;
 
 extern const TableOps bdb_table_ops;
@@ -106,16 +104,17 @@ extern const char *table_name(TableId table);
 
 /*
  * Check all pages of a table, also those that no scan reads.  The environment
- * must be recovered and closed.  Logs what is wrong; returns 0 or an error code.
+ * must be recovered and closed.  Logs what is wrong; returns 0 or an error
+ * code.
  */
-extern int	table_verify(const char *dir, TableId table);
+extern int table_verify(const char *dir, TableId table);
 
 /* ---- reading at start, before the persist thread writes ---- */
 
 typedef struct TableReader
 {
 	const TableOps *ops;
-	TableEnv   *env;
+	TableEnv *env;
 } TableReader;
 
 /* Append the value of a record to out.  FATAL if the record is missing. */
@@ -126,7 +125,7 @@ extern void table_get(const TableReader *reader, TableId table, Bytes key,
  * Call fn for each record of a table, in key order.  Returns the number of
  * records.  FATAL if the table cannot be read.
  */
-typedef void (*TableRecordFn) (void *arg, Bytes key, Bytes value);
+typedef void (*TableRecordFn)(void *arg, Bytes key, Bytes value);
 extern uint64_t table_scan(const TableReader *reader, TableId table,
 						   TableRecordFn fn, void *arg);
 
@@ -134,7 +133,7 @@ extern uint64_t table_scan(const TableReader *reader, TableId table,
  * End the process with FATAL, because a record is invalid.  The message says
  * what to do.
  */
-extern void table_refuse(TableId table, Bytes key, const char *fmt,...)
-			__attribute__((format(printf, 3, 4), noreturn));
+extern void table_refuse(TableId table, Bytes key, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4), noreturn));
 
-#endif							/* STORAGE_BDB_TABLES_H */
+#endif /* STORAGE_BDB_TABLES_H */

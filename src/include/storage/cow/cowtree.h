@@ -1,6 +1,6 @@
 /*
  * cowtree.h
- *	  Copy-on-write B+tree over items in store memory.
+ *    Copy-on-write B+tree over items in store memory.
  *
  * Keys, leases, users, roles and the exact permissions of a role are trees of
  * this type.  A leaf has pointers to items.  Each item begins with a CowItem,
@@ -26,18 +26,18 @@
 /* the first member of each item */
 typedef struct CowItem
 {
-	uint32_t	key_len;
-	uint32_t	key_offset:31;	/* from the start of the item */
-	uint32_t	is_tombstone:1; /* marks a deleted key: the item is not live */
+	uint32_t key_len;
+	uint32_t key_offset : 31;  /* from the start of the item */
+	uint32_t is_tombstone : 1; /* marks a deleted key: the item is not live */
 } CowItem;
 
 typedef struct CowNode CowNode;
 
 typedef struct CowTree
 {
-	const CowNode *root;		/* NULL: empty */
-	uint64_t	nitems;
-	uint32_t	height;
+	const CowNode *root; /* NULL: empty */
+	uint64_t nitems;
+	uint32_t height;
 } CowTree;
 
 #define COWTREE_MAX_HEIGHT 16
@@ -45,12 +45,12 @@ typedef struct CowTree
 /* a position; valid as long as the version it was made on is pinned */
 typedef struct CowCursor
 {
-	uint32_t	depth;			/* 0: no current item */
+	uint32_t depth; /* 0: no current item */
 	struct
 	{
 		const CowNode *node;
-		uint32_t	slot;
-	}			path[COWTREE_MAX_HEIGHT];
+		uint32_t slot;
+	} path[COWTREE_MAX_HEIGHT];
 } CowCursor;
 
 static inline Bytes
@@ -95,8 +95,8 @@ extern const CowItem *cowtree_next(CowCursor *cursor);
  * The same for live items only.  The cursor skips parts of the tree that have
  * only tombstones, however large they are.
  */
-extern const CowItem *cowtree_seek_live(const CowTree *tree,
-										  CowCursor *cursor, Bytes key);
+extern const CowItem *cowtree_seek_live(const CowTree *tree, CowCursor *cursor,
+										Bytes key);
 extern const CowItem *cowtree_next_live(CowCursor *cursor);
 
 /*
@@ -116,4 +116,4 @@ extern void cowtree_drop(CowTree *tree);
  */
 extern const char *cowtree_check(const CowTree *tree);
 
-#endif							/* STORAGE_COW_COWTREE_H */
+#endif /* STORAGE_COW_COWTREE_H */

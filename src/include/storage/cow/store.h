@@ -1,6 +1,6 @@
 /*
  * store.h
- *	  The store: shared memory that one process writes and all others read.
+ *    The store: shared memory that one process writes and all others read.
  *
  * The postmaster maps a memfd before it forks any process.  So the memory has
  * the same address in all processes, and pointers into it are valid everywhere.
@@ -34,66 +34,72 @@
 /* all versions of keys in order, for watches; see state/mvcc/vlog.h */
 typedef struct VersionLog
 {
-	struct VlogDirectory *directory;	/* NULL: no entry was ever added */
-	uint64_t	first;			/* positions [first, end) may be read */
-	uint64_t	end;
-	int64_t		kept_revision;	/* entries of this revision and later ones
-								 * exist */
+	struct VlogDirectory *directory; /* NULL: no entry was ever added */
+	uint64_t first;					 /* positions [first, end) may be read */
+	uint64_t end;
+	int64_t kept_revision; /* entries of this revision and later ones exist */
 } VersionLog;
 
 /* simple tokens; see authstore/simpletoken.c */
 typedef struct LoginTable
 {
-	CowTree		by_index;
-	CowTree		by_use;
-	CowTree		by_owner;
-	CowTree		revoked;
-	uint64_t	invalid_up_to;		/* log index: simple tokens up to here are
-									 * invalid */
+	CowTree by_index;
+	CowTree by_use;
+	CowTree by_owner;
+	CowTree revoked;
+	uint64_t
+		invalid_up_to; /* log index: simple tokens up to here are invalid */
 } LoginTable;
 
 typedef struct StoreVersion
 {
-	uint64_t	number;			/* draft counter; also the stamp of new nodes */
+	uint64_t number; /* draft counter; also the stamp of new nodes */
 
 	/* key-value state: items are KvVersion (state/mvcc/kvversion.h) */
-	CowTree		keys;
-	int64_t		kv_revision;	/* 1 in a fresh store */
-	int64_t		compacted_revision; /* 0: never compacted; see mvcc.h */
-	int64_t		previous_compacted; /* before the last one since the start */
-	VersionLog	log;
-	CowTree		prefix_usages;			/* bytes under some prefixes: state/mvcc/prefixusage.h */
+	CowTree keys;
+	int64_t kv_revision;		/* 1 in a fresh store */
+	int64_t compacted_revision; /* 0: never compacted; see mvcc.h */
+	int64_t previous_compacted; /* before the last one since the start */
+	VersionLog log;
+	CowTree
+		prefix_usages; /* bytes under some prefixes: state/mvcc/prefixusage.h */
 
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
-	CowTree		users;
-	CowTree		roles;
-	uint64_t	auth_revision;	/* 1 in a fresh store */
-	bool		auth_enabled;
-	LoginTable	logins;
+	CowTree users;
+	CowTree roles;
+	uint64_t auth_revision; /* 1 in a fresh store */
+	bool auth_enabled;
+	LoginTable logins;
 
-	/* authstore/permhistory.c; changes are numbered from 1 since this member's start */
-	CowTree		perm_changes;
-	uint64_t	nperm_changes;
-	uint64_t	last_revocation;	/* its number; 0: none */
+	/*
+	 * authstore/permhistory.c; changes are numbered from 1 since this member's
+	 * start
+	 */
+	CowTree perm_changes;
+	uint64_t nperm_changes;
+	uint64_t last_revocation; /* its number; 0: none */
 
-	/* LeaseEntry (state/lease/lease.h), AlarmEntry, MemberEntry (state/membership/member.h) */
-	CowTree		leases;
-	CowTree		lease_owners;
-	CowTree		alarms;
-	CowTree		members;
-	CowTree		removed_members;
-	uint64_t	members_stamp;	/* grows when one of these two trees changes;
-								 * differs from member to member */
+	/*
+	 * LeaseEntry (state/lease/lease.h), AlarmEntry, MemberEntry
+	 * (state/membership/member.h)
+	 */
+	CowTree leases;
+	CowTree lease_owners;
+	CowTree alarms;
+	CowTree members;
+	CowTree removed_members;
+	uint64_t members_stamp; /* grows when one of these two trees changes;
+							   differs from member to member */
 
 	/* raft's configuration at applied_index, encoded by raft/engine.h */
-	Bytes		configuration;
-	uint64_t	configuration_index;
+	Bytes configuration;
+	uint64_t configuration_index;
 
-	uint64_t	applied_index;
-	uint64_t	applied_term;
-	uint64_t	live_bytes;		/* keys, values and headers that are reachable */
-	uint64_t	tombstones_due; /* bytes that a delete of all keys would add */
-	uint64_t	longest_key;	/* since the start of this member */
+	uint64_t applied_index;
+	uint64_t applied_term;
+	uint64_t live_bytes;	 /* keys, values and headers that are reachable */
+	uint64_t tombstones_due; /* bytes that a delete of all keys would add */
+	uint64_t longest_key;	 /* since the start of this member */
 } StoreVersion;
 
 /*
@@ -127,7 +133,7 @@ typedef struct StoreStatus
 	 * never decreases
 	 */
 	_Atomic uint64_t too_old_epoch;
-	_Atomic bool auth_enabled;	/* for the postmaster, which pins no version */
+	_Atomic bool auth_enabled; /* for the postmaster, which pins no version */
 } StoreStatus;
 
 /* ---- life cycle (postmaster) ---- */
@@ -143,7 +149,9 @@ extern bool store_create(size_t reserve_bytes);
  * allocator does not enforce it, because committed entries must be applied.
  */
 extern void store_set_limit(size_t bytes);
-/* Before store_create(): ask the kernel for huge pages.  It need not give any. */
+/*
+ * Before store_create(): ask the kernel for huge pages.  It need not give any.
+ */
 extern void store_use_huge_pages(bool on);
 extern size_t store_limit_bytes(void);
 
@@ -183,16 +191,16 @@ typedef struct StorePinWord
 {
 	/* atomic: written by the owner of the slot, read by the writer; 0 = none */
 	_Atomic uint64_t epoch;
-	_Atomic int64_t since_ms;	/* CLOCK_MONOTONIC; for read_snapshot_max_age */
+	_Atomic int64_t since_ms; /* CLOCK_MONOTONIC; for read_snapshot_max_age */
 } StorePinWord;
 
-extern void store_set_pin_words(StorePinWord *(*get) (uint32_t i), uint32_t n);
+extern void store_set_pin_words(StorePinWord *(*get)(uint32_t i), uint32_t n);
 /*
- * next returns the first word from i on that belongs to a process; n if there is none, also for
- * i = n.  So the
- * writer need not read the words of all slots for each version.
+ * next returns the first word from i on that belongs to a process; n if there
+ * is none, also for i = n.  So the writer need not read the words of all slots
+ * for each version.
  */
-extern void store_skip_pin_words(uint32_t (*next) (uint32_t i));
+extern void store_skip_pin_words(uint32_t (*next)(uint32_t i));
 /* set the word of this process, before its first pin */
 extern void store_set_own_pin_word(StorePinWord *word);
 
@@ -212,8 +220,8 @@ extern void store_unpin(void);
  */
 typedef struct StoreHold
 {
-	const StoreVersion *version;	/* NULL: not held */
-	uint64_t	epoch;
+	const StoreVersion *version; /* NULL: not held */
+	uint64_t epoch;
 	LIST_ENTRY(StoreHold) link;
 } StoreHold;
 
@@ -253,12 +261,12 @@ extern void store_publish(void);
 
 /*
  * Allocate store memory, aligned to 16 bytes.  If there is none, store_alloc()
- * calls the waiter and tries again.  It is FATAL if there is no waiter, or if the
- * waiter returns false.  store_try_alloc() returns NULL instead.
+ * calls the waiter and tries again.  It is FATAL if there is no waiter, or if
+ * the waiter returns false.  store_try_alloc() returns NULL instead.
  */
 extern void *store_alloc(size_t size);
 extern void *store_try_alloc(size_t size);
-extern void store_set_waiter(bool (*wait) (void));
+extern void store_set_waiter(bool (*wait)(void));
 
 /* free a piece at once: it was never published, or no reader can reach it */
 extern void store_free(void *p, size_t size);
@@ -286,9 +294,9 @@ extern uint64_t store_epoch_to_expire(size_t keep_bytes);
 
 /*
  * store_epoch_passed() is true when every reader that was pinned at the time of
- * store_epoch_mark() has unpinned.  state/mvcc/compact.c uses this to shorten chains
- * of versions in place.  Take the mark after publishing the version that no
- * longer needs the pieces, because later readers get that version.
+ * store_epoch_mark() has unpinned.  state/mvcc/compact.c uses this to shorten
+ * chains of versions in place.  Take the mark after publishing the version that
+ * no longer needs the pieces, because later readers get that version.
  */
 extern uint64_t store_epoch_mark(void);
 extern bool store_epoch_passed(uint64_t mark);
@@ -314,4 +322,4 @@ extern void store_set_wipe_freed(bool on);
 /* check the tables of the allocator: returns NULL, or what is wrong */
 extern const char *store_check(void);
 
-#endif							/* STORAGE_COW_STORE_H */
+#endif /* STORAGE_COW_STORE_H */

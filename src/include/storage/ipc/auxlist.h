@@ -1,9 +1,9 @@
 /*
  * auxlist.h
- *	  The auxiliary processes: AUXILIARY(symbol, name, main function, longest
- *	  pause).
+ *    The auxiliary processes: AUXILIARY(symbol, name, main function, longest
+ *    pause).
  *
- *	void main_fn(const AuxiliaryStart *start)   never returns
+ *  void main_fn(const AuxiliaryStart *start)   never returns
  *
  * A process that dies soon after its start is started again after a pause, which
  * grows up to this many milliseconds.  It is short where clients wait for the

@@ -1,21 +1,21 @@
 /*
  * auxprocess.h
- *	  What all auxiliary processes share: start, waiting, proposals, end.
+ *    What all auxiliary processes share: start, waiting, proposals, end.
  *
  * An auxiliary process has a slot and rings as a backend has, but no client.
  * It reads pinned versions and proposes log operations as the server
  * (IDENTITY_INTERNAL).  It changes no data itself, so it may be killed at any
  * moment; the postmaster starts it again.
  *
- *	void
- *	LessorMain(const AuxiliaryStart *start)
- *	{
- *		auxprocess_begin(start, "lessor");
- *		while (auxprocess_wait(timeout_ms))
- *			... look at store_pin(), auxprocess_propose() ...
- *		... last proposals, with auxprocess_wait_outstanding() ...
- *		auxprocess_end();
- *	}
+ *  void
+ *  LessorMain(const AuxiliaryStart *start)
+ *  {
+ *      auxprocess_begin(start, "lessor");
+ *      while (auxprocess_wait(timeout_ms))
+ *          ... look at store_pin(), auxprocess_propose() ...
+ *      ... last proposals, with auxprocess_wait_outstanding() ...
+ *      auxprocess_end();
+ *  }
  *
  * Only the main thread of a process calls these functions.  Only the two waits
  * block.
@@ -39,10 +39,10 @@ typedef enum AuxiliaryKind
 
 typedef struct AuxiliaryStart
 {
-	int			slot;			/* given by the postmaster, marked internal */
-	int			death_fd;		/* reaches its end when the postmaster has ended */
-	int			keystore_fd;		/* the signer's: private keys; else -1 */
-	int			log_fd;			/* the logger's: elog_pipe_end(); else -1 */
+	int slot;		 /* given by the postmaster, marked internal */
+	int death_fd;	 /* reaches its end when the postmaster has ended */
+	int keystore_fd; /* the signer's: private keys; else -1 */
+	int log_fd;		 /* the logger's: elog_pipe_end(); else -1 */
 } AuxiliaryStart;
 
 #define AUXILIARY(symbol, name, main_fn, pause_max_ms) \
@@ -54,7 +54,7 @@ typedef struct AuxiliaryStart
  * Receives the result of a proposal.  done->body is valid until the function
  * returns.  Only the two waits call it.
  */
-typedef void (*AuxiliaryDoneFn) (void *arg, const Completion *done);
+typedef void (*AuxiliaryDoneFn)(void *arg, const Completion *done);
 
 /* Name the process, set signals, attach slot and rings.  FATAL on failure. */
 extern void auxprocess_begin(const AuxiliaryStart *start, const char *name);
@@ -84,7 +84,9 @@ extern bool auxprocess_wait_outstanding(int64_t timeout_ms);
  */
 extern bool auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg);
 
-/* The same for a read barrier: done is called when this member is up to date. */
+/*
+ * The same for a read barrier: done is called when this member is up to date.
+ */
 extern bool auxprocess_read_barrier(AuxiliaryDoneFn done, void *arg);
 
 /* Is the store loaded, and this member the leader?  Only then propose. */
@@ -92,4 +94,4 @@ extern bool auxprocess_is_leader(void);
 
 extern void auxprocess_end(void) __attribute__((noreturn));
 
-#endif							/* STORAGE_IPC_AUXPROCESS_H */
+#endif /* STORAGE_IPC_AUXPROCESS_H */

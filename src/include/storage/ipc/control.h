@@ -1,6 +1,6 @@
 /*
  * control.h
- *	  The control area: shared memory for processes to work together.
+ *    The control area: shared memory for processes to work together.
  *
  * It has the process slots, the counters, and the memory of the modules in
  * subsystemlist.h, such as rings and mailboxes.  All sizes are fixed at
@@ -34,13 +34,12 @@
 
 typedef enum SlotState
 {
-	SLOT_FREE,					/* the postmaster may assign it */
-	SLOT_STARTING,				/* given to a child that has not yet attached */
+	SLOT_FREE,	   /* the postmaster may assign it */
+	SLOT_STARTING, /* given to a child that has not yet attached */
 	SLOT_HANDSHAKE,
 	SLOT_IDLE,
 	SLOT_ACTIVE,
-	SLOT_DEAD					/* its process has ended; the postmaster
-								 * cleans up */
+	SLOT_DEAD /* its process has ended; the postmaster cleans up */
 } SlotState;
 
 /*
@@ -68,18 +67,21 @@ typedef enum SlotProtocol
 typedef struct ProcSlot
 {
 	/* written by the postmaster while no process owns the slot */
-	alignas(64) _Atomic uint32_t state; /* SlotState; the owner moves it
-										 * afterwards */
-	_Atomic int32_t pid;		/* set by control_attach_slot() */
+	alignas(64) _Atomic uint32_t
+		state;			 /* SlotState; the owner moves it afterwards */
+	_Atomic int32_t pid; /* set by control_attach_slot() */
 
 	/* atomic: owner writes, raft worker reads */
 	StorePinWord pin;
-	StorePinWord hold;			/* of store_hold() */
+	StorePinWord hold; /* of store_hold() */
 
 	/* atomic: the owner wrote a wakeup request; see ring.h */
 	_Atomic uint32_t completions_armed;
 
-	/* atomic: the authenticator sets it, the owner clears it; see authn/sessionauth.c */
+	/*
+	 * atomic: the authenticator sets it, the owner clears it; see
+	 * authn/sessionauth.c
+	 */
 	_Atomic bool has_revocations;
 
 	/*
@@ -99,8 +101,9 @@ typedef struct ProcSlot
 	_Atomic bool has_permit;
 
 	/*
-	 * atomic: the owner writes, other backends count; the sessionauth_user_key() under
-	 * which the connection counts for max_connections_per_user, or 0
+	 * atomic: the owner writes, other backends count; the
+	 * sessionauth_user_key() under which the connection counts for
+	 * max_connections_per_user, or 0
 	 */
 	_Atomic uint64_t counted_user;
 
@@ -108,29 +111,29 @@ typedef struct ProcSlot
 	_Atomic uint32_t unsent_events; /* for the audit */
 
 	/* written by the owner; a torn read only shows in the activity view */
-	int64_t		started_ms;		/* CLOCK_REALTIME */
+	int64_t started_ms; /* CLOCK_REALTIME */
 	_Atomic uint32_t nstreams;
 	_Atomic uint32_t nwatches;
-	_Atomic uint16_t current_rpc;	/* RpcId, 0 = none */
-	_Atomic uint16_t wait;		/* SlotWait */
-	_Atomic uint16_t protocol;	/* SlotProtocol */
+	_Atomic uint16_t current_rpc; /* RpcId, 0 = none */
+	_Atomic uint16_t wait;		  /* SlotWait */
+	_Atomic uint16_t protocol;	  /* SlotProtocol */
 	_Atomic bool is_tls;
 	_Atomic bool has_certificate;
-	_Atomic uint64_t received;	/* bytes from the client, */
-	_Atomic uint64_t sent;		/* and to it, without TLS */
-	_Atomic uint32_t cancel_key;	/* of a console session; 0: it is none */
-	char		user[SLOT_USER_BYTES];	/* cut, NUL-terminated */
-	char		peer[SLOT_PEER_BYTES];
+	_Atomic uint64_t received;	 /* bytes from the client, */
+	_Atomic uint64_t sent;		 /* and to it, without TLS */
+	_Atomic uint32_t cancel_key; /* of a console session; 0: it is none */
+	char user[SLOT_USER_BYTES];	 /* cut, NUL-terminated */
+	char peer[SLOT_PEER_BYTES];
 } ProcSlot;
 
 /* ---- life cycle (postmaster) ---- */
 
 typedef struct ControlSizes
 {
-	uint32_t	nslots;			/* backends + auxiliary processes */
-	uint32_t	auxiliary_slots;	/* the first ones: for auxiliary processes only */
-	uint32_t	max_connections;	/* for /metrics */
-	uint32_t	max_request_bytes;
+	uint32_t nslots;		  /* backends + auxiliary processes */
+	uint32_t auxiliary_slots; /* the first ones: for auxiliary processes only */
+	uint32_t max_connections; /* for /metrics */
+	uint32_t max_request_bytes;
 } ControlSizes;
 
 /* one for each line of subsystemlist.h */
@@ -149,17 +152,19 @@ typedef enum SubsystemId
 typedef struct Subsystem
 {
 	/* returns how many bytes the module needs */
-	size_t		(*size) (const ControlSizes *sizes);
+	size_t (*size)(const ControlSizes *sizes);
 	/* memory: zeroed, begins on a page; called before the first fork */
-	void		(*init) (void *memory, const ControlSizes *sizes);
-	/* the process of this slot is dead; NULL: the module keeps nothing by slot */
-	void		(*reap) (int slot);
+	void (*init)(void *memory, const ControlSizes *sizes);
+	/*
+	 * the process of this slot is dead; NULL: the module keeps nothing by slot
+	 */
+	void (*reap)(int slot);
 
 	/*
-	 * In the process of this slot, during control_seal(): name the memory that it
-	 * goes on writing (control_allow_write()); NULL: none.
+	 * In the process of this slot, during control_seal(): name the memory that
+	 * it goes on writing (control_allow_write()); NULL: none.
 	 */
-	void		(*seal) (int slot);
+	void (*seal)(int slot);
 } Subsystem;
 
 /*
@@ -176,8 +181,8 @@ extern const ControlSizes *control_sizes(void);
  * Find a free slot for a new child: marks it SLOT_STARTING with a new
  * generation.  Returns -1 when all are taken.  Postmaster only.
  */
-extern int	control_claim_slot(void);
-extern int	control_claim_auxiliary_slot(void);
+extern int control_claim_slot(void);
+extern int control_claim_auxiliary_slot(void);
 
 /*
  * The postmaster adds 1 when it assigns the slot (odd: owned), and 1 when the
@@ -217,9 +222,9 @@ extern void control_seal(void);
 /* for Subsystem.seal; whole pages */
 extern void control_allow_write(void *at, size_t bytes);
 extern void control_hide(void *at, size_t bytes);
-extern int	control_own_slot(void); /* -1: none */
+extern int control_own_slot(void); /* -1: none */
 extern ProcSlot *control_slot(int slot);
-extern ProcSlot *control_self(void);	/* NULL before attach */
+extern ProcSlot *control_self(void); /* NULL before attach */
 extern void control_set_user(const char *user);
 
 /*
@@ -230,8 +235,8 @@ extern void control_set_user(const char *user);
 static inline void
 control_copy_user(char field[SLOT_USER_BYTES], Bytes name)
 {
-	size_t		len = size_min(name.len, SLOT_USER_BYTES - 1);
-	size_t		i = 0;
+	size_t len = size_min(name.len, SLOT_USER_BYTES - 1);
+	size_t i = 0;
 
 	for (; i < len && name.data[i] != '\0'; i++)
 		field[i] = (char) name.data[i];
@@ -292,8 +297,8 @@ extern const char *counter_help(CounterId id);
  */
 enum
 {
-	STATS_RPCS = 0,				/* request/rpcstats.c */
-	STATS_OPERATIONS = 3584,	/* state/apply/opstats.c */
+	STATS_RPCS = 0,			 /* request/rpcstats.c */
+	STATS_OPERATIONS = 3584, /* state/apply/opstats.c */
 	STAT_CELLS = 6144
 };
 
@@ -315,15 +320,15 @@ typedef struct HistogramInfo
 {
 	const char *name;
 	const char *help;
-	uint64_t	first_us;		/* bound of the first bucket */
-	uint32_t	nbuckets;		/* without the one that has no bound */
+	uint64_t first_us; /* bound of the first bucket */
+	uint32_t nbuckets; /* without the one that has no bound */
 } HistogramInfo;
 
 /* counts are of each bucket alone; the last has no bound */
 typedef struct HistogramValues
 {
-	uint64_t	counts[HISTOGRAM_MAX_BUCKETS + 1];
-	uint64_t	sum_us;
+	uint64_t counts[HISTOGRAM_MAX_BUCKETS + 1];
+	uint64_t sum_us;
 } HistogramValues;
 
 /* two relaxed atomic additions */
@@ -336,7 +341,7 @@ extern const HistogramInfo *histogram_info(HistogramId id);
  * without a bound, and the sum.  Each bound is twice the one before it.
  */
 #define STAT_TIMES_FIRST_US 100
-#define STAT_TIMES_BUCKETS 18	/* 0.1 ms to 13 s */
+#define STAT_TIMES_BUCKETS 18 /* 0.1 ms to 13 s */
 #define STAT_TIMES_CELLS (STAT_TIMES_BUCKETS + 2)
 /* two relaxed atomic additions, in the shard of the own slot */
 extern void stat_observe(uint32_t cell, int64_t us);
@@ -345,4 +350,4 @@ extern void stat_get_times(uint32_t cell, HistogramValues *values);
 /* the memory that this subsystem has in the control area */
 extern void *control_subsystem(SubsystemId id);
 
-#endif							/* STORAGE_IPC_CONTROL_H */
+#endif /* STORAGE_IPC_CONTROL_H */

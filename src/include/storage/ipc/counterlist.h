@@ -1,6 +1,6 @@
 /*
  * counterlist.h
- *	  Counters in shared memory: COUNTER(symbol, metric name, help).
+ *    Counters in shared memory: COUNTER(symbol, metric name, help).
  *
  * No include guard: expanded where needed.
  */

@@ -1,7 +1,7 @@
 /*
  * histogramlist.h
- *	  Histograms of time in shared memory:
- *	  HISTOGRAM(symbol, metric name, first bound in us, buckets, help).
+ *    Histograms of time in shared memory:
+ *    HISTOGRAM(symbol, metric name, first bound in us, buckets, help).
  *
  * Each bound is twice the one before it.  No include guard: expanded where
  * needed.

@@ -1,10 +1,10 @@
 /*
  * mailbox.h
- *	  Requests from a backend to a process that serves all backends.
+ *    Requests from a backend to a process that serves all backends.
  *
- *	backend                                  service (e.g. the signer)
- *	mailbox_send()    --- request, wake ---->  mailbox_next()
- *	mailbox_poll()    <--- reply, wake ------  mailbox_reply()
+ *  backend                                  service (e.g. the signer)
+ *  mailbox_send()    --- request, wake ---->  mailbox_next()
+ *  mailbox_poll()    <--- reply, wake ------  mailbox_reply()
  *
  * Each process slot has a mailbox in each channel, with room for one request
  * and one reply.  So a connection has at most one request with a service at a
@@ -26,7 +26,7 @@
 
 typedef enum MailboxChannel
 {
-	MAILBOX_PASSWORDS,			/* take milliseconds, and may wait in a queue */
+	MAILBOX_PASSWORDS, /* take milliseconds, and may wait in a queue */
 	MAILBOX_TOKENS,
 	MAILBOX_SIGNATURES,
 	MAILBOX_AUDIT,
@@ -55,9 +55,9 @@ extern void mailbox_send(MailboxChannel channel, Bytes request);
 
 typedef enum MailboxState
 {
-	MAILBOX_WAITING,			/* or no request was sent */
+	MAILBOX_WAITING, /* or no request was sent */
 	MAILBOX_REPLIED,
-	MAILBOX_LOST				/* the service died with the request */
+	MAILBOX_LOST /* the service died with the request */
 } MailboxState;
 
 /*
@@ -80,10 +80,10 @@ extern void mailbox_wipe(MailboxChannel channel);
 
 typedef struct MailboxRequest
 {
-	int			slot;
-	uint64_t	generation;		/* of the slot's owner */
-	uint64_t	id;
-	Bytes		text;			/* a copy, good until the next mailbox_next() */
+	int slot;
+	uint64_t generation; /* of the slot's owner */
+	uint64_t id;
+	Bytes text; /* a copy, good until the next mailbox_next() */
 } MailboxRequest;
 
 /* This process serves the requests of this channel from now on. */
@@ -103,6 +103,6 @@ extern bool mailbox_has_more(MailboxChannel channel);
 
 /* At most MAILBOX_MAX_BYTES.  Harmless if the requester is gone. */
 extern void mailbox_reply(MailboxChannel channel, int slot, uint64_t id,
-						   Bytes reply);
+						  Bytes reply);
 
-#endif							/* STORAGE_IPC_MAILBOX_H */
+#endif /* STORAGE_IPC_MAILBOX_H */

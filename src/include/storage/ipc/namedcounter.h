@@ -1,7 +1,7 @@
 /*
  * namedcounter.h
- *	  Counters whose names are known at run time only: those of modules, for
- *	  /metrics.
+ *    Counters whose names are known at run time only: those of modules, for
+ *    /metrics.
  *
  * Only the main thread of the authenticator adds; every process may read.
  */
@@ -19,8 +19,8 @@ typedef struct NamedCounter
 {
 	/* atomic: 0 while the names are not complete */
 	_Atomic uint32_t is_named;
-	char		module[48];
-	char		name[48];
+	char module[48];
+	char name[48];
 	_Atomic uint64_t value;
 } NamedCounter;
 
@@ -38,4 +38,4 @@ extern const NamedCounter *namedcounter_get(uint32_t i);
 extern size_t namedcounter_shmem_size(const ControlSizes *sizes);
 extern void namedcounter_shmem_init(void *memory, const ControlSizes *sizes);
 
-#endif							/* STORAGE_IPC_NAMEDCOUNTER_H */
+#endif /* STORAGE_IPC_NAMEDCOUNTER_H */

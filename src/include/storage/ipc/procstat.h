@@ -1,6 +1,6 @@
 /*
  * procstat.h
- *	  Process statistics: small records that each process shows to the console.
+ *    Process statistics: small records that each process shows to the console.
  *
  * A process writes only its own records, also when it is sealed
  * (control_seal()).  All processes read all of them.  Readers skip a record
@@ -35,7 +35,8 @@ extern void procstat_seal(int slot);
  * index that only grows keeps the latest records.  Does nothing in a program
  * without this shared memory.
  */
-extern void procstat_put(ProcStatId id, uint32_t index, const void *record, size_t bytes);
+extern void procstat_put(ProcStatId id, uint32_t index, const void *record,
+						 size_t bytes);
 extern void procstat_remove(ProcStatId id, uint32_t index);
 
 /*
@@ -43,7 +44,7 @@ extern void procstat_remove(ProcStatId id, uint32_t index);
  * belongs to (-1: the postmaster).  False at the end.  *is_current: its process
  * still has the slot.
  */
-extern bool procstat_next(ProcStatId id, uint32_t *position, void *record, size_t bytes, int *slot,
-					   bool *is_current);
+extern bool procstat_next(ProcStatId id, uint32_t *position, void *record,
+						  size_t bytes, int *slot, bool *is_current);
 
-#endif							/* STORAGE_IPC_PROCSTAT_H */
+#endif /* STORAGE_IPC_PROCSTAT_H */

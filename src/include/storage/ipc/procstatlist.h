@@ -1,7 +1,7 @@
 /*
  * procstatlist.h
- *	  The kinds of process statistics: PROCSTAT(symbol, greatest number of
- *	  records of a process, bytes of a record).
+ *    The kinds of process statistics: PROCSTAT(symbol, greatest number of
+ *    records of a process, bytes of a record).
  *
  * No include guard: the list is expanded where it is needed.
  */

@@ -1,13 +1,13 @@
 /*
  * published.h
- *	  Texts of the postmaster that running processes take over at a reload.
+ *    Texts of the postmaster that running processes take over at a reload.
  *
  * A backend must not open files while it serves a client.  So the postmaster
  * reads them and publishes here what backends need.
  *
- *	postmaster                              backend
- *	published_set()
- *	control_bump_reload_generation() --->   published_get()
+ *  postmaster                              backend
+ *  published_set()
+ *  control_bump_reload_generation() --->   published_get()
  *
  * The postmaster announces a text after it has published it.
  */
@@ -23,9 +23,9 @@
 
 typedef enum PublishedText
 {
-	PUBLISHED_SETTINGS,			/* guc_export() */
-	PUBLISHED_TRUST,			/* tls_context_trust() */
-	PUBLISHED_HBA,			/* hba_encode_files() */
+	PUBLISHED_SETTINGS, /* guc_export() */
+	PUBLISHED_TRUST,	/* tls_context_trust() */
+	PUBLISHED_HBA,		/* hba_encode_files() */
 	PUBLISHED_COUNT
 } PublishedText;
 
@@ -36,8 +36,8 @@ typedef enum PublishedText
 extern bool published_set(PublishedText which, Bytes text);
 
 /*
- * Append a copy of the text to out.  False if the postmaster has published none, or
- * is just replacing it; its announcement then follows.
+ * Append a copy of the text to out.  False if the postmaster has published
+ * none, or is just replacing it; its announcement then follows.
  */
 extern bool published_get(PublishedText which, Buf *out);
 
@@ -45,4 +45,4 @@ extern bool published_get(PublishedText which, Buf *out);
 extern size_t published_shmem_size(const ControlSizes *sizes);
 extern void published_shmem_init(void *memory, const ControlSizes *sizes);
 
-#endif							/* STORAGE_IPC_PUBLISHED_H */
+#endif /* STORAGE_IPC_PUBLISHED_H */

@@ -1,7 +1,7 @@
 /*
  * raftstatus.h
- *	  What the raft worker shows to all other processes: the state of raft, the
- *	  members, the peer connections and the archive.
+ *    What the raft worker shows to all other processes: the state of raft, the
+ *    members, the peer connections and the archive.
  *
  * Only the raft worker can write the status; see raftstatus.c.
  */
@@ -24,7 +24,7 @@ typedef struct ProcessUsage
 	_Atomic uint64_t resident_bytes;
 	_Atomic uint64_t open_fds;
 	_Atomic uint64_t max_fds;
-	_Atomic uint64_t disk_bytes;	/* the file system of the data directory */
+	_Atomic uint64_t disk_bytes; /* the file system of the data directory */
 	_Atomic uint64_t disk_free_bytes;
 } ProcessUsage;
 
@@ -37,24 +37,24 @@ typedef struct ProcessUsage
  */
 typedef struct MemberStatus
 {
-	_Atomic uint64_t id;		/* 0: the entry is free */
+	_Atomic uint64_t id; /* 0: the entry is free */
 	_Atomic bool is_voter;
-	_Atomic bool is_other_cluster;	/* another cluster responds at its URL */
+	_Atomic bool is_other_cluster; /* another cluster responds at its URL */
 	/* CLOCK_MONOTONIC; 0: not connected.  This member: since its start. */
 	_Atomic int64_t connected_since_ms;
 
 	/* as the leader has last reported */
 	_Atomic uint64_t match_index;
-	_Atomic bool is_caught_up;	/* enough to become a voter */
+	_Atomic bool is_caught_up; /* enough to become a voter */
 } MemberStatus;
 
 /* the streams to and from one other member; written by the consensus thread */
 typedef struct PeerTraffic
 {
-	_Atomic uint64_t id;		/* 0: the entry is free */
+	_Atomic uint64_t id; /* 0: the entry is free */
 	_Atomic uint64_t sent_bytes;
 	_Atomic uint64_t received_bytes;
-	_Atomic uint64_t sent_failures; /* frames that found no stream */
+	_Atomic uint64_t sent_failures;		/* frames that found no stream */
 	_Atomic uint64_t received_failures; /* frames that ended a stream */
 	_Atomic uint64_t disconnects;
 } PeerTraffic;
@@ -62,8 +62,8 @@ typedef struct PeerTraffic
 /* written by the threads of raftworker/transport/ */
 typedef struct PeerStatus
 {
-	_Atomic bool has_peers;		/* so the peer settings must be right */
-	_Atomic bool has_tls;		/* a reload may not take these two away */
+	_Atomic bool has_peers; /* so the peer settings must be right */
+	_Atomic bool has_tls;	/* a reload may not take these two away */
 	_Atomic bool has_ca;
 	_Atomic uint64_t failed_handshakes; /* in both directions */
 	_Atomic uint64_t refused_hellos;	/* in both directions */
@@ -72,26 +72,26 @@ typedef struct PeerStatus
 	 * has reached; 0: none
 	 */
 	_Atomic uint64_t other_cluster_id;
-	_Atomic int64_t valid_until_s;	/* of its certificates and CAs; 0: none */
+	_Atomic int64_t valid_until_s; /* of its certificates and CAs; 0: none */
 	PeerTraffic traffic[STATUS_MAX_MEMBERS];
 } PeerStatus;
 
 /* written by raftworker/archive; times are since 1970, and 0 means none */
 typedef struct ArchiveStatus
 {
-	_Atomic uint64_t timeline;	/* 0: archiving is off */
+	_Atomic uint64_t timeline; /* 0: archiving is off */
 	_Atomic uint64_t archived_index;
 	_Atomic uint64_t pending_bytes; /* in the spool */
 	_Atomic int64_t pending_since_ms;
 	_Atomic uint64_t failures;
-	_Atomic int64_t gap_ms;		/* when entries were last found missing */
+	_Atomic int64_t gap_ms; /* when entries were last found missing */
 } ArchiveStatus;
 
 /* a process that does not give memory back; see raftworker/memory.c */
 typedef struct Eviction
 {
 	_Atomic uint32_t slot;
-	_Atomic uint64_t generation;	/* 0: none, also while slot changes */
+	_Atomic uint64_t generation; /* 0: none, also while slot changes */
 } Eviction;
 
 /*
@@ -100,41 +100,43 @@ typedef struct Eviction
  */
 typedef struct RaftStatus
 {
-	_Atomic uint64_t cluster_id;	/* set before the first backend, then fixed */
+	_Atomic uint64_t cluster_id; /* set before the first backend, then fixed */
 	_Atomic uint64_t member_id;
 	_Atomic uint64_t term;
 	_Atomic uint64_t leader_id; /* 0: none known */
 	_Atomic uint64_t commit_index;
 	_Atomic uint64_t last_index;
-	_Atomic uint64_t db_size_bytes; /* Berkeley DB files on disk */
-	_Atomic uint64_t store_response_bytes;	/* that no backend has taken yet */
-	_Atomic uint64_t store_data_limit_bytes;	/* more data makes the store full */
+	_Atomic uint64_t db_size_bytes;		   /* Berkeley DB files on disk */
+	_Atomic uint64_t store_response_bytes; /* that no backend has taken yet */
+	_Atomic uint64_t
+		store_data_limit_bytes; /* more data makes the store full */
 	_Atomic bool store_is_full; /* this member refuses writes */
-	Eviction	evictions[STATUS_MAX_EVICTIONS];	/* for the postmaster */
-	_Atomic int64_t removed_revision;	/* versions that a compaction up to
-										 * this revision made unreachable were
-										 * removed */
+	Eviction evictions[STATUS_MAX_EVICTIONS]; /* for the postmaster */
+	_Atomic int64_t
+		removed_revision; /* versions that a compaction up to this revision made
+							 unreachable were removed */
 	/*
 	 * backends were notified of all positions of the version log before this
 	 * one
 	 */
 	_Atomic uint64_t watch_notified;
-	_Atomic uint64_t watch_ranges;	/* registered by backends */
-	_Atomic uint64_t defragmented;	/* sequence number of the last finished
-									 * defragmentation */
+	_Atomic uint64_t watch_ranges; /* registered by backends */
+	_Atomic uint64_t
+		defragmented; /* sequence number of the last finished defragmentation */
 	_Atomic bool is_learner;
-	_Atomic bool is_removed;	/* from the cluster: the server has to stop */
+	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
-	struct SharedCorruptStatus *_Atomic corrupt_results;	/* raftworker/corrupt/corrupt_status.c */
-	PeerStatus	peers;
+	struct SharedCorruptStatus
+		*_Atomic corrupt_results; /* raftworker/corrupt/corrupt_status.c */
+	PeerStatus peers;
 	ArchiveStatus archive;
 
 	/* for the postmaster, which detects a worker that makes no progress */
-	_Atomic uint64_t consensus_iterations;	/* grows once a second at least */
-	_Atomic uint64_t log_writes;	/* odd while the log thread waits for
-									 * the disk */
-	_Atomic uint64_t table_waits;	/* odd while apply waits for the tables */
+	_Atomic uint64_t consensus_iterations; /* grows once a second at least */
+	_Atomic uint64_t
+		log_writes; /* odd while the log thread waits for the disk */
+	_Atomic uint64_t table_waits; /* odd while apply waits for the tables */
 
 	/*
 	 * True while this member is the leader and the only voter, and has applied
@@ -154,4 +156,4 @@ typedef struct RaftStatus
 /* After store_create().  Read-only outside the raft worker. */
 extern RaftStatus *raftstatus_get(void);
 
-#endif							/* STORAGE_IPC_RAFTSTATUS_H */
+#endif /* STORAGE_IPC_RAFTSTATUS_H */

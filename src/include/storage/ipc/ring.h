@@ -1,6 +1,6 @@
 /*
  * ring.h
- *	  The two rings between a backend and the raft worker.
+ *    The two rings between a backend and the raft worker.
  *
  * Submission ring (backend to worker): a ring of bytes with records of any
  * length.  The worker copies a record out, so its bytes are free again at once.
@@ -32,45 +32,41 @@
 
 typedef enum SubmitKind
 {
-	SUBMIT_LOGOP = 1,			/* payload: an encoded LogOp; replicate it */
-	SUBMIT_READ = 2,			/* no payload: reply when a linearizable read
-								 * may be served from the published version */
-	SUBMIT_CLUSTER = 3,			/* member change, leadership transfer:
-								 * raftworker/worker.h */
-	SUBMIT_LEASE_RENEW = 4,		/* payload: the client's identity
-								 * (identity_encode()), then state/lease/renewal.h;
-								 * no log entry */
-	SUBMIT_WATCH = 5,			/* payload: ranges that the backend watches,
-								 * state/watch/registry.h; served by any member,
-								 * the apply thread replies */
-	SUBMIT_DEFRAGMENT = 6,		/* payload: the client's identity; the reply
-								 * comes at once, with a sequence number as
-								 * count; RaftStatus.defragmented tells when it
-								 * is done */
-	SUBMIT_WITHDRAWN = 7		/* set by ring_withdraw() in place of
-								 * another kind */
+	SUBMIT_LOGOP = 1, /* payload: an encoded LogOp; replicate it */
+	SUBMIT_READ = 2, /* no payload: reply when a linearizable read may be served
+						from the published version */
+	SUBMIT_CLUSTER =
+		3, /* member change, leadership transfer: raftworker/worker.h */
+	SUBMIT_LEASE_RENEW =
+		4, /* payload: the client's identity (identity_encode()), then
+			  state/lease/renewal.h; no log entry */
+	SUBMIT_WATCH =
+		5, /* payload: ranges that the backend watches, state/watch/registry.h;
+			  served by any member, the apply thread replies */
+	SUBMIT_DEFRAGMENT = 6, /* payload: the client's identity; the reply comes at
+							  once, with a sequence number as count;
+							  RaftStatus.defragmented tells when it is done */
+	SUBMIT_WITHDRAWN = 7   /* set by ring_withdraw() in place of another kind */
 } SubmitKind;
 
 typedef struct Submission
 {
-	uint64_t	request_id;		/* chosen by the backend, and returned
-								 * unchanged */
-	SubmitKind	kind;
-	Bytes		payload;		/* valid until the next
-								 * ring_submission_next() */
-	bool		was_throttled;	/* the filter has throttled it before */
+	uint64_t request_id; /* chosen by the backend, and returned unchanged */
+	SubmitKind kind;
+	Bytes payload;		/* valid until the next ring_submission_next() */
+	bool was_throttled; /* the filter has throttled it before */
 } Submission;
 
 typedef struct Completion
 {
-	uint64_t	request_id;
-	ErrCode		error;			/* ERR_NONE: done */
-	int64_t		revision;		/* header revision */
-	int64_t		count;			/* depends on the operation; see apply.h */
-	uint64_t	index;			/* log index, 0 for reads */
-	const void *body;			/* store memory, or NULL */
-	size_t		body_len;
-	uint32_t	nvaluerefs;			/* at the front of body; see common/valueref.h */
+	uint64_t request_id;
+	ErrCode error;	  /* ERR_NONE: done */
+	int64_t revision; /* header revision */
+	int64_t count;	  /* depends on the operation; see apply.h */
+	uint64_t index;	  /* log index, 0 for reads */
+	const void *body; /* store memory, or NULL */
+	size_t body_len;
+	uint32_t nvaluerefs; /* at the front of body; see common/valueref.h */
 } Completion;
 
 /* a payload may be this much longer than max_request_bytes */
@@ -93,7 +89,7 @@ extern void ring_close_fds(void);
 /* After control_attach_slot().  Submissions may follow at once. */
 extern void ring_attach_backend(void);
 /* an eventfd; poll it with EPOLLET, because it is never read */
-extern int	ring_completion_fd(void);
+extern int ring_completion_fd(void);
 
 /*
  * Queue a record.  Returns false if the ring has no room now or
@@ -138,7 +134,7 @@ extern void ring_attach_worker(void);
 /* free memory and descriptors; other threads must not post replies any more */
 extern void ring_detach_worker(void);
 /* an eventfd; the caller reads it when it is readable */
-extern int	ring_submission_fd(void);
+extern int ring_submission_fd(void);
 
 /*
  * Get the next record of any backend; the backends are served round robin.
@@ -152,8 +148,8 @@ extern bool ring_arm_submissions(void);
 typedef enum RingFilterResult
 {
 	RING_FILTER_TAKE,
-	RING_FILTER_TAKE_ONE,			/* take it, and go on with the next slot */
-	RING_FILTER_THROTTLE			/* leave it in the ring */
+	RING_FILTER_TAKE_ONE, /* take it, and go on with the next slot */
+	RING_FILTER_THROTTLE  /* leave it in the ring */
 } RingFilterResult;
 
 /*
@@ -162,7 +158,8 @@ typedef enum RingFilterResult
  * slot until ring_submission_resume().  If the backend submits or withdraws a
  * record, the filter is called again earlier.
  */
-typedef RingFilterResult (*RingFilter) (uint32_t slot, const Submission *submission);
+typedef RingFilterResult (*RingFilter)(uint32_t slot,
+									   const Submission *submission);
 extern void ring_set_submission_filter(RingFilter filter);
 /*
  * As ring_submission_next(), but from this slot, which the filter has
@@ -192,18 +189,18 @@ extern void ring_complete(uint32_t slot, uint64_t generation,
 extern void ring_flush_completions(void);
 /* wake this backend with the next flush, even without a reply for it */
 extern void ring_notify(uint32_t slot);
-extern void ring_collect_bodies(void);	/* Thread: apply */
+extern void ring_collect_bodies(void); /* Thread: apply */
 
 /* the bodies that the present owner of a slot has not taken */
 typedef struct RingUnread
 {
-	size_t		bytes;
-	int64_t		since_ms;		/* clock_coarse_ms() of the oldest; 0: none */
-	uint64_t	valueref_index;		/* of the oldest with a ValueRef; 0: none */
+	size_t bytes;
+	int64_t since_ms;		 /* clock_coarse_ms() of the oldest; 0: none */
+	uint64_t valueref_index; /* of the oldest with a ValueRef; 0: none */
 } RingUnread;
 
 /* Both as of the last ring_collect_bodies().  Thread: apply. */
 extern RingUnread ring_unread(uint32_t slot);
-extern size_t ring_unread_bytes(void);	/* of all slots */
+extern size_t ring_unread_bytes(void); /* of all slots */
 
-#endif							/* STORAGE_IPC_RING_H */
+#endif /* STORAGE_IPC_RING_H */

@@ -1,8 +1,8 @@
 /*
  * subsystemlist.h
- *	  Modules that have memory in the control area:
- *	  SUBSYSTEM(symbol, size function, init function, reap function,
- *	            seal function).
+ *    Modules that have memory in the control area:
+ *    SUBSYSTEM(symbol, size function, init function, reap function,
+ *              seal function).
  *
  * control.h makes the symbols from it, postmaster/subsystems.c the table of
  * functions.  struct Subsystem in control.h says what each function does.  No

@@ -1,8 +1,9 @@
 /*
  * takesettings.h
- *	  Takes over the settings that the postmaster has published.
+ *    Takes over the settings that the postmaster has published.
  *
- * Here and not in published.c, so that programs without settings can use that file.
+ * Here and not in published.c, so that programs without settings can use that
+ * file.
  */
 #ifndef STORAGE_IPC_TAKESETTINGS_H
 #define STORAGE_IPC_TAKESETTINGS_H
@@ -15,8 +16,8 @@
 static inline void
 published_take_settings(void)
 {
-	char		error[512];
-	Buf			text;
+	char error[512];
+	Buf text;
 
 	buf_init(&text, NULL);
 	if (published_get(PUBLISHED_SETTINGS, &text) &&
@@ -25,4 +26,4 @@ published_take_settings(void)
 	buf_free(&text);
 }
 
-#endif							/* STORAGE_IPC_TAKESETTINGS_H */
+#endif /* STORAGE_IPC_TAKESETTINGS_H */

@@ -1,11 +1,11 @@
 /*
  * wakeup.h
- *	  Wakes a process that sleeps in its event loop.
+ *    Wakes a process that sleeps in its event loop.
  *
- * Each process slot has an eventfd.  The postmaster makes all of them before the
- * first fork, so every process has inherited those of all others, and a process
- * that is started again has them too.  They stay when a slot changes hands: the
- * new owner may be woken once for nothing.
+ * Each process slot has an eventfd.  The postmaster makes all of them before
+ * the first fork, so every process has inherited those of all others, and a
+ * process that is started again has them too.  They stay when a slot changes
+ * hands: the new owner may be woken once for nothing.
  *
  * The owner of a slot polls its eventfd with EPOLLET, because each write makes
  * a new edge.  A backend never reads it.  An auxiliary process reads it when it
@@ -19,8 +19,8 @@
 #include <stdint.h>
 
 /*
- * Postmaster, before the first fork.  Raises the soft limit on open files to the
- * hard one.  False with errno set.
+ * Postmaster, before the first fork.  Raises the soft limit on open files to
+ * the hard one.  False with errno set.
  */
 extern bool wakeup_create_fds(uint32_t nslots);
 extern void wakeup_close_fds(void);
@@ -31,12 +31,14 @@ extern void wakeup_close_fds(void);
  */
 extern void wakeup_forget_others(int own_slot);
 
-extern int	wakeup_fd(int slot);
+extern int wakeup_fd(int slot);
 
-/* In the owner of the slot, or after its end: set the eventfd's counter to 0. */
+/*
+ * In the owner of the slot, or after its end: set the eventfd's counter to 0.
+ */
 extern void wakeup_clear(int slot);
 
 /* Any process and thread; never waits. */
 extern void wakeup_send(int slot);
 
-#endif							/* STORAGE_IPC_WAKEUP_H */
+#endif /* STORAGE_IPC_WAKEUP_H */
