@@ -166,8 +166,8 @@ test_json_has_the_fields_of_etcd(void **state UNUSED)
 							&micros, &end),
 					 2);
 	assert_int_equal(end, 'Z');
-	assert_int_equal(
-		strncmp(field(object, "caller"), "unit/utils/error/t_elog.c:", 14), 0);
+	assert_int_equal(strncmp(field(object, "caller"), "error/t_elog.c:", 15),
+					 0);
 	assert_string_equal(field(object, "msg"), "it failed");
 	assert_string_equal(field(object, "detail"), "Facts.");
 	assert_string_equal(field(object, "hint"), "Do this.");
