@@ -23,10 +23,10 @@ test_off(void **state)
 	CompactPolicy policy;
 
 	compactpolicy_init(&policy, false, 0, 300000, 5);
-	assert_int_equal(compactpolicy_look(&policy, 1000, 77), 0);
+	assert_int_equal(compactpolicy_check(&policy, 1000, 77), 0);
 	compactpolicy_fini(&policy);
 	compactpolicy_init(&policy, true, 0, 300000, 5);
-	assert_int_equal(compactpolicy_look(&policy, 1000, 77), 0);
+	assert_int_equal(compactpolicy_check(&policy, 1000, 77), 0);
 	compactpolicy_fini(&policy);
 }
 
@@ -36,17 +36,17 @@ test_by_revision(void **state)
 	CompactPolicy policy;
 
 	compactpolicy_init(&policy, true, 100, 5 * MINUTE, 0);
-	assert_int_equal(compactpolicy_look(&policy, 0, 100), 0);
+	assert_int_equal(compactpolicy_check(&policy, 0, 100), 0);
 	/* not before its time */
-	assert_int_equal(compactpolicy_look(&policy, 1, 1000), 0);
+	assert_int_equal(compactpolicy_check(&policy, 1, 1000), 0);
 	assert_int_equal(policy.next_ms, 5 * MINUTE);
-	assert_int_equal(compactpolicy_look(&policy, 5 * MINUTE, 150), 50);
+	assert_int_equal(compactpolicy_check(&policy, 5 * MINUTE, 150), 50);
 	compactpolicy_done(&policy, 5 * MINUTE, 50);
 	/* nothing new: nothing to do */
-	assert_int_equal(compactpolicy_look(&policy, 10 * MINUTE, 150), 0);
-	assert_int_equal(compactpolicy_look(&policy, 15 * MINUTE, 151), 51);
+	assert_int_equal(compactpolicy_check(&policy, 10 * MINUTE, 150), 0);
+	assert_int_equal(compactpolicy_check(&policy, 15 * MINUTE, 151), 51);
 	/* it was not done: again */
-	assert_int_equal(compactpolicy_look(&policy, 20 * MINUTE, 151), 51);
+	assert_int_equal(compactpolicy_check(&policy, 20 * MINUTE, 151), 51);
 	compactpolicy_fini(&policy);
 }
 
@@ -61,7 +61,7 @@ run_periodic(int64_t retention, int64_t first, int64_t every)
 	for (int64_t now = 0; now <= 6 * retention; now = policy.next_ms)
 	{
 		int64_t revision = now / MINUTE + 1;
-		int64_t up_to = compactpolicy_look(&policy, now, revision);
+		int64_t up_to = compactpolicy_check(&policy, now, revision);
 
 		if (up_to == 0)
 			continue;
@@ -92,11 +92,11 @@ test_periodic_without_changes(void **state)
 
 	compactpolicy_init(&policy, false, 10 * MINUTE, 300000, 0);
 	for (int64_t now = 0; now < 10 * MINUTE; now += MINUTE)
-		assert_int_equal(compactpolicy_look(&policy, now, 5), 0);
-	assert_int_equal(compactpolicy_look(&policy, 10 * MINUTE, 5), 5);
+		assert_int_equal(compactpolicy_check(&policy, now, 5), 0);
+	assert_int_equal(compactpolicy_check(&policy, 10 * MINUTE, 5), 5);
 	compactpolicy_done(&policy, 10 * MINUTE, 5);
 	for (int64_t now = 11 * MINUTE; now < 60 * MINUTE; now += MINUTE)
-		assert_int_equal(compactpolicy_look(&policy, now, 5), 0);
+		assert_int_equal(compactpolicy_check(&policy, now, 5), 0);
 	compactpolicy_fini(&policy);
 }
 
@@ -109,7 +109,7 @@ test_shortest(void **state)
 
 	compactpolicy_init(&policy, false, 1, 300000, 0);
 	for (int64_t now = 0; now < 10 && up_to == 0; now++)
-		up_to = compactpolicy_look(&policy, now, 9);
+		up_to = compactpolicy_check(&policy, now, 9);
 	assert_int_equal(up_to, 9);
 	compactpolicy_fini(&policy);
 }

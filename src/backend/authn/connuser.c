@@ -78,8 +78,8 @@ find_by_rules(const Conn *conn)
 
 	origin = sessionauth_origin(control_own_slot());
 	/*
-	 * for a listener that takes both TLS and plain text, the postmaster cannot
-	 * know this
+	 * on a listener that takes both TLS and plain text, the postmaster cannot
+	 * know which one the client uses
 	 */
 	origin.is_tls = conn_is_tls(conn);
 	origin.is_plain = !origin.is_tls;

@@ -24,8 +24,8 @@
 static bool passes_rules(const StoreVersion *v, const Identity *identity);
 
 /*
- * A token counts before the user of the connection, even if the token is
- * invalid.
+ * A token takes precedence over the user of the connection, even if the token
+ * is invalid.
  */
 bool
 identity_resolve(const StoreVersion *v, const Credentials *credentials,
@@ -79,7 +79,7 @@ identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 		return false;
 	if (!tokenlookup_find(v, token, NULL, &found) || found.error != ERR_NONE)
 		return false;
-	/* the authenticator watches over the identities that modules have issued */
+	/* the authenticator must revalidate or expire the identities of modules */
 	if (found.identity.kind != IDENTITY_TOKEN || found.is_revocable ||
 		!passes_rules(v, &found.identity))
 		return false;

@@ -53,10 +53,12 @@ typedef struct SessionAuth
 typedef struct Handshake
 {
 	SessionAuth certificate;
-	_Atomic uint64_t
-		tls_generation; /* the slot's owner has a connection with TLS, */
-	_Atomic uint64_t
-		plain_generation; /* or without; neither: it has not said so */
+	/*
+	 * One of these has the generation of the slot's owner, for a connection
+	 * with or without TLS.  Neither has it until the handshake is recorded.
+	 */
+	_Atomic uint64_t tls_generation;
+	_Atomic uint64_t plain_generation;
 } Handshake;
 
 static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES,
@@ -69,8 +71,8 @@ typedef struct SlotAuths
 
 typedef struct SlotNote
 {
-	HbaOrigin
-		origin; /* written by the postmaster while no process has the slot */
+	/* written by the postmaster while no process has the slot */
+	HbaOrigin origin;
 	_Atomic uint32_t revocations;  /* by the authenticator */
 	_Atomic uint32_t ntoken_slots; /* that the owner has used, from 0 on; by the
 									  authenticator */

@@ -176,7 +176,7 @@ write_slot(CacheSlot *slot, const TokenCacheEntry *entry)
 /*
  * The slot for a new entry: that of the same token, else one without a live
  * entry, else the oldest of the user who would have most entries.  In a tie the
- * user of the new entry gives way.
+ * user of the new entry loses one.
  */
 static CacheSlot *
 choose_victim(CacheSlot *set, const TokenCacheEntry *added)

@@ -46,7 +46,7 @@ static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
 
-static void take_role_from_everybody(const Change *change, Bytes role);
+static void revoke_role_from_all(const Change *change, Bytes role);
 static void note_read_change(const Change *change, const RoleEntry *old,
 							 const RoleEntry *role, const KeyRange *range);
 static void replace_user(const Change *change, const UserEntry *old,
@@ -347,7 +347,7 @@ role_delete(const Change *change, const LogOp *op)
 	role = auth_role(change->draft, name);
 	if (role == NULL)
 		return ERR_ROLE_NOT_FOUND;
-	take_role_from_everybody(change, name);
+	revoke_role_from_all(change, name);
 	cowtree_delete(&change->draft->roles, name);
 	role_drop(role);
 	tell_role(change, name, NULL);
@@ -429,7 +429,7 @@ role_limit(const Change *change, const LogOp *op)
  * cursor becomes invalid when its tree changes.
  */
 static void
-take_role_from_everybody(const Change *change, Bytes role)
+revoke_role_from_all(const Change *change, Bytes role)
 {
 	const CowTree *users = &change->draft->users;
 	const UserEntry **holders = xmalloc(users->nitems * sizeof(*holders) + 1);

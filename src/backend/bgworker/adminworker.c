@@ -2,9 +2,11 @@
  * adminworker.c
  *    The admin worker: does for the console what a sealed backend cannot do.
  *
+ *  request  action                                      permitted to
  *  CANCEL   signal the backend of a console session     holders of its key
  *  KILL     end the backend of any client               administrators
  *  SET      ALTER SYSTEM: write claviger.auto.conf      administrators
+ *  RESET    ALTER SYSTEM RESET: the same file           administrators
  *  RELOAD   signal the postmaster                       administrators
  *
  * It also keeps the history of calls (request/callhistory.h).

@@ -31,7 +31,7 @@
 static CompactPolicy policy;
 static int64_t proposed; /* revision of the outstanding proposal; 0: none */
 
-static int64_t look(void);
+static int64_t do_due_work(void);
 static void propose(int64_t revision);
 static void on_compacted(void *arg, const Completion *done);
 
@@ -43,7 +43,7 @@ CompactorMain(const AuxiliaryStart *start)
 					   strcmp(guc_auto_compaction_mode, "revision") == 0,
 					   guc_effective_auto_compaction_retention(),
 					   guc_auto_compaction_interval, clock_monotonic_ms());
-	while (auxprocess_wait(look()))
+	while (auxprocess_wait(do_due_work()))
 		continue;
 	compactpolicy_fini(&policy);
 	auxprocess_end();
@@ -54,7 +54,7 @@ CompactorMain(const AuxiliaryStart *start)
  * never.
  */
 static int64_t
-look(void)
+do_due_work(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	int64_t revision;
@@ -67,7 +67,7 @@ look(void)
 		return NOT_READY_MS;
 	revision = store_pin()->kv_revision;
 	store_unpin();
-	up_to = compactpolicy_look(&policy, now_ms, revision);
+	up_to = compactpolicy_check(&policy, now_ms, revision);
 	if (up_to > 0 && proposed == 0 && auxprocess_is_leader())
 		propose(up_to);
 	return policy.next_ms > now_ms ? policy.next_ms - now_ms : 0;

@@ -13,9 +13,9 @@
 #define HOUR_MS INT64_C(3600000)
 #define NOTES_PER_PERIOD 10
 
-static int64_t look_by_revision(CompactPolicy *policy, int64_t revision);
-static int64_t look_periodic(CompactPolicy *policy, int64_t now_ms,
-							 int64_t revision);
+static int64_t check_by_revision(CompactPolicy *policy, int64_t revision);
+static int64_t check_periodic(CompactPolicy *policy, int64_t now_ms,
+							  int64_t revision);
 static void note(CompactPolicy *policy, int64_t revision);
 
 void
@@ -49,15 +49,15 @@ compactpolicy_fini(CompactPolicy *policy)
 }
 
 int64_t
-compactpolicy_look(CompactPolicy *policy, int64_t now_ms, int64_t revision)
+compactpolicy_check(CompactPolicy *policy, int64_t now_ms, int64_t revision)
 {
 	int64_t up_to;
 
 	if (policy->retention == 0 || now_ms < policy->next_ms)
 		return 0;
 	policy->next_ms = now_ms + policy->interval_ms;
-	up_to = policy->by_revision ? look_by_revision(policy, revision) :
-								  look_periodic(policy, now_ms, revision);
+	up_to = policy->by_revision ? check_by_revision(policy, revision) :
+								  check_periodic(policy, now_ms, revision);
 	return up_to > policy->last_revision ? up_to : 0;
 }
 
@@ -73,14 +73,14 @@ compactpolicy_done(CompactPolicy *policy, int64_t now_ms, int64_t revision)
 }
 
 static int64_t
-look_by_revision(CompactPolicy *policy, int64_t revision)
+check_by_revision(CompactPolicy *policy, int64_t revision)
 {
 	return revision > policy->retention ? revision - policy->retention : 0;
 }
 
 /* When the array of notes is full, the oldest note is one retention old. */
 static int64_t
-look_periodic(CompactPolicy *policy, int64_t now_ms, int64_t revision)
+check_periodic(CompactPolicy *policy, int64_t now_ms, int64_t revision)
 {
 	note(policy, revision);
 	if (now_ms - policy->last_success_ms < policy->base_ms ||

@@ -49,8 +49,8 @@ extern void compactpolicy_fini(CompactPolicy *policy);
  * Returns the revision up to which to compact now, or 0.  To be called at
  * policy->next_ms; an earlier call returns 0.
  */
-extern int64_t compactpolicy_look(CompactPolicy *policy, int64_t now_ms,
-								  int64_t revision);
+extern int64_t compactpolicy_check(CompactPolicy *policy, int64_t now_ms,
+								   int64_t revision);
 
 /* The history is compacted up to this revision, or further by a client. */
 extern void compactpolicy_done(CompactPolicy *policy, int64_t now_ms,

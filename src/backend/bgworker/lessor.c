@@ -82,7 +82,7 @@
 /* leases in one log entry */
 #define CHECKPOINT_LEASES 1000
 /* limit for the last checkpoints when the server stops */
-#define LAST_WORD_MS 5000
+#define FINAL_CHECKPOINT_MS 5000
 /* a shorter lease starts again: its client needs some seconds to reconnect */
 #define CHECKPOINT_MIN_SEC 10
 
@@ -140,9 +140,9 @@ static uint32_t ncheckpoints;
 /* for each entry of RaftStatus.members: connected_since_ms at the last note */
 static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
 
-static int64_t look(void);
-static bool take_newcomers(void);
-static void note_all_rests(void);
+static int64_t do_due_work(void);
+static bool has_member_caught_up(void);
+static void checkpoint_all(void);
 static void scan(int64_t now_ms, int64_t horizon_ms);
 static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 					   bool is_checkpoint);
@@ -155,9 +155,10 @@ static Owner *next_owner(int64_t now_ms, int64_t *next_ms);
 static DueHeap *next_due(Owner *owner, int64_t now_ms);
 static bool revoke(Owner *owner, int64_t id);
 static void on_revoked(void *arg, const Completion *done);
-static void note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact);
+static void add_checkpoint(const LeaseEntry *lease, int64_t now_ms,
+						   bool is_exact);
 static void propose_checkpoint(void);
-static void last_word(void);
+static void final_checkpoint(void);
 static void heap_push(DueHeap *heap, Due d);
 static void heap_pop(DueHeap *heap);
 
@@ -166,15 +167,15 @@ LessorMain(const AuxiliaryStart *start)
 {
 	auxprocess_begin(start, "lessor");
 	next_checkpoint_ms = clock_monotonic_ms() + guc_lease_checkpoint_interval;
-	while (auxprocess_wait(look()))
+	while (auxprocess_wait(do_due_work()))
 		continue;
-	last_word();
+	final_checkpoint();
 	auxprocess_end();
 }
 
 /* Do what is due now.  Returns the ms until there is more to do. */
 static int64_t
-look(void)
+do_due_work(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	int64_t next_ms;
@@ -185,8 +186,8 @@ look(void)
 		next_scan_ms = 0;
 		return PEERS_MS;
 	}
-	if (take_newcomers())
-		note_all_rests();
+	if (has_member_caught_up())
+		checkpoint_all();
 	if (now_ms >= next_scan_ms)
 	{
 		next_scan_ms = now_ms + SCAN_MS;
@@ -246,7 +247,7 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 		if (deadline_ms <= horizon_ms)
 			remember_due(lease, deadline_ms);
 		else if (is_checkpoint)
-			note_rest(lease, now_ms, false);
+			add_checkpoint(lease, now_ms, false);
 	}
 	if (item != NULL)
 		*from = (uint64_t) lease_from_item(item)->id;
@@ -465,21 +466,21 @@ on_revoked(void *arg, const Completion *done)
  * second is enough.  Rounds up, so that no lease expires early.
  */
 static void
-note_rest(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
+add_checkpoint(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
 {
-	int64_t rest_ms = lease_remaining_ms(lease, now_ms);
-	int64_t rest_sec = rest_ms > 0 ? (rest_ms + 999) / 1000 : 1;
+	int64_t remaining_ms = lease_remaining_ms(lease, now_ms);
+	int64_t remaining_sec = remaining_ms > 0 ? (remaining_ms + 999) / 1000 : 1;
 	int64_t known_sec =
 		lease->remaining_sec > 0 ? lease->remaining_sec : lease->granted_sec;
 	int64_t worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
 
 	Assert(ncheckpoints < CHECKPOINT_LEASES);
 	if (lease->granted_sec < CHECKPOINT_MIN_SEC ||
-		known_sec - rest_sec < worth_sec)
+		known_sec - remaining_sec < worth_sec)
 		return;
 	checkpoints[ncheckpoints++] = (LeaseCheckpoint) {
 		.id = lease->id,
-		.remaining_sec = rest_sec,
+		.remaining_sec = remaining_sec,
 	};
 	if (ncheckpoints == CHECKPOINT_LEASES)
 		propose_checkpoint();
@@ -504,10 +505,10 @@ propose_checkpoint(void)
 
 /* Has another member connected and caught up since the last call? */
 static bool
-take_newcomers(void)
+has_member_caught_up(void)
 {
 	const RaftStatus *status = raftstatus_get();
-	bool has_newcomer = false;
+	bool has_caught_up = false;
 
 	for (size_t i = 0; i < lengthof(status->members); i++)
 	{
@@ -520,31 +521,31 @@ take_newcomers(void)
 			!atomic_load(&member->is_caught_up))
 			continue;
 		noted_since_ms[i] = since_ms;
-		has_newcomer = true;
+		has_caught_up = true;
 	}
-	return has_newcomer;
+	return has_caught_up;
 }
 
 static void
-note_all_rests(void)
+checkpoint_all(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	const StoreVersion *v = store_pin();
 
 	COWTREE_FOREACH (item, &v->leases)
-		note_rest(lease_from_item(item), now_ms, true);
+		add_checkpoint(lease_from_item(item), now_ms, true);
 	store_unpin();
 	propose_checkpoint();
 }
 
 /* Write the remaining time of all leases to the log before the server stops. */
 static void
-last_word(void)
+final_checkpoint(void)
 {
 	if (!auxprocess_is_leader())
 		return;
-	note_all_rests();
-	if (!auxprocess_wait_outstanding(LAST_WORD_MS))
+	checkpoint_all();
+	if (!auxprocess_wait_outstanding(FINAL_CHECKPOINT_MS))
 		elog_warning("stops without having noted how much is left of leases");
 }
 

@@ -384,13 +384,13 @@ initialise_in_child(void)
 static int
 wait_for_initialisation(pid_t pid, const sigset_t *signals)
 {
-	const struct timespec look = {.tv_nsec = READY_POLL_MAX_MS * 1000000};
+	const struct timespec timeout = {.tv_nsec = READY_POLL_MAX_MS * 1000000};
 	bool is_stopped = false;
 	int status = -1;
 
 	while (waitpid(pid, &status, WNOHANG) == 0)
 	{
-		int signo = sigtimedwait(signals, NULL, &look);
+		int signo = sigtimedwait(signals, NULL, &timeout);
 
 		if (signo < 0)
 			sdnotify_ping(clock_monotonic_ms());

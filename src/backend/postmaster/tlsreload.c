@@ -51,7 +51,7 @@
 #include "selfcert.h"
 #include "storage/ipc/published.h"
 
-#define LOOK_MS 5000
+#define CHECK_MS 5000
 /* how often to load again if files change during the load */
 #define LOAD_TRIES 3
 
@@ -69,7 +69,7 @@ static int keystore_fd = -1;
 static uint32_t keystore_slot;	   /* of the last key */
 static FileMark marks[FILE_COUNT]; /* when the files were read */
 static char complaint[1024];	   /* the last error in the log; empty: none */
-static int64_t next_look_ms;
+static int64_t next_check_ms;
 
 static TlsOptions current_options(void);
 static bool store_key(const void *arg, char *error, size_t error_size);
@@ -113,7 +113,7 @@ tlsreload_start(char *error, size_t error_size)
 		return false;
 	replace_context(first);
 	tls_context_warm(context);
-	next_look_ms = clock_monotonic_ms() + LOOK_MS;
+	next_check_ms = clock_monotonic_ms() + CHECK_MS;
 	return true;
 }
 
@@ -182,7 +182,7 @@ tlsreload_on_timer(void)
 {
 	if (tlsreload_next_ms() != 0)
 		return false;
-	next_look_ms = clock_monotonic_ms() + LOOK_MS;
+	next_check_ms = clock_monotonic_ms() + CHECK_MS;
 	expiry_warn(tls_context_validity(context), time(NULL));
 	return tlsreload_if_changed();
 }
@@ -191,7 +191,7 @@ tlsreload_on_timer(void)
 int
 tlsreload_next_ms(void)
 {
-	int64_t left = next_look_ms - clock_monotonic_ms();
+	int64_t left = next_check_ms - clock_monotonic_ms();
 
 	if (context == NULL)
 		return -1;

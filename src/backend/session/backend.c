@@ -13,7 +13,7 @@
  * the client has first_request_timeout for one request that succeeds, or that
  * may wait for any time (a lock).  Otherwise the backend ends the connection,
  * because it holds a slot that other clients need.  preauth.c has the further
- * limits of a client without an identity.
+ * limits of an unauthenticated client.
  *
  * While the socket accepts no output, the backend reads no input.  A client
  * that does not read its responses therefore cannot send more requests, which
@@ -117,7 +117,7 @@ typedef struct Backend
 static Backend backend LARGE_VARIABLE;
 
 static void attach(const BackendStart *start);
-static void give_way(void);
+static void lower_priority(void);
 static void prepare_signals(void);
 static void set_user(Bytes user);
 static bool handshake(void);
@@ -143,7 +143,7 @@ static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void reload_if_requested(void);
 static bool take_settings(uint64_t generation);
-static bool is_still_welcome(void);
+static bool is_certificate_still_valid(void);
 static void end_process(int status) NORETURN;
 static void finish_cleanup(void);
 static void await_cleanups(void);
@@ -211,7 +211,7 @@ attach(const BackendStart *start)
 	{
 		execute_prepare_process();
 		consolelimit_begin();
-		give_way();
+		lower_priority();
 	}
 	else
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
@@ -226,7 +226,7 @@ attach(const BackendStart *start)
 
 /* Queries of the console leave the processor to etcd's clients. */
 static void
-give_way(void)
+lower_priority(void)
 {
 	(void) setpriority(PRIO_PROCESS, 0,
 					   getpriority(PRIO_PROCESS, 0) + CONSOLE_NICE_STEP);
@@ -799,7 +799,7 @@ reload_if_requested(void)
 	}
 	backend.reload_generation = settings;
 	backend.certificate_generation = certificates;
-	if (!is_still_welcome())
+	if (!is_certificate_still_valid())
 		elog_info(
 			"closing the connection of %s: its client certificate is revoked "
 			"or no longer trusted, or client_cert_auth has changed",
@@ -819,7 +819,7 @@ reload_if_requested(void)
 
 /*
  * The settings and HBA rules that the postmaster has in force.  Returns true if
- * the modules that may limit users have changed.
+ * the modules that may add a policy have changed.
  */
 static bool
 take_settings(uint64_t generation)
@@ -852,7 +852,7 @@ take_settings(uint64_t generation)
  * the postmaster has in force?
  */
 static bool
-is_still_welcome(void)
+is_certificate_still_valid(void)
 {
 	char error[512];
 	TlsContext *now = NULL;

@@ -4,8 +4,8 @@
  *
  * A client authenticates with a password, a token or a certificate.  Where
  * authentication is off, a permitted request is enough, unless it is open to
- * everybody (health).  The backend then says so in its slot, and
- * postmaster/admission/admission.c leaves the connection alone.
+ * everybody (health).  The backend then records this in its slot, and
+ * postmaster/admission/admission.c no longer evicts the connection.
  *
  * The protocols limit an unauthenticated client's unfinished requests and
  * unread responses.  This file measures the growth of the heap, which covers

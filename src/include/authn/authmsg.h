@@ -21,11 +21,11 @@ typedef enum AuthRequestKind
 	AUTHREQ_LOGIN = 1, /* check a password; gives a token */
 	AUTHREQ_HASH = 2,  /* hash this new password */
 	AUTHREQ_TOKEN = 3, /* validate a token; gives its user */
-	AUTHREQ_STORED_HASHES =
-		4, /* decrypt the password hashes of users, for a snapshot */
+	/* decrypt the password hashes of users, for a snapshot */
+	AUTHREQ_STORED_HASHES = 4,
 	AUTHREQ_AUDIT = 5, /* keep these events */
-	AUTHREQ_USAGE =
-		6, /* the user has read or written these keys (authz/keyusage.h) */
+	/* the user has read or written these keys (authz/keyusage.h) */
+	AUTHREQ_USAGE = 6,
 
 	/*
 	 * to the admin worker (bgworker/adminworker.c); the process id is a decimal
@@ -38,9 +38,11 @@ typedef enum AuthRequestKind
 	AUTHREQ_RESET = 10,	 /* user: name of a setting */
 	AUTHREQ_RELOAD = 11, /* read settings, rules and certificates again */
 
-	AUTHREQ_LIST_TOKENS =
-		12, /* to the authenticator, for administrators: see authn/tokenlist.h;
-			   secret: only say whether there is a token with this hash */
+	/*
+	 * to the authenticator, for administrators: see authn/tokenlist.h; secret:
+	 * only say whether there is a token with this hash
+	 */
+	AUTHREQ_LIST_TOKENS = 12,
 	AUTHREQ_TOKEN_IF_KNOWN = 13, /* as TOKEN, but ERR_NOT_CHECKED unless it is a
 									valid one of the server */
 	AUTHREQ_CONNECTION_USER = 14 /* as TOKEN, for a client without a token;
@@ -72,10 +74,12 @@ typedef struct AuthRequest
 typedef struct AuthReply
 {
 	ErrCode error;
-	Bytes
-		text; /* LOGIN: the token; HASH: a PHC string; of the admin worker: a
-				 SQLSTATE and a message; STORED_HASHES: a list of PHC strings,
-				 each with its length (buf_put_bytes()); LIST_TOKENS: a list */
+	/*
+	 * LOGIN: the token; HASH: a PHC string; from the admin worker: a SQLSTATE
+	 * and a message; STORED_HASHES: a list of PHC strings, each with its length
+	 * (buf_put_bytes()); LIST_TOKENS: a list
+	 */
+	Bytes text;
 	int64_t revision;  /* LOGIN: key revision for the response header */
 	Identity identity; /* TOKEN: its identity; LOGIN: only the user */
 	int64_t good_ms;   /* TOKEN: how long the backend may use this reply */

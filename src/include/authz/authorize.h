@@ -48,8 +48,8 @@ typedef struct AccessList
 	AccessOp *ops;
 	uint32_t n;
 	uint32_t cap;
-	const LogOp
-		*op; /* for the audit: what is to be changed; NULL: it only reads */
+	/* for the audit: what is to be changed; NULL: it only reads */
+	const LogOp *op;
 	const KeyRange *scan; /* for the audit: the console reads the permitted keys
 							 of this range; NULL: none */
 	MemContext *mcx;

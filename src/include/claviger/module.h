@@ -171,8 +171,9 @@ extern void clav_grant_role(ClavGrant *grant, const char *role);
 extern void clav_grant_by_token(ClavGrant *grant);
 
 /*
- * The identity expires at this time (seconds since 1970).  Without this call it
- * never expires.
+ * The identity expires at this time (seconds since 1970).  Without this call a
+ * token does not expire, but a login by password ends after
+ * module_login_lifetime.
  */
 extern void clav_grant_expires(ClavGrant *grant, int64_t time_s);
 
@@ -304,7 +305,7 @@ typedef struct ClavModule
 	ClavResult (*outcome)(const ClavLogin *login, ClavResult result);
 
 	/*
-	 * Authorization strategy: what may this user do?  Called when a user shows
+	 * The user's policy: what may this user do?  Called when a user shows
 	 * a token or a certificate on a connection, not for each request.
 	 * CLAV_REFUSED: nothing at all.  All ranges together have about 2000 bytes
 	 * at most.

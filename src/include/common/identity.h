@@ -32,8 +32,8 @@ typedef struct Identity
 	uint64_t cred_rev; /* TOKEN: see authstore/authstore.h */
 	Bytes roles;	   /* MODULE: written by role_names_add() */
 	Bytes policy; /* the policy of modules (common/policy.h); empty: none */
-	uint64_t
-		login_index; /* of its simple token (authstore/simpletoken.h), or 0 */
+	/* of its simple token (authstore/simpletoken.h), or 0 */
+	uint64_t login_index;
 } Identity;
 
 /* The encoding of log entries, which messages between processes use too. */

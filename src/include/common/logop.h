@@ -141,8 +141,8 @@ typedef struct LogOp
 			/* a module may have authenticated the user */
 			bool is_stored; /* else cred_rev is 0, and roles are those given */
 			Bytes roles;	/* as in Identity */
-			int64_t
-				expires_s; /* of the module identity, since 1970; 0: never */
+			/* of the module identity, since 1970; 0: never */
+			int64_t expires_s;
 
 			/* clock and settings of the member that proposes it */
 			int64_t issued_ms;	   /* since 1970 */

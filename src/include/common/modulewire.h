@@ -28,7 +28,7 @@ typedef enum ModuleCall
 	MODULE_CHECK_PASSWORD,
 	MODULE_ADMIT,
 	MODULE_OUTCOME,
-	MODULE_LIMIT,
+	MODULE_LIMIT, /* get the user's policy (common/policy.h) */
 	MODULE_AUDIT,
 	MODULE_CALLS
 } ModuleCall;

@@ -9,8 +9,8 @@
 extern int PostmasterMain(void);
 
 /*
- * Look whether PostmasterMain() would come to serve, and change nothing.  Logs
- * what is wrong; returns the exit status.
+ * Check whether PostmasterMain() would start to serve, and change nothing.
+ * Logs what is wrong; returns the exit status.
  */
 extern int startcheck_run(void);
 

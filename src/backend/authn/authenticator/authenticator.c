@@ -8,9 +8,9 @@
  *                            v
  *                       raft worker: log entries for tokens
  *
- * login.c checks passwords, validate.c finds the users of tokens.  No other
- * process may propose the log entry that makes a token known to all members
- * (raftworker/consensus.c).
+ * login.c checks passwords, validate.c finds the users of tokens.  No backend
+ * may propose the log entry that makes a simple token known to all members
+ * (raftworker/submission.c).
  *
  * If this process dies, the logins that it was working on fail, and clients may
  * repeat them.  Tokens are in the store and survive.  Backends go on with the

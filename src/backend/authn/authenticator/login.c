@@ -2,7 +2,7 @@
  * login.c
  *    Passwords: logins, and the hashes of new passwords.
  *
- *  login         admission: may it be tried?      (modules with admit)
+ *  login         may it be tried?                 (modules with admit)
  *                  |
  *                rule of claviger_hba.conf <----- module returns "not mine"
  *                  |            |

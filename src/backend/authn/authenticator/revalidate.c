@@ -13,9 +13,9 @@
  * HBA rules and the policies of modules can depend on the roles of a user.
  * Then they are applied again after each change of users and roles.
  *
- * If the module cannot be reached, the token stays valid until its next check,
- * but UNCHECKED_MAX such checks in a row revoke it.  A short failure of an
- * identity service must not cut off all clients.
+ * A short failure of an identity service must not cut off all clients.  So if
+ * the module is unavailable, the token stays valid until its next check.  It is
+ * revoked after UNCHECKED_MAX such checks in a row.
  */
 #include "server.h"
 
@@ -37,7 +37,7 @@
 #define RECHECK_S 60
 #define UNCHECKED_MAX 3
 /* how often to look for expired tokens, changed roles and closed connections */
-#define LOOK_MS 200
+#define SCAN_MS 200
 /* modules have a limited queue, and logins wait in it, too */
 #define RUNNING_MAX 100
 
@@ -178,7 +178,7 @@ revalidate_work(void)
 		}
 		entry = next;
 	}
-	return LIST_EMPTY(&entries) && !roles_matter ? -1 : LOOK_MS;
+	return LIST_EMPTY(&entries) && !roles_matter ? -1 : SCAN_MS;
 }
 
 void
@@ -323,7 +323,7 @@ apply_rules_to(int slot)
 		bool is_permitted;
 
 		/*
-		 * the backend itself looks whether its connection still has this user
+		 * the backend itself checks the user of its connection
 		 */
 		if (!sessionauth_get(slot, token_slot, &copy, &identity) ||
 			identity.kind == IDENTITY_CN)

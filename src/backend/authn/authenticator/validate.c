@@ -51,7 +51,7 @@
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/wakeup.h"
 
-/* of a list of tokens, which must fit into a mailbox with one token more */
+/* a list of this size, and one token more, must fit into a mailbox */
 #define MAX_LIST_BYTES (16 * 1024)
 
 /* a token that modules are checking; on the heap */
@@ -61,8 +61,8 @@ typedef struct TokenWork
 	HbaOrigin origin;
 	MemContext *mcx;
 	Credentials credentials; /* its text is in mcx */
-	uint64_t begun_serial;	 /* authconfig_hba_serial() at its begin */
-	uint64_t begun_rechecks; /* revalidate_rechecks() at its begin */
+	uint64_t begun_serial;	 /* authconfig_hba_serial() at the start */
+	uint64_t begun_rechecks; /* revalidate_rechecks() at the start */
 	AuthReply reply;		 /* its texts are in mcx */
 	Revalidation *recheck;	 /* NULL: a client waits for the reply */
 
@@ -119,7 +119,7 @@ validate_work(void)
 	take_tokens();
 }
 
-/* Backends then find the token at its first use. */
+/* Put a new JWT into the token cache, so that its first use is a hit. */
 void
 validate_preload(Bytes token)
 {

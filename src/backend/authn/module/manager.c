@@ -16,7 +16,7 @@
  * request fails only when the module has decided nothing for module_timeout.
  *
  * The authenticator never waits for a process: a killed one may hang in the
- * kernel for a while, and keeps its slot until it is gone.
+ * kernel for a while, and counts towards module_processes until it is gone.
  */
 #include "server.h"
 

@@ -2,8 +2,9 @@
  * admission.c
  *    Accepts connections, and decides which of them get a process.
  *
- *  accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED --> done
- *             '---- pending queue ---'
+ *  accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED
+ *             '---- pending queue ---'                          |
+ *                                            authenticated: no longer pending
  *
  * A connection is pending (pendingconn.h) until its client has authenticated.
  * Until it has a backend, it waits in the pending queue.  The postmaster asks

@@ -4,9 +4,9 @@
  *
  * A table may be damaged, or written by another release or by another program.
  * A record that is missing, cannot be decoded or is out of order stops the
- * start.  The message names table and key and says what to do.  A user without
- * the password, or a role without a bound, would be worse than a server that
- * does not start.  Messages never show values.
+ * start.  The message names table and key and says what to do.  A user that has
+ * lost its password, or a role that has lost a bound, would be worse than a
+ * server that does not start.  Messages never show values.
  *
  * This file does not interpret the records: state/apply/load.c puts them into
  * the store.  Only the table "meta" is read here.

@@ -357,7 +357,10 @@ store_bytes_retired(void)
 	return retired_bytes;
 }
 
-/* Thread: apply.  Visits the pieces that expiring the epoch would free. */
+/*
+ * Thread: apply.  Visits the retired pieces that are freed if the returned
+ * epoch expires.
+ */
 uint64_t
 store_epoch_to_expire(size_t keep_bytes)
 {

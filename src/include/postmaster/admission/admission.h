@@ -11,9 +11,9 @@
 #include "net/listen.h"
 
 /*
- * max_connections, or fewer if the hard limit on open files is too low; at
- * least
- * 1.  It depends only on settings, so it is known before any listener is open.
+ * Returns max_connections, or fewer if the hard limit on open files is too low,
+ * but never 0.  The result depends only on settings, so it is known before any
+ * listener is open.
  */
 extern uint32_t admission_max_connections(void);
 

@@ -47,8 +47,8 @@ typedef struct LoginTable
 	CowTree by_use;
 	CowTree by_owner;
 	CowTree revoked;
-	uint64_t
-		invalid_up_to; /* log index: simple tokens up to here are invalid */
+	/* log index: simple tokens up to here are invalid */
+	uint64_t invalid_up_to;
 } LoginTable;
 
 typedef struct StoreVersion
@@ -61,8 +61,8 @@ typedef struct StoreVersion
 	int64_t compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t previous_compacted; /* before the last one since the start */
 	VersionLog log;
-	CowTree
-		prefix_usages; /* bytes under some prefixes: state/mvcc/prefixusage.h */
+	/* bytes under some prefixes: state/mvcc/prefixusage.h */
+	CowTree prefix_usages;
 
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree users;

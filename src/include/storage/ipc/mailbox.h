@@ -2,7 +2,7 @@
  * mailbox.h
  *    Requests from a backend to a process that serves all backends.
  *
- *  backend                                  service (e.g. the signer)
+ *  backend                                    service (e.g. the signer)
  *  mailbox_send()    --- request, wake ---->  mailbox_next()
  *  mailbox_poll()    <--- reply, wake ------  mailbox_reply()
  *

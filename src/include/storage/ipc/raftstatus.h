@@ -107,35 +107,37 @@ typedef struct RaftStatus
 	_Atomic uint64_t commit_index;
 	_Atomic uint64_t last_index;
 	_Atomic uint64_t db_size_bytes;		   /* Berkeley DB files on disk */
-	_Atomic uint64_t store_response_bytes; /* that no backend has taken yet */
-	_Atomic uint64_t
-		store_data_limit_bytes; /* more data makes the store full */
-	_Atomic bool store_is_full; /* this member refuses writes */
+	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
+	/* more data makes the store full */
+	_Atomic uint64_t store_data_limit_bytes;
+	_Atomic bool store_is_full;				  /* this member refuses writes */
 	Eviction evictions[STATUS_MAX_EVICTIONS]; /* for the postmaster */
-	_Atomic int64_t
-		removed_revision; /* versions that a compaction up to this revision made
-							 unreachable were removed */
+	/*
+	 * versions that a compaction up to this revision made unreachable were
+	 * removed
+	 */
+	_Atomic int64_t removed_revision;
 	/*
 	 * backends were notified of all positions of the version log before this
 	 * one
 	 */
 	_Atomic uint64_t watch_notified;
 	_Atomic uint64_t watch_ranges; /* registered by backends */
-	_Atomic uint64_t
-		defragmented; /* sequence number of the last finished defragmentation */
+	/* sequence number of the last finished defragmentation */
+	_Atomic uint64_t defragmented;
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
-	struct SharedCorruptStatus
-		*_Atomic corrupt_results; /* raftworker/corrupt/corrupt_status.c */
+	/* raftworker/corrupt/corrupt_status.c */
+	struct SharedCorruptStatus *_Atomic corrupt_results;
 	PeerStatus peers;
 	ArchiveStatus archive;
 
 	/* for the postmaster, which detects a worker that makes no progress */
 	_Atomic uint64_t consensus_iterations; /* grows once a second at least */
-	_Atomic uint64_t
-		log_writes; /* odd while the log thread waits for the disk */
+	/* odd while the log thread waits for the disk */
+	_Atomic uint64_t log_writes;
 	_Atomic uint64_t table_waits; /* odd while apply waits for the tables */
 
 	/*

@@ -4,8 +4,8 @@
  *
  * Each process slot has an eventfd.  The postmaster makes all of them before
  * the first fork, so every process has inherited those of all others, and a
- * process that is started again has them too.  They stay when a slot changes
- * hands: the new owner may be woken once for nothing.
+ * process that is started again has them too.  They stay when a slot gets a
+ * new owner, which may be woken once for nothing.
  *
  * The owner of a slot polls its eventfd with EPOLLET, because each write makes
  * a new edge.  A backend never reads it.  An auxiliary process reads it when it
