@@ -11,7 +11,7 @@ from faults import E, KV, claviger
 from claviger import metric, wait_until
 
 TAP = claviger.Tap()
-PUT_OFF, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
+THROTTLED, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
 LEASE = 'etcdserverpb.Lease/'
 L = faults.P['v3lockpb']
 POINTS = faults.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold')])
@@ -58,11 +58,11 @@ def waiters_leave():
     # the removals of these long keys cost more than the overdraft
     modest, greedy = waiter(b'a-lock1', 1), waiter(b'a-lock2' + b'x' * 100000, 10)
     hold = POINTS.arm('apply-before-batch', 'hold')
-    proposed, put_off = metric(server, PROPOSED), metric(server, PUT_OFF)
+    proposed, throttled = metric(server, PROPOSED), metric(server, THROTTLED)
     expensive = E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'a')),
                                  E.RequestOp(request_range=E.RangeRequest(key=b'a-m', range_end=b'a-n'))])
     alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
-    TAP.ok(wait_until(lambda: metric(server, PUT_OFF) > put_off and metric(server, PROPOSED) > proposed),
+    TAP.ok(wait_until(lambda: metric(server, THROTTLED) > throttled and metric(server, PROPOSED) > proposed),
            'the budget of alice is spent')
     backends = claviger.backends(server)
     modest.close()

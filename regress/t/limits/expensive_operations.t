@@ -14,7 +14,7 @@ from claviger import metric, wait_until
 TAP = claviger.Tap()
 # more than the estimate looks at, so the most is assumed
 KEYS, EXPENSIVE = 300, 12
-THROTTLED, WITHDRAWN, PROPOSED = ('claviger_proposals_%stotal' % s for s in ('put_off_', 'withdrawn_', ''))
+THROTTLED, WITHDRAWN, PROPOSED = ('claviger_proposals_%stotal' % s for s in ('throttled_', 'withdrawn_', ''))
 REQUESTS = 'claviger_requests_total'
 
 
@@ -56,11 +56,11 @@ def users_take_turns(server, points):
     def behind_alice(alices_calls, n_throttled, roots, counter):
         """How many of alice's operations are applied before one of root, which is sent last."""
         hold = points.arm('apply-before-batch', 'hold')
-        put_off = metric(server, THROTTLED)
+        throttled = metric(server, THROTTLED)
         requests = metric(server, REQUESTS)
         calls = alices_calls()
         wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
-        TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= put_off + n_throttled), 'operations of alice wait')
+        TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= throttled + n_throttled), 'operations of alice wait')
         seen = metric(server, counter)
         last = roots(root, b'turn')
         wait_until(lambda: metric(server, counter) > seen)
@@ -118,12 +118,12 @@ def main():
     # what is in the log makes later ones expensive: a value that grows, read many times at once
     hold = points.arm('apply-before-batch', 'hold')
     proposed = metric(server, PROPOSED)
-    put_off = metric(server, THROTTLED)
+    throttled = metric(server, THROTTLED)
     grow = later(greedy, 'Put', E.PutRequest(key=b'grows', value=b'v' * 1000000), E.PutResponse)
     TAP.ok(reaches(PROPOSED, proposed + 1), 'a large value is logged and not yet applied')
     reads = [later(greedy, 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'mine'))] + [
         E.RequestOp(request_range=E.RangeRequest(key=b'grows'))] * 20), E.TxnResponse) for _ in range(2)]
-    TAP.ok(reaches(THROTTLED, put_off + 1), 'transactions that will answer it 20 times wait for each other')
+    TAP.ok(reaches(THROTTLED, throttled + 1), 'transactions that will answer it 20 times wait for each other')
     os.unlink(hold)
     TAP.equal([error_of(call.result) for call in [grow] + reads], [None] * 3, 'and are carried out')
 
@@ -134,9 +134,9 @@ def main():
     leaving = claviger.Client(server)
     get(leaving, b'k')
     backend, = claviger.backends(server) - before
-    put_off = metric(server, THROTTLED)
+    throttled = metric(server, THROTTLED)
     calls = [expensive_later(leaving, b'left') for _ in range(EXPENSIVE)]
-    TAP.ok(reaches(THROTTLED, put_off + 1), 'a client has operations in the log and outside')
+    TAP.ok(reaches(THROTTLED, throttled + 1), 'a client has operations in the log and outside')
     leaving.close()
     TAP.ok(claviger.are_gone(server, {backend}), 'the client goes, and its process')
     os.unlink(hold)

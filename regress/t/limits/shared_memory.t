@@ -21,7 +21,7 @@ TOO_OLD = (grpc.StatusCode.RESOURCE_EXHAUSTED,
             'claviger: the request was ended because its snapshot holds memory that the server needs')
 DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
            'claviger: the request was carried out, but the server has no memory for its response')
-RETIRED, ANSWERS, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'answer_bytes', 'full'))
+RETIRED, RESPONSES, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'response_bytes', 'full'))
 POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
                         ('apply-awaits-memory', 'hold'), ('ring-completion-taken', 'stop')])
 # no time limit ends anything here
@@ -103,7 +103,7 @@ def test_large_answers(server, client):
     answer = txn_later(other, op_range(key=b'l03'), nested, op_range(**SMALL), E.RequestOp(
         request_delete_range=E.DeleteRangeRequest(key=b'l08', range_end=b'm', prev_kv=True)))
     wait_until(lambda: faults.is_stopped(backend))
-    TAP.ok(wait_until(lambda: 0 < metric(server, ANSWERS) < MB / 4), 'an answer of 6 MB takes little shared memory')
+    TAP.ok(wait_until(lambda: 0 < metric(server, RESPONSES) < MB / 4), 'an answer of 6 MB takes little shared memory')
     fill_large(client)
     compact(client, physical=False)
     fill_large(client)
@@ -118,7 +118,7 @@ def test_large_answers(server, client):
 
     huge = E.TxnRequest(success=[op_put(b'hit')] + [op_range(**LARGE)] * 15)
     wire = without_window(server, b'KV/Txn', huge, 300)
-    TAP.ok(wait_until(lambda: get(client, b'hit').kvs[0].version == 300 and metric(server, ANSWERS) == 0, 90, 0.1),
+    TAP.ok(wait_until(lambda: get(client, b'hit').kvs[0].version == 300 and metric(server, RESPONSES) == 0, 90, 0.1),
            '300 transactions with answers of 60 MB are carried out')
     TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW, 'their backend makes only the first answers', wire.peak)
     retire_2mb(client)
@@ -154,12 +154,12 @@ def test_stopped_backends(server, client):
     os.unlink(hold)
     wait_until(lambda: sum(kv.version for kv in get(client, b'unread').kvs) == 12 or not taker.alive())
     retire_2mb(client)
-    TAP.ok(metric(server, ANSWERS) < 6 * MB, 'unread answers beyond their share are dropped')
+    TAP.ok(metric(server, RESPONSES) < 6 * MB, 'unread answers beyond their share are dropped')
     TAP.equal(error_of(txn_later(client, op_put(b'k'), op_range(**SMALL), op_range(**SMALL)).result), None,
               'but not those of others')
     TAP.ok(claviger.are_gone(server, {holder.pid, pinner.pid, taker.pid}),
            'stopped backends with a hold, a pin or answers are killed')
-    TAP.ok(wait_until(lambda: metric(server, RETIRED) + metric(server, ANSWERS) < MB / 2), 'their memory is freed')
+    TAP.ok(wait_until(lambda: metric(server, RETIRED) + metric(server, RESPONSES) < MB / 2), 'their memory is freed')
     os.kill(harmless.pid, signal.SIGCONT)
     TAP.ok(harmless.is_served(3), 'one that holds nothing is left alone')
     for wire in (holder, pinner, taker, harmless):

@@ -497,24 +497,24 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 }
 
 static void
-on_defragmented(void *arg, uint64_t ticket)
+on_defragmented(void *arg, uint64_t seq)
 {
-	atomic_store(&shared->defragmented, ticket);
+	atomic_store(&shared->defragmented, seq);
 }
 
 /* asked for in between and at the end, when it is waited for */
 static void
 live_defragmenting(uint64_t from, uint64_t to)
 {
-	uint64_t ticket;
+	uint64_t seq;
 
 	for (uint64_t i = from; i <= to; i += 100)
 	{
 		run_entries(i, i + 99 < to ? i + 99 : to);
 		(void) persist_defragment();
 	}
-	ticket = persist_defragment();
-	while (atomic_load(&shared->defragmented) < ticket)
+	seq = persist_defragment();
+	while (atomic_load(&shared->defragmented) < seq)
 		usleep(1000);
 }
 
@@ -1045,8 +1045,8 @@ test_refusals(void **state)
 		 "not an auth "
 		 "revision"},
 		{TABLE_USERS, B("eve"), B("\1rubbish"),
-		 "table \"authUsers\" is not "
-		 "sound at key 0x657665 (\"eve\"): the record is not a user"},
+		 "table \"authUsers\" is invalid "
+		 "at key 0x657665 (\"eve\"): the record is not a user"},
 		{TABLE_ROLES, B("r\n"), B("\1"),
 		 "table \"authRoles\" is invalid at "
 		 "key 0x720a: the record is not a role"},
@@ -1055,8 +1055,8 @@ test_refusals(void **state)
 		 "the record is not "
 		 "this member"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1"),
-		 "table \"lease\" is not "
-		 "sound at key 0x0000000000000001: the record is not a lease"},
+		 "table \"lease\" is invalid "
+		 "at key 0x0000000000000001: the record is not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\144\0\0"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\144\144"), "not a lease"},
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\1\0\0"), "not a lease"},
