@@ -6,7 +6,7 @@
  * For tests, as LD_PRELOAD of a whole server.  DISKJOURNAL_DIR is the absolute
  * path of the directory that is watched, DISKJOURNAL_FILE the journal, outside
  * of it.  A record is one write() to a file opened with O_APPEND, so that
- * those of all threads and processes, and the test's own, stand in one order.
+ * those of all threads and processes, and the test's own, are in one order.
  *
  * What the order means.  A change is recorded after it was made, and a sync
  * twice, before and after the call.  So a change that stands before the first

@@ -4,7 +4,7 @@
  *
  * The first byte chooses: bit 0, a role instead of a user; bit 1, the checksum
  * is put behind the rest, since no fuzzer would guess it.  What is taken must
- * be encoded to the same bytes, stand in valid trees, and go away again.
+ * be encoded to the same bytes, leave the trees valid, and go away again.
  */
 #include "server.h"
 

@@ -4,7 +4,7 @@ import subprocess
 
 
 def traces(path):
-    """Pieces of the private key as it may stand in memory: the text of the file, the
+    """Pieces of the private key as it may appear in memory: the text of the file, the
     number, and the number in the order of OpenSSL's big numbers."""
     text = open(path, 'rb').read().split(b'\n')[1][8:40]
     shown = subprocess.run(['openssl', 'pkey', '-in', path, '-noout', '-text'],

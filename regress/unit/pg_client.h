@@ -5,8 +5,8 @@
  *
  * An answer is written as its type, and its fields where they matter:
  *
- *  S(TimeZone=UTC)  T(n:20)  D(1,NULL)  C(SELECT 1)  E(ERROR 42601 syntax error
- * @3)  Z(I)
+ *  S(TimeZone=UTC)  T(n:20)  D(1,NULL)  C(SELECT 1)
+ *  E(ERROR 42601 syntax error @3)  Z(I)
  */
 #ifndef PG_CLIENT_H
 #define PG_CLIENT_H

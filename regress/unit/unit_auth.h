@@ -1,6 +1,6 @@
 /*
  * unit_auth.h
- *    What the tests of backend/auth share: a store, and log operations.
+ *    What the tests of authn, authz and authstore share: a store, and log operations.
  *
  * Each helper is static inline, so that a test need not use all of them.
  */

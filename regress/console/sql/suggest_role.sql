@@ -1,4 +1,4 @@
--- The rights that an application has used are the ones that it needs
+-- The permissions that an application has used are the ones that it needs
 CREATE USER app PASSWORD 'app' IN ROLE root;
 SUGGEST ROLE FOR USER app;
 \setenv PGPASSWORD app

@@ -35,7 +35,7 @@ CLOSE ALL;
 SELECT key FROM keys;
 \unset FETCH_COUNT
 
--- Rights that have changed hold for a query that has begun, too
+-- Permissions that have changed hold for a query that has begun, too
 BEGIN;
 DECLARE c CURSOR FOR SELECT key FROM keys;
 FETCH 1 FROM c;

@@ -14,7 +14,7 @@ GRANT SELECT ON FROM KEY '/z' TO reader;
 GRANT INSERT, UPDATE, DELETE ON PREFIX '/tmp/' TO reader, writer;
 SELECT role, access, keys FROM permissions;
 
--- Rights on the same keys add up, and can be taken away one by one
+-- Permissions on the same keys add up, and can be taken away one by one
 GRANT READ ON PREFIX '/both/' TO writer;
 GRANT WRITE ON PREFIX '/both/' TO writer;
 SELECT access, keys FROM permissions WHERE role = 'writer' AND keys LIKE '%both%';

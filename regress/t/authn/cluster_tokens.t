@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
 """Tokens are valid on every member, and ended ones on none: through restarts, snapshots and
-different clocks.  Mission row A5."""
+different clocks."""
 import os
 import subprocess
 import sys

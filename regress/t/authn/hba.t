@@ -90,7 +90,7 @@ def test_peer():
     set_rules(server, 'local alice peer map=os\nhost all all reject\n', 'os %s alice\n' % me)
     server.endpoint = 'unix:' + path
     TAP.equal([text_of(lambda: put(claviger.Client(server), key, b'x')) for key in (b'a', b'z')],
-              [None, 'etcdserver: permission denied'], 'peer: the operating system says who it is')
+              [None, 'etcdserver: permission denied'], 'peer: the operating system names the user')
     set_rules(server, 'local alice peer\nhost all all reject\n')
     TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'without the map, the name is another')
     server.kill9()

@@ -169,7 +169,7 @@ def revocation(server, keys, good):
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is invalid')
     TAP.ok(all(w.ended(5) for w in watches), 'the watches of the logins end, too')
-    TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are void')
+    TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are invalid')
     TAP.equal(streams[1].ended(0.3), None, 'the other goes on')
     end = int(time.time()) + 2
     short = Stream(claviger.Client(server, token=sign('two', sub='eve', roles=['r'], exp=end)))

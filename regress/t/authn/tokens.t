@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Simple tokens and credentials: lifetime, renewal, what makes them void and
+"""Simple tokens and credentials: lifetime, renewal, what makes them invalid and
 what does not, on every backend."""
 import os
 import stat
@@ -118,7 +118,7 @@ def check_invalidation(server):
     TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, "a deleted user's token is invalid")
     auth(root, 'UserAdd', name='alice', password='new')
     auth(root, 'UserGrantRole', user='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, 'and stays void when one of the name comes back')
+    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, 'and stays invalid when one of the name comes back')
     auth(root, 'AuthDisable')
     auth(root, 'AuthEnable')
     TAP.equal(error_of(lambda: get(bob)), BAD_TOKEN, 'switching auth off invalidates all tokens')

@@ -213,7 +213,7 @@ def check_names(server):
 
 
 def check_revocations(server):
-    """Tokens become void while clients write: no request and no event looks like an attack."""
+    """Tokens become invalid while clients write: no request and no event looks like an attack."""
     modules = 'naughty events=%s' % FILE
     outcomes = set()
     is_over = threading.Event()
@@ -231,7 +231,7 @@ def check_revocations(server):
     is_over.set()
     for writer in writers:
         writer.join()
-    TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'}, 'a write with a void token', outcomes)
+    TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'}, 'a write with an invalid token', outcomes)
     TAP.ok('malformed' not in faults.log_since(server, 0), 'is no surprise for the server')
     TAP.equal([e for e in events() if 'unproved' in e], [], 'and all events have a user')
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A follower that has not applied a change of users or permissions decides as the leader does.
-A member that is cut off serves by its old permissions for a limited time.  Mission row C2."""
+A member that is cut off serves by its old permissions for a limited time. """
 import os
 import sys
 import types

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Members compare their state.  One that differs from the majority is repaired, and without a
-majority the alarm CORRUPT stops writes.  Equal members never look different (mission row C4).
+majority the alarm CORRUPT stops writes.  Equal members never look different.
 
 A member is made to differ by an injection point at which it skips the next entry of a client.
 """
@@ -192,7 +192,7 @@ def test_hindered_repair(cluster):
     cluster.isolate(victim)
     victim.launch()
     cluster.wait(lambda: 'fetching a snapshot' in victim.log_text(), 'a fetch')
-    TAP.equal(victim.stop(), 0, 'one that waits for a state can be stopped')
+    TAP.equal(victim.stop(), 0, 'one that waits for a snapshot can be stopped')
     cluster.heal()
     TAP.equal(victim.start().get('hindered'), b'v', 'an operator can mark the tables with an empty file')
     wait_equal(cluster)

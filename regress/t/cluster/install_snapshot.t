@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member that lags gets the whole state, whatever breaks on the way."""
+"""A member that lags gets a snapshot, whatever breaks on the way."""
 import os
 import re
 import shutil
@@ -29,7 +29,7 @@ def fill(value):
 
 
 def fall_behind():
-    """The others start anew.  A member that has sent a state keeps its log until it sees the receiver catch up."""
+    """The others start anew.  A member that has sent a snapshot keeps its log until it sees the receiver catch up."""
     cluster.kill9()
     cluster.start(rest)
     forget_log(rest)
@@ -97,7 +97,7 @@ def test_failures():
 
 
 def test_swap():
-    """The others are stopped, so that the member cannot fetch the state again."""
+    """The others are stopped, so that the member cannot fetch a snapshot again."""
     launch(late, 'swap-step=kill').wait_exit()
     index = re.search(r'fetched a snapshot at index (\d+)', late.log_text())[1]
     cluster.stop()
@@ -114,7 +114,7 @@ def test_swap():
 
 
 def test_log_is_kept():
-    """Its own earlier tables stand in for a state whose last entry is in the log."""
+    """Its own earlier tables serve as a snapshot whose last entry is in the log."""
     tables = os.path.join(late.data, 'tables')
     late.stop()
     shutil.copytree(tables, late.data + '.tables')
@@ -125,7 +125,7 @@ def test_log_is_kept():
     open(tables + '.new/fit-log', 'w').close()
     wait_log(launch(late), 'log at index')
     at, log_at = map(int, re.search(r'stand at index (\d+), log at index (\d+)', late.log_text()).groups())
-    TAP.ok(at < last <= log_at, 'entries behind a state stay in the log', late.log_text())
+    TAP.ok(at < last <= log_at, 'entries behind a snapshot stay in the log', late.log_text())
 
 
 test_running_member()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member joins a cluster, and costs the sender of its state only so much."""
+"""A member joins a cluster, and costs the sender of its snapshot only so much."""
 import os
 import re
 import sys
@@ -53,7 +53,7 @@ def test_limits():
     begin_fetch(new)
     TAP.ok('joining' in ctl('status', new)[1], 'clav_ctl status says that the member joins')
     TAP.equal(new.stop(), 0, 'a stop interrupts that')
-    TAP.ok(wait_log(first, 'takes it too slowly'), 'the sender drops a state that is not taken')
+    TAP.ok(wait_log(first, 'takes it too slowly'), 'the sender drops a snapshot that is not taken')
     os.remove(HOLD)
 
     restart_first('--quota-backend-bytes=2000000', '--snapshot-send-rate=500000')

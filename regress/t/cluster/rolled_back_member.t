@@ -59,7 +59,7 @@ TAP.ok(LOST in tool('clav_check', '-D', member.data)[1], 'clav_check says so too
 # No other member can tell it whether it has run before.
 member.wipe()
 launch(member)
-cluster.wait(lambda: 'accepting members' in member.log_text(), 'a first state')
+cluster.wait(lambda: 'accepting members' in member.log_text(), 'an initial state')
 cluster.links.reset(member)
 cluster.heal()
 stops(member, 'a member with an emptied directory stops')

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The test speaks state/snapshot/snapwire.h: as a caller that may not have the state, and as a sender of bad ones."""
+"""The test speaks state/snapshot/snapwire.h: as a caller that may not have a snapshot, and as a sender of bad ones."""
 import os
 import socket
 import struct
@@ -12,7 +12,7 @@ from lagging import FLAGS, launch, table_dirs, wait_log
 
 TAP = claviger.Tap()
 HELLO, ANSWER, CALL = 128, 129, 131
-ASK_MEMBERS, MEMBERS, ASK_STATE, HEAD, RECORDS, DONE, WAIT, GONE, REFUSED = range(1, 10)
+GET_MEMBERS, MEMBERS, GET_SNAPSHOT, HEAD, RECORDS, DONE, WAIT, GONE, REFUSED = range(1, 10)
 
 
 def seal(data):
@@ -32,12 +32,12 @@ def receive(sock):
     return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
 
 
-def ask(caller, kind=ASK_STATE, ticket=1, position=0, index=0):
+def ask(caller, kind=GET_SNAPSHOT, snapshot_id=1, position=0, index=0):
     """The frames of the answer.  All numbers here fit into one byte."""
     with socket.create_connection(('127.0.0.1', first.peer_port)) as sock:
         send(sock, b'CLVP' + struct.pack('<HHBQQQB', 3, 3, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
         receive(sock)
-        send(sock, seal(bytes([kind, 0, 0, ticket, position, index]) + bytes(5)))
+        send(sock, seal(bytes([kind, 0, 0, snapshot_id, position, index]) + bytes(5)))
         frame = receive(sock)
         return [frame, receive(sock)] if frame[0] == HEAD else [frame]
 
@@ -56,15 +56,15 @@ def answer(listener, *frames):
 
 
 def test_callers():
-    TAP.equal([kind_of(0), kind_of(12345)], [REFUSED] * 2, 'only members get the state')
+    TAP.equal([kind_of(0), kind_of(12345)], [REFUSED] * 2, 'only members get a snapshot')
     TAP.equal(kind_of(a.id, DONE), REFUSED, 'a frame that is no request')
     TAP.equal(kind_of(a.id, index=127), WAIT, 'no state is older than asked for')
-    TAP.equal(kind_of(a.id, ticket=2, position=1), GONE, 'no other snapshot is resumed')
+    TAP.equal(kind_of(a.id, snapshot_id=2, position=1), GONE, 'no other snapshot is resumed')
     TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'two snapshots at a time')
 
 
 def test_senders():
-    members, = ask(0, ASK_MEMBERS)
+    members, = ask(0, GET_MEMBERS)
     head, records = ask(a.id)
     first.stop()
     on_off = b'\1\x0bauthEnabled\1\0'

@@ -144,7 +144,7 @@ def test_copies(cluster):
     restored.stop()
 
     second = with_console(cluster.add()).start()
-    check_state(second, 'at a member that has fetched the state')
+    check_state(second, 'at a member that has fetched a snapshot')
     second.args[0] = '--max-leases-per-user=4'
     second.restart()
     cluster.leader()

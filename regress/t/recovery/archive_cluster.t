@@ -67,7 +67,7 @@ def test_deposed_leader():
     old.put('after the fetch', 'x')
     want = state(old)
     wait_log(old, 'the archive lacks entries')
-    TAP.ok(metric(old, 'last_gap_time_seconds') > 0, 'a member that has fetched a state reports the gap')
+    TAP.ok(metric(old, 'last_gap_time_seconds') > 0, 'a member that has fetched a snapshot reports the gap')
     TAP.says(recover(base[old], ARCHIVE), 'lacks entries', 'its timeline alone is refused')
     state(rest[0])
     TAP.equal(recover(base[old], ARCHIVE, *both), want, 'the other members fill the gap')

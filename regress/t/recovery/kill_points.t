@@ -3,7 +3,7 @@
 """kill -9 at named points of everything that changes memory or disk, under
 load: after the restart every acknowledged put is there with its revision,
 also those through the JSON gateway, revisions have no gap, users and permissions are
-as acknowledged, tokens are void, leases and what hangs on them are as
+as acknowledged, tokens are invalid, leases and what hangs on them are as
 acknowledged; a watcher has seen every revision once and in order.
 
 KILL_POINT_SEEDS: how often each point (default 1).
@@ -199,7 +199,7 @@ class Trial:
         acknowledged, churn, user = puts
         old = claviger.Client(self.server, token=token)
         client = claviger.Client(self.server, token=faults.token_of(self.server, 'root', 'root'))
-        void = error_of(lambda: get(old, b'k'))
+        old_token_error = error_of(lambda: get(old, b'k'))
         leases, keys, seen = leasework.state_of(client)
         wrong_leases = leasework.check([user], self.restarted, self.died, leases, keys, seen)
         missing, _, _ = faults.missing_of(client, acknowledged, prefix)
@@ -223,7 +223,7 @@ class Trial:
             ('the watcher: %r' % not_followed[:3], not_followed),
             ('leases: %r' % wrong_leases[:3], wrong_leases),
             ('users or permissions differ: %r' % wrong[:3], wrong),
-            ('the old token: %r' % (void,), void != faults.UNAUTHENTICATED),
+            ('the old token: %r' % (old_token_error,), old_token_error != faults.UNAUTHENTICATED),
             ('alice beyond the permissions: %r' % (denied,),
              denied != (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')),
             ('alice within the permissions: %r' % (allowed,), allowed),

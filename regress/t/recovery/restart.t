@@ -81,7 +81,7 @@ def check_same(server, before, old_token, how):
     client = log_in(server, 'root', 'root')
     TAP.equal(everything(client), before, '%s: keys, users, roles and revisions are as before' % how)
     TAP.equal(error_of(lambda: put(old_token, b'a', b'b')),
-              (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'), '%s: old tokens are void' % how)
+              (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'), '%s: old tokens are invalid' % how)
     old = client.call(KV + 'Range', E.RangeRequest(key=b'key000', revision=5), E.RangeResponse)
     TAP.equal([kv.value for kv in old.kvs], [b'v0'], '%s: history can be read' % how)
     return client

@@ -809,7 +809,7 @@ test_followers_snapshot(void **state)
 	assert_null(update.install);
 	assert_true(receive(engine, append(3, 50, 2, entries_of(51, 2, 3), 2, 50)));
 	assert_int_equal(update.nentries, 0);
-	/* the state has come, and the member starts over */
+	/* the snapshot has come, and the member starts over */
 	engine_destroy(engine);
 	disk.applied_index = 50;
 	disk.applied_term = 2;
@@ -838,7 +838,7 @@ test_joining(void **state)
 	EngineMessage vote = {.kind = MESSAGE_VOTE, .term = 8};
 	RaftEngine *engine;
 
-	/* the first state of a new member may be older than its configuration */
+	/* the first snapshot of a new member may be older than its configuration */
 	disk_init(3);
 	disk.configuration.len = 0;
 	engine_configuration_encode(others, 2, &disk.configuration);
@@ -1197,7 +1197,7 @@ scene_g8(void)
 	return well;
 }
 
-/* G9: a member that has nothing, while our first state is all that we have */
+/* G9: a member that has nothing, while our initial state is all that we have */
 static bool
 scene_g9(void)
 {
@@ -1269,7 +1269,7 @@ scene_g10(void)
 	return well;
 }
 
-/* G11: the leader of an old term wants us to fetch a state */
+/* G11: the leader of an old term wants us to fetch a snapshot */
 static bool
 scene_g11(void)
 {

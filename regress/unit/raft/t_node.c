@@ -30,7 +30,7 @@ static uint64_t now;
 static uint64_t written;	  /* serial of the last entry for the log */
 static uint64_t abandoned_id; /* of a request; 0: none */
 
-/* ---- the surroundings ---- */
+/* ---- the driver ---- */
 
 static bool
 is_abandoned(const RaftWaiter *waiter)
@@ -68,7 +68,7 @@ step(NodeEvent event)
 	return is_taken;
 }
 
-/* The first state is at index 1; the log holds the entries behind it. */
+/* The initial state is at index 1; the log holds the entries behind it. */
 static void
 start(uint32_t nvoters, const LogEntry *log, uint32_t n)
 {

@@ -22,7 +22,7 @@ typedef struct SubRequestResult
 {
 	ErrCode error;
 	const char *text; /* of the error */
-	Bytes response;	  /* the response's bytes */
+	Bytes response;	  /* encoded */
 
 	/*
 	 * The user whom subrequest_reader() has identified; valid until the next

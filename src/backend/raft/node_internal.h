@@ -49,7 +49,7 @@ typedef struct Reads
 	uint32_t nconfirmed; /* the first ones, which wait for apply */
 	uint32_t nrequested; /* the next ones */
 	uint64_t retry_ms;
-	ReadRound round; /* the leader's round */
+	ReadRound round; /* if this member leads */
 	uint64_t seq;	 /* of the follower's request */
 } Reads;
 

@@ -10,8 +10,8 @@
  *
  * The leader tells each member its match index with each heartbeat interval:
  *
- *  the leader's term (u64), match index (u64), term of that entry (u64; 0:
- * unknown)
+ *  the leader's term (u64), match index (u64),
+ *  term of that entry (u64; 0: unknown)
  *
  * A leader of a later term knows nothing of the old acknowledgements and relies
  * on none of them.  It brings the member up to date like any that lags.

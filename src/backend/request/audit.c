@@ -228,7 +228,7 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 		return "denied";
 	if (strcmp(req->rpc->service, "etcdserverpb.Auth") == 0)
 		return "auth";
-	/* its required permissions do not show that LeaseGrant writes */
+	/* LeaseGrant writes, although it needs no permission on a key */
 	if (req->rpc->id == RPC_LEASE_LEASE_GRANT)
 		return "writes";
 	for (uint32_t i = 0; i < access->n; i++)

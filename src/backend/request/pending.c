@@ -52,7 +52,7 @@ typedef LIST_HEAD(RequestList, Request) RequestList;
 static RequestList buckets[NBUCKETS];
 static RequestList pending;
 static uint32_t npending;
-static uint32_t nservice_calls; /* of them */
+static uint32_t nservice_calls; /* pending requests with a service call */
 static uint64_t last_ring_id;
 static int64_t earliest_ms; /* valid while npending > 0 */
 static STAILQ_HEAD(, UnsentRecord) unsent = STAILQ_HEAD_INITIALIZER(unsent);

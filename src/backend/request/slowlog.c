@@ -2,8 +2,7 @@
  * slowlog.c
  *    Logs requests and statements that took long.
  *
- *  duration: 312.042 ms  rpc="Put" outcome=OK address=10.0.0.7:51234
- * user="alice"
+ *  duration: 312.042 ms  rpc="Put" outcome=OK address=[::1]:51234 user="bob"
  *
  * log_min_duration logs each of them.  etcd's warning_unary_request_duration is
  * always on, so it gives at most one warning a second for each connection.  A

@@ -1,6 +1,6 @@
 /*
  * request.h
- *    One request of a client, over gRPC or the gateway.
+ *    One request of a client, over gRPC, HTTP or the console.
  *
  * A Request's state only moves forward:
  *

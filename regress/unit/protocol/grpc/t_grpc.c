@@ -1424,7 +1424,7 @@ window_told(void)
 }
 
 static void
-test_crowded_window(void **state)
+test_window_of_many_streams(void **state)
 {
 	assert_int_equal(grpcstream_small_window(1), 65535);
 	assert_int_equal(grpcstream_small_window(250), 65535);
@@ -2249,7 +2249,7 @@ main(void)
 		TEST(test_closed_window),
 		TEST(test_unread_responses_of_running),
 		TEST(test_side_by_side),
-		TEST(test_crowded_window),
+		TEST(test_window_of_many_streams),
 		TEST(test_messages_survive_smaller_windows),
 		TEST(test_unfinished_bodies),
 		TEST(test_unfinished_heads),

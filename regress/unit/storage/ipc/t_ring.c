@@ -542,7 +542,7 @@ test_no_submission_is_overlooked(void **state)
 
 static uint32_t ngate_requests;
 static uint32_t nseen_before;
-static uint64_t put_off_from;
+static uint64_t throttle_from;
 
 /* Throttles submissions from this number on; takes the others singly. */
 static RingFilterResult
@@ -550,8 +550,8 @@ filter_by_number(uint32_t slot, const Submission *sub)
 {
 	ngate_requests++;
 	nseen_before += sub->was_throttled;
-	return sub->request_id >= put_off_from ? RING_FILTER_THROTTLE :
-											 RING_FILTER_TAKE_ONE;
+	return sub->request_id >= throttle_from ? RING_FILTER_THROTTLE :
+											  RING_FILTER_TAKE_ONE;
 }
 
 static void
@@ -597,7 +597,7 @@ test_filter_throttles(void **state)
 	wait_paused(&a);
 	wait_paused(&b);
 	ring_set_submission_filter(filter_by_number);
-	put_off_from = 2;
+	throttle_from = 2;
 	ngate_requests = 0;
 	assert_next_submission(&a, 1);
 	assert_next_submission(&b, 1);
@@ -607,7 +607,7 @@ test_filter_throttles(void **state)
 	assert_int_equal(nseen_before, 0);
 	assert_false(ring_submission_resume(b.slot, &generation, &sub));
 	assert_int_equal(nseen_before, 1);
-	put_off_from = 4;
+	throttle_from = 4;
 	assert_true(ring_submission_resume(b.slot, &generation, &sub));
 	assert_int_equal(sub.request_id, 2);
 	assert_next_submission(&b, 3);
@@ -648,7 +648,7 @@ test_withdrawn_before_it_was_taken(void **state)
 
 	wait_paused(&backend);
 	ring_set_submission_filter(filter_by_number);
-	put_off_from = 2;
+	throttle_from = 2;
 	assert_next_submission(&backend, 1);
 	assert_no_submission();
 	let_on(&backend);

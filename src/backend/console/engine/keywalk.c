@@ -28,7 +28,7 @@ static void seek(KeyWalk *walk, const RowScan *scan);
 
 /*
  * Choose the ranges to walk.  Unless walk->sees_all is set, the caller must
- * still check the right to each key.
+ * still check the permission on each key.
  */
 void
 keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)

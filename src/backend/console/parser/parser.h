@@ -64,7 +64,7 @@ typedef struct Parser
 	/* scope.c, query.c */
 	struct Scope *scope;	 /* of the innermost SELECT */
 	struct NamedQuery *with; /* the newest first */
-	uint32_t nsets;			 /* that stand in lists of columns */
+	uint32_t nsets;			 /* that appear in lists of columns */
 } Parser;
 
 /* Zeroed memory that lives as long as the parser. */

@@ -3,7 +3,7 @@
  *    Statements about the session: SET, SHOW, transactions, cursors, and the
  *    options of COPY.
  *
- * PostgreSQL has many words for these that stand in no other statement.  They
+ * PostgreSQL has many words for these that occur in no other statement.  They
  * are no keywords here: the grammar gives lists of names, and this file knows
  * which of the lists are valid.
  */

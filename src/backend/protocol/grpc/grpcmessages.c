@@ -15,9 +15,8 @@
  *   (GrpcSession.held_bytes), and a message must arrive in time, as for unary
  *   calls.
  * - out.  The handler stops sending when grpcmessages_backlog() is too large,
- * and
- *   goes on when the client has taken half of it.  net/outqueue.h also limits
- *   what all streams of the connection have unsent.
+ *   and goes on when the client has taken half of it.  net/outqueue.h also
+ *   limits what all streams of the connection have unsent.
  *
  * No handler runs while nghttp2 writes frames, because it could change the
  * response that is being written.  So read_messages() only puts the stream into

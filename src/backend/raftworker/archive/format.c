@@ -4,8 +4,8 @@
  *
  *  file   := "CLAVARCH", frame with the header, frame with a record ...
  *  frame  := CRC32C u32, length u32, so many bytes
- *  header := format u32, timeline, cluster id, member id, first index (u64
- * each)
+ *  header := format u32, timeline, cluster id, member id, first index
+ *            (u64 each)
  *  record := index, term, time, revision, auth revision (varint each),
  *            type u8, refused u8, the data of the log entry
  *

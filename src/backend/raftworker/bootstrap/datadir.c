@@ -90,8 +90,7 @@ datadir_check_owner(const char *data_dir)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			(st.st_mode & S_IWOTH) != 0 ?
-				"Other users can put files of theirs in the place of the "
-				"data." :
+				"Other users can replace the data with their own files." :
 				"The data is in subdirectories with mode 0700.",
 			"If no other user needs the directory, close it "
 			"with chmod 700.",

@@ -472,7 +472,7 @@ find_link(uint64_t id)
 	return NULL;
 }
 
-/* The new link is a guest's.  NULL if all slots are taken. */
+/* Add a link, at first as a guest's.  NULL if all slots are taken. */
 static Link *
 add_link(uint64_t id)
 {

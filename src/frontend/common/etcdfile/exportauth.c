@@ -2,8 +2,9 @@
  * exportauth.c
  *    Writes the users and roles of store_draft() as etcd keeps them.
  *
- * No user may gain a right.  A right that etcd cannot keep is left out with a
- * warning.  A restriction that it cannot keep needs the operator's consent.
+ * No user may gain a permission.  A permission that etcd cannot keep is left
+ * out with a warning.  A restriction that etcd cannot keep needs the operator's
+ * consent.
  *
  * A user with an argon2id hash gets no hash, which no password matches.  The
  * option no_password would be wrong: root could never give that user a

@@ -1,6 +1,6 @@
 /*
  * importauth.c
- *    Takes over etcd's users and roles, so that no user gains a right.
+ *    Takes over etcd's users and roles, so that no user gains a permission.
  *
  * Each record becomes the operations that an administrator would send.  Some
  * things give nothing in etcd and would give something here: the names of our

@@ -1,6 +1,6 @@
 /*
  * importauth.h
- *    Takes over etcd's users and roles, so that no user gains a right.
+ *    Takes over etcd's users and roles, so that no user gains a permission.
  */
 #ifndef FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H
 #define FRONTEND_COMMON_ETCDFILE_IMPORTAUTH_H
