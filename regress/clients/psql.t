@@ -117,7 +117,7 @@ def completion(console):
     for typed, completed in (
             ('select * from lease_\t', 'lease_keys '),
             ('select * from keys where create_\t', 'create_revision '),
-            ('\\d host_\t', 'hba_file_rules '),
+            ('\\d hba_\t', 'hba_file_rules '),
             ('\\du ro\t', 'root '),
             ("grant read on prefix '/a/' to ap\t", 'app '),
             ('show application_\t', 'application_name ')):
