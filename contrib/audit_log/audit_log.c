@@ -23,7 +23,7 @@
 #include "syslogger.h"
 #include "trail.h"
 
-#define LOOK_MS 1000
+#define POLL_MS 1000
 #define MAX_SYNC_S 3600
 /* between two log lines about events that could not be kept */
 #define COMPLAINT_PAUSE_MS 60000
@@ -132,7 +132,7 @@ work(void)
 			complain(file, fault);
 		next_sync_ms = clock_now_ms() + sync_ms;
 	}
-	return LOOK_MS;
+	return POLL_MS;
 }
 
 /* ---- settings ---- */

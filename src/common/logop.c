@@ -306,7 +306,7 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:
 			buf_put_bytes(out, op->user.name);
@@ -563,7 +563,7 @@ get_operation(Decoder *d, LogOp *op)
 			return get_checkpoint(d, op);
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			return true;
 		case LOGOP_USER_ADD:
 			if (!get_bytes(d, &op->user.name) || !get_bytes(d, &op->user.phc) ||

@@ -117,7 +117,7 @@ make_ops(void)
 	op->checkpoint.n = lengthof(checkpoints);
 	op->checkpoint.leases = checkpoints;
 	add_op(LOGOP_AUTH_ENABLE);
-	add_op(LOGOP_COMPARE);
+	add_op(LOGOP_CORRUPT_CHECK);
 	op = add_op(LOGOP_AUTH_DISABLE);
 	op->identity = (Identity) {.kind = IDENTITY_NONE};
 	op = add_op(LOGOP_USER_ADD);
@@ -360,7 +360,7 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:

@@ -441,7 +441,7 @@ test_backend_cannot_submit_internal_operations(void **state)
 		{.kind = LOGOP_USER_REHASH},
 		{.kind = LOGOP_LEASE_CHECKPOINT},
 		{.kind = LOGOP_MEMBER_PUBLISH},
-		{.kind = LOGOP_COMPARE},
+		{.kind = LOGOP_CORRUPT_CHECK},
 	};
 
 	/* apply would answer ERR_PERMISSION_DENIED */

@@ -255,7 +255,7 @@ simpletoken_revoke(const SimpleTokenChange *change,
 void
 simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 {
-	LoginTable *logins = &change->draft->logins;
+	SimpleTokenTable *logins = &change->draft->logins;
 
 	if (user.len > 0)
 	{

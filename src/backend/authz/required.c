@@ -128,7 +128,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_USER_REHASH:
 		case LOGOP_MEMBER_PUBLISH:
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			required_add(list, NEED_INTERNAL);
 			return;
 	}

@@ -50,7 +50,7 @@
 #define OWN_RESPONSES_BYTES (64 * 1024)
 
 /* between two looks at the processes, and two attempts to allocate */
-#define LOOK_MS 50
+#define POLL_MS 50
 /* a reader may always hold a compaction up for this time */
 #define REMOVAL_PATIENCE_MS 1000
 /* a process has this time to give memory back */
@@ -168,7 +168,7 @@ memory_look(void)
 	size_t share;
 
 	show_full(is_full());
-	if (now_ms < me.looked_ms + LOOK_MS)
+	if (now_ms < me.looked_ms + POLL_MS)
 		return;
 	me.looked_ms = now_ms;
 	atomic_store(&raftstatus_get()->store_response_bytes, responses);
@@ -258,7 +258,7 @@ wait_for_memory(void)
 	mark_too_old(store_epoch_to_expire(0));
 	look_at_processes(true, clock_coarse_ms());
 	(void) INJECTION_POINT("apply-awaits-memory");
-	usleep(LOOK_MS * 1000);
+	usleep(POLL_MS * 1000);
 	ring_collect_bodies();
 	(void) store_reclaim();
 	return true;

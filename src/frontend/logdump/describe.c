@@ -210,7 +210,7 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_TOKEN_REVOKE:
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:

@@ -2,10 +2,10 @@
  * corrupt_check.c
  *    Starts corruption checks, and acts on their results.
  *
- * The leader proposes a LOGOP_COMPARE entry every corrupt_check_time, and each
- * member proposes one after its start.  A member's round begins when it has
- * hashed its own state at that entry.  From then on it sends all digests that
- * it knows to all members whenever it has learnt one, or a stream is new.
+ * The leader proposes a LOGOP_CORRUPT_CHECK entry every corrupt_check_time, and
+ * each member proposes one after its start.  A member's round begins when it
+ * has hashed its own state at that entry.  From then on it sends all digests
+ * that it knows to all members whenever it has learnt one, or a stream is new.
  * Frames that come earlier are dropped: the member's own digest is news to
  * their senders, so they send again.
  *
@@ -95,7 +95,7 @@ corrupt_check_work(void)
 	if (needs_alarm && alarm_is_due(now_ms))
 		raise_alarm(now_ms);
 	else if (!needs_alarm && check_is_due(now_ms))
-		propose(&(LogOp) {.kind = LOGOP_COMPARE}, now_ms);
+		propose(&(LogOp) {.kind = LOGOP_CORRUPT_CHECK}, now_ms);
 }
 
 bool

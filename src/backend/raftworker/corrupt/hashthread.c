@@ -2,10 +2,10 @@
  * hashthread.c
  *    The thread that hashes this member's state for a corruption check.
  *
- * The apply thread holds the version of a LOGOP_COMPARE entry and goes on.  A
- * newer version replaces one that waits or is being hashed, because the other
- * members have moved on to it too.  The thread starts with the first check, so
- * a single member never has it.
+ * The apply thread holds the version of a LOGOP_CORRUPT_CHECK entry and goes
+ * on.  A newer version replaces one that waits or is being hashed, because the
+ * other members have moved on to it too.  The thread starts with the first
+ * check, so a single member never has it.
  *
  * While a version is held, no retired memory is freed.  So the thread runs only
  * a little below the backends, and gives up when the version is marked as too

@@ -27,7 +27,7 @@
 #include "task.h"
 
 #define MAX_INCOMING 64
-#define LOOK_MS 500
+#define POLL_MS 500
 /* a listener stays readable while the process has no descriptor left */
 #define ACCEPT_PAUSE_MS 50
 
@@ -66,7 +66,7 @@ acceptor_start(const Listener *listeners, int nlisteners)
 }
 
 /*
- * The acceptor's main loop.  Every LOOK_MS it closes connections that have
+ * The acceptor's main loop.  Every POLL_MS it closes connections that have
  * timed out and refreshes the credentials.
  */
 static void
@@ -80,7 +80,7 @@ run(void *arg)
 
 		if (now_ms < next_look_ms)
 			continue;
-		next_look_ms = now_ms + LOOK_MS;
+		next_look_ms = now_ms + POLL_MS;
 		for (Slot *slot = me.slots; slot < me.slots + MAX_INCOMING; slot++)
 		{
 			if (slot->incoming != NULL && slot->incoming->deadline_ms <= now_ms)
@@ -108,7 +108,7 @@ publish_rules(void)
 	status->valid_until_s = rules.valid_until_s;
 }
 
-/* Wait for LOOK_MS at most.  False if the server stops. */
+/* Wait for POLL_MS at most.  False if the server stops. */
 static bool
 serve_events(void)
 {
@@ -128,7 +128,7 @@ serve_events(void)
 	for (int i = 0; i < me.nlisteners; i++)
 		fds[n++] = (struct pollfd) {me.listeners[i].fd, POLLIN, 0};
 	fds[n] = (struct pollfd) {task_stop_fd(), POLLIN, 0};
-	if (poll(fds, n + 1, LOOK_MS) <= 0)
+	if (poll(fds, n + 1, POLL_MS) <= 0)
 		return true;
 
 	for (int i = 0; i < ntaken; i++)

@@ -344,7 +344,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_QUOTA_REACHED:
 			raise_alarm(apply, entry->op.alarm.member_id, ALARM_NO_SPACE);
 			return ERR_NONE;
-		case LOGOP_COMPARE:
+		case LOGOP_CORRUPT_CHECK:
 			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
 	}

@@ -75,7 +75,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_MEMBER_PROMOTE] = "MemberPromote",
 		[LOGOP_ALARM] = "Alarm",
 		[LOGOP_QUOTA_REACHED] = "QuotaReached",
-		[LOGOP_COMPARE] = "Compare",
+		[LOGOP_CORRUPT_CHECK] = "Compare",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

@@ -45,7 +45,7 @@
 #define SMALL_OPS 8
 
 #define LOOK_KEYS 256
-#define LOOK_MS 2
+#define POLL_MS 2
 
 #define TXN_MAX_READ_STEPS \
 	(MVCC_TXN_MAX_STEPS + MVCC_TXN_MAX_BYTES / BYTES_PER_STEP)
@@ -106,7 +106,7 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		.unapplied = unapplied,
 		.budget =
 			{
-				.deadline_ms = clock_monotonic_ms() + LOOK_MS,
+				.deadline_ms = clock_monotonic_ms() + POLL_MS,
 				.max_steps = LOOK_KEYS,
 				.max_bytes = UINT64_MAX,
 			},

@@ -41,7 +41,7 @@ typedef struct VersionLog
 } VersionLog;
 
 /* simple tokens; see authstore/simpletoken.c */
-typedef struct LoginTable
+typedef struct SimpleTokenTable
 {
 	CowTree by_index;
 	CowTree by_use;
@@ -49,7 +49,7 @@ typedef struct LoginTable
 	CowTree revoked;
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
-} LoginTable;
+} SimpleTokenTable;
 
 typedef struct StoreVersion
 {
@@ -69,7 +69,7 @@ typedef struct StoreVersion
 	CowTree roles;
 	uint64_t auth_revision; /* 1 in a fresh store */
 	bool auth_enabled;
-	LoginTable logins;
+	SimpleTokenTable logins;
 
 	/*
 	 * authstore/permhistory.c; changes are numbered from 1 since this member's
