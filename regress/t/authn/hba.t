@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """claviger_hba.conf: which user may connect from where, and by which authentication method."""
+import http.client
 import os
 import pwd
 import subprocess
@@ -208,12 +209,36 @@ def test_hba_check():
     TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their position')
 
 
+def test_costly_names(server):
+    """Each of these logins takes many searches.  The authenticator authorizes a writer between them."""
+    def looked_up():
+        with open(server.log) as log:
+            return log.read().count('no HBA rule permits it')
+
+    set_rules(server, 'host root all password\n' + 'host /[a-z]*[0-9] all password\n' * 200)
+    honest = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    flood = [http.client.HTTPConnection('127.0.0.1', server.port) for _ in range(40)]
+    before = looked_up()
+    for connection in flood:
+        connection.request('GET', '/version')
+        connection.getresponse().read()
+    for connection in flood:
+        connection.request('POST', '/v3/auth/authenticate', '{"name": "%s", "password": "x"}' % ('a' * 600))
+    claviger.wait_until(lambda: looked_up() > before)
+    put(honest, b'a', b'x')
+    TAP.ok(before < looked_up() < before + len(flood), 'a first write does not wait for all logins')
+    TAP.equal({connection.getresponse().status for connection in flood}, {400}, 'each login gets its refusal')
+    for connection in flood:
+        connection.close()
+
+
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
     faults.set_up_auth(server)
     test_passwords_and_tokens(server)
     test_mistakes(server)
     test_refused_before(server)
+    test_costly_names(server)
     test_hba_check()
     test_peer()
     test_certificates()

@@ -8,8 +8,12 @@
  *
  * PCRE2 backtracks, so a search can take exponential time.  Its own match limit
  * starts anew at each position of the subject, and it cannot be interrupted.
- * So each item of a pattern gets a callout, which counts the steps of the whole
- * search.  One step reads the subject at most once.
+ * So each item of a pattern gets a callout, which is one step of the search.
+ * One step reads the subject at most once.
+ *
+ * A search that nobody can cancel holds up its process, and a client who has
+ * not logged in may choose the subject.  So such a search has a small budget,
+ * which pays for the steps and for the bytes that they pass.
  *
  * The JIT compiler is not used, because a backend cannot map executable memory.
  * PCRE2 allocates with malloc(), and a search frees all that it has taken.
@@ -28,6 +32,9 @@
 #define MAX_NESTING 50
 #define MAX_COMPILED_BYTES (64 * 1024)
 
+/* A step takes about as long as passing STEP_COST bytes. */
+#define STEP_COST 16
+#define BUDGET (20000 * STEP_COST)
 /* A search may take BASE_STEPS, and STEPS_PER_BYTE for each byte of subject. */
 #define BASE_STEPS 100000
 #define STEPS_PER_BYTE 200
@@ -44,9 +51,12 @@ typedef struct Search
 {
 	uint32_t steps_left;
 	bool (*keep_going)(void);
+	size_t cost;	 /* so far, without keep_going */
+	size_t position; /* in the subject, at the last step */
 } Search;
 
 static Regexp *refuse(char *problem, const char *reason);
+static int charge_step(pcre2_callout_block *block, void *arg);
 static int count_step(pcre2_callout_block *block, void *arg);
 
 /* A Regexp is a pcre2_code, under a name that needs no header of PCRE2. */
@@ -107,7 +117,7 @@ regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
 			  bool (*keep_going)(void))
 {
 	uint64_t steps = BASE_STEPS + (uint64_t) subject.len * STEPS_PER_BYTE;
-	Search search = {steps < UINT32_MAX ? steps : UINT32_MAX, keep_going};
+	Search search = {steps < UINT32_MAX ? steps : UINT32_MAX, keep_going, 0, 0};
 	pcre2_match_context *context = pcre2_match_context_create(NULL);
 	pcre2_match_data *data = pcre2_match_data_create(2, NULL);
 	int rc = PCRE2_ERROR_NOMEMORY;
@@ -116,7 +126,8 @@ regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
 		subject = BYTES_LITERAL("");
 	if (context != NULL && data != NULL)
 	{
-		pcre2_set_callout(context, count_step, &search);
+		pcre2_set_callout(
+			context, keep_going == NULL ? charge_step : count_step, &search);
 		pcre2_set_match_limit(context, search.steps_left);
 		pcre2_set_depth_limit(context, MAX_DEPTH);
 		pcre2_set_heap_limit(context, MAX_HEAP_KB);
@@ -148,6 +159,19 @@ refuse(char *problem, const char *reason)
 }
 
 /* PCRE2 calls this before each item.  A negative result ends the search. */
+static int
+charge_step(pcre2_callout_block *block, void *arg)
+{
+	Search *search = arg;
+
+	search->cost += STEP_COST;
+	if (block->current_position > search->position)
+		search->cost += block->current_position - search->position;
+	search->position = block->current_position;
+	return search->cost > BUDGET ? PCRE2_ERROR_MATCHLIMIT : 0;
+}
+
+/* The same for a search with keep_going. */
 static int
 count_step(pcre2_callout_block *block, void *arg)
 {

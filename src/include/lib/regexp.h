@@ -49,6 +49,7 @@ extern void regexp_free(void *regexp);
  * Search anywhere in the subject.  After a match, *group is the part of the
  * subject that the first parentheses have matched, or empty.  A long search
  * calls keep_going often, and fails if that returns false.  Both may be NULL.
+ * Without keep_going the search has a budget of steps that suits a name.
  */
 extern RegexpResult regexp_search(const Regexp *regexp, Bytes subject,
 								  Bytes *group, bool (*keep_going)(void));

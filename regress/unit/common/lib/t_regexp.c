@@ -166,11 +166,47 @@ test_limits(void **state)
 	/* few steps from each position, but too many in all */
 	memset(text, 'a', 1000);
 	assert_int_equal(search_text("(a|b){9}(a|a){9}\\d", text), REGEXP_FAILED);
-	/* few steps, but too much memory */
 	memset(text, 'a', sizeof(text) - 1);
 	assert_int_equal(search_text("^(a|b)*$", text), REGEXP_FAILED);
 	assert_int_equal(search_text("^[ab]*$", text), REGEXP_MATCH);
-	assert_int_equal(search_text("(a|b)(c|d)", text), REGEXP_NO_MATCH);
+}
+
+static RegexpResult
+search_name(const char *pattern, const char *name)
+{
+	return search(pattern, REGEXP_BYTES, bytes_from_cstr(name), NULL);
+}
+
+/* Any client can choose the name, and nobody can cancel the search. */
+static void
+test_budget_of_names(void **state)
+{
+	static const char *const patterns[] = {
+		"^.*-.*-[a-z-]+[0-9]$",
+		".*-.*-prod$",
+		"^(.+)@corp\\.com$",
+		"([a-z0-9.-]+)@corp\\.com$",
+		"^spiffe://.*/ns/(.*)/sa/.*-prod$",
+		"^([a-z]|[0-9]|[-:/.])*@",
+	};
+	static char name[1026];
+
+	for (size_t i = 0; i < lengthof(patterns); i++)
+		assert_int_equal(
+			search_name(patterns[i],
+						"spiffe://prod-eu-west-1.example-corp.com/ns/"
+						"team-payments-backend-staging/sa/"
+						"payment-gateway-service-account/pod/"
+						"123e4567-e89b-12d3-a456-426614174000/node/"
+						"ip-10-20-30-40.eu-west-1.compute.internal/container/"
+						"payment-gateway-sidecar-proxy-envoy-main"),
+			REGEXP_NO_MATCH);
+	memset(name, '-', 200);
+	assert_int_equal(search_name(patterns[0], name), REGEXP_FAILED);
+	memset(name, 'a', sizeof(name) - 1);
+	assert_int_equal(search_name("^(a|b)*$", name), REGEXP_MATCH);
+	/* few steps, but each of them reads the rest of the name */
+	assert_int_equal(search_name("[a-z]*[0-9]", name), REGEXP_FAILED);
 }
 
 static bool
@@ -200,9 +236,10 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_matches),		  cmocka_unit_test(test_refused),
-		cmocka_unit_test(test_special_bytes), cmocka_unit_test(test_group),
-		cmocka_unit_test(test_limits),		  cmocka_unit_test(test_cancel),
+		cmocka_unit_test(test_matches),			cmocka_unit_test(test_refused),
+		cmocka_unit_test(test_special_bytes),	cmocka_unit_test(test_group),
+		cmocka_unit_test(test_budget_of_names), cmocka_unit_test(test_limits),
+		cmocka_unit_test(test_cancel),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -73,6 +73,8 @@
 #define DEFER_MS 1000
 /* as retry_ms */
 #define RETRY_NOW 1
+/* for the HBA rules of waiting logins, before the thread turns to other work */
+#define SLICE_US 2000
 
 /* a request with a password, until the reply is sent; on the heap */
 typedef struct PasswordWork
@@ -92,7 +94,7 @@ typedef struct PasswordWork
 	HbaOrigin origin;
 	const char *peer;	/* address and port, for the log */
 	uint32_t nadmitted; /* the first so many modules have admitted it */
-	int64_t retry_ms;	/* a module has deferred it until then; 0: none has */
+	int64_t retry_ms;	/* process_due() goes on then; 0: it does not */
 	bool was_deferred;
 	bool is_locked_out;		/* a module has not admitted it */
 	bool is_barred;			/* it fails, whatever the password */
@@ -208,14 +210,16 @@ login_work(void)
 }
 
 /*
- * Send the refusals and resume the deferred logins that are due, and drop the
- * work of closed connections.  Returns the time until the next is due, or -1.
+ * Send the refusals that are due, go on with new and deferred work for one time
+ * slice, and drop the work of closed connections.  Returns the time until the
+ * next is due, or -1.
  */
 static int64_t
 process_due(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	int64_t next_ms = -1;
+	int64_t slice_end_us = 0; /* 0: the slice has not begun */
 	PasswordWork *next;
 
 	has_new_work = false;
@@ -236,8 +240,13 @@ process_due(void)
 		}
 		else if (work->retry_ms > now_ms && !is_gone)
 			next_ms = clock_earlier(next_ms, work->retry_ms - now_ms);
+		else if (work->retry_ms != 0 && slice_end_us != 0 &&
+				 clock_monotonic_us() >= slice_end_us)
+			has_new_work = true;
 		else if (work->retry_ms != 0)
 		{
+			if (slice_end_us == 0)
+				slice_end_us = clock_monotonic_us() + SLICE_US;
 			work->retry_ms = 0;
 			if (is_gone)
 				decide(work, ERR_NOT_CHECKED);
@@ -284,7 +293,10 @@ send_refusal(PasswordWork *work)
 	end_work(work);
 }
 
-/* Begin the work for each login and each new password in the mailboxes. */
+/*
+ * Take each login and each new password from the mailboxes.  process_due() goes
+ * on with the oldest first.  A time slice here would starve the high slots.
+ */
 static void
 take_passwords(void)
 {
@@ -308,9 +320,10 @@ take_passwords(void)
 			(authreq.kind == AUTHREQ_LOGIN || authreq.kind == AUTHREQ_HASH))
 			error = begin(work, &authreq);
 		if (error == ERR_NONE)
-			call_next_hook(work);
+			work->retry_ms = RETRY_NOW;
 		else
 			decide(work, error);
+		has_new_work = true;
 	}
 }
 
