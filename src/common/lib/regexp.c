@@ -13,7 +13,8 @@
  *
  * A search that nobody can cancel holds up its process, and a client who has
  * not logged in may choose the subject.  So such a search has a small budget,
- * which pays for the steps and for the bytes that they pass.
+ * which pays for the steps and for the bytes that they pass.  A search that
+ * can be cancelled needs no budget.
  *
  * The JIT compiler is not used, because a backend cannot map executable memory.
  * PCRE2 allocates with malloc(), and a search frees all that it has taken.
@@ -35,9 +36,8 @@
 /* A step takes about as long as passing STEP_COST bytes. */
 #define STEP_COST 16
 #define BUDGET (20000 * STEP_COST)
-/* A search may take BASE_STEPS, and STEPS_PER_BYTE for each byte of subject. */
-#define BASE_STEPS 100000
-#define STEPS_PER_BYTE 200
+/* in a longer subject each step is checked, because one may take long */
+#define SHORT_SUBJECT_BYTES 1024
 #define STEPS_BETWEEN_CHECKS 16
 /* the positions to which a search may have to go back: number and memory */
 #define MAX_DEPTH 100000
@@ -49,15 +49,15 @@
 
 typedef struct Search
 {
-	uint32_t steps_left;
 	bool (*keep_going)(void);
+	uint32_t nsteps; /* so far, with keep_going */
 	size_t cost;	 /* so far, without keep_going */
 	size_t position; /* in the subject, at the last step */
 } Search;
 
 static Regexp *refuse(char *problem, const char *reason);
 static int charge_step(pcre2_callout_block *block, void *arg);
-static int count_step(pcre2_callout_block *block, void *arg);
+static int check_step(pcre2_callout_block *block, void *arg);
 
 /* A Regexp is a pcre2_code, under a name that needs no header of PCRE2. */
 Regexp *
@@ -116,8 +116,7 @@ RegexpResult
 regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
 			  bool (*keep_going)(void))
 {
-	uint64_t steps = BASE_STEPS + (uint64_t) subject.len * STEPS_PER_BYTE;
-	Search search = {steps < UINT32_MAX ? steps : UINT32_MAX, keep_going, 0, 0};
+	Search search = {.keep_going = keep_going};
 	pcre2_match_context *context = pcre2_match_context_create(NULL);
 	pcre2_match_data *data = pcre2_match_data_create(2, NULL);
 	int rc = PCRE2_ERROR_NOMEMORY;
@@ -127,8 +126,8 @@ regexp_search(const Regexp *regexp, Bytes subject, Bytes *group,
 	if (context != NULL && data != NULL)
 	{
 		pcre2_set_callout(
-			context, keep_going == NULL ? charge_step : count_step, &search);
-		pcre2_set_match_limit(context, search.steps_left);
+			context, keep_going == NULL ? charge_step : check_step, &search);
+		pcre2_set_match_limit(context, UINT32_MAX);
 		pcre2_set_depth_limit(context, MAX_DEPTH);
 		pcre2_set_heap_limit(context, MAX_HEAP_KB);
 		rc = pcre2_match((const pcre2_code *) regexp, subject.data, subject.len,
@@ -173,14 +172,12 @@ charge_step(pcre2_callout_block *block, void *arg)
 
 /* The same for a search with keep_going. */
 static int
-count_step(pcre2_callout_block *block, void *arg)
+check_step(pcre2_callout_block *block, void *arg)
 {
 	Search *search = arg;
 
-	if (--search->steps_left == 0)
-		return PCRE2_ERROR_MATCHLIMIT;
-	if (search->keep_going != NULL &&
-		search->steps_left % STEPS_BETWEEN_CHECKS == 0 && !search->keep_going())
-		return PCRE2_ERROR_CALLOUT;
-	return 0;
+	if (block->subject_length <= SHORT_SUBJECT_BYTES &&
+		++search->nsteps % STEPS_BETWEEN_CHECKS != 0)
+		return 0;
+	return search->keep_going() ? 0 : PCRE2_ERROR_CALLOUT;
 }

@@ -232,14 +232,49 @@ test_cancel(void **state)
 	regexp_free(regexp);
 }
 
+static RegexpResult
+search_with_checks(const char *pattern, const char *text, int checks)
+{
+	Regexp *regexp =
+		regexp_compile(bytes_from_cstr(pattern), REGEXP_UTF8, problem);
+	RegexpResult result;
+
+	checks_left = checks;
+	result = regexp_search(regexp, bytes_from_cstr(text), NULL, count_check);
+	regexp_free(regexp);
+	return result;
+}
+
+/* A search that can be cancelled has a limit on memory, but none on steps. */
+static void
+test_cancellable_search(void **state)
+{
+	static char text[200001];
+
+	memset(text, 'a', 1200);
+	assert_int_equal(search_with_checks("(.*)foo|bar", text, INT32_MAX),
+					 REGEXP_NO_MATCH);
+	memset(text, 'a', sizeof(text) - 1);
+	assert_int_equal(search_with_checks("(a|b)(c|d)", text, INT32_MAX),
+					 REGEXP_NO_MATCH);
+	assert_int_equal(search_with_checks("^(a|b)*$", text, INT32_MAX),
+					 REGEXP_FAILED);
+	/* in a long text, even a few steps may take seconds */
+	assert_int_equal(search_with_checks("^[ab]*$", text, 3), REGEXP_FAILED);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_matches),			cmocka_unit_test(test_refused),
-		cmocka_unit_test(test_special_bytes),	cmocka_unit_test(test_group),
-		cmocka_unit_test(test_budget_of_names), cmocka_unit_test(test_limits),
+		cmocka_unit_test(test_matches),
+		cmocka_unit_test(test_refused),
+		cmocka_unit_test(test_special_bytes),
+		cmocka_unit_test(test_group),
+		cmocka_unit_test(test_budget_of_names),
+		cmocka_unit_test(test_limits),
 		cmocka_unit_test(test_cancel),
+		cmocka_unit_test(test_cancellable_search),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -461,7 +461,7 @@ test_functions_of_text(void **state)
 		{"'users' REGEXP '^(users)$'", "1"},
 		{"'x' REGEXP '('",
 		 "2201B invalid regular expression: missing closing parenthesis"},
-		{"'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!' REGEXP '^(a|aa)+$'",
+		{"'a' REGEXP '^((?1))'",
 		 "54001 regular expression is too complex for this text"},
 		{"quote_ident('abc')", "abc"},
 		{"quote_ident('A\"b')", "\"A\"\"b\""},
