@@ -209,6 +209,15 @@ def test_hba_check():
     TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their position')
 
 
+def test_search_at_limit(server):
+    """The first rule may be meant for the user of the second, so the third must not decide."""
+    rules = 'host /^(a|aa)+$ all reject\nhost %s all trust\nhost root all trust\n'
+    set_rules(server, rules % 'aa')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), None, 'a rejected user leaves it to a later rule')
+    set_rules(server, rules % ('a' * 60 + '!'))
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'a search at its limit does not')
+
+
 def test_costly_names(server):
     """Each of these logins takes many searches.  The authenticator authorizes a writer between them."""
     def looked_up():
@@ -238,6 +247,7 @@ def main():
     test_passwords_and_tokens(server)
     test_mistakes(server)
     test_refused_before(server)
+    test_search_at_limit(server)
     test_costly_names(server)
     test_hba_check()
     test_peer()

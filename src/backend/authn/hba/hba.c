@@ -195,22 +195,29 @@ hba_find(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 {
 	const HbaRule *rule = after;
 
-	while ((rule = hba_next(hba, origin, rule)) != NULL)
+	return hba_search(hba, origin, user, &rule) ? rule : NULL;
+}
+
+bool
+hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
+		   const HbaRule **rule)
+{
+	while ((*rule = hba_next(hba, origin, *rule)) != NULL)
 	{
-		RegexpResult result = fits_user((const Rule *) rule, user);
+		RegexpResult result = fits_user((const Rule *) *rule, user);
 
 		if (result == REGEXP_MATCH)
-			return rule;
+			break;
 		/* The rule may be meant for this user, so no later rule may decide. */
 		if (result == REGEXP_FAILED)
 		{
 			elog_warning(HBA_FILE " line %d: the regular expression reached "
 								  "a limit, so the user is refused",
-						 rule->line);
-			break;
+						 (*rule)->line);
+			return false;
 		}
 	}
-	return NULL;
+	return true;
 }
 
 const HbaRule *

@@ -32,7 +32,7 @@ static uint64_t generation = UINT64_MAX; /* see hba_set_generation() */
 
 static bool identity_has_role(const HbaUser *user, Bytes role);
 static bool rule_decides(const StoreVersion *v, const HbaOrigin *origin,
-						 const HbaRule *rule, Bytes name);
+						 const HbaRule *rule, Bytes name, Buf *user);
 static bool find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 							 const HbaRule *rule, Bytes names, Buf *user);
 
@@ -185,11 +185,8 @@ hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 			find_mapped_user(v, origin, rule, names, user))
 			return;
 		if (rule->method == HBA_TRUST && only.len > 0 &&
-			rule_decides(v, origin, rule, only))
-		{
-			buf_append(user, only.data, only.len);
+			rule_decides(v, origin, rule, only, user))
 			return;
-		}
 	}
 }
 
@@ -221,20 +218,31 @@ identity_has_role(const HbaUser *user, Bytes role)
 	return stored != NULL && role_names_contain(user_roles(stored), role);
 }
 
-/* Is this rule the one that decides about the user? */
+/*
+ * If this rule is the one that decides about the name, append the name to *user
+ * and return true.  If a regular expression reaches a limit, returns true
+ * without a user, so that no later name or rule is tried.
+ */
 static bool
 rule_decides(const StoreVersion *v, const HbaOrigin *origin,
-			 const HbaRule *rule, Bytes name)
+			 const HbaRule *rule, Bytes name, Buf *user)
 {
-	return hba_find_for_identity(
-			   v, origin, &(Identity) {.kind = IDENTITY_CN, .user = name},
-			   NULL) == rule;
+	const Identity identity = {.kind = IDENTITY_CN, .user = name};
+	const RoleLookup lookup = {v, &identity};
+	const HbaUser candidate = {name, identity_has_role, &lookup};
+	const HbaRule *first = NULL;
+
+	if (!hba_search(current, origin, &candidate, &first))
+		return true;
+	if (first == rule)
+		buf_append(user, name.data, name.len);
+	return first == rule;
 }
 
 /*
  * Append to *user the first user that the rule maps one of the system names to,
- * and that the rule may let in.  Returns false if there is none.  If the map
- * fails, returns true without a user, so that no later rule is tried.
+ * and that the rule may let in.  Returns false if there is none.  If a search
+ * reaches a limit, returns true without a user, so that no later rule is tried.
  */
 static bool
 find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
@@ -259,11 +267,8 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 		is_decided = !hba_map(current, rule, system, &mapped);
 		cur = cursor_make(buf_bytes(&mapped));
 		while (!is_decided && cursor_get_bytes(&cur, &name))
-		{
-			is_decided = name.len > 0 && rule_decides(v, origin, rule, name);
-			if (is_decided)
-				buf_append(user, name.data, name.len);
-		}
+			is_decided =
+				name.len > 0 && rule_decides(v, origin, rule, name, user);
 	}
 	buf_free(&mapped);
 	return is_decided;

@@ -99,6 +99,13 @@ typedef struct HbaUser
 extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
 							   const HbaUser *user, const HbaRule *after);
 
+/*
+ * Like hba_find(), for a caller that goes on if no rule fits.  *rule is `after`
+ * and then the result.  Returns false if a regular expression reaches a limit.
+ */
+extern bool hba_search(const Hba *hba, const HbaOrigin *origin,
+					   const HbaUser *user, const HbaRule **rule);
+
 /* The next rule that fits the origin, whatever the user. */
 extern const HbaRule *hba_next(const Hba *hba, const HbaOrigin *origin,
 							   const HbaRule *after);
