@@ -130,6 +130,10 @@ def test_damage():
     copy = copy_of_archive()
     set_format(files(copy)[-1], 1)
     TAP.says(recover(base, copy), 'has archive format 1', 'refused: a file of an earlier format')
+    copy = copy_of_archive()
+    name = os.path.basename(files(copy)[-1])
+    set_format(shutil.copy(files(copy)[-1], os.path.join(copy, 'f' * 16 + name[16:])), 1)
+    TAP.equal(recover(base, copy), contents(last), 'but not in a timeline that was not chosen')
 
 
 def test_server():

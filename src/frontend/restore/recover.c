@@ -309,12 +309,17 @@ continuation_hint(const Progress *p)
 
 /*
  * Has another member of the cluster had the present state, and the next entry?
+ * A member of a release with another format cannot have been in this cluster.
  */
 static bool
 continues(const Progress *p, uint64_t timeline)
 {
 	ArchiveChoice choice = {
-		.timelines = {timeline}, .ntimelines = 1, .first_index = p->index};
+		.timelines = {timeline},
+		.ntimelines = 1,
+		.first_index = p->index,
+		.skips_other_formats = true,
+	};
 	ArchiveScan *scan = archive_scan_begin(&p->recovery->files, &choice);
 	ArchiveRecord record;
 	ArchiveHeader source;

@@ -109,7 +109,7 @@ test_scan(void **state)
 		buf_free(&file);
 	}
 	assert_int_equal(archive_list_add(&list, dir), 0);
-	scan = archive_scan_begin(&list, &(ArchiveChoice) {{1, 2}, 2, 3});
+	scan = archive_scan_begin(&list, &(ArchiveChoice) {{1, 2}, 2, 3, false});
 	for (size_t i = 0; i < lengthof(times); i++)
 	{
 		if (times[i] == 0)

@@ -185,12 +185,16 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
 	is_open = archive_reader_open(&open.reader, buf_bytes(&open.contents));
 	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT)
-		elog_fatal_hint(NULL, "Use the release that wrote the archive.",
-						"\"%s\" has archive format %u, but this release reads "
-						"format %d",
-						file->path, open.reader.format, ARCHIVE_FORMAT);
-	if (!is_open || open.reader.header.timeline != file->name.timeline ||
-		open.reader.header.first_index != file->name.first_index)
+	{
+		if (!scan->choice.skips_other_formats)
+			elog_fatal_hint(
+				NULL, "Use the release that wrote the archive.",
+				"\"%s\" has archive format %u, but this release reads "
+				"format %d",
+				file->path, open.reader.format, ARCHIVE_FORMAT);
+	}
+	else if (!is_open || open.reader.header.timeline != file->name.timeline ||
+			 open.reader.header.first_index != file->name.first_index)
 		elog_warning("\"%s\" is damaged or renamed", file->path);
 	else if (advance(&open, scan->next_index))
 	{

@@ -114,7 +114,8 @@ typedef struct ArchiveChoice
 {
 	uint64_t timelines[ARCHIVE_MAX_TIMELINES];
 	uint32_t ntimelines;
-	uint64_t first_index; /* earlier entries are left out */
+	uint64_t first_index;	  /* earlier entries are left out */
+	bool skips_other_formats; /* otherwise such a file is FATAL */
 } ArchiveChoice;
 
 typedef struct ArchiveScan ArchiveScan;
