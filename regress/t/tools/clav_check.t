@@ -188,6 +188,9 @@ def check_damage():
 
 def check_failures():
     restore('killed')
+    write('claviger.version', 'format 1\n')
+    TAP.ok('If another release has written' in check().stdout, 'the advice also fits an older format')
+    restore('killed')
     for name, action in (('a full disk', 'error:28'), ('a killed child', 'kill')):
         expect(name + ' is no damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
     process = launch('clav_check', '-D', DATA, '-T', TEMP, env={'CLAVIGER_INJECT': 'check-copied=stop'})

@@ -110,7 +110,7 @@ def check_damage(data):
     add_segment(data, last['index'] - 1, 3, b'from a newer release')
     TAP.equal([(e['index'] - last['index'], e.get('replaced')) for e in entries(data)[-4:]],
               [(-2, None), (-1, True), (0, True), (-1, None)], 'replaced entries are marked')
-    expect(dump(data, '-k', 'put'), 1, 'at offset 64 .* cannot be decoded', 'an unknown entry')
+    expect(dump(data, '-k', 'put'), 1, 'at offset 64 .* cannot be decoded; another release', 'an unknown entry')
 
 
 def check_cluster():

@@ -53,7 +53,7 @@ static const char *const outcome_texts[] = {
 	[OUTCOME_VALID] = "valid: a server starts with this data",
 	[OUTCOME_REFUSED] =
 		"unusable: a server of this release refuses this data\n\n"
-		"If a newer release has written the data, use that release.  If not:\n" REPLACE_ADVICE,
+		"If another release has written the data, use that release.  If not:\n" REPLACE_ADVICE,
 	[OUTCOME_UNKNOWN] = "unknown: the check could not be completed",
 	[OUTCOME_FLAWED] =
 		"flawed: a server loads this data, but see the errors "

@@ -270,11 +270,11 @@ take_entry(void *arg, const LogEntry *log, const EntryLocation *location)
 		if (location->record != NULL)
 			warnx("entry %" PRIu64 " of timeline " ARCHIVE_TIMELINE
 				  " cannot be decoded; "
-				  "a newer release may have written it",
+				  "another release may have written it",
 				  log->index, location->timeline);
 		else
 			warnx("entry %" PRIu64 " at offset %" PRIu64 " of \"%s\" cannot be "
-				  "decoded; a newer release may have written it",
+				  "decoded; another release may have written it",
 				  log->index, location->offset, location->path);
 		dump->reader.has_damage = true;
 	}
