@@ -108,7 +108,7 @@ $(eval $(call contrib_rule,naughty,regress/modules))
 $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/proto/%.proto \
 	| $(LIBRARIES_FOUND)
 	@mkdir -p $(@D)
-	$(PROTOC_C) --proto_path=src/common/proto --c_out=$(@D) $<
+	$(PROTOC) --proto_path=src/common/proto --c_out=$(@D) $<
 
 # generated code is not held to our warnings
 $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
