@@ -931,10 +931,10 @@ mailbox_wipe(MailboxChannel channel)
 {
 }
 
-uint32_t
-sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
+void
+sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
+					SessionTokenEndFn end)
 {
-	return 0;
 }
 
 int
@@ -1023,8 +1023,8 @@ sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
 }
 
 void
-sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
-					 bool is_accepted, SessionTokenEndFn end)
+sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+					 SessionTokenEndFn end)
 {
 	abort();
 }
@@ -1054,7 +1054,7 @@ hba_uses_method(HbaMethod method)
 }
 
 bool
-sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
+sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
 {
 	world.knows_opaque = reply->error == ERR_NONE;
 	return false;

@@ -12,6 +12,7 @@ import hmac
 import json
 import os
 import signal
+import struct
 import subprocess
 import sys
 import time
@@ -88,6 +89,16 @@ def sign(user, revision, seconds=3600, key=KEY):
     claims = {'username': user, 'revision': revision, 'exp': int(time.time() + seconds)}
     text = b64(b'{"alg":"HS256"}') + b'.' + b64(json.dumps(claims).encode())
     return (text + b'.' + b64(hmac.new(key.encode(), text, hashlib.sha256).digest())).decode()
+
+
+def openssl(*args):
+    return subprocess.run(['openssl', *args], check=True, stdout=subprocess.PIPE).stdout
+
+
+def make_key(name):
+    path = os.path.join(claviger._tmp, name)
+    write(path, openssl('genpkey', '-algorithm', 'ED25519').decode())
+    return path
 
 
 def start(*args, env=None):
@@ -282,6 +293,51 @@ def check_jwt():
     TAP.equal(server.stop(), 0, 'the server stops in order')
 
 
+def check_late_reply():
+    """A module's token is evicted and comes again while its first check is queued; the second check is cancelled."""
+    def b64(data):
+        return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
+
+    def receive_until(text):
+        data = b''
+        while text not in data:
+            more = raw.socket.recv(65536)
+            assert more
+            data += more
+    jwks = os.path.join(claviger._tmp, 'jwks')
+
+    def publish(key):
+        public = openssl('pkey', '-in', key, '-pubout', '-outform', 'DER')[-32:]
+        write(jwks + '.new', json.dumps({'keys': [{'kty': 'OKP', 'crv': 'Ed25519', 'x': b64(public)}]}))
+        os.rename(jwks + '.new', jwks)
+    key = make_key('issuer')
+    publish(key)
+    claims = {'iss': 'corp', 'sub': 'ext', 'roles': ['r'], 'exp': int(time.time()) + 3600}
+    token = b64(b'{"alg":"EdDSA"}') + '.' + b64(json.dumps(claims).encode())
+    write(key + '.input', token)
+    token += '.' + b64(openssl('pkeyutl', '-sign', '-rawin', '-inkey', key, '-in', key + '.input'))
+    server, root = start()
+    write(server.rules, RULES % ('host ext all auth_jwt jwks_file=%s issuer=corp roles_claim=roles\n' % jwks))
+    reload(server)
+    wait_for(lambda: read(server, token) is None)
+
+    raw, frames = faults.Raw(server, token), []
+    send, raw._send = raw._send, frames.append
+    for raw.token in [token] + ['junk%d' % i for i in range(32)] + [token]:
+        last = raw.send(KV + 'Range', E.RangeRequest(key=b'b'))
+    frames.append(raw._frame(3, 0, last, struct.pack('>I', 8)))
+    raw._send = send
+    send(b''.join(frames))
+    assert raw.wait(last - 2)
+    create = E.WatchCreateRequest(key=b'a', start_revision=put(root, b'a', b'EVENT'))
+    raw.send('etcdserverpb.Watch/Watch', E.WatchRequest(create_request=create), ends=False)
+    receive_until(b'EVENT')
+    publish(make_key('next issuer'))
+    TAP.ok(wait_for(lambda: metric(server, 'etcd_debugging_mvcc_watch_stream_total') == 0, 20),
+           'a late reply does not take a token away from the revalidation by its module')
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -343,6 +399,7 @@ def main():
     check_simple()
     check_idle_time()
     check_jwt()
+    check_late_reply()
     check_connection_limit()
     check_audit()
     check_cluster('simple', [])

@@ -18,7 +18,7 @@ static void
 test_authreq(void **state)
 {
 	AuthRequest authreq = {AUTHREQ_LOGIN, BYTES_LITERAL("al\0ice"),
-						   BYTES_LITERAL("secret"), 5};
+						   BYTES_LITERAL("secret"), 5, 0};
 	AuthRequest got;
 	Buf text;
 

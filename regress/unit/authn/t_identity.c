@@ -59,6 +59,15 @@ teardown(void **state)
 	return 0;
 }
 
+static const AuthRequest *
+check_of(const Credentials *credentials)
+{
+	static AuthRequest check;
+
+	sessiontoken_assign(credentials, &check, on_end);
+	return &check;
+}
+
 /* The authenticator has found that the token is this user's. */
 static Bytes
 grant(const char *token, const char *user)
@@ -72,8 +81,7 @@ grant(const char *token, const char *user)
 		.good_ms = 60000,
 	};
 
-	(void) sessiontoken_assign(TOKEN(bytes_from_cstr(token)), on_end);
-	sessiontoken_keep(TOKEN(bytes_from_cstr(token)), &reply);
+	sessiontoken_keep(check_of(TOKEN(bytes_from_cstr(token))), &reply);
 	return bytes_from_cstr(token);
 }
 
@@ -187,7 +195,7 @@ test_unknown_tokens(void **state)
 	assert_is(&identity, IDENTITY_NONE, "");
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NONE);
 	/* the authenticator has changed its mind */
-	sessiontoken_keep(TOKEN(good),
+	sessiontoken_keep(check_of(TOKEN(good)),
 					  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN});
 	assert_error(resolve(true, good, B("bob"), &identity), ERR_NOT_CHECKED);
 }
@@ -230,9 +238,9 @@ test_time_of_a_token(void **state)
 	bool is_due;
 	int ndue = 0;
 
-	assert_in_range(sessiontoken_assign(TOKEN(B("t")), on_end), 0, 31);
+	assert_in_range(check_of(TOKEN(B("t")))->token_slot, 0, 31);
 	assert_false(sessiontoken_find(TOKEN(B("t")), &is_due));
-	sessiontoken_keep(TOKEN(B("t")), &reply);
+	sessiontoken_keep(check_of(TOKEN(B("t"))), &reply);
 	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
 	assert_false(is_due);
 	for (int i = 0; i < 10; i++)
@@ -247,7 +255,7 @@ test_time_of_a_token(void **state)
 	/* a JWT is due after half of its time */
 	reply.identity.login_index = 0;
 	reply.good_ms = 2000;
-	sessiontoken_keep(TOKEN(B("t")), &reply);
+	sessiontoken_keep(check_of(TOKEN(B("t"))), &reply);
 	test_now_ms += 500;
 	assert_true(sessiontoken_find(TOKEN(B("t")), &is_due));
 	assert_false(is_due);
@@ -264,9 +272,9 @@ test_connection_user_is_no_token(void **state)
 	AuthReply reply = {.identity = {.kind = IDENTITY_CN, .user = B("bob")},
 					   .good_ms = 60000};
 	bool is_due;
-	uint32_t slot = sessiontoken_assign(&bob, on_end);
+	uint32_t slot = check_of(&bob)->token_slot;
 
-	sessiontoken_keep(&bob, &reply);
+	sessiontoken_keep(check_of(&bob), &reply);
 	assert_non_null(sessiontoken_find(&bob, &is_due));
 	assert_null(sessiontoken_find(TOKEN(B("bob")), &is_due));
 	assert_null(sessiontoken_find(TOKEN(B("\0bob")), &is_due));
@@ -289,8 +297,7 @@ test_grant_with_roles(void **state)
 	};
 	Identity identity;
 
-	(void) sessiontoken_assign(TOKEN(token), on_end);
-	sessiontoken_keep(TOKEN(token), &reply);
+	sessiontoken_keep(check_of(TOKEN(token)), &reply);
 	assert_error(resolve(true, token, B("bob"), &identity), ERR_NONE);
 	assert_is(&identity, IDENTITY_MODULE, "eve");
 	assert_true(bytes_equal(identity.roles, reply.identity.roles));

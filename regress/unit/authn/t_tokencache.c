@@ -361,13 +361,22 @@ static const AuthReply accepted = {
 	.good_ms = 1000,
 };
 
-static uint32_t
+static const AuthRequest *
+check_of(const Credentials *credentials)
+{
+	static AuthRequest check;
+
+	sessiontoken_assign(credentials, &check, on_end);
+	return &check;
+}
+
+static const AuthRequest *
 begin_hit(Bytes token)
 {
 	assert_true(sessiontoken_may_hit(TOKEN(token)));
 	assert_true(
 		sessiontoken_begin_hit(TOKEN(token), &accepted.identity, on_end));
-	return sessiontoken_assign(TOKEN(token), on_end);
+	return check_of(TOKEN(token));
 }
 
 static bool
@@ -379,7 +388,7 @@ passes_not(const Identity *identity)
 static void
 test_hit_is_provisional(void **state)
 {
-	uint32_t slot = begin_hit(B("t"));
+	const AuthRequest check = *begin_hit(B("t"));
 	AuthReply limited = accepted;
 	bool is_due;
 
@@ -387,26 +396,42 @@ test_hit_is_provisional(void **state)
 	assert_null(sessiontoken_find(TOKEN(B("t")), &is_due));
 	assert_false(
 		sessiontoken_begin_hit(TOKEN(B("t")), &accepted.identity, on_end));
-	assert_false(sessiontoken_keep(TOKEN(B("t")), &accepted));
-	sessiontoken_end_hit(TOKEN(B("t")), slot, true, on_end);
+	assert_false(sessiontoken_keep(check_of(TOKEN(B("t"))), &accepted));
+	sessiontoken_end_hit(&check, true, on_end);
 	assert_non_null(sessiontoken_find(TOKEN(B("t")), &is_due));
 	sessiontoken_review(passes_not, on_end);
 	/* with a session authorization, the authenticator can revoke its watches */
-	sessiontoken_end_hit(TOKEN(B("t")), begin_hit(B("t")), false, on_end);
+	sessiontoken_end_hit(begin_hit(B("t")), false, on_end);
 	assert_int_equal(nended, 0);
 
 	/* every other end of the provisional state ends the watches */
-	sessiontoken_end_hit(TOKEN(B("lost")), begin_hit(B("lost")), false, on_end);
+	sessiontoken_end_hit(begin_hit(B("lost")), false, on_end);
 	assert_int_equal(nended, 1);
 	(void) begin_hit(B("rejected"));
 	sessiontoken_review(passes_not, on_end);
 	assert_int_equal(nended, 2);
 	(void) begin_hit(B("refused"));
-	assert_true(sessiontoken_keep(
-		TOKEN(B("refused")), &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
+	assert_true(
+		sessiontoken_keep(check_of(TOKEN(B("refused"))),
+						  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
 	(void) begin_hit(B("limited"));
 	limited.identity.policy = B("x");
-	assert_true(sessiontoken_keep(TOKEN(B("limited")), &limited));
+	assert_true(sessiontoken_keep(check_of(TOKEN(B("limited"))), &limited));
+}
+
+/* The token comes again, even into the same slot. */
+static void
+test_late_reply_is_ignored(void **state)
+{
+	const AuthRequest early = *begin_hit(B("t"));
+	bool is_due;
+
+	sessiontoken_revoke(early.token_slot, on_end);
+	assert_int_equal(begin_hit(B("t"))->token_slot, early.token_slot);
+	assert_false(sessiontoken_keep(&early, &accepted));
+	sessiontoken_end_hit(&early, true, on_end);
+	assert_null(sessiontoken_find(TOKEN(B("t")), &is_due));
+	assert_true(sessiontoken_is_provisional(TOKEN(B("t"))));
 }
 
 static void
@@ -418,7 +443,7 @@ test_hits_are_few_and_stay(void **state)
 		(void) begin_hit(numbered("hit", n++));
 	assert_in_range(n, 1, SESSIONAUTH_TOKENS - 1);
 	for (int i = 0; i < 100; i++, test_now_ms++)
-		(void) sessiontoken_assign(TOKEN(numbered("other", i)), on_end);
+		(void) check_of(TOKEN(numbered("other", i)));
 	for (int i = 0; i < n; i++)
 		assert_true(sessiontoken_is_provisional(TOKEN(numbered("hit", i))));
 }
@@ -439,6 +464,7 @@ main(void)
 		TEST(test_left_to_the_authenticator),
 		TEST(test_hit_counts_for_its_user),
 		TEST(test_hit_is_provisional),
+		TEST(test_late_reply_is_ignored),
 		TEST(test_hits_are_few_and_stay),
 	};
 

@@ -31,6 +31,7 @@ typedef struct SessionToken
 {
 	Credentials credentials; /* its text is `text` */
 	Buf text;				 /* on the heap; empty: the slot is free */
+	uint64_t incarnation;	 /* 0: the slot is free */
 	MemContext *mcx;		 /* has the texts of identity; NULL: none yet */
 	Identity identity;
 	bool is_revocable;	 /* see AuthReply */
@@ -45,8 +46,10 @@ typedef struct SessionToken
 
 static SessionToken table[SESSIONAUTH_TOKENS];
 static uint32_t nhits; /* entries with is_hit */
+static uint64_t last_incarnation;
 
 static SessionToken *find(const Credentials *credentials);
+static SessionToken *find_checked(const AuthRequest *check);
 static SessionToken *find_or_add(const Credentials *credentials,
 								 SessionToken *evicted);
 static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
@@ -81,20 +84,22 @@ sessiontoken_find(const Credentials *credentials, bool *is_due)
 	return &entry->identity;
 }
 
-uint32_t
-sessiontoken_assign(const Credentials *credentials, SessionTokenEndFn end)
+void
+sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
+					SessionTokenEndFn end)
 {
 	SessionToken evicted;
 	SessionToken *entry = find_or_add(credentials, &evicted);
 
+	check->token_slot = (uint32_t) (entry - table);
+	check->incarnation = entry->incarnation;
 	finish_eviction(&evicted, end);
-	return (uint32_t) (entry - table);
 }
 
 bool
-sessiontoken_keep(const Credentials *credentials, const AuthReply *reply)
+sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
 {
-	SessionToken *entry = find(credentials);
+	SessionToken *entry = find_checked(check);
 	int64_t now = clock_coarse_ms();
 	bool must_end;
 
@@ -161,13 +166,12 @@ sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
 }
 
 void
-sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
-					 bool is_accepted, SessionTokenEndFn end)
+sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+					 SessionTokenEndFn end)
 {
-	SessionToken *entry = find(credentials);
+	SessionToken *entry = find_checked(check);
 
-	/* the token may have been revoked since, and have another slot now */
-	if (entry != &table[slot] || !entry->is_hit)
+	if (entry == NULL || !entry->is_hit)
 		return;
 	if (entry->is_provisional && !is_accepted)
 	{
@@ -209,6 +213,16 @@ find(const Credentials *credentials)
 	return NULL;
 }
 
+/* The entry that the check was begun for; NULL: it was evicted or revoked. */
+static SessionToken *
+find_checked(const AuthRequest *check)
+{
+	SessionToken *entry = &table[check->token_slot];
+
+	Assert(check->token_slot < SESSIONAUTH_TOKENS && check->incarnation != 0);
+	return entry->incarnation == check->incarnation ? entry : NULL;
+}
+
 /*
  * The caller passes *evicted to finish_eviction() when the table is in order.
  */
@@ -225,6 +239,7 @@ find_or_add(const Credentials *credentials, SessionToken *evicted)
 		Assert(text.len > 0);
 		entry = choose_victim();
 		*evicted = take_out(entry);
+		entry->incarnation = ++last_incarnation;
 		buf_append(&entry->text, text.data, text.len);
 		entry->credentials =
 			credentials_make(credentials->has_token, buf_bytes(&entry->text));

@@ -292,13 +292,14 @@ ignore_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 static AuthRequest
 make_check(const Credentials *credentials)
 {
-	return (AuthRequest) {
+	AuthRequest check = {
 		.kind =
 			credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
 		.secret = credentials_text(credentials),
-		.token_slot =
-			sessiontoken_assign(credentials, request_stream_end_token),
 	};
+
+	sessiontoken_assign(credentials, &check, request_stream_end_token);
+	return check;
 }
 
 static void
@@ -392,12 +393,10 @@ static void
 on_hit_checked(Request *none, const AuthRequest *authreq,
 			   const AuthReply *reply)
 {
-	const Credentials credentials = credentials_make(true, authreq->secret);
-
 	nunreported--;
 	on_token(NULL, authreq, reply);
-	sessiontoken_end_hit(&credentials, authreq->token_slot,
-						 reply->error == ERR_NONE, request_stream_end_token);
+	sessiontoken_end_hit(authreq, reply->error == ERR_NONE,
+						 request_stream_end_token);
 }
 
 static void
@@ -421,8 +420,8 @@ on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
-	is_invalid = reply->error != ERR_NOT_CHECKED &&
-				 sessiontoken_keep(&credentials, reply);
+	is_invalid =
+		reply->error != ERR_NOT_CHECKED && sessiontoken_keep(authreq, reply);
 	if (req != NULL)
 	{
 		req->auth.identity_error = reply->error;

@@ -32,7 +32,8 @@ typedef struct ServiceCall
 	STAILQ_ENTRY(ServiceCall) link;
 	PendingCaller caller;
 	ServiceCallDoneFn done;
-	Buf text; /* the encoded AuthRequest */
+	Buf text;			  /* the encoded AuthRequest */
+	uint64_t incarnation; /* of the AuthRequest; it is not encoded */
 } ServiceCall;
 
 typedef struct CallQueue
@@ -125,6 +126,7 @@ enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 	last = xcalloc(1, sizeof(*last));
 	last->caller.req = req;
 	last->done = done;
+	last->incarnation = authreq->incarnation;
 	buf_init(&last->text, NULL);
 	authmsg_encode_request(authreq, &last->text);
 	STAILQ_INSERT_TAIL(&queue->waiting, last, link);
@@ -207,6 +209,7 @@ deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 	/* this process has encoded the text */
 	if (!authmsg_decode_request(buf_bytes(&first->text), &authreq))
 		elog_fatal("a service request has changed in memory");
+	authreq.incarnation = first->incarnation;
 	if (req != NULL)
 		pending_forget(req);
 	first->done(req, &authreq, &reply);

@@ -65,6 +65,8 @@ typedef struct AuthRequest
 					 hashcipher_list_add(); AUDIT: for each event a line with
 					 the members of a JSON object; USAGE: a UsageItem */
 	uint32_t token_slot; /* TOKEN: see authn/sessionauth.h */
+	/* this stays in the backend */
+	uint64_t incarnation; /* TOKEN: see authn/sessiontoken.h */
 } AuthRequest;
 
 /*

@@ -11,6 +11,11 @@
  * An entry is for a token, or for the user of the connection if modules must
  * add their policy to that user (identity_needs_check()).
  *
+ * A token may be evicted or revoked, and come again, while its check is queued.
+ * The reply to that check says nothing about the new entry, whose slot has no
+ * session authorization for the token.  So each new entry gets a number of its
+ * own, its incarnation, and a reply counts only for that incarnation.
+ *
  * Thread: the event loop.
  */
 #ifndef AUTHN_SESSIONTOKEN_H
@@ -45,20 +50,19 @@ extern const Identity *sessiontoken_find(const Credentials *credentials,
 										 bool *is_due);
 
 /*
- * The slot for a request to the authenticator, 0 to SESSIONAUTH_TOKENS - 1.
+ * Set token_slot and incarnation in a request to the authenticator.
  * New credentials may evict the least recently used ones.
  */
-extern uint32_t sessiontoken_assign(const Credentials *credentials,
-									SessionTokenEndFn end);
+extern void sessiontoken_assign(const Credentials *credentials,
+								AuthRequest *check, SessionTokenEndFn end);
 
 /*
- * Keep the authenticator's reply.  After an error the credentials are not found
+ * Keep the reply to this check.  After an error the credentials are not found
  * any more.  Returns true if the caller must end the running requests with
  * them: the authenticator would not revoke these later, or their permissions
  * have changed.
  */
-extern bool sessiontoken_keep(const Credentials *credentials,
-							  const AuthReply *reply);
+extern bool sessiontoken_keep(const AuthRequest *check, const AuthReply *reply);
 
 /* The authenticator has revoked the session authorization in this slot. */
 extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);
@@ -80,8 +84,8 @@ extern bool sessiontoken_may_hit(const Credentials *credentials);
 extern bool sessiontoken_begin_hit(const Credentials *credentials,
 								   const Identity *identity,
 								   SessionTokenEndFn end);
-extern void sessiontoken_end_hit(const Credentials *credentials, uint32_t slot,
-								 bool is_accepted, SessionTokenEndFn end);
+extern void sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+								 SessionTokenEndFn end);
 
 extern bool sessiontoken_is_provisional(const Credentials *credentials);
 

@@ -188,8 +188,11 @@ typedef void (*RevalidateFn)(Revalidation *revalidation);
 extern uint64_t revalidate_rechecks(void);
 /* Keep a copy, which replaces the entry for the same slot and token slot. */
 extern void revalidate_keep(const Revalidation *revalidation);
-/* Drop the entry, because the token slot gets another token. */
-extern void revalidate_forget(int slot, uint32_t token_slot);
+/*
+ * Drop the entry, because the token slot gets another token.  Returns false if
+ * there was none.
+ */
+extern bool revalidate_forget(int slot, uint32_t token_slot);
 /* The result of a RevalidateFn. */
 extern void revalidate_rechecked(Revalidation *revalidation,
 								 const AuthReply *reply, int64_t recheck_s);

@@ -90,8 +90,13 @@ revalidate_rechecks(void)
 void
 revalidate_keep(const Revalidation *revalidation)
 {
-	RevalidationEntry *entry = xcalloc(1, sizeof(*entry));
+	RevalidationEntry *entry;
 
+	/* the entry of the slot's next owner must stay */
+	if (control_generation(revalidation->requester.slot) !=
+		revalidation->requester.generation)
+		return;
+	entry = xcalloc(1, sizeof(*entry));
 	revalidate_forget(revalidation->requester.slot,
 					  revalidation->requester.token_slot);
 	entry->mcx = mcx_create(NULL, "revalidation");
@@ -105,7 +110,7 @@ revalidate_keep(const Revalidation *revalidation)
 	LIST_INSERT_HEAD(&entries, entry, link);
 }
 
-void
+bool
 revalidate_forget(int slot, uint32_t token_slot)
 {
 	RevalidationEntry *entry;
@@ -117,9 +122,10 @@ revalidate_forget(int slot, uint32_t token_slot)
 			!entry->is_forgotten)
 		{
 			forget(entry);
-			return;
+			return true;
 		}
 	}
+	return false;
 }
 
 void

@@ -699,6 +699,12 @@ send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 {
 	AuthReply capped = *reply;
 
+	/* the backend has ended, and the token slot may belong to another one */
+	if (control_generation(requester->slot) != requester->generation)
+	{
+		authreply_send_error(requester, ERR_NOT_CHECKED);
+		return;
+	}
 	if (reply->expires_s != 0)
 	{
 		int64_t left_ms = reply->expires_s * 1000 - clock_realtime_ms();
@@ -709,11 +715,14 @@ send_token_reply(const AuthRequester *requester, const AuthReply *reply)
 			capped.good_ms = left_ms;
 	}
 	/*
-	 * if a renewal could not be checked, the backend goes on with the earlier
-	 * identity
+	 * If a renewal could not be checked, the backend goes on with the earlier
+	 * identity.  After a refusal the earlier session authorization would stay
+	 * without anything that ends it.
 	 */
-	if (capped.error != ERR_NOT_CHECKED)
-		revalidate_forget(requester->slot, requester->token_slot);
+	if (capped.error != ERR_NOT_CHECKED &&
+		revalidate_forget(requester->slot, requester->token_slot) &&
+		capped.error != ERR_NONE)
+		sessionauth_revoke_token(requester->slot, requester->token_slot);
 	if (capped.error == ERR_NONE)
 	{
 		sessionauth_set_login(requester->slot, requester->token_slot,
