@@ -1035,13 +1035,25 @@ sessiontoken_is_provisional(const Credentials *credentials)
 	return false;
 }
 
-void
-sessiontoken_review(bool (*passes)(const Identity *identity),
-					SessionTokenEndFn end)
+bool
+sessionauth_is_in_group(const Identity *identity, TokenGroup group)
 {
+	abort();
 }
 
-uint32_t
+bool
+hba_uses_roles(void)
+{
+	return false;
+}
+
+bool
+hba_is_up_to_date(void)
+{
+	return true;
+}
+
+uint64_t
 sessionauth_take_revoked(void)
 {
 	return 0;

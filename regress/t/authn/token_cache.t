@@ -131,6 +131,23 @@ def has_ended(stream):
     return wait_for(lambda: stream.is_over.is_set() or (not stream.answers.empty() and stream.get().canceled), 20)
 
 
+def evicted_watch(server, user):
+    """A watch whose token has lost its token slot to later tokens of the connection."""
+    client = claviger.Client(server, token=token_of(server, user, user))
+    stream = Stream(client)
+    assert not stream.create(key=b'a').canceled
+    put(client, b'a', b'')
+    for token in {token_of(server, user, user) for _ in range(40)}:
+        put(client.with_token(token), b'a', b'')
+    return stream
+
+
+def goes_on(stream, root):
+    revision = put(root, b'a', b'')
+    return wait_for(lambda: not stream.answers.empty() and
+                    any(event.kv.mod_revision == revision for event in stream.get().events), 20)
+
+
 def check_reads(kind, server, root):
     token = add_user(server, root, 'reader')
     alice = claviger.Client(server, token=token)
@@ -338,6 +355,30 @@ def check_late_reply():
     server.kill9()
 
 
+def check_evicted():
+    server, root = start()
+    streams = {}
+    for name in ('rejected', 'promoted', 'other'):
+        add_user(server, root, name)
+        streams[name] = evicted_watch(server, name)
+    late = claviger.Client(server, token=token_of(server, 'rejected', 'rejected'))
+    put(late, b'a', b'')
+    with stopped(server):
+        write(server.rules, RULES % 'host rejected all reject\n')
+        reload(server)
+        TAP.ok(has_ended(streams['rejected']), 'a new rule ends the watch of an evicted token')
+        stream = Stream(late)
+        created = stream.create(key=b'a')
+        TAP.ok(not created or created.canceled or has_ended(stream), 'and one that begins before the token is revoked')
+    auth(root, 'UserGrantRole', user='promoted', role='barred')
+    TAP.ok(has_ended(streams['promoted']), 'so does a role that a rule rejects')
+    TAP.ok(goes_on(streams['other'], root), 'the watch of another evicted token goes on')
+    write(os.path.join(server.data, 'claviger.conf'), 'rbac = false\n')
+    reload(server)
+    TAP.ok(has_ended(streams['other']), 'until rbac changes')
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -400,6 +441,7 @@ def main():
     check_idle_time()
     check_jwt()
     check_late_reply()
+    check_evicted()
     check_connection_limit()
     check_audit()
     check_cluster('simple', [])

@@ -379,12 +379,6 @@ begin_hit(Bytes token)
 	return check_of(TOKEN(token));
 }
 
-static bool
-passes_not(const Identity *identity)
-{
-	return false;
-}
-
 static void
 test_hit_is_provisional(void **state)
 {
@@ -399,7 +393,6 @@ test_hit_is_provisional(void **state)
 	assert_false(sessiontoken_keep(check_of(TOKEN(B("t"))), &accepted));
 	sessiontoken_end_hit(&check, true, on_end);
 	assert_non_null(sessiontoken_find(TOKEN(B("t")), &is_due));
-	sessiontoken_review(passes_not, on_end);
 	/* with a session authorization, the authenticator can revoke its watches */
 	sessiontoken_end_hit(begin_hit(B("t")), false, on_end);
 	assert_int_equal(nended, 0);
@@ -407,9 +400,6 @@ test_hit_is_provisional(void **state)
 	/* every other end of the provisional state ends the watches */
 	sessiontoken_end_hit(begin_hit(B("lost")), false, on_end);
 	assert_int_equal(nended, 1);
-	(void) begin_hit(B("rejected"));
-	sessiontoken_review(passes_not, on_end);
-	assert_int_equal(nended, 2);
 	(void) begin_hit(B("refused"));
 	assert_true(
 		sessiontoken_keep(check_of(TOKEN(B("refused"))),

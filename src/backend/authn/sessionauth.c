@@ -73,7 +73,9 @@ typedef struct SlotNote
 {
 	/* written by the postmaster while no process has the slot */
 	HbaOrigin origin;
-	_Atomic uint32_t revocations;  /* by the authenticator */
+	_Atomic uint32_t revocations; /* by the authenticator */
+	/* as SessionAuth.revocation; by the authenticator */
+	_Atomic uint32_t group_revocations[TOKEN_GROUPS];
 	_Atomic uint32_t ntoken_slots; /* that the owner has used, from 0 on; by the
 									  authenticator */
 	_Atomic uint64_t accepted_generation; /* by the authenticator */
@@ -92,6 +94,7 @@ static Handshake *own_handshake;
 static uint64_t hit_key;
 
 static Handshake *handshake_of(int slot);
+static void announce_revocation(int slot, _Atomic uint32_t *revocation);
 static uint64_t key_of(Bytes user);
 static void put(SessionAuth *auth, uint64_t generation,
 				const Identity *identity);
@@ -126,6 +129,8 @@ sessionauth_reap(int slot)
 	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
 		memset(handshake_of(slot)->certificate.user, 0,
 			   sizeof(handshake_of(slot)->certificate.user));
+	for (TokenGroup group = 0; group < TOKEN_GROUPS; group++)
+		atomic_store(&notes[slot].group_revocations[group], 0);
 	/* the rest was never touched */
 	for (uint32_t i = atomic_exchange(&notes[slot].ntoken_slots, 0); i > 0; i--)
 	{
@@ -230,24 +235,34 @@ sessionauth_revoke_token(int slot, uint32_t token_slot)
 {
 	Assert(token_slot < SESSIONAUTH_TOKENS);
 	atomic_store(&records[slot].tokens[token_slot].is_revoked, 1);
-	atomic_store(&records[slot].tokens[token_slot].revocation,
-				 atomic_load(&notes[slot].revocations) + 1);
-	atomic_fetch_add(&notes[slot].revocations, 1);
-	atomic_store(&control_slot(slot)->has_revocations, true);
+	announce_revocation(slot, &records[slot].tokens[token_slot].revocation);
+}
+
+void
+sessionauth_revoke_group(int slot, TokenGroup group)
+{
+	announce_revocation(slot, &notes[slot].group_revocations[group]);
+}
+
+bool
+sessionauth_is_in_group(const Identity *identity, TokenGroup group)
+{
+	return identity->kind == IDENTITY_TOKEN ||
+		   identity->kind == IDENTITY_MODULE;
 }
 
 /*
  * A backend calls this in each iteration of its loop, so the flag is in a page
  * that the backend uses anyway.
  */
-uint32_t
+uint64_t
 sessionauth_take_revoked(void)
 {
 	static uint32_t seen;
 	static bool has_seen;
 	int slot = control_own_slot();
 	uint32_t now;
-	uint32_t revoked = 0;
+	uint64_t revoked = 0;
 
 	if (likely(has_seen && !atomic_load(&control_slot(slot)->has_revocations)))
 		return 0;
@@ -256,6 +271,15 @@ sessionauth_take_revoked(void)
 	 */
 	atomic_store(&control_slot(slot)->has_revocations, false);
 	now = atomic_load(&notes[slot].revocations);
+	/* before the token slots; the authenticator writes in the other order */
+	for (TokenGroup group = 0; group < TOKEN_GROUPS; group++)
+	{
+		uint32_t revocation =
+			atomic_load(&notes[slot].group_revocations[group]);
+
+		if (revocation > seen && revocation <= now)
+			revoked |= SESSIONAUTH_GROUP_BIT(group);
+	}
 	/*
 	 * the count continues from the slot's last owner, whose entries are invalid
 	 */
@@ -265,7 +289,7 @@ sessionauth_take_revoked(void)
 		const SessionAuth *auth = &records[slot].tokens[i];
 
 		if (atomic_load(&auth->revocation) > (has_seen ? seen : 0))
-			revoked |= UINT32_C(1) << i;
+			revoked |= UINT64_C(1) << i;
 	}
 	seen = now;
 	has_seen = true;
@@ -422,6 +446,15 @@ static Handshake *
 handshake_of(int slot)
 {
 	return (Handshake *) (handshakes + (size_t) slot * page_size());
+}
+
+/* Give *revocation the next number, and set the flag of the slot's process. */
+static void
+announce_revocation(int slot, _Atomic uint32_t *revocation)
+{
+	atomic_store(revocation, atomic_load(&notes[slot].revocations) + 1);
+	atomic_fetch_add(&notes[slot].revocations, 1);
+	atomic_store(&control_slot(slot)->has_revocations, true);
 }
 
 /* FNV-1a.  Two names with one hash would only share a connection limit. */

@@ -190,17 +190,6 @@ sessiontoken_is_provisional(const Credentials *credentials)
 	return entry != NULL && entry->is_provisional;
 }
 
-void
-sessiontoken_review(bool (*passes)(const Identity *identity),
-					SessionTokenEndFn end)
-{
-	for (int i = 0; i < SESSIONAUTH_TOKENS && nhits > 0; i++)
-	{
-		if (table[i].is_provisional && !passes(&table[i].identity))
-			discard(&table[i], end);
-	}
-}
-
 static SessionToken *
 find(const Credentials *credentials)
 {

@@ -27,6 +27,7 @@
 /* this layer and below */
 #include "audit.h"
 #include "authbarrier.h"
+#include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authstore/simpletoken.h"
@@ -48,6 +49,9 @@ static const IdentityOps *identity_ops;
 /* requests to the authenticator that hits have caused, without a reply yet */
 static uint32_t nunreported;
 
+static void follow_roles(void);
+static bool is_in_group(const Identity *identity, const void *group);
+static bool fails_rules(const Identity *identity, const void *unused);
 static void note_usage(const Request *req, const AccessList *access);
 static void ignore_reply(Request *req, const AuthRequest *authreq,
 						 const AuthReply *reply);
@@ -131,21 +135,29 @@ request_renew_credentials(const Credentials *credentials)
 void
 identify_on_revocations(void)
 {
-	uint32_t slots = sessionauth_take_revoked();
+	uint64_t revoked = sessionauth_take_revoked();
 
-	for (uint32_t slot = 0; slots != 0; slot++, slots >>= 1)
+	for (uint32_t slot = 0; revoked != 0 && slot < SESSIONAUTH_TOKENS; slot++)
 	{
-		if ((slots & 1) != 0)
+		if ((revoked >> slot & 1) != 0)
 			sessiontoken_revoke(slot, request_stream_end_token);
 	}
-	/* a change of roles may change the HBA rule of a user */
-	requests_apply_rules();
+	for (TokenGroup group = 0; group < TOKEN_GROUPS; group++)
+	{
+		if ((revoked & SESSIONAUTH_GROUP_BIT(group)) != 0)
+			request_stream_end_tokens_if(is_in_group, &group);
+	}
+	follow_roles();
 }
 
+/*
+ * The authenticator applies the rules only to session authorizations.  A
+ * provisional or evicted token has none.
+ */
 void
 requests_apply_rules(void)
 {
-	sessiontoken_review(identity_passes_rules, request_stream_end_token);
+	request_stream_end_tokens_if(fails_rules, NULL);
 }
 
 bool
@@ -224,6 +236,35 @@ requests_report_identity(const IdentityOps *ops)
 }
 
 /* ---- static ---- */
+
+/* A change of roles may change the HBA rule of a user. */
+static void
+follow_roles(void)
+{
+	static uint64_t seen_revision;
+	uint64_t revision;
+
+	if (!hba_uses_roles())
+		return;
+	revision = store_pin()->auth_revision;
+	store_unpin();
+	if (revision == seen_revision)
+		return;
+	seen_revision = revision;
+	requests_apply_rules();
+}
+
+static bool
+is_in_group(const Identity *identity, const void *group)
+{
+	return sessionauth_is_in_group(identity, *(const TokenGroup *) group);
+}
+
+static bool
+fails_rules(const Identity *identity, const void *unused)
+{
+	return !identity_passes_rules(identity);
+}
 
 /*
  * Tell the authenticator if the user reads or writes keys that are new in the
@@ -339,6 +380,15 @@ look_up(Request *req, const StoreVersion *v)
 	bool is_known = identity_resolve(v, &req->protocol.credentials, mcx,
 									 &identity, &error, &is_due);
 
+	/*
+	 * The authenticator may revoke the token only after its eviction, and
+	 * requests_apply_rules() may have run already.  If this backend has old
+	 * rules, that call is still to come.
+	 */
+	if (is_known && req->stream.is_lasting &&
+		req->protocol.credentials.has_token && identity.kind != IDENTITY_NONE &&
+		hba_is_up_to_date() && !identity_passes_rules(&identity))
+		error = ERR_INVALID_AUTH_TOKEN;
 	req->auth.was_off = !v->auth_enabled;
 	if (is_known)
 		req->auth.identity_error = error;

@@ -34,6 +34,8 @@ static int64_t next_check_ms; /* valid while the list is not empty */
 static int64_t
 	leaderless_ms; /* when the leader was missed first; 0: there is a leader */
 
+static void end_revoked(Request *req);
+
 void
 request_stream_guard(Request *req)
 {
@@ -96,15 +98,26 @@ request_stream_end_token(const Credentials *credentials)
 			req = LIST_NEXT(req, stream.lasting_link);
 			continue;
 		}
-		request_stream_forget(req);
-		pending_give_up(req);
-		/*
-		 * a client that is still allowed logs in again and resumes its watches
-		 */
-		request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
-		/*
-		 * start at the front: request_settle() may destroy other requests too
-		 */
+		end_revoked(req);
+		req = LIST_FIRST(&lasting);
+	}
+}
+
+void
+request_stream_end_tokens_if(IdentityTestFn must_end, const void *arg)
+{
+	Request *req = LIST_FIRST(&lasting);
+
+	while (req != NULL)
+	{
+		if (!req->protocol.credentials.has_token ||
+			req->auth.identity.kind == IDENTITY_NONE ||
+			!must_end(&req->auth.identity, arg))
+		{
+			req = LIST_NEXT(req, stream.lasting_link);
+			continue;
+		}
+		end_revoked(req);
 		req = LIST_FIRST(&lasting);
 	}
 }
@@ -146,4 +159,16 @@ request_stream_check_leader(int64_t now_ms)
 		pending_give_up(req);
 		request_settle(req, request_fail(req, ERR_NO_LEADER));
 	}
+}
+
+/*
+ * A client that is still allowed logs in again and resumes its watches.  This
+ * may destroy other requests too, so the caller starts at the front again.
+ */
+static void
+end_revoked(Request *req)
+{
+	request_stream_forget(req);
+	pending_give_up(req);
+	request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
 }

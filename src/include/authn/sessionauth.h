@@ -35,6 +35,20 @@
 /* roles and policy of an identity together */
 #define SESSIONAUTH_MAX_PRIVILEGE_BYTES 2048
 
+/*
+ * Tokens that the authenticator revokes together.  A watch goes on after its
+ * token has lost the token slot, and only the revocation of a group reaches it.
+ */
+typedef enum TokenGroup
+{
+	TOKEN_GROUP_ALL,
+	TOKEN_GROUPS
+} TokenGroup;
+
+/* in the result of sessionauth_take_revoked() */
+#define SESSIONAUTH_GROUP_BIT(group) \
+	(UINT64_C(1) << (SESSIONAUTH_TOKENS + (group)))
+
 /* subsystemlist.h */
 extern size_t sessionauth_shmem_size(const ControlSizes *sizes);
 extern void sessionauth_shmem_init(void *memory, const ControlSizes *sizes);
@@ -91,10 +105,18 @@ extern uint64_t sessionauth_login(int slot, uint32_t token_slot);
 extern void sessionauth_revoke_token(int slot, uint32_t token_slot);
 
 /*
- * In a backend: bit i is set if the token in token slot i was revoked since the
- * last call.
+ * Authenticator: the same for a group, after it has revoked each token slot of
+ * that group.
  */
-extern uint32_t sessionauth_take_revoked(void);
+extern void sessionauth_revoke_group(int slot, TokenGroup group);
+extern bool sessionauth_is_in_group(const Identity *identity, TokenGroup group);
+
+/*
+ * In a backend: bit i is set if the token in token slot i was revoked since the
+ * last call, and SESSIONAUTH_GROUP_BIT() if that group was.  The bit of a group
+ * never comes before those of its token slots.
+ */
+extern uint64_t sessionauth_take_revoked(void);
 
 /* Authenticator: it has accepted a password or a token of this client. */
 extern void sessionauth_note_accepted(int slot, uint64_t generation,

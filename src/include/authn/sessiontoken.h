@@ -89,8 +89,4 @@ extern void sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
 
 extern bool sessiontoken_is_provisional(const Credentials *credentials);
 
-/* End the provisional tokens whose identities do not pass. */
-extern void sessiontoken_review(bool (*passes)(const Identity *identity),
-								SessionTokenEndFn end);
-
 #endif /* AUTHN_SESSIONTOKEN_H */

@@ -92,10 +92,7 @@ extern uint32_t requests_outstanding(void);
 extern bool requests_are_cleaning_up(void);
 /* Has the authenticator yet to learn of a read from the token cache? */
 extern bool requests_have_unreported_hits(void);
-/*
- * After a reload: end the watches whose token the HBA rules refuse, as far as
- * the authenticator does not know them yet.
- */
+/* After a reload: end the lasting requests whose token the HBA rules refuse. */
 extern void requests_apply_rules(void);
 /* Do events wait for the audit that audit_required forbids to lose? */
 extern bool requests_need_audit(void);

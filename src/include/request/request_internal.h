@@ -62,6 +62,11 @@ extern void request_stream_keep(Request *req);
 extern void request_stream_forget(Request *req);
 extern void request_stream_end_token(const Credentials *credentials);
 
+/* End the lasting requests that have a token with such an identity. */
+typedef bool (*IdentityTestFn)(const Identity *identity, const void *arg);
+extern void request_stream_end_tokens_if(IdentityTestFn must_end,
+										 const void *arg);
+
 /*
  * Has request_authorize() permitted the request, and has it not been answered
  * yet?

@@ -25,6 +25,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -74,9 +75,10 @@ revalidate_begin(RevalidateFn revalidate)
 	module_on_recheck(recheck_all);
 	/*
 	 * The entries of an earlier authenticator died with it, so no process would
-	 * revoke those tokens later.
+	 * revoke those tokens later.  It may also have missed the reload that
+	 * turned rbac off.
 	 */
-	if (hba_uses_method(HBA_MODULE) ||
+	if (!guc_rbac || hba_uses_method(HBA_MODULE) ||
 		(hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
 		revalidate_revoke_all();
 }
@@ -198,8 +200,10 @@ revalidate_revoke_all(void)
 			revalidate_forget(slot, token_slot - 1);
 			sessionauth_revoke_token(slot, token_slot - 1);
 		}
-		if (sessionauth_count(slot) > 0)
-			wakeup_send(slot);
+		if (sessionauth_count(slot) == 0)
+			continue;
+		sessionauth_revoke_group(slot, TOKEN_GROUP_ALL);
+		wakeup_send(slot);
 	}
 }
 
@@ -263,7 +267,7 @@ follow_roles(void)
 		 slot++)
 	{
 		apply_rules_to(slot);
-		/* a backend itself checks the user of its connection */
+		/* a backend checks its lasting requests and its connection's user */
 		wakeup_send(slot);
 	}
 	if (!has_policy)
