@@ -379,6 +379,55 @@ def check_evicted():
     server.kill9()
 
 
+def check_removed_key():
+    def install(*keys):
+        write(private, openssl('pkey', '-in', keys[0]).decode())
+        write(public, ''.join(openssl('pkey', '-in', key, '-pubout').decode() for key in keys))
+
+    def restart():
+        pid = authenticator(server)
+        os.kill(pid, signal.SIGKILL)
+        wait_for(lambda: authenticator(server) != pid)
+
+    def log_in():
+        wait_for(lambda: error_of(lambda: token_of(server, 'root', 'root')) is None)
+        return claviger.Client(server, token=token_of(server, 'root', 'root'))
+
+    def check(what, keep, remove, take_over):
+        client = log_in()
+        put(client, b'a', b'')
+        streams = [watch(server, client.token)]
+        # tokens of the same user and second are equal, unless the auth revision differs
+        other = claviger.Client(server, token=client.token)
+        streams.append(Stream(other))
+        streams[1].create(key=b'a')
+        put(other, b'b', b'')
+        for i in range(40):
+            auth(client, 'RoleAdd', name='%s %d' % (what, i))
+            put(other.with_token(token_of(server, 'root', 'root')), b'b', b'')
+        keep()
+        take_over()
+        log_in()
+        TAP.ok(all(goes_on(stream, client) for stream in streams), what + ': nothing ends while all keys stay')
+        remove()
+        take_over()
+        log_in()
+        TAP.equal(error_of(lambda: auth(client, 'RoleAdd', name=what)), UNAUTHENTICATED,
+                  what + ': an open connection cannot use the token of a removed key')
+        TAP.equal([bool(has_ended(stream)) for stream in streams], [True, True], what + ': its watches end, evicted or not')
+
+    private, public = KEY_FILE + '.pem', KEY_FILE + '.pub'
+    old, new = make_key('old'), make_key('new')
+    install(old)
+    server, _ = start('--auth-token=jwt,sign-method=EdDSA,ttl=1h,priv-key=%s,pub-key=%s' % (private, public))
+    check('reload', lambda: install(new, old), lambda: install(new), lambda: reload(server))
+    server.kill9()
+    server, _ = start(*JWT)
+    check('restart', lambda: None, lambda: write(KEY_FILE, OTHER_KEY), restart)
+    write(KEY_FILE, KEY)
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -442,6 +491,7 @@ def main():
     check_jwt()
     check_late_reply()
     check_evicted()
+    check_removed_key()
     check_connection_limit()
     check_audit()
     check_cluster('simple', [])

@@ -247,6 +247,8 @@ sessionauth_revoke_group(int slot, TokenGroup group)
 bool
 sessionauth_is_in_group(const Identity *identity, TokenGroup group)
 {
+	if (group == TOKEN_GROUP_JWT)
+		return identity->kind == IDENTITY_TOKEN && identity->login_index == 0;
 	return identity->kind == IDENTITY_TOKEN ||
 		   identity->kind == IDENTITY_MODULE;
 }

@@ -54,7 +54,8 @@ static_assert(sizeof(CacheSlot) == 256, "the cache has 4 MB");
 typedef struct TokenCache
 {
 	_Atomic uint64_t epoch; /* grows with each reset; 0: no JWT provider */
-	_Atomic uint64_t reload_generation; /* of the keys of this epoch */
+	_Atomic uint64_t reload_generation;	  /* of the keys of this epoch */
+	uint64_t key_ids[TOKEN_JWT_MAX_KEYS]; /* see tokencache_note_keys() */
 	CacheSlot sets[NSETS][SET_ENTRIES];
 } TokenCache;
 
@@ -119,6 +120,28 @@ tokencache_reset(uint64_t reload_generation)
 {
 	atomic_fetch_add(&cache->epoch, 1);
 	atomic_store(&cache->reload_generation, reload_generation);
+}
+
+bool
+tokencache_misses_key(const JwtProvider *provider)
+{
+	for (uint32_t i = 0; i < TOKEN_JWT_MAX_KEYS; i++)
+	{
+		bool is_kept = cache->key_ids[i] == 0;
+
+		for (uint32_t j = 0; j < TOKEN_JWT_MAX_KEYS && !is_kept; j++)
+			is_kept = token_jwt_key_id(provider, j) == cache->key_ids[i];
+		if (!is_kept)
+			return true;
+	}
+	return false;
+}
+
+void
+tokencache_note_keys(const JwtProvider *provider)
+{
+	for (uint32_t i = 0; i < TOKEN_JWT_MAX_KEYS; i++)
+		cache->key_ids[i] = token_jwt_key_id(provider, i);
 }
 
 void

@@ -42,6 +42,8 @@
 typedef enum TokenGroup
 {
 	TOKEN_GROUP_ALL,
+	/* JWTs; a module's token for a stored user has the same identity */
+	TOKEN_GROUP_JWT,
 	TOKEN_GROUPS
 } TokenGroup;
 

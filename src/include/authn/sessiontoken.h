@@ -43,8 +43,7 @@ extern bool sessiontoken_same_credentials(const Credentials *a,
  * long ago.  The identity is valid until the table changes.
  *
  * *is_due is true for one caller each time that the authenticator should check
- * them again in the background.  That check keeps a simple token alive, and
- * finds out if the key of a JWT was removed.
+ * them again in the background.  That check keeps a simple token alive.
  */
 extern const Identity *sessiontoken_find(const Credentials *credentials,
 										 bool *is_due);

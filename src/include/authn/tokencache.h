@@ -40,6 +40,13 @@ extern bool tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims);
  */
 extern void tokencache_reset(uint64_t reload_generation);
 
+/*
+ * Authenticator: note which keys are in force, so that its successor knows them
+ * too.  tokencache_misses_key() is true if the provider lacks one of them.
+ */
+extern void tokencache_note_keys(const JwtProvider *provider);
+extern bool tokencache_misses_key(const JwtProvider *provider);
+
 /* Authenticator: it has verified this token at now_s. */
 extern void tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims);
 

@@ -203,6 +203,8 @@ extern void revalidate_apply_rules(void);
  * validated again.
  */
 extern void revalidate_revoke_all(void);
+/* A key of JWTs was removed: the same for all JWTs. */
+extern void revalidate_revoke_jwts(void);
 extern void revalidate_begin(RevalidateFn revalidate);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t revalidate_work(void);

@@ -207,6 +207,34 @@ revalidate_revoke_all(void)
 	}
 }
 
+void
+revalidate_revoke_jwts(void)
+{
+	static SessionAuthCopy copy;
+
+	for (int slot = 0; slot < (int) control_sizes()->nslots; slot++)
+	{
+		uint32_t n = sessionauth_count(slot);
+
+		for (uint32_t token_slot = 0; token_slot < n; token_slot++)
+		{
+			Identity identity;
+
+			if (!sessionauth_get(slot, token_slot, &copy, &identity))
+				continue;
+			identity.login_index = sessionauth_login(slot, token_slot);
+			if (!sessionauth_is_in_group(&identity, TOKEN_GROUP_JWT))
+				continue;
+			revalidate_forget(slot, token_slot);
+			sessionauth_revoke_token(slot, token_slot);
+		}
+		if (n == 0)
+			continue;
+		sessionauth_revoke_group(slot, TOKEN_GROUP_JWT);
+		wakeup_send(slot);
+	}
+}
+
 /*
  * Revoke the token if a module refuses it, gives its user other permissions, or
  * was unavailable UNCHECKED_MAX times in a row.

@@ -11,9 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "authn/jwt/token_jwt.h"
 #include "claviger/jose.h"
 
-#define TOKEN_JWT_MAX_KEYS 8
 #define TOKEN_JWT_KID_CHARS 16
 /* room for a certificate chain or a few keys */
 #define TOKEN_JWT_MAX_FILE_BYTES ((size_t) 64 * 1024)

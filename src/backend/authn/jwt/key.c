@@ -20,6 +20,7 @@
 /* libraries */
 #include <openssl/crypto.h>
 #include <openssl/err.h>
+#include <openssl/hmac.h>
 #include <openssl/pem.h>
 #include <openssl/sha.h>
 #include <openssl/x509.h>
@@ -67,6 +68,7 @@ static bool load_public(KeyFile *file, JwtKeys *keys);
 static bool load_private(KeyFile *file, JwtKeys *keys);
 static bool pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey);
 static bool add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey);
+static void set_kid(JwtKey *key, const uint8_t *hash);
 static bool signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public);
 static Jwk *make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private);
 static bool read_file(KeyFile *file);
@@ -145,6 +147,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	PemPart part;
 	EVP_PKEY *pkey = NULL;
 	bool is_public = false;
+	uint8_t hash[SHA256_DIGEST_LENGTH];
 
 	if (!read_file(file))
 		return false;
@@ -165,6 +168,11 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	if (is_public)
 		return complain(file, "is public, and %s needs a secret",
 						jws_alg_name(file->alg));
+	/* not the secret's SHA-256, which HMAC uses in place of a long secret */
+	if (HMAC(EVP_sha256(), file->data, (int) file->len, (const uint8_t *) "kid",
+			 3, hash, NULL) == NULL)
+		return complain(file, "holds a secret that cannot be used");
+	set_kid(&keys->keys[keys->nkeys], hash);
 	keys->keys[keys->nkeys++].jwk = jwk_from_secret(file->data, file->len);
 	keys->private_key = jwk_from_secret(file->data, file->len);
 	return true;
@@ -290,9 +298,15 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 		return complain(file, "holds a key that cannot be written as DER");
 	}
 	OPENSSL_free(der);
+	set_kid(key, hash);
+	return true;
+}
+
+static void
+set_kid(JwtKey *key, const uint8_t *hash)
+{
 	for (size_t i = 0; i < TOKEN_JWT_KID_CHARS / 2; i++)
 		snprintf(key->kid + 2 * i, 3, "%02x", hash[i]);
-	return true;
 }
 
 /* Does the public key verify a token that the private key has signed? */

@@ -82,6 +82,14 @@ token_jwt_reload(JwtProvider *provider, char *error, size_t error_size)
 	return true;
 }
 
+uint64_t
+token_jwt_key_id(const JwtProvider *provider, uint32_t i)
+{
+	if (i >= provider->keys.nkeys)
+		return 0;
+	return strtoull(provider->keys.keys[i].kid, NULL, 16) | 1;
+}
+
 bool
 token_jwt_can_sign(const JwtProvider *provider)
 {

@@ -23,6 +23,7 @@
 
 /* a longer token is refused before any of it is read */
 #define TOKEN_JWT_MAX_BYTES 16384
+#define TOKEN_JWT_MAX_KEYS 8
 
 typedef struct JwtProvider JwtProvider;
 
@@ -51,6 +52,12 @@ extern void token_jwt_close(JwtProvider *provider);
  */
 extern bool token_jwt_reload(JwtProvider *provider, char *error,
 							 size_t error_size);
+
+/*
+ * A number that identifies key i, 0 to TOKEN_JWT_MAX_KEYS - 1, and is no
+ * secret; 0: there is no such key.
+ */
+extern uint64_t token_jwt_key_id(const JwtProvider *provider, uint32_t i);
 
 /* False without a private key: then no user can log in with a password. */
 extern bool token_jwt_can_sign(const JwtProvider *provider);
