@@ -428,6 +428,21 @@ def check_removed_key():
     server.kill9()
 
 
+def check_refused_use():
+    server, _ = start('--auth-token-ttl=3')
+    token = token_of(server, 'alice', 'alice')
+    write(server.rules, RULES % 'host alice all reject\n')
+    reload(server)
+    end = time.monotonic() + 5
+    while time.monotonic() < end:
+        read(server, token)
+        time.sleep(0.2)
+    write(server.rules, RULES % '')
+    reload(server)
+    TAP.equal(read(server, token), UNAUTHENTICATED, 'requests that the rules refuse do not keep a simple token alive')
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -492,6 +507,7 @@ def main():
     check_late_reply()
     check_evicted()
     check_removed_key()
+    check_refused_use()
     check_connection_limit()
     check_audit()
     check_cluster('simple', [])

@@ -88,8 +88,9 @@ static void check_connection(const AuthRequester *requester, Bytes user,
 							 AuthReply *reply);
 static void send_hashes(const AuthRequester *requester, Bytes list);
 static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
+static void note_use(const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
-static void conclude(const AuthRequester *requester,
+static void conclude(const StoreVersion *v, const AuthRequester *requester,
 					 const Credentials *credentials, AuthReply *reply);
 static TokenWork *begin_work(const AuthRequester *requester,
 							 const Credentials *credentials);
@@ -218,7 +219,7 @@ check_credentials(const AuthRequester *requester,
 	if (may_lag ? is_early || reply.error != ERR_NONE : is_early && !has_leader)
 		authreply_send_error(requester, ERR_NOT_CHECKED);
 	else
-		conclude(requester, credentials, &reply);
+		conclude(v, requester, credentials, &reply);
 	store_unpin();
 }
 
@@ -304,8 +305,8 @@ check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
  * the HBA rules, and gets a policy from modules.
  */
 static void
-conclude(const AuthRequester *requester, const Credentials *credentials,
-		 AuthReply *reply)
+conclude(const StoreVersion *v, const AuthRequester *requester,
+		 const Credentials *credentials, AuthReply *reply)
 {
 	const HbaOrigin origin = sessionauth_origin(requester->slot);
 	TokenWork *work;
@@ -318,12 +319,13 @@ conclude(const AuthRequester *requester, const Credentials *credentials,
 	}
 	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN)
 	{
-		if (!hba_permits_token(store_pin(), &origin, &reply->identity))
+		if (!hba_permits_token(v, &origin, &reply->identity))
 		{
 			log_refusal(&origin, "no HBA rule permits its user there");
 			*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 		}
-		store_unpin();
+		else
+			note_use(v, reply);
 	}
 	if (reply->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
 	{
@@ -357,7 +359,7 @@ send_hashes(const AuthRequester *requester, Bytes list)
 	buf_free(&hashes);
 }
 
-/* As tokenlookup_find(), and it counts as a use of a simple token. */
+/* As tokenlookup_find(), with what only the authenticator knows. */
 static bool
 check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 {
@@ -365,17 +367,21 @@ check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 		.verify_jwt = verify_jwt,
 		.unreported_use_ms = token_ttl_unreported_use_ms,
 	};
-	bool is_up_to_date = tokenlookup_find(v, token, &ops, reply);
 
-	if (reply->error == ERR_NONE && reply->identity.login_index != 0)
-	{
-		const SimpleToken *simple =
-			simpletoken_find(v, reply->identity.login_index);
+	return tokenlookup_find(v, token, &ops, reply);
+}
 
-		token_ttl_note_use(v, simple);
-		reply->good_ms = token_ttl_left_ms(v, simple);
-	}
-	return is_up_to_date;
+/* The token is accepted.  That prolongs the life of a simple token. */
+static void
+note_use(const StoreVersion *v, AuthReply *reply)
+{
+	const SimpleToken *simple;
+
+	if (reply->identity.login_index == 0)
+		return;
+	simple = simpletoken_find(v, reply->identity.login_index);
+	token_ttl_note_use(v, simple);
+	reply->good_ms = token_ttl_left_ms(v, simple);
 }
 
 static bool
