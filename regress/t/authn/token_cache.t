@@ -455,6 +455,48 @@ def check_connection_limit():
     server.kill9()
 
 
+def check_backlog():
+    """Calls that no request waits for must not fill the memory of a backend."""
+    def growth_kb(action):
+        action()
+        before = faults.private_kb(pid)
+        for _ in range(3):
+            action()
+        return faults.private_kb(pid) - before
+
+    def alternate():
+        for i in range(300):
+            client.with_token(tokens[i % 2]).call(KV + 'Txn', ranges, E.TxnResponse)
+
+    def give_up():
+        call = client.channel.unary_unary('/' + KV + 'Range')
+        for _ in range(60):
+            futures = [call.future(b'\n\1a', metadata=[('token', 'x' * 7000)]) for _ in range(10)]
+            get(client, b'a')
+            for future in futures:
+                future.cancel()
+
+    server, root = start(env={'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=0'})
+    # these names share an entry in note_usage(), so all their keys are new each time
+    tokens = [add_user(server, root, name) for name in ('ua', 'ui')]
+    ranges = E.TxnRequest(success=[E.RequestOp(request_range=E.RangeRequest(key=b'a%02d' % i)) for i in range(32)])
+    for kind in ('accepted', 'provisional'):
+        others = claviger.backends(server)
+        client = claviger.Client(server, token=tokens[0])
+        for token in tokens if kind == 'accepted' else ():
+            put(client.with_token(token), b'a', b'')
+        with stopped(server):
+            get(client, b'a')
+            pid, = claviger.backends(server) - others
+            grown = growth_kb(alternate)
+            TAP.ok(grown < 3000, 'usage reports of %s tokens do not pile up' % kind, grown)
+            grown = growth_kb(give_up)
+            TAP.ok(grown < 3000, 'nor do the tokens of cancelled requests', grown)
+        TAP.equal(error_of(lambda: put(client, b'a', b'')), None, 'the connection goes on')
+        client.close()
+    server.kill9()
+
+
 def check_audit():
     """An event names its user only after the authenticator has accepted the token."""
     server, _ = start('--modules', 'naughty events=' + os.path.join(claviger._tmp, 'events'))
@@ -509,6 +551,7 @@ def main():
     check_removed_key()
     check_refused_use()
     check_connection_limit()
+    check_backlog()
     check_audit()
     check_cluster('simple', [])
     check_cluster('JWT', JWT)

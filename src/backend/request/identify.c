@@ -128,7 +128,8 @@ request_act_as(Request *req, const Identity *identity)
 void
 request_renew_credentials(const Credentials *credentials)
 {
-	if (credentials->has_token && identity_needs_check(credentials))
+	if (credentials->has_token && identity_needs_check(credentials) &&
+		!servicecall_is_backlogged())
 		check_in_background(credentials);
 }
 
@@ -268,7 +269,8 @@ fails_rules(const Identity *identity, const void *unused)
 
 /*
  * Tell the authenticator if the user reads or writes keys that are new in the
- * user's summary (authz/keyusage.h).
+ * user's summary (authz/keyusage.h).  A key that finds no room in the queue
+ * stays new, so its next use is reported.
  */
 static void
 note_usage(const Request *req, const AccessList *access)
@@ -292,7 +294,7 @@ note_usage(const Request *req, const AccessList *access)
 		memset(&known[slot], 0, offsetof(UsageSet, items) + USAGE_USER_BYTES);
 		memcpy(known[slot].user, user.data, user.len);
 	}
-	for (uint32_t i = 0; i < access->n; i++)
+	for (uint32_t i = 0; i < access->n && !servicecall_is_backlogged(); i++)
 	{
 		const AccessOp *op = &access->ops[i];
 		UsageItem item;

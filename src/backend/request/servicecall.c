@@ -2,6 +2,11 @@
  * servicecall.c
  *    Service calls: the requests of this connection to the authenticator and
  *    the admin worker.  Each channel carries one call at a time.
+ *
+ * A queue stays bounded while its service is slow or stopped.  The protocols
+ * limit the requests that wait, and enqueue() removes the calls of those that
+ * have ended.  The caller limits calls without a request, by a count of its own
+ * or by servicecall_is_backlogged().
  */
 #include "server.h"
 
@@ -25,6 +30,9 @@
  */
 #define PASSWORD_TIMEOUT_MS 60000
 #define TOKEN_TIMEOUT_MS 5000
+/* enough for the usage reports of two transactions of the default size */
+#define MAX_BACKGROUND_CALLS 256
+#define MIN_SWEEP_LENGTH 16
 
 /* on the heap: the call may outlive its request */
 typedef struct ServiceCall
@@ -34,12 +42,14 @@ typedef struct ServiceCall
 	ServiceCallDoneFn done;
 	Buf text;			  /* the encoded AuthRequest */
 	uint64_t incarnation; /* of the AuthRequest; it is not encoded */
+	bool is_background;	  /* it never had a request */
 } ServiceCall;
 
 typedef struct CallQueue
 {
 	STAILQ_HEAD(, ServiceCall) waiting;
 	int64_t length;
+	int64_t sweep_length; /* at this length, remove_abandoned() is due */
 } CallQueue;
 
 /* by MailboxChannel; only the first call of each queue has been sent */
@@ -57,9 +67,12 @@ static CallQueue queues[] = {
 						   queues[MAILBOX_ADMIN].waiting)},
 };
 
+static uint32_t nbackground; /* calls with is_background, in all queues */
+
 static ErrCode enqueue(MailboxChannel channel, Request *req,
 					   const AuthRequest *authreq, ServiceCallDoneFn done);
 static MailboxChannel channel_of(AuthRequestKind kind);
+static void remove_abandoned(CallQueue *queue);
 static void send_first(MailboxChannel channel);
 static ServiceCall *remove_first(CallQueue *queue);
 static void destroy(ServiceCall *call);
@@ -79,6 +92,12 @@ servicecall_start_after_tokens(const AuthRequest *authreq,
 {
 	Assert(authreq->kind == AUTHREQ_USAGE);
 	(void) enqueue(MAILBOX_TOKENS, NULL, authreq, done);
+}
+
+bool
+servicecall_is_backlogged(void)
+{
+	return nbackground >= MAX_BACKGROUND_CALLS;
 }
 
 void
@@ -123,7 +142,11 @@ enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 	Assert(done != NULL);
 	if (channel == MAILBOX_PASSWORDS && queue->length > guc_auth_hash_queue / 2)
 		return ERR_TOO_MANY_LOGINS;
+	if (queue->length >= queue->sweep_length)
+		remove_abandoned(queue);
 	last = xcalloc(1, sizeof(*last));
+	last->is_background = req == NULL;
+	nbackground += last->is_background;
 	last->caller.req = req;
 	last->done = done;
 	last->incarnation = authreq->incarnation;
@@ -161,6 +184,29 @@ channel_of(AuthRequestKind kind)
 		default:
 			return MAILBOX_TOKENS;
 	}
+}
+
+/*
+ * Remove the calls whose request has ended, except the first, which has been
+ * sent.  The queue must double until the next time, so that the cost for each
+ * call is constant.
+ */
+static void
+remove_abandoned(CallQueue *queue)
+{
+	for (int64_t i = 0, n = queue->length; i < n; i++)
+	{
+		ServiceCall *call = remove_first(queue);
+
+		if (i > 0 && call->caller.is_abandoned)
+			destroy(call);
+		else
+		{
+			STAILQ_INSERT_TAIL(&queue->waiting, call, link);
+			queue->length++;
+		}
+	}
+	queue->sweep_length = 2 * queue->length + MIN_SWEEP_LENGTH;
 }
 
 /* Send the first call of the queue.  Skip calls whose request has ended. */
@@ -219,6 +265,7 @@ deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 static void
 destroy(ServiceCall *call)
 {
+	nbackground -= call->is_background;
 	secret_wipe(call->text.data, call->text.len);
 	buf_free(&call->text);
 	free(call);

@@ -37,6 +37,12 @@ extern ErrCode servicecall_start(Request *req, const AuthRequest *authreq,
 extern void servicecall_start_after_tokens(const AuthRequest *authreq,
 										   ServiceCallDoneFn done);
 
+/*
+ * Do too many calls without a request wait?  Then the caller must leave out
+ * each such call that it can make later.
+ */
+extern bool servicecall_is_backlogged(void);
+
 /* Take the replies that have come, and call the function `done` of each. */
 extern void servicecall_on_replies(void);
 
