@@ -443,6 +443,27 @@ def check_refused_use():
     server.kill9()
 
 
+def check_reload_at_start(point):
+    """A new authenticator has the rules and settings of its fork."""
+    points = faults.Points([(point, 'stop')])
+    server, root = start(env=points.env())
+    token = add_user(server, root, 'bob')
+    client = claviger.Client(server, token=token)
+    put(client, b'a', b'')
+    stream = Stream(client)
+    assert not stream.create(key=b'a').canceled
+    old = authenticator(server)
+    points.arm(point, 'stop')
+    os.kill(old, signal.SIGKILL)
+    new = wait_for(lambda: [process.pid for process in claviger.processes(server) if process.is_stopped])[0]
+    write(server.rules, RULES % 'host bob all reject\n')
+    reload(server)
+    os.kill(new, signal.SIGCONT)
+    TAP.ok(error_of(lambda: token_of(server, 'bob', 'bob')), 'a reload at %s: the new rules refuse a login' % point)
+    TAP.ok(has_ended(stream), 'and end a watch')
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -550,6 +571,8 @@ def main():
     check_evicted()
     check_removed_key()
     check_refused_use()
+    check_reload_at_start('child-begins')
+    check_reload_at_start('auxiliary-attached')
     check_connection_limit()
     check_backlog()
     check_audit()

@@ -173,6 +173,9 @@ static void
 start(AuxProc *proc)
 {
 	int slot = control_claim_auxiliary_slot();
+	/* before the fork, because the child inherits the settings of this moment
+	 */
+	uint64_t reload_generation = control_reload_generation();
 	int keystore_fd = -1;
 	int log_fd = -1;
 	char own_name[16] = "";
@@ -205,6 +208,7 @@ start(AuxProc *proc)
 			.death_fd = pmchild_death_fd(),
 			.keystore_fd = keystore_fd,
 			.log_fd = log_fd,
+			.reload_generation = reload_generation,
 		});
 	(void) pthread_setname_np(pthread_self(), own_name);
 	if (keystore_fd >= 0)

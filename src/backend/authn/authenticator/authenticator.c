@@ -41,9 +41,11 @@ static void reload_if_requested(void);
 void
 AuthenticatorMain(const AuxiliaryStart *start)
 {
+	int64_t sleep_ms = 0;
+
 	auxprocess_begin(start, "authenticator");
 	had_rbac = guc_rbac;
-	reload_generation = control_reload_generation();
+	reload_generation = start->reload_generation;
 	authconfig_open_jwt(reload_generation);
 	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
@@ -52,8 +54,9 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	login_begin();
 	validate_begin();
 	auditqueue_begin();
-	while (auxprocess_wait(work()))
-		continue;
+	/* the first wait takes the settings of a reload since the fork */
+	while (auxprocess_wait(sleep_ms))
+		sleep_ms = work();
 	auxprocess_end();
 }
 
@@ -85,12 +88,13 @@ work(void)
 
 /*
  * After a reload, take over the new keys, HBA rules and modules, and revoke the
- * session authorizations that depend on the old ones.
+ * session authorizations that depend on the old ones.  The modules depend on
+ * the settings, so this follows the generation of those.
  */
 static void
 reload_if_requested(void)
 {
-	uint64_t generation = control_reload_generation();
+	uint64_t generation = auxprocess_reload_generation();
 	char *old_modules;
 
 	if (generation == reload_generation)

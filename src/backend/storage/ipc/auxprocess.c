@@ -75,7 +75,7 @@ auxprocess_begin(const AuxiliaryStart *start, const char *name)
 	set_signals();
 	death_fd = start->death_fd;
 	control_attach_slot(start->slot);
-	reload_generation = control_reload_generation();
+	reload_generation = start->reload_generation;
 	ring_attach_backend();
 	/* without a client there is no handshake to wait for */
 	atomic_store(&control_self()->state, SLOT_ACTIVE);
@@ -83,6 +83,12 @@ auxprocess_begin(const AuxiliaryStart *start, const char *name)
 	if (death_fd >= 0)
 		waitset_watch(waitset, death_fd, 0); /* epoll always reports EPOLLHUP */
 	(void) INJECTION_POINT("auxiliary-attached");
+}
+
+uint64_t
+auxprocess_reload_generation(void)
+{
+	return reload_generation;
 }
 
 void

@@ -43,6 +43,7 @@ typedef struct AuxiliaryStart
 	int death_fd;	 /* reaches its end when the postmaster has ended */
 	int keystore_fd; /* the signer's: private keys; else -1 */
 	int log_fd;		 /* the logger's: elog_pipe_end(); else -1 */
+	uint64_t reload_generation; /* of the settings and rules at the fork */
 } AuxiliaryStart;
 
 #define AUXILIARY(symbol, name, main_fn, pause_max_ms) \
@@ -58,6 +59,12 @@ typedef void (*AuxiliaryDoneFn)(void *arg, const Completion *done);
 
 /* Name the process, set signals, attach slot and rings.  FATAL on failure. */
 extern void auxprocess_begin(const AuxiliaryStart *start, const char *name);
+
+/*
+ * The reload generation of the settings that this process has in force.  Only
+ * auxprocess_wait() changes it.
+ */
+extern uint64_t auxprocess_reload_generation(void);
 
 /* auxprocess_wait() returns also when fd can be read. */
 extern void auxprocess_watch(int fd);
