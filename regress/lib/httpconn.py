@@ -38,6 +38,11 @@ class HttpConn:
         self.headers = {'Authorization': json.loads(self.body)['token']}
         return self
 
+    def work_as(self, name):
+        """Log in and send a request, after which the connection is authenticated."""
+        assert self.log_in(name).post() in (200, 403), self.body
+        return self
+
     def is_readable(self):
         """True if a response has arrived or the connection has ended."""
         poll = select.poll()

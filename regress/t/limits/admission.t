@@ -31,7 +31,7 @@ def without_grace():
     TAP.equal(silent[0].log_in('root').post(), 200, 'a silent connection is served when it speaks')
     close_all(server, silent + [root])
 
-    inside = [HttpConn(server, 2).log_in('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(10)]
+    inside = [HttpConn(server, 2).work_as('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(10)]
     waiting = [HttpConn(server, 2) for _ in range(20)]
     for conn in waiting:
         conn.http.request('GET', '/health')
@@ -42,7 +42,7 @@ def without_grace():
     TAP.equal(HttpConn(server).log_in('root').post(), 200, 'a stopped backend makes room too')
     close_all(server, inside + waiting + [root])
 
-    users = [HttpConn(server, 2).log_in('alice') for _ in range(12)]
+    users = [HttpConn(server, 2).work_as('alice') for _ in range(12)]
     TAP.equal(HttpConn(server).log_in('alice').post(), 429, 'a user cannot keep a reserved slot')
     TAP.equal(HttpConn(server).post(), 429, 'nor can an unauthenticated client')
     flood = [HttpConn(server, 2).get() for _ in range(2)] + [HttpConn(server, 2) for _ in range(10)]
@@ -89,7 +89,7 @@ def default_user_limit():
 
 def user_limit():
     server = start_with_bob('--max-connections-per-user=3')
-    alice = [HttpConn(server).log_in('alice'), attempt(server, 'alice'), HttpConn(server)]
+    alice = [HttpConn(server).work_as('alice'), attempt(server, 'alice'), HttpConn(server)]
     alice[2].headers = alice[0].headers
     TAP.equal(alice[2].post(), 403, 'a user has connections up to the limit')
     by_token, by_login = HttpConn(server), HttpConn(server).log_in('alice')
@@ -108,6 +108,18 @@ def user_limit():
     os.kill(claviger.backend_of(server, alice[0].sock), signal.SIGKILL)
     TAP.ok(wait_until(lambda: alice.append(attempt(server, 'alice')) or alice[-1]), 'a crashed backend frees its slot')
     TAP.equal(attempt(server, 'alice'), None, 'and only that one')
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def logins_without_request():
+    """etcdctl 3.4 logs in on one connection, and sends its request on another."""
+    server = start_with_bob('--max-connections=12', '--max-connections-per-user=1')
+    logins = [HttpConn(server, 2).log_in('alice') for _ in range(11)]
+    working = HttpConn(server)
+    working.headers = logins[0].headers
+    TAP.equal((working.post(), readable(logins)), (403, []), 'connections that have only logged in do not count, and stay')
+    TAP.equal((bool(attempt(server, 'bob')), readable(logins)), (True, [0]), 'on a full server they make room')
+    TAP.equal(logins[1].post(), 429, 'the first request counts')
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
@@ -149,6 +161,7 @@ def by_address():
 without_grace()
 default_user_limit()
 user_limit()
+logins_without_request()
 user_limit_without_token()
 by_address()
 TAP.done()

@@ -124,7 +124,6 @@ on_reply(Request *req, const AuthReply *reply)
 		return request_fail(req, reply->error);
 	}
 	counter_add(COUNTER_LOGINS, 1);
-	request_note_identity();
 	req->response.header_revision = reply->revision;
 	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, reply->text);
 	return REQ_DONE;

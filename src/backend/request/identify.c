@@ -224,13 +224,6 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
 }
 
 void
-request_note_identity(void)
-{
-	if (identity_ops != NULL)
-		identity_ops->logged_in();
-}
-
-void
 requests_report_identity(const IdentityOps *ops)
 {
 	identity_ops = ops;

@@ -2,10 +2,14 @@
  * preauth.c
  *    The limits of a backend whose client has not authenticated.
  *
- * A client authenticates with a password, a token or a certificate.  Where
+ * A client authenticates with a token or a certificate.  Where
  * authentication is off, a permitted request is enough, unless it is open to
  * everybody (health).  The backend then records this in its slot, and
  * postmaster/admission/admission.c no longer evicts the connection.
+ *
+ * A login alone changes nothing.  Some clients log in on a connection of its
+ * own, which must not count against their user's limit; and a connection that
+ * does not count must stay evictable.
  *
  * The protocols limit an unauthenticated client's unfinished requests and
  * unread responses.  This file measures the growth of the heap, which covers
@@ -73,7 +77,6 @@ static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
 static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
 static bool claim_user_slot(void);
 static uint32_t user_limit(void);
-static void on_login(void);
 static void become_authenticated(void);
 static void want_permit(bool is_wanted);
 static size_t heap_bytes(void);
@@ -81,8 +84,7 @@ static size_t heap_bytes(void);
 void
 preauth_begin(const BackendStart *start, bool has_user)
 {
-	static const IdentityOps ops = {.decided = on_decision,
-									.logged_in = on_login};
+	static const IdentityOps ops = {.decided = on_decision};
 
 	preauth.permit_fd = start->permit_fd;
 	preauth.is_reserved = start->is_reserved;
@@ -245,18 +247,6 @@ user_limit(void)
 	if (guc_max_connections_per_user > 0)
 		return (uint32_t) guc_max_connections_per_user;
 	return all - all / OTHER_USERS_PART;
-}
-
-/*
- * IdentityOps.logged_in.  In a reserved slot, or beyond the user's limit, the
- * next request decides, because only a request shows the user's roles.
- */
-static void
-on_login(void)
-{
-	if (!preauth.is_reserved && preauth.refusal == ERR_NONE &&
-		claim_user_slot())
-		become_authenticated();
 }
 
 static void

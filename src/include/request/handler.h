@@ -29,12 +29,6 @@ extern ErrCode request_authorize(Request *req, const StoreVersion *v,
 								 const AccessList *access);
 
 /*
- * Remember that the client of this connection has authenticated by a login (see
- * IdentityOps).  request_authorize() does this for tokens and certificates.
- */
-extern void request_note_identity(void);
-
-/*
  * May the client have this log operation executed?  Checks its permissions on
  * the current version, then alarms and quota.  request_propose() does this too.
  * A handler calls it first only if a check must come before the operation is

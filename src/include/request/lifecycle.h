@@ -121,8 +121,6 @@ typedef struct IdentityOps
 	 */
 	ErrCode (*decided)(const StoreVersion *v, const Identity *identity,
 					   ErrCode decision);
-	/* a password was accepted */
-	void (*logged_in)(void);
 } IdentityOps;
 
 /* NULL ends the calls; a callback may do that */
