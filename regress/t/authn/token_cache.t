@@ -236,7 +236,8 @@ def check_simple():
 
 def check_idle_time():
     ttl = 3
-    server, _ = start('--auth-token-ttl=%d' % ttl)
+    points = faults.Points([('backend-awaits-reply', 'stop')])
+    server, _ = start('--auth-token-ttl=%d' % ttl, env=points.env())
     for _ in range(10):
         last, longest = time.monotonic(), 0
         used, idle = token_of(server, 'alice', 'alice'), token_of(server, 'alice', 'alice')
@@ -255,10 +256,15 @@ def check_idle_time():
         used, begun = token_of(server, 'alice', 'alice'), time.monotonic()
         time.sleep(ttl - 1)
         with stopped(server):
+            points.arm('backend-awaits-reply', 'stop')
             read(server, used, 1)
-            time.sleep(0.3)
+            waiting = wait_for(lambda: [p.pid for p in claviger.processes(server)
+                                        if p.is_stopped and p.comm == 'clav backend'], 2)
         is_in_time = time.monotonic() - begun < ttl - 0.3
-        time.sleep(1.5)
+        time.sleep(0.3)
+        for pid in waiting or ():
+            os.kill(pid, signal.SIGCONT)
+        time.sleep(1.2)
         error = read(server, used)
         if is_in_time and time.monotonic() - begun < 2 * ttl - 1:
             break
@@ -476,6 +482,29 @@ def check_connection_limit():
     server.kill9()
 
 
+def check_closed_connection():
+    """A backend keeps its slot while it waits for the authenticator; for a login it waits longer."""
+    server, _ = start()
+    token = token_of(server, 'alice', 'alice')
+    with stopped(server):
+        pids = []
+        for logs_in in (True, False):
+            others = claviger.backends(server)
+            client = claviger.Client(server, token=token)
+            get(client, b'a')
+            pids += claviger.backends(server) - others
+            if logs_in:
+                login = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
+                    E.AuthenticateRequest(name='alice', password='alice').SerializeToString())
+                # the backend has the login when it has responded to a later request
+                get(client, b'a')
+                login.cancel()
+            client.close()
+        wait_for(lambda: pids[1] not in claviger.children(server))
+        TAP.ok(pids[0] in claviger.children(server), 'a closed connection with a hit frees its slot early')
+    server.kill9()
+
+
 def check_backlog():
     """Calls that no request waits for must not fill the memory of a backend."""
     def growth_kb(action):
@@ -574,6 +603,7 @@ def main():
     check_reload_at_start('child-begins')
     check_reload_at_start('auxiliary-attached')
     check_connection_limit()
+    check_closed_connection()
     check_backlog()
     check_audit()
     check_cluster('simple', [])

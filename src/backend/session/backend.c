@@ -78,6 +78,8 @@
 #define DEAD_END_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 #define LAST_WORDS_MS 5000
+/* the authenticator usually takes a hit within a millisecond */
+#define HIT_REPORT_MS 100
 /* poll interval for the reply to a slow cleanup request */
 #define CLEANUP_POLL_MS 50
 #define LINGER_MS 1000
@@ -146,6 +148,7 @@ static bool take_settings(uint64_t generation);
 static bool is_certificate_still_valid(void);
 static void end_process(int status) NORETURN;
 static void finish_cleanup(void);
+static int64_t cleanup_wait_ms(void);
 static void await_cleanups(void);
 
 /*
@@ -901,18 +904,19 @@ end_process(int status)
  * postmaster empties the rings after this process ends, so wait until the raft
  * worker has replied.  A login gets its audit event only if the authenticator
  * takes it, and a read from the token cache keeps its token alive only then.
+ *
+ * The wait for such a read is short.  The connection still counts for
+ * max_connections_per_user, and reads go on while the authenticator is stopped.
  */
 static void
 finish_cleanup(void)
 {
-	int64_t until = clock_monotonic_ms() + LAST_WORDS_MS;
+	int64_t begun_ms = clock_monotonic_ms();
 	long pause_ms = 1;
 
-	while ((requests_outstanding() > 0 ||
-			mailbox_is_unread(MAILBOX_PASSWORDS) ||
-			requests_have_unreported_hits()) &&
-		   clock_monotonic_ms() < until)
+	while (clock_monotonic_ms() - begun_ms < cleanup_wait_ms())
 	{
+		(void) INJECTION_POINT("backend-awaits-reply");
 		nanosleep(&(struct timespec) {.tv_nsec = pause_ms * 1000000}, NULL);
 		/* many backends may wait for an authenticator that is stopped */
 		if (pause_ms < CLEANUP_POLL_MS)
@@ -920,6 +924,15 @@ finish_cleanup(void)
 		requests_on_completions();
 	}
 	await_cleanups();
+}
+
+/* How long finish_cleanup() may take in all, for what is still open. */
+static int64_t
+cleanup_wait_ms(void)
+{
+	if (requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS))
+		return LAST_WORDS_MS;
+	return requests_have_unreported_hits() ? HIT_REPORT_MS : 0;
 }
 
 /*
