@@ -108,7 +108,7 @@ GUC_STRING(tls_min_version, "TLS1.2", GUC_RELOAD, "Lowest TLS version: TLS1.2 or
 GUC_STRING(tls_max_version, "", GUC_RELOAD, "Highest TLS version; empty means no limit.")
 GUC_INT(handshake_timeout, 10000, 100, 600000, "ms", GUC_RELOAD, "Time for TLS handshake and first bytes of a new connection.")
 GUC_INT(reserved_connections, 8, 0, 100, "", GUC_START, "Connections beyond max_connections that only users with the role root may keep.")
-GUC_INT(max_connections_per_user, 0, 0, 60000, "", GUC_RELOAD, "Greatest number of client connections of a user without the role root; 0 means all of max_connections but a tenth.")
+GUC_INT(max_connections_per_user, 0, 0, 60000, "", GUC_RELOAD, "Greatest number of client connections of a user without the role root, at each member; 0 means all of max_connections but a tenth.")
 GUC_INT(max_anonymous_per_address, 0, 0, 60000, "", GUC_RELOAD, "Greatest number of connections without an identity that are served for one address; 0 means any number while the server has room.")
 GUC_INT(max_anonymous_uploads, 64, 1, 60000, "", GUC_RELOAD, "Greatest number of connections without an identity that may hold more than 256 kB at one time; others wait.")
 GUC_STRING(load_balancers, "", GUC_RELOAD, "Addresses and networks, separated by commas, whose connections are not limited by address.")
