@@ -173,8 +173,7 @@ static void
 start(AuxProc *proc)
 {
 	int slot = control_claim_auxiliary_slot();
-	/* before the fork, because the child inherits the settings of this moment
-	 */
+	/* before the fork: the child inherits the settings of this moment */
 	uint64_t reload_generation = control_reload_generation();
 	int keystore_fd = -1;
 	int log_fd = -1;
