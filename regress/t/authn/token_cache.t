@@ -470,6 +470,25 @@ def check_reload_at_start(point):
     server.kill9()
 
 
+def check_missed_reload():
+    """The authenticator dies before it has applied a reload.  No rule names a role, so nothing else makes it look."""
+    server, root = start()
+    write(server.rules, 'local all password\nhost all all password\n')
+    reload(server)
+    bob = claviger.Client(server, token=add_user(server, root, 'bob'))
+    put(bob, b'a', b'')
+    with stopped(server) as pid:
+        write(server.rules, 'local all password\nhost bob all reject\nhost all all password\n')
+        reload(server)
+        os.kill(pid, signal.SIGKILL)
+    wait_for(lambda: authenticator(server) != pid)
+    # the successor has begun when a login succeeds
+    wait_for(lambda: error_of(lambda: token_of(server, 'root', 'root')) is None)
+    TAP.ok(error_of(lambda: put(bob, b'a', b'late')), 'the next authenticator applies a reload that the last has missed')
+    TAP.equal(error_of(lambda: put(root, b'a', b'')), None, 'and other tokens go on')
+    server.kill9()
+
+
 def check_connection_limit():
     server, _ = start('--max-connections-per-user=2')
     token = token_of(server, 'alice', 'alice')
@@ -602,6 +621,7 @@ def main():
     check_refused_use()
     check_reload_at_start('child-begins')
     check_reload_at_start('auxiliary-attached')
+    check_missed_reload()
     check_connection_limit()
     check_closed_connection()
     check_backlog()

@@ -6,6 +6,7 @@
  *  for each slot:  a page with the Handshake
  *  then for each slot:  tokens[SESSIONAUTH_TOKENS]
  *  then for each slot:  SlotNote
+ *  then once:  the last reload that the authenticator has applied
  *
  * Each entry names the generation of the slot that it is for, which is written
  * last and cleared first.  So a reader that finds its generation before and
@@ -86,6 +87,7 @@ typedef struct SlotNote
 static uint8_t *handshakes;
 static SlotAuths *records;
 static SlotNote *notes;
+static _Atomic uint64_t *applied_reload; /* written by the authenticator */
 
 /* of the own slot, writable; NULL: the name has been set */
 static Handshake *own_handshake;
@@ -106,7 +108,9 @@ static bool matches(const SessionAuth *auth, uint64_t generation,
 size_t
 sessionauth_shmem_size(const ControlSizes *sizes)
 {
-	return sizes->nslots * (page_size() + sizeof(SlotAuths) + sizeof(SlotNote));
+	return sizes->nslots *
+			   (page_size() + sizeof(SlotAuths) + sizeof(SlotNote)) +
+		   sizeof(*applied_reload);
 }
 
 void
@@ -115,6 +119,19 @@ sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 	handshakes = memory;
 	records = (SlotAuths *) (handshakes + sizes->nslots * page_size());
 	notes = (SlotNote *) (records + sizes->nslots);
+	applied_reload = (_Atomic uint64_t *) (notes + sizes->nslots);
+}
+
+uint64_t
+sessionauth_applied_reload(void)
+{
+	return atomic_load(applied_reload);
+}
+
+void
+sessionauth_note_reload(uint64_t reload_generation)
+{
+	atomic_store(applied_reload, reload_generation);
 }
 
 /*

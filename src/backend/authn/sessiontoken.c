@@ -103,7 +103,11 @@ sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
 	int64_t now = clock_coarse_ms();
 	bool must_end;
 
-	/* the entry was evicted meanwhile, so the token will be checked again */
+	/*
+	 * XXX The entry was evicted meanwhile, so a request that waits for this
+	 * reply is refused.  That hurts if more than SESSIONAUTH_TOKENS new tokens
+	 * arrive on one connection at the same moment.
+	 */
 	if (entry == NULL)
 		return false;
 	if (reply->error != ERR_NONE)

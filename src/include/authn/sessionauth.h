@@ -120,6 +120,13 @@ extern bool sessionauth_is_in_group(const Identity *identity, TokenGroup group);
  */
 extern uint64_t sessionauth_take_revoked(void);
 
+/*
+ * Authenticator: the last reload generation after which all necessary
+ * revocations were made.  It outlives the process that notes it.
+ */
+extern uint64_t sessionauth_applied_reload(void);
+extern void sessionauth_note_reload(uint64_t reload_generation);
+
 /* Authenticator: it has accepted a password or a token of this client. */
 extern void sessionauth_note_accepted(int slot, uint64_t generation,
 									  Bytes user);

@@ -15,7 +15,8 @@
  * If this process dies, the logins that it was working on fail, and clients may
  * repeat them.  Tokens are in the store and survive.  Backends go on with the
  * tokens that they know, unless modules take part in validating tokens
- * (revalidate_begin()) or a key of JWTs is gone (authconfig.c).
+ * or it has missed a reload (revalidate_begin()), or a key of JWTs is gone
+ * (authconfig.c).
  */
 #include "server.h"
 
@@ -27,6 +28,7 @@
 #include "authenticator.h"
 #include "authn/authenticator/rescue.h"
 #include "authn/hba/hba_check.h"
+#include "authn/sessionauth.h"
 #include "authn/tokenlookup.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
@@ -106,6 +108,7 @@ reload_if_requested(void)
 	revalidate_apply_rules();
 	if (strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac)
 		revalidate_revoke_all();
+	sessionauth_note_reload(generation);
 	had_rbac = guc_rbac;
 	free(old_modules);
 }

@@ -25,7 +25,6 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
-#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -33,6 +32,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/auxprocess.h"
 #include "storage/ipc/wakeup.h"
 
 #define RECHECK_S 60
@@ -75,12 +75,14 @@ revalidate_begin(RevalidateFn revalidate)
 	module_on_recheck(recheck_all);
 	/*
 	 * The entries of an earlier authenticator died with it, so no process would
-	 * revoke those tokens later.  It may also have missed the reload that
-	 * turned rbac off.
+	 * revoke those tokens later.  If it has missed a reload, nothing tells
+	 * what that reload has changed.
 	 */
-	if (!guc_rbac || hba_uses_method(HBA_MODULE) ||
+	if (sessionauth_applied_reload() != auxprocess_reload_generation() ||
+		hba_uses_method(HBA_MODULE) ||
 		(hba_hook_module(0) != NULL && control_hooks_have(MODULE_LIMIT)))
 		revalidate_revoke_all();
+	sessionauth_note_reload(auxprocess_reload_generation());
 }
 
 uint64_t
