@@ -39,6 +39,8 @@ session_sniff(Bytes first, const char *alpn, ListenerUse use)
 		return PROTOCOL_UNDECIDED;
 	if (use == LISTENER_FOR_CONSOLE)
 		return PROTOCOL_POSTGRES;
+	if (strcmp(alpn, "postgresql") == 0)
+		return PROTOCOL_UNKNOWN;
 	if (memcmp(first.data, h2_preface, n) == 0)
 	{
 		if (strcmp(alpn, "http/1.1") == 0 || use == LISTENER_FOR_METRICS)

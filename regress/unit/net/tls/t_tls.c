@@ -395,6 +395,9 @@ make_client(SSL_CTX *ctx, const ClientSide *side, int fd)
 		SSL_CTX_add1_chain_cert(ctx, side->chain->cert);
 	if (side->max_version != 0)
 		SSL_CTX_set_max_proto_version(ctx, side->max_version);
+	/* otherwise OpenSSL 3.5 does not even offer such a version */
+	if (side->max_version == TLS1_1_VERSION)
+		SSL_CTX_set_security_level(ctx, 0);
 	ssl = SSL_new(ctx);
 	if (side->alpn != NULL)
 		SSL_set_alpn_protos(ssl, (const unsigned char *) side->alpn,
@@ -606,6 +609,8 @@ test_alpn(void **state)
 	assert_string_equal(result.alpn, "h2");
 	result = shake_hands(tls, (ClientSide) {.alpn = ALPN_HTTP1});
 	assert_string_equal(result.alpn, "http/1.1");
+	result = shake_hands(tls, (ClientSide) {.alpn = "\x0apostgresql"});
+	assert_string_equal(result.alpn, "postgresql");
 	result = shake_hands(tls, (ClientSide) {NULL});
 	assert_let_in(result, "");
 	assert_string_equal(result.alpn, "");

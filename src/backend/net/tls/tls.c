@@ -601,14 +601,14 @@ forbid_resumption(SSL_CTX *ctx)
 }
 
 /*
- * Prefer h2 to http/1.1, whatever the client prefers.  Only called if the
- * client uses ALPN.
+ * Prefer h2 to http/1.1, whatever the client prefers.  libpq offers postgresql
+ * since version 17.  Only called if the client uses ALPN.
  */
 static int
 choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
 			const unsigned char *in, unsigned in_len, void *arg)
 {
-	static const unsigned char ours[] = "\x02h2\x08http/1.1";
+	static const unsigned char ours[] = "\x02h2\x08http/1.1\x0apostgresql";
 	unsigned char *chosen;
 
 	if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1, in,
