@@ -58,6 +58,8 @@ def test_init_and_start():
     shown = expect(['init', '-D', 'data', '--tls'], 0, 'data directory %s is ready' % re.escape(DATA), cwd=DIR)
     for name in 'claviger.conf tls/ca.crt tls/ca.key tls/server.crt tls/server.key tls/root.crt tls/root.key'.split():
         TAP.ok(os.path.isfile(os.path.join(DATA, name)), name + ' is there')
+    TAP.equal(claviger.run('openssl', 'verify', '-x509_strict', '-CAfile', DATA + '/tls/ca.crt', DATA + '/tls/server.crt')[0],
+              0, "the server's certificate passes a strict check")
     TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, 'keys are for the owner only')
     TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'and so is the directory')
     expect(['init', '-D', DATA, '--tls'], 1, 'has certificates already')

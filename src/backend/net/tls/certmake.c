@@ -119,7 +119,11 @@ add_extensions(X509 *cert, const CertRequest *request, X509 *ca)
 {
 	bool is_ca = request->usage == NULL;
 
-	return add_extension(cert, ca, NID_basic_constraints,
+	/* RFC 5280 demands the key identifiers, and so does Python 3.13 */
+	return add_extension(cert, ca, NID_subject_key_identifier, "hash") &&
+		   (ca == NULL || X509_get0_subject_key_id(ca) == NULL ||
+			add_extension(cert, ca, NID_authority_key_identifier, "keyid")) &&
+		   add_extension(cert, ca, NID_basic_constraints,
 						 is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
 		   add_extension(cert, ca, NID_key_usage,
 						 is_ca ? "critical,keyCertSign,cRLSign" :
