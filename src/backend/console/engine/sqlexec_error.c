@@ -23,6 +23,8 @@ typedef struct Phrase
 
 static const Phrase phrases[] = {
 	{"no such table: ", "42P01", "relation \"%s\" does not exist"},
+	/* newer versions of SQLite quote the name, and add advice */
+	{"no such column: \"", "42703", "column \"%s\" does not exist"},
 	{"no such column: ", "42703", "column \"%s\" does not exist"},
 	{"no such function: ", "42883", "function %s() does not exist"},
 	{"wrong number of arguments to function ", "42883",
@@ -37,6 +39,7 @@ static const Phrase phrases[] = {
 	 "each %s query must have the same number of columns"},
 	{"Expression tree is too large", "54001", "statement is too complex"},
 	{"parser stack overflow", "54001", "statement is too complex"},
+	{"Recursion limit", "54001", "statement is too complex"},
 	{"too many ", "54001", NULL},
 	{"at most ", "54001", NULL},
 	{"not authorized", "42501", "permission denied"},
@@ -53,6 +56,13 @@ static const Phrase phrases[] = {
 	{"not supported", "0A000", NULL},
 
 	{"near ", "42601", "syntax error at or near %s"},
+};
+
+/* what SQLite says after the name that fills a phrase's %s */
+static const char *const endings[] = {
+	" do not have",
+	": syntax error",
+	"\" - should this be a string literal",
 };
 
 static bool fail_by_code(int rc, ConsoleError *error);
@@ -74,14 +84,13 @@ sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 		if (strncmp(text, phrase->sqlite, len) != 0)
 			continue;
 		snprintf(rest, sizeof(rest), "%s", text + len);
-		/*
-		 * "UNION do not have the same number of result columns", "near "x":
-		 * syntax error"
-		 */
-		if (strstr(rest, " do not have") != NULL)
-			*strstr(rest, " do not have") = '\0';
-		if (strstr(rest, ": syntax error") != NULL)
-			*strstr(rest, ": syntax error") = '\0';
+		for (size_t j = 0; j < lengthof(endings); j++)
+		{
+			char *ending = strstr(rest, endings[j]);
+
+			if (ending != NULL)
+				*ending = '\0';
+		}
 		if (phrase->format == NULL)
 			return console_fail(error, phrase->sqlstate, "%s", text);
 #pragma GCC diagnostic push
