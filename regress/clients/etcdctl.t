@@ -153,8 +153,13 @@ def main():
     only = [a for a in sys.argv[1:] if not a.startswith('-')]
     version = subprocess.run([etcdctl.PROGRAM, 'version'], capture_output=True, text=True)
     print('# ' + version.stdout.strip().replace('\n', ', ') + '; ' + etcd.version())
-    check_rows()
     rows = [r for r in etcdctl.ROWS if r.trial and (not only or any(o in r.name for o in only))]
+    if 'version: 3.4.' in version.stdout:
+        check_rows()
+    else:
+        TAP.skip('doc/etcdctl.md lists the options of etcdctl 3.4')
+        # later versions log times and addresses of memory
+        rows = [r for r in rows if r.name != '--debug']
     alone = Alone([r for r in rows if r.where == 'alone'])
     with tempfile.TemporaryDirectory() as certificates:
         claviger.make_certificates(certificates, 'root')

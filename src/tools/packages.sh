@@ -14,7 +14,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	libclang-rt-dev nghttp2-client clang-format-19 mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
-	golang-go ca-certificates xz-utils patch procps"
+	golang-go ca-certificates xz-utils patch procps mount"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for src/tools/cross-build; not in CI

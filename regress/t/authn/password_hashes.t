@@ -7,12 +7,8 @@ import signal
 import subprocess
 import sys
 import time
-import warnings
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-with warnings.catch_warnings():
-    warnings.simplefilter('ignore', DeprecationWarning)
-    import crypt
 import faults
 import claviger
 from claviger import error_of
@@ -114,7 +110,7 @@ def main():
     faults.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
 
-    bcrypt = crypt.crypt('from etcd', '$2b$05$abcdefghijklmnopqrstuu')
+    bcrypt = '$2b$05$abcdefghijklmnopqrstuumClqAeC1tK4K7eciGWY67Tt6jJy6enu'     # of "from etcd"
     TAP.equal(set_hash(root, 'alice', bcrypt), None, 'a hash of bcrypt is taken')
     TAP.equal(hash_of(server, 'alice'), bcrypt, 'and stored')
     TAP.ok(set_hash(root, 'alice', bcrypt.replace('$05$', '$31$')) is not None, 'one that would take days is refused')

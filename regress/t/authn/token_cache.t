@@ -168,7 +168,8 @@ def check_reads(kind, server, root):
         TAP.equal([error_of(request)[0] for request in writes], [grpc.StatusCode.DEADLINE_EXCEEDED] * 2,
                   kind + ': writes wait for the authenticator')
     TAP.equal(error_of(lambda: put(alice, b'a', b'late')), None, kind + ': and work when it runs again')
-    TAP.equal(stream.get().events[0].kv.value, b'late', kind + ': the watch goes on')
+    # a write whose deadline has only just passed at the client may still be applied
+    TAP.ok(any(stream.get().events[-1].kv.value == b'late' for _ in range(3)), kind + ': the watch goes on')
     session = console.Client(server, 'root', 'root', server.console)
     TAP.ok(wait_for(lambda: session.error('SUGGEST ROLE FOR USER reader') is None), kind + ': the usage is known')
     stream.close()

@@ -2,6 +2,7 @@
 """The private key of the TLS certificate is in the signer only.  All kinds of keys
 work.  A signer that dies or stands still costs handshakes, and nothing else."""
 import os
+import re
 import shutil
 import signal
 import socket
@@ -91,7 +92,8 @@ def old_client(server):
     use('rsa')
     shown = subprocess.run(['openssl', 's_client', '-connect', server.endpoint, '-CAfile', at('rsa.crt'), '-verify_return_error',
                             '-tls1_2', '-sigalgs', 'RSA+SHA256'], stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    TAP.ok(shown.returncode == 0 and 'Peer signature type: RSA\n' in shown.stdout, 'RSA with PKCS #1 padding', shown)
+    TAP.ok(shown.returncode == 0 and re.search(r'Peer signature type: (RSA|rsa_pkcs1_sha256)\n', shown.stdout),
+           'RSA with PKCS #1 padding', shown)
 
 
 def memory(server):

@@ -225,7 +225,9 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 	Delivery delivery = {
 		.reader = reader,
 		.file = file,
-		.location = {file->path, file->number, SEGMENT_HEADER_BYTES, false},
+		.location = {.path = file->path,
+					 .segment = file->number,
+					 .offset = SEGMENT_HEADER_BYTES},
 	};
 	SegmentScan scan;
 	SegmentScan again;

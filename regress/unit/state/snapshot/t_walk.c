@@ -170,13 +170,14 @@ test_what_counts(void **state)
 	put("b", "9"); /* 9 */
 
 	(void) history_of(store_pin(), &text);
-	assert_string_equal(text.data, "a@7 a@5- a@3 b@9 b@4 b@2 c@8- c@6");
+	assert_string_equal((char *) text.data,
+						"a@7 a@5- a@3 b@9 b@4 b@2 c@8- c@6");
 	early = keys_of(store_pin(), 4, &text);
-	assert_string_equal(text.data, "a@3 b@4");
+	assert_string_equal((char *) text.data, "a@3 b@4");
 	at_6 = keys_of(store_pin(), 6, &text);
-	assert_string_equal(text.data, "b@4 c@6");
+	assert_string_equal((char *) text.data, "b@4 c@6");
 	assert_int_equal(keys_of(store_pin(), 1, &text), SNAPSHOT_HASH_BEGIN);
-	assert_string_equal(text.data, "");
+	assert_string_equal((char *) text.data, "");
 	store_unpin();
 	store_unpin();
 	store_unpin();
@@ -186,7 +187,7 @@ test_what_counts(void **state)
 	store_hold(&hold);
 	compact(6);
 	before = history_of(store_pin(), &text);
-	assert_string_equal(text.data, "a@7 b@9 b@4 c@8- c@6");
+	assert_string_equal((char *) text.data, "a@7 b@9 b@4 c@8- c@6");
 	assert_int_equal(keys_of(store_pin(), 6, &text), at_6);
 	store_unpin();
 	store_unpin();
@@ -194,7 +195,7 @@ test_what_counts(void **state)
 	store_release(&hold);
 	remove_all();
 	assert_int_equal(history_of(store_pin(), &text), before);
-	assert_string_equal(text.data, "a@7 b@9 b@4 c@8- c@6");
+	assert_string_equal((char *) text.data, "a@7 b@9 b@4 c@8- c@6");
 	assert_int_equal(keys_of(store_pin(), 6, &text), at_6);
 	store_unpin();
 	store_unpin();
@@ -202,14 +203,14 @@ test_what_counts(void **state)
 	/* a deletion counts until a later revision is compacted */
 	compact(8);
 	before = history_of(store_pin(), &text);
-	assert_string_equal(text.data, "a@7 b@9 b@4 c@8-");
+	assert_string_equal((char *) text.data, "a@7 b@9 b@4 c@8-");
 	store_unpin();
 	remove_all();
 	assert_int_equal(history_of(store_pin(), &text), before);
 	store_unpin();
 	compact(9);
 	(void) history_of(store_pin(), &text);
-	assert_string_equal(text.data, "a@7 b@9");
+	assert_string_equal((char *) text.data, "a@7 b@9");
 	store_unpin();
 	buf_free(&text);
 }
@@ -346,7 +347,7 @@ test_state_list(void **state)
 		buf_printf(&text, "%c@%" PRId64 " ", kv.key.data[0], kv.mod_revision);
 	}
 	buf_put_u8(&text, 0);
-	assert_string_equal(text.data, "z@3 a@6 m@8 z@9 ");
+	assert_string_equal((char *) text.data, "z@3 a@6 m@8 z@9 ");
 }
 
 int
