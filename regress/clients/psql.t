@@ -27,8 +27,9 @@ def says(console, command, *expected, user='app'):
 
 
 def backslash_commands(console):
-    says(console, r'\du', r' root +\| Superuser, Create role +\|', user='root')
-    says(console, r'\du ap*', r' app +\| +\| {app}', r' app +\| Cannot login +\| {}')
+    says(console, r'\du', r' root +\| Superuser, Create role\b', user='root')
+    # psql 16 has dropped the column with the memberships
+    says(console, r'\du ap*', r' app +\| +(\| {app}|(?=\n))', r' app +\| Cannot login( +\| {}|\n)')
     says(console, r'\l', r' claviger +\| root +\| UTF8')
     says(console, r'\l+', r' claviger +\| root +\| UTF8')
     says(console, r'\d', r' public \| keys +\| view \| root', r' public \| users +\| view')
@@ -49,7 +50,7 @@ def queries(console):
     done = console.psql("\\set VERBOSITY verbose\nselect * from nothing")
     TAP.ok('ERROR:  42P01: relation "nothing" does not exist' in done.stderr, 'an error has its SQLSTATE', done.stderr)
     done = console.psql("\\set VERBOSITY verbose\nput '/other' 'x'")
-    TAP.ok('ERROR:  42501: ' in done.stderr, 'a write without the right to it', done.stderr)
+    TAP.ok('ERROR:  42501: ' in done.stderr, 'a write without the permission', done.stderr)
     done = console.psql('select key\n  from keys wher true')
     TAP.ok('LINE 2:   from keys wher true\n                         ^' in done.stderr, 'the caret below a syntax error', done.stderr)
     path = os.path.join(console.server.dir, 'keys.csv')
