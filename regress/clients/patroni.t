@@ -189,7 +189,7 @@ def bootstrap(one, two):
 
 
 def switchover(one, two):
-    status, text = patronictl(one, 'switchover', '--master', 'one', '--candidate', 'two', '--force')
+    status, text = patronictl(one, 'switchover', '--leader', 'one', '--candidate', 'two', '--force')
     # it looks for the new leader for some seconds only; we look longer
     TAP.ok(status == 0 and ('Successfully switched over' in text or 'Switchover status unknown' in text),
            'patronictl switchover', text)
