@@ -54,7 +54,7 @@ typedef struct Client
 
 /*
  * Each makes a condition from a word, which the condition borrows.  Returns
- * what is wrong with the word, or NULL.
+ * an error message if the word is invalid, else NULL.
  */
 extern const char *condition_set_pattern(Condition *condition,
 										 const char *word);

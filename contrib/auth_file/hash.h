@@ -11,8 +11,8 @@
 extern const char *hash_fault(const char *hash);
 
 /*
- * CLAV_OK: this is the password; CLAV_REFUSED: it is not.  CLAV_UNAVAILABLE
- * after clav_log() if it could not be computed.
+ * Returns CLAV_OK if the password matches the hash, else CLAV_REFUSED; or
+ * CLAV_UNAVAILABLE, after clav_log(), if the password could not be hashed.
  */
 extern ClavResult hash_verify(const char *hash, const char *password);
 

@@ -44,7 +44,7 @@ extern ClavResult directory_bind(LDAP *ld, const char *dn,
 /*
  * Search below base, for entries (attribute is NULL) or for the values of an
  * attribute. Returns false if the result is not complete.  found_free() frees
- * what was found.
+ * the results in *found.
  */
 extern bool directory_search(LDAP *ld, const char *base, const char *filter,
 							 const char *attribute, Found *found);
