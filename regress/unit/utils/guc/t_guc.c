@@ -894,7 +894,11 @@ test_file_errors(void **state)
 {
 	char message[512];
 
-	bad_file("name = \"a\";\n\nname = \"b\";\n", ":3: duplicate setting name");
+	snprintf(message, sizeof(message),
+			 ":3: setting \"rbac\" was given before (%s:2)", file);
+	bad_file("\nrbac = true;\nrbac = true;\n", message);
+	bad_file("# rbac = true;\nname = \"rbac = \"; rbac\n: true; rbac=false;",
+			 message);
 	bad_file("\n\nname = ;\n", ":3: syntax error");
 	bad_file("name = \"unfinished\n", ":2: syntax error");
 	bad_file("\nheartbeat_interval = 0;\n",

@@ -8,7 +8,8 @@
  * libconfig 1.5 reads an integer of more than 32 bits without the suffix L as a
  * different number, without an error.  So a first pass over the text adds the
  * suffix where it is needed.  This pass also refuses @include, because it would
- * not see the included files.
+ * not see the included files, and a name that is assigned twice, because
+ * libconfig's message does not say which one it is.
  */
 #include "server.h"
 
@@ -22,6 +23,7 @@
 #include <libconfig.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/buf.h"
 
 /* this layer and below */
@@ -29,8 +31,24 @@
 
 #define FILE_MAX_BYTES (1024 * 1024)
 
-static bool widen_integers(GucDraft *draft, const char *path, const Buf *text,
-						   Buf *out);
+typedef struct Assignment
+{
+	Bytes name;
+	int line;
+} Assignment;
+
+/* the assignments that the first pass has seen */
+typedef struct Assignments
+{
+	Assignment *all;
+	uint32_t n;
+	uint32_t cap;
+} Assignments;
+
+static bool first_pass(GucDraft *draft, const char *path, const Buf *text,
+					   Buf *out);
+static bool add_assignment(GucDraft *draft, const char *path, Assignments *seen,
+						   Assignment assignment);
 static const char *skip_quiet(const char *p);
 static const char *integer_end(const char *p, bool *needs_suffix, bool *fits);
 static bool take_settings(GucDraft *draft, const char *path,
@@ -50,7 +68,7 @@ guc_read_libconfig(GucDraft *draft, const char *path, const Buf *text,
 
 	Assert(text->len > 0 && text->data[text->len - 1] == '\0');
 	buf_init(&widened, draft->mcx);
-	if (!widen_integers(draft, path, text, &widened))
+	if (!first_pass(draft, path, text, &widened))
 		return false;
 	config_init(&config);
 	if (config_read_string(&config, (const char *) widened.data) != CONFIG_TRUE)
@@ -126,10 +144,11 @@ guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
  * messages.
  */
 static bool
-widen_integers(GucDraft *draft, const char *path, const Buf *text, Buf *out)
+first_pass(GucDraft *draft, const char *path, const Buf *text, Buf *out)
 {
 	const char *p = (const char *) text->data;
 	int line = 1;
+	Assignments seen = {.n = 0};
 
 	while (*p != '\0')
 	{
@@ -147,6 +166,12 @@ widen_integers(GucDraft *draft, const char *path, const Buf *text, Buf *out)
 		if (*p == '@')
 			return guc_draft_fail(draft, "%s:%d: @include is not supported",
 								  path, line);
+		if (isalpha((unsigned char) *p) &&
+			strspn(end + strspn(end, " \t\r\n"), "=:") > 0 &&
+			!add_assignment(
+				draft, path, &seen,
+				(Assignment) {bytes_make(p, (size_t) (end - p)), line}))
+			return false;
 		for (const char *q = p; q < end; q++)
 			line += *q == '\n';
 		buf_append(out, p, (size_t) (end - p));
@@ -155,6 +180,24 @@ widen_integers(GucDraft *draft, const char *path, const Buf *text, Buf *out)
 		p = end;
 	}
 	buf_put_u8(out, '\0');
+	return true;
+}
+
+/* Fails if the name has been assigned before. */
+static bool
+add_assignment(GucDraft *draft, const char *path, Assignments *seen,
+			   Assignment assignment)
+{
+	for (uint32_t i = 0; i < seen->n; i++)
+	{
+		if (bytes_equal(seen->all[i].name, assignment.name))
+			return guc_draft_fail(
+				draft, "%s:%d: setting \"%.*s\" was given before (%s:%d)", path,
+				assignment.line, (int) assignment.name.len,
+				assignment.name.data, path, seen->all[i].line);
+	}
+	array_reserve(draft->mcx, seen->all, seen->cap, seen->n + 1);
+	seen->all[seen->n++] = assignment;
 	return true;
 }
 
@@ -270,10 +313,7 @@ guc_take_from_file(GucDraft *draft, const GucEntry *entry, const char *text,
 							  "%s: setting \"config_file\" cannot stand "
 							  "in the file itself",
 							  where);
-	/*
-	 * libconfig refuses a name that is given twice, but not two spellings of a
-	 * name
-	 */
+	/* a name has several spellings */
 	if (guc_draft_value(draft, entry)->source == draft->file_source)
 		return guc_draft_fail(draft, "%s: setting \"%s\" was given before (%s)",
 							  where, entry->name,
