@@ -76,6 +76,39 @@ see(terminal, '\x1b[A', 'registry/pods/7', 'the next session has it')
 see(terminal, '\n', '(1 row)', 'and runs a statement again')
 terminal.wait_for(PROMPT)
 
+# ---- words that a newcomer tries ----
+see(terminal, 'help\n', 'explain a statement', 'help lists the commands')
+terminal.wait_for(PROMPT)
+see(terminal, "SELECT 'a\nquit\n", 'A statement is unfinished', 'quit within a statement gets a hint')
+see(terminal, "';\n", 'a\\nquit', 'and stays a part of it')
+terminal.wait_for(PROMPT)
+for word in 'exit', ' QUIT; ':
+    other = Terminal(arguments, environment)
+    other.wait_for(PROMPT)
+    other.type(word + '\n')
+    TAP.equal(other.end(), 0, '"%s" ends the program' % word)
+
+# ---- the user's editor ----
+temporary = os.path.join(server.dir, "a 'temporary' directory")
+os.mkdir(temporary)
+other = Terminal(arguments, dict(environment, TMPDIR=temporary, VISUAL='', EDITOR="sed -i 's/111/222/; s/fail/&/; /fail/q1'"))
+other.wait_for(PROMPT)
+see(other, 'SELECT 111 + 1;\n\\e\n', ' 223', '\\e runs the last statement as the editor has changed it')
+see(other, '\\e\n', 'unchanged, so nothing is run', 'but no unchanged one')
+see(other, 'SELECT 111 +\n\\e\n', 'SELECT 222 +', 'an unfinished statement')
+see(other, '5;\n', ' 227', 'stays unfinished')
+see(other, "SELECT 111, 'fail';\n\\e\n", 'the editor has failed', 'nothing runs after a failure of the editor')
+other.wait_for(PROMPT)
+see(other, "SELECT 111, 'password';\n\\e\n", 'unchanged', 'the editor gets no statement with a password')
+other.wait_for(PROMPT)
+TAP.equal(os.listdir(temporary), [], 'no copy of a statement is left')
+with open(temporary + '/script.sql', 'w') as file:
+    file.write('SELECT 111 + 7; SELECT nothing; SELECT 999 + 2;')
+see(other, '\\e %s/script.sql\n' % temporary, ' 229', '\\e with a file')
+other.type('\\q\n')
+other.end()
+TAP.ok('ERROR' in other.raw and '1001' not in other.raw, 'which an error ends', other.raw[-500:])
+
 # ---- a lost connection ----
 server.stop()
 server.start()

@@ -7,7 +7,7 @@
  *                (editor.c, history.c, complete.c, candidates.c)
  *  query.c      statements to the server, results back (connect.c, session.c)
  *  result.c     rows to where they go (table.c, records.c, safetext.c)
- *  command.c    backslash commands (describe.c, help.c)
+ *  command.c    backslash commands (describe.c, external_editor.c, help.c)
  */
 #include "server.h"
 
@@ -77,6 +77,7 @@ main(int argc, char **argv)
 	elog_set_process_name("clavsql");
 	safetext_set_locale();
 	buf_init(&session.last, NULL);
+	buf_init(&session.edited, NULL);
 	connect_read_environment(&session.target);
 	read_options(argc, argv, &options, &session);
 	session.is_interactive =
@@ -87,7 +88,8 @@ main(int argc, char **argv)
 		interrupt_catch();
 		if (session.is_interactive)
 		{
-			greet(&session);
+			if (!session.is_quiet)
+				greet(&session);
 			input_run_terminal(&session);
 			/* a mistake at the terminal is no failure of the program */
 			session.has_failed = session.is_unreachable = false;
@@ -133,6 +135,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		{"csv", no_argument, NULL, OPTION_CSV},
 		{"no-align", no_argument, NULL, 'A'},
 		{"tuples-only", no_argument, NULL, 't'},
+		{"quiet", no_argument, NULL, 'q'},
 		{"expanded", no_argument, NULL, 'x'},
 		{"output", required_argument, NULL, 'o'},
 		{"help", no_argument, NULL, OPTION_HELP},
@@ -142,7 +145,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 	FILE *out;
 	int c;
 
-	while ((c = getopt_long(argc, argv, "D:h:p:U:wc:f:kAtxo:V", long_options,
+	while ((c = getopt_long(argc, argv, "D:h:p:U:wc:f:kAtqxo:V", long_options,
 							NULL)) != -1)
 		read_option(c, options, session);
 	if (optind < argc - 1)
@@ -223,6 +226,9 @@ read_option(int c, Options *options, Session *session)
 			break;
 		case 't':
 			style->rows_only = true;
+			break;
+		case 'q':
+			session->is_quiet = true;
 			break;
 		case 'x':
 			style->format = FORMAT_EXPANDED;

@@ -30,6 +30,7 @@ typedef struct Session
 	FILE *out;		 /* stdout, or the file of \o */
 	bool uses_pager;
 	bool shows_times;
+	bool is_quiet; /* no greeting, no command tags such as GRANT */
 
 	bool is_interactive;
 	bool keeps_going;	 /* scripts go on after an error */
@@ -40,6 +41,7 @@ typedef struct Session
 	const char *source; /* name of the script, or NULL */
 	uint32_t line;		/* of the statement in it */
 	Buf last;			/* the last statement, for \watch */
+	Buf edited;			/* the result of \e, which is read as input next */
 } Session;
 
 /* ---- session.c ---- */
@@ -108,6 +110,14 @@ extern void input_run_terminal(Session *session);
 extern void command_run(Session *session, const char *line, Buf *statement);
 /* "\\?" and so on; NULL behind the last one */
 extern const char *command_name(size_t i);
+
+/* ---- external_editor.c ---- */
+
+/*
+ * \e: let the user edit the file, or the last statement if path is empty.  A
+ * changed text is appended to session->edited.
+ */
+extern void external_editor_run(Session *session, const char *path);
 
 /* ---- describe.c: \d and its kin ---- */
 

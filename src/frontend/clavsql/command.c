@@ -54,7 +54,7 @@ static const Command commands[] = {
 	{"\\?", run_help, "", "this list"},
 	{"\\h", run_statement_help, "[STATEMENT]",
 	 "explain a statement, or list them"},
-	{"\\q", run_quit, "", "quit; also Ctrl-D"},
+	{"\\q", run_quit, "", "quit; also exit, quit and Ctrl-D"},
 	{"\\dt", describe_tables, "[BEGINNING]", "the tables"},
 	{"\\d", describe_table, "[TABLE]", "the columns of a table"},
 	{"\\du", describe_users, "[BEGINNING]", "users with their roles"},
@@ -71,7 +71,10 @@ static const Command commands[] = {
 	{"\\i", run_script, "FILE", "run a script"},
 	{"\\g", run_again, "",
 	 "run the statement before it, or the last one again"},
-	{"\\watch", run_watch, "[SECONDS]", "run it again and again, until Ctrl-C"},
+	{"\\e", external_editor_run, "[FILE]",
+	 "edit that statement or a file; run it if changed"},
+	{"\\watch", run_watch, "[SECONDS]",
+	 "run the statement again and again, until Ctrl-C"},
 	{"\\timing", run_timing, "", "show how long statements take, or not"},
 	{"\\c", run_connect, "[USER]", "connect again, perhaps as another user"},
 	{"\\password", run_password, "[USER]", "change a password"},
@@ -85,8 +88,8 @@ static void say(Session *session, const char *text);
 static char *ask_new_password(Session *session, const char *user);
 
 /*
- * Run a backslash command.  A command that repeats a statement takes the
- * unfinished one, if there is any.
+ * Run a backslash command.  A command that repeats or edits a statement takes
+ * the unfinished one, if there is any.
  */
 void
 command_run(Session *session, const char *line, Buf *statement)
@@ -122,7 +125,8 @@ command_run(Session *session, const char *line, Buf *statement)
 	else
 	{
 		if (statement->len > 0 &&
-			(command->run == run_again || command->run == run_watch))
+			(command->run == run_again || command->run == run_watch ||
+			 command->run == external_editor_run))
 		{
 			buf_put_u8(statement, '\0');
 			session->last.len = 0;
@@ -266,7 +270,7 @@ run_output(Session *session, const char *argument)
 static void
 say(Session *session, const char *text)
 {
-	if (session->is_interactive)
+	if (session->is_interactive && !session->is_quiet)
 		puts(text);
 }
 

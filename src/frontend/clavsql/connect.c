@@ -9,8 +9,10 @@
 #include "server.h"
 
 /* system */
+#include <fcntl.h>
 #include <pwd.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -42,6 +44,7 @@ typedef struct Parameters
 static const char *environment(const char *name);
 static void add(Parameters *parameters, const char *name, const char *value);
 static char *find_socket(const Target *target);
+static char *shorten(char *directory);
 static const char *system_user(void);
 static PGconn *try_once(const Target *target, const char *socket_dir);
 static bool ask_password(Target *target, const PGconn *conn);
@@ -173,7 +176,9 @@ find_socket(const Target *target)
 	{
 		snprintf(path, sizeof(path), "%s/.s.PGSQL." CONSOLE_PORT, directory);
 		if (stat(path, &st) == 0)
-			return directory;
+			return strlen(path) < sizeof(((struct sockaddr_un *) 0)->sun_path) ?
+					   directory :
+					   shorten(directory);
 	}
 	fprintf(stderr,
 			"clavsql: no server listens in \"%s\": %s\n"
@@ -182,6 +187,25 @@ find_socket(const Target *target)
 			target->data_dir, strerror(errno), target->data_dir);
 	free(directory);
 	return NULL;
+}
+
+/*
+ * Replace the path of a directory with a short one, because the address of a
+ * Unix socket has only 108 bytes.  The result lasts until the next call.
+ */
+static char *
+shorten(char *directory)
+{
+	static int fd = -1;
+	char *path;
+
+	if (fd >= 0)
+		close(fd);
+	fd = open(directory, O_PATH | O_CLOEXEC);
+	if (fd < 0 || asprintf(&path, "/proc/self/fd/%d", fd) < 0)
+		return directory;
+	free(directory);
+	return path;
 }
 
 static const char *

@@ -75,6 +75,7 @@ help_print_usage(FILE *out)
 		"  --csv                     as comma-separated values\n"
 		"  -A, --no-align            values with | between them\n"
 		"  -t, --tuples-only         no names of columns, no number of rows\n"
+		"  -q, --quiet               only rows and errors: no GRANT after a GRANT\n"
 		"  -x, --expanded            a line for each value\n"
 		"  -o, --output FILE         write results to this file\n"
 		"\n"

@@ -9,6 +9,7 @@
 
 /* system */
 #include <ctype.h>
+#include <strings.h>
 
 /* lib and utils */
 #include "utils/mmgr.h"
@@ -32,12 +33,14 @@ typedef struct Input
 	Editor *editor; /* NULL: it is a script, which an error ends */
 } Input;
 
+static bool run_plain_word(Input *input, Bytes line);
 static void input_begin(Input *input, Session *session);
 static void input_add(Input *input, Bytes line);
 static void input_finish(Input *input);
 static void input_end(Input *input);
 static void run_statement(Input *input, size_t len);
-static void run_command(Input *input);
+static bool run_command(Input *input);
+static void insert_edited(Input *input);
 static void drop(Input *input, size_t len);
 static bool goes_on(const Input *input);
 static void make_prompt(const Input *input, char *out, size_t out_size);
@@ -118,7 +121,7 @@ input_run_terminal(Session *session)
 			break;
 		if (end == EDITOR_INTERRUPTED)
 			drop(&input, input.text.len);
-		else
+		else if (!run_plain_word(&input, buf_bytes(&line)))
 		{
 			session->has_failed = false;
 			input_add(&input, buf_bytes(&line));
@@ -127,6 +130,39 @@ input_run_terminal(Session *session)
 	editor_close(input.editor);
 	buf_free(&line);
 	input_end(&input);
+}
+
+/*
+ * Obey a line that has only "help", "exit" or "quit".  Within a statement the
+ * word may be a name or a part of a string, so it only gets a hint.  Returns
+ * false if the line is to be read as usual.
+ */
+static bool
+run_plain_word(Input *input, Bytes line)
+{
+	static const char *const words[][2] = {
+		{"help", "\\?"}, {"exit", "\\q"}, {"quit", "\\q"}};
+
+	while (line.len > 0 && isspace(line.data[0]))
+		line = bytes_make(line.data + 1, line.len - 1);
+	while (line.len > 0 &&
+		   (isspace(line.data[line.len - 1]) || line.data[line.len - 1] == ';'))
+		line.len--;
+	for (size_t i = 0; i < lengthof(words); i++)
+	{
+		if (line.len != strlen(words[i][0]) ||
+			strncasecmp((const char *) line.data, words[i][0], line.len) != 0)
+			continue;
+		if (input->text.len == 0)
+		{
+			command_run(input->session, words[i][1], &(Buf) {0});
+			return true;
+		}
+		printf(
+			"A statement is unfinished.  Ctrl-C discards it; then type %s.\n",
+			words[i][0]);
+	}
+	return false;
 }
 
 /* ---- text to statements ---- */
@@ -142,6 +178,8 @@ input_begin(Input *input, Session *session)
 static void
 input_add(Input *input, Bytes line)
 {
+	bool has_edited = false;
+
 	buf_append(&input->text, line.data, line.len);
 	while (goes_on(input))
 	{
@@ -152,7 +190,10 @@ input_add(Input *input, Bytes line)
 		if (end == SPLIT_SEMICOLON)
 			run_statement(input, input->splitter.pos);
 		else
-			run_command(input);
+			has_edited |= run_command(input);
+		/* an error ends an edited text, as it ends a script */
+		if (has_edited && input->session->has_failed)
+			drop(input, input->text.len);
 	}
 	/* comments and blank lines do not wait for a statement */
 	if (!input->splitter.has_words && input->splitter.inside == INSIDE_NOTHING)
@@ -201,8 +242,11 @@ run_statement(Input *input, size_t len)
 	drop(input, len);
 }
 
-/* A command ends with its line.  The statement before it stays, unless used. */
-static void
+/*
+ * A command ends with its line.  The statement before it stays, unless used.
+ * Returns true if the command has added an edited text to the input.
+ */
+static bool
 run_command(Input *input)
 {
 	size_t begin = input->splitter.pos;
@@ -227,6 +271,25 @@ run_command(Input *input)
 		drop(input, begin + len);
 	free(line);
 	buf_free(&statement);
+	if (input->session->edited.len == 0)
+		return false;
+	insert_edited(input);
+	return true;
+}
+
+/* Put the text from \e before the rest of the input. */
+static void
+insert_edited(Input *input)
+{
+	Buf *edited = &input->session->edited;
+	Buf rest = input->text;
+
+	Assert(input->splitter.pos == 0);
+	buf_append(edited, rest.data, rest.len);
+	input->text = *edited;
+	buf_init(edited, NULL);
+	secret_wipe(rest.data, rest.cap);
+	buf_free(&rest);
 }
 
 /* Forget the beginning of the text; a new statement begins behind it. */

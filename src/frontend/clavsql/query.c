@@ -212,7 +212,7 @@ take_result(Session *session, PrintProgress *progress, PGresult *result)
 			*progress = (PrintProgress) {0};
 			return true;
 		case PGRES_COMMAND_OK:
-			if (!session->style.rows_only &&
+			if (!session->is_quiet && !session->style.rows_only &&
 				session->style.format <= FORMAT_UNALIGNED)
 				fprintf(session->out, "%s\n", PQcmdStatus(result));
 			return true;

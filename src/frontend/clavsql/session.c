@@ -38,6 +38,7 @@ session_close(Session *session)
 	secret_free(session->target.conninfo);
 	secret_wipe(session->last.data, session->last.len);
 	buf_free(&session->last);
+	buf_free(&session->edited);
 	free(session->user);
 	free(session->null_text);
 }
