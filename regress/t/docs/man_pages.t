@@ -72,7 +72,7 @@ def test_examples():
 
 
 # | stands for the key Tab; the rest of its word is what the shell must add
-COMPLETIONS = ['clav_ctl res|cue', 'clav_ctl stop -m i|mmediate', 'clav_ctl stop --mode=f|ast',
+COMPLETIONS = ['clav_ctl resc|ue', 'clav_ctl stop -m i|mmediate', 'clav_ctl stop --mode=f|ast',
                'clav_ctl start -D some|-dir', 'clav_ctl start -D d -- --max-lear|ners',
                'clav_ctl start -- --log-level d|ebug', 'claviger --auto-tls=t|rue', 'claviger --auto-tls --na|me',
                'claviger --cert-file some-f|ile', 'clav_dump -s some-f|ile', 'clavsql --sslmode r|equire',

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""clav_ctl: init, start, status, reload, stop; and the installed tree."""
+"""clav_ctl: init, start, status, reload, restart, stop; and the installed tree."""
 import os
 import pathlib
 import re
@@ -106,6 +106,63 @@ def test_reload():
     os.kill(pid, signal.SIGCONT)
 
 
+def test_restart():
+    """The new server has the flags and the environment of the old one, whatever the caller's are."""
+    data, url = DIR + '/again', 'http://127.0.0.1:%d' % claviger.free_port()
+    restart = ['restart', '-D', data]
+    pid = lambda: re.search(r'process (\d+)', ctl('status', '-D', data)[1])[1]
+    put = lambda size: claviger.etcdctl('--endpoints=' + url, 'put', 'k', 'v' * size)[1]
+    expect(restart, 3, 'no server runs')
+    expect(['start', '-D', 'again', '-l', 'again.log', '--', '--listen-client-urls', url], 0, 'server started', cwd=DIR,
+           ETCD_MAX_REQUEST_BYTES='2000', CLAVIGER_PASSWORD='sesame')
+    TAP.ok(b'sesame' not in pathlib.Path(data, 'claviger.opts').read_bytes(), "a client's password is not written down")
+    for _ in range(2):
+        before = pid()
+        expect(restart, 0, r'(?s)server stopped.*server started.*' + re.escape(url), CLAVIGER_MAX_REQUEST_BYTES='9000')
+        TAP.ok(pid() != before and put(10) == 'OK\n' and 'too large' in put(3000), 'the new server has the earlier settings')
+    TAP.equal(pathlib.Path(DIR, 'again.log').read_text().count('ready to serve client requests'), 3, 'and the same log file')
+
+    before = pid()
+    expect(restart + ['--', '--name=x'], 2, 'repeats the last start')
+    pathlib.Path(data, 'claviger.conf').write_text('max_txn_ops = "many";\n')
+    expect(restart, 1, '(?s)max_txn_ops.*not restarted')
+    pathlib.Path(data, 'claviger.conf').unlink()
+    os.rename(DIR + '/again.log', DIR + '/again.log.1')
+    os.mkdir(DIR + '/again.log')
+    expect(restart, 1, '(?s)could not open log file.*not restarted')
+    os.rmdir(DIR + '/again.log')
+    os.rename(data, data + '.moved')
+    expect(['restart', '-D', data + '.moved'], 1, 'no longer leads to its data')
+    os.rename(data + '.moved', data)
+    record = pathlib.Path(data, 'claviger.opts')
+    good = record.read_bytes()
+    record.write_bytes(good + b'--force-new-cluster\0')
+    expect(restart, 1, '(?s)would remove all other members.*not restarted')
+    other = pathlib.Path(DIR, 'other.opts')
+    other.write_bytes(good)
+    forgeries = [lambda: record.write_bytes(b'1' + good), lambda: record.write_bytes(before.encode() + b'\0/\0'),
+                 lambda: record.chmod(0o620), lambda: (record.unlink(), record.symlink_to(other)),
+                 lambda: (record.unlink(), os.mkfifo(record))]
+    for forge in forgeries + [lambda: os.chown(record, 54321, -1)] * (os.geteuid() == 0):
+        record.unlink()
+        record.write_bytes(good)
+        record.chmod(0o600)
+        forge()
+        expect(restart, 1, 'there is no record')
+    TAP.equal(pid(), before, 'a refused restart leaves the server running')
+
+    record.unlink()
+    record.write_bytes(good + b"--name=it's\0")
+    record.chmod(0o600)
+    os.kill(int(before), signal.SIGSTOP)
+    command = expect(restart + ['-t', '1'], 1, 'the restart has failed').split('\n')[-2]
+    os.kill(int(before), signal.SIGCONT)
+    claviger.wait_until(lambda: ctl('status', '-D', data)[0] == 3 and not os.path.exists('/proc/%s/fd/0' % before))
+    output = claviger.run('bash', '-c', command, env={**ENVIRONMENT, 'PATH': os.path.abspath(claviger.BINDIR) + ':/usr/bin'})[1]
+    TAP.ok(url in output and 'too large' in put(3000), 'after a failure, the command that it prints starts the server', output)
+    ctl('stop', '-D', data)
+
+
 def test_stop():
     expect(['stop', '-D', DATA, '-m', 'gently'], 2, 'unknown mode')
     expect(['stop', '-D', DATA], 0, 'server stopped')
@@ -149,6 +206,7 @@ def test_make_install():
 test_usage()
 test_init_and_start()
 test_reload()
+test_restart()
 test_stop()
 test_failed_start()
 test_make_install()

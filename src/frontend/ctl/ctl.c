@@ -24,6 +24,8 @@ static const CtlCommand commands[] = {
 	 "prepare a data directory with a commented settings file"},
 	{"start", ctl_start, "start a server and wait until it serves"},
 	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)"},
+	{"restart", ctl_restart,
+	 "check the settings, stop it, and repeat its start"},
 	{"status", ctl_status, "say whether it runs, and where it listens"},
 	{"reload", ctl_reload, "read settings and certificates again"},
 	{"force-new-cluster", ctl_force_new_cluster,
@@ -176,7 +178,7 @@ print_help(FILE *out)
 		"\nOptions:\n"
 		"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
 		"  -l, --log FILE       start: append the server's log to FILE\n"
-		"  -m, --mode MODE      stop: smart (finish running requests),\n"
+		"  -m, --mode MODE      stop, restart: smart (finish running requests),\n"
 		"                       fast (cut them), immediate (no checkpoint)\n"
 		"  -t, --timeout SEC    how long to wait (60)\n"
 		"      --tls            init: make a CA and certificates as well\n"

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 typedef struct CtlOptions
 {
@@ -39,6 +40,7 @@ extern int ctl_cluster_renew(const CtlOptions *options);
 extern int ctl_start(const CtlOptions *options);
 extern int ctl_force_new_cluster(const CtlOptions *options);
 extern int ctl_stop(const CtlOptions *options);
+extern int ctl_restart(const CtlOptions *options);
 extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);
 extern int ctl_rescue(const CtlOptions *options);
@@ -47,9 +49,33 @@ extern int ctl_hba_check(const CtlOptions *options);
 /*
  * Make the arguments for execv(): the path of the server, flag if it is not
  * NULL, the data directory, and the arguments behind "--".  The array ends
- * with NULL, and is never freed.
+ * with NULL, and lasts until the next call.
  */
 extern char **ctl_server_args(const CtlOptions *options, const char *flag);
+
+/*
+ * Load the settings for these arguments into the guc_ variables.  False,
+ * without a message, if they have a mistake.
+ */
+extern bool ctl_read_settings(char **args);
+
+/*
+ * Run the server in the foreground with a flag that makes it end by itself,
+ * such as --check.  True if its exit status is 0.
+ */
+extern bool ctl_run_server(const CtlOptions *options, const char *flag);
+
+/*
+ * Find the postmaster of the data directory.  Returns CTL_OK, or another exit
+ * status after a message.
+ */
+extern int ctl_server_pid(const CtlOptions *options, pid_t *pid);
+
+/*
+ * Write down for ctl_restart() how the server with this process id was started.
+ * A failure is only a warning.
+ */
+extern void ctl_record_start(const CtlOptions *options, pid_t pid);
 
 /* ---- ctl_startlog.c: what a server writes while it starts ---- */
 

@@ -11,7 +11,6 @@
 /* system */
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -30,7 +29,6 @@ typedef struct TlsSetup
 } TlsSetup;
 
 static int init_members(const CtlOptions *options);
-static bool run_server_init(const CtlOptions *options);
 static bool prepare_tls(const CtlOptions *options, const char *data_dir,
 						TlsSetup *tls);
 static bool write_settings(const char *data_dir, const TlsSetup *tls);
@@ -57,7 +55,7 @@ ctl_init(const CtlOptions *options)
 				options->data_dir);
 		return CTL_FAILED;
 	}
-	if (!run_server_init(options))
+	if (!ctl_run_server(options, "--init-only"))
 		return CTL_FAILED;
 	/*
 	 * the settings need absolute paths, so that the server can start in any
@@ -92,25 +90,6 @@ init_members(const CtlOptions *options)
 	}
 	return options->cluster != NULL ? ctl_cluster_init(options) :
 									  ctl_cluster_add(options);
-}
-
-/* Run the server with --init-only.  Returns true if it succeeded. */
-static bool
-run_server_init(const CtlOptions *options)
-{
-	char **args = ctl_server_args(options, "--init-only");
-	pid_t pid = fork();
-	int status;
-
-	if (pid == 0)
-	{
-		execv(args[0], args);
-		fprintf(stderr, "clav_ctl: could not run %s: %s\n", args[0],
-				strerror(errno));
-		_exit(127);
-	}
-	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
-		   WEXITSTATUS(status) == 0;
 }
 
 /*

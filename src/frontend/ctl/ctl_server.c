@@ -22,6 +22,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "postmaster/pidfile.h"
@@ -39,7 +40,6 @@ static int find_server(const CtlOptions *options, PidFile *pidfile);
 static int signal_server(const CtlOptions *options, int signo,
 						 PidFile *pidfile);
 static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
-static bool read_settings(char **args);
 static bool is_same_path(const char *a, const char *b);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
 static void server_path(const CtlOptions *options, char *path, size_t size);
@@ -50,6 +50,7 @@ static void report_exit(int status);
 static int report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
 	__attribute__((noreturn));
+static void exec_or_exit(char *const *args) __attribute__((noreturn));
 static void sleep_ms(int ms);
 
 /*
@@ -93,7 +94,7 @@ start_with(const CtlOptions *options, const char *flag)
 	}
 	if (status != CTL_NOT_RUNNING)
 		return status;
-	if (read_settings(args))
+	if (ctl_read_settings(args))
 	{
 		log_outputs = guc_log_outputs;
 		if (!is_same_path(guc_data_dir, options->data_dir))
@@ -119,6 +120,8 @@ start_with(const CtlOptions *options, const char *flag)
 	status = wait_until_ready(options, pid, &log);
 	if (status != CTL_OK)
 		startlog_print(&log, stderr);
+	else
+		ctl_record_start(options, pid);
 	return status;
 }
 
@@ -127,8 +130,8 @@ start_with(const CtlOptions *options, const char *flag)
  * and from the server to its log.  False if there is a mistake in the settings;
  * the server reports it.
  */
-static bool
-read_settings(char **args)
+bool
+ctl_read_settings(char **args)
 {
 	GucCommand command = GUC_RUN;
 	char error[1024];
@@ -324,6 +327,29 @@ report_reload(const PidFile *pidfile)
 	return CTL_OK;
 }
 
+bool
+ctl_run_server(const CtlOptions *options, const char *flag)
+{
+	char **args = ctl_server_args(options, flag);
+	pid_t pid = fork();
+	int status;
+
+	if (pid == 0)
+		exec_or_exit(args);
+	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
+		   WEXITSTATUS(status) == 0;
+}
+
+int
+ctl_server_pid(const CtlOptions *options, pid_t *pid)
+{
+	PidFile pidfile = {.pid = 0};
+	int status = signal_server(options, 0, &pidfile);
+
+	*pid = pidfile.pid;
+	return status;
+}
+
 char **
 ctl_server_args(const CtlOptions *options, const char *flag)
 {
@@ -331,12 +357,8 @@ ctl_server_args(const CtlOptions *options, const char *flag)
 	static char **args;
 	int n = 0;
 
-	args = calloc((size_t) options->nserver_args + 5, sizeof(char *));
-	if (args == NULL)
-	{
-		fprintf(stderr, "clav_ctl: out of memory\n");
-		exit(CTL_FAILED);
-	}
+	free(args);
+	args = xcalloc((size_t) options->nserver_args + 5, sizeof(char *));
 	server_path(options, path, sizeof(path));
 	args[n++] = path;
 	if (flag != NULL)
@@ -470,6 +492,12 @@ exec_server(char *const *args, int log_fd)
 	dup2(null_fd, STDIN_FILENO);
 	dup2(log_fd, STDOUT_FILENO);
 	dup2(log_fd, STDERR_FILENO);
+	exec_or_exit(args);
+}
+
+static void
+exec_or_exit(char *const *args)
+{
 	execv(args[0], args);
 	fprintf(stderr, "clav_ctl: could not run %s: %s\n", args[0],
 			strerror(errno));

@@ -62,6 +62,9 @@ extern void guc_init_defaults(void);
 extern bool guc_load(int argc, char **argv, GucCommand *command, char *error,
 					 size_t error_size);
 
+/* Does this entry of the environment, NAME=value, name a setting? */
+extern bool guc_variable_is_setting(const char *assignment);
+
 /* False with a line in error. */
 typedef bool (*GucTrial)(char *error, size_t error_size);
 

@@ -19,14 +19,12 @@
 #include "guc_internal.h"
 
 /*
- * variables with our prefix that are not settings: read by injection.c, elog.c
- * and the tests' harness
+ * variables with our prefix that are not settings: read by injection.c, elog.c,
+ * clavsql and the tests' harness
  */
 static const char *const not_settings[] = {
-	"CLAVIGER_INJECT",
-	ELOG_FOR_PEOPLE,
-	"CLAVIGER_BINDIR",
-	"CLAVIGER_GUARD",
+	"CLAVIGER_INJECT",	 ELOG_FOR_PEOPLE,	"CLAVIGER_USER",
+	"CLAVIGER_PASSWORD", "CLAVIGER_BINDIR", "CLAVIGER_GUARD",
 };
 
 typedef struct Prefix
@@ -45,6 +43,8 @@ static bool read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 static bool unknown_flag(GucDraft *draft, Bytes name);
 static void read_variable(GucDraft *draft, const Prefix *prefix,
 						  const char *assignment);
+static const GucEntry *variable_entry(const Prefix *prefix,
+									  const char *assignment);
 static void give(GucDraft *draft, const GucEntry *entry, const char *text,
 				 GucSource source, const char *where);
 static bool is_not_a_setting(const char *name);
@@ -84,6 +84,17 @@ guc_read_environment(GucDraft *draft)
 				read_variable(draft, &prefixes[i], *var);
 		}
 	}
+}
+
+bool
+guc_variable_is_setting(const char *assignment)
+{
+	for (size_t i = 0; i < lengthof(prefixes); i++)
+	{
+		if (variable_entry(&prefixes[i], assignment) != NULL)
+			return true;
+	}
+	return false;
 }
 
 /*
@@ -277,10 +288,8 @@ static void
 read_variable(GucDraft *draft, const Prefix *prefix, const char *assignment)
 {
 	const char *equals = strchr(assignment, '=');
-	const GucEntry *entry = NULL;
+	const GucEntry *entry = variable_entry(prefix, assignment);
 	char *variable;
-	char *name;
-	bool is_upper = true;
 
 	if (equals == NULL || equals[1] == '\0')
 		return;
@@ -288,14 +297,6 @@ read_variable(GucDraft *draft, const Prefix *prefix, const char *assignment)
 		mcx_strndup(draft->mcx, assignment, (size_t) (equals - assignment));
 	if (is_not_a_setting(variable))
 		return;
-	name = mcx_strdup(draft->mcx, variable + strlen(prefix->text));
-	for (char *p = name; *p != '\0'; p++)
-	{
-		is_upper = is_upper && !islower((unsigned char) *p) && *p != '-';
-		*p = (char) tolower((unsigned char) *p);
-	}
-	if (is_upper)
-		entry = guc_lookup(bytes_from_cstr(name));
 	if (entry == NULL)
 	{
 		if (!draft->is_reload)
@@ -304,6 +305,25 @@ read_variable(GucDraft *draft, const Prefix *prefix, const char *assignment)
 	}
 	give(draft, entry, equals + 1, prefix->source,
 		 mcx_printf(draft->mcx, "environment variable %s", variable));
+}
+
+/* The setting that PREFIX_NAME=value sets, or NULL.  NAME is in upper case. */
+static const GucEntry *
+variable_entry(const Prefix *prefix, const char *assignment)
+{
+	char name[128];
+	size_t len = 0;
+
+	if (strncmp(assignment, prefix->text, strlen(prefix->text)) != 0)
+		return NULL;
+	for (const char *p = assignment + strlen(prefix->text); *p != '='; p++)
+	{
+		if (*p == '\0' || *p == '-' || islower((unsigned char) *p) ||
+			len == sizeof(name))
+			return NULL;
+		name[len++] = (char) tolower((unsigned char) *p);
+	}
+	return guc_lookup(bytes_make(name, len));
 }
 
 static bool
