@@ -93,6 +93,25 @@ if os.geteuid() == 0:
 backup('--keep=1')
 tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'], 'the new snapshot stays when the clock went back')
 
+# A second server with the same cluster id stands for a member that lags.
+behind = Server(CHEAP_LOGINS).start()
+foreign = Server(CHEAP_LOGINS + ['--initial-cluster-token=other']).start()
+for other in behind, foreign:
+    for command in 'user add root:r', 'user add backup:sesame', 'user grant-role backup clav_snapshot', 'auth enable':
+        subprocess.run(['etcdctl'] + command.split(), env=environment | {'ETCDCTL_ENDPOINTS': other.url}, check=True,
+                       capture_output=True)
+fails_at = lambda pattern: path_with('etcdctl', 'case "$1 $ETCDCTL_ENDPOINTS" in %s) exit 1; esac; exec %s "$@"' %
+                                     (pattern, shutil.which('etcdctl')))
+several = 'dead:1,%s,%s' % (behind.url, server.url)
+done = backup(ETCDCTL_ENDPOINTS=several, PATH=fails_at('*dead:1'))
+tap.ok(done.returncode == 0 and '-r2.snap' in done.stdout and behind.url not in done.stdout,
+       'of several endpoints, the one that is furthest gives the snapshot', done.stdout)
+done = backup(ETCDCTL_ENDPOINTS=several, PATH=fails_at('*dead:1 | "snapshot %s"' % server.url))
+tap.ok(done.returncode == 0 and "-r1.snap'" in done.stdout, 'if that one fails, the next one does', done.stdout)
+refused('endpoints of two clusters', 'different clusters', ETCDCTL_ENDPOINTS=server.url + ',' + foreign.url)
+behind.stop()
+foreign.stop()
+
 server.stop()
 refused('dead server', 'could not ask', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
 tap.done()

@@ -32,6 +32,7 @@ Options:
 
 The server and the user are named as for etcdctl, in ETCDCTL_ENDPOINTS,
 ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
+Of several endpoints, the most up-to-date one that answers gives the snapshot.
 The user needs the role clav_snapshot.  ETCDCTL_DIAL_TIMEOUT is 30s unless set.
 
 Exit status: 0 done, 1 failed, 2 wrong use.
@@ -79,17 +80,44 @@ require_root_owns() {
 	done
 }
 
+# Print the value of the field $1 in the status $2.
+field() {
+	[[ $2 =~ \"$1\"\ :\ ([0-9]+) ]] && echo "${BASH_REMATCH[1]}"
+}
+
+# Print the endpoints that answer, the most up-to-date one first: a member that is
+# cut off would give a snapshot of its old state.  This also keeps dead servers from
+# "snapshot save", which would wait for them forever.
+live_endpoints() {
+	local endpoints endpoint status index cluster='' live=()
+	IFS=', ' read -r -a endpoints <<<"${ETCDCTL_ENDPOINTS:-127.0.0.1:2379}"
+	for endpoint in "${endpoints[@]}"; do
+		if ! status=$(ETCDCTL_ENDPOINTS=$endpoint ETCDCTL_COMMAND_TIMEOUT=${ETCDCTL_COMMAND_TIMEOUT:-30s} \
+			ETCDCTL_WRITE_OUT=fields etcdctl endpoint status 2>&1) || ! index=$(field RaftAppliedIndex "$status"); then
+			echo "clav_backup: could not ask the server $endpoint: ${status##*$'\n'}" >&2
+			continue
+		fi
+		[ "${cluster:=$(field ClusterID "$status")}" = "$(field ClusterID "$status")" ] ||
+			fail "$endpoint and ${live[0]#* } belong to different clusters"
+		[ "$(field Leader "$status")" != 0 ] ||
+			echo "clav_backup: $endpoint knows no leader, so its state may be old" >&2
+		live+=("$index $endpoint")
+	done
+	printf '%s\n' "${live[@]}" | sort -s -k1,1nr | cut -d ' ' -f 2
+}
+
 # Write a snapshot to the file $1.  The server may use the same disk, and stops
 # when that is full; so the size of the file is limited.
 fetch() {
-	local room_kib output
+	local room_kib endpoints endpoint output
 	room_kib=$(($(df -k --output=avail "$dir" | tail -n 1) - reserve_mib * 1024))
 	((room_kib > 0)) || fail "no space in $dir beyond the reserve of $reserve_mib MiB"
-	# "snapshot save" alone would wait for a dead server forever.
-	output=$(ETCDCTL_COMMAND_TIMEOUT=${ETCDCTL_COMMAND_TIMEOUT:-30s} etcdctl endpoint status 2>&1) ||
-		fail "could not ask the server: $output"
-	output=$(ulimit -f "$room_kib" && etcdctl snapshot save "$1" 2>&1) ||
-		fail "could not save a snapshot (with space for $room_kib KiB): ${output##*$'\n'}"
+	endpoints=$(live_endpoints) || exit
+	while read -r endpoint && [ -n "$endpoint" ]; do
+		output=$(ulimit -f "$room_kib" && ETCDCTL_ENDPOINTS=$endpoint etcdctl snapshot save "$1" 2>&1 </dev/null) && return
+		echo "clav_backup: could not save a snapshot of $endpoint (with space for $room_kib KiB): ${output##*$'\n'}" >&2
+	done <<<"$endpoints"
+	fail "no server has given a snapshot"
 }
 
 # Verify the snapshot $1, and print its revision.
