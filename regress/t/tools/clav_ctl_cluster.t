@@ -79,8 +79,23 @@ def change_ca():
               'a later renewal uses the new CA')
 
 
+def first_start():
+    """The third member comes after the election, fetches a snapshot, and closes its streams to start over."""
+    members = ','.join(member(name, 'localhost') for name in 'abc')
+    follow('clav_ctl init -D %s3 --cluster %s' % (DIR, members))
+    # an orderly stop closes the streams in the same way, also if the member has needed no snapshot
+    run('clav_ctl stop -D %s3/c' % DIR)
+    TAP.ok(wait_until(lambda: 'lost the stream to' in read('%s3/a.log' % DIR)), 'the log has the end of a stream')
+    warnings = [line for name in 'ab' for line in read('%s3/%s.log' % (DIR, name)).split('\n') if 'WARNING' in line]
+    TAP.equal([line for line in warnings if 'lost the stream' in line], [],
+              'a healthy first start warns of no broken connection')
+    for name in 'ab':
+        run('clav_ctl stop -m immediate -D %s3/%s' % (DIR, name))
+
+
 def main():
     lists()
+    first_start()
     retired_ca()
     init = 'clav_ctl init -D %s --cluster %s,%s' % (DIR, member('m1', 'localhost'), member('m2', '127.0.0.2'))
     health = follow(init)

@@ -57,6 +57,7 @@ struct Conn
 	size_t startup_len;
 	bool is_established;  /* handshake done */
 	bool is_broken;		  /* no close_notify may follow */
+	bool is_reset;		  /* broken, because the peer has closed its socket */
 	bool has_pending;	  /* the last read left decryptable bytes */
 	bool has_certificate; /* the client has shown a valid one */
 	uint8_t *common_name;
@@ -81,6 +82,7 @@ static ConnResult write_plain(Conn *conn, const void *data, size_t size,
 							  size_t *sent);
 static ConnResult refuse_certificate(Conn *conn);
 static ConnResult tls_result(Conn *conn, int rc);
+static ConnResult socket_failed(Conn *conn, const char *what, int error);
 static ConnResult failed(Conn *conn, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 static void name_peer(Conn *conn);
@@ -270,6 +272,12 @@ const char *
 conn_error(const Conn *conn)
 {
 	return conn->error;
+}
+
+bool
+conn_is_reset(const Conn *conn)
+{
+	return conn->is_reset;
 }
 
 bool
@@ -486,7 +494,7 @@ receive(Conn *conn, void *data, size_t size, int flags, size_t *got)
 		return CONN_WANT_READ;
 	if (errno == ECONNRESET && !conn->is_established)
 		return CONN_CLOSED;
-	return failed(conn, "could not receive: %s", strerror(errno));
+	return socket_failed(conn, "could not receive", errno);
 }
 
 static ConnResult
@@ -505,7 +513,7 @@ write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
 	}
 	if (errno == EAGAIN || errno == EWOULDBLOCK)
 		return CONN_WANT_WRITE;
-	return failed(conn, "could not send: %s", strerror(errno));
+	return socket_failed(conn, "could not send", errno);
 }
 
 static ConnResult
@@ -543,9 +551,7 @@ tls_result(Conn *conn, int rc)
 				conn->is_broken = true;
 				return CONN_CLOSED;
 			}
-			return failed(conn, "TLS connection broke: %s",
-						  saved_errno != 0 ? strerror(saved_errno) :
-											 "the peer has gone");
+			return socket_failed(conn, "TLS connection broke", saved_errno);
 		default:
 			break;
 	}
@@ -566,6 +572,15 @@ tls_result(Conn *conn, int rc)
 				  conn->is_established ? "TLS error: %s" :
 										 "TLS handshake failed: %s",
 				  text);
+}
+
+/* error is an errno, or 0 for an end without one. */
+static ConnResult
+socket_failed(Conn *conn, const char *what, int error)
+{
+	conn->is_reset = error == 0 || error == ECONNRESET || error == EPIPE;
+	return failed(conn, "%s: %s", what,
+				  error != 0 ? strerror(error) : "the peer has gone");
 }
 
 /* Set the error text.  The connection cannot be used any more. */

@@ -60,6 +60,8 @@ extern ConnResult conn_write(Conn *conn, const void *data, size_t size,
 extern bool conn_has_pending(const Conn *conn);
 
 extern const char *conn_error(const Conn *conn);
+/* after CONN_FAILED: is the only cause that the peer has closed its socket? */
+extern bool conn_is_reset(const Conn *conn);
 extern bool conn_is_tls(const Conn *conn);
 /* "h2", "http/1.1" or "" */
 extern const char *conn_alpn(const Conn *conn);

@@ -39,6 +39,9 @@ static struct
 
 static void write_out(PeerStream *stream);
 static void read_in(PeerStream *stream);
+static void close_ended(PeerStream *stream, ConnResult result);
+static void log_loss(const PeerStream *stream, LogLevel level,
+					 const char *reason);
 static bool deliver(PeerStream *stream);
 static void come_back(PeerStream *stream);
 static void watch(PeerStream *stream);
@@ -80,10 +83,9 @@ peerstream_close(PeerStream *stream, const char *reason)
 	if (stream->channel == NULL)
 		return;
 	if (reason != NULL)
-		elog_write(stream->is_outgoing ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
-				   NULL, NULL, "lost the stream %s member %" PRIx64 ": %s",
-				   stream->is_outgoing ? "to" : "from", stream->member_id,
-				   reason);
+		log_loss(stream,
+				 stream->is_outgoing ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
+				 reason);
 	if (stream->is_outgoing)
 		add_to(&stream->traffic->disconnects, 1);
 	channel_destroy(stream->channel);
@@ -179,7 +181,7 @@ write_out(PeerStream *stream)
 
 	stream->is_blocked = result != CONN_OK;
 	if (result == CONN_CLOSED || result == CONN_FAILED)
-		peerstream_close(stream, stream->channel->error);
+		close_ended(stream, result);
 	else
 		watch(stream);
 }
@@ -198,7 +200,7 @@ read_in(PeerStream *stream)
 		ConnResult result = channel_fill(stream->channel, &got);
 
 		if (result == CONN_CLOSED || result == CONN_FAILED)
-			peerstream_close(stream, stream->channel->error);
+			close_ended(stream, result);
 		if (result != CONN_OK)
 			return;
 		stream->silent_ticks = 0;
@@ -206,6 +208,30 @@ read_in(PeerStream *stream)
 			return;
 	}
 	come_back(stream);
+}
+
+/*
+ * Close a stream after CONN_CLOSED or CONN_FAILED.  A close by the other member
+ * is no warning, because a member does that to start over with a snapshot.  If
+ * the member is gone, the next dial warns.
+ */
+static void
+close_ended(PeerStream *stream, ConnResult result)
+{
+	const char *reason = stream->channel->error;
+	bool is_by_peer =
+		result == CONN_CLOSED || conn_is_reset(stream->channel->conn);
+
+	if (is_by_peer)
+		log_loss(stream, LOG_LEVEL_INFO, reason);
+	peerstream_close(stream, is_by_peer ? NULL : reason);
+}
+
+static void
+log_loss(const PeerStream *stream, LogLevel level, const char *reason)
+{
+	elog_write(level, NULL, NULL, "lost the stream %s member %" PRIx64 ": %s",
+			   stream->is_outgoing ? "to" : "from", stream->member_id, reason);
 }
 
 /* Hand on the complete frames.  False if the stream is now paused or closed. */
