@@ -1114,6 +1114,7 @@ take_files(char *error, size_t error_size)
 		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
 	return clientaddr_check_setting(error, error_size) &&
+		   tokencheck_setting(error, error_size) &&
 		   hbareload_check(error, error_size) &&
 		   tlsreload_reload(error, error_size) &&
 		   hbareload_take(error, error_size);

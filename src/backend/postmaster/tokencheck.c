@@ -3,7 +3,7 @@
  *    Can tokens be made and checked with the setting auth_token?
  *
  * The authenticator opens the keys of JWTs.  A mistake in them shall prevent
- * the start of the server, so they are opened here once, in a child: the
+ * a start and fail a reload, so they are opened here too, in a child: the
  * postmaster never has a key in its memory.
  */
 #include "server.h"
