@@ -337,7 +337,10 @@ deallocate(Portal *portal, ConsoleError *error)
 	bool is_all = s->kind == STATEMENT_DISCARD || s->name[0] == '\0';
 
 	if (s->kind == STATEMENT_DISCARD)
+	{
 		(void) cursor_close(session, NULL);
+		(void) settings_set(session->settings, "", NULL);
+	}
 	return session->ops.deallocate(session->ops.arg, is_all ? NULL : s->name) ||
 		   console_fail(error, "26000",
 						"prepared statement \"%s\" does not exist", s->name);
