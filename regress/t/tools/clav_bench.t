@@ -141,7 +141,7 @@ if os.environ.get('CLAVIGER_LONG'):
                             env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
     with open(program) as file:
         sections = file.read().count('\ndef section_')
-    TAP.ok(result.returncode == 0 and result.stdout.count('###') == sections, 'src/tools/benchmark --small',
+    TAP.ok(result.returncode == 0 and result.stdout.count('###') == sections + 1, 'src/tools/benchmark --small',
            result.stdout[-2000:] + result.stderr)
 
 own.stop()
