@@ -468,7 +468,7 @@ def _(c):
     c.run('move-leader', own_member(c))
 
 
-CLUSTER = 'tried on a cluster by `regress/t/cluster/membership.t`'
+CLUSTER = 'tried on a cluster'
 row('member add', '!member add m2', remark='a new voter gets its vote when it has caught up')
 row('member add --peer-urls', '!member add m2 --peer-urls=bad', remark=CLUSTER)
 row('member add --learner', '!member add m2 --learner --peer-urls=bad', remark=CLUSTER)

@@ -30,8 +30,7 @@ def manual():
     version = subprocess.run([etcdctl.PROGRAM, 'version'], capture_output=True, text=True).stdout.split('\n')[0]
     lines = ['# etcdctl with Claviger', '',
              "This table has every command and option of Debian's etcdctl (%s)." % version,
-             '`regress/clients/etcdctl.t` runs each with etcd-server and with Claviger and compares exit status, output and',
-             'errors. `regress/clients/etcdctl.t --write` makes this page.', '',
+             'Each is run with etcd-server and with Claviger, and exit status, output and errors are compared.', '',
              '| command, option | works | remark |', '|---|---|---|']
     for r in etcdctl.ROWS:
         remark = '; '.join(filter(None, [r.remark, r.todo and 'not yet: ' + r.todo]))

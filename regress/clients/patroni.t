@@ -227,7 +227,8 @@ def main():
     certificate = ['--cert', setups.certificate('root.crt'), '--key', setups.certificate('root.key')]
     root = etcdctl.Ctl(setup.server, ['--cacert', setup.ca, '--user', 'root:' + setups.ROOT_PASSWORD]
                        + (certificate if by_name else []))
-    root.run('role', 'grant-permission', '--prefix', 'app', 'readwrite', '/service/')
+    # the permission of doc/recipes.md
+    root.run('role', 'grant-permission', '--prefix', 'app', 'readwrite', '/service/demo/')
     for name in ('ca.crt', 'app.crt', 'app.key', 'nobody.crt', 'nobody.key'):
         copy_certificate(name)
     one = Member('one', setup, 'app', with_password=not by_name)

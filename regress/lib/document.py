@@ -1,18 +1,48 @@
-"""Runs the commands of a document as they stand there."""
+"""Runs the commands of a document as they stand there.
+
+A document has commands in indented blocks, or transcripts in blocks of the kind "console".  In a transcript a command
+begins with "$ ", and includes its here-document.  The other lines are its output, in which "..." stands for any text.
+"""
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import textwrap
 
 import claviger
 
 
+def read(name):
+    with open(os.path.join(claviger.TOP, 'doc', name)) as file:
+        return file.read()
+
+
 def blocks(name, heading):
     """The indented blocks of doc/NAME between this heading and the next one."""
-    text = open(os.path.join(claviger.TOP, 'doc', name)).read()
-    section = re.search(r'^#* ?%s\n(.*?)(?=^#|\Z)' % re.escape(heading), text, re.M | re.S)[1]
+    section = re.search(r'^#* ?%s\n(.*?)(?=^#|\Z)' % re.escape(heading), read(name), re.M | re.S)[1]
     return [textwrap.dedent(block) for block in re.findall(r'(?:^    .*\n)+', section, re.M)]
+
+
+def examples(text):
+    """[command, its output] for each command in the transcripts of a text."""
+    found = []
+    for block in re.findall(r'^```console\n(.*?)^```', text, re.M | re.S):
+        for command, output in re.findall(r'^\$ ([^\n]*<<END\n.*?^END|[^\n]*)\n(.*?)(?=^\$ |\Z)', block, re.M | re.S):
+            found.append([command, output])
+    return found
+
+
+def use_own_network(tap):
+    """Run this program again in a network namespace, where the default ports are free.  Skips it if there is none."""
+    unshare = ['unshare', '--net'] + (['--map-root-user'] if os.geteuid() != 0 else [])
+    if sys.argv[-1] == 'inside':
+        subprocess.run('ip link set lo up'.split(), check=True)
+    elif subprocess.run(unshare + ['true'], stderr=subprocess.DEVNULL).returncode == 0:
+        sys.exit(subprocess.run(unshare + [sys.argv[0], 'inside']).returncode)
+    else:
+        tap.skip('network namespaces are not available')
+        tap.done()
 
 
 class Shell:
@@ -22,7 +52,7 @@ class Shell:
         self.dir = tempfile.mkdtemp(prefix='shell-', dir=claviger._tmp)
         self.preamble = ''
         self.env = dict(claviger.etcdctl_environment(), **claviger.SANITIZER_ENV, CLAVIGER_LISTEN_CONSOLE='',
-                        PATH=os.path.abspath(claviger.BINDIR) + ':' + os.environ['PATH'], **env)
+                        PATH=os.path.abspath(claviger.BINDIR) + ':' + os.environ['PATH']) | env
 
     def path(self, name):
         return os.path.join(self.dir, name)
@@ -37,6 +67,18 @@ class Shell:
         if done.returncode != 0:
             raise RuntimeError('status %d of\n%s\n%s' % (done.returncode, commands, done.stdout))
         return done.stdout
+
+    def check_examples(self, tap, commands):
+        """Run the results of examples() in one shell, and compare the output of each.  A command may fail only if
+        its output shows an error.  etcdctl's log lines are left out, as in the manual."""
+        script = 'set +e +o pipefail\n' + ''.join('%s\nprintf "\\n@@%%d\\n" $?\n' % command for command, _ in commands)
+        parts = re.split(r'\n@@(\d+)\n', self.attempt(script).stdout)
+        tap.equal(len(parts) // 2, len(commands), 'all %d examples were run' % len(commands))
+        for (command, want), got, status in zip(commands, parts[::2], parts[1::2]):
+            got = re.sub(r'(?m)^\{"level":.*\n| +$', '', got).rstrip('\n')
+            pattern = '.*'.join(map(re.escape, want.rstrip('\n').split('...')))
+            tap.ok(re.fullmatch(pattern, got, re.S) and (status == '0' or 'error' in want.lower()),
+                   '$ ' + command.split('\n')[0].replace('#', ' '), 'status %s:\n%s\nwant:\n%s' % (status, got, want))
 
 
 def start_with_certificates(shell):

@@ -4,72 +4,21 @@
 Needs root, apt's mirror and cgroup2.  The system runs its own systemd (see boot), because
 the scripts of the packages do most of their work only there.
 """
-import contextlib
 import glob
 import os
 import pathlib
-import re
 import signal
-import subprocess
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
-from claviger import TOP, Tap, wait_until
+from claviger import TOP
+from systems import booted, host, tap
 
-tap = Tap()
 work = pathlib.Path(tempfile.mkdtemp())
 PACKAGES = 'claviger claviger-tools claviger-contrib claviger-dev'
 READ_KEY = 'etcdctl --user root:secret get k'
 BLUE = 'etcdctl --endpoints unix:///run/claviger-blue/socket'
-
-
-class System:
-    """Runs scripts in the namespaces of a process, or on this machine."""
-
-    def __init__(self, pid=None):
-        self.enter = ['nsenter', '-a', '-r', '-w', '-t', str(pid), 'env', '-i', 'PATH=/usr/sbin:/usr/bin',
-                      'DEBIAN_FRONTEND=noninteractive'] if pid else []
-
-    def run(self, script):
-        return subprocess.run(self.enter + ['bash', '-ec', script], text=True, stdin=subprocess.DEVNULL,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-
-    def must(self, script):
-        done = self.run(script)
-        if done.returncode != 0:
-            raise RuntimeError(script + '\n' + done.stdout + self.journal())
-        return done.stdout
-
-    def check(self, name, script, pattern=''):
-        done = self.run(script)
-        is_good = done.returncode == 0 and re.search(pattern, done.stdout, re.S)
-        tap.ok(is_good, name, '' if is_good else done.stdout[-3000:] + self.journal())
-
-    def soon(self, name, script):
-        wait_until(lambda: self.run(script).returncode == 0, 60, 0.3)
-        self.check(name, script)
-
-    def journal(self):
-        return self.run('journalctl -n 15').stdout if self.enter else ''
-
-
-host = System()
-
-
-@contextlib.contextmanager
-def booted(root, name, command):
-    """The running system in root, once its first process has this name."""
-    cgroup = tempfile.mkdtemp(prefix='claviger-test-', dir=host.must('findmnt -fno TARGET -t cgroup2').strip())
-    process = subprocess.Popen(f'echo $$ >{cgroup}/cgroup.procs && exec regress/package/boot {root} {command} >&2',
-                               shell=True, stdin=subprocess.DEVNULL)
-    try:
-        pid = int(wait_until(lambda: host.run(f'pgrep -P {process.pid} {name}').stdout, step=0.2))
-        yield System(pid), pid, process
-    finally:
-        process.kill()
-        process.wait()
-        wait_until(lambda: host.run(f'find {cgroup} -type d -delete').returncode == 0, step=0.2)
 
 
 def install(root):

@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import document
 
 TAP = claviger.Tap()
 CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
@@ -45,6 +46,7 @@ TAP.equal(sql('-k', '-f', script)[0], 1, '--keep-going: status 1, too')
 TAP.equal(sql('-At', '-c', "SELECT key FROM keys WHERE key >= '/d'"), (0, '/d\n/e\n', ''), 'but the rest of the script has run')
 
 # ---- how answers look ----
+TAP.equal(sql('-q', '-A', '-c', "PUT '/e' '5'", '-c', 'SELECT 1 AS n'), (0, 'n\n1\n(1 row)\n', ''), '-q leaves out PUT, and not the rows')
 query = "SELECT key, version, lease = 0 AS free FROM keys WHERE key < '/c'"
 TAP.equal(sql('-c', query)[1], ' key | version | free\n-----+---------+------\n /a  |       1 | t\n /b  |       1 | t\n(2 rows)\n\n', 'a table')
 TAP.equal(json.loads(sql('--json', '-c', query)[1]),
@@ -85,34 +87,11 @@ TAP.equal(run('postgresql://root:secret@/?host=' + server.data, '-At', '-c', 'SE
 TAP.equal(sql('-w', '-U', 'root', '-c', 'SELECT 1', env={'CLAVIGER_PASSWORD': 'wrong'})[0], 2, 'a wrong password: status 2')
 
 # ---- the examples of the page ----
-
-
-def examples(path):
-    """(command, what it should print)"""
-    found = []
-    for block in re.findall(r'```console\n(.*?)```', open(path).read(), re.S):
-        for line in block.splitlines():
-            if line.startswith('$ '):
-                found.append([line[2:], ''])
-            else:
-                found[-1][1] += line + '\n'
-    return found
-
-
 sql('-U', 'root', '-c', 'DELETE ALL KEYS', '-c', "PUT '/app/color' 'blue'", '-c', "PUT '/app/size' '4'", '-c', "PUT '/app/size' '5'",
     env={'CLAVIGER_PASSWORD': 'secret'})
-commands = examples(os.path.join(claviger.TOP, 'doc', 'clavsql.md'))
+commands = document.examples(document.read('clavsql.md').replace('/var/lib/claviger', server.data))
 TAP.ok(len(commands) > 10, '%d examples' % len(commands))
-environment = dict(os.environ, HOME=server.dir, CLAVIGER_USER='root', CLAVIGER_PASSWORD='secret',
-                   PATH='%s:%s' % (claviger.BINDIR, os.environ['PATH']))
-for command, want in commands:
-    if command.startswith('export CLAVIGER_DATA_DIR='):
-        environment['CLAVIGER_DATA_DIR'] = server.data
-        continue
-    got = subprocess.run(['bash', '-c', command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment,
-                         timeout=60 * claviger.SLOW).stdout.replace(server.data, '/var/lib/claviger')
-    pattern = '.*'.join(re.escape(part) for part in want.rstrip('\n').split('...'))
-    TAP.ok(re.fullmatch(pattern, got.rstrip('\n'), re.S), '$ ' + command.replace('#', ' '), 'got:\n%s\nwant:\n%s' % (got, want))
+document.Shell(HOME=server.dir, CLAVIGER_USER='root', CLAVIGER_PASSWORD='secret').check_examples(TAP, commands)
 
 # ---- what \h teaches is what the server understands ----
 as_root = {'CLAVIGER_USER': 'root', 'CLAVIGER_PASSWORD': 'secret'}
@@ -122,6 +101,8 @@ examples_of_help = re.findall(r'Example:\n    (.*)', pages)
 errors = sql('-k', *[word for example in examples_of_help for word in ('-c', example)], env=as_root)[2]
 TAP.ok(len(examples_of_help) > 20 and not re.search('syntax error|not supported', errors),
        'examples of %d statements' % len(names), errors)
+headings = ' '.join(re.findall(r'(?m)^### .*', document.read('statements.md')))
+TAP.equal([name for name in names if '### ' + name not in headings], [], 'each of them has an entry in doc/statements.md')
 TAP.equal(server.stop(), 0, 'stops in order')
 
 # ---- over TCP with TLS ----

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands of doc/certificates.md and doc/lost-password.md, and the permissions of doc/kubernetes.md."""
+"""The commands of doc/certificates.md, doc/lost-password.md and doc/recipes.md."""
 import os
 import sys
 
@@ -10,8 +10,10 @@ from document import blocks
 
 TAP = claviger.Tap()
 URL = 'https://localhost:%d' % claviger.free_port()
+CONSOLE_PORT = claviger.free_port()
 # with auto_tls, clav_ctl init accepts this URL before it has made the certificates
-SHELL = document.Shell(CLAVIGER_AUTO_TLS='true', CLAVIGER_LISTEN_CLIENT_URLS=URL, ETCDCTL_ENDPOINTS=URL)
+SHELL = document.Shell(CLAVIGER_AUTO_TLS='true', CLAVIGER_LISTEN_CLIENT_URLS=URL, ETCDCTL_ENDPOINTS=URL,
+                       CLAVIGER_LISTEN_CONSOLE='postgresqls://localhost:%d,unix://data/.s.PGSQL.2378' % CONSOLE_PORT)
 
 
 def works(commands):
@@ -31,11 +33,30 @@ def test_lost_password():
     TAP.ok(logs_in('third') and not logs_in('second'), 'so does clav_ctl rescue')
 
 
-def test_apiserver_permissions():
-    SHELL.run(blocks('kubernetes.md', 'The store of kube-apiserver')[0])
-    requests = 'put /registry/a b', 'put compact_rev_key 2', 'compact 2', 'put /other c', 'user list'
-    TAP.equal([works('ETCDCTL_CERT=ca/apiserver.crt ETCDCTL_KEY=ca/apiserver.key etcdctl ' + r) for r in requests],
-              [True, True, True, False, False], 'apiserver has its keys and compaction, and no more')
+def test_recipe(heading, user, permitted, refused):
+    SHELL.run('issue ca %s clientAuth' % user)
+    as_user = 'ETCDCTL_CERT=ca/%s.crt ETCDCTL_KEY=ca/%s.key etcdctl ' % (user, user)
+    TAP.equal([request for request in permitted if not works(as_user + request)], [], '%s: %s has what it needs' % (heading, user))
+    TAP.equal([request for request in refused + ['put /other c', 'user list']
+               if 'permission denied' not in SHELL.attempt(as_user + request).stdout], [], 'and no more')
+
+
+def test_recipes():
+    teams, sharing, settings = blocks('recipes.md', 'Several teams')
+    SHELL.run('export CLAVIGER_DATA_DIR=data CLAVIGER_USER=root CLAVIGER_PASSWORD=third; echo g >grafana.password\n' + teams + sharing + ''.join(
+        blocks('recipes.md', heading)[0] for heading in ('Kubernetes', 'Patroni', 'A backup job', 'A dashboard')))
+    SHELL.run('cat >teams.conf; claviger --check --data-dir data --config-file teams.conf', stdin=settings)
+    test_recipe('Kubernetes', 'apiserver', ['put /registry/a b', 'put compact_rev_key 2', 'compact 2'], ['snapshot save s'])
+    test_recipe('Patroni', 'patroni-orders', ['put /service/orders/leader a', 'lease grant 10', 'member list'],
+                ['put /service/orders2/leader a'])
+    test_recipe('teams', 'payments_service', ['put /teams/payments/rates/a b', 'get /shared/a'],
+                ['put /shared/a b', 'get /teams/search/a'])
+    test_recipe('teams', 'search_service', ['get /teams/payments/rates/a'], ['put /teams/payments/rates/a c', 'get /teams/payments/b'])
+    test_recipe('backups', 'backup', ['snapshot save s'], ['get /shared/a'])
+    SHELL.run('issue ca grafana clientAuth')
+    TAP.equal(SHELL.run("""clavsql -h localhost -p %d -U grafana --cacert ca/ca.crt --cert ca/grafana.crt --key ca/grafana.key \\
+        -At -c 'SELECT count(*) > 0 FROM metrics' -c 'SELECT count(*) FROM keys'""" % CONSOLE_PORT), 't\n0\n',
+              'the dashboard sees metrics, and no keys')
 
 
 def test_certificates():
@@ -58,7 +79,7 @@ def test_certificates():
 
 document.start_with_certificates(SHELL)
 test_lost_password()
-test_apiserver_permissions()
+test_recipes()
 test_certificates()
 SHELL.run('clav_ctl stop -D data')
 TAP.done()

@@ -24,7 +24,7 @@ def find(*tops):
 
 
 FILES = ['README'] + find('contrib', 'doc', 'regress', 'src')
-TEXTS = {path: read(path) for path in FILES if re.search(r'\.([chy]|md)$|(^|/)(README|operations)$', path)}
+TEXTS = {path: read(path) for path in FILES if re.search(r'\.([chy]|md)$|(^|/)README$', path)}
 DOCUMENTS = {path: text for path, text in TEXTS.items() if re.search(r'README$|^doc/', path)}
 # a/b/c.h can be cited as a/b/c.h, b/c.h or c.h
 SHORT_FORMS = {path.split('/', n)[-1] for path in FILES for n in range(path.count('/') + 1)}
@@ -134,6 +134,16 @@ def unnamed_sources():
             yield '%s: %s' % (readme, os.path.relpath(path, directory))
 
 
+def diary_entries():
+    """Transcripts may have times and hashes, and the chapter on modules shows how to test one."""
+    for path in glob.glob('doc/*.md'):
+        text = re.sub(r'(?ms)^```.*?^```|^    [^\n]*', '', TEXTS[path])
+        patterns = [r'\b20\d\d-\d\d-\d\d\b', r'\bcommit [0-9a-f]{7}']
+        if path != 'doc/extending.md':
+            patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']
+        yield from ('%s: %s' % (path, found) for found in re.findall('|'.join(patterns), text))
+
+
 packages = claviger.run('bash', '-c', '. src/tools/packages.sh && echo $PACKAGES_BUILD')[1].split()
 TAP.ok(len(packages) > 5, 'packages.sh names packages', packages)
 expect_none((name for name in packages if not re.search(r'(?<![\w-])%s(?![\w-])' % re.escape(name), TEXTS['README'])),
@@ -148,4 +158,7 @@ expect_none(missing_listed_files(), 'each file that a README lists under "Files"
 expect_none(unnamed_sources(), "each .c file of src/backend is named in its directory's README")
 expect_none((name for name in glob.glob('*.md', root_dir='doc') if name != 'index.md' and '(%s)' % name not in TEXTS['doc/index.md']),
             'doc/index.md lists each chapter')
+expect_none(diary_entries(), 'the chapters name no dates, commits or tests')
+expect_none((name for name in re.findall(r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"', TEXTS['src/include/request/rpclist.h'])
+             if '`%s`' % name not in TEXTS['doc/authorization.md']), 'doc/authorization.md says what each RPC needs')
 TAP.done()

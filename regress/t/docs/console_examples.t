@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The examples of doc/console.md print what the page says, and its list of tables is complete.
+"""The examples of doc/console.md and doc/statements.md print what the pages say, and the list of tables is complete.
 
-CONSOLE_ACCEPT=1 writes both into the page: read the difference.
+CONSOLE_ACCEPT=1 writes both into the pages: read the difference.
 """
 import difflib
 import os
@@ -12,14 +12,14 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
 import console
+import document
 import faults
 from claviger import wait_until
 from watching import Stream
 
 TAP = claviger.Tap()
-PAGE = os.path.join(claviger.TOP, 'doc', 'console.md')
 BLOCK = re.compile(r'(?<=```console\n)(.*?)(?=```)', re.S)
-TABLES = re.compile(r'(?<=<!-- tables: made by docs/console_examples.t -->\n)(.*?)(?=<!-- end -->)', re.S)
+TABLES = re.compile(r'(?<=<!-- generated list of tables -->\n)(.*?)(?=<!-- end -->)', re.S)
 PROMPT = re.compile(r'^claviger=\*?# ', re.M)
 DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
     WHERE c.relkind = 'v' AND c.relnamespace = 'public'::regnamespace ORDER BY 1"""
@@ -57,29 +57,30 @@ def transcripts(server, statements):
     return console.steady(server.psql(script, host=server.dir)).split('@@\n')[:-1]
 
 
-server = console.Server().start()
-clients = prepare(server)
-with open(PAGE) as file:
-    page = file.read()
-prompts = [line for block in BLOCK.findall(page) for line in block.split('\n') if PROMPT.match(line)]
-printed = transcripts(server, [PROMPT.sub('', line) for line in prompts])
-TAP.equal(len(printed), len(prompts), '%d examples' % len(prompts))
-answers = dict(zip(prompts, printed))
-TAP.equal(len(answers), len(prompts), 'each example is there once')
+def check_page(name):
+    server = console.Server().start()
+    clients = prepare(server)
+    page = document.read(name)
+    prompts = [line for block in BLOCK.findall(page) for line in block.split('\n') if PROMPT.match(line)]
+    printed = transcripts(server, [PROMPT.sub('', line) for line in prompts])
+    TAP.equal(len(printed), len(prompts), '%s: %d examples' % (name, len(prompts)))
+
+    def with_answers(block):
+        return ''.join((line + '\n' + printed.pop(0)).rstrip('\n') + '\n' for line in block[1].split('\n') if PROMPT.match(line))
+
+    fresh = BLOCK.sub(with_answers, page)
+    tables = console.Client(server, path=server.socket_path).ask(DESCRIPTIONS)
+    fresh = TABLES.sub(lambda _: '\n| table | |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
+    if 'CONSOLE_ACCEPT' in os.environ:
+        with open(os.path.join(claviger.TOP, 'doc', name), 'w') as file:
+            file.write(fresh)
+    else:
+        TAP.ok(fresh == page, 'doc/%s says what psql prints' % name,
+               '\n'.join(difflib.unified_diff(page.split('\n'), fresh.split('\n'), name, 'psql', lineterm='')))
+    del clients
+    TAP.equal(server.stop(), 0, 'stops in order')
 
 
-def with_answers(block):
-    return ''.join(line + '\n' + answers[line].rstrip('\n') + '\n' for line in block[1].split('\n') if PROMPT.match(line))
-
-
-fresh = BLOCK.sub(with_answers, page)
-tables = console.Client(server, path=server.socket_path).ask(DESCRIPTIONS)
-fresh = TABLES.sub(lambda _: '\n| table | |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
-if 'CONSOLE_ACCEPT' in os.environ:
-    with open(PAGE, 'w') as file:
-        file.write(fresh)
-else:
-    TAP.ok(fresh == page, 'doc/console.md says what psql prints',
-           '\n'.join(difflib.unified_diff(page.split('\n'), fresh.split('\n'), 'doc/console.md', 'psql', lineterm='')))
-TAP.equal(server.stop(), 0, 'stops in order')
+check_page('console.md')
+check_page('statements.md')
 TAP.done()

@@ -22,7 +22,7 @@
 /* this layer and below */
 #include "memlimit.h"
 
-/* memory for index and headers, beside keys and values (doc/benchmark.md) */
+/* for index and headers, beside keys and values (doc/results/speed.md) */
 #define OVERHEAD_PERCENT 30
 #define LINE_BYTES 4096
 

@@ -1,0 +1,40 @@
+#!/usr/bin/python3
+"""The transcripts of README, the tutorial and the chapters on access print what they say, word for word."""
+import os
+import re
+import sys
+import textwrap
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import document
+
+TAP = claviger.Tap()
+document.use_own_network(TAP)
+README_SETUP = '''export CLAVIGER_DATA_DIR=data CLAVIGER_USER=root CLAVIGER_PASSWORD=root
+'''
+
+
+def new_shell():
+    """etcdctl's own time limits are too short for a busy machine."""
+    limit = '%ds' % (15 * claviger.SLOW)
+    return document.Shell(CLAVIGER_LISTEN_CONSOLE='auto', ETCDCTL_DIAL_TIMEOUT=limit, ETCDCTL_COMMAND_TIMEOUT=limit)
+
+
+def check_readme():
+    session = textwrap.dedent(re.search(r'(?m)^    \$ .*\n(?:    .*\n)+', document.read('../README'))[0])
+    shell = new_shell()
+    shell.preamble = README_SETUP
+    shell.run('''clav_ctl start -l log
+        clavsql -c "CREATE ROLE reader; GRANT READ ON PREFIX '/app/' TO reader; CREATE USER alice PASSWORD 'secret' IN ROLE reader" \\
+            -c "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"''')
+    shell.check_examples(TAP, document.examples('```console\n%s```' % session))
+    shell.run('clav_ctl stop')
+
+
+check_readme()
+for name in 'tutorial.md', 'authentication.md', 'authorization.md':
+    commands = document.examples(document.read(name))
+    TAP.ok(len(commands) > 15, name + ' has examples')
+    new_shell().check_examples(TAP, commands)
+TAP.done()
