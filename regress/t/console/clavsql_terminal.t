@@ -104,10 +104,10 @@ other.wait_for(PROMPT)
 TAP.equal(os.listdir(temporary), [], 'no copy of a statement is left')
 with open(temporary + '/script.sql', 'w') as file:
     file.write('SELECT 111 + 7; SELECT nothing; SELECT 999 + 2;')
-see(other, '\\e %s/script.sql\n' % temporary, ' 229', '\\e with a file')
+see(other, 'wrong; \\e %s/script.sql\n' % temporary, ' 229', '\\e with a file, also after an error')
 other.type('\\q\n')
 other.end()
-TAP.ok('ERROR' in other.raw and '1001' not in other.raw, 'which an error ends', other.raw[-500:])
+TAP.ok('"nothing"' in other.raw and '1001' not in other.raw, 'which an error ends', other.raw[-500:])
 
 # ---- a lost connection ----
 server.stop()

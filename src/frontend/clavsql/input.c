@@ -184,9 +184,11 @@ input_add(Input *input, Bytes line)
 	while (goes_on(input))
 	{
 		SplitEnd end = split_next(&input->splitter, buf_bytes(&input->text));
+		bool had_failed = input->session->has_failed;
 
 		if (end == SPLIT_UNFINISHED)
 			break;
+		input->session->has_failed = false;
 		if (end == SPLIT_SEMICOLON)
 			run_statement(input, input->splitter.pos);
 		else
@@ -194,6 +196,7 @@ input_add(Input *input, Bytes line)
 		/* an error ends an edited text, as it ends a script */
 		if (has_edited && input->session->has_failed)
 			drop(input, input->text.len);
+		input->session->has_failed |= had_failed;
 	}
 	/* comments and blank lines do not wait for a statement */
 	if (!input->splitter.has_words && input->splitter.inside == INSIDE_NOTHING)

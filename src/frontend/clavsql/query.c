@@ -45,7 +45,10 @@ query_run(Session *session, const char *statement)
 	bool is_done = true;
 
 	if (!session_connect(session))
+	{
+		session->has_failed = true;
 		return false;
+	}
 	if (!PQsendQuery(session->conn, statement))
 	{
 		show_error(session, PQerrorMessage(session->conn));
