@@ -138,6 +138,8 @@ def test_restart():
     good = record.read_bytes()
     record.write_bytes(good + b'--force-new-cluster\0')
     expect(restart, 1, '(?s)would remove all other members.*not restarted')
+    record.write_bytes(good + b'--config-file=etcd.yaml\0')
+    expect(restart, 1, '(?s)would use .*other, .*not restarted')
     other = pathlib.Path(DIR, 'other.opts')
     other.write_bytes(good)
     forgeries = [lambda: record.write_bytes(b'1' + good), lambda: record.write_bytes(before.encode() + b'\0/\0'),
@@ -155,10 +157,11 @@ def test_restart():
     record.write_bytes(good + b"--name=it's\0")
     record.chmod(0o600)
     os.kill(int(before), signal.SIGSTOP)
-    command = expect(restart + ['-t', '1'], 1, 'the restart has failed').split('\n')[-2]
+    command = expect(restart + ['-t', '1'], 1, 'the restart has failed', CLAVIGER_MAX_REQUEST_BYTES='9000').split('\n')[-2]
     os.kill(int(before), signal.SIGCONT)
     claviger.wait_until(lambda: ctl('status', '-D', data)[0] == 3 and not os.path.exists('/proc/%s/fd/0' % before))
-    output = claviger.run('bash', '-c', command, env={**ENVIRONMENT, 'PATH': os.path.abspath(claviger.BINDIR) + ':/usr/bin'})[1]
+    output = claviger.run('bash', '-c', command, env={**ENVIRONMENT, 'CLAVIGER_MAX_REQUEST_BYTES': '9000',
+                                                      'PATH': os.path.abspath(claviger.BINDIR) + ':/usr/bin'})[1]
     TAP.ok(url in output and 'too large' in put(3000), 'after a failure, the command that it prints starts the server', output)
     ctl('stop', '-D', data)
 

@@ -54,7 +54,8 @@ static FILE *open_own_file(const char *path);
 static bool restore_environment(const StartRecord *record, MemContext *mcx);
 static bool can_start_again(const CtlOptions *again, pid_t pid);
 static void print_start_command(const StartRecord *record,
-								const CtlOptions *again);
+								const CtlOptions *again,
+								char **callers_environment);
 static void print_word(const char *text);
 
 /* Only settings are written: other variables may have a client's password. */
@@ -103,6 +104,7 @@ ctl_restart(const CtlOptions *options)
 	static MemContext *mcx;
 	CtlOptions again = *options;
 	StartRecord record = {.n = 0};
+	char **callers_environment = environ;
 	pid_t pid;
 	int status;
 
@@ -139,7 +141,7 @@ ctl_restart(const CtlOptions *options)
 	if (status == CTL_OK)
 		status = ctl_start(&again);
 	if (status != CTL_OK)
-		print_start_command(&record, &again);
+		print_start_command(&record, &again, callers_environment);
 	return status;
 }
 
@@ -224,21 +226,24 @@ restore_environment(const StartRecord *record, MemContext *mcx)
 static bool
 can_start_again(const CtlOptions *again, pid_t pid)
 {
+	CtlOptions named = *again;
 	StartLog log;
 	pid_t found;
 
-	if (ctl_server_pid(again, &found) != CTL_OK || found != pid)
+	if (!ctl_run_server(again, "--check") ||
+		!ctl_read_settings(ctl_server_args(again, NULL)))
+		return false;
+	/* the directory may have been moved, or a settings file may name another */
+	named.data_dir = guc_data_dir;
+	if (ctl_server_pid(&named, &found) != CTL_OK || found != pid)
 	{
 		fprintf(stderr,
-				"clav_ctl: the server was started with -D %s, and that path no "
+				"clav_ctl: the new server would use %s, and that path no "
 				"longer leads to its data\n",
-				again->data_dir);
+				guc_data_dir);
 		return false;
 	}
-	if (!ctl_run_server(again, "--check"))
-		return false;
-	if (ctl_read_settings(ctl_server_args(again, NULL)) &&
-		guc_force_new_cluster)
+	if (guc_force_new_cluster)
 	{
 		fprintf(stderr,
 				"clav_ctl: the server has force_new_cluster, which would "
@@ -252,7 +257,8 @@ can_start_again(const CtlOptions *again, pid_t pid)
 
 /* A plain clav_ctl start would lack the flags, and overwrite their record. */
 static void
-print_start_command(const StartRecord *record, const CtlOptions *again)
+print_start_command(const StartRecord *record, const CtlOptions *again,
+					char **callers_environment)
 {
 	fputs(
 		"clav_ctl: the restart has failed; when the server has stopped, start "
@@ -260,6 +266,9 @@ print_start_command(const StartRecord *record, const CtlOptions *again)
 		stderr);
 	print_word(record->strings[OPTS_WORKING_DIR]);
 	fputs(" && env", stderr);
+	for (char **var = callers_environment; *var != NULL; var++)
+		if (guc_variable_is_setting(*var))
+			fprintf(stderr, " -u %.*s", (int) strcspn(*var, "="), *var);
 	for (uint32_t i = OPTS_ENVIRONMENT; i < record->separator; i++)
 		print_word(record->strings[i]);
 	fputs(" clav_ctl start -D", stderr);
