@@ -68,14 +68,14 @@ class Shell:
             raise RuntimeError('status %d of\n%s\n%s' % (done.returncode, commands, done.stdout))
         return done.stdout
 
-    def check_examples(self, tap, commands):
+    def check_examples(self, tap, commands, ignored=''):
         """Run the results of examples() in one shell, and compare the output of each.  A command may fail only if
-        its output shows an error.  etcdctl's log lines are left out, as in the manual."""
+        its output shows an error.  Text that matches the pattern `ignored` is removed from the output first."""
         script = 'set +e +o pipefail\n' + ''.join('%s\nprintf "\\n@@%%d\\n" $?\n' % command for command, _ in commands)
         parts = re.split(r'\n@@(\d+)\n', self.attempt(script).stdout)
         tap.equal(len(parts) // 2, len(commands), 'all %d examples were run' % len(commands))
         for (command, want), got, status in zip(commands, parts[::2], parts[1::2]):
-            got = re.sub(r'(?m)^\{"level":.*\n| +$', '', got).rstrip('\n')
+            got = re.sub(ignored, '', got).rstrip('\n')
             pattern = '.*'.join(map(re.escape, want.rstrip('\n').split('...')))
             tap.ok(re.fullmatch(pattern, got, re.S) and (status == '0' or 'error' in want.lower()),
                    '$ ' + command.split('\n')[0].replace('#', ' '), 'status %s:\n%s\nwant:\n%s' % (status, got, want))

@@ -11,6 +11,8 @@ import document
 
 TAP = claviger.Tap()
 document.use_own_network(TAP)
+# the manual leaves out etcdctl's log lines, and blanks at the end of a line
+IGNORED = r'(?m)^\{"level":.*\n| +$'
 README_SETUP = '''export CLAVIGER_DATA_DIR=data CLAVIGER_USER=root CLAVIGER_PASSWORD=root
 '''
 
@@ -28,7 +30,7 @@ def check_readme():
     shell.run('''clav_ctl start -l log
         clavsql -c "CREATE ROLE reader; GRANT READ ON PREFIX '/app/' TO reader; CREATE USER alice PASSWORD 'secret' IN ROLE reader" \\
             -c "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"''')
-    shell.check_examples(TAP, document.examples('```console\n%s```' % session))
+    shell.check_examples(TAP, document.examples('```console\n%s```' % session), IGNORED)
     shell.run('clav_ctl stop')
 
 
@@ -36,5 +38,5 @@ check_readme()
 for name in 'tutorial.md', 'authentication.md', 'authorization.md':
     commands = document.examples(document.read(name))
     TAP.ok(len(commands) > 15, name + ' has examples')
-    new_shell().check_examples(TAP, commands)
+    new_shell().check_examples(TAP, commands, IGNORED)
 TAP.done()
