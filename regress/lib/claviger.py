@@ -573,6 +573,11 @@ class Tap:
                   file=sys.stderr, flush=True)
         return condition
 
+    def is_empty(self, problems, name):
+        """Passes if there are no problems, and shows each one once otherwise."""
+        problems = sorted(set(problems))
+        return self.ok(not problems, name, '\n'.join(problems))
+
     def equal(self, got, want, name):
         return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))
 

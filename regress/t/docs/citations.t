@@ -33,11 +33,6 @@ UNIT_TESTS = {os.path.basename(path)[:-2]: text for path, text in TEXTS.items() 
 SHORT_FORMS |= {path.replace('contrib/common/', 'claviger/') for path in FILES}
 
 
-def expect_none(problems, name):
-    problems = sorted(set(problems))
-    TAP.ok(not problems, name, '\n'.join(problems))
-
-
 def prose(path):
     """The text of a document, or the comments of a C file."""
     if path in DOCUMENTS or path.endswith('.md'):
@@ -146,19 +141,19 @@ def diary_entries():
 
 packages = claviger.run('bash', '-c', '. src/tools/packages.sh && echo $PACKAGES_BUILD')[1].split()
 TAP.ok(len(packages) > 5, 'packages.sh names packages', packages)
-expect_none((name for name in packages if not re.search(r'(?<![\w-])%s(?![\w-])' % re.escape(name), TEXTS['README'])),
+TAP.is_empty((name for name in packages if not re.search(r'(?<![\w-])%s(?![\w-])' % re.escape(name), TEXTS['README'])),
             'README has all of them')
-expect_none(missing_links_and_paths(), 'each link and each full path in a document leads to a file')
-expect_none(missing_short_paths(), 'each file that is cited as dir/file.c or dir/file.h exists')
-expect_none(missing_server_tests(), 'each cited server test exists')
-expect_none(missing_unit_tests(), 'each cited unit test exists')
+TAP.is_empty(missing_links_and_paths(), 'each link and each full path in a document leads to a file')
+TAP.is_empty(missing_short_paths(), 'each file that is cited as dir/file.c or dir/file.h exists')
+TAP.is_empty(missing_server_tests(), 'each cited server test exists')
+TAP.is_empty(missing_unit_tests(), 'each cited unit test exists')
 TAP.ok(len(reference_citations()) > 20, 'comments cite doc/reference')
-expect_none(missing_sections(), 'each cited section of doc/reference exists')
-expect_none(missing_listed_files(), 'each file that a README lists under "Files" exists')
-expect_none(unnamed_sources(), "each .c file of src/backend is named in its directory's README")
-expect_none((name for name in glob.glob('*.md', root_dir='doc') if name != 'index.md' and '(%s)' % name not in TEXTS['doc/index.md']),
+TAP.is_empty(missing_sections(), 'each cited section of doc/reference exists')
+TAP.is_empty(missing_listed_files(), 'each file that a README lists under "Files" exists')
+TAP.is_empty(unnamed_sources(), "each .c file of src/backend is named in its directory's README")
+TAP.is_empty((name for name in glob.glob('*.md', root_dir='doc') if name != 'index.md' and '(%s)' % name not in TEXTS['doc/index.md']),
             'doc/index.md lists each chapter')
-expect_none(diary_entries(), 'the chapters name no dates, commits or tests')
-expect_none((name for name in re.findall(r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"', TEXTS['src/include/request/rpclist.h'])
+TAP.is_empty(diary_entries(), 'the chapters name no dates, commits or tests')
+TAP.is_empty((name for name in re.findall(r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"', TEXTS['src/include/request/rpclist.h'])
              if '`%s`' % name not in TEXTS['doc/authorization.md']), 'doc/authorization.md says what each RPC needs')
 TAP.done()

@@ -33,11 +33,6 @@ class Page(html.parser.HTMLParser):
                 (self.links if tag == 'a' else self.resources).append(urllib.parse.urlsplit(attributes[name]))
 
 
-def expect_none(problems, name):
-    problems = sorted(set(problems))
-    TAP.ok(not problems, name, '\n'.join(problems))
-
-
 def dead_links(pages):
     for path, page in pages.items():
         for url in page.links + page.resources:
@@ -61,12 +56,12 @@ os.chdir(BUILD + '/html')
 pages = {path: Page(path) for path in glob.glob('**/*.html', recursive=True) if path != '404.html'}
 chapters = [path[:-len('md')] + 'html' for path in glob.glob('**/*.md', root_dir=claviger.TOP + '/doc', recursive=True)]
 TAP.ok(len(chapters) > 40 and set(chapters) <= set(pages), 'each chapter is a page')
-expect_none(dead_links(pages), 'each link leads to a file, and to a heading in it')
-expect_none(('%s: %s' % (path, url.geturl()) for path, page in pages.items() for url in page.resources if url.netloc),
+TAP.is_empty(dead_links(pages), 'each link leads to a file, and to a heading in it')
+TAP.is_empty(('%s: %s' % (path, url.geturl()) for path, page in pages.items() for url in page.resources if url.netloc),
             'no page loads anything from another host')
-expect_none(unrendered_markdown(pages), 'lists and tables are rendered')
+TAP.is_empty(unrendered_markdown(pages), 'lists and tables are rendered')
 linked = {os.path.normpath(os.path.join(os.path.dirname(path), url.path)) for path, page in pages.items() for url in page.links}
-expect_none(set(pages) - linked, 'a link leads to each page')
+TAP.is_empty(set(pages) - linked, 'a link leads to each page')
 with open('search/search_index.json') as file:
-    expect_none(set(chapters) - {entry['location'] or 'index.html' for entry in json.load(file)['docs']}, 'the search knows each chapter')
+    TAP.is_empty(set(chapters) - {entry['location'] or 'index.html' for entry in json.load(file)['docs']}, 'the search knows each chapter')
 TAP.done()
