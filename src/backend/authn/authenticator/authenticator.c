@@ -15,8 +15,8 @@
  * If this process dies, the logins that it was working on fail, and clients may
  * repeat them.  Tokens are in the store and survive.  Backends go on with the
  * tokens that they know, unless modules take part in validating tokens
- * or it has missed a reload (revalidate_begin()), or a key of JWTs is gone
- * (authconfig.c).
+ * or the earlier authenticator has missed a reload (revalidate_begin()), or a
+ * key of JWTs is gone (authconfig.c).
  */
 #include "server.h"
 
