@@ -5,8 +5,8 @@ import struct
 
 import claviger
 
-VERSION = 4
-HELLO_RESULTS = ['accepted', 'other version', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
+FORMAT = 4
+HELLO_RESULTS = ['accepted', 'other format', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
                  'wrong certificate']
 
 
@@ -14,10 +14,10 @@ def connect(member, source='127.0.0.1'):
     return socket.create_connection(('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0))
 
 
-def greet(sock, versions=(VERSION, VERSION), more=b'', cluster=0, sender=0, to=0):
+def greet(sock, formats=(FORMAT, FORMAT), more=b'', cluster=0, sender=0, to=0):
     """Begin a call, or with `to` a stream; without ids as a member that joins does.  Returns the result, or None
     if the connection ends."""
-    body = b'CLVP' + struct.pack('<HHBQQQB', *versions, to == 0, cluster, sender, to, 0) + more
+    body = b'CLVP' + struct.pack('<HHBQQQB', *formats, to == 0, cluster, sender, to, 0) + more
     try:
         sock.sendall(struct.pack('<IB', len(body), 128) + body)
         answer = sock.recv(100)

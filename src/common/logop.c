@@ -20,15 +20,17 @@
  * entry that can be decoded has the same bytes when it is encoded again.
  * regress/fuzz/fuzz_logop.c checks this.
  *
- * A build reads and writes one format.  Any change of it needs a new
- * ENTRY_VERSION and a new DATA_FORMAT (raftworker/bootstrap/datadir.h).
+ * The encoding of a kind never changes, because members of two releases share
+ * one log.  New fields need a new kind, in a new data format (dataformat.h).
  */
 #include "server.h"
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/injection.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "common/logop.h"
 #include "common/policy.h"
 
@@ -146,12 +148,28 @@ LogOpSubmitter
 logop_submitter(LogOpKind kind)
 {
 	static const LogOpSubmitter submitters[] = {
-#define LOGOP(symbol, number, name, submitter) [symbol] = submitter,
+#define LOGOP(symbol, number, name, submitter, format) [symbol] = submitter,
 #include "common/logoplist.h"
 #undef LOGOP
 	};
 
 	return kind < lengthof(submitters) ? submitters[kind] : BY_RAFT_WORKER;
+}
+
+uint32_t
+logop_format(LogOpKind kind)
+{
+	static const uint16_t formats[] = {
+#define LOGOP(symbol, number, name, submitter, format) [symbol] = format,
+#include "common/logoplist.h"
+#undef LOGOP
+	};
+
+	Assert(kind < lengthof(formats) && formats[kind] != 0);
+	/* a test of upgrades needs a kind that only its next format has */
+	if (kind == LOGOP_ROLE_LIMIT && INJECTION_POINT("next-format-kind") != 0)
+		return DATA_FORMAT_NEWEST + 1;
+	return formats[kind];
 }
 
 bool
@@ -377,6 +395,10 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_QUOTA_REACHED:
 			buf_put_varint(out, op->alarm.member_id);
+			break;
+		case LOGOP_FORMAT:
+			buf_put_varint(out, op->format.number);
+			buf_put_varint(out, op->format.nmember_ids);
 			break;
 	}
 }
@@ -626,6 +648,9 @@ get_operation(Decoder *d, LogOp *op)
 				   get_uint32(d, &op->alarm.type);
 		case LOGOP_QUOTA_REACHED:
 			return get_uint(d, &op->alarm.member_id);
+		case LOGOP_FORMAT:
+			return get_uint32(d, &op->format.number) &&
+				   get_uint(d, &op->format.nmember_ids);
 	}
 	return false;
 }

@@ -43,7 +43,7 @@ def garbage(m1):
     TAP.ok(claviger.metric(m1, 'claviger_peer_failed_handshakes_total') >= 100, 'and is counted')
     TAP.ok(1 <= m1.log_text().count('refused a peer connection') <= 6, 'but seldom logged', m1.log_text())
     TAP.equal(peerwire.greet(peerwire.connect(m1), (1, 9), b'new field'), 'accepted', 'a later release is accepted')
-    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other version', 'unless it has dropped this version')
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other format', 'unless it has left this format behind')
 
 
 def silence(cluster, m1, m2):

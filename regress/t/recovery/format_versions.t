@@ -21,7 +21,7 @@ def refusal(member):
 def test_numbers():
     member = Cluster(1).start()[0]
     member.put('k', 'v')
-    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 3)), 'other version', 'a member with format 3 is refused')
+    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 3)), 'other format', 'a member with format 3 is refused')
     member.stop()
     marker = pathlib.Path(member.data, 'claviger.version')
     for number, age in (3, 'older'), (99, 'newer'):

@@ -512,7 +512,7 @@ static void
 random_request(Request *r)
 {
 	static const LogOpKind kinds[] = {
-#define LOGOP(symbol, number, name, submitter) symbol,
+#define LOGOP(symbol, number, name, submitter, format) symbol,
 #include "common/logoplist.h"
 #undef LOGOP
 	};

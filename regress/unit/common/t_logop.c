@@ -17,6 +17,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "common/logop.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -118,6 +119,7 @@ make_ops(void)
 	op->checkpoint.leases = checkpoints;
 	add_op(LOGOP_AUTH_ENABLE);
 	add_op(LOGOP_CORRUPT_CHECK);
+	add_op(LOGOP_FORMAT)->format = (FormatOp) {5, 300};
 	op = add_op(LOGOP_AUTH_DISABLE);
 	op->identity = (Identity) {.kind = IDENTITY_NONE};
 	op = add_op(LOGOP_USER_ADD);
@@ -336,6 +338,10 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 		case LOGOP_COMPACT:
 			assert_int_equal(a->compact_revision, b->compact_revision);
 			break;
+		case LOGOP_FORMAT:
+			assert_int_equal(a->format.number, b->format.number);
+			assert_int_equal(a->format.nmember_ids, b->format.nmember_ids);
+			break;
 		case LOGOP_ROLE_LIMIT:
 			assert_bytes_equal(a->limit.role, b->limit.role);
 			assert_bytes_equal(a->limit.prefix, b->limit.prefix);
@@ -486,7 +492,7 @@ teardown(void **state)
 static void
 test_every_kind_is_here(void **state)
 {
-#define LOGOP(symbol, number, name, submitter) \
+#define LOGOP(symbol, number, name, submitter, format) \
 	{ \
 		bool found = false; \
 		for (uint32_t i = 0; i < nops; i++) \
@@ -495,6 +501,24 @@ test_every_kind_is_here(void **state)
 	}
 #include "common/logoplist.h"
 #undef LOGOP
+}
+
+/* A kind that is added to a format in use would end the older members. */
+static void
+test_every_kind_has_its_format(void **state)
+{
+	for (uint32_t i = 0; i < nops; i++)
+	{
+		LogOpKind kind = ops[i].kind;
+		bool is_of_first =
+			(kind >= 1 && kind <= 4) || (kind >= 10 && kind <= 13) ||
+			(kind >= 20 && kind <= 38) || (kind >= 40 && kind <= 44) ||
+			(kind >= 50 && kind <= 53);
+
+		assert_in_range(logop_format(kind), DATA_FORMAT_FIRST,
+						DATA_FORMAT_NEWEST);
+		assert_int_equal(logop_format(kind) == DATA_FORMAT_FIRST, is_of_first);
+	}
 }
 
 static void
@@ -740,6 +764,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_every_kind_is_here),
+		cmocka_unit_test(test_every_kind_has_its_format),
 		cmocka_unit_test(test_round_trip),
 		cmocka_unit_test(test_truncated_and_longer),
 		cmocka_unit_test(test_bit_errors),

@@ -453,6 +453,16 @@ test_backend_cannot_submit_internal_operations(void **state)
 	}
 }
 
+/* Apply would end the worker at this entry, after each start again. */
+static void
+test_backend_cannot_submit_unknown_format(void **state)
+{
+	LogOp op = {.kind = LOGOP_FORMAT,
+				.format = {.number = 99, .nmember_ids = 1}};
+
+	assert_int_equal(ask_op(&op, NULL), ERR_FORMAT_NOT_AGREED);
+}
+
 static void
 test_leases(void **state)
 {
@@ -683,6 +693,7 @@ main(void)
 		WORKER_TEST(test_responses),
 		WORKER_TEST(test_nonsense_is_refused),
 		WORKER_TEST(test_backend_cannot_submit_internal_operations),
+		WORKER_TEST(test_backend_cannot_submit_unknown_format),
 		WORKER_TEST(test_leases),
 		WORKER_TEST(test_permissions_are_checked_again),
 		WORKER_TEST(test_watches),

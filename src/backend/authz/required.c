@@ -117,6 +117,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_MEMBER_UPDATE:
 		case LOGOP_MEMBER_PROMOTE:
 		case LOGOP_ALARM:
+		case LOGOP_FORMAT:
 			required_add(list, NEED_ADMIN);
 			return;
 		case LOGOP_QUOTA_REACHED:

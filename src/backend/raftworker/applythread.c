@@ -27,6 +27,7 @@
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
@@ -35,6 +36,7 @@
 #include "raftworker/archive/archiver.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
+#include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/mvcc/mvcc.h"
 #include "state/watch/registry.h"
@@ -89,6 +91,7 @@ static bool take_entries(RaftEntry **first, WatchJobs *jobs, int64_t idle_ms);
 static void take_watches(WatchJobs *jobs);
 static void apply_batch(RaftEntry *first);
 static void apply_one(RaftEntry *entry, ApplyResult *result);
+static void follow_format(void);
 static void respond(Applied *a);
 static void submit_changes(void);
 static int64_t idle_round(uint32_t *quiet);
@@ -138,6 +141,7 @@ applythread_start(ApplyState *apply, uint64_t index)
 	apply_state = apply;
 	atomic_store(&applied_index, index);
 	buf_init(&configuration, NULL);
+	follow_format();
 	thread = thread_start(applythread_main, "the apply thread");
 }
 
@@ -468,9 +472,15 @@ static void
 apply_one(RaftEntry *entry, ApplyResult *result)
 {
 	const LogEntry *log = &entry->log;
+	uint32_t format = store_draft()->format;
 
 	apply_entry(apply_state, log->index, log->term, raft_entry_command(log),
 				entry->has_waiter, result);
+	if (store_draft()->format != format)
+	{
+		follow_format();
+		elog_info("data format %" PRIu32 " is in force", store_draft()->format);
+	}
 	spool_add(log, result);
 	if (log->type != ENTRY_CONFIGURATION)
 		return;
@@ -482,6 +492,19 @@ apply_one(RaftEntry *entry, ApplyResult *result)
 	configuration_index = log->index;
 	pthread_mutex_unlock(&lock);
 	consensus_wake();
+}
+
+/*
+ * Keep older releases out of the data directory and off the peer port, before
+ * the draft's format is published or stored.
+ */
+static void
+follow_format(void)
+{
+	(void) INJECTION_POINT("format-before-marker");
+	peer_set_format(
+		bootstrap_raise_format(guc_data_dir, store_draft()->format));
+	(void) INJECTION_POINT("format-after-marker");
 }
 
 static void

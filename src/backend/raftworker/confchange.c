@@ -37,9 +37,6 @@
 static_assert(STATUS_MAX_MEMBERS >= ENGINE_MAX_MEMBERS,
 			  "RaftStatus must have room for each configuration");
 
-/* a cluster's initial state; see raftworker/bootstrap/init.c */
-#define FIRST_INDEX 1
-
 typedef struct Configuration
 {
 	EngineMember members[ENGINE_MAX_MEMBERS];
@@ -145,8 +142,8 @@ confchange_take_progress(uint64_t from, Bytes frame)
 bool
 confchange_is_disputed(void)
 {
-	for (uint32_t i = 0; consensus->last_index == FIRST_INDEX && i < applied.n;
-		 i++)
+	for (uint32_t i = 0;
+		 consensus->last_index == BOOTSTRAP_FIRST_INDEX && i < applied.n; i++)
 	{
 		if (state_of(applied.members[i].id) == PEER_OTHER_CLUSTER)
 			return true;
@@ -374,6 +371,7 @@ show_member(const EngineMember *member)
 		atomic_store(&status->connected_since_ms, 0);
 		atomic_store(&status->match_index, 0);
 		atomic_store(&status->is_caught_up, false);
+		atomic_store(&status->newest_format, 0);
 	}
 	atomic_store(&status->is_voter, member->role == MEMBER_VOTER);
 	atomic_store(&status->is_other_cluster, state == PEER_OTHER_CLUSTER);

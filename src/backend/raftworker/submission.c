@@ -39,6 +39,7 @@
 #include "raftworker/worker_internal.h"
 #include "state/lease/lease.h"
 #include "state/lease/renewal.h"
+#include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixusage.h"
 #include "storage/bdb/persist.h"
@@ -118,6 +119,7 @@ static ErrCode move_leader(const Submission *s, const RaftWaiter *who);
 static ErrCode check_logop(const RaftWaiter *who);
 static bool may_submit(const RaftWaiter *who, const LogOp *op);
 static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
+static ErrCode check_format(void);
 static ErrCode check_user_quota(void);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
@@ -524,6 +526,8 @@ check_logop(const RaftWaiter *who)
 		return ERR_INTERNAL;
 	if (me.op.kind == LOGOP_QUOTA_REACHED && !quota_is_near())
 		return ERR_INTERNAL;
+	if ((error = check_format()) != ERR_NONE)
+		return error;
 	if (me.op.kind == LOGOP_MEMBER_ADD)
 		return open_peer_port(who);
 	if (leases_are_touched_by(me.op.kind))
@@ -532,6 +536,24 @@ check_logop(const RaftWaiter *who)
 	if (error != ERR_NONE)
 		return error;
 	return check_user_quota();
+}
+
+/*
+ * Can all members apply the operation?  The format never falls, so a kind that
+ * the published version allows is also allowed at the index of the new entry.
+ */
+static ErrCode
+check_format(void)
+{
+	const StoreVersion *v = store_pin();
+	ErrCode error = ERR_NONE;
+
+	if (logop_format(me.op.kind) > v->format)
+		error = ERR_NEEDS_FORMAT;
+	else if (me.op.kind == LOGOP_FORMAT)
+		error = format_check_proposal(v, &me.op.format);
+	store_unpin();
+	return error;
 }
 
 /*

@@ -293,6 +293,9 @@ put_change(Buf *out, const LogOp *op)
 			if (op->change.peer_urls.len > 0)
 				put_key(out, "peer_urls", op->change.peer_urls);
 			break;
+		case LOGOP_FORMAT:
+			buf_printf(out, ",\"data_format\":%" PRIu32, op->format.number);
+			break;
 		default:
 			break;
 	}

@@ -98,12 +98,22 @@ ReqResult
 request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 {
 	ErrCode error = request_permit(req, op);
+	uint32_t format;
 
 	Assert(req->state != REQ_RECEIVED && req->state != REQ_FINISHED);
 	if (error == ERR_NO_SPACE)
 		return refuse_no_space(req, op);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
+	format = store_pin()->format;
+	store_unpin();
+	if (logop_format(op->kind) > format)
+		return request_fail_text(
+			req, ERR_NEEDS_FORMAT, -1,
+			"claviger: this needs data format %" PRIu32
+			", and the cluster has format %" PRIu32
+			"; upgrade all members and run FINALIZE UPGRADE",
+			logop_format(op->kind), format);
 	op->identity = authbarrier_proposer(req);
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
 		op->lease.max_owned = quota_leases_per_user();

@@ -24,6 +24,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "state/lease/lease.h"
+#include "state/membership/format.h"
 #include "state/snapshot/snapcheck.h"
 #include "storage/cow/store.h"
 
@@ -247,7 +248,10 @@ snapinput_check_record(const SnapMeta *meta, const SnapRecord *record)
 		return problem;
 	if (record->table == SNAP_AUTH)
 		return auth_load(store_draft(), record->key, record->value);
-	if (record->table == SNAP_ROLES)
+	if (record->table == SNAP_META)
+		store_draft()->format =
+			(uint32_t) format_decode(record->key, record->value);
+	else if (record->table == SNAP_ROLES)
 		is_new = role_load(store_draft(), record->key, record->value);
 	else if (record->table == SNAP_USERS)
 		is_new = user_load(store_draft(), record->key, record->value);

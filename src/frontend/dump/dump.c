@@ -28,6 +28,7 @@
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "state/lease/lease.h"
+#include "state/membership/format.h"
 #include "state/mvcc/kvrecord.h"
 #include "storage/cow/store.h"
 
@@ -261,6 +262,11 @@ dump_records(const Options *options, Bytes file)
 				break;
 			case SNAP_KEYS:
 				dump_key(&record);
+				break;
+			case SNAP_META:
+				put_text("name", record.key);
+				printf(",\"value\":%" PRIu64,
+					   format_decode(record.key, record.value));
 				break;
 			case SNAP_MEMBERS:
 			case SNAP_ALARMS:

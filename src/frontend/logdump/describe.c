@@ -54,7 +54,7 @@ DecodedEntry
 describe_decode(const LogEntry *log, MemContext *mcx)
 {
 	static const EntryKind kinds[] = {
-#define LOGOP(symbol, number, name, submitter) [symbol] = KIND_##symbol,
+#define LOGOP(symbol, number, name, submitter, format) [symbol] = KIND_##symbol,
 #include "common/logoplist.h"
 #undef LOGOP
 	};
@@ -86,7 +86,7 @@ const char *
 describe_kind(EntryKind kind)
 {
 	static char names[KIND_COUNT][KIND_NAME_BYTES] = {
-#define LOGOP(symbol, number, name, submitter) name,
+#define LOGOP(symbol, number, name, submitter, format) name,
 #include "common/logoplist.h"
 #undef LOGOP
 		"barrier", "configuration", "undecodable"};
@@ -270,6 +270,9 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 			break;
 		case LOGOP_QUOTA_REACHED:
 			line_id(line, "member", op->alarm.member_id);
+			break;
+		case LOGOP_FORMAT:
+			line_uint(line, "data_format", op->format.number);
 			break;
 	}
 }

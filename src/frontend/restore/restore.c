@@ -357,6 +357,8 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 	RaftInitialState first = {
 		.kv_revision = meta->revision + options->bump_revision,
 		.compacted_revision = meta->compacted_revision,
+		/* check_file() has loaded the format; 0 would mean the newest */
+		.format = store_draft()->format,
 		.fill = options->is_trial ? fill_trial : fill,
 		.arg = &file,
 	};

@@ -23,7 +23,7 @@
 
 typedef enum LogOpKind
 {
-#define LOGOP(symbol, number, name, submitter) symbol = number,
+#define LOGOP(symbol, number, name, submitter, format) symbol = number,
 #include "common/logoplist.h"
 #undef LOGOP
 } LogOpKind;
@@ -79,6 +79,14 @@ typedef struct MemberChangeOp
 	Bytes active_voter_ids; /* ids of the active ones, by buf_put_u64() */
 	uint32_t nsilent;		/* the number of the others that stay */
 } MemberChangeOp;
+
+/* FINALIZE UPGRADE; state/membership/format.c has the rules. */
+typedef struct FormatOp
+{
+	uint32_t number;
+	uint64_t
+		nmember_ids; /* current and removed members that the proposer knew */
+} FormatOp;
 
 typedef struct LogOp
 {
@@ -170,12 +178,19 @@ typedef struct LogOp
 			uint64_t member_id;
 			uint32_t type; /* AlarmType, or unknown: nothing happens */
 		} alarm;		   /* LOGOP_ALARM; LOGOP_QUOTA_REACHED: member_id */
+		FormatOp format;   /* LOGOP_FORMAT */
 	};
 } LogOp;
 
 extern void logop_encode(const LogOp *op, Buf *out);
 
 extern LogOpSubmitter logop_submitter(LogOpKind kind);
+
+/*
+ * The first data format that has this kind, which must be one of logoplist.h.
+ * Before that format is in force, some member may be unable to decode the kind.
+ */
+extern uint32_t logop_format(LogOpKind kind);
 
 /* Is it an administrator's change of a user, a role or of auth itself? */
 extern bool logop_changes_auth(LogOpKind kind);

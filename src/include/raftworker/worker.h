@@ -54,6 +54,9 @@ extern void datadir_check_owner(const char *data_dir);
  */
 extern void datadir_lock(const char *data_dir);
 
+/* the log index of the first configuration, which is in the initial state */
+#define BOOTSTRAP_FIRST_INDEX 1
+
 /*
  * In a data directory that is empty: write cluster and member ids (from
  * initial_cluster, as etcd computes them), the first configuration, empty log
@@ -73,6 +76,7 @@ typedef struct RaftInitialState
 {
 	int64_t kv_revision;
 	int64_t compacted_revision;
+	uint32_t format; /* the data format; 0: the newest of this release */
 
 	/*
 	 * Distinguishes this initial state from all others.  It enters the id of a
@@ -86,6 +90,13 @@ typedef struct RaftInitialState
 
 extern void bootstrap_restore(const char *data_dir,
 							  const RaftInitialState *first);
+
+/*
+ * Make the marker name at least this data format, durably, so that an older
+ * release refuses the directory.  Returns the format that the marker names
+ * afterwards.  FATAL if the marker cannot be written.  One thread at a time.
+ */
+extern uint32_t bootstrap_raise_format(const char *data_dir, uint32_t format);
 
 /* The next worker removes all other members.  FATAL with an explanation. */
 extern void bootstrap_force_new_cluster(const char *data_dir);

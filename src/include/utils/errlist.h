@@ -73,6 +73,8 @@ ERR(ERR_BAD_LEADER_TRANSFEREE, 9, 400, "22023", "etcdserver: bad leader transfer
 ERR(ERR_NO_INFLIGHT_DOWNGRADE, 9, 400, "55000", "etcdserver: no inflight downgrade job")
 ERR(ERR_TOO_MANY_MEMBERS, 9, 400, "54000", "claviger: a cluster has at most 64 members")
 ERR(ERR_NO_PEER_PORT, 9, 400, "55000", "claviger: this member cannot listen for other members; its log names the setting to change")
+ERR(ERR_NEEDS_FORMAT, 9, 400, "55000", "claviger: this needs a newer data format; upgrade all members and run FINALIZE UPGRADE")
+ERR(ERR_FORMAT_NOT_AGREED, 9, 400, "55000", "claviger: not all members are connected and support the data format")
 /* 11 OutOfRange */
 ERR(ERR_COMPACTED, 11, 400, "72000", "etcdserver: mvcc: required revision has been compacted")
 ERR(ERR_FUTURE_REV, 11, 400, "22003", "etcdserver: mvcc: required revision is a future revision")

@@ -29,6 +29,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "raft/log.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
@@ -161,6 +162,28 @@ datadir_is_initialised(const char *data_dir)
 	if (!datadir_has(data_dir, PROGRESS_FILE))
 		check_contents(data_dir);
 	return false;
+}
+
+int
+datadir_read_format(const char *data_dir)
+{
+	char path[PATH_MAX];
+	char text[256] = "";
+	int format = 0;
+	int fd;
+
+	datadir_path(path, data_dir, MARKER_FILE);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not read \"%s\": %s", path, strerror(errno));
+	close(fd);
+	if (sscanf(text, "format %d\n", &format) != 1 || format < 1)
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"\"%s\" is damaged: it does not tell the format of the "
+						"data directory",
+						path);
+	return format;
 }
 
 bool
@@ -382,32 +405,12 @@ check_contents(const char *data_dir)
 	closedir(dir);
 }
 
-/* FATAL unless this version can read the directory's format. */
+/* FATAL unless this release supports the directory's format. */
 static void
 check_format(const char *data_dir)
 {
-	char path[PATH_MAX];
-	char text[256] = "";
-	int format = 0;
-	int fd;
+	char owner[PATH_MAX + 32];
 
-	datadir_path(path, data_dir, MARKER_FILE);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0 || read(fd, text, sizeof(text) - 1) < 0)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not read \"%s\": %s", path, strerror(errno));
-	close(fd);
-	if (sscanf(text, "format %d\n", &format) != 1)
-		elog_fatal_hint(NULL, DAMAGE_HINT,
-						"\"%s\" is damaged: it does not tell the format of the "
-						"data directory",
-						path);
-	if (format != DATA_FORMAT)
-		elog_fatal_hint(NULL,
-						"Start the release that last used the directory.  "
-						"See doc/upgrade.md for the way to another release.",
-						"data directory \"%s\" has format %d, which is %s than "
-						"this release reads (%d)",
-						data_dir, format,
-						format > DATA_FORMAT ? "newer" : "older", DATA_FORMAT);
+	snprintf(owner, sizeof(owner), "data directory \"%s\"", data_dir);
+	dataformat_require((uint64_t) datadir_read_format(data_dir), owner);
 }

@@ -32,6 +32,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "initial_cluster.h"
 #include "join.h"
 #include "raft/engine.h"
@@ -39,11 +40,11 @@
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/worker.h"
+#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "storage/bdb/persist.h"
 
 #define MARKER_NEW_FILE "claviger.version.new"
-#define FIRST_INDEX 1
 #define FIRST_TERM 1
 
 typedef struct NewCluster
@@ -52,16 +53,20 @@ typedef struct NewCluster
 	const RaftInitialState *state;
 } NewCluster;
 
-static void write_marker(const char *data_dir);
+static uint32_t format_of(const RaftInitialState *state);
+static void write_marker(const char *data_dir, uint32_t format);
 static void write_file(const char *dir, const char *name, const char *text);
 static void sync_dir(const char *dir);
 static void make_empty_dir(const char *data_dir, const char *name);
 static void begin_data_dir(const char *data_dir, const char *progress_file);
-static void end_data_dir(const char *data_dir, const char *progress_file);
+static void end_data_dir(const char *data_dir, const char *progress_file,
+						 uint32_t format);
 static void make_initial_state(const char *data_dir, NewCluster *cluster);
+static uint64_t cluster_id_of(const NewCluster *cluster);
 static int fill_tables(void *arg, const TableOps *ops, TableEnv *env);
 static int put_member(const InitialMember *member, const TableOps *ops,
 					  TableEnv *env);
+static int put_format(uint32_t format, const TableOps *ops, TableEnv *env);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
 /*
@@ -83,7 +88,9 @@ bootstrap_initialise(const char *data_dir)
 		make_initial_state(data_dir, &cluster);
 	else
 		make_log(data_dir, join_existing(data_dir, cluster.members, mcx));
-	end_data_dir(data_dir, PROGRESS_FILE);
+	/* the raft worker raises the marker to the format of a fetched snapshot */
+	end_data_dir(data_dir, PROGRESS_FILE,
+				 is_new ? format_of(cluster.state) : DATA_FORMAT_OLDEST);
 	mcx_destroy(mcx);
 }
 
@@ -95,11 +102,28 @@ bootstrap_restore(const char *data_dir, const RaftInitialState *first)
 
 	begin_data_dir(data_dir, RESTORE_FILE);
 	make_initial_state(data_dir, &cluster);
-	end_data_dir(data_dir, RESTORE_FILE);
+	end_data_dir(data_dir, RESTORE_FILE, format_of(first));
 	mcx_destroy(mcx);
 }
 
+uint32_t
+bootstrap_raise_format(const char *data_dir, uint32_t format)
+{
+	uint32_t marked = (uint32_t) datadir_read_format(data_dir);
+
+	if (marked >= format)
+		return marked;
+	write_marker(data_dir, format);
+	return format;
+}
+
 /* ---- making ---- */
+
+static uint32_t
+format_of(const RaftInitialState *state)
+{
+	return state->format != 0 ? state->format : dataformat_newest();
+}
 
 /* Announce the work with progress_file, and make the subdirectories. */
 static void
@@ -118,11 +142,13 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 
 /* Write the marker, with which the directory counts as initialised. */
 static void
-end_data_dir(const char *data_dir, const char *progress_file)
+end_data_dir(const char *data_dir, const char *progress_file, uint32_t format)
 {
+	write_file(data_dir, NEW_MEMBER_FILE,
+			   "this member has not served clients yet\n");
 	sync_dir(data_dir);
 	(void) INJECTION_POINT("init-before-marker");
-	write_marker(data_dir);
+	write_marker(data_dir, format);
 	(void) INJECTION_POINT("init-after-marker");
 	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
 		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
@@ -130,12 +156,12 @@ end_data_dir(const char *data_dir, const char *progress_file)
 }
 
 static void
-write_marker(const char *data_dir)
+write_marker(const char *data_dir, uint32_t format)
 {
 	char text[128];
 
-	snprintf(text, sizeof(text), "format %d\nmade by claviger %s\n",
-			 DATA_FORMAT, CLAVIGER_VERSION);
+	snprintf(text, sizeof(text), "format %" PRIu32 "\nmade by claviger %s\n",
+			 format, CLAVIGER_VERSION);
 	/* renamed when it is whole, because half a marker would count as damage */
 	write_file(data_dir, MARKER_NEW_FILE, text);
 	(void) INJECTION_POINT("init-before-rename");
@@ -196,15 +222,13 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	const InitialCluster *first = cluster->members;
 	EngineMember voters[ENGINE_MAX_MEMBERS] = {0};
 	PersistMeta meta = {
-		/* a single member cannot disagree with others, and keeps etcd's id */
-		.cluster_id = initial_cluster_cluster_id(
-			first, first->n == 1 ? BYTES_EMPTY : cluster->state->origin),
+		.cluster_id = cluster_id_of(cluster),
 		.member_id = first->own->id,
-		.applied_index = FIRST_INDEX,
+		.applied_index = BOOTSTRAP_FIRST_INDEX,
 		.applied_term = FIRST_TERM,
 		.kv_revision = cluster->state->kv_revision,
 		.compacted_revision = cluster->state->compacted_revision,
-		.configuration_index = FIRST_INDEX,
+		.configuration_index = BOOTSTRAP_FIRST_INDEX,
 	};
 	char path[PATH_MAX];
 
@@ -226,7 +250,30 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	make_log(data_dir, meta.cluster_id);
 }
 
-/* A PersistFillFn: the members, then the records of a snapshot. */
+/*
+ * Members with different initial states must not form a cluster, so origin and
+ * format enter the id.  A single member cannot disagree with others, and keeps
+ * etcd's id.
+ */
+static uint64_t
+cluster_id_of(const NewCluster *cluster)
+{
+	const RaftInitialState *state = cluster->state;
+	Buf origin = {0};
+	uint64_t id;
+
+	if (cluster->members->n > 1)
+	{
+		buf_append(&origin, state->origin.data, state->origin.len);
+		if (format_of(state) > DATA_FORMAT_FIRST)
+			format_encode(format_of(state), &origin);
+	}
+	id = initial_cluster_cluster_id(cluster->members, buf_bytes(&origin));
+	buf_free(&origin);
+	return id;
+}
+
+/* A PersistFillFn: members and format, then the records of a snapshot. */
 static int
 fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 {
@@ -235,6 +282,8 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 
 	for (uint32_t i = 0; rc == 0 && i < cluster->members->n; i++)
 		rc = put_member(&cluster->members->members[i], ops, env);
+	if (rc == 0 && format_of(cluster->state) > DATA_FORMAT_FIRST)
+		rc = put_format(format_of(cluster->state), ops, env);
 	if (rc == 0)
 		rc = ops->commit(env);
 	if (rc == 0 && cluster->state->fill != NULL)
@@ -264,6 +313,18 @@ put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 	return rc;
 }
 
+static int
+put_format(uint32_t format, const TableOps *ops, TableEnv *env)
+{
+	Buf record = {0};
+	int rc;
+
+	format_encode(format, &record);
+	rc = ops->put(env, TABLE_META, FORMAT_KEY, buf_bytes(&record));
+	buf_free(&record);
+	return rc;
+}
+
 /* An empty log that begins behind the initial state, and the vote file. */
 static void
 make_log(const char *data_dir, uint64_t cluster_id)
@@ -278,7 +339,7 @@ make_log(const char *data_dir, uint64_t cluster_id)
 	int rc;
 
 	datadir_path(path, data_dir, "log");
-	if (!log_create(&options, FIRST_INDEX + 1, error, sizeof(error)))
+	if (!log_create(&options, BOOTSTRAP_FIRST_INDEX + 1, error, sizeof(error)))
 		elog_fatal("%s", error);
 	(void) INJECTION_POINT("init-log-made");
 	rc = vote_create(path, FIRST_TERM, 0);

@@ -19,9 +19,7 @@ corrupt_report_mismatch(const StoreVersion *v, const Round *round,
 						const RoundMember *member)
 {
 	const Digest *majority = round_majority(round);
-	const MemberEntry *entry = member_find(v, member->id);
-	Bytes name =
-		entry != NULL ? member_info(entry).name : BYTES_LITERAL("removed");
+	char label[MEMBER_LABEL_BYTES];
 	Buf tables;
 
 	Assert(round_has_mismatch(round) && round_has_digest(member));
@@ -34,8 +32,8 @@ corrupt_report_mismatch(const StoreVersion *v, const Round *round,
 				   digest_table_name(t));
 	}
 	Assert(tables.len > 0);
-	elog_error("member %" PRIx64 " (%.*s) %s at index %" PRIu64 ": %.*s",
-			   member->id, (int) name.len, (const char *) name.data,
+	member_label(v, member->id, label);
+	elog_error("member %s %s at index %" PRIu64 ": %.*s", label,
 			   majority != NULL ? "differs from the majority" :
 								  "has no majority for its state",
 			   round->index, (int) tables.len, (const char *) tables.data);

@@ -90,6 +90,8 @@ table_of(const SnapRecord *record)
 			return DIGEST_USERS;
 		case SNAP_ROLES:
 			return DIGEST_ROLES;
+		case SNAP_META:
+			return DIGEST_MEMBERS;
 		default:
 			Assert(record->table == SNAP_AUTH);
 			return DIGEST_AUTH;

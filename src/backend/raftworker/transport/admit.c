@@ -27,6 +27,8 @@
 /* this layer and below */
 #include "admit.h"
 #include "binding.h"
+#include "common/dataformat.h"
+#include "dial.h"
 #include "handover.h"
 #include "origin.h"
 #include "peercall.h"
@@ -196,9 +198,9 @@ judge(const IncomingConn *incoming)
 	if (!origin_is_allowed(incoming->channel->conn, &incoming->address,
 						   incoming->deadline_ms))
 		return WIRE_WRONG_ADDRESS;
-	if (hello->oldest_version > WIRE_NEWEST_VERSION ||
-		hello->newest_version < WIRE_OLDEST_VERSION)
-		return WIRE_OTHER_VERSION;
+	if (hello->oldest_format > dataformat_newest() ||
+		hello->newest_format < dial_oldest_format())
+		return WIRE_OTHER_FORMAT;
 	if (hello->cluster_id != me.cluster_id &&
 		!(hello->is_call && hello->cluster_id == 0))
 		return WIRE_OTHER_CLUSTER;
@@ -299,8 +301,9 @@ send_reply(IncomingConn *incoming, WireHelloResult result)
 	const WireHello *hello = &incoming->hello;
 	WireReply reply = {
 		.result = result,
-		.version =
-			(uint16_t) size_min(hello->newest_version, WIRE_NEWEST_VERSION),
+		.format = (uint16_t) size_max(
+			size_min(hello->newest_format, dataformat_newest()),
+			dial_oldest_format()),
 		.cluster_id = me.cluster_id,
 		.member_id = me.own_id,
 	};

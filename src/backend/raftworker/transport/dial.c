@@ -17,11 +17,15 @@
 
 /* this layer and below */
 #include "binding.h"
+#include "common/dataformat.h"
 #include "credentials.h"
 #include "dial.h"
 #include "net/listen.h"
+#include "raftworker/transport/peer.h"
 #include "resolve.h"
 #include "task.h"
+
+static _Atomic uint16_t oldest_format = DATA_FORMAT_OLDEST;
 
 static Channel *try_url(Dial *dial, const ListenUrl *url);
 static Channel *try_address(Dial *dial, const ListenUrl *url,
@@ -30,6 +34,19 @@ static int open_socket(const HostAddress *address, int timeout_ms);
 static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
 static void note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
 						 const char *reason);
+
+void
+peer_set_format(uint32_t format)
+{
+	Assert(dataformat_is_supported(format));
+	oldest_format = (uint16_t) format;
+}
+
+uint16_t
+dial_oldest_format(void)
+{
+	return oldest_format;
+}
 
 /*
  * Try the URLs in their order.  Blocks.  Returns NULL with dial->reason set if
@@ -41,8 +58,8 @@ dial_run(Dial *dial)
 	Channel *channel = NULL;
 	const char *next = dial->urls;
 
-	dial->hello.oldest_version = WIRE_OLDEST_VERSION;
-	dial->hello.newest_version = WIRE_NEWEST_VERSION;
+	dial->hello.oldest_format = dial_oldest_format();
+	dial->hello.newest_format = dataformat_newest();
 	dial->reason[0] = '\0';
 	while (channel == NULL && *next != '\0')
 	{

@@ -26,4 +26,7 @@ typedef struct Dial
 /* Try each address of each URL; this waits.  NULL if none accepts the hello. */
 extern Channel *dial_run(Dial *dial);
 
+/* See peer_set_format().  Any thread. */
+extern uint16_t dial_oldest_format(void);
+
 #endif /* RAFTWORKER_TRANSPORT_DIAL_H */

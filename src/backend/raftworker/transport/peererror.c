@@ -39,9 +39,9 @@ static const struct
 	const char *reason;
 	const char *hint;
 } refusals[] = {
-	[WIRE_OTHER_VERSION] =
-		{"the two releases have no protocol version in common",
-		 "Give all members the same release; see doc/upgrade.md."},
+	[WIRE_OTHER_FORMAT] =
+		{"the two members have no data format in common",
+		 "Upgrade the member with the lower number; see doc/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] =
 		{"cluster ID mismatch",
 		 "Compare --initial-cluster and --initial-cluster-token: they must be the same at the first start of all members.  A member that was started with others needs an empty data directory."},
@@ -135,6 +135,17 @@ peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 				 "%s: a member of cluster %" PRIx64
 				 " has dialled one of cluster %" PRIx64,
 				 reason, hello->cluster_id, reply->cluster_id);
+	else if (reply->result == WIRE_OTHER_FORMAT &&
+			 reply->format > hello->newest_format)
+		snprintf(
+			text, size,
+			"%s: the dialled member has format %d, and the dialling member supports at most %d",
+			reason, reply->format, hello->newest_format);
+	else if (reply->result == WIRE_OTHER_FORMAT)
+		snprintf(
+			text, size,
+			"%s: the dialling member has format %d, and the dialled member supports at most %d",
+			reason, hello->oldest_format, reply->format);
 	else if (reply->result == WIRE_WRONG_MEMBER)
 		snprintf(text, size,
 				 "%s: member %" PRIx64 " has dialled %" PRIx64

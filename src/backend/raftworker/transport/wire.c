@@ -3,9 +3,9 @@
  *    The bytes between two members: frames, the hello and its reply.
  *
  *  frame   := length of the body u32, kind u8, body
- *  hello   := "CLVP", oldest version u16, newest version u16, is call u8,
+ *  hello   := "CLVP", oldest format u16, newest format u16, is call u8,
  *             cluster u64, from u64, to u64, URLs with their length
- *  reply  := "CLVP", result u8, version u16, cluster u64, member u64
+ *  reply  := "CLVP", result u8, format u16, cluster u64, member u64
  *
  * Numbers are little-endian.  The side that dials sends the hello and waits for
  * the reply.  Bytes behind the known fields of both are ignored, so that a
@@ -57,8 +57,8 @@ wire_put_hello(Buf *out, const WireHello *hello)
 
 	buf_init(&body, NULL);
 	buf_put_u32(&body, MAGIC);
-	buf_put_u16(&body, hello->oldest_version);
-	buf_put_u16(&body, hello->newest_version);
+	buf_put_u16(&body, hello->oldest_format);
+	buf_put_u16(&body, hello->newest_format);
 	buf_put_u8(&body, hello->is_call);
 	buf_put_u64(&body, hello->cluster_id);
 	buf_put_u64(&body, hello->from);
@@ -80,8 +80,8 @@ wire_get_hello(const WireFrame *frame, WireHello *hello)
 	Bytes urls;
 
 	if (!open_body(frame, WIRE_HELLO, &body) ||
-		!cursor_get_u16(&body, &hello->oldest_version) ||
-		!cursor_get_u16(&body, &hello->newest_version) ||
+		!cursor_get_u16(&body, &hello->oldest_format) ||
+		!cursor_get_u16(&body, &hello->newest_format) ||
 		!cursor_get_u8(&body, &is_call) || is_call > 1 ||
 		!cursor_get_u64(&body, &hello->cluster_id) ||
 		!cursor_get_u64(&body, &hello->from) ||
@@ -109,7 +109,7 @@ wire_put_reply(Buf *out, const WireReply *reply)
 	buf_init(&body, NULL);
 	buf_put_u32(&body, MAGIC);
 	buf_put_u8(&body, (uint8_t) reply->result);
-	buf_put_u16(&body, reply->version);
+	buf_put_u16(&body, reply->format);
 	buf_put_u64(&body, reply->cluster_id);
 	buf_put_u64(&body, reply->member_id);
 	wire_put_frame(out, WIRE_REPLY, buf_bytes(&body));
@@ -126,7 +126,7 @@ wire_get_reply(const WireFrame *frame, WireReply *reply)
 	if (!open_body(frame, WIRE_REPLY, &body) || !cursor_get_u8(&body, &result))
 		return false;
 	reply->result = result < WIRE_REFUSED ? result : WIRE_REFUSED;
-	return cursor_get_u16(&body, &reply->version) &&
+	return cursor_get_u16(&body, &reply->format) &&
 		   cursor_get_u64(&body, &reply->cluster_id) &&
 		   cursor_get_u64(&body, &reply->member_id);
 }

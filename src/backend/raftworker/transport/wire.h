@@ -10,13 +10,6 @@
 
 #include "lib/buf.h"
 
-/*
- * The versions of the protocol that this release speaks.  The members of
- * earlier versions cannot decode our log entries (doc/upgrade.md).
- */
-#define WIRE_OLDEST_VERSION 4
-#define WIRE_NEWEST_VERSION 4
-
 #define WIRE_HEAD_BYTES 5
 #define WIRE_MAX_URLS_BYTES 2048
 #define WIRE_MAX_HELLO_BYTES 4096
@@ -50,8 +43,8 @@ typedef enum WireResult
 
 typedef struct WireHello
 {
-	uint16_t oldest_version;
-	uint16_t newest_version;
+	uint16_t oldest_format; /* the data format in force at the sender */
+	uint16_t newest_format; /* the newest that its release supports */
 	bool is_call;
 	uint64_t cluster_id;			/* 0 in the call of a member that joins */
 	uint64_t from;					/* likewise */
@@ -63,7 +56,7 @@ typedef struct WireHello
 typedef enum WireHelloResult
 {
 	WIRE_ACCEPTED = 0,
-	WIRE_OTHER_VERSION = 1,
+	WIRE_OTHER_FORMAT = 1,
 	WIRE_OTHER_CLUSTER = 2,
 	WIRE_WRONG_MEMBER = 3,
 	WIRE_REMOVED = 4,
@@ -77,7 +70,8 @@ typedef enum WireHelloResult
 typedef struct WireReply
 {
 	WireHelloResult result;
-	uint16_t version;	 /* the newest that both sides speak */
+	uint16_t format;	 /* of those that the member can use, the nearest to the
+							hello's newest */
 	uint64_t cluster_id; /* of the member that replies */
 	uint64_t member_id;
 } WireReply;

@@ -39,6 +39,7 @@
 #include "state/apply/opstats.h"
 #include "state/lease/lease.h"
 #include "state/membership/change.h"
+#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
@@ -95,6 +96,7 @@ static void apply_to_tokens(ApplyState *apply, const LogOp *op);
 static SimpleTokenChange login_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
+static ErrCode apply_format(ApplyState *apply, const FormatOp *op);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
 static void result_set_body(ApplyResult *result, const Buf *fields,
@@ -347,6 +349,8 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_CORRUPT_CHECK:
 			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
+		case LOGOP_FORMAT:
+			return apply_format(apply, &entry->op.format);
 	}
 	/* logop_decode() accepts no other kind */
 	Assert(false);
@@ -587,6 +591,20 @@ apply_member_change(ApplyState *apply, const Entry *entry)
 
 	if (error == ERR_NONE)
 		persist_member(apply, member_change(apply->draft, &entry->op));
+	return error;
+}
+
+static ErrCode
+apply_format(ApplyState *apply, const FormatOp *op)
+{
+	uint32_t before = apply->draft->format;
+	ErrCode error = format_apply(apply->draft, op);
+
+	if (apply->draft->format != before)
+	{
+		format_encode(apply->draft->format, record_begin(apply));
+		record_put(apply, TABLE_META, FORMAT_KEY);
+	}
 	return error;
 }
 

@@ -16,9 +16,11 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/simpletoken.h"
+#include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
 #include "state/lease/lease.h"
+#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
 
@@ -28,6 +30,7 @@ typedef struct Loader
 	TableId table; /* being read */
 } Loader;
 
+static void take_format(void *arg, Bytes key, Bytes record);
 static void load_auth(const TableReader *reader, StoreVersion *draft,
 					  Bytes key);
 static uint64_t load_table(const TableReader *reader, StoreVersion *draft,
@@ -51,6 +54,8 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 	store_set_configuration(buf_bytes(&meta->configuration),
 							meta->configuration_index);
 
+	/* first, because the format says how to read the other tables */
+	(void) table_scan(reader, TABLE_META, take_format, draft);
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);
 	load_table(reader, draft, TABLE_AUTH);
@@ -69,6 +74,21 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 			  "revision %" PRId64 ", applied index %" PRIu64,
 			  clock_monotonic_ms() - begin_ms, nversions, meta->kv_revision,
 			  meta->applied_index);
+}
+
+/* The other records of "meta" are in PersistMeta already. */
+static void
+take_format(void *arg, Bytes key, Bytes record)
+{
+	StoreVersion *draft = arg;
+	uint64_t format = format_decode(key, record);
+
+	if (!bytes_equal(key, FORMAT_KEY))
+		return;
+	if (format == 0)
+		table_refuse(TABLE_META, key, "the record is not a data format");
+	dataformat_require(format, "the data");
+	draft->format = (uint32_t) format;
 }
 
 /* Two records of "auth" must exist, so each is read by its key. */

@@ -17,7 +17,7 @@ static_assert(STATS_OPERATIONS + OPSTATS_KINDS * 2 * STAT_TIMES_CELLS <=
 				  STAT_CELLS,
 			  "the cells of the control area are too few");
 
-#define LOGOP(symbol, number, name, submitter) \
+#define LOGOP(symbol, number, name, submitter, format) \
 	static_assert(number < OPSTATS_KINDS, "no cells for operation " name);
 #include "common/logoplist.h"
 #undef LOGOP
@@ -76,6 +76,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_ALARM] = "Alarm",
 		[LOGOP_QUOTA_REACHED] = "QuotaReached",
 		[LOGOP_CORRUPT_CHECK] = "Compare",
+		[LOGOP_FORMAT] = "FinalizeUpgrade",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

@@ -51,6 +51,28 @@ member_status(uint64_t id)
 	return NULL;
 }
 
+void
+member_release(const MemberStatus *member, char release[STATUS_RELEASE_BYTES])
+{
+	/* the last byte is always zero */
+	for (size_t i = 0; i < STATUS_RELEASE_BYTES; i++)
+		release[i] =
+			atomic_load_explicit(&member->release[i], memory_order_relaxed);
+}
+
+void
+member_label(const StoreVersion *v, uint64_t id, char label[MEMBER_LABEL_BYTES])
+{
+	const MemberEntry *entry = member_find(v, id);
+	Bytes name = entry != NULL ? member_info(entry).name : BYTES_EMPTY;
+
+	if (name.len == 0)
+		snprintf(label, MEMBER_LABEL_BYTES, "%" PRIx64, id);
+	else
+		snprintf(label, MEMBER_LABEL_BYTES, "%" PRIx64 " (%.*s)", id,
+				 (int) size_min(name.len, MEMBER_LABEL_BYTES - 32), name.data);
+}
+
 /* This member's commit index would not do: it is newer than the report. */
 uint64_t
 member_lag(const MemberStatus *member)

@@ -10,8 +10,10 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/simpletoken.h"
+#include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 #include "state/lease/lease.h"
+#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/snapshot/snapcheck.h"
@@ -46,6 +48,10 @@ snapshot_check_record(const SnapRecord *record, const SnapMeta *meta)
 					   "the record is not a lease";
 		case SNAP_KEYS:
 			return kvrecord_read(key, value, meta->revision, &kv);
+		case SNAP_META:
+			return dataformat_is_supported(format_decode(key, value)) ?
+					   NULL :
+					   "this release does not support its data format";
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -61,7 +67,7 @@ snapshot_table_id(SnapTable table)
 		[SNAP_AUTH] = TABLE_AUTH,	 [SNAP_ROLES] = TABLE_ROLES,
 		[SNAP_USERS] = TABLE_USERS,	 [SNAP_LEASES] = TABLE_LEASE,
 		[SNAP_KEYS] = TABLE_KEY,	 [SNAP_MEMBERS] = TABLE_MEMBER,
-		[SNAP_ALARMS] = TABLE_ALARM,
+		[SNAP_ALARMS] = TABLE_ALARM, [SNAP_META] = TABLE_META,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

@@ -51,6 +51,8 @@ snaptable_name(uint32_t table)
 			return "lease";
 		case SNAP_KEYS:
 			return "key";
+		case SNAP_META:
+			return "meta";
 		default:
 			return NULL;
 	}

@@ -16,7 +16,9 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "common/dataformat.h"
 #include "state/lease/lease.h"
+#include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
 #include "state/snapshot/walk.h"
 #include "storage/bdb/tables.h"
@@ -24,7 +26,8 @@
 static bool stage_next(SnapshotWalk *walk, SnapRecord *record);
 static bool item_next(SnapshotWalk *walk, const CowTree *tree,
 					  const CowItem **item);
-static bool put_auth(SnapshotWalk *walk, Bytes name, SnapRecord *record);
+static bool put_single(SnapshotWalk *walk, SnapTable table, Bytes name,
+					   SnapRecord *record);
 static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
@@ -47,7 +50,7 @@ snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
 		.v = v,
 		.revision = revision,
 		.is_state = keys_only,
-		.stage = keys_only ? WALK_KEYS : WALK_AUTH_ENABLED,
+		.stage = keys_only ? WALK_KEYS : WALK_FORMAT,
 	};
 	buf_init(&walk->record, NULL);
 }
@@ -129,12 +132,17 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 {
 	switch (walk->stage)
 	{
+		case WALK_FORMAT:
+			if (walk->v->format <= DATA_FORMAT_FIRST)
+				return false;
+			format_encode(walk->v->format, &walk->record);
+			return put_single(walk, SNAP_META, FORMAT_KEY, record);
 		case WALK_AUTH_ENABLED:
 			buf_put_u8(&walk->record, walk->v->auth_enabled ? 1 : 0);
-			return put_auth(walk, AUTH_KEY_ENABLED, record);
+			return put_single(walk, SNAP_AUTH, AUTH_KEY_ENABLED, record);
 		case WALK_AUTH_REVISION:
 			buf_put_u64be(&walk->record, walk->v->auth_revision);
-			return put_auth(walk, AUTH_KEY_REVISION, record);
+			return put_single(walk, SNAP_AUTH, AUTH_KEY_REVISION, record);
 		case WALK_ROLES:
 			return put_role(walk, record);
 		case WALK_USERS:
@@ -163,12 +171,12 @@ item_next(SnapshotWalk *walk, const CowTree *tree, const CowItem **item)
 
 /* A stage with one record. */
 static bool
-put_auth(SnapshotWalk *walk, Bytes name, SnapRecord *record)
+put_single(SnapshotWalk *walk, SnapTable table, Bytes name, SnapRecord *record)
 {
 	if (walk->is_begun)
 		return false;
 	walk->is_begun = true;
-	record_done(walk, SNAP_AUTH, name, record);
+	record_done(walk, table, name, record);
 	return true;
 }
 

@@ -43,6 +43,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "slab.h"
 #include "storage/cow/store.h"
 #include "store_private.h"
@@ -395,6 +396,7 @@ write_header(int fd, void *base, size_t bytes)
 	header.first.number = 1;
 	header.first.kv_revision = 1;
 	header.first.auth_revision = 1;
+	header.first.format = DATA_FORMAT_FIRST;
 	atomic_init(&header.root, &where->first);
 	atomic_init(&header.epoch, 1);
 	n = pwrite(fd, &header, sizeof(header), 0);

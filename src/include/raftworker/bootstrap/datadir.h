@@ -7,6 +7,7 @@
  *  <data>/claviger.init       there while an initialisation runs
  *  <data>/claviger.restore    there while clav_restore fills it
  *  <data>/claviger.force      there while the other members are removed
+ *  <data>/claviger.new        there until the member first serves clients
  *  <data>/tables/             Berkeley DB (storage/bdb)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
  *  <data>/tables.*            a fetched snapshot (snapshot_install.c)
@@ -24,16 +25,12 @@
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
 #define FORCE_FILE "claviger.force"
+#define NEW_MEMBER_FILE "claviger.new"
 #define MISMATCH_FILE "differs"
 #define ROLLBACK_FILE "rolled-back"
 
-/*
- * Raise DATA_FORMAT when the last release could not read a log entry or a
- * record of this one, or would apply an entry differently.  Raise both versions
- * in raftworker/transport/wire.h and ARCHIVE_FORMAT with it, and add a row to
- * doc/upgrade.md.
- */
-#define DATA_FORMAT 4
+/* The data format that the marker names.  FATAL if it cannot be read. */
+extern int datadir_read_format(const char *data_dir);
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);

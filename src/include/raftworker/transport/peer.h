@@ -35,7 +35,9 @@ typedef enum PeerFrameKind
 	PEER_FRAME_RAFT = 1,	 /* engine_message_encode() */
 	PEER_FRAME_PROGRESS = 2, /* how far the leader has brought each member */
 	PEER_FRAME_HASH = 3,	 /* hashes of the sender's state */
-	PEER_FRAME_MATCH = 4 /* the last entry that the receiver has acknowledged */
+	PEER_FRAME_MATCH =
+		4, /* the last entry that the receiver has acknowledged */
+	PEER_FRAME_STATUS = 5 /* the sender's release and access policy */
 } PeerFrameKind;
 
 /* the stream to a member, or why there is none */
@@ -130,6 +132,13 @@ extern const char *peer_told_urls(uint64_t id);
 extern bool peer_check(bool has_peers, char *error, size_t error_size);
 /* Would the running raft worker accept the settings and files in a reload? */
 extern bool peer_check_reload(char *error, size_t error_size);
+
+/*
+ * From now on, make and accept new connections only with members that support
+ * this data format.  Before the first call that is DATA_FORMAT_OLDEST.  Any
+ * thread.
+ */
+extern void peer_set_format(uint32_t format);
 
 /* ---- calls.  Any thread, also without peer_init(). ---- */
 

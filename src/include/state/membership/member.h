@@ -50,8 +50,16 @@ extern const MemberEntry *member_find_removed(const StoreVersion *v,
 
 /* NULL if the raft configuration of this member does not have that id */
 extern const MemberStatus *member_status(uint64_t id);
+/* Copy the release; it is empty if the member is not connected. */
+extern void member_release(const MemberStatus *member,
+						   char release[STATUS_RELEASE_BYTES]);
 /* log entries by which it is behind the foremost member */
 extern uint64_t member_lag(const MemberStatus *member);
+
+/* For messages: the id as etcdctl writes it, and the name if v has one. */
+#define MEMBER_LABEL_BYTES 128
+extern void member_label(const StoreVersion *v, uint64_t id,
+						 char label[MEMBER_LABEL_BYTES]);
 
 /* what the entry says; borrows its bytes */
 extern MemberInfo member_info(const MemberEntry *entry);

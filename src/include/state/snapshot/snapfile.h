@@ -42,6 +42,7 @@ typedef enum SnapTable
 	SNAP_USERS = 3,
 	SNAP_LEASES = 4,
 	SNAP_KEYS = 5,
+	SNAP_META = 6, /* only the data format (state/membership/format.h) */
 
 	/* only between members (state/snapshot/snapwire.h); no file has them */
 	SNAP_MEMBERS = 14,

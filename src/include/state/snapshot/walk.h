@@ -3,9 +3,9 @@
  *    Lists all records of a StoreVersion, for snapshots and hashes.
  *
  * The caller holds the StoreVersion during the walk (store_hold()).  The
- * records come in a fixed order: auth state, roles, users and leases, each by
- * its key; then the keys in their order, each with its versions from the newest
- * down.
+ * records come in a fixed order: data format, auth state, roles, users and
+ * leases, each by its key; then the keys in their order, each with its versions
+ * from the newest down.
  *
  * Two members with the same state list the same records, even if one of them
  * has removed more old versions after a compaction.  So the walk leaves out
@@ -27,6 +27,7 @@
 
 typedef enum WalkStage
 {
+	WALK_FORMAT,
 	WALK_AUTH_ENABLED,
 	WALK_AUTH_REVISION,
 	WALK_ROLES,

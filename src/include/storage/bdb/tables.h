@@ -22,6 +22,7 @@
  *             "configuration", "configurationIndex":
  *                                          version, u64 big-endian; for
  *                                          "configuration" its bytes
+ *             "dataFormat"                 state/membership/format.h
  */
 #ifndef STORAGE_BDB_TABLES_H
 #define STORAGE_BDB_TABLES_H

@@ -95,6 +95,8 @@ typedef struct StoreVersion
 	Bytes configuration;
 	uint64_t configuration_index;
 
+	uint32_t format; /* the data format in force; state/membership/format.h */
+
 	uint64_t applied_index;
 	uint64_t applied_term;
 	uint64_t live_bytes;	 /* keys, values and headers that are reachable */

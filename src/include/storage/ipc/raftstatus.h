@@ -30,6 +30,7 @@ typedef struct ProcessUsage
 
 #define STATUS_MAX_MEMBERS 64
 #define STATUS_MAX_EVICTIONS 64
+#define STATUS_RELEASE_BYTES 32
 
 /*
  * A member of the raft configuration that has been applied here, as this member
@@ -46,6 +47,11 @@ typedef struct MemberStatus
 	/* as the leader has last reported */
 	_Atomic uint64_t match_index;
 	_Atomic bool is_caught_up; /* enough to become a voter */
+
+	/* as the member has reported itself; all zero while it is not connected */
+	_Atomic char release[STATUS_RELEASE_BYTES];
+	_Atomic uint32_t newest_format;
+	_Atomic uint32_t policy_difference; /* PolicyParts, against this member */
 } MemberStatus;
 
 /* the streams to and from one other member; written by the consensus thread */
@@ -127,6 +133,8 @@ typedef struct RaftStatus
 	_Atomic uint64_t defragmented;
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
+	/* this member is new, and waits for an access policy like the others' */
+	_Atomic bool has_policy_mismatch;
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessUsage usage;
 	/* raftworker/corrupt/corrupt_status.c */
