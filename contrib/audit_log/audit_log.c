@@ -36,7 +36,7 @@ static int64_t
 	sync_ms; /* pause between syncs; 0: after each line; -1: no syncs */
 
 static const ClavSetting settings[] = {
-	{"file", CLAV_STRING, "",
+	{"file", CLAV_LOCAL_STRING, "",
 	 "File for the events.  It is created if it is missing."},
 	{"sync", CLAV_STRING, "1",
 	 "When events must be on the disk: on (before the client gets its "
@@ -44,7 +44,7 @@ static const ClavSetting settings[] = {
 	{"chain", CLAV_BOOL, "off",
 	 "Add hashes, so that a removed or altered line is noticed."},
 	{"syslog", CLAV_BOOL, "off", "Send the events to syslog."},
-	{"syslog_socket", CLAV_STRING, "/dev/log",
+	{"syslog_socket", CLAV_LOCAL_STRING, "/dev/log",
 	 "Where the syslog service listens."},
 	{"timeout_ms", CLAV_INT, "3000", "How long syslog may take for an event.",
 	 1, 60000},

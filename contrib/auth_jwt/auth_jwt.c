@@ -22,7 +22,7 @@ static const ClavSetting settings[] = {
 	{"jwks_file", CLAV_FILE, "", "File with the issuer's public keys (JWKS)."},
 	{"jwks_url", CLAV_STRING, "",
 	 "https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
-	{"bearer_token_file", CLAV_FILE, "",
+	{"bearer_token_file", CLAV_LOCAL_FILE, "",
 	 "File with a token for the requests to the issuer."},
 	{"ca_file", CLAV_FILE, "",
 	 "Authorities that may certify the issuer; without it, those of the system."},

@@ -45,7 +45,7 @@ static const ClavSetting settings[] = {
 	{"basedn", CLAV_STRING, "",
 	 "Search the user below this entry, instead of prefix and suffix."},
 	{"binddn", CLAV_STRING, "", "Search as this entry; default: anonymously."},
-	{"bindpasswd_file", CLAV_FILE, "",
+	{"bindpasswd_file", CLAV_LOCAL_FILE, "",
 	 "File whose first line is the password of binddn."},
 	{"searchattribute", CLAV_STRING, "uid",
 	 "Attribute that holds the user name."},

@@ -21,7 +21,7 @@
 
 static const ClavSetting settings[] = {
 	{"service", CLAV_STRING, "claviger", "Name of the PAM service."},
-	{"confdir", CLAV_FILE, "",
+	{"confdir", CLAV_LOCAL_FILE, "",
 	 "Directory with the file of the service; default: the system's."},
 	{"role", CLAV_STRING, "",
 	 "Roles of all users, separated by commas; default: as stored."},

@@ -233,8 +233,24 @@ groups:
           summary: "{{ $labels.instance }} is not compared with the other members."
           runbook: monitoring.md#clavigernotcompared
 
+      - alert: ClavigerUpgradeNotFinalized
+        expr: min by (job) (claviger_member_newest_data_format) > on (job) max by (job) (claviger_data_format)
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "All members of {{ $labels.job }} support a newer data format than the one in force."
+          runbook: monitoring.md#clavigerupgradenotfinalized
+
   - name: claviger-security
     rules:
+      - alert: ClavigerPolicyDiffers
+        expr: max by (job, part) (claviger_policy_difference) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The members of {{ $labels.job }} differ in {{ $labels.part }}."
+          runbook: monitoring.md#clavigerpolicydiffers
+
       - alert: ClavigerAuthDisabled
         expr: min by (job) (claviger_auth_enabled) == 0
         for: 5m

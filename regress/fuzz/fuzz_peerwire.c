@@ -1,22 +1,38 @@
 /*
  * fuzz_peerwire.c
- *    Frames between members, with hellos and their answers.
+ *    Frames between members, with hellos, their answers, and reports.
  *
- * A frame without its last byte is incomplete.  A hello or an answer that is
- * taken can be written and read again, and then gives the same bytes.
+ * A frame without its last byte is incomplete.  A hello, an answer or a report
+ * that is taken can be written and read again, and then gives the same bytes.
  */
 #include "server.h"
 
 /* this layer and below */
+#include "raftworker/memberreport.h"
+#include "raftworker/transport/peer.h"
 #include "raftworker/transport/wire.h"
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+write_report(const MemberReport *report, Buf *out)
+{
+	Buf body = {0};
+
+	if (strpbrk(report->release, "\"\\\n") != NULL ||
+		memberreport_compare(&report->policy, &report->policy) != 0)
+		abort();
+	memberreport_encode(report, &body);
+	wire_put_frame(out, PEER_FRAME_STATUS, buf_bytes(&body));
+	buf_free(&body);
+}
 
 static void
 write_again(const WireFrame *frame, Buf *out)
 {
 	WireHello hello;
 	WireReply reply;
+	MemberReport report;
 
 	buf_init(out, NULL);
 	if (wire_get_hello(frame, &hello))
@@ -27,6 +43,9 @@ write_again(const WireFrame *frame, Buf *out)
 	}
 	else if (wire_get_reply(frame, &reply))
 		wire_put_reply(out, &reply);
+	else if (frame->kind == PEER_FRAME_STATUS &&
+			 memberreport_decode(frame->body, &report))
+		write_report(&report, out);
 	else
 		wire_put_frame(out, frame->kind, frame->body);
 }

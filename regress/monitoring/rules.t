@@ -13,6 +13,7 @@ import monitoring
 
 TAP = claviger.Tap()
 MINUTES = 90
+LONGER = {'UpgradeNotFinalized': 25 * 60}
 DAY = 86400
 QUOTA = ['etcd_server_quota_backend_bytes 1000', 'etcd_mvcc_db_total_size_in_bytes 500']
 HANDLED = 'grpc_server_handled_total{grpc_type="%s",grpc_method="%s",grpc_code="%s"} %s'
@@ -59,6 +60,10 @@ CASES = [
     ('MembersDiffered', 'claviger_corruption_checks_failed_total 0x60 1|1'),
     ('NotCompared', 'claviger_corruption_checks_total 4|4+0.2', 'claviger_members 3'),
     ('NotCompared', 'claviger_corruption_checks_total 0', 'claviger_members 3|1'),
+    ('UpgradeNotFinalized', 'claviger_data_format 4', 'claviger_member_newest_data_format{member="a"} 5',
+     'claviger_member_newest_data_format{member="b"} 5|4'),
+    ('UpgradeNotFinalized', 'claviger_data_format 4|4x30 5', 'claviger_member_newest_data_format{member="a"} 5'),
+    ('PolicyDiffers', 'claviger_policy_difference{member="b",part="hba_file"} 1|0 1x10 0'),
     ('AuthDisabled', 'claviger_auth_enabled 0|0 0 1'),
     ('LoginsFail', 'claviger_logins_failed_total 0+10|0+1'),
     ('PermissionsDenied', 'claviger_permission_denied_total 0+100|0+10'),
@@ -75,11 +80,11 @@ CASES = [
 ]
 
 
-def series(text, is_bad):
+def series(text, is_bad, minutes):
     name, own, values = re.fullmatch(r'(\w+)(\{.*\}|) (.*)', text).groups()
     labels = {'job': 'claviger', 'instance': 'a', **dict(re.findall(r'(\w+)="(.*?)"', own))}
     return {'series': '%s{%s}' % (name, ','.join('%s="%s"' % pair for pair in labels.items())),
-            'values': '%sx%d' % (values.split('|')[0 if is_bad else -1], MINUTES)}
+            'values': '%sx%d' % (values.split('|')[0 if is_bad else -1], minutes)}
 
 
 def promtool(name, *arguments):
@@ -88,10 +93,11 @@ def promtool(name, *arguments):
 
 
 def check(alert, texts, is_bad):
+    minutes = LONGER.get(alert, MINUTES)
     firing = 'ALERTS{alertname="Claviger%s",alertstate="firing"}' % alert
     query = {'expr': 'count(%s)' % firing if is_bad else 'count_over_time(%s[1d])' % firing,
-             'eval_time': '%dm' % MINUTES, 'exp_samples': [{'labels': '{}', 'value': 1}] if is_bad else []}
-    test = {'interval': '1m', 'input_series': [series(text, is_bad) for text in texts], 'promql_expr_test': [query]}
+             'eval_time': '%dm' % minutes, 'exp_samples': [{'labels': '{}', 'value': 1}] if is_bad else []}
+    test = {'interval': '1m', 'input_series': [series(text, is_bad, minutes) for text in texts], 'promql_expr_test': [query]}
     with tempfile.NamedTemporaryFile('w') as file:
         json.dump({'rule_files': [monitoring.RULES_FILE], 'tests': [test]}, file)
         file.flush()

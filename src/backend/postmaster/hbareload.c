@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "authn/hba/hba_check.h"
 #include "authn/module/manager.h"
+#include "common/policypart.h"
 #include "hbareload.h"
 #include "storage/ipc/published.h"
 
@@ -30,14 +31,19 @@
 /* texts of hba_encode_files() */
 static Buf in_force;
 static Buf checked;
+/* the inputs of the policy digest that describe these texts */
+static Buf inputs_in_force;
+static Buf inputs_checked;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_file(const char *setting, const char *path, const char *name,
 					  Buf *text, bool *exists, char *error, size_t error_size);
-static bool try_rules(const void *arg, char *error, size_t error_size);
-static uint64_t try_module(const char *module, Bytes settings, bool is_method,
-						   const char *location, char *error,
-						   size_t error_size);
+static bool try_rules(const void *arg, Buf *inputs, char *error,
+					  size_t error_size);
+static uint64_t try_module(ModuleTrial *trial, const char *location,
+						   char *error, size_t error_size);
+static void describe_module(const ModuleTrial *trial, uint32_t position,
+							Buf *inputs);
 
 bool
 hbareload_check(char *error, size_t error_size)
@@ -47,7 +53,8 @@ hbareload_check(char *error, size_t error_size)
 	return read_files(&checked, error, error_size) &&
 		   ((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) &&
 			 !guc_audit_required) ||
-			run_in_child(try_rules, &checked, error, error_size));
+			run_in_child_with_output(try_rules, &checked, &inputs_checked,
+									 error, error_size));
 }
 
 bool
@@ -59,7 +66,15 @@ hbareload_take(char *error, size_t error_size)
 		return false;
 	in_force.len = 0;
 	buf_append(&in_force, checked.data, checked.len);
+	inputs_in_force.len = 0;
+	buf_append(&inputs_in_force, inputs_checked.data, inputs_checked.len);
 	return true;
+}
+
+void
+hbareload_describe(Buf *inputs)
+{
+	buf_append(inputs, inputs_in_force.data, inputs_in_force.len);
 }
 
 void
@@ -138,25 +153,29 @@ read_file(const char *setting, const char *path, const char *name, Buf *text,
 									 "this is no file of at most 1 MiB");
 }
 
-/* In a child. */
+/* In a child, whose memory goes with it. */
 static bool
-try_rules(const void *arg, char *error, size_t error_size)
+try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 {
 	const Buf *text = arg;
 	const HbaRule *rule = NULL;
 	const HbaModule *hook;
+	uint32_t position = 0;
 	uint64_t all = 0;
 
 	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
-	for (uint32_t i = 0; (hook = hba_hook_module(i)) != NULL; i++)
+	hba_describe(hba_current(), hba_maps_text(), inputs);
+	while ((hook = hba_hook_module(position)) != NULL)
 	{
+		ModuleTrial trial = {.module = hook->module,
+							 .settings = hook->settings};
 		uint64_t functions =
-			try_module(hook->module, hook->settings, false,
-					   "setting \"modules\"", error, error_size);
+			try_module(&trial, "setting \"modules\"", error, error_size);
 
 		if (functions == 0)
 			return false;
+		describe_module(&trial, position++, inputs);
 		all |= functions;
 	}
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
@@ -167,27 +186,50 @@ try_rules(const void *arg, char *error, size_t error_size)
 	while (hba_current() != NULL &&
 		   (rule = hba_next_module(hba_current(), rule)) != NULL)
 	{
+		ModuleTrial trial = {.module = rule->module,
+							 .settings = rule->settings,
+							 .is_method = true};
 		char location[64];
 
 		snprintf(location, sizeof(location), HBA_FILE " line %d column %d",
 				 rule->line, rule->method_column);
-		if (!try_module(rule->module, rule->settings, true, location, error,
-						error_size))
+		if (!try_module(&trial, location, error, error_size))
 			return false;
+		describe_module(&trial, position++, inputs);
 	}
 	return true;
 }
 
 /* See module_try(). */
 static uint64_t
-try_module(const char *module, Bytes settings, bool is_method,
-		   const char *location, char *error, size_t error_size)
+try_module(ModuleTrial *trial, const char *location, char *error,
+		   size_t error_size)
 {
 	char why[1024];
-	uint64_t functions =
-		module_try(module, settings, is_method, why, sizeof(why));
+	uint64_t functions = module_try(trial, why, sizeof(why));
 
 	if (functions == 0)
-		snprintf(error, error_size, "%s: module %s: %s", location, module, why);
+		snprintf(error, error_size, "%s: module %s: %s", location,
+				 trial->module, why);
 	return functions;
+}
+
+/* Each input has the position, because the order of modules decides. */
+static void
+describe_module(const ModuleTrial *trial, uint32_t position, Buf *inputs)
+{
+	Cursor options = cursor_make(buf_bytes(&trial->options));
+	PolicyInput input = {.part = POLICY_PART_MODULES};
+	Bytes option = BYTES_EMPTY;
+	Buf text = {0};
+
+	do
+	{
+		text.len = 0;
+		buf_printf(&text, "%" PRIu32 " %s ", position, trial->module);
+		buf_put_bytes(&text, option);
+		input.text = buf_bytes(&text);
+		policypart_add_input(inputs, &input);
+	} while (module_setting_next(&options, &option, &input.path));
+	buf_free(&text);
 }

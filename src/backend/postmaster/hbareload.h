@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/buf.h"
+
 /*
  * Read claviger_hba.conf and claviger_ident.conf, and let each module that is
  * named check its options.  Returns false with a line in error after a mistake.
@@ -22,5 +24,8 @@ extern bool hbareload_take(char *error, size_t error_size);
 
 /* Publish the rules for processes that run already. */
 extern void hbareload_publish(void);
+
+/* Add the inputs of the policy digest for the rules and modules in force. */
+extern void hbareload_describe(Buf *inputs);
 
 #endif /* POSTMASTER_HBARELOAD_H */

@@ -18,8 +18,10 @@
  *                                                     STOPPING_WORKER --> end
  *
  * A member that has loaded its data but finds no leader passes through WAITING
- * between STARTING and RUNNING.  There only the ports for metrics are served,
- * so that a liveness probe does not end a member whose vote the others need.
+ * between STARTING and RUNNING, and so does a new member with the wrong access
+ * policy (raftworker/memberstatus.c).  There only the ports for metrics are
+ * served, so that a liveness probe does not end a member whose vote the others
+ * need.
  *
  * When a backend dies, only its own connection ends, and the postmaster frees
  * its slot.  When the raft worker dies, the postmaster stops all backends,
@@ -73,6 +75,7 @@
 #include "hbareload.h"
 #include "memlimit.h"
 #include "oom.h"
+#include "policyinputs.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
 #include "postmaster/heapholes.h"
@@ -170,6 +173,7 @@ static void stop_if_removed(void);
 static bool is_admitting(void);
 static void check_worker_ready(void);
 static void note_waiting(void);
+static void note_policy_mismatch(void);
 static void watch_worker(void);
 static void report_listeners(void);
 static void on_signals(void);
@@ -225,6 +229,7 @@ PostmasterMain(void)
 		elog_fatal("%s", error);
 	offer_tls_to_console();
 	if (!tokencheck_setting(error, sizeof(error)) ||
+		!policyinputs_check_setting(error, sizeof(error)) ||
 		!clientaddr_check_setting(error, sizeof(error)))
 		elog_fatal("%s", error);
 	module_find_program();
@@ -545,6 +550,7 @@ create_shared_memory(void)
 				   strerror(errno));
 	tlsreload_publish();
 	hbareload_publish();
+	policyinputs_publish();
 	publish_settings();
 }
 
@@ -708,6 +714,11 @@ note_waiting(void)
 	int64_t now_ms = clock_monotonic_ms();
 	bool is_waiting;
 
+	if (atomic_load(&status->has_policy_mismatch))
+	{
+		note_policy_mismatch();
+		return;
+	}
 	if (atomic_load(&status->consensus_iterations) == 0 ||
 		atomic_load(&status->leader_id) != 0)
 		leaderless_since_ms = now_ms;
@@ -722,6 +733,17 @@ note_waiting(void)
 	elog_info("waiting for other members: clients are served when a majority "
 			  "has elected a leader");
 	sdnotify_waiting();
+}
+
+/* The raft worker has logged the parts that differ. */
+static void
+note_policy_mismatch(void)
+{
+	if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
+		return;
+	publish_state(PIDFILE_MISMATCH);
+	set_state(PM_WAITING);
+	sdnotify_policy_mismatch();
 }
 
 /*
@@ -1094,6 +1116,8 @@ reload(void)
 		publish_settings();
 		hbareload_publish();
 	}
+	/* the authenticator takes new keys of JWTs even after a failure */
+	policyinputs_publish();
 	/* children reopen the log files, even if the settings are wrong */
 	tell_children_to_reload();
 	if (!pidfile.reload_failed)
@@ -1110,11 +1134,13 @@ reload(void)
 static bool
 take_files(char *error, size_t error_size)
 {
+	if (!tokencheck_setting(error, error_size))
+		return false;
 	if (atomic_load(&raftstatus_get()->peers.has_peers) &&
 		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
 	return clientaddr_check_setting(error, error_size) &&
-		   tokencheck_setting(error, error_size) &&
+		   policyinputs_check_setting(error, error_size) &&
 		   hbareload_check(error, error_size) &&
 		   tlsreload_reload(error, error_size) &&
 		   hbareload_take(error, error_size);
@@ -1137,12 +1163,14 @@ tell_children_to_reload(void)
 }
 
 /*
- * The files for TLS have changed: let each backend check its client's
- * certificate again.  Without trusted_ca_file no client has one.
+ * The files for TLS have changed: tell the other members, and let each backend
+ * check its client's certificate again.  Without trusted_ca_file no client has
+ * one.
  */
 static void
 recheck_clients(void)
 {
+	policyinputs_publish();
 	if (guc_trusted_ca_file[0] == '\0')
 		return;
 	control_bump_certificate_generation();

@@ -45,6 +45,13 @@ sdnotify_waiting(void)
 }
 
 void
+sdnotify_policy_mismatch(void)
+{
+	tell(
+		"STATUS=Serving no clients: the access policy differs from that of the other members");
+}
+
+void
 sdnotify_starting_over(void)
 {
 	tell("STATUS=Starting over from disk");

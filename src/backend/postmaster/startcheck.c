@@ -24,6 +24,7 @@
 #include "memlimit.h"
 #include "net/listen.h"
 #include "net/tls/expiry.h"
+#include "policyinputs.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
 #include "postmaster/postmaster.h"
@@ -207,6 +208,7 @@ check_rules(void)
 
 	module_find_program();
 	if (clientaddr_check_setting(error, sizeof(error)) &&
+		policyinputs_check_setting(error, sizeof(error)) &&
 		hbareload_check(error, sizeof(error)))
 		return true;
 	elog_error("%s", error);

@@ -46,6 +46,7 @@ typedef enum StartupPhase
 	STARTUP_MUST_READ,
 	STARTUP_READING,
 	STARTUP_PUBLISHING, /* its name and client URLs */
+	STARTUP_COMPARING,	/* its access policy; see memberstatus.c */
 	STARTUP_SERVING
 } StartupPhase;
 
@@ -111,8 +112,7 @@ consensus_take_persisted(void)
 			&(NodeEvent) {.kind = NODE_PERSISTED, .persisted = serial});
 }
 
-/* Take the next step towards serving clients, if one is left. */
-void
+bool
 consensus_advance_startup(void)
 {
 	if (me.startup_phase == STARTUP_MUST_READ)
@@ -120,12 +120,20 @@ consensus_advance_startup(void)
 		me.startup_phase = STARTUP_READING;
 		consensus_step(&(NodeEvent) {.kind = NODE_READ, .read.slot = OWN_READ});
 	}
-	if (me.startup_phase != STARTUP_PUBLISHING)
-		return;
-	/* on first: apply publishes its version before it looks */
-	applythread_want_wakeups(true);
-	if (!publish())
-		return;
+	if (me.startup_phase == STARTUP_PUBLISHING)
+	{
+		/* on first: apply publishes its version before it looks */
+		applythread_want_wakeups(true);
+		if (publish())
+			me.startup_phase = STARTUP_COMPARING;
+	}
+	return me.startup_phase == STARTUP_COMPARING;
+}
+
+void
+consensus_begin_serving(void)
+{
+	Assert(me.startup_phase == STARTUP_COMPARING);
 	me.startup_phase = STARTUP_SERVING;
 	elog_info("%s of term %" PRIu64 ", log applied up to index %" PRIu64,
 			  consensus->role == ENGINE_LEADER ? "leader" : "follower",

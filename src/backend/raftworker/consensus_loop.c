@@ -89,6 +89,7 @@ consensus_init(const ConsensusStart *start)
 	confchange_init(start->options.engine.configuration);
 	consensus_begin(start, &update);
 	submission_init();
+	memberstatus_init();
 }
 
 /*
@@ -115,13 +116,15 @@ consensus_run(void)
 			!confchange_is_disputed())
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		confchange_work();
+		memberstatus_work();
 		overload_work();
 		renewals_work();
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
-		if (!repair_is_marked())
-			consensus_advance_startup();
+		if (!repair_is_marked() && consensus_advance_startup() &&
+			memberstatus_may_serve())
+			consensus_begin_serving();
 		end_iteration();
 		if (snapshot_receive_is_over() && !consensus->is_stopping)
 		{

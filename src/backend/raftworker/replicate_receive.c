@@ -80,6 +80,8 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 			return rollback_take_match(from, frame);
 		case PEER_FRAME_HASH:
 			return corrupt_check_on_frame(from, frame);
+		case PEER_FRAME_STATUS:
+			return memberstatus_take_frame(from, frame);
 		default:
 			/* a later release may have more to say */
 			return true;
@@ -91,6 +93,7 @@ on_connected(uint64_t id)
 {
 	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED, .connected_to = id});
 	corrupt_check_on_connected();
+	memberstatus_on_connected(id);
 }
 
 /*

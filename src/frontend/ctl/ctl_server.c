@@ -32,6 +32,8 @@
 
 #define LOCK_FILE_NAME "claviger.lock"
 #define POLL_MS 20
+#define MISMATCH_TEXT \
+	"this new member serves no clients until its access policy matches that of another member; its log names the parts that differ"
 #define WAITING_TEXT \
 	"it waits for other members, and serves when a majority runs"
 
@@ -175,8 +177,18 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 			report_exit(status);
 			return CTL_FAILED;
 		}
-		if (pidfile_read(options->data_dir, &pidfile) && pidfile.pid == pid &&
-			(strcmp(pidfile.state, "ready") == 0 || is_waiting(&pidfile)))
+		if (!pidfile_read(options->data_dir, &pidfile) || pidfile.pid != pid)
+			pidfile.state[0] = '\0';
+		if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
+		{
+			fprintf(
+				stderr,
+				"clav_ctl: the server (process %d) is left running\n" MISMATCH_TEXT
+				"\n",
+				(int) pid);
+			return CTL_FAILED;
+		}
+		if (strcmp(pidfile.state, "ready") == 0 || is_waiting(&pidfile))
 		{
 			printf("server started (process %d), listening on %s\n", (int) pid,
 				   pidfile.addresses);
@@ -278,6 +290,8 @@ ctl_status(const CtlOptions *options)
 		   pidfile.addresses);
 	if (is_waiting(&pidfile))
 		puts(WAITING_TEXT);
+	if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
+		puts(MISMATCH_TEXT);
 	return CTL_OK;
 }
 

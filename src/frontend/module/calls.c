@@ -125,8 +125,14 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		check_grant(&result, &grant);
 	if (request->call == MODULE_START)
 	{
+		Buf options;
+
 		report.n = host_functions(module);
 		report.max_processes = module->max_processes;
+		buf_init(&options, mcx);
+		if (result == CLAV_OK)
+			settings_describe(&options);
+		report.options = buf_bytes(&options);
 	}
 	report.result = (uint8_t) result;
 	if (result == CLAV_OK && grant.user != NULL)

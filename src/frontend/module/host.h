@@ -33,4 +33,7 @@ extern ClavResult host_handle_request(const ClavModule *module,
  */
 extern bool settings_take(const ClavModule *module, Bytes list);
 
+/* Append ModuleReport.options for the settings that were taken. */
+extern void settings_describe(Buf *list);
+
 #endif /* MODULE_HOST_H */

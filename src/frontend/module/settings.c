@@ -21,6 +21,7 @@ typedef struct Value
 	const ClavSetting *setting;
 	char *text; /* on the heap */
 	int64_t number;
+	bool is_given;
 } Value;
 
 static Value values[MAX_SETTINGS];
@@ -70,6 +71,7 @@ settings_take(const ClavModule *module, Bytes list)
 		copy = xmalloc(text.len + 1);
 		memcpy(copy, text.data, text.len);
 		copy[text.len] = '\0';
+		value->is_given = true;
 		if (!take_value(value, copy))
 			return false;
 	}
@@ -90,6 +92,31 @@ settings_take(const ClavModule *module, Bytes list)
 			return false;
 	}
 	return true;
+}
+
+/* Defaults are left out, because the next release may have more options. */
+void
+settings_describe(Buf *list)
+{
+	Buf option = {0};
+
+	for (const Value *value = values; value < values + nvalues; value++)
+	{
+		ClavSettingType type = value->setting->type;
+
+		if (!value->is_given)
+			continue;
+		option.len = 0;
+		buf_printf(&option, "%s=", value->setting->name);
+		if (type == CLAV_STRING)
+			buf_printf(&option, "%s", value->text);
+		else if (type == CLAV_INT || type == CLAV_BOOL)
+			buf_printf(&option, "%" PRId64, value->number);
+		module_setting_add(
+			list, buf_bytes(&option),
+			bytes_from_cstr(type == CLAV_FILE ? value->text : ""));
+	}
+	buf_free(&option);
 }
 
 const char *
@@ -115,6 +142,7 @@ take_value(Value *value, const char *text)
 	switch (value->setting->type)
 	{
 		case CLAV_STRING:
+		case CLAV_LOCAL_STRING:
 			return true;
 		case CLAV_INT:
 			return take_int(value, text);
@@ -124,6 +152,7 @@ take_value(Value *value, const char *text)
 			clav_log(CLAV_ERROR, "%s=%s: this must be on or off", name, text);
 			return false;
 		case CLAV_FILE:
+		case CLAV_LOCAL_FILE:
 			if (text[0] == '/' && access(text, R_OK) == 0)
 				return true;
 			if (text[0] != '/')

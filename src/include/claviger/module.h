@@ -46,7 +46,16 @@ typedef enum ClavSettingType
 	CLAV_STRING,
 	CLAV_INT,
 	CLAV_BOOL, /* on, off, true, false, 1, 0 */
-	CLAV_FILE  /* an absolute path of a file that can be read */
+	CLAV_FILE, /* an absolute path of a file that can be read */
+
+	/*
+	 * Members compare the options of their modules, and for CLAV_FILE the
+	 * contents of the file instead of its path.  Of the following two types
+	 * they compare only whether the option is given.  These are for values that
+	 * each member has for itself, such as a log file or a private key.
+	 */
+	CLAV_LOCAL_STRING,
+	CLAV_LOCAL_FILE
 } ClavSettingType;
 
 typedef struct ClavSetting

@@ -73,6 +73,13 @@ typedef struct ModuleReport
 	uint64_t n; /* COUNT: to be added; RESPONSE to START: MODULE_HAS_x; to
 				   AUTHENTICATE: ModuleCredential */
 	uint32_t max_processes; /* RESPONSE to START: 0: the server's limit */
+
+	/*
+	 * RESPONSE to START: the options as members compare them.  For each option
+	 * module_setting_add() has a text, and the path of a file whose contents
+	 * belong to the text, or an empty one.
+	 */
+	Bytes options;
 } ModuleReport;
 
 /* The credential by which a module has authenticated the user of a login. */

@@ -63,7 +63,12 @@ extern bool consensus_step(const NodeEvent *event);
 extern bool consensus_has_written(void);
 /* Tell the node which entries have been synced since the last call. */
 extern void consensus_take_persisted(void);
-extern void consensus_advance_startup(void);
+/*
+ * Take the next step of the start.  True if the member has caught up and has
+ * published its URLs, but consensus_begin_serving() has not been called yet.
+ */
+extern bool consensus_advance_startup(void);
+extern void consensus_begin_serving(void);
 /* Does the node or the startup wait for the progress of apply? */
 extern bool consensus_awaits_apply(void);
 /* The postmaster is gone.  Any thread. */
@@ -174,6 +179,19 @@ extern bool confchange_is_disputed(void);
  * Begin to hand leadership over.  False: not leader, or no other voter is up.
  */
 extern bool confchange_hand_over(void);
+
+/* ---- memberstatus.c.  Thread: consensus. ---- */
+
+extern void memberstatus_init(void);
+extern void memberstatus_work(void);
+extern void memberstatus_on_connected(uint64_t id);
+/* False if the frame is malformed. */
+extern bool memberstatus_take_frame(uint64_t from, Bytes frame);
+/*
+ * False while this member is new and its access policy matches that of no other
+ * member.  Call it in each iteration, until it has returned true once.
+ */
+extern bool memberstatus_may_serve(void);
 
 /* ---- authfence.c.  Thread: consensus. ---- */
 

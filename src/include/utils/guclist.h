@@ -150,6 +150,7 @@ GUC_STRING(ident_file, "", GUC_RELOAD, "Identity maps for the HBA rules; empty m
 GUC_STRING(modules, "", GUC_RELOAD, "Modules that every login, password or request goes through, with their options: NAME OPTION=VALUE ...; NAME ...")
 GUC_BOOL(rbac, true, GUC_RELOAD, "Let the roles of users decide which keys they may read and write; otherwise modules decide alone, and what none of them allows is denied to all but administrators.")
 GUC_BOOL(audit_required, false, GUC_RELOAD, "Respond to a request only when the modules that keep an audit have its event.")
+GUC_STRING(local_policy, "", GUC_RELOAD, "Parts of the access policy that are meant to differ from those of the other members, such as hba_file, separated by commas; or all.")
 GUC_INT(module_timeout, 4000, 10, 600000, "ms", GUC_RELOAD, "Time after which a module that has not replied is ended, and the request fails.")
 GUC_INT(module_login_lifetime, 3600, 0, 31536000, "s", GUC_RELOAD, "Time after which a client whose password a module has checked must log in again, if the module sets no end; 0 means never.")
 GUC_INT(module_processes, 4, 1, 64, "", GUC_RELOAD, "Greatest number of processes of one module.")

@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/buf.h"
+
 /* False with a line in error. */
 typedef bool (*ChildFn)(const void *arg, char *error, size_t error_size);
 
@@ -17,5 +19,14 @@ typedef bool (*ChildFn)(const void *arg, char *error, size_t error_size);
  */
 extern bool run_in_child(ChildFn work, const void *arg, char *error,
 						 size_t error_size);
+
+/* The same for work that has a result, which it appends to `output`. */
+typedef bool (*ChildOutputFn)(const void *arg, Buf *output, char *error,
+							  size_t error_size);
+
+/* On success the child's result replaces the contents of *output. */
+extern bool run_in_child_with_output(ChildOutputFn work, const void *arg,
+									 Buf *output, char *error,
+									 size_t error_size);
 
 #endif /* UTILS_RUNCHILD_H */

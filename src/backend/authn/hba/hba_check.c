@@ -25,6 +25,7 @@ typedef struct RoleLookup
 static const Hba *current;
 static bool names_roles;
 static const char *modules_text = "";
+static Bytes maps_text;
 static HbaModule *hooks;
 static uint32_t nhooks;
 static MemContext *current_mcx;			 /* of all of them */
@@ -78,6 +79,7 @@ hba_install(Bytes text, char *error, size_t error_size)
 		current = fresh;
 		names_roles = fresh != NULL && hba_names_roles(fresh);
 		modules_text = fresh_text;
+		maps_text = mcx_bytes_dup(mcx, maps);
 		hooks = fresh_hooks;
 		nhooks = n;
 		return true;
@@ -108,6 +110,12 @@ const char *
 hba_modules_setting(void)
 {
 	return modules_text;
+}
+
+Bytes
+hba_maps_text(void)
+{
+	return maps_text;
 }
 
 const HbaModule *

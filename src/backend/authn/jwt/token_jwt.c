@@ -90,6 +90,12 @@ token_jwt_key_id(const JwtProvider *provider, uint32_t i)
 	return strtoull(provider->keys.keys[i].kid, NULL, 16) | 1;
 }
 
+const char *
+token_jwt_alg_name(const JwtProvider *provider)
+{
+	return jws_alg_name(provider->options.alg);
+}
+
 bool
 token_jwt_can_sign(const JwtProvider *provider)
 {

@@ -668,12 +668,13 @@ end_if_unused(ModuleUse *use)
  * Returns the functions that the module has, or 0 with a line in error.
  */
 uint64_t
-module_try(const char *module, Bytes settings, bool is_method, char *error,
-		   size_t error_size)
+module_try(ModuleTrial *trial, char *error, size_t error_size)
 {
+	const char *module = trial->module;
 	ModuleProcess process;
 	struct pollfd fd = {.events = POLLIN};
-	const ModuleRequest request = {.call = MODULE_START, .settings = settings};
+	const ModuleRequest request = {.call = MODULE_START,
+								   .settings = trial->settings};
 	ModuleReport report = {.n = 0};
 	bool is_good = false;
 	int64_t until_ms = clock_monotonic_ms() + TRY_TIMEOUT_MS;
@@ -701,7 +702,7 @@ module_try(const char *module, Bytes settings, bool is_method, char *error,
 	}
 	if (!is_good && error[0] == '\0')
 		snprintf(error, error_size, "it does not start");
-	else if (is_good && is_method &&
+	else if (is_good && trial->is_method &&
 			 (report.n & MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
@@ -709,13 +710,15 @@ module_try(const char *module, Bytes settings, bool is_method, char *error,
 			error, error_size,
 			"it is no authentication method: name it in the setting \"modules\"");
 	}
-	else if (is_good && !is_method &&
+	else if (is_good && !trial->is_method &&
 			 (report.n & ~MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
 		snprintf(error, error_size,
 				 "it is an authentication method: name it in " HBA_FILE);
 	}
+	if (is_good)
+		buf_append(&trial->options, report.options.data, report.options.len);
 	close(process.fd);
 	kill(process.pid, SIGKILL);
 	(void) waitpid(process.pid, NULL, 0);

@@ -12,6 +12,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "common/policypart.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
 #include "rowaccess.h"
@@ -61,6 +62,26 @@ put_progress(RowValue *row, const MemberStatus *member)
 	row[3] = row_number((int64_t) member_lag(member));
 }
 
+/* The columns from release on.  They stay NULL unless the member is connected.
+ */
+static void
+put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
+{
+	MemContext *mcx = rowsource_row_memory(scan);
+	uint32_t format = member != NULL ? atomic_load(&member->newest_format) : 0;
+	char release[STATUS_RELEASE_BYTES];
+	Buf parts;
+
+	if (format == 0)
+		return;
+	member_release(member, release);
+	row[0] = row_text(bytes_from_cstr(mcx_strdup(mcx, release)));
+	row[1] = row_number(format);
+	buf_init(&parts, mcx);
+	policypart_put_names(atomic_load(&member->policy_difference), &parts);
+	row[2] = parts.len > 0 ? row_text(buf_bytes(&parts)) : row_literal("");
+}
+
 /*
  * The next row of members.  Only this member's row has the term and the
  * positions of its log.
@@ -84,6 +105,8 @@ members_next(RowScan *scan, RowValue *row)
 	row[5] = row_number(info.id == atomic_load(&status->leader_id));
 	row[6] = row_number(info.id == atomic_load(&status->member_id));
 	put_progress(&row[11], member_status(info.id));
+	row[15] = row_number(scan->view->version->format);
+	put_report(scan, &row[16], member_status(info.id));
 	if (info.id != atomic_load(&status->member_id))
 		return ROW_FOUND;
 	row[7] = row_number((int64_t) atomic_load(&status->term));
@@ -122,6 +145,14 @@ static const RowColumn members_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"lag", PG_INT8,
 		"Entries by which it is behind the foremost member in that report."),
+	ROW_COLUMN("data_format", PG_INT8,
+			   "The data format in force in the cluster."),
+	ROW_COLUMN_OR_NULL("release", PG_TEXT, "The release that the member runs."),
+	ROW_COLUMN_OR_NULL("newest_format", PG_INT8,
+					   "The newest data format that this release supports."),
+	ROW_COLUMN_OR_NULL(
+		"policy_difference", PG_TEXT,
+		"The parts of its access policy that differ from those of the member that runs the query."),
 };
 
 const RowSource table_members = {

@@ -232,6 +232,7 @@ metrics_write(Buf *out)
 	put_rpcs(out);
 	metrics_write_certificates(out);
 	metrics_write_peers(out);
+	metrics_write_members(out);
 	metrics_write_archive(out);
 	put_versions(out);
 	metrics_write_times(out);

@@ -18,6 +18,10 @@ extern void metrics_write(Buf *out);
 extern void metrics_put_head(Buf *out, const char *name, const char *type,
 							 const char *help);
 
+/* those lines, and one value without labels */
+extern void metrics_put_value(Buf *out, const char *name, const char *type,
+							  const char *help, uint64_t value);
+
 /* for the label grpc_type */
 extern const char *metrics_kind_name(RpcKind kind);
 
@@ -32,6 +36,9 @@ extern void metrics_write_certificates(Buf *out);
 
 /* the connections between members */
 extern void metrics_write_peers(Buf *out);
+
+/* releases, data format, differences of the access policy */
+extern void metrics_write_members(Buf *out);
 
 /* claviger_archive_..., if archiving is on */
 extern void metrics_write_archive(Buf *out);

@@ -36,8 +36,6 @@ static const TrafficCounter counters[] = {
 	 offsetof(PeerTraffic, disconnects)},
 };
 
-static void put_value(Buf *out, const char *name, const char *type,
-					  const char *help, uint64_t value);
 static void put_traffic(Buf *out, const RaftStatus *status,
 						const TrafficCounter *counter);
 
@@ -47,34 +45,27 @@ metrics_write_peers(Buf *out)
 	const RaftStatus *status = raftstatus_get();
 	const PeerStatus *peers = &status->peers;
 
-	put_value(out, "claviger_peer_failed_handshakes_total", "counter",
-			  "Peer connections that failed before their hello was answered.",
-			  peers->failed_handshakes);
-	put_value(
+	metrics_put_value(
+		out, "claviger_peer_failed_handshakes_total", "counter",
+		"Peer connections that failed before their hello was answered.",
+		peers->failed_handshakes);
+	metrics_put_value(
 		out, "claviger_peer_refused_hellos_total", "counter",
 		"Peer connections that this member or the other side has refused.",
 		peers->refused_hellos);
-	put_value(
+	metrics_put_value(
 		out, "claviger_peer_other_cluster", "gauge",
 		"Whether this member has lately met a member of another cluster: 1 or 0.",
 		peers->other_cluster_id != 0);
 	if (!peers->has_peers)
 		return;
 	if (peers->valid_until_s > 0)
-		put_value(
+		metrics_put_value(
 			out, "claviger_peer_certificate_expiry_time_seconds", "gauge",
 			"When the first certificate of the peer settings expires, in seconds since 1970.",
 			(uint64_t) peers->valid_until_s);
 	for (size_t i = 0; i < lengthof(counters); i++)
 		put_traffic(out, status, &counters[i]);
-}
-
-static void
-put_value(Buf *out, const char *name, const char *type, const char *help,
-		  uint64_t value)
-{
-	metrics_put_head(out, name, type, help);
-	buf_printf(out, "%s %" PRIu64 "\n", name, value);
 }
 
 static void

@@ -26,3 +26,11 @@ metrics_kind_name(RpcKind kind)
 			return "unary";
 	}
 }
+
+void
+metrics_put_value(Buf *out, const char *name, const char *type,
+				  const char *help, uint64_t value)
+{
+	metrics_put_head(out, name, type, help);
+	buf_printf(out, "%s %" PRIu64 "\n", name, value);
+}

@@ -39,9 +39,11 @@ static const struct
 } kinds[PUBLISHED_COUNT] = {
 	/* a settings file has at most 1 MiB */
 	[PUBLISHED_SETTINGS] = {"the settings", 2 * MIB},
-	/* revocation lists of large CAs have tens of megabytes */
 	/* a file has at most 1 MiB */
 	[PUBLISHED_HBA] = {"the HBA rules", 4 * MIB},
+	/* a word of one byte in those files takes four here */
+	[PUBLISHED_POLICY] = {"the inputs of the policy digest", 16 * MIB},
+	/* revocation lists of large CAs have tens of megabytes */
 	[PUBLISHED_TRUST] = {"trusted_ca_file and client_crl_file", 128 * MIB},
 };
 

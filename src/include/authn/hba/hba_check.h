@@ -46,6 +46,8 @@ extern const Hba *hba_current(void);
 
 /* The setting `modules`, as it is in force. */
 extern const char *hba_modules_setting(void);
+/* the text of the identity maps in force */
+extern Bytes hba_maps_text(void);
 
 /*
  * The module at this position of the setting `modules`; NULL: there are no

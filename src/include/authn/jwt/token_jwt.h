@@ -59,6 +59,9 @@ extern bool token_jwt_reload(JwtProvider *provider, char *error,
  */
 extern uint64_t token_jwt_key_id(const JwtProvider *provider, uint32_t i);
 
+/* The option sign-method, such as "RS256". */
+extern const char *token_jwt_alg_name(const JwtProvider *provider);
+
 /* False without a private key: then no user can log in with a password. */
 extern bool token_jwt_can_sign(const JwtProvider *provider);
 

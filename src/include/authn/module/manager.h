@@ -83,14 +83,20 @@ extern void module_work(void);
 /* How long to sleep at most after the last request, in ms; -1: until woken. */
 extern int64_t module_sleep_ms(void);
 
+typedef struct ModuleTrial
+{
+	const char *module;
+	Bytes settings;
+	bool is_method; /* for a rule; else for the setting `modules` */
+	Buf options;	/* result: ModuleReport.options; the caller frees it */
+} ModuleTrial;
+
 /*
  * Postmaster, before the start and at a reload: does the module accept these
- * settings?  Waits for its response, 10 s at most.  is_method: for a rule; else
- * for the setting `modules`.  Returns its functions, as bits MODULE_HAS(call);
- * 0 with its complaint in error.
+ * settings?  Waits for its response, 10 s at most.  Returns its functions, as
+ * bits MODULE_HAS(call); 0 with its complaint in error.
  */
-extern uint64_t module_try(const char *module, Bytes settings, bool is_method,
-						   char *error, size_t error_size);
+extern uint64_t module_try(ModuleTrial *trial, char *error, size_t error_size);
 
 /* Postmaster, at its start: find clav_module beside the running program. */
 extern void module_find_program(void);

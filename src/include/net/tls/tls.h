@@ -90,6 +90,9 @@ extern CertExpiry *tls_context_validity(TlsContext *tls);
  * lists. Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
+/* Add the inputs of the policy digest for CAs, revocations and allowed names.
+ */
+extern void tls_context_describe(const TlsContext *tls, Buf *inputs);
 /*
  * A context for conn_is_still_good() alone, from such a text.  Opens no file.
  * NULL and a line in error when the text is not valid.

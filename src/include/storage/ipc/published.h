@@ -26,6 +26,7 @@ typedef enum PublishedText
 	PUBLISHED_SETTINGS, /* guc_export() */
 	PUBLISHED_TRUST,	/* tls_context_trust() */
 	PUBLISHED_HBA,		/* hba_encode_files() */
+	PUBLISHED_POLICY,	/* postmaster/policyinputs.c */
 	PUBLISHED_COUNT
 } PublishedText;
 

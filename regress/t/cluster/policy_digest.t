@@ -1,0 +1,200 @@
+#!/usr/bin/python3
+"""Members compare their access policies, and a new member with another policy serves no clients."""
+import os
+import pathlib
+import re
+import sys
+import urllib.request
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import certs
+import claviger
+import clusterauth
+import grpc
+from cluster import Cluster
+
+TAP = claviger.Tap()
+ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
+CA, OTHER_CA = certs.Authority(), certs.Authority(name='other CA')
+CERT, KEY = CA.issue('server')
+CA.issue('eve')
+RULES = 'host mallory all reject\nhost bob all auth_file file={dir}/users\nhost all all password\nlocal all password\n'
+MODULES = 'abac file={dir}/abac; audit_log file={dir}/audit'
+
+
+def read(path):
+    return pathlib.Path(path).read_text()
+
+
+def jwt_key(name):
+    path = CA.file(name + '.key')
+    claviger.run('openssl', 'genpkey', '-algorithm', 'ed25519', '-out', path)
+    return read(path), claviger.run('openssl', 'pkey', '-in', path, '-pubout')[1]
+
+
+(PRIVATE, PUBLIC), (_, NEXT_PUBLIC) = jwt_key('first'), jwt_key('next')
+# Each member has these files in a directory of its own.
+FILES = {'hba': RULES, 'ident': 'people CN:a a\n', 'abac': 'deny write prefix /app/ for user ann\n', 'users': 'bob:*\n',
+         'ca': read(CA.ca), 'crl': read(CA.crl()), 'jwt.key': PRIVATE, 'jwt.pub': PUBLIC}
+SETTINGS = {'hba_file': '{dir}/hba', 'ident_file': '{dir}/ident', 'modules': MODULES, 'audit_required': True,
+            'cert_file': CERT, 'key_file': KEY, 'trusted_ca_file': '{dir}/ca', 'client_crl_file': '{dir}/crl',
+            'auth_token': 'jwt,sign-method=EdDSA,pub-key={dir}/jwt.pub,priv-key={dir}/jwt.key'}
+
+
+class Member(clusterauth.Member):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.metrics_url = 'http://127.0.0.1:%d' % claviger.free_port()
+        self.args += ['--config-file=%s/conf' % self.dir, '--listen-metrics-urls=' + self.metrics_url,
+                      '--listen-client-urls=%s,https://127.0.0.1:%d' % (self.url, claviger.free_port())]
+        self.write()
+
+    def write(self, files={}, **settings):
+        """The usual policy, with these changes."""
+        lines = ['%s = %s;\n' % (name, '"%s"' % value if isinstance(value, str) else str(value).lower())
+                 for name, value in {**SETTINGS, **settings}.items()]
+        for name, text in {**FILES, 'conf': ''.join(lines), **files}.items():
+            path = pathlib.Path(self.dir, name)
+            text = text.replace('{dir}', self.dir)
+            if not path.exists() or path.read_text() != text:
+                path.with_suffix('.new').write_text(text)
+                path.with_suffix('.new').chmod(0o600)
+                path.with_suffix('.new').rename(path)
+
+    def reload(self, files={}, **settings):
+        """Returns whether the server has taken the change."""
+        self.write(files, **settings)
+        return claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', self.data)[0] == 0
+
+    def metrics(self):
+        return urllib.request.urlopen(self.metrics_url + '/metrics', timeout=60).read().decode()
+
+    def sees(self, other):
+        """The parts in which the other member differs; None if it has not reported."""
+        found = re.findall(r'claviger_policy_difference\{member="%x",part="(\w+)"\} (\d)' % other.id, self.metrics())
+        return {part for part, value in found if value == '1'} if found else None
+
+    def serves(self):
+        try:
+            return bool(self.call('Auth/Authenticate', 0.5, token='', name='mallory', password='mallory'))
+        except grpc.RpcError as error:
+            return error.code() not in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE)
+
+
+def expect(m1, m3, parts, name):
+    claviger.wait_until(lambda: m1.sees(m3) == parts == m3.sees(m1), step=0.05)
+    TAP.equal((m1.sees(m3), m3.sees(m1)), (parts, parts), name)
+
+
+def test_parts(cluster, m1, m2, m3):
+    """Each step undoes the one before, so a part that stays would fail the next step."""
+    expect(m1, m3, set(), 'equal files at different paths are the same policy')
+    same_list = read(CA.crl('again.pem', expired=True))
+    CA.revoke('eve')
+    m3.reload({'hba': '# none for mallory\n' + RULES.split('\n', 1)[1]})
+    expect(m1, m3, {'hba_file'}, 'a missing HBA rule')
+    TAP.equal(m2.console().ask('SELECT name, policy_difference FROM members ORDER BY name'),
+              [['m1', ''], ['m2', ''], ['m3', 'hba_file']], 'the console names member and part')
+    TAP.like(m1.log_text(), r'WARNING.*access policy of member %x \(m3\) differs from that of this member in hba_file' % m3.id,
+             'and so does the log')
+    TAP.ok(m3.restart().serves(), 'a member that has served before goes on, also after a restart')
+
+    m3.reload({'hba': '# a comment\n\n' + RULES.replace(' ', ' \t'), 'ident': 'people CN:b a\n', 'crl': same_list},
+              modules=MODULES.replace('/audit', '/other'))
+    expect(m1, m3, {'ident_file'}, 'a map; but not blanks, comments, dates of a list, or the path of the audit')
+    m3.reload({'jwt.pub': PUBLIC + NEXT_PUBLIC, 'ca': read(CA.ca) + read(OTHER_CA.ca), 'crl': read(CA.crl())},
+              modules=MODULES + ' only=denied', audit_required=False, rbac=True, password_grace=5)
+    expect(m1, m3, {'auth_token', 'trusted_ca_file', 'client_crl_file', 'modules', 'audit_required', 'password_grace'},
+           'keys, CAs, revocations, options of modules, and settings')
+    m1.reload({'jwt.pub': NEXT_PUBLIC + PUBLIC, 'ca': read(OTHER_CA.ca) + read(CA.ca)})
+    m3.reload({'jwt.pub': PUBLIC + NEXT_PUBLIC, 'ca': read(CA.ca) + read(OTHER_CA.ca)},
+              client_cert_auth=True, client_cert_allowed_hostname='a.example')
+    expect(m1, m3, {'client_cert_auth', 'client_cert_allowed_hostname'}, 'but not the order of keys and CAs')
+    m1.reload()
+    m3.reload()
+    expect(m1, m3, set(), 'the difference ends')
+    TAP.like(m1.log_text(), r'member %x \(m3\) no longer differs' % m3.id, 'with a line in the log')
+
+
+def test_without_reload(cluster, m1, m2, m3):
+    m3.write({'abac': ''})
+    expect(m1, m3, {'modules'}, 'a rule file that its module reads without a reload')
+    m3.write({'users': 'bob:*\neve:*\n', 'ca': read(OTHER_CA.ca) + read(CA.ca)})
+    claviger.run('openssl', 's_client', '-connect', re.findall(r'https://(\S+)', ' '.join(m3.args))[0])
+    expect(m1, m3, {'modules', 'trusted_ca_file'}, 'the file of a module in an HBA rule, and CAs that are replaced')
+    m3.reload()
+    TAP.ok(not m3.reload({'hba': 'host all all nonsense=1\n'}), 'a reload fails')
+    expect(m1, m3, set(), 'the rules in force count, and not the file')
+    for member in m1, m3:
+        os.unlink(os.path.join(member.dir, 'users'))
+    TAP.ok(claviger.wait_until(lambda: all('/users" to compare it' in member.log_text() for member in (m1, m3))),
+           'a file that cannot be read is logged')
+    expect(m1, m3, {'modules'}, 'and matches no other, not even another missing one')
+    m1.write()
+    m3.reload({'hba': RULES + 'host x all reject\n', 'ident': ''}, local_policy='hba_file')
+    expect(m1, m3, {'ident_file'}, 'local_policy accepts a difference of the named part only')
+    TAP.ok(not m3.reload(local_policy='hba'), 'an unknown part is refused')
+    m3.reload()
+
+
+def test_replacement(cluster, m1, m2, m3):
+    def join(**settings):
+        new = cluster.add(via=m1)
+        new.write(**settings)
+        new.launch()
+        cluster.wait(lambda: new.state() in ('mismatch', 'ready'), 'the comparison')
+        return new
+
+    cluster.remove(m3)
+    m4 = join(hba_file='')
+    TAP.ok(not m4.serves() and m4.state() == 'mismatch', 'a new member without the rules serves no clients')
+    TAP.like(m4.log_text(), r'serves no clients until its access policy matches(.|\n)*differ: hba_file', 'its log says why')
+    TAP.ok(claviger.wait_until(lambda: 'hba_file' in (m1.sees(m4) or ())), 'and so does a metric of the others')
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data)[1], 'access policy', 'and clav_ctl')
+    cluster.wait(lambda: m1.console().value("SELECT has_vote FROM members WHERE name = 'm4'") == 't', 'its vote')
+    claviger.error_of(lambda: cluster.leader([m1, m2]).call('Maintenance/MoveLeader', targetID=m4.id))
+    lease = cluster.leader([m1, m2]).call('Lease/LeaseGrant', TTL=1).ID
+    TAP.ok(claviger.wait_until(lambda: m1.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.1),
+           'it does not stay the leader, so leases expire')
+    m4.kill9()
+    m4.launch()
+    m5 = join(hba_file='')
+    cluster.wait(lambda: m4.state() == 'mismatch' and all('connected to member %x' % b.id in a.log_text()
+                                                                for a, b in ((m4, m5), (m5, m4))), 'the comparison')
+    TAP.ok(not m4.serves() and not m5.serves(), 'neither a restart helps, nor a second new member with the same fault')
+    m4.reload()
+    TAP.ok(m4.wait_ready().serves(), 'the member serves when it has the rules')
+    m5.reload(hba_file='', local_policy='hba_file,ident_file,modules')
+    TAP.ok(m5.wait_ready().serves(), 'or when the operator says that the difference is meant')
+
+
+def test_restore(cluster):
+    snapshot = os.path.join(cluster[0].dir, 'snapshot.db')
+    cluster.etcdctl('snapshot', 'save', snapshot, members=[cluster[0]])
+    cluster.stop()
+    restored = Cluster(3, ARGS, kind=Member)
+    for member in restored:
+        claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), snapshot, '-D', member.data, '--name', member.name,
+                     '--initial-advertise-peer-urls', member.peer_url, '--initial-cluster', restored.initial_cluster())
+    m1, m2, m3 = restored
+    m3.write(modules='audit_log file={dir}/audit')
+    m3.launch()
+    m1.launch()
+    restored.wait(lambda: m1.state() == m3.state() == 'mismatch', 'the comparison')
+    TAP.ok(not m1.serves() and not m3.serves(), 'of two restored members that differ, neither serves')
+    m2.start()
+    TAP.ok(m1.wait_ready().serves() and not m3.serves(), 'a third one decides')
+    restored.stop()
+
+
+def main():
+    cluster = Cluster(3, ARGS, kind=Member).start()
+    cluster.enable_auth()
+    for test in test_parts, test_without_reload, test_replacement:
+        test(cluster, *cluster)
+    test_restore(cluster)
+    TAP.done()
+
+
+main()

@@ -1,0 +1,88 @@
+/*
+ * hba_describe.c
+ *    Describes the HBA rules and the identity maps, so that members can compare
+ *    them.
+ *
+ * The description has the words of each line, without comments and blanks.  It
+ * leaves out the options of modules, because these name files of one member;
+ * each module describes its options itself.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authn/hba/hba.h"
+#include "common/modulewire.h"
+#include "common/policypart.h"
+#include "tokenize.h"
+
+static void put_lines(Bytes text, const HbaRule *rule, Buf *out);
+static bool is_module_option(const HbaRule *rule, const HbaWord *word);
+
+void
+hba_describe(const Hba *hba, Bytes maps, Buf *inputs)
+{
+	const HbaRule *rule = NULL;
+	Buf text = {0};
+
+	/* no rules permit all, and an empty file permits nothing */
+	if (hba == NULL)
+		return;
+	while ((rule = hba_next_rule(hba, rule)) != NULL)
+		put_lines(rule->text, rule, &text);
+	policypart_add_text(inputs, POLICY_PART_HBA, buf_bytes(&text));
+	text.len = 0;
+	put_lines(maps, NULL, &text);
+	if (text.len > 0)
+		policypart_add_text(inputs, POLICY_PART_IDENT, buf_bytes(&text));
+	buf_free(&text);
+}
+
+/* The text has been parsed before.  rule: the one that it holds, or NULL. */
+static void
+put_lines(Bytes text, const HbaRule *rule, Buf *out)
+{
+	char error[256] = "";
+	HbaReader reader = {
+		.name = "",
+		.rest = text,
+		.mcx = mcx_create(NULL, "described rules"),
+		.error = error,
+		.error_size = sizeof(error),
+	};
+	HbaLine line;
+
+	while (tokenize_next_line(&reader, &line))
+	{
+		for (const HbaField *f = line.fields; f < line.fields + line.n; f++)
+		{
+			if (rule != NULL && is_module_option(rule, &f->words[0]))
+				continue;
+			buf_put_varint(out, f->n);
+			for (const HbaWord *word = f->words; word < f->words + f->n; word++)
+			{
+				buf_put_u8(out, word->is_quoted);
+				buf_put_bytes(out, word->text);
+			}
+		}
+		/* the end of the line: no field has no words */
+		buf_put_varint(out, 0);
+	}
+	mcx_destroy(reader.mcx);
+}
+
+static bool
+is_module_option(const HbaRule *rule, const HbaWord *word)
+{
+	Cursor settings = cursor_make(rule->settings);
+	Bytes name;
+	Bytes value;
+
+	while (word->column > rule->method_column &&
+		   module_setting_next(&settings, &name, &value))
+	{
+		if (word->text.len > name.len && word->text.data[name.len] == '=' &&
+			bytes_equal(bytes_make(word->text.data, name.len), name))
+			return true;
+	}
+	return false;
+}

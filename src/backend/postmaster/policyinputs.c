@@ -1,0 +1,71 @@
+/*
+ * policyinputs.c
+ *    Tells the raft worker which access policy is in force at this member.
+ *
+ *  PUBLISHED_POLICY := the parts of local_policy u32, inputs (policypart.h)
+ *
+ * The inputs come from what has been loaded, and not from the files.  So a
+ * member whose files were edited, but whose reload was forgotten or has failed,
+ * shows the rules by which it really decides.  The files of modules are the
+ * exception, because modules read them again without a reload.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "common/policypart.h"
+#include "hbareload.h"
+#include "policyinputs.h"
+#include "postmaster/tlsreload.h"
+#include "storage/ipc/published.h"
+#include "tokencheck.h"
+
+static void add_number(Buf *inputs, PolicyPart part, int64_t number);
+
+bool
+policyinputs_check_setting(char *error, size_t error_size)
+{
+	PolicyParts parts;
+	Buf names = {0};
+
+	if (policypart_parse(guc_local_policy, &parts))
+		return true;
+	policypart_put_names(UINT32_MAX, &names);
+	(void) errtext_fail(error, error_size,
+						"local_policy \"%s\": the parts are %.*s, and all",
+						guc_local_policy, (int) names.len, names.data);
+	buf_free(&names);
+	return false;
+}
+
+void
+policyinputs_publish(void)
+{
+	PolicyParts local;
+	Buf text = {0};
+
+	(void) policypart_parse(guc_local_policy, &local);
+	buf_put_u32(&text, local);
+	hbareload_describe(&text);
+	tokencheck_describe(&text);
+	add_number(&text, POLICY_PART_RBAC, guc_rbac);
+	add_number(&text, POLICY_PART_AUDIT_REQUIRED, guc_audit_required);
+	add_number(&text, POLICY_PART_PASSWORD_GRACE, guc_password_grace);
+	add_number(&text, POLICY_PART_CERT_AUTH, guc_client_cert_auth);
+	if (tlsreload_context() != NULL)
+		tls_context_describe(tlsreload_context(), &text);
+	(void) published_set(PUBLISHED_POLICY, buf_bytes(&text));
+	buf_free(&text);
+}
+
+static void
+add_number(Buf *inputs, PolicyPart part, int64_t number)
+{
+	char text[32];
+
+	snprintf(text, sizeof(text), "%" PRId64, number);
+	policypart_add_text(inputs, part, bytes_from_cstr(text));
+}

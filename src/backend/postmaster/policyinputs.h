@@ -1,0 +1,20 @@
+/*
+ * policyinputs.h
+ *    Tells the raft worker which access policy is in force at this member.
+ */
+#ifndef POSTMASTER_POLICYINPUTS_H
+#define POSTMASTER_POLICYINPUTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* Is the setting local_policy valid?  False with a line in error. */
+extern bool policyinputs_check_setting(char *error, size_t error_size);
+
+/*
+ * Publish PUBLISHED_POLICY.  Call this when shared memory is new, and after
+ * settings, rules, keys or certificates were loaded.
+ */
+extern void policyinputs_publish(void);
+
+#endif /* POSTMASTER_POLICYINPUTS_H */

@@ -1,0 +1,95 @@
+/*
+ * memberreport.c
+ *    Encodes, decodes and compares the reports of members; no I/O.
+ */
+#include "server.h"
+
+/* system */
+#include <ctype.h>
+
+/* this layer and below */
+#include "memberreport.h"
+
+static bool get_part(Cursor *cur, PolicyDigest *policy);
+
+void
+memberreport_encode(const MemberReport *report, Buf *out)
+{
+	const PolicyDigest *policy = &report->policy;
+
+	buf_put_u16(out, report->newest_format);
+	buf_put_u8(out, report->is_new);
+	buf_put_bytes(out, bytes_from_cstr(report->release));
+	buf_put_u8(out, (uint8_t) __builtin_popcount(policy->known));
+	for (PolicyPart part = 0; part < POLICY_PART_COUNT; part++)
+	{
+		if ((policy->known & 1U << part) == 0)
+			continue;
+		buf_put_bytes(out, bytes_from_cstr(policypart_name(part)));
+		buf_put_u8(out, (policy->local & 1U << part) != 0);
+		buf_put_u64(out, policy->digests[part]);
+	}
+}
+
+bool
+memberreport_decode(Bytes frame, MemberReport *report)
+{
+	Cursor cur = cursor_make(frame);
+	uint8_t is_new;
+	uint8_t nparts;
+	Bytes release;
+
+	memset(report, 0, sizeof(*report));
+	if (!cursor_get_u16(&cur, &report->newest_format) ||
+		report->newest_format == 0 || !cursor_get_u8(&cur, &is_new) ||
+		!cursor_get_bytes(&cur, &release) || !cursor_get_u8(&cur, &nparts))
+		return false;
+	report->is_new = is_new != 0;
+	/* the release becomes a label of a metric, which is not escaped */
+	for (size_t i = 0; i < size_min(release.len, STATUS_RELEASE_BYTES - 1); i++)
+	{
+		uint8_t c = release.data[i];
+		bool is_plain = isalnum(c) || (c != 0 && strchr("+-._~", c) != NULL);
+
+		report->release[i] = is_plain ? (char) c : '?';
+	}
+	while (nparts-- > 0)
+	{
+		if (!get_part(&cur, &report->policy))
+			return false;
+	}
+	return true;
+}
+
+PolicyParts
+memberreport_compare(const PolicyDigest *own, const PolicyDigest *other)
+{
+	PolicyParts different = 0;
+
+	for (PolicyPart part = 0; part < POLICY_PART_COUNT; part++)
+	{
+		if (own->digests[part] != other->digests[part])
+			different |= 1U << part;
+	}
+	return different & own->known & other->known & ~own->local;
+}
+
+static bool
+get_part(Cursor *cur, PolicyDigest *policy)
+{
+	Bytes name;
+	uint8_t is_local;
+	uint64_t digest;
+	PolicyPart part;
+
+	if (!cursor_get_bytes(cur, &name) || !cursor_get_u8(cur, &is_local) ||
+		!cursor_get_u64(cur, &digest))
+		return false;
+	part = policypart_find(name);
+	if (part == POLICY_PART_COUNT)
+		return true;
+	policy->known |= 1U << part;
+	policy->local |= (PolicyParts) (is_local != 0) << part;
+	policy->digests[part] = digest;
+	return true;
+}

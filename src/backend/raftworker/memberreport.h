@@ -1,0 +1,49 @@
+/*
+ * memberreport.h
+ *    What a member tells the others about its release and its access policy.
+ *
+ *  report := newest format u16, is new u8, release, number of parts u8, part
+ * ...
+ *  part   := name, is local u8, digest u64
+ *
+ * Texts have their lengths before them.  Unknown parts, and bytes behind the
+ * last part, are ignored: a later release may have more to say.
+ */
+#ifndef RAFTWORKER_MEMBERREPORT_H
+#define RAFTWORKER_MEMBERREPORT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/policypart.h"
+#include "lib/buf.h"
+#include "storage/ipc/raftstatus.h"
+
+typedef struct PolicyDigest
+{
+	PolicyParts known; /* the parts that have a digest; 0: none computed yet */
+	PolicyParts local; /* meant to differ: the setting local_policy */
+	uint64_t digests[POLICY_PART_COUNT];
+} PolicyDigest;
+
+typedef struct MemberReport
+{
+	uint16_t newest_format;
+	bool is_new; /* the member has not served clients yet */
+	char release[STATUS_RELEASE_BYTES]; /* letters, digits and "+-._~?" */
+	PolicyDigest policy;
+} MemberReport;
+
+/* Append the body of a PEER_FRAME_STATUS. */
+extern void memberreport_encode(const MemberReport *report, Buf *out);
+/* False if the frame is malformed.  The report borrows nothing. */
+extern bool memberreport_decode(Bytes frame, MemberReport *report);
+
+/*
+ * The parts that both digests have, and in which they differ, without those
+ * that are local in `own`.
+ */
+extern PolicyParts memberreport_compare(const PolicyDigest *own,
+										const PolicyDigest *other);
+
+#endif /* RAFTWORKER_MEMBERREPORT_H */

@@ -1,0 +1,321 @@
+/*
+ * memberstatus.c
+ *    Members tell each other their release and the digest of their access
+ *    policy.
+ *
+ * Each member sends its report (memberreport.h) when a stream is new, when the
+ * report changes, and once a second.  A report counts while the member is
+ * connected.  RaftStatus.members shows the release, the newest data format and
+ * the parts of the policy that differ.  The digests stay in this process,
+ * because a backend could try guesses of a module's secret against them.
+ *
+ * A difference stops no member that has served clients before, so that rules
+ * can be changed member by member.  A new member, which NEW_MEMBER_FILE marks,
+ * waits until its policy is that of an established member.  Only in a cluster
+ * that was just created or restored is another new member enough.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "common/dataformat.h"
+#include "memberreport.h"
+#include "policydigest.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/transport/peer.h"
+#include "raftworker/worker_internal.h"
+#include "state/membership/member.h"
+
+#define SEND_INTERVAL_MS 1000
+/* the end of a connection shows in RaftStatus after this time at the latest */
+#define LOOK_INTERVAL_MS 100
+
+/* what this member knows of another one */
+typedef struct Peer
+{
+	uint64_t id;	 /* 0: the entry is free */
+	bool is_current; /* the report has come over the present connection */
+	MemberReport report;
+	PolicyParts logged; /* the difference that the log has named last */
+} Peer;
+
+static MemberReport own;
+static Peer peers[STATUS_MAX_MEMBERS];
+static int64_t next_send_ms;
+static int64_t next_look_ms;
+
+static void send_report(void);
+static void show_member(MemberStatus *status);
+static void log_difference(Peer *peer, PolicyParts parts);
+static bool matches_another(bool is_new_cluster);
+static void refuse_to_serve(void);
+static bool can_compare(const Peer *peer);
+static bool hears_established(void);
+static Peer *find_peer(uint64_t id);
+
+void
+memberstatus_init(void)
+{
+	own = (MemberReport) {
+		.newest_format = dataformat_newest(),
+		.is_new = datadir_has(guc_data_dir, NEW_MEMBER_FILE),
+		.release = CLAVIGER_VERSION,
+	};
+	policydigest_start();
+}
+
+/* The member may have been restarted with another release. */
+void
+memberstatus_on_connected(uint64_t id)
+{
+	Peer *peer = find_peer(id);
+
+	if (peer != NULL)
+		peer->is_current = false;
+	next_send_ms = next_look_ms = 0;
+}
+
+bool
+memberstatus_take_frame(uint64_t from, Bytes frame)
+{
+	Peer *peer = find_peer(from);
+	MemberReport report;
+
+	if (!memberreport_decode(frame, &report))
+		return false;
+	for (Peer *p = peers; peer == NULL && p < peers + lengthof(peers); p++)
+	{
+		if (member_status(p->id) == NULL && !p->is_current)
+			*(peer = p) = (Peer) {.id = from};
+	}
+	if (peer == NULL)
+		return true;
+	peer->report = report;
+	peer->is_current = true;
+	next_look_ms = 0;
+	return true;
+}
+
+void
+memberstatus_work(void)
+{
+	int64_t now_ms = clock_coarse_ms();
+
+	if (policydigest_take(&own.policy))
+		next_send_ms = next_look_ms = 0;
+	if (now_ms < next_look_ms)
+		return;
+	next_look_ms = now_ms + LOOK_INTERVAL_MS;
+	if (now_ms >= next_send_ms)
+	{
+		/*
+		 * Send news twice.  The receiver forgets a report that arrives before
+		 * its own stream to this member is open.
+		 */
+		next_send_ms =
+			now_ms + (next_send_ms == 0 ? LOOK_INTERVAL_MS : SEND_INTERVAL_MS);
+		send_report();
+	}
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		if (peers[i].is_current && peer_state(peers[i].id) != PEER_CONNECTED)
+			peers[i].is_current = false;
+	}
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+		show_member(&raftstatus_get()->members[i]);
+}
+
+bool
+memberstatus_may_serve(void)
+{
+	const StoreVersion *v = store_pin();
+	bool is_alone = v->members.nitems <= 1;
+	bool is_new_cluster = v->configuration_index == BOOTSTRAP_FIRST_INDEX;
+	int rc;
+
+	store_unpin();
+	if (!own.is_new)
+		return true;
+	if (!is_alone && !matches_another(is_new_cluster))
+	{
+		refuse_to_serve();
+		return false;
+	}
+	/* if the file stays, the next start only compares again */
+	if ((rc = datadir_remove(guc_data_dir, NEW_MEMBER_FILE)) != 0)
+		elog_warning("could not remove \"%s/" NEW_MEMBER_FILE "\": %s",
+					 guc_data_dir, strerror(rc));
+	own.is_new = false;
+	next_send_ms = next_look_ms = 0;
+	atomic_store(&raftstatus_get()->has_policy_mismatch, false);
+	return true;
+}
+
+static void
+send_report(void)
+{
+	static Buf frame;
+
+	frame.len = 0;
+	memberreport_encode(&own, &frame);
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		uint64_t id = atomic_load(&raftstatus_get()->members[i].id);
+
+		if (peer_state(id) == PEER_CONNECTED)
+			(void) peer_send(id, PEER_FRAME_STATUS, buf_bytes(&frame));
+	}
+}
+
+/* Publish what is known of the member that has this entry of RaftStatus. */
+static void
+show_member(MemberStatus *status)
+{
+	static const MemberReport none;
+	uint64_t id = atomic_load(&status->id);
+	Peer *peer = find_peer(id);
+	const MemberReport *report = id == consensus->own_id ? &own : &none;
+	PolicyParts parts = 0;
+
+	if (id == 0)
+		return;
+	if (peer != NULL && peer->is_current)
+		report = &peer->report;
+	if (peer != NULL && can_compare(peer))
+	{
+		parts = memberreport_compare(&own.policy, &report->policy) &
+				~report->policy.local;
+		log_difference(peer, parts);
+	}
+	for (size_t i = 0; i < STATUS_RELEASE_BYTES; i++)
+		atomic_store_explicit(&status->release[i], report->release[i],
+							  memory_order_relaxed);
+	atomic_store(&status->policy_difference, parts);
+	atomic_store(&status->newest_format, report->newest_format);
+}
+
+static void
+log_difference(Peer *peer, PolicyParts parts)
+{
+	char label[MEMBER_LABEL_BYTES];
+	Buf names = {0};
+
+	if (parts == peer->logged)
+		return;
+	peer->logged = parts;
+	member_label(store_pin(), peer->id, label);
+	store_unpin();
+	if (parts == 0)
+	{
+		elog_info("the access policy of member %s no longer differs", label);
+		return;
+	}
+	policypart_put_names(parts, &names);
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"A client may be refused by one member and served by the other.",
+		"Give both the same settings and files, and reload.  If the difference is meant, name the parts in local_policy.",
+		"the access policy of member %s differs from that of this member in %.*s",
+		label, (int) names.len, names.data);
+	buf_free(&names);
+}
+
+/*
+ * The local parts of the other member are compared too.  Otherwise its special
+ * rules would let a new member serve without any.
+ */
+static bool
+matches_another(bool is_new_cluster)
+{
+	bool takes_new = is_new_cluster && !hears_established();
+
+	if (own.policy.known != 0 && own.policy.local == own.policy.known)
+		return true;
+	for (const Peer *peer = peers; peer < peers + lengthof(peers); peer++)
+	{
+		if (can_compare(peer) && (!peer->report.is_new || takes_new) &&
+			memberreport_compare(&own.policy, &peer->report.policy) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Tell the operator, once there is a report to compare with.  A leader hands
+ * over, because leases expire only under a leader that serves.
+ */
+static void
+refuse_to_serve(void)
+{
+	static int64_t next_hand_over_ms;
+	PolicyParts parts = 0;
+	bool has_compared = false;
+	Buf names = {0};
+
+	for (const Peer *peer = peers; peer < peers + lengthof(peers); peer++)
+	{
+		if (!can_compare(peer))
+			continue;
+		has_compared = true;
+		parts |= memberreport_compare(&own.policy, &peer->report.policy);
+	}
+	if (!has_compared)
+		return;
+	if (hears_established() && clock_coarse_ms() >= next_hand_over_ms &&
+		confchange_hand_over())
+		next_hand_over_ms = clock_coarse_ms() + guc_election_timeout;
+	if (atomic_exchange(&raftstatus_get()->has_policy_mismatch, true))
+		return;
+	if (parts == 0)
+		buf_printf(&names,
+				   "Only members that are new themselves have the same policy");
+	else
+	{
+		buf_printf(&names, "These parts differ: ");
+		policypart_put_names(parts, &names);
+	}
+	buf_append(&names, ".", 2);
+	elog_write(
+		LOG_LEVEL_ERROR, (const char *) names.data,
+		"Copy the settings and files of another member, and reload.  If the difference is meant, name the parts in local_policy.",
+		"this new member serves no clients until its access policy matches that of another member");
+	buf_free(&names);
+}
+
+/* A removed member may stay connected for a moment, and does not count. */
+static bool
+can_compare(const Peer *peer)
+{
+	return peer->is_current && peer->report.policy.known != 0 &&
+		   own.policy.known != 0 && member_status(peer->id) != NULL;
+}
+
+/* Is a member connected that has served clients? */
+static bool
+hears_established(void)
+{
+	for (const Peer *peer = peers; peer < peers + lengthof(peers); peer++)
+	{
+		if (peer->is_current && !peer->report.is_new)
+			return true;
+	}
+	return false;
+}
+
+static Peer *
+find_peer(uint64_t id)
+{
+	for (size_t i = 0; i < lengthof(peers) && id != 0; i++)
+	{
+		if (peers[i].id == id)
+			return &peers[i];
+	}
+	return NULL;
+}
