@@ -38,7 +38,7 @@ def test_commands():
     shell.run('$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v')
     shell.run(''.join(document.blocks('upgrade.md', 'A single server')) + 'etcdctl put k2 v')
     shell.run(''.join(document.blocks('upgrade.md', 'Downgrade')))
-    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k2', 'v'], 'the commands keep the keys')
+    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v'], 'the commands go back to the snapshot')
     shell.run('clav_ctl stop -D data')
 
 

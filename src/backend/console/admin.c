@@ -18,6 +18,7 @@
 /* this layer and below */
 #include "admin.h"
 #include "authstore/authstore.h"
+#include "state/membership/format.h"
 
 typedef struct Planner
 {
@@ -47,6 +48,7 @@ static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
 static void change_data(Planner *p);
 static void plan_admin_request(Planner *p);
+static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
 static void add_logop(Planner *p, const LogOp *op);
 static void add_authreq(Planner *p, const AuthRequest *authreq);
@@ -124,6 +126,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_CHECKPOINT:
 			change_data(&p);
 			return true;
+		case STATEMENT_FINALIZE_UPGRADE:
+			return finalize_upgrade(&p);
 		case STATEMENT_REVOKE_TOKEN:
 			return revoke_token(&p);
 		case STATEMENT_KILL_SESSION:
@@ -466,6 +470,42 @@ plan_admin_request(Planner *p)
 			.secret = s->value,
 		};
 	add_authreq(p, &authreq);
+}
+
+/*
+ * The raft worker checks the members again, but its error cannot name one.  A
+ * user who is no administrator is to get "permission denied" instead.
+ */
+static bool
+finalize_upgrade(Planner *p)
+{
+	const StoreVersion *v = store_pin();
+	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	const MemberEntry *blocker;
+
+	*op = (LogOp) {.kind = LOGOP_FORMAT, .format = format_plan(v)};
+	blocker = p->is_admin ? format_find_blocker(v, op->format.number) : NULL;
+	if (blocker != NULL)
+	{
+		const MemberStatus *status = member_status(blocker->id);
+		char label[MEMBER_LABEL_BYTES];
+
+		member_label(v, blocker->id, label);
+		if (status == NULL || atomic_load(&status->newest_format) == 0)
+			(void) console_fail(p->error, "55000", "member %s is not connected",
+								label);
+		else
+			(void) console_fail(
+				p->error, "55000",
+				"member %s does not support data format %" PRIu32, label,
+				op->format.number);
+		strcpy(
+			p->error->hint,
+			"Start all members with the new release, or remove those that are gone.");
+	}
+	store_unpin();
+	add_logop(p, op);
+	return blocker == NULL;
 }
 
 /*

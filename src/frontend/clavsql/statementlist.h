@@ -87,6 +87,10 @@ STATEMENT("CHECKPOINT",
 		  "CHECKPOINT",
 		  "Write the tables to disk now.",
 		  "CHECKPOINT;")
+STATEMENT("FINALIZE UPGRADE",
+		  "FINALIZE UPGRADE",
+		  "Let the cluster use the newest data format of its members.  Older releases cannot run afterwards.",
+		  "FINALIZE UPGRADE;")
 STATEMENT("SHOW",
 		  "SHOW setting | ALL",
 		  "Show settings.",

@@ -70,6 +70,7 @@ typedef enum StatementKind
 	STATEMENT_REVOKE_TOKEN, /* value: its fingerprint */
 	STATEMENT_COMPACT,		/* number; 0: the current revision */
 	STATEMENT_CHECKPOINT,
+	STATEMENT_FINALIZE_UPGRADE,
 	STATEMENT_ALTER_SYSTEM, /* name, value; value empty: RESET */
 	STATEMENT_RELOAD
 } StatementKind;

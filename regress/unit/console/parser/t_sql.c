@@ -489,6 +489,7 @@ static const struct
 	{"ALTER SYSTEM SET a = 'b'", STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM",
 	 "name=a value=b"},
 	{"ALTER SYSTEM RESET a", STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM", "name=a"},
+	{"finalize upgrade", STATEMENT_FINALIZE_UPGRADE, "FINALIZE UPGRADE", ""},
 	{"RELOAD", STATEMENT_RELOAD, "RELOAD", ""},
 };
 

@@ -72,6 +72,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
+%token FINALIZE UPGRADE
 
 /* words of administration; those of "name" are names elsewhere */
 %token TO USER ROLE IF
@@ -897,6 +898,7 @@ server_statement:
 	| COMPACT optional_to NUMBER
 		{ statement_is(p, STATEMENT_COMPACT, "COMPACT"); statement_number(p, @3, $3); }
 	| CHECKPOINT					{ statement_is(p, STATEMENT_CHECKPOINT, "CHECKPOINT"); }
+	| FINALIZE UPGRADE				{ statement_is(p, STATEMENT_FINALIZE_UPGRADE, "FINALIZE UPGRADE"); }
 	| RELOAD						{ statement_is(p, STATEMENT_RELOAD, "RELOAD"); }
 	| ALTER SYSTEM SET setting to setting_value
 		{

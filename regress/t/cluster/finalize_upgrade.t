@@ -1,0 +1,171 @@
+#!/usr/bin/python3
+"""Members agree on a data format: who may raise it, and what happens to members that are down, killed or too old."""
+import os
+import sys
+import urllib.request
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import claviger
+import releases
+from cluster import Cluster
+from clusterauth import HOLD
+from releases import FEATURE, NEXT, OLD
+
+TAP = claviger.Tap()
+FINALIZE = 'FINALIZE UPGRADE'
+NEEDS_FORMAT = '55000: claviger: this needs data format 5, and the cluster has format 4; .* run FINALIZE UPGRADE'
+
+
+def start_cluster(newest, **more):
+    cluster = Cluster(3, releases.ARGS, kind=releases.Member, **more).start()
+    cluster.enable_auth()
+    cluster[0].ask('CREATE ROLE app')
+    for member, number in zip(cluster, newest):
+        if number != OLD:
+            member.switch(number)
+    releases.wait_reports(cluster)
+    return cluster
+
+
+def in_force(cluster):
+    cluster.wait_applied()
+    return [(member.in_force(), member.marker()) for member in cluster.running()]
+
+
+def refusal_of_start(member):
+    return member.log_text() if member.launch().wait_exit() == 1 else ''
+
+
+def tool(name, *arguments, newest=NEXT):
+    env = dict(os.environ, CLAVIGER_INJECT='next-format=error:1' * (newest == NEXT))
+    return claviger.run(os.path.join(claviger.BINDIR, name), *arguments, env=env)
+
+
+def test_refusals(cluster, m1, m2, m3):
+    release = tool('clav_ctl', '--version')[1].split()[1]
+    TAP.equal(m3.ask('SELECT name, release, newest_format, data_format FROM members ORDER BY name'),
+              [['m1', release, '5', '4'], ['m2', release, '5', '4'], ['m3', release, '4', '4']], 'members shows each release')
+    TAP.ok('claviger_member_newest_data_format{member="%x",release="%s"} 5\n' % (m1.id, release) in
+           urllib.request.urlopen(m3.url + '/metrics').read().decode(), 'and so does a metric')
+    TAP.like(m1.ask(FEATURE), NEEDS_FORMAT, 'a feature of the next format is refused')
+    for member in m1, m3:
+        TAP.equal(member.ask(FINALIZE), '55000: member %x (m3) does not support data format 5' % m3.id,
+                  '%s does not finalize while one member is old' % member)
+    m3.switch(NEXT)
+    releases.wait_reports(cluster)
+    TAP.like(m1.ask(FEATURE), NEEDS_FORMAT, 'the format does not rise by itself')
+    m1.add_user('ann', 'clav_console')
+    TAP.like(m1.ask(FINALIZE, user='ann', password='ann'), '^42501', 'only an administrator finalizes')
+
+    not_connected = '55000: member %x (m3) is not connected' % m3.id
+    cluster.move_leader(m1)
+    cluster.isolate(m3)
+    cluster.wait(lambda: m1.ask("SELECT release FROM members WHERE name = 'm3'") == [[None]], 'the end of the stream')
+    TAP.equal(m1.ask(FINALIZE), not_connected, 'not while a member is cut off')
+    cluster.heal()
+    m3.stop()
+    releases.wait_reports(cluster)
+    TAP.equal(m2.ask(FINALIZE), not_connected, 'not while a member is down')
+    m3.start()
+    releases.wait_reports(cluster)
+    learner = cluster.add(learner=True)
+    cluster.wait_applied(cluster.running())
+    TAP.equal(m2.ask(FINALIZE), '55000: member %x is not connected' % learner.id, 'not while a learner has never started')
+    cluster.remove(learner)
+    TAP.equal(in_force(cluster), [(OLD, OLD)] * 3, 'the refusals have changed nothing')
+
+
+def test_kills(cluster, m1, m2, m3):
+    """m2 dies before it has marked its directory, and m3 right after that."""
+    cluster.move_leader(m1)
+    releases.wait_reports(cluster)
+    armed = [m2.points.arm('format-before-marker', 'kill'), m3.points.arm('format-after-marker', 'kill')]
+    TAP.equal(m1.ask(FINALIZE), [], 'FINALIZE UPGRADE')
+    TAP.equal(m1.marker(), NEXT, 'the directory is marked before the response')
+    cluster.wait(lambda: not any(map(os.path.exists, armed)), 'the kills')
+    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'members that were killed on the way have the format too')
+    TAP.equal([member.ask(FEATURE) for member in cluster], [[]] * 3, 'the feature works at each member')
+    releases.wait_reports(cluster)
+    TAP.equal(m2.ask(FINALIZE), [], 'a second FINALIZE UPGRADE does no harm')
+
+
+def test_too_old(cluster, m1, m2, m3):
+    m3.stop()
+    m3.newest = OLD
+    TAP.like(refusal_of_start(m3), r'has format 5, which is newer than this release supports \(4 to 4\)',
+             'the old release refuses the directory')
+    with open(os.path.join(m3.data, 'claviger.version'), 'w') as file:
+        file.write('format 4\n')
+    TAP.like(refusal_of_start(m3), 'the data has format 5, which is newer', 'and the tables, if the marker was changed')
+    cluster.remove(m3)
+    new = cluster.add()
+    TAP.like(refusal_of_start(new), 'the dialled member has format 5, and the dialling member supports at most 4',
+             'a member that is too old cannot join')
+    new.newest = NEXT
+    new.start()
+    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'with the next release it joins, and takes the format')
+
+
+def test_snapshots(cluster, before):
+    after = os.path.join(cluster[0].dir, 'after.db')
+    cluster.etcdctl('snapshot', 'save', after, members=[cluster[0]])
+    TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'does not support its data format',
+             'the old release refuses a later snapshot')
+    TAP.like(tool('clav_dump', after)[1], '"name":"dataFormat","value":5', 'clav_dump shows the format')
+    for path, number in (before, OLD), (after, NEXT):
+        member = Cluster(1, kind=releases.Member)[0]
+        member.newest = NEXT
+        tool('clav_restore', path, '-D', member.data)
+        marker = member.marker()
+        TAP.equal((marker, member.start().in_force()), (number, number), 'a restore keeps format %d' % number)
+        member.stop()
+
+
+def test_back_too_late():
+    """A member has told that it supports the format, and goes back before it has applied the entry."""
+    cluster = start_cluster([NEXT] * 3)
+    leader, (late, _) = cluster.leader(), cluster.followers()
+    held = late.points.arm(*HOLD)
+    TAP.equal(leader.ask(FINALIZE), [], 'a majority has the entry')
+    late.kill9()
+    late.points.disarm(held)
+    TAP.equal(leader.ask(FEATURE), [], 'the others use the format')
+    late.newest = OLD
+    late.launch()
+    TAP.ok(claviger.wait_until(lambda: 'no data format in common' in late.log_text() and late.state() == 'waiting'),
+           'the member that went back is refused, and serves nobody', late.log_text())
+    late.switch(NEXT)
+    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'it catches up with the next release')
+    cluster.stop()
+
+
+def test_new_cluster():
+    cluster = Cluster(3, releases.ARGS, kind=releases.Member)
+    m1, m2, m3 = cluster
+    m1.newest = m2.newest = NEXT
+    m3.launch()
+    cluster.start([m1, m2])
+    TAP.equal([m1.in_force(), m2.marker()], [NEXT, NEXT], 'a new cluster begins with the newest format')
+    m3.stop()
+    m3.newest = NEXT
+    m3.launch()
+    TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in m3.log_text()),
+           'a member that began with another format is not of this cluster', m3.log_text())
+    cluster.stop()
+
+
+def main():
+    cluster = start_cluster([NEXT, NEXT, OLD], links=True)
+    before = os.path.join(cluster[0].dir, 'before.db')
+    cluster.etcdctl('snapshot', 'save', before, members=[cluster[0]])
+    for test in test_refusals, test_kills, test_too_old:
+        test(cluster, *cluster)
+    test_snapshots(cluster, before)
+    cluster.stop()
+    test_back_too_late()
+    test_new_cluster()
+    TAP.done()
+
+
+main()
