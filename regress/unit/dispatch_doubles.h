@@ -25,6 +25,7 @@
 #include "authz/denials.h"
 #include "authz/keyusage.h"
 #include "command/command.h"
+#include "common/dataformat.h"
 #include "lib/pbwire.h"
 #include "request/dispatch/dispatch.h"
 #include "request/handler.h"
@@ -160,6 +161,7 @@ double_reset(void)
 	world.mcx = mcx_create(NULL, "test");
 	world.version.kv_revision = TEST_REVISION;
 	world.version.auth_revision = 9;
+	world.version.format = DATA_FORMAT_NEWEST;
 	world.quota = INT64_C(2) << 30;
 	atomic_store(&world.raft.cluster_id, TEST_CLUSTER_ID);
 	atomic_store(&world.raft.member_id, TEST_MEMBER_ID);
