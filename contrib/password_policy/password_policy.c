@@ -37,7 +37,8 @@ static const ClavSetting settings[] = {
 	{"dictionary", CLAV_FILE, "",
 	 "File with a forbidden password on each line."},
 	{"cracklib", CLAV_BOOL, "off", "Ask cracklib, too."},
-	{"cracklib_dictionary", CLAV_STRING, "/var/cache/cracklib/cracklib_dict",
+	{"cracklib_dictionary", CLAV_LOCAL_STRING,
+	 "/var/cache/cracklib/cracklib_dict",
 	 "Dictionary of cracklib, without .pwd at its end."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 

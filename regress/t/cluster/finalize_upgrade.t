@@ -2,6 +2,7 @@
 """Members agree on a data format: who may raise it, and what happens to members that are down, killed or too old."""
 import os
 import sys
+import tempfile
 import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -18,7 +19,9 @@ NEEDS_FORMAT = '55000: claviger: this needs data format 5, and the cluster has f
 
 
 def start_cluster(newest, **more):
-    cluster = Cluster(3, releases.ARGS, kind=releases.Member, **more).start()
+    cluster = Cluster(3, releases.ARGS, kind=releases.Member, **more)
+    cluster[0].args += ['--archive-timeout=50', '--archive-directory=' + tempfile.mkdtemp(dir=cluster[0].dir)]
+    cluster.start()
     cluster.enable_auth()
     cluster[0].ask('CREATE ROLE app')
     for member, number in zip(cluster, newest):
@@ -113,12 +116,17 @@ def test_snapshots(cluster, before):
     TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'does not support its data format',
              'the old release refuses a later snapshot')
     TAP.like(tool('clav_dump', after)[1], '"name":"dataFormat","value":5', 'clav_dump shows the format')
-    for path, number in (before, OLD), (after, NEXT):
+    cluster[0].stop()
+    recovered = os.path.join(cluster[0].dir, 'recovered.db')
+    recovery = before, '--archive', cluster[0].args[-1].split('=')[1], '--output', recovered
+    TAP.like(tool('clav_restore', *recovery, newest=OLD)[1], 'has format 5', 'and the archive')
+    tool('clav_restore', *recovery)
+    for path, number in (before, OLD), (after, NEXT), (recovered, NEXT):
         member = Cluster(1, kind=releases.Member)[0]
         member.newest = NEXT
         tool('clav_restore', path, '-D', member.data)
         marker = member.marker()
-        TAP.equal((marker, member.start().in_force()), (number, number), 'a restore keeps format %d' % number)
+        TAP.equal((marker, member.start().in_force()), (number, number), '%s keeps format %d' % (os.path.basename(path), number))
         member.stop()
 
 

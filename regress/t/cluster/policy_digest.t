@@ -76,10 +76,9 @@ class Member(clusterauth.Member):
         return {part for part, value in found if value == '1'} if found else None
 
     def serves(self):
-        try:
-            return bool(self.call('Auth/Authenticate', 0.5, token='', name='mallory', password='mallory'))
-        except grpc.RpcError as error:
-            return error.code() not in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE)
+        """A refusal is a response too.  A member that is ready gets more time for it."""
+        error = claviger.error_of(lambda: self.call('KV/Range', 60 if self.state() == 'ready' else 0.5, '', key=b'k'))
+        return error is None or error[0] not in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE)
 
 
 def expect(m1, m3, parts, name):
@@ -124,8 +123,9 @@ def test_without_reload(cluster, m1, m2, m3):
     claviger.run('openssl', 's_client', '-connect', re.findall(r'https://(\S+)', ' '.join(m3.args))[0])
     expect(m1, m3, {'modules', 'trusted_ca_file'}, 'the file of a module in an HBA rule, and CAs that are replaced')
     m3.reload()
-    TAP.ok(not m3.reload({'hba': 'host all all nonsense=1\n'}), 'a reload fails')
-    expect(m1, m3, set(), 'the rules in force count, and not the file')
+    TAP.ok(not m3.reload({'hba': '', 'jwt.pub': PUBLIC + NEXT_PUBLIC}, nonsense=1), 'a reload fails')
+    expect(m1, m3, {'auth_token'}, 'so the new rules do not count; but the new keys are in force, and do')
+    m3.reload()
     for member in m1, m3:
         os.unlink(os.path.join(member.dir, 'users'))
     TAP.ok(claviger.wait_until(lambda: all('/users" to compare it' in member.log_text() for member in (m1, m3))),
@@ -153,7 +153,12 @@ def test_replacement(cluster, m1, m2, m3):
     TAP.ok(claviger.wait_until(lambda: 'hba_file' in (m1.sees(m4) or ())), 'and so does a metric of the others')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data)[1], 'access policy', 'and clav_ctl')
     cluster.wait(lambda: m1.console().value("SELECT has_vote FROM members WHERE name = 'm4'") == 't', 'its vote')
-    claviger.error_of(lambda: cluster.leader([m1, m2]).call('Maintenance/MoveLeader', targetID=m4.id))
+
+    def has_led():
+        claviger.error_of(lambda: cluster.leader([m1, m2]).call('Maintenance/MoveLeader', targetID=m4.id))
+        return '(this one) leads' in m4.log_text()
+
+    cluster.wait(has_led, 'the transfer')
     lease = cluster.leader([m1, m2]).call('Lease/LeaseGrant', TTL=1).ID
     TAP.ok(claviger.wait_until(lambda: m1.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.1),
            'it does not stay the leader, so leases expire')
@@ -163,6 +168,10 @@ def test_replacement(cluster, m1, m2, m3):
     cluster.wait(lambda: m4.state() == 'mismatch' and all('connected to member %x' % b.id in a.log_text()
                                                                 for a, b in ((m4, m5), (m5, m4))), 'the comparison')
     TAP.ok(not m4.serves() and not m5.serves(), 'neither a restart helps, nor a second new member with the same fault')
+    m2.reload(hba_file='', local_policy='all')
+    cluster.wait(lambda: 'member %x (m2) no longer differs' % m2.id in m4.log_text(), 'the report of m2')
+    TAP.ok(not m4.serves(), 'nor a member that is meant to have no rules')
+    m2.reload()
     m4.reload()
     TAP.ok(m4.wait_ready().serves(), 'the member serves when it has the rules')
     m5.reload(hba_file='', local_policy='hba_file,ident_file,modules')
@@ -173,19 +182,46 @@ def test_restore(cluster):
     snapshot = os.path.join(cluster[0].dir, 'snapshot.db')
     cluster.etcdctl('snapshot', 'save', snapshot, members=[cluster[0]])
     cluster.stop()
-    restored = Cluster(3, ARGS, kind=Member)
+    restored = Cluster(5, ARGS, kind=Member)
     for member in restored:
         claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), snapshot, '-D', member.data, '--name', member.name,
                      '--initial-advertise-peer-urls', member.peer_url, '--initial-cluster', restored.initial_cluster())
-    m1, m2, m3 = restored
-    m3.write(modules='audit_log file={dir}/audit')
-    m3.launch()
-    m1.launch()
-    restored.wait(lambda: m1.state() == m3.state() == 'mismatch', 'the comparison')
-    TAP.ok(not m1.serves() and not m3.serves(), 'of two restored members that differ, neither serves')
+    m1, m2, m3, m4, m5 = restored
+    m3.args[-1] = m3.args[-1].replace('//127.0.0.1', '//0.0.0.0', 1)
+    for member in m4, m5:
+        member.write(modules='audit_log file={dir}/audit')
+    for member in m1, m3, m4:
+        member.launch()
+    restored.wait(lambda: m1.state() == m3.state() == m4.state() == 'mismatch', 'the comparison')
+    TAP.ok(not any(member.serves() for member in (m1, m3, m4)), 'of three restored members that differ, none serves')
     m2.start()
-    TAP.ok(m1.wait_ready().serves() and not m3.serves(), 'a third one decides')
-    restored.stop()
+    TAP.ok(m1.wait_ready().serves() and not m4.serves(), 'a fourth one decides')
+    TAP.ok(claviger.wait_until(lambda: re.search(r'\(m3\) differs .* in listen_client_urls;', m1.log_text())),
+           'a member that other hosts reach without TLS differs')
+    m5.launch()
+    restored.wait(lambda: m5.state() == 'mismatch', 'the comparison')
+    for member in m1, m2:
+        member.kill9()
+    restored.wait(lambda: all(member.log_text().count('lost the stream to') >= 2 for member in (m4, m5)), 'the loss')
+    TAP.ok(not m4.serves() and not m5.serves(), 'two wrong members do not vouch for each other when the right ones are gone')
+    restored.kill9()
+
+
+def test_move_of_single_server():
+    cluster = Cluster(1, ARGS, kind=Member).start()
+    old, new = cluster[0], cluster.add()
+    new.write(hba_file='')
+    new.launch()
+    cluster.wait(lambda: new.state() == 'mismatch' and 'has caught up and votes' in old.log_text(), 'its vote')
+    cluster.remove(old, via=old)
+    old.wait_exit()
+    TAP.ok(not new.serves(), 'a new member does not serve just because it is left alone')
+    new.stop()
+    new.launch()
+    TAP.ok(claviger.wait_until(lambda: 'No member that has served clients is connected' in new.log_text()), 'and says why')
+    new.reload(hba_file='', local_policy='all')
+    TAP.ok(new.wait_ready().call('Maintenance/Status'), 'until the operator decides')
+    new.stop()
 
 
 def main():
@@ -194,6 +230,7 @@ def main():
     for test in test_parts, test_without_reload, test_replacement:
         test(cluster, *cluster)
     test_restore(cluster)
+    test_move_of_single_server()
     TAP.done()
 
 

@@ -23,6 +23,7 @@
 #include "storage/ipc/published.h"
 #include "tokencheck.h"
 
+static bool serves_hosts_without_tls(const Listener *listeners, int n);
 static void add_number(Buf *inputs, PolicyPart part, int64_t number);
 
 bool
@@ -42,7 +43,7 @@ policyinputs_check_setting(char *error, size_t error_size)
 }
 
 void
-policyinputs_publish(void)
+policyinputs_publish(const Listener *listeners, int nlisteners)
 {
 	PolicyParts local;
 	Buf text = {0};
@@ -55,10 +56,25 @@ policyinputs_publish(void)
 	add_number(&text, POLICY_PART_AUDIT_REQUIRED, guc_audit_required);
 	add_number(&text, POLICY_PART_PASSWORD_GRACE, guc_password_grace);
 	add_number(&text, POLICY_PART_CERT_AUTH, guc_client_cert_auth);
+	add_number(&text, POLICY_PART_LISTENERS,
+			   serves_hosts_without_tls(listeners, nlisteners));
 	if (tlsreload_context() != NULL)
 		tls_context_describe(tlsreload_context(), &text);
 	(void) published_set(PUBLISHED_POLICY, buf_bytes(&text));
 	buf_free(&text);
+}
+
+/* Such a listener is a way around the client CAs. */
+static bool
+serves_hosts_without_tls(const Listener *listeners, int n)
+{
+	for (const Listener *l = listeners; l < listeners + n; l++)
+	{
+		if ((!l->is_tls || l->is_plain_too) && l->unix_path[0] == '\0' &&
+			!listen_is_loopback(l))
+			return true;
+	}
+	return false;
 }
 
 static void

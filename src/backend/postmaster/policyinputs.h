@@ -8,13 +8,16 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "net/listen.h"
+
 /* Is the setting local_policy valid?  False with a line in error. */
 extern bool policyinputs_check_setting(char *error, size_t error_size);
 
 /*
  * Publish PUBLISHED_POLICY.  Call this when shared memory is new, and after
- * settings, rules, keys or certificates were loaded.
+ * settings, rules, keys or certificates were loaded.  The listeners are those
+ * for clients.
  */
-extern void policyinputs_publish(void);
+extern void policyinputs_publish(const Listener *listeners, int nlisteners);
 
 #endif /* POSTMASTER_POLICYINPUTS_H */

@@ -550,7 +550,7 @@ create_shared_memory(void)
 				   strerror(errno));
 	tlsreload_publish();
 	hbareload_publish();
-	policyinputs_publish();
+	policyinputs_publish(listeners, nclients);
 	publish_settings();
 }
 
@@ -1102,6 +1102,7 @@ reload(void)
 	int64_t begun_us = clock_monotonic_us();
 	char *text = pidfile.reload_text;
 	size_t size = sizeof(pidfile.reload_text);
+	char ignored[1024];
 
 	sdnotify_reload_begins();
 	heapholes_release();
@@ -1116,8 +1117,10 @@ reload(void)
 		publish_settings();
 		hbareload_publish();
 	}
-	/* the authenticator takes new keys of JWTs even after a failure */
-	policyinputs_publish();
+	/* the authenticator takes good keys of JWTs even after a failure */
+	if (pidfile.reload_failed)
+		(void) tokencheck_setting(ignored, sizeof(ignored));
+	policyinputs_publish(listeners, nclients);
 	/* children reopen the log files, even if the settings are wrong */
 	tell_children_to_reload();
 	if (!pidfile.reload_failed)
@@ -1134,13 +1137,12 @@ reload(void)
 static bool
 take_files(char *error, size_t error_size)
 {
-	if (!tokencheck_setting(error, error_size))
-		return false;
 	if (atomic_load(&raftstatus_get()->peers.has_peers) &&
 		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
 	return clientaddr_check_setting(error, error_size) &&
 		   policyinputs_check_setting(error, error_size) &&
+		   tokencheck_setting(error, error_size) &&
 		   hbareload_check(error, error_size) &&
 		   tlsreload_reload(error, error_size) &&
 		   hbareload_take(error, error_size);
@@ -1170,7 +1172,7 @@ tell_children_to_reload(void)
 static void
 recheck_clients(void)
 {
-	policyinputs_publish();
+	policyinputs_publish(listeners, nclients);
 	if (guc_trusted_ca_file[0] == '\0')
 		return;
 	control_bump_certificate_generation();

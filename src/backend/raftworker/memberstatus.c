@@ -11,8 +11,9 @@
  *
  * A difference stops no member that has served clients before, so that rules
  * can be changed member by member.  A new member, which NEW_MEMBER_FILE marks,
- * waits until its policy is that of an established member.  Only in a cluster
- * that was just created or restored is another new member enough.
+ * waits until its policy is that of an established member.  Another new member
+ * is enough only in a cluster that was just created or restored, and in which
+ * no member has served yet.
  *
  * Thread: consensus.
  */
@@ -34,6 +35,8 @@
 #include "state/membership/member.h"
 
 #define SEND_INTERVAL_MS 1000
+/* a new member without any report to compare with complains after this time */
+#define SILENCE_MS (3 * SEND_INTERVAL_MS)
 /* the end of a connection shows in RaftStatus after this time at the latest */
 #define LOOK_INTERVAL_MS 100
 
@@ -48,6 +51,7 @@ typedef struct Peer
 
 static MemberReport own;
 static Peer peers[STATUS_MAX_MEMBERS];
+static bool has_heard_established; /* since the start of this process */
 static int64_t next_send_ms;
 static int64_t next_look_ms;
 
@@ -57,7 +61,7 @@ static void log_difference(Peer *peer, PolicyParts parts);
 static bool matches_another(bool is_new_cluster);
 static void refuse_to_serve(void);
 static bool can_compare(const Peer *peer);
-static bool hears_established(void);
+static PolicyParts unconfirmed_parts(const Peer *peer);
 static Peer *find_peer(uint64_t id);
 
 void
@@ -90,6 +94,7 @@ memberstatus_take_frame(uint64_t from, Bytes frame)
 
 	if (!memberreport_decode(frame, &report))
 		return false;
+	has_heard_established |= !report.is_new;
 	for (Peer *p = peers; peer == NULL && p < peers + lengthof(peers); p++)
 	{
 		if (member_status(p->id) == NULL && !p->is_current)
@@ -136,14 +141,14 @@ bool
 memberstatus_may_serve(void)
 {
 	const StoreVersion *v = store_pin();
-	bool is_alone = v->members.nitems <= 1;
+	bool was_always_alone = v->members.nitems + v->removed_members.nitems <= 1;
 	bool is_new_cluster = v->configuration_index == BOOTSTRAP_FIRST_INDEX;
 	int rc;
 
 	store_unpin();
 	if (!own.is_new)
 		return true;
-	if (!is_alone && !matches_another(is_new_cluster))
+	if (!was_always_alone && !matches_another(is_new_cluster))
 	{
 		refuse_to_serve();
 		return false;
@@ -227,33 +232,30 @@ log_difference(Peer *peer, PolicyParts parts)
 	buf_free(&names);
 }
 
-/*
- * The local parts of the other member are compared too.  Otherwise its special
- * rules would let a new member serve without any.
- */
 static bool
 matches_another(bool is_new_cluster)
 {
-	bool takes_new = is_new_cluster && !hears_established();
+	bool takes_new = is_new_cluster && !has_heard_established;
 
 	if (own.policy.known != 0 && own.policy.local == own.policy.known)
 		return true;
 	for (const Peer *peer = peers; peer < peers + lengthof(peers); peer++)
 	{
 		if (can_compare(peer) && (!peer->report.is_new || takes_new) &&
-			memberreport_compare(&own.policy, &peer->report.policy) == 0)
+			unconfirmed_parts(peer) == 0)
 			return true;
 	}
 	return false;
 }
 
 /*
- * Tell the operator, once there is a report to compare with.  A leader hands
+ * Tell the operator, once the reports have had their time.  A leader hands
  * over, because leases expire only under a leader that serves.
  */
 static void
 refuse_to_serve(void)
 {
+	static int64_t since_ms;
 	static int64_t next_hand_over_ms;
 	PolicyParts parts = 0;
 	bool has_compared = false;
@@ -264,18 +266,19 @@ refuse_to_serve(void)
 		if (!can_compare(peer))
 			continue;
 		has_compared = true;
-		parts |= memberreport_compare(&own.policy, &peer->report.policy);
+		parts |= unconfirmed_parts(peer);
 	}
-	if (!has_compared)
+	if (since_ms == 0)
+		since_ms = clock_coarse_ms();
+	if (!has_compared && clock_coarse_ms() < since_ms + SILENCE_MS)
 		return;
-	if (hears_established() && clock_coarse_ms() >= next_hand_over_ms &&
+	if (has_heard_established && clock_coarse_ms() >= next_hand_over_ms &&
 		confchange_hand_over())
 		next_hand_over_ms = clock_coarse_ms() + guc_election_timeout;
 	if (atomic_exchange(&raftstatus_get()->has_policy_mismatch, true))
 		return;
 	if (parts == 0)
-		buf_printf(&names,
-				   "Only members that are new themselves have the same policy");
+		buf_printf(&names, "No member that has served clients is connected");
 	else
 	{
 		buf_printf(&names, "These parts differ: ");
@@ -297,16 +300,18 @@ can_compare(const Peer *peer)
 		   own.policy.known != 0 && member_status(peer->id) != NULL;
 }
 
-/* Is a member connected that has served clients? */
-static bool
-hears_established(void)
+/*
+ * The parts for which the peer does not confirm this member's policy.  Its
+ * local parts are among them, because they say nothing about the rest of the
+ * cluster.
+ */
+static PolicyParts
+unconfirmed_parts(const Peer *peer)
 {
-	for (const Peer *peer = peers; peer < peers + lengthof(peers); peer++)
-	{
-		if (peer->is_current && !peer->report.is_new)
-			return true;
-	}
-	return false;
+	const PolicyDigest *other = &peer->report.policy;
+
+	return memberreport_compare(&own.policy, other) |
+		   (other->local & ~own.policy.local);
 }
 
 static Peer *

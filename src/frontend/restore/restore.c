@@ -34,6 +34,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "raftworker/worker.h"
 #include "state/snapshot/snapcheck.h"
 
@@ -285,6 +286,8 @@ check_file(const Options *options, Bytes file, SnapMeta *meta,
 	snapinput_check(options->file, file, meta, counts);
 	if (!options->skip_hash_check)
 		snapinput_check_hash(options->file, file);
+	/* a snapshot of the first format has no record that would be refused */
+	dataformat_require(store_draft()->format, "the snapshot");
 	if (options->bump_revision > INT64_MAX - meta->revision)
 		elog_fatal("revision %" PRId64 " cannot be moved on by %" PRId64,
 				   meta->revision, options->bump_revision);
