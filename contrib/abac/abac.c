@@ -97,6 +97,7 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 	{
 		clav_log(CLAV_ERROR, "user \"%s\" gets no access: %s",
 				 clav_subject_user(subject), client.fault);
+		clav_policy_rule(policy, "%s", client.fault);
 		/* a time zone may be installed later; the rules stay too large */
 		return bytes > MAX_POLICY_BYTES ? CLAV_REFUSED : CLAV_UNAVAILABLE;
 	}
@@ -119,6 +120,7 @@ add_to_policy(const Rule *rule, ClavPolicy *policy)
 	size_t key_len = rule->key == NULL ? 1 : strlen(key);
 	size_t end_len = rule->key == NULL ? 1 : 0;
 
+	clav_policy_rule(policy, "line %u: %s", rule->line, rule->text);
 	if (rule->is_prefix)
 	{
 		(rule->is_allowing ? clav_allow_prefix :

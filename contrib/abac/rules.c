@@ -37,6 +37,7 @@ typedef struct Parser
 
 static bool parse_line(Rules *rules, Rule ***end, char *line,
 					   RulesFault *fault);
+static void end_text(char *text, size_t len);
 static bool parse_rule(Parser *parser, Rule *rule);
 static bool parse_keys(Parser *parser, Rule *rule);
 static bool parse_whom(Parser *parser, Rule *rule);
@@ -115,13 +116,28 @@ parse_line(Rules *rules, Rule ***end, char *line, RulesFault *fault)
 		return false;
 	if (*begin == '\0' || *begin == '#')
 		return true;
-	rule = calloc(1, sizeof(*rule));
+	rule = calloc(1, sizeof(*rule) + strlen(begin) + 1);
 	if (rule == NULL)
 		return fail(&parser, "there is not enough memory");
 	**end = rule;
 	*end = &rule->next;
 	rules->nrules++;
-	return parse_rule(&parser, rule);
+	rule->line = fault->line;
+	strcpy(rule->text, begin);
+	if (!parse_rule(&parser, rule))
+		return false;
+	/* the parser stands at the end of the line, or at a comment */
+	end_text(rule->text, (size_t) (parser.at - begin));
+	return true;
+}
+
+/* Cut a text after len bytes, and before the spaces at its end. */
+static void
+end_text(char *text, size_t len)
+{
+	while (len > 0 && strchr(SPACES, text[len - 1]) != NULL)
+		len--;
+	text[len] = '\0';
 }
 
 /* Parse one line: effect, access, keys, "for" whom, and conditions. */

@@ -18,12 +18,14 @@
 typedef struct Rule
 {
 	struct Rule *next;
+	unsigned line;	  /* from 1 */
 	bool is_allowing; /* else it denies */
 	ClavAccess access;
 	const char *key; /* NULL: all keys */
 	bool is_prefix;
 	Condition conditions[RULE_MAX_CONDITIONS]; /* all must hold */
 	unsigned nconditions;
+	char text[]; /* as in the file, without a comment */
 } Rule;
 
 typedef struct Rules

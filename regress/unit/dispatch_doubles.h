@@ -951,8 +951,22 @@ procstat_watch_remove(int place)
 }
 
 void
-denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
+denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
+			 const PolicySource *source, ErrCode error)
 {
+}
+
+Bytes
+sessiontoken_policy_sources(const Credentials *credentials)
+{
+	return BYTES_EMPTY;
+}
+
+PolicySource
+explain_find_source(const StoreVersion *v, const Identity *identity,
+					const AccessOp *failed, Bytes sources)
+{
+	return (PolicySource) {.module = BYTES_EMPTY};
 }
 
 UsageItem

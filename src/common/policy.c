@@ -155,6 +155,62 @@ policy_allows(Bytes policy, uint8_t access, const KeyRange *range)
 	return false;
 }
 
+void
+policy_add_source(Buf *sources, const PolicySource *source)
+{
+	buf_put_bytes(sources, source->module);
+	buf_put_bytes(
+		sources, bytes_make(source->rule.data,
+							size_min(source->rule.len, POLICY_MAX_RULE_BYTES)));
+	buf_put_bytes(sources, source->policy);
+}
+
+/*
+ * Each named item that denies becomes a source.  The whole policy follows them,
+ * for the items without a name.
+ */
+void
+policy_add_sources(Buf *sources, Bytes module, Bytes policy, Bytes rules)
+{
+	Cursor items;
+	PolicyItem item;
+	Buf part = {0};
+
+	(void) policy_open(policy, &items);
+	while (rules.len > 0 && sources->len < POLICY_MAX_NAMES_BYTES &&
+		   policy_next(&items, &item))
+	{
+		const uint8_t *end = memchr(rules.data, '\n', rules.len);
+		Bytes rule;
+
+		if (end == NULL)
+			break;
+		rule = bytes_make(rules.data, (size_t) (end - rules.data));
+		rules = bytes_make(end + 1, rules.len - rule.len - 1);
+		if (rule.len == 0 || (item.flags & POLICY_ALLOW) != 0)
+			continue;
+		part.len = 0;
+		policy_begin(&part, 0);
+		policy_add(&part, item.flags, item.range.begin,
+				   keyrange_wire_end(&item.range));
+		policy_add_source(sources,
+						  &(PolicySource) {module, rule, buf_bytes(&part)});
+	}
+	buf_free(&part);
+	if (policy.len > 0)
+		policy_add_source(sources,
+						  &(PolicySource) {.module = module, .policy = policy});
+}
+
+bool
+policy_next_source(Cursor *sources, PolicySource *source)
+{
+	return cursor_get_bytes(sources, &source->module) &&
+		   cursor_get_bytes(sources, &source->rule) &&
+		   cursor_get_bytes(sources, &source->policy) &&
+		   policy_is_valid(source->policy);
+}
+
 /* an item that allows the access and contains the position */
 static bool
 find_allowed(Bytes policy, uint8_t access, Position at, KeyRange *found)

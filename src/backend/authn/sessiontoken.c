@@ -34,6 +34,7 @@ typedef struct SessionToken
 	uint64_t incarnation;	 /* 0: the slot is free */
 	MemContext *mcx;		 /* has the texts of identity; NULL: none yet */
 	Identity identity;
+	Bytes sources;		 /* of its policy; in mcx */
 	bool is_revocable;	 /* see AuthReply */
 	bool is_hit;		 /* the check of a hit is under way */
 	bool is_provisional; /* that is its first check */
@@ -84,6 +85,14 @@ sessiontoken_find(const Credentials *credentials, bool *is_due)
 	return &entry->identity;
 }
 
+Bytes
+sessiontoken_policy_sources(const Credentials *credentials)
+{
+	const SessionToken *entry = find(credentials);
+
+	return entry == NULL ? BYTES_EMPTY : entry->sources;
+}
+
 void
 sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
 					SessionTokenEndFn end)
@@ -124,6 +133,7 @@ sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
 				!bytes_equal(entry->identity.roles, reply->identity.roles) ||
 				!bytes_equal(entry->identity.policy, reply->identity.policy));
 	set_identity(entry, &reply->identity);
+	entry->sources = mcx_bytes_dup(entry->mcx, reply->text);
 	entry->is_revocable = reply->is_revocable;
 	entry->good_until_ms = now + reply->good_ms;
 	entry->due_ms = now + (reply->identity.login_index == 0 ?

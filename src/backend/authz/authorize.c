@@ -98,6 +98,18 @@ authorize(const StoreVersion *v, const Identity *identity,
 }
 
 bool
+authorize_policy_denies(const StoreVersion *v, const Identity *identity,
+						const AccessOp *op)
+{
+	Caller caller = {.v = v};
+
+	if (!v->auth_enabled)
+		return false;
+	caller_find(&caller, identity);
+	return caller.error == ERR_NONE && is_denied(&caller, op);
+}
+
+bool
 authorize_read_since(const StoreVersion *v, uint64_t since,
 					 const Identity *identity, const KeyRange *range)
 {

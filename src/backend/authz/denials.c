@@ -18,7 +18,8 @@ static void copy_text(char *to, size_t size, Bytes text);
  * Record a refusal in the statistics of this process, replacing the oldest one.
  */
 void
-denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
+denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
+			 const PolicySource *source, ErrCode error)
 {
 	static uint32_t position;
 	Denial denial = {
@@ -36,6 +37,11 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed, ErrCode error)
 		denial.range_kind = (uint8_t) failed->range.kind;
 		denial.begin_len = copy_key(denial.begin, failed->range.begin);
 		denial.end_len = copy_key(denial.end, failed->range.end);
+	}
+	if (source != NULL)
+	{
+		copy_text(denial.module, sizeof(denial.module), source->module);
+		copy_text(denial.rule, sizeof(denial.rule), source->rule);
 	}
 	control_copy_user(denial.user, user);
 	copy_text(denial.peer, SLOT_PEER_BYTES,
@@ -56,6 +62,8 @@ denials_next(uint32_t *position, Denial *denial)
 	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);
 	denial->user[SLOT_USER_BYTES - 1] = '\0';
 	denial->peer[SLOT_PEER_BYTES - 1] = '\0';
+	denial->module[sizeof(denial->module) - 1] = '\0';
+	denial->rule[sizeof(denial->rule) - 1] = '\0';
 	return true;
 }
 

@@ -46,6 +46,28 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 	return error;
 }
 
+/* Try each part of the policy alone. */
+PolicySource
+explain_find_source(const StoreVersion *v, const Identity *identity,
+					const AccessOp *failed, Bytes sources)
+{
+	const PolicySource none = {.module = BYTES_EMPTY};
+	Cursor list = cursor_make(sources);
+	Identity part = *identity;
+	PolicySource source;
+
+	if (failed == NULL || identity->policy.len == 0 ||
+		!authorize_policy_denies(v, identity, failed))
+		return none;
+	while (policy_next_source(&list, &source))
+	{
+		part.policy = source.policy;
+		if (authorize_policy_denies(v, &part, failed))
+			return source;
+	}
+	return none;
+}
+
 /* Find the grant for a need that is met. */
 static AccessGrant
 find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)

@@ -119,7 +119,7 @@ on_reply(Request *req, const AuthReply *reply)
 
 	if (reply->error != ERR_NONE)
 	{
-		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL,
+		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, NULL,
 					 reply->error);
 		return request_fail(req, reply->error);
 	}

@@ -35,6 +35,7 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "authn/sessiontoken.h"
 #include "authstore/authstore.h"
 #include "authz/denials.h"
 #include "common/modulewire.h"
@@ -71,6 +72,8 @@ static uint32_t nsent;
 static AuditSettleFn settle;
 
 static void add_unchecked_login(Request *req);
+static PolicySource find_source(const Request *req, const StoreVersion *v,
+								const AccessOp *failed);
 static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access,
 							ErrCode error);
@@ -99,13 +102,15 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access,
 			   ErrCode error)
 {
 	AccessReport report = {.failed = NULL};
+	PolicySource source = {.module = BYTES_EMPTY};
 	Buf text;
 
 	if (error != ERR_NONE)
 	{
 		(void) explain_decision(v, &req->auth.identity, access, &report);
+		source = find_source(req, v, report.failed);
 		denials_note((uint16_t) req->rpc->id, req->auth.identity.user,
-					 report.failed, error);
+					 report.failed, &source, error);
 	}
 	if (!is_on(req))
 		return error;
@@ -121,6 +126,10 @@ audit_decision(Request *req, const StoreVersion *v, const AccessList *access,
 		buf_printf(&text, ",\"error\":");
 		jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	}
+	if (source.module.len > 0)
+		put_key(&text, "module", source.module);
+	if (source.rule.len > 0)
+		put_key(&text, "rule", source.rule);
 	buf_append(&text, req->audit.members.data, req->audit.members.len);
 	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
 	{
@@ -207,6 +216,26 @@ add_unchecked_login(Request *req)
 	buf_printf(&text, ",\"error\":");
 	jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
 	(void) add_event(req, buf_bytes(&text));
+}
+
+/*
+ * The module and the rule behind a refusal; empty if it has another reason.  A
+ * module either leaves the client without an identity, or denies a need.
+ */
+static PolicySource
+find_source(const Request *req, const StoreVersion *v, const AccessOp *failed)
+{
+	Cursor refusal = cursor_make(buf_bytes(&req->auth.refusal));
+	PolicySource source;
+
+	if (req->auth.identity_error == ERR_NONE)
+		return explain_find_source(
+			v, &req->auth.identity, failed,
+			sessiontoken_policy_sources(&req->protocol.credentials));
+	if (req->auth.identity_error != ERR_INVALID_AUTH_TOKEN &&
+		policy_next_source(&refusal, &source))
+		return source;
+	return (PolicySource) {.module = BYTES_EMPTY};
 }
 
 /*

@@ -476,6 +476,13 @@ on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
 				req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 			store_unpin();
 		}
+		else
+		{
+			/* a stream uses one buffer for all its messages */
+			req->auth.refusal.mcx = req->mcx;
+			req->auth.refusal.len = 0;
+			buf_append(&req->auth.refusal, reply->text.data, reply->text.len);
+		}
 		request_settle(req, req->auth.on_identified(req));
 	}
 	/* last, because req may be one of the streams that this call ends */

@@ -13,6 +13,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/regexp.h"
+#include "lib/utf8.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -65,6 +66,8 @@ struct ClavSubject
 struct ClavPolicy
 {
 	Buf encoded; /* common/policy.h */
+	Buf rules;	 /* a line for each item: policy_add_sources() */
+	char rule[POLICY_MAX_RULE_BYTES + 1]; /* of clav_policy_rule() */
 	int64_t recheck_s;
 };
 
@@ -231,6 +234,7 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 
 	buf_init(&roles, mcx);
 	buf_init(&policy.encoded, mcx);
+	buf_init(&policy.rules, mcx);
 	if (module->limit != NULL)
 		report.result = (uint8_t) module->limit(&subject, &policy);
 	if (policy.encoded.len > MAX_POLICY_BYTES)
@@ -238,12 +242,14 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 		clav_log(CLAV_ERROR,
 				 "a user is refused: the ranges have more than %d bytes",
 				 MAX_POLICY_BYTES);
+		clav_policy_rule(&policy, "the ranges have too many bytes");
 		report.result = CLAV_REFUSED;
 	}
 	if (missing.roles_bytes > MAX_ROLES_BYTES)
 	{
 		clav_log(CLAV_ERROR,
 				 "a user is refused: the module asks for too many roles");
+		clav_policy_rule(&policy, "the module asks for too many roles");
 		report.result = CLAV_REFUSED;
 	}
 	if (report.result == CLAV_OK)
@@ -251,7 +257,12 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 		encode_roles(&missing, &roles);
 		report.roles = buf_bytes(&roles);
 		report.policy = buf_bytes(&policy.encoded);
+		/* the names give way to the roles in the packet */
+		if (roles.len + policy.rules.len <= MAX_ROLES_BYTES)
+			report.text = buf_bytes(&policy.rules);
 	}
+	else
+		report.text = bytes_from_cstr(policy.rule);
 	report.recheck_s = policy.recheck_s;
 	send_report(&report);
 }
@@ -448,6 +459,8 @@ add_policy_item(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key,
 	policy_begin(&policy->encoded, 0);
 	policy_add(&policy->encoded, flags | (uint8_t) (access & CLAV_READWRITE),
 			   key, end);
+	if (policy->rules.len < POLICY_MAX_NAMES_BYTES)
+		buf_printf(&policy->rules, "%s\n", policy->rule);
 }
 
 /* Add an item for all keys that begin with prefix. */
@@ -493,6 +506,26 @@ void
 clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix)
 {
 	add_prefix(policy, POLICY_ALLOW, access, prefix);
+}
+
+/* Control characters, and bytes that are no UTF-8, become question marks. */
+void
+clav_policy_rule(ClavPolicy *policy, const char *format, ...)
+{
+	uint8_t *at = (uint8_t *) policy->rule;
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(policy->rule, sizeof(policy->rule), format, args);
+	va_end(args);
+	while (*at != '\0')
+	{
+		size_t n = utf8_sequence(at, strlen((char *) at));
+
+		if (n == 0 || *at < ' ')
+			*at = *at == '\t' ? ' ' : '?';
+		at += n == 0 ? 1 : n;
+	}
 }
 
 void

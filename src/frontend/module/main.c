@@ -353,7 +353,7 @@ report_to_person(const ModuleReport *report)
 			if (is_starting && last_result == CLAV_OK)
 				break;
 			printf("%s", results[report->result % lengthof(results)]);
-			if (report->text.len > 0)
+			if (report->text.len > 0 && report->policy.len == 0)
 				printf(": %.*s", (int) report->text.len, report->text.data);
 			if (last_result == CLAV_OK && report->user.len > 0)
 				print_identity(report);

@@ -71,7 +71,8 @@ typedef struct AuthRequest
 
 /*
  * If error is set, all other fields are empty, but for the text of
- * ERR_PASSWORD_REFUSED: the reason for the client.
+ * ERR_PASSWORD_REFUSED: the reason for the client.  If a policy module refuses
+ * the user of a TOKEN, or fails, the text is one source (common/policy.h).
  */
 typedef struct AuthReply
 {
@@ -79,7 +80,7 @@ typedef struct AuthReply
 	/*
 	 * LOGIN: the token; HASH: a PHC string; from the admin worker: a SQLSTATE
 	 * and a message; STORED_HASHES: a list of PHC strings, each with its length
-	 * (buf_put_bytes()); LIST_TOKENS: a list
+	 * (buf_put_bytes()); LIST_TOKENS: a list; TOKEN: the sources of the policy
 	 */
 	Bytes text;
 	int64_t revision;  /* LOGIN: key revision for the response header */

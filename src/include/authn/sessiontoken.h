@@ -49,6 +49,12 @@ extern const Identity *sessiontoken_find(const Credentials *credentials,
 										 bool *is_due);
 
 /*
+ * The sources of the credentials' policy (common/policy.h), as of their last
+ * check.  Empty if there are none.  Valid until the table changes.
+ */
+extern Bytes sessiontoken_policy_sources(const Credentials *credentials);
+
+/*
  * Set token_slot and incarnation in a request to the authenticator.
  * New credentials may evict the least recently used ones.
  */

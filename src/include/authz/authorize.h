@@ -12,6 +12,7 @@
 #define AUTHZ_AUTHORIZE_H
 
 #include "common/logop.h"
+#include "common/policy.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 #include "utils/mmgr.h"
@@ -84,6 +85,11 @@ extern void required_add_logop(AccessList *list, const LogOp *op);
 extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
 						 const AccessList *list);
 
+/* Is the identity's policy the reason why authorize() refuses this need? */
+extern bool authorize_policy_denies(const StoreVersion *v,
+									const Identity *identity,
+									const AccessOp *op);
+
 /*
  * v permits the identity to read the range, and so did an earlier version whose
  * nperm_changes was `since`.  Did all states between them permit it, too?
@@ -119,5 +125,14 @@ typedef struct AccessReport
  */
 extern ErrCode explain_decision(const StoreVersion *v, const Identity *identity,
 								const AccessList *list, AccessReport *report);
+
+/*
+ * The module and the rule that deny this need, from the sources of the
+ * identity's policy (common/policy.h).  The result borrows from the sources.
+ * It is empty if the policy is not the reason, or if failed is NULL.
+ */
+extern PolicySource explain_find_source(const StoreVersion *v,
+										const Identity *identity,
+										const AccessOp *failed, Bytes sources);
 
 #endif /* AUTHZ_AUTHORIZE_H */

@@ -15,6 +15,7 @@
 #include "storage/ipc/control.h"
 
 #define DENIAL_KEY_BYTES 100
+#define DENIAL_MODULE_BYTES 64
 
 typedef struct Denial
 {
@@ -30,11 +31,13 @@ typedef struct Denial
 	uint8_t end[DENIAL_KEY_BYTES];
 	char user[SLOT_USER_BYTES]; /* cut, NUL-terminated; empty: none */
 	char peer[SLOT_PEER_BYTES];
+	char module[DENIAL_MODULE_BYTES]; /* whose policy refused; empty: none */
+	char rule[POLICY_MAX_RULE_BYTES + 1];
 } Denial;
 
-/* failed may be NULL. */
+/* failed and source may be NULL. */
 extern void denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
-						 ErrCode error);
+						 const PolicySource *source, ErrCode error);
 
 /* The next refusal after *position, which begins at 0.  False at the end. */
 extern bool denials_next(uint32_t *position, Denial *denial);

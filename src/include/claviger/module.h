@@ -258,6 +258,14 @@ extern void clav_allow_prefix(ClavPolicy *policy, ClavAccess access,
 							  const char *prefix);
 
 /*
+ * Name the rule behind the following calls of clav_deny(), or behind a result
+ * other than CLAV_OK: one line of at most 200 bytes, without secrets.  The
+ * audit, the table denials and EXPLAIN ACCESS show it beside the module's name.
+ */
+extern void clav_policy_rule(ClavPolicy *policy, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/*
  * The policy is valid for this time, 60 s if not called; then the server calls
  * the module again.
  */
@@ -317,7 +325,7 @@ typedef struct ClavModule
 	 * The user's policy: what may this user do?  Called when a user shows
 	 * a token or a certificate on a connection, not for each request.
 	 * CLAV_REFUSED: nothing at all.  All ranges together have about 2000 bytes
-	 * at most.
+	 * at most.  EXPLAIN ACCESS calls it too, so a call is no sign of a client.
 	 */
 	ClavResult (*limit)(const ClavSubject *subject, ClavPolicy *policy);
 

@@ -68,8 +68,9 @@ typedef struct ModuleReport
 	Bytes policy; /* RESPONSE to LIMIT: see common/policy.h */
 	int64_t expires_s; /* seconds since 1970; 0: never */
 	int64_t recheck_s; /* 0: by default */
-	Bytes text; /* RESPONSE: the reason for the client; LOG: the line; COUNT:
-				   name of the metric */
+	Bytes text; /* RESPONSE: the reason for the client; to LIMIT: the rules for
+				   policy_add_sources(), or the one that refuses; LOG: the line;
+				   COUNT: name of the metric */
 	uint64_t n; /* COUNT: to be added; RESPONSE to START: MODULE_HAS_x; to
 				   AUTHENTICATE: ModuleCredential */
 	uint32_t max_processes; /* RESPONSE to START: 0: the server's limit */

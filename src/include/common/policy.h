@@ -10,6 +10,12 @@
  *  item    := flags u8, key, range_end   as in etcd's API, with their lengths
  *
  * An empty text means that there is no policy.
+ *
+ * The sources of a policy name the module and the rule behind each part of it.
+ * They decide nothing, so they are neither in the identity nor in the log:
+ *
+ *  sources := source...
+ *  source  := module, rule, policy       with their lengths
  */
 #ifndef COMMON_POLICY_H
 #define COMMON_POLICY_H
@@ -36,6 +42,19 @@ typedef struct PolicyItem
 	KeyRange range;
 } PolicyItem;
 
+/* of the name of a rule, which is one line of UTF-8 */
+#define POLICY_MAX_RULE_BYTES 200
+/* rules get no names beyond this size of a list, so that it fits a message */
+#define POLICY_MAX_NAMES_BYTES (12 * 1024)
+
+typedef struct PolicySource
+{
+	Bytes module; /* empty: the server itself, or not known */
+	Bytes rule;	  /* empty: the module has named none */
+	Bytes policy; /* the part that comes from them; empty: all access is
+					 refused */
+} PolicySource;
+
 /* Begin a policy if the buffer is empty, and set these flags of the policy. */
 extern void policy_begin(Buf *policy, uint8_t flags);
 /* range_end: see keyrange.h */
@@ -60,5 +79,18 @@ extern bool policy_denies(Bytes policy, uint8_t access, const KeyRange *range);
 extern bool policy_denies_everything(Bytes policy);
 /* Is it allowed for all keys of the range, by the items together? */
 extern bool policy_allows(Bytes policy, uint8_t access, const KeyRange *range);
+
+extern void policy_add_source(Buf *sources, const PolicySource *source);
+/*
+ * Add the sources of one module's valid policy.  rules has a line for each item
+ * in turn, which names its rule; lines may be empty or missing.
+ */
+extern void policy_add_sources(Buf *sources, Bytes module, Bytes policy,
+							   Bytes rules);
+/*
+ * Returns false at the end, or if the rest is malformed.  The source borrows
+ * from the list.
+ */
+extern bool policy_next_source(Cursor *sources, PolicySource *source);
 
 #endif /* COMMON_POLICY_H */

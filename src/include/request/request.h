@@ -189,8 +189,10 @@ typedef struct ReqProtocol
 /* Owner: request/identify.c.  The identity is set before the handler runs. */
 typedef struct ReqAuth
 {
-	Identity identity;		  /* the user who sends the request */
-	ErrCode identity_error;	  /* request_authorize() returns it */
+	Identity identity;		/* the user who sends the request */
+	ErrCode identity_error; /* request_authorize() returns it */
+	Buf refusal; /* the source (common/policy.h) of that error, if a module has
+					caused it */
 	bool only_reads;		  /* set by dispatch: the request needs no session
 								 authorization */
 	bool was_off;			  /* when the identity was looked up */

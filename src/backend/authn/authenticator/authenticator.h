@@ -39,8 +39,8 @@ typedef struct AuthRequester
 /* ---- authreply.c ---- */
 
 /*
- * A reply with an error has no other content, except for ERR_PASSWORD_REFUSED,
- * whose text gives the reason.
+ * A reply with an error has no other content, except for the texts that
+ * authn/authmsg.h names.
  */
 extern void authreply_send(const AuthRequester *requester,
 						   const AuthReply *reply);

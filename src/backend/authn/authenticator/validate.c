@@ -73,7 +73,9 @@ typedef struct TokenWork
 
 	/* the modules that may add a policy */
 	uint32_t next_hook;
+	Bytes module; /* the name of the one that is called; in mcx */
 	Buf policy;
+	Buf sources; /* of the policy */
 	int64_t recheck_s;
 } TokenWork;
 
@@ -99,6 +101,7 @@ static void on_issuer(void *arg, const ModuleReport *response);
 static void accept_module_user(TokenWork *work, const ModuleReport *response);
 static void call_next_policy(TokenWork *work);
 static void on_policy(void *arg, const ModuleReport *response);
+static void refuse_user(TokenWork *work, ErrCode error, Bytes rule);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
@@ -417,6 +420,7 @@ begin_work(const AuthRequester *requester, const Credentials *credentials)
 		credentials->has_token,
 		mcx_bytes_dup(work->mcx, credentials_text(credentials)));
 	buf_init(&work->policy, work->mcx);
+	buf_init(&work->sources, work->mcx);
 	return work;
 }
 
@@ -549,10 +553,11 @@ call_next_policy(TokenWork *work)
 	while ((use = authconfig_hook_module(work->next_hook)) != NULL)
 	{
 		Buf roles;
+		const char *name = hba_hook_module(work->next_hook++)->module;
 
-		work->next_hook++;
 		if (!module_has_function(use, MODULE_LIMIT))
 			continue;
+		work->module = bytes_from_cstr(mcx_strdup(work->mcx, name));
 		buf_init(&roles, work->mcx);
 		put_roles(identity, &roles);
 		module_send(
@@ -567,17 +572,31 @@ call_next_policy(TokenWork *work)
 		return;
 	}
 	if (!guc_rbac)
+	{
 		policy_begin(&work->policy, POLICY_REPLACE_ROLES);
+		/* last, so that a rule that denies is found first */
+		policy_add_source(
+			&work->sources,
+			&(PolicySource) {
+				.rule = BYTES_LITERAL("rbac is off, and no module allows it"),
+				.policy = buf_bytes(&work->policy),
+			});
+	}
 	identity->policy = buf_bytes(&work->policy);
+	work->reply.text = buf_bytes(&work->sources);
 	if (identity->roles.len + identity->policy.len >
 		SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
 		elog_error(
 			"the modules give a user more than %d bytes of ranges and roles",
 			SESSIONAUTH_MAX_PRIVILEGE_BYTES);
-		work->reply.error = ERR_PERMISSION_DENIED;
+		work->module = BYTES_EMPTY;
+		refuse_user(
+			work, ERR_PERMISSION_DENIED,
+			BYTES_LITERAL("the modules give too many ranges and roles"));
 	}
-	finish(work);
+	else
+		finish(work);
 }
 
 static void
@@ -589,25 +608,39 @@ on_policy(void *arg, const ModuleReport *response)
 	{
 		if (response->result == CLAV_REFUSED)
 			log_refusal(&work->origin, "a module denies its user all access");
-		work->reply.error = response->result == CLAV_REFUSED ?
-								ERR_PERMISSION_DENIED :
-								ERR_NOT_CHECKED;
-		finish(work);
+		refuse_user(work,
+					response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
+													   ERR_NOT_CHECKED,
+					response->text);
 		return;
 	}
 	if (work->reply.identity.kind == IDENTITY_MODULE &&
 		!are_all_kept(response->roles))
 	{
-		work->reply.error = ERR_PERMISSION_DENIED;
-		finish(work);
+		refuse_user(work, ERR_PERMISSION_DENIED,
+					BYTES_LITERAL("a rule names a role that does not exist"));
 		return;
 	}
 	policy_join(&work->policy, response->policy);
+	policy_add_sources(&work->sources, work->module, response->policy,
+					   response->text);
 	if (response->recheck_s != 0 &&
 		(work->recheck_s == 0 || response->recheck_s < work->recheck_s))
 		work->recheck_s = response->recheck_s;
 	work->reply.is_revocable = true;
 	call_next_policy(work);
+}
+
+/* The user gets no access at all, because of work->module and this rule. */
+static void
+refuse_user(TokenWork *work, ErrCode error, Bytes rule)
+{
+	work->sources.len = 0;
+	policy_add_source(&work->sources,
+					  &(PolicySource) {.module = work->module, .rule = rule});
+	work->reply.error = error;
+	work->reply.text = buf_bytes(&work->sources);
+	finish(work);
 }
 
 /*

@@ -153,6 +153,12 @@ denied_next(RowScan *scan, RowValue *row)
 	row[6] = row_literal(denial->error < ERR_COUNT ?
 							 err_info((ErrCode) denial->error)->text :
 							 NULL);
+	if (denial->module[0] != '\0')
+		row[7] = row_text(bytes_from_cstr(denial->module));
+	/* a rule may name other users, and networks */
+	if (denial->rule[0] != '\0' &&
+		row_access(scan->view, (AccessOp) {.need = NEED_ADMIN}))
+		row[8] = row_text(bytes_from_cstr(denial->rule));
 	return ROW_FOUND;
 }
 
@@ -167,6 +173,9 @@ static const RowColumn denials_columns[] = {
 		"keys", PG_TEXT,
 		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators see them."),
 	ROW_COLUMN("reason", PG_TEXT, "The error that the client got."),
+	ROW_COLUMN_OR_NULL("module", PG_TEXT, "The module whose policy refused."),
+	ROW_COLUMN_OR_NULL("rule", PG_TEXT,
+					   "The rule of that policy.  Administrators see it."),
 };
 
 const RowSource table_denials = {
