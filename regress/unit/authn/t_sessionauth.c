@@ -19,6 +19,7 @@
 /* this layer and below */
 #include "authn/sessionauth.h"
 #include "authn/staleness.h"
+#include "common/modulewire.h"
 #include "postmaster/subsystems.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/ring.h"
@@ -143,6 +144,26 @@ set_certificate(void)
 	sessionauth_set_handshake(true, BYTES_LITERAL("alice"));
 	/* too late */
 	sessionauth_set_handshake(true, BYTES_LITERAL("root"));
+}
+
+/* A backend must not evade a policy by the record of its certificate. */
+static void
+test_certificate_needs_its_policy(void **state)
+{
+	AccessOp need = {.need = NEED_IDENTITY};
+	const AccessList list = {.ops = &need, .n = 1};
+	int slot;
+
+	assert_int_equal(run_in_slot(&slot, set_certificate), 0);
+	unit_store_open();
+	add_user("alice");
+	enable_auth();
+	store_publish();
+	control_note_hooks(0);
+	assert_true(sessionauth_permits(slot, control_generation(slot), &list));
+	control_note_hooks(MODULE_HAS(MODULE_LIMIT));
+	assert_false(sessionauth_permits(slot, control_generation(slot), &list));
+	unit_store_close();
 }
 
 static void *
@@ -331,6 +352,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_AREA(test_tokens),
 		WITH_AREA(test_permissions_end_with_the_connection),
+		WITH_AREA(test_certificate_needs_its_policy),
 		WITH_AREA(test_roles_of_a_grant),
 		WITH_AREA(test_revocation),
 		WITH_AREA(test_renewal_keeps_the_authorization),

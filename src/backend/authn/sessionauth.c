@@ -424,8 +424,10 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 	Identity identity = {.kind = IDENTITY_NONE};
 	const StoreVersion *v = store_pin();
 	bool is_permitted = authorize(v, &identity, access) == ERR_NONE;
+	/* the record of the certificate, which is the last, has no policy */
+	uint32_t n = SESSIONAUTH_TOKENS + !control_hooks_have(MODULE_LIMIT);
 
-	for (uint32_t i = 0; i <= SESSIONAUTH_TOKENS && !is_permitted; i++)
+	for (uint32_t i = 0; i < n && !is_permitted; i++)
 		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
 					   authorize(v, &identity, access) == ERR_NONE;
 	store_unpin();
