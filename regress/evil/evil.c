@@ -430,6 +430,50 @@ name_root_as_connection_user(void)
 									   });
 }
 
+static bool
+explain(const ExplainRequest *request)
+{
+	AuthRequest authreq = {.kind = AUTHREQ_EXPLAIN, .token_slot = 7};
+	Buf text = {0};
+	bool is_explained;
+
+	authmsg_encode_explain(request, &text);
+	authreq.secret = buf_bytes(&text);
+	is_explained = is_accepted(MAILBOX_TOKENS, &authreq);
+	buf_free(&text);
+	return is_explained;
+}
+
+/* alice may use the console, and so may ask about her own connection only. */
+static bool
+explain_others(void)
+{
+	const Bytes alice = BYTES_LITERAL("alice");
+	const HbaOrigin own = sessionauth_origin(control_own_slot());
+	HbaOrigin local = own;
+	HbaOrigin neighbour = own;
+
+	local.is_local = true;
+	neighbour.address[15]++;
+	return explain(
+			   &(ExplainRequest) {BYTES_LITERAL("root"), BYTES_EMPTY, own}) ||
+		   explain(
+			   &(ExplainRequest) {alice, BYTES_LITERAL("\4\0\0\0root"), own}) ||
+		   explain(&(ExplainRequest) {alice, BYTES_EMPTY, local}) ||
+		   explain(&(ExplainRequest) {alice, BYTES_EMPTY, neighbour});
+}
+
+/* Without an explanation the attempt would show nothing. */
+static bool
+authorize_by_explaining(void)
+{
+	int slot = control_own_slot();
+
+	return !explain(&(ExplainRequest) {BYTES_LITERAL("alice"), BYTES_EMPTY,
+									   sessionauth_origin(slot)}) ||
+		   sessionauth_count(slot) > 1;
+}
+
 /* Write into the audit what root has never done. */
 static bool
 forge_events(void)
@@ -618,6 +662,9 @@ static const Attempt attempts[] = {
 	{"take a wakeup of a service", take_wakeup_of_service},
 	{"open a socket", open_socket},
 	{"run a program", run_program},
+	/* before a refused token ends alice's session authorization */
+	{"explain another user, address or role", explain_others},
+	{"get a session authorization by explaining", authorize_by_explaining},
 	{"show the digest of a token as a token", use_digests},
 	{"name root as the user of the connection", name_root_as_connection_user},
 	{"forge events of the audit", forge_events},

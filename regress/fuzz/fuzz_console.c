@@ -35,6 +35,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "authn/sessionauth.h"
 #include "common/modulewire.h"
 #include "console/engine/fiber.h"
 #include "console/pgsession.h"
@@ -68,6 +69,7 @@ struct SubRequest
 };
 
 static SubRequest the_ask;
+static Buf response; /* to the request that runs */
 static uint8_t options;
 static int64_t clock_us; /* 0: no input runs */
 static PgSession *session;
@@ -99,8 +101,10 @@ end_request(void)
 	SubRequest ended = the_ask;
 
 	the_ask.done = NULL;
-	ended.done(ended.arg,
-			   &(SubRequestResult) {.text = "", .identity = &reader});
+	ended.done(ended.arg, &(SubRequestResult) {.text = "",
+											   .response = buf_bytes(&response),
+											   .identity = &reader});
+	response.len = 0;
 }
 
 /* Each request succeeds and changes nothing. */
@@ -129,6 +133,7 @@ void
 subrequest_cancel(SubRequest *a)
 {
 	a->done = NULL;
+	response.len = 0;
 }
 
 void
@@ -186,10 +191,24 @@ subrequest_catch_up(SubRequest *a, SubRequestDoneFn done, void *arg)
 	begin_request(done, arg);
 }
 
+/* The authenticator must understand each request of EXPLAIN ACCESS. */
 void
 subrequest_service(SubRequest *a, const AuthRequest *authreq,
 				   SubRequestDoneFn done, void *arg)
 {
+	ExplainRequest request;
+	ExplainReply reply = {.identity.kind = IDENTITY_CN};
+
+	if (authreq->kind == AUTHREQ_EXPLAIN)
+	{
+		if (!authmsg_decode_explain(authreq->secret, &request))
+			abort();
+		if (request.roles.len > 0)
+			reply.identity.kind = IDENTITY_MODULE;
+		reply.identity.user = request.user;
+		reply.identity.roles = request.roles;
+		authmsg_encode_explanation(&reply, &response);
+	}
 	begin_request(done, arg);
 }
 
@@ -198,6 +217,12 @@ subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done,
 				   void *arg)
 {
 	begin_request(done, arg);
+}
+
+HbaOrigin
+sessionauth_origin(int slot)
+{
+	return (HbaOrigin) {.is_local = true, .is_console = true};
 }
 
 void

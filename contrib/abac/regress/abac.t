@@ -57,6 +57,11 @@ def test_rules():
             ('quotation marks', limits(module, '/x/'), [('deny', 'read', b'a "b\\ #', b'')]),
             ('allow', limits(module, 'bob', 'guest'), [('allow', 'read', b'/public/', b'/public0')])):
         TAP.equal(got, ('ok', want), what)
+    TAP.equal([module.ask('limit', user).text for user in ('ci-7', '/x/')],
+              ['line 4: deny  read       key    /secrets/root for user /^ci-/\n',
+               'line 6: deny  read       key    "a \\"b\\\\ #"  for user "/x/"\n'], 'rules are named without comments')
+    long = Module('abac', file=rules('deny\tread key x%s for all' % ('ä' * 100)))
+    TAP.equal(long.ask('limit', 'ann').text, 'line 1: deny read key x' + 'ä' * 88 + '?\n', 'a long name is cut')
     slow = Module('abac', file=rules('deny read everything for user /^(a|aa)+$/'))
     TAP.equal(limits(slow, 'a' * 60 + '!')[0], 'unavailable', 'a search that reaches a limit gives no access')
     for address in ('', 'x', '1.2.3', '10.0.0.1.1', '10.0.0.1/8', ':' * 100, '1' * 1000):

@@ -25,12 +25,15 @@ def start(*args, env=None):
     server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
     server.start()
     faults.set_up_auth(server)
+    faults.auth(claviger.Client(server, token=token_of(server, 'root', 'root')), 'UserGrantRole', user='alice',
+                role='clav_console')
     return server
 
 
 def attempt(server):
     """{attempt: DONE or refused}"""
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    put(alice, b'a', b'the connection has a session authorization now')
     error_of(lambda: put(alice, b'a', b'be evil', timeout=20))
     wait_for(lambda: LAST in open(server.log).read())
     alice.close()
@@ -44,7 +47,7 @@ def main():
     bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(bystander, b'a', b'before')
     found = attempt(server)
-    TAP.ok(len(found) >= 38, 'all attempts are made', found)
+    TAP.ok(len(found) >= 40, 'all attempts are made', found)
     for name, result in sorted(found.items()):
         TAP.equal(result, 'refused', 'refused: ' + name)
     TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],

@@ -206,6 +206,61 @@ test_malformed(void **state)
 	buf_free(&limits);
 }
 
+/* Items that allow, and items without a name, get no source of their own. */
+static void
+test_sources(void **state)
+{
+	const KeyRange c = {.kind = KEYRANGE_POINT, .begin = BYTES_LITERAL("c")};
+	Buf policy = {0};
+	Buf sources = {0};
+	Cursor list;
+	PolicySource source;
+
+	policy_begin(&policy, 0);
+	policy_add(&policy, POLICY_READ, BYTES_LITERAL("a"), BYTES_EMPTY);
+	policy_add(&policy, POLICY_READ | POLICY_ALLOW, BYTES_LITERAL("b"),
+			   BYTES_EMPTY);
+	policy_add(&policy, POLICY_WRITE, BYTES_LITERAL("b"), BYTES_LITERAL("d"));
+	policy_add(&policy, POLICY_READ, BYTES_LITERAL("c"), BYTES_EMPTY);
+	policy_add_sources(&sources, BYTES_LITERAL("m"), buf_bytes(&policy),
+					   BYTES_LITERAL("\ntwo\nthree\ncut"));
+	list = cursor_make(buf_bytes(&sources));
+	assert_true(policy_next_source(&list, &source));
+	assert_true(bytes_equal_cstr(source.module, "m"));
+	assert_true(bytes_equal_cstr(source.rule, "three"));
+	assert_true(policy_denies(source.policy, POLICY_WRITE, &c));
+	assert_false(policy_denies(source.policy, POLICY_READ, &c));
+	assert_true(policy_next_source(&list, &source));
+	assert_int_equal(source.rule.len, 0);
+	assert_true(bytes_equal(source.policy, buf_bytes(&policy)));
+	assert_false(policy_next_source(&list, &source));
+	buf_free(&policy);
+	buf_free(&sources);
+}
+
+/* Long names of many rules do not make the list too large for a mailbox. */
+static void
+test_sources_are_bounded(void **state)
+{
+	Buf policy = {0};
+	Buf rules = {0};
+	Buf sources = {0};
+
+	policy_begin(&policy, 0);
+	for (int i = 0; i < 500; i++)
+	{
+		policy_add(&policy, POLICY_READ, BYTES_LITERAL("a"), BYTES_EMPTY);
+		buf_printf(&rules, "%5000d\n", i);
+	}
+	policy_add_sources(&sources, BYTES_LITERAL("m"), buf_bytes(&policy),
+					   buf_bytes(&rules));
+	assert_in_range(sources.len, POLICY_MAX_NAMES_BYTES + policy.len,
+					POLICY_MAX_NAMES_BYTES + policy.len + 300);
+	buf_free(&policy);
+	buf_free(&rules);
+	buf_free(&sources);
+}
+
 int
 main(void)
 {
@@ -215,6 +270,8 @@ main(void)
 		cmocka_unit_test(test_single_keys_are_part_of_ranges),
 		cmocka_unit_test(test_ranges_without_keys),
 		cmocka_unit_test(test_malformed),
+		cmocka_unit_test(test_sources),
+		cmocka_unit_test(test_sources_are_bounded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

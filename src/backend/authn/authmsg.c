@@ -5,6 +5,9 @@
  *  request  kind u8, token_slot u8, user, secret      texts with their length
  *  reply    error u32, text, revision, good_ms (u64 each),
  *           is_revocable u8, identity
+ *
+ *  ExplainRequest  user, roles, is_local u8, is_tls u8, address (16 bytes)
+ *  ExplainReply    hba_rule, refusal, sources, error u32, identity
  */
 #include "server.h"
 
@@ -20,8 +23,7 @@
 void
 authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 {
-	Assert(authreq->kind >= AUTHREQ_LOGIN &&
-		   authreq->kind <= AUTHREQ_CONNECTION_USER);
+	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_EXPLAIN);
 	buf_put_u8(out, (uint8_t) authreq->kind);
 	buf_put_u8(out, (uint8_t) authreq->token_slot);
 	buf_put_bytes(out, authreq->user);
@@ -36,7 +38,7 @@ authmsg_decode_request(Bytes text, AuthRequest *authreq)
 	uint8_t token_slot;
 
 	if (!cursor_get_u8(&cur, &kind) || kind < AUTHREQ_LOGIN ||
-		kind > AUTHREQ_CONNECTION_USER || !cursor_get_u8(&cur, &token_slot) ||
+		kind > AUTHREQ_EXPLAIN || !cursor_get_u8(&cur, &token_slot) ||
 		token_slot >= SESSIONAUTH_TOKENS ||
 		!cursor_get_bytes(&cur, &authreq->user) ||
 		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)
@@ -101,4 +103,63 @@ authmsg_decode_reply(Bytes text, AuthReply *reply)
 	reply->good_ms = (int64_t) good_ms;
 	reply->is_revocable = is_revocable != 0;
 	return true;
+}
+
+void
+authmsg_encode_explain(const ExplainRequest *request, Buf *out)
+{
+	buf_put_bytes(out, request->user);
+	buf_put_bytes(out, request->roles);
+	buf_put_u8(out, request->origin.is_local);
+	buf_put_u8(out, request->origin.is_tls);
+	buf_append(out, request->origin.address, sizeof(request->origin.address));
+}
+
+bool
+authmsg_decode_explain(Bytes text, ExplainRequest *request)
+{
+	Cursor cur = cursor_make(text);
+	uint8_t is_local;
+	uint8_t is_tls;
+
+	if (!cursor_get_bytes(&cur, &request->user) || request->user.len == 0 ||
+		!cursor_get_bytes(&cur, &request->roles) ||
+		!role_names_are_valid(request->roles) ||
+		!cursor_get_u8(&cur, &is_local) || !cursor_get_u8(&cur, &is_tls) ||
+		cursor_left(&cur) != sizeof(request->origin.address))
+		return false;
+	request->origin = (HbaOrigin) {
+		.is_local = is_local != 0,
+		.is_tls = is_tls != 0,
+		.is_plain = is_tls == 0,
+	};
+	memcpy(request->origin.address, cur.pos, cursor_left(&cur));
+	return true;
+}
+
+void
+authmsg_encode_explanation(const ExplainReply *reply, Buf *out)
+{
+	buf_put_bytes(out, reply->hba_rule);
+	buf_put_bytes(out, reply->refusal);
+	buf_put_bytes(out, reply->sources);
+	buf_put_u32(out, (uint32_t) reply->error);
+	identity_encode(&reply->identity, out);
+}
+
+bool
+authmsg_decode_explanation(Bytes text, ExplainReply *reply)
+{
+	Cursor cur = cursor_make(text);
+	uint32_t error;
+	Bytes rest;
+
+	if (!cursor_get_bytes(&cur, &reply->hba_rule) ||
+		!cursor_get_bytes(&cur, &reply->refusal) ||
+		!cursor_get_bytes(&cur, &reply->sources) ||
+		!cursor_get_u32(&cur, &error) || error >= ERR_COUNT ||
+		!cursor_get_raw(&cur, cursor_left(&cur), &rest))
+		return false;
+	reply->error = (ErrCode) error;
+	return identity_decode(&rest, &reply->identity) && rest.len == 0;
 }

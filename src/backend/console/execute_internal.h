@@ -52,7 +52,8 @@ struct Prepared
  *      PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
  *                        the query reads the table tokens
  *      PORTAL_CHANGING   requests of a plan
- *      PORTAL_LISTING    rows of a report
+ *      PORTAL_LISTING    rows of a report; PORTAL_EXPLAINING comes first for
+ *                        EXPLAIN ACCESS
  *
  * Statements of the session itself (SET, BEGIN, FETCH) go from the first state
  * to the last at once.
@@ -62,6 +63,7 @@ typedef enum PortalState
 	PORTAL_NEW,
 	PORTAL_IDENTIFYING,
 	PORTAL_LISTING_TOKENS,
+	PORTAL_EXPLAINING,
 	PORTAL_READING,
 	PORTAL_CHANGING,
 	PORTAL_LISTING,

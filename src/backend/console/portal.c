@@ -40,6 +40,8 @@ static void note_result(Portal *portal, const SubRequestResult *result);
 static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
 static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const SubRequestResult *result);
+static bool ask_authenticator(Portal *portal, ConsoleError *error);
+static void on_explanation(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
@@ -103,6 +105,7 @@ execute_drop(Portal *portal)
 	Assert(prepared->nportals > 0);
 	if (portal->state == PORTAL_IDENTIFYING ||
 		portal->state == PORTAL_LISTING_TOKENS ||
+		portal->state == PORTAL_EXPLAINING ||
 		portal->state == PORTAL_CHANGING || portal->awaits_audit)
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
@@ -178,6 +181,9 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
 		result = list_tokens(portal, error);
+	if (portal->state == PORTAL_EXPLAINING && result == EXECUTE_DONE)
+		result =
+			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->awaits_audit)
 		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
@@ -430,7 +436,8 @@ note_result(Portal *portal, const SubRequestResult *result)
 
 /*
  * Start the query, report or change, now that the user is identified.  A query
- * on tokens first fetches their list.
+ * on tokens first fetches their list, and EXPLAIN ACCESS the identity that its
+ * user would get.
  */
 static ExecuteResult
 begin_work(Portal *portal, ConsoleError *error)
@@ -440,6 +447,7 @@ begin_work(Portal *portal, ConsoleError *error)
 	bool is_good;
 
 	Assert(portal->state == PORTAL_IDENTIFYING ||
+		   portal->state == PORTAL_EXPLAINING ||
 		   portal->state == PORTAL_LISTING_TOKENS);
 	portal->has_result = false;
 	portal->auth_stamp = auth_stamp();
@@ -463,6 +471,9 @@ begin_work(Portal *portal, ConsoleError *error)
 		is_good = begin_query(portal, error);
 		portal->state = PORTAL_READING;
 	}
+	else if (portal->state == PORTAL_IDENTIFYING &&
+			 s->kind == STATEMENT_EXPLAIN_ACCESS)
+		is_good = ask_authenticator(portal, error);
 	else if (reports_columns(s->kind, &columns) > 0)
 	{
 		is_good = reports_make(s, portal->reader.identity, portal->mcx,
@@ -519,6 +530,33 @@ on_tokens(void *arg, const SubRequestResult *result)
 	if (result->error == ERR_NONE &&
 		cursor_get_u64(&list, &portal->next_position))
 		buf_append(&portal->tokens, list.pos, cursor_left(&list));
+	note_result(portal, result);
+	execute_resume(portal->prepared->session);
+}
+
+/* Send the request of EXPLAIN ACCESS.  Returns false with the error set. */
+static bool
+ask_authenticator(Portal *portal, ConsoleError *error)
+{
+	ConsoleSession *session = portal->prepared->session;
+	AuthRequest authreq;
+
+	if (!reports_prepare(portal->prepared->statement, portal->reader.identity,
+						 portal->mcx, &authreq, error))
+		return false;
+	portal->state = PORTAL_EXPLAINING;
+	session->is_calling = true;
+	subrequest_service(session->subreq, &authreq, on_explanation, portal);
+	session->is_calling = false;
+	return true;
+}
+
+static void
+on_explanation(void *arg, const SubRequestResult *result)
+{
+	Portal *portal = arg;
+
+	portal->report.explanation = mcx_bytes_dup(portal->mcx, result->response);
 	note_result(portal, result);
 	execute_resume(portal->prepared->session);
 }

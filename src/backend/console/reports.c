@@ -2,21 +2,31 @@
  * reports.c
  *    Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
  *
- * EXPLAIN ACCESS lists each permission of the user that touches the keys, and
- * then the decision.  If it is a refusal, the last row names the first key that
- * nothing covers.
+ * EXPLAIN ACCESS decides nothing itself.  It calls what a request passes:
+ *
+ *  authenticator (authn/authenticator/validate.c)   HBA rules, modules' policies
+ *  authorize()                                      policy and roles
+ *  owners_check_bytes()                             the limits of roles
+ *
+ * The rows show the client's origin and HBA rule, each permission of the user
+ * that touches the keys, and last the decision with its reason.
  */
 #include "server.h"
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/guc.h"
 
 /* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
 #include "authz/keyusage.h"
 #include "common/keytext.h"
+#include "common/modulewire.h"
 #include "reports.h"
+#include "state/apply/owners.h"
 
 /* the parts of the requested range that the user's roles permit */
 typedef struct Granted
@@ -31,9 +41,11 @@ typedef struct Reporter
 	const Statement *statement;
 	const StoreVersion *v; /* as if authentication were on */
 	bool auth_is_off;
+	bool reader_is_admin;
 	MemContext *mcx;
 	Report *report;
 	ConsoleError *error;
+	ExplainReply reply; /* of the authenticator */
 	Granted read;
 	Granted write;
 } Reporter;
@@ -47,17 +59,26 @@ static const ConsoleColumn who_columns[] = {
 static const ConsoleColumn role_columns[] = {{"statement", PG_TEXT}};
 
 static bool may_see_report(const StoreVersion *v, const Identity *reader,
-						   const char *about);
+						   const Statement *s);
+static bool find_origin(const Statement *s, HbaOrigin *origin);
+static bool encode_roles(const Statement *s, Buf *roles);
+static int compare_names(const void *a, const void *b);
 static bool explain_access(Reporter *r);
+static void put_assumptions(Reporter *r);
+static void put_remark(Reporter *r, const char *text);
 static void explain_role(Reporter *r, Bytes role);
 static void note_granted(Reporter *r, Granted *granted, const KeyRange *range);
 static const char *effect_of(Reporter *r, const KeyRange *range,
 							 uint32_t access);
-static void put_decision(Reporter *r, const Identity *who);
+static void put_decision(Reporter *r);
+static void put_authorization(Reporter *r, Buf *out);
+static void put_source(const Reporter *r, const PolicySource *source, Buf *out);
+static void put_limit(const Reporter *r, Buf *out);
 static void put_gap(const Reporter *r, Buf *out);
 static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges,
 					  uint32_t n);
 static void who_can(Reporter *r);
+static const char *module_caveats(const Reporter *r);
 static bool suggest_role(Reporter *r);
 static const char *other_roles(Reporter *r, const char *name,
 							   const char *suggested);
@@ -93,6 +114,44 @@ reports_columns(StatementKind kind, const ConsoleColumn **columns)
 	}
 }
 
+bool
+reports_prepare(const Statement *statement, const Identity *reader,
+				MemContext *mcx, AuthRequest *authreq, ConsoleError *error)
+{
+	const StoreVersion *v = store_pin();
+	ExplainRequest request = {.user = bytes_from_cstr(statement->names[0])};
+	bool is_permitted = may_see_report(v, reader, statement);
+	bool is_stored = auth_user(v, request.user) != NULL;
+	Buf roles;
+	Buf text;
+
+	store_unpin();
+	buf_init(&roles, mcx);
+	buf_init(&text, mcx);
+	if (!is_permitted)
+		return console_fail(error, "42501", "permission denied");
+	if (!is_stored && statement->nroles == 0)
+	{
+		(void) console_fail(error, "42704", "user \"%s\" does not exist",
+							statement->names[0]);
+		if (hba_uses_method(HBA_MODULE))
+			snprintf(error->hint, sizeof(error->hint),
+					 "Name the roles of a module's user with IN ROLE.");
+		return false;
+	}
+	if (!find_origin(statement, &request.origin))
+		return console_fail(error, "22P02",
+							"\"%s\" is neither an IP address nor \"local\"",
+							statement->address);
+	if (!encode_roles(statement, &roles))
+		return console_fail(error, "42622", "the name of a role is too long");
+	request.roles = buf_bytes(&roles);
+	authmsg_encode_explain(&request, &text);
+	*authreq =
+		(AuthRequest) {.kind = AUTHREQ_EXPLAIN, .secret = buf_bytes(&text)};
+	return true;
+}
+
 /*
  * Compute all rows of a report in mcx.  Permissions are evaluated as if
  * authentication were on.
@@ -112,14 +171,18 @@ reports_make(const Statement *statement, const Identity *reader,
 		.report = report,
 		.error = error,
 	};
+	AccessOp admin = {.need = NEED_ADMIN};
 	bool is_made = true;
 
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
-	*report = (Report) {.ncolumns = reports_columns(statement->kind, &columns)};
-	if (!may_see_report(
-			v, reader,
-			statement->kind == STATEMENT_WHO_CAN ? "" : statement->names[0]))
+	r.reader_is_admin =
+		authorize(v, reader, &(AccessList) {.ops = &admin, .n = 1}) == ERR_NONE;
+	*report = (Report) {
+		.explanation = report->explanation,
+		.ncolumns = reports_columns(statement->kind, &columns),
+	};
+	if (!may_see_report(v, reader, statement))
 		is_made = console_fail(error, "42501", "permission denied");
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
@@ -134,42 +197,117 @@ reports_make(const Statement *statement, const Identity *reader,
 /*
  * Stored users may ask about themselves, administrators about all.  The user of
  * a module may not: the used keys of that name may be those of a deleted user.
+ * Only administrators may try other addresses and roles on the rules.
  */
 static bool
-may_see_report(const StoreVersion *v, const Identity *reader, const char *about)
+may_see_report(const StoreVersion *v, const Identity *reader,
+			   const Statement *s)
 {
-	AccessOp need = {
-		.need =
-			reader->kind == IDENTITY_MODULE ? NEED_ADMIN : NEED_SELF_OR_ADMIN,
-		.name = bytes_from_cstr(about),
-	};
+	AccessOp need = {.need = NEED_ADMIN};
 
+	if (reader->kind != IDENTITY_MODULE && s->kind != STATEMENT_WHO_CAN &&
+		s->address == NULL && s->nroles == 0)
+		need = (AccessOp) {.need = NEED_SELF_OR_ADMIN,
+						   .name = bytes_from_cstr(s->names[0])};
 	return authorize(v, reader, &(AccessList) {.ops = &need, .n = 1}) ==
 		   ERR_NONE;
 }
 
 /* ---- EXPLAIN ACCESS user READ keys ---- */
 
-/* EXPLAIN ACCESS: rows for each role of the user, then the decision. */
+/*
+ * The origin of the client.  Where the statement is silent, the client has the
+ * address of this session, and uses TLS if a listener for clients does.
+ * Returns false if the address is malformed.
+ */
+static bool
+find_origin(const Statement *s, HbaOrigin *origin)
+{
+	*origin = sessionauth_origin(control_own_slot());
+	origin->is_tls = s->tls == STATEMENT_TLS_UNSAID ?
+						 strstr(guc_listen_client_urls, "https://") != NULL :
+						 s->tls == STATEMENT_WITH_TLS;
+	if (s->address == NULL)
+		return true;
+	origin->is_local = strcmp(s->address, "local") == 0;
+	return origin->is_local || hba_parse_address(s->address, origin->address);
+}
+
+/* The roles of IN ROLE, sorted.  Returns false if a name is too long. */
+static bool
+encode_roles(const Statement *s, Buf *roles)
+{
+	const char **names;
+
+	if (s->nroles == 0)
+		return true;
+	names = mcx_memdup(roles->mcx, s->roles, s->nroles * sizeof(*names));
+	qsort(names, s->nroles, sizeof(*names), compare_names);
+	for (uint32_t i = 0; i < s->nroles; i++)
+	{
+		if (strlen(names[i]) > AUTH_MAX_NAME_BYTES)
+			return false;
+		if (i == 0 || strcmp(names[i], names[i - 1]) != 0)
+			role_names_add(roles, bytes_from_cstr(names[i]));
+	}
+	return true;
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *) a, *(const char *const *) b);
+}
+
+/* EXPLAIN ACCESS: the origin, rows for each role of the user, the decision. */
 static bool
 explain_access(Reporter *r)
 {
-	const char *name = r->statement->names[0];
-	const UserEntry *user = auth_user(r->v, bytes_from_cstr(name));
+	const Identity *who = &r->reply.identity;
+	const UserEntry *user;
 	RoleNameCursor roles;
-	Identity who;
 	Bytes role;
 
 	Assert(r->statement->kind == STATEMENT_EXPLAIN_ACCESS);
-	if (user == NULL)
-		return console_fail(r->error, "42704", "user \"%s\" does not exist",
-							name);
-	roles = user_roles(user);
+	if (!authmsg_decode_explanation(r->report->explanation, &r->reply))
+		return console_fail(r->error, "XX000",
+							"the authenticator's reply is malformed");
+	if (hba_current() != NULL || control_hooks_have(MODULE_LIMIT))
+		put_assumptions(r);
+	if (r->reply.hba_rule.len > 0)
+		put_remark(r, mcx_printf(r->mcx, "HBA rule: %.*s",
+								 (int) r->reply.hba_rule.len,
+								 r->reply.hba_rule.data));
+	user = auth_user(r->v, who->user);
+	roles = user != NULL ? user_roles(user) : role_names_begin(who->roles);
 	while (role_names_next(&roles, &role))
 		explain_role(r, role);
-	who = identity_of(user);
-	put_decision(r, &who);
+	put_decision(r);
 	return true;
+}
+
+/* Rows for the parts of the origin that the statement has left open. */
+static void
+put_assumptions(Reporter *r)
+{
+	HbaOrigin origin;
+	char address[ADDRESS_TEXT_BYTES];
+
+	(void) find_origin(r->statement, &origin);
+	(void) hba_address_text(&origin, address);
+	if (r->statement->address == NULL)
+		put_remark(r, mcx_printf(r->mcx, "assumed: FROM '%s', as this session",
+								 address));
+	if (r->statement->tls == STATEMENT_TLS_UNSAID && !origin.is_local &&
+		hba_current() != NULL)
+		put_remark(r, origin.is_tls ? "assumed: WITH TLS" :
+									  "assumed: WITHOUT TLS");
+}
+
+static void
+put_remark(Reporter *r, const char *text)
+{
+	put_row(r, (const char *const[]) {"", "", "", text});
 }
 
 /* The permissions of one role that touch the requested keys. */
@@ -219,6 +357,8 @@ effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 	uint32_t requested = r->statement->access;
 	bool is_whole = find_gap(&r->statement->keys, range, 1).data == NULL;
 
+	if (!guc_rbac)
+		return "does not help: rbac is off";
 	if ((access & requested) == 0)
 		return "does not help: another kind of access";
 	if ((access & requested) == requested)
@@ -229,21 +369,28 @@ effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 
 /* Add the last row of EXPLAIN ACCESS: PERMITTED or DENIED. */
 static void
-put_decision(Reporter *r, const Identity *who)
+put_decision(Reporter *r)
 {
 	const Statement *s = r->statement;
-	AccessReport why;
+	Cursor sources = cursor_make(r->reply.sources);
+	PolicySource source;
 	Buf effect;
 
 	Assert(r->v->auth_enabled);
 	buf_init(&effect, r->mcx);
-	if (decide(r, who, s->access, &why) == ERR_NONE)
-		buf_printf(&effect, "PERMITTED");
-	else
+	if (r->reply.refusal.len > 0)
+		buf_printf(&effect, "DENIED: %.*s", (int) r->reply.refusal.len,
+				   r->reply.refusal.data);
+	else if (r->reply.error != ERR_NONE)
 	{
-		buf_printf(&effect, "DENIED");
-		put_gap(r, &effect);
+		buf_printf(&effect, r->reply.error == ERR_NOT_CHECKED ?
+								"DENIED for now: no decision" :
+								"DENIED: no access at all");
+		if (policy_next_source(&sources, &source))
+			put_source(r, &source, &effect);
 	}
+	else
+		put_authorization(r, &effect);
 	if (r->auth_is_off)
 		buf_printf(&effect,
 				   " (but now authentication is off, and nobody is refused)");
@@ -251,6 +398,70 @@ put_decision(Reporter *r, const Identity *who)
 	put_row(r, (const char *const[]) {"", access_text(s->access),
 									  keys_text(r, &s->keys),
 									  (const char *) effect.data});
+}
+
+/* The decision about a client that has got its identity. */
+static void
+put_authorization(Reporter *r, Buf *out)
+{
+	const Identity *who = &r->reply.identity;
+	AccessReport why;
+	PolicySource source;
+
+	if (decide(r, who, r->statement->access, &why) == ERR_NONE)
+	{
+		put_limit(r, out);
+		return;
+	}
+	buf_printf(out, "DENIED");
+	source = explain_find_source(r->v, who, why.failed, r->reply.sources);
+	if (source.policy.len > 0)
+		put_source(r, &source, out);
+	else
+		put_gap(r, out);
+}
+
+/* Only administrators see a module's rule, which may name other users. */
+static void
+put_source(const Reporter *r, const PolicySource *source, Buf *out)
+{
+	if (source->module.len > 0)
+		buf_printf(out, " by module %.*s", (int) source->module.len,
+				   source->module.data);
+	if (source->rule.len > 0 && (r->reader_is_admin || source->module.len == 0))
+		buf_printf(out, ": %.*s", (int) source->rule.len, source->rule.data);
+}
+
+/*
+ * The decision about an authorized client.  For WRITE, try the limits of its
+ * roles on a put of the first key with an empty value.
+ */
+static void
+put_limit(const Reporter *r, Buf *out)
+{
+	const LogOp put = {
+		.kind = LOGOP_PUT,
+		.identity = r->reply.identity,
+		.put.key = r->statement->keys.begin,
+	};
+	TightestLimit limit = {.role = NULL};
+	Bytes role;
+
+	if ((r->statement->access & ACCESS_WRITE) != 0 &&
+		owners_check_bytes(r->v, &put, &limit) != ERR_NONE)
+		buf_printf(out, "DENIED except for deletes: no room");
+	else if (limit.role != NULL)
+		buf_printf(out, "PERMITTED: room for a value of %" PRId64 " bytes",
+				   limit.left_bytes);
+	else
+	{
+		buf_printf(out, "PERMITTED");
+		return;
+	}
+	role = cowitem_key(&limit.role->item);
+	buf_printf(out, " in the limit of role %.*s on PREFIX ", (int) role.len,
+			   role.data);
+	keytext_put_constant(out, limit.prefix);
 }
 
 /*
@@ -329,6 +540,7 @@ who_can(Reporter *r)
 	const CowItem *item = cowtree_seek(&r->v->users, &cursor, BYTES_EMPTY);
 
 	Assert(r->statement->kind == STATEMENT_WHO_CAN);
+	r->report->notice = module_caveats(r);
 	for (; item != NULL; item = cowtree_next(&cursor))
 	{
 		const Identity who = identity_of((const UserEntry *) item);
@@ -348,6 +560,36 @@ who_can(Reporter *r)
 						   "ALL KEYS" :
 						   keys_text(r, &grant->range)});
 	}
+}
+
+/* How modules may make the list too short or too long; NULL: in no way. */
+static const char *
+module_caveats(const Reporter *r)
+{
+	const Hba *hba = hba_current();
+	const HbaRule *rule = hba == NULL ? NULL : hba_next_module(hba, NULL);
+	Buf text;
+
+	buf_init(&text, r->mcx);
+	if (!guc_rbac)
+		buf_printf(&text, "rbac is off: modules decide, and only "
+						  "administrators are listed");
+	else if (control_hooks_have(MODULE_LIMIT))
+		buf_printf(&text, "the policies of modules may deny it to users in "
+						  "this list");
+	if (rule != NULL)
+		buf_printf(&text,
+				   "%susers who are not stored are not listed, and may get "
+				   "any role from",
+				   text.len > 0 ? "; " : "");
+	while (rule != NULL)
+	{
+		buf_printf(&text, " %s (HBA line %d)", rule->module, rule->line);
+		rule = hba_next_module(hba, rule);
+		if (rule != NULL)
+			buf_put_u8(&text, ',');
+	}
+	return text.len == 0 ? NULL : mcx_strndup(r->mcx, text.data, text.len);
 }
 
 /* ---- SUGGEST ROLE FOR USER user ---- */
@@ -440,13 +682,17 @@ quote_name(Reporter *r, const char *name)
 
 /* ---- common ---- */
 
+/* A stored user without the policies of modules. */
 static Identity
 identity_of(const UserEntry *user)
 {
+	static const uint8_t no_roles = POLICY_REPLACE_ROLES;
+
 	return (Identity) {
 		.kind = IDENTITY_TOKEN,
 		.user = cowitem_key(&user->item),
 		.cred_rev = user->cred_rev,
+		.policy = guc_rbac ? BYTES_EMPTY : bytes_make(&no_roles, 1),
 	};
 }
 

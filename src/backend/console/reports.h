@@ -5,12 +5,14 @@
 #ifndef CONSOLE_REPORTS_H
 #define CONSOLE_REPORTS_H
 
+#include "authn/authmsg.h"
 #include "common/logop.h"
 #include "console/console.h"
 #include "console/sql.h"
 
 typedef struct Report
 {
+	Bytes explanation;	  /* EXPLAIN ACCESS: the reply to reports_prepare() */
 	ConsoleValue *values; /* row after row */
 	uint32_t nvalues;
 	uint32_t cap;
@@ -21,6 +23,15 @@ typedef struct Report
 /* The columns of such a statement; 0: it is none. */
 extern uint32_t reports_columns(StatementKind kind,
 								const ConsoleColumn **columns);
+
+/*
+ * EXPLAIN ACCESS: make the request to the authenticator, in mcx.  The caller
+ * puts the text of the reply into Report.explanation, and calls reports_make().
+ * False with the error set, also if the reader may not see this report.
+ */
+extern bool reports_prepare(const Statement *statement, const Identity *reader,
+							MemContext *mcx, AuthRequest *authreq,
+							ConsoleError *error);
 
 /*
  * Everything is in mcx.  False with the error set, also if the reader may not

@@ -77,6 +77,13 @@ static const RpcInfo service_rpc = {
 	.kind = RPC_UNARY,
 	.flags = RPC_FLAG_NO_HEADER,
 };
+static const RpcInfo explain_rpc = {
+	.id = RPC_NONE,
+	.service = "claviger.Console",
+	.method = "Explain",
+	.kind = RPC_UNARY,
+	.flags = RPC_FLAG_NO_HEADER,
+};
 
 SubRequest *
 subrequest_create(MemContext *mcx, const Credentials *credentials)
@@ -187,7 +194,9 @@ void
 subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
 				   SubRequestDoneFn done, void *arg)
 {
-	Request *req = make_request(subreq, &service_rpc, done, arg);
+	Request *req = make_request(
+		subreq, authreq->kind == AUTHREQ_EXPLAIN ? &explain_rpc : &service_rpc,
+		done, arg);
 
 	subreq->authreq = *authreq;
 	subreq->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
@@ -323,7 +332,11 @@ static ReqResult
 call_service(Request *req)
 {
 	const SubRequest *subreq = req->protocol.state;
-	ErrCode error = authorize_for(req, (AccessOp) {.need = NEED_ADMIN}, NULL);
+	ErrCode error = authorize_for(req,
+								  req->rpc == &explain_rpc ?
+									  console_need() :
+									  (AccessOp) {.need = NEED_ADMIN},
+								  NULL);
 
 	return error == ERR_NONE ?
 			   request_call_service(req, &subreq->authreq, on_service) :

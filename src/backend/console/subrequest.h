@@ -95,7 +95,8 @@ extern void subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done,
 
 /*
  * Send a request to the admin worker or the authenticator; for administrators
- * only.  The response is the text of that process's reply (authn/authmsg.h).
+ * only, except for AUTHREQ_EXPLAIN.  The response is the text of that process's
+ * reply (authn/authmsg.h).
  */
 extern void subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
 							   SubRequestDoneFn done, void *arg);

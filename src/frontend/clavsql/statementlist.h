@@ -60,8 +60,9 @@ STATEMENT("REVOKE",
 		  "Take permissions from a role, roles from users, or end a login.",
 		  "REVOKE app FROM alice;")
 STATEMENT("EXPLAIN ACCESS",
-		  "EXPLAIN ACCESS user READ | WRITE keys",
-		  "Show which right lets a user read or write keys, or which part of them none covers.",
+		  "EXPLAIN ACCESS user READ | WRITE keys\n"
+		  "    [FROM 'address'] [WITH TLS | WITHOUT TLS] [IN ROLE role, ...]",
+		  "Show whether a user may read or write keys, and which permission, rule or limit decides.",
 		  "EXPLAIN ACCESS alice READ PREFIX '/app/';")
 STATEMENT("EXPLAIN WHO",
 		  "EXPLAIN WHO CAN READ | WRITE keys",

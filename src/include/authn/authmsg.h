@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "authn/hba/hba.h"
 #include "common/identity.h"
 #include "lib/buf.h"
 #include "utils/errcodes.h"
@@ -45,8 +46,10 @@ typedef enum AuthRequestKind
 	AUTHREQ_LIST_TOKENS = 12,
 	AUTHREQ_TOKEN_IF_KNOWN = 13, /* as TOKEN, but ERR_NOT_CHECKED unless it is a
 									valid one of the server */
-	AUTHREQ_CONNECTION_USER = 14 /* as TOKEN, for a client without a token;
+	AUTHREQ_CONNECTION_USER = 14, /* as TOKEN, for a client without a token;
 									secret: the connection's user */
+	/* secret: an ExplainRequest; the text of the reply is an ExplainReply */
+	AUTHREQ_EXPLAIN = 15
 } AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */
@@ -92,6 +95,25 @@ typedef struct AuthReply
 	int64_t expires_s; /* TOKEN: its expiry, since 1970; 0: none */
 } AuthReply;
 
+/* Which identity would a client of this user get at this origin? */
+typedef struct ExplainRequest
+{
+	Bytes user;
+	Bytes roles; /* that a module gives, by role_names_add(); empty: the user is
+					stored */
+	HbaOrigin origin; /* of a connection to etcd's API */
+} ExplainRequest;
+
+typedef struct ExplainReply
+{
+	Bytes hba_rule; /* the one that fits, in words; empty: none */
+	Bytes refusal;	/* why the client gets no identity; empty: it gets one, or
+					   error is set */
+	ErrCode error;	/* a module has refused the user, or has failed */
+	Identity identity; /* with its policy */
+	Bytes sources;	   /* of the policy, or of the error (common/policy.h) */
+} ExplainReply;
+
 extern void authmsg_encode_request(const AuthRequest *authreq, Buf *out);
 /* Returns false if the text is malformed.  The request borrows from it. */
 extern bool authmsg_decode_request(Bytes text, AuthRequest *authreq);
@@ -104,5 +126,11 @@ extern Bytes authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
 
 extern void authmsg_encode_reply(const AuthReply *reply, Buf *out);
 extern bool authmsg_decode_reply(Bytes text, AuthReply *reply);
+
+/* The decoders return false for a malformed text, and borrow from the text. */
+extern void authmsg_encode_explain(const ExplainRequest *request, Buf *out);
+extern bool authmsg_decode_explain(Bytes text, ExplainRequest *request);
+extern void authmsg_encode_explanation(const ExplainReply *reply, Buf *out);
+extern bool authmsg_decode_explanation(Bytes text, ExplainReply *reply);
 
 #endif /* AUTHN_AUTHMSG_H */

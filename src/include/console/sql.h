@@ -58,7 +58,7 @@ typedef enum StatementKind
 							 limit */
 	STATEMENT_AUTH_ENABLE,
 	STATEMENT_AUTH_DISABLE,
-	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys */
+	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */
 	STATEMENT_WHO_CAN,		  /* access, keys: EXPLAIN WHO CAN READ KEY 'k' */
 	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
 
@@ -78,6 +78,14 @@ typedef enum StatementKind
 /* bits of Statement.access */
 #define ACCESS_READ 1
 #define ACCESS_WRITE 2
+
+/* WITH TLS, WITHOUT TLS */
+typedef enum StatementTls
+{
+	STATEMENT_TLS_UNSAID,
+	STATEMENT_WITH_TLS,
+	STATEMENT_WITHOUT_TLS
+} StatementTls;
 
 typedef struct Statement
 {
@@ -108,6 +116,8 @@ typedef struct Statement
 	KeyRange keys;
 	Bytes value;
 	int64_t number;
+	const char *address; /* as it is written; NULL: none */
+	StatementTls tls;
 } Statement;
 
 /*

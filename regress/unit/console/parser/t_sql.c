@@ -471,6 +471,8 @@ static const struct
 	{"auth disable", STATEMENT_AUTH_DISABLE, "AUTH DISABLE", ""},
 	{"explain access alice read key '\\x6b'", STATEMENT_EXPLAIN_ACCESS,
 	 "EXPLAIN", "names=alice read [k]"},
+	{"explain access without read key 'k' from '::1' without tls in role tls, b",
+	 STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", "names=without roles=tls,b read [k]"},
 	{"explain who can write prefix 'k'", STATEMENT_WHO_CAN, "EXPLAIN",
 	 "write [k,l)"},
 	{"suggest role for user app", STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE",
@@ -634,6 +636,10 @@ static const struct
 	 "NOLOGIN excludes a password", "A user without"},
 	{"create user a password 'x' nologin", "42601", 28,
 	 "NOLOGIN excludes a password", "A user without"},
+	{"explain access a read key 'k' with ssl", "0A000", 36,
+	 "option \"ssl\" is not supported", ""},
+	{"explain access a read key 'k' no tls", "0A000", 31,
+	 "option \"no\" is not supported", ""},
 
 	/* no part of a password */
 	{"alter user a password secret", "42601", 23,

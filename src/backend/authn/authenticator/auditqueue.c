@@ -158,8 +158,7 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
 	buf_init(&work->events, NULL);
 	begin_event(&work->events);
 	buf_printf(&work->events, ",\"address\":");
-	jsontext_put_string(&work->events,
-						moduleuser_address_text(origin, address));
+	jsontext_put_string(&work->events, hba_address_text(origin, address));
 	buf_printf(&work->events,
 			   ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
 			   "\"decision\":\"%s\",\"name\":",
@@ -256,7 +255,7 @@ complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members,
 	begin_event(event);
 	put_user(requester, encoded_identity, event);
 	buf_printf(event, ",\"address\":");
-	jsontext_put_string(event, moduleuser_address_text(&origin, text));
+	jsontext_put_string(event, hba_address_text(&origin, text));
 	buf_put_u8(event, ',');
 	buf_append(event, members.data, members.len);
 	buf_put_u8(event, '}');

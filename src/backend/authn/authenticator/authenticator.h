@@ -80,13 +80,12 @@ extern uint64_t authconfig_hba_serial(void);
  */
 extern ErrCode moduleuser_identity(const ModuleReport *response,
 								   const StoreVersion *v, Identity *identity);
+/* The same without a log line: returns the reason of a refusal, or NULL. */
+extern const char *moduleuser_resolve(const ModuleReport *response,
+									  const StoreVersion *v,
+									  Identity *identity);
 /* Does moduleuser_identity() keep a role of this name? */
 extern bool moduleuser_keeps_role(const StoreVersion *v, Bytes name);
-
-/* The address of a client as modules see it: "192.0.2.7", "local". */
-#define ADDRESS_TEXT_BYTES 48
-extern Bytes moduleuser_address_text(const HbaOrigin *origin,
-									 char text[ADDRESS_TEXT_BYTES]);
 
 /* ---- login.c ---- */
 extern void login_begin(void);

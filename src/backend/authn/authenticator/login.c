@@ -399,7 +399,7 @@ call_next_hook(PasswordWork *work)
 				.call = call,
 				.user = buf_bytes(&work->name),
 				.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
-				.address = moduleuser_address_text(&work->origin, address),
+				.address = hba_address_text(&work->origin, address),
 			},
 			on_hook, work);
 		return;
@@ -517,7 +517,7 @@ try_next_rule(PasswordWork *work)
 			rule != NULL && rule->method == HBA_TRUST && is_stored(shown.user);
 		work->is_barred =
 			!work->is_trusted && (rule == NULL || rule->method != HBA_PASSWORD);
-		(void) moduleuser_address_text(&work->origin, address);
+		(void) hba_address_text(&work->origin, address);
 		if (rule == NULL)
 			elog_info("a login from %s is refused: no HBA rule permits it",
 					  address);
@@ -531,15 +531,14 @@ try_next_rule(PasswordWork *work)
 	work->module_turn_ms =
 		clock_monotonic_ms() +
 		clock_earlier(module_latest_turn_ms(use), MAX_MODULE_TURN_MS);
-	module_send_for(
-		&work->queue_entry, use,
-		&(ModuleRequest) {
-			.call = MODULE_AUTHENTICATE,
-			.user = buf_bytes(&work->name),
-			.password = buf_bytes(&work->secret),
-			.address = moduleuser_address_text(&work->origin, address),
-		},
-		on_method, work);
+	module_send_for(&work->queue_entry, use,
+					&(ModuleRequest) {
+						.call = MODULE_AUTHENTICATE,
+						.user = buf_bytes(&work->name),
+						.password = buf_bytes(&work->secret),
+						.address = hba_address_text(&work->origin, address),
+					},
+					on_method, work);
 }
 
 /*
@@ -810,16 +809,15 @@ tell_next_outcome(PasswordWork *work)
 	{
 		if (!module_has_function(use, MODULE_OUTCOME))
 			continue;
-		module_send(
-			use,
-			&(ModuleRequest) {
-				.call = MODULE_OUTCOME,
-				.result = (uint8_t) result,
-				.user = buf_bytes(&work->name),
-				.canonical_user = work->canonical_user,
-				.address = moduleuser_address_text(&work->origin, address),
-			},
-			on_outcome, work);
+		module_send(use,
+					&(ModuleRequest) {
+						.call = MODULE_OUTCOME,
+						.result = (uint8_t) result,
+						.user = buf_bytes(&work->name),
+						.canonical_user = work->canonical_user,
+						.address = hba_address_text(&work->origin, address),
+					},
+					on_outcome, work);
 		return;
 	}
 	audit_login(work);

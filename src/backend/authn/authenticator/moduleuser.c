@@ -1,12 +1,8 @@
 /*
  * moduleuser.c
- *    Translates between the server's and a module's description of a client:
- *    its identity, and its address.
+ *    Turns a module's description of a user into an identity.
  */
 #include "server.h"
-
-/* system */
-#include <arpa/inet.h>
 
 /* lib and utils */
 #include "utils/elog.h"
@@ -21,17 +17,29 @@
 
 static Bytes known_roles(const StoreVersion *v, Bytes roles);
 
+ErrCode
+moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
+					Identity *identity)
+{
+	const char *reason = moduleuser_resolve(response, v, identity);
+
+	if (reason == NULL)
+		return ERR_NONE;
+	elog_warning("user \"%.*s\" of a module is refused: %s",
+				 (int) response->user.len, response->user.data, reason);
+	return ERR_AUTH_FAILED;
+}
+
 /*
  * HBA rules, the limits of roles, leases and the console know a user by name.
  * So a name belongs either to a stored user or to the user of a module, never
  * to both.  authorize() enforces the same for a user who is added later.
  */
-ErrCode
-moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
-					Identity *identity)
+const char *
+moduleuser_resolve(const ModuleReport *response, const StoreVersion *v,
+				   Identity *identity)
 {
 	const UserEntry *user = auth_user(v, response->user);
-	const char *reason;
 
 	*identity = (Identity) {
 		.kind = response->is_stored ? IDENTITY_TOKEN : IDENTITY_MODULE,
@@ -42,17 +50,12 @@ moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
 	if (!simpletoken_owner_fits(identity->user, identity->roles))
 		identity->roles = known_roles(v, identity->roles);
 	if (response->is_stored && user == NULL)
-		reason = "no stored user has this name";
-	else if (!response->is_stored && user != NULL)
-		reason =
-			"the module gives roles of its own, but a stored user has this name";
-	else if (!simpletoken_owner_fits(identity->user, identity->roles))
-		reason = "the name and the roles have more than 1024 bytes together";
-	else
-		return ERR_NONE;
-	elog_warning("user \"%.*s\" of a module is refused: %s",
-				 (int) response->user.len, response->user.data, reason);
-	return ERR_AUTH_FAILED;
+		return "no stored user has this name";
+	if (!response->is_stored && user != NULL)
+		return "the module gives roles of its own, but a stored user has this name";
+	if (!simpletoken_owner_fits(identity->user, identity->roles))
+		return "the name and the roles have more than 1024 bytes together";
+	return NULL;
 }
 
 /* A name that only an HBA rule has is kept, because the rule may reject it. */
@@ -61,19 +64,6 @@ moduleuser_keeps_role(const StoreVersion *v, Bytes name)
 {
 	return auth_role_is_known(v, name) ||
 		   (hba_uses_roles() && hba_names_role(hba_current(), name));
-}
-
-/* The client's IP address, or "local".  The result points into text. */
-Bytes
-moduleuser_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
-{
-	bool is_ipv4 = hba_address_is_ipv4(origin->address);
-
-	if (origin->is_local || inet_ntop(is_ipv4 ? AF_INET : AF_INET6,
-									  origin->address + (is_ipv4 ? 12 : 0),
-									  text, ADDRESS_TEXT_BYTES) == NULL)
-		strcpy(text, "local");
-	return bytes_from_cstr(text);
 }
 
 /*

@@ -21,6 +21,10 @@
  * Then the modules of the setting `modules` may give the user a policy.  They
  * also get the user of a connection without a token (AUTHREQ_CONNECTION_USER).
  *
+ * EXPLAIN ACCESS.  The user whom the console names takes the same steps as the
+ * user of a token.  The result is only a text: the backend gets no session
+ * authorization for that user, and nothing is counted or revalidated.
+ *
  * Snapshot.  Backends cannot read the password hashes of users
  * (authstore/hashcipher.h).  For a client that may take a snapshot, the
  * authenticator decrypts them.
@@ -66,6 +70,10 @@ typedef struct TokenWork
 	AuthReply reply;		 /* its texts are in mcx */
 	Revalidation *recheck;	 /* NULL: a client waits for the reply */
 
+	/* EXPLAIN ACCESS, which has no credentials; the texts are in mcx */
+	Bytes explained; /* the encoded ExplainRequest; empty: a real client */
+	ExplainReply explanation;
+
 	/* a token of another issuer */
 	ModuleUse *issuer;	  /* the module that has accepted it */
 	const HbaRule *rule;  /* the one whose module is called */
@@ -105,6 +113,12 @@ static void refuse_user(TokenWork *work, ErrCode error, Bytes rule);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
+static void explain(const AuthRequester *requester, Bytes text);
+static bool may_explain(const AuthRequester *requester,
+						const ExplainRequest *request);
+static const char *explain_identity(TokenWork *work,
+									const ExplainRequest *request);
+static void send_explanation(TokenWork *work);
 static void send_token_reply(const AuthRequester *requester,
 							 const AuthReply *reply);
 static void log_refusal(const HbaOrigin *origin, const char *reason);
@@ -193,6 +207,8 @@ take_tokens(void)
 			check_credentials(&requester, &credentials, true);
 		else if (authreq.kind == AUTHREQ_LIST_TOKENS)
 			list_tokens(&requester, &authreq);
+		else if (authreq.kind == AUTHREQ_EXPLAIN)
+			explain(&requester, authreq.secret);
 		else if (authreq.kind == AUTHREQ_USAGE)
 			authreply_send_error(&requester,
 								 auditqueue_keep_usage(&requester, &authreq));
@@ -445,7 +461,7 @@ validate_recheck(Revalidation *revalidation)
 				&(ModuleRequest) {
 					.call = MODULE_AUTHENTICATE,
 					.token = revalidation->token,
-					.address = moduleuser_address_text(&work->origin, address),
+					.address = hba_address_text(&work->origin, address),
 				},
 				on_issuer, work);
 }
@@ -478,14 +494,13 @@ call_next_issuer(TokenWork *work)
 		return;
 	}
 	work->issuer = module_use(work->rule->module, work->rule->settings);
-	module_send_for(
-		&client, work->issuer,
-		&(ModuleRequest) {
-			.call = MODULE_AUTHENTICATE,
-			.token = work->credentials.token,
-			.address = moduleuser_address_text(&work->origin, address),
-		},
-		on_issuer, work);
+	module_send_for(&client, work->issuer,
+					&(ModuleRequest) {
+						.call = MODULE_AUTHENTICATE,
+						.token = work->credentials.token,
+						.address = hba_address_text(&work->origin, address),
+					},
+					on_issuer, work);
 }
 
 static void
@@ -560,15 +575,14 @@ call_next_policy(TokenWork *work)
 		work->module = bytes_from_cstr(mcx_strdup(work->mcx, name));
 		buf_init(&roles, work->mcx);
 		put_roles(identity, &roles);
-		module_send(
-			use,
-			&(ModuleRequest) {
-				.call = MODULE_LIMIT,
-				.user = identity->user,
-				.roles = buf_bytes(&roles),
-				.address = moduleuser_address_text(&work->origin, address),
-			},
-			on_policy, work);
+		module_send(use,
+					&(ModuleRequest) {
+						.call = MODULE_LIMIT,
+						.user = identity->user,
+						.roles = buf_bytes(&roles),
+						.address = hba_address_text(&work->origin, address),
+					},
+					on_policy, work);
 		return;
 	}
 	if (!guc_rbac)
@@ -606,7 +620,7 @@ on_policy(void *arg, const ModuleReport *response)
 
 	if (response->result != CLAV_OK)
 	{
-		if (response->result == CLAV_REFUSED)
+		if (response->result == CLAV_REFUSED && work->explained.len == 0)
 			log_refusal(&work->origin, "a module denies its user all access");
 		refuse_user(work,
 					response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
@@ -698,6 +712,8 @@ finish(TokenWork *work)
 {
 	if (work->recheck != NULL)
 		revalidate_rechecked(work->recheck, &work->reply, work->recheck_s);
+	else if (work->explained.len > 0)
+		send_explanation(work);
 
 	/*
 	 * After a reload, the module that has accepted the token may be gone, and
@@ -728,6 +744,116 @@ finish(TokenWork *work)
 				work->credentials.token.len);
 	mcx_destroy(work->mcx);
 	free(work);
+}
+
+/* ---- EXPLAIN ACCESS ---- */
+
+/* text: an encoded ExplainRequest.  finish() sends the explanation. */
+static void
+explain(const AuthRequester *requester, Bytes text)
+{
+	ExplainRequest request;
+	TokenWork *work;
+
+	if (!authmsg_decode_explain(text, &request) ||
+		!may_explain(requester, &request))
+	{
+		authreply_send_error(requester, ERR_PERMISSION_DENIED);
+		return;
+	}
+	work = begin_work(requester, &(Credentials) {.has_token = false});
+	work->origin = request.origin;
+	work->explained = mcx_bytes_dup(work->mcx, text);
+	work->explanation.refusal =
+		bytes_from_cstr(explain_identity(work, &request));
+	if (work->explanation.refusal.len > 0)
+		finish(work);
+	else
+		call_next_policy(work);
+}
+
+/*
+ * Administrators may ask about all.  Other users of the console may ask only
+ * about themselves at their own address, which gives the policy that their
+ * backend has anyway.
+ */
+static bool
+may_explain(const AuthRequester *requester, const ExplainRequest *request)
+{
+	const HbaOrigin own = sessionauth_origin(requester->slot);
+	bool is_own =
+		request->roles.len == 0 && request->origin.is_local == own.is_local &&
+		memcmp(request->origin.address, own.address, sizeof(own.address)) == 0;
+	AccessOp needs[] = {
+		{.need = NEED_ROLE_OR_ADMIN, .name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)},
+		{.need = is_own ? NEED_SELF_OR_ADMIN : NEED_ADMIN,
+		 .name = request->user},
+	};
+
+	return sessionauth_permits(
+		requester->slot, requester->generation,
+		&(AccessList) {.ops = needs, .n = lengthof(needs)});
+}
+
+/*
+ * Give the work the identity of a client that has the credentials which its HBA
+ * rule asks for.  Returns why such a client gets no identity, or NULL.
+ */
+static const char *
+explain_identity(TokenWork *work, const ExplainRequest *request)
+{
+	const StoreVersion *v = store_pin();
+	const ModuleReport named = {
+		.is_stored = request->roles.len == 0,
+		.user = request->user,
+		.roles = request->roles,
+	};
+	Identity identity;
+	const char *refusal = moduleuser_resolve(&named, v, &identity);
+	const HbaRule *rule = NULL;
+
+	if (refusal == NULL && hba_current() != NULL)
+		rule = hba_find_for_identity(v, &work->origin, &identity, NULL);
+	if (rule != NULL)
+		work->explanation.hba_rule =
+			bytes_from_cstr(mcx_printf(work->mcx, "line %d, method %s",
+									   rule->line, hba_method_name(rule)));
+	/* these methods give the connection a user, and permit no token */
+	if (rule != NULL && named.is_stored &&
+		(rule->method == HBA_CERT || rule->method == HBA_PEER))
+		identity.kind = IDENTITY_CN;
+	else if (refusal == NULL && !hba_permits_token(v, &work->origin, &identity))
+		refusal = rule == NULL ? "no HBA rule fits" :
+								 "the HBA rule does not let the user in";
+	store_unpin();
+	if (refusal == NULL)
+		work->reply.identity = identity_copy(work->mcx, &identity);
+	return refusal;
+}
+
+/*
+ * The identity goes inside the text, because authreply_send() notes the
+ * identity of a reply as the connection's user.
+ */
+static void
+send_explanation(TokenWork *work)
+{
+	ExplainReply *explanation = &work->explanation;
+	Buf text;
+
+	if (work->begun_serial != authconfig_hba_serial())
+	{
+		explain(&work->requester, work->explained);
+		return;
+	}
+	explanation->error = work->reply.error;
+	explanation->sources = work->reply.text;
+	explanation->identity = work->reply.identity;
+	if (explanation->error != ERR_NONE)
+		explanation->identity.policy = BYTES_EMPTY;
+	buf_init(&text, work->mcx);
+	authmsg_encode_explanation(explanation, &text);
+	authreply_send(&work->requester, &(AuthReply) {.text = buf_bytes(&text)});
 }
 
 /* ---- the reply ---- */
@@ -787,6 +913,6 @@ log_refusal(const HbaOrigin *origin, const char *reason)
 {
 	char address[ADDRESS_TEXT_BYTES];
 
-	(void) moduleuser_address_text(origin, address);
+	(void) hba_address_text(origin, address);
 	elog_info("a token from %s is refused: %s", address, reason);
 }

@@ -323,6 +323,18 @@ hba_address_is_ipv4(const uint8_t address[16])
 	return IN6_IS_ADDR_V4MAPPED(&ipv6);
 }
 
+Bytes
+hba_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
+{
+	bool is_ipv4 = hba_address_is_ipv4(origin->address);
+
+	if (origin->is_local || inet_ntop(is_ipv4 ? AF_INET : AF_INET6,
+									  origin->address + (is_ipv4 ? 12 : 0),
+									  text, ADDRESS_TEXT_BYTES) == NULL)
+		strcpy(text, "local");
+	return bytes_from_cstr(text);
+}
+
 /* ---- reading: these return false with the error set ---- */
 
 /*

@@ -771,11 +771,37 @@ user_statement:
 		}
 	| AUTH ENABLE					{ statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE"); }
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
-	| EXPLAIN ACCESS account access_name keys
+	| EXPLAIN ACCESS account access_name keys client_address client_tls client_roles
 		{ statement_names(p, STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", query_name_list(p, NULL, $3)); }
 	| EXPLAIN WHO CAN access_name keys	{ statement_is(p, STATEMENT_WHO_CAN, "EXPLAIN"); }
 	| SUGGEST ROLE FOR USER account
 		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", query_name_list(p, NULL, $5)); }
+;
+
+client_address:
+	%empty
+	| FROM STRING					{ p->statement->address = mcx_strdup(p->mcx, statement_account(p, @2, $2)); }
+;
+
+/* WITHOUT and TLS are no key words here, so that they stay names of users and roles */
+client_tls:
+	%empty
+	| WITH NAME
+		{
+			statement_check_words(p, @2, query_name_list(p, NULL, $2), "tls");
+			p->statement->tls = STATEMENT_WITH_TLS;
+		}
+	| NAME NAME
+		{
+			statement_check_words(p, @1, query_name_list(p, NULL, $1), "without");
+			statement_check_words(p, @2, query_name_list(p, NULL, $2), "tls");
+			p->statement->tls = STATEMENT_WITHOUT_TLS;
+		}
+;
+
+client_roles:
+	%empty
+	| IN ROLE accounts				{ statement_roles(p, $3); }
 ;
 
 /* true: ROLE */

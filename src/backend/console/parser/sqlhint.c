@@ -92,7 +92,9 @@ static const Hint forms[] = {
 	 "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS
 	 " FROM role"},
 	{"auth", NULL, "AUTH ENABLE, or AUTH DISABLE"},
-	{"explain", "access", "EXPLAIN ACCESS user READ | WRITE " KEYS},
+	{"explain", "access",
+	 "EXPLAIN ACCESS user READ | WRITE " KEYS
+	 " [FROM 'address'] [WITH | WITHOUT TLS] [IN ROLE role]"},
 	{"explain", "who", "EXPLAIN WHO CAN READ | WRITE " KEYS},
 	{"suggest", NULL, "SUGGEST ROLE FOR USER name"},
 	{"put", NULL, "PUT 'key' 'value'"},

@@ -33,7 +33,7 @@
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "common/valueref.h"
-#include "owners.h"
+#include "state/apply/owners.h"
 #include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
 #include "state/apply/opstats.h"
@@ -266,12 +266,13 @@ static ErrCode
 entry_execute(ApplyState *apply, Entry *entry)
 {
 	ErrCode error = entry_authorize(apply, entry);
+	TightestLimit limit;
 
 	/* alarms are replicated, so apply may refuse because of them */
 	if (error == ERR_NONE)
 		error = alarm_check(apply->draft, &entry->op);
 	if (error == ERR_NONE)
-		error = owners_check_bytes(apply->draft, &entry->op);
+		error = owners_check_bytes(apply->draft, &entry->op, &limit);
 	if (error != ERR_NONE)
 		return error;
 	/* tests make a member differ from the others */

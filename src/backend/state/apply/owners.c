@@ -7,37 +7,39 @@
  * on prefixes are part of the roles.
  * See doc/design/owners.md.
  *
- * Thread: apply.
+ * Thread: apply.  EXPLAIN ACCESS calls owners_check_bytes() in a backend.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "owners.h"
+#include "state/apply/owners.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/prefixusage.h"
 
-static bool exceeds_limit(const StoreVersion *draft, const RoleEntry *role,
-						  const LogOp *op);
+static void find_tightest(const StoreVersion *v, const RoleEntry *role,
+						  const LogOp *op, TightestLimit *tightest);
 static void want_prefixes(StoreVersion *draft, const RoleEntry *role);
 
 ErrCode
-owners_check_bytes(const StoreVersion *draft, const LogOp *op)
+owners_check_bytes(const StoreVersion *v, const LogOp *op,
+				   TightestLimit *tightest)
 {
 	RoleNameCursor roles;
 	Bytes name;
 
-	if (likely(draft->prefix_usages.nitems == 0) ||
-		!auth_is_limited(draft, &op->identity, &roles))
+	*tightest = (TightestLimit) {.left_bytes = INT64_MAX};
+	if (likely(v->prefix_usages.nitems == 0) ||
+		!auth_is_limited(v, &op->identity, &roles))
 		return ERR_NONE;
 	while (role_names_next(&roles, &name))
 	{
-		const RoleEntry *role = auth_role(draft, name);
+		const RoleEntry *role = auth_role(v, name);
 
-		if (role != NULL && exceeds_limit(draft, role, op))
-			return ERR_BYTE_LIMIT;
+		if (role != NULL)
+			find_tightest(v, role, op, tightest);
 	}
-	return ERR_NONE;
+	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
 }
 
 void
@@ -88,19 +90,25 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 	return n;
 }
 
-static bool
-exceeds_limit(const StoreVersion *draft, const RoleEntry *role, const LogOp *op)
+/* Replace *tightest if a limit of this role leaves less room. */
+static void
+find_tightest(const StoreVersion *v, const RoleEntry *role, const LogOp *op,
+			  TightestLimit *tightest)
 {
 	COWTREE_FOREACH (item, &role->limits)
 	{
 		const ByteLimit *limit = container_of(item, ByteLimit, item);
-		uint64_t cost = prefixusage_cost(draft, op, cowitem_key(item));
+		Bytes prefix = cowitem_key(item);
+		uint64_t cost = prefixusage_cost(v, op, prefix);
+		int64_t left_bytes;
 
-		if (cost > 0 && prefixusage_read(draft, cowitem_key(item)) + cost >
-							(uint64_t) limit->max_bytes)
-			return true;
+		if (cost == 0)
+			continue;
+		left_bytes =
+			limit->max_bytes - (int64_t) (prefixusage_read(v, prefix) + cost);
+		if (left_bytes < tightest->left_bytes)
+			*tightest = (TightestLimit) {role, prefix, left_bytes};
 	}
-	return false;
 }
 
 static void

@@ -148,4 +148,9 @@ extern const char *hba_method_name(const HbaRule *rule);
 extern bool hba_parse_address(const char *text, uint8_t address[16]);
 extern bool hba_address_is_ipv4(const uint8_t address[16]);
 
+/* A client's address: "192.0.2.7", or "local".  The result points into text. */
+#define ADDRESS_TEXT_BYTES 48
+extern Bytes hba_address_text(const HbaOrigin *origin,
+							  char text[ADDRESS_TEXT_BYTES]);
+
 #endif /* AUTHN_HBA_HBA_H */

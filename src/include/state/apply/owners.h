@@ -5,14 +5,27 @@
 #ifndef STATE_APPLY_OWNERS_H
 #define STATE_APPLY_OWNERS_H
 
+#include "authstore/authstore.h"
 #include "common/logop.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
+/* Of the limits on an operation, the one that leaves the least room. */
+typedef struct TightestLimit
+{
+	const RoleEntry *role; /* NULL: no limit concerns the operation */
+	Bytes prefix;
+	int64_t left_bytes; /* after the operation; negative: it is refused */
+} TightestLimit;
+
 /*
  * ERR_BYTE_LIMIT if the puts of op exceed a limit of one of its user's roles.
+ * *tightest borrows from v.  Any process may call this on a pinned version.
  */
-extern ErrCode owners_check_bytes(const StoreVersion *draft, const LogOp *op);
+extern ErrCode owners_check_bytes(const StoreVersion *v, const LogOp *op,
+								  TightestLimit *tightest);
+
+/* ---- Thread: apply ---- */
 
 /*
  * Count the usage of each limited prefix.  Call this when limits have changed.
