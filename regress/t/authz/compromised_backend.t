@@ -11,6 +11,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+import certs
 import claviger
 from claviger import error_of
 from cluster import call
@@ -38,6 +39,27 @@ def attempt(server):
     wait_for(lambda: LAST in open(server.log).read())
     alice.close()
     return dict(re.findall(r'evil: (.*): (DONE|refused)', open(server.log).read()))
+
+
+def test_without_certificate():
+    """The backend of a client without a certificate is taken over after authentication was turned off."""
+    ca = certs.Authority()
+    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
+        '--cert-file=%s' % ca.issue('server')[0], '--key-file=' + ca.file('server.key'), '--trusted-ca-file=' + ca.ca,
+        '--client-cert-auth', '--client-cert-optional', '--first-request-timeout=0'])
+    server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
+    root = claviger.Client(server.start(), ca.ca, *ca.issue('root'))
+    call(root, 'Auth/UserAdd', name='root', password='root')
+    call(root, 'Auth/UserGrantRole', user='root', role='root')
+    call(root, 'Auth/AuthEnable')
+    stranger = claviger.Client(server, ca.ca)
+    error_of(lambda: put(stranger, b'a', b'connect'))
+    call(root, 'Auth/AuthDisable')
+    error_of(lambda: put(stranger, b'a', b'be evil', timeout=20))
+    TAP.ok(wait_for(lambda: LAST in open(server.log).read()), 'the backend without a certificate is taken over')
+    put(root, b'b', b'after')
+    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs, 'and changes nothing while authentication is off')
+    server.kill9()
 
 
 def main():
@@ -82,6 +104,7 @@ def main():
     TAP.equal([found.get(name) for name in ('open a file', 'run a program', 'unprotect another slot')], ['DONE'] * 3,
               'without the filter these attempts work')
     server.kill9()
+    test_without_certificate()
     TAP.done()
 
 

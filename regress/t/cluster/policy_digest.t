@@ -108,8 +108,8 @@ def test_parts(cluster, m1, m2, m3):
            'keys, CAs, revocations, options of modules, and settings')
     m1.reload({'jwt.pub': NEXT_PUBLIC + PUBLIC, 'ca': read(OTHER_CA.ca) + read(CA.ca)})
     m3.reload({'jwt.pub': PUBLIC + NEXT_PUBLIC, 'ca': read(CA.ca) + read(OTHER_CA.ca)},
-              client_cert_auth=True, client_cert_allowed_hostname='a.example')
-    expect(m1, m3, {'client_cert_auth', 'client_cert_allowed_hostname'}, 'but not the order of keys and CAs')
+              client_cert_auth=True, client_cert_optional=True, client_cert_allowed_hostname='a.example')
+    expect(m1, m3, {'client_cert_auth', 'client_cert_optional', 'client_cert_allowed_hostname'}, 'but not the order of keys and CAs')
     m1.reload()
     m3.reload()
     expect(m1, m3, set(), 'the difference ends')

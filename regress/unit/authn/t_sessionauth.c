@@ -141,9 +141,24 @@ run_in_slot(int *slot, void (*run)(void))
 static void
 set_certificate(void)
 {
-	sessionauth_set_handshake(true, BYTES_LITERAL("alice"));
+	sessionauth_set_handshake(
+		&(HandshakeResult) {.is_tls = true,
+							.certificate = {true, "alice"},
+							.user = BYTES_LITERAL("alice")});
 	/* too late */
-	sessionauth_set_handshake(true, BYTES_LITERAL("root"));
+	sessionauth_set_handshake(
+		&(HandshakeResult) {.is_tls = true,
+							.certificate = {true, "root"},
+							.user = BYTES_LITERAL("root")});
+}
+
+static void
+set_no_certificate(void)
+{
+	sessionauth_set_handshake(
+		&(HandshakeResult) {.is_tls = true, .needs_auth_enabled = true});
+	/* too late */
+	set_certificate();
 }
 
 /* A backend must not evade a policy by the record of its certificate. */
@@ -271,8 +286,30 @@ test_certificate(void **state)
 	assert_true(covers(slot, IDENTITY_CN, "alice", 0));
 	assert_false(covers(slot, IDENTITY_CN, "root", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
+	assert_string_equal(sessionauth_origin(slot).certificate.common_name,
+						"alice");
 	control_reap_slot(slot);
 	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
+	assert_false(sessionauth_origin(slot).certificate.is_verified);
+}
+
+/* The backend cannot claim a certificate later, nor use authentication being
+ * off. */
+static void
+test_no_certificate(void **state)
+{
+	AccessOp need = {.need = NEED_ADMIN};
+	int slot;
+
+	assert_int_equal(run_in_slot(&slot, set_no_certificate), 0);
+	assert_false(sessionauth_origin(slot).certificate.is_verified);
+	unit_store_open();
+	store_publish();
+	assert_false(sessionauth_permits(slot, control_generation(slot),
+									 &(AccessList) {.ops = &need, .n = 1}));
+	unit_store_close();
+	control_reap_slot(slot);
+	assert_false(sessionauth_needs_auth_enabled(slot));
 }
 
 /* what a process needs for its work */
@@ -357,6 +394,7 @@ main(void)
 		WITH_AREA(test_revocation),
 		WITH_AREA(test_renewal_keeps_the_authorization),
 		WITH_AREA(test_certificate),
+		WITH_AREA(test_no_certificate),
 		WITH_AREA(test_what_a_sealed_process_can_write),
 	};
 

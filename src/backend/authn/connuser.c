@@ -69,6 +69,28 @@ connuser_find(const Conn *conn)
 	return BYTES_EMPTY;
 }
 
+HbaCertificate
+connuser_certificate(const Conn *conn)
+{
+	HbaCertificate certificate = {.is_verified =
+									  conn_verified_certificate(conn) != NULL};
+	Buf names;
+	Cursor cur;
+	Bytes name;
+
+	buf_init(&names, NULL);
+	conn_certificate_names(conn, &names);
+	cur = cursor_make(buf_bytes(&names));
+	while (cursor_get_bytes(&cur, &name))
+	{
+		if (bytes_has_prefix(name, "CN:") &&
+			name.len - 3 < sizeof(certificate.common_name))
+			memcpy(certificate.common_name, name.data + 3, name.len - 3);
+	}
+	buf_free(&names);
+	return certificate;
+}
+
 static Bytes
 find_by_rules(const Conn *conn)
 {
@@ -83,6 +105,7 @@ find_by_rules(const Conn *conn)
 	 */
 	origin.is_tls = conn_is_tls(conn);
 	origin.is_plain = !origin.is_tls;
+	origin.certificate = connuser_certificate(conn);
 	buf_init(&names, NULL);
 	if (os_user.len > 0)
 		buf_put_bytes(&names, buf_bytes(&os_user));

@@ -60,6 +60,9 @@ typedef struct Handshake
 	 */
 	_Atomic uint64_t tls_generation;
 	_Atomic uint64_t plain_generation;
+	HbaCertificate verified; /* valid with tls_generation */
+	/* the owner's generation if HandshakeResult.needs_auth_enabled */
+	_Atomic uint64_t needs_auth_generation;
 } Handshake;
 
 static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES,
@@ -176,7 +179,25 @@ sessionauth_origin(int slot)
 		origin.is_plain =
 			atomic_load(&handshake->plain_generation) == generation;
 	}
+	if (!origin.is_plain &&
+		atomic_load(&handshake->tls_generation) == generation)
+	{
+		char *name = origin.certificate.common_name;
+
+		/* a backend has written these bytes */
+		origin.certificate = handshake->verified;
+		name[sizeof(origin.certificate.common_name) - 1] = '\0';
+	}
 	return origin;
+}
+
+bool
+sessionauth_needs_auth_enabled(int slot)
+{
+	uint64_t generation =
+		atomic_load(&handshake_of(slot)->needs_auth_generation);
+
+	return generation != 0 && generation == control_generation(slot);
 }
 
 void
@@ -192,9 +213,10 @@ sessionauth_prepare(void)
 }
 
 void
-sessionauth_set_handshake(bool is_tls, Bytes name)
+sessionauth_set_handshake(const HandshakeResult *result)
 {
 	uint64_t generation = control_generation(control_own_slot());
+	const Bytes name = result->user;
 
 	if (own_handshake == NULL)
 		return;
@@ -202,8 +224,11 @@ sessionauth_set_handshake(bool is_tls, Bytes name)
 	if (name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES)
 		put(&own_handshake->certificate, generation,
 			&(Identity) {.kind = IDENTITY_CN, .user = name});
-	atomic_store(is_tls ? &own_handshake->tls_generation :
-						  &own_handshake->plain_generation,
+	own_handshake->verified = result->certificate;
+	if (result->needs_auth_enabled)
+		atomic_store(&own_handshake->needs_auth_generation, generation);
+	atomic_store(result->is_tls ? &own_handshake->tls_generation :
+								  &own_handshake->plain_generation,
 				 generation);
 	munmap(own_handshake, page_size());
 	own_handshake = NULL;
@@ -430,6 +455,8 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 	for (uint32_t i = 0; i < n && !is_permitted; i++)
 		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
 					   authorize(v, &identity, access) == ERR_NONE;
+	if (!v->auth_enabled && sessionauth_needs_auth_enabled(slot))
+		is_permitted = false;
 	store_unpin();
 	/*
 	 * A backend that has ended since its request must not get the permissions

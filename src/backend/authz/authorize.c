@@ -67,6 +67,9 @@ typedef struct Caller
 	RoleTrees roles;
 } Caller;
 
+/* see authorize_require_auth_enabled() */
+static bool requires_auth_enabled;
+
 static ErrCode check_list(const StoreVersion *v, const Identity *identity,
 						  const Bytes *roles, const AccessList *list);
 static ErrCode check_list_is_valid(const AccessList *list, bool is_internal);
@@ -95,6 +98,12 @@ authorize(const StoreVersion *v, const Identity *identity,
 		  const AccessList *list)
 {
 	return check_list(v, identity, NULL, list);
+}
+
+void
+authorize_require_auth_enabled(void)
+{
+	requires_auth_enabled = true;
 }
 
 bool
@@ -143,8 +152,10 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 	ErrCode error = check_list_is_valid(list, is_internal);
 	Caller caller;
 
-	if (error != ERR_NONE || is_internal || !v->auth_enabled)
+	if (error != ERR_NONE || is_internal)
 		return error;
+	if (!v->auth_enabled)
+		return requires_auth_enabled ? ERR_USER_EMPTY : ERR_NONE;
 
 	/*
 	 * caller is not zeroed, because the arrays in it are large and seldom used

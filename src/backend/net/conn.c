@@ -138,6 +138,17 @@ conn_allow_tls_request(Conn *conn)
 }
 
 void
+conn_allow_no_certificate(Conn *conn)
+{
+	Assert(conn->is_tls && !conn->is_established);
+	if (!conn->is_broken)
+		SSL_set_verify(conn->ssl,
+					   SSL_get_verify_mode(conn->ssl) &
+						   ~SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+					   SSL_get_verify_callback(conn->ssl));
+}
+
+void
 conn_expect_host(Conn *conn, const char *host)
 {
 	X509_VERIFY_PARAM *wanted;

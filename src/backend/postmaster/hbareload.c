@@ -38,6 +38,7 @@ static Buf inputs_checked;
 static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_file(const char *setting, const char *path, const char *name,
 					  Buf *text, bool *exists, char *error, size_t error_size);
+static const HbaRule *find_rule_without_ca(void);
 static bool try_rules(const void *arg, Buf *inputs, char *error,
 					  size_t error_size);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
@@ -49,10 +50,10 @@ bool
 hbareload_check(char *error, size_t error_size)
 {
 	checked.len = 0;
-	/* audit_required, which is not in the text, may be new */
+	/* the text lacks audit_required and trusted_ca_file, which may be new */
 	return read_files(&checked, error, error_size) &&
 		   ((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) &&
-			 !guc_audit_required) ||
+			 !guc_audit_required && find_rule_without_ca() == NULL) ||
 			run_in_child_with_output(try_rules, &checked, &inputs_checked,
 									 error, error_size));
 }
@@ -153,18 +154,34 @@ read_file(const char *setting, const char *path, const char *name, Buf *text,
 									 "this is no file of at most 1 MiB");
 }
 
+/*
+ * An installed rule that demands a certificate although the server asks for
+ * none; NULL if there is no such rule.  The rule would lock all its users out.
+ */
+static const HbaRule *
+find_rule_without_ca(void)
+{
+	return hba_current() == NULL || guc_trusted_ca_file[0] != '\0' ?
+			   NULL :
+			   hba_first_clientcert(hba_current());
+}
+
 /* In a child, whose memory goes with it. */
 static bool
 try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 {
 	const Buf *text = arg;
-	const HbaRule *rule = NULL;
+	const HbaRule *rule;
 	const HbaModule *hook;
 	uint32_t position = 0;
 	uint64_t all = 0;
 
 	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
+	if ((rule = find_rule_without_ca()) != NULL)
+		return errtext_fail(
+			error, error_size,
+			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
 	hba_describe(hba_current(), hba_maps_text(), inputs);
 	while ((hook = hba_hook_module(position)) != NULL)
 	{

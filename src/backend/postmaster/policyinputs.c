@@ -58,6 +58,7 @@ policyinputs_publish(const Listener *listeners, int nlisteners)
 	add_number(&text, POLICY_PART_CERT_AUTH, guc_client_cert_auth);
 	add_number(&text, POLICY_PART_LISTENERS,
 			   serves_hosts_without_tls(listeners, nlisteners));
+	add_number(&text, POLICY_PART_CERT_OPTIONAL, guc_client_cert_optional);
 	if (tlsreload_context() != NULL)
 		tls_context_describe(tlsreload_context(), &text);
 	(void) published_set(PUBLISHED_POLICY, buf_bytes(&text));

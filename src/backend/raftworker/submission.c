@@ -618,6 +618,9 @@ may_submit(const RaftWaiter *who, const LogOp *op)
 static ErrCode
 check_sender(const RaftWaiter *who, const Identity *identity)
 {
+	if (!atomic_load(&store_status()->auth_enabled) &&
+		sessionauth_needs_auth_enabled((int) who->slot))
+		return ERR_USER_EMPTY;
 	if (control_is_internal((int) who->slot) ||
 		sessionauth_covers((int) who->slot, who->generation, identity))
 		return ERR_NONE;

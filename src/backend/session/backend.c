@@ -104,8 +104,9 @@ typedef struct Backend
 	bool is_readable;		  /* by the last epoll_wait() */
 	bool has_more_input;	  /* read_input() has stopped before the end */
 	bool peer_closed;
-	bool is_ending;		 /* told to finish */
-	int64_t deadline_ms; /* of this phase; -1: none */
+	bool is_ending;			 /* told to finish */
+	bool needs_auth_enabled; /* see HandshakeResult */
+	int64_t deadline_ms;	 /* of this phase; -1: none */
 	uint64_t reload_generation;
 	uint64_t certificate_generation;
 	Buf user;		  /* of requests without a token; see authn/connuser.h */
@@ -121,7 +122,8 @@ static Backend backend LARGE_VARIABLE;
 static void attach(const BackendStart *start);
 static void lower_priority(void);
 static void prepare_signals(void);
-static void set_user(Bytes user);
+static bool is_certificate_optional(void);
+static void record_handshake(bool may_lack_certificate, ListenerUse use);
 static bool handshake(void);
 static size_t call_signer(const SigningRequest *request, uint8_t *signature,
 						  size_t size);
@@ -158,6 +160,7 @@ void
 BackendMain(const BackendStart *start)
 {
 	SessionProtocol protocol;
+	bool may_lack_certificate;
 
 	Assert(start->fd >= 0 && start->death_fd >= 0);
 	elog_set_process_name("backend");
@@ -174,12 +177,16 @@ BackendMain(const BackendStart *start)
 	else if (start->is_plain_too)
 		conn_allow_plain(backend.conn);
 	attach(start);
+	/* no login and no HBA rule could take a certificate's place for metrics */
+	may_lack_certificate = start->tls != NULL &&
+						   start->use != LISTENER_FOR_METRICS &&
+						   is_certificate_optional();
+	if (may_lack_certificate)
+		conn_allow_no_certificate(backend.conn);
 
 	if (!handshake())
 		end_process(0);
-	set_user(connuser_find(backend.conn));
-	sessionauth_set_handshake(conn_is_tls(backend.conn),
-							  buf_bytes(&backend.user));
+	record_handshake(may_lack_certificate, start->use);
 	protocol = sniff_protocol(start->use);
 	if (protocol == PROTOCOL_UNKNOWN)
 		end_process(0);
@@ -253,11 +260,40 @@ prepare_signals(void)
 	backend.signal_fd = waitset_watch_signals(backend.waitset, &signals);
 }
 
-static void
-set_user(Bytes user)
+/*
+ * While authentication is off, only the certificate keeps strangers out.  A
+ * member that has not yet loaded its store counts as off.
+ */
+static bool
+is_certificate_optional(void)
 {
+	return guc_client_cert_optional &&
+		   atomic_load(&store_status()->auth_enabled);
+}
+
+/*
+ * Find the user of the connection, and tell the other processes of the client.
+ * A listener for both http and https has never demanded a certificate of a
+ * client without TLS; the console does.
+ */
+static void
+record_handshake(bool may_lack_certificate, ListenerUse use)
+{
+	HandshakeResult result = {
+		.is_tls = conn_is_tls(backend.conn),
+		.certificate = connuser_certificate(backend.conn),
+		.user = connuser_find(backend.conn),
+	};
+
+	result.needs_auth_enabled = may_lack_certificate &&
+								!result.certificate.is_verified &&
+								(result.is_tls || use == LISTENER_FOR_CONSOLE);
+	sessionauth_set_handshake(&result);
 	buf_init(&backend.user, backend.mcx);
-	buf_append(&backend.user, user.data, user.len);
+	buf_append(&backend.user, result.user.data, result.user.len);
+	backend.needs_auth_enabled = result.needs_auth_enabled;
+	if (result.needs_auth_enabled)
+		authorize_require_auth_enabled();
 }
 
 /* ---- before the session ---- */
@@ -717,6 +753,15 @@ on_timers(void)
 		requests_expire(now);
 		reload_if_requested();
 	}
+	/* the response to this client's own AuthDisable is still to be sent */
+	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&
+		!is_certificate_optional())
+	{
+		elog_info("closing the connection of %s: it has no client certificate, "
+				  "and authentication or client_cert_optional is off now",
+				  conn_peer_name(backend.conn));
+		end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
+	}
 }
 
 /*
@@ -862,7 +907,8 @@ is_certificate_still_valid(void)
 	Buf trust;
 	bool is_good = true;
 
-	if (!conn_is_tls(backend.conn))
+	/* on_timers() looks after a client without a certificate */
+	if (!conn_is_tls(backend.conn) || backend.needs_auth_enabled)
 		return true;
 	buf_init(&trust, NULL);
 	if (published_get(PUBLISHED_TRUST, &trust))

@@ -45,7 +45,9 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		/*
 		 * without users, only the certificate keeps unauthenticated clients out
 		 */
-		.lacks_certificate = is_clear && guc_trusted_ca_file[0] != '\0',
+		.lacks_certificate =
+			is_clear && guc_trusted_ca_file[0] != '\0' &&
+			!sessionauth_needs_auth_enabled(control_own_slot()),
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
 		.claim_slot = claim_slot,

@@ -204,5 +204,10 @@ explain(const HbaRule *rule)
 			"the module decides; if it does not know this kind of credentials:",
 	};
 
+	if (rule->clientcert != HBA_CLIENTCERT_OFF)
+		printf("    the client needs a certificate%s\n",
+			   rule->clientcert == HBA_CLIENTCERT_FULL ?
+				   " whose CN is the user" :
+				   "");
 	printf("    %s\n", texts[rule->method]);
 }

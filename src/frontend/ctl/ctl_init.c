@@ -183,7 +183,8 @@ print_tls_settings(FILE *out, const TlsSetup *tls)
 			"cert_file = \"%s/server.crt\";\n"
 			"key_file = \"%s/server.key\";\n"
 			"trusted_ca_file = \"%s/ca.crt\";\n"
-			"client_cert_auth = true;\n",
+			"client_cert_auth = true;\n"
+			"client_cert_optional = true;\n",
 			tls->listen, tls->endpoint, tls->dir, tls->dir, tls->dir);
 }
 

@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 
+#include "authn/hba/hba.h"
 #include "lib/bytes.h"
 #include "net/conn.h"
 
@@ -26,6 +27,9 @@ extern void connuser_prepare(const Conn *conn);
  * until the next call.
  */
 extern Bytes connuser_find(const Conn *conn);
+
+/* After the handshake: the client's certificate, as HBA rules see it. */
+extern HbaCertificate connuser_certificate(const Conn *conn);
 
 /*
  * Have roles changed since connuser_find(), so that the connection may have

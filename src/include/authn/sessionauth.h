@@ -51,6 +51,16 @@ typedef enum TokenGroup
 #define SESSIONAUTH_GROUP_BIT(group) \
 	(UINT64_C(1) << (SESSIONAUTH_TOKENS + (group)))
 
+/* What a backend knows of its client after the TLS handshake. */
+typedef struct HandshakeResult
+{
+	bool is_tls;
+	/* the client has no certificate, and is in only by client_cert_optional */
+	bool needs_auth_enabled;
+	HbaCertificate certificate;
+	Bytes user; /* of the connection (connuser.h); empty: none */
+} HandshakeResult;
+
 /* subsystemlist.h */
 extern size_t sessionauth_shmem_size(const ControlSizes *sizes);
 extern void sessionauth_shmem_init(void *memory, const ControlSizes *sizes);
@@ -62,8 +72,8 @@ extern void sessionauth_reap(int slot);
  */
 extern void sessionauth_set_origin(int slot, const HbaOrigin *origin);
 /*
- * On a listener that takes both, the origin is neither TLS nor plain before
- * sessionauth_set_handshake().
+ * Before sessionauth_set_handshake() the origin has no certificate, and on a
+ * listener that takes both it is neither TLS nor plain.
  */
 extern HbaOrigin sessionauth_origin(int slot);
 
@@ -75,11 +85,16 @@ extern HbaOrigin sessionauth_origin(int slot);
 extern void sessionauth_prepare(void);
 
 /*
- * Record whether the connection uses TLS, and the name in the client's verified
- * certificate; empty: none.  Gives up the write access, so a second call
+ * Record a copy of the result.  Gives up the write access, so a second call
  * changes nothing.
  */
-extern void sessionauth_set_handshake(bool is_tls, Bytes name);
+extern void sessionauth_set_handshake(const HandshakeResult *result);
+
+/*
+ * Has this slot's client come without a certificate, by client_cert_optional?
+ * Such a client may do nothing while authentication is off.  Any thread.
+ */
+extern bool sessionauth_needs_auth_enabled(int slot);
 
 /*
  * Authenticator: the client of this slot and generation has presented a valid
@@ -167,7 +182,8 @@ extern bool sessionauth_get(int slot, uint32_t token_slot,
 /*
  * Is the client of this slot and generation authenticated as a user who has all
  * these permissions?  If not, an auxiliary process does nothing for its
- * backend.  True while authentication is off.
+ * backend.  True while authentication is off, unless
+ * sessionauth_needs_auth_enabled().
  */
 extern bool sessionauth_permits(int slot, uint64_t generation,
 								const AccessList *access);

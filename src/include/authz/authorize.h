@@ -91,6 +91,13 @@ extern bool authorize_policy_denies(const StoreVersion *v,
 									const AccessOp *op);
 
 /*
+ * For the backend of a client that has no certificate although the server asks
+ * for one: from now on, this process refuses everything with ERR_USER_EMPTY
+ * while authentication is off.
+ */
+extern void authorize_require_auth_enabled(void);
+
+/*
  * v permits the identity to read the range, and so did an earlier version whose
  * nperm_changes was `since`.  Did all states between them permit it, too?
  * Never true if one did not; authstore/permhistory.c says when the result errs

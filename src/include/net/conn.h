@@ -44,6 +44,11 @@ extern void conn_allow_plain(Conn *conn);
  */
 extern void conn_allow_tls_request(Conn *conn);
 /*
+ * Call before the handshake of an accepted connection with TLS: the client may
+ * show no certificate.  An invalid certificate still ends the handshake.
+ */
+extern void conn_allow_no_certificate(Conn *conn);
+/*
  * Call before the handshake of a dialled connection: the certificate must name
  * this host.
  */

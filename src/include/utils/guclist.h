@@ -101,6 +101,7 @@ GUC_BOOL(auto_tls, false, GUC_START, "Make a self-signed certificate for TLS if 
 GUC_INT(self_signed_cert_validity, 1, 1, 100, "", GUC_START, "Years for which the certificate of auto_tls is valid.")
 GUC_BOOL(client_cert_auth, false, GUC_RELOAD, "Demand client certificates and take their CN as user name.")
 GUC_STRING(trusted_ca_file, "", GUC_RELOAD, "CA certificates that client certificates are checked against.")
+GUC_BOOL(client_cert_optional, false, GUC_RELOAD, "While authentication is on, let clients connect without a certificate; HBA rules decide which users need one.")
 GUC_STRING(client_crl_file, "", GUC_RELOAD, "Revocation list for client certificates.")
 GUC_STRING(client_cert_allowed_hostname, "", GUC_RELOAD, "Subject alternative names that client certificates must have, separated by commas.")
 GUC_STRING(cipher_suites, "", GUC_RELOAD, "Cipher suites, separated by commas; empty means OpenSSL's choice. Those without forward secrecy are left out.")

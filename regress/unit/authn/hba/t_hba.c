@@ -216,6 +216,55 @@ test_search_at_limit_refuses(void **state)
 }
 
 static void
+test_clientcert(void **state)
+{
+	static const char rules[] =
+		"hostssl root all password clientcert=verify-full\n"
+		"hostssl ann all token clientcert=verify-ca\n"
+		"hostssl web all cert clientcert=verify-full\n"
+		"hostssl bob,eve all auth_x\n"
+		"hostssl bob all password clientcert=verify-ca\n"
+		"hostssl eve all auth_y clientcert=verify-full a=1\n"
+		"hostssl all all password\n"
+		"hostssl all all password clientcert=verify-ca\n";
+	static const struct
+	{
+		const char *user;
+		HbaCertificate certificate;
+		bool is_stored;
+		bool is_accepted;
+	} cases[] = {
+		{"root", {false, ""}, true, false},
+		{"root", {false, "root"}, true, false},
+		{"root", {true, ""}, true, false},
+		{"root", {true, "root2"}, true, false},
+		{"root", {true, "root"}, true, true},
+		{"ann", {false, ""}, true, false},
+		{"ann", {true, "other"}, true, true},
+		{"web", {true, "mapped"}, true, true},
+		/* the rules behind a module's count, too */
+		{"bob", {false, ""}, true, false},
+		{"bob", {false, ""}, false, true},
+		{"eve", {true, "bob"}, false, false},
+		{"eve", {true, "eve"}, false, true},
+		{"joe", {false, ""}, true, true},
+	};
+	Hba *hba = parse(rules, "");
+
+	assert_int_equal(hba_first_clientcert(hba)->line, 1);
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		HbaOrigin origin = {.is_tls = true,
+							.certificate = cases[i].certificate};
+		HbaUser user = {bytes_from_cstr(cases[i].user), has_role, NULL};
+
+		if (hba_accepts_certificate(hba, &origin, &user, cases[i].is_stored) !=
+			cases[i].is_accepted)
+			fail_msg("case %zu", i);
+	}
+}
+
+static void
 test_mistakes(void **state)
 {
 	static const char *const cases[][3] = {
@@ -238,6 +287,16 @@ test_mistakes(void **state)
 		 "claviger_hba.conf line 1 column 1: the method peer"},
 		{"host all all cert", "",
 		 "claviger_hba.conf line 1 column 1: the method cert"},
+		{"host all all password clientcert=verify-ca", "",
+		 "claviger_hba.conf line 1 column 1: clientcert is for"},
+		{"local all password clientcert=1", "",
+		 "claviger_hba.conf line 1 column 20: clientcert must be"},
+		{"local all trust clientcert=verify-full clientcert=verify-ca", "",
+		 "claviger_hba.conf line 1 column 40: clientcert is given twice"},
+		{"local all cert clientcert=verify-ca", "",
+		 "claviger_hba.conf line 1 column 16: with the method cert"},
+		{"local all reject clientcert=verify-ca", "",
+		 "claviger_hba.conf line 1 column 18: the method reject"},
 		{"hostssl all all cert map=x", "",
 		 "claviger_hba.conf line 1 column 22: there is no map"},
 		{"host /( all trust", "",
@@ -290,6 +349,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_maps, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_search_at_limit_refuses, setup,
 										teardown),
+		cmocka_unit_test_setup_teardown(test_clientcert, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_mistakes, setup, teardown),
 	};
 

@@ -140,6 +140,7 @@ static void on_hook(void *arg, const ModuleReport *response);
 static void resume_deferred(const PasswordWork *other);
 static void try_next_rule(PasswordWork *work);
 static Identity shown_user(const PasswordWork *work);
+static bool has_certificate_for(const PasswordWork *work, const HbaRule *rule);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleReport *response);
 static bool may_name(const PasswordWork *work, const Identity *identity);
@@ -497,6 +498,7 @@ try_next_rule(PasswordWork *work)
 	const HbaRule *rule = NULL;
 	char address[ADDRESS_TEXT_BYTES];
 	ModuleUse *use;
+	bool lacks_certificate;
 
 	if (hba_current() == NULL)
 	{
@@ -509,21 +511,28 @@ try_next_rule(PasswordWork *work)
 	rule =
 		hba_find_for_identity(store_pin(), &work->origin, &shown, work->rule);
 	store_unpin();
+	lacks_certificate = rule != NULL && !has_certificate_for(work, rule);
 	work->rule = rule;
 	work->rule_serial = authconfig_hba_serial();
-	if (rule == NULL || rule->method != HBA_MODULE)
+	if (rule == NULL || rule->method != HBA_MODULE || lacks_certificate)
 	{
+		bool may_log_in = rule != NULL && !lacks_certificate;
+
 		work->is_trusted =
-			rule != NULL && rule->method == HBA_TRUST && is_stored(shown.user);
+			may_log_in && rule->method == HBA_TRUST && is_stored(shown.user);
 		work->is_barred =
-			!work->is_trusted && (rule == NULL || rule->method != HBA_PASSWORD);
+			!work->is_trusted && (!may_log_in || rule->method != HBA_PASSWORD);
 		(void) hba_address_text(&work->origin, address);
 		if (rule == NULL)
 			elog_info("a login from %s is refused: no HBA rule permits it",
 					  address);
 		else if (work->is_barred)
-			elog_info("a login from %s is refused by the HBA rule in line %d",
-					  address, rule->line);
+			elog_info(
+				"a login from %s is refused by the HBA rule in line %d%s",
+				address, rule->line,
+				lacks_certificate ?
+					": the client lacks the certificate that clientcert demands" :
+					"");
 		begin_hash(work);
 		return;
 	}
@@ -553,6 +562,24 @@ shown_user(const PasswordWork *work)
 
 	return (Identity) {.kind = IDENTITY_TOKEN,
 					   .user = bytes_make(work->name.data, len)};
+}
+
+/*
+ * A module may name another user than the login does, so may_name() compares
+ * the certificate's name later.
+ */
+static bool
+has_certificate_for(const PasswordWork *work, const HbaRule *rule)
+{
+	const Identity shown = shown_user(work);
+	bool has_it;
+
+	if (rule->method == HBA_MODULE)
+		return rule->clientcert == HBA_CLIENTCERT_OFF ||
+			   work->origin.certificate.is_verified;
+	has_it = hba_permits_certificate(store_pin(), &work->origin, &shown);
+	store_unpin();
+	return has_it;
 }
 
 static bool
@@ -617,7 +644,7 @@ may_name(const PasswordWork *work, const Identity *identity)
 	store_unpin();
 	if (!is_permitted)
 		elog_warning(
-			"module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user",
+			"module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user, or the client lacks the certificate that clientcert demands",
 			work->rule->module, (int) identity->user.len, identity->user.data,
 			work->rule->line);
 	return is_permitted;

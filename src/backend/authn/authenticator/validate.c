@@ -340,7 +340,11 @@ conclude(const StoreVersion *v, const AuthRequester *requester,
 	{
 		if (!hba_permits_token(v, &origin, &reply->identity))
 		{
-			log_refusal(&origin, "no HBA rule permits its user there");
+			log_refusal(
+				&origin,
+				hba_permits_certificate(v, &origin, &reply->identity) ?
+					"no HBA rule permits its user there" :
+					"the client lacks the certificate that clientcert demands");
 			*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 		}
 		else
@@ -543,7 +547,7 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	{
 		log_refusal(
 			&work->origin,
-			"the HBA rule of its module does not decide about its user");
+			"the HBA rule of its module does not decide about its user, or the client lacks the certificate that clientcert demands");
 		error = ERR_AUTH_FAILED;
 	}
 	store_unpin();

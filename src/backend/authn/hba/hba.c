@@ -72,6 +72,7 @@ struct Hba
 	Rule *rules;
 	uint32_t n;
 	const IdentMap *maps;
+	const HbaRule *first_clientcert;
 };
 
 static const char *const type_names[] = {
@@ -100,6 +101,8 @@ static bool read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
 static bool read_option(HbaReader *reader, const HbaLine *line,
 						const HbaWord *word, const IdentMap *maps, Rule *rule,
 						Buf *settings);
+static bool read_clientcert(HbaReader *reader, const HbaLine *line,
+							const HbaWord *word, Bytes value, HbaRule *rule);
 static bool check_rule(HbaReader *reader, const HbaLine *line,
 					   const Rule *rule);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
@@ -129,6 +132,11 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 		array_reserve(mcx, hba->rules, cap, hba->n + 1);
 		if (read_rule(&reader, &line, hba->maps, &hba->rules[hba->n]))
 			hba->n++;
+	}
+	for (uint32_t i = hba->n; i > 0; i--)
+	{
+		if (hba->rules[i - 1].rule.clientcert != HBA_CLIENTCERT_OFF)
+			hba->first_clientcert = &hba->rules[i - 1].rule;
 	}
 	return error[0] == '\0' ? hba : NULL;
 }
@@ -174,6 +182,9 @@ hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
 									 hba_method_name(&rule.rule));
 		if (!read_options(&reader, &line, 1, NULL, &rule))
 			return false;
+		if (rule.rule.clientcert != HBA_CLIENTCERT_OFF)
+			return tokenize_complain(&reader, &line, 1,
+									 "clientcert is an option of HBA rules");
 		(*list)[(*n)++] = (HbaModule) {rule.rule.module, rule.rule.settings};
 	}
 	return error[0] == '\0';
@@ -247,6 +258,46 @@ hba_has_method(const Hba *hba, HbaMethod method)
 			return true;
 	}
 	return false;
+}
+
+const HbaRule *
+hba_first_clientcert(const Hba *hba)
+{
+	return hba->first_clientcert;
+}
+
+bool
+hba_rule_accepts_certificate(const HbaRule *rule, const HbaOrigin *origin,
+							 Bytes user)
+{
+	const HbaCertificate *certificate = &origin->certificate;
+
+	if (rule->clientcert == HBA_CLIENTCERT_OFF)
+		return true;
+	return certificate->is_verified &&
+		   (rule->clientcert == HBA_CLIENTCERT_CA ||
+			(user.len > 0 && bytes_equal_cstr(user, certificate->common_name)));
+}
+
+bool
+hba_accepts_certificate(const Hba *hba, const HbaOrigin *origin,
+						const HbaUser *user, bool is_stored)
+{
+	const HbaRule *rule = NULL;
+
+	if (hba->first_clientcert == NULL)
+		return true;
+	do
+	{
+		if (!hba_search(hba, origin, user, &rule))
+			return false;
+		if (rule == NULL || (!is_stored && (rule->method == HBA_PASSWORD ||
+											rule->method == HBA_TRUST)))
+			return true;
+		if (!hba_rule_accepts_certificate(rule, origin, user->name))
+			return false;
+	} while (rule->method == HBA_MODULE);
+	return true;
 }
 
 bool
@@ -584,8 +635,8 @@ read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
 }
 
 /*
- * Read one name=value.  The options of a module are appended to *settings
- * unchecked; the only other option is the map of cert and peer.
+ * Read one name=value.  The server's options are clientcert, and the map of
+ * cert and peer.  Those of a module are appended to *settings unchecked.
  */
 static bool
 read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
@@ -600,6 +651,8 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 								 "an option has the form name=value");
 	name = bytes_make(word->text.data, (size_t) (equals - word->text.data));
 	value = bytes_make(equals + 1, word->text.len - name.len - 1);
+	if (bytes_equal_cstr(name, "clientcert") && rule->rule.method != HBA_REJECT)
+		return read_clientcert(reader, line, word, value, &rule->rule);
 	if (rule->rule.method == HBA_MODULE)
 	{
 		module_setting_add(settings, name, value);
@@ -618,7 +671,29 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	return true;
 }
 
-/* Does the rule's method fit its type of connection? */
+/* As in PostgreSQL, the method cert implies verify-full, and may repeat it. */
+static bool
+read_clientcert(HbaReader *reader, const HbaLine *line, const HbaWord *word,
+				Bytes value, HbaRule *rule)
+{
+	bool is_full = bytes_equal_cstr(value, "verify-full");
+
+	if (rule->method == HBA_CERT)
+		return is_full ||
+			   tokenize_complain(
+				   reader, line, word->column,
+				   "with the method cert, clientcert can only be verify-full");
+	if (!is_full && !bytes_equal_cstr(value, "verify-ca"))
+		return tokenize_complain(reader, line, word->column,
+								 "clientcert must be verify-ca or verify-full");
+	if (rule->clientcert != HBA_CLIENTCERT_OFF)
+		return tokenize_complain(reader, line, word->column,
+								 "clientcert is given twice");
+	rule->clientcert = is_full ? HBA_CLIENTCERT_FULL : HBA_CLIENTCERT_CA;
+	return true;
+}
+
+/* Do the rule's method and options fit its type of connection? */
 static bool
 check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 {
@@ -626,11 +701,13 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 		return tokenize_complain(
 			reader, line, 1,
 			"the method peer is for connections of the type local");
-	if (rule->rule.method == HBA_CERT &&
+	if ((rule->rule.method == HBA_CERT ||
+		 rule->rule.clientcert != HBA_CLIENTCERT_OFF) &&
 		(rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
 		return tokenize_complain(
 			reader, line, 1,
-			"the method cert is for connections of the types hostssl, local and console");
+			"%s is for connections of the types hostssl, local and console",
+			rule->rule.method == HBA_CERT ? "the method cert" : "clientcert");
 	return true;
 }
 

@@ -136,6 +136,17 @@ hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
 }
 
 bool
+hba_permits_certificate(const StoreVersion *v, const HbaOrigin *origin,
+						const Identity *identity)
+{
+	const RoleLookup lookup = {v, identity};
+	const HbaUser user = {identity->user, identity_has_role, &lookup};
+
+	return hba_accepts_certificate(current, origin, &user,
+								   identity->kind != IDENTITY_MODULE);
+}
+
+bool
 hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 						const Identity *identity, const Identity *shown,
 						const HbaRule *rule)
@@ -154,7 +165,7 @@ hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 			return false;
 		first = hba_find_for_identity(v, origin, identity, first);
 	}
-	return first == rule;
+	return first == rule && hba_permits_certificate(v, origin, identity);
 }
 
 bool
@@ -166,7 +177,7 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 	if (current == NULL)
 		return true;
 	rule = hba_find_for_identity(v, origin, identity, NULL);
-	if (rule == NULL)
+	if (rule == NULL || !hba_permits_certificate(v, origin, identity))
 		return false;
 	/*
 	 * these are for users who are stored, not for those whom a module has named
@@ -227,9 +238,9 @@ identity_has_role(const HbaUser *user, Bytes role)
 }
 
 /*
- * If this rule is the one that decides about the name, append the name to *user
- * and return true.  If a regular expression reaches a limit, returns true
- * without a user, so that no later name or rule is tried.
+ * If this rule decides about the name and accepts the certificate, append the
+ * name to *user and return true.  If a regular expression reaches a limit,
+ * returns true without a user, so that no later name or rule is tried.
  */
 static bool
 rule_decides(const StoreVersion *v, const HbaOrigin *origin,
@@ -242,9 +253,10 @@ rule_decides(const StoreVersion *v, const HbaOrigin *origin,
 
 	if (!hba_search(current, origin, &candidate, &first))
 		return true;
-	if (first == rule)
-		buf_append(user, name.data, name.len);
-	return first == rule;
+	if (first != rule || !hba_rule_accepts_certificate(rule, origin, name))
+		return false;
+	buf_append(user, name.data, name.len);
+	return true;
 }
 
 /*

@@ -415,7 +415,10 @@ respond_version(HttpExchange *x)
 		exchange_respond(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
 }
 
-/* Answer with the text that write() appends to its buffer. */
+/*
+ * Answer with the text that write() appends to its buffer.  These pages need no
+ * login, so client_cert_optional must not open them.
+ */
 static void
 respond_written(HttpExchange *x, const char *content_type,
 				void (*write)(Buf *out))
@@ -424,6 +427,14 @@ respond_written(HttpExchange *x, const char *content_type,
 
 	if (!exchange_is_read(x))
 		return;
+	if (x->transport->conn->is_tls && !x->transport->conn->has_certificate &&
+		guc_trusted_ca_file[0] != '\0')
+	{
+		exchange_respond(
+			x, 403, CONTENT_TEXT,
+			BYTES_LITERAL("this page needs a client certificate\n"));
+		return;
+	}
 	buf_init(&out, NULL);
 	write(&out);
 	exchange_respond(x, 200, content_type, buf_bytes(&out));

@@ -443,6 +443,7 @@ static bool
 check_client_certificates(GucDraft *draft)
 {
 	const GucValue *auth = VALUE(draft, client_cert_auth);
+	const GucValue *optional = VALUE(draft, client_cert_optional);
 	const GucValue *listen = VALUE(draft, listen_client_urls);
 	const GucValue *demands[] = {
 		VALUE(draft, client_crl_file),
@@ -453,6 +454,8 @@ check_client_certificates(GucDraft *draft)
 	{
 		if (auth->boolean)
 			return fail(draft, auth, "needs trusted_ca_file");
+		if (optional->boolean)
+			return fail(draft, optional, "needs trusted_ca_file");
 		/* without a CA, this restriction would silently not be in force */
 		for (size_t i = 0; i < lengthof(demands); i++)
 		{

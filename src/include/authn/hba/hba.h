@@ -36,6 +36,21 @@ typedef enum HbaMethod
 	HBA_MODULE
 } HbaMethod;
 
+/* the option clientcert */
+typedef enum HbaClientCert
+{
+	HBA_CLIENTCERT_OFF,
+	HBA_CLIENTCERT_CA,	/* verify-ca: any verified certificate */
+	HBA_CLIENTCERT_FULL /* verify-full: its CN is the user's name, too */
+} HbaClientCert;
+
+/* The certificate of a connection's client; zeros: there is none. */
+typedef struct HbaCertificate
+{
+	bool is_verified;
+	char common_name[128]; /* empty: it has none, or a longer one */
+} HbaCertificate;
+
 /* Where a connection comes from. */
 typedef struct HbaOrigin
 {
@@ -44,7 +59,8 @@ typedef struct HbaOrigin
 	bool is_tls;
 	bool is_plain; /* neither: the listener takes both, and the client has not
 					  begun; then only the type host fits */
-	uint8_t address[16]; /* IPv6; IPv4 as ::ffff:a.b.c.d */
+	uint8_t address[16];		/* IPv6; IPv4 as ::ffff:a.b.c.d */
+	HbaCertificate certificate; /* no part of the choice of a rule */
 } HbaOrigin;
 
 typedef struct HbaRule
@@ -53,6 +69,7 @@ typedef struct HbaRule
 	int method_column;
 	Bytes text; /* as in the file */
 	HbaMethod method;
+	HbaClientCert clientcert;
 	const char *module; /* MODULE */
 	Bytes settings;		/* MODULE: its options, module_setting_add() */
 	const char
@@ -116,10 +133,26 @@ extern const HbaRule *hba_next_rule(const Hba *hba, const HbaRule *after);
 /* The next rule with a module; after: NULL for the first. */
 extern const HbaRule *hba_next_module(const Hba *hba, const HbaRule *after);
 extern bool hba_has_method(const Hba *hba, HbaMethod method);
+/* The first rule with the option clientcert; NULL: there is none. */
+extern const HbaRule *hba_first_clientcert(const Hba *hba);
 /* Does a rule have a user of the form +role? */
 extern bool hba_names_roles(const Hba *hba);
 /* The same for one role. */
 extern bool hba_names_role(const Hba *hba, Bytes role);
+
+/* Does the origin's certificate satisfy the rule's option clientcert? */
+extern bool hba_rule_accepts_certificate(const HbaRule *rule,
+										 const HbaOrigin *origin, Bytes user);
+
+/*
+ * Does the origin's certificate satisfy each rule that may let this user in?
+ * These are the first rule that fits and, behind the rule of a module, the next
+ * one, because a token does not tell which of them has permitted its login.
+ * Unless is_stored, rules with password and trust do not count.  False if a
+ * regular expression reaches a limit.
+ */
+extern bool hba_accepts_certificate(const Hba *hba, const HbaOrigin *origin,
+									const HbaUser *user, bool is_stored);
 
 /* The user of a rule for exactly one user, by name; else empty. */
 extern Bytes hba_only_user(const HbaRule *rule);

@@ -64,11 +64,17 @@ extern const HbaRule *hba_find_for_identity(const StoreVersion *v,
 											const Identity *identity,
 											const HbaRule *after);
 
+/* hba_accepts_certificate() for the rules in force, which must exist. */
+extern bool hba_permits_certificate(const StoreVersion *v,
+									const HbaOrigin *origin,
+									const Identity *identity);
+
 /*
  * May the module of this rule let this user in?  No earlier rule may decide
  * about the user: each one that fits must name a module that was called too,
  * and has returned "not mine".  The modules that were called are those of the
  * rules that fit the user `shown`; NULL: all, because a token shows no name.
+ * The origin must also have the certificate that the user needs.
  */
 extern bool hba_permits_module_user(const StoreVersion *v,
 									const HbaOrigin *origin,

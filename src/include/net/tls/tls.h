@@ -8,7 +8,8 @@
  * file, key that does not fit, bad CRL) is reported with file and reason, and
  * the earlier context stays in force.
  *
- * As in etcd, a client must show a certificate if there is a trusted_ca_file.
+ * As in etcd, a client must show a certificate if there is a trusted_ca_file,
+ * unless its backend calls conn_allow_no_certificate().
  * Its CN is an identity only with client_cert_auth.  client_cert_auth without a
  * trusted_ca_file is refused, because any public CA could then issue a
  * certificate for "root".
