@@ -85,5 +85,5 @@ def start_with_certificates(shell):
     """The first steps of certificates.md, and authentication.  Later commands have its variables and functions."""
     start, variables = blocks('certificates.md', 'The first certificates')
     shell.run(start)
-    shell.preamble = variables + blocks('certificates.md', 'More certificates')[0]
+    shell.preamble = variables + blocks('certificates.md', 'Another CA')[0]
     shell.run('etcdctl user add root:lost; etcdctl auth enable')

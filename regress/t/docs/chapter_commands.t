@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The commands of doc/certificates.md, doc/lost-password.md and doc/recipes.md."""
 import os
+import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -20,8 +21,8 @@ def works(commands):
     return SHELL.attempt(commands).returncode == 0
 
 
-def connects(client, ca='ca/ca.crt'):
-    return works('curl -f --noproxy localhost --cacert %s --cert %s.crt --key %s.key %s/version' % (ca, client, client, URL))
+def connects(client):
+    return works('curl -f --noproxy localhost --cacert ca/ca.crt --cert %s.crt --key %s.key %s/version' % (client, client, URL))
 
 
 def test_lost_password():
@@ -60,20 +61,26 @@ def test_recipes():
 
 
 def test_certificates():
-    SHELL.run(blocks('certificates.md', 'More certificates')[1])
-    TAP.ok(connects('ca/alice'), 'a new client connects')
+    SHELL.run(*blocks('certificates.md', 'More certificates'))
+    TAP.ok(connects('ca/clients/alice'), 'a new client connects')
+    before = open(SHELL.path('data/tls/server.crt')).read()
     SHELL.run(*blocks('certificates.md', 'Rotating'))
     shown = SHELL.attempt('openssl s_client -connect ' + URL.removeprefix('https://')).stdout
-    TAP.ok(open(SHELL.path('ca/server.crt')).read() in shown, 'the server shows its new certificate', shown)
+    TAP.ok(open(SHELL.path('data/tls/server.crt')).read() in shown and before not in shown, 'the server shows its new certificate', shown)
     SHELL.run(''.join(blocks('certificates.md', 'Revoking')))
-    TAP.ok(connects('ca/root') and not connects('ca/alice'), 'only the revoked certificate is refused')
+    TAP.ok(connects('ca/root') and not connects('ca/clients/alice'), 'only the revoked certificate is refused')
+    listed = SHELL.run(*blocks('certificates.md', 'Expiry'))
+    TAP.equal(re.findall(r'(?m)^  ok +\S+ +(\w+) .*?"CN=(.*?)"', listed),
+              [('certificate', 'claviger'), ('CA', 'Claviger CA'), ('CRL', 'Claviger CA'), ('certificate', 'root'),
+               ('certificate', 'alice')], 'expiry lists the files of the settings and of clients')
 
-    admitted = [['ca/root'], ['ca/root', 'ca2/root'], ['ca2/root']]
+    SHELL.run('mkdir old; cp ca/root.* ca/clients/alice.* old/')
+    admitted = [['old/root'], ['old/root', 'ca/clients/alice'], ['ca/clients/alice']]
     for step, clients in zip(blocks('certificates.md', 'Changing the CA'), admitted, strict=True):
         SHELL.run(step)
-        TAP.equal([c for c in ('ca/alice', 'ca/root', 'ca2/root') if connects(c, 'both.crt')], clients,
+        TAP.equal([c for c in ('old/alice', 'old/root', 'ca/clients/alice') if connects(c)], clients,
                   'a step of changing the CA admits ' + ' and '.join(clients))
-    TAP.ok(connects('ca2/root', 'ca2/ca.crt'), 'clients need the old CA no more')
+    TAP.ok(connects('ca/root') and open(SHELL.path('ca/ca.crt')).read().count('BEGIN') == 1, 'clients need the old CA no more')
     SHELL.run(*blocks('certificates.md', 'Members'))
 
 

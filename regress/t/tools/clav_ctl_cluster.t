@@ -2,14 +2,19 @@
 """clav_ctl prepares a cluster, and the commands that it prints work."""
 import glob
 import os
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
+import threading
+import types
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
 import document
 from claviger import wait_until
+from cluster import call
 from keytrace import has_key
 
 TAP = claviger.Tap()
@@ -53,7 +58,7 @@ def retired_ca():
     """The operator has replaced a CA at the members, but not in admin."""
     for name in 'ca.crt', 'peer-ca.crt':
         shell = document.Shell()
-        shell.preamble = document.blocks('certificates.md', 'More certificates')[0]
+        shell.preamble = document.blocks('certificates.md', 'Another CA')[0]
         shell.run('clav_ctl init -D c --cluster a=h,b=i; new_ca new; cp new/ca.crt c/b/tls/%s; cp -a c before' % name)
         for command in 'renew -D c', 'init -D c --add d=j':
             done = shell.attempt('clav_ctl ' + command)
@@ -63,20 +68,140 @@ def retired_ca():
     TAP.equal(shell.attempt('cmp both c/b/tls/peer-ca.crt').stdout, '', 'renew leaves a second trusted CA in place')
 
 
-def change_ca():
+def issue_and_expiry():
+    shell = document.Shell()
+    status = lambda arguments: shell.attempt('clav_ctl ' + arguments).returncode
+    shell.run('clav_ctl init -D c --cluster a=h,b=i; umask 0; clav_ctl issue -D c --days 10 alice; cp -a c before')
+    TAP.equal(shell.run('''cd c/admin; stat -c %a clients/alice.key; openssl verify -x509_strict -purpose sslclient -CAfile ca.crt clients/alice.crt
+                        openssl x509 -in clients/alice.crt -noout -subject -nameopt RFC2253'''),
+              '600\nclients/alice.crt: OK\nsubject=CN=alice\n', 'issue makes a client certificate, and a key for the owner only')
+    TAP.equal([status('issue -D c ' + more) for more in ('alice', '--days 4000 bob', 'x' * 65, '../ca', '--days 0 bob', '--days 1y bob', '')],
+              [1, 1, 1, 2, 2, 2, 2], 'issue refuses a second certificate, one that outlives the CA, and wrong arguments')
+    full = shell.attempt("trap '' XFSZ; ulimit -f 0; clav_ctl issue -D c --force alice")
+    TAP.ok(full.returncode == 1 and shell.attempt("diff -r -x '*.new' c before").returncode == 0,
+           'neither these nor a full disk change a file', full.stdout)
+
+    TAP.equal([status('expiry -D c' + more) for more in (' --days 9', ' --days 10', '', '/a', '/a --days 365', '/nowhere')],
+              [0, 4, 4, 0, 4, 1], 'the exit status of expiry, for a cluster and for a member')
+    serial = shell.run('openssl x509 -in c/admin/clients/alice.crt -noout -serial').strip().split('=')[1]
+    TAP.like(shell.attempt('clav_ctl expiry -D c').stdout,
+             r'alice.crt\n  EXPIRES  20\S+Z  certificate  subject "CN=alice"  issuer "CN=Claviger CA"  serial %s\n1 of 12 ' % serial,
+             'expiry names the certificate')
+    shell.run('clav_ctl issue -D c --force alice; cmp before/admin/clients/alice.crt c/admin/clients/alice.%s.replaced' % serial)
+    TAP.equal(status('expiry -D c'), 0, '--force replaces the certificate, and keeps the earlier one')
+    shell.run('head -n 3 c/admin/ca.crt >>c/a/tls/peer-ca.crt')
+    TAP.equal(status('expiry -D c/a'), 1, 'expiry fails on a damaged file')
+
+
+def interrupted_steps():
+    """Each step is killed before each of its renames, and then repeated.  The members are stopped."""
+    shell = document.Shell()
+    shell.run('clav_ctl init -D c --cluster %s; cp c/admin/ca.crt old.crt' % member('a', 'localhost'))
+    TAP.like(shell.attempt('clav_ctl change-ca -D c reissue').stdout, 'first run: .* trust', 'reissue needs trust')
+    can_kill = shell.attempt('strace -o /dev/null true').returncode == 0
+    is_usable = 'openssl verify -CAfile c/a/tls/ca.crt c/a/tls/server.crt c/admin/root.crt'
+    for step in 'trust', 'reissue', 'drop':
+        shell.run('rm -rf before; cp -a c before')
+        command, kills = 'clav_ctl change-ca -D c ' + step, 0
+        while can_kill and shell.attempt('rm -r c; cp -a before c; strace -o /dev/null -e inject=/^rename:signal=KILL:when=%d %s'
+                                         % (kills + 1, command)).returncode != 0 and kills < 20:
+            kills += 1
+            shell.run('; '.join([is_usable, command, is_usable]))
+        TAP.ok(not can_kill or 0 < kills < 20, step + ' can be repeated after a kill', kills)
+        shell.run(command + '; ' + command)
+        if step == 'trust':
+            TAP.like(shell.attempt('clav_ctl change-ca -D c drop').stdout, 'first run: .* reissue', 'drop needs reissue')
+    TAP.equal(shell.run('! cmp -s old.crt c/admin/ca.crt; cmp c/admin/ca.crt c/a/tls/ca.crt; %s >&2; grep -c BEGIN c/admin/ca.crt; ls c/admin/ca*'
+                        % is_usable).split()[-3:], ['1', 'c/admin/ca.crt', 'c/admin/ca.key'], 'only the new CA is left')
+    shell.run('clav_ctl init -D far --cluster a=host.invalid; mv far/a gone; clav_ctl change-ca -D far trust')
+    TAP.like(shell.attempt('clav_ctl change-ca -D far reissue').stdout, 'member a cannot be asked', 'a remote member must answer')
+    TAP.equal(shell.attempt('clav_ctl change-ca -D far --force reissue').returncode, 0, 'unless the step is forced')
+
+
+def change_ca_before_add():
     """By the steps of doc/certificates.md, while the members run."""
     shell = document.Shell()
-    shell.preamble = document.blocks('certificates.md', 'More certificates')[0]
     os.symlink(DIR, shell.path('cluster'))
-    reloads = lambda: [read(name + '.log').count('peer certificates reloaded') for name in ('m1', 'm2')]
-    for step in document.blocks('certificates.md', 'Changing a CA of clav_ctl'):
-        before = reloads()
-        shell.run(step)
-        TAP.ok(wait_until(lambda: all(a > b for a, b in zip(reloads(), before)), 60), 'members take a step of changing their CA')
+    old = read('admin/peer-ca.crt')
+    for step in document.blocks('certificates.md', 'Changing a CA of clav_ctl')[0].splitlines():
+        TAP.ok(wait_until(lambda: shell.attempt(step).returncode == 0, 60), step)
     shell.run('clav_ctl renew -D cluster')
-    TAP.equal(shell.attempt('cmp peers2/ca.crt cluster/m1/tls/peer-ca.crt; '
-                            'openssl verify -CAfile peers2/ca.crt cluster/m1/tls/peer.crt').returncode, 0,
-              'a later renewal uses the new CA')
+    TAP.ok(old not in read('m1/tls/peer-ca.crt') and
+           shell.attempt('openssl verify -CAfile cluster/m1/tls/peer-ca.crt cluster/m1/tls/peer.crt').returncode == 0,
+           'a later renewal uses the new CA')
+
+
+def change_ca_under_load():
+    """Both CAs are changed while a client writes at each member.  The steps run in a copy of the directory,
+    as on an administrator's machine, and the test copies the files to the members."""
+    admin = DIR + '-admin'
+    shutil.copytree(DIR, admin, ignore=lambda at, names: [] if not re.search(r'/m\d$', at) else set(names) - {'tls'})
+    members = [types.SimpleNamespace(endpoint=re.search(r'(?m)^advertise_client_urls = "https://(.*)"', read(name + '/claviger.conf'))[1])
+               for name in ('m1', 'm2', 'm3')]
+    clients, nwrites, errors, stop = [], [0] * 3, [], threading.Event()
+
+    def connect():
+        """The application connects again, with the files that it is given now."""
+        clients[:] = [claviger.Client(member, *(admin + '/admin/' + name for name in ('ca.crt', 'clients/app.crt', 'clients/app.key')))
+                      for member in members]
+
+    def copy_to(*names):
+        for name in names:
+            for path in glob.glob('%s/%s/tls/*' % (admin, name)):
+                os.rename(shutil.copy(path, DIR + '/copied'), path.replace(admin, DIR))
+
+    def write(i):
+        while not stop.wait(0.002):
+            errors.append(claviger.error_of(lambda: call(clients[i], 'KV/Put', key=b'k')))
+            nwrites[i] += 1
+
+    def let_write():
+        before = list(nwrites)
+        wait_until(lambda: all(a > b + 10 for a, b in zip(nwrites, before)), 200)
+
+    def take(step):
+        done = []
+        wait_until(lambda: done.append(run('clav_ctl change-ca -D %s %s' % (admin, step))) or done[-1].returncode == 0, 60)
+        TAP.ok(done[-1].returncode == 0 and re.search('next: clav_ctl|last step', done[-1].stdout), 'change-ca ' + step, done[-1].stdout)
+
+    def is_refused(step, reason):
+        done = run('clav_ctl change-ca -D %s %s' % (admin, step))
+        TAP.ok(done.returncode == 1 and reason in done.stdout, '%s is refused: %s' % (step, reason), done.stdout)
+
+    run('clav_ctl issue -D %s app' % admin)
+    connect()
+    writers = [threading.Thread(target=write, args=[i], daemon=True) for i in range(3)]
+    for writer in writers:
+        writer.start()
+    for option, name in ('', 'ca.crt'), ('--peer ', 'peer-ca.crt'):
+        old = read('m1/tls/' + name)
+        take(option + 'trust')
+        connect()
+        let_write()
+        copy_to('m1', 'm2')
+        is_refused(option + 'reissue', 'member m3 does not trust the new CA')
+        copy_to('m3')
+        take(option + 'reissue')
+        copy_to('m1', 'm3')
+        is_refused(option + 'drop', 'member m2 has no certificate of the new CA')
+        copy_to('m2')
+        if not option:
+            is_refused('drop', 'app.crt is of the old CA')
+            run('clav_ctl issue -D %s --force app' % admin)
+            connect()
+            let_write()
+        take(option + 'drop')
+        reloads = lambda: [read(m + '.log').count('peer certificates reloaded') for m in ('m1', 'm2', 'm3')]
+        before = reloads()
+        copy_to('m1', 'm2', 'm3')
+        TAP.ok(wait_until(lambda: all(a > b for a, b in zip(reloads(), before)), 60) and old not in read('m3/tls/' + name),
+               'the members have dropped the old ' + name)
+        connect()
+        let_write()
+    stop.set()
+    for writer in writers:
+        writer.join()
+    TAP.equal([error for error in errors if error], [], 'no call has failed')
 
 
 def first_start():
@@ -97,6 +222,8 @@ def main():
     lists()
     first_start()
     retired_ca()
+    issue_and_expiry()
+    interrupted_steps()
     init = 'clav_ctl init -D %s --cluster %s,%s' % (DIR, member('m1', 'localhost'), member('m2', '127.0.0.2'))
     health = follow(init)
     TAP.ok('same CA' not in read('m1.log') and 'not authenticated' not in read('m1.log'), 'the members warn of no risk')
@@ -106,12 +233,13 @@ def main():
 
     run('clav_ctl renew -D ' + DIR)
     TAP.ok(wait_until(lambda: 'peer certificates reloaded' in read('m2.log'), 60), 'members take renewed certificates')
-    change_ca()
+    change_ca_before_add()
     follow('clav_ctl init -D %s --add %s' % (DIR, member('m3', '127.0.0.1')))
     TAP.ok(wait_until(lambda: run(health + ' --cluster').stdout.count('is healthy') == 3, 60, 1),
            'three members are healthy', read('m3.log'))
     TAP.ok(not has_key(int(read('m3/claviger.pid').split()[0]), DIR + '/m3/tls/peer.key'),
            'joining leaves no private key in the postmaster')
+    change_ca_under_load()
     for name in 'm1', 'm2', 'm3':
         run('clav_ctl stop -m immediate -D %s/%s' % (DIR, name))
     TAP.done()

@@ -30,14 +30,19 @@ static const CtlCommand commands[] = {
 	{"reload", ctl_reload, "read settings and certificates again"},
 	{"force-new-cluster", ctl_force_new_cluster,
 	 "start it as the only member, after the quorum is lost"},
-	{"renew", ctl_cluster_renew,
-	 "make new certificates for a cluster of init --cluster"},
+	{"issue", ctl_issue, "make a client certificate for a USER"},
+	{"renew", ctl_renew, "make new certificates for the servers and root"},
+	{"expiry", ctl_expiry,
+	 "list certificates, CAs and CRLs, and when they expire"},
+	{"change-ca", ctl_change_ca,
+	 "take a STEP to a new CA: trust, reissue, then drop"},
 	{"rescue", ctl_rescue, "give root a new password at the next start"},
 	{"hba-check", ctl_hba_check,
 	 "show the HBA rule for a USER from an ADDRESS"},
 };
 
 static const CtlCommand *find_command(const char *name);
+static bool read_days(const char *text, int *days);
 static void print_help(FILE *out);
 
 int
@@ -52,6 +57,10 @@ main(int argc, char **argv)
 		{"hosts", required_argument, NULL, 'H'},
 		{"cluster", required_argument, NULL, 'C'},
 		{"add", required_argument, NULL, 'A'},
+		{"ca-dir", required_argument, NULL, 'c'},
+		{"days", required_argument, NULL, 'd'},
+		{"peer", no_argument, NULL, 'p'},
+		{"force", no_argument, NULL, 'f'},
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -59,6 +68,7 @@ main(int argc, char **argv)
 		.data_dir = getenv("CLAVIGER_DATA_DIR"),
 		.mode = "smart",
 		.hosts = "localhost,127.0.0.1",
+		.days = -1,
 		.timeout_sec = 60,
 		.program = argv[0],
 	};
@@ -118,6 +128,19 @@ main(int argc, char **argv)
 			case 'A':
 				options.new_member = optarg;
 				break;
+			case 'c':
+				options.ca_dir = optarg;
+				break;
+			case 'd':
+				if (!read_days(optarg, &options.days))
+					return CTL_USAGE;
+				break;
+			case 'p':
+				options.is_for_peers = true;
+				break;
+			case 'f':
+				options.is_forced = true;
+				break;
 			case 'h':
 				print_help(stdout);
 				return CTL_OK;
@@ -127,10 +150,18 @@ main(int argc, char **argv)
 	}
 	options.nserver_args = argc - optind;
 	options.server_args = argv + optind;
-	if (command->run == ctl_hba_check)
+	if (command->run == ctl_hba_check || command->run == ctl_issue ||
+		command->run == ctl_change_ca)
 	{
 		options.noperands = options.nserver_args;
 		options.operands = options.server_args;
+		if (command->run != ctl_hba_check && options.noperands != 1)
+		{
+			fprintf(stderr, "usage: clav_ctl %s -D DIR [OPTION ...] %s\n",
+					command->name,
+					command->run == ctl_issue ? "USER" : "trust|reissue|drop");
+			return CTL_USAGE;
+		}
 	}
 	else if (options.nserver_args > 0 && strcmp(argv[optind - 1], "--") != 0)
 	{
@@ -140,6 +171,9 @@ main(int argc, char **argv)
 				argv[optind]);
 		return CTL_USAGE;
 	}
+	/* the CA may be on a machine without the data directory */
+	if (command->run == ctl_issue && options.ca_dir != NULL)
+		options.data_dir = options.ca_dir;
 	if (options.data_dir == NULL || options.data_dir[0] == '\0')
 	{
 		fprintf(stderr, "clav_ctl: no data directory; use -D DIR or set "
@@ -165,6 +199,21 @@ find_command(const char *name)
 	return NULL;
 }
 
+/* False after a message. */
+static bool
+read_days(const char *text, int *days)
+{
+	char *end;
+	long n = strtol(text, &end, 10);
+
+	*days = (int) n;
+	if (end != text && *end == '\0' && n >= 0 && n <= CTL_MAX_DAYS)
+		return true;
+	fprintf(stderr, "clav_ctl: --days must be a number of at most %d\n",
+			CTL_MAX_DAYS);
+	return false;
+}
+
 static void
 print_help(FILE *out)
 {
@@ -187,6 +236,14 @@ print_help(FILE *out)
 		"      --cluster LIST   init: a directory in DIR for each member, with\n"
 		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
 		"      --add MEMBER     init: one more member for the cluster in DIR\n"
+		"      --days N         issue: the lifetime (365); expiry: exit with 4 if\n"
+		"                       something expires within N days (30)\n"
+		"      --ca-dir DIR     issue, renew, expiry, change-ca: where the CA of a\n"
+		"                       single server is, if not in its directory tls\n"
+		"      --peer           change-ca: the CA of members, not of clients\n"
+		"      --force          issue: replace the user's files; change-ca: take\n"
+		"                       a step that could cut members or clients off\n"
 		"  -h, --help    -V, --version\n"
-		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running.\n");
+		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running,\n"
+		"4 something expires.\n");
 }

@@ -18,11 +18,15 @@ typedef struct CtlOptions
 	const char *hosts;		/* init --tls: names for the certificate */
 	const char *cluster;	/* init: the members of a new cluster */
 	const char *new_member; /* init: one more member for it */
+	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
+	int days;				/* issue, expiry; -1: not given */
+	bool is_for_peers;		/* change-ca */
+	bool is_forced;			/* issue, change-ca */
 	int timeout_sec;
 	bool with_tls;
 	int nserver_args; /* behind "--" */
 	char **server_args;
-	int noperands; /* hba-check: what follows the options */
+	int noperands; /* what follows the options */
 	char **operands;
 	const char *program; /* argv[0]; the server is in the same directory */
 } CtlOptions;
@@ -32,6 +36,7 @@ typedef struct CtlOptions
 #define CTL_FAILED 1
 #define CTL_USAGE 2
 #define CTL_NOT_RUNNING 3
+#define CTL_EXPIRING 4
 
 extern int ctl_init(const CtlOptions *options);
 extern int ctl_cluster_init(const CtlOptions *options);
@@ -45,6 +50,10 @@ extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);
 extern int ctl_rescue(const CtlOptions *options);
 extern int ctl_hba_check(const CtlOptions *options);
+extern int ctl_issue(const CtlOptions *options);
+extern int ctl_renew(const CtlOptions *options);
+extern int ctl_expiry(const CtlOptions *options);
+extern int ctl_change_ca(const CtlOptions *options);
 
 /*
  * Make the arguments for execv(): the path of the server, flag if it is not
@@ -136,6 +145,26 @@ extern void ctl_members_print(const CtlMembers *members, FILE *out);
 
 #define CTL_CA_DAYS 3650
 #define CTL_LEAF_DAYS 365
+#define CTL_MAX_DAYS 36500
+#define CTL_DAY_S (24 * 3600)
+/* in the directory of the CA: the certificates of clav_ctl issue */
+#define CTL_CLIENTS_DIR "clients"
+
+/* Is DIR that of init --cluster, and no data directory? */
+extern bool ctl_is_cluster(const CtlOptions *options);
+
+/* The directory with the keys of the CAs; the text lasts as long as the
+ * program. */
+extern const char *ctl_ca_dir(const CtlOptions *options);
+
+/*
+ * The same for a command that writes: waits for other such commands.  Ends the
+ * program after a message if the key is missing, or DIR is another user's.
+ */
+extern const char *ctl_lock_ca_dir(const CtlOptions *options);
+
+/* clav_ctl renew, after ctl_lock_ca_dir() */
+extern int ctl_renew_locked(const CtlOptions *options, const char *ca_dir);
 
 /* CA, server and root-user certificates in dir; false after a message */
 extern bool ctl_make_certificates(const char *dir, const char *hosts);

@@ -15,7 +15,8 @@
  *
  * While a CA is being changed, its .crt file has two certificates, and its .key
  * file decides which of them signs.  A member's files of trusted CAs are
- * written once, with its directory.  After that only the operator changes them.
+ * written once, with its directory.  After that, change-ca or the operator
+ * changes them.
  */
 #include "server.h"
 
@@ -24,10 +25,6 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-/* libraries */
-#include <openssl/err.h>
-#include <openssl/pem.h>
 
 /* lib and utils */
 #include "utils/guc.h"
@@ -39,13 +36,7 @@
 
 /* this program */
 #include "ctl.h"
-
-typedef struct Pair
-{
-	X509 *cert;
-	EVP_PKEY *key;
-	STACK_OF(X509) *trusted; /* all certificates in the file of a CA */
-} Pair;
+#include "ctl_pem.h"
 
 /* lives until the program ends */
 static struct
@@ -71,13 +62,7 @@ static void certify_root(void);
 static void certify_member(const CtlMember *member);
 static const char *peer_uri(const CtlMember *member);
 static bool is_certified(const CtlMember *member);
-static void issue(const char *stem, const CertRequest *request, const Pair *ca);
-static Pair read_pair(const char *stem);
-static STACK_OF(X509) *read_certificates(const char *path);
-static void write_trust(const char *path, const Pair *ca);
-static void replace_pem(const char *path, X509 *cert, EVP_PKEY *key);
 static const char *path_of(const char *dir, const char *name);
-static void must(bool is_done, const char *verb, const char *path);
 
 int
 ctl_cluster_init(const CtlOptions *options)
@@ -92,13 +77,14 @@ ctl_cluster_init(const CtlOptions *options)
 	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
 	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make",
 		 "a token");
-	issue(path_of(cluster.admin, "ca"),
-		  &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS}, &(Pair) {0});
-	issue(path_of(cluster.admin, "peer-ca"),
-		  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS},
-		  &(Pair) {0});
-	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
-	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
+	pem_issue(path_of(cluster.admin, "ca"),
+			  &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS},
+			  &(Pair) {0});
+	pem_issue(path_of(cluster.admin, "peer-ca"),
+			  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS},
+			  &(Pair) {0});
+	cluster.ca = pem_read_pair(path_of(cluster.admin, "ca"));
+	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
 	certify_root();
 	for (int i = 0; i < cluster.members.n; i++)
 		prepare_member(&cluster.members.all[i], token | 1);
@@ -206,8 +192,8 @@ open_cluster(const CtlOptions *options)
 	find_directory(options);
 	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
 		exit(CTL_FAILED);
-	cluster.ca = read_pair(path_of(cluster.admin, "ca"));
-	cluster.peer_ca = read_pair(path_of(cluster.admin, "peer-ca"));
+	cluster.ca = pem_read_pair(path_of(cluster.admin, "ca"));
+	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		check_trust(&cluster.members.all[i], "ca.crt", &cluster.ca);
@@ -229,16 +215,9 @@ check_trust(const CtlMember *member, const char *name, const Pair *ca)
 
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return;
-	trusted = read_certificates(path);
+	trusted = pem_read_certificates(path);
 	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
-	{
-		bool is_found = false;
-
-		for (int k = 0; k < sk_X509_num(trusted); k++)
-			is_found |= X509_cmp(sk_X509_value(ca->trusted, i),
-								 sk_X509_value(trusted, k)) == 0;
-		nfound += is_found;
-	}
+		nfound += pem_find(trusted, sk_X509_value(ca->trusted, i)) >= 0;
 	sk_X509_pop_free(trusted, X509_free);
 	if (nfound == sk_X509_num(ca->trusted))
 		return;
@@ -264,8 +243,9 @@ prepare_member(const CtlMember *member, uint64_t token)
 
 	must(mkdir(dir, 0700) == 0, "create", dir);
 	certify_member(member);
-	write_trust(path_of(dir, "tls/ca.crt"), &cluster.ca);
-	write_trust(path_of(dir, "tls/peer-ca.crt"), &cluster.peer_ca);
+	pem_write_certificates(path_of(dir, "tls/ca.crt"), cluster.ca.trusted);
+	pem_write_certificates(path_of(dir, "tls/peer-ca.crt"),
+						   cluster.peer_ca.trusted);
 	file = fopen(path, "wxe");
 	must(file != NULL, "create", path);
 	guc_init_defaults();
@@ -361,9 +341,9 @@ print_start(const CtlMember *member)
 static void
 certify_root(void)
 {
-	issue(path_of(cluster.admin, "root"),
-		  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
-		  &cluster.ca);
+	pem_issue(path_of(cluster.admin, "root"),
+			  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
+			  &cluster.ca);
 }
 
 /*
@@ -381,9 +361,9 @@ certify_member(const CtlMember *member)
 	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify",
 		 hosts);
 	must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
-	issue(path_of(dir, "server"),
-		  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS},
-		  &cluster.ca);
+	pem_issue(path_of(dir, "server"),
+			  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS},
+			  &cluster.ca);
 	if (!is_certified(member))
 	{
 		const char *path = path_of(cluster.admin, "peer-uris");
@@ -393,12 +373,12 @@ certify_member(const CtlMember *member)
 				 fclose(file) == 0,
 			 "write", path);
 	}
-	issue(path_of(dir, "peer"),
-		  &(CertRequest) {
-			  member->name,
-			  mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
-			  "serverAuth,clientAuth", CTL_LEAF_DAYS},
-		  &cluster.peer_ca);
+	pem_issue(path_of(dir, "peer"),
+			  &(CertRequest) {
+				  member->name,
+				  mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
+				  "serverAuth,clientAuth", CTL_LEAF_DAYS},
+			  &cluster.peer_ca);
 }
 
 /* The alternative name that binds a peer certificate to this member. */
@@ -427,108 +407,8 @@ is_certified(const CtlMember *member)
 	return is_found;
 }
 
-/*
- * Write STEM.key and STEM.crt.  With an empty ca the certificate signs itself.
- */
-static void
-issue(const char *stem, const CertRequest *request, const Pair *ca)
-{
-	Pair new;
-
-	must(certmake_issue(request, ca->cert, ca->key, &new.cert, &new.key),
-		 "issue", stem);
-	replace_pem(mcx_printf(cluster.mcx, "%s.key", stem), NULL, new.key);
-	replace_pem(mcx_printf(cluster.mcx, "%s.crt", stem), new.cert, NULL);
-	X509_free(new.cert);
-	EVP_PKEY_free(new.key);
-}
-
-/* Read STEM.key, and find its certificate among those of STEM.crt. */
-static Pair
-read_pair(const char *stem)
-{
-	const char *path = mcx_printf(cluster.mcx, "%s.key", stem);
-	Pair pair = {
-		.trusted = read_certificates(mcx_printf(cluster.mcx, "%s.crt", stem))};
-	FILE *file = fopen(path, "re");
-
-	must(file != NULL &&
-			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
-		 "read", path);
-	fclose(file);
-	for (int i = 0; i < sk_X509_num(pair.trusted); i++)
-	{
-		if (X509_check_private_key(sk_X509_value(pair.trusted, i), pair.key) ==
-			1)
-			pair.cert = sk_X509_value(pair.trusted, i);
-	}
-	must(pair.cert != NULL, "find the certificate of", path);
-	ERR_clear_error();
-	return pair;
-}
-
-/* At least one; the caller frees them. */
-static STACK_OF(X509) *
-read_certificates(const char *path)
-{
-	STACK_OF(X509) *certs = sk_X509_new_null();
-	FILE *file = fopen(path, "re");
-	X509 *cert;
-
-	must(file != NULL, "read", path);
-	while ((cert = PEM_read_X509(file, NULL, NULL, NULL)) != NULL)
-		must(sk_X509_push(certs, cert) > 0, "read", path);
-	must(sk_X509_num(certs) > 0, "read", path);
-	ERR_clear_error();
-	fclose(file);
-	return certs;
-}
-
-/* Create a member's file of trusted CAs. */
-static void
-write_trust(const char *path, const Pair *ca)
-{
-	FILE *file = fopen(path, "wxe");
-
-	must(file != NULL, "create", path);
-	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
-		must(PEM_write_X509(file, sk_X509_value(ca->trusted, i)) == 1, "write",
-			 path);
-	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
-		 "write", path);
-}
-
-/* A running member sees the old file or the new one. */
-static void
-replace_pem(const char *path, X509 *cert, EVP_PKEY *key)
-{
-	const char *temporary = mcx_printf(cluster.mcx, "%s.new", path);
-
-	(void) unlink(temporary);
-	must(certmake_write(temporary, cert, key) && rename(temporary, path) == 0,
-		 "write", path);
-}
-
 static const char *
 path_of(const char *dir, const char *name)
 {
 	return mcx_printf(cluster.mcx, "%s/%s", dir, name);
-}
-
-/*
- * Ends the program unless the step is done, with the reason of OpenSSL or
- * errno.
- */
-static void
-must(bool is_done, const char *verb, const char *path)
-{
-	int error = errno;
-	const char *reason;
-
-	if (is_done)
-		return;
-	reason = ERR_reason_error_string(ERR_peek_last_error());
-	fprintf(stderr, "clav_ctl: could not %s %s: %s\n", verb, path,
-			reason != NULL ? reason : strerror(error));
-	exit(CTL_FAILED);
 }

@@ -1,0 +1,198 @@
+/*
+ * ctl_issue.c
+ *    clav_ctl issue and renew: certificates from the CA that init has made.
+ *
+ * The directory of the CA is DIR/admin of a cluster, and DIR/tls or --ca-dir of
+ * a single server.
+ *
+ *  ca.crt, ca.key                      the CA
+ *  clients/USER.crt, clients/USER.key  made by issue
+ *  clients/USER.SERIAL.replaced        an earlier certificate, to revoke it
+ */
+#include "server.h"
+
+/* system */
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+/* libraries */
+#include <openssl/x509v3.h>
+
+/* this program */
+#include "ctl.h"
+#include "ctl_pem.h"
+
+static void keep_replaced(const char *stem);
+static const char *alternative_names(X509 *cert);
+
+bool
+ctl_is_cluster(const CtlOptions *options)
+{
+	return ctl_exists(ctl_text("%s/" CTL_ADMIN_DIR, options->data_dir));
+}
+
+const char *
+ctl_ca_dir(const CtlOptions *options)
+{
+	if (ctl_is_cluster(options))
+		return ctl_text("%s/" CTL_ADMIN_DIR, options->data_dir);
+	return options->ca_dir != NULL ? options->ca_dir :
+									 ctl_text("%s/tls", options->data_dir);
+}
+
+/* The lock ends with the program. */
+const char *
+ctl_lock_ca_dir(const CtlOptions *options)
+{
+	const char *dir = ctl_ca_dir(options);
+	struct stat st;
+	int fd;
+
+	umask(077);
+	must(stat(options->data_dir, &st) == 0, "find", options->data_dir);
+	/* the server could not read keys that another user has written */
+	if (st.st_uid != geteuid())
+		ctl_fail("%s belongs to another user", options->data_dir);
+	if (options->ca_dir != NULL && ctl_is_cluster(options))
+		ctl_fail(
+			"--ca-dir is for a single server; this cluster's CAs are in %s",
+			dir);
+	if (!ctl_exists(ctl_text("%s/ca.key", dir)))
+		ctl_fail(
+			"there is no %s/ca.key; name the directory of \"init --cluster\" with -D, or that of a single server's CA with --ca-dir",
+			dir);
+	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	must(fd >= 0 && flock(fd, LOCK_EX) == 0, "lock", dir);
+	return dir;
+}
+
+/* clav_ctl issue: a client certificate whose CN is the user. */
+int
+ctl_issue(const CtlOptions *options)
+{
+	const char *user = options->operands[0];
+	int days = options->days < 0 ? CTL_LEAF_DAYS : options->days;
+	time_t end = time(NULL) + (time_t) days * CTL_DAY_S;
+	const char *dir;
+	const char *stem;
+	Pair ca;
+
+	if (user[0] == '\0' || user[0] == '.' || strchr(user, '/') != NULL ||
+		days == 0)
+	{
+		fprintf(stderr, "clav_ctl: %s\n",
+				days == 0 ?
+					"a certificate lasts at least one day" :
+					"the user's name must be good as the name of a file");
+		return CTL_USAGE;
+	}
+	dir = ctl_lock_ca_dir(options);
+	stem = ctl_text("%s/" CTL_CLIENTS_DIR "/%s", dir, user);
+	if (!options->is_forced && (ctl_exists(ctl_text("%s.crt", stem)) ||
+								ctl_exists(ctl_text("%s.key", stem))))
+		ctl_fail("%s.crt or its key exists; --force replaces them", stem);
+	ca = pem_read_pair(ctl_text("%s/ca", dir));
+	if (X509_cmp_time(X509_get0_notAfter(ca.cert), &end) <= 0)
+		ctl_fail(
+			"the CA expires within %d days; give fewer --days, or run \"clav_ctl change-ca\"",
+			days);
+	ctl_make_dir(ctl_text("%s/" CTL_CLIENTS_DIR, dir));
+	keep_replaced(stem);
+	pem_issue(stem, &(CertRequest) {user, NULL, "clientAuth", days}, &ca);
+	pem_free_pair(&ca);
+	printf(
+		"the certificate of %s lasts %d days; the client needs these files:\n"
+		"  --cacert=%s/ca.crt --cert=%s.crt --key=%s.key\n",
+		user, days, dir, stem, stem);
+	return CTL_OK;
+}
+
+int
+ctl_renew(const CtlOptions *options)
+{
+	return ctl_renew_locked(options, ctl_lock_ca_dir(options));
+}
+
+/* A single server's new certificate has the hosts of its old one. */
+int
+ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
+{
+	const char *server = ctl_text("%s/tls/server", options->data_dir);
+	const char *names = NULL;
+	Pair ca;
+	X509 *old;
+
+	if (ctl_is_cluster(options))
+		return ctl_cluster_renew(options);
+	ca = pem_read_pair(ctl_text("%s/ca", ca_dir));
+	old = pem_read_certificate(ctl_text("%s.crt", server));
+	for (int i = 0; i < sk_X509_num(ca.trusted); i++)
+	{
+		if (pem_is_issuer(sk_X509_value(ca.trusted, i), old))
+			names = alternative_names(old);
+	}
+	if (names == NULL)
+		ctl_fail("%s.crt names no host, or is not of a CA in %s/ca.crt", server,
+				 ca_dir);
+	pem_issue(ctl_text("%s/root", ca_dir),
+			  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS}, &ca);
+	pem_issue(server,
+			  &(CertRequest) {"claviger", names, "serverAuth,clientAuth",
+							  CTL_LEAF_DAYS},
+			  &ca);
+	printf(
+		"%s.crt and %s/root.crt are new and last %d days; a running server takes its own by itself\n",
+		server, ca_dir, CTL_LEAF_DAYS);
+	X509_free(old);
+	pem_free_pair(&ca);
+	return CTL_OK;
+}
+
+/* The certificate that is replaced stays valid, and a revocation needs it. */
+static void
+keep_replaced(const char *stem)
+{
+	const char *path = ctl_text("%s.crt", stem);
+	const char *kept;
+	STACK_OF(X509) *old;
+
+	if (!ctl_exists(path))
+		return;
+	old = pem_read_certificates(path);
+	kept = ctl_text("%s.%s.replaced", stem, pem_serial(sk_X509_value(old, 0)));
+	pem_write_certificates(kept, old);
+	printf("the earlier certificate stays valid unless you revoke it: %s\n",
+		   kept);
+	sk_X509_pop_free(old, X509_free);
+}
+
+/* The hosts of a certificate, for CertRequest; NULL if it has none. */
+static const char *
+alternative_names(X509 *cert)
+{
+	GENERAL_NAMES *names =
+		X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+	const char *list = "";
+
+	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++)
+	{
+		int type;
+		const ASN1_STRING *value =
+			GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
+		char address[INET6_ADDRSTRLEN];
+
+		if (type == GEN_DNS)
+			list = ctl_text("%s,DNS:%.*s", list, value->length, value->data);
+		else if (type == GEN_IPADD &&
+				 (value->length == 4 || value->length == 16))
+			list = ctl_text("%s,IP:%s", list,
+							inet_ntop(value->length == 4 ? AF_INET : AF_INET6,
+									  value->data, address, sizeof(address)));
+	}
+	GENERAL_NAMES_free(names);
+	return list[0] == '\0' ? NULL : list + 1;
+}

@@ -1,0 +1,87 @@
+/*
+ * ctl_pem.h
+ *    Keys and certificates in PEM files, for the commands of clav_ctl.
+ *
+ * Each function ends the program after a message if it fails.  A stem is the
+ * path of STEM.crt and STEM.key without the suffix.
+ */
+#ifndef CTL_PEM_H
+#define CTL_PEM_H
+
+#include <stdbool.h>
+
+#include <openssl/x509.h>
+
+#include "net/tls/certmake.h"
+
+/* a CA that can sign */
+typedef struct Pair
+{
+	X509 *cert; /* the element of trusted that belongs to key */
+	EVP_PKEY *key;
+	STACK_OF(X509) *trusted; /* all certificates in the file of the CA */
+} Pair;
+
+/* ctl_fail() with "could not VERB PATH", and OpenSSL's reason or errno. */
+extern _Noreturn void ctl_fail_step(const char *verb, const char *path);
+
+static inline void
+must(bool is_done, const char *verb, const char *path)
+{
+	if (!is_done)
+		ctl_fail_step(verb, path);
+}
+
+/* Print one line behind "clav_ctl: ", and end with CTL_FAILED. */
+extern _Noreturn void ctl_fail(const char *format, ...)
+	__attribute__((format(printf, 1, 2)));
+
+/* False only if the file is known to be missing. */
+extern bool ctl_exists(const char *path);
+
+/* With mode 0700, unless it exists. */
+extern void ctl_make_dir(const char *path);
+
+/*
+ * The sorted paths below dir that match a pattern of the shell, and then NULL.
+ * They last until the next call.
+ */
+extern const char *const *ctl_glob(const char *dir, const char *pattern);
+
+/* The text lives until the program ends. */
+extern const char *ctl_text(const char *format, ...)
+	__attribute__((format(printf, 1, 2)));
+
+/* Read STEM.key, and find its certificate among those of STEM.crt. */
+extern Pair pem_read_pair(const char *stem);
+extern void pem_free_pair(Pair *pair);
+
+/* At least one; the caller frees them. */
+extern STACK_OF(X509) *pem_read_certificates(const char *path);
+
+/* The first certificate of a file; the caller frees it. */
+extern X509 *pem_read_certificate(const char *path);
+
+/*
+ * Make a key and its certificate, and replace STEM.key and STEM.crt, with mode
+ * 0600.  With an empty ca the certificate signs itself.
+ */
+extern void pem_issue(const char *stem, const CertRequest *request,
+					  const Pair *ca);
+
+/* Replace a file.  A running server sees the old file or the new one. */
+extern void pem_write_certificates(const char *path, STACK_OF(X509) *certs);
+
+/* rename(), and a flush of the directory of `to`. */
+extern void pem_rename(const char *from, const char *to);
+
+/* The position of cert among certs; -1: it is not there. */
+extern int pem_find(STACK_OF(X509) *certs, const X509 *cert);
+
+/* Has the key of ca signed cert? */
+extern bool pem_is_issuer(X509 *ca, X509 *cert);
+
+/* Hexadecimal, as in the server's log; lives until the program ends. */
+extern const char *pem_serial(const X509 *cert);
+
+#endif /* CTL_PEM_H */
