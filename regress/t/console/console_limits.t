@@ -173,6 +173,19 @@ def test_addresses():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
+def test_socket_stays():
+    for setting, has_socket in ('postgresql://127.0.0.1:0', True), ('unix://DIR/d/.s.PGSQL.2378', True), ('', False):
+        server = claviger.Server()
+        os.symlink('data', server.dir + '/d')
+        server.args.append('--listen-console=' + setting.replace('DIR', server.dir))
+        server.start()
+        path = os.path.join(server.data, '.s.PGSQL.2378')
+        TAP.equal((os.path.exists(path) and console.Client(server, path=path).value('SELECT 1') == '1',
+                   'no console there' in open(server.log).read()), (has_socket, False),
+                  'the socket in the data directory with listen_console="%s"' % setting)
+        server.kill9()
+
+
 def too_many_rows():
     server = console.Server(['--console-max-rows=100']).start()
     client = console.Client(server)
@@ -193,4 +206,5 @@ test_port_is_full(server)
 test_restart_of_raft_worker(server)
 TAP.equal(server.stop(), 0, 'stops in order')
 test_addresses()
+test_socket_stays()
 TAP.done()

@@ -154,7 +154,9 @@ static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
-static void open_usual_console(void);
+static void open_console(void);
+static void try_console(const char *url);
+static bool has_socket(const char *path);
 static bool has_client_port(void);
 static void offer_tls_to_console(void);
 static const char *memory_hint(const char *what_to_lower);
@@ -430,10 +432,8 @@ open_listeners(void)
 	open_more_listeners(guc_listen_client_http_urls, LISTENER_FOR_HTTP);
 	nclients = nlisteners;
 	open_more_listeners(guc_listen_metrics_urls, LISTENER_FOR_METRICS);
-	if (strcmp(guc_listen_console, "auto") == 0)
-		open_usual_console();
-	else
-		open_more_listeners(guc_listen_console, LISTENER_FOR_CONSOLE);
+	if (guc_listen_console[0] != '\0')
+		open_console();
 }
 
 static void
@@ -452,35 +452,63 @@ open_more_listeners(const char *urls, ListenerUse use)
 }
 
 /*
- * These addresses are only defaults, so a start does not fail because of them.
- * If clients have Unix sockets only, the permissions of these files decide who
- * may connect, and a port would be a way around them.
+ * The console always has its socket in the data directory.  If clients have
+ * Unix sockets only, the permissions of these files decide who may connect, and
+ * the default port would be a way around them.
  */
 static void
-open_usual_console(void)
+open_console(void)
 {
+	static const char port_url[] = "postgresql://localhost:2378";
+	bool is_auto = strcmp(guc_listen_console, "auto") == 0;
 	char socket_url[PATH_MAX + 32];
-	const char *urls[] = {socket_url, "postgresql://localhost:2378"};
-	bool has_files = admission_has_files_for_console();
-	size_t nurls = has_client_port() && has_files ? 2 : 1;
-	char error[1024];
 
-	if (!has_files)
-		elog_info("no console on %s: the limit on open files is too low",
-				  urls[1]);
+	if (!is_auto)
+		open_more_listeners(guc_listen_console, LISTENER_FOR_CONSOLE);
 	snprintf(socket_url, sizeof(socket_url), "unix://%s/.s.PGSQL.2378",
 			 guc_data_dir);
-	for (size_t i = 0; i < nurls; i++)
-	{
-		int n =
-			listen_open(urls[i], LISTENER_FOR_CONSOLE, listeners + nlisteners,
-						MAX_LISTENERS - nlisteners, error, sizeof(error));
+	if (!has_socket(socket_url + strlen("unix://")))
+		try_console(socket_url);
+	if (is_auto && !admission_has_files_for_console())
+		elog_info("no console on %s: the limit on open files is too low",
+				  port_url);
+	else if (is_auto && has_client_port())
+		try_console(port_url);
+}
 
-		if (n > 0)
-			nlisteners += n;
-		else
-			elog_info("no console there: %s", error);
+/* For an address that is only a default: a start does not fail because of it.
+ */
+static void
+try_console(const char *url)
+{
+	char error[1024];
+	int n = nlisteners == MAX_LISTENERS ?
+				-1 :
+				listen_open(url, LISTENER_FOR_CONSOLE, listeners + nlisteners,
+							MAX_LISTENERS - nlisteners, error, sizeof(error));
+
+	if (n > 0)
+		nlisteners += n;
+	else
+		elog_info("no console there: %s",
+				  nlisteners == MAX_LISTENERS ? "too many listeners" : error);
+}
+
+/* Does a listener have this Unix socket, by whatever path? */
+static bool
+has_socket(const char *path)
+{
+	struct stat wanted;
+	struct stat st;
+
+	for (int i = 0; i < nlisteners; i++)
+	{
+		if (stat(listeners[i].unix_path, &st) == 0 &&
+			stat(path, &wanted) == 0 && st.st_dev == wanted.st_dev &&
+			st.st_ino == wanted.st_ino)
+			return true;
 	}
+	return false;
 }
 
 static bool
