@@ -86,6 +86,21 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	authrecord_close(out, start, cowitem_key(&user->item));
 }
 
+/* No password matches the empty hash, but root can be given one later. */
+void
+user_encode_initial_root(Buf *out)
+{
+	size_t start = out->len;
+
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_u8(out, 0);
+	buf_put_u64(out, AUTH_INITIAL_ROOT_REVISION - 1);
+	buf_put_bytes(out, BYTES_EMPTY);
+	buf_put_varint(out, 1);
+	buf_put_bytes(out, BYTES_LITERAL(AUTH_ROOT_ROLE));
+	authrecord_close(out, start, BYTES_LITERAL(AUTH_ROOT_USER));
+}
+
 /* Append the record of a role: version, permissions, limits, checksum. */
 void
 role_encode(const RoleEntry *role, Buf *out)

@@ -171,6 +171,12 @@ extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
 extern void user_encode(const UserEntry *user, Buf *out);
 /* the same with this text for the password hash */
 extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
+/*
+ * The record of root in a cluster that begins with authentication on: as after
+ * "user add" and "user grant-role", which lead to AUTH_INITIAL_ROOT_REVISION.
+ */
+#define AUTH_INITIAL_ROOT_REVISION 3
+extern void user_encode_initial_root(Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);
 /*
  * Add to the draft.  False if the record is invalid; then the server must not

@@ -11,7 +11,9 @@
  *
  * The initial state of a cluster is the same on every member.  Index 1 is the
  * first configuration and is in the tables from the beginning; the log begins
- * at index 2.  initial_cluster.c computes the ids.
+ * at index 2.  initial_cluster.c computes the ids.  With initial_auth the
+ * tables also have root, and authentication is on, so no request can come
+ * before that.
  *
  * A member that joins gets the same empty log, and fetches a snapshot (join.c).
  * Its raft worker installs that snapshot like any later one
@@ -33,6 +35,7 @@
 
 /* this layer and below */
 #include "common/dataformat.h"
+#include "authstore/authstore.h"
 #include "initial_cluster.h"
 #include "join.h"
 #include "raft/engine.h"
@@ -64,6 +67,7 @@ static void end_data_dir(const char *data_dir, const char *progress_file,
 static void make_initial_state(const char *data_dir, NewCluster *cluster);
 static uint64_t cluster_id_of(const NewCluster *cluster);
 static int fill_tables(void *arg, const TableOps *ops, TableEnv *env);
+static int fill_auth(void *arg, const TableOps *ops, TableEnv *env);
 static int put_member(const InitialMember *member, const TableOps *ops,
 					  TableEnv *env);
 static int put_format(uint32_t format, const TableOps *ops, TableEnv *env);
@@ -78,7 +82,14 @@ bootstrap_initialise(const char *data_dir)
 {
 	MemContext *mcx = mcx_create(NULL, "first members");
 	RaftInitialState empty = {.kv_revision = 1};
-	NewCluster cluster = {initial_cluster_read(mcx), &empty};
+	/* a member without the setting gets another cluster id, and stays out */
+	RaftInitialState with_auth = {
+		.kv_revision = 1,
+		.origin = BYTES_LITERAL("initial_auth"),
+		.fill = fill_auth,
+	};
+	NewCluster cluster = {initial_cluster_read(mcx),
+						  guc_initial_auth ? &with_auth : &empty};
 	bool is_new = strcmp(guc_initial_cluster_state, "new") == 0;
 
 	if (is_new)
@@ -289,6 +300,27 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 	if (rc == 0 && cluster->state->fill != NULL)
 		rc = cluster->state->fill(cluster->state->arg, ops, env);
 	return rc;
+}
+
+/* A PersistFillFn: the user root, and authentication is on. */
+static int
+fill_auth(void *arg, const TableOps *ops, TableEnv *env)
+{
+	static const uint8_t revision[8] = {[7] = AUTH_INITIAL_ROOT_REVISION};
+	Buf root = {0};
+	int rc = ops->txn_begin(env);
+
+	user_encode_initial_root(&root);
+	if (rc == 0)
+		rc = ops->put(env, TABLE_USERS, BYTES_LITERAL(AUTH_ROOT_USER),
+					  buf_bytes(&root));
+	if (rc == 0)
+		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_REVISION,
+					  bytes_make(revision, sizeof(revision)));
+	if (rc == 0)
+		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED, BYTES_LITERAL("\1"));
+	buf_free(&root);
+	return rc != 0 ? rc : ops->commit(env);
 }
 
 /* The member publishes its client URLs itself, when it has started. */
