@@ -310,6 +310,15 @@ unlinkat(int dirfd, const char *path, int flags)
 	return rc;
 }
 
+/* The C library's remove() does not call the two functions above. */
+int
+remove(const char *path)
+{
+	if (unlink(path) == 0)
+		return 0;
+	return errno == EISDIR ? unlinkat(AT_FDCWD, path, AT_REMOVEDIR) : -1;
+}
+
 int
 mkdir(const char *path, mode_t mode)
 {

@@ -90,6 +90,7 @@ class Disk:
         self.root = root
         self.files = {}                 # inode: File
         self.directories = {}           # inode: path
+        self.current = {}               # path: a File, or the path at which a directory was made
         self.names = []                 # (number, directory, change)
         self.synced_names = {}          # directory: changes before this record are there for good
         self.syncs = {}                 # of those under way: the record that began it
@@ -114,18 +115,21 @@ class Disk:
         directory, base = os.path.split(paths[0])
         if kind == CREATE:
             # not the inode: it may be another file's before the old name is gone for good
-            file = self.files[inode] = File()
+            file = self.files[inode] = self.current[paths[0]] = File()
             change = lambda entries: entries.update({base: file})
         elif kind == MKDIR:
-            self.directories[inode] = paths[0]
+            self.directories[inode] = self.current[paths[0]] = paths[0]
             if paths[0] == self.root:
                 return
-            change = lambda entries: entries.update({base: None})
+            change = lambda entries: entries.update({base: paths[0]})
         elif kind == UNLINK:
             change = lambda entries: entries.pop(base)
         else:
-            assert os.path.dirname(paths[1]) == directory, 'a file goes to another directory'
-            change = lambda entries: entries.update({os.path.basename(paths[1]): entries.pop(base)})
+            new_directory, new_base = os.path.split(paths[1])
+            moved = self.current[paths[1]] = self.current.pop(paths[0])
+            # two directories are synced separately, so the file may end up in both or in none
+            self.names.append((self.number, new_directory, lambda entries: entries.update({new_base: moved})))
+            change = lambda entries: entries.pop(base)
         self.names.append((self.number, directory, change))
 
     def sync(self, inode, until):
@@ -164,8 +168,8 @@ class Disk:
     def write(self, directory, to, entries, rng, chance):
         os.mkdir(to, 0o700)
         for base, held in entries.get(directory, {}).items():
-            if held is None:
-                self.write(os.path.join(directory, base), os.path.join(to, base), entries, rng, chance)
+            if isinstance(held, str):
+                self.write(held, os.path.join(to, base), entries, rng, chance)
                 continue
             fd = os.open(os.path.join(to, base), os.O_WRONLY | os.O_CREAT, 0o600)
             with open(fd, 'wb') as file:
