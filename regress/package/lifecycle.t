@@ -131,10 +131,7 @@ def test_snapshots(s):
     s.check('a snapshot is restored as doc/install.md says', f'''
         etcdctl --user root:secret put k spoilt
         systemctl stop claviger
-        mv /var/lib/claviger /var/lib/claviger.old
-        install -d -o claviger -g claviger -m 700 /var/lib/claviger
-        runuser -u claviger -- clav_restore /var/backups/claviger/*.snap --data-dir /var/lib/claviger
-        runuser -u claviger -- cp -a /var/lib/claviger.old/*.conf /var/lib/claviger
+        runuser -u claviger -- clav_restore /var/backups/claviger/*.snap --data-dir /var/lib/claviger --replace
         systemctl start claviger; {READ_KEY}''', 'precious')
 
 

@@ -2,9 +2,12 @@
 # build: asan
 """clav_restore and clav_dump: what was saved comes back, what was altered does
 not, and nothing half restored is ever served."""
+import glob
+import itertools
 import json
 import os
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -221,6 +224,58 @@ def test_cut_short(path, directory):
         TAP.ok(code != 0 and 'left half restored' in text, 'killed at %s: no start' % point, text)
 
 
+def files_of(directory):
+    """The contents of each file but the lock, by its path in the directory."""
+    return {path: open(os.path.join(directory, path), 'rb').read() for path in glob.glob('**', root_dir=directory, recursive=True)
+            if os.path.isfile(os.path.join(directory, path)) and path != 'claviger.lock'}
+
+
+def test_in_place(source, path):
+    """A directory of clav_ctl init, and then one that has served."""
+    server = claviger.Server(['--raft-log-segment-bytes=1048576'])
+    restore = lambda *args, inject='': run(RESTORE, path, '-D', server.data, *args, env=dict(os.environ, CLAVIGER_INJECT=inject))
+    prepare = lambda data: run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'init', '-D', data, '--', *server.args)
+    prepare(server.data + '2')
+    TAP.equal(run(RESTORE, path, '-D', server.data + '2')[0], 0, 'a directory of clav_ctl init needs no --replace')
+    TAP.equal(run(RESTORE, path, '-D', server.data + '2')[0], 1, 'a restored one does')
+
+    prepare(server.data)
+    with open(server.data + '/claviger.conf', 'a') as file:
+        file.write('raft_log_segment_bytes = 1048576; log_level = "fatal";')
+    server.args.append('--log-level=info')
+    Side(server.start()).call(KV + 'Put', E.PutRequest(key=b'precious'), E.PutResponse)
+    TAP.like(restore('--replace')[1], 'is in use', 'a running server is refused')
+    server.stop()
+    before = files_of(server.data)
+    TAP.like(restore()[1], '--replace', 'a directory that has served is refused')
+    TAP.like(restore('--replace', '--initial-cluster', 'x=http://a:1')[1], 'local name', 'so is a wrong list')
+    TAP.like(restore('--replace', inject='init-log-made=kill')[1], 'nothing was restored', 'the new data cannot be completed')
+    TAP.ok(files_of(server.data) == before, 'none of these changes the directory')
+
+    shutil.copytree(server.data, server.data + '.served')
+    wrong = []
+    for step in itertools.count(1):
+        shutil.rmtree(server.data)
+        shutil.copytree(server.data + '.served', server.data)
+        if restore('--replace', inject='restore-step@%d=%s' % (step, 'kill' if step % 2 else 'error:28'))[0] == 0:
+            break
+        if os.path.exists(server.data + '/claviger.restore'):
+            text = run(os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data)[1]
+            wrong += [(step, text)] * ('left half restored' not in text or restore('--replace')[0] != 0)
+        now = files_of(server.data)
+        wrong += [(step, name) for name, content in before.items()
+                  if now.get(name if name.endswith('.conf') else 'before-restore.1/' + name) != content]
+        wrong += [(step, name) for name in ('claviger.version', 'log/vote') if name not in now]
+    TAP.ok(step > 10 and wrong == [], 'after a kill or a full disk at each step no server starts, and a second restore keeps all old data', str(wrong))
+    side = Side(server.start())
+    side.log_in()
+    TAP.equal(side.state(), source.state(), 'the server has the state of the snapshot')
+    server.stop()
+
+    os.makedirs(server.dir + '/other/log')
+    TAP.like(run(RESTORE, path, '-D', server.dir + '/other', '--replace')[1], 'not made by claviger', "another program's directory is refused")
+
+
 def test_dump(source, path):
     code, text = run(DUMP, path)
     lines = [json.loads(line) for line in text.splitlines()]
@@ -273,6 +328,7 @@ def main():
     test_altered(path, directory)
     test_usage(path, directory)
     test_cut_short(path, directory)
+    test_in_place(source, path)
     test_dump(source, path)
     test_dump_of_a_server(source, directory)
     TAP.equal(source.server.stop(), 0, 'stops in order')

@@ -84,6 +84,7 @@
 #include "postmaster/postmaster.h"
 #include "postmaster/subsystems.h"
 #include "postmaster/tlsreload.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker.h"
 #include "sdnotify.h"
@@ -221,6 +222,10 @@ PostmasterMain(void)
 	warm_openssl();
 	warm_libc();
 	prepare_data_dir();
+	if (datadir_has(guc_data_dir, UNUSED_FILE) &&
+		(errno = datadir_remove(guc_data_dir, UNUSED_FILE)) != 0)
+		elog_fatal("could not remove \"%s/" UNUSED_FILE "\": %s", guc_data_dir,
+				   strerror(errno));
 	startwarn_check_user();
 	memlimit_check_quota();
 	admission_check_files();
@@ -276,6 +281,9 @@ postmaster_initialise(void)
 	signal(SIGPIPE, SIG_IGN);
 	is_only_initialising = true;
 	prepare_data_dir();
+	/* without this file clav_restore only needs one more option */
+	if (!had_data)
+		(void) datadir_touch(guc_data_dir, UNUSED_FILE);
 	return 0;
 }
 

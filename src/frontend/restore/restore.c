@@ -1,40 +1,40 @@
 /*
  * restore.c
- *    clav_restore: makes a new data directory from a snapshot.
+ *    clav_restore: fills a data directory from a snapshot.
  *
  *  1. Check the whole file: hash, blocks, records.  The data of an etcd is
  *     converted to such a file first (frontend/common/etcdfile/import.c).
  *     With an archive, recover.c makes the file of the target first.
- *  2. A child process creates the directory as the server creates an empty one,
- *     and fills the tables.
- *  3. The child writes the marker of a data directory last.
+ *  2. A child process makes a data directory in a subdirectory of the target,
+ * as
+ *     the server makes an empty one, and fills the tables.
+ *  3. That data takes the place of the target's own (target.c).
  *
  * Nothing is written before the file was checked.  If the child fails, its
  * files are removed.  If both processes are killed, the directory remains
  * marked as an unfinished restore, and no server starts in it.
  *
  * The restored member belongs to a new cluster.  Its ids are computed from the
- * settings given here.  With several members the cluster's id also depends on
- * the snapshot.  Leases have the remaining time that the snapshot contains.
+ * settings in the directory and from the options.  With several members the
+ * cluster's id also depends on the snapshot.  Leases have the remaining time
+ * that the snapshot contains.
  */
 #include "server.h"
 
 /* system */
-#include <dirent.h>
 #include <err.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 /* lib and utils */
-#include "lib/foreign.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
 #include "common/dataformat.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
 #include "state/snapshot/snapcheck.h"
 
@@ -42,6 +42,7 @@
 #include "../common/etcdfile/import.h"
 #include "../common/snapinput.h"
 #include "recover.h"
+#include "target.h"
 #include "trial.h"
 
 #define EXIT_USAGE 2
@@ -54,6 +55,7 @@ enum
 	OPTION_INITIAL_CLUSTER,
 	OPTION_INITIAL_CLUSTER_TOKEN,
 	OPTION_PEER_URLS,
+	OPTION_REPLACE,
 	OPTION_TRIAL,
 	OPTION_BUMP_REVISION,
 	OPTION_MARK_COMPACTED,
@@ -66,11 +68,18 @@ enum
 	OPTION_SKIP_HASH_CHECK
 };
 
+/* what the options from OPTION_NAME on set */
+static const char *const member_settings[] = {"name", "initial_cluster",
+											  "initial_cluster_token",
+											  "initial_advertise_peer_urls"};
+
 typedef struct Options
 {
 	const char *file;
 	const char *data_dir;
 	int64_t bump_revision;
+	const char *settings[lengthof(member_settings)]; /* NULL: not given */
+	bool replaces;
 	bool is_trial;
 	bool mark_compacted;
 	bool skip_hash_check;
@@ -84,6 +93,7 @@ static const struct option long_options[] = {
 	{"initial-cluster-token", required_argument, NULL,
 	 OPTION_INITIAL_CLUSTER_TOKEN},
 	{"initial-advertise-peer-urls", required_argument, NULL, OPTION_PEER_URLS},
+	{"replace", no_argument, NULL, OPTION_REPLACE},
 	{"trial", no_argument, NULL, OPTION_TRIAL},
 	{"bump-revision", required_argument, NULL, OPTION_BUMP_REVISION},
 	{"mark-compacted", no_argument, NULL, OPTION_MARK_COMPACTED},
@@ -101,16 +111,16 @@ static const struct option long_options[] = {
 static void read_options(int argc, char **argv, Options *options);
 static bool read_recovery_option(int option, Recovery *recovery);
 static void check_destination(const Options *options);
-static void set_setting(const char *name, const char *value);
+static void read_settings(const Options *options);
 static void check_file(const Options *options, Bytes file, SnapMeta *meta,
 					   uint64_t counts[8]);
-static bool take_directory(const char *path);
+static void check_auth(Bytes file);
 static bool restore_in_child(const Options *options, Bytes file,
-							 const SnapMeta *meta);
-static void restore(const Options *options, Bytes file, const SnapMeta *meta);
+							 const SnapMeta *meta, const char *work_dir);
+static void restore(const Options *options, Bytes file, const SnapMeta *meta,
+					const char *work_dir);
 static int fill(void *arg, const TableOps *ops, TableEnv *env);
 static int fill_trial(void *arg, const TableOps *ops, TableEnv *env);
-static void remove_contents(int parent, const char *name);
 static void print_help(FILE *out);
 
 int
@@ -120,13 +130,18 @@ main(int argc, char **argv)
 	uint64_t counts[8] = {0};
 	SnapMeta meta;
 	Bytes file;
-	bool is_new;
+	char work_dir[PATH_MAX];
+	const char *old_dir;
 
 	elog_set_process_name("clav_restore");
 	umask(0077);
 	guc_init_defaults();
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &options);
+	if (options.data_dir != NULL)
+		target_check(options.data_dir, options.replaces);
+	read_settings(&options);
+	check_destination(&options);
 	snapinput_open_store();
 	file = import_map(options.file, options.skip_hash_check);
 	if (options.recovery.has_archive)
@@ -135,20 +150,25 @@ main(int argc, char **argv)
 	if (options.data_dir == NULL)
 		return EXIT_SUCCESS;
 	check_file(&options, file, &meta, counts);
-	is_new = take_directory(options.data_dir);
-	if (!restore_in_child(&options, file, &meta))
+	check_auth(file);
+	target_begin(options.data_dir, options.replaces, work_dir);
+	if (!restore_in_child(&options, file, &meta, work_dir))
 	{
-		remove_contents(AT_FDCWD, options.data_dir);
-		if (is_new)
-			(void) rmdir(options.data_dir);
+		target_abandon();
 		elog_error("nothing was restored; what had been made is removed");
 		return EXIT_FAILURE;
 	}
+	old_dir = target_commit();
 	printf("restored revision %" PRId64 " into %s: %" PRIu64 " versions of "
 		   "keys, %" PRIu64 " leases, %" PRIu64 " users, %" PRIu64 " roles\n",
 		   meta.revision + options.bump_revision, options.data_dir,
 		   counts[SNAP_KEYS], counts[SNAP_LEASES], counts[SNAP_USERS],
 		   counts[SNAP_ROLES]);
+	if (guc_initial_cluster[0] != '\0')
+		printf("this is the member %s of %s\n", guc_name, guc_initial_cluster);
+	if (old_dir != NULL)
+		printf("the former data is in %s; remove it when you need it no more\n",
+			   old_dir);
 	return EXIT_SUCCESS;
 }
 
@@ -169,16 +189,13 @@ read_options(int argc, char **argv, Options *options)
 				options->data_dir = optarg;
 				break;
 			case OPTION_NAME:
-				set_setting("name", optarg);
-				break;
 			case OPTION_INITIAL_CLUSTER:
-				set_setting("initial_cluster", optarg);
-				break;
 			case OPTION_INITIAL_CLUSTER_TOKEN:
-				set_setting("initial_cluster_token", optarg);
-				break;
 			case OPTION_PEER_URLS:
-				set_setting("initial_advertise_peer_urls", optarg);
+				options->settings[c - OPTION_NAME] = optarg;
+				break;
+			case OPTION_REPLACE:
+				options->replaces = true;
 				break;
 			case OPTION_BUMP_REVISION:
 				errno = 0;
@@ -212,7 +229,6 @@ read_options(int argc, char **argv, Options *options)
 	if (optind != argc - 1)
 		errx(EXIT_USAGE, "give the name of one snapshot file");
 	options->file = argv[optind];
-	check_destination(options);
 
 	/*
 	 * As in etcd, both or none.  With only one of them, a client could mistake
@@ -258,22 +274,43 @@ check_destination(const Options *options)
 	if (options->recovery.output != NULL)
 	{
 		if (options->data_dir != NULL || options->bump_revision > 0 ||
-			options->is_trial)
+			options->is_trial || options->replaces)
 			errx(
 				EXIT_USAGE,
-				"--output goes without --data-dir, --bump-revision and --trial");
+				"--output goes without --data-dir, --bump-revision, --replace and --trial");
 	}
 	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
 		errx(EXIT_USAGE, "give the new data directory with --data-dir");
 }
 
+/*
+ * Read the directory's settings as its server will, if it has a file of them.
+ * The options are stronger.
+ */
 static void
-set_setting(const char *name, const char *value)
+read_settings(const Options *options)
 {
+	char *args[] = {(char *) "clav_restore", (char *) "--data-dir",
+					(char *) options->data_dir};
+	GucCommand command;
 	char error[1024];
 
-	if (!guc_set(name, value, error, sizeof(error)))
-		errx(EXIT_USAGE, "%s", error);
+	if (options->data_dir != NULL &&
+		datadir_has(options->data_dir, SETTINGS_FILE))
+	{
+		if (!guc_load(lengthof(args), args, &command, error, sizeof(error)))
+			errx(EXIT_FAILURE, "%s", error);
+		/* these two are meant for the server */
+		(void) guc_set("log_level", "info", error, sizeof(error));
+		(void) guc_set("log_format", "console", error, sizeof(error));
+	}
+	for (size_t i = 0; i < lengthof(member_settings); i++)
+	{
+		if (options->settings[i] != NULL &&
+			!guc_set(member_settings[i], options->settings[i], error,
+					 sizeof(error)))
+			errx(EXIT_USAGE, "%s", error);
+	}
 }
 
 /* ---- before anything is written ---- */
@@ -294,38 +331,27 @@ check_file(const Options *options, Bytes file, SnapMeta *meta,
 }
 
 /*
- * Create the directory, or check that it is empty.  Returns true if it was
- * created.
+ * FATAL if the settings ask for a cluster that has authentication on from its
+ * first request, and the snapshot would turn it off.
  */
-static bool
-take_directory(const char *path)
+static void
+check_auth(Bytes file)
 {
-	DIR *dir;
-	struct dirent *e;
+	SnapReader reader;
+	SnapRecord record;
 
-	if (datadir_create(path))
-		return true;
-	if (foreign_to_root(path))
-		elog_fatal_hint("A server of that user could not read root's files.",
-						"Run clav_restore as that user, with runuser -u.",
-						"directory \"%s\" belongs to another user", path);
-	dir = opendir(path);
-	if (dir == NULL)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not open directory \"%s\": %s", path,
-						strerror(errno));
-	while ((e = readdir(dir)) != NULL)
+	if (!guc_initial_auth || !snapreader_open(&reader, file))
+		return;
+	while (snapreader_next(&reader, &record))
 	{
-		if (!datadir_ignores(e->d_name))
-			elog_fatal_hint(NULL,
-							"Name a new or empty directory with "
-							"--data-dir.",
-							"directory \"%s\" is not empty (it "
-							"holds \"%s\")",
-							path, e->d_name);
+		if (snapshot_table_id(record.table) == TABLE_AUTH &&
+			bytes_equal(record.key, AUTH_KEY_ENABLED) &&
+			bytes_equal(record.value, BYTES_LITERAL("\1")))
+			return;
 	}
-	closedir(dir);
-	return false;
+	elog_fatal_hint(
+		NULL, "If that is meant, remove initial_auth from the settings.",
+		"initial_auth is set, but authentication is off in the snapshot");
 }
 
 /* ---- writing ---- */
@@ -335,7 +361,8 @@ take_directory(const char *path)
  * message.  Returns true if it succeeded.
  */
 static bool
-restore_in_child(const Options *options, Bytes file, const SnapMeta *meta)
+restore_in_child(const Options *options, Bytes file, const SnapMeta *meta,
+				 const char *work_dir)
 {
 	pid_t pid = fork();
 	int status;
@@ -344,7 +371,7 @@ restore_in_child(const Options *options, Bytes file, const SnapMeta *meta)
 		elog_fatal("could not fork: %s", strerror(errno));
 	if (pid == 0)
 	{
-		restore(options, file, meta);
+		restore(options, file, meta, work_dir);
 		_exit(EXIT_SUCCESS);
 	}
 	if (waitpid(pid, &status, 0) != pid)
@@ -355,7 +382,8 @@ restore_in_child(const Options *options, Bytes file, const SnapMeta *meta)
 }
 
 static void
-restore(const Options *options, Bytes file, const SnapMeta *meta)
+restore(const Options *options, Bytes file, const SnapMeta *meta,
+		const char *work_dir)
 {
 	RaftInitialState first = {
 		.kv_revision = meta->revision + options->bump_revision,
@@ -378,8 +406,7 @@ restore(const Options *options, Bytes file, const SnapMeta *meta)
 	if (options->is_trial)
 		buf_put_u64(&origin, TRIAL_MARK_LEASE);
 	first.origin = buf_bytes(&origin);
-	datadir_lock(options->data_dir);
-	bootstrap_restore(options->data_dir, &first);
+	bootstrap_restore(work_dir, &first);
 	buf_free(&origin);
 }
 
@@ -419,48 +446,17 @@ fill_trial(void *arg, const TableOps *ops, TableEnv *env)
 	return rc != 0 ? rc : trial_write_leases(*(const Bytes *) arg, ops, env);
 }
 
-/*
- * Remove the files that the child has made in an empty directory, two levels
- * deep.  Files that belong to the volume stay (datadir_ignores()).
- */
-static void
-remove_contents(int parent, const char *name)
-{
-	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-	struct dirent *e;
-
-	if (dir == NULL)
-	{
-		elog_error("could not clear directory \"%s\": %s", name,
-				   strerror(errno));
-		return;
-	}
-	while ((e = readdir(dir)) != NULL)
-	{
-		if (datadir_ignores(e->d_name))
-			continue;
-		if (unlinkat(dirfd(dir), e->d_name, 0) == 0)
-			continue;
-		if (errno == EISDIR)
-			remove_contents(dirfd(dir), e->d_name);
-		if (unlinkat(dirfd(dir), e->d_name, AT_REMOVEDIR) != 0)
-			elog_error("could not remove \"%s\": %s", e->d_name,
-					   strerror(errno));
-	}
-	closedir(dir);
-}
-
 static void
 print_help(FILE *out)
 {
 	fprintf(
 		out,
-		"clav_restore makes a new data directory from a snapshot.\n"
+		"clav_restore fills a data directory from a snapshot.\n"
 		"\n"
 		"usage: clav_restore FILE --data-dir DIR [OPTION ...]\n"
 		"\n"
-		"  -D, --data-dir DIR              new or empty directory\n"
+		"  -D, --data-dir DIR              new, empty, or prepared by clav_ctl init\n"
+		"  --replace                       DIR has data: move that to DIR/before-restore.N\n"
 		"  --name NAME                     name of the member (default)\n"
 		"  --initial-advertise-peer-urls URLS\n"
 		"                                  peer URLs of the member\n"
@@ -483,6 +479,7 @@ print_help(FILE *out)
 		"FILE is a snapshot of Claviger or of etcd 3.4 to 3.7, or the data\n"
 		"directory of an etcd that was stopped cleanly.\n"
 		"\n"
-		"Restore each member from the same file, with the same list, token\n"
-		"and revision options.  Give the server the same name.\n");
+		"Name, URLs, list and token come from DIR/claviger.conf, unless they are\n"
+		"given here.  Restore each member from the same file, with the same\n"
+		"list, token and revision options.\n");
 }

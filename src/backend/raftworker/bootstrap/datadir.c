@@ -149,15 +149,15 @@ bool
 datadir_is_initialised(const char *data_dir)
 {
 	check_makers(data_dir);
+	if (datadir_has(data_dir, RESTORE_FILE))
+		elog_fatal_hint(NULL, "Run clav_restore again.",
+						"data directory \"%s\" was left half restored",
+						data_dir);
 	if (datadir_has(data_dir, MARKER_FILE))
 	{
 		check_format(data_dir);
 		return true;
 	}
-	if (datadir_has(data_dir, RESTORE_FILE))
-		elog_fatal_hint(NULL, "Remove it and run clav_restore again.",
-						"data directory \"%s\" was left half restored",
-						data_dir);
 	/* after a crash during initialisation the next one begins again */
 	if (!datadir_has(data_dir, PROGRESS_FILE))
 		check_contents(data_dir);
@@ -190,6 +190,21 @@ bool
 datadir_ignores(const char *name)
 {
 	return name[0] == '.' || strcmp(name, "lost+found") == 0;
+}
+
+bool
+datadir_is_data(const char *name)
+{
+	static const char *const names[] = {
+		MARKER_FILE, PROGRESS_FILE, UNUSED_FILE, NEW_MEMBER_FILE,
+		FORCE_FILE,	 "tables",		"log",		 "archive"};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	}
+	return strncmp(name, "tables.", strlen("tables.")) == 0;
 }
 
 void
@@ -376,12 +391,16 @@ is_expected(const char *name)
 		   strcmp(name, "tls") == 0;
 }
 
-/* FATAL if the directory holds anything that an initialisation could harm. */
+/*
+ * FATAL if the directory holds anything that an initialisation could harm.
+ * Beside a settings file there may be the files that it names.
+ */
 static void
 check_contents(const char *data_dir)
 {
 	DIR *dir = opendir(data_dir);
 	struct dirent *e;
+	bool has_settings;
 
 	if (dir == NULL && errno == ENOENT)
 		return;
@@ -394,9 +413,11 @@ check_contents(const char *data_dir)
 						"Name another directory with --data-dir.  clav_restore "
 						"can fill it with the data of this one.",
 						"directory \"%s\" holds the data of an etcd", data_dir);
+	has_settings = datadir_has(data_dir, SETTINGS_FILE);
 	while ((e = readdir(dir)) != NULL)
 	{
-		if (!is_expected(e->d_name))
+		if (!is_expected(e->d_name) &&
+			(!has_settings || datadir_is_data(e->d_name)))
 			elog_fatal_hint(NULL, "Name an empty directory with --data-dir.",
 							"directory \"%s\" is not empty (it holds \"%s\") "
 							"and was not made by claviger",

@@ -6,6 +6,7 @@
  *  <data>/claviger.lock       locked by the running server, holds its pid
  *  <data>/claviger.init       there while an initialisation runs
  *  <data>/claviger.restore    there while clav_restore fills it
+ *  <data>/claviger.unused     there from "clav_ctl init" until the first start
  *  <data>/claviger.force      there while the other members are removed
  *  <data>/claviger.new        there until the member first serves clients
  *  <data>/tables/             Berkeley DB (storage/bdb)
@@ -14,6 +15,8 @@
  *  <data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  *  <data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)
  *  <data>/archive/            entries that wait for the archive (archive/)
+ *  <data>/restore.*           clav_restore's work (frontend/restore/target.c)
+ *  <data>/before-restore.N/   the data that a restore has replaced
  */
 #ifndef RAFTWORKER_BOOTSTRAP_DATADIR_H
 #define RAFTWORKER_BOOTSTRAP_DATADIR_H
@@ -24,6 +27,8 @@
 #define LOCK_FILE "claviger.lock"
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
+#define UNUSED_FILE "claviger.unused"
+#define SETTINGS_FILE "claviger.conf"
 #define FORCE_FILE "claviger.force"
 #define NEW_MEMBER_FILE "claviger.new"
 #define MISMATCH_FILE "differs"
@@ -35,6 +40,8 @@ extern int datadir_read_format(const char *data_dir);
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);
 extern bool datadir_has(const char *dir, const char *name);
+/* Does an entry of this name belong to the data, and not to the settings? */
+extern bool datadir_is_data(const char *name);
 
 /* These sync the directory, and return 0 or an errno. */
 extern int datadir_touch(const char *dir, const char *name);

@@ -1,0 +1,228 @@
+/*
+ * target.c
+ *    Puts restored data into a directory, and keeps all that was there.
+ *
+ *  1. claviger.restore is created.  No server starts while it exists.
+ *  2. The caller makes the new data in restore.new/.
+ *  3. The former data moves to restore.old/, which then gets the name
+ *     before-restore.N.  Settings, rules and certificates stay where they are.
+ *  4. The new data moves up, and claviger.restore is removed.
+ *
+ * Only restore.new is ever deleted.  After a kill, the next restore begins at
+ * step 1 again, and completes a restore.old that it finds.
+ */
+#include "server.h"
+
+/* system */
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/foreign.h"
+#include "utils/elog.h"
+#include "utils/injection.h"
+
+/* this layer and below */
+#include "raft/log.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/worker.h"
+
+/* this program */
+#include "target.h"
+
+#define NEW_DIR "restore.new"
+#define OLD_DIR "restore.old"
+
+static struct
+{
+	const char *dir;
+	/* what target_begin() has found */
+	bool was_missing;
+	bool had_lock_file;
+	bool was_half_restored;
+} target;
+
+static bool find_entry(const char *path, bool (*fits)(const char *name),
+					   char *name);
+static bool is_visible(const char *name);
+static void move_entries(const char *from, const char *to,
+						 bool (*fits)(const char *name));
+static void remove_tree(int parent, const char *name);
+static void step(int rc);
+
+void
+target_check(const char *data_dir, bool may_replace)
+{
+	char name[NAME_MAX + 1];
+
+	if (access(data_dir, F_OK) != 0 && errno == ENOENT)
+		return;
+	if (foreign_to_root(data_dir))
+		elog_fatal_hint("A server of that user could not read root's files.",
+						"Run clav_restore as that user, with runuser -u.",
+						"directory \"%s\" belongs to another user", data_dir);
+	/* the "log" of some other program is not to be moved */
+	if (!datadir_has(data_dir, MARKER_FILE) &&
+		!datadir_has(data_dir, LOCK_FILE))
+		(void) datadir_is_initialised(data_dir);
+	if (!may_replace && !datadir_has(data_dir, UNUSED_FILE) &&
+		!datadir_has(data_dir, RESTORE_FILE) &&
+		find_entry(data_dir, datadir_is_data, name))
+		elog_fatal_hint(
+			NULL,
+			"Name another directory, or use --replace, which keeps the data in a subdirectory.",
+			"directory \"%s\" is not empty: it has the data of a server (\"%s\")",
+			data_dir, name);
+}
+
+void
+target_begin(const char *data_dir, bool may_replace, char *work_dir)
+{
+	target.dir = data_dir;
+	target.was_missing = datadir_create(data_dir);
+	target.had_lock_file = datadir_has(data_dir, LOCK_FILE);
+	datadir_lock(data_dir);
+	/* a server may have run here while the snapshot was read */
+	target_check(data_dir, may_replace);
+	target.was_half_restored = datadir_has(data_dir, RESTORE_FILE);
+	datadir_path(work_dir, data_dir, NEW_DIR);
+	remove_tree(AT_FDCWD, work_dir);
+	if ((errno = datadir_touch(data_dir, RESTORE_FILE)) != 0 ||
+		mkdir(work_dir, 0700) != 0)
+	{
+		int error = errno;
+
+		target_abandon();
+		elog_fatal_hint(NULL, elog_errno_hint(error),
+						"could not write to directory \"%s\": %s", data_dir,
+						strerror(error));
+	}
+}
+
+void
+target_abandon(void)
+{
+	char work_dir[PATH_MAX];
+
+	datadir_path(work_dir, target.dir, NEW_DIR);
+	remove_tree(AT_FDCWD, work_dir);
+	if (!target.was_half_restored)
+		(void) datadir_remove(target.dir, RESTORE_FILE);
+	if (!target.had_lock_file)
+		(void) datadir_remove(target.dir, LOCK_FILE);
+	if (target.was_missing)
+		(void) rmdir(target.dir);
+}
+
+const char *
+target_commit(void)
+{
+	static char kept[PATH_MAX];
+	char path[PATH_MAX];
+	char name[NAME_MAX + 1];
+	int n = 1;
+
+	if (datadir_has(target.dir, OLD_DIR) ||
+		find_entry(target.dir, datadir_is_data, name))
+	{
+		datadir_path(path, target.dir, OLD_DIR);
+		step(mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : errno);
+		step(log_io_system.fsync_dir(target.dir) == 0 ? 0 : errno);
+		move_entries(target.dir, path, datadir_is_data);
+		do
+			snprintf(name, sizeof(name), "before-restore.%d", n++);
+		while (datadir_has(target.dir, name));
+		step(datadir_rename(target.dir, OLD_DIR, name));
+		datadir_path(kept, target.dir, name);
+	}
+	datadir_path(path, target.dir, NEW_DIR);
+	move_entries(path, target.dir, is_visible);
+	step(datadir_remove(target.dir, NEW_DIR));
+	step(datadir_remove(target.dir, RESTORE_FILE));
+	return kept[0] != '\0' ? kept : NULL;
+}
+
+/* Has the directory an entry that fits?  name has NAME_MAX + 1 bytes for it. */
+static bool
+find_entry(const char *path, bool (*fits)(const char *name), char *name)
+{
+	DIR *dir = opendir(path);
+	struct dirent *e;
+	bool is_found = false;
+
+	if (dir == NULL)
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not open directory \"%s\": %s", path,
+						strerror(errno));
+	while (!is_found && (e = readdir(dir)) != NULL)
+	{
+		snprintf(name, NAME_MAX + 1, "%s", e->d_name);
+		is_found = fits(name);
+	}
+	closedir(dir);
+	return is_found;
+}
+
+static bool
+is_visible(const char *name)
+{
+	return !datadir_ignores(name);
+}
+
+/* Move the entries that fit to another directory, durably. */
+static void
+move_entries(const char *from, const char *to, bool (*fits)(const char *name))
+{
+	char name[NAME_MAX + 1];
+	char from_path[PATH_MAX];
+	char to_path[PATH_MAX];
+
+	while (find_entry(from, fits, name))
+	{
+		datadir_path(from_path, from, name);
+		datadir_path(to_path, to, name);
+		step(datadir_has(to, name)			 ? EEXIST :
+			 rename(from_path, to_path) == 0 ? 0 :
+											   errno);
+	}
+	step(log_io_system.fsync_dir(to) == 0 &&
+				 log_io_system.fsync_dir(from) == 0 ?
+			 0 :
+			 errno);
+}
+
+/* Remove a file, or a directory with its contents.  Follows no link. */
+static void
+remove_tree(int parent, const char *name)
+{
+	int fd =
+		openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+	struct dirent *e;
+
+	while (dir != NULL && (e = readdir(dir)) != NULL)
+	{
+		if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
+			remove_tree(fd, e->d_name);
+	}
+	if (dir != NULL)
+		closedir(dir);
+	if (unlinkat(parent, name, fd < 0 ? 0 : AT_REMOVEDIR) != 0 &&
+		errno != ENOENT)
+		elog_error("could not remove \"%s\": %s", name, strerror(errno));
+}
+
+/* A step of target_commit() has ended with this errno, or 0. */
+static void
+step(int rc)
+{
+	if (rc == 0)
+		rc = INJECTION_POINT("restore-step");
+	if (rc != 0)
+		elog_fatal_hint(
+			"No data is lost.", "Remove the cause, and run clav_restore again.",
+			"could not put the restored data in place in \"%s\": %s",
+			target.dir, strerror(rc));
+}
