@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""The commands of "Restore" in doc/cluster.md keep the configuration of each member."""
+"""A cluster of clav_ctl init --auth, and the commands that restore it in doc/cluster.md and doc/operations.md."""
 import os
-import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -9,30 +8,88 @@ import claviger
 import document
 
 TAP = claviger.Tap()
+NAMES = 'm1', 'm2', 'm3'
+PORTS = {name: claviger.free_port() for name in NAMES}
+LIMIT = '%ds' % (30 * claviger.SLOW)
 SHELL = document.Shell(CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576', CLAVIGER_HEARTBEAT_INTERVAL='20',
-                       CLAVIGER_ELECTION_TIMEOUT=str(int(200 * claviger.SLOW)))
-FILES = {'claviger.conf': 'max_connections = 50;', 'claviger.auto.conf': 'log_level = "info";',
-         'claviger_hba.conf': 'host mallory all reject\nhost all all password', 'claviger_ident.conf': '# none',
-         'tls/ca.crt': '', 'fixtures/client/cert.pem': ''}
+                       CLAVIGER_ELECTION_TIMEOUT=str(int(200 * claviger.SLOW)), CLAVIGER_LISTEN_CONSOLE='postgresql://127.0.0.1:0',
+                       ETCDCTL_ENDPOINTS=','.join('https://127.0.0.1:%d' % port for port in PORTS.values()),
+                       ETCDCTL_CACERT='c/admin/ca.crt', ETCDCTL_CERT='c/admin/root.crt', ETCDCTL_KEY='c/admin/root.key',
+                       ETCDCTL_DIAL_TIMEOUT=LIMIT, ETCDCTL_COMMAND_TIMEOUT=LIMIT)
+INIT = 'clav_ctl init -D c --auth --cluster %s\n' % ','.join(
+    '%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items())
+STOP = 'for m in m1 m2 m3; do clav_ctl stop -m immediate -D c/$m; done\n'
+SAVE, RESTORE = (block.replace('/srv/claviger', 'c') for block in document.blocks('cluster.md', 'Restore'))
 
 
-def on_free_ports(commands):
-    return re.sub(r':([123]|\$\{n\})23(79|80)', r':${PORT\2[\1]}', commands)
+def start(*names):
+    SHELL.run(''.join('clav_ctl start -D c/%s -l %s.log\n' % (name, name) for name in names))
 
 
-save, restore = map(on_free_ports, document.blocks('cluster.md', 'Restore'))
-members, start = on_free_ports(document.blocks('cluster.md', 'Bootstrap')[0]).split('\n', 1)
-for kind in 79, 80:
-    SHELL.preamble += 'PORT%d=(0 %d %d %d)\n' % (kind, *(claviger.free_port() for _ in range(3)))
-SHELL.preamble += members + '\n'
-STOP = 'for n in 1 2 3; do clav_ctl stop -m immediate -D m$n; done'
+def at(name):
+    return 'ETCDCTL_ENDPOINTS=https://127.0.0.1:%d ' % PORTS[name]
 
-SHELL.run(start + save + STOP)
-for n in 1, 2, 3:
-    for name, text in FILES.items():
-        SHELL.run('install -D -m 600 /dev/stdin m%d/%s' % (n, name), stdin=text + '\n')
-SHELL.run(restore)
-TAP.equal([name for n in (1, 2, 3) for name in FILES if not os.path.exists(SHELL.path('m%d/%s' % (n, name)))], [],
-          'the restored members serve, with their settings, HBA rules and certificates')
-SHELL.run(STOP)
+
+def ask(name, statement):
+    return SHELL.attempt('clavsql -D c/%s -U root -At -c "%s"' % (name, statement)).stdout
+
+
+def check_access(when):
+    SHELL.run(document.blocks('certificates.md', 'More certificates')[0] + 'issue c/admin mallory clientAuth')
+    TAP.equal([name for name in NAMES if 'permission denied' not in SHELL.attempt(
+        at(name) + 'ETCDCTL_CERT=c/admin/mallory.crt ETCDCTL_KEY=c/admin/mallory.key etcdctl get k').stdout], [],
+        when + ', each member refuses a certificate of the CA whose user is unknown')
+    TAP.equal([ask(name, 'SELECT name FROM users') for name in NAMES], ['root\n'] * 3, 'and the operator has each console')
+
+
+def test_first_start():
+    """m3 lacks the setting at first.  m1 is killed while it makes its initial state."""
+    SHELL.run(INIT + 'cp -a c/m3 m3.prepared; sed -i /^initial_auth/d c/m3/claviger.conf')
+    TAP.ok(SHELL.attempt('CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0, 'a first start is killed')
+    start('m3', 'm1')
+    TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in open(SHELL.path('m3.log')).read(), 60) and
+           'waits for other members' in SHELL.run('clav_ctl status -D c/m3'), 'a member without initial_auth finds no cluster')
+    SHELL.run('clav_ctl stop -m immediate -D c/m3; rm -r c/m3; mv m3.prepared c/m3')
+    start('m2', 'm3')
+    check_access('from the start')
+    checks = lambda: set(ask('m1', 'SELECT name, result FROM corruption_checks').split())
+    TAP.ok(claviger.wait_until(lambda: checks() == {name + '|equal' for name in NAMES}, 60), 'the members have the same state', str(checks()))
+
+
+def test_root_password():
+    logs_in = lambda password: SHELL.attempt(at('m1') + 'etcdctl --user root --password="%s" user list' % password).returncode == 0
+    SHELL.run('etcdctl put k saved;' + at('m1') + SAVE + 'cp c/m1/claviger_hba.conf rules\n'
+              'echo "hostssl all all password" >c/m1/claviger_hba.conf; clav_ctl reload -D c/m1')
+    TAP.ok(not logs_in('root'), 'root has no password')
+    ask('m2', "ALTER USER root PASSWORD 'root'")
+    TAP.ok(claviger.wait_until(lambda: logs_in('root')), 'but can get one')
+    SHELL.run('cp rules c/m1/claviger_hba.conf; clav_ctl reload -D c/m1')
+
+
+def test_restore():
+    values = lambda: [SHELL.run(at(name) + 'etcdctl get k --print-value-only') for name in NAMES]
+    SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE)
+    TAP.equal(values(), ['saved\n'] * 3, 'damaged members are restored in their own directories')
+    check_access('after that')
+    SHELL.run(STOP + 'rm -r c\n' + INIT + RESTORE.split('\n', 1)[1].replace(' --replace', ''))
+    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init')
+    SHELL.run(STOP)
+    TAP.like(SHELL.attempt('clav_restore backup.db -D c/m1 --replace --archive .').stdout, 'recover once',
+             'members do not each replay an archive')
+
+
+def test_single_server():
+    url = 'http://127.0.0.1:%d' % claviger.free_port()
+    shell = document.Shell(CLAVIGER_LISTEN_CLIENT_URLS=url, ETCDCTL_ENDPOINTS=url, CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')
+    shell.run('clav_ctl start -D data -l server.log; etcdctl put k saved; etcdctl snapshot save backup.db; etcdctl put k spoilt\n' +
+              document.blocks('operations.md', 'Backup and restore')[0])
+    TAP.equal(shell.run('etcdctl get k --print-value-only; clav_ctl stop -D data').split()[0], 'saved', 'a single server is restored')
+    TAP.like(SHELL.attempt('clav_restore %s -D c/m1 --replace' % shell.path('backup.db')).stdout, 'authentication is off in the snapshot',
+             'a restore does not turn the authentication of initial_auth off')
+
+
+test_first_start()
+test_root_password()
+test_restore()
+test_single_server()
 TAP.done()

@@ -3,6 +3,7 @@
 import glob
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -24,7 +25,7 @@ ENV = dict(claviger.etcdctl_environment(), PATH=os.path.abspath(claviger.BINDIR)
 
 
 def run(line):
-    return subprocess.run(line.split(), env=ENV, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return subprocess.run(shlex.split(line), env=ENV, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
 def read(name):
@@ -47,7 +48,7 @@ def follow(line):
 
 def lists():
     for wrong in ',', 'a', 'a=', 'a=h:0', 'a=h:5:5', 'a=h,a=i', 'a=h:5,b=h:6', '..=h', 'a/b=h', 'admin=h', 'a=h"', 'a=[::1':
-        TAP.ok(run('clav_ctl init -D %s --cluster %s' % (DIR, wrong)).returncode == 2 and not os.path.exists(DIR),
+        TAP.ok(run('clav_ctl init -D %s --cluster %s' % (DIR, shlex.quote(wrong))).returncode == 2 and not os.path.exists(DIR),
                'the list %s is refused' % wrong)
     run('clav_ctl init -D %s2 --cluster a=h,b=h,c=[2001:db8::1],d=h:7' % DIR)
     TAP.equal(read(DIR + '2/admin/members').split(),
@@ -207,7 +208,7 @@ def change_ca_under_load():
 def first_start():
     """The third member comes after the election, fetches a snapshot, and closes its streams to start over."""
     members = ','.join(member(name, 'localhost') for name in 'abc')
-    follow('clav_ctl init -D %s3 --cluster %s' % (DIR, members))
+    TAP.like(follow('clav_ctl init -D %s3 --cluster %s --auth' % (DIR, members)), 'clavsql', 'init --auth prints the way to the console')
     # an orderly stop closes the streams in the same way, also if the member has needed no snapshot
     run('clav_ctl stop -D %s3/c' % DIR)
     TAP.ok(wait_until(lambda: 'lost the stream to' in read('%s3/a.log' % DIR)), 'the log has the end of a stream')
@@ -218,12 +219,74 @@ def first_start():
         run('clav_ctl stop -m immediate -D %s3/%s' % (DIR, name))
 
 
+POLICY = """
+    cd c/a; mkdir rules logs wal; touch rules/unnamed logs/audit
+    echo 'deny write prefix /secret/ for all' >'rules/a b'
+    touch rules/users
+    openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out jwt.key
+    printf '[ca]\\ndefault_ca=ca\\ndatabase=rules/users\\ndefault_md=sha256\\n' >../openssl.cnf
+    openssl ca -config ../openssl.cnf -cert ../admin/ca.crt -keyfile ../admin/ca.key -gencrl -crldays 1 -out tls/clients.crl
+    cat >>claviger_hba.conf <<END
+# host all all auth_file file=$PWD/gone
+host /^ci- all auth_file file=$PWD/rules/users
+END
+    cat >>claviger.conf <<END
+modules = "abac file=\\"$PWD/rules/a b\\"; audit_log file=$PWD/logs/audit";
+audit_required = true; quota_backend_bytes = 5000000000;
+auth_token = "jwt,sign-method=ES256,priv-key=$PWD/jwt.key";
+client_crl_file = "$PWD/tls/clients.crl";
+archive_directory = "$PWD/wal";
+listen_metrics_urls = "http://127.0.0.1:%d";
+END
+"""
+
+
+def added_member():
+    """Members that are added enforce the policy of the first one."""
+    shell = document.Shell(CLAVIGER_LISTEN_CONSOLE='postgresql://127.0.0.1:0', CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')
+    members = {name: member(name, '127.0.0.1') for name in 'abc'}
+    etcdctl = lambda name: ('etcdctl --endpoints https://127.0.0.1:%s --cacert c/admin/ca.crt '
+                            '--cert c/admin/root.crt --key c/admin/root.key ' % members[name].split(':')[1])
+    shell.run('clav_ctl init -D c --auth --cluster ' + members['a'] + POLICY % claviger.free_port())
+    shell.run('clav_ctl start -D c/a -l a.log; clavsql -D c/a -U root -c "ALTER SYSTEM SET max_txn_ops = 7"')
+    for name in 'bc':
+        printed = shell.run('clav_ctl init -D c --add ' + members[name])
+        for command in (line for line in printed.split('\n') if line.startswith('  ')):
+            TAP.ok(wait_until(lambda: shell.attempt(command).returncode == 0, 60, 0.5), 'the printed %s works' % command.split()[0])
+    TAP.like(printed, 'left out: http://127.0.0.1', 'the port of another member is not taken along')
+    TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied', "a module's rules hold at a new member")
+    TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')
+    TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SHOW max_txn_ops" -c "SHOW audit_required" -c "SHOW quota_backend_bytes"').split(),
+              ['7', 'true', '5000000000'], 'and has the settings, also those of ALTER SYSTEM')
+    shell.run('for m in a b c; do clav_ctl stop -m immediate -D c/$m; done')
+    TAP.equal(shell.attempt("""for f in jwt.key rules/users 'rules/a b' tls/{clients.crl,ca.crt,peer-ca.crt} claviger_ident.conf; do
+            cmp "c/a/$f" "c/c/$f"; done
+        sed "/^host/s|/c/a/|/c/c/|" c/a/claviger_hba.conf | cmp - c/c/claviger_hba.conf
+        diff <(grep token c/a/claviger.conf | grep ^initial) <(grep token c/c/claviger.conf | grep ^initial)
+        grep -h ^[a-z] c/c/*.conf | grep /c/a/ || ls c/c/rules | grep unnamed""").stdout, '',
+              'the files that settings name are equal, and no path leads to the old member')
+    TAP.ok(os.path.isdir(shell.path('c/c/wal')), 'the archive has its directory')
+
+    add = 'clav_ctl init -D c --add d=host4 '
+    shell.run('mv c/a fetched; rm -r c/b c/c; cp -a c before; mv fetched/jwt.key .')
+    for options, message in ('', '--from'), ('--from fetched', 'jwt.key of auth_token'), ('--from /', 'claviger.conf'):
+        done = shell.attempt(add + options)
+        TAP.ok(done.returncode == 1 and message in done.stdout and shell.attempt('diff -r c before').returncode == 0,
+               'no member is prepared without %s' % message, done.stdout)
+    printed = shell.run("""ln -s $PWD/c/admin/ca.key fetched/jwt.key
+        echo 'peer_crl_file = "/etc/peers.crl";' >>fetched/claviger.conf; """ + add + '--from fetched')
+    TAP.ok('not copied: /etc/peers.crl' in printed and 'admin/ca.key of auth_token' in printed and os.path.islink(shell.path('c/d/jwt.key')),
+           'files outside the directory are listed and not copied', printed)
+    TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'left out' not in printed, 'a copy from another path serves as the source', printed)
+
+
 def main():
     lists()
     first_start()
     retired_ca()
     issue_and_expiry()
     interrupted_steps()
+    added_member()
     init = 'clav_ctl init -D %s --cluster %s,%s' % (DIR, member('m1', 'localhost'), member('m2', '127.0.0.2'))
     health = follow(init)
     TAP.ok('same CA' not in read('m1.log') and 'not authenticated' not in read('m1.log'), 'the members warn of no risk')

@@ -57,6 +57,8 @@ main(int argc, char **argv)
 		{"hosts", required_argument, NULL, 'H'},
 		{"cluster", required_argument, NULL, 'C'},
 		{"add", required_argument, NULL, 'A'},
+		{"from", required_argument, NULL, 'F'},
+		{"auth", no_argument, NULL, 'U'},
 		{"ca-dir", required_argument, NULL, 'c'},
 		{"days", required_argument, NULL, 'd'},
 		{"peer", no_argument, NULL, 'p'},
@@ -127,6 +129,12 @@ main(int argc, char **argv)
 				break;
 			case 'A':
 				options.new_member = optarg;
+				break;
+			case 'F':
+				options.source_dir = optarg;
+				break;
+			case 'U':
+				options.with_auth = true;
 				break;
 			case 'c':
 				options.ca_dir = optarg;
@@ -235,7 +243,10 @@ print_help(FILE *out)
 		"                       server (localhost,127.0.0.1)\n"
 		"      --cluster LIST   init: a directory in DIR for each member, with\n"
 		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
+		"      --auth           init --cluster: authentication is on from the start\n"
 		"      --add MEMBER     init: one more member for the cluster in DIR\n"
+		"      --from PATH      init --add: the member's directory whose settings and\n"
+		"                       rules it gets (the first one in DIR)\n"
 		"      --days N         issue: the lifetime (365); expiry: exit with 4 if\n"
 		"                       something expires within N days (30)\n"
 		"      --ca-dir DIR     issue, renew, expiry, change-ca: where the CA of a\n"

@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "lib/buf.h"
+
 typedef struct CtlOptions
 {
 	const char *data_dir;
@@ -18,6 +20,8 @@ typedef struct CtlOptions
 	const char *hosts;		/* init --tls: names for the certificate */
 	const char *cluster;	/* init: the members of a new cluster */
 	const char *new_member; /* init: one more member for it */
+	const char *source_dir; /* init --add: the member whose policy it gets */
+	bool with_auth;			/* init --cluster */
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
 	bool is_for_peers;		/* change-ca */
@@ -139,7 +143,26 @@ typedef struct CtlMembers
 /* Add the members of a list, or of a file.  False after a message. */
 extern bool ctl_members_add(CtlMembers *members, const char *list);
 extern bool ctl_members_read(CtlMembers *members, const char *path);
+extern bool ctl_members_share_host(const CtlMember *a, const CtlMember *b);
 extern void ctl_members_print(const CtlMembers *members, FILE *out);
+
+/* ---- ctl_policy.c: HBA rules, modules and other shared settings ---- */
+
+/*
+ * Both functions write files into dir, the absolute path of a new member's
+ * directory, and append lines for its claviger.conf to settings.  After an
+ * error they end the program with a message.
+ */
+
+/* The rules of a cluster that begins with authentication on. */
+extern void ctl_policy_create(const char *dir, Buf *settings);
+
+/*
+ * The policy of the member in source_dir, for the last one of members.  Prints
+ * what the operator has still to copy or to set.
+ */
+extern void ctl_policy_copy(const char *source_dir, const char *dir,
+							const CtlMembers *members, Buf *settings);
 
 /* ---- certificates ---- */
 

@@ -8,6 +8,7 @@
  *  DIR/admin/peer-ca.*         the CA of members
  *  DIR/admin/root.*            client certificate with CN=root
  *  DIR/NAME/claviger.conf      a member's settings
+ *  DIR/NAME/claviger_*.conf    its HBA rules and maps (ctl_policy.c)
  *  DIR/NAME/tls/               its certificates and keys; no key of a CA
  *
  * There are two CAs, so that no client's certificate is good for a member.  The
@@ -21,6 +22,7 @@
 #include "server.h"
 
 /* system */
+#include <ftw.h>
 #include <strings.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -32,6 +34,7 @@
 
 /* server's */
 #include "net/tls/certmake.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/transport/peer.h"
 
 /* this program */
@@ -47,14 +50,21 @@ static struct
 	CtlMembers members;
 	Pair ca;
 	Pair peer_ca;
+	const char *unfinished; /* a member's directory, removed after an error */
 } cluster;
 
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
 static void check_trust(const CtlMember *member, const char *name,
 						const Pair *ca);
-static void prepare_member(const CtlMember *member, uint64_t token);
-static void print_settings(FILE *out, const CtlMember *member, uint64_t token);
+static const char *find_source(int nmembers);
+static const char *begin_member(const CtlMember *member);
+static void create_policy(const char *dir, uint64_t token, Buf *settings);
+static void end_member(const CtlMember *member, const Buf *shared);
+static void remove_unfinished(void);
+static int remove_entry(const char *path, const struct stat *st, int kind,
+						struct FTW *ftw);
+static void print_settings(FILE *out, const CtlMember *member);
 static void write_members(void);
 static void print_etcdctl(int nmembers);
 static void print_start(const CtlMember *member);
@@ -87,7 +97,15 @@ ctl_cluster_init(const CtlOptions *options)
 	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
 	certify_root();
 	for (int i = 0; i < cluster.members.n; i++)
-		prepare_member(&cluster.members.all[i], token | 1);
+	{
+		const char *dir = begin_member(&cluster.members.all[i]);
+		Buf shared = {.mcx = cluster.mcx};
+
+		create_policy(dir, token, &shared);
+		if (options->with_auth)
+			ctl_policy_create(dir, &shared);
+		end_member(&cluster.members.all[i], &shared);
+	}
 	write_members();
 
 	printf("start the members; they serve as soon as most of them run:\n");
@@ -95,8 +113,17 @@ ctl_cluster_init(const CtlOptions *options)
 		print_start(&cluster.members.all[i]);
 	printf("connect as the user root:\n");
 	print_etcdctl(cluster.members.n);
+	printf(" endpoint health\n");
+	if (options->with_auth)
+		printf(
+			"open the console on a member's host, as this user or as the system's root:\n"
+			"  clavsql -D %s/%s -U root -c 'SELECT name, is_leader FROM members'\n"
+			"authentication is on; root has no password, and other users need a certificate (claviger_hba.conf)\n",
+			cluster.dir, cluster.members.all[0].name);
+	else
+		printf(
+			"authentication is off: each certificate of the CA may do everything (see --auth)\n");
 	printf(
-		" endpoint health\n"
 		"keep %s secret: its keys can make certificates for every user and member\n"
 		"the certificates last %d days; \"clav_ctl renew -D %s\" makes new ones\n",
 		cluster.admin, CTL_LEAF_DAYS, cluster.dir);
@@ -107,6 +134,8 @@ int
 ctl_cluster_add(const CtlOptions *options)
 {
 	const CtlMember *member;
+	const char *source_dir;
+	Buf shared;
 	int nold;
 
 	open_cluster(options);
@@ -129,7 +158,15 @@ ctl_cluster_add(const CtlOptions *options)
 			peer_uri(member), cluster.admin);
 		return CTL_FAILED;
 	}
-	prepare_member(member, 0);
+	source_dir =
+		options->source_dir != NULL ? options->source_dir : find_source(nold);
+	buf_init(&shared, cluster.mcx);
+	buf_printf(&shared, "initial_cluster_state = \"existing\";\n");
+	ctl_policy_copy(source_dir, begin_member(member), &cluster.members,
+					&shared);
+	check_trust(member, "ca.crt", &cluster.ca);
+	check_trust(member, "peer-ca.crt", &cluster.peer_ca);
+	end_member(member, &shared);
 	write_members();
 
 	printf("announce the member, then start it:\n");
@@ -184,6 +221,7 @@ find_directory(const CtlOptions *options)
 	}
 	cluster.mcx = mcx_create(NULL, "cluster");
 	cluster.admin = path_of(cluster.dir, CTL_ADMIN_DIR);
+	atexit(remove_unfinished);
 }
 
 static void
@@ -231,27 +269,83 @@ check_trust(const CtlMember *member, const char *name, const Pair *ca)
 
 /* ---- settings ---- */
 
-/*
- * token: of a new cluster; 0 if the member joins.  Its directory must be new.
- */
-static void
-prepare_member(const CtlMember *member, uint64_t token)
+/* The directory of the first of these members that still has one here. */
+static const char *
+find_source(int nmembers)
+{
+	for (int i = 0; i < nmembers; i++)
+	{
+		const CtlMember *member = &cluster.members.all[i];
+		const char *dir = path_of(cluster.dir, member->name);
+
+		if (access(path_of(dir, SETTINGS_FILE), F_OK) != 0)
+			continue;
+		if (access(path_of(dir, MARKER_FILE), F_OK) != 0)
+			printf(
+				"%s has not run here: if its settings or rules were changed on %s, "
+				"fetch its directory, and name that with --from\n",
+				member->name, member->host);
+		return dir;
+	}
+	fprintf(
+		stderr,
+		"clav_ctl: %s has no directory of a member, whose settings and rules the new one "
+		"needs; fetch one, and name it with --from\n",
+		cluster.dir);
+	exit(CTL_FAILED);
+}
+
+/* Create a member's directory, which must be new, and return its path. */
+static const char *
+begin_member(const CtlMember *member)
 {
 	const char *dir = path_of(cluster.dir, member->name);
-	const char *path = path_of(dir, "claviger.conf");
-	FILE *file;
 
 	must(mkdir(dir, 0700) == 0, "create", dir);
-	certify_member(member);
+	cluster.unfinished = dir;
+	must(mkdir(path_of(dir, "tls"), 0700) == 0, "fill", dir);
+	return dir;
+}
+
+/* The files and settings that the members of a new cluster have in common. */
+static void
+create_policy(const char *dir, uint64_t token, Buf *settings)
+{
 	pem_write_certificates(path_of(dir, "tls/ca.crt"), cluster.ca.trusted);
 	pem_write_certificates(path_of(dir, "tls/peer-ca.crt"),
 						   cluster.peer_ca.trusted);
-	file = fopen(path, "wxe");
-	must(file != NULL, "create", path);
+	buf_printf(settings, "initial_cluster_token = \"%016" PRIx64 "\";\n",
+			   token);
+	buf_printf(settings, "trusted_ca_file = \"%s/tls/ca.crt\";\n", dir);
+	buf_printf(settings, "peer_trusted_ca_file = \"%s/tls/peer-ca.crt\";\n",
+			   dir);
+	buf_printf(settings,
+			   "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
+}
+
+/*
+ * Write the member's certificates and settings.  The settings come last and at
+ * once, so that a member never has its address without its rules.
+ */
+static void
+end_member(const CtlMember *member, const Buf *shared)
+{
+	const char *dir = path_of(cluster.dir, member->name);
+	const char *temporary = path_of(dir, SETTINGS_FILE ".new");
+	FILE *file;
+
+	certify_member(member);
+	file = fopen(temporary, "wxe");
+	must(file != NULL, "create", temporary);
 	guc_init_defaults();
 	guc_print_sample(file);
-	print_settings(file, member, token);
-	must(fclose(file) == 0, "write", path);
+	print_settings(file, member);
+	fwrite(shared->data, 1, shared->len, file);
+	must(fflush(file) == 0 && !ferror(file) && fsync(fileno(file)) == 0 &&
+			 fclose(file) == 0 &&
+			 rename(temporary, path_of(dir, SETTINGS_FILE)) == 0,
+		 "write", temporary);
+	cluster.unfinished = NULL;
 	if (member->is_loopback)
 		printf("data directory %s is ready\n", dir);
 	else
@@ -259,13 +353,29 @@ prepare_member(const CtlMember *member, uint64_t token)
 			   dir, member->host);
 }
 
+/* Runs at the exit of the program. */
 static void
-print_settings(FILE *out, const CtlMember *member, uint64_t token)
+remove_unfinished(void)
+{
+	if (cluster.unfinished != NULL)
+		(void) nftw(cluster.unfinished, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+static int
+remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
+{
+	return remove(path);
+}
+
+/* The member's own settings.  ctl_policy.c does not copy these from another. */
+static void
+print_settings(FILE *out, const CtlMember *member)
 {
 	static const char *const files[][2] = {
-		{"cert_file", "server.crt"},   {"key_file", "server.key"},
-		{"trusted_ca_file", "ca.crt"}, {"peer_cert_file", "peer.crt"},
-		{"peer_key_file", "peer.key"}, {"peer_trusted_ca_file", "peer-ca.crt"},
+		{"cert_file", "server.crt"},
+		{"key_file", "server.key"},
+		{"peer_cert_file", "peer.crt"},
+		{"peer_key_file", "peer.key"},
 	};
 	const char *host = member->url_host;
 	const char *listen = member->is_loopback ? host :
@@ -291,14 +401,9 @@ print_settings(FILE *out, const CtlMember *member, uint64_t token)
 				m->url_host, m->peer_port);
 	}
 	fprintf(out, "\";\n");
-	if (token != 0)
-		fprintf(out, "initial_cluster_token = \"%016" PRIx64 "\";\n", token);
-	else
-		fprintf(out, "initial_cluster_state = \"existing\";\n");
 	for (size_t i = 0; i < lengthof(files); i++)
 		fprintf(out, "%s = \"%s/%s/tls/%s\";\n", files[i][0], cluster.dir,
 				member->name, files[i][1]);
-	fprintf(out, "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
 }
 
 static void

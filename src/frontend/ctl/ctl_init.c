@@ -45,6 +45,14 @@ ctl_init(const CtlOptions *options)
 	char data_dir[PATH_MAX];
 	TlsSetup tls;
 
+	if ((options->with_auth && options->cluster == NULL) ||
+		(options->source_dir != NULL && options->new_member == NULL))
+	{
+		fprintf(
+			stderr,
+			"clav_ctl: --auth goes with --cluster, and --from with --add\n");
+		return CTL_USAGE;
+	}
 	if (options->cluster != NULL || options->new_member != NULL)
 		return init_members(options);
 	if (foreign_to_root(options->data_dir))

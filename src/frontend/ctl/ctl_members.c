@@ -67,6 +67,13 @@ ctl_members_read(CtlMembers *members, const char *path)
 	return ctl_members_add(members, text);
 }
 
+/* All loopback addresses count as one host. */
+bool
+ctl_members_share_host(const CtlMember *a, const CtlMember *b)
+{
+	return strcmp(a->host, b->host) == 0 || (a->is_loopback && b->is_loopback);
+}
+
 void
 ctl_members_print(const CtlMembers *members, FILE *out)
 {
@@ -143,14 +150,12 @@ take_port(const char **text, int *port)
 	return true;
 }
 
-/* All loopback addresses count as one host. */
 static bool
 shares_a_port(const CtlMembers *members, const CtlMember *member)
 {
 	for (const CtlMember *m = members->all; m < members->all + members->n; m++)
 	{
-		if ((strcmp(m->host, member->host) == 0 ||
-			 (m->is_loopback && member->is_loopback)) &&
+		if (ctl_members_share_host(m, member) &&
 			(m->client_port == member->client_port ||
 			 m->client_port == member->peer_port ||
 			 m->peer_port == member->client_port ||

@@ -141,6 +141,17 @@ extern bool guc_alter_system(const char *name, const char *value, char *text,
 /* May ALTER SYSTEM change this setting?  If so, its value is no secret. */
 extern bool guc_is_alterable(const char *name);
 
+/*
+ * Append the settings of a file in libconfig's syntax to out, one on each line,
+ * for another such file.  No variable changes.  edit gets each setting's name
+ * and its value, which is "" unless the setting is a string; both last until
+ * edit returns.  edit returns the string to write, or NULL to leave the setting
+ * out.  False with a line in error if the file is unreadable or has a mistake.
+ */
+typedef const char *(*GucEdit)(const char *name, const char *value);
+extern bool guc_copy_file(const char *path, GucEdit edit, Buf *out, char *error,
+						  size_t error_size);
+
 extern void guc_print_help(FILE *out);
 /* every setting with its text as comment and its default commented out */
 extern void guc_print_sample(FILE *out);

@@ -889,6 +889,37 @@ test_file(void **state)
 	good_file("");
 }
 
+static const char *
+edit_setting(const char *name, const char *value)
+{
+	if (strcmp(name, "name") == 0)
+		return NULL;
+	return strcmp(name, "hba_file") == 0 ? "/new" : value;
+}
+
+static void
+test_copy_file(void **state)
+{
+	Buf out = {0};
+
+	guc_init_defaults();
+	write_file("name = \"m1\"; hba_file = \"/old\"; # rbac = false;\n"
+			   "modules = \"a b=\\\"c d\\\"\"; audit_required = true;\n"
+			   "quota_backend_bytes = 5000000000;\n");
+	assert_true(guc_copy_file(file, edit_setting, &out, error, sizeof(error)));
+	buf_put_u8(&out, 0);
+	assert_string_equal(out.data, "quota_backend_bytes = 5000000000;\n"
+								  "hba_file = \"/new\";\n"
+								  "modules = \"a b=\\\"c d\\\"\";\n"
+								  "audit_required = true;\n");
+	assert_false(guc_audit_required);
+
+	write_file("audit_requird = true;\n");
+	assert_false(guc_copy_file(file, edit_setting, &out, error, sizeof(error)));
+	assert_non_null(strstr(error, "unknown setting"));
+	buf_free(&out);
+}
+
 static void
 test_file_errors(void **state)
 {
@@ -1550,6 +1581,7 @@ main(void)
 		cmocka_unit_test(test_together),
 		cmocka_unit_test(test_initial_cluster),
 		cmocka_unit_test(test_file),
+		cmocka_unit_test(test_copy_file),
 		cmocka_unit_test(test_file_errors),
 		cmocka_unit_test(test_file_unreadable),
 		cmocka_unit_test(test_file_in_data_dir),

@@ -3,7 +3,8 @@
  *    Settings that ALTER SYSTEM has made, in claviger.auto.conf.
  *
  * The file is written anew and renamed, so that a reader sees the old or the
- * new one.  One process writes it, the admin worker.
+ * new one.  One process writes it, the admin worker.  clav_ctl uses the same
+ * writer to copy a file of settings for a new member.
  */
 #include "server.h"
 
@@ -21,6 +22,7 @@
 
 static bool check_with_others(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
+static void put_setting(Buf *out, const GucEntry *entry, const GucValue *value);
 static void put_string(Buf *out, const char *text);
 static bool replace_file(const char *dir, const char *path,
 						 const char *temporary, Bytes text);
@@ -82,6 +84,34 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 	if (ok && entry->when == GUC_START)
 		snprintf(text, size, "\"%s\" changes at the next start of the server",
 				 entry->name);
+	mcx_destroy(draft.mcx);
+	return ok;
+}
+
+bool
+guc_copy_file(const char *path, GucEdit edit, Buf *out, char *error,
+			  size_t error_size)
+{
+	GucDraft draft;
+	Buf text;
+	bool ok;
+
+	guc_draft_init(&draft, error, error_size);
+	buf_init(&text, draft.mcx);
+	ok = guc_read_text(&draft, path, false, &text) &&
+		 guc_read_libconfig(&draft, path, &text, true);
+	for (size_t i = 0; ok && i < guc_nentries; i++)
+	{
+		const GucEntry *entry = &guc_entries[i];
+		GucValue *value = guc_draft_value(&draft, entry);
+
+		if (value->source != GUC_SOURCE_FILE)
+			continue;
+		value->string = edit(
+			entry->name, entry->kind == GUC_KIND_STRING ? value->string : "");
+		if (value->string != NULL)
+			put_setting(out, entry, value);
+	}
 	mcx_destroy(draft.mcx);
 	return ok;
 }
@@ -180,22 +210,27 @@ write_system(GucDraft *draft, const char *dir)
 		const GucEntry *entry = &guc_entries[i];
 		const GucValue *value = guc_draft_value(draft, entry);
 
-		if (value->source != GUC_SOURCE_SYSTEM)
-			continue;
-		buf_printf(&text, "%s = ", entry->name);
-		if (entry->kind == GUC_KIND_STRING)
-			put_string(&text, value->string);
-		else if (entry->kind == GUC_KIND_INT)
-			buf_printf(&text, "%" PRId64, value->integer);
-		else
-			buf_printf(&text, "%s", value->boolean ? "true" : "false");
-		buf_printf(&text, ";\n");
+		if (value->source == GUC_SOURCE_SYSTEM)
+			put_setting(&text, entry, value);
 	}
 	if (replace_file(dir, path, mcx_printf(draft->mcx, "%s.new", path),
 					 buf_bytes(&text)))
 		return true;
 	return guc_draft_fail(draft, "could not write \"%s\": %s", path,
 						  strerror(errno));
+}
+
+static void
+put_setting(Buf *out, const GucEntry *entry, const GucValue *value)
+{
+	buf_printf(out, "%s = ", entry->name);
+	if (entry->kind == GUC_KIND_STRING)
+		put_string(out, value->string);
+	else if (entry->kind == GUC_KIND_INT)
+		buf_printf(out, "%" PRId64, value->integer);
+	else
+		buf_printf(out, "%s", value->boolean ? "true" : "false");
+	buf_printf(out, ";\n");
 }
 
 /* as libconfig reads it */

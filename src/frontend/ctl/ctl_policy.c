@@ -1,0 +1,454 @@
+/*
+ * ctl_policy.c
+ *    The settings and files that all members share: the first HBA rules of a
+ *    cluster, and the copy for a new member.
+ *
+ * A new member gets each setting of an existing member, the source, except for
+ * those in own_settings[].  So a setting that is added later is copied too.
+ *
+ * Settings and the options of HBA rules name files.  A path in the source's
+ * directory becomes the same path in the new directory, and the file is copied.
+ * Other paths stay as they are, and are listed for the operator.
+ *
+ * The source may be a copy that was fetched from another host.  Its paths then
+ * begin with the directory on that host, which its peer certificate's path
+ * tells.  The copy is not trusted with this machine's files, among them the
+ * keys of the CAs: no file is read that lies outside it.
+ */
+#include "server.h"
+
+/* system */
+#include <dirent.h>
+#include <err.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "authn/hba/hba.h"
+#include "net/listen.h"
+#include "raftworker/bootstrap/datadir.h"
+
+/* this program */
+#include "ctl.h"
+
+#define SYSTEM_FILE "claviger.auto.conf"
+#define PEER_CERTIFICATE "/tls/peer.crt"
+
+/* what the server does with a path */
+typedef enum PathUse
+{
+	PATH_READ,
+	PATH_WRITTEN,
+	PATH_WRITTEN_DIR,
+	PATH_RULES /* read as HBA rules, whose options have further paths */
+} PathUse;
+
+static const char *const own_settings[] = {
+	"name",
+	"listen_client_urls",
+	"advertise_client_urls",
+	"listen_peer_urls",
+	"initial_advertise_peer_urls",
+	"initial_cluster",
+	"initial_cluster_state",
+	"force_new_cluster",
+	"cert_file",
+	"key_file",
+	"peer_cert_file",
+	"peer_key_file",
+	"peer_client_cert_file",
+	"peer_client_key_file",
+};
+
+/* lives until the program ends */
+static struct
+{
+	MemContext *mcx;
+	char source[PATH_MAX]; /* without links */
+	const char *home;	   /* the source's directory in its own settings */
+	const char *dir;
+	const CtlMember *member;
+	bool shares_host;
+} policy;
+
+static void copy_settings(const char *name, GucEdit edit, Buf *out);
+static const char *find_home(const char *name, const char *value);
+static const char *adapt_setting(const char *name, const char *value);
+static const char *adapt_list(const char *name, const char *list,
+							  char separator);
+static const char *adapt_url(const char *name, const char *url);
+static const char *adapt_options(const char *origin, const char *text,
+								 PathUse use);
+static const char *adapt_path(const char *origin, const char *path,
+							  PathUse use);
+static void report_outside(const char *origin, const char *path, PathUse use);
+static const char *below(const char *dir, const char *path);
+static void copy_entry(const char *origin, const char *name, PathUse use);
+static void make_parents(const char *name);
+static Buf read_file(const char *path);
+static void create_file(const char *name, Bytes text);
+static bool source_has(const char *name);
+static bool ends_with(const char *text, const char *end);
+
+/*
+ * The socket admits only the system's root and the server's user.  Both can
+ * replace root's password anyway (clav_ctl rescue).
+ */
+void
+ctl_policy_create(const char *dir, Buf *settings)
+{
+	const struct passwd *user = getpwuid(geteuid());
+	Buf maps = {.mcx = settings->mcx};
+
+	if (user == NULL)
+		errx(CTL_FAILED,
+			 "user id %u has no name, which the console's rule needs",
+			 (unsigned) geteuid());
+	policy.mcx = settings->mcx;
+	policy.dir = dir;
+	create_file(
+		HBA_FILE,
+		BYTES_LITERAL(
+			"# Keep this file the same on all members.  hba.md explains it.\n"
+			"# TYPE   USER  ADDRESS  METHOD  OPTIONS\n"
+			"console  root  local    peer    map=operators\n"
+			"hostssl  all   all      cert\n"));
+	buf_printf(&maps, "# MAP      SYSTEM-NAME  USER\noperators  root  root\n");
+	if (geteuid() != 0)
+		buf_printf(&maps, "operators  \"%s\"  root\n", user->pw_name);
+	create_file(IDENT_FILE, buf_bytes(&maps));
+	buf_printf(settings,
+			   "initial_auth = true;\nhba_file = \"%s/" HBA_FILE "\";\n", dir);
+}
+
+void
+ctl_policy_copy(const char *source_dir, const char *dir,
+				const CtlMembers *members, Buf *settings)
+{
+	Buf system = {.mcx = settings->mcx};
+
+	if (realpath(source_dir, policy.source) == NULL)
+		err(CTL_FAILED, "could not find %s", source_dir);
+	policy.mcx = settings->mcx;
+	policy.home = policy.source;
+	policy.dir = dir;
+	policy.member = &members->all[members->n - 1];
+	for (const CtlMember *m = members->all; m < policy.member; m++)
+		policy.shares_host |= ctl_members_share_host(m, policy.member);
+
+	printf("taking settings and rules from %s\n", policy.source);
+	copy_settings(SETTINGS_FILE, find_home, settings);
+	copy_settings(SETTINGS_FILE, adapt_setting, settings);
+	if (source_has(SYSTEM_FILE))
+	{
+		copy_settings(SYSTEM_FILE, adapt_setting, &system);
+		create_file(SYSTEM_FILE, buf_bytes(&system));
+	}
+	/* the server reads these two without a setting */
+	if (source_has(HBA_FILE))
+		copy_entry("hba_file", HBA_FILE, PATH_RULES);
+	if (source_has(IDENT_FILE))
+		copy_entry("ident_file", IDENT_FILE, PATH_READ);
+}
+
+/* ---- settings ---- */
+
+static void
+copy_settings(const char *name, GucEdit edit, Buf *out)
+{
+	char error[1024];
+
+	if (!guc_copy_file(mcx_printf(policy.mcx, "%s/%s", policy.source, name),
+					   edit, out, error, sizeof(error)))
+		errx(CTL_FAILED, "%s", error);
+}
+
+/* A GucEdit that leaves every setting out, and sets policy.home. */
+static const char *
+find_home(const char *name, const char *value)
+{
+	if (strcmp(name, "peer_cert_file") == 0 &&
+		ends_with(value, PEER_CERTIFICATE) && source_has(PEER_CERTIFICATE))
+		policy.home = mcx_strndup(policy.mcx, value,
+								  strlen(value) - strlen(PEER_CERTIFICATE));
+	return NULL;
+}
+
+/* A GucEdit: the new member's value.  Copies the files that the value names. */
+static const char *
+adapt_setting(const char *name, const char *value)
+{
+	for (size_t i = 0; i < lengthof(own_settings); i++)
+	{
+		if (strcmp(name, own_settings[i]) == 0)
+			return NULL;
+	}
+	if (value[0] == '\0')
+		return value;
+	if (ends_with(name, "_file"))
+		return adapt_path(name, value,
+						  strcmp(name, "hba_file") == 0 ? PATH_RULES :
+														  PATH_READ);
+	if (strcmp(name, "archive_directory") == 0)
+		return adapt_path(name, value, PATH_WRITTEN_DIR);
+	if (strcmp(name, "modules") == 0)
+		return adapt_list(name, value, ';');
+	if (strcmp(name, "log_outputs") == 0 || strcmp(name, "auth_token") == 0 ||
+		strncmp(name, "listen_", strlen("listen_")) == 0)
+		return adapt_list(name, value, ',');
+	if (strcmp(name, "host_whitelist") == 0 && strcmp(value, "*") != 0)
+		return mcx_printf(policy.mcx, "%s,%s", value, policy.member->host);
+	if (strncmp(name, "peer_cert_allowed_", strlen("peer_cert_allowed_")) == 0)
+		printf("%s must admit the new member, on all members\n", name);
+	return value;
+}
+
+/* Adapt each item of a setting's list.  NULL if no item is left. */
+static const char *
+adapt_list(const char *name, const char *list, char separator)
+{
+	char *rest = mcx_strdup(policy.mcx, list);
+	const char *result = NULL;
+	const char *item;
+
+	while ((item = strsep(&rest, (char[]) {separator, '\0'})) != NULL)
+	{
+		const char *first_word = item + strspn(item, " \t\n");
+		const char *equals = strchr(item, '=');
+
+		if (strcmp(name, "modules") == 0)
+			item = adapt_options(
+				name, item,
+				strncmp(first_word, "audit_log", strlen("audit_log")) == 0 ?
+					PATH_WRITTEN :
+					PATH_READ);
+		else if (strcmp(name, "auth_token") == 0 &&
+				 strstr(item, "-key=") != NULL)
+			item = mcx_printf(policy.mcx, "%.*s=%s", (int) (equals - item),
+							  item, adapt_path(name, equals + 1, PATH_READ));
+		else if (strcmp(name, "log_outputs") == 0 && first_word[0] == '/')
+			item = adapt_path(name, first_word, PATH_WRITTEN);
+		else if (strncmp(name, "listen_", strlen("listen_")) == 0)
+			item = adapt_url(name, item);
+		if (item != NULL)
+			result = result == NULL ? item :
+									  mcx_printf(policy.mcx, "%s%c%s", result,
+												 separator, item);
+	}
+	return result;
+}
+
+/* NULL if the address is the source's, or if the port may be taken. */
+static const char *
+adapt_url(const char *name, const char *text)
+{
+	static const char *const every_host[] = {"0.0.0.0", "::", "localhost",
+											 "127.0.0.1", "::1"};
+	ListenUrl url;
+
+	if (!listen_parse_url(text, strlen(text), &url))
+		return text;
+	if (url.is_unix &&
+		(!policy.shares_host || below(policy.home, url.path) != NULL))
+		return mcx_printf(policy.mcx, "%.*s%s", (int) (url.path - url.text),
+						  text, adapt_path(name, url.path, PATH_WRITTEN));
+	for (size_t i = 0; !policy.shares_host && i < lengthof(every_host); i++)
+	{
+		if (strcmp(url.host, every_host[i]) == 0)
+			return text;
+	}
+	printf("left out: %s of %s; give the new member an address of its own\n",
+		   text, name);
+	return NULL;
+}
+
+/* ---- paths ---- */
+
+/* Adapt each option NAME=/PATH or NAME="/PATH" that is not in a comment. */
+static const char *
+adapt_options(const char *origin, const char *text, PathUse use)
+{
+	Buf out = {.mcx = policy.mcx};
+	bool is_quoted = false;
+
+	for (const char *p = text; *p != '\0';)
+	{
+		size_t len =
+			*p == '#' && !is_quoted && use == PATH_RULES ? strcspn(p, "\n") : 1;
+
+		if (*p == '/' && p - text >= 2 &&
+			(p[-1] == '=' || (p[-1] == '"' && p[-2] == '=')))
+		{
+			len = strcspn(p, is_quoted		   ? "\"" :
+							 use == PATH_RULES ? " \t\r\n#" :
+												 " \t\r\n");
+			buf_printf(&out, "%s",
+					   adapt_path(origin, mcx_strndup(policy.mcx, p, len),
+								  use == PATH_RULES ? PATH_READ : use));
+		}
+		else
+			buf_append(&out, p, len);
+		is_quoted ^= *p == '"';
+		p += len;
+	}
+	buf_put_u8(&out, '\0');
+	return (const char *) out.data;
+}
+
+/* The new member's path.  origin is the setting that has it, for messages. */
+static const char *
+adapt_path(const char *origin, const char *path, PathUse use)
+{
+	const char *name = below(policy.home, path);
+
+	if (name == NULL)
+		name = below(policy.source, path);
+	if (name == NULL)
+	{
+		report_outside(origin, path, use);
+		return path;
+	}
+	make_parents(use == PATH_WRITTEN_DIR ? mcx_printf(policy.mcx, "%s/", name) :
+										   name);
+	if (use == PATH_READ || use == PATH_RULES)
+		copy_entry(origin, name, use);
+	return mcx_printf(policy.mcx, "%s/%s", policy.dir, name);
+}
+
+static void
+report_outside(const char *origin, const char *path, PathUse use)
+{
+	printf("not copied: %s of %s; the new member needs %s on %s\n", path,
+		   origin,
+		   use == PATH_READ || use == PATH_RULES ? "the same file" :
+												   "to write there",
+		   policy.member->host);
+}
+
+/* The rest of a path that begins with dir and has no "..", or NULL. */
+static const char *
+below(const char *dir, const char *path)
+{
+	size_t len = strlen(dir);
+
+	if (strncmp(path, dir, len) != 0 || path[len] != '/' ||
+		strstr(path + len, "/../") != NULL || ends_with(path, "/.."))
+		return NULL;
+	return path + len + 1;
+}
+
+/* ---- files; a name is a path from the member's directory on ---- */
+
+/*
+ * Copy a file or a directory, unless it has been copied before.  A link that
+ * leads out of the source's directory stays a link.
+ */
+static void
+copy_entry(const char *origin, const char *name, PathUse use)
+{
+	const char *from = mcx_printf(policy.mcx, "%s/%s", policy.source, name);
+	const char *to = mcx_printf(policy.mcx, "%s/%s", policy.dir, name);
+	char real[PATH_MAX];
+	struct dirent *e;
+	DIR *dir;
+
+	if (realpath(from, real) == NULL)
+		err(CTL_FAILED, "could not find %s of %s", from, origin);
+	if (below(policy.source, real) == NULL)
+	{
+		report_outside(origin, real, use);
+		if (symlink(real, to) != 0 && errno != EEXIST)
+			err(CTL_FAILED, "could not create %s", to);
+	}
+	else if ((dir = opendir(real)) != NULL)
+	{
+		make_parents(mcx_printf(policy.mcx, "%s/", name));
+		while ((e = readdir(dir)) != NULL)
+		{
+			if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
+				copy_entry(origin,
+						   mcx_printf(policy.mcx, "%s/%s", name, e->d_name),
+						   use);
+		}
+		closedir(dir);
+	}
+	else if (!datadir_has(policy.dir, name))
+	{
+		Buf text = read_file(real);
+
+		create_file(
+			name, use != PATH_RULES ?
+					  buf_bytes(&text) :
+					  bytes_from_cstr(adapt_options(
+						  origin, mcx_strndup(policy.mcx, text.data, text.len),
+						  use)));
+	}
+}
+
+/* Create the directory before each slash.  None of them may be a link. */
+static void
+make_parents(const char *name)
+{
+	for (const char *p = strchr(name, '/'); p != NULL; p = strchr(p + 1, '/'))
+	{
+		const char *path = mcx_printf(policy.mcx, "%s/%.*s", policy.dir,
+									  (int) (p - name), name);
+		struct stat st;
+
+		if (mkdir(path, 0700) != 0 &&
+			(errno != EEXIST || lstat(path, &st) != 0 || !S_ISDIR(st.st_mode)))
+			err(CTL_FAILED, "could not create %s", path);
+	}
+}
+
+static Buf
+read_file(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	Buf text = {.mcx = policy.mcx};
+	struct stat st;
+	ssize_t n;
+
+	if (fd < 0 || fstat(fd, &st) != 0)
+		err(CTL_FAILED, "could not read %s", path);
+	if (!S_ISREG(st.st_mode))
+		errx(CTL_FAILED, "%s is not a regular file", path);
+	while ((n = read(fd, buf_reserve(&text, BUFSIZ), BUFSIZ)) > 0)
+		text.len += (size_t) n;
+	if (n < 0)
+		err(CTL_FAILED, "could not read %s", path);
+	close(fd);
+	return text;
+}
+
+static void
+create_file(const char *name, Bytes text)
+{
+	const char *path = mcx_printf(policy.mcx, "%s/%s", policy.dir, name);
+	FILE *file = fopen(path, "wxe");
+
+	if (file == NULL ||
+		(text.len > 0 && fwrite(text.data, text.len, 1, file) != 1) ||
+		fflush(file) != 0 || fsync(fileno(file)) != 0 || fclose(file) != 0)
+		err(CTL_FAILED, "could not write %s", path);
+}
+
+static bool
+source_has(const char *name)
+{
+	return datadir_has(policy.source, name);
+}
+
+static bool
+ends_with(const char *text, const char *end)
+{
+	size_t len = strlen(text);
+
+	return len >= strlen(end) && strcmp(text + len - strlen(end), end) == 0;
+}
