@@ -39,7 +39,7 @@ def check_access(when):
     TAP.equal([name for name in NAMES if 'permission denied' not in SHELL.attempt(
         at(name) + 'ETCDCTL_CERT=c/admin/mallory.crt ETCDCTL_KEY=c/admin/mallory.key etcdctl get k').stdout], [],
         when + ', each member refuses a certificate of the CA whose user is unknown')
-    TAP.equal([ask(name, 'SELECT name FROM users') for name in NAMES], ['root\n'] * 3, 'and the operator has each console')
+    TAP.equal([ask(name, 'SELECT name, has_password FROM users') for name in NAMES], ['root|f\n'] * 3, 'and the operator has each console')
 
 
 def test_first_start():

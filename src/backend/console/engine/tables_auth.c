@@ -80,7 +80,7 @@ users_next(RowScan *scan, RowValue *row)
 	row[0] = row_stored(cowitem_key(s->item));
 	row[1] = row_text(buf_bytes(&roles));
 	row[2] = row_number(user->is_admin);
-	row[3] = row_number(!user->no_password);
+	row[3] = row_number(user->phc_len > 0);
 	row[4] = row_number((int64_t) user->cred_rev);
 	if (user->phc_scheme[0] != '\0')
 		row[5] = row_text(bytes_from_cstr(user->phc_scheme));
