@@ -258,6 +258,7 @@ def added_member():
     TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')
     TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SHOW max_txn_ops" -c "SHOW audit_required" -c "SHOW quota_backend_bytes"').split(),
               ['7', 'true', '5000000000'], 'and has the settings, also those of ALTER SYSTEM')
+    TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SELECT policy_difference FROM members"').strip(), '', 'the members find their policies equal')
     shell.run('for m in a b c; do clav_ctl stop -m immediate -D c/$m; done')
     TAP.equal(shell.attempt("""for f in jwt.key rules/users 'rules/a b' tls/{clients.crl,ca.crt,peer-ca.crt} claviger_ident.conf; do
             cmp "c/a/$f" "c/c/$f"; done
@@ -274,9 +275,10 @@ def added_member():
         TAP.ok(done.returncode == 1 and message in done.stdout and shell.attempt('diff -r c before').returncode == 0,
                'no member is prepared without %s' % message, done.stdout)
     printed = shell.run("""ln -s $PWD/c/admin/ca.key fetched/jwt.key
-        echo 'peer_crl_file = "/etc/peers.crl";' >>fetched/claviger.conf; """ + add + '--from fetched')
+        echo 'peer_crl_file = "/etc/peers.crl"; local_policy = "all";' >>fetched/claviger.conf; """ + add + '--from fetched')
     TAP.ok('not copied: /etc/peers.crl' in printed and 'admin/ca.key of auth_token' in printed and os.path.islink(shell.path('c/d/jwt.key')),
            'files outside the directory are listed and not copied', printed)
+    TAP.unlike(shell.run('cat c/d/claviger.conf'), '(?m)^local_policy', 'a new member is not excused from the comparison of policies')
     TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'left out' not in printed, 'a copy from another path serves as the source', printed)
 
 

@@ -58,6 +58,7 @@ static const char *const own_settings[] = {
 	"initial_cluster",
 	"initial_cluster_state",
 	"force_new_cluster",
+	"local_policy",
 	"cert_file",
 	"key_file",
 	"peer_cert_file",
