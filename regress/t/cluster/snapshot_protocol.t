@@ -9,7 +9,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 from cluster import Cluster
 from lagging import FLAGS, launch, table_dirs, wait_log
-from peerwire import VERSION
+from peerwire import FORMAT
 
 TAP = claviger.Tap()
 HELLO, ANSWER, CALL = 128, 129, 131
@@ -36,7 +36,7 @@ def receive(sock):
 def ask(caller, kind=GET_SNAPSHOT, snapshot_id=1, position=0, index=0):
     """The frames of the answer.  All numbers here fit into one byte."""
     with socket.create_connection(('127.0.0.1', first.peer_port)) as sock:
-        send(sock, b'CLVP' + struct.pack('<HHBQQQB', VERSION, VERSION, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
+        send(sock, b'CLVP' + struct.pack('<HHBQQQB', FORMAT, FORMAT, 1, cluster_id if caller else 0, caller, 0, 0), HELLO)
         receive(sock)
         send(sock, seal(bytes([kind, 0, 0, snapshot_id, position, index]) + bytes(5)))
         frame = receive(sock)
