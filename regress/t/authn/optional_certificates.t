@@ -84,12 +84,12 @@ def etcdctl(member, certificate, *arguments):
 def curl(url, certificate=None, *arguments):
     """The HTTP status; 000 after a failed handshake."""
     flags = [word for pair in zip(('--cert', '--key'), files(certificate)) for word in pair]
-    return run('curl', '-s', '--http1.1', '--noproxy', '*', '-o', '/dev/null', '-w', '%{http_code}', '--cacert', CA.ca, *flags, *arguments, url)[1]
+    return run('curl', '-s', '--noproxy', '*', '-o', '/dev/null', '-w', '%{http_code}', '--cacert', CA.ca, *flags, *arguments, url)[1]
 
 
-def psql(member, user, certificate=None, mode='require'):
+def psql(member, user, certificate=None, mode='require', statement='SELECT 40 + 2'):
     more = ' '.join('%s=%s' % pair for pair in zip(('sslcert', 'sslkey'), files(certificate)))
-    return run('psql', '-XAtw', '-c', 'SELECT 40 + 2',
+    return run('psql', '-XAtw', '-c', statement,
                f'host=127.0.0.1 port={member.console_port} user={user} password=pw sslmode={mode} {more}')[1].strip()
 
 
@@ -163,6 +163,13 @@ def test_tokens(cluster):
                for name in (None, 'carol')], ['401', '200'], 'also at the JSON gateway')
 
 
+def test_explanations(member):
+    def explain(user, clause):
+        return psql(member, 'root', 'root', statement=f"EXPLAIN ACCESS {user} WRITE KEY 'k' {clause}").split('|')[-1]
+
+    TAP.equal([explain(user, 'WITH TLS') for user in ('bob', 'carol')], ['PERMITTED'] * 2, 'EXPLAIN assumes the certificate that clientcert demands')
+
+
 def test_handshake_and_pages(member):
     login = '-d', '{"name": "alice", "password": "pw"}'
     for version in '1.2', '1.3':
@@ -214,6 +221,7 @@ def main():
     enable_auth(cluster)
     test_clients(cluster)
     test_tokens(cluster)
+    test_explanations(cluster[1])
     test_handshake_and_pages(cluster[2])
     test_reload(cluster[0])
     test_auth_disable(cluster)

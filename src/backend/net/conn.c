@@ -149,6 +149,14 @@ conn_allow_no_certificate(Conn *conn)
 }
 
 void
+conn_offer_only_http1(Conn *conn)
+{
+	Assert(conn->is_tls && !conn->is_established);
+	if (!conn->is_broken)
+		tls_session_offer_only_http1(conn->ssl);
+}
+
+void
 conn_expect_host(Conn *conn, const char *host)
 {
 	X509_VERIFY_PARAM *wanted;

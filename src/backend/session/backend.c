@@ -176,6 +176,8 @@ BackendMain(const BackendStart *start)
 		conn_allow_tls_request(backend.conn);
 	else if (start->is_plain_too)
 		conn_allow_plain(backend.conn);
+	if (start->tls != NULL && start->use == LISTENER_FOR_METRICS)
+		conn_offer_only_http1(backend.conn);
 	attach(start);
 	/* no login and no HBA rule could take a certificate's place for metrics */
 	may_lack_certificate = start->tls != NULL &&

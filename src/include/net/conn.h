@@ -48,6 +48,8 @@ extern void conn_allow_tls_request(Conn *conn);
  * show no certificate.  An invalid certificate still ends the handshake.
  */
 extern void conn_allow_no_certificate(Conn *conn);
+/* At the same time: ALPN chooses http/1.1, even if the client prefers h2. */
+extern void conn_offer_only_http1(Conn *conn);
 /*
  * Call before the handshake of a dialled connection: the certificate must name
  * this host.

@@ -815,7 +815,13 @@ explain_identity(TokenWork *work, const ExplainRequest *request)
 	Identity identity;
 	const char *refusal = moduleuser_resolve(&named, v, &identity);
 	const HbaRule *rule = NULL;
+	HbaCertificate *certificate = &work->origin.certificate;
 
+	/* the certificate that a rule with clientcert asks for */
+	*certificate = (HbaCertificate) {.is_verified = work->origin.is_tls};
+	if (request->user.len < sizeof(certificate->common_name))
+		snprintf(certificate->common_name, sizeof(certificate->common_name),
+				 "%.*s", (int) request->user.len, request->user.data);
 	if (refusal == NULL && hba_current() != NULL)
 		rule = hba_find_for_identity(v, &work->origin, &identity, NULL);
 	if (rule != NULL)

@@ -200,6 +200,15 @@ tls_session_create(TlsContext *tls)
 	return ssl;
 }
 
+void
+tls_session_offer_only_http1(SSL *ssl)
+{
+	static char protocols[] = "\x08http/1.1";
+
+	/* for choose_alpn() */
+	(void) SSL_set_app_data(ssl, protocols);
+}
+
 int64_t
 tls_session_valid_until_s(const SSL *ssl)
 {
@@ -608,10 +617,13 @@ static int
 choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
 			const unsigned char *in, unsigned in_len, void *arg)
 {
-	static const unsigned char ours[] = "\x02h2\x08http/1.1\x0apostgresql";
+	const char *ours = SSL_get_app_data(ssl);
 	unsigned char *chosen;
 
-	if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1, in,
+	if (ours == NULL)
+		ours = "\x02h2\x08http/1.1\x0apostgresql";
+	if (SSL_select_next_proto(&chosen, out_len, (const unsigned char *) ours,
+							  (unsigned) strlen(ours), in,
 							  in_len) != OPENSSL_NPN_NEGOTIATED)
 		return SSL_TLSEXT_ERR_ALERT_FATAL;
 	*out = chosen;

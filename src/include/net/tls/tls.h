@@ -91,8 +91,7 @@ extern CertExpiry *tls_context_validity(TlsContext *tls);
  * lists. Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
-/* Add the inputs of the policy digest for CAs, revocations and allowed names.
- */
+/* Add the policy digest's inputs for CAs, revocations and allowed names. */
 extern void tls_context_describe(const TlsContext *tls, Buf *inputs);
 /*
  * A context for conn_is_still_good() alone, from such a text.  Opens no file.
@@ -118,6 +117,9 @@ extern void tls_context_warm(TlsContext *tls);
 
 /* a session for a new connection, without a BIO; NULL on failure */
 extern struct ssl_st *tls_session_create(TlsContext *tls);
+
+/* See conn_offer_only_http1(). */
+extern void tls_session_offer_only_http1(struct ssl_st *ssl);
 
 /*
  * The last CN of the verified certificate, in UTF-8, as Go's crypto/x509 reads
