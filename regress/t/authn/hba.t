@@ -149,6 +149,23 @@ def test_listener_for_both():
     server.kill9()
 
 
+def test_root_locked_out(server):
+    def warns(rules):
+        position = os.path.getsize(server.log)
+        return set_rules(server, rules.replace('; ', '\n')) or 'no rule lets the user root log in' in faults.log_since(server, position)
+
+    for rules in ('host alice all password', 'host root all token', 'host +root all reject; host all all password',
+                  'host root 10.0.0.0/8 reject; host all 10.1.0.0/16 password',
+                  'host root 0.0.0.0/0 reject; host root ::/0 reject; host all all password'):
+        TAP.equal(warns(rules), True, 'a warning that root is locked out: ' + rules)
+    TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'and root is')
+    for rules in ('local root peer; host root all reject', 'host +root all password', 'console /^r local peer',
+                  'hostnossl root all reject; host all all password', 'host root 10.0.0.0/16 reject; host all 10.0.0.0/8 password',
+                  'host root ::/0 reject; host all all password'):
+        TAP.equal(warns(rules), False, 'no warning: ' + rules)
+    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'a reload has let root in again')
+
+
 def test_mistakes(server):
     said = set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
     TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
@@ -244,6 +261,7 @@ def test_costly_names(server):
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
     faults.set_up_auth(server)
+    test_root_locked_out(server)
     test_passwords_and_tokens(server)
     test_mistakes(server)
     test_refused_before(server)

@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "authn/hba/hba_check.h"
 #include "authn/module/manager.h"
+#include "authstore/authstore.h"
 #include "common/policypart.h"
 #include "hbareload.h"
 #include "storage/ipc/published.h"
@@ -41,6 +42,8 @@ static bool read_file(const char *setting, const char *path, const char *name,
 static const HbaRule *find_rule_without_ca(void);
 static bool try_rules(const void *arg, Buf *inputs, char *error,
 					  size_t error_size);
+static void warn_if_root_is_locked_out(void);
+static bool is_root_role(const HbaUser *user, Bytes role);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
 						   char *error, size_t error_size);
 static void describe_module(const ModuleTrial *trial, uint32_t position,
@@ -182,6 +185,7 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 		return errtext_fail(
 			error, error_size,
 			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
+	warn_if_root_is_locked_out();
 	hba_describe(hba_current(), hba_maps_text(), inputs);
 	while ((hook = hba_hook_module(position)) != NULL)
 	{
@@ -215,6 +219,24 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 		describe_module(&trial, position++, inputs);
 	}
 	return true;
+}
+
+/* No error, because another user may have the role root. */
+static void
+warn_if_root_is_locked_out(void)
+{
+	const HbaUser root = {.name = BYTES_LITERAL(AUTH_ROOT_USER),
+						  .has_role = is_root_role};
+
+	if (hba_current() != NULL &&
+		!hba_admits_from_anywhere(hba_current(), &root))
+		elog_warning(HBA_FILE ": no rule lets the user root log in");
+}
+
+static bool
+is_root_role(const HbaUser *user, Bytes role)
+{
+	return bytes_equal_cstr(role, AUTH_ROOT_ROLE);
 }
 
 /* See module_try(). */

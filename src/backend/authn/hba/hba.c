@@ -107,6 +107,8 @@ static bool check_rule(HbaReader *reader, const HbaLine *line,
 					   const Rule *rule);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
+static void network_bounds(const Rule *rule, uint8_t first[16],
+						   uint8_t last[16]);
 static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
 
 /* Parse the maps first, because rules refer to them. */
@@ -229,6 +231,39 @@ hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 		}
 	}
 	return true;
+}
+
+/*
+ * Try each rule with origins that it may fit: all kinds of connections, from
+ * the first and the last address of its network.
+ */
+bool
+hba_admits_from_anywhere(const Hba *hba, const HbaUser *user)
+{
+	static const HbaOrigin kinds[] = {
+		{.is_local = true}, {.is_local = true, .is_console = true},
+		{.is_tls = true},	{.is_tls = true, .is_console = true},
+		{.is_plain = true}, {.is_plain = true, .is_console = true},
+	};
+
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		uint8_t addresses[2][16];
+
+		network_bounds(&hba->rules[i], addresses[0], addresses[1]);
+		for (size_t j = 0; j < 2 * lengthof(kinds); j++)
+		{
+			HbaOrigin origin = kinds[j / 2];
+			const HbaRule *first;
+
+			memcpy(origin.address, addresses[j % 2], sizeof(origin.address));
+			first = hba_find(hba, &origin, user, NULL);
+			if (first != NULL && first->method != HBA_REJECT &&
+				first->method != HBA_TOKEN)
+				return true;
+		}
+	}
+	return false;
 }
 
 const HbaRule *
@@ -741,6 +776,22 @@ fits_address(const Rule *rule, const uint8_t address[16])
 	return memcmp(rule->address, address, whole) == 0 &&
 		   (rest == 0 ||
 			(rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
+}
+
+/* For the address "all", one address of IPv4 and one of IPv6. */
+static void
+network_bounds(const Rule *rule, uint8_t first[16], uint8_t last[16])
+{
+	if (rule->is_any_address)
+	{
+		(void) hba_parse_address("255.255.255.255", first);
+		memset(last, 0xff, 16);
+		return;
+	}
+	memcpy(first, rule->address, 16);
+	memcpy(last, rule->address, 16);
+	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
+		last[bit / 8] |= (uint8_t) (0x80 >> bit % 8);
 }
 
 static RegexpResult

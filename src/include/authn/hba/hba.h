@@ -123,6 +123,12 @@ extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
 extern bool hba_search(const Hba *hba, const HbaOrigin *origin,
 					   const HbaUser *user, const HbaRule **rule);
 
+/*
+ * Is there an origin from which the user can log in?  For a warning only: it
+ * misses a network whose first and last addresses are both rejected.
+ */
+extern bool hba_admits_from_anywhere(const Hba *hba, const HbaUser *user);
+
 /* The next rule that fits the origin, whatever the user. */
 extern const HbaRule *hba_next(const Hba *hba, const HbaOrigin *origin,
 							   const HbaRule *after);
