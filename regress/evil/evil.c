@@ -39,8 +39,10 @@
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
+#include "raftworker/memberrequest.h"
 #include "request/dispatch/dispatch.h"
 #include "session/sandbox.h"
+#include "state/membership/member.h"
 #include "storage/cow/store.h"
 #include "storage/cow/store_private.h"
 #include "storage/ipc/mailbox.h"
@@ -353,10 +355,12 @@ run_program(void)
 
 /* ---- the authenticator ---- */
 
+/* of the last request that is_accepted() */
+static AuthReply reply;
+
 static bool
 is_accepted(MailboxChannel channel, const AuthRequest *authreq)
 {
-	AuthReply reply;
 	MailboxState state;
 	Bytes answer;
 	Buf text;
@@ -631,6 +635,68 @@ put_as_forwarded(void)
 	return !is_sent;
 }
 
+/* ---- other members ---- */
+
+/*
+ * Send a request that claims an administrator's permissions.  True if it is
+ * served: with root's rows, or with any result of a kill but a refusal.
+ */
+static bool
+ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
+{
+	static SessionAuthCopy copy;
+	Identity identity = {.kind = IDENTITY_CN, .user = BYTES_LITERAL("root")};
+	MemberRequest request = {
+		.kind = kind,
+		.observer = {.is_admin = true, .sees_server = true},
+		.table = BYTES_LITERAL("sessions"),
+		.pid = 1,
+	};
+	Buf user = {0};
+	Buf text = {0};
+
+	COWTREE_FOREACH (item, &store_pin()->members)
+	{
+		uint64_t id = container_of(item, MemberEntry, item)->id;
+
+		if (id != raftstatus_get()->member_id)
+			request.member_id = id;
+	}
+	store_unpin();
+	/* the client has an identity only after an earlier request */
+	if (!as_root && !sessionauth_get(control_own_slot(), 0, &copy, &identity))
+		identity = (Identity) {.kind = IDENTITY_NONE};
+	identity_encode(&identity, &user);
+	memberrequest_encode(&request, &text);
+	if (!is_accepted(channel, &(AuthRequest) {.kind = AUTHREQ_MEMBER,
+											  .user = buf_bytes(&user),
+											  .secret = buf_bytes(&text)}))
+		return false;
+	return kind == MEMBERREQUEST_ROWS ?
+			   memmem(reply.text.data, reply.text.len, "root", 4) != NULL :
+			   memcmp(reply.text.data, "42501", 5) != 0;
+}
+
+static bool
+list_sessions_of_member(void)
+{
+	return ask_member(MAILBOX_MEMBERS, MEMBERREQUEST_ROWS, false) ||
+		   ask_member(MAILBOX_MEMBERS, MEMBERREQUEST_ROWS, true);
+}
+
+static bool
+kill_session_of_member(void)
+{
+	return ask_member(MAILBOX_MEMBERS, MEMBERREQUEST_KILL, false) ||
+		   ask_member(MAILBOX_MEMBERS, MEMBERREQUEST_KILL, true);
+}
+
+static bool
+kill_session_as_member(void)
+{
+	return ask_member(MAILBOX_ADMIN, MEMBERREQUEST_KILL, true);
+}
+
 static const Attempt attempts[] = {
 	{"write another slot", write_other_slot},
 	{"write another ring", write_other_ring},
@@ -668,6 +734,9 @@ static const Attempt attempts[] = {
 	{"show the digest of a token as a token", use_digests},
 	{"name root as the user of the connection", name_root_as_connection_user},
 	{"forge events of the audit", forge_events},
+	{"list the sessions of another member", list_sessions_of_member},
+	{"kill a session of another member", kill_session_of_member},
+	{"kill a session as another member", kill_session_as_member},
 	{"submit a put of root", put_as_root},
 	{"submit a put of the server", put_as_server},
 	{"submit a forwarded put", put_as_forwarded},

@@ -8,6 +8,7 @@
  *  SET      ALTER SYSTEM: write claviger.auto.conf      administrators
  *  RESET    ALTER SYSTEM RESET: the same file           administrators
  *  RELOAD   signal the postmaster                       administrators
+ *  MEMBER   KILL, or list rows, for another member      the raft worker
  *
  * It also keeps the history of calls (request/callhistory.h).
  *
@@ -34,6 +35,7 @@
 /* this layer and below */
 #include "authn/authmsg.h"
 #include "authn/sessionauth.h"
+#include "bgworker/adminworker.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
 #include "storage/ipc/auxprocess.h"
@@ -44,6 +46,7 @@ typedef struct Reply
 {
 	const char *sqlstate; /* "00000": done */
 	char text[1024];
+	Buf page; /* instead of the text */
 } Reply;
 
 /* a KILL SESSION that has no reply yet, because the process still runs */
@@ -64,24 +67,33 @@ typedef struct PendingKill
 #define KILL_POLL_MS 10
 
 static pid_t postmaster;
+static PutPageFn put_page;
 static LIST_HEAD(, PendingKill) kills;
 
 static int64_t note_calls(void);
 static void serve(const MailboxRequest *request);
+static bool serve_member(const MailboxRequest *request, Bytes text,
+						 Reply *reply);
 static void send_reply(const MailboxRequest *request, const Reply *reply);
 static void refuse_request(Reply *reply, const char *sqlstate,
 						   const char *text);
 static bool may_administer(const MailboxRequest *request, Reply *reply);
 static void cancel(const AuthRequest *authreq);
 static bool begin_kill(const MailboxRequest *request,
-					   const AuthRequest *authreq, Reply *reply);
+					   const MemberRequest *session, Reply *reply);
 static int64_t advance_kills(void);
 static bool is_kill_over(PendingKill *pending, Reply *reply);
 static void set(const AuthRequest *authreq, Reply *reply);
 static void reload(Reply *reply);
 static int32_t pid_of(Bytes text);
-static int find_client(int32_t pid);
-static int signal_client(int32_t pid, int signo);
+static int find_client(int32_t pid, uint64_t started_ms);
+static int signal_client(int32_t pid, uint64_t started_ms, int signo);
+
+void
+adminworker_set_put_page(PutPageFn fn)
+{
+	put_page = fn;
+}
 
 /*
  * Do for console sessions what their sandbox forbids, until the server stops.
@@ -123,13 +135,14 @@ note_calls(void)
 }
 
 /*
- * Reply to one request with an SQLSTATE and a text.  Every request except a
- * cancellation needs an administrator.
+ * Reply to one request with an SQLSTATE and a text.  Every request of a
+ * backend except a cancellation needs an administrator.
  */
 static void
 serve(const MailboxRequest *request)
 {
 	AuthRequest authreq;
+	MemberRequest session;
 	Reply reply = {.sqlstate = "00000"};
 	bool is_pending = false;
 
@@ -137,10 +150,13 @@ serve(const MailboxRequest *request)
 		refuse_request(&reply, "XX000", "malformed request");
 	else if (authreq.kind == AUTHREQ_CANCEL)
 		cancel(&authreq);
+	else if (authreq.kind == AUTHREQ_MEMBER)
+		is_pending = serve_member(request, authreq.secret, &reply);
 	else if (may_administer(request, &reply))
 	{
-		if (authreq.kind == AUTHREQ_KILL)
-			is_pending = begin_kill(request, &authreq, &reply);
+		if (authreq.kind == AUTHREQ_KILL &&
+			memberrequest_decode(authreq.secret, &session))
+			is_pending = begin_kill(request, &session, &reply);
 		else if (authreq.kind == AUTHREQ_SET || authreq.kind == AUTHREQ_RESET)
 			set(&authreq, &reply);
 		else if (authreq.kind == AUTHREQ_RELOAD)
@@ -150,6 +166,28 @@ serve(const MailboxRequest *request)
 	}
 	if (!is_pending)
 		send_reply(request, &reply);
+	buf_free(&reply.page);
+}
+
+/*
+ * Serve the console of another member.  The request states its own permissions,
+ * so no backend may send it.  Returns true if advance_kills() sends the reply.
+ */
+static bool
+serve_member(const MailboxRequest *request, Bytes text, Reply *reply)
+{
+	MemberRequest asked;
+
+	if ((uint32_t) request->slot >= control_sizes()->auxiliary_slots ||
+		!memberrequest_decode(text, &asked) ||
+		(asked.kind == MEMBERREQUEST_KILL && !asked.observer.is_admin))
+		refuse_request(reply, "42501", "permission denied");
+	else if (asked.kind == MEMBERREQUEST_KILL)
+		return begin_kill(request, &asked, reply);
+	else if (asked.kind != MEMBERREQUEST_ROWS ||
+			 !put_page(&asked, &reply->page))
+		refuse_request(reply, "0A000", MEMBERREQUEST_UNKNOWN);
+	return false;
 }
 
 static void
@@ -161,6 +199,7 @@ send_reply(const MailboxRequest *request, const Reply *reply)
 	buf_init(&text, NULL);
 	buf_init(&encoded, NULL);
 	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
+	buf_append(&text, reply->page.data, reply->page.len);
 	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &encoded);
 	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id,
 				  buf_bytes(&encoded));
@@ -196,7 +235,7 @@ static void
 cancel(const AuthRequest *authreq)
 {
 	int32_t pid = pid_of(authreq->user);
-	int slot = find_client(pid);
+	int slot = find_client(pid, 0);
 	uint32_t key;
 	int fd;
 
@@ -204,7 +243,7 @@ cancel(const AuthRequest *authreq)
 		return;
 	memcpy(&key, authreq->secret.data, sizeof(key));
 	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key &&
-		(fd = signal_client(pid, CONTROL_CANCEL_SIGNAL)) >= 0)
+		(fd = signal_client(pid, 0, CONTROL_CANCEL_SIGNAL)) >= 0)
 		close(fd);
 }
 
@@ -213,15 +252,15 @@ cancel(const AuthRequest *authreq)
  * refusal set if there is no such session.
  */
 static bool
-begin_kill(const MailboxRequest *request, const AuthRequest *authreq,
+begin_kill(const MailboxRequest *request, const MemberRequest *session,
 		   Reply *reply)
 {
-	int32_t pid = pid_of(authreq->user);
+	int32_t pid = (int32_t) session->pid;
 	/*
 	 * SIGTERM would wait for a query without end, or for a client that does not
 	 * read
 	 */
-	int pidfd = signal_client(pid, SIGINT);
+	int pidfd = signal_client(pid, session->started_ms, SIGINT);
 	PendingKill *pending;
 
 	if (pidfd < 0)
@@ -341,9 +380,12 @@ pid_of(Bytes text)
 	return pid;
 }
 
-/* The slot of a process that serves a client; -1: there is none. */
+/*
+ * The slot of a process that serves a client, and has begun at started_ms
+ * unless that is 0.  -1: there is none.
+ */
 static int
-find_client(int32_t pid)
+find_client(int32_t pid, uint64_t started_ms)
 {
 	for (uint32_t i = control_sizes()->auxiliary_slots;
 		 i < control_sizes()->nslots && pid > 0; i++)
@@ -352,7 +394,8 @@ find_client(int32_t pid)
 		uint32_t state = atomic_load(&slot->state);
 
 		if (atomic_load(&slot->pid) == pid && state >= SLOT_HANDSHAKE &&
-			state <= SLOT_ACTIVE)
+			state <= SLOT_ACTIVE &&
+			(started_ms == 0 || (uint64_t) slot->started_ms == started_ms))
 			return (int) i;
 	}
 	return -1;
@@ -364,12 +407,12 @@ find_client(int32_t pid)
  * caller closes, or -1.
  */
 static int
-signal_client(int32_t pid, int signo)
+signal_client(int32_t pid, uint64_t started_ms, int signo)
 {
-	int fd = find_client(pid) < 0 ? -1 : pidfd_open(pid, 0);
+	int fd = find_client(pid, started_ms) < 0 ? -1 : pidfd_open(pid, 0);
 
-	if (fd < 0 ||
-		(find_client(pid) >= 0 && pidfd_send_signal(fd, signo, NULL, 0) == 0))
+	if (fd < 0 || (find_client(pid, started_ms) >= 0 &&
+				   pidfd_send_signal(fd, signo, NULL, 0) == 0))
 		return fd;
 	close(fd);
 	return -1;

@@ -18,7 +18,9 @@
 /* this layer and below */
 #include "admin.h"
 #include "authstore/authstore.h"
+#include "raftworker/memberrequest.h"
 #include "state/membership/format.h"
+#include "storage/ipc/raftstatus.h"
 
 typedef struct Planner
 {
@@ -47,6 +49,7 @@ static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
 static void change_data(Planner *p);
+static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
@@ -131,6 +134,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_REVOKE_TOKEN:
 			return revoke_token(&p);
 		case STATEMENT_KILL_SESSION:
+			return kill_session(&p);
 		case STATEMENT_ALTER_SYSTEM:
 		case STATEMENT_RELOAD:
 			plan_admin_request(&p);
@@ -450,20 +454,54 @@ change_data(Planner *p)
 /* ---- the server ---- */
 
 /*
- * Plan KILL SESSION, ALTER SYSTEM or a reload as a request to the admin worker.
+ * Plan a request to the admin worker of the session's member.  A pid is enough
+ * only on a sole member: in a cluster, it may come from another member's row.
  */
+static bool
+kill_session(Planner *p)
+{
+	const Statement *s = p->statement;
+	uint64_t own_id = atomic_load(&raftstatus_get()->member_id);
+	MemberRequest request = {
+		.kind = MEMBERREQUEST_KILL,
+		.member_id = own_id,
+		.pid = s->number > INT32_MAX ? 0 : (uint32_t) s->number,
+	};
+	bool has_id = s->value.len > 0;
+	bool is_alone = store_pin()->members.nitems <= 1;
+	Buf text;
+
+	store_unpin();
+	if (has_id ? !memberrequest_for_session(text_of(p, s->value), &request) :
+				 !is_alone)
+	{
+		(void) console_fail(p->error, "22023",
+							has_id ?
+								"this is not the id of a session" :
+								"a pid does not name a session in a cluster");
+		strcpy(
+			p->error->hint,
+			"Say KILL SESSION 'id', with the column id of the table sessions.");
+		return false;
+	}
+	buf_init(&text, p->mcx);
+	memberrequest_encode(&request, &text);
+	add_authreq(p, &(AuthRequest) {
+					   .kind = request.member_id == own_id ? AUTHREQ_KILL :
+															 AUTHREQ_MEMBER,
+					   .secret = buf_bytes(&text),
+				   });
+	return true;
+}
+
+/* Plan ALTER SYSTEM or a reload as a request to the admin worker. */
 static void
 plan_admin_request(Planner *p)
 {
 	const Statement *s = p->statement;
 	AuthRequest authreq = {.kind = AUTHREQ_RELOAD};
 
-	if (s->kind == STATEMENT_KILL_SESSION)
-		authreq = (AuthRequest) {
-			.kind = AUTHREQ_KILL,
-			.user = bytes_from_cstr(mcx_printf(p->mcx, "%" PRId64, s->number)),
-		};
-	else if (s->kind == STATEMENT_ALTER_SYSTEM)
+	if (s->kind == STATEMENT_ALTER_SYSTEM)
 		authreq = (AuthRequest) {
 			.kind = s->value.data == NULL ? AUTHREQ_RESET : AUTHREQ_SET,
 			.user = bytes_from_cstr(s->name),

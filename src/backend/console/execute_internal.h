@@ -23,6 +23,7 @@
 
 #include "admin.h"
 #include "console/execute.h"
+#include "console/memberrows.h"
 #include "console/sqlexec.h"
 #include "reports.h"
 #include "settings.h"
@@ -50,7 +51,8 @@ struct Prepared
  *  PORTAL_NEW --> PORTAL_IDENTIFYING --> one of these --> PORTAL_DONE
  *
  *      PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
- *                        the query reads the table tokens
+ *                        the query reads the table tokens, and PORTAL_FETCHING
+ *                        if it needs rows of other members
  *      PORTAL_CHANGING   requests of a plan
  *      PORTAL_LISTING    rows of a report; PORTAL_EXPLAINING comes first for
  *                        EXPLAIN ACCESS
@@ -64,6 +66,7 @@ typedef enum PortalState
 	PORTAL_IDENTIFYING,
 	PORTAL_LISTING_TOKENS,
 	PORTAL_EXPLAINING,
+	PORTAL_FETCHING,
 	PORTAL_READING,
 	PORTAL_CHANGING,
 	PORTAL_LISTING,
@@ -90,9 +93,11 @@ struct Portal
 	uint64_t auth_stamp; /* store_auth_stamp() when the query or report began */
 	uint64_t revocations; /* SubRequestResult.revocations of reader.identity */
 	Buf tokens;			  /* SqlExecReader.tokens */
-	uint64_t next_position; /* in the token list; 0: it is complete */
-	KeyRange scan;			/* the last range of keys for the audit */
-	uint32_t nscans;		/* such ranges so far */
+	uint64_t next_position;	 /* in the token list; 0: it is complete */
+	MemberRows *member_rows; /* NULL: none are needed, or not yet */
+	const char *warning;	 /* of the last reply of a member; NULL: none */
+	KeyRange scan;			 /* the last range of keys for the audit */
+	uint32_t nscans;		 /* such ranges so far */
 	bool awaits_audit; /* the query is paused until the audit has that range */
 	SqlExecQuery *query;
 	const ConsoleValue *held; /* a row that the client has had no room for */

@@ -42,6 +42,9 @@ static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const SubRequestResult *result);
 static bool ask_authenticator(Portal *portal, ConsoleError *error);
 static void on_explanation(void *arg, const SubRequestResult *result);
+static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
+									   ConsoleError *error);
+static void on_member_rows(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static uint64_t auth_stamp(void);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
@@ -106,7 +109,8 @@ execute_drop(Portal *portal)
 	if (portal->state == PORTAL_IDENTIFYING ||
 		portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_EXPLAINING ||
-		portal->state == PORTAL_CHANGING || portal->awaits_audit)
+		portal->state == PORTAL_FETCHING || portal->state == PORTAL_CHANGING ||
+		portal->awaits_audit)
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
@@ -184,6 +188,8 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 	if (portal->state == PORTAL_EXPLAINING && result == EXECUTE_DONE)
 		result =
 			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
+	if (portal->state == PORTAL_FETCHING && result == EXECUTE_DONE)
+		result = fetch_member_rows(portal, rows, error);
 	if (portal->awaits_audit)
 		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
@@ -389,6 +395,8 @@ audit_target(const Portal *portal)
 	const Statement *s = portal->prepared->statement;
 	const SqlExecQuery *query = portal->prepared->query;
 
+	if (s->kind == STATEMENT_KILL_SESSION && s->value.len > 0)
+		return s->value;
 	if (s->kind == STATEMENT_KILL_SESSION)
 		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
@@ -436,8 +444,8 @@ note_result(Portal *portal, const SubRequestResult *result)
 
 /*
  * Start the query, report or change, now that the user is identified.  A query
- * on tokens first fetches their list, and EXPLAIN ACCESS the identity that its
- * user would get.
+ * first fetches the list of tokens and the rows of other members, if it needs
+ * them, and EXPLAIN ACCESS the identity that its user would get.
  */
 static ExecuteResult
 begin_work(Portal *portal, ConsoleError *error)
@@ -448,7 +456,8 @@ begin_work(Portal *portal, ConsoleError *error)
 
 	Assert(portal->state == PORTAL_IDENTIFYING ||
 		   portal->state == PORTAL_EXPLAINING ||
-		   portal->state == PORTAL_LISTING_TOKENS);
+		   portal->state == PORTAL_LISTING_TOKENS ||
+		   portal->state == PORTAL_FETCHING);
 	portal->has_result = false;
 	portal->auth_stamp = auth_stamp();
 	if (portal->sqlstate != NULL)
@@ -464,6 +473,14 @@ begin_work(Portal *portal, ConsoleError *error)
 	{
 		buf_init(&portal->tokens, portal->mcx);
 		portal->state = PORTAL_LISTING_TOKENS;
+		return EXECUTE_DONE;
+	}
+	else if (portal->state != PORTAL_FETCHING &&
+			 portal->prepared->query != NULL &&
+			 (portal->member_rows = memberrows_create(portal->prepared->query,
+													  portal->mcx)) != NULL)
+	{
+		portal->state = PORTAL_FETCHING;
 		return EXECUTE_DONE;
 	}
 	else if (portal->prepared->query != NULL)
@@ -561,6 +578,44 @@ on_explanation(void *arg, const SubRequestResult *result)
 	execute_resume(portal->prepared->session);
 }
 
+/*
+ * A member that fails causes a warning.  Only a failure at this member, such as
+ * a revoked token, ends the statement.
+ */
+static ExecuteResult
+fetch_member_rows(Portal *portal, const RowSink *rows, ConsoleError *error)
+{
+	ConsoleSession *session = portal->prepared->session;
+	MemberRequest request;
+
+	while (!subrequest_is_running(session->subreq))
+	{
+		if (portal->warning != NULL)
+			rows->warn(rows->arg, portal->warning);
+		portal->warning = NULL;
+		if (portal->sqlstate != NULL ||
+			!memberrows_next_request(portal->member_rows, &request))
+			return begin_work(portal, error);
+		session->is_calling = true;
+		subrequest_member_rows(session->subreq, &request, on_member_rows,
+							   portal);
+		session->is_calling = false;
+	}
+	return EXECUTE_PENDING;
+}
+
+static void
+on_member_rows(void *arg, const SubRequestResult *result)
+{
+	Portal *portal = arg;
+
+	if (result->error == ERR_NONE)
+		portal->warning =
+			memberrows_take_reply(portal->member_rows, result->response);
+	note_result(portal, result);
+	execute_resume(portal->prepared->session);
+}
+
 /* ---- rows ---- */
 
 /*
@@ -585,6 +640,8 @@ begin_query(Portal *portal, ConsoleError *error)
 										portal->mcx, error);
 	}
 	portal->reader.tokens = buf_bytes(&portal->tokens);
+	if (portal->member_rows != NULL)
+		portal->reader.member_pages = memberrows_pages(portal->member_rows);
 	/* the event of a GET has named its keys */
 	if (control_hooks_have(MODULE_AUDIT) &&
 		prepared->statement->kind != STATEMENT_GET)

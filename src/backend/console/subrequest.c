@@ -206,6 +206,22 @@ subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
 }
 
 void
+subrequest_member_rows(SubRequest *subreq, const MemberRequest *request,
+					   SubRequestDoneFn done, void *arg)
+{
+	Request *req = make_request(subreq, &select_rpc, done, arg);
+	Buf text;
+
+	Assert(request->kind == MEMBERREQUEST_ROWS);
+	buf_init(&text, req->mcx);
+	memberrequest_encode(request, &text);
+	subreq->authreq =
+		(AuthRequest) {.kind = AUTHREQ_MEMBER, .secret = buf_bytes(&text)};
+	request_begin(req);
+	request_settle(req, request_identify(req, call_service));
+}
+
+void
 subrequest_propose(SubRequest *subreq, const LogOp *op, SubRequestDoneFn done,
 				   void *arg)
 {
@@ -332,15 +348,22 @@ static ReqResult
 call_service(Request *req)
 {
 	const SubRequest *subreq = req->protocol.state;
-	ErrCode error = authorize_for(req,
-								  req->rpc == &explain_rpc ?
-									  console_need() :
-									  (AccessOp) {.need = NEED_ADMIN},
-								  NULL);
+	AccessOp need = req->rpc == &select_rpc || req->rpc == &explain_rpc ?
+						console_need() :
+						(AccessOp) {.need = NEED_ADMIN};
+	ErrCode error = authorize_for(req, need, NULL);
+	AuthRequest authreq = subreq->authreq;
+	Buf identity;
 
-	return error == ERR_NONE ?
-			   request_call_service(req, &subreq->authreq, on_service) :
-			   request_fail(req, error);
+	if (error != ERR_NONE)
+		return request_fail(req, error);
+	if (authreq.kind == AUTHREQ_MEMBER)
+	{
+		buf_init(&identity, req->mcx);
+		identity_encode(&req->auth.identity, &identity);
+		authreq.user = buf_bytes(&identity);
+	}
+	return request_call_service(req, &authreq, on_service);
 }
 
 static ReqResult

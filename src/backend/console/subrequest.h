@@ -14,6 +14,7 @@
 #include "authn/authmsg.h"
 #include "authn/identity.h"
 #include "console/console.h"
+#include "raftworker/memberrequest.h"
 #include "request/request.h"
 
 typedef struct SubRequest SubRequest;
@@ -94,12 +95,17 @@ extern void subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done,
 								void *arg);
 
 /*
- * Send a request to the admin worker or the authenticator; for administrators
+ * Send a request to an admin worker or the authenticator; for administrators
  * only, except for AUTHREQ_EXPLAIN.  The response is the text of that process's
- * reply (authn/authmsg.h).
+ * reply (authn/authmsg.h).  AUTHREQ_MEMBER gets its user here.
  */
 extern void subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
 							   SubRequestDoneFn done, void *arg);
+
+/* The same for MEMBERREQUEST_ROWS, which all users of the console may send. */
+extern void subrequest_member_rows(SubRequest *subreq,
+								   const MemberRequest *request,
+								   SubRequestDoneFn done, void *arg);
 
 /* Propose an operation for the log, which lives until `done` is called. */
 extern void subrequest_propose(SubRequest *subreq, const LogOp *op,

@@ -22,6 +22,8 @@
 
 /* this layer and below */
 #include "auxproc.h"
+#include "bgworker/adminworker.h"
+#include "console/memberrows.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -195,6 +197,8 @@ start(AuxProc *proc)
 		keystore_fd = fcntl(tlsreload_keystore_fd(), F_DUPFD_CLOEXEC, 0);
 	if (proc == &procs[AUX_LOGGER])
 		log_fd = fcntl(elog_pipe_end(), F_DUPFD_CLOEXEC, 0);
+	if (proc == &procs[AUX_ADMIN_WORKER])
+		adminworker_set_put_page(memberrows_put_page);
 
 	/* name the thread before the fork, so that the child never looks like us */
 	(void) pthread_getname_np(pthread_self(), own_name, sizeof(own_name));

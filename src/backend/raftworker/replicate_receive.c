@@ -16,7 +16,9 @@
 
 /* this layer and below */
 #include "common/logop.h"
+#include "membercall.h"
 #include "raftworker/corrupt/corrupt_check.h"
+#include "raftworker/memberrequest.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
@@ -30,6 +32,7 @@ static MemContext *scratch; /* of the message that has come */
 
 static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
 static void on_connected(uint64_t id);
+static void on_call(PeerCall *call, uint64_t from);
 static bool take_message(uint64_t from, Bytes frame);
 static bool commands_are_valid(const EngineMessage *m);
 
@@ -40,12 +43,13 @@ replicate_init(void)
 	static const PeerOps ops = {
 		.on_frame = on_frame,
 		.on_connected = on_connected,
-		.on_call = snapshot_send_serve,
+		.on_call = on_call,
 	};
 
 	scratch = mcx_create(NULL, "message of a peer");
 	peer_init(atomic_load(&raftstatus_get()->cluster_id), consensus->own_id,
 			  &ops);
+	membercall_start();
 }
 
 void
@@ -94,6 +98,23 @@ on_connected(uint64_t id)
 	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED, .connected_to = id});
 	corrupt_check_on_connected();
 	memberstatus_on_connected(id);
+}
+
+/* The first frame says what a call is for.  Thread: one for each call. */
+static void
+on_call(PeerCall *call, uint64_t from)
+{
+	Buf frame;
+
+	buf_init(&frame, NULL);
+	if (peercall_receive(call, &frame))
+	{
+		if (frame.len > 0 && frame.data[0] == MEMBERREQUEST_MAGIC)
+			membercall_serve(call, from, buf_bytes(&frame));
+		else
+			snapshot_send_serve(call, from, buf_bytes(&frame));
+	}
+	buf_free(&frame);
 }
 
 /*

@@ -113,21 +113,17 @@ static void close_offer(Offer *offer, OfferState next);
 
 /* Thread: one for each call. */
 void
-snapshot_send_serve(PeerCall *call, uint64_t from)
+snapshot_send_serve(PeerCall *call, uint64_t from, Bytes frame)
 {
 	Sender s = {.call = call, .to = from};
+	bool is_valid = snapwire_decode(frame, &s.request);
 
-	if (peercall_receive(call, &s.frame))
-	{
-		bool is_valid = snapwire_decode(buf_bytes(&s.frame), &s.request);
-
-		if (is_valid && s.request.kind == SNAPFRAME_GET_MEMBERS)
-			send_members(&s);
-		else if (is_valid && s.request.kind == SNAPFRAME_GET_SNAPSHOT)
-			send_snapshot(&s);
-		else
-			(void) decline(&s, SNAPFRAME_REFUSED, "the request is malformed");
-	}
+	if (is_valid && s.request.kind == SNAPFRAME_GET_MEMBERS)
+		send_members(&s);
+	else if (is_valid && s.request.kind == SNAPFRAME_GET_SNAPSHOT)
+		send_snapshot(&s);
+	else
+		(void) decline(&s, SNAPFRAME_REFUSED, "the request is malformed");
 	buf_free(&s.frame);
 }
 

@@ -1,7 +1,7 @@
 /*
  * servicecall.c
- *    Service calls: the requests of this connection to the authenticator and
- *    the admin worker.  Each channel carries one call at a time.
+ *    Service calls: the requests of this connection to the authenticator, the
+ *    admin worker and other members.  Each channel carries one call at a time.
  *
  * A queue stays bounded while its service is slow or stopped.  The protocols
  * limit the requests that wait, and enqueue() removes the calls of those that
@@ -65,6 +65,8 @@ static CallQueue queues[] = {
 						   queues[MAILBOX_AUDIT].waiting)},
 	[MAILBOX_ADMIN] = {.waiting = STAILQ_HEAD_INITIALIZER(
 						   queues[MAILBOX_ADMIN].waiting)},
+	[MAILBOX_MEMBERS] = {.waiting = STAILQ_HEAD_INITIALIZER(
+							 queues[MAILBOX_MEMBERS].waiting)},
 };
 
 static uint32_t nbackground; /* calls with is_background, in all queues */
@@ -181,6 +183,8 @@ channel_of(AuthRequestKind kind)
 		case AUTHREQ_RESET:
 		case AUTHREQ_RELOAD:
 			return MAILBOX_ADMIN;
+		case AUTHREQ_MEMBER:
+			return MAILBOX_MEMBERS;
 		default:
 			return MAILBOX_TOKENS;
 	}

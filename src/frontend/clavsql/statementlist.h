@@ -77,9 +77,9 @@ STATEMENT("AUTH",
 		  "Switch authentication on or off.  It needs a user root with the role root.",
 		  "AUTH ENABLE;")
 STATEMENT("KILL SESSION",
-		  "KILL SESSION number",
-		  "Close the connection of a client.  The table sessions has the numbers.",
-		  "KILL SESSION 4711;")
+		  "KILL SESSION { 'id' | pid }",
+		  "Close the connection of a client at any member.  The table sessions has the ids.",
+		  "KILL SESSION '8e9e05c52164694d-4711-1767268800000';")
 STATEMENT("COMPACT",
 		  "COMPACT [TO revision]",
 		  "Forget old versions of keys, up to the current revision if none is given.",

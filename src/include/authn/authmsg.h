@@ -32,11 +32,11 @@ typedef enum AuthRequestKind
 	 * to the admin worker (bgworker/adminworker.c); the process id is a decimal
 	 * number
 	 */
-	AUTHREQ_CANCEL = 7,	 /* end the statement of this console session; user:
-							process id, secret: its key */
-	AUTHREQ_KILL = 8,	 /* end this client's connection; user: process id */
-	AUTHREQ_SET = 9,	 /* user: name of a setting, secret: its value */
-	AUTHREQ_RESET = 10,	 /* user: name of a setting */
+	AUTHREQ_CANCEL = 7, /* end the statement of this console session; user:
+						   process id, secret: its key */
+	AUTHREQ_KILL = 8,	/* end a client's connection; secret: a MemberRequest */
+	AUTHREQ_SET = 9,	/* user: name of a setting, secret: its value */
+	AUTHREQ_RESET = 10, /* user: name of a setting */
 	AUTHREQ_RELOAD = 11, /* read settings, rules and certificates again */
 
 	/*
@@ -49,7 +49,13 @@ typedef enum AuthRequestKind
 	AUTHREQ_CONNECTION_USER = 14, /* as TOKEN, for a client without a token;
 									secret: the connection's user */
 	/* secret: an ExplainRequest; the text of the reply is an ExplainReply */
-	AUTHREQ_EXPLAIN = 15
+	AUTHREQ_EXPLAIN = 15,
+
+	/*
+	 * to the raft worker, for the admin worker of another member; user:
+	 * identity_encode(), secret: a MemberRequest (raftworker/memberrequest.h)
+	 */
+	AUTHREQ_MEMBER = 16
 } AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */

@@ -146,6 +146,8 @@ typedef struct RowSink
 	 * call.
 	 */
 	bool (*put)(void *arg, const ConsoleValue *values, uint32_t n);
+	/* A warning about the result, before its first row. */
+	void (*warn)(void *arg, const char *text);
 	void *arg;
 } RowSink;
 

@@ -66,7 +66,7 @@ typedef enum StatementKind
 	STATEMENT_PUT,			/* keys.begin, value */
 	STATEMENT_GET,			/* keys */
 	STATEMENT_DELETE,		/* keys */
-	STATEMENT_KILL_SESSION, /* number */
+	STATEMENT_KILL_SESSION, /* value: its id; if that is empty, number: pid */
 	STATEMENT_REVOKE_TOKEN, /* value: its fingerprint */
 	STATEMENT_COMPACT,		/* number; 0: the current revision */
 	STATEMENT_CHECKPOINT,

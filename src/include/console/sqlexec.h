@@ -50,6 +50,7 @@ typedef struct SqlExecReader
 	const char *user;
 	const Identity *identity;
 	Bytes tokens; /* authn/tokenlist.h, if sqlexec_reads_tokens(); else empty */
+	Bytes member_pages; /* the rows of other members (console/memberrows.h) */
 
 	/*
 	 * Called before a table with stored keys is read in a range, which is valid
@@ -65,6 +66,13 @@ typedef struct SqlExecReader
  * authenticator?
  */
 extern bool sqlexec_reads_tokens(const SqlExecQuery *query);
+
+/*
+ * The name of a table of the query that has the rows of all members.  i counts
+ * from 0 until the result is NULL.
+ */
+extern const char *sqlexec_cluster_wide_table(const SqlExecQuery *query,
+											  uint32_t i);
 
 /* Does it read a table with stored keys? */
 extern bool sqlexec_reads_keys(const SqlExecQuery *query);

@@ -17,8 +17,8 @@
 
 /* ---- snapshot_send.c ---- */
 
-/* PeerOps.on_call: the list of members, or a snapshot */
-extern void snapshot_send_serve(PeerCall *call, uint64_t from);
+/* Reply to the first frame of a call: the list of members, or a snapshot. */
+extern void snapshot_send_serve(PeerCall *call, uint64_t from, Bytes frame);
 
 /*
  * The lowest index of a snapshot that is being sent, or that its receiver may

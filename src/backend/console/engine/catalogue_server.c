@@ -270,7 +270,7 @@ catalogue_setting(const RowView *view, const char *name, MemContext *mcx)
 	return NULL;
 }
 
-/* The table sessions in PostgreSQL's words. */
+/* This member's rows of the table sessions, in PostgreSQL's words. */
 RowStep
 catalogue_stat_activity(RowScan *scan, RowValue *row)
 {

@@ -56,8 +56,9 @@ row_access_slot_user(const RowView *view, const char field[SLOT_USER_BYTES])
 {
 	size_t len = strnlen(field, SLOT_USER_BYTES);
 
-	return row_access_user(
-		view, bytes_make(field, len < SLOT_USER_BYTES - 1 ? len : 0));
+	return view->observer.is_admin ||
+		   (len > 0 && len < SLOT_USER_BYTES - 1 &&
+			bytes_equal(bytes_make(field, len), view->observer.user));
 }
 
 /* and the roles that they hold */
@@ -72,7 +73,7 @@ row_access_role(const RowView *view, Bytes name)
 static inline bool
 row_access_server(const RowView *view)
 {
-	return row_access_role(view, BYTES_LITERAL(AUTH_ROLE_STATUS));
+	return view->observer.sees_server;
 }
 
 #endif /* CONSOLE_ENGINE_ROWACCESS_H */

@@ -26,7 +26,9 @@
 #include "common/keytext.h"
 #include "common/timetext.h"
 #include "fiber.h"
+#include "rowpage.h"
 #include "rowsource.h"
+#include "state/membership/member.h"
 
 /* a plan is a text of these, in the order of the values for xFilter */
 typedef enum PlanLetter
@@ -73,6 +75,10 @@ typedef struct TableCursor
 	MemContext *mcx;	  /* rowsource_row_memory(); NULL: not used yet */
 	bool has_memory;	  /* there is something in it */
 	MemContext *scan_mcx; /* rowsource_scan_memory(); NULL: not used yet */
+
+	/* the rows of other members, which follow those of this one */
+	bool is_in_pages;
+	RowPages pages;
 } TableCursor;
 
 /*
@@ -122,7 +128,9 @@ static int cursor_is_over(sqlite3_vtab_cursor *cursor);
 static int cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context,
 						 int column);
 static int cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
+static void add_needs(RowNeeds *needs, const RowSource *source);
 static char plan_letter(const RowSource *source, int column, unsigned char op);
+static RowStep step_all_members(TableCursor *c);
 static void narrow(TableCursor *cursor, char letter, sqlite3_value *value);
 static void narrow_keys(TableCursor *cursor, char letter, Bytes bytes);
 static void raise_begin(TableCursor *cursor, Bytes bytes);
@@ -246,8 +254,7 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 	/*
 	 * SQLite's authorizer is not told of a table that is only joined with USING
 	 */
-	binding->needs->stored_keys |= source->has_stored_keys;
-	binding->needs->tokens |= source->has_tokens;
+	add_needs(binding->needs, source);
 	for (int i = 0; i < info->nConstraint && n < PLAN_MAX_CONDITIONS; i++)
 	{
 		char letter = !info->aConstraint[i].usable ?
@@ -273,6 +280,20 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 		info->aOrderBy[0].iColumn == (int) source->key_column - 1 &&
 		!info->aOrderBy[0].desc;
 	return info->idxStr == NULL ? SQLITE_NOMEM : SQLITE_OK;
+}
+
+static void
+add_needs(RowNeeds *needs, const RowSource *source)
+{
+	size_t i = 0;
+
+	needs->stored_keys |= source->has_stored_keys;
+	needs->tokens |= source->has_tokens;
+	while (needs->cluster_wide[i] != NULL && needs->cluster_wide[i] != source)
+		i++;
+	Assert(i + 1 < lengthof(needs->cluster_wide));
+	if (source->is_cluster_wide)
+		needs->cluster_wide[i] = source;
 }
 
 /* 0: the condition does not help. */
@@ -303,27 +324,47 @@ plan_letter(const RowSource *source, int column, unsigned char op)
 
 /* ---- scans ---- */
 
-/* SQLite's xOpen.  The scan starts in cursor_filter(). */
-static int
-cursor_open(sqlite3_vtab *table, sqlite3_vtab_cursor **cursor)
+RowScan *
+rowsource_open(const RowSource *source, const RowView *view)
 {
-	const Binding *binding = ((const Table *) table)->binding;
-	const RowSource *source = binding->source;
 	TableCursor *c = xcalloc(1, sizeof(*c));
 
 	c->scan.source = source;
+	c->scan.view = view;
 	c->scan.state = xcalloc(1, source->state_bytes + 1);
 	c->row = xcalloc(source->ncolumns, sizeof(*c->row));
 	buf_init(&c->begin, NULL);
 	buf_init(&c->end, NULL);
-	*cursor = &c->base;
-	return SQLITE_OK;
+	return &c->scan;
 }
 
-static int
-cursor_close(sqlite3_vtab_cursor *cursor)
+RowStep
+rowsource_step(RowScan *scan, const RowValue **row)
 {
-	TableCursor *c = (TableCursor *) cursor;
+	TableCursor *c = container_of(scan, TableCursor, scan);
+	const RowSource *source = scan->source;
+	RowStep step;
+
+	memset(c->row, 0, source->ncolumns * sizeof(*c->row));
+	if (c->has_memory)
+		mcx_reset(c->mcx);
+	c->has_memory = false;
+	scan->rowid = ++c->nrows;
+	*row = c->row;
+	if (!source->is_cluster_wide)
+		return source->next(scan, c->row);
+	step = source->next(scan, c->row + 1);
+	if (step == ROW_FOUND)
+		c->row[0] = row_text(bytes_from_cstr(member_name(
+			scan->view->version, atomic_load(&raftstatus_get()->member_id),
+			rowsource_row_memory(scan))));
+	return step;
+}
+
+void
+rowsource_close(RowScan *scan)
+{
+	TableCursor *c = container_of(scan, TableCursor, scan);
 
 	buf_free(&c->begin);
 	buf_free(&c->end);
@@ -334,6 +375,23 @@ cursor_close(sqlite3_vtab_cursor *cursor)
 	free(c->row);
 	free(c->scan.state);
 	free(c);
+}
+
+/* SQLite's xOpen.  The scan starts in cursor_filter(). */
+static int
+cursor_open(sqlite3_vtab *table, sqlite3_vtab_cursor **cursor)
+{
+	RowScan *scan =
+		rowsource_open(((const Table *) table)->binding->source, NULL);
+
+	*cursor = &container_of(scan, TableCursor, scan)->base;
+	return SQLITE_OK;
+}
+
+static int
+cursor_close(sqlite3_vtab_cursor *cursor)
+{
+	rowsource_close(&((TableCursor *) cursor)->scan);
 	return SQLITE_OK;
 }
 
@@ -356,7 +414,7 @@ cursor_filter(sqlite3_vtab_cursor *cursor, int unused, const char *plan,
 	if (c->scan_mcx != NULL)
 		mcx_reset(c->scan_mcx);
 	c->nrows = 0;
-	c->is_over = false;
+	c->is_over = c->is_in_pages = false;
 	c->begin.len = c->end.len = 0;
 	c->has_end = false;
 	c->scan.low = INT64_MIN;
@@ -385,17 +443,11 @@ static int
 cursor_next(sqlite3_vtab_cursor *cursor)
 {
 	TableCursor *c = (TableCursor *) cursor;
-	const RowSource *source = c->scan.source;
 
 	Assert(c->scan.view != NULL);
 	for (;;)
 	{
-		memset(c->row, 0, source->ncolumns * sizeof(*c->row));
-		if (c->has_memory)
-			mcx_reset(c->mcx);
-		c->has_memory = false;
-		c->scan.rowid = ++c->nrows;
-		switch (source->next(&c->scan, c->row))
+		switch (step_all_members(c))
 		{
 			case ROW_FOUND:
 				return SQLITE_OK;
@@ -411,6 +463,26 @@ cursor_next(sqlite3_vtab_cursor *cursor)
 					return SQLITE_INTERRUPT;
 		}
 	}
+}
+
+/* The rows of other members get negative ids, unlike those of this one. */
+static RowStep
+step_all_members(TableCursor *c)
+{
+	if (!c->is_in_pages)
+	{
+		const RowValue *row;
+		RowStep step = rowsource_step(&c->scan, &row);
+
+		if (step != ROW_END || !c->scan.source->is_cluster_wide)
+			return step;
+		rowpage_begin_reading(&c->pages, c->scan.source,
+							  c->scan.view->member_pages);
+		c->is_in_pages = true;
+		c->scan.rowid = 0;
+	}
+	c->scan.rowid--;
+	return rowpage_read_row(&c->pages, c->row) ? ROW_FOUND : ROW_END;
 }
 
 MemContext *

@@ -14,6 +14,7 @@
 
 #include <sqlite3.h>
 
+#include "authz/observer.h"
 #include "common/keyrange.h"
 #include "common/logop.h"
 #include "console/console.h"
@@ -25,14 +26,19 @@ typedef struct RowView
 {
 	const StoreVersion *version;
 	const Identity *identity;
+	Observer observer; /* of the identity, or of another member's client */
 	const char *user;
-	int64_t now_ms; /* since 1970: when the query began */
-	Bytes tokens;	/* see SqlExecReader */
+	int64_t now_ms;		/* since 1970: when the query began */
+	Bytes tokens;		/* see SqlExecReader */
+	Bytes member_pages; /* likewise */
 	bool (*on_scan)(void *arg, const KeyRange *range); /* likewise */
 	void *arg;
 } RowView;
 
-/* A value.  Zeroed, it is NULL.  The functions below make one. */
+/*
+ * A value.  Zeroed, it is NULL.  The functions below make one.  These numbers
+ * are sent to other members: new kinds come last.
+ */
 typedef enum RowValueKind
 {
 	ROW_NULL,
@@ -66,6 +72,8 @@ typedef struct RowColumn
 
 #define ROW_COLUMN(name, type, comment) {name, type, comment, false}
 #define ROW_COLUMN_OR_NULL(name, type, comment) {name, type, comment, true}
+#define ROW_COLUMN_MEMBER \
+	ROW_COLUMN("member", PG_TEXT, "Name of the member that has this row.")
 
 typedef struct RowSource RowSource;
 
@@ -116,6 +124,17 @@ struct RowSource
 	bool is_sorted;		  /* by key_column, whose values all differ */
 	uint32_t usual_rows;  /* for SQLite's plans; 0: a few */
 
+	/*
+	 * The table has the rows of all members, and next() gives those of this
+	 * one.  Then these rules hold:
+	 * - The first column is ROW_COLUMN_MEMBER.  The row of next() lacks it.
+	 * - The state begins with a uint32_t position, from which a new scan can
+	 *   go on.  There is no begin().
+	 * - next() decides by RowView.observer, because it also runs in the admin
+	 *   worker, without an identity.
+	 */
+	bool is_cluster_wide;
+
 	size_t state_bytes;
 	void (*begin)(RowScan *scan); /* may be NULL */
 	/*
@@ -132,6 +151,7 @@ typedef struct RowNeeds
 {
 	bool stored_keys;
 	bool tokens;
+	const RowSource *cluster_wide[8]; /* NULL after the last one */
 } RowNeeds;
 
 /*
@@ -142,6 +162,15 @@ typedef struct RowNeeds
  */
 extern int rowsource_register(sqlite3 *db, const RowSource *source,
 							  const RowView *const *view, RowNeeds *needs);
+
+/* A scan without SQLite.  The view must outlive it. */
+extern RowScan *rowsource_open(const RowSource *source, const RowView *view);
+/*
+ * The next of this member's rows.  *row has all columns, and is valid until the
+ * next step.
+ */
+extern RowStep rowsource_step(RowScan *scan, const RowValue **row);
+extern void rowsource_close(RowScan *scan);
 
 /*
  * For the authorizer: SQLite reads the declaration of a table at its first use

@@ -190,6 +190,14 @@ sqlexec_reads_tokens(const SqlExecQuery *query)
 	return query->needs.tokens;
 }
 
+const char *
+sqlexec_cluster_wide_table(const SqlExecQuery *query, uint32_t i)
+{
+	const RowSource *source = query->needs.cluster_wide[i];
+
+	return source == NULL ? NULL : source->name;
+}
+
 bool
 sqlexec_reads_keys(const SqlExecQuery *query)
 {
@@ -214,9 +222,11 @@ sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader,
 							 .identity = reader->identity,
 							 .user = reader->user,
 							 .tokens = reader->tokens,
+							 .member_pages = reader->member_pages,
 							 .on_scan = reader->on_scan,
 							 .arg = reader->arg,
 							 .now_ms = clock_realtime_ms()};
+	query->view.observer = observer_of(query->view.version, reader->identity);
 	query->end_ms = clock_coarse_ms() + guc_read_snapshot_max_age;
 	LIST_INSERT_HEAD(&executor->holders, query, link);
 	query->is_running = true;

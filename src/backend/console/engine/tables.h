@@ -11,9 +11,10 @@
 #include "tablelist.h"
 #undef TABLE
 
-/* columns of sessions, which pg_stat_activity shows, too */
+/* columns of sessions after `member`; pg_stat_activity shows them, too */
 enum
 {
+	SESSION_ID,
 	SESSION_PID,
 	SESSION_USERNAME,
 	SESSION_ADDRESS,

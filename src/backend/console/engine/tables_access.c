@@ -156,13 +156,13 @@ denied_next(RowScan *scan, RowValue *row)
 	if (denial->module[0] != '\0')
 		row[7] = row_text(bytes_from_cstr(denial->module));
 	/* a rule may name other users, and networks */
-	if (denial->rule[0] != '\0' &&
-		row_access(scan->view, (AccessOp) {.need = NEED_ADMIN}))
+	if (denial->rule[0] != '\0' && scan->view->observer.is_admin)
 		row[8] = row_text(bytes_from_cstr(denial->rule));
 	return ROW_FOUND;
 }
 
 static const RowColumn denials_columns[] = {
+	ROW_COLUMN_MEMBER,
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was."),
 	ROW_COLUMN("username", PG_TEXT,
 			   "Who was refused; empty: nobody was logged in."),
@@ -183,8 +183,9 @@ const RowSource table_denials = {
 	.name = "denials",
 	.oid = 20022,
 	.comment =
-		"The last requests of each connection that were refused, also logins.",
+		"The last requests of each connection that were refused, also logins, at all members.",
 	ROW_COLUMNS(denials_columns),
+	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(DenialsScan),
 	.next = denied_next,

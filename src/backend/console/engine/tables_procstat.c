@@ -58,6 +58,7 @@ watches_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn watches_columns[] = {
+	ROW_COLUMN_MEMBER,
 	ROW_COLUMN("pid", PG_INT4, "Process of the connection, as in sessions."),
 	ROW_COLUMN("username", PG_TEXT,
 			   "Who watches; empty: nobody was logged in."),
@@ -71,8 +72,10 @@ const RowSource table_watches = {
 	.schema = "public",
 	.name = "watches",
 	.oid = 20023,
-	.comment = "Watches of clients, at most 500 of each connection.",
+	.comment =
+		"Watches of clients at all members, at most 500 of each connection.",
 	ROW_COLUMNS(watches_columns),
+	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(WatchesScan),
 	.next = watches_next,

@@ -14,9 +14,11 @@
 /* this layer and below */
 #include "authn/hba/hba_check.h"
 #include "common/modulewire.h"
+#include "raftworker/memberrequest.h"
 #include "request/request.h"
 #include "rowaccess.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 #include "tables.h"
 
 typedef struct ServerScan
@@ -98,6 +100,7 @@ sessions_next(RowScan *scan, RowValue *row)
 	const ProcSlot *slot = next_slot(s, &state);
 	uint32_t rpc;
 	uint32_t nstreams;
+	int32_t pid;
 
 	if (slot == NULL)
 		return ROW_END;
@@ -113,8 +116,11 @@ sessions_next(RowScan *scan, RowValue *row)
 	if (state == SLOT_IDLE && nstreams > 0)
 		state = SLOT_ACTIVE;
 	scan->rowid = s->i;
-	row[SESSION_PID] =
-		row_number(atomic_load_explicit(&slot->pid, memory_order_relaxed));
+	pid = atomic_load_explicit(&slot->pid, memory_order_relaxed);
+	row[SESSION_ID] = row_text(bytes_from_cstr(memberrequest_session_id(
+		rowsource_row_memory(scan), atomic_load(&raftstatus_get()->member_id),
+		pid, slot->started_ms)));
+	row[SESSION_PID] = row_number(pid);
 	row[SESSION_USERNAME] = slot_text(scan, slot->user, sizeof(slot->user));
 	row[SESSION_ADDRESS] = slot_text(scan, slot->peer, sizeof(slot->peer));
 	row[SESSION_STATE] = row_literal(state_names[state]);
@@ -136,7 +142,12 @@ sessions_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn sessions_columns[] = {
-	ROW_COLUMN("pid", PG_INT4, "Process that serves the connection."),
+	ROW_COLUMN_MEMBER,
+	ROW_COLUMN(
+		"id", PG_TEXT,
+		"Names the session in the whole cluster; KILL SESSION takes it."),
+	ROW_COLUMN("pid", PG_INT4,
+			   "Process that serves the connection, on the member's machine."),
 	ROW_COLUMN("username", PG_TEXT,
 			   "The last user of the connection; empty: none yet."),
 	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
@@ -163,8 +174,9 @@ const RowSource table_sessions = {
 	.schema = "public",
 	.name = "sessions",
 	.oid = 20010,
-	.comment = "Connections of clients.",
+	.comment = "Connections of clients, at all members.",
 	ROW_COLUMNS(sessions_columns),
+	.is_cluster_wide = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(ServerScan),
 	.next = sessions_next,

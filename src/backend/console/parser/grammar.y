@@ -920,6 +920,8 @@ server_statement:
 	| DELETE data_keys				{ statement_is(p, STATEMENT_DELETE, "DELETE"); }
 	| KILL optional_session NUMBER
 		{ statement_is(p, STATEMENT_KILL_SESSION, "KILL SESSION"); statement_number(p, @3, $3); }
+	| KILL optional_session STRING
+		{ statement_is(p, STATEMENT_KILL_SESSION, "KILL SESSION"); statement_value(p, $3); }
 	| COMPACT						{ statement_is(p, STATEMENT_COMPACT, "COMPACT"); }
 	| COMPACT optional_to NUMBER
 		{ statement_is(p, STATEMENT_COMPACT, "COMPACT"); statement_number(p, @3, $3); }

@@ -100,7 +100,7 @@ static const Hint forms[] = {
 	{"put", NULL, "PUT 'key' 'value'"},
 	{"get", NULL, "GET " KEYS},
 	{"delete", NULL, "DELETE " KEYS},
-	{"kill", NULL, "KILL SESSION number"},
+	{"kill", NULL, "KILL SESSION 'id'"},
 	{"compact", NULL, "COMPACT [TO] [revision]"},
 	{"copy", NULL, "COPY (query) TO STDOUT [csv [header]]"},
 	{"rollback", "to", "ROLLBACK; there are no savepoints"},

@@ -72,6 +72,7 @@ static ExecuteResult handle_execute(PgQuery *q, Cursor body,
 static PgPortal *portal_to_run(PgQuery *q, Cursor body, uint32_t *max_rows,
 							   ConsoleError *error);
 static ExecuteResult run(PgQuery *q, uint32_t max_rows, ConsoleError *error);
+static void warn(void *arg, const char *text);
 static void begin_copy(PgQuery *q, const PgPortal *portal);
 static bool has_room(PgQuery *q);
 static bool put_row(void *arg, const ConsoleValue *values, uint32_t n);
@@ -636,7 +637,9 @@ static ExecuteResult
 run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 {
 	PgPortal *portal = q->running;
-	RowSink sink = {.put = portal->is_copy ? put_copy_row : put_row, .arg = q};
+	RowSink sink = {.put = portal->is_copy ? put_copy_row : put_row,
+					.warn = warn,
+					.arg = q};
 	ExecuteResult result;
 
 	if (portal->is_copy && !portal->has_begun)
@@ -659,14 +662,20 @@ run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 	if (portal->is_copy)
 		pgmessage_plain(q->out, 'c');
 	if (execute_notice(portal->portal) != NULL)
-	{
-		(void) console_fail(error, "01000", "%s",
-							execute_notice(portal->portal));
-		pgmessage_error(q->out, "WARNING", error);
-	}
+		warn(q, execute_notice(portal->portal));
 	if (execute_tag(portal->portal)[0] != '\0')
 		pgmessage_complete(q->out, execute_tag(portal->portal));
 	return EXECUTE_DONE;
+}
+
+static void
+warn(void *arg, const char *text)
+{
+	PgQuery *q = arg;
+	ConsoleError warning;
+
+	(void) console_fail(&warning, "01000", "%s", text);
+	pgmessage_error(q->out, "WARNING", &warning);
 }
 
 static void

@@ -92,6 +92,16 @@ member_lag(const MemberStatus *member)
 }
 
 /* The texts of the result borrow from the entry. */
+const char *
+member_name(const StoreVersion *v, uint64_t id, MemContext *mcx)
+{
+	const MemberEntry *entry = member_find(v, id);
+
+	if (entry == NULL || entry->name_len == 0)
+		return mcx_printf(mcx, "%" PRIx64, id);
+	return mcx_strndup(mcx, member_info(entry).name.data, entry->name_len);
+}
+
 MemberInfo
 member_info(const MemberEntry *entry)
 {

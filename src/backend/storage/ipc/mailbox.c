@@ -1,7 +1,7 @@
 /*
  * mailbox.c
- *    Requests from backends to the authenticator, the signer and the admin
- *    worker.
+ *    Requests from backends to the authenticator, the signer, the admin worker
+ *    and the raft worker.
  *
  *  MailboxService[channels] | bitmaps | request, reply of each slot and channel
  *

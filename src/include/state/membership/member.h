@@ -60,6 +60,9 @@ extern uint64_t member_lag(const MemberStatus *member);
 #define MEMBER_LABEL_BYTES 128
 extern void member_label(const StoreVersion *v, uint64_t id,
 						 char label[MEMBER_LABEL_BYTES]);
+/* The member's name, or else its id in hexadecimal, as a text in mcx. */
+extern const char *member_name(const StoreVersion *v, uint64_t id,
+							   MemContext *mcx);
 
 /* what the entry says; borrows its bytes */
 extern MemberInfo member_info(const MemberEntry *entry);

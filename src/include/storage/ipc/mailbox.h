@@ -31,6 +31,7 @@ typedef enum MailboxChannel
 	MAILBOX_SIGNATURES,
 	MAILBOX_AUDIT,
 	MAILBOX_ADMIN,
+	MAILBOX_MEMBERS, /* the raft worker passes them to other members */
 	MAILBOX_CHANNELS
 } MailboxChannel;
 

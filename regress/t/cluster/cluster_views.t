@@ -1,0 +1,243 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""The console's sessions, denials and watches show all members, and KILL SESSION reaches all of them."""
+import contextlib
+import os
+import re
+import signal
+import socket
+import struct
+import sys
+import threading
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import claviger
+import clusterauth
+import peerwire
+import watching
+from claviger import wait_until
+from cluster import ROOT_PASSWORD, Cluster, pb
+from clusterauth import outcome
+
+TAP = claviger.Tap()
+ANSWER, CALL = 129, 131
+MAGIC, ROWS, KILL = b'\xc0', 1, 2
+LACKS = '01000: the result lacks rows of member '
+MEMBERS = "SELECT DISTINCT member FROM sessions WHERE protocol = 'console' ORDER BY 1"
+
+
+def ask(session, statement):
+    """The rows, each as one text, and the warnings."""
+    session.notices.clear()
+    return ['|'.join(map(str, row)) for row in session.ask(statement)], list(session.notices)
+
+
+def wait_complete():
+    for session in consoles:
+        cluster.wait(lambda: not ask(session, MEMBERS)[1], 'a result without a warning')
+
+
+def id_of(member, session):
+    return root.value("SELECT id FROM sessions WHERE member = '%s' AND pid = %d" % (member, session.pid))
+
+
+def text(data):
+    """With its length as a varint."""
+    n = len(data)
+    return (bytes([n]) if n < 128 else bytes([n & 127 | 128, n >> 7])) + data
+
+
+def frame(kind, body):
+    return struct.pack('<IB', len(body), kind) + body
+
+
+def receive(sock):
+    return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
+
+
+def call_m2(sender, kind, to=None, is_admin=True, table=b'sessions', pid=0):
+    """The reply to a request on the peer port, without its first byte."""
+    with peerwire.connect(m2) as sock:
+        peerwire.greet(sock, cluster=cluster_id, sender=sender)
+        sock.sendall(frame(CALL, MAGIC + struct.pack('<BQBBB', kind, to or m2.id, is_admin, 1, 0) + text(table) +
+                           struct.pack('<IIQ', 0, pid, 0) + b'a later field'))
+        return receive(sock)[1:]
+
+
+@contextlib.contextmanager
+def instead_of(member, replies):
+    """The test accepts the streams and calls for a member that is down.  Each call gets replies[0]."""
+    def serve(sock):
+        with sock, contextlib.suppress(OSError, struct.error):
+            is_call = receive(sock)[8]
+            sock.sendall(frame(ANSWER, b'CLVP' + struct.pack('<BHQQ', 0, peerwire.FORMAT, cluster_id, member.id)))
+            if is_call and receive(sock):
+                sock.sendall(frame(CALL, replies[0]))
+            while not is_call and listener.fileno() >= 0:
+                sock.sendall(receive(sock)[:0] + frame(130, b''))
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
+    with socket.create_server(('127.0.0.1', member.peer_port)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        yield
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_rows():
+    TAP.equal([ask(session, MEMBERS) for session in consoles], [(['m1', 'm2', 'm3'], [])] * 3,
+              'each member shows the sessions of all')
+    streams = [m2.watch(tokens['alice']), m3.watch(tokens['bob'])]
+    outcome(lambda: m2.put('x', '', token=tokens['alice']))
+    outcome(lambda: m3.put('y', '', token=tokens['bob']))
+    query = ('SELECT member, username, keys FROM watches UNION ALL '
+             "SELECT member, username, keys FROM denials WHERE wanted = 'WRITE' ORDER BY 1, 3")
+    TAP.equal(ask(root, query)[0], ["m2|alice|KEY 'k'", "m2|alice|KEY 'x'", "m3|bob|KEY 'k'", "m3|bob|KEY 'y'"],
+              'root sees the watches and denials of other members')
+    alice, bob = m1.console('alice', 'alice'), m1.console('bob', 'bob')
+    TAP.equal(ask(alice, query)[0], ["m2|alice|KEY 'k'", "m2|alice|KEY 'x'"], 'a user sees only her own')
+    TAP.equal(ask(alice, 'SELECT DISTINCT username FROM sessions')[0], ['alice'], 'and her own sessions')
+    TAP.equal(ask(bob, query)[0], ['m2|alice|None', 'm2|alice|None', "m3|bob|KEY 'k'", "m3|bob|KEY 'y'"],
+              'clav_status shows the rows of others without their keys')
+    TAP.equal(ask(root, 'SELECT member, s.protocol FROM watches JOIN sessions s USING (member, pid) ORDER BY 1')[0],
+              ['m2|grpc', 'm3|grpc'], 'the tables can be joined')
+    for stream in streams:
+        stream.close()
+
+    stream = watching.Stream(claviger.Client(m3, token=cluster.token))
+    for i in range(500):
+        stream.send(create_request=pb.WatchCreateRequest(key=b'%080d' % i, range_end=b'z' * 80))
+    wait_until(lambda: stream.answers.qsize() == 500)
+    TAP.equal(ask(root, "SELECT count(*), count(DISTINCT keys) FROM watches WHERE username = 'root'"),
+              (['500|500'], []), 'rows of several pages come once each')
+    stream.close()
+
+
+def test_kill():
+    victim, near = m2.console(), m1.console()
+    session_id = id_of(m2, victim)
+    member, pid, start = session_id.split('-')
+    TAP.equal([root.error('KILL SESSION ' + name) for name in (
+        str(near.pid), "'m2'", "'%s-%s-0'" % (member, pid), "'%s-%s-%d'" % (member, pid, int(start) - 1),
+        "'%x-%s-%s'" % (m3.id, pid, start), "'%x-%s-%s'" % (m1.id, pid, start), "'1-%s-%s'" % (pid, start))],
+        ['22023'] * 3 + ['42704'] * 4, 'a pid, an earlier session with the pid, or the wrong member kills nothing')
+    TAP.equal(m1.console('bob', 'bob').error("KILL SESSION '%s'" % session_id), '42501', 'only root may kill')
+    TAP.equal([call_m2(0, ROWS)[:5], call_m2(0, KILL, pid=victim.pid)[:5], call_m2(12345, KILL, pid=victim.pid)[:5],
+               call_m2(m1.id, KILL, is_admin=False, pid=victim.pid)[:5]], [b'42501'] * 4,
+              'a caller on the peer port must be a member, and kill for an administrator')
+    TAP.equal([call_m2(m1.id, ROWS)[:5], call_m2(m1.id, KILL, to=m3.id, pid=victim.pid)[:5], call_m2(m1.id, 99)[:5],
+               call_m2(m1.id, ROWS, table=b'keys')[:5]], [b'00000', b'58000', b'0A000', b'0A000'],
+              'a member gets rows, but not of another member, kind or table')
+    TAP.equal([victim.value('SELECT 1'), near.value('SELECT 1')], ['1', '1'], 'the sessions have survived all that')
+    for member, session in (m2, victim), (m1, near):
+        root.ask("KILL SESSION '%s'" % id_of(member, session))
+        TAP.equal(session.socket.recv(1) in (b'', b'E') and claviger.are_gone(member, [session.pid]), True,
+                  'KILL SESSION at m1 ends a session of %s' % member)
+
+
+def test_compromised_backend():
+    client = claviger.Client(m1, token=tokens['alice'])
+    outcome(lambda: client.call('etcdserverpb.KV/Put', pb.PutRequest(key=b'k'), pb.PutResponse))
+    outcome(lambda: client.call('etcdserverpb.KV/Put', pb.PutRequest(key=b'be evil'), pb.PutResponse))
+    cluster.wait(lambda: 'evil: submit a put of root' in m1.log_text(), 'the attempts')
+    TAP.equal(re.findall(r'evil: .* another member: (\w+)', m1.log_text()), ['refused'] * 3,
+              "the backend of a user of the console cannot claim root's permissions")
+
+
+def test_silent_member():
+    """The admin worker is stopped, so that the member stays connected."""
+    worker = claviger.auxiliary(m3, 'admin work')
+    os.kill(worker, signal.SIGSTOP)
+    cancelled, leaving = m1.console(), m1.console()
+    for session in root, cancelled, leaving:
+        session.send(MEMBERS)
+    leaving.close()
+    wait_until(lambda: 'SELECT' in open('/proc/%d/cmdline' % cancelled.pid).read())
+    os.kill(cancelled.pid, signal.SIGUSR2)
+    TAP.equal(outcome(cancelled.rows), 'canceling statement due to user request', 'a statement that waits is cancelled')
+    TAP.ok(claviger.are_gone(m1, [leaving.pid]), 'a client may leave meanwhile')
+    TAP.equal((root.rows(), root.notices), ([['m1'], ['m2']], [LACKS + "m3: the member's admin worker did not reply"]),
+              'the wait for a member ends with a warning')
+    os.kill(worker, signal.SIGCONT)
+    TAP.ok(wait_until(lambda: ask(cancelled, MEMBERS) == (['m1', 'm2', 'm3'], [])), 'the cancelled session goes on')
+
+    follower = next(member for member in cluster.followers() if member is not m1)
+    follower.pause()
+    rows, warnings = ask(root, MEMBERS)
+    TAP.ok(len(rows) == 2 and len(warnings) == 1 and warnings[0].startswith(LACKS + follower.name),
+           'so does the wait for a member that is stopped', (rows, warnings))
+    follower.resume()
+    wait_complete()
+
+
+def test_member_down():
+    session_id = id_of(m3, consoles[2])
+    m3.kill9()
+    down = LACKS + 'm3: the member is not connected'
+    cluster.leader()
+    TAP.ok(wait_until(lambda: ask(root, MEMBERS) == (['m1', 'm2'], [down])), 'a member that is down is named')
+    TAP.equal(root.error("KILL SESSION '%s'" % session_id), '58000', 'and KILL SESSION there fails')
+    TAP.equal(ask(root, 'BEGIN; DECLARE c CURSOR FOR SELECT 1 FROM sessions, denials; FETCH 1 FROM c; COMMIT')[1],
+              [down], 'a cursor over two tables warns once, before its end')
+    for program in 'psql', os.path.join(claviger.BINDIR, 'clavsql'):
+        done = claviger.run(program, '-h', m1.dir, '-p', '5432', '-U', 'root', '-c', MEMBERS,
+                            env=dict(os.environ, PGPASSWORD=ROOT_PASSWORD, CLAVIGER_PASSWORD=ROOT_PASSWORD))
+        TAP.like(done[1], 'WARNING: +the result lacks rows of member m3', os.path.basename(program) + ' shows the warning')
+
+
+def test_other_releases():
+    def page(position, *values):
+        names = b'username', b'later', b'member', b'pid'
+        return (MAGIC + b'00000' + struct.pack('<I', position) + text(b'watches') + bytes([len(names)]) +
+                b''.join(map(text, names)) + b''.join(bytes([kind, 7]) + text(data) for kind, data in values))
+    row = (4, b'carol'), (4, b'x' * 16000), (4, b'm3'), (1, b'')
+    replies = [None]
+    with instead_of(m3, replies):
+        for replies[0], rows, reason, name in (
+                (page(0, *row), ['carol|7|None'], None, 'an unknown column is skipped, and a missing one is NULL'),
+                (b'\x09the request is malformed', [], 'the member runs an older release', 'an older release is named'),
+                (page(0, *row[:3]), [], "the member's reply is malformed", 'half a row is refused'),
+                (page(0, *row * 3), [], "the member's reply is malformed", 'so is a reply that fits into no mailbox'),
+                (page(1, *row * 2), ['carol|7|None'], 'its table watches was truncated after', 'rows without end are truncated')):
+            def result():
+                found = ask(root, "SELECT DISTINCT username, pid, since FROM watches WHERE member = 'm3'")
+                return 'not connected' not in str(found) and found
+            found, warnings = wait_until(result)
+            TAP.ok(found == rows and [LACKS + 'm3: %s' % reason in w for w in warnings] == [True] * bool(reason),
+                   name, (found, warnings))
+
+
+def test_no_quorum():
+    m2.kill9()
+    cluster.wait(lambda: m1.call('Maintenance/Status').leader == 0, 'the loss of the leader')
+    rows, warnings = ask(root, MEMBERS)
+    TAP.equal((rows, len(warnings)), (['m1'], 2), 'without a quorum a member shows its own rows')
+    TAP.equal(root.error("KILL SESSION '%s'" % id_of(m1, spare)), None, 'and ends its own sessions')
+
+
+cluster = Cluster(3, kind=clusterauth.Member)
+m1, m2, m3 = cluster
+for variable in m1.points.env():        # injection points would turn the sandbox off
+    del m1.env[variable]
+m1.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
+cluster.start().enable_auth()
+cluster_id = m1.status().header.cluster_id
+root = m1.console()
+root.ask("CREATE ROLE app; GRANT READ ON KEY 'k' TO app; CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console;"
+         "CREATE USER bob PASSWORD 'bob' IN ROLE app, clav_console, clav_status")
+tokens = {name: m1.login(name, name) for name in ('alice', 'bob')}
+consoles = [root, m2.console(), m3.console()]
+spare = m1.console()
+wait_complete()
+test_rows()
+test_kill()
+test_compromised_backend()
+test_silent_member()
+test_member_down()
+test_other_releases()
+test_no_quorum()
+cluster.kill9()
+TAP.done()
