@@ -6,18 +6,20 @@ import os
 import re
 import signal
 import socket
+import ssl
 import struct
 import sys
 import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import certs
 import claviger
 import clusterauth
 import peerwire
 import watching
 from claviger import wait_until
-from cluster import ROOT_PASSWORD, Cluster, pb
+from cluster import ROOT_PASSWORD, Cluster, call, pb
 from clusterauth import outcome
 
 TAP = claviger.Tap()
@@ -116,6 +118,31 @@ def test_rows():
     stream.close()
 
 
+def test_users_and_certificates():
+    def row_of(port):
+        return ask(root, 'SELECT username, certificate_issuer, certificate_serial, certificate_expires FROM sessions '
+                         "WHERE address = '127.0.0.1:%d' AND protocol IS NOT NULL" % port)[0]
+    certificate, key = authority.issue('alice')
+    fields = dict(line.split('=') for line in claviger.run(
+        'openssl', 'x509', '-in', certificate, '-noout', '-serial', '-enddate', '-dateopt', 'iso_8601')[1].splitlines())
+    expected = ['alice|CN=test CA|%s|%s.000+00' % (fields['serial'], fields['notAfter'].rstrip('Z'))]
+    context = ssl.create_default_context(cafile=authority.ca)
+    context.load_cert_chain(certificate, key)
+    with context.wrap_socket(socket.create_connection(('127.0.0.1', m2.tls_port)), server_hostname='localhost') as sock:
+        sock.sendall(b'GET /health HTTP/1.1\r\n')
+        TAP.equal(wait_until(lambda: row_of(sock.getsockname()[1])), expected,
+                  'a connection shows its certificate and its user before any request')
+        sock.sendall(b'Host: localhost\r\n\r\n')
+        sock.recv(1000)
+        TAP.equal(row_of(sock.getsockname()[1]), expected, 'and after a check of health, which has no user')
+
+    root.ask("CREATE USER carol PASSWORD 'carol'")
+    query = "SELECT member, certificate_issuer FROM sessions WHERE username = 'carol'"
+    client = claviger.Client(m3)
+    call(client, 'Auth/Authenticate', name='carol', password='carol')
+    TAP.equal(ask(root, query)[0], ['m3|None'], 'a login gives a connection its user')
+
+
 def test_kill():
     victim, near = m2.console(), m1.console()
     session_id = id_of(m2, victim)
@@ -140,8 +167,8 @@ def test_kill():
 
 def test_compromised_backend():
     client = claviger.Client(m1, token=tokens['alice'])
-    outcome(lambda: client.call('etcdserverpb.KV/Put', pb.PutRequest(key=b'k'), pb.PutResponse))
-    outcome(lambda: client.call('etcdserverpb.KV/Put', pb.PutRequest(key=b'be evil'), pb.PutResponse))
+    outcome(lambda: call(client, 'KV/Put', key=b'k'))
+    outcome(lambda: call(client, 'KV/Put', key=b'be evil'))
     cluster.wait(lambda: 'evil: submit a put of root' in m1.log_text(), 'the attempts')
     TAP.equal(re.findall(r'evil: .* another member: (\w+)', m1.log_text()), ['refused'] * 3,
               "the backend of a user of the console cannot claim root's permissions")
@@ -218,11 +245,16 @@ def test_no_quorum():
     TAP.equal(root.error("KILL SESSION '%s'" % id_of(m1, spare)), None, 'and ends its own sessions')
 
 
-cluster = Cluster(3, kind=clusterauth.Member)
+authority = certs.Authority()
+cluster = Cluster(3, ['--client-cert-auth', '--trusted-ca-file=' + authority.ca,
+                      *map('--{}-file={}'.format, ('cert', 'key'), authority.issue('server'))], kind=clusterauth.Member)
 m1, m2, m3 = cluster
 for variable in m1.points.env():        # injection points would turn the sandbox off
     del m1.env[variable]
 m1.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
+for each in cluster:
+    each.tls_port = claviger.free_port()
+    each.args.append('--listen-client-urls=%s,https://127.0.0.1:%d' % (each.url, each.tls_port))
 cluster.start().enable_auth()
 cluster_id = m1.status().header.cluster_id
 root = m1.console()
@@ -233,6 +265,7 @@ consoles = [root, m2.console(), m3.console()]
 spare = m1.console()
 wait_complete()
 test_rows()
+test_users_and_certificates()
 test_kill()
 test_compromised_backend()
 test_silent_member()

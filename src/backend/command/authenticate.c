@@ -24,6 +24,7 @@
 #include "authstore/authstore.h"
 #include "authz/denials.h"
 #include "command/command.h"
+#include "request/activity.h"
 #include "request/handler.h"
 #include "secret.h"
 #include "storage/ipc/control.h"
@@ -124,6 +125,7 @@ on_reply(Request *req, const AuthReply *reply)
 		return request_fail(req, reply->error);
 	}
 	counter_add(COUNTER_LOGINS, 1);
+	activity_show_user(reply->identity.user);
 	req->response.header_revision = reply->revision;
 	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, reply->text);
 	return REQ_DONE;

@@ -25,6 +25,7 @@ static const ProcActivity rpc_activities[RPC_COUNT] = {
 #undef RPC
 };
 
+static Bytes connection_user;
 static ProcActivity statement;
 static const ProcActivity *current = &rpc_activities[RPC_NONE];
 
@@ -59,12 +60,21 @@ activity_show_user(Bytes user)
 {
 	static char shown[SLOT_USER_BYTES];
 
+	if (user.len == 0)
+		user = connection_user;
 	user.len = size_min(user.len, sizeof(shown) - 1);
 	if (likely(bytes_equal_cstr(user, shown)) || control_self() == NULL)
 		return;
 	control_copy_user(shown, user);
 	control_set_user(shown);
 	activity_write_title();
+}
+
+void
+activity_show_connection_user(Bytes user)
+{
+	connection_user = user;
+	activity_show_user(user);
 }
 
 void

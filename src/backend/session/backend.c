@@ -54,6 +54,7 @@
 #include "preauth.h"
 #include "protocol.h"
 #include "request/activity.h"
+#include "request/clientcert.h"
 #include "request/lifecycle.h"
 #include "session/backend.h"
 #include "session/consoleconn.h"
@@ -293,6 +294,9 @@ record_handshake(bool may_lack_certificate, ListenerUse use)
 	sessionauth_set_handshake(&result);
 	buf_init(&backend.user, backend.mcx);
 	buf_append(&backend.user, result.user.data, result.user.len);
+	/* the client may never make a request that needs its user */
+	activity_show_connection_user(result.user);
+	clientcert_show(backend.conn);
 	backend.needs_auth_enabled = result.needs_auth_enabled;
 	if (result.needs_auth_enabled)
 		authorize_require_auth_enabled();

@@ -13,8 +13,10 @@
 /* Write the whole title: when the slot has its peer, and after a reload. */
 extern void activity_write_title(void);
 
-/* The user of the latest request; empty: none. */
+/* The user of the latest request or login; empty: that of the connection. */
 extern void activity_show_user(Bytes user);
+/* Once after the handshake (authn/connuser.h).  The text must stay. */
+extern void activity_show_connection_user(Bytes user);
 
 /* The latest request; RPC_NONE: the backend is idle. */
 extern void activity_show_rpc(RpcId id);

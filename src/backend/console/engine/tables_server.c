@@ -15,6 +15,7 @@
 #include "authn/hba/hba_check.h"
 #include "common/modulewire.h"
 #include "raftworker/memberrequest.h"
+#include "request/clientcert.h"
 #include "request/request.h"
 #include "rowaccess.h"
 #include "storage/ipc/control.h"
@@ -88,6 +89,20 @@ name_of(const char *const *names, size_t n, uint32_t i)
 	return row_literal(i < n ? names[i] : NULL);
 }
 
+static void
+put_certificate(RowScan *scan, int slot, RowValue *row)
+{
+	ClientCertificate certificate;
+
+	if (!clientcert_get(slot, &certificate))
+		return;
+	row[SESSION_CERTIFICATE_ISSUER] =
+		slot_text(scan, certificate.issuer, sizeof(certificate.issuer));
+	row[SESSION_CERTIFICATE_SERIAL] =
+		slot_text(scan, certificate.serial, sizeof(certificate.serial));
+	row[SESSION_CERTIFICATE_EXPIRES] = row_time(certificate.expires_ms);
+}
+
 /*
  * The next row of sessions.  The slot's process goes on writing, so the columns
  * may be from different moments.
@@ -138,6 +153,7 @@ sessions_next(RowScan *scan, RowValue *row)
 		name_of(waits, lengthof(waits), atomic_load(&slot->wait));
 	row[SESSION_RECEIVED] = row_number((int64_t) atomic_load(&slot->received));
 	row[SESSION_SENT] = row_number((int64_t) atomic_load(&slot->sent));
+	put_certificate(scan, (int) s->i - 1, row);
 	return ROW_FOUND;
 }
 
@@ -148,8 +164,9 @@ static const RowColumn sessions_columns[] = {
 		"Names the session in the whole cluster; KILL SESSION takes it."),
 	ROW_COLUMN("pid", PG_INT4,
 			   "Process that serves the connection, on the member's machine."),
-	ROW_COLUMN("username", PG_TEXT,
-			   "The last user of the connection; empty: none yet."),
+	ROW_COLUMN(
+		"username", PG_TEXT,
+		"The user of the last request or login, or else of the certificate; empty: none."),
 	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
 	ROW_COLUMN("state", PG_TEXT,
 			   "handshake, idle or active: a call or a statement is open."),
@@ -168,6 +185,13 @@ static const RowColumn sessions_columns[] = {
 		"What the connection waits for: client, raft worker or authenticator."),
 	ROW_COLUMN("received", PG_INT8, "Bytes from the client."),
 	ROW_COLUMN("sent", PG_INT8, "Bytes to the client."),
+	ROW_COLUMN_OR_NULL(
+		"certificate_issuer", PG_TEXT,
+		"The CA of the client's certificate; NULL: there is no verified one."),
+	ROW_COLUMN_OR_NULL("certificate_serial", PG_TEXT,
+					   "The certificate's serial number, in hexadecimal."),
+	ROW_COLUMN_OR_NULL("certificate_expires", PG_TIMESTAMPTZ,
+					   "When the certificate expires."),
 };
 
 const RowSource table_sessions = {
