@@ -42,3 +42,24 @@ FETCH 1 FROM c;
 CREATE ROLE later;
 FETCH 1 FROM c;
 ROLLBACK;
+
+-- READ ONLY refuses changes until the transaction ends
+\set VERBOSITY sqlstate
+BEGIN READ ONLY;
+PUT 'r' '1';
+ROLLBACK;
+BEGIN;
+SET TRANSACTION READ ONLY;
+CREATE ROLE r;
+ROLLBACK;
+PUT 'r' '2';
+SET default_transaction_read_only = on;
+SHOW transaction_read_only;
+DELETE 'r';
+BEGIN READ WRITE;
+PUT 'r' '3';
+COMMIT;
+PUT 'r' '4';
+SET SESSION CHARACTERISTICS AS TRANSACTION READ WRITE;
+GET 'r';
+DELETE 'r';

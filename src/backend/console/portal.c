@@ -269,6 +269,10 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 	{
 		case STATEMENT_BEGIN:
 			session->transaction = 'T';
+			if (s->value.len > 0)
+				(void) settings_set(
+					session->settings, "transaction_read_only",
+					mcx_strndup(portal->mcx, s->value.data, s->value.len));
 			break;
 		case STATEMENT_COMMIT:
 		case STATEMENT_ROLLBACK:
@@ -300,6 +304,9 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 		default:
 			break;
 	}
+	/* the mode of a transaction ends with it */
+	if (session->transaction == 'I')
+		(void) settings_set(session->settings, "transaction_read_only", NULL);
 	portal->state = PORTAL_DONE;
 	return is_good ? EXECUTE_DONE : EXECUTE_FAILED;
 }
@@ -500,6 +507,10 @@ begin_work(Portal *portal, ConsoleError *error)
 					 portal->report.notice);
 		portal->state = PORTAL_LISTING;
 	}
+	else if (settings_is_read_only(portal->prepared->session->settings))
+		is_good = console_fail(error, "25006",
+							   "cannot execute %s in a read-only transaction",
+							   s->tag);
 	else
 	{
 		is_good = admin_plan(s, portal->prepared->session->is_admin,

@@ -73,9 +73,22 @@ settings_get(const SessionSettings *settings, const char *name)
 {
 	int i = find(name);
 
+	if (i >= 0 && settings->values[i] == NULL &&
+		i == find("transaction_read_only"))
+		i = find("default_transaction_read_only");
 	return i < 0					   ? NULL :
 		   settings->values[i] != NULL ? settings->values[i] :
 										 known[i].initial;
+}
+
+/* A value that is misspelt counts as "on". */
+bool
+settings_is_read_only(const SessionSettings *settings)
+{
+	const char *value = settings_get(settings, "transaction_read_only");
+
+	return strcasecmp(value, "off") != 0 && strcasecmp(value, "false") != 0 &&
+		   strcasecmp(value, "no") != 0 && strcmp(value, "0") != 0;
 }
 
 /*

@@ -16,6 +16,9 @@ extern SessionSettings *settings_create(MemContext *mcx);
  */
 extern const char *settings_get(const SessionSettings *settings,
 								const char *name);
+
+/* Is transaction_read_only on?  It follows its default_... unless it is set. */
+extern bool settings_is_read_only(const SessionSettings *settings);
 /*
  * value NULL: the default; name empty: that of all.  False if the session has
  * no such setting.

@@ -31,7 +31,7 @@ typedef enum StatementKind
 	STATEMENT_CLOSE,	  /* name; empty: ALL */
 	STATEMENT_DEALLOCATE, /* name; empty: ALL */
 	STATEMENT_DISCARD,
-	STATEMENT_BEGIN,	/* also START TRANSACTION */
+	STATEMENT_BEGIN,	/* value: "on" for READ ONLY, "off" for READ WRITE */
 	STATEMENT_COMMIT,	/* also END */
 	STATEMENT_ROLLBACK, /* also ABORT */
 	/*

@@ -18,7 +18,7 @@
 	"committed uncommitted write only not deferrable"
 
 static bool begin_with(const NameList *words, const char *expected);
-static Bytes joined(Parser *p, const NameList *words, uint32_t from);
+static Bytes read_only_of(const NameList *modes);
 
 bool
 statement_is_listed(const char *word, const char *list)
@@ -49,6 +49,7 @@ statement_transaction(Parser *p, StatementKind kind, const char *tag,
 {
 	statement_is(p, kind, tag);
 	statement_check_words(p, at, modes, TRANSACTION_WORDS);
+	statement_value(p, read_only_of(modes));
 }
 
 /* SET with a value; `words` are the words before the value. */
@@ -82,14 +83,17 @@ statement_set_words(Parser *p, uint32_t at, const NameList *words)
 		begin_with(words, "transaction")							? 1 :
 		begin_with(words, "session characteristics as transaction") ? 4 :
 																	  0;
+	Bytes read_only = read_only_of(words);
 
 	statement_is(p, STATEMENT_SET, "SET");
 	if (from > 0 && words->n > from)
 	{
 		statement_check_words(p, at, words,
 							  "session characteristics as " TRANSACTION_WORDS);
-		statement_name(p, "transaction_mode");
-		statement_value(p, joined(p, words, from));
+		statement_name(p, read_only.len == 0 ? "transaction_mode" :
+						  from == 1			 ? "transaction_read_only" :
+											   "default_transaction_read_only");
+		statement_value(p, read_only);
 	}
 	else if (words->n == 3 && begin_with(words, "time zone"))
 	{
@@ -139,14 +143,18 @@ begin_with(const NameList *words, const char *expected)
 	return false;
 }
 
+/* "on" for READ ONLY, "off" for READ WRITE; empty if the modes have neither. */
 static Bytes
-joined(Parser *p, const NameList *words, uint32_t from)
+read_only_of(const NameList *modes)
 {
-	Text text = {NULL, NULL};
+	Bytes value = BYTES_EMPTY;
 
-	for (uint32_t i = from; i < words->n; i++)
-		text = text_list(p, text, " ", text_literal(p, words->items[i]));
-	return bytes_from_cstr(text_join(p, text));
+	for (uint32_t i = 0; modes != NULL && i < modes->n; i++)
+	{
+		if (statement_is_listed(modes->items[i], "only write"))
+			value = bytes_from_cstr(modes->items[i][0] == 'o' ? "on" : "off");
+	}
+	return value;
 }
 
 /* FETCH; a count of NULL means all rows. */
