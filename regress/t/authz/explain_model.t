@@ -253,6 +253,9 @@ def check_example(members):
     query = "SELECT module, rule FROM denials WHERE keys LIKE '%/app/x%'"
     TAP.equal([root.ask(query), alice.ask(query)], [[['abac', 'line 2: ' + rule]], [['abac', None]]],
               'denials has the module, and for administrators the rule')
+    other = members.leader()
+    TAP.equal([other.console().ask(query), other.console('alice', 'secret').ask(query)], [root.ask(query), alice.ask(query)],
+              'also at another member')
     Connection(member, 'barred').error('kv/range', [login(member, 'barred')], key='k')
 
     def audited():

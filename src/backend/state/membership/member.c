@@ -91,7 +91,6 @@ member_lag(const MemberStatus *member)
 	return foremost - own;
 }
 
-/* The texts of the result borrow from the entry. */
 const char *
 member_name(const StoreVersion *v, uint64_t id, MemContext *mcx)
 {
@@ -102,6 +101,7 @@ member_name(const StoreVersion *v, uint64_t id, MemContext *mcx)
 	return mcx_strndup(mcx, member_info(entry).name.data, entry->name_len);
 }
 
+/* The texts of the result borrow from the entry. */
 MemberInfo
 member_info(const MemberEntry *entry)
 {
