@@ -484,7 +484,8 @@ open_console(void)
 		try_console(port_url);
 }
 
-/* For an address that is only a default: a start does not fail because of it.
+/*
+ * For an address that is only a default: a start does not fail because of it.
  */
 static void
 try_console(const char *url)

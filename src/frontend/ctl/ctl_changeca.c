@@ -312,7 +312,8 @@ count_unready_members(Need need)
 	return n;
 }
 
-/* Returns NULL if the running member has what the step needs, else the problem.
+/*
+ * Returns NULL if the running member has what the step needs, else the problem.
  */
 static const char *
 ask_member(const CtlMember *member, Need need)

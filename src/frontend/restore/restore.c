@@ -6,8 +6,7 @@
  *     converted to such a file first (frontend/common/etcdfile/import.c).
  *     With an archive, recover.c makes the file of the target first.
  *  2. A child process makes a data directory in a subdirectory of the target,
- * as
- *     the server makes an empty one, and fills the tables.
+ *     as the server makes an empty one, and fills the tables.
  *  3. That data takes the place of the target's own (target.c).
  *
  * Nothing is written before the file was checked.  If the child fails, its

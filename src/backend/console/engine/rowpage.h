@@ -17,7 +17,8 @@ typedef struct RowPages
 	Cursor list;	  /* the pages after the current one */
 	Cursor rows;	  /* the rest of the current one */
 	uint8_t ncolumns; /* of that page */
-	/* for each of them the column of the source; ncolumns of the source: none
+	/*
+	 * for each of them the column of the source; ncolumns of the source: none
 	 */
 	uint8_t columns[ROWPAGE_MAX_COLUMNS];
 } RowPages;
@@ -36,7 +37,8 @@ extern int64_t rowpage_count_rows(const RowSource *source, Bytes page);
  */
 extern void rowpage_begin_reading(RowPages *pages, const RowSource *source,
 								  Bytes list);
-/* Set all columns of the row, which borrows from the list.  False at the end.
+/*
+ * Set all columns of the row, which borrows from the list.  False at the end.
  */
 extern bool rowpage_read_row(RowPages *pages, RowValue *row);
 

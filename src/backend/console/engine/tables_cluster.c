@@ -62,7 +62,8 @@ put_progress(RowValue *row, const MemberStatus *member)
 	row[3] = row_number((int64_t) member_lag(member));
 }
 
-/* The columns from release on.  They stay NULL unless the member is connected.
+/*
+ * The columns from release on.  They stay NULL unless the member is connected.
  */
 static void
 put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
