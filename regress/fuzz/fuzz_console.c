@@ -213,6 +213,13 @@ subrequest_service(SubRequest *a, const AuthRequest *authreq,
 }
 
 void
+subrequest_member_rows(SubRequest *a, const MemberRequest *request,
+					   SubRequestDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
 subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done,
 				   void *arg)
 {
