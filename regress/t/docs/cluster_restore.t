@@ -35,9 +35,9 @@ def ask(name, statement):
 
 
 def check_access(when):
-    SHELL.run(document.blocks('certificates.md', 'More certificates')[0] + 'issue c/admin mallory clientAuth')
+    SHELL.run('clav_ctl issue -D c --force mallory')
     TAP.equal([name for name in NAMES if 'permission denied' not in SHELL.attempt(
-        at(name) + 'ETCDCTL_CERT=c/admin/mallory.crt ETCDCTL_KEY=c/admin/mallory.key etcdctl get k').stdout], [],
+        at(name) + 'ETCDCTL_CERT=c/admin/clients/mallory.crt ETCDCTL_KEY=c/admin/clients/mallory.key etcdctl get k').stdout], [],
         when + ', each member refuses a certificate of the CA whose user is unknown')
     TAP.equal([ask(name, 'SELECT name, has_password FROM users') for name in NAMES], ['root|f\n'] * 3, 'and the operator has each console')
 
@@ -86,6 +86,13 @@ def test_single_server():
     TAP.equal(shell.run('etcdctl get k --print-value-only; clav_ctl stop -D data').split()[0], 'saved', 'a single server is restored')
     TAP.like(SHELL.attempt('clav_restore %s -D c/m1 --replace' % shell.path('backup.db')).stdout, 'authentication is off in the snapshot',
              'a restore does not turn the authentication of initial_auth off')
+    for flags, message in (('--initial-auth', 'was made with authentication off'),
+                           ('--initial-cluster default=http://localhost:2380,b=http://b:2380', 'was made for a single server')):
+        for fill in 'clav_ctl init -D new', 'clav_restore backup.db -D new':
+            done = shell.attempt('rm -rf new new.log; %s; clav_ctl start -D new -l new.log -- %s' % (fill, flags))
+            TAP.ok(done.returncode != 0 and message in shell.run('cat new.log'), 'after %s, no start with %s' % (fill, flags), done.stdout)
+    TAP.like(shell.run('clav_ctl start -D data -l server.log -- --initial-auth; clav_ctl stop -D data; cat server.log'),
+             'authentication is off; initial_auth counts only', 'a server that has run without the setting warns')
 
 
 test_first_start()

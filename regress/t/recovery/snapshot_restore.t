@@ -250,6 +250,11 @@ def test_in_place(source, path):
     TAP.like(restore()[1], '--replace', 'a directory that has served is refused')
     TAP.like(restore('--replace', '--initial-cluster', 'x=http://a:1')[1], 'local name', 'so is a wrong list')
     TAP.like(restore('--replace', inject='init-log-made=kill')[1], 'nothing was restored', 'the new data cannot be completed')
+    os.rename(server.data + '/log', server.dir + '/log')
+    os.symlink('../log', server.data + '/log')
+    TAP.like(restore('--replace')[1], 'log" is a link or a mount point', 'a log on another disk is refused')
+    os.unlink(server.data + '/log')
+    os.rename(server.dir + '/log', server.data + '/log')
     TAP.ok(files_of(server.data) == before, 'none of these changes the directory')
 
     shutil.copytree(server.data, server.data + '.served')
@@ -261,7 +266,7 @@ def test_in_place(source, path):
             break
         if os.path.exists(server.data + '/claviger.restore'):
             text = run(os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data)[1]
-            wrong += [(step, text)] * ('left half restored' not in text or restore('--replace')[0] != 0)
+            wrong += [(step, text)] * ('left half restored' not in text or 'before-restore.*; remove' not in restore('--replace')[1])
         now = files_of(server.data)
         wrong += [(step, name) for name, content in before.items()
                   if now.get(name if name.endswith('.conf') else 'before-restore.1/' + name) != content]

@@ -276,10 +276,12 @@ def added_member():
                'no member is prepared without %s' % message, done.stdout)
     printed = shell.run("""ln -s $PWD/c/admin/ca.key fetched/jwt.key
         echo 'peer_crl_file = "/etc/peers.crl"; local_policy = "all";' >>fetched/claviger.conf; """ + add + '--from fetched')
-    TAP.ok('not copied: /etc/peers.crl' in printed and 'admin/ca.key of auth_token' in printed and os.path.islink(shell.path('c/d/jwt.key')),
+    TAP.ok('not copied: /etc/peers.crl' in printed and 'jwt.key of auth_token is a link' in printed and not os.path.lexists(shell.path('c/d/jwt.key')),
            'files outside the directory are listed and not copied', printed)
     TAP.unlike(shell.run('cat c/d/claviger.conf'), '(?m)^local_policy', 'a new member is not excused from the comparison of policies')
     TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'left out' not in printed, 'a copy from another path serves as the source', printed)
+    done = shell.attempt('mv fetched/claviger.auto.conf .; ln -s ../claviger.auto.conf fetched; clav_ctl init -D c --add e=host5 --from fetched')
+    TAP.ok(done.returncode == 1 and 'leads out of its directory' in done.stdout, 'no settings are read through a link', done.stdout)
 
 
 def main():

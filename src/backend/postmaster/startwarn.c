@@ -58,6 +58,10 @@ startwarn_check_listeners(const Listener *listeners, int n)
 	if (is_off == was_off)
 		return;
 	was_off = is_off;
+	if (is_off && guc_initial_auth)
+		elog_write(LOG_LEVEL_WARNING, NULL, "Run \"etcdctl auth enable\".",
+				   "authentication is off; initial_auth counts only for a new "
+				   "cluster");
 	for (int i = 0; i < n && is_off; i++)
 	{
 		if (is_public(&listeners[i]))

@@ -102,6 +102,7 @@ RaftWorkerMain(int slot)
 	memory_take_settings();
 	snapshot_install_tables(guc_data_dir);
 	load_tables(&meta);
+	bootstrap_check_first_start(&meta);
 	options = log_options(&meta);
 	snapshot_install_fit_log(guc_data_dir, &options, &meta);
 	archiver_start(&meta);

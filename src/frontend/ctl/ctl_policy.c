@@ -163,10 +163,13 @@ ctl_policy_copy(const char *source_dir, const char *dir,
 static void
 copy_settings(const char *name, GucEdit edit, Buf *out)
 {
+	const char *path = mcx_printf(policy.mcx, "%s/%s", policy.source, name);
+	char real[PATH_MAX];
 	char error[1024];
 
-	if (!guc_copy_file(mcx_printf(policy.mcx, "%s/%s", policy.source, name),
-					   edit, out, error, sizeof(error)))
+	if (realpath(path, real) != NULL && below(policy.source, real) == NULL)
+		errx(CTL_FAILED, "%s is a link that leads out of its directory", path);
+	if (!guc_copy_file(path, edit, out, error, sizeof(error)))
 		errx(CTL_FAILED, "%s", error);
 }
 
@@ -348,7 +351,8 @@ below(const char *dir, const char *path)
 
 /*
  * Copy a file or a directory, unless it has been copied before.  A link that
- * leads out of the source's directory stays a link.
+ * leads out of the source's directory is left out: tools that carry the new
+ * directory to its host may follow links.
  */
 static void
 copy_entry(const char *origin, const char *name, PathUse use)
@@ -362,11 +366,10 @@ copy_entry(const char *origin, const char *name, PathUse use)
 	if (realpath(from, real) == NULL)
 		err(CTL_FAILED, "could not find %s of %s", from, origin);
 	if (below(policy.source, real) == NULL)
-	{
-		report_outside(origin, real, use);
-		if (symlink(real, to) != 0 && errno != EEXIST)
-			err(CTL_FAILED, "could not create %s", to);
-	}
+		printf(
+			"not copied: %s of %s is a link that leads out of the directory; "
+			"the new member needs its file as %s\n",
+			from, origin, to);
 	else if ((dir = opendir(real)) != NULL)
 	{
 		make_parents(mcx_printf(policy.mcx, "%s/", name));

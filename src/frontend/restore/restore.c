@@ -165,6 +165,8 @@ main(int argc, char **argv)
 		   counts[SNAP_ROLES]);
 	if (guc_initial_cluster[0] != '\0')
 		printf("this is the member %s of %s\n", guc_name, guc_initial_cluster);
+	else
+		printf("this is the only member of its cluster\n");
 	if (old_dir != NULL)
 		printf("the former data is in %s; remove it when you need it no more\n",
 			   old_dir);

@@ -47,6 +47,7 @@ static struct
 static bool find_entry(const char *path, bool (*fits)(const char *name),
 					   char *name);
 static bool is_visible(const char *name);
+static bool is_data_elsewhere(const char *name);
 static void move_entries(const char *from, const char *to,
 						 bool (*fits)(const char *name));
 static void remove_tree(int parent, const char *name);
@@ -75,6 +76,11 @@ target_check(const char *data_dir, bool may_replace)
 			"Name another directory, or use --replace, which keeps the data in a subdirectory.",
 			"directory \"%s\" is not empty: it has the data of a server (\"%s\")",
 			data_dir, name);
+	target.dir = data_dir;
+	if (find_entry(data_dir, is_data_elsewhere, name))
+		elog_fatal_hint("The former data could not be moved aside.",
+						"Restore into another directory.",
+						"\"%s/%s\" is a link or a mount point", data_dir, name);
 }
 
 void
@@ -141,6 +147,9 @@ target_commit(void)
 	move_entries(path, target.dir, is_visible);
 	step(datadir_remove(target.dir, NEW_DIR));
 	step(datadir_remove(target.dir, RESTORE_FILE));
+	/* the restore that was killed may have put the former data aside */
+	if (target.was_half_restored && datadir_has(target.dir, "before-restore.1"))
+		datadir_path(kept, target.dir, "before-restore.*");
 	return kept[0] != '\0' ? kept : NULL;
 }
 
@@ -169,6 +178,20 @@ static bool
 is_visible(const char *name)
 {
 	return !datadir_ignores(name);
+}
+
+/* Is this data of the target a symbolic link or a mount point? */
+static bool
+is_data_elsewhere(const char *name)
+{
+	char path[PATH_MAX];
+	struct statx st;
+
+	datadir_path(path, target.dir, name);
+	return datadir_is_data(name) &&
+		   statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &st) == 0 &&
+		   (S_ISLNK(st.stx_mode) ||
+			(st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
 }
 
 /* Move the entries that fit to another directory, durably. */

@@ -92,6 +92,12 @@ extern void bootstrap_restore(const char *data_dir,
 							  const RaftInitialState *first);
 
 /*
+ * FATAL if the loaded tables are still those of a new cluster, and the settings
+ * ask for authentication or for members that the tables lack.
+ */
+extern void bootstrap_check_first_start(const PersistMeta *meta);
+
+/*
  * Make the marker name at least this data format, durably, so that an older
  * release refuses the directory.  Returns the format that the marker names
  * afterwards.  FATAL if the marker cannot be written.  One thread at a time.

@@ -34,8 +34,8 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "common/dataformat.h"
 #include "authstore/authstore.h"
+#include "common/dataformat.h"
 #include "initial_cluster.h"
 #include "join.h"
 #include "raft/engine.h"
@@ -43,6 +43,7 @@
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/worker.h"
+#include "state/membership/change.h"
 #include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "storage/bdb/persist.h"
@@ -115,6 +116,32 @@ bootstrap_restore(const char *data_dir, const RaftInitialState *first)
 	make_initial_state(data_dir, &cluster);
 	end_data_dir(data_dir, RESTORE_FILE, format_of(first));
 	mcx_destroy(mcx);
+}
+
+/*
+ * clav_ctl init and clav_restore fill a directory without knowing the flags
+ * that its server will get, or the settings that are added afterwards.
+ */
+void
+bootstrap_check_first_start(const PersistMeta *meta)
+{
+	const StoreVersion *v = store_draft();
+
+	if (meta->applied_index != BOOTSTRAP_FIRST_INDEX)
+		return;
+	if (guc_initial_auth && !v->auth_enabled)
+		elog_fatal_hint(
+			"The setting counts only when the directory is filled.",
+			"Start with an empty directory; or remove the setting, and run \"etcdctl auth enable\".",
+			"initial_auth is set, but data directory \"%s\" was made with authentication off",
+			guc_data_dir);
+	if (bootstrap_names_other_members() && !guc_force_new_cluster &&
+		member_count(v, meta->member_id).voters == 0)
+		elog_fatal_hint(
+			"Each member would be a cluster of its own, with data of its own.",
+			"Give clav_restore the --name, --initial-cluster and --initial-advertise-peer-urls of this member.  For a single server, remove the others from initial_cluster.",
+			"initial_cluster names other members, but data directory \"%s\" was made for a single server",
+			guc_data_dir);
 }
 
 uint32_t
