@@ -187,7 +187,13 @@ execute_setting(const ConsoleSession *session, const char *name)
 }
 
 void
-execute_set(ConsoleSession *session, const char *name, const char *value)
+execute_end_implicit_transaction(ConsoleSession *session)
+{
+}
+
+void
+execute_set_default(ConsoleSession *session, const char *name,
+					const char *value)
 {
 	if (strcmp(name, "application_name") == 0)
 		snprintf(session->application_name, sizeof(session->application_name),
@@ -422,7 +428,7 @@ double_act(Portal *portal)
 	else if (double_is(prepared, "commit") || double_is(prepared, "rollback"))
 		session->transaction = 'I';
 	else if (double_is(prepared, "set"))
-		execute_set(session, first, second);
+		execute_set_default(session, first, second);
 	else if (double_is(prepared, "deallocate"))
 		(void) doubled.ops.deallocate(doubled.ops.arg,
 									  strcmp(first, "all") == 0 ? NULL : first);

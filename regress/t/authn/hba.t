@@ -159,6 +159,8 @@ def test_root_locked_out(server):
                   'host root 0.0.0.0/0 reject; host root ::/0 reject; host all all password'):
         TAP.equal(warns(rules), True, 'a warning that root is locked out: ' + rules)
     TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'and root is')
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[1],
+             'settings reloaded\nwarning: .* no rule lets the user root log in$', 'clav_ctl reload says so')
     for rules in ('local root peer; host root all reject', 'host +root all password', 'console /^r local peer',
                   'hostnossl root all reject; host all all password', 'host root 10.0.0.0/16 reject; host all 10.0.0.0/8 password',
                   'host root ::/0 reject; host all all password'):

@@ -59,6 +59,7 @@ def test_without_certificate():
     TAP.ok(wait_for(lambda: LAST in open(server.log).read()), 'the backend without a certificate is taken over')
     put(root, b'b', b'after')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs, 'and changes nothing while authentication is off')
+    TAP.like(open(server.log).read(), 'evil: kill a session of another member: refused', 'nor does it reach other members')
     server.kill9()
 
 

@@ -235,9 +235,10 @@ def check_example(members):
     TAP.equal([row[3] for row in root.ask("EXPLAIN ACCESS alice WRITE KEY '/app/x' FROM '127.0.0.2'")],
               ['assumed: WITH TLS', 'HBA rule: line 5, method password', 'covers all that is asked',
                'DENIED by module abac: line 2: ' + rule], 'the explanation names the module and its rule')
-    TAP.equal([row[3] for row in root.ask("EXPLAIN ACCESS bob READ KEY 'k'")],
-              ["assumed: FROM 'local', as this session", 'DENIED: no HBA rule fits'],
-              'without an address, the output names the one that it assumes')
+    TAP.equal([row[3] for row in root.ask("EXPLAIN ACCESS bob READ KEY 'x'")],
+              ["assumed: FROM '127.0.0.1'", 'assumed: WITH TLS', 'HBA rule: line 3, method password', 'covers all that is asked',
+               'PERMITTED'], "on the console's socket, the output assumes an address that a client can have")
+    TAP.equal(decision(alice, "alice READ KEY 'x'"), 'PERMITTED', 'also for a user who may name no address')
     TAP.equal([decision(root, text) for text in (
         "bob READ KEY 'x' FROM '127.0.0.2'", "barred READ KEY 'x' FROM '::1'", "bob READ KEY 'x' IN ROLE r0",
         "ci READ KEY 'x' FROM '127.0.0.2' IN ROLE r0, r0")], [

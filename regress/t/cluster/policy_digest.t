@@ -152,6 +152,9 @@ def test_replacement(cluster, m1, m2, m3):
     TAP.like(m4.log_text(), r'serves no clients until its access policy matches(.|\n)*differ: hba_file', 'its log says why')
     TAP.ok(claviger.wait_until(lambda: 'hba_file' in (m1.sees(m4) or ())), 'and so does a metric of the others')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data)[1], 'access policy', 'and clav_ctl')
+    console = m1.console()
+    console.ask('SELECT * FROM sessions')
+    TAP.like(str(console.notices), 'member m4: the member serves no clients yet', 'and a view of the cluster')
     cluster.wait(lambda: m1.console().value("SELECT has_vote FROM members WHERE name = 'm4'") == 't', 'its vote')
 
     def has_led():

@@ -123,6 +123,12 @@ def test_end_of_login():
     server.kill9()
 
 
+def test_startup_options(server):
+    session = console.Client(server, options='-c default_transaction_read_only=on')
+    session.ask('DISCARD ALL')
+    TAP.equal(session.error("PUT 'k' 'v'"), '25006', 'DISCARD ALL returns to the options of the connection')
+
+
 def test_settings(server):
     root = console.Client(server)
     root.ask('ALTER SYSTEM SET max_connections = 77')
@@ -164,6 +170,7 @@ server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
 server.set_up()
 console.Client(server).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
 test_hba_file_rules(server)
+test_startup_options(server)
 test_secrets(server)
 test_settings(server)
 TAP.done()

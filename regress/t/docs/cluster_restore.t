@@ -19,7 +19,7 @@ SHELL = document.Shell(CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576', CLAVIGER_HEART
 INIT = 'clav_ctl init -D c --auth --cluster %s\n' % ','.join(
     '%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items())
 STOP = 'for m in m1 m2 m3; do clav_ctl stop -m immediate -D c/$m; done\n'
-SAVE, RESTORE = (block.replace('/srv/claviger', 'c') for block in document.blocks('cluster.md', 'Restore'))
+SAVE, RESTORE, KEEP_CA = (block.replace('/srv/claviger', 'c') for block in document.blocks('cluster.md', 'Restore'))
 
 
 def start(*names):
@@ -71,8 +71,9 @@ def test_restore():
     SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE)
     TAP.equal(values(), ['saved\n'] * 3, 'damaged members are restored in their own directories')
     check_access('after that')
-    SHELL.run(STOP + 'rm -r c\n' + INIT + RESTORE.split('\n', 1)[1].replace(' --replace', ''))
-    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init')
+    SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT + KEEP_CA.replace('NEW', 'c') + 'cp admin/root.* c/admin\n' +
+              RESTORE.split('\n', 1)[1].replace(' --replace', ''))
+    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init, for clients with their old certificates')
     SHELL.run(STOP)
     TAP.like(SHELL.attempt('clav_restore backup.db -D c/m1 --replace --archive .').stdout, 'recover once',
              'members do not each replay an archive')

@@ -92,6 +92,8 @@ def issue_and_expiry():
     TAP.equal(status('expiry -D c'), 0, '--force replaces the certificate, and keeps the earlier one')
     shell.run('head -n 3 c/admin/ca.crt >>c/a/tls/peer-ca.crt')
     TAP.equal(status('expiry -D c/a'), 1, 'expiry fails on a damaged file')
+    shell.run('mv c/a c/removed; cp -a c/removed c/a; rm c/a/tls/*.crt')
+    TAP.equal(status('expiry -D c'), 0, 'the directory of a member that is no longer listed does not count')
 
 
 def interrupted_steps():
@@ -237,6 +239,7 @@ auth_token = "jwt,sign-method=ES256,priv-key=$PWD/jwt.key";
 client_crl_file = "$PWD/tls/clients.crl";
 archive_directory = "$PWD/wal";
 listen_metrics_urls = "http://127.0.0.1:%d";
+listen_console = "postgresql://127.0.0.1:0";
 END
 """
 
@@ -253,7 +256,7 @@ def added_member():
         printed = shell.run('clav_ctl init -D c --add ' + members[name])
         for command in (line for line in printed.split('\n') if line.startswith('  ')):
             TAP.ok(wait_until(lambda: shell.attempt(command).returncode == 0, 60, 0.5), 'the printed %s works' % command.split()[0])
-    TAP.like(printed, 'left out: http://127.0.0.1', 'the port of another member is not taken along')
+    TAP.like(printed, 'left out: http://127.0.0.1.*\nleft out: postgresql://', 'the ports of another member are not taken along')
     TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied', "a module's rules hold at a new member")
     TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')
     TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SHOW max_txn_ops" -c "SHOW audit_required" -c "SHOW quota_backend_bytes"').split(),

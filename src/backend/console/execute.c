@@ -90,9 +90,17 @@ execute_setting(const ConsoleSession *session, const char *name)
 }
 
 void
-execute_set(ConsoleSession *session, const char *name, const char *value)
+execute_set_default(ConsoleSession *session, const char *name,
+					const char *value)
 {
-	(void) settings_set(session->settings, name, value);
+	settings_set_default(session->settings, name, value);
+}
+
+void
+execute_end_implicit_transaction(ConsoleSession *session)
+{
+	if (session->transaction == 'I')
+		(void) settings_set(session->settings, "transaction_read_only", NULL);
 }
 
 char

@@ -304,9 +304,6 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 		default:
 			break;
 	}
-	/* the mode of a transaction ends with it */
-	if (session->transaction == 'I')
-		(void) settings_set(session->settings, "transaction_read_only", NULL);
 	portal->state = PORTAL_DONE;
 	return is_good ? EXECUTE_DONE : EXECUTE_FAILED;
 }
@@ -323,6 +320,7 @@ end_transaction(Portal *portal)
 	if (session->transaction == 'E')
 		strcpy(portal->tag, "ROLLBACK");
 	session->transaction = 'I';
+	(void) settings_set(session->settings, "transaction_read_only", NULL);
 	(void) cursor_close(session, NULL);
 	return true;
 }

@@ -223,7 +223,7 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 static bool
 find_origin(const Statement *s, HbaOrigin *origin)
 {
-	*origin = sessionauth_origin(control_own_slot());
+	*origin = hba_origin_beside(sessionauth_origin(control_own_slot()));
 	origin->is_tls = s->tls == STATEMENT_TLS_UNSAID ?
 						 strstr(guc_listen_client_urls, "https://") != NULL :
 						 s->tls == STATEMENT_WITH_TLS;
@@ -296,8 +296,7 @@ put_assumptions(Reporter *r)
 	(void) find_origin(r->statement, &origin);
 	(void) hba_address_text(&origin, address);
 	if (r->statement->address == NULL)
-		put_remark(r, mcx_printf(r->mcx, "assumed: FROM '%s', as this session",
-								 address));
+		put_remark(r, mcx_printf(r->mcx, "assumed: FROM '%s'", address));
 	if (r->statement->tls == STATEMENT_TLS_UNSAID && !origin.is_local &&
 		hba_current() != NULL)
 		put_remark(r, origin.is_tls ? "assumed: WITH TLS" :

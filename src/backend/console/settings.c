@@ -55,8 +55,10 @@ static const Setting known[] = {
 
 struct SessionSettings
 {
-	char *values[lengthof(known)]; /* on the heap of mcx; NULL: the default */
+	char *values[lengthof(known)]; /* points into text; NULL: the default */
 	char text[lengthof(known)][MAX_VALUE_BYTES];
+	MemContext *mcx;
+	const char *defaults[lengthof(known)]; /* in mcx; NULL: that of known[] */
 };
 
 static const char *quoted(MemContext *mcx, const char *text, char quote);
@@ -65,7 +67,10 @@ static int find(const char *name);
 SessionSettings *
 settings_create(MemContext *mcx)
 {
-	return mcx_alloc0(mcx, sizeof(SessionSettings));
+	SessionSettings *settings = mcx_alloc0(mcx, sizeof(*settings));
+
+	settings->mcx = mcx;
+	return settings;
 }
 
 const char *
@@ -73,12 +78,15 @@ settings_get(const SessionSettings *settings, const char *name)
 {
 	int i = find(name);
 
-	if (i >= 0 && settings->values[i] == NULL &&
-		i == find("transaction_read_only"))
-		i = find("default_transaction_read_only");
-	return i < 0					   ? NULL :
-		   settings->values[i] != NULL ? settings->values[i] :
-										 known[i].initial;
+	if (i < 0)
+		return NULL;
+	if (settings->values[i] != NULL)
+		return settings->values[i];
+	if (settings->defaults[i] != NULL)
+		return settings->defaults[i];
+	return i == find("transaction_read_only") ?
+			   settings_get(settings, "default_transaction_read_only") :
+			   known[i].initial;
 }
 
 /* A value that is misspelt counts as "on". */
@@ -91,23 +99,36 @@ settings_is_read_only(const SessionSettings *settings)
 		   strcasecmp(value, "no") != 0 && strcmp(value, "0") != 0;
 }
 
-/*
- * A NULL value restores the default, and an empty name restores all.  Returns
- * false for an unknown name.
- */
 bool
 settings_set(SessionSettings *settings, const char *name, const char *value)
 {
 	int i = find(name);
 
 	if (name[0] == '\0')
+	{
+		int kept = find("transaction_read_only");
+		char *mode = settings->values[kept];
+
 		memset(settings->values, 0, sizeof(settings->values));
+		settings->values[kept] = mode;
+	}
 	if (i < 0)
 		return name[0] == '\0';
 	settings->values[i] = value == NULL ? NULL : settings->text[i];
 	if (value != NULL)
 		snprintf(settings->text[i], MAX_VALUE_BYTES, "%s", value);
 	return true;
+}
+
+void
+settings_set_default(SessionSettings *settings, const char *name,
+					 const char *value)
+{
+	int i = find(name);
+
+	if (i >= 0)
+		settings->defaults[i] = mcx_strndup(
+			settings->mcx, value, strnlen(value, MAX_VALUE_BYTES - 1));
 }
 
 const char *

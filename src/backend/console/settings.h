@@ -20,11 +20,14 @@ extern const char *settings_get(const SessionSettings *settings,
 /* Is transaction_read_only on?  It follows its default_... unless it is set. */
 extern bool settings_is_read_only(const SessionSettings *settings);
 /*
- * value NULL: the default; name empty: that of all.  False if the session has
- * no such setting.
+ * value NULL: the default; name empty: that of all but transaction_read_only,
+ * as in PostgreSQL.  False if the session has no such setting.
  */
 extern bool settings_set(SessionSettings *settings, const char *name,
 						 const char *value);
+/* A value of the StartupMessage, to which RESET returns.  Copies the value. */
+extern void settings_set_default(SessionSettings *settings, const char *name,
+								 const char *value);
 
 /* For SQLite: the value of a setting of the server; name empty: all of them. */
 extern const char *settings_query(MemContext *mcx, const char *name);

@@ -147,6 +147,17 @@ listen_parse_url(const char *text, size_t len, ListenUrl *url)
 }
 
 bool
+listen_parse_console_url(const char *text, size_t len, ListenUrl *url)
+{
+	char unused[1];
+	ListenJob job = {.use = LISTENER_FOR_CONSOLE,
+					 .error = unused,
+					 .error_size = sizeof(unused)};
+
+	return url_parse(&job, text, len, url);
+}
+
+bool
 listen_is_loopback(const Listener *listener)
 {
 	return listener->unix_path[0] == '\0' &&

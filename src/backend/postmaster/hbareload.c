@@ -42,7 +42,6 @@ static bool read_file(const char *setting, const char *path, const char *name,
 static const HbaRule *find_rule_without_ca(void);
 static bool try_rules(const void *arg, Buf *inputs, char *error,
 					  size_t error_size);
-static void warn_if_root_is_locked_out(void);
 static bool is_root_role(const HbaUser *user, Bytes role);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
 						   char *error, size_t error_size);
@@ -73,6 +72,18 @@ hbareload_take(char *error, size_t error_size)
 	inputs_in_force.len = 0;
 	buf_append(&inputs_in_force, inputs_checked.data, inputs_checked.len);
 	return true;
+}
+
+/* No error, because another user may have the role root. */
+const char *
+hbareload_warning(void)
+{
+	const HbaUser root = {.name = BYTES_LITERAL(AUTH_ROOT_USER),
+						  .has_role = is_root_role};
+
+	if (hba_current() == NULL || hba_admits_from_anywhere(hba_current(), &root))
+		return NULL;
+	return HBA_FILE ": no rule lets the user root log in";
 }
 
 void
@@ -185,7 +196,8 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 		return errtext_fail(
 			error, error_size,
 			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
-	warn_if_root_is_locked_out();
+	if (hbareload_warning() != NULL)
+		elog_warning("%s", hbareload_warning());
 	hba_describe(hba_current(), hba_maps_text(), inputs);
 	while ((hook = hba_hook_module(position)) != NULL)
 	{
@@ -219,18 +231,6 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 		describe_module(&trial, position++, inputs);
 	}
 	return true;
-}
-
-/* No error, because another user may have the role root. */
-static void
-warn_if_root_is_locked_out(void)
-{
-	const HbaUser root = {.name = BYTES_LITERAL(AUTH_ROOT_USER),
-						  .has_role = is_root_role};
-
-	if (hba_current() != NULL &&
-		!hba_admits_from_anywhere(hba_current(), &root))
-		elog_warning(HBA_FILE ": no rule lets the user root log in");
 }
 
 static bool

@@ -191,6 +191,7 @@ static bool children_are_gone(void);
 static void copy_last_lines(void);
 static void restart_if_due(void);
 static void reload(void);
+static void compose_reload_remark(char *text, size_t size);
 static bool take_files(char *error, size_t error_size);
 static bool check_peer_files(const void *arg, char *error, size_t error_size);
 static void tell_children_to_reload(void);
@@ -1153,6 +1154,7 @@ reload(void)
 	{
 		publish_settings();
 		hbareload_publish();
+		compose_reload_remark(text, size);
 	}
 	/* the authenticator takes good keys of JWTs even after a failure */
 	if (pidfile.reload_failed)
@@ -1165,6 +1167,23 @@ reload(void)
 	pidfile.reloaded_us = begun_us;
 	publish_pidfile();
 	sdnotify_reload_ends();
+}
+
+/* text has the settings that need a restart, and gets the line for clav_ctl. */
+static void
+compose_reload_remark(char *text, size_t size)
+{
+	const char *warning = hbareload_warning();
+	Buf line = {0};
+
+	if (warning != NULL)
+		buf_printf(&line, "warning: %s%s", warning,
+				   text[0] != '\0' ? "; " : "");
+	if (text[0] != '\0')
+		buf_printf(&line, "these changes need a restart: %s", text);
+	buf_put_u8(&line, 0);
+	snprintf(text, size, "%s", (const char *) line.data);
+	buf_free(&line);
 }
 
 /*

@@ -60,6 +60,7 @@ static atomic_flag is_admin_busy = ATOMIC_FLAG_INIT;
 
 static void run_forwarder(void *unused);
 static Waiting *take_next(void);
+static bool is_kill(Bytes text);
 static void send_reply(const MailboxRequest *to, Bytes reply);
 static void forward(const Waiting *waiting, Buf *reply);
 static bool permit(const StoreVersion *v, const MailboxRequest *from,
@@ -95,6 +96,8 @@ membercall_serve(PeerCall *call, uint64_t from, Bytes frame)
 		buf_printf(&reply, "XX000malformed request");
 	else if (request.member_id != atomic_load(&raftstatus_get()->member_id))
 		buf_printf(&reply, "58000another member has the member's peer URL");
+	else if (!atomic_load(&raftstatus_get()->is_ready))
+		buf_printf(&reply, "57P03the member serves no clients yet");
 	else
 	{
 		if (request.kind == MEMBERREQUEST_KILL)
@@ -134,7 +137,8 @@ run_forwarder(void *unused)
 
 /*
  * The oldest request, which the caller frees, or NULL.  The mailboxes alone
- * would always prefer the lowest slots.
+ * would always prefer the lowest slots.  KILL SESSION comes first, because any
+ * user of the console can fill the queue with queries.
  */
 static Waiting *
 take_next(void)
@@ -152,7 +156,10 @@ take_next(void)
 		waiting->request = request;
 		waiting->request.text.data = waiting->text;
 		waiting->since_ms = clock_monotonic_ms();
-		STAILQ_INSERT_TAIL(&queue, waiting, link);
+		if (is_kill(request.text))
+			STAILQ_INSERT_HEAD(&queue, waiting, link);
+		else
+			STAILQ_INSERT_TAIL(&queue, waiting, link);
 	}
 	if ((waiting = STAILQ_FIRST(&queue)) != NULL)
 		STAILQ_REMOVE_HEAD(&queue, link);
@@ -161,6 +168,17 @@ take_next(void)
 	if (has_more)
 		wakeup_send(control_own_slot());
 	return waiting;
+}
+
+static bool
+is_kill(Bytes text)
+{
+	AuthRequest authreq;
+	MemberRequest request;
+
+	return authmsg_decode_request(text, &authreq) &&
+		   memberrequest_decode(authreq.secret, &request) &&
+		   request.kind == MEMBERREQUEST_KILL;
 }
 
 static void
@@ -219,6 +237,8 @@ permit(const StoreVersion *v, const MailboxRequest *from,
 	AuthRequest authreq;
 	Identity identity;
 
+	if (!v->auth_enabled && sessionauth_needs_auth_enabled(from->slot))
+		return false;
 	if (!authmsg_decode_request(from->text, &authreq) ||
 		!identity_decode(&authreq.user, &identity) ||
 		!memberrequest_decode(authreq.secret, request) ||

@@ -111,6 +111,9 @@ ctl_cluster_init(const CtlOptions *options)
 	printf("start the members; they serve as soon as most of them run:\n");
 	for (int i = 0; i < cluster.members.n; i++)
 		print_start(&cluster.members.all[i]);
+	printf(
+		"when they run, set initial_cluster_state = \"existing\" in each " SETTINGS_FILE
+		"\n");
 	printf("connect as the user root:\n");
 	print_etcdctl(cluster.members.n);
 	printf(" endpoint health\n");

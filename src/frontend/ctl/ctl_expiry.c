@@ -30,6 +30,7 @@ static int nlisted;
 static int nexpiring;
 
 static void list_settings(const CtlOptions *options);
+static void list_members(const char *dir);
 static void list_matches(const char *dir, const char *pattern);
 static void list_certificates(const char *path);
 static void list_crls(const char *path);
@@ -48,7 +49,7 @@ ctl_expiry(const CtlOptions *options)
 	if (ctl_is_cluster(options))
 	{
 		list_matches(ca_dir, "*ca.crt");
-		list_matches(options->data_dir, "*/tls/*.crt");
+		list_members(options->data_dir);
 	}
 	else
 		list_settings(options);
@@ -86,6 +87,19 @@ list_settings(const CtlOptions *options)
 		if (**crls[i] != '\0')
 			list_crls(*crls[i]);
 	}
+}
+
+/* Not the directories of members that were removed: nothing renews those. */
+static void
+list_members(const char *dir)
+{
+	CtlMembers members = {0};
+
+	if (!ctl_members_read(&members,
+						  ctl_text("%s/" CTL_ADMIN_DIR "/members", dir)))
+		exit(CTL_FAILED);
+	for (int i = 0; i < members.n; i++)
+		list_matches(ctl_text("%s/%s", dir, members.all[i].name), "tls/*.crt");
 }
 
 static void

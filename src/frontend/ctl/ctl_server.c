@@ -337,7 +337,7 @@ report_reload(const PidFile *pidfile)
 	}
 	printf("settings reloaded\n");
 	if (pidfile->reload_text[0] != '\0')
-		printf("these changes need a restart: %s\n", pidfile->reload_text);
+		printf("%s\n", pidfile->reload_text);
 	return CTL_OK;
 }
 

@@ -167,6 +167,10 @@ main(int argc, char **argv)
 		printf("this is the member %s of %s\n", guc_name, guc_initial_cluster);
 	else
 		printf("this is the only member of its cluster\n");
+	if (bootstrap_names_other_members() &&
+		options.settings[OPTION_INITIAL_CLUSTER - OPTION_NAME] == NULL)
+		printf(
+			"if the members have changed since that list was written, restore again with --initial-cluster\n");
 	if (old_dir != NULL)
 		printf("the former data is in %s; remove it when you need it no more\n",
 			   old_dir);

@@ -191,7 +191,8 @@ extern bool sessionauth_permits(int slot, uint64_t generation,
 /*
  * Is the client of this slot and generation authenticated as this identity?
  * True for IDENTITY_NONE, because authorize() decides what an anonymous client
- * may do.  Thread: consensus.
+ * may do; while authentication is off, the caller must also check
+ * sessionauth_needs_auth_enabled().  Thread: any.
  */
 extern bool sessionauth_covers(int slot, uint64_t generation,
 							   const Identity *identity);

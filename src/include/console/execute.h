@@ -92,8 +92,12 @@ extern bool execute_is_admin(const ConsoleSession *session);
  */
 extern const char *execute_setting(const ConsoleSession *session,
 								   const char *name);
-extern void execute_set(ConsoleSession *session, const char *name,
-						const char *value);
+/* For the StartupMessage; an unknown name is ignored. */
+extern void execute_set_default(ConsoleSession *session, const char *name,
+								const char *value);
+/* Before ReadyForQuery: outside BEGIN, the mode of SET TRANSACTION ends here.
+ */
+extern void execute_end_implicit_transaction(ConsoleSession *session);
 
 /*
  * The length of the first statement in a text with several, with its semicolon.

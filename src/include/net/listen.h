@@ -56,6 +56,9 @@ typedef struct ListenUrl
 
 /* For the side that dials.  False if the text is not one valid URL. */
 extern bool listen_parse_url(const char *text, size_t len, ListenUrl *url);
+/* The same for a URL of listen_console. */
+extern bool listen_parse_console_url(const char *text, size_t len,
+									 ListenUrl *url);
 
 /*
  * Open all URLs of a comma-separated list.  Returns the number of listeners,

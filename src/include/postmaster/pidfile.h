@@ -32,7 +32,7 @@ typedef struct PidFile
 
 	long long reloaded_us; /* CLOCK_MONOTONIC; 0: no reload yet */
 	bool reload_failed;
-	/* the reason, or after a success the settings that need a restart */
+	/* the reason, or after a success a remark for the operator */
 	char reload_text[1024];
 } PidFile;
 

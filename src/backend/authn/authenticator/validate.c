@@ -784,7 +784,8 @@ explain(const AuthRequester *requester, Bytes text)
 static bool
 may_explain(const AuthRequester *requester, const ExplainRequest *request)
 {
-	const HbaOrigin own = sessionauth_origin(requester->slot);
+	const HbaOrigin own =
+		hba_origin_beside(sessionauth_origin(requester->slot));
 	bool is_own =
 		request->roles.len == 0 && request->origin.is_local == own.is_local &&
 		memcmp(request->origin.address, own.address, sizeof(own.address)) == 0;

@@ -7,6 +7,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -133,6 +134,18 @@ hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
 
 	Assert(current != NULL);
 	return hba_find(current, origin, &user, after);
+}
+
+HbaOrigin
+hba_origin_beside(HbaOrigin session)
+{
+	if (session.is_local && strstr(guc_listen_client_urls, "unix://") == NULL &&
+		strstr(guc_listen_client_urls, "unixs://") == NULL)
+	{
+		session.is_local = false;
+		(void) hba_parse_address("127.0.0.1", session.address);
+	}
+	return session;
 }
 
 bool

@@ -177,6 +177,7 @@ pgquery_ready(PgQuery *q)
 	const char *name = execute_setting(q->session, "application_name");
 	char transaction = execute_transaction(q->session);
 
+	execute_end_implicit_transaction(q->session);
 	if (transaction != 'T')
 		pgnames_drop_portals(&q->names);
 	if (name != NULL && (!q->has_reported || strncmp(name, q->reported_name,

@@ -436,7 +436,7 @@ refuse_clear(PgSession *session)
 static void
 set_option(void *arg, const char *name, const char *value)
 {
-	execute_set(((PgSession *) arg)->console, name, value);
+	execute_set_default(((PgSession *) arg)->console, name, value);
 }
 
 /* ---- login ---- */

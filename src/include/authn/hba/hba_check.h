@@ -64,6 +64,13 @@ extern const HbaRule *hba_find_for_identity(const StoreVersion *v,
 											const Identity *identity,
 											const HbaRule *after);
 
+/*
+ * Where a client of etcd's API comes from, if it runs where the console session
+ * with this origin does: 127.0.0.1 stands in for a Unix socket, unless clients
+ * have such a socket too.
+ */
+extern HbaOrigin hba_origin_beside(HbaOrigin session);
+
 /* hba_accepts_certificate() for the rules in force, which must exist. */
 extern bool hba_permits_certificate(const StoreVersion *v,
 									const HbaOrigin *origin,
