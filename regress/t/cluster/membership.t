@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Members come and go, by etcdctl: the steps of doc/cluster.md, and the refusals."""
 import concurrent.futures
+import concurrent.futures
 import os
 import re
 import subprocess
@@ -11,7 +12,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of
-from cluster import ROOT_PASSWORD, Cluster
+from cluster import ROOT_PASSWORD, Cluster, call
 
 TAP = claviger.Tap()
 NOWHERE = 'http://127.0.0.1:1'
@@ -158,6 +159,22 @@ def test_removal_of_leader(cluster):
     TAP.ok(old.wait_exit() == 0 and REMOVED in old.log_text(), 'it stops by itself with status 0')
 
 
+def test_calls_at_removed_member():
+    cluster = Cluster(3).start()
+    member = cluster.followers()[0]
+    client = claviger.Client(member)
+
+    def put_forever():
+        while True:
+            call(client, 'KV/Put', key=b'k')
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(error_of, put_forever)
+        cluster.remove(member, via=cluster.leader())
+        TAP.unlike(writer.result()[1], 'timed out', 'a removed member does not let its calls wait for their timeout')
+    cluster.kill9()
+
+
 def test_each_removes_the_other(cluster):
     def ask(member):
         return error_of(lambda: member.call('Cluster/MemberRemove', ID=cluster.others(member)[0].id))
@@ -186,6 +203,7 @@ def main():
                  test_new_address, test_replacement, test_removal_of_leader, test_each_removes_the_other):
         test(cluster)
     test_without_peer_port()
+    test_calls_at_removed_member()
     TAP.done()
 
 

@@ -256,6 +256,9 @@ def added_member():
         printed = shell.run('clav_ctl init -D c --add ' + members[name])
         for command in (line for line in printed.split('\n') if line.startswith('  ')):
             TAP.ok(wait_until(lambda: shell.attempt(command).returncode == 0, 60, 0.5), 'the printed %s works' % command.split()[0])
+    shell.run('clav_ctl stop -D c/c; echo "host nobody all reject" >>c/c/claviger_hba.conf; touch c/c/claviger.new')
+    TAP.like(shell.attempt('clav_ctl start -D c/c -l c.log').stdout, 'is left running', 'a new member with other rules waits')
+    shell.run('sed -i /nobody/d c/c/claviger_hba.conf; clav_ctl restart -D c/c')
     TAP.like(printed, 'left out: http://127.0.0.1.*\nleft out: postgresql://', 'the ports of another member are not taken along')
     TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied', "a module's rules hold at a new member")
     TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')

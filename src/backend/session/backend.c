@@ -64,6 +64,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/published.h"
+#include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/takesettings.h"
 #include "storage/ipc/wakeup.h"
@@ -78,6 +79,8 @@
 #define SOCKET_UNSENT_BYTES (128 * 1024)
 #define DEAD_END_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
+/* a removed member can finish no request but the one that has removed it */
+#define REMOVED_LIFETIME_MS 500
 #define LAST_WORDS_MS 5000
 /* the authenticator usually takes a hit within a millisecond */
 #define HIT_REPORT_MS 100
@@ -827,7 +830,10 @@ on_signals(void)
 			(void) write_output();
 			end_process(0);
 		}
-		backend.deadline_ms = clock_coarse_ms() + SHUTDOWN_LIFETIME_MS;
+		backend.deadline_ms =
+			clock_coarse_ms() + (atomic_load(&raftstatus_get()->is_removed) ?
+									 REMOVED_LIFETIME_MS :
+									 SHUTDOWN_LIFETIME_MS);
 	}
 }
 

@@ -108,8 +108,10 @@ ctl_change_ca(const CtlOptions *options)
 
 /* ---- the steps ---- */
 
-/* The file of the CA comes last: renew refuses while a member lacks one of its
- * CAs. */
+/*
+ * The file of the CA comes last: renew refuses while a member lacks one of its
+ * CAs.
+ */
 static void
 trust(void)
 {
@@ -120,7 +122,8 @@ trust(void)
 	printf("both CAs are in %s\n", file(".crt"));
 	if (!change.options->is_for_peers)
 		printf(
-			"give that file to every client; a client without it cannot connect after the next step\n");
+			"give that file to every client, and restart it: most clients read their CAs only once\n"
+			"a client without the new CA cannot connect after the next step\n");
 	printf("next: %s\n", command("reissue"));
 }
 
@@ -143,7 +146,8 @@ reissue(void)
 	if (!change.options->is_for_peers)
 		printf(
 			"give every client a new certificate (\"clav_ctl issue --force\"), and let it connect again;\n"
-			"the next step ends the connections that were opened with old ones\n");
+			"the next step ends the connections that were opened with old ones; the console shows them:\n"
+			"  SELECT certificate_issuer, username, count(*) FROM sessions GROUP BY 1, 2\n");
 	printf("next: %s\n", command("drop"));
 }
 

@@ -159,8 +159,7 @@ pem_read_certificate(const char *path)
 	return first;
 }
 
-/* Both files are written before the first is renamed, because the disk may be
- * full. */
+/* Both files are written before one is renamed: the disk may be full. */
 void
 pem_issue(const char *stem, const CertRequest *request, const Pair *ca)
 {

@@ -122,7 +122,8 @@ start_with(const CtlOptions *options, const char *flag)
 	status = wait_until_ready(options, pid, &log);
 	if (status != CTL_OK)
 		startlog_print(&log, stderr);
-	else
+	/* also for a server that is left running */
+	if (waitpid(pid, NULL, WNOHANG) == 0)
 		ctl_record_start(options, pid);
 	return status;
 }
