@@ -128,11 +128,15 @@ test_directory(void **state)
 {
 	make_dir();
 	assert_false(datadir_is_initialised(dir));
-	touch("claviger.conf");
 	touch("lost+found");
 	touch(".snapshot");
 	assert_false(datadir_is_initialised(dir));
 	touch("letters");
+	assert_int_equal(status_of(look), ELOG_EXIT_FATAL);
+	/* settings may name any file, except those that a server would replace */
+	touch("claviger.conf");
+	assert_false(datadir_is_initialised(dir));
+	touch("log");
 	assert_int_equal(status_of(look), ELOG_EXIT_FATAL);
 	remove_tree(dir);
 	assert_false(datadir_is_initialised(dir));

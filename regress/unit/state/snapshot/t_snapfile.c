@@ -224,7 +224,8 @@ test_names(void **state)
 {
 	assert_string_equal(snaptable_name(SNAP_KEYS), "key");
 	assert_null(snaptable_name(0));
-	assert_null(snaptable_name(6));
+	assert_string_equal(snaptable_name(SNAP_META), "meta");
+	assert_null(snaptable_name(SNAP_META + 1));
 }
 
 int
