@@ -166,6 +166,19 @@ pmchild_signal_clients(int signo)
 }
 
 void
+pmchild_continue_stopped(void)
+{
+	siginfo_t info = {.si_pid = 0};
+
+	/* without WNOWAIT, so that each child is reported once */
+	while (waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
+	{
+		kill(info.si_pid, SIGCONT);
+		info.si_pid = 0;
+	}
+}
+
+void
 pmchild_signal_worker(int signo)
 {
 	for (uint32_t i = 0; i < nentries; i++)

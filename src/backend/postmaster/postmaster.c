@@ -888,6 +888,9 @@ on_signals(void)
 		{
 			case SIGCHLD:
 				on_child_exits();
+				/* a SIGSTOP may have been pending at the signal to end */
+				if (state == PM_DRAINING || state == PM_CRASHED)
+					pmchild_continue_stopped();
 				break;
 			case SIGHUP:
 				reload();

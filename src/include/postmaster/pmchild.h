@@ -75,6 +75,9 @@ extern void pmchild_signal_worker(int signo);
  */
 extern void pmchild_signal_process(pid_t pid, int signo);
 
+/* SIGCONT to all children that are stopped. */
+extern void pmchild_continue_stopped(void);
+
 /* SIGKILL to the child of a slot.  Returns its pid; 0: none, or done before. */
 extern pid_t pmchild_kill_once(int slot);
 
