@@ -57,6 +57,7 @@ class Terminal:
             self._read()
             pid, status = os.waitpid(self.pid, os.WNOHANG)
             if pid:
+                self._read()  # what it wrote last
                 os.close(self.fd)
                 return os.waitstatus_to_exitcode(status)
         return None

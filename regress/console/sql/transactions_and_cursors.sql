@@ -56,7 +56,6 @@ BEGIN READ ONLY;
 RESET ALL;
 PUT 'r' '1';
 ROLLBACK;
-SET TRANSACTION READ ONLY \; PUT 'r' '1';
 PUT 'r' '2';
 SET default_transaction_read_only = on;
 SHOW transaction_read_only;

@@ -79,7 +79,9 @@ def check_events(server):
         {'target_role': 'r', 'permission': 'write', 'key': 'b', 'range_end': 'c'},
         {'target_role': 'r', 'key': 'b', 'range_end': 'c'})], 'and says what is changed')
     alice.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=60), E.LeaseGrantResponse)
+    wait_for(count(11))  # events of different connections have no order
     text_of(lambda: root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse))
+    wait_for(count(12))
     urllib.request.urlopen(server.url + '/health', timeout=10).close()
     get(alice, b'a')
     TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],

@@ -123,10 +123,11 @@ def test_end_of_login():
     server.kill9()
 
 
-def test_startup_options(server):
+def test_read_only(server):
     session = console.Client(server, options='-c default_transaction_read_only=on')
     session.ask('DISCARD ALL')
     TAP.equal(session.error("PUT 'k' 'v'"), '25006', 'DISCARD ALL returns to the options of the connection')
+    TAP.equal(console.Client(server).error("SET TRANSACTION READ ONLY; PUT 'k' 'v'"), '25006', 'the mode lasts to the end of a message')
 
 
 def test_settings(server):
@@ -170,7 +171,7 @@ server = console.Server(['--modules', 'audit_log file=%s' % AUDIT]).start()
 server.set_up()
 console.Client(server).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
 test_hba_file_rules(server)
-test_startup_options(server)
+test_read_only(server)
 test_secrets(server)
 test_settings(server)
 TAP.done()
