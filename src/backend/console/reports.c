@@ -23,6 +23,7 @@
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
 #include "authz/keyusage.h"
+#include "authz/observer.h"
 #include "common/keytext.h"
 #include "common/modulewire.h"
 #include "reports.h"
@@ -171,13 +172,11 @@ reports_make(const Statement *statement, const Identity *reader,
 		.report = report,
 		.error = error,
 	};
-	AccessOp admin = {.need = NEED_ADMIN};
 	bool is_made = true;
 
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
-	r.reader_is_admin =
-		authorize(v, reader, &(AccessList) {.ops = &admin, .n = 1}) == ERR_NONE;
+	r.reader_is_admin = observer_of(v, reader).is_admin;
 	*report = (Report) {
 		.explanation = report->explanation,
 		.ncolumns = reports_columns(statement->kind, &columns),

@@ -138,21 +138,10 @@ listen_probe(const char *urls, ListenerUse use, Listener *listeners, int max,
 }
 
 bool
-listen_parse_url(const char *text, size_t len, ListenUrl *url)
+listen_parse_url(const char *text, size_t len, ListenerUse use, ListenUrl *url)
 {
 	char unused[1];
-	ListenJob job = {.error = unused, .error_size = sizeof(unused)};
-
-	return url_parse(&job, text, len, url);
-}
-
-bool
-listen_parse_console_url(const char *text, size_t len, ListenUrl *url)
-{
-	char unused[1];
-	ListenJob job = {.use = LISTENER_FOR_CONSOLE,
-					 .error = unused,
-					 .error_size = sizeof(unused)};
+	ListenJob job = {.use = use, .error = unused, .error_size = sizeof(unused)};
 
 	return url_parse(&job, text, len, url);
 }

@@ -187,6 +187,7 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 	const Buf *text = arg;
 	const HbaRule *rule;
 	const HbaModule *hook;
+	const char *warning;
 	uint32_t position = 0;
 	uint64_t all = 0;
 
@@ -196,8 +197,8 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 		return errtext_fail(
 			error, error_size,
 			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
-	if (hbareload_warning() != NULL)
-		elog_warning("%s", hbareload_warning());
+	if ((warning = hbareload_warning()) != NULL)
+		elog_warning("%s", warning);
 	hba_describe(hba_current(), hba_maps_text(), inputs);
 	while ((hook = hba_hook_module(position)) != NULL)
 	{

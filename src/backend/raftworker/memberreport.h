@@ -2,8 +2,7 @@
  * memberreport.h
  *    What a member tells the others about its release and its access policy.
  *
- *  report := newest format u16, is new u8, release, number of parts u8, part
- * ...
+ *  report := newest format u16, is new u8, release, number of parts u8, parts
  *  part   := name, is local u8, digest u64
  *
  * Texts have their lengths before them.  Unknown parts, and bytes behind the

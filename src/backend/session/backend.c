@@ -267,8 +267,8 @@ prepare_signals(void)
 }
 
 /*
- * While authentication is off, only the certificate keeps strangers out.  A
- * member that has not yet loaded its store counts as off.
+ * While authentication is off, only the certificate keeps unauthenticated
+ * clients out.  A member that has not yet loaded its store counts as off.
  */
 static bool
 is_certificate_optional(void)

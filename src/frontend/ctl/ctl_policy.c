@@ -256,8 +256,8 @@ adapt_url(const char *name, const char *text)
 											 "127.0.0.1", "::1"};
 	ListenUrl url;
 
-	if (!listen_parse_url(text, strlen(text), &url) &&
-		!listen_parse_console_url(text, strlen(text), &url))
+	if (!listen_parse_url(text, strlen(text), LISTENER_FOR_ALL, &url) &&
+		!listen_parse_url(text, strlen(text), LISTENER_FOR_CONSOLE, &url))
 		return text;
 	if (url.is_unix &&
 		(!policy.shares_host || below(policy.home, url.path) != NULL))

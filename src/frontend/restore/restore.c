@@ -113,7 +113,6 @@ static void check_destination(const Options *options);
 static void read_settings(const Options *options);
 static void check_file(const Options *options, Bytes file, SnapMeta *meta,
 					   uint64_t counts[8]);
-static void check_auth(Bytes file);
 static bool restore_in_child(const Options *options, Bytes file,
 							 const SnapMeta *meta, const char *work_dir);
 static void restore(const Options *options, Bytes file, const SnapMeta *meta,
@@ -149,7 +148,6 @@ main(int argc, char **argv)
 	if (options.data_dir == NULL)
 		return EXIT_SUCCESS;
 	check_file(&options, file, &meta, counts);
-	check_auth(file);
 	target_begin(options.data_dir, options.replaces, work_dir);
 	if (!restore_in_child(&options, file, &meta, work_dir))
 	{
@@ -320,7 +318,7 @@ read_settings(const Options *options)
 
 /* ---- before anything is written ---- */
 
-/* FATAL unless the whole snapshot is valid and its revision can be bumped. */
+/* FATAL unless the whole snapshot is valid, and fits options and settings. */
 static void
 check_file(const Options *options, Bytes file, SnapMeta *meta,
 		   uint64_t counts[8])
@@ -333,30 +331,10 @@ check_file(const Options *options, Bytes file, SnapMeta *meta,
 	if (options->bump_revision > INT64_MAX - meta->revision)
 		elog_fatal("revision %" PRId64 " cannot be moved on by %" PRId64,
 				   meta->revision, options->bump_revision);
-}
-
-/*
- * FATAL if the settings ask for a cluster that has authentication on from its
- * first request, and the snapshot would turn it off.
- */
-static void
-check_auth(Bytes file)
-{
-	SnapReader reader;
-	SnapRecord record;
-
-	if (!guc_initial_auth || !snapreader_open(&reader, file))
-		return;
-	while (snapreader_next(&reader, &record))
-	{
-		if (snapshot_table_id(record.table) == TABLE_AUTH &&
-			bytes_equal(record.key, AUTH_KEY_ENABLED) &&
-			bytes_equal(record.value, BYTES_LITERAL("\1")))
-			return;
-	}
-	elog_fatal_hint(
-		NULL, "If that is meant, remove initial_auth from the settings.",
-		"initial_auth is set, but authentication is off in the snapshot");
+	if (guc_initial_auth && !store_draft()->auth_enabled)
+		elog_fatal_hint(
+			NULL, "If that is meant, remove initial_auth from the settings.",
+			"initial_auth is set, but authentication is off in the snapshot");
 }
 
 /* ---- writing ---- */

@@ -54,11 +54,9 @@ typedef struct ListenUrl
 	const char *path; /* unix: points into text */
 } ListenUrl;
 
-/* For the side that dials.  False if the text is not one valid URL. */
-extern bool listen_parse_url(const char *text, size_t len, ListenUrl *url);
-/* The same for a URL of listen_console. */
-extern bool listen_parse_console_url(const char *text, size_t len,
-									 ListenUrl *url);
+/* False unless the text is one valid URL for a listener of this use. */
+extern bool listen_parse_url(const char *text, size_t len, ListenerUse use,
+							 ListenUrl *url);
 
 /*
  * Open all URLs of a comma-separated list.  Returns the number of listeners,

@@ -49,7 +49,7 @@ binding_names_member(const Conn *conn, const char *urls)
 		size_t len = strcspn(urls, ",");
 		ListenUrl url;
 
-		if (listen_parse_url(urls, len, &url) &&
+		if (listen_parse_url(urls, len, LISTENER_FOR_ALL, &url) &&
 			(is_by_uri ?
 				 has_uri(conn, strstr(url.text, "://") + strlen("://")) :
 				 url.is_unix || has_host(cert, url.host)))

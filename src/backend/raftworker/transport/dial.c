@@ -66,7 +66,7 @@ dial_run(Dial *dial)
 		size_t len = strcspn(next, ",");
 		ListenUrl url;
 
-		if (listen_parse_url(next, len, &url))
+		if (listen_parse_url(next, len, LISTENER_FOR_ALL, &url))
 			channel = try_url(dial, &url);
 		next += len + (next[len] == ',');
 	}
