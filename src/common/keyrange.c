@@ -24,6 +24,46 @@ keyrange_make(Bytes key, Bytes range_end)
 	return (KeyRange) {.kind = KEYRANGE_SPAN, .begin = key, .end = range_end};
 }
 
+/* The end is the prefix up to its last byte below 0xff, with that byte plus 1.
+ */
+KeyRange
+keyrange_prefix(Bytes prefix, uint8_t *end)
+{
+	size_t len = prefix.len;
+
+	if (len == 0)
+		return KEYRANGE_ALL;
+	while (len > 0 && prefix.data[len - 1] == 0xff)
+		len--;
+	if (len == 0)
+		return (KeyRange) {.kind = KEYRANGE_FROM, .begin = prefix};
+	memcpy(end, prefix.data, len);
+	end[len - 1]++;
+	return (KeyRange) {KEYRANGE_SPAN, prefix, bytes_make(end, len)};
+}
+
+Bytes
+keyrange_common_prefix(const KeyRange *range)
+{
+	Bytes begin = range->begin;
+	size_t len = 0;
+
+	if (range->kind == KEYRANGE_POINT)
+		return begin;
+	if (range->kind == KEYRANGE_SPAN)
+	{
+		len = bytes_common_length(begin, range->end);
+		/* unless the end is the first key behind a longer prefix */
+		if (len == begin.len || range->end.len != len + 1 ||
+			range->end.data[len] != begin.data[len] + 1)
+			return bytes_make(begin.data, len);
+		len++;
+	}
+	while (len < begin.len && begin.data[len] == 0xff)
+		len++;
+	return bytes_make(begin.data, len);
+}
+
 bool
 keyrange_is_empty(const KeyRange *range)
 {
@@ -61,6 +101,27 @@ keyrange_overlaps(const KeyRange *a, const KeyRange *b)
 {
 	return !keyrange_is_empty(a) && !keyrange_is_empty(b) &&
 		   !keyrange_is_past(a, b->begin) && !keyrange_is_past(b, a->begin);
+}
+
+bool
+keyrange_covers(const KeyRange *outer, const KeyRange *inner)
+{
+	if (!keyrange_contains(outer, inner->begin))
+		return false;
+	if (inner->kind == KEYRANGE_POINT || outer->kind == KEYRANGE_FROM)
+		return true;
+	return inner->kind == KEYRANGE_SPAN && outer->kind == KEYRANGE_SPAN &&
+		   bytes_compare(inner->end, outer->end) <= 0;
+}
+
+int
+keyrange_compare(const KeyRange *a, const KeyRange *b)
+{
+	int order = bytes_compare(a->begin, b->begin);
+
+	return order != 0 ?
+			   order :
+			   bytes_compare(keyrange_wire_end(a), keyrange_wire_end(b));
 }
 
 Bytes

@@ -95,21 +95,13 @@ keytext_register(sqlite3 *db)
 									compare);
 }
 
-/*
- * The end of a prefix is its successor: the last byte that is not 0xff, plus 1.
- */
+/* The end of a prefix is never longer than the prefix. */
 static bool
 is_prefix_range(const KeyRange *range)
 {
-	size_t len = range->begin.len;
-
-	if (range->kind != KEYRANGE_SPAN)
-		return false;
-	while (len > 0 && range->begin.data[len - 1] == 0xff)
-		len--;
-	return len > 0 && range->end.len == len &&
-		   memcmp(range->end.data, range->begin.data, len - 1) == 0 &&
-		   range->end.data[len - 1] == range->begin.data[len - 1] + 1;
+	return range->kind == KEYRANGE_SPAN && range->end.len <= range->begin.len &&
+		   !keyrange_is_empty(range) &&
+		   keyrange_common_prefix(range).len == range->begin.len;
 }
 
 static bool

@@ -56,7 +56,6 @@ static bool get_user(Cursor *cur, UserParts *parts);
 static bool get_role_names(Cursor *cur, Bytes *names, uint32_t n);
 static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
 static bool get_perm(Cursor *cur, RolePerm *perm);
-static bool perm_is_behind(const RolePerm *perm, const RolePerm *before);
 static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n);
 static bool get_bytes(Cursor *cur, size_t max, Bytes *b);
 static bool name_is_valid(Bytes name);
@@ -330,7 +329,8 @@ get_perms(Cursor *cur, RolePerm *perms, size_t n)
 	for (size_t i = 0; i < n; i++)
 	{
 		if (!get_perm(cur, &perms[i]) ||
-			(i > 0 && !perm_is_behind(&perms[i], &perms[i - 1])))
+			(i > 0 &&
+			 keyrange_compare(&perms[i - 1].range, &perms[i].range) >= 0))
 			return false;
 	}
 	return true;
@@ -350,18 +350,6 @@ get_perm(Cursor *cur, RolePerm *perm)
 	perm->perm_type = (uint32_t) perm_type;
 	perm->range = keyrange_make(begin, end);
 	return auth_range_is_valid(&perm->range);
-}
-
-/* The order of permissions in a record. */
-static bool
-perm_is_behind(const RolePerm *perm, const RolePerm *before)
-{
-	int c = bytes_compare(before->range.begin, perm->range.begin);
-
-	if (c != 0)
-		return c < 0;
-	return bytes_compare(keyrange_wire_end(&before->range),
-						 keyrange_wire_end(&perm->range)) < 0;
 }
 
 /* Read the number of items that follow, each of at least min_bytes. */

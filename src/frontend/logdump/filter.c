@@ -17,7 +17,6 @@ static bool accepts_txn(const Filter *filter, const TxnOp *txn);
 static bool accepts_part(const Filter *filter, const KvOp *op);
 static bool wants_kind(const Filter *filter, EntryKind kind);
 static bool wants_range(const Filter *filter, const KeyRange *range);
-static bool begins_with(Bytes key, Bytes prefix);
 
 bool
 filter_accepts(const Filter *filter, const DecodedEntry *entry)
@@ -48,15 +47,15 @@ accepts_operation(const Filter *filter, const DecodedEntry *entry)
 	switch (op->kind)
 	{
 		case LOGOP_PUT:
-			return begins_with(op->put.key, filter->prefix);
+			return bytes_begin_with(op->put.key, filter->prefix);
 		case LOGOP_DELETE:
 			return wants_range(filter, &op->delete.range);
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			return wants_range(filter, &op->role.range);
 		case LOGOP_ROLE_LIMIT:
-			return begins_with(op->limit.prefix, filter->prefix) ||
-				   begins_with(filter->prefix, op->limit.prefix);
+			return bytes_begin_with(op->limit.prefix, filter->prefix) ||
+				   bytes_begin_with(filter->prefix, op->limit.prefix);
 		default:
 			return !filter->has_prefix;
 	}
@@ -88,7 +87,7 @@ accepts_part(const Filter *filter, const KvOp *op)
 			return wants_txn && wants_range(filter, &op->range.range);
 		case KVOP_PUT:
 			return (wants_txn || wants_kind(filter, KIND_LOGOP_PUT)) &&
-				   begins_with(op->put.key, filter->prefix);
+				   bytes_begin_with(op->put.key, filter->prefix);
 		case KVOP_DELETE:
 			return (wants_txn || wants_kind(filter, KIND_LOGOP_DELETE)) &&
 				   wants_range(filter, &op->delete.range);
@@ -110,13 +109,6 @@ wants_kind(const Filter *filter, EntryKind kind)
 static bool
 wants_range(const Filter *filter, const KeyRange *range)
 {
-	return begins_with(range->begin, filter->prefix) ||
+	return bytes_begin_with(range->begin, filter->prefix) ||
 		   keyrange_contains(range, filter->prefix);
-}
-
-static bool
-begins_with(Bytes key, Bytes prefix)
-{
-	return key.len >= prefix.len &&
-		   bytes_equal(bytes_make(key.data, prefix.len), prefix);
 }

@@ -34,6 +34,19 @@ typedef struct KeyRange
 
 extern KeyRange keyrange_make(Bytes key, Bytes range_end);
 
+/* There is no empty key, so all keys begin at 0x00. */
+#define KEYRANGE_ALL \
+	((KeyRange) {KEYRANGE_FROM, BYTES_LITERAL("\0"), {NULL, 0}})
+
+/*
+ * The keys that begin with prefix.  The result borrows prefix and end, which
+ * has room for prefix.len bytes.
+ */
+extern KeyRange keyrange_prefix(Bytes prefix, uint8_t *end);
+
+/* The longest prefix that all keys of the range have; borrows range->begin. */
+extern Bytes keyrange_common_prefix(const KeyRange *range);
+
 /* true for a span with begin >= end, which contains no key */
 extern bool keyrange_is_empty(const KeyRange *range);
 extern bool keyrange_contains(const KeyRange *range, Bytes key);
@@ -42,6 +55,12 @@ extern bool keyrange_is_past(const KeyRange *range, Bytes key);
 
 /* Do they have a key in common? */
 extern bool keyrange_overlaps(const KeyRange *a, const KeyRange *b);
+
+/* Is each key of inner, which is not empty, a key of outer? */
+extern bool keyrange_covers(const KeyRange *outer, const KeyRange *inner);
+
+/* Orders by etcd's pair (key, range_end), as the permissions of a role are. */
+extern int keyrange_compare(const KeyRange *a, const KeyRange *b);
 
 /* the range_end of etcd's pair, for stored permissions and messages */
 extern Bytes keyrange_wire_end(const KeyRange *range);

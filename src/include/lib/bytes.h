@@ -66,6 +66,24 @@ bytes_equal(Bytes a, Bytes b)
 }
 
 static inline bool
+bytes_begin_with(Bytes text, Bytes prefix)
+{
+	return text.len >= prefix.len &&
+		   bytes_equal(bytes_make(text.data, prefix.len), prefix);
+}
+
+/* How many bytes from the start are the same in both? */
+static inline size_t
+bytes_common_length(Bytes a, Bytes b)
+{
+	size_t len = 0;
+
+	while (len < a.len && len < b.len && a.data[len] == b.data[len])
+		len++;
+	return len;
+}
+
+static inline bool
 bytes_equal_cstr(Bytes a, const char *s)
 {
 	return bytes_equal(a, bytes_from_cstr(s));

@@ -4,26 +4,14 @@
  */
 #include "server.h"
 
-/* lib and utils */
-#include "lib/array.h"
-
 /* this layer and below */
+#include "common/rangeset.h"
 #include "keywalk.h"
 #include "rowaccess.h"
 
-typedef struct RangeList
-{
-	MemContext *mcx;
-	KeyRange *ranges;
-	uint32_t n;
-	uint32_t cap;
-} RangeList;
-
-static void add_readable(RangeList *list, const RowScan *scan);
-static void add_role(RangeList *list, const RowScan *scan, Bytes name);
+static void add_readable(RangeSet *list, const RowScan *scan);
+static void add_role(RangeSet *list, const RowScan *scan, Bytes name);
 static void clip(KeyRange *range, const KeyRange *to);
-static void merge(RangeList *list);
-static int compare_begins(const void *a, const void *b);
 static void seek(KeyWalk *walk, const RowScan *scan);
 
 /*
@@ -33,7 +21,7 @@ static void seek(KeyWalk *walk, const RowScan *scan);
 void
 keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 {
-	RangeList list = {.mcx = rowsource_scan_memory(scan)};
+	RangeSet list = {.mcx = rowsource_scan_memory(scan)};
 
 	Assert(scan->view != NULL);
 	walk->has_deleted = has_deleted;
@@ -41,15 +29,10 @@ keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 
 	/* a module's policy can permit keys that no role permits */
 	if (walk->sees_all || scan->view->identity->policy.len > 0)
-	{
-		array_reserve(list.mcx, list.ranges, list.cap, 1);
-		list.ranges[list.n++] = scan->keys;
-	}
+		rangeset_add(&list, &scan->keys);
 	else
-	{
 		add_readable(&list, scan);
-		merge(&list);
-	}
+	rangeset_normalize(&list);
 	walk->ranges = list.ranges;
 	walk->n = list.n;
 	seek(walk, scan);
@@ -81,7 +64,7 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
  * about each key.
  */
 static void
-add_readable(RangeList *list, const RowScan *scan)
+add_readable(RangeSet *list, const RowScan *scan)
 {
 	const Identity *reader = scan->view->identity;
 	const UserEntry *user = auth_user(scan->view->version, reader->user);
@@ -98,7 +81,7 @@ add_readable(RangeList *list, const RowScan *scan)
 
 /* Add the parts of the scan's range that this role may read. */
 static void
-add_role(RangeList *list, const RowScan *scan, Bytes name)
+add_role(RangeSet *list, const RowScan *scan, Bytes name)
 {
 	const RoleEntry *role = auth_role(scan->view->version, name);
 	RolePermCursor perms;
@@ -113,8 +96,7 @@ add_role(RangeList *list, const RowScan *scan, Bytes name)
 		if (type == PERM_WRITE || !keyrange_overlaps(&range, &scan->keys))
 			continue;
 		clip(&range, &scan->keys);
-		array_reserve(list->mcx, list->ranges, list->cap, list->n + 1);
-		list->ranges[list->n++] = range;
+		rangeset_add(list, &range);
 	}
 }
 
@@ -132,36 +114,6 @@ clip(KeyRange *range, const KeyRange *to)
 		range->kind = KEYRANGE_SPAN;
 		range->end = to->end;
 	}
-}
-
-/* Sort them, and let no key be in two of them. */
-static void
-merge(RangeList *list)
-{
-	uint32_t n = 0;
-
-	if (list->n > 1)
-		qsort(list->ranges, list->n, sizeof(*list->ranges), compare_begins);
-	for (uint32_t i = 0; i < list->n; i++)
-	{
-		const KeyRange *next = &list->ranges[i];
-		KeyRange *last = n == 0 ? NULL : &list->ranges[n - 1];
-
-		if (last == NULL || keyrange_is_past(last, next->begin))
-			list->ranges[n++] = *next;
-		else if (last->kind == KEYRANGE_POINT || next->kind == KEYRANGE_FROM ||
-				 (last->kind == KEYRANGE_SPAN && next->kind == KEYRANGE_SPAN &&
-				  bytes_compare(next->end, last->end) > 0))
-			*last = (KeyRange) {next->kind, last->begin, next->end};
-	}
-	list->n = n;
-}
-
-static int
-compare_begins(const void *a, const void *b)
-{
-	return bytes_compare(((const KeyRange *) a)->begin,
-						 ((const KeyRange *) b)->begin);
 }
 
 /* To the first of the ranges. */

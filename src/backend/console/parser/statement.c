@@ -194,24 +194,9 @@ void
 statement_prefix(Parser *p, Bytes string)
 {
 	Bytes prefix = mcx_bytes_dup(p->mcx, statement_bytes(p, string));
-	uint8_t *end;
-	size_t len = prefix.len;
 
-	/*
-	 * The first key behind them all: the last byte that can grow does, and the
-	 * rest is cut off.
-	 */
-	while (len > 0 && prefix.data[len - 1] == 0xff)
-		len--;
-	if (len == 0)
-	{
-		statement_keys_from(p, string);
-		return;
-	}
-	end = mcx_memdup(p->mcx, prefix.data, len);
-	end[len - 1]++;
 	p->statement->keys =
-		(KeyRange) {KEYRANGE_SPAN, prefix, bytes_make(end, len)};
+		keyrange_prefix(prefix, mcx_alloc(p->mcx, prefix.len + 1));
 }
 
 void
