@@ -191,6 +191,12 @@ subrequest_catch_up(SubRequest *a, SubRequestDoneFn done, void *arg)
 	begin_request(done, arg);
 }
 
+void
+subrequest_await_usage(SubRequest *a, SubRequestDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
 /* The authenticator must understand each request of EXPLAIN ACCESS. */
 void
 subrequest_service(SubRequest *a, const AuthRequest *authreq,

@@ -1,7 +1,6 @@
 """Members that play the two releases of an upgrade.
 
-The next release is the same build with one more data format (src/common/dataformat.c).  In both, limits of roles count
-as a feature of that format.
+The old release is the same build without its newest data format (src/common/dataformat.c).
 """
 import os
 import re
@@ -12,7 +11,7 @@ import console
 import faults
 
 OLD, NEXT = 4, 5
-FEATURE = "ALTER ROLE app LIMIT '1MB' ON PREFIX '/app/'"
+FEATURE = 'DISCARD USAGE'
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
 
 
@@ -25,8 +24,8 @@ class Member(clusterauth.Member):
         self.newest = OLD
 
     def launch(self):
-        points = [self.points.env()['CLAVIGER_INJECT'], 'next-format-kind=error:1']
-        self.env['CLAVIGER_INJECT'] = ','.join(points + ['next-format=error:1'] * (self.newest == NEXT))
+        points = [self.points.env()['CLAVIGER_INJECT']]
+        self.env['CLAVIGER_INJECT'] = ','.join(points + ['previous-release=error:1'] * (self.newest == OLD))
         return super().launch()
 
     def switch(self, newest):

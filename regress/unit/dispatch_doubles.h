@@ -25,7 +25,7 @@
 #include "authstore/permhistory.h"
 #include "authstore/simpletoken.h"
 #include "authz/denials.h"
-#include "authz/keyusage.h"
+#include "request/usagereport.h"
 #include "backup/snapfile.h"
 #include "command/command.h"
 #include "common/dataformat.h"
@@ -1000,14 +1000,14 @@ explain_find_source(const StoreVersion *v, const Identity *identity,
 	return (PolicySource) {.module = BYTES_EMPTY};
 }
 
-UsageItem
-keyusage_item(uint8_t access, const KeyRange *range)
+void
+usagereport_note(const StoreVersion *v, const Identity *identity,
+				 const AccessList *access)
 {
-	return (UsageItem) {.access = access};
 }
 
 bool
-keyusage_add(UsageSet *set, const UsageItem *item)
+usagereport_is_pending(void)
 {
 	return false;
 }

@@ -16,7 +16,7 @@
 
 #define DOUBLE_BYTES 100
 
-static void *double_memory[9];
+static void *double_memory[8];
 static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
@@ -40,7 +40,6 @@ DOUBLE_INIT(4)
 DOUBLE_INIT(5)
 DOUBLE_INIT(6)
 DOUBLE_INIT(7)
-DOUBLE_INIT(8)
 
 static void
 double_reap(int slot)
@@ -58,9 +57,8 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 	[SUBSYSTEM_HASH_KEY] = {double_size, double_init_3, NULL, NULL},
 	[SUBSYSTEM_STALENESS] = {double_size, double_init_0, NULL, NULL},
 	[SUBSYSTEM_TOKEN_CACHE] = {double_size, double_init_4, NULL, NULL},
-	[SUBSYSTEM_TOKEN_CLOCK] = {double_size, double_init_8, NULL, NULL},
+	[SUBSYSTEM_TOKEN_CLOCK] = {double_size, double_init_6, NULL, NULL},
 	[SUBSYSTEM_NAMED_COUNTERS] = {double_size, double_init_5, NULL, NULL},
-	[SUBSYSTEM_USAGE] = {double_size, double_init_6, NULL, NULL},
 	[SUBSYSTEM_PROCSTAT] = {procstat_shmem_size, procstat_shmem_init, NULL,
 							procstat_seal},
 	[SUBSYSTEM_CALL_HISTORY] = {double_size, double_init_7, NULL, NULL},

@@ -15,7 +15,7 @@
 uint16_t
 dataformat_newest(void)
 {
-	return DATA_FORMAT_NEWEST + (INJECTION_POINT("next-format") != 0);
+	return DATA_FORMAT_NEWEST - (INJECTION_POINT("previous-release") != 0);
 }
 
 void

@@ -49,11 +49,18 @@ keytext_bytes(Bytes text, Buf *buf)
 	return buf_bytes(buf);
 }
 
-/* Append the bytes as a string constant of SQL. */
+/*
+ * Append the bytes as a string constant of SQL.  A line break in it could make
+ * a reader take the rest for another statement.
+ */
 void
 keytext_put_constant(Buf *out, Bytes bytes)
 {
-	if (keytext_is_plain(bytes))
+	bool is_plain = keytext_is_plain(bytes);
+
+	for (size_t i = 0; i < bytes.len && is_plain; i++)
+		is_plain = bytes.data[i] >= ' ';
+	if (is_plain)
 		buf_put_quoted(out, bytes, '\'', '\'');
 	else
 	{

@@ -26,11 +26,10 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
-#include "utils/injection.h"
 
 /* this layer and below */
-#include "common/dataformat.h"
 #include "common/logop.h"
 #include "common/policy.h"
 
@@ -127,6 +126,7 @@ static bool get_flags(Decoder *d, uint8_t all, uint8_t *flags);
 static bool get_count(Decoder *d, size_t min_bytes, uint32_t *n);
 static bool get_uint32(Decoder *d, uint32_t *v);
 static bool get_int(Decoder *d, int64_t *v);
+static bool get_time(Decoder *d, int64_t *seconds);
 static bool get_uint(Decoder *d, uint64_t *v);
 
 void
@@ -166,9 +166,6 @@ logop_format(LogOpKind kind)
 	};
 
 	Assert(kind < lengthof(formats) && formats[kind] != 0);
-	/* a test of upgrades needs a kind that only its next format has */
-	if (kind == LOGOP_ROLE_LIMIT && INJECTION_POINT("next-format-kind") != 0)
-		return DATA_FORMAT_NEWEST + 1;
 	return formats[kind];
 }
 
@@ -399,6 +396,13 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_FORMAT:
 			buf_put_varint(out, op->format.number);
 			buf_put_varint(out, op->format.nmember_ids);
+			break;
+		case LOGOP_USAGE:
+			buf_put_bytes(out, op->usage);
+			break;
+		case LOGOP_USAGE_DISCARD:
+			buf_put_bytes(out, op->discard.subjects);
+			put_int(out, op->discard.now_s);
 			break;
 	}
 }
@@ -651,6 +655,11 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_FORMAT:
 			return get_uint32(d, &op->format.number) &&
 				   get_uint(d, &op->format.nmember_ids);
+		case LOGOP_USAGE:
+			return get_bytes(d, &op->usage);
+		case LOGOP_USAGE_DISCARD:
+			return get_bytes(d, &op->discard.subjects) &&
+				   get_time(d, &op->discard.now_s);
 	}
 	return false;
 }
@@ -939,6 +948,13 @@ get_int(Decoder *d, int64_t *v)
 		return false;
 	*v = (int64_t) bits;
 	return true;
+}
+
+/* Seconds since 1970, up to CLOCK_MAX_S. */
+static bool
+get_time(Decoder *d, int64_t *seconds)
+{
+	return get_int(d, seconds) && (uint64_t) *seconds <= CLOCK_MAX_S;
 }
 
 /* Accepts only the shortest form, so that an operation has one encoding. */

@@ -111,6 +111,14 @@ rangeset_subtract(const RangeSet *a, const RangeSet *b)
 	return result;
 }
 
+RangeSet
+rangeset_intersect(const RangeSet *a, const RangeSet *b)
+{
+	const RangeSet only_in_a = rangeset_subtract(a, b);
+
+	return rangeset_subtract(a, &only_in_a);
+}
+
 static void
 append(RangeSet *set, KeyRange range)
 {

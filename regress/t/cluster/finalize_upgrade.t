@@ -23,7 +23,6 @@ def start_cluster(newest, **more):
     cluster[0].args += ['--archive-timeout=50', '--archive-directory=' + tempfile.mkdtemp(dir=cluster[0].dir)]
     cluster.start()
     cluster.enable_auth()
-    cluster[0].ask('CREATE ROLE app')
     for member, number in zip(cluster, newest):
         if number != OLD:
             member.switch(number)
@@ -41,7 +40,7 @@ def refusal_of_start(member):
 
 
 def tool(name, *arguments, newest=NEXT):
-    env = dict(os.environ, CLAVIGER_INJECT='next-format=error:1' * (newest == NEXT))
+    env = dict(os.environ, CLAVIGER_INJECT='previous-release=error:1' * (newest == OLD))
     return claviger.run(os.path.join(claviger.BINDIR, name), *arguments, env=env)
 
 

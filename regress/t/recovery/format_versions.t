@@ -27,7 +27,7 @@ def test_numbers():
     for number, age in (3, 'older'), (99, 'newer'):
         marker.write_text('format %d\n' % number)
         TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), age + ' data is refused')
-    marker.write_text('format 4\n')
+    marker.write_text('format 5\n')
     TAP.equal(member.start().get('k'), b'v', 'the refused directory is unchanged')
     member.stop()
 

@@ -120,6 +120,10 @@ make_ops(void)
 	add_op(LOGOP_AUTH_ENABLE);
 	add_op(LOGOP_CORRUPT_CHECK);
 	add_op(LOGOP_FORMAT)->format = (FormatOp) {5, 300};
+	add_op(LOGOP_USAGE)->usage = B("reports");
+	op = add_op(LOGOP_USAGE_DISCARD);
+	op->discard.subjects = B("ubob");
+	op->discard.now_s = 1798761600;
 	op = add_op(LOGOP_AUTH_DISABLE);
 	op->identity = (Identity) {.kind = IDENTITY_NONE};
 	op = add_op(LOGOP_USER_ADD);
@@ -341,6 +345,13 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 		case LOGOP_FORMAT:
 			assert_int_equal(a->format.number, b->format.number);
 			assert_int_equal(a->format.nmember_ids, b->format.nmember_ids);
+			break;
+		case LOGOP_USAGE:
+			assert_bytes_equal(a->usage, b->usage);
+			break;
+		case LOGOP_USAGE_DISCARD:
+			assert_bytes_equal(a->discard.subjects, b->discard.subjects);
+			assert_int_equal(a->discard.now_s, b->discard.now_s);
 			break;
 		case LOGOP_ROLE_LIMIT:
 			assert_bytes_equal(a->limit.role, b->limit.role);

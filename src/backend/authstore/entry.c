@@ -162,6 +162,31 @@ role_perms_next(RolePermCursor *cursor, uint32_t *perm_type, KeyRange *range)
 	return true;
 }
 
+void
+auth_add_permitted(const StoreVersion *v, RoleNameCursor roles, PermType access,
+				   RangeSet *set)
+{
+	Bytes name;
+
+	while (role_names_next(&roles, &name))
+	{
+		const RoleEntry *role = auth_role(v, name);
+		RolePermCursor perms;
+		uint32_t perm_type;
+		KeyRange range;
+
+		if (role == NULL)
+			continue;
+		role_perms_begin(role, &perms);
+		while (role_perms_next(&perms, &perm_type, &range))
+		{
+			if ((perm_reads(access) && perm_reads(perm_type)) ||
+				(perm_writes(access) && perm_writes(perm_type)))
+				rangeset_add(set, &range);
+		}
+	}
+}
+
 /* ---- users ---- */
 
 /* Also finds out whether the user is an administrator. */

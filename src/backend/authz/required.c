@@ -118,6 +118,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_MEMBER_PROMOTE:
 		case LOGOP_ALARM:
 		case LOGOP_FORMAT:
+		case LOGOP_USAGE_DISCARD:
 			required_add(list, NEED_ADMIN);
 			return;
 		case LOGOP_QUOTA_REACHED:
@@ -130,6 +131,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_USER_REHASH:
 		case LOGOP_MEMBER_PUBLISH:
 		case LOGOP_CORRUPT_CHECK:
+		case LOGOP_USAGE:
 			required_add(list, NEED_INTERNAL);
 			return;
 	}

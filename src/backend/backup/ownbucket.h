@@ -5,7 +5,7 @@
  *  key                        value
  *  0                          data format u32, revision, compacted revision,
  *                             then the fields of SnapMeta (u64 each)
- *  table u8, key of the row   the row, for auth, roles, users and leases
+ *  table u8, key of the row   the row, for auth, roles, users, leases and usage
  *
  * Numbers are little-endian.  The rows repeat what etcd's buckets have, and add
  * argon2id hashes, predefined roles, limits, and owners and times of leases.

@@ -238,6 +238,7 @@ snapfile_table_name(SnapTable table)
 	static const char *const names[] = {
 		[SNAP_AUTH] = "auth",	 [SNAP_ROLES] = "role", [SNAP_USERS] = "user",
 		[SNAP_LEASES] = "lease", [SNAP_KEYS] = "key",	[SNAP_META] = "meta",
+		[SNAP_USAGE] = "usage",
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(names));
@@ -351,6 +352,9 @@ read_auth(SnapFile *file, const OwnBucket *own)
 		state->roles = own->state.roles;
 		state->auth_revision = own->state.auth_revision;
 		state->auth_enabled = own->state.auth_enabled;
+		/* etcd has not recorded what its clients did */
+		if (!own->etcd_has_run)
+			state->usage = own->state.usage;
 		return;
 	}
 	if (own->state.format != 0 && file->source->problem == NULL)

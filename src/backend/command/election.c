@@ -258,6 +258,7 @@ serve_observe(Request *req)
 		mcx_on_reset(req->mcx, on_observer_gone, o);
 		observe_leader(o, v, mutex_first_waiter(v, &o->range, 0));
 		watch_start(&o->watch, v);
+		request_schedule_recheck(req, v);
 	}
 	store_unpin();
 	if (error != ERR_NONE)

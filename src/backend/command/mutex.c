@@ -335,6 +335,7 @@ wait_for(Request *req, const StoreVersion *v, const KvVersion *blocker)
 	w->own.start_revision = w->blocker.start_revision = v->kv_revision + 1;
 	watch_start(&w->own, v);
 	watch_start(&w->blocker, v);
+	request_schedule_recheck(w->req, v);
 	/* The client may repeat a call that ends now: rules 1 to 3 cover that. */
 	req->pending.nproposals = 0;
 	/* after go_on(), the request is still parked */
@@ -397,7 +398,7 @@ watch_authorize(Watch *watch, const StoreVersion *v)
 {
 	const Waiter *w = watch->owner;
 
-	return authorize(v, &w->req->auth.identity, &w->access);
+	return request_recheck_access(w->req, v, &w->access);
 }
 
 /* Check the queue again if a watched key was deleted. */

@@ -269,6 +269,7 @@ create(WatchStream *stream, const Etcdserverpb__WatchCreateRequest *params)
 	req->response.header_revision = v->kv_revision;
 	request_send(req, &fields);
 	watch_start(&sw->watch, v);
+	request_schedule_recheck(stream->req, v);
 	store_unpin();
 	set_timer(stream);
 }

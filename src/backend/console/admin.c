@@ -14,10 +14,11 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "admin.h"
-#include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "raftworker/memberrequest.h"
 #include "state/membership/format.h"
 #include "storage/ipc/raftstatus.h"
@@ -48,6 +49,7 @@ static uint32_t access_of(const StoreVersion *v, const char *role,
 static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
+static bool discard_usage(Planner *p);
 static void change_data(Planner *p);
 static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
@@ -94,7 +96,9 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 								ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT);
 
 				m->name = (char *) statement->names[i];
-				add_step(&p, RPC_AUTH_ROLE_ADD, m, ERR_NONE);
+				add_step(&p, RPC_AUTH_ROLE_ADD, m,
+						 statement->if_exists ? ERR_ROLE_ALREADY_EXIST :
+												ERR_NONE);
 			}
 			return true;
 		case STATEMENT_GRANT_ROLE:
@@ -111,6 +115,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_LIMIT_ROLE:
 			limit_role(&p);
 			return true;
+		case STATEMENT_DISCARD_USAGE:
+			return discard_usage(&p);
 		case STATEMENT_AUTH_ENABLE:
 			add_step(&p, RPC_AUTH_AUTH_ENABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthEnableRequest,
@@ -194,7 +200,8 @@ create_user(Planner *p)
 								 AUTHPB__USER_ADD_OPTIONS__INIT);
 		m->options->no_password = true;
 	}
-	add_step(p, RPC_AUTH_USER_ADD, m, ERR_NONE);
+	add_step(p, RPC_AUTH_USER_ADD, m,
+			 s->if_exists ? ERR_USER_ALREADY_EXIST : ERR_NONE);
 	change_roles(p, s->names[0], true);
 	return true;
 }
@@ -403,6 +410,26 @@ limit_role(Planner *p)
 	op->limit.prefix = p->statement->value;
 	op->limit.max_bytes = p->statement->number;
 	add_logop(p, op);
+}
+
+static bool
+discard_usage(Planner *p)
+{
+	const Bytes name = bytes_from_cstr(p->statement->name);
+	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	uint8_t *subject = mcx_alloc(p->mcx, USAGE_SUBJECT_BYTES);
+
+	if (name.len > AUTH_MAX_NAME_BYTES)
+		return console_fail(p->error, "42622",
+							"the name of the user is too long");
+	op->kind = LOGOP_USAGE_DISCARD;
+	op->discard.now_s = clock_realtime_s();
+	subject[0] = USAGE_OF_ADDRESS;
+	op->discard.subjects = name.len > 0 ?
+							   usage_subject(USAGE_OF_USER, name, subject) :
+							   bytes_make(subject, p->statement->is_anonymous);
+	add_logop(p, op);
+	return true;
 }
 
 /* ---- data ---- */

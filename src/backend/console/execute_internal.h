@@ -55,8 +55,10 @@ struct Prepared
  *                        the query reads the table tokens, and PORTAL_FETCHING
  *                        if it needs rows of other members
  *      PORTAL_CHANGING   requests of a plan
- *      PORTAL_LISTING    rows of a report; PORTAL_EXPLAINING comes first for
- *                        EXPLAIN ACCESS
+ *      PORTAL_LISTING    rows of a report
+ *
+ * PORTAL_PREPARING comes before the last two if the statement waits for the
+ * authenticator (EXPLAIN ACCESS), or for the record of use.
  *
  * Statements of the session itself (SET, BEGIN, FETCH) go from the first state
  * to the last at once.
@@ -66,7 +68,7 @@ typedef enum PortalState
 	PORTAL_NEW,
 	PORTAL_IDENTIFYING,
 	PORTAL_LISTING_TOKENS,
-	PORTAL_EXPLAINING,
+	PORTAL_PREPARING,
 	PORTAL_FETCHING,
 	PORTAL_READING,
 	PORTAL_CHANGING,

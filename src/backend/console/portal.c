@@ -41,6 +41,7 @@ static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
 static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const SubRequestResult *result);
 static bool ask_authenticator(Portal *portal, ConsoleError *error);
+static void await_usage(Portal *portal);
 static void on_explanation(void *arg, const SubRequestResult *result);
 static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
 									   ConsoleError *error);
@@ -108,9 +109,8 @@ execute_drop(Portal *portal)
 	Assert(prepared->nportals > 0);
 	if (portal->state == PORTAL_IDENTIFYING ||
 		portal->state == PORTAL_LISTING_TOKENS ||
-		portal->state == PORTAL_EXPLAINING ||
-		portal->state == PORTAL_FETCHING || portal->state == PORTAL_CHANGING ||
-		portal->awaits_audit)
+		portal->state == PORTAL_PREPARING || portal->state == PORTAL_FETCHING ||
+		portal->state == PORTAL_CHANGING || portal->awaits_audit)
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
@@ -185,7 +185,7 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
 		result = list_tokens(portal, error);
-	if (portal->state == PORTAL_EXPLAINING && result == EXECUTE_DONE)
+	if (portal->state == PORTAL_PREPARING && result == EXECUTE_DONE)
 		result =
 			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
 	if (portal->state == PORTAL_FETCHING && result == EXECUTE_DONE)
@@ -470,7 +470,7 @@ begin_work(Portal *portal, ConsoleError *error)
 	bool is_good;
 
 	Assert(portal->state == PORTAL_IDENTIFYING ||
-		   portal->state == PORTAL_EXPLAINING ||
+		   portal->state == PORTAL_PREPARING ||
 		   portal->state == PORTAL_LISTING_TOKENS ||
 		   portal->state == PORTAL_FETCHING);
 	portal->has_result = false;
@@ -506,6 +506,11 @@ begin_work(Portal *portal, ConsoleError *error)
 	else if (portal->state == PORTAL_IDENTIFYING &&
 			 s->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_good = ask_authenticator(portal, error);
+	else if (portal->state == PORTAL_IDENTIFYING && reports_read_usage(s))
+	{
+		await_usage(portal);
+		return EXECUTE_DONE;
+	}
 	else if (reports_columns(s->kind, &columns) > 0)
 	{
 		is_good = reports_make(s, portal->reader.identity, portal->mcx,
@@ -580,11 +585,22 @@ ask_authenticator(Portal *portal, ConsoleError *error)
 	if (!reports_prepare(portal->prepared->statement, portal->reader.identity,
 						 portal->mcx, &authreq, error))
 		return false;
-	portal->state = PORTAL_EXPLAINING;
+	portal->state = PORTAL_PREPARING;
 	session->is_calling = true;
 	subrequest_service(session->subreq, &authreq, on_explanation, portal);
 	session->is_calling = false;
 	return true;
+}
+
+static void
+await_usage(Portal *portal)
+{
+	ConsoleSession *session = portal->prepared->session;
+
+	portal->state = PORTAL_PREPARING;
+	session->is_calling = true;
+	subrequest_await_usage(session->subreq, on_changed, portal);
+	session->is_calling = false;
 }
 
 static void

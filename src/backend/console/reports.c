@@ -22,12 +22,12 @@
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
-#include "authz/keyusage.h"
 #include "authz/observer.h"
 #include "common/keytext.h"
 #include "common/modulewire.h"
 #include "reports.h"
 #include "state/apply/owners.h"
+#include "suggest.h"
 
 /* the parts of the requested range that the user's roles permit */
 typedef struct Granted
@@ -80,16 +80,9 @@ static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges,
 					  uint32_t n);
 static void who_can(Reporter *r);
 static const char *module_caveats(const Reporter *r);
-static bool suggest_role(Reporter *r);
-static const char *other_roles(Reporter *r, const char *name,
-							   const char *suggested);
-static const char *quote_name(Reporter *r, const char *name);
 static Identity identity_of(const UserEntry *user);
 static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
 					  AccessReport *why);
-static void put_row(Reporter *r, const char *const *texts);
-static const char *keys_text(Reporter *r, const KeyRange *keys);
-static const char *access_text(uint32_t access);
 static uint32_t access_of_type(uint32_t type);
 
 /*
@@ -113,6 +106,12 @@ reports_columns(StatementKind kind, const ConsoleColumn **columns)
 		default:
 			return 0;
 	}
+}
+
+bool
+reports_read_usage(const Statement *statement)
+{
+	return statement->kind == STATEMENT_SUGGEST_ROLE;
 }
 
 bool
@@ -178,6 +177,7 @@ reports_make(const Statement *statement, const Identity *reader,
 	as_if_on.auth_enabled = true;
 	r.reader_is_admin = observer_of(v, reader).is_admin;
 	*report = (Report) {
+		.mcx = mcx,
 		.explanation = report->explanation,
 		.ncolumns = reports_columns(statement->kind, &columns),
 	};
@@ -186,7 +186,7 @@ reports_make(const Statement *statement, const Identity *reader,
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
 	else if (statement->kind == STATEMENT_SUGGEST_ROLE)
-		is_made = suggest_role(&r);
+		is_made = suggest_role(v, statement->names[0], report, error);
 	else
 		who_can(&r);
 	store_unpin();
@@ -194,9 +194,8 @@ reports_make(const Statement *statement, const Identity *reader,
 }
 
 /*
- * Stored users may ask about themselves, administrators about all.  The user of
- * a module may not: the used keys of that name may be those of a deleted user.
- * Only administrators may try other addresses and roles on the rules.
+ * Stored users may have their own access explained, but may not try other
+ * addresses and roles on the rules.  All else is for administrators.
  */
 static bool
 may_see_report(const StoreVersion *v, const Identity *reader,
@@ -204,8 +203,9 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 {
 	AccessOp need = {.need = NEED_ADMIN};
 
-	if (reader->kind != IDENTITY_MODULE && s->kind != STATEMENT_WHO_CAN &&
-		s->address == NULL && s->nroles == 0)
+	if (reader->kind != IDENTITY_MODULE &&
+		s->kind == STATEMENT_EXPLAIN_ACCESS && s->address == NULL &&
+		s->nroles == 0)
 		need = (AccessOp) {.need = NEED_SELF_OR_ADMIN,
 						   .name = bytes_from_cstr(s->names[0])};
 	return authorize(v, reader, &(AccessList) {.ops = &need, .n = 1}) ==
@@ -305,7 +305,7 @@ put_assumptions(Reporter *r)
 static void
 put_remark(Reporter *r, const char *text)
 {
-	put_row(r, (const char *const[]) {"", "", "", text});
+	reportrows_put(r->report, (const char *const[]) {"", "", "", text});
 }
 
 /* The permissions of one role that touch the requested keys. */
@@ -319,9 +319,10 @@ explain_role(Reporter *r, Bytes role)
 	KeyRange range;
 
 	if (bytes_equal_cstr(role, AUTH_ROOT_ROLE))
-		put_row(r, (const char *const[]) {
-					   name, "READWRITE", "ALL KEYS",
-					   "administrator: everything is permitted"});
+		reportrows_put(
+			r->report,
+			(const char *const[]) {name, "READWRITE", "ALL KEYS",
+								   "administrator: everything is permitted"});
 	if (entry == NULL)
 		return;
 	role_perms_begin(entry, &cursor);
@@ -335,9 +336,10 @@ explain_role(Reporter *r, Bytes role)
 			note_granted(r, &r->read, &range);
 		if ((access & ACCESS_WRITE) != 0)
 			note_granted(r, &r->write, &range);
-		put_row(r, (const char *const[]) {name, access_text(access),
-										  keys_text(r, &range),
-										  effect_of(r, &range, access)});
+		reportrows_put(r->report,
+					   (const char *const[]) {name, reportrows_access(access),
+											  reportrows_keys(r->mcx, &range),
+											  effect_of(r, &range, access)});
 	}
 }
 
@@ -362,7 +364,7 @@ effect_of(Reporter *r, const KeyRange *range, uint32_t access)
 	if ((access & requested) == requested)
 		return is_whole ? "covers all that is asked" : "covers a part";
 	return mcx_printf(r->mcx, is_whole ? "covers %s" : "covers a part, for %s",
-					  access_text(access & requested));
+					  reportrows_access(access & requested));
 }
 
 /* Add the last row of EXPLAIN ACCESS: PERMITTED or DENIED. */
@@ -393,9 +395,10 @@ put_decision(Reporter *r)
 		buf_printf(&effect,
 				   " (but now authentication is off, and nobody is refused)");
 	buf_put_u8(&effect, 0);
-	put_row(r, (const char *const[]) {"", access_text(s->access),
-									  keys_text(r, &s->keys),
-									  (const char *) effect.data});
+	reportrows_put(r->report,
+				   (const char *const[]) {"", reportrows_access(s->access),
+										  reportrows_keys(r->mcx, &s->keys),
+										  (const char *) effect.data});
 }
 
 /* The decision about a client that has got its identity. */
@@ -487,7 +490,7 @@ put_gap(const Reporter *r, Buf *out)
 	keytext_put_constant(out, is_write ? write_gap : read_gap);
 	if (s->access == (ACCESS_READ | ACCESS_WRITE))
 		buf_printf(out, " for %s",
-				   access_text(is_write ? ACCESS_WRITE : ACCESS_READ));
+				   reportrows_access(is_write ? ACCESS_WRITE : ACCESS_READ));
 }
 
 /*
@@ -548,15 +551,16 @@ who_can(Reporter *r)
 		if (decide(r, &who, r->statement->access, &why) != ERR_NONE)
 			continue;
 		grant = why.ngrants > 0 ? &why.grants[0] : NULL;
-		put_row(r, (const char *const[]) {
-					   mcx_strndup(r->mcx, who.user.data, who.user.len),
-					   grant == NULL ? "" :
-									   mcx_strndup(r->mcx, grant->role.data,
-												   grant->role.len),
-					   grant == NULL ||
-							   bytes_equal_cstr(grant->role, AUTH_ROOT_ROLE) ?
-						   "ALL KEYS" :
-						   keys_text(r, &grant->range)});
+		reportrows_put(
+			r->report,
+			(const char *const[]) {
+				mcx_strndup(r->mcx, who.user.data, who.user.len),
+				grant == NULL ?
+					"" :
+					mcx_strndup(r->mcx, grant->role.data, grant->role.len),
+				grant == NULL || bytes_equal_cstr(grant->role, AUTH_ROOT_ROLE) ?
+					"ALL KEYS" :
+					reportrows_keys(r->mcx, &grant->range)});
 	}
 }
 
@@ -590,94 +594,6 @@ module_caveats(const Reporter *r)
 	return text.len == 0 ? NULL : mcx_strndup(r->mcx, text.data, text.len);
 }
 
-/* ---- SUGGEST ROLE FOR USER user ---- */
-
-/*
- * The statements for a role with the permissions that the user has used, and no
- * others.
- */
-static bool
-suggest_role(Reporter *r)
-{
-	const char *name = r->statement->names[0];
-	UsageItem items[USAGE_MAX_ITEMS];
-	uint32_t n = keyusage_get(bytes_from_cstr(name), items);
-	const char *role;
-
-	if (n == 0)
-	{
-		(void) console_fail(r->error, "02000",
-							"nothing is known of what \"%s\" reads and writes",
-							name);
-		snprintf(
-			r->error->hint, sizeof(r->error->hint),
-			"The summary begins with the start of the server.  Let the application work for a while.");
-		return false;
-	}
-	role = quote_name(r, mcx_printf(r->mcx, "%s_role", name));
-	put_row(
-		r, (const char *const[]) {mcx_printf(r->mcx, "CREATE ROLE %s;", role)});
-	for (uint32_t i = 0; i < n; i++)
-	{
-		KeyRange keys = keyusage_range(&items[i]);
-
-		put_row(r,
-				(const char *const[]) {mcx_printf(
-					r->mcx, "GRANT %s ON %s TO %s;",
-					access_text(items[i].access), keys_text(r, &keys), role)});
-	}
-	put_row(r, (const char *const[]) {mcx_printf(r->mcx, "GRANT %s TO %s;",
-												 role, quote_name(r, name))});
-	r->report->notice = other_roles(r, name, role);
-	return true;
-}
-
-/*
- * The new role alone takes no permission away.  NULL: the user has no other
- * role than the suggested one.
- */
-static const char *
-other_roles(Reporter *r, const char *name, const char *suggested)
-{
-	const UserEntry *user = auth_user(r->v, bytes_from_cstr(name));
-	RoleNameCursor roles =
-		user == NULL ? (RoleNameCursor) {NULL, NULL} : user_roles(user);
-	Buf list;
-	Bytes role;
-
-	buf_init(&list, r->mcx);
-	while (role_names_next(&roles, &role))
-	{
-		const char *quoted =
-			quote_name(r, mcx_strndup(r->mcx, role.data, role.len));
-
-		if (strcmp(quoted, suggested) != 0)
-			buf_printf(&list, "%s%s", list.len > 0 ? ", " : "", quoted);
-	}
-	if (list.len == 0)
-		return NULL;
-	return mcx_printf(
-		r->mcx,
-		"the user keeps the permissions of other roles until you say: REVOKE %.*s FROM %s",
-		(int) list.len, (const char *) list.data, quote_name(r, name));
-}
-
-/*
- * The name as statements take it.  An identifier has 63 bytes at most, a string
- * may be longer.
- */
-static const char *
-quote_name(Reporter *r, const char *name)
-{
-	char quote = strlen(name) > 63 ? '\'' : '"';
-	Buf text;
-
-	buf_init(&text, r->mcx);
-	buf_put_quoted(&text, bytes_from_cstr(name), quote, quote);
-	buf_put_u8(&text, 0);
-	return (const char *) text.data;
-}
-
 /* ---- common ---- */
 
 /* A stored user without the policies of modules. */
@@ -707,38 +623,6 @@ decide(const Reporter *r, const Identity *who, uint32_t access,
 	if ((access & ACCESS_WRITE) != 0)
 		required_add_range(&list, NEED_WRITE, &r->statement->keys);
 	return explain_decision(r->v, who, &list, why);
-}
-
-/* texts: one for each column */
-static void
-put_row(Reporter *r, const char *const *texts)
-{
-	Report *report = r->report;
-
-	array_reserve(r->mcx, report->values, report->cap,
-				  report->nvalues + report->ncolumns);
-	for (uint32_t i = 0; i < report->ncolumns; i++)
-		report->values[report->nvalues++] =
-			(ConsoleValue) {.text = bytes_from_cstr(texts[i])};
-}
-
-static const char *
-keys_text(Reporter *r, const KeyRange *keys)
-{
-	Buf text;
-
-	buf_init(&text, r->mcx);
-	keytext_put_range(&text, keys);
-	buf_put_u8(&text, 0);
-	return (const char *) text.data;
-}
-
-static const char *
-access_text(uint32_t access)
-{
-	return access == ACCESS_READ  ? "READ" :
-		   access == ACCESS_WRITE ? "WRITE" :
-									"READWRITE";
 }
 
 static uint32_t

@@ -9,20 +9,14 @@
 #include "common/logop.h"
 #include "console/console.h"
 #include "console/sql.h"
-
-typedef struct Report
-{
-	Bytes explanation;	  /* EXPLAIN ACCESS: the reply to reports_prepare() */
-	ConsoleValue *values; /* row after row */
-	uint32_t nvalues;
-	uint32_t cap;
-	uint32_t ncolumns;
-	const char *notice; /* for the client; NULL: none */
-} Report;
+#include "reportrows.h"
 
 /* The columns of such a statement; 0: it is none. */
 extern uint32_t reports_columns(StatementKind kind,
 								const ConsoleColumn **columns);
+
+/* Does the result of the statement depend on the record of use? */
+extern bool reports_read_usage(const Statement *statement);
 
 /*
  * EXPLAIN ACCESS: make the request to the authenticator, in mcx.  The caller

@@ -6,11 +6,12 @@
 
 /* lib and utils */
 #include "lib/jsontext.h"
+#include "utils/clock.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "request/dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -47,6 +48,8 @@ static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
 static ReqResult note_scan(Request *req);
 static ReqResult permit_anybody(Request *req);
+static ReqResult wait_for_batches(Request *req);
+static ReqResult wait_for_entries(Request *req);
 static ReqResult call_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const AuthReply *reply);
@@ -188,6 +191,15 @@ subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 
 	request_begin(req);
 	request_settle(req, request_run_after_auth_barrier(req, permit_anybody));
+}
+
+void
+subrequest_await_usage(SubRequest *subreq, SubRequestDoneFn done, void *arg)
+{
+	Request *req = make_request(subreq, &connect_rpc, done, arg);
+
+	request_begin(req);
+	request_settle(req, request_identify(req, wait_for_batches));
 }
 
 void
@@ -342,6 +354,25 @@ permit_anybody(Request *req)
 	ErrCode error = authorize_for(req, (AccessOp) {.need = NEED_NOBODY}, NULL);
 
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+/*
+ * Nothing tells when all members have proposed their reports.  A member needs
+ * USAGE_BATCH_MS and one commit, unless it is overloaded.
+ */
+static ReqResult
+wait_for_batches(Request *req)
+{
+	if (permit_anybody(req) != REQ_DONE)
+		return REQ_FAILED;
+	return request_wait_until(req, clock_coarse_ms() + 3 * USAGE_BATCH_MS,
+							  wait_for_entries);
+}
+
+static ReqResult
+wait_for_entries(Request *req)
+{
+	return request_read_barrier(req, permit_anybody);
 }
 
 static ReqResult

@@ -94,6 +94,10 @@ extern void subrequest_scan(SubRequest *subreq, const KeyRange *range,
 extern void subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done,
 								void *arg);
 
+/* Only wait until the record of use has what clients have done until now. */
+extern void subrequest_await_usage(SubRequest *subreq, SubRequestDoneFn done,
+								   void *arg);
+
 /*
  * Send a request to an admin worker or the authenticator; for administrators
  * only, except for AUTHREQ_EXPLAIN.  The response is the text of that process's

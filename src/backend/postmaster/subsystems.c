@@ -13,7 +13,6 @@
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
 #include "authstore/hashcipher.h"
-#include "authz/keyusage.h"
 #include "net/tls/expiry.h"
 #include "postmaster/subsystems.h"
 #include "request/callhistory.h"

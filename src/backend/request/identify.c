@@ -22,6 +22,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -31,13 +32,14 @@
 #include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authstore/simpletoken.h"
-#include "authz/keyusage.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/request_internal.h"
+#include "request/usagereport.h"
 #include "servicecall.h"
+#include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 
 /* a request with a token of this length still fits into a mailbox */
@@ -52,17 +54,12 @@ static uint32_t nunreported;
 static void follow_roles(void);
 static bool is_in_group(const Identity *identity, const void *group);
 static bool fails_rules(const Identity *identity, const void *unused);
-static void note_usage(const Request *req, const AccessList *access);
-static void ignore_reply(Request *req, const AuthRequest *authreq,
-						 const AuthReply *reply);
 static AuthRequest make_check(const Credentials *credentials);
 static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
 static bool look_up_shared(Request *req);
 static void on_hit_checked(Request *none, const AuthRequest *authreq,
 						   const AuthReply *reply);
-static void on_hit_usage(Request *none, const AuthRequest *authreq,
-						 const AuthReply *reply);
 static void on_token(Request *req, const AuthRequest *authreq,
 					 const AuthReply *reply);
 static ErrCode identity_error(Request *req, const StoreVersion *v);
@@ -162,9 +159,9 @@ requests_apply_rules(void)
 }
 
 bool
-requests_have_unreported_hits(void)
+requests_have_unreported_use(void)
 {
-	return nunreported > 0;
+	return nunreported > 0 || usagereport_is_pending();
 }
 
 /* ---- for handlers ---- */
@@ -191,7 +188,7 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 		counter_add(COUNTER_DENIED, 1);
 		return error;
 	}
-	note_usage(req, access);
+	usagereport_note(v, &req->auth.identity, access);
 	req->auth.was_permitted = true;
 	if (req->state == REQ_IDENTIFYING || req->state == REQ_BARRIER)
 		request_move(req, REQ_PERMITTED);
@@ -215,12 +212,33 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
 	if (req->auth.identity.kind == IDENTITY_NONE)
 		error = identity_error(req, v);
 	if (error == ERR_NONE)
-		error = authorize(v, &req->auth.identity,
-						  &(AccessList) {.ops = &read, .n = 1});
+		error = request_recheck_access(req, v,
+									   &(AccessList) {.ops = &read, .n = 1});
 	if (error == ERR_NONE &&
 		!authorize_read_since(v, since, &req->auth.identity, range))
 		error = ERR_PERMISSION_DENIED;
 	return error;
+}
+
+/* A watch that runs is a use of its keys. */
+ErrCode
+request_recheck_access(Request *req, const StoreVersion *v,
+					   const AccessList *access)
+{
+	ErrCode error = authorize(v, &req->auth.identity, access);
+
+	if (error != ERR_NONE)
+		return error;
+	usagereport_note(v, &req->auth.identity, access);
+	request_schedule_recheck(req, v);
+	return ERR_NONE;
+}
+
+void
+request_schedule_recheck(const Request *req, const StoreVersion *v)
+{
+	if (v->auth_enabled)
+		watch_recheck_by(clock_realtime_ms() + USAGEREPORT_WATCH_MS);
 }
 
 void
@@ -258,70 +276,6 @@ static bool
 fails_rules(const Identity *identity, const void *unused)
 {
 	return !identity_passes_rules(identity);
-}
-
-/*
- * Tell the authenticator if the user reads or writes keys that are new in the
- * user's summary (authz/keyusage.h).  A key that finds no room in the queue
- * stays new, so its next use is reported.
- */
-static void
-note_usage(const Request *req, const AccessList *access)
-{
-	/* a proxy has several users on one connection */
-	static struct
-	{
-		char user[USAGE_USER_BYTES];
-		UsageSet set;
-	} known[8] LARGE_VARIABLE;
-	Bytes user = req->auth.identity.user;
-	size_t slot = 0;
-
-	if (user.len == 0 || user.len >= USAGE_USER_BYTES)
-		return;
-	for (size_t i = 0; i < user.len; i++)
-		slot = slot * 31 + user.data[i];
-	slot %= lengthof(known);
-	if (!bytes_equal_cstr(user, known[slot].user))
-	{
-		memset(&known[slot], 0, offsetof(UsageSet, items) + USAGE_USER_BYTES);
-		memcpy(known[slot].user, user.data, user.len);
-	}
-	for (uint32_t i = 0; i < access->n && !servicecall_is_backlogged(); i++)
-	{
-		const AccessOp *op = &access->ops[i];
-		UsageItem item;
-		Buf identity_text;
-		AuthRequest authreq = {.kind = AUTHREQ_USAGE};
-
-		if (op->need != NEED_READ && op->need != NEED_WRITE)
-			continue;
-		item = keyusage_item(op->need == NEED_READ ? USAGE_READ : USAGE_WRITE,
-							 &op->range);
-		if (!keyusage_add(&known[slot].set, &item))
-			continue;
-		buf_init(&identity_text, NULL);
-		identity_encode(&req->auth.identity, &identity_text);
-		authreq.user = buf_bytes(&identity_text);
-		authreq.secret = bytes_make(&item, sizeof(item));
-		/*
-		 * the authenticator accepts the report only with a session
-		 * authorization
-		 */
-		if (sessiontoken_is_provisional(&req->protocol.credentials))
-		{
-			nunreported++;
-			servicecall_start_after_tokens(&authreq, on_hit_usage);
-		}
-		else
-			(void) servicecall_start(NULL, &authreq, ignore_reply);
-		buf_free(&identity_text);
-	}
-}
-
-static void
-ignore_reply(Request *req, const AuthRequest *authreq, const AuthReply *reply)
-{
 }
 
 /* The request to the authenticator, which borrows from the credentials. */
@@ -442,12 +396,6 @@ on_hit_checked(Request *none, const AuthRequest *authreq,
 	on_token(NULL, authreq, reply);
 	sessiontoken_end_hit(authreq, reply->error == ERR_NONE,
 						 request_stream_end_token);
-}
-
-static void
-on_hit_usage(Request *none, const AuthRequest *authreq, const AuthReply *reply)
-{
-	nunreported--;
 }
 
 /*

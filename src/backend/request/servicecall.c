@@ -30,7 +30,6 @@
  */
 #define PASSWORD_TIMEOUT_MS 60000
 #define TOKEN_TIMEOUT_MS 5000
-/* enough for the usage reports of two transactions of the default size */
 #define MAX_BACKGROUND_CALLS 256
 #define MIN_SWEEP_LENGTH 16
 
@@ -86,14 +85,6 @@ servicecall_start(Request *req, const AuthRequest *authreq,
 				  ServiceCallDoneFn done)
 {
 	return enqueue(channel_of(authreq->kind), req, authreq, done);
-}
-
-void
-servicecall_start_after_tokens(const AuthRequest *authreq,
-							   ServiceCallDoneFn done)
-{
-	Assert(authreq->kind == AUTHREQ_USAGE);
-	(void) enqueue(MAILBOX_TOKENS, NULL, authreq, done);
 }
 
 bool
@@ -175,7 +166,6 @@ channel_of(AuthRequestKind kind)
 		case AUTHREQ_HASH:
 			return MAILBOX_PASSWORDS;
 		case AUTHREQ_AUDIT:
-		case AUTHREQ_USAGE:
 			return MAILBOX_AUDIT;
 		case AUTHREQ_CANCEL:
 		case AUTHREQ_KILL:

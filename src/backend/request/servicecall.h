@@ -31,13 +31,6 @@ extern ErrCode servicecall_start(Request *req, const AuthRequest *authreq,
 								 ServiceCallDoneFn done);
 
 /*
- * The same for an AUTHREQ_USAGE that the authenticator must not get before the
- * tokens that wait now.
- */
-extern void servicecall_start_after_tokens(const AuthRequest *authreq,
-										   ServiceCallDoneFn done);
-
-/*
  * Do too many calls without a request wait?  Then the caller must leave out
  * each such call that it can make later.
  */

@@ -689,8 +689,9 @@ wait_for_events(void)
 		atomic_store_explicit(&control_self()->nstreams,
 							  session_streams(backend.session),
 							  memory_order_relaxed);
-		if (!ring_arm_completions() || watch_is_due())
-			until_ms = 0;
+		until_ms = !ring_arm_completions() ?
+					   0 :
+					   clock_earlier(until_ms, watch_next_work_ms());
 	}
 	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
 		until_ms = 0;
@@ -993,7 +994,7 @@ cleanup_wait_ms(void)
 {
 	if (requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS))
 		return LAST_WORDS_MS;
-	return requests_have_unreported_hits() ? HIT_REPORT_MS : 0;
+	return requests_have_unreported_use() ? HIT_REPORT_MS : 0;
 }
 
 /*

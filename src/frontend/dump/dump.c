@@ -186,7 +186,7 @@ dump_record(void *arg, const SnapRecord *record)
 {
 	const Dump *dump = arg;
 
-	if (record->table == SNAP_META)
+	if (record->table == SNAP_META || record->table == SNAP_USAGE)
 		return 0;
 	printf("{\"table\":\"%s\"", snapfile_table_name(record->table));
 	if (record->table == SNAP_AUTH)

@@ -274,6 +274,12 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 		case LOGOP_FORMAT:
 			line_uint(line, "data_format", op->format.number);
 			break;
+		case LOGOP_USAGE:
+			line_uint(line, "report_bytes", op->usage.len);
+			break;
+		case LOGOP_USAGE_DISCARD:
+			line_bytes(line, "subjects", op->discard.subjects);
+			break;
 	}
 }
 

@@ -25,7 +25,7 @@ typedef enum AuthRequestKind
 	/* decrypt the password hashes of users, for a snapshot */
 	AUTHREQ_STORED_HASHES = 4,
 	AUTHREQ_AUDIT = 5, /* keep these events */
-	/* the user has read or written these keys (authz/keyusage.h) */
+	/* the user has done this (authstore/usage.h) */
 	AUTHREQ_USAGE = 6,
 
 	/*
@@ -72,7 +72,7 @@ typedef struct AuthRequest
 	Bytes user;	  /* LOGIN, HASH; AUDIT, USAGE: identity_encode() */
 	Bytes secret; /* a password or a token; STORED_HASHES: a list made with
 					 hashcipher_list_add(); AUDIT: for each event a line with
-					 the members of a JSON object; USAGE: a UsageItem */
+					 the members of a JSON object; USAGE: usageitem_put() */
 	uint32_t token_slot; /* TOKEN: see authn/sessionauth.h */
 	/* this stays in the backend */
 	uint64_t incarnation; /* TOKEN: see authn/sessiontoken.h */

@@ -22,6 +22,7 @@
 
 #include "authstore/intervaltree.h"
 #include "common/logop.h"
+#include "common/rangeset.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
@@ -36,6 +37,7 @@
 #define AUTH_ROLE_SNAPSHOT "clav_snapshot" /* Snapshot */
 #define AUTH_ROLE_COMPACT "clav_compact"   /* Compact, Defragment */
 #define AUTH_ROLE_CONSOLE "clav_console"   /* using the console */
+#define AUTH_ROLE_PASSWORD "clav_password" /* changing the own password */
 #define AUTH_ROLE_STATUS \
 	"clav_status" /* tables about the server; hashes of readable data */
 
@@ -140,6 +142,14 @@ extern bool role_perms_next(RolePermCursor *cursor, uint32_t *perm_type,
 /* The permission for exactly this range, if any.  perm_type may be NULL. */
 extern bool role_find_perm(const RoleEntry *role, const KeyRange *range,
 						   uint32_t *perm_type);
+
+/*
+ * Add the ranges that these roles grant for PERM_READ or PERM_WRITE, or with
+ * PERM_READWRITE for either.  The role root adds only what was granted to it.
+ * The set borrows from v, and is not normalized.
+ */
+extern void auth_add_permitted(const StoreVersion *v, RoleNameCursor roles,
+							   PermType access, RangeSet *set);
 
 /* ---- changing (Thread: apply) ---- */
 

@@ -18,10 +18,10 @@
 #define DATA_FORMAT_FIRST 4
 
 #define DATA_FORMAT_OLDEST 4
-#define DATA_FORMAT_NEWEST 4
+#define DATA_FORMAT_NEWEST 5
 
 /*
- * DATA_FORMAT_NEWEST, or one more in a test of upgrades.  Any process and
+ * DATA_FORMAT_NEWEST, or one less in a test of upgrades.  Any process and
  * thread.
  */
 extern uint16_t dataformat_newest(void);

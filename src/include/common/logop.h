@@ -179,6 +179,12 @@ typedef struct LogOp
 			uint32_t type; /* AlarmType, or unknown: nothing happens */
 		} alarm;		   /* LOGOP_ALARM; LOGOP_QUOTA_REACHED: member_id */
 		FormatOp format;   /* LOGOP_FORMAT */
+		Bytes usage;	   /* LOGOP_USAGE: made by usage_put_report() */
+		struct
+		{
+			Bytes subjects; /* as usage_discard() takes them */
+			int64_t now_s;	/* since 1970, by the proposer's clock */
+		} discard;			/* LOGOP_USAGE_DISCARD */
 	};
 } LogOp;
 

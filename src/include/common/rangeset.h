@@ -40,5 +40,7 @@ extern bool rangeset_overlaps(const RangeSet *set, const KeyRange *range);
 /* The keys of a that b lacks.  The result is in a->mcx, and borrows from both.
  */
 extern RangeSet rangeset_subtract(const RangeSet *a, const RangeSet *b);
+/* The same for the keys that both have. */
+extern RangeSet rangeset_intersect(const RangeSet *a, const RangeSet *b);
 
 #endif /* COMMON_RANGESET_H */

@@ -64,6 +64,7 @@ typedef enum StatementKind
 	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */
 	STATEMENT_WHO_CAN,		  /* access, keys: EXPLAIN WHO CAN READ KEY 'k' */
 	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
+	STATEMENT_DISCARD_USAGE,  /* name, or is_anonymous; neither: of all */
 
 	/* data and server */
 	STATEMENT_PUT,			/* keys.begin, value */
@@ -112,7 +113,8 @@ typedef struct Statement
 	uint32_t nnames;
 	const char **roles;
 	uint32_t nroles;
-	bool if_exists;
+	bool if_exists; /* also IF NOT EXISTS of CREATE */
+	bool is_anonymous;
 	bool has_password;
 	Bytes password; /* the caller wipes it */
 	uint32_t access;
@@ -134,6 +136,9 @@ extern size_t sql_first_length(Bytes text);
  * there.  name: "a", or "t.a". is_quoted: whether it stands in double quotes.
  */
 extern int sql_name_position(Bytes text, const char *name, bool *is_quoted);
+
+/* Does the name of a user or role mean itself without quotes? */
+extern bool sql_is_plain_name(const char *name);
 
 /*
  * Parse one statement.  The result is in mcx.  types: of the first parameters,

@@ -116,6 +116,11 @@ extern MemContext *request_scratch(Request *req);
  */
 extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 							   const KeyRange *range, uint64_t since);
+/* The same for other needs, and only on this version. */
+extern ErrCode request_recheck_access(Request *req, const StoreVersion *v,
+									  const AccessList *access);
+/* After watch_start(): have the watch checked again when time requires that. */
+extern void request_schedule_recheck(const Request *req, const StoreVersion *v);
 
 /* ---- to wait ---- */
 

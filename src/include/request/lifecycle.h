@@ -89,8 +89,8 @@ extern void requests_note_input(bool is_all_read);
 extern uint32_t requests_outstanding(void);
 /* Does one of them clean up after a client (Request.protocol.must_arrive)? */
 extern bool requests_are_cleaning_up(void);
-/* Has the authenticator yet to learn of a read from the token cache? */
-extern bool requests_have_unreported_hits(void);
+/* Has the authenticator yet to learn of the use of a token or of keys? */
+extern bool requests_have_unreported_use(void);
 /* After a reload: end the lasting requests whose token the HBA rules refuse. */
 extern void requests_apply_rules(void);
 /* Do events wait for the audit that audit_required forbids to lose? */

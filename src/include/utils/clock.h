@@ -41,6 +41,20 @@ clock_realtime_ms(void)
 	return clock_ms(CLOCK_REALTIME);
 }
 
+/* the last second of the year 9999, since 1970; no stored time is later */
+#define CLOCK_MAX_S UINT64_C(253402300799)
+
+/* For times that are stored: from 1 to CLOCK_MAX_S, whatever the clock says. */
+static inline int64_t
+clock_realtime_s(void)
+{
+	const int64_t now_s = clock_realtime_ms() / 1000;
+
+	return now_s < 1					 ? 1 :
+		   now_s < (int64_t) CLOCK_MAX_S ? now_s :
+										   (int64_t) CLOCK_MAX_S;
+}
+
 static inline int64_t
 clock_monotonic_us(void)
 {

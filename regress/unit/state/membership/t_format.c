@@ -21,8 +21,8 @@
 #include "common/dataformat.h"
 #include "state/membership/format.h"
 
-#define OLD DATA_FORMAT_NEWEST
-#define NEXT (DATA_FORMAT_NEWEST + 1)
+#define OLD (DATA_FORMAT_NEWEST - 1)
+#define NEXT DATA_FORMAT_NEWEST
 
 static StoreVersion v;
 
@@ -134,7 +134,6 @@ main(void)
 		cmocka_unit_test(test_row),
 	};
 
-	setenv("CLAVIGER_INJECT", "next-format=error:1", 1);
 	injection_reload();
 	store_use_populate_thread(false);
 	assert_true(store_create((size_t) 64 * 1024 * 1024));

@@ -389,9 +389,9 @@ settle(void)
 	publish();
 	registry_notify(store_draft());
 	finish_registrations();
-	for (int i = 0; i < 20 && watch_is_due(); i++)
+	for (int i = 0; i < 20 && (watch_next_work_ms() == 0); i++)
 		watch_work();
-	assert_false(watch_is_due());
+	assert_false(watch_next_work_ms() == 0);
 	for (int i = 0; i < MAX_WATCHES; i++)
 		check_complete(&watches[i]);
 }
@@ -510,13 +510,13 @@ test_quiet_watch_is_not_woken(void **state)
 		registry_notify(store_draft());
 	}
 	assert_int_equal(nnotified, 0);
-	assert_false(watch_is_due());
+	assert_false(watch_next_work_ms() == 0);
 	write_one(1, false);
 	write_one(1, false);
 	publish();
 	registry_notify(store_draft());
 	assert_int_equal(nnotified, 1);
-	assert_true(watch_is_due());
+	assert_true(watch_next_work_ms() == 0);
 	watch_work();
 	assert_int_equal(watches[0].nevents, 2);
 	world_close();
@@ -534,9 +534,9 @@ test_second_watch_of_a_range(void **state)
 	finish_registrations();
 	watch_work();
 	assert_int_equal(watches[0].nevents, 1);
-	assert_false(watch_is_due());
+	assert_false(watch_next_work_ms() == 0);
 	watch_key(&watches[1], "a1", 2);
-	assert_true(watch_is_due());
+	assert_true(watch_next_work_ms() == 0);
 	watch_work();
 	assert_int_equal(watches[1].nevents, 1);
 	assert_int_equal(watches[0].nevents, 1);
@@ -657,7 +657,7 @@ test_much_is_cut_into_iterations(void **state)
 	finish_registrations();
 	watch_work();
 	assert_in_range(watches[0].nevents, 1, 9999);
-	assert_true(watch_is_due());
+	assert_true(watch_next_work_ms() == 0);
 	settle();
 	assert_int_equal(watches[0].nevents, 10000);
 	assert_int_equal(watches[1].nevents, 10000);

@@ -1,7 +1,7 @@
 /*
  * auditqueue.c
  *    Completes the audit events of backends, and passes them to the modules
- *    with an audit sink.  Also records key usage (authz/keyusage.h).
+ *    with an audit sink.
  *
  *  backend: request and decision      --+--> one JSON object
  *  this file: time, user, by, address --'      --> each audit sink
@@ -30,7 +30,6 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/sessionauth.h"
-#include "authz/keyusage.h"
 #include "storage/cow/store.h"
 
 /* count lost events so long after the first event since the last count */
@@ -69,7 +68,7 @@ auditqueue_begin(void)
 	mailbox_serve(MAILBOX_AUDIT);
 }
 
-/* Take the events and summaries of used keys that backends have sent. */
+/* Take the events that backends have sent. */
 int64_t
 auditqueue_work(void)
 {
@@ -87,13 +86,8 @@ auditqueue_work(void)
 			.id = request.id,
 		};
 		buf_init(&work->events, NULL);
-		if (authmsg_decode_request(request.text, &authreq) &&
-			authreq.kind == AUTHREQ_USAGE)
-		{
-			finish(work, auditqueue_keep_usage(&work->requester, &authreq));
-			continue;
-		}
-		if (authreq.kind != AUTHREQ_AUDIT ||
+		if (!authmsg_decode_request(request.text, &authreq) ||
+			authreq.kind != AUTHREQ_AUDIT ||
 			!complete_all(&work->requester, &authreq, &work->events))
 		{
 			elog_error("the event of slot %d for the audit is malformed",
@@ -104,29 +98,6 @@ auditqueue_work(void)
 		call_next_sink(work);
 	}
 	return report_losses();
-}
-
-/*
- * Record key usage for SUGGEST ROLE, but only for a user as whom the client is
- * authenticated.
- */
-ErrCode
-auditqueue_keep_usage(const AuthRequester *requester,
-					  const AuthRequest *authreq)
-{
-	Bytes encoded_identity = authreq->user;
-	Identity identity;
-	UsageItem item;
-
-	if (authreq->secret.len != sizeof(item) ||
-		!identity_decode(&encoded_identity, &identity) ||
-		!sessionauth_covers(requester->slot, requester->generation, &identity))
-		return ERR_INTERNAL;
-	memcpy(&item, authreq->secret.data, sizeof(item));
-	if (item.len > USAGE_TEXT_BYTES)
-		return ERR_INTERNAL;
-	keyusage_keep(identity.user, &item);
-	return ERR_NONE;
 }
 
 void

@@ -87,6 +87,7 @@ work(void)
 	next_ms = clock_earlier(next_ms, login_work());
 	next_ms = clock_earlier(next_ms, auditqueue_work());
 	next_ms = clock_earlier(next_ms, rescue_work());
+	next_ms = clock_earlier(next_ms, usagebatch_work());
 	/* last, because the steps above send requests to modules */
 	return clock_earlier(next_ms, module_sleep_ms());
 }

@@ -7,7 +7,7 @@
  *  authenticator.c
  *  login.c  rescue.c  staleness_probe.c
  *  validate.c  faildelay.c
- *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c
+ *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
  *  authconfig.c  authreply.c  moduleuser.c
  *  authn/module/manager.c
  */
@@ -137,11 +137,16 @@ extern int64_t token_ttl_work(void);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t staleness_probe_work(void);
 
+/* ---- usagebatch.c ---- */
+/* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
+extern ErrCode usagebatch_take(const AuthRequester *requester,
+							   const AuthRequest *authreq);
+extern void usagebatch_note_login(const Identity *identity);
+/* Returns how long to sleep at most; -1: until woken. */
+extern int64_t usagebatch_work(void);
+
 /* ---- auditqueue.c ---- */
 extern void auditqueue_begin(void);
-/* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
-extern ErrCode auditqueue_keep_usage(const AuthRequester *requester,
-									 const AuthRequest *authreq);
 /*
  * `clav_ctl rescue` has given root a new password.  requester: the person who
  * ran it.

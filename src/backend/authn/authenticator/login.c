@@ -918,6 +918,7 @@ static void
 issue_token(PasswordWork *work)
 {
 	Assert(work->kind == AUTHREQ_LOGIN && !work->is_barred);
+	usagebatch_note_login(&work->identity);
 	if (work->credential == MODULE_TOKEN_AS_PASSWORD)
 		return_token(work, buf_bytes(&work->secret));
 	else if (work->credential == MODULE_TOKEN_AS_NAME)

@@ -211,7 +211,7 @@ take_tokens(void)
 			explain(&requester, authreq.secret);
 		else if (authreq.kind == AUTHREQ_USAGE)
 			authreply_send_error(&requester,
-								 auditqueue_keep_usage(&requester, &authreq));
+								 usagebatch_take(&requester, &authreq));
 		else
 			authreply_send_error(&requester, ERR_INTERNAL);
 	}

@@ -7,11 +7,11 @@
 /* this layer and below */
 #include "common/rangeset.h"
 #include "keywalk.h"
+#include "request/usagereport.h"
 #include "rowaccess.h"
 
-static void add_readable(RangeSet *list, const RowScan *scan);
-static void add_role(RangeSet *list, const RowScan *scan, Bytes name);
-static void clip(KeyRange *range, const KeyRange *to);
+static RangeSet readable_part(const RangeSet *asked, const RowView *view);
+static void note_use(const RangeSet *ranges, const RowView *view);
 static void seek(KeyWalk *walk, const RowScan *scan);
 
 /*
@@ -27,12 +27,11 @@ keywalk_begin(KeyWalk *walk, RowScan *scan, bool has_deleted)
 	walk->has_deleted = has_deleted;
 	walk->sees_all = row_access_keys(scan->view, &scan->keys);
 
+	rangeset_add(&list, &scan->keys);
 	/* a module's policy can permit keys that no role permits */
-	if (walk->sees_all || scan->view->identity->policy.len > 0)
-		rangeset_add(&list, &scan->keys);
-	else
-		add_readable(&list, scan);
-	rangeset_normalize(&list);
+	if (!walk->sees_all && scan->view->identity->policy.len == 0)
+		list = readable_part(&list, scan->view);
+	note_use(&list, scan->view);
 	walk->ranges = list.ranges;
 	walk->n = list.n;
 	seek(walk, scan);
@@ -60,59 +59,35 @@ keywalk_next(KeyWalk *walk, const RowScan *scan)
 }
 
 /*
- * Add the ranges that the reader's roles may read.  authorize() still decides
- * about each key.
+ * The part of the scan's range that the reader's roles may read.  authorize()
+ * still decides about each key.
  */
-static void
-add_readable(RangeSet *list, const RowScan *scan)
+static RangeSet
+readable_part(const RangeSet *asked, const RowView *view)
 {
-	const Identity *reader = scan->view->identity;
-	const UserEntry *user = auth_user(scan->view->version, reader->user);
-	RoleNameCursor names = {NULL, NULL};
-	Bytes name;
+	const Identity *reader = view->identity;
+	const UserEntry *user = auth_user(view->version, reader->user);
+	RangeSet readable = {.mcx = asked->mcx};
 
-	if (reader->kind == IDENTITY_MODULE)
-		names = role_names_begin(reader->roles);
-	else if (user != NULL)
-		names = user_roles(user);
-	while (role_names_next(&names, &name))
-		add_role(list, scan, name);
+	auth_add_permitted(view->version,
+					   user != NULL ? user_roles(user) :
+									  role_names_begin(reader->roles),
+					   PERM_READ, &readable);
+	rangeset_normalize(&readable);
+	return rangeset_intersect(asked, &readable);
 }
 
-/* Add the parts of the scan's range that this role may read. */
+/* A query is a use of the keys that it could have found. */
 static void
-add_role(RangeSet *list, const RowScan *scan, Bytes name)
+note_use(const RangeSet *ranges, const RowView *view)
 {
-	const RoleEntry *role = auth_role(scan->view->version, name);
-	RolePermCursor perms;
-	uint32_t type;
-	KeyRange range;
-
-	if (role == NULL)
-		return;
-	role_perms_begin(role, &perms);
-	while (role_perms_next(&perms, &type, &range))
+	for (uint32_t i = 0; i < ranges->n; i++)
 	{
-		if (type == PERM_WRITE || !keyrange_overlaps(&range, &scan->keys))
-			continue;
-		clip(&range, &scan->keys);
-		rangeset_add(list, &range);
-	}
-}
+		AccessOp read = {.need = NEED_READ, .range = rangeset_get(ranges, i)};
 
-/* Cut a range down to its part within `to`.  The two must overlap. */
-static void
-clip(KeyRange *range, const KeyRange *to)
-{
-	if (range->kind == KEYRANGE_POINT)
-		return;
-	if (bytes_compare(range->begin, to->begin) < 0)
-		range->begin = to->begin;
-	if (to->kind == KEYRANGE_SPAN && (range->kind == KEYRANGE_FROM ||
-									  bytes_compare(range->end, to->end) > 0))
-	{
-		range->kind = KEYRANGE_SPAN;
-		range->end = to->end;
+		if (row_access(view, read))
+			usagereport_note(view->version, view->identity,
+							 &(AccessList) {.ops = &read, .n = 1});
 	}
 }
 

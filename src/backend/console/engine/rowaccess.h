@@ -10,6 +10,7 @@
 
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
+#include "request/usagereport.h"
 #include "rowsource.h"
 #include "storage/ipc/control.h"
 
@@ -69,10 +70,16 @@ row_access_role(const RowView *view, Bytes name)
 					  (AccessOp) {.need = NEED_ROLE_OR_ADMIN, .name = name});
 }
 
-/* settings, all sessions, metrics */
+/* Settings, all sessions, metrics.  Seeing them is a use of clav_status. */
 static inline bool
 row_access_server(const RowView *view)
 {
+	AccessOp op = {.need = NEED_ROLE_OR_ADMIN,
+				   .name = BYTES_LITERAL(AUTH_ROLE_STATUS)};
+
+	if (view->observer.sees_server && view->identity != NULL)
+		usagereport_note(view->version, view->identity,
+						 &(AccessList) {.ops = &op, .n = 1});
 	return view->observer.sees_server;
 }
 

@@ -496,6 +496,15 @@ rowsource_row_memory(RowScan *scan)
 	return c->mcx;
 }
 
+RowValue
+rowsource_keys(RowScan *scan, const KeyRange *keys)
+{
+	Buf text = {.mcx = rowsource_row_memory(scan)};
+
+	keytext_put_range(&text, keys);
+	return row_text(buf_bytes(&text));
+}
+
 MemContext *
 rowsource_scan_memory(RowScan *scan)
 {

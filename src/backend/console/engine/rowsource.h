@@ -193,6 +193,9 @@ extern PgType rowsource_type(const char *declaration);
 
 /* ---- values ---- */
 
+/* The keys in the words of GRANT, for this row. */
+extern RowValue rowsource_keys(RowScan *scan, const KeyRange *keys);
+
 static inline RowValue
 row_number(int64_t number)
 {
@@ -203,6 +206,14 @@ static inline RowValue
 row_time(int64_t realtime_ms)
 {
 	return (RowValue) {.kind = ROW_TIME, .number = realtime_ms};
+}
+
+/* Since 1970; 0 is NULL. */
+static inline RowValue
+row_seconds(int64_t seconds)
+{
+	return seconds == 0 ? (RowValue) {.kind = ROW_NULL} :
+						  row_time(seconds * 1000);
 }
 
 static inline RowValue

@@ -16,6 +16,7 @@ TABLE(memberships)
 TABLE(permissions)
 TABLE(effective_permissions)
 TABLE(role_limits)
+TABLE(usage)
 
 /* tables_lease.c */
 TABLE(leases)

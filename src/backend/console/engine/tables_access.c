@@ -15,7 +15,6 @@
 /* this layer and below */
 #include "authn/tokenlist.h"
 #include "authz/denials.h"
-#include "common/keytext.h"
 #include "request/request.h"
 #include "rowaccess.h"
 #include "tables.h"
@@ -116,13 +115,10 @@ keys_of(RowScan *scan, const Denial *denial)
 		.begin = bytes_make(denial->begin, denial->begin_len),
 		.end = bytes_make(denial->end, denial->end_len),
 	};
-	Buf text;
 
 	if (denial->need != NEED_READ && denial->need != NEED_WRITE)
 		return row_literal(NULL);
-	buf_init(&text, rowsource_row_memory(scan));
-	keytext_put_range(&text, &range);
-	return row_text(buf_bytes(&text));
+	return rowsource_keys(scan, &range);
 }
 
 /*

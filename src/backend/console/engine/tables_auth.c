@@ -1,7 +1,7 @@
 /*
  * tables_auth.c
  *    Who may do what: users, roles, memberships, permissions,
- *    effective_permissions, role_limits.
+ *    effective_permissions, role_limits, usage.
  *
  * These tables show no password hash and no token.  tables_access.c has the
  * table "tokens", which lists simple tokens by their hashes.
@@ -13,8 +13,7 @@
 
 /* this layer and below */
 #include "arraytext.h"
-#include "authstore/authstore.h"
-#include "common/keytext.h"
+#include "authstore/usage.h"
 #include "rowaccess.h"
 #include "state/mvcc/prefixusage.h"
 #include "tables.h"
@@ -51,6 +50,11 @@ static void open_role(AuthScan *s, const RowView *view, Bytes name);
 static void put_permission(RowScan *scan, RowValue *row, uint32_t type,
 						   const KeyRange *range);
 
+#define COLUMN_KNOWN_SINCE \
+	ROW_COLUMN_OR_NULL( \
+		"known_since", PG_TIMESTAMPTZ, \
+		"The record of use has all that this user did from then on; NULL: nothing is recorded.")
+
 /* ---- users ---- */
 
 /*
@@ -62,6 +66,7 @@ users_next(RowScan *scan, RowValue *row)
 {
 	AuthScan *s = scan->state;
 	const UserEntry *user;
+	const UsageEntry *usage;
 	RoleNameCursor names;
 	Buf roles;
 	Bytes role;
@@ -84,6 +89,10 @@ users_next(RowScan *scan, RowValue *row)
 	row[4] = row_number((int64_t) user->cred_rev);
 	if (user->phc_scheme[0] != '\0')
 		row[5] = row_text(bytes_from_cstr(user->phc_scheme));
+	usage = usage_of_user(scan->view->version, cowitem_key(s->item));
+	row[6] = row_seconds(usage_last_s(usage, USAGE_LOGIN, NULL));
+	row[7] = row_seconds(usage != NULL ? usage->last_s : 0);
+	row[8] = row_seconds(usage_since_s(scan->view->version, usage));
 	return ROW_FOUND;
 }
 
@@ -100,6 +109,13 @@ static const RowColumn users_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"password_scheme", PG_TEXT,
 		"How the password is hashed: algorithm, version and cost.  The hash is shown to nobody."),
+	ROW_COLUMN_OR_NULL(
+		"last_login", PG_TIMESTAMPTZ,
+		"The last login with a password, or up to an hour before it."),
+	ROW_COLUMN_OR_NULL(
+		"last_used", PG_TIMESTAMPTZ,
+		"The same for any request; NULL: none since known_since."),
+	COLUMN_KNOWN_SINCE,
 };
 
 const RowSource table_users = {
@@ -236,13 +252,50 @@ const RowSource table_permissions = {
 
 /* ---- effective_permissions ---- */
 
-/* The role root permits everything, by its name alone. */
+/*
+ * Fill in a row for a permission of the current role.  A merged range that
+ * reaches beyond the permission does not prove that the permission was used.
+ */
 static RowStep
-put_root(RowScan *scan, RowValue *row)
+put_effective(RowScan *scan, RowValue *row, uint32_t type,
+			  const KeyRange *range)
 {
-	static const KeyRange all = {.kind = KEYRANGE_FROM};
+	const AuthScan *s = scan->state;
+	const UsageEntry *usage = usage_of_user(scan->view->version, s->user);
+	const bool is_root = bytes_equal_cstr(s->role_name, AUTH_ROOT_ROLE);
+	bool is_used[USAGE_WRITE + 1] = {false};
+	int64_t last_s = 0;
+	int64_t proven_s = 0;
+	UsageItem item;
 
-	put_permission(scan, row + 1, PERM_READWRITE, &all);
+	for (Cursor items = usage_items(usage); usageitem_next(&items, &item);)
+	{
+		bool counts =
+			item.kind > USAGE_WRITE ?
+				is_root && item.kind >= USAGE_ADMIN :
+				(type == PERM_READWRITE ||
+				 type == (item.kind == USAGE_READ ? PERM_READ : PERM_WRITE)) &&
+					keyrange_overlaps(range, &item.keys);
+
+		if (!counts)
+			continue;
+		if (item.kind <= USAGE_WRITE)
+			is_used[item.kind] = true;
+		if (item.last_s > last_s)
+			last_s = item.last_s;
+		if (item.last_s > proven_s &&
+			(is_root || !item.is_merged || keyrange_covers(range, &item.keys)))
+			proven_s = item.last_s;
+	}
+	put_permission(scan, row + 1, type, range);
+	row[5] = row_stored(s->role_name);
+	row[6] = row_seconds(last_s);
+	if (is_used[USAGE_READ] || is_used[USAGE_WRITE])
+		row[7] = row_literal(access_names[!is_used[USAGE_WRITE] ? PERM_READ :
+										  is_used[USAGE_READ] ? PERM_READWRITE :
+																PERM_WRITE]);
+	row[8] = row_number(proven_s < last_s);
+	row[9] = row_seconds(usage_since_s(scan->view->version, usage));
 	return ROW_FOUND;
 }
 
@@ -256,17 +309,14 @@ effective_next(RowScan *scan, RowValue *row)
 
 	row[0] = row_stored(s->user);
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
-	{
-		put_permission(scan, row + 1, type, &range);
-		row[5] = row_stored(s->role_name);
-		return ROW_FOUND;
-	}
+		return put_effective(scan, row, type, &range);
 	s->has_perms = false;
 	if (!s->has_user || !role_names_next(&s->names, &s->role_name))
 		return next_user(scan) ? ROW_HIDDEN : ROW_END;
-	row[5] = row_stored(s->role_name);
+	/* the role root permits everything, by its name alone */
 	if (bytes_equal_cstr(s->role_name, AUTH_ROOT_ROLE))
-		return put_root(scan, row);
+		return put_effective(scan, row, PERM_READWRITE,
+							 &(KeyRange) {.kind = KEYRANGE_FROM});
 	open_role(s, scan->view, s->role_name);
 	return ROW_HIDDEN;
 }
@@ -275,6 +325,15 @@ static const RowColumn effective_columns[] = {
 	ROW_COLUMN("username", PG_TEXT, "A user."),
 	PERMISSION_COLUMNS,
 	ROW_COLUMN("role", PG_TEXT, "The role that gives this permission."),
+	ROW_COLUMN_OR_NULL(
+		"last_used", PG_TIMESTAMPTZ,
+		"When the user last used it, or up to an hour before; NULL: not since known_since."),
+	ROW_COLUMN_OR_NULL(
+		"used_access", PG_TEXT,
+		"What the user did with these keys: READ, WRITE or READWRITE."),
+	ROW_COLUMN("is_approximate", PG_BOOL,
+			   "Whether last_used may be the use of other keys nearby."),
+	COLUMN_KNOWN_SINCE,
 };
 
 const RowSource table_effective_permissions = {
@@ -333,6 +392,82 @@ const RowSource table_role_limits = {
 	.usual_rows = 100,
 	.state_bytes = sizeof(AuthScan),
 	.next = role_limits_next,
+};
+
+/* ---- usage ---- */
+
+typedef struct UsageScan
+{
+	CowCursor cursor;
+	const UsageEntry *entry;
+	Cursor items; /* the rest of the entry's */
+} UsageScan;
+
+/*
+ * The next row of usage.  Users see only keys that they may read, because an
+ * entry may come from an earlier owner of their name.
+ */
+static RowStep
+usage_next(RowScan *scan, RowValue *row)
+{
+	const RowView *view = scan->view;
+	UsageScan *s = scan->state;
+	UsageItem item;
+
+	if (s->entry == NULL || !usageitem_next(&s->items, &item))
+	{
+		s->entry = (const UsageEntry *) (s->entry == NULL ?
+											 cowtree_seek(
+												 &view->version->usage.entries,
+												 &s->cursor, BYTES_EMPTY) :
+											 cowtree_next(&s->cursor));
+		if (s->entry == NULL)
+			return ROW_END;
+		if (view->observer.is_admin ||
+			(usage_is_of_user(s->entry) &&
+			 row_access_user(view, usage_name(s->entry))))
+			s->items = usage_items(s->entry);
+		return ROW_HIDDEN;
+	}
+	if (item.kind <= USAGE_WRITE && !row_access_keys(view, &item.keys))
+		return ROW_HIDDEN;
+	row[usage_is_of_user(s->entry) ? 0 : 1] = row_stored(usage_name(s->entry));
+	row[2] = row_literal(usagekind_name(item.kind));
+	if (item.kind <= USAGE_WRITE)
+		row[3] = rowsource_keys(scan, &item.keys);
+	row[4] = row_number(item.is_merged);
+	row[5] = row_seconds(item.first_s);
+	row[6] = row_seconds(item.last_s);
+	row[7] = row_seconds(s->entry->since_s);
+	return ROW_FOUND;
+}
+
+static const RowColumn usage_columns[] = {
+	ROW_COLUMN_OR_NULL("username", PG_TEXT,
+					   "A user; NULL: clients without one."),
+	ROW_COLUMN_OR_NULL("address", PG_TEXT,
+					   "Where clients without a user came from."),
+	ROW_COLUMN(
+		"access", PG_TEXT,
+		"READ, WRITE, LOGIN, ANY USER, or the predefined role that the calls need."),
+	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "The keys, in the words of GRANT."),
+	ROW_COLUMN("is_merged", PG_BOOL,
+			   "Whether only some of these keys were used."),
+	ROW_COLUMN("first_used", PG_TIMESTAMPTZ, "The first such use."),
+	ROW_COLUMN("last_used", PG_TIMESTAMPTZ,
+			   "The last one, or up to an hour before it."),
+	COLUMN_KNOWN_SINCE,
+};
+
+const RowSource table_usage = {
+	.schema = "public",
+	.name = "usage",
+	.oid = 20042,
+	.comment = "The record of use: what each user has done, at any member.",
+	ROW_COLUMNS(usage_columns),
+	.usual_rows = 1000,
+	.state_bytes = sizeof(UsageScan),
+	.next = usage_next,
 };
 
 /* ---- walks ---- */
@@ -409,13 +544,9 @@ static void
 put_permission(RowScan *scan, RowValue *row, uint32_t type,
 			   const KeyRange *range)
 {
-	Buf keys;
-
-	buf_init(&keys, rowsource_row_memory(scan));
-	keytext_put_range(&keys, range);
 	row[0] = row_literal(type < lengthof(access_names) ? access_names[type] :
 														 "unknown");
-	row[1] = row_text(buf_bytes(&keys));
+	row[1] = rowsource_keys(scan, range);
 	row[2] = row_stored(range->begin);
 	if (range->kind == KEYRANGE_SPAN)
 		row[3] = row_stored(range->end);

@@ -9,7 +9,6 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "common/keytext.h"
 #include "rowaccess.h"
 #include "storage/ipc/procstat_log.h"
 #include "storage/ipc/procstat_watch.h"
@@ -34,7 +33,6 @@ watches_next(RowScan *scan, RowValue *row)
 	KeyRange range;
 	int32_t pid;
 	bool is_own;
-	Buf keys;
 
 	if (!procstat_watch_next(&s->position, &s->entry, &pid))
 		return ROW_END;
@@ -46,13 +44,11 @@ watches_next(RowScan *scan, RowValue *row)
 		.begin = bytes_make(entry->begin, entry->begin_len),
 		.end = bytes_make(entry->end, entry->end_len),
 	};
-	buf_init(&keys, rowsource_row_memory(scan));
-	keytext_put_range(&keys, &range);
 	scan->rowid = s->position;
 	row[0] = row_number(pid);
 	row[1] = row_text(bytes_from_cstr(entry->user));
 	if (is_own)
-		row[2] = row_text(buf_bytes(&keys));
+		row[2] = rowsource_keys(scan, &range);
 	row[3] = row_time(entry->began_ms);
 	return ROW_FOUND;
 }

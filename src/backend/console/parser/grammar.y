@@ -689,7 +689,7 @@ session_statement:
 
 savepoint:
 	name
-	| NAME name						{ statement_check_words(p, @1, query_name_list(p, NULL, $1), "savepoint"); $$ = $2; }
+	| NAME name						{ statement_check_word(p, @1, $1, "savepoint"); $$ = $2; }
 ;
 
 /* forwards only: a portal gives its rows once */
@@ -753,8 +753,8 @@ setting_item:
 /* ==== users, roles, permissions ==== */
 
 user_statement:
-	CREATE USER account user_options
-		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $3)); }
+	CREATE USER if_not_exists account user_options
+		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $4)); }
 	| ALTER user_or_role account optional_with PASSWORD password
 		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3)); }
 	| ALTER user_or_role account LIMIT byte_limit ON PREFIX STRING
@@ -766,8 +766,8 @@ user_statement:
 		}
 	| DROP USER if_exists accounts
 		{ statement_names(p, STATEMENT_DROP_USER, "DROP ROLE", $4); }
-	| CREATE ROLE accounts
-		{ statement_names(p, STATEMENT_CREATE_ROLE, "CREATE ROLE", $3); }
+	| CREATE ROLE if_not_exists accounts
+		{ statement_names(p, STATEMENT_CREATE_ROLE, "CREATE ROLE", $4); }
 	| DROP ROLE if_exists accounts
 		{ statement_names(p, STATEMENT_DROP_ROLE, "DROP ROLE", $4); }
 	| GRANT accounts TO optional_user accounts
@@ -790,6 +790,17 @@ user_statement:
 	| EXPLAIN WHO CAN access_name keys	{ statement_is(p, STATEMENT_WHO_CAN, "EXPLAIN"); }
 	| SUGGEST ROLE FOR USER account
 		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", query_name_list(p, NULL, $5)); }
+	| DISCARD NAME whose_usage
+		{
+			statement_check_word(p, @2, $2, "usage");
+			statement_is(p, STATEMENT_DISCARD_USAGE, "DISCARD USAGE");
+		}
+;
+
+whose_usage:
+	%empty
+	| FOR USER account				{ statement_name(p, $3); }
+	| FOR NAME						{ statement_check_word(p, @2, $2, "anonymous"); p->statement->is_anonymous = true; }
 ;
 
 client_address:
@@ -802,13 +813,13 @@ client_tls:
 	%empty
 	| WITH NAME
 		{
-			statement_check_words(p, @2, query_name_list(p, NULL, $2), "tls");
+			statement_check_word(p, @2, $2, "tls");
 			p->statement->tls = STATEMENT_WITH_TLS;
 		}
 	| NAME NAME
 		{
-			statement_check_words(p, @1, query_name_list(p, NULL, $1), "without");
-			statement_check_words(p, @2, query_name_list(p, NULL, $2), "tls");
+			statement_check_word(p, @1, $1, "without");
+			statement_check_word(p, @2, $2, "tls");
 			p->statement->tls = STATEMENT_WITHOUT_TLS;
 		}
 ;
@@ -850,6 +861,12 @@ if_exists:
 	| IF EXISTS						{ p->statement->if_exists = true; }
 ;
 
+/* NOT is no key word here, so that it stays a name of users and roles */
+if_not_exists:
+	%empty
+	| IF NAME EXISTS				{ statement_check_word(p, @2, $2, "not"); p->statement->if_exists = true; }
+;
+
 user_options:
 	optional_with
 	| user_options user_option
@@ -859,7 +876,7 @@ user_option:
 	PASSWORD password
 	| NOLOGIN						{ statement_no_login(p, @1); }
 	| IN ROLE accounts				{ statement_roles(p, $3); }
-	| NAME							{ statement_check_words(p, @1, query_name_list(p, NULL, $1), "login encrypted"); }
+	| NAME							{ statement_check_word(p, @1, $1, "login encrypted"); }
 ;
 
 password:
@@ -873,7 +890,7 @@ access:
 	| ALL							{ p->statement->access = ACCESS_READ | ACCESS_WRITE; }
 	| ALL NAME
 		{
-			statement_check_words(p, @2, query_name_list(p, NULL, $2), "privileges");
+			statement_check_word(p, @2, $2, "privileges");
 			p->statement->access = ACCESS_READ | ACCESS_WRITE;
 		}
 ;

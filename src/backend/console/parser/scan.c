@@ -184,6 +184,16 @@ is_name(Bytes text, const Raw *raw, const char *name, size_t len)
 }
 
 /* The length of the first statement, including its semicolon. */
+bool
+scan_is_admin_word(const char *word)
+{
+	for (size_t i = 0; i < lengthof(keywords); i++)
+		if ((keywords[i].where & ADMIN) != 0 &&
+			strcmp(keywords[i].text, word) == 0)
+			return true;
+	return false;
+}
+
 size_t
 scan_first_length(Bytes text)
 {

@@ -29,4 +29,7 @@ typedef struct ScanWord
  */
 extern size_t scan_words(Bytes text, ScanWord *words, size_t n);
 
+/* Is it a key word in statements of administration? */
+extern bool scan_is_admin_word(const char *word);
+
 #endif /* CONSOLE_PARSER_SCAN_H */

@@ -38,9 +38,15 @@ statement_check_words(Parser *p, uint32_t at, const NameList *words,
 					  const char *allowed)
 {
 	for (uint32_t i = 0; words != NULL && i < words->n; i++)
-		if (!statement_is_listed(words->items[i], allowed))
-			parser_fail(p, at, "0A000", "option \"%s\" is not supported",
-						words->items[i]);
+		statement_check_word(p, at, words->items[i], allowed);
+}
+
+void
+statement_check_word(Parser *p, uint32_t at, const char *word,
+					 const char *allowed)
+{
+	if (!statement_is_listed(word, allowed))
+		parser_fail(p, at, "0A000", "option \"%s\" is not supported", word);
 }
 
 void

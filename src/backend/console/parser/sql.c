@@ -23,6 +23,14 @@ sql_first_length(Bytes text)
 	return scan_first_length(text);
 }
 
+bool
+sql_is_plain_name(const char *name)
+{
+	return name[strspn(name, "abcdefghijklmnopqrstuvwxyz_0123456789")] ==
+			   '\0' &&
+		   name[0] > '9' && !scan_is_admin_word(name);
+}
+
 int
 sql_name_position(Bytes text, const char *name, bool *is_quoted)
 {

@@ -73,8 +73,8 @@ static const Hint foreign[] = {
 /* the form of each statement of ours */
 static const Hint forms[] = {
 	{"create", "user",
-	 "CREATE USER name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
-	{"create", "role", "CREATE ROLE name, ..."},
+	 "CREATE USER [IF NOT EXISTS] name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
+	{"create", "role", "CREATE ROLE [IF NOT EXISTS] name, ..."},
 	{"alter", "user", "ALTER USER name PASSWORD 'text'"},
 	{"alter", "role",
 	 "ALTER ROLE name LIMIT bytes | 'size' | NULL ON PREFIX 'p', or ALTER USER name PASSWORD 'text'"},
@@ -92,6 +92,8 @@ static const Hint forms[] = {
 	 " [FROM 'address'] [WITH | WITHOUT TLS] [IN ROLE role]"},
 	{"explain", "who", "EXPLAIN WHO CAN READ | WRITE " KEYS},
 	{"suggest", NULL, "SUGGEST ROLE FOR USER name"},
+	{"discard", NULL,
+	 "DISCARD ALL, or DISCARD USAGE [FOR USER name | FOR ANONYMOUS]"},
 	{"put", NULL, "PUT 'key' 'value'"},
 	{"get", NULL, "GET " KEYS},
 	{"delete", NULL, "DELETE " KEYS},

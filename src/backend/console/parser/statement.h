@@ -50,6 +50,8 @@ extern bool statement_is_listed(const char *word, const char *list);
 /* Refuse words that are not in the list. */
 extern void statement_check_words(Parser *p, uint32_t at, const NameList *words,
 								  const char *allowed);
+extern void statement_check_word(Parser *p, uint32_t at, const char *word,
+								 const char *allowed);
 extern void statement_transaction(Parser *p, StatementKind kind,
 								  const char *tag, uint32_t at,
 								  const NameList *modes);

@@ -93,7 +93,7 @@ table_of(const SnapRecord *record)
 		case SNAP_META:
 			return DIGEST_MEMBERS;
 		default:
-			Assert(record->table == SNAP_AUTH);
+			Assert(record->table == SNAP_AUTH || record->table == SNAP_USAGE);
 			return DIGEST_AUTH;
 	}
 }

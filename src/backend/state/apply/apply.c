@@ -30,6 +30,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/simpletoken.h"
+#include "authstore/usage.h"
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "common/valueref.h"
@@ -94,6 +95,8 @@ static void release_leases(ApplyState *apply, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_tokens(ApplyState *apply, const LogOp *op);
 static SimpleTokenChange login_change(ApplyState *apply);
+static void apply_to_usage(ApplyState *apply, const LogOp *op);
+static UsageChange usage_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static ErrCode apply_format(ApplyState *apply, const FormatOp *op);
@@ -110,7 +113,7 @@ static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
-static void persist_token(void *arg, Bytes key, Bytes record);
+static void persist_auth_row(void *arg, Bytes key, Bytes record);
 static void invalidate_tokens(void *arg, Bytes user);
 static Buf *record_begin(ApplyState *apply);
 static void record_put(ApplyState *apply, TableId table, Bytes key);
@@ -352,6 +355,10 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return ERR_NONE;
 		case LOGOP_FORMAT:
 			return apply_format(apply, &entry->op.format);
+		case LOGOP_USAGE:
+		case LOGOP_USAGE_DISCARD:
+			apply_to_usage(apply, &entry->op);
+			return ERR_NONE;
 	}
 	/* logop_decode() accepts no other kind */
 	Assert(false);
@@ -461,15 +468,23 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 }
 
 /*
- * Change users or roles, and the leases and prefix usage that depend on them.
+ * Change users or roles, and what depends on them: leases, the record of use,
+ * and the prefixes whose bytes are counted.
  */
 static ErrCode
 apply_auth(ApplyState *apply, const LogOp *op)
 {
+	const UsageChange usage = usage_change(apply);
 	ErrCode error = auth_apply(apply->draft, op, &apply->auth);
+	uint8_t subject[USAGE_SUBJECT_BYTES];
 
 	if (error != ERR_NONE)
 		return error;
+	if (op->kind == LOGOP_AUTH_DISABLE)
+		usage_discard(&usage, BYTES_EMPTY, 0);
+	if (op->kind == LOGOP_USER_DELETE)
+		usage_discard(&usage,
+					  usage_subject(USAGE_OF_USER, op->user.name, subject), 0);
 	/* a new user ends the user of a module who had the name */
 	if (op->kind == LOGOP_USER_DELETE || op->kind == LOGOP_USER_ADD)
 		release_leases(apply, op->user.name);
@@ -551,9 +566,33 @@ login_change(ApplyState *apply)
 		.draft = apply->draft,
 		.index = apply->draft->applied_index + 1,
 		.now_ms = apply->last_us / 1000,
-		.on_row = persist_token,
+		.on_row = persist_auth_row,
 		.arg = apply,
 	};
+}
+
+/* After a discard, a new auth revision has all backends report again. */
+static void
+apply_to_usage(ApplyState *apply, const LogOp *op)
+{
+	const UsageChange change = usage_change(apply);
+
+	if (!apply->draft->auth_enabled)
+		return;
+	if (op->kind == LOGOP_USAGE)
+	{
+		usage_apply(&change, op->usage);
+		return;
+	}
+	usage_discard(&change, op->discard.subjects, op->discard.now_s);
+	apply->draft->auth_revision++;
+	persist_auth(apply, apply->draft);
+}
+
+static UsageChange
+usage_change(ApplyState *apply)
+{
+	return (UsageChange) {apply->draft, persist_auth_row, apply};
 }
 
 /*
@@ -788,7 +827,7 @@ persist_auth(void *arg, const StoreVersion *draft)
 }
 
 static void
-persist_token(void *arg, Bytes key, Bytes record)
+persist_auth_row(void *arg, Bytes key, Bytes record)
 {
 	ApplyState *apply = arg;
 

@@ -16,6 +16,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/simpletoken.h"
+#include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
@@ -132,6 +133,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 			if (simpletoken_owns_row(key))
 				return simpletoken_load(draft, key, record,
 										clock_monotonic_ms());
+			if (usage_owns_row(key))
+				return usage_load(draft, key, record);
 			return auth_load(draft, key, record);
 		case TABLE_ROLES:
 			return role_load(draft, key, record) ? NULL :

@@ -77,6 +77,8 @@ opstats_name(uint32_t kind)
 		[LOGOP_QUOTA_REACHED] = "QuotaReached",
 		[LOGOP_CORRUPT_CHECK] = "Compare",
 		[LOGOP_FORMAT] = "FinalizeUpgrade",
+		[LOGOP_USAGE] = "Usage",
+		[LOGOP_USAGE_DISCARD] = "DiscardUsage",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

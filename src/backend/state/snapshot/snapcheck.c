@@ -10,6 +10,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/simpletoken.h"
+#include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 #include "state/lease/lease.h"
@@ -54,6 +55,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 			return dataformat_is_supported(format_decode(key, value)) ?
 					   NULL :
 					   "this release does not support its data format";
+		case SNAP_USAGE:
+			return usage_load(NULL, key, value);
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -84,6 +87,8 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 		case SNAP_META:
 			state->format = (uint32_t) format_decode(key, value);
 			return snapshot_check_record(record, 0, 0);
+		case SNAP_USAGE:
+			return usage_load(state, key, value);
 		case SNAP_MEMBERS:
 		case SNAP_ALARMS:
 			break;
@@ -99,6 +104,7 @@ snapshot_table_id(SnapTable table)
 		[SNAP_USERS] = TABLE_USERS,	 [SNAP_LEASES] = TABLE_LEASE,
 		[SNAP_KEYS] = TABLE_KEY,	 [SNAP_MEMBERS] = TABLE_MEMBER,
 		[SNAP_ALARMS] = TABLE_ALARM, [SNAP_META] = TABLE_META,
+		[SNAP_USAGE] = TABLE_AUTH,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

@@ -16,6 +16,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
@@ -31,6 +32,7 @@ static bool put_single(SnapshotWalk *walk, SnapTable table, Bytes name,
 static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
+static bool put_usage(SnapshotWalk *walk, SnapRecord *record);
 static bool put_version(SnapshotWalk *walk, SnapRecord *record);
 static const KvVersion *first_version(const SnapshotWalk *walk,
 									  const KvVersion *kv);
@@ -77,6 +79,7 @@ void
 snapshot_walk_end(SnapshotWalk *walk)
 {
 	buf_free(&walk->record);
+	buf_free(&walk->usage_key);
 }
 
 bool
@@ -85,7 +88,7 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 	Assert(walk->v != NULL);
 	while (walk->stage != WALK_DONE)
 	{
-		walk->record.len = 0;
+		walk->record.len = walk->usage_key.len = 0;
 		if (stage_next(walk, record))
 			return true;
 		walk->stage++;
@@ -94,7 +97,10 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 	return false;
 }
 
-/* Add table, lengths, key and value of a record to the hash. */
+/*
+ * Add table, lengths, key and value of a record to the hash.  The record of use
+ * is left out, because asking for the hash may change it.
+ */
 uint32_t
 snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 {
@@ -103,6 +109,8 @@ snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 	size_t value_len = record->value.len;
 
 	Assert(record->key.len <= INT_MAX && record->value.len <= INT_MAX);
+	if (record->table == SNAP_USAGE)
+		return hash;
 	for (int i = 0; i < 4; i++)
 	{
 		head[1 + i] = (uint8_t) (record->key.len >> (8 * i));
@@ -149,6 +157,14 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 			return put_user(walk, record);
 		case WALK_LEASES:
 			return put_lease(walk, record);
+		case WALK_USAGE_HEAD:
+			if (walk->v->usage.since_s == 0)
+				return false;
+			usage_encode_row(walk->v, NULL, &walk->usage_key, &walk->record);
+			return put_single(walk, SNAP_USAGE, buf_bytes(&walk->usage_key),
+							  record);
+		case WALK_USAGE:
+			return put_usage(walk, record);
 		case WALK_KEYS:
 			return put_version(walk, record);
 		case WALK_DONE:
@@ -224,6 +240,19 @@ put_lease(SnapshotWalk *walk, SnapRecord *record)
 		return false;
 	lease_encode(lease_from_item(item), &walk->record);
 	record_done(walk, SNAP_LEASES, cowitem_key(item), record);
+	return true;
+}
+
+static bool
+put_usage(SnapshotWalk *walk, SnapRecord *record)
+{
+	const CowItem *item;
+
+	if (!item_next(walk, &walk->v->usage.entries, &item))
+		return false;
+	usage_encode_row(walk->v, container_of(item, UsageEntry, item),
+					 &walk->usage_key, &walk->record);
+	record_done(walk, SNAP_USAGE, buf_bytes(&walk->usage_key), record);
 	return true;
 }
 

@@ -44,6 +44,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -96,6 +97,7 @@ static struct
 	int64_t revision;		/* of the last iteration's version */
 	uint64_t auth_stamp;	/* for which permissions were last checked */
 	uint64_t nperm_changes; /* the same */
+	int64_t recheck_ms;		/* see watch_recheck_by(); 0: none */
 	bool is_due;
 
 	/*
@@ -229,10 +231,24 @@ watch_set_iteration_end(void (*fn)(const StoreVersion *v))
 	group.iteration_end = fn;
 }
 
-bool
-watch_is_due(void)
+void
+watch_recheck_by(int64_t realtime_ms)
 {
-	return group.is_due || atomic_load(&control_self()->watch_from) != 0;
+	if (group.recheck_ms == 0 || realtime_ms < group.recheck_ms)
+		group.recheck_ms = realtime_ms;
+}
+
+int64_t
+watch_next_work_ms(void)
+{
+	int64_t left_ms;
+
+	if (group.is_due || atomic_load(&control_self()->watch_from) != 0)
+		return 0;
+	if (group.recheck_ms == 0 || LIST_EMPTY(&group.all))
+		return -1;
+	left_ms = group.recheck_ms - clock_realtime_ms();
+	return left_ms <= 0 ? 0 : clock_monotonic_ms() + left_ms;
 }
 
 /*
@@ -248,7 +264,7 @@ watch_work(void)
 
 	/* try again what did not fit into the ring */
 	send_ops();
-	if (!watch_is_due())
+	if (watch_next_work_ms() != 0)
 		return;
 	woken = atomic_exchange(&control_self()->watch_from, 0);
 	group.is_due = false;
@@ -307,15 +323,17 @@ watch_forget_all(void)
 
 /*
  * Call authorize() for every watch if permissions have changed since the last
- * iteration, and end the watches that are refused.  The stamp alone would miss
- * that authentication was enabled and disabled again.
+ * iteration, or if the time has come.  End the watches that are refused.  The
+ * stamp alone would miss that authentication was enabled and disabled again.
  */
 static void
 check_permissions(const StoreVersion *v)
 {
 	if (store_auth_stamp(v) == group.auth_stamp &&
-		v->nperm_changes == group.nperm_changes)
+		v->nperm_changes == group.nperm_changes &&
+		(group.recheck_ms == 0 || clock_realtime_ms() < group.recheck_ms))
 		return;
+	group.recheck_ms = 0;
 	group.auth_stamp = store_auth_stamp(v);
 	group.nperm_changes = v->nperm_changes;
 	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)

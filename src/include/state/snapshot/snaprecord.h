@@ -15,7 +15,8 @@ typedef enum SnapTable
 	SNAP_USERS = 3,
 	SNAP_LEASES = 4,
 	SNAP_KEYS = 5,
-	SNAP_META = 6, /* only the data format (state/membership/format.h) */
+	SNAP_META = 6,	/* only the data format (state/membership/format.h) */
+	SNAP_USAGE = 7, /* the record of use, which is rows of the table "auth" */
 
 	/* only between members (state/snapshot/snapwire.h); no file has them */
 	SNAP_MEMBERS = 14,

@@ -3,9 +3,9 @@
  *    Lists all records of a StoreVersion, for snapshots and hashes.
  *
  * The caller holds the StoreVersion during the walk (store_hold()).  The
- * records come in a fixed order: data format, auth state, roles, users and
- * leases, each by its key; then the keys in their order, each with its versions
- * from the newest down.
+ * records come in a fixed order: data format, auth state, roles, users, leases
+ * and the record of use, each by its key; then the keys in their order, each
+ * with its versions from the newest down.
  *
  * Two members with the same state list the same records, even if one of them
  * has removed more old versions after a compaction.  So the walk leaves out
@@ -33,6 +33,8 @@ typedef enum WalkStage
 	WALK_ROLES,
 	WALK_USERS,
 	WALK_LEASES,
+	WALK_USAGE_HEAD,
+	WALK_USAGE,
 	WALK_KEYS,
 	WALK_DONE
 } WalkStage;
@@ -49,6 +51,7 @@ typedef struct SnapshotWalk
 	bool has_hashes;
 	const KvVersion *kv; /* the next version of the current key, or NULL */
 	Buf record;			 /* value of the last record; heap */
+	Buf usage_key;		 /* its key, for SNAP_USAGE; heap */
 	uint8_t key[KVRECORD_KEY_BYTES];
 } SnapshotWalk;
 

@@ -128,10 +128,16 @@ extern void watch_request_iteration(void);
  */
 extern void watch_set_iteration_end(void (*fn)(const StoreVersion *v));
 
+/*
+ * Call `authorize` of all watches at this time (since 1970) or earlier, before
+ * any later event.  The callbacks must ask again for what they still need.
+ */
+extern void watch_recheck_by(int64_t realtime_ms);
+
 /* ---- for the backend's loop ---- */
 
-/* true if there is work for watch_work(), so that the loop must not sleep */
-extern bool watch_is_due(void);
+/* When watch_work() has work (CLOCK_MONOTONIC); 0: now; -1: when woken. */
+extern int64_t watch_next_work_ms(void);
 /*
  * Read new changes and call the callbacks.  Returns at once if there is
  * nothing to do.

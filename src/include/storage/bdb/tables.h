@@ -11,6 +11,7 @@
  *  auth       "authEnabled"                u8 0 or 1
  *             "authRevision"               u64 big-endian
  *             name of 8 bytes, log index   see authstore/simpletoken.c
+ *             "usage", subject             see authstore/usage.c
  *  authUsers  user name                    user_encode()
  *  authRoles  role name                    role_encode()
  *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h

@@ -51,6 +51,14 @@ typedef struct SimpleTokenTable
 	uint64_t invalid_up_to;
 } SimpleTokenTable;
 
+/* the record of use; see authstore/usage.c */
+typedef struct UsageTable
+{
+	CowTree entries;
+	uint64_t bytes;
+	int64_t since_s; /* for subjects without an entry; 0: nothing is known */
+} UsageTable;
+
 typedef struct StoreVersion
 {
 	uint64_t number; /* draft counter; also the stamp of new nodes */
@@ -70,6 +78,7 @@ typedef struct StoreVersion
 	uint64_t auth_revision; /* 1 in a fresh store */
 	bool auth_enabled;
 	SimpleTokenTable logins;
+	UsageTable usage;
 
 	/*
 	 * authstore/permhistory.c; changes are numbered from 1 since this member's

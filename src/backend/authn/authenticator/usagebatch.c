@@ -1,0 +1,244 @@
+/*
+ * usagebatch.c
+ *    Collects the reports of backends, and proposes them for the record of use.
+ *
+ * Only what the record lacks becomes a log entry (authstore/usage.h).  So a
+ * user who goes on with the same keys costs two entries an hour, and a flood
+ * of new keys one entry in USAGE_BATCH_MS.
+ *
+ * Reports wait here while there is no leader, and until data format 5 is in
+ * force.  If this process dies they are lost; backends report a key again when
+ * it is used after their cache has expired.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authenticator.h"
+#include "authn/sessionauth.h"
+#include "authstore/usage.h"
+#include "storage/ipc/auxprocess.h"
+
+#define MAX_WAITING 1024
+/* bounds the time that apply spends on one entry */
+#define MAX_ENTRY_REPORTS 64
+#define MAX_ENTRY_BYTES (64 * 1024)
+/* room for the head of the entry, and for the lengths in a report */
+#define FRAME_BYTES 32
+#define RETRY_MS 1000
+
+typedef struct WaitingUsage
+{
+	STAILQ_ENTRY(WaitingUsage) link;
+	Buf subject;
+	Buf roles;
+	UsageSet set;
+} WaitingUsage;
+
+/* oldest first */
+static STAILQ_HEAD(, WaitingUsage) waiting = STAILQ_HEAD_INITIALIZER(waiting);
+static uint32_t nwaiting;
+
+static Buf reports; /* proposed until they are applied; empty: none */
+static bool is_proposed;
+static int64_t due_ms;
+
+static ErrCode note_user(const Identity *identity, Bytes items);
+static ErrCode note_items(const Identity *identity, Bytes subject,
+						  Cursor items);
+static bool is_recorded(const UsageEntry *entry, Bytes roles,
+						const UsageItem *item);
+static WaitingUsage *find_or_add(Bytes subject, Bytes roles);
+static void fill_reports(void);
+static void remove_first(void);
+static void on_applied(void *arg, const Completion *done);
+
+/* A backend may report only for a user as whom its client has authenticated. */
+ErrCode
+usagebatch_take(const AuthRequester *requester, const AuthRequest *authreq)
+{
+	Bytes encoded = authreq->user;
+	Identity identity;
+
+	if (!identity_decode(&encoded, &identity) ||
+		!sessionauth_has_covered(requester->slot, requester->generation,
+								 &identity))
+		return ERR_INTERNAL;
+	return note_user(&identity, authreq->secret);
+}
+
+void
+usagebatch_note_login(const Identity *identity)
+{
+	Buf items = {0};
+
+	usageitem_put(&items,
+				  &(UsageItem) {.kind = USAGE_LOGIN, .keys = KEYRANGE_ALL});
+	(void) note_user(identity, buf_bytes(&items));
+	buf_free(&items);
+}
+
+int64_t
+usagebatch_work(void)
+{
+	const int64_t now_ms = clock_monotonic_ms();
+	const StoreVersion *v;
+	bool has_format;
+
+	if (is_proposed || (nwaiting == 0 && reports.len == 0))
+		return -1;
+	if (now_ms < due_ms)
+		return due_ms - now_ms;
+	v = store_pin();
+	has_format = v->format >= logop_format(LOGOP_USAGE);
+	store_unpin();
+	if (has_format && reports.len == 0)
+		fill_reports();
+	is_proposed = reports.len > 0 &&
+				  auxprocess_propose(&(LogOp) {.kind = LOGOP_USAGE,
+											   .usage = buf_bytes(&reports)},
+									 on_applied, NULL);
+	due_ms = now_ms + (is_proposed ? USAGE_BATCH_MS : RETRY_MS);
+	return is_proposed ? -1 : RETRY_MS;
+}
+
+static ErrCode
+note_user(const Identity *identity, Bytes items)
+{
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+
+	if (identity->user.len == 0 || identity->user.len > AUTH_MAX_NAME_BYTES)
+		return ERR_INTERNAL;
+	return note_items(identity,
+					  usage_subject(USAGE_OF_USER, identity->user, subject),
+					  cursor_make(items));
+}
+
+/* The items get the time of this member. */
+static ErrCode
+note_items(const Identity *identity, Bytes subject, Cursor items)
+{
+	const StoreVersion *v = store_pin();
+	const UsageEntry *entry =
+		(const UsageEntry *) cowtree_get(&v->usage.entries, subject);
+	UsageEdges edges = usage_edges(v, identity->user, identity->roles);
+	const int64_t now_s = clock_realtime_s();
+	WaitingUsage *usage = NULL;
+	ErrCode error = ERR_NONE;
+	UsageItem item;
+
+	while (v->auth_enabled && error == ERR_NONE &&
+		   usageitem_next(&items, &item))
+	{
+		item.first_s = item.last_s = now_s;
+		if (is_recorded(entry, identity->roles, &item))
+			continue;
+		if (usage == NULL)
+			usage = find_or_add(subject, identity->roles);
+		if (usage != NULL)
+			(void) usageset_add(&usage->set, &item, &edges);
+		else
+			error = ERR_TOO_MANY_REQUESTS;
+	}
+	usageedges_free(&edges);
+	store_unpin();
+	return error;
+}
+
+static bool
+is_recorded(const UsageEntry *entry, Bytes roles, const UsageItem *item)
+{
+	UsageItem old;
+
+	if (entry == NULL || !bytes_equal(entry->roles, roles))
+		return false;
+	for (Cursor items = usage_items(entry); usageitem_next(&items, &old);)
+	{
+		if (usageitem_includes(&old, item))
+			return true;
+	}
+	return false;
+}
+
+/* Returns NULL if too many subjects wait already. */
+static WaitingUsage *
+find_or_add(Bytes subject, Bytes roles)
+{
+	WaitingUsage *usage;
+
+	STAILQ_FOREACH (usage, &waiting, link)
+	{
+		if (bytes_equal(buf_bytes(&usage->subject), subject))
+			break;
+	}
+	if (usage == NULL && nwaiting == MAX_WAITING)
+		return NULL;
+	if (usage == NULL)
+	{
+		usage = xcalloc(1, sizeof(*usage));
+		buf_append(&usage->subject, subject.data, subject.len);
+		STAILQ_INSERT_TAIL(&waiting, usage, link);
+		nwaiting++;
+	}
+	usage->roles.len = 0;
+	buf_append(&usage->roles, roles.data, roles.len);
+	return usage;
+}
+
+/*
+ * Move what waits into the next entry, as far as it fits.  If max_request_bytes
+ * has no room for one item of a subject, that subject is left out.
+ */
+static void
+fill_reports(void)
+{
+	const size_t max_bytes =
+		size_min(MAX_ENTRY_BYTES, (size_t) guc_max_request_bytes);
+	Buf items = {0};
+
+	for (int i = 0; i < MAX_ENTRY_REPORTS && nwaiting > 0; i++)
+	{
+		WaitingUsage *usage = STAILQ_FIRST(&waiting);
+		size_t used =
+			reports.len + FRAME_BYTES + usage->subject.len + usage->roles.len;
+
+		items.len = 0;
+		if (used < max_bytes)
+			usageset_take_changed(&usage->set, &items, max_bytes - used);
+		if (items.len > 0)
+			usage_put_report(&reports, buf_bytes(&usage->subject),
+							 buf_bytes(&usage->roles), buf_bytes(&items));
+		if (usage->set.nchanged > 0 && reports.len > 0)
+			break;
+		remove_first();
+	}
+	buf_free(&items);
+}
+
+static void
+remove_first(void)
+{
+	WaitingUsage *usage = STAILQ_FIRST(&waiting);
+
+	STAILQ_REMOVE_HEAD(&waiting, link);
+	nwaiting--;
+	buf_free(&usage->subject);
+	buf_free(&usage->roles);
+	usageset_free(&usage->set);
+	free(usage);
+}
+
+/* An entry whose fate is unknown is proposed again; twice does no harm. */
+static void
+on_applied(void *arg, const Completion *done)
+{
+	is_proposed = false;
+	if (done->error == ERR_NONE)
+		buf_free(&reports);
+}

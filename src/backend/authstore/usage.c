@@ -1,0 +1,374 @@
+/*
+ * usage.c
+ *    The record of use: what each user has done, as replicated state.
+ *
+ * A missing entry means "no use since StoreVersion.usage.since_s".  A full
+ * record evicts an entry and moves that time behind the entry's last use, so
+ * the statement stays true.  Users who are not stored go first, because their
+ * number is not in the hands of the administrator.
+ *
+ *  report := subject bytes, roles bytes, items bytes
+ *
+ *  row "usage"          := version u8, since_s varint
+ *  row "usage" subject  := version u8, since_s varint, roles bytes, items bytes
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authstore/usage.h"
+#include "storage/bdb/tables.h"
+
+#define ROW_PREFIX BYTES_LITERAL("usage")
+
+typedef struct EntryParts
+{
+	Bytes subject;
+	int64_t since_s;
+	Bytes roles;
+	Bytes items;
+} EntryParts;
+
+static void add_report(const UsageChange *change, const EntryParts *report);
+static void evict_one(const UsageChange *change);
+static bool is_stored(const StoreVersion *v, const UsageEntry *entry);
+static void set_since(const UsageChange *change, int64_t since_s);
+static void replace_entry(const UsageChange *change, const EntryParts *parts);
+static const UsageEntry *put_entry(StoreVersion *draft,
+								   const EntryParts *parts);
+static void remove_entry(const UsageChange *change, const UsageEntry *entry);
+static void retire_entry(StoreVersion *draft, const CowItem *item);
+static size_t counted_bytes(const UsageEntry *entry);
+static void tell_row(const UsageChange *change, const UsageEntry *entry,
+					 bool is_removed);
+static bool subject_is_valid(Bytes subject);
+static Bytes append(uint8_t **out, Bytes b);
+
+Bytes
+usage_subject(char kind, Bytes name, uint8_t out[USAGE_SUBJECT_BYTES])
+{
+	Assert(name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES);
+	out[0] = (uint8_t) kind;
+	memcpy(out + 1, name.data, name.len);
+	return bytes_make(out, 1 + name.len);
+}
+
+const UsageEntry *
+usage_of_user(const StoreVersion *v, Bytes name)
+{
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+
+	if (name.len == 0 || name.len > AUTH_MAX_NAME_BYTES)
+		return NULL;
+	return (const UsageEntry *) cowtree_get(
+		&v->usage.entries, usage_subject(USAGE_OF_USER, name, subject));
+}
+
+int64_t
+usage_last_s(const UsageEntry *entry, UsageKind kind, const KeyRange *keys)
+{
+	int64_t last_s = 0;
+	UsageItem item;
+
+	for (Cursor items = usage_items(entry); usageitem_next(&items, &item);)
+	{
+		if (item.kind == kind && item.last_s > last_s &&
+			(keys == NULL || keyrange_overlaps(&item.keys, keys)))
+			last_s = item.last_s;
+	}
+	return last_s;
+}
+
+UsageEdges
+usage_edges(const StoreVersion *v, Bytes user, Bytes roles)
+{
+	const UserEntry *stored = auth_user(v, user);
+
+	return (UsageEdges) {
+		.v = v,
+		.roles = stored != NULL ? user_roles(stored) : role_names_begin(roles),
+	};
+}
+
+void
+usage_put_report(Buf *reports, Bytes subject, Bytes roles, Bytes items)
+{
+	Assert(subject_is_valid(subject));
+	buf_put_bytes(reports, subject);
+	buf_put_bytes(reports, roles);
+	buf_put_bytes(reports, items);
+}
+
+void
+usage_apply(const UsageChange *change, Bytes reports)
+{
+	const UsageTable *table = &change->draft->usage;
+	Cursor cur = cursor_make(reports);
+	EntryParts report;
+
+	while (cursor_get_bytes(&cur, &report.subject) &&
+		   subject_is_valid(report.subject) &&
+		   cursor_get_bytes(&cur, &report.roles) &&
+		   role_names_are_valid(report.roles) &&
+		   cursor_get_bytes(&cur, &report.items))
+	{
+		add_report(change, &report);
+		while (table->entries.nitems > USAGE_MAX_ENTRIES ||
+			   table->bytes > USAGE_MAX_BYTES)
+			evict_one(change);
+	}
+}
+
+void
+usage_discard(const UsageChange *change, Bytes subjects, int64_t now_s)
+{
+	const CowTree *entries = &change->draft->usage.entries;
+	const bool is_single = subject_is_valid(subjects);
+	const CowItem *item;
+	CowCursor cursor;
+
+	while ((item = cowtree_seek(entries, &cursor, subjects)) != NULL &&
+		   bytes_begin_with(cowitem_key(item), subjects) &&
+		   (!is_single || item->key_len == subjects.len))
+		remove_entry(change, (const UsageEntry *) item);
+	if (subjects.len == 0)
+		set_since(change, now_s);
+	else if (is_single && now_s != 0)
+		replace_entry(change,
+					  &(EntryParts) {.subject = subjects, .since_s = now_s});
+}
+
+void
+usage_encode_row(const StoreVersion *v, const UsageEntry *entry, Buf *key,
+				 Buf *record)
+{
+	buf_append(key, ROW_PREFIX.data, ROW_PREFIX.len);
+	buf_put_u8(record, TABLES_RECORD_VERSION);
+	buf_put_varint(record, (uint64_t) usage_since_s(v, entry));
+	if (entry == NULL)
+		return;
+	buf_append(key, cowitem_key(&entry->item).data, entry->item.key_len);
+	buf_put_bytes(record, entry->roles);
+	buf_put_bytes(record, entry->items);
+}
+
+bool
+usage_owns_row(Bytes key)
+{
+	return bytes_begin_with(key, ROW_PREFIX);
+}
+
+const char *
+usage_load(StoreVersion *draft, Bytes key, Bytes record)
+{
+	static const char problem[] = "the record is not one of the record of use";
+	Cursor cur = cursor_make(record);
+	EntryParts parts;
+	uint8_t version;
+	uint64_t since_s;
+
+	if (!usage_owns_row(key) || !cursor_get_u8(&cur, &version) ||
+		version != TABLES_RECORD_VERSION ||
+		!cursor_get_varint(&cur, &since_s) || since_s > CLOCK_MAX_S)
+		return problem;
+	parts = (EntryParts) {
+		.subject =
+			bytes_make(key.data + ROW_PREFIX.len, key.len - ROW_PREFIX.len),
+		.since_s = (int64_t) since_s,
+	};
+	if (parts.subject.len > 0 && (!subject_is_valid(parts.subject) ||
+								  !cursor_get_bytes(&cur, &parts.roles) ||
+								  !role_names_are_valid(parts.roles) ||
+								  !cursor_get_bytes(&cur, &parts.items) ||
+								  !usageset_is_valid(parts.items)))
+		return problem;
+	if (cursor_left(&cur) > 0)
+		return problem;
+	if (draft != NULL && parts.subject.len == 0)
+		draft->usage.since_s = parts.since_s;
+	else if (draft != NULL)
+		(void) put_entry(draft, &parts);
+	return NULL;
+}
+
+/* The record begins with its first item. */
+static void
+add_report(const UsageChange *change, const EntryParts *report)
+{
+	const StoreVersion *v = change->draft;
+	const UsageEntry *old =
+		(const UsageEntry *) cowtree_get(&v->usage.entries, report->subject);
+	const Bytes name =
+		bytes_make(report->subject.data + 1, report->subject.len - 1);
+	UsageEdges edges = usage_edges(
+		v, report->subject.data[0] == USAGE_OF_USER ? name : BYTES_EMPTY,
+		report->roles);
+	Cursor reported = cursor_make(report->items);
+	UsageSet set = {0};
+	UsageItem item;
+	Buf items = {0};
+
+	if (old != NULL)
+		usageset_decode(&set, old->items);
+	while (usageitem_next(&reported, &item))
+	{
+		if (v->usage.since_s == 0)
+			set_since(change, item.first_s);
+		(void) usageset_add(&set, &item, &edges);
+	}
+	usageset_encode(&set, &items);
+	if (set.nchanged > 0 ||
+		(old != NULL && !bytes_equal(old->roles, report->roles)))
+		replace_entry(change,
+					  &(EntryParts) {report->subject, usage_since_s(v, old),
+									 report->roles, buf_bytes(&items)});
+	buf_free(&items);
+	usageset_free(&set);
+	usageedges_free(&edges);
+}
+
+/* Evict the entry with the oldest use, of a stored user only if all are. */
+static void
+evict_one(const UsageChange *change)
+{
+	const StoreVersion *v = change->draft;
+	const UsageEntry *victim = NULL;
+	bool victim_is_stored = true;
+
+	COWTREE_FOREACH (item, &v->usage.entries)
+	{
+		const UsageEntry *entry = (const UsageEntry *) item;
+		bool is_older = victim == NULL || entry->last_s < victim->last_s;
+		bool entry_is_stored;
+
+		if (!is_older && !victim_is_stored)
+			continue;
+		entry_is_stored = is_stored(v, entry);
+		if (entry_is_stored == victim_is_stored ? is_older : victim_is_stored)
+		{
+			victim = entry;
+			victim_is_stored = entry_is_stored;
+		}
+	}
+	/* the real last use may be later than the recorded one */
+	if (victim->last_s + USAGE_LAG_S > v->usage.since_s)
+		set_since(change, victim->last_s + USAGE_LAG_S);
+	if (victim->since_s > v->usage.since_s)
+		set_since(change, victim->since_s);
+	remove_entry(change, victim);
+}
+
+static bool
+is_stored(const StoreVersion *v, const UsageEntry *entry)
+{
+	return usage_is_of_user(entry) && auth_user(v, usage_name(entry)) != NULL;
+}
+
+/* With 0 there is no row, so that data format 4 never has one. */
+static void
+set_since(const UsageChange *change, int64_t since_s)
+{
+	if (since_s > (int64_t) CLOCK_MAX_S)
+		since_s = CLOCK_MAX_S;
+	if (change->draft->usage.since_s == since_s)
+		return;
+	change->draft->usage.since_s = since_s;
+	tell_row(change, NULL, since_s == 0);
+}
+
+static void
+replace_entry(const UsageChange *change, const EntryParts *parts)
+{
+	tell_row(change, put_entry(change->draft, parts), false);
+}
+
+/* Put an entry into the draft, in place of the one with its subject. */
+static const UsageEntry *
+put_entry(StoreVersion *draft, const EntryParts *parts)
+{
+	const size_t size = sizeof(UsageEntry) + parts->subject.len +
+						parts->roles.len + parts->items.len;
+	UsageEntry *entry = store_alloc(size);
+	uint8_t *out = (uint8_t *) (entry + 1);
+	UsageItem item;
+
+	*entry = (UsageEntry) {
+		.item = {.key_len = (uint32_t) parts->subject.len,
+				 .key_offset = sizeof(UsageEntry)},
+		.size = (uint32_t) size,
+		.since_s = parts->since_s,
+	};
+	(void) append(&out, parts->subject);
+	entry->roles = append(&out, parts->roles);
+	entry->items = append(&out, parts->items);
+	for (Cursor items = usage_items(entry); usageitem_next(&items, &item);)
+	{
+		if (item.last_s > entry->last_s)
+			entry->last_s = item.last_s;
+	}
+	draft->usage.bytes += counted_bytes(entry);
+	retire_entry(draft, cowtree_put(&draft->usage.entries, &entry->item));
+	return entry;
+}
+
+static void
+remove_entry(const UsageChange *change, const UsageEntry *entry)
+{
+	tell_row(change, entry, true);
+	retire_entry(change->draft, cowtree_delete(&change->draft->usage.entries,
+											   cowitem_key(&entry->item)));
+}
+
+/* item may be NULL. */
+static void
+retire_entry(StoreVersion *draft, const CowItem *item)
+{
+	const UsageEntry *entry = (const UsageEntry *) item;
+
+	if (entry == NULL)
+		return;
+	draft->usage.bytes -= counted_bytes(entry);
+	store_retire(entry, entry->size);
+}
+
+/* Without the header, whose size depends on the machine. */
+static size_t
+counted_bytes(const UsageEntry *entry)
+{
+	return entry->size - sizeof(*entry);
+}
+
+static void
+tell_row(const UsageChange *change, const UsageEntry *entry, bool is_removed)
+{
+	Buf key = {0};
+	Buf record = {0};
+
+	usage_encode_row(change->draft, entry, &key, &record);
+	change->on_row(change->arg, buf_bytes(&key),
+				   is_removed ? BYTES_EMPTY : buf_bytes(&record));
+	buf_free(&key);
+	buf_free(&record);
+}
+
+static bool
+subject_is_valid(Bytes subject)
+{
+	return subject.len > 1 && subject.len <= USAGE_SUBJECT_BYTES &&
+		   (subject.data[0] == USAGE_OF_USER ||
+			subject.data[0] == USAGE_OF_ADDRESS);
+}
+
+/* Copy b to *out and move *out behind it.  Returns the copy. */
+static Bytes
+append(uint8_t **out, Bytes b)
+{
+	Bytes copy = bytes_make(*out, b.len);
+
+	if (b.len > 0)
+		memcpy(*out, b.data, b.len);
+	*out += b.len;
+	return copy;
+}

@@ -1,0 +1,509 @@
+/*
+ * usageset.c
+ *    What one user has done: a short list of key ranges and kinds of calls.
+ *
+ * Above USAGE_MAX_RANGES, the two neighbours with the longest common directory
+ * become that directory.  The edges of the user's permissions cut the key space
+ * into cells, and the directory is cut down to the cell of the two:
+ *
+ *  permissions        [ /app/a ............ /app/m )   [ /app/m ...... /app0 )
+ *  used                  /app/b  /app/c  /app/d
+ *  merged             [ /app/a ............ /app/m )     and not PREFIX /app/
+ *
+ * So the second permission still counts as unused.  A range that a request has
+ * named replaces no other item, because one read of all keys would otherwise
+ * hide all that is known about the user.
+ *
+ *  item := kind u8, is_merged u8, key bytes, range_end bytes,
+ *          first_s varint, last_s - first_s varint
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authstore/usageset.h"
+
+typedef struct UsageSetItem
+{
+	UsageItem item; /* points into bytes */
+	bool has_changed;
+	uint8_t bytes[];
+} UsageSetItem;
+
+/* two neighbours that could be merged */
+typedef struct Candidate
+{
+	Bytes directory; /* borrows from the first of them */
+	KeyRange cell;	 /* has both; KEYRANGE_ALL if an edge lies between them */
+	bool is_in_cell;
+} Candidate;
+
+static const char *const kind_roles[USAGE_KINDS] = {
+	[USAGE_ADMIN] = AUTH_ROOT_ROLE,		 [USAGE_SNAPSHOT] = AUTH_ROLE_SNAPSHOT,
+	[USAGE_COMPACT] = AUTH_ROLE_COMPACT, [USAGE_STATUS] = AUTH_ROLE_STATUS,
+	[USAGE_CONSOLE] = AUTH_ROLE_CONSOLE, [USAGE_PASSWORD] = AUTH_ROLE_PASSWORD,
+};
+
+static UsageItem shorten(const UsageItem *item, uint8_t end[USAGE_KEY_BYTES]);
+static bool stands_for(const UsageItem *old, const UsageItem *item);
+static const UsageItem *find_or_refresh(UsageSet *set, const UsageItem *item,
+										UsageEdges *edges);
+static UsageSetItem *insert(UsageSet *set, const UsageItem *item);
+static UsageSetItem *copy_item(const UsageItem *item);
+static void absorb_covered(UsageSet *set, UsageItem *merged);
+static void mark_changed(UsageSet *set, UsageSetItem *own);
+static uint32_t count_kind(const UsageSet *set, UsageKind kind);
+static const UsageItem *merge_closest(UsageSet *set, UsageKind kind,
+									  UsageEdges *edges);
+static Candidate make_candidate(const KeyRange *a, const KeyRange *b,
+								UsageEdges *edges);
+static void cut_to_cell(KeyRange *range, const KeyRange *cell);
+static KeyRange cell_of(UsageEdges *edges, Bytes key);
+static void collect_edges(UsageEdges *edges);
+static int compare_keys(const void *a, const void *b);
+static int compare_items(const UsageItem *a, const UsageItem *b);
+
+void
+usageedges_free(UsageEdges *edges)
+{
+	mcx_destroy(edges->mcx);
+	edges->mcx = NULL;
+}
+
+const char *
+usagekind_role(UsageKind kind)
+{
+	Assert(kind < USAGE_KINDS);
+	return kind_roles[kind];
+}
+
+UsageKind
+usagekind_of_role(Bytes role)
+{
+	UsageKind kind = USAGE_ADMIN;
+
+	while (kind < USAGE_KINDS && !bytes_equal_cstr(role, kind_roles[kind]))
+		kind++;
+	return kind;
+}
+
+const char *
+usagekind_name(UsageKind kind)
+{
+	static const char *const names[] = {"READ", "WRITE", "LOGIN", "ANY USER"};
+
+	return kind < lengthof(names) ? names[kind] : usagekind_role(kind);
+}
+
+bool
+usageitem_includes(const UsageItem *old, const UsageItem *item)
+{
+	return stands_for(old, item) &&
+		   item->last_s < old->last_s + USAGE_REFRESH_S;
+}
+
+const UsageItem *
+usageset_add(UsageSet *set, const UsageItem *item, UsageEdges *edges)
+{
+	uint8_t end[USAGE_KEY_BYTES];
+	const UsageItem bounded = shorten(item, end);
+	const UsageItem *found = find_or_refresh(set, &bounded, edges);
+	const UsageItem *merged;
+
+	if (likely(found != NULL))
+		return found;
+	found = &insert(set, &bounded)->item;
+	if (count_kind(set, item->kind) <= USAGE_MAX_RANGES)
+		return found;
+	merged = merge_closest(set, item->kind, edges);
+	/* if it covers the new item, it has freed it */
+	return keyrange_covers(&merged->keys, &bounded.keys) ? merged : found;
+}
+
+void
+usageset_take_changed(UsageSet *set, Buf *out, size_t max_bytes)
+{
+	for (uint32_t i = 0; i < set->n && set->nchanged > 0; i++)
+	{
+		size_t len_before = out->len;
+
+		if (!set->items[i]->has_changed)
+			continue;
+		usageitem_put(out, &set->items[i]->item);
+		if (out->len > max_bytes)
+		{
+			out->len = len_before;
+			return;
+		}
+		set->items[i]->has_changed = false;
+		set->nchanged--;
+	}
+}
+
+void
+usageset_encode(const UsageSet *set, Buf *out)
+{
+	for (uint32_t i = 0; i < set->n; i++)
+		usageitem_put(out, &set->items[i]->item);
+}
+
+void
+usageset_decode(UsageSet *set, Bytes items)
+{
+	Cursor cur = cursor_make(items);
+	UsageItem item;
+
+	Assert(set->n == 0);
+	while (usageitem_next(&cur, &item))
+	{
+		array_reserve(NULL, set->items, set->cap, set->n + 1);
+		set->items[set->n++] = copy_item(&item);
+	}
+}
+
+void
+usageset_free(UsageSet *set)
+{
+	for (uint32_t i = 0; i < set->n; i++)
+		free(set->items[i]);
+	free(set->items);
+	*set = (UsageSet) {.n = 0};
+}
+
+void
+usageitem_put(Buf *out, const UsageItem *item)
+{
+	Assert(item->first_s >= 0 && item->first_s <= item->last_s);
+	buf_put_u8(out, (uint8_t) item->kind);
+	buf_put_u8(out, item->is_merged);
+	buf_put_bytes(out, item->keys.begin);
+	buf_put_bytes(out, keyrange_wire_end(&item->keys));
+	buf_put_varint(out, (uint64_t) item->first_s);
+	buf_put_varint(out, (uint64_t) (item->last_s - item->first_s));
+}
+
+bool
+usageitem_next(Cursor *items, UsageItem *item)
+{
+	Cursor cur = *items;
+	uint8_t kind;
+	uint8_t is_merged;
+	Bytes key;
+	Bytes range_end;
+	uint64_t first_s;
+	uint64_t span_s;
+
+	if (!cursor_get_u8(&cur, &kind) || kind >= USAGE_KINDS ||
+		!cursor_get_u8(&cur, &is_merged) || is_merged > 1 ||
+		!cursor_get_bytes(&cur, &key) || key.len == 0 ||
+		key.len > USAGE_KEY_BYTES || !cursor_get_bytes(&cur, &range_end) ||
+		range_end.len > USAGE_KEY_BYTES || !cursor_get_varint(&cur, &first_s) ||
+		first_s > CLOCK_MAX_S || !cursor_get_varint(&cur, &span_s) ||
+		span_s > CLOCK_MAX_S - first_s)
+		return false;
+	*item = (UsageItem) {
+		.kind = kind,
+		.is_merged = is_merged,
+		.keys =
+			kind > USAGE_WRITE ? KEYRANGE_ALL : keyrange_make(key, range_end),
+		.first_s = (int64_t) first_s,
+		.last_s = (int64_t) (first_s + span_s),
+	};
+	if (keyrange_is_empty(&item->keys))
+		return false;
+	*items = cur;
+	return true;
+}
+
+bool
+usageset_is_valid(Bytes items)
+{
+	Cursor cur = cursor_make(items);
+	uint32_t counts[USAGE_KINDS] = {0};
+	UsageItem before = {.kind = USAGE_READ};
+	UsageItem item;
+
+	for (; usageitem_next(&cur, &item); before = item)
+	{
+		if (compare_items(&before, &item) >= 0 ||
+			++counts[item.kind] > USAGE_MAX_RANGES)
+			return false;
+	}
+	return cursor_left(&cur) == 0;
+}
+
+/* ---- adding ---- */
+
+/*
+ * An item with the same keys or more, which usageitem_next() accepts.  A range
+ * without keys needs the permission on its first key, so it counts as that.
+ */
+static UsageItem
+shorten(const UsageItem *item, uint8_t end[USAGE_KEY_BYTES])
+{
+	UsageItem result = *item;
+	KeyRange *keys = &result.keys;
+
+	if (keys->begin.len == 0)
+		keys->begin = KEYRANGE_ALL.begin;
+	if (keyrange_is_empty(keys))
+		keys->kind = KEYRANGE_POINT;
+	if (keys->begin.len > USAGE_KEY_BYTES ||
+		keyrange_wire_end(keys).len > USAGE_KEY_BYTES)
+	{
+		Bytes prefix = keyrange_common_prefix(keys);
+
+		prefix.len = size_min(prefix.len, USAGE_KEY_BYTES);
+		*keys = keyrange_prefix(prefix, end);
+		result.is_merged = true;
+	}
+	return result;
+}
+
+static bool
+stands_for(const UsageItem *old, const UsageItem *item)
+{
+	return old->kind == item->kind &&
+		   (old->is_merged ? keyrange_covers(&old->keys, &item->keys) :
+							 keyrange_compare(&old->keys, &item->keys) == 0);
+}
+
+/*
+ * The item that stands for this one, or NULL.  A merged range may be older than
+ * a permission that ends inside it.  Such a range gets no new time, or all
+ * permissions that it touches would look used for ever.
+ */
+static const UsageItem *
+find_or_refresh(UsageSet *set, const UsageItem *item, UsageEdges *edges)
+{
+	for (uint32_t n = 0, i = set->hint; n < set->n; n++, i++)
+	{
+		UsageItem *old;
+
+		if (i >= set->n)
+			i = 0;
+		old = &set->items[i]->item;
+		if (!stands_for(old, item))
+			continue;
+		if (item->last_s >= old->last_s + USAGE_REFRESH_S)
+		{
+			const KeyRange cell = cell_of(edges, old->keys.begin);
+
+			if (!keyrange_covers(&cell, &old->keys) &&
+				keyrange_compare(&old->keys, &item->keys) != 0)
+				continue;
+			old->last_s = item->last_s;
+			mark_changed(set, set->items[i]);
+		}
+		set->hint = i;
+		return old;
+	}
+	return NULL;
+}
+
+/* Add a copy, which replaces the items that it covers if it is merged. */
+static UsageSetItem *
+insert(UsageSet *set, const UsageItem *item)
+{
+	UsageSetItem *own = copy_item(item);
+	uint32_t at;
+
+	if (item->is_merged)
+		absorb_covered(set, &own->item);
+	array_reserve(NULL, set->items, set->cap, set->n + 1);
+	for (at = set->n++;
+		 at > 0 && compare_items(&set->items[at - 1]->item, &own->item) > 0;
+		 at--)
+		set->items[at] = set->items[at - 1];
+	set->items[at] = own;
+	set->hint = at;
+	mark_changed(set, own);
+	return own;
+}
+
+static UsageSetItem *
+copy_item(const UsageItem *item)
+{
+	const Bytes key = item->keys.begin;
+	const Bytes range_end = keyrange_wire_end(&item->keys);
+	UsageSetItem *own = xmalloc(sizeof(*own) + key.len + range_end.len);
+
+	Assert(key.len > 0);
+	*own = (UsageSetItem) {.item = *item};
+	memcpy(own->bytes, key.data, key.len);
+	if (range_end.len > 0)
+		memcpy(own->bytes + key.len, range_end.data, range_end.len);
+	own->item.keys =
+		keyrange_make(bytes_make(own->bytes, key.len),
+					  bytes_make(own->bytes + key.len, range_end.len));
+	return own;
+}
+
+/* Remove the items that `merged` covers, and widen its times by theirs. */
+static void
+absorb_covered(UsageSet *set, UsageItem *merged)
+{
+	uint32_t nkept = 0;
+
+	for (uint32_t i = 0; i < set->n; i++)
+	{
+		UsageSetItem *own = set->items[i];
+
+		if (!stands_for(merged, &own->item))
+		{
+			set->items[nkept++] = own;
+			continue;
+		}
+		if (own->item.first_s < merged->first_s)
+			merged->first_s = own->item.first_s;
+		if (own->item.last_s > merged->last_s)
+			merged->last_s = own->item.last_s;
+		set->nchanged -= own->has_changed;
+		free(own);
+	}
+	set->n = nkept;
+}
+
+static void
+mark_changed(UsageSet *set, UsageSetItem *own)
+{
+	set->nchanged += !own->has_changed;
+	own->has_changed = true;
+}
+
+static uint32_t
+count_kind(const UsageSet *set, UsageKind kind)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < set->n; i++)
+		n += set->items[i]->item.kind == kind;
+	return n;
+}
+
+/* ---- merging ---- */
+
+/* Replace two or more items of this kind by one, and return it. */
+static const UsageItem *
+merge_closest(UsageSet *set, UsageKind kind, UsageEdges *edges)
+{
+	UsageItem merged = {.kind = kind, .is_merged = true, .first_s = INT64_MAX};
+	Candidate best = {.is_in_cell = false};
+	bool has_best = false;
+	uint8_t end[USAGE_KEY_BYTES];
+
+	for (uint32_t i = 1; i < set->n; i++)
+	{
+		const UsageItem *a = &set->items[i - 1]->item;
+		const UsageItem *b = &set->items[i]->item;
+		Candidate next;
+
+		if (a->kind != kind || b->kind != kind)
+			continue;
+		next = make_candidate(&a->keys, &b->keys, edges);
+		if (!has_best || next.is_in_cell > best.is_in_cell ||
+			(next.is_in_cell == best.is_in_cell &&
+			 next.directory.len > best.directory.len))
+			best = next;
+		has_best = true;
+	}
+	Assert(has_best);
+	merged.keys = keyrange_prefix(best.directory, end);
+	cut_to_cell(&merged.keys, &best.cell);
+	return &insert(set, &merged)->item;
+}
+
+/*
+ * The directory of two ranges ends with a slash.  If that would leave only "/"
+ * or nothing, it is their common prefix.
+ */
+static Candidate
+make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
+{
+	Candidate candidate = {.cell = cell_of(edges, a->begin)};
+	size_t common = bytes_common_length(keyrange_common_prefix(a),
+										keyrange_common_prefix(b));
+	size_t len = common;
+
+	while (len > 1 && a->begin.data[len - 1] != '/')
+		len--;
+	candidate.directory = bytes_make(a->begin.data, len > 1 ? len : common);
+	candidate.is_in_cell = keyrange_covers(&candidate.cell, a) &&
+						   keyrange_covers(&candidate.cell, b);
+	if (!candidate.is_in_cell)
+		candidate.cell = KEYRANGE_ALL;
+	return candidate;
+}
+
+/* An edge that is too long for an item does not cut. */
+static void
+cut_to_cell(KeyRange *range, const KeyRange *cell)
+{
+	if (cell->begin.len <= USAGE_KEY_BYTES &&
+		bytes_compare(cell->begin, range->begin) > 0)
+		range->begin = cell->begin;
+	if (cell->kind == KEYRANGE_SPAN && cell->end.len <= USAGE_KEY_BYTES &&
+		keyrange_contains(range, cell->end))
+		*range = (KeyRange) {KEYRANGE_SPAN, range->begin, cell->end};
+}
+
+/* From the last edge up to the key, to the first edge behind it. */
+static KeyRange
+cell_of(UsageEdges *edges, Bytes key)
+{
+	KeyRange cell = KEYRANGE_ALL;
+	uint32_t low = 0;
+	uint32_t high;
+
+	if (edges->mcx == NULL)
+		collect_edges(edges);
+	for (high = edges->n; low < high;)
+	{
+		uint32_t middle = low + (high - low) / 2;
+
+		if (bytes_compare(edges->keys[middle], key) <= 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	if (low > 0)
+		cell.begin = edges->keys[low - 1];
+	if (low < edges->n)
+		cell = (KeyRange) {KEYRANGE_SPAN, cell.begin, edges->keys[low]};
+	return cell;
+}
+
+static void
+collect_edges(UsageEdges *edges)
+{
+	RangeSet granted = {.mcx = mcx_create(NULL, "edges of permissions")};
+
+	auth_add_permitted(edges->v, edges->roles, PERM_READWRITE, &granted);
+	edges->mcx = granted.mcx;
+	edges->keys =
+		mcx_alloc(edges->mcx, (2 * (size_t) granted.n + 1) * sizeof(Bytes));
+	edges->n = 0;
+	for (uint32_t i = 0; i < granted.n; i++)
+	{
+		edges->keys[edges->n++] = granted.ranges[i].begin;
+		if (granted.ranges[i].kind == KEYRANGE_SPAN)
+			edges->keys[edges->n++] = granted.ranges[i].end;
+	}
+	qsort(edges->keys, edges->n, sizeof(Bytes), compare_keys);
+}
+
+static int
+compare_keys(const void *a, const void *b)
+{
+	return bytes_compare(*(const Bytes *) a, *(const Bytes *) b);
+}
+
+static int
+compare_items(const UsageItem *a, const UsageItem *b)
+{
+	return a->kind != b->kind ? (int) a->kind - (int) b->kind :
+								keyrange_compare(&a->keys, &b->keys);
+}

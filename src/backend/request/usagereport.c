@@ -1,0 +1,258 @@
+/*
+ * usagereport.c
+ *    A backend reports what its clients use, for the record of use.
+ *
+ * The backend keeps a UsageSet for each user of its connection, and reports
+ * what is new in it.  So most requests cost one comparison of keys.  One report
+ * is on its way at a time, and the next one has all that came meanwhile.
+ *
+ * A set is emptied after CACHE_MS, so that the time of the last use moves on.
+ * It is also emptied when permissions change, because its ranges were merged
+ * within the old ones, and when a report fails.
+ *
+ * Reports share the queue of tokens.  So the authenticator has seen a token
+ * before it gets a report in the name of the token's user.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authstore/usage.h"
+#include "request/usagereport.h"
+#include "servicecall.h"
+#include "state/lease/lease.h"
+
+#define CACHE_MS (20 * 60 * 1000)
+
+static_assert(USAGEREPORT_WATCH_MS + CACHE_MS + USAGE_REFRESH_S * 1000 <=
+				  USAGE_LAG_S * 1000,
+			  "a last use would be later than the record allows");
+
+typedef struct UserUsage
+{
+	Buf user;	  /* empty: clients without a user */
+	Buf identity; /* identity_encode(), of the last request with news */
+	UsageSet set; /* all times are 0: the authenticator sets them */
+	uint64_t auth_stamp;
+	int64_t emptied_ms;
+} UserUsage;
+
+/* one call of usagereport_note() */
+typedef struct Noting
+{
+	const StoreVersion *v;
+	const Identity *identity;
+	UsageSet *set;
+	UsageEdges edges;
+} Noting;
+
+/* a proxy has several users on one connection */
+static UserUsage *users[SESSIONAUTH_TOKENS];
+static uint32_t npending; /* reports without a reply */
+
+static UserUsage *find_user(Bytes name);
+static void note_need(Noting *noting, const AccessOp *op);
+static UsageKind kind_of_role_need(const Noting *noting, Bytes role);
+static void note_lease(Noting *noting, UsageKind kind, const LeaseEntry *lease);
+static const UsageItem *note_keys(Noting *noting, UsageKind kind,
+								  KeyRange keys);
+static void start_again(UserUsage *usage);
+static void send_changed(UserUsage *usage);
+static void on_reported(Request *none, const AuthRequest *authreq,
+						const AuthReply *reply);
+
+void
+usagereport_note(const StoreVersion *v, const Identity *identity,
+				 const AccessList *access)
+{
+	UserUsage *usage;
+	Noting noting = {.v = v, .identity = identity};
+
+	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL ||
+		identity->user.len > AUTH_MAX_NAME_BYTES ||
+		(access->n == 1 && access->ops[0].need == NEED_NOBODY))
+		return;
+	usage = find_user(identity->user);
+	if (usage->auth_stamp != store_auth_stamp(v) ||
+		clock_coarse_ms() - usage->emptied_ms >= CACHE_MS)
+	{
+		start_again(usage);
+		usage->auth_stamp = store_auth_stamp(v);
+	}
+	noting.set = &usage->set;
+	noting.edges = usage_edges(v, identity->user, identity->roles);
+	for (uint32_t i = 0; i < access->n; i++)
+		note_need(&noting, &access->ops[i]);
+	usageedges_free(&noting.edges);
+	if (likely(usage->set.nchanged == 0))
+		return;
+	usage->identity.len = 0;
+	identity_encode(identity, &usage->identity);
+	if (npending == 0)
+		send_changed(usage);
+}
+
+bool
+usagereport_is_pending(void)
+{
+	return npending > 0;
+}
+
+/* If all entries are taken, they go to new users in turn. */
+static UserUsage *
+find_user(Bytes name)
+{
+	static uint32_t nadded;
+	UserUsage **entry;
+
+	for (size_t i = 0; i < lengthof(users) && users[i] != NULL; i++)
+	{
+		if (bytes_equal(buf_bytes(&users[i]->user), name))
+			return users[i];
+	}
+	entry = &users[nadded++ % lengthof(users)];
+	if (*entry == NULL)
+		*entry = xcalloc(1, sizeof(**entry));
+	start_again(*entry);
+	(*entry)->user.len = 0;
+	buf_append(&(*entry)->user, name.data, name.len);
+	return *entry;
+}
+
+static void
+note_need(Noting *noting, const AccessOp *op)
+{
+	UsageKind kind = USAGE_IDENTITY;
+
+	switch (op->need)
+	{
+		case NEED_READ:
+		case NEED_WRITE:
+			(void) note_keys(noting,
+							 op->need == NEED_READ ? USAGE_READ : USAGE_WRITE,
+							 op->range);
+			return;
+		case NEED_LEASE_READ:
+		case NEED_LEASE_WRITE:
+			note_lease(noting,
+					   op->need == NEED_LEASE_READ ? USAGE_READ : USAGE_WRITE,
+					   lease_find(noting->v, op->lease));
+			return;
+		case NEED_EVERY_LEASE_READ:
+			COWTREE_FOREACH (item, &noting->v->leases)
+				note_lease(noting, USAGE_READ, lease_from_item(item));
+			return;
+		case NEED_ANY_NAME:
+			/* no change of users or roles can refuse this to a certificate */
+			if (noting->identity->kind == IDENTITY_CN)
+				return;
+			break;
+		case NEED_IDENTITY:
+			break;
+		case NEED_SELF_OR_ADMIN:
+			if (!bytes_equal(op->name, noting->identity->user))
+				kind = USAGE_ADMIN;
+			break;
+		case NEED_ADMIN:
+			kind = USAGE_ADMIN;
+			break;
+		case NEED_ROLE_OR_ADMIN:
+			kind = kind_of_role_need(noting, op->name);
+			break;
+		case NEED_NOBODY:
+		case NEED_INTERNAL:
+		case NEED_REFUSED:
+			return;
+	}
+	(void) note_keys(noting, kind, KEYRANGE_ALL);
+}
+
+/* The need of a role that is not predefined comes from RoleGet. */
+static UsageKind
+kind_of_role_need(const Noting *noting, Bytes role)
+{
+	const UsageKind kind = usagekind_of_role(role);
+
+	if (kind != USAGE_KINDS)
+		return kind;
+	return role_names_contain(noting->edges.roles, role) ? USAGE_IDENTITY :
+														   USAGE_ADMIN;
+}
+
+/*
+ * Note all keys of a lease.  The walk skips what a merged range has already, so
+ * the size of the set bounds its cost.  lease may be NULL.
+ */
+static void
+note_lease(Noting *noting, UsageKind kind, const LeaseEntry *lease)
+{
+	LeaseKeyCursor cursor;
+	const KvVersion *kv =
+		lease == NULL ? NULL : lease_keys_seek(lease, &cursor, BYTES_EMPTY);
+
+	while (kv != NULL)
+	{
+		const KeyRange *noted =
+			&note_keys(noting, kind, (KeyRange) {.begin = kvversion_key(kv)})
+				 ->keys;
+
+		if (noted->kind == KEYRANGE_FROM)
+			return;
+		kv = noted->kind == KEYRANGE_POINT ?
+				 lease_keys_next(&cursor) :
+				 lease_keys_seek(lease, &cursor, noted->end);
+	}
+}
+
+static const UsageItem *
+note_keys(Noting *noting, UsageKind kind, KeyRange keys)
+{
+	return usageset_add(noting->set, &(UsageItem) {.kind = kind, .keys = keys},
+						&noting->edges);
+}
+
+/* Empty the set.  Its news are lost only if the authenticator is far behind. */
+static void
+start_again(UserUsage *usage)
+{
+	while (usage->set.nchanged > 0 && !servicecall_is_backlogged())
+		send_changed(usage);
+	usageset_free(&usage->set);
+	usage->emptied_ms = clock_coarse_ms();
+}
+
+static void
+send_changed(UserUsage *usage)
+{
+	Buf items = {0};
+
+	usageset_take_changed(&usage->set, &items,
+						  AUTHREQ_MAX_BYTES - usage->identity.len);
+	Assert(items.len > 0);
+	npending++;
+	(void) servicecall_start(NULL,
+							 &(AuthRequest) {
+								 .kind = AUTHREQ_USAGE,
+								 .user = buf_bytes(&usage->identity),
+								 .secret = buf_bytes(&items),
+							 },
+							 on_reported);
+	buf_free(&items);
+}
+
+/* After a failure, each key is reported again at its next use. */
+static void
+on_reported(Request *none, const AuthRequest *authreq, const AuthReply *reply)
+{
+	npending--;
+	for (size_t i = 0; i < lengthof(users) && users[i] != NULL; i++)
+	{
+		if (reply->error != ERR_NONE)
+			users[i]->auth_stamp = 0;
+		if (users[i]->set.nchanged > 0 && !servicecall_is_backlogged())
+			send_changed(users[i]);
+	}
+}

@@ -1,0 +1,135 @@
+/*
+ * usage.h
+ *    The record of use: what each user has done, as replicated state.
+ *
+ *  backend                  authenticator                      apply
+ *  request/usagereport.c -> authn/authenticator/usagebatch.c -> usage_apply()
+ *    what is new to it        what is new to the record
+ *
+ * The record advises administrators, and decides no request.  It is empty while
+ * authentication is off.  doc/design/usage.md has the reasons.
+ */
+#ifndef AUTHSTORE_USAGE_H
+#define AUTHSTORE_USAGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authstore/usageset.h"
+
+/* Part of the state machine.  Above either, entries are evicted. */
+#define USAGE_MAX_ENTRIES 8192
+#define USAGE_MAX_BYTES (16 * 1024 * 1024)
+
+/* A use reaches the record within about this time, if there is a leader. */
+#define USAGE_BATCH_MS 100
+/* The real last use may be so much later than the recorded one. */
+#define USAGE_LAG_S (60 * 60)
+
+/* A subject is one of these bytes, and a name of 1 to AUTH_MAX_NAME_BYTES. */
+#define USAGE_OF_USER 'u'
+#define USAGE_OF_ADDRESS 'a' /* of clients without a user, in permissive mode \
+							  */
+#define USAGE_SUBJECT_BYTES (1 + AUTH_MAX_NAME_BYTES)
+
+/* an item of StoreVersion.usage.entries */
+typedef struct UsageEntry
+{
+	CowItem item; /* the subject */
+	uint32_t size;
+	int64_t since_s; /* since 1970: the entry has all use from then on */
+	int64_t last_s;	 /* the latest time of its items; 0: it has none */
+	Bytes roles;	 /* that a module gave last, as in an Identity */
+	Bytes items;	 /* for usageitem_next() */
+} UsageEntry;
+
+/* ---- reading; results are valid while the version is pinned ---- */
+
+/* kind: USAGE_OF_x.  The result points into out. */
+extern Bytes usage_subject(char kind, Bytes name,
+						   uint8_t out[USAGE_SUBJECT_BYTES]);
+
+/* NULL: nothing is recorded of this user. */
+extern const UsageEntry *usage_of_user(const StoreVersion *v, Bytes name);
+
+static inline bool
+usage_is_of_user(const UsageEntry *entry)
+{
+	return cowitem_key(&entry->item).data[0] == USAGE_OF_USER;
+}
+
+/* the user's name, or the address */
+static inline Bytes
+usage_name(const UsageEntry *entry)
+{
+	const Bytes subject = cowitem_key(&entry->item);
+
+	return bytes_make(subject.data + 1, subject.len - 1);
+}
+
+/* These two take NULL, for a user without an entry. */
+static inline Cursor
+usage_items(const UsageEntry *entry)
+{
+	return cursor_make(entry != NULL ? entry->items : BYTES_EMPTY);
+}
+
+/*
+ * The time of the last use of this kind that touched the keys, or any keys if
+ * that is NULL; 0: there is none.  entry may be NULL.
+ */
+extern int64_t usage_last_s(const UsageEntry *entry, UsageKind kind,
+							const KeyRange *keys);
+
+/* From when on a use would be recorded, in seconds since 1970; 0: unknown. */
+static inline int64_t
+usage_since_s(const StoreVersion *v, const UsageEntry *entry)
+{
+	return entry != NULL ? entry->since_s : v->usage.since_s;
+}
+
+/*
+ * The edges of the permissions of a stored user, or else of these roles.  The
+ * name is empty for a client without a user.
+ */
+extern UsageEdges usage_edges(const StoreVersion *v, Bytes user, Bytes roles);
+
+/* ---- changing (Thread: apply) ---- */
+
+/* Append to the LogOp.usage of a LOGOP_USAGE. */
+extern void usage_put_report(Buf *reports, Bytes subject, Bytes roles,
+							 Bytes items);
+
+typedef struct UsageChange
+{
+	StoreVersion *draft;
+	/* a row of the table "auth" changes; an empty record removes it */
+	void (*on_row)(void *arg, Bytes key, Bytes record);
+	void *arg;
+} UsageChange;
+
+/* LOGOP_USAGE.  A malformed report is left out, with those behind it. */
+extern void usage_apply(const UsageChange *change, Bytes reports);
+
+/*
+ * Forget the use of each subject that begins with `subjects`: of all, of one
+ * kind, or of exactly one.  The record of these is complete from now_s on.  If
+ * now_s is 0, that time is not noted, and unknown if all are forgotten.
+ */
+extern void usage_discard(const UsageChange *change, Bytes subjects,
+						  int64_t now_s);
+
+/* ---- rows of the table "auth" ---- */
+
+/* Append key and record of the row of an entry; NULL: of the record's head. */
+extern void usage_encode_row(const StoreVersion *v, const UsageEntry *entry,
+							 Buf *key, Buf *record);
+/* Does this key of the table belong to this module? */
+extern bool usage_owns_row(Bytes key);
+/*
+ * Thread: loader.  Returns NULL, or why the row is invalid.  Without a draft
+ * the row is only checked, in any thread.
+ */
+extern const char *usage_load(StoreVersion *draft, Bytes key, Bytes record);
+
+#endif /* AUTHSTORE_USAGE_H */
