@@ -982,8 +982,7 @@ procstat_watch_remove(int place)
 }
 
 void
-denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
-			 const PolicySource *source, ErrCode error)
+denials_note(const DenialCause *cause)
 {
 }
 

@@ -174,7 +174,7 @@ logop_changes_auth(LogOpKind kind)
 {
 	return (kind >= LOGOP_AUTH_ENABLE &&
 			kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
-		   kind == LOGOP_ROLE_LIMIT;
+		   kind == LOGOP_ROLE_LIMIT || kind == LOGOP_AUTH_PERMISSIVE;
 }
 
 void
@@ -321,6 +321,7 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:
@@ -589,6 +590,7 @@ get_operation(Decoder *d, LogOp *op)
 			return get_checkpoint(d, op);
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_CORRUPT_CHECK:
 			return true;
 		case LOGOP_USER_ADD:

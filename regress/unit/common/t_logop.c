@@ -118,6 +118,7 @@ make_ops(void)
 	op->checkpoint.n = lengthof(checkpoints);
 	op->checkpoint.leases = checkpoints;
 	add_op(LOGOP_AUTH_ENABLE);
+	add_op(LOGOP_AUTH_PERMISSIVE);
 	add_op(LOGOP_CORRUPT_CHECK);
 	add_op(LOGOP_FORMAT)->format = (FormatOp) {5, 300};
 	add_op(LOGOP_USAGE)->usage = B("reports");
@@ -377,6 +378,7 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:

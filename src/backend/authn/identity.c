@@ -38,12 +38,12 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 	*identity = (Identity) {.kind = IDENTITY_NONE};
 	*error = ERR_NONE;
 	*is_due = false;
-	if (!v->auth_enabled)
+	if (!store_authenticates(v))
 		return true;
 	if (!identity_needs_check(credentials))
 	{
-		/* an empty token */
-		if (credentials->has_token)
+		/* an empty token, which some clients send after a login in vain */
+		if (credentials->has_token && v->auth_enabled)
 			*error = ERR_INVALID_AUTH_TOKEN;
 		else if (credentials->common_name.len > 0)
 			*identity = (Identity) {

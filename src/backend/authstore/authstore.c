@@ -32,7 +32,7 @@ typedef struct Change
 	const AuthSink *sink;
 } Change;
 
-static ErrCode auth_enable(const Change *change);
+static ErrCode auth_enable(const Change *change, bool is_permissive);
 static ErrCode auth_disable(const Change *change);
 static ErrCode user_add(const Change *change, const LogOp *op);
 static ErrCode user_delete(const Change *change, const LogOp *op);
@@ -97,7 +97,8 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	switch (op->kind)
 	{
 		case LOGOP_AUTH_ENABLE:
-			return auth_enable(&change);
+		case LOGOP_AUTH_PERMISSIVE:
+			return auth_enable(&change, op->kind == LOGOP_AUTH_PERMISSIVE);
 		case LOGOP_AUTH_DISABLE:
 			return auth_disable(&change);
 		case LOGOP_USER_ADD:
@@ -131,22 +132,30 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 
 /*
  * Needs a user root with the role root, or no client could administrate the
- * cluster.
+ * cluster.  Tokens stay valid between permissive mode and enforcement.
  */
 static ErrCode
-auth_enable(const Change *change)
+auth_enable(const Change *change, bool is_permissive)
 {
+	StoreVersion *draft = change->draft;
 	const UserEntry *root;
 
-	if (change->draft->auth_enabled)
+	if (is_permissive ? draft->auth_permissive : draft->auth_enabled)
 		return ERR_NONE;
 	root = auth_user(change->draft, BYTES_LITERAL(AUTH_ROOT_USER));
 	if (root == NULL)
 		return ERR_ROOT_USER_NOT_EXIST;
 	if (!root->is_admin)
 		return ERR_ROOT_ROLE_NOT_EXIST;
-	change->draft->auth_enabled = true;
-	permhistory_add(change->draft, (PermChange) {.is_grant = false});
+	/* store_auth_stamp() must change; coming from off, it does so by itself */
+	if (store_authenticates(draft))
+		draft->auth_revision++;
+	draft->auth_enabled = !is_permissive;
+	draft->auth_permissive = is_permissive;
+	if (is_permissive)
+		permhistory_clear(draft);
+	else
+		permhistory_add(draft, (PermChange) {.is_grant = false});
 	tell_auth(change);
 	return ERR_NONE;
 }
@@ -155,9 +164,9 @@ auth_enable(const Change *change)
 static ErrCode
 auth_disable(const Change *change)
 {
-	if (!change->draft->auth_enabled)
+	if (!store_authenticates(change->draft))
 		return ERR_NONE;
-	change->draft->auth_enabled = false;
+	change->draft->auth_enabled = change->draft->auth_permissive = false;
 	permhistory_clear(change->draft);
 	bump_revision(change);
 	tell_tokens_invalid(change, BYTES_EMPTY);
@@ -202,7 +211,8 @@ user_delete(const Change *change, const LogOp *op)
 	Bytes name = op->user.name;
 	const UserEntry *user;
 
-	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_USER))
+	if (store_authenticates(change->draft) &&
+		bytes_equal_cstr(name, AUTH_ROOT_USER))
 		return ERR_INVALID_AUTH_MGMT;
 	user = auth_user(change->draft, name);
 	if (user == NULL)
@@ -299,7 +309,7 @@ user_revoke_role(const Change *change, const LogOp *op)
 	Bytes *names;
 	uint32_t n;
 
-	if (change->draft->auth_enabled &&
+	if (store_authenticates(change->draft) &&
 		bytes_equal_cstr(op->grant.user, AUTH_ROOT_USER) &&
 		bytes_equal_cstr(role, AUTH_ROOT_ROLE))
 		return ERR_INVALID_AUTH_MGMT;
@@ -342,7 +352,8 @@ role_delete(const Change *change, const LogOp *op)
 	Bytes name = op->role.name;
 	const RoleEntry *role;
 
-	if (change->draft->auth_enabled && bytes_equal_cstr(name, AUTH_ROOT_ROLE))
+	if (store_authenticates(change->draft) &&
+		bytes_equal_cstr(name, AUTH_ROOT_ROLE))
 		return ERR_INVALID_AUTH_MGMT;
 	role = auth_role(change->draft, name);
 	if (role == NULL)

@@ -47,6 +47,13 @@ enum
 	USER_RECORD_ALL_FLAGS = 1
 };
 
+enum
+{
+	MODE_OFF,
+	MODE_ON,
+	MODE_PERMISSIVE
+};
+
 static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
@@ -122,6 +129,14 @@ role_encode(const RoleEntry *role, Buf *out)
 	authrecord_close(out, start, cowitem_key(&role->item));
 }
 
+void
+auth_encode_mode(const StoreVersion *v, Buf *out)
+{
+	buf_put_u8(out, v->auth_permissive ? MODE_PERMISSIVE :
+					v->auth_enabled	   ? MODE_ON :
+										 MODE_OFF);
+}
+
 const char *
 auth_load(StoreVersion *draft, Bytes key, Bytes record)
 {
@@ -129,9 +144,10 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 
 	if (bytes_equal(key, AUTH_KEY_ENABLED))
 	{
-		if (record.len != 1 || record.data[0] > 1)
+		if (record.len != 1 || record.data[0] > MODE_PERMISSIVE)
 			return "the record is neither on nor off";
-		draft->auth_enabled = record.data[0] == 1;
+		draft->auth_enabled = record.data[0] == MODE_ON;
+		draft->auth_permissive = record.data[0] == MODE_PERMISSIVE;
 		return NULL;
 	}
 	if (!bytes_equal(key, AUTH_KEY_REVISION))

@@ -22,6 +22,9 @@
  *      a key would lock the owner of its lease out: permission denied
  *      otherwise the roles decide: allowed, or permission denied
  *
+ * In permissive mode authorize() decides as if authentication were on.  Only
+ * callers that ask for it let a refused request go on.
+ *
  * With the token of a deleted user, etcd responds with "permission denied" or
  * "user name not found", and accepts it where any identity will do.  Here the
  * token is invalid.  NEED_ANY_NAME is only for the list of alarms: etcdctl's
@@ -73,6 +76,7 @@ static bool requires_auth_enabled;
 static ErrCode check_list(const StoreVersion *v, const Identity *identity,
 						  const Bytes *roles, const AccessList *list);
 static ErrCode check_list_is_valid(const AccessList *list, bool is_internal);
+static bool is_open_when_permissive(LogOpKind kind);
 static void caller_find(Caller *caller, const Identity *identity);
 static void caller_set_user(Caller *caller, const UserEntry *user);
 static void caller_set_roles(Caller *caller, Bytes roles);
@@ -100,6 +104,26 @@ authorize(const StoreVersion *v, const Identity *identity,
 	return check_list(v, identity, NULL, list);
 }
 
+ErrCode
+authorize_request(const StoreVersion *v, const Identity *identity,
+				  const AccessList *list)
+{
+	const ErrCode error = authorize(v, identity, list);
+
+	return authorize_is_unenforced(v, list, error) ? ERR_NONE : error;
+}
+
+/* An invalid token is still refused, so that its client logs in again. */
+bool
+authorize_is_unenforced(const StoreVersion *v, const AccessList *list,
+						ErrCode error)
+{
+	return v->auth_permissive && !requires_auth_enabled &&
+		   (error == ERR_PERMISSION_DENIED || error == ERR_USER_EMPTY) &&
+		   check_list_is_valid(list, false) == ERR_NONE &&
+		   (list->op == NULL || is_open_when_permissive(list->op->kind));
+}
+
 void
 authorize_require_auth_enabled(void)
 {
@@ -112,7 +136,7 @@ authorize_policy_denies(const StoreVersion *v, const Identity *identity,
 {
 	Caller caller = {.v = v};
 
-	if (!v->auth_enabled)
+	if (!store_authenticates(v))
 		return false;
 	caller_find(&caller, identity);
 	return caller.error == ERR_NONE && is_denied(&caller, op);
@@ -154,8 +178,10 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 
 	if (error != ERR_NONE || is_internal)
 		return error;
-	if (!v->auth_enabled)
-		return requires_auth_enabled ? ERR_USER_EMPTY : ERR_NONE;
+	if (!v->auth_enabled && requires_auth_enabled)
+		return ERR_USER_EMPTY;
+	if (!store_authenticates(v))
+		return ERR_NONE;
 
 	/*
 	 * caller is not zeroed, because the arrays in it are large and seldom used
@@ -188,6 +214,35 @@ check_list_is_valid(const AccessList *list, bool is_internal)
 	return ERR_NONE;
 }
 
+/*
+ * What applications do.  No client may prepare a user or role for itself that
+ * would outlast permissive mode.
+ */
+static bool
+is_open_when_permissive(LogOpKind kind)
+{
+	switch (kind)
+	{
+		case LOGOP_PUT:
+		case LOGOP_DELETE:
+		case LOGOP_TXN:
+		case LOGOP_COMPACT:
+		case LOGOP_LEASE_GRANT:
+		case LOGOP_LEASE_REVOKE:
+		case LOGOP_LEASE_RENEW:
+		case LOGOP_MEMBER_ADD:
+		case LOGOP_MEMBER_REMOVE:
+		case LOGOP_MEMBER_UPDATE:
+		case LOGOP_MEMBER_PROMOTE:
+		case LOGOP_ALARM:
+		case LOGOP_QUOTA_REACHED:
+		case LOGOP_AUTH_ENABLE:
+			return true;
+		default:
+			return false;
+	}
+}
+
 /* Find the user of an identity, and the error if there is none. */
 static void
 caller_find(Caller *caller, const Identity *identity)
@@ -195,7 +250,7 @@ caller_find(Caller *caller, const Identity *identity)
 	const UserEntry *user;
 	Cursor items;
 
-	Assert(caller->v->auth_enabled);
+	Assert(store_authenticates(caller->v));
 	caller->policy = identity->policy;
 	caller->roles_are_replaced =
 		(policy_open(identity->policy, &items) & POLICY_REPLACE_ROLES) != 0;

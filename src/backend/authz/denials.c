@@ -18,14 +18,15 @@ static void copy_text(char *to, size_t size, Bytes text);
  * Record a refusal in the statistics of this process, replacing the oldest one.
  */
 void
-denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
-			 const PolicySource *source, ErrCode error)
+denials_note(const DenialCause *cause)
 {
 	static uint32_t position;
+	const AccessOp *failed = cause->failed;
 	Denial denial = {
 		.at_ms = clock_realtime_ms(),
-		.rpc = rpc,
-		.error = (uint16_t) error,
+		.rpc = cause->rpc,
+		.error = (uint16_t) cause->error,
+		.is_enforced = cause->is_enforced,
 		.need = failed == NULL ? NEED_NOBODY : (uint8_t) failed->need,
 	};
 
@@ -38,12 +39,9 @@ denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
 		denial.begin_len = copy_key(denial.begin, failed->range.begin);
 		denial.end_len = copy_key(denial.end, failed->range.end);
 	}
-	if (source != NULL)
-	{
-		copy_text(denial.module, sizeof(denial.module), source->module);
-		copy_text(denial.rule, sizeof(denial.rule), source->rule);
-	}
-	control_copy_user(denial.user, user);
+	copy_text(denial.module, sizeof(denial.module), cause->source.module);
+	copy_text(denial.rule, sizeof(denial.rule), cause->source.rule);
+	control_copy_user(denial.user, cause->user);
 	copy_text(denial.peer, SLOT_PEER_BYTES,
 			  bytes_from_cstr(control_self()->peer));
 	procstat_put(PROCSTAT_DENIALS, position++, &denial, sizeof(denial));

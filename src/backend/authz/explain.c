@@ -75,7 +75,7 @@ find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 	const AccessGrant none = {.role = BYTES_EMPTY};
 	RoleNameCursor names = role_names_begin(identity->roles);
 
-	if (!v->auth_enabled || identity->kind == IDENTITY_INTERNAL ||
+	if (!store_authenticates(v) || identity->kind == IDENTITY_INTERNAL ||
 		op->need == NEED_NOBODY || op->need == NEED_ANY_NAME ||
 		op->need == NEED_IDENTITY)
 		return none;

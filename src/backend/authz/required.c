@@ -101,6 +101,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 			return;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:
 		case LOGOP_USER_CHANGE_PASSWORD:

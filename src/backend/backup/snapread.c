@@ -352,6 +352,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 		state->roles = own->state.roles;
 		state->auth_revision = own->state.auth_revision;
 		state->auth_enabled = own->state.auth_enabled;
+		state->auth_permissive = own->state.auth_permissive;
 		/* etcd has not recorded what its clients did */
 		if (!own->etcd_has_run)
 			state->usage = own->state.usage;

@@ -95,7 +95,7 @@ check_login(Request *req, const StoreVersion *v)
 	error = request_authorize(req, v, &access);
 	if (error != ERR_NONE)
 		return error;
-	if (!v->auth_enabled)
+	if (!store_authenticates(v))
 		return ERR_AUTH_NOT_ENABLED;
 	/* a module may accept a token as password or as user name */
 	if (hba_uses_method(HBA_MODULE))
@@ -120,9 +120,17 @@ on_reply(Request *req, const AuthReply *reply)
 
 	if (reply->error != ERR_NONE)
 	{
-		denials_note((uint16_t) req->rpc->id, login->loggable_name, NULL, NULL,
-					 reply->error);
-		return request_fail(req, reply->error);
+		/* with this error, etcd's clients go on without a token */
+		const bool is_enforced = reply->error != ERR_AUTH_FAILED ||
+								 req->auth.is_always_enforced ||
+								 !atomic_load(&store_status()->auth_permissive);
+
+		denials_note(&(DenialCause) {.rpc = (uint16_t) req->rpc->id,
+									 .user = login->loggable_name,
+									 .error = reply->error,
+									 .is_enforced = is_enforced});
+		return request_fail(req,
+							is_enforced ? reply->error : ERR_AUTH_NOT_ENABLED);
 	}
 	counter_add(COUNTER_LOGINS, 1);
 	activity_show_user(reply->identity.user);

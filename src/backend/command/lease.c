@@ -234,8 +234,8 @@ is_hidden(const StoreVersion *v, const Identity *identity,
 	if (lease->owner == NULL || lease_nkeys(lease) > 0)
 		return false;
 	need.name = cowitem_key(&lease->owner->item);
-	return authorize(v, identity, &(AccessList) {.ops = &need, .n = 1}) !=
-		   ERR_NONE;
+	return authorize_request(v, identity,
+							 &(AccessList) {.ops = &need, .n = 1}) != ERR_NONE;
 }
 
 /* The lease that expires first comes first. */

@@ -123,6 +123,9 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT),
 					 ERR_NONE);
 			return true;
+		case STATEMENT_AUTH_PERMISSIVE:
+			add_logop(&p, &(LogOp) {.kind = LOGOP_AUTH_PERMISSIVE});
+			return true;
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthDisableRequest,
@@ -403,32 +406,32 @@ revoke_access(Planner *p, const char *role)
 static void
 limit_role(Planner *p)
 {
-	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	LogOp op = {0};
 
-	op->kind = LOGOP_ROLE_LIMIT;
-	op->limit.role = bytes_from_cstr(p->statement->names[0]);
-	op->limit.prefix = p->statement->value;
-	op->limit.max_bytes = p->statement->number;
-	add_logop(p, op);
+	op.kind = LOGOP_ROLE_LIMIT;
+	op.limit.role = bytes_from_cstr(p->statement->names[0]);
+	op.limit.prefix = p->statement->value;
+	op.limit.max_bytes = p->statement->number;
+	add_logop(p, &op);
 }
 
 static bool
 discard_usage(Planner *p)
 {
 	const Bytes name = bytes_from_cstr(p->statement->name);
-	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	LogOp op = {0};
 	uint8_t *subject = mcx_alloc(p->mcx, USAGE_SUBJECT_BYTES);
 
 	if (name.len > AUTH_MAX_NAME_BYTES)
 		return console_fail(p->error, "42622",
 							"the name of the user is too long");
-	op->kind = LOGOP_USAGE_DISCARD;
-	op->discard.now_s = clock_realtime_s();
+	op.kind = LOGOP_USAGE_DISCARD;
+	op.discard.now_s = clock_realtime_s();
 	subject[0] = USAGE_OF_ADDRESS;
-	op->discard.subjects = name.len > 0 ?
-							   usage_subject(USAGE_OF_USER, name, subject) :
-							   bytes_make(subject, p->statement->is_anonymous);
-	add_logop(p, op);
+	op.discard.subjects = name.len > 0 ?
+							  usage_subject(USAGE_OF_USER, name, subject) :
+							  bytes_make(subject, p->statement->is_anonymous);
+	add_logop(p, &op);
 	return true;
 }
 
@@ -545,11 +548,11 @@ static bool
 finalize_upgrade(Planner *p)
 {
 	const StoreVersion *v = store_pin();
-	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
+	LogOp op = {0};
 	const MemberEntry *blocker;
 
-	*op = (LogOp) {.kind = LOGOP_FORMAT, .format = format_plan(v)};
-	blocker = p->is_admin ? format_find_blocker(v, op->format.number) : NULL;
+	op = (LogOp) {.kind = LOGOP_FORMAT, .format = format_plan(v)};
+	blocker = p->is_admin ? format_find_blocker(v, op.format.number) : NULL;
 	if (blocker != NULL)
 	{
 		const MemberStatus *status = member_status(blocker->id);
@@ -563,13 +566,13 @@ finalize_upgrade(Planner *p)
 			(void) console_fail(
 				p->error, "55000",
 				"member %s does not support data format %" PRIu32, label,
-				op->format.number);
+				op.format.number);
 		strcpy(
 			p->error->hint,
 			"Start all members with the new release, or remove those that are gone.");
 	}
 	store_unpin();
-	add_logop(p, op);
+	add_logop(p, &op);
 	return blocker == NULL;
 }
 
@@ -581,8 +584,8 @@ static bool
 revoke_token(Planner *p)
 {
 	Bytes digits = p->statement->value;
-	LogOp *op = mcx_alloc0(p->mcx, sizeof(*op));
-	uint8_t *hash = op->authenticate.token_hash;
+	LogOp op = {0};
+	uint8_t *hash = op.authenticate.token_hash;
 	bool is_good = digits.len == TOKEN_HASH_BYTES * 2;
 
 	for (size_t i = 0; i < digits.len && is_good; i++)
@@ -602,12 +605,12 @@ revoke_token(Planner *p)
 				 "SELECT fingerprint, username FROM tokens shows them.");
 		return false;
 	}
-	op->kind = LOGOP_TOKEN_REVOKE;
+	op.kind = LOGOP_TOKEN_REVOKE;
 	add_authreq(p, &(AuthRequest) {
 					   .kind = AUTHREQ_LIST_TOKENS,
 					   .secret = bytes_make(hash, TOKEN_HASH_BYTES),
 				   });
-	add_logop(p, op);
+	add_logop(p, &op);
 	return true;
 }
 
@@ -617,7 +620,8 @@ add_logop(Planner *p, const LogOp *op)
 	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
-	plan->steps[plan->n++] = (AdminStep) {.op = op};
+	plan->steps[plan->n++] =
+		(AdminStep) {.op = mcx_memdup(p->mcx, op, sizeof(*op))};
 }
 
 static void

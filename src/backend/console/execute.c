@@ -71,6 +71,19 @@ execute_close(ConsoleSession *session)
 				session->credentials.token.len);
 }
 
+bool
+execute_warns_of_permissive(ConsoleError *warning)
+{
+	if (!atomic_load(&store_status()->auth_permissive))
+		return false;
+	*warning = (ConsoleError) {
+		.sqlstate = "01000",
+		.message =
+			"authentication is permissive: nothing is protected, and requests without permission are carried out",
+		.hint = "EXPLAIN AUTH ENABLE shows who would be refused."};
+	return true;
+}
+
 const char *
 execute_user(const ConsoleSession *session)
 {
@@ -189,7 +202,7 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 			  LoginDemand *demand, ConsoleError *error)
 {
 	bool is_caught_up = catch_up(session);
-	bool is_enabled = store_pin()->auth_enabled;
+	bool is_enabled = store_authenticates(store_pin());
 	bool is_authenticated =
 		bytes_equal_cstr(session->credentials.common_name, user);
 

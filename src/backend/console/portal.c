@@ -933,6 +933,10 @@ change(Portal *portal, ConsoleError *error)
 		}
 		if (portal->next_step == portal->plan.n)
 		{
+			if (portal->prepared->statement->kind == STATEMENT_AUTH_PERMISSIVE)
+				strcpy(
+					portal->message,
+					"nothing is protected: requests without permission are noted, and carried out");
 			if (portal->prepared->session->transaction == 'T' &&
 				portal->message[0] == '\0')
 				strcpy(portal->message,

@@ -41,7 +41,8 @@ typedef struct Reporter
 {
 	const Statement *statement;
 	const StoreVersion *v; /* as if authentication were on */
-	bool auth_is_off;
+	const char
+		*mode; /* in which nobody is refused; NULL: authentication is on */
 	bool reader_is_admin;
 	MemContext *mcx;
 	Report *report;
@@ -166,7 +167,9 @@ reports_make(const Statement *statement, const Identity *reader,
 	Reporter r = {
 		.statement = statement,
 		.v = &as_if_on,
-		.auth_is_off = !v->auth_enabled,
+		.mode = v->auth_enabled	   ? NULL :
+				v->auth_permissive ? "permissive" :
+									 "off",
 		.mcx = mcx,
 		.report = report,
 		.error = error,
@@ -175,6 +178,7 @@ reports_make(const Statement *statement, const Identity *reader,
 
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
+	as_if_on.auth_permissive = false;
 	r.reader_is_admin = observer_of(v, reader).is_admin;
 	*report = (Report) {
 		.mcx = mcx,
@@ -391,9 +395,10 @@ put_decision(Reporter *r)
 	}
 	else
 		put_authorization(r, &effect);
-	if (r->auth_is_off)
+	if (r->mode != NULL)
 		buf_printf(&effect,
-				   " (but now authentication is off, and nobody is refused)");
+				   " (but now authentication is %s, and nobody is refused)",
+				   r->mode);
 	buf_put_u8(&effect, 0);
 	reportrows_put(r->report,
 				   (const char *const[]) {"", reportrows_access(s->access),

@@ -278,6 +278,7 @@ make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done,
 		.token = mcx_bytes_dup(req->mcx, credentials->token),
 		.common_name = mcx_bytes_dup(req->mcx, credentials->common_name),
 	};
+	req->auth.is_always_enforced = true;
 	req->audit.members =
 		mcx_bytes_dup(req->mcx, buf_bytes(&subreq->audit_members));
 	subreq->req = req;

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -17,6 +18,9 @@
 #include "startwarn.h"
 #include "storage/cow/store.h"
 
+#define PERMISSIVE_WARNING_MS (60 * 60 * 1000)
+
+static void warn_if_permissive(void);
 static bool is_public(const Listener *listener);
 
 /*
@@ -55,6 +59,7 @@ startwarn_check_listeners(const Listener *listeners, int n)
 	static bool was_off;
 	bool is_off = !atomic_load(&store_status()->auth_enabled);
 
+	warn_if_permissive();
 	if (is_off == was_off)
 		return;
 	was_off = is_off;
@@ -71,6 +76,24 @@ startwarn_check_listeners(const Listener *listeners, int n)
 					   "authentication is off: everybody who reaches %s can "
 					   "read and change all data",
 					   listeners[i].address);
+	}
+}
+
+/* The mode is meant for days, so the warning is repeated. */
+static void
+warn_if_permissive(void)
+{
+	static int64_t due_ms;
+
+	if (!atomic_load(&store_status()->auth_permissive))
+		due_ms = 0;
+	else if (clock_coarse_ms() >= due_ms)
+	{
+		due_ms = clock_coarse_ms() + PERMISSIVE_WARNING_MS;
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Say AUTH ENABLE in the console when EXPLAIN AUTH ENABLE finds nothing.",
+			"authentication is permissive: nothing is protected, and requests without permission are carried out");
 	}
 }
 

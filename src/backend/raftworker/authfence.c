@@ -87,6 +87,7 @@ fence_of(const LogOp *op)
 	{
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 			add_object(&fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
 			break;
 		case LOGOP_USER_ADD:

@@ -659,7 +659,7 @@ authorize_sender(const RaftWaiter *who, const Identity *identity,
 			"a backend asks in the name of a client that it does not have: "
 			"slot %u, request %" PRIu64,
 			who->slot, who->request_id);
-	return error == ERR_NONE ? authorize(v, identity, needs) : error;
+	return error == ERR_NONE ? authorize_request(v, identity, needs) : error;
 }
 
 /*

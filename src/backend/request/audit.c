@@ -71,6 +71,9 @@ static uint32_t nsent;
 /* set by audit_init() */
 static AuditSettleFn settle;
 
+static ErrCode note_decision(Request *req, const StoreVersion *v,
+							 const AccessList *access, ErrCode error,
+							 bool is_enforced);
 static void add_unchecked_login(Request *req);
 static PolicySource find_source(const Request *req, const StoreVersion *v,
 								const AccessOp *failed);
@@ -96,64 +99,20 @@ audit_init(AuditSettleFn fn)
 	settle = fn;
 }
 
-/* A refusal is noted for the console even if no module keeps an audit. */
 ErrCode
 audit_decision(Request *req, const StoreVersion *v, const AccessList *access,
 			   ErrCode error)
 {
-	AccessReport report = {.failed = NULL};
-	PolicySource source = {.module = BYTES_EMPTY};
-	Buf text;
+	return note_decision(req, v, access, error, true);
+}
 
-	if (error != ERR_NONE)
-	{
-		(void) explain_decision(v, &req->auth.identity, access, &report);
-		source = find_source(req, v, report.failed);
-		denials_note((uint16_t) req->rpc->id, req->auth.identity.user,
-					 report.failed, &source, error);
-	}
-	if (!is_on(req))
-		return error;
-	if (error == ERR_NONE)
-		(void) explain_decision(v, &req->auth.identity, access, &report);
-	buf_init(&text, request_scratch(req));
-	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
-			   class_of(req, access, error),
-			   strrchr(req->rpc->service, '.') + 1, req->rpc->method,
-			   error == ERR_NONE ? "permitted" : "denied");
-	if (error != ERR_NONE)
-	{
-		buf_printf(&text, ",\"error\":");
-		jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
-	}
-	if (source.module.len > 0)
-		put_key(&text, "module", source.module);
-	if (source.rule.len > 0)
-		put_key(&text, "rule", source.rule);
-	buf_append(&text, req->audit.members.data, req->audit.members.len);
-	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
-	{
-		if (access->op != NULL)
-			put_change(&text, access->op);
-		if (access->scan != NULL)
-			put_needs(&text,
-					  &(AccessOp) {.need = NEED_READ, .range = *access->scan},
-					  NULL, 1);
-		else if (error == ERR_NONE)
-			put_needs(&text, access->ops, report.grants, access->n);
-		else if (report.failed != NULL)
-			put_needs(&text, report.failed, NULL, 1);
-	}
-	/*
-	 * permissions may be checked twice, as before and after hashing a password
-	 */
-	if (!request_is_stream(req) &&
-		bytes_equal(buf_bytes(&text), req->audit.last_event))
-		return error;
-	if (!add_event(req, buf_bytes(&text)))
-		return guc_audit_required ? ERR_NOT_AUDITED : error;
-	req->audit.last_event = buf_bytes(&text);
-	return error;
+ErrCode
+audit_unenforced(Request *req, const StoreVersion *v, const AccessList *access,
+				 ErrCode error)
+{
+	return note_decision(req, v, access, error, false) == ERR_NOT_AUDITED ?
+			   ERR_NOT_AUDITED :
+			   ERR_NONE;
 }
 
 bool
@@ -195,6 +154,69 @@ bool
 requests_need_audit(void)
 {
 	return guc_audit_required && nevents > 0;
+}
+
+/* A refusal is noted for the console even if no module keeps an audit. */
+static ErrCode
+note_decision(Request *req, const StoreVersion *v, const AccessList *access,
+			  ErrCode error, bool is_enforced)
+{
+	AccessReport report = {.failed = NULL};
+	PolicySource source = {.module = BYTES_EMPTY};
+	Buf text;
+
+	if (error != ERR_NONE)
+	{
+		(void) explain_decision(v, &req->auth.identity, access, &report);
+		source = find_source(req, v, report.failed);
+		denials_note(&(DenialCause) {(uint16_t) req->rpc->id,
+									 req->auth.identity.user, report.failed,
+									 source, error, is_enforced});
+	}
+	if (!is_on(req))
+		return error;
+	if (error == ERR_NONE)
+		(void) explain_decision(v, &req->auth.identity, access, &report);
+	buf_init(&text, request_scratch(req));
+	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
+			   class_of(req, access, error),
+			   strrchr(req->rpc->service, '.') + 1, req->rpc->method,
+			   error == ERR_NONE ? "permitted" : "denied");
+	if (error != ERR_NONE)
+	{
+		buf_printf(&text, ",\"error\":");
+		jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
+	}
+	if (!is_enforced)
+		buf_printf(&text, ",\"enforced\":false");
+	if (source.module.len > 0)
+		put_key(&text, "module", source.module);
+	if (source.rule.len > 0)
+		put_key(&text, "rule", source.rule);
+	buf_append(&text, req->audit.members.data, req->audit.members.len);
+	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
+	{
+		if (access->op != NULL)
+			put_change(&text, access->op);
+		if (access->scan != NULL)
+			put_needs(&text,
+					  &(AccessOp) {.need = NEED_READ, .range = *access->scan},
+					  NULL, 1);
+		else if (error == ERR_NONE)
+			put_needs(&text, access->ops, report.grants, access->n);
+		else if (report.failed != NULL)
+			put_needs(&text, report.failed, NULL, 1);
+	}
+	/*
+	 * permissions may be checked twice, as before and after hashing a password
+	 */
+	if (!request_is_stream(req) &&
+		bytes_equal(buf_bytes(&text), req->audit.last_event))
+		return error;
+	if (!add_event(req, buf_bytes(&text)))
+		return guc_audit_required ? ERR_NOT_AUDITED : error;
+	req->audit.last_event = buf_bytes(&text);
+	return error;
 }
 
 /*

@@ -34,6 +34,13 @@ extern ErrCode audit_decision(Request *req, const StoreVersion *v,
 							  const AccessList *access, ErrCode error);
 
 /*
+ * Before audit_decision() permits a request in permissive mode: it would have
+ * been refused with this error.  Returns ERR_NONE or ERR_NOT_AUDITED.
+ */
+extern ErrCode audit_unenforced(Request *req, const StoreVersion *v,
+								const AccessList *access, ErrCode error);
+
+/*
  * Must the response to this request wait for the audit?  request_settle() is
  * called again when the wait is over; *error is then set if the event could not
  * be kept.

@@ -171,10 +171,17 @@ ErrCode
 request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 {
 	ErrCode error = identity_error(req, v);
+	ErrCode unenforced = ERR_NONE;
 
 	Assert(req->state != REQ_RECEIVED);
 	if (error == ERR_NONE)
 		error = authorize(v, &req->auth.identity, access);
+	if (unlikely(error != ERR_NONE) && !req->auth.is_always_enforced &&
+		authorize_is_unenforced(v, access, error))
+	{
+		unenforced = error;
+		error = ERR_NONE;
+	}
 	error = authbarrier_decision(req, v, access, error);
 	if (req->auth_barrier.state == AUTHBARRIER_WANTED)
 		return error;
@@ -182,6 +189,11 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 		req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
 		error = identity_ops->decided(v, &req->auth.identity, error);
+	if (unlikely(unenforced != ERR_NONE) && error == ERR_NONE)
+	{
+		counter_add(COUNTER_UNENFORCED, 1);
+		error = audit_unenforced(req, v, access, unenforced);
+	}
 	error = audit_decision(req, v, access, error);
 	if (error != ERR_NONE)
 	{
@@ -200,21 +212,15 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
 				uint64_t since)
 {
 	AccessOp read = {.need = NEED_READ, .range = *range};
-	ErrCode error = ERR_NONE;
+	ErrCode error;
 
 	Assert(request_is_permitted(req));
 	/* authorize() refuses it too, but this error makes a client log in again */
 	if (simpletoken_is_revoked(v, req->auth.identity.login_index))
 		return ERR_TOKEN_REVOKED;
-	/*
-	 * authorize() checks that the user still exists and has the same password
-	 */
-	if (req->auth.identity.kind == IDENTITY_NONE)
-		error = identity_error(req, v);
-	if (error == ERR_NONE)
-		error = request_recheck_access(req, v,
-									   &(AccessList) {.ops = &read, .n = 1});
-	if (error == ERR_NONE &&
+	error =
+		request_recheck_access(req, v, &(AccessList) {.ops = &read, .n = 1});
+	if (error == ERR_NONE && !v->auth_permissive &&
 		!authorize_read_since(v, since, &req->auth.identity, range))
 		error = ERR_PERMISSION_DENIED;
 	return error;
@@ -225,9 +231,14 @@ ErrCode
 request_recheck_access(Request *req, const StoreVersion *v,
 					   const AccessList *access)
 {
-	ErrCode error = authorize(v, &req->auth.identity, access);
+	ErrCode error = ERR_NONE;
 
-	if (error != ERR_NONE)
+	/* authorize() checks that a user still exists and has the same password */
+	if (req->auth.identity.kind == IDENTITY_NONE)
+		error = identity_error(req, v);
+	if (error == ERR_NONE)
+		error = authorize(v, &req->auth.identity, access);
+	if (error != ERR_NONE && !authorize_is_unenforced(v, access, error))
 		return error;
 	usagereport_note(v, &req->auth.identity, access);
 	request_schedule_recheck(req, v);
@@ -237,7 +248,7 @@ request_recheck_access(Request *req, const StoreVersion *v,
 void
 request_schedule_recheck(const Request *req, const StoreVersion *v)
 {
-	if (v->auth_enabled)
+	if (store_authenticates(v))
 		watch_recheck_by(clock_realtime_ms() + USAGEREPORT_WATCH_MS);
 }
 
@@ -308,7 +319,7 @@ static ErrCode
 identity_error(Request *req, const StoreVersion *v)
 {
 	/* no login gives a token while authentication is off */
-	if (req->auth.was_off && v->auth_enabled && !look_up(req, v))
+	if (req->auth.was_off && store_authenticates(v) && !look_up(req, v))
 		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 	return req->auth.identity_error;
 }
@@ -338,7 +349,7 @@ look_up(Request *req, const StoreVersion *v)
 		req->protocol.credentials.has_token && identity.kind != IDENTITY_NONE &&
 		hba_is_up_to_date() && !identity_passes_rules(&identity))
 		error = ERR_INVALID_AUTH_TOKEN;
-	req->auth.was_off = !v->auth_enabled;
+	req->auth.was_off = !store_authenticates(v);
 	if (is_known)
 		req->auth.identity_error = error;
 	if (is_known && error == ERR_NONE)

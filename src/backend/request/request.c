@@ -317,7 +317,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 	AccessList admin = {.ops = &(AccessOp) {.need = NEED_ADMIN}, .n = 1};
 	bool raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
 				  quota_check(v, refused) == ERR_NO_SPACE &&
-				  authorize(v, &req->auth.identity, &admin) == ERR_NONE;
+				  authorize_request(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
 	if (!raises)

@@ -120,7 +120,10 @@ print_contents(const StoreVersion *v)
 	printf("contents: keys %" PRIu64 ", leases %" PRIu64 ", users %" PRIu64
 		   ", roles %" PRIu64 ", members %" PRIu64 ", authentication %s\n",
 		   cowtree_live(&v->keys), v->leases.nitems, v->users.nitems,
-		   v->roles.nitems, v->members.nitems, v->auth_enabled ? "on" : "off");
+		   v->roles.nitems, v->members.nitems,
+		   v->auth_enabled	  ? "on" :
+		   v->auth_permissive ? "permissive" :
+								"off");
 	COWTREE_FOREACH (item, &v->alarms)
 	{
 		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);

@@ -58,7 +58,7 @@ check_users(const StoreVersion *v)
 	char user_name[SHOWN_NAME_BYTES];
 	char role_name[SHOWN_NAME_BYTES];
 
-	if (v->auth_enabled && (root == NULL || !root->is_admin))
+	if (store_authenticates(v) && (root == NULL || !root->is_admin))
 		flaw(
 			"authentication is on, but there is no user root with the role root");
 	COWTREE_FOREACH (item, &v->users)

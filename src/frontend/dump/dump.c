@@ -53,7 +53,7 @@ typedef struct Dump
 static void read_options(int argc, char **argv, Options *options);
 static void dump_meta(const SnapFile *file);
 static int dump_record(void *arg, const SnapRecord *record);
-static void dump_auth(const SnapRecord *record);
+static void dump_auth(const StoreVersion *state, const SnapRecord *record);
 static void dump_role(const RoleEntry *role);
 static void dump_limits(const CowTree *limits);
 static void dump_user(const UserEntry *user, bool shows_hash);
@@ -190,7 +190,7 @@ dump_record(void *arg, const SnapRecord *record)
 		return 0;
 	printf("{\"table\":\"%s\"", snapfile_table_name(record->table));
 	if (record->table == SNAP_AUTH)
-		dump_auth(record);
+		dump_auth(dump->state, record);
 	else if (record->table == SNAP_ROLES)
 		dump_role(auth_role(dump->state, record->key));
 	else if (record->table == SNAP_USERS)
@@ -204,14 +204,15 @@ dump_record(void *arg, const SnapRecord *record)
 }
 
 static void
-dump_auth(const SnapRecord *record)
+dump_auth(const StoreVersion *state, const SnapRecord *record)
 {
 	Cursor cur = cursor_make(record->value);
 	uint64_t revision = 0;
 
 	put_text("name", record->key);
 	if (record->value.len == 1)
-		printf(",\"value\":%s", record->value.data[0] != 0 ? "true" : "false");
+		printf(",\"value\":%s%s", state->auth_enabled ? "true" : "false",
+			   state->auth_permissive ? ",\"permissive\":true" : "");
 	else if (cursor_get_u64be(&cur, &revision))
 		printf(",\"value\":%" PRIu64, revision);
 }

@@ -209,6 +209,7 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 			break;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_TOKEN_REVOKE:
 		case LOGOP_CORRUPT_CHECK:
 			break;

@@ -187,6 +187,8 @@ extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
  */
 #define AUTH_INITIAL_ROOT_REVISION 3
 extern void user_encode_initial_root(Buf *out);
+/* The row "authEnabled": 0 off, 1 on, 2 permissive. */
+extern void auth_encode_mode(const StoreVersion *v, Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);
 /*
  * Add to the draft.  False if the record is invalid; then the server must not

@@ -28,8 +28,9 @@
 
 /* A subject is one of these bytes, and a name of 1 to AUTH_MAX_NAME_BYTES. */
 #define USAGE_OF_USER 'u'
-#define USAGE_OF_ADDRESS 'a' /* of clients without a user, in permissive mode \
-							  */
+#define USAGE_OF_ADDRESS \
+	'a' /* of clients without a user, in permissive mode \
+		 */
 #define USAGE_SUBJECT_BYTES (1 + AUTH_MAX_NAME_BYTES)
 
 /* an item of StoreVersion.usage.entries */

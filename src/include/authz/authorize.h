@@ -85,6 +85,17 @@ extern void required_add_logop(AccessList *list, const LogOp *op);
 extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
 						 const AccessList *list);
 
+/*
+ * Does permissive mode let a request of etcd's API go on, although this list
+ * was refused with this error?
+ */
+extern bool authorize_is_unenforced(const StoreVersion *v,
+									const AccessList *list, ErrCode error);
+/* authorize(), but ERR_NONE where the refusal is not enforced. */
+extern ErrCode authorize_request(const StoreVersion *v,
+								 const Identity *identity,
+								 const AccessList *list);
+
 /* Is the identity's policy the reason why authorize() refuses this need? */
 extern bool authorize_policy_denies(const StoreVersion *v,
 									const Identity *identity,
@@ -93,7 +104,7 @@ extern bool authorize_policy_denies(const StoreVersion *v,
 /*
  * For the backend of a client that has no certificate although the server asks
  * for one: from now on, this process refuses everything with ERR_USER_EMPTY
- * while authentication is off.
+ * while authentication is off or permissive.
  */
 extern void authorize_require_auth_enabled(void);
 

@@ -24,8 +24,9 @@ typedef struct Denial
 	uint16_t error; /* ErrCode */
 	uint8_t need; /* AccessNeed that was not met; NEED_NOBODY: the user was not
 					 known */
-	uint8_t range_kind; /* KeyRangeKind, for NEED_READ and NEED_WRITE */
-	uint8_t begin_len;	/* both keys are cut */
+	uint8_t range_kind;	 /* KeyRangeKind, for NEED_READ and NEED_WRITE */
+	uint8_t is_enforced; /* 0: permissive mode has let the request go on */
+	uint8_t begin_len;	 /* both keys are cut */
 	uint8_t end_len;
 	uint8_t begin[DENIAL_KEY_BYTES];
 	uint8_t end[DENIAL_KEY_BYTES];
@@ -35,9 +36,17 @@ typedef struct Denial
 	char rule[POLICY_MAX_RULE_BYTES + 1];
 } Denial;
 
-/* failed and source may be NULL. */
-extern void denials_note(uint16_t rpc, Bytes user, const AccessOp *failed,
-						 const PolicySource *source, ErrCode error);
+typedef struct DenialCause
+{
+	uint16_t rpc;
+	Bytes user;
+	const AccessOp *failed; /* may be NULL */
+	PolicySource source;	/* may be empty */
+	ErrCode error;
+	bool is_enforced;
+} DenialCause;
+
+extern void denials_note(const DenialCause *cause);
 
 /* The next refusal after *position, which begins at 0.  False at the end. */
 extern bool denials_next(uint32_t *position, Denial *denial);

@@ -82,6 +82,9 @@ extern ExecuteResult execute_login(ConsoleSession *session, const char *user,
 extern ExecuteResult execute_admit(ConsoleSession *session,
 								   ConsoleError *error);
 
+/* Returns true with the warning set, if the server is in permissive mode. */
+extern bool execute_warns_of_permissive(ConsoleError *warning);
+
 /* The user's name and administrator status, for parameters of the session. */
 extern const char *execute_user(const ConsoleSession *session);
 extern bool execute_is_admin(const ConsoleSession *session);

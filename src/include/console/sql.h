@@ -60,6 +60,7 @@ typedef enum StatementKind
 	STATEMENT_LIMIT_ROLE, /* names[0], value: the prefix, number: bytes; -1: no
 							 limit */
 	STATEMENT_AUTH_ENABLE,
+	STATEMENT_AUTH_PERMISSIVE,
 	STATEMENT_AUTH_DISABLE,
 	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */
 	STATEMENT_WHO_CAN,		  /* access, keys: EXPLAIN WHO CAN READ KEY 'k' */

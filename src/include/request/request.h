@@ -193,10 +193,11 @@ typedef struct ReqAuth
 	ErrCode identity_error; /* request_authorize() returns it */
 	Buf refusal; /* the source (common/policy.h) of that error, if a module has
 					caused it */
-	bool only_reads;		  /* set by dispatch: the request needs no session
-								 authorization */
-	bool was_off;			  /* when the identity was looked up */
-	bool was_permitted;		  /* by request_authorize(), at least once */
+	bool only_reads;		 /* set by dispatch: the request needs no session
+								authorization */
+	bool is_always_enforced; /* the console's: permissive mode does not apply */
+	bool was_off;			 /* when the identity was looked up */
+	bool was_permitted;		 /* by request_authorize(), at least once */
 	ReqEventFn on_identified; /* called when the authenticator has replied */
 	MemContext *identity_mcx; /* has a stream's user name; NULL: none yet */
 } ReqAuth;

@@ -356,7 +356,7 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 static ErrCode
 check_possible(void)
 {
-	bool is_enabled = store_pin()->auth_enabled;
+	bool is_enabled = store_authenticates(store_pin());
 
 	store_unpin();
 	if (!is_enabled)

@@ -59,18 +59,30 @@ static void fill_reports(void);
 static void remove_first(void);
 static void on_applied(void *arg, const Completion *done);
 
-/* A backend may report only for a user as whom its client has authenticated. */
+/*
+ * A backend may report only for a user as whom its client has authenticated, or
+ * for the client's address.
+ */
 ErrCode
 usagebatch_take(const AuthRequester *requester, const AuthRequest *authreq)
 {
 	Bytes encoded = authreq->user;
+	const HbaOrigin origin = sessionauth_origin(requester->slot);
+	char address[ADDRESS_TEXT_BYTES];
+	uint8_t subject[USAGE_SUBJECT_BYTES];
 	Identity identity;
 
 	if (!identity_decode(&encoded, &identity) ||
 		!sessionauth_has_covered(requester->slot, requester->generation,
 								 &identity))
 		return ERR_INTERNAL;
-	return note_user(&identity, authreq->secret);
+	if (identity.kind != IDENTITY_NONE)
+		return note_user(&identity, authreq->secret);
+	return note_items(&(Identity) {.kind = IDENTITY_NONE},
+					  usage_subject(USAGE_OF_ADDRESS,
+									hba_address_text(&origin, address),
+									subject),
+					  cursor_make(authreq->secret));
 }
 
 void
@@ -133,8 +145,9 @@ note_items(const Identity *identity, Bytes subject, Cursor items)
 	ErrCode error = ERR_NONE;
 	UsageItem item;
 
-	while (v->auth_enabled && error == ERR_NONE &&
-		   usageitem_next(&items, &item))
+	while (
+		(v->auth_permissive || (v->auth_enabled && identity->user.len > 0)) &&
+		error == ERR_NONE && usageitem_next(&items, &item))
 	{
 		item.first_s = item.last_s = now_s;
 		if (is_recorded(entry, identity->roles, &item))

@@ -368,11 +368,14 @@ send_hashes(const AuthRequester *requester, Bytes list)
 		.need = NEED_ROLE_OR_ADMIN,
 		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
 	};
+	/* in permissive mode each client may take a snapshot, as with auth off */
+	const bool is_open = atomic_load(&store_status()->auth_permissive) &&
+						 !sessionauth_needs_auth_enabled(requester->slot);
 	Buf hashes;
 
 	buf_init(&hashes, NULL);
-	if (!sessionauth_permits(requester->slot, requester->generation,
-							 &(AccessList) {.ops = &need, .n = 1}))
+	if (!is_open && !sessionauth_permits(requester->slot, requester->generation,
+										 &(AccessList) {.ops = &need, .n = 1}))
 		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 	else if (!hashcipher_list_decrypt(list, &hashes))
 		authreply_send_error(requester, ERR_INTERNAL);

@@ -154,6 +154,7 @@ denied_next(RowScan *scan, RowValue *row)
 	/* a rule may name other users, and networks */
 	if (denial->rule[0] != '\0' && scan->view->observer.is_admin)
 		row[8] = row_text(bytes_from_cstr(denial->rule));
+	row[9] = row_number(denial->is_enforced != 0);
 	return ROW_FOUND;
 }
 
@@ -168,10 +169,13 @@ static const RowColumn denials_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"keys", PG_TEXT,
 		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators see them."),
-	ROW_COLUMN("reason", PG_TEXT, "The error that the client got."),
+	ROW_COLUMN("reason", PG_TEXT,
+			   "The error that the client got, or would have got."),
 	ROW_COLUMN_OR_NULL("module", PG_TEXT, "The module whose policy refused."),
 	ROW_COLUMN_OR_NULL("rule", PG_TEXT,
 					   "The rule of that policy.  Administrators see it."),
+	ROW_COLUMN("enforced", PG_BOOL,
+			   "False: permissive mode has let the request go on."),
 };
 
 const RowSource table_denials = {

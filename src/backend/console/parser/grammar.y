@@ -784,6 +784,11 @@ user_statement:
 			statement_value(p, $3);
 		}
 	| AUTH ENABLE					{ statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE"); }
+	| AUTH ENABLE NAME
+		{
+			statement_check_word(p, @3, $3, "permissive");
+			statement_is(p, STATEMENT_AUTH_PERMISSIVE, "AUTH ENABLE PERMISSIVE");
+		}
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
 	| EXPLAIN ACCESS account access_name keys client_address client_tls client_roles
 		{ statement_names(p, STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", query_name_list(p, NULL, $3)); }

@@ -543,6 +543,7 @@ static void
 greet(PgSession *session)
 {
 	Buf *out = &session->output;
+	ConsoleError warning;
 	size_t begin;
 
 	Assert(session->query == NULL);
@@ -559,6 +560,8 @@ greet(PgSession *session)
 	buf_put_u32be(out, (uint32_t) session->conn.pid);
 	buf_put_u32be(out, session->conn.cancel_key);
 	pgmessage_end(out, begin);
+	if (execute_warns_of_permissive(&warning))
+		pgmessage_error(out, "WARNING", &warning);
 	session->query = pgquery_create(session->console, out);
 	pgquery_ready(session->query);
 	session->has_succeeded = true;

@@ -81,6 +81,7 @@ GAUGE_GET(get_auth_revision, s->v->auth_revision)
 GAUGE_GET(get_keys, s->v->keys.nitems)
 GAUGE_GET(get_live_keys, cowtree_live(&s->v->keys))
 GAUGE_GET(get_auth_enabled, s->v->auth_enabled)
+GAUGE_GET(get_auth_permissive, s->v->auth_permissive)
 GAUGE_GET(get_users, s->v->users.nitems)
 GAUGE_GET(get_roles, s->v->roles.nitems)
 GAUGE_GET(get_leases, s->v->leases.nitems)
@@ -180,6 +181,9 @@ static const Gauge gauges[] = {
 	 "Keys in the index; deleted ones until they are compacted.", get_keys},
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.",
 	 get_auth_enabled},
+	{"claviger_auth_permissive",
+	 "1 in permissive mode, in which nothing is protected.",
+	 get_auth_permissive},
 	{"claviger_users", "Users.", get_users},
 	{"claviger_roles", "Roles.", get_roles},
 	{"claviger_leases", "Leases.", get_leases},

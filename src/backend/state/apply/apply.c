@@ -292,7 +292,7 @@ entry_authorize(ApplyState *apply, const Entry *entry)
 
 	required_init(&list, apply->scratch);
 	required_add_logop(&list, &entry->op);
-	return authorize(apply->draft, &entry->op.identity, &list);
+	return authorize_request(apply->draft, &entry->op.identity, &list);
 }
 
 static ErrCode
@@ -317,6 +317,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return ERR_NONE;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
+		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:
 		case LOGOP_USER_CHANGE_PASSWORD:
@@ -528,7 +529,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 	const UserEntry *user = auth_user(apply->draft, op->authenticate.user);
 	const SimpleTokenChange change = login_change(apply);
 
-	if (!apply->draft->auth_enabled)
+	if (!store_authenticates(apply->draft))
 		return ERR_AUTH_NOT_ENABLED;
 	if (op->authenticate.is_stored ?
 			user == NULL || user->cred_rev != op->authenticate.cred_rev :
@@ -577,7 +578,7 @@ apply_to_usage(ApplyState *apply, const LogOp *op)
 {
 	const UsageChange change = usage_change(apply);
 
-	if (!apply->draft->auth_enabled)
+	if (!store_authenticates(apply->draft))
 		return;
 	if (op->kind == LOGOP_USAGE)
 	{
@@ -820,7 +821,7 @@ persist_auth(void *arg, const StoreVersion *draft)
 {
 	ApplyState *apply = arg;
 
-	buf_put_u8(record_begin(apply), draft->auth_enabled ? 1 : 0);
+	auth_encode_mode(draft, record_begin(apply));
 	record_put(apply, TABLE_AUTH, AUTH_KEY_ENABLED);
 	buf_put_u64be(record_begin(apply), draft->auth_revision);
 	record_put(apply, TABLE_AUTH, AUTH_KEY_REVISION);

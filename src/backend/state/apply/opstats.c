@@ -79,6 +79,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_FORMAT] = "FinalizeUpgrade",
 		[LOGOP_USAGE] = "Usage",
 		[LOGOP_USAGE_DISCARD] = "DiscardUsage",
+		[LOGOP_AUTH_PERMISSIVE] = "AuthPermissive",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

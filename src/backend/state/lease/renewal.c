@@ -16,7 +16,7 @@ lease_renewal_make(const StoreVersion *v, int64_t id)
 	LeaseRenewal renewal = {.id = id};
 	const LeaseEntry *lease;
 
-	if (!v->auth_enabled)
+	if (!store_authenticates(v))
 		return renewal;
 	renewal.auth_revision = v->auth_revision;
 	lease = lease_find(v, id);
@@ -57,7 +57,7 @@ lease_renewal_execute(const StoreVersion *v, const LeaseRenewal *renewal,
 		return ERR_AUTH_OLD_REVISION;
 	if (lease == NULL)
 		return ERR_NONE;
-	if (v->auth_enabled && lease->changed != renewal->changed)
+	if (store_authenticates(v) && lease->changed != renewal->changed)
 		return ERR_AUTH_OLD_REVISION;
 	*ttl_sec = lease_renew(lease, now_ms);
 	return ERR_NONE;

@@ -146,7 +146,7 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 			format_encode(walk->v->format, &walk->record);
 			return put_single(walk, SNAP_META, FORMAT_KEY, record);
 		case WALK_AUTH_ENABLED:
-			buf_put_u8(&walk->record, walk->v->auth_enabled ? 1 : 0);
+			auth_encode_mode(walk->v, &walk->record);
 			return put_single(walk, SNAP_AUTH, AUTH_KEY_ENABLED, record);
 		case WALK_AUTH_REVISION:
 			buf_put_u64be(&walk->record, walk->v->auth_revision);

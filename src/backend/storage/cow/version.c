@@ -309,6 +309,9 @@ store_publish(void)
 	if (published->auth_enabled != old->auth_enabled)
 		atomic_store(&store_header->status.auth_enabled,
 					 published->auth_enabled);
+	if (published->auth_permissive != old->auth_permissive)
+		atomic_store(&store_header->status.auth_permissive,
+					 published->auth_permissive);
 	/* the first one lies in the header */
 	if (old != &store_header->first)
 		retired_push(old, sizeof(*old));

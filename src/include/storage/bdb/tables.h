@@ -8,7 +8,7 @@
  * auth.
  *
  *  table      key                          record
- *  auth       "authEnabled"                u8 0 or 1
+ *  auth       "authEnabled"                u8, auth_encode_mode()
  *             "authRevision"               u64 big-endian
  *             name of 8 bytes, log index   see authstore/simpletoken.c
  *             "usage", subject             see authstore/usage.c

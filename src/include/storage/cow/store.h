@@ -76,7 +76,8 @@ typedef struct StoreVersion
 	CowTree users;
 	CowTree roles;
 	uint64_t auth_revision; /* 1 in a fresh store */
-	bool auth_enabled;
+	bool auth_enabled;		/* requests without permission are refused */
+	bool auth_permissive;	/* they are only noted; never both of these */
 	SimpleTokenTable logins;
 	UsageTable usage;
 
@@ -123,6 +124,13 @@ store_bytes_in_use(const StoreVersion *v)
 	return v->live_bytes + sizeof(*v);
 }
 
+/* Do requests have users?  In permissive mode they do, but few are refused. */
+static inline bool
+store_authenticates(const StoreVersion *v)
+{
+	return v->auth_enabled || v->auth_permissive;
+}
+
 /*
  * Changes whenever the permissions of a user may have changed.  The auth
  * revision alone is not enough, because enabling auth does not change it.
@@ -130,7 +138,7 @@ store_bytes_in_use(const StoreVersion *v)
 static inline uint64_t
 store_auth_stamp(const StoreVersion *v)
 {
-	return v->auth_enabled ? v->auth_revision : 0;
+	return store_authenticates(v) ? v->auth_revision : 0;
 }
 
 /* What the store shows without a pin.  Only the writer can change it. */
@@ -144,7 +152,9 @@ typedef struct StoreStatus
 	 * never decreases
 	 */
 	_Atomic uint64_t too_old_epoch;
-	_Atomic bool auth_enabled; /* for the postmaster, which pins no version */
+	/* for the postmaster, which pins no version */
+	_Atomic bool auth_enabled;
+	_Atomic bool auth_permissive;
 } StoreStatus;
 
 /* ---- life cycle (postmaster) ---- */

@@ -14,6 +14,7 @@ COUNTER(COUNTER_REQUESTS_FAILED, "claviger_requests_failed_total", "Requests tha
 COUNTER(COUNTER_NO_SPACE, "claviger_no_space_refusals_total", "Writes refused by the quota, or for lack of memory.")
 COUNTER(COUNTER_OVER_LIMIT, "claviger_limit_refusals_total", "Writes refused by the limit of a role on bytes, or by a limit on leases.")
 COUNTER(COUNTER_DENIED, "claviger_permission_denied_total", "Requests refused by authorization.")
+COUNTER(COUNTER_UNENFORCED, "claviger_permission_unenforced_total", "Requests that permissive mode has let go on without permission.")
 COUNTER(COUNTER_AUDIT_LOST, "claviger_audit_lost_total", "Events that the modules for the audit have not kept.")
 COUNTER(COUNTER_LOGINS, "claviger_logins_total", "Password logins that succeeded.")
 COUNTER(COUNTER_LOGINS_FAILED, "claviger_logins_failed_total", "Password logins that failed.")
