@@ -96,7 +96,7 @@ op_user(LogOpKind kind, Bytes name, Bytes phc, bool no_password)
 static inline LogOp
 op_grant(LogOpKind kind, Bytes user, Bytes role)
 {
-	return (LogOp) {.kind = kind, .grant = {user, role}};
+	return (LogOp) {.kind = kind, .grant = {user, role, 0}};
 }
 
 static inline LogOp

@@ -174,7 +174,8 @@ logop_changes_auth(LogOpKind kind)
 {
 	return (kind >= LOGOP_AUTH_ENABLE &&
 			kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
-		   kind == LOGOP_ROLE_LIMIT || kind == LOGOP_AUTH_PERMISSIVE;
+		   kind == LOGOP_ROLE_LIMIT || kind == LOGOP_AUTH_PERMISSIVE ||
+		   kind == LOGOP_USER_GRANT_ROLE_UNTIL;
 }
 
 void
@@ -397,6 +398,14 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_FORMAT:
 			buf_put_varint(out, op->format.number);
 			buf_put_varint(out, op->format.nmember_ids);
+			break;
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
+			buf_put_bytes(out, op->grant.user);
+			buf_put_bytes(out, op->grant.role);
+			put_int(out, op->grant.until_s);
+			break;
+		case LOGOP_ROLES_EXPIRED:
+			put_int(out, op->expired_s);
 			break;
 		case LOGOP_USAGE:
 			buf_put_bytes(out, op->usage);
@@ -657,6 +666,12 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_FORMAT:
 			return get_uint32(d, &op->format.number) &&
 				   get_uint(d, &op->format.nmember_ids);
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
+			return get_bytes(d, &op->grant.user) &&
+				   get_bytes(d, &op->grant.role) &&
+				   get_time(d, &op->grant.until_s);
+		case LOGOP_ROLES_EXPIRED:
+			return get_time(d, &op->expired_s);
 		case LOGOP_USAGE:
 			return get_bytes(d, &op->usage);
 		case LOGOP_USAGE_DISCARD:

@@ -121,6 +121,11 @@ make_ops(void)
 	add_op(LOGOP_AUTH_PERMISSIVE);
 	add_op(LOGOP_CORRUPT_CHECK);
 	add_op(LOGOP_FORMAT)->format = (FormatOp) {5, 300};
+	op = add_op(LOGOP_USER_GRANT_ROLE_UNTIL);
+	op->grant.user = B("bob");
+	op->grant.role = B("oncall");
+	op->grant.until_s = 1798761600;
+	add_op(LOGOP_ROLES_EXPIRED)->expired_s = 1798761601;
 	add_op(LOGOP_USAGE)->usage = B("reports");
 	op = add_op(LOGOP_USAGE_DISCARD);
 	op->discard.subjects = B("ubob");
@@ -347,6 +352,9 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->format.number, b->format.number);
 			assert_int_equal(a->format.nmember_ids, b->format.nmember_ids);
 			break;
+		case LOGOP_ROLES_EXPIRED:
+			assert_int_equal(a->expired_s, b->expired_s);
+			break;
 		case LOGOP_USAGE:
 			assert_bytes_equal(a->usage, b->usage);
 			break;
@@ -389,9 +397,11 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			assert_int_equal(a->user.no_password, b->user.no_password);
 			break;
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 			assert_bytes_equal(a->grant.user, b->grant.user);
 			assert_bytes_equal(a->grant.role, b->grant.role);
+			assert_int_equal(a->grant.until_s, b->grant.until_s);
 			break;
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:

@@ -40,13 +40,18 @@ static ErrCode user_change_password(const Change *change, const LogOp *op);
 static ErrCode user_rehash(const Change *change, const LogOp *op);
 static ErrCode user_grant_role(const Change *change, const LogOp *op);
 static ErrCode user_revoke_role(const Change *change, const LogOp *op);
+static ErrCode roles_expire(const Change *change, int64_t now_s);
 static ErrCode role_add(const Change *change, const LogOp *op);
 static ErrCode role_delete(const Change *change, const LogOp *op);
 static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
 
+static bool is_role_of_root(Bytes user, Bytes role);
+static const UserEntry **list_users(const StoreVersion *draft, size_t *n);
 static void revoke_role_from_all(const Change *change, Bytes role);
+static void revoke_role(const Change *change, const UserEntry *user,
+						Bytes role);
 static void note_read_change(const Change *change, const RoleEntry *old,
 							 const RoleEntry *role, const KeyRange *range);
 static void replace_user(const Change *change, const UserEntry *old,
@@ -54,11 +59,10 @@ static void replace_user(const Change *change, const UserEntry *old,
 static void replace_hash(const Change *change, const UserEntry *old,
 						 uint64_t cred_rev, Bytes phc);
 static void replace_roles(const Change *change, const UserEntry *old,
-						  const Bytes *roles, uint32_t nroles);
+						  const Membership *roles, uint32_t nroles);
 static void put_role(const Change *change, const RoleEntry *role);
-static Bytes *copy_role_names(const UserEntry *user);
-static uint32_t names_insert(Bytes *names, uint32_t n, Bytes name);
-static uint32_t names_remove(Bytes *names, uint32_t n, Bytes name);
+static uint32_t roles_insert(Membership *roles, uint32_t n, Membership added);
+static uint32_t roles_remove(Membership *roles, uint32_t n, Bytes role);
 static void bump_revision(const Change *change);
 
 static void tell_user(const Change *change, Bytes name, const UserEntry *entry);
@@ -110,7 +114,10 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 		case LOGOP_USER_REHASH:
 			return user_rehash(&change, op);
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 			return user_grant_role(&change, op);
+		case LOGOP_ROLES_EXPIRED:
+			return roles_expire(&change, op->expired_s);
 		case LOGOP_USER_REVOKE_ROLE:
 			return user_revoke_role(&change, op);
 		case LOGOP_ROLE_ADD:
@@ -272,30 +279,38 @@ user_rehash(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
-/* Granting a role twice succeeds and leaves the auth revision as it is. */
+/*
+ * Granting a role twice succeeds and leaves the auth revision as it is.  Only
+ * USER_GRANT_ROLE_UNTIL changes the end of a role, so that a script for etcd
+ * does not make a role permanent.
+ */
 static ErrCode
 user_grant_role(const Change *change, const LogOp *op)
 {
 	const UserEntry *user = auth_user(change->draft, op->grant.user);
-	Bytes role = op->grant.role;
-	Bytes *names;
+	const Membership granted = {op->grant.role, op->grant.until_s};
+	Membership *roles;
 	uint32_t n;
+	bool is_new;
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (!auth_role_is_known(change->draft, role))
+	if (!auth_role_is_known(change->draft, granted.role))
 		return ERR_ROLE_NOT_FOUND;
-	if (user_has_role(user, role))
+	is_new = !user_has_role(user, granted.role);
+	if (!is_new && op->kind == LOGOP_USER_GRANT_ROLE)
 		return ERR_NONE;
-	if (user->nroles >= AUTH_MAX_USER_ROLES)
+	if ((is_new && user->nroles >= AUTH_MAX_USER_ROLES) ||
+		(granted.until_s != 0 && is_role_of_root(op->grant.user, granted.role)))
 		return ERR_INVALID_AUTH_MGMT;
-	names = copy_role_names(user);
-	n = names_insert(names, user->nroles, role);
-	replace_roles(change, user, names, n);
-	free(names);
-	permhistory_add(
-		change->draft,
-		(PermChange) {.is_grant = true, .user = op->grant.user, .role = role});
+	roles = user_copy_memberships(user);
+	n = roles_remove(roles, user->nroles, granted.role);
+	n = roles_insert(roles, n, granted);
+	replace_roles(change, user, roles, n);
+	free(roles);
+	permhistory_add(change->draft, (PermChange) {.is_grant = true,
+												 .user = op->grant.user,
+												 .role = granted.role});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -306,24 +321,51 @@ user_revoke_role(const Change *change, const LogOp *op)
 {
 	Bytes role = op->grant.role;
 	const UserEntry *user;
-	Bytes *names;
-	uint32_t n;
 
 	if (store_authenticates(change->draft) &&
-		bytes_equal_cstr(op->grant.user, AUTH_ROOT_USER) &&
-		bytes_equal_cstr(role, AUTH_ROOT_ROLE))
+		is_role_of_root(op->grant.user, role))
 		return ERR_INVALID_AUTH_MGMT;
 	user = auth_user(change->draft, op->grant.user);
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
 	if (!user_has_role(user, role))
 		return ERR_ROLE_NOT_GRANTED;
-	names = copy_role_names(user);
-	n = names_remove(names, user->nroles, role);
-	replace_roles(change, user, names, n);
-	free(names);
+	revoke_role(change, user, role);
 	permhistory_add(change->draft, (PermChange) {.user = op->grant.user});
 	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* Revoke each role whose end is not later than now_s. */
+static ErrCode
+roles_expire(const Change *change, int64_t now_s)
+{
+	size_t nusers;
+	const UserEntry **users = list_users(change->draft, &nusers);
+	bool has_changed = false;
+
+	for (size_t i = 0; i < nusers; i++)
+	{
+		Membership *roles;
+		uint32_t n = 0;
+
+		if (users[i]->first_end_s == 0 || users[i]->first_end_s > now_s)
+			continue;
+		roles = user_copy_memberships(users[i]);
+		for (uint32_t j = 0; j < users[i]->nroles; j++)
+		{
+			if (roles[j].until_s == 0 || roles[j].until_s > now_s)
+				roles[n++] = roles[j];
+		}
+		permhistory_add(change->draft,
+						(PermChange) {.user = cowitem_key(&users[i]->item)});
+		replace_roles(change, users[i], roles, n);
+		free(roles);
+		has_changed = true;
+	}
+	free(users);
+	if (has_changed)
+		bump_revision(change);
 	return ERR_NONE;
 }
 
@@ -435,36 +477,49 @@ role_limit(const Change *change, const LogOp *op)
 
 /* ---- static: what the cases share ---- */
 
+static bool
+is_role_of_root(Bytes user, Bytes role)
+{
+	return bytes_equal_cstr(user, AUTH_ROOT_USER) &&
+		   bytes_equal_cstr(role, AUTH_ROOT_ROLE);
+}
+
 /*
- * Revoke a role from all users.  The users are collected first, because a
- * cursor becomes invalid when its tree changes.
+ * All users, for a caller that replaces some: a cursor becomes invalid when its
+ * tree changes.  The caller frees the array.
  */
+static const UserEntry **
+list_users(const StoreVersion *draft, size_t *n)
+{
+	const UserEntry **users = xmalloc(draft->users.nitems * sizeof(*users) + 1);
+
+	*n = 0;
+	COWTREE_FOREACH (item, &draft->users)
+		users[(*n)++] = container_of(item, UserEntry, item);
+	return users;
+}
+
 static void
 revoke_role_from_all(const Change *change, Bytes role)
 {
-	const CowTree *users = &change->draft->users;
-	const UserEntry **holders = xmalloc(users->nitems * sizeof(*holders) + 1);
-	size_t nholders = 0;
-	CowCursor cursor;
-	const CowItem *item;
+	size_t nusers;
+	const UserEntry **users = list_users(change->draft, &nusers);
 
-	item = cowtree_seek(users, &cursor, BYTES_EMPTY);
-	for (; item != NULL; item = cowtree_next(&cursor))
+	for (size_t i = 0; i < nusers; i++)
 	{
-		const UserEntry *user = (const UserEntry *) item;
-
-		if (user_has_role(user, role))
-			holders[nholders++] = user;
+		if (user_has_role(users[i], role))
+			revoke_role(change, users[i], role);
 	}
-	for (size_t i = 0; i < nholders; i++)
-	{
-		Bytes *names = copy_role_names(holders[i]);
-		uint32_t n = names_remove(names, holders[i]->nroles, role);
+	free(users);
+}
 
-		replace_roles(change, holders[i], names, n);
-		free(names);
-	}
-	free(holders);
+static void
+revoke_role(const Change *change, const UserEntry *user, Bytes role)
+{
+	Membership *roles = user_copy_memberships(user);
+
+	replace_roles(change, user, roles, roles_remove(roles, user->nroles, role));
+	free(roles);
 }
 
 /*
@@ -500,7 +555,7 @@ static void
 replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
 			 Bytes phc)
 {
-	Bytes *roles = copy_role_names(old);
+	Membership *roles = user_copy_memberships(old);
 	UserParts parts = {.name = cowitem_key(&old->item),
 					   .cred_rev = cred_rev,
 					   .no_password = old->no_password,
@@ -514,8 +569,8 @@ replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
 
 /* Replace the roles of a user; everything else stays. */
 static void
-replace_roles(const Change *change, const UserEntry *old, const Bytes *roles,
-			  uint32_t nroles)
+replace_roles(const Change *change, const UserEntry *old,
+			  const Membership *roles, uint32_t nroles)
 {
 	uint8_t phc[AUTH_MAX_PHC_BYTES];
 	UserParts parts = {.name = cowitem_key(&old->item),
@@ -543,49 +598,32 @@ put_role(const Change *change, const RoleEntry *role)
 	tell_role(change, cowitem_key(&role->item), role);
 }
 
-/*
- * The user's role names, with room for one more.  The caller frees the array;
- * the names borrow from the user.
- */
-static Bytes *
-copy_role_names(const UserEntry *user)
-{
-	Bytes *names = xmalloc((user->nroles + 1) * sizeof(*names));
-	RoleNameCursor cursor = user_roles(user);
-
-	for (uint32_t i = 0; role_names_next(&cursor, &names[i]); i++)
-		;
-	return names;
-}
-
-/*
- * Insert a name into a sorted array with room for it.  Returns the new length.
- */
+/* Insert into a sorted array with room for it.  Returns the new length. */
 static uint32_t
-names_insert(Bytes *names, uint32_t n, Bytes name)
+roles_insert(Membership *roles, uint32_t n, Membership added)
 {
 	uint32_t i = n;
 
-	Assert(name.len > 0);
-	while (i > 0 && bytes_compare(names[i - 1], name) > 0)
+	Assert(added.role.len > 0);
+	while (i > 0 && bytes_compare(roles[i - 1].role, added.role) > 0)
 	{
-		names[i] = names[i - 1];
+		roles[i] = roles[i - 1];
 		i--;
 	}
-	names[i] = name;
+	roles[i] = added;
 	return n + 1;
 }
 
 /* Returns the new length. */
 static uint32_t
-names_remove(Bytes *names, uint32_t n, Bytes name)
+roles_remove(Membership *roles, uint32_t n, Bytes role)
 {
 	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
-		if (!bytes_equal(names[i], name))
-			names[kept++] = names[i];
+		if (!bytes_equal(roles[i].role, role))
+			roles[kept++] = roles[i];
 	}
 	return kept;
 }

@@ -3,6 +3,7 @@
  *    Creates, copies and reads users, roles and permissions in store memory.
  *
  *  UserEntry   header | name | encrypted password hash |
+ *              if a role has an end: until_s of each role |
  *              roles: (u32 length, bytes)...
  *  RoleEntry   header | name          and four trees:
  *      perms   exactly what was granted, by (key, range_end)
@@ -29,6 +30,7 @@
 #include <isa-l/crc.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -85,6 +87,51 @@ user_roles(const UserEntry *user)
 {
 	return (RoleNameCursor) {(const uint8_t *) user + user->roles_offset,
 							 (const uint8_t *) user + user->size};
+}
+
+RoleNameCursor
+user_roles_now(const UserEntry *user, Buf *names)
+{
+	RoleNameCursor all = user_roles(user);
+	int64_t now_s;
+	Bytes role;
+
+	if (likely(user->first_end_s == 0) ||
+		(now_s = clock_realtime_s()) < user->first_end_s)
+		return all;
+	for (uint32_t i = 0; role_names_next(&all, &role); i++)
+	{
+		const int64_t until_s = user_role_until_s(user, i);
+
+		if (until_s == 0 || now_s < until_s)
+			role_names_add(names, role);
+	}
+	return role_names_begin(buf_bytes(names));
+}
+
+int64_t
+user_role_until_s(const UserEntry *user, uint32_t i)
+{
+	int64_t until_s = 0;
+
+	Assert(i < user->nroles);
+	if (user->first_end_s != 0)
+		memcpy(&until_s,
+			   (const uint8_t *) user + user->phc_offset + user->phc_len +
+				   i * sizeof(until_s),
+			   sizeof(until_s));
+	return until_s;
+}
+
+Membership *
+user_copy_memberships(const UserEntry *user)
+{
+	Membership *roles = xmalloc((user->nroles + 1) * sizeof(*roles));
+	RoleNameCursor names = user_roles(user);
+
+	for (uint32_t i = 0; role_names_next(&names, &roles[i].role); i++)
+		roles[i].until_s = user_role_until_s(user, i);
+	return roles;
 }
 
 bool
@@ -194,13 +241,22 @@ UserEntry *
 user_make(const UserParts *parts)
 {
 	size_t size = sizeof(UserEntry) + parts->name.len + parts->phc.len;
+	int64_t first_end_s = 0;
 	UserEntry *user;
 	uint8_t *out;
 
 	Assert(parts->nroles <= AUTH_MAX_USER_ROLES &&
 		   parts->phc.len <= AUTH_MAX_PHC_BYTES);
 	for (uint32_t i = 0; i < parts->nroles; i++)
-		size += sizeof(uint32_t) + parts->roles[i].len;
+	{
+		const int64_t until_s = parts->roles[i].until_s;
+
+		size += sizeof(uint32_t) + parts->roles[i].role.len;
+		if (until_s != 0 && (first_end_s == 0 || until_s < first_end_s))
+			first_end_s = until_s;
+	}
+	if (first_end_s != 0)
+		size += parts->nroles * sizeof(int64_t);
 	Assert(size <= UINT32_MAX);
 
 	user = store_alloc(size);
@@ -208,6 +264,7 @@ user_make(const UserParts *parts)
 		.item = {.key_len = (uint32_t) parts->name.len,
 				 .key_offset = sizeof(UserEntry)},
 		.cred_rev = parts->cred_rev,
+		.first_end_s = first_end_s,
 		.size = (uint32_t) size,
 		.nroles = parts->nroles,
 		.phc_nonce = hashcipher_nonce(),
@@ -216,19 +273,21 @@ user_make(const UserParts *parts)
 		.phc_offset = (uint32_t) (sizeof(UserEntry) + parts->name.len),
 		.phc_len = (uint32_t) parts->phc.len,
 		.no_password = parts->no_password};
-	user->roles_offset = user->phc_offset + user->phc_len;
 	put_scheme(user->phc_scheme, passwordpair_split(parts->phc).current);
 
 	out = put((uint8_t *) (user + 1), parts->name);
 	hashcipher_apply(user->phc_nonce, parts->phc, out);
 	out += parts->phc.len;
+	for (uint32_t i = 0; i < parts->nroles && first_end_s != 0; i++)
+		out = put(out, bytes_make(&parts->roles[i].until_s, sizeof(int64_t)));
+	user->roles_offset = (uint32_t) (out - (uint8_t *) user);
 	for (uint32_t i = 0; i < parts->nroles; i++)
 	{
-		uint32_t len = htole32((uint32_t) parts->roles[i].len);
+		uint32_t len = htole32((uint32_t) parts->roles[i].role.len);
 
 		out = put(out, bytes_make(&len, sizeof(len)));
-		out = put(out, parts->roles[i]);
-		if (bytes_equal_cstr(parts->roles[i], AUTH_ROOT_ROLE))
+		out = put(out, parts->roles[i].role);
+		if (bytes_equal_cstr(parts->roles[i].role, AUTH_ROOT_ROLE))
 			user->is_admin = true;
 	}
 	return user;

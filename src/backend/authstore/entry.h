@@ -29,7 +29,7 @@ typedef struct UserParts
 	uint64_t cred_rev;
 	bool no_password;
 	Bytes phc;
-	const Bytes *roles;
+	const Membership *roles;
 	uint32_t nroles;
 } UserParts;
 

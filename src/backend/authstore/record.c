@@ -3,12 +3,13 @@
  *    Records of users and roles, for the tables and for snapshots.
  *
  *  user record := version u8, flags u8, credential revision u64,
- *      phc bytes, number of roles varint, role names bytes ..., crc u32
+ *      phc bytes, number of roles varint,
+ *      (role name bytes, with flag 2: until_s varint) ..., crc u32
  *  role record := version u8, number of permissions varint,
  *      (type varint, key bytes, range_end bytes) ...,
  *      limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
  *
- *  bytes := length varint, that many bytes     flags: 1 no password
+ *  bytes := length varint, that many bytes     flags: 1 no password, 2 a role ends
  *
  * Role names and limits are sorted, and permissions by (key, range_end); there
  * are no duplicates.
@@ -27,6 +28,7 @@
 #include <isa-l/crc.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -44,7 +46,8 @@
 enum
 {
 	USER_RECORD_NO_PASSWORD = 1,
-	USER_RECORD_ALL_FLAGS = 1
+	USER_RECORD_HAS_ENDS = 2, /* from data format 5 on */
+	USER_RECORD_ALL_FLAGS = 3
 };
 
 enum
@@ -59,8 +62,9 @@ static uint32_t crc_add(uint32_t crc, Bytes b);
 
 static void put_limits(Buf *out, const CowTree *limits);
 static bool get_limits(Cursor cur, RoleEntry *role);
-static bool get_user(Cursor *cur, UserParts *parts);
-static bool get_role_names(Cursor *cur, Bytes *names, uint32_t n);
+static bool get_user(Cursor *cur, UserParts *parts, bool *has_ends);
+static bool get_roles(Cursor *cur, Membership *roles, uint32_t n,
+					  bool has_ends);
 static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
 static bool get_perm(Cursor *cur, RolePerm *perm);
 static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n);
@@ -83,12 +87,18 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	Bytes role;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_u8(out, user->no_password ? USER_RECORD_NO_PASSWORD : 0);
+	buf_put_u8(out,
+			   (uint8_t) ((user->no_password ? USER_RECORD_NO_PASSWORD : 0) |
+						  (user->first_end_s != 0 ? USER_RECORD_HAS_ENDS : 0)));
 	buf_put_u64(out, user->cred_rev);
 	buf_put_bytes(out, phc);
 	buf_put_varint(out, user->nroles);
-	while (role_names_next(&cursor, &role))
+	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
+	{
 		buf_put_bytes(out, role);
+		if (user->first_end_s != 0)
+			buf_put_varint(out, (uint64_t) user_role_until_s(user, i));
+	}
 	authrecord_close(out, start, cowitem_key(&user->item));
 }
 
@@ -166,20 +176,21 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	UserParts parts = {.name = name};
 	Cursor cur;
 	uint64_t nroles;
-	Bytes *roles;
+	Membership *roles;
+	bool has_ends;
 	bool is_valid;
 
 	if (!authrecord_open(name, record, &cur) ||
 		(draft != NULL && auth_user(draft, name) != NULL) ||
-		!get_user(&cur, &parts) ||
+		!get_user(&cur, &parts, &has_ends) ||
 		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
 		return false;
 
 	roles = xmalloc(nroles * sizeof(*roles) + 1);
 	parts.roles = roles;
 	parts.nroles = (uint32_t) nroles;
-	is_valid =
-		get_role_names(&cur, roles, parts.nroles) && cursor_left(&cur) == 0;
+	is_valid = get_roles(&cur, roles, parts.nroles, has_ends) &&
+			   cursor_left(&cur) == 0;
 	if (is_valid && draft != NULL)
 		cowtree_put(&draft->users, &user_make(&parts)->item);
 	free(roles);
@@ -312,7 +323,7 @@ get_limits(Cursor cur, RoleEntry *role)
 
 /* Read all fields but the roles. */
 static bool
-get_user(Cursor *cur, UserParts *parts)
+get_user(Cursor *cur, UserParts *parts, bool *has_ends)
 {
 	uint8_t flags;
 
@@ -320,22 +331,31 @@ get_user(Cursor *cur, UserParts *parts)
 		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0 ||
 		!get_bytes(cur, AUTH_MAX_PHC_BYTES, &parts->phc))
 		return false;
+	*has_ends = (flags & USER_RECORD_HAS_ENDS) != 0;
 	parts->no_password = (flags & USER_RECORD_NO_PASSWORD) != 0;
 	return !parts->no_password || parts->phc.len == 0;
 }
 
 /* Names must be sorted and different. */
 static bool
-get_role_names(Cursor *cur, Bytes *names, uint32_t n)
+get_roles(Cursor *cur, Membership *roles, uint32_t n, bool has_ends)
 {
+	bool has_found_end = false;
+
 	for (uint32_t i = 0; i < n; i++)
 	{
-		if (!get_bytes(cur, AUTH_MAX_NAME_BYTES, &names[i]) ||
-			!name_is_valid(names[i]) ||
-			(i > 0 && bytes_compare(names[i - 1], names[i]) >= 0))
+		uint64_t until_s = 0;
+
+		if (!get_bytes(cur, AUTH_MAX_NAME_BYTES, &roles[i].role) ||
+			!name_is_valid(roles[i].role) ||
+			(i > 0 && bytes_compare(roles[i - 1].role, roles[i].role) >= 0) ||
+			(has_ends && !cursor_get_short_varint(cur, &until_s)) ||
+			until_s > CLOCK_MAX_S)
 			return false;
+		roles[i].until_s = (int64_t) until_s;
+		has_found_end |= until_s != 0;
 	}
-	return true;
+	return has_found_end == has_ends;
 }
 
 /* Read n permissions, which must be in ascending order. */

@@ -4,8 +4,9 @@
  *
  * The backend calls authorize() before it proposes an operation, and apply
  * calls it again with the same list, on the state that the operation
- * changes.  The result depends only on the arguments, so it is the same on
- * every member.
+ * changes.  There the result depends only on the arguments, so it is the same
+ * on every member.  Elsewhere a role that was granted until a time counts only
+ * while the clock is before that time.
  *
  * Order of the checks (etcd's is in doc/reference/etcd-auth.md 8):
  *
@@ -60,13 +61,15 @@ typedef struct RoleTrees
 typedef struct Caller
 {
 	const StoreVersion *v;
-	ErrCode error; /* unless ERR_NONE, there is no valid user */
-	bool has_name; /* a certificate gives a name, even if no user has it */
-	bool is_admin; /* has the role root */
-	Bytes policy;  /* of the identity (common/policy.h) */
+	bool uses_clock; /* roles that have ended do not count */
+	ErrCode error;	 /* unless ERR_NONE, there is no valid user */
+	bool has_name;	 /* a certificate gives a name, even if no user has it */
+	bool is_admin;	 /* has the role root */
+	Bytes policy;	 /* of the identity (common/policy.h) */
 	bool roles_are_replaced; /* for keys, by what the policy allows */
 	Bytes name;
 	RoleNameCursor role_names;
+	Buf current_roles; /* has role_names, if a role has ended */
 	RoleTrees roles;
 } Caller;
 
@@ -74,7 +77,8 @@ typedef struct Caller
 static bool requires_auth_enabled;
 
 static ErrCode check_list(const StoreVersion *v, const Identity *identity,
-						  const Bytes *roles, const AccessList *list);
+						  const Bytes *roles, const AccessList *list,
+						  bool uses_clock);
 static ErrCode check_list_is_valid(const AccessList *list, bool is_internal);
 static bool is_open_when_permissive(LogOpKind kind);
 static void caller_find(Caller *caller, const Identity *identity);
@@ -101,7 +105,7 @@ ErrCode
 authorize(const StoreVersion *v, const Identity *identity,
 		  const AccessList *list)
 {
-	return check_list(v, identity, NULL, list);
+	return check_list(v, identity, NULL, list, true);
 }
 
 ErrCode
@@ -109,6 +113,15 @@ authorize_request(const StoreVersion *v, const Identity *identity,
 				  const AccessList *list)
 {
 	const ErrCode error = authorize(v, identity, list);
+
+	return authorize_is_unenforced(v, list, error) ? ERR_NONE : error;
+}
+
+ErrCode
+authorize_entry(const StoreVersion *v, const Identity *identity,
+				const AccessList *list)
+{
+	const ErrCode error = check_list(v, identity, NULL, list, false);
 
 	return authorize_is_unenforced(v, list, error) ? ERR_NONE : error;
 }
@@ -157,8 +170,8 @@ authorize_read_since(const StoreVersion *v, uint64_t since,
 	buf_init(&roles, NULL);
 	is_permitted = permhistory_steady_roles(v, since, identity, range, &roles);
 	names = buf_bytes(&roles);
-	is_permitted =
-		is_permitted && check_list(v, identity, &names, &list) == ERR_NONE;
+	is_permitted = is_permitted &&
+				   check_list(v, identity, &names, &list, true) == ERR_NONE;
 	buf_free(&roles);
 	return is_permitted;
 }
@@ -170,7 +183,7 @@ authorize_read_since(const StoreVersion *v, uint64_t since,
  */
 static ErrCode
 check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
-		   const AccessList *list)
+		   const AccessList *list, bool uses_clock)
 {
 	bool is_internal = identity->kind == IDENTITY_INTERNAL;
 	ErrCode error = check_list_is_valid(list, is_internal);
@@ -187,6 +200,8 @@ check_list(const StoreVersion *v, const Identity *identity, const Bytes *roles,
 	 * caller is not zeroed, because the arrays in it are large and seldom used
 	 */
 	caller.v = v;
+	caller.uses_clock = uses_clock;
+	caller.current_roles = (Buf) {0};
 	caller.roles.collected = false;
 	caller_find(&caller, identity);
 	if (roles != NULL)
@@ -297,6 +312,11 @@ caller_set_user(Caller *caller, const UserEntry *user)
 	caller->name = cowitem_key(&user->item);
 	caller->is_admin = user->is_admin;
 	caller->role_names = user_roles(user);
+	if (likely(user->first_end_s == 0) || !caller->uses_clock)
+		return;
+	caller->role_names = user_roles_now(user, &caller->current_roles);
+	caller->is_admin =
+		role_names_contain(caller->role_names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
 static void
@@ -310,6 +330,8 @@ caller_set_roles(Caller *caller, Bytes roles)
 static void
 caller_fini(Caller *caller)
 {
+	if (caller->current_roles.cap > 0)
+		buf_free(&caller->current_roles);
 	if (caller->roles.collected && caller->roles.read != caller->roles.few_read)
 	{
 		free(caller->roles.read);
@@ -474,8 +496,9 @@ owner_may_write(const Caller *caller, const AccessOp *op)
 		return true;
 	/* only the stored roles of the owner are known here */
 	return !caller->roles_are_replaced &&
-		   authorize(caller->v, &owner,
-					 &(AccessList) {.ops = &write, .n = 1}) == ERR_NONE;
+		   check_list(caller->v, &owner, NULL,
+					  &(AccessList) {.ops = &write, .n = 1},
+					  caller->uses_clock) == ERR_NONE;
 }
 
 /* May the caller read the keys of all leases? */

@@ -23,6 +23,7 @@ static bool reaches_further(const KeyRange *a, const KeyRange *b);
 
 /*
  * Decide as authorize() does, then check each need alone to find the reasons.
+ * If a role ends in between, the reasons are those of the later moment.
  */
 ErrCode
 explain_decision(const StoreVersion *v, const Identity *identity,
@@ -42,7 +43,6 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 		else
 			grants[report->ngrants++] = find_grant(v, identity, &list->ops[i]);
 	}
-	Assert(list->n == 0 || (error != ERR_NONE) == (report->failed != NULL));
 	return error;
 }
 

@@ -106,6 +106,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_USER_DELETE:
 		case LOGOP_USER_CHANGE_PASSWORD:
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:
@@ -133,6 +134,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_MEMBER_PUBLISH:
 		case LOGOP_CORRUPT_CHECK:
 		case LOGOP_USAGE:
+		case LOGOP_ROLES_EXPIRED:
 			required_add(list, NEED_INTERNAL);
 			return;
 	}

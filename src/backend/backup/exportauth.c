@@ -69,9 +69,10 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 		return false;
 	pbwire_put_bytes(out, ETCD_USER_NAME, name);
 	pbwire_put_bytes(out, ETCD_USER_HASH, hash_for_etcd(phc));
-	while (role_names_next(&cursor, &role))
+	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
 	{
-		if (is_role_for_etcd(v, role))
+		/* in etcd a role that has an end would stay for ever */
+		if (is_role_for_etcd(v, role) && user_role_until_s(user, i) == 0)
 			pbwire_put_bytes(out, ETCD_USER_ROLE, role);
 	}
 	pbwire_put_uint(&options, ETCD_OPTION_NO_PASSWORD, user->no_password);
@@ -165,10 +166,14 @@ warn_of_user(const UserEntry *user, MemContext *mcx)
 	}
 	if (!has_hash && !user->no_password)
 		elog_warning("user %s needs a new password", name);
-	while (role_names_next(&cursor, &role))
+	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
 	{
-		if (auth_role_is_predefined(role) &&
-			!bytes_equal_cstr(role, AUTH_ROOT_ROLE))
+		if (user_role_until_s(user, i) != 0)
+			elog_warning(
+				"user %s loses role %s, which was granted until a time", name,
+				quote_text(mcx, role));
+		else if (auth_role_is_predefined(role) &&
+				 !bytes_equal_cstr(role, AUTH_ROOT_ROLE))
 			elog_warning("user %s loses the predefined permissions of role %s",
 						 name, quote_text(mcx, role));
 	}

@@ -20,6 +20,7 @@
 #include "admin.h"
 #include "authstore/usage.h"
 #include "raftworker/memberrequest.h"
+#include "reportrows.h"
 #include "state/membership/format.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -43,6 +44,8 @@ static bool alter_user(Planner *p);
 static bool has_no_password(const char *name);
 static void drop(Planner *p, bool is_user);
 static void change_roles(Planner *p, const char *user, bool is_grant);
+static bool grant_until(Planner *p);
+static void note_if_temporary(Planner *p, const char *user, const char *role);
 static bool change_keys(Planner *p, const char *role, bool is_grant);
 static uint32_t access_of(const StoreVersion *v, const char *role,
 						  const KeyRange *range);
@@ -103,6 +106,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 			return true;
 		case STATEMENT_GRANT_ROLE:
 		case STATEMENT_REVOKE_ROLE:
+			if (statement->until != NULL)
+				return grant_until(&p);
 			for (uint32_t i = 0; i < statement->nnames; i++)
 				change_roles(&p, statement->names[i], is_grant);
 			return true;
@@ -125,6 +130,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 			return true;
 		case STATEMENT_AUTH_PERMISSIVE:
 			add_logop(&p, &(LogOp) {.kind = LOGOP_AUTH_PERMISSIVE});
+			plan->notice =
+				"nothing is protected: requests without permission are noted, and carried out";
 			return true;
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
@@ -298,6 +305,7 @@ change_roles(Planner *p, const char *user, bool is_grant)
 			m->user = (char *) user;
 			m->role = (char *) s->roles[i];
 			add_step(p, RPC_AUTH_USER_GRANT_ROLE, m, ERR_NONE);
+			note_if_temporary(p, user, s->roles[i]);
 		}
 		else
 		{
@@ -310,6 +318,52 @@ change_roles(Planner *p, const char *user, bool is_grant)
 			add_step(p, RPC_AUTH_USER_REVOKE_ROLE, m, ERR_NONE);
 		}
 	}
+}
+
+/* etcd's API has no request for this. */
+static bool
+grant_until(Planner *p)
+{
+	const Statement *s = p->statement;
+	const int64_t now_s = clock_realtime_s();
+	LogOp op = {.kind = LOGOP_USER_GRANT_ROLE_UNTIL};
+
+	if (!sql_read_until(s, now_s, &op.grant.until_s, p->error))
+		return false;
+	if (op.grant.until_s != 0 && op.grant.until_s <= now_s)
+		return console_fail(
+			p->error, "22008",
+			"the time after UNTIL has passed; the server's time is %s",
+			reportrows_time(p->mcx, now_s));
+	for (uint32_t i = 0; i < s->nnames; i++)
+	{
+		op.grant.user = bytes_from_cstr(s->names[i]);
+		for (uint32_t j = 0; j < s->nroles; j++)
+		{
+			op.grant.role = bytes_from_cstr(s->roles[j]);
+			add_logop(p, &op);
+		}
+	}
+	return true;
+}
+
+/* Such a GRANT succeeds, and changes nothing. */
+static void
+note_if_temporary(Planner *p, const char *user, const char *role)
+{
+	const UserEntry *entry = auth_user(store_pin(), bytes_from_cstr(user));
+	Membership *roles = entry != NULL ? user_copy_memberships(entry) : NULL;
+
+	for (uint32_t i = 0; entry != NULL && i < entry->nroles; i++)
+	{
+		if (roles[i].until_s != 0 && bytes_equal_cstr(roles[i].role, role))
+			p->plan->notice = mcx_printf(
+				p->mcx,
+				"the role \"%s\" of \"%s\" still ends at %s; UNTIL 'infinity' would make it permanent",
+				role, user, reportrows_time(p->mcx, roles[i].until_s));
+	}
+	free(roles);
+	store_unpin();
 }
 
 /* ---- permissions on keys ---- */

@@ -31,6 +31,7 @@ typedef struct AdminPlan
 	AdminStep *steps;
 	uint32_t n;
 	uint32_t cap;
+	const char *notice; /* for the client, if all steps succeed; NULL: none */
 } AdminPlan;
 
 /*

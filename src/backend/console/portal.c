@@ -933,10 +933,9 @@ change(Portal *portal, ConsoleError *error)
 		}
 		if (portal->next_step == portal->plan.n)
 		{
-			if (portal->prepared->statement->kind == STATEMENT_AUTH_PERMISSIVE)
-				strcpy(
-					portal->message,
-					"nothing is protected: requests without permission are noted, and carried out");
+			if (portal->plan.notice != NULL)
+				snprintf(portal->message, sizeof(portal->message), "%s",
+						 portal->plan.notice);
 			if (portal->prepared->session->transaction == 'T' &&
 				portal->message[0] == '\0')
 				strcpy(portal->message,

@@ -96,6 +96,7 @@ fence_of(const LogOp *op)
 			add_object(&fence, OBJECT_USER, op->user.name);
 			break;
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 			add_object(&fence, OBJECT_USER, op->grant.user);
 			add_object(&fence, OBJECT_ROLE, op->grant.role);

@@ -313,9 +313,12 @@ put_change(Buf *out, const LogOp *op)
 			put_key(out, "target_user", op->user.name);
 			break;
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 			put_key(out, "target_user", op->grant.user);
 			put_key(out, "target_role", op->grant.role);
+			if (op->kind == LOGOP_USER_GRANT_ROLE_UNTIL)
+				buf_printf(out, ",\"until\":%" PRId64, op->grant.until_s);
 			break;
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:

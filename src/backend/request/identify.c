@@ -245,11 +245,23 @@ request_recheck_access(Request *req, const StoreVersion *v,
 	return ERR_NONE;
 }
 
+/* Without a leader no entry revokes a role that has ended, so a timer must. */
 void
 request_schedule_recheck(const Request *req, const StoreVersion *v)
 {
-	if (store_authenticates(v))
-		watch_recheck_by(clock_realtime_ms() + USAGEREPORT_WATCH_MS);
+	const UserEntry *user = auth_user(v, req->auth.identity.user);
+
+	if (!store_authenticates(v))
+		return;
+	watch_recheck_by(clock_realtime_ms() + USAGEREPORT_WATCH_MS);
+	for (uint32_t i = 0;
+		 user != NULL && user->first_end_s != 0 && i < user->nroles; i++)
+	{
+		const int64_t end_ms = user_role_until_s(user, i) * 1000;
+
+		if (end_ms > 0)
+			watch_recheck_by(end_ms);
+	}
 }
 
 void

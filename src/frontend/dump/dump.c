@@ -287,6 +287,9 @@ dump_user(const UserEntry *user, bool shows_hash)
 		is_first = false;
 	}
 	printf("]");
+	for (uint32_t i = 0; user->first_end_s != 0 && i < user->nroles; i++)
+		printf("%s%" PRId64 "%s", i == 0 ? ",\"roles_until\":[" : ",",
+			   user_role_until_s(user, i), i + 1 == user->nroles ? "]" : "");
 	if (shows_hash && phc.len > 0)
 		put_text("password_hash", passwordpair_split(phc).current);
 }

@@ -224,9 +224,14 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 			line_uint(line, "cred_rev", op->rehash.cred_rev);
 			break;
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 			line_bytes(line, "name", op->grant.user);
 			line_bytes(line, "role", op->grant.role);
+			line_optional(line, "until_s", op->grant.until_s);
+			break;
+		case LOGOP_ROLES_EXPIRED:
+			line_int(line, "expired_s", op->expired_s);
 			break;
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:

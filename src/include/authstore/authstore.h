@@ -50,7 +50,9 @@ typedef struct UserEntry
 {
 	CowItem item; /* the name */
 	uint64_t cred_rev;
-	uint32_t size; /* of the whole item */
+	int64_t
+		first_end_s; /* the least Membership.until_s but 0; 0: there is none */
+	uint32_t size;	 /* of the whole item */
 	uint32_t nroles;
 	uint64_t phc_nonce; /* the hash is encrypted: authstore/hashcipher.h */
 	uint32_t phc_crc; /* CRC32C of the plain hash, by which members compare it.
@@ -67,6 +69,13 @@ typedef struct UserEntry
 	 */
 	char phc_scheme[AUTH_SCHEME_BYTES];
 } UserEntry;
+
+/* a role of a user */
+typedef struct Membership
+{
+	Bytes role;
+	int64_t until_s; /* since 1970: the role ends then; 0: never */
+} Membership;
 
 typedef struct RoleEntry
 {
@@ -115,7 +124,20 @@ role_names_begin(Bytes names)
 	return (RoleNameCursor) {
 		names.data, names.len == 0 ? names.data : names.data + names.len};
 }
+/* also the roles that have ended, until LOGOP_ROLES_EXPIRED revokes them */
 extern RoleNameCursor user_roles(const UserEntry *user);
+/*
+ * The roles that have not ended by the clock of this process; not for apply.
+ * The cursor may borrow from `names`, an empty Buf that the caller frees.
+ */
+extern RoleNameCursor user_roles_now(const UserEntry *user, Buf *names);
+/* Membership.until_s of role i, in the order of user_roles(). */
+extern int64_t user_role_until_s(const UserEntry *user, uint32_t i);
+/*
+ * The user's nroles roles, with room for one more.  The caller frees the array;
+ * the names borrow from the user.
+ */
+extern Membership *user_copy_memberships(const UserEntry *user);
 extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
 extern bool role_names_contain(RoleNameCursor names, Bytes role);
 extern bool user_has_role(const UserEntry *user, Bytes role);
@@ -169,7 +191,7 @@ typedef struct AuthSink
 } AuthSink;
 
 /*
- * Carry out one LOGOP_AUTH_*, LOGOP_USER_* or LOGOP_ROLE_*.  The caller has
+ * Carry out one LOGOP_AUTH_*, LOGOP_USER_* or LOGOP_ROLE*.  The caller has
  * authorized it.  Returns the etcd error, and then nothing is changed.
  */
 extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,

@@ -75,7 +75,7 @@ extern void required_add_logop(AccessList *list, const LogOp *op);
 /*
  * Is the identity permitted to do everything in the list, on this
  * version?  Returns ERR_NONE, or the error of the first check that fails.  The
- * caller has pinned v (or is apply).
+ * caller has pinned v.  Roles that have ended by the clock do not count.
  *
  * If token_is_valid() refuses the identity, the
  * result is ERR_INVALID_AUTH_TOKEN.  IDENTITY_INTERNAL may do everything but
@@ -95,6 +95,12 @@ extern bool authorize_is_unenforced(const StoreVersion *v,
 extern ErrCode authorize_request(const StoreVersion *v,
 								 const Identity *identity,
 								 const AccessList *list);
+/*
+ * The same for apply, which must not read a clock: a role that has ended counts
+ * until it is revoked.
+ */
+extern ErrCode authorize_entry(const StoreVersion *v, const Identity *identity,
+							   const AccessList *list);
 
 /* Is the identity's policy the reason why authorize() refuses this need? */
 extern bool authorize_policy_denies(const StoreVersion *v,

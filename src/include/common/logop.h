@@ -125,7 +125,9 @@ typedef struct LogOp
 		{
 			Bytes user;
 			Bytes role;
-		} grant; /* USER_GRANT_ROLE, USER_REVOKE_ROLE */
+			int64_t until_s; /* USER_GRANT_ROLE_UNTIL: since 1970; 0: no end */
+		} grant; /* USER_GRANT_ROLE, USER_GRANT_ROLE_UNTIL, USER_REVOKE_ROLE */
+		int64_t expired_s; /* ROLES_EXPIRED: the leader's time, since 1970 */
 		struct
 		{
 			Bytes name;

@@ -53,7 +53,7 @@ typedef enum StatementKind
 	STATEMENT_DROP_USER,   /* names, if_exists */
 	STATEMENT_CREATE_ROLE, /* names */
 	STATEMENT_DROP_ROLE,   /* names, if_exists */
-	STATEMENT_GRANT_ROLE,  /* roles, to names */
+	STATEMENT_GRANT_ROLE,  /* roles, to names; until */
 	STATEMENT_REVOKE_ROLE,
 	STATEMENT_GRANT_KEYS, /* access, keys, to names */
 	STATEMENT_REVOKE_KEYS,
@@ -122,6 +122,7 @@ typedef struct Statement
 	KeyRange keys;
 	Bytes value;
 	int64_t number;
+	const char *until;	 /* the time as it is written; NULL: none */
 	const char *address; /* as it is written; NULL: none */
 	StatementTls tls;
 } Statement;
@@ -137,6 +138,13 @@ extern size_t sql_first_length(Bytes text);
  * there.  name: "a", or "t.a". is_quoted: whether it stands in double quotes.
  */
 extern int sql_name_position(Bytes text, const char *name, bool *is_quoted);
+
+/*
+ * The end that GRANT ... UNTIL gives, in seconds since 1970; 0: none.  An
+ * interval counts from now_s.  False with the error set.
+ */
+extern bool sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
+						   ConsoleError *error);
 
 /* Does the name of a user or role mean itself without quotes? */
 extern bool sql_is_plain_name(const char *name);

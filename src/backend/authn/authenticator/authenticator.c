@@ -82,6 +82,7 @@ work(void)
 	if (!tokenqueue_is_empty())
 		next_ms = 0;
 	next_ms = clock_earlier(next_ms, token_ttl_work());
+	next_ms = clock_earlier(next_ms, role_expiry_work());
 	/* after validate_work(), which may add a token that expires */
 	next_ms = clock_earlier(next_ms, revalidate_work());
 	next_ms = clock_earlier(next_ms, login_work());

@@ -5,7 +5,7 @@
  * A file calls only files in lower rows.  The README says what each is for.
  *
  *  authenticator.c
- *  login.c  rescue.c  staleness_probe.c
+ *  login.c  rescue.c  staleness_probe.c  role_expiry.c
  *  validate.c  faildelay.c
  *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
  *  authconfig.c  authreply.c  moduleuser.c
@@ -132,6 +132,10 @@ extern int64_t token_ttl_left_ms(const StoreVersion *v,
 extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *token);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t token_ttl_work(void);
+
+/* ---- role_expiry.c ---- */
+/* Returns how long to sleep at most. */
+extern int64_t role_expiry_work(void);
 
 /* ---- staleness_probe.c ---- */
 /* Returns how long to sleep at most; -1: until woken. */

@@ -242,12 +242,17 @@ identity_has_role(const HbaUser *user, Bytes role)
 {
 	const RoleLookup *lookup = user->arg;
 	const UserEntry *stored;
+	Buf names = {0};
+	bool has_role;
 
 	if (lookup->identity->kind == IDENTITY_MODULE)
 		return role_names_contain(role_names_begin(lookup->identity->roles),
 								  role);
 	stored = auth_user(lookup->v, user->name);
-	return stored != NULL && role_names_contain(user_roles(stored), role);
+	has_role = stored != NULL &&
+			   role_names_contain(user_roles_now(stored, &names), role);
+	buf_free(&names);
+	return has_role;
 }
 
 /*

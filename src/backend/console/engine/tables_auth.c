@@ -25,14 +25,15 @@ typedef struct AuthScan
 	const CowItem *item; /* the current user or role */
 
 	/* next_user() */
-	bool has_user;
 	bool is_last; /* the user is the reader, who is not stored */
 	Bytes user;
 	RoleNameCursor names; /* the rest of the user's roles */
+	uint32_t nroles_read;
 
 	RolePermCursor perms;
 	bool has_perms; /* perms is open, for the role role_name */
 	Bytes role_name;
+	int64_t until_s; /* of that role, for the current user */
 
 	CowCursor limits;
 	const CowItem *limit; /* the next one of the current role */
@@ -46,10 +47,14 @@ static const char *const access_names[] = {
 
 static bool next_item(RowScan *scan, const CowTree *tree);
 static bool next_user(RowScan *scan);
+static bool next_role(AuthScan *s);
 static void open_role(AuthScan *s, const RowView *view, Bytes name);
 static void put_permission(RowScan *scan, RowValue *row, uint32_t type,
 						   const KeyRange *range);
 
+#define COLUMN_VALID_UNTIL \
+	ROW_COLUMN_OR_NULL("valid_until", PG_TIMESTAMPTZ, \
+					   "When the user loses the role; NULL: never.")
 #define COLUMN_KNOWN_SINCE \
 	ROW_COLUMN_OR_NULL( \
 		"known_since", PG_TIMESTAMPTZ, \
@@ -175,12 +180,12 @@ static RowStep
 memberships_next(RowScan *scan, RowValue *row)
 {
 	AuthScan *s = scan->state;
-	Bytes role;
 
-	if (s->has_user && role_names_next(&s->names, &role))
+	if (next_role(s))
 	{
 		row[0] = row_stored(s->user);
-		row[1] = row_stored(role);
+		row[1] = row_stored(s->role_name);
+		row[2] = row_seconds(s->until_s);
 		return ROW_FOUND;
 	}
 	return next_user(scan) ? ROW_HIDDEN : ROW_END;
@@ -189,6 +194,7 @@ memberships_next(RowScan *scan, RowValue *row)
 static const RowColumn memberships_columns[] = {
 	ROW_COLUMN("username", PG_TEXT, "A user."),
 	ROW_COLUMN("role", PG_TEXT, "A role that the user has."),
+	COLUMN_VALID_UNTIL,
 };
 
 const RowSource table_memberships = {
@@ -296,6 +302,7 @@ put_effective(RowScan *scan, RowValue *row, uint32_t type,
 																PERM_WRITE]);
 	row[8] = row_number(proven_s < last_s);
 	row[9] = row_seconds(usage_since_s(scan->view->version, usage));
+	row[10] = row_seconds(s->until_s);
 	return ROW_FOUND;
 }
 
@@ -311,7 +318,7 @@ effective_next(RowScan *scan, RowValue *row)
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
 		return put_effective(scan, row, type, &range);
 	s->has_perms = false;
-	if (!s->has_user || !role_names_next(&s->names, &s->role_name))
+	if (!next_role(s))
 		return next_user(scan) ? ROW_HIDDEN : ROW_END;
 	/* the role root permits everything, by its name alone */
 	if (bytes_equal_cstr(s->role_name, AUTH_ROOT_ROLE))
@@ -334,6 +341,7 @@ static const RowColumn effective_columns[] = {
 	ROW_COLUMN("is_approximate", PG_BOOL,
 			   "Whether last_used may be the use of other keys nearby."),
 	COLUMN_KNOWN_SINCE,
+	COLUMN_VALID_UNTIL,
 };
 
 const RowSource table_effective_permissions = {
@@ -507,7 +515,7 @@ next_user(RowScan *scan)
 
 	if (s->is_last)
 		return false;
-	s->has_user = true;
+	s->nroles_read = 0;
 	s->names = (RoleNameCursor) {NULL, NULL};
 	if (next_item(scan, &v->users))
 	{
@@ -524,6 +532,19 @@ next_user(RowScan *scan)
 		s->user = reader->user;
 		s->names = role_names_begin(reader->roles);
 	}
+	return true;
+}
+
+/* Go to the next role of the current user, if there are both. */
+static bool
+next_role(AuthScan *s)
+{
+	if (!role_names_next(&s->names, &s->role_name))
+		return false;
+	s->until_s = s->is_last ?
+					 0 :
+					 user_role_until_s(container_of(s->item, UserEntry, item),
+									   s->nroles_read++);
 	return true;
 }
 

@@ -770,7 +770,7 @@ user_statement:
 		{ statement_names(p, STATEMENT_CREATE_ROLE, "CREATE ROLE", $4); }
 	| DROP ROLE if_exists accounts
 		{ statement_names(p, STATEMENT_DROP_ROLE, "DROP ROLE", $4); }
-	| GRANT accounts TO optional_user accounts
+	| GRANT accounts TO optional_user accounts until
 		{ statement_names(p, STATEMENT_GRANT_ROLE, "GRANT ROLE", $5); statement_roles(p, $2); }
 	| REVOKE accounts FROM optional_user accounts
 		{ statement_names(p, STATEMENT_REVOKE_ROLE, "REVOKE ROLE", $5); statement_roles(p, $2); }
@@ -799,6 +799,15 @@ user_statement:
 		{
 			statement_check_word(p, @2, $2, "usage");
 			statement_is(p, STATEMENT_DISCARD_USAGE, "DISCARD USAGE");
+		}
+;
+
+until:
+	%empty
+	| NAME STRING
+		{
+			statement_check_word(p, @1, $1, "until");
+			p->statement->until = mcx_strndup(p->mcx, $2.data, $2.len);
 		}
 ;
 

@@ -6,8 +6,10 @@
 
 /* lib and utils */
 #include "lib/utf8.h"
+#include "utils/clock.h"
 
 /* this layer and below */
+#include "common/timetext.h"
 #include "lex.h"
 #include "parser.h"
 #include "scan.h"
@@ -21,6 +23,30 @@ size_t
 sql_first_length(Bytes text)
 {
 	return scan_first_length(text);
+}
+
+bool
+sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
+			   ConsoleError *error)
+{
+	const Bytes text = bytes_from_cstr(s->until);
+	int64_t until_ms;
+	double seconds;
+
+	*until_s = 0;
+	if (s->until == NULL || bytes_equal_nocase(text, "infinity"))
+		return true;
+	if (timetext_read(text, now_s * 1000, &until_ms))
+		*until_s = until_ms / 1000;
+	else if (timetext_read_interval(text, &seconds) && seconds > 0 &&
+			 seconds < (double) CLOCK_MAX_S)
+		*until_s = now_s + (int64_t) seconds;
+	if (*until_s > 0 && *until_s <= (int64_t) CLOCK_MAX_S)
+		return true;
+	(void) console_fail(error, "22007", "invalid time after UNTIL");
+	strcpy(error->hint,
+		   "Write '2027-01-31T00:00:00Z', '8 hours' or 'infinity'.");
+	return false;
 }
 
 bool

@@ -82,7 +82,8 @@ static const Hint forms[] = {
 	{"drop", "user", "DROP USER [IF EXISTS] name, ..."},
 	{"drop", "role", "DROP ROLE [IF EXISTS] name, ..."},
 	{"grant", NULL,
-	 "GRANT role TO user, or GRANT READ | WRITE | ALL ON " KEYS " TO role"},
+	 "GRANT role TO user [UNTIL 'time'], or GRANT READ | WRITE | ALL ON " KEYS
+	 " TO role"},
 	{"revoke", NULL,
 	 "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS
 	 " FROM role"},

@@ -292,7 +292,7 @@ entry_authorize(ApplyState *apply, const Entry *entry)
 
 	required_init(&list, apply->scratch);
 	required_add_logop(&list, &entry->op);
-	return authorize_request(apply->draft, &entry->op.identity, &list);
+	return authorize_entry(apply->draft, &entry->op.identity, &list);
 }
 
 static ErrCode
@@ -322,6 +322,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_USER_DELETE:
 		case LOGOP_USER_CHANGE_PASSWORD:
 		case LOGOP_USER_GRANT_ROLE:
+		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:
 		case LOGOP_ROLE_ADD:
 		case LOGOP_ROLE_DELETE:
@@ -329,6 +330,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 		case LOGOP_ROLE_LIMIT:
 		case LOGOP_USER_REHASH:
+		case LOGOP_ROLES_EXPIRED:
 			return apply_auth(apply, &entry->op);
 		case LOGOP_LOGIN:
 			return apply_login(apply, entry);

@@ -80,6 +80,8 @@ opstats_name(uint32_t kind)
 		[LOGOP_USAGE] = "Usage",
 		[LOGOP_USAGE_DISCARD] = "DiscardUsage",
 		[LOGOP_AUTH_PERMISSIVE] = "AuthPermissive",
+		[LOGOP_USER_GRANT_ROLE_UNTIL] = "GrantRoleUntil",
+		[LOGOP_ROLES_EXPIRED] = "RolesExpired",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

@@ -98,6 +98,7 @@ static struct
 	uint64_t auth_stamp;	/* for which permissions were last checked */
 	uint64_t nperm_changes; /* the same */
 	int64_t recheck_ms;		/* see watch_recheck_by(); 0: none */
+	int64_t checked_ms;		/* since 1970: when all watches were last checked */
 	bool is_due;
 
 	/*
@@ -234,6 +235,9 @@ watch_set_iteration_end(void (*fn)(const StoreVersion *v))
 void
 watch_recheck_by(int64_t realtime_ms)
 {
+	/* otherwise each check would ask for the next, for a time in the past */
+	if (realtime_ms <= group.checked_ms && realtime_ms <= clock_realtime_ms())
+		return;
 	if (group.recheck_ms == 0 || realtime_ms < group.recheck_ms)
 		group.recheck_ms = realtime_ms;
 }
@@ -334,6 +338,7 @@ check_permissions(const StoreVersion *v)
 		(group.recheck_ms == 0 || clock_realtime_ms() < group.recheck_ms))
 		return;
 	group.recheck_ms = 0;
+	group.checked_ms = clock_realtime_ms();
 	group.auth_stamp = store_auth_stamp(v);
 	group.nperm_changes = v->nperm_changes;
 	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)

@@ -129,8 +129,9 @@ extern void watch_request_iteration(void);
 extern void watch_set_iteration_end(void (*fn)(const StoreVersion *v));
 
 /*
- * Call `authorize` of all watches at this time (since 1970) or earlier, before
- * any later event.  The callbacks must ask again for what they still need.
+ * Call `authorize` of all watches at this time (since 1970), before any later
+ * event.  After each call the callbacks must ask again for what they still
+ * need.
  */
 extern void watch_recheck_by(int64_t realtime_ms);
 
