@@ -76,7 +76,7 @@ auth_role_is_predefined(Bytes role)
 {
 	static const char *const names[] = {
 		AUTH_ROOT_ROLE,	  AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
-		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,
+		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,  AUTH_ROLE_PASSWORD,
 	};
 
 	for (size_t i = 0; i < lengthof(names); i++)
@@ -90,7 +90,10 @@ auth_role_is_predefined(Bytes role)
 bool
 auth_role_is_known(const StoreVersion *v, Bytes name)
 {
-	return auth_role_is_predefined(name) || auth_role(v, name) != NULL;
+	return auth_role(v, name) != NULL ||
+		   (auth_role_is_predefined(name) &&
+			(v->format >= AUTH_ROLE_PASSWORD_FORMAT ||
+			 !bytes_equal_cstr(name, AUTH_ROLE_PASSWORD)));
 }
 
 ErrCode

@@ -64,6 +64,7 @@ typedef struct Caller
 	bool uses_clock; /* roles that have ended do not count */
 	ErrCode error;	 /* unless ERR_NONE, there is no valid user */
 	bool has_name;	 /* a certificate gives a name, even if no user has it */
+	bool has_token;	 /* of a stored user */
 	bool is_admin;	 /* has the role root */
 	Bytes policy;	 /* of the identity (common/policy.h) */
 	bool roles_are_replaced; /* for keys, by what the policy allows */
@@ -271,6 +272,7 @@ caller_find(Caller *caller, const Identity *identity)
 		(policy_open(identity->policy, &items) & POLICY_REPLACE_ROLES) != 0;
 	caller->error = ERR_USER_EMPTY;
 	caller->has_name = false;
+	caller->has_token = identity->kind == IDENTITY_TOKEN;
 	if (!token_is_valid(caller->v, identity, &user))
 	{
 		caller->error = ERR_INVALID_AUTH_TOKEN;
@@ -382,6 +384,7 @@ is_denied(const Caller *caller, const AccessOp *op)
 			}
 			return false;
 		case NEED_ADMIN:
+		case NEED_PASSWORD_OR_ADMIN:
 			/*
 			 * an administrator of users can create another user, or turn
 			 * authentication off
@@ -462,6 +465,12 @@ check_user_op(Caller *caller, const AccessOp *op)
 			return allowed_if(bytes_equal(op->name, caller->name));
 		case NEED_ROLE_OR_ADMIN:
 			return allowed_if(role_names_contain(caller->role_names, op->name));
+		case NEED_PASSWORD_OR_ADMIN:
+			return allowed_if(
+				caller->v->format >= AUTH_ROLE_PASSWORD_FORMAT &&
+				caller->has_token && bytes_equal(op->name, caller->name) &&
+				role_names_contain(caller->role_names,
+								   BYTES_LITERAL(AUTH_ROLE_PASSWORD)));
 		case NEED_LEASE_WRITE:
 		case NEED_LEASE_READ:
 			return allowed_if(covers_lease(caller, op->need,

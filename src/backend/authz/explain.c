@@ -96,6 +96,8 @@ find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 								  lease_find(v, op->lease));
 		case NEED_ROLE_OR_ADMIN:
 			return (AccessGrant) {.role = op->name};
+		case NEED_PASSWORD_OR_ADMIN:
+			return (AccessGrant) {.role = BYTES_LITERAL(AUTH_ROLE_PASSWORD)};
 		default:
 			return none;
 	}

@@ -99,12 +99,14 @@ required_add_logop(AccessList *list, const LogOp *op)
 			required_add_name(list, NEED_ROLE_OR_ADMIN,
 							  BYTES_LITERAL(AUTH_ROLE_COMPACT));
 			return;
+		case LOGOP_USER_CHANGE_PASSWORD:
+			required_add_name(list, NEED_PASSWORD_OR_ADMIN, op->user.name);
+			return;
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:
-		case LOGOP_USER_CHANGE_PASSWORD:
 		case LOGOP_USER_GRANT_ROLE:
 		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_USER_REVOKE_ROLE:

@@ -195,7 +195,8 @@ role_name_here(const AuthImport *import, Bytes name)
 	if (!auth_role_is_predefined(name) ||
 		bytes_equal_cstr(name, AUTH_ROOT_ROLE))
 		return name;
-	while (auth_role_is_known(&import->names, name))
+	while (auth_role_is_predefined(name) ||
+		   auth_role(&import->names, name) != NULL)
 		name = bytes_from_cstr(mcx_printf(import->mcx, RENAMED_PREFIX "%.*s",
 										  (int) name.len, name.data));
 	return name;

@@ -43,9 +43,19 @@ enum
 	PERM_RANGE_END = 3
 };
 
+typedef struct OwnPassword
+{
+	LogOp op;
+	Bytes password;
+} OwnPassword;
+
 static ReqResult propose_kind(Request *req, LogOpKind kind);
 static ErrCode check_new_user(const LogOp *op, Bytes password);
 static ErrCode check_new_phc(Bytes password, Bytes phc);
+static bool is_admin(const Request *req);
+static ReqResult change_own_password(Request *req, const LogOp *op,
+									 Bytes password);
+static ReqResult on_login_checked(Request *req, const AuthReply *reply);
 static ReqResult propose_hashed(Request *req, const LogOp *op, Bytes password);
 static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
@@ -153,6 +163,8 @@ command_user_change_password(Request *req)
 		error = check_new_phc(password, phc);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
+	if (!is_admin(req))
+		return change_own_password(req, &op, password);
 	if (password.len > 0)
 		return propose_hashed(req, &op, password);
 	op.user.phc = with_grace(req, phc);
@@ -321,6 +333,46 @@ check_new_phc(Bytes password, Bytes phc)
 	if (phc.len >= PASSWORD_PHC_BYTES || !password_phc_is_valid(phc))
 		return ERR_BAD_HASHED_PASSWORD;
 	return ERR_NONE;
+}
+
+static bool
+is_admin(const Request *req)
+{
+	AccessOp need = {.need = NEED_ADMIN};
+	ErrCode error = authorize(store_pin(), &req->auth.identity,
+							  &(AccessList) {.ops = &need, .n = 1});
+
+	store_unpin();
+	return error == ERR_NONE;
+}
+
+/*
+ * For a user with the role clav_password.  A hash in place of the password
+ * would get round the modules that check new passwords.
+ */
+static ReqResult
+change_own_password(Request *req, const LogOp *op, Bytes password)
+{
+	const OwnPassword change = {*op, password};
+
+	if (password.len == 0)
+		return request_fail(req, ERR_PERMISSION_DENIED);
+	req->handler.state = mcx_memdup(req->mcx, &change, sizeof(change));
+	return request_call_service(
+		req,
+		&(AuthRequest) {.kind = AUTHREQ_RECENT_LOGIN,
+						.secret = req->protocol.credentials.token},
+		on_login_checked);
+}
+
+static ReqResult
+on_login_checked(Request *req, const AuthReply *reply)
+{
+	const OwnPassword *change = req->handler.state;
+
+	if (reply->error != ERR_NONE)
+		return request_fail(req, reply->error);
+	return propose_hashed(req, &change->op, change->password);
 }
 
 /* Let the authenticator hash the password, and propose *op with the hash. */

@@ -156,6 +156,11 @@ note_need(Noting *noting, const AccessOp *op)
 			if (!bytes_equal(op->name, noting->identity->user))
 				kind = USAGE_ADMIN;
 			break;
+		case NEED_PASSWORD_OR_ADMIN:
+			kind = bytes_equal(op->name, noting->identity->user) ?
+					   USAGE_PASSWORD :
+					   USAGE_ADMIN;
+			break;
 		case NEED_ADMIN:
 			kind = USAGE_ADMIN;
 			break;

@@ -55,7 +55,10 @@ typedef enum AuthRequestKind
 	 * to the raft worker, for the admin worker of another member; user:
 	 * identity_encode(), secret: a MemberRequest (raftworker/memberrequest.h)
 	 */
-	AUTHREQ_MEMBER = 16
+	AUTHREQ_MEMBER = 16,
+
+	/* secret: a token; is it recent enough for a change of its own password? */
+	AUTHREQ_RECENT_LOGIN = 17
 } AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */

@@ -40,6 +40,8 @@
 #define AUTH_ROLE_PASSWORD "clav_password" /* changing the own password */
 #define AUTH_ROLE_STATUS \
 	"clav_status" /* tables about the server; hashes of readable data */
+/* the first data format in which AUTH_ROLE_PASSWORD is predefined */
+#define AUTH_ROLE_PASSWORD_FORMAT 5
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024

@@ -24,10 +24,12 @@ typedef enum AccessNeed
 					  has */
 	NEED_IDENTITY, /* any user who exists */
 	NEED_ADMIN,
-	NEED_READ,			/* on range */
-	NEED_WRITE,			/* on range */
-	NEED_SELF_OR_ADMIN, /* name is the caller */
-	NEED_ROLE_OR_ADMIN, /* the caller holds the role `name` */
+	NEED_READ,				/* on range */
+	NEED_WRITE,				/* on range */
+	NEED_SELF_OR_ADMIN,		/* name is the caller */
+	NEED_ROLE_OR_ADMIN,		/* the caller holds the role `name` */
+	NEED_PASSWORD_OR_ADMIN, /* name is the caller, who has a token and the role
+							   clav_password */
 	NEED_LEASE_WRITE, /* WRITE on every key attached to lease; range is the key
 						 to attach, if any */
 	NEED_LEASE_READ,

@@ -37,6 +37,8 @@ ERR(ERR_MEMBER_NOT_FOUND, 5, 404, "02000", "etcdserver: member not found")
 ERR(ERR_HEALTH_UNKNOWN_SERVICE, 5, 404, "02000", "unknown service")
 /* 7 PermissionDenied */
 ERR(ERR_PERMISSION_DENIED, 7, 403, "42501", "etcdserver: permission denied")
+ERR(ERR_LOGIN_TOO_OLD, 7, 403, "42501", "claviger: to change your own password, log in with it again; the last login was over a minute ago")
+ERR(ERR_PASSWORD_IN_GRACE, 7, 403, "42501", "claviger: you cannot change your own password while the earlier one is still valid")
 /* 8 ResourceExhausted */
 ERR(ERR_NO_SPACE, 8, 429, "53100", "etcdserver: mvcc: database space exceeded")
 ERR(ERR_TOO_MANY_REQUESTS, 8, 429, "53400", "etcdserver: too many requests")

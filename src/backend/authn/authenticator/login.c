@@ -134,6 +134,7 @@ static int64_t refusal_ms(const PasswordWork *work);
 static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
 static ErrCode begin(PasswordWork *work, const AuthRequest *authreq);
+static bool is_from_admin(const PasswordWork *work);
 static ErrCode check_possible(void);
 static void call_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *response);
@@ -343,13 +344,23 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 	buf_append(&work->secret, authreq->secret.data, authreq->secret.len);
 	work->queue_entry = (LoginQueueEntry) {
 		.origin = &work->origin,
-		/* a new password comes from an administrator */
-		.user = work->kind == AUTHREQ_LOGIN ? buf_bytes(&work->name) :
-											  BYTES_LITERAL(AUTH_ROOT_USER),
+		.user = work->kind == AUTHREQ_HASH && is_from_admin(work) ?
+					BYTES_LITERAL(AUTH_ROOT_USER) :
+					buf_bytes(&work->name),
 		.slot = work->requester.slot,
 		.generation = work->requester.generation,
 	};
 	return authreq->kind == AUTHREQ_LOGIN ? check_possible() : ERR_NONE;
+}
+
+/* An administrator has one turn in the queue for the passwords of all users. */
+static bool
+is_from_admin(const PasswordWork *work)
+{
+	AccessOp need = {.need = NEED_ADMIN};
+
+	return sessionauth_permits(work->requester.slot, work->requester.generation,
+							   &(AccessList) {.ops = &need, .n = 1});
 }
 
 /* Do not compute a hash if every login must fail now. */

@@ -48,6 +48,7 @@
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
+#include "authstore/passwordpair.h"
 #include "authz/authorize.h"
 #include "common/policy.h"
 #include "storage/cow/store.h"
@@ -57,6 +58,7 @@
 
 /* a list of this size, and one token more, must fit into a mailbox */
 #define MAX_LIST_BYTES (16 * 1024)
+#define RECENT_LOGIN_S 60
 
 /* a token that modules are checking; on the heap */
 typedef struct TokenWork
@@ -97,6 +99,9 @@ static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void check_connection(const AuthRequester *requester, Bytes user,
 							 AuthReply *reply);
 static void send_hashes(const AuthRequester *requester, Bytes list);
+static ErrCode check_recent_login(Bytes token);
+static int64_t token_age_s(const StoreVersion *v, Bytes token,
+						   const Identity *identity);
 static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
 static void note_use(const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
@@ -209,6 +214,9 @@ take_tokens(void)
 			list_tokens(&requester, &authreq);
 		else if (authreq.kind == AUTHREQ_EXPLAIN)
 			explain(&requester, authreq.secret);
+		else if (authreq.kind == AUTHREQ_RECENT_LOGIN)
+			authreply_send_error(&requester,
+								 check_recent_login(authreq.secret));
 		else if (authreq.kind == AUTHREQ_USAGE)
 			authreply_send_error(&requester,
 								 usagebatch_take(&requester, &authreq));
@@ -383,6 +391,50 @@ send_hashes(const AuthRequester *requester, Bytes list)
 		authreply_send(requester, &(AuthReply) {.text = buf_bytes(&hashes)});
 	secret_wipe(hashes.data, hashes.len);
 	buf_free(&hashes);
+}
+
+/*
+ * UserChangePassword has no field for the old password, so a recent login
+ * stands for it.  During password_grace that login may have used the password
+ * which an administrator has replaced because it was stolen.
+ */
+static ErrCode
+check_recent_login(Bytes token)
+{
+	const StoreVersion *v = store_pin();
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
+	AuthReply found;
+	ErrCode error = ERR_NONE;
+
+	if (!check_token(token, v, &found) || found.error != ERR_NONE ||
+		found.identity.kind != IDENTITY_TOKEN ||
+		llabs(token_age_s(v, token, &found.identity)) > RECENT_LOGIN_S)
+		error = ERR_LOGIN_TOO_OLD;
+	else if (passwordpair_split(
+				 user_phc(auth_user(v, found.identity.user), phc))
+					 .until_s +
+				 RECENT_LOGIN_S >=
+			 clock_realtime_s())
+		error = ERR_PASSWORD_IN_GRACE;
+	secret_wipe(phc, sizeof(phc));
+	store_unpin();
+	return error;
+}
+
+/* For a valid token of the server.  A JWT has only the time of its expiry. */
+static int64_t
+token_age_s(const StoreVersion *v, Bytes token, const Identity *identity)
+{
+	const int64_t now_s = clock_realtime_s();
+	JwtClaims claims;
+
+	if (identity->login_index != 0)
+		return tokenlookup_age_ms(v,
+								  simpletoken_find(v, identity->login_index)) /
+			   1000;
+	if (!verify_jwt(token, now_s, &claims))
+		return INT64_MAX;
+	return now_s - (claims.expires_s - token_jwt_ttl_s(authconfig_jwt()));
 }
 
 /* As tokenlookup_find(), with what only the authenticator knows. */

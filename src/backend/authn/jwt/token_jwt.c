@@ -96,6 +96,12 @@ token_jwt_alg_name(const JwtProvider *provider)
 	return jws_alg_name(provider->options.alg);
 }
 
+int64_t
+token_jwt_ttl_s(const JwtProvider *provider)
+{
+	return provider->options.ttl_sec;
+}
+
 bool
 token_jwt_can_sign(const JwtProvider *provider)
 {

@@ -62,6 +62,9 @@ extern uint64_t token_jwt_key_id(const JwtProvider *provider, uint32_t i);
 /* The option sign-method, such as "RS256". */
 extern const char *token_jwt_alg_name(const JwtProvider *provider);
 
+/* The option ttl, in seconds. */
+extern int64_t token_jwt_ttl_s(const JwtProvider *provider);
+
 /* False without a private key: then no user can log in with a password. */
 extern bool token_jwt_can_sign(const JwtProvider *provider);
 
