@@ -59,7 +59,7 @@ static void replace_user(const Change *change, const UserEntry *old,
 static void replace_hash(const Change *change, const UserEntry *old,
 						 uint64_t cred_rev, Bytes phc);
 static void replace_roles(const Change *change, const UserEntry *old,
-						  const Membership *roles, uint32_t nroles);
+						  Membership *roles, uint32_t nroles);
 static void put_role(const Change *change, const RoleEntry *role);
 static uint32_t roles_insert(Membership *roles, uint32_t n, Membership added);
 static uint32_t roles_remove(Membership *roles, uint32_t n, Bytes role);
@@ -572,8 +572,8 @@ replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
 
 /* Replace the roles of a user; everything else stays. */
 static void
-replace_roles(const Change *change, const UserEntry *old,
-			  const Membership *roles, uint32_t nroles)
+replace_roles(const Change *change, const UserEntry *old, Membership *roles,
+			  uint32_t nroles)
 {
 	uint8_t phc[AUTH_MAX_PHC_BYTES];
 	UserParts parts = {.name = cowitem_key(&old->item),

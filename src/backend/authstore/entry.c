@@ -30,6 +30,7 @@
 #include <isa-l/crc.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "utils/clock.h"
 #include "utils/mmgr.h"
 
@@ -67,6 +68,40 @@ const RoleEntry *
 auth_role(const StoreVersion *v, Bytes name)
 {
 	return (const RoleEntry *) get_named(&v->roles, name);
+}
+
+RoleDef
+role_def(const RoleEntry *role, MemContext *mcx)
+{
+	RoleDef def = {.name = cowitem_key(&role->item)};
+
+	array_reserve(mcx, def.perms, def.perms_cap, role->perms.nitems);
+	array_reserve(mcx, def.limits, def.limits_cap, role->limits.nitems);
+	COWTREE_FOREACH (item, &role->perms)
+	{
+		const PermEntry *perm = (const PermEntry *) item;
+
+		def.perms[def.nperms++] =
+			(RolePerm) {perm->perm_type, permentry_range(perm)};
+	}
+	COWTREE_FOREACH (item, &role->limits)
+		def.limits[def.nlimits++] = (RoleLimit) {
+			cowitem_key(item), container_of(item, ByteLimit, item)->max_bytes};
+	return def;
+}
+
+UserDef
+user_def(const UserEntry *user, MemContext *mcx)
+{
+	UserDef def = {.name = cowitem_key(&user->item)};
+	Bytes role;
+
+	array_reserve(mcx, def.roles, def.roles_cap, user->nroles);
+	for (RoleNameCursor names = user_roles(user);
+		 role_names_next(&names, &role); def.nroles++)
+		def.roles[def.nroles] =
+			(Membership) {role, user_role_until_s(user, def.nroles)};
+	return def;
 }
 
 Bytes
@@ -453,18 +488,23 @@ role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
 	cowtree_put(&mine->limits, &limit->item);
 }
 
-void
-role_fill(RoleEntry *mine, const RolePerm *perms, size_t n)
+RoleEntry *
+role_from_def(const RoleDef *def)
 {
-	Assert(mine->perms.nitems == 0);
-	for (size_t i = 0; i < n; i++)
-	{
-		PermEntry *perm = permentry_make(perms[i].perm_type, &perms[i].range);
+	RoleEntry *role = role_make(def->name);
 
-		cowtree_put(&mine->perms, &perm->item);
+	for (uint32_t i = 0; i < def->nperms; i++)
+	{
+		PermEntry *perm =
+			permentry_make(def->perms[i].perm_type, &def->perms[i].range);
+
+		cowtree_put(&role->perms, &perm->item);
 	}
-	build_intervals(&mine->read, perms, n, perm_reads);
-	build_intervals(&mine->write, perms, n, perm_writes);
+	build_intervals(&role->read, def->perms, def->nperms, perm_reads);
+	build_intervals(&role->write, def->perms, def->nperms, perm_writes);
+	for (uint32_t i = 0; i < def->nlimits; i++)
+		role_set_limit(role, def->limits[i].prefix, def->limits[i].max_bytes);
+	return role;
 }
 
 bool

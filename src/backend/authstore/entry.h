@@ -29,7 +29,7 @@ typedef struct UserParts
 	uint64_t cred_rev;
 	bool no_password;
 	Bytes phc;
-	const Membership *roles;
+	Membership *roles;
 	uint32_t nroles;
 } UserParts;
 
@@ -75,16 +75,17 @@ extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
 /* add or replace the limit on a prefix; a negative max_bytes removes it */
 extern void role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes);
 
-typedef struct RolePerm
-{
-	uint32_t perm_type;
-	KeyRange range;
-} RolePerm;
+/* a new role with these permissions and limits */
+extern RoleEntry *role_from_def(const RoleDef *def);
 
 /*
- * fill an empty role; perms are sorted by (key, range_end), without duplicates
+ * Read a record, which may be hostile.  The result borrows from name and
+ * record, and has its arrays in mcx.  False if the record is invalid.
  */
-extern void role_fill(RoleEntry *mine, const RolePerm *perms, size_t n);
+extern bool user_decode(Bytes name, Bytes record, MemContext *mcx,
+						UserParts *parts);
+extern bool role_decode(Bytes name, Bytes record, MemContext *mcx,
+						RoleDef *role);
 
 /* ---- the frame of records: version, fields, checksum (record.c) ---- */
 

@@ -28,6 +28,7 @@
 #include <isa-l/crc.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "utils/clock.h"
 #include "utils/mmgr.h"
 
@@ -60,8 +61,8 @@ enum
 static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
-static void put_limits(Buf *out, const CowTree *limits);
-static bool get_limits(Cursor cur, RoleEntry *role);
+static void put_user(const UserParts *user, Buf *out);
+static bool get_limits(Cursor *cur, MemContext *mcx, RoleDef *role);
 static bool get_user(Cursor *cur, UserParts *parts, bool *has_ends);
 static bool get_roles(Cursor *cur, Membership *roles, uint32_t n,
 					  bool has_ends);
@@ -82,61 +83,54 @@ user_encode(const UserEntry *user, Buf *out)
 void
 user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 {
-	size_t start = out->len;
-	RoleNameCursor cursor = user_roles(user);
-	Bytes role;
+	Membership *roles = user_copy_memberships(user);
 
-	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_u8(out,
-			   (uint8_t) ((user->no_password ? USER_RECORD_NO_PASSWORD : 0) |
-						  (user->first_end_s != 0 ? USER_RECORD_HAS_ENDS : 0)));
-	buf_put_u64(out, user->cred_rev);
-	buf_put_bytes(out, phc);
-	buf_put_varint(out, user->nroles);
-	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
-	{
-		buf_put_bytes(out, role);
-		if (user->first_end_s != 0)
-			buf_put_varint(out, (uint64_t) user_role_until_s(user, i));
-	}
-	authrecord_close(out, start, cowitem_key(&user->item));
+	put_user(&(UserParts) {cowitem_key(&user->item), user->cred_rev,
+						   user->no_password, phc, roles, user->nroles},
+			 out);
+	free(roles);
 }
 
-/* No password matches the empty hash, but root can be given one later. */
+/* No password matches the empty hash, but the user can be given one later. */
 void
-user_encode_initial_root(Buf *out)
+user_encode_def(const UserDef *user, Buf *out)
 {
-	size_t start = out->len;
-
-	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_u8(out, 0);
-	buf_put_u64(out, AUTH_INITIAL_ROOT_REVISION - 1);
-	buf_put_bytes(out, BYTES_EMPTY);
-	buf_put_varint(out, 1);
-	buf_put_bytes(out, BYTES_LITERAL(AUTH_ROOT_ROLE));
-	authrecord_close(out, start, BYTES_LITERAL(AUTH_ROOT_USER));
+	put_user(&(UserParts) {.name = user->name,
+						   .cred_rev = AUTH_INITIAL_REVISION - 1,
+						   .roles = user->roles,
+						   .nroles = user->nroles},
+			 out);
 }
 
-/* Append the record of a role: version, permissions, limits, checksum. */
 void
 role_encode(const RoleEntry *role, Buf *out)
 {
+	MemContext *mcx = mcx_create(NULL, "role record");
+	const RoleDef def = role_def(role, mcx);
+
+	role_encode_def(&def, out);
+	mcx_destroy(mcx);
+}
+
+void
+role_encode_def(const RoleDef *role, Buf *out)
+{
 	size_t start = out->len;
-	RolePermCursor cursor;
-	uint32_t perm_type;
-	KeyRange range;
 
 	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_varint(out, role->perms.nitems);
-	role_perms_begin(role, &cursor);
-	while (role_perms_next(&cursor, &perm_type, &range))
+	buf_put_varint(out, role->nperms);
+	for (uint32_t i = 0; i < role->nperms; i++)
 	{
-		buf_put_varint(out, perm_type);
-		buf_put_bytes(out, range.begin);
-		buf_put_bytes(out, keyrange_wire_end(&range));
+		buf_put_varint(out, role->perms[i].perm_type);
+		buf_put_bytes(out, role->perms[i].range.begin);
+		buf_put_bytes(out, keyrange_wire_end(&role->perms[i].range));
 	}
-	put_limits(out, &role->limits);
-	authrecord_close(out, start, cowitem_key(&role->item));
+	for (uint32_t i = 0; i < role->nlimits; i++)
+	{
+		buf_put_bytes(out, role->limits[i].prefix);
+		buf_put_varint(out, (uint64_t) role->limits[i].max_bytes);
+	}
+	authrecord_close(out, start, role->name);
 }
 
 void
@@ -169,60 +163,66 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 			   "the record is not an auth revision";
 }
 
-/* A record comes from disk or a snapshot, so everything is checked. */
 bool
 user_load(StoreVersion *draft, Bytes name, Bytes record)
 {
-	UserParts parts = {.name = name};
-	Cursor cur;
-	uint64_t nroles;
-	Membership *roles;
-	bool has_ends;
-	bool is_valid;
+	MemContext *mcx = mcx_create(NULL, "user record");
+	UserParts parts;
+	bool is_valid = user_decode(name, record, mcx, &parts) &&
+					(draft == NULL || auth_user(draft, name) == NULL);
 
-	if (!authrecord_open(name, record, &cur) ||
-		(draft != NULL && auth_user(draft, name) != NULL) ||
-		!get_user(&cur, &parts, &has_ends) ||
-		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
-		return false;
-
-	roles = xmalloc(nroles * sizeof(*roles) + 1);
-	parts.roles = roles;
-	parts.nroles = (uint32_t) nroles;
-	is_valid = get_roles(&cur, roles, parts.nroles, has_ends) &&
-			   cursor_left(&cur) == 0;
 	if (is_valid && draft != NULL)
 		cowtree_put(&draft->users, &user_make(&parts)->item);
-	free(roles);
+	mcx_destroy(mcx);
 	return is_valid;
 }
 
-/* A record comes from disk or a snapshot, so everything is checked. */
 bool
 role_load(StoreVersion *draft, Bytes name, Bytes record)
 {
+	MemContext *mcx = mcx_create(NULL, "role record");
+	RoleDef def;
+	bool is_valid = role_decode(name, record, mcx, &def) &&
+					(draft == NULL || auth_role(draft, name) == NULL);
+
+	if (is_valid && draft != NULL)
+		cowtree_put(&draft->roles, &role_from_def(&def)->item);
+	mcx_destroy(mcx);
+	return is_valid;
+}
+
+bool
+user_decode(Bytes name, Bytes record, MemContext *mcx, UserParts *parts)
+{
+	Cursor cur;
+	uint64_t nroles;
+	bool has_ends;
+
+	*parts = (UserParts) {.name = name};
+	if (!authrecord_open(name, record, &cur) ||
+		!get_user(&cur, parts, &has_ends) ||
+		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
+		return false;
+	parts->roles = mcx_alloc(mcx, nroles * sizeof(*parts->roles) + 1);
+	parts->nroles = (uint32_t) nroles;
+	return get_roles(&cur, parts->roles, parts->nroles, has_ends) &&
+		   cursor_left(&cur) == 0;
+}
+
+bool
+role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role)
+{
 	Cursor cur;
 	uint64_t nperms;
-	RolePerm *perms;
-	bool is_valid;
 
+	*role = (RoleDef) {.name = name};
 	if (!authrecord_open(name, record, &cur) ||
-		(draft != NULL && auth_role(draft, name) != NULL) ||
-		!get_count(&cur, PERM_MIN_BYTES, UINT64_MAX, &nperms))
+		!get_count(&cur, PERM_MIN_BYTES, INT32_MAX, &nperms))
 		return false;
-
-	perms = xmalloc((size_t) nperms * sizeof(*perms) + 1);
-	is_valid = get_perms(&cur, perms, (size_t) nperms) && get_limits(cur, NULL);
-	if (is_valid && draft != NULL)
-	{
-		RoleEntry *role = role_make(name);
-
-		role_fill(role, perms, (size_t) nperms);
-		(void) get_limits(cur, role);
-		cowtree_put(&draft->roles, &role->item);
-	}
-	free(perms);
-	return is_valid;
+	array_reserve(mcx, role->perms, role->perms_cap, nperms);
+	role->nperms = (uint32_t) nperms;
+	return get_perms(&cur, role->perms, role->nperms) &&
+		   get_limits(&cur, mcx, role);
 }
 
 /* ---- the frame ---- */
@@ -286,37 +286,46 @@ crc_add(uint32_t crc, Bytes b)
 /* ---- the fields ---- */
 
 static void
-put_limits(Buf *out, const CowTree *limits)
+put_user(const UserParts *user, Buf *out)
 {
-	COWTREE_FOREACH (item, limits)
+	size_t start = out->len;
+	uint8_t flags = user->no_password ? USER_RECORD_NO_PASSWORD : 0;
+
+	for (uint32_t i = 0; i < user->nroles; i++)
+		flags |= user->roles[i].until_s != 0 ? USER_RECORD_HAS_ENDS : 0;
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_u8(out, flags);
+	buf_put_u64(out, user->cred_rev);
+	buf_put_bytes(out, user->phc);
+	buf_put_varint(out, user->nroles);
+	for (uint32_t i = 0; i < user->nroles; i++)
 	{
-		buf_put_bytes(out, cowitem_key(item));
-		buf_put_varint(
-			out, (uint64_t) container_of(item, ByteLimit, item)->max_bytes);
+		buf_put_bytes(out, user->roles[i].role);
+		if ((flags & USER_RECORD_HAS_ENDS) != 0)
+			buf_put_varint(out, (uint64_t) user->roles[i].until_s);
 	}
+	authrecord_close(out, start, user->name);
 }
 
-/*
- * Read the rest of a record as limits.  Without a role they are only checked.
- */
+/* Read the rest of a record as limits. */
 static bool
-get_limits(Cursor cur, RoleEntry *role)
+get_limits(Cursor *cur, MemContext *mcx, RoleDef *role)
 {
-	Bytes before = BYTES_EMPTY;
-
-	for (size_t i = 0; cursor_left(&cur) > 0; i++)
+	while (cursor_left(cur) > 0)
 	{
 		Bytes prefix;
 		uint64_t max_bytes;
 
-		if (!get_bytes(&cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
-			!cursor_get_short_varint(&cur, &max_bytes) ||
+		if (!get_bytes(cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
+			!cursor_get_short_varint(cur, &max_bytes) ||
 			max_bytes > INT64_MAX ||
-			(i > 0 && bytes_compare(before, prefix) >= 0))
+			(role->nlimits > 0 &&
+			 bytes_compare(role->limits[role->nlimits - 1].prefix, prefix) >=
+				 0))
 			return false;
-		if (role != NULL)
-			role_set_limit(role, prefix, (int64_t) max_bytes);
-		before = prefix;
+		array_reserve(mcx, role->limits, role->limits_cap, role->nlimits + 1);
+		role->limits[role->nlimits++] =
+			(RoleLimit) {prefix, (int64_t) max_bytes};
 	}
 	return true;
 }

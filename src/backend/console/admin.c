@@ -19,6 +19,7 @@
 /* this layer and below */
 #include "admin.h"
 #include "authstore/usage.h"
+#include "impact.h"
 #include "raftworker/memberrequest.h"
 #include "reportrows.h"
 #include "state/membership/format.h"
@@ -52,6 +53,7 @@ static uint32_t access_of(const StoreVersion *v, const char *role,
 static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
+static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
 static void change_data(Planner *p);
 static bool kill_session(Planner *p);
@@ -123,6 +125,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_DISCARD_USAGE:
 			return discard_usage(&p);
 		case STATEMENT_AUTH_ENABLE:
+			if (is_admin && !statement->is_forced && !nobody_would_break(&p))
+				return false;
 			add_step(&p, RPC_AUTH_AUTH_ENABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthEnableRequest,
 								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT),
@@ -405,23 +409,11 @@ static uint32_t
 access_of(const StoreVersion *v, const char *role, const KeyRange *range)
 {
 	const RoleEntry *entry = auth_role(v, bytes_from_cstr(role));
-	RolePermCursor cursor;
 	uint32_t type;
-	KeyRange granted;
 
-	if (entry == NULL)
-		return 0;
-	role_perms_begin(entry, &cursor);
-	while (role_perms_next(&cursor, &type, &granted))
-	{
-		if (bytes_equal(granted.begin, range->begin) &&
-			bytes_equal(keyrange_wire_end(&granted), keyrange_wire_end(range)))
-			return type == PERM_READ	  ? ACCESS_READ :
-				   type == PERM_WRITE	  ? ACCESS_WRITE :
-				   type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE :
-											0;
-	}
-	return 0;
+	return entry != NULL && role_find_perm(entry, range, &type) ?
+			   access_of_perm_type(type) :
+			   0;
 }
 
 /* Plan a request that sets the role's access to the statement's range. */
@@ -434,10 +426,7 @@ grant_access(Planner *p, const char *role, uint32_t access)
 
 	m->name = (char *) role;
 	m->perm = NEW_MESSAGE(p, Authpb__Permission, AUTHPB__PERMISSION__INIT);
-	m->perm->permtype =
-		access == ACCESS_READ  ? AUTHPB__PERMISSION__TYPE__READ :
-		access == ACCESS_WRITE ? AUTHPB__PERMISSION__TYPE__WRITE :
-								 AUTHPB__PERMISSION__TYPE__READWRITE;
+	m->perm->permtype = (Authpb__Permission__Type) perm_type_of_access(access);
 	m->perm->key = binary_of(p, p->statement->keys.begin);
 	m->perm->range_end = binary_of(p, keyrange_wire_end(&p->statement->keys));
 	add_step(p, RPC_AUTH_ROLE_GRANT_PERMISSION, m, ERR_NONE);
@@ -467,6 +456,48 @@ limit_role(Planner *p)
 	op.limit.prefix = p->statement->value;
 	op.limit.max_bytes = p->statement->number;
 	add_logop(p, &op);
+}
+
+/* For AUTH ENABLE in permissive mode.  The error names the first few. */
+static bool
+nobody_would_break(Planner *p)
+{
+	const StoreVersion *v = store_pin();
+	const Impact impact = v->auth_permissive ? impact_of_enforcing(v, p->mcx) :
+											   (Impact) {.mcx = p->mcx};
+	Buf detail = {.mcx = p->mcx};
+	Bytes last = BYTES_EMPTY;
+
+	for (ImpactEffect effect = IMPACT_BREAKS; effect <= IMPACT_MAY_BREAK;
+		 effect++)
+	{
+		for (uint32_t i = 0; i < impact.effects[effect].n; i++)
+		{
+			const ImpactRow *row = &impact.effects[effect].rows[i];
+			const char *line = bytes_equal(row->name, last) ?
+								   NULL :
+								   impact_describe(&impact, row);
+
+			if (line != NULL &&
+				detail.len + strlen(line) + 1 < sizeof(p->error->detail))
+				buf_printf(&detail, "%s%s", detail.len > 0 ? "\n" : "", line);
+			last = row->name;
+		}
+	}
+	if (v->auth_permissive)
+		p->plan->notice = impact_caveats(&impact);
+	store_unpin();
+	if (impact_count_breaking(&impact) == 0)
+		return true;
+	(void) console_fail(p->error, "55000",
+						"requests that clients have made would be refused");
+	snprintf(p->error->detail, sizeof(p->error->detail), "%.*s",
+			 (int) detail.len,
+			 detail.len > 0 ? (const char *) detail.data : "");
+	strcpy(
+		p->error->hint,
+		"EXPLAIN AUTH ENABLE lists all.  Grant what is missing, say DISCARD USAGE for clients that have changed, or say AUTH ENABLE FORCE.");
+	return false;
 }
 
 static bool

@@ -474,7 +474,7 @@ describe(Prepared *prepared, ConsoleError *error)
 			   console_fail(error, "34000", "cursor \"%s\" does not exist",
 							s->name);
 	}
-	prepared->ncolumns = reports_columns(s->kind, &prepared->columns);
+	prepared->ncolumns = reports_columns(s, &prepared->columns);
 	if (s->sqlite == NULL)
 		return true;
 	if (session->executor == NULL &&

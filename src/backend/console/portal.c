@@ -511,7 +511,7 @@ begin_work(Portal *portal, ConsoleError *error)
 		await_usage(portal);
 		return EXECUTE_DONE;
 	}
-	else if (reports_columns(s->kind, &columns) > 0)
+	else if (reports_columns(s, &columns) > 0)
 	{
 		is_good = reports_make(s, portal->reader.identity, portal->mcx,
 							   &portal->report, error);

@@ -1,6 +1,6 @@
 /*
  * reports.c
- *    Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
+ *    Reports on permissions: EXPLAIN in all its forms, and SUGGEST ROLE.
  *
  * EXPLAIN ACCESS decides nothing itself.  It calls what a request passes:
  *
@@ -15,6 +15,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/clock.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -25,6 +26,7 @@
 #include "authz/observer.h"
 #include "common/keytext.h"
 #include "common/modulewire.h"
+#include "impact.h"
 #include "reports.h"
 #include "state/apply/owners.h"
 #include "suggest.h"
@@ -81,19 +83,24 @@ static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges,
 					  uint32_t n);
 static void who_can(Reporter *r);
 static const char *module_caveats(const Reporter *r);
+static bool explain_change(Reporter *r, const StoreVersion *v);
 static Identity identity_of(const UserEntry *user);
 static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
 					  AccessReport *why);
-static uint32_t access_of_type(uint32_t type);
 
 /*
  * Returns the number of columns, or 0 if this kind of statement is not a
  * report.
  */
 uint32_t
-reports_columns(StatementKind kind, const ConsoleColumn **columns)
+reports_columns(const Statement *statement, const ConsoleColumn **columns)
 {
-	switch (kind)
+	if (statement->is_explained)
+	{
+		*columns = impact_columns;
+		return IMPACT_COLUMNS;
+	}
+	switch (statement->kind)
 	{
 		case STATEMENT_EXPLAIN_ACCESS:
 			*columns = access_columns;
@@ -112,7 +119,10 @@ reports_columns(StatementKind kind, const ConsoleColumn **columns)
 bool
 reports_read_usage(const Statement *statement)
 {
-	return statement->kind == STATEMENT_SUGGEST_ROLE;
+	return statement->kind == STATEMENT_SUGGEST_ROLE ||
+		   statement->is_explained ||
+		   (statement->kind == STATEMENT_AUTH_ENABLE && !statement->is_forced &&
+			atomic_load(&store_status()->auth_permissive));
 }
 
 bool
@@ -183,10 +193,12 @@ reports_make(const Statement *statement, const Identity *reader,
 	*report = (Report) {
 		.mcx = mcx,
 		.explanation = report->explanation,
-		.ncolumns = reports_columns(statement->kind, &columns),
+		.ncolumns = reports_columns(statement, &columns),
 	};
 	if (!may_see_report(v, reader, statement))
 		is_made = console_fail(error, "42501", "permission denied");
+	else if (statement->is_explained)
+		is_made = explain_change(&r, v);
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
 	else if (statement->kind == STATEMENT_SUGGEST_ROLE)
@@ -332,7 +344,7 @@ explain_role(Reporter *r, Bytes role)
 	role_perms_begin(entry, &cursor);
 	while (role_perms_next(&cursor, &type, &range))
 	{
-		uint32_t access = access_of_type(type);
+		uint32_t access = access_of_perm_type(type);
 
 		if (!keyrange_overlaps(&range, &r->statement->keys))
 			continue;
@@ -599,6 +611,28 @@ module_caveats(const Reporter *r)
 	return text.len == 0 ? NULL : mcx_strndup(r->mcx, text.data, text.len);
 }
 
+/* ---- EXPLAIN GRANT, REVOKE, DROP and AUTH ENABLE ---- */
+
+static bool
+explain_change(Reporter *r, const StoreVersion *v)
+{
+	Impact impact;
+
+	if (r->statement->kind == STATEMENT_AUTH_ENABLE)
+		impact = impact_of_enforcing(v, r->mcx);
+	else
+	{
+		const PermModel before = permmodel_load(v, r->mcx);
+		PermModel after = permmodel_load(v, r->mcx);
+
+		if (!permmodel_run(&after, r->statement, clock_realtime_s(), r->error))
+			return false;
+		impact = impact_of_change(v, &before, &after);
+	}
+	impact_put_rows(&impact, r->report);
+	return true;
+}
+
 /* ---- common ---- */
 
 /* A stored user without the policies of modules. */
@@ -628,13 +662,4 @@ decide(const Reporter *r, const Identity *who, uint32_t access,
 	if ((access & ACCESS_WRITE) != 0)
 		required_add_range(&list, NEED_WRITE, &r->statement->keys);
 	return explain_decision(r->v, who, &list, why);
-}
-
-static uint32_t
-access_of_type(uint32_t type)
-{
-	return type == PERM_READ	  ? ACCESS_READ :
-		   type == PERM_WRITE	  ? ACCESS_WRITE :
-		   type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE :
-									0;
 }

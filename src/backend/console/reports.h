@@ -1,6 +1,6 @@
 /*
  * reports.h
- *    Reports on permissions: EXPLAIN ACCESS, EXPLAIN WHO CAN, SUGGEST ROLE.
+ *    Reports on permissions: EXPLAIN in all its forms, and SUGGEST ROLE.
  */
 #ifndef CONSOLE_REPORTS_H
 #define CONSOLE_REPORTS_H
@@ -12,7 +12,7 @@
 #include "reportrows.h"
 
 /* The columns of such a statement; 0: it is none. */
-extern uint32_t reports_columns(StatementKind kind,
+extern uint32_t reports_columns(const Statement *statement,
 								const ConsoleColumn **columns);
 
 /* Does the result of the statement depend on the record of use? */

@@ -97,6 +97,39 @@ typedef struct ByteLimit
 	uint8_t prefix[];
 } ByteLimit;
 
+typedef struct RolePerm
+{
+	uint32_t perm_type; /* PermType, or unknown: grants nothing */
+	KeyRange range;
+} RolePerm;
+
+typedef struct RoleLimit
+{
+	Bytes prefix;
+	int64_t max_bytes;
+} RoleLimit;
+
+/* A role outside the store, in arrays that may grow (lib/array.h). */
+typedef struct RoleDef
+{
+	Bytes name;
+	RolePerm *perms; /* sorted by keyrange_compare(), without duplicates */
+	uint32_t nperms;
+	uint32_t perms_cap;
+	RoleLimit *limits; /* sorted by prefix */
+	uint32_t nlimits;
+	uint32_t limits_cap;
+} RoleDef;
+
+/* The same for a user, without credentials. */
+typedef struct UserDef
+{
+	Bytes name;
+	Membership *roles; /* sorted by name */
+	uint32_t nroles;
+	uint32_t roles_cap;
+} UserDef;
+
 /* ---- reading ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 /* root, and the predefined roles above */
@@ -104,6 +137,10 @@ extern bool auth_role_is_predefined(Bytes role);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
+
+/* The arrays are in mcx; names and keys borrow from the entry. */
+extern RoleDef role_def(const RoleEntry *role, MemContext *mcx);
+extern UserDef user_def(const UserEntry *user, MemContext *mcx);
 
 /*
  * The password hash of a user.  out has room for AUTH_MAX_PHC_BYTES.  Not in a
@@ -206,11 +243,12 @@ extern void user_encode(const UserEntry *user, Buf *out);
 /* the same with this text for the password hash */
 extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
 /*
- * The record of root in a cluster that begins with authentication on: as after
- * "user add" and "user grant-role", which lead to AUTH_INITIAL_ROOT_REVISION.
+ * The record of a user without a password yet, in a cluster that begins with
+ * users.  Its auth revision is as after "user add" and "user grant-role".
  */
-#define AUTH_INITIAL_ROOT_REVISION 3
-extern void user_encode_initial_root(Buf *out);
+#define AUTH_INITIAL_REVISION 3
+extern void user_encode_def(const UserDef *user, Buf *out);
+extern void role_encode_def(const RoleDef *role, Buf *out);
 /* The row "authEnabled": 0 off, 1 on, 2 permissive. */
 extern void auth_encode_mode(const StoreVersion *v, Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);

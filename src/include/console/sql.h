@@ -10,6 +10,7 @@
 #define CONSOLE_SQL_H
 
 #include "common/keyrange.h"
+#include "common/logop.h"
 #include "console/console.h"
 #include "utils/mmgr.h"
 
@@ -57,9 +58,9 @@ typedef enum StatementKind
 	STATEMENT_REVOKE_ROLE,
 	STATEMENT_GRANT_KEYS, /* access, keys, to names */
 	STATEMENT_REVOKE_KEYS,
-	STATEMENT_LIMIT_ROLE, /* names[0], value: the prefix, number: bytes; -1: no
-							 limit */
-	STATEMENT_AUTH_ENABLE,
+	STATEMENT_LIMIT_ROLE,  /* names[0], value: the prefix, number: bytes; -1: no
+							  limit */
+	STATEMENT_AUTH_ENABLE, /* is_forced */
 	STATEMENT_AUTH_PERMISSIVE,
 	STATEMENT_AUTH_DISABLE,
 	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */
@@ -83,6 +84,24 @@ typedef enum StatementKind
 /* bits of Statement.access */
 #define ACCESS_READ 1
 #define ACCESS_WRITE 2
+
+/* An unknown type has no bits. */
+static inline uint32_t
+access_of_perm_type(uint32_t type)
+{
+	return type == PERM_READ	  ? ACCESS_READ :
+		   type == PERM_WRITE	  ? ACCESS_WRITE :
+		   type == PERM_READWRITE ? ACCESS_READ | ACCESS_WRITE :
+									0;
+}
+
+static inline PermType
+perm_type_of_access(uint32_t access)
+{
+	return access == ACCESS_READ  ? PERM_READ :
+		   access == ACCESS_WRITE ? PERM_WRITE :
+									PERM_READWRITE;
+}
 
 /* WITH TLS, WITHOUT TLS */
 typedef enum StatementTls
@@ -116,6 +135,8 @@ typedef struct Statement
 	uint32_t nroles;
 	bool if_exists; /* also IF NOT EXISTS of CREATE */
 	bool is_anonymous;
+	bool is_forced;
+	bool is_explained; /* EXPLAIN stands before it, so it changes nothing */
 	bool has_password;
 	Bytes password; /* the caller wipes it */
 	uint32_t access;

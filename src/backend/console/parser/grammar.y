@@ -764,30 +764,14 @@ user_statement:
 			statement_names(p, STATEMENT_LIMIT_ROLE, "ALTER ROLE", query_name_list(p, NULL, $3));
 			statement_value(p, statement_bytes(p, $8));
 		}
-	| DROP USER if_exists accounts
-		{ statement_names(p, STATEMENT_DROP_USER, "DROP ROLE", $4); }
 	| CREATE ROLE if_not_exists accounts
 		{ statement_names(p, STATEMENT_CREATE_ROLE, "CREATE ROLE", $4); }
-	| DROP ROLE if_exists accounts
-		{ statement_names(p, STATEMENT_DROP_ROLE, "DROP ROLE", $4); }
-	| GRANT accounts TO optional_user accounts until
-		{ statement_names(p, STATEMENT_GRANT_ROLE, "GRANT ROLE", $5); statement_roles(p, $2); }
-	| REVOKE accounts FROM optional_user accounts
-		{ statement_names(p, STATEMENT_REVOKE_ROLE, "REVOKE ROLE", $5); statement_roles(p, $2); }
-	| GRANT access ON keys TO optional_role accounts
-		{ statement_names(p, STATEMENT_GRANT_KEYS, "GRANT", $7); }
-	| REVOKE access ON keys FROM optional_role accounts
-		{ statement_names(p, STATEMENT_REVOKE_KEYS, "REVOKE", $7); }
+	| permission_change
+	| EXPLAIN permission_change		{ statement_explain(p, @2); }
 	| REVOKE TOKEN STRING
 		{
 			statement_is(p, STATEMENT_REVOKE_TOKEN, "REVOKE TOKEN");
 			statement_value(p, $3);
-		}
-	| AUTH ENABLE					{ statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE"); }
-	| AUTH ENABLE NAME
-		{
-			statement_check_word(p, @3, $3, "permissive");
-			statement_is(p, STATEMENT_AUTH_PERMISSIVE, "AUTH ENABLE PERMISSIVE");
 		}
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
 	| EXPLAIN ACCESS account access_name keys client_address client_tls client_roles
@@ -800,6 +784,24 @@ user_statement:
 			statement_check_word(p, @2, $2, "usage");
 			statement_is(p, STATEMENT_DISCARD_USAGE, "DISCARD USAGE");
 		}
+;
+
+/* what EXPLAIN can try */
+permission_change:
+	DROP USER if_exists accounts
+		{ statement_names(p, STATEMENT_DROP_USER, "DROP ROLE", $4); }
+	| DROP ROLE if_exists accounts
+		{ statement_names(p, STATEMENT_DROP_ROLE, "DROP ROLE", $4); }
+	| GRANT accounts TO optional_user accounts until
+		{ statement_names(p, STATEMENT_GRANT_ROLE, "GRANT ROLE", $5); statement_roles(p, $2); }
+	| REVOKE accounts FROM optional_user accounts
+		{ statement_names(p, STATEMENT_REVOKE_ROLE, "REVOKE ROLE", $5); statement_roles(p, $2); }
+	| GRANT access ON keys TO optional_role accounts
+		{ statement_names(p, STATEMENT_GRANT_KEYS, "GRANT", $7); }
+	| REVOKE access ON keys FROM optional_role accounts
+		{ statement_names(p, STATEMENT_REVOKE_KEYS, "REVOKE", $7); }
+	| AUTH ENABLE					{ statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE"); }
+	| AUTH ENABLE NAME				{ statement_auth_mode(p, @3, $3); }
 ;
 
 until:

@@ -551,6 +551,8 @@ find_word(Parser *p, const Raw *raw, const char *name)
 
 	if (p->token == AS || p->token == '.')
 		return NAME;
+	if (p->token == EXPLAIN)
+		where |= FIRST;
 	if (where == QUERY)
 	{
 		size_t next = raw->end;

@@ -46,8 +46,12 @@ static const Hint foreign[] = {
 	{"truncate", NULL, "Say DELETE ALL KEYS."},
 	{"explain", "access", NULL},
 	{"explain", "who", NULL},
+	{"explain", "grant", NULL},
+	{"explain", "revoke", NULL},
+	{"explain", "drop", NULL},
+	{"explain", "auth", NULL},
 	{"explain", NULL,
-	 "Say EXPLAIN ACCESS user READ KEY 'k', or EXPLAIN WHO CAN READ KEY 'k'."},
+	 "Say EXPLAIN ACCESS user READ KEY 'k', EXPLAIN WHO CAN READ KEY 'k', or EXPLAIN before GRANT, REVOKE, DROP or AUTH ENABLE."},
 	{"vacuum", NULL, "Say COMPACT to forget old versions of keys."},
 	{"analyze", NULL, STORE},
 	{"reindex", NULL, STORE},
@@ -87,7 +91,7 @@ static const Hint forms[] = {
 	{"revoke", NULL,
 	 "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS
 	 " FROM role"},
-	{"auth", NULL, "AUTH ENABLE, or AUTH DISABLE"},
+	{"auth", NULL, "AUTH ENABLE [PERMISSIVE | FORCE], or AUTH DISABLE"},
 	{"explain", "access",
 	 "EXPLAIN ACCESS user READ | WRITE " KEYS
 	 " [FROM 'address'] [WITH | WITHOUT TLS] [IN ROLE role]"},

@@ -167,6 +167,27 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 	p->statement->access = access;
 }
 
+void
+statement_auth_mode(Parser *p, uint32_t at, const char *word)
+{
+	statement_check_word(p, at, word, "permissive force");
+	p->statement->is_forced = strcmp(word, "force") == 0;
+	if (p->statement->is_forced)
+		statement_is(p, STATEMENT_AUTH_ENABLE, "AUTH ENABLE");
+	else
+		statement_is(p, STATEMENT_AUTH_PERMISSIVE, "AUTH ENABLE PERMISSIVE");
+}
+
+void
+statement_explain(Parser *p, uint32_t at)
+{
+	if (p->statement->kind == STATEMENT_AUTH_PERMISSIVE)
+		parser_fail(p, at, "0A000",
+					"EXPLAIN of this statement is not supported");
+	p->statement->is_explained = true;
+	p->statement->tag = "EXPLAIN";
+}
+
 /* ---- keys ---- */
 
 Bytes

@@ -33,6 +33,10 @@ extern void statement_password(Parser *p, uint32_t at, Bytes password);
 extern void statement_no_login(Parser *p, uint32_t at);
 /* READ, WRITE, READWRITE, or PostgreSQL's SELECT, INSERT, UPDATE, DELETE */
 extern void statement_access(Parser *p, uint32_t at, const NameList *names);
+/* AUTH ENABLE PERMISSIVE, or AUTH ENABLE FORCE */
+extern void statement_auth_mode(Parser *p, uint32_t at, const char *word);
+/* EXPLAIN stands before the statement */
+extern void statement_explain(Parser *p, uint32_t at);
 
 /* ---- keys: '\x2f61' means bytes, as everywhere in the console ---- */
 extern Bytes statement_bytes(Parser *p, Bytes string);

@@ -413,11 +413,14 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 static int
 fill_auth(void *arg, const TableOps *ops, TableEnv *env)
 {
-	static const uint8_t revision[8] = {[7] = AUTH_INITIAL_ROOT_REVISION};
+	static const uint8_t revision[8] = {[7] = AUTH_INITIAL_REVISION};
 	Buf root = {0};
 	int rc = ops->txn_begin(env);
 
-	user_encode_initial_root(&root);
+	user_encode_def(
+		&(UserDef) {BYTES_LITERAL(AUTH_ROOT_USER),
+					&(Membership) {BYTES_LITERAL(AUTH_ROOT_ROLE), 0}, 1, 1},
+		&root);
 	if (rc == 0)
 		rc = ops->put(env, TABLE_USERS, BYTES_LITERAL(AUTH_ROOT_USER),
 					  buf_bytes(&root));

@@ -1,0 +1,377 @@
+/*
+ * impact.c
+ *    Who loses and who gains by a change of permissions, and who has used what
+ *    is lost.
+ *
+ * For each user the keys before and after the change are two sets.  An item of
+ * the record of use that touches their difference is reported.  An item has all
+ * keys of the requests that it stands for, so a change without such a row
+ * refuses no recorded request.
+ *
+ * A user whom a module names has the roles that the module gave last.  The
+ * policies of modules and HBA rules are left out, because they depend on the
+ * client's address.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "common/modulewire.h"
+#include "impact.h"
+#include "storage/ipc/control.h"
+
+/* what a user may do */
+typedef struct Permitted
+{
+	RangeSet keys[USAGE_WRITE + 1];
+	bool calls[USAGE_KINDS]; /* for the other kinds */
+} Permitted;
+
+/* a user, or the clients without one at an address */
+typedef struct Subject
+{
+	Bytes name;
+	bool is_address;
+	const UsageEntry *usage; /* may be NULL */
+	int64_t since_s;
+} Subject;
+
+const ConsoleColumn impact_columns[IMPACT_COLUMNS] = {
+	{"effect", PG_TEXT},
+	{"username", PG_TEXT},
+	{"address", PG_TEXT},
+	{"access", PG_TEXT},
+	{"keys", PG_TEXT},
+	{"last_used", PG_TIMESTAMPTZ},
+	{"known_since", PG_TIMESTAMPTZ}};
+
+static Subject subject_of_user(const StoreVersion *v, Bytes name);
+static bool is_affected(const UserDef *old, const UserDef *new,
+						const PermModel *changed);
+static void compare_user(Impact *impact, const Subject *subject,
+						 const PermModel *before, const PermModel *after);
+static Permitted permitted_to(const PermModel *model, const Subject *subject);
+static void add_role(Permitted *permitted, const PermModel *model, Bytes role);
+static Permitted subtract(const Permitted *a, const Permitted *b);
+static void note_used(Impact *impact, const Subject *subject,
+					  const Permitted *lost);
+static void note_unused(Impact *impact, ImpactEffect effect,
+						const Subject *subject, const Permitted *changed);
+static void add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
+					const UsageItem *item);
+
+Impact
+impact_of_change(const StoreVersion *v, const PermModel *before,
+				 const PermModel *after)
+{
+	Impact impact = {.mcx = after->mcx};
+	PermModel changed = {
+		.mcx = after->mcx}; /* has the roles that differ, by name */
+
+	for (uint32_t i = 0; i < before->nroles; i++)
+	{
+		if (permmodel_roles_are_equal(
+				&before->roles[i],
+				permmodel_role(after, before->roles[i].name)))
+			continue;
+		array_reserve(changed.mcx, changed.roles, changed.roles_cap,
+					  changed.nroles + 1);
+		changed.roles[changed.nroles++] = before->roles[i];
+	}
+	for (uint32_t i = 0; i < before->nusers + after->nusers; i++)
+	{
+		const bool is_old = i < before->nusers;
+		const Bytes name = is_old ? before->users[i].name :
+									after->users[i - before->nusers].name;
+		const UserDef *old = permmodel_user(before, name);
+		const Subject subject = subject_of_user(v, name);
+
+		if (is_old ? is_affected(old, permmodel_user(after, name), &changed) :
+					 old == NULL)
+			compare_user(&impact, &subject, before, after);
+	}
+	COWTREE_FOREACH (item, &v->usage.entries)
+	{
+		const UsageEntry *entry = container_of(item, UsageEntry, item);
+		const Subject subject = subject_of_user(v, usage_name(entry));
+
+		if (entry->roles.len > 0 &&
+			permmodel_user(before, subject.name) == NULL &&
+			permmodel_user(after, subject.name) == NULL)
+			compare_user(&impact, &subject, before, after);
+	}
+	if (impact.since_s == 0)
+		impact.since_s = v->usage.since_s;
+	return impact;
+}
+
+Impact
+impact_of_enforcing(const StoreVersion *v, MemContext *mcx)
+{
+	const PermModel model = permmodel_load(v, mcx);
+	Impact impact = {.mcx = mcx, .since_s = v->usage.since_s};
+	Permitted all = {.keys = {{.mcx = mcx}, {.mcx = mcx}}};
+
+	all.calls[USAGE_IDENTITY] = true;
+	add_role(&all, &model, BYTES_LITERAL(AUTH_ROOT_ROLE));
+	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
+		rangeset_normalize(&all.keys[kind]);
+	COWTREE_FOREACH (item, &v->usage.entries)
+	{
+		const UsageEntry *entry = container_of(item, UsageEntry, item);
+		const Subject subject = {usage_name(entry), !usage_is_of_user(entry),
+								 entry, entry->since_s};
+		const Permitted permitted = permitted_to(&model, &subject);
+		const Permitted lost = subtract(&all, &permitted);
+
+		note_used(&impact, &subject, &lost);
+	}
+	return impact;
+}
+
+uint64_t
+impact_count_breaking(const Impact *impact)
+{
+	return impact->effects[IMPACT_BREAKS].total +
+		   impact->effects[IMPACT_MAY_BREAK].total;
+}
+
+const char *
+impact_effect_name(ImpactEffect effect)
+{
+	static const char *const names[] = {"breaks", "may break", "loses",
+										"gains"};
+
+	Assert(effect < lengthof(names));
+	return names[effect];
+}
+
+const char *
+impact_describe(const Impact *impact, const ImpactRow *row)
+{
+	MemContext *mcx = impact->mcx;
+	Buf text = {.mcx = mcx};
+
+	buf_printf(&text, "%s%s: %s",
+			   row->is_address ? "clients without a user at " : "",
+			   reportrows_name(mcx, row->name), usagekind_name(row->kind));
+	if (row->kind <= USAGE_WRITE)
+		buf_printf(&text, " on %s", reportrows_keys(mcx, &row->keys));
+	if (row->last_s != 0)
+		buf_printf(&text, ", last used %s", reportrows_time(mcx, row->last_s));
+	return mcx_strndup(mcx, text.data, text.len);
+}
+
+const char *
+impact_caveats(const Impact *impact)
+{
+	Buf text = {.mcx = impact->mcx};
+
+	if (impact->since_s == 0)
+		buf_printf(
+			&text,
+			"no use is recorded, so nothing is known of who would break");
+	else
+		buf_printf(&text, "use is known since %s",
+				   reportrows_time(impact->mcx, impact->since_s));
+	if (hba_uses_method(HBA_MODULE))
+		buf_printf(
+			&text,
+			"; users of modules are judged by the roles that they last had");
+	if (!guc_rbac || control_hooks_have(MODULE_LIMIT) || hba_uses_roles())
+		buf_printf(
+			&text,
+			"; the effect on policies of modules and on HBA rules is not considered");
+	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
+	{
+		if (impact->effects[effect].total > IMPACT_MAX_ROWS)
+			buf_printf(&text, "; %" PRIu64 " rows of \"%s\" are left out",
+					   impact->effects[effect].total - IMPACT_MAX_ROWS,
+					   impact_effect_name(effect));
+	}
+	return mcx_strndup(impact->mcx, text.data, text.len);
+}
+
+void
+impact_put_rows(const Impact *impact, Report *report)
+{
+	MemContext *mcx = report->mcx;
+
+	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
+	{
+		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
+		{
+			const ImpactRow *row = &impact->effects[effect].rows[i];
+			const char *name = reportrows_name(mcx, row->name);
+
+			reportrows_put(report, (const char *const[]) {
+									   impact_effect_name(effect),
+									   row->is_address ? NULL : name,
+									   row->is_address ? name : NULL,
+									   usagekind_name(row->kind),
+									   row->kind <= USAGE_WRITE ?
+										   reportrows_keys(mcx, &row->keys) :
+										   NULL,
+									   reportrows_time(mcx, row->last_s),
+									   reportrows_time(mcx, row->since_s)});
+		}
+	}
+	report->notice = impact_caveats(impact);
+}
+
+static Subject
+subject_of_user(const StoreVersion *v, Bytes name)
+{
+	const UsageEntry *usage = usage_of_user(v, name);
+
+	return (Subject) {name, false, usage, usage_since_s(v, usage)};
+}
+
+/* Has the user other roles afterwards, or a role that has changed? */
+static bool
+is_affected(const UserDef *old, const UserDef *new, const PermModel *changed)
+{
+	for (uint32_t i = 0; i < old->nroles; i++)
+	{
+		/* a predefined role may be new, although the user has it already */
+		if (permmodel_role(changed, old->roles[i].role) != NULL ||
+			auth_role_is_predefined(old->roles[i].role))
+			return true;
+	}
+	return !permmodel_users_are_equal(old, new);
+}
+
+static void
+compare_user(Impact *impact, const Subject *subject, const PermModel *before,
+			 const PermModel *after)
+{
+	const Permitted old = permitted_to(before, subject);
+	const Permitted new = permitted_to(after, subject);
+	const Permitted lost = subtract(&old, &new);
+	const Permitted gained = subtract(&new, &old);
+
+	note_used(impact, subject, &lost);
+	note_unused(impact, IMPACT_LOSES, subject, &lost);
+	note_unused(impact, IMPACT_GAINS, subject, &gained);
+}
+
+static Permitted
+permitted_to(const PermModel *model, const Subject *subject)
+{
+	const UserDef *user =
+		subject->is_address ? NULL : permmodel_user(model, subject->name);
+	RoleNameCursor given = role_names_begin(
+		user == NULL && subject->usage != NULL ? subject->usage->roles :
+												 BYTES_EMPTY);
+	Permitted permitted = {.keys = {{.mcx = model->mcx}, {.mcx = model->mcx}}};
+	Bytes role;
+
+	permitted.calls[USAGE_LOGIN] = permitted.calls[USAGE_IDENTITY] =
+		user != NULL || given.pos != given.end;
+	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
+		add_role(&permitted, model, user->roles[i].role);
+	while (role_names_next(&given, &role))
+		add_role(&permitted, model, role);
+	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
+		rangeset_normalize(&permitted.keys[kind]);
+	return permitted;
+}
+
+static void
+add_role(Permitted *permitted, const PermModel *model, Bytes role)
+{
+	const UsageKind own = usagekind_of_role(role);
+
+	permmodel_add_permitted(model, role, ACCESS_READ,
+							&permitted->keys[USAGE_READ]);
+	permmodel_add_permitted(model, role, ACCESS_WRITE,
+							&permitted->keys[USAGE_WRITE]);
+	for (UsageKind kind = USAGE_ADMIN; kind < USAGE_KINDS; kind++)
+		permitted->calls[kind] |= own == USAGE_ADMIN || own == kind;
+}
+
+static Permitted
+subtract(const Permitted *a, const Permitted *b)
+{
+	Permitted rest = {.calls = {false}};
+
+	for (UsageKind kind = 0; kind < USAGE_KINDS; kind++)
+	{
+		if (kind <= USAGE_WRITE)
+			rest.keys[kind] = rangeset_subtract(&a->keys[kind], &b->keys[kind]);
+		else
+			rest.calls[kind] = a->calls[kind] && !b->calls[kind];
+	}
+	return rest;
+}
+
+/* A row for each recorded use of what is lost. */
+static void
+note_used(Impact *impact, const Subject *subject, const Permitted *lost)
+{
+	UsageItem item;
+
+	for (Cursor items = usage_items(subject->usage);
+		 usageitem_next(&items, &item);)
+	{
+		if (item.kind > USAGE_WRITE ?
+				!lost->calls[item.kind] :
+				!rangeset_overlaps(&lost->keys[item.kind], &item.keys))
+			continue;
+		add_row(impact,
+				item.kind <= USAGE_WRITE && item.is_merged &&
+						!rangeset_covers(&lost->keys[item.kind], &item.keys) ?
+					IMPACT_MAY_BREAK :
+					IMPACT_BREAKS,
+				subject, &item);
+	}
+}
+
+/*
+ * A row for all that is gained, or lost without a recorded use.  The role root
+ * stands for the other predefined roles.
+ */
+static void
+note_unused(Impact *impact, ImpactEffect effect, const Subject *subject,
+			const Permitted *changed)
+{
+	const UsageEntry *usage = effect == IMPACT_LOSES ? subject->usage : NULL;
+
+	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
+	{
+		for (uint32_t i = 0; i < changed->keys[kind].n; i++)
+		{
+			const UsageItem item = {
+				.kind = kind, .keys = rangeset_get(&changed->keys[kind], i)};
+
+			if (usage_last_s(usage, kind, &item.keys) == 0)
+				add_row(impact, effect, subject, &item);
+		}
+	}
+	for (UsageKind kind = USAGE_ADMIN; kind < USAGE_KINDS; kind++)
+	{
+		if (changed->calls[kind] && usage_last_s(usage, kind, NULL) == 0 &&
+			(kind == USAGE_ADMIN || !changed->calls[USAGE_ADMIN]))
+			add_row(impact, effect, subject, &(UsageItem) {.kind = kind});
+	}
+}
+
+static void
+add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
+		const UsageItem *item)
+{
+	ImpactRows *list = &impact->effects[effect];
+
+	if (effect != IMPACT_GAINS && subject->since_s > impact->since_s)
+		impact->since_s = subject->since_s;
+	if (list->total++ >= IMPACT_MAX_ROWS)
+		return;
+	array_reserve(impact->mcx, list->rows, list->cap, list->n + 1);
+	list->rows[list->n++] =
+		(ImpactRow) {subject->name, subject->is_address, item->kind,
+					 item->keys,	item->last_s,		 subject->since_s};
+}
