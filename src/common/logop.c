@@ -175,7 +175,7 @@ logop_changes_auth(LogOpKind kind)
 	return (kind >= LOGOP_AUTH_ENABLE &&
 			kind <= LOGOP_ROLE_REVOKE_PERMISSION) ||
 		   kind == LOGOP_ROLE_LIMIT || kind == LOGOP_AUTH_PERMISSIVE ||
-		   kind == LOGOP_USER_GRANT_ROLE_UNTIL;
+		   kind == LOGOP_USER_GRANT_ROLE_UNTIL || kind == LOGOP_PERMISSIONS;
 }
 
 void
@@ -406,6 +406,10 @@ put_operation(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_ROLES_EXPIRED:
 			put_int(out, op->expired_s);
+			break;
+		case LOGOP_PERMISSIONS:
+			buf_append(out, op->permissions.digest, PERMISSIONS_DIGEST_BYTES);
+			buf_put_bytes(out, op->permissions.changes);
 			break;
 		case LOGOP_USAGE:
 			buf_put_bytes(out, op->usage);
@@ -672,6 +676,11 @@ get_operation(Decoder *d, LogOp *op)
 				   get_time(d, &op->grant.until_s);
 		case LOGOP_ROLES_EXPIRED:
 			return get_time(d, &op->expired_s);
+		case LOGOP_PERMISSIONS:
+			if (!cursor_get_raw(&d->cur, PERMISSIONS_DIGEST_BYTES, &hash))
+				return false;
+			memcpy(op->permissions.digest, hash.data, PERMISSIONS_DIGEST_BYTES);
+			return get_bytes(d, &op->permissions.changes);
 		case LOGOP_USAGE:
 			return get_bytes(d, &op->usage);
 		case LOGOP_USAGE_DISCARD:

@@ -126,6 +126,9 @@ make_ops(void)
 	op->grant.role = B("oncall");
 	op->grant.until_s = 1798761600;
 	add_op(LOGOP_ROLES_EXPIRED)->expired_s = 1798761601;
+	op = add_op(LOGOP_PERMISSIONS);
+	op->permissions.digest[31] = 7;
+	op->permissions.changes = B("changes");
 	add_op(LOGOP_USAGE)->usage = B("reports");
 	op = add_op(LOGOP_USAGE_DISCARD);
 	op->discard.subjects = B("ubob");
@@ -354,6 +357,11 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 			break;
 		case LOGOP_ROLES_EXPIRED:
 			assert_int_equal(a->expired_s, b->expired_s);
+			break;
+		case LOGOP_PERMISSIONS:
+			assert_memory_equal(a->permissions.digest, b->permissions.digest,
+								PERMISSIONS_DIGEST_BYTES);
+			assert_bytes_equal(a->permissions.changes, b->permissions.changes);
 			break;
 		case LOGOP_USAGE:
 			assert_bytes_equal(a->usage, b->usage);

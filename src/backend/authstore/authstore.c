@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
+#include "authstore/permchanges.h"
 #include "authstore/permhistory.h"
 #include "entry.h"
 
@@ -46,14 +47,19 @@ static ErrCode role_delete(const Change *change, const LogOp *op);
 static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
+static ErrCode apply_permissions(const Change *change, const LogOp *op);
+static ErrCode check_changes(const StoreVersion *v, const PermChanges *changes);
+static void set_role(const Change *change, const RoleDef *def);
+static void set_user(const Change *change, const UserDef *def);
 
 static bool is_role_of_root(Bytes user, Bytes role);
 static const UserEntry **list_users(const StoreVersion *draft, size_t *n);
-static void revoke_role_from_all(const Change *change, Bytes role);
+static void drop_role(const Change *change, const RoleEntry *role);
 static void revoke_role(const Change *change, const UserEntry *user,
 						Bytes role);
 static void note_read_change(const Change *change, const RoleEntry *old,
 							 const RoleEntry *role, const KeyRange *range);
+static void add_user(const Change *change, UserParts *parts);
 static void replace_user(const Change *change, const UserEntry *old,
 						 const UserParts *parts);
 static void replace_hash(const Change *change, const UserEntry *old,
@@ -69,32 +75,6 @@ static void tell_user(const Change *change, Bytes name, const UserEntry *entry);
 static void tell_role(const Change *change, Bytes name, const RoleEntry *entry);
 static void tell_auth(const Change *change);
 static void tell_tokens_invalid(const Change *change, Bytes user);
-
-/* Such a role works by its name, even if it was not added. */
-bool
-auth_role_is_predefined(Bytes role)
-{
-	static const char *const names[] = {
-		AUTH_ROOT_ROLE,	  AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
-		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,  AUTH_ROLE_PASSWORD,
-	};
-
-	for (size_t i = 0; i < lengthof(names); i++)
-	{
-		if (bytes_equal_cstr(role, names[i]))
-			return true;
-	}
-	return false;
-}
-
-bool
-auth_role_is_known(const StoreVersion *v, Bytes name)
-{
-	return auth_role(v, name) != NULL ||
-		   (auth_role_is_predefined(name) &&
-			(v->format >= AUTH_ROLE_PASSWORD_FORMAT ||
-			 !bytes_equal_cstr(name, AUTH_ROLE_PASSWORD)));
-}
 
 ErrCode
 auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
@@ -133,6 +113,8 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_revoke_permission(&change, op);
 		case LOGOP_ROLE_LIMIT:
 			return role_limit(&change, op);
+		case LOGOP_PERMISSIONS:
+			return apply_permissions(&change, op);
 		default:
 			return ERR_INTERNAL;
 	}
@@ -206,8 +188,7 @@ user_add(const Change *change, const LogOp *op)
 	if (!parts.no_password)
 		parts.phc = op->user.phc;
 	bump_revision(change);
-	parts.cred_rev = change->draft->auth_revision;
-	replace_user(change, NULL, &parts);
+	add_user(change, &parts);
 	return ERR_NONE;
 }
 
@@ -403,10 +384,7 @@ role_delete(const Change *change, const LogOp *op)
 	role = auth_role(change->draft, name);
 	if (role == NULL)
 		return ERR_ROLE_NOT_FOUND;
-	revoke_role_from_all(change, name);
-	cowtree_delete(&change->draft->roles, name);
-	role_drop(role);
-	tell_role(change, name, NULL);
+	drop_role(change, role);
 	permhistory_add(change->draft, (PermChange) {.is_grant = false});
 	bump_revision(change);
 	return ERR_NONE;
@@ -478,6 +456,108 @@ role_limit(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
+/* ---- many changes at once ---- */
+
+/*
+ * The history of permissions gets all grants before one revocation.  So a watch
+ * goes on if its keys move from one role to another.
+ */
+static ErrCode
+apply_permissions(const Change *change, const LogOp *op)
+{
+	MemContext *mcx = mcx_create(NULL, "changes of permissions");
+	uint8_t digest[PERMISSIONS_DIGEST_BYTES];
+	PermChanges changes;
+	ErrCode error;
+
+	permchanges_digest(change->draft, digest);
+	if (memcmp(digest, op->permissions.digest, sizeof(digest)) != 0)
+		error = ERR_PLAN_OUTDATED;
+	else if (!permchanges_decode(op->permissions.changes, mcx, &changes))
+		error = ERR_INVALID_AUTH_MGMT;
+	else if ((error = check_changes(change->draft, &changes)) == ERR_NONE)
+	{
+		bump_revision(change);
+		for (uint32_t i = 0; i < changes.nroles; i++)
+			set_role(change, &changes.roles[i]);
+		for (uint32_t i = 0; i < changes.nusers; i++)
+			set_user(change, &changes.users[i]);
+		for (uint32_t i = 0; i < changes.ndropped; i++)
+			drop_role(change,
+					  auth_role(change->draft, changes.dropped_roles[i]));
+		permhistory_add(change->draft, (PermChange) {.is_grant = false});
+	}
+	mcx_destroy(mcx);
+	return error;
+}
+
+/* A role that is dropped is revoked from all users, also from those changed. */
+static ErrCode
+check_changes(const StoreVersion *v, const PermChanges *changes)
+{
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+	{
+		if (auth_role(v, changes->dropped_roles[i]) == NULL)
+			return ERR_ROLE_NOT_FOUND;
+	}
+	for (uint32_t i = 0; i < changes->nusers; i++)
+	{
+		const UserDef *user = &changes->users[i];
+		bool must_be_root = store_authenticates(v) &&
+							bytes_equal_cstr(user->name, AUTH_ROOT_USER);
+
+		for (uint32_t j = 0; j < user->nroles; j++)
+		{
+			const Membership *m = &user->roles[j];
+
+			if (!auth_role_is_known(v, m->role) &&
+				!permchanges_sets_role(changes, m->role))
+				return ERR_ROLE_NOT_FOUND;
+			if (is_role_of_root(user->name, m->role) && m->until_s != 0)
+				return ERR_INVALID_AUTH_MGMT;
+			must_be_root &= !is_role_of_root(user->name, m->role);
+		}
+		if (must_be_root)
+			return ERR_INVALID_AUTH_MGMT;
+	}
+	return ERR_NONE;
+}
+
+static void
+set_role(const Change *change, const RoleDef *def)
+{
+	const RoleEntry *role = role_from_def(def);
+	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
+
+	if (old != NULL)
+		role_drop((const RoleEntry *) old);
+	tell_role(change, def->name, role);
+	permhistory_add(change->draft,
+					(PermChange) {.is_grant = true, .role = def->name});
+}
+
+/* A new user has no password yet.  An old one keeps the credentials. */
+static void
+set_user(const Change *change, const UserDef *def)
+{
+	const UserEntry *old = auth_user(change->draft, def->name);
+
+	for (uint32_t i = 0; i < def->nroles; i++)
+	{
+		if (old == NULL || !user_has_role(old, def->roles[i].role))
+			permhistory_add(change->draft,
+							(PermChange) {.is_grant = true,
+										  .user = def->name,
+										  .role = def->roles[i].role});
+	}
+	if (old != NULL)
+		replace_roles(change, old, def->roles, def->nroles);
+	else
+		add_user(change, &(UserParts) {.name = def->name,
+									   .roles = def->roles,
+									   .nroles = def->nroles});
+}
+
 /* ---- static: what the cases share ---- */
 
 static bool
@@ -503,8 +583,9 @@ list_users(const StoreVersion *draft, size_t *n)
 }
 
 static void
-revoke_role_from_all(const Change *change, Bytes role)
+drop_role(const Change *change, const RoleEntry *entry)
 {
+	const Bytes role = cowitem_key(&entry->item);
 	size_t nusers;
 	const UserEntry **users = list_users(change->draft, &nusers);
 
@@ -514,6 +595,9 @@ revoke_role_from_all(const Change *change, Bytes role)
 			revoke_role(change, users[i], role);
 	}
 	free(users);
+	tell_role(change, role, NULL);
+	cowtree_delete(&change->draft->roles, role);
+	role_drop(entry);
 }
 
 static void
@@ -539,6 +623,16 @@ note_read_change(const Change *change, const RoleEntry *old,
 							.role = cowitem_key(&role->item),
 							.range = range,
 						});
+}
+
+/* The auth revision must be new, because it becomes that of the credentials. */
+static void
+add_user(const Change *change, UserParts *parts)
+{
+	parts->cred_rev = change->draft->auth_revision;
+	replace_user(change, NULL, parts);
+	if (change->sink != NULL && change->sink->on_user_added != NULL)
+		change->sink->on_user_added(change->sink->arg, parts->name);
 }
 
 /* Put a new version of a user into the draft. old is NULL for a new user. */

@@ -70,6 +70,32 @@ auth_role(const StoreVersion *v, Bytes name)
 	return (const RoleEntry *) get_named(&v->roles, name);
 }
 
+/* Such a role works by its name, even if it was not added. */
+bool
+auth_role_is_predefined(Bytes role)
+{
+	static const char *const names[] = {
+		AUTH_ROOT_ROLE,	  AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
+		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,  AUTH_ROLE_PASSWORD,
+	};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		if (bytes_equal_cstr(role, names[i]))
+			return true;
+	}
+	return false;
+}
+
+bool
+auth_role_is_known(const StoreVersion *v, Bytes name)
+{
+	return auth_role(v, name) != NULL ||
+		   (auth_role_is_predefined(name) &&
+			(v->format >= AUTH_ROLE_PASSWORD_FORMAT ||
+			 !bytes_equal_cstr(name, AUTH_ROLE_PASSWORD)));
+}
+
 RoleDef
 role_def(const RoleEntry *role, MemContext *mcx)
 {

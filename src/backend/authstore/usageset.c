@@ -63,7 +63,6 @@ static Candidate make_candidate(const KeyRange *a, const KeyRange *b,
 static void cut_to_cell(KeyRange *range, const KeyRange *cell);
 static KeyRange cell_of(UsageEdges *edges, Bytes key);
 static void collect_edges(UsageEdges *edges);
-static int compare_keys(const void *a, const void *b);
 static int compare_items(const UsageItem *a, const UsageItem *b);
 
 void
@@ -492,13 +491,7 @@ collect_edges(UsageEdges *edges)
 		if (granted.ranges[i].kind == KEYRANGE_SPAN)
 			edges->keys[edges->n++] = granted.ranges[i].end;
 	}
-	qsort(edges->keys, edges->n, sizeof(Bytes), compare_keys);
-}
-
-static int
-compare_keys(const void *a, const void *b)
-{
-	return bytes_compare(*(const Bytes *) a, *(const Bytes *) b);
+	qsort(edges->keys, edges->n, sizeof(Bytes), bytes_compare_pointed);
 }
 
 static int

@@ -115,6 +115,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 		case LOGOP_ROLE_LIMIT:
+		case LOGOP_PERMISSIONS:
 		case LOGOP_TOKEN_REVOKE:
 		case LOGOP_MEMBER_ADD:
 		case LOGOP_MEMBER_REMOVE:

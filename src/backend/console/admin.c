@@ -20,6 +20,7 @@
 #include "admin.h"
 #include "authstore/usage.h"
 #include "impact.h"
+#include "permplan.h"
 #include "raftworker/memberrequest.h"
 #include "reportrows.h"
 #include "state/membership/format.h"
@@ -53,6 +54,7 @@ static uint32_t access_of(const StoreVersion *v, const char *role,
 static void grant_access(Planner *p, const char *role, uint32_t access);
 static void revoke_access(Planner *p, const char *role);
 static void limit_role(Planner *p);
+static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
 static void change_data(Planner *p);
@@ -122,6 +124,20 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_LIMIT_ROLE:
 			limit_role(&p);
 			return true;
+		case STATEMENT_APPLY:
+			return apply_file(&p);
+		case STATEMENT_MANAGE_ROLES:
+		case STATEMENT_MANAGE_USERS:
+		case STATEMENT_ASSERT_CAN:
+		case STATEMENT_ASSERT_CANNOT:
+		case STATEMENT_ASSERT_ONLY:
+			(void) console_fail(error, "0A000",
+								"%s belongs in a file of permissions",
+								statement->tag);
+			strcpy(
+				error->hint,
+				"Such a file is not a script: use clavsql plan FILE and clavsql apply FILE.");
+			return false;
 		case STATEMENT_DISCARD_USAGE:
 			return discard_usage(&p);
 		case STATEMENT_AUTH_ENABLE:
@@ -456,6 +472,27 @@ limit_role(Planner *p)
 	op.limit.prefix = p->statement->value;
 	op.limit.max_bytes = p->statement->number;
 	add_logop(p, &op);
+}
+
+/* The errors of a file tell about all roles, so only administrators get them.
+ */
+static bool
+apply_file(Planner *p)
+{
+	LogOp op = {.kind = LOGOP_PERMISSIONS};
+	bool is_good = true;
+
+	if (p->is_admin)
+	{
+		is_good = permplan_make_entry(store_pin(), p->statement, p->mcx, &op,
+									  p->error);
+		store_unpin();
+	}
+	if (op.kind != 0)
+		add_logop(p, &op);
+	else
+		p->plan->notice = "the server has what the file describes";
+	return is_good;
 }
 
 /* For AUTH ENABLE in permissive mode.  The error names the first few. */

@@ -62,13 +62,12 @@ static bool fail_root(const Runner *r);
 static Position find(const void *key, const void *items, uint32_t n,
 					 size_t size,
 					 int (*compare)(const void *key, const void *item));
-static int compare_name(const void *key, const void *item);
 static int compare_keys(const void *key, const void *item);
 
 static_assert(offsetof(RoleDef, name) == 0 && offsetof(UserDef, name) == 0 &&
 				  offsetof(Membership, role) == 0 &&
 				  offsetof(RoleLimit, prefix) == 0,
-			  "compare_name() reads the first member");
+			  "bytes_compare_pointed() reads the first member");
 
 PermModel
 permmodel_load(const StoreVersion *v, MemContext *mcx)
@@ -89,7 +88,8 @@ permmodel_load(const StoreVersion *v, MemContext *mcx)
 RoleDef *
 permmodel_role(const PermModel *model, Bytes name)
 {
-	const Position p = FIND(&name, model->roles, model->nroles, compare_name);
+	const Position p =
+		FIND(&name, model->roles, model->nroles, bytes_compare_pointed);
 
 	return p.is_found ? &model->roles[p.at] : NULL;
 }
@@ -97,7 +97,8 @@ permmodel_role(const PermModel *model, Bytes name)
 UserDef *
 permmodel_user(const PermModel *model, Bytes name)
 {
-	const Position p = FIND(&name, model->users, model->nusers, compare_name);
+	const Position p =
+		FIND(&name, model->users, model->nusers, bytes_compare_pointed);
 
 	return p.is_found ? &model->users[p.at] : NULL;
 }
@@ -109,7 +110,7 @@ permmodel_membership(const UserDef *user, Bytes role)
 
 	if (user == NULL)
 		return NULL;
-	p = FIND(&role, user->roles, user->nroles, compare_name);
+	p = FIND(&role, user->roles, user->nroles, bytes_compare_pointed);
 	return p.is_found ? &user->roles[p.at] : NULL;
 }
 
@@ -131,7 +132,7 @@ permmodel_limit(const RoleDef *role, Bytes prefix)
 
 	if (role == NULL)
 		return -1;
-	p = FIND(&prefix, role->limits, role->nlimits, compare_name);
+	p = FIND(&prefix, role->limits, role->nlimits, bytes_compare_pointed);
 	return p.is_found ? role->limits[p.at].max_bytes : -1;
 }
 
@@ -236,7 +237,7 @@ static bool
 create_role(const Runner *r, Bytes name)
 {
 	PermModel *m = r->model;
-	const Position p = FIND(&name, m->roles, m->nroles, compare_name);
+	const Position p = FIND(&name, m->roles, m->nroles, bytes_compare_pointed);
 
 	if (!p.is_found)
 		*INSERT(m->mcx, m->roles, m->nroles, m->roles_cap, p.at) =
@@ -249,7 +250,7 @@ static bool
 create_user(const Runner *r, Bytes name)
 {
 	PermModel *m = r->model;
-	const Position p = FIND(&name, m->users, m->nusers, compare_name);
+	const Position p = FIND(&name, m->users, m->nusers, bytes_compare_pointed);
 
 	if (!p.is_found)
 		*INSERT(m->mcx, m->users, m->nusers, m->users_cap, p.at) =
@@ -261,7 +262,7 @@ static bool
 drop_role(const Runner *r, Bytes name)
 {
 	PermModel *m = r->model;
-	const Position p = FIND(&name, m->roles, m->nroles, compare_name);
+	const Position p = FIND(&name, m->roles, m->nroles, bytes_compare_pointed);
 
 	if (m->protects_root && is_root(name))
 		return fail_root(r);
@@ -277,7 +278,7 @@ static bool
 drop_user(const Runner *r, Bytes name)
 {
 	PermModel *m = r->model;
-	const Position p = FIND(&name, m->users, m->nusers, compare_name);
+	const Position p = FIND(&name, m->users, m->nusers, bytes_compare_pointed);
 
 	if (m->protects_root && is_root(name))
 		return fail_root(r);
@@ -300,7 +301,8 @@ grant_roles(const Runner *r, Bytes name)
 	for (uint32_t i = 0; i < r->s->nroles; i++)
 	{
 		const Bytes role = bytes_from_cstr(r->s->roles[i]);
-		const Position p = FIND(&role, user->roles, user->nroles, compare_name);
+		const Position p =
+			FIND(&role, user->roles, user->nroles, bytes_compare_pointed);
 
 		if (!auth_role_is_predefined(role) &&
 			permmodel_role(r->model, role) == NULL)
@@ -377,7 +379,7 @@ limit_role(const Runner *r, Bytes name)
 							"the role root cannot have a limit");
 	if (role == NULL)
 		return fail_missing(r, "role", name);
-	p = FIND(&r->s->value, role->limits, role->nlimits, compare_name);
+	p = FIND(&r->s->value, role->limits, role->nlimits, bytes_compare_pointed);
 	if (p.is_found)
 		REMOVE(role->limits, role->nlimits, p.at);
 	if (r->s->number >= 0)
@@ -390,7 +392,8 @@ limit_role(const Runner *r, Bytes name)
 static bool
 remove_membership(UserDef *user, Bytes role)
 {
-	const Position p = FIND(&role, user->roles, user->nroles, compare_name);
+	const Position p =
+		FIND(&role, user->roles, user->nroles, bytes_compare_pointed);
 
 	if (p.is_found)
 		REMOVE(user->roles, user->nroles, p.at);
@@ -437,12 +440,6 @@ find(const void *key, const void *items, uint32_t n, size_t size,
 			high = middle;
 	}
 	return (Position) {low, false};
-}
-
-static int
-compare_name(const void *key, const void *item)
-{
-	return bytes_compare(*(const Bytes *) key, *(const Bytes *) item);
 }
 
 static int

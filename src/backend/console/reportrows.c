@@ -37,16 +37,23 @@ void
 reportrows_put_statement(Report *report, const char *statement,
 						 const char *comment)
 {
-	Buf text = {.mcx = report->mcx};
-
 	Assert(report->ncolumns == 1);
+	reportrows_put(report, (const char *const[]) {reportrows_line(
+							   report->mcx, statement, comment)});
+}
+
+const char *
+reportrows_line(MemContext *mcx, const char *statement, const char *comment)
+{
+	Buf text = {.mcx = mcx};
+
 	if (statement != NULL)
 		buf_printf(&text, "%s;%s", statement, comment != NULL ? "  " : "");
 	if (comment != NULL)
 		buf_printf(&text, "-- ");
 	for (const char *c = comment; c != NULL && *c != '\0'; c++)
 		buf_put_u8(&text, (uint8_t) *c < ' ' ? '?' : (uint8_t) *c);
-	reportrows_put(report, (const char *const[]) {finish(&text)});
+	return finish(&text);
 }
 
 bool

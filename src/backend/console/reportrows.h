@@ -24,15 +24,15 @@ typedef struct Report
 /* texts: one for each column, which must last as report->mcx does, or NULL. */
 extern void reportrows_put(Report *report, const char *const *texts);
 
-/*
- * Add a row of one column: a statement, a comment, or both.  Either may be
- * NULL.  No text in the comment can end it.
- */
+/* Add a row of one column: reportrows_line(). */
 extern void reportrows_put_statement(Report *report, const char *statement,
 									 const char *comment);
 
 /* ---- texts, in mcx ---- */
 
+/* A statement, a comment, or both.  No text in the comment can end it. */
+extern const char *reportrows_line(MemContext *mcx, const char *statement,
+								   const char *comment);
 /* Can a statement have this name of a user or role?  It must be UTF-8. */
 extern bool reportrows_can_quote(Bytes name);
 /* Such a name as statements take it. */

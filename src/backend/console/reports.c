@@ -1,6 +1,6 @@
 /*
  * reports.c
- *    Reports on permissions: EXPLAIN in all its forms, and SUGGEST ROLE.
+ *    Reports on permissions: EXPLAIN in all its forms, SUGGEST ROLE, DUMP.
  *
  * EXPLAIN ACCESS decides nothing itself.  It calls what a request passes:
  *
@@ -27,6 +27,7 @@
 #include "common/keytext.h"
 #include "common/modulewire.h"
 #include "impact.h"
+#include "permplan.h"
 #include "reports.h"
 #include "state/apply/owners.h"
 #include "suggest.h"
@@ -60,7 +61,9 @@ static const ConsoleColumn access_columns[] = {{"role", PG_TEXT},
 											   {"effect", PG_TEXT}};
 static const ConsoleColumn who_columns[] = {
 	{"user", PG_TEXT}, {"role", PG_TEXT}, {"keys", PG_TEXT}};
-static const ConsoleColumn role_columns[] = {{"statement", PG_TEXT}};
+static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
+static const ConsoleColumn plan_columns[] = {{"kind", PG_TEXT},
+											 {"line", PG_TEXT}};
 
 static bool may_see_report(const StoreVersion *v, const Identity *reader,
 						   const Statement *s);
@@ -95,6 +98,11 @@ static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
 uint32_t
 reports_columns(const Statement *statement, const ConsoleColumn **columns)
 {
+	if (statement->is_explained && statement->kind == STATEMENT_APPLY)
+	{
+		*columns = plan_columns;
+		return lengthof(plan_columns);
+	}
 	if (statement->is_explained)
 	{
 		*columns = impact_columns;
@@ -109,8 +117,9 @@ reports_columns(const Statement *statement, const ConsoleColumn **columns)
 			*columns = who_columns;
 			return lengthof(who_columns);
 		case STATEMENT_SUGGEST_ROLE:
-			*columns = role_columns;
-			return lengthof(role_columns);
+		case STATEMENT_DUMP:
+			*columns = statement_columns;
+			return lengthof(statement_columns);
 		default:
 			return 0;
 	}
@@ -197,6 +206,10 @@ reports_make(const Statement *statement, const Identity *reader,
 	};
 	if (!may_see_report(v, reader, statement))
 		is_made = console_fail(error, "42501", "permission denied");
+	else if (statement->kind == STATEMENT_APPLY)
+		is_made = permplan_explain(v, statement, report, error);
+	else if (statement->kind == STATEMENT_DUMP)
+		permplan_dump(v, statement, report);
 	else if (statement->is_explained)
 		is_made = explain_change(&r, v);
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)

@@ -74,6 +74,7 @@
 #include "backoff.h"
 #include "backup/etcddir.h"
 #include "hbareload.h"
+#include "initialperms.h"
 #include "memlimit.h"
 #include "oom.h"
 #include "policyinputs.h"
@@ -390,6 +391,7 @@ initialise_in_child(void)
 		elog_set_process_name("initialise");
 		proctitle_set("initialise");
 		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+		initialperms_read();
 		bootstrap_initialise(guc_data_dir);
 		_exit(0);
 	}

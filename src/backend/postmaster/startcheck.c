@@ -23,6 +23,7 @@
 #include "backup/etcddir.h"
 #include "certcheck.h"
 #include "hbareload.h"
+#include "initialperms.h"
 #include "memlimit.h"
 #include "net/listen.h"
 #include "net/tls/expiry.h"
@@ -78,6 +79,8 @@ startcheck_run(void)
 	if (!has_data_dir || !has_addresses || !has_certificates ||
 		!has_log_files || !has_tokens || !check_rules())
 		return 1;
+	if (!datadir_is_initialised(guc_data_dir))
+		initialperms_read();
 	if (etcddir_exists(guc_data_dir) && !datadir_is_initialised(guc_data_dir))
 		import_check(guc_data_dir);
 	printf("claviger: these settings are good; data directory \"%s\"\n",

@@ -29,7 +29,8 @@ typedef enum AuthObject
 {
 	OBJECT_AUTH_ENABLED,
 	OBJECT_USER,
-	OBJECT_ROLE
+	OBJECT_ROLE,
+	OBJECT_ALL /* LOGOP_PERMISSIONS may change any user and role */
 } AuthObject;
 
 /* LogOp.base_us of the last change that was taken; objects share buckets */
@@ -89,6 +90,8 @@ fence_of(const LogOp *op)
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
 			add_object(&fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
+			return fence;
+		case LOGOP_PERMISSIONS:
 			break;
 		case LOGOP_USER_ADD:
 		case LOGOP_USER_DELETE:
@@ -108,6 +111,7 @@ fence_of(const LogOp *op)
 			add_object(&fence, OBJECT_ROLE, op->role.name);
 			break;
 	}
+	add_object(&fence, OBJECT_ALL, BYTES_EMPTY);
 	return fence;
 }
 

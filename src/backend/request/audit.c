@@ -36,7 +36,7 @@
 /* this layer and below */
 #include "audit.h"
 #include "authn/sessiontoken.h"
-#include "authstore/authstore.h"
+#include "authstore/permchanges.h"
 #include "authz/denials.h"
 #include "common/modulewire.h"
 #include "request/handler.h"
@@ -62,6 +62,17 @@ typedef struct AuditEvent
 	Buf text;
 } AuditEvent;
 
+/* the last member of an event: an array, which may go on in further events */
+typedef struct EventList
+{
+	Buf *out;
+	const char *name;
+	Bytes head;		 /* the members before it */
+	size_t event_at; /* in out, of the last event */
+	bool has_items;	 /* in that event */
+	Buf item;		 /* the object that is being written */
+} EventList;
+
 /* events for which the authenticator has not replied yet, oldest first */
 static STAILQ_HEAD(, AuditEvent) events = STAILQ_HEAD_INITIALIZER(events);
 static uint32_t nevents;
@@ -83,6 +94,15 @@ static const char *class_of(const Request *req, const AccessList *access,
 static void put_change(Buf *out, const LogOp *op);
 static void put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 					  uint32_t nops);
+static void put_permissions(Buf *out, Bytes encoded);
+static void put_role(EventList *list, const RoleDef *role);
+static void put_user(EventList *list, const UserDef *user);
+static void begin_change(EventList *list, const char *change,
+						 const char *member, Bytes name);
+static void put_permission(Buf *out, uint32_t perm_type);
+static EventList list_begin(Buf *out, const char *name);
+static void list_add(EventList *list);
+static void list_end(const EventList *list);
 static bool put_need(Buf *out, const AccessOp *op, const AccessGrant *grant);
 static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
@@ -299,12 +319,6 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 static void
 put_change(Buf *out, const LogOp *op)
 {
-	static const char *const permissions[] = {
-		[PERM_READ] = "read",
-		[PERM_WRITE] = "write",
-		[PERM_READWRITE] = "readwrite",
-	};
-
 	switch (op->kind)
 	{
 		case LOGOP_USER_ADD:
@@ -323,10 +337,8 @@ put_change(Buf *out, const LogOp *op)
 		case LOGOP_ROLE_GRANT_PERMISSION:
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			put_key(out, "target_role", op->role.name);
-			if (op->kind == LOGOP_ROLE_GRANT_PERMISSION &&
-				op->role.perm_type < lengthof(permissions))
-				buf_printf(out, ",\"permission\":\"%s\"",
-						   permissions[op->role.perm_type]);
+			if (op->kind == LOGOP_ROLE_GRANT_PERMISSION)
+				put_permission(out, op->role.perm_type);
 			put_range(out, &op->role.range);
 			break;
 		case LOGOP_ROLE_ADD:
@@ -347,6 +359,12 @@ put_change(Buf *out, const LogOp *op)
 			if (op->change.peer_urls.len > 0)
 				put_key(out, "peer_urls", op->change.peer_urls);
 			break;
+		case LOGOP_PERMISSIONS:
+			put_permissions(out, op->permissions.changes);
+			break;
+		case LOGOP_USAGE_DISCARD:
+			put_key(out, "subjects", op->discard.subjects);
+			break;
 		case LOGOP_FORMAT:
 			buf_printf(out, ",\"data_format\":%" PRIu32, op->format.number);
 			break;
@@ -355,42 +373,146 @@ put_change(Buf *out, const LogOp *op)
 	}
 }
 
-/*
- * Append the member "keys" to the event in out.  At MAX_EVENT_BYTES, begin a
- * further event with the same members on a new line.  grants may be NULL.
- */
+/* Append the member "keys" to the event in out.  grants may be NULL. */
 static void
 put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 		  uint32_t nops)
 {
-	const Bytes head = mcx_bytes_dup(out->mcx, buf_bytes(out));
-	size_t event_at = 0;
-	bool has_keys = false;
-	Buf need;
+	EventList list = list_begin(out, "keys");
 
-	buf_init(&need, out->mcx);
 	for (uint32_t i = 0; i < nops; i++)
 	{
-		need.len = 0;
-		if (!put_need(&need, &ops[i], grants != NULL ? &grants[i] : NULL))
-			continue;
-		if (has_keys && out->len - event_at + need.len > MAX_EVENT_BYTES)
-		{
-			buf_printf(out, "]\n");
-			event_at = out->len;
-			buf_append(out, head.data, head.len);
-			buf_printf(out, ",\"continued\":true");
-			has_keys = false;
-		}
-		buf_printf(out, has_keys ? "," : ",\"keys\":[");
-		buf_append(out, need.data, need.len);
-		has_keys = true;
+		if (put_need(&list.item, &ops[i], grants != NULL ? &grants[i] : NULL))
+			list_add(&list);
 	}
-	if (has_keys)
-		buf_put_u8(out, ']');
+	list_end(&list);
 }
 
-/* False if it concerns no keys. */
+/* Append the member "changes": each changed role and user with all that it has.
+ */
+static void
+put_permissions(Buf *out, Bytes encoded)
+{
+	EventList list = list_begin(out, "changes");
+	PermChanges changes;
+
+	if (!permchanges_decode(encoded, out->mcx, &changes))
+		return;
+	for (uint32_t i = 0; i < changes.nroles; i++)
+		put_role(&list, &changes.roles[i]);
+	for (uint32_t i = 0; i < changes.nusers; i++)
+		put_user(&list, &changes.users[i]);
+	for (uint32_t i = 0; i < changes.ndropped; i++)
+	{
+		begin_change(&list, "drop role", "target_role",
+					 changes.dropped_roles[i]);
+		list_add(&list);
+	}
+	list_end(&list);
+}
+
+static void
+put_role(EventList *list, const RoleDef *role)
+{
+	begin_change(list, "set role", "target_role", role->name);
+	list_add(list);
+	for (uint32_t i = 0; i < role->nperms; i++)
+	{
+		begin_change(list, "permission", "target_role", role->name);
+		put_permission(&list->item, role->perms[i].perm_type);
+		put_range(&list->item, &role->perms[i].range);
+		list_add(list);
+	}
+	for (uint32_t i = 0; i < role->nlimits; i++)
+	{
+		begin_change(list, "limit", "target_role", role->name);
+		put_key(&list->item, "prefix", role->limits[i].prefix);
+		buf_printf(&list->item, ",\"max_bytes\":%" PRId64,
+				   role->limits[i].max_bytes);
+		list_add(list);
+	}
+}
+
+static void
+put_user(EventList *list, const UserDef *user)
+{
+	begin_change(list, "set user", "target_user", user->name);
+	list_add(list);
+	for (uint32_t i = 0; i < user->nroles; i++)
+	{
+		begin_change(list, "membership", "target_user", user->name);
+		put_key(&list->item, "target_role", user->roles[i].role);
+		buf_printf(&list->item, ",\"until\":%" PRId64, user->roles[i].until_s);
+		list_add(list);
+	}
+}
+
+static void
+begin_change(EventList *list, const char *change, const char *member,
+			 Bytes name)
+{
+	buf_printf(&list->item, "{\"change\":\"%s\"", change);
+	put_key(&list->item, member, name);
+}
+
+static void
+put_permission(Buf *out, uint32_t perm_type)
+{
+	static const char *const permissions[] = {
+		[PERM_READ] = "read",
+		[PERM_WRITE] = "write",
+		[PERM_READWRITE] = "readwrite",
+	};
+
+	if (perm_type < lengthof(permissions))
+		buf_printf(out, ",\"permission\":\"%s\"", permissions[perm_type]);
+}
+
+static EventList
+list_begin(Buf *out, const char *name)
+{
+	return (EventList) {.out = out,
+						.name = name,
+						.head = mcx_bytes_dup(out->mcx, buf_bytes(out)),
+						.item.mcx = out->mcx};
+}
+
+/*
+ * Close the object in list->item, and move it to the list.  At MAX_EVENT_BYTES,
+ * begin a further event with the same members on a new line.
+ */
+static void
+list_add(EventList *list)
+{
+	Buf *out = list->out;
+
+	buf_put_u8(&list->item, '}');
+	if (list->has_items &&
+		out->len - list->event_at + list->item.len > MAX_EVENT_BYTES)
+	{
+		buf_printf(out, "]\n");
+		list->event_at = out->len;
+		buf_append(out, list->head.data, list->head.len);
+		buf_printf(out, ",\"continued\":true");
+		list->has_items = false;
+	}
+	if (list->has_items)
+		buf_put_u8(out, ',');
+	else
+		buf_printf(out, ",\"%s\":[", list->name);
+	buf_append(out, list->item.data, list->item.len);
+	list->item.len = 0;
+	list->has_items = true;
+}
+
+static void
+list_end(const EventList *list)
+{
+	if (list->has_items)
+		buf_put_u8(list->out, ']');
+}
+
+/* Begin the object of a need.  False if it concerns no keys. */
 static bool
 put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 {
@@ -411,7 +533,6 @@ put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 		buf_printf(out, ",\"role\":");
 		jsontext_put_string(out, grant->role);
 	}
-	buf_put_u8(out, '}');
 	return true;
 }
 

@@ -7,6 +7,7 @@
  *                (editor.c, history.c, complete.c, candidates.c)
  *  query.c      statements to the server, results back (connect.c, session.c)
  *  result.c     rows to where they go (table.c, records.c, safetext.c)
+ *  permissions.c  dump, plan and apply
  *  command.c    backslash commands (describe.c, external_editor.c, help.c)
  */
 #include "server.h"
@@ -38,6 +39,10 @@ typedef struct Options
 	int nactions;
 	const char *output;
 	const char *password_file;
+	const char *command; /* dump, plan or apply; NULL: none */
+	const char *file;	 /* of plan and apply */
+	const char *roles;
+	const char *plan_id;
 } Options;
 
 enum
@@ -49,16 +54,18 @@ enum
 	OPTION_KEY,
 	OPTION_JSON,
 	OPTION_CSV,
+	OPTION_ROLES,
+	OPTION_PLAN,
 	OPTION_HELP
 };
 
 static void read_options(int argc, char **argv, Options *options,
 						 Session *session);
 static void read_option(int c, Options *options, Session *session);
+static void take_command(int argc, char **argv, Options *options);
 static void take_connection(Target *target, char *argument);
 static void run_actions(const Options *options, Session *session);
 static void greet(Session *session);
-static int exit_status(const Session *session);
 static void fail_usage(const char *format, const char *what) NORETURN;
 
 /*
@@ -73,6 +80,7 @@ main(int argc, char **argv)
 		.uses_pager = true,
 	};
 	Options options = {.actions = xcalloc((size_t) argc, sizeof(Action))};
+	int status = EXIT_ALL_DONE;
 
 	elog_set_process_name("clavsql");
 	safetext_set_locale();
@@ -80,8 +88,8 @@ main(int argc, char **argv)
 	buf_init(&session.edited, NULL);
 	connect_read_environment(&session.target);
 	read_options(argc, argv, &options, &session);
-	session.is_interactive =
-		options.nactions == 0 && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+	session.is_interactive = options.nactions == 0 && options.command == NULL &&
+							 isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
 
 	if (session_connect(&session))
 	{
@@ -94,6 +102,12 @@ main(int argc, char **argv)
 			/* a mistake at the terminal is no failure of the program */
 			session.has_failed = session.is_unreachable = false;
 		}
+		else if (options.file != NULL)
+			status = permissions_plan(&session, options.file,
+									  strcmp(options.command, "apply") == 0,
+									  options.plan_id);
+		else if (options.command != NULL)
+			permissions_dump(&session, options.roles);
 		else
 			run_actions(&options, &session);
 	}
@@ -104,7 +118,9 @@ main(int argc, char **argv)
 		fprintf(stderr, "clavsql: could not write: %s\n", strerror(errno));
 		session.has_failed = true;
 	}
-	return exit_status(&session);
+	return session.is_unreachable ? EXIT_NO_CONNECTION :
+		   session.has_failed	  ? EXIT_STATEMENT_FAILED :
+									status;
 }
 
 /* ---- options ---- */
@@ -138,6 +154,8 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		{"quiet", no_argument, NULL, 'q'},
 		{"expanded", no_argument, NULL, 'x'},
 		{"output", required_argument, NULL, 'o'},
+		{"roles", required_argument, NULL, OPTION_ROLES},
+		{"plan", required_argument, NULL, OPTION_PLAN},
 		{"help", no_argument, NULL, OPTION_HELP},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -148,6 +166,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 	while ((c = getopt_long(argc, argv, "D:h:p:U:wc:f:kAtqxo:V", long_options,
 							NULL)) != -1)
 		read_option(c, options, session);
+	take_command(argc, argv, options);
 	if (optind < argc - 1)
 		fail_usage("unexpected argument \"%s\"", argv[optind + 1]);
 	if (optind < argc)
@@ -242,6 +261,12 @@ read_option(int c, Options *options, Session *session)
 		case 'o':
 			options->output = optarg;
 			break;
+		case OPTION_ROLES:
+			options->roles = optarg;
+			break;
+		case OPTION_PLAN:
+			options->plan_id = optarg;
+			break;
 		case OPTION_HELP:
 			help_print_usage(stdout);
 			exit(EXIT_ALL_DONE);
@@ -252,6 +277,29 @@ read_option(int c, Options *options, Session *session)
 			/* getopt_long() has said which one it does not know */
 			fail_usage(NULL, NULL);
 	}
+}
+
+/* Take dump, plan FILE or apply FILE, if that is the next argument. */
+static void
+take_command(int argc, char **argv, Options *options)
+{
+	const char *word = optind < argc ? argv[optind] : "";
+	const bool has_file =
+		strcmp(word, "plan") == 0 || strcmp(word, "apply") == 0;
+
+	if (options->roles != NULL && strcmp(word, "dump") != 0)
+		fail_usage("%s is for dump", "--roles");
+	if (options->plan_id != NULL && strcmp(word, "apply") != 0)
+		fail_usage("%s is for apply", "--plan");
+	if (!has_file && strcmp(word, "dump") != 0)
+		return;
+	if (options->nactions > 0)
+		fail_usage("%s excludes -c and -f", word);
+	options->command = argv[optind++];
+	if (has_file && optind == argc)
+		fail_usage("%s needs a file", word);
+	if (has_file)
+		options->file = argv[optind++];
 }
 
 /*
@@ -309,12 +357,4 @@ greet(Session *session)
 	fputs("clavsql " CLAVIGER_VERSION ".  ", stdout);
 	command_run(session, "\\conninfo", &(Buf) {0});
 	puts("\\? lists the commands, \\h the statements, \\dt the tables.");
-}
-
-static int
-exit_status(const Session *session)
-{
-	return session->is_unreachable ? EXIT_NO_CONNECTION :
-		   session->has_failed	   ? EXIT_STATEMENT_FAILED :
-									 EXIT_ALL_DONE;
 }

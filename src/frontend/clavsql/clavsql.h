@@ -18,6 +18,8 @@
 #define EXIT_STATEMENT_FAILED 1
 #define EXIT_NO_CONNECTION 2
 #define EXIT_WRONG_USAGE 3
+#define EXIT_PLAN_DIFFERS 4
+#define EXIT_PLAN_BREAKS 5 /* it differs, and takes away what was used */
 
 typedef struct Session
 {
@@ -77,6 +79,20 @@ extern bool query_print(Session *session, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 extern PGresult *query_ask(Session *session, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+/* The same as query_ask(), but an error is shown and counts as a failure. */
+extern PGresult *query_fetch(Session *session, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/* ---- permissions.c: dump, plan and apply ---- */
+
+/* pattern: of the roles; NULL: all roles and users */
+extern void permissions_dump(Session *session, const char *pattern);
+/*
+ * Print the plan for a file, and apply it if wanted; plan_id may be NULL.
+ * Returns the exit status, unless the session has failed.
+ */
+extern int permissions_plan(Session *session, const char *path, bool applies,
+							const char *plan_id);
 
 /* ---- result.c: where results go ---- */
 

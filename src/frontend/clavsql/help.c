@@ -36,6 +36,7 @@ help_print_usage(FILE *out)
 		"about keys, users, permissions and sessions, and statements that change them.\n"
 		"\n"
 		"usage: clavsql [OPTION ...] [CONNECTION]\n"
+		"       clavsql [OPTION ...] dump | plan FILE | apply FILE [CONNECTION]\n"
 		"\n"
 		"Three things to begin with:\n"
 		"\n"
@@ -70,6 +71,13 @@ help_print_usage(FILE *out)
 		"  -f, --file FILE           a script; - is stdin\n"
 		"  -k, --keep-going          go on after an error, instead of stopping there\n"
 		"\n"
+		"Permissions as a file:\n"
+		"  dump                      print users, roles and permissions\n"
+		"  --roles PATTERN           of dump: only the roles that are LIKE this\n"
+		"  plan FILE                 show what the file would change, and who would lose\n"
+		"  apply FILE                make these changes in one step\n"
+		"  --plan ID                 of apply: only if the plan is still this one\n"
+		"\n"
 		"How results look:\n"
 		"  --json                    as JSON, for programs\n"
 		"  --csv                     as comma-separated values\n"
@@ -82,7 +90,8 @@ help_print_usage(FILE *out)
 		"About this program:\n"
 		"  --help   -V, --version\n"
 		"\n"
-		"Exit status: 0 all done, 1 a statement failed, 2 no connection, 3 wrong usage.\n",
+		"Exit status: 0 all done, 1 a statement failed, 2 no connection, 3 wrong usage.\n"
+		"Of plan also: 4 there are changes, 5 and they take away what was used.\n",
 		out);
 }
 

@@ -23,6 +23,7 @@
 /* after so many without a response the connection is given up */
 #define MAX_CANCELS 3
 
+static PGresult *fetch_rows(Session *session, const char *format, va_list args);
 static char *make_query(PGconn *conn, const char *format, va_list args);
 static PGresult *next_result(Session *session);
 static bool send_cancel(PGconn *conn);
@@ -99,17 +100,43 @@ query_print(Session *session, const char *format, ...)
 PGresult *
 query_ask(Session *session, const char *format, ...)
 {
-	PGresult *rows = NULL;
-	PGresult *result;
-	char *query;
+	PGresult *rows;
 	va_list args;
 
 	if (session->conn == NULL ||
 		PQtransactionStatus(session->conn) == PQTRANS_INERROR)
 		return NULL;
 	va_start(args, format);
-	query = make_query(session->conn, format, args);
+	rows = fetch_rows(session, format, args);
 	va_end(args);
+	return rows;
+}
+
+PGresult *
+query_fetch(Session *session, const char *format, ...)
+{
+	PGresult *rows;
+	va_list args;
+
+	va_start(args, format);
+	rows = fetch_rows(session, format, args);
+	va_end(args);
+	if (rows != NULL)
+		return rows;
+	if (session->conn != NULL)
+		show_error(session, PQerrorMessage(session->conn));
+	session->has_failed = true;
+	check_connection(session);
+	return NULL;
+}
+
+static PGresult *
+fetch_rows(Session *session, const char *format, va_list args)
+{
+	char *query = make_query(session->conn, format, args);
+	PGresult *rows = NULL;
+	PGresult *result;
+
 	if (PQsendQuery(session->conn, query))
 	{
 		while ((result = next_result(session)) != NULL)

@@ -24,7 +24,7 @@ STATEMENT("DELETE",
 		  "Delete keys.",
 		  "DELETE PREFIX '/app/cache/';")
 STATEMENT("CREATE USER",
-		  "CREATE USER name [PASSWORD 'x'] [NOLOGIN] [IN ROLE role, ...]",
+		  "CREATE USER [IF NOT EXISTS] name [PASSWORD 'x'] [NOLOGIN] [IN ROLE role, ...]",
 		  "Add a user.  Without a password the user logs in with a certificate.",
 		  "CREATE USER alice PASSWORD 'correct horse' IN ROLE app;")
 STATEMENT("ALTER USER",
@@ -36,7 +36,7 @@ STATEMENT("DROP USER",
 		  "Remove users.  Their sessions end.",
 		  "DROP USER alice;")
 STATEMENT("CREATE ROLE",
-		  "CREATE ROLE name, ...",
+		  "CREATE ROLE [IF NOT EXISTS] name, ...",
 		  "Add roles.  A role has permissions on keys, and users have roles.",
 		  "CREATE ROLE app;")
 STATEMENT("ALTER ROLE",
@@ -49,7 +49,7 @@ STATEMENT("DROP ROLE",
 		  "DROP ROLE app;")
 STATEMENT("GRANT",
 		  "GRANT READ | WRITE | READWRITE ON keys TO role, ...\n"
-		  "GRANT role, ... TO user, ...\n"
+		  "GRANT role, ... TO user, ... [UNTIL 'time' | 'interval' | 'infinity']\n"
 		  "keys: KEY 'k' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
 		  "Let a role use keys, or give roles to users.  The end of a range is not part of it.",
 		  "GRANT READ ON PREFIX '/app/' TO app;")
@@ -68,13 +68,29 @@ STATEMENT("EXPLAIN WHO",
 		  "EXPLAIN WHO CAN READ | WRITE keys",
 		  "List the users who can read or write keys.",
 		  "EXPLAIN WHO CAN WRITE KEY '/app/color';")
+STATEMENT("EXPLAIN GRANT",
+		  "EXPLAIN GRANT ... | REVOKE ... | DROP USER ... | DROP ROLE ... | AUTH ENABLE",
+		  "Change nothing, and show who would gain what, and who would lose what they have used.",
+		  "EXPLAIN REVOKE app FROM alice;")
 STATEMENT("SUGGEST ROLE",
 		  "SUGGEST ROLE FOR USER name",
-		  "Show the smallest role that allows what a user really did.",
+		  "Show the statements for a role that fits what a user has done, with the evidence.",
 		  "SUGGEST ROLE FOR USER alice;")
+STATEMENT("DISCARD USAGE",
+		  "DISCARD USAGE [FOR USER name | FOR ANONYMOUS]",
+		  "Forget what users have done, and begin to record it anew.",
+		  "DISCARD USAGE FOR USER alice;")
+STATEMENT("DUMP PERMISSIONS",
+		  "DUMP PERMISSIONS [FOR ROLES LIKE 'pattern']",
+		  "Show users, roles and permissions as a file, as clavsql dump does.",
+		  "DUMP PERMISSIONS FOR ROLES LIKE 'app%';")
+STATEMENT("APPLY PERMISSIONS",
+		  "EXPLAIN APPLY PERMISSIONS 'text'\nAPPLY PERMISSIONS 'text' [IF PLAN 'id']",
+		  "Plan or apply the text of a file of permissions, as clavsql plan and apply do.",
+		  "APPLY PERMISSIONS $$ MANAGE ROLES LIKE 'web'; CREATE ROLE web $$;")
 STATEMENT("AUTH",
-		  "AUTH ENABLE | DISABLE",
-		  "Switch authentication on or off.  It needs a user root with the role root.",
+		  "AUTH ENABLE [PERMISSIVE | FORCE] | DISABLE",
+		  "Switch authentication on or off; PERMISSIVE only notes refusals.  It needs a user root with the role root.",
 		  "AUTH ENABLE;")
 STATEMENT("KILL SESSION",
 		  "KILL SESSION { 'id' | pid }",

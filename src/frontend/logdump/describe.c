@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/authstore.h"
+#include "authstore/permchanges.h"
 #include "common/policy.h"
 #include "raft/node.h"
 #include "state/alarm/alarm.h"
@@ -34,6 +34,7 @@ static void show_configuration(Line *line, const DecodedEntry *entry);
 static void show_identity(Line *line, const Identity *identity);
 static void show_limits(Line *line, Bytes limits);
 static void show_operation(Line *line, const LogOp *op, bool with_values);
+static void show_permissions(Line *line, Bytes encoded);
 static void show_txn(Line *line, const TxnOp *txn, bool with_values);
 static void show_compare(Line *line, const CompareOp *op, bool with_values);
 static void show_kvop(Line *line, const KvOp *op, bool with_values);
@@ -280,6 +281,9 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 		case LOGOP_FORMAT:
 			line_uint(line, "data_format", op->format.number);
 			break;
+		case LOGOP_PERMISSIONS:
+			show_permissions(line, op->permissions.changes);
+			break;
 		case LOGOP_USAGE:
 			line_uint(line, "report_bytes", op->usage.len);
 			break;
@@ -287,6 +291,30 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 			line_bytes(line, "subjects", op->discard.subjects);
 			break;
 	}
+}
+
+/* The names of what changes; clav_dump shows the result. */
+static void
+show_permissions(Line *line, Bytes encoded)
+{
+	MemContext *mcx = mcx_create(NULL, "changes of permissions");
+	PermChanges changes;
+
+	if (!permchanges_decode(encoded, mcx, &changes))
+		changes = (PermChanges) {.nroles = 0};
+	line_open(line, "roles", '[');
+	for (uint32_t i = 0; i < changes.nroles; i++)
+		line_bytes(line, NULL, changes.roles[i].name);
+	line_close(line, ']');
+	line_open(line, "users", '[');
+	for (uint32_t i = 0; i < changes.nusers; i++)
+		line_bytes(line, NULL, changes.users[i].name);
+	line_close(line, ']');
+	line_open(line, "dropped_roles", '[');
+	for (uint32_t i = 0; i < changes.ndropped; i++)
+		line_bytes(line, NULL, changes.dropped_roles[i]);
+	line_close(line, ']');
+	mcx_destroy(mcx);
 }
 
 static void

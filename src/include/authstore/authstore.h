@@ -227,11 +227,14 @@ typedef struct AuthSink
 	/* the tokens of this user are invalid now; an empty name means all users */
 	void (*on_tokens_invalid)(void *arg, Bytes user);
 	void *arg;
+	/* after on_user, if the user is new */
+	void (*on_user_added)(void *arg, Bytes name);
 } AuthSink;
 
 /*
- * Carry out one LOGOP_AUTH_*, LOGOP_USER_* or LOGOP_ROLE*.  The caller has
- * authorized it.  Returns the etcd error, and then nothing is changed.
+ * Carry out one LOGOP_AUTH_*, LOGOP_USER_*, LOGOP_ROLE* or LOGOP_PERMISSIONS.
+ * The caller has authorized it.  Returns the etcd error, and then nothing is
+ * changed.
  */
 extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
 						  const AuthSink *sink);

@@ -45,6 +45,7 @@ typedef enum PermType
 } PermType;
 
 #define TOKEN_HASH_BYTES 32
+#define PERMISSIONS_DIGEST_BYTES 32
 
 /*
  * Add to LogOp.login_uses: a simple token, and its age when it was used last.
@@ -187,6 +188,11 @@ typedef struct LogOp
 			Bytes subjects; /* as usage_discard() takes them */
 			int64_t now_s;	/* since 1970, by the proposer's clock */
 		} discard;			/* LOGOP_USAGE_DISCARD */
+		struct
+		{
+			uint8_t digest[PERMISSIONS_DIGEST_BYTES]; /* of the state before */
+			Bytes changes;
+		} permissions; /* LOGOP_PERMISSIONS: see authstore/permchanges.h */
 	};
 } LogOp;
 

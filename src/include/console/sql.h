@@ -68,6 +68,16 @@ typedef enum StatementKind
 	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
 	STATEMENT_DISCARD_USAGE,  /* name, or is_anonymous; neither: of all */
 
+	/* files of permissions */
+	STATEMENT_DUMP,	 /* value: the pattern of roles; data NULL: all roles and
+						users */
+	STATEMENT_APPLY, /* value: the file; name: the id after IF PLAN */
+	STATEMENT_MANAGE_ROLES, /* value: the pattern */
+	STATEMENT_MANAGE_USERS,
+	STATEMENT_ASSERT_CAN, /* roles, access, keys */
+	STATEMENT_ASSERT_CANNOT,
+	STATEMENT_ASSERT_ONLY,
+
 	/* data and server */
 	STATEMENT_PUT,			/* keys.begin, value */
 	STATEMENT_GET,			/* keys */
@@ -153,6 +163,9 @@ typedef struct Statement
  * execute_first_length().
  */
 extern size_t sql_first_length(Bytes text);
+
+/* The offset of the first word, behind blanks and comments. */
+extern size_t sql_first_word(Bytes text);
 
 /*
  * The position of a name in a statement, in characters from 1; 0: it is not

@@ -59,6 +59,13 @@ bytes_compare(Bytes a, Bytes b)
 }
 
 /* If b is a literal, the compiler needs no call of memcmp(). */
+/* For qsort() and bsearch() over items that begin with a Bytes. */
+static inline int
+bytes_compare_pointed(const void *a, const void *b)
+{
+	return bytes_compare(*(const Bytes *) a, *(const Bytes *) b);
+}
+
 static inline bool
 bytes_equal(Bytes a, Bytes b)
 {

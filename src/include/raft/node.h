@@ -222,7 +222,7 @@ typedef struct NodeUpdate
 
 typedef struct RaftNode RaftNode;
 
-#define COMMAND_FENCE_OBJECTS 2
+#define COMMAND_FENCE_OBJECTS 3
 
 /* What a command changes, and what its proposer had seen; see node_fence.c. */
 typedef struct CommandFence

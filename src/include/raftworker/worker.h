@@ -67,6 +67,10 @@ extern void datadir_lock(const char *data_dir);
  * the postmaster: this reads private keys.
  */
 extern void bootstrap_initialise(const char *data_dir);
+/* Before that: the users and roles of a new cluster, which must last until
+ * then. */
+struct PermChanges;
+extern void bootstrap_set_permissions(const struct PermChanges *initial);
 
 /*
  * The same with the state of a snapshot (clav_restore).  If this is

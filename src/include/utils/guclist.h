@@ -58,6 +58,7 @@ GUC_STRING(discovery_srv_name, "", GUC_START, "Suffix of those services, as in _
 GUC_STRING(initial_cluster_token, "etcd-cluster", GUC_START, "Token that tells clusters with the same URLs apart.")
 GUC_STRING(initial_cluster_state, "new", GUC_START, "Whether the cluster is new or existing.")
 GUC_BOOL(initial_auth, false, GUC_START, "Begin a new cluster with authentication on, and with the user root, who has no password yet; the same for all first members.")
+GUC_STRING(initial_permissions_file, "", GUC_START, "A file of permissions, as clavsql apply takes it, with whose users and roles a new cluster begins; the same for all first members.")
 GUC_BOOL(force_new_cluster, false, GUC_START, "Remove all other members at this start, because the quorum is lost for good.")
 GUC_INT(heartbeat_interval, 100, 1, 50000, "ms", GUC_START, "Time between heartbeats of the leader.")
 GUC_INT(election_timeout, 1000, 5, 50000, "ms", GUC_START, "Time without a leader after which a member stands for election.")

@@ -9,6 +9,7 @@
 
 /* lib and utils */
 #include "lib/base64.h"
+#include "lib/like.h"
 #include "lib/regexp.h"
 #include "lib/utf8.h"
 
@@ -28,53 +29,6 @@ static bool is_format(sqlite3_value *value, const char *name);
 /* ---- comparing ---- */
 
 /*
- * Does the text match the pattern of a LIKE?  After a mismatch, the last %
- * takes one character more.  Such a search can be long, so it rests now and
- * then; if the query ends meanwhile, the result is false.
- */
-static bool
-is_like(Bytes pattern, Bytes text)
-{
-	size_t p = 0;
-	size_t t = 0;
-	size_t after_percent = SIZE_MAX; /* in the pattern */
-	size_t retry = 0;				 /* in the text */
-	uint32_t steps = 0;
-
-	while (t < text.len || p < pattern.len)
-	{
-		bool is_escaped = p + 1 < pattern.len && pattern.data[p] == '\\';
-
-		if (++steps % STEPS_BETWEEN_RESTS == 0 && !fiber_rest())
-			return false;
-		if (p < pattern.len && pattern.data[p] == '%')
-		{
-			after_percent = ++p;
-			retry = t;
-		}
-		else if (p < pattern.len && t < text.len && pattern.data[p] == '_')
-		{
-			p++;
-			t += character_at(text, t);
-		}
-		else if (p < pattern.len && t < text.len &&
-				 pattern.data[p + is_escaped] == text.data[t])
-		{
-			p += 1 + is_escaped;
-			t++;
-		}
-		else if (after_percent != SIZE_MAX && retry < text.len)
-		{
-			p = after_percent;
-			t = ++retry;
-		}
-		else
-			return false;
-	}
-	return true;
-}
-
-/*
  * SQLite writes "text LIKE pattern" as like(pattern, text).  Keys that are not
  * text match by their bytes.
  */
@@ -86,8 +40,10 @@ fn_like(sqlite3_context *context, int n, sqlite3_value **args)
 	if (fn_is_null(args[0]) || fn_is_null(args[1]))
 		return;
 	buf_init(&buf, NULL);
-	sqlite3_result_int(context, is_like(fn_text(args[0]),
-										keytext_bytes(fn_text(args[1]), &buf)));
+	sqlite3_result_int(context,
+					   like_matches(fn_text(args[0]),
+									keytext_bytes(fn_text(args[1]), &buf),
+									fiber_rest));
 	buf_free(&buf);
 }
 

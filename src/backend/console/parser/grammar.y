@@ -72,11 +72,11 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
-%token FINALIZE UPGRADE SAVEPOINT RELEASE UNLISTEN
+%token FINALIZE UPGRADE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT
 
 /* words of administration; those of "name" are names elsewhere */
-%token TO USER ROLE IF
-%token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN SYSTEM SESSION TOKEN
+%token TO USER ROLE IF ONLY
+%token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN
 
 /* queries */
 %type <query> query query_in_parentheses select_part select
@@ -157,6 +157,7 @@ statement:
 		}
 	| session_statement
 	| user_statement
+	| file_statement
 	| server_statement
 ;
 
@@ -948,10 +949,57 @@ name:
 	| ACCESS
 	| WHO
 	| CAN
+	| CANNOT
 	| SYSTEM
 	| SESSION
 	| TOKEN
 	| LIMIT							{ $$ = "limit"; }
+;
+
+/* ==== files of permissions ==== */
+
+file_statement:
+	DUMP permissions				{ statement_is(p, STATEMENT_DUMP, "DUMP PERMISSIONS"); }
+	| DUMP permissions FOR NAME like
+		{
+			statement_check_word(p, @4, $4, "roles");
+			statement_is(p, STATEMENT_DUMP, "DUMP PERMISSIONS");
+		}
+	| apply
+	| apply IF NAME STRING
+		{
+			statement_check_word(p, @3, $3, "plan");
+			statement_name(p, statement_account(p, @4, $4));
+		}
+	| EXPLAIN apply					{ statement_explain(p, @2); }
+	| MANAGE NAME like
+		{
+			statement_check_word(p, @2, $2, "roles users");
+			statement_is(p, strcmp($2, "roles") == 0 ? STATEMENT_MANAGE_ROLES : STATEMENT_MANAGE_USERS, "MANAGE");
+		}
+	| ASSERT accounts CAN access_name keys
+		{ statement_is(p, STATEMENT_ASSERT_CAN, "ASSERT"); statement_roles(p, $2); }
+	| ASSERT accounts CANNOT access_name keys
+		{ statement_is(p, STATEMENT_ASSERT_CANNOT, "ASSERT"); statement_roles(p, $2); }
+	| ASSERT ONLY accounts CAN access_name keys
+		{ statement_is(p, STATEMENT_ASSERT_ONLY, "ASSERT"); statement_roles(p, $3); }
+;
+
+apply:
+	APPLY permissions STRING
+		{ statement_is(p, STATEMENT_APPLY, "APPLY PERMISSIONS"); statement_value(p, $3); }
+;
+
+permissions:
+	NAME							{ statement_check_word(p, @1, $1, "permissions"); }
+;
+
+like:
+	NAME STRING
+		{
+			statement_check_word(p, @1, $1, "like");
+			statement_value(p, bytes_from_cstr(statement_account(p, @2, $2)));
+		}
 ;
 
 /* ==== data and server ==== */

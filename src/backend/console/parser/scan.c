@@ -55,7 +55,8 @@ enum
 	QUERY = 2,
 	ADMIN = 4,
 	CALL = 8,
-	QUERY_NO_CALL = 16
+	QUERY_NO_CALL = 16,
+	AFTER_ASSERT = 32
 };
 
 typedef struct Word
@@ -553,6 +554,8 @@ find_word(Parser *p, const Raw *raw, const char *name)
 		return NAME;
 	if (p->token == EXPLAIN)
 		where |= FIRST;
+	if (p->token == ASSERT)
+		where |= AFTER_ASSERT;
 	if (where == QUERY)
 	{
 		size_t next = raw->end;

@@ -25,6 +25,14 @@ sql_first_length(Bytes text)
 	return scan_first_length(text);
 }
 
+size_t
+sql_first_word(Bytes text)
+{
+	ScanWord word;
+
+	return scan_words(text, &word, 1);
+}
+
 bool
 sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
 			   ConsoleError *error)

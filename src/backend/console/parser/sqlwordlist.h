@@ -5,7 +5,8 @@
  *  SQL_WORD(word, token, where)
  *
  * where: FIRST (only as the first word of a statement), QUERY (in SELECT and its kind), ADMIN (in other
- * statements), CALL (in queries before a parenthesis), QUERY_NO_CALL (in queries elsewhere).  The first word
+ * statements), CALL (in queries before a parenthesis), QUERY_NO_CALL (in queries elsewhere), AFTER_ASSERT.
+ * The first word
  * decides which of them count, so that a column can be called "key" and a role "filter".  Behind AS and behind a
  * dot, each word is a name.
  * No include guard: expanded where needed.
@@ -41,6 +42,10 @@ SQL_WORD("revoke", REVOKE, FIRST)
 SQL_WORD("auth", AUTH, FIRST)
 SQL_WORD("explain", EXPLAIN, FIRST)
 SQL_WORD("suggest", SUGGEST, FIRST)
+SQL_WORD("dump", DUMP, FIRST)
+SQL_WORD("apply", APPLY, FIRST)
+SQL_WORD("manage", MANAGE, FIRST)
+SQL_WORD("assert", ASSERT, FIRST)
 SQL_WORD("put", PUT, FIRST)
 SQL_WORD("get", GET, FIRST)
 SQL_WORD("delete", DELETE, FIRST)
@@ -145,6 +150,8 @@ SQL_WORD("disable", DISABLE, ADMIN)
 SQL_WORD("access", ACCESS, ADMIN)
 SQL_WORD("who", WHO, ADMIN)
 SQL_WORD("can", CAN, ADMIN)
+SQL_WORD("cannot", CANNOT, ADMIN)
+SQL_WORD("only", ONLY, AFTER_ASSERT)
 SQL_WORD("system", SYSTEM, ADMIN)
 SQL_WORD("upgrade", UPGRADE, ADMIN)
 SQL_WORD("session", SESSION, ADMIN)

@@ -35,7 +35,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authstore/authstore.h"
+#include "authstore/permchanges.h"
 #include "backup/etcddir.h"
 #include "common/dataformat.h"
 #include "import.h"
@@ -87,6 +87,9 @@ typedef struct NewCluster
 	uint64_t id;
 } NewCluster;
 
+/* see bootstrap_set_permissions(); NULL: none */
+static const PermChanges *initial_permissions;
+
 static void initialise_from_settings(const char *data_dir, MemContext *mcx);
 static void initialise_from_etcd(const char *data_dir, MemContext *mcx);
 static NewCluster cluster_from_file(const InitialCluster *members,
@@ -117,6 +120,12 @@ bootstrap_initialise(const char *data_dir)
 	else
 		initialise_from_settings(data_dir, mcx);
 	mcx_destroy(mcx);
+}
+
+void
+bootstrap_set_permissions(const PermChanges *initial)
+{
+	initial_permissions = initial;
 }
 
 void
@@ -152,6 +161,13 @@ bootstrap_check_first_start(const PersistMeta *meta)
 			"Start with an empty directory; or remove the setting, and run \"etcdctl auth enable\".",
 			"initial_auth is set, but data directory \"%s\" was made with authentication off",
 			guc_data_dir);
+	if (guc_initial_permissions_file[0] != '\0' && v->roles.nitems == 0 &&
+		v->users.nitems <= 1)
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"The setting counts only when an empty directory is filled.",
+			"Run \"clavsql apply\" with the file.",
+			"initial_permissions_file is set, but the cluster begins without roles");
 	if (guc_force_new_cluster || member_count(v, meta->member_id).voters > 0 ||
 		!bootstrap_names_other_members())
 		return;
@@ -184,13 +200,17 @@ initialise_from_settings(const char *data_dir, MemContext *mcx)
 		.state = {.kv_revision = 1, .format = dataformat_newest()},
 	};
 	bool is_new = strcmp(guc_initial_cluster_state, "new") == 0;
+	Buf origin = {.mcx = mcx};
 
+	/* a member with other settings or permissions gets another id, and stays
+	 * out */
 	if (guc_initial_auth)
-	{
-		/* a member without the setting gets another id, and stays out */
-		cluster.state.origin = BYTES_LITERAL("initial_auth");
+		buf_printf(&origin, "initial_auth");
+	if (initial_permissions != NULL)
+		permchanges_encode(initial_permissions, &origin);
+	cluster.state.origin = buf_bytes(&origin);
+	if (origin.len > 0)
 		cluster.state.fill = fill_auth;
-	}
 	cluster.id = cluster_id_of(&cluster);
 	datadir_warn_of_unknown(data_dir);
 	if (is_new)
@@ -409,27 +429,41 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 	return rc;
 }
 
-/* A PersistFillFn: the user root, and authentication is on. */
+/* A PersistFillFn: the first users and roles, and whether authentication is on.
+ */
 static int
 fill_auth(void *arg, const TableOps *ops, TableEnv *env)
 {
 	static const uint8_t revision[8] = {[7] = AUTH_INITIAL_REVISION};
-	Buf root = {0};
+	const uint8_t is_on = guc_initial_auth;
+	UserDef root = {.name = BYTES_LITERAL(AUTH_ROOT_USER),
+					.roles =
+						&(Membership) {.role = BYTES_LITERAL(AUTH_ROOT_ROLE)},
+					.nroles = 1};
+	const PermChanges first = initial_permissions != NULL ?
+								  *initial_permissions :
+								  (PermChanges) {.users = &root, .nusers = 1};
+	Buf record = {0};
 	int rc = ops->txn_begin(env);
 
-	user_encode_def(
-		&(UserDef) {BYTES_LITERAL(AUTH_ROOT_USER),
-					&(Membership) {BYTES_LITERAL(AUTH_ROOT_ROLE), 0}, 1, 1},
-		&root);
-	if (rc == 0)
-		rc = ops->put(env, TABLE_USERS, BYTES_LITERAL(AUTH_ROOT_USER),
-					  buf_bytes(&root));
+	for (uint32_t i = 0; rc == 0 && i < first.nroles; i++, record.len = 0)
+	{
+		role_encode_def(&first.roles[i], &record);
+		rc =
+			ops->put(env, TABLE_ROLES, first.roles[i].name, buf_bytes(&record));
+	}
+	for (uint32_t i = 0; rc == 0 && i < first.nusers; i++, record.len = 0)
+	{
+		user_encode_def(&first.users[i], &record);
+		rc =
+			ops->put(env, TABLE_USERS, first.users[i].name, buf_bytes(&record));
+	}
 	if (rc == 0)
 		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_REVISION,
 					  bytes_make(revision, sizeof(revision)));
 	if (rc == 0)
-		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED, BYTES_LITERAL("\1"));
-	buf_free(&root);
+		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED, bytes_make(&is_on, 1));
+	buf_free(&record);
 	return rc != 0 ? rc : ops->commit(env);
 }
 

@@ -91,7 +91,7 @@ static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
-static void release_leases(ApplyState *apply, Bytes user);
+static void release_leases(void *arg, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_tokens(ApplyState *apply, const LogOp *op);
 static SimpleTokenChange login_change(ApplyState *apply);
@@ -134,6 +134,8 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.on_role = persist_role,
 		.on_auth = persist_auth,
 		.on_tokens_invalid = invalidate_tokens,
+		/* a new user ends the user of a module who had the name */
+		.on_user_added = release_leases,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
@@ -331,6 +333,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_ROLE_LIMIT:
 		case LOGOP_USER_REHASH:
 		case LOGOP_ROLES_EXPIRED:
+		case LOGOP_PERMISSIONS:
 			return apply_auth(apply, &entry->op);
 		case LOGOP_LOGIN:
 			return apply_login(apply, entry);
@@ -488,10 +491,10 @@ apply_auth(ApplyState *apply, const LogOp *op)
 	if (op->kind == LOGOP_USER_DELETE)
 		usage_discard(&usage,
 					  usage_subject(USAGE_OF_USER, op->user.name, subject), 0);
-	/* a new user ends the user of a module who had the name */
-	if (op->kind == LOGOP_USER_DELETE || op->kind == LOGOP_USER_ADD)
+	if (op->kind == LOGOP_USER_DELETE)
 		release_leases(apply, op->user.name);
-	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE)
+	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE ||
+		op->kind == LOGOP_PERMISSIONS)
 		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
 }
@@ -501,8 +504,9 @@ apply_auth(ApplyState *apply, const LogOp *op)
  * owner, so that they do not count for a new user of the same name.
  */
 static void
-release_leases(ApplyState *apply, Bytes user)
+release_leases(void *arg, Bytes user)
 {
+	ApplyState *apply = arg;
 	int64_t *ids = NULL;
 	size_t n = owners_list_leases(apply->draft, user, apply->scratch, &ids);
 

@@ -82,6 +82,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_AUTH_PERMISSIVE] = "AuthPermissive",
 		[LOGOP_USER_GRANT_ROLE_UNTIL] = "GrantRoleUntil",
 		[LOGOP_ROLES_EXPIRED] = "RolesExpired",
+		[LOGOP_PERMISSIONS] = "ApplyPermissions",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;

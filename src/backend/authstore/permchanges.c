@@ -1,0 +1,174 @@
+/*
+ * permchanges.c
+ *    Changes of many users and roles in one log entry: their encoding.
+ *
+ *  changes := number of roles varint, (name bytes, role record bytes) ...,
+ *             number of users varint, (name bytes, user record bytes) ...,
+ *             number of dropped roles varint, name bytes ...
+ *
+ * The records are those of the tables (record.c), so a new cluster can begin
+ * with them.  Of a user's record only the roles count.  authstore.c applies the
+ * changes.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authstore/permchanges.h"
+#include "entry.h"
+
+/* of a name with its length; bounds the arrays */
+#define NAME_MIN_BYTES 2
+
+static void put_role(const RoleDef *role, Buf *out);
+static void put_user(const UserDef *user, Buf *out);
+static void put_named(Bytes name, Buf *record, Buf *out);
+static void *get_array(Cursor *cur, MemContext *mcx, size_t item_bytes,
+					   uint32_t *n);
+static bool get_next_name(Cursor *cur, Bytes *name);
+
+void
+permchanges_encode(const PermChanges *changes, Buf *out)
+{
+	buf_put_varint(out, changes->nroles);
+	for (uint32_t i = 0; i < changes->nroles; i++)
+		put_role(&changes->roles[i], out);
+	buf_put_varint(out, changes->nusers);
+	for (uint32_t i = 0; i < changes->nusers; i++)
+		put_user(&changes->users[i], out);
+	buf_put_varint(out, changes->ndropped);
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+		buf_put_bytes(out, changes->dropped_roles[i]);
+}
+
+bool
+permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
+{
+	Cursor cur = cursor_make(text);
+	Bytes name = BYTES_EMPTY;
+	Bytes record;
+	UserParts user;
+
+	changes->roles = get_array(&cur, mcx, sizeof(RoleDef), &changes->nroles);
+	for (uint32_t i = 0; i < changes->nroles; i++)
+	{
+		if (!get_next_name(&cur, &name) || !cursor_get_bytes(&cur, &record) ||
+			!role_decode(name, record, mcx, &changes->roles[i]))
+			return false;
+	}
+	name = BYTES_EMPTY;
+	changes->users = get_array(&cur, mcx, sizeof(UserDef), &changes->nusers);
+	for (uint32_t i = 0; i < changes->nusers; i++)
+	{
+		if (!get_next_name(&cur, &name) || !cursor_get_bytes(&cur, &record) ||
+			!user_decode(name, record, mcx, &user))
+			return false;
+		changes->users[i] =
+			(UserDef) {name, user.roles, user.nroles, user.nroles};
+	}
+	name = BYTES_EMPTY;
+	changes->dropped_roles =
+		get_array(&cur, mcx, sizeof(Bytes), &changes->ndropped);
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+	{
+		if (!get_next_name(&cur, &name) || auth_role_is_predefined(name) ||
+			permchanges_sets_role(changes, name))
+			return false;
+		changes->dropped_roles[i] = name;
+	}
+	return changes->roles != NULL && changes->users != NULL &&
+		   changes->dropped_roles != NULL && cursor_left(&cur) == 0;
+}
+
+bool
+permchanges_sets_role(const PermChanges *changes, Bytes name)
+{
+	return changes->nroles > 0 &&
+		   bsearch(&name, changes->roles, changes->nroles, sizeof(RoleDef),
+				   bytes_compare_pointed) != NULL;
+}
+
+void
+permchanges_digest(const StoreVersion *v,
+				   uint8_t digest[PERMISSIONS_DIGEST_BYTES])
+{
+	MemContext *mcx = mcx_create(NULL, "digest of permissions");
+	Buf text = {0};
+
+	buf_put_varint(&text, v->roles.nitems);
+	COWTREE_FOREACH (item, &v->roles)
+	{
+		const RoleDef role = role_def(container_of(item, RoleEntry, item), mcx);
+
+		put_role(&role, &text);
+		mcx_reset(mcx);
+	}
+	COWTREE_FOREACH (item, &v->users)
+	{
+		const UserDef user = user_def(container_of(item, UserEntry, item), mcx);
+
+		put_user(&user, &text);
+		mcx_reset(mcx);
+	}
+	if (EVP_Digest(text.data, text.len, digest, NULL, EVP_sha256(), NULL) != 1)
+		elog_fatal("could not compute a SHA-256");
+	buf_free(&text);
+	mcx_destroy(mcx);
+}
+
+static void
+put_role(const RoleDef *role, Buf *out)
+{
+	Buf record = {0};
+
+	role_encode_def(role, &record);
+	put_named(role->name, &record, out);
+}
+
+static void
+put_user(const UserDef *user, Buf *out)
+{
+	Buf record = {0};
+
+	user_encode_def(user, &record);
+	put_named(user->name, &record, out);
+}
+
+/* Frees the record. */
+static void
+put_named(Bytes name, Buf *record, Buf *out)
+{
+	buf_put_bytes(out, name);
+	buf_put_bytes(out, buf_bytes(record));
+	buf_free(record);
+}
+
+/* Read a count, and make an array for it.  NULL and 0 if the count is invalid.
+ */
+static void *
+get_array(Cursor *cur, MemContext *mcx, size_t item_bytes, uint32_t *n)
+{
+	uint64_t count;
+
+	*n = 0;
+	if (!cursor_get_short_varint(cur, &count) ||
+		count > cursor_left(cur) / NAME_MIN_BYTES)
+		return NULL;
+	*n = (uint32_t) count;
+	return mcx_alloc(mcx, (count + 1) * item_bytes);
+}
+
+/* *name is the one before, or empty.  Names must ascend. */
+static bool
+get_next_name(Cursor *cur, Bytes *name)
+{
+	const Bytes before = *name;
+
+	return cursor_get_bytes(cur, name) && name->len <= AUTH_MAX_NAME_BYTES &&
+		   bytes_compare(before, *name) < 0;
+}

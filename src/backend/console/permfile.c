@@ -1,0 +1,457 @@
+/*
+ * permfile.c
+ *    A file of permissions: statements that describe users and roles.
+ *
+ * The file describes a state, so the order of its statements does not matter.
+ * They run on a model (permmodel.h) in four passes:
+ *
+ *  MANAGE          remove all that the file is responsible for
+ *  CREATE          add roles and users
+ *  GRANT, ALTER    add permissions, limits and memberships
+ *  ASSERT          check the result
+ *
+ * A file never drops a user, whose password would be lost, nor a predefined
+ * role. A name that no statement can have, because it is not UTF-8, is never
+ * managed.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/array.h"
+#include "lib/like.h"
+
+/* this layer and below */
+#include "console/permfile.h"
+#include "permplan.h"
+
+typedef enum Pass
+{
+	PASS_MANAGE,
+	PASS_CREATE,
+	PASS_GRANT,
+	PASS_ASSERT,
+	PASS_NONE /* a file cannot have the statement */
+} Pass;
+
+typedef struct FileStatement
+{
+	Statement *s;
+	uint32_t line;
+} FileStatement;
+
+typedef struct PermFile
+{
+	PermModel *model;
+	int64_t now_s;
+	ConsoleError *error;
+	FileStatement *statements; /* those of MANAGE come first */
+	uint32_t n;
+	uint32_t cap;
+	uint32_t nmanage;
+} PermFile;
+
+static bool parse(PermFile *file, Bytes text);
+static uint32_t count_lines(Bytes text, size_t nbytes);
+static Pass pass_of(const Statement *s);
+static bool check_form(const PermFile *file, const Statement *s);
+static bool manages(const PermFile *file, StatementKind kind, Bytes name);
+static void remove_managed(const PermFile *file);
+static bool run_pass(const PermFile *file, Pass pass);
+static bool run_statement(const PermFile *file, const Statement *s, Pass pass);
+static bool check_managed(const PermFile *file, const Statement *s);
+static bool check_assertion(const PermFile *file, const Statement *s,
+							uint32_t access);
+static bool is_listed(const Statement *s, Bytes role);
+static bool is_held(const PermModel *model, Bytes role);
+static RangeSet keys_of_role(const PermModel *model, Bytes role,
+							 uint32_t access);
+static bool fail_assertion(const PermFile *file, Bytes role, const char *verb,
+						   uint32_t access, const KeyRange *keys);
+static bool fail_at_line(ConsoleError *error, uint32_t line);
+
+bool
+permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
+{
+	const Bytes root = BYTES_LITERAL(AUTH_ROOT_ROLE);
+	const bool had_root =
+		permmodel_membership(permmodel_user(model, root), root) != NULL;
+	PermFile file = {.model = model, .now_s = now_s, .error = error};
+
+	if (!parse(&file, text))
+		return false;
+	remove_managed(&file);
+	if (!run_pass(&file, PASS_CREATE) || !run_pass(&file, PASS_GRANT))
+		return false;
+	if (had_root &&
+		permmodel_membership(permmodel_user(model, root), root) == NULL)
+	{
+		(void) console_fail(
+			error, "0LP01",
+			"the file would take the role root from the user root");
+		strcpy(error->hint,
+			   "Add GRANT root TO root, or manage fewer roles and users.");
+		return false;
+	}
+	return run_pass(&file, PASS_ASSERT);
+}
+
+PermChanges
+permfile_changes(const PermModel *before, const PermModel *after)
+{
+	PermChanges changes = {
+		.roles = mcx_alloc(after->mcx, (after->nroles + 1) * sizeof(RoleDef)),
+		.users = mcx_alloc(after->mcx, (after->nusers + 1) * sizeof(UserDef)),
+		.dropped_roles =
+			mcx_alloc(after->mcx, (before->nroles + 1) * sizeof(Bytes)),
+	};
+
+	for (uint32_t i = 0; i < after->nroles; i++)
+	{
+		if (!permmodel_roles_are_equal(
+				&after->roles[i], permmodel_role(before, after->roles[i].name)))
+			changes.roles[changes.nroles++] = after->roles[i];
+	}
+	for (uint32_t i = 0; i < after->nusers; i++)
+	{
+		if (!permmodel_users_are_equal(
+				&after->users[i], permmodel_user(before, after->users[i].name)))
+			changes.users[changes.nusers++] = after->users[i];
+	}
+	for (uint32_t i = 0; i < before->nroles; i++)
+	{
+		if (permmodel_role(after, before->roles[i].name) == NULL)
+			changes.dropped_roles[changes.ndropped++] = before->roles[i].name;
+	}
+	return changes;
+}
+
+/* The time is 0, so that all members get the same roles, also those that end.
+ */
+bool
+permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
+					  PermChanges *changes, ConsoleError *error)
+{
+	const PermModel empty = {.mcx = mcx};
+	PermModel model = empty;
+
+	if (has_root &&
+		!permfile_run(
+			&model,
+			BYTES_LITERAL(
+				"MANAGE USERS LIKE 'root'; CREATE USER root IN ROLE root"),
+			0, error))
+		return false;
+	if (!permfile_run(&model, text, 0, error))
+		return false;
+	*changes = permfile_changes(&empty, &model);
+	return true;
+}
+
+/* ---- reading ---- */
+
+static bool
+parse(PermFile *file, Bytes text)
+{
+	MemContext *mcx = file->model->mcx;
+	uint32_t line = 1;
+
+	while (text.len > 0)
+	{
+		const Bytes one = bytes_make(text.data, sql_first_length(text));
+		FileStatement next = {sql_parse(one, NULL, 0, mcx, file->error),
+							  line + count_lines(one, sql_first_word(one))};
+
+		if (next.s == NULL || !check_form(file, next.s))
+			return fail_at_line(file->error, next.line);
+		array_reserve(mcx, file->statements, file->cap, file->n + 1);
+		file->statements[file->n++] = next;
+		if (pass_of(next.s) == PASS_MANAGE)
+		{
+			file->statements[file->n - 1] = file->statements[file->nmanage];
+			file->statements[file->nmanage++] = next;
+		}
+		line += count_lines(one, one.len);
+		text = bytes_make(text.data + one.len, text.len - one.len);
+	}
+	return true;
+}
+
+/* The line breaks among the first bytes. */
+static uint32_t
+count_lines(Bytes text, size_t nbytes)
+{
+	uint32_t n = 0;
+
+	for (size_t i = 0; i < nbytes && i < text.len; i++)
+		n += text.data[i] == '\n';
+	return n;
+}
+
+static Pass
+pass_of(const Statement *s)
+{
+	switch (s->kind)
+	{
+		case STATEMENT_MANAGE_ROLES:
+		case STATEMENT_MANAGE_USERS:
+			return PASS_MANAGE;
+		case STATEMENT_CREATE_ROLE:
+		case STATEMENT_CREATE_USER:
+			return PASS_CREATE;
+		case STATEMENT_GRANT_KEYS:
+		case STATEMENT_GRANT_ROLE:
+		case STATEMENT_LIMIT_ROLE:
+			return s->is_explained ? PASS_NONE : PASS_GRANT;
+		case STATEMENT_ASSERT_CAN:
+		case STATEMENT_ASSERT_CANNOT:
+		case STATEMENT_ASSERT_ONLY:
+			return PASS_ASSERT;
+		default:
+			return PASS_NONE;
+	}
+}
+
+/* A time such as '8 hours' would grant the role anew with each apply. */
+static bool
+check_form(const PermFile *file, const Statement *s)
+{
+	const int64_t two_days_s = 2 * 24 * 60 * 60;
+	int64_t until_s;
+	int64_t later_until_s;
+
+	secret_wipe((void *) s->password.data, s->password.len);
+	if (s->has_password)
+		return console_fail(file->error, "42601",
+							"a file of permissions has no passwords");
+	if (pass_of(s) == PASS_NONE && s->kind != STATEMENT_EMPTY)
+	{
+		(void) console_fail(file->error, "42601",
+							"a file of permissions cannot have %s", s->tag);
+		strcpy(
+			file->error->hint,
+			"It describes a state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  What it leaves out is removed.");
+		return false;
+	}
+	if (!sql_read_until(s, two_days_s, &until_s, file->error) ||
+		!sql_read_until(s, 2 * two_days_s, &later_until_s, file->error))
+		return false;
+	return until_s == later_until_s ||
+		   console_fail(file->error, "22007", "in a file, UNTIL needs a date");
+}
+
+/* ---- running ---- */
+
+/* kind: STATEMENT_MANAGE_ROLES or STATEMENT_MANAGE_USERS */
+static bool
+manages(const PermFile *file, StatementKind kind, Bytes name)
+{
+	for (uint32_t i = 0; i < file->nmanage; i++)
+	{
+		const Statement *s = file->statements[i].s;
+
+		if (s->kind == kind && like_matches(s->value, name, NULL))
+			return reportrows_can_quote(name);
+	}
+	return false;
+}
+
+static void
+remove_managed(const PermFile *file)
+{
+	PermModel *model = file->model;
+	uint32_t nkept = 0;
+
+	for (uint32_t i = 0; i < model->nroles; i++)
+	{
+		const Bytes name = model->roles[i].name;
+
+		if (!manages(file, STATEMENT_MANAGE_ROLES, name))
+			model->roles[nkept++] = model->roles[i];
+		else if (auth_role_is_predefined(name))
+			model->roles[nkept++] = (RoleDef) {.name = name};
+	}
+	model->nroles = nkept;
+	for (uint32_t i = 0; i < model->nusers; i++)
+	{
+		UserDef *user = &model->users[i];
+		const bool is_managed =
+			manages(file, STATEMENT_MANAGE_USERS, user->name);
+
+		nkept = 0;
+		for (uint32_t j = 0; j < user->nroles; j++)
+		{
+			const Bytes role = user->roles[j].role;
+
+			if (!reportrows_can_quote(user->name) ||
+				!reportrows_can_quote(role) ||
+				!(is_managed || manages(file, STATEMENT_MANAGE_ROLES, role)))
+				user->roles[nkept++] = user->roles[j];
+		}
+		user->nroles = nkept;
+	}
+}
+
+static bool
+run_pass(const PermFile *file, Pass pass)
+{
+	for (uint32_t i = file->nmanage; i < file->n; i++)
+	{
+		if (!run_statement(file, file->statements[i].s, pass))
+			return fail_at_line(file->error, file->statements[i].line);
+	}
+	return true;
+}
+
+/* Carry out the part of a statement that belongs to this pass. */
+static bool
+run_statement(const PermFile *file, const Statement *s, Pass pass)
+{
+	Statement in_role = *s;
+
+	if (pass == PASS_GRANT && s->kind == STATEMENT_CREATE_USER)
+	{
+		in_role.kind = STATEMENT_GRANT_ROLE;
+		s = &in_role;
+	}
+	if (pass_of(s) != pass)
+		return true;
+	if (pass != PASS_ASSERT)
+		return check_managed(file, s) &&
+			   permmodel_run(file->model, s, file->now_s, file->error);
+	return check_assertion(file, s, s->access & ACCESS_READ) &&
+		   check_assertion(file, s, s->access & ACCESS_WRITE);
+}
+
+/* A membership belongs to a file that manages its role or its user. */
+static bool
+check_managed(const PermFile *file, const Statement *s)
+{
+	const char *outside = NULL;
+
+	for (uint32_t i = 0; i < s->nnames && s->kind != STATEMENT_CREATE_USER; i++)
+	{
+		const Bytes name = bytes_from_cstr(s->names[i]);
+
+		if (s->kind != STATEMENT_GRANT_ROLE &&
+			!manages(file, STATEMENT_MANAGE_ROLES, name))
+			outside = s->names[i];
+		for (uint32_t j = 0; j < s->nroles; j++)
+		{
+			if (!manages(file, STATEMENT_MANAGE_USERS, name) &&
+				!manages(file, STATEMENT_MANAGE_ROLES,
+						 bytes_from_cstr(s->roles[j])))
+				outside = s->roles[j];
+		}
+	}
+	if (outside == NULL)
+		return true;
+	(void) console_fail(file->error, "42501",
+						"the file does not manage the role \"%s\"", outside);
+	strcpy(
+		file->error->hint,
+		"MANAGE ROLES LIKE 'pattern' makes the file responsible for roles and for who has them; MANAGE USERS LIKE 'pattern' for all roles of users.");
+	return false;
+}
+
+/* ---- assertions ---- */
+
+/* access: ACCESS_READ, ACCESS_WRITE, or 0 for nothing to check. */
+static bool
+check_assertion(const PermFile *file, const Statement *s, uint32_t access)
+{
+	const PermModel *model = file->model;
+	const Bytes unstored[] = {BYTES_LITERAL(AUTH_ROOT_ROLE),
+							  BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)};
+
+	for (uint32_t i = 0; i < s->nroles && access != 0; i++)
+	{
+		const Bytes role = bytes_from_cstr(s->roles[i]);
+		const RangeSet keys = keys_of_role(model, role, access);
+
+		if (!auth_role_is_predefined(role) &&
+			permmodel_role(model, role) == NULL)
+			return console_fail(file->error, "42704",
+								"role \"%s\" does not exist", s->roles[i]);
+		if (s->kind == STATEMENT_ASSERT_CAN &&
+			!rangeset_covers(&keys, &s->keys))
+			return fail_assertion(file, role, "cannot", access, &s->keys);
+		if (s->kind == STATEMENT_ASSERT_CANNOT &&
+			rangeset_overlaps(&keys, &s->keys))
+			return fail_assertion(file, role, "can", access, &s->keys);
+	}
+	if (s->kind != STATEMENT_ASSERT_ONLY || access == 0)
+		return true;
+	for (uint32_t i = 0; i < model->nroles + lengthof(unstored); i++)
+	{
+		const Bytes role = i < model->nroles ? model->roles[i].name :
+											   unstored[i - model->nroles];
+		const RangeSet keys = keys_of_role(model, role, access);
+
+		if (rangeset_overlaps(&keys, &s->keys) && !is_listed(s, role) &&
+			(!bytes_equal_cstr(role, AUTH_ROLE_SNAPSHOT) || i < model->nroles ||
+			 is_held(model, role)))
+			return fail_assertion(file, role, "can", access, &s->keys);
+	}
+	return true;
+}
+
+static bool
+is_listed(const Statement *s, Bytes role)
+{
+	for (uint32_t i = 0; i < s->nroles; i++)
+	{
+		if (bytes_equal_cstr(role, s->roles[i]))
+			return true;
+	}
+	return false;
+}
+
+static bool
+is_held(const PermModel *model, Bytes role)
+{
+	for (uint32_t i = 0; i < model->nusers; i++)
+	{
+		if (permmodel_membership(&model->users[i], role) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* A snapshot has all keys. */
+static RangeSet
+keys_of_role(const PermModel *model, Bytes role, uint32_t access)
+{
+	RangeSet keys = {.mcx = model->mcx};
+
+	permmodel_add_permitted(model, role, access, &keys);
+	if (access == ACCESS_READ && bytes_equal_cstr(role, AUTH_ROLE_SNAPSHOT))
+		rangeset_add(&keys, &KEYRANGE_ALL);
+	rangeset_normalize(&keys);
+	return keys;
+}
+
+static bool
+fail_assertion(const PermFile *file, Bytes role, const char *verb,
+			   uint32_t access, const KeyRange *keys)
+{
+	MemContext *mcx = file->model->mcx;
+
+	return console_fail(
+		file->error, "P0004",
+		"assertion failed: the role \"%s\" %s %s %s of %s",
+		reportrows_name(mcx, role), verb, reportrows_access(access),
+		strcmp(verb, "can") == 0 ? "some" : "all", reportrows_keys(mcx, keys));
+}
+
+/* The position of an error is one in the file's statement, so it is dropped. */
+static bool
+fail_at_line(ConsoleError *error, uint32_t line)
+{
+	char message[sizeof(error->message)];
+
+	strcpy(message, error->message);
+	snprintf(error->message, sizeof(error->message), "line %u: %.480s", line,
+			 message);
+	error->position = 0;
+	return false;
+}

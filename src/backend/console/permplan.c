@@ -1,0 +1,334 @@
+/*
+ * permplan.c
+ *    DUMP PERMISSIONS and APPLY PERMISSIONS: from the state to a file, and from a
+ *    file to a change of the state.
+ *
+ * A plan is the difference between the state and a file (permfile.c).  Its id
+ * is a hash of the state and of that difference, so APPLY ... IF PLAN carries
+ * out exactly what was reviewed, at any member, or nothing.  A dump is the
+ * difference between nothing and the state.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "lib/like.h"
+#include "utils/clock.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "common/keytext.h"
+#include "impact.h"
+#include "permplan.h"
+
+#define PLAN_ID_BYTES 16
+
+typedef struct Plan
+{
+	PermModel before;
+	PermModel after;
+	PermChanges changes;
+	LogOp op;
+	const char *id; /* hexadecimal; NULL: nothing changes */
+} Plan;
+
+/* writes the statements that turn `before` into the changed roles and users */
+typedef struct Writer
+{
+	const PermModel *before;
+	Report *lines; /* of one column */
+} Writer;
+
+#define write_statement(w, ...) \
+	reportrows_put_statement((w)->lines, \
+							 mcx_printf((w)->lines->mcx, __VA_ARGS__), NULL)
+
+static bool make_plan(const StoreVersion *v, Bytes text, MemContext *mcx,
+					  Plan *plan, ConsoleError *error);
+static const char *hash_plan(const LogOp *op, MemContext *mcx);
+static void put_impact(const Impact *impact, Report *report);
+static void put_comment(Report *report, const char *kind, const char *comment);
+static void write_changes(const Writer *w, const PermChanges *changes);
+static void write_role_gains(const Writer *w, const RoleDef *role);
+static void write_role_losses(const Writer *w, const RoleDef *role);
+static void write_access(const Writer *w, const char *verb, const RoleDef *role,
+						 const RoleDef *other);
+static void write_user_gains(const Writer *w, const UserDef *user);
+static void write_user_losses(const Writer *w, const UserDef *user);
+static void write_limit(const Writer *w, Bytes role, const RoleLimit *limit);
+static const char *quote(const Writer *w, Bytes name);
+
+void
+permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
+{
+	const bool is_whole = s->value.data == NULL;
+	const Bytes pattern = is_whole ? BYTES_LITERAL("%") : s->value;
+	PermModel all = permmodel_load(v, report->mcx);
+	PermModel before = {.mcx = report->mcx};
+	PermChanges changes = {.roles = all.roles, .users = all.users};
+	const Writer w = {&before, report};
+	Buf constant = {.mcx = report->mcx};
+
+	buf_put_quoted(&constant, pattern, '\'', '\'');
+	write_statement(&w, "MANAGE ROLES LIKE %.*s", (int) constant.len,
+					constant.data);
+	for (uint32_t i = 0; i < all.nroles; i++)
+	{
+		if (reportrows_can_quote(all.roles[i].name) &&
+			like_matches(pattern, all.roles[i].name, NULL))
+			changes.roles[changes.nroles++] = all.roles[i];
+	}
+	for (uint32_t i = 0; i < all.nusers; i++)
+	{
+		UserDef user = all.users[i];
+
+		user.nroles = 0;
+		for (uint32_t j = 0; j < all.users[i].nroles; j++)
+		{
+			if (reportrows_can_quote(user.roles[j].role) &&
+				like_matches(pattern, user.roles[j].role, NULL))
+				user.roles[user.nroles++] = user.roles[j];
+		}
+		if (reportrows_can_quote(user.name) && (is_whole || user.nroles > 0))
+			changes.users[changes.nusers++] = user;
+	}
+	write_changes(&w, &changes);
+}
+
+bool
+permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
+				 ConsoleError *error)
+{
+	Report lines = {.mcx = report->mcx, .ncolumns = 1};
+	Plan plan;
+	Impact impact;
+
+	if (!make_plan(v, s->value, report->mcx, &plan, error))
+		return false;
+	if (plan.id == NULL)
+	{
+		put_comment(report, "note", "the server has what the file describes");
+		return true;
+	}
+	write_changes(&(Writer) {&plan.before, &lines}, &plan.changes);
+	for (uint32_t i = 0; i < lines.nvalues; i++)
+		reportrows_put(report,
+					   (const char *const[]) {
+						   "change", (const char *) lines.values[i].text.data});
+	impact = impact_of_change(v, &plan.before, &plan.after);
+	put_impact(&impact, report);
+	reportrows_put(report, (const char *const[]) {"plan", plan.id});
+	return true;
+}
+
+bool
+permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
+					LogOp *op, ConsoleError *error)
+{
+	Plan plan;
+
+	if (!make_plan(v, s->value, mcx, &plan, error))
+		return false;
+	if (s->name[0] != '\0' &&
+		(plan.id == NULL || strcmp(s->name, plan.id) != 0))
+	{
+		(void) console_fail(
+			error, "40001",
+			"users, roles or the file have changed since the plan");
+		strcpy(error->hint, "Nothing was changed.  Make a new plan.");
+		return false;
+	}
+	*op = plan.op;
+	return true;
+}
+
+/* plan->op is in mcx, and borrows nothing from v. */
+static bool
+make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
+		  ConsoleError *error)
+{
+	Buf encoded = {.mcx = mcx};
+
+	*plan = (Plan) {.before = permmodel_load(v, mcx),
+					.after = permmodel_load(v, mcx)};
+	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
+		return false;
+	plan->changes = permfile_changes(&plan->before, &plan->after);
+	if (plan->changes.nroles + plan->changes.nusers + plan->changes.ndropped ==
+		0)
+		return true;
+	permchanges_encode(&plan->changes, &encoded);
+	plan->op.kind = LOGOP_PERMISSIONS;
+	plan->op.permissions.changes = buf_bytes(&encoded);
+	permchanges_digest(v, plan->op.permissions.digest);
+	plan->id = hash_plan(&plan->op, mcx);
+	return true;
+}
+
+static const char *
+hash_plan(const LogOp *op, MemContext *mcx)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE];
+	Buf text = {.mcx = mcx};
+
+	logop_encode(op, &text);
+	if (EVP_Digest(text.data, text.len, hash, NULL, EVP_sha256(), NULL) != 1)
+		elog_fatal("could not compute a SHA-256");
+	text.len = 0;
+	buf_put_hex(&text, bytes_make(hash, PLAN_ID_BYTES));
+	return mcx_strndup(mcx, text.data, text.len);
+}
+
+static void
+put_impact(const Impact *impact, Report *report)
+{
+	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
+	{
+		const char *name = impact_effect_name(effect);
+
+		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
+			put_comment(
+				report, name,
+				mcx_printf(
+					report->mcx, "%s: %s", name,
+					impact_describe(impact, &impact->effects[effect].rows[i])));
+	}
+	put_comment(report, "note", impact_caveats(impact));
+}
+
+static void
+put_comment(Report *report, const char *kind, const char *comment)
+{
+	reportrows_put(report,
+				   (const char *const[]) {
+					   kind, reportrows_line(report->mcx, NULL, comment)});
+}
+
+/* ---- changes as statements ---- */
+
+/* First all that is added, so that the statements could also run one by one. */
+static void
+write_changes(const Writer *w, const PermChanges *changes)
+{
+	for (uint32_t i = 0; i < changes->nroles; i++)
+		write_role_gains(w, &changes->roles[i]);
+	for (uint32_t i = 0; i < changes->nusers; i++)
+		write_user_gains(w, &changes->users[i]);
+	for (uint32_t i = 0; i < changes->nusers; i++)
+		write_user_losses(w, &changes->users[i]);
+	for (uint32_t i = 0; i < changes->nroles; i++)
+		write_role_losses(w, &changes->roles[i]);
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+		write_statement(w, "DROP ROLE %s", quote(w, changes->dropped_roles[i]));
+}
+
+static void
+write_role_gains(const Writer *w, const RoleDef *role)
+{
+	const RoleDef *old = permmodel_role(w->before, role->name);
+
+	if (old == NULL)
+		write_statement(w, "CREATE ROLE %s", quote(w, role->name));
+	write_access(w, "GRANT", role, old);
+	for (uint32_t i = 0; i < role->nlimits; i++)
+	{
+		if (role->limits[i].max_bytes !=
+			permmodel_limit(old, role->limits[i].prefix))
+			write_limit(w, role->name, &role->limits[i]);
+	}
+}
+
+static void
+write_role_losses(const Writer *w, const RoleDef *role)
+{
+	const RoleDef *old = permmodel_role(w->before, role->name);
+
+	if (old == NULL)
+		return;
+	write_access(w, "REVOKE", old, role);
+	for (uint32_t i = 0; i < old->nlimits; i++)
+	{
+		if (permmodel_limit(role, old->limits[i].prefix) < 0)
+			write_limit(w, role->name,
+						&(RoleLimit) {old->limits[i].prefix, -1});
+	}
+}
+
+/* GRANT or REVOKE what `role` has and `other` lacks.  other may be NULL. */
+static void
+write_access(const Writer *w, const char *verb, const RoleDef *role,
+			 const RoleDef *other)
+{
+	for (uint32_t i = 0; i < role->nperms; i++)
+	{
+		const KeyRange *keys = &role->perms[i].range;
+		const uint32_t access = access_of_perm_type(role->perms[i].perm_type) &
+								~permmodel_access(other, keys);
+
+		if (access != 0)
+			write_statement(w, "%s %s ON %s %s %s", verb,
+							reportrows_access(access),
+							reportrows_keys(w->lines->mcx, keys),
+							strcmp(verb, "GRANT") == 0 ? "TO" : "FROM",
+							quote(w, role->name));
+	}
+}
+
+static void
+write_limit(const Writer *w, Bytes role, const RoleLimit *limit)
+{
+	MemContext *mcx = w->lines->mcx;
+	Buf prefix = {.mcx = mcx};
+
+	keytext_put_constant(&prefix, limit->prefix);
+	write_statement(w, "ALTER ROLE %s LIMIT %s ON PREFIX %.*s", quote(w, role),
+					limit->max_bytes < 0 ?
+						"NULL" :
+						mcx_printf(mcx, "%" PRId64, limit->max_bytes),
+					(int) prefix.len, prefix.data);
+}
+
+static void
+write_user_gains(const Writer *w, const UserDef *user)
+{
+	const UserDef *old = permmodel_user(w->before, user->name);
+	MemContext *mcx = w->lines->mcx;
+
+	if (old == NULL)
+		write_statement(w, "CREATE USER %s", quote(w, user->name));
+	for (uint32_t i = 0; i < user->nroles; i++)
+	{
+		const Membership *new = &user->roles[i];
+		const Membership *had = permmodel_membership(old, new->role);
+		const char *until = had != NULL ? " UNTIL 'infinity'" : "";
+
+		if (had != NULL && had->until_s == new->until_s)
+			continue;
+		if (new->until_s != 0)
+			until = mcx_printf(mcx, " UNTIL '%s'",
+							   reportrows_time(mcx, new->until_s));
+		write_statement(w, "GRANT %s TO %s%s", quote(w, new->role),
+						quote(w, user->name), until);
+	}
+}
+
+static void
+write_user_losses(const Writer *w, const UserDef *user)
+{
+	const UserDef *old = permmodel_user(w->before, user->name);
+
+	for (uint32_t i = 0; old != NULL && i < old->nroles; i++)
+	{
+		if (permmodel_membership(user, old->roles[i].role) == NULL)
+			write_statement(w, "REVOKE %s FROM %s",
+							quote(w, old->roles[i].role), quote(w, user->name));
+	}
+}
+
+static const char *
+quote(const Writer *w, Bytes name)
+{
+	return reportrows_quote(w->lines->mcx, name);
+}

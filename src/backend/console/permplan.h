@@ -1,0 +1,46 @@
+/*
+ * permplan.h
+ *    DUMP PERMISSIONS and APPLY PERMISSIONS: from the state to a file, and from a
+ *    file to a change of the state.
+ *
+ * All results are in the memory context that is passed, or in that of the
+ * report. v is pinned.  The functions that return false have set the error.
+ */
+#ifndef CONSOLE_PERMPLAN_H
+#define CONSOLE_PERMPLAN_H
+
+#include "authstore/permchanges.h"
+#include "permmodel.h"
+#include "reportrows.h"
+
+/* ---- permfile.c ---- */
+
+/*
+ * Give the model the state that the file describes at now_s, and check the
+ * file's assertions.  Messages begin with the line, if they concern one.
+ */
+extern bool permfile_run(PermModel *model, Bytes text, int64_t now_s,
+						 ConsoleError *error);
+/* What turns one model into the other.  The result borrows from both. */
+extern PermChanges permfile_changes(const PermModel *before,
+									const PermModel *after);
+
+/* ---- permplan.c ---- */
+
+/* DUMP PERMISSIONS, for a report of one column. */
+extern void permplan_dump(const StoreVersion *v, const Statement *s,
+						  Report *report);
+
+/*
+ * EXPLAIN APPLY PERMISSIONS, for a report of two columns: the kind of a line
+ * ("change", an effect of impact.h, "note" or "plan"), and the line.
+ */
+extern bool permplan_explain(const StoreVersion *v, const Statement *s,
+							 Report *report, ConsoleError *error);
+
+/* APPLY PERMISSIONS.  op->kind is 0 if there is nothing to change. */
+extern bool permplan_make_entry(const StoreVersion *v, const Statement *s,
+								MemContext *mcx, LogOp *op,
+								ConsoleError *error);
+
+#endif /* CONSOLE_PERMPLAN_H */

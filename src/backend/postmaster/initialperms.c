@@ -1,0 +1,48 @@
+/*
+ * initialperms.c
+ *    The file of permissions with which a new cluster begins.
+ *
+ * The console has the parser and the raft worker's code makes the tables.  Only
+ * this layer may call both.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "backup/etcddir.h"
+#include "console/permfile.h"
+#include "initialperms.h"
+#include "raftworker/archive/archive.h"
+#include "raftworker/worker.h"
+
+/* The memory stays until the process ends, because the tables borrow from it.
+ */
+void
+initialperms_read(void)
+{
+	static PermChanges changes;
+	const char *path = guc_initial_permissions_file;
+	Buf text = {0};
+	ConsoleError error = {.position = 0};
+
+	if (path[0] == '\0' || strcmp(guc_initial_cluster_state, "new") != 0)
+		return;
+	if (etcddir_exists(guc_data_dir))
+		elog_fatal_hint(
+			NULL,
+			"Remove the setting, and run \"clavsql apply\" after the start.",
+			"initial_permissions_file is set, but the data directory has the users and roles of etcd");
+	buf_init(&text, mcx_create(NULL, "initial permissions"));
+	if ((errno = archive_read_file(path, &text)) != 0)
+		elog_fatal("could not read initial_permissions_file \"%s\": %s", path,
+				   strerror(errno));
+	if (!permfile_read_initial(buf_bytes(&text), guc_initial_auth, text.mcx,
+							   &changes, &error))
+		elog_fatal_hint(NULL, error.hint[0] != '\0' ? error.hint : NULL,
+						"initial_permissions_file \"%s\": %s", path,
+						error.message);
+	bootstrap_set_permissions(&changes);
+}

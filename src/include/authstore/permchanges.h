@@ -1,0 +1,42 @@
+/*
+ * permchanges.h
+ *    Changes of many users and roles in one log entry: LOGOP_PERMISSIONS.
+ *
+ * The entry has the final state of each role and user that changes, and a
+ * digest of the state for which it was planned.
+ */
+#ifndef AUTHSTORE_PERMCHANGES_H
+#define AUTHSTORE_PERMCHANGES_H
+
+#include "authstore/authstore.h"
+
+/* Each array is sorted by name. */
+typedef struct PermChanges
+{
+	RoleDef *roles; /* new, or with other permissions or limits */
+	uint32_t nroles;
+	UserDef *users; /* new and without a password, or with other roles */
+	uint32_t nusers;
+	Bytes *dropped_roles; /* none is predefined, or among `roles` */
+	uint32_t ndropped;
+} PermChanges;
+
+extern void permchanges_encode(const PermChanges *changes, Buf *out);
+
+/*
+ * The result borrows from the text, and has its arrays in mcx.  Returns false
+ * if the text is malformed.
+ */
+extern bool permchanges_decode(Bytes text, MemContext *mcx,
+							   PermChanges *changes);
+
+extern bool permchanges_sets_role(const PermChanges *changes, Bytes name);
+
+/*
+ * SHA-256 of all roles, and of all users with their roles.  Passwords and
+ * tokens do not count, as they would in the auth revision.  Any process.
+ */
+extern void permchanges_digest(const StoreVersion *v,
+							   uint8_t digest[PERMISSIONS_DIGEST_BYTES]);
+
+#endif /* AUTHSTORE_PERMCHANGES_H */
