@@ -64,6 +64,18 @@ keyrange_common_prefix(const KeyRange *range)
 	return bytes_make(begin.data, len);
 }
 
+Bytes
+keyrange_common_directory(const KeyRange *a, const KeyRange *b)
+{
+	const size_t common = bytes_common_length(keyrange_common_prefix(a),
+											  keyrange_common_prefix(b));
+	size_t len = common;
+
+	while (len > 1 && a->begin.data[len - 1] != '/')
+		len--;
+	return bytes_make(a->begin.data, len > 1 ? len : common);
+}
+
 bool
 keyrange_is_empty(const KeyRange *range)
 {

@@ -415,21 +415,12 @@ merge_closest(UsageSet *set, UsageKind kind, UsageEdges *edges)
 	return &insert(set, &merged)->item;
 }
 
-/*
- * The directory of two ranges ends with a slash.  If that would leave only "/"
- * or nothing, it is their common prefix.
- */
 static Candidate
 make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 {
-	Candidate candidate = {.cell = cell_of(edges, a->begin)};
-	size_t common = bytes_common_length(keyrange_common_prefix(a),
-										keyrange_common_prefix(b));
-	size_t len = common;
+	Candidate candidate = {.directory = keyrange_common_directory(a, b),
+						   .cell = cell_of(edges, a->begin)};
 
-	while (len > 1 && a->begin.data[len - 1] != '/')
-		len--;
-	candidate.directory = bytes_make(a->begin.data, len > 1 ? len : common);
 	candidate.is_in_cell = keyrange_covers(&candidate.cell, a) &&
 						   keyrange_covers(&candidate.cell, b);
 	if (!candidate.is_in_cell)

@@ -24,6 +24,9 @@
 #include "impact.h"
 #include "storage/ipc/control.h"
 
+/* more uses than this in a lost directory become one row */
+#define MAX_SINGLE_ROWS 3
+
 /* what a user may do */
 typedef struct Permitted
 {
@@ -59,6 +62,10 @@ static void add_role(Permitted *permitted, const PermModel *model, Bytes role);
 static Permitted subtract(const Permitted *a, const Permitted *b);
 static void note_used(Impact *impact, const Subject *subject,
 					  const Permitted *lost);
+static bool are_alike(const UsageItem *a, const UsageItem *b,
+					  const Permitted *lost);
+static void add_run(Impact *impact, const Subject *subject,
+					const UsageItem *run, uint32_t n, const Permitted *lost);
 static void note_unused(Impact *impact, ImpactEffect effect,
 						const Subject *subject, const Permitted *changed);
 static void add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
@@ -309,10 +316,12 @@ subtract(const Permitted *a, const Permitted *b)
 	return rest;
 }
 
-/* A row for each recorded use of what is lost. */
+/* Rows for the recorded use of what is lost. */
 static void
 note_used(Impact *impact, const Subject *subject, const Permitted *lost)
 {
+	UsageItem run[USAGE_MAX_RANGES];
+	uint32_t n = 0;
 	UsageItem item;
 
 	for (Cursor items = usage_items(subject->usage);
@@ -322,13 +331,56 @@ note_used(Impact *impact, const Subject *subject, const Permitted *lost)
 				!lost->calls[item.kind] :
 				!rangeset_overlaps(&lost->keys[item.kind], &item.keys))
 			continue;
-		add_row(impact,
-				item.kind <= USAGE_WRITE && item.is_merged &&
-						!rangeset_covers(&lost->keys[item.kind], &item.keys) ?
-					IMPACT_MAY_BREAK :
-					IMPACT_BREAKS,
-				subject, &item);
+		if (n > 0 && !are_alike(&run[0], &item, lost))
+		{
+			add_run(impact, subject, run, n, lost);
+			n = 0;
+		}
+		run[n++] = item;
 	}
+	add_run(impact, subject, run, n, lost);
+}
+
+/* Are both of one kind, and lost with all of their common directory? */
+static bool
+are_alike(const UsageItem *a, const UsageItem *b, const Permitted *lost)
+{
+	uint8_t end[USAGE_KEY_BYTES];
+	const Bytes directory = keyrange_common_directory(&a->keys, &b->keys);
+	const KeyRange keys = keyrange_prefix(directory, end);
+
+	return a->kind == b->kind && a->kind <= USAGE_WRITE && directory.len > 1 &&
+		   rangeset_covers(&lost->keys[a->kind], &keys);
+}
+
+/* A row for each item, or one for the directory of many. */
+static void
+add_run(Impact *impact, const Subject *subject, const UsageItem *run,
+		uint32_t n, const Permitted *lost)
+{
+	UsageItem all = {.last_s = 0};
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		const UsageItem *item = &run[i];
+		const bool is_certain =
+			item->kind > USAGE_WRITE || !item->is_merged ||
+			rangeset_covers(&lost->keys[item->kind], &item->keys);
+		const Bytes directory =
+			keyrange_common_directory(&run[0].keys, &item->keys);
+
+		if (n <= MAX_SINGLE_ROWS)
+			add_row(impact, is_certain ? IMPACT_BREAKS : IMPACT_MAY_BREAK,
+					subject, item);
+		else if (i > 0 && (i == 1 || directory.len < all.keys.begin.len))
+			all.keys = keyrange_prefix(directory,
+									   mcx_alloc(impact->mcx, directory.len));
+		all.kind = item->kind;
+		if (item->last_s > all.last_s)
+			all.last_s = item->last_s;
+	}
+	if (n > MAX_SINGLE_ROWS)
+		add_row(impact, IMPACT_BREAKS, subject, &all);
 }
 
 /*

@@ -46,6 +46,12 @@ extern KeyRange keyrange_prefix(Bytes prefix, uint8_t *end);
 
 /* The longest prefix that all keys of the range have; borrows range->begin. */
 extern Bytes keyrange_common_prefix(const KeyRange *range);
+/*
+ * The prefix that all keys of both ranges have, up to its last slash.  If that
+ * would leave only "/" or nothing, it is their whole common prefix.  Borrows
+ * from a.
+ */
+extern Bytes keyrange_common_directory(const KeyRange *a, const KeyRange *b);
 
 /* true for a span with begin >= end, which contains no key */
 extern bool keyrange_is_empty(const KeyRange *range);
