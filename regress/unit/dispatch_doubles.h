@@ -24,6 +24,7 @@
 #include "authstore/hashcipher.h"
 #include "authstore/permhistory.h"
 #include "authstore/simpletoken.h"
+#include "authstore/permchanges.h"
 #include "authz/denials.h"
 #include "request/usagereport.h"
 #include "backup/snapfile.h"
@@ -997,6 +998,45 @@ explain_find_source(const StoreVersion *v, const Identity *identity,
 					const AccessOp *failed, Bytes sources)
 {
 	return (PolicySource) {.module = BYTES_EMPTY};
+}
+
+ErrCode
+authorize_request(const StoreVersion *v, const Identity *identity,
+				  const AccessList *list)
+{
+	return authorize(v, identity, list);
+}
+
+bool
+authorize_is_unenforced(const StoreVersion *v, const AccessList *list,
+						ErrCode error)
+{
+	return false;
+}
+
+StoreStatus *
+store_status(void)
+{
+	static StoreStatus status;
+
+	return &status;
+}
+
+int64_t
+user_role_until_s(const UserEntry *user, uint32_t i)
+{
+	return 0;
+}
+
+bool
+permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
+{
+	return false;
+}
+
+void
+watch_recheck_by(int64_t realtime_ms)
+{
 }
 
 void

@@ -173,6 +173,12 @@ execute_user(const ConsoleSession *session)
 }
 
 bool
+execute_warns_of_permissive(ConsoleError *warning)
+{
+	return false;
+}
+
+bool
 execute_is_admin(const ConsoleSession *session)
 {
 	return false;

@@ -110,7 +110,10 @@ hear_void(void *arg, Bytes user)
 	heard.invalidated = mcx_bytes_dup(heard.mcx, user);
 }
 
-static const AuthSink sink = {hear_user, hear_role, hear_auth, hear_void, NULL};
+static const AuthSink sink = {.on_user = hear_user,
+							  .on_role = hear_role,
+							  .on_auth = hear_auth,
+							  .on_tokens_invalid = hear_void};
 
 static void
 told(LogOp op)

@@ -226,9 +226,9 @@ typedef struct AuthSink
 	void (*on_auth)(void *arg, const StoreVersion *draft);
 	/* the tokens of this user are invalid now; an empty name means all users */
 	void (*on_tokens_invalid)(void *arg, Bytes user);
-	void *arg;
 	/* after on_user, if the user is new */
 	void (*on_user_added)(void *arg, Bytes name);
+	void *arg;
 } AuthSink;
 
 /*
