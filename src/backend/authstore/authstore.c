@@ -495,6 +495,12 @@ apply_permissions(const Change *change, const LogOp *op)
 static ErrCode
 check_changes(const StoreVersion *v, const PermChanges *changes)
 {
+	for (uint32_t i = 0; i < changes->nroles; i++)
+	{
+		if (changes->roles[i].nlimits > 0 &&
+			bytes_equal_cstr(changes->roles[i].name, AUTH_ROOT_ROLE))
+			return ERR_INVALID_AUTH_MGMT;
+	}
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
 		if (auth_role(v, changes->dropped_roles[i]) == NULL)
