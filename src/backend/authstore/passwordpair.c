@@ -19,10 +19,11 @@ passwordpair_split(Bytes text)
 	PasswordPair pair = {.current = text};
 	const uint8_t *line =
 		text.len == 0 ? NULL : memchr(text.data, '\n', text.len);
-	const uint8_t *end = text.data + text.len;
+	const uint8_t *end;
 
 	if (line == NULL)
 		return pair;
+	end = text.data + text.len;
 	pair.current.len = (size_t) (line - text.data);
 	for (line++; line < end && *line >= '0' && *line <= '9' &&
 				 pair.until_s < INT64_MAX / 10 - 1;

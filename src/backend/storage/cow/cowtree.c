@@ -499,6 +499,9 @@ key_head(Bytes key, uint32_t skip)
 static int
 compare_behind(Bytes a, Bytes b, uint32_t skip)
 {
+	/* an empty key may have no data, and C forbids adding even 0 to NULL */
+	if (skip == 0)
+		return bytes_compare(a, b);
 	return bytes_compare(bytes_make(a.data + skip, a.len - skip),
 						 bytes_make(b.data + skip, b.len - skip));
 }
