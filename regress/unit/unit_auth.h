@@ -79,6 +79,15 @@ unit_random(uint32_t n)
 	return (uint32_t) (unit_rng >> 32) % n;
 }
 
+/* The number in a variable of the environment, such as MODEL_SEED. */
+static inline uint64_t
+unit_number_from(const char *name, uint64_t otherwise)
+{
+	const char *text = getenv(name);
+
+	return text == NULL ? otherwise : strtoull(text, NULL, 10);
+}
+
 /* ---- log operations ---- */
 
 static inline LogOp
@@ -97,6 +106,19 @@ static inline LogOp
 op_grant(LogOpKind kind, Bytes user, Bytes role)
 {
 	return (LogOp) {.kind = kind, .grant = {user, role, 0}};
+}
+
+static inline LogOp
+op_until(Bytes user, Bytes role, int64_t until_s)
+{
+	return (LogOp) {.kind = LOGOP_USER_GRANT_ROLE_UNTIL,
+					.grant = {user, role, until_s}};
+}
+
+static inline LogOp
+op_expired(int64_t now_s)
+{
+	return (LogOp) {.kind = LOGOP_ROLES_EXPIRED, .expired_s = now_s};
 }
 
 static inline LogOp

@@ -12,6 +12,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
@@ -265,6 +266,14 @@ typedef struct Case
 	{ \
 		.kind = LOGOP_USER_##what_##_ROLE, .grant = { B(user_), B(role_) } \
 	}
+#define UNTIL(user_, role_, until_s) \
+	{ \
+		.kind = LOGOP_USER_GRANT_ROLE_UNTIL, .grant = { \
+			B(user_), \
+			B(role_), \
+			until_s \
+		} \
+	}
 #define ROLE(what_, name_) \
 	{ \
 		.kind = LOGOP_ROLE_##what_, .role = {.name = B(name_) } \
@@ -354,6 +363,23 @@ static const Case cases[] = {
 	 0, NULL},
 	{"grant root without such a role", BOTH, GRANT(GRANT, "alice", "root"),
 	 ERR_NONE, 1, NULL},
+
+	{"until", BOTH, UNTIL("alice", "idle", 5), ERR_NONE, 1, NULL},
+	{"until, has it", BOTH, UNTIL("alice", "reader", 5), ERR_NONE, 1, NULL},
+	{"until, missing user", BOTH, UNTIL("bob", "idle", 5), ERR_USER_NOT_FOUND,
+	 0, NULL},
+	{"until, missing role", BOTH, UNTIL("alice", "nothing", 5),
+	 ERR_ROLE_NOT_FOUND, 0, NULL},
+	{"until, root of root", BOTH, UNTIL("root", "root", 5),
+	 ERR_INVALID_AUTH_MGMT, 0, NULL},
+	{"until, root of another admin", BOTH, UNTIL("admin2", "root", 5), ERR_NONE,
+	 1, NULL},
+	{"expired, no role ends",
+	 BOTH,
+	 {.kind = LOGOP_ROLES_EXPIRED, .expired_s = 5},
+	 ERR_NONE,
+	 0,
+	 NULL},
 
 	{"revoke role", BOTH, GRANT(REVOKE, "alice", "reader"), ERR_NONE, 1, NULL},
 	{"revoke role, not held", BOTH, GRANT(REVOKE, "alice", "idle"),
@@ -729,6 +755,65 @@ test_roles_are_sorted_and_unique(void **state)
 	unit_store_close();
 }
 
+/* The end of a role of alice; -1: she does not have the role. */
+static int64_t
+end_of(const char *role)
+{
+	const UserDef alice =
+		user_def(auth_user(store_draft(), B("alice")), heard.mcx);
+
+	for (uint32_t i = 0; i < alice.nroles; i++)
+	{
+		if (bytes_equal_cstr(alice.roles[i].role, role))
+			return alice.roles[i].until_s;
+	}
+	return -1;
+}
+
+static void
+test_roles_that_end(void **state)
+{
+	uint64_t revision;
+
+	unit_store_open();
+	heard_init();
+	make_known_state(false, true);
+	told(op_until(B("alice"), B("writer"), 200));
+	told(op_until(B("alice"), B("idle"), 100));
+	told(op_until(B("admin2"), B("root"), 100));
+
+	/* no other change of the user makes a role permanent */
+	told(op_grant(LOGOP_USER_GRANT_ROLE, B("alice"), B("idle")));
+	told(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$longer"), false));
+	told(op_role(LOGOP_ROLE_DELETE, B("reader")));
+	told(op_grant(LOGOP_USER_GRANT_ROLE, B("alice"), B(AUTH_ROLE_STATUS)));
+	assert_int_equal(end_of("idle"), 100);
+	assert_int_equal(auth_user(store_draft(), B("alice"))->first_end_s, 100);
+	check_heard(heard.mcx);
+
+	revision = store_draft()->auth_revision;
+	heard.ninvalidations = 0;
+	told(op_expired(99));
+	assert_int_equal(store_draft()->auth_revision, revision);
+	told(op_expired(100));
+	assert_int_equal(store_draft()->auth_revision, revision + 1);
+	assert_int_equal(store_draft()->last_revocation,
+					 store_draft()->nperm_changes);
+	assert_int_equal(heard.ninvalidations, 0);
+	assert_int_equal(end_of("idle"), -1);
+	assert_int_equal(end_of("writer"), 200);
+	assert_int_equal(end_of(AUTH_ROLE_STATUS), 0);
+	assert_false(auth_user(store_draft(), B("admin2"))->is_admin);
+	check_heard(heard.mcx);
+
+	/* an expiry that was proposed before the grant was extended */
+	told(op_until(B("alice"), B("writer"), 0));
+	told(op_expired(200));
+	assert_int_equal(end_of("writer"), 0);
+	assert_int_equal(auth_user(store_draft(), B("alice"))->first_end_s, 0);
+	unit_store_close();
+}
+
 /* ---- random history: told is enough, nothing leaks ---- */
 
 static Bytes
@@ -746,6 +831,10 @@ random_op(void)
 	LogOpKind kind = (LogOpKind) (LOGOP_AUTH_ENABLE + unit_random(11));
 	LogOp op = {.kind = kind};
 
+	if (unit_random(8) == 0)
+		return op_until(pick(users, 6), pick(roles, 6), unit_random(4));
+	if (unit_random(32) == 0)
+		return op_expired(1 + unit_random(3));
 	switch (kind)
 	{
 		case LOGOP_USER_ADD:
@@ -855,6 +944,7 @@ make_rich_state(void)
 		add_role(name);
 		give_role("u", name);
 	}
+	apply_ok(op_until(B("u"), B("role3"), 1700000000));
 	give_perm("role1", PERM_READ, B("a"), B("b"));
 	give_perm("role1", PERM_WRITE, B("a"), BYTES_EMPTY);
 	give_perm("role1", PERM_READWRITE, B("a\0b"), B("a\0c"));
@@ -1010,7 +1100,7 @@ test_invalid_user_records_are_refused(void **state)
 	buf = user_head(2, 0, 2, B("$phc")); /* version */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 2, 2, B("$phc")); /* a flag without meaning */
+	buf = user_head(1, 4, 2, B("$phc")); /* a flag without meaning */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
 	buf = user_head(1, 1, 2, B("$phc")); /* no password, yet a hash */
@@ -1027,6 +1117,41 @@ test_invalid_user_records_are_refused(void **state)
 	buf_put_u8(&buf, 0x00);
 	assert_false(load_sealed(user_load, name, &buf));
 	assert_null(auth_user(store_draft(), name));
+	unit_store_close();
+}
+
+static bool
+load_with_end(uint64_t until_s)
+{
+	Buf buf = user_head(1, 2, 2, B("$phc"));
+
+	buf_put_varint(&buf, 1);
+	buf_put_bytes(&buf, B("r"));
+	buf_put_varint(&buf, until_s);
+	return load_sealed(user_load, B("u"), &buf);
+}
+
+/* Data format 4 must be able to read a user whose roles have no end. */
+static void
+test_only_a_role_that_ends_changes_the_record(void **state)
+{
+	static const char *const roles[] = {"r"};
+	Buf expected = user_record(1, roles, 1);
+	Buf record = {0};
+
+	unit_store_open();
+	add_role("r");
+	assert_false(load_with_end(0));
+	assert_false(load_with_end(CLOCK_MAX_S + 1));
+	assert_true(load_with_end(CLOCK_MAX_S));
+	assert_int_equal(auth_user(store_draft(), B("u"))->first_end_s,
+					 CLOCK_MAX_S);
+	apply_ok(op_until(B("u"), B("r"), 0));
+	user_encode(auth_user(store_draft(), B("u")), &record);
+	assert_int_equal(record.len, expected.len + sizeof(uint32_t));
+	assert_memory_equal(record.data, expected.data, expected.len);
+	buf_free(&record);
+	buf_free(&expected);
 	unit_store_close();
 }
 
@@ -1096,9 +1221,11 @@ main(void)
 		cmocka_unit_test(test_unknown_type_is_kept_and_grants_nothing),
 		cmocka_unit_test(test_permissions_are_sorted_by_key_then_end),
 		cmocka_unit_test(test_roles_are_sorted_and_unique),
+		cmocka_unit_test(test_roles_that_end),
 		cmocka_unit_test(test_random_history),
 		cmocka_unit_test(test_damaged_records_are_refused),
 		cmocka_unit_test(test_invalid_user_records_are_refused),
+		cmocka_unit_test(test_only_a_role_that_ends_changes_the_record),
 		cmocka_unit_test(test_invalid_role_records_are_refused),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,6 +33,7 @@ typedef struct ModelUser
 	bool exists;
 	uint32_t credentials; /* grows when the user is added or gets a password */
 	uint32_t roles;		  /* a bit for each */
+	int64_t until_s[MODEL_ROLES]; /* of those that the user has; 0: no end */
 } ModelUser;
 
 typedef struct ModelPerm
@@ -57,6 +58,7 @@ typedef struct ModelLease
 typedef struct Model
 {
 	bool auth_is_on;
+	int64_t now_s; /* 0: apply asks, which has no clock */
 	ModelUser users[MODEL_USERS];
 	ModelRole roles[MODEL_ROLES];
 	ModelLease leases[MODEL_LEASES]; /* ids 1, 2, ... */
@@ -170,13 +172,29 @@ model_user_error(const Model *m, const Client *c)
 	return ERR_NONE;
 }
 
+/* The roles of a user that have not ended at now_s. */
+static inline uint32_t
+model_roles_at(const ModelUser *user, int64_t now_s)
+{
+	uint32_t roles = user->roles;
+
+	for (int r = 0; r < MODEL_ROLES; r++)
+	{
+		if (user->until_s[r] != 0 && user->until_s[r] <= now_s)
+			roles &= ~ROLE_BIT(r);
+	}
+	return roles;
+}
+
 /* The role root is as good as any. */
 static inline bool
 model_has_role(const Model *m, const Client *c, int role)
 {
-	uint32_t roles = c->kind == IDENTITY_INTERNAL ? ~0U :
-					 c->kind == IDENTITY_MODULE	  ? c->roles :
-													m->users[c->user].roles;
+	uint32_t roles = c->kind == IDENTITY_INTERNAL ?
+						 ~0U :
+					 c->kind == IDENTITY_MODULE ?
+						 c->roles :
+						 model_roles_at(&m->users[c->user], m->now_s);
 
 	return (roles & (ROLE_BIT(role) | ROLE_BIT(0))) != 0;
 }
@@ -359,7 +377,8 @@ model_response(const Model *m, const Client *c, const Request *r)
 
 	if (r->form == ASK_LOG &&
 		(r->kind == LOGOP_MEMBER_PUBLISH || r->kind == LOGOP_USER_REHASH ||
-		 r->kind == LOGOP_CORRUPT_CHECK ||
+		 r->kind == LOGOP_CORRUPT_CHECK || r->kind == LOGOP_USAGE ||
+		 r->kind == LOGOP_ROLES_EXPIRED ||
 		 (r->kind >= LOGOP_LOGIN && r->kind <= LOGOP_LOGINS_EXPIRED) ||
 		 r->kind == LOGOP_LEASE_CHECKPOINT))
 		return c->kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_PERMISSION_DENIED;

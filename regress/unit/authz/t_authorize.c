@@ -10,6 +10,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
@@ -17,6 +18,7 @@
 #include "state/lease/lease.h"
 
 /* what the tests share */
+#include "lease_keys.h"
 #include "unit_auth.h"
 
 #define LEASE_THAT_EXISTS 7
@@ -27,23 +29,6 @@
 #define LEASE_MIXED 11
 
 static MemContext *mcx;
-
-/* a key on a lease, which is made if there is none */
-static void
-hang(int64_t lease, const char *key)
-{
-	size_t len = strlen(key);
-	KvVersion *kv = store_alloc(sizeof(*kv) + len);
-
-	memset(kv, 0, sizeof(*kv));
-	kv->item.key_len = (uint32_t) len;
-	kv->item.key_offset = offsetof(KvVersion, bytes);
-	kv->version = 1;
-	kv->lease = lease;
-	memcpy(kv->bytes, key, len);
-	(void) lease_grant(store_draft(), lease, 100);
-	assert_true(lease_attach(store_draft(), kv));
-}
 
 static int
 setup(void **state)
@@ -691,6 +676,111 @@ test_more_roles_than_a_few(void **state)
 	denied(&op);
 }
 
+/* ---- roles that end, permissive mode, the own password ---- */
+
+/* authorize() says `decision`, and apply says `at_apply`. */
+static void
+check_entry(Who who, LogOp op, ErrCode decision, ErrCode at_apply)
+{
+	const Identity identity = identity_of(who);
+	AccessList list;
+
+	required_init(&list, mcx);
+	required_add_logop(&list, &op);
+	assert_error(authorize(store_draft(), &identity, &list), decision);
+	assert_error(authorize_entry(store_draft(), &identity, &list), at_apply);
+}
+
+/* Apply reads no clock, so all members decide alike. */
+static void
+test_an_ended_role_counts_only_in_apply(void **state)
+{
+	const ErrCode no = ERR_PERMISSION_DENIED;
+	const LogOp put = {.kind = LOGOP_PUT, .put = {.key = B("w")}};
+	const LogOp admin = op_role(LOGOP_ROLE_ADD, B("r"));
+	const int64_t now_s = clock_realtime_s();
+
+	apply_ok(op_until(B("alice"), B("app"), now_s + 3600));
+	apply_ok(op_until(B("alice"), B("root"), now_s));
+	check_entry(ALICE, put, ERR_NONE, ERR_NONE);
+	check_entry(ALICE, admin, no, ERR_NONE);
+	apply_ok(op_until(B("alice"), B("app"), now_s));
+	check_entry(ALICE, put, no, ERR_NONE);
+	check_entry(ALICE_CN, put, no, ERR_NONE);
+	apply_ok(op_expired(now_s));
+	check_entry(ALICE, put, no, no);
+	check_entry(ALICE, admin, no, no);
+}
+
+static void
+test_permissive_mode(void **state)
+{
+	static const LogOpKind kinds[] = {
+#define LOGOP(symbol, number, name, submitter, format) symbol,
+#include "common/logoplist.h"
+#undef LOGOP
+	};
+	const ErrCode no = ERR_PERMISSION_DENIED;
+	const LogOp put = {.kind = LOGOP_PUT, .put = {.key = B("z")}};
+	const Identity nobody = identity_of(ANONYMOUS);
+	const KvOp read = range_op(B("z"), BYTES_EMPTY);
+	AccessList list;
+
+	apply_ok(op_plain(LOGOP_AUTH_PERMISSIVE));
+	check_entry(ALICE, put, no, ERR_NONE);
+	check_entry(CN_UNKNOWN, put, no, ERR_NONE);
+	check_entry(ANONYMOUS, put, ERR_USER_EMPTY, ERR_NONE);
+	check_entry(TOKEN_STALE, put, ERR_INVALID_AUTH_TOKEN,
+				ERR_INVALID_AUTH_TOKEN);
+
+	/* no client can prepare a user or role, or submit the server's entries */
+	for (size_t i = 0; i < lengthof(kinds); i++)
+	{
+		if (logop_submitter(kinds[i]) != BY_BACKEND)
+			check_entry(ANONYMOUS, op_plain(kinds[i]), no, no);
+		else if (logop_changes_auth(kinds[i]) && kinds[i] != LOGOP_AUTH_ENABLE)
+		{
+			check_entry(ALICE, op_plain(kinds[i]), no, no);
+			check_entry(ANONYMOUS, op_plain(kinds[i]), ERR_USER_EMPTY,
+						ERR_USER_EMPTY);
+			check_entry(ROOT, op_plain(kinds[i]), ERR_NONE, ERR_NONE);
+		}
+	}
+
+	required_init(&list, mcx);
+	assert_error(authorize_request(store_draft(), &nobody, &list), no);
+	required_add_kvop(&list, &read);
+	assert_error(authorize_request(store_draft(), &nobody, &list), ERR_NONE);
+	apply_ok(op_plain(LOGOP_AUTH_ENABLE));
+	assert_error(authorize_request(store_draft(), &nobody, &list),
+				 ERR_USER_EMPTY);
+	check_entry(ALICE, put, no, no);
+}
+
+static void
+test_the_own_password(void **state)
+{
+	const ErrCode no = ERR_PERMISSION_DENIED;
+	const LogOp own =
+		op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$n"), false);
+	const LogOp other =
+		op_user(LOGOP_USER_CHANGE_PASSWORD, B("root"), B("$n"), false);
+
+	store_draft()->format = AUTH_ROLE_PASSWORD_FORMAT;
+	check_entry(ALICE, own, no, no);
+	check_entry(BOSS_CN, own, ERR_NONE, ERR_NONE);
+	give_role("alice", AUTH_ROLE_PASSWORD);
+	check_entry(ALICE, own, ERR_NONE, ERR_NONE);
+	check_entry(ALICE, other, no, no);
+	check_entry(ALICE_CN, own, no, no);
+	check_entry(TOKEN_STALE, own, ERR_INVALID_AUTH_TOKEN,
+				ERR_INVALID_AUTH_TOKEN);
+
+	/* a member of the earlier release would refuse the entry */
+	store_draft()->format = AUTH_ROLE_PASSWORD_FORMAT - 1;
+	check_entry(ALICE, own, no, no);
+}
+
 /* ---- faults of etcd (doc/reference/etcd-auth.md 10) ---- */
 
 /* ops nested in a txn in a txn were not checked */
@@ -1011,6 +1101,9 @@ main(void)
 		TEST(test_nesting_has_a_bound),
 		TEST(test_log_operations),
 		TEST(test_more_roles_than_a_few),
+		TEST(test_an_ended_role_counts_only_in_apply),
+		TEST(test_permissive_mode),
+		TEST(test_the_own_password),
 		TEST(test_cve_2026_33343_nested_txn),
 		TEST(test_cve_2026_44283_prev_kv_and_lease_in_txn),
 		TEST(test_ghsa_xg4h_point_grant_is_not_from_key),

@@ -18,6 +18,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "state/lease/lease.h"
@@ -33,6 +34,8 @@
 #define OLD_LOGINS 8
 #define MAX_OPS 2 /* in a branch of a transaction */
 #define MAX_DEPTH 3
+/* No role ends between this time and that of the real clock. */
+#define NOW_S 1000
 
 static const char *const user_names[MODEL_USERS] = {AUTH_ROOT_USER, "alice",
 													"bob", "carol"};
@@ -177,8 +180,39 @@ change_grant(int u, int r)
 	else if (carry_out(op_grant(LOGOP_USER_GRANT_ROLE, name, role),
 					   !user->exists ? ERR_USER_NOT_FOUND :
 					   !is_known	 ? ERR_ROLE_NOT_FOUND :
-									   ERR_NONE))
+									   ERR_NONE) &&
+			 (user->roles & ROLE_BIT(r)) == 0)
+	{
 		user->roles |= ROLE_BIT(r);
+		user->until_s[r] = 0;
+	}
+}
+
+/* Grant a role until a time, or revoke the roles that have ended. */
+static void
+change_end(int u, int r)
+{
+	static const int64_t ends_s[] = {0, NOW_S - 2, NOW_S - 1, CLOCK_MAX_S};
+	const int64_t end_s = ends_s[unit_random(lengthof(ends_s))];
+	ModelUser *user = &model.users[u];
+	bool is_known = model.roles[r].exists || r == 0 || r == COMPACT_ROLE;
+
+	if (one_in(4))
+	{
+		(void) carry_out(op_expired(end_s), ERR_NONE);
+		for (int i = 0; i < MODEL_USERS; i++)
+			model.users[i].roles = model_roles_at(&model.users[i], end_s);
+	}
+	else if (carry_out(op_until(bytes_from_cstr(user_names[u]),
+								bytes_from_cstr(role_names[r]), end_s),
+					   !user->exists				  ? ERR_USER_NOT_FOUND :
+					   !is_known					  ? ERR_ROLE_NOT_FOUND :
+					   u == 0 && r == 0 && end_s != 0 ? ERR_INVALID_AUTH_MGMT :
+														ERR_NONE))
+	{
+		user->roles |= ROLE_BIT(r);
+		user->until_s[r] = end_s;
+	}
 }
 
 static void
@@ -350,6 +384,9 @@ change(void)
 		case 8:
 		case 9:
 			change_grant(u, r);
+			break;
+		case 10:
+			change_end(u, r);
 			break;
 		default:
 			change_permission(r);
@@ -577,6 +614,8 @@ ask(const Identity *identity, const Request *r)
 			log.txn = r->kv.txn;
 		required_add_logop(&list, &log);
 	}
+	if (model.now_s == 0)
+		return authorize_entry(store_draft(), identity, &list);
 	error = authorize(store_draft(), identity, &list);
 	if (one_in(8))
 		assert_error(explain_decision(store_draft(), identity, &list, &report),
@@ -623,13 +662,14 @@ put_state(Buf *out)
 {
 	static const char *const types[] = {"R", "W", "RW", "unknown"};
 
-	buf_printf(out, "authentication is %s\n", model.auth_is_on ? "on" : "off");
+	buf_printf(out, "authentication is %s%s\n", model.auth_is_on ? "on" : "off",
+			   model.now_s == 0 ? "; apply asks" : "");
 	for (int u = 0; u < MODEL_USERS; u++)
 	{
 		if (!model.users[u].exists)
 			continue;
 		buf_printf(out, "user %s:", user_names[u]);
-		put_roles(out, model.users[u].roles);
+		put_roles(out, model_roles_at(&model.users[u], model.now_s));
 		buf_printf(out, "\n");
 	}
 	for (int r = 0; r < MODEL_ROLES; r++)
@@ -822,6 +862,7 @@ check_world(void)
 
 		if (i % CHECKS_PER_CHANGE == 0)
 			change();
+		model.now_s = one_in(4) ? 0 : NOW_S;
 		random_client(&client, &identity);
 		random_request(&request);
 		expected = model_response(&model, &client, &request);
@@ -834,22 +875,14 @@ check_world(void)
 	return npermitted;
 }
 
-static uint64_t
-number_from(const char *name, uint64_t otherwise)
-{
-	const char *text = getenv(name);
-
-	return text == NULL ? otherwise : strtoull(text, NULL, 10);
-}
-
 static void
 test_authorize_like_the_model(void **state)
 {
-	uint64_t nchecks = number_from("MODEL_CHECKS", CHECKS);
+	uint64_t nchecks = unit_number_from("MODEL_CHECKS", CHECKS);
 	uint64_t npermitted = 0;
 
 	mcx = mcx_create(NULL, "test");
-	seed = number_from("MODEL_SEED", 1);
+	seed = unit_number_from("MODEL_SEED", 1);
 	for (uint64_t done = 0; done < nchecks; done += CHECKS_OF_WORLD, seed++)
 		npermitted += check_world();
 	print_message("%" PRIu64 " checks, %" PRIu64 " permitted\n", nchecks,
