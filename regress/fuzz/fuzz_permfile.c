@@ -1,0 +1,160 @@
+/*
+ * fuzz_permfile.c
+ *    Any bytes as a file of permissions, or as the changes of LOGOP_PERMISSIONS.
+ *
+ * A file that has a plan must be accepted by apply, and must change nothing the
+ * second time.  Changes that are refused must leave the state as it was.  In
+ * all cases root keeps the role root, and the dump of the result describes it.
+ *
+ * An input that begins with a byte below 2 is changes.  With 1, the target
+ * computes the checksums of their records, since no fuzzer would guess them.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authstore/entry.h"
+#include "authstore/permhistory.h"
+#include "console/permplan.h"
+
+#define ROOT BYTES_LITERAL(AUTH_ROOT_USER)
+#define NOW_S 1700000000
+#define FIRST_STATE \
+	BYTES_LITERAL("MANAGE ROLES LIKE '%'; CREATE USER root IN ROLE root;" \
+				  "CREATE ROLE a, b; CREATE USER u IN ROLE a, b;" \
+				  "GRANT READ ON PREFIX '/a/' TO a;" \
+				  "ALTER ROLE b LIMIT 5 ON PREFIX '/b/'")
+
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static MemContext *mcx;
+
+static void
+require(bool condition)
+{
+	if (!condition)
+		abort();
+}
+
+static bool
+apply_changes(Bytes changes)
+{
+	LogOp op = {.kind = LOGOP_PERMISSIONS, .permissions.changes = changes};
+	uint8_t digest[PERMISSIONS_DIGEST_BYTES];
+
+	permchanges_digest(store_draft(), op.permissions.digest);
+	if (auth_apply(store_draft(), &op, NULL) == ERR_NONE)
+		return true;
+	permchanges_digest(store_draft(), digest);
+	require(memcmp(digest, op.permissions.digest, sizeof(digest)) == 0);
+	return false;
+}
+
+/* Returns the number of changed roles and users; -1: the file has an error. */
+static int64_t
+apply_file(Bytes text, int64_t now_s)
+{
+	const PermModel before = permmodel_load(store_draft(), mcx);
+	PermModel after = permmodel_load(store_draft(), mcx);
+	Buf encoded = {.mcx = mcx};
+	PermChanges changes;
+	ConsoleError error;
+
+	if (!permfile_run(&after, text, now_s, &error))
+		return -1;
+	changes = permfile_changes(&before, &after);
+	permchanges_encode(&changes, &encoded);
+	require(apply_changes(buf_bytes(&encoded)));
+	return changes.nroles + changes.nusers + changes.ndropped;
+}
+
+/* Append a checksum to each record in the lists of roles and of users. */
+static Bytes
+with_checksums(Bytes input)
+{
+	Cursor cur = cursor_make(input);
+	Buf out = {.mcx = mcx};
+	Bytes name;
+	Bytes body;
+	uint8_t n;
+
+	for (int list = 0; list < 2 && cursor_get_u8(&cur, &n); list++)
+	{
+		buf_put_varint(&out, n);
+		while (n-- > 0 && cursor_get_bytes(&cur, &name) &&
+			   name.len <= AUTH_MAX_NAME_BYTES && cursor_get_bytes(&cur, &body))
+		{
+			buf_put_bytes(&out, name);
+			buf_put_varint(&out, body.len + sizeof(uint32_t));
+			buf_append(&out, body.data, body.len);
+			authrecord_close(&out, out.len - body.len, name);
+		}
+	}
+	if (cursor_get_raw(&cur, cursor_left(&cur), &body))
+		buf_append(&out, body.data, body.len);
+	return buf_bytes(&out);
+}
+
+/* At the time 0 no role has ended. */
+static void
+check_state(void)
+{
+	const UserEntry *root = auth_user(store_draft(), ROOT);
+	Report report = {.mcx = mcx, .ncolumns = 1};
+	Buf text = {.mcx = mcx};
+
+	require(root != NULL && root->is_admin);
+	permplan_dump(store_draft(), &(Statement) {.kind = STATEMENT_DUMP},
+				  &report);
+	for (uint32_t i = 0; i < report.nvalues; i++)
+		buf_printf(&text, "%s\n", report.values[i].text.data);
+	require(apply_file(buf_bytes(&text), 0) == 0);
+}
+
+static void
+empty_store(void)
+{
+	StoreVersion *draft = store_draft();
+
+	COWTREE_FOREACH (item, &draft->users)
+		user_retire((const UserEntry *) item);
+	COWTREE_FOREACH (item, &draft->roles)
+		role_drop((const RoleEntry *) item);
+	cowtree_drop(&draft->users);
+	cowtree_drop(&draft->roles);
+	permhistory_clear(draft);
+	store_publish();
+	store_reclaim();
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	const Bytes input = bytes_make(data, size);
+
+	if (mcx == NULL)
+	{
+		mcx = mcx_create(NULL, "fuzz");
+		store_use_populate_thread(false);
+		require(store_create((size_t) 1 << 30));
+		store_attach_writer();
+		store_draft()->auth_revision = 1;
+		store_draft()->format = logop_format(LOGOP_PERMISSIONS);
+		store_draft()->auth_enabled = true;
+	}
+	require(apply_file(FIRST_STATE, NOW_S) > 0);
+	if (size > 0 && data[0] < 2)
+	{
+		const Bytes rest = bytes_make(data + 1, size - 1);
+
+		if (apply_changes(data[0] == 1 ? with_checksums(rest) : rest))
+			check_state();
+	}
+	else if (apply_file(input, NOW_S) > 0)
+	{
+		require(apply_file(input, NOW_S) == 0);
+		check_state();
+	}
+	empty_store();
+	mcx_reset(mcx);
+	return 0;
+}
