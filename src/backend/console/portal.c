@@ -17,6 +17,7 @@
 #include "request/activity.h"
 #include "request/identify.h"
 #include "request/slowlog.h"
+#include "request/usagereport.h"
 #include "storage/ipc/control.h"
 
 /* length of the SQLSTATE that begins a reply of the admin worker */
@@ -682,6 +683,7 @@ begin_query(Portal *portal, ConsoleError *error)
 		prepared->statement->kind != STATEMENT_GET)
 		portal->reader.on_scan = on_scan;
 	portal->reader.arg = portal;
+	portal->reader.on_use = usagereport_note;
 	return portal->query != NULL &&
 		   sqlexec_begin(portal->query, &portal->reader, portal->values,
 						 prepared->statement->nparameters, error);

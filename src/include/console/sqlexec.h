@@ -9,6 +9,7 @@
 #ifndef CONSOLE_SQLEXEC_H
 #define CONSOLE_SQLEXEC_H
 
+#include "authz/authorize.h"
 #include "common/logop.h"
 #include "console/console.h"
 #include "console/sql.h"
@@ -59,6 +60,10 @@ typedef struct SqlExecReader
 	 */
 	bool (*on_scan)(void *arg, const KeyRange *range);
 	void *arg;
+
+	/* Told which permissions the query uses (usagereport.h).  May be NULL. */
+	void (*on_use)(const StoreVersion *v, const Identity *identity,
+				   const AccessList *access);
 } SqlExecReader;
 
 /*

@@ -7,7 +7,6 @@
 /* this layer and below */
 #include "common/rangeset.h"
 #include "keywalk.h"
-#include "request/usagereport.h"
 #include "rowaccess.h"
 
 static RangeSet readable_part(const RangeSet *asked, const RowView *view);
@@ -86,8 +85,7 @@ note_use(const RangeSet *ranges, const RowView *view)
 		AccessOp read = {.need = NEED_READ, .range = rangeset_get(ranges, i)};
 
 		if (row_access(view, read))
-			usagereport_note(view->version, view->identity,
-							 &(AccessList) {.ops = &read, .n = 1});
+			row_access_note_use(view, read);
 	}
 }
 

@@ -10,7 +10,6 @@
 
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
-#include "request/usagereport.h"
 #include "rowsource.h"
 #include "storage/ipc/control.h"
 
@@ -70,16 +69,23 @@ row_access_role(const RowView *view, Bytes name)
 					  (AccessOp) {.need = NEED_ROLE_OR_ADMIN, .name = name});
 }
 
+/* The query uses this, which authorize() allows. */
+static inline void
+row_access_note_use(const RowView *view, AccessOp op)
+{
+	if (view->on_use != NULL)
+		view->on_use(view->version, view->identity,
+					 &(AccessList) {.ops = &op, .n = 1});
+}
+
 /* Settings, all sessions, metrics.  Seeing them is a use of clav_status. */
 static inline bool
 row_access_server(const RowView *view)
 {
-	AccessOp op = {.need = NEED_ROLE_OR_ADMIN,
-				   .name = BYTES_LITERAL(AUTH_ROLE_STATUS)};
-
-	if (view->observer.sees_server && view->identity != NULL)
-		usagereport_note(view->version, view->identity,
-						 &(AccessList) {.ops = &op, .n = 1});
+	if (view->observer.sees_server)
+		row_access_note_use(
+			view, (AccessOp) {.need = NEED_ROLE_OR_ADMIN,
+							  .name = BYTES_LITERAL(AUTH_ROLE_STATUS)});
 	return view->observer.sees_server;
 }
 

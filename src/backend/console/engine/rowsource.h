@@ -14,6 +14,7 @@
 
 #include <sqlite3.h>
 
+#include "authz/authorize.h"
 #include "authz/observer.h"
 #include "common/keyrange.h"
 #include "common/logop.h"
@@ -33,6 +34,8 @@ typedef struct RowView
 	Bytes member_pages; /* likewise */
 	bool (*on_scan)(void *arg, const KeyRange *range); /* likewise */
 	void *arg;
+	void (*on_use)(const StoreVersion *v, const Identity *identity,
+				   const AccessList *access); /* likewise */
 } RowView;
 
 /*

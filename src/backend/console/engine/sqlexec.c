@@ -225,6 +225,7 @@ sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader,
 							 .member_pages = reader->member_pages,
 							 .on_scan = reader->on_scan,
 							 .arg = reader->arg,
+							 .on_use = reader->on_use,
 							 .now_ms = clock_realtime_ms()};
 	query->view.observer = observer_of(query->view.version, reader->identity);
 	query->end_ms = clock_coarse_ms() + guc_read_snapshot_max_age;
