@@ -181,6 +181,22 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 	}
 }
 
+bool
+admin_read_until(const Statement *statement, MemContext *mcx, int64_t *until_s,
+				 ConsoleError *error)
+{
+	const int64_t now_s = clock_realtime_s();
+
+	if (!sql_read_until(statement, now_s, until_s, error))
+		return false;
+	if (*until_s != 0 && *until_s <= now_s)
+		return console_fail(
+			error, "22008",
+			"the time after UNTIL has passed; the server's time is %s",
+			reportrows_time(mcx, now_s));
+	return true;
+}
+
 static void *
 copy_message(MemContext *mcx, const void *message, size_t size)
 {
@@ -345,16 +361,10 @@ static bool
 grant_until(Planner *p)
 {
 	const Statement *s = p->statement;
-	const int64_t now_s = clock_realtime_s();
 	LogOp op = {.kind = LOGOP_USER_GRANT_ROLE_UNTIL};
 
-	if (!sql_read_until(s, now_s, &op.grant.until_s, p->error))
+	if (!admin_read_until(s, p->mcx, &op.grant.until_s, p->error))
 		return false;
-	if (op.grant.until_s != 0 && op.grant.until_s <= now_s)
-		return console_fail(
-			p->error, "22008",
-			"the time after UNTIL has passed; the server's time is %s",
-			reportrows_time(p->mcx, now_s));
 	for (uint32_t i = 0; i < s->nnames; i++)
 	{
 		op.grant.user = bytes_from_cstr(s->names[i]);

@@ -44,4 +44,8 @@ typedef struct AdminPlan
 extern bool admin_plan(const Statement *statement, bool is_admin,
 					   MemContext *mcx, AdminPlan *plan, ConsoleError *error);
 
+/* sql_read_until() at the present time.  A time that has passed is an error. */
+extern bool admin_read_until(const Statement *statement, MemContext *mcx,
+							 int64_t *until_s, ConsoleError *error);
+
 #endif /* CONSOLE_ADMIN_H */

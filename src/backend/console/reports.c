@@ -19,6 +19,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "admin.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
@@ -637,8 +638,10 @@ explain_change(Reporter *r, const StoreVersion *v)
 	{
 		const PermModel before = permmodel_load(v, r->mcx);
 		PermModel after = permmodel_load(v, r->mcx);
+		int64_t until_s;
 
-		if (!permmodel_run(&after, r->statement, clock_realtime_s(), r->error))
+		if (!admin_read_until(r->statement, r->mcx, &until_s, r->error) ||
+			!permmodel_run(&after, r->statement, clock_realtime_s(), r->error))
 			return false;
 		impact = impact_of_change(v, &before, &after);
 	}
