@@ -332,6 +332,11 @@ test_errors_name_their_line(void **state)
 		{"GRANT r TO root UNTIL '8 hours'", "22007"},
 		{"GRANT r TO root UNTIL 'now'", "22007"},
 		{"GRANT r TO root UNTIL 'soon'", "22007"},
+		{"GRANT r TO root; GRANT r TO root UNTIL '2999-01-01'", "42710"},
+		{"GRANT r TO root UNTIL '2001-01-01'; CREATE USER root IN ROLE r",
+		 "42710"},
+		{"ALTER ROLE r LIMIT 1 ON PREFIX 'p'; ALTER ROLE r LIMIT 2 ON PREFIX 'p'",
+		 "42710"},
 		{"GRANT r\nTO nobody", "42704"},
 		{"GRANT READ ON KEY 'k' TO r2", "42704"},
 	};

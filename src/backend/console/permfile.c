@@ -8,7 +8,7 @@
  *  MANAGE          remove all that the file is responsible for
  *  CREATE          add roles and users
  *  GRANT, ALTER    add permissions, limits and memberships
- *  ASSERT          check the result
+ *  ASSERT          check the result, and that no statement has undone another
  *
  * A file never drops a user, whose password would be lost, nor a predefined
  * role. A name that no statement can have, because it is not UTF-8, is never
@@ -59,6 +59,7 @@ static void remove_managed(const PermFile *file);
 static bool run_pass(const PermFile *file, Pass pass);
 static bool run_statement(const PermFile *file, const Statement *s, Pass pass);
 static bool check_managed(const PermFile *file, const Statement *s);
+static bool check_in_force(const PermFile *file, const Statement *s);
 static bool check_assertion(const PermFile *file, const Statement *s,
 							uint32_t access);
 static bool is_listed(const Statement *s, Bytes role);
@@ -308,11 +309,13 @@ run_statement(const PermFile *file, const Statement *s, Pass pass)
 {
 	Statement in_role = *s;
 
-	if (pass == PASS_GRANT && s->kind == STATEMENT_CREATE_USER)
+	if (pass != PASS_CREATE && s->kind == STATEMENT_CREATE_USER)
 	{
 		in_role.kind = STATEMENT_GRANT_ROLE;
 		s = &in_role;
 	}
+	if (pass == PASS_ASSERT && pass_of(s) == PASS_GRANT)
+		return check_in_force(file, s);
 	if (pass_of(s) != pass)
 		return true;
 	if (pass != PASS_ASSERT)
@@ -354,6 +357,41 @@ check_managed(const PermFile *file, const Statement *s)
 }
 
 /* ---- assertions ---- */
+
+/*
+ * A limit has one value, and a membership one end.  Otherwise the order of the
+ * statements would matter, and a role would stay after its end.
+ */
+static bool
+check_in_force(const PermFile *file, const Statement *s)
+{
+	bool is_in_force = true;
+	int64_t until_s;
+
+	if (!sql_read_until(s, file->now_s, &until_s, file->error))
+		return false;
+	for (uint32_t i = 0; i < s->nnames; i++)
+	{
+		const Bytes name = bytes_from_cstr(s->names[i]);
+
+		if (s->kind == STATEMENT_LIMIT_ROLE)
+			is_in_force &= permmodel_limit(permmodel_role(file->model, name),
+										   s->value) == s->number;
+		for (uint32_t j = 0; j < s->nroles; j++)
+		{
+			const Membership *m =
+				permmodel_membership(permmodel_user(file->model, name),
+									 bytes_from_cstr(s->roles[j]));
+
+			/* only a grant that has ended leaves no membership */
+			is_in_force &= m == NULL || m->until_s == until_s;
+		}
+	}
+	return is_in_force ||
+		   console_fail(
+			   file->error, "42710", "another statement gives a different %s",
+			   s->kind == STATEMENT_LIMIT_ROLE ? "limit" : "end to the role");
+}
 
 /* access: ACCESS_READ, ACCESS_WRITE, or 0 for nothing to check. */
 static bool
