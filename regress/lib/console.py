@@ -100,6 +100,7 @@ class ExtendedProtocol:
 # what differs from run to run; as long as what it replaces, so that tables keep their form
 CHANGING = (
     (re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}\b'), '2026-01-01 12:00:00.000'),
+    (re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?=\+00)'), '2026-01-01 12:00:00'),
     (re.compile(r'\b[0-9a-f]{64}\b'), '0123456789abcdef' * 4),
     (re.compile(r'\b127\.0\.0\.1:\d{5}\b'), '127.0.0.1:50000'),
 )

@@ -9,8 +9,6 @@ PUT '\x00ff' '';
 DELETE PREFIX '/app/jobs/';
 \setenv PGPASSWORD root
 \c - root
--- The server notes what was used after it has answered
-\! sleep 1
 SUGGEST ROLE FOR USER app;
 
 -- Run what it says, and take the administrator's role away
@@ -26,17 +24,16 @@ PUT '/app/o''clock' '13';
 PUT '\x00ff' '1';
 DELETE PREFIX '/app/jobs/';
 PUT '/else' 'x';
-SUGGEST ROLE FOR USER root;
-SUGGEST ROLE FOR USER nobody;
+SUGGEST ROLE FOR USER app;
 
 -- A name that is too long for an identifier becomes a string
 \setenv PGPASSWORD root
 \c - root
+SUGGEST ROLE FOR USER nobody;
 CREATE USER 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills' PASSWORD 'x' IN ROLE root;
 \setenv PGPASSWORD x
 \c - 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills'
 PUT '/bills/1' '10';
-\! sleep 1
 SUGGEST ROLE FOR USER 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills';
 SUGGEST ROLE FOR USER 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills' \g (format=unaligned tuples_only=on) suggested.tmp
 \i suggested.tmp

@@ -3,7 +3,7 @@ CREATE USER alice PASSWORD 'alice';
 CREATE USER machine NOLOGIN;
 CREATE ROLE reader, writer;
 CREATE USER carol WITH PASSWORD 'carol' IN ROLE reader, writer;
-SELECT * FROM users;
+SELECT name, roles, is_admin, has_password, credential_revision, password_scheme FROM users;
 SELECT * FROM roles;
 SELECT * FROM memberships;
 

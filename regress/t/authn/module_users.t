@@ -110,7 +110,7 @@ def test_user_deleted():
     ROOT.ask('DROP USER bob')
     bob = console.Client(SERVER, 'token', sign('bob', 'r', 'clav_console'))
     TAP.equal(bob.error('SUGGEST ROLE FOR USER bob'), '42501', 'a later user of a module with that name does not learn which')
-    TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r']], 'but sees the roles of the grant')
+    TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r', None]], 'but sees the roles of the grant')
     TAP.equal(bob.value('SELECT current_user'), 'bob', 'and is the user whom the module has named')
 
 

@@ -47,7 +47,7 @@ terminal.wait_for(PROMPT)
 
 # ---- the Tab key ----
 see(terminal, 'sel\t', 'select ', 'Tab completes a statement')
-see(terminal, 'val\t', 'value ', 'a column')
+see(terminal, 'valu\t', 'value ', 'a column')
 see(terminal, 'from ke\t', 'keys ', 'a table')
 see(terminal, "where key like '/re\t", '/registry/', 'keys up to the next /')
 see(terminal, '\t', "'/registry/nodes/  '/registry/pods/", 'and shows what comes next')

@@ -149,7 +149,7 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 	if (bytes_equal(key, AUTH_KEY_ENABLED))
 	{
 		if (record.len != 1 || record.data[0] > MODE_PERMISSIVE)
-			return "the record is neither on nor off";
+			return "the record is not off, on or permissive";
 		draft->auth_enabled = record.data[0] == MODE_ON;
 		draft->auth_permissive = record.data[0] == MODE_PERMISSIVE;
 		return NULL;

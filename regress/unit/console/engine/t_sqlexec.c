@@ -184,7 +184,7 @@ test_users(void **state)
 	become("root");
 	assert_rows(
 		"SELECT * FROM users",
-		"alice|{app}|f|t|2|- bob|{clav_status}|f|t|3|- root|{root}|t|t|13|-");
+		"alice|{app}|f|t|2|-|-|-|- bob|{clav_status}|f|t|3|-|-|-|- root|{root}|t|t|13|-|-|-|-");
 	assert_rows("SELECT username FROM memberships WHERE role = 'app'", "alice");
 	assert_rows("SELECT role, access, keys FROM permissions",
 				"app|READ|PREFIX '/a/' app|READWRITE|KEY 'it''s' "
@@ -233,7 +233,7 @@ test_user_of_a_module(void **state)
 	reader = (Identity) {.kind = IDENTITY_MODULE,
 						 .user = B("carol"),
 						 .roles = buf_bytes(&roles)};
-	assert_rows("SELECT * FROM memberships", "carol|app");
+	assert_rows("SELECT * FROM memberships", "carol|app|-");
 	assert_rows("SELECT username, keys FROM effective_permissions",
 				"carol|PREFIX '/a/' carol|KEY 'it''s'");
 	assert_rows("SELECT name FROM users", "");

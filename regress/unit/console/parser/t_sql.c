@@ -633,7 +633,7 @@ static const struct
 
 	{"grant read on \"/a\" to r", "42601", 15,
 	 "syntax error at or near \"\"/a\"\"",
-	 "The form is: GRANT role TO user, or GRANT READ"},
+	 "The form is: GRANT role TO user [UNTIL 'time'], or GRANT READ"},
 	{"grant reed on key 'a' to r", "42601", 7, "unrecognized privilege",
 	 "The privileges are"},
 	{"grant read on key '' to r", "22023", 19, "a key has at least one byte",

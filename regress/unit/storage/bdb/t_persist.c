@@ -1035,7 +1035,7 @@ test_refusals(void **state)
 		 "table \"auth\" is invalid at "
 		 "key 0x61757468456e61626c6564 (\"authEnabled\"): the record is "
 		 "missing"},
-		{TABLE_AUTH, B("authEnabled"), B("\2"), "neither on nor off"},
+		{TABLE_AUTH, B("authEnabled"), B("\3"), "not off, on or permissive"},
 		{TABLE_AUTH,
 		 B("authRevision"),
 		 {0},
