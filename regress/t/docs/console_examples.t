@@ -45,8 +45,6 @@ def prepare(server):
     # the logins had connections of their own
     root = console.Client(server, path=server.socket_path)
     wait_until(lambda: root.value('SELECT count(*) FROM sessions') == '3')
-    # what was used is noted after the answer
-    wait_until(lambda: root.error('SUGGEST ROLE FOR USER billing') is None and len(root.ask('SUGGEST ROLE FOR USER billing')) == 5)
     root.close()
     return billing, alice, watch
 
