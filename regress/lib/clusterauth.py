@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import hashlib
+import json
 import os
 import struct
 
@@ -40,6 +41,21 @@ class Member(cluster.Member):
     def console(self, user='root', password=cluster.ROOT_PASSWORD):
         return console.Client(self, user, password, self.console_path)
 
+    def ask(self, statement, **login):
+        """The rows, or the text of the error."""
+        client = self.console(**login)
+        try:
+            return client.ask(statement)
+        except console.Refused as refused:
+            return str(refused)
+        finally:
+            client.close()
+
+    def clavsql(self, *arguments, user='root', password=cluster.ROOT_PASSWORD):
+        """(exit status, output)"""
+        return claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-h', self.dir, '-p', '5432', '-U', user, *arguments,
+                            env=dict(os.environ, CLAVIGER_PASSWORD=password))
+
     def add_user(self, name, role='root'):
         """The name is also the password.  Returns a token."""
         self.call('Auth/UserAdd', name=name, password=name)
@@ -49,9 +65,9 @@ class Member(cluster.Member):
     def revoke(self, token):
         self.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
 
-    def watch(self, token):
+    def watch(self, token, key='k'):
         stream = watching.Stream(claviger.Client(self, token=token or None))
-        stream.send(create_request=cluster.pb.WatchCreateRequest(key=b'k'))
+        stream.send(create_request=cluster.pb.WatchCreateRequest(key=key.encode()))
         claviger.wait_until(lambda: stream.is_over.is_set() or not stream.answers.empty(), 60)
         if stream.error:
             raise stream.error
@@ -62,8 +78,28 @@ class Member(cluster.Member):
         return stream
 
     def snapshot(self, token):
+        return b''.join(self._snapshot_answers(token))
+
+    def _snapshot_answers(self, token):
         stub = claviger.Client(self).channel.unary_stream('/etcdserverpb.Maintenance/Snapshot')
-        return b''.join(stub(b'', metadata=[('token', token)] if token else [], **PATIENT))
+        return list(stub(b'', metadata=[('token', token)] if token else [], **PATIENT))
+
+    def save(self, token):
+        """Write a snapshot into the member's directory, and return its path."""
+        path = os.path.join(self.dir, 'saved.db')
+        with open(path, 'wb') as file:
+            for answer in self._snapshot_answers(token):
+                file.write(cluster.pb.SnapshotResponse.FromString(answer).blob)
+        return path
+
+    def restore(self, path):
+        """Fill the empty directory from a snapshot."""
+        status, output = claviger.run(
+            os.path.join(claviger.BINDIR, 'clav_restore'), path, '-D', self.data, '--name', self.name,
+            '--initial-advertise-peer-urls', self.peer_url, '--initial-cluster', self.cluster.initial_cluster())
+        if status != 0:
+            raise RuntimeError(output)
+        return self
 
     def keep_alive(self, token, lease):
         stub = claviger.Client(self).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
@@ -113,3 +149,27 @@ def outcome(request):
 
 def reads(members, token, **more):
     return [outcome(lambda: member.get('k', token=token, **more)) for member in members]
+
+
+def writes(members, token, key='k'):
+    return [outcome(lambda: member.put(key, 'v', token=token)) for member in members]
+
+
+def told(stream):
+    """The value of a watch's next event, or the reason for its end without prefixes."""
+    claviger.wait_until(lambda: stream.is_over.is_set() or not stream.answers.empty())
+    if stream.answers.empty():
+        return stream.error and stream.error.details().rsplit(': ', 1)[-1]
+    answer = stream.get()
+    if answer.canceled:
+        return answer.cancel_reason.rsplit(': ', 1)[-1]
+    return answer.events[0].kv.value.decode() if answer.events else told(stream)
+
+
+def audit_events(path, **members):
+    """The events with these members in a file of the module audit_log, as soon as there is one."""
+    def find():
+        with open(path) as file:
+            events = [json.loads(line) for line in file if line.endswith('\n')]
+        return [event for event in events if members.items() <= event.items()]
+    return claviger.wait_until(find)

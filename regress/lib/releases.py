@@ -7,7 +7,6 @@ import re
 
 import claviger
 import clusterauth
-import console
 import faults
 
 OLD, NEXT = 4, 5
@@ -36,16 +35,6 @@ class Member(clusterauth.Member):
     def marker(self):
         with open(os.path.join(self.data, 'claviger.version')) as file:
             return int(re.match(r'format (\d+)', file.read())[1])
-
-    def ask(self, statement, **login):
-        """The rows, or the text of the error."""
-        client = self.console(**login)
-        try:
-            return client.ask(statement)
-        except console.Refused as refused:
-            return str(refused)
-        finally:
-            client.close()
 
     def in_force(self):
         return claviger.metric(self, 'claviger_data_format')
