@@ -297,7 +297,8 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 {
 	if (error != ERR_NONE)
 		return "denied";
-	if (strcmp(req->rpc->service, "etcdserverpb.Auth") == 0)
+	if (strcmp(req->rpc->service, "etcdserverpb.Auth") == 0 ||
+		(access->op != NULL && logop_changes_auth(access->op->kind)))
 		return "auth";
 	/* LeaseGrant writes, although it needs no permission on a key */
 	if (req->rpc->id == RPC_LEASE_LEASE_GRANT)
