@@ -44,7 +44,7 @@ static const struct
 		 "Upgrade the member with the lower number; see doc/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] =
 		{"cluster ID mismatch",
-		 "Compare --initial-cluster, --initial-cluster-token and --initial-auth: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with others needs an empty data directory."},
+		 "Compare --initial-cluster, --initial-cluster-token, --initial-auth and --initial-permissions-file: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with others needs an empty data directory."},
 	[WIRE_WRONG_MEMBER] =
 		{"member ID mismatch",
 		 "Compare the peer URLs in \"etcdctl member list\" with --listen-peer-urls and --data-dir of each member."},
