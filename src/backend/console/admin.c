@@ -740,7 +740,8 @@ revoke_token(Planner *p)
 	op.kind = LOGOP_TOKEN_REVOKE;
 	add_authreq(p, &(AuthRequest) {
 					   .kind = AUTHREQ_LIST_TOKENS,
-					   .secret = bytes_make(hash, TOKEN_HASH_BYTES),
+					   .secret = mcx_bytes_dup(
+						   p->mcx, bytes_make(hash, TOKEN_HASH_BYTES)),
 				   });
 	add_logop(p, &op);
 	return true;
