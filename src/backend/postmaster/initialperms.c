@@ -24,8 +24,8 @@ void
 initialperms_read(void)
 {
 	static PermChanges changes;
+	static Buf text;
 	const char *path = guc_initial_permissions_file;
-	Buf text = {0};
 	ConsoleError error = {.position = 0};
 
 	if (path[0] == '\0' || strcmp(guc_initial_cluster_state, "new") != 0)
