@@ -1,0 +1,193 @@
+#!/usr/bin/python3
+# build: asan
+"""The record of use on three members: what it counts, what it survives, its bounds, who sees it, and EXPLAIN."""
+import os
+import random
+import signal
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import claviger
+import clusterauth
+import releases
+from cluster import Cluster, call, pb
+
+TAP = claviger.Tap()
+SETUP = '''
+    CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; GRANT READ ON PREFIX '/idle/' TO app;
+    CREATE ROLE wide; GRANT READWRITE ON PREFIX '/wide/' TO wide'''
+# the rows of root change with each step of the test
+RECORD = "SELECT * FROM usage WHERE username <> 'root' ORDER BY username, access, keys"
+LOGIN = ('LOGIN', None)
+MAX_RANGES = 64
+
+
+def uses(member, name, **login):
+    return {tuple(row) for row in member.ask("SELECT access, keys FROM usage WHERE username = '%s'" % name, **login)}
+
+
+def expect(cluster, name, wanted, what):
+    """Wait until each member has exactly these uses of the user."""
+    claviger.wait_until(lambda: all(uses(member, name) == wanted for member in cluster), step=0.05)
+    TAP.equal([uses(member, name) for member in cluster], [wanted] * len(cluster), what)
+
+
+def test_what_counts(cluster, m1, m2, m3):
+    ann = m1.add_user('ann', 'app')
+    m1.put('/app/a', 'v', token=ann)
+    m2.get('/app/b', token=ann)
+    clusterauth.outcome(lambda: m2.get('/refused', token=ann))
+    watch = m3.watch(ann, '/app/w')
+    expect(cluster, 'ann', {LOGIN, ('WRITE', "KEY '/app/a'"), ('READ', "KEY '/app/b'"), ('READ', "KEY '/app/w'")},
+           'each member has the uses at all members, and no refused request')
+    TAP.equal(m2.ask('''SELECT keys, used_access, last_used BETWEEN known_since AND now(), known_since IS NOT NULL
+                        FROM effective_permissions WHERE username = 'ann' ORDER BY keys'''),
+              [["PREFIX '/app/'", 'READWRITE', 't', 't'], ["PREFIX '/idle/'", None, None, 't']],
+              'effective_permissions tells the used permission from the unused one')
+    m1.console().ask("CREATE USER idle PASSWORD 'idle'")
+    TAP.equal(m3.ask('''SELECT name, last_login <= last_used, last_used >= known_since, known_since IS NOT NULL
+                        FROM users WHERE name <> 'root' ORDER BY name'''),
+              [['ann', 't', 't', 't'], ['idle', None, None, 't']], 'users has the last login and the last use')
+    m1.console().ask('DISCARD USAGE FOR USER ann')
+    expect(cluster, 'ann', {('READ', "KEY '/app/w'")}, 'after DISCARD USAGE a running watch is reported again')
+    watch.close()
+
+    lease = m1.call('Lease/LeaseGrant', TTL=3600).ID
+    revision = m1.put('/app/leased', 'v', lease=lease).header.revision
+    for name, role, request, wanted in (
+            ('keeper', 'app', lambda token: m2.keep_alive(token, lease),
+             {('ANY USER', None), ('WRITE', "KEY '/app/leased'")}),
+            ('compactor', 'clav_compact', lambda token: m3.call('KV/Compact', token=token, revision=revision),
+             {('clav_compact', None)}),
+            ('backup', 'clav_snapshot', m2.snapshot, {('clav_snapshot', None)}),
+            ('admin', 'root', lambda token: m3.call('Auth/UserList', token=token), {('root', None)})):
+        request(m1.add_user(name, role))
+        expect(cluster, name, wanted | {LOGIN}, 'the request of %s counts' % name)
+    m1.console().ask("CREATE USER reader PASSWORD 'reader' IN ROLE app, clav_console")
+    m2.console('reader', 'reader').ask("SELECT value FROM keys WHERE key = '/app/a'")
+    m3.console('reader', 'reader').ask("SELECT count(*) FROM keys WHERE key >= '/b'")
+    expect(cluster, 'reader', {LOGIN, ('clav_console', None), ('READ', "KEY '/app/a'"), ('READ', "PREFIX '/idle/'")},
+           'a query at the console counts for the keys that it may read')
+
+
+def test_bounds(cluster, m1, m2, m3):
+    token = m1.add_user('flood', 'wide')
+    rng = random.Random(1)
+    tails = [b'%d/%d' % (rng.randrange(500), n) for n in range(3000)] + [rng.randbytes(n) for n in range(1, 400)]
+    keys = [b'/wide/' + tail for tail in tails + [b"'; DROP USER root; --\n", b'\xff' * 5000, b'/' * 5000]]
+    for n in range(0, len(keys), 100):
+        reads = [pb.RequestOp(request_range=pb.RangeRequest(key=key)) for key in keys[n:n + 100]]
+        cluster[n % 3].call('KV/Txn', token=token, success=reads)
+    for member in cluster:
+        member.put('/wide/' + member.name, 'v', token=token)
+    cluster.wait(lambda: sum(access == 'WRITE' for access, _ in uses(m1, 'flood')) == 3, 'the last reports')
+    read = [keys for access, keys in uses(m1, 'flood') if access == 'READ']
+    TAP.ok(0 < len(read) <= MAX_RANGES and max(map(len, read)) < 1200, 'thousands of keys become a few short rows', read)
+    TAP.equal({row[0] for row in m2.ask("EXPLAIN REVOKE READ ON PREFIX '/wide/' FROM wide")}, {'breaks'},
+              'and each of them lies within the permission')
+
+    session = m1.console()
+
+    def entries_of_repeated_reads():
+        before = cluster.wait_applied()
+        for member in cluster:
+            # a new backend reports each key again
+            call(claviger.Client(member, token=token), 'KV/Range', key=keys[0])
+        session.ask('SUGGEST ROLE FOR USER flood')      # waits for the reports
+        return cluster.wait_applied() - before
+    # the server has log entries of its own now and then
+    TAP.ok(any(entries_of_repeated_reads() == 0 for _ in range(5)), 'a repeated read costs no log entry')
+
+
+def test_privacy(cluster, m1, m2, m3):
+    reader = dict(user='reader', password='reader')
+    TAP.equal(m3.ask('SELECT DISTINCT username FROM usage', **reader), [['reader']], 'a user sees only the own rows')
+    TAP.equal(m3.ask("SELECT count(*) FROM effective_permissions WHERE username <> 'reader'", **reader), [['0']],
+              'also in effective_permissions')
+    for statement in ('EXPLAIN REVOKE app FROM ann', 'EXPLAIN GRANT wide TO reader', 'EXPLAIN DROP ROLE missing',
+                      'EXPLAIN AUTH ENABLE', 'SUGGEST ROLE FOR USER ann', 'DISCARD USAGE FOR USER reader'):
+        TAP.like(str(m2.ask(statement, **reader)), '^42501', statement + ' is for administrators')
+    m1.console().ask('REVOKE app FROM reader')
+    TAP.equal([{keys for _, keys in uses(m2, 'reader', **login)} for login in (reader, {})],
+              [{None}, {None, "KEY '/app/a'", "PREFIX '/idle/'"}],
+              'a user does not see keys that the user may no longer read')
+
+
+def test_explain(cluster, m1, m2, m3):
+    def explain(statement):
+        return {(row[0], row[1], row[3], row[4]) for row in m2.ask('EXPLAIN ' + statement)}
+
+    before = m1.ask('DUMP PERMISSIONS')
+    unused = {('loses', 'ann', 'WRITE', "PREFIX '/app/'"), ('loses', 'ann', 'READ', "PREFIX '/idle/'")}
+    TAP.equal(explain('REVOKE app FROM ann'), unused | {('breaks', 'ann', 'READ', "KEY '/app/w'")},
+              'EXPLAIN REVOKE tells what was used from what was not')
+    TAP.equal(explain("REVOKE READ ON PREFIX '/idle/' FROM app"),
+              {('loses', name, 'READ', "PREFIX '/idle/'") for name in ('ann', 'keeper')}, 'an unused permission breaks nobody')
+    TAP.equal({row[1] for row in explain('DROP ROLE app') if row[0] == 'breaks'}, {'ann', 'keeper'},
+              'EXPLAIN DROP ROLE names all users who would break')
+    TAP.equal(explain('DROP USER compactor'),
+              {('breaks', 'compactor', 'LOGIN', None), ('breaks', 'compactor', 'clav_compact', None)}, 'EXPLAIN DROP USER')
+    TAP.equal(explain('GRANT wide TO ann'), {('gains', 'ann', access, "PREFIX '/wide/'") for access in ('READ', 'WRITE')},
+              'EXPLAIN GRANT')
+    TAP.equal(m1.ask('DUMP PERMISSIONS'), before, 'EXPLAIN changes nothing')
+
+
+def test_survival(cluster, m1, m2, m3):
+    token = m1.add_user('late', 'app')
+    expect(cluster, 'late', {LOGIN}, 'a login counts')
+    pid = claviger.auxiliary(m2, 'authentica')
+    os.kill(pid, signal.SIGKILL)
+    cluster.wait(lambda: claviger.auxiliary(m2, 'authentica') not in (None, pid), 'a new authenticator')
+    cluster.wait(lambda: clusterauth.outcome(lambda: m2.get('/app/late', token=token)) is None, 'a read')
+    expect(cluster, 'late', {LOGIN, ('READ', "KEY '/app/late'")}, 'a new authenticator adds to the record')
+
+    rows = m1.ask(RECORD)
+    snapshot = m3.save(cluster.token)
+    m1.kill9()
+    cluster.stop()
+    cluster.start()
+    TAP.equal([member.ask(RECORD) for member in cluster], [rows] * 3, 'the same rows at each member after a stop and a crash')
+    new = cluster.add().start()
+    TAP.equal(new.ask(RECORD), rows, 'a new member gets them in its snapshot')
+    checked = "SELECT count(DISTINCT name) FROM corruption_checks WHERE is_latest AND result = 'equal'"
+    cluster.wait(lambda: new.ask(checked) == [['4']], 'a corruption check of four members')
+    TAP.equal(sum(claviger.metric(member, 'claviger_corruption_checks_failed_total') for member in cluster), 0,
+              'the corruption check finds no difference')
+    restored = Cluster(1, kind=clusterauth.Member)[0].restore(snapshot).start()
+    TAP.equal(restored.ask(RECORD), rows, 'a restored snapshot has the same rows')
+    restored.stop()
+
+
+def test_forgetting(cluster, m1, m2, m3, m4):
+    m1.console().ask("DROP USER flood; CREATE USER flood PASSWORD 'flood'")
+    expect(cluster, 'flood', set(), 'DROP USER removes the rows of the user')
+    m2.console().ask('AUTH DISABLE')
+    TAP.equal([member.ask('SELECT * FROM usage') for member in cluster], [[]] * 4, 'AUTH DISABLE empties the record')
+    TAP.equal(m3.ask('SELECT DISTINCT known_since FROM users'), [[None]], 'and no answer claims to know anything')
+
+
+def test_upgrade():
+    cluster = Cluster(1, kind=releases.Member).start()
+    cluster.enable_auth()
+    member = cluster[0].switch(releases.NEXT)
+    member.get('early', token=member.add_user('ann'))
+    member.console().ask('EXPLAIN DROP USER ann')       # waits for the reports
+    TAP.equal(member.ask('SELECT * FROM usage'), [], 'format 4 has no record')
+    member.console().ask('FINALIZE UPGRADE')
+    expect(cluster, 'ann', {LOGIN, ('READ', "KEY 'early'")}, 'earlier uses appear after FINALIZE UPGRADE')
+    cluster.stop()
+
+
+def main():
+    cluster = Cluster(3, releases.ARGS, kind=clusterauth.Member).start()
+    cluster.enable_auth()
+    cluster[0].console().ask(SETUP)
+    for test in test_what_counts, test_bounds, test_privacy, test_explain, test_survival, test_forgetting:
+        test(cluster, *cluster)
+    cluster.stop()
+    test_upgrade()
+    TAP.done()
+
+
+main()
