@@ -1,0 +1,117 @@
+#!/usr/bin/python3
+"""The role clav_password: a user changes the own password after a recent login, and nothing more."""
+import os
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import certs
+import claviger
+import clusterauth
+import releases
+from cluster import Cluster, call
+from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
+from modulehost import write
+
+TAP = claviger.Tap()
+TOO_OLD = 'to change your own password, log in with it again; the last login was over a minute ago'
+IN_GRACE = 'you cannot change your own password while the earlier one is still valid'
+JWT = '--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + write('jwt.key', 'a key of the test, and long enough for HS256')
+BCRYPT = '$2b$05$abcdefghijklmnopqrstuumClqAeC1tK4K7eciGWY67Tt6jJy6enu'
+
+
+def change(member, token, name, password='new', **more):
+    return outcome(lambda: member.call('Auth/UserChangePassword', token=token, name=name, password=password, **more))
+
+
+def logins(members, name, password):
+    return [outcome(lambda: member.login(name, password)) for member in members]
+
+
+def start(size, *args):
+    cluster = Cluster(size, releases.ARGS + list(args), kind=clusterauth.Member)
+    for member in cluster:
+        member.set_clock(0)
+    cluster.start().enable_auth()
+    return cluster
+
+
+def test_change(kind, cluster, m1, m2, m3):
+    token = m1.add_user('ann', 'clav_password')
+    TAP.equal(change(m2, token, 'ann'), None, kind + ': a user logs in at one member and changes the password at another')
+    TAP.equal(logins(cluster, 'ann', 'new') + logins(cluster, 'ann', 'ann'), [None] * 3 + [BAD_LOGIN] * 3,
+              kind + ': only the new password works')
+    TAP.equal(change(m3, token, 'ann', 'again'), BAD_TOKEN, kind + ': the token has ended')
+
+
+def test_age(kind, cluster, m1, m2, m3):
+    """A running member measures the age of a simple token with the monotonic clock, which the test cannot move."""
+    token = m1.add_user('old', 'clav_password')
+    for member in cluster:
+        member.set_clock(90)
+    if kind == 'simple':
+        m2.restart()
+    TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None, kind + ': a token works after 90 s')
+    TAP.equal(change(m2, token, 'old'), TOO_OLD, kind + ': but it changes no password')
+    TAP.equal(change(m2, m3.login('old', 'old'), 'old'), None, kind + ': a new login does')
+
+
+def test_refusals(cluster, m1, m2, m3):
+    token = m1.add_user('eve', 'clav_password')
+    plain = m1.add_user('bob', 'clav_status')
+    TAP.equal([change(m2, token, name) for name in ('bob', 'root', 'missing')], [DENIED] * 3, "not another user's password")
+    TAP.equal([change(m3, token, 'eve', ''), change(m3, token, 'eve', '', hashedPassword=BCRYPT)], [DENIED] * 2,
+              'no empty password, and no hash')
+    TAP.equal(change(m2, plain, 'bob'), DENIED, 'not without the role')
+    m1.console().ask('REVOKE clav_password FROM eve')
+    TAP.equal(change(m2, token, 'eve'), DENIED, 'not after the role was revoked')
+    TAP.equal(logins([m1], 'eve', 'eve') + logins([m1], 'bob', 'bob'), [None] * 2, 'the passwords are as before')
+
+
+def test_grace_and_certificates():
+    authority = certs.Authority()
+    os.chmod(authority.issue('server')[1], 0o600)
+    tls = claviger.Server(tls=True)     # only an address
+    cluster = start(1, '--password-grace=600')
+    member = cluster[0]
+    member.args += ['--listen-client-urls=%s,%s' % (member.url, tls.url), '--client-cert-auth', '--trusted-ca-file=' + authority.ca,
+                    '--cert-file=' + authority.file('server.crt'), '--key-file=' + authority.file('server.key')]
+    member.restart().add_user('ann', 'clav_password')
+    client = claviger.Client(tls, authority.ca, *authority.issue('ann'))
+    TAP.equal([outcome(lambda: call(client, 'Auth/UserGet', name='ann')),
+               outcome(lambda: call(client, 'Auth/UserChangePassword', name='ann', password='new'))], [None, DENIED],
+              'a certificate does not stand for the password')
+    member.call('Auth/UserChangePassword', name='ann', password='replaced')
+    TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), IN_GRACE, 'a replaced password cannot set another during its grace')
+    member.set_clock(700)
+    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), None, 'after the grace the user changes the password')
+    cluster.stop()
+
+
+def test_old_format():
+    """In format 4 the name is that of an ordinary role."""
+    cluster = Cluster(1, kind=releases.Member).start()
+    cluster.enable_auth()
+    member = cluster[0].switch(releases.NEXT)
+    TAP.like(member.ask('GRANT clav_password TO root'), 'role', 'format 4 lacks the role')
+    member.console().ask('CREATE ROLE clav_password')
+    TAP.equal(change(member, member.add_user('ann', 'clav_password'), 'ann'), DENIED, 'and a role of that name permits nothing')
+    member.console().ask('FINALIZE UPGRADE')
+    TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), None, 'until FINALIZE UPGRADE')
+    cluster.stop()
+
+
+def main():
+    for kind, args in ('simple', []), ('JWT', [JWT]):
+        cluster = start(3, *args)
+        test_change(kind, cluster, *cluster)
+        if kind == 'simple':
+            test_refusals(cluster, *cluster)
+        test_age(kind, cluster, *cluster)
+        cluster.stop()
+    test_grace_and_certificates()
+    test_old_format()
+    TAP.done()
+
+
+main()
