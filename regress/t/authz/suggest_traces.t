@@ -1,0 +1,97 @@
+#!/usr/bin/python3
+"""The suggested role is enough for what kube-apiserver, Vault and CoreDNS do later, and no wider than their directories.
+
+The calls were recorded from the real programs: `regress/clients/least_privilege --record` ran each on three members
+with the module audit_log, and wrote the distinct calls into regress/data/traces.  Here all three share a cluster.
+"""
+import os
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import calltrace
+import claviger
+import clusterauth
+import leastprivilege
+from cluster import Cluster, pb
+from watching import Stream
+
+TAP = claviger.Tap()
+
+
+class Application:
+    """Sends the calls of a trace to the members in turn."""
+
+    def __init__(self, cluster, user):
+        self.cluster, self.user, self.trace = cluster, user, calltrace.read(user)
+        leastprivilege.ask(cluster[0], "CREATE USER %s PASSWORD 'secret'" % user)
+        self.token = cluster[0].login(user, 'secret')
+        self.lease = cluster[0].call('Lease/LeaseGrant', token=self.token, TTL=3600).ID
+        self.streams = {}
+
+    def replay(self, part, methods=None):
+        """Returns the calls that fail."""
+        failures = []
+        for n, call in enumerate(self.trace[part]):
+            if methods is None or call[0] in methods:
+                error = clusterauth.outcome(lambda: self.send(self.cluster[n % 3], *call))
+                failures += ['%s: %s' % (call, error)] * bool(error)
+        return failures
+
+    def send(self, member, method, accesses, has_lease):
+        reads, writes = ([keys for access, keys in accesses if letter in access] for letter in 'rw')
+        puts = [dict(key=keys['key'], lease=self.lease * has_lease) for keys in writes]
+        if method == 'Watch/Watch':
+            return self.watch(member, *reads)
+        if method == 'Lease/LeaseKeepAlive':
+            return member.keep_alive(self.token, self.lease)
+        fields = {
+            'KV/Range': lambda: reads[0],
+            'KV/Put': lambda: puts[0],
+            'KV/DeleteRange': lambda: writes[0],
+            'KV/Txn': lambda: dict(success=[dict(request_range=keys) for keys in reads] + [dict(request_put=put) for put in puts]),
+            'KV/Compact': lambda: dict(revision=member.put('tick', '').header.revision),
+            'Lease/LeaseGrant': lambda: dict(TTL=3600),
+        }.get(method, dict)()
+        member.call(method, token=self.token, **fields)
+
+    def watch(self, member, keys):
+        if member not in self.streams:
+            self.streams[member] = Stream(claviger.Client(member, token=self.token))
+        stream = self.streams[member]
+        stream.send(create_request=pb.WatchCreateRequest(**keys))
+        answer = next(answer for answer in iter(stream.get, None) if answer.created or answer.canceled)
+        if answer.canceled:
+            raise clusterauth.Refusal(answer.cancel_reason)
+
+
+def main():
+    cluster = Cluster(3, ['--heartbeat-interval=50', '--election-timeout=500'], kind=clusterauth.Member).start()
+    leastprivilege.begin_permissive(cluster)
+    kube, _, _ = applications = [Application(cluster, user) for user in ('kube', 'vault', 'coredns')]
+    for application in applications:
+        TAP.is_empty(application.replay('before'), application.user + ': no call fails in permissive mode')
+    TAP.equal(cluster[0].console().error('AUTH ENABLE'), '55000', 'without roles, AUTH ENABLE is refused')
+
+    for member in cluster:
+        member.restart()
+        cluster.leader()
+    for application in applications:
+        leastprivilege.grant_suggested(TAP, cluster, application.user)
+    kube.streams = {}
+    TAP.is_empty(kube.replay('before', ['Watch/Watch']), 'kube: the watches begin again')
+    watches = leastprivilege.watches(cluster, 'kube')
+    leastprivilege.enable(TAP, cluster)
+
+    for application in applications:
+        TAP.is_empty(application.replay('after'), application.user + ': no new call fails')
+    TAP.ok(len(watches) > 50 and watches <= leastprivilege.watches(cluster, 'kube'), 'kube: the watches go on')
+    TAP.equal(leastprivilege.refusals(cluster), [], 'denials has no enforced row')
+    TAP.equal(clusterauth.outcome(lambda: cluster[0].get('/vault/core/mounts', token=kube.token)), clusterauth.DENIED,
+              "one application cannot read another's keys")
+    # the second part has so many keys that the record merges them
+    leastprivilege.ask(cluster[0], 'REVOKE kube_role FROM kube')
+    leastprivilege.grant_suggested(TAP, cluster, 'kube')
+
+
+main()
+TAP.done()
