@@ -3,41 +3,21 @@
 on: bootstrap, replica, switchover, loss of the leader.
 
 One member is known by the name in its certificate, the other by a password
-(and a certificate that is no user's).  PostgreSQL does not run as root: then all
-of it runs as the user postgres.  Everything is on loopback, in one temporary
-directory.
+(and a certificate that is no user's).
 """
-import glob
-import json
 import os
-import pwd
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
-import time
-import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, '..', 'lib')]
 import claviger
 import etcdctl
 import setups
+from patronis import BIN, DIR, TTL, Member, own, patronictl, wait_for
 
 TAP = claviger.Tap()
-BIN = max(glob.glob('/usr/lib/postgresql/*/bin'), default='')
-USER = pwd.getpwnam('postgres') if os.getuid() == 0 else pwd.getpwuid(os.getuid())
-# more than the least that Patroni allows: on a busy machine, too, a leader is to
-# lose its key when it is gone and not before
-TTL, LOOP_WAIT, RETRY_TIMEOUT = 30, 2, 10
-DIR = tempfile.mkdtemp(prefix='claviger-patroni-')
-
-
-def own(path):
-    if os.getuid() == 0:
-        os.chown(path, USER.pw_uid, USER.pw_gid)
-    return path
 
 
 def copy_certificate(name):
@@ -47,129 +27,15 @@ def copy_certificate(name):
     return own(path)
 
 
-class Member:
-    """One Patroni and its PostgreSQL."""
-
-    def __init__(self, name, setup, certificate, with_password):
-        self.name = name
-        self.dir = own_directory(os.path.join(DIR, name))
-        self.rest, self.port = claviger.free_port(), claviger.free_port()
-        self.config = os.path.join(self.dir, 'patroni.json')
-        self.log = os.path.join(self.dir, 'patroni.log')
-        store = {'hosts': [setup.server.endpoint], 'protocol': 'https', 'cacert': os.path.join(DIR, 'ca.crt')}
-        if setup.cert:
-            store.update(cert=os.path.join(DIR, certificate + '.crt'), key=os.path.join(DIR, certificate + '.key'))
-        if with_password:
-            # without use_proxies this release of Patroni asks for the list of
-            # members before it logs in (doc/clients.md)
-            store.update(username='app', password=setups.PASSWORD, use_proxies=True)
-        with open(self.config, 'w') as file:
-            json.dump(self.settings(store), file)       # JSON is YAML
-        own(self.config)
-        os.chmod(self.config, 0o600)
-        self.process = None
-
-    def settings(self, store):
-        logins = {role: {'username': role, 'password': 'secret'} for role in ('superuser', 'replication', 'rewind')}
-        logins['superuser']['username'] = 'postgres'
-        return {
-            'scope': 'demo', 'namespace': '/service/', 'name': self.name,
-            'restapi': {'listen': '127.0.0.1:%d' % self.rest, 'connect_address': '127.0.0.1:%d' % self.rest},
-            'etcd3': store,
-            'bootstrap': {
-                'dcs': {'ttl': TTL, 'loop_wait': LOOP_WAIT, 'retry_timeout': RETRY_TIMEOUT, 'maximum_lag_on_failover': 1048576,
-                        'postgresql': {'use_pg_rewind': True}},
-                'initdb': [{'encoding': 'UTF8'}, {'locale': 'C'}, {'auth-host': 'md5'}, {'auth-local': 'trust'}, 'data-checksums']},
-            'postgresql': {
-                'listen': '127.0.0.1:%d' % self.port, 'connect_address': '127.0.0.1:%d' % self.port,
-                'data_dir': os.path.join(self.dir, 'data'), 'bin_dir': BIN, 'pgpass': os.path.join(self.dir, 'pgpass'),
-                'authentication': logins,
-                'pg_hba': ['local all all trust', 'host replication replication 127.0.0.1/32 md5',
-                           'host all all 127.0.0.1/32 md5'],
-                'parameters': {'unix_socket_directories': self.dir, 'fsync': 'off', 'shared_buffers': '16MB',
-                               'max_connections': 20, 'max_worker_processes': 2}},
-        }
-
-    def start(self):
-        with open(self.log, 'ab') as log:
-            self.process = subprocess.Popen(as_user(['patroni', self.config]), stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, cwd=self.dir, start_new_session=True)
-
-    def role(self):
-        """primary, replica, or what is missing."""
-        try:
-            with urllib.request.urlopen('http://127.0.0.1:%d/patroni' % self.rest, timeout=30) as answer:
-                said = json.load(answer)
-        except urllib.error.HTTPError as error:
-            said = json.loads(error.read() or b'{}')
-        except OSError as error:
-            return str(error)
-        if said.get('state') != 'running':
-            return said.get('state')
-        return 'primary' if said.get('role') in ('master', 'primary') else said.get('role')
-
-    def sql(self, text):
-        done = subprocess.run(['psql', '-XAtq', '-h', '127.0.0.1', '-p', str(self.port), '-U', 'postgres', '-c', text,
-                               'postgres'], capture_output=True, text=True, timeout=120 * claviger.SLOW,
-                              env=dict(os.environ, PGPASSWORD='secret'))
-        return done.stdout.strip() if done.returncode == 0 else done.stderr.strip()
-
-    def postmaster(self):
-        try:
-            with open(os.path.join(self.dir, 'data', 'postmaster.pid')) as file:
-                return int(file.readline())
-        except (OSError, ValueError):
-            return None
-
-    def kill(self):
-        """As if its machine were gone: Patroni and PostgreSQL at once."""
-        pids = [self.process.pid] if self.process else []
-        if self.process:
-            os.killpg(self.process.pid, signal.SIGKILL)
-            self.process.wait()
-            self.process = None
-        postmaster = self.postmaster()
-        if postmaster:
-            children = '/proc/%d/task/%d/children' % (postmaster, postmaster)
-            try:
-                with open(children) as file:
-                    pids += [int(pid) for pid in file.read().split()]
-            except OSError:
-                pass
-            for pid in [postmaster] + pids[1:]:
-                try:
-                    os.kill(pid, signal.SIGKILL)
-                except ProcessLookupError:
-                    pass
-
-    def log_end(self):
-        with open(self.log, errors='replace') as file:
-            return file.read()[-3000:]
-
-
-def own_directory(path):
-    os.mkdir(path, 0o700)
-    return own(path)
-
-
-def as_user(command):
-    return ['runuser', '-u', 'postgres', '--'] + command if os.getuid() == 0 else command
-
-
-def wait_for(condition, seconds):
-    """Seconds that it took, or None."""
-    begin = time.time()
-    while time.time() - begin < seconds * claviger.SLOW:
-        if condition():
-            return time.time() - begin
-        time.sleep(0.2)
-    return None
-
-
-def patronictl(member, *arguments):
-    done = subprocess.run(as_user(['patronictl', '-c', member.config, *arguments]), capture_output=True, text=True,
-                          timeout=300 * claviger.SLOW, cwd=member.dir)
-    return done.returncode, done.stdout + done.stderr
+def store_for(setup, certificate, with_password):
+    store = {'hosts': [setup.server.endpoint], 'protocol': 'https', 'cacert': os.path.join(DIR, 'ca.crt')}
+    if setup.cert:
+        store.update(cert=os.path.join(DIR, certificate + '.crt'), key=os.path.join(DIR, certificate + '.key'))
+    if with_password:
+        # without use_proxies this release of Patroni asks for the list of
+        # members before it logs in (doc/clients.md)
+        store.update(username='app', password=setups.PASSWORD, use_proxies=True)
+    return store
 
 
 def bootstrap(one, two):
@@ -220,7 +86,6 @@ def versions():
 
 def main():
     versions()
-    os.chmod(DIR, 0o755)
     # etcd's gateway takes no names from certificates
     by_name = not setups.AGAINST_ETCD
     setup = setups.Setup('certificate' if by_name else 'password')
@@ -231,8 +96,8 @@ def main():
     root.run('role', 'grant-permission', '--prefix', 'app', 'readwrite', '/service/demo/')
     for name in ('ca.crt', 'app.crt', 'app.key', 'nobody.crt', 'nobody.key'):
         copy_certificate(name)
-    one = Member('one', setup, 'app', with_password=not by_name)
-    two = Member('two', setup, 'nobody', with_password=True)
+    one = Member('one', store_for(setup, 'app', with_password=not by_name))
+    two = Member('two', store_for(setup, 'nobody', with_password=True))
     try:
         if bootstrap(one, two):
             switchover(one, two)
