@@ -80,6 +80,8 @@ def main():
     kube.streams = {}
     TAP.is_empty(kube.replay('before', ['Watch/Watch']), 'kube: the watches begin again')
     watches = leastprivilege.watches(cluster, 'kube')
+    # the other members serve this query, and must not take it for a client without a user
+    leastprivilege.ask(cluster[0], 'TABLE sessions')
     leastprivilege.enable(TAP, cluster)
 
     for application in applications:
