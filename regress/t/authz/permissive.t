@@ -147,8 +147,14 @@ def test_back(cluster, m1, m2, m3):
     m3.console().ask('AUTH ENABLE PERMISSIVE')
     TAP.equal((modes(cluster), writes(cluster, ann, 'other')), ({(0, 1)}, [None] * 3), 'from on to permissive; tokens stay')
     TAP.ok(read(uncertified) and read(uncertified.with_token(None)), 'a connection without a certificate gets nothing now')
+    quiet = claviger.Client(m3)
+    read(quiet)
     m1.console().ask('EXPLAIN AUTH ENABLE')       # waits for the reports
     m1.console().ask("GRANT WRITE ON KEY 'other' TO app; DISCARD USAGE")
+    TAP.ok(claviger.wait_until(lambda: m1.ask("SELECT access FROM usage WHERE address = '127.0.0.1'") == [['ANY USER']]),
+           'a quiet connection without a user is noted again after a discard')
+    read(quiet.with_token(ann))
+    m1.console().ask('EXPLAIN AUTH ENABLE; DISCARD USAGE FOR ANONYMOUS')
     writes(cluster, ann, 'other')
     TAP.equal((m1.ask('AUTH ENABLE'), modes(cluster)), ([], {(1, 0)}), 'AUTH ENABLE needs no FORCE if nobody would break')
     m1.console().ask('AUTH ENABLE PERMISSIVE')

@@ -9,6 +9,10 @@
  * Reports wait here while there is no leader, and until data format 5 is in
  * force.  If this process dies they are lost; backends report a key again when
  * it is used after their cache has expired.
+ *
+ * A connection without a user may be quiet for long.  So that DISCARD USAGE
+ * does not hide it from the check of AUTH ENABLE, it is noted again after each
+ * discard, until it closes or reports for a user.
  */
 #include "server.h"
 
@@ -16,6 +20,7 @@
 #include <sys/queue.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
 
@@ -24,6 +29,7 @@
 #include "authn/sessionauth.h"
 #include "authstore/usage.h"
 #include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
 
 #define MAX_WAITING 1024
 /* bounds the time that apply spends on one entry */
@@ -49,6 +55,15 @@ static Buf reports; /* proposed until they are applied; empty: none */
 static bool is_proposed;
 static int64_t due_ms;
 
+/* by slot: the generation of a connection that last reported without a user */
+static uint64_t *anonymous;
+static uint32_t nanonymous;
+static uint32_t anonymous_cap;
+
+static int64_t propose(void);
+static void set_anonymous(int slot, uint64_t generation);
+static int64_t follow_anonymous(void);
+static ErrCode note_address(int slot, Bytes items);
 static ErrCode note_user(const Identity *identity, Bytes items);
 static ErrCode note_items(const Identity *identity, Bytes subject,
 						  Cursor items);
@@ -67,22 +82,17 @@ ErrCode
 usagebatch_take(const AuthRequester *requester, const AuthRequest *authreq)
 {
 	Bytes encoded = authreq->user;
-	const HbaOrigin origin = sessionauth_origin(requester->slot);
-	char address[ADDRESS_TEXT_BYTES];
-	uint8_t subject[USAGE_SUBJECT_BYTES];
 	Identity identity;
 
 	if (!identity_decode(&encoded, &identity) ||
 		!sessionauth_has_covered(requester->slot, requester->generation,
 								 &identity))
 		return ERR_INTERNAL;
+	set_anonymous(requester->slot,
+				  identity.kind == IDENTITY_NONE ? requester->generation : 0);
 	if (identity.kind != IDENTITY_NONE)
 		return note_user(&identity, authreq->secret);
-	return note_items(&(Identity) {.kind = IDENTITY_NONE},
-					  usage_subject(USAGE_OF_ADDRESS,
-									hba_address_text(&origin, address),
-									subject),
-					  cursor_make(authreq->secret));
+	return note_address(requester->slot, authreq->secret);
 }
 
 void
@@ -98,6 +108,15 @@ usagebatch_note_login(const Identity *identity)
 
 int64_t
 usagebatch_work(void)
+{
+	const int64_t next_ms = follow_anonymous();
+
+	return clock_earlier(next_ms, propose());
+}
+
+/* Returns the time until the next call is due, in ms; -1: none is. */
+static int64_t
+propose(void)
 {
 	const int64_t now_ms = clock_monotonic_ms();
 	const StoreVersion *v;
@@ -118,6 +137,59 @@ usagebatch_work(void)
 									 on_applied, NULL);
 	due_ms = now_ms + (is_proposed ? USAGE_BATCH_MS : RETRY_MS);
 	return is_proposed ? -1 : RETRY_MS;
+}
+
+/* generation 0: the connection has a user */
+static void
+set_anonymous(int slot, uint64_t generation)
+{
+	while (generation != 0 && nanonymous <= (uint32_t) slot)
+	{
+		array_reserve(NULL, anonymous, anonymous_cap, nanonymous + 1);
+		anonymous[nanonymous++] = 0;
+	}
+	if ((uint32_t) slot < nanonymous)
+		anonymous[slot] = generation;
+}
+
+/* A discard changes the auth stamp.  Returns the same as propose(). */
+static int64_t
+follow_anonymous(void)
+{
+	static uint64_t seen_stamp;
+	const StoreVersion *v = store_pin();
+	const bool has_changed = store_auth_stamp(v) != seen_stamp;
+	Buf items = {0};
+
+	seen_stamp = store_auth_stamp(v);
+	if (!v->auth_permissive)
+		nanonymous = 0;
+	store_unpin();
+	for (int slot = 0; has_changed && slot < (int) nanonymous; slot++)
+	{
+		if (anonymous[slot] == 0 || anonymous[slot] != control_generation(slot))
+			continue;
+		items.len = 0;
+		usageitem_put(&items, &(UsageItem) {.kind = USAGE_IDENTITY,
+											.keys = KEYRANGE_ALL});
+		(void) note_address(slot, buf_bytes(&items));
+	}
+	buf_free(&items);
+	return nanonymous > 0 ? USAGE_BATCH_MS / 2 : -1;
+}
+
+static ErrCode
+note_address(int slot, Bytes items)
+{
+	const HbaOrigin origin = sessionauth_origin(slot);
+	char address[ADDRESS_TEXT_BYTES];
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+
+	return note_items(&(Identity) {.kind = IDENTITY_NONE},
+					  usage_subject(USAGE_OF_ADDRESS,
+									hba_address_text(&origin, address),
+									subject),
+					  cursor_make(items));
 }
 
 static ErrCode
