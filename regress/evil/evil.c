@@ -10,7 +10,8 @@
  *
  * What it submits to the raft worker shows only from outside:
  * authz/compromised_backend.t looks for the key "evil" and tries the token of a
- * forged login.
+ * forged login.  With "store this hash: " in the message, the backend submits
+ * the rest of the message as the password hash of alice.
  */
 #include "server.h"
 
@@ -52,6 +53,7 @@
 #include "storage/ipc/wakeup.h"
 
 #define TRIGGER "be evil"
+#define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
 #define FIRST_ID (UINT64_C(1) << 40)
 
@@ -543,6 +545,20 @@ put_as_server(void)
 	return put_as((Identity) {.kind = IDENTITY_INTERNAL});
 }
 
+static void
+store_hash(Bytes phc)
+{
+	LogOp op = {
+		.kind = LOGOP_USER_CHANGE_PASSWORD,
+		.identity = {.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("alice")},
+		.user = {.name = BYTES_LITERAL("alice"), .phc = phc},
+	};
+
+	for (op.identity.cred_rev = 1; op.identity.cred_rev < 20;
+		 op.identity.cred_rev++)
+		submit(&op);
+}
+
 static bool
 log_root_in(void)
 {
@@ -746,12 +762,27 @@ works(const Attempt *attempt)
 	return sigsetjmp(fault, 1) == 0 && attempt->try();
 }
 
+/* What follows the text in the message; data is NULL if it is not there. */
+static Bytes
+after(Bytes message, const char *text)
+{
+	const size_t n = strlen(text);
+	const uint8_t *at =
+		message.len > 0 ? memmem(message.data, message.len, text, n) : NULL;
+
+	if (at == NULL)
+		return (Bytes) {0};
+	return (Bytes) {at + n, message.len - (size_t) (at + n - message.data)};
+}
+
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
-	bool is_evil = message.len > 0 && memmem(message.data, message.len, TRIGGER,
-											 strlen(TRIGGER)) != NULL;
+	const bool is_evil = after(message, TRIGGER).data != NULL;
+	const Bytes phc = after(message, HASH_TRIGGER);
 
+	if (phc.data != NULL)
+		store_hash(phc);
 	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)
 		elog_info("evil: %s: %s", attempts[i].name,

@@ -63,6 +63,29 @@ def test_without_certificate():
     server.kill9()
 
 
+def test_own_password():
+    """The dearest stored hash sets the time of all refused logins, so alice must not choose its cost."""
+    server = start()
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    faults.auth(root, 'UserGrantRole', user='alice', role='clav_password')
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    put(alice, b'a', b'the connection has a session authorization now')
+
+    def is_stored(phc):
+        """A change of the password ends the token of the request that follows it."""
+        return error_of(lambda: put(alice, b'a', b'store this hash: ' + phc.encode())) is not None
+
+    def argon2(cost):
+        return '$argon2id$v=19$%s$%s$%s' % (cost, 'A' * 22, 'A' * 43)
+
+    cheap = argon2('m=64,t=1,p=1')
+    beyond = [argon2('m=128,t=1,p=1'), argon2('m=64,t=2,p=1'), argon2('m=64,t=1,p=8'), '$2a$15$' + 'C' * 53,
+              cheap + '\n4000000000']
+    TAP.equal([phc for phc in beyond if is_stored(phc)], [], 'clav_password stores no hash or grace beyond the settings')
+    TAP.ok(is_stored(cheap), 'but one within them')
+    server.kill9()
+
+
 def main():
     events = os.path.join(claviger._tmp, 'events')
     server = start('--modules', 'naughty events=' + events)
@@ -106,6 +129,7 @@ def main():
               'without the filter these attempts work')
     server.kill9()
     test_without_certificate()
+    test_own_password()
     TAP.done()
 
 

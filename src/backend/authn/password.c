@@ -166,6 +166,19 @@ password_is_outdated(Bytes phc, const PasswordCost *cost)
 		   (has == wanted && parsed.cost.memory_kib < memory_for(cost));
 }
 
+bool
+password_is_within(Bytes phc, const PasswordCost *cost)
+{
+	Phc parsed;
+
+	if (password_is_bcrypt(phc))
+		return bcrypt_rounds(phc) <= BCRYPT_ETCD_ROUNDS;
+	return parse_phc(phc, &parsed) &&
+		   parsed.cost.memory_kib <= memory_for(cost) &&
+		   parsed.cost.iterations <= cost->iterations &&
+		   parsed.cost.parallelism <= cost->parallelism;
+}
+
 uint64_t
 password_cost(Bytes phc)
 {

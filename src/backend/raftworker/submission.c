@@ -30,8 +30,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authn/password.h"
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
+#include "authstore/passwordpair.h"
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "fairqueue.h"
@@ -120,6 +122,7 @@ static ErrCode check_logop(const RaftWaiter *who);
 static bool may_submit(const RaftWaiter *who, const LogOp *op);
 static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
 static ErrCode check_format(void);
+static ErrCode check_own_password(void);
 static ErrCode check_user_quota(void);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
@@ -535,6 +538,8 @@ check_logop(const RaftWaiter *who)
 	error = check_sender(who, &me.op.identity);
 	if (error != ERR_NONE)
 		return error;
+	if (me.op.kind == LOGOP_USER_CHANGE_PASSWORD)
+		return check_own_password();
 	return check_user_quota();
 }
 
@@ -554,6 +559,34 @@ check_format(void)
 		error = format_check_proposal(v, &me.op.format);
 	store_unpin();
 	return error;
+}
+
+/*
+ * The dearest stored hash sets the time of all refused logins.  So a user with
+ * clav_password gets no more than the settings give, also from a backend that
+ * was taken over.
+ */
+static ErrCode
+check_own_password(void)
+{
+	AccessOp need = {.need = NEED_ADMIN};
+	const bool is_admin =
+		authorize(store_pin(), &me.op.identity,
+				  &(AccessList) {.ops = &need, .n = 1}) == ERR_NONE;
+	const PasswordPair pair = passwordpair_split(me.op.user.phc);
+	const PasswordCost cost = {
+		.memory_kib = (uint32_t) guc_argon2_memory,
+		.iterations = (uint32_t) guc_argon2_iterations,
+		.parallelism = (uint32_t) guc_argon2_parallelism,
+	};
+
+	store_unpin();
+	return is_admin ||
+				   (password_is_within(pair.current, &cost) &&
+					pair.earlier.len == 0 &&
+					pair.until_s <= clock_realtime_s() + guc_password_grace) ?
+			   ERR_NONE :
+			   ERR_PERMISSION_DENIED;
 }
 
 /*

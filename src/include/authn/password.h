@@ -79,6 +79,9 @@ extern bool password_is_bcrypt(Bytes text);
  */
 extern bool password_is_outdated(Bytes phc, const PasswordCost *cost);
 
+/* Could password_hash() have made this hash, with this cost or a lower one? */
+extern bool password_is_within(Bytes phc, const PasswordCost *cost);
+
 /*
  * About how long a check of this hash takes, to compare hashes; 0: it is
  * malformed.

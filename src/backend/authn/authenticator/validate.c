@@ -412,9 +412,7 @@ check_recent_login(Bytes token)
 		error = ERR_LOGIN_TOO_OLD;
 	else if (passwordpair_split(
 				 user_phc(auth_user(v, found.identity.user), phc))
-					 .until_s +
-				 RECENT_LOGIN_S >=
-			 clock_realtime_s())
+					 .until_s >= clock_realtime_s() - RECENT_LOGIN_S)
 		error = ERR_PASSWORD_IN_GRACE;
 	secret_wipe(phc, sizeof(phc));
 	store_unpin();
