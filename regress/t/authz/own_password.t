@@ -45,12 +45,10 @@ def test_change(kind, cluster, m1, m2, m3):
 
 
 def test_age(kind, cluster, m1, m2, m3):
-    """A running member measures the age of a simple token with the monotonic clock, which the test cannot move."""
+    """Only the time of day moves, as it seems to a member that applies the login late."""
     token = m1.add_user('old', 'clav_password')
     for member in cluster:
         member.set_clock(90)
-    if kind == 'simple':
-        m2.restart()
     TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None, kind + ': a token works after 90 s')
     TAP.equal(change(m2, token, 'old'), TOO_OLD, kind + ': but it changes no password')
     TAP.equal(change(m2, m3.login('old', 'old'), 'old'), None, kind + ': a new login does')

@@ -412,14 +412,17 @@ check_recent_login(Bytes token)
 		error = ERR_LOGIN_TOO_OLD;
 	else if (passwordpair_split(
 				 user_phc(auth_user(v, found.identity.user), phc))
-					 .until_s >= clock_realtime_s() - RECENT_LOGIN_S)
+				 .until_s >= clock_realtime_s() - RECENT_LOGIN_S)
 		error = ERR_PASSWORD_IN_GRACE;
 	secret_wipe(phc, sizeof(phc));
 	store_unpin();
 	return error;
 }
 
-/* For a valid token of the server.  A JWT has only the time of its expiry. */
+/*
+ * For a valid token of the server.  A member that lags applies a login late, so
+ * the time of day counts too.  A JWT has only the time of its expiry.
+ */
 static int64_t
 token_age_s(const StoreVersion *v, Bytes token, const Identity *identity)
 {
@@ -427,9 +430,13 @@ token_age_s(const StoreVersion *v, Bytes token, const Identity *identity)
 	JwtClaims claims;
 
 	if (identity->login_index != 0)
-		return tokenlookup_age_ms(v,
-								  simpletoken_find(v, identity->login_index)) /
-			   1000;
+	{
+		const SimpleToken *simple = simpletoken_find(v, identity->login_index);
+		const int64_t here_s = tokenlookup_age_ms(v, simple) / 1000;
+		const int64_t since_issue_s = now_s - simple->issued_ms / 1000;
+
+		return here_s > since_issue_s ? here_s : since_issue_s;
+	}
 	if (!verify_jwt(token, now_s, &claims))
 		return INT64_MAX;
 	return now_s - (claims.expires_s - token_jwt_ttl_s(authconfig_jwt()));
