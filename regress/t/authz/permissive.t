@@ -92,10 +92,12 @@ def test_still_refused(cluster, m1, m2, m3):
                'UserChangePassword': dict(name='root', password='eve'), 'UserGrantRole': dict(user='ann', role='root'),
                'UserRevokeRole': dict(name='ann', role='app'), 'RoleAdd': dict(name='eve'), 'RoleDelete': dict(role='app'),
                'RoleGrantPermission': dict(name='app', perm=dict(key=b'x')),
-               'RoleRevokePermission': dict(role='app', key=b'k'), 'AuthDisable': {}}
+               'RoleRevokePermission': dict(role='app', key=b'k'), 'AuthDisable': {}, 'AuthEnable': {}}
     for who, token, error in ('an anonymous client', '', NO_USER), ('a plain user', m1.login('ann', 'ann'), DENIED):
         TAP.equal({name: outcome(lambda: m2.call('Auth/' + name, token=token, **fields)) for name, fields in changes.items()},
-                  dict.fromkeys(changes, error), who + ' changes no user or role, and does not turn the mode off')
+                  dict.fromkeys(changes, error), who + ' changes no user or role, and does not end the mode')
+    TAP.equal(outcome(lambda: m2.call('Cluster/MemberAdd', token='', peerURLs=['http://127.0.0.1:1'], isLearner=True)), NO_USER,
+              'nor does it add a member')
     TAP.equal(m2.ask("SELECT DISTINCT enforced FROM denials WHERE rpc LIKE '%RoleAdd'"), [['t']], 'these denials are enforced')
     TAP.equal([console.sqlstate(lambda: m3.console(*login)) for login in (('root', 'wrong'), ('nobody', 'x'), ('ann', 'ann'))],
               ['28P01', '28P01', '42501'], 'the console needs a password and its role')

@@ -733,12 +733,12 @@ test_permissive_mode(void **state)
 	check_entry(TOKEN_STALE, put, ERR_INVALID_AUTH_TOKEN,
 				ERR_INVALID_AUTH_TOKEN);
 
-	/* no client can prepare a user or role, or submit the server's entries */
+	/* no client can prepare a user, role or member, or act as the server */
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
 		if (logop_submitter(kinds[i]) != BY_BACKEND)
 			check_entry(ANONYMOUS, op_plain(kinds[i]), no, no);
-		else if (logop_changes_auth(kinds[i]) && kinds[i] != LOGOP_AUTH_ENABLE)
+		else if (logop_changes_auth(kinds[i]) || kinds[i] == LOGOP_MEMBER_ADD)
 		{
 			check_entry(ALICE, op_plain(kinds[i]), no, no);
 			check_entry(ANONYMOUS, op_plain(kinds[i]), ERR_USER_EMPTY,

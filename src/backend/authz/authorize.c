@@ -231,8 +231,8 @@ check_list_is_valid(const AccessList *list, bool is_internal)
 }
 
 /*
- * What applications do.  No client may prepare a user or role for itself that
- * would outlast permissive mode.
+ * What applications do.  No client may prepare a user, a role or a member for
+ * itself that would outlast permissive mode.
  */
 static bool
 is_open_when_permissive(LogOpKind kind)
@@ -246,13 +246,8 @@ is_open_when_permissive(LogOpKind kind)
 		case LOGOP_LEASE_GRANT:
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_RENEW:
-		case LOGOP_MEMBER_ADD:
-		case LOGOP_MEMBER_REMOVE:
-		case LOGOP_MEMBER_UPDATE:
-		case LOGOP_MEMBER_PROMOTE:
 		case LOGOP_ALARM:
 		case LOGOP_QUOTA_REACHED:
-		case LOGOP_AUTH_ENABLE:
 			return true;
 		default:
 			return false;
