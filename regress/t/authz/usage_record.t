@@ -175,7 +175,8 @@ def test_upgrade():
     member.console().ask('EXPLAIN DROP USER ann')       # waits for the reports
     TAP.equal(member.ask('SELECT * FROM usage'), [], 'format 4 has no record')
     member.console().ask('FINALIZE UPGRADE')
-    expect(cluster, 'ann', {LOGIN, ('READ', "KEY 'early'")}, 'earlier uses appear after FINALIZE UPGRADE')
+    member.get('late', token=member.login('ann', 'ann'))
+    expect(cluster, 'ann', {LOGIN, ('READ', "KEY 'late'")}, 'the record begins with FINALIZE UPGRADE')
     cluster.stop()
 
 

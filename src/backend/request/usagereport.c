@@ -71,7 +71,7 @@ usagereport_note(const StoreVersion *v, const Identity *identity,
 	UserUsage *usage;
 	Noting noting = {.v = v, .identity = identity};
 
-	if (!store_authenticates(v) || identity->kind == IDENTITY_INTERNAL ||
+	if (!usage_is_kept(v) || identity->kind == IDENTITY_INTERNAL ||
 		identity->user.len > AUTH_MAX_NAME_BYTES ||
 		(access->n == 1 && access->ops[0].need == NEED_NOBODY))
 		return;

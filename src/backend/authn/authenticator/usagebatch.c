@@ -6,9 +6,9 @@
  * user who goes on with the same keys costs two entries an hour, and a flood
  * of new keys one entry in USAGE_BATCH_MS.
  *
- * Reports wait here while there is no leader, and until data format 5 is in
- * force.  If this process dies they are lost; backends report a key again when
- * it is used after their cache has expired.
+ * Reports wait here while there is no leader.  If this process dies they are
+ * lost; backends report a key again when it is used after their cache has
+ * expired.
  *
  * A connection without a user may be quiet for long.  So that DISCARD USAGE
  * does not hide it from the check of AUTH ENABLE, it is noted again after each
@@ -119,17 +119,12 @@ static int64_t
 propose(void)
 {
 	const int64_t now_ms = clock_monotonic_ms();
-	const StoreVersion *v;
-	bool has_format;
 
 	if (is_proposed || (nwaiting == 0 && reports.len == 0))
 		return -1;
 	if (now_ms < due_ms)
 		return due_ms - now_ms;
-	v = store_pin();
-	has_format = v->format >= logop_format(LOGOP_USAGE);
-	store_unpin();
-	if (has_format && reports.len == 0)
+	if (reports.len == 0)
 		fill_reports();
 	is_proposed = reports.len > 0 &&
 				  auxprocess_propose(&(LogOp) {.kind = LOGOP_USAGE,
@@ -217,9 +212,8 @@ note_items(const Identity *identity, Bytes subject, Cursor items)
 	ErrCode error = ERR_NONE;
 	UsageItem item;
 
-	while (
-		(v->auth_permissive || (v->auth_enabled && identity->user.len > 0)) &&
-		error == ERR_NONE && usageitem_next(&items, &item))
+	while (usage_is_kept(v) && (v->auth_permissive || identity->user.len > 0) &&
+		   error == ERR_NONE && usageitem_next(&items, &item))
 	{
 		item.first_s = item.last_s = now_s;
 		if (is_recorded(entry, identity->roles, &item))
