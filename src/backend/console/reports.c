@@ -30,6 +30,7 @@
 #include "impact.h"
 #include "permplan.h"
 #include "reports.h"
+#include "request/usagereport.h"
 #include "state/apply/owners.h"
 #include "suggest.h"
 
@@ -232,14 +233,17 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 			   const Statement *s)
 {
 	AccessOp need = {.need = NEED_ADMIN};
+	const AccessList needs = {.ops = &need, .n = 1};
 
 	if (reader->kind != IDENTITY_MODULE &&
 		s->kind == STATEMENT_EXPLAIN_ACCESS && s->address == NULL &&
 		s->nroles == 0)
 		need = (AccessOp) {.need = NEED_SELF_OR_ADMIN,
 						   .name = bytes_from_cstr(s->names[0])};
-	return authorize(v, reader, &(AccessList) {.ops = &need, .n = 1}) ==
-		   ERR_NONE;
+	if (authorize(v, reader, &needs) != ERR_NONE)
+		return false;
+	usagereport_note(v, reader, &needs);
+	return true;
 }
 
 /* ---- EXPLAIN ACCESS user READ keys ---- */

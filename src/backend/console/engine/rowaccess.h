@@ -39,11 +39,31 @@ row_access_key(const RowView *view, Bytes key)
 						  .range = {.kind = KEYRANGE_POINT, .begin = key}});
 }
 
+/* The query uses this, which authorize() allows. */
+static inline void
+row_access_note_use(const RowView *view, AccessOp op)
+{
+	if (view->on_use != NULL)
+		view->on_use(view->version, view->identity,
+					 &(AccessList) {.ops = &op, .n = 1});
+}
+
+/* Administrators see all users and roles, which is a use of the role root. */
+static inline bool
+row_access_admin(const RowView *view)
+{
+	if (view->observer.is_admin)
+		row_access_note_use(view, (AccessOp) {.need = NEED_ADMIN});
+	return view->observer.is_admin;
+}
+
 /* users see themselves */
 static inline bool
 row_access_user(const RowView *view, Bytes name)
 {
-	return row_access(view,
+	return (!bytes_equal(name, view->observer.user) &&
+			row_access_admin(view)) ||
+		   row_access(view,
 					  (AccessOp) {.need = NEED_SELF_OR_ADMIN, .name = name});
 }
 
@@ -65,17 +85,9 @@ row_access_slot_user(const RowView *view, const char field[SLOT_USER_BYTES])
 static inline bool
 row_access_role(const RowView *view, Bytes name)
 {
-	return row_access(view,
+	return row_access_admin(view) ||
+		   row_access(view,
 					  (AccessOp) {.need = NEED_ROLE_OR_ADMIN, .name = name});
-}
-
-/* The query uses this, which authorize() allows. */
-static inline void
-row_access_note_use(const RowView *view, AccessOp op)
-{
-	if (view->on_use != NULL)
-		view->on_use(view->version, view->identity,
-					 &(AccessList) {.ops = &op, .n = 1});
 }
 
 /* Settings, all sessions, metrics.  Seeing them is a use of clav_status. */

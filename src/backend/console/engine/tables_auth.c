@@ -431,7 +431,7 @@ usage_next(RowScan *scan, RowValue *row)
 											 cowtree_next(&s->cursor));
 		if (s->entry == NULL)
 			return ROW_END;
-		if (view->observer.is_admin ||
+		if (row_access_admin(view) ||
 			(usage_is_of_user(s->entry) &&
 			 row_access_user(view, usage_name(s->entry))))
 			s->items = usage_items(s->entry);
