@@ -134,6 +134,8 @@ def test_explain(cluster, m1, m2, m3):
               {('breaks', 'compactor', 'LOGIN', None), ('breaks', 'compactor', 'clav_compact', None)}, 'EXPLAIN DROP USER')
     TAP.equal(explain('GRANT wide TO ann'), {('gains', 'ann', access, "PREFIX '/wide/'") for access in ('READ', 'WRITE')},
               'EXPLAIN GRANT')
+    TAP.equal(explain("GRANT app TO ann UNTIL '1 hour'"), {('may break', 'ann', 'READ', "KEY '/app/w'")},
+              'EXPLAIN sees what the end of a role will take')
     TAP.equal(m1.ask('DUMP PERMISSIONS'), before, 'EXPLAIN changes nothing')
 
 

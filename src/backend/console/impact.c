@@ -8,6 +8,9 @@
  * keys of the requests that it stands for, so a change without such a row
  * refuses no recorded request.
  *
+ * A role may end, so the sets are also compared at each such time.  A loss that
+ * comes only then is reported as IMPACT_MAY_BREAK.
+ *
  * A user whom a module names has the roles that the module gave last.  The
  * policies of modules and HBA rules are left out, because they depend on the
  * client's address.
@@ -57,15 +60,21 @@ static bool is_affected(const UserDef *old, const UserDef *new,
 						const PermModel *changed);
 static void compare_user(Impact *impact, const Subject *subject,
 						 const PermModel *before, const PermModel *after);
-static Permitted permitted_to(const PermModel *model, const Subject *subject);
+static void note_later_losses(Impact *impact, const Subject *subject,
+							  const PermModel *before, const PermModel *after,
+							  const Permitted *lost_now);
+static Permitted permitted_to(const PermModel *model, const Subject *subject,
+							  int64_t time_s);
 static void add_role(Permitted *permitted, const PermModel *model, Bytes role);
+static void unite(Permitted *all, const Permitted *more);
 static Permitted subtract(const Permitted *a, const Permitted *b);
 static void note_used(Impact *impact, const Subject *subject,
-					  const Permitted *lost);
+					  const Permitted *lost, ImpactEffect effect);
 static bool are_alike(const UsageItem *a, const UsageItem *b,
 					  const Permitted *lost);
 static void add_run(Impact *impact, const Subject *subject,
-					const UsageItem *run, uint32_t n, const Permitted *lost);
+					const UsageItem *run, uint32_t n, const Permitted *lost,
+					ImpactEffect effect);
 static void note_unused(Impact *impact, ImpactEffect effect,
 						const Subject *subject, const Permitted *changed);
 static void add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
@@ -132,10 +141,12 @@ impact_of_enforcing(const StoreVersion *v, MemContext *mcx)
 		const UsageEntry *entry = container_of(item, UsageEntry, item);
 		const Subject subject = {usage_name(entry), !usage_is_of_user(entry),
 								 entry, entry->since_s};
-		const Permitted permitted = permitted_to(&model, &subject);
+		const Permitted permitted = permitted_to(&model, &subject, 0);
 		const Permitted lost = subtract(&all, &permitted);
 
-		note_used(&impact, &subject, &lost);
+		note_used(&impact, &subject, &lost, IMPACT_BREAKS);
+		if (entry->since_s > impact.since_s)
+			impact.since_s = entry->since_s;
 	}
 	return impact;
 }
@@ -256,18 +267,52 @@ static void
 compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 			 const PermModel *after)
 {
-	const Permitted old = permitted_to(before, subject);
-	const Permitted new = permitted_to(after, subject);
+	const Permitted old = permitted_to(before, subject, 0);
+	const Permitted new = permitted_to(after, subject, 0);
 	const Permitted lost = subtract(&old, &new);
 	const Permitted gained = subtract(&new, &old);
 
-	note_used(impact, subject, &lost);
+	/* a new stored user ends the user of a module with that name */
+	if (subject->usage != NULL && subject->usage->roles.len > 0 &&
+		permmodel_user(before, subject->name) == NULL &&
+		permmodel_user(after, subject->name) != NULL)
+		add_row(impact, IMPACT_BREAKS, subject,
+				&(UsageItem) {.kind = USAGE_LOGIN,
+							  .last_s = subject->usage->last_s});
+	note_used(impact, subject, &lost, IMPACT_BREAKS);
+	note_later_losses(impact, subject, before, after, &lost);
 	note_unused(impact, IMPACT_LOSES, subject, &lost);
 	note_unused(impact, IMPACT_GAINS, subject, &gained);
 }
 
+static void
+note_later_losses(Impact *impact, const Subject *subject,
+				  const PermModel *before, const PermModel *after,
+				  const Permitted *lost_now)
+{
+	const UserDef *user = permmodel_user(after, subject->name);
+	Permitted later = {.keys = {{.mcx = after->mcx}, {.mcx = after->mcx}}};
+
+	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
+	{
+		const int64_t end_s = user->roles[i].until_s;
+
+		if (end_s != 0)
+		{
+			const Permitted old = permitted_to(before, subject, end_s);
+			const Permitted new = permitted_to(after, subject, end_s);
+			const Permitted lost = subtract(&old, &new);
+
+			unite(&later, &lost);
+		}
+	}
+	later = subtract(&later, lost_now);
+	note_used(impact, subject, &later, IMPACT_MAY_BREAK);
+}
+
+/* Roles that end at time_s or earlier are left out. */
 static Permitted
-permitted_to(const PermModel *model, const Subject *subject)
+permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 {
 	const UserDef *user =
 		subject->is_address ? NULL : permmodel_user(model, subject->name);
@@ -280,7 +325,10 @@ permitted_to(const PermModel *model, const Subject *subject)
 	permitted.calls[USAGE_LOGIN] = permitted.calls[USAGE_IDENTITY] =
 		user != NULL || given.pos != given.end;
 	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
-		add_role(&permitted, model, user->roles[i].role);
+	{
+		if (user->roles[i].until_s == 0 || user->roles[i].until_s > time_s)
+			add_role(&permitted, model, user->roles[i].role);
+	}
 	while (role_names_next(&given, &role))
 		add_role(&permitted, model, role);
 	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
@@ -301,6 +349,23 @@ add_role(Permitted *permitted, const PermModel *model, Bytes role)
 		permitted->calls[kind] |= own == USAGE_ADMIN || own == kind;
 }
 
+static void
+unite(Permitted *all, const Permitted *more)
+{
+	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
+	{
+		for (uint32_t i = 0; i < more->keys[kind].n; i++)
+		{
+			const KeyRange keys = rangeset_get(&more->keys[kind], i);
+
+			rangeset_add(&all->keys[kind], &keys);
+		}
+		rangeset_normalize(&all->keys[kind]);
+	}
+	for (UsageKind kind = 0; kind < USAGE_KINDS; kind++)
+		all->calls[kind] |= more->calls[kind];
+}
+
 static Permitted
 subtract(const Permitted *a, const Permitted *b)
 {
@@ -316,9 +381,10 @@ subtract(const Permitted *a, const Permitted *b)
 	return rest;
 }
 
-/* Rows for the recorded use of what is lost. */
+/* Rows for the recorded use of what is lost.  effect: of a certain loss. */
 static void
-note_used(Impact *impact, const Subject *subject, const Permitted *lost)
+note_used(Impact *impact, const Subject *subject, const Permitted *lost,
+		  ImpactEffect effect)
 {
 	UsageItem run[USAGE_MAX_RANGES];
 	uint32_t n = 0;
@@ -333,12 +399,12 @@ note_used(Impact *impact, const Subject *subject, const Permitted *lost)
 			continue;
 		if (n > 0 && !are_alike(&run[0], &item, lost))
 		{
-			add_run(impact, subject, run, n, lost);
+			add_run(impact, subject, run, n, lost, effect);
 			n = 0;
 		}
 		run[n++] = item;
 	}
-	add_run(impact, subject, run, n, lost);
+	add_run(impact, subject, run, n, lost, effect);
 }
 
 /* Are both of one kind, and lost with all of their common directory? */
@@ -356,7 +422,7 @@ are_alike(const UsageItem *a, const UsageItem *b, const Permitted *lost)
 /* A row for each item, or one for the directory of many. */
 static void
 add_run(Impact *impact, const Subject *subject, const UsageItem *run,
-		uint32_t n, const Permitted *lost)
+		uint32_t n, const Permitted *lost, ImpactEffect effect)
 {
 	UsageItem all = {.last_s = 0};
 
@@ -370,8 +436,8 @@ add_run(Impact *impact, const Subject *subject, const UsageItem *run,
 			keyrange_common_directory(&run[0].keys, &item->keys);
 
 		if (n <= MAX_SINGLE_ROWS)
-			add_row(impact, is_certain ? IMPACT_BREAKS : IMPACT_MAY_BREAK,
-					subject, item);
+			add_row(impact, is_certain ? effect : IMPACT_MAY_BREAK, subject,
+					item);
 		else if (i > 0 && (i == 1 || directory.len < all.keys.begin.len))
 			all.keys = keyrange_prefix(directory,
 									   mcx_alloc(impact->mcx, directory.len));
@@ -380,7 +446,7 @@ add_run(Impact *impact, const Subject *subject, const UsageItem *run,
 			all.last_s = item->last_s;
 	}
 	if (n > MAX_SINGLE_ROWS)
-		add_row(impact, IMPACT_BREAKS, subject, &all);
+		add_row(impact, effect, subject, &all);
 }
 
 /*
