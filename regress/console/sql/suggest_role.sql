@@ -26,10 +26,17 @@ DELETE PREFIX '/app/jobs/';
 PUT '/else' 'x';
 SUGGEST ROLE FOR USER app;
 
--- A name that is too long for an identifier becomes a string
+-- A role is not extended if another user has it, and not granted if it gives more
 \setenv PGPASSWORD root
 \c - root
+CREATE USER other IN ROLE app_role;
+CREATE ROLE app_role2;
+GRANT READ ON ALL KEYS TO app_role2;
+SUGGEST ROLE FOR USER app \g (format=unaligned tuples_only=on) | grep CREATE
+
+-- A name that is too long for an identifier becomes a string
 SUGGEST ROLE FOR USER nobody;
+SUGGEST ROLE FOR USER E'\xff';
 CREATE USER 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills' PASSWORD 'x' IN ROLE root;
 \setenv PGPASSWORD x
 \c - 'spiffe://cluster.example/ns/payments/sa/the-service-that-writes-the-bills'

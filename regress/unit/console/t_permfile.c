@@ -329,6 +329,7 @@ test_errors_name_their_line(void **state)
 		{"EXPLAIN GRANT r TO root", "42601"},
 		{"AUTH DISABLE", "42601"},
 		{"SELECT 1", "42601"},
+		{"CREATE USER E'\\xff'", "22021"},
 		{"GRANT r TO root UNTIL '8 hours'", "22007"},
 		{"GRANT r TO root UNTIL 'now'", "22007"},
 		{"GRANT r TO root UNTIL 'soon'", "22007"},

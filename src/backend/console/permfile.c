@@ -233,6 +233,12 @@ check_form(const PermFile *file, const Statement *s)
 			"It describes a state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  What it leaves out is removed.");
 		return false;
 	}
+	for (uint32_t i = 0; i < s->nnames + s->nroles; i++)
+	{
+		if (!reportrows_can_quote(bytes_from_cstr(
+				i < s->nnames ? s->names[i] : s->roles[i - s->nnames])))
+			return console_fail(file->error, "22021", "a name is not UTF-8");
+	}
 	if (!sql_read_until(s, two_days_s, &until_s, file->error) ||
 		!sql_read_until(s, 2 * two_days_s, &later_until_s, file->error))
 		return false;

@@ -83,6 +83,8 @@ static Bytes stem_of(Bytes path);
 static Uses take_prefix(Uses *rest, Bytes prefix);
 static void grant_prefix(Suggester *s, Bytes prefix, Uses uses);
 static void add_grant(Suggester *s, UsageKind kind, KeyRange keys);
+static Bytes choose_role(const Suggester *s, const char *user);
+static bool is_own_role(const Suggester *s, const RoleEntry *role);
 static void put_grant(Suggester *s, const Grant *grant);
 static const char *evidence_for(const Suggester *s, const Grant *grant);
 static void warn_of_others(const Suggester *s, const Grant *grant);
@@ -102,11 +104,10 @@ suggest_role(const StoreVersion *v, const char *user, Report *report,
 		.mcx = mcx,
 		.report = report,
 		.entry = usage_of_user(v, name),
-		.user = reportrows_quote(mcx, name),
-		.role = reportrows_quote(
-			mcx, bytes_from_cstr(mcx_printf(mcx, "%s_role", user))),
 	};
 
+	if (!reportrows_can_quote(name))
+		return console_fail(error, "22021", "the name is not UTF-8");
 	if (s.entry == NULL || s.entry->items.len == 0)
 	{
 		(void) console_fail(error, "02000", "no use by \"%s\" is recorded",
@@ -120,6 +121,8 @@ suggest_role(const StoreVersion *v, const char *user, Report *report,
 	collect_uses(&s);
 	collect_permitted(&s);
 	choose_grants(&s);
+	s.user = reportrows_quote(mcx, name);
+	s.role = reportrows_quote(mcx, choose_role(&s, user));
 
 	reportrows_put_statement(
 		report, NULL,
@@ -391,6 +394,57 @@ add_grant(Suggester *s, UsageKind kind, KeyRange keys)
 		s->grants[s->ngrants++] = (Grant) {.keys = keys};
 	}
 	s->grants[i].access |= access_of(kind);
+}
+
+/* ---- which role gets them ---- */
+
+static Bytes
+choose_role(const Suggester *s, const char *user)
+{
+	Bytes name = bytes_from_cstr(mcx_printf(s->mcx, "%s_role", user));
+	const RoleEntry *role;
+
+	for (uint32_t n = 2;
+		 (role = auth_role(s->v, name)) != NULL && !is_own_role(s, role); n++)
+		name = bytes_from_cstr(mcx_printf(s->mcx, "%s_role%u", user, n));
+	return name;
+}
+
+/*
+ * A role that exists will do if no other user has it, and if it gives this one
+ * nothing new beside the suggested keys.
+ */
+static bool
+is_own_role(const Suggester *s, const RoleEntry *role)
+{
+	const RoleDef def = role_def(role, s->mcx);
+	bool is_within = true;
+
+	COWTREE_FOREACH (item, &s->v->users)
+	{
+		if (!bytes_equal(cowitem_key(item), usage_name(s->entry)) &&
+			user_has_role(container_of(item, UserEntry, item), def.name))
+			return false;
+	}
+	COWTREE_FOREACH (item, &s->v->usage.entries)
+	{
+		const UsageEntry *other = container_of(item, UsageEntry, item);
+
+		if (other != s->entry &&
+			role_names_contain(role_names_begin(other->roles), def.name))
+			return false;
+	}
+	for (uint32_t i = 0; i < def.nperms && is_within; i++)
+	{
+		const uint32_t access = access_of_perm_type(def.perms[i].perm_type);
+
+		is_within = false;
+		for (uint32_t j = 0; j < s->ngrants; j++)
+			is_within |=
+				(access & ~s->grants[j].access) == 0 &&
+				keyrange_covers(&s->grants[j].keys, &def.perms[i].range);
+	}
+	return is_within || role_names_contain(s->roles, def.name);
 }
 
 /* ---- the rows ---- */
