@@ -98,17 +98,22 @@ def test_end(cluster, m1, m2, m3):
 
 
 def test_without_quorum(cluster, *members):
+    cluster[0].console().ask("GRANT clav_console TO ann; PUT 'k2' 'v'")
     ann = grant(cluster)
     alone = cluster.followers()[0]
     end = float(end_of(alone))
     watch = alone.watch(ann)
+    session = alone.console('ann', 'ann')
+    session.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 1 FROM c')
     cluster.isolate(alone)
     TAP.equal(reads([alone], ann, serializable=True), [None], 'a member without a quorum serves reads before the end')
     alone.set_clock(int(end - time.time()) - 1)
     watch.send(progress_request=pb.WatchProgressRequest())      # the backend looks at the moved clock
     TAP.equal(told(watch), DENIED, 'its own clock ends a watch')
     TAP.equal(reads([alone], ann, serializable=True), [NO_LEADER], 'and reads; such a member sends the client to another')
+    TAP.equal(session.error('FETCH 1 FROM c'), '40001', 'and a cursor')
     cluster.heal()
+    cluster.leader().console().ask('REVOKE clav_console FROM ann')
 
 
 def test_wrong_clocks(cluster, *members):

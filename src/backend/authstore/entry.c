@@ -171,6 +171,22 @@ user_roles_now(const UserEntry *user, Buf *names)
 }
 
 int64_t
+user_next_end_s(const UserEntry *user, int64_t now_s)
+{
+	int64_t next_s = 0;
+
+	for (uint32_t i = 0;
+		 user != NULL && user->first_end_s != 0 && i < user->nroles; i++)
+	{
+		const int64_t until_s = user_role_until_s(user, i);
+
+		if (until_s > now_s && (next_s == 0 || until_s < next_s))
+			next_s = until_s;
+	}
+	return next_s;
+}
+
+int64_t
 user_role_until_s(const UserEntry *user, uint32_t i)
 {
 	int64_t until_s = 0;

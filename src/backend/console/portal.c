@@ -12,6 +12,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authstore/authstore.h"
 #include "common/modulewire.h"
 #include "execute_internal.h"
 #include "request/activity.h"
@@ -48,7 +49,7 @@ static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
 									   ConsoleError *error);
 static void on_member_rows(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
-static uint64_t auth_stamp(void);
+static void note_permissions(Portal *portal);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows,
@@ -475,7 +476,7 @@ begin_work(Portal *portal, ConsoleError *error)
 		   portal->state == PORTAL_LISTING_TOKENS ||
 		   portal->state == PORTAL_FETCHING);
 	portal->has_result = false;
-	portal->auth_stamp = auth_stamp();
+	note_permissions(portal);
 	if (portal->sqlstate != NULL)
 	{
 		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
@@ -689,25 +690,34 @@ begin_query(Portal *portal, ConsoleError *error)
 						 prepared->statement->nparameters, error);
 }
 
-static uint64_t
-auth_stamp(void)
+static void
+note_permissions(Portal *portal)
 {
-	uint64_t stamp = store_auth_stamp(store_pin());
+	const StoreVersion *v = store_pin();
+	const Identity *identity = portal->reader.identity;
 
+	portal->auth_stamp = store_auth_stamp(v);
+	portal->role_end_s =
+		identity == NULL ?
+			0 :
+			user_next_end_s(auth_user(v, identity->user), clock_realtime_s());
 	store_unpin();
-	return stamp;
 }
 
 /*
  * A cursor, a suspended portal or a long query selects rows by the permissions
- * that the user had at its start.  End it if roles have changed since, or if
- * the user's token was revoked, as it is when a module's policy for the user
- * changes.
+ * that the user had at its start.  End it if roles have changed or ended since,
+ * or if the user's token was revoked, as it is when a module's policy for the
+ * user changes.
  */
 static bool
 has_same_permissions(Portal *portal, ConsoleError *error)
 {
-	if (auth_stamp() == portal->auth_stamp &&
+	const uint64_t stamp = store_auth_stamp(store_pin());
+
+	store_unpin();
+	if (stamp == portal->auth_stamp &&
+		(portal->role_end_s == 0 || clock_realtime_s() < portal->role_end_s) &&
 		requests_count_revocations() == portal->revocations)
 		return true;
 	end_query(portal);

@@ -170,6 +170,8 @@ extern RoleNameCursor user_roles(const UserEntry *user);
  * The cursor may borrow from `names`, an empty Buf that the caller frees.
  */
 extern RoleNameCursor user_roles_now(const UserEntry *user, Buf *names);
+/* When the next role ends after now_s; 0: none does.  user may be NULL. */
+extern int64_t user_next_end_s(const UserEntry *user, int64_t now_s);
 /* Membership.until_s of role i, in the order of user_roles(). */
 extern int64_t user_role_until_s(const UserEntry *user, uint32_t i);
 /*
