@@ -84,6 +84,17 @@ def test_cycle(cluster, m1, m2, m3):
               'applying a dump changes nothing')
     status, output = m1.plan(team('team_a', "KEY 'elsewhere'"))
     TAP.ok(status == BREAKS and "-- breaks: ann: READ on KEY 'k'" in output, 'plan has a status for a loss of used keys', output)
+    TAP.equal((m1.apply(team('team_a', "KEY 'elsewhere'"))[0], reads(cluster, ann)), (BREAKS, [None] * 3),
+              'and apply refuses such a plan, unless it is named')
+
+
+def test_use_after_review(cluster, m1, m2, m3):
+    m1.console().ask("GRANT READ ON KEY 'rare' TO team_a")
+    status, output = m1.plan(team('team_a'))
+    m2.get('rare', token=m2.login('ann', 'ann'))
+    cluster.wait(lambda: m3.plan(team('team_a'))[0] == BREAKS, 'the record of use')
+    TAP.equal((status, m3.apply(team('team_a'), '--plan', plan_id(output))[0]), (DIFFERS, 1),
+              'a harmless plan is not applied once it would break a user')
 
 
 def test_refusals(cluster, m1, m2, m3):
@@ -113,7 +124,7 @@ def test_watches(cluster, m1, m2, m3):
             (team('team_b'), 'new', 'watches go on if their keys move to another role'),
             (team('team_b', "PREFIX 'k'"), 'new', 'and if their permission is replaced by a wider one'),
             (team('team_b', "KEY 'elsewhere'"), DENIED, 'they end if the file takes the keys away')):
-        status = m2.apply(text)[0]
+        status = m2.apply(text, '--plan', plan_id(m2.plan(text)[1]))[0]
         m1.put('k', 'new')
         TAP.equal((status, [told(watch) for watch in watches]), (0, [wanted] * 3), what)
 
@@ -188,7 +199,7 @@ def test_first_start():
 def main():
     cluster = Cluster(3, releases.ARGS, kind=Member).start()
     cluster.enable_auth()
-    for test in test_cycle, test_refusals, test_watches, test_race, test_crashes:
+    for test in test_cycle, test_use_after_review, test_refusals, test_watches, test_race, test_crashes:
         test(cluster, *cluster)
     cluster.stop()
     test_first_start()

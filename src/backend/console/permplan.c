@@ -4,9 +4,9 @@
  *    file to a change of the state.
  *
  * A plan is the difference between the state and a file (permfile.c).  Its id
- * is a hash of the state and of that difference, so APPLY ... IF PLAN carries
- * out exactly what was reviewed, at any member, or nothing.  A dump is the
- * difference between nothing and the state.
+ * is a hash of the state, of that difference, and of the users whom it would
+ * break.  So APPLY ... IF PLAN carries out exactly what was reviewed, at any
+ * member, or nothing.  A dump is the difference between nothing and the state.
  */
 #include "server.h"
 
@@ -31,6 +31,7 @@ typedef struct Plan
 	PermModel after;
 	PermChanges changes;
 	LogOp op;
+	Impact impact;
 	const char *id; /* hexadecimal; NULL: nothing changes */
 } Plan;
 
@@ -47,7 +48,7 @@ typedef struct Writer
 
 static bool make_plan(const StoreVersion *v, Bytes text, MemContext *mcx,
 					  Plan *plan, ConsoleError *error);
-static const char *hash_plan(const LogOp *op, MemContext *mcx);
+static const char *hash_plan(const Plan *plan, MemContext *mcx);
 static void put_impact(const Impact *impact, Report *report);
 static void put_comment(Report *report, const char *kind, const char *comment);
 static void write_changes(const Writer *w, const PermChanges *changes);
@@ -103,7 +104,6 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 {
 	Report lines = {.mcx = report->mcx, .ncolumns = 1};
 	Plan plan;
-	Impact impact;
 
 	if (!make_plan(v, s->value, report->mcx, &plan, error))
 		return false;
@@ -117,8 +117,7 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 		reportrows_put(report,
 					   (const char *const[]) {
 						   "change", (const char *) lines.values[i].text.data});
-	impact = impact_of_change(v, &plan.before, &plan.after);
-	put_impact(&impact, report);
+	put_impact(&plan.impact, report);
 	reportrows_put(report, (const char *const[]) {"plan", plan.id});
 	return true;
 }
@@ -137,6 +136,9 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 		(void) console_fail(
 			error, "40001",
 			"users, roles or the file have changed since the plan");
+		strcpy(
+			error->detail,
+			"A plan also ends when it would break another user than before.");
 		strcpy(error->hint, "Nothing was changed.  Make a new plan.");
 		return false;
 	}
@@ -163,17 +165,30 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	plan->op.kind = LOGOP_PERMISSIONS;
 	plan->op.permissions.changes = buf_bytes(&encoded);
 	permchanges_digest(v, plan->op.permissions.digest);
-	plan->id = hash_plan(&plan->op, mcx);
+	plan->impact = impact_of_change(v, &plan->before, &plan->after);
+	plan->id = hash_plan(plan, mcx);
 	return true;
 }
 
+/* Without keys and times of use, which change while the applications run. */
 static const char *
-hash_plan(const LogOp *op, MemContext *mcx)
+hash_plan(const Plan *plan, MemContext *mcx)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE];
 	Buf text = {.mcx = mcx};
 
-	logop_encode(op, &text);
+	logop_encode(&plan->op, &text);
+	for (ImpactEffect effect = IMPACT_BREAKS; effect <= IMPACT_MAY_BREAK;
+		 effect++)
+	{
+		const ImpactRow *rows = plan->impact.effects[effect].rows;
+
+		for (uint32_t i = 0; i < plan->impact.effects[effect].n; i++)
+		{
+			if (i == 0 || !bytes_equal(rows[i].name, rows[i - 1].name))
+				buf_put_bytes(&text, rows[i].name);
+		}
+	}
 	if (EVP_Digest(text.data, text.len, hash, NULL, EVP_sha256(), NULL) != 1)
 		elog_fatal("could not compute a SHA-256");
 	text.len = 0;

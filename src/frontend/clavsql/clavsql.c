@@ -265,6 +265,8 @@ read_option(int c, Options *options, Session *session)
 			options->roles = optarg;
 			break;
 		case OPTION_PLAN:
+			if (optarg[0] == '\0')
+				fail_usage("%s needs the id of a plan", "--plan");
 			options->plan_id = optarg;
 			break;
 		case OPTION_HELP:

@@ -76,7 +76,7 @@ help_print_usage(FILE *out)
 		"  --roles PATTERN           of dump: only the roles that are LIKE this\n"
 		"  plan FILE                 show what the file would change, and who would lose\n"
 		"  apply FILE                make these changes in one step\n"
-		"  --plan ID                 of apply: only if the plan is still this one\n"
+		"  --plan ID                 of apply: this plan, even if it breaks a user\n"
 		"\n"
 		"How results look:\n"
 		"  --json                    as JSON, for programs\n"

@@ -4,7 +4,7 @@
  *
  * The server reads the file and makes the plan, so these commands only pass
  * texts on.  apply always names a plan.  So it changes what it has printed, or
- * nothing.
+ * nothing.  A plan that breaks a user must be named by the operator.
  */
 #include "server.h"
 
@@ -43,6 +43,7 @@ permissions_plan(Session *session, const char *path, bool applies,
 		text == NULL ?
 			NULL :
 			query_fetch(session, "EXPLAIN APPLY PERMISSIONS %s", text);
+	const bool is_reviewed = plan_id != NULL;
 	int status = EXIT_ALL_DONE;
 
 	for (int i = 0; i < PQntuples(rows); i++)
@@ -63,12 +64,21 @@ permissions_plan(Session *session, const char *path, bool applies,
 		else if (strstr(kind, "break") != NULL)
 			status = EXIT_PLAN_BREAKS;
 	}
-	if (applies && rows != NULL && plan_id != NULL)
+	if (applies && status == EXIT_PLAN_BREAKS && !is_reviewed)
+		fprintf(
+			stderr,
+			"clavsql: nothing was changed, because the plan takes away what was used\n"
+			"HINT:  If that is right, add --plan %s\n",
+			plan_id);
+	else if (applies && rows != NULL && plan_id != NULL)
+	{
 		(void) query_print(session, "APPLY PERMISSIONS %s IF PLAN %s", text,
 						   plan_id);
+		status = EXIT_ALL_DONE;
+	}
 	PQclear(rows);
 	free(text);
-	return applies ? EXIT_ALL_DONE : status;
+	return status;
 }
 
 /* Returns the text, which the caller frees, or NULL after a message. */
