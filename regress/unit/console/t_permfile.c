@@ -194,7 +194,7 @@ test_a_file_changes_only_its_roles(void **state)
 									"GRANT READ ON KEY 'k' TO a_read;\n"
 									"CREATE USER ann;\n"
 									"GRANT a_read TO ann;\n");
-	assert_false(apply(""));
+	expect_error("-- nothing\n;", "42601", "the file has no statement");
 	expect_error("CREATE ROLE c", "42501", "line 1: the file does not manage");
 	expect_error("MANAGE ROLES LIKE 'a%'; GRANT READ ON ALL KEYS TO b_read",
 				 "42501", "line 1");

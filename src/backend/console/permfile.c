@@ -155,6 +155,7 @@ parse(PermFile *file, Bytes text)
 {
 	MemContext *mcx = file->model->mcx;
 	uint32_t line = 1;
+	bool is_empty = true;
 
 	while (text.len > 0)
 	{
@@ -171,10 +172,13 @@ parse(PermFile *file, Bytes text)
 			file->statements[file->n - 1] = file->statements[file->nmanage];
 			file->statements[file->nmanage++] = next;
 		}
+		is_empty &= next.s->kind == STATEMENT_EMPTY;
 		line += count_lines(one, one.len);
 		text = bytes_make(text.data + one.len, text.len - one.len);
 	}
-	return true;
+	/* a dump that has failed must not pass for a state that the server has */
+	return !is_empty ||
+		   console_fail(file->error, "42601", "the file has no statement");
 }
 
 /* The line breaks among the first bytes. */
@@ -227,7 +231,7 @@ check_form(const PermFile *file, const Statement *s)
 	if (pass_of(s) == PASS_NONE && s->kind != STATEMENT_EMPTY)
 	{
 		(void) console_fail(file->error, "42601",
-							"a file of permissions cannot have %s", s->tag);
+							"a file of permissions cannot have this statement");
 		strcpy(
 			file->error->hint,
 			"It describes a state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  What it leaves out is removed.");
