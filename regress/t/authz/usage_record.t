@@ -49,6 +49,7 @@ def test_what_counts(cluster, m1, m2, m3):
     TAP.equal(m3.ask('''SELECT name, last_login <= last_used, last_used >= known_since, known_since IS NOT NULL
                         FROM users WHERE name <> 'root' ORDER BY name'''),
               [['ann', 't', 't', 't'], ['idle', None, None, 't']], 'users has the last login and the last use')
+    TAP.equal(m1.console().error('DISCARD USAGE FOR USER anne'), '42704', 'DISCARD USAGE refuses a mistyped name')
     m1.console().ask('DISCARD USAGE FOR USER ann')
     expect(cluster, 'ann', {('READ', "KEY '/app/w'")}, 'after DISCARD USAGE a running watch is reported again')
     watch.close()

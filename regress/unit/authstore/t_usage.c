@@ -214,6 +214,8 @@ test_discard(void **state)
 
 	discard(B("a"), T0 + 7);
 	assert_int_equal(table->entries.nitems, 2);
+	assert_int_equal(table->since_s, T0 + 7);
+	assert_int_equal(since_of("ab"), T0);
 	discard(B("ua"), 0);
 	assert_null(entry_of("a"));
 	discard(BYTES_EMPTY, T0 + 8);

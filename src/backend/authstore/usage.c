@@ -133,7 +133,8 @@ usage_discard(const UsageChange *change, Bytes subjects, int64_t now_s)
 		   bytes_begin_with(cowitem_key(item), subjects) &&
 		   (!is_single || item->key_len == subjects.len))
 		remove_entry(change, (const UsageEntry *) item);
-	if (subjects.len == 0)
+	if (subjects.len == 0 ||
+		(!is_single && now_s > change->draft->usage.since_s))
 		set_since(change, now_s);
 	else if (is_single && now_s != 0)
 		replace_entry(change,

@@ -57,6 +57,7 @@ static void limit_role(Planner *p);
 static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
+static bool is_known_user(Bytes name);
 static void change_data(Planner *p);
 static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
@@ -557,6 +558,9 @@ discard_usage(Planner *p)
 	if (name.len > AUTH_MAX_NAME_BYTES)
 		return console_fail(p->error, "42622",
 							"the name of the user is too long");
+	if (name.len > 0 && p->is_admin && !is_known_user(name))
+		return console_fail(p->error, "42704", "user \"%s\" does not exist",
+							p->statement->name);
 	op.kind = LOGOP_USAGE_DISCARD;
 	op.discard.now_s = clock_realtime_s();
 	subject[0] = USAGE_OF_ADDRESS;
@@ -565,6 +569,18 @@ discard_usage(Planner *p)
 							  bytes_make(subject, p->statement->is_anonymous);
 	add_logop(p, &op);
 	return true;
+}
+
+/* A certificate or a module may name a user that is not stored. */
+static bool
+is_known_user(Bytes name)
+{
+	const StoreVersion *v = store_pin();
+	const bool is_known =
+		auth_user(v, name) != NULL || usage_of_user(v, name) != NULL;
+
+	store_unpin();
+	return is_known;
 }
 
 /* ---- data ---- */
