@@ -62,6 +62,7 @@ timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 	struct tm tm = {0};
 	int64_t clock_part = 0;
 	int64_t zone = 0;
+	int day;
 
 	if (read_word(text, now_ms, realtime_ms))
 		return true;
@@ -81,8 +82,10 @@ timetext_read(Bytes text, int64_t now_ms, int64_t *realtime_ms)
 	skip_blanks(&cur);
 	tm.tm_year -= 1900;
 	tm.tm_mon--;
+	day = tm.tm_mday;
 	*realtime_ms = (int64_t) timegm(&tm) * 1000 + clock_part - zone;
-	return cursor_left(&cur) == 0;
+	/* timegm() turns February 31 into a day of March */
+	return cursor_left(&cur) == 0 && tm.tm_mday == day;
 }
 
 /* Parse an interval such as "1 day 02:30:00" or "-1.5 hours". */

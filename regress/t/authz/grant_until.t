@@ -68,8 +68,9 @@ def test_statements(cluster, m1, m2, m3):
     set_clocks(cluster, LATER)
     m1.put('k', 'permanent', token=ann)
     TAP.equal((end_of(m1), told(watch)), (None, 'permanent'), "UNTIL 'infinity' does, and a watch goes on")
-    TAP.equal([session.error("GRANT temporary TO ann UNTIL '%s'" % text) for text in ('2001-01-01', 'soon')],
-              ['22008', '22007'], 'the time must be in the future')
+    TAP.equal([session.error("GRANT temporary TO ann UNTIL '%s'" % text)
+               for text in ('2001-01-01', 'soon', '17:00', '8', '2099-02-31')],
+              ['22008'] + ['22007'] * 4, 'the time must be in the future, and clear')
     TAP.like(m1.ask("GRANT root TO root UNTIL '1 hour'"), 'invalid auth management', 'the role of root cannot end')
 
 

@@ -4,6 +4,9 @@
  */
 #include "server.h"
 
+/* system */
+#include <ctype.h>
+
 /* lib and utils */
 #include "lib/utf8.h"
 #include "utils/clock.h"
@@ -46,7 +49,9 @@ sql_read_until(const Statement *s, int64_t now_s, int64_t *until_s,
 		return true;
 	if (timetext_read(text, now_s * 1000, &until_ms))
 		*until_s = until_ms / 1000;
-	else if (timetext_read_interval(text, &seconds) && seconds > 0 &&
+	/* an interval needs a unit, or '17:00' would mean 17 hours */
+	else if (timetext_read_interval(text, &seconds) &&
+			 isalpha(text.data[text.len - 1]) && seconds > 0 &&
 			 seconds < (double) CLOCK_MAX_S)
 		*until_s = now_s + (int64_t) seconds;
 	if (*until_s > 0 && *until_s <= (int64_t) CLOCK_MAX_S)
