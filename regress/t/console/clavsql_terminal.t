@@ -116,5 +116,16 @@ see(terminal, 'SELECT 1;\n', 'connects again', 'a restart of the server ends the
 see(terminal, 'SELECT 12345;\n', '(1 row)', 'and the next statement makes a new one')
 terminal.type('\\q\n')
 TAP.equal(terminal.end(), 0, '\\q')
+
+# ---- the own password ----
+subprocess.run(arguments + ['-qc', "CREATE USER root PASSWORD 'old' IN ROLE root; AUTH ENABLE"], env=environment, check=True)
+terminal = Terminal(arguments, dict(environment, CLAVIGER_PASSWORD='old'))
+terminal.wait_for(PROMPT)
+for keys, shown in ('\\password\n', 'New password'), ('new\n', 'again'), ('new\n', 'ALTER ROLE'):
+    terminal.type(keys)
+    terminal.wait_for(shown)
+see(terminal, 'SELECT 1;\n', '(1 row)', 'after a change of the own password, clavsql logs in with the new one')
+terminal.type('\\q\n')
+terminal.end()
 TAP.equal(server.stop(), 0, 'stops in order')
 TAP.done()

@@ -114,7 +114,7 @@ suggest_role(const StoreVersion *v, const char *user, Report *report,
 							user);
 		strcpy(
 			error->hint,
-			"Let the application work for a while.  Nothing is recorded while authentication is off, or before FINALIZE UPGRADE.");
+			"Check the name, and look for its failed logins in denials.  Nothing is recorded while authentication is off, or before FINALIZE UPGRADE.");
 		return false;
 	}
 	s.roles = usage_edges(v, name, s.entry->roles).roles;

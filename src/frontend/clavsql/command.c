@@ -401,7 +401,16 @@ run_password(Session *session, const char *argument)
 	{
 		buf_printf(&statement, "ALTER USER %s PASSWORD %s", name, constant);
 		buf_put_u8(&statement, '\0');
-		(void) query_run(session, (char *) statement.data);
+		if (query_run(session, (char *) statement.data) &&
+			session->conn != NULL &&
+			strcmp(argument, PQuser(session->conn)) == 0)
+		{
+			/* the login has ended, so the next statement makes a new one */
+			PQfinish(session->conn);
+			session->conn = NULL;
+			secret_free(session->target.password);
+			session->target.password = strdup(password);
+		}
 	}
 	secret_wipe(statement.data, statement.len);
 	buf_free(&statement);

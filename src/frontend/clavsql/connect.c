@@ -237,6 +237,7 @@ explain_failure(const Target *target, const PGconn *conn)
 		fputs("HINT:  Set CLAVIGER_PASSWORD, or use --password-file FILE.\n",
 			  stderr);
 	else if (target->user == NULL && target->conninfo == NULL &&
+			 environment("CLAVIGER_USER") == NULL &&
 			 PQconnectionUsedPassword(conn))
 		fprintf(stderr,
 				"HINT:  You did not say who you are, so the user was "

@@ -161,8 +161,9 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 			access |= ACCESS_WRITE;
 		if (!statement_is_listed(
 				name, "read select readwrite write insert update delete"))
-			parser_fail_hint(p, at, "42601", "unrecognized privilege",
-							 "The privileges are READ, WRITE and READWRITE.");
+			parser_fail_hint(
+				p, at, "42601", "unrecognized privilege",
+				"The privileges are READ, WRITE and READWRITE.  For a role, say GRANT role TO user or REVOKE role FROM user.");
 	}
 	p->statement->access = access;
 }
