@@ -17,9 +17,11 @@ A member is a claviger.Server, so all functions of claviger.py take one.  Functi
 wait raise an error with the ends of all logs when their time is over.
 Cluster(kind=EtcdMember) runs Debian's etcd, and so does CLUSTER_KIND=etcd in the environment.
 """
+import contextlib
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 
@@ -113,6 +115,13 @@ class Member(claviger.Server):
     def resume(self):
         os.killpg(self.process.pid, signal.SIGCONT)
         self.is_paused = False
+
+    def take_peer_port(self):
+        """A listener in place of the member.  A killed process may close its sockets after its lock."""
+        def listen():
+            with contextlib.suppress(OSError):
+                return socket.create_server(('127.0.0.1', self.peer_port))
+        return self.cluster.wait(listen, 'the peer port')
 
     def wipe(self):
         """Kill the member and remove its data directory."""

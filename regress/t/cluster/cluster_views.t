@@ -83,7 +83,7 @@ def instead_of(member, replies):
         with contextlib.suppress(OSError):
             while True:
                 threading.Thread(target=serve, args=(listener.accept()[0],), daemon=True).start()
-    with socket.create_server(('127.0.0.1', member.peer_port)) as listener:
+    with member.take_peer_port() as listener:
         threading.Thread(target=accept, daemon=True).start()
         yield
         listener.shutdown(socket.SHUT_RDWR)

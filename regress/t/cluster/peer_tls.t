@@ -2,7 +2,6 @@
 """Which certificates make a member, in both directions, and what a reload changes."""
 import os
 import shutil
-import socket
 import ssl
 import struct
 import subprocess
@@ -127,7 +126,7 @@ def accepting(m1):
 def dialling(m1, m2):
     reload(m1, peer_client_cert_file=at('client.crt'), peer_client_key_file=at('client.key'))
     m2.kill9()
-    with socket.create_server(('127.0.0.1', m2.peer_port)) as listener:
+    with m2.take_peer_port() as listener:
         listener.settimeout(60 * claviger.SLOW)
         TAP.equal(name_of_dialler(listener, 'first'), 'client', 'a member dials with peer_client_cert_file')
         for name, what in (('foreign', 'of another CA'), ('elsewhere', 'of another host'),

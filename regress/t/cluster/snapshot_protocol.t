@@ -76,7 +76,7 @@ def test_senders():
             ('a record cannot be decoded', [head, seal(records[:-5])]),
             ('whether authentication is on', [seal(head[:10] + bytes([head[10] - 1]) + head[11:-4]),
                                               seal(records[:-4].replace(on_off, b''))])):
-        with socket.create_server(('127.0.0.1', first.peer_port)) as listener:
+        with first.take_peer_port() as listener:
             listener.settimeout(60 * claviger.SLOW)
             launch(a)
             answer(listener, members)
