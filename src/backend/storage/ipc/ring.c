@@ -81,7 +81,7 @@ RingLayout ring_layout = {
 static size_t submission_bytes(const ControlSizes *sizes);
 static size_t entries_bytes(void);
 static size_t shared_bytes(const ControlSizes *sizes);
-static void ring_release_memory(int slot);
+static bool ring_release_memory(int slot);
 
 size_t
 ring_shmem_size(const ControlSizes *sizes)
@@ -158,7 +158,7 @@ void
 ring_reap(int slot)
 {
 	RingControl *control = ring_control((uint32_t) slot);
-	uint64_t head = atomic_load(&control->head);
+	uint64_t written = atomic_exchange(&control->reserved, 0);
 
 	Assert(control_generation(slot) % 2 == 0);
 	atomic_store(&control->head, 0);
@@ -166,9 +166,13 @@ ring_reap(int slot)
 	wakeup_clear(slot);
 	/* the dead owner may have taken the worker's flag without waking it */
 	(void) eventfd_write(ring_layout.worker_eventfd, 1);
-	/* a wrong head does no harm: it only decides whether the pages stay */
-	if (head > KEEP_BYTES)
-		ring_release_memory(slot);
+	/*
+	 * The next owner must not find the values of these records.  An owner that
+	 * lies about them gives away only its own.
+	 */
+	if (written <= KEEP_BYTES || !ring_release_memory(slot))
+		memset(ring_submission_memory((uint32_t) slot), 0,
+			   size_min(written, ring_layout.submission_bytes));
 }
 
 /* ---- for the two sides ---- */
@@ -235,12 +239,11 @@ shared_bytes(const ControlSizes *sizes)
 					  (sizes->nslots + 63) / 64 * sizeof(uint64_t));
 }
 
-/* punch out the pages of a slot that nobody owns */
-static void
+/* Punch out the pages of a slot that nobody owns; false if the system refuses. */
+static bool
 ring_release_memory(int slot)
 {
-	/* best effort: without it the pages stay until the next owner is gone */
-	(void) madvise(ring_entry((uint32_t) slot, 0),
+	return madvise(ring_entry((uint32_t) slot, 0),
 				   ring_layout.entries_bytes + ring_layout.submission_bytes,
-				   MADV_REMOVE);
+				   MADV_REMOVE) == 0;
 }

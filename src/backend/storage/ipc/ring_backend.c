@@ -214,6 +214,7 @@ put_record(SubmitKind kind, uint64_t request_id, Bytes payload)
 		.request_id = request_id,
 	};
 
+	atomic_store(&control->reserved, head + ring_record_bytes(payload.len));
 	ring_copy_in(slot, head, &record, sizeof(record));
 	(void) INJECTION_POINT("ring-half-record");
 	ring_copy_in(slot, head + sizeof(record), payload.data, payload.len);

@@ -27,6 +27,8 @@ typedef struct RingControl
 {
 	/* atomic: written by the owner; put to 0 by the postmaster at reaping */
 	alignas(CACHE_LINE_BYTES) _Atomic uint64_t head;
+	/* the same, but it moves before the bytes of a record are written */
+	_Atomic uint64_t reserved;
 
 	/* atomic: written by the owner; its ring_withdrawn_id() array is in use */
 	_Atomic bool has_withdrawn;
