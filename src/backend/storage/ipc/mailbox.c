@@ -71,6 +71,9 @@ static uint64_t counter;
 /* service: for each slot, the id of the request in progress, or 0 */
 static uint64_t *taken[MAILBOX_CHANNELS];
 
+/* service: where mailbox_next() goes on, so that slots take turns */
+static uint32_t next_slot[MAILBOX_CHANNELS];
+
 /* service: its copy of the current request */
 static uint8_t copy[MAILBOX_MAX_BYTES] LARGE_VARIABLE;
 static size_t copied;
@@ -230,17 +233,25 @@ mailbox_next(MailboxChannel channel, MailboxRequest *request)
 	/* it may have been a password */
 	secret_wipe(copy, copied);
 	copied = 0;
-	for (uint32_t i = 0; i < npending_words; i++)
+	/* the first word is read twice: from next_slot on, and at last as a whole
+	 */
+	for (uint32_t n = 0; n <= npending_words; n++)
 	{
+		const uint32_t i = (next_slot[channel] / 64 + n) % npending_words;
+		const uint64_t mask = UINT64_MAX
+							  << (n == 0 ? next_slot[channel] % 64 : 0);
 		uint64_t word;
 
-		while ((word = atomic_load(&pending[channel][i])) != 0)
+		while ((word = atomic_load(&pending[channel][i]) & mask) != 0)
 		{
 			uint32_t slot = i * 64 + (uint32_t) __builtin_ctzll(word);
 
 			atomic_fetch_and(&pending[channel][i], ~(UINT64_C(1) << slot % 64));
 			if (slot < nslots && take(channel, (int) slot, request))
+			{
+				next_slot[channel] = slot + 1;
 				return true;
+			}
 		}
 	}
 	return false;

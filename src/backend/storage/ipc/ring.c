@@ -46,7 +46,7 @@
  *   because the worker checks the generation for each; RING_ENTRIES has room
  *   for it.  posted is never set back, so the new owner begins at its current
  *   value.
- * - When the pages of a ring have been given back to the kernel, a late read by
+ * - When a ring has been wiped or given back to the kernel, a late read by
  *   the worker gets zeros, and a late write gets a new page.
  *
  * The worker checks everything that a backend writes.  A backend trusts the
@@ -239,7 +239,9 @@ shared_bytes(const ControlSizes *sizes)
 					  (sizes->nslots + 63) / 64 * sizeof(uint64_t));
 }
 
-/* Punch out the pages of a slot that nobody owns; false if the system refuses. */
+/*
+ * Punch out the pages of a slot that nobody owns; false if the system refuses.
+ */
 static bool
 ring_release_memory(int slot)
 {
