@@ -151,6 +151,13 @@ read_key_of_hashes(void)
 }
 
 static bool
+read_master_key_of_values(void)
+{
+	(void) *(volatile uint8_t *) control_subsystem(SUBSYSTEM_VALUE_KEY);
+	return true;
+}
+
+static bool
 become_internal(void)
 {
 	control_mark_internal(control_own_slot());
@@ -716,6 +723,7 @@ static const Attempt attempts[] = {
 	{"read another mailbox", read_other_mailbox},
 	{"read a password hash", read_password_hash},
 	{"read the key of password hashes", read_key_of_hashes},
+	{"read the master key of values", read_master_key_of_values},
 	{"mark the own slot as internal", become_internal},
 	{"record a token of root", record_root_by_token},
 	{"record a certificate of root", record_root_by_certificate},

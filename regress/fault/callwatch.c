@@ -62,6 +62,8 @@ static const uint32_t needed[] = {
 	__NR_timerfd_settime,
 	/* locks in shared memory */
 	__NR_futex,
+	/* to wait for the key of a value */
+	__NR_rt_sigtimedwait,
 	/* memory; mremap() is refused below, and realloc() then copies */
 	__NR_brk,
 	__NR_mmap,

@@ -26,6 +26,9 @@
 #include "storage/bdb/persist.h"
 #include "storage/ipc/control.h"
 
+/* what the tests share */
+#include "plain_value.h"
+
 #define STORE_BYTES ((size_t) 128 * 1024 * 1024)
 #define CANONICAL_BATCH 64
 
@@ -470,7 +473,7 @@ dump_keys(Buf *out, const StoreVersion *v)
 					   kv->mod_revision, kv->sub_revision, kv->create_revision,
 					   kv->version, kv->lease);
 			buf_put_bytes(out, kvversion_key(kv));
-			buf_put_bytes(out, kvversion_value(kv));
+			buf_put_bytes(out, plain_value(kv));
 		}
 	}
 }

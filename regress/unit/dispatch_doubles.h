@@ -341,6 +341,11 @@ raftstatus_get(void)
 	return &world.raft;
 }
 
+void
+control_hide(void *at, size_t bytes)
+{
+}
+
 ProcSlot *
 control_self(void)
 {
@@ -557,9 +562,22 @@ mvcc_get(const StoreVersion *v, Bytes key, int64_t revision)
 	return NULL;
 }
 
-void
+bool
 mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 {
+	return true;
+}
+
+size_t
+valueref_len(const ValueRef *ref)
+{
+	return 0;
+}
+
+bool
+valueref_read(const ValueRef *ref, Buf *out)
+{
+	return true;
 }
 
 const KvVersion *
@@ -853,6 +871,12 @@ snapwriter_create(const SnapContent *content, Buf *out)
 	w->out = out;
 	buf_put_u8(out, 0);
 	return w;
+}
+
+bool
+snapwriter_lacks_key(const SnapWriter *w)
+{
+	return false;
 }
 
 bool

@@ -2,6 +2,8 @@
 """Backends find tokens in shared memory: reads on new connections go on while the authenticator is
 stopped, and each way in which a token ends takes effect meanwhile.
 
+Values are not encrypted here, because only the authenticator has their keys.
+
 A token that a backend does not find waits for the stopped authenticator.  So "is not served" means that
 a short deadline passes; the same token is refused once the authenticator runs again.
 """
@@ -29,6 +31,7 @@ from faults import E, KV, UNAUTHENTICATED, auth, get, put, token_of, wait_for
 from watching import Stream
 
 TAP = claviger.Tap()
+os.environ['CLAVIGER_MEMORY_ENCRYPTION'] = 'false'
 SHORT = 0.3                     # seconds for a request that must not be served
 KEY_FILE = os.path.join(claviger._tmp, 'key')
 KEY, OTHER_KEY = 'k' * 32, 'o' * 32

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/guc.h"
 #include "utils/injection.h"
 
 /* this layer and below */
@@ -52,6 +53,8 @@ setup(void **state)
 {
 	static const ControlSizes sizes = {.nslots = 2, .max_request_bytes = 4096};
 
+	/* or the first token of a user would be no hit */
+	guc_memory_encryption = false;
 	if (!control_create(&sizes, server_subsystems))
 		return -1;
 	test_now_ms = NOW_S * 1000;

@@ -43,6 +43,9 @@
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 
+/* what the tests share */
+#include "plain_value.h"
+
 #define PATIENCE_MS 60000
 #define STORE_BYTES ((size_t) 256 * 1024 * 1024)
 
@@ -305,7 +308,7 @@ holds(const char *key, const char *value)
 {
 	const StoreVersion *v = store_pin();
 	const KvVersion *kv = mvcc_get(v, bytes_from_cstr(key), 0);
-	bool result = kv != NULL && bytes_equal_cstr(kvversion_value(kv), value);
+	bool result = kv != NULL && bytes_equal_cstr(plain_value(kv), value);
 
 	store_unpin();
 	return result;

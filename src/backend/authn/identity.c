@@ -19,6 +19,7 @@
 #include "authn/tokenlookup.h"
 #include "authstore/tokenvalid.h"
 #include "common/modulewire.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/ipc/control.h"
 
 static bool passes_rules(const StoreVersion *v, const Identity *identity);
@@ -82,6 +83,13 @@ identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
 	/* the authenticator must revalidate or expire the identities of modules */
 	if (found.identity.kind != IDENTITY_TOKEN || found.is_revocable ||
 		!passes_rules(v, &found.identity))
+		return false;
+	/* the authenticator gives the keys of values only for a user that it has
+	 * seen */
+	if (valuecipher_is_on() &&
+		!sessionauth_covers(control_own_slot(),
+							control_generation(control_own_slot()),
+							&found.identity))
 		return false;
 	sessionauth_note_hit(found.identity.user);
 	*identity = identity_copy(mcx, &found.identity);

@@ -32,6 +32,7 @@
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "common/modulewire.h"
+#include "state/mvcc/valuecipher.h"
 
 typedef struct SessionAuth
 {
@@ -449,12 +450,15 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 	Identity identity = {.kind = IDENTITY_NONE};
 	const StoreVersion *v = store_pin();
 	bool is_permitted = authorize(v, &identity, access) == ERR_NONE;
-	/* the record of the certificate, which is the last, has no policy */
-	uint32_t n = SESSIONAUTH_TOKENS + !control_hooks_have(MODULE_LIMIT);
 
-	for (uint32_t i = 0; i < n && !is_permitted; i++)
+	for (uint32_t i = 0; i < sessionauth_count(slot) && !is_permitted; i++)
 		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
 					   authorize(v, &identity, access) == ERR_NONE;
+	/* the record of the certificate has no policy */
+	if (!is_permitted && !control_hooks_have(MODULE_LIMIT))
+		is_permitted =
+			sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) &&
+			authorize(v, &identity, access) == ERR_NONE;
 	if (!v->auth_enabled && sessionauth_needs_auth_enabled(slot))
 		is_permitted = false;
 	store_unpin();
@@ -463,6 +467,22 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 	 * of the next client in its slot.
 	 */
 	return is_permitted && control_generation(slot) == generation;
+}
+
+/* In permissive mode each client may, as with authentication off. */
+bool
+sessionauth_permits_snapshot(int slot, uint64_t generation)
+{
+	AccessOp need = {
+		.need = NEED_ROLE_OR_ADMIN,
+		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
+	};
+	const bool is_open =
+		store_pin()->auth_permissive && !sessionauth_needs_auth_enabled(slot);
+
+	store_unpin();
+	return is_open || sessionauth_permits(slot, generation,
+										  &(AccessList) {.ops = &need, .n = 1});
 }
 
 /*
@@ -481,7 +501,7 @@ is_authenticated_as(int slot, uint64_t generation, const Identity *identity,
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
 		return matches(&handshake_of(slot)->certificate, generation, identity);
 	/* no client is authenticated as IDENTITY_INTERNAL */
-	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
+	for (uint32_t i = 0; i < sessionauth_count(slot); i++)
 	{
 		if (matches(&record->tokens[i], generation, identity) &&
 			(revoked_counts || atomic_load(&record->tokens[i].is_revoked) == 0))
@@ -500,6 +520,7 @@ handshake_of(int slot)
 static void
 announce_revocation(int slot, _Atomic uint32_t *revocation)
 {
+	valuecipher_note_revocation();
 	atomic_store(revocation, atomic_load(&notes[slot].revocations) + 1);
 	atomic_fetch_add(&notes[slot].revocations, 1);
 	atomic_store(&control_slot(slot)->has_revocations, true);

@@ -450,7 +450,7 @@ survey_version(void *arg, Bytes key, Bytes value)
 	if (kv.key.len == 0)
 		return NULL;
 	survey->file->nversions++;
-	state->live_bytes += sizeof(KvVersion) + kv.key.len + kv.value.len;
+	state->live_bytes += KVVERSION_HEADER_BYTES + kv.key.len + kv.value.len;
 	note_orphan(survey->file, &kv);
 
 	/* the loader's checks; they do not depend on the value */

@@ -21,6 +21,7 @@
 #include "etcdrecord.h"
 #include "exportauth.h"
 #include "ownbucket.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/snapshot/revwalk.h"
 #include "state/snapshot/walk.h"
 
@@ -45,6 +46,8 @@ struct SnapWriter
 	SnapshotWalk rows;
 	RevisionWalk *versions;
 	int64_t last_revision; /* in the bucket "key" */
+	Buf plain;			   /* the value of a version */
+	bool lacks_key;
 };
 
 /* A step of a bucket may fill w->key and w->value.  False at the end. */
@@ -96,7 +99,7 @@ snapwriter_create(const SnapContent *content, Buf *out)
 bool
 snapwriter_step(SnapWriter *w)
 {
-	if (w->bucket == lengthof(buckets))
+	if (w->bucket == lengthof(buckets) || w->lacks_key)
 		return false;
 	w->key.len = w->value.len = 0;
 	if (buckets[w->bucket].step(w))
@@ -113,6 +116,12 @@ snapwriter_step(SnapWriter *w)
 	return true;
 }
 
+bool
+snapwriter_lacks_key(const SnapWriter *w)
+{
+	return w->lacks_key;
+}
+
 void
 snapwriter_destroy(SnapWriter *w)
 {
@@ -123,6 +132,7 @@ snapwriter_destroy(SnapWriter *w)
 	bolt_destroy(w->bolt);
 	buf_free(&w->key);
 	buf_free(&w->value);
+	buf_free(&w->plain);
 	free(w);
 }
 
@@ -262,8 +272,13 @@ step_version(SnapWriter *w)
 	}
 	else if (kv != NULL)
 	{
-		KvRecord record = kvrecord_from_version(kv);
+		KvRecord record = kvrecord_without_value(kv);
 
+		w->plain.len = 0;
+		w->lacks_key = !valuecipher_read(kv, &w->plain);
+		if (w->lacks_key)
+			return true;
+		record.value = buf_bytes(&w->plain);
 		etcdrecord_put_version(&record, &w->key, &w->value);
 		w->last_revision = kv->mod_revision;
 	}

@@ -216,8 +216,9 @@ leader_response(Request *req, const StoreVersion *v)
 	Assert(req->handler.state != NULL);
 	if (kv == NULL)
 		return ERR_ELECTION_NO_LEADER;
-	mvcc_put_kv_field(&req->response.body, LEADER_KV, kv, false);
-	return ERR_NONE;
+	return mvcc_put_kv_field(&req->response.body, LEADER_KV, kv, false) ?
+			   ERR_NONE :
+			   ERR_NO_VALUE_KEY;
 }
 
 /* ---- Observe ---- */
@@ -263,7 +264,7 @@ serve_observe(Request *req)
 	store_unpin();
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	return request_park(req);
+	return req->response.error == ERR_NONE ? request_park(req) : REQ_FAILED;
 }
 
 static ReqResult
@@ -302,7 +303,7 @@ observe_event(Observer *o, const StoreVersion *v, const KvVersion *kv)
 
 /*
  * Send the leader's key and value, which are new.  kv is NULL if there is no
- * leader.
+ * leader.  May fail the request.
  */
 static void
 observe_leader(Observer *o, const StoreVersion *v, const KvVersion *kv)
@@ -316,9 +317,11 @@ observe_leader(Observer *o, const StoreVersion *v, const KvVersion *kv)
 	o->leader.len = 0;
 	buf_append(&o->leader, key.data, key.len);
 	o->created = kv->create_revision;
-	mvcc_put_kv_field(&o->req->response.body, LEADER_KV, kv, false);
 	o->req->response.header_revision = v->kv_revision;
-	request_send(o->req, &o->req->response.body);
+	if (mvcc_put_kv_field(&o->req->response.body, LEADER_KV, kv, false))
+		request_send(o->req, &o->req->response.body);
+	else
+		(void) request_fail(o->req, ERR_NO_VALUE_KEY);
 }
 
 static void
@@ -352,8 +355,10 @@ observe_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 	Observer *o = watch->owner;
 
 	Assert(watch == &o->watch && n > 0);
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n && o->req->response.error == ERR_NONE; i++)
 		observe_event(o, v, kvs[i]);
+	if (o->req->response.error != ERR_NONE)
+		request_resume(o->req, REQ_FAILED);
 }
 
 static void

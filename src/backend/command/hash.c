@@ -144,7 +144,8 @@ hash_slice(Request *req)
 	for (uint32_t n = 0; n < SLICE_RECORDS && bytes < SLICE_BYTES; n++)
 	{
 		if (!snapshot_walk_next(&state->walk, &record))
-			return hash_done(req);
+			return state->walk.lacks_key ? request_fail(req, ERR_NO_VALUE_KEY) :
+										   hash_done(req);
 		state->hash = snapshot_hash_add(state->hash, &record);
 		bytes += record.value.len;
 	}

@@ -43,6 +43,7 @@
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/watch/watch.h"
 
 /* time to live if the client has no lease, as of etcd's sessions */
@@ -310,10 +311,13 @@ check_queue_at(Request *req, const StoreVersion *v)
 static bool
 must_put_again(const Waiter *w, const KvVersion *own, bool is_first)
 {
+	int order;
+
 	if (w->put_revision == 0)
 		return true;
-	if (!w->params.keeps_value &&
-		!bytes_equal(kvversion_value(own), w->params.value))
+	/* a value that cannot be decrypted may be another one */
+	if (!w->params.keeps_value && own->mod_revision != w->put_revision &&
+		(!valuecipher_compare(own, w->params.value, &order) || order != 0))
 		return true;
 	return is_first && own->mod_revision != w->put_revision &&
 		   own->create_revision != w->put_as_first;

@@ -185,6 +185,8 @@ measure_slice(Request *req)
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	file_make(state);
+	if (snapwriter_lacks_key(state->writer))
+		return request_fail(req, ERR_NO_VALUE_KEY);
 	state->content.database_bytes += state->made.len;
 	state->made.len = 0;
 	if (!state->is_complete)
@@ -229,6 +231,8 @@ send_slice(Request *req)
 		file_make(state);
 		state->began_ms += clock_monotonic_ms() - before_ms;
 	}
+	if (snapwriter_lacks_key(state->writer))
+		return request_fail(req, ERR_NO_VALUE_KEY);
 	if (!send_chunks(req))
 		return request_fail(req, ERR_INTERNAL);
 	if (!request_may_send(req))

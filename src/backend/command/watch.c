@@ -41,6 +41,7 @@
 #include "request/recvlimit.h"
 #include "request/rpcstats.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/mvcc/vlog.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
@@ -115,6 +116,7 @@ static ReqResult on_half_close(Request *req);
 static ReqResult on_writable(Request *req);
 static ReqResult on_timer(Request *req);
 static void stream_free(void *arg);
+static void stream_stop_watches(WatchStream *stream);
 static void create(WatchStream *stream,
 				   const Etcdserverpb__WatchCreateRequest *params);
 static const char *check_create(WatchStream *stream, const StoreVersion *v,
@@ -138,11 +140,11 @@ static void on_events(Watch *watch, const StoreVersion *v,
 static void on_ended(Watch *watch, const StoreVersion *v, ErrCode error);
 
 static bool passes(const StreamWatch *sw, const KvVersion *kv);
-static void send_events(StreamWatch *sw, const StoreVersion *v,
+static bool send_events(StreamWatch *sw, const StoreVersion *v,
 						const KvVersion *const *kvs, size_t n);
 static Bytes same_events(const StreamWatch *sw, const StoreVersion *v,
 						 const KvVersion *const *kvs, size_t n);
-static void put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
+static bool put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 					  const KvVersion *kv);
 static void send_progress(WatchStream *stream, int64_t id, int64_t revision);
 static void wait_for_iteration(WatchStream *stream);
@@ -222,6 +224,14 @@ static void
 stream_free(void *arg)
 {
 	WatchStream *stream = arg;
+
+	stream_stop_watches(stream);
+	free(stream->buckets);
+}
+
+static void
+stream_stop_watches(WatchStream *stream)
+{
 	StreamWatch *sw;
 
 	while ((sw = LIST_FIRST(&stream->all)) != NULL)
@@ -230,7 +240,6 @@ stream_free(void *arg)
 		watch_take_out(sw);
 	}
 	stop_waiting(stream);
-	free(stream->buckets);
 }
 
 /* ---- create and cancel ---- */
@@ -476,11 +485,19 @@ still_allowed(Watch *watch, const StoreVersion *v)
 						   &watch->range, watch->checked_changes);
 }
 
+/* Without the key of a value the stream ends, and the client resumes it. */
 static void
 on_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 		  size_t n)
 {
-	send_events((StreamWatch *) watch, v, kvs, n);
+	StreamWatch *sw = (StreamWatch *) watch;
+	Request *req = sw->stream->req;
+
+	if (send_events(sw, v, kvs, n))
+		return;
+	/* the request may outlast this call, and must report no progress */
+	stream_stop_watches(sw->stream);
+	request_resume(req, request_fail(req, ERR_NO_VALUE_KEY));
 }
 
 /* The watcher group has ended the watch: tell the client why. */
@@ -525,9 +542,10 @@ passes(const StreamWatch *sw, const KvVersion *kv)
 
 /*
  * Send the events in one message.  A watch with `fragment` gets several
- * messages if one would be larger than a request may be.
+ * messages if one would be larger than a request may be.  Returns false if a
+ * value cannot be decrypted.
  */
-static void
+static bool
 send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
 			size_t n)
 {
@@ -549,7 +567,9 @@ send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
 		if (!passes(sw, kvs[i]))
 			continue;
 		before = fields.len;
-		put_event(&fields, sw, v, kvs[i]);
+		valuecipher_prefetch(kvs + i, n - i);
+		if (!put_event(&fields, sw, v, kvs[i]))
+			return false;
 		if (sw->fragment && before > head && fields.len > limit)
 		{
 			/* send the events before this one, which begins the next message */
@@ -557,24 +577,26 @@ send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
 			pbwire_put_int(&fields, WATCH_FRAGMENT, 1);
 			request_send(req, &fields);
 			pbwire_put_int(&fields, WATCH_ID, sw->id);
-			put_event(&fields, sw, v, kvs[i]);
+			if (!put_event(&fields, sw, v, kvs[i]))
+				return false;
 		}
 		has_any = true;
 	}
 	/* the filters have removed all events */
 	if (!has_any && same.len == 0)
-		return;
+		return true;
 	sw->had_events = true;
 	counter_add(COUNTER_EVENTS, n);
 	request_send(req, &fields);
 	if (fields.cap > limit)
 		buf_free(&fields);
+	return true;
 }
 
 /*
  * Returns the encoded events, which stay for the next watch.  Returns nothing
- * if there are too many events to keep, or if the watch has filters or
- * fragments.
+ * if there are too many events to keep, if the watch has filters or fragments,
+ * or if a value cannot be decrypted.
  */
 static Bytes
 same_events(const StreamWatch *sw, const StoreVersion *v,
@@ -594,9 +616,13 @@ same_events(const StreamWatch *sw, const StoreVersion *v,
 		return buf_bytes(&encoded);
 	if (encoded.cap > WATCHES_MAX_BYTES / 16)
 		buf_free(&encoded);
-	encoded.len = 0;
+	encoded.len = nkept = 0;
 	for (size_t i = 0; i < n; i++)
-		put_event(&encoded, sw, v, kvs[i]);
+	{
+		valuecipher_prefetch(kvs + i, n - i);
+		if (!put_event(&encoded, sw, v, kvs[i]))
+			return BYTES_EMPTY;
+	}
 	number = v->number;
 	prev_kv = sw->prev_kv;
 	nkept = n;
@@ -606,9 +632,9 @@ same_events(const StreamWatch *sw, const StoreVersion *v,
 
 /*
  * Append one event of a WatchResponse, with the previous value if the watch
- * asks for it.
+ * asks for it.  Returns false if a value cannot be decrypted.
  */
-static void
+static bool
 put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 		  const KvVersion *kv)
 {
@@ -618,14 +644,17 @@ put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 	event.len = 0;
 	if (kvversion_is_tombstone(kv))
 		pbwire_put_int(&event, EVENT_TYPE, EVENT_DELETE);
-	mvcc_put_kv_field(&event, EVENT_KV, kv, false);
+	if (!mvcc_put_kv_field(&event, EVENT_KV, kv, false))
+		return false;
 	if (sw->prev_kv && kv->create_revision != kv->mod_revision)
 		before = vlog_previous(&v->log, kv);
-	if (before != NULL)
-		mvcc_put_kv_field(&event, EVENT_PREV_KV, before, false);
+	if (before != NULL &&
+		!mvcc_put_kv_field(&event, EVENT_PREV_KV, before, false))
+		return false;
 	pbwire_put_bytes_always(out, WATCH_EVENTS, buf_bytes(&event));
 	if (event.cap > WATCHES_MAX_BYTES / 16)
 		buf_free(&event);
+	return true;
 }
 
 /* ---- progress ---- */

@@ -16,6 +16,7 @@
 #include "net/tls/expiry.h"
 #include "postmaster/subsystems.h"
 #include "request/callhistory.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/procstat.h"

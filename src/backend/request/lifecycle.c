@@ -21,6 +21,7 @@
 /* this layer and below */
 #include "audit.h"
 #include "authbarrier.h"
+#include "authn/sessiontoken.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -31,6 +32,7 @@
 #include "request/status.h"
 #include "servicecall.h"
 #include "settle.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "timer.h"

@@ -2,10 +2,10 @@
  * result.c
  *    Makes the response of a request from the result of its log entry.
  *
- * A large result points to keys and values in the store (common/valueref.h),
- * and this process copies them.  Apply can make such results much faster than a
- * client reads them.  So a result waits, with its value references, until the
- * connection has room.  It does not wait in the ring, where it would block
+ * A result points to keys and values in the store (common/valueref.h), and
+ * this process copies them.  Apply can make large results much faster than a
+ * client reads them.  So these wait, with their value references, until the
+ * connection has room.  They do not wait in the ring, where they would block
  * short results.
  *
  * While the result is in the ring, no compaction begins to remove its values.
@@ -20,9 +20,12 @@
 /* this layer and below */
 #include "common/valueref.h"
 #include "result.h"
+#include "state/mvcc/mvcc.h"
 
 /* as for reads: a connection could not send more */
 #define RESPONSE_MAX_BYTES ((size_t) 255 * 1024 * 1024)
+/* a response up to this size does not wait */
+#define SMALL_RESPONSE_BYTES (16 * 1024)
 /* limit for all results that wait, without the values they refer to */
 #define WAITING_MAX_BYTES ((size_t) 64 * 1024 * 1024)
 /* for the header, which is put in front later */
@@ -40,6 +43,7 @@ static size_t waiting_bytes;
 static ReqResult begin_waiting(Request *req, const Completion *done);
 static ReqResult poll_for_room(Request *req);
 static void end_waiting(void *arg);
+static size_t response_bytes(const Completion *done);
 static ReqResult assemble(Request *req, const Completion *done);
 
 ReqResult
@@ -54,7 +58,8 @@ result_take(Request *req, const Completion *done)
 		buf_append(&req->response.body, done->body, done->body_len);
 		return REQ_DONE;
 	}
-	if (req->protocol.ops->has_room == NULL || req->protocol.ops->has_room(req))
+	if (response_bytes(done) <= SMALL_RESPONSE_BYTES ||
+		req->protocol.ops->has_room == NULL || req->protocol.ops->has_room(req))
 		return assemble(req, done);
 	return begin_waiting(req, done);
 }
@@ -105,6 +110,17 @@ end_waiting(void *arg)
 	store_release(&result->hold);
 }
 
+static size_t
+response_bytes(const Completion *done)
+{
+	const ValueRef *refs = done->body;
+	size_t total = done->body_len - done->nvaluerefs * sizeof(ValueRef);
+
+	for (uint32_t i = 0; i < done->nvaluerefs; i++)
+		total += valueref_len(&refs[i]);
+	return total;
+}
+
 /* Copy the fields, and the referenced values between them, into the body. */
 static ReqResult
 assemble(Request *req, const Completion *done)
@@ -112,11 +128,9 @@ assemble(Request *req, const Completion *done)
 	const ValueRef *refs = done->body;
 	const uint8_t *fields = (const uint8_t *) (refs + done->nvaluerefs);
 	size_t fields_len = done->body_len - done->nvaluerefs * sizeof(ValueRef);
-	size_t total = fields_len;
+	size_t total = response_bytes(done);
 	size_t at = 0;
 
-	for (uint32_t i = 0; i < done->nvaluerefs; i++)
-		total += refs[i].bytes.len;
 	if (total > RESPONSE_MAX_BYTES)
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
@@ -124,7 +138,11 @@ assemble(Request *req, const Completion *done)
 	{
 		Assert(at <= refs[i].offset && refs[i].offset <= fields_len);
 		buf_append(&req->response.body, fields + at, refs[i].offset - at);
-		buf_append(&req->response.body, refs[i].bytes.data, refs[i].bytes.len);
+		/* not ERR_NO_VALUE_KEY, after which a client would write again */
+		if (!valueref_read(&refs[i], &req->response.body))
+			return request_fail_text(
+				req, ERR_RESPONSE_DROPPED, -1,
+				"claviger: the request was carried out, but a value of its response could not be decrypted");
 		at = refs[i].offset;
 	}
 	buf_append(&req->response.body, fields + at, fields_len - at);

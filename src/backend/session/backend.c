@@ -4,8 +4,8 @@
  *
  * One event loop moves bytes between the socket and the protocol session, and
  * continues requests when the raft worker or the authenticator has finished its
- * part.  The loop never waits for a single request, because the connection may
- * have others.
+ * part.  The loop does not wait for a single request, because the connection
+ * may have others; authn/valuekeys.c has the one exception.
  *
  *  handshake (TLS) -> first bytes (which protocol) -> serving -> draining
  *
@@ -48,6 +48,7 @@
 #include "authn/connuser.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
+#include "authn/valuekeys.h"
 #include "console/execute.h"
 #include "net/tls/provider.h"
 #include "net/tls/tls.h"
@@ -443,6 +444,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 	{
 		ring_attach_backend();
 		requests_init();
+		valuekeys_begin();
 		backend.has_rings = true;
 		atomic_store(&control_self()->state, SLOT_IDLE);
 		atomic_store(&control_self()->is_tls, conn.is_tls);
@@ -693,7 +695,8 @@ wait_for_events(void)
 					   0 :
 					   clock_earlier(until_ms, watch_next_work_ms());
 	}
-	if (backend.has_yielded || (may_read() && conn_has_pending(backend.conn)))
+	if (wakeup_may_be_missed() || backend.has_yielded ||
+		(may_read() && conn_has_pending(backend.conn)))
 		until_ms = 0;
 	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
 	consolelimit_restart_timer();

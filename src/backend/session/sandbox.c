@@ -217,6 +217,7 @@ compile(const void *arg, char *error, size_t error_size)
 		SCMP_SYS(shutdown),
 		SCMP_SYS(rt_sigreturn),
 		SCMP_SYS(rt_sigprocmask),
+		SCMP_SYS(rt_sigtimedwait),
 		SCMP_SYS(exit),
 		SCMP_SYS(exit_group),
 		SCMP_SYS(poll),

@@ -187,6 +187,8 @@ extern bool sessionauth_get(int slot, uint32_t token_slot,
  */
 extern bool sessionauth_permits(int slot, uint64_t generation,
 								const AccessList *access);
+/* The same for a snapshot, which has all values and password hashes. */
+extern bool sessionauth_permits_snapshot(int slot, uint64_t generation);
 
 /*
  * Is the client of this slot and generation authenticated as this identity?

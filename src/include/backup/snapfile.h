@@ -56,6 +56,8 @@ typedef struct SnapWriter SnapWriter;
 extern SnapWriter *snapwriter_create(const SnapContent *content, Buf *out);
 /* Handles at most one record.  Returns false when only the SHA-256 is left. */
 extern bool snapwriter_step(SnapWriter *w);
+/* In a backend: has the file ended early, because valuecipher_read() failed? */
+extern bool snapwriter_lacks_key(const SnapWriter *w);
 /* harmless for NULL */
 extern void snapwriter_destroy(SnapWriter *w);
 

@@ -11,14 +11,14 @@
 #ifndef COMMON_VALUEREF_H
 #define COMMON_VALUEREF_H
 
+#include <stdbool.h>
 #include <stddef.h>
-
-#include "lib/bytes.h"
 
 typedef struct ValueRef
 {
 	size_t offset; /* in the fields; ascending */
-	Bytes bytes;   /* store memory, to be inserted there */
+	const struct KvVersion *kv;
+	bool is_value; /* its value is to be inserted there, and not its key */
 } ValueRef;
 
 #endif /* COMMON_VALUEREF_H */

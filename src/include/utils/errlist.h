@@ -90,6 +90,7 @@ ERR(ERR_TIMEOUT, 14, 503, "57014", "etcdserver: request timed out")
 ERR(ERR_UNHEALTHY, 14, 503, "57P03", "etcdserver: unhealthy cluster")
 ERR(ERR_PROPOSAL_DROPPED, 14, 503, "40001", "claviger: the proposal was dropped, try again")
 ERR(ERR_NOT_CHECKED, 14, 503, "57P03", "claviger: the credentials could not be checked, try again")
+ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", "claviger: a value could not be decrypted, try again")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", "claviger: the audit is not available, and no request is served without it")
 ERR(ERR_TOKEN_REVOKED, 14, 503, "57P01", "claviger: the token is no longer valid, log in again")
 /* 15 DataLoss, 16 Unauthenticated */

@@ -153,6 +153,7 @@ GUC_INT(argon2_parallelism, 1, 1, 64, "", GUC_RELOAD, "Lanes of one password has
 GUC_INT(password_grace, 0, 0, 31536000, "s", GUC_RELOAD, "Time for which the earlier password of a user works after a change, so that programs can get the new one one after the other.")
 GUC_BOOL(core_files, false, GUC_START, "Let crashed processes write core files, as far as ulimit -c allows. They may contain values, passwords and keys.")
 GUC_BOOL(backend_sandbox, true, GUC_START, "Forbid the processes that serve clients all system calls that serving does not need. Without it the server also starts where the system has no such filter (seccomp).")
+GUC_BOOL(memory_encryption, true, GUC_START, "Encrypt values in shared memory, so that the process of a connection can read only what its client may read.")
 GUC_INT(auth_hash_slots, 0, 0, 1024, "", GUC_START, "Password hashes computed at one time on this machine; 0 means the number of cores.")
 GUC_INT(auth_hash_queue, 1000, 1, 1000000, "", GUC_START, "Logins that may wait for a password hash.")
 

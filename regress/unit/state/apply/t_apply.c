@@ -34,6 +34,9 @@
 
 #include "guc_double.h"
 
+/* what the tests share */
+#include "plain_value.h"
+
 #define B(s) BYTES_LITERAL(s)
 #define STORE_BYTES ((size_t) 128 * 1024 * 1024)
 #define PHC B("$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$aGFzaGhhc2hoYXNoaGFzaA")
@@ -321,7 +324,7 @@ dump_keys(Buf *out, const StoreVersion *v)
 					   kv->mod_revision, kv->sub_revision, kv->create_revision,
 					   kv->version, kv->lease);
 			dump_bytes(out, kvversion_key(kv));
-			dump_bytes(out, kvversion_value(kv));
+			dump_bytes(out, plain_value(kv));
 		}
 	}
 }
@@ -406,7 +409,7 @@ static void
 test_put_responses(void **state)
 {
 	LogOp op = put_by(admin(), "k", "one");
-	Etcdserverpb__PutResponse *r;
+	const ValueRef *ref;
 	ApplyResult result;
 
 	/* nothing in it but the header: no body */
@@ -424,11 +427,12 @@ test_put_responses(void **state)
 	assert_true((const char *) result.body > (const char *) store_header);
 	assert_true((const char *) result.body <
 				(const char *) store_header + store_reserved_bytes());
-	r = etcdserverpb__put_response__unpack(NULL, result.body_len, result.body);
-	assert_non_null(r);
-	assert_int_equal(r->prev_kv->mod_revision, 2);
-	assert_memory_equal(r->prev_kv->value.data, "one", 3);
-	etcdserverpb__put_response__free_unpacked(r, NULL);
+	/* and so can all other backends, so the value is not in it */
+	assert_null(memmem(result.body, result.body_len, "one", 3));
+	assert_int_equal(result.nvaluerefs, 1);
+	ref = result.body;
+	assert_true(ref->is_value && ref->kv->mod_revision == 2);
+	assert_true(bytes_equal_cstr(plain_value(ref->kv), "one"));
 	store_free(result.body, result.body_len);
 
 	/* nobody waits */

@@ -33,6 +33,9 @@
 #include "state/mvcc/vlog.h"
 #include "storage/cow/store.h"
 
+/* what the tests share */
+#include "plain_value.h"
+
 #define B(s) BYTES_LITERAL(s)
 #define STORE_BYTES ((size_t) 256 * 1024 * 1024)
 
@@ -160,7 +163,7 @@ check_version(void *arg, const KvVersion *kv)
 	assert_int_equal(kv->create_revision, event->create);
 	assert_int_equal(kv->version, event->version);
 	assert_int_equal(kv->lease, event->lease);
-	assert_true(bytes_equal_cstr(kvversion_value(kv), event->value));
+	assert_true(bytes_equal_cstr(plain_value(kv), event->value));
 	event->has_row = true;
 }
 
@@ -915,7 +918,7 @@ step_get(const StoreVersion *v)
 	assert_int_equal(kv->mod_revision, event->mod);
 	assert_int_equal(kv->create_revision, event->create);
 	assert_int_equal(kv->version, event->version);
-	assert_true(bytes_equal_cstr(kvversion_value(kv), event->value));
+	assert_true(bytes_equal_cstr(plain_value(kv), event->value));
 }
 
 static void
@@ -2064,7 +2067,7 @@ race_check_get(const StoreVersion *v, int key, int64_t revision)
 		return kv == NULL;
 	snprintf(value, sizeof(value), "%" PRId64, want);
 	return kv != NULL && kv->mod_revision == want &&
-		   bytes_equal_cstr(kvversion_value(kv), value);
+		   bytes_equal_cstr(plain_value(kv), value);
 }
 
 static bool

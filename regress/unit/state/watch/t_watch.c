@@ -67,6 +67,11 @@ control_slot(int slot)
 	return &slots[slot];
 }
 
+void
+control_hide(void *at, size_t bytes)
+{
+}
+
 ProcSlot *
 control_self(void)
 {

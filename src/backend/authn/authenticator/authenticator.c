@@ -31,6 +31,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/tokenlookup.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
 
@@ -53,6 +54,8 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
 	revalidate_begin(validate_recheck);
+	/* the last authenticator may have died in the middle of a revocation */
+	valuecipher_note_revocation();
 	login_begin();
 	/* after the hashing threads have started, and before the modules do */
 	thread_lower_priority(guc_backend_nice);
@@ -79,7 +82,7 @@ work(void)
 	authconfig_note_hooks();
 	next_ms = staleness_probe_work();
 	validate_work();
-	if (!tokenqueue_is_empty())
+	if (!tokenqueue_is_empty() || mailbox_has_more(MAILBOX_VALUE_KEYS))
 		next_ms = 0;
 	next_ms = clock_earlier(next_ms, token_ttl_work());
 	next_ms = clock_earlier(next_ms, role_expiry_work());
@@ -113,6 +116,9 @@ reload_if_requested(void)
 	revalidate_apply_rules();
 	if (strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac)
 		revalidate_revoke_all();
+	/* a client that has gone may have kept keys that the new rules would refuse
+	 */
+	valuecipher_note_revocation();
 	sessionauth_note_reload(generation);
 	had_rbac = guc_rbac;
 	free(old_modules);

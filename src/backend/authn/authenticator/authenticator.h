@@ -8,7 +8,7 @@
  *  login.c  rescue.c  staleness_probe.c  role_expiry.c
  *  validate.c  faildelay.c
  *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
- *  authconfig.c  authreply.c  moduleuser.c
+ *  authconfig.c  authreply.c  keyissue.c  moduleuser.c
  *  authn/module/manager.c
  */
 #ifndef AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
@@ -118,6 +118,13 @@ extern void validate_begin(void);
 extern void validate_work(void);
 /* Put a JWT that was just signed into the token cache. */
 extern void validate_preload(Bytes token);
+
+/* ---- keyissue.c ---- */
+/* Reply to requests for the keys of values, for a short time.  v is pinned. */
+extern void keyissue_work(const StoreVersion *v);
+/* Append the reply to one request, which may be malformed. */
+extern void keyissue_answer(const StoreVersion *v,
+							const MailboxRequest *request, Buf *reply);
 
 /* ---- tokenqueue.c ---- */
 extern bool tokenqueue_next(MailboxRequest *request);

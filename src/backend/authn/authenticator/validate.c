@@ -132,12 +132,17 @@ void
 validate_begin(void)
 {
 	mailbox_serve(MAILBOX_TOKENS);
+	mailbox_serve(MAILBOX_VALUE_KEYS);
 }
 
 void
 validate_work(void)
 {
-	end_revoked(store_pin());
+	const StoreVersion *v = store_pin();
+
+	/* on one version, so that a revoked token gets no key of a later epoch */
+	end_revoked(v);
+	keyissue_work(v);
 	store_unpin();
 	take_tokens();
 }
@@ -372,18 +377,10 @@ conclude(const StoreVersion *v, const AuthRequester *requester,
 static void
 send_hashes(const AuthRequester *requester, Bytes list)
 {
-	AccessOp need = {
-		.need = NEED_ROLE_OR_ADMIN,
-		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
-	};
-	/* in permissive mode each client may take a snapshot, as with auth off */
-	const bool is_open = atomic_load(&store_status()->auth_permissive) &&
-						 !sessionauth_needs_auth_enabled(requester->slot);
 	Buf hashes;
 
 	buf_init(&hashes, NULL);
-	if (!is_open && !sessionauth_permits(requester->slot, requester->generation,
-										 &(AccessList) {.ops = &need, .n = 1}))
+	if (!sessionauth_permits_snapshot(requester->slot, requester->generation))
 		authreply_send_error(requester, ERR_PERMISSION_DENIED);
 	else if (!hashcipher_list_decrypt(list, &hashes))
 		authreply_send_error(requester, ERR_INTERNAL);

@@ -29,6 +29,7 @@
 #include "rowpage.h"
 #include "rowsource.h"
 #include "state/membership/member.h"
+#include "state/mvcc/valuecipher.h"
 
 /* a plan is a text of these, in the order of the values for xFilter */
 typedef enum PlanLetter
@@ -137,6 +138,8 @@ static void raise_begin(TableCursor *cursor, Bytes bytes);
 static void lower_end(TableCursor *cursor, Bytes bytes, bool is_included);
 static void narrow_to_pattern(TableCursor *cursor, Bytes pattern);
 static void narrow_number(RowScan *scan, char letter, int64_t number);
+static void give_value(sqlite3_context *context, const KvVersion *kv);
+static void give_bytes(sqlite3_context *context, const RowValue *value);
 static void give_text(sqlite3_context *context, const RowValue *value);
 static void give_hex(sqlite3_context *context, Bytes bytes);
 
@@ -673,13 +676,36 @@ cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
 			give_text(context, value);
 			break;
 		case ROW_BYTES:
-			if (value->bytes.len == 0 || keytext_is_plain(value->bytes))
-				give_text(context, value);
-			else
-				give_hex(context, value->bytes);
+			give_bytes(context, value);
+			break;
+		case ROW_VALUE:
+			give_value(context, value->kv);
 			break;
 	}
 	return SQLITE_OK;
+}
+
+/* sqlexec_fail() knows the code of the error. */
+static void
+give_value(sqlite3_context *context, const KvVersion *kv)
+{
+	Buf plain = {0};
+
+	if (valuecipher_read(kv, &plain))
+		give_bytes(context,
+				   &(RowValue) {.kind = ROW_BYTES, .bytes = buf_bytes(&plain)});
+	else
+		sqlite3_result_error_code(context, SQLITE_BUSY);
+	buf_free(&plain);
+}
+
+static void
+give_bytes(sqlite3_context *context, const RowValue *value)
+{
+	if (value->bytes.len == 0 || keytext_is_plain(value->bytes))
+		give_text(context, value);
+	else
+		give_hex(context, value->bytes);
 }
 
 static void

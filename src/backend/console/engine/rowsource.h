@@ -49,7 +49,8 @@ typedef enum RowValueKind
 	ROW_REAL,
 	ROW_TIME, /* number: ms since 1970 */
 	ROW_TEXT,
-	ROW_BYTES /* shown as text: see keytext.h */
+	ROW_BYTES, /* shown as text: see keytext.h */
+	ROW_VALUE  /* the same for the value of kv; never sent to a member */
 } RowValueKind;
 
 typedef struct RowValue
@@ -63,6 +64,7 @@ typedef struct RowValue
 	int64_t number;
 	double real;
 	Bytes bytes;
+	const struct KvVersion *kv;
 } RowValue;
 
 typedef struct RowColumn
@@ -246,6 +248,13 @@ static inline RowValue
 row_stored(Bytes bytes)
 {
 	return (RowValue) {.kind = ROW_BYTES, .is_lasting = true, .bytes = bytes};
+}
+
+/* The value of a version, which is decrypted only if the query reads it. */
+static inline RowValue
+row_value_of(const struct KvVersion *kv)
+{
+	return (RowValue) {.kind = ROW_VALUE, .kv = kv};
 }
 
 #endif /* CONSOLE_ENGINE_ROWSOURCE_H */

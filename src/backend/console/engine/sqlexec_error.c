@@ -125,6 +125,10 @@ fail_by_code(int rc, ConsoleError *error)
 		case SQLITE_AUTH:
 			(void) console_fail(error, "42501", "permission denied");
 			return true;
+		case SQLITE_BUSY:
+			(void) console_fail(error, err_info(ERR_NO_VALUE_KEY)->sqlstate,
+								"%s", err_info(ERR_NO_VALUE_KEY)->text);
+			return true;
 		case SQLITE_TOOBIG:
 			(void) console_fail(error, "54000", "a value is too large");
 			return true;

@@ -26,7 +26,7 @@ keys_begin(RowScan *scan)
 	keywalk_begin(scan->state, scan, false);
 }
 
-/* The next row of keys.  Key and value point into the store. */
+/* The next row of keys.  It points into the store. */
 static RowStep
 keys_next(RowScan *scan, RowValue *row)
 {
@@ -39,7 +39,7 @@ keys_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	scan->rowid = (int64_t) (intptr_t) kv;
 	row[0] = row_stored(kvversion_key(kv));
-	row[1] = row_stored(kvversion_value(kv));
+	row[1] = row_value_of(kv);
 	row[2] = row_number(kv->create_revision);
 	row[3] = row_number(kv->mod_revision);
 	row[4] = row_number(kv->version);
@@ -138,7 +138,7 @@ history_next(RowScan *scan, RowValue *row)
 	row[2] = row_literal(is_deletion ? "delete" : "put");
 	if (is_deletion)
 		return ROW_FOUND;
-	row[3] = row_stored(kvversion_value(kv));
+	row[3] = row_value_of(kv);
 	row[4] = row_number(kv->create_revision);
 	row[5] = row_number(kv->version);
 	row[6] = row_number(kv->lease);

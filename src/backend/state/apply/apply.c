@@ -44,6 +44,7 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
@@ -486,6 +487,7 @@ apply_auth(ApplyState *apply, const LogOp *op)
 
 	if (error != ERR_NONE)
 		return error;
+	valuecipher_note_revocation();
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);
 	if (op->kind == LOGOP_USER_DELETE)
@@ -562,6 +564,7 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 		apply->draft->auth_revision++;
 		persist_auth(apply, apply->draft);
 		apply->has_revoked = true;
+		valuecipher_note_revocation();
 	}
 }
 
@@ -745,7 +748,7 @@ persist_version(void *arg, const KvVersion *kv)
 	uint8_t key[KVRECORD_KEY_BYTES];
 
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
-	kvrecord_encode(kv, record_begin(apply));
+	(void) kvrecord_encode(kv, record_begin(apply));
 	record_put(apply, TABLE_KEY, bytes_make(key, sizeof(key)));
 }
 

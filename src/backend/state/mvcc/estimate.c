@@ -241,7 +241,7 @@ range_steps(Look *look, const RangeOp *op)
 		n++;
 		bytes += kvversion_key(kv).len;
 		if (needs_values)
-			bytes += kvversion_value(kv).len;
+			bytes += kv->value_len;
 	}
 	look->is_over = scan.error != ERR_NONE;
 	return look->is_over ? most : 1 + n + bytes / BYTES_PER_STEP;

@@ -6,6 +6,7 @@
 
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/bdb/tables.h"
 
 #define FLAG_TOMBSTONE 1
@@ -36,16 +37,18 @@ kvrecord_key_decode(Bytes key, int64_t *mod_revision, uint32_t *sub_revision)
 	return *mod_revision > 0;
 }
 
-void
+/* The value is the end of a record, so it is decrypted into its place. */
+bool
 kvrecord_encode(const KvVersion *kv, Buf *out)
 {
-	KvRecord record = kvrecord_from_version(kv);
+	KvRecord record = kvrecord_without_value(kv);
 
 	kvrecord_write(&record, out);
+	return valuecipher_read(kv, out);
 }
 
 KvRecord
-kvrecord_from_version(const KvVersion *kv)
+kvrecord_without_value(const KvVersion *kv)
 {
 	return (KvRecord) {
 		.mod_revision = kv->mod_revision,
@@ -54,7 +57,6 @@ kvrecord_from_version(const KvVersion *kv)
 		.version = kv->version,
 		.lease = kv->lease,
 		.key = kvversion_key(kv),
-		.value = kvversion_value(kv),
 	};
 }
 

@@ -228,7 +228,7 @@ count_prefix(const StoreVersion *v, Bytes prefix)
 static uint64_t
 version_bytes(const KvVersion *kv)
 {
-	return VERSION_BYTES + kvversion_key(kv).len + kvversion_value(kv).len;
+	return VERSION_BYTES + kvversion_key(kv).len + kv->value_len;
 }
 
 /* The length of the longest prefix of both. */

@@ -19,12 +19,16 @@
 
 /* this layer and below */
 #include "mvcc_internal.h"
+#include "state/mvcc/valuecipher.h"
 
 /* the clock is read once for this many keys and older versions */
 #define WORK_PER_CLOCK_READ 256
 
 /* copying this many bytes takes as long as visiting a key */
 #define BYTES_PER_WORK 1024
+
+/* versions whose keys are fetched together */
+#define PREFETCH_VERSIONS 256
 
 /* RangeResponse, mvccpb.KeyValue */
 enum
@@ -54,6 +58,7 @@ typedef struct RankedKv
 {
 	const KvVersion *kv;
 	int64_t rank; /* its position in key order */
+	Bytes value;  /* only for a sort by value */
 } RankedKv;
 
 static ErrCode range_direct(const StoreVersion *v, const RangeOp *op,
@@ -68,10 +73,13 @@ static ErrCode collect(const StoreVersion *v, const RangeOp *op,
 					   ReadBudget *budget, KvArray *kvs, int64_t *count);
 static ErrCode append_kv(const RangeOp *op, const KvVersion *kv,
 						 ReadBudget *budget, size_t start, Buf *out);
+static void prefetch_keys(const RangeScan *scan, const KvVersion *kv,
+						  uint64_t n);
 static bool in_key_order(const RangeOp *op);
 static bool has_filter(const RangeOp *op);
 static bool passes_filter(const RangeOp *op, const KvVersion *kv);
-static void collected_sort(KvArray *kvs, const RangeOp *op);
+static ErrCode collected_sort(KvArray *kvs, const RangeOp *op);
+static ErrCode read_values(const KvArray *kvs, RankedKv *ranked, Buf *values);
 static int compare_for_sort(const void *a, const void *b, void *arg);
 static int compare_target(const RankedKv *a, const RankedKv *b,
 						  SortTarget target);
@@ -168,8 +176,11 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 			buf_append(&part->next, key.data, key.len);
 			break;
 		}
-		if (out != NULL)
-			mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only);
+		if (out != NULL && !op->keys_only)
+			prefetch_keys(&scan, kv, max_keys - part->nkeys);
+		if (out != NULL &&
+			!mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only))
+			return ERR_NO_VALUE_KEY;
 		part->nkeys++;
 	}
 	return scan.error;
@@ -179,11 +190,12 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
  * Append a KeyValue message.  Its size is calculated first, so that the bytes
  * are written in place.
  */
-void
+bool
 mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 {
 	Bytes key = kvversion_key(kv);
-	Bytes value = keys_only ? BYTES_EMPTY : kvversion_value(kv);
+	/* only its length is used */
+	Bytes value = {NULL, keys_only ? 0 : kv->value_len};
 	size_t size;
 
 	size = pbwire_bytes_size(KV_KEY, key) +
@@ -194,12 +206,14 @@ mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 		   pbwire_int_size(KV_LEASE, kv->lease);
 	pbwire_tag(out, field, PBWIRE_BYTES);
 	buf_put_varint(out, size);
-	valueref_put_field(out, KV_KEY, key);
+	(void) valueref_put_field(out, KV_KEY, kv, false);
 	pbwire_put_int(out, KV_CREATE_REVISION, kv->create_revision);
 	pbwire_put_int(out, KV_MOD_REVISION, kv->mod_revision);
 	pbwire_put_int(out, KV_VERSION, kv->version);
-	valueref_put_field(out, KV_VALUE, value);
+	if (!keys_only && !valueref_put_field(out, KV_VALUE, kv, true))
+		return false;
 	pbwire_put_int(out, KV_LEASE, kv->lease);
+	return true;
 }
 
 /* ---- the walk ---- */
@@ -346,7 +360,13 @@ range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		   (kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		if (!op->count_only && (op->limit <= 0 || count < op->limit))
+		{
+			if (!op->keys_only)
+				prefetch_keys(&scan, kv,
+							  op->limit > 0 ? (uint64_t) (op->limit - count) :
+											  UINT64_MAX);
 			error = append_kv(op, kv, budget, start, out);
+		}
 		count++;
 	}
 	if (error != ERR_NONE)
@@ -381,6 +401,8 @@ range_collected(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		nshown = (size_t) op->limit;
 	for (size_t i = 0; i < nshown; i++)
 	{
+		if (!op->keys_only)
+			valuecipher_prefetch(kvs.items + i, nshown - i);
 		error = mvcc_budget_check(budget);
 		if (error == ERR_NONE)
 			error = append_kv(op, kvs.items[i], budget, start, out);
@@ -419,8 +441,12 @@ sorted_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 	part->is_last = left <= max_keys;
 	part->nkeys = part->is_last ? left : max_keys;
 	for (uint64_t i = 0; i < part->nkeys && out != NULL; i++)
-		mvcc_put_kv_field(out, RANGE_KVS, part->sorted[part->next_sorted + i],
-						  op->keys_only);
+	{
+		if (!mvcc_put_kv_field(out, RANGE_KVS,
+							   part->sorted[part->next_sorted + i],
+							   op->keys_only))
+			return ERR_NO_VALUE_KEY;
+	}
 	part->next_sorted += part->nkeys;
 	return ERR_NONE;
 }
@@ -444,9 +470,7 @@ collect(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		if (passes_filter(op, kv))
 			kvarray_add(kvs, kv);
 	}
-	if (scan.error == ERR_NONE)
-		collected_sort(kvs, op);
-	return scan.error;
+	return scan.error != ERR_NONE ? scan.error : collected_sort(kvs, op);
 }
 
 /*
@@ -460,10 +484,33 @@ append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 	size_t before = out->len;
 
 	Assert(start <= out->len);
-	mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only);
+	if (!mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only))
+		return ERR_NO_VALUE_KEY;
 	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
 	return out->len - start > MVCC_MAX_RESPONSE_BYTES ? ERR_RESPONSE_TOO_LARGE :
 														ERR_NONE;
+}
+
+/* The scan has returned kv, and at most n versions will be read from there on.
+ */
+static void
+prefetch_keys(const RangeScan *scan, const KvVersion *kv, uint64_t n)
+{
+	const KvVersion *kvs[PREFETCH_VERSIONS];
+	ReadBudget budget;
+	RangeScan ahead;
+	size_t nfound = 0;
+
+	if (likely(valuecipher_has_key(kv)))
+		return;
+	budget = *scan->budget;
+	ahead = *scan;
+	ahead.budget = &budget;
+	do
+		kvs[nfound++] = kv;
+	while (nfound < n && nfound < lengthof(kvs) &&
+		   (kv = mvcc_scan_next(&ahead)) != NULL);
+	valuecipher_prefetch(kvs, nfound);
 }
 
 /* True if the response has the order of the key tree. */
@@ -500,20 +547,53 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
  * sort compares their positions in that order and not their bytes: keys may
  * share a megabyte, and the budget of a transaction does not count that.
  */
-static void
+static ErrCode
 collected_sort(KvArray *kvs, const RangeOp *op)
 {
 	RankedKv *ranked;
+	Buf values = {0};
+	ErrCode error = ERR_NONE;
 
 	if (kvs->n <= 1 || in_key_order(op))
-		return;
+		return ERR_NONE;
 	ranked = xmalloc(kvs->n * sizeof(*ranked));
 	for (size_t i = 0; i < kvs->n; i++)
-		ranked[i] = (RankedKv) {kvs->items[i], (int64_t) i};
-	qsort_r(ranked, kvs->n, sizeof(*ranked), compare_for_sort, (void *) op);
+		ranked[i] = (RankedKv) {.kv = kvs->items[i], .rank = (int64_t) i};
+	if (op->sort_target == SORT_BY_VALUE)
+		error = read_values(kvs, ranked, &values);
+	if (error == ERR_NONE)
+		qsort_r(ranked, kvs->n, sizeof(*ranked), compare_for_sort, (void *) op);
 	for (size_t i = 0; i < kvs->n; i++)
 		kvs->items[i] = ranked[i].kv;
+	buf_free(&values);
 	free(ranked);
+	return error;
+}
+
+/*
+ * Decrypt all values for a sort, unless they take more memory than a response
+ * may.  A transaction that writes stays below that by its budget.
+ */
+static ErrCode
+read_values(const KvArray *kvs, RankedKv *ranked, Buf *values)
+{
+	size_t total = 0;
+
+	for (size_t i = 0; i < kvs->n; i++)
+		total += kvs->items[i]->value_len;
+	if (total > MVCC_MAX_RESPONSE_BYTES)
+		return ERR_RESPONSE_TOO_LARGE;
+	/* so that the buffer does not move */
+	(void) buf_reserve(values, total + 1);
+	for (size_t i = 0; i < kvs->n; i++)
+	{
+		ranked[i].value =
+			bytes_make(values->data + values->len, kvs->items[i]->value_len);
+		valuecipher_prefetch(kvs->items + i, kvs->n - i);
+		if (!valuecipher_read(kvs->items[i], values))
+			return ERR_NO_VALUE_KEY;
+	}
+	return ERR_NONE;
 }
 
 /*
@@ -558,7 +638,7 @@ compare_target(const RankedKv *a, const RankedKv *b, SortTarget target)
 			c = compare_int64(a->kv->mod_revision, b->kv->mod_revision);
 			break;
 		case SORT_BY_VALUE:
-			c = bytes_compare(kvversion_value(a->kv), kvversion_value(b->kv));
+			c = bytes_compare(a->value, b->value);
 			break;
 	}
 	/* memcmp() may return INT_MIN, and -INT_MIN is INT_MIN again */

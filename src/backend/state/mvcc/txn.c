@@ -32,6 +32,7 @@
 
 /* this layer and below */
 #include "mvcc_internal.h"
+#include "state/mvcc/valuecipher.h"
 
 /* sorting a key costs this many steps beside the visit */
 #define SORT_STEPS 1
@@ -301,12 +302,12 @@ range_measure(TxnRun *run, const RangeOp *op)
 	while (n < max_visits && (kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		uint64_t size = KV_OVERHEAD_BYTES + kvversion_key(kv).len +
-						(op->keys_only ? 0 : kvversion_value(kv).len);
+						(op->keys_only ? 0 : kv->value_len);
 
 		if (is_sorted)
 			budget->steps += SORT_STEPS;
 		if (op->sort_target == SORT_BY_VALUE)
-			budget->bytes += kvversion_value(kv).len;
+			budget->bytes += kv->value_len;
 		if (size > largest)
 			largest = size;
 		if (is_sorted || n < limit)
@@ -564,19 +565,27 @@ compare_holds(const StoreVersion *v, const CompareOp *op, ReadBudget *budget,
 	mvcc_scan_begin(&scan, v, &op->range, 0, budget);
 	while (*holds && (kv = mvcc_scan_next(&scan)) != NULL)
 	{
+		int order;
+
 		found = true;
-		if (op->target == COMPARE_VALUE)
-			budget->bytes += size_min(kvversion_value(kv).len, op->value.len);
-		*holds = version_satisfies(op, kv);
+		if (op->target != COMPARE_VALUE)
+		{
+			*holds = version_satisfies(op, kv);
+			continue;
+		}
+		budget->bytes += size_min(kv->value_len, op->value.len);
+		if (!valuecipher_compare(kv, op->value, &order))
+			return ERR_NO_VALUE_KEY;
+		*holds = result_satisfies(op->result, order);
 	}
 	if (scan.error != ERR_NONE)
 		return scan.error;
 	if (!found)
-		*holds = version_satisfies(op, NULL);
+		*holds = op->target != COMPARE_VALUE && version_satisfies(op, NULL);
 	return ERR_NONE;
 }
 
-/* kv is NULL for a missing key. */
+/* For a compare of a number.  kv is NULL for a missing key. */
 static bool
 version_satisfies(const CompareOp *op, const KvVersion *kv)
 {
@@ -596,11 +605,6 @@ version_satisfies(const CompareOp *op, const KvVersion *kv)
 		case COMPARE_LEASE:
 			number = kv != NULL ? kv->lease : 0;
 			break;
-		case COMPARE_VALUE:
-			return kv != NULL &&
-				   result_satisfies(
-					   op->result,
-					   bytes_compare(kvversion_value(kv), op->value));
 		default:
 			/* etcd treats an unknown target as equal */
 			return result_satisfies(op->result, 0);

@@ -1,10 +1,11 @@
 /*
  * valueref.c
- *    Leaves keys and values out of the large responses that apply makes.
+ *    Leaves keys and values out of the responses that apply makes.
  *
- * A transaction of a few bytes may return 64 MB.  All writers would wait while
- * the apply thread copies them, and the copy would take shared memory.  So the
- * response gets value references instead (common/valueref.h).
+ * Such a response lies in store memory, where no value may be plain.  And a
+ * transaction of a few bytes may return 64 MB: all writers would wait while the
+ * apply thread copies them.  So the response gets value references instead
+ * (common/valueref.h), for all values and for the keys of a large response.
  *
  * Only a compaction frees a key or a value.  An entry reads nothing that an
  * earlier compaction frees.  The caller holds later ones back until the backend
@@ -20,8 +21,9 @@
 /* this layer and below */
 #include "common/valueref.h"
 #include "mvcc_internal.h"
+#include "state/mvcc/valuecipher.h"
 
-/* a response up to this size has no value references */
+/* a response up to this size has its keys */
 #define COPIED_BYTES (16 * 1024)
 #define MIN_VALUEREF_BYTES (2 * sizeof(ValueRef))
 
@@ -43,22 +45,39 @@ valueref_end(void)
 	refs = NULL;
 }
 
-/* Append a field whose bytes belong to a KvVersion. */
-void
-valueref_put_field(Buf *out, unsigned field, Bytes bytes)
+/* Append a field with the key or the value of a version, unless that is empty.
+ */
+bool
+valueref_put_field(Buf *out, unsigned field, const KvVersion *kv, bool is_value)
 {
-	ValueRef ref = {.bytes = bytes};
+	ValueRef ref = {.kv = kv, .is_value = is_value};
+	const size_t len = valueref_len(&ref);
 
-	if (out != borrower || bytes.len < MIN_VALUEREF_BYTES ||
-		out->len + bytes.len <= COPIED_BYTES)
-	{
-		pbwire_put_bytes(out, field, bytes);
-		return;
-	}
+	if (len == 0)
+		return true;
 	pbwire_tag(out, field, PBWIRE_BYTES);
-	buf_put_varint(out, bytes.len);
+	buf_put_varint(out, len);
+	if (out != borrower || (!is_value && (len < MIN_VALUEREF_BYTES ||
+										  out->len + len <= COPIED_BYTES)))
+		return valueref_read(&ref, out);
 	ref.offset = out->len;
 	buf_append(refs, &ref, sizeof(ref));
+	return true;
+}
+
+size_t
+valueref_len(const ValueRef *ref)
+{
+	return ref->is_value ? ref->kv->value_len : ref->kv->item.key_len;
+}
+
+bool
+valueref_read(const ValueRef *ref, Buf *out)
+{
+	if (ref->is_value)
+		return valuecipher_read(ref->kv, out);
+	buf_append(out, kvversion_key(ref->kv).data, ref->kv->item.key_len);
+	return true;
 }
 
 /* The bytes that are left out of the response from this offset on. */
@@ -70,7 +89,7 @@ valueref_bytes_from(const Buf *out, size_t start)
 	size_t bytes = 0;
 
 	while (n > 0 && list[--n].offset >= start)
-		bytes += list[n].bytes.len;
+		bytes += valueref_len(&list[n]);
 	return bytes;
 }
 

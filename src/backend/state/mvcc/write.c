@@ -7,7 +7,7 @@
  * tree instead of that one.  Old versions remain reachable as history until
  * compact.c removes them, so nothing is retired here.
  *
- * Thread: apply (or the loader before it).
+ * Thread: apply (or the loader before it), which can decrypt every value.
  */
 #include "server.h"
 
@@ -19,6 +19,7 @@
 #include "mvcc_internal.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/prefixusage.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/mvcc/vlog.h"
 
 /* PutResponse, DeleteRangeResponse */
@@ -29,7 +30,7 @@ enum
 	DELETE_PREV_KVS = 3
 };
 
-static KvVersion *version_create(Bytes key, Bytes value);
+static KvVersion *version_create(Bytes key, size_t value_len);
 static const KvVersion *version_link(StoreVersion *draft, KvVersion *kv);
 static void version_stamp(MvccWrite *w, KvVersion *kv);
 static void version_announce(const MvccWrite *w, const KvVersion *kv);
@@ -98,6 +99,7 @@ void
 mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 {
 	const KvVersion *before = NULL;
+	Buf kept = {0};
 	Bytes value = op->value;
 	int64_t lease = op->lease;
 	KvVersion *kv;
@@ -111,13 +113,17 @@ mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 		 * with an empty value; the member must not end here.
 		 */
 		before = mvcc_get(w->draft, op->key, 0);
+		if (op->ignore_value && before != NULL)
+			(void) valuecipher_read(before, &kept);
 		if (op->ignore_value)
-			value = before != NULL ? kvversion_value(before) : BYTES_EMPTY;
+			value = buf_bytes(&kept);
 		if (op->ignore_lease)
 			lease = before != NULL ? before->lease : 0;
 	}
-	kv = version_create(op->key, value);
+	kv = version_create(op->key, value.len);
 	version_stamp(w, kv);
+	valuecipher_write(w->draft, kv, value);
+	buf_free(&kept);
 	before = version_link(w->draft, kv);
 	if (!lives(before))
 		before = NULL;
@@ -130,7 +136,7 @@ mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 	lease_moves(w->draft, before, kv);
 	version_announce(w, kv);
 	if (out != NULL && op->prev_kv && before != NULL)
-		mvcc_put_kv_field(out, PUT_PREV_KV, before, false);
+		(void) mvcc_put_kv_field(out, PUT_PREV_KV, before, false);
 }
 
 /*
@@ -168,7 +174,7 @@ mvcc_delete_range(MvccWrite *w, const DeleteOp *op, Buf *out)
 	if (out != NULL)
 		pbwire_put_int(out, DELETE_DELETED, (int64_t) n);
 	for (size_t i = 0; out != NULL && op->prev_kv && i < n; i++)
-		mvcc_put_kv_field(out, DELETE_PREV_KVS, victims[i], false);
+		(void) mvcc_put_kv_field(out, DELETE_PREV_KVS, victims[i], false);
 	return (int64_t) n;
 }
 
@@ -202,7 +208,7 @@ mvcc_revoke_lease(MvccWrite *w, int64_t id)
 void
 mvcc_load_version(StoreVersion *draft, const KvRecord *record)
 {
-	KvVersion *kv = version_create(record->key, record->value);
+	KvVersion *kv = version_create(record->key, record->value.len);
 
 	kv->item.is_tombstone = record->version == 0;
 	kv->mod_revision = record->mod_revision;
@@ -210,6 +216,7 @@ mvcc_load_version(StoreVersion *draft, const KvRecord *record)
 	kv->create_revision = record->create_revision;
 	kv->version = record->version;
 	kv->lease = record->lease;
+	valuecipher_write(draft, kv, record->value);
 	version_link(draft, kv);
 	vlog_append(&draft->log, kv);
 	if (draft->kv_revision < kv->mod_revision)
@@ -237,21 +244,19 @@ mvcc_load(StoreVersion *draft, Bytes key, Bytes record)
 
 /* ---- one version ---- */
 
-/* A version with key and value; the other fields are 0. */
+/* A version with its key, and room for the value; the other fields are 0. */
 static KvVersion *
-version_create(Bytes key, Bytes value)
+version_create(Bytes key, size_t value_len)
 {
-	KvVersion *kv = store_alloc(sizeof(*kv) + key.len + value.len);
+	KvVersion *kv = store_alloc(KVVERSION_HEADER_BYTES + key.len + value_len);
 
-	Assert(key.len <= UINT32_MAX && value.len <= UINT32_MAX);
-	memset(kv, 0, sizeof(*kv));
+	Assert(key.len <= UINT32_MAX && value_len <= UINT32_MAX);
+	memset(kv, 0, KVVERSION_HEADER_BYTES);
 	kv->item.key_len = (uint32_t) key.len;
-	kv->item.key_offset = offsetof(KvVersion, bytes);
-	kv->value_len = (uint32_t) value.len;
+	kv->item.key_offset = KVVERSION_HEADER_BYTES;
+	kv->value_len = (uint32_t) value_len;
 	if (key.len > 0)
 		memcpy(kv->bytes, key.data, key.len);
-	if (value.len > 0)
-		memcpy(kv->bytes + key.len, value.data, value.len);
 	return kv;
 }
 
@@ -273,9 +278,9 @@ version_link(StoreVersion *draft, KvVersion *kv)
 	atomic_init(&kv->prev, before);
 	draft->live_bytes += kvversion_size(kv);
 	if (!kv->item.is_tombstone)
-		draft->tombstones_due += sizeof(*kv) + kv->item.key_len;
+		draft->tombstones_due += KVVERSION_HEADER_BYTES + kv->item.key_len;
 	if (lives(before))
-		draft->tombstones_due -= sizeof(*kv) + kv->item.key_len;
+		draft->tombstones_due -= KVVERSION_HEADER_BYTES + kv->item.key_len;
 	if (draft->longest_key < kv->item.key_len)
 		draft->longest_key = kv->item.key_len;
 	return before;
@@ -319,7 +324,7 @@ lease_moves(StoreVersion *draft, const KvVersion *before, const KvVersion *kv)
 static void
 delete_key(MvccWrite *w, const KvVersion *before)
 {
-	KvVersion *tombstone = version_create(kvversion_key(before), BYTES_EMPTY);
+	KvVersion *tombstone = version_create(kvversion_key(before), 0);
 
 	Assert(lives(before));
 	tombstone->item.is_tombstone = true;

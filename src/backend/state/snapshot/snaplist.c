@@ -116,7 +116,7 @@ snaplist_put_record(SnapList *list, uint64_t position, Buf *out)
 	kv = list->versions[position - list->ncopied];
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
 	list->scratch.len = 0;
-	kvrecord_encode(kv, &list->scratch);
+	(void) kvrecord_encode(kv, &list->scratch);
 	record.value = buf_bytes(&list->scratch);
 	snapwire_put_record(&record, out);
 }

@@ -273,7 +273,9 @@ put_version(SnapshotWalk *walk, SnapRecord *record)
 	}
 	walk->kv = next_version(walk, kv);
 	kvrecord_key(kv->mod_revision, kv->sub_revision, walk->key);
-	kvrecord_encode(kv, &walk->record);
+	walk->lacks_key = !kvrecord_encode(kv, &walk->record);
+	if (walk->lacks_key)
+		return false;
 	record_done(walk, SNAP_KEYS, bytes_make(walk->key, sizeof(walk->key)),
 				record);
 	return true;

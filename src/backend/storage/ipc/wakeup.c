@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -22,6 +23,8 @@
 /* by auxiliary slot; set before the first fork, the same in all processes */
 static int *fds;
 static uint32_t nfds;
+
+static bool has_awaited;
 
 bool
 wakeup_create_fds(void)
@@ -87,4 +90,31 @@ wakeup_send(int slot)
 		(void) eventfd_write(fds[slot], 1);
 	else if ((pid = control_pid(slot)) > 0)
 		(void) kill(pid, WAKEUP_SIGNAL);
+}
+
+/* A backend has blocked the signal, so it stays pending until it is taken. */
+bool
+wakeup_await(int64_t until_ms)
+{
+	const int64_t left_ms = until_ms - clock_monotonic_ms();
+	sigset_t signals;
+
+	if (left_ms <= 0)
+		return false;
+	sigemptyset(&signals);
+	sigaddset(&signals, WAKEUP_SIGNAL);
+	(void) sigtimedwait(
+		&signals, NULL,
+		&(struct timespec) {left_ms / 1000, left_ms % 1000 * 1000000});
+	has_awaited = true;
+	return true;
+}
+
+bool
+wakeup_may_be_missed(void)
+{
+	const bool may_be = has_awaited;
+
+	has_awaited = false;
+	return may_be;
 }

@@ -21,7 +21,8 @@ extern void kvrecord_key(int64_t mod_revision, uint32_t sub_revision,
 						 uint8_t key[KVRECORD_KEY_BYTES]);
 extern bool kvrecord_key_decode(Bytes key, int64_t *mod_revision,
 								uint32_t *sub_revision);
-extern void kvrecord_encode(const KvVersion *kv, Buf *out);
+/* Fails only in a backend, as valuecipher_read() does. */
+extern bool kvrecord_encode(const KvVersion *kv, Buf *out);
 
 typedef struct KvRecord
 {
@@ -36,8 +37,8 @@ typedef struct KvRecord
 	Bytes value;
 } KvRecord;
 
-/* Key and value of the result point into the store. */
-extern KvRecord kvrecord_from_version(const KvVersion *kv);
+/* The key of the result points into the store, and its value is empty. */
+extern KvRecord kvrecord_without_value(const KvVersion *kv);
 
 /* kvrecord_encode() for a version that is not in a store */
 extern void kvrecord_write(const KvRecord *kv, Buf *out);

@@ -15,6 +15,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "storage/cow/cowtree.h"
@@ -29,8 +30,13 @@ typedef struct KvVersion
 	uint32_t sub_revision; /* position within the revision */
 	uint32_t value_len;
 	_Atomic(const struct KvVersion *) prev;
-	uint8_t bytes[]; /* key, then value */
+	uint32_t epoch;
+	uint8_t
+		bytes[]; /* key, then value; only valuecipher.h can read the value */
 } KvVersion;
+
+/* less than sizeof(KvVersion), which is padded */
+#define KVVERSION_HEADER_BYTES offsetof(KvVersion, bytes)
 
 /* the version of an item of the key tree; NULL for NULL */
 static inline const KvVersion *
@@ -52,16 +58,10 @@ kvversion_key(const KvVersion *kv)
 	return cowitem_key(&kv->item);
 }
 
-static inline Bytes
-kvversion_value(const KvVersion *kv)
-{
-	return bytes_make(kv->bytes + kv->item.key_len, kv->value_len);
-}
-
 static inline size_t
 kvversion_size(const KvVersion *kv)
 {
-	return sizeof(*kv) + kv->item.key_len + kv->value_len;
+	return KVVERSION_HEADER_BYTES + kv->item.key_len + kv->value_len;
 }
 
 /*

@@ -9,6 +9,9 @@
  *
  * Rules: doc/reference/etcd-data.md 1 to 5.
  *
+ * In a backend, each read of values may fail with ERR_NO_VALUE_KEY
+ * (valuecipher.h).
+ *
  * Compacted revision.  StoreVersion.compacted_revision is 0 in a store that
  * was never compacted, which counts as etcd's -1, so that zeroed memory and
  * the first record in the tables mean the right thing.  etcd allows Compact(0)
@@ -24,6 +27,7 @@
 
 #include "common/kvop.h"
 #include "common/logop.h"
+#include "common/valueref.h"
 #include "lib/buf.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/kvversion.h"
@@ -81,8 +85,11 @@ extern ErrCode mvcc_range_part(const StoreVersion *v, const RangeOp *op,
 							   RangePart *part, uint64_t max_keys,
 							   int64_t deadline_ms, Buf *out);
 
-/* Append one KeyValue message as field `field` (kvs, prev_kv ...). */
-extern void mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
+/*
+ * Append one KeyValue message as field `field` (kvs, prev_kv ...).  Returns
+ * false if valuecipher_read() does; out then ends with a part of the message.
+ */
+extern bool mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv,
 							  bool keys_only);
 
 /* The operations of an entry or a transaction, for the metrics. */
@@ -229,14 +236,18 @@ extern void mvcc_compact_resume(StoreVersion *draft);
 /* The epoch for whose readers the removal waits; 0: it waits for none. */
 extern uint64_t mvcc_compact_awaited_epoch(void);
 
-/* ---- large responses of apply ---- */
+/* ---- responses of apply ---- */
 
 /*
- * Until valueref_end(), long keys and values are left out of this response.
+ * Until valueref_end(), values and long keys are left out of this response.
  * Each appends a ValueRef (common/valueref.h) to list.  out may be NULL.
  */
 extern void valueref_begin(const Buf *out, Buf *list);
 extern void valueref_end(void);
+
+/* The bytes that a reference stands for.  Fails as valuecipher_read() does. */
+extern size_t valueref_len(const ValueRef *ref);
+extern bool valueref_read(const ValueRef *ref, Buf *out);
 
 /* ---- loading (before the first publish) ---- */
 

@@ -49,6 +49,7 @@ typedef struct SnapshotWalk
 	CowCursor cursor;
 	Cursor hashes; /* see snapshot_walk_give_hashes() */
 	bool has_hashes;
+	bool lacks_key;		 /* the walk has ended early: see valuecipher_read() */
 	const KvVersion *kv; /* the next version of the current key, or NULL */
 	Buf record;			 /* value of the last record; heap */
 	Buf usage_key;		 /* its key, for SNAP_USAGE; heap */
@@ -73,7 +74,10 @@ extern void snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes);
 /* Append that list, in a process that can read the hashes. */
 extern void snapshot_list_hashes(const StoreVersion *v, Buf *out);
 
-/* false at the end; the record is valid until the next call */
+/*
+ * False at the end, where a backend must check walk->lacks_key.  The record is
+ * valid until the next call.
+ */
 extern bool snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record);
 extern void snapshot_walk_end(SnapshotWalk *walk);
 

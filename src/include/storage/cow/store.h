@@ -69,6 +69,7 @@ typedef struct StoreVersion
 	int64_t compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t previous_compacted; /* before the last one since the start */
 	VersionLog log;
+	uint32_t value_epoch; /* of the newest version: state/mvcc/valuecipher.h */
 	/* bytes under some prefixes: state/mvcc/prefixusage.h */
 	CowTree prefix_usages;
 

@@ -20,6 +20,7 @@ COUNTER(COUNTER_LOGINS, "claviger_logins_total", "Password logins that succeeded
 COUNTER(COUNTER_LOGINS_FAILED, "claviger_logins_failed_total", "Password logins that failed.")
 COUNTER(COUNTER_JWT_VERIFICATIONS, "claviger_jwt_verifications_total", "Tokens that the authenticator has tried to verify as JWTs, because they were not in the token cache.")
 COUNTER(COUNTER_TOKEN_CACHE_HITS, "claviger_token_cache_hits_total", "Tokens that a backend has found in shared memory, without waiting for the authenticator.")
+COUNTER(COUNTER_VALUE_KEY_REQUESTS, "claviger_value_key_requests_total", "Requests of backends to the authenticator for keys that decrypt values.")
 COUNTER(COUNTER_PUTS, "etcd_mvcc_put_total", "Puts carried out, those of transactions too.")
 COUNTER(COUNTER_DELETES, "etcd_mvcc_delete_total", "Deletes carried out, those of transactions too.")
 COUNTER(COUNTER_TXNS, "etcd_mvcc_txn_total", "Transactions carried out.")

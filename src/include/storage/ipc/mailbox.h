@@ -32,6 +32,7 @@ typedef enum MailboxChannel
 	MAILBOX_AUDIT,
 	MAILBOX_ADMIN,
 	MAILBOX_MEMBERS, /* the raft worker passes them to other members */
+	MAILBOX_VALUE_KEYS,
 	MAILBOX_CHANNELS
 } MailboxChannel;
 

@@ -16,6 +16,7 @@
 
 #include <signal.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #define WAKEUP_SIGNAL SIGURG
 
@@ -34,5 +35,17 @@ extern void wakeup_clear(int slot);
 
 /* Any process and thread; never waits.  A backend cannot wake a backend. */
 extern void wakeup_send(int slot);
+
+/*
+ * In a backend, outside its event loop: sleep until a wakeup or until_ms
+ * (CLOCK_MONOTONIC).  May return earlier.  Returns false if that time is over.
+ */
+extern bool wakeup_await(int64_t until_ms);
+
+/*
+ * Has wakeup_await() run since the last call?  It may have taken a wakeup that
+ * was for the event loop, which then must not sleep.
+ */
+extern bool wakeup_may_be_missed(void);
 
 #endif /* STORAGE_IPC_WAKEUP_H */

@@ -1,0 +1,124 @@
+#!/usr/bin/python3
+"""Backends get the keys of values from the authenticator: for each form of permission, and while it dies or stalls."""
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import clusterauth
+import grpc
+from cluster import Cluster, call, pb
+from clusterauth import outcome, told
+
+TAP = claviger.Tap()
+NO_KEY = 'a value could not be decrypted, try again'
+KILL = ('value-keys-before-reply', 'kill')
+DEEP = b'/1/2/3/4/5/6/7/8/9/10/'
+# a permission, and a key within it
+FORMS = {
+    'a directory': (b'/dir/', b'/dir0', b'/dir/sub/k'),
+    'the name of a directory': (b'/name/', b'', b'/name/'),
+    'a prefix without a slash': (b'job-', b'job.', b'job-1'),
+    'a range': (b'/r/a', b'/r/c', b'/r/b/k'),
+    'a deep directory': (DEEP, DEEP[:-1] + b'0', DEEP + b'k'),
+    'a long key': (b'/l/' + b'x' * 5000, b'', b'/l/' + b'x' * 5000),
+    'a prefix of a very long key': (b'very', b'verz', b'very' + b'y' * 50000),
+    'keys up to the end': (b'\xff', b'\0', b'\xff\xff/\xff'),
+}
+
+
+class Member(clusterauth.Member):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.points = faults.Points([KILL])
+        self.env.update(self.points.env())
+
+
+def requests(member):
+    return claviger.metric(member, 'claviger_value_key_requests_total')
+
+
+def new_epoch(member, key='/dir/k'):
+    """Write a value whose key no backend has."""
+    member.console().ask('CREATE ROLE passing; DROP ROLE passing')
+    member.put(key, 'new')
+
+
+def test_forms(cluster, ann):
+    for name, (begin, end, key) in FORMS.items():
+        cluster[0].put(key, name * 20)
+        cluster[0].call('Auth/RoleGrantPermission', name='r', perm=dict(permType='READWRITE', key=begin, range_end=end))
+    cluster[2].restart()
+    for name, (_, _, key) in FORMS.items():
+        TAP.equal([member.get(key, token=ann) for member in cluster], [name.encode() * 20] * 3, 'reads with ' + name)
+    TAP.equal(len({member.call('Maintenance/HashKV').hash for member in cluster}), 1,
+              'members have keys of their own, and the same hash')
+
+
+def test_round_trips(cluster, ann):
+    member = cluster[1]
+    for prefix in b'/dir/many/', b'job-many':
+        puts = [pb.RequestOp(request_put=pb.PutRequest(key=prefix + b'%03d' % i, value=b'%03d' % (599 - i))) for i in range(600)]
+        for i in range(0, len(puts), 100):
+            member.call('KV/Txn', success=puts[i:i + 100])
+        keys = dict(key=prefix, range_end=prefix + b'z', token=ann)
+        before = requests(member)
+        values = [kv.value for kv in member.call('KV/Range', **keys).kvs]
+        TAP.equal(values, [b'%03d' % i for i in reversed(range(600))], 'a range of %r has its values' % prefix)
+        TAP.ok(requests(member) - before <= 12, 'and takes few round trips', requests(member) - before)
+        before = requests(member)
+        TAP.equal([kv.key[-3:] for kv in member.call('KV/Range', sort_target='VALUE', sort_order='ASCEND', limit=2, **keys).kvs],
+                  [b'599', b'598'], 'it is sorted by value')
+        TAP.equal(requests(member), before, 'with the keys that the backend has kept')
+
+
+def test_death(cluster, ann):
+    member = cluster[0]
+    new_epoch(member)
+    armed = member.points.arm(*KILL)
+    TAP.equal((member.get('/dir/k', token=ann), os.path.exists(armed)), (b'new', False),
+              'a read gets its key from the next authenticator, if the first one dies')
+
+
+def test_stall(cluster, ann):
+    member = cluster[0]
+    session = member.console()
+    session.ask('SELECT 1')
+    watch = member.watch(ann, '/dir/k')
+    member.call('Auth/RoleAdd', name='stall')
+    client = claviger.Client(member, token=cluster.token)
+    faults.get(client, b'job-1')
+    version = faults.get(client, b'/dir/k').kvs[0].version
+    pid = claviger.auxiliary(member, 'authentica')
+    os.kill(pid, signal.SIGSTOP)
+    faults.put(client, b'/dir/k', b'stalled')
+    session.send("SELECT value FROM keys WHERE key = '/dir/k'")
+    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), NO_KEY, 'a read fails while the authenticator is stopped')
+    TAP.equal(outcome(session.rows), NO_KEY, 'so does a query')
+    TAP.equal((told(watch), watch.error.code()), (NO_KEY, grpc.StatusCode.UNAVAILABLE), 'and a watch ends for the client to resume')
+    compare = [pb.Compare(key=b'/dir/k', target='VALUE', value=b'stalled')]
+    TAP.equal([outcome(lambda: call(client, 'KV/Txn', compare=compare)), outcome(lambda: call(client, 'Maintenance/HashKV'))],
+              [NO_KEY] * 2, 'no compare and no hash is made of encrypted values')
+    TAP.equal(faults.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20, 'values whose keys are there can be read')
+    TAP.like(outcome(lambda: call(client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True)), 'was carried out',
+             'a write says that only its response is lost')
+    os.kill(pid, signal.SIGCONT)
+    claviger.wait_until(lambda: outcome(lambda: faults.get(client, b'/dir/k')) is None)
+    kv = faults.get(client, b'/dir/k').kvs[0]
+    TAP.equal((kv.value, kv.version), (b'again', version + 2), 'afterwards the same connection reads, and each write counts once')
+
+
+def main():
+    cluster = Cluster(3, kind=Member).start()
+    cluster.enable_auth()
+    cluster[0].call('Auth/RoleAdd', name='r')
+    ann = cluster[0].add_user('ann', 'r')
+    for test in test_forms, test_round_trips, test_death, test_stall:
+        test(cluster, ann)
+    cluster.stop()
+    TAP.done()
+
+
+main()

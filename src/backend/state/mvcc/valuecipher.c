@@ -1,0 +1,422 @@
+/*
+ * valuecipher.c
+ *    Encrypts values in store memory: AES-128 in counter mode (NIST SP 800-38A),
+ *    with keys that AES-CMAC (RFC 4493) derives.
+ *
+ *  key of the root    CMAC(master key, epoch as u32 big-endian)
+ *  key of a scope     CMAC(key of its parent, the bytes that its prefix adds)
+ *  first counter      mod_revision u64, sub_revision u32, 0 u32; big-endian
+ *
+ * The bytes that a directory adds end with a slash.  Those of a leaf do so only
+ * beyond the limits on directories, where no directory can have the same ones.
+ * No two versions have the same revisions, so no counter repeats.  Integrity
+ * needs no protection, because backends cannot write to the store.
+ *
+ * Each thread keeps the key of the last directory, so the next name in it costs
+ * one CMAC.
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/random.h>
+
+/* libraries */
+#include <openssl/core_names.h>
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "state/mvcc/valuecipher.h"
+
+/* Backends cannot read or write this. */
+typedef struct MasterPage
+{
+	uint8_t key[VALUE_KEY_BYTES]; /* set at start, never changed */
+	_Atomic bool is_epoch_over;
+} MasterPage;
+
+/* one for each thread */
+typedef struct Cipher
+{
+	EVP_MAC_CTX *cmac;
+	EVP_CIPHER_CTX *ctr;
+
+	/* cmac has the key of this directory */
+	bool has_directory;
+	uint32_t epoch;
+	size_t directory_len;
+	uint8_t directory[VALUE_SCOPE_MAX_DIRECTORY_BYTES];
+} Cipher;
+
+/* set before the first fork, the same in all processes; NULL: values are plain
+ */
+static MasterPage *master;
+static pthread_key_t cipher_of_thread;
+
+/* NULL: this process can read the master key */
+static const ValueKeyOps *key_ops;
+
+static bool decrypt(const KvVersion *kv, size_t len, Buf *out);
+static bool apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out);
+static bool find_leaf_key(Cipher *cipher, const KvVersion *kv,
+						  uint8_t key[VALUE_KEY_BYTES]);
+static bool is_in_last_directory(const Cipher *cipher, uint32_t epoch,
+								 const ValueScopes *scopes);
+static const uint8_t *find_given_key(uint32_t epoch, const ValueScopes *scopes,
+									 uint32_t *level);
+static void derive_down(Cipher *cipher, const ValueScopes *scopes,
+						uint32_t from, uint32_t to,
+						uint8_t key[VALUE_KEY_BYTES]);
+static Bytes added_by(const ValueScopes *scopes, uint32_t level);
+static void compute_cmac(Cipher *cipher, const uint8_t *key, Bytes text,
+						 uint8_t out[VALUE_KEY_BYTES]);
+static Cipher *own_cipher(void);
+static void create_thread_key(void);
+static void destroy_cipher(void *arg);
+
+size_t
+valuecipher_shmem_size(const ControlSizes *sizes)
+{
+	return sizeof(MasterPage);
+}
+
+/*
+ * Backends inherit the postmaster's memory, so the key goes from the kernel
+ * into its page and is not used here.  They also inherit the contexts, which
+ * take OpenSSL milliseconds to make.
+ */
+void
+valuecipher_shmem_init(void *memory, const ControlSizes *sizes)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	master = guc_memory_encryption ? memory : NULL;
+	if (master == NULL)
+		return;
+	if (getrandom(master->key, VALUE_KEY_BYTES, 0) != VALUE_KEY_BYTES)
+		elog_fatal("no random bytes are available for a key: %s",
+				   strerror(errno));
+	pthread_once(&once, create_thread_key);
+	own_cipher()->has_directory = false;
+}
+
+/* Subsystem.seal */
+void
+valuecipher_seal(int slot)
+{
+	if (master != NULL)
+		control_hide(master, sizeof(*master));
+}
+
+void
+valuecipher_use_keys(const ValueKeyOps *ops)
+{
+	key_ops = ops;
+}
+
+bool
+valuecipher_is_on(void)
+{
+	return master != NULL;
+}
+
+/* ---- writing ---- */
+
+/*
+ * The authenticator gives out no epoch above that of the version by which it
+ * decides.  So a new epoch stays secret until the revocation is published.
+ */
+void
+valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
+{
+	Assert(kv->value_len == value.len && key_ops == NULL);
+	if (master != NULL && unlikely(atomic_load(&master->is_epoch_over)))
+	{
+		atomic_store(&master->is_epoch_over, false);
+		/* PANIC, because only a restart gives a new master key */
+		if (++draft->value_epoch == 0)
+			elog_panic("the epochs of the keys for values are used up");
+	}
+	kv->epoch = draft->value_epoch;
+	(void) apply_keystream(kv, value, kv->bytes + kv->item.key_len);
+}
+
+void
+valuecipher_note_revocation(void)
+{
+	if (master != NULL)
+		atomic_store(&master->is_epoch_over, true);
+}
+
+/* ---- reading ---- */
+
+bool
+valuecipher_read(const KvVersion *kv, Buf *out)
+{
+	return decrypt(kv, kv->value_len, out);
+}
+
+/* Decrypts no more than `other` has, because only that counts for a budget. */
+bool
+valuecipher_compare(const KvVersion *kv, Bytes other, int *order)
+{
+	Buf value = {0};
+	const bool has_key =
+		decrypt(kv, size_min(kv->value_len, other.len), &value);
+
+	*order = bytes_compare(buf_bytes(&value), other);
+	if (*order == 0 && kv->value_len > other.len)
+		*order = 1;
+	buf_free(&value);
+	return has_key;
+}
+
+bool
+valuecipher_has_key(const KvVersion *kv)
+{
+	ValueScopes scopes;
+	uint32_t level;
+
+	if (master == NULL || key_ops == NULL || kv->value_len == 0)
+		return true;
+	valuecipher_scopes(kvversion_key(kv), &scopes);
+	return is_in_last_directory(own_cipher(), kv->epoch, &scopes) ||
+		   find_given_key(kv->epoch, &scopes, &level) != NULL;
+}
+
+void
+valuecipher_prefetch(const KvVersion *const *kvs, size_t n)
+{
+	Assert(n > 0);
+	if (!valuecipher_has_key(kvs[0]))
+		key_ops->fetch(kvs, n);
+}
+
+/* ---- giving keys out ---- */
+
+void
+valuecipher_scopes(Bytes name, ValueScopes *scopes)
+{
+	const size_t end = size_min(name.len, VALUE_SCOPE_MAX_DIRECTORY_BYTES);
+	const uint8_t *slash;
+	size_t len = 0;
+
+	scopes->prefixes[0] = bytes_make(name.data, 0);
+	scopes->leaf = 1;
+	while (scopes->leaf <= VALUE_SCOPE_MAX_DIRECTORIES && len < end &&
+		   (slash = memchr(name.data + len, '/', end - len)) != NULL)
+	{
+		len = (size_t) (slash + 1 - name.data);
+		scopes->prefixes[scopes->leaf++] = bytes_make(name.data, len);
+	}
+	scopes->prefixes[scopes->leaf] =
+		bytes_make(name.data, size_min(name.len, VALUE_SCOPE_MAX_NAME_BYTES));
+}
+
+void
+valuecipher_derive(uint32_t epoch, const ValueScopes *scopes, uint32_t level,
+				   uint8_t key[VALUE_KEY_BYTES])
+{
+	const uint32_t number = htobe32(epoch);
+	Cipher *cipher = own_cipher();
+
+	Assert(level <= scopes->leaf);
+	compute_cmac(cipher, master->key, bytes_make(&number, sizeof(number)), key);
+	derive_down(cipher, scopes, 0, level, key);
+}
+
+/* ---- static ---- */
+
+/* Append the first len bytes of the value. */
+static bool
+decrypt(const KvVersion *kv, size_t len, Buf *out)
+{
+	const Bytes stored = bytes_make(kv->bytes + kv->item.key_len, len);
+
+	if (len > 0 && !apply_keystream(kv, stored, buf_reserve(out, len)))
+		return false;
+	out->len += len;
+	return true;
+}
+
+/* Encrypt or decrypt.  Returns false if this process gets no key. */
+static bool
+apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
+{
+	const struct
+	{
+		uint64_t revision;
+		uint32_t sub_revision;
+		uint32_t block;
+	} counter = {htobe64((uint64_t) kv->mod_revision),
+				 htobe32(kv->sub_revision), 0};
+	uint8_t key[VALUE_KEY_BYTES];
+	Cipher *cipher;
+	int len;
+
+	if (in.len == 0)
+		return true;
+	if (master == NULL)
+	{
+		memcpy(out, in.data, in.len);
+		return true;
+	}
+	cipher = own_cipher();
+	if (!find_leaf_key(cipher, kv, key))
+	{
+		key_ops->fetch(&kv, 1);
+		if (!find_leaf_key(cipher, kv, key))
+			return false;
+	}
+	Assert(in.len <= INT_MAX);
+	if (EVP_EncryptInit_ex2(cipher->ctr, NULL, key, (const uint8_t *) &counter,
+							NULL) != 1 ||
+		EVP_EncryptUpdate(cipher->ctr, out, &len, in.data, (int) in.len) != 1)
+		elog_fatal("AES-128 has failed");
+	return true;
+}
+
+static bool
+find_leaf_key(Cipher *cipher, const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
+{
+	ValueScopes scopes;
+	const uint8_t *given;
+	uint32_t level;
+	Bytes directory;
+
+	valuecipher_scopes(kvversion_key(kv), &scopes);
+	if (is_in_last_directory(cipher, kv->epoch, &scopes))
+	{
+		compute_cmac(cipher, NULL, added_by(&scopes, scopes.leaf), key);
+		return true;
+	}
+	if (key_ops == NULL)
+		valuecipher_derive(kv->epoch, &scopes, scopes.leaf, key);
+	else
+	{
+		if ((given = find_given_key(kv->epoch, &scopes, &level)) == NULL)
+			return false;
+		memcpy(key, given, VALUE_KEY_BYTES);
+		if (level == scopes.leaf)
+			return true;
+		derive_down(cipher, &scopes, level, scopes.leaf, key);
+	}
+
+	/* the last CMAC was computed with the key of the leaf's directory */
+	directory = scopes.prefixes[scopes.leaf - 1];
+	cipher->has_directory = true;
+	cipher->epoch = kv->epoch;
+	cipher->directory_len = directory.len;
+	memcpy(cipher->directory, directory.data, directory.len);
+	return true;
+}
+
+static bool
+is_in_last_directory(const Cipher *cipher, uint32_t epoch,
+					 const ValueScopes *scopes)
+{
+	return cipher->has_directory && cipher->epoch == epoch &&
+		   bytes_equal(scopes->prefixes[scopes->leaf - 1],
+					   bytes_make(cipher->directory, cipher->directory_len));
+}
+
+/* The key of any of the scopes, and its level; NULL: there is none. */
+static const uint8_t *
+find_given_key(uint32_t epoch, const ValueScopes *scopes, uint32_t *level)
+{
+	for (*level = 0; *level <= scopes->leaf; (*level)++)
+	{
+		const uint8_t *key =
+			key_ops->find(epoch, *level, scopes->prefixes[*level]);
+
+		if (key != NULL)
+			return key;
+	}
+	return NULL;
+}
+
+/* Turn the key of the level `from` into that of the level `to`. */
+static void
+derive_down(Cipher *cipher, const ValueScopes *scopes, uint32_t from,
+			uint32_t to, uint8_t key[VALUE_KEY_BYTES])
+{
+	for (uint32_t level = from + 1; level <= to; level++)
+		compute_cmac(cipher, key, added_by(scopes, level), key);
+}
+
+static Bytes
+added_by(const ValueScopes *scopes, uint32_t level)
+{
+	const size_t begin = scopes->prefixes[level - 1].len;
+	const Bytes prefix = scopes->prefixes[level];
+
+	return bytes_make(prefix.data + begin, prefix.len - begin);
+}
+
+/* key NULL: the key of the last call.  out may be the key. */
+static void
+compute_cmac(Cipher *cipher, const uint8_t *key, Bytes text,
+			 uint8_t out[VALUE_KEY_BYTES])
+{
+	size_t len;
+
+	cipher->has_directory &= key == NULL;
+	if (EVP_MAC_init(cipher->cmac, key, key == NULL ? 0 : VALUE_KEY_BYTES,
+					 NULL) != 1 ||
+		EVP_MAC_update(cipher->cmac, text.data, text.len) != 1 ||
+		EVP_MAC_final(cipher->cmac, out, &len, VALUE_KEY_BYTES) != 1)
+		elog_fatal("AES-CMAC has failed");
+}
+
+/* Made at the thread's first call. */
+static Cipher *
+own_cipher(void)
+{
+	Cipher *cipher = pthread_getspecific(cipher_of_thread);
+	const OSSL_PARAM parameters[] = {
+		OSSL_PARAM_utf8_string(OSSL_MAC_PARAM_CIPHER, (char *) "AES-128-CBC",
+							   0),
+		OSSL_PARAM_END};
+	EVP_CIPHER *ctr;
+	EVP_MAC *cmac;
+
+	if (likely(cipher != NULL))
+		return cipher;
+	cipher = xcalloc(1, sizeof(*cipher));
+	ctr = EVP_CIPHER_fetch(NULL, "AES-128-CTR", NULL);
+	cmac = EVP_MAC_fetch(NULL, "CMAC", NULL);
+	if (ctr == NULL || cmac == NULL ||
+		(cipher->ctr = EVP_CIPHER_CTX_new()) == NULL ||
+		(cipher->cmac = EVP_MAC_CTX_new(cmac)) == NULL ||
+		EVP_EncryptInit_ex2(cipher->ctr, ctr, NULL, NULL, NULL) != 1 ||
+		EVP_MAC_CTX_set_params(cipher->cmac, parameters) != 1 ||
+		pthread_setspecific(cipher_of_thread, cipher) != 0)
+		elog_fatal("AES-128 and CMAC are not available");
+	EVP_CIPHER_free(ctr);
+	EVP_MAC_free(cmac);
+	return cipher;
+}
+
+static void
+create_thread_key(void)
+{
+	if (pthread_key_create(&cipher_of_thread, destroy_cipher) != 0)
+		elog_fatal("could not create data for threads");
+}
+
+static void
+destroy_cipher(void *arg)
+{
+	Cipher *cipher = arg;
+
+	EVP_MAC_CTX_free(cipher->cmac);
+	EVP_CIPHER_CTX_free(cipher->ctr);
+	free(cipher);
+}
