@@ -145,10 +145,12 @@ $(BUILDID): FORCE
 		if cmp -s $$new $@; then rm $$new; else mv $$new $@; fi
 $(MAIN_OBJ): $(BUILDID)
 
-# a server whose backends turn against it (regress/evil)
-EVIL := $(BUILDDIR)/evil/claviger
+# servers whose backends turn against them (regress/evil)
+EVIL := $(BUILDDIR)/evil/claviger $(BUILDDIR)/evil/snoop
+$(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o
+$(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/evil/snoop.o
 $(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
-$(EVIL): $(BUILDDIR)/regress/evil/evil.o $(MAIN_OBJ) $(ARCHIVE)
+$(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 	@mkdir -p $(@D)
 	@ln -sf ../bin/clav_module $(@D)/clav_module
 	$(LINK)

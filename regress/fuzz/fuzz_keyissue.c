@@ -1,0 +1,81 @@
+/*
+ * fuzz_keyissue.c
+ *    Any bytes as a backend's request for the keys of values.
+ *
+ * The client may read the keys from "/a/" up to "/b/m", and the key "k".  No
+ * key of the reply may be that of a scope of a secret name, or of a later
+ * epoch.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authn/authenticator/authenticator.h"
+#include "authn/sessionauth.h"
+#include "state/mvcc/valuecipher.h"
+
+#define LAST_EPOCH 1
+
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const char *const secrets[] = {"/a", "/b/m", "/b/m/x", "/c/x",
+									  "k/", "kk",	"j"};
+
+/* of all their scopes, and of all scopes of "/a/x" in the next epoch */
+static Buf forbidden;
+
+bool
+sessionauth_permits_snapshot(int slot, uint64_t generation)
+{
+	return false;
+}
+
+bool
+sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
+{
+	const KeyRange span =
+		keyrange_make(BYTES_LITERAL("/a/"), BYTES_LITERAL("/b/m"));
+	const KeyRange point = keyrange_make(BYTES_LITERAL("k"), BYTES_EMPTY);
+
+	return keyrange_covers(&span, &access->ops[0].range) ||
+		   keyrange_covers(&point, &access->ops[0].range);
+}
+
+static void
+forbid(uint32_t epoch, const char *name)
+{
+	ValueScopes scopes;
+
+	valuecipher_scopes(bytes_from_cstr(name), &scopes);
+	for (uint32_t level = 0; level <= scopes.leaf; level++)
+	{
+		valuecipher_derive(epoch, &scopes, level,
+						   buf_reserve(&forbidden, VALUE_KEY_BYTES));
+		forbidden.len += VALUE_KEY_BYTES;
+	}
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static uint64_t page[8];
+	Buf reply = {0};
+
+	if (forbidden.len == 0)
+	{
+		valuecipher_shmem_init(page, NULL);
+		for (size_t i = 0; i < lengthof(secrets) * (LAST_EPOCH + 1); i++)
+			forbid((uint32_t) (i / lengthof(secrets)),
+				   secrets[i % lengthof(secrets)]);
+		forbid(LAST_EPOCH + 1, "/a/x");
+	}
+	keyissue_answer(&(StoreVersion) {.value_epoch = LAST_EPOCH},
+					&(MailboxRequest) {.text = bytes_make(data, size)}, &reply);
+	for (size_t at = 1; at < reply.len; at += 1 + VALUE_KEY_BYTES)
+	{
+		if (memmem(forbidden.data, forbidden.len, reply.data + at,
+				   VALUE_KEY_BYTES) != NULL)
+			abort();
+	}
+	buf_free(&reply);
+	return 0;
+}
