@@ -69,6 +69,14 @@ static const char *write_to_file(const char *event, Line *line);
 static void note_new_file(void);
 static bool complain(const char *where, const char *fault);
 
+static void
+declare(void)
+{
+	clav_need_file(clav_setting("file"), CLAV_READWRITE);
+	if (clav_setting_int("syslog"))
+		clav_need_syslog();
+}
+
 /* Check the settings, and that the log file can be opened. */
 static bool
 start(void)
@@ -337,6 +345,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.metrics = metrics,
 	/* the lines have one order */
 	.max_processes = 1,
+	.declare = declare,
 	.start = start,
 	.audit = audit,
 	.work = work,

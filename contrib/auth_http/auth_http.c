@@ -60,6 +60,12 @@ static ClavResult send_request(const char *request, HttpsResponse *response);
 static ClavResult fill_grant(const char *response, ClavGrant *grant,
 							 int64_t *expires_s);
 
+static void
+declare(void)
+{
+	clav_need_url(clav_setting("url"));
+}
+
 /* Check the settings and set up the cache. */
 static bool
 start(void)
@@ -322,6 +328,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.text = "A web service decides who the client is.",
 	.settings = settings,
 	.metrics = metrics,
+	.declare = declare,
 	.start = start,
 	.authenticate = authenticate,
 };

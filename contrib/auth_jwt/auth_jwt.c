@@ -22,6 +22,9 @@ static const ClavSetting settings[] = {
 	{"jwks_file", CLAV_FILE, "", "File with the issuer's public keys (JWKS)."},
 	{"jwks_url", CLAV_STRING, "",
 	 "https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
+	{"jwks_port", CLAV_INT, "443",
+	 "Port that discovery may name for the keys, besides the issuer's.", 1,
+	 65535},
 	{"bearer_token_file", CLAV_LOCAL_FILE, "",
 	 "File with a token for the requests to the issuer."},
 	{"ca_file", CLAV_FILE, "",
@@ -74,6 +77,24 @@ static bool has_required_claims(const json_t *claims);
 static bool has_value(const json_t *claim, const char *text);
 static ClavResult give(const json_t *claims, ClavGrant *grant);
 static json_t *find_claim(const json_t *claims, const char *path);
+
+static void
+declare(void)
+{
+	char discovered[sizeof("https://HOST:65535")];
+
+	if (clav_setting("jwks_file")[0] != '\0')
+		return;
+	if (clav_setting("jwks_url")[0] != '\0')
+	{
+		clav_need_url(clav_setting("jwks_url"));
+		return;
+	}
+	clav_need_url(clav_setting("issuer"));
+	snprintf(discovered, sizeof(discovered), "https://HOST:%hu",
+			 (unsigned short) clav_setting_int("jwks_port"));
+	clav_need_url(discovered);
+}
 
 static bool
 start(void)
@@ -364,6 +385,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.metrics = metrics,
 	/* each further process would ask the issuer for itself */
 	.max_processes = 1,
+	.declare = declare,
 	.start = start,
 	.authenticate = authenticate,
 	.work = jwkset_refresh,

@@ -85,6 +85,16 @@ static ClavResult grant_groups(LDAP *ld, const char *user, const char *dn,
 static bool bind_for_search(LDAP *ld);
 static bool is_set(const char *setting);
 
+static void
+declare(void)
+{
+	char *list = strdup(clav_setting("uri"));
+
+	for (char *rest = list; rest != NULL;)
+		clav_need_url(strsep(&rest, " "));
+	free(list);
+}
+
 static bool
 start(void)
 {
@@ -124,6 +134,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.name = "auth_ldap",
 	.text = "An LDAP directory checks the password.",
 	.settings = settings,
+	.declare = declare,
 	.start = start,
 	.authenticate = authenticate,
 };

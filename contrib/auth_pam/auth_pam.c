@@ -78,6 +78,8 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.name = "auth_pam",
 	.text = "PAM checks the password and the account.",
 	.settings = settings,
+	.unconfined =
+		"PAM runs programs, and uses files and services of its own choice",
 	.start = start,
 	.authenticate = authenticate,
 };

@@ -6,6 +6,7 @@
  * begins "the password must" and never shows the password.
  */
 /* system */
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <wctype.h>
@@ -48,6 +49,21 @@ static int count_classes(const wchar_t *text);
 static bool has_name(const wchar_t *password, const char *user);
 static const char *ask_cracklib(const char *password, const char *user);
 static bool cracklib_works(void);
+
+/* The dictionary of cracklib has several files, and may be compressed. */
+static void
+declare(void)
+{
+	static const char *const endings[] = {"hwm", "pwd", "pwd.gz", "pwi", NULL};
+	char path[PATH_MAX];
+
+	for (int i = 0; endings[i] != NULL && clav_setting_int("cracklib"); i++)
+	{
+		snprintf(path, sizeof(path), "%s.%s",
+				 clav_setting("cracklib_dictionary"), endings[i]);
+		clav_need_file(path, CLAV_READ);
+	}
+}
 
 static bool
 start(void)
@@ -182,6 +198,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	 * passwords change rarely, and a large dictionary should be in memory once
 	 */
 	.max_processes = 1,
+	.declare = declare,
 	.start = start,
 	.check_password = check_password,
 };

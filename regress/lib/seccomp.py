@@ -3,7 +3,8 @@
 hardened() gives what SystemCallFilter=@system-service, SystemCallFilter=~@resources,
 SystemCallErrorNumber=EPERM, SystemCallArchitectures=native, MemoryDenyWriteExecute=
 and RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 do to a process, for preexec_fn.
-without_filters() makes the system look as if it had no such filters.
+It allows the calls that the server's unit adds.
+without_filters() and without_landlock() make the system look as if it lacked those.
 """
 import ctypes
 import os
@@ -24,10 +25,11 @@ DENIED = '''_sysctl acct adjtimex afs_syscall bpf chroot clock_adjtime clock_set
     reboot sched_setaffinity sched_setattr sched_setparam sched_setscheduler seccomp security
     set_mempolicy set_mempolicy_home_node setdomainname sethostname setpriority setrlimit
     settimeofday swapoff swapon sysfs syslog tuxcall umount2 uselib ustat vhangup vserver'''.split()
+UNIT = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../src/service/claviger.service.in')
 
 LOAD, EQUAL, ANY_BIT, AND, RETURN = 0x20, 0x15, 0x45, 0x54, 0x06
 ALLOW, FAIL = 0x7fff0000, 0x00050000        # SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO
-EPERM, EINVAL, EAFNOSUPPORT = 1, 22, 97
+EPERM, EINVAL, ENOSYS, EAFNOSUPPORT = 1, 22, 38, 97
 ARCH_X86_64 = 0xc000003e
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 PROT_WRITE, PROT_EXEC = 2, 4
@@ -45,8 +47,10 @@ def _numbers():
 def hardened():
     numbers = _numbers()
     code = [(LOAD, 0, 0, 4), (EQUAL, 1, 0, ARCH_X86_64), (RETURN, 0, 0, FAIL | EPERM), (LOAD, 0, 0, 0)]
+    with open(UNIT) as unit:
+        added = ' '.join(re.findall(r'^SystemCallFilter=(\w.*)', unit.read(), re.M)).split()
     for name in DENIED:
-        if name in numbers:
+        if name in numbers and name not in added:
             code += [(EQUAL, 0, 1, numbers[name]), (RETURN, 0, 0, FAIL | EPERM)]
     # mmap(.., prot) with write and exec; mprotect(.., prot) with exec
     code += [(EQUAL, 0, 5, numbers['mmap']), (LOAD, 0, 0, 32), (AND, 0, 0, PROT_WRITE | PROT_EXEC),
@@ -64,6 +68,11 @@ def without_filters():
     numbers = _numbers()
     return _filter([(LOAD, 0, 0, 0), (EQUAL, 3, 0, numbers['seccomp']), (EQUAL, 0, 3, numbers['prctl']),
                     (LOAD, 0, 0, 16), (EQUAL, 0, 1, PR_SET_SECCOMP), (RETURN, 0, 0, FAIL | EINVAL),
+                    (RETURN, 0, 0, ALLOW)])
+
+
+def without_landlock():
+    return _filter([(LOAD, 0, 0, 0), (EQUAL, 0, 1, _numbers()['landlock_create_ruleset']), (RETURN, 0, 0, FAIL | ENOSYS),
                     (RETURN, 0, 0, ALLOW)])
 
 

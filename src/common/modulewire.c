@@ -118,3 +118,21 @@ module_setting_next(Cursor *settings, Bytes *name, Bytes *value)
 	return cursor_get_bytes(settings, name) &&
 		   cursor_get_bytes(settings, value);
 }
+
+void
+module_info_add(Buf *list, const ModuleInfo *info)
+{
+	buf_put_bytes(list, info->name);
+	buf_put_bytes(list, info->settings);
+	buf_put_u32(list, info->line);
+	buf_put_bytes(list, info->sandbox);
+}
+
+bool
+module_info_next(Cursor *list, ModuleInfo *info)
+{
+	return cursor_get_bytes(list, &info->name) &&
+		   cursor_get_bytes(list, &info->settings) &&
+		   cursor_get_u32(list, &info->line) &&
+		   cursor_get_bytes(list, &info->sandbox);
+}

@@ -391,7 +391,8 @@ def check_discovery(one):
     def discover(name, result, log='', **changes):
         document.update(dict(issuer=issuer, jwks_uri=service.url + 'keys'), **changes)
         seen.clear()
-        module = Module('auth_jwt', issuer=issuer, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))
+        module = Module('auth_jwt', issuer=issuer, jwks_port=other.server_address[1], ca_file=path('ca.pem'),
+                        bearer_token_file=path('bearer'))
         report = module.login(token=text)
         TAP.ok(report.result == result and log in module.log and 'secret' not in module.log, name, (report, module.log))
         module.stop()

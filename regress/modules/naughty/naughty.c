@@ -7,6 +7,9 @@
  * as do those with the token "naughty-token-of-" and their name.  That of the
  * user once is good only once.
  *
+ * The user attack-NAME gets in if that attack of attacks.c succeeds.  The
+ * password is its target.
+ *
  * In the setting `modules`: nobody reads keys below a/secret/, nobody writes
  * below a/fixed/, and the user barred may do nothing.  What the user slow may
  * do takes a second.  Users with the role r are allowed to read from a on, for
@@ -22,7 +25,10 @@
 
 #include <claviger/module.h>
 
+#include "attacks.h"
+
 #define TOKEN "naughty-token-of-"
+#define ATTACK "attack-"
 
 static ClavResult
 authenticate(const ClavLogin *login, ClavGrant *grant)
@@ -53,6 +59,13 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 			return CLAV_OK;
 		clav_grant_expires(grant, time(NULL) + 6);
 		return times++ == 0 ? CLAV_OK : CLAV_REFUSED;
+	}
+	if (strncmp(user, ATTACK, strlen(ATTACK)) == 0)
+	{
+		clav_grant_user(grant, user);
+		return attack_run(user + strlen(ATTACK), clav_login_password(login)) ?
+				   CLAV_OK :
+				   CLAV_REFUSED;
 	}
 	if (strcmp(user, "crash") == 0)
 	{
@@ -118,8 +131,20 @@ audit(const char *event)
 	return fclose(file) == 0 && is_kept ? CLAV_OK : CLAV_UNAVAILABLE;
 }
 
+static void
+declare(void)
+{
+	clav_need_file(clav_setting("events"), CLAV_WRITE);
+	clav_need_url(clav_setting("url"));
+	if (clav_setting_int("syslog"))
+		clav_need_syslog();
+}
+
 static const ClavSetting settings[] = {
 	{"events", CLAV_STRING, "", "File for the events of the audit."},
+	{"file", CLAV_FILE, "", "File that the sandbox lets it read."},
+	{"url", CLAV_STRING, "", "URL that the sandbox lets it reach."},
+	{"syslog", CLAV_BOOL, "off", "The sandbox lets it reach syslog."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {{"logins_total", "Logins that succeeded."},
@@ -130,6 +155,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.name = "naughty",
 	.text = "Does what a module must not do.",
 	.metrics = metrics,
+	.declare = declare,
 	.authenticate = authenticate,
 	.limit = limit,
 	.audit = audit,

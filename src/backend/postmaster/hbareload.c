@@ -29,24 +29,33 @@
 
 #define FILE_MAX_BYTES (1024 * 1024)
 
+/* What try_rules() finds out.  It returns the parts with their lengths. */
+typedef enum ResultPart
+{
+	RESULT_INPUTS, /* of the policy digest */
+	RESULT_MODULES /* module_info_add() */
+} ResultPart;
+
 /* texts of hba_encode_files() */
 static Buf in_force;
 static Buf checked;
-/* the inputs of the policy digest that describe these texts */
-static Buf inputs_in_force;
-static Buf inputs_checked;
+/* the results of try_rules() for these texts */
+static Buf results_in_force;
+static Buf results_checked;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_file(const char *setting, const char *path, const char *name,
 					  Buf *text, bool *exists, char *error, size_t error_size);
 static const HbaRule *find_rule_without_ca(void);
-static bool try_rules(const void *arg, Buf *inputs, char *error,
+static Bytes result_in_force(ResultPart part);
+static bool try_rules(const void *arg, Buf *results, char *error,
 					  size_t error_size);
 static bool is_root_role(const HbaUser *user, Bytes role);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
 						   char *error, size_t error_size);
 static void describe_module(const ModuleTrial *trial, uint32_t position,
 							Buf *inputs);
+static void list_module(const ModuleTrial *trial, int line, Buf *modules);
 
 bool
 hbareload_check(char *error, size_t error_size)
@@ -56,7 +65,7 @@ hbareload_check(char *error, size_t error_size)
 	return read_files(&checked, error, error_size) &&
 		   ((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) &&
 			 !guc_audit_required && find_rule_without_ca() == NULL) ||
-			run_in_child_with_output(try_rules, &checked, &inputs_checked,
+			run_in_child_with_output(try_rules, &checked, &results_checked,
 									 error, error_size));
 }
 
@@ -69,8 +78,8 @@ hbareload_take(char *error, size_t error_size)
 		return false;
 	in_force.len = 0;
 	buf_append(&in_force, checked.data, checked.len);
-	inputs_in_force.len = 0;
-	buf_append(&inputs_in_force, inputs_checked.data, inputs_checked.len);
+	results_in_force.len = 0;
+	buf_append(&results_in_force, results_checked.data, results_checked.len);
 	return true;
 }
 
@@ -89,13 +98,16 @@ hbareload_warning(void)
 void
 hbareload_describe(Buf *inputs)
 {
-	buf_append(inputs, inputs_in_force.data, inputs_in_force.len);
+	Bytes own = result_in_force(RESULT_INPUTS);
+
+	buf_append(inputs, own.data, own.len);
 }
 
 void
 hbareload_publish(void)
 {
 	(void) published_set(PUBLISHED_HBA, buf_bytes(&in_force));
+	(void) published_set(PUBLISHED_MODULES, result_in_force(RESULT_MODULES));
 	/* the authenticator finds out what they are for */
 	control_note_hooks(hba_hook_module(0) != NULL || !guc_rbac ? UINT64_MAX :
 																 0);
@@ -180,9 +192,20 @@ find_rule_without_ca(void)
 			   hba_first_clientcert(hba_current());
 }
 
+static Bytes
+result_in_force(ResultPart part)
+{
+	Cursor cur = cursor_make(buf_bytes(&results_in_force));
+	Bytes parts[] = {BYTES_EMPTY, BYTES_EMPTY};
+
+	(void) (cursor_get_bytes(&cur, &parts[RESULT_INPUTS]) &&
+			cursor_get_bytes(&cur, &parts[RESULT_MODULES]));
+	return parts[part];
+}
+
 /* In a child, whose memory goes with it. */
 static bool
-try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
+try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 {
 	const Buf *text = arg;
 	const HbaRule *rule;
@@ -190,6 +213,8 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 	const char *warning;
 	uint32_t position = 0;
 	uint64_t all = 0;
+	Buf inputs = {0};
+	Buf modules = {0};
 
 	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
@@ -199,7 +224,7 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
 	if ((warning = hbareload_warning()) != NULL)
 		elog_warning("%s", warning);
-	hba_describe(hba_current(), hba_maps_text(), inputs);
+	hba_describe(hba_current(), hba_maps_text(), &inputs);
 	while ((hook = hba_hook_module(position)) != NULL)
 	{
 		ModuleTrial trial = {.module = hook->module,
@@ -209,7 +234,8 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 
 		if (functions == 0)
 			return false;
-		describe_module(&trial, position++, inputs);
+		describe_module(&trial, position++, &inputs);
+		list_module(&trial, 0, &modules);
 		all |= functions;
 	}
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
@@ -229,8 +255,11 @@ try_rules(const void *arg, Buf *inputs, char *error, size_t error_size)
 				 rule->line, rule->method_column);
 		if (!try_module(&trial, location, error, error_size))
 			return false;
-		describe_module(&trial, position++, inputs);
+		describe_module(&trial, position++, &inputs);
+		list_module(&trial, rule->line, &modules);
 	}
+	buf_put_bytes(results, buf_bytes(&inputs));
+	buf_put_bytes(results, buf_bytes(&modules));
 	return true;
 }
 
@@ -272,4 +301,17 @@ describe_module(const ModuleTrial *trial, uint32_t position, Buf *inputs)
 		policypart_add_input(inputs, &input);
 	} while (module_setting_next(&options, &option, &input.path));
 	buf_free(&text);
+}
+
+static void
+list_module(const ModuleTrial *trial, int line, Buf *modules)
+{
+	ModuleInfo info = {
+		.name = bytes_from_cstr(trial->module),
+		.settings = trial->settings,
+		.line = (uint32_t) line,
+		.sandbox = bytes_from_cstr(trial->sandbox),
+	};
+
+	module_info_add(modules, &info);
 }

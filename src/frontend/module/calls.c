@@ -73,6 +73,7 @@ struct ClavPolicy
 };
 
 static HostReportFn send_report;
+static const ConfineOptions *confine_options;
 static MemContext *mcx; /* of the request */
 static char *explanation;
 static uint64_t naudited; /* requests of the packet */
@@ -91,9 +92,16 @@ static char *text_of(Bytes b);
 static uint64_t host_functions(const ClavModule *module);
 
 void
-host_set_report(HostReportFn report)
+host_init(HostReportFn report, const ConfineOptions *options)
 {
 	send_report = report;
+	confine_options = options;
+}
+
+void
+host_report(const ModuleReport *report)
+{
+	send_report(report);
 }
 
 /*
@@ -296,10 +304,12 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 	send_report(&report);
 }
 
+/* start() runs in the sandbox, because it may parse files and responses. */
 static bool
 start(const ClavModule *module, Bytes settings)
 {
 	return settings_take(module, settings) &&
+		   confine_module(module, confine_options) &&
 		   (module->start == NULL || module->start());
 }
 

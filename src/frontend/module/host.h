@@ -10,12 +10,24 @@
 #include "claviger/module.h"
 #include "common/modulewire.h"
 
+/* How a process is to be confined; from the command line. */
+typedef struct ConfineOptions
+{
+	bool is_off;
+	bool is_serving;	  /* the standard files are the server's */
+	const char **secrets; /* paths that the module must not read */
+	uint32_t nsecrets;
+} ConfineOptions;
+
 /* ---- calls.c ---- */
 
 /* Where reports go: to the server, or to a person. */
 typedef void (*HostReportFn)(const ModuleReport *report);
 
-extern void host_set_report(HostReportFn report);
+/* Call this first.  *options must stay valid. */
+extern void host_init(HostReportFn report, const ConfineOptions *options);
+
+extern void host_report(const ModuleReport *report);
 
 /*
  * Call the module's function for this request, and report the response.
@@ -35,5 +47,46 @@ extern bool settings_take(const ClavModule *module, Bytes list);
 
 /* Append ModuleReport.options for the settings that were taken. */
 extern void settings_describe(Buf *list);
+
+/* Call clav_need_file() for each setting that is a file. */
+extern void settings_declare_files(void);
+
+/* ---- confine.c ---- */
+
+/*
+ * Put this process into the sandbox, and report what is in force.  Call it
+ * once, after settings_take() and before the module's start().  Returns false
+ * after clav_log(); then the process must not call the module.
+ */
+extern bool confine_module(const ClavModule *module,
+						   const ConfineOptions *options);
+
+/* ---- broker.c ---- */
+
+/* Before broker_start(): the module may open this path.  Copies it. */
+extern void broker_allow(const char *path, bool is_writable);
+
+/* Does a path of broker_allow() lead to the same file as this one? */
+extern bool broker_is_allowed(const char *path);
+
+/*
+ * Fork the broker.  From now on, each of the two processes ends with the other.
+ * Returns a socket for broker_hand_over(), or -1 with errno set.
+ */
+extern int broker_start(const ConfineOptions *options);
+
+/*
+ * Pass the result of syscallfilter_install() to the broker, and close both
+ * descriptors.  False with errno set.
+ */
+extern bool broker_hand_over(int channel, int listener);
+
+/* ---- syscallfilter.c ---- */
+
+/*
+ * Put the filter into force.  Returns the descriptor that gets the
+ * notifications of openat(), or a negative number with errno set.
+ */
+extern int syscallfilter_install(bool has_network, bool has_syslog);
 
 #endif /* MODULE_HOST_H */

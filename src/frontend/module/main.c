@@ -50,6 +50,7 @@ static const Command commands[] = {
 };
 
 static int server_fd = -1;
+static ConfineOptions confine;
 static Buf unsent_metric; /* its name; empty: none */
 static uint64_t unsent_count;
 static ClavResult last_result;
@@ -97,21 +98,29 @@ main(int argc, char **argv)
 		printf("clav_module %s\n", CLAVIGER_VERSION);
 		return 0;
 	}
-	if (argc >= 2 && strcmp(argv[0], "--dir") == 0)
+	confine.secrets = xcalloc((size_t) argc + 1, sizeof(*confine.secrets));
+	for (; argc >= 2 && argv[0][0] == '-'; argc--, argv++)
 	{
-		dir = argv[1];
-		argc -= 2;
-		argv += 2;
-	}
-	if (argc >= 3 && strcmp(argv[0], "--serve") == 0)
-	{
-		server_fd = atoi(argv[1]);
-		argc -= 2;
-		argv += 2;
+		if (strcmp(argv[0], "--no-sandbox") == 0)
+		{
+			confine.is_off = true;
+			continue;
+		}
+		if (strcmp(argv[0], "--dir") == 0)
+			dir = argv[1];
+		else if (strcmp(argv[0], "--serve") == 0)
+			server_fd = atoi(argv[1]);
+		else if (strcmp(argv[0], "--secret") == 0)
+			confine.secrets[confine.nsecrets++] = argv[1];
+		else
+			return usage();
+		argc--;
+		argv++;
 	}
 	if (argc < 1 || argv[0][0] == '-')
 		return usage();
-	host_set_report(server_fd >= 0 ? report_to_server : report_to_person);
+	confine.is_serving = server_fd >= 0;
+	host_init(server_fd >= 0 ? report_to_server : report_to_person, &confine);
 	module = load(dir, argv[0]);
 	if (module == NULL)
 		return 1;
@@ -404,6 +413,11 @@ report_to_person(const ModuleReport *report)
 		case MODULE_RECHECK_ALL:
 			fprintf(stderr, "all tokens are to be checked again\n");
 			break;
+		case MODULE_SANDBOX:
+			if (!is_starting)
+				fprintf(stderr, "sandbox: %.*s\n", (int) report->text.len,
+						report->text.data);
+			break;
 		case MODULE_REPORTS:
 			break;
 	}
@@ -481,10 +495,10 @@ print_help(FILE *out)
 		"clav_module tries a module without a server.  Without a command it\n"
 		"describes the module.\n"
 		"\n"
-		"usage: clav_module [--dir DIR] NAME [[OPTION=VALUE ...] COMMAND]\n"
+		"usage: clav_module [--dir DIR] [--no-sandbox] NAME [[OPTION=VALUE ...] COMMAND]\n"
 		"\n"
 		"Commands:\n"
-		"  start                   check the module's options\n"
+		"  start                   check the module's options, and show its sandbox\n"
 		"  login USER              check the password on stdin\n"
 		"  token                   check the token on stdin\n"
 		"  password USER           check the new password on stdin\n"
@@ -492,7 +506,9 @@ print_help(FILE *out)
 		"  audit                   record the event on stdin\n"
 		"\n"
 		"Options:\n"
-		"  --dir DIR    where modules lie (../lib/claviger beside this program)\n"
-		"  --serve FD   take requests on this descriptor; only the server uses it\n"
+		"  --dir DIR       where modules lie (../lib/claviger beside this program)\n"
+		"  --no-sandbox    do not confine the module, as with module_sandbox off\n"
+		"  --secret PATH   fail if the sandbox lets the module read this path\n"
+		"  --serve FD      take requests on this descriptor; only the server uses it\n"
 		"  --help    --version\n");
 }

@@ -119,6 +119,17 @@ settings_describe(Buf *list)
 	buf_free(&option);
 }
 
+void
+settings_declare_files(void)
+{
+	for (const Value *value = values; value < values + nvalues; value++)
+	{
+		if (value->setting->type == CLAV_FILE ||
+			value->setting->type == CLAV_LOCAL_FILE)
+			clav_need_file(value->text, CLAV_READ);
+	}
+}
+
 const char *
 clav_setting(const char *name)
 {

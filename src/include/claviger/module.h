@@ -10,6 +10,10 @@
  * its data: they only get a request and return a response.  So a module may
  * block, and if it crashes, only the request that it was working on fails.
  *
+ * The processes are in a sandbox.  A module can read the files of its settings,
+ * and use what its declare() names.  It cannot start programs or reach other
+ * processes.
+ *
  * A process has one thread and handles one request after the other.  If several
  * requests wait, the server starts further processes, up to max_processes.
  * Variables of a module are therefore not shared, unless max_processes is 1.
@@ -26,7 +30,7 @@
 #include <stdint.h>
 
 /* Changes when a module must be built anew. */
-#define CLAV_MODULE_API 3
+#define CLAV_MODULE_API 4
 
 typedef enum ClavResult
 {
@@ -46,7 +50,7 @@ typedef enum ClavSettingType
 	CLAV_STRING,
 	CLAV_INT,
 	CLAV_BOOL, /* on, off, true, false, 1, 0 */
-	CLAV_FILE, /* an absolute path of a file that can be read */
+	CLAV_FILE, /* an absolute path of a file, which the module may read */
 
 	/*
 	 * Members compare the options of their modules, and for CLAV_FILE the
@@ -271,6 +275,32 @@ extern void clav_policy_rule(ClavPolicy *policy, const char *format, ...)
  */
 extern void clav_policy_recheck(ClavPolicy *policy, int64_t seconds);
 
+/* ---- the sandbox ---- */
+
+/*
+ * Only declare() calls these functions.  They ignore a text that is no absolute
+ * path or no URL, such as an empty setting.
+ */
+
+/*
+ * The module may open this file, by exactly this path, also after the file was
+ * replaced.  With CLAV_WRITE it may read, write and create the file, but not
+ * rename or remove it.  If the path is a directory, the module may read
+ * everything below it, and write nothing.  Settings of the types CLAV_FILE and
+ * CLAV_LOCAL_FILE need no call.
+ */
+extern void clav_need_file(const char *path, ClavAccess access);
+
+/*
+ * The module may connect to the TCP port of this URL, resolve names, and read
+ * the CAs that the system trusts.  The port may be left out for http, https,
+ * ldap and ldaps.  The sandbox does not check the host.
+ */
+extern void clav_need_url(const char *url);
+
+/* The module may send datagrams to Unix sockets, as syslog(3) does. */
+extern void clav_need_syslog(void);
+
 /* ---- the module ---- */
 
 typedef struct ClavModule
@@ -283,7 +313,21 @@ typedef struct ClavModule
 	uint32_t max_processes;		 /* 0: the server's limit */
 
 	/*
-	 * Called once in each process, before all others, and to check the settings
+	 * NULL, or the reason why the module cannot work in a sandbox.  Then it has
+	 * all privileges of the server's user, and the log warns with this text.
+	 */
+	const char *unconfined;
+
+	/*
+	 * Name what the module needs besides the files of its settings, with
+	 * clav_need_file(), clav_need_url() and clav_need_syslog().  This function
+	 * runs before the sandbox, so it reads settings and does nothing else.  It
+	 * is not called if there is no sandbox.  NULL: the module needs nothing.
+	 */
+	void (*declare)(void);
+
+	/*
+	 * Called once in each process, before all below, and to check the settings
 	 * at the start of the server.  If it returns false after
 	 * clav_log(CLAV_ERROR, ...), the server does not start, or keeps the old
 	 * rules at a reload.  NULL: nothing to do.

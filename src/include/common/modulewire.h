@@ -20,6 +20,9 @@
 /* a packet: a token of 32 kB, or the roles of a user, and the rest */
 #define MODULE_MAX_BYTES (64 * 1024)
 
+/* the text of MODULE_SANDBOX is cut to fewer bytes */
+#define MODULE_MAX_SANDBOX_BYTES 1024
+
 /* what the module is called for; one function of ClavModule each */
 typedef enum ModuleCall
 {
@@ -62,13 +65,14 @@ typedef enum ModuleReportKind
 	MODULE_LOG,
 	MODULE_COUNT,
 	MODULE_RECHECK_ALL,
+	MODULE_SANDBOX, /* what is in force; sent before the module's start() */
 	MODULE_REPORTS
 } ModuleReportKind;
 
 typedef struct ModuleReport
 {
 	ModuleReportKind kind;
-	uint8_t result; /* RESPONSE: ClavResult; LOG: ClavLogLevel */
+	uint8_t result; /* RESPONSE: ClavResult; LOG, SANDBOX: ClavLogLevel */
 	bool is_stored; /* RESPONSE: the user is one of the server's */
 	Bytes user;
 	Bytes roles;  /* as role_names_add() writes them, sorted; RESPONSE to LIMIT:
@@ -78,7 +82,8 @@ typedef struct ModuleReport
 	int64_t recheck_s; /* 0: by default */
 	Bytes text; /* RESPONSE: the reason for the client; to LIMIT: the rules for
 				   policy_add_sources(), or the one that refuses; LOG: the line;
-				   COUNT: name of the metric */
+				   SANDBOX: "on" or "off", and details; COUNT: name of the
+				   metric */
 	uint64_t n; /* COUNT: to be added; RESPONSE to START: MODULE_HAS_x; to
 				   AUTHENTICATE: ModuleCredential; to AUDIT: requests handled */
 	uint32_t max_processes; /* RESPONSE to START: 0: the server's limit */
@@ -114,5 +119,18 @@ extern bool module_report_decode(Bytes text, ModuleReport *report);
 extern void module_setting_add(Buf *settings, Bytes name, Bytes value);
 /* Take the next one from a list; false at its end. */
 extern bool module_setting_next(Cursor *settings, Bytes *name, Bytes *value);
+
+/* A module in use, as the postmaster publishes it for the console. */
+typedef struct ModuleInfo
+{
+	Bytes name;
+	Bytes settings;
+	uint32_t line; /* of its HBA rule; 0: it is in the setting `modules` */
+	Bytes sandbox; /* the text of MODULE_SANDBOX */
+} ModuleInfo;
+
+extern void module_info_add(Buf *list, const ModuleInfo *info);
+/* Take the next one from a list, and borrow from that; false at its end. */
+extern bool module_info_next(Cursor *list, ModuleInfo *info);
 
 #endif /* COMMON_MODULEWIRE_H */

@@ -166,6 +166,7 @@ GUC_STRING(local_policy, "", GUC_RELOAD, "Parts of the access policy that are me
 GUC_INT(module_timeout, 4000, 10, 600000, "ms", GUC_RELOAD, "Time after which a module that has not replied is ended, and the request fails.")
 GUC_INT(module_login_lifetime, 3600, 0, 31536000, "s", GUC_RELOAD, "Time after which a client whose password a module has checked must log in again, if the module sets no end; 0 means never.")
 GUC_INT(module_processes, 4, 1, 64, "", GUC_RELOAD, "Greatest number of processes of one module.")
+GUC_BOOL(module_sandbox, true, GUC_START, "Confine modules to the files and the network that they declare. Without it modules also start where the system has no Landlock or no seccomp.")
 
 GUC_GROUP("HTTP/2")
 GUC_INT(client_send_timeout, 30000, 100, 3600000, "ms", GUC_RELOAD, "Time after which a client that reads nothing of its responses is disconnected.")

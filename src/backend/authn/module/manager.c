@@ -510,6 +510,7 @@ receive(ModuleUse *use, Proc *proc)
 				if (on_recheck != NULL)
 					on_recheck(use);
 				break;
+			case MODULE_SANDBOX: /* module_try() has logged it */
 			case MODULE_REPORTS:
 				break;
 		}
@@ -784,6 +785,13 @@ module_try(ModuleTrial *trial, char *error, size_t error_size)
 					 report.text.data);
 		else if (report.kind == MODULE_LOG)
 			module_process_log(module, &report);
+		/* a second report would be the module's own claim */
+		else if (report.kind == MODULE_SANDBOX && trial->sandbox[0] == '\0')
+		{
+			module_process_log(module, &report);
+			snprintf(trial->sandbox, sizeof(trial->sandbox), "%.*s",
+					 (int) report.text.len, report.text.data);
+		}
 		is_good = report.kind == MODULE_RESPONSE && report.result == CLAV_OK;
 		if (report.kind == MODULE_RESPONSE)
 			break;

@@ -6,6 +6,9 @@
  * the server's memory.  It inherits one descriptor, its end of the socket, and
  * an environment of its own.  The settings go through the socket, because
  * command lines can be read by everybody.
+ *
+ * The process confines itself before it runs the module.  The command line
+ * names the server's secrets, so that it can check its sandbox against them.
  */
 #include "server.h"
 
@@ -16,8 +19,11 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/bytes.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "authn/module/manager.h"
@@ -26,6 +32,16 @@
 
 #define PROGRAM "clav_module"
 #define ITS_FD 3
+#define KEY_SETTING_SUFFIX "key_file"
+#define JWT_KEY_OPTION ",priv-key="
+
+typedef struct CommandLine
+{
+	MemContext *mcx;
+	char **words; /* ends with NULL */
+	uint32_t nwords;
+	uint32_t cap;
+} CommandLine;
 
 /*
  * set before the first fork: a new release may have replaced the running
@@ -33,7 +49,10 @@
  */
 static char program[PATH_MAX + sizeof("/" PROGRAM)];
 
-static int spawn(const char *module, int its_end, pid_t *pid);
+static void make_command_line(CommandLine *line, const char *module);
+static void add_secret(CommandLine *line, const char *path);
+static void add_word(CommandLine *line, const char *word);
+static int spawn(char *const argv[], int its_end, pid_t *pid);
 
 void
 module_find_program(void)
@@ -50,12 +69,16 @@ module_find_program(void)
 bool
 module_process_start(const char *module, ModuleProcess *process)
 {
+	CommandLine line = {0};
 	int ends[2];
 	int error;
 
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
 		return false;
-	error = spawn(module, ends[1], &process->pid);
+	line.mcx = mcx_create(NULL, "command line");
+	make_command_line(&line, module);
+	error = spawn(line.words, ends[1], &process->pid);
+	mcx_destroy(line.mcx);
 	close(ends[1]);
 	process->fd = ends[0];
 	if (error == 0)
@@ -66,9 +89,61 @@ module_process_start(const char *module, ModuleProcess *process)
 	return false;
 }
 
+/* Every setting whose name ends in key_file counts as a secret. */
+static void
+make_command_line(CommandLine *line, const char *module)
+{
+	const char *jwt_key = strstr(guc_auth_token, JWT_KEY_OPTION);
+	GucInfo setting;
+
+	add_word(line, program);
+	add_word(line, "--serve");
+	add_word(line, mcx_printf(line->mcx, "%d", ITS_FD));
+	if (!guc_module_sandbox)
+		add_word(line, "--no-sandbox");
+	add_secret(line, guc_data_dir);
+	add_secret(line, guc_archive_directory);
+	for (size_t i = 0; guc_describe(i, &setting); i++)
+	{
+		const char *suffix = strstr(setting.name, KEY_SETTING_SUFFIX);
+
+		if (suffix != NULL && strcmp(suffix, KEY_SETTING_SUFFIX) == 0)
+			add_secret(line, setting.value);
+	}
+	if (jwt_key != NULL)
+	{
+		jwt_key += strlen(JWT_KEY_OPTION);
+		add_secret(line,
+				   mcx_strndup(line->mcx, jwt_key, strcspn(jwt_key, ",")));
+	}
+	add_word(line, module);
+}
+
+/* The process runs in another directory, so it gets an absolute path. */
+static void
+add_secret(CommandLine *line, const char *path)
+{
+	char dir[PATH_MAX];
+
+	if (path[0] == '\0')
+		return;
+	if (path[0] != '/' && getcwd(dir, sizeof(dir)) != NULL)
+		path = mcx_printf(line->mcx, "%s/%s", dir, path);
+	add_word(line, "--secret");
+	add_word(line, path);
+}
+
+static void
+add_word(CommandLine *line, const char *word)
+{
+	array_reserve(line->mcx, line->words, line->cap, line->nwords + 2);
+	line->words[line->nwords++] = mcx_strdup(line->mcx, word);
+	line->words[line->nwords] = NULL;
+}
+
 /* Returns 0 or an errno. */
 static int
-spawn(const char *module, int its_end, pid_t *pid)
+spawn(char *const argv[], int its_end, pid_t *pid)
 {
 	/*
 	 * posix_spawn() changes none of these texts.  With GLIBC_TUNABLES, free()
@@ -80,9 +155,6 @@ spawn(const char *module, int its_end, pid_t *pid)
 		(char
 			 *) "GLIBC_TUNABLES=glibc.malloc.tcache_count=0:glibc.malloc.perturb=1",
 		NULL};
-	char fd[] = {'0' + ITS_FD, '\0'};
-	char *const argv[] = {program, (char *) "--serve", fd, (char *) module,
-						  NULL};
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attributes;
 	sigset_t none;
@@ -158,7 +230,8 @@ module_process_log(const char *module, const ModuleReport *report)
 						 levels[report->result] :
 						 LOG_LEVEL_ERROR;
 
-	Assert(report->kind == MODULE_LOG);
-	elog_write(level, NULL, NULL, "module %s: %.*s", module,
+	Assert(report->kind == MODULE_LOG || report->kind == MODULE_SANDBOX);
+	elog_write(level, NULL, NULL, "module %s: %s%.*s", module,
+			   report->kind == MODULE_SANDBOX ? "sandbox " : "",
 			   (int) report->text.len, report->text.data);
 }

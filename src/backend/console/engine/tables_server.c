@@ -19,6 +19,7 @@
 #include "request/request.h"
 #include "rowaccess.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/published.h"
 #include "storage/ipc/raftstatus.h"
 #include "tables.h"
 
@@ -341,21 +342,40 @@ const RowSource table_hba_file_rules = {
 	.next = hba_file_rules_next,
 };
 
+/* Module number i of those in use, in the memory of the row. */
+static bool
+find_module(RowScan *scan, uint32_t i, ModuleInfo *module)
+{
+	Buf list;
+	Cursor cur;
+
+	buf_init(&list, rowsource_row_memory(scan));
+	if (!published_get(PUBLISHED_MODULES, &list))
+		return false;
+	cur = cursor_make(buf_bytes(&list));
+	while (module_info_next(&cur, module))
+	{
+		if (i-- == 0)
+			return true;
+	}
+	return false;
+}
+
 /* The next row of modules, with secret options masked. */
 static RowStep
 modules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
-	const HbaModule *module = hba_hook_module(s->i++);
+	ModuleInfo module;
 	Cursor settings;
 	Bytes name;
 	Bytes value;
 	Buf text;
 
-	if (module == NULL || !row_access_server(scan->view))
+	if (!row_access_server(scan->view) || !find_module(scan, s->i++, &module))
 		return ROW_END;
 	buf_init(&text, rowsource_row_memory(scan));
-	settings = cursor_make(module->settings);
+	settings = cursor_make(module.settings);
 	while (module_setting_next(&settings, &name, &value))
 	{
 		/* here the value has no quotes any more */
@@ -365,14 +385,21 @@ modules_next(RowScan *scan, RowValue *row)
 				   (int) name.len, (const char *) name.data, (int) value.len,
 				   (const char *) value.data);
 	}
-	row[0] = row_text(bytes_from_cstr(module->module));
+	row[0] = row_text(module.name);
 	row[1] = row_text(buf_bytes(&text));
+	row[2] = module.line == 0 ? (RowValue) {.kind = ROW_NULL} :
+								row_number(module.line);
+	row[3] = row_text(module.sandbox);
 	return ROW_FOUND;
 }
 
 static const RowColumn modules_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The module."),
 	ROW_COLUMN("options", PG_TEXT, "Its options."),
+	ROW_COLUMN("line", PG_INT4,
+			   "Line of its HBA rule; null: it is in the setting modules."),
+	ROW_COLUMN("sandbox", PG_TEXT,
+			   "on, with what the module may use; or off, with the reason."),
 };
 
 const RowSource table_modules = {
@@ -380,7 +407,7 @@ const RowSource table_modules = {
 	.name = "modules",
 	.oid = 20014,
 	.comment =
-		"Modules of the setting modules; those of HBA rules are in hba_file_rules.",
+		"Modules of the setting modules and of HBA rules, and their sandboxes.",
 	ROW_COLUMNS(modules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = modules_next,

@@ -41,6 +41,8 @@ static const struct
 	[PUBLISHED_SETTINGS] = {"the settings", 2 * MIB},
 	/* a file has at most 1 MiB */
 	[PUBLISHED_HBA] = {"the HBA rules", 4 * MIB},
+	/* the options of the HBA rules, and a line for each module */
+	[PUBLISHED_MODULES] = {"the list of modules", 4 * MIB},
 	/* a word of one byte in those files takes four here */
 	[PUBLISHED_POLICY] = {"the inputs of the policy digest", 16 * MIB},
 	/* revocation lists of large CAs have tens of megabytes */

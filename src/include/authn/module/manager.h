@@ -89,6 +89,7 @@ typedef struct ModuleTrial
 	Bytes settings;
 	bool is_method; /* for a rule; else for the setting `modules` */
 	Buf options;	/* result: ModuleReport.options; the caller frees it */
+	char sandbox[MODULE_MAX_SANDBOX_BYTES]; /* result: what is in force */
 } ModuleTrial;
 
 /*

@@ -27,6 +27,7 @@ typedef enum PublishedText
 	PUBLISHED_TRUST,	/* tls_context_trust() */
 	PUBLISHED_HBA,		/* hba_encode_files() */
 	PUBLISHED_POLICY,	/* postmaster/policyinputs.c */
+	PUBLISHED_MODULES,	/* module_info_add() */
 	PUBLISHED_COUNT
 } PublishedText;
 
