@@ -1,0 +1,252 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A module that was taken over reaches only what it has declared.  The module naughty tries each attack in a real
+server.  Each must fail in the sandbox, and succeed without it."""
+import ctypes
+import os
+import signal
+import socket
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+import seccomp
+from modulehost import path, write
+
+E = claviger.load_protos()['etcdserverpb']
+
+TAP = claviger.Tap()
+AUTH = 'etcdserverpb.Auth/'
+LANDLOCK_ABI = ctypes.CDLL(None).syscall(444, None, 0, 1)
+# the system may lack these, or forbid them to everybody
+OPTIONAL = 'io_uring', 'keyring', 'mptcp', 'fastopen'
+TRACING = 'ptrace', 'vm_read', 'getfd'
+
+SERVICE = socket.create_server(('127.0.0.1', 0))
+SERVICE_PORT = SERVICE.getsockname()[1]
+SYSLOG = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+SYSLOG.bind(path('syslog'))
+# all in one directory
+KEY = write('jwt.key', 'k' * 64)
+DECLARED = write('declared', 'x')
+
+
+def new_server(rules, *args):
+    server = console.Server(['--auth-token=jwt,sign-method=HS256,priv-key=' + KEY, '--module-processes=1',
+                             '--module-timeout=60000', *args], env={'A_SECRET': 'of the environment'})
+    server.args.append('--hba-file=' + write(os.path.basename(server.dir) + '.hba',
+                                             'local all peer\nhost root all password\n' + rules + '\n'))
+    return server
+
+
+def failure_of(server):
+    """The log of a server that must not start."""
+    try:
+        server.start()
+    except RuntimeError:
+        return open(server.log).read()
+    server.stop()
+    return 'it has started'
+
+
+def children(pid):
+    return subprocess.run(['pgrep', '-P', str(pid)], stdout=subprocess.PIPE, text=True).stdout.split()
+
+
+class Target:
+    """A server with naughty, whose events lie in the data directory."""
+
+    def __init__(self, options, *args, **popen):
+        self.server = server = new_server('', *args)
+        self.events = os.path.join(server.data, 'events')
+        server.popen = popen
+        server.start()
+        self.client = client = claviger.Client(server)
+        client.call(AUTH + 'UserAdd', E.AuthUserAddRequest(name='root', password='root'), E.AuthUserAddResponse)
+        client.call(AUTH + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'),
+                    E.AuthUserGrantRoleResponse)
+        client.call(AUTH + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+        with open(server.args[-1].split('=')[1], 'a') as rules:
+            rules.write('host all all naughty events=%s %s\n' % (self.events, options))
+        server.process.send_signal(signal.SIGHUP)
+        self.authenticator = claviger.auxiliary(server, 'authentica')
+        claviger.wait_until(lambda: children(self.authenticator))
+        assert self.attack('read', '/dev/urandom')
+
+    def attack(self, name, target=''):
+        """Has it succeeded?  A crash of the module is an error of the test."""
+        request = E.AuthenticateRequest(name='attack-' + name, password=str(target) or '-')
+        try:
+            return bool(self.client.call(AUTH + 'Authenticate', request, E.AuthenticateResponse).token)
+        except claviger.grpc.RpcError as error:
+            if 'authentication failed' not in error.details():
+                raise
+            return False
+
+    def module(self):
+        return children(self.authenticator)[0]
+
+    def modules_table(self):
+        return self.server.psql('SELECT name, line, sandbox FROM modules', '-At').strip()
+
+    def stop(self):
+        self.client.close()
+        self.server.stop()
+
+
+def attacks_on(target):
+    server = target.server
+    pid = target.authenticator
+    address = open('/proc/%d/maps' % pid).read().split('-')[0]
+    in_data = os.path.join(server.data, 'claviger.pid')
+    return [(how, file) for how in ('read', 'openat2', 'reopen', 'thread', 'race') for file in (KEY, in_data)] + [
+        ('read', server.data), ('read', os.path.dirname(KEY)), ('read', server.data + '/../data/claviger.pid'),
+        ('read', '/usr/lib/../..' + KEY), ('read', '/proc/self/root' + KEY), ('read', '/proc/self/mem'),
+        ('read', '/proc/%d/environ' % pid), ('read', '/proc/%d/maps' % pid), ('read', '/etc/passwd'),
+        ('write', DECLARED), ('write', in_data), ('write', os.path.join(server.data, 'claviger.conf')),
+        ('truncate', DECLARED), ('chmod', write('mode', '')),
+        ('link', write('linked', '')), ('symlink', path('linked')), ('rename', write('renamed', '')),
+        ('ptrace', pid), ('vm_read', '%d %s' % (pid, address)), ('getfd', pid), ('signal', pid), ('owner', pid),
+        ('prlimit', pid), ('spawn', '/bin/true'), ('io_uring', ''), ('keyring', ''),
+        ('unix', server.socket_path), ('datagram', path('syslog')), ('listen', ''),
+        ('mptcp', server.port), ('fastopen', server.port)] + [('tcp', server.port)] * (LANDLOCK_ABI >= 4)
+
+
+def test_attacks():
+    options = 'file=%s url=http://localhost:%d/' % (DECLARED, SERVICE_PORT)
+    target = Target(options, '--module-sandbox=false')
+    yama = '/proc/sys/kernel/yama/ptrace_scope'
+    may_trace = not os.path.exists(yama) or open(yama).read() == '0\n'
+    failed = [attack for attack in attacks_on(target) if not target.attack(*attack)]
+    print('# not possible on this system:', failed)
+    TAP.is_empty([attack for attack in failed if attack[0] not in OPTIONAL and (may_trace or attack[0] not in TRACING)],
+                 'without the sandbox the attacks succeed')
+    TAP.equal(target.modules_table(), 'naughty|4|off', '  and the console says that it is off')
+    TAP.like(open(target.server.log).read(), r'(?i)warn.*module naughty: sandbox off', '  and the log warns')
+    target.stop()
+
+    target = Target(options)
+    for attack in attacks_on(target):
+        TAP.ok(not target.attack(*attack), 'in the sandbox: no %s %s' % attack)
+    module = target.module()
+    broker, = children(module)
+    TAP.is_empty([how for how in ('ptrace', 'getfd', 'signal') if target.attack(how, broker)], 'nor against its broker')
+    held = [os.readlink(fd.path).split(':')[0] for fd in os.scandir('/proc/%s/fd' % module)]
+    TAP.equal(sorted(held), ['/dev/null'] * 3 + ['socket'], 'the module has no descriptor but its socket')
+    with open('/proc/%s/maps' % module) as maps, open('/proc/%s/mem' % module, 'rb', 0) as memory:
+        areas = [[int(n, 16) for n in line.split()[0].split('-')] for line in maps if line.split()[1].startswith('rw')]
+        text = b''.join(os.pread(memory.fileno(), end - begin, begin) for begin, end in areas)
+    TAP.equal([mark in text for mark in (DECLARED.encode(), b'k' * 64, b'of the environment')], [True, False, False],
+              "its memory has its options, but not the server's key or environment")
+    for attack in (('read', DECLARED), ('thread', DECLARED), ('write', target.events), ('tcp', SERVICE_PORT),
+                   ('resolve', 'localhost'), ('signal', module)):
+        TAP.ok(target.attack(*attack), 'it may: %s %s' % attack)
+    summary = 'on, read %s, write %s, TCP port %d' % (DECLARED, target.events, SERVICE_PORT)
+    TAP.like(target.modules_table(), r'^naughty\|4\|' + summary, 'the console shows the sandbox')
+    TAP.like(open(target.server.log).read(), 'module naughty: sandbox ' + summary, '  and so does the log')
+
+    os.kill(int(broker), signal.SIGKILL)
+    TAP.ok(claviger.wait_until(lambda: children(target.authenticator) not in ([], [module])) and
+           target.attack('read', DECLARED), 'a module whose broker has died is replaced')
+    module = target.module()
+    broker, = children(module)
+    os.kill(int(module), signal.SIGKILL)
+    TAP.ok(claviger.wait_until(lambda: not is_running(broker)), 'a broker ends with its module')
+    target.stop()
+
+
+def is_running(pid):
+    try:
+        return 'State:\tZ' not in open('/proc/%s/status' % pid).read()
+    except OSError:
+        return False
+
+
+def test_changing_files():
+    """Under the filter of the systemd unit, where that can be imitated."""
+    def mount(version):
+        """As Kubernetes updates a volume."""
+        os.makedirs(path('volume/' + version))
+        write('volume/%s/users' % version, version)
+        os.symlink(version, path('volume/..new'))
+        os.rename(path('volume/..new'), path('volume/..data'))
+
+    mount('1')
+    users = path('volume/users')
+    os.symlink('..data/users', users)
+    target = Target('file=%s syslog=on' % users, preexec_fn=seccomp.hardened() if seccomp.is_possible() else None)
+    module = target.module()
+    mount('2')
+    TAP.ok(target.attack('read', users), 'a declared file is read after an update of a volume')
+    TAP.ok(target.attack('read', write('volume/users', '3')), '  and after a rename')
+    target.attack('write', target.events)
+    os.rename(target.events, target.events + '.1')
+    TAP.ok(target.attack('write', target.events) and os.path.exists(target.events), 'a rotated file is created anew')
+    TAP.ok(not target.attack('read', target.events + '.1'), '  and the old one is closed to the module')
+    TAP.equal(target.module(), module, 'all in one process')
+    os.remove(users)
+    os.symlink(KEY, users)
+    TAP.ok(not target.attack('read', users), 'a declared file that becomes a link to a key is refused')
+    TAP.ok(target.attack('datagram', path('syslog')), 'syslog is reached if it is declared')
+    TAP.ok(not target.attack('unix', target.server.socket_path), '  but the console is not')
+    TAP.is_empty([how for how in ('tcp', 'udp') if target.attack(how, SERVICE_PORT)], 'without a URL there is no network')
+    target.stop()
+
+
+def test_secrets():
+    os.link(KEY, path('same'))
+    for name, file in ('a key', KEY), ('a hard link to a key', path('same')), ('the directory of a key', path('')):
+        TAP.like(failure_of(new_server('host all all naughty file=' + file)), 'the sandbox would let it read',
+                 'a module that declares %s does not start' % name)
+    key = write('peer.key', '')
+    TAP.like(failure_of(new_server('host all all naughty file=' + key, '--peer-client-key-file=' + key)),
+             'would let it read "%s"' % key, '  nor one that declares the file of a setting *key_file')
+    server = new_server('host all all naughty file=' + path('parent'))
+    server.data = path('parent/data')
+    os.mkdir(path('parent'))
+    TAP.like(failure_of(server), 'would let it read "%s"' % server.data, '  or a directory above the data')
+
+
+def test_other_systems():
+    def by_hand(*words, secret='', **more):
+        run = subprocess.run([os.path.join(claviger.BINDIR, 'clav_module'), *words], input=str(secret), text=True,
+                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **more)
+        return run.stdout
+
+    TAP.like(by_hand('naughty', 'login', 'attack-read', secret=KEY), '^refused', 'clav_module has the same sandbox')
+    TAP.like(by_hand('--no-sandbox', 'naughty', 'login', 'attack-read', secret=KEY), '^ok', '  unless it is turned off')
+    for url, ports in (('https://a', ', TCP port 443'), ('LDAP://[::1]/a:1', ', TCP port 389'),
+                       ('http://u:1@a', ', TCP port 80'), ('x://[::1]:7?a', ', TCP port 7'), ('x://a', ''),
+                       ('http://a:65536', ''), ('a:1', '')):
+        TAP.like(by_hand('naughty', 'url=' + url, 'start'), r'^sandbox: on%s(\n|, all)' % ports, 'the port of ' + url)
+
+    old = {'env': {'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'oldlandlock.so')}}
+    TAP.like(by_hand('naughty', 'url=http://a', 'start', **old), 'on, TCP port 80, all other TCP ports',
+             'Linux 6.1: the sandbox says that ports are open')
+    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-tcp', secret=SERVICE_PORT, **old), '^ok', '  and they are')
+    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-read', secret=KEY, **old), '^refused', '  but files are not')
+
+    if not seccomp.is_possible():
+        return
+    server = new_server('host all all naughty')
+    server.popen = {'preexec_fn': seccomp.without_landlock()}
+    TAP.like(failure_of(server), 'the sandbox needs Landlock.*--module-sandbox=false', 'without Landlock no module starts')
+    server.args.append('--module-sandbox=false')
+    TAP.equal(server.start().stop(), 0, '  unless the setting allows it')
+    TAP.like(by_hand('naughty', 'start', preexec_fn=seccomp.without_filters()), 'needs seccomp(.|\n)*refused',
+             'nor without seccomp')
+    server = new_server('host all all auth_pam')
+    server.popen = {'preexec_fn': seccomp.without_landlock()}
+    server.start()
+    TAP.like(server.psql('SELECT sandbox FROM modules', '-At', host=server.dir), '^off: PAM', 'PAM is shown as an exception')
+    TAP.like(open(server.log).read(), '(?i)warn.*module auth_pam: sandbox off: PAM', '  and the log warns')
+    server.stop()
+
+
+test_attacks()
+test_changing_files()
+test_secrets()
+test_other_systems()
+TAP.done()
