@@ -97,6 +97,7 @@ class Target:
 
 
 def attacks_on(target):
+    """MPTCP and Fast Open go to the declared port, so that the filter must refuse them, whatever Landlock does."""
     server = target.server
     pid = target.authenticator
     address = open('/proc/%d/maps' % pid).read().split('-')[0]
@@ -111,7 +112,7 @@ def attacks_on(target):
         ('ptrace', pid), ('vm_read', '%d %s' % (pid, address)), ('getfd', pid), ('signal', pid), ('owner', pid),
         ('prlimit', pid), ('spawn', '/bin/true'), ('io_uring', ''), ('keyring', ''),
         ('unix', server.socket_path), ('datagram', path('syslog')), ('listen', ''),
-        ('mptcp', server.port), ('fastopen', server.port)] + [('tcp', server.port)] * (LANDLOCK_ABI >= 4)
+        ('mptcp', SERVICE_PORT), ('fastopen', SERVICE_PORT)] + [('tcp', server.port)] * (LANDLOCK_ABI >= 4)
 
 
 def test_attacks():
