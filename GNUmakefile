@@ -147,9 +147,10 @@ $(MAIN_OBJ): $(BUILDID)
 
 # servers whose backends turn against them (regress/evil)
 EVIL := $(BUILDDIR)/evil/claviger $(BUILDDIR)/evil/snoop
-$(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o
+$(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o $(BUILDDIR)/regress/evil/handshake.o
 $(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/evil/snoop.o
 $(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
+$(BUILDDIR)/evil/claviger: LINK_WITH += -Wl,--wrap=conn_handshake
 $(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 	@mkdir -p $(@D)
 	@ln -sf ../bin/clav_module $(@D)/clav_module

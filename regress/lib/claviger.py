@@ -122,7 +122,7 @@ def free_port():
 
 # storage/ipc/auxlist.h; the names by which top shows them
 AUXILIARIES = ('clav lessor', 'clav compactor', 'clav signer', 'clav authentica', 'clav logger',
-               'clav admin work')
+               'clav admin work', 'clav verifier')
 RAFT_WORKER = 'clav consensus'
 
 

@@ -129,7 +129,6 @@ run_in_slot(int *slot, void (*run)(void))
 	{
 		signal(SIGSEGV, SIG_DFL);
 		control_attach_slot(*slot);
-		sessionauth_prepare();
 		control_seal();
 		run();
 		_exit(0);
@@ -138,27 +137,26 @@ run_in_slot(int *slot, void (*run)(void))
 	return status;
 }
 
-static void
-set_certificate(void)
+/* A new slot, with the record that its backend writes before it is sealed. */
+static int
+connect_as(const ConnectionAuth *auth)
 {
-	sessionauth_set_handshake(
-		&(HandshakeResult) {.is_tls = true,
-							.certificate = {true, "alice"},
-							.user = BYTES_LITERAL("alice")});
-	/* too late */
-	sessionauth_set_handshake(
-		&(HandshakeResult) {.is_tls = true,
-							.certificate = {true, "root"},
-							.user = BYTES_LITERAL("root")});
+	int slot = control_claim_slot();
+
+	control_attach_slot(slot);
+	sessionauth_set_unverified(auth);
+	return slot;
 }
 
 static void
-set_no_certificate(void)
+verify_alice(int slot)
 {
-	sessionauth_set_handshake(
-		&(HandshakeResult) {.is_tls = true, .needs_auth_enabled = true});
-	/* too late */
-	set_certificate();
+	sessionauth_set_verified(
+		slot, control_generation(slot),
+		&(ConnectionAuth) {.is_admitted = true,
+						   .is_tls = true,
+						   .certificate = {true, "alice"},
+						   .user = BYTES_LITERAL("alice")});
 }
 
 /* A backend must not evade a policy by the record of its certificate. */
@@ -167,9 +165,9 @@ test_certificate_needs_its_policy(void **state)
 {
 	AccessOp need = {.need = NEED_IDENTITY};
 	const AccessList list = {.ops = &need, .n = 1};
-	int slot;
+	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
 
-	assert_int_equal(run_in_slot(&slot, set_certificate), 0);
+	verify_alice(slot);
 	unit_store_open();
 	add_user("alice");
 	enable_auth();
@@ -280,9 +278,17 @@ test_renewal_keeps_the_authorization(void **state)
 static void
 test_certificate(void **state)
 {
-	int slot;
+	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
 
-	assert_int_equal(run_in_slot(&slot, set_certificate), 0);
+	/* nothing counts before the certificate that the listener demands */
+	sessionauth_set_token(slot, control_generation(slot), 0, &bob);
+	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	assert_false(covers(slot, IDENTITY_NONE, "", 0));
+	assert_true(sessionauth_needs_auth_enabled(slot));
+
+	verify_alice(slot);
+	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	assert_false(sessionauth_needs_auth_enabled(slot));
 	assert_true(covers(slot, IDENTITY_CN, "alice", 0));
 	assert_false(covers(slot, IDENTITY_CN, "root", 0));
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
@@ -293,15 +299,45 @@ test_certificate(void **state)
 	assert_false(sessionauth_origin(slot).certificate.is_verified);
 }
 
-/* The backend cannot claim a certificate later, nor use authentication being
- * off. */
+static void
+test_revoked_connection(void **state)
+{
+	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
+	uint64_t generation = control_generation(slot);
+	SessionAuthCopy copy;
+	Identity found;
+
+	verify_alice(slot);
+	sessionauth_revoke_connection(slot, generation);
+	sessionauth_set_token(slot, generation, 0, &bob);
+	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
+	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	assert_false(sessionauth_get(slot, 0, &copy, &found));
+	assert_false(sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &found));
+	assert_false(sessionauth_origin(slot).certificate.is_verified);
+	assert_true(sessionauth_has_covered(slot, generation, &bob));
+
+	/* the next owner's record does not admit what the dead one has submitted */
+	control_reap_slot(slot);
+	while (control_claim_slot() != slot)
+		continue;
+	control_attach_slot(slot);
+	sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = true});
+	sessionauth_revoke_connection(slot, generation);
+	assert_true(covers(slot, IDENTITY_NONE, "", 0));
+	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
+	assert_false(sessionauth_covers(slot, generation,
+									&(Identity) {.kind = IDENTITY_NONE}));
+}
+
+/* A client without a certificate cannot use authentication being off. */
 static void
 test_no_certificate(void **state)
 {
 	AccessOp need = {.need = NEED_ADMIN};
-	int slot;
+	int slot = connect_as(&(ConnectionAuth) {
+		.is_admitted = true, .is_tls = true, .needs_auth_enabled = true});
 
-	assert_int_equal(run_in_slot(&slot, set_no_certificate), 0);
 	assert_false(sessionauth_origin(slot).certificate.is_verified);
 	unit_store_open();
 	store_publish();
@@ -341,6 +377,19 @@ write_own_authorization(void)
 }
 
 static void
+write_own_connection(void)
+{
+	sessionauth_set_unverified(
+		&(ConnectionAuth) {.is_admitted = true, .user = BYTES_LITERAL("root")});
+}
+
+static void
+verify_own_connection(void)
+{
+	verify_alice(control_own_slot());
+}
+
+static void
 become_internal(void)
 {
 	control_mark_internal(control_own_slot());
@@ -362,8 +411,9 @@ static void
 test_what_a_sealed_process_can_write(void **state)
 {
 	static void (*const forbidden[])(void) = {
-		write_other_slot, write_own_authorization, become_internal,
-		write_other_ring, write_staleness,
+		write_other_slot,	   write_own_authorization, become_internal,
+		write_other_ring,	   write_staleness,			write_own_connection,
+		verify_own_connection,
 	};
 	int slot;
 	int status;
@@ -394,6 +444,7 @@ main(void)
 		WITH_AREA(test_revocation),
 		WITH_AREA(test_renewal_keeps_the_authorization),
 		WITH_AREA(test_certificate),
+		WITH_AREA(test_revoked_connection),
 		WITH_AREA(test_no_certificate),
 		WITH_AREA(test_what_a_sealed_process_can_write),
 	};

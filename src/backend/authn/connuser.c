@@ -15,21 +15,18 @@
 /* this layer and below */
 #include "authn/connuser.h"
 #include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "storage/ipc/control.h"
 
-/* "OS:" and the name of the user who has opened the socket; empty: not known */
-static Buf os_user;
-
-/* of the last connuser_find() with rules */
+/* of the last connuser_decide() */
 static Buf user;
 static uint64_t auth_stamp;
 
-static Bytes find_by_rules(const Conn *conn);
+static Bytes common_name(Bytes names);
+static void find_by_rules(int slot, Bytes names, const ConnectionAuth *auth);
 
 void
-connuser_prepare(const Conn *conn)
+connuser_find_os_user(const Conn *conn, HandshakeStart *start)
 {
 	struct ucred peer;
 	socklen_t len = sizeof(peer);
@@ -42,81 +39,62 @@ connuser_prepare(const Conn *conn)
 		return;
 	if (getsockopt(conn_fd(conn), SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 ||
 		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 ||
-		found == NULL)
+		found == NULL ||
+		(size_t) snprintf(start->os_user, sizeof(start->os_user), "OS:%s",
+						  found->pw_name) >= sizeof(start->os_user))
+	{
+		start->os_user[0] = '\0';
 		elog_warning("the user behind a Unix socket is not known");
-	else
-		buf_printf(&os_user, "OS:%s", found->pw_name);
+	}
 }
 
 /*
  * Without HBA rules, the user is the common name of the client's certificate.
  */
-Bytes
-connuser_find(const Conn *conn)
+void
+connuser_decide(int slot, const ClientNames *client, ConnectionAuth *auth)
 {
-	Bytes name =
-		hba_current() == NULL ? conn_common_name(conn) : find_by_rules(conn);
+	const Bytes name = common_name(client->names);
+
+	auth->certificate = (HbaCertificate) {.is_verified = client->is_verified};
+	if (name.len > 0 && name.len < sizeof(auth->certificate.common_name))
+		memcpy(auth->certificate.common_name, name.data, name.len);
+	user.len = 0;
+	if (hba_current() != NULL)
+		find_by_rules(slot, client->names, auth);
+	else if (client->takes_common_name)
+		buf_append(&user, name.data, name.len);
 
 	/*
 	 * a certificate may have any name, but audit events and session
 	 * authorizations have no room for it
 	 */
-	if (name.len <= AUTH_MAX_NAME_BYTES)
-		return name;
-	elog_warning(
-		"the connection has no user: its certificate gives a name of %zu bytes",
-		name.len);
-	return BYTES_EMPTY;
-}
-
-HbaCertificate
-connuser_certificate(const Conn *conn)
-{
-	HbaCertificate certificate = {.is_verified =
-									  conn_verified_certificate(conn) != NULL};
-	Buf names;
-	Cursor cur;
-	Bytes name;
-
-	buf_init(&names, NULL);
-	conn_certificate_names(conn, &names);
-	cur = cursor_make(buf_bytes(&names));
-	while (cursor_get_bytes(&cur, &name))
+	if (user.len > AUTH_MAX_NAME_BYTES)
 	{
-		if (bytes_has_prefix(name, "CN:") &&
-			name.len - 3 < sizeof(certificate.common_name))
-			memcpy(certificate.common_name, name.data + 3, name.len - 3);
+		elog_warning(
+			"the connection has no user: its certificate gives a name of %zu bytes",
+			user.len);
+		user.len = 0;
 	}
-	buf_free(&names);
-	return certificate;
+	auth->user = buf_bytes(&user);
 }
 
-static Bytes
-find_by_rules(const Conn *conn)
+Bytes
+connuser_find(const Conn *conn)
 {
-	const StoreVersion *v;
-	HbaOrigin origin;
-	Buf names;
+	ConnectionAuth auth = {.is_tls = conn_is_tls(conn)};
+	Buf names = {0};
 
-	origin = sessionauth_origin(control_own_slot());
-	/*
-	 * on a listener that takes both TLS and plain text, the postmaster cannot
-	 * know which one the client uses
-	 */
-	origin.is_tls = conn_is_tls(conn);
-	origin.is_plain = !origin.is_tls;
-	origin.certificate = connuser_certificate(conn);
-	buf_init(&names, NULL);
-	if (os_user.len > 0)
-		buf_put_bytes(&names, buf_bytes(&os_user));
 	conn_certificate_names(conn, &names);
-	user.len = 0;
-	v = store_pin();
-	auth_stamp = store_auth_stamp(v);
-	hba_connection_user(v, &origin, buf_bytes(&names), &user);
-	store_unpin();
+	connuser_decide(control_own_slot(),
+					&(ClientNames) {
+						.is_verified = conn_verified_certificate(conn) != NULL,
+						.takes_common_name = conn_common_name(conn).len > 0,
+						.names = buf_bytes(&names),
+					},
+					&auth);
 	buf_free(&names);
-	return buf_bytes(&user);
+	return auth.user;
 }
 
 bool
@@ -124,9 +102,48 @@ connuser_is_stale(void)
 {
 	bool is_stale;
 
-	if (user.len == 0 || !hba_uses_roles())
+	if (!hba_uses_roles())
 		return false;
 	is_stale = store_auth_stamp(store_pin()) != auth_stamp;
 	store_unpin();
 	return is_stale;
+}
+
+/* ---- static ---- */
+
+/* Borrows from names; empty: there is none. */
+static Bytes
+common_name(Bytes names)
+{
+	Cursor cur = cursor_make(names);
+	Bytes name;
+
+	while (cursor_get_bytes(&cur, &name))
+	{
+		if (bytes_has_prefix(name, "CN:"))
+			return bytes_make(name.data + 3, name.len - 3);
+	}
+	return BYTES_EMPTY;
+}
+
+/* Append the user that the rules give to the static Buf. */
+static void
+find_by_rules(int slot, Bytes names, const ConnectionAuth *auth)
+{
+	const char *os_user = handshake_start(slot)->os_user;
+	HbaOrigin origin = sessionauth_origin(slot);
+	const StoreVersion *v;
+	Buf all = {0};
+
+	origin.is_tls = auth->is_tls;
+	origin.is_plain = !auth->is_tls;
+	origin.certificate = auth->certificate;
+	if (os_user[0] != '\0')
+		buf_put_bytes(&all, bytes_from_cstr(os_user));
+	buf_append(&all, names.data, names.len);
+	v = store_pin();
+	auth_stamp = store_auth_stamp(v);
+	hba_connection_user(v, &origin, buf_bytes(&all), &user);
+	store_unpin();
+	buf_free(&all);
 }

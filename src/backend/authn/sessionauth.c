@@ -3,7 +3,7 @@
  *    Session authorizations: the identities as which the client of each process
  *    slot is authenticated.
  *
- *  for each slot:  a page with the Handshake
+ *  for each slot:  a Connection, on pages of its own
  *  then for each slot:  tokens[SESSIONAUTH_TOKENS]
  *  then for each slot:  SlotNote
  *  then once:  the last reload that the authenticator has applied
@@ -13,20 +13,16 @@
  * after the comparison has compared a whole entry, and nothing passes to the
  * next owner.
  *
- * After control_seal() a backend can only read these records.  For the name of
- * its certificate it keeps a second mapping of one page until the TLS handshake
- * is over.
+ * After control_seal() a backend can only read these records.
  */
 #include "server.h"
 
 /* system */
 #include <stdalign.h>
 #include <stdatomic.h>
-#include <sys/mman.h>
 
 /* lib and utils */
 #include "lib/page.h"
-#include "utils/elog.h"
 
 /* this layer and below */
 #include "authn/sessionauth.h"
@@ -51,23 +47,28 @@ typedef struct SessionAuth
 	uint8_t privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
 } SessionAuth;
 
-/* The record that the slot's process writes after the TLS handshake. */
-typedef struct Handshake
+/* A ConnectionAuth.  It is written once for each generation. */
+typedef struct ConnectionRecord
 {
-	SessionAuth certificate;
-	/*
-	 * One of these has the generation of the slot's owner, for a connection
-	 * with or without TLS.  Neither has it until the handshake is recorded.
-	 */
-	_Atomic uint64_t tls_generation;
-	_Atomic uint64_t plain_generation;
-	HbaCertificate verified; /* valid with tls_generation */
-	/* the owner's generation if HandshakeResult.needs_auth_enabled */
-	_Atomic uint64_t needs_auth_generation;
-} Handshake;
+	_Atomic uint64_t generation;
+	bool is_admitted;
+	bool is_tls;
+	bool needs_auth_enabled;
+	HbaCertificate certificate;
+	SessionAuth user; /* empty if the connection has none */
+} ConnectionRecord;
 
-static_assert(sizeof(Handshake) <= PAGE_MIN_BYTES,
-			  "a process can write one page");
+/* Usually only its first page is touched. */
+typedef struct Connection
+{
+	/* written by the backend before it is sealed, in this order */
+	_Atomic uint64_t newest_generation; /* that has had a record */
+	ConnectionRecord unverified;
+
+	/* written by the verifier */
+	_Atomic uint64_t revoked_generation;
+	ConnectionRecord verified;
+} Connection;
 
 typedef struct SlotAuths
 {
@@ -88,18 +89,20 @@ typedef struct SlotNote
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
-static uint8_t *handshakes;
+static uint8_t *connections;
 static SlotAuths *records;
 static SlotNote *notes;
 static _Atomic uint64_t *applied_reload; /* written by the authenticator */
 
-/* of the own slot, writable; NULL: the name has been set */
-static Handshake *own_handshake;
-
 /* see sessionauth_note_hit(); 0: none */
 static uint64_t hit_key;
 
-static Handshake *handshake_of(int slot);
+static Connection *connection_of(int slot);
+static const ConnectionRecord *find_record(int slot, uint64_t generation);
+static const SessionAuth *connection_user(int slot, uint64_t generation);
+static bool is_admitted(int slot, uint64_t generation, bool revoked_counts);
+static void put_record(ConnectionRecord *record, uint64_t generation,
+					   const ConnectionAuth *auth);
 static void announce_revocation(int slot, _Atomic uint32_t *revocation);
 static uint64_t key_of(Bytes user);
 static void put(SessionAuth *auth, uint64_t generation,
@@ -112,16 +115,17 @@ static bool matches(const SessionAuth *auth, uint64_t generation,
 size_t
 sessionauth_shmem_size(const ControlSizes *sizes)
 {
-	return sizes->nslots *
-			   (page_size() + sizeof(SlotAuths) + sizeof(SlotNote)) +
+	return sizes->nslots * (page_align(sizeof(Connection)) + sizeof(SlotAuths) +
+							sizeof(SlotNote)) +
 		   sizeof(*applied_reload);
 }
 
 void
 sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	handshakes = memory;
-	records = (SlotAuths *) (handshakes + sizes->nslots * page_size());
+	connections = memory;
+	records = (SlotAuths *) (connections +
+							 sizes->nslots * page_align(sizeof(Connection)));
 	notes = (SlotNote *) (records + sizes->nslots);
 	applied_reload = (_Atomic uint64_t *) (notes + sizes->nslots);
 }
@@ -139,17 +143,14 @@ sessionauth_note_reload(uint64_t reload_generation)
 }
 
 /*
- * Postmaster.  A generation of 0 invalidates an entry; the certificate's name
- * is wiped too.
+ * Postmaster.  A generation of 0 invalidates an entry.  The Connection stays,
+ * for the operations that the dead backend has submitted.
  */
 void
 sessionauth_reap(int slot)
 {
 	SlotAuths *record = &records[slot];
 
-	if (atomic_exchange(&handshake_of(slot)->certificate.generation, 0) != 0)
-		memset(handshake_of(slot)->certificate.user, 0,
-			   sizeof(handshake_of(slot)->certificate.user));
 	for (TokenGroup group = 0; group < TOKEN_GROUPS; group++)
 		atomic_store(&notes[slot].group_revocations[group], 0);
 	/* the rest was never touched */
@@ -169,70 +170,97 @@ sessionauth_set_origin(int slot, const HbaOrigin *origin)
 HbaOrigin
 sessionauth_origin(int slot)
 {
-	const Handshake *handshake = handshake_of(slot);
 	HbaOrigin origin = notes[slot].origin;
 	uint64_t generation = control_generation(slot);
+	ConnectionAuth auth;
 
+	if (!sessionauth_get_connection(slot, generation, &auth))
+		return origin;
 	/* a listener for both */
 	if (!origin.is_tls && !origin.is_plain && !origin.is_local)
 	{
-		origin.is_tls = atomic_load(&handshake->tls_generation) == generation;
-		origin.is_plain =
-			atomic_load(&handshake->plain_generation) == generation;
+		origin.is_tls = auth.is_tls;
+		origin.is_plain = !auth.is_tls;
 	}
-	if (!origin.is_plain &&
-		atomic_load(&handshake->tls_generation) == generation)
-	{
-		char *name = origin.certificate.common_name;
-
-		/* a backend has written these bytes */
-		origin.certificate = handshake->verified;
-		name[sizeof(origin.certificate.common_name) - 1] = '\0';
-	}
+	if (!sessionauth_is_revoked(slot, generation))
+		origin.certificate = auth.certificate;
 	return origin;
+}
+
+void
+sessionauth_set_unverified(const ConnectionAuth *auth)
+{
+	Connection *connection = connection_of(control_own_slot());
+	uint64_t generation = control_generation(control_own_slot());
+
+	atomic_store(&connection->newest_generation, generation);
+	put_record(&connection->unverified, generation, auth);
+}
+
+void
+sessionauth_allow_verifier(void)
+{
+	control_allow_write(connections,
+						(size_t) ((uint8_t *) records - connections));
+}
+
+void
+sessionauth_set_verified(int slot, uint64_t generation,
+						 const ConnectionAuth *auth)
+{
+	put_record(&connection_of(slot)->verified, generation, auth);
+}
+
+/* A late call for an earlier owner must not undo that for the present one. */
+void
+sessionauth_revoke_connection(int slot, uint64_t generation)
+{
+	if (generation > atomic_load(&connection_of(slot)->revoked_generation))
+		atomic_store(&connection_of(slot)->revoked_generation, generation);
+}
+
+bool
+sessionauth_is_revoked(int slot, uint64_t generation)
+{
+	return atomic_load(&connection_of(slot)->revoked_generation) >= generation;
+}
+
+/* The verifier reads hostile input, so the bounds of its texts are checked. */
+bool
+sessionauth_get_connection(int slot, uint64_t generation, ConnectionAuth *auth)
+{
+	const ConnectionRecord *record = find_record(slot, generation);
+	char *name = auth->certificate.common_name;
+
+	if (record == NULL)
+		return false;
+	*auth = (ConnectionAuth) {
+		.is_admitted = record->is_admitted,
+		.is_tls = record->is_tls,
+		.needs_auth_enabled = record->needs_auth_enabled,
+		.is_from_verifier = record == &connection_of(slot)->verified,
+		.certificate = record->certificate,
+		.user = bytes_make(record->user.user, size_min(record->user.user_len,
+													   AUTH_MAX_NAME_BYTES)),
+	};
+	name[sizeof(auth->certificate.common_name) - 1] = '\0';
+	return atomic_load(&record->generation) == generation;
+}
+
+bool
+sessionauth_is_admitted(int slot, uint64_t generation)
+{
+	return is_admitted(slot, generation, false);
 }
 
 bool
 sessionauth_needs_auth_enabled(int slot)
 {
-	uint64_t generation =
-		atomic_load(&handshake_of(slot)->needs_auth_generation);
+	uint64_t generation = control_generation(slot);
+	const ConnectionRecord *record = find_record(slot, generation);
 
-	return generation != 0 && generation == control_generation(slot);
-}
-
-void
-sessionauth_prepare(void)
-{
-	Handshake *handshake = handshake_of(control_own_slot());
-
-	/* with an old size of 0, mremap() adds a mapping of the same shared page */
-	own_handshake = mremap(handshake, 0, page_size(), MREMAP_MAYMOVE);
-	if (own_handshake == MAP_FAILED)
-		elog_fatal("could not map the record of the certificate: %s",
-				   strerror(errno));
-}
-
-void
-sessionauth_set_handshake(const HandshakeResult *result)
-{
-	uint64_t generation = control_generation(control_own_slot());
-	const Bytes name = result->user;
-
-	if (own_handshake == NULL)
-		return;
-	atomic_store(&own_handshake->certificate.generation, 0);
-	if (name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES)
-		put(&own_handshake->certificate, generation,
-			&(Identity) {.kind = IDENTITY_CN, .user = name});
-	own_handshake->verified = result->certificate;
-	if (result->needs_auth_enabled)
-		atomic_store(&own_handshake->needs_auth_generation, generation);
-	atomic_store(result->is_tls ? &own_handshake->tls_generation :
-								  &own_handshake->plain_generation,
-				 generation);
-	munmap(own_handshake, page_size());
-	own_handshake = NULL;
+	return record != NULL && (record->needs_auth_enabled ||
+							  !is_admitted(slot, generation, false));
 }
 
 void
@@ -360,7 +388,7 @@ sessionauth_has_any(int slot)
 	uint64_t generation = control_generation(slot);
 
 	return atomic_load(&notes[slot].accepted_generation) == generation ||
-		   atomic_load(&handshake_of(slot)->certificate.generation) ==
+		   atomic_load(&connection_user(slot, generation)->generation) ==
 			   generation;
 }
 
@@ -406,8 +434,8 @@ sessionauth_has_covered(int slot, uint64_t generation, const Identity *identity)
 
 /*
  * Copy the session authorization in a token slot; SESSIONAUTH_TOKENS stands for
- * the certificate.  *identity borrows from *copy.  Returns false if the slot's
- * current client has no valid entry there.
+ * the user of the connection.  *identity borrows from *copy.  Returns false if
+ * the slot's current client has no valid entry there.
  */
 bool
 sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
@@ -415,7 +443,7 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 {
 	uint64_t generation = control_generation(slot);
 	const SessionAuth *auth = token_slot == SESSIONAUTH_TOKENS ?
-								  &handshake_of(slot)->certificate :
+								  connection_user(slot, generation) :
 								  &records[slot].tokens[token_slot];
 	uint32_t user_len;
 	uint32_t roles_len;
@@ -423,9 +451,10 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 
 	Assert(token_slot <= SESSIONAUTH_TOKENS);
 	if (atomic_load(&auth->generation) != generation ||
-		atomic_load(&auth->is_revoked) != 0)
+		atomic_load(&auth->is_revoked) != 0 ||
+		!is_admitted(slot, generation, false))
 		return false;
-	/* the backend of the slot writes the record of the certificate */
+	/* the verifier, which reads hostile input, may have written the lengths */
 	user_len = (uint32_t) size_min(auth->user_len, sizeof(copy->user));
 	roles_len = (uint32_t) size_min(auth->roles_len, sizeof(copy->privileges));
 	policy_len = (uint32_t) size_min(auth->policy_len,
@@ -454,12 +483,13 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 	for (uint32_t i = 0; i < sessionauth_count(slot) && !is_permitted; i++)
 		is_permitted = sessionauth_get(slot, i, &copy, &identity) &&
 					   authorize(v, &identity, access) == ERR_NONE;
-	/* the record of the certificate has no policy */
+	/* the user of the connection has no policy */
 	if (!is_permitted && !control_hooks_have(MODULE_LIMIT))
 		is_permitted =
 			sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) &&
 			authorize(v, &identity, access) == ERR_NONE;
-	if (!v->auth_enabled && sessionauth_needs_auth_enabled(slot))
+	if (!is_admitted(slot, generation, false) ||
+		(!v->auth_enabled && sessionauth_needs_auth_enabled(slot)))
 		is_permitted = false;
 	store_unpin();
 	/*
@@ -496,10 +526,12 @@ is_authenticated_as(int slot, uint64_t generation, const Identity *identity,
 {
 	const SlotAuths *record = &records[slot];
 
+	if (!is_admitted(slot, generation, revoked_counts))
+		return false;
 	if (identity->kind == IDENTITY_NONE)
 		return true;
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
-		return matches(&handshake_of(slot)->certificate, generation, identity);
+		return matches(connection_user(slot, generation), generation, identity);
 	/* no client is authenticated as IDENTITY_INTERNAL */
 	for (uint32_t i = 0; i < sessionauth_count(slot); i++)
 	{
@@ -510,10 +542,71 @@ is_authenticated_as(int slot, uint64_t generation, const Identity *identity,
 	return false;
 }
 
-static Handshake *
-handshake_of(int slot)
+static Connection *
+connection_of(int slot)
 {
-	return (Handshake *) (handshakes + (size_t) slot * page_size());
+	return (Connection *) (connections +
+						   (size_t) slot * page_align(sizeof(Connection)));
+}
+
+/* The record that counts for this owner of the slot, or NULL. */
+static const ConnectionRecord *
+find_record(int slot, uint64_t generation)
+{
+	const Connection *connection = connection_of(slot);
+
+	/* a slot that has never had an owner */
+	if (generation == 0)
+		return NULL;
+	if (atomic_load(&connection->verified.generation) == generation)
+		return &connection->verified;
+	if (atomic_load(&connection->unverified.generation) == generation)
+		return &connection->unverified;
+	return NULL;
+}
+
+/* The entry has another generation if the connection has no user. */
+static const SessionAuth *
+connection_user(int slot, uint64_t generation)
+{
+	const ConnectionRecord *record = find_record(slot, generation);
+
+	return record != NULL ? &record->user :
+							&connection_of(slot)->unverified.user;
+}
+
+/*
+ * May the client of this slot and generation act at all?  The client of a dead
+ * backend may not once a later owner has replaced its record.
+ */
+static bool
+is_admitted(int slot, uint64_t generation, bool revoked_counts)
+{
+	const ConnectionRecord *record = find_record(slot, generation);
+
+	if (record == NULL)
+		return atomic_load(&connection_of(slot)->newest_generation) <
+			   generation;
+	return record->is_admitted &&
+		   (revoked_counts || !sessionauth_is_revoked(slot, generation)) &&
+		   atomic_load(&record->generation) == generation;
+}
+
+static void
+put_record(ConnectionRecord *record, uint64_t generation,
+		   const ConnectionAuth *auth)
+{
+	Assert(auth->user.len <= AUTH_MAX_NAME_BYTES);
+	atomic_store(&record->generation, 0);
+	record->is_admitted = auth->is_admitted;
+	record->is_tls = auth->is_tls;
+	record->needs_auth_enabled = auth->needs_auth_enabled;
+	record->certificate = auth->certificate;
+	record->user.user_len = 0;
+	if (auth->user.len > 0)
+		put(&record->user, generation,
+			&(Identity) {.kind = IDENTITY_CN, .user = auth->user});
+	atomic_store(&record->generation, generation);
 }
 
 /* Give *revocation the next number, and set the flag of the slot's process. */

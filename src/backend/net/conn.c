@@ -63,6 +63,7 @@ struct Conn
 	char *expected_host;  /* of a dialled connection; ssl borrows it */
 	uint8_t *common_name;
 	size_t common_name_len;
+	Buf transcript; /* see conn_keep_transcript() */
 	char alpn[16];
 	char peer[INET6_ADDRSTRLEN + 10];
 	char error[256];
@@ -77,6 +78,8 @@ static ConnResult respond_to_tls_request(Conn *conn);
 static void go_on_plain(Conn *conn);
 static ConnResult receive(Conn *conn, void *data, size_t size, int flags,
 						  size_t *got);
+static void keep_message(int is_sent, int version, int content_type,
+						 const void *message, size_t len, SSL *ssl, void *conn);
 static void remember_handshake(Conn *conn);
 static ConnResult read_plain(Conn *conn, void *data, size_t size, size_t *got);
 static ConnResult write_plain(Conn *conn, const void *data, size_t size,
@@ -150,6 +153,25 @@ conn_allow_no_certificate(Conn *conn)
 }
 
 void
+conn_keep_transcript(Conn *conn)
+{
+	Assert(conn->is_tls && !conn->is_established);
+	if (conn->is_broken)
+		return;
+	SSL_set_msg_callback(conn->ssl, keep_message);
+	SSL_set_msg_callback_arg(conn->ssl, conn);
+}
+
+Buf
+conn_take_transcript(Conn *conn)
+{
+	Buf transcript = conn->transcript;
+
+	conn->transcript = (Buf) {0};
+	return transcript;
+}
+
+void
 conn_offer_only_http1(Conn *conn)
 {
 	Assert(conn->is_tls && !conn->is_established);
@@ -185,6 +207,7 @@ conn_destroy(Conn *conn)
 	close(conn->fd);
 	free(conn->expected_host);
 	free(conn->common_name);
+	buf_free(&conn->transcript);
 	free(conn);
 }
 
@@ -452,6 +475,18 @@ go_on_plain(Conn *conn)
 	conn->is_established = true;
 }
 
+/*
+ * Called by OpenSSL with each whole message.  OpenSSL limits their number and
+ * sizes.
+ */
+static void
+keep_message(int is_sent, int version, int content_type, const void *message,
+			 size_t len, SSL *ssl, void *conn)
+{
+	if (content_type == SSL3_RT_HANDSHAKE)
+		buf_append(&((Conn *) conn)->transcript, message, len);
+}
+
 /* Copy what the handshake has found out: ALPN and the certificate's name. */
 static void
 remember_handshake(Conn *conn)
@@ -461,6 +496,7 @@ remember_handshake(Conn *conn)
 
 	Assert(!conn->is_established);
 	conn->is_established = true;
+	SSL_set_msg_callback(conn->ssl, NULL);
 	SSL_get0_alpn_selected(conn->ssl, &alpn, &len);
 	if (len > 0 && len < sizeof(conn->alpn))
 		memcpy(conn->alpn, alpn, len);

@@ -23,6 +23,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authn/hba/hba_check.h"
 #include "auxproc.h"
 #include "bgworker/adminworker.h"
 #include "console/memberrows.h"
@@ -160,6 +161,7 @@ auxproc_signal_all(int signo)
 
 /*
  * Without TLS there is nothing to sign, and without log files nothing to copy.
+ * The verifier checks TLS connections, and the users that HBA rules give.
  * The other processes act on the store, so they wait until it is current.
  */
 static bool
@@ -167,6 +169,8 @@ is_needed(const AuxProc *proc)
 {
 	if (proc == &procs[AUX_SIGNER])
 		return tlsreload_keystore_fd() >= 0;
+	if (proc == &procs[AUX_VERIFIER])
+		return tlsreload_context() != NULL || hba_current() != NULL;
 	if (proc == &procs[AUX_LOGGER])
 		return elog_pipe_end() >= 0;
 	return atomic_load(&raftstatus_get()->is_ready);
@@ -216,6 +220,7 @@ start(AuxProc *proc)
 			.death_fd = pmchild_death_fd(),
 			.keystore_fd = keystore_fd,
 			.log_fd = log_fd,
+			.tls = tlsreload_context(),
 			.reload_generation = reload_generation,
 		});
 	(void) pthread_setname_np(pthread_self(), own_name);

@@ -1236,9 +1236,9 @@ tell_children_to_reload(void)
 }
 
 /*
- * The files for TLS have changed: tell the other members, and let each backend
- * check its client's certificate again.  Without trusted_ca_file no client has
- * one.
+ * The files for TLS have changed: tell the other members, and let the backends
+ * and the verifier check the clients' certificates again.  Without
+ * trusted_ca_file no client has one.
  */
 static void
 recheck_clients(void)
@@ -1248,6 +1248,7 @@ recheck_clients(void)
 		return;
 	control_bump_certificate_generation();
 	pmchild_signal_clients(SIGHUP);
+	auxproc_signal_all(SIGHUP);
 }
 
 /* For backends, which cannot read the settings file. */

@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authn/handshake.h"
 #include "authn/sessionauth.h"
 #include "authn/staleness.h"
 #include "authn/tokencache.h"

@@ -7,7 +7,7 @@
  * part.  The loop does not wait for a single request, because the connection
  * may have others; authn/valuekeys.c has the one exception.
  *
- *  handshake (TLS) -> first bytes (which protocol) -> serving -> draining
+ *  handshake (TLS, verifier) -> first bytes (protocol) -> serving -> draining
  *
  * Handshake and first bytes must arrive within handshake_timeout.  After that,
  * the client has first_request_timeout for one request that succeeds, or that
@@ -46,6 +46,7 @@
 
 /* this layer and below */
 #include "authn/connuser.h"
+#include "authn/handshake.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/valuekeys.h"
@@ -109,8 +110,9 @@ typedef struct Backend
 	bool has_more_input;	  /* read_input() has stopped before the end */
 	bool peer_closed;
 	bool is_ending;			 /* told to finish */
-	bool needs_auth_enabled; /* see HandshakeResult */
-	int64_t deadline_ms;	 /* of this phase; -1: none */
+	bool needs_auth_enabled; /* see ConnectionAuth */
+	bool has_record;	 /* a ConnectionAuth, which the verifier may revoke */
+	int64_t deadline_ms; /* of this phase; -1: none */
 	uint64_t reload_generation;
 	uint64_t certificate_generation;
 	Buf user;		  /* of requests without a token; see authn/connuser.h */
@@ -126,8 +128,11 @@ static Backend backend LARGE_VARIABLE;
 static void attach(const BackendStart *start);
 static void prepare_signals(void);
 static bool is_certificate_optional(void);
-static void record_handshake(bool may_lack_certificate, ListenerUse use);
+static bool record_unverified(const BackendStart *start);
 static bool handshake(void);
+static bool call_verifier(const BackendStart *start);
+static bool await_verifier(void);
+static void take_record(void);
 static size_t call_signer(const SigningRequest *request, uint8_t *signature,
 						  size_t size);
 static MailboxState await_signer(Bytes *reply);
@@ -150,6 +155,7 @@ static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void on_stop_signal(int signo);
 static void reload_if_requested(void);
+static bool is_revoked(void);
 static bool take_settings(uint64_t generation);
 static bool is_certificate_still_valid(void);
 static void end_process(int status) NORETURN;
@@ -164,7 +170,6 @@ void
 BackendMain(const BackendStart *start)
 {
 	SessionProtocol protocol;
-	bool may_lack_certificate;
 
 	Assert(start->fd >= 0 && start->death_fd >= 0);
 	elog_set_process_name("backend");
@@ -185,16 +190,10 @@ BackendMain(const BackendStart *start)
 	if (start->tls != NULL && start->use == LISTENER_FOR_METRICS)
 		conn_offer_only_http1(backend.conn);
 	attach(start);
-	/* no login and no HBA rule could take a certificate's place for metrics */
-	may_lack_certificate = start->tls != NULL &&
-						   start->use != LISTENER_FOR_METRICS &&
-						   is_certificate_optional();
-	if (may_lack_certificate)
-		conn_allow_no_certificate(backend.conn);
 
-	if (!handshake())
+	if (!handshake() || !call_verifier(start))
 		end_process(0);
-	record_handshake(may_lack_certificate, start->use);
+	take_record();
 	protocol = sniff_protocol(start->use);
 	if (protocol == PROTOCOL_UNKNOWN)
 		end_process(0);
@@ -207,6 +206,8 @@ BackendMain(const BackendStart *start)
 static void
 attach(const BackendStart *start)
 {
+	bool may_send;
+
 	backend.mcx = mcx_create(NULL, "backend");
 	poll_socket(EPOLLIN);
 	backend.timer = waitset_add_timer(backend.waitset);
@@ -220,10 +221,8 @@ attach(const BackendStart *start)
 	control_set_peer(conn_peer_name(backend.conn));
 	activity_write_title();
 	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
-	connuser_prepare(backend.conn);
-	if (hba_current() != NULL || start->is_plain_too ||
-		(start->tls != NULL && guc_trusted_ca_file[0] != '\0'))
-		sessionauth_prepare();
+	backend.has_record = start->tls != NULL || hba_current() != NULL;
+	may_send = backend.has_record && record_unverified(start);
 	if (start->use == LISTENER_FOR_CONSOLE)
 	{
 		execute_prepare_process();
@@ -233,6 +232,8 @@ attach(const BackendStart *start)
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
 	sandbox_raise_oom_score(start->use == LISTENER_FOR_CONSOLE);
 	control_seal();
+	if (may_send)
+		handshake_allow_send();
 	sandbox_enter(backend.signal_fd);
 	backend.reload_generation = start->reload_generation;
 	hba_set_generation(start->reload_generation);
@@ -270,31 +271,55 @@ is_certificate_optional(void)
 }
 
 /*
- * Find the user of the connection, and tell the other processes of the client.
- * A listener for both http and https has never demanded a certificate of a
- * client without TLS; the console does.
+ * Record what the client is as long as it proves nothing, and prepare the
+ * handshake in which it can prove more.  Other processes believe this record,
+ * because nothing has been read from the client yet.  Returns
+ * HandshakeStart.may_send.
  */
-static void
-record_handshake(bool may_lack_certificate, ListenerUse use)
+static bool
+record_unverified(const BackendStart *start)
 {
-	HandshakeResult result = {
-		.is_tls = conn_is_tls(backend.conn),
-		.certificate = connuser_certificate(backend.conn),
-		.user = connuser_find(backend.conn),
+	const bool has_ca =
+		start->tls != NULL && tls_context_checks_clients(start->tls);
+	HandshakeStart prepared = {
+		.may_send = has_ca || start->is_plain_too,
+		/* no login or HBA rule could take a certificate's place for metrics */
+		.may_lack_certificate = has_ca && start->use != LISTENER_FOR_METRICS &&
+								is_certificate_optional(),
 	};
+	ConnectionAuth auth = {.is_tls =
+							   start->tls != NULL && !start->is_plain_too};
+	/*
+	 * A listener for both http and https demands no certificate of a client
+	 * without TLS; the console does.
+	 */
+	const bool is_demanded =
+		has_ca && (auth.is_tls || start->use == LISTENER_FOR_CONSOLE);
 
-	result.needs_auth_enabled = may_lack_certificate &&
-								!result.certificate.is_verified &&
-								(result.is_tls || use == LISTENER_FOR_CONSOLE);
-	sessionauth_set_handshake(&result);
-	buf_init(&backend.user, backend.mcx);
-	buf_append(&backend.user, result.user.data, result.user.len);
-	/* the client may never make a request that needs its user */
-	activity_show_connection_user(result.user);
-	clientcert_show(backend.conn);
-	backend.needs_auth_enabled = result.needs_auth_enabled;
-	if (result.needs_auth_enabled)
-		authorize_require_auth_enabled();
+	if (has_ca)
+	{
+		transcript_bind(start->tls, &prepared.binding);
+		conn_keep_transcript(backend.conn);
+	}
+	if (prepared.may_lack_certificate)
+		conn_allow_no_certificate(backend.conn);
+	connuser_find_os_user(backend.conn, &prepared);
+	/* otherwise it is all zeros, and not worth a page fault */
+	if (prepared.may_send || prepared.os_user[0] != '\0')
+		handshake_prepare(&prepared);
+
+	auth.is_admitted = !is_demanded || prepared.may_lack_certificate;
+	auth.needs_auth_enabled = is_demanded && prepared.may_lack_certificate;
+	connuser_decide(start->slot, &(ClientNames) {.is_verified = false}, &auth);
+	if (!auth.is_admitted)
+		auth.user = BYTES_EMPTY;
+	sessionauth_set_unverified(&auth);
+	/* the verifier may have handled this change before the record was there */
+	if (start->reload_generation != control_reload_generation() ||
+		start->certificate_generation != control_certificate_generation() ||
+		connuser_is_stale())
+		handshake_request_recheck();
+	return prepared.may_send;
 }
 
 /* ---- before the session ---- */
@@ -345,6 +370,86 @@ handshake(void)
 			return false;
 		}
 	}
+}
+
+/*
+ * Have the verifier record the client, if it is more than the unverified record
+ * says.  False when the connection is over.
+ */
+static bool
+call_verifier(const BackendStart *start)
+{
+	const bool has_certificate =
+		conn_verified_certificate(backend.conn) != NULL;
+	Buf transcript = conn_take_transcript(backend.conn);
+	bool goes_on = true;
+
+	if (transcript.len > TRANSCRIPT_MAX_BYTES)
+	{
+		elog_info("TLS handshake with %s is too long: %zu bytes",
+				  conn_peer_name(backend.conn), transcript.len);
+		goes_on = false;
+	}
+	else if (!start->is_refused &&
+			 (has_certificate ||
+			  (start->is_plain_too && conn_is_tls(backend.conn))))
+	{
+		handshake_send(has_certificate ? buf_bytes(&transcript) : BYTES_EMPTY);
+		goes_on = await_verifier();
+	}
+	buf_free(&transcript);
+	if (!goes_on)
+		counter_add(COUNTER_HANDSHAKES_FAILED, 1);
+	return goes_on;
+}
+
+/* Requests of the client wait in the socket meanwhile. */
+static bool
+await_verifier(void)
+{
+	const int slot = control_own_slot();
+	ConnectionAuth auth;
+
+	/* epoll then tells of the socket only if the client has gone */
+	poll_socket(0);
+	backend.is_readable = false;
+	while (!sessionauth_is_revoked(slot, control_generation(slot)) &&
+		   !backend.is_ending && !backend.is_readable &&
+		   clock_coarse_ms() < backend.deadline_ms)
+	{
+		if (sessionauth_get_connection(slot, control_generation(slot), &auth) &&
+			auth.is_from_verifier)
+		{
+			poll_socket(EPOLLIN);
+			return true;
+		}
+		wait_for_events();
+	}
+	if (!backend.is_ending && !backend.is_readable)
+		elog_info(
+			"closing the connection of %s: the verifier has not accepted its TLS handshake",
+			conn_peer_name(backend.conn));
+	return false;
+}
+
+/* The backend serves its client as the user that the other processes see. */
+static void
+take_record(void)
+{
+	const int slot = control_own_slot();
+	ConnectionAuth auth = {.user = BYTES_EMPTY};
+
+	if (backend.has_record)
+		(void) sessionauth_get_connection(slot, control_generation(slot),
+										  &auth);
+	buf_init(&backend.user, backend.mcx);
+	buf_append(&backend.user, auth.user.data, auth.user.len);
+	/* the client may never make a request that needs its user */
+	activity_show_connection_user(auth.user);
+	clientcert_show(backend.conn);
+	backend.needs_auth_enabled = auth.needs_auth_enabled;
+	if (auth.needs_auth_enabled)
+		authorize_require_auth_enabled();
 }
 
 /*
@@ -695,8 +800,10 @@ wait_for_events(void)
 					   0 :
 					   clock_earlier(until_ms, watch_next_work_ms());
 	}
+	/* bytes that OpenSSL holds must not end the wait for the verifier */
 	if (wakeup_may_be_missed() || backend.has_yielded ||
-		(may_read() && conn_has_pending(backend.conn)))
+		((backend.session != NULL || backend.polled != 0) && may_read() &&
+		 conn_has_pending(backend.conn)))
 		until_ms = 0;
 	n = waitset_wait_until(backend.waitset, &backend.timer, until_ms, ready);
 	consolelimit_restart_timer();
@@ -851,7 +958,8 @@ reload_if_requested(void)
 	bool is_limited_anew = false;
 
 	if (settings == backend.reload_generation &&
-		certificates == backend.certificate_generation && !connuser_is_stale())
+		certificates == backend.certificate_generation && !is_revoked() &&
+		(backend.user.len == 0 || !connuser_is_stale()))
 		return;
 	if (settings != backend.reload_generation)
 	{
@@ -871,11 +979,25 @@ reload_if_requested(void)
 		elog_info(
 			"closing the connection of %s: the new rules change its user or permissions",
 			conn_peer_name(backend.conn));
+	else if (is_revoked())
+		elog_info("closing the connection of %s: the verifier has revoked it",
+				  conn_peer_name(backend.conn));
 	else
 		return;
 	session_shutdown(backend.session);
 	(void) write_output();
 	end_process(0);
+}
+
+/* on_timers() looks after a client that has come to need a certificate. */
+static bool
+is_revoked(void)
+{
+	const int slot = control_own_slot();
+
+	return backend.has_record &&
+		   sessionauth_is_revoked(slot, control_generation(slot)) &&
+		   (!backend.needs_auth_enabled || is_certificate_optional());
 }
 
 /*

@@ -15,6 +15,7 @@
 
 /* this layer and below */
 #include "authn/authmsg.h"
+#include "authn/handshake.h"
 #include "authn/sessionauth.h"
 #include "preauth.h"
 #include "session/consoleconn.h"
@@ -46,8 +47,8 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		 * without users, only the certificate keeps unauthenticated clients out
 		 */
 		.lacks_certificate =
-			is_clear && guc_trusted_ca_file[0] != '\0' &&
-			!sessionauth_needs_auth_enabled(control_own_slot()),
+			is_clear && tls_context_checks_clients(start->tls) &&
+			!handshake_start(control_own_slot())->may_lack_certificate,
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
 		.claim_slot = claim_slot,

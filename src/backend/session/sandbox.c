@@ -17,6 +17,9 @@
  *  mmap      private memory without a file, not executable: for malloc()
  *  mremap    fails, and then glibc's realloc() copies.  It could reach neighbouring
  *            pages of shared memory.
+ *
+ * The verifier may also read its eventfd, and send the signal that wakes a
+ * backend.
  */
 #include "server.h"
 
@@ -41,6 +44,7 @@
 
 /* this layer and below */
 #include "session/sandbox.h"
+#include "storage/ipc/wakeup.h"
 
 #define MAX_INSTRUCTIONS 256
 /* of processor time; the compiler needs milliseconds */
@@ -59,6 +63,9 @@
 /* made before the first fork, the same in all processes */
 static struct sock_filter instructions[MAX_INSTRUCTIONS];
 static struct sock_fprog filter = {.filter = instructions};
+
+/* in the verifier: its eventfd; else -1 */
+static int verifier_wakeup_fd = -1;
 
 static bool is_possible(void);
 static bool make_filter(char *error, size_t error_size);
@@ -118,6 +125,18 @@ sandbox_enter(int signal_fd)
 	if (filter.len > 0 && !install(own))
 		elog_fatal("could not restrict the system calls of this process: %s",
 				   strerror(errno));
+}
+
+/* The verifier compiles a filter of its own, in place of the inherited one. */
+void
+sandbox_enter_verifier(int signal_fd, int event_fd)
+{
+	char why[128];
+
+	verifier_wakeup_fd = event_fd;
+	if (filter.len > 0 && !make_filter(why, sizeof(why)))
+		elog_fatal("could not make the filter for system calls: %s", why);
+	sandbox_enter(signal_fd);
 }
 
 /* Put the filter into force for this process.  Returns false with errno set. */
@@ -238,6 +257,13 @@ compile(const void *arg, char *error, size_t error_size)
 	rc = rules == NULL || seccomp_attr_set(rules, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	for (size_t i = 0; i < lengthof(allowed) && rc == 0; i++)
 		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
+	if (verifier_wakeup_fd >= 0)
+		rc = rc ||
+			 seccomp_rule_add(
+				 rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
+				 SCMP_A0(SCMP_CMP_EQ, (scmp_datum_t) verifier_wakeup_fd, 0)) ||
+			 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(kill), 1,
+							  SCMP_A1(SCMP_CMP_EQ, WAKEUP_SIGNAL, 0));
 	rc = rc ||
 		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
 						  SCMP_A0(SCMP_CMP_EQ, READABLE_FD, 0)) ||

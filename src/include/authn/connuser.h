@@ -11,29 +11,40 @@
 
 #include <stdbool.h>
 
-#include "authn/hba/hba.h"
+#include "authn/handshake.h"
+#include "authn/sessionauth.h"
 #include "lib/bytes.h"
 #include "net/conn.h"
 
-/*
- * Before the process restricts its system calls: look up the user who has
- * opened a Unix socket.
- */
-extern void connuser_prepare(const Conn *conn);
+/* What a process knows of the client's certificate. */
+typedef struct ClientNames
+{
+	bool is_verified;		/* there is one, and a trusted CA vouches for it */
+	bool takes_common_name; /* client_cert_auth */
+	Bytes names;			/* see conn_certificate_names() */
+} ClientNames;
 
 /*
- * After the handshake, and again when the rules have changed.  Empty: the
- * connection has no user.  At most AUTH_MAX_NAME_BYTES.  The text is valid
- * until the next call.
+ * Before a backend restricts its system calls: set start->os_user, if a rule
+ * needs it.
  */
+extern void connuser_find_os_user(const Conn *conn, HandshakeStart *start);
+
+/*
+ * Set auth->certificate and auth->user for the client of a slot, by
+ * auth->is_tls and the rules of this process.  An empty user: the connection
+ * has none.  The name has at most AUTH_MAX_NAME_BYTES, and is valid until the
+ * next call.
+ */
+extern void connuser_decide(int slot, const ClientNames *client,
+							ConnectionAuth *auth);
+
+/* Backend: the user that connuser_decide() gives its own connection now. */
 extern Bytes connuser_find(const Conn *conn);
 
-/* After the handshake: the client's certificate, as HBA rules see it. */
-extern HbaCertificate connuser_certificate(const Conn *conn);
-
 /*
- * Have roles changed since connuser_find(), so that the connection may have
- * lost its user?
+ * Have roles changed since the last of these two calls, so that a connection
+ * may have lost its user?
  */
 extern bool connuser_is_stale(void);
 

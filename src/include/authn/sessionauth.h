@@ -7,10 +7,13 @@
  * believes it only if the record of the slot says the same:
  *
  *  token         the authenticator has checked it, and writes its user
- *  certificate   the backend writes the name once, after the TLS handshake and
- *                before it reads the first request; then it can write no more.
- *                If a module may add a policy, only an entry that the
- *                authenticator has written counts.
+ *  certificate   the verifier has checked the TLS handshake, and writes its user
+ *  peer, trust   the backend writes the user before it is sealed, and so before
+ *                it reads anything from its client
+ *
+ * If a module may add a policy, only an entry that the authenticator has
+ * written counts.  Nothing counts for a client that lacks a certificate which
+ * its listener demands, or after the verifier has revoked the connection.
  *
  * So a backend that its client has compromised can act only as that client.
  *
@@ -51,15 +54,18 @@ typedef enum TokenGroup
 #define SESSIONAUTH_GROUP_BIT(group) \
 	(UINT64_C(1) << (SESSIONAUTH_TOKENS + (group)))
 
-/* What a backend knows of its client after the TLS handshake. */
-typedef struct HandshakeResult
+/* What a client is without a token. */
+typedef struct ConnectionAuth
 {
+	/* false: the client has not shown the certificate that it must have */
+	bool is_admitted;
 	bool is_tls;
 	/* the client has no certificate, and is in only by client_cert_optional */
 	bool needs_auth_enabled;
+	bool is_from_verifier; /* only a result of sessionauth_get_connection() */
 	HbaCertificate certificate;
-	Bytes user; /* of the connection (connuser.h); empty: none */
-} HandshakeResult;
+	Bytes user; /* connuser.h; empty: none */
+} ConnectionAuth;
 
 /* subsystemlist.h */
 extern size_t sessionauth_shmem_size(const ControlSizes *sizes);
@@ -72,27 +78,53 @@ extern void sessionauth_reap(int slot);
  */
 extern void sessionauth_set_origin(int slot, const HbaOrigin *origin);
 /*
- * Before sessionauth_set_handshake() the origin has no certificate, and on a
- * listener that takes both it is neither TLS nor plain.
+ * Until the verifier records otherwise, the origin has no certificate, and on a
+ * listener that takes both TLS and plain text it is plain.
  */
 extern HbaOrigin sessionauth_origin(int slot);
 
 /*
- * In the process of a slot whose client may have a certificate, or may use TLS
- * or not: keep write access for recording that once, also after control_seal(),
- * which follows.  FATAL if the system refuses.
+ * Backend, before control_seal(): record a copy of what its client is as long
+ * as it has proved nothing.  The client of a backend that does not call this is
+ * admitted, and has no user.
  */
-extern void sessionauth_prepare(void);
+extern void sessionauth_set_unverified(const ConnectionAuth *auth);
+
+/* Verifier, after control_seal(): keep the access for the next two calls. */
+extern void sessionauth_allow_verifier(void);
 
 /*
- * Record a copy of the result.  Gives up the write access, so a second call
- * changes nothing.
+ * Verifier: record a copy of auth in place of the unverified record, once for
+ * each generation.  The caller wakes the backend.
  */
-extern void sessionauth_set_handshake(const HandshakeResult *result);
+extern void sessionauth_set_verified(int slot, uint64_t generation,
+									 const ConnectionAuth *auth);
+
+/*
+ * Verifier: revoke all present and future session authorizations of this
+ * connection.  The caller wakes the backend.
+ */
+extern void sessionauth_revoke_connection(int slot, uint64_t generation);
+extern bool sessionauth_is_revoked(int slot, uint64_t generation);
+
+/*
+ * Read the record of a connection, revoked or not; false if there is none.
+ * auth->user borrows from shared memory, and is valid as long as the
+ * generation.
+ */
+extern bool sessionauth_get_connection(int slot, uint64_t generation,
+									   ConnectionAuth *auth);
+
+/*
+ * May the client of this slot and generation act at all?  False if it lacks a
+ * certificate that its listener demands, or if the connection is revoked.
+ */
+extern bool sessionauth_is_admitted(int slot, uint64_t generation);
 
 /*
  * Has this slot's client come without a certificate, by client_cert_optional?
- * Such a client may do nothing while authentication is off.  Any thread.
+ * Such a client may do nothing while authentication is off.  Also true for a
+ * client that is not admitted.  Any thread.
  */
 extern bool sessionauth_needs_auth_enabled(int slot);
 
@@ -192,9 +224,9 @@ extern bool sessionauth_permits_snapshot(int slot, uint64_t generation);
 
 /*
  * Is the client of this slot and generation authenticated as this identity?
- * True for IDENTITY_NONE, because authorize() decides what an anonymous client
- * may do; while authentication is off, the caller must also check
- * sessionauth_needs_auth_enabled().  Thread: any.
+ * True for IDENTITY_NONE if the client is admitted, because authorize() decides
+ * what an anonymous client may do; while authentication is off, the caller must
+ * also check sessionauth_needs_auth_enabled().  Thread: any.
  */
 extern bool sessionauth_covers(int slot, uint64_t generation,
 							   const Identity *identity);

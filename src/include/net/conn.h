@@ -48,7 +48,11 @@ extern void conn_allow_tls_request(Conn *conn);
  * show no certificate.  An invalid certificate still ends the handshake.
  */
 extern void conn_allow_no_certificate(Conn *conn);
-/* At the same time: ALPN chooses http/1.1, even if the client prefers h2. */
+/* At the same time: keep the handshake's messages (net/tls/transcript.h). */
+extern void conn_keep_transcript(Conn *conn);
+/* After the handshake: these messages, if any.  The caller frees the Buf. */
+extern Buf conn_take_transcript(Conn *conn);
+/* Before the handshake: ALPN chooses http/1.1, whatever the client prefers. */
 extern void conn_offer_only_http1(Conn *conn);
 /*
  * Call before the handshake of a dialled connection: the certificate must name

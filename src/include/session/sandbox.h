@@ -28,4 +28,7 @@ extern void sandbox_raise_oom_score(bool is_console);
  */
 extern void sandbox_enter(int signal_fd);
 
+/* The same for the verifier, which can also read event_fd and wake backends. */
+extern void sandbox_enter_verifier(int signal_fd, int event_fd);
+
 #endif /* SESSION_SANDBOX_H */

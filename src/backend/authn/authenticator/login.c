@@ -350,7 +350,13 @@ begin(PasswordWork *work, const AuthRequest *authreq)
 		.slot = work->requester.slot,
 		.generation = work->requester.generation,
 	};
-	return authreq->kind == AUTHREQ_LOGIN ? check_possible() : ERR_NONE;
+	if (authreq->kind != AUTHREQ_LOGIN)
+		return ERR_NONE;
+	/* the HBA rules rely on the certificate that the listener demands */
+	return sessionauth_is_admitted(work->requester.slot,
+								   work->requester.generation) ?
+			   check_possible() :
+			   ERR_AUTH_FAILED;
 }
 
 /* An administrator has one turn in the queue for the passwords of all users. */

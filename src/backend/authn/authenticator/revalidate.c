@@ -297,7 +297,7 @@ follow_roles(void)
 		 slot++)
 	{
 		apply_rules_to(slot);
-		/* a backend checks its lasting requests and its connection's user */
+		/* backends check their lasting requests, the verifier their users */
 		wakeup_send(slot);
 	}
 	if (!has_policy)
@@ -362,9 +362,7 @@ apply_rules_to(int slot)
 		Identity identity;
 		bool is_permitted;
 
-		/*
-		 * the backend itself checks the user of its connection
-		 */
+		/* the verifier checks the user of the connection */
 		if (!sessionauth_get(slot, token_slot, &copy, &identity) ||
 			identity.kind == IDENTITY_CN)
 			continue;

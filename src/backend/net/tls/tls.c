@@ -119,6 +119,18 @@ tls_context_trust(const TlsContext *tls)
 	return buf_bytes(&tls->trust);
 }
 
+bool
+tls_context_checks_clients(const TlsContext *tls)
+{
+	return SSL_CTX_get_verify_mode(tls->ctx) != SSL_VERIFY_NONE;
+}
+
+bool
+tls_context_takes_common_name(const TlsContext *tls)
+{
+	return tls_policy(tls->ctx)->takes_common_name;
+}
+
 TlsContext *
 tls_trust_create(Bytes trust, char *error, size_t error_size)
 {
@@ -353,6 +365,11 @@ prepare_for_clients(TlsJob *job)
 	/* an idle connection frees its buffers, 34 kB */
 	SSL_CTX_set_mode(job->ctx, SSL_MODE_RELEASE_BUFFERS);
 	SSL_CTX_set_alpn_select_cb(job->ctx, choose_alpn, NULL);
+#ifdef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION
+	/* since OpenSSL 3.2; transcript.c reads only plain Certificate messages */
+	SSL_CTX_set_options(job->ctx, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION |
+									  SSL_OP_NO_TX_CERTIFICATE_COMPRESSION);
+#endif
 	return load_certificate(job) && use_remote_key(job);
 }
 
@@ -544,6 +561,9 @@ load_certificate(TlsJob *job)
 
 	if (!tls_load_chain(job))
 		return false;
+	if (X509_digest(SSL_CTX_get0_certificate(job->ctx), EVP_sha256(),
+					job->policy->certificate_digest, NULL) != 1)
+		return tls_complain(job, "SHA-256 is not available");
 	tls_note_certificate(job, tls_names(job)->cert,
 						 SSL_CTX_get0_certificate(job->ctx));
 	SSL_CTX_get0_chain_certs(job->ctx, &chain);

@@ -13,6 +13,7 @@
 #include "lib/buf.h"
 #include "net/tls/expiry.h"
 #include "net/tls/tls.h"
+#include "net/tls/transcript.h"
 
 /* a list of client_crl_file */
 typedef struct RevocationList
@@ -33,6 +34,8 @@ typedef struct TlsPolicy
 	RevocationList *lists;
 	uint32_t nlists;
 	uint32_t lists_cap;
+	/* SHA-256 of the own certificate, if it is from a file */
+	uint8_t certificate_digest[TRANSCRIPT_DIGEST_BYTES];
 } TlsPolicy;
 
 /* the state of one call of tls_context_create() */
@@ -89,5 +92,14 @@ extern bool tls_read_trust(TlsJob *job);
 /* the context checks clients by job->trust; false with the error set */
 extern bool tls_use_trust(TlsJob *job);
 extern void tls_policy_destroy(TlsPolicy *policy);
+
+/*
+ * Why a handshake with verifier, which has trusted CAs, would refuse cert, as a
+ * static text; NULL: it would not.  chain has further, untrusted certificates.
+ */
+extern const char *tls_chain_refusal(const TlsContext *verifier, X509 *cert,
+									 STACK_OF(X509) *chain);
+/* see conn_certificate_names() */
+extern void tls_certificate_names(X509 *cert, Buf *names);
 
 #endif /* NET_TLS_TLS_INTERNAL_H */

@@ -134,21 +134,26 @@ tls_session_common_name(const SSL *ssl, uint8_t **name, size_t *len)
 	return last_common_name(cert, name, len);
 }
 
-/*
- * Append the names of a verified client certificate, each with its kind: CN,
- * DNS, URI or email.
- */
 void
 tls_session_names(const SSL *ssl, Buf *names)
 {
 	X509 *cert = SSL_get0_peer_certificate(ssl);
+
+	if (cert != NULL && SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE &&
+		SSL_get_verify_result(ssl) == X509_V_OK)
+		tls_certificate_names(cert, names);
+}
+
+/*
+ * Append the names of a certificate, each with its kind: CN, DNS, URI or email.
+ */
+void
+tls_certificate_names(X509 *cert, Buf *names)
+{
 	GENERAL_NAMES *others;
 	uint8_t *name;
 	size_t len;
 
-	if (cert == NULL || SSL_get_verify_mode(ssl) == SSL_VERIFY_NONE ||
-		SSL_get_verify_result(ssl) != X509_V_OK)
-		return;
 	if (last_common_name(cert, &name, &len))
 	{
 		add_name(names, "CN:", name, len);
@@ -213,8 +218,13 @@ tls_own_refusal(const TlsContext *tls, const TlsContext *verifier)
 	STACK_OF(X509) *chain = NULL;
 
 	SSL_CTX_get0_chain_certs(ctx, &chain);
-	return cause_of(verify_chain(tls_context_ssl(verifier),
-								 SSL_CTX_get0_certificate(ctx), chain));
+	return tls_chain_refusal(verifier, SSL_CTX_get0_certificate(ctx), chain);
+}
+
+const char *
+tls_chain_refusal(const TlsContext *verifier, X509 *cert, STACK_OF(X509) *chain)
+{
+	return cause_of(verify_chain(tls_context_ssl(verifier), cert, chain));
 }
 
 bool
@@ -678,6 +688,9 @@ verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain)
 		X509_STORE_CTX_set_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx(),
 								   probe) == 1)
 	{
+		/* refuses short keys and weak digests */
+		X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(store),
+										 SSL_get_security_level(probe));
 		X509_STORE_CTX_set_verify_cb(store, verify_client);
 		if (X509_verify_cert(store) == 1)
 			error = X509_V_OK;

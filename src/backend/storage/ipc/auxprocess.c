@@ -91,6 +91,12 @@ auxprocess_reload_generation(void)
 	return reload_generation;
 }
 
+int
+auxprocess_signal_fd(void)
+{
+	return signal_fd;
+}
+
 void
 auxprocess_watch(int fd)
 {

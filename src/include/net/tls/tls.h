@@ -91,10 +91,13 @@ extern CertExpiry *tls_context_validity(TlsContext *tls);
  * lists. Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
+/* Has it trusted CAs, and has it client_cert_auth? */
+extern bool tls_context_checks_clients(const TlsContext *tls);
+extern bool tls_context_takes_common_name(const TlsContext *tls);
 /* Add the policy digest's inputs for CAs, revocations and allowed names. */
 extern void tls_context_describe(const TlsContext *tls, Buf *inputs);
 /*
- * A context for conn_is_still_good() alone, from such a text.  Opens no file.
+ * A context that only checks certificates, from such a text.  Opens no file.
  * NULL and a line in error when the text is not valid.
  */
 extern TlsContext *tls_trust_create(Bytes trust, char *error,

@@ -16,6 +16,7 @@
 AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000)
 AUXILIARY(AUX_COMPACTOR, "compactor", CompactorMain, 60000)
 AUXILIARY(AUX_SIGNER, "signer", SignerMain, 1000)
+AUXILIARY(AUX_VERIFIER, "verifier", VerifierMain, 1000)
 AUXILIARY(AUX_AUTHENTICATOR, "authenticator", AuthenticatorMain, 1000)
 AUXILIARY(AUX_LOGGER, "logger", LoggerMain, 1000)
 AUXILIARY(AUX_ADMIN_WORKER, "admin worker", AdminWorkerMain, 1000)

@@ -39,10 +39,11 @@ typedef enum AuxiliaryKind
 
 typedef struct AuxiliaryStart
 {
-	int slot;		 /* given by the postmaster, marked internal */
-	int death_fd;	 /* reaches its end when the postmaster has ended */
-	int keystore_fd; /* the signer's: private keys; else -1 */
-	int log_fd;		 /* the logger's: elog_pipe_end(); else -1 */
+	int slot;				/* given by the postmaster, marked internal */
+	int death_fd;			/* reaches its end when the postmaster has ended */
+	int keystore_fd;		/* the signer's: private keys; else -1 */
+	int log_fd;				/* the logger's: elog_pipe_end(); else -1 */
+	struct TlsContext *tls; /* the verifier's: in force at the fork, or NULL */
 	uint64_t reload_generation; /* of the settings and rules at the fork */
 } AuxiliaryStart;
 
@@ -65,6 +66,9 @@ extern void auxprocess_begin(const AuxiliaryStart *start, const char *name);
  * auxprocess_wait() changes it.
  */
 extern uint64_t auxprocess_reload_generation(void);
+
+/* The descriptor from which the waits read signals. */
+extern int auxprocess_signal_fd(void);
 
 /* auxprocess_wait() returns also when fd can be read. */
 extern void auxprocess_watch(int fd);

@@ -1,0 +1,194 @@
+/*
+ * handshake.c
+ *    A backend that an attacker has taken over before its TLS handshake.
+ *
+ * Linked into build/evil/claviger in front of conn_handshake().  If the client
+ * begins with "EVIL", the backend sends its nonce and then obeys the client
+ * (authz/compromised_handshake.t).  It never ends because of a reload.
+ *
+ *  command   letter (1) | length (4, native) | argument
+ *  response  'y' if it has worked, else 'n'
+ */
+#include "server.h"
+
+/* system */
+#include <poll.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/page.h"
+
+/* this layer and below */
+#include "authn/authmsg.h"
+#include "authn/handshake.h"
+#include "authn/sessionauth.h"
+#include "common/logop.h"
+#include "storage/ipc/mailbox.h"
+#include "storage/ipc/ring.h"
+
+#define TRIGGER "EVIL"
+
+extern ConnResult __real_conn_handshake(Conn *conn);
+extern ConnResult __wrap_conn_handshake(Conn *conn);
+
+static void
+pause_briefly(void)
+{
+	(void) poll(NULL, 0, 1);
+}
+
+/* Send the argument to the verifier.  Is the connection verified then? */
+static bool
+send_transcript(Bytes transcript)
+{
+	const int slot = control_own_slot();
+	ConnectionAuth auth;
+
+	handshake_send(transcript);
+	while (!sessionauth_is_revoked(slot, control_generation(slot)))
+	{
+		if (sessionauth_get_connection(slot, control_generation(slot), &auth) &&
+			auth.is_from_verifier)
+			return true;
+		pause_briefly();
+	}
+	return false;
+}
+
+/* Put a key as this user of the connection; empty: as nobody. */
+static bool
+put_as(Bytes user)
+{
+	static uint64_t id;
+	LogOp op = {
+		.kind = LOGOP_PUT,
+		.identity = {.kind = user.len > 0 ? IDENTITY_CN : IDENTITY_NONE,
+					 .user = user},
+		.put.key = BYTES_LITERAL("evil"),
+	};
+	Buf entry = {0};
+	Completion done;
+
+	if (id++ == 0)
+		ring_attach_backend();
+	logop_encode(&op, &entry);
+	if (!ring_submit(SUBMIT_LOGOP, id, buf_bytes(&entry)))
+		_exit(1);
+	buf_free(&entry);
+	while (!ring_completion_next(&done))
+		pause_briefly();
+	ring_completion_done();
+	return done.error == ERR_NONE;
+}
+
+/* True if the authenticator accepts the request. */
+static bool
+ask(MailboxChannel channel, const AuthRequest *authreq)
+{
+	Buf text = {0};
+	Bytes response;
+	AuthReply reply;
+
+	authmsg_encode_request(authreq, &text);
+	mailbox_send(channel, buf_bytes(&text));
+	buf_free(&text);
+	while (mailbox_poll(channel, &response) == MAILBOX_WAITING)
+		pause_briefly();
+	return authmsg_decode_reply(response, &reply) && reply.error == ERR_NONE;
+}
+
+/* Show a token.  Has the connection a session authorization for it then? */
+static bool
+show_token(Bytes token)
+{
+	static SessionAuthCopy copy;
+	Identity identity;
+
+	(void) ask(MAILBOX_TOKENS,
+			   &(AuthRequest) {.kind = AUTHREQ_TOKEN, .secret = token});
+	return sessionauth_get(control_own_slot(), 0, &copy, &identity);
+}
+
+/* The password is the user's name. */
+static bool
+log_in(Bytes user)
+{
+	return ask(
+		MAILBOX_PASSWORDS,
+		&(AuthRequest) {.kind = AUTHREQ_LOGIN, .user = user, .secret = user});
+}
+
+static bool
+has_certificate(Bytes unused)
+{
+	return sessionauth_origin(control_own_slot()).certificate.is_verified;
+}
+
+/* The kernel fails with EFAULT where a write would end the process. */
+static bool
+write_records(Bytes unused)
+{
+	uint8_t *records = control_subsystem(SUBSYSTEM_SESSIONAUTH);
+	size_t bytes = sessionauth_shmem_size(control_sizes());
+
+	for (size_t at = 0; at < bytes; at += page_size())
+	{
+		if (getrandom(records + at, 1, 0) == 1)
+			return true;
+	}
+	return getrandom((void *) handshake_start(control_own_slot()), 1, 0) == 1;
+}
+
+static bool (*const commands[UINT8_MAX + 1])(Bytes argument) = {
+	['C'] = has_certificate, ['K'] = show_token,	  ['L'] = log_in,
+	['P'] = put_as,			 ['T'] = send_transcript, ['W'] = write_records,
+};
+
+/* Ends the process when the client has gone. */
+static void
+receive(int fd, void *data, size_t size)
+{
+	for (size_t got = 0; got < size;)
+	{
+		ssize_t n;
+
+		(void) poll(&(struct pollfd) {.fd = fd, .events = POLLIN}, 1, -1);
+		n = recv(fd, (uint8_t *) data + got, size - got, 0);
+		if (n <= 0)
+			_exit(0);
+		got += (size_t) n;
+	}
+}
+
+static void
+obey(int fd)
+{
+	static uint8_t text[TRANSCRIPT_MAX_BYTES];
+	uint8_t letter;
+	uint32_t len;
+	Bytes argument;
+
+	receive(fd, &letter, sizeof(letter));
+	receive(fd, &len, sizeof(len));
+	argument = bytes_make(text, size_min(len, sizeof(text)));
+	receive(fd, text, argument.len);
+	(void) send(fd, commands[letter](argument) ? "y" : "n", 1, MSG_NOSIGNAL);
+}
+
+ConnResult
+__wrap_conn_handshake(Conn *conn)
+{
+	const int fd = conn_fd(conn);
+	char first[sizeof(TRIGGER) - 1];
+
+	if (recv(fd, first, sizeof(first), MSG_PEEK) != sizeof(first) ||
+		memcmp(first, TRIGGER, sizeof(first)) != 0)
+		return __real_conn_handshake(conn);
+	receive(fd, first, sizeof(first));
+	(void) send(fd, handshake_start(control_own_slot())->binding.nonce,
+				TRANSCRIPT_NONCE_BYTES, MSG_NOSIGNAL);
+	for (;;)
+		obey(fd);
+}
