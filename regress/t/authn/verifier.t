@@ -1,0 +1,142 @@
+#!/usr/bin/python3
+# build: asan
+"""The verifier accepts the handshakes that OpenSSL accepts.  If it dies or stands still, that costs new
+connections with a certificate, and nothing else."""
+import os
+import signal
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import certs
+import claviger
+import transcript
+from claviger import wait_until
+from cluster import call
+
+TAP = claviger.Tap()
+CA = certs.Authority()
+ROOT = CA.issue('root')
+TRIGGER = CA.file('trigger')
+KINDS = {
+    'rsa': ['rsa:2048'],
+    'rsa-pss': ['rsa-pss', '-pkeyopt', 'rsa_keygen_bits:2048'],
+    'p384': ['ec', '-pkeyopt', 'ec_paramgen_curve:P-384'],
+    'p521': ['ec', '-pkeyopt', 'ec_paramgen_curve:P-521'],
+    'ed25519': ['ed25519'],
+}
+REQUEST = 'POST /v3/kv/put HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}'
+
+
+def issue(name, key, issuer, *more):
+    files = CA.file(name + '.crt'), CA.file(name + '.key')
+    signer = ['-CA', issuer[0], '-CAkey', issuer[1]] if issuer else []
+    subprocess.run(['openssl', 'req', '-x509', '-newkey', *key, '-nodes', '-days', '9', '-out', files[0], '-keyout', files[1],
+                    *signer, *more], check=True, capture_output=True)
+    return files
+
+
+def issue_clients():
+    """Certificates of root from an intermediate CA, below a second trusted one."""
+    top = issue('top', ['ed25519'], None, '-subj', '/CN=top')
+    middle = issue('middle', ['ed25519'], top, '-subj', '/CN=middle')
+    clients = {kind: issue(kind, key, middle, '-subj', '/CN=root') for kind, key in KINDS.items()}
+    names = ','.join('DNS:host-%d.example.org' % i for i in range(3000))
+    clients['large'] = issue('large', ['ed25519'], middle, '-subj', '/CN=root', '-addext', 'subjectAltName=' + names)
+    for files in clients.values():
+        with open(files[0], 'a') as file:
+            file.write(open(middle[0]).read())
+    with open(CA.file('trusted'), 'w') as file:
+        file.write(open(CA.ca).read() + open(top[0]).read())
+    return clients
+
+
+def start(*args, env=None):
+    cert, key = CA.issue('server')
+    server = claviger.Server(tls=True, env=env, args=claviger.CHEAP_LOGINS + list(args) + [
+        '--cert-file=' + cert, '--key-file=' + key, '--trusted-ca-file=' + CA.file('trusted'), '--client-cert-auth',
+        '--client-cert-optional', '--first-request-timeout=0']).start()
+    root = claviger.Client(server, CA.ca, *ROOT)
+    call(root, 'Auth/UserAdd', name='root', password='root')
+    call(root, 'Auth/UserGrantRole', user='root', role='root')
+    call(root, 'Auth/AuthEnable')
+    root.close()
+    return server
+
+
+def connect(server, files=ROOT, *version):
+    return transcript.Connection(server, CA.ca, files, *version)
+
+
+def s_client_puts(server, files, *options):
+    done = subprocess.run(['openssl', 's_client', '-quiet', '-connect', server.endpoint, '-cert', files[0], '-key', files[1],
+                           '-cert_chain', CA.file('middle.crt'), *options], input=REQUEST.encode(), capture_output=True,
+                          timeout=60 * claviger.SLOW)
+    return done.stdout.startswith(b'HTTP/1.1 200')
+
+
+def test_handshakes(server, clients):
+    TAP.equal(connect(server, None).put(), 400, 'a client without a certificate has no user')
+    for kind, files in clients.items():
+        TAP.equal([connect(server, files, version).put() for version in transcript.VERSIONS], [200, 200],
+                  'a certificate of the kind %s gives its user in TLS 1.2 and 1.3' % kind)
+    hashes = 'SHA256', 'SHA384', 'SHA512'
+    schemes = [(kind, name + '+' + digest) for digest in hashes
+               for kind, name in (('rsa', 'RSA'), ('rsa', 'RSA-PSS'), ('p384', 'ECDSA'))]
+    schemes += [('rsa-pss', 'rsa_pss_pss_' + digest.lower()) for digest in hashes]
+    TAP.equal([scheme for kind, scheme in schemes
+               if not s_client_puts(server, clients[kind], '-tls1_2', '-client_sigalgs', scheme)], [], 'all signature schemes')
+    suites = 'TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'
+    TAP.equal([suite for suite in suites if not s_client_puts(server, ROOT, '-ciphersuites', suite)], [], 'all suites of TLS 1.3')
+
+
+def test_failures(server):
+    old = connect(server)
+    TAP.equal(old.put(), 200, 'a connection')
+    verifier = claviger.auxiliary(server, 'verifier')
+    os.kill(verifier, signal.SIGSTOP)
+    waiting = connect(server)
+    TAP.equal([old.put(), connect(server, None).put()], [200, 400], 'the verifier stands still: other clients go on')
+    os.kill(verifier, signal.SIGKILL)
+    TAP.equal([waiting.put(), old.put()], [200, 200], 'it is killed: the next one finds the waiting client')
+
+    # no other connection is left that the verifier could be checking again
+    for connection in old, waiting:
+        connection.tls.close()
+    wait_until(lambda: len(claviger.children(server)) == 1)
+    open(TRIGGER, 'w').close()
+    TAP.equal(connect(server).put(), None, 'a handshake that ends the verifier is refused')
+    TAP.equal(connect(server).put(), 200, 'and the next one is served')
+
+
+def test_retry():
+    """A server that has only P-256 asks the client for another key share."""
+    with open(CA.file('openssl.cnf'), 'w') as file:
+        file.write('openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nGroups = P-256\n')
+    server = start('--handshake-timeout=%d' % min(3000 * claviger.SLOW, 6000), env={'OPENSSL_CONF': CA.file('openssl.cnf')})
+    retried = connect(server)
+    TAP.equal([[m[0] for m in retried.messages].count(transcript.CLIENT_HELLO), retried.put()], [2, 200],
+              'a handshake with a HelloRetryRequest')
+    TAP.ok(s_client_puts(server, ROOT, '-ciphersuites', 'TLS_AES_128_GCM_SHA256'), 'also with SHA-256')
+
+    verifier = claviger.auxiliary(server, 'verifier')
+    if not claviger.SANITIZER:
+        TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier has a filter for system calls')
+    os.kill(verifier, signal.SIGSTOP)
+    TAP.equal(connect(server).put(), None, 'without the verifier a client is not served')
+    TAP.like(claviger.log_since(server, 0), 'the verifier has not accepted', 'and the log says why')
+    os.kill(verifier, signal.SIGCONT)
+    TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def main():
+    clients = issue_clients()
+    server = start(env={'CLAVIGER_INJECT': 'verifier-checks?%s=kill' % TRIGGER})
+    test_handshakes(server, clients)
+    test_failures(server)
+    TAP.equal(server.stop(), 0, 'stops in order')
+    test_retry()
+    TAP.done()
+
+
+main()

@@ -1,0 +1,228 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""An attacker takes a backend over before its TLS handshake (regress/evil/handshake.c).
+
+The attacker records, edits and signs transcripts.  One that root has signed for this connection and
+this server is accepted, so the others fail because of their one difference.
+"""
+import os
+import re
+import signal
+import ssl
+import struct
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import certs
+import claviger
+import transcript
+from claviger import wait_until
+from cluster import call
+
+TAP = claviger.Tap()
+CA = certs.Authority()
+FILES = {name: CA.issue(name) for name in ('server', 'elsewhere', 'root', 'alice', 'lost')}
+FILES['expired'] = CA.issue('expired', cn='root', expired=True)
+FILES['server only'] = CA.issue('server only', cn='root', usage='serverAuth')
+OTHER_CA = certs.Authority()
+FILES['foreign'] = OTHER_CA.issue('root')
+
+
+class Backend:
+    """A backend that obeys this test."""
+
+    def __init__(self, server):
+        self.socket = claviger.open_connection(server)
+        self.socket.sendall(b'EVIL')
+        self.nonce = self.socket.recv(32)
+
+    def _does(self, letter, argument=b''):
+        self.socket.sendall(letter + struct.pack('=I', len(argument)) + argument)
+        return {b'y': True, b'n': False}[self.socket.recv(1)]
+
+    def is_verified_by(self, messages):
+        return self._does(b'T', b''.join(messages))
+
+    def puts_as(self, user):
+        return self._does(b'P', user.encode())
+
+    def is_authorized_by(self, token):
+        return self._does(b'K', token.encode())
+
+    def logs_in(self, user):
+        return self._does(b'L', user.encode())
+
+    def has_certificate(self):
+        return self._does(b'C')
+
+    def writes_records(self):
+        return self._does(b'W')
+
+
+def vector(length_bytes, data):
+    return len(data).to_bytes(length_bytes, 'big') + data
+
+
+def certificate(name):
+    der = ssl.PEM_cert_to_DER_cert(open(FILES[name][0]).read())
+    return bytes([transcript.CERTIFICATE]) + vector(3, vector(3, vector(3, der)))
+
+
+def with_nonce(messages, nonce):
+    return [re.sub(b'[0-9a-f]{32}', nonce, m) if m[0] == transcript.CERTIFICATE_REQUEST else m for m in messages]
+
+
+def signed(recorded, nonce, client='root', key=None, server='server'):
+    """A transcript of TLS 1.2 as this client would sign it."""
+    messages = with_nonce(recorded[:8], nonce)
+    messages[2], messages[6] = certificate(server), certificate(client)
+    signature = subprocess.check_output(['openssl', 'dgst', '-sha256', '-sign', FILES[key or client][1]],
+                                        input=b''.join(messages))
+    return messages + [bytes([transcript.CERTIFICATE_VERIFY]) + vector(3, b'\x04\x03' + vector(2, signature))]
+
+
+def start(*args, is_dual=False):
+    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + list(args) + [
+        '--cert-file=' + FILES['server'][0], '--key-file=' + FILES['server'][1], '--trusted-ca-file=' + CA.ca,
+        '--client-crl-file=' + CA.crl(), '--client-cert-auth'])
+    if is_dual:
+        server.url += ',' + server.url.replace('https:', 'http:')
+    server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
+    return server.start(), claviger.Client(server, CA.ca, *FILES['root'])
+
+
+def enable_auth(root):
+    for name in 'root', 'alice', 'lost':
+        call(root, 'Auth/UserAdd', name=name, password=name)
+        call(root, 'Auth/UserGrantRole', user=name, role='root')
+    call(root, 'Auth/AuthEnable')
+
+
+def reload(server, name, text):
+    with open(os.path.join(server.data, name), 'w') as file:
+        file.write(text)
+    position = os.path.getsize(server.log)
+    server.process.send_signal(signal.SIGHUP)
+    assert wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
+
+
+def record(server, version=ssl.TLSVersion.TLSv1_2):
+    return transcript.Connection(server, CA.ca, FILES['root'], version).messages
+
+
+def proved(server, client):
+    """A backend that is taken over by a client who has this certificate."""
+    backend = Backend(server)
+    assert backend.is_verified_by(signed(record(server), backend.nonce, client))
+    return backend
+
+
+def test_without_proof(server, root):
+    TAP.ok(not Backend(server).puts_as(''), 'no write without the certificate while authentication is off')
+    TAP.ok(proved(server, 'alice').puts_as(''), 'but with it')
+    enable_auth(root)
+    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    backend = Backend(server)
+    TAP.ok(not backend.writes_records(), 'the backend can write no record')
+    TAP.ok(not backend.puts_as('root') and not backend.has_certificate(), 'and has neither user nor certificate')
+    TAP.ok(not backend.is_authorized_by(token), 'a stolen token does not replace the certificate of the listener')
+    TAP.ok(proved(server, 'alice').is_authorized_by(token), 'but counts beside it')
+    TAP.equal([backend.logs_in('root'), proved(server, 'alice').logs_in('root')], [False, True], 'and so does a password')
+
+
+def test_transcripts(server):
+    old, old13 = record(server), record(server, ssl.TLSVersion.TLSv1_3)
+    backend = proved(server, 'root')
+    TAP.ok(backend.puts_as('root') and backend.has_certificate(), 'a transcript for this connection makes it root')
+    TAP.ok(not proved(server, 'alice').puts_as('root'), 'and that of alice does not')
+    waiting = Backend(server)
+    attempts = {
+        'no transcript': (lambda nonce: [], 'no certificate'),
+        'a replay of TLS 1.2': (lambda nonce: old, 'another connection'),
+        'a replay of TLS 1.3': (lambda nonce: old13, 'another connection'),
+        'the nonce of another live connection': (lambda nonce: signed(old, waiting.nonce), 'another connection'),
+        'a replay of TLS 1.2 with the own nonce': (lambda nonce: with_nonce(old, nonce), 'signature is wrong'),
+        'a replay of TLS 1.3 with the own nonce': (lambda nonce: with_nonce(old13, nonce), 'signature is wrong'),
+        'the nonce behind the signature': (lambda nonce: old + with_nonce(old[4:5], nonce), 'another connection'),
+        'a handshake with another server': (lambda nonce: signed(old, nonce, server='elsewhere'), 'another server'),
+        "root's certificate with alice's key": (lambda nonce: signed(old, nonce, key='alice'), 'signature is wrong'),
+        'a foreign CA': (lambda nonce: signed(old, nonce, 'foreign'), 'unknown issuer'),
+        'an expired certificate': (lambda nonce: signed(old, nonce, 'expired'), 'has expired'),
+        'a certificate for servers': (lambda nonce: signed(old, nonce, 'server only'), 'key usage'),
+        'no signature': (lambda nonce: signed(old, nonce)[:-1], 'malformed'),
+    }
+    for name, (make, reason) in attempts.items():
+        position = os.path.getsize(server.log)
+        backend = Backend(server)
+        gains = [backend.is_verified_by(make(backend.nonce)), backend.puts_as('root'), backend.has_certificate()]
+        log = claviger.log_since(server, position)
+        TAP.ok(not any(gains) and reason in log, 'refused: ' + name, (gains, log))
+
+
+def test_revocation(server, root):
+    """These backends do not end when they should."""
+    lost, alice, bystander = proved(server, 'lost'), proved(server, 'alice'), proved(server, 'root')
+    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    TAP.ok(lost.puts_as('lost') and alice.puts_as('alice'), 'two clients have taken their backends over')
+    # the new verifier has never seen these connections
+    os.kill(claviger.auxiliary(server, 'verifier'), signal.SIGKILL)
+    CA.revoke('lost')
+    CA.crl()
+    record(server)
+    TAP.ok(wait_until(lambda: not lost.puts_as('lost')), 'a revocation list takes the user away')
+    TAP.ok(not (lost.is_authorized_by(token) or lost.has_certificate() or lost.logs_in('root')), 'and all else')
+    reload(server, 'claviger_hba.conf', 'hostssl +banned all reject\nhostssl all all cert\n')
+    call(root, 'Auth/RoleAdd', name='banned')
+    TAP.ok(alice.puts_as('alice'), 'rules that give the same user change nothing')
+    call(root, 'Auth/UserGrantRole', user='alice', role='banned')
+    TAP.ok(wait_until(lambda: not alice.puts_as('alice')), 'a role that the rules reject takes the user away')
+    TAP.ok(bystander.puts_as('root'), 'other clients go on')
+
+
+def test_trust():
+    """On a listener for both, the rule for TLS trusts only holders of a certificate."""
+    server, root = start(is_dual=True)
+    enable_auth(root)
+    reload(server, 'claviger_hba.conf', 'hostssl root all trust\nhostnossl alice all trust\n')
+    backend = Backend(server)
+    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False], 'trust gives the user of plain text only')
+    liar = Backend(server)
+    TAP.ok(not liar.is_verified_by([]) and not liar.puts_as('root'), 'a claim of TLS needs the certificate')
+    reload(server, 'claviger_hba.conf', 'hostssl root all trust\n')
+    TAP.ok(wait_until(lambda: not backend.puts_as('alice')), 'the user ends with its rule')
+    server.kill9()
+
+
+def test_optional_certificate():
+    server, root = start()
+    enable_auth(root)
+    token = call(root, 'Auth/Authenticate', name='alice', password='alice').token
+    reload(server, 'claviger.conf', 'client_cert_optional = true;\n')
+    backend = Backend(server)
+    TAP.ok(backend.is_authorized_by(token), 'with client_cert_optional a token is enough')
+    reload(server, 'claviger.conf', '')
+    TAP.ok(wait_until(lambda: not backend.is_authorized_by(token)), 'until it is turned off')
+    reload(server, 'claviger.conf', 'client_cert_optional = true;\n')
+    reload(server, 'claviger_hba.conf', 'hostssl root all cert\nhostssl alice all password clientcert=verify-full\n')
+    # a refusal shows that the authenticator has the new rules
+    TAP.ok(wait_until(lambda: not Backend(server).is_authorized_by(token)), 'clientcert needs a verified certificate')
+    TAP.ok(proved(server, 'alice').is_authorized_by(token), 'and accepts one')
+    backend = Backend(server)
+    call(root, 'Auth/AuthDisable')
+    TAP.ok(not backend.puts_as(''), 'no write without a certificate after authentication was turned off')
+    server.kill9()
+
+
+def main():
+    server, root = start()
+    test_without_proof(server, root)
+    test_transcripts(server)
+    test_revocation(server, root)
+    server.kill9()
+    test_trust()
+    test_optional_certificate()
+    TAP.done()
+
+
+main()
