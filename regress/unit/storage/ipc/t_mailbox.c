@@ -183,6 +183,10 @@ run_ask_and_lose(void)
 	mailbox_send(CHANNEL, bytes_from_cstr("again"));
 	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
 	CHECK(bytes_equal(answer, bytes_from_cstr("niaga")));
+	/* the slot's next owner would find the end of a longer text */
+	mailbox_send(CHANNEL, bytes_from_cstr("so"));
+	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
+	CHECK(memcmp(answer.data, "os\0\0\0", 5) == 0);
 }
 
 static void

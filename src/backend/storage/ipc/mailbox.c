@@ -86,6 +86,8 @@ static uint8_t *reply_text(int slot, MailboxChannel channel);
 static void check_length(Bytes text);
 static bool is_of(uint64_t id, uint64_t generation);
 static void wipe(int slot, MailboxChannel channel);
+static void replace_text(uint8_t *text, _Atomic uint32_t *len, Bytes new_text);
+static void wipe_text(uint8_t *text, const _Atomic uint32_t *len);
 static void set_pending(MailboxChannel channel, int slot);
 static bool take(MailboxChannel channel, int slot, MailboxRequest *request);
 static void lose_requests(MailboxChannel channel);
@@ -152,9 +154,7 @@ mailbox_send(MailboxChannel channel, Bytes request)
 		control_generation(control_own_slot()) << COUNTER_BITS | counter;
 	/* a service that copies the text meanwhile finds no request afterwards */
 	atomic_store(&own->request_id, 0);
-	if (request.len > 0)
-		memcpy(request_text(slot, channel), request.data, request.len);
-	atomic_store(&own->request_bytes, (uint32_t) request.len);
+	replace_text(request_text(slot, channel), &own->request_bytes, request);
 	atomic_store(&own->request_id, awaited[channel]);
 	set_pending(channel, slot);
 	(void) INJECTION_POINT("mailbox-sent");
@@ -285,9 +285,7 @@ mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes reply)
 		set_pending(channel, slot);
 		return;
 	}
-	if (reply.len > 0)
-		memcpy(reply_text(slot, channel), reply.data, reply.len);
-	atomic_store(&box->reply_bytes, (uint32_t) reply.len);
+	replace_text(reply_text(slot, channel), &box->reply_bytes, reply);
 	atomic_store(&box->reply_id, id);
 	/* the requester died meanwhile: the next owner must not see the reply */
 	if (!is_of(id, control_generation(slot)))
@@ -351,16 +349,30 @@ reply_text(int slot, MailboxChannel channel)
 	return request_text(slot, channel) + MAILBOX_MAX_BYTES;
 }
 
-/* Only as much as was written: the other pages have never been touched. */
 static void
 wipe(int slot, MailboxChannel channel)
 {
 	Mailbox *box = mailbox(slot, channel);
 
-	secret_wipe(request_text(slot, channel),
-				size_min(atomic_load(&box->request_bytes), MAILBOX_MAX_BYTES));
-	secret_wipe(reply_text(slot, channel),
-				size_min(atomic_load(&box->reply_bytes), MAILBOX_MAX_BYTES));
+	wipe_text(request_text(slot, channel), &box->request_bytes);
+	wipe_text(reply_text(slot, channel), &box->reply_bytes);
+}
+
+/* No byte is ever beyond *len, also if this process is killed on the way. */
+static void
+replace_text(uint8_t *text, _Atomic uint32_t *len, Bytes new_text)
+{
+	wipe_text(text, len);
+	atomic_store(len, (uint32_t) new_text.len);
+	if (new_text.len > 0)
+		memcpy(text, new_text.data, new_text.len);
+}
+
+/* Only as much as was written: the other pages have never been touched. */
+static void
+wipe_text(uint8_t *text, const _Atomic uint32_t *len)
+{
+	secret_wipe(text, size_min(atomic_load(len), MAILBOX_MAX_BYTES));
 }
 
 static void
