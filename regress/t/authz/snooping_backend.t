@@ -113,6 +113,7 @@ def test_encrypted():
             ('role', lambda: member.ask('REVOKE own FROM eve'), 'GRANT own TO eve'),
             ('token', lambda: member.revoke(eve.token), None),
             ('password', lambda: member.ask("ALTER USER eve PASSWORD 'eve'"), None),
+            ('disabling', lambda: (member.ask('AUTH DISABLE'), member.ask('AUTH ENABLE')), None),
             ('rules', new_rules, None)):
         eve = logged_in(member, 'eve')
         member.put('/own/k', marked('before' + tag))

@@ -41,7 +41,7 @@ typedef struct SessionAuth
 	uint32_t roles_len;
 	uint32_t policy_len;
 	uint64_t cred_rev;
-	uint64_t login_index; /* only the authenticator uses it */
+	_Atomic uint64_t login_index; /* of a simple token; else 0 */
 	char user[AUTH_MAX_NAME_BYTES];
 	/* roles, then policy */
 	uint8_t privileges[SESSIONAUTH_MAX_PRIVILEGE_BYTES];
@@ -466,6 +466,7 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 												   (IdentityKind) auth->kind,
 		.user = bytes_make(copy->user, user_len),
 		.cred_rev = auth->cred_rev,
+		.login_index = token_slot == SESSIONAUTH_TOKENS ? 0 : auth->login_index,
 		.roles = bytes_make(copy->privileges, roles_len),
 		.policy = bytes_make(copy->privileges + roles_len, policy_len),
 	};

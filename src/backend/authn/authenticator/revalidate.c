@@ -224,7 +224,6 @@ revalidate_revoke_jwts(void)
 
 			if (!sessionauth_get(slot, token_slot, &copy, &identity))
 				continue;
-			identity.login_index = sessionauth_login(slot, token_slot);
 			if (!sessionauth_is_in_group(&identity, TOKEN_GROUP_JWT))
 				continue;
 			revalidate_forget(slot, token_slot);
