@@ -8,6 +8,9 @@
  */
 #include "server.h"
 
+/* lib and utils */
+#include "utils/mmgr.h"
+
 /* this layer and below */
 #include "authn/authenticator/authenticator.h"
 #include "authn/sessionauth.h"
@@ -57,12 +60,11 @@ forbid(uint32_t epoch, const char *name)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static uint64_t page[8];
 	Buf reply = {0};
 
 	if (forbidden.len == 0)
 	{
-		valuecipher_shmem_init(page, NULL);
+		valuecipher_shmem_init(xcalloc(1, valuecipher_shmem_size(NULL)), NULL);
 		for (size_t i = 0; i < lengthof(secrets) * (LAST_EPOCH + 1); i++)
 			forbid((uint32_t) (i / lengthof(secrets)),
 				   secrets[i % lengthof(secrets)]);

@@ -342,6 +342,11 @@ raftstatus_get(void)
 }
 
 void
+control_allow_write(void *at, size_t bytes)
+{
+}
+
+void
 control_hide(void *at, size_t bytes)
 {
 }

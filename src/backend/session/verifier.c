@@ -28,6 +28,7 @@
 #include "authn/hba/hba_check.h"
 #include "net/tls/tls.h"
 #include "session/sandbox.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/wakeup.h"
@@ -72,6 +73,7 @@ VerifierMain(const AuxiliaryStart *start)
 	seen.reload_generation = start->reload_generation;
 	control_seal();
 	sessionauth_allow_verifier();
+	valuecipher_allow_revocations();
 	handshake_serve();
 	sandbox_enter_verifier(auxprocess_signal_fd(),
 						   wakeup_fd(control_own_slot()));
@@ -79,7 +81,10 @@ VerifierMain(const AuxiliaryStart *start)
 	/* a transcript that has ended one verifier must not end each successor */
 	generation = handshake_current(&slot);
 	if (generation != 0)
+	{
 		revoke_connection(slot, generation);
+		valuecipher_note_revocation();
+	}
 
 	/*
 	 * A slot is taken before the wait and checked after it.  So the rules are
@@ -212,7 +217,6 @@ check_slot(int slot, bool is_recheck)
 	reason = decide(slot, buf_bytes(&transcript), &now);
 	if (reason == NULL && !is_new)
 		reason = find_loss(&recorded, &now);
-	handshake_set_current(slot, 0);
 	buf_free(&transcript);
 
 	if (reason != NULL)
@@ -222,12 +226,16 @@ check_slot(int slot, bool is_recheck)
 				   "refused the client of process %d: %s",
 				   (int) control_pid(slot), reason);
 		revoke_connection(slot, generation);
+		/* a new client has got no key for its certificate */
+		if (!is_new)
+			valuecipher_note_revocation();
 	}
 	else if (is_new)
 	{
 		sessionauth_set_verified(slot, generation, &now);
 		wakeup_send(slot);
 	}
+	handshake_set_current(slot, 0);
 }
 
 /*

@@ -84,7 +84,8 @@ test_counter_mode(void **state)
 						16);
 }
 
-/* RFC 4493, example 2: the message is a name, and its CMAC the key of the leaf
+/*
+ * RFC 4493, example 2: the message is a name, and its CMAC the key of the leaf
  */
 static void
 test_derivation(void **state)
@@ -102,7 +103,8 @@ test_derivation(void **state)
 	assert_true(bytes_equal(read_with_given(kv, 1), by_root));
 }
 
-/* Few letters, so that names are often prefixes of each other; some are long.
+/*
+ * Few letters, so that names are often prefixes of each other; some are long.
  */
 static Bytes
 random_name(void)
@@ -190,7 +192,6 @@ test_compare(void **state)
 int
 main(void)
 {
-	static uint64_t page[8];
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_counter_mode),
 		cmocka_unit_test(test_derivation),
@@ -201,8 +202,7 @@ main(void)
 	int nfailed;
 
 	mcx = mcx_create(NULL, "test");
-	assert_true(valuecipher_shmem_size(NULL) <= sizeof(page));
-	valuecipher_shmem_init(page, NULL);
+	valuecipher_shmem_init(xcalloc(1, valuecipher_shmem_size(NULL)), NULL);
 	nfailed = cmocka_run_group_tests(tests, NULL, NULL);
 	mcx_destroy(mcx);
 	return nfailed;

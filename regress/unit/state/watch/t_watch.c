@@ -68,6 +68,11 @@ control_slot(int slot)
 }
 
 void
+control_allow_write(void *at, size_t bytes)
+{
+}
+
+void
 control_hide(void *at, size_t bytes)
 {
 }

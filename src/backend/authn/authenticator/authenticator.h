@@ -222,6 +222,8 @@ extern void revalidate_revoke_all(void);
 extern void revalidate_revoke_jwts(void);
 extern void revalidate_begin(RevalidateFn revalidate);
 /* Returns how long to sleep at most; -1: until woken. */
+/* The part of revalidate_work() that follows a change of users or roles. */
+extern bool revalidate_follow_roles(void);
 extern int64_t revalidate_work(void);
 
 /* ---- validate.c ---- */

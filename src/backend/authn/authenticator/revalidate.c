@@ -58,7 +58,6 @@ static uint32_t nrunning;
 static uint64_t rechecks;
 static RevalidateFn start_check;
 
-static bool follow_roles(void);
 static void follow_new_roles(void);
 static void recheck_roles(void);
 static void apply_rules_to(int slot);
@@ -161,7 +160,7 @@ revalidate_work(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	int64_t now_s = clock_realtime_ms() / 1000;
-	bool roles_matter = follow_roles();
+	bool roles_matter = revalidate_follow_roles();
 	RevalidationEntry *entry = LIST_FIRST(&entries);
 
 	follow_new_roles();
@@ -277,8 +276,8 @@ revalidate_rechecked(Revalidation *revalidation, const AuthReply *reply,
  * Apply HBA rules and policies again if users or roles have changed.  Returns
  * false if neither can depend on roles.
  */
-static bool
-follow_roles(void)
+bool
+revalidate_follow_roles(void)
 {
 	static uint64_t seen_stamp;
 	bool has_policy = control_hooks_have(MODULE_LIMIT);

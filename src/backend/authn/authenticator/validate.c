@@ -142,6 +142,7 @@ validate_work(void)
 
 	/* on one version, so that a revoked token gets no key of a later epoch */
 	end_revoked(v);
+	(void) revalidate_follow_roles();
 	keyissue_work(v);
 	store_unpin();
 	take_tokens();

@@ -28,19 +28,13 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/page.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "state/mvcc/valuecipher.h"
-
-/* Backends cannot read or write this. */
-typedef struct MasterPage
-{
-	uint8_t key[VALUE_KEY_BYTES]; /* set at start, never changed */
-	_Atomic bool is_epoch_over;
-} MasterPage;
 
 /* one for each thread */
 typedef struct Cipher
@@ -57,7 +51,9 @@ typedef struct Cipher
 
 /* set before the first fork, the same in all processes; NULL: values are plain
  */
-static MasterPage *master;
+static uint8_t *master_key;
+/* on the page after it, which a sealed process may be allowed to write */
+static _Atomic bool *is_epoch_over;
 static pthread_key_t cipher_of_thread;
 
 /* NULL: this process can read the master key */
@@ -84,7 +80,7 @@ static void destroy_cipher(void *arg);
 size_t
 valuecipher_shmem_size(const ControlSizes *sizes)
 {
-	return sizeof(MasterPage);
+	return page_size() + sizeof(*is_epoch_over);
 }
 
 /*
@@ -97,10 +93,11 @@ valuecipher_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-	master = guc_memory_encryption ? memory : NULL;
-	if (master == NULL)
+	master_key = guc_memory_encryption ? memory : NULL;
+	if (master_key == NULL)
 		return;
-	if (getrandom(master->key, VALUE_KEY_BYTES, 0) != VALUE_KEY_BYTES)
+	is_epoch_over = (_Atomic bool *) (master_key + page_size());
+	if (getrandom(master_key, VALUE_KEY_BYTES, 0) != VALUE_KEY_BYTES)
 		elog_fatal("no random bytes are available for a key: %s",
 				   strerror(errno));
 	pthread_once(&once, create_thread_key);
@@ -111,8 +108,15 @@ valuecipher_shmem_init(void *memory, const ControlSizes *sizes)
 void
 valuecipher_seal(int slot)
 {
-	if (master != NULL)
-		control_hide(master, sizeof(*master));
+	if (master_key != NULL)
+		control_hide(master_key, VALUE_KEY_BYTES);
+}
+
+void
+valuecipher_allow_revocations(void)
+{
+	if (master_key != NULL)
+		control_allow_write(is_epoch_over, sizeof(*is_epoch_over));
 }
 
 void
@@ -124,7 +128,7 @@ valuecipher_use_keys(const ValueKeyOps *ops)
 bool
 valuecipher_is_on(void)
 {
-	return master != NULL;
+	return master_key != NULL;
 }
 
 /* ---- writing ---- */
@@ -137,9 +141,9 @@ void
 valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
 {
 	Assert(kv->value_len == value.len && key_ops == NULL);
-	if (master != NULL && unlikely(atomic_load(&master->is_epoch_over)))
+	if (master_key != NULL && unlikely(atomic_load(is_epoch_over)))
 	{
-		atomic_store(&master->is_epoch_over, false);
+		atomic_store(is_epoch_over, false);
 		/* PANIC, because only a restart gives a new master key */
 		if (++draft->value_epoch == 0)
 			elog_panic("the epochs of the keys for values are used up");
@@ -151,8 +155,8 @@ valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
 void
 valuecipher_note_revocation(void)
 {
-	if (master != NULL)
-		atomic_store(&master->is_epoch_over, true);
+	if (master_key != NULL)
+		atomic_store(is_epoch_over, true);
 }
 
 /* ---- reading ---- */
@@ -184,7 +188,7 @@ valuecipher_has_key(const KvVersion *kv)
 	ValueScopes scopes;
 	uint32_t level;
 
-	if (master == NULL || key_ops == NULL || kv->value_len == 0)
+	if (master_key == NULL || key_ops == NULL || kv->value_len == 0)
 		return true;
 	valuecipher_scopes(kvversion_key(kv), &scopes);
 	return is_in_last_directory(own_cipher(), kv->epoch, &scopes) ||
@@ -228,7 +232,7 @@ valuecipher_derive(uint32_t epoch, const ValueScopes *scopes, uint32_t level,
 	Cipher *cipher = own_cipher();
 
 	Assert(level <= scopes->leaf);
-	compute_cmac(cipher, master->key, bytes_make(&number, sizeof(number)), key);
+	compute_cmac(cipher, master_key, bytes_make(&number, sizeof(number)), key);
 	derive_down(cipher, scopes, 0, level, key);
 }
 
@@ -263,7 +267,7 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 
 	if (in.len == 0)
 		return true;
-	if (master == NULL)
+	if (master_key == NULL)
 	{
 		memcpy(out, in.data, in.len);
 		return true;

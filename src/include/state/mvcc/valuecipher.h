@@ -62,6 +62,9 @@ extern size_t valuecipher_shmem_size(const ControlSizes *sizes);
 extern void valuecipher_shmem_init(void *memory, const ControlSizes *sizes);
 extern void valuecipher_seal(int slot);
 
+/* After control_seal(): keep the access for valuecipher_note_revocation(). */
+extern void valuecipher_allow_revocations(void);
+
 /* In a backend, which has one thread, before it reads a value. */
 extern void valuecipher_use_keys(const ValueKeyOps *ops);
 
