@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "raftworker/corrupt/corrupt_status.h"
+#include "state/mvcc/valuecipher.h"
 #include "storage/ipc/raftstatus.h"
 
 typedef struct SharedCorruptStatus
@@ -28,17 +29,25 @@ corrupt_status_init(void)
 	atomic_store(&raftstatus_get()->corrupt_results, shared);
 }
 
+/* With a CRC of the values, a backend could test guesses, or solve for one. */
 void
 corrupt_status_publish(const Round *round)
 {
+	Round blinded = *round;
 	SharedCorruptStatus *shared =
 		atomic_load(&raftstatus_get()->corrupt_results);
 	uint64_t generation = atomic_load(&shared->generation);
 	CorruptStatus *next = &shared->copies[(generation + 1) % 2];
 
-	next->latest = *round;
+	for (uint32_t i = 0; i < blinded.nmembers; i++)
+	{
+		uint64_t *hash = &blinded.members[i].digest.hashes[DIGEST_KEYS];
+
+		*hash = valuecipher_blind(*hash);
+	}
+	next->latest = blinded;
 	next->mismatch = round_has_mismatch(round) ?
-						 *round :
+						 blinded :
 						 shared->copies[generation % 2].mismatch;
 	atomic_store(&shared->generation, generation + 1);
 }

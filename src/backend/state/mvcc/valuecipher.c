@@ -49,8 +49,7 @@ typedef struct Cipher
 	uint8_t directory[VALUE_SCOPE_MAX_DIRECTORY_BYTES];
 } Cipher;
 
-/* set before the first fork, the same in all processes; NULL: values are plain
- */
+/* the same in all processes, and set before they fork; NULL: no encryption */
 static uint8_t *master_key;
 /* on the page after it, which a sealed process may be allowed to write */
 static _Atomic bool *is_epoch_over;
@@ -234,6 +233,20 @@ valuecipher_derive(uint32_t epoch, const ValueScopes *scopes, uint32_t level,
 	Assert(level <= scopes->leaf);
 	compute_cmac(cipher, master_key, bytes_make(&number, sizeof(number)), key);
 	derive_down(cipher, scopes, 0, level, key);
+}
+
+/* Its 8 bytes are no text that gives a key: an epoch has 4. */
+uint64_t
+valuecipher_blind(uint64_t hash)
+{
+	uint8_t mac[VALUE_KEY_BYTES];
+
+	if (master_key == NULL)
+		return hash;
+	compute_cmac(own_cipher(), master_key, bytes_make(&hash, sizeof(hash)),
+				 mac);
+	memcpy(&hash, mac, sizeof(hash));
+	return hash;
 }
 
 /* ---- static ---- */

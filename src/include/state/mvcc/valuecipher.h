@@ -114,4 +114,10 @@ extern void valuecipher_scopes(Bytes name, ValueScopes *scopes);
 extern void valuecipher_derive(uint32_t epoch, const ValueScopes *scopes,
 							   uint32_t level, uint8_t key[VALUE_KEY_BYTES]);
 
+/*
+ * For a hash of values that backends get to see: equal hashes stay equal, but
+ * the result tells nothing else.  Needs the master key.
+ */
+extern uint64_t valuecipher_blind(uint64_t hash);
+
 #endif /* STATE_MVCC_VALUECIPHER_H */
