@@ -26,6 +26,12 @@ static const char *const secrets[] = {"/a", "/b/m", "/b/m/x", "/c/x",
 /* of all their scopes, and of all scopes of "/a/x" in the next epoch */
 static Buf forbidden;
 
+uint32_t
+sessionauth_count(int slot)
+{
+	return 1;
+}
+
 bool
 sessionauth_permits_snapshot(int slot, uint64_t generation)
 {

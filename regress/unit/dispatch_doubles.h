@@ -580,7 +580,7 @@ valueref_len(const ValueRef *ref)
 }
 
 bool
-valueref_read(const ValueRef *ref, Buf *out)
+valueref_read(const ValueRef *ref, size_t n, Buf *out)
 {
 	return true;
 }

@@ -72,6 +72,11 @@ def test_round_trips(cluster, ann):
         TAP.equal([kv.key[-3:] for kv in member.call('KV/Range', sort_target='VALUE', sort_order='ASCEND', limit=2, **keys).kvs],
                   [b'599', b'598'], 'it is sorted by value')
         TAP.equal(requests(member), before, 'with the keys that the backend has kept')
+        member.call('Auth/RoleAdd', name=prefix.decode())
+        member.call('KV/Txn', success=puts[:100])
+        before = requests(member)
+        TAP.equal((len(member.call('KV/DeleteRange', prev_kv=True, **keys).prev_kvs), requests(member) - before <= 10), (600, True),
+                  'and so does the response of a write')
 
 
 def test_death(cluster, ann):

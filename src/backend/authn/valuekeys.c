@@ -88,7 +88,11 @@ fetch(const KvVersion *const *kvs, size_t n)
 
 	if (is_overdue &&
 		mailbox_poll(MAILBOX_VALUE_KEYS, &reply) == MAILBOX_WAITING)
+	{
+		/* a hostile backend can make the authenticator overlook a request */
+		mailbox_send(MAILBOX_VALUE_KEYS, BYTES_EMPTY);
 		return;
+	}
 	if (cache_bytes > CACHE_MAX_BYTES)
 	{
 		tdestroy(cache, free);

@@ -139,7 +139,7 @@ assemble(Request *req, const Completion *done)
 		Assert(at <= refs[i].offset && refs[i].offset <= fields_len);
 		buf_append(&req->response.body, fields + at, refs[i].offset - at);
 		/* not ERR_NO_VALUE_KEY, after which a client would write again */
-		if (!valueref_read(&refs[i], &req->response.body))
+		if (!valueref_read(&refs[i], done->nvaluerefs - i, &req->response.body))
 			return request_fail_text(
 				req, ERR_RESPONSE_DROPPED, -1,
 				"claviger: the request was carried out, but a value of its response could not be decrypted");

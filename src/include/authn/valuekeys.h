@@ -8,7 +8,7 @@
  *
  * The name is the prefix of its leaf.  The key is that of the highest scope of
  * the name that one identity of the client may read as a whole.  The reply ends
- * before the first version that is refused.
+ * before the first version that is refused, or earlier if it takes too long.
  */
 #ifndef AUTHN_VALUEKEYS_H
 #define AUTHN_VALUEKEYS_H

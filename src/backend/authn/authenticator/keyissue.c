@@ -18,6 +18,8 @@
 #include "state/mvcc/valuecipher.h"
 
 #define SLICE_US 2000
+/* calls of authorize() after which a reply ends; about a millisecond */
+#define MAX_CHECKS 4096
 
 static bool may_read_scope(const MailboxRequest *request,
 						   const ValueScopes *scopes, uint32_t level);
@@ -51,11 +53,15 @@ keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 	const bool may_read_all =
 		sessionauth_permits_snapshot(request->slot, request->generation);
 	Cursor items = cursor_make(request->text);
+	/* each check tries no user, the tokens, and the user of the connection */
+	const uint32_t nidentities = sessionauth_count(request->slot) + 2;
+	uint32_t nchecks = 0;
 	uint32_t epoch;
 	Bytes name;
 
-	for (int i = 0; i < VALUEKEYS_MAX_BATCH && valuecipher_is_on() &&
-					cursor_get_u32(&items, &epoch) && epoch <= v->value_epoch &&
+	for (int i = 0; i < VALUEKEYS_MAX_BATCH && nchecks < MAX_CHECKS &&
+					valuecipher_is_on() && cursor_get_u32(&items, &epoch) &&
+					epoch <= v->value_epoch &&
 					cursor_get_bytes(&items, &name) && name.len > 0;
 		 i++)
 	{
@@ -68,6 +74,7 @@ keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 			if (level++ == scopes.leaf)
 				return;
 		}
+		nchecks += (level + 1) * nidentities;
 		buf_put_u8(reply, (uint8_t) level);
 		valuecipher_derive(epoch, &scopes, level,
 						   buf_reserve(reply, VALUE_KEY_BYTES));

@@ -28,6 +28,9 @@
 #define MVCC_TXN_MAX_STEPS 200000
 #define MVCC_TXN_MAX_BYTES (64 * 1024 * 1024)
 
+/* versions whose values get their keys in one round trip */
+#define MVCC_PREFETCH_VERSIONS 256
+
 /*
  * How much a read may cost.  A backend's read has a deadline.  A read inside a
  * transaction that writes must end the same way on all members, so it has
@@ -69,6 +72,12 @@ extern void mvcc_scan_begin(RangeScan *scan, const StoreVersion *v,
 							ReadBudget *budget);
 /* the next live version, or NULL at the end or on scan->error */
 extern const KvVersion *mvcc_scan_next(RangeScan *scan);
+/*
+ * valuecipher_prefetch() for kv, which the scan has just returned, and for what
+ * follows it: n versions at most.
+ */
+extern void mvcc_scan_prefetch(const RangeScan *scan, const KvVersion *kv,
+							   uint64_t n);
 /*
  * How many keys the scan would still return.  Only for the newest revision,
  * where the tree has the number and no key is visited.

@@ -27,9 +27,6 @@
 /* copying this many bytes takes as long as visiting a key */
 #define BYTES_PER_WORK 1024
 
-/* versions whose keys are fetched together */
-#define PREFETCH_VERSIONS 256
-
 /* RangeResponse, mvccpb.KeyValue */
 enum
 {
@@ -73,8 +70,6 @@ static ErrCode collect(const StoreVersion *v, const RangeOp *op,
 					   ReadBudget *budget, KvArray *kvs, int64_t *count);
 static ErrCode append_kv(const RangeOp *op, const KvVersion *kv,
 						 ReadBudget *budget, size_t start, Buf *out);
-static void prefetch_keys(const RangeScan *scan, const KvVersion *kv,
-						  uint64_t n);
 static bool in_key_order(const RangeOp *op);
 static bool has_filter(const RangeOp *op);
 static bool passes_filter(const RangeOp *op, const KvVersion *kv);
@@ -177,7 +172,7 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 			break;
 		}
 		if (out != NULL && !op->keys_only)
-			prefetch_keys(&scan, kv, max_keys - part->nkeys);
+			mvcc_scan_prefetch(&scan, kv, max_keys - part->nkeys);
 		if (out != NULL &&
 			!mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only))
 			return ERR_NO_VALUE_KEY;
@@ -282,6 +277,26 @@ mvcc_scan_next(RangeScan *scan)
 	return NULL;
 }
 
+void
+mvcc_scan_prefetch(const RangeScan *scan, const KvVersion *kv, uint64_t n)
+{
+	const KvVersion *kvs[MVCC_PREFETCH_VERSIONS];
+	ReadBudget budget;
+	RangeScan ahead;
+	size_t nfound = 0;
+
+	if (likely(valuecipher_has_key(kv)))
+		return;
+	budget = *scan->budget;
+	ahead = *scan;
+	ahead.budget = &budget;
+	do
+		kvs[nfound++] = kv;
+	while (nfound < n && nfound < lengthof(kvs) &&
+		   (kv = mvcc_scan_next(&ahead)) != NULL);
+	valuecipher_prefetch(kvs, nfound);
+}
+
 /* Counts with the numbers that the tree keeps about its live items. */
 uint64_t
 mvcc_scan_count_rest(const RangeScan *scan)
@@ -362,9 +377,10 @@ range_direct(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		if (!op->count_only && (op->limit <= 0 || count < op->limit))
 		{
 			if (!op->keys_only)
-				prefetch_keys(&scan, kv,
-							  op->limit > 0 ? (uint64_t) (op->limit - count) :
-											  UINT64_MAX);
+				mvcc_scan_prefetch(&scan, kv,
+								   op->limit > 0 ?
+									   (uint64_t) (op->limit - count) :
+									   UINT64_MAX);
 			error = append_kv(op, kv, budget, start, out);
 		}
 		count++;
@@ -442,6 +458,9 @@ sorted_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 	part->nkeys = part->is_last ? left : max_keys;
 	for (uint64_t i = 0; i < part->nkeys && out != NULL; i++)
 	{
+		if (!op->keys_only)
+			valuecipher_prefetch(part->sorted + part->next_sorted + i,
+								 part->nkeys - i);
 		if (!mvcc_put_kv_field(out, RANGE_KVS,
 							   part->sorted[part->next_sorted + i],
 							   op->keys_only))
@@ -489,28 +508,6 @@ append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
 	return out->len - start > MVCC_MAX_RESPONSE_BYTES ? ERR_RESPONSE_TOO_LARGE :
 														ERR_NONE;
-}
-
-/* The scan has returned kv, and at most n versions will be read from there on.
- */
-static void
-prefetch_keys(const RangeScan *scan, const KvVersion *kv, uint64_t n)
-{
-	const KvVersion *kvs[PREFETCH_VERSIONS];
-	ReadBudget budget;
-	RangeScan ahead;
-	size_t nfound = 0;
-
-	if (likely(valuecipher_has_key(kv)))
-		return;
-	budget = *scan->budget;
-	ahead = *scan;
-	ahead.budget = &budget;
-	do
-		kvs[nfound++] = kv;
-	while (nfound < n && nfound < lengthof(kvs) &&
-		   (kv = mvcc_scan_next(&ahead)) != NULL);
-	valuecipher_prefetch(kvs, nfound);
 }
 
 /* True if the response has the order of the key tree. */

@@ -574,6 +574,7 @@ compare_holds(const StoreVersion *v, const CompareOp *op, ReadBudget *budget,
 			continue;
 		}
 		budget->bytes += size_min(kv->value_len, op->value.len);
+		mvcc_scan_prefetch(&scan, kv, UINT64_MAX);
 		if (!valuecipher_compare(kv, op->value, &order))
 			return ERR_NO_VALUE_KEY;
 		*holds = result_satisfies(op->result, order);

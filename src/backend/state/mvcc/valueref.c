@@ -45,7 +45,8 @@ valueref_end(void)
 	refs = NULL;
 }
 
-/* Append a field with the key or the value of a version, unless that is empty.
+/*
+ * Append a field with the key or the value of a version, unless that is empty.
  */
 bool
 valueref_put_field(Buf *out, unsigned field, const KvVersion *kv, bool is_value)
@@ -59,7 +60,7 @@ valueref_put_field(Buf *out, unsigned field, const KvVersion *kv, bool is_value)
 	buf_put_varint(out, len);
 	if (out != borrower || (!is_value && (len < MIN_VALUEREF_BYTES ||
 										  out->len + len <= COPIED_BYTES)))
-		return valueref_read(&ref, out);
+		return valueref_read(&ref, 1, out);
 	ref.offset = out->len;
 	buf_append(refs, &ref, sizeof(ref));
 	return true;
@@ -72,12 +73,23 @@ valueref_len(const ValueRef *ref)
 }
 
 bool
-valueref_read(const ValueRef *ref, Buf *out)
+valueref_read(const ValueRef *ref, size_t n, Buf *out)
 {
-	if (ref->is_value)
-		return valuecipher_read(ref->kv, out);
-	buf_append(out, kvversion_key(ref->kv).data, ref->kv->item.key_len);
-	return true;
+	if (!ref->is_value)
+	{
+		buf_append(out, kvversion_key(ref->kv).data, ref->kv->item.key_len);
+		return true;
+	}
+	if (n > 1 && !valuecipher_has_key(ref->kv))
+	{
+		const KvVersion *kvs[MVCC_PREFETCH_VERSIONS];
+
+		n = size_min(n, lengthof(kvs));
+		for (size_t i = 0; i < n; i++)
+			kvs[i] = ref[i].kv;
+		valuecipher_prefetch(kvs, n);
+	}
+	return valuecipher_read(ref->kv, out);
 }
 
 /* The bytes that are left out of the response from this offset on. */

@@ -245,9 +245,12 @@ extern uint64_t mvcc_compact_awaited_epoch(void);
 extern void valueref_begin(const Buf *out, Buf *list);
 extern void valueref_end(void);
 
-/* The bytes that a reference stands for.  Fails as valuecipher_read() does. */
 extern size_t valueref_len(const ValueRef *ref);
-extern bool valueref_read(const ValueRef *ref, Buf *out);
+/*
+ * Append the bytes that *ref stands for, the first of n that will be read.
+ * Fails as valuecipher_read() does.
+ */
+extern bool valueref_read(const ValueRef *ref, size_t n, Buf *out);
 
 /* ---- loading (before the first publish) ---- */
 
