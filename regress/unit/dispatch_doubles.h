@@ -1187,6 +1187,11 @@ sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
 	return false;
 }
 
+void
+sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user))
+{
+}
+
 /* ---- mvcc, members ---- */
 
 ErrCode

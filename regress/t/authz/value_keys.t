@@ -9,6 +9,7 @@ import faults
 import claviger
 import clusterauth
 import grpc
+import watching
 from cluster import Cluster, call, pb
 from clusterauth import outcome, told
 
@@ -79,6 +80,19 @@ def test_round_trips(cluster, ann):
                   'and so does the response of a write')
 
 
+def test_proxy(cluster, ann):
+    member = cluster[0]
+    shared = claviger.Client(member)
+    watch = watching.Stream(shared.with_token(ann))
+    watch.create(key=b'/dir/k')
+    member.call('Auth/UserAdd', name='bob', password='bob')
+    for _ in range(40):
+        call(shared.with_token(member.login('bob', 'bob')), 'Auth/UserGet', name='bob')
+    new_epoch(member)
+    TAP.equal(told(watch), 'new', 'a watch gets keys after another user has shown many tokens on its connection')
+    watch.close()
+
+
 def test_death(cluster, ann):
     member = cluster[0]
     new_epoch(member)
@@ -120,7 +134,7 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
     TAP.done()

@@ -26,6 +26,8 @@
 
 /* these entries are not evicted, and each has a request in the mailbox queue */
 #define MAX_HITS (SESSIONAUTH_TOKENS / 4)
+/* nor are so many of sessiontoken_spare_users() */
+#define MAX_SPARED (SESSIONAUTH_TOKENS / 2)
 
 typedef struct SessionToken
 {
@@ -48,6 +50,7 @@ typedef struct SessionToken
 static SessionToken table[SESSIONAUTH_TOKENS];
 static uint32_t nhits; /* entries with is_hit */
 static uint64_t last_incarnation;
+static bool (*is_user_spared)(Bytes user);
 
 static SessionToken *find(const Credentials *credentials);
 static SessionToken *find_checked(const AuthRequest *check);
@@ -55,10 +58,17 @@ static SessionToken *find_or_add(const Credentials *credentials,
 								 SessionToken *evicted);
 static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
 static SessionToken *choose_victim(void);
+static bool is_spared(const SessionToken *entry);
 static void set_identity(SessionToken *entry, const Identity *identity);
 static void discard(SessionToken *entry, SessionTokenEndFn end);
 static SessionToken take_out(SessionToken *entry);
 static void destroy(SessionToken *removed);
+
+void
+sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user))
+{
+	is_user_spared = is_spared_fn;
+}
 
 bool
 sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
@@ -264,17 +274,41 @@ static SessionToken *
 choose_victim(void)
 {
 	SessionToken *oldest = NULL;
+	int nspared = 0;
 
 	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
 	{
 		if (table[i].text.len == 0)
 			return &table[i];
-		if (!table[i].is_hit &&
-			(oldest == NULL || table[i].used_ms < oldest->used_ms))
+	}
+	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
+	{
+		if (table[i].is_hit ||
+			(oldest != NULL && table[i].used_ms >= oldest->used_ms))
+			continue;
+		if (nspared < MAX_SPARED && is_spared(&table[i]))
+			nspared++;
+		else
 			oldest = &table[i];
 	}
 	Assert(oldest != NULL);
 	return oldest;
+}
+
+/* Is this the only accepted token of a user who is to keep one? */
+static bool
+is_spared(const SessionToken *entry)
+{
+	if (is_user_spared == NULL || entry->mcx == NULL)
+		return false;
+	for (const SessionToken *other = table; other < table + SESSIONAUTH_TOKENS;
+		 other++)
+	{
+		if (other != entry && other->mcx != NULL &&
+			bytes_equal(other->identity.user, entry->identity.user))
+			return false;
+	}
+	return is_user_spared(entry->identity.user);
 }
 
 static void

@@ -57,6 +57,9 @@ requests_init(void)
 	pending_init();
 	timer_init();
 	audit_init(request_settle);
+	/* a watch gets the keys of values only while its user has a token here */
+	if (valuecipher_is_on())
+		sessiontoken_spare_users(request_stream_has_user);
 }
 
 Request *

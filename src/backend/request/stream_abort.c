@@ -77,6 +77,19 @@ request_stream_forget(Request *req)
 	req->stream.is_lasting = false;
 }
 
+bool
+request_stream_has_user(Bytes user)
+{
+	const Request *req;
+
+	LIST_FOREACH (req, &lasting, stream.lasting_link)
+	{
+		if (bytes_equal(req->auth.identity.user, user))
+			return true;
+	}
+	return false;
+}
+
 uint64_t
 requests_count_revocations(void)
 {

@@ -34,6 +34,12 @@
  */
 typedef void (*SessionTokenEndFn)(const Credentials *credentials);
 
+/*
+ * From now on, a user for whom the function returns true keeps one token in the
+ * table, and so a session authorization.  That holds for up to 16 users.
+ */
+extern void sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user));
+
 /* Are both for the same entry?  Compares the texts in constant time. */
 extern bool sessiontoken_same_credentials(const Credentials *a,
 										  const Credentials *b);

@@ -60,6 +60,8 @@ extern void request_stream_check_leader(int64_t now_ms);
  */
 extern void request_stream_keep(Request *req);
 extern void request_stream_forget(Request *req);
+/* Has this user such a request? */
+extern bool request_stream_has_user(Bytes user);
 extern void request_stream_end_token(const Credentials *credentials);
 
 /* End the lasting requests that have a token with such an identity. */
