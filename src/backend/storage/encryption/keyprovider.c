@@ -1,0 +1,211 @@
+/*
+ * keyprovider.c
+ *    Loads master and recovery keys from a file or from a command.
+ *
+ * A command reaches every other kind of provider, such as a TPM, an HSM or
+ * Vault, with that provider's own client.  It has a process group of its own,
+ * so that all its processes can be ended when its time is over.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "storage/encryption/keyprovider.h"
+#include "storage/encryption/keywrap.h"
+
+#define MAX_TEXT_BYTES 32768
+#define EXIT_POLL_US 2000
+
+typedef struct KeyText
+{
+	uint8_t data[MAX_TEXT_BYTES];
+	size_t len;
+} KeyText;
+
+typedef bool (*TakeFn)(Bytes text, char *error, size_t error_size);
+
+static bool load_file(const char *path, int64_t timeout_ms, TakeFn take,
+					  char *error, size_t error_size);
+static bool run_command(const char *command, int64_t timeout_ms, KeyText *text,
+						char *error, size_t error_size);
+static int spawn_shell(const char *command, int output_fd, pid_t *pid);
+static int read_text(int fd, int64_t deadline_ms, KeyText *text);
+static int wait_for_exit(pid_t pid, int64_t deadline_ms, int *status);
+
+bool
+keyprovider_load_file(const char *path, int64_t timeout_ms, char *error,
+					  size_t error_size)
+{
+	return load_file(path, timeout_ms, keywrap_add_keys, error, error_size);
+}
+
+/* Messages do not show the command, which may have a token in it. */
+bool
+keyprovider_load_command(const char *command, int64_t timeout_ms, char *error,
+						 size_t error_size)
+{
+	KeyText text = {.len = 0};
+	char why[128];
+	bool is_good =
+		run_command(command, timeout_ms, &text, error, error_size) &&
+		(keywrap_add_keys(bytes_make(text.data, text.len), why, sizeof(why)) ||
+		 errtext_fail(error, error_size,
+					  "could not use the output of the key command: %s", why));
+
+	secret_wipe(&text, sizeof(text));
+	return is_good;
+}
+
+bool
+keyprovider_load_recovery_file(const char *path, int64_t timeout_ms,
+							   char *error, size_t error_size)
+{
+	return load_file(path, timeout_ms, keywrap_set_recovery_key, error,
+					 error_size);
+}
+
+static bool
+load_file(const char *path, int64_t timeout_ms, TakeFn take, char *error,
+		  size_t error_size)
+{
+	KeyText text = {.len = 0};
+	char why[128];
+	int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+	int rc = fd < 0 ? errno :
+					  read_text(fd, clock_monotonic_ms() + timeout_ms, &text);
+	bool is_good =
+		rc == 0 && take(bytes_make(text.data, text.len), why, sizeof(why));
+
+	if (fd >= 0)
+		close(fd);
+	secret_wipe(&text, sizeof(text));
+	return is_good ||
+		   errtext_fail(error, error_size, "could not use key file \"%s\": %s",
+						path, rc != 0 ? strerror(rc) : why);
+}
+
+static bool
+run_command(const char *command, int64_t timeout_ms, KeyText *text, char *error,
+			size_t error_size)
+{
+	int64_t deadline_ms = clock_monotonic_ms() + timeout_ms;
+	int output[2];
+	int status = 0;
+	pid_t pid;
+	int rc;
+
+	if (pipe2(output, O_CLOEXEC) != 0)
+		return errtext_fail(error, error_size, "could not create a pipe: %s",
+							strerror(errno));
+	rc = spawn_shell(command, output[1], &pid);
+	close(output[1]);
+	if (rc == 0 && ((rc = read_text(output[0], deadline_ms, text)) != 0 ||
+					(rc = wait_for_exit(pid, deadline_ms, &status)) != 0))
+	{
+		kill(-pid, SIGKILL);
+		/* not for long, because a process may hang in a driver */
+		(void) wait_for_exit(pid, clock_monotonic_ms() + 1000, &status);
+	}
+	close(output[0]);
+
+	if (rc == ETIMEDOUT)
+		return errtext_fail(error, error_size,
+							"the key command did not end within %" PRId64 " ms",
+							timeout_ms);
+	if (rc != 0)
+		return errtext_fail(error, error_size,
+							"could not run the key command: %s", strerror(rc));
+	if (WIFSIGNALED(status))
+		return errtext_fail(error, error_size,
+							"the key command was ended by signal %d",
+							WTERMSIG(status));
+	return WEXITSTATUS(status) == 0 ||
+		   errtext_fail(error, error_size,
+						"the key command ended with status %d",
+						WEXITSTATUS(status));
+}
+
+/*
+ * The shell inherits neither our signals nor our descriptors.  0 or an errno.
+ */
+static int
+spawn_shell(const char *command, int output_fd, pid_t *pid)
+{
+	char *args[] = {(char *) "sh", (char *) "-c", (char *) command, NULL};
+	posix_spawn_file_actions_t actions;
+	posix_spawnattr_t attributes;
+	sigset_t none;
+	sigset_t all;
+	int rc;
+
+	sigemptyset(&none);
+	sigfillset(&all);
+	posix_spawnattr_init(&attributes);
+	posix_spawnattr_setsigmask(&attributes, &none);
+	posix_spawnattr_setsigdefault(&attributes, &all);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETPGROUP |
+											  POSIX_SPAWN_SETSIGMASK |
+											  POSIX_SPAWN_SETSIGDEF);
+	posix_spawn_file_actions_init(&actions);
+	if ((rc = posix_spawn_file_actions_adddup2(&actions, output_fd,
+											   STDOUT_FILENO)) == 0 &&
+		(rc = posix_spawn_file_actions_addopen(
+			 &actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)) == 0 &&
+		(rc = posix_spawn_file_actions_addclosefrom_np(&actions,
+													   STDERR_FILENO + 1)) == 0)
+		rc = posix_spawn(pid, "/bin/sh", &actions, &attributes, args, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	posix_spawnattr_destroy(&attributes);
+	return rc;
+}
+
+/* Read up to the end.  Returns 0, ETIMEDOUT, EFBIG or another errno. */
+static int
+read_text(int fd, int64_t deadline_ms, KeyText *text)
+{
+	while (text->len < sizeof(text->data))
+	{
+		struct pollfd input = {.fd = fd, .events = POLLIN};
+		int64_t left_ms = deadline_ms - clock_monotonic_ms();
+		ssize_t n = poll(&input, 1, left_ms > 0 ? (int) left_ms : 0);
+
+		if (n == 0)
+			return ETIMEDOUT;
+		if (n > 0)
+			n = read(fd, text->data + text->len,
+					 sizeof(text->data) - text->len);
+		if (n == 0)
+			return 0;
+		if (n > 0)
+			text->len += (size_t) n;
+		else if (errno != EINTR && errno != EAGAIN)
+			return errno;
+	}
+	return EFBIG;
+}
+
+/* Returns 0, ETIMEDOUT or another errno. */
+static int
+wait_for_exit(pid_t pid, int64_t deadline_ms, int *status)
+{
+	pid_t ended;
+
+	while ((ended = waitpid(pid, status, WNOHANG)) == 0)
+	{
+		if (clock_monotonic_ms() >= deadline_ms)
+			return ETIMEDOUT;
+		usleep(EXIT_POLL_US);
+	}
+	return ended == pid ? 0 : errno;
+}

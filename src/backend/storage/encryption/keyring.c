@@ -1,0 +1,266 @@
+/*
+ * keyring.c
+ *    The data keys of one data directory: in memory, in a file, and in the key
+ *    store.
+ *
+ *  file     := "CLAVKEY1", wrapped current key with its length, envelope
+ *  envelope := is_converting u8, time of the current key u64,
+ *              for each older key: id u32, secret
+ *
+ * The envelope is made with the current key, and its context is the bytes
+ * before it.  So no byte of the file can be changed, and the current master key
+ * alone opens all data keys.
+ *
+ * The key store is an array of DataKey that only grows.  The kernel raises the
+ * size of a file after it has copied the bytes, so readers need no lock.
+ */
+#include "server.h"
+
+/* system */
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "lib/errtext.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "storage/encryption/keyring.h"
+
+#define MAGIC "CLAVKEY1"
+/* room for the plaintext of the envelope, so that no copy of it is left */
+#define CONTENTS_BYTES (16 + KEYRING_MAX_KEYS * sizeof(EnvelopeKey))
+
+/* heap, oldest first; a key is complete before nkeys counts it */
+static DataKey *keys;
+static _Atomic uint32_t nkeys;
+static bool is_converting;
+static int store_fd = -1;
+
+static const EnvelopeKey *find_key(uint32_t id);
+static void add_key(const DataKey *key);
+static bool take_contents(Bytes contents, DataKey *current);
+
+const DataKey *
+keyring_current(void)
+{
+	uint32_t n = nkeys;
+
+	return n == 0 ? NULL : &keys[n - 1];
+}
+
+uint32_t
+keyring_count(void)
+{
+	return nkeys;
+}
+
+bool
+keyring_decrypt(Bytes context, Bytes envelope, Buf *out)
+{
+	return envelope_decrypt(find_key(envelope_key_id(envelope)), context,
+							envelope, out);
+}
+
+bool
+keyring_is_converting(void)
+{
+	return is_converting;
+}
+
+void
+keyring_set_converting(bool on)
+{
+	is_converting = on;
+}
+
+bool
+keyring_add_new_key(void)
+{
+	DataKey key;
+
+	if (nkeys == KEYRING_MAX_KEYS)
+		return false;
+	do
+		keywrap_make_data_key(&key);
+	while (find_key(key.key.id) != NULL);
+	add_key(&key);
+	secret_wipe(&key, sizeof(key));
+	return true;
+}
+
+void
+keyring_drop_older(void)
+{
+	if (nkeys <= 1)
+		return;
+	keys[0] = keys[nkeys - 1];
+	secret_wipe(&keys[1], (nkeys - 1) * sizeof(*keys));
+	nkeys = 1;
+}
+
+void
+keyring_clear(void)
+{
+	secret_wipe(keys, nkeys * sizeof(*keys));
+	nkeys = 0;
+	is_converting = false;
+}
+
+void
+keyring_encode(Buf *out)
+{
+	const DataKey *current = keyring_current();
+	Buf head = {0};
+	Buf contents = {0};
+
+	Assert(current != NULL && current->wrapped_len > 0);
+	buf_append(&head, MAGIC, strlen(MAGIC));
+	buf_put_bytes(&head, keywrap_wrapped(current));
+	(void) buf_reserve(&contents, CONTENTS_BYTES);
+	buf_put_u8(&contents, is_converting);
+	buf_put_u64(&contents, (uint64_t) current->created_ms);
+	for (const DataKey *key = keys; key < current; key++)
+	{
+		buf_put_u32(&contents, key->key.id);
+		buf_append(&contents, key->key.secret, XAES_KEY_BYTES);
+	}
+	buf_append(out, head.data, head.len);
+	envelope_encrypt(&current->key, buf_bytes(&head), buf_bytes(&contents),
+					 out);
+	secret_wipe(contents.data, contents.len);
+	buf_free(&contents);
+	buf_free(&head);
+}
+
+bool
+keyring_decode(Bytes file, char *error, size_t error_size)
+{
+	Cursor cur = cursor_make(file);
+	Buf contents = {0};
+	DataKey current;
+	Bytes magic;
+	Bytes wrapped;
+	bool is_valid;
+
+	keyring_clear();
+	if (!cursor_get_raw(&cur, strlen(MAGIC), &magic) ||
+		!bytes_equal_cstr(magic, MAGIC) || !cursor_get_bytes(&cur, &wrapped))
+		return errtext_fail(error, error_size,
+							"it is damaged, or of another release");
+	if (!keywrap_open_data_key(wrapped, &current, error, error_size))
+		return false;
+	is_valid =
+		envelope_decrypt(&current.key,
+						 bytes_make(file.data, file.len - cursor_left(&cur)),
+						 bytes_make(cur.pos, cursor_left(&cur)), &contents) &&
+		take_contents(buf_bytes(&contents), &current);
+	secret_wipe(&current, sizeof(current));
+	secret_wipe(contents.data, contents.len);
+	buf_free(&contents);
+	if (is_valid)
+		return true;
+	keyring_clear();
+	return errtext_fail(error, error_size, "it is damaged");
+}
+
+/* ---- the key store ---- */
+
+int
+keyring_store_create(void)
+{
+	return memfd_create("claviger data keys", MFD_CLOEXEC);
+}
+
+bool
+keyring_store_write(int fd)
+{
+	struct stat st;
+
+	if (fstat(fd, &st) != 0)
+		return false;
+	for (size_t i = (size_t) st.st_size / sizeof(*keys); i < nkeys; i++)
+	{
+		/* a short write sets no errno */
+		errno = ENOSPC;
+		if (pwrite(fd, &keys[i], sizeof(*keys), (off_t) (i * sizeof(*keys))) !=
+			sizeof(*keys))
+			return false;
+	}
+	return true;
+}
+
+void
+keyring_store_attach(int fd)
+{
+	store_fd = fd;
+	keyring_store_refresh();
+	/* the process would write plaintext */
+	if (fd >= 0 && nkeys == 0)
+		elog_fatal("the key store is empty");
+}
+
+void
+keyring_store_refresh(void)
+{
+	DataKey key;
+	ssize_t n = 0;
+
+	while (store_fd >= 0 && nkeys < KEYRING_MAX_KEYS &&
+		   (n = pread(store_fd, &key, sizeof(key),
+					  (off_t) (nkeys * sizeof(key)))) == sizeof(key))
+		add_key(&key);
+	secret_wipe(&key, sizeof(key));
+	if (n < 0)
+		elog_fatal("could not read the key store: %s", strerror(errno));
+}
+
+/* ---- static ---- */
+
+static const EnvelopeKey *
+find_key(uint32_t id)
+{
+	for (uint32_t i = nkeys; i-- > 0;)
+	{
+		if (keys[i].key.id == id)
+			return &keys[i].key;
+	}
+	return NULL;
+}
+
+static void
+add_key(const DataKey *key)
+{
+	Assert(nkeys < KEYRING_MAX_KEYS);
+	if (keys == NULL)
+		keys = xcalloc(KEYRING_MAX_KEYS, sizeof(*keys));
+	keys[nkeys] = *key;
+	nkeys++;
+}
+
+/* Add the older keys, and then the current one. */
+static bool
+take_contents(Bytes contents, DataKey *current)
+{
+	Cursor cur = cursor_make(contents);
+	DataKey older = {.wrapped_len = 0};
+	uint8_t flag;
+	uint64_t created_ms;
+	Bytes secret;
+
+	if (!cursor_get_u8(&cur, &flag) || !cursor_get_u64(&cur, &created_ms))
+		return false;
+	is_converting = flag != 0;
+	current->created_ms = (int64_t) created_ms;
+	while (nkeys < KEYRING_MAX_KEYS - 1 &&
+		   cursor_get_u32(&cur, &older.key.id) &&
+		   cursor_get_raw(&cur, XAES_KEY_BYTES, &secret))
+	{
+		memcpy(older.key.secret, secret.data, secret.len);
+		add_key(&older);
+	}
+	secret_wipe(&older, sizeof(older));
+	add_key(current);
+	return cursor_left(&cur) == 0;
+}

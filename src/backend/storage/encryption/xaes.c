@@ -1,0 +1,184 @@
+/*
+ * xaes.c
+ *    XAES-256-GCM, made of OpenSSL's AES-256 and AES-256-GCM.
+ *
+ * The first half of the nonce derives a key (NIST SP 800-108r1, with CMAC), and
+ * the second half is the nonce of GCM.  The names L, K1, M1 and M2 are those of
+ * the specification.
+ *
+ * To create OpenSSL's contexts takes longer than to encrypt a record.  So each
+ * thread keeps its own, and the part of the derivation that depends on the key
+ * alone.
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+
+/* libraries */
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "storage/encryption/xaes.h"
+
+#define BLOCK_BYTES 16
+#define HALF_NONCE_BYTES (XAES_NONCE_BYTES / 2)
+
+typedef struct Contexts
+{
+	EVP_CIPHER_CTX *gcm;
+	EVP_CIPHER_CTX *aes; /* has the key below */
+	bool has_key;
+	uint8_t key[XAES_KEY_BYTES];
+	uint8_t k1[BLOCK_BYTES];
+} Contexts;
+
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+static pthread_key_t contexts_of_thread;
+
+static EVP_CIPHER_CTX *begin_message(const uint8_t *key, const uint8_t *nonce,
+									 Bytes aad, bool encrypts);
+static void set_key(Contexts *c, const uint8_t *key);
+static void update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out);
+static Contexts *get_contexts(void);
+static void create_thread_key(void);
+static void destroy_contexts(void *arg);
+static void check(bool has_succeeded);
+
+void
+xaes_encrypt(const uint8_t key[XAES_KEY_BYTES],
+			 const uint8_t nonce[XAES_NONCE_BYTES], Bytes aad, Bytes plain,
+			 uint8_t *out)
+{
+	EVP_CIPHER_CTX *gcm = begin_message(key, nonce, aad, true);
+	uint8_t *tag = out + plain.len;
+	int n;
+
+	update(gcm, plain, out);
+	check(EVP_CipherFinal_ex(gcm, tag, &n) == 1 &&
+		  EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_AEAD_GET_TAG, XAES_TAG_BYTES,
+							  tag) == 1);
+}
+
+bool
+xaes_decrypt(const uint8_t key[XAES_KEY_BYTES],
+			 const uint8_t nonce[XAES_NONCE_BYTES], Bytes aad, Bytes encrypted,
+			 uint8_t *out)
+{
+	uint8_t tag[XAES_TAG_BYTES];
+	EVP_CIPHER_CTX *gcm;
+	int n;
+
+	if (encrypted.len < sizeof(tag) || encrypted.len > INT_MAX)
+		return false;
+	encrypted.len -= sizeof(tag);
+	memcpy(tag, encrypted.data + encrypted.len, sizeof(tag));
+	gcm = begin_message(key, nonce, aad, false);
+	update(gcm, encrypted, out);
+	check(EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_AEAD_SET_TAG, sizeof(tag), tag) ==
+		  1);
+	return EVP_CipherFinal_ex(gcm, tag, &n) == 1;
+}
+
+/* Returns this thread's GCM, with the derived key, the nonce and the aad. */
+static EVP_CIPHER_CTX *
+begin_message(const uint8_t *key, const uint8_t *nonce, Bytes aad,
+			  bool encrypts)
+{
+	Contexts *c = get_contexts();
+	/* M1 and M2, and then the derived key */
+	uint8_t m[2][BLOCK_BYTES] = {{0, 1, 'X', 0}, {0, 2, 'X', 0}};
+
+	if (!c->has_key || CRYPTO_memcmp(c->key, key, XAES_KEY_BYTES) != 0)
+		set_key(c, key);
+	for (int i = 0; i < 2; i++)
+	{
+		memcpy(m[i] + BLOCK_BYTES - HALF_NONCE_BYTES, nonce, HALF_NONCE_BYTES);
+		for (int j = 0; j < BLOCK_BYTES; j++)
+			m[i][j] ^= c->k1[j];
+	}
+	update(c->aes, bytes_make(m, sizeof(m)), (uint8_t *) m);
+	check(EVP_CipherInit_ex2(c->gcm, NULL, (uint8_t *) m,
+							 nonce + HALF_NONCE_BYTES, encrypts, NULL) == 1);
+	secret_wipe(m, sizeof(m));
+	update(c->gcm, aad, NULL);
+	return c->gcm;
+}
+
+/* K1 is L shifted left by one bit, and reduced without a branch on the key. */
+static void
+set_key(Contexts *c, const uint8_t *key)
+{
+	uint8_t l[BLOCK_BYTES + 1] = {0};
+
+	check(EVP_EncryptInit_ex2(c->aes, NULL, key, NULL, NULL) == 1);
+	update(c->aes, bytes_make(l, BLOCK_BYTES), l);
+	for (int i = 0; i < BLOCK_BYTES; i++)
+		c->k1[i] = (uint8_t) (l[i] << 1 | l[i + 1] >> 7);
+	c->k1[BLOCK_BYTES - 1] ^= (uint8_t) (0x87 * (l[0] >> 7));
+	secret_wipe(l, sizeof(l));
+	memcpy(c->key, key, XAES_KEY_BYTES);
+	c->has_key = true;
+}
+
+/* For GCM, input without out is additional data. */
+static void
+update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out)
+{
+	int n;
+
+	if (in.len > 0)
+		check(in.len <= INT_MAX &&
+			  EVP_CipherUpdate(ctx, out, &n, in.data, (int) in.len) == 1 &&
+			  (size_t) n == in.len);
+}
+
+static Contexts *
+get_contexts(void)
+{
+	Contexts *c;
+
+	check(pthread_once(&once, create_thread_key) == 0);
+	c = pthread_getspecific(contexts_of_thread);
+	if (likely(c != NULL))
+		return c;
+	c = xcalloc(1, sizeof(*c));
+	c->gcm = EVP_CIPHER_CTX_new();
+	c->aes = EVP_CIPHER_CTX_new();
+	check(
+		c->gcm != NULL && c->aes != NULL &&
+		EVP_EncryptInit_ex2(c->gcm, EVP_aes_256_gcm(), NULL, NULL, NULL) == 1 &&
+		EVP_EncryptInit_ex2(c->aes, EVP_aes_256_ecb(), NULL, NULL, NULL) == 1 &&
+		pthread_setspecific(contexts_of_thread, c) == 0);
+	return c;
+}
+
+static void
+create_thread_key(void)
+{
+	check(pthread_key_create(&contexts_of_thread, destroy_contexts) == 0);
+}
+
+/* Runs when a thread ends. */
+static void
+destroy_contexts(void *arg)
+{
+	Contexts *c = arg;
+
+	EVP_CIPHER_CTX_free(c->gcm);
+	EVP_CIPHER_CTX_free(c->aes);
+	secret_wipe(c, sizeof(*c));
+	free(c);
+}
+
+static void
+check(bool has_succeeded)
+{
+	if (unlikely(!has_succeeded))
+		elog_fatal("AES-256-GCM is not available");
+}
