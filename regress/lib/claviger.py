@@ -52,6 +52,12 @@ SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WAR
 _tmp = tempfile.mkdtemp(prefix='claviger-py-')
 _servers = []
 
+# all servers and tools of the test inherit the key
+if os.environ.get('ENCRYPT_AT_REST'):
+    os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'] = os.path.join(_tmp, 'master.key')
+    with open(os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'], 'w') as _file:
+        _file.write(os.urandom(32).hex())
+
 
 @atexit.register
 def _clean_up():

@@ -40,7 +40,7 @@ test_authreq(void **state)
 	{
 		text.data[0] = (uint8_t) kind;
 		assert_int_equal(authmsg_decode_request(buf_bytes(&text), &got),
-						 kind >= AUTHREQ_LOGIN && kind <= AUTHREQ_RECENT_LOGIN);
+						 kind >= AUTHREQ_LOGIN && kind <= AUTHREQ_FILE_KEY);
 	}
 	/* a token slot that does not exist */
 	text.data[0] = AUTHREQ_TOKEN;

@@ -23,8 +23,7 @@
 void
 authmsg_encode_request(const AuthRequest *authreq, Buf *out)
 {
-	Assert(authreq->kind >= AUTHREQ_LOGIN &&
-		   authreq->kind <= AUTHREQ_RECENT_LOGIN);
+	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_FILE_KEY);
 	buf_put_u8(out, (uint8_t) authreq->kind);
 	buf_put_u8(out, (uint8_t) authreq->token_slot);
 	buf_put_bytes(out, authreq->user);
@@ -39,7 +38,7 @@ authmsg_decode_request(Bytes text, AuthRequest *authreq)
 	uint8_t token_slot;
 
 	if (!cursor_get_u8(&cur, &kind) || kind < AUTHREQ_LOGIN ||
-		kind > AUTHREQ_RECENT_LOGIN || !cursor_get_u8(&cur, &token_slot) ||
+		kind > AUTHREQ_FILE_KEY || !cursor_get_u8(&cur, &token_slot) ||
 		token_slot >= SESSIONAUTH_TOKENS ||
 		!cursor_get_bytes(&cur, &authreq->user) ||
 		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)

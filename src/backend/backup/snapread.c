@@ -32,6 +32,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "backup/snapcipher.h"
 #include "common/dataformat.h"
 #include "etcdsource.h"
 #include "importauth.h"
@@ -88,7 +89,9 @@ enum
 /* development builds had a format of their own */
 #define FORMER_MAGIC "CLAVSNAP"
 
-static void check_hash(const EtcdSource *source);
+static SnapFile *open_encrypted(MemContext *mcx, const char *path,
+								Bytes contents);
+static void check_hash(const char *path, Bytes file);
 static void read_own_bucket(EtcdSource *source, OwnBucket *own);
 static const char *take_own_record(void *arg, Bytes key, Bytes value);
 static const char *take_own_header(OwnBucket *own, Bytes value);
@@ -127,13 +130,37 @@ snapfile_open(const char *path, bool skip_hash_check)
 						"snapshot \"%s\" cannot be used: it has the format of "
 						"earlier builds",
 						path);
+	if (snapcipher_peek(contents, &(SnapSummary) {0}))
+		return open_encrypted(mcx, path, contents);
 	source = etcdsource_open(mcx, path, contents);
 	etcdsource_require(source);
 	if (!skip_hash_check)
-		check_hash(source);
+		check_hash(path, contents);
 	file = snapfile_load(source);
 	etcdsource_require(source);
 	return file;
+}
+
+bool
+snapfile_read_summary(const char *path, SnapSummary *summary)
+{
+	MemContext *mcx = mcx_create(NULL, "snapshot file");
+	Bytes contents;
+	bool is_encrypted = etcdsource_map(mcx, path, false, &contents) == NULL &&
+						snapcipher_peek(contents, summary);
+
+	if (is_encrypted)
+		check_hash(path, contents);
+	mcx_destroy(mcx);
+	return is_encrypted;
+}
+
+Bytes
+snapfile_database(const SnapFile *file)
+{
+	Bytes all = file->source->file;
+
+	return bytes_make(all.data, all.len - all.len % SECTOR_BYTES);
 }
 
 SnapFile *
@@ -246,9 +273,8 @@ snapfile_table_name(SnapTable table)
 }
 
 static void
-check_hash(const EtcdSource *source)
+check_hash(const char *path, Bytes file)
 {
-	Bytes file = source->file;
 	size_t nbytes = file.len - SNAPFILE_HASH_BYTES;
 	uint8_t hash[SNAPFILE_HASH_BYTES];
 
@@ -259,13 +285,31 @@ check_hash(const EtcdSource *source)
 						"snapshot save\".",
 						"snapshot \"%s\" cannot be used: it has no SHA-256 at "
 						"its end",
-						source->path);
+						path);
 	if (EVP_Digest(file.data, nbytes, hash, NULL, EVP_sha256(), NULL) != 1)
 		elog_fatal("could not compute a SHA-256");
 	if (memcmp(hash, file.data + nbytes, sizeof(hash)) != 0)
 		elog_fatal("snapshot \"%s\" cannot be used: its contents do not match "
 				   "the SHA-256 at its end",
-				   source->path);
+				   path);
+}
+
+/* The tags of the chunks stand for the SHA-256. */
+static SnapFile *
+open_encrypted(MemContext *mcx, const char *path, Bytes contents)
+{
+	DataKey *key = mcx_alloc(mcx, sizeof(*key));
+	Buf database = {.mcx = mcx};
+	char error[256];
+	SnapFile *file;
+
+	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
+		elog_fatal_hint(NULL, keywrap_has_keys() ? NULL : KEYWRAP_TOOL_HINT,
+						"could not decrypt snapshot \"%s\": %s", path, error);
+	file = snapfile_load(etcdsource_open(mcx, path, buf_bytes(&database)));
+	etcdsource_require(file->source);
+	file->key = key;
+	return file;
 }
 
 /* ---- our own bucket ---- */

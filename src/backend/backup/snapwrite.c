@@ -141,7 +141,6 @@ snapfile_write(const StoreVersion *v, const SnapMeta *meta, Buf *out)
 {
 	SnapContent content = {.v = v, .meta = *meta};
 	Buf hashes = {0};
-	uint8_t *hash;
 
 	snapshot_list_hashes(v, &hashes);
 	content.hashes = buf_bytes(&hashes);
@@ -157,10 +156,17 @@ snapfile_write(const StoreVersion *v, const SnapMeta *meta, Buf *out)
 		snapwriter_destroy(w);
 	}
 	buf_free(&hashes);
-	hash = buf_reserve(out, SNAPFILE_HASH_BYTES);
-	if (EVP_Digest(out->data, out->len, hash, NULL, EVP_sha256(), NULL) != 1)
+	snapfile_append_hash(out);
+}
+
+void
+snapfile_append_hash(Buf *file)
+{
+	uint8_t *hash = buf_reserve(file, SNAPFILE_HASH_BYTES);
+
+	if (EVP_Digest(file->data, file->len, hash, NULL, EVP_sha256(), NULL) != 1)
 		elog_fatal("could not compute a SHA-256");
-	out->len += SNAPFILE_HASH_BYTES;
+	file->len += SNAPFILE_HASH_BYTES;
 }
 
 static bool

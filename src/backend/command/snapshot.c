@@ -6,6 +6,7 @@
  *            process cannot read
  *  MEASURE   make the file once without sending it, to know its size: the
  *            file begins with it, and each message says how many bytes remain
+ *  KEY       if the file is encrypted, ask the authenticator for its key
  *  SEND      make the file again, page by page, while the client reads it
  *  then send the SHA-256 of the file
  *
@@ -28,12 +29,13 @@
 #include "lib/pbwire.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/injection.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
-#include "backup/snapfile.h"
+#include "backup/snapcipher.h"
 #include "command/command.h"
 #include "readpinned.h"
 #include "request/handler.h"
@@ -64,9 +66,12 @@ typedef struct SendState
 	Buf hashes; /* for content; heap */
 	SnapContent content;
 	SnapWriter *writer;
-	Buf made;		  /* the part of the file in memory; heap */
-	size_t made_sent; /* so many bytes of it are sent */
-	bool is_complete; /* the file is made, but for the hash */
+	Buf made;				  /* the part of the file in memory; heap */
+	size_t made_sent;		  /* so many bytes of it are sent */
+	bool is_complete;		  /* the file is made, but for the hash */
+	SnapEncryptor *encryptor; /* NULL: the file is not encrypted */
+	Buf plain;				  /* from the writer to the encryptor; heap */
+	uint64_t file_bytes;	  /* without the hash */
 	uint64_t sent_bytes;
 	int64_t began_ms; /* of SEND, plus the time in file_make() */
 	EVP_MD_CTX *sha;
@@ -75,6 +80,7 @@ typedef struct SendState
 static ReqResult fetch_hashes(Request *req);
 static ReqResult on_hashes(Request *req, const AuthReply *reply);
 static ReqResult measure_slice(Request *req);
+static ReqResult on_file_key(Request *req, const AuthReply *reply);
 static ReqResult send_begin(Request *req);
 static ReqResult send_slice(Request *req);
 static ReqResult send_wait(Request *req);
@@ -191,6 +197,32 @@ measure_slice(Request *req)
 	state->made.len = 0;
 	if (!state->is_complete)
 		return request_wait_until(req, 0, measure_slice);
+	state->file_bytes = state->content.database_bytes;
+	if (raftstatus_get()->encryption.data_key_id != 0 && guc_encrypt_snapshots)
+		return request_call_service(
+			req, &(AuthRequest) {.kind = AUTHREQ_FILE_KEY}, on_file_key);
+	return send_begin(req);
+}
+
+/* Begin an encrypted file with the key that the authenticator has made. */
+static ReqResult
+on_file_key(Request *req, const AuthReply *reply)
+{
+	SendState *state = req->handler.state;
+	const SnapContent *content = &state->content;
+
+	if (reply->error != ERR_NONE)
+		return request_fail(req, reply->error);
+	if (store_hold_is_too_old(&state->hold))
+		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
+	state->encryptor =
+		snapcipher_begin(req->mcx, reply->text,
+						 &(SnapSummary) {content->meta, content->v->kv_revision,
+										 content->database_bytes},
+						 &state->made);
+	if (state->encryptor == NULL)
+		return request_fail(req, ERR_INTERNAL);
+	state->file_bytes = snapcipher_file_bytes(content->database_bytes);
 	return send_begin(req);
 }
 
@@ -257,11 +289,11 @@ static void
 file_begin(SendState *state)
 {
 	snapwriter_destroy(state->writer);
-	state->made.len = 0;
-	state->made_sent = 0;
 	state->is_complete = false;
 	state->content.hashes = buf_bytes(&state->hashes);
-	state->writer = snapwriter_create(&state->content, &state->made);
+	state->writer = snapwriter_create(&state->content,
+									  state->encryptor != NULL ? &state->plain :
+																 &state->made);
 }
 
 /* Do a slice of the writer's work.  That may add nothing to state->made. */
@@ -277,7 +309,11 @@ file_make(SendState *state)
 	for (int i = 0; i < SLICE_STEPS && state->made.len < SLICE_BYTES &&
 					!state->is_complete;
 		 i++)
+	{
 		state->is_complete = !snapwriter_step(state->writer);
+		if (state->encryptor != NULL)
+			snapcipher_encrypt(state->encryptor, &state->plain, &state->made);
+	}
 }
 
 /*
@@ -301,10 +337,9 @@ send_chunks(Request *req)
 		(void) INJECTION_POINT("snapshot-chunk");
 		state->sent_bytes += n;
 		state->made_sent += n;
-		if (state->sent_bytes > state->content.database_bytes ||
+		if (state->sent_bytes > state->file_bytes ||
 			EVP_DigestUpdate(state->sha, blob.data, blob.len) != 1 ||
-			!send_blob(req, blob,
-					   state->content.database_bytes - state->sent_bytes))
+			!send_blob(req, blob, state->file_bytes - state->sent_bytes))
 			return false;
 	}
 	return true;
@@ -353,11 +388,11 @@ is_too_slow(const Request *req)
 	if (!readpinned_is_too_slow(req, state->began_ms, state->sent_bytes,
 								&taken))
 		return false;
-	elog_warning(
-		"snapshot at revision %" PRId64 " ended: the client took %" PRIu64
-		" of %" PRIu64 " bytes in %" PRId64 " ms",
-		state->content.v->kv_revision, taken, state->content.database_bytes,
-		clock_monotonic_ms() - state->began_ms);
+	elog_warning("snapshot at revision %" PRId64
+				 " ended: the client took %" PRIu64 " of %" PRIu64
+				 " bytes in %" PRId64 " ms",
+				 state->content.v->kv_revision, taken, state->file_bytes,
+				 clock_monotonic_ms() - state->began_ms);
 	return true;
 }
 
@@ -370,6 +405,7 @@ snapshot_end(void *arg)
 	EVP_MD_CTX_free(state->sha);
 	secret_wipe(state->hashes.data, state->hashes.len);
 	buf_free(&state->hashes);
+	buf_free(&state->plain);
 	buf_free(&state->made);
 	snapwriter_destroy(state->writer);
 	store_release(&state->hold);

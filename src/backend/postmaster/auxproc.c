@@ -27,6 +27,7 @@
 #include "auxproc.h"
 #include "bgworker/adminworker.h"
 #include "console/memberrows.h"
+#include "datakeys.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -210,7 +211,7 @@ start(AuxProc *proc)
 	(void) pthread_getname_np(pthread_self(), own_name, sizeof(own_name));
 	snprintf(its_name, sizeof(its_name), "clav %s", proc->name);
 	(void) pthread_setname_np(pthread_self(), its_name);
-	pid = pmchild_fork();
+	pid = proc == &procs[AUX_AUTHENTICATOR] ? datakeys_fork() : pmchild_fork();
 	/* the authenticator does this itself, after it has started its threads */
 	if (pid == 0 && proc != &procs[AUX_AUTHENTICATOR])
 		thread_lower_priority(guc_backend_nice);

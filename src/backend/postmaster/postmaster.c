@@ -73,6 +73,7 @@
 #include "auxproc.h"
 #include "backoff.h"
 #include "backup/etcddir.h"
+#include "datakeys.h"
 #include "hbareload.h"
 #include "initialperms.h"
 #include "memlimit.h"
@@ -87,6 +88,7 @@
 #include "postmaster/subsystems.h"
 #include "postmaster/tlsreload.h"
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker.h"
 #include "sdnotify.h"
@@ -154,6 +156,7 @@ static PidFile pidfile;
 
 static void prepare_data_dir(void);
 static void initialise_in_child(void);
+static void initialise(void) NORETURN;
 static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
@@ -337,6 +340,7 @@ close_in_child(void)
 	close(waitset);
 	close(admission_fd());
 	tlsreload_close_keystore();
+	datakeys_enter_child();
 	elog_close_pipe_end();
 }
 
@@ -344,7 +348,7 @@ close_in_child(void)
 
 /*
  * Lock the data directory, and fill it if it is empty.  A child writes the
- * tables, so that the postmaster never opens them.
+ * tables and opens the keyring, so that the postmaster never has either.
  */
 static void
 prepare_data_dir(void)
@@ -358,18 +362,21 @@ prepare_data_dir(void)
 	had_data = datadir_is_initialised(guc_data_dir);
 	if (had_data)
 		import_check_etcd_files(guc_data_dir);
+	datakeys_init();
+	if (had_data && !encrypt_is_configured())
+		encrypt_check_data_dir(guc_data_dir);
 	else
 		initialise_in_child();
 }
 
 /*
- * FATAL if the child fails.  A join, an import or the wait for a host name may
- * take long, so a stop interrupts the child.
+ * FATAL if the child fails.  A join, an import, the wait for a host name or a
+ * rewrite with a new key may take long, so a stop interrupts the child.
  */
 static void
 initialise_in_child(void)
 {
-	bool is_import = etcddir_exists(guc_data_dir);
+	bool is_import = !had_data && etcddir_exists(guc_data_dir);
 	sigset_t signals;
 	pid_t pid;
 
@@ -380,32 +387,52 @@ initialise_in_child(void)
 	sigaddset(&signals, SIGQUIT);
 	if (is_import)
 		publish_state("importing");
-	else if (strcmp(guc_initial_cluster_state, "existing") == 0)
+	else if (!had_data && strcmp(guc_initial_cluster_state, "existing") == 0)
 		publish_state("joining");
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 	pid = fork();
 	if (pid < 0)
 		elog_fatal("could not fork: %s", strerror(errno));
 	if (pid == 0)
-	{
-		elog_set_process_name("initialise");
-		proctitle_set("initialise");
-		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
-		initialperms_read();
-		bootstrap_initialise(guc_data_dir);
-		_exit(0);
-	}
+		initialise();
 	if (wait_for_initialisation(pid, &signals) != 0)
 	{
 		if (is_import)
 			import_abandon(guc_data_dir);
+		if (had_data)
+			elog_fatal_hint(NULL, "The lines above say why.",
+							"data directory \"%s\" could not be opened",
+							guc_data_dir);
 		elog_fatal_hint(NULL,
 						"The lines above say why.  The next start begins "
 						"with it again.",
 						"data directory \"%s\" could not be initialised",
 						guc_data_dir);
 	}
-	elog_info("data directory \"%s\" initialised", guc_data_dir);
+	if (!had_data)
+		elog_info("data directory \"%s\" initialised", guc_data_dir);
+}
+
+/* In that child.  The key provider is asked before anything is written. */
+static void
+initialise(void)
+{
+	char error[PATH_MAX + 256];
+
+	elog_set_process_name("initialise");
+	proctitle_set("initialise");
+	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (!encrypt_load_keys(error, sizeof(error)))
+		elog_fatal("%s", error);
+	if (had_data)
+		encrypt_open_data_dir(guc_data_dir);
+	else
+	{
+		initialperms_read();
+		bootstrap_initialise(guc_data_dir);
+	}
+	datakeys_publish();
+	_exit(0);
 }
 
 /*
@@ -430,7 +457,8 @@ wait_for_initialisation(pid_t pid, const sigset_t *signals)
 	pidfile_remove(guc_data_dir);
 	if (!is_stopped || is_only_initialising)
 		return status;
-	elog_info("stop requested: the next start fills the data directory again");
+	elog_info("stop requested: the next start %s the data directory again",
+			  had_data ? "opens" : "fills");
 	exit(EXIT_SUCCESS);
 }
 
@@ -617,7 +645,7 @@ start_raft_worker(void)
 	starting_since_ms = leaderless_since_ms = clock_monotonic_ms();
 	stall_watch = (Watchdog) {0};
 	publish_state("starting");
-	pid = pmchild_fork();
+	pid = datakeys_fork();
 	if (pid < 0)
 		elog_fatal("could not fork the raft worker: %s", strerror(errno));
 	if (pid == 0)
@@ -1155,7 +1183,8 @@ reload(void)
 	int64_t begun_us = clock_monotonic_us();
 	char *text = pidfile.reload_text;
 	size_t size = sizeof(pidfile.reload_text);
-	char ignored[1024];
+	bool rotates = datakeys_take_request();
+	char error[1024];
 
 	sdnotify_reload_begins();
 	heapholes_release();
@@ -1170,10 +1199,15 @@ reload(void)
 		publish_settings();
 		hbareload_publish();
 		compose_reload_remark(text, size);
+		if (rotates && !datakeys_rotate(error, sizeof(error)))
+		{
+			elog_error("%s", error);
+			snprintf(text, size, "warning: %.*s", (int) size - 10, error);
+		}
 	}
 	/* the authenticator takes good keys of JWTs even after a failure */
 	if (pidfile.reload_failed)
-		(void) tokencheck_setting(ignored, sizeof(ignored));
+		(void) tokencheck_setting(error, sizeof(error));
 	policyinputs_publish(listeners, nclients);
 	/* children reopen the log files, even if the settings are wrong */
 	tell_children_to_reload();

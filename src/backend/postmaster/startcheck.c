@@ -3,10 +3,10 @@
  *    claviger --check: would a start with these settings succeed?
  *
  * main() has read and checked the settings themselves.  This file checks what
- * they name: addresses, certificates, log files, HBA rules, modules and the
- * data directory.  It changes nothing, but for what modules do at their start.
- * It does not check whether a port is free, because a server may be running
- * with the same settings.
+ * they name: addresses, certificates, log files, HBA rules, modules, keys and
+ * the data directory.  It changes nothing, but for what modules do at their
+ * start. It does not check whether a port is free, because a server may be
+ * running with the same settings.
  */
 #include "server.h"
 
@@ -31,6 +31,7 @@
 #include "postmaster/admission/clientaddr.h"
 #include "postmaster/postmaster.h"
 #include "postmaster/tlsreload.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker.h"
 #include "tokencheck.h"
@@ -42,6 +43,7 @@ static bool check_log_files(void);
 static void check_archive(void);
 static bool check_tokens(void);
 static bool check_rules(void);
+static bool check_keys(void);
 static bool check_data_dir(void);
 static bool is_empty(const char *data_dir);
 static bool may_write(const char *path, bool may_make_parents);
@@ -77,7 +79,7 @@ startcheck_run(void)
 	 * owner of the data directory
 	 */
 	if (!has_data_dir || !has_addresses || !has_certificates ||
-		!has_log_files || !has_tokens || !check_rules())
+		!has_log_files || !has_tokens || !check_rules() || !check_keys())
 		return 1;
 	if (!datadir_is_initialised(guc_data_dir))
 		initialperms_read();
@@ -230,6 +232,22 @@ check_rules(void)
 		return true;
 	elog_error("%s", error);
 	return false;
+}
+
+/* Ends the process with an explanation if the keys do not fit the data. */
+static bool
+check_keys(void)
+{
+	char error[PATH_MAX + 256];
+
+	if (!encrypt_load_keys(error, sizeof(error)))
+	{
+		elog_error("%s", error);
+		return false;
+	}
+	if (datadir_is_initialised(guc_data_dir))
+		encrypt_check_data_dir(guc_data_dir);
+	return true;
 }
 
 /*

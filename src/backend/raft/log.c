@@ -44,6 +44,7 @@
 /* this layer and below */
 #include "raft/log.h"
 #include "raft/segment.h"
+#include "storage/encryption/keyring.h"
 
 #define PATH_BYTES 4096
 /* as many as a checkpoint frees by default, and one more */
@@ -55,14 +56,6 @@
 #define KEEP_BUFFER_BYTES ((size_t) 4 * 1024 * 1024)
 #define FILE_MODE 0600
 
-typedef struct SegmentInfo
-{
-	uint64_t number;
-	uint64_t first_index;
-	uint64_t size;
-	SegmentChain begin; /* before the first record */
-} SegmentInfo;
-
 struct RaftLog
 {
 	char *dir;
@@ -70,7 +63,7 @@ struct RaftLog
 	uint64_t cluster_id;
 	const LogIo *io;
 
-	SegmentInfo *segments; /* by number; at least one */
+	SegmentHeader *segments; /* by number; at least one */
 	uint32_t nsegments;
 	uint32_t cap;
 
@@ -97,7 +90,21 @@ typedef struct Loader
 	void (*fn)(void *arg, const LogEntry *entry);
 	void *arg;
 	uint64_t limit; /* later segments replace the entries above it */
+	const SegmentHeader *header;
+	Buf plain;
+	uint64_t forged_index; /* of the first entry that is not authentic, or 0 */
 } Loader;
+
+/* The state of log_rewrite() in one segment. */
+typedef struct Rewriter
+{
+	const SegmentHeader *from;
+	SegmentHeader to;
+	SegmentChain chain;
+	Buf *out;
+	Buf plain;
+	bool has_forgery;
+} Rewriter;
 
 static RaftLog *log_make(const LogOptions *options);
 static bool list_dir(RaftLog *log, char *error, size_t error_size);
@@ -110,6 +117,16 @@ static bool check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 						 size_t error_size);
 static uint64_t lowest_first_index(const RaftLog *log, uint32_t from);
 static void deliver(void *arg, const LogEntry *entry);
+static const char *check_encryption(const SegmentHeader *header);
+static int rewrite_segment(RaftLog *log, const SegmentHeader *from);
+static void measure_entry(void *arg, const LogEntry *entry);
+static void rewrite_entry(void *arg, const LogEntry *entry);
+static size_t record_size(const LogEntry *entry);
+static void encode_batch(RaftLog *log, const SegmentHeader *header,
+						 SegmentChain *chain, const LogEntry *entries,
+						 uint32_t n);
+static bool decrypt_in_place(const SegmentHeader *header, LogEntry *entry,
+							 Buf *room, Buf *plain);
 static int check_batch(const RaftLog *log, const LogEntry *entries, uint32_t n);
 static uint32_t count_fitting(const LogEntry *entries, uint32_t n,
 							  uint64_t room, uint64_t *bytes);
@@ -124,7 +141,7 @@ static int write_all(const LogIo *io, int fd, const uint8_t *data, size_t n,
 static int sync_file(const LogIo *io, int fd);
 static int rename_file(const RaftLog *log, const char *from, const char *to);
 static int retire_first_segment(RaftLog *log);
-static void add_segment(RaftLog *log, SegmentInfo info);
+static void add_segment(RaftLog *log, SegmentHeader info);
 static void segment_path(const RaftLog *log, uint64_t number, char *path);
 static void spare_path(const RaftLog *log, uint64_t number, char *path);
 static void release_buffer(RaftLog *log);
@@ -146,6 +163,7 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 		.first_index = first_index,
 		.size = log->segment_bytes,
 		.salt = random_salt(),
+		.is_encrypted = keyring_current() != NULL,
 	};
 	uint8_t bytes[SEGMENT_HEADER_BYTES];
 	char from[PATH_BYTES];
@@ -254,7 +272,7 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 		log->is_closed = true; /* a new segment replaces these entries */
 	while (n > 0)
 	{
-		const SegmentInfo *last = &log->segments[log->nsegments - 1];
+		const SegmentHeader *last = &log->segments[log->nsegments - 1];
 		uint64_t room = log->is_closed ? 0 : last->size - log->chain.offset;
 		uint64_t bytes;
 		uint32_t k = count_fitting(entries, n, room, &bytes);
@@ -269,7 +287,7 @@ log_append(RaftLog *log, const LogEntry *entries, uint32_t n)
 			{
 				/* an entry that is too large gets a segment of its own size */
 				k = 1;
-				bytes = segment_record_size(entries[0].data.len);
+				bytes = record_size(&entries[0]);
 			}
 			rc = append_new_segment(log, entries, k, bytes);
 		}
@@ -292,7 +310,7 @@ int
 log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 		 void (*fn)(void *arg, const LogEntry *entry), void *arg)
 {
-	const SegmentInfo *info = &log->segments[log->nsegments - 1];
+	const SegmentHeader *info = &log->segments[log->nsegments - 1];
 	uint64_t end = log->next_index; /* of the segment's entries that count */
 	uint64_t offset;
 	uint64_t left;
@@ -304,7 +322,8 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 	for (; info->first_index > first; info--)
 		end = info->first_index < end ? info->first_index : end;
 	if (cursor->segment != info->number || cursor->index > first)
-		*cursor = (LogCursor) {info->number, info->first_index, info->begin};
+		*cursor = (LogCursor) {info->number, info->first_index,
+							   segment_chain_begin(info)};
 	segment_path(log, info->number, path);
 	offset = cursor->chain.offset;
 	left = (end == log->next_index ? log->chain.offset : info->size) - offset;
@@ -313,14 +332,20 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 	for (size_t size = READ_STEP_BYTES;; size *= 2)
 	{
 		int rc = read_file(path, offset, size_min(size, left), room);
+		Buf plain = {0};
 
 		for (; rc == 0 && cursor->index < end &&
 			   segment_next(buf_bytes(room), offset, &cursor->chain, &entry);
 			 cursor->index++)
 		{
-			if (entry.index >= first)
+			if (entry.index < first)
+				continue;
+			if (decrypt_in_place(info, &entry, room, &plain))
 				fn(arg, &entry);
+			else
+				rc = EBADMSG;
 		}
+		buf_free(&plain);
 		if (rc != 0 || cursor->chain.offset > offset)
 			return rc;
 		if (size >= left)
@@ -419,6 +444,57 @@ log_prepare_spare(RaftLog *log, bool is_bulk)
 	return 0;
 }
 
+bool
+log_is_encrypted(const char *dir)
+{
+	DIR *stream = opendir(dir);
+	bool is_encrypted = false;
+	struct dirent *e;
+	Buf front = {0};
+
+	while (stream != NULL && !is_encrypted && (e = readdir(stream)) != NULL)
+	{
+		char path[PATH_BYTES];
+		SegmentHeader header;
+		const char *why;
+
+		snprintf(path, sizeof(path), "%s/%s", dir, e->d_name);
+		is_encrypted =
+			segment_name_decode(e->d_name, &header.number) &&
+			read_file(path, 0, SEGMENT_HEADER_BYTES, &front) == 0 &&
+			segment_header_decode(buf_bytes(&front), &header, &why) &&
+			header.is_encrypted;
+	}
+	if (stream != NULL)
+		closedir(stream);
+	buf_free(&front);
+	return is_encrypted;
+}
+
+/* The log is loaded first, so that damage does not vanish with a rewrite. */
+bool
+log_rewrite(const LogOptions *options, char *error, size_t error_size)
+{
+	RaftLog *log =
+		log_load(options, LOG_ANY_INDEX, NULL, NULL, error, error_size);
+	char path[PATH_BYTES];
+	int rc = 0;
+
+	if (log == NULL)
+		return false;
+	while (rc == 0 && log->nspares > 0)
+	{
+		spare_path(log, log->spares[--log->nspares], path);
+		rc = unlink(path) == 0 ? 0 : errno;
+	}
+	for (uint32_t i = 0; rc == 0 && i < log->nsegments; i++)
+		rc = rewrite_segment(log, &log->segments[i]);
+	log_close(log);
+	return rc == 0 || errtext_fail(error, error_size,
+								   "could not rewrite the log in \"%s\": %s",
+								   options->dir, strerror(rc));
+}
+
 uint64_t
 log_first_index(const RaftLog *log)
 {
@@ -455,8 +531,8 @@ log_make(const LogOptions *options)
 static int
 compare_segments(const void *a, const void *b)
 {
-	uint64_t x = ((const SegmentInfo *) a)->number;
-	uint64_t y = ((const SegmentInfo *) b)->number;
+	uint64_t x = ((const SegmentHeader *) a)->number;
+	uint64_t y = ((const SegmentHeader *) b)->number;
 
 	return x < y ? -1 : x > y;
 }
@@ -481,7 +557,7 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 
 		snprintf(path, sizeof(path), "%s/%s", log->dir, e->d_name);
 		if (segment_name_decode(e->d_name, &number))
-			add_segment(log, (SegmentInfo) {.number = number});
+			add_segment(log, (SegmentHeader) {.number = number});
 		else if (sscanf(e->d_name, "spare-%16" SCNx64 "%n", &number, &end) ==
 					 1 &&
 				 end == 22 && e->d_name[end] == '\0')
@@ -527,7 +603,7 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 {
 	for (uint32_t i = 0; i < log->nsegments; i++)
 	{
-		SegmentInfo *info = &log->segments[i];
+		SegmentHeader *info = &log->segments[i];
 		uint8_t bytes[SEGMENT_HEADER_BYTES];
 		SegmentHeader header;
 		struct stat st;
@@ -557,9 +633,13 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 		if (got < 0)
 			return false;
 		is_valid = segment_header_decode(bytes_make(bytes, (size_t) got),
-										 &header, &why) &&
+										 &header, &why);
+		if (is_valid && log->cluster_id == 0)
+			log->cluster_id = header.cluster_id;
+		is_valid = is_valid &&
 				   segment_header_fits(&header, info->number, log->cluster_id,
-									   (uint64_t) st.st_size, &why);
+									   (uint64_t) st.st_size, &why) &&
+				   (why = check_encryption(&header)) == NULL;
 		if (!is_valid)
 		{
 			snprintf(error, error_size,
@@ -567,11 +647,21 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 					 why);
 			return false;
 		}
-		info->first_index = header.first_index;
-		info->size = header.size;
-		info->begin = segment_chain_begin(&header);
+		*info = header;
 	}
 	return true;
+}
+
+/* NULL, or why this process must not read the segment. */
+static const char *
+check_encryption(const SegmentHeader *header)
+{
+	if (keyring_current() == NULL)
+		return header->is_encrypted ? "it is encrypted, unlike the tables" :
+									  NULL;
+	return header->is_encrypted || keyring_is_converting() ?
+			   NULL :
+			   "it is not encrypted";
 }
 
 /*
@@ -613,11 +703,9 @@ static bool
 read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 			 size_t error_size)
 {
-	SegmentInfo *info = &log->segments[i];
+	SegmentHeader *info = &log->segments[i];
 	bool is_last = i + 1 == log->nsegments;
-	SegmentHeader header;
 	SegmentScan scan;
-	const char *why;
 	char path[PATH_BYTES];
 	Buf data = {0};
 	Bytes file;
@@ -647,12 +735,16 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 		return false;
 	}
 	loader->limit = is_last ? UINT64_MAX : lowest_first_index(log, i + 1) - 1;
-	if (!segment_header_decode(file, &header, &why))
-		scan = (SegmentScan) {.end = SEGMENT_DAMAGED, .why = why};
-	else
-		segment_scan(file, &header, deliver, loader, &scan);
+	loader->header = info;
+	segment_scan(file, info, deliver, loader, &scan);
+	buf_free(&loader->plain);
 	buf_free(&data);
 	segment_judge_first_batch(info->number, &scan);
+	if (loader->forged_index != 0)
+		return errtext_fail(error, error_size,
+							"log segment \"%s\" is damaged: entry %" PRIu64
+							" is not authentic; " DAMAGE_ADVICE,
+							path, loader->forged_index);
 
 	/* damaged entries that a later segment replaces do not count */
 	if (scan.end == SEGMENT_DAMAGED && scan.next_index <= loader->limit)
@@ -687,9 +779,14 @@ static void
 deliver(void *arg, const LogEntry *entry)
 {
 	Loader *loader = arg;
+	LogEntry plain = *entry;
 
-	if (entry->index <= loader->limit && loader->fn != NULL)
-		loader->fn(loader->arg, entry);
+	if (loader->forged_index != 0)
+		return;
+	if (!segment_decrypt_entry(loader->header, &plain, &loader->plain))
+		loader->forged_index = entry->index;
+	else if (entry->index <= loader->limit && loader->fn != NULL)
+		loader->fn(loader->arg, &plain);
 }
 
 /* Do log and tables meet?  The tables hold everything up to min_index. */
@@ -747,7 +844,7 @@ check_batch(const RaftLog *log, const LogEntry *entries, uint32_t n)
 	for (uint32_t i = 0; i < n; i++)
 	{
 		if (entries[i].index != entries[0].index + i || entries[i].term == 0 ||
-			entries[i].data.len > SEGMENT_MAX_DATA_BYTES)
+			entries[i].data.len > SEGMENT_MAX_DATA_BYTES - ENVELOPE_BYTES)
 			return EINVAL;
 	}
 	return 0;
@@ -763,7 +860,7 @@ count_fitting(const LogEntry *entries, uint32_t n, uint64_t room,
 	*bytes = 0;
 	for (k = 0; k < n; k++)
 	{
-		size_t size = segment_record_size(entries[k].data.len);
+		size_t size = record_size(&entries[k]);
 
 		if (*bytes + size > room)
 			break;
@@ -781,7 +878,8 @@ append_here(RaftLog *log, const LogEntry *entries, uint32_t n)
 
 	Assert(n > 0 && log->fd >= 0 && !log->is_closed);
 	log->buf.len = 0;
-	segment_batch_encode(&log->chain, entries, n, &log->buf);
+	encode_batch(log, &log->segments[log->nsegments - 1], &log->chain, entries,
+				 n);
 	rc = write_records(log, log->fd, offset);
 	return rc != 0 ? rc : sync_file(log->io, log->fd);
 }
@@ -800,6 +898,7 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 		.first_index = entries[0].index,
 		.size = log->segment_bytes,
 		.salt = random_salt(),
+		.is_encrypted = keyring_current() != NULL,
 	};
 	SegmentChain chain;
 	uint8_t header_bytes[SEGMENT_HEADER_BYTES];
@@ -814,7 +913,7 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 	chain = segment_chain_begin(&header);
 	log->buf.len = 0;
 	buf_append(&log->buf, header_bytes, sizeof(header_bytes));
-	segment_batch_encode(&chain, entries, n, &log->buf);
+	encode_batch(log, &header, &chain, entries, n);
 
 	segment_path(log, header.number, to);
 	if ((rc = open_new_file(log, header.size, from, &fd)) != 0 ||
@@ -830,8 +929,7 @@ append_new_segment(RaftLog *log, const LogEntry *entries, uint32_t n,
 	log->fd = fd;
 	log->chain = chain;
 	log->is_closed = false;
-	add_segment(log, (SegmentInfo) {header.number, header.first_index,
-									header.size, segment_chain_begin(&header)});
+	add_segment(log, header);
 	return 0;
 }
 
@@ -939,13 +1037,114 @@ rename_file(const RaftLog *log, const char *from, const char *to)
 	return INJECTION_POINT("log-after-rename");
 }
 
+/* ---- encryption ---- */
+
+/* The bytes that an entry will take in a segment. */
+static size_t
+record_size(const LogEntry *entry)
+{
+	return segment_record_size(
+		entry->data.len + (keyring_current() != NULL ? ENVELOPE_BYTES : 0));
+}
+
+/* Append the records of a batch to log->buf. */
+static void
+encode_batch(RaftLog *log, const SegmentHeader *header, SegmentChain *chain,
+			 const LogEntry *entries, uint32_t n)
+{
+	Assert(header->is_encrypted == (keyring_current() != NULL));
+	if (header->is_encrypted)
+		segment_encrypt_batch(header, chain, entries, n, &log->buf);
+	else
+		segment_batch_encode(chain, entries, n, &log->buf);
+}
+
+/* The plaintext takes the place of the envelope in *room. */
+static bool
+decrypt_in_place(const SegmentHeader *header, LogEntry *entry, Buf *room,
+				 Buf *plain)
+{
+	uint8_t *place = room->data + (entry->data.data - room->data);
+
+	if (!segment_decrypt_entry(header, entry, plain))
+		return false;
+	if (header->is_encrypted)
+		entry->data.data = memcpy(place, plain->data, plain->len);
+	return true;
+}
+
+/*
+ * Replace a segment by one with the same entries, which has no room for more.
+ * Replaced entries stay, because the next segment may begin behind them.
+ */
+static int
+rewrite_segment(RaftLog *log, const SegmentHeader *from)
+{
+	Rewriter r = {.from = from, .to = *from, .out = &log->buf};
+	char temporary[PATH_BYTES];
+	char path[PATH_BYTES];
+	SegmentScan scan;
+	Buf old = {0};
+	int fd = -1;
+	int rc;
+
+	segment_path(log, from->number, path);
+	rc = read_file(path, 0, (size_t) from->size, &old);
+	if (rc == 0)
+	{
+		r.to.is_encrypted = true;
+		r.to.salt = random_salt();
+		r.to.size = SEGMENT_HEADER_BYTES;
+		segment_scan(buf_bytes(&old), from, measure_entry, &r, &scan);
+		log->buf.len = 0;
+		segment_header_encode(&r.to, buf_reserve(r.out, SEGMENT_HEADER_BYTES));
+		log->buf.len = SEGMENT_HEADER_BYTES;
+		r.chain = segment_chain_begin(&r.to);
+		segment_scan(buf_bytes(&old), from, rewrite_entry, &r, &scan);
+		rc = r.has_forgery ? EBADMSG : 0;
+	}
+	if (rc == 0 && (rc = open_new_file(log, r.to.size, temporary, &fd)) == 0 &&
+		(rc = write_records(log, fd, 0)) == 0 &&
+		(rc = sync_file(log->io, fd)) == 0)
+		rc = rename_file(log, temporary, path);
+	if (fd >= 0)
+		close(fd);
+	buf_free(&r.plain);
+	buf_free(&old);
+	return rc;
+}
+
+static void
+measure_entry(void *arg, const LogEntry *entry)
+{
+	Rewriter *r = arg;
+
+	r->to.size += r->from->is_encrypted ? segment_record_size(entry->data.len) :
+										  record_size(entry);
+}
+
+/*
+ * Each entry is a batch, so that later damage does not look like a torn write.
+ */
+static void
+rewrite_entry(void *arg, const LogEntry *entry)
+{
+	Rewriter *r = arg;
+	LogEntry plain = *entry;
+
+	if (segment_decrypt_entry(r->from, &plain, &r->plain))
+		segment_encrypt_batch(&r->to, &r->chain, &plain, 1, r->out);
+	else
+		r->has_forgery = true;
+}
+
 /* ---- recycling ---- */
 
 /* Make a spare of the oldest segment, or remove it if there are enough. */
 static int
 retire_first_segment(RaftLog *log)
 {
-	SegmentInfo *first = &log->segments[0];
+	SegmentHeader *first = &log->segments[0];
 	char from[PATH_BYTES];
 	char to[PATH_BYTES];
 
@@ -975,7 +1174,7 @@ retire_first_segment(RaftLog *log)
 }
 
 static void
-add_segment(RaftLog *log, SegmentInfo info)
+add_segment(RaftLog *log, SegmentHeader info)
 {
 	array_reserve(NULL, log->segments, log->cap, log->nsegments + 1);
 	log->segments[log->nsegments++] = info;

@@ -7,7 +7,7 @@
  *
  *  header, 64 bytes
  *     0  u64  magic "CLVGRLOG"        40  u64  size of the file
- *     8  u32  format version          48  u64  salt (random)
+ *     8  u32  format (2: encrypted)   48  u64  salt (random)
  *    12  u32  header bytes            56  u32  0
  *    16  u64  segment number          60  u32  CRC32C of bytes 0 to 59
  *    24  u64  cluster id
@@ -96,7 +96,8 @@ segment_header_encode(SegmentHeader *header, uint8_t out[SEGMENT_HEADER_BYTES])
 		   header->size >= SEGMENT_HEADER_BYTES);
 	buf_init(&buf, NULL);
 	buf_put_u64(&buf, SEGMENT_MAGIC);
-	buf_put_u32(&buf, SEGMENT_FORMAT_VERSION);
+	buf_put_u32(&buf, header->is_encrypted ? SEGMENT_FORMAT_ENCRYPTED :
+											 SEGMENT_FORMAT_VERSION);
 	buf_put_u32(&buf, SEGMENT_HEADER_BYTES);
 	buf_put_u64(&buf, header->number);
 	buf_put_u64(&buf, header->cluster_id);
@@ -142,7 +143,8 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 	if (crc_of(file.data, SEGMENT_HEADER_BYTES - 4, 0) != header->crc)
 		return false;
 	*why = "it was written in a format that this version does not know";
-	if (version != SEGMENT_FORMAT_VERSION ||
+	header->is_encrypted = version == SEGMENT_FORMAT_ENCRYPTED;
+	if ((version != SEGMENT_FORMAT_VERSION && !header->is_encrypted) ||
 		header_bytes != SEGMENT_HEADER_BYTES)
 		return false;
 	*why = "its header is malformed";

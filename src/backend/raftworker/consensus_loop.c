@@ -32,6 +32,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/transport/peer.h"
@@ -233,6 +234,7 @@ reload(void)
 	peer_reload();
 	snapshot_send_take_settings();
 	memory_take_settings();
+	encrypt_take_keys();
 }
 
 /* ---- stop ---- */

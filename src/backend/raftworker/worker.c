@@ -30,6 +30,7 @@
 /* this layer and below */
 #include "common/logop.h"
 #include "raftworker/archive/archiver.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/corrupt/corrupt_status.h"
@@ -102,6 +103,7 @@ RaftWorkerMain(int slot)
 
 	snapshot_send_take_settings();
 	memory_take_settings();
+	encrypt_take_keys();
 	snapshot_install_tables(guc_data_dir);
 	load_tables(&meta);
 	bootstrap_check_first_start(&meta);
@@ -194,7 +196,7 @@ static void
 load_tables(PersistMeta *meta)
 {
 	PersistOptions options = {
-		.ops = &bdb_table_ops,
+		.ops = tables_ops(),
 		.dir = tables_dir,
 		.load = apply_load_tables,
 		.queue_bytes = (uint64_t) guc_persist_queue_bytes,

@@ -20,7 +20,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "backup/snapfile.h"
+#include "backup/snapcipher.h"
 #include "raftworker/archive/archive.h"
 
 #define EXIT_USAGE 2
@@ -61,12 +61,16 @@ main(int argc, char **argv)
 	return EXIT_SUCCESS;
 }
 
-/* FATAL unless the snapshot is valid and has a timeline. */
+/* FATAL unless the snapshot is valid and has a timeline.  Needs no key. */
 static void
 read_snapshot(const char *path, SnapMeta *meta)
 {
+	SnapSummary summary;
+
 	store_create_private();
-	*meta = snapfile_open(path, false)->meta;
+	*meta = snapfile_read_summary(path, &summary) ?
+				summary.meta :
+				snapfile_open(path, false)->meta;
 	if (meta->timeline == 0)
 		elog_fatal("snapshot \"%s\" is not from a member that was archiving",
 				   path);

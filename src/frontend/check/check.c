@@ -25,6 +25,7 @@
 #include "utils/guc.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "../common/snapinput.h"
 #include "check.h"
 
@@ -45,6 +46,7 @@ typedef struct Options
 static const struct option long_options[] = {
 	{"data-dir", required_argument, NULL, 'D'},
 	{"temp-dir", required_argument, NULL, 'T'},
+	KEYOPTIONS_LONG,
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
 	{NULL, 0, NULL, 0}};
@@ -127,7 +129,8 @@ read_options(int argc, char **argv)
 				printf("clav_check %s\n", CLAVIGER_VERSION);
 				exit(EXIT_SUCCESS);
 			default:
-				exit(EXIT_USAGE);
+				if (!keyoptions_take(c, optarg))
+					exit(EXIT_USAGE);
 		}
 	}
 	if (options.data_dir == NULL || optind < argc)
@@ -180,6 +183,7 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 	if (pid == 0)
 	{
 		sigprocmask(SIG_UNBLOCK, signals, NULL);
+		keyoptions_load();
 		copy_and_enter(data_dir, scratch_dir);
 		/* a core file would hold all keys */
 		(void) prctl(PR_SET_DUMPABLE, 0);
@@ -224,11 +228,11 @@ print_help(void)
 	printf(
 		"clav_check verifies the data directory of a stopped server.\n"
 		"\n"
-		"usage: clav_check --data-dir DIR [--temp-dir DIR]\n"
+		"usage: clav_check --data-dir DIR [OPTION ...]\n"
 		"\n"
 		"  -D, --data-dir DIR    the data directory; it is not changed\n"
 		"  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
-		"                        (default $TMPDIR, else /var/tmp)\n"
+		"                        (default $TMPDIR, else /var/tmp)\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"Exit status: 0 the data is valid, 1 a server refuses it, 2 wrong usage,\n"

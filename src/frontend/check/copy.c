@@ -36,7 +36,7 @@
 #define CHUNK_BYTES (64 * 1024)
 
 static const char *const top_files[] = {MARKER_FILE, PROGRESS_FILE,
-										RESTORE_FILE, FORCE_FILE};
+										RESTORE_FILE, FORCE_FILE, KEYRING_FILE};
 static const char *const subdirs[] = {"tables", "tables.new", "log", SPOOL_DIR};
 
 static void become_owner(const struct stat *st);

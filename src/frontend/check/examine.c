@@ -10,10 +10,13 @@
 
 /* this layer and below */
 #include "raftworker/archive/archive.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/dryrun.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
 #include "state/alarm/alarm.h"
 #include "state/snapshot/walk.h"
+#include "storage/encryption/keyring.h"
 
 /* this program */
 #include "check.h"
@@ -21,6 +24,7 @@
 static volatile CheckOutcome *outcome;
 static bool lacks_resources;
 
+static void open_keyring(void);
 static void set_outcome(CheckOutcome next);
 static void on_message(LogLevel level, int64_t at_ms, const char *process,
 					   const char *message);
@@ -41,6 +45,8 @@ examine_copy(volatile CheckOutcome *result)
 	outcome = result;
 	elog_set_observer(on_message);
 	store_create_private();
+	if (datadir_has(".", KEYRING_FILE))
+		open_keyring();
 
 	set_outcome(OUTCOME_REFUSED);
 	if (!datadir_is_initialised("."))
@@ -68,6 +74,21 @@ examine_copy(volatile CheckOutcome *result)
 	nflaws += verify_spool();
 	if (nflaws == 0)
 		set_outcome(OUTCOME_VALID);
+}
+
+/* A wrong key says nothing about the data, so the outcome stays unknown. */
+static void
+open_keyring(void)
+{
+	char error[1024];
+
+	if (!encrypt_read_keyring(".", error, sizeof(error)))
+		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT, "%s", error);
+	if (keyring_is_converting())
+		elog_fatal_hint(NULL, "Start the server with encrypt_existing_data.",
+						"the directory is only partly encrypted");
+	printf("keyring:  data key " KEY_ID ", master key " KEY_ID "\n",
+		   keyring_current()->key.id, keyring_current()->master_id);
 }
 
 static void

@@ -28,6 +28,8 @@ static const CtlCommand commands[] = {
 	 "check the settings, stop it, and repeat its start"},
 	{"status", ctl_status, "say whether it runs, and where it listens"},
 	{"reload", ctl_reload, "read settings and certificates again"},
+	{"rotate-key", ctl_rotate_key,
+	 "reload, fetch the master key, and make a new data key"},
 	{"force-new-cluster", ctl_force_new_cluster,
 	 "start it as the only member, after the quorum is lost"},
 	{"issue", ctl_issue, "make a client certificate for a USER"},
@@ -59,6 +61,7 @@ main(int argc, char **argv)
 		{"add", required_argument, NULL, 'A'},
 		{"from", required_argument, NULL, 'F'},
 		{"auth", no_argument, NULL, 'U'},
+		{"encrypt", required_argument, NULL, 'E'},
 		{"ca-dir", required_argument, NULL, 'c'},
 		{"days", required_argument, NULL, 'd'},
 		{"peer", no_argument, NULL, 'p'},
@@ -135,6 +138,9 @@ main(int argc, char **argv)
 				break;
 			case 'U':
 				options.with_auth = true;
+				break;
+			case 'E':
+				options.key_dir = optarg;
 				break;
 			case 'c':
 				options.ca_dir = optarg;
@@ -244,6 +250,8 @@ print_help(FILE *out)
 		"      --cluster LIST   init: a directory in DIR for each member, with\n"
 		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
 		"      --auth           init --cluster: authentication is on from the start\n"
+		"      --encrypt PATH   init: encrypt the data, with the keys in this\n"
+		"                       directory; those that it lacks are made\n"
 		"      --add MEMBER     init: one more member for the cluster in DIR\n"
 		"      --from PATH      init --add: the member's directory whose settings and\n"
 		"                       rules it gets (the first one in DIR)\n"

@@ -22,6 +22,7 @@ typedef struct CtlOptions
 	const char *new_member; /* init: one more member for it */
 	const char *source_dir; /* init --add: the member whose policy it gets */
 	bool with_auth;			/* init --cluster */
+	const char *key_dir;	/* init --encrypt; NULL: no encryption */
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
 	bool is_for_peers;		/* change-ca */
@@ -52,6 +53,7 @@ extern int ctl_stop(const CtlOptions *options);
 extern int ctl_restart(const CtlOptions *options);
 extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);
+extern int ctl_rotate_key(const CtlOptions *options);
 extern int ctl_rescue(const CtlOptions *options);
 extern int ctl_hba_check(const CtlOptions *options);
 extern int ctl_issue(const CtlOptions *options);
@@ -89,6 +91,13 @@ extern int ctl_server_pid(const CtlOptions *options, pid_t *pid);
  * A failure is only a warning.
  */
 extern void ctl_record_start(const CtlOptions *options, pid_t pid);
+
+/*
+ * For init --encrypt, else nothing: make the keys that the directory of keys
+ * lacks, and append the settings that name them.  A server that this process
+ * runs gets them too.  Ends the program after an error.
+ */
+extern void ctl_encrypt_init(const CtlOptions *options, Buf *settings);
 
 /* ---- ctl_startlog.c: what a server writes while it starts ---- */
 

@@ -77,6 +77,7 @@ static const char *path_of(const char *dir, const char *name);
 int
 ctl_cluster_init(const CtlOptions *options)
 {
+	Buf encryption;
 	uint64_t token;
 
 	if (!ctl_members_add(&cluster.members, options->cluster))
@@ -84,6 +85,8 @@ ctl_cluster_init(const CtlOptions *options)
 	must(mkdir(options->data_dir, 0700) == 0 || errno == EEXIST, "create",
 		 options->data_dir);
 	find_directory(options);
+	buf_init(&encryption, cluster.mcx);
+	ctl_encrypt_init(options, &encryption);
 	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
 	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make",
 		 "a token");
@@ -104,6 +107,7 @@ ctl_cluster_init(const CtlOptions *options)
 		create_policy(dir, token, &shared);
 		if (options->with_auth)
 			ctl_policy_create(dir, &shared);
+		buf_append(&shared, encryption.data, encryption.len);
 		end_member(&cluster.members.all[i], &shared);
 	}
 	write_members();

@@ -31,7 +31,8 @@ typedef struct TlsSetup
 static int init_members(const CtlOptions *options);
 static bool prepare_tls(const CtlOptions *options, const char *data_dir,
 						TlsSetup *tls);
-static bool write_settings(const char *data_dir, const TlsSetup *tls);
+static bool write_settings(const char *data_dir, const TlsSetup *tls,
+						   Bytes encryption);
 static void print_tls_settings(FILE *out, const TlsSetup *tls);
 static void print_first_steps(const char *data_dir, const TlsSetup *tls);
 
@@ -43,6 +44,7 @@ int
 ctl_init(const CtlOptions *options)
 {
 	char data_dir[PATH_MAX];
+	static Buf encryption; /* lines for the settings file */
 	TlsSetup tls;
 
 	if ((options->with_auth && options->cluster == NULL) ||
@@ -51,6 +53,12 @@ ctl_init(const CtlOptions *options)
 		fprintf(
 			stderr,
 			"clav_ctl: --auth goes with --cluster, and --from with --add\n");
+		return CTL_USAGE;
+	}
+	if (options->key_dir != NULL && options->new_member != NULL)
+	{
+		fprintf(stderr, "clav_ctl: with --add, encryption is set as for the "
+						"other members; leave --encrypt out\n");
 		return CTL_USAGE;
 	}
 	if (options->cluster != NULL || options->new_member != NULL)
@@ -63,6 +71,7 @@ ctl_init(const CtlOptions *options)
 				options->data_dir);
 		return CTL_FAILED;
 	}
+	ctl_encrypt_init(options, &encryption);
 	if (!ctl_run_server(options, "--init-only"))
 		return CTL_FAILED;
 	/*
@@ -77,7 +86,8 @@ ctl_init(const CtlOptions *options)
 	}
 	if (options->with_tls && !prepare_tls(options, data_dir, &tls))
 		return CTL_FAILED;
-	if (!write_settings(data_dir, options->with_tls ? &tls : NULL))
+	if (!write_settings(data_dir, options->with_tls ? &tls : NULL,
+						buf_bytes(&encryption)))
 		return CTL_FAILED;
 	printf("data directory %s is ready; settings are in %s/claviger.conf\n",
 		   data_dir, data_dir);
@@ -138,7 +148,7 @@ prepare_tls(const CtlOptions *options, const char *data_dir, TlsSetup *tls)
  * it.
  */
 static bool
-write_settings(const char *data_dir, const TlsSetup *tls)
+write_settings(const char *data_dir, const TlsSetup *tls, Bytes encryption)
 {
 	char path[PATH_MAX];
 	int fd;
@@ -157,6 +167,9 @@ write_settings(const char *data_dir, const TlsSetup *tls)
 							"certificates:\n");
 			print_tls_settings(stderr, tls);
 		}
+		if (encryption.len > 0)
+			fprintf(stderr, "clav_ctl: add these lines for the keys:\n%.*s",
+					(int) encryption.len, (const char *) encryption.data);
 		return true;
 	}
 	file = fd < 0 ? NULL : fdopen(fd, "w");
@@ -173,6 +186,9 @@ write_settings(const char *data_dir, const TlsSetup *tls)
 		fprintf(file, "\n/* added by clav_ctl init --tls */\n");
 		print_tls_settings(file, tls);
 	}
+	if (encryption.len > 0)
+		fprintf(file, "\n/* added by clav_ctl init --encrypt */\n%.*s",
+				(int) encryption.len, (const char *) encryption.data);
 	if (fclose(file) != 0)
 	{
 		fprintf(stderr, "clav_ctl: could not write %s: %s\n", path,

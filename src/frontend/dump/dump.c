@@ -13,6 +13,8 @@
 /* system */
 #include <err.h>
 #include <getopt.h>
+#include <libgen.h>
+#include <unistd.h>
 
 /* libraries */
 #include <openssl/evp.h>
@@ -25,11 +27,14 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
+#include "backup/snapcipher.h"
+#include "raftworker/archive/archive.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/kvrecord.h"
 #include "storage/cow/store.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "../common/snapinput.h"
 
 #define EXIT_USAGE 2
@@ -38,6 +43,7 @@ typedef struct Options
 {
 	const char *file; /* NULL: fetch it */
 	RemoteOptions fetch;
+	const char *export_path;
 	bool shows_hashes;
 	bool skip_hash_check;
 	bool is_summary;
@@ -51,6 +57,8 @@ typedef struct Dump
 } Dump;
 
 static void read_options(int argc, char **argv, Options *options);
+static void dump_summary(const SnapSummary *summary);
+static void export_file(const SnapFile *file, const char *path);
 static void dump_meta(const SnapFile *file);
 static int dump_record(void *arg, const SnapRecord *record);
 static void dump_auth(const StoreVersion *state, const SnapRecord *record);
@@ -68,11 +76,20 @@ int
 main(int argc, char **argv)
 {
 	Options options = {0};
+	SnapSummary summary;
 	SnapFile *file;
 
 	elog_set_process_name("clav_dump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &options);
+	keyoptions_load();
+	if (options.is_summary && !options.warns_of_etcd && !keywrap_has_keys() &&
+		options.export_path == NULL && options.file != NULL &&
+		snapfile_read_summary(options.file, &summary))
+	{
+		dump_summary(&summary);
+		return fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	}
 	store_create_private();
 	file = options.file != NULL ?
 			   snapinput_open(options.file, options.skip_hash_check) :
@@ -80,6 +97,8 @@ main(int argc, char **argv)
 	secret_free(options.fetch.user);
 	if (options.warns_of_etcd)
 		snapfile_warn_of_etcd(file);
+	if (options.export_path != NULL)
+		export_file(file, options.export_path);
 	dump_meta(file);
 	if (!options.is_summary)
 		(void) snapfile_scan(file, dump_record,
@@ -104,6 +123,8 @@ read_options(int argc, char **argv, Options *options)
 		{"skip-hash-check", no_argument, NULL, 'S'},
 		{"summary", no_argument, NULL, 's'},
 		{"for-etcd", no_argument, NULL, 'E'},
+		{"decrypt-to", required_argument, NULL, 'O'},
+		KEYOPTIONS_LONG,
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -140,6 +161,10 @@ read_options(int argc, char **argv, Options *options)
 			case 'E':
 				options->warns_of_etcd = options->is_summary = true;
 				break;
+			case 'O':
+				options->export_path = optarg;
+				options->is_summary = true;
+				break;
 			case 'h':
 				print_help(stdout);
 				exit(EXIT_SUCCESS);
@@ -147,7 +172,8 @@ read_options(int argc, char **argv, Options *options)
 				printf("clav_dump %s\n", CLAVIGER_VERSION);
 				exit(EXIT_SUCCESS);
 			default:
-				exit(EXIT_USAGE);
+				if (!keyoptions_take(c, optarg))
+					exit(EXIT_USAGE);
 		}
 	}
 	if (optind != argc - (options->fetch.endpoint == NULL) ||
@@ -157,6 +183,45 @@ read_options(int argc, char **argv, Options *options)
 		exit(EXIT_USAGE);
 	}
 	options->file = argv[optind];
+}
+
+/* What an encrypted file tells without a key, with the names of dump_meta(). */
+static void
+dump_summary(const SnapSummary *summary)
+{
+	const SnapMeta *meta = &summary->meta;
+
+	printf("{\"snapshot\":{\"encrypted\":true,\"cluster_id\":\"%" PRIx64
+		   "\",\"member_id\":\"%" PRIx64 "\",\"created_ms\":%" PRId64
+		   ",\"revision\":%" PRId64 ",\"applied_index\":%" PRIu64
+		   ",\"applied_term\":%" PRIu64,
+		   meta->cluster_id, meta->member_id, meta->created_ms,
+		   summary->revision, meta->applied_index, meta->applied_term);
+	if (meta->timeline != 0)
+		printf(",\"timeline\":\"%016" PRIx64 "\"", meta->timeline);
+	printf("}}\n");
+}
+
+/* Write an encrypted snapshot in etcd's format. */
+static void
+export_file(const SnapFile *file, const char *path)
+{
+	Bytes database = snapfile_database(file);
+	Buf out = {0};
+	int rc;
+
+	if (file->key == NULL)
+		elog_fatal("the snapshot is not encrypted");
+	(void) buf_reserve(&out, database.len + SNAPFILE_HASH_BYTES);
+	buf_append(&out, database.data, database.len);
+	snapfile_append_hash(&out);
+	rc = access(path, F_OK) == 0 ?
+			 EEXIST :
+			 archive_write_file(dirname(strdupa(path)), basename(strdupa(path)),
+								buf_bytes(&out));
+	if (rc != 0)
+		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
+	buf_free(&out);
 }
 
 static void
@@ -409,6 +474,7 @@ print_help(FILE *out)
 		"  --skip-hash-check         read a file whose SHA-256 does not "
 		"match\n"
 		"  --for-etcd                the summary, and warnings of what etcd would lose\n"
+		"  --decrypt-to FILE         write an encrypted snapshot in etcd's format\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"

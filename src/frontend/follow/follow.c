@@ -11,6 +11,7 @@
 #include "utils/elog.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "../common/secretline.h"
 #include "follow.h"
 
@@ -45,7 +46,10 @@ main(int argc, char **argv)
 	if (strcmp(command, "keep-leases") == 0)
 		leases_keep(&from, &to);
 	if (strcmp(command, "check") == 0)
+	{
+		keyoptions_load();
 		return check_all() ? EXIT_SUCCESS : EXIT_FAILURE;
+	}
 	if (strcmp(command, "check-keys") == 0)
 		return check_keys(revision_of(&to)) ? EXIT_SUCCESS : EXIT_FAILURE;
 	print_help(stderr);
@@ -67,6 +71,7 @@ read_options(int argc, char **argv)
 		{"to-cacert", required_argument, NULL, OF_TARGET + 'A'},
 		{"to-cert", required_argument, NULL, OF_TARGET + 'C'},
 		{"to-key", required_argument, NULL, OF_TARGET + 'K'},
+		KEYOPTIONS_LONG,
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -76,6 +81,8 @@ read_options(int argc, char **argv)
 	{
 		RemoteOptions *options = c >= OF_TARGET ? &to.options : &from.options;
 
+		if (keyoptions_take(c, optarg))
+			continue;
 		switch (c % OF_TARGET)
 		{
 			case 'e':
@@ -210,7 +217,7 @@ print_help(FILE *out)
 		"  --to-login FILE     like --from-login\n"
 		"  --to-cacert FILE    like --from-cacert\n"
 		"  --to-cert FILE      like --from-cert\n"
-		"  --to-key FILE       like --from-key\n"
+		"  --to-key FILE       like --from-key\n" KEYOPTIONS_HELP
 		"  -h, --help          show this help\n"
 		"  -V, --version       show the version\n"
 		"\n"

@@ -21,6 +21,7 @@
 #include "raft/segment.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "filter.h"
 #include "reader.h"
 
@@ -75,6 +76,7 @@ static const struct option long_options[] = {
 	{"values", no_argument, NULL, OPTION_VALUES},
 	{"offsets", no_argument, NULL, OPTION_OFFSETS},
 	{"stats", no_argument, NULL, OPTION_STATS},
+	KEYOPTIONS_LONG,
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
 	{NULL, 0, NULL, 0}};
@@ -109,6 +111,7 @@ main(int argc, char **argv)
 	elog_set_process_name("clav_logdump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &dump);
+	keyoptions_load();
 	if (dump.is_archive)
 		reader_run_archive(&dump.reader, dump.filter.first_index,
 						   dump.filter.last_index);
@@ -210,7 +213,8 @@ take_option(Dump *dump, int option)
 			printf("clav_logdump %s\n", CLAVIGER_VERSION);
 			exit(EXIT_SUCCESS);
 		default:
-			exit(EXIT_USAGE);
+			if (!keyoptions_take(option, optarg))
+				exit(EXIT_USAGE);
 	}
 }
 
@@ -301,8 +305,7 @@ print_entry(Dump *dump, const DecodedEntry *entry,
 	{
 		line_id(line, "segment", location->segment);
 		line_uint(line, "offset", location->offset);
-		line_uint(line, "record_bytes",
-				  segment_record_size(entry->log->data.len));
+		line_uint(line, "record_bytes", location->record_bytes);
 	}
 	print_line(line);
 }
@@ -399,7 +402,7 @@ print_help(void)
 		"  -j, --json            print each line as a JSON object\n"
 		"  --values              also print the values of keys\n"
 		"  --offsets             also print the segment and offset of each entry\n"
-		"  --stats               print counts and sizes by kind instead of entries\n"
+		"  --stats               print counts and sizes by kind instead of entries\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"A PATH is a segment file or a directory of segments.  Password hashes\n"

@@ -19,6 +19,7 @@
 #include <dirent.h>
 #include <err.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,6 +29,8 @@
 
 /* this layer and below */
 #include "raft/segment.h"
+#include "raftworker/bootstrap/encrypt.h"
+#include "storage/encryption/keyring.h"
 
 /* this program */
 #include "reader.h"
@@ -48,9 +51,10 @@ typedef struct SegmentFile
 
 typedef struct Delivery
 {
-	const Reader *reader;
+	Reader *reader;
 	const SegmentFile *file;
 	EntryLocation location;
+	Buf plain;
 } Delivery;
 
 static void add_directory(Reader *reader, const char *path);
@@ -60,6 +64,7 @@ static int compare_files(const void *a, const void *b);
 static void check_gap(Reader *reader, const SegmentFile *before,
 					  const SegmentFile *file);
 static void read_segment(Reader *reader, SegmentFile *file, Buf *room);
+static bool open_keyring(Reader *reader, const SegmentFile *file);
 static void deliver(void *arg, const LogEntry *entry);
 static void report_end(Reader *reader, SegmentFile *file,
 					   const SegmentScan *scan);
@@ -233,9 +238,11 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 	SegmentScan again;
 	Bytes bytes;
 
-	if (!read_front(reader, file, file->header.size, room, &bytes))
+	if (!read_front(reader, file, file->header.size, room, &bytes) ||
+		(file->header.is_encrypted && !open_keyring(reader, file)))
 		return;
 	segment_scan(bytes, &file->header, deliver, &delivery, &scan);
+	buf_free(&delivery.plain);
 	/* messages must follow the entries, also if both go into one pipe */
 	fflush(stdout);
 	(void) INJECTION_POINT("logdump-segment-read");
@@ -251,14 +258,46 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 	report_end(reader, file, &scan);
 }
 
+/*
+ * Load the keyring of the data directory above a segment, after the segment was
+ * read: a running server may have rotated.  Returns false after a message.
+ */
+static bool
+open_keyring(Reader *reader, const SegmentFile *file)
+{
+	char *log_dir = dirname(mcx_strdup(reader->mcx, file->path));
+	/* not through "log/..", because the log may be a link to another volume */
+	const char *data_dir = strcmp(basename(log_dir), "log") == 0 ?
+							   dirname(log_dir) :
+							   join(reader->mcx, log_dir, "..");
+	char error[PATH_MAX + 512];
+
+	if (encrypt_read_keyring(data_dir, error, sizeof(error)))
+		return true;
+	warnx("\"%s\" is encrypted: %s", file->path, error);
+	reader->has_failed = true;
+	return false;
+}
+
 static void
 deliver(void *arg, const LogEntry *entry)
 {
 	Delivery *d = arg;
+	LogEntry plain = *entry;
 
 	d->location.is_replaced = entry->index > d->file->last_valid;
-	d->reader->on_entry(d->reader->arg, entry, &d->location);
-	d->location.offset += segment_record_size(entry->data.len);
+	d->location.record_bytes = segment_record_size(entry->data.len);
+	if (segment_decrypt_entry(&d->file->header, &plain, &d->plain))
+		d->reader->on_entry(d->reader->arg, &plain, &d->location);
+	else
+	{
+		fflush(stdout);
+		warnx("log segment \"%s\" is damaged: entry %" PRIu64
+			  " is not authentic",
+			  d->file->path, entry->index);
+		d->reader->has_damage = true;
+	}
+	d->location.offset += d->location.record_bytes;
 }
 
 /* Damage among replaced entries is harmless. */

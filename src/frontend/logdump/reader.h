@@ -13,6 +13,7 @@ typedef struct EntryLocation
 	const char *path;
 	uint64_t segment;
 	uint64_t offset;
+	uint64_t record_bytes;
 	bool is_replaced; /* by an entry of a later leader */
 
 	/* in an archive, instead of the fields above; else NULL and 0 */

@@ -22,6 +22,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "backup/snapcipher.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
 
@@ -54,6 +55,8 @@ static bool is_successor(const Progress *p, const ArchiveFile *file);
 static int64_t position(const Progress *p);
 static bool is_at_target(const Progress *p);
 static const char *describe(const Progress *p);
+static void write_encrypted_output(const char *path, const SnapFile *file,
+								   const DataKey *key);
 static void write_output(const char *path, Bytes file);
 
 const char *
@@ -134,8 +137,13 @@ recover_run(Recovery *recovery, SnapFile *file)
 		.revision = file->state.kv_revision,
 		.time_ms = file->meta.created_ms,
 	};
+	DataKey key;
+	bool is_encrypted = file->key != NULL;
 	Bytes result;
 
+	if (is_encrypted)
+		key = *file->key;
+	recovery->choice.skips_plaintext = is_encrypted;
 	replay_begin(file);
 	snapfile_close(file);
 	if (recovery->target_kind != TARGET_END && position(&p) > recovery->target)
@@ -150,7 +158,10 @@ recover_run(Recovery *recovery, SnapFile *file)
 
 	p.base.created_ms = p.time_ms;
 	result = replay_end(p.base);
-	if (recovery->output != NULL)
+	file = snapfile_open_bytes("recovered state", result);
+	if (recovery->output != NULL && is_encrypted)
+		write_encrypted_output(recovery->output, file, &key);
+	else if (recovery->output != NULL)
 		write_output(recovery->output, result);
 	printf("replayed %" PRIu64 " entries up to %s\n",
 		   p.index - p.base.applied_index, describe(&p));
@@ -162,7 +173,7 @@ recover_run(Recovery *recovery, SnapFile *file)
 		"any users, passwords and permissions that were withdrawn after index %" PRIu64
 		" are valid again",
 		p.index);
-	return snapfile_open_bytes("recovered state", result);
+	return file;
 }
 
 /* FATAL unless the archive has files of a timeline that may be used. */
@@ -413,6 +424,22 @@ describe(const Progress *p)
 			 "index %" PRIu64 ", revision %" PRId64 ", time %s", p->index,
 			 p->revision, time);
 	return text;
+}
+
+/* The keys that open the first snapshot also open this one. */
+static void
+write_encrypted_output(const char *path, const SnapFile *file,
+					   const DataKey *key)
+{
+	Bytes database = snapfile_database(file);
+	Buf encrypted = {0};
+
+	snapcipher_write(
+		key, &(SnapSummary) {file->meta, file->state.kv_revision, database.len},
+		database, &encrypted);
+	snapfile_append_hash(&encrypted);
+	write_output(path, buf_bytes(&encrypted));
+	buf_free(&encrypted);
 }
 
 static void

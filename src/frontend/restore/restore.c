@@ -32,9 +32,12 @@
 
 /* this layer and below */
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
+#include "storage/encryption/keywrap.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "../common/snapinput.h"
 #include "recover.h"
 #include "target.h"
@@ -58,7 +61,8 @@ enum
 	OPTION_TARGET_REVISION,
 	OPTION_TARGET_TIME,
 	OPTION_OUTPUT,
-	OPTION_SKIP_HASH_CHECK
+	OPTION_SKIP_HASH_CHECK,
+	OPTION_NO_ENCRYPTION
 };
 
 /* what the options from OPTION_NAME on set */
@@ -76,6 +80,7 @@ typedef struct Options
 	bool is_trial;
 	bool mark_compacted;
 	bool skip_hash_check;
+	bool no_encryption;
 	Recovery recovery;
 } Options;
 
@@ -97,6 +102,8 @@ static const struct option long_options[] = {
 	{"target-revision", required_argument, NULL, OPTION_TARGET_REVISION},
 	{"target-time", required_argument, NULL, OPTION_TARGET_TIME},
 	{"output", required_argument, NULL, OPTION_OUTPUT},
+	{"no-encryption", optional_argument, NULL, OPTION_NO_ENCRYPTION},
+	KEYOPTIONS_LONG,
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
 	{NULL, 0, NULL, 0}};
@@ -106,6 +113,8 @@ static bool read_boolean(const char *text);
 static bool read_recovery_option(int option, Recovery *recovery);
 static void check_destination(const Options *options);
 static void read_settings(const Options *options);
+static void load_keys(void);
+static void check_encryption(const Options *options, const SnapFile *file);
 static void bump_revision(SnapFile *file, int64_t nrevisions);
 static bool restore_in_child(SnapFile *file, const char *work_dir);
 static void print_result(const Options *options, const SnapFile *file);
@@ -128,16 +137,23 @@ main(int argc, char **argv)
 		target_check(options.data_dir, options.replaces);
 	read_settings(&options);
 	check_destination(&options);
+	load_keys();
 	store_create_private();
 	file = snapinput_open(options.file, options.skip_hash_check);
+	check_encryption(&options, file);
 	if (options.recovery.has_archive)
 		file = recover_run(&options.recovery, file);
 	if (options.data_dir == NULL)
+	{
+		snapfile_close(file);
 		return EXIT_SUCCESS;
+	}
 	if (options.bump_revision > 0)
 		bump_revision(file, options.bump_revision);
 	if (options.is_trial)
 		trial_replace_leases(&file->state);
+	if (options.no_encryption)
+		keywrap_forget_keys();
 	target_begin(options.data_dir, options.replaces, work_dir);
 	if (!restore_in_child(file, work_dir))
 	{
@@ -197,6 +213,9 @@ read_options(int argc, char **argv, Options *options)
 			case OPTION_SKIP_HASH_CHECK:
 				options->skip_hash_check = read_boolean(optarg);
 				break;
+			case OPTION_NO_ENCRYPTION:
+				options->no_encryption = read_boolean(optarg);
+				break;
 			case 'h':
 				print_help(stdout);
 				exit(EXIT_SUCCESS);
@@ -204,7 +223,8 @@ read_options(int argc, char **argv, Options *options)
 				printf("clav_restore %s\n", CLAVIGER_VERSION);
 				exit(EXIT_SUCCESS);
 			default:
-				if (!read_recovery_option(c, &options->recovery))
+				if (!keyoptions_take(c, optarg) &&
+					!read_recovery_option(c, &options->recovery))
 					exit(EXIT_USAGE);
 		}
 	}
@@ -267,10 +287,10 @@ check_destination(const Options *options)
 	if (options->recovery.output != NULL)
 	{
 		if (options->data_dir != NULL || options->bump_revision > 0 ||
-			options->is_trial || options->replaces)
+			options->is_trial || options->replaces || options->no_encryption)
 			errx(
 				EXIT_USAGE,
-				"--output goes without --data-dir, --bump-revision, --replace and --trial");
+				"--output goes without --data-dir, --bump-revision, --replace, --trial and --no-encryption");
 	}
 	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
 		errx(EXIT_USAGE, "give the new data directory with --data-dir");
@@ -304,6 +324,32 @@ read_settings(const Options *options)
 					 sizeof(error)))
 			errx(EXIT_USAGE, "%s", error);
 	}
+}
+
+/* The master key that comes first encrypts the new directory. */
+static void
+load_keys(void)
+{
+	char error[PATH_MAX + 256];
+
+	if (!encrypt_load_keys(error, sizeof(error)))
+		elog_fatal("%s", error);
+	keyoptions_load();
+}
+
+/* Data loses its encryption only on request. */
+static void
+check_encryption(const Options *options, const SnapFile *file)
+{
+	if (file->key == NULL && keywrap_has_keys())
+		elog_warning("\"%s\" is not encrypted, so no key proves its origin",
+					 options->file);
+	if (file->key != NULL && options->data_dir != NULL &&
+		!keywrap_has_master_key() && !options->no_encryption)
+		elog_fatal_hint(NULL,
+						"Give a new one with another --encryption-key-file, or "
+						"use --no-encryption.",
+						"there is no master key for the new data directory");
 }
 
 /* ---- restoring ---- */
@@ -355,6 +401,8 @@ print_result(const Options *options, const SnapFile *file)
 		   "keys, %" PRIu64 " leases, %" PRIu64 " users, %" PRIu64 " roles\n",
 		   state->kv_revision, options->data_dir, file->nversions,
 		   state->leases.nitems, state->users.nitems, state->roles.nitems);
+	if (keywrap_has_master_key())
+		printf("the data is encrypted\n");
 	if (guc_initial_cluster[0] != '\0')
 		printf("this is the member %s of %s\n", guc_name, guc_initial_cluster);
 	else if (guc_discovery_srv[0] != '\0')
@@ -394,7 +442,8 @@ print_help(FILE *out)
 		"  --target-index N                stop after this entry of the log\n"
 		"  --target-time TIME              stop at this time, such as 2026-12-25T14:30:00Z\n"
 		"  --timeline ID                   also use the files of another member; repeatable\n"
-		"  --output FILE                   recover into a snapshot file instead of DIR\n"
+		"  --output FILE                   recover into a snapshot file instead of DIR\n" KEYOPTIONS_HELP
+		"  --no-encryption                 do not encrypt DIR with the first master key\n"
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"An option without a value also takes =true and =false.\n"

@@ -58,7 +58,9 @@ typedef enum AuthRequestKind
 	AUTHREQ_MEMBER = 16,
 
 	/* secret: a token; is it recent enough for a change of its own password? */
-	AUTHREQ_RECENT_LOGIN = 17
+	AUTHREQ_RECENT_LOGIN = 17,
+	/* a key for one snapshot file, from keywrap_make_file_key() */
+	AUTHREQ_FILE_KEY = 18
 } AuthRequestKind;
 
 /* user and secret together: a token of 32 kB, and a name beside it */

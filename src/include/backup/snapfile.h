@@ -68,6 +68,9 @@ extern void snapwriter_destroy(SnapWriter *w);
 extern void snapfile_write(const StoreVersion *v, const SnapMeta *meta,
 						   Buf *out);
 
+/* Append the SHA-256 of the file's bytes to it. */
+extern void snapfile_append_hash(Buf *file);
+
 /* ---- reading (snapread.c); the caller is the writer of a store ---- */
 
 typedef struct SnapFile
@@ -76,7 +79,8 @@ typedef struct SnapFile
 	SnapMeta meta;
 	/* revisions, data format, users, roles and leases; no keys */
 	StoreVersion state;
-	uint64_t nversions; /* of keys */
+	uint64_t nversions;		   /* of keys */
+	const struct DataKey *key; /* that has decrypted it; NULL: it was plain */
 
 	/* for src/backend/backup only */
 	MemContext *mcx;
@@ -88,11 +92,14 @@ typedef struct SnapFile
  * Check a whole snapshot of Claviger or etcd, and read all but its keys.  Logs
  * a warning for each user, role or key that differs from etcd's.  FATAL with an
  * explanation if the server could not use the data.  The file stays mapped
- * until snapfile_close().
+ * until snapfile_close().  An encrypted file is decrypted into memory, with the
+ * keys that the process has loaded (storage/encryption/keywrap.h).
  */
 extern SnapFile *snapfile_open(const char *path, bool skip_hash_check);
 /* The same for a file in memory, which is borrowed.  name is for messages. */
 extern SnapFile *snapfile_open_bytes(const char *name, Bytes contents);
+/* The file's bbolt database, without a SHA-256; valid until it is closed. */
+extern Bytes snapfile_database(const SnapFile *file);
 /* The memory that file->state has in the store is not freed. */
 extern void snapfile_close(SnapFile *file);
 

@@ -4,7 +4,8 @@
  *    fdatasync per batch.
  *
  * The directory is drawn in log.c, a segment in segment.c.  Thread: log, or the
- * only thread before the log thread starts.
+ * only thread before the log thread starts.  If the process has a keyring
+ * (storage/encryption/keyring.h), entries are encrypted on disk.
  */
 #ifndef RAFT_LOG_H
 #define RAFT_LOG_H
@@ -58,8 +59,9 @@ typedef struct LogOptions
 {
 	const char *dir;
 	uint64_t segment_bytes;
-	const LogIo *io;	 /* NULL: log_io_system */
-	uint64_t cluster_id; /* stored in each segment's header */
+	const LogIo *io; /* NULL: log_io_system */
+	uint64_t
+		cluster_id; /* in each segment's header; 0: as the first one says */
 } LogOptions;
 
 /* make an empty log, whose first entry will have index first_index */
@@ -78,6 +80,17 @@ extern RaftLog *log_load(const LogOptions *options, uint64_t min_index,
 						 void (*fn)(void *arg, const LogEntry *entry),
 						 void *arg, char *error, size_t error_size);
 extern void log_close(RaftLog *log);
+
+/* Has the directory an encrypted segment?  Changes nothing. */
+extern bool log_is_encrypted(const char *dir);
+
+/*
+ * Write each segment of a closed log again, encrypted with the current data
+ * key, and remove the spares.  A crash leaves each segment old or new.  False
+ * with an explanation.
+ */
+extern bool log_rewrite(const LogOptions *options, char *error,
+						size_t error_size);
 
 /*
  * Append and sync.  entries[0] may replace an older entry and all after it.

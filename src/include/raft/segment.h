@@ -19,6 +19,7 @@
 #define SEGMENT_HEADER_BYTES 64
 #define SEGMENT_RECORD_BYTES 40 /* before the data */
 #define SEGMENT_FORMAT_VERSION 1
+#define SEGMENT_FORMAT_ENCRYPTED 2
 
 /* the most data in a record; max_request_bytes keeps entries far below it */
 #define SEGMENT_MAX_DATA_BYTES (1u << 30)
@@ -30,7 +31,8 @@ typedef struct SegmentHeader
 	uint64_t first_index; /* of the first record */
 	uint64_t size;		  /* of the whole file */
 	uint64_t salt;		  /* random, new each time a file is used */
-	uint32_t crc;		  /* of the above; set by encode and decode */
+	bool is_encrypted;
+	uint32_t crc; /* of the above; set by encode and decode */
 } SegmentHeader;
 
 typedef enum SegmentEnd
@@ -93,5 +95,22 @@ extern void segment_judge_first_batch(uint64_t number, SegmentScan *scan);
  */
 extern bool segment_next(Bytes part, uint64_t part_offset, SegmentChain *chain,
 						 LogEntry *entry);
+
+/* ---- segment_cipher.c; the keys are those of the process's keyring ---- */
+
+/*
+ * segment_batch_encode() for an encrypted segment.  The data of each record
+ * grows by ENVELOPE_BYTES.
+ */
+extern void segment_encrypt_batch(const SegmentHeader *header,
+								  SegmentChain *chain, const LogEntry *entries,
+								  uint32_t n, Buf *out);
+
+/*
+ * If the segment is encrypted, replace the entry's data by its plaintext, which
+ * lies in *room.  False if the entry is not authentic, or its key is unknown.
+ */
+extern bool segment_decrypt_entry(const SegmentHeader *header, LogEntry *entry,
+								  Buf *room);
 
 #endif /* RAFT_SEGMENT_H */

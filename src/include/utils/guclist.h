@@ -86,6 +86,14 @@ GUC_STRING(archive_directory, "", GUC_START, "Existing directory that gets the a
 GUC_INT(archive_timeout, 60000, 10, 86400000, "ms", GUC_START, "Longest time that an applied entry waits before it is copied to archive_directory.")
 GUC_INT(archive_max_pending_bytes, 1073741824, 65536, INT64_MAX, "bytes", GUC_START, "Bytes that may wait in the data directory while the archive fails; further entries are not archived.")
 
+GUC_GROUP("Encryption at rest")
+GUC_STRING(encryption_key_file, "", GUC_RELOAD, "File with the master key, as 64 hexadecimal digits; further lines may have earlier keys. With it, log, tables, archive and snapshots are encrypted. It is read at the start and by clav_ctl rotate-key.")
+GUC_STRING(encryption_key_command, "", GUC_RELOAD, "Shell command that prints the master key, in place of encryption_key_file.")
+GUC_INT(encryption_key_timeout, 10000, 100, 50000, "ms", GUC_RELOAD, "Longest wait for encryption_key_command or encryption_key_file.")
+GUC_STRING(encryption_recovery_key_file, "", GUC_RELOAD, "Public half of the recovery key (RSA, PEM), whose private half opens data and backups without the master key.")
+GUC_BOOL(encrypt_existing_data, false, GUC_START, "Encrypt a data directory that is not encrypted at this start, instead of refusing it.")
+GUC_BOOL(encrypt_snapshots, true, GUC_RELOAD, "Whether an encrypted member also encrypts the snapshots that clients save; if not, they have etcd's format.")
+
 GUC_GROUP("Log and tables")
 GUC_INT(raft_log_segment_bytes, 16777216, 1048576, 1073741824, "bytes", GUC_START, "Size of a segment of the raft log.")
 GUC_INT(checkpoint_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes written to the tables after which they are checkpointed.")

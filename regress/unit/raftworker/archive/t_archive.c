@@ -23,8 +23,11 @@ make_file(const ArchiveName *name)
 {
 	Buf file = {0};
 
-	archive_put_header(
-		&(ArchiveHeader) {name->timeline, 7, 8, name->first_index}, &file);
+	archive_put_header(&(ArchiveHeader) {.timeline = name->timeline,
+										 .cluster_id = 7,
+										 .member_id = 8,
+										 .first_index = name->first_index},
+					   &file);
 	for (uint64_t i = name->first_index; i <= name->last_index; i++)
 	{
 		ArchiveRecord record = {
@@ -109,7 +112,9 @@ test_scan(void **state)
 		buf_free(&file);
 	}
 	assert_int_equal(archive_list_add(&list, dir), 0);
-	scan = archive_scan_begin(&list, &(ArchiveChoice) {{1, 2}, 2, 3, false});
+	scan = archive_scan_begin(&list, &(ArchiveChoice) {.timelines = {1, 2},
+													   .ntimelines = 2,
+													   .first_index = 3});
 	for (size_t i = 0; i < lengthof(times); i++)
 	{
 		if (times[i] == 0)

@@ -27,7 +27,7 @@
  *
  * Snapshot.  Backends cannot read the password hashes of users
  * (authstore/hashcipher.h).  For a client that may take a snapshot, the
- * authenticator decrypts them.
+ * authenticator decrypts them.  It also makes the key of an encrypted snapshot.
  */
 #include "server.h"
 
@@ -52,6 +52,7 @@
 #include "authz/authorize.h"
 #include "common/policy.h"
 #include "storage/cow/store.h"
+#include "storage/encryption/keyring.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/wakeup.h"
@@ -98,6 +99,7 @@ static void list_tokens(const AuthRequester *requester,
 static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void check_connection(const AuthRequester *requester, Bytes user,
 							 AuthReply *reply);
+static void send_file_key(const AuthRequester *requester);
 static void send_hashes(const AuthRequester *requester, Bytes list);
 static ErrCode check_recent_login(Bytes token);
 static int64_t token_age_s(const StoreVersion *v, Bytes token,
@@ -211,6 +213,8 @@ take_tokens(void)
 									   authreq.secret);
 		if (authreq.kind == AUTHREQ_STORED_HASHES)
 			send_hashes(&requester, authreq.secret);
+		else if (authreq.kind == AUTHREQ_FILE_KEY)
+			send_file_key(&requester);
 		else if (authreq.kind == AUTHREQ_TOKEN ||
 				 authreq.kind == AUTHREQ_CONNECTION_USER)
 			check_credentials(&requester, &credentials, false);
@@ -373,6 +377,26 @@ conclude(const StoreVersion *v, const AuthRequester *requester,
 	work->reply = *reply;
 	work->reply.identity = identity_copy(work->mcx, &reply->identity);
 	call_next_policy(work);
+}
+
+/* Whoever has a file key can make a snapshot that passes as authentic. */
+static void
+send_file_key(const AuthRequester *requester)
+{
+	Buf key = {0};
+
+	keyring_store_refresh();
+	if (!sessionauth_permits_snapshot(requester->slot, requester->generation))
+		authreply_send_error(requester, ERR_PERMISSION_DENIED);
+	else if (keyring_current() == NULL)
+		authreply_send_error(requester, ERR_INTERNAL);
+	else
+	{
+		keywrap_make_file_key(keyring_current(), &key);
+		authreply_send(requester, &(AuthReply) {.text = buf_bytes(&key)});
+	}
+	secret_wipe(key.data, key.len);
+	buf_free(&key);
 }
 
 static void

@@ -40,6 +40,9 @@ TABLE(log)
 /* tables_corrupt.c */
 TABLE(corruption_checks)
 
+/* tables_encryption.c */
+TABLE(encryption)
+
 /* tables_cluster.c */
 TABLE(members)
 TABLE(alarms)

@@ -9,6 +9,8 @@
  *
  * A damaged file counts up to the damage and causes a warning, since another
  * file may have the rest.  The caller notices missing entries by their indexes.
+ * A record that is not authentic counts as damage.  An encrypted file is opened
+ * with the keys that the process has loaded (storage/encryption/keywrap.h).
  */
 #include "server.h"
 
@@ -18,6 +20,7 @@
 
 /* this layer and below */
 #include "raftworker/archive/archive.h"
+#include "storage/encryption/keywrap.h"
 
 typedef struct OpenFile
 {
@@ -25,6 +28,8 @@ typedef struct OpenFile
 	Buf contents;
 	ArchiveReader reader;
 	ArchiveRecord record; /* the last one read; index 0: none yet */
+	DataKey key;		  /* if the file is encrypted */
+	Buf plain;			  /* the data of that record, if so */
 } OpenFile;
 
 struct ArchiveScan
@@ -42,7 +47,10 @@ struct ArchiveScan
 static void advance_open_files(ArchiveScan *scan);
 static void open_due_files(ArchiveScan *scan);
 static void open_file(ArchiveScan *scan, const ArchiveFile *file);
+static bool open_key(const ArchiveScan *scan, OpenFile *open);
 static bool advance(OpenFile *open, uint64_t index);
+static bool decrypt(OpenFile *open);
+static void close_file(OpenFile *open);
 static void note_index(ArchiveScan *scan, uint64_t index);
 
 /* False if there are too many timelines. */
@@ -127,7 +135,7 @@ archive_scan_end(ArchiveScan *scan)
 	uint64_t known_index = scan->known_index;
 
 	for (uint32_t i = 0; i < scan->nopen; i++)
-		buf_free(&scan->open[i].contents);
+		close_file(&scan->open[i]);
 	free(scan->open);
 	free(scan);
 	return known_index;
@@ -144,7 +152,7 @@ advance_open_files(ArchiveScan *scan)
 		if (advance(&scan->open[i], scan->next_index))
 			scan->open[n++] = scan->open[i];
 		else
-			buf_free(&scan->open[i].contents);
+			close_file(&scan->open[i]);
 	}
 	scan->nopen = n;
 }
@@ -184,7 +192,8 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	if (rc != 0)
 		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
 	is_open = archive_reader_open(&open.reader, buf_bytes(&open.contents));
-	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT)
+	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT &&
+		open.reader.format != ARCHIVE_FORMAT_ENCRYPTED)
 	{
 		if (!scan->choice.skips_other_formats)
 			elog_fatal_hint(
@@ -196,13 +205,34 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	else if (!is_open || open.reader.header.timeline != file->name.timeline ||
 			 open.reader.header.first_index != file->name.first_index)
 		elog_warning("\"%s\" is damaged or renamed", file->path);
-	else if (advance(&open, scan->next_index))
+	else if (open_key(scan, &open) && advance(&open, scan->next_index))
 	{
 		array_reserve(NULL, scan->open, scan->cap, scan->nopen + 1);
 		scan->open[scan->nopen++] = open;
 		return;
 	}
-	buf_free(&open.contents);
+	close_file(&open);
+}
+
+/* False if the file is to be left out.  FATAL if its key cannot be opened. */
+static bool
+open_key(const ArchiveScan *scan, OpenFile *open)
+{
+	Bytes wrapped = open->reader.header.wrapped_key;
+	char error[256];
+
+	if (wrapped.len == 0 && scan->choice.skips_plaintext)
+	{
+		elog_warning("\"%s\" is left out: it is not encrypted, unlike the "
+					 "snapshot",
+					 open->file->path);
+		return false;
+	}
+	if (wrapped.len > 0 &&
+		!keywrap_open_data_key(wrapped, &open->key, error, sizeof(error)))
+		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT, "could not decrypt \"%s\": %s",
+						open->file->path, error);
+	return true;
 }
 
 /* Read up to the record with this index.  False if the file ends before it. */
@@ -214,7 +244,11 @@ advance(OpenFile *open, uint64_t index)
 	while (open->record.entry.index < index)
 	{
 		if (archive_reader_next(reader, &open->record))
+		{
+			if (!decrypt(open))
+				return false;
 			continue;
+		}
 		if (cursor_left(&reader->rest) > 0 ||
 			reader->next_index <= open->file->name.last_index)
 			elog_warning("\"%s\" is damaged or cut at entry %" PRIu64
@@ -225,6 +259,28 @@ advance(OpenFile *open, uint64_t index)
 		return false;
 	}
 	return true;
+}
+
+/* Decrypt the last record, if the file is encrypted.  False after a warning. */
+static bool
+decrypt(OpenFile *open)
+{
+	const ArchiveHeader *header = &open->reader.header;
+
+	if (header->wrapped_key.len == 0 ||
+		archive_decrypt_record(header, &open->key.key, &open->record,
+							   &open->plain))
+		return true;
+	elog_warning("\"%s\" is damaged: entry %" PRIu64 " is not authentic",
+				 open->file->path, open->record.entry.index);
+	return false;
+}
+
+static void
+close_file(OpenFile *open)
+{
+	buf_free(&open->contents);
+	buf_free(&open->plain);
 }
 
 static void

@@ -5,13 +5,17 @@
  *  file   := "CLAVARCH", frame with the header, frame with a record ...
  *  frame  := CRC32C u32, length u32, so many bytes
  *  header := format u32, timeline, cluster id, member id, first index
- *            (u64 each)
+ *            (u64 each), in format 3 also the wrapped data key
  *  record := index, term, time, revision, auth revision (varint each),
  *            type u8, refused u8, the data of the log entry
  *
  * Fixed-width numbers are little-endian.  A CRC covers length and bytes, and
  * that of a record begins with the timeline.  Indexes have no gap within a
  * file.
+ *
+ * In format 3 the data of each entry is an envelope, whose context has the
+ * other fields of the record and the ids of the header.  So files are moved and
+ * checked for torn writes without a key.
  *
  *  TIMELINE-FIRST-TAG.partial        in a data directory; may end in a torn write
  *  TIMELINE-FIRST-LAST-TAG.archive   complete; the name shows if the file was cut
@@ -31,7 +35,15 @@
 #define MAGIC "CLAVARCH"
 #define FRAME_HEAD_BYTES 8
 #define HEADER_SEED 0
+#define CONTEXT_LABEL UINT64_C(0x6465766968637261) /* "archived" */
 
+typedef struct RecordContext
+{
+	uint64_t fields[11];
+} RecordContext;
+
+static RecordContext context_of(const ArchiveHeader *header,
+								const ArchiveRecord *record);
 static size_t frame_begin(Buf *out);
 static void frame_end(Buf *out, size_t start, uint64_t seed);
 static bool frame_get(Cursor *cur, uint64_t seed, Cursor *body);
@@ -45,11 +57,13 @@ archive_put_header(const ArchiveHeader *header, Buf *out)
 
 	buf_append(out, MAGIC, strlen(MAGIC));
 	start = frame_begin(out);
-	buf_put_u32(out, ARCHIVE_FORMAT);
+	buf_put_u32(out, header->wrapped_key.len > 0 ? ARCHIVE_FORMAT_ENCRYPTED :
+												   ARCHIVE_FORMAT);
 	buf_put_u64(out, header->timeline);
 	buf_put_u64(out, header->cluster_id);
 	buf_put_u64(out, header->member_id);
 	buf_put_u64(out, header->first_index);
+	buf_append(out, header->wrapped_key.data, header->wrapped_key.len);
 	frame_end(out, start, HEADER_SEED);
 }
 
@@ -85,15 +99,17 @@ archive_reader_open(ArchiveReader *reader, Bytes file)
 		!bytes_equal_cstr(magic, MAGIC) ||
 		!frame_get(&reader->rest, HEADER_SEED, &body) ||
 		!cursor_get_u32(&body, &reader->format) ||
-		reader->format != ARCHIVE_FORMAT ||
+		(reader->format != ARCHIVE_FORMAT &&
+		 reader->format != ARCHIVE_FORMAT_ENCRYPTED) ||
 		!cursor_get_u64(&body, &h->timeline) ||
 		!cursor_get_u64(&body, &h->cluster_id) ||
 		!cursor_get_u64(&body, &h->member_id) ||
 		!cursor_get_u64(&body, &h->first_index))
 		return false;
 	reader->next_index = h->first_index;
-	return cursor_left(&body) == 0 && h->first_index > 0 &&
-		   h->first_index <= INT64_MAX;
+	h->wrapped_key = bytes_make(body.pos, cursor_left(&body));
+	return (h->wrapped_key.len == 0) == (reader->format == ARCHIVE_FORMAT) &&
+		   h->first_index > 0 && h->first_index <= INT64_MAX;
 }
 
 /*
@@ -123,6 +139,36 @@ archive_reader_next(ArchiveReader *reader, ArchiveRecord *record)
 	entry->data = bytes_make(body.pos, cursor_left(&body));
 	reader->rest = rest;
 	reader->next_index++;
+	return true;
+}
+
+/*
+ * Replace the data of the record's entry by an envelope, which lies in *room.
+ */
+void
+archive_encrypt_record(const ArchiveHeader *header, const EnvelopeKey *key,
+					   ArchiveRecord *record, Buf *room)
+{
+	RecordContext context = context_of(header, record);
+
+	room->len = 0;
+	envelope_encrypt(key, bytes_make(&context, sizeof(context)),
+					 record->entry.data, room);
+	record->entry.data = buf_bytes(room);
+}
+
+/* The reverse.  False if the record is not authentic. */
+bool
+archive_decrypt_record(const ArchiveHeader *header, const EnvelopeKey *key,
+					   ArchiveRecord *record, Buf *room)
+{
+	RecordContext context = context_of(header, record);
+
+	room->len = 0;
+	if (!envelope_decrypt(key, bytes_make(&context, sizeof(context)),
+						  record->entry.data, room))
+		return false;
+	record->entry.data = buf_bytes(room);
 	return true;
 }
 
@@ -177,6 +223,20 @@ archive_parse_timeline(const char *text, uint64_t *timeline)
 	*timeline = strtoull(text, NULL, 16);
 	return strlen(text) == 16 && strspn(text, "0123456789abcdef") == 16 &&
 		   *timeline != 0;
+}
+
+static RecordContext
+context_of(const ArchiveHeader *header, const ArchiveRecord *record)
+{
+	RecordContext context = {
+		{CONTEXT_LABEL, header->timeline, header->cluster_id, header->member_id,
+		 record->entry.index, record->entry.term, record->entry.type,
+		 (uint64_t) record->time_ms, record->is_refused,
+		 (uint64_t) record->revision, record->auth_revision}};
+
+	for (size_t i = 0; i < lengthof(context.fields); i++)
+		context.fields[i] = htole64(context.fields[i]);
+	return context;
 }
 
 /* Returns the start for frame_end(). */

@@ -32,6 +32,7 @@
 /* this layer and below */
 #include "raftworker/archive/archiver.h"
 #include "spool.h"
+#include "storage/encryption/keyring.h"
 #include "storage/ipc/raftstatus.h"
 
 /* a larger batch is written in parts */
@@ -52,6 +53,8 @@ static struct
 
 	/* only for the thread that applies (raftworker/applythread.c) */
 	ArchiveHeader header; /* first_index is that of the batch */
+	const DataKey *key;	  /* of the batch and the open file; NULL: none */
+	Buf envelope;
 	Buf batch;
 	bool is_losing;
 	bool is_half_full;
@@ -71,6 +74,7 @@ static struct
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t has_news = PTHREAD_COND_INITIALIZER;
 
+static void follow_rotation(void);
 static bool is_dispensable(const LogEntry *entry);
 static void end_file(void);
 static bool has_room(void);
@@ -133,6 +137,8 @@ spool_random(void)
 void
 spool_add(const LogEntry *entry, const ApplyResult *result)
 {
+	ArchiveRecord record;
+
 	if (likely(spool.dir == NULL))
 		return;
 	Assert(entry->index == store_draft()->applied_index);
@@ -143,18 +149,21 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 		end_file();
 		return;
 	}
+	follow_rotation();
 	if (spool.batch.len == 0)
 		spool.header.first_index = entry->index;
-	archive_put_record(spool.header.timeline,
-					   &(ArchiveRecord) {
-						   .entry = *entry,
-						   .time_ms = clock_realtime_ms(),
-						   .is_refused = result->error != ERR_NONE &&
-										 result->error != ERR_RESPONSE_DROPPED,
-						   .revision = store_draft()->kv_revision,
-						   .auth_revision = store_draft()->auth_revision,
-					   },
-					   &spool.batch);
+	record = (ArchiveRecord) {
+		.entry = *entry,
+		.time_ms = clock_realtime_ms(),
+		.is_refused =
+			result->error != ERR_NONE && result->error != ERR_RESPONSE_DROPPED,
+		.revision = store_draft()->kv_revision,
+		.auth_revision = store_draft()->auth_revision,
+	};
+	if (spool.key != NULL)
+		archive_encrypt_record(&spool.header, &spool.key->key, &record,
+							   &spool.envelope);
+	archive_put_record(spool.header.timeline, &record, &spool.batch);
 	if (spool.batch.len >= WRITE_BYTES)
 		spool_end_batch();
 }
@@ -256,6 +265,20 @@ spool_note_removal(uint64_t bytes)
 	spool.status->pending_bytes -= size_min(bytes, spool.status->pending_bytes);
 	spool.status->pending_since_ms = spool.fd < 0 ? 0 : spool.opened_ms;
 	pthread_mutex_unlock(&lock);
+}
+
+/* A file has one data key, so a new key begins a new file. */
+static void
+follow_rotation(void)
+{
+	const DataKey *current = keyring_current();
+
+	if (likely(current == spool.key))
+		return;
+	spool_end_batch();
+	end_file();
+	spool.key = current;
+	spool.header.wrapped_key = keywrap_wrapped(current);
 }
 
 /*

@@ -198,7 +198,7 @@ datadir_is_data(const char *name)
 {
 	static const char *const names[] = {
 		MARKER_FILE,   PROGRESS_FILE, UNUSED_FILE, NEW_MEMBER_FILE, FORCE_FILE,
-		IMPORTED_FILE, "tables",	  "log",	   "archive"};
+		IMPORTED_FILE, KEYRING_FILE,  "tables",	   "log",			"archive"};
 
 	for (size_t i = 0; i < lengthof(names); i++)
 	{

@@ -38,7 +38,7 @@ dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 {
 	char dir[PATH_MAX];
 	PersistOptions options = {
-		.ops = &bdb_table_ops,
+		.ops = tables_ops(),
 		.dir = dir,
 		.load = apply_load_tables,
 	};

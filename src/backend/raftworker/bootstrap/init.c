@@ -44,6 +44,7 @@
 #include "raft/engine.h"
 #include "raft/log.h"
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/worker.h"
 #include "state/membership/change.h"
@@ -277,7 +278,7 @@ cluster_from_file(const InitialCluster *members, SnapFile *file,
 	return cluster;
 }
 
-/* Announce the work with progress_file, and make the subdirectories. */
+/* Announce the work with progress_file; make subdirectories and keyring. */
 static void
 begin_data_dir(const char *data_dir, const char *progress_file)
 {
@@ -288,6 +289,7 @@ begin_data_dir(const char *data_dir, const char *progress_file)
 	snapshot_install_tables(data_dir);
 	make_empty_dir(data_dir, "tables");
 	make_empty_dir(data_dir, "log");
+	encrypt_create_keyring(data_dir);
 	(void) INJECTION_POINT("init-dirs-made");
 }
 
@@ -381,7 +383,7 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	engine_configuration_encode(voters, first->n, &meta.configuration);
 
 	datadir_path(path, data_dir, "tables");
-	persist_initialise(&bdb_table_ops, path, &meta, fill_tables, cluster);
+	persist_initialise(tables_ops(), path, &meta, fill_tables, cluster);
 	buf_free(&meta.configuration);
 	sync_dir(path);
 	(void) INJECTION_POINT("init-tables-made");
@@ -429,7 +431,8 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 	return rc;
 }
 
-/* A PersistFillFn: the first users and roles, and whether authentication is on.
+/*
+ * A PersistFillFn: the first users and roles, and whether authentication is on.
  */
 static int
 fill_auth(void *arg, const TableOps *ops, TableEnv *env)

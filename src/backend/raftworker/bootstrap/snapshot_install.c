@@ -78,6 +78,30 @@ snapshot_install_abandon(const char *data_dir)
 	(void) remove_dir(data_dir, PART_DIR);
 }
 
+bool
+snapshot_install_is_pending(const char *data_dir)
+{
+	return datadir_has(data_dir, NEW_DIR) ||
+		   datadir_has(data_dir, "tables/" FIT_FILE) ||
+		   datadir_has(data_dir, "tables/" DROP_FILE) ||
+		   datadir_has(data_dir, "tables/" MISMATCH_FILE);
+}
+
+int
+snapshot_install_copy(const char *data_dir)
+{
+	char dir[PATH_MAX];
+	int rc;
+
+	datadir_path(dir, data_dir, PART_DIR);
+	if (log_io_system.fsync_dir(dir) != 0)
+		return errno;
+	if ((rc = datadir_rename(data_dir, PART_DIR, NEW_DIR)) != 0)
+		return rc;
+	snapshot_install_tables(data_dir);
+	return remove_dir(data_dir, MISMATCHED_DIR);
+}
+
 /*
  * Install a completely fetched snapshot, if there is one.  Runs before the
  * tables are opened, and completes an installation that a crash has
@@ -89,7 +113,9 @@ snapshot_install_tables(const char *data_dir)
 	snapshot_install_abandon(data_dir);
 	if (datadir_has(data_dir, NEW_DIR))
 	{
-		elog_info("replacing the tables with the snapshot that was fetched");
+		if (datadir_has(data_dir, NEW_DIR "/" FIT_FILE))
+			elog_info(
+				"replacing the tables with the snapshot that was fetched");
 		if (datadir_has(data_dir, "tables"))
 			step(datadir_rename(data_dir, "tables", OLD_DIR), data_dir);
 		step(datadir_rename(data_dir, NEW_DIR, "tables"), data_dir);

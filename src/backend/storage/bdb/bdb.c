@@ -345,7 +345,7 @@ bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 	DB *db = env->tables[table];
 	DBT k = dbt_make(key);
 	DBT v = {.flags = DB_DBT_MALLOC};
-	int rc = db->get(db, NULL, &k, &v, 0);
+	int rc = db->get(db, env->txn, &k, &v, 0);
 
 	*found = rc == 0;
 	if (rc == DB_NOTFOUND)

@@ -25,7 +25,9 @@
 #include "doublewrite.h"
 #include "guard.h"
 #include "persist_internal.h"
+#include "rowcipher.h"
 #include "storage/bdb/bulk.h"
+#include "storage/encryption/keyring.h"
 
 /* records come in order, so only the right edge of a tree is in use */
 #define CACHE_BYTES (1024 * 1024)
@@ -42,8 +44,21 @@ typedef struct BulkTable
 struct BulkTables
 {
 	BulkTable tables[TABLE_COUNT];
+	bool is_encrypted;
+	RowCipher cipher; /* if so */
 };
 
+/* the state of bulk_copy() in one table */
+typedef struct Copy
+{
+	BulkTables *to;
+	TableId table;
+	int rc;
+} Copy;
+
+static int open_source(const char *dir, TableReader *from);
+static bool copy_row(void *arg, Bytes key, Bytes value);
+static int put_row(BulkTable *table, Bytes key, Bytes value);
 static int open_table(BulkTable *table, const char *dir, const char *name);
 static int put_meta(void *arg, Bytes key, Bytes value);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
@@ -56,13 +71,16 @@ bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 
 	doublewrite_exempt_thread(true);
 	guard_exempt_thread(true);
+	bulk->is_encrypted = keyring_current() != NULL;
+	if (bulk->is_encrypted)
+		rowcipher_init(&bulk->cipher);
 	for (int i = 0; i < TABLE_COUNT; i++)
 	{
 		bulk->tables[i].fd = -1;
 		if (rc == 0)
 			rc = open_table(&bulk->tables[i], dir, table_name((TableId) i));
 	}
-	if (rc == 0)
+	if (rc == 0 && meta != NULL)
 		rc = tables_write_meta(meta, put_meta, bulk);
 	if (rc != 0)
 		bulk_close(bulk);
@@ -73,24 +91,9 @@ bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 int
 bulk_put(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 {
-	BulkTable *table = &bulk->tables[id];
-
-	/* the library does not write to them */
-	DBT k = {.data = (void *) (uintptr_t) key.data};
-	DBT v = {.data = (void *) (uintptr_t) value.data};
-
-	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
-		return EFBIG;
-	k.size = (uint32_t) key.len;
-	v.size = (uint32_t) value.len;
-	table->unwritten_bytes += key.len + value.len;
-	if (table->unwritten_bytes >= WRITE_BACK_BYTES)
-	{
-		/* only a hint; bulk_finish() learns of errors */
-		(void) sync_file_range(table->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-		table->unwritten_bytes = 0;
-	}
-	return table->db->put(table->db, NULL, &k, &v, DB_NOOVERWRITE);
+	if (bulk->is_encrypted)
+		value = rowcipher_encrypt(&bulk->cipher, id, key, value);
+	return put_row(&bulk->tables[id], key, value);
 }
 
 /*
@@ -102,6 +105,9 @@ bulk_finish(BulkTables *bulk)
 {
 	int rc = INJECTION_POINT("bulk-before-sync");
 
+	if (rc == 0 && bulk->is_encrypted)
+		rc = put_row(&bulk->tables[TABLE_META], META_DIGEST,
+					 rowcipher_save_digest(&bulk->cipher));
 	for (int i = 0; rc == 0 && i < TABLE_COUNT; i++)
 	{
 		BulkTable *table = &bulk->tables[i];
@@ -127,9 +133,87 @@ bulk_close(BulkTables *bulk)
 		if (table->fd >= 0)
 			close(table->fd);
 	}
+	rowcipher_fini(&bulk->cipher);
 	free(bulk);
 	guard_exempt_thread(false);
 	doublewrite_exempt_thread(false);
+}
+
+/*
+ * One thread works in the environment and outside it.  The scans must not be
+ * exempt from doublewrite.c, which notices pages of zeros.
+ */
+int
+bulk_copy(const char *from_dir, const char *to_dir)
+{
+	TableReader from;
+	Copy copy = {.to = NULL};
+	int rc = open_source(from_dir, &from);
+
+	if (rc != 0)
+		return rc;
+	rc = bulk_open(to_dir, NULL, &copy.to);
+	doublewrite_exempt_thread(false);
+	for (; rc == 0 && copy.table < TABLE_COUNT; copy.table++)
+		rc = from.ops->scan(from.env, copy.table, copy_row, &copy);
+	doublewrite_exempt_thread(true);
+	if (copy.rc != 0)
+		rc = copy.rc;
+	if (rc == 0)
+		rc = bulk_finish(copy.to);
+	bulk_close(copy.to);
+	from.ops->close(from.env);
+	return rc;
+}
+
+/* Plaintext is accepted only while the directory is being converted. */
+static int
+open_source(const char *dir, TableReader *from)
+{
+	if (keyring_is_converting())
+	{
+		int rc;
+
+		from->ops = &bdb_table_ops;
+		rc = from->ops->open(dir, false, &from->env);
+		if (rc != 0 || !tables_are_encrypted(from))
+			return rc;
+		from->ops->close(from->env);
+	}
+	from->ops = tables_ops();
+	return from->ops->open(dir, false, &from->env);
+}
+
+static bool
+copy_row(void *arg, Bytes key, Bytes value)
+{
+	Copy *copy = arg;
+
+	doublewrite_exempt_thread(true);
+	copy->rc = bulk_put(copy->to, copy->table, key, value);
+	doublewrite_exempt_thread(false);
+	return copy->rc == 0;
+}
+
+static int
+put_row(BulkTable *table, Bytes key, Bytes value)
+{
+	/* the library does not write to them */
+	DBT k = {.data = (void *) (uintptr_t) key.data};
+	DBT v = {.data = (void *) (uintptr_t) value.data};
+
+	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
+		return EFBIG;
+	k.size = (uint32_t) key.len;
+	v.size = (uint32_t) value.len;
+	table->unwritten_bytes += key.len + value.len;
+	if (table->unwritten_bytes >= WRITE_BACK_BYTES)
+	{
+		/* only a hint; bulk_finish() learns of errors */
+		(void) sync_file_range(table->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+		table->unwritten_bytes = 0;
+	}
+	return table->db->put(table->db, NULL, &k, &v, DB_NOOVERWRITE);
 }
 
 /* bulk_close() also closes a table whose opening has failed. */

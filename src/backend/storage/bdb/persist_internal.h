@@ -22,6 +22,7 @@
 #define META_COMPACTED_REVISION BYTES_LITERAL("compactedRevision")
 #define META_CONFIGURATION BYTES_LITERAL("configuration")
 #define META_CONFIGURATION_INDEX BYTES_LITERAL("configurationIndex")
+#define META_DIGEST BYTES_LITERAL("digest")
 
 /* the hint for a failed operation: a full disk is no damage */
 static inline const char *
@@ -34,6 +35,9 @@ tables_hint(int rc)
 
 /* version byte and a u64 big-endian */
 #define NUMBER_RECORD_BYTES 9
+
+/* For a reader with bdb_table_ops: do the rows need a key? */
+extern bool tables_are_encrypted(const TableReader *reader);
 
 /* Fill meta from the table "meta"; FATAL if a record there is invalid. */
 extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);

@@ -22,6 +22,7 @@
 
 /* this layer and below */
 #include "persist_internal.h"
+#include "storage/encryption/keyring.h"
 
 /* longest key that a message shows */
 #define SHOWN_KEY_BYTES 64
@@ -96,12 +97,32 @@ table_refuse(TableId table, Bytes key, const char *fmt, ...)
 					table_name(table), (char *) text.data, reason);
 }
 
+/* A table that cannot be read is reported by the next reader. */
+bool
+tables_are_encrypted(const TableReader *reader)
+{
+	Buf row = {0};
+	bool found;
+	int rc =
+		reader->ops->get(reader->env, TABLE_META, META_DIGEST, &row, &found);
+
+	buf_free(&row);
+	return rc == 0 && found;
+}
+
 /* The format comes first, because it says how to read the rest. */
 void
 tables_read_meta(const TableReader *reader, PersistMeta *meta)
 {
-	uint64_t format = get_number(reader, META_FORMAT);
+	uint64_t format;
 
+	if (keyring_current() == NULL && tables_are_encrypted(reader))
+		elog_fatal_hint(
+			NULL,
+			"Put claviger.keyring back, and set encryption_key_file "
+			"or encryption_key_command.",
+			"the tables are encrypted, but there is no keyring");
+	format = get_number(reader, META_FORMAT);
 	if (format != TABLES_FORMAT_VERSION)
 		elog_fatal_hint(NULL,
 						"Start the release that wrote them, or give "

@@ -84,6 +84,7 @@ static bool check_certificates(GucDraft *draft);
 static bool check_client_certificates(GucDraft *draft);
 static bool check_tls_versions(GucDraft *draft);
 static bool check_argon2(GucDraft *draft);
+static bool check_encryption(GucDraft *draft);
 
 static GucValue *value_of(const GucDraft *draft, const void *variable);
 static const GucEntry *entry_of(const GucDraft *draft, const GucValue *value);
@@ -107,7 +108,8 @@ guc_check_together(GucDraft *draft)
 		   check_http_urls(draft) && settle_advertised_urls(draft) &&
 		   settle_feature_gates(draft) && check_compaction(draft) &&
 		   check_certificates(draft) && check_client_certificates(draft) &&
-		   check_tls_versions(draft) && check_argon2(draft);
+		   check_tls_versions(draft) && check_argon2(draft) &&
+		   check_encryption(draft);
 }
 
 bool
@@ -568,6 +570,24 @@ check_argon2(GucDraft *draft)
 				"must be at least 8 KiB for each of "
 				"argon2_parallelism (%" PRId64 ") lanes",
 				lanes->integer);
+}
+
+/* A setting that seems to ask for encryption must not be without effect. */
+static bool
+check_encryption(GucDraft *draft)
+{
+	const GucValue *file = VALUE(draft, encryption_key_file);
+	const GucValue *command = VALUE(draft, encryption_key_command);
+	const GucValue *recovery = VALUE(draft, encryption_recovery_key_file);
+	const GucValue *existing = VALUE(draft, encrypt_existing_data);
+
+	if (file->string[0] != '\0' && command->string[0] != '\0')
+		return fail(draft, command, "does not go with encryption_key_file");
+	if (file->string[0] != '\0' || command->string[0] != '\0' ||
+		(recovery->string[0] == '\0' && !existing->boolean))
+		return true;
+	return fail(draft, existing->boolean ? existing : recovery,
+				"needs encryption_key_file or encryption_key_command");
 }
 
 /* ---- table ---- */

@@ -14,6 +14,7 @@
 
 #include "lib/buf.h"
 #include "raft/log.h"
+#include "storage/encryption/envelope.h"
 
 #define ARCHIVE_NAME_BYTES 96
 #define ARCHIVE_TIMELINE "%016" PRIx64
@@ -32,6 +33,7 @@ typedef struct ArchiveHeader
 	uint64_t cluster_id;
 	uint64_t member_id;
 	uint64_t first_index;
+	Bytes wrapped_key; /* the data key (keywrap.h); empty: not encrypted */
 } ArchiveHeader;
 
 typedef struct ArchiveRecord
@@ -45,6 +47,7 @@ typedef struct ArchiveRecord
 
 /* of a file, and of the log entries in it */
 #define ARCHIVE_FORMAT 2
+#define ARCHIVE_FORMAT_ENCRYPTED 3
 
 typedef struct ArchiveReader
 {
@@ -67,6 +70,12 @@ extern void archive_put_record(uint64_t timeline, const ArchiveRecord *record,
 							   Buf *out);
 extern bool archive_reader_open(ArchiveReader *reader, Bytes file);
 extern bool archive_reader_next(ArchiveReader *reader, ArchiveRecord *record);
+extern void archive_encrypt_record(const ArchiveHeader *header,
+								   const EnvelopeKey *key,
+								   ArchiveRecord *record, Buf *room);
+extern bool archive_decrypt_record(const ArchiveHeader *header,
+								   const EnvelopeKey *key,
+								   ArchiveRecord *record, Buf *room);
 extern bool archive_records_agree(const ArchiveRecord *a,
 								  const ArchiveRecord *b);
 
@@ -116,6 +125,7 @@ typedef struct ArchiveChoice
 	uint32_t ntimelines;
 	uint64_t first_index;	  /* earlier entries are left out */
 	bool skips_other_formats; /* otherwise such a file is FATAL */
+	bool skips_plaintext;	  /* with a warning, because it may be forged */
 } ArchiveChoice;
 
 typedef struct ArchiveScan ArchiveScan;

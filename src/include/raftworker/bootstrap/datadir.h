@@ -11,6 +11,8 @@
  *  <data>/claviger.new        there until the member first serves clients
  *  <data>/claviger.imported   the data was imported from member/
  *  <data>/claviger.etcd       member/ as it was when the data was made (import.c)
+ *  <data>/claviger.keyring    the data keys, if the data is encrypted (encrypt.c)
+ *  <data>/claviger.rotate     asks the next reload for a new data key
  *  <data>/member/             the files of an etcd; only read
  *  <data>/tables/             Berkeley DB (storage/bdb)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
@@ -37,6 +39,8 @@
 #define NEW_MEMBER_FILE "claviger.new"
 #define IMPORTED_FILE "claviger.imported"
 #define STAMP_FILE "claviger.etcd"
+#define KEYRING_FILE "claviger.keyring"
+#define ROTATE_FILE "claviger.rotate"
 #define MISMATCH_FILE "differs"
 #define ROLLBACK_FILE "rolled-back"
 

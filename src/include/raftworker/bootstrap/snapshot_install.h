@@ -17,6 +17,16 @@ extern int snapshot_install_commit(const char *data_dir);
 /* Remove that directory, unless it was committed. */
 extern void snapshot_install_abandon(const char *data_dir);
 
+/* ---- for a rewrite of the member's own tables (encrypt.c) ---- */
+
+/* Has the raft worker still to fetch or install a snapshot? */
+extern bool snapshot_install_is_pending(const char *data_dir);
+/*
+ * In place of snapshot_install_commit(): the new tables are a copy, which the
+ * log fits.  Installs them at once, and keeps no former tables.  0 or an errno.
+ */
+extern int snapshot_install_copy(const char *data_dir);
+
 /* ---- at each start of the worker; FATAL on errors ---- */
 
 /* before the tables are opened */

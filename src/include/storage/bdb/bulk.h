@@ -14,7 +14,7 @@
 
 typedef struct BulkTables BulkTables;
 
-/* dir exists and is empty.  Only the table "meta" is filled. */
+/* dir exists and is empty.  The table "meta" is filled, unless meta is NULL. */
 extern int bulk_open(const char *dir, const PersistMeta *meta,
 					 BulkTables **result);
 /* Fastest in the order of the keys.  A key that comes twice is an error. */
@@ -23,5 +23,11 @@ extern int bulk_put(BulkTables *bulk, TableId table, Bytes key, Bytes value);
 extern int bulk_finish(BulkTables *bulk);
 /* harmless with NULL */
 extern void bulk_close(BulkTables *bulk);
+
+/*
+ * All of the above for a copy of closed tables, encrypted with the current data
+ * key.  No other thread may use tables.
+ */
+extern int bulk_copy(const char *from_dir, const char *to_dir);
 
 #endif /* STORAGE_BDB_BULK_H */

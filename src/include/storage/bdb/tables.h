@@ -24,6 +24,10 @@
  *                                          version, u64 big-endian; for
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
+ *             "digest"                     storage/bdb/rowcipher.c
+ *
+ * Encryption at rest covers the records, but not the keys of the rows.  So a
+ * key of a row must never contain a key or a value of the store.
  */
 #ifndef STORAGE_BDB_TABLES_H
 #define STORAGE_BDB_TABLES_H
@@ -86,10 +90,7 @@ typedef struct TableOps
 	 * sets *from to the next key, and to an empty one at the end.
 	 */
 	int (*compact)(TableEnv *env, TableId table, Buf *from);
-	/*
-	 * copies the value to out; without a transaction, and only before the
-	 * first write
-	 */
+	/* appends the value to out; sees the changes of a running transaction */
 	int (*get)(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found);
 	/*
 	 * calls fn for each record in key order; if fn returns false, the scan
@@ -102,6 +103,8 @@ typedef struct TableOps
 } TableOps;
 
 extern const TableOps bdb_table_ops;
+/* These, or ones that encrypt the records if the process has a keyring. */
+extern const TableOps *tables_ops(void);
 extern const char *table_name(TableId table);
 
 /*

@@ -94,6 +94,16 @@ typedef struct ArchiveStatus
 	_Atomic int64_t gap_ms; /* when entries were last found missing */
 } ArchiveStatus;
 
+/* the current data key, and the ids of the keys that wrap it; 0: none */
+typedef struct EncryptionStatus
+{
+	_Atomic uint32_t data_key_id; /* 0: this member does not encrypt */
+	_Atomic uint32_t master_key_id;
+	_Atomic uint32_t recovery_key_id;
+	_Atomic uint32_t older_keys; /* earlier data keys that are still needed */
+	_Atomic int64_t created_ms;	 /* since 1970 */
+} EncryptionStatus;
+
 /* a process that does not give memory back; see raftworker/memory.c */
 typedef struct Eviction
 {
@@ -144,6 +154,7 @@ typedef struct RaftStatus
 	struct SharedCorruptStatus *_Atomic corrupt_results;
 	PeerStatus peers;
 	ArchiveStatus archive;
+	EncryptionStatus encryption;
 
 	/* for the postmaster, which detects a worker that makes no progress */
 	_Atomic uint64_t consensus_iterations; /* grows once a second at least */

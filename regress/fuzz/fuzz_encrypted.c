@@ -1,0 +1,77 @@
+/*
+ * fuzz_encrypted.c
+ *    Arbitrary bytes as a text with keys, as a keyring and as an encrypted
+ *    snapshot.  They are also laid over a valid keyring and a valid snapshot,
+ *    which must then be refused or give the same contents.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "backup/snapcipher.h"
+#include "storage/encryption/keyring.h"
+
+#define HEX_16 "0123456789abcdef"
+#define MASTER_KEY BYTES_LITERAL(HEX_16 HEX_16 HEX_16 HEX_16)
+#define DATABASE BYTES_LITERAL("a database")
+
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static char error[256];
+
+/* True if the file has changed. */
+static bool
+lay_over(Buf *file, Bytes input)
+{
+	uint8_t changes = 0;
+
+	for (size_t i = 0; i < size_min(file->len, input.len); i++)
+	{
+		file->data[i] ^= input.data[i];
+		changes |= input.data[i];
+	}
+	return changes != 0;
+}
+
+static void
+read_snapshot(Bytes file)
+{
+	Buf database = {0};
+	DataKey key;
+
+	if (snapcipher_decrypt(file, &key, &database, error, sizeof(error)) &&
+		!bytes_equal(buf_bytes(&database), DATABASE))
+		abort();
+	buf_free(&database);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	Bytes input = bytes_make(data, size);
+	Buf keyring = {0};
+	Buf snapshot = {0};
+
+	(void) keywrap_add_keys(input, error, sizeof(error));
+	(void) keywrap_set_recovery_key(input, error, sizeof(error));
+	keywrap_forget_keys();
+	keyring_clear();
+	if (!keywrap_add_keys(MASTER_KEY, error, sizeof(error)) ||
+		!keyring_add_new_key())
+		abort();
+	keyring_encode(&keyring);
+	snapcipher_write(keyring_current(),
+					 &(SnapSummary) {.database_bytes = DATABASE.len}, DATABASE,
+					 &snapshot);
+	snapfile_append_hash(&snapshot);
+
+	read_snapshot(input);
+	(void) lay_over(&snapshot, input);
+	read_snapshot(buf_bytes(&snapshot));
+	(void) keyring_decode(input, error, sizeof(error));
+	if (lay_over(&keyring, input) ==
+		keyring_decode(buf_bytes(&keyring), error, sizeof(error)))
+		abort();
+	buf_free(&snapshot);
+	buf_free(&keyring);
+	return 0;
+}

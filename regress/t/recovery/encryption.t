@@ -1,0 +1,255 @@
+#!/usr/bin/python3
+"""Encryption at rest on one member: what the files show, bad providers, changed records, backups and the tools."""
+import os
+import re
+import shutil
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import archiving
+import claviger
+import inspecting
+from cluster import Cluster
+from encrypting import (CONVERT, HASH, NAME, VALUE, count, files, fill, key_file, marked, master_key, recovery_key,
+                        refusal, rotate, state, write)
+from lagging import tool
+
+TAP = claviger.Tap()
+FIRST, SECOND, OTHER = master_key(), master_key(), master_key()
+PRIVATE, PUBLIC = recovery_key()
+KEYS = key_file(FIRST)
+WITH_KEY = ['--encryption-key-file=' + KEYS, '--encryption-recovery-key-file=' + key_file(PUBLIC)]
+
+
+def key(*texts):
+    return '--encryption-key-file=' + key_file(*texts)
+
+
+def data_files():
+    """But for the files that name the process."""
+    return {path: data for path, data in files(one.data).items() if not path.endswith(('.lock', '.pid'))}
+
+
+def memory_has(pid, secret):
+    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
+        for start, end in re.findall(r'(?m)^(\w+)-(\w+) rw-p', maps.read()):
+            memory.seek(int(start, 16))
+            if secret in memory.read(int(end, 16) - int(start, 16)):
+                return True
+    return False
+
+
+def has_key_store(pid):
+    fds = '/proc/%d/fd/' % pid
+    return any('data keys' in os.readlink(fds + fd) for fd in os.listdir(fds))
+
+
+# ---- no file shows anything ----
+members = archiving.archiving(1, WITH_KEY + ['--checkpoint-interval=1h'])
+one, ARCHIVE = members[0], members.archive
+one.start()
+fill(one, 'alice')
+base = archiving.save(one)
+fill(one, 'bob', n=3, size=700000)
+one.call('Maintenance/Defragment')
+fill(one, 'carol')
+one.kill9()
+TAP.is_empty(marked(one.data, ARCHIVE, base), 'log, tables, spool, archive and snapshot have no marker after a kill')
+one.start()
+TAP.equal(count(one), 43, 'the data is there after it')
+
+if os.geteuid() == 0 and not claviger.SANITIZER:
+    worker = claviger.raft_worker(one)
+    with open(next(path for path in ('/proc/%d/fd/%s' % (worker, fd) for fd in os.listdir('/proc/%d/fd' % worker))
+                   if 'data keys' in os.readlink(path)), 'rb') as store:
+        data_key = store.read(36)[4:]
+    archiving.save(one)
+    everybody = [('postmaster', one.process.pid)] + [(p.comm, p.pid) for p in claviger.processes(one)
+                                                     if p.comm != 'clav backend' or p.pid in claviger.backends(one)]
+
+    def holders(has):
+        found = set()
+        for name, pid in everybody:
+            try:
+                found |= {name} if has(pid) else set()
+            except (FileNotFoundError, ProcessLookupError):     # the snapshot's backend has ended
+                pass
+        return found
+    TRUSTED = {claviger.RAFT_WORKER, 'clav authentica'}
+    TAP.equal(holders(lambda pid: memory_has(pid, data_key)), TRUSTED, 'two processes have the data key')
+    TAP.equal(holders(lambda pid: memory_has(pid, bytes.fromhex(FIRST)) or memory_has(pid, FIRST.encode())), set(),
+              'none has the master key')
+    TAP.equal(holders(has_key_store), TRUSTED | {'postmaster'}, 'no backend has the key store')
+else:
+    TAP.skip('only root can read the memory of processes, and not that of a sanitizer')
+
+# ---- rotation ----
+before = state(one)
+write(KEYS, 'nonsense')
+status, text = rotate(one)
+TAP.ok(status == 1 and 'line 1 is not a key' in text and state(one) == before, 'a rotation to a bad key fails', text)
+TAP.equal(tool('clav_ctl', 'reload', '-D', one.data)[0], 0, 'a reload does not ask the provider')
+position = os.path.getsize(one.log)
+os.kill(claviger.raft_worker(one), 9)
+TAP.ok(claviger.wait_restart(one, position), 'nor does a new raft worker')
+one._client = None
+write(KEYS, SECOND)
+TAP.equal(rotate(one)[0], 0, 'a running server rotates')
+after = state(one)
+TAP.ok(after['master_key'] != before['master_key'] and after['recovery_key'] == before['recovery_key'] and
+       after['older_keys'] == '1', 'the console shows it', after)
+fill(one, 'dave')
+latest = os.path.join(one.dir, 'latest')
+TAP.equal(one.etcdctl('snapshot', 'save', latest)[0], 0, 'etcdctl saves an encrypted snapshot')
+one.stop()
+status, text = tool('clav_check', '-D', one.data, key(SECOND))
+TAP.ok(status == 0 and 'keys 63' in text, 'clav_check reads records of both data keys', text)
+TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'without a key it does not judge')
+status, text = tool('clav_logdump', '-D', one.data, '--values', key(PRIVATE))
+TAP.ok(status == 0 and VALUE.decode() in text, 'clav_logdump reads the log with the recovery key', text[-500:])
+TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3, 'and not with the former master key')
+one.start()
+TAP.equal((count(one), state(one)['older_keys']), (63, '0'), 'a restart drops the older data key')
+one.stop()
+old_roles = files(one.data + '/tables/authRoles.db')
+one.start()
+one.call('Auth/RoleRevokePermission', role='alice', key=NAME)
+one.put('a', '1')
+one.put('b', '2')
+one.stop()
+
+# ---- providers ----
+before = data_files()
+FIFO = os.path.join(one.dir, 'fifo')
+os.mkfifo(FIFO)
+for name, args, message in (
+        ('no setting', [], 'is encrypted'),
+        ('a missing file', ['--encryption-key-file=/nowhere'], 'key file "/nowhere": No such file'),
+        ('a wrong key', [key(OTHER)], 'it needs master key %s or recovery key' % after['master_key']),
+        ('a wrong key, also for a conversion', [key(OTHER), CONVERT], 'it needs master key'),
+        ('only the recovery key', [key(PRIVATE)], 'a master key must stand before'),
+        ('the private half as the public one', [WITH_KEY[0], '--encryption-recovery-key-file=' + key_file(PRIVATE)],
+         'belongs offline'),
+        ('a command that fails', ['--encryption-key-command=cat %s; exit 3' % KEYS], 'ended with status 3'),
+        ('an endless command', ['--encryption-key-command=yes'], 'File too large'),
+        ('a slow command', ['--encryption-key-command=sleep 600', '--encryption-key-timeout=100ms'], 'within 100 ms'),
+        ('a slow file', ['--encryption-key-file=' + FIFO, '--encryption-key-timeout=100ms'], 'timed out')):
+    log = refusal(one, *args)
+    TAP.ok(message in log and data_files() == before, name + ': the start fails, and no file changes', log)
+
+KEYRING = one.data + '/claviger.keyring'
+os.rename(KEYRING, one.dir + '/keyring')
+TAP.like(refusal(one, *WITH_KEY), 'has no claviger.keyring', 'deleting the keyring does not turn encryption off')
+TAP.like(refusal(one, *WITH_KEY, CONVERT), 'is encrypted, but has no', 'nor does it begin a conversion')
+TAP.like(refusal(one), 'tables are encrypted, but there is no keyring', 'nor does deleting the setting too')
+os.rename(one.dir + '/keyring', KEYRING)
+
+
+# ---- changed records; t_encrypted.c has those of the tables ----
+def refusal_with(contents):
+    saved = files(*contents)
+    for replacement in (contents, saved):
+        for path, data in replacement.items():
+            with open(path, 'wb') as file:
+                file.write(data)
+        if replacement is contents:
+            log = refusal(one, *WITH_KEY)
+    return log
+
+
+def forged_segment(edit):
+    """The last segment, after edit(header, list of [fields, data]), with right checksums."""
+    path, old = max((path, data) for path, data in files(one.data + '/log').items() if path.endswith('.log'))
+    header, records, at = bytearray(old[:60]), [], 64
+    while old[at + 32:at + 36] == old[48:52]:
+        length, = struct.unpack_from('<I', old, at + 4)
+        records.append([old[at + 8:at + 40], bytearray(old[at + 40:at + 40 + length])])
+        at += 40 + length + -length % 8
+    edit(header, records)
+    crc = inspecting._crc(header, 0)
+    new = header + struct.pack('<I', crc)
+    for fields, data in records:
+        record = struct.pack('<I', len(data)) + fields + data
+        crc = inspecting._crc(record, crc)
+        new += struct.pack('<I', crc) + record + bytes(-len(data) % 8)
+    return {path: new.ljust(len(old), b'\0')}
+
+
+def flip(header, records):
+    records[-1][1][30] ^= 1
+
+
+def swap(header, records):
+    records[-1][1], records[-2][1] = records[-2][1], records[-1][1]
+
+
+def remove(header, records):
+    del records[-2]
+
+
+def remove_front(header, records):
+    header[32:40] = records[1][0][:8]
+    del records[0]
+
+
+def call_it_plain(header, records):
+    header[8] = 1
+
+
+for edit, message in ((flip, 'is not authentic'), (swap, 'is not authentic'), (remove, 'out of order'),
+                      (remove_front, 'is not authentic|ends before index'), (call_it_plain, 'it is not encrypted')):
+    TAP.like(refusal_with(forged_segment(edit)), message, 'a changed log stops the start: ' + edit.__name__)
+TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced', 'so does a role from before a revocation')
+
+# ---- the master key is lost ----
+one.args = [key(OTHER, PRIVATE)]
+one.start().stop()
+one.args = ['--encryption-key-command=cat ' + key_file(OTHER), '--encrypt-snapshots=false']
+one.start()
+TAP.equal(count(one), 63, 'the recovery key opens the directory for a new master key, here from a command')
+plain = archiving.save(one)
+TAP.equal(len(marked(plain)), 3, "a snapshot has etcd's format on request")
+one.stop()
+
+# ---- backups ----
+status, text = tool('clav_dump', latest)
+TAP.ok(status == 1 and 'no key was given' in text, 'a snapshot needs a key', text)
+TAP.ok(archiving.summary(latest)['encrypted'], 'its summary does not')
+status, text = tool('clav_dump', latest, key(SECOND), '--decrypt-to', one.dir + '/for-etcd')
+TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0), 'clav_dump decrypts it for etcd')
+whole = files(latest)[latest]
+CHUNK = 32768
+for name, data in (('flipped', whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:]),
+                   ('swapped', whole[:2048] + whole[2048 + CHUNK:2048 + 2 * CHUNK] + whole[2048:2048 + CHUNK] +
+                    whole[2048 + 2 * CHUNK:]),
+                   ('cut', whole[:-CHUNK]), ('redated', whole[:24] + bytes(8) + whole[32:])):
+    with open(one.dir + '/changed', 'wb') as file:
+        file.write(data)
+    TAP.equal([tool('clav_dump', '--summary', one.dir + '/changed', *keys)[0] for keys in ([], [key(SECOND)])], [1, 1],
+              'a %s snapshot is refused, with and without a key' % name)
+
+new = Cluster(1, [key(OTHER)])[0]
+MEMBER = ['--data-dir', new.data, '--name', new.name, '--initial-advertise-peer-urls', new.peer_url]
+status, text = tool('clav_restore', base, '--archive', ARCHIVE, *MEMBER, key(PRIVATE))
+TAP.ok(status == 1 and 'no master key' in text, 'a restore does not drop encryption by itself', text)
+status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/recovered', key(PRIVATE))
+TAP.ok(status == 0, 'the recovery key alone replays an archive with two master keys', text)
+status, text = tool('clav_restore', new.dir + '/recovered', *MEMBER, key(OTHER), key(PRIVATE))
+TAP.is_empty(marked(new.dir), 'the recovered snapshot and the restored directory have no marker')
+TAP.equal((count(new.start()), new.get('b')), (63, b'2'), 'the restored member has all data')
+new.wipe()
+tool('clav_restore', latest, *MEMBER, key(PRIVATE), '--no-encryption')
+TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'with --no-encryption the markers are found')
+shutil.rmtree(new.data)
+TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(SECOND))[1], 'it needs master key', 'an archive file names its key')
+
+# ---- clav_ctl init ----
+status, text = tool('clav_ctl', 'init', '-D', new.data, '--encrypt', new.dir + '/keys', '--', '--name', new.name,
+                    '--initial-advertise-peer-urls', new.peer_url)
+new.args = []
+TAP.ok(status == 0 and state(new.start())['recovery_key'], 'clav_ctl init sets up both keys', text)
+new.stop()
+TAP.equal(tool('clav_check', '-D', new.data, '--encryption-key-file', new.dir + '/keys/recovery.key')[0], 0,
+          'its recovery key opens the directory')
+TAP.done()

@@ -1,0 +1,93 @@
+#!/usr/bin/python3
+"""Power cuts during a conversion, a rotation, and the rewrite after it (see recovery/power_cut.t).
+
+POWER_CUTS: how many in each of them (default 8), if it has so many steps.  SEED: of moments and losses."""
+import os
+import random
+import shutil
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import powercut
+from cluster import Cluster
+from encrypting import CONVERT, count, fill, key_file, marked, master_key, rotate, write
+
+if claviger.SANITIZER:
+    print('1..0 # SKIP a sanitizer and a preloaded library do not go together')
+    sys.exit()
+
+TAP = claviger.Tap()
+rng = random.Random(int(os.environ.get('SEED', '1')))
+STEPS = (powercut.CREATE, powercut.SYNC_END, powercut.RENAME, powercut.UNLINK, powercut.MARK)
+OLD, NEW = master_key(), master_key()
+
+
+def journalled(*args):
+    one = Cluster(1, ['--checkpoint-interval=1h', *args])[0]
+    one.journal = os.path.join(one.dir, 'journal')
+    one.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'diskjournal.so'), DISKJOURNAL_FILE=one.journal,
+                   DISKJOURNAL_DIR=one.data)
+    one.mark = powercut.Marker(one.journal)
+    one.start()
+    fill(one, 'alice', n=3, size=400000)
+    one.call('Maintenance/Defragment')
+    fill(one, 'bob', n=3)
+    one.mark(keys=6)
+    return one
+
+
+def position(one):
+    return len(list(powercut.records(one.journal)))
+
+
+def rewrite(one):
+    """A start up to the raft worker; the simulated disk cannot follow a renamed directory further."""
+    one.kill9()
+    first = position(one)
+    status, text = claviger.run(*one.command(), '--init-only', env=one.env)
+    assert status == 0 and 'encrypting all data' in text, text
+    return range(first, position(one))
+
+
+def cut_power(one, numbers, name):
+    records = list(powercut.records(one.journal))
+    steps = [number for number in numbers if records[number][0] in STEPS]
+    moments = rng.sample(steps, min(len(steps), int(os.environ.get('POWER_CUTS', '8'))))
+    one.env.pop('LD_PRELOAD', None)
+    disk = powercut.Disk(one.data)
+    disk.is_journalled = False
+    problems = []
+    for number, record in enumerate(records):
+        disk.replay(record)
+        if number not in moments:
+            continue
+        shutil.rmtree(one.data)
+        disk.survive(one.data, rng, rng.choice((0, 0.5, 1)))
+        if count(one.start()) < disk.marks[-1]['keys']:
+            problems.append('record %d: keys are lost' % number)
+        one.kill9()
+        problems += ['record %d: %s' % (number, line) for line in marked(one.data)]
+    TAP.is_empty(problems, '%s: %d of %d steps' % (name, len(moments), len(steps)))
+
+
+one = journalled()
+one.args += ['--encryption-key-file=' + key_file(OLD), CONVERT]
+cut_power(one, rewrite(one), 'a conversion loses nothing, and leaves no marker')
+
+keys = key_file(OLD)
+one = journalled('--encryption-key-file=' + keys)
+first = position(one)
+write(keys, NEW, OLD)
+assert rotate(one)[0] == 0
+rotated = position(one)
+fill(one, 'carol', n=2)
+one.mark(keys=8)
+after = range(rotated, position(one))
+rewriting = rewrite(one)
+cut_power(one, range(first, rotated), 'a rotation loses nothing')
+write(keys, NEW)
+cut_power(one, after, 'after it the new master key is enough')
+cut_power(one, rewriting, 'the rewrite at the next start loses nothing')
+TAP.done()

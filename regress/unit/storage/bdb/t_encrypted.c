@@ -1,0 +1,228 @@
+/*
+ * t_encrypted.c
+ *    Encrypted tables, and an attacker who changes their rows with Berkeley DB,
+ *    so that all checksums are right.
+ */
+#include "server.h"
+
+/* system */
+#include <ftw.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <sys/stat.h>
+
+/* libraries */
+#include <cmocka.h>
+
+/* this layer and below */
+#include "storage/bdb/bulk.h"
+#include "storage/encryption/keyring.h"
+
+#define B(s) BYTES_LITERAL(s)
+#define RAW (&bdb_table_ops)
+#define HEX_16 "0123456789abcdef"
+#define DIFFERS "a row has been removed, added or replaced"
+#define FORGED "a record is not authentic"
+#define NO_DIGEST \
+	"they are not encrypted with a key of this directory's keyring"
+
+static char dir[] = "/tmp/t_encrypted.XXXXXX";
+static char home[64];
+static char copy[64];
+
+/* An empty value removes the row. */
+static void
+change(const TableOps *ops, TableId table, Bytes key, Bytes value)
+{
+	TableEnv *env;
+
+	assert_int_equal(ops->open(home, false, &env), 0);
+	assert_int_equal(ops->txn_begin(env), 0);
+	assert_int_equal(value.len > 0 ? ops->put(env, table, key, value) :
+									 ops->remove(env, table, key),
+					 0);
+	assert_int_equal(ops->commit(env), 0);
+	assert_int_equal(ops->checkpoint(env), 0);
+	ops->close(env);
+}
+
+/* The bytes of a row on disk; the caller frees them. */
+static Buf
+stored(TableId table, Bytes key)
+{
+	Buf row = {0};
+	TableEnv *env;
+	bool found;
+
+	assert_int_equal(RAW->open(home, false, &env), 0);
+	assert_int_equal(RAW->get(env, table, key, &row, &found), 0);
+	assert_true(found);
+	RAW->close(env);
+	return row;
+}
+
+static bool
+append_value(void *arg, Bytes key, Bytes value)
+{
+	strncat(arg, (const char *) value.data, value.len);
+	return true;
+}
+
+/* What a start reads of all tables, or its error. */
+static const char *
+load(const char *path)
+{
+	static char text[256];
+	const TableOps *ops = tables_ops();
+	TableEnv *env;
+	int rc = ops->open(path, false, &env);
+
+	text[0] = '\0';
+	for (TableId table = 0; rc == 0 && table < TABLE_COUNT; table++)
+		rc = ops->scan(env, table, append_value, text);
+	ops->close(env);
+	return rc == 0 ? text : ops->text(NULL, rc);
+}
+
+static int
+remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+	return remove(path);
+}
+
+/* The roles a and b, after a transaction that was aborted. */
+static int
+setup(void **state)
+{
+	char error[128];
+	const TableOps *ops;
+	TableEnv *env;
+
+	strcpy(dir + strlen(dir) - 6, "XXXXXX");
+	assert_non_null(mkdtemp(dir));
+	snprintf(home, sizeof(home), "%s/tables", dir);
+	snprintf(copy, sizeof(copy), "%s/copy", dir);
+	keyring_clear();
+	assert_true(
+		keywrap_add_keys(B(HEX_16 HEX_16 HEX_16 HEX_16), error, sizeof(error)));
+	assert_true(keyring_add_new_key());
+	ops = tables_ops();
+	assert_int_equal(ops->open(home, true, &env), 0);
+	assert_int_equal(ops->txn_begin(env), 0);
+	assert_int_equal(ops->put(env, TABLE_ROLES, B("c"), B("C")), 0);
+	ops->abort(env);
+	assert_int_equal(ops->txn_begin(env), 0);
+	assert_int_equal(ops->put(env, TABLE_ROLES, B("a"), B("first")), 0);
+	assert_int_equal(ops->put(env, TABLE_ROLES, B("a"), B("A")), 0);
+	assert_int_equal(ops->put(env, TABLE_ROLES, B("b"), B("B")), 0);
+	assert_int_equal(ops->remove(env, TABLE_ROLES, B("none")), 0);
+	assert_int_equal(ops->commit(env), 0);
+	assert_int_equal(ops->checkpoint(env), 0);
+	ops->close(env);
+	assert_string_equal(load(home), "AB");
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	return nftw(dir, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static void
+test_flipped(void **state)
+{
+	Buf a = stored(TABLE_ROLES, B("a"));
+
+	a.data[a.len - XAES_TAG_BYTES - 1] ^= 1;
+	change(RAW, TABLE_ROLES, B("a"), buf_bytes(&a));
+	assert_string_equal(load(home), FORGED);
+	buf_free(&a);
+}
+
+static void
+test_swapped(void **state)
+{
+	Buf a = stored(TABLE_ROLES, B("a"));
+	Buf b = stored(TABLE_ROLES, B("b"));
+
+	change(RAW, TABLE_ROLES, B("a"), buf_bytes(&b));
+	change(RAW, TABLE_ROLES, B("b"), buf_bytes(&a));
+	assert_string_equal(load(home), FORGED);
+
+	/* the same key in another table */
+	change(RAW, TABLE_ROLES, B("b"), buf_bytes(&b));
+	change(RAW, TABLE_ROLES, B("a"), BYTES_EMPTY);
+	change(RAW, TABLE_USERS, B("a"), buf_bytes(&a));
+	assert_string_equal(load(home), FORGED);
+	buf_free(&a);
+	buf_free(&b);
+}
+
+static void
+test_removed(void **state)
+{
+	change(RAW, TABLE_ROLES, B("a"), BYTES_EMPTY);
+	assert_string_equal(load(home), DIFFERS);
+	change(RAW, TABLE_META, B("digest"), BYTES_EMPTY);
+	assert_string_equal(load(home), NO_DIGEST);
+}
+
+static void
+test_old(void **state)
+{
+	Buf a = stored(TABLE_ROLES, B("a"));
+
+	change(tables_ops(), TABLE_ROLES, B("a"), B("revoked"));
+	assert_string_equal(load(home), "revokedB");
+	change(RAW, TABLE_ROLES, B("a"), buf_bytes(&a));
+	assert_string_equal(load(home), DIFFERS);
+	buf_free(&a);
+}
+
+static void
+test_revived(void **state)
+{
+	Buf a = stored(TABLE_ROLES, B("a"));
+
+	change(tables_ops(), TABLE_ROLES, B("a"), BYTES_EMPTY);
+	assert_string_equal(load(home), "B");
+	change(RAW, TABLE_ROLES, B("a"), buf_bytes(&a));
+	assert_string_equal(load(home), DIFFERS);
+	buf_free(&a);
+}
+
+/* A copy needs no older key, and does not make changed rows valid. */
+static void
+test_copy(void **state)
+{
+	assert_true(keyring_add_new_key());
+	change(tables_ops(), TABLE_KEY, B("k"), B("K"));
+	assert_int_equal(mkdir(copy, 0700), 0);
+	assert_int_equal(bulk_copy(home, copy), 0);
+
+	change(RAW, TABLE_ROLES, B("a"), BYTES_EMPTY);
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
+						DIFFERS);
+	change(RAW, TABLE_META, B("digest"), BYTES_EMPTY);
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
+						NO_DIGEST);
+
+	keyring_drop_older();
+	assert_string_equal(load(copy), "ABK");
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_flipped, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_swapped, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_removed, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_old, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_revived, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_copy, setup, teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

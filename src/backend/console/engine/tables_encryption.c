@@ -1,0 +1,71 @@
+/*
+ * tables_encryption.c
+ *    The table encryption: whether this member encrypts, and with which keys.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "rowaccess.h"
+#include "storage/encryption/envelope.h"
+#include "storage/ipc/raftstatus.h"
+#include "tables.h"
+
+static RowValue
+row_key_id(RowScan *scan, uint32_t id)
+{
+	return row_text(
+		bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), KEY_ID, id)));
+}
+
+static RowStep
+encryption_next(RowScan *scan, RowValue *row)
+{
+	const EncryptionStatus *status = &raftstatus_get()->encryption;
+	uint32_t data_key_id = status->data_key_id;
+	bool *is_given = scan->state;
+
+	if (*is_given || !row_access_server(scan->view))
+		return ROW_END;
+	*is_given = true;
+	row[0] = row_number(data_key_id != 0);
+	row[1] = row_number(data_key_id != 0 && guc_encrypt_snapshots);
+	if (data_key_id == 0)
+		return ROW_FOUND;
+	row[2] = row_key_id(scan, status->master_key_id);
+	if (status->recovery_key_id != 0)
+		row[3] = row_key_id(scan, status->recovery_key_id);
+	row[4] = row_key_id(scan, data_key_id);
+	row[5] = row_time(status->created_ms);
+	row[6] = row_number(status->older_keys);
+	return ROW_FOUND;
+}
+
+static const RowColumn encryption_columns[] = {
+	ROW_COLUMN("is_encrypted", PG_BOOL,
+			   "Whether log, tables and archive are encrypted."),
+	ROW_COLUMN("encrypts_snapshots", PG_BOOL,
+			   "Whether the snapshots that clients save are encrypted."),
+	ROW_COLUMN_OR_NULL("master_key", PG_TEXT, "Id of the master key."),
+	ROW_COLUMN_OR_NULL("recovery_key", PG_TEXT,
+					   "Id of the recovery key, if there is one."),
+	ROW_COLUMN_OR_NULL("data_key", PG_TEXT,
+					   "Id of the key that encrypts new records."),
+	ROW_COLUMN_OR_NULL("rotated_at", PG_TIMESTAMPTZ, "When that key was made."),
+	ROW_COLUMN_OR_NULL(
+		"older_keys", PG_INT8,
+		"Earlier data keys that records may still have; 0 after a restart."),
+};
+
+const RowSource table_encryption = {
+	.schema = "public",
+	.name = "encryption",
+	.oid = 20050,
+	.comment = "Encryption at rest on this member.",
+	ROW_COLUMNS(encryption_columns),
+	.usual_rows = 1,
+	.state_bytes = sizeof(bool),
+	.next = encryption_next,
+};

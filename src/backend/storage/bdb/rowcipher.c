@@ -1,0 +1,156 @@
+/*
+ * rowcipher.c
+ *    Encrypts the rows of the tables, and keeps the digest of all of them.
+ *
+ * Each record is an envelope, whose context is its table and the key of its
+ * row.  That shows a record which was changed or moved.  It does not show a row
+ * that is missing, or an old one, such as a role from before a revocation.
+ *
+ * The digest shows those.  It is the sum of AES-256 over the tags of all rows,
+ * an incremental hash of a multiset (Clarke and others, Asiacrypt 2003).  Sum
+ * and key are secret, in the encrypted row "digest" of "meta":
+ *
+ *  digest := key (32 bytes), two sums u64
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* this layer and below */
+#include "persist_internal.h"
+#include "rowcipher.h"
+#include "storage/encryption/keyring.h"
+
+#define DIGEST_CONTEXT BYTES_LITERAL("digest")
+
+static void set_hash_key(RowCipher *cipher, const uint8_t *key);
+static RowDigest hash_row(RowCipher *cipher, Bytes stored);
+static Bytes context_of(RowCipher *cipher, TableId table, Bytes key);
+
+void
+rowcipher_init(RowCipher *cipher)
+{
+	EnvelopeKey random;
+
+	*cipher = (RowCipher) {.hash = EVP_CIPHER_CTX_new()};
+	envelope_make_key(&random);
+	set_hash_key(cipher, random.secret);
+}
+
+void
+rowcipher_fini(RowCipher *cipher)
+{
+	EVP_CIPHER_CTX_free(cipher->hash);
+	buf_free(&cipher->context);
+	buf_free(&cipher->result);
+	secret_wipe(cipher, sizeof(*cipher));
+}
+
+Bytes
+rowcipher_encrypt(RowCipher *cipher, TableId table, Bytes key, Bytes record)
+{
+	RowDigest row;
+
+	cipher->result.len = 0;
+	envelope_encrypt(&keyring_current()->key, context_of(cipher, table, key),
+					 record, &cipher->result);
+	row = hash_row(cipher, buf_bytes(&cipher->result));
+	for (size_t i = 0; i < lengthof(row.sums); i++)
+		cipher->digest.sums[i] += row.sums[i];
+	return buf_bytes(&cipher->result);
+}
+
+bool
+rowcipher_decrypt(RowCipher *cipher, TableId table, Bytes key, Bytes stored,
+				  Bytes *record)
+{
+	cipher->result.len = 0;
+	if (!keyring_decrypt(context_of(cipher, table, key), stored,
+						 &cipher->result))
+		return false;
+	*record = buf_bytes(&cipher->result);
+	return true;
+}
+
+void
+rowcipher_subtract(RowCipher *cipher, Bytes stored)
+{
+	RowDigest row = hash_row(cipher, stored);
+
+	for (size_t i = 0; i < lengthof(row.sums); i++)
+		cipher->digest.sums[i] -= row.sums[i];
+}
+
+Bytes
+rowcipher_save_digest(RowCipher *cipher)
+{
+	Buf plain = {0};
+
+	buf_append(&plain, cipher->hash_key, sizeof(cipher->hash_key));
+	buf_put_u64(&plain, cipher->digest.sums[0]);
+	buf_put_u64(&plain, cipher->digest.sums[1]);
+	cipher->result.len = 0;
+	envelope_encrypt(&keyring_current()->key, DIGEST_CONTEXT, buf_bytes(&plain),
+					 &cipher->result);
+	buf_free(&plain);
+	return buf_bytes(&cipher->result);
+}
+
+bool
+rowcipher_load_digest(RowCipher *cipher, Bytes stored)
+{
+	Cursor cur;
+	Bytes key;
+
+	cipher->result.len = 0;
+	if (!keyring_decrypt(DIGEST_CONTEXT, stored, &cipher->result))
+		return false;
+	cur = cursor_make(buf_bytes(&cipher->result));
+	if (!cursor_get_raw(&cur, sizeof(cipher->hash_key), &key) ||
+		!cursor_get_u64(&cur, &cipher->digest.sums[0]) ||
+		!cursor_get_u64(&cur, &cipher->digest.sums[1]))
+		return false;
+	set_hash_key(cipher, key.data);
+	return true;
+}
+
+static void
+set_hash_key(RowCipher *cipher, const uint8_t *key)
+{
+	memcpy(cipher->hash_key, key, sizeof(cipher->hash_key));
+	if (cipher->hash == NULL ||
+		EVP_EncryptInit_ex2(cipher->hash, EVP_aes_256_ecb(), key, NULL, NULL) !=
+			1)
+		elog_fatal("AES-256 is not available");
+}
+
+/* A row that is too short for a tag counts too, so that the sum is wrong. */
+static RowDigest
+hash_row(RowCipher *cipher, Bytes stored)
+{
+	uint8_t tag[XAES_TAG_BYTES] = {0};
+	RowDigest row;
+	int n;
+
+	static_assert(sizeof(row) == sizeof(tag), "both are one block of AES");
+	if (stored.len >= sizeof(tag))
+		memcpy(tag, stored.data + stored.len - sizeof(tag), sizeof(tag));
+	if (EVP_EncryptUpdate(cipher->hash, (uint8_t *) &row, &n, tag,
+						  sizeof(tag)) != 1)
+		elog_fatal("AES-256 is not available");
+	return (RowDigest) {{le64toh(row.sums[0]), le64toh(row.sums[1])}};
+}
+
+static Bytes
+context_of(RowCipher *cipher, TableId table, Bytes key)
+{
+	cipher->context.len = 0;
+	buf_append(&cipher->context, "row", strlen("row"));
+	buf_put_u8(&cipher->context, (uint8_t) table);
+	buf_append(&cipher->context, key.data, key.len);
+	return buf_bytes(&cipher->context);
+}

@@ -1,0 +1,173 @@
+/*
+ * ctl_encrypt.c
+ *    clav_ctl init --encrypt, which makes keys, and clav_ctl rotate-key.
+ */
+#include "server.h"
+
+/* system */
+#include <err.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* libraries */
+#include <openssl/pem.h>
+#include <openssl/rsa.h>
+
+/* lib and utils */
+#include "lib/filemark.h"
+#include "lib/foreign.h"
+
+/* this layer and below */
+#include "raftworker/archive/archive.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "storage/encryption/envelope.h"
+
+/* this program */
+#include "ctl.h"
+
+#define MASTER_FILE "master.key"
+#define RECOVERY_FILE "recovery.key"
+#define RECOVERY_PUBLIC_FILE "recovery.pub"
+#define RECOVERY_BITS 3072
+
+static void find_key_dir(const CtlOptions *options, char *dir);
+static void make_master_key(const char *dir);
+static void make_recovery_key(const char *dir);
+static void write_pem(const char *dir, const char *name, BIO *pem);
+static void write_key(const char *dir, const char *name, Bytes contents);
+
+void
+ctl_encrypt_init(const CtlOptions *options, Buf *settings)
+{
+	char dir[PATH_MAX];
+	char path[PATH_MAX];
+
+	if (options->key_dir == NULL)
+		return;
+	find_key_dir(options, dir);
+	if (!datadir_has(dir, MASTER_FILE))
+		make_master_key(dir);
+	if (!datadir_has(dir, RECOVERY_PUBLIC_FILE))
+		make_recovery_key(dir);
+
+	/* the variables are for a server that fills the directory */
+	datadir_path(path, dir, MASTER_FILE);
+	setenv("CLAVIGER_ENCRYPTION_KEY_FILE", path, 1);
+	buf_printf(settings, "encryption_key_file = \"%s\";\n", path);
+	datadir_path(path, dir, RECOVERY_PUBLIC_FILE);
+	setenv("CLAVIGER_ENCRYPTION_RECOVERY_KEY_FILE", path, 1);
+	buf_printf(settings, "encryption_recovery_key_file = \"%s\";\n", path);
+}
+
+/* The request is a file, as for pg_ctl promote.  The reload carries it out. */
+int
+ctl_rotate_key(const CtlOptions *options)
+{
+	char path[PATH_MAX];
+	FileMark before;
+	FileMark after;
+	pid_t pid;
+	int status = ctl_server_pid(options, &pid);
+
+	if (status != CTL_OK)
+		return status;
+	datadir_path(path, options->data_dir, KEYRING_FILE);
+	before = filemark_take(path);
+	if ((errno = datadir_touch(options->data_dir, ROTATE_FILE)) != 0)
+		err(CTL_FAILED, "could not create %s/" ROTATE_FILE, options->data_dir);
+	status = ctl_reload(options);
+	(void) datadir_remove(options->data_dir, ROTATE_FILE);
+	if (status != CTL_OK)
+		return status;
+	after = filemark_take(path);
+	if (filemark_equal(&before, &after))
+		errx(CTL_FAILED, "the keys were not rotated");
+	printf("keys rotated\n");
+	return CTL_OK;
+}
+
+/* Create the directory, and set dir (PATH_MAX bytes) to its absolute path. */
+static void
+find_key_dir(const CtlOptions *options, char *dir)
+{
+	char data_dir[PATH_MAX];
+
+	if (foreign_to_root(options->key_dir))
+		errx(CTL_FAILED, "%s belongs to another user; run this as that user",
+			 options->key_dir);
+	if ((mkdir(options->key_dir, 0700) != 0 && errno != EEXIST) ||
+		realpath(options->key_dir, dir) == NULL)
+		err(CTL_FAILED, "could not create %s", options->key_dir);
+	if (strpbrk(dir, "\"\\") != NULL)
+		errx(CTL_USAGE, "the path of --encrypt has a quote or a backslash");
+	if (realpath(options->data_dir, data_dir) != NULL &&
+		bytes_has_prefix(bytes_from_cstr(dir), data_dir) &&
+		strchr("/", dir[strlen(data_dir)]) != NULL)
+		errx(CTL_USAGE, "the keys must not lie in the data directory");
+}
+
+static void
+make_master_key(const char *dir)
+{
+	EnvelopeKey key;
+	Buf text = {0};
+
+	envelope_make_key(&key);
+	buf_put_hex(&text, bytes_make(key.secret, sizeof(key.secret)));
+	buf_put_u8(&text, '\n');
+	write_key(dir, MASTER_FILE, buf_bytes(&text));
+	buf_free(&text);
+	printf("made the master key %s/" MASTER_FILE
+		   "; keep it out of backups of the data\n",
+		   dir);
+}
+
+static void
+make_recovery_key(const char *dir)
+{
+	EVP_PKEY *key;
+	BIO *private_half = BIO_new(BIO_s_mem());
+	BIO *public_half = BIO_new(BIO_s_mem());
+
+	if (datadir_has(dir, RECOVERY_FILE))
+		errx(CTL_FAILED,
+			 "%s has " RECOVERY_FILE " without " RECOVERY_PUBLIC_FILE
+			 "; make that with openssl pkey -pubout",
+			 dir);
+	key = EVP_RSA_gen(RECOVERY_BITS);
+	if (key == NULL || private_half == NULL || public_half == NULL ||
+		PEM_write_bio_PrivateKey(private_half, key, NULL, NULL, 0, NULL,
+								 NULL) != 1 ||
+		PEM_write_bio_PUBKEY(public_half, key) != 1)
+		errx(CTL_FAILED, "could not make a recovery key");
+	write_pem(dir, RECOVERY_FILE, private_half);
+	write_pem(dir, RECOVERY_PUBLIC_FILE, public_half);
+	EVP_PKEY_free(key);
+	printf("made the recovery key %s/" RECOVERY_FILE
+		   "; move it to a safe place off this machine\n",
+		   dir);
+}
+
+/* Frees pem. */
+static void
+write_pem(const char *dir, const char *name, BIO *pem)
+{
+	char *data;
+	long len = BIO_get_mem_data(pem, &data);
+
+	write_key(dir, name, bytes_make(data, (size_t) len));
+	BIO_free(pem);
+}
+
+/* Durably, and with the name of the directory: data depends on it at once. */
+static void
+write_key(const char *dir, const char *name, Bytes contents)
+{
+	char parent[PATH_MAX];
+
+	datadir_path(parent, dir, "..");
+	if ((errno = archive_write_file(dir, name, contents)) != 0 ||
+		(log_io_system.fsync_dir(parent) != 0 && errno != EACCES))
+		err(CTL_FAILED, "could not write %s/%s", dir, name);
+}
