@@ -8,6 +8,9 @@
 /* system */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
@@ -129,6 +132,41 @@ test_envelope(void **state)
 	buf_free(&plain);
 }
 
+static int
+compare_envelopes(const void *a, const void *b)
+{
+	return memcmp(a, b, ENVELOPE_BYTES);
+}
+
+/* Equal envelopes of an empty text would mean equal nonces. */
+static void
+test_nonces_after_fork(void **state)
+{
+	const size_t size = 100 * ENVELOPE_BYTES;
+	uint8_t *all = mmap(NULL, 2 * size, PROT_READ | PROT_WRITE,
+						MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	EnvelopeKey key;
+	Buf own = {0};
+	pid_t pid;
+
+	envelope_make_key(&key);
+	envelope_encrypt(&key, BYTES_EMPTY, BYTES_EMPTY, &own);
+	own.len = 0;
+	pid = fork();
+	while (own.len < size)
+		envelope_encrypt(&key, BYTES_EMPTY, BYTES_EMPTY, &own);
+	memcpy(pid == 0 ? all : all + size, own.data, size);
+	if (pid == 0)
+		_exit(0);
+	assert_int_equal(waitpid(pid, NULL, 0), pid);
+	qsort(all, 2 * size / ENVELOPE_BYTES, ENVELOPE_BYTES, compare_envelopes);
+	for (size_t at = ENVELOPE_BYTES; at < 2 * size; at += ENVELOPE_BYTES)
+		assert_memory_not_equal(all + at - ENVELOPE_BYTES, all + at,
+								ENVELOPE_BYTES);
+	munmap(all, 2 * size);
+	buf_free(&own);
+}
+
 static bool
 use_keys(const char *text)
 {
@@ -196,6 +234,7 @@ main(void)
 		cmocka_unit_test(test_vectors),
 		cmocka_unit_test(test_accumulated_vectors),
 		cmocka_unit_test(test_envelope),
+		cmocka_unit_test(test_nonces_after_fork),
 		cmocka_unit_test(test_key_texts),
 		cmocka_unit_test(test_keyring),
 	};

@@ -2,10 +2,15 @@
  * envelope.c
  *    Authenticated encryption of one record, for all files.
  *
- * Nonces are random, so there is no counter that a crash, a fork or a cloned
- * volume could repeat.
+ * Nonces are random, so there is no counter that a crash or a cloned volume
+ * could repeat.  A call for random bytes takes twice as long as encrypting a
+ * small record, so each thread fetches several nonces at once.  The child of a
+ * fork drops those of its parent.
  */
 #include "server.h"
+
+/* system */
+#include <pthread.h>
 
 /* libraries */
 #include <openssl/rand.h>
@@ -16,6 +21,15 @@
 /* this layer and below */
 #include "storage/encryption/envelope.h"
 
+#define NONCES_AT_ONCE 32
+
+static _Thread_local uint8_t nonces[NONCES_AT_ONCE][XAES_NONCE_BYTES];
+static _Thread_local int nnonces; /* unused ones */
+static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+static void take_nonce(uint8_t *nonce);
+static void watch_forks(void);
+static void drop_nonces(void);
 static void fill_random(void *out, size_t size);
 
 void
@@ -34,7 +48,7 @@ envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain, Buf *out)
 
 	buf_put_u32(out, key->id);
 	nonce = buf_reserve(out, size);
-	fill_random(nonce, XAES_NONCE_BYTES);
+	take_nonce(nonce);
 	xaes_encrypt(key->secret, nonce, context, plain, nonce + XAES_NONCE_BYTES);
 	out->len += size;
 }
@@ -68,6 +82,31 @@ envelope_key_id(Bytes envelope)
 	uint32_t id;
 
 	return envelope.len >= ENVELOPE_BYTES && cursor_get_u32(&cur, &id) ? id : 0;
+}
+
+static void
+take_nonce(uint8_t *nonce)
+{
+	if (nnonces == 0)
+	{
+		(void) pthread_once(&once, watch_forks);
+		fill_random(nonces, sizeof(nonces));
+		nnonces = NONCES_AT_ONCE;
+	}
+	memcpy(nonce, nonces[--nnonces], XAES_NONCE_BYTES);
+}
+
+static void
+watch_forks(void)
+{
+	if (pthread_atfork(NULL, NULL, drop_nonces) != 0)
+		elog_fatal("out of memory");
+}
+
+static void
+drop_nonces(void)
+{
+	nnonces = 0;
 }
 
 static void
