@@ -5,6 +5,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+from archiving import save
 from cluster import Cluster
 from encrypting import CONVERT, count, fill, key_file, marked, master_key, refusal, rotate, state
 from lagging import tool
@@ -62,6 +63,8 @@ TAP.equal((len(cluster.hashes()), count(first)), (1, 67), 'a member that lags ca
 
 new = cluster.add(args=['--encryption-key-file=' + key_file(master_key())]).start()
 TAP.ok(len(cluster.hashes()) == 1 and state(new)['is_encrypted'] == 't', 'a new member joins with a key of its own')
+cluster.enable_auth()
+snapshot = save(new)
 cluster.stop()
-TAP.is_empty(marked(*(member.data for member in cluster)), 'no file of any member has a marker')
+TAP.is_empty(marked(snapshot, *(member.data for member in cluster)), 'no file of any member has a marker')
 TAP.done()

@@ -28,6 +28,8 @@ def parsed_options(name):
     """From the source: the tables and letters for getopt, and comparisons with argv."""
     is_server = name == 'claviger'
     source = read('src/backend/postmaster/main.c' if is_server else 'src/frontend/%s/*.*' % name.removeprefix('clav_'))
+    if 'KEYOPTIONS_LONG' in source:
+        source += read('src/frontend/common/keyoptions.h')
     found = {'--' + word for word in re.findall(r'\{"([\w-]+)",\s+\w+_argument', source)}
     found |= {'-' + c for c in ''.join(re.findall(r'getopt\w*\(argc, argv,\s+"(.*?)"', source)) if c.isalnum()}
     found |= set(re.findall(r'argv(?:\[\w+\])?, "(--?\w[\w-]*)"', source))

@@ -109,7 +109,13 @@ TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'without a key it does not j
 status, text = tool('clav_logdump', '-D', one.data, '--values', key(PRIVATE))
 TAP.ok(status == 0 and VALUE.decode() in text, 'clav_logdump reads the log with the recovery key', text[-500:])
 TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3, 'and not with the former master key')
+one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-before-write=error:28'
 one.start()
+TAP.equal((count(one), state(one)['older_keys']), (63, '1'), 'on a full disk the start keeps the older data key')
+status, text = rotate(one)
+TAP.ok(status == 1 and 'No space' in text and state(one)['data_key'] == after['data_key'], 'and a rotation fails', text)
+del one.env['CLAVIGER_INJECT']
+one.restart()
 TAP.equal((count(one), state(one)['older_keys']), (63, '0'), 'a restart drops the older data key')
 one.stop()
 old_roles = files(one.data + '/tables/authRoles.db')
@@ -242,6 +248,26 @@ new.wipe()
 tool('clav_restore', latest, *MEMBER, key(PRIVATE), '--no-encryption')
 TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'with --no-encryption the markers are found')
 shutil.rmtree(new.data)
+
+path, whole = max(files(ARCHIVE).items())
+timeline = int(os.path.basename(path)[:16], 16)
+
+
+def frame(body, seed):
+    body = struct.pack('<I', len(body)) + body
+    return struct.pack('<I', inspecting._crc(body, ~seed & 0xffffffff)) + body
+
+
+second = 16 + struct.unpack_from('<I', whole, 12)[0]
+third = second + 8 + struct.unpack_from('<I', whole, second + 4)[0]
+for data, message in (
+        (whole[:second] + frame(whole[second + 8:third - 1] + bytes([whole[third - 1] ^ 1]), timeline) + whole[third:],
+         'is not authentic'),
+        (whole[:8] + frame(b'\2' + whole[17:52], 0) + whole[second:], 'it is not encrypted')):
+    with open(path, 'wb') as file:
+        file.write(data)
+    status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/forged', key(PRIVATE))
+    TAP.ok(status == 1 and message in text, 'a changed archive file stops a recovery: ' + message, text)
 TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(SECOND))[1], 'it needs master key', 'an archive file names its key')
 
 # ---- clav_ctl init ----

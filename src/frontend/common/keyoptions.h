@@ -14,11 +14,11 @@ enum
 };
 
 /* for the table of getopt_long() */
+/* clang-format off */
 #define KEYOPTIONS_LONG \
 	{"encryption-key-file", required_argument, NULL, KEYOPTION_FILE}, \
-	{ \
-		"encryption-key-command", required_argument, NULL, KEYOPTION_COMMAND \
-	}
+	{"encryption-key-command", required_argument, NULL, KEYOPTION_COMMAND}
+/* clang-format on */
 
 #define KEYOPTIONS_HELP \
 	"  --encryption-key-file FILE    has master keys, or the private recovery key\n" \
