@@ -138,7 +138,11 @@ def kill_before_checkpoint(server, mark):
         writer.large('last-%d' % i)
     # the library writes its buffer of 1 MB when that is full, so the earlier puts are there with their commits
     logs = pathlib.Path(server.data, 'tables').glob
-    claviger.wait_until(lambda: any(b'k/last-12' in log.read_bytes() for log in logs('log.*'))) or sys.exit('the tables lag')
+    if os.environ.get('ENCRYPT_AT_REST'):
+        # no file shows how far the tables are
+        time.sleep(3 * claviger.SLOW)
+    elif not claviger.wait_until(lambda: any(b'k/last-12' in log.read_bytes() for log in logs('log.*'))):
+        sys.exit('the tables lag')
     server.kill9()
 
 
