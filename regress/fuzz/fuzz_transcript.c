@@ -4,7 +4,7 @@
  *
  * The input is a TranscriptBinding and then a transcript.  The CA below has
  * certified only alice, and its key is gone.  So a transcript that is accepted
- * must be hers.
+ * must be hers, and must be refused with one bit changed.
  */
 #include "server.h"
 
@@ -44,6 +44,26 @@ make_trust(void)
 	return trust;
 }
 
+static bool
+survives_flip(const uint8_t *data, size_t size, size_t at,
+			  const TlsContext *trust)
+{
+	TranscriptBinding binding;
+	Buf input = {0};
+	Buf names = {0};
+	bool is_accepted;
+
+	buf_append(&input, data, size);
+	input.data[at] ^= 1;
+	memcpy(&binding, input.data, sizeof(binding));
+	is_accepted = transcript_verify(bytes_make(input.data + sizeof(binding),
+											   size - sizeof(binding)),
+									&binding, trust, &names) == NULL;
+	buf_free(&names);
+	buf_free(&input);
+	return is_accepted;
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -62,6 +82,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		trust, &names);
 	if (!bytes_equal_cstr(buf_bytes(&names),
 						  reason == NULL ? "\010CN:alice" : ""))
+		abort();
+	/* the nonce, the server's digest, and the random bytes of the ClientHello
+	 */
+	if (reason == NULL &&
+		(survives_flip(data, size, 0, trust) ||
+		 survives_flip(data, size, sizeof(binding) - 1, trust) ||
+		 survives_flip(data, size, sizeof(binding) + 10, trust)))
 		abort();
 	buf_free(&names);
 	return 0;

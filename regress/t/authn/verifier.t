@@ -131,8 +131,11 @@ def test_retry():
 
 def main():
     clients = issue_clients()
-    server = start(env={'CLAVIGER_INJECT': 'verifier-checks?%s=kill' % TRIGGER})
+    server = start()
     test_handshakes(server, clients)
+    server.stop()
+    # injection points turn the filter for system calls off
+    server = start(env={'CLAVIGER_INJECT': 'verifier-checks?%s=kill' % TRIGGER})
     test_failures(server)
     TAP.equal(server.stop(), 0, 'stops in order')
     test_retry()

@@ -8,10 +8,12 @@ this server is accepted, so the others fail because of their one difference.
 import os
 import re
 import signal
+import socket
 import ssl
 import struct
 import subprocess
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import certs
@@ -32,8 +34,8 @@ FILES['foreign'] = OTHER_CA.issue('root')
 class Backend:
     """A backend that obeys this test."""
 
-    def __init__(self, server):
-        self.socket = claviger.open_connection(server)
+    def __init__(self, server, port=None):
+        self.socket = socket.create_connection(('127.0.0.1', port), 30) if port else claviger.open_connection(server)
         self.socket.sendall(b'EVIL')
         self.nonce = self.socket.recv(32)
 
@@ -64,19 +66,19 @@ def vector(length_bytes, data):
     return len(data).to_bytes(length_bytes, 'big') + data
 
 
-def certificate(name):
+def certificate(name, times=1):
     der = ssl.PEM_cert_to_DER_cert(open(FILES[name][0]).read())
-    return bytes([transcript.CERTIFICATE]) + vector(3, vector(3, vector(3, der)))
+    return bytes([transcript.CERTIFICATE]) + vector(3, vector(3, vector(3, der) * times))
 
 
 def with_nonce(messages, nonce):
     return [re.sub(b'[0-9a-f]{32}', nonce, m) if m[0] == transcript.CERTIFICATE_REQUEST else m for m in messages]
 
 
-def signed(recorded, nonce, client='root', key=None, server='server'):
+def signed(recorded, nonce, client='root', key=None, server='server', times=1):
     """A transcript of TLS 1.2 as this client would sign it."""
     messages = with_nonce(recorded[:8], nonce)
-    messages[2], messages[6] = certificate(server), certificate(client)
+    messages[2], messages[6] = certificate(server), certificate(client, times)
     signature = subprocess.check_output(['openssl', 'dgst', '-sha256', '-sign', FILES[key or client][1]],
                                         input=b''.join(messages))
     return messages + [bytes([transcript.CERTIFICATE_VERIFY]) + vector(3, b'\x04\x03' + vector(2, signature))]
@@ -150,6 +152,7 @@ def test_transcripts(server):
         'a foreign CA': (lambda nonce: signed(old, nonce, 'foreign'), 'unknown issuer'),
         'an expired certificate': (lambda nonce: signed(old, nonce, 'expired'), 'has expired'),
         'a certificate for servers': (lambda nonce: signed(old, nonce, 'server only'), 'key usage'),
+        'a chain of 17 certificates': (lambda nonce: signed(old, nonce, times=17), 'too many'),
         'no signature': (lambda nonce: signed(old, nonce)[:-1], 'malformed'),
     }
     for name, (make, reason) in attempts.items():
@@ -178,6 +181,29 @@ def test_revocation(server, root):
     call(root, 'Auth/UserGrantRole', user='alice', role='banned')
     TAP.ok(wait_until(lambda: not alice.puts_as('alice')), 'a role that the rules reject takes the user away')
     TAP.ok(bystander.puts_as('root'), 'other clients go on')
+
+
+def test_second_transcript(server):
+    old, backend = record(server), proved(server, 'alice')
+    backend.is_verified_by(signed(old, backend.nonce))
+    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False], 'a second transcript changes nothing')
+    reload(server, 'claviger.conf', '')
+    TAP.ok(wait_until(lambda: not backend.puts_as('alice')) and not backend.puts_as('root'), 'until it costs the record')
+
+
+def test_metrics_port():
+    """It needs no certificate, so its backends must be able to do nothing but read the state."""
+    port = claviger.free_port()
+    server, root = start('--listen-metrics-urls=http://127.0.0.1:%d' % port)
+    TAP.ok(not Backend(server, port).puts_as(''), 'no write from the metrics port while authentication is off')
+    enable_auth(root)
+    token = call(root, 'Auth/Authenticate', name='root', password='root').token
+    reload(server, 'claviger_hba.conf', 'hostnossl alice all trust\nhost all all password\n')
+    backend = Backend(server, port)
+    TAP.equal([backend.logs_in('root'), backend.is_authorized_by(token), backend.puts_as('alice')], [False] * 3,
+              'and no user by a password, a token or a rule')
+    TAP.equal(urllib.request.urlopen('http://127.0.0.1:%d/readyz' % port).status, 200, 'its pages work')
+    server.kill9()
 
 
 def test_trust():
@@ -218,8 +244,10 @@ def main():
     server, root = start()
     test_without_proof(server, root)
     test_transcripts(server)
+    test_second_transcript(server)
     test_revocation(server, root)
     server.kill9()
+    test_metrics_port()
     test_trust()
     test_optional_certificate()
     TAP.done()

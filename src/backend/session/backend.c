@@ -221,7 +221,14 @@ attach(const BackendStart *start)
 	control_set_peer(conn_peer_name(backend.conn));
 	activity_write_title();
 	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
-	backend.has_record = start->tls != NULL || hba_current() != NULL;
+	/*
+	 * The metrics port may demand less of a client than the client port.  So no
+	 * other process acts for its backends, and they get no user.
+	 */
+	if (start->use == LISTENER_FOR_METRICS)
+		sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = false});
+	else
+		backend.has_record = start->tls != NULL || hba_current() != NULL;
 	may_send = backend.has_record && record_unverified(start);
 	if (start->use == LISTENER_FOR_CONSOLE)
 	{
@@ -283,9 +290,7 @@ record_unverified(const BackendStart *start)
 		start->tls != NULL && tls_context_checks_clients(start->tls);
 	HandshakeStart prepared = {
 		.may_send = has_ca || start->is_plain_too,
-		/* no login or HBA rule could take a certificate's place for metrics */
-		.may_lack_certificate = has_ca && start->use != LISTENER_FOR_METRICS &&
-								is_certificate_optional(),
+		.may_lack_certificate = has_ca && is_certificate_optional(),
 	};
 	ConnectionAuth auth = {.is_tls =
 							   start->tls != NULL && !start->is_plain_too};
@@ -390,7 +395,7 @@ call_verifier(const BackendStart *start)
 				  conn_peer_name(backend.conn), transcript.len);
 		goes_on = false;
 	}
-	else if (!start->is_refused &&
+	else if (backend.has_record && !start->is_refused &&
 			 (has_certificate ||
 			  (start->is_plain_too && conn_is_tls(backend.conn))))
 	{

@@ -31,6 +31,8 @@
 #include "tls_internal.h"
 
 #define MAX_MESSAGES 11
+/* of a client; each takes 0.2 ms to parse, while all other clients wait */
+#define MAX_CERTIFICATES 16
 /* of a ServerHello: legacy_version and random */
 #define HELLO_FIXED_BYTES 34
 /* the only suite of TLS 1.3 that does not hash with SHA-256 */
@@ -231,7 +233,7 @@ static const char *
 verify_client(const Transcript *parts, const TlsContext *trust, Buf *names)
 {
 	STACK_OF(X509) *chain = sk_X509_new_null();
-	const char *reason = "the certificates are malformed";
+	const char *reason = "the certificates are malformed, or too many";
 	Buf content = {0};
 
 	if (chain != NULL && read_chain(parts, chain))
@@ -263,7 +265,8 @@ read_chain(const Transcript *parts, STACK_OF(X509) *chain)
 	{
 		X509 *cert;
 
-		if (!get_certificate(parts, &list, &der))
+		if (sk_X509_num(chain) == MAX_CERTIFICATES ||
+			!get_certificate(parts, &list, &der))
 			return false;
 		cert = d2i_X509(NULL, &der.data, (long) der.len);
 		if (cert == NULL || sk_X509_push(chain, cert) <= 0)
