@@ -204,6 +204,12 @@ def test_secrets():
     key = write('peer.key', '')
     TAP.like(failure_of(new_server('host all all naughty file=' + key, '--peer-client-key-file=' + key)),
              'would let it read "%s"' % key, '  nor one that declares the file of a setting *key_file')
+    server = new_server('host all all naughty file=' + key).start()
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.write('encryption_key_file = "%s";' % key)
+    server.process.send_signal(signal.SIGHUP)
+    TAP.ok(claviger.wait_until(lambda: 'would let it read' in open(server.log).read()), '  and no reload makes its file a key')
+    server.stop()
     server = new_server('host all all naughty file=' + path('parent'))
     server.data = path('parent/data')
     os.mkdir(path('parent'))

@@ -42,6 +42,9 @@ static Buf checked;
 /* the results of try_rules() for these texts */
 static Buf results_in_force;
 static Buf results_checked;
+/* of module_describe_sandbox() */
+static Buf sandbox_in_force;
+static Buf sandbox_checked;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
 static bool read_file(const char *setting, const char *path, const char *name,
@@ -60,10 +63,13 @@ static void list_module(const ModuleTrial *trial, int line, Buf *modules);
 bool
 hbareload_check(char *error, size_t error_size)
 {
-	checked.len = 0;
+	checked.len = sandbox_checked.len = 0;
+	module_describe_sandbox(&sandbox_checked);
 	/* the text lacks audit_required and trusted_ca_file, which may be new */
 	return read_files(&checked, error, error_size) &&
 		   ((bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)) &&
+			 bytes_equal(buf_bytes(&sandbox_checked),
+						 buf_bytes(&sandbox_in_force)) &&
 			 !guc_audit_required && find_rule_without_ca() == NULL) ||
 			run_in_child_with_output(try_rules, &checked, &results_checked,
 									 error, error_size));
@@ -72,6 +78,8 @@ hbareload_check(char *error, size_t error_size)
 bool
 hbareload_take(char *error, size_t error_size)
 {
+	sandbox_in_force.len = 0;
+	buf_append(&sandbox_in_force, sandbox_checked.data, sandbox_checked.len);
 	if (bytes_equal(buf_bytes(&checked), buf_bytes(&in_force)))
 		return true;
 	if (!hba_install(buf_bytes(&checked), error, error_size))

@@ -72,8 +72,6 @@ static const CallRule conditional[] = {
 	{SCMP_SYS(ioctl), 1, UINT32_MAX, FIONBIO},
 	{SCMP_SYS(ioctl), 1, UINT32_MAX, FIONREAD},
 	{SCMP_SYS(ioctl), 1, UINT32_MAX, TCGETS},
-	/* a pair of datagram sockets could send to other addresses too */
-	{SCMP_SYS(socketpair), 1, SOCKET_TYPE_MASK, SOCK_STREAM},
 	/* TCP Fast Open connects, and Landlock may not check the port */
 	{SCMP_SYS(sendto), 3, MSG_FASTOPEN, 0},
 	{SCMP_SYS(sendmsg), 2, MSG_FASTOPEN, 0},
@@ -107,6 +105,11 @@ syscallfilter_install(bool has_network, bool has_syslog)
 		(!has_network ||
 		 (allow_network(filter, AF_INET) && allow_network(filter, AF_INET6))) &&
 		(!has_syslog || allow_socket(filter, AF_UNIX, SOCK_DGRAM, 0)) &&
+		/* a pair of datagram sockets could send to other addresses too */
+		seccomp_rule_add(
+			filter, SCMP_ACT_ALLOW, SCMP_SYS(socketpair), 2,
+			SCMP_A0(SCMP_CMP_EQ, AF_UNIX, 0),
+			SCMP_A1(SCMP_CMP_MASKED_EQ, SOCKET_TYPE_MASK, SOCK_STREAM)) == 0 &&
 		/* its flags are in memory; after ENOSYS, glibc calls clone() */
 		seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(clone3), 0) ==
 			0 &&

@@ -89,6 +89,17 @@ module_process_start(const char *module, ModuleProcess *process)
 	return false;
 }
 
+void
+module_describe_sandbox(Buf *out)
+{
+	CommandLine line = {.mcx = mcx_create(NULL, "command line")};
+
+	make_command_line(&line, "");
+	for (uint32_t i = 0; i < line.nwords; i++)
+		buf_append(out, line.words[i], strlen(line.words[i]) + 1);
+	mcx_destroy(line.mcx);
+}
+
 /* Every setting whose name ends in key_file counts as a secret. */
 static void
 make_command_line(CommandLine *line, const char *module)

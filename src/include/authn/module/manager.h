@@ -99,6 +99,12 @@ typedef struct ModuleTrial
  */
 extern uint64_t module_try(ModuleTrial *trial, char *error, size_t error_size);
 
+/*
+ * Append a text that changes with each setting of the server on which
+ * module_try() depends, such as the path of a key.
+ */
+extern void module_describe_sandbox(Buf *out);
+
 /* Postmaster, at its start: find clav_module beside the running program. */
 extern void module_find_program(void);
 
