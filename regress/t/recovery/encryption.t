@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Encryption at rest on one member: what the files show, bad providers, changed records, backups and the tools."""
+import hashlib
 import os
 import re
 import shutil
@@ -114,6 +115,10 @@ one.start()
 TAP.equal((count(one), state(one)['older_keys']), (63, '1'), 'on a full disk the start keeps the older data key')
 status, text = rotate(one)
 TAP.ok(status == 1 and 'No space' in text and state(one)['data_key'] == after['data_key'], 'and a rotation fails', text)
+one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-after-write=error:5'
+one.restart()
+status, text = rotate(one)
+TAP.ok(status == 1 and 'not rotated' in text, 'also if the new keyring may not be durable', text)
 del one.env['CLAVIGER_INJECT']
 one.restart()
 TAP.equal((count(one), state(one)['older_keys']), (63, '0'), 'a restart drops the older data key')
@@ -206,6 +211,23 @@ def call_it_plain(header, records):
 for edit, message in ((flip, 'is not authentic'), (swap, 'is not authentic'), (remove, 'out of order'),
                       (remove_front, 'is not authentic|ends before index'), (call_it_plain, 'it is not encrypted')):
     TAP.like(refusal_with(forged_segment(edit)), message, 'a changed log stops the start: ' + edit.__name__)
+last, header = max((path, bytearray(data[:60])) for path, data in files(one.data + '/log').items() if path.endswith('.log'))
+
+
+def empty_segment(step):
+    """A later segment without records, which needs no key, and which replaces the entries of the last one."""
+    number = struct.unpack_from('<Q', header, 16)[0] + step
+    front = header[:16] + struct.pack('<Q', number) + header[24:40] + struct.pack('<Q', 64) + header[48:]
+    path = os.path.join(os.path.dirname(last), '%016x.log' % number)
+    with open(path, 'wb') as file:
+        file.write(front + struct.pack('<I', inspecting._crc(front, 0)))
+    return path
+
+
+planted = [empty_segment(1), empty_segment(2)]
+TAP.like(refusal(one, *WITH_KEY), re.escape(planted[0]) + '" is damaged', 'so does a segment without records, even a replaced one')
+for path in planted:
+    os.unlink(path)
 TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced', 'so does a role from before a revocation')
 
 # ---- the master key is lost ----
@@ -226,14 +248,22 @@ status, text = tool('clav_dump', latest, key(SECOND), '--decrypt-to', one.dir + 
 TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0), 'clav_dump decrypts it for etcd')
 whole = files(latest)[latest]
 CHUNK = 32768
+
+
+def checks(data, *keys):
+    with open(one.dir + '/changed', 'wb') as file:
+        file.write(data)
+    return tool('clav_dump', '--summary', one.dir + '/changed', *keys)[0] == 0
+
+
 for name, data in (('flipped', whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:]),
                    ('swapped', whole[:2048] + whole[2048 + CHUNK:2048 + 2 * CHUNK] + whole[2048:2048 + CHUNK] +
                     whole[2048 + 2 * CHUNK:]),
                    ('cut', whole[:-CHUNK]), ('redated', whole[:24] + bytes(8) + whole[32:])):
-    with open(one.dir + '/changed', 'wb') as file:
-        file.write(data)
-    TAP.equal([tool('clav_dump', '--summary', one.dir + '/changed', *keys)[0] for keys in ([], [key(SECOND)])], [1, 1],
-              'a %s snapshot is refused, with and without a key' % name)
+    TAP.equal([checks(data), checks(data[:-32] + hashlib.sha256(data[:-32]).digest(), key(SECOND))], [False, False],
+              'a %s snapshot is refused; with a key even if its SHA-256 fits' % name)
+TAP.equal([checks(data, key(SECOND)) for data in (whole, whole[:300] + bytes([whole[300] ^ 1]) + whole[301:])], [True, False],
+          'the master key does not hide damage in the part for the recovery key')
 
 new = Cluster(1, [key(OTHER)])[0]
 MEMBER = ['--data-dir', new.data, '--name', new.name, '--initial-advertise-peer-urls', new.peer_url]
@@ -247,6 +277,18 @@ TAP.equal((count(new.start()), new.get('b')), (63, b'2'), 'the restored member h
 new.wipe()
 tool('clav_restore', latest, *MEMBER, key(PRIVATE), '--no-encryption')
 TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'with --no-encryption the markers are found')
+TAP.like(tool('clav_check', '-D', new.data, key(OTHER))[1], 'is not encrypted', 'clav_check with a key warns of that')
+shutil.rmtree(new.data)
+
+tool('clav_dump', base, key(FIRST), '--decrypt-to', one.dir + '/plain-base')
+status, text = tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, '--output', new.dir + '/mixed', key(PRIVATE))
+TAP.equal((status, marked(new.dir + '/mixed')), (0, []), 'an encrypted archive gives an encrypted file, also after a plain snapshot')
+TAP.like(tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, *MEMBER, key(PRIVATE))[1], 'no master key',
+         'and no plain directory')
+
+os.makedirs(new.data + '/member/snap')
+shutil.copy(plain, new.data + '/member/snap/db')
+TAP.like(refusal(new, key(OTHER)), 'data of etcd is not encrypted', 'nobody can plant the data of etcd')
 shutil.rmtree(new.data)
 
 path, whole = max(files(ARCHIVE).items())

@@ -131,7 +131,12 @@ snapfile_open(const char *path, bool skip_hash_check)
 						"earlier builds",
 						path);
 	if (snapcipher_peek(contents, &(SnapSummary) {0}))
+	{
+		/* no tag covers the key that is wrapped for the recovery key */
+		if (!skip_hash_check)
+			check_hash(path, contents);
 		return open_encrypted(mcx, path, contents);
+	}
 	source = etcdsource_open(mcx, path, contents);
 	etcdsource_require(source);
 	if (!skip_hash_check)
@@ -294,7 +299,6 @@ check_hash(const char *path, Bytes file)
 				   path);
 }
 
-/* The tags of the chunks stand for the SHA-256. */
 static SnapFile *
 open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 {

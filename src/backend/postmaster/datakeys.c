@@ -68,10 +68,9 @@ datakeys_enter_child(void)
 }
 
 bool
-datakeys_take_request(void)
+datakeys_has_request(void)
 {
-	return datadir_has(guc_data_dir, ROTATE_FILE) &&
-		   datadir_remove(guc_data_dir, ROTATE_FILE) == 0;
+	return datadir_has(guc_data_dir, ROTATE_FILE);
 }
 
 bool
@@ -84,7 +83,10 @@ datakeys_rotate(char *error, size_t error_size)
 	else if (!encrypt_is_configured())
 		snprintf(why, sizeof(why), "the settings name no master key");
 	else if (run_in_child(rotate_in_child, NULL, why, sizeof(why)))
+	{
+		(void) datadir_remove(guc_data_dir, ROTATE_FILE);
 		return true;
+	}
 	return errtext_fail(error, error_size, "could not rotate the keys: %s",
 						why);
 }

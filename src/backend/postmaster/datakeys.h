@@ -20,11 +20,12 @@ extern pid_t datakeys_fork(void);
 /* In each child of pmchild_fork(): load the keys, or close the key store. */
 extern void datakeys_enter_child(void);
 
-/* Has clav_ctl rotate-key asked for a rotation?  Each request counts once. */
-extern bool datakeys_take_request(void);
+/* Has clav_ctl rotate-key asked for a rotation? */
+extern bool datakeys_has_request(void);
 /*
  * Let a child fetch the master key and add a data key.  The raft worker takes
- * it at its next reload.  False with a line in error; the old keys stay in use.
+ * it at its next reload.  Only a success removes the request, which tells
+ * clav_ctl.  False with a line in error; the old keys stay in use.
  */
 extern bool datakeys_rotate(char *error, size_t error_size);
 

@@ -1183,7 +1183,7 @@ reload(void)
 	int64_t begun_us = clock_monotonic_us();
 	char *text = pidfile.reload_text;
 	size_t size = sizeof(pidfile.reload_text);
-	bool rotates = datakeys_take_request();
+	bool rotates = datakeys_has_request();
 	char error[1024];
 
 	sdnotify_reload_begins();

@@ -746,8 +746,14 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 							" is not authentic; " DAMAGE_ADVICE,
 							path, loader->forged_index);
 
-	/* damaged entries that a later segment replaces do not count */
-	if (scan.end == SEGMENT_DAMAGED && scan.next_index <= loader->limit)
+	/*
+	 * Damaged entries that a later segment replaces do not count.  But only an
+	 * entry authenticates a header, which says what the segment itself
+	 * replaces.
+	 */
+	if (scan.end == SEGMENT_DAMAGED &&
+		(scan.next_index <= loader->limit ||
+		 (keyring_current() != NULL && scan.next_index == info->first_index)))
 	{
 		snprintf(error, error_size,
 				 "log segment \"%s\" is damaged at offset %" PRIu64

@@ -47,6 +47,9 @@ examine_copy(volatile CheckOutcome *result)
 	store_create_private();
 	if (datadir_has(".", KEYRING_FILE))
 		open_keyring();
+	else if (keywrap_has_keys())
+		elog_warning(
+			"the directory is not encrypted, so a server with a master key refuses it");
 
 	set_outcome(OUTCOME_REFUSED);
 	if (!datadir_is_initialised("."))

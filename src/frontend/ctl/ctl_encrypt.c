@@ -15,7 +15,6 @@
 #include <openssl/rsa.h>
 
 /* lib and utils */
-#include "lib/filemark.h"
 #include "lib/foreign.h"
 
 /* this layer and below */
@@ -60,28 +59,24 @@ ctl_encrypt_init(const CtlOptions *options, Buf *settings)
 	buf_printf(settings, "encryption_recovery_key_file = \"%s\";\n", path);
 }
 
-/* The request is a file, as for pg_ctl promote.  The reload carries it out. */
+/* The request is a file, as for pg_ctl promote.  A rotation removes it. */
 int
 ctl_rotate_key(const CtlOptions *options)
 {
-	char path[PATH_MAX];
-	FileMark before;
-	FileMark after;
+	bool is_rotated;
 	pid_t pid;
 	int status = ctl_server_pid(options, &pid);
 
 	if (status != CTL_OK)
 		return status;
-	datadir_path(path, options->data_dir, KEYRING_FILE);
-	before = filemark_take(path);
 	if ((errno = datadir_touch(options->data_dir, ROTATE_FILE)) != 0)
 		err(CTL_FAILED, "could not create %s/" ROTATE_FILE, options->data_dir);
 	status = ctl_reload(options);
+	is_rotated = !datadir_has(options->data_dir, ROTATE_FILE);
 	(void) datadir_remove(options->data_dir, ROTATE_FILE);
 	if (status != CTL_OK)
 		return status;
-	after = filemark_take(path);
-	if (filemark_equal(&before, &after))
+	if (!is_rotated)
 		errx(CTL_FAILED, "the keys were not rotated");
 	printf("keys rotated\n");
 	return CTL_OK;

@@ -36,12 +36,16 @@ typedef struct Progress
 {
 	const Recovery *recovery;
 	SnapMeta base;
+	const DataKey *key; /* of the first encrypted input; NULL: there is none */
 
 	/* the state that has been reached */
 	uint64_t index;
 	int64_t revision;
 	int64_t time_ms;
 } Progress;
+
+/* Progress.key, which outlives its file */
+static DataKey first_key;
 
 static void choose_timelines(Recovery *recovery, const SnapMeta *base);
 static void replay_to_target(Progress *p);
@@ -55,8 +59,8 @@ static bool is_successor(const Progress *p, const ArchiveFile *file);
 static int64_t position(const Progress *p);
 static bool is_at_target(const Progress *p);
 static const char *describe(const Progress *p);
-static void write_encrypted_output(const char *path, const SnapFile *file,
-								   const DataKey *key);
+static void keep_key(Progress *p, Bytes wrapped);
+static void write_encrypted_output(const char *path, const SnapFile *file);
 static void write_output(const char *path, Bytes file);
 
 const char *
@@ -137,13 +141,14 @@ recover_run(Recovery *recovery, SnapFile *file)
 		.revision = file->state.kv_revision,
 		.time_ms = file->meta.created_ms,
 	};
-	DataKey key;
-	bool is_encrypted = file->key != NULL;
 	Bytes result;
 
-	if (is_encrypted)
-		key = *file->key;
-	recovery->choice.skips_plaintext = is_encrypted;
+	if (file->key != NULL)
+	{
+		first_key = *file->key;
+		p.key = &first_key;
+	}
+	recovery->choice.skips_plaintext = file->key != NULL;
 	replay_begin(file);
 	snapfile_close(file);
 	if (recovery->target_kind != TARGET_END && position(&p) > recovery->target)
@@ -159,8 +164,9 @@ recover_run(Recovery *recovery, SnapFile *file)
 	p.base.created_ms = p.time_ms;
 	result = replay_end(p.base);
 	file = snapfile_open_bytes("recovered state", result);
-	if (recovery->output != NULL && is_encrypted)
-		write_encrypted_output(recovery->output, file, &key);
+	file->key = p.key;
+	if (recovery->output != NULL && file->key != NULL)
+		write_encrypted_output(recovery->output, file);
 	else if (recovery->output != NULL)
 		write_output(recovery->output, result);
 	printf("replayed %" PRIu64 " entries up to %s\n",
@@ -238,6 +244,7 @@ replay_to_target(Progress *p)
 					   " belongs to another history: its entry %" PRIu64
 					   " does not fit the state at %s",
 					   source.timeline, record.entry.index, describe(p));
+		keep_key(p, source.wrapped_key);
 		p->index = record.entry.index;
 		p->revision = record.revision;
 		p->time_ms = record.time_ms;
@@ -426,16 +433,29 @@ describe(const Progress *p)
 	return text;
 }
 
-/* The keys that open the first snapshot also open this one. */
+/* What comes from an encrypted file of the archive must stay encrypted. */
 static void
-write_encrypted_output(const char *path, const SnapFile *file,
-					   const DataKey *key)
+keep_key(Progress *p, Bytes wrapped)
+{
+	char error[256];
+
+	if (p->key != NULL || wrapped.len == 0)
+		return;
+	if (!keywrap_open_data_key(wrapped, &first_key, error, sizeof(error)))
+		elog_fatal("could not decrypt the archive: %s", error);
+	p->key = &first_key;
+}
+
+/* The keys that open the first encrypted input also open this file. */
+static void
+write_encrypted_output(const char *path, const SnapFile *file)
 {
 	Bytes database = snapfile_database(file);
 	Buf encrypted = {0};
 
 	snapcipher_write(
-		key, &(SnapSummary) {file->meta, file->state.kv_revision, database.len},
+		file->key,
+		&(SnapSummary) {file->meta, file->state.kv_revision, database.len},
 		database, &encrypted);
 	snapfile_append_hash(&encrypted);
 	write_output(path, buf_bytes(&encrypted));

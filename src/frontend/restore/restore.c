@@ -140,9 +140,12 @@ main(int argc, char **argv)
 	load_keys();
 	store_create_private();
 	file = snapinput_open(options.file, options.skip_hash_check);
-	check_encryption(&options, file);
+	if (file->key == NULL && keywrap_has_keys())
+		elog_warning("\"%s\" is not encrypted, so no key proves its origin",
+					 options.file);
 	if (options.recovery.has_archive)
 		file = recover_run(&options.recovery, file);
+	check_encryption(&options, file);
 	if (options.data_dir == NULL)
 	{
 		snapfile_close(file);
@@ -341,9 +344,6 @@ load_keys(void)
 static void
 check_encryption(const Options *options, const SnapFile *file)
 {
-	if (file->key == NULL && keywrap_has_keys())
-		elog_warning("\"%s\" is not encrypted, so no key proves its origin",
-					 options->file);
 	if (file->key != NULL && options->data_dir != NULL &&
 		!keywrap_has_master_key() && !options->no_encryption)
 		elog_fatal_hint(NULL,

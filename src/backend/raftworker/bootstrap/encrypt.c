@@ -257,6 +257,8 @@ write_keyring(const char *data_dir, char *error, size_t error_size)
 	keyring_encode(&file);
 	if (rc == 0)
 		rc = archive_write_file(data_dir, KEYRING_FILE, buf_bytes(&file));
+	if (rc == 0)
+		rc = INJECTION_POINT("keyring-after-write");
 	buf_free(&file);
 	return rc == 0 ||
 		   errtext_fail(error, error_size,

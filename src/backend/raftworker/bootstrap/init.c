@@ -232,6 +232,12 @@ initialise_from_etcd(const char *data_dir, MemContext *mcx)
 	Import import;
 	NewCluster cluster;
 
+	/* anybody could have put it in the place of encrypted data */
+	if (encrypt_is_configured() && !guc_encrypt_existing_data)
+		elog_fatal_hint(
+			NULL,
+			"If you have put it there, start once with encrypt_existing_data.",
+			"the data of etcd is not encrypted, in \"%s\"", data_dir);
 	elog_info("importing the data of etcd in \"%s\"", data_dir);
 	import_open(data_dir, mcx, &import);
 	cluster = cluster_from_file(&import.members, import.file, mcx);

@@ -10,6 +10,7 @@
 
 /* system */
 #include <fcntl.h>
+#include <libgen.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -37,6 +38,7 @@ typedef bool (*TakeFn)(Bytes text, char *error, size_t error_size);
 
 static bool load_file(const char *path, int64_t timeout_ms, TakeFn take,
 					  char *error, size_t error_size);
+static void sync_key_file(const char *path, int fd);
 static bool run_command(const char *command, int64_t timeout_ms, KeyText *text,
 						char *error, size_t error_size);
 static int spawn_shell(const char *command, int output_fd, pid_t *pid);
@@ -87,12 +89,31 @@ load_file(const char *path, int64_t timeout_ms, TakeFn take, char *error,
 	bool is_good =
 		rc == 0 && take(bytes_make(text.data, text.len), why, sizeof(why));
 
+	if (is_good)
+		sync_key_file(path, fd);
 	if (fd >= 0)
 		close(fd);
 	secret_wipe(&text, sizeof(text));
 	return is_good ||
 		   errtext_fail(error, error_size, "could not use key file \"%s\": %s",
 						path, rc != 0 ? strerror(rc) : why);
+}
+
+/*
+ * The keyring is about to depend on a key that the operator may just have
+ * written.  Errors are ignored: pipes and read-only mounts cannot be synced.
+ */
+static void
+sync_key_file(const char *path, int fd)
+{
+	int dir_fd =
+		open(dirname(strdupa(path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	(void) fsync(fd);
+	if (dir_fd < 0)
+		return;
+	(void) fsync(dir_fd);
+	close(dir_fd);
 }
 
 static bool
