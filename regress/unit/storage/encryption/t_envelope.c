@@ -1,7 +1,8 @@
 /*
  * t_envelope.c
- *    XAES-256-GCM against the vectors of https://c2sp.org/XAES-256-GCM, the
- *    envelope, and the keyring with each of its bits changed.
+ *    CMAC against OpenSSL's, XAES-256-GCM against the vectors of
+ *    https://c2sp.org/XAES-256-GCM, the envelope, and the keyring with each of
+ *    its bits changed.
  */
 #include "server.h"
 
@@ -17,6 +18,7 @@
 #include <openssl/evp.h>
 
 /* this layer and below */
+#include "storage/encryption/cmac.h"
 #include "storage/encryption/keyring.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -52,6 +54,35 @@ check_vector(uint8_t key_byte, Bytes aad, const char *hex)
 	assert_true(xaes_decrypt(key, nonce, aad,
 							 bytes_make(encrypted, sizeof(encrypted)), again));
 	assert_memory_equal(again, plain.data, plain.len);
+}
+
+/* Each key is made of the last result, so all cases of the subkeys come up. */
+static void
+test_cmac(void **state)
+{
+	uint8_t bytes[80] = {1};
+	uint8_t ours[CMAC_BYTES];
+	Cmac cmac;
+
+	for (size_t key_bytes = 16; key_bytes <= 32; key_bytes += 16)
+	{
+		cmac_init(&cmac, key_bytes);
+		for (size_t len = 0; len <= sizeof(bytes); len++)
+		{
+			uint8_t theirs[CMAC_BYTES];
+
+			cmac_set_key(&cmac, bytes);
+			cmac_compute(&cmac, bytes_make(bytes, len), ours);
+			assert_non_null(EVP_Q_mac(
+				NULL, "CMAC", NULL,
+				key_bytes == 16 ? "AES-128-CBC" : "AES-256-CBC", NULL, bytes,
+				key_bytes, bytes, len, theirs, sizeof(theirs), NULL));
+			assert_memory_equal(ours, theirs, sizeof(ours));
+			memmove(bytes + sizeof(ours), bytes, sizeof(bytes) - sizeof(ours));
+			memcpy(bytes, ours, sizeof(ours));
+		}
+		cmac_fini(&cmac);
+	}
 }
 
 static void
@@ -231,6 +262,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_cmac),
 		cmocka_unit_test(test_vectors),
 		cmocka_unit_test(test_accumulated_vectors),
 		cmocka_unit_test(test_envelope),

@@ -24,7 +24,6 @@
 #include <sys/random.h>
 
 /* libraries */
-#include <openssl/core_names.h>
 #include <openssl/evp.h>
 
 /* lib and utils */
@@ -35,11 +34,12 @@
 
 /* this layer and below */
 #include "state/mvcc/valuecipher.h"
+#include "storage/encryption/cmac.h"
 
 /* one for each thread */
 typedef struct Cipher
 {
-	EVP_MAC_CTX *cmac;
+	Cmac cmac;
 	EVP_CIPHER_CTX *ctr;
 
 	/* cmac has the key of this directory */
@@ -382,14 +382,12 @@ static void
 compute_cmac(Cipher *cipher, const uint8_t *key, Bytes text,
 			 uint8_t out[VALUE_KEY_BYTES])
 {
-	size_t len;
-
-	cipher->has_directory &= key == NULL;
-	if (EVP_MAC_init(cipher->cmac, key, key == NULL ? 0 : VALUE_KEY_BYTES,
-					 NULL) != 1 ||
-		EVP_MAC_update(cipher->cmac, text.data, text.len) != 1 ||
-		EVP_MAC_final(cipher->cmac, out, &len, VALUE_KEY_BYTES) != 1)
-		elog_fatal("AES-CMAC has failed");
+	if (key != NULL)
+	{
+		cipher->has_directory = false;
+		cmac_set_key(&cipher->cmac, key);
+	}
+	cmac_compute(&cipher->cmac, text, out);
 }
 
 /* Made at the thread's first call. */
@@ -397,27 +395,16 @@ static Cipher *
 own_cipher(void)
 {
 	Cipher *cipher = pthread_getspecific(cipher_of_thread);
-	const OSSL_PARAM parameters[] = {
-		OSSL_PARAM_utf8_string(OSSL_MAC_PARAM_CIPHER, (char *) "AES-128-CBC",
-							   0),
-		OSSL_PARAM_END};
-	EVP_CIPHER *ctr;
-	EVP_MAC *cmac;
 
 	if (likely(cipher != NULL))
 		return cipher;
 	cipher = xcalloc(1, sizeof(*cipher));
-	ctr = EVP_CIPHER_fetch(NULL, "AES-128-CTR", NULL);
-	cmac = EVP_MAC_fetch(NULL, "CMAC", NULL);
-	if (ctr == NULL || cmac == NULL ||
-		(cipher->ctr = EVP_CIPHER_CTX_new()) == NULL ||
-		(cipher->cmac = EVP_MAC_CTX_new(cmac)) == NULL ||
-		EVP_EncryptInit_ex2(cipher->ctr, ctr, NULL, NULL, NULL) != 1 ||
-		EVP_MAC_CTX_set_params(cipher->cmac, parameters) != 1 ||
+	cmac_init(&cipher->cmac, VALUE_KEY_BYTES);
+	if ((cipher->ctr = EVP_CIPHER_CTX_new()) == NULL ||
+		EVP_EncryptInit_ex2(cipher->ctr, EVP_aes_128_ctr(), NULL, NULL, NULL) !=
+			1 ||
 		pthread_setspecific(cipher_of_thread, cipher) != 0)
-		elog_fatal("AES-128 and CMAC are not available");
-	EVP_CIPHER_free(ctr);
-	EVP_MAC_free(cmac);
+		elog_fatal("AES-128 is not available");
 	return cipher;
 }
 
@@ -433,7 +420,7 @@ destroy_cipher(void *arg)
 {
 	Cipher *cipher = arg;
 
-	EVP_MAC_CTX_free(cipher->cmac);
+	cmac_fini(&cipher->cmac);
 	EVP_CIPHER_CTX_free(cipher->ctr);
 	free(cipher);
 }

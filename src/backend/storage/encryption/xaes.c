@@ -1,10 +1,10 @@
 /*
  * xaes.c
- *    XAES-256-GCM, made of OpenSSL's AES-256 and AES-256-GCM.
+ *    XAES-256-GCM, made of CMAC and OpenSSL's AES-256-GCM.
  *
  * The first half of the nonce derives a key (NIST SP 800-108r1, with CMAC), and
- * the second half is the nonce of GCM.  The names L, K1, M1 and M2 are those of
- * the specification.
+ * the second half is the nonce of GCM.  The names M1 and M2 are those of the
+ * specification.
  *
  * To create OpenSSL's contexts takes longer than to encrypt a record.  So each
  * thread keeps its own, and the part of the derivation that depends on the key
@@ -24,18 +24,17 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "storage/encryption/cmac.h"
 #include "storage/encryption/xaes.h"
 
-#define BLOCK_BYTES 16
 #define HALF_NONCE_BYTES (XAES_NONCE_BYTES / 2)
 
 typedef struct Contexts
 {
 	EVP_CIPHER_CTX *gcm;
-	EVP_CIPHER_CTX *aes; /* has the key below */
+	Cmac cmac; /* has the key below */
 	bool has_key;
 	uint8_t key[XAES_KEY_BYTES];
-	uint8_t k1[BLOCK_BYTES];
 } Contexts;
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -43,7 +42,6 @@ static pthread_key_t contexts_of_thread;
 
 static EVP_CIPHER_CTX *begin_message(const uint8_t *key, const uint8_t *nonce,
 									 Bytes aad, bool encrypts);
-static void set_key(Contexts *c, const uint8_t *key);
 static void update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out);
 static Contexts *get_contexts(void);
 static void create_thread_key(void);
@@ -91,42 +89,29 @@ begin_message(const uint8_t *key, const uint8_t *nonce, Bytes aad,
 			  bool encrypts)
 {
 	Contexts *c = get_contexts();
-	/* M1 and M2, and then the derived key */
-	uint8_t m[2][BLOCK_BYTES] = {{0, 1, 'X', 0}, {0, 2, 'X', 0}};
+	uint8_t m[CMAC_BYTES] = {0, 0, 'X', 0}; /* M1, and then M2 */
+	uint8_t derived[2][CMAC_BYTES];
 
 	if (!c->has_key || CRYPTO_memcmp(c->key, key, XAES_KEY_BYTES) != 0)
-		set_key(c, key);
-	for (int i = 0; i < 2; i++)
 	{
-		memcpy(m[i] + BLOCK_BYTES - HALF_NONCE_BYTES, nonce, HALF_NONCE_BYTES);
-		for (int j = 0; j < BLOCK_BYTES; j++)
-			m[i][j] ^= c->k1[j];
+		cmac_set_key(&c->cmac, key);
+		memcpy(c->key, key, XAES_KEY_BYTES);
+		c->has_key = true;
 	}
-	update(c->aes, bytes_make(m, sizeof(m)), (uint8_t *) m);
-	check(EVP_CipherInit_ex2(c->gcm, NULL, (uint8_t *) m,
+	memcpy(m + sizeof(m) - HALF_NONCE_BYTES, nonce, HALF_NONCE_BYTES);
+	for (uint8_t i = 0; i < 2; i++)
+	{
+		m[1] = i + 1;
+		cmac_compute(&c->cmac, bytes_make(m, sizeof(m)), derived[i]);
+	}
+	check(EVP_CipherInit_ex2(c->gcm, NULL, (uint8_t *) derived,
 							 nonce + HALF_NONCE_BYTES, encrypts, NULL) == 1);
-	secret_wipe(m, sizeof(m));
+	secret_wipe(derived, sizeof(derived));
 	update(c->gcm, aad, NULL);
 	return c->gcm;
 }
 
-/* K1 is L shifted left by one bit, and reduced without a branch on the key. */
-static void
-set_key(Contexts *c, const uint8_t *key)
-{
-	uint8_t l[BLOCK_BYTES + 1] = {0};
-
-	check(EVP_EncryptInit_ex2(c->aes, NULL, key, NULL, NULL) == 1);
-	update(c->aes, bytes_make(l, BLOCK_BYTES), l);
-	for (int i = 0; i < BLOCK_BYTES; i++)
-		c->k1[i] = (uint8_t) (l[i] << 1 | l[i + 1] >> 7);
-	c->k1[BLOCK_BYTES - 1] ^= (uint8_t) (0x87 * (l[0] >> 7));
-	secret_wipe(l, sizeof(l));
-	memcpy(c->key, key, XAES_KEY_BYTES);
-	c->has_key = true;
-}
-
-/* For GCM, input without out is additional data. */
+/* Input without out is additional data. */
 static void
 update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out)
 {
@@ -149,12 +134,11 @@ get_contexts(void)
 		return c;
 	c = xcalloc(1, sizeof(*c));
 	c->gcm = EVP_CIPHER_CTX_new();
-	c->aes = EVP_CIPHER_CTX_new();
-	check(
-		c->gcm != NULL && c->aes != NULL &&
-		EVP_EncryptInit_ex2(c->gcm, EVP_aes_256_gcm(), NULL, NULL, NULL) == 1 &&
-		EVP_EncryptInit_ex2(c->aes, EVP_aes_256_ecb(), NULL, NULL, NULL) == 1 &&
-		pthread_setspecific(contexts_of_thread, c) == 0);
+	cmac_init(&c->cmac, XAES_KEY_BYTES);
+	check(c->gcm != NULL &&
+		  EVP_EncryptInit_ex2(c->gcm, EVP_aes_256_gcm(), NULL, NULL, NULL) ==
+			  1 &&
+		  pthread_setspecific(contexts_of_thread, c) == 0);
 	return c;
 }
 
@@ -171,7 +155,7 @@ destroy_contexts(void *arg)
 	Contexts *c = arg;
 
 	EVP_CIPHER_CTX_free(c->gcm);
-	EVP_CIPHER_CTX_free(c->aes);
+	cmac_fini(&c->cmac);
 	secret_wipe(c, sizeof(*c));
 	free(c);
 }

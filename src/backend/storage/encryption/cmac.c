@@ -1,0 +1,101 @@
+/*
+ * cmac.c
+ *    AES-CMAC, made of OpenSSL's AES.
+ *
+ * OpenSSL has a CMAC too, but 3.0 looks several parameters up by name for each
+ * message.  That takes longer than the cipher, and a range needs one CMAC for
+ * each value.  The unit test compares the two.
+ */
+#include "server.h"
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "storage/encryption/cmac.h"
+
+static void encrypt_block(Cmac *cmac, uint8_t *block);
+static void add_to_block(uint8_t *block, const uint8_t *bytes, size_t n);
+static void double_block(const uint8_t *block, uint8_t *out);
+
+void
+cmac_init(Cmac *cmac, size_t key_bytes)
+{
+	Assert(key_bytes == 16 || key_bytes == 32);
+	*cmac = (Cmac) {.aes = EVP_CIPHER_CTX_new()};
+	if (cmac->aes == NULL ||
+		EVP_EncryptInit_ex2(
+			cmac->aes, key_bytes == 16 ? EVP_aes_128_ecb() : EVP_aes_256_ecb(),
+			NULL, NULL, NULL) != 1)
+		elog_fatal("AES is not available");
+}
+
+void
+cmac_fini(Cmac *cmac)
+{
+	EVP_CIPHER_CTX_free(cmac->aes);
+	secret_wipe(cmac, sizeof(*cmac));
+}
+
+void
+cmac_set_key(Cmac *cmac, const uint8_t *key)
+{
+	uint8_t l[CMAC_BYTES] = {0};
+
+	if (EVP_EncryptInit_ex2(cmac->aes, NULL, key, NULL, NULL) != 1)
+		elog_fatal("AES has failed");
+	encrypt_block(cmac, l);
+	double_block(l, cmac->k1);
+	double_block(cmac->k1, cmac->k2);
+	secret_wipe(l, sizeof(l));
+}
+
+void
+cmac_compute(Cmac *cmac, Bytes message, uint8_t out[CMAC_BYTES])
+{
+	memset(out, 0, CMAC_BYTES);
+	for (; message.len > CMAC_BYTES; message.len -= CMAC_BYTES)
+	{
+		add_to_block(out, message.data, CMAC_BYTES);
+		encrypt_block(cmac, out);
+		message.data += CMAC_BYTES;
+	}
+	add_to_block(out, message.data, message.len);
+	if (message.len < CMAC_BYTES)
+		out[message.len] ^= 0x80;
+	add_to_block(out, message.len < CMAC_BYTES ? cmac->k2 : cmac->k1,
+				 CMAC_BYTES);
+	encrypt_block(cmac, out);
+}
+
+static void
+encrypt_block(Cmac *cmac, uint8_t *block)
+{
+	int n;
+
+	if (EVP_EncryptUpdate(cmac->aes, block, &n, block, CMAC_BYTES) != 1 ||
+		n != CMAC_BYTES)
+		elog_fatal("AES has failed");
+}
+
+/* Addition in GF(2^128) is an exclusive or. */
+static void
+add_to_block(uint8_t *block, const uint8_t *bytes, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		block[i] ^= bytes[i];
+}
+
+/* A shift to the left, and a reduction without a branch on the key. */
+static void
+double_block(const uint8_t *block, uint8_t *out)
+{
+	for (int i = 0; i < CMAC_BYTES - 1; i++)
+		out[i] = (uint8_t) (block[i] << 1 | block[i + 1] >> 7);
+	out[CMAC_BYTES - 1] =
+		(uint8_t) (block[CMAC_BYTES - 1] << 1 ^ 0x87 * (block[0] >> 7));
+}
