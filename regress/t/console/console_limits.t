@@ -71,6 +71,8 @@ def test_old_versions(server):
     greedy.send(ENDLESS % LONG_TEXT)
     reading = 'SELECT count(*) FROM processes WHERE reading IS NOT NULL AND pid IN (%d, %d)' % (idle.pid, greedy.pid)
     TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after read_snapshot_max_age nobody reads an old version')
+    TAP.equal(other.value("SELECT kind || ' ' || state FROM processes WHERE pid = %d" % claviger.raft_worker(server)),
+              'server active', 'that table does not take the raft worker for a client')
     TAP.equal(idle.error('FETCH 5 FROM c'), '72000', 'the cursor is told so')
     try:
         TAP.equal(greedy.rows(), None, 'a query without end')

@@ -97,6 +97,7 @@ RaftWorkerMain(int slot)
 	store_attach_writer();
 	rusage_start();
 	control_attach_slot(slot);
+	atomic_store(&control_self()->state, SLOT_ACTIVE);
 	ring_attach_worker();
 	snprintf(tables_dir, sizeof(tables_dir), "%s/tables", guc_data_dir);
 	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);

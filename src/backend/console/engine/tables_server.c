@@ -223,8 +223,8 @@ processes_next(RowScan *scan, RowValue *row)
 		return ROW_END;
 	scan->rowid = s->i;
 	row[0] = row_number(control_pid((int) s->i - 1));
-	row[1] =
-		row_literal(control_is_internal((int) s->i - 1) ? "server" : "client");
+	row[1] = row_literal(s->i <= control_sizes()->auxiliary_slots ? "server" :
+																	"client");
 	row[2] = row_literal(state_names[state]);
 	row[3] = row_time(slot->started_ms);
 	since_ms = atomic_load_explicit(&slot->hold.since_ms, memory_order_relaxed);
@@ -254,7 +254,7 @@ const RowSource table_processes = {
 	.name = "processes",
 	.oid = 20011,
 	.comment =
-		"Processes of the server, except the postmaster and the raft worker.",
+		"Processes of the server, except the postmaster and those of modules.",
 	ROW_COLUMNS(processes_columns),
 	.usual_rows = 100,
 	.state_bytes = sizeof(ServerScan),
