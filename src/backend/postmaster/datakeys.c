@@ -79,7 +79,9 @@ datakeys_rotate(char *error, size_t error_size)
 	char why[768];
 
 	if (store_fd < 0)
-		snprintf(why, sizeof(why), "this member is not encrypted");
+		snprintf(
+			why, sizeof(why),
+			"this member is not encrypted; that needs a start with encrypt_existing_data");
 	else if (!encrypt_is_configured())
 		snprintf(why, sizeof(why), "the settings name no master key");
 	else if (run_in_child(rotate_in_child, NULL, why, sizeof(why)))

@@ -97,6 +97,9 @@ main(int argc, char **argv)
 	secret_free(options.fetch.user);
 	if (options.warns_of_etcd)
 		snapfile_warn_of_etcd(file);
+	if (options.warns_of_etcd && file->key != NULL &&
+		options.export_path == NULL)
+		elog_warning("etcd cannot read an encrypted file; use --decrypt-to");
 	if (options.export_path != NULL)
 		export_file(file, options.export_path);
 	dump_meta(file);

@@ -336,7 +336,10 @@ load_keys(void)
 	char error[PATH_MAX + 256];
 
 	if (!encrypt_load_keys(error, sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_hint(
+			NULL,
+			"The server's settings name this key.  If it is lost, put a new one in its place.",
+			"%s", error);
 	keyoptions_load();
 }
 

@@ -137,10 +137,11 @@ encrypt_check_data_dir(const char *data_dir)
 	if (guc_encrypt_existing_data)
 		return;
 	if (!has_keyring)
-		elog_fatal_hint(NULL,
-						"If its data is not encrypted yet, start once with "
-						"encrypt_existing_data.  Otherwise put the file back.",
-						"data directory \"%s\" has no " KEYRING_FILE, data_dir);
+		elog_fatal_hint(
+			NULL,
+			"If its data is encrypted, put the file back.  Otherwise "
+			"start once with encrypt_existing_data, or without a key.",
+			"data directory \"%s\" has no " KEYRING_FILE, data_dir);
 	if (keyring_is_converting())
 		elog_fatal_hint(NULL, "Start once more with encrypt_existing_data.",
 						"data directory \"%s\" is only partly encrypted",
@@ -194,7 +195,8 @@ encrypt_open_data_dir(const char *data_dir)
 bool
 encrypt_rotate(const char *data_dir, char *error, size_t error_size)
 {
-	const DataKey *key;
+	const DataKey *key = keyring_current();
+	const bool had_recovery_key = key != NULL && key->recovery_id != 0;
 
 	if (!keyring_add_new_key())
 		return errtext_fail(error, error_size,
@@ -204,9 +206,11 @@ encrypt_rotate(const char *data_dir, char *error, size_t error_size)
 		return false;
 	key = keyring_current();
 	if (key->recovery_id == 0)
-		elog_info("new data key " KEY_ID " under master key " KEY_ID
-				  ", without a recovery key",
-				  key->key.id, key->master_id);
+		elog_write(had_recovery_key ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, NULL,
+				   NULL,
+				   "new data key " KEY_ID " under master key " KEY_ID
+				   ", without a recovery key",
+				   key->key.id, key->master_id);
 	else
 		elog_info("new data key " KEY_ID " under master key " KEY_ID
 				  " and recovery key " KEY_ID,
