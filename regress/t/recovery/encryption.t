@@ -49,6 +49,8 @@ def has_key_store(pid):
 # ---- no file shows anything ----
 members = archiving.archiving(1, WITH_KEY + ['--checkpoint-interval=1h'])
 one, ARCHIVE = members[0], members.archive
+# glibc then fills new memory with Z, and freed memory with its complement
+one.env['MALLOC_PERTURB_'] = '165'
 one.start()
 fill(one, 'alice')
 base = archiving.save(one)
@@ -59,6 +61,10 @@ one.kill9()
 TAP.is_empty(marked(one.data, ARCHIVE, base), 'log, tables, spool, archive and snapshot have no marker after a kill')
 one.start()
 TAP.equal(count(one), 43, 'the data is there after it')
+one.stop()
+TAP.is_empty([path for path, data in files(one.data, ARCHIVE, base).items() if b'Z' * 16 in data or b'\xa5' * 16 in data],
+             'no file has uninitialised memory, in which values may have been')
+one.start()
 
 if os.geteuid() == 0 and not claviger.SANITIZER:
     worker = claviger.raft_worker(one)

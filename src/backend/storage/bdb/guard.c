@@ -1,6 +1,7 @@
 /*
  * guard.c
- *    Keeps Berkeley DB from removing tables after an error.
+ *    Keeps Berkeley DB from removing tables after an error, and from writing
+ *    old contents of the heap to its files.
  *
  * When the library opens an environment, it reads its log forward until an
  * error, and takes that position for the end of the log.  The error may be a
@@ -21,6 +22,10 @@
  *   is damaged where it says how the tables were made, the start fails and
  *   leaves them.
  *
+ * The library does not clear the unused part of a page.  So it gets only zeroed
+ * memory, or encrypted tables would have values and keys that the process has
+ * freed.
+ *
  * The library keeps these functions for the whole process.
  * Thread: the one that opens the environment; later persist also calls them.
  */
@@ -29,6 +34,7 @@
 /* system */
 #include <dirent.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <unistd.h>
 
 /* libraries */
@@ -50,6 +56,8 @@ static bool makes_tables;
 static _Thread_local bool is_exempt;
 
 static int read_through(int dir_fd, const char *name, void *buf);
+static void *allocate_zeroed(size_t size);
+static void *reallocate_zeroed(void *old, size_t size);
 static int guarded_unlink(const char *path);
 static int guarded_rename(const char *from, const char *to);
 static void check_not_table(const char *path);
@@ -60,8 +68,8 @@ guard_set(bool create)
 	int rc;
 
 	makes_tables = create;
-	if ((rc = db_env_set_func_malloc(xmalloc)) != 0 ||
-		(rc = db_env_set_func_realloc(xrealloc)) != 0 ||
+	if ((rc = db_env_set_func_malloc(allocate_zeroed)) != 0 ||
+		(rc = db_env_set_func_realloc(reallocate_zeroed)) != 0 ||
 		(rc = db_env_set_func_unlink(guarded_unlink)) != 0)
 		return rc;
 	return db_env_set_func_rename(guarded_rename);
@@ -124,6 +132,23 @@ read_through(int dir_fd, const char *name, void *buf)
 		rc = errno;
 	close(fd);
 	return rc;
+}
+
+static void *
+allocate_zeroed(size_t size)
+{
+	return xcalloc(1, size);
+}
+
+static void *
+reallocate_zeroed(void *old, size_t size)
+{
+	void *new = allocate_zeroed(size);
+
+	if (old != NULL)
+		memcpy(new, old, size_min(size, malloc_usable_size(old)));
+	free(old);
+	return new;
 }
 
 static int
