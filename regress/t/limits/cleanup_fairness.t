@@ -64,12 +64,14 @@ def waiters_leave():
     alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
     TAP.ok(wait_until(lambda: metric(server, THROTTLED) > throttled and metric(server, PROPOSED) > proposed),
            'the budget of alice is spent')
-    backends = claviger.backends(server)
+    # an entry for the record of use may follow; there is only one until it is applied
+    time.sleep(1)
+    proposed, backends = metric(server, PROPOSED), claviger.backends(server)
     modest.close()
-    TAP.ok(wait_until(lambda: metric(server, PROPOSED) == proposed + 2, 10), "the removal of a waiter's key passes the queue of its user")
+    TAP.ok(wait_until(lambda: metric(server, PROPOSED) > proposed, 10), "the removal of a waiter's key passes the queue of its user")
     greedy.close()
     time.sleep(LAST_WORDS_SECONDS + 0.5)
-    TAP.ok(metric(server, PROPOSED) < proposed + 12, 'removals beyond the overdraft wait')
+    TAP.ok(metric(server, PROPOSED) < proposed + 11, 'removals beyond the overdraft wait')
     os.unlink(hold)
     TAP.ok(wait_until(lambda: count(root, b'a-lock') == 2, 10), 'and are not lost, however long they wait')
     TAP.ok(claviger.are_gone(server, backends - claviger.backends(server)), 'then the slots are free')
