@@ -161,7 +161,8 @@ $(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 $(UNIT) $(FUZZ) $(MICRO): $(BUILDDIR)/%: $(BUILDDIR)/regress/%.o $(TOOLS_ARCHIVE) $(ARCHIVE)
 $(UNIT) $(BUILDDIR)/fuzz/fuzz_logdump: $(FRONTEND_ARCHIVE)
 $(UNIT) $(MICRO): LINK_WITH = $(LIBS_TEST)
-$(FUZZ): LINK_WITH = -fsanitize=fuzzer $(LIBS_TEST)
+$(FUZZ): LINK_WITH = $(if $(filter fuzz,$(FLAVOUR)),-fsanitize=fuzzer) $(LIBS_TEST)
+$(FUZZ): $(if $(filter fuzz,$(FLAVOUR)),,$(BUILDDIR)/regress/fuzz/replay.o)
 
 micro: $(MICRO)  ## build the benchmarks of single parts
 

@@ -11,12 +11,14 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 # for quickstart and the tutorial
 PACKAGES_SHOW="etcd-client curl"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
-	python3 python3-grpcio python3-protobuf python3-yaml clang
-	libclang-rt-dev nghttp2-client clang-format-19 mandoc zsh bash-completion
+	python3 python3-grpcio python3-protobuf python3-yaml
+	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
 	golang-go ca-certificates xz-utils patch procps mount
 	mkdocs mkdocs-material"
+# for libFuzzer: make check-fuzz and make check-long; not in CI
+PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for src/tools/cross-build; not in CI
