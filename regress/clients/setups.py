@@ -46,6 +46,8 @@ class Setup:
             args += ['--cert-file', certificate('server.crt'), '--key-file', certificate('server.key')]
         if name == 'certificate':
             args += ['--client-cert-auth', '--trusted-ca-file', certificate('ca.crt')]
+        if not AGAINST_ETCD:
+            args += claviger.CHEAP_LOGINS
         kind = etcd.EtcdServer if AGAINST_ETCD else claviger.Server
         self.server = kind(args, tls=self.tls).start()
         self.host, self.port, self.url = '127.0.0.1', self.server.port, self.server.url

@@ -1,7 +1,7 @@
 """The program in regress/clients/go, which uses etcd's Go client.
 
-Its modules come from the Go module proxy, into the build directory.  GO names another go than the
-first in PATH.
+Its modules come from the Go module proxy, into the build directory.  GO names another go than
+Debian's.
 """
 import concurrent.futures
 import fcntl
@@ -20,10 +20,11 @@ PROGRAM = os.path.join(WORK, 'client')
 
 def build():
     """Builds the program; returns what is wrong, or ''."""
-    go = os.environ.get('GO') or shutil.which('go') or '/usr/lib/go-1.19/bin/go'
+    # Debian's go brings a compiled standard library; later releases compile it first
+    go = os.environ.get('GO') or shutil.which('/usr/lib/go-1.19/bin/go') or 'go'
     # modcacherw: so that the build directory can be removed
     env = dict(os.environ, GOPATH=os.path.join(WORK, 'path'), GOCACHE=os.path.join(WORK, 'cache'), GOTOOLCHAIN='local',
-               GOFLAGS='-modcacherw -buildvcs=false', CGO_ENABLED='0')
+               GOFLAGS='-modcacherw -buildvcs=false')
     os.makedirs(WORK, exist_ok=True)
     try:
         print('# ' + subprocess.run([go, 'version'], capture_output=True, text=True, env=env).stdout.strip())
@@ -31,8 +32,8 @@ def build():
             # another test may build it at the same time
             fcntl.flock(lock, fcntl.LOCK_EX)
             # without optimization the compiler needs a fifth less time
-            done = subprocess.run([go, 'build', '-gcflags=all=-N -l -dwarf=false', '-o', PROGRAM, '.'], capture_output=True,
-                                  text=True, env=env, cwd=SOURCE, timeout=600)
+            done = subprocess.run([go, 'build', '-gcflags=all=-N -l -dwarf=false', '-gcflags=std=', '-o', PROGRAM, '.'],
+                                  capture_output=True, text=True, env=env, cwd=SOURCE, timeout=600)
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
     with open(os.path.join(SOURCE, 'go.mod')) as file:
