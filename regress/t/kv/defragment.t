@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-# build: tsan
+# check-long: tsan
 """Defragment gives memory and space on disk back, and stops nobody."""
 import os
 import re

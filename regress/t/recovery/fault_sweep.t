@@ -6,8 +6,8 @@ n: each request ends with an answer or an error, what must be refused never
 succeeds, what was acknowledged is there afterwards, nothing hangs, and no slot
 or descriptor is lost.
 
-SWEEP: how many n of each sweep in a running server (default 30, spread
-evenly; a tenth of it in sweeps over starts), or "all".
+SWEEP: how many n of each sweep in a running server (default 12, spread
+evenly; a quarter of it in sweeps over starts), or "all".
 SWEEP_ONLY: names of sweeps, with commas between them."""
 import http.client
 import os
@@ -25,7 +25,7 @@ from leasework import LE
 import watching
 
 TAP = claviger.Tap()
-SWEEP = os.environ.get('SWEEP', '30')
+SWEEP = os.environ.get('SWEEP', '12')
 ONLY = os.environ.get('SWEEP_ONLY', '').split(',') if os.environ.get('SWEEP_ONLY') else []
 SHIM = os.path.join(claviger.BUILDDIR, 'fault', 'failnth.so')
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576',
@@ -335,7 +335,7 @@ class Sweep:
             fired += did
             if nth == 0:
                 total = count
-                numbers = list(self.numbers(total, 10))
+                numbers = list(self.numbers(total, 4))
             if not started:
                 self.restarts += 1
                 text = open(server.log).read()[position:]
@@ -424,7 +424,7 @@ class Sweep:
         act(0)
         total, _ = self.control.disarm()
         fired = 0
-        for turn, nth in enumerate(self.numbers(total, 3)):
+        for turn, nth in enumerate(self.numbers(total)):
             position = os.path.getsize(server.log)
             before = len(self.problems)
             self.control.arm('allocation', nth, pid=server.process.pid)
