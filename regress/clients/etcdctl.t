@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """Debian's etcdctl, command by command and option by option, on etcd and on
 Claviger: exit status, output and error must be equal.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """Many leases that end at one time, and floods of keepalives: others go on, and
 memory does not grow.
 

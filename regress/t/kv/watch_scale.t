@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """Many watches on a connection; a client that does not read; a backend that is killed."""
 import os
 import signal

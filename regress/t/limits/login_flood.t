@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-# build: asan
+# check-long: only
 """What a client who is nobody can make a server with auth do.
 
 A login costs a hash, on purpose.  One connection full of them must not shut out

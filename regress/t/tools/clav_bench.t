@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """clav_bench: every operation, with and without TLS and token, against this
 server and Debian's etcd; what it reports, and what it says when it cannot.
 

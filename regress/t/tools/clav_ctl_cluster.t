@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """clav_ctl prepares a cluster, and the commands that it prints work."""
 import glob
 import os

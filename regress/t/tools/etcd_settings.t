@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: only
 """Claviger starts with all flags, variables and YAML files with which etcd starts.
 
 The cases are generated from the flags of `etcd --help` and of `claviger --print-manual`.  Each goes
