@@ -27,6 +27,12 @@ extern bool console_fail(ConsoleError *error, const char *sqlstate,
 						 const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
+/*
+ * A time as PostgreSQL writes it: a number of ms, or with a unit.  0 for NULL,
+ * and for a text that is no time.
+ */
+extern int64_t console_parse_ms(const char *text);
+
 /* OIDs of PostgreSQL's types, which clients know */
 typedef enum PgType
 {

@@ -88,4 +88,16 @@ utf8_control(const uint8_t *p, size_t n)
 			   0;
 }
 
+/* The number of characters; each malformed byte counts as one. */
+static inline size_t
+utf8_count(Bytes text)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < text.len;
+		 i += size_max(1, utf8_sequence(text.data + i, text.len - i)))
+		n++;
+	return n;
+}
+
 #endif /* LIB_UTF8_H */

@@ -52,7 +52,6 @@ static ExecuteResult handle(PgQuery *q, char type, Bytes body,
 static ExecuteResult handle_query(PgQuery *q, Bytes body, ConsoleError *error);
 static bool begin_text(PgQuery *q, Bytes body, ConsoleError *error);
 static bool begin_statement(PgQuery *q, Bytes body, ConsoleError *error);
-static int count_characters(Bytes text);
 static bool handle_parse(PgQuery *q, Cursor body, ConsoleError *error);
 static bool handle_bind(PgQuery *q, Bytes body, ConsoleError *error);
 static bool add_portal(PgQuery *q, const PgBind *bind, Prepared *prepared,
@@ -283,7 +282,7 @@ handle_query(PgQuery *q, Bytes body, ConsoleError *error)
 	else
 		result = run(q, 0, error);
 	if (result == EXECUTE_FAILED && error->position > 0)
-		error->position += count_characters(bytes_make(body.data, q->text_at));
+		error->position += (int) utf8_count(bytes_make(body.data, q->text_at));
 	if (result != EXECUTE_DONE)
 		return result;
 
@@ -351,17 +350,6 @@ begin_statement(PgQuery *q, Bytes body, ConsoleError *error)
 	/* the portal keeps what it needs */
 	execute_forget(prepared);
 	return is_bound;
-}
-
-static int
-count_characters(Bytes text)
-{
-	int n = 0;
-
-	for (size_t i = 0; i < text.len;
-		 i += size_max(1, utf8_sequence(text.data + i, text.len - i)))
-		n++;
-	return n;
 }
 
 /* ---- the extended protocol ---- */

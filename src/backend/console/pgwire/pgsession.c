@@ -129,7 +129,6 @@ static void refuse_long(PgSession *session, const Message *message);
 static bool get_head(PgSession *session, Message *message);
 static bool get_body(PgSession *session, Message *message);
 static void limit_statement(PgSession *session);
-static int64_t parse_ms(const char *text);
 static void end(PgSession *session);
 static void end_with(PgSession *session, const char *sqlstate,
 					 const char *message);
@@ -676,38 +675,11 @@ get_body(PgSession *session, Message *message)
 static void
 limit_statement(PgSession *session)
 {
-	int64_t limit_ms =
-		parse_ms(execute_setting(session->console, "statement_timeout"));
+	int64_t limit_ms = console_parse_ms(
+		execute_setting(session->console, "statement_timeout"));
 
 	if (limit_ms > 0)
 		session->statement_end_ms = clock_coarse_ms() + limit_ms;
-}
-
-/*
- * A time as PostgreSQL writes it: a number of ms, or with a unit.  0: none, or
- * not a time.
- */
-static int64_t
-parse_ms(const char *text)
-{
-	static const struct
-	{
-		const char *name;
-		int64_t ms;
-	} units[] = {{"", 1},		 {"ms", 1},		 {"s", 1000},
-				 {"min", 60000}, {"h", 3600000}, {"d", 86400000}};
-	char *unit;
-	int64_t value;
-
-	if (text == NULL)
-		return 0;
-	value = strtoll(text, &unit, 10);
-	while (*unit == ' ')
-		unit++;
-	for (size_t i = 0; i < lengthof(units); i++)
-		if (strcmp(unit, units[i].name) == 0 && value > 0 && value <= INT32_MAX)
-			return value * units[i].ms;
-	return 0;
 }
 
 /* ---- the end, and what execute.h calls ---- */

@@ -8,7 +8,27 @@
 #include "server.h"
 
 /* this layer and below */
-#include "exchange.h"
+#include "protocol/http/exchange.h"
+
+HttpExchange *
+exchange_create(HttpTransport *transport, const HttpHead *head)
+{
+	MemContext *mcx = mcx_create(transport->mcx, "http exchange");
+	HttpExchange *x = mcx_alloc0(mcx, sizeof(*x));
+	const Bytes target = head->target;
+	const uint8_t *mark = memchr(target.data, '?', target.len);
+
+	x->mcx = mcx;
+	x->transport = transport;
+	x->head = head;
+	x->path = target;
+	if (mark != NULL)
+	{
+		x->path.len = (size_t) (mark - target.data);
+		x->query = bytes_make(mark + 1, target.len - x->path.len - 1);
+	}
+	return x;
+}
 
 /* Copies value, but not name. */
 void
@@ -82,6 +102,15 @@ exchange_is_read(HttpExchange *x)
 	exchange_respond(x, 405, CONTENT_TEXT,
 					 BYTES_LITERAL("Method Not Allowed\n"));
 	return false;
+}
+
+Bytes
+exchange_field(const HttpExchange *x, const char *name)
+{
+	for (uint32_t i = 0; i < x->head->nfields; i++)
+		if (bytes_equal_cstr(x->head->fields[i].name, name))
+			return x->head->fields[i].value;
+	return BYTES_EMPTY;
 }
 
 /*

@@ -28,11 +28,11 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "exchange.h"
+#include "protocol/http/exchange.h"
 #include "gateway.h"
 #include "httptext.h"
-#include "json.h"
-#include "jsonsplit.h"
+#include "protocol/http/json.h"
+#include "protocol/http/jsonsplit.h"
 #include "request/dispatch/dispatch.h"
 #include "request/dispatch/metadata.h"
 #include "request/lifecycle.h"

@@ -21,9 +21,9 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "exchange.h"
+#include "protocol/http/exchange.h"
 #include "healthz.h"
-#include "json.h"
+#include "protocol/http/json.h"
 #include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"
 #include "request/status.h"

@@ -5,7 +5,7 @@
 #ifndef PROTOCOL_HTTP_HEALTHZ_H
 #define PROTOCOL_HTTP_HEALTHZ_H
 
-#include "exchange.h"
+#include "protocol/http/exchange.h"
 
 extern bool healthz_is_path(Bytes path);
 /*

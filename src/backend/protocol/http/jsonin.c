@@ -31,7 +31,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "json.h"
+#include "protocol/http/json.h"
 
 /* no message of the API has half as many fields */
 #define MAX_FIELDS 64

@@ -20,7 +20,7 @@
 #include "lib/utf8.h"
 
 /* this layer and below */
-#include "json.h"
+#include "protocol/http/json.h"
 
 #define MAX_FIELDS 64
 /* more than the deepest transaction that dispatch accepts needs */

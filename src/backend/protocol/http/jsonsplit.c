@@ -12,7 +12,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "jsonsplit.h"
+#include "protocol/http/jsonsplit.h"
 
 /* jansson's integers end at 2^63 - 1, which has 19 digits */
 #define QUOTE_DIGITS 19

@@ -22,19 +22,16 @@
  */
 #include "server.h"
 
-/* system */
-#include <arpa/inet.h>
-#include <strings.h>
-
 /* lib and utils */
 #include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "exchange.h"
+#include "protocol/http/exchange.h"
 #include "gateway.h"
 #include "healthz.h"
 #include "metrics.h"
+#include "protocol/http/origin.h"
 #include "protocol/http/route.h"
 #include "request/dispatch/dispatch.h"
 #include "request/status.h"
@@ -55,8 +52,6 @@ static const struct
 #undef ROUTE
 };
 
-static HttpExchange *route_create(HttpTransport *transport,
-								  const HttpHead *head);
 static void route_start(HttpExchange *x);
 static void route_body(HttpExchange *x, Bytes data);
 static void route_end_of_body(HttpExchange *x);
@@ -69,7 +64,7 @@ static size_t route_held_bytes(const HttpExchange *x);
 static void route_destroy(HttpExchange *x);
 
 const HttpHandlerOps gateway_handler = {
-	.create = route_create,
+	.create = exchange_create,
 	.start = route_start,
 	.body = route_body,
 	.end_of_body = route_end_of_body,
@@ -82,10 +77,9 @@ const HttpHandlerOps gateway_handler = {
 	.destroy = route_destroy,
 };
 
-static void split_target(HttpExchange *x);
+static void replace_old_prefix(HttpExchange *x);
 static bool check_host(HttpExchange *x);
 static bool is_allowed_host(const HttpConn *conn, Bytes host);
-static bool is_own_host(Bytes host);
 static void add_cors_fields(HttpExchange *x);
 static bool is_of_foreign_page(const HttpExchange *x);
 static void route(HttpExchange *x);
@@ -96,24 +90,9 @@ static void respond_version(HttpExchange *x);
 static void respond_written(HttpExchange *x, const char *content_type,
 							void (*write)(Buf *out));
 static void respond_not_found(HttpExchange *x);
-static Bytes find_field(const HttpHead *head, const char *name);
 static bool list_has(const char *list, Bytes word);
-static bool urls_have_host(const char *urls, const char *host);
-static Bytes host_name(Bytes host);
 
 /* ---- what the transport calls ---- */
-
-static HttpExchange *
-route_create(HttpTransport *transport, const HttpHead *head)
-{
-	MemContext *mcx = mcx_create(transport->mcx, "http exchange");
-	HttpExchange *x = mcx_alloc0(mcx, sizeof(*x));
-
-	x->mcx = mcx;
-	x->transport = transport;
-	x->head = head;
-	return x;
-}
 
 /*
  * Begin an HTTP request: check its host, answer OPTIONS and refused connections
@@ -125,7 +104,7 @@ route_start(HttpExchange *x)
 	ErrCode refuse_with = x->transport->conn->refuse_with;
 
 	counter_add(COUNTER_HTTP_REQUESTS, 1);
-	split_target(x);
+	replace_old_prefix(x);
 	if (!check_host(x))
 		return;
 	add_cors_fields(x);
@@ -204,19 +183,9 @@ route_destroy(HttpExchange *x)
 
 /* ---- checks, and the choice of the file that answers ---- */
 
-/* Set path and query; the old prefix of the API is replaced. */
 static void
-split_target(HttpExchange *x)
+replace_old_prefix(HttpExchange *x)
 {
-	Bytes target = x->head->target;
-	const uint8_t *mark = memchr(target.data, '?', target.len);
-
-	x->path = target;
-	if (mark != NULL)
-	{
-		x->path.len = (size_t) (mark - target.data);
-		x->query = bytes_make(mark + 1, target.len - x->path.len - 1);
-	}
 	if (bytes_has_prefix(x->path, OLD_PREFIX))
 	{
 		size_t skip = strlen(OLD_PREFIX);
@@ -235,7 +204,7 @@ check_host(HttpExchange *x)
 		"claviger: this Host is not in host_whitelist; a web page may be trying "
 		"to reach the server under a name of its own (DNS rebinding)\n";
 
-	if (is_allowed_host(x->transport->conn, host_name(x->head->host)))
+	if (is_allowed_host(x->transport->conn, origin_host_name(x->head->host)))
 		return true;
 	exchange_respond(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
@@ -252,31 +221,7 @@ is_allowed_host(const HttpConn *conn, Bytes host)
 		return true;
 	if (guc_host_whitelist[0] != '\0')
 		return list_has(guc_host_whitelist, host);
-	return !conn->is_loopback || is_own_host(host);
-}
-
-/*
- * True if no foreign DNS server decides on this host.  Browsers always send
- * one.
- */
-static bool
-is_own_host(Bytes host)
-{
-	char name[256] = "";
-	struct in6_addr address;
-
-	if (host.len == 0)
-		return true;
-	if (host.len >= sizeof(name))
-		return false;
-	memcpy(name, host.data, host.len);
-	return strcasecmp(name, "localhost") == 0 ||
-		   inet_pton(AF_INET, name, &address) == 1 ||
-		   inet_pton(AF_INET6, name, &address) == 1 ||
-		   urls_have_host(guc_advertise_client_urls, name) ||
-		   urls_have_host(guc_listen_client_urls, name) ||
-		   urls_have_host(guc_listen_client_http_urls, name) ||
-		   urls_have_host(guc_listen_metrics_urls, name);
+	return !conn->is_loopback || origin_is_own_host(host);
 }
 
 /*
@@ -286,7 +231,7 @@ is_own_host(Bytes host)
 static void
 add_cors_fields(HttpExchange *x)
 {
-	Bytes origin = find_field(x->head, "origin");
+	Bytes origin = exchange_field(x, "origin");
 
 	if (list_has(guc_cors, BYTES_LITERAL("*")))
 		origin = BYTES_LITERAL("*");
@@ -320,14 +265,9 @@ static bool
 is_of_foreign_page(const HttpExchange *x)
 {
 	const HttpConn *conn = x->transport->conn;
-	const char *scheme = conn->is_tls ? "https://" : "http://";
-	Bytes origin = find_field(x->head, "origin");
-	size_t n = strlen(scheme);
+	Bytes origin = exchange_field(x, "origin");
 
-	if (origin.len == 0 || list_has(guc_cors, origin))
-		return false;
-	if (bytes_has_prefix(origin, scheme) &&
-		bytes_equal(bytes_make(origin.data + n, origin.len - n), x->head->host))
+	if (origin.len == 0 || list_has(guc_cors, origin) || origin_is_same(x))
 		return false;
 	return conn->has_certificate || !list_has(guc_cors, BYTES_LITERAL("*"));
 }
@@ -451,16 +391,6 @@ respond_not_found(HttpExchange *x)
 
 /* ---- small things ---- */
 
-/* The value of the first field with this name; empty if there is none. */
-static Bytes
-find_field(const HttpHead *head, const char *name)
-{
-	for (uint32_t i = 0; i < head->nfields; i++)
-		if (bytes_equal_cstr(head->fields[i].name, name))
-			return head->fields[i].value;
-	return BYTES_EMPTY;
-}
-
 /*
  * Is word in a list separated by commas?  Blanks around its words are ignored.
  */
@@ -481,39 +411,4 @@ list_has(const char *list, Bytes word)
 		list += n + (list[n] == ',');
 	}
 	return false;
-}
-
-/* Does a list of URLs of the form SCHEME://HOST:PORT have this host name? */
-static bool
-urls_have_host(const char *urls, const char *host)
-{
-	size_t len = strlen(host);
-
-	while ((urls = strstr(urls, "://")) != NULL)
-	{
-		urls += strlen("://");
-		if (strncasecmp(urls, host, len) == 0 && urls[len] == ':')
-			return true;
-	}
-	return false;
-}
-
-/*
- * The host without its port; for "[::1]:2379" the address within the brackets.
- */
-static Bytes
-host_name(Bytes host)
-{
-	const uint8_t *end;
-
-	if (host.len > 0 && host.data[0] == '[')
-	{
-		end = memchr(host.data, ']', host.len);
-		return end == NULL ?
-				   host :
-				   bytes_make(host.data + 1, (size_t) (end - host.data) - 1);
-	}
-	end = host.len == 0 ? NULL : memrchr(host.data, ':', host.len);
-	return end == NULL ? host :
-						 bytes_make(host.data, (size_t) (end - host.data));
 }

@@ -34,7 +34,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "jsonsplit.h"
+#include "protocol/http/jsonsplit.h"
 #include "request/recvlimit.h"
 #include "websocket.h"
 

@@ -42,6 +42,10 @@ struct HttpExchange
 	HealthRun *health;
 };
 
+/* in a memory context of its own, which the handler destroys */
+extern HttpExchange *exchange_create(HttpTransport *transport,
+									 const HttpHead *head);
+
 /*
  * add a header field to the response, before it begins; copies value, not name
  */
@@ -60,6 +64,9 @@ extern void exchange_end(HttpExchange *x);
 
 /* true for GET and HEAD; answers other methods with 405 */
 extern bool exchange_is_read(HttpExchange *x);
+
+/* the request's first field with this name, in lower case; empty: none */
+extern Bytes exchange_field(const HttpExchange *x, const char *name);
 
 /*
  * Get the next value of a query parameter.  *at is 0 for the first one. Returns
