@@ -324,6 +324,7 @@ put_operation(Buf *out, const LogOp *op)
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_CORRUPT_CHECK:
+		case LOGOP_LOGOUT:
 			break;
 		case LOGOP_USER_ADD:
 			buf_put_bytes(out, op->user.name);
@@ -605,6 +606,7 @@ get_operation(Decoder *d, LogOp *op)
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_CORRUPT_CHECK:
+		case LOGOP_LOGOUT:
 			return true;
 		case LOGOP_USER_ADD:
 			if (!get_bytes(d, &op->user.name) || !get_bytes(d, &op->user.phc) ||

@@ -37,3 +37,17 @@ PUT 'a' 'x,"y"';
 PUT 'b' 'tab	and \ backslash';
 COPY (SELECT key, value FROM keys) TO STDOUT;
 \copy (SELECT key, value FROM keys) TO STDOUT csv header
+-- IF REVISION; 0 means that the key does not exist
+PUT '/if/a' '1' IF REVISION 0;
+PUT '/if/a' '2' IF REVISION 0;
+SELECT mod_revision AS seen FROM keys WHERE key = '/if/a' \gset
+PUT '/if/a' '3' IF REVISION :seen;
+PUT '/if/a' '4' IF REVISION :seen;
+DELETE '/if/a' IF REVISION :seen;
+GET '/if/a';
+SELECT mod_revision AS seen FROM keys WHERE key = '/if/a' \gset
+DELETE PREFIX '/if/' IF REVISION :seen;
+DELETE '/if/a' IF REVISION :seen;
+PUT '/if/a' '5' IF REVISION :seen;
+DELETE '/if/a' IF REVISION 0;
+PUT '/if/a' '6' IF VERSION 1;

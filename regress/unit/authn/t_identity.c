@@ -13,6 +13,7 @@
 /* this layer and below */
 #include "authn/identity.h"
 #include "authn/sessiontoken.h"
+#include "authstore/simpletoken.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -40,14 +41,36 @@ on_end(const Credentials *credentials)
 	nended++;
 }
 
+static void
+on_row(void *arg, Bytes key, Bytes record)
+{
+}
+
+/* For the entry of the login that all tokens here have. */
+static SimpleTokenChange
+login_entry(void)
+{
+	return (SimpleTokenChange) {store_draft(), LOGIN_INDEX, test_now_ms, on_row,
+								NULL};
+}
+
 static int
 setup(void **state)
 {
+	const LogOp op = {.authenticate = {.user = B("alice"),
+									   .is_stored = true,
+									   .ttl_sec = 60,
+									   .max_logins = 10,
+									   .max_per_user = 10}};
+	SimpleTokenChange change;
+
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
 	enable_auth();
 	add_user("alice");
 	add_user("bob");
+	change = login_entry();
+	simpletoken_add(&change, &op, false);
 	return 0;
 }
 
@@ -318,6 +341,18 @@ test_logins_before_are_void(void **state)
 }
 
 static void
+test_logout_counts_at_once(void **state)
+{
+	const SimpleTokenChange change = login_entry();
+	Bytes token = login("alice");
+	Identity identity;
+
+	assert_error(resolve(true, token, BYTES_EMPTY, &identity), ERR_NONE);
+	simpletoken_log_out(&change, &identity);
+	assert_error(resolve(true, token, BYTES_EMPTY, &identity), ERR_NOT_CHECKED);
+}
+
+static void
 test_token_of_other_credentials(void **state)
 {
 	Bytes token = login("alice");
@@ -386,6 +421,7 @@ main(void)
 		TEST(test_connection_user_is_no_token),
 		TEST(test_grant_with_roles),
 		TEST(test_logins_before_are_void),
+		TEST(test_logout_counts_at_once),
 		TEST(test_token_of_other_credentials),
 		TEST(test_auth_off),
 		TEST(test_identity_outlives_the_version),

@@ -329,6 +329,7 @@ model_may_log(const Model *m, const Client *c, const Request *r)
 	switch (r->kind)
 	{
 		case LOGOP_LEASE_GRANT:
+		case LOGOP_LOGOUT:
 		case LOGOP_QUOTA_REACHED:
 			return true;
 		case LOGOP_LEASE_REVOKE:

@@ -902,6 +902,7 @@ test_cve_2026_33413_nothing_without_authentication(void **state)
 		 */
 		assert_error(alice, kinds[i] == LOGOP_TXN ||
 									kinds[i] == LOGOP_QUOTA_REACHED ||
+									kinds[i] == LOGOP_LOGOUT ||
 									kinds[i] == LOGOP_LEASE_GRANT ||
 									kinds[i] == LOGOP_LEASE_REVOKE ||
 									kinds[i] == LOGOP_LEASE_RENEW ?

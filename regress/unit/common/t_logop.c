@@ -119,6 +119,7 @@ make_ops(void)
 	op->checkpoint.leases = checkpoints;
 	add_op(LOGOP_AUTH_ENABLE);
 	add_op(LOGOP_AUTH_PERMISSIVE);
+	add_op(LOGOP_LOGOUT);
 	add_op(LOGOP_CORRUPT_CHECK);
 	add_op(LOGOP_FORMAT)->format = (FormatOp) {5, 300};
 	op = add_op(LOGOP_USER_GRANT_ROLE_UNTIL);
@@ -395,6 +396,7 @@ assert_op_equal(const LogOp *a, const LogOp *b)
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
+		case LOGOP_LOGOUT:
 		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:

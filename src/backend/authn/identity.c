@@ -17,6 +17,7 @@
 #include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authn/tokenlookup.h"
+#include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 #include "common/modulewire.h"
 #include "state/mvcc/valuecipher.h"
@@ -58,6 +59,10 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 		return false;
 	if (!token_is_valid(v, accepted, NULL))
 		return true;
+	/* after a logout, the authenticator refuses the token as an expired one */
+	if (accepted->login_index != 0 &&
+		simpletoken_find(v, accepted->login_index) == NULL)
+		return false;
 	*error = ERR_NONE;
 	*is_due = is_check_due;
 	/* the request outlives the entry of the table */

@@ -228,6 +228,18 @@ simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 	}
 }
 
+/* Of an identity the raft worker has checked the user, but not login_index. */
+void
+simpletoken_log_out(const SimpleTokenChange *change, const Identity *identity)
+{
+	const SimpleToken *token =
+		simpletoken_find(change->draft, identity->login_index);
+
+	if (token != NULL && token->owner.kind == identity->kind &&
+		bytes_equal(token->owner.user, identity->user))
+		remove_token(change, token);
+}
+
 bool
 simpletoken_revoke(const SimpleTokenChange *change,
 				   const uint8_t hash[TOKEN_HASH_BYTES])

@@ -85,6 +85,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 			add_txn(list, &op->txn, 1);
 			return;
 		case LOGOP_LEASE_GRANT:
+		case LOGOP_LOGOUT:
 			required_add(list, NEED_IDENTITY);
 			return;
 		case LOGOP_LEASE_REVOKE:

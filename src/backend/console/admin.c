@@ -58,7 +58,9 @@ static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
 static bool is_known_user(Bytes name);
-static void change_data(Planner *p);
+static bool change_data(Planner *p);
+static void add_if_revision(Planner *p, Etcdserverpb__RequestOp *op);
+static void maintain(Planner *p);
 static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
@@ -162,14 +164,18 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 			return true;
 		case STATEMENT_PUT:
 		case STATEMENT_DELETE:
+			return change_data(&p);
 		case STATEMENT_COMPACT:
 		case STATEMENT_CHECKPOINT:
-			change_data(&p);
+			maintain(&p);
 			return true;
 		case STATEMENT_FINALIZE_UPGRADE:
 			return finalize_upgrade(&p);
 		case STATEMENT_REVOKE_TOKEN:
 			return revoke_token(&p);
+		case STATEMENT_LOGOUT:
+			add_logop(&p, &(LogOp) {.kind = LOGOP_LOGOUT});
+			return true;
 		case STATEMENT_KILL_SESSION:
 			return kill_session(&p);
 		case STATEMENT_ALTER_SYSTEM:
@@ -585,32 +591,75 @@ is_known_user(Bytes name)
 
 /* ---- data ---- */
 
-/* Plan PUT, DELETE, CHECKPOINT or COMPACT. */
-static void
+/* Plan PUT or DELETE. */
+static bool
 change_data(Planner *p)
 {
 	const Statement *s = p->statement;
+	Etcdserverpb__RequestOp *op =
+		NEW_MESSAGE(p, Etcdserverpb__RequestOp, ETCDSERVERPB__REQUEST_OP__INIT);
 
+	if (s->has_revision && s->keys.kind != KEYRANGE_POINT)
+		return console_fail(p->error, "42601",
+							"IF REVISION is for a single key");
 	if (s->kind == STATEMENT_PUT)
 	{
-		Etcdserverpb__PutRequest *m = NEW_MESSAGE(
-			p, Etcdserverpb__PutRequest, ETCDSERVERPB__PUT_REQUEST__INIT);
-
-		m->key = binary_of(p, s->keys.begin);
-		m->value = binary_of(p, s->value);
-		add_step(p, RPC_KV_PUT, m, ERR_NONE);
+		op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+		op->request_put = NEW_MESSAGE(p, Etcdserverpb__PutRequest,
+									  ETCDSERVERPB__PUT_REQUEST__INIT);
+		op->request_put->key = binary_of(p, s->keys.begin);
+		op->request_put->value = binary_of(p, s->value);
+		/* an edit must not make a key outlive its lease */
+		op->request_put->ignore_lease = s->has_revision && s->number > 0;
 	}
-	else if (s->kind == STATEMENT_DELETE)
+	else
 	{
-		Etcdserverpb__DeleteRangeRequest *m =
+		op->request_case =
+			ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+		op->request_delete_range =
 			NEW_MESSAGE(p, Etcdserverpb__DeleteRangeRequest,
 						ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT);
-
-		m->key = binary_of(p, s->keys.begin);
-		m->range_end = binary_of(p, keyrange_wire_end(&s->keys));
-		add_step(p, RPC_KV_DELETE_RANGE, m, ERR_NONE);
+		op->request_delete_range->key = binary_of(p, s->keys.begin);
+		op->request_delete_range->range_end =
+			binary_of(p, keyrange_wire_end(&s->keys));
 	}
-	else if (s->kind == STATEMENT_CHECKPOINT)
+	if (s->has_revision)
+		add_if_revision(p, op);
+	else if (s->kind == STATEMENT_PUT)
+		add_step(p, RPC_KV_PUT, op->request_put, ERR_NONE);
+	else
+		add_step(p, RPC_KV_DELETE_RANGE, op->request_delete_range, ERR_NONE);
+	return true;
+}
+
+/* Plan a transaction that runs op if the key's mod_revision is as stated. */
+static void
+add_if_revision(Planner *p, Etcdserverpb__RequestOp *op)
+{
+	Etcdserverpb__TxnRequest *m = NEW_MESSAGE(p, Etcdserverpb__TxnRequest,
+											  ETCDSERVERPB__TXN_REQUEST__INIT);
+	Etcdserverpb__Compare *compare =
+		NEW_MESSAGE(p, Etcdserverpb__Compare, ETCDSERVERPB__COMPARE__INIT);
+
+	compare->key = binary_of(p, p->statement->keys.begin);
+	compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
+	compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+	compare->target_union_case =
+		ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+	compare->mod_revision = p->statement->number;
+	m->n_compare = m->n_success = 1;
+	m->compare = mcx_memdup(p->mcx, &compare, sizeof(compare));
+	m->success = mcx_memdup(p->mcx, &op, sizeof(op));
+	add_step(p, RPC_KV_TXN, m, ERR_NONE);
+}
+
+/* Plan CHECKPOINT or COMPACT. */
+static void
+maintain(Planner *p)
+{
+	const Statement *s = p->statement;
+
+	if (s->kind == STATEMENT_CHECKPOINT)
 		add_step(p, RPC_MAINTENANCE_DEFRAGMENT,
 				 NEW_MESSAGE(p, Etcdserverpb__DefragmentRequest,
 							 ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT),

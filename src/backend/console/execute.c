@@ -69,6 +69,8 @@ execute_close(ConsoleSession *session)
 		sqlexec_close(session->executor);
 	secret_wipe((void *) session->credentials.token.data,
 				session->credentials.token.len);
+	if (session->password != NULL)
+		secret_wipe(session->password, strlen(session->password));
 }
 
 bool
@@ -107,6 +109,12 @@ execute_set_default(ConsoleSession *session, const char *name,
 					const char *value)
 {
 	settings_set_default(session->settings, name, value);
+}
+
+void
+execute_forbid_changes(ConsoleSession *session)
+{
+	session->forbids_changes = true;
 }
 
 void
@@ -194,8 +202,8 @@ execute_cancel(ConsoleSession *session)
 /* ---- login ---- */
 
 /*
- * Log in by certificate or password; password is NULL until the client has sent
- * one.  After EXECUTE_PENDING, call again when the session resumes.
+ * Log in by certificate, token or password; password is NULL until the client
+ * has sent one.  After EXECUTE_PENDING, call again when the session resumes.
  */
 ExecuteResult
 execute_login(ConsoleSession *session, const char *user, const char *password,
@@ -203,15 +211,18 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 {
 	bool is_caught_up = catch_up(session);
 	bool is_enabled = store_authenticates(store_pin());
+	const Credentials *credentials = &session->credentials;
 	bool is_authenticated =
-		bytes_equal_cstr(session->credentials.common_name, user);
+		user != NULL ?
+			bytes_equal_cstr(credentials->common_name, user) :
+			credentials->has_token || credentials->common_name.len > 0;
 
-	Assert(user != NULL);
+	Assert(user != NULL || password == NULL);
 	store_unpin();
 	if (!is_caught_up)
 		return EXECUTE_PENDING;
 	if (session->user == NULL)
-		session->user = mcx_strdup(session->mcx, user);
+		session->user = mcx_strdup(session->mcx, user != NULL ? user : "");
 	*demand = LOGIN_ACCEPTED;
 	if (!is_enabled)
 	{
@@ -228,6 +239,20 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 			EXECUTE_PENDING)
 		return EXECUTE_PENDING;
 	return end_login(session, error);
+}
+
+void
+execute_set_token(ConsoleSession *session, Bytes token)
+{
+	Assert(!session->credentials.has_token);
+	session->credentials.has_token = true;
+	session->credentials.token = mcx_bytes_dup(session->mcx, token);
+}
+
+Bytes
+execute_token(const ConsoleSession *session)
+{
+	return session->credentials.token;
 }
 
 /* In case of doubt, repeat the last step of the login, which the audit sees. */
@@ -287,7 +312,7 @@ begin_login(ConsoleSession *session, const char *password)
 
 		etcdserverpb__authenticate_request__init(m);
 		m->name = session->user;
-		m->password = mcx_strdup(session->mcx, password);
+		m->password = session->password = mcx_strdup(session->mcx, password);
 		subrequest_rpc(session->subreq, RPC_AUTH_AUTHENTICATE, &m->base,
 					   on_token, session);
 	}
@@ -351,10 +376,8 @@ on_token(void *arg, const SubRequestResult *result)
 		on_login_reader(arg, result);
 		return;
 	}
-	session->credentials.has_token = true;
+	execute_set_token(session, bytes_from_cstr(response->token));
 	session->renewal_ms = clock_coarse_ms() + renewal_interval_ms();
-	session->credentials.token =
-		mcx_bytes_dup(session->mcx, bytes_from_cstr(response->token));
 	secret_wipe(response->token, strlen(response->token));
 	etcdserverpb__authenticate_response__free_unpacked(response, NULL);
 	subrequest_observer(session->subreq, on_login_reader, session);
@@ -370,6 +393,9 @@ on_login_reader(void *arg, const SubRequestResult *result)
 			 result->text);
 	if (result->error == ERR_NONE)
 		execute_note_admin(session, result->identity);
+	if (result->error == ERR_NONE && session->user[0] == '\0')
+		session->user = mcx_strndup(session->mcx, result->identity->user.data,
+									result->identity->user.len);
 	session->has_login_result = true;
 	execute_resume(session);
 }

@@ -135,6 +135,7 @@ struct ConsoleSession
 	bool is_admin;
 	bool is_calling; /* a request that ends now needs no resume() */
 	bool is_cancelled;
+	bool forbids_changes;
 	bool is_over; /* the login is not valid any more */
 	int64_t
 		renewal_ms;	  /* when the token must be used next; -1: there is none */
@@ -148,6 +149,7 @@ struct ConsoleSession
 	Savepoint *savepoint; /* the newest; NULL: none */
 
 	/* login */
+	char *password; /* of the request Authenticate; NULL: there was none */
 	bool is_caught_up;
 	bool has_login_result;
 	ErrCode login_error;

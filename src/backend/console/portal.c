@@ -67,6 +67,8 @@ static ExecuteResult change(Portal *portal, ConsoleError *error);
 static const char *hint_for(const Portal *portal);
 static void send_step(Portal *portal);
 static void on_changed(void *arg, const SubRequestResult *result);
+static void on_deleted(void *arg, const SubRequestResult *result);
+static void on_compared(void *arg, const SubRequestResult *result);
 static void on_service(void *arg, const SubRequestResult *result);
 static ExecuteResult finish(Portal *portal);
 
@@ -522,10 +524,15 @@ begin_work(Portal *portal, ConsoleError *error)
 					 portal->report.notice);
 		portal->state = PORTAL_LISTING;
 	}
-	else if (settings_is_read_only(portal->prepared->session->settings))
+	else if (portal->prepared->session->forbids_changes ||
+			 settings_is_read_only(portal->prepared->session->settings))
 		is_good = console_fail(error, "25006",
 							   "cannot execute %s in a read-only transaction",
 							   s->tag);
+	else if (s->kind == STATEMENT_LOGOUT &&
+			 portal->reader.identity->login_index == 0)
+		is_good =
+			console_fail(error, "55000", "this session has no simple token");
 	else
 	{
 		is_good = admin_plan(s, portal->prepared->session->is_admin,
@@ -996,7 +1003,10 @@ send_step(Portal *portal)
 	else if (step->op != NULL)
 		subrequest_propose(session->subreq, step->op, on_changed, portal);
 	else
-		subrequest_rpc(session->subreq, step->rpc, step->message, on_changed,
+		subrequest_rpc(session->subreq, step->rpc, step->message,
+					   step->rpc == RPC_KV_DELETE_RANGE ? on_deleted :
+					   step->rpc == RPC_KV_TXN			? on_compared :
+														  on_changed,
 					   portal);
 	session->is_calling = false;
 }
@@ -1007,18 +1017,50 @@ on_changed(void *arg, const SubRequestResult *result)
 {
 	Portal *portal = arg;
 
-	if (portal->prepared->statement->kind == STATEMENT_DELETE &&
-		result->error == ERR_NONE)
-	{
-		Etcdserverpb__DeleteRangeResponse *response =
-			etcdserverpb__delete_range_response__unpack(
-				NULL, result->response.len, result->response.data);
-
-		portal->nrows = response == NULL ? 0 : (uint64_t) response->deleted;
-		if (response != NULL)
-			etcdserverpb__delete_range_response__free_unpacked(response, NULL);
-	}
 	note_result(portal, result);
+	execute_resume(portal->prepared->session);
+}
+
+static void
+on_deleted(void *arg, const SubRequestResult *result)
+{
+	Portal *portal = arg;
+	Etcdserverpb__DeleteRangeResponse *response =
+		etcdserverpb__delete_range_response__unpack(NULL, result->response.len,
+													result->response.data);
+
+	if (response != NULL)
+	{
+		portal->nrows = (uint64_t) response->deleted;
+		etcdserverpb__delete_range_response__free_unpacked(response, NULL);
+	}
+	on_changed(portal, result);
+}
+
+/* The result of PUT or DELETE with IF REVISION. */
+static void
+on_compared(void *arg, const SubRequestResult *result)
+{
+	Portal *portal = arg;
+	const int64_t revision = portal->prepared->statement->number;
+	Etcdserverpb__TxnResponse *response = etcdserverpb__txn_response__unpack(
+		NULL, result->response.len, result->response.data);
+
+	note_result(portal, result);
+	if (result->error == ERR_NONE && (response == NULL || !response->succeeded))
+	{
+		portal->sqlstate = "40001";
+		if (revision == 0)
+			strcpy(portal->message, "the key exists already");
+		else
+			snprintf(portal->message, sizeof(portal->message),
+					 "the key is not at revision %" PRId64
+					 ": it was changed or deleted",
+					 revision);
+	}
+	portal->nrows = revision > 0;
+	if (response != NULL)
+		etcdserverpb__txn_response__free_unpacked(response, NULL);
 	execute_resume(portal->prepared->session);
 }
 

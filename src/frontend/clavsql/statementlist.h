@@ -16,11 +16,12 @@ STATEMENT("GET",
 		  "Read keys with their values.",
 		  "GET PREFIX '/app/';")
 STATEMENT("PUT",
-		  "PUT 'key' 'value'",
-		  "Write a value.",
+		  "PUT 'key' 'value' [IF REVISION n]",
+		  "Write a value; with IF REVISION, only if the key has this mod_revision.",
 		  "PUT '/app/color' 'blue';")
 STATEMENT("DELETE",
-		  "DELETE 'key' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
+		  "DELETE 'key' [IF REVISION n]\n"
+		  "DELETE PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
 		  "Delete keys.",
 		  "DELETE PREFIX '/app/cache/';")
 STATEMENT("CREATE USER",
@@ -59,6 +60,10 @@ STATEMENT("REVOKE",
 		  "REVOKE TOKEN 'fingerprint'",
 		  "Take permissions from a role, roles from users, or end a login.",
 		  "REVOKE app FROM alice;")
+STATEMENT("LOGOUT",
+		  "LOGOUT",
+		  "End the simple token of this session.",
+		  "LOGOUT;")
 STATEMENT("EXPLAIN ACCESS",
 		  "EXPLAIN ACCESS user READ | WRITE keys\n"
 		  "    [FROM 'address'] [WITH TLS | WITHOUT TLS] [IN ROLE role, ...]",

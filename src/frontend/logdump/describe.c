@@ -212,6 +212,7 @@ show_operation(Line *line, const LogOp *op, bool with_values)
 		case LOGOP_AUTH_DISABLE:
 		case LOGOP_AUTH_PERMISSIVE:
 		case LOGOP_TOKEN_REVOKE:
+		case LOGOP_LOGOUT:
 		case LOGOP_CORRUPT_CHECK:
 			break;
 		case LOGOP_USER_ADD:

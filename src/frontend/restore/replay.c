@@ -153,6 +153,7 @@ changes_snapshot(LogOpKind kind)
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_TOKEN_REVOKE:
+		case LOGOP_LOGOUT:
 		case LOGOP_MEMBER_PUBLISH:
 		case LOGOP_MEMBER_ADD:
 		case LOGOP_MEMBER_REMOVE:

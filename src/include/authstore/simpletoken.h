@@ -5,7 +5,8 @@
  * A token is named by the log index of its login, which is also the second part
  * of its text (authn/token_simple.h).  It ends in one of three ways:
  *
- *  expired or evicted  it is removed; requests that run with it go on
+ *  expired, evicted    it is removed; requests that run with it go on
+ *    or logged out
  *  revoked             it is removed, and authorize() refuses its index
  *  invalidated         its user has new credentials, or auth was disabled
  *
@@ -82,6 +83,9 @@ extern void simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 extern void simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses);
 /* LOGOP_LOGINS_EXPIRED: remove each token, unless a later use is recorded. */
 extern void simpletoken_expire(const SimpleTokenChange *change, Bytes uses);
+/* LOGOP_LOGOUT: remove the token of this identity, if it has one. */
+extern void simpletoken_log_out(const SimpleTokenChange *change,
+								const Identity *identity);
 /* Returns false if there is no such token. */
 extern bool simpletoken_revoke(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);

@@ -66,6 +66,7 @@ typedef enum LoginDemand
 } LoginDemand;
 
 /*
+ * user NULL: the token of execute_set_token() or the connection names the user.
  * password NULL: none was asked for yet.  EXECUTE_DONE: *demand says how it
  * goes on.  EXECUTE_FAILED: refused, with the same error for all reasons that
  * concern the user.
@@ -73,6 +74,11 @@ typedef enum LoginDemand
 extern ExecuteResult execute_login(ConsoleSession *session, const char *user,
 								   const char *password, LoginDemand *demand,
 								   ConsoleError *error);
+
+/* Before execute_login(): the token of an earlier login.  It is copied. */
+extern void execute_set_token(ConsoleSession *session, Bytes token);
+/* The session's token; empty: it has none. */
+extern Bytes execute_token(const ConsoleSession *session);
 
 /*
  * Check that the user may still use the console.  Call it before a statement is
@@ -98,6 +104,8 @@ extern const char *execute_setting(const ConsoleSession *session,
 /* For the StartupMessage; an unknown name is ignored. */
 extern void execute_set_default(ConsoleSession *session, const char *name,
 								const char *value);
+/* Refuse all changes with 25006, whatever SET and BEGIN say. */
+extern void execute_forbid_changes(ConsoleSession *session);
 /* Before ReadyForQuery: outside BEGIN, the mode of SET TRANSACTION ends here.
  */
 extern void execute_end_implicit_transaction(ConsoleSession *session);

@@ -79,12 +79,13 @@ typedef enum StatementKind
 	STATEMENT_ASSERT_ONLY,
 
 	/* data and server */
-	STATEMENT_PUT,			/* keys.begin, value */
+	STATEMENT_PUT,			/* keys.begin, value; has_revision */
 	STATEMENT_GET,			/* keys */
-	STATEMENT_DELETE,		/* keys */
+	STATEMENT_DELETE,		/* keys; has_revision */
 	STATEMENT_KILL_SESSION, /* value: its id; if that is empty, number: pid */
 	STATEMENT_REVOKE_TOKEN, /* value: its fingerprint */
-	STATEMENT_COMPACT,		/* number; 0: the current revision */
+	STATEMENT_LOGOUT,
+	STATEMENT_COMPACT, /* number; 0: the current revision */
 	STATEMENT_CHECKPOINT,
 	STATEMENT_FINALIZE_UPGRADE,
 	STATEMENT_ALTER_SYSTEM, /* name, value; value empty: RESET */
@@ -147,6 +148,7 @@ typedef struct Statement
 	bool is_anonymous;
 	bool is_forced;
 	bool is_explained; /* EXPLAIN stands before it, so it changes nothing */
+	bool has_revision; /* IF REVISION number */
 	bool has_password;
 	Bytes password; /* the caller wipes it */
 	uint32_t access;

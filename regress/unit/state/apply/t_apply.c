@@ -817,6 +817,41 @@ test_replayed_logins_are_inherited(void **state)
 	world_close();
 }
 
+/* A backend that was taken over can name any token in its identity. */
+static void
+test_logout_ends_only_an_own_token(void **state)
+{
+	LogOp logout = {.kind = LOGOP_LOGOUT};
+	Login login;
+	uint64_t first;
+	uint64_t second;
+	uint64_t revision;
+
+	world_open(0);
+	enable_auth();
+	revision = store_draft()->auth_revision;
+	make_login(&login, "alice", identity_of("alice").cred_rev);
+	assert_int_equal(run(&login.op), ERR_NONE);
+	first = last_index;
+	assert_int_equal(run(&login.op), ERR_NONE);
+	second = last_index;
+
+	logout.identity = identity_of("root");
+	logout.identity.login_index = second;
+	assert_int_equal(run(&logout), ERR_NONE);
+	assert_non_null(simpletoken_find(store_draft(), second));
+
+	logout.identity = identity_of("alice");
+	logout.identity.login_index = second;
+	assert_int_equal(run(&logout), ERR_NONE);
+	assert_null(simpletoken_find(store_draft(), second));
+	/* otherwise every user could end the queries and watches of others */
+	assert_int_equal(store_draft()->auth_revision, revision);
+	assert_false(simpletoken_is_revoked(store_draft(), second));
+	assert_non_null(simpletoken_find(store_draft(), first));
+	world_close();
+}
+
 /* ---- tests: members, compaction ---- */
 
 static void
@@ -1262,6 +1297,7 @@ main(void)
 		WITH_WORLD(test_failing_auth_op),
 		WITH_WORLD(test_authenticate),
 		cmocka_unit_test(test_replayed_logins_are_inherited),
+		cmocka_unit_test(test_logout_ends_only_an_own_token),
 		WITH_WORLD(test_member_publish),
 		WITH_WORLD(test_alarms),
 		WITH_WORLD(test_compaction),

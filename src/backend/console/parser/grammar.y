@@ -72,7 +72,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
-%token FINALIZE UPGRADE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT
+%token FINALIZE UPGRADE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT
 
 /* words of administration; those of "name" are names elsewhere */
 %token TO USER ROLE IF ONLY
@@ -774,6 +774,7 @@ user_statement:
 			statement_is(p, STATEMENT_REVOKE_TOKEN, "REVOKE TOKEN");
 			statement_value(p, $3);
 		}
+	| LOGOUT						{ statement_is(p, STATEMENT_LOGOUT, "LOGOUT"); }
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
 	| EXPLAIN ACCESS account access_name keys client_address client_tls client_roles
 		{ statement_names(p, STATEMENT_EXPLAIN_ACCESS, "EXPLAIN", query_name_list(p, NULL, $3)); }
@@ -1005,14 +1006,14 @@ like:
 /* ==== data and server ==== */
 
 server_statement:
-	PUT STRING STRING
+	PUT STRING STRING if_revision
 		{
 			statement_is(p, STATEMENT_PUT, "PUT");
 			statement_key(p, @2, $2);
 			statement_value(p, statement_bytes(p, $3));
 		}
 	| GET data_keys					{ statement_is(p, STATEMENT_GET, "GET"); }
-	| DELETE data_keys				{ statement_is(p, STATEMENT_DELETE, "DELETE"); }
+	| DELETE data_keys if_revision	{ statement_is(p, STATEMENT_DELETE, "DELETE"); }
 	| KILL optional_session NUMBER
 		{ statement_is(p, STATEMENT_KILL_SESSION, "KILL SESSION"); statement_number(p, @3, $3); }
 	| KILL optional_session STRING
@@ -1033,6 +1034,16 @@ server_statement:
 		{
 			statement_is(p, STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM");
 			statement_name(p, $4);
+		}
+;
+
+if_revision:
+	%empty
+	| IF NAME NUMBER
+		{
+			statement_check_word(p, @2, $2, "revision");
+			statement_number(p, @3, $3);
+			p->statement->has_revision = true;
 		}
 ;
 

@@ -340,6 +340,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return apply_login(apply, entry);
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
+		case LOGOP_LOGOUT:
 		case LOGOP_TOKEN_REVOKE:
 			apply_to_tokens(apply, &entry->op);
 			return ERR_NONE;
@@ -558,6 +559,8 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 		simpletoken_note_uses(&change, op->login_uses);
 	else if (op->kind == LOGOP_LOGINS_EXPIRED)
 		simpletoken_expire(&change, op->login_uses);
+	else if (op->kind == LOGOP_LOGOUT)
+		simpletoken_log_out(&change, &op->identity);
 	else if (simpletoken_revoke(&change, op->authenticate.token_hash))
 	{
 		/* a new revision has all watches checked before their next event */

@@ -83,6 +83,7 @@ opstats_name(uint32_t kind)
 		[LOGOP_USER_GRANT_ROLE_UNTIL] = "GrantRoleUntil",
 		[LOGOP_ROLES_EXPIRED] = "RolesExpired",
 		[LOGOP_PERMISSIONS] = "ApplyPermissions",
+		[LOGOP_LOGOUT] = "Logout",
 	};
 
 	return kind < OPSTATS_KINDS ? names[kind] : NULL;
