@@ -17,6 +17,7 @@
 
 /* this layer and below */
 #include "console/sqlexec.h"
+#include "net/tls/expiry.h"
 #include "request/callhistory.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
@@ -82,6 +83,8 @@ setup(void **state)
 		namedcounter_shmem_size, namedcounter_shmem_init, NULL, NULL};
 	subsystems[SUBSYSTEM_CALL_HISTORY] = (Subsystem) {
 		callhistory_shmem_size, callhistory_shmem_init, NULL, NULL};
+	subsystems[SUBSYSTEM_VALIDITY] =
+		(Subsystem) {expiry_shmem_size, expiry_shmem_init, NULL, NULL};
 	guc_init_defaults();
 	assert_true(control_create(&sizes, subsystems));
 	unit_store_open();

@@ -8,9 +8,11 @@
 #include "utils/clock.h"
 
 /* this layer and below */
+#include "authstore/authstore.h"
 #include "authz/denials.h"
 #include "storage/ipc/procstat.h"
 
+static Bytes missing_role(const AccessOp *failed);
 static uint8_t copy_key(uint8_t *to, Bytes key);
 static void copy_text(char *to, size_t size, Bytes text);
 
@@ -39,6 +41,8 @@ denials_note(const DenialCause *cause)
 		denial.begin_len = copy_key(denial.begin, failed->range.begin);
 		denial.end_len = copy_key(denial.end, failed->range.end);
 	}
+	if (failed != NULL && cause->error == ERR_PERMISSION_DENIED)
+		copy_text(denial.role, sizeof(denial.role), missing_role(failed));
 	copy_text(denial.module, sizeof(denial.module), cause->source.module);
 	copy_text(denial.rule, sizeof(denial.rule), cause->source.rule);
 	control_copy_user(denial.user, cause->user);
@@ -60,9 +64,22 @@ denials_next(uint32_t *position, Denial *denial)
 	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);
 	denial->user[SLOT_USER_BYTES - 1] = '\0';
 	denial->peer[SLOT_PEER_BYTES - 1] = '\0';
+	denial->role[sizeof(denial->role) - 1] = '\0';
 	denial->module[sizeof(denial->module) - 1] = '\0';
 	denial->rule[sizeof(denial->rule) - 1] = '\0';
 	return true;
+}
+
+/* Other names are left out, because a client chooses them with RoleGet. */
+static Bytes
+missing_role(const AccessOp *failed)
+{
+	if (failed->need == NEED_ADMIN)
+		return BYTES_LITERAL(AUTH_ROOT_ROLE);
+	return failed->need == NEED_ROLE_OR_ADMIN &&
+				   auth_role_is_predefined(failed->name) ?
+			   failed->name :
+			   BYTES_EMPTY;
 }
 
 static uint8_t

@@ -16,6 +16,7 @@
 
 #define DENIAL_KEY_BYTES 100
 #define DENIAL_MODULE_BYTES 64
+#define DENIAL_ROLE_BYTES 16
 
 typedef struct Denial
 {
@@ -32,6 +33,8 @@ typedef struct Denial
 	uint8_t end[DENIAL_KEY_BYTES];
 	char user[SLOT_USER_BYTES]; /* cut, NUL-terminated; empty: none */
 	char peer[SLOT_PEER_BYTES];
+	char role[DENIAL_ROLE_BYTES]; /* the predefined one that was missing; empty:
+									 none */
 	char module[DENIAL_MODULE_BYTES]; /* whose policy refused; empty: none */
 	char rule[POLICY_MAX_RULE_BYTES + 1];
 } Denial;

@@ -243,7 +243,14 @@ row_literal(const char *text)
 					   .bytes = bytes_from_cstr(text)};
 }
 
-/* Of the version that the query reads. */
+/* A name or key that is valid until the next row, and may be no text. */
+static inline RowValue
+row_bytes(Bytes bytes)
+{
+	return (RowValue) {.kind = ROW_BYTES, .bytes = bytes};
+}
+
+/* The same, of the version that the query reads. */
 static inline RowValue
 row_stored(Bytes bytes)
 {

@@ -37,6 +37,9 @@ TABLE(denials)
 TABLE(watches)
 TABLE(log)
 
+/* tables_certificates.c */
+TABLE(certificates)
+
 /* tables_corrupt.c */
 TABLE(corruption_checks)
 

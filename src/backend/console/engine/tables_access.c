@@ -46,7 +46,7 @@ tokens_next(RowScan *scan, RowValue *row)
 	for (size_t i = 0; i < TOKEN_HASH_BYTES; i++)
 		snprintf(s->fingerprint + 2 * i, 3, "%02x", token.hash[i]);
 	row[0] = row_text(bytes_from_cstr(s->fingerprint));
-	row[1] = row_text(token.user);
+	row[1] = row_bytes(token.user);
 	row[2] = row_literal(token.is_from_module ? "module" : "password");
 	row[3] = row_number((int64_t) token.login_index);
 	row[4] = row_time(clock_realtime_ms() + token.left_ms);
@@ -138,7 +138,7 @@ denied_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	scan->rowid = s->position;
 	row[0] = row_time(denial->at_ms);
-	row[1] = row_text(bytes_from_cstr(denial->user));
+	row[1] = row_bytes(bytes_from_cstr(denial->user));
 	row[2] = row_text(bytes_from_cstr(denial->peer));
 	row[3] =
 		row_literal(denial->rpc == RPC_NONE ? "claviger.Console" :
@@ -155,6 +155,8 @@ denied_next(RowScan *scan, RowValue *row)
 	if (denial->rule[0] != '\0' && scan->view->observer.is_admin)
 		row[8] = row_text(bytes_from_cstr(denial->rule));
 	row[9] = row_number(denial->is_enforced != 0);
+	if (denial->role[0] != '\0')
+		row[10] = row_text(bytes_from_cstr(denial->role));
 	return ROW_FOUND;
 }
 
@@ -176,6 +178,8 @@ static const RowColumn denials_columns[] = {
 					   "The rule of that policy.  Administrators see it."),
 	ROW_COLUMN("enforced", PG_BOOL,
 			   "False: permissive mode has let the request go on."),
+	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,
+					   "The predefined role that the call needs."),
 };
 
 const RowSource table_denials = {

@@ -46,7 +46,7 @@ watches_next(RowScan *scan, RowValue *row)
 	};
 	scan->rowid = s->position;
 	row[0] = row_number(pid);
-	row[1] = row_text(bytes_from_cstr(entry->user));
+	row[1] = row_bytes(bytes_from_cstr(entry->user));
 	if (is_own)
 		row[2] = rowsource_keys(scan, &range);
 	row[3] = row_time(entry->began_ms);

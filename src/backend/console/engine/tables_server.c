@@ -80,7 +80,7 @@ may_see_session(const RowView *view, int i, const ProcSlot *slot)
 		   row_access_slot_user(view, slot->user);
 }
 
-static const char *const protocols[] = {NULL, "grpc", "http", "console"};
+static const char *const protocols[] = {NULL, "grpc", "http", "console", "web"};
 static const char *const waits[] = {"client", "raft worker", "authenticator"};
 
 /* A process that was taken over may write any number. */
@@ -177,7 +177,7 @@ static const RowColumn sessions_columns[] = {
 	ROW_COLUMN("watches", PG_INT4, "Watches on these streams."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the connection began."),
 	ROW_COLUMN_OR_NULL("protocol", PG_TEXT,
-					   "grpc, http or console; NULL: not known yet."),
+					   "grpc, http, console or web; NULL: not known yet."),
 	ROW_COLUMN("tls", PG_BOOL, "Whether the connection is encrypted."),
 	ROW_COLUMN("certificate", PG_BOOL,
 			   "Whether the client has shown a certificate."),
@@ -427,10 +427,8 @@ slot_text(RowScan *scan, const char *text, size_t size)
 {
 	size_t len = strnlen(text, size);
 
-	return (RowValue) {
-		.kind = ROW_BYTES,
-		.bytes = bytes_make(mcx_strndup(rowsource_row_memory(scan), text, len),
-							len)};
+	return row_bytes(
+		bytes_make(mcx_strndup(rowsource_row_memory(scan), text, len), len));
 }
 
 /*
