@@ -22,9 +22,11 @@ PROTO_OBJ := $(PROTO_C:.c=.o)
 GRAMMAR_C := $(BUILDDIR)/gen/console/grammar.c
 GRAMMAR_H := $(GRAMMAR_C:.c=.h)
 GRAMMAR_OBJ := $(GRAMMAR_C:.c=.o)
+WEB_FILES := $(sort $(wildcard $(addprefix src/frontend/web/*.,html css js svg)))
+WEB_C := $(BUILDDIR)/gen/web/files.c
 
 MAIN_OBJ := $(BUILDDIR)/src/backend/postmaster/main.o
-SERVER_OBJ := $(call objects_in,src/backend src/common) $(GRAMMAR_OBJ) $(PROTO_OBJ)
+SERVER_OBJ := $(call objects_in,src/backend src/common) $(GRAMMAR_OBJ) $(PROTO_OBJ) $(WEB_C:.c=.o)
 ARCHIVE := $(BUILDDIR)/libclaviger.a
 # what the tools share; tests of a tool's files link all of src/frontend
 TOOLS_ARCHIVE := $(BUILDDIR)/libtools.a
@@ -117,6 +119,11 @@ $(BUILDDIR)/gen/%.o: $(BUILDDIR)/gen/%.c $(PROTO_H) | $(LIBRARIES_FOUND)
 $(GRAMMAR_C) $(GRAMMAR_H) &: src/backend/console/parser/grammar.y
 	@mkdir -p $(@D)
 	$(BISON) -Wall -Werror -o $(GRAMMAR_C) --defines=$(GRAMMAR_H) $<
+
+# The directory changes when a file is removed.
+$(WEB_C): src/tools/embed-files src/frontend/web $(WEB_FILES)
+	@mkdir -p $(@D)
+	src/tools/embed-files $(WEB_FILES) >$@
 
 # its actions are our code
 $(GRAMMAR_OBJ): $(GRAMMAR_C)

@@ -16,7 +16,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
 	golang-go ca-certificates xz-utils patch procps mount
-	mkdocs mkdocs-material"
+	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make deb, make container and regress/package; not in CI

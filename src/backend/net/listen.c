@@ -71,6 +71,7 @@ static void set_port(struct sockaddr_storage *addr, int port);
 static int get_port(const struct sockaddr_storage *addr);
 static void format_address(char *out, size_t size, const struct sockaddr *addr,
 						   socklen_t len);
+static bool is_loopback(const char *address);
 static bool cannot_listen(ListenJob *job, const ListenUrl *url,
 						  const char *address, int error);
 static bool complain(ListenJob *job, const char *fmt, ...)
@@ -152,9 +153,7 @@ listen_parse_url(const char *text, size_t len, ListenerUse use, ListenUrl *url)
 bool
 listen_is_loopback(const Listener *listener)
 {
-	return listener->unix_path[0] == '\0' &&
-		   (strncmp(listener->address, "127.", 4) == 0 ||
-			strncmp(listener->address, "[::1]", 5) == 0);
+	return listener->unix_path[0] == '\0' && is_loopback(listener->address);
 }
 
 void
@@ -245,6 +244,8 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 			!(is_for_console ? schemes[i].is_for_console :
 							   schemes[i].is_for_others))
 			continue;
+		if (job->use == LISTENER_FOR_WEB && schemes[i].is_unix)
+			break;
 		url->is_tls = schemes[i].is_tls;
 		url->is_unix = schemes[i].is_unix;
 		if (!url->is_unix)
@@ -257,6 +258,8 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 	return complain(job, "listen URL \"%s\" must begin with %s", url->text,
 					is_for_console ?
 						"postgresql://, postgresqls:// or unix://" :
+					job->use == LISTENER_FOR_WEB ?
+						"http:// or https://" :
 						"http://, https://, unix:// or unixs://");
 }
 
@@ -407,6 +410,11 @@ open_address(ListenJob *job, const ListenUrl *url, const struct addrinfo *ai,
 	if (port >= 0)
 		set_port(&addr, port);
 	format_address(text, sizeof(text), (struct sockaddr *) &addr, len);
+	if (job->use == LISTENER_FOR_WEB && !url->is_tls && !is_loopback(text))
+		return complain(
+			job,
+			"could not listen on %s: passwords would cross the network in clear; use https://, or a loopback address",
+			url->text);
 	if (join_listener(job, url, text))
 		return true;
 
@@ -673,6 +681,14 @@ format_address(char *out, size_t size, const struct sockaddr *addr,
 	else
 		snprintf(out, size, addr->sa_family == AF_INET6 ? "[%s]:%s" : "%s:%s",
 				 host, port);
+}
+
+/* address: as format_address() writes it */
+static bool
+is_loopback(const char *address)
+{
+	return strncmp(address, "127.", 4) == 0 ||
+		   strncmp(address, "[::1]", 5) == 0;
 }
 
 /* Set the job's error, with advice for this errno.  Returns false. */

@@ -483,6 +483,7 @@ open_listeners(void)
 	open_more_listeners(guc_listen_client_http_urls, LISTENER_FOR_HTTP);
 	nclients = nlisteners;
 	open_more_listeners(guc_listen_metrics_urls, LISTENER_FOR_METRICS);
+	open_more_listeners(guc_listen_web, LISTENER_FOR_WEB);
 	if (guc_listen_console[0] != '\0')
 		open_console();
 }
@@ -892,6 +893,7 @@ report_listeners(void)
 		[LISTENER_FOR_HTTP] = "client requests by HTTP only",
 		[LISTENER_FOR_METRICS] = "metrics requests",
 		[LISTENER_FOR_CONSOLE] = "the console",
+		[LISTENER_FOR_WEB] = "the web console",
 	};
 
 	for (int i = 0; i < nlisteners; i++)

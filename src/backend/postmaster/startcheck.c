@@ -106,6 +106,7 @@ check_addresses(void)
 		{guc_listen_metrics_urls, LISTENER_FOR_METRICS},
 		{strcmp(guc_listen_console, "auto") == 0 ? "" : guc_listen_console,
 		 LISTENER_FOR_CONSOLE},
+		{guc_listen_web, LISTENER_FOR_WEB},
 	};
 	char error[1024];
 	bool is_good = true;
@@ -137,7 +138,8 @@ check_certificates(void)
 	if (strstr(guc_listen_client_urls, "s://") == NULL &&
 		strstr(guc_listen_client_http_urls, "s://") == NULL &&
 		strstr(guc_listen_metrics_urls, "s://") == NULL &&
-		strstr(guc_listen_console, "s://") == NULL)
+		strstr(guc_listen_console, "s://") == NULL &&
+		strstr(guc_listen_web, "s://") == NULL)
 		return true;
 	tls = tlsreload_load(error, sizeof(error));
 	if (tls == NULL || !tlsreload_check_key(tls, error, sizeof(error)))

@@ -187,7 +187,8 @@ BackendMain(const BackendStart *start)
 		conn_allow_tls_request(backend.conn);
 	else if (start->is_plain_too)
 		conn_allow_plain(backend.conn);
-	if (start->tls != NULL && start->use == LISTENER_FOR_METRICS)
+	if (start->tls != NULL &&
+		(start->use == LISTENER_FOR_METRICS || start->use == LISTENER_FOR_WEB))
 		conn_offer_only_http1(backend.conn);
 	attach(start);
 
@@ -230,14 +231,14 @@ attach(const BackendStart *start)
 	else
 		backend.has_record = start->tls != NULL || hba_current() != NULL;
 	may_send = backend.has_record && record_unverified(start);
-	if (start->use == LISTENER_FOR_CONSOLE)
+	if (listen_is_console(start->use))
 	{
 		execute_prepare_process();
 		consolelimit_begin();
 	}
 	else
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
-	sandbox_raise_oom_score(start->use == LISTENER_FOR_CONSOLE);
+	sandbox_raise_oom_score(listen_is_console(start->use));
 	control_seal();
 	if (may_send)
 		handshake_allow_send();
@@ -299,7 +300,7 @@ record_unverified(const BackendStart *start)
 	 * without TLS; the console does.
 	 */
 	const bool is_demanded =
-		has_ca && (auth.is_tls || start->use == LISTENER_FOR_CONSOLE);
+		has_ca && (auth.is_tls || listen_is_console(start->use));
 
 	if (has_ca)
 	{
@@ -547,6 +548,8 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		.has_certificate = conn_has_certificate(backend.conn),
 		.is_loopback = start->is_loopback,
 		.is_for_metrics = start->use == LISTENER_FOR_METRICS,
+		.claim_slot =
+			start->use == LISTENER_FOR_WEB ? consoleconn_claim_slot : NULL,
 		.refuse_with = start->is_refused ? ERR_TOO_MANY_CONNECTIONS : ERR_NONE,
 	};
 
@@ -560,9 +563,10 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		atomic_store(&control_self()->is_tls, conn.is_tls);
 		atomic_store(&control_self()->has_certificate, conn.has_certificate);
 		atomic_store(&control_self()->protocol,
-					 protocol == PROTOCOL_HTTP2 ? SLOT_PROTOCOL_GRPC :
-					 protocol == PROTOCOL_HTTP1 ? SLOT_PROTOCOL_HTTP :
-												  SLOT_PROTOCOL_CONSOLE);
+					 start->use == LISTENER_FOR_WEB ? SLOT_PROTOCOL_WEB :
+					 protocol == PROTOCOL_HTTP2		? SLOT_PROTOCOL_GRPC :
+					 protocol == PROTOCOL_HTTP1		? SLOT_PROTOCOL_HTTP :
+													  SLOT_PROTOCOL_CONSOLE);
 		backend.deadline_ms = -1;
 		if (guc_first_request_timeout > 0)
 			backend.first_request_ms =

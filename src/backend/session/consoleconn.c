@@ -27,7 +27,6 @@
 
 static bool is_loopback(const HbaOrigin *origin);
 static uint32_t make_cancel_key(void);
-static bool claim_slot(void);
 static void cancel(int32_t pid, uint32_t key);
 
 PgConn
@@ -51,9 +50,42 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 			!handshake_start(control_own_slot())->may_lack_certificate,
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
-		.claim_slot = claim_slot,
+		.claim_slot = consoleconn_claim_slot,
 		.cancel = cancel,
 	};
+}
+
+/*
+ * The claim comes before the count, so that simultaneous logins see each other.
+ */
+bool
+consoleconn_claim_slot(void)
+{
+	static uint64_t claimed_key;
+	const bool is_local = sessionauth_origin(control_own_slot()).is_local;
+	const uint64_t user_key = sessionauth_user_key(control_own_slot());
+	int n = 0;
+
+	preauth_end();
+	/* without authentication there are no users to keep apart */
+	if (user_key == 0 || user_key == claimed_key)
+		return true;
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+	{
+		HbaOrigin origin;
+
+		/* a free slot has an even generation; its pages stay untouched */
+		if (control_generation(slot) % 2 == 0 ||
+			!atomic_load(&control_slot(slot)->claims_identity))
+			continue;
+		origin = sessionauth_origin(slot);
+		n += origin.is_console && origin.is_local == is_local &&
+			 sessionauth_user_key(slot) == user_key;
+	}
+	if (n > (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2)
+		return false;
+	claimed_key = user_key;
+	return true;
 }
 
 static bool
@@ -79,37 +111,6 @@ make_cancel_key(void)
 	}
 	atomic_store(&control_self()->cancel_key, key);
 	return key;
-}
-
-/*
- * PgConn.claim_slot.  One user gets half of the slots.  The claim comes before
- * the count, so that simultaneous logins see each other.
- */
-static bool
-claim_slot(void)
-{
-	const bool is_local = sessionauth_origin(control_own_slot()).is_local;
-	const uint64_t user_key = sessionauth_user_key(control_own_slot());
-	int n = 0;
-
-	preauth_end();
-	/* without authentication there are no users to keep apart */
-	if (user_key == 0)
-		return true;
-	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-	{
-		HbaOrigin origin;
-
-		/* a free slot has an even generation; its pages stay untouched */
-		if (control_generation(slot) % 2 == 0 ||
-			!atomic_load(&control_slot(slot)->claims_identity))
-			continue;
-		origin = sessionauth_origin(slot);
-		n += origin.is_console && origin.is_local == is_local &&
-			 sessionauth_user_key(slot) == user_key;
-	}
-	return n <=
-		   (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
 }
 
 /*

@@ -64,7 +64,7 @@ static struct
 	bool needs_permit; /* the few slots of other kinds need none */
 	bool must_wait;
 	bool holds_too_much;
-	int permit_fd;
+	int permit_fd;		/* -1: the client has authenticated */
 	size_t first_bytes; /* of the heap, before the session */
 } preauth;
 
@@ -91,11 +91,15 @@ preauth_begin(const BackendStart *start, bool has_user)
 	preauth.is_for_metrics = start->use == LISTENER_FOR_METRICS;
 
 	/*
-	 * The console reads only a few kB before its login.  A certificate or a
-	 * password alone earns no slot there, so the session calls preauth_end().
+	 * The console has few slots, and reads little before its login.  A
+	 * certificate or a password alone earns no slot there, so the session calls
+	 * preauth_end().
 	 */
-	if (start->use == LISTENER_FOR_CONSOLE)
+	if (listen_is_console(start->use))
+	{
+		outbox_set_room(UNREAD_BYTES);
 		return;
+	}
 	if (has_user && !start->is_reserved && !start->is_refused &&
 		claim_user_slot())
 	{
@@ -113,7 +117,8 @@ preauth_begin(const BackendStart *start, bool has_user)
 void
 preauth_end(void)
 {
-	become_authenticated();
+	if (preauth.permit_fd >= 0)
+		become_authenticated();
 }
 
 bool
@@ -258,6 +263,7 @@ become_authenticated(void)
 	atomic_store(&control_self()->claims_identity, true);
 	want_permit(false);
 	close(preauth.permit_fd);
+	preauth.permit_fd = -1;
 }
 
 /* Wakes the postmaster if the need for a permit has changed. */

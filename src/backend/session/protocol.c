@@ -11,6 +11,7 @@
 #include "protocol/grpc/grpc.h"
 #include "protocol/http/http.h"
 #include "protocol/http/route.h"
+#include "web/web.h"
 
 static const char h2_preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -43,7 +44,8 @@ session_sniff(Bytes first, const char *alpn, ListenerUse use)
 		return PROTOCOL_UNKNOWN;
 	if (memcmp(first.data, h2_preface, n) == 0)
 	{
-		if (strcmp(alpn, "http/1.1") == 0 || use == LISTENER_FOR_METRICS)
+		if (strcmp(alpn, "http/1.1") == 0 || use == LISTENER_FOR_METRICS ||
+			use == LISTENER_FOR_WEB)
 			return PROTOCOL_UNKNOWN;
 		return n == sizeof(h2_preface) - 1 ? PROTOCOL_HTTP2 :
 											 PROTOCOL_UNDECIDED;
@@ -78,7 +80,9 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 	if (protocol == PROTOCOL_HTTP2)
 		session->grpc = grpc_session_create(mcx, &options);
 	else
-		session->http = http_session_create(mcx, conn, &gateway_handler);
+		session->http = http_session_create(
+			mcx, conn,
+			use == LISTENER_FOR_WEB ? &web_handler : &gateway_handler);
 	return session;
 }
 

@@ -3,7 +3,8 @@
  *    Detects the protocol of a connection and calls its implementation.
  *
  *  "PRI * HTTP/2.0..."     gRPC, and JSON over HTTP/2 (protocol/grpc/)
- *  a method of HTTP/1.1    JSON and the plain pages (protocol/http/)
+ *  a method of HTTP/1.1    JSON and the plain pages (protocol/http/); by its
+ *                          listener the web console (web/)
  *  by its listener         PostgreSQL's protocol (console/)
  *
  * protocol/grpc/grpc.h, protocol/http/http.h and console/pgsession.h say what

@@ -7,7 +7,8 @@
  * accept IPv4 and, where there is IPv6, that too.  One URL may give several
  * listeners (localhost is 127.0.0.1 and, where there is IPv6, ::1).  The
  * console's URLs are postgresql://HOST:PORT, postgresqls://HOST:PORT (with TLS
- * only) and unix://PATH.
+ * only) and unix://PATH.  The web console takes https://, and http:// on a
+ * loopback address.
  *
  * An address that is listed twice is opened once.  If it is listed with TLS and
  * without, it accepts both; the first byte of a connection shows which.
@@ -26,8 +27,16 @@ typedef enum ListenerUse
 	LISTENER_FOR_GRPC,	  /* HTTP has listeners of its own */
 	LISTENER_FOR_HTTP,	  /* the same pages and JSON, but no gRPC */
 	LISTENER_FOR_METRICS, /* metrics and health pages */
-	LISTENER_FOR_CONSOLE  /* PostgreSQL's protocol */
+	LISTENER_FOR_CONSOLE, /* PostgreSQL's protocol */
+	LISTENER_FOR_WEB	  /* the console for browsers, over HTTP/1.1 */
 } ListenerUse;
+
+/* Do the slots, limits and HBA rules of the console apply? */
+static inline bool
+listen_is_console(ListenerUse use)
+{
+	return use == LISTENER_FOR_CONSOLE || use == LISTENER_FOR_WEB;
+}
 
 typedef struct Listener
 {

@@ -19,7 +19,7 @@ typedef enum ChildKind
 	CHILD_BACKEND,
 	CHILD_RESERVED,		 /* a backend in one of reserved_connections */
 	CHILD_METRICS,		 /* a backend behind listen_metrics_urls */
-	CHILD_CONSOLE,		 /* one behind listen_console */
+	CHILD_CONSOLE,		 /* one behind listen_console or listen_web */
 	CHILD_LOCAL_CONSOLE, /* the same, by a Unix socket */
 	CHILD_DEAD_END
 } ChildKind;

@@ -4,8 +4,8 @@
  *
  * A transport moves one request and its response over a connection: the
  * HTTP/1.1 session of protocol/http/, or a stream of HTTP/2 in protocol/grpc/.
- * A handler makes the response: protocol/http/route.c.  Both run in one process
- * and one thread.
+ * A handler makes the response: protocol/http/route.c, or web/web.c.  Both run
+ * in one process and one thread.
  *
  *  transport                    handler
  *  head is complete ------------> create, start
@@ -68,6 +68,8 @@ typedef struct HttpConn
 	bool has_certificate; /* the client showed one, and it was good */
 	bool is_loopback;	  /* the listener has a loopback address */
 	bool is_for_metrics;  /* a listener of listen_metrics_urls */
+	/* of the web console: consoleconn_claim_slot(); else NULL */
+	bool (*claim_slot)(void);
 	/* not ERR_NONE: answer every request with this */
 	ErrCode refuse_with;
 } HttpConn;
@@ -95,6 +97,8 @@ typedef struct HttpTransportOps
 	size_t (*backlog)(const HttpTransport *transport);
 	/* ask for a call of resume(); it comes later, not from within */
 	void (*wake)(HttpTransport *transport);
+	/* before respond(): the connection ends after it.  NULL for HTTP/2 */
+	void (*close_after)(HttpTransport *transport);
 } HttpTransportOps;
 
 struct HttpTransport

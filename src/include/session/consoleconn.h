@@ -20,4 +20,11 @@
 extern PgConn consoleconn_make(const Conn *conn, const BackendStart *start,
 							   Bytes user);
 
+/*
+ * After a login: keep the connection from eviction, and count it for its user,
+ * who gets half of the slots.  False: the user has too many, and the connection
+ * must end.  A connection of the web console calls this for each request.
+ */
+extern bool consoleconn_claim_slot(void);
+
 #endif /* SESSION_CONSOLECONN_H */

@@ -50,6 +50,7 @@ GUC_STRING(listen_client_urls, "http://localhost:2379", GUC_START, "URLs to acce
 GUC_STRING(listen_client_http_urls, "", GUC_START, "URLs for HTTP alone (JSON, metrics, health), separated by commas; with them, listen_client_urls serve gRPC alone.")
 GUC_STRING(listen_metrics_urls, "", GUC_START, "Further URLs that serve /metrics and the health pages only, separated by commas.")
 GUC_STRING(listen_console, "auto", GUC_START, "URLs for the console, which speaks PostgreSQL's protocol, separated by commas (postgresql, postgresqls, unix); auto means postgresql://localhost:2378 if it is free, and no port if clients have Unix sockets only.  The console also has the socket .s.PGSQL.2378 in the data directory; empty means no console at all.")
+GUC_STRING(listen_web, "", GUC_START, "URLs for the console in a browser, separated by commas (https, or http on a loopback address); empty means none.")
 GUC_STRING(advertise_client_urls, "http://localhost:2379", GUC_START, "URLs that member list tells clients, separated by commas; if only listen_client_urls is given, those of them that a client can connect to.")
 GUC_STRING(initial_advertise_peer_urls, "http://localhost:2380", GUC_START, "Peer URLs of this member, from which its id is computed.")
 GUC_STRING(initial_cluster, "", GUC_START, "First members as name=url,...; empty means this member alone.")

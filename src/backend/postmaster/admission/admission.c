@@ -260,7 +260,7 @@ static ListenerPool *
 pool_of(const Listener *listener)
 {
 	return &pools[listener->use == LISTENER_FOR_METRICS ? 1 :
-				  listener->use != LISTENER_FOR_CONSOLE ? 0 :
+				  !listen_is_console(listener->use)		? 0 :
 				  listener->unix_path[0] == '\0'		? 2 :
 														  3];
 }

@@ -32,7 +32,7 @@ clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
 {
 	HbaOrigin origin = {
 		.is_local = listener->unix_path[0] != '\0',
-		.is_console = listener->use == LISTENER_FOR_CONSOLE,
+		.is_console = listen_is_console(listener->use),
 		.is_tls = listener->is_tls && !listener->is_plain_too,
 		.is_plain = !listener->is_tls,
 		.address = {[10] = 0xff, [11] = 0xff},

@@ -60,7 +60,7 @@ static size_t backlog(const HttpTransport *transport);
 static void wake(HttpTransport *transport);
 
 static const HttpTransportOps transport_ops = {
-	respond, write_body, end_response, abort_response, backlog, wake};
+	respond, write_body, end_response, abort_response, backlog, wake, NULL};
 
 static WebStream *web_create(GrpcStream *stream);
 static bool check_head(GrpcStream *stream);

@@ -109,9 +109,11 @@ static void end_response(HttpTransport *transport);
 static void abort_response(HttpTransport *transport);
 static size_t backlog(const HttpTransport *transport);
 static void wake(HttpTransport *transport);
+static void close_after(HttpTransport *transport);
 
 static const HttpTransportOps transport_ops = {
-	respond, write_body, end_response, abort_response, backlog, wake};
+	respond, write_body, end_response, abort_response,
+	backlog, wake,		 close_after};
 
 static void advance(HttpSession *session);
 static bool advance_head(HttpSession *session);
@@ -843,4 +845,10 @@ backlog(const HttpTransport *transport)
 static void
 wake(HttpTransport *transport)
 {
+}
+
+static void
+close_after(HttpTransport *transport)
+{
+	session_of(transport)->closes = true;
 }

@@ -51,7 +51,8 @@ origin_is_own_host(Bytes host)
 		   urls_have_host(guc_advertise_client_urls, name) ||
 		   urls_have_host(guc_listen_client_urls, name) ||
 		   urls_have_host(guc_listen_client_http_urls, name) ||
-		   urls_have_host(guc_listen_metrics_urls, name);
+		   urls_have_host(guc_listen_metrics_urls, name) ||
+		   urls_have_host(guc_listen_web, name);
 }
 
 bool

@@ -487,6 +487,8 @@ check_certificates(GucDraft *draft)
 		 "--key-file) must be provided for metrics secure url"},
 		{VALUE(draft, listen_console),
 		 "a URL with postgresqls needs cert_file and key_file, or auto_tls"},
+		{VALUE(draft, listen_web),
+		 "a URL with https needs cert_file and key_file, or auto_tls"},
 	};
 	bool has_cert = cert->string[0] != '\0';
 	bool has_key = key->string[0] != '\0';
@@ -504,6 +506,12 @@ check_certificates(GucDraft *draft)
 								  "postgresqls://")))
 			return fail(draft, listen[i].urls, "%s", listen[i].missing);
 	}
+	if (VALUE(draft, trusted_ca_file)->string[0] != '\0' &&
+		guc_urls_have_scheme(VALUE(draft, listen_web)->string, "http://",
+							 "http://"))
+		return fail(
+			draft, VALUE(draft, listen_web),
+			"a URL with http would let clients in without the certificate that trusted_ca_file demands; use https");
 	if (has_cert && !draft->is_reload &&
 		guc_urls_have_scheme(listen[0].urls->string, "http://", "unix://"))
 		elog_write(LOG_LEVEL_WARNING, NULL, "Write https:// or unixs://.",

@@ -55,7 +55,7 @@ typedef struct HbaCertificate
 typedef struct HbaOrigin
 {
 	bool is_local;	 /* a Unix socket */
-	bool is_console; /* a listener of listen_console */
+	bool is_console; /* a listener of listen_console or listen_web */
 	bool is_tls;
 	bool is_plain; /* neither: the listener takes both, and the client has not
 					  begun; then only the type host fits */

@@ -24,6 +24,7 @@
 
 typedef struct GatewayCall GatewayCall;
 typedef struct HealthRun HealthRun;
+typedef struct WebCall WebCall;
 
 struct HttpExchange
 {
@@ -40,6 +41,7 @@ struct HttpExchange
 	/* state of the file that answers: one of them is set, or none */
 	GatewayCall *call;
 	HealthRun *health;
+	WebCall *web;
 };
 
 /* in a memory context of its own, which the handler destroys */

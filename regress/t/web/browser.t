@@ -1,0 +1,331 @@
+#!/usr/bin/python3
+"""The web console in Chromium, on a cluster of three."""
+import os
+import random
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import claviger
+import console
+from browser import Browser
+from company import Company
+from selenium.webdriver import Keys
+
+TAP = claviger.Tap()
+SEED = int(os.environ.get('SEED', 1))
+MARKUP = '<img src=x onerror=alert(1)><b>\'";--\u202e'
+
+
+def is_refused(member, user, method, **fields):
+    return company.error_of(member, user, method, **fields) is not None
+
+
+def confirm(verb):
+    """The second click.  Returns what the dialog has shown."""
+    button = browser.find('footer button', verb)
+    text = browser.text('dialog')
+    button.click()
+    browser.wait(lambda: not browser.script('return document.querySelector("dialog form")'), 'the end of the dialog')
+    return text
+
+
+def run_sql(sql):
+    browser.script('Object.assign(arguments[0], {value: arguments[1]}).focus()', browser.find('textarea'), sql)
+    browser.click('button', 'Run')
+    browser.settle()
+
+
+def test_login():
+    browser.driver.get(company[0].web_url + '/#/denials')
+    browser.fill('User', 'root')
+    browser.fill('Password', 'wrong\n')
+    TAP.like(browser.find('[role=alert]').text, 'authentication failed', 'a wrong password')
+    browser.log_in('root')
+    TAP.equal(browser.text('h1'), 'Denials', 'the login leads to the address')
+    TAP.equal(browser.script('return [document.cookie, localStorage.length, sessionStorage.length]'), ['', 0, 0],
+              'the browser stores nothing')
+
+
+def test_from_denial_to_grant():
+    rates = {'key': b'/billing/rates'}
+    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'a request at another member is refused')
+    browser.click('button', 'Grant', row='/billing/rates')
+    browser.find('dialog .badge', 'gains')
+    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'the denial appears by itself, and its dry run changes nothing')
+    TAP.like(confirm('Grant'), "GRANT READ ON KEY '/billing/rates' TO 'shop'", 'the dialog shows its statement')
+    TAP.equal([is_refused(member, 'shop', 'KV/Range', **rates) for member in company], [False] * 3,
+              'after two clicks the request succeeds at all members')
+    TAP.ok(browser.find('.badge', 'granted since'), 'and the row says so')
+
+    host = {'key': b'/config/database/host', 'value': b'x'}
+    is_refused(company[1], 'alice', 'KV/Put', **host)
+    browser.click('button', 'Grant', row='/config/database/host')
+    TAP.like(confirm('Grant'), r'gains\s+alice: WRITE', 'a new role has a dry run too')
+    TAP.equal([is_refused(company[1], user, 'KV/Put', **host) for user in ('alice', 'bob')], [False, True],
+              'a role that others have is not extended')
+    is_refused(company[1], 'reports', 'Auth/UserList')
+    TAP.unlike(browser.find('tr', 'UserList').text, 'GRANT', 'the role root is not proposed')
+
+
+def test_access():
+    browser.visit('access')
+    browser.find('button.cell').send_keys(Keys.DOWN, Keys.LEFT, Keys.ENTER)
+    browser.find('button.node', 'invoices/')
+    cells = browser.script('return [...document.querySelectorAll(".cell")].map(cell => cell.ariaLabel)')
+    TAP.is_empty({"billing, PREFIX '/billing/': read, write", "reporting, PREFIX '/billing/': partly read (unused)",
+                  "shop, KEY '/billing/rates': read", "shop, PREFIX '/billing/invoices/': no access",
+                  "legacy_import, PREFIX '/import/': read (unused), write (unused)"} - set(cells), 'the cells of roles')
+    browser.press(Keys.RIGHT, Keys.RIGHT, Keys.ENTER)
+    browser.click('button', 'Revoke')
+    TAP.like(browser.find('[role=alert]').text, 'would be refused', 'by keyboard to a cell; a revocation warns of what it breaks')
+    browser.press(Keys.ESCAPE)
+    TAP.ok(not is_refused(company[0], 'billing', 'KV/Range', key=b'/billing/rates'), 'Escape has sent nothing')
+    browser.visit('access?by=users')
+    browser.click('button.cell', "reports, PREFIX '/billing/'")
+    TAP.ok(browser.find('td', "DENIED: nothing covers '/billing/'"), "a user's cell is explained by the server")
+
+
+def test_keys():
+    lease = company[0].call('Lease/LeaseGrant', TTL=3600).ID
+    company[0].put('/config/database/password', 'swordfish\nline 2', lease=lease)
+    browser.visit('keys?key=/config/database/password')
+    TAP.unlike(browser.driver.page_source, 'swordfish', 'a value is not in the page')
+    browser.click('button', 'Show value')
+    TAP.equal(browser.find('pre.value').text, 'swordfish\nline 2', 'until a click')
+    browser.click('button', 'Differences')
+    TAP.equal(browser.find('ins').text, '+ line 2', 'the differences of a change')
+    browser.press(Keys.ESCAPE)
+
+    browser.click('button', 'Edit')
+    browser.fill('Value', 'mine')
+    company[2].put('/config/database/password', 'theirs', lease=lease)
+    browser.click('button', 'Save')
+    browser.find('[role=alert]', 'changed or deleted')
+    TAP.equal(company[1].get('/config/database/password'), b'theirs', 'an edit fails if the key has changed meanwhile')
+    browser.click('button', 'Show the other change')
+    browser.find('ins', 'theirs')
+    browser.click('button', 'Keep my text')
+    browser.fill('Value', "\\x41'")
+    confirm('Save')
+    stored = company[1].call('KV/Range', key=b'/config/database/password').kvs[0]
+    TAP.equal((stored.value, stored.lease), (b"\\x41'", lease), 'an edit stores the text as it is typed, and keeps the lease')
+
+
+def test_sql():
+    browser.visit('sql')
+    run_sql("SELECT 1; DELETE PREFIX '/shop/carts/'")
+    browser.find('dialog footer button', 'Run')
+    TAP.ok(company[1].get('/shop/carts/1041'), 'the SQL box asks before a change')
+    browser.click('footer button', 'Run')
+    TAP.ok(browser.find('.tag', 'DELETE 2'), 'and then makes it')
+    run_sql("BEGIN READ WRITE; PUT 'never' '1'")
+    browser.click('footer button', 'Cancel')
+    TAP.equal(company[1].get('never'), None, 'no text gets around the question')
+    run_sql('SELECT 1;\nSELECT nothing FROM keys')
+    TAP.equal(browser.find('mark').text, 'nothing', 'an error points to its place')
+
+
+def test_same_rows(user):
+    """web_calls.t compares all tables below the page."""
+    psql = console.Client(company[0], user)
+    browser.visit('sql')
+    different = []
+    for table in 'keys', 'history', 'roles', 'memberships', 'permissions', 'role_limits', 'certificates', 'denials':
+        sql = "SELECT * FROM %s %s LIMIT 150" % (table, "WHERE key <> '/config/database/password' AND value NOT LIKE '{%'"
+                                                  if table in ('keys', 'history') else '')
+        run_sql(sql)
+        shown = browser.script('''return [...document.querySelectorAll('.result tbody tr')].map(row =>
+            [...row.cells].map(cell => cell.querySelector('.literal')?.textContent ?? null))''')
+        if shown != psql.ask(sql):
+            different.append('%s: %s' % (table, shown))
+    TAP.is_empty(different, 'the page shows %s the rows of psql' % user)
+
+
+def test_other_user():
+    token = company.admin.ask("SELECT count(*) FROM tokens WHERE username = 'root'")
+    first = browser.driver.current_window_handle
+    browser.driver.switch_to.new_window('tab')
+    browser.driver.get(company[0].web_url)
+    browser.log_out()
+    browser.driver.close()
+    browser.driver.switch_to.window(first)
+    TAP.ok(browser.find('.login .notice', 'You have logged out'), 'a new tab has the login, and its logout ends the first tab')
+    TAP.equal(int(company.admin.value("SELECT count(*) FROM tokens WHERE username = 'root'")), int(token[0][0]) - 1,
+              'and the token')
+    browser.log_in('alice')
+    browser.visit('keys')
+    TAP.equal([node.text for node in browser.all('.node')], ['/billing/', '/config/', '/shop/'], 'alice sees only her keys')
+    test_same_rows('alice')
+    for view in 'access', 'denials', 'users', 'users?user=alice', 'cluster', 'sessions':
+        browser.visit(view)
+        TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'and %s without errors or grants' % view)
+    company.admin.ask("ALTER USER alice PASSWORD 'new'")
+    browser.click('nav a', 'Keys')
+    TAP.ok(browser.find('.login .notice', 'Your login has ended'), 'a new password ends her page')
+    browser.log_in('root')
+
+
+def test_markup():
+    admin, name = company.admin, "'%s'" % MARKUP.replace("'", "''")
+    admin.ask('CREATE ROLE {0}; CREATE USER {0} PASSWORD {0} IN ROLE {0}; GRANT READ ON PREFIX {0} TO {0}; PUT {0} {0}; '
+              "ALTER ROLE {0} LIMIT 9999 ON PREFIX {0}; PUT {0} '<script>alert(1)</script>'".format(name))
+    company.streams.append(company.watch(company[1], MARKUP, MARKUP + '/'))
+    claviger.error_of(lambda: company[2].login('<i>' + MARKUP, 'x'))
+    is_refused(company[2], MARKUP, 'KV/Put', key=MARKUP.encode())
+    company.wait(lambda: admin.ask('SELECT 1 FROM watches WHERE username = ' + name), 'the watch')
+    quoted = browser.script('return encodeURIComponent(arguments[0])', MARKUP)
+
+    def check(where):
+        browser.settle()
+        text = browser.script('return document.body.textContent + document.title')
+        TAP.equal((MARKUP[:-1] + 'U+202E' in text, '\u202e' in text, browser.complaints(),
+                   browser.script('return document.querySelectorAll("body :is(b, script, img:not([src$=svg]))").length')),
+                  (True, False, [], 0), 'markup is text in ' + where)
+
+    for view in ['access', 'access?by=users', 'users', 'users?list=roles', 'users?user=' + quoted, 'users?role=' + quoted,
+                 'sessions', 'sessions?list=watches', 'keys?key=' + quoted]:
+        browser.visit(view)
+        check(view.replace(quoted, '...'))
+    browser.click('button', 'Show value')
+    browser.click('button', 'Differences')
+    browser.find('del')
+    check('a value and its differences')
+    browser.visit('access?by=users')
+    browser.click('button.cell', '<img')
+    check('an explanation')
+    browser.visit('sql')
+    run_sql('SELECT {0} AS "<b>"; SELECT "<b>"'.format(name))
+    check('a result and an error')
+    browser.visit('denials')
+    before = admin.ask('SELECT * FROM permissions')
+    browser.click('button', 'Grant', row='WRITE ON KEY \'<img')
+    check('a denial and its dialog')
+    confirm('Grant')
+    TAP.equal([row[:4] for row in admin.ask('SELECT * FROM permissions') if row not in before],
+              [[MARKUP, 'WRITE', 'KEY ' + name, MARKUP]], 'the grant is for exactly that name and key')
+
+    TAP.equal(browser.script('''return [() => document.body.innerHTML = '<b>', () => document.createElement('script').text = '1']
+        .map(attempt => { try { attempt() } catch (error) { return error.name } })'''), ['TypeError'] * 2,
+              'the policy is in force')
+    TAP.ok(browser.complaints(), 'and this test would see a violation')
+
+
+def test_keys_against_the_server():
+    """Random bytes go through the page's quoting and parsing, and through its tree."""
+    chance = random.Random(SEED)
+    parts = [b'/', b'/', b'/', b'a', b'b', b'0', b"'", b'\\x', b'41', b'\xff', b'\0', b'\n', 'é😀'.encode(), b"' TO '", b'%']
+    keys = {b''.join(chance.choices(parts, k=chance.randint(1, 6))) for _ in range(250)} - {b'\0'}
+    keys |= {b'wide/%03d%s' % (n, end) for n in range(120) for end in (b'', b'/\xff')}
+    problems = browser.module('keyrange.js', '''
+        const {run, query} = await import('./api.js');
+        const keys = arguments[0].map(digits => m.bytesOf('\\\\x' + digits)).sort();
+        const some = keys.filter(key => !key.startsWith('wide/')).slice(0, 90);
+        const ranges = new Set(some.map((key, i) => m.rangeText([m.keyRange(key), m.prefixRange(key),
+            {begin: key, end: keys[keys.indexOf(key) + 1] ?? null}][i % 3])));
+        await run(keys.map(key => `PUT ${m.quoteKey(key)} '';`).join('') + 'CREATE ROLE odd;' +
+            [...ranges].map(range => `GRANT READ ON ${range} TO odd;`).join(''));
+        const [rows] = await query("SELECT keys FROM permissions WHERE role = 'odd'");
+        return [...new Set(rows.map(row => m.rangeText(m.parseRange(row.keys)))).symmetricDifference(ranges)]
+        ''', [key.hex() for key in keys])
+    TAP.is_empty(problems, 'ranges come back from the server as they were sent')
+    leaves = browser.module('tree.js', '''
+        const {hexOf} = await import('./keyrange.js');
+        const leaves = async node => {
+            const found = [];
+            while (node.next !== null)
+                await node.readMore();
+            for (const child of node.visible())
+                found.push(...child.isDirectory ? await leaves(child) : [hexOf(child.path).slice(2)]);
+            return found;
+        };
+        return leaves(m.treeOf(''))''')
+    stored = [kv.key for kv in company[0].call('KV/Range', key=b'\0', range_end=b'\0', keys_only=True).kvs]
+    TAP.ok(keys <= set(stored), 'keys reach the server as they are')
+    TAP.equal(sorted(leaves), [key.hex() for key in stored], 'the tree has each key once')
+    TAP.equal(browser.module('diff.js', '''
+        const lines = () => Array.from({length: Math.random() * 9}, () => 'abc'[Math.random() * 3 | 0]);
+        const without = (diff, sign) => diff.filter(line => line.sign !== sign).map(line => line.text).join();
+        return Array.from({length: 2000}, () => [lines(), lines()]).filter(([a, b]) =>
+            without(m.diffLines(a, b), '+') !== a.join() || without(m.diffLines(a, b), '-') !== b.join())'''), [],
+              'differences give both texts')
+
+
+def test_long_texts():
+    company[0].put(b'long/' + b'\1' * 500000, b'\1\n' * 50000)
+    company[0].put(b'long/value', b'\1\n' * 50000)
+    browser.visit('keys?key=long/value')
+    browser.click('button', 'Show value')
+    browser.find('pre.value')
+    elements, characters = browser.script(
+        'return [document.querySelectorAll("*").length, document.querySelector(".tree").textContent.length]')
+    TAP.ok(elements < 3000 and characters < 20000, 'hidden characters in masses do not flood the page', (elements, characters))
+
+
+def test_from_the_start():
+    console.Client(company[1]).ask('AUTH DISABLE')
+    browser.driver.get(company[1].web_url)
+    browser.click('button', 'Turn on')
+    browser.fill('Password', 'first')
+    browser.fill('Repeat', 'first')
+    browser.find('select').send_keys('On')
+    TAP.unlike(browser.text('.statement'), 'first', 'a dialog does not show a password')
+    browser.click('footer button', 'Turn on')
+    browser.find('.login .notice', 'Authentication is on now')
+    browser.log_in('root', 'first')
+    browser.visit('users')
+    browser.click('button', 'New user')
+    browser.press('carol', Keys.TAB, 'carol', Keys.TAB, 'carol', Keys.ENTER)
+    browser.click('button', 'Give a role')
+    browser.press('shop')
+    confirm('Grant')
+    company[2].put('/shop/carts/7', '{}', token=company.token_of('carol'))
+    company.admin = console.Client(company[1], password='first')
+    company.wait(lambda: company.admin.ask("SELECT 1 FROM usage WHERE username = 'carol' AND access = 'WRITE'"), 'the use')
+    browser.visit('users?user=carol')
+    browser.click('button', 'Apply')
+    confirm('Apply')
+    TAP.ok(browser.find('tr', "WRITE ON PREFIX '/shop/'carol_role"), 'from no authentication to a user with a suggested role')
+
+
+def test_idle():
+    browser.visit('denials')
+    TAP.equal(browser.script('''
+        const [now, send] = [Date.now, fetch];
+        let requests = 0;
+        Date.now = () => now() + 16 * 60 * 1000;
+        window.fetch = (...all) => (requests++, send(...all));
+        return new Promise(done => setTimeout(() => done(requests), 2500))
+            .finally(() => [Date.now, window.fetch] = [now, send])'''), 0, 'an idle page sends nothing')
+
+
+def test_failures():
+    company[2].kill9()
+    browser.visit('cluster')
+    TAP.like(browser.find('tr', 'unreachable').text, '^m3', 'a dead member')
+    browser.visit('denials')
+    TAP.ok(browser.find('.notice', 'lacks rows of member m3'), 'denials say that they lack its rows')
+    company[0].kill9()
+    TAP.like(browser.find('[role=alert]').text, 'does not answer(.|\n)*out of date', 'the server of the page is dead')
+    company.start()
+    browser.wait(lambda: not browser.all('[role=alert]') and browser.all('.panel'), 'the recovery')
+    TAP.equal(browser.complaints(), [], 'the page recovers by itself, and no script has failed')
+    browser.driver.get(company[1].web_url.replace('127.0.0.1', 'rebound.example'))
+    TAP.like(browser.text(), 'not a name of the server', 'a foreign name gets no page')
+
+
+company = Company()
+browser = Browser()
+test_login()
+test_from_denial_to_grant()
+test_access()
+test_keys()
+test_sql()
+test_same_rows('root')
+test_other_user()
+test_markup()
+test_keys_against_the_server()
+test_long_texts()
+test_idle()
+test_failures()
+test_from_the_start()
+TAP.done()

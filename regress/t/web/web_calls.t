@@ -1,0 +1,220 @@
+#!/usr/bin/python3
+# build: asan
+"""The web console without a browser: its fields, its checks, and that it is the console and nothing more."""
+import json
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import certs
+import claviger
+import console
+import web
+
+TAP = claviger.Tap()
+POLICY = ("default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+          "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'")
+ENDLESS = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT %s FROM r'
+PORT = claviger.free_port()
+
+
+def connect(user=None, token=None):
+    client = web.Client(PORT, token)
+    return client.login(user) if user else client
+
+
+def web_sessions():
+    return int(admin.value("SELECT count(*) FROM sessions WHERE protocol = 'web'"))
+
+
+def test_files():
+    client = connect()
+    directory = os.path.join(claviger.TOP, 'src', 'frontend', 'web')
+    files = {name: open(os.path.join(directory, name), 'rb').read() for name in os.listdir(directory) if name != 'README'}
+    TAP.equal({name: client.request('GET', '/' + name)[2] for name in files}, files, 'the program has the files of the page')
+    for path in '/README', '/../GNUmakefile', '/metrics', '/health', '/v3/kv/range', '/v3/auth/authenticate':
+        TAP.equal(client.request('POST', path, '{}')[0], 404, 'there is no ' + path)
+    for method, path in ('GET', '/'), ('GET', '/none'), ('GET', '/sql'), ('OPTIONS', '/sql'), ('POST', '/sql'), ('POST', '/login'):
+        _, fields, _ = client.request(method, path, '{"sql": "SELECT 1"}' if method == 'POST' else None)
+        TAP.equal([fields[name] for name in ('Content-Security-Policy', 'X-Content-Type-Options', 'Cache-Control', 'Set-Cookie',
+                                             'Access-Control-Allow-Origin')] + [bool(fields['Content-Type'])],
+                  [POLICY, 'nosniff', 'no-store', None, None, True], 'the fields of %s %s' % (method, path))
+    TAP.equal(web.Client(server.port).request('POST', '/sql', '{}')[0], 404, 'the client port has no web console')
+
+
+def test_other_sites():
+    """Authentication is off, so these checks are all that keeps a page out.  cors and host_whitelist allow everything."""
+    put = json.dumps({'sql': "PUT 'forged' '1'"})
+    rebound = 'rebound.example:%d' % PORT
+    for status, fields in [(403, {'Origin': None}), (403, {'Origin': 'null'}), (403, {'Origin': 'http://evil.example'}),
+                           (403, {'Origin': 'http://127.0.0.1:1'}), (403, {'Origin': 'https://127.0.0.1:%d' % PORT}),
+                           (415, {'Content_Type': 'text/plain'}), (415, {'Content_Type': None}),
+                           (415, {'Content_Type': 'text/plain; application/json'}),
+                           (421, {'Host': rebound, 'Origin': 'http://' + rebound})]:
+        TAP.equal(connect().request('POST', '/sql', put, **fields)[0], status, 'refused: %s' % fields)
+    TAP.equal(connect().rows("GET 'forged'"), [], 'none of them has written')
+    TAP.equal(connect().request('POST', '/sql', put, Host='localhost:9', Origin='http://localhost:9')[0], 200, 'a tunnel works')
+
+
+def test_bodies():
+    for body in ['', '[]', '{', '{}', '{"sql": 1}', '{"sql": "", "more": 1}', '{"sql": "", "sql": ""}', '{"sql": ""} {}',
+                 '{"sql": "a\\u0000"}', b'{"sql": "\xff"}', '{"sql": "", "parameters": [1]}', '{"sql": "", "parameters": {}}',
+                 '{"sql": "", "parameters": %s}' % ('[' * 5000)]:
+        TAP.equal(connect().request('POST', '/sql', body)[0], 400, 'a malformed body: %r' % body[:40])
+    TAP.equal(web.refusal(lambda: connect().login('a' * 70000)), (413, '54000'), 'a login has a limit')
+    client = connect()
+    TAP.equal(client.post('/sql', sql="SELECT $1 AS a, $2::int8 + 1 AS b;; PUT 'k' 'é'; ", parameters=[None, '9007199254740992']),
+              [{'columns': [{'name': 'a', 'type': 'text'}, {'name': 'b', 'type': 'int8'}]}, [None, '9007199254740993'],
+               {'tag': 'SELECT 1'}, {'tag': 'PUT'}], 'statements with parameters')
+    TAP.equal(client.refusal('SELECT $1'), (200, '42P02'), 'a parameter is missing')
+    try:
+        client.rows("SELECT 'é'; SELECT nothing; PUT 'later' '1'")
+    except web.Refused as refused:
+        TAP.equal((refused.error['position'], client.rows("GET 'later'")), (20, []), 'an error has its position, and ends the text')
+    TAP.equal(web.refusal(lambda: client.post('/sql', sql="RESET ALL; BEGIN READ WRITE; PUT 'k' '3'", read_only=True)),
+              (200, '25006'), 'no statement turns read_only off')
+    client.refusal('SET default_transaction_read_only = on; BEGIN; SELECT nothing')
+    TAP.equal(client.refusal("PUT 'k' '2'"), None, 'nothing of a session reaches the next request')
+
+
+def test_long_queries():
+    client = connect()
+    TAP.equal(client.refusal('SET statement_timeout = 50;' + ENDLESS % 'count(*)'), (200, '57014'), 'statement_timeout')
+    TAP.equal(client.rows(ENDLESS % 'n' + ' LIMIT 30000'), [[str(n + 1)] for n in range(30000)], 'rows in many steps')
+    client.close()
+    for columns in 'count(*)', "repeat('x', 1000)":
+        client = connect()
+        client.connection.request('POST', '/sql', json.dumps({'sql': ENDLESS % columns}),
+                                  {'Origin': client.origin, 'Content-Type': 'application/json'})
+        response = client.connection.getresponse()
+        response.close()
+        client.close()
+        TAP.ok(claviger.wait_until(lambda: web_sessions() == 0, 8), 'a query of %s ends when its client leaves' % columns)
+
+
+def test_logins():
+    TAP.equal(connect().refusal('SELECT 1'), (401, '28000'), 'no token')
+    TAP.equal(connect(token='a' * 22 + '.5').refusal('SELECT 1'), (401, '28000'), 'a wrong token')
+    for user in 'alice', 'nobody':
+        TAP.equal(web.refusal(lambda: connect().login(user, 'wrong')), (401, '28P01'), 'a wrong password of ' + user)
+    TAP.equal(web.refusal(lambda: connect('app')), (403, '42501'), 'a user without clav_console gets no token')
+    token = json.loads(web.Client(server.port).request('POST', '/v3/auth/authenticate', '{"name": "app", "password": "app"}')[2])
+    TAP.equal(connect(token=token['token']).refusal('not parsed'), (403, '42501'), 'nor gets in with that of the client port')
+    TAP.equal(web.refusal(lambda: connect('remote')), (401, '28P01'), 'HBA rules of the type console apply')
+    client = connect('root')
+    client.token = connect('alice').token
+    TAP.equal(client.post('/login'), [{'is_admin': False, 'user': 'alice'}], 'each request has the user of its own token')
+    TAP.equal(client.refusal("GET 'k'"), (200, '42501'), 'and the permissions of that user')
+    admin.ask('REVOKE clav_console FROM alice')
+    TAP.equal(client.refusal('SELECT 1'), (403, '42501'), 'a revocation counts at once')
+    admin.ask('GRANT clav_console TO alice')
+
+
+def test_logout():
+    first, second = connect('alice'), connect('alice')
+    other_connection = connect(token=first.token)
+    other_connection.rows('SELECT 1')
+    cursor = console.Client(server)
+    cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH c')
+    first.rows('LOGOUT')
+    TAP.equal(cursor.error('FETCH c'), None, 'a logout does not end the queries of others')
+    TAP.equal([c.refusal('SELECT 1') for c in (first, other_connection, second)], [(401, '28000'), (401, '28000'), None],
+              'a logout ends its token, and no other')
+
+
+def test_same_rows():
+    """Of tables that change by themselves, the columns that do not."""
+    steady = {'sessions': 'DISTINCT username', 'processes': 'DISTINCT kind', 'metrics': 'name', 'calls': 'service, method',
+              'call_history': 'DISTINCT period > 0', 'log': 'DISTINCT process', 'members': 'id, name, is_leader',
+              'storage': 'revision, keys', 'tokens': 'fingerprint, username', 'leases': 'id, ttl, keys, owner'}
+    tables = [name for name, in admin.ask("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'")]
+    for user in 'root', 'alice', 'watcher':
+        page, psql = connect(user), console.Client(server, user)
+
+        def difference(table):
+            sql = 'SELECT %s FROM %s' % (steady.get(table, '*'), table)
+            return sorted(map(str, page.rows(sql))) != sorted(map(str, psql.ask(sql)))
+        # the first query of a table changes the record of use
+        TAP.is_empty([table for table in tables if not claviger.wait_until(lambda: not difference(table), 3)],
+                     '%s gets the same rows as in psql, of %d tables' % (user, len(tables)))
+    TAP.equal([len(connect(user).rows('SELECT key FROM keys')) for user in ('root', 'alice', 'watcher')], [4, 2, 0],
+              'and these depend on the user')
+
+
+def test_audit():
+    connect('alice').rows('SELECT value FROM keys WHERE key = $1', '/a/audited')
+    TAP.ok(claviger.wait_until(lambda: any('"alice"' in line and '/a/audited' in line for line in open(AUDIT))),
+           'the audit names user and key of a value that the page reads')
+
+
+def test_denials():
+    web.refusal(lambda: connect().login('\\x616c696365'))
+    TAP.equal(admin.ask("SELECT username FROM denials WHERE wanted = 'LOGIN' ORDER BY at DESC LIMIT 1"),
+              [['\\x' + b'\\x616c696365'.hex()]], 'a name in hexadecimal digits does not pass for another')
+    connect('alice').refusal('COMPACT')
+    TAP.equal(admin.value('SELECT missing_role FROM denials ORDER BY at DESC LIMIT 1'), 'clav_compact', 'the missing role')
+
+
+def test_slots():
+    token = connect('watcher').token
+    claviger.wait_until(lambda: admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'") == '0')
+    clients = [connect(token=token) for _ in range(33)]
+    TAP.equal([client.refusal('SELECT 1') for client in clients], [None] * 32 + [(503, '53300')], 'a user gets half of the slots')
+    TAP.equal(console.sqlstate(lambda: console.Client(server, 'watcher')), '53300', 'which are those of psql')
+    clients[0].token = 'wrong'
+    TAP.equal(clients[0].request('POST', '/sql', '{}')[1]['Connection'], 'close', 'a refused login gives its slot back')
+
+
+def test_settings():
+    authority = certs.Authority()
+    tls = ['--cert-file=%s' % authority.issue('server')[0], '--key-file=' + authority.file('server.key'),
+           '--trusted-ca-file=' + authority.ca, '--client-cert-auth']
+    for arguments, text in [(['--listen-web=http://0.0.0.0:1'], 'cross the network in clear'),
+                            (['--listen-web=unix:///tmp/web'], 'must begin with http:// or https://'),
+                            (['--listen-web=https://127.0.0.1:1'], 'needs cert_file'),
+                            (['--listen-web=http://127.0.0.1:1', *tls], 'without the certificate')]:
+        status, output = claviger.run(*claviger.Server(arguments).command(), '--check')
+        TAP.ok(status != 0 and text in output, 'refused: ' + arguments[0], output)
+
+    port = claviger.free_port()
+    secure = console.Server(['--listen-web=https://127.0.0.1:%d' % port, *tls]).start()
+    root = web.Client(port, tls=(authority.ca, *authority.issue('root')))
+    root.rows('CREATE USER root IN ROLE root; AUTH ENABLE')
+    TAP.equal(root.post('/login'), [{'is_admin': True, 'user': 'root'}], 'a certificate logs in')
+    TAP.equal(root.request('POST', '/sql', '{}', Origin='https://evil.example')[0], 403, 'but not for another site')
+    TAP.equal(root.refusal('LOGOUT'), (200, '55000'), 'it has no token to end')
+    TAP.equal(root.rows('SELECT setting, subject FROM certificates WHERE expires > now() ORDER BY 1'),
+              [['cert_file', 'O=test,CN=server'], ['trusted_ca_file', 'CN=test CA']], 'the table certificates')
+    try:
+        TAP.equal(web.Client(port, tls=(authority.ca,)).request('GET', '/'), None, 'a client needs a certificate')
+    except OSError:
+        TAP.ok(True, 'a client needs a certificate')
+    secure.stop()
+
+
+server = console.Server(['--listen-web=http://127.0.0.1:%d' % PORT, '--cors=*', '--host-whitelist=*'])
+AUDIT, HBA = os.path.join(server.dir, 'audit'), os.path.join(server.dir, 'hba.conf')
+with open(HBA, 'w') as file:
+    file.write('console remote all reject\nhost all all password\n')
+server.args += ['--modules=audit_log file=' + AUDIT, '--hba-file=' + HBA]
+server.start()
+admin = console.Client(server)
+test_files()
+test_other_sites()
+test_bodies()
+test_long_queries()
+admin.ask("""CREATE ROLE a; GRANT READ ON PREFIX '/a/' TO a; PUT '/a/1' '\\xff'; PUT '\\x2f612fff' 'a\nb';
+    CREATE USER root PASSWORD 'root' IN ROLE root; CREATE USER alice PASSWORD 'alice' IN ROLE a, clav_console;
+    CREATE USER watcher PASSWORD 'watcher' IN ROLE clav_console, clav_status; CREATE USER app PASSWORD 'app';
+    CREATE USER remote PASSWORD 'remote' IN ROLE root""")
+admin.error('AUTH ENABLE')
+admin = console.Client(server)
+test_logins()
+test_logout()
+test_denials()
+test_same_rows()
+test_audit()
+test_slots()
+TAP.equal(server.stop(), 0, 'the server stops with connections open')
+test_settings()
+TAP.done()

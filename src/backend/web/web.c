@@ -1,0 +1,149 @@
+/*
+ * web.c
+ *    What a request to the web console asks for, and whether it may.
+ *
+ *  GET /, /main.js ...   a file of the page
+ *  POST /login, /sql     webcall.c
+ *
+ * Three things keep other web pages out (doc/design/web.md):
+ *
+ *  Host      Without TLS it must be a name of this server.  Otherwise a page
+ *            could reach the server under its own name (DNS rebinding).
+ *  Origin    A POST must come from this origin, and be JSON.  A browser adds
+ *            its user's certificate to the requests of every page, and a server
+ *            without authentication needs no credentials at all.
+ *  policy    The browser runs only our scripts, refuses to parse text as HTML,
+ *            and lets the page talk only to this server.
+ *
+ * The settings host_whitelist and cors are for the API, and open nothing here.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "protocol/http/origin.h"
+#include "web/web.h"
+#include "web/webfiles.h"
+#include "webcall.h"
+
+/* of every response */
+static const char *const fixed_fields[][2] = {
+	{"content-security-policy",
+	 "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+	 "connect-src 'self'; base-uri 'none'; form-action 'none'; "
+	 "frame-ancestors 'none'; require-trusted-types-for 'script'; "
+	 "trusted-types 'none'"},
+	{"x-content-type-options", "nosniff"},
+	{"cache-control", "no-store"},
+	{"referrer-policy", "same-origin"},
+	{"cross-origin-opener-policy", "same-origin"},
+	{"cross-origin-resource-policy", "same-origin"},
+};
+
+static void start(HttpExchange *x);
+static void start_call(HttpExchange *x, WebCallKind kind);
+static bool is_json(Bytes content_type);
+static void respond_file(HttpExchange *x);
+static void refuse(HttpExchange *x, int status, const char *text);
+static void do_nothing(HttpExchange *x);
+static size_t held_bytes(const HttpExchange *x);
+static void destroy(HttpExchange *x);
+
+const HttpHandlerOps web_handler = {
+	.create = exchange_create,
+	.start = start,
+	.wants_body = webcall_wants_body,
+	.body = webcall_body,
+	.end_of_body = webcall_end_of_body,
+	/* a call works in on_timer(), and ends by itself */
+	.resume = do_nothing,
+	.stop = do_nothing,
+	.next_timer_ms = webcall_next_timer_ms,
+	.on_timer = webcall_on_timer,
+	.held_bytes = held_bytes,
+	.destroy = destroy,
+};
+
+static void
+start(HttpExchange *x)
+{
+	const HttpConn *conn = x->transport->conn;
+
+	for (size_t i = 0; i < lengthof(fixed_fields); i++)
+		exchange_add_field(x, fixed_fields[i][0],
+						   bytes_from_cstr(fixed_fields[i][1]));
+	/* with TLS the browser compares the host with the certificate */
+	if (!conn->is_tls && !origin_is_own_host(origin_host_name(x->head->host)))
+		refuse(x, 421, "this Host is not a name of the server\n");
+	else if (conn->refuse_with != ERR_NONE)
+		refuse(x, 503, err_info(conn->refuse_with)->text);
+	else if (bytes_equal_cstr(x->path, "/login"))
+		start_call(x, WEBCALL_LOGIN);
+	else if (bytes_equal_cstr(x->path, "/sql"))
+		start_call(x, WEBCALL_SQL);
+	else
+		respond_file(x);
+}
+
+static void
+start_call(HttpExchange *x, WebCallKind kind)
+{
+	if (!bytes_equal_cstr(x->head->method, "POST"))
+	{
+		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
+		refuse(x, 405, "Method Not Allowed\n");
+	}
+	else if (!origin_is_same(x))
+		refuse(x, 403, "the field Origin must name this server\n");
+	else if (!is_json(exchange_field(x, "content-type")))
+		refuse(x, 415, "the body must be " CONTENT_JSON "\n");
+	else
+		webcall_start(x, kind);
+}
+
+static bool
+is_json(Bytes content_type)
+{
+	return bytes_equal_cstr(content_type, CONTENT_JSON) ||
+		   bytes_has_prefix(content_type, CONTENT_JSON ";");
+}
+
+static void
+respond_file(HttpExchange *x)
+{
+	const Bytes path =
+		bytes_equal_cstr(x->path, "/") ? BYTES_LITERAL("/index.html") : x->path;
+	const WebFile *file = web_files;
+
+	while (file->path != NULL && !bytes_equal_cstr(path, file->path))
+		file++;
+	if (file->path == NULL)
+		refuse(x, 404, "404 page not found\n");
+	else if (exchange_is_read(x))
+		exchange_respond(x, 200, file->content_type,
+						 bytes_make(file->data, file->len));
+}
+
+static void
+refuse(HttpExchange *x, int status, const char *text)
+{
+	exchange_respond(x, status, CONTENT_TEXT, bytes_from_cstr(text));
+}
+
+static void
+do_nothing(HttpExchange *x)
+{
+}
+
+/* Only HTTP/2 asks, because it has many requests at a time. */
+static size_t
+held_bytes(const HttpExchange *x)
+{
+	return 0;
+}
+
+static void
+destroy(HttpExchange *x)
+{
+	webcall_destroy(x);
+	mcx_destroy(x->mcx);
+}

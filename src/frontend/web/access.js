@@ -1,0 +1,236 @@
+/*
+ * access.js
+ *    The view Access: the tree of keys beside roles or users.
+ *
+ * A cell shows what roles permit, and whether the record of use has such a
+ * request.  The tree also has the keys that permissions name, so that a grant
+ * is seen before its first key exists.
+ */
+import {query, user} from './api.js';
+import {el, escaped, link, put} from './dom.js';
+import {covers, intersection, overlaps, parseRange, quoteName, rangeText} from './keyrange.js';
+import {
+	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantToRole, grantToUser, grantsOfUser, rangesWith,
+	revokeFromRole,
+} from './permissions.js';
+import {TREE_SQL, arrowKeys, branchButton, leafLabel, treeOf} from './tree.js';
+import {
+	badge, button, dialog, empty, heading, literal, muted, notice, panel, permission, plural, queryPanel,
+	roleLink, source, switcher, table, textInput, time, userLink,
+} from './widgets.js';
+
+const ACCESSES = ['READ', 'WRITE'];
+const MAX_COLUMNS = 30;
+/* of a longer record of use the page reads nothing, and so marks nothing as unused */
+const MAX_USES = 50000;
+const USAGE_SQL = `SELECT username, access, keys, last_used FROM usage
+WHERE username IS NOT NULL AND keys IS NOT NULL LIMIT ${MAX_USES + 1}`;
+
+export function show(parameters, signal) {
+	const byUser = parameters.get('by') === 'users';
+	const root = treeOf('');
+	const filter = textInput({
+		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter the columns',
+		oninput: () => draw(),
+	});
+	const grid = el('div.matrix');
+	const replace = arrowKeys(grid, 'tr');
+	const note = el('p.muted.small');
+	let subjects = [];
+
+	async function load() {
+		const [results] = await Promise.all([
+			query(`${PERMISSIONS_SQL};\n${USAGE_SQL}`, {signal}), root.reload(signal)]);
+
+		subjects = subjectsOf(arrange(results), results[4], byUser);
+		draw();
+		return {isUseUnknown: results[4].length > MAX_USES, since: results[0][0]?.known_since ?? null};
+	}
+
+	function draw() {
+		const wanted = subjects.filter(subject => subject.name.includes(filter.value));
+		const columns = wanted.slice(0, MAX_COLUMNS);
+
+		addGrantedKeys(root, columns.flatMap(subject => subject.grants));
+		replace(matrix(root, columns, signal, draw));
+		put(note, wanted.length > columns.length &&
+			`The first ${columns.length} of ${wanted.length} are shown. The filter finds the others.`);
+	}
+
+	return [
+		heading('Access', 'Who can touch which keys. Choose a cell to see why.',
+			switcher('Columns', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
+		el('section.card', panel({load, signal, render: ({isUseUnknown, since}) => [
+			isUseUnknown && notice('info', 'The record of use is too long for this page to mark unused access.'),
+			grid, note, legend(since),
+		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n\n${TREE_SQL}`)),
+	];
+}
+
+/* The columns: {name, isUser, grants, uses}.  uses is null if they are not known. */
+function subjectsOf(model, usage, byUser) {
+	const uses = Map.groupBy(usage.map(row => ({...row, range: parseRange(row.keys)})), row => row.username);
+	const isKnown = usage.length <= MAX_USES && [...model.users.values()].some(row => row.known_since);
+	/* a module may give any role to a user who is not stored */
+	const ofOthers = [...uses].flatMap(([name, rows]) => model.users.has(name) ? [] : rows);
+
+	if (byUser) {
+		return [...model.users.keys()].map(name => ({
+			name, isUser: true, grants: grantsOfUser(model, name), uses: isKnown ? uses.get(name) ?? [] : null,
+		}));
+	}
+	return [...model.roles.values()]
+		.filter(role => role.grants.length > 0 || !PREDEFINED_ROLES.has(role.name))
+		.map(role => ({
+			...role,
+			uses: isKnown && user.isAdmin ?
+				ofOthers.concat(role.memberships.flatMap(({username}) => uses.get(username) ?? [])) :
+				null,
+		}));
+}
+
+function addGrantedKeys(node, grants) {
+	const below = grants.filter(({range}) => range.begin.startsWith(node.path) && range.begin !== node.path);
+
+	for (const {range} of below)
+		node.childFor(range.begin, range);
+	for (const child of node.children.values()) {
+		if (child.isOpen)
+			addGrantedKeys(child, below);
+	}
+}
+
+/* ---- the matrix ---- */
+
+function matrix(root, subjects, signal, redraw) {
+	const items = [...root.visible()];
+
+	if (subjects.length === 0)
+		return empty('Nobody to show', 'Change the filter, or create them under ',
+			link('users', {}, 'Users and roles'), '.');
+	return el('table',
+		el('thead', el('tr', el('th', {scope: 'col'}, 'Keys'), subjects.map(({name, isUser}) =>
+			el('th', {scope: 'col', title: name}, (isUser ? userLink : roleLink)(name))))),
+		el('tbody', [root, ...items].map(item => el('tr',
+			el('th', {scope: 'row'}, rowTitle(item, signal, redraw)),
+			subjects.map(subject => el('td', !item.more && cell(subject, item)))))));
+}
+
+function rowTitle(item, signal, redraw) {
+	if (item.parent === null)
+		return el('span.node.top', 'All keys');
+	if (item.more)
+		return branchButton(item, signal, redraw);
+	const title = item.isDirectory ? branchButton(item, signal, redraw) : leafLabel(item);
+
+	title.title = escaped(rangeText(item.range));
+	if (item.isEmpty)
+		title.append(muted('no keys'));
+	return title;
+}
+
+/* What the subject may do in the range: [{access, isPartial, isUnused}]. */
+function accessesOf({grants, uses}, range) {
+	return ACCESSES.flatMap(access => {
+		const parts = rangesWith(grants, access).filter(granted => overlaps(granted, range))
+			.map(granted => intersection(granted, range));
+		const isUsed = use => use.access === access && parts.some(part => overlaps(part, use.range));
+
+		return parts.length === 0 ? [] :
+			{access, isPartial: !covers(parts, range), isUnused: uses !== null && !uses.some(isUsed)};
+	});
+}
+
+function cell(subject, node) {
+	const accesses = accessesOf(subject, node.range);
+	const words = accesses.map(wordsFor).join(', ') || 'no access';
+
+	return button(accesses.length === 0 ? el('span.none') : accesses.map(mark),
+		() => explain(subject, node.range), 'cell', {
+			'data-id': JSON.stringify([node.id, subject.name]),
+			'aria-label': `${subject.name}, ${rangeText(node.range)}: ${words}`,
+			title: words,
+		});
+}
+
+function wordsFor({access, isPartial, isUnused}) {
+	return `${isPartial ? 'partly ' : ''}${access.toLowerCase()}${isUnused ? ' (unused)' : ''}`;
+}
+
+function mark({access, isPartial, isUnused}) {
+	return el(`span.mark.${access.toLowerCase()}.${isPartial ? 'partial' : ''}.${isUnused ? 'unused' : ''}`,
+		{'aria-hidden': 'true'}, access[0]);
+}
+
+function legend(since) {
+	return el('ul.legend', [
+		[{access: 'READ'}, 'may read'],
+		[{access: 'WRITE'}, 'may write'],
+		[{access: 'READ', isPartial: true}, 'partly: only some of the keys'],
+		[{access: 'READ', isUnused: true}, since === null ? 'unused' :
+			el('span', 'unused since the record began, ', time(since))],
+	].map(([example, text]) => el('li', mark(example), text)));
+}
+
+/* ---- the explanation of a cell ---- */
+
+function explain(subject, range) {
+	const title = [subject.isUser ? 'User ' : 'Role ', el('bdi.name', subject.name), ' on ',
+		literal(rangeText(range))];
+
+	dialog(title, (close, signal) => el('div.body',
+		subject.isUser ? ACCESSES.map(access => explainUser(subject.name, access, range, signal)) :
+			explainRole(subject.name, range, signal),
+		subject.uses && [el('h3', 'Recorded use'), table([
+			!subject.isUser && ['User', use => userLink(use.username)],
+			['Access', use => permission(use.access, use.keys)],
+			['Last used', use => time(use.last_used)],
+		].filter(Boolean), subject.uses.filter(use => overlaps(use.range, range)), muted('None.'))]), 'wide');
+}
+
+function explainUser(name, access, range, signal) {
+	const grant = () => grantToUser(name, access, [range]);
+
+	return queryPanel({
+		sql: `EXPLAIN ACCESS ${quoteName(name)} ${access} ${rangeText(range)}`,
+		signal,
+		render(rows) {
+			const decision = rows.at(-1).effect;
+			const isPermitted = decision.startsWith('PERMITTED');
+
+			return [
+				el('div.decision', el('h3', access === 'READ' ? 'Reading' : 'Writing'),
+					isPermitted ? badge('ok', 'permitted') : badge('error', 'denied'),
+					user.isAdmin && decision.startsWith('DENIED: nothing covers') && button('Grant…', grant)),
+				table([
+					['Role', row => row.role && el('bdi.name', row.role)],
+					['Permission', row => permission(row.access, row.keys)],
+					['Effect', row => row.effect],
+				], rows),
+			];
+		},
+	});
+}
+
+function explainRole(name, range, signal) {
+	return queryPanel({
+		sql: PERMISSIONS_SQL,
+		signal,
+		render(...results) {
+			const role = arrange(results).roles.get(name) ?? {grants: [], memberships: []};
+			const mayChange = user.isAdmin && name !== 'root';
+
+			return [
+				el('div.decision', el('h3', 'Permissions on these keys'),
+					mayChange && button('Grant…', () => grantToRole(name, range))),
+				table([
+					['Permission', grant => permission(grant.access, rangeText(grant.range))],
+					['Effect', grant => covers([grant.range], range) ? 'covers all' : 'covers a part'],
+					['', grant => mayChange && button('Revoke…', () => revokeFromRole(grant)), 'actions'],
+				], role.grants.filter(grant => overlaps(grant.range, range)), muted('None.')),
+				el('h3', plural(role.memberships.length, 'user')),
+				el('p.chips', role.memberships.map(({username}) => userLink(username))),
+			];
+		},
+	});
+}

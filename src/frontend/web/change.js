@@ -1,0 +1,141 @@
+/*
+ * change.js
+ *    The dialog through which every button changes something.
+ *
+ * It shows the statement, and the result of a dry run if there is one.  Nothing
+ * is sent until the user confirms, and then exactly the text that is shown.
+ */
+import {query, run} from './api.js';
+import {el, put} from './dom.js';
+import {quote} from './keyrange.js';
+import {
+	badge, button, dialog, failure, literal, loading, muted, notice, permission, sentence, statement,
+	table, time, toast,
+} from './widgets.js';
+
+/* a dry run waits until the user has stopped typing */
+const DRY_RUN_DELAY_MS = 250;
+const EFFECT_LEVELS = {'breaks': 'error', 'may break': 'warning', 'loses': 'warning', 'gains': 'ok'};
+
+/*
+ * Open the dialog.
+ *
+ *  title, text   what the change is for
+ *  fields        inputs; each change of one calls make() again
+ *  make()        returns {sql, dryRun, shown}, or null while the fields are
+ *                incomplete.  dryRun: an EXPLAIN.  shown: sql without its password
+ *  verb          for the button
+ *  isRemoval     the change takes something away
+ *  onDone()      called after success
+ *  advise(error, update)  may return elements that help after an error
+ */
+export function confirmChange({title, text, fields = [], make, verb, isRemoval, onDone, advise}) {
+	dialog(title, (close, signal) => {
+		const preview = el('div');
+		const effects = el('div', {'aria-live': 'polite'});
+		const problem = el('div');
+		const submit = el(`button.button.${isRemoval ? 'danger' : 'primary'}`, {type: 'submit'}, verb);
+		const inputs = el('fieldset', {oninput: update}, fields);
+		let change = null;
+
+		function update() {
+			put(problem);
+			try {
+				change = make();
+			} catch (error) {
+				change = null;
+				put(problem, failure(error));
+			}
+			put(preview, change && [el('h3', 'Statement'), statement(change.shown ?? change.sql)]);
+			put(effects, change?.dryRun && [el('h3', 'Dry run'), loading('Finding the effects')]);
+			submit.disabled = !change || Boolean(change.dryRun);
+			if (change?.dryRun)
+				setTimeout(tryOut, DRY_RUN_DELAY_MS, change);
+		}
+
+		/* a failed dry run forbids nothing: the change itself is checked again */
+		async function tryOut(tried) {
+			if (tried !== change || signal.aborted)
+				return;
+			const result = await query(tried.dryRun, {signal}).then(([rows]) => effectsOf(rows)).catch(failure);
+
+			if (tried !== change)
+				return;
+			put(effects, el('h3', 'Dry run'), result);
+			submit.disabled = false;
+		}
+
+		async function onsubmit(event) {
+			event.preventDefault();
+			submit.disabled = inputs.disabled = true;
+			try {
+				const results = await run(change.sql);
+
+				close();
+				toast('ok', 'Done: ', literal(summaryOf(change)),
+					results.flatMap(result => result.warnings).map(warning => el('p', sentence(warning))));
+				onDone?.();
+			} catch (error) {
+				if (signal.aborted)
+					toast('error', sentence(error.message), outcomeOf(error));
+				put(problem, failure(error, outcomeOf(error), advise?.(error, update)));
+				submit.disabled = inputs.disabled = false;
+			}
+			dispatchEvent(new Event('changed'));
+		}
+
+		update();
+		return el('form', {onsubmit}, text && el('p', text), inputs, preview, effects, problem,
+			el('footer', button('Cancel', close, '', {autofocus: fields.length === 0}), submit));
+	});
+}
+
+/* For a change of permissions that takes nothing from a form. */
+export function confirmRemoval(title, verb, sql, onDone) {
+	confirmChange({title, verb, onDone, isRemoval: true, make: () => explained(sql)});
+}
+
+/* sql(password): makes the statements from a constant.  The dialog does not show it. */
+export function withPassword(password, sql) {
+	return {sql: sql(quote(password)), shown: sql("'••••••••'")};
+}
+
+/* A statement that EXPLAIN can try out. */
+export function explained(sql) {
+	return {sql, dryRun: `EXPLAIN ${sql}`};
+}
+
+function summaryOf({sql, shown = sql}) {
+	return shown.replaceAll('\n', ' ').replace(/^(.{160}).+/su, '$1…');
+}
+
+/* What a failed request may have changed all the same. */
+export function outcomeOf(error) {
+	/* a lost connection, a timeout, a server that stops */
+	if (/^(08|57|58|XX)/.test(error.sqlstate))
+		return el('p', 'The change may have been made. Look before you send it again.');
+	return error.results?.length > 0 &&
+		el('p', `Carried out before the error: ${error.results.map(result => result.tag).join(', ')}.`);
+}
+
+/* rows: of EXPLAIN GRANT and its kind, or of EXPLAIN APPLY PERMISSIONS */
+function effectsOf(rows) {
+	const effects = rows.filter(row => (row.effect ?? row.kind) in EFFECT_LEVELS);
+	const level = effect => badge(EFFECT_LEVELS[effect], effect);
+	const columns = effects[0]?.kind ? [
+		['Effect', row => level(row.kind)],
+		['User and keys', row => literal(row.line.replace(/^-- [a-z ]+: /, ''))],
+	] : [
+		['Effect', row => level(row.effect)],
+		['User', row => el('bdi.name', row.username ?? `no user, at ${row.address}`)],
+		['Access', row => permission(row.access, row.keys)],
+		['Last used', row => time(row.last_used)],
+	];
+
+	return [
+		effects.some(row => row.effect === 'breaks') &&
+			notice('error', 'Requests that a user has made would be refused.'),
+		table(columns, effects, muted('No user gains or loses access.')),
+		rows.warnings.map(warning => el('p.muted.small', sentence(warning))),
+	];
+}

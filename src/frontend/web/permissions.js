@@ -1,0 +1,223 @@
+/*
+ * permissions.js
+ *    Users, roles and their permissions, as far as the reader may see them, and
+ *    the dialogs that change them.
+ *
+ * What is computed here only arranges the page.  The server decides, and
+ * EXPLAIN ACCESS also knows HBA rules and the policies of modules.
+ */
+import {query} from './api.js';
+import {confirmChange, confirmRemoval, explained, withPassword} from './change.js';
+import {el} from './dom.js';
+import {
+	ALL_KEYS, bytesOf, covers, keyRange, parseRange, prefixRange, quote, quoteName, rangeText,
+} from './keyrange.js';
+import {field, passwordFields, plural, select, textInput} from './widgets.js';
+
+export const PREDEFINED_ROLES = new Map([
+	['root', 'everything'],
+	['clav_console', 'using the console'],
+	['clav_status', 'seeing the state of the server'],
+	['clav_snapshot', 'saving snapshots, which have all values'],
+	['clav_compact', 'compacting and defragmenting'],
+	['clav_password', 'changing the own password'],
+]);
+
+export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, last_login, last_used, known_since FROM users;
+SELECT name FROM roles;
+SELECT username, role, valid_until FROM memberships;
+SELECT role, access, keys FROM permissions`;
+
+/*
+ * The results of PERMISSIONS_SQL as two maps by name:
+ *
+ *  users   the row of the table, and memberships: [{role, valid_until}]
+ *  roles   {name, grants: [{role, access, range}], memberships: [{username, valid_until}]}
+ */
+export function arrange([userRows, roleRows, memberships, permissions]) {
+	const users = new Map(userRows.map(row => [row.name, {...row, memberships: []}]));
+	const roles = new Map();
+
+	/* a predefined role can be had without being added */
+	function role(name) {
+		const grants = name === 'root' ? [{role: name, access: 'READWRITE', range: ALL_KEYS}] : [];
+
+		return roles.get(name) ?? roles.set(name, {name, grants, memberships: []}).get(name);
+	}
+
+	for (const row of roleRows)
+		role(row.name);
+	for (const row of memberships) {
+		role(row.role).memberships.push(row);
+		users.get(row.username)?.memberships.push(row);
+	}
+	for (const row of permissions)
+		role(row.role).grants.push({role: row.role, access: row.access, range: parseRange(row.keys)});
+	return {users, roles};
+}
+
+export function grantsOfUser(model, name) {
+	return model.users.get(name).memberships.flatMap(({role}) => model.roles.get(role).grants);
+}
+
+/* The ranges on which the grants give this access, 'READ' or 'WRITE'. */
+export function rangesWith(grants, access) {
+	return grants.filter(grant => grant.access.includes(access)).map(grant => grant.range);
+}
+
+/* ---- giving a user access to keys ---- */
+
+/*
+ * The ways to give a stored user an access, as {label, make(access, range)}.
+ * The first one is for this user alone.  Only a role's name can tell that,
+ * because a module may give any role to users who are not stored.
+ */
+export function waysToGrant(model, name, access, range) {
+	const own = model.users.get(name).memberships.map(({role}) => model.roles.get(role))
+		.filter(role => !PREDEFINED_ROLES.has(role.name));
+	const isPersonal = role => role.memberships.length === 1 &&
+		[name, roleNameFor(name)].includes(role.name.replace(/(?<=_role)\d+$/, ''));
+	const fitting = [...model.roles.values()].filter(role => !own.includes(role) &&
+		!PREDEFINED_ROLES.has(role.name) && covers(rangesWith(role.grants, access), range));
+
+	return [
+		...own.filter(isPersonal).map(extendRole),
+		addRole(name, unusedRoleName(model, name)),
+		...own.filter(role => !isPersonal(role)).map(extendRole),
+		...fitting.map(role => ({
+			label: `Give the role ${role.name}, with all that it has`,
+			make: () => explained(`GRANT ${quoteName(role.name)} TO ${quoteName(name)}`),
+		})),
+	];
+}
+
+/* ranges: to choose from; the first one is proposed. */
+export async function grantToUser(name, access, ranges) {
+	const model = arrange(await query(PERMISSIONS_SQL));
+
+	if (!model.users.has(name))
+		throw new Error('the user does not exist any more');
+	const ways = waysToGrant(model, name, access, ranges[0]);
+	const keys = select(ranges.map((range, i) => [i, rangeText(range)]));
+	const way = select(ways.map(({label}, i) => [i, label]));
+
+	confirmChange({
+		title: ['Let ', el('bdi.name', name), ` ${access.toLowerCase()}`],
+		fields: [field('Keys', keys), field('Role', way)],
+		make: () => ways[way.value].make(access, ranges[keys.value]),
+		verb: 'Grant',
+	});
+}
+
+function extendRole(role) {
+	const others = role.memberships.length - 1;
+
+	return {
+		label: `Extend the role ${role.name}` + (others > 0 ? `, shared with ${plural(others, 'other user')}` : ''),
+		make: (access, range) => explained(grantText(role.name, access, range)),
+	};
+}
+
+/* EXPLAIN GRANT needs a role that exists, so the dry run plans a file instead. */
+function addRole(user, role) {
+	return {
+		label: `Create the role ${role}`,
+		make(access, range) {
+			const sql = `CREATE ROLE ${quote(role)};\n${grantText(role, access, range)};\n` +
+				`GRANT ${quote(role)} TO ${quoteName(user)}`;
+			const file = `MANAGE ROLES LIKE ${quote(role)}; CREATE USER ${quoteName(user)}; ${sql}`;
+
+			return {sql, dryRun: `EXPLAIN APPLY PERMISSIONS ${quote(file)}`};
+		},
+	};
+}
+
+/* The name is also the pattern of a dry run, so it must match no other role. */
+function unusedRoleName(model, user) {
+	const stem = roleNameFor(user);
+	const isTaken = name => {
+		const pattern = new RegExp(`^${name.replaceAll('_', '.')}$`, 'su');
+
+		return [...model.roles.keys()].some(role => pattern.test(role));
+	};
+	let name = stem;
+
+	for (let n = 2; isTaken(name); n++)
+		name = stem + n;
+	return name;
+}
+
+function roleNameFor(user) {
+	return user.replace(/[^a-z0-9-]/gi, '_') + '_role';
+}
+
+function grantText(role, access, range) {
+	return `GRANT ${access} ON ${rangeText(range)} TO ${quoteName(role)}`;
+}
+
+/* ---- roles ---- */
+
+/* Without a range, the dialog asks for one. */
+export function grantToRole(role, range) {
+	const access = select(['READ', 'WRITE', 'READWRITE']);
+	const kind = select([['prefix', 'All keys that begin with'], ['key', 'Only the key']]);
+	const key = textInput({placeholder: '/app/', autofocus: true});
+	const typed = () => key.value && (kind.value === 'key' ? keyRange : prefixRange)(bytesOf(key.value));
+
+	confirmChange({
+		title: ['Extend the role ', el('bdi.name', role)],
+		fields: [field('Access', access), !range && [field('Keys', kind), field('Key or prefix', key)]],
+		make: () => range || typed() ? explained(grantText(role, access.value, range ?? typed())) : null,
+		verb: 'Grant',
+	});
+}
+
+export function revokeFromRole({role, access, range}) {
+	confirmRemoval('Take a permission away', 'Revoke',
+		`REVOKE ${access} ON ${rangeText(range)} FROM ${quoteName(role)}`);
+}
+
+/* roles, users: to choose from; the first ones are proposed. */
+export function grantRole(roles, users) {
+	const role = select(roles.map(name =>
+		[name, PREDEFINED_ROLES.has(name) ? `${name}: ${PREDEFINED_ROLES.get(name)}` : name]));
+	const name = select(users);
+	const until = select([['', 'No end'], '1 hour', '8 hours', '7 days', '30 days']);
+
+	confirmChange({
+		title: 'Give a role',
+		fields: [field('Role', role), field('User', name), field('For', until)],
+		make: () => role.value && name.value ?
+			explained(`GRANT ${quoteName(role.value)} TO ${quoteName(name.value)}` +
+				(until.value && ` UNTIL ${quote(until.value)}`)) :
+			null,
+		verb: 'Grant',
+	});
+}
+
+export function revokeRole({role, username}) {
+	confirmRemoval('Take a role away', 'Revoke', `REVOKE ${quoteName(role)} FROM ${quoteName(username)}`);
+}
+
+/* ---- authentication ---- */
+
+/* If root exists, the second statement gives it the password that was typed. */
+export function enableAuthentication() {
+	const password = passwordFields('For the user root, who may do everything.');
+	const mode = select([
+		['AUTH ENABLE PERMISSIVE', 'Permissive: only note what would be refused'],
+		['AUTH ENABLE', 'On: refuse every client that lacks a permission'],
+	]);
+
+	confirmChange({
+		title: 'Turn authentication on',
+		text: 'If clients use this server already, begin with permissive mode. It protects nothing, ' +
+			'but shows which roles they need.',
+		fields: [password.fields, field('Mode', mode)],
+		make: () => password.value() ? withPassword(password.value(), constant =>
+			`CREATE USER IF NOT EXISTS root PASSWORD ${constant} IN ROLE root;\n` +
+			`ALTER USER root PASSWORD ${constant};\n${mode.value}`) : null,
+		verb: 'Turn on',
+		isRemoval: true,
+	});
+}

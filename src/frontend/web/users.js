@@ -1,0 +1,288 @@
+/*
+ * users.js
+ *    The view Users and roles: two lists, and a page for each user and role.
+ */
+import {user} from './api.js';
+import {confirmChange, confirmRemoval, withPassword} from './change.js';
+import {address, el, put} from './dom.js';
+import {parseRange, quote, quoteName, rangeText} from './keyrange.js';
+import {
+	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantRole, grantToRole, revokeFromRole, revokeRole,
+} from './permissions.js';
+import {
+	badge, button, count, empty, facts, field, heading, literal, muted, notice, passwordFields, permission,
+	queryPanel, roleLink, section, size, statement, switcher, table, textInput, time, userLink,
+} from './widgets.js';
+
+const USER_SQL = `${PERMISSIONS_SQL};
+SELECT role, access, keys, last_used, used_access, known_since
+FROM effective_permissions WHERE username = $1;
+SELECT fingerprint, source, expires FROM tokens WHERE username = $1`;
+
+const ROLE_SQL = `${PERMISSIONS_SQL};
+SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys;
+SELECT prefix, used_bytes, max_bytes FROM role_limits WHERE role = $1`;
+
+/* a line of SUGGEST ROLE without its comment */
+const STATEMENT = /^(?!--)(?:'[^']*'|"[^"]*"|[^'";])*;/;
+
+export function show(parameters, signal) {
+	if (parameters.has('user'))
+		return showUser(parameters.get('user'), signal);
+	if (parameters.has('role'))
+		return showRole(parameters.get('role'), signal);
+	return showList(parameters.get('list') === 'roles', signal);
+}
+
+/* ---- the lists ---- */
+
+function showList(isRoles, signal) {
+	const list = el('div');
+	const filter = textInput({type: 'search', placeholder: 'Filter', 'aria-label': 'Filter by name', oninput: draw});
+	let rows = [];
+
+	function draw() {
+		const wanted = rows.filter(row => row.name.includes(filter.value));
+
+		return put(list, isRoles ? roleTable(wanted) : userTable(wanted));
+	}
+
+	function render(...results) {
+		rows = [...arrange(results)[isRoles ? 'roles' : 'users'].values()];
+		return draw();
+	}
+
+	return [
+		heading('Users and roles', user.isAdmin ? 'A user has roles, and a role has permissions on keys.' :
+			'You see yourself and your roles. Administrators see all.',
+			switcher('List', 'users', [['Users', {}, !isRoles], ['Roles', {list: 'roles'}, isRoles]]), filter,
+			user.isAdmin && (isRoles ? button('New role…', createRole, 'primary') :
+				button('New user…', createUser, 'primary'))),
+		el('section.card', queryPanel({sql: PERMISSIONS_SQL, render, signal})),
+	];
+}
+
+function userTable(users) {
+	return table([
+		['User', row => [userLink(row.name), !row.has_password && el('small', 'no password')]],
+		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
+			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
+		['Last login', row => time(row.last_login, 'none'), 'tight'],
+		['Last request', lastUse, 'tight'],
+	], users, empty('No users'));
+}
+
+function roleTable(roles) {
+	const SHOWN = 3;
+
+	return table([
+		['Role', role => roleLink(role.name)],
+		['Permits', role => PREDEFINED_ROLES.has(role.name) ? muted(PREDEFINED_ROLES.get(role.name)) : [
+			role.grants.slice(0, SHOWN).map(grant => el('div', grantText(grant))),
+			role.grants.length > SHOWN && el('small', `and ${count(role.grants.length - SHOWN)} more`),
+		]],
+		['Users', role => count(role.memberships.length), 'number'],
+	], roles, empty('No roles'));
+}
+
+function grantText({access, range}) {
+	return permission(access, rangeText(range));
+}
+
+function lastUse({last_used: last, known_since: since}) {
+	if (last === null && since !== null)
+		return [badge('warning', 'unused'), el('small', 'record began ', time(since))];
+	return time(last, 'not recorded');
+}
+
+function membershipTable(memberships, nameColumn, whenEmpty) {
+	return table([
+		nameColumn,
+		['Ends', row => time(row.valid_until, 'never')],
+		['', row => user.isAdmin && button('Revoke…', () => revokeRole(row)), 'actions'],
+	], memberships, empty(whenEmpty));
+}
+
+/* ---- one user ---- */
+
+function showUser(name, signal) {
+	const actions = el('div.actions');
+	const suggested = el('div');
+	const drop = () => confirmRemoval('Drop a user', 'Drop', `DROP USER ${quoteName(name)}`,
+		() => location.hash = address('users'));
+
+	function render(...results) {
+		const row = arrange(results).users.get(name);
+		const maySetPassword = user.isAdmin || row?.memberships.some(({role}) => role === 'clav_password');
+
+		put(actions, row?.has_password && maySetPassword && button('Set password…', () => setPassword(name)),
+			row && user.isAdmin && button('Drop…', drop));
+		if (!row?.last_used)
+			put(suggested);
+		else if (user.isAdmin && suggested.childElementCount === 0)
+			put(suggested, section('Suggested role', suggestion(name, signal)));
+		return userPage(name, results);
+	}
+
+	return [
+		heading(['User ', el('bdi.name', name)], null, actions),
+		queryPanel({sql: USER_SQL, parameters: [name], signal, render}),
+		suggested,
+	];
+}
+
+function userPage(name, results) {
+	const model = arrange(results);
+	const [permissions, tokens] = results.slice(4);
+	const row = model.users.get(name);
+
+	if (row === undefined)
+		return el('section.card', empty('No such user', 'The user is not stored, or you may not see it.'));
+	const lacking = [...new Set([...model.roles.keys(), ...PREDEFINED_ROLES.keys()])]
+		.filter(role => !row.memberships.some(held => held.role === role))
+		.sort((a, b) => PREDEFINED_ROLES.has(a) - PREDEFINED_ROLES.has(b) || (a === 'root') - (b === 'root'));
+
+	return [
+		facts(['Logs in with', row.has_password ? 'a password' : 'a certificate or module'],
+			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row)]),
+		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
+			user.isAdmin && button('Give a role…', () => grantRole(lacking, [name]))),
+		section('Permissions', table([
+			['Permission', grant => permission(grant.access, grant.keys)],
+			['By the role', grant => roleLink(grant.role)],
+			['Last used', grant => [lastUse(grant), grant.used_access && grant.used_access !== grant.access &&
+				el('small', `only ${grant.used_access}`)]],
+		], permissions, empty('No permissions on keys'))),
+		user.isAdmin && section('Tokens', table([
+			['Fingerprint', token => literal(token.fingerprint.slice(0, 16) + '…')],
+			['From', token => token.source],
+			['Expires if unused', token => time(token.expires)],
+			['', token => button('Revoke…', () => revokeToken(token.fingerprint)), 'actions'],
+		], tokens, empty('No simple tokens'))),
+	];
+}
+
+/* The server writes these statements, with its evidence as comments. */
+function suggestion(name, signal) {
+	try {
+		return queryPanel({sql: `SUGGEST ROLE FOR USER ${quoteName(name)}`, signal, render(rows) {
+			const statements = rows.flatMap(row => STATEMENT.exec(row.statement) ?? []);
+			const apply = () => confirmChange({
+				title: 'Apply the suggestion', verb: 'Apply', make: () => ({sql: statements.join('\n')}),
+				text: 'Read each line: it follows from what the client has done, and in permissive mode a client ' +
+					'can do anything. The statements only add, so there is no dry run.',
+			});
+
+			if (!statements.some(text => /^GRANT (READ|WRITE|clav_)/.test(text)))
+				return empty('Nothing to suggest', 'No permitted request of this user needs a role.');
+			return el('div.padded', statement(rows.map(row => row.statement).join('\n')), button('Apply…', apply));
+		}});
+	} catch (error) {
+		return notice('info', error.message);
+	}
+}
+
+function createUser() {
+	const name = textInput();
+	const password = passwordFields('Without one, only a certificate or a module can log the user in.');
+
+	function make() {
+		const sql = `CREATE USER ${quote(name.value)}`;
+
+		if (name.value === '' || password.value() === null)
+			return null;
+		return password.value() ? withPassword(password.value(), constant => `${sql} PASSWORD ${constant}`) : {sql};
+	}
+
+	confirmChange({
+		title: 'New user',
+		fields: [field('Name', name), password.fields],
+		make,
+		verb: 'Create',
+		onDone: () => location.hash = address('users', {user: name.value}),
+	});
+}
+
+function setPassword(name) {
+	const password = passwordFields();
+
+	confirmChange({
+		title: 'Set a password',
+		text: 'This ends all tokens, watches and console sessions of the user.',
+		fields: password.fields,
+		make: () => password.value() ?
+			withPassword(password.value(), constant => `ALTER USER ${quoteName(name)} PASSWORD ${constant}`) : null,
+		verb: 'Set password',
+		isRemoval: true,
+	});
+}
+
+function revokeToken(fingerprint) {
+	confirmChange({
+		title: 'Revoke a token',
+		text: 'The watches of this login end. A client that has the password can log in again.',
+		make: () => ({sql: `REVOKE TOKEN ${quote(fingerprint)}`}),
+		verb: 'Revoke',
+		isRemoval: true,
+	});
+}
+
+/* ---- one role ---- */
+
+function showRole(name, signal) {
+	const drop = () => confirmRemoval('Drop a role', 'Drop', `DROP ROLE ${quoteName(name)}`,
+		() => location.hash = address('users', {list: 'roles'}));
+	const isPredefined = PREDEFINED_ROLES.has(name);
+	const actions = el('div.actions');
+
+	function render(...results) {
+		put(actions, user.isAdmin && !isPredefined && arrange(results).roles.has(name) && button('Drop…', drop));
+		return rolePage(name, results);
+	}
+
+	return [
+		heading(['Role ', el('bdi.name', name)],
+			isPredefined && `A predefined role. It permits ${PREDEFINED_ROLES.get(name)}.`, actions),
+		queryPanel({sql: ROLE_SQL, parameters: [name], signal, render}),
+	];
+}
+
+function rolePage(name, results) {
+	const model = arrange(results);
+	const [uses, limits] = results.slice(4);
+	const role = model.roles.get(name);
+	const mayChange = user.isAdmin && name !== 'root';
+	const lastUsed = new Map(uses.map(use => [rangeText(parseRange(use.keys)), use.last_used]));
+
+	if (role === undefined)
+		return el('section.card', empty('No such role', 'The role does not exist, or you may not see it.'));
+	const others = [...model.users.keys()].filter(other => !role.memberships.some(row => row.username === other));
+
+	return [
+		section('Permissions', table([
+			['Permission', grantText],
+			['Last used by its users', grant => time(lastUsed.get(rangeText(grant.range)) ?? null, 'not recorded')],
+			['', grant => mayChange && button('Revoke…', () => revokeFromRole(grant)), 'actions'],
+		], role.grants, empty('No permissions on keys')),
+		mayChange && button('Grant…', () => grantToRole(name))),
+		section('Users', membershipTable(role.memberships, ['User', row => userLink(row.username)], 'No stored users'),
+			user.isAdmin && button('Give to a user…', () => grantRole([name], others))),
+		limits.length > 0 && section('Limits on stored bytes', table([
+			['Prefix', limit => literal(limit.prefix)],
+			['Used', limit => size(limit.used_bytes), 'number'],
+			['Limit', limit => size(limit.max_bytes), 'number'],
+		], limits)),
+	];
+}
+
+function createRole() {
+	const name = textInput({autofocus: true});
+
+	confirmChange({
+		title: 'New role',
+		fields: [field('Name', name)],
+		make: () => name.value ? {sql: `CREATE ROLE ${quote(name.value)}`} : null,
+		verb: 'Create',
+		onDone: () => location.hash = address('users', {role: name.value}),
+	});
+}

@@ -1,0 +1,345 @@
+/*
+ * widgets.js
+ *    What the views are made of: sections, tables, notices, times, dialogs.
+ */
+import {isIdle, query, serverNow} from './api.js';
+import {el, escaped, link, multiline, put, svg} from './dom.js';
+
+/* paths in a square of 20 units */
+const CIRCLE = 'M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z';
+const ICONS = {
+	access: 'M3 3h14v14H3zM3 8h14M3 12.5h14M8.5 3v14',
+	denials: CIRCLE + 'M4.7 4.7l10.6 10.6',
+	users: 'M10 3a3.3 3.3 0 1 0 0 6.6A3.3 3.3 0 0 0 10 3zM3.5 17c.5-6 12.5-6 13 0',
+	keys: 'M6 6.5a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7zM9.5 10H18M14 10v3M17.3 10v2.2',
+	cluster: 'M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1',
+	sessions: 'M3 6.5h13M13 3.5l3 3-3 3M17 13.5H4M7 10.5l-3 3 3 3',
+	sql: 'M3.5 5.5L8 10l-4.5 4.5M10.5 15h6',
+	chevron: 'M8 5.5l4.5 4.5L8 14.5',
+	close: 'M5 5l10 10M15 5L5 15',
+	theme: CIRCLE + 'M10 2.5v15M10 7l5.3-2M10 11l7-2.6M10 15l7-2.6',
+	ok: 'M4 10.5l4 4 8-9',
+	info: CIRCLE + 'M10 9.5V14M10 6.3v.1',
+	warning: 'M10 3l8 14H2zM10 8.5v3.7M10 14.6v.1',
+	error: CIRCLE + 'M7.3 7.3l5.4 5.4M12.7 7.3l-5.4 5.4',
+};
+
+const UNITS = [['day', 86400], ['hour', 3600], ['minute', 60], ['second', 1]];
+const TABLE_PAGE_ROWS = 200;
+const LITERAL_CHARACTERS = 2000;
+/* a panel says that it waits for the server */
+const SLOW_MS = 5000;
+const TOAST_MS = 6000;
+
+export function icon(name) {
+	return svg(`svg.icon.icon-${name}`, {viewBox: '0 0 20 20', 'aria-hidden': 'true'},
+		svg('path', {d: ICONS[name]}));
+}
+
+/* kind: '', 'primary', 'danger' or 'quiet'.  An error of onclick is shown. */
+export function button(label, onclick, kind = '', attributes = {}) {
+	const guarded = async event => {
+		try {
+			await onclick(event);
+		} catch (error) {
+			toast('error', sentence(error.message));
+		}
+	};
+
+	return el(`button.button.${kind}`, {type: 'button', onclick: guarded, ...attributes}, label);
+}
+
+/* level: 'ok', 'info', 'warning' or 'error'.  The icon tells it without colour. */
+export function badge(level, text) {
+	return el(`span.badge.${level}`, level !== 'info' && icon(level), text);
+}
+
+export function notice(level, ...children) {
+	return el(`div.notice.${level}`, {role: level === 'error' ? 'alert' : 'note'},
+		icon(level), el('div', children));
+}
+
+/* An error of the server, with its detail and hint. */
+export function failure(error, ...more) {
+	return notice('error', el('strong', sentence(error.message)),
+		[error.detail, error.hint].map(text => text && el('p.lines', multiline(text))),
+		error.message.endsWith('request timed out') && el('p', 'The cluster may have lost its quorum.'), more);
+}
+
+export function warnings(texts) {
+	return [...new Set(texts)].map(text => notice('warning', sentence(text)));
+}
+
+export function empty(title, ...advice) {
+	return el('div.empty', el('strong', title), advice.length > 0 && el('p', advice));
+}
+
+export function loading(text = 'Loading') {
+	return el('div.loading', {role: 'status'}, `${text}…`);
+}
+
+export function toast(level, ...children) {
+	const message = notice(level, children);
+	const open = [...document.querySelectorAll('dialog[open]')].at(-1);
+
+	/* all that lies behind an open dialog is hidden from screen readers */
+	(open ?? document).querySelector('.toasts').replaceChildren(message);
+	setTimeout(() => message.remove(), TOAST_MS);
+}
+
+export function statement(sql) {
+	return el('pre.statement', {tabindex: 0}, multiline(sql));
+}
+
+/* A key or a name.  Its letters cannot change the order of the text around it. */
+export function literal(text) {
+	return el('bdi.literal', text.slice(0, LITERAL_CHARACTERS),
+		text.length > LITERAL_CHARACTERS && muted(`… ${count(text.length - LITERAL_CHARACTERS)} more`));
+}
+
+/* keys: in the words of GRANT, or null */
+export function permission(access, keys) {
+	return access && literal(keys ? `${access} ON ${keys}` : access);
+}
+
+export function userLink(name) {
+	return name === '' ? muted('no user') : link('users', {user: name}, el('bdi.name', name));
+}
+
+export function roleLink(name) {
+	return link('users', {role: name}, el('bdi.name', name));
+}
+
+export function muted(...children) {
+	return el('span.muted', children);
+}
+
+/* The server's messages begin in lower case, and have no full stop. */
+export function sentence(text) {
+	const bare = text.replace(/^(etcdserver|claviger): /, '');
+
+	return bare.charAt(0).toUpperCase() + bare.slice(1) + (/[.?]$/.test(bare) ? '' : '.');
+}
+
+/* ---- numbers and times ---- */
+
+export function count(number) {
+	return Number(number).toLocaleString('en');
+}
+
+export function plural(number, noun) {
+	return `${count(number)} ${noun}${Number(number) === 1 ? '' : 's'}`;
+}
+
+export function size(bytes) {
+	const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+	const power = Math.min(Math.floor(Math.log10(Math.max(bytes, 1)) / 3), units.length - 1);
+
+	return `${Number((bytes / 1000 ** power).toPrecision(3))} ${units[power]}`;
+}
+
+/* "5 minutes ago", kept up to date; `never` for null. */
+export function time(date, never) {
+	if (date === null)
+		return never && muted(never);
+	return el('time', {datetime: date.toISOString(), title: date.toUTCString()}, relative(date));
+}
+
+setInterval(() => {
+	for (const element of document.querySelectorAll('time'))
+		element.textContent = relative(new Date(element.dateTime));
+}, 5000);
+
+function relative(date) {
+	const seconds = (date - serverNow()) / 1000;
+	const [unit, length] = UNITS.find(([, n]) => Math.abs(seconds) >= n * 0.99) ?? UNITS.at(-1);
+
+	if (Math.abs(seconds) < 5)
+		return 'just now';
+	return new Intl.RelativeTimeFormat('en').format(Math.round(seconds / length), unit);
+}
+
+/* ---- layout ---- */
+
+export function heading(title, text, ...actions) {
+	return el('header.heading', el('div', el('h1', {tabindex: -1}, title), text && el('p', text)),
+		el('div.actions', actions));
+}
+
+export function section(title, body, ...actions) {
+	return el('section.card', el('header', el('h2', title), el('div.actions', actions)), body);
+}
+
+/* Links of which one is current.  choices: [label, parameters, isCurrent]. */
+export function switcher(label, view, choices) {
+	return el('nav.switcher', {'aria-label': label}, choices.map(([text, parameters, isCurrent]) => {
+		const anchor = link(view, parameters, text);
+
+		anchor.setAttribute('aria-current', isCurrent);
+		return anchor;
+	}));
+}
+
+/* pairs: [term, description] */
+export function facts(...pairs) {
+	return el('dl.facts', pairs.map(([term, text]) => el('div', el('dt', term), el('dd', text))));
+}
+
+export function field(label, input, help) {
+	return el('label.field', el('span', label), input, help && el('small', help));
+}
+
+export function textInput(attributes) {
+	return el('input', {type: 'text', spellcheck: 'false', autocomplete: 'off', autocapitalize: 'off',
+		...attributes});
+}
+
+/* Two fields for a new password.  value() is null while they differ. */
+export function passwordFields(help) {
+	const [first, second] = [0, 1].map(() => el('input', {type: 'password', autocomplete: 'new-password'}));
+
+	return {
+		fields: [field('Password', first, help), field('Repeat it', second)],
+		value: () => first.value === second.value ? first.value : null,
+	};
+}
+
+/* choices: texts, or [value, label] */
+export function select(choices) {
+	return el('select', choices.map(choice => {
+		const [value, label] = Array.isArray(choice) ? choice : [choice, choice];
+
+		return el('option', {value}, escaped(label));
+	}));
+}
+
+/*
+ * columns: [title, cell(row), class].  In a narrow window each row becomes a
+ * block.  A long table grows on request.
+ */
+export function table(columns, rows, whenEmpty) {
+	const body = el('tbody');
+	const more = button('Show more', grow, 'quiet');
+
+	function grow() {
+		const begin = body.childElementCount;
+
+		body.append(...rows.slice(begin, begin + TABLE_PAGE_ROWS).map(row => el('tr',
+			columns.map(([title, cell, kind = '']) =>
+				el(`td.${kind}`, {'data-title': title}, el('div', cell(row)))))));
+		more.hidden = body.childElementCount === rows.length;
+	}
+
+	if (rows.length === 0 && whenEmpty)
+		return whenEmpty;
+	grow();
+	return el('div.table', el('table',
+		el('thead', el('tr', columns.map(([title, , kind = '']) =>
+			el(`th.${kind}`, {scope: 'col'}, title || el('span.unseen', 'Actions'))))),
+		body), more);
+}
+
+/* ---- data ---- */
+
+/*
+ * An element that shows what load() returns: "loading" at first, then
+ * render(data), or the error.  With everyMs it loads again until the signal
+ * aborts, but not while the tab is hidden or its user is away.  It loads again
+ * after each change of change.js.
+ */
+export function panel({load, render, signal, everyMs}) {
+	const problem = el('div');
+	const content = el('div', loading());
+	let shown;
+	let generation = 0;
+	let isLoading = false;
+
+	async function refresh() {
+		const own = ++generation;
+		const slow = setTimeout(() => own === generation && fail({message: 'the server does not answer'}), SLOW_MS);
+
+		isLoading = true;
+		try {
+			const data = await load();
+
+			if (own === generation)
+				show(data);
+		} catch (error) {
+			if (own === generation && !signal.aborted)
+				fail(error);
+		}
+		clearTimeout(slow);
+		isLoading &&= own !== generation;
+	}
+
+	/* the same data leaves the elements alone, and with them a selection */
+	function show(data) {
+		const text = JSON.stringify([data, data?.map?.(part => part?.warnings)]);
+		const focus = content.contains(document.activeElement) && document.activeElement.dataset.id;
+
+		put(problem);
+		content.classList.remove('stale');
+		if (text === shown)
+			return;
+		put(content, render(data));
+		shown = text;
+		if (focus)
+			[...content.querySelectorAll('[data-id]')].find(e => e.dataset.id === focus)?.focus();
+	}
+
+	function fail(error) {
+		put(problem, failure(error, shown && el('p', 'What follows is out of date.'),
+			el('p', button('Try again', refresh))));
+		content.classList.add('stale');
+		if (!shown)
+			put(content);
+	}
+
+	refresh();
+	addEventListener('changed', refresh, {signal});
+	if (everyMs) {
+		const timer = setInterval(() => isLoading || document.hidden || isIdle() || refresh(), everyMs);
+
+		signal.addEventListener('abort', () => clearInterval(timer));
+	}
+	return el('div.panel', problem, content);
+}
+
+/* A panel for the results of `sql`, with its warnings and the statement itself. */
+export function queryPanel({sql, parameters, render, ...options}) {
+	return el('div', panel({
+		...options,
+		load: () => query(sql, {parameters, signal: options.signal}),
+		render: results => [warnings(results.flatMap(rows => rows.warnings)), render(...results)],
+	}), source(sql));
+}
+
+export function source(sql) {
+	return el('details.source', el('summary', 'SQL'), statement(sql));
+}
+
+/*
+ * Open a modal dialog.  body(close, signal) makes its content; the signal aborts
+ * when the dialog closes.  The browser keeps the focus inside, and gives it back.
+ */
+export function dialog(title, body, kind = '') {
+	const lifetime = new AbortController();
+	const close = () => element.close();
+	const element = el(`dialog.${kind}`, {onclose: () => {
+		lifetime.abort();
+		element.remove();
+		/* a live view may have replaced the button that opened the dialog */
+		if (document.activeElement === document.body)
+			document.querySelector('h1')?.focus({preventScroll: true});
+	}});
+
+	put(element,
+		el('header', el('h2', title), button(icon('close'), close, 'quiet', {'aria-label': 'Close'})),
+		body(close, lifetime.signal), el('div.toasts', {role: 'status'}));
+	element.setAttribute('aria-label', element.querySelector('h2').textContent);
+	addEventListener('hashchange', close, {signal: lifetime.signal});
+	document.body.append(element);
+	element.showModal();
+	if (!element.querySelector('[autofocus]'))
+		element.querySelector('input, select, textarea')?.focus();
+}
