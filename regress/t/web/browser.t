@@ -296,6 +296,9 @@ def test_idle():
         window.fetch = (...all) => (requests++, send(...all));
         return new Promise(done => setTimeout(() => done(requests), 2500))
             .finally(() => [Date.now, window.fetch] = [now, send])'''), 0, 'an idle page sends nothing')
+    # the page may have hidden its view meanwhile
+    browser.press(Keys.ESCAPE)
+    browser.wait(lambda: browser.text('h1'), 'the view')
 
 
 def test_failures():
