@@ -234,6 +234,11 @@ read_request(WebCall *call)
 		call->rest = bytes_from_cstr(request->sql);
 		call->done = bytes_make(call->rest.data, 0);
 		call->phase = PHASE_RUN;
+
+		/*
+		 * The head is sent before the first statement runs.  A browser repeats
+		 * a request if its connection ends without a byte of the response.
+		 */
 		exchange_begin(call->x, 200, CONTENT_JSON_LINES);
 	}
 }
