@@ -24,6 +24,7 @@
 #include "console/execute.h"
 #include "console/sql.h"
 #include "protocol/http/jsonsplit.h"
+#include "request/dispatch/metadata.h"
 #include "webcall.h"
 #include "webjson.h"
 
@@ -35,7 +36,6 @@
 /* a step makes this much output, and waits while this much is unsent */
 #define STEP_BYTES (64 * 1024)
 
-#define BEARER "Bearer "
 #define CONTENT_JSON_LINES "application/x-ndjson"
 
 typedef enum WebCallPhase
@@ -249,16 +249,15 @@ read_request(WebCall *call)
 static void
 step_login(WebCall *call)
 {
-	const Bytes field = exchange_field(call->x, "authorization");
-	const size_t skip = bytes_has_prefix(field, BEARER) ? strlen(BEARER) : 0;
+	const Bytes token =
+		metadata_token(exchange_field(call->x, "authorization"));
 	LoginDemand demand;
 	ConsoleError error;
 	ExecuteResult result;
 
-	if (call->request.user == NULL && field.len > skip &&
+	if (call->request.user == NULL && token.len > 0 &&
 		execute_token(call->session).len == 0)
-		execute_set_token(call->session,
-						  bytes_make(field.data + skip, field.len - skip));
+		execute_set_token(call->session, token);
 	result = execute_login(call->session, call->request.user,
 						   call->request.password, &demand, &error);
 	call->is_waiting = result == EXECUTE_PENDING;

@@ -92,6 +92,16 @@ metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 	req->protocol.require_leader = head->require_leader;
 }
 
+Bytes
+metadata_token(Bytes value)
+{
+	const size_t skip = strlen(BEARER);
+
+	return bytes_has_prefix(value, BEARER) ?
+			   bytes_make(value.data + skip, value.len - skip) :
+			   value;
+}
+
 bool
 metadata_timeout_ms(Bytes text, int64_t *ms, const char **why)
 {
@@ -201,13 +211,9 @@ static void
 metadata_credentials(const GrpcHead *head, Bytes common_name,
 					 Credentials *credentials)
 {
-	Bytes token = head->has_token ? head->token : head->authorization;
-
-	if (bytes_has_prefix(token, BEARER))
-		token =
-			bytes_make(token.data + strlen(BEARER), token.len - strlen(BEARER));
 	credentials->has_token = head->has_token || head->has_authorization;
-	credentials->token = token;
+	credentials->token =
+		metadata_token(head->has_token ? head->token : head->authorization);
 	credentials->common_name =
 		head->is_from_gateway ? BYTES_EMPTY : common_name;
 }
