@@ -2,8 +2,8 @@
  * change.js
  *    The dialog through which every button changes something.
  *
- * It shows the statement, and the result of a dry run if there is one.  Nothing
- * is sent until the user confirms, and then exactly the text that is shown.
+ * The dialog shows the statement, and the result of a dry run if there is one.
+ * The statement is sent only when the user confirms, and exactly as it is shown.
  */
 import {query, run} from './api.js';
 import {el, put} from './dom.js';

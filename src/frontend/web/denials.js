@@ -23,7 +23,7 @@ const KEY_BYTES = 100;
 const NAME_BYTES = 63;
 
 const MAX_ROWS = 200;
-/* failed logins come last, because any stranger can fill the list with them */
+/* failed logins come last, because any unauthenticated client can fill the list */
 const DENIALS_SQL = `SELECT max(at) AS at, count(*) AS times, max(member) AS member, max(address) AS address,
   username, rpc, wanted, keys, reason, module, rule, missing_role, enforced
 FROM denials

@@ -28,9 +28,9 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "protocol/http/exchange.h"
 #include "gateway.h"
 #include "httptext.h"
+#include "protocol/http/exchange.h"
 #include "protocol/http/json.h"
 #include "protocol/http/jsonsplit.h"
 #include "request/dispatch/dispatch.h"

@@ -21,8 +21,8 @@
 
 /* this layer and below */
 #include "command/command.h"
-#include "protocol/http/exchange.h"
 #include "healthz.h"
+#include "protocol/http/exchange.h"
 #include "protocol/http/json.h"
 #include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"

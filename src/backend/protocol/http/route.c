@@ -27,10 +27,10 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "protocol/http/exchange.h"
 #include "gateway.h"
 #include "healthz.h"
 #include "metrics.h"
+#include "protocol/http/exchange.h"
 #include "protocol/http/origin.h"
 #include "protocol/http/route.h"
 #include "request/dispatch/dispatch.h"
