@@ -68,6 +68,13 @@ def test_second_chance():
     TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed'), 'programs without a count count as one check')
 
 
+def test_variants():
+    program = write_program('variant', '#!/bin/sh\necho "$N passed, 0 failed"\n')
+    _, output = run_tests('N=1 ' + program, 'N=20 ' + program)
+    logs = [name for name in os.listdir(os.path.join(DIRECTORY, 'logs', 'g')) if 'variant' in name]
+    TAP.equal((len(logs), output.splitlines()[-1]), (2, '21 passed, 0 failed'), 'programs that differ in a variable have a log each')
+
+
 def test_report_of_fuzz_target():
     _, output = run_tests(write_program('fuzz', FUZZ_FINDS))
     TAP.ok('deadly signal' in output and 'cov:' not in output, "a fuzz target's report leaves out its progress", output)
@@ -95,6 +102,7 @@ def test_nothing_left_behind():
 
 
 test_second_chance()
+test_variants()
 test_report_of_fuzz_target()
 test_nothing_left_behind()
 TAP.done()
