@@ -73,7 +73,7 @@ spec:
               matchLabels: {app: claviger}
       containers:
       - name: claviger
-        image: registry.example.org/claviger:0.1.0
+        image: registry.example.org/claviger:1.0.0
         command: [claviger]
         args:
         - --name=$(POD)

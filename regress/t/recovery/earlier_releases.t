@@ -1,0 +1,138 @@
+#!/usr/bin/python3
+"""This build reads the files of each release, and still has its names (doc/upgrade.md, "What stays stable").
+
+    earlier_releases.t --record     adds the release of this build to regress/data/releases
+
+The file of a release has:
+    names.json      its settings, metrics, and columns of the console
+    master.key
+    plain/, encrypted/
+        data/       the directory of a server that was killed some changes after a checkpoint
+        base.db     a snapshot from the middle of that history
+        archive/    the archived log
+        rows.json   queries, and the rows that the server gave before it was killed
+"""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import urllib.request
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import archiving
+import claviger
+import clusterauth
+import encrypting
+from cluster import Cluster
+from clusterauth import BAD_LOGIN, DENIED, outcome
+from lagging import tool
+
+TAP = claviger.Tap()
+RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
+KINDS = ('plain', 'encrypted')
+TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'role_limits')
+BEFORE_SNAPSHOT = """
+    PUT '/app/a' 'first'; PUT '/app/a' 'second'; PUT '/app/gone' 'x'; PUT '/secret' 'x';
+    CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; ALTER ROLE app LIMIT '1MB' ON PREFIX '/app/';
+    CREATE USER ann PASSWORD 'old' IN ROLE app; CREATE USER gone PASSWORD 'gone' IN ROLE app"""
+AFTER_SNAPSHOT = """
+    DELETE '/app/gone'; PUT '/app/b' 'late'; ALTER USER ann PASSWORD 'new'; DROP USER gone;
+    CREATE ROLE reader; GRANT READ ON KEY '/secret' TO reader; REVOKE READ ON KEY '/secret' FROM reader;
+    GRANT reader TO ann UNTIL '2999-01-01 00:00Z'"""
+
+
+def key_options(place):
+    return ['--encryption-key-file=%s/master.key' % place.parent] * (place.name == 'encrypted')
+
+
+def new_member(place, *args):
+    return Cluster(1, [*key_options(place), *args], kind=clusterauth.Member)[0]
+
+
+def columns(member):
+    return member.ask("SELECT table_name, column_name, data_type FROM information_schema.columns WHERE table_schema = 'public'")
+
+
+def names(member):
+    with urllib.request.urlopen(member.url + '/metrics') as page:
+        metrics = re.findall(r'(?m)^# TYPE (\S+ \S+)', page.read().decode())
+    return (['metric ' + metric for metric in metrics] + ['column %s.%s %s' % tuple(row) for row in columns(member)] +
+            ['setting ' + name for name, in member.ask('SELECT name FROM settings')])
+
+
+def record_server(place):
+    (place / 'archive').mkdir(0o700, parents=True)
+    member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
+    member.start().cluster.enable_auth()
+    member.console().ask(BEFORE_SNAPSHOT)
+    member.call('KV/Compact', revision=3)
+    member.call('Lease/LeaseGrant', ID=1, TTL=100 * 365 * 86400)
+    shutil.copy(archiving.save(member), place / 'base.db')
+    member.restart().put('/app/leased', 'x', lease=1)
+    member.console().ask(AFTER_SNAPSHOT)
+    # by name, because a later release may add columns
+    queries = ['SELECT %s FROM %s ORDER BY 1, 2' % (', '.join('"%s"' % row[1] for row in columns(member) if row[0] == table), table)
+               for table in TABLES]
+    (place / 'rows.json').write_text(json.dumps({query: member.console().ask(query) for query in queries}, indent=1))
+    (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
+    archiving.wait_archived(member)
+    member.kill9()
+    shutil.copytree(member.data, place / 'data', ignore=shutil.ignore_patterns('.s.PGSQL.*'))
+
+
+def record(top):
+    release = re.search(r'claviger (\S+)', tool('claviger', '--version')[1])[1]
+    (top / 'master.key').touch(0o600)
+    (top / 'master.key').write_text(encrypting.master_key())
+    for kind in KINDS:
+        record_server(top / kind)
+    with open(RELEASES / (release + '.tar.xz'), 'xb') as file:
+        subprocess.run(['tar', '-cJ', '--owner=0', '--group=0', '-C', top, '.'], stdout=file, check=True)
+
+
+def check_state(member, place, name):
+    rows = json.loads((place / 'rows.json').read_text())
+    TAP.equal({query: member.ask(query) for query in rows}, rows, name + ': keys, history, leases and permissions')
+    token = member.login('ann', 'new')
+    TAP.equal([outcome(lambda: member.login('ann', 'old')), outcome(lambda: member.login('gone', 'gone')),
+               outcome(lambda: member.get('/secret', token=token)), member.put('/app/b', 'x', token=token, prev_kv=True).prev_kv.value],
+              [BAD_LOGIN, BAD_LOGIN, DENIED, b'late'], name + ': logins and decisions')
+
+
+def test_backup(place, name):
+    member = new_member(place)
+    status, text = tool('clav_restore', place / 'base.db', '--archive', place / 'archive', '-D', member.data, '--name', member.name,
+                        '--initial-advertise-peer-urls', member.peer_url, *key_options(place))
+    TAP.ok(status == 0, name + ': snapshot and archive are restored', text)
+    check_state(member.start(), place, name + ', restored')
+    member.stop()
+
+
+def test_directory(place, name):
+    """It adds to the archive."""
+    member = new_member(place, '--archive-directory=%s/archive' % place)
+    shutil.copytree(place / 'data', member.data)
+    check_state(member.start(), place, name + ' directory')
+    TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no name is gone')
+    member.stop()
+
+
+def test_release(path, top):
+    subprocess.run(['tar', '-xJf', path, '--no-same-owner', '-C', top], check=True)
+    for kind in KINDS:
+        name = '%s, %s' % (path.name.removesuffix('.tar.xz'), kind)
+        test_backup(top / kind, name)
+        test_directory(top / kind, name)
+
+
+if '--record' in sys.argv:
+    with tempfile.TemporaryDirectory() as directory:
+        record(pathlib.Path(directory))
+for path in sorted(RELEASES.iterdir()):
+    with tempfile.TemporaryDirectory() as directory:
+        test_release(path, pathlib.Path(directory))
+TAP.done()
