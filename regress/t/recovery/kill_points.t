@@ -9,6 +9,7 @@ acknowledged; a watcher has seen every revision once and in order.
 KILL_POINT_SEEDS: how often each point (default 1).
 KILL_POINT_MODES: all (everything dies) and worker (the raft worker alone);
 by default each point takes one of them in turn."""
+import contextlib
 import http.client
 import itertools
 import os
@@ -51,6 +52,8 @@ INITIALISING = '''init-begin init-announced init-dirs-made init-records-written 
     init-tables-made log-before-write log-before-sync log-before-rename log-renamed init-log-made vote-before-store
     vote-before-sync vote-after-store init-before-marker init-file-opened init-file-opened@2 init-before-rename
     init-after-marker'''.split()
+
+NO_CHECKPOINT = ('persist-before-checkpoint', 'hold')
 
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576',
         '--snapshot-catchup-entries=20', '--checkpoint-interval=150ms', '--lease-checkpoint-interval=1000']
@@ -124,8 +127,8 @@ class Trial:
     defragments = watches = False
 
     def __init__(self):
-        self.points = faults.Points([(p, 'kill') for p in dict.fromkeys(RUNNING + STARTING +
-                                                                         REAPING + ['postmaster-before-restart'])])
+        names = dict.fromkeys(RUNNING + STARTING + REAPING + ['postmaster-before-restart'])
+        self.points = faults.Points([(name, 'kill') for name in names] + [NO_CHECKPOINT])
         self.server = claviger.Server(args=ARGS, env=self.points.env()).start()
         faults.set_up_auth(self.server)
         self.expected = {'users': set(), 'keys': set(), 'all': []}
@@ -232,25 +235,32 @@ class Trial:
 
     # ---- what strikes ----
 
-    def all_at(self, point):
+    def fire(self, point):
         armed = self.points.arm(point, 'kill')
+        # Only a log that grows makes a new spare.  After a checkpoint it would use an old segment instead.
+        held = 'spare' in point and self.points.arm(*NO_CHECKPOINT)
         fired = wait_for(lambda: not os.path.exists(armed), 90, 0.001)
-        self.server.kill9()
         self.points.disarm(armed)
+        if held:
+            self.points.disarm(held)
+        return fired
+
+    def all_at(self, point):
+        fired = self.fire(point)
+        self.server.kill9()
         return fired
 
     def worker_at(self, point):
         position = os.path.getsize(self.server.log)
-        armed = self.points.arm(point, 'kill')
-        fired = wait_for(lambda: not os.path.exists(armed), 90, 0.001)
-        self.points.disarm(armed)
-        return fired and faults.wait_restart(self.server, position)
+        return self.fire(point) and faults.wait_restart(self.server, position)
 
     def end_at(self, point):
         """One of its children dies, and the postmaster when it has noticed."""
-        armed = self.points.arm(point, 'kill')
         victim = claviger.auxiliary(self.server, 'lessor') if 'auxiliary' in point else children(self.server)[-1]
-        os.kill(victim, signal.SIGKILL)
+        armed = self.points.arm(point, 'kill')
+        # a backend may end by itself first, and take the whole server with it
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(victim, signal.SIGKILL)
         ended = wait_for(lambda: self.server.process.poll() is not None)
         self.server.kill9()
         return ended and not self.points.disarm(armed)
