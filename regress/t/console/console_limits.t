@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The console when something goes wrong, or is refused: endless queries, clients that do not read, ended
 sessions, taken ports, and a restart of the raft worker."""
+import contextlib
 import os
 import signal
 import socket
@@ -147,19 +148,23 @@ def test_restart_of_raft_worker(server):
     client.close()
 
 
+def start_while_port_is_taken():
+    """This test holds the usual port, or else the server of another test, which may end too early."""
+    with contextlib.ExitStack() as taken:
+        for family, address in ((socket.AF_INET, '127.0.0.1'), (socket.AF_INET6, '::1')):
+            with contextlib.suppress(OSError):
+                taken.enter_context(socket.create_server((address, 2378), family=family))
+        server = claviger.Server(['--max-connections', '2']).start()
+    if 'serve the console on 127.0.0.1:2378' in claviger.log_since(server, 0):
+        server.stop()
+        return None
+    return server
+
+
 def test_addresses():
-    """The usual port is taken, by this test or by somebody else."""
-    taken = []
-    for family, address in ((socket.AF_INET, '127.0.0.1'), (socket.AF_INET6, '::1')):
-        try:
-            taken.append(socket.create_server((address, 2378), family=family))
-        except OSError:
-            pass
-    server = claviger.Server(['--max-connections', '2']).start()
-    log = open(server.log).read()
-    TAP.ok('could not listen on postgresql://localhost:2378' in log, 'a taken port is in the log, and the server starts', log)
-    for listener in taken:
-        listener.close()
+    server = wait_until(start_while_port_is_taken, 60)
+    TAP.like(claviger.log_since(server, 0), 'could not listen on postgresql://localhost:2378',
+             'a taken port is in the log, and the server starts')
 
     clients = [claviger.Client(server) for _ in range(3)]
     for client in clients[:2]:
