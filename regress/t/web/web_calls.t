@@ -3,6 +3,7 @@
 """The web console without a browser: its fields, its checks, and that it is the console and nothing more."""
 import json
 import os
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
@@ -155,12 +156,30 @@ def test_denials():
     TAP.equal(admin.value('SELECT missing_role FROM denials ORDER BY at DESC LIMIT 1'), 'clav_compact', 'the missing role')
 
 
+def log_in_without_reading(token):
+    """A socket on which the response to a login is stuck behind others."""
+    sock = socket.socket()
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 100)
+    sock.connect(('127.0.0.1', PORT))
+    head = 'HTTP/1.1\r\nHost: 127.0.0.1:%d\r\n' % PORT
+    sock.sendall(('GET /style.css %s\r\n' % head * 3 + 'POST /login %sOrigin: http://127.0.0.1:%d\r\nAuthorization: Bearer %s\r\n'
+                  'Content-Type: application/json\r\nContent-Length: 2\r\n\r\n{}' % (head, PORT, token)).encode())
+    return sock
+
+
 def test_slots():
     token = connect('watcher').token
     claviger.wait_until(lambda: admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'") == '0')
     clients = [connect(token=token) for _ in range(33)]
     TAP.equal([client.refusal('SELECT 1') for client in clients], [None] * 32 + [(503, '53300')], 'a user gets half of the slots')
     TAP.equal(console.sqlstate(lambda: console.Client(server, 'watcher')), '53300', 'which are those of psql')
+    # with that of admin, all 64 slots
+    unread = [log_in_without_reading(token) for _ in range(31)]
+    are_taken = claviger.wait_until(lambda: int(admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'")) == 63)
+    TAP.ok(are_taken and connect('root').rows('SELECT 1'), 'refused connections that do not read keep nobody out')
+    for sock in unread:
+        sock.close()
     clients[0].token = 'wrong'
     TAP.equal(clients[0].request('POST', '/sql', '{}')[1]['Connection'], 'close', 'a refused login gives its slot back')
 
@@ -192,7 +211,8 @@ def test_settings():
     secure.stop()
 
 
-server = console.Server(['--listen-web=http://127.0.0.1:%d' % PORT, '--cors=*', '--host-whitelist=*'])
+server = console.Server(['--listen-web=http://127.0.0.1:%d' % PORT, '--cors=*', '--host-whitelist=*',
+                         '--client-send-timeout=1h', '--first-request-timeout=0'])
 AUDIT, HBA = os.path.join(server.dir, 'audit'), os.path.join(server.dir, 'hba.conf')
 with open(HBA, 'w') as file:
     file.write('console remote all reject\nhost all all password\n')

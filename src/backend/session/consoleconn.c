@@ -25,6 +25,7 @@
 /* how long the process of a CancelRequest waits for the admin worker */
 #define CANCEL_MS 1000
 
+static int count_connections(uint64_t user_key, bool is_local);
 static bool is_loopback(const HbaOrigin *origin);
 static uint32_t make_cancel_key(void);
 static void cancel(int32_t pid, uint32_t key);
@@ -57,35 +58,42 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 
 /*
  * The claim comes before the count, so that simultaneous logins see each other.
+ * A refusal changes nothing, because the client may delay the end of its
+ * connection: that stays evictable, or counts for the user of an earlier claim.
  */
 bool
 consoleconn_claim_slot(void)
 {
-	static uint64_t claimed_key;
 	const bool is_local = sessionauth_origin(control_own_slot()).is_local;
+	const int limit =
+		(is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
 	const uint64_t user_key = sessionauth_user_key(control_own_slot());
+	const uint64_t earlier_key =
+		atomic_exchange(&control_self()->console_user, user_key);
+
+	/* without authentication there are no users to keep apart */
+	if (user_key != 0 && user_key != earlier_key &&
+		count_connections(user_key, is_local) > limit)
+	{
+		atomic_store(&control_self()->console_user, earlier_key);
+		return false;
+	}
+	preauth_end();
+	return true;
+}
+
+/* Those that count for this user, on the Unix sockets or on the TCP ports. */
+static int
+count_connections(uint64_t user_key, bool is_local)
+{
 	int n = 0;
 
-	preauth_end();
-	/* without authentication there are no users to keep apart */
-	if (user_key == 0 || user_key == claimed_key)
-		return true;
+	/* a free slot has an even generation; its pages stay untouched */
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-	{
-		HbaOrigin origin;
-
-		/* a free slot has an even generation; its pages stay untouched */
-		if (control_generation(slot) % 2 == 0 ||
-			!atomic_load(&control_slot(slot)->claims_identity))
-			continue;
-		origin = sessionauth_origin(slot);
-		n += origin.is_console && origin.is_local == is_local &&
-			 sessionauth_user_key(slot) == user_key;
-	}
-	if (n > (is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2)
-		return false;
-	claimed_key = user_key;
-	return true;
+		n += control_generation(slot) % 2 == 1 &&
+			 atomic_load(&control_slot(slot)->console_user) == user_key &&
+			 sessionauth_origin(slot).is_local == is_local;
+	return n;
 }
 
 static bool

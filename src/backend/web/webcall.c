@@ -300,10 +300,7 @@ respond_login(WebCall *call)
 	exchange_respond(call->x, 200, CONTENT_JSON, buf_bytes(out));
 }
 
-/*
- * The connection ends, as that of psql does.  An earlier request may have
- * claimed its slot, which would now count for the refused user.
- */
+/* The connection ends, as that of psql does. */
 static void
 refuse_login(WebCall *call, const ConsoleError *error)
 {

@@ -694,6 +694,7 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->watch_read, 0);
 	atomic_store(&slot->claims_identity, false);
 	atomic_store(&slot->counted_user, 0);
+	atomic_store(&slot->console_user, 0);
 	atomic_store(&slot->wants_permit, false);
 	atomic_store(&slot->has_permit, false);
 	atomic_store(&slot->unsent_events, 0);

@@ -106,6 +106,8 @@ typedef struct ProcSlot
 	 * max_connections_per_user, or 0
 	 */
 	_Atomic uint64_t counted_user;
+	/* atomic: the same for the slots of the console */
+	_Atomic uint64_t console_user;
 
 	/* atomic: the owner writes; control_reap_slot() counts them as lost */
 	_Atomic uint32_t unsent_events; /* for the audit */
