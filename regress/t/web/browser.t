@@ -144,6 +144,9 @@ def test_same_rows(user):
 def test_other_user():
     token = company.admin.ask("SELECT count(*) FROM tokens WHERE username = 'root'")
     first = browser.driver.current_window_handle
+    # a tab in the background may answer late
+    browser.script('''const post = BroadcastChannel.prototype.postMessage;
+        BroadcastChannel.prototype.postMessage = function (data) { setTimeout(() => post.call(this, data), 500); }''')
     browser.driver.switch_to.new_window('tab')
     browser.driver.get(company[0].web_url)
     browser.log_out()
@@ -162,6 +165,20 @@ def test_other_user():
     company.admin.ask("ALTER USER alice PASSWORD 'new'")
     browser.click('nav a', 'Keys')
     TAP.ok(browser.find('.login .notice', 'Your login has ended'), 'a new password ends her page')
+    browser.log_in('root')
+
+
+def test_logout_without_server():
+    has_token = browser.module('api.js', '''
+        const {promise, resolve} = Promise.withResolvers();
+        window.fetch = path => path === 'login' ? promise : Promise.reject(new TypeError());
+        const renewal = m.logIn({});
+        await m.logOut();
+        resolve(new Response('{"user": "root"}'));
+        await renewal;
+        return m.hasToken();''')
+    TAP.ok(not has_token and 'could not end the token' in browser.text(), 'a late renewal does not undo a logout')
+    browser.driver.refresh()
     browser.log_in('root')
 
 
@@ -325,6 +342,7 @@ test_keys()
 test_sql()
 test_same_rows('root')
 test_other_user()
+test_logout_without_server()
 test_markup()
 test_keys_against_the_server()
 test_long_texts()

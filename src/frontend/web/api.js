@@ -8,7 +8,9 @@
 import {el, put} from './dom.js';
 
 const IDLE_MS = 15 * 60 * 1000;
-const TAB_REPLY_MS = 150;
+/* how long a new tab waits for the token: if another tab has one, and if that is not known */
+const TAB_REPLY_MS = 5000;
+const UNKNOWN_TAB_REPLY_MS = 150;
 const LOGOUT_MS = 5000;
 
 /* Who is logged in.  name is '' while authentication is off. */
@@ -17,6 +19,8 @@ export const user = {name: '', isAdmin: false, warning: null};
 const tabs = new BroadcastChannel('claviger');
 let token = null;
 let isLoggedIn = false;
+/* true from a logout until the page is loaded again */
+let hasEnded = false;
 let activeMs = Date.now();
 let clockOffsetMs = 0;
 
@@ -55,20 +59,31 @@ export function serverNow() {
  * token, or else let the browser's certificate log in.
  */
 export async function logIn({token: given = token, ...credentials}) {
-	const reply = await (await post('login', credentials, given)).json();
+	const reply = hasEnded ? null : await (await post('login', credentials, given)).json();
 
+	/* the answer to a renewal may come after the logout */
+	if (hasEnded)
+		return;
 	token = reply.token ?? given;
+	/* held until the page ends; it tells new tabs that an answer will come */
+	if (!isLoggedIn && token !== null)
+		navigator.locks?.request('token', {mode: 'shared'}, () => new Promise(() => {}));
 	isLoggedIn = true;
 	Object.assign(user, {name: reply.user ?? '', isAdmin: reply.is_admin, warning: reply.warning});
 }
 
-/* The token of another tab, or null. */
-export function tokenOfOtherTab() {
+/* The token of another tab, or null.  Browsers have no locks for plain HTTP to another machine. */
+export async function tokenOfOtherTab() {
+	const locks = await navigator.locks?.query();
+	const waitMs = locks ? TAB_REPLY_MS : UNKNOWN_TAB_REPLY_MS;
+
+	if (locks?.held.length === 0)
+		return null;
 	return new Promise(resolve => {
-		const signal = AbortSignal.timeout(TAB_REPLY_MS);
+		const signal = AbortSignal.timeout(waitMs);
 
 		tabs.addEventListener('message', ({data}) => data.kind === 'token' && resolve(data.token), {signal});
-		setTimeout(resolve, TAB_REPLY_MS, null);
+		setTimeout(resolve, waitMs, null);
 		tabs.postMessage({kind: 'ask'});
 	});
 }
@@ -88,6 +103,7 @@ async function endLogin() {
 	let reason = 'You have logged out.';
 
 	isLoggedIn = false;
+	hasEnded = true;
 	showOnly('Logging out…');
 	try {
 		await run('LOGOUT', {signal: AbortSignal.timeout(LOGOUT_MS)});
