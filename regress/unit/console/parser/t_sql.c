@@ -451,6 +451,7 @@ static const struct
 	 "names=a,key if_exists"},
 	{"create role a, b", STATEMENT_CREATE_ROLE, "CREATE ROLE", "names=a,b"},
 	{"drop role token", STATEMENT_DROP_ROLE, "DROP ROLE", "names=token"},
+	{"drop role upgrade", STATEMENT_DROP_ROLE, "DROP ROLE", "names=upgrade"},
 	{"GRANT a, b TO USER c, d", STATEMENT_GRANT_ROLE, "GRANT ROLE",
 	 "names=c,d roles=a,b"},
 	{"revoke token from c", STATEMENT_REVOKE_ROLE, "REVOKE ROLE",

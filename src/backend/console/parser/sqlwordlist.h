@@ -8,7 +8,8 @@
  * statements), CALL (in queries before a parenthesis), QUERY_NO_CALL (in queries elsewhere), AFTER_ASSERT.
  * The first word
  * decides which of them count, so that a column can be called "key" and a role "filter".  Behind AS and behind a
- * dot, each word is a name.
+ * dot, each word is a name.  A new word of administration must also be a `name` in grammar.y: files of
+ * permissions that an earlier release accepts may have it as one.
  * No include guard: expanded where needed.
  */
 /* first words */
