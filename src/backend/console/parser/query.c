@@ -35,10 +35,10 @@ struct Query
 	Output *outputs;
 	uint32_t noutputs;
 	bool has_star;
-	bool is_simple; /* may stand beside UNION as it is */
-	bool is_values;
-	Scope *outer; /* the scope around it */
-	Query *next;  /* the next SELECT of a combination */
+	bool is_simple;		 /* may stand beside UNION as it is */
+	bool ends_in_values; /* SQLite accepts no ORDER BY or LIMIT behind it */
+	Scope *outer;		 /* the scope around it */
+	Query *next;		 /* the next SELECT of a combination */
 	Query *last;
 };
 
@@ -225,7 +225,7 @@ query_values(Parser *p, ExprList *rows)
 		output->expr = e;
 	}
 	query->text = text_fill(p, "VALUES @", text);
-	query->is_values = true;
+	query->ends_in_values = true;
 	return query;
 }
 
@@ -253,7 +253,7 @@ query_combine(Parser *p, Query *a, const char *what, Query *b)
 	a->text = text_fill(p, "@ @ @", wrapped(p, a, false), text_literal(p, what),
 						wrapped(p, b, is_several));
 	a->is_simple = true;
-	a->is_values = false;
+	a->ends_in_values = b->ends_in_values;
 	a->last->next = b;
 	a->last = b->last;
 	return a;
@@ -274,7 +274,7 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
 {
 	Expr *limit =
 		tail->limit != NULL && tail->limit->is_null ? NULL : tail->limit;
-	Text text = wrapped(p, query, query->is_values);
+	Text text = wrapped(p, query, query->ends_in_values);
 
 	if (tail->sorts != NULL)
 		text = text_fill(p, "@ ORDER BY @", text,
