@@ -36,6 +36,17 @@ buf_free(Buf *buf)
 }
 
 /*
+ * Write the contents; ferror() tells of a failure.  An empty buffer may have
+ * the pointer NULL, which fwrite() does not permit.
+ */
+void
+buf_write(const Buf *buf, FILE *file)
+{
+	if (buf->len > 0)
+		fwrite(buf->data, 1, buf->len, file);
+}
+
+/*
  * Make room for n more bytes and return where they go.  The caller writes them
  * and adds their number to buf->len.  Earlier pointers into the buffer may no
  * longer be valid.

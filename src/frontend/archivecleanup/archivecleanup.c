@@ -68,9 +68,15 @@ read_snapshot(const char *path, SnapMeta *meta)
 	SnapSummary summary;
 
 	store_create_private();
-	*meta = snapfile_read_summary(path, &summary) ?
-				summary.meta :
-				snapfile_open(path, false)->meta;
+	if (snapfile_read_summary(path, &summary))
+		*meta = summary.meta;
+	else
+	{
+		SnapFile *file = snapfile_open(path, false);
+
+		*meta = file->meta;
+		snapfile_close(file);
+	}
 	if (meta->timeline == 0)
 		elog_fatal("snapshot \"%s\" is not from a member that was archiving",
 				   path);

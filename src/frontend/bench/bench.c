@@ -708,7 +708,7 @@ open_connection(Slot *slot)
 static void
 close_connections(Bench *bench)
 {
-	for (int i = 0; i < bench->options->connections; i++)
+	for (int i = 0; i <= bench->options->connections; i++)
 		if (bench->slots[i].client != NULL)
 			client_close(bench->slots[i].client);
 	free(bench->slots);

@@ -91,8 +91,8 @@ edit_file(Session *session, const char *path)
 	else
 	{
 		buf_append(&session->edited, after.data, after.len);
-		if (session->is_interactive && after.len > 0)
-			fwrite(after.data, 1, after.len, stdout);
+		if (session->is_interactive)
+			buf_write(&after, stdout);
 	}
 	(void) interrupt_take();
 	secret_wipe(before.data, before.len);

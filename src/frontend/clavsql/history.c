@@ -83,7 +83,7 @@ history_file_add(const char *statement)
 		buf_put_u8(&line, *c == '\n' ? 'n' : (uint8_t) *c);
 	}
 	buf_put_u8(&line, '\n');
-	fwrite(line.data, 1, line.len, file);
+	buf_write(&line, file);
 	buf_free(&line);
 	fclose(file);
 }
@@ -137,7 +137,7 @@ shorten(FILE *file)
 			buf_append(&rest, kept, (size_t) len);
 		rewind(file);
 		if (ftruncate(fileno(file), 0) == 0)
-			fwrite(rest.data, 1, rest.len, file);
+			buf_write(&rest, file);
 	}
 	free(kept);
 	buf_free(&rest);

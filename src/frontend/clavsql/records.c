@@ -66,7 +66,7 @@ records_print(FILE *out, const Rowset *rows, const Style *style,
 		{
 			fputs(nbefore + i == 0 ? "\n" : ",\n", out);
 			put_json_row(&line, rows, i);
-			fwrite(line.data, 1, line.len, out);
+			buf_write(&line, out);
 			line.len = 0;
 			continue;
 		}
@@ -281,11 +281,11 @@ flush_line(FILE *out, Buf *line, const Style *style)
 
 		buf_init(&safe, NULL);
 		(void) safetext_put(&safe, buf_bytes(line), SAFE_KEEP_LINES);
-		fwrite(safe.data, 1, safe.len, out);
+		buf_write(&safe, out);
 		buf_free(&safe);
 	}
 	else
-		fwrite(line->data, 1, line->len, out);
+		buf_write(line, out);
 	fputc('\n', out);
 	line->len = 0;
 }

@@ -91,7 +91,7 @@ safetext_print(FILE *out, const char *text)
 
 	buf_init(&safe, NULL);
 	(void) safetext_put(&safe, bytes_from_cstr(text), SAFE_KEEP_LINES);
-	fwrite(safe.data, 1, safe.len, out);
+	buf_write(&safe, out);
 	buf_free(&safe);
 }
 

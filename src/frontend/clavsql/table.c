@@ -200,7 +200,7 @@ cell_text(const Cell *cell, const Style *style)
 static void
 flush_line(FILE *out, Buf *line)
 {
-	fwrite(line->data, 1, line->len, out);
+	buf_write(line, out);
 	line->len = 0;
 }
 

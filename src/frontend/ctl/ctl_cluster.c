@@ -347,7 +347,7 @@ end_member(const CtlMember *member, const Buf *shared)
 	guc_init_defaults();
 	guc_print_sample(file);
 	print_settings(file, member);
-	fwrite(shared->data, 1, shared->len, file);
+	buf_write(shared, file);
 	must(fflush(file) == 0 && !ferror(file) && fsync(fileno(file)) == 0 &&
 			 fclose(file) == 0 &&
 			 rename(temporary, path_of(dir, SETTINGS_FILE)) == 0,

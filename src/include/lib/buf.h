@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "lib/bytes.h"
 #include "utils/mmgr.h"
@@ -31,6 +32,7 @@ typedef struct Cursor
 
 extern void buf_init(Buf *buf, MemContext *mcx);
 extern void buf_free(Buf *buf);
+extern void buf_write(const Buf *buf, FILE *file);
 
 /* Make room for n more bytes.  Returns their address; the caller raises len. */
 extern uint8_t *buf_reserve(Buf *buf, size_t n);
