@@ -61,20 +61,21 @@ def check_rotation(server):
     root.close()
 
 
+def time_of(server, name):
+    """Seconds until a wrong password is refused."""
+    begun = time.monotonic()
+    error_of(lambda: token_of(server, name, 'wrong'))
+    return time.monotonic() - begun
+
+
 def check_times(server):
     """A cheap old hash does not tell that its user exists."""
     configure(server, 'argon2_iterations = 1000;\n')
 
-    def fastest(name):
-        times = []
-        for _ in range(5):
-            begun = time.monotonic()
-            error_of(lambda: token_of(server, name, 'wrong'))
-            times.append(time.monotonic() - begun)
-        return min(times)
-
-    fastest('nobody')
-    alice, nobody = fastest('alice'), fastest('nobody')
+    time_of(server, 'nobody')
+    # in turns, because the load of the machine changes
+    pairs = [(time_of(server, 'alice'), time_of(server, 'nobody')) for _ in range(7)]
+    alice, nobody = sorted(pairs, key=lambda pair: pair[0] / pair[1])[3]
     print('# a wrong password for a user with a cheap hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
     TAP.ok(0.7 < alice / nobody < 1.5, 'a wrong password takes as long for a user with an old hash as for nobody',
            '%.3f and %.3f s' % (alice, nobody))
@@ -89,13 +90,7 @@ def check_first_guess(server):
         conf.write('argon2_iterations = 1;\n')
     server.stop()
     server.start()
-
-    def time_of(name):
-        begun = time.monotonic()
-        error_of(lambda: token_of(server, name, 'wrong'))
-        return time.monotonic() - begun
-
-    nobody, alice = min(time_of('nobody'), time_of('nobody')), time_of('alice')
+    nobody, alice = min(time_of(server, 'nobody'), time_of(server, 'nobody')), time_of(server, 'alice')
     print('# the first wrong password for a user with an expensive hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
     TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with an expensive hash as for nobody',
            '%.3f and %.3f s' % (alice, nobody))
