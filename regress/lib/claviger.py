@@ -39,7 +39,8 @@ SANITIZER = next((s for s in ('asan', 'tsan') if os.path.basename(BUILDDIR) == '
 SLOW = float(os.environ.get('CLAVIGER_SLOW') or {'asan': 4, 'tsan': 8}.get(SANITIZER, 1))
 _SUPPRESSIONS = os.path.join(TOP, 'regress', 'sanitizers')
 SANITIZER_ENV = {
-    'asan': {'ASAN_OPTIONS': 'detect_stack_use_after_return=1:quarantine_size_mb=64',
+    # a preloaded library, such as that for the clock, comes before the sanitizer's
+    'asan': {'ASAN_OPTIONS': 'detect_stack_use_after_return=1:quarantine_size_mb=64:verify_asan_link_order=0',
              'UBSAN_OPTIONS': 'print_stacktrace=1:suppressions=' + _SUPPRESSIONS + '/ubsan.supp',
              'LSAN_OPTIONS': 'suppressions=' + _SUPPRESSIONS + '/lsan.supp'},
     'tsan': {'TSAN_OPTIONS': 'second_deadlock_stack=1:suppressions=' + _SUPPRESSIONS + '/tsan.supp'},

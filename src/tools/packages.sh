@@ -19,8 +19,8 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
-# for regress/monitoring and the chart of the benchmark; part of make check-long
-PACKAGES_LONG="prometheus python3-matplotlib"
+# for make check-long: regress/monitoring, the benchmark's chart, and kills of clav_ctl
+PACKAGES_LONG="prometheus python3-matplotlib strace"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for src/tools/cross-build; not in CI

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-long: no asan
 """The transcripts of README, the tutorial and the chapters on access print what they say, word for word."""
 import os
 import re

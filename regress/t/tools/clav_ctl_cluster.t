@@ -99,7 +99,8 @@ def issue_and_expiry():
 
 def interrupted_steps():
     """Each step is killed before each of its renames, and then repeated.  The members are stopped."""
-    shell = document.Shell()
+    # LeakSanitizer fails under strace
+    shell = document.Shell(LSAN_OPTIONS='detect_leaks=0')
     shell.run('clav_ctl init -D c --cluster %s; cp c/admin/ca.crt old.crt' % member('a', 'localhost'))
     TAP.like(shell.attempt('clav_ctl change-ca -D c reissue').stdout, 'first run: .* trust', 'reissue needs trust')
     can_kill = shell.attempt('strace -o /dev/null true').returncode == 0
