@@ -796,6 +796,17 @@ test_expiry(void **state)
 	}
 }
 
+#ifdef __SANITIZE_THREAD__
+/* its memmem() reads the whole text in each call, so replace() is quadratic */
+extern const char *__tsan_default_options(void);
+
+const char *
+__tsan_default_options(void)
+{
+	return "intercept_memmem=0";
+}
+#endif
+
 /* expressions for long texts of zeros */
 #define TIMES_TEN(text) "replace(" text ", '0', '0000000000')"
 #define MEGABYTE \
