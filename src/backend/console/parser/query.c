@@ -304,6 +304,8 @@ query_tail(Parser *p, Query *query, const QueryTail *tail)
 Text
 query_sort_text(Parser *p, const Query *query, Sort *sorts)
 {
+	/* each further part of a combination may bring NULLs */
+	const bool is_combined = query != NULL && query->next != NULL;
 	Text text = {NULL, NULL};
 
 	for (Sort *sort = sorts; sort != NULL; sort = sort->next)
@@ -319,7 +321,7 @@ query_sort_text(Parser *p, const Query *query, Sort *sorts)
 							"NULLS is followed by FIRST or LAST");
 		}
 		if (nulls_first == sort->is_descending &&
-			may_be_null(sorted_expr(query, sort->by)))
+			(is_combined || may_be_null(sorted_expr(query, sort->by))))
 			format = nulls_first ? "@ DESC NULLS FIRST" : "@ NULLS LAST";
 		text = text_list(
 			p, text, ", ",
