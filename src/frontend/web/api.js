@@ -21,6 +21,7 @@ let token = null;
 let isLoggedIn = false;
 /* true from a logout until the page is loaded again */
 let hasEnded = false;
+let releaseLock = () => {};
 let activeMs = Date.now();
 let clockOffsetMs = 0;
 
@@ -65,9 +66,9 @@ export async function logIn({token: given = token, ...credentials}) {
 	if (hasEnded)
 		return;
 	token = reply.token ?? given;
-	/* held until the page ends; it tells new tabs that an answer will come */
+	/* held until the logout; it tells new tabs that an answer will come */
 	if (!isLoggedIn && token !== null)
-		navigator.locks?.request('token', {mode: 'shared'}, () => new Promise(() => {}));
+		navigator.locks?.request('token', {mode: 'shared'}, () => new Promise(end => releaseLock = end));
 	isLoggedIn = true;
 	Object.assign(user, {name: reply.user ?? '', isAdmin: reply.is_admin, warning: reply.warning});
 }
@@ -104,6 +105,7 @@ async function endLogin() {
 
 	isLoggedIn = false;
 	hasEnded = true;
+	releaseLock();
 	showOnly('Logging out…');
 	try {
 		await run('LOGOUT', {signal: AbortSignal.timeout(LOGOUT_MS)});
@@ -136,6 +138,7 @@ export function takeLogoutReason() {
 function reload(reason) {
 	token = null;
 	isLoggedIn = false;
+	hasEnded = true;
 	document.body.replaceChildren();
 	history.replaceState({reason}, '');
 	location.reload();
