@@ -75,7 +75,7 @@ $(foreach t,$(TOOLS),$(eval $(t): $(call objects_in,src/frontend/$(patsubst clav
 $(MODULE): LINK_WITH = -Wl,--dynamic-list=src/frontend/module/exports.list
 $(MODULE): $(BUILDDIR)/src/common/jose.o
 
-$(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/Makefile.global
+$(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/include/server.h
 	@mkdir -p $(@D)
 	sed 's/@VERSION@/$(VERSION)/' $< >$@
 	chmod 755 $@
