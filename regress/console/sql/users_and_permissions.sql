@@ -52,6 +52,8 @@ CREATE USER carol PASSWORD 'x';
 CREATE ROLE root;
 GRANT nobody TO carol;
 GRANT READ ON KEY 'a' TO nobody;
+-- NULL is sorted last, also if only a later part of a UNION has it
+SELECT name FROM users WHERE name = 'root' UNION VALUES (NULL) ORDER BY 1;
 DROP USER root;
 AUTH DISABLE;
 DROP USER root;
