@@ -1,6 +1,6 @@
 """Members that play the two releases of an upgrade.
 
-The old release is the same build without its newest data format (src/common/dataformat.c).
+An earlier release is the same build without its newest data formats (src/common/dataformat.c).
 """
 import os
 import re
@@ -9,9 +9,14 @@ import claviger
 import clusterauth
 import faults
 
-OLD, NEXT = 4, 5
+OLD, NEXT, NEWEST = 4, 5, 6
 FEATURE = 'DISCARD USAGE'
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
+
+
+def injections(newest):
+    """The items of CLAVIGER_INJECT with which a program supports no format above `newest`."""
+    return ['previous-release=error:%d' % (NEWEST - newest)] * (newest < NEWEST)
 
 
 class Member(clusterauth.Member):
@@ -24,7 +29,7 @@ class Member(clusterauth.Member):
 
     def launch(self):
         points = [self.points.env()['CLAVIGER_INJECT']]
-        self.env['CLAVIGER_INJECT'] = ','.join(points + ['previous-release=error:1'] * (self.newest == OLD))
+        self.env['CLAVIGER_INJECT'] = ','.join(points + injections(self.newest))
         return super().launch()
 
     def switch(self, newest):

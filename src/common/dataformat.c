@@ -11,11 +11,14 @@
 /* this layer and below */
 #include "common/dataformat.h"
 
-/* With the injection point, one build plays both releases of an upgrade. */
+/*
+ * With the injection point, one build plays all releases of an upgrade:
+ * "error:N" takes the newest N formats away.
+ */
 uint16_t
 dataformat_newest(void)
 {
-	return DATA_FORMAT_NEWEST - (INJECTION_POINT("previous-release") != 0);
+	return DATA_FORMAT_NEWEST - INJECTION_POINT("previous-release");
 }
 
 void

@@ -40,7 +40,7 @@ def refusal_of_start(member):
 
 
 def tool(name, *arguments, newest=NEXT):
-    env = dict(os.environ, CLAVIGER_INJECT='previous-release=error:1' * (newest == OLD))
+    env = dict(os.environ, CLAVIGER_INJECT=','.join(releases.injections(newest)))
     return claviger.run(os.path.join(claviger.BINDIR, name), *arguments, env=env)
 
 

@@ -24,10 +24,11 @@ def test_numbers():
     TAP.equal(peerwire.greet(peerwire.connect(member), (1, 3)), 'other format', 'a member with format 3 is refused')
     member.stop()
     marker = pathlib.Path(member.data, 'claviger.version')
+    original = marker.read_text()
     for number, age in (3, 'older'), (99, 'newer'):
         marker.write_text('format %d\n' % number)
         TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), age + ' data is refused')
-    marker.write_text('format 5\n')
+    marker.write_text(original)
     TAP.equal(member.start().get('k'), b'v', 'the refused directory is unchanged')
     member.stop()
 

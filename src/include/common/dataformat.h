@@ -18,12 +18,9 @@
 #define DATA_FORMAT_FIRST 4
 
 #define DATA_FORMAT_OLDEST 4
-#define DATA_FORMAT_NEWEST 5
+#define DATA_FORMAT_NEWEST 6
 
-/*
- * DATA_FORMAT_NEWEST, or one less in a test of upgrades.  Any process and
- * thread.
- */
+/* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 
 static inline bool
