@@ -61,7 +61,7 @@ apply_file(Bytes text, int64_t now_s)
 
 	if (!permfile_run(&after, text, now_s, &error))
 		return -1;
-	changes = permfile_changes(&before, &after);
+	changes = permmodel_changes(&before, &after);
 	permchanges_encode(&changes, &encoded);
 	require(apply_changes(buf_bytes(&encoded)));
 	return changes.nroles + changes.nusers + changes.ndropped;

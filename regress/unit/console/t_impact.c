@@ -24,7 +24,8 @@
 
 /* this layer and below */
 #include "console/admin.h"
-#include "console/impact.h"
+#include "console/dryrun.h"
+#include "console/permsql.h"
 #include "request/servicecall.h"
 #include "request/usagereport.h"
 
@@ -446,7 +447,7 @@ check_claims(const Impact *impact, ImpactEffect effect)
 					 !permits(store_draft(), use->client, use->op) :
 					 use->op.lease == 0);
 		expect(has_request == (effect == IMPACT_BREAKS), "wrong: %s: %s",
-			   impact_effect_name(effect), impact_describe(impact, row));
+			   dryrun_effect_name(effect), dryrun_describe(impact, row));
 	}
 }
 
@@ -524,10 +525,12 @@ explain_and_change(const StoreVersion *v)
 	const Statement *s =
 		sql_parse(bytes_from_cstr(explained), NULL, 0, mcx, &error);
 	Impact impact;
+	PermStatement change;
 	bool is_valid;
 
 	expect(s != NULL, "%s", error.message);
-	is_valid = permmodel_run(&after, s, clock_realtime_s(), &error);
+	is_valid = permsql_read(s, mcx, &change, &error) &&
+			   permsql_run(&after, &change, &error);
 	expect(carry_out(s) == is_valid, "the model says: %s",
 		   is_valid ? "valid" : error.message);
 	seen.invalid += !is_valid;
@@ -700,7 +703,7 @@ test_changes(void **state)
 	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
 	{
 		print_message("%u with \"%s\"\n", seen.rows[effect],
-					  impact_effect_name(effect));
+					  dryrun_effect_name(effect));
 		/* another seed may have no case of this rare effect */
 		if (effect != IMPACT_MAY_BREAK || getenv("MODEL_SEED") == NULL)
 			assert_true(seen.rows[effect] > 0);

@@ -5,7 +5,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "console/permmodel.h"
+#include "console/permsql.h"
 #include "console/suggest.h"
 
 /* what the tests share */
@@ -99,7 +99,7 @@ suggest(const char *user)
 			continue;
 		if (s != NULL)
 			check_statement(s, user, role);
-		if (s == NULL || !permmodel_run(&model, s, T0, &error))
+		if (s == NULL || !permsql_declare(&model, s, &error))
 			fail_msg("%s in\n%s", error.message, script);
 		else if (s->kind == STATEMENT_GRANT_KEYS)
 			grants = mcx_printf(mcx, "%s%s %s; ", grants,

@@ -15,13 +15,6 @@
 
 #include "authstore/authstore.h"
 
-/*
- * Limits, so that lengths and sizes fit into 32 bits.  They are part of the
- * state machine: every member must have the same.
- */
-#define AUTH_MAX_PERM_KEY_BYTES (1u << 28)
-#define AUTH_MAX_USER_ROLES (1u << 20)
-
 /* the parts of a user; roles are sorted, without duplicates */
 typedef struct UserParts
 {
@@ -48,9 +41,6 @@ typedef struct PermEntry
 	uint32_t end_len; /* etcd's range_end: the end of the item's key */
 	uint8_t bytes[];
 } PermEntry;
-
-/* a range that a permission may have (doc/reference/etcd-auth.md 5) */
-extern bool auth_range_is_valid(const KeyRange *range);
 
 /* a role without permissions */
 extern RoleEntry *role_make(Bytes name);

@@ -19,7 +19,7 @@
 /* this layer and below */
 #include "admin.h"
 #include "authstore/usage.h"
-#include "impact.h"
+#include "dryrun.h"
 #include "permplan.h"
 #include "raftworker/memberrequest.h"
 #include "reportrows.h"
@@ -530,7 +530,7 @@ nobody_would_break(Planner *p)
 			const ImpactRow *row = &impact.effects[effect].rows[i];
 			const char *line = bytes_equal(row->name, last) ?
 								   NULL :
-								   impact_describe(&impact, row);
+								   dryrun_describe(&impact, row);
 
 			if (line != NULL &&
 				detail.len + strlen(line) + 1 < sizeof(p->error->detail))
@@ -539,7 +539,7 @@ nobody_would_break(Planner *p)
 		}
 	}
 	if (v->auth_permissive)
-		p->plan->notice = impact_caveats(&impact);
+		p->plan->notice = dryrun_caveats(&impact);
 	store_unpin();
 	if (impact_count_breaking(&impact) == 0)
 		return true;

@@ -3,7 +3,7 @@
  *    A file of permissions: statements that describe users and roles.
  *
  * The file describes a state, so the order of its statements does not matter.
- * They run on a model (permmodel.h) in four passes:
+ * They run on a model (authz/permmodel.h) in four passes:
  *
  *  MANAGE          remove all that the file is responsible for
  *  CREATE          add roles and users
@@ -23,6 +23,7 @@
 /* this layer and below */
 #include "console/permfile.h"
 #include "permplan.h"
+#include "permsql.h"
 
 typedef enum Pass
 {
@@ -42,7 +43,6 @@ typedef struct FileStatement
 typedef struct PermFile
 {
 	PermModel *model;
-	int64_t now_s;
 	ConsoleError *error;
 	FileStatement *statements; /* those of MANAGE come first */
 	uint32_t n;
@@ -76,8 +76,9 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 	const Bytes root = BYTES_LITERAL(AUTH_ROOT_ROLE);
 	const bool had_root =
 		permmodel_membership(permmodel_user(model, root), root) != NULL;
-	PermFile file = {.model = model, .now_s = now_s, .error = error};
+	PermFile file = {.model = model, .error = error};
 
+	model->now_s = now_s;
 	if (!parse(&file, text))
 		return false;
 	remove_managed(&file);
@@ -94,36 +95,6 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 		return false;
 	}
 	return run_pass(&file, PASS_ASSERT);
-}
-
-PermChanges
-permfile_changes(const PermModel *before, const PermModel *after)
-{
-	PermChanges changes = {
-		.roles = mcx_alloc(after->mcx, (after->nroles + 1) * sizeof(RoleDef)),
-		.users = mcx_alloc(after->mcx, (after->nusers + 1) * sizeof(UserDef)),
-		.dropped_roles =
-			mcx_alloc(after->mcx, (before->nroles + 1) * sizeof(Bytes)),
-	};
-
-	for (uint32_t i = 0; i < after->nroles; i++)
-	{
-		if (!permmodel_roles_are_equal(
-				&after->roles[i], permmodel_role(before, after->roles[i].name)))
-			changes.roles[changes.nroles++] = after->roles[i];
-	}
-	for (uint32_t i = 0; i < after->nusers; i++)
-	{
-		if (!permmodel_users_are_equal(
-				&after->users[i], permmodel_user(before, after->users[i].name)))
-			changes.users[changes.nusers++] = after->users[i];
-	}
-	for (uint32_t i = 0; i < before->nroles; i++)
-	{
-		if (permmodel_role(after, before->roles[i].name) == NULL)
-			changes.dropped_roles[changes.ndropped++] = before->roles[i].name;
-	}
-	return changes;
 }
 
 /* The time is 0, so that all members get the same roles, also those that end.
@@ -144,7 +115,7 @@ permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
 		return false;
 	if (!permfile_run(&model, text, 0, error))
 		return false;
-	*changes = permfile_changes(&empty, &model);
+	*changes = permmodel_changes(&empty, &model);
 	return true;
 }
 
@@ -321,6 +292,8 @@ run_statement(const PermFile *file, const Statement *s, Pass pass)
 
 	if (pass != PASS_CREATE && s->kind == STATEMENT_CREATE_USER)
 	{
+		if (s->nroles == 0)
+			return true;
 		in_role.kind = STATEMENT_GRANT_ROLE;
 		s = &in_role;
 	}
@@ -330,7 +303,7 @@ run_statement(const PermFile *file, const Statement *s, Pass pass)
 		return true;
 	if (pass != PASS_ASSERT)
 		return check_managed(file, s) &&
-			   permmodel_run(file->model, s, file->now_s, file->error);
+			   permsql_declare(file->model, s, file->error);
 	return check_assertion(file, s, s->access & ACCESS_READ) &&
 		   check_assertion(file, s, s->access & ACCESS_WRITE);
 }
@@ -378,7 +351,7 @@ check_in_force(const PermFile *file, const Statement *s)
 	bool is_in_force = true;
 	int64_t until_s;
 
-	if (!sql_read_until(s, file->now_s, &until_s, file->error))
+	if (!sql_read_until(s, file->model->now_s, &until_s, file->error))
 		return false;
 	for (uint32_t i = 0; i < s->nnames; i++)
 	{

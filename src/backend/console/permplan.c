@@ -20,7 +20,7 @@
 
 /* this layer and below */
 #include "common/keytext.h"
-#include "impact.h"
+#include "dryrun.h"
 #include "permplan.h"
 
 #define PLAN_ID_BYTES 16
@@ -157,7 +157,7 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 					.after = permmodel_load(v, mcx)};
 	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
 		return false;
-	plan->changes = permfile_changes(&plan->before, &plan->after);
+	plan->changes = permmodel_changes(&plan->before, &plan->after);
 	if (plan->changes.nroles + plan->changes.nusers + plan->changes.ndropped ==
 		0)
 		return true;
@@ -201,16 +201,16 @@ put_impact(const Impact *impact, Report *report)
 {
 	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
 	{
-		const char *name = impact_effect_name(effect);
+		const char *name = dryrun_effect_name(effect);
 
 		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
 			put_comment(
 				report, name,
 				mcx_printf(
 					report->mcx, "%s: %s", name,
-					impact_describe(impact, &impact->effects[effect].rows[i])));
+					dryrun_describe(impact, &impact->effects[effect].rows[i])));
 	}
-	put_comment(report, "note", impact_caveats(impact));
+	put_comment(report, "note", dryrun_caveats(impact));
 }
 
 static void

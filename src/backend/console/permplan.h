@@ -10,7 +10,8 @@
 #define CONSOLE_PERMPLAN_H
 
 #include "authstore/permchanges.h"
-#include "permmodel.h"
+#include "authz/permmodel.h"
+#include "console/sql.h"
 #include "reportrows.h"
 
 /* ---- permfile.c ---- */
@@ -21,9 +22,6 @@
  */
 extern bool permfile_run(PermModel *model, Bytes text, int64_t now_s,
 						 ConsoleError *error);
-/* What turns one model into the other.  The result borrows from both. */
-extern PermChanges permfile_changes(const PermModel *before,
-									const PermModel *after);
 
 /* ---- permplan.c ---- */
 

@@ -19,7 +19,6 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "admin.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
@@ -27,8 +26,9 @@
 #include "authz/observer.h"
 #include "common/keytext.h"
 #include "common/modulewire.h"
-#include "impact.h"
+#include "dryrun.h"
 #include "permplan.h"
+#include "permsql.h"
 #include "reports.h"
 #include "request/usagereport.h"
 #include "state/apply/owners.h"
@@ -107,8 +107,8 @@ reports_columns(const Statement *statement, const ConsoleColumn **columns)
 	}
 	if (statement->is_explained)
 	{
-		*columns = impact_columns;
-		return IMPACT_COLUMNS;
+		*columns = dryrun_columns;
+		return DRYRUN_COLUMNS;
 	}
 	switch (statement->kind)
 	{
@@ -642,14 +642,14 @@ explain_change(Reporter *r, const StoreVersion *v)
 	{
 		const PermModel before = permmodel_load(v, r->mcx);
 		PermModel after = permmodel_load(v, r->mcx);
-		int64_t until_s;
+		PermStatement change;
 
-		if (!admin_read_until(r->statement, r->mcx, &until_s, r->error) ||
-			!permmodel_run(&after, r->statement, clock_realtime_s(), r->error))
+		if (!permsql_read(r->statement, r->mcx, &change, r->error) ||
+			!permsql_run(&after, &change, r->error))
 			return false;
 		impact = impact_of_change(v, &before, &after);
 	}
-	impact_put_rows(&impact, r->report);
+	dryrun_put_rows(&impact, r->report);
 	return true;
 }
 

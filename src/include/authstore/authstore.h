@@ -48,6 +48,13 @@
 #define AUTH_MAX_PHC_BYTES 255
 #define AUTH_SCHEME_BYTES 48
 
+/*
+ * Limits, so that lengths and sizes fit into 32 bits.  They are part of the
+ * state machine: every member must have the same.
+ */
+#define AUTH_MAX_PERM_KEY_BYTES (1u << 28)
+#define AUTH_MAX_USER_ROLES (1u << 20)
+
 typedef struct UserEntry
 {
 	CowItem item; /* the name */
@@ -137,6 +144,9 @@ extern bool auth_role_is_predefined(Bytes role);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);
+
+/* a range that a permission may have (doc/reference/etcd-auth.md 5) */
+extern bool auth_range_is_valid(const KeyRange *range);
 
 /* The arrays are in mcx; names and keys borrow from the entry. */
 extern RoleDef role_def(const RoleEntry *role, MemContext *mcx);

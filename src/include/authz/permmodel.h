@@ -1,13 +1,15 @@
 /*
  * permmodel.h
- *    A copy of users and roles in a backend's memory, on which statements can
- *    be tried.
+ *    The model of users, roles and permissions, on which statements are run.
+ *
+ * Any process and thread.  No function reads a clock or a setting.
  */
-#ifndef CONSOLE_PERMMODEL_H
-#define CONSOLE_PERMMODEL_H
+#ifndef AUTHZ_PERMMODEL_H
+#define AUTHZ_PERMMODEL_H
 
 #include "authstore/authstore.h"
-#include "console/sql.h"
+#include "authstore/permchanges.h"
+#include "common/permstatement.h"
 
 /* Both arrays are sorted by name.  An empty model is {.mcx = mcx}. */
 typedef struct PermModel
@@ -19,11 +21,18 @@ typedef struct PermModel
 	UserDef *users;
 	uint32_t nusers;
 	uint32_t users_cap;
-	bool protects_root; /* authentication is on or permissive */
+	const StoreVersion *v; /* that it was loaded from; NULL: a new cluster */
+	int64_t now_s; /* since 1970: roles that end by then are not granted */
 } PermModel;
 
 /* The model borrows names and keys, so it is valid while v is pinned. */
 extern PermModel permmodel_load(const StoreVersion *v, MemContext *mcx);
+/*
+ * The same with only the users and roles that a statement names.  That is
+ * enough to run the statement, and for permmodel_changes().
+ */
+extern PermModel permmodel_load_named(const StoreVersion *v,
+									  const PermStatement *s, MemContext *mcx);
 
 /* NULL: there is none.  Valid until a role or user is added or dropped. */
 extern RoleDef *permmodel_role(const PermModel *model, Bytes name);
@@ -45,12 +54,18 @@ extern void permmodel_add_permitted(const PermModel *model, Bytes role,
 									uint32_t access, RangeSet *set);
 
 /*
- * Carry out CREATE, DROP, GRANT, REVOKE or ALTER ROLE ... LIMIT, as the server
- * would at now_s; the model borrows from the statement.  A role whose time has
- * passed is not granted.  False with the error set; then the model is of no
- * use.
+ * Run a statement; the model borrows from it.  Returns ERR_NONE, or the error
+ * that etcd's API has for the part *failed.  In that case the model has the
+ * effects of the earlier parts, and the caller discards it.
  */
-extern bool permmodel_run(PermModel *model, const Statement *s, int64_t now_s,
-						  ConsoleError *error);
+extern ErrCode permmodel_run(PermModel *model, const PermStatement *s,
+							 PermPart *failed);
 
-#endif /* CONSOLE_PERMMODEL_H */
+/*
+ * What turns one model into the other, apart from dropped users.  The result
+ * borrows from both.
+ */
+extern PermChanges permmodel_changes(const PermModel *before,
+									 const PermModel *after);
+
+#endif /* AUTHZ_PERMMODEL_H */

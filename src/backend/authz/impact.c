@@ -19,13 +19,9 @@
 
 /* lib and utils */
 #include "lib/array.h"
-#include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/hba/hba_check.h"
-#include "common/modulewire.h"
-#include "impact.h"
-#include "storage/ipc/control.h"
+#include "authz/impact.h"
 
 /* more uses than this in a lost directory become one row */
 #define MAX_SINGLE_ROWS 3
@@ -45,15 +41,6 @@ typedef struct Subject
 	const UsageEntry *usage; /* may be NULL */
 	int64_t since_s;
 } Subject;
-
-const ConsoleColumn impact_columns[IMPACT_COLUMNS] = {
-	{"effect", PG_TEXT},
-	{"username", PG_TEXT},
-	{"address", PG_TEXT},
-	{"access", PG_TEXT},
-	{"keys", PG_TEXT},
-	{"last_used", PG_TIMESTAMPTZ},
-	{"known_since", PG_TIMESTAMPTZ}};
 
 static Subject subject_of_user(const StoreVersion *v, Bytes name);
 static bool is_affected(const UserDef *old, const UserDef *new,
@@ -156,89 +143,6 @@ impact_count_breaking(const Impact *impact)
 {
 	return impact->effects[IMPACT_BREAKS].total +
 		   impact->effects[IMPACT_MAY_BREAK].total;
-}
-
-const char *
-impact_effect_name(ImpactEffect effect)
-{
-	static const char *const names[] = {"breaks", "may break", "loses",
-										"gains"};
-
-	Assert(effect < lengthof(names));
-	return names[effect];
-}
-
-const char *
-impact_describe(const Impact *impact, const ImpactRow *row)
-{
-	MemContext *mcx = impact->mcx;
-	Buf text = {.mcx = mcx};
-
-	buf_printf(&text, "%s%s: %s",
-			   row->is_address ? "clients without a user at " : "",
-			   reportrows_name(mcx, row->name), usagekind_name(row->kind));
-	if (row->kind <= USAGE_WRITE)
-		buf_printf(&text, " on %s", reportrows_keys(mcx, &row->keys));
-	if (row->last_s != 0)
-		buf_printf(&text, ", last used %s", reportrows_time(mcx, row->last_s));
-	return mcx_strndup(mcx, text.data, text.len);
-}
-
-const char *
-impact_caveats(const Impact *impact)
-{
-	Buf text = {.mcx = impact->mcx};
-
-	if (impact->since_s == 0)
-		buf_printf(
-			&text,
-			"no use is recorded, so nothing is known of who would break");
-	else
-		buf_printf(&text, "use is known since %s",
-				   reportrows_time(impact->mcx, impact->since_s));
-	if (hba_uses_method(HBA_MODULE))
-		buf_printf(
-			&text,
-			"; users of modules are judged by the roles that they last had");
-	if (!guc_rbac || control_hooks_have(MODULE_LIMIT) || hba_uses_roles())
-		buf_printf(
-			&text,
-			"; the effect on policies of modules and on HBA rules is not considered");
-	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
-	{
-		if (impact->effects[effect].total > IMPACT_MAX_ROWS)
-			buf_printf(&text, "; %" PRIu64 " rows of \"%s\" are left out",
-					   impact->effects[effect].total - IMPACT_MAX_ROWS,
-					   impact_effect_name(effect));
-	}
-	return mcx_strndup(impact->mcx, text.data, text.len);
-}
-
-void
-impact_put_rows(const Impact *impact, Report *report)
-{
-	MemContext *mcx = report->mcx;
-
-	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
-	{
-		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
-		{
-			const ImpactRow *row = &impact->effects[effect].rows[i];
-			const char *name = reportrows_name(mcx, row->name);
-
-			reportrows_put(report, (const char *const[]) {
-									   impact_effect_name(effect),
-									   row->is_address ? NULL : name,
-									   row->is_address ? name : NULL,
-									   usagekind_name(row->kind),
-									   row->kind <= USAGE_WRITE ?
-										   reportrows_keys(mcx, &row->keys) :
-										   NULL,
-									   reportrows_time(mcx, row->last_s),
-									   reportrows_time(mcx, row->since_s)});
-		}
-	}
-	report->notice = impact_caveats(impact);
 }
 
 static Subject

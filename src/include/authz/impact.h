@@ -3,12 +3,11 @@
  *    Who loses and who gains by a change of permissions, and who has used what
  *    is lost.
  */
-#ifndef CONSOLE_IMPACT_H
-#define CONSOLE_IMPACT_H
+#ifndef AUTHZ_IMPACT_H
+#define AUTHZ_IMPACT_H
 
 #include "authstore/usage.h"
-#include "permmodel.h"
-#include "reportrows.h"
+#include "authz/permmodel.h"
 
 /* so many rows of each effect are kept; the others are only counted */
 #define IMPACT_MAX_ROWS 10000
@@ -58,16 +57,4 @@ extern Impact impact_of_enforcing(const StoreVersion *v, MemContext *mcx);
 
 extern uint64_t impact_count_breaking(const Impact *impact);
 
-/* "breaks", "may break", "loses" or "gains" */
-extern const char *impact_effect_name(ImpactEffect effect);
-/* A row without its effect, such as "bob: WRITE on KEY '/a', last used ...". */
-extern const char *impact_describe(const Impact *impact, const ImpactRow *row);
-/* One sentence on what the result rests on, and what it leaves out. */
-extern const char *impact_caveats(const Impact *impact);
-
-/* The rows of EXPLAIN, with the columns of impact_columns. */
-#define IMPACT_COLUMNS 7
-extern const ConsoleColumn impact_columns[IMPACT_COLUMNS];
-extern void impact_put_rows(const Impact *impact, Report *report);
-
-#endif /* CONSOLE_IMPACT_H */
+#endif /* AUTHZ_IMPACT_H */

@@ -1,0 +1,106 @@
+/*
+ * dryrun.c
+ *    Prints the impact of a change of permissions (authz/impact.h).
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "common/modulewire.h"
+#include "dryrun.h"
+#include "storage/ipc/control.h"
+
+const ConsoleColumn dryrun_columns[DRYRUN_COLUMNS] = {
+	{"effect", PG_TEXT},
+	{"username", PG_TEXT},
+	{"address", PG_TEXT},
+	{"access", PG_TEXT},
+	{"keys", PG_TEXT},
+	{"last_used", PG_TIMESTAMPTZ},
+	{"known_since", PG_TIMESTAMPTZ}};
+
+const char *
+dryrun_effect_name(ImpactEffect effect)
+{
+	static const char *const names[] = {"breaks", "may break", "loses",
+										"gains"};
+
+	Assert(effect < lengthof(names));
+	return names[effect];
+}
+
+const char *
+dryrun_describe(const Impact *impact, const ImpactRow *row)
+{
+	MemContext *mcx = impact->mcx;
+	Buf text = {.mcx = mcx};
+
+	buf_printf(&text, "%s%s: %s",
+			   row->is_address ? "clients without a user at " : "",
+			   reportrows_name(mcx, row->name), usagekind_name(row->kind));
+	if (row->kind <= USAGE_WRITE)
+		buf_printf(&text, " on %s", reportrows_keys(mcx, &row->keys));
+	if (row->last_s != 0)
+		buf_printf(&text, ", last used %s", reportrows_time(mcx, row->last_s));
+	return mcx_strndup(mcx, text.data, text.len);
+}
+
+const char *
+dryrun_caveats(const Impact *impact)
+{
+	Buf text = {.mcx = impact->mcx};
+
+	if (impact->since_s == 0)
+		buf_printf(
+			&text,
+			"no use is recorded, so nothing is known of who would break");
+	else
+		buf_printf(&text, "use is known since %s",
+				   reportrows_time(impact->mcx, impact->since_s));
+	if (hba_uses_method(HBA_MODULE))
+		buf_printf(
+			&text,
+			"; users of modules are judged by the roles that they last had");
+	if (!guc_rbac || control_hooks_have(MODULE_LIMIT) || hba_uses_roles())
+		buf_printf(
+			&text,
+			"; the effect on policies of modules and on HBA rules is not considered");
+	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
+	{
+		if (impact->effects[effect].total > IMPACT_MAX_ROWS)
+			buf_printf(&text, "; %" PRIu64 " rows of \"%s\" are left out",
+					   impact->effects[effect].total - IMPACT_MAX_ROWS,
+					   dryrun_effect_name(effect));
+	}
+	return mcx_strndup(impact->mcx, text.data, text.len);
+}
+
+void
+dryrun_put_rows(const Impact *impact, Report *report)
+{
+	MemContext *mcx = report->mcx;
+
+	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
+	{
+		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
+		{
+			const ImpactRow *row = &impact->effects[effect].rows[i];
+			const char *name = reportrows_name(mcx, row->name);
+
+			reportrows_put(report, (const char *const[]) {
+									   dryrun_effect_name(effect),
+									   row->is_address ? NULL : name,
+									   row->is_address ? name : NULL,
+									   usagekind_name(row->kind),
+									   row->kind <= USAGE_WRITE ?
+										   reportrows_keys(mcx, &row->keys) :
+										   NULL,
+									   reportrows_time(mcx, row->last_s),
+									   reportrows_time(mcx, row->since_s)});
+		}
+	}
+	report->notice = dryrun_caveats(impact);
+}

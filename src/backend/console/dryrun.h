@@ -1,0 +1,23 @@
+/*
+ * dryrun.h
+ *    Prints the impact of a change of permissions (authz/impact.h).
+ */
+#ifndef CONSOLE_DRYRUN_H
+#define CONSOLE_DRYRUN_H
+
+#include "authz/impact.h"
+#include "reportrows.h"
+
+/* "breaks", "may break", "loses" or "gains" */
+extern const char *dryrun_effect_name(ImpactEffect effect);
+/* A row without its effect, such as "bob: WRITE on KEY '/a', last used ...". */
+extern const char *dryrun_describe(const Impact *impact, const ImpactRow *row);
+/* One sentence on what the result rests on, and what it leaves out. */
+extern const char *dryrun_caveats(const Impact *impact);
+
+/* The rows of EXPLAIN, with the columns of dryrun_columns. */
+#define DRYRUN_COLUMNS 7
+extern const ConsoleColumn dryrun_columns[DRYRUN_COLUMNS];
+extern void dryrun_put_rows(const Impact *impact, Report *report);
+
+#endif /* CONSOLE_DRYRUN_H */

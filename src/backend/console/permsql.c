@@ -1,0 +1,208 @@
+/*
+ * permsql.c
+ *    Translates statements for the model of permissions, and its refusals into
+ *    errors of the console.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "permsql.h"
+#include "reportrows.h"
+
+static PermStatement translate(const Statement *s, MemContext *mcx);
+static Bytes encode_names(const char *const *names, uint32_t n,
+						  MemContext *mcx);
+static bool describe(const PermModel *model, const PermPart *part, ErrCode code,
+					 ConsoleError *error);
+static bool describe_missing_role(const PermPart *part, const char *role,
+								  ConsoleError *error);
+
+/* An interval after UNTIL becomes a time here, because apply reads no clock. */
+bool
+permsql_read(const Statement *s, MemContext *mcx, PermStatement *result,
+			 ConsoleError *error)
+{
+	const int64_t now_s = clock_realtime_s();
+
+	*result = translate(s, mcx);
+	if (!sql_read_until(s, now_s, &result->until_s, error))
+		return false;
+	if (result->until_s != 0 && result->until_s <= now_s)
+		return console_fail(
+			error, "22008",
+			"the time after UNTIL has passed; the server's time is %s",
+			reportrows_time(mcx, now_s));
+	if (permstatement_is_valid(result))
+		return true;
+	(void) console_fail(error, "54000",
+						"the statement names too many users or roles");
+	strcpy(error->hint, "Divide it into several statements.");
+	return false;
+}
+
+/* Try the statement on a model, and put a refusal into words. */
+bool
+permsql_run(PermModel *model, const PermStatement *s, ConsoleError *error)
+{
+	PermPart failed;
+	const ErrCode code = permmodel_run(model, s, &failed);
+
+	return code == ERR_NONE || describe(model, &failed, code, error);
+}
+
+/* The caller grants the roles of IN ROLE later, when all roles exist. */
+bool
+permsql_declare(PermModel *model, const Statement *s, ConsoleError *error)
+{
+	PermStatement declared = translate(s, model->mcx);
+
+	declared.if_exists = true;
+	if (declared.kind == PERMSTATEMENT_CREATE_USER)
+		declared.roles = BYTES_EMPTY;
+	return sql_read_until(s, model->now_s, &declared.until_s, error) &&
+		   permsql_run(model, &declared, error);
+}
+
+/* The SQLSTATE remains that of the code, as for the calls of etcd's API. */
+void
+permsql_explain_refusal(const PermStatement *s, ErrCode code, MemContext *mcx,
+						ConsoleError *error)
+{
+	PermModel model = permmodel_load_named(store_pin(), s, mcx);
+	ConsoleError described = {.position = 0};
+	PermPart failed;
+
+	Assert(code != ERR_NONE);
+	if (permmodel_run(&model, s, &failed) == code)
+	{
+		(void) describe(&model, &failed, code, &described);
+		strcpy(error->message, described.message);
+		strcpy(error->hint, described.hint);
+	}
+	store_unpin();
+}
+
+/* All fields but until_s and phc. */
+static PermStatement
+translate(const Statement *s, MemContext *mcx)
+{
+	static const struct
+	{
+		StatementKind from;
+		PermStatementKind to;
+		bool names_are_users;
+	} kinds[] = {
+		{STATEMENT_CREATE_USER, PERMSTATEMENT_CREATE_USER, true},
+		{STATEMENT_DROP_USER, PERMSTATEMENT_DROP_USER, true},
+		{STATEMENT_GRANT_ROLE, PERMSTATEMENT_GRANT_ROLE, true},
+		{STATEMENT_REVOKE_ROLE, PERMSTATEMENT_REVOKE_ROLE, true},
+		{STATEMENT_CREATE_ROLE, PERMSTATEMENT_CREATE_ROLE, false},
+		{STATEMENT_DROP_ROLE, PERMSTATEMENT_DROP_ROLE, false},
+		{STATEMENT_GRANT_KEYS, PERMSTATEMENT_GRANT_KEYS, false},
+		{STATEMENT_REVOKE_KEYS, PERMSTATEMENT_REVOKE_KEYS, false},
+		{STATEMENT_LIMIT_ROLE, PERMSTATEMENT_LIMIT_ROLE, false},
+	};
+	const Bytes names = encode_names(s->names, s->nnames, mcx);
+	size_t i = 0;
+
+	while (i < lengthof(kinds) - 1 && kinds[i].from != s->kind)
+		i++;
+	Assert(kinds[i].from == s->kind);
+	Assert(s->until == NULL || s->kind == STATEMENT_GRANT_ROLE);
+	return (PermStatement) {
+		.kind = s->until != NULL ? PERMSTATEMENT_GRANT_ROLE_UNTIL : kinds[i].to,
+		.users = kinds[i].names_are_users ? names : BYTES_EMPTY,
+		.roles = kinds[i].names_are_users ?
+					 encode_names(s->roles, s->nroles, mcx) :
+					 names,
+		.if_exists = s->if_exists,
+		.access = s->access,
+		.keys = s->keys,
+		.prefix = s->value,
+		.max_bytes = s->number,
+	};
+}
+
+/* A list of names as in PermStatement. */
+static Bytes
+encode_names(const char *const *names, uint32_t n, MemContext *mcx)
+{
+	Buf list = {.mcx = mcx};
+
+	for (uint32_t i = 0; i < n; i++)
+		buf_put_bytes(&list, bytes_from_cstr(names[i]));
+	return buf_bytes(&list);
+}
+
+/* Set the error for a part that the model has refused.  Returns false. */
+static bool
+describe(const PermModel *model, const PermPart *part, ErrCode code,
+		 ConsoleError *error)
+{
+	const char *user = reportrows_name(model->mcx, part->user);
+	const char *role = reportrows_name(model->mcx, part->role);
+
+	switch (code)
+	{
+		case ERR_NAME_TOO_LONG:
+			return console_fail(error, "42622",
+								"the name is longer than %d bytes",
+								AUTH_MAX_NAME_BYTES);
+		case ERR_USER_ALREADY_EXIST:
+			return console_fail(error, "42710", "user \"%s\" already exists",
+								user);
+		case ERR_ROLE_ALREADY_EXIST:
+			return console_fail(error, "42710", "role \"%s\" already exists",
+								role);
+		case ERR_USER_NOT_FOUND:
+			return console_fail(error, "42704", "user \"%s\" does not exist",
+								user);
+		case ERR_ROLE_NOT_FOUND:
+			return describe_missing_role(part, role, error);
+		case ERR_ROLE_NOT_GRANTED:
+			return console_fail(error, "0LP01",
+								"the user \"%s\" does not have the role \"%s\"",
+								user, role);
+		case ERR_PERMISSION_NOT_GRANTED:
+			if (permmodel_role(model, part->role) == NULL)
+				return describe_missing_role(part, role, error);
+			(void) console_fail(
+				error, "0LP01",
+				"the role \"%s\" has no such grant on exactly these keys",
+				role);
+			snprintf(
+				error->hint, sizeof(error->hint),
+				"SELECT * FROM permissions WHERE role = '%s' shows what it has.",
+				role);
+			return false;
+		case ERR_INVALID_AUTH_MGMT:
+			if (part->kind == PERMSTATEMENT_LIMIT_ROLE)
+				return console_fail(error, "22023",
+									"the role root cannot have a limit");
+			if (part->kind == PERMSTATEMENT_GRANT_KEYS)
+				return console_fail(error, "22023", "the range has no keys");
+			return console_fail(error, "0LP01",
+								"the user root must keep the role root");
+		default:
+			return console_fail(error, err_info(code)->sqlstate, "%s",
+								err_info(code)->text);
+	}
+}
+
+/* The hints are for people who expect a user to be a role, as in PostgreSQL. */
+static bool
+describe_missing_role(const PermPart *part, const char *role,
+					  ConsoleError *error)
+{
+	(void) console_fail(error, "42704", "role \"%s\" does not exist", role);
+	if (part->kind == PERMSTATEMENT_GRANT_KEYS)
+		strcpy(
+			error->hint,
+			"A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user.");
+	if (part->kind == PERMSTATEMENT_DROP_ROLE)
+		strcpy(error->hint, "Users are removed with DROP USER.");
+	return false;
+}

@@ -1,0 +1,158 @@
+/*
+ * permstatement.c
+ *    Divides a statement about users, roles or permissions into its parts.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "common/logop.h"
+#include "common/permstatement.h"
+
+/* what a part counts for in PERMSTATEMENT_MAX_BYTES, beside names and keys */
+#define PART_OVERHEAD_BYTES 256
+
+static bool count_names(Bytes names, uint32_t *n);
+static bool has_fields(const PermStatement *s, uint32_t nusers,
+					   uint32_t nroles);
+
+/* The statement may come from a compromised backend. */
+bool
+permstatement_is_valid(const PermStatement *s)
+{
+	uint32_t nusers;
+	uint32_t nroles;
+	size_t nbytes = 0;
+
+	if (!count_names(s->users, &nusers) || !count_names(s->roles, &nroles) ||
+		!has_fields(s, nusers, nroles))
+		return false;
+	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
+	{
+		nbytes += PART_OVERHEAD_BYTES + part.user.len + part.role.len +
+				  s->keys.begin.len + s->keys.end.len + s->prefix.len;
+		if (nbytes > PERMSTATEMENT_MAX_BYTES)
+			return false;
+	}
+	return true;
+}
+
+/* With users, the walk over the roles begins anew for each user. */
+PermPart
+permstatement_parts(const PermStatement *s)
+{
+	return (PermPart) {
+		.statement = s,
+		.users = cursor_make(s->users),
+		.roles = cursor_make(s->users.len == 0 ? s->roles : BYTES_EMPTY),
+	};
+}
+
+/* Move to the next role, or else to the next user.  False at the end. */
+bool
+permstatement_next(PermPart *part)
+{
+	const PermStatement *s = part->statement;
+	const bool creates_user = s->kind == PERMSTATEMENT_CREATE_USER;
+
+	part->kind = s->kind;
+	if (cursor_get_bytes(&part->roles, &part->role))
+	{
+		if (creates_user)
+			part->kind = PERMSTATEMENT_GRANT_ROLE;
+		return true;
+	}
+	if (!cursor_get_bytes(&part->users, &part->user))
+		return false;
+	part->role = BYTES_EMPTY;
+	part->roles = cursor_make(s->roles);
+	return creates_user || s->roles.len == 0 ||
+		   cursor_get_bytes(&part->roles, &part->role);
+}
+
+/* The operation borrows from the statement. */
+LogOp
+permstatement_part_op(const PermPart *part)
+{
+	const PermStatement *s = part->statement;
+	const PermType type = perm_type_of_access(s->access);
+
+	switch (part->kind)
+	{
+		case PERMSTATEMENT_CREATE_USER:
+			return (LogOp) {.kind = LOGOP_USER_ADD,
+							.user = {part->user, s->phc, s->phc.len == 0}};
+		case PERMSTATEMENT_DROP_USER:
+			return (LogOp) {.kind = LOGOP_USER_DELETE, .user.name = part->user};
+		case PERMSTATEMENT_CREATE_ROLE:
+			return (LogOp) {.kind = LOGOP_ROLE_ADD, .role.name = part->role};
+		case PERMSTATEMENT_DROP_ROLE:
+			return (LogOp) {.kind = LOGOP_ROLE_DELETE, .role.name = part->role};
+		case PERMSTATEMENT_GRANT_ROLE:
+			return (LogOp) {.kind = LOGOP_USER_GRANT_ROLE,
+							.grant = {part->user, part->role, 0}};
+		case PERMSTATEMENT_GRANT_ROLE_UNTIL:
+			return (LogOp) {.kind = LOGOP_USER_GRANT_ROLE_UNTIL,
+							.grant = {part->user, part->role, s->until_s}};
+		case PERMSTATEMENT_REVOKE_ROLE:
+			return (LogOp) {.kind = LOGOP_USER_REVOKE_ROLE,
+							.grant = {part->user, part->role, 0}};
+		case PERMSTATEMENT_GRANT_KEYS:
+			return (LogOp) {.kind = LOGOP_ROLE_GRANT_PERMISSION,
+							.role = {part->role, type, s->keys}};
+		case PERMSTATEMENT_REVOKE_KEYS:
+			return (LogOp) {.kind = LOGOP_ROLE_REVOKE_PERMISSION,
+							.role = {part->role, type, s->keys}};
+		case PERMSTATEMENT_LIMIT_ROLE:
+			break;
+	}
+	Assert(part->kind == PERMSTATEMENT_LIMIT_ROLE);
+	return (LogOp) {.kind = LOGOP_ROLE_LIMIT,
+					.limit = {part->role, s->prefix, s->max_bytes}};
+}
+
+/* Returns false if the list is malformed or too long. */
+static bool
+count_names(Bytes names, uint32_t *n)
+{
+	Cursor cur = cursor_make(names);
+	Bytes name;
+
+	for (*n = 0; cursor_left(&cur) > 0; (*n)++)
+	{
+		if (*n == PERMSTATEMENT_MAX_NAMES || !cursor_get_bytes(&cur, &name))
+			return false;
+	}
+	return true;
+}
+
+/* Is the kind known, and does the statement have what that kind needs? */
+static bool
+has_fields(const PermStatement *s, uint32_t nusers, uint32_t nroles)
+{
+	if (s->until_s != 0 && (s->kind != PERMSTATEMENT_GRANT_ROLE_UNTIL ||
+							(uint64_t) s->until_s > CLOCK_MAX_S))
+		return false;
+	switch (s->kind)
+	{
+		case PERMSTATEMENT_CREATE_USER:
+			return nusers == 1;
+		case PERMSTATEMENT_DROP_USER:
+			return nusers > 0 && nroles == 0;
+		case PERMSTATEMENT_GRANT_ROLE:
+		case PERMSTATEMENT_GRANT_ROLE_UNTIL:
+		case PERMSTATEMENT_REVOKE_ROLE:
+			return nusers > 0 && nroles > 0;
+		case PERMSTATEMENT_GRANT_KEYS:
+		case PERMSTATEMENT_REVOKE_KEYS:
+			return nusers == 0 && nroles > 0 && s->access != 0 &&
+				   s->access <= (ACCESS_READ | ACCESS_WRITE);
+		case PERMSTATEMENT_CREATE_ROLE:
+		case PERMSTATEMENT_DROP_ROLE:
+		case PERMSTATEMENT_LIMIT_ROLE:
+			return nusers == 0 && nroles > 0;
+	}
+	return false;
+}
