@@ -537,7 +537,7 @@ explain_and_change(const StoreVersion *v)
 	if (!is_valid)
 		return;
 	check_model(&after);
-	impact = impact_of_change(v, &before, &after);
+	impact = impact_of_change(&before, &after, (ImpactOps) {0});
 	seen.harmful += check_warnings(&impact, v) != 0;
 	check_claims(&impact, IMPACT_BREAKS);
 	check_claims(&impact, IMPACT_LOSES);

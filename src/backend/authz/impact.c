@@ -11,9 +11,11 @@
  * A role may end, so the sets are also compared at each such time.  A loss that
  * comes only then is reported as IMPACT_MAY_BREAK.
  *
- * A user whom a module names has the roles that the module gave last.  The
- * policies of modules and HBA rules are left out, because they depend on the
- * client's address.
+ * A user whom a module names has the roles that the module gave last.
+ *
+ * Roles also select HBA rules and the policies of modules.  The record has no
+ * addresses, and a policy is known only to its module.  So an active user may
+ * break by losing any way to connect, or by any change of roles under a policy.
  */
 #include "server.h"
 
@@ -31,6 +33,9 @@ typedef struct Permitted
 {
 	RangeSet keys[USAGE_WRITE + 1];
 	bool calls[USAGE_KINDS]; /* for the other kinds */
+	RoleLimit *limits;		 /* of all roles; only permitted_to() sets them */
+	uint32_t nlimits;
+	uint32_t limits_cap;
 } Permitted;
 
 /* a user, or the clients without one at an address */
@@ -50,6 +55,15 @@ static void compare_user(Impact *impact, const Subject *subject,
 static void note_later_losses(Impact *impact, const Subject *subject,
 							  const PermModel *before, const PermModel *after,
 							  const Permitted *lost_now);
+static void note_limits(Impact *impact, const Subject *subject,
+						const Permitted *old, const Permitted *new);
+static bool is_bound_by(const Permitted *permitted, const RoleLimit *limit);
+static void compare_roles(Impact *impact, const Subject *subject,
+						  const UserDef *old, const UserDef *new,
+						  const ImpactOps *ops);
+static uint32_t compare_logins_at(const UserDef *old, const UserDef *new,
+								  int64_t time_s, const ImpactOps *ops);
+static void put_roles_at(const UserDef *user, int64_t time_s, Buf *roles);
 static Permitted permitted_to(const PermModel *model, const Subject *subject,
 							  int64_t time_s);
 static void add_role(Permitted *permitted, const PermModel *model, Bytes role);
@@ -68,9 +82,9 @@ static void add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
 					const UsageItem *item);
 
 Impact
-impact_of_change(const StoreVersion *v, const PermModel *before,
-				 const PermModel *after)
+impact_of_change(const PermModel *before, const PermModel *after, ImpactOps ops)
 {
+	const StoreVersion *v = before->v;
 	Impact impact = {.mcx = after->mcx};
 	PermModel changed = {
 		.mcx = after->mcx}; /* has the roles that differ, by name */
@@ -91,11 +105,13 @@ impact_of_change(const StoreVersion *v, const PermModel *before,
 		const Bytes name = is_old ? before->users[i].name :
 									after->users[i - before->nusers].name;
 		const UserDef *old = permmodel_user(before, name);
+		const UserDef *new = permmodel_user(after, name);
 		const Subject subject = subject_of_user(v, name);
 
-		if (is_old ? is_affected(old, permmodel_user(after, name), &changed) :
-					 old == NULL)
+		if (is_old ? is_affected(old, new, &changed) : old == NULL)
 			compare_user(&impact, &subject, before, after);
+		if (is_old && new != NULL && !permmodel_users_are_equal(old, new))
+			compare_roles(&impact, &subject, old, new, &ops);
 	}
 	COWTREE_FOREACH (item, &v->usage.entries)
 	{
@@ -185,6 +201,7 @@ compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 							  .last_s = subject->usage->last_s});
 	note_used(impact, subject, &lost, IMPACT_BREAKS);
 	note_later_losses(impact, subject, before, after, &lost);
+	note_limits(impact, subject, &old, &new);
 	note_unused(impact, IMPACT_LOSES, subject, &lost);
 	note_unused(impact, IMPACT_GAINS, subject, &gained);
 }
@@ -212,6 +229,112 @@ note_later_losses(Impact *impact, const Subject *subject,
 	}
 	later = subtract(&later, lost_now);
 	note_used(impact, subject, &later, IMPACT_MAY_BREAK);
+}
+
+/* A row for each new or lower limit on a prefix in which the user writes. */
+static void
+note_limits(Impact *impact, const Subject *subject, const Permitted *old,
+			const Permitted *new)
+{
+	for (uint32_t i = 0; i < new->nlimits; i++)
+	{
+		const RoleLimit *limit = &new->limits[i];
+		UsageItem use = {.kind = USAGE_WRITE};
+
+		if (is_bound_by(old, limit) || !is_bound_by(new, limit))
+			continue;
+		use.keys = keyrange_prefix(
+			limit->prefix, mcx_alloc(impact->mcx, limit->prefix.len + 1));
+		use.last_s = usage_last_s(subject->usage, USAGE_WRITE, &use.keys);
+		if (use.last_s != 0)
+			add_row(impact, IMPACT_MAY_BREAK, subject, &use);
+	}
+}
+
+/* Has the user this limit or a lower one?  None binds an administrator. */
+static bool
+is_bound_by(const Permitted *permitted, const RoleLimit *limit)
+{
+	for (uint32_t i = 0; i < permitted->nlimits; i++)
+	{
+		if (bytes_equal(permitted->limits[i].prefix, limit->prefix) &&
+			permitted->limits[i].max_bytes <= limit->max_bytes)
+			return !permitted->calls[USAGE_ADMIN];
+	}
+	return false;
+}
+
+/* Rows for what a user's other roles mean to HBA rules and to modules. */
+static void
+compare_roles(Impact *impact, const Subject *subject, const UserDef *old,
+			  const UserDef *new, const ImpactOps *ops)
+{
+	const uint32_t losses = 1 << IMPACT_BREAKS | 1 << IMPACT_MAY_BREAK;
+	const uint32_t now = compare_logins_at(old, new, 0, ops);
+	uint32_t ever = now;
+	/* any use counts, because a client with a certificate never logs in */
+	UsageItem use = {.kind = USAGE_LOGIN,
+					 .last_s =
+						 subject->usage != NULL ? subject->usage->last_s : 0};
+
+	for (uint32_t i = 0; i < old->nroles + new->nroles; i++)
+	{
+		const int64_t end_s = i < old->nroles ?
+								  old->roles[i].until_s :
+								  new->roles[i - old->nroles].until_s;
+
+		if (end_s != 0)
+			ever |= compare_logins_at(old, new, end_s, ops);
+	}
+	if ((ever & losses) != 0)
+		add_row(impact,
+				use.last_s == 0					? IMPACT_LOSES :
+				(now & 1 << IMPACT_BREAKS) != 0 ? IMPACT_BREAKS :
+												  IMPACT_MAY_BREAK,
+				subject, &use);
+	if ((ever & 1 << IMPACT_GAINS) != 0)
+		add_row(impact, IMPACT_GAINS, subject,
+				&(UsageItem) {.kind = USAGE_LOGIN});
+	for (use.kind = USAGE_READ; ops->has_policies && use.kind < USAGE_KINDS;
+		 use.kind++)
+	{
+		use.keys = KEYRANGE_ALL;
+		use.last_s = usage_last_s(subject->usage, use.kind, NULL);
+		if (use.last_s != 0 && use.kind != USAGE_LOGIN)
+			add_row(impact, IMPACT_MAY_BREAK, subject, &use);
+	}
+}
+
+/* ImpactOps.compare_logins for the roles that have not ended at time_s. */
+static uint32_t
+compare_logins_at(const UserDef *old, const UserDef *new, int64_t time_s,
+				  const ImpactOps *ops)
+{
+	Buf old_roles = {0};
+	Buf new_roles = {0};
+	uint32_t effects;
+
+	Assert(bytes_equal(old->name, new->name));
+	if (ops->compare_logins == NULL)
+		return 0;
+	put_roles_at(old, time_s, &old_roles);
+	put_roles_at(new, time_s, &new_roles);
+	effects = ops->compare_logins(old->name, buf_bytes(&old_roles),
+								  buf_bytes(&new_roles));
+	buf_free(&old_roles);
+	buf_free(&new_roles);
+	return effects;
+}
+
+/* Append the names of the user's roles that have not ended at time_s. */
+static void
+put_roles_at(const UserDef *user, int64_t time_s, Buf *roles)
+{
+	for (uint32_t i = 0; i < user->nroles; i++)
+	{
+		if (user->roles[i].until_s == 0 || user->roles[i].until_s > time_s)
+			role_names_add(roles, user->roles[i].role);
+	}
 }
 
 /* Roles that end at time_s or earlier are left out. */
@@ -244,7 +367,14 @@ static void
 add_role(Permitted *permitted, const PermModel *model, Bytes role)
 {
 	const UsageKind own = usagekind_of_role(role);
+	const RoleDef *def = permmodel_role(model, role);
 
+	for (uint32_t i = 0; def != NULL && i < def->nlimits; i++)
+	{
+		array_reserve(model->mcx, permitted->limits, permitted->limits_cap,
+					  permitted->nlimits + 1);
+		permitted->limits[permitted->nlimits++] = def->limits[i];
+	}
 	permmodel_add_permitted(model, role, ACCESS_READ,
 							&permitted->keys[USAGE_READ]);
 	permmodel_add_permitted(model, role, ACCESS_WRITE,

@@ -22,6 +22,22 @@ const ConsoleColumn dryrun_columns[DRYRUN_COLUMNS] = {
 	{"last_used", PG_TIMESTAMPTZ},
 	{"known_since", PG_TIMESTAMPTZ}};
 
+static uint32_t compare_logins(Bytes user, Bytes old_roles, Bytes new_roles);
+static bool has_role(const HbaUser *user, Bytes role);
+
+/* authz/ lies below the HBA rules and the modules, so it gets them from here.
+ */
+Impact
+dryrun_compare(const PermModel *before, const PermModel *after)
+{
+	const ImpactOps ops = {
+		.compare_logins = hba_uses_roles() ? compare_logins : NULL,
+		.has_policies = control_hooks_have(MODULE_LIMIT),
+	};
+
+	return impact_of_change(before, after, ops);
+}
+
 const char *
 dryrun_effect_name(ImpactEffect effect)
 {
@@ -64,10 +80,12 @@ dryrun_caveats(const Impact *impact)
 		buf_printf(
 			&text,
 			"; users of modules are judged by the roles that they last had");
-	if (!guc_rbac || control_hooks_have(MODULE_LIMIT) || hba_uses_roles())
+	if (hba_uses_roles())
+		buf_printf(&text, "; LOGIN is judged by the HBA rules of this member");
+	if (!guc_rbac || control_hooks_have(MODULE_LIMIT))
 		buf_printf(
 			&text,
-			"; the effect on policies of modules and on HBA rules is not considered");
+			"; the policies of modules are unknown, so a user whose roles change may break");
 	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
 	{
 		if (impact->effects[effect].total > IMPACT_MAX_ROWS)
@@ -103,4 +121,26 @@ dryrun_put_rows(const Impact *impact, Report *report)
 		}
 	}
 	report->notice = dryrun_caveats(impact);
+}
+
+/* ImpactOps.compare_logins */
+static uint32_t
+compare_logins(Bytes user, Bytes old_roles, Bytes new_roles)
+{
+	const HbaChange change =
+		hba_compare(hba_current(), &(HbaUser) {user, has_role, &old_roles},
+					&(HbaUser) {user, has_role, &new_roles});
+	const ImpactEffect loss =
+		change.is_admitted ? IMPACT_MAY_BREAK : IMPACT_BREAKS;
+
+	return (change.loses ? 1 << loss : 0) |
+		   (change.gains ? 1 << IMPACT_GAINS : 0);
+}
+
+/* HbaUser.has_role; arg points to a list of roles as in an Identity. */
+static bool
+has_role(const HbaUser *user, Bytes role)
+{
+	return role_names_contain(role_names_begin(*(const Bytes *) user->arg),
+							  role);
 }

@@ -8,6 +8,9 @@
 #include "authz/impact.h"
 #include "reportrows.h"
 
+/* impact_of_change() under the HBA rules and modules of this member. */
+extern Impact dryrun_compare(const PermModel *before, const PermModel *after);
+
 /* "breaks", "may break", "loses" or "gains" */
 extern const char *dryrun_effect_name(ImpactEffect effect);
 /* A row without its effect, such as "bob: WRITE on KEY '/a', last used ...". */

@@ -165,7 +165,7 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	plan->op.kind = LOGOP_PERMISSIONS;
 	plan->op.permissions.changes = buf_bytes(&encoded);
 	permchanges_digest(v, plan->op.permissions.digest);
-	plan->impact = impact_of_change(v, &plan->before, &plan->after);
+	plan->impact = dryrun_compare(&plan->before, &plan->after);
 	plan->id = hash_plan(plan, mcx);
 	return true;
 }

@@ -647,7 +647,7 @@ explain_change(Reporter *r, const StoreVersion *v)
 		if (!permsql_read(r->statement, r->mcx, &change, r->error) ||
 			!permsql_run(&after, &change, r->error))
 			return false;
-		impact = impact_of_change(v, &before, &after);
+		impact = dryrun_compare(&before, &after);
 	}
 	dryrun_put_rows(&impact, r->report);
 	return true;

@@ -15,7 +15,7 @@
 typedef enum ImpactEffect
 {
 	IMPACT_BREAKS,	  /* a recorded request would be refused */
-	IMPACT_MAY_BREAK, /* a merged range of the record is lost in part */
+	IMPACT_MAY_BREAK, /* the record cannot tell, or the loss comes later */
 	IMPACT_LOSES,	  /* and no use of it is recorded */
 	IMPACT_GAINS,
 	IMPACT_EFFECTS
@@ -48,9 +48,22 @@ typedef struct Impact
 	int64_t since_s;
 } Impact;
 
-/* `before` is the model of v. */
-extern Impact impact_of_change(const StoreVersion *v, const PermModel *before,
-							   const PermModel *after);
+/* What depends on roles in the layers above.  Zeros: nothing does. */
+typedef struct ImpactOps
+{
+	/*
+	 * How do other roles change the ways in which a user can connect?  The
+	 * roles are lists as in an Identity.  Returns the bit 1 << IMPACT_x for
+	 * BREAKS if no way is left, MAY_BREAK if some are lost, and GAINS if there
+	 * are new ones.
+	 */
+	uint32_t (*compare_logins)(Bytes user, Bytes old_roles, Bytes new_roles);
+	bool has_policies; /* modules may deny access because of any role */
+} ImpactOps;
+
+/* `before` is the result of permmodel_load(), and its version is pinned. */
+extern Impact impact_of_change(const PermModel *before, const PermModel *after,
+							   ImpactOps ops);
 
 /* Of AUTH ENABLE: which recorded use is not permitted? */
 extern Impact impact_of_enforcing(const StoreVersion *v, MemContext *mcx);

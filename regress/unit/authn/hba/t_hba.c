@@ -339,12 +339,69 @@ teardown(void **state)
 	return 0;
 }
 
+/* Random rules on 16 addresses, against a search from each of them. */
+static void
+test_compare(void **state)
+{
+	static const char *const types[] = {"host", "hostssl", "hostnossl"};
+	static const char *const users[] = {"all", "+a", "+b", "ann", "bob"};
+	static const char *const methods[] = {"reject", "password", "token"};
+	const HbaUser before = {BYTES_LITERAL("ann"), has_role, "a"};
+	const HbaUser after = {BYTES_LITERAL("ann"), has_role, "b"};
+	uint32_t nharmless = 0;
+	uint32_t nlocked_out = 0;
+
+	srandom(1);
+	for (int round = 0; round < 2000; round++)
+	{
+		long method_of_line[7] = {0};
+		const char *rules = "";
+		HbaChange wanted = {.loses = false};
+		HbaChange found;
+		const Hba *hba;
+
+		for (size_t line = 1; line < lengthof(method_of_line); line++)
+		{
+			const long host_bits = random() % 5;
+
+			method_of_line[line] = random() % 3;
+			rules = mcx_printf(mcx, "%s%s %s 10.0.0.%ld/%ld %s\n", rules,
+							   types[random() % 3], users[random() % 5],
+							   random() % 16 >> host_bits << host_bits,
+							   32 - host_bits, methods[method_of_line[line]]);
+		}
+		hba = parse(rules, "");
+		for (int i = 0; i < 32; i++)
+		{
+			const char *where = mcx_printf(mcx, "%s 10.0.0.%d",
+										   i < 16 ? "ssl" : "plain", i % 16);
+			const long old = method_of_line[decides(hba, "ann", "a", where)];
+			const long new = method_of_line[decides(hba, "ann", "b", where)];
+
+			wanted.loses |= old != 0 && old != new;
+			wanted.gains |= new != 0 && old != new;
+			wanted.is_admitted |= new != 0;
+		}
+		found = hba_compare(hba, &before, &after);
+		if (memcmp(&found, &wanted, sizeof(found)) != 0)
+			fail_msg("wrong result for\n%s", rules);
+		nharmless += !found.loses;
+		nlocked_out += found.loses && !found.is_admitted;
+	}
+	assert_true(nharmless > 20 && nlocked_out > 20);
+	assert_true(
+		hba_compare(parse("host all all ldap\nhost +a all password", ""),
+					&before, &after)
+			.loses);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_first_rule_decides, setup,
 										teardown),
+		cmocka_unit_test_setup_teardown(test_compare, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_module_options, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_maps, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_search_at_limit_refuses, setup,

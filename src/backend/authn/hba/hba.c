@@ -107,9 +107,12 @@ static bool check_rule(HbaReader *reader, const HbaLine *line,
 					   const Rule *rule);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
-static void network_bounds(const Rule *rule, uint8_t first[16],
-						   uint8_t last[16]);
 static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
+static Hba rules_of(const Hba *hba, const HbaUser *user);
+static bool sample_origin(const Hba *hba, size_t i, HbaOrigin *origin);
+static void network_edge(const Rule *rule, bool is_end, uint8_t address[16]);
+static bool admits(const HbaRule *rule);
+static bool admit_alike(const HbaRule *a, const HbaRule *b);
 
 /* Parse the maps first, because rules refer to them. */
 Hba *
@@ -233,37 +236,51 @@ hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 	return true;
 }
 
-/*
- * Try each rule with origins that it may fit: all kinds of connections, from
- * the first and the last address of its network.
- */
+/* The method token permits no login. */
 bool
 hba_admits_from_anywhere(const Hba *hba, const HbaUser *user)
 {
-	static const HbaOrigin kinds[] = {
-		{.is_local = true}, {.is_local = true, .is_console = true},
-		{.is_tls = true},	{.is_tls = true, .is_console = true},
-		{.is_plain = true}, {.is_plain = true, .is_console = true},
-	};
+	HbaOrigin origin;
 
-	for (uint32_t i = 0; i < hba->n; i++)
+	for (size_t i = 0; sample_origin(hba, i, &origin); i++)
 	{
-		uint8_t addresses[2][16];
+		const HbaRule *first = hba_find(hba, &origin, user, NULL);
 
-		network_bounds(&hba->rules[i], addresses[0], addresses[1]);
-		for (size_t j = 0; j < 2 * lengthof(kinds); j++)
-		{
-			HbaOrigin origin = kinds[j / 2];
-			const HbaRule *first;
-
-			memcpy(origin.address, addresses[j % 2], sizeof(origin.address));
-			first = hba_find(hba, &origin, user, NULL);
-			if (first != NULL && first->method != HBA_REJECT &&
-				first->method != HBA_TOKEN)
-				return true;
-		}
+		if (admits(first) && first->method != HBA_TOKEN)
+			return true;
 	}
 	return false;
+}
+
+/* Only the rules that match the user are searched, and only their networks. */
+HbaChange
+hba_compare(const Hba *hba, const HbaUser *before, const HbaUser *after)
+{
+	const Hba own[] = {rules_of(hba, before), rules_of(hba, after)};
+	HbaChange change = {.loses = false};
+	HbaOrigin origin;
+
+	for (size_t side = 0; side < lengthof(own); side++)
+	{
+		for (size_t i = 0; sample_origin(&own[side], i, &origin); i++)
+		{
+			const HbaRule *old = hba_next(&own[0], &origin, NULL);
+			const HbaRule *new = hba_next(&own[1], &origin, NULL);
+
+			change.is_admitted |= admits(new);
+			/* a module may pass the client on to the next rule */
+			while (admit_alike(old, new) && old->method == HBA_MODULE)
+			{
+				old = hba_next(&own[0], &origin, old);
+				new = hba_next(&own[1], &origin, new);
+			}
+			change.loses |= admits(old) && !admit_alike(old, new);
+			change.gains |= admits(new) && !admit_alike(old, new);
+		}
+	}
+	free(own[0].rules);
+	free(own[1].rules);
+	return change;
 }
 
 const HbaRule *
@@ -778,22 +795,6 @@ fits_address(const Rule *rule, const uint8_t address[16])
 			(rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
 }
 
-/* For the address "all", one address of IPv4 and one of IPv6. */
-static void
-network_bounds(const Rule *rule, uint8_t first[16], uint8_t last[16])
-{
-	if (rule->is_any_address)
-	{
-		(void) hba_parse_address("255.255.255.255", first);
-		memset(last, 0xff, 16);
-		return;
-	}
-	memcpy(first, rule->address, 16);
-	memcpy(last, rule->address, 16);
-	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
-		last[bit / 8] |= (uint8_t) (0x80 >> bit % 8);
-}
-
 static RegexpResult
 fits_user(const Rule *rule, const HbaUser *user)
 {
@@ -813,4 +814,94 @@ fits_user(const Rule *rule, const HbaUser *user)
 			return REGEXP_MATCH;
 	}
 	return REGEXP_NO_MATCH;
+}
+
+/* ---- questions about all origins ---- */
+
+/*
+ * Copy the rules that match a user; the caller frees the array.  A regular
+ * expression that reaches a limit rejects the user, as in hba_search().
+ */
+static Hba
+rules_of(const Hba *hba, const HbaUser *user)
+{
+	Hba own = {.rules = xmalloc((hba->n + 1) * sizeof(Rule))};
+
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		const RegexpResult result = fits_user(&hba->rules[i], user);
+
+		own.rules[own.n] = hba->rules[i];
+		if (result == REGEXP_FAILED)
+			own.rules[own.n].rule.method = HBA_REJECT;
+		own.n += result != REGEXP_NO_MATCH;
+	}
+	return own;
+}
+
+/*
+ * Origin i of a list that has every case which the rules can tell apart; false
+ * at its end.  The matching rules change only where a network or an address
+ * family begins or ends, so the list has each kind of connection from there.
+ */
+static bool
+sample_origin(const Hba *hba, size_t i, HbaOrigin *origin)
+{
+	static const HbaOrigin kinds[] = {
+		{.is_local = true}, {.is_local = true, .is_console = true},
+		{.is_tls = true},	{.is_tls = true, .is_console = true},
+		{.is_plain = true}, {.is_plain = true, .is_console = true},
+	};
+	static const Rule families[] = {
+		{.prefix_bits = 0},
+		{.address = {[10] = 0xff, 0xff}, .prefix_bits = 96},
+	};
+	const size_t edge = i / lengthof(kinds);
+	const size_t network = edge / 2;
+
+	if (network >= hba->n + lengthof(families))
+		return false;
+	*origin = kinds[i % lengthof(kinds)];
+	network_edge(network < hba->n ? &hba->rules[network] :
+									&families[network - hba->n],
+				 edge % 2 == 1, origin->address);
+	return true;
+}
+
+/* The first address of the rule's network, or the first one after it. */
+static void
+network_edge(const Rule *rule, bool is_end, uint8_t address[16])
+{
+	Assert(rule->prefix_bits <= 128);
+	memcpy(address, rule->address, 16);
+	for (unsigned bit = rule->prefix_bits; bit < 128; bit++)
+	{
+		const uint8_t mask = (uint8_t) (0x80 >> bit % 8);
+
+		address[bit / 8] = (address[bit / 8] & ~mask) | (is_end ? mask : 0);
+	}
+	for (int i = 15; is_end && i >= 0 && ++address[i] == 0; i--)
+		continue;
+}
+
+/* Can this rule let a client in?  NULL stands for no matching rule. */
+static bool
+admits(const HbaRule *rule)
+{
+	return rule != NULL && rule->method != HBA_REJECT;
+}
+
+/* Do both rules let clients in, and with the same credentials? */
+static bool
+admit_alike(const HbaRule *a, const HbaRule *b)
+{
+	return admits(a) && admits(b) && a->method == b->method &&
+		   a->clientcert == b->clientcert &&
+		   bytes_equal(bytes_from_cstr(a->map), bytes_from_cstr(b->map)) &&
+		   bytes_equal(bytes_from_cstr(a->module),
+					   bytes_from_cstr(b->module)) &&
+		   bytes_equal(a->settings, b->settings) &&
+		   /* a rule with trust for one user needs no login at all */
+		   (a->method != HBA_TRUST ||
+			bytes_equal(hba_only_user(a), hba_only_user(b)));
 }

@@ -123,11 +123,21 @@ extern const HbaRule *hba_find(const Hba *hba, const HbaOrigin *origin,
 extern bool hba_search(const Hba *hba, const HbaOrigin *origin,
 					   const HbaUser *user, const HbaRule **rule);
 
-/*
- * Is there an origin from which the user can log in?  For a warning only: it
- * misses a network whose first and last addresses are both rejected.
- */
+/* Is there an origin from which the user can log in? */
 extern bool hba_admits_from_anywhere(const Hba *hba, const HbaUser *user);
+
+/* What becomes of the ways in which a user can connect, over all origins. */
+typedef struct HbaChange
+{
+	bool loses; /* some origin is refused now, or needs other credentials */
+	bool gains; /* some origin is new, or accepts other credentials */
+	bool is_admitted; /* afterwards, from some origin */
+} HbaChange;
+
+/* Compare what the rules permit to a user before and after a change of roles.
+ */
+extern HbaChange hba_compare(const Hba *hba, const HbaUser *before,
+							 const HbaUser *after);
 
 /* The next rule that fits the origin, whatever the user. */
 extern const HbaRule *hba_next(const Hba *hba, const HbaOrigin *origin,
