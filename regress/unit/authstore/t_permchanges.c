@@ -268,6 +268,16 @@ test_a_watch_ends_if_it_missed_a_gap(void **state)
 }
 
 static void
+test_a_watch_survives_changes_that_take_nothing(void **state)
+{
+	const uint64_t since = store_draft()->nperm_changes;
+
+	apply_ok(PLAN(ROLES(EMPTY_ROLE("new"))));
+	apply_ok(PLAN(ROLES(READER("old"))));
+	assert_true(watch_goes_on(since));
+}
+
+static void
 test_no_store_memory_leaks(void **state)
 {
 	size_t used;
@@ -303,6 +313,7 @@ main(void)
 		TEST(test_the_role_root_gets_no_limit),
 		TEST(test_a_watch_follows_its_keys_to_another_role),
 		TEST(test_a_watch_ends_if_it_missed_a_gap),
+		TEST(test_a_watch_survives_changes_that_take_nothing),
 		TEST(test_no_store_memory_leaks),
 	};
 

@@ -120,6 +120,24 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	}
 }
 
+/* The history comes first, because it compares with the old entries. */
+void
+auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
+				   const AuthSink *sink)
+{
+	const Change change = {draft, sink};
+
+	Assert(check_changes(draft, changes) == ERR_NONE);
+	bump_revision(&change);
+	permhistory_add_changes(draft, changes);
+	for (uint32_t i = 0; i < changes->nroles; i++)
+		set_role(&change, &changes->roles[i]);
+	for (uint32_t i = 0; i < changes->nusers; i++)
+		set_user(&change, &changes->users[i]);
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+		drop_role(&change, auth_role(draft, changes->dropped_roles[i]));
+}
+
 /* ---- on and off ---- */
 
 /*
@@ -458,10 +476,7 @@ role_limit(const Change *change, const LogOp *op)
 
 /* ---- many changes at once ---- */
 
-/*
- * The history of permissions gets all grants before one revocation.  So a watch
- * goes on if its keys move from one role to another.
- */
+/* Store the changes, if users and roles are still as they were planned for. */
 static ErrCode
 apply_permissions(const Change *change, const LogOp *op)
 {
@@ -476,17 +491,7 @@ apply_permissions(const Change *change, const LogOp *op)
 	else if (!permchanges_decode(op->permissions.changes, mcx, &changes))
 		error = ERR_INVALID_AUTH_MGMT;
 	else if ((error = check_changes(change->draft, &changes)) == ERR_NONE)
-	{
-		bump_revision(change);
-		for (uint32_t i = 0; i < changes.nroles; i++)
-			set_role(change, &changes.roles[i]);
-		for (uint32_t i = 0; i < changes.nusers; i++)
-			set_user(change, &changes.users[i]);
-		for (uint32_t i = 0; i < changes.ndropped; i++)
-			drop_role(change,
-					  auth_role(change->draft, changes.dropped_roles[i]));
-		permhistory_add(change->draft, (PermChange) {.is_grant = false});
-	}
+		auth_apply_changes(change->draft, &changes, change->sink);
 	mcx_destroy(mcx);
 	return error;
 }
@@ -538,8 +543,6 @@ set_role(const Change *change, const RoleDef *def)
 	if (old != NULL)
 		role_drop((const RoleEntry *) old);
 	tell_role(change, def->name, role);
-	permhistory_add(change->draft,
-					(PermChange) {.is_grant = true, .role = def->name});
 }
 
 /* A new user has no password yet.  An old one keeps the credentials. */
@@ -548,14 +551,6 @@ set_user(const Change *change, const UserDef *def)
 {
 	const UserEntry *old = auth_user(change->draft, def->name);
 
-	for (uint32_t i = 0; i < def->nroles; i++)
-	{
-		if (old == NULL || !user_has_role(old, def->roles[i].role))
-			permhistory_add(change->draft,
-							(PermChange) {.is_grant = true,
-										  .user = def->name,
-										  .role = def->roles[i].role});
-	}
 	if (old != NULL)
 		replace_roles(change, old, def->roles, def->nroles);
 	else

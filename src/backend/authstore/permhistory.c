@@ -46,6 +46,13 @@ typedef struct ChangeEntry
 	uint8_t bytes[];
 } ChangeEntry;
 
+static void add_differences(StoreVersion *draft, const PermChanges *changes,
+							bool is_grant);
+static void add_reads(StoreVersion *draft, const RoleDef *role,
+					  const RoleDef *other, bool is_grant);
+static void add_roles(StoreVersion *draft, const UserDef *user,
+					  const UserDef *other, bool is_grant);
+static bool permits_read(const RolePerm *perm);
 static void remove_oldest(StoreVersion *draft);
 static Bytes put(uint8_t **out, Bytes b);
 static bool concerns(const PermChange *change, Bytes user,
@@ -91,6 +98,19 @@ permhistory_add(StoreVersion *draft, PermChange change)
 		remove_oldest(draft);
 }
 
+/*
+ * All grants come before the revocations, so a watch continues if its keys move
+ * from one role to another.
+ */
+void
+permhistory_add_changes(StoreVersion *draft, const PermChanges *changes)
+{
+	add_differences(draft, changes, true);
+	add_differences(draft, changes, false);
+	if (changes->ndropped > 0)
+		permhistory_add(draft, (PermChange) {.is_grant = false});
+}
+
 /* The disabling counts as a change that the history lacks. */
 void
 permhistory_clear(StoreVersion *draft)
@@ -129,6 +149,94 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 			remove_role(roles, change->role);
 	}
 	return true;
+}
+
+/* Add what the changed roles and users gain, or else what they lose. */
+static void
+add_differences(StoreVersion *draft, const PermChanges *changes, bool is_grant)
+{
+	MemContext *mcx = mcx_create(NULL, "history of permissions");
+
+	for (uint32_t i = 0; i < changes->nroles; i++)
+	{
+		const RoleDef *new = &changes->roles[i];
+		const RoleEntry *entry = auth_role(draft, new->name);
+		const RoleDef old =
+			entry != NULL ? role_def(entry, mcx) : (RoleDef) {.nperms = 0};
+
+		add_reads(draft, is_grant ? new : &old, is_grant ? &old : new,
+				  is_grant);
+	}
+	for (uint32_t i = 0; i < changes->nusers; i++)
+	{
+		const UserDef *new = &changes->users[i];
+		const UserEntry *entry = auth_user(draft, new->name);
+		const UserDef old =
+			entry != NULL ? user_def(entry, mcx) : (UserDef) {.nroles = 0};
+
+		add_roles(draft, is_grant ? new : &old, is_grant ? &old : new,
+				  is_grant);
+	}
+	mcx_destroy(mcx);
+}
+
+/*
+ * Add one change for the permissions to read that `role` has and `other` lacks.
+ * Several count as "any keys", so that one role cannot fill the history.
+ */
+static void
+add_reads(StoreVersion *draft, const RoleDef *role, const RoleDef *other,
+		  bool is_grant)
+{
+	PermChange change = {.is_grant = is_grant, .role = role->name};
+	uint32_t nfound = 0;
+
+	for (uint32_t i = 0, j = 0; i < role->nperms; i++)
+	{
+		const KeyRange *range = &role->perms[i].range;
+		int order = -1;
+
+		while (j < other->nperms &&
+			   (order = keyrange_compare(&other->perms[j].range, range)) < 0)
+			j++;
+		if (permits_read(&role->perms[i]) &&
+			(order != 0 || !permits_read(&other->perms[j])))
+			change.range = nfound++ == 0 ? range : NULL;
+	}
+	if (nfound > 0)
+		permhistory_add(draft, change);
+}
+
+/* Add the roles that `user` has and `other` lacks.  One revocation is enough.
+ */
+static void
+add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,
+		  bool is_grant)
+{
+	for (uint32_t i = 0; i < user->nroles; i++)
+	{
+		const Bytes role = user->roles[i].role;
+		const Membership *same =
+			other->nroles == 0 ?
+				NULL :
+				bsearch(&role, other->roles, other->nroles, sizeof(Membership),
+						bytes_compare_pointed);
+
+		/* a new end may bring back a role that has just expired */
+		if (same != NULL &&
+			(!is_grant || same->until_s == user->roles[i].until_s))
+			continue;
+		permhistory_add(draft, (PermChange) {is_grant, user->name, role, NULL});
+		if (!is_grant)
+			return;
+	}
+}
+
+/* Is it READ or READWRITE? */
+static bool
+permits_read(const RolePerm *perm)
+{
+	return (access_of_perm_type(perm->perm_type) & ACCESS_READ) != 0;
 }
 
 static void

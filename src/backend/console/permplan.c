@@ -158,8 +158,7 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
 		return false;
 	plan->changes = permmodel_changes(&plan->before, &plan->after);
-	if (plan->changes.nroles + plan->changes.nusers + plan->changes.ndropped ==
-		0)
+	if (permchanges_are_empty(&plan->changes))
 		return true;
 	permchanges_encode(&plan->changes, &encoded);
 	plan->op.kind = LOGOP_PERMISSIONS;

@@ -252,6 +252,15 @@ extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
 						  const AuthSink *sink);
 
 /*
+ * Store changes that the model of permissions has computed for this draft
+ * (authz/permmodel.h), with one new auth revision.  Cannot fail.
+ */
+struct PermChanges;
+extern void auth_apply_changes(StoreVersion *draft,
+							   const struct PermChanges *changes,
+							   const AuthSink *sink);
+
+/*
  * ---- records: how tables and the log's snapshots keep a user or a role ----
  */
 extern void user_encode(const UserEntry *user, Buf *out);

@@ -17,7 +17,8 @@ typedef struct PermChanges
 	uint32_t nroles;
 	UserDef *users; /* new and without a password, or with other roles */
 	uint32_t nusers;
-	Bytes *dropped_roles; /* none is predefined, or among `roles` */
+	Bytes
+		*dropped_roles; /* not among `roles`; in the log, none is predefined */
 	uint32_t ndropped;
 } PermChanges;
 
@@ -29,6 +30,12 @@ extern void permchanges_encode(const PermChanges *changes, Buf *out);
  */
 extern bool permchanges_decode(Bytes text, MemContext *mcx,
 							   PermChanges *changes);
+
+static inline bool
+permchanges_are_empty(const PermChanges *changes)
+{
+	return changes->nroles + changes->nusers + changes->ndropped == 0;
+}
 
 extern bool permchanges_sets_role(const PermChanges *changes, Bytes name);
 

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "authstore/permchanges.h"
 #include "common/keyrange.h"
 #include "common/logop.h"
 #include "storage/cow/store.h"
@@ -25,6 +26,9 @@ typedef struct PermChange
  * Has no effect while authentication is off.
  */
 extern void permhistory_add(StoreVersion *draft, PermChange change);
+/* The same for many changes, before they are stored in the draft. */
+extern void permhistory_add_changes(StoreVersion *draft,
+									const PermChanges *changes);
 /* Thread: apply.  To be called when authentication is disabled. */
 extern void permhistory_clear(StoreVersion *draft);
 
