@@ -30,9 +30,18 @@ logop_cost(const LogOp *op)
 			return txn_cost(&op->txn);
 		case LOGOP_LEASE_GRANT:
 			return LEASE_GRANT_BYTES;
-		default:
-			return 0;
+		case LOGOP_DELETE:
+		case LOGOP_COMPACT:
+		case LOGOP_LEASE_REVOKE:
+		case LOGOP_LEASE_CHECKPOINT:
+		case LOGOP_LEASE_RENEW:
+		case LOGOP_ANY_AUTH:
+		case LOGOP_ANY_TOKEN:
+		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_CLUSTER:
+			break;
 	}
+	return 0;
 }
 
 static uint64_t

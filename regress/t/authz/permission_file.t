@@ -71,6 +71,8 @@ def test_cycle(cluster, m1, m2, m3):
     TAP.equal((reads(cluster, ann), m1.call('Auth/AuthStatus').authRevision), ([None] * 3, revision + 1), 'in one step')
     log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data)[1]
     TAP.equal(len(re.findall(r'(?im)^.*(?:team_a|permissions).*', log)), 1, 'which is one log entry')
+    log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data, '--prefix', 'k')[1]
+    TAP.like(log, 'team_a', 'and clav_logdump finds it by the keys of its permissions')
     TAP.equal(list(m2.call('Auth/UserGet', name='ann').roles), ['other', 'team_a'], 'a role outside MANAGE stays')
     events = clusterauth.audit_events(m3.audit, statement='APPLY PERMISSIONS', **{'class': 'auth'})
     TAP.equal([(event['user'], event['changes'][:2]) for event in events],

@@ -115,9 +115,15 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_limit(&change, op);
 		case LOGOP_PERMISSIONS:
 			return apply_permissions(&change, op);
-		default:
-			return ERR_INTERNAL;
+		case LOGOP_ANY_KV:
+		case LOGOP_COMPACT:
+		case LOGOP_ANY_LEASE:
+		case LOGOP_ANY_TOKEN:
+		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_CLUSTER:
+			break;
 	}
+	return ERR_INTERNAL;
 }
 
 /* The history comes first, because it compares with the old entries. */

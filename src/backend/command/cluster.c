@@ -300,19 +300,16 @@ raft_has_followed(const LogOp *op)
 	const RaftStatus *status = raftstatus_get();
 	const MemberStatus *member = member_status(op->change.id);
 
-	switch (op->kind)
-	{
-		case LOGOP_MEMBER_ADD:
-			return member != NULL;
-		case LOGOP_MEMBER_PROMOTE:
-			return member != NULL && atomic_load(&member->is_voter);
-		case LOGOP_MEMBER_REMOVE:
-			return member == NULL ||
-				   (op->change.id == atomic_load(&status->member_id) &&
-					atomic_load(&status->is_removed));
-		default:
-			return true;
-	}
+	if (op->kind == LOGOP_MEMBER_ADD)
+		return member != NULL;
+	if (op->kind == LOGOP_MEMBER_PROMOTE)
+		return member != NULL && atomic_load(&member->is_voter);
+	if (op->kind == LOGOP_MEMBER_UPDATE)
+		return true;
+	Assert(op->kind == LOGOP_MEMBER_REMOVE);
+	return member == NULL ||
+		   (op->change.id == atomic_load(&status->member_id) &&
+			atomic_load(&status->is_removed));
 }
 
 /* ---- small parts ---- */

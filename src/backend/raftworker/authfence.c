@@ -83,35 +83,14 @@ static CommandFence
 fence_of(const LogOp *op)
 {
 	CommandFence fence = {.base_index = op->base_index};
+	AuthTarget target = logop_auth_target(op);
 
-	switch (op->kind)
-	{
-		case LOGOP_AUTH_ENABLE:
-		case LOGOP_AUTH_DISABLE:
-		case LOGOP_AUTH_PERMISSIVE:
-			add_object(&fence, OBJECT_AUTH_ENABLED, BYTES_EMPTY);
-			return fence;
-		case LOGOP_PERMISSIONS:
-			break;
-		case LOGOP_USER_ADD:
-		case LOGOP_USER_DELETE:
-		case LOGOP_USER_CHANGE_PASSWORD:
-			add_object(&fence, OBJECT_USER, op->user.name);
-			break;
-		case LOGOP_USER_GRANT_ROLE:
-		case LOGOP_USER_GRANT_ROLE_UNTIL:
-		case LOGOP_USER_REVOKE_ROLE:
-			add_object(&fence, OBJECT_USER, op->grant.user);
-			add_object(&fence, OBJECT_ROLE, op->grant.role);
-			break;
-		case LOGOP_ROLE_LIMIT:
-			add_object(&fence, OBJECT_ROLE, op->limit.role);
-			break;
-		default:
-			add_object(&fence, OBJECT_ROLE, op->role.name);
-			break;
-	}
-	add_object(&fence, OBJECT_ALL, BYTES_EMPTY);
+	if (target.user != NULL)
+		add_object(&fence, OBJECT_USER, *target.user);
+	if (target.role != NULL)
+		add_object(&fence, OBJECT_ROLE, *target.role);
+	add_object(&fence, target.is_mode ? OBJECT_AUTH_ENABLED : OBJECT_ALL,
+			   BYTES_EMPTY);
 	return fence;
 }
 

@@ -8,6 +8,9 @@
  */
 #include "server.h"
 
+/* this layer and below */
+#include "authstore/permchanges.h"
+
 /* this program */
 #include "filter.h"
 
@@ -15,6 +18,9 @@ static Bytes user_of(const LogOp *op);
 static bool accepts_operation(const Filter *filter, const DecodedEntry *entry);
 static bool accepts_txn(const Filter *filter, const TxnOp *txn);
 static bool accepts_part(const Filter *filter, const KvOp *op);
+static bool wants_target(const Filter *filter, AuthTarget target);
+static bool wants_changes(const Filter *filter, Bytes encoded);
+static bool wants_prefix(const Filter *filter, Bytes prefix);
 static bool wants_kind(const Filter *filter, EntryKind kind);
 static bool wants_range(const Filter *filter, const KeyRange *range);
 
@@ -39,26 +45,29 @@ static bool
 accepts_operation(const Filter *filter, const DecodedEntry *entry)
 {
 	const LogOp *op = &entry->op;
+	bool has_keys = false;
 
-	if (op->kind == LOGOP_TXN)
-		return accepts_txn(filter, &op->txn);
-	if (!wants_kind(filter, entry->kind))
-		return false;
 	switch (op->kind)
 	{
+		case LOGOP_TXN:
+			return accepts_txn(filter, &op->txn);
 		case LOGOP_PUT:
-			return bytes_begin_with(op->put.key, filter->prefix);
+			has_keys = bytes_begin_with(op->put.key, filter->prefix);
+			break;
 		case LOGOP_DELETE:
-			return wants_range(filter, &op->delete.range);
-		case LOGOP_ROLE_GRANT_PERMISSION:
-		case LOGOP_ROLE_REVOKE_PERMISSION:
-			return wants_range(filter, &op->role.range);
-		case LOGOP_ROLE_LIMIT:
-			return bytes_begin_with(op->limit.prefix, filter->prefix) ||
-				   bytes_begin_with(filter->prefix, op->limit.prefix);
-		default:
-			return !filter->has_prefix;
+			has_keys = wants_range(filter, &op->delete.range);
+			break;
+		case LOGOP_ANY_AUTH:
+			has_keys = wants_target(filter, logop_auth_target(op));
+			break;
+		case LOGOP_COMPACT:
+		case LOGOP_ANY_LEASE:
+		case LOGOP_ANY_TOKEN:
+		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_CLUSTER:
+			break;
 	}
+	return wants_kind(filter, entry->kind) && (has_keys || !filter->has_prefix);
 }
 
 static bool
@@ -95,6 +104,46 @@ accepts_part(const Filter *filter, const KvOp *op)
 			return accepts_txn(filter, &op->txn);
 	}
 	return false;
+}
+
+/* Does a change of roles name keys with the filter's prefix? */
+static bool
+wants_target(const Filter *filter, AuthTarget target)
+{
+	return (target.range != NULL && wants_range(filter, target.range)) ||
+		   (target.prefix != NULL && wants_prefix(filter, *target.prefix)) ||
+		   (target.changes != NULL && wants_changes(filter, *target.changes));
+}
+
+/* The same for the roles that a file of permissions sets. */
+static bool
+wants_changes(const Filter *filter, Bytes encoded)
+{
+	MemContext *mcx = mcx_create(NULL, "changes of permissions");
+	PermChanges changes;
+	bool is_found = false;
+
+	if (!permchanges_decode(encoded, mcx, &changes))
+		changes.nroles = 0;
+	for (uint32_t i = 0; i < changes.nroles; i++)
+	{
+		const RoleDef *role = &changes.roles[i];
+
+		for (uint32_t j = 0; j < role->nperms; j++)
+			is_found |= wants_range(filter, &role->perms[j].range);
+		for (uint32_t j = 0; j < role->nlimits; j++)
+			is_found |= wants_prefix(filter, role->limits[j].prefix);
+	}
+	mcx_destroy(mcx);
+	return is_found;
+}
+
+/* Can a key have both this prefix and the filter's? */
+static bool
+wants_prefix(const Filter *filter, Bytes prefix)
+{
+	return bytes_begin_with(prefix, filter->prefix) ||
+		   bytes_begin_with(filter->prefix, prefix);
 }
 
 static bool

@@ -303,9 +303,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 {
 	switch (entry->op.kind)
 	{
-		case LOGOP_PUT:
-		case LOGOP_DELETE:
-		case LOGOP_TXN:
+		case LOGOP_ANY_KV:
 			return apply_kv(apply, entry);
 		case LOGOP_COMPACT:
 			return mvcc_compact_begin(apply->draft, entry->op.compact_revision);
@@ -318,23 +316,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_LEASE_CHECKPOINT:
 			apply_lease_checkpoint(apply, entry);
 			return ERR_NONE;
-		case LOGOP_AUTH_ENABLE:
-		case LOGOP_AUTH_DISABLE:
-		case LOGOP_AUTH_PERMISSIVE:
-		case LOGOP_USER_ADD:
-		case LOGOP_USER_DELETE:
-		case LOGOP_USER_CHANGE_PASSWORD:
-		case LOGOP_USER_GRANT_ROLE:
-		case LOGOP_USER_GRANT_ROLE_UNTIL:
-		case LOGOP_USER_REVOKE_ROLE:
-		case LOGOP_ROLE_ADD:
-		case LOGOP_ROLE_DELETE:
-		case LOGOP_ROLE_GRANT_PERMISSION:
-		case LOGOP_ROLE_REVOKE_PERMISSION:
-		case LOGOP_ROLE_LIMIT:
-		case LOGOP_USER_REHASH:
-		case LOGOP_ROLES_EXPIRED:
-		case LOGOP_PERMISSIONS:
+		case LOGOP_ANY_AUTH:
 			return apply_auth(apply, &entry->op);
 		case LOGOP_LOGIN:
 			return apply_login(apply, entry);
@@ -398,7 +380,13 @@ apply_kv(ApplyState *apply, Entry *entry)
 			error = mvcc_txn(&w, &op->txn, &succeeded, entry->out);
 			entry->result->count = succeeded;
 			break;
-		default:
+		case LOGOP_COMPACT:
+		case LOGOP_ANY_LEASE:
+		case LOGOP_ANY_AUTH:
+		case LOGOP_ANY_TOKEN:
+		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_CLUSTER:
+			Assert(false);
 			break;
 	}
 	mvcc_write_end(&w);
@@ -496,8 +484,7 @@ apply_auth(ApplyState *apply, const LogOp *op)
 					  usage_subject(USAGE_OF_USER, op->user.name, subject), 0);
 	if (op->kind == LOGOP_USER_DELETE)
 		release_leases(apply, op->user.name);
-	if (op->kind == LOGOP_ROLE_LIMIT || op->kind == LOGOP_ROLE_DELETE ||
-		op->kind == LOGOP_PERMISSIONS)
+	if (logop_has(op->kind, OP_CHANGES_LIMITS))
 		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
 }

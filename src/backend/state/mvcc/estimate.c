@@ -123,9 +123,17 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 			return txn_steps(&look, &op->txn);
 		case LOGOP_LEASE_REVOKE:
 			return lease_steps(v, op->lease.id);
-		default:
-			return CHANGE_STEPS;
+		case LOGOP_COMPACT:
+		case LOGOP_LEASE_GRANT:
+		case LOGOP_LEASE_CHECKPOINT:
+		case LOGOP_LEASE_RENEW:
+		case LOGOP_ANY_AUTH:
+		case LOGOP_ANY_TOKEN:
+		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_CLUSTER:
+			break;
 	}
+	return CHANGE_STEPS;
 }
 
 /*
