@@ -43,6 +43,7 @@
 #include "request/lifecycle.h"
 #include "request/request_internal.h"
 #include "servicecall.h"
+#include "state/alarm/alarm.h"
 #include "storage/ipc/control.h"
 
 #define MAX_EVENTS 1000
@@ -92,6 +93,7 @@ static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access,
 							ErrCode error);
 static void put_change(Buf *out, const LogOp *op);
+static void put_auth_change(Buf *out, const LogOp *op);
 static void put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 					  uint32_t nops);
 static void put_permissions(Buf *out, Bytes encoded);
@@ -298,7 +300,8 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 	if (error != ERR_NONE)
 		return "denied";
 	if (strcmp(req->rpc->service, "etcdserverpb.Auth") == 0 ||
-		(access->op != NULL && logop_changes_auth(access->op->kind)))
+		(access->op != NULL &&
+		 logop_has(access->op->kind, OP_CHANGES_AUTH | OP_ENDS_TOKEN)))
 		return "auth";
 	/* LeaseGrant writes, although it needs no permission on a key */
 	if (req->rpc->id == RPC_LEASE_LEASE_GRANT)
@@ -316,40 +319,41 @@ class_of(const Request *req, const AccessList *access, ErrCode error)
 	return "reads";
 }
 
-/* Which user, role or member is changed, and how. */
+/* What the operation changes, and how. */
 static void
 put_change(Buf *out, const LogOp *op)
 {
 	switch (op->kind)
 	{
-		case LOGOP_USER_ADD:
-		case LOGOP_USER_DELETE:
-		case LOGOP_USER_CHANGE_PASSWORD:
-			put_key(out, "target_user", op->user.name);
+		case LOGOP_ANY_KV:
+		case LOGOP_LEASE_REVOKE:
+		case LOGOP_LEASE_RENEW:
+			/* put_needs() names the keys and the lease */
 			break;
-		case LOGOP_USER_GRANT_ROLE:
-		case LOGOP_USER_GRANT_ROLE_UNTIL:
-		case LOGOP_USER_REVOKE_ROLE:
-			put_key(out, "target_user", op->grant.user);
-			put_key(out, "target_role", op->grant.role);
-			if (op->kind == LOGOP_USER_GRANT_ROLE_UNTIL)
-				buf_printf(out, ",\"until\":%" PRId64, op->grant.until_s);
+		case LOGOP_COMPACT:
+			buf_printf(out, ",\"revision\":%" PRId64, op->compact_revision);
 			break;
-		case LOGOP_ROLE_GRANT_PERMISSION:
-		case LOGOP_ROLE_REVOKE_PERMISSION:
-			put_key(out, "target_role", op->role.name);
-			if (op->kind == LOGOP_ROLE_GRANT_PERMISSION)
-				put_permission(out, op->role.perm_type);
-			put_range(out, &op->role.range);
+		case LOGOP_LEASE_GRANT:
+			/* it is permitted before the lease has an id */
 			break;
-		case LOGOP_ROLE_ADD:
-		case LOGOP_ROLE_DELETE:
-			put_key(out, "target_role", op->role.name);
+		case LOGOP_ANY_AUTH:
+			put_auth_change(out, op);
 			break;
-		case LOGOP_ROLE_LIMIT:
-			put_key(out, "target_role", op->limit.role);
-			put_key(out, "prefix", op->limit.prefix);
-			buf_printf(out, ",\"max_bytes\":%" PRId64, op->limit.max_bytes);
+		case LOGOP_TOKEN_REVOKE:
+			buf_printf(out, ",\"target_token\":\"");
+			buf_put_hex(
+				out, bytes_make(op->authenticate.token_hash, TOKEN_HASH_BYTES));
+			buf_put_u8(out, '"');
+			break;
+		case LOGOP_LOGOUT:
+			/* it has no target but the session that sends it */
+			break;
+		case LOGOP_ALARM:
+			buf_printf(out, ",\"alarm\":\"%s\",\"action\":\"%s\"",
+					   alarm_name(op->alarm.type),
+					   op->alarm.is_on ? "raise" : "clear");
+			buf_printf(out, ",\"target_member\":\"%" PRIx64 "\"",
+					   op->alarm.member_id);
 			break;
 		case LOGOP_MEMBER_ADD:
 		case LOGOP_MEMBER_REMOVE:
@@ -360,18 +364,47 @@ put_change(Buf *out, const LogOp *op)
 			if (op->change.peer_urls.len > 0)
 				put_key(out, "peer_urls", op->change.peer_urls);
 			break;
-		case LOGOP_PERMISSIONS:
-			put_permissions(out, op->permissions.changes);
-			break;
 		case LOGOP_USAGE_DISCARD:
 			put_key(out, "subjects", op->discard.subjects);
 			break;
 		case LOGOP_FORMAT:
 			buf_printf(out, ",\"data_format\":%" PRIu32, op->format.number);
 			break;
-		default:
+		case LOGOP_LEASE_CHECKPOINT:
+		case LOGOP_LOGIN:
+		case LOGOP_LOGINS_USED:
+		case LOGOP_LOGINS_EXPIRED:
+		case LOGOP_USAGE:
+		case LOGOP_MEMBER_PUBLISH:
+		case LOGOP_QUOTA_REACHED:
+		case LOGOP_CORRUPT_CHECK:
+			/* no client can request these */
 			break;
 	}
+}
+
+/* Which users and roles are changed, and how. */
+static void
+put_auth_change(Buf *out, const LogOp *op)
+{
+	AuthTarget target = logop_auth_target(op);
+
+	if (target.user != NULL)
+		put_key(out, "target_user", *target.user);
+	if (target.role != NULL)
+		put_key(out, "target_role", *target.role);
+	if (target.until_s != NULL)
+		buf_printf(out, ",\"until\":%" PRId64, *target.until_s);
+	if (target.perm_type != NULL)
+		put_permission(out, *target.perm_type);
+	if (target.range != NULL)
+		put_range(out, target.range);
+	if (target.prefix != NULL)
+		put_key(out, "prefix", *target.prefix);
+	if (target.max_bytes != NULL)
+		buf_printf(out, ",\"max_bytes\":%" PRId64, *target.max_bytes);
+	if (target.changes != NULL)
+		put_permissions(out, *target.changes);
 }
 
 /* Append the member "keys" to the event in out.  grants may be NULL. */
