@@ -38,16 +38,24 @@ is_abandoned(const RaftWaiter *waiter)
 	return waiter->request_id == abandoned_id;
 }
 
-/* "Fab5" changes the object a, names b, and has the base index 5. */
+/*
+ * "Fab5" changes the object a, names b, and has the base index 5.  "Gab5"
+ * changes both.
+ */
 static bool
 get_fence(Bytes command, CommandFence *fence)
 {
-	if (command.len != 4 || command.data[0] != 'F')
+	static uint32_t objects[2];
+
+	if (command.len != 4 || (command.data[0] != 'F' && command.data[0] != 'G'))
 		return false;
+	objects[0] = command.data[1];
+	objects[1] = command.data[2];
 	*fence = (CommandFence) {
 		.base_index = command.data[3] - '0',
 		.nobjects = 2,
-		.objects = {command.data[1], command.data[2]},
+		.nchanged = command.data[0] == 'G' ? 2 : 1,
+		.objects = objects,
 	};
 	return true;
 }
@@ -707,6 +715,19 @@ test_members_take_turns_at_an_object(void **state)
 }
 
 static void
+test_a_command_changes_several_objects(void **state)
+{
+	start_leader();
+	assert_true(is_appended(OWN_ID, "Gab2"));
+	assert_true(is_appended(PEER, "Fcx2"));
+	assert_false(is_appended(PEER, "Fbx2"));
+	assert_false(is_appended(OWN_ID, "Gac3"));
+	/* each has reserved one of the objects, which must not block both */
+	assert_true(is_appended(OWN_ID, "Gbc6"));
+	assert_true(is_appended(PEER, "Gcb7"));
+}
+
+static void
 test_requests_without_a_leader(void **state)
 {
 	RaftEntry *entry = raft_entry_create(BYTES_LITERAL("revoke"));
@@ -919,6 +940,7 @@ main(void)
 		NODE_TEST(test_result_of_the_leader_responses_once),
 		NODE_TEST(test_leader_drops_overtaken_changes),
 		NODE_TEST(test_members_take_turns_at_an_object),
+		NODE_TEST(test_a_command_changes_several_objects),
 		NODE_TEST(test_requests_without_a_leader),
 		NODE_TEST(test_read_of_a_follower),
 		NODE_TEST(test_append_is_cut),

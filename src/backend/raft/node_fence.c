@@ -45,6 +45,8 @@ typedef struct LastChange
 
 static bool must_drop(RaftNode *node, const CommandFence *fence,
 					  uint64_t origin);
+static bool holds_reservation(const RaftNode *node, const CommandFence *fence,
+							  uint64_t origin);
 static void request_reservation(const RaftNode *node, LastChange *last,
 								uint64_t origin);
 static void set_reservation(const RaftNode *node, LastChange *last,
@@ -72,7 +74,7 @@ node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 
 	if (node->ops.get_fence == NULL || !node->ops.get_fence(command, &fence))
 		return true;
-	Assert(fence.nobjects > 0 && fence.nobjects <= COMMAND_FENCE_OBJECTS);
+	Assert(fence.nchanged > 0 && fence.nchanged <= fence.nobjects);
 	if (fences->changes == NULL)
 		fences->changes = xcalloc(NBUCKETS, sizeof(*fences->changes));
 	if (fence.base_index != 0 && must_drop(node, &fence, origin))
@@ -83,11 +85,14 @@ node_fence_admit(RaftNode *node, Bytes command, uint64_t origin, uint64_t index)
 		if (is_reserved(node, last) && last->reserved_for == origin)
 			set_reservation(node, last, last->next_for);
 	}
-	last = last_change(node, fence.objects[0]);
-	if (last->origin != origin)
-		last->other_index = last->index;
-	last->origin = origin;
-	last->index = index;
+	for (uint32_t i = 0; i < fence.nchanged; i++)
+	{
+		last = last_change(node, fence.objects[i]);
+		if (last->origin != origin)
+			last->other_index = last->index;
+		last->origin = origin;
+		last->index = index;
+	}
 	return true;
 }
 
@@ -96,6 +101,7 @@ static bool
 must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 {
 	bool drops = node->fences.term_start > fence->base_index;
+	const bool yields = !holds_reservation(node, fence, origin);
 
 	for (uint32_t i = 0; i < fence->nobjects; i++)
 	{
@@ -104,13 +110,31 @@ must_drop(RaftNode *node, const CommandFence *fence, uint64_t origin)
 			last->origin == origin ? last->other_index : last->index;
 
 		if (index > fence->base_index ||
-			(i == 0 && is_reserved(node, last) && last->reserved_for != origin))
+			(yields && i < fence->nchanged && is_reserved(node, last)))
 		{
 			request_reservation(node, last, origin);
 			drops = true;
 		}
 	}
 	return drops;
+}
+
+/*
+ * Is one of the objects that the command changes reserved for its origin?  One
+ * is enough, or two commands could each wait for the other's reservation.
+ */
+static bool
+holds_reservation(const RaftNode *node, const CommandFence *fence,
+				  uint64_t origin)
+{
+	for (uint32_t i = 0; i < fence->nchanged; i++)
+	{
+		const LastChange *last = last_change(node, fence->objects[i]);
+
+		if (is_reserved(node, last) && last->reserved_for == origin)
+			return true;
+	}
+	return false;
 }
 
 static void

@@ -18,6 +18,7 @@
 #include <isa-l/crc.h>
 
 /* lib and utils */
+#include "lib/array.h"
 #include "utils/clock.h"
 
 /* this layer and below */
@@ -35,6 +36,10 @@ typedef enum AuthObject
 
 /* LogOp.base_us of the last change that was taken; objects share buckets */
 static uint64_t latest_us[NBUCKETS];
+
+/* CommandFence.objects of the last result of fence_of() */
+static uint32_t *objects;
+static uint32_t objects_cap;
 
 static CommandFence fence_of(const LogOp *op);
 static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
@@ -60,7 +65,8 @@ authfence_admit(LogOp *op)
 		if (latest_us[fence.objects[i] % NBUCKETS] > base_us)
 			return ERR_PROPOSAL_DROPPED;
 	}
-	latest_us[fence.objects[0] % NBUCKETS] = base_us;
+	for (uint32_t i = 0; i < fence.nchanged; i++)
+		latest_us[fence.objects[i] % NBUCKETS] = base_us;
 	op->base_us = 0;
 	return ERR_NONE;
 }
@@ -82,7 +88,7 @@ authfence_get(Bytes command, CommandFence *fence)
 static CommandFence
 fence_of(const LogOp *op)
 {
-	CommandFence fence = {.base_index = op->base_index};
+	CommandFence fence = {.base_index = op->base_index, .nchanged = 1};
 	AuthTarget target = logop_auth_target(op);
 
 	if (target.user != NULL)
@@ -97,6 +103,8 @@ fence_of(const LogOp *op)
 static void
 add_object(CommandFence *fence, AuthObject kind, Bytes name)
 {
-	fence->objects[fence->nobjects++] =
+	array_reserve(NULL, objects, objects_cap, fence->nobjects + 1);
+	fence->objects = objects;
+	objects[fence->nobjects++] =
 		crc32_iscsi((uint8_t *) (uintptr_t) name.data, (int) name.len, kind);
 }

@@ -222,15 +222,17 @@ typedef struct NodeUpdate
 
 typedef struct RaftNode RaftNode;
 
-#define COMMAND_FENCE_OBJECTS 3
-
 /* What a command changes, and what its proposer had seen; see node_fence.c. */
 typedef struct CommandFence
 {
 	uint64_t base_index; /* 0: the command is never dropped */
-	uint32_t nobjects;	 /* at least 1 */
-	/* hashes: of the object that it changes, then of those that it names */
-	uint32_t objects[COMMAND_FENCE_OBJECTS];
+	/*
+	 * Hashes of the objects that it changes, then of those that it only names.
+	 * Valid until the next call of NodeOps.get_fence.
+	 */
+	const uint32_t *objects;
+	uint32_t nchanged; /* at least 1 */
+	uint32_t nobjects;
 } CommandFence;
 
 /* Callbacks of the driver, called within node_step().  NULL: always false. */
