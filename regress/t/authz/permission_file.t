@@ -2,6 +2,7 @@
 """Files of permissions on three members: clavsql dump, plan and apply, races and crashes, and a cluster's first file."""
 import os
 import re
+import signal
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -12,18 +13,19 @@ import console
 import faults
 import releases
 from cluster import Cluster
-from clusterauth import DENIED, HOLD, NO_USER, reads, told
+from clusterauth import DENIED, NO_USER, reads, told
 from modulehost import write
 
 TAP = claviger.Tap()
 DIFFERS, BREAKS = 4, 5
+PLANNED = ('auth-change-planned', 'stop')
 KILLS = [(point, 'kill') for point in ('consensus-proposed', 'apply-entry-done', 'persist-before-commit')]
 
 
 class Member(clusterauth.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.points = faults.Points([HOLD] + KILLS)
+        self.points = faults.Points([PLANNED] + KILLS)
         self.env.update(self.points.env())
         self.audit = os.path.join(self.dir, 'audit')
         self.args += ['--modules=audit_log file=' + self.audit]
@@ -131,22 +133,16 @@ def test_watches(cluster, m1, m2, m3):
         TAP.equal((status, [told(watch) for watch in watches]), (0, [wanted] * 3), what)
 
 
-def test_race(cluster, *members):
-    """The followers apply nothing until both entries are in the log, so both were planned on the same state."""
-    roles = 'team_c', 'team_d'
-    sessions = [member.console() for member in cluster.followers()]
-    statements = ["%s IF PLAN '%s'" % (apply_statement(team(role)), plan_id(members[0].plan(team(role))[1])) for role in roles]
-    index = cluster.wait_applied()
-    leader = cluster.leader()
-    held = [(member, member.points.arm(*HOLD)) for member in cluster.others(leader)]
-    for session, statement in zip(sessions, statements):
-        session.send(statement)
-    cluster.wait(lambda: leader.status().raftIndex >= index + 2, 'both entries')
-    for member, path in held:
-        member.points.disarm(path)
-    outcomes = [console.sqlstate(session.rows) for session in sessions]
-    TAP.equal(set(outcomes), {None, '40001'}, 'of two racing applies one fails')
-    TAP.equal(dumps(cluster), [team(roles[outcomes.index(None)])] * 3, 'each member has the file of the other')
+def test_race(cluster, m1, m2, m3):
+    """One backend stops between its plan and its proposal, so only apply can notice the other file."""
+    session = m1.console()
+    m1.points.arm(*PLANNED, session.pid)
+    session.send(apply_statement(team('team_c')))
+    cluster.wait(lambda: faults.is_stopped(session.pid), 'the first plan')
+    m2.console().ask(apply_statement(team('team_d')))
+    os.kill(session.pid, signal.SIGCONT)
+    TAP.equal(console.sqlstate(session.rows), '40001', 'of two racing applies the slower one fails')
+    TAP.equal(dumps(cluster), [team('team_d')] * 3, 'each member has the file of the other')
 
 
 def test_crashes(cluster, *members):

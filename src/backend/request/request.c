@@ -23,6 +23,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/injection.h"
 
 /* this layer and below */
 #include "authbarrier.h"
@@ -223,6 +224,7 @@ propose_auth_change(Request *req, const LogOp *op)
 	AuthChange *change = mcx_alloc0(req->mcx, sizeof(*change));
 	Buf encoded;
 
+	(void) INJECTION_POINT("auth-change-planned");
 	buf_init(&encoded, req->mcx);
 	logop_encode(op, &encoded);
 	if (!logop_decode(buf_bytes(&encoded), &change->op, req->mcx))
