@@ -1,6 +1,7 @@
 /*
  * fuzz_permfile.c
- *    Any bytes as a file of permissions, or as the changes of LOGOP_PERMISSIONS.
+ *    Any bytes as a file of permissions, as the changes of LOGOP_PERMISSIONS, or
+ *    as an entry of the kind LOGOP_STATEMENT.
  *
  * A file that has a plan must be accepted by apply, and must change nothing the
  * second time.  Changes that are refused must leave the state as it was.  In
@@ -47,6 +48,26 @@ apply_changes(Bytes changes)
 	permchanges_digest(store_draft(), digest);
 	require(memcmp(digest, op.permissions.digest, sizeof(digest)) == 0);
 	return false;
+}
+
+/* Apply must agree with EXPLAIN, which runs the statement on the whole model.
+ */
+static void
+apply_statement(const PermStatement *s)
+{
+	PermModel wanted = permmodel_load(store_draft(), mcx);
+	PermModel found;
+	PermChanges difference;
+	PermPart failed;
+	const ErrCode error = permmodel_run(&wanted, s, &failed);
+
+	if (error != ERR_NONE)
+		wanted = permmodel_load(store_draft(), mcx);
+	require(permmodel_apply(store_draft(), s, NULL, mcx) == error);
+	found = permmodel_load(store_draft(), mcx);
+	difference = permmodel_changes(&wanted, &found);
+	require(permchanges_are_empty(&difference) &&
+			wanted.nusers == found.nusers);
 }
 
 /* Returns the number of changed roles and users; -1: the file has an error. */
@@ -130,6 +151,7 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const Bytes input = bytes_make(data, size);
+	LogOp op;
 
 	if (mcx == NULL)
 	{
@@ -138,7 +160,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		require(store_create((size_t) 1 << 30));
 		store_attach_writer();
 		store_draft()->auth_revision = 1;
-		store_draft()->format = logop_format(LOGOP_PERMISSIONS);
+		store_draft()->format = logop_format(LOGOP_STATEMENT);
 		store_draft()->auth_enabled = true;
 	}
 	require(apply_file(FIRST_STATE, NOW_S) > 0);
@@ -148,6 +170,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 		if (apply_changes(data[0] == 1 ? with_checksums(rest) : rest))
 			check_state();
+	}
+	else if (logop_decode(input, &op, mcx) && op.kind == LOGOP_STATEMENT)
+	{
+		apply_statement(&op.statement);
+		check_state();
 	}
 	else if (apply_file(input, NOW_S) > 0)
 	{

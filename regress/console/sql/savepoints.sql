@@ -67,7 +67,7 @@ SELECT 1;
 ROLLBACK;
 GET 'k';
 
--- Nor can the first steps of a statement that failed
+-- A statement that fails for its second name has changed nothing
 BEGIN;
 SAVEPOINT a;
 CREATE ROLE first, first;

@@ -59,6 +59,7 @@ def cases(server):
                                   role | {'permission': 'read', 'key': 'k'}),
         'ROLE_REVOKE_PERMISSION': (auth('RoleRevokePermission', role='g', key=b'k'), 'auth', role | {'key': 'k'}),
         'ROLE_LIMIT': (sql("ALTER ROLE g LIMIT 9 ON PREFIX 'k'"), 'auth', role | {'prefix': 'k', 'max_bytes': 9}),
+        'STATEMENT': (sql("REVOKE READ ON KEY 'k' FROM g"), 'auth', role | {'permission': 'read', 'key': 'k'}),
         'USAGE_DISCARD': (sql('DISCARD USAGE FOR USER u'), 'writes', {'subjects': 'uu'}),
         'ROLE_DELETE': (auth('RoleDelete', role='g'), 'auth', role),
         'USER_DELETE': (auth('UserDelete', name='u'), 'auth', user),

@@ -71,7 +71,7 @@ def test_statements(cluster, m1, m2, m3):
     TAP.equal([session.error("GRANT temporary TO ann UNTIL '%s'" % text)
                for text in ('2001-01-01', 'soon', '17:00', '8', '2099-02-31')],
               ['22008'] + ['22007'] * 4, 'the time must be in the future, and clear')
-    TAP.like(m1.ask("GRANT root TO root UNTIL '1 hour'"), 'invalid auth management', 'the role of root cannot end')
+    TAP.like(m1.ask("GRANT root TO root UNTIL '1 hour'"), '^22023: .* must keep the role root', 'the role of root cannot end')
 
 
 def test_end(cluster, m1, m2, m3):

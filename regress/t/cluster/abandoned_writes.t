@@ -22,6 +22,7 @@ FLAGS = ['--heartbeat-interval=50', '--election-timeout=700']
 # gives the raft worker time to take a record before the backend can withdraw it
 SLOW_SUBMIT = ('ring-before-wake', 'sleep:300')
 STOP_IN_SUBMIT = ('ring-before-head', 'stop')
+STOP_WITH_PLAN = ('auth-change-planned', 'stop')
 SLOW_APPLY = ('apply-before-batch', 'sleep:200')
 USERS = ('deadline', 'cancel', 'json', 'waiting', 'paused', 'delayed')
 
@@ -123,6 +124,25 @@ def forward_is_delayed(cluster):
     TAP.equal(roles(leader, 'paused'), ['app'], 'such a grant is made if its client still waits')
 
 
+def statement_is_delayed(cluster):
+    """The same for a statement, of which only the second user is overtaken.  Its backend stops when it has the plan."""
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    session = follower.console()
+    follower.points.arm(*STOP_WITH_PLAN, session.pid)
+    session.send('GRANT app TO delayed, paused')
+    cluster.wait(lambda: faults.is_stopped(session.pid), 'the plan')
+    follower.points.arm(*STOP_IN_SUBMIT, session.pid)
+    os.kill(session.pid, signal.SIGCONT)
+    cluster.wait(lambda: faults.is_stopped(session.pid), 'the submission')
+    session.close()
+    revoke(leader, 'paused')
+    follower.points.arm(*SLOW_SUBMIT, session.pid)
+    os.kill(session.pid, signal.SIGCONT)
+    claviger.are_gone(follower, [session.pid])
+    settle(follower)
+    TAP.equal(roles(leader, 'delayed') + roles(leader, 'paused'), [], 'a statement that was overtaken is dropped as a whole')
+
+
 def backend_is_paused(cluster):
     """The backend reads the request, and its end, when the member has applied the revocation."""
     member = cluster.leader()
@@ -211,7 +231,7 @@ def changes_at_all_members(cluster):
 def main():
     cluster = Cluster(3, FLAGS, links=True, kind=Member)
     for member in cluster:
-        member.points.pairs += [SLOW_SUBMIT, STOP_IN_SUBMIT, SLOW_APPLY]
+        member.points.pairs += [SLOW_SUBMIT, STOP_IN_SUBMIT, STOP_WITH_PLAN, SLOW_APPLY]
         member.env.update(member.points.env())
     cluster.start()
     cluster.enable_auth()
@@ -219,7 +239,7 @@ def main():
     for user in USERS:
         cluster[0].call('Auth/UserAdd', name=user, options=dict(no_password=True))
         cluster[0].call('Auth/UserGrantRole', user=user, role='app')
-    for test in (leader_is_cut_off, follower_has_no_leader, forward_is_delayed, backend_is_paused,
+    for test in (leader_is_cut_off, follower_has_no_leader, forward_is_delayed, statement_is_delayed, backend_is_paused,
                  backend_is_paused_before_it_submits, cancellation_is_not_read, revocation_beside_a_script,
                  changes_at_all_members):
         test(cluster)

@@ -7,6 +7,7 @@
 /* this layer and below */
 #include "authstore/permhistory.h"
 #include "authz/authorize.h"
+#include "authz/permmodel.h"
 
 static const Identity alice = {.kind = IDENTITY_CN,
 							   .user = {(const uint8_t *) "alice", 5}};
@@ -61,6 +62,33 @@ random_op(void)
 	return op_plain(n == 93 ? LOGOP_AUTH_DISABLE : LOGOP_AUTH_ENABLE);
 }
 
+/* GRANT or REVOKE of keys or roles, or seldom DROP ROLE. */
+static void
+apply_random_statement(void)
+{
+	static const PermStatementKind kinds[] = {
+		PERMSTATEMENT_GRANT_ROLE, PERMSTATEMENT_REVOKE_ROLE,
+		PERMSTATEMENT_GRANT_KEYS, PERMSTATEMENT_REVOKE_KEYS};
+	static const char *const roles[] = {"\1r", "\1s", "\1t", "\1r\1t"};
+	static const char keys[] = "abcdef";
+	MemContext *scratch = mcx_create(NULL, "statement");
+	const uint32_t kind = unit_random(lengthof(kinds));
+	const uint32_t begin = unit_random(4);
+	PermStatement s = {
+		.kind = kinds[kind],
+		.users = kind < 2 ? B("\5alice") : BYTES_EMPTY,
+		.roles = bytes_from_cstr(roles[unit_random(lengthof(roles))]),
+		.access = 1 + unit_random(3),
+		.keys = keyrange_make(bytes_make(keys + begin, 1),
+							  bytes_make(keys + begin + 2, 1)),
+	};
+
+	if (s.users.len == 0 && unit_random(50) == 0)
+		s.kind = PERMSTATEMENT_DROP_ROLE;
+	(void) permmodel_apply(store_draft(), &s, NULL, scratch);
+	mcx_destroy(scratch);
+}
+
 static void
 test_no_gap_is_missed(void **state)
 {
@@ -81,7 +109,10 @@ test_no_gap_is_missed(void **state)
 		{
 			LogOp op = random_op();
 
-			(void) auth_apply(store_draft(), &op, NULL);
+			if (unit_random(3) == 0)
+				apply_random_statement();
+			else
+				(void) auth_apply(store_draft(), &op, NULL);
 			has_gap |= !is_readable();
 		}
 		store_publish();

@@ -6,7 +6,7 @@
  * Random requests go through usagereport_note() into the record of use, with so
  * many keys that ranges are merged.  A double of the service calls stands for
  * the authenticator.  Then a random statement is explained, and carried out as
- * admin_plan() says.
+ * apply does it.
  *
  * A difference is printed with the seed of its world.  The same world again,
  * and a longer search:
@@ -16,14 +16,10 @@
  */
 #include "server.h"
 
-/* libraries */
-#include "etcdserverpb.pb-c.h"
-
 /* lib and utils */
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "console/admin.h"
 #include "console/dryrun.h"
 #include "console/permsql.h"
 #include "request/servicecall.h"
@@ -296,78 +292,6 @@ random_statement(void)
 					  one_in(2) ? "IF EXISTS" : "", choice == 18 ? role : user);
 }
 
-static Bytes
-bytes_of(ProtobufCBinaryData data)
-{
-	return bytes_make(data.data, data.len);
-}
-
-/* The entry that the command for this step proposes. */
-static LogOp
-entry_of(const AdminStep *step)
-{
-	const union
-	{
-		Etcdserverpb__AuthUserDeleteRequest drop_user;
-		Etcdserverpb__AuthRoleDeleteRequest drop_role;
-		Etcdserverpb__AuthUserGrantRoleRequest grant;
-		Etcdserverpb__AuthUserRevokeRoleRequest revoke;
-		Etcdserverpb__AuthRoleGrantPermissionRequest permit;
-		Etcdserverpb__AuthRoleRevokePermissionRequest forbid;
-	} *m = (const void *) step->message;
-
-	if (step->op != NULL)
-		return *step->op;
-	switch (step->rpc)
-	{
-		case RPC_AUTH_USER_DELETE:
-			return op_user(LOGOP_USER_DELETE,
-						   bytes_from_cstr(m->drop_user.name), BYTES_EMPTY,
-						   false);
-		case RPC_AUTH_ROLE_DELETE:
-			return op_role(LOGOP_ROLE_DELETE,
-						   bytes_from_cstr(m->drop_role.role));
-		case RPC_AUTH_USER_GRANT_ROLE:
-			return op_grant(LOGOP_USER_GRANT_ROLE,
-							bytes_from_cstr(m->grant.user),
-							bytes_from_cstr(m->grant.role));
-		case RPC_AUTH_USER_REVOKE_ROLE:
-			return op_grant(LOGOP_USER_REVOKE_ROLE,
-							bytes_from_cstr(m->revoke.name),
-							bytes_from_cstr(m->revoke.role));
-		case RPC_AUTH_ROLE_GRANT_PERMISSION:
-			return op_perm(
-				LOGOP_ROLE_GRANT_PERMISSION, bytes_from_cstr(m->permit.name),
-				m->permit.perm->permtype, bytes_of(m->permit.perm->key),
-				bytes_of(m->permit.perm->range_end));
-		default:
-			assert_int_equal(step->rpc, RPC_AUTH_ROLE_REVOKE_PERMISSION);
-			return op_perm(
-				LOGOP_ROLE_REVOKE_PERMISSION, bytes_from_cstr(m->forbid.role),
-				0, bytes_of(m->forbid.key), bytes_of(m->forbid.range_end));
-	}
-}
-
-/* Returns false if a part of the statement has failed. */
-static bool
-carry_out(const Statement *s)
-{
-	ConsoleError error;
-	AdminPlan plan;
-
-	if (!admin_plan(s, true, mcx, &plan, &error))
-		return false;
-	for (uint32_t i = 0; i < plan.n; i++)
-	{
-		const LogOp op = entry_of(&plan.steps[i]);
-		const ErrCode result = auth_apply(store_draft(), &op, NULL);
-
-		if (result != ERR_NONE && result != plan.steps[i].ignored)
-			return false;
-	}
-	return true;
-}
-
 /* ---- checks ---- */
 
 static bool
@@ -531,8 +455,9 @@ explain_and_change(const StoreVersion *v)
 	expect(s != NULL, "%s", error.message);
 	is_valid = permsql_read(s, mcx, &change, &error) &&
 			   permsql_run(&after, &change, &error);
-	expect(carry_out(s) == is_valid, "the model says: %s",
-		   is_valid ? "valid" : error.message);
+	expect((permmodel_apply(store_draft(), &change, NULL, mcx) == ERR_NONE) ==
+			   is_valid,
+		   "the model says: %s", is_valid ? "valid" : error.message);
 	seen.invalid += !is_valid;
 	if (!is_valid)
 		return;
@@ -643,7 +568,7 @@ check_changes(void)
 	{
 		const StoreVersion *v;
 
-		/* admin_plan() needs the pin; v stays valid as nothing is reclaimed */
+		/* v stays valid as nothing is reclaimed */
 		store_publish();
 		v = store_pin();
 		store_unpin();

@@ -115,6 +115,7 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_limit(&change, op);
 		case LOGOP_PERMISSIONS:
 			return apply_permissions(&change, op);
+		case LOGOP_STATEMENT: /* see permmodel_apply() */
 		case LOGOP_ANY_KV:
 		case LOGOP_COMPACT:
 		case LOGOP_ANY_LEASE:
@@ -238,6 +239,8 @@ user_delete(const Change *change, const LogOp *op)
 	permhistory_add(change->draft, (PermChange) {.user = name});
 	bump_revision(change);
 	tell_tokens_invalid(change, name);
+	if (change->sink != NULL && change->sink->on_user_deleted != NULL)
+		change->sink->on_user_deleted(change->sink->arg, name);
 	return ERR_NONE;
 }
 

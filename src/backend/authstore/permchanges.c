@@ -121,6 +121,20 @@ permchanges_digest(const StoreVersion *v,
 	mcx_destroy(mcx);
 }
 
+/* Apply refuses the entry unless users and roles are still as in v. */
+LogOp
+permchanges_make_entry(const StoreVersion *v, const PermChanges *changes,
+					   MemContext *mcx)
+{
+	LogOp op = {.kind = LOGOP_PERMISSIONS};
+	Buf encoded = {.mcx = mcx};
+
+	permchanges_encode(changes, &encoded);
+	op.permissions.changes = buf_bytes(&encoded);
+	permchanges_digest(v, op.permissions.digest);
+	return op;
+}
+
 static void
 put_role(const RoleDef *role, Buf *out)
 {

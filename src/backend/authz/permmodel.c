@@ -263,6 +263,52 @@ permmodel_changes(const PermModel *before, const PermModel *after)
 	return changes;
 }
 
+/* Run the statement on one of two copies, and compare them. */
+ErrCode
+permmodel_plan(const StoreVersion *v, const PermStatement *s, MemContext *mcx,
+			   PermChanges *changes)
+{
+	const PermModel before = permmodel_load_named(v, s, mcx);
+	PermModel after = permmodel_load_named(v, s, mcx);
+	PermPart failed;
+	const ErrCode error = permmodel_run(&after, s, &failed);
+
+	if (error == ERR_NONE)
+		*changes = permmodel_changes(&before, &after);
+	return error;
+}
+
+/*
+ * Credentials are not in the model, so etcd's operations add and delete users.
+ * The entries that the changes borrow from last until the draft is published.
+ */
+ErrCode
+permmodel_apply(StoreVersion *draft, const PermStatement *s,
+				const AuthSink *sink, MemContext *mcx)
+{
+	PermChanges changes;
+	ErrCode error = permmodel_plan(draft, s, mcx, &changes);
+
+	Assert(permstatement_is_valid(s));
+	if (error != ERR_NONE)
+		return error;
+	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
+	{
+		if (part.kind == PERMSTATEMENT_CREATE_USER ||
+			part.kind == PERMSTATEMENT_DROP_USER)
+		{
+			const LogOp op = permstatement_part_op(&part);
+
+			error = auth_apply(draft, &op, sink);
+			Assert(error == ERR_NONE || s->if_exists);
+		}
+	}
+	/* without roles, the statement has done all that it says */
+	if (s->roles.len > 0 && !permchanges_are_empty(&changes))
+		auth_apply_changes(draft, &changes, sink);
+	return ERR_NONE;
+}
+
 /* ---- the rules ---- */
 
 /* Carry out one part of a statement. */

@@ -379,15 +379,9 @@ on_login_checked(Request *req, const AuthReply *reply)
 static ReqResult
 propose_hashed(Request *req, const LogOp *op, Bytes password)
 {
-	AuthRequest authreq = {
-		.kind = AUTHREQ_HASH, .user = op->user.name, .secret = password};
-	ReqResult result;
-
 	Assert(req->auth.was_permitted);
 	req->handler.state = mcx_memdup(req->mcx, op, sizeof(*op));
-	result = request_call_service(req, &authreq, on_hashed);
-	secret_forget(password);
-	return result;
+	return secret_hash(req, op->user.name, password, on_hashed);
 }
 
 /*
@@ -401,12 +395,8 @@ on_hashed(Request *req, const AuthReply *reply)
 
 	Assert(op->kind == LOGOP_USER_ADD ||
 		   op->kind == LOGOP_USER_CHANGE_PASSWORD);
-	if (reply->error == ERR_PASSWORD_REFUSED && reply->text.len > 0)
-		return request_fail_text(req, reply->error, GRPC_INVALID_ARGUMENT,
-								 "claviger: %.*s", (int) reply->text.len,
-								 reply->text.data);
 	if (reply->error != ERR_NONE)
-		return request_fail(req, reply->error);
+		return secret_fail_hash(req, reply);
 	/* the reply is valid only during this call, which encodes the entry */
 	op->user.phc = op->kind == LOGOP_USER_CHANGE_PASSWORD ?
 					   with_grace(req, reply->text) :

@@ -1,10 +1,11 @@
 /*
  * secret.h
- *    Wipes passwords in decoded messages after use.
+ *    Has new passwords hashed, and wipes passwords after use.
  */
 #ifndef COMMAND_SECRET_H
 #define COMMAND_SECRET_H
 
+#include "authn/authmsg.h"
 #include "request/request.h"
 
 /*
@@ -15,5 +16,15 @@ extern Bytes secret_take(Request *req, char *field);
 
 /* Wipe the password now.  It keeps its length, with all bytes zero. */
 extern void secret_forget(Bytes secret);
+
+/*
+ * Let the authenticator check and hash a user's new password, which is wiped.
+ * The text of the reply is the hash.  The request must be permitted.
+ */
+extern ReqResult secret_hash(Request *req, Bytes user, Bytes password,
+							 ReqReplyFn on_reply);
+
+/* Fail the request with the error of such a reply. */
+extern ReqResult secret_fail_hash(Request *req, const AuthReply *reply);
 
 #endif /* COMMAND_SECRET_H */

@@ -1,11 +1,9 @@
 /*
  * admin.c
- *    Statements that change users, roles, permissions or data, as requests of
- *    etcd's API.
+ *    Turns statements that change something into requests.
  *
- * A statement with several parts becomes several requests, and each is carried
- * out by itself.  If one fails, those before it stay, and the error says which
- * one it was.
+ * A statement makes its change with one request, so it is atomic.  Only a
+ * question may come before that request.
  */
 #include "server.h"
 
@@ -21,6 +19,7 @@
 #include "authstore/usage.h"
 #include "dryrun.h"
 #include "permplan.h"
+#include "permsql.h"
 #include "raftworker/memberrequest.h"
 #include "reportrows.h"
 #include "state/membership/format.h"
@@ -40,20 +39,11 @@ typedef struct Planner
 	((type *) copy_message((p)->mcx, &(type) init, sizeof(type)))
 
 static void *copy_message(MemContext *mcx, const void *message, size_t size);
-static void add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored);
-static bool create_user(Planner *p);
+static void add_step(Planner *p, RpcId rpc, void *message);
+static bool change_permissions(Planner *p);
+static void note_temporary_roles(Planner *p, const PermStatement *change);
 static bool alter_user(Planner *p);
 static bool has_no_password(const char *name);
-static void drop(Planner *p, bool is_user);
-static void change_roles(Planner *p, const char *user, bool is_grant);
-static bool grant_until(Planner *p);
-static void note_if_temporary(Planner *p, const char *user, const char *role);
-static bool change_keys(Planner *p, const char *role, bool is_grant);
-static uint32_t access_of(const StoreVersion *v, const char *role,
-						  const KeyRange *range);
-static void grant_access(Planner *p, const char *role, uint32_t access);
-static void revoke_access(Planner *p, const char *role);
-static void limit_role(Planner *p);
 static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
@@ -79,54 +69,22 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		   AdminPlan *plan, ConsoleError *error)
 {
 	Planner p = {statement, is_admin, mcx, plan, error};
-	bool is_grant = statement->kind == STATEMENT_GRANT_ROLE ||
-					statement->kind == STATEMENT_GRANT_KEYS;
 
 	*plan = (AdminPlan) {.n = 0};
 	switch (statement->kind)
 	{
 		case STATEMENT_CREATE_USER:
-		case STATEMENT_ALTER_USER:
-			if (statement->kind == STATEMENT_ALTER_USER &&
-				!statement->has_password)
-				return console_fail(error, "0A000",
-									"the password of a user cannot be removed");
-			if (statement->kind == STATEMENT_ALTER_USER)
-				return alter_user(&p);
-			return create_user(&p);
 		case STATEMENT_DROP_USER:
-		case STATEMENT_DROP_ROLE:
-			drop(&p, statement->kind == STATEMENT_DROP_USER);
-			return true;
 		case STATEMENT_CREATE_ROLE:
-			for (uint32_t i = 0; i < statement->nnames; i++)
-			{
-				Etcdserverpb__AuthRoleAddRequest *m =
-					NEW_MESSAGE(&p, Etcdserverpb__AuthRoleAddRequest,
-								ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT);
-
-				m->name = (char *) statement->names[i];
-				add_step(&p, RPC_AUTH_ROLE_ADD, m,
-						 statement->if_exists ? ERR_ROLE_ALREADY_EXIST :
-												ERR_NONE);
-			}
-			return true;
+		case STATEMENT_DROP_ROLE:
 		case STATEMENT_GRANT_ROLE:
 		case STATEMENT_REVOKE_ROLE:
-			if (statement->until != NULL)
-				return grant_until(&p);
-			for (uint32_t i = 0; i < statement->nnames; i++)
-				change_roles(&p, statement->names[i], is_grant);
-			return true;
 		case STATEMENT_GRANT_KEYS:
 		case STATEMENT_REVOKE_KEYS:
-			for (uint32_t i = 0; i < statement->nnames; i++)
-				if (!change_keys(&p, statement->names[i], is_grant))
-					return false;
-			return true;
 		case STATEMENT_LIMIT_ROLE:
-			limit_role(&p);
-			return true;
+			return change_permissions(&p);
+		case STATEMENT_ALTER_USER:
+			return alter_user(&p);
 		case STATEMENT_APPLY:
 			return apply_file(&p);
 		case STATEMENT_MANAGE_ROLES:
@@ -148,8 +106,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 				return false;
 			add_step(&p, RPC_AUTH_AUTH_ENABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthEnableRequest,
-								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT),
-					 ERR_NONE);
+								 ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT));
 			return true;
 		case STATEMENT_AUTH_PERMISSIVE:
 			add_logop(&p, &(LogOp) {.kind = LOGOP_AUTH_PERMISSIVE});
@@ -159,8 +116,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthDisableRequest,
-								 ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT),
-					 ERR_NONE);
+								 ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT));
 			return true;
 		case STATEMENT_PUT:
 		case STATEMENT_DELETE:
@@ -188,22 +144,6 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 	}
 }
 
-bool
-admin_read_until(const Statement *statement, MemContext *mcx, int64_t *until_s,
-				 ConsoleError *error)
-{
-	const int64_t now_s = clock_realtime_s();
-
-	if (!sql_read_until(statement, now_s, until_s, error))
-		return false;
-	if (*until_s != 0 && *until_s <= now_s)
-		return console_fail(
-			error, "22008",
-			"the time after UNTIL has passed; the server's time is %s",
-			reportrows_time(mcx, now_s));
-	return true;
-}
-
 static void *
 copy_message(MemContext *mcx, const void *message, size_t size)
 {
@@ -211,52 +151,53 @@ copy_message(MemContext *mcx, const void *message, size_t size)
 }
 
 static void
-add_step(Planner *p, RpcId rpc, void *message, ErrCode ignored)
+add_step(Planner *p, RpcId rpc, void *message)
 {
 	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
-	plan->steps[plan->n++] =
-		(AdminStep) {.rpc = rpc, .message = message, .ignored = ignored};
+	plan->steps[plan->n++] = (AdminStep) {.rpc = rpc, .message = message};
 }
 
 /* ---- users and roles ---- */
 
-/*
- * Without a password, the user can log in with a certificate only, as in etcd.
- */
+/* Plan CREATE, DROP, GRANT, REVOKE or ALTER ROLE.  Apply decides about them. */
 static bool
-create_user(Planner *p)
+change_permissions(Planner *p)
 {
-	const Statement *s = p->statement;
-	const StoreVersion *v = store_pin();
-	const char *missing = NULL;
-	Etcdserverpb__AuthUserAddRequest *m =
-		NEW_MESSAGE(p, Etcdserverpb__AuthUserAddRequest,
-					ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT);
+	LogOp op = {.kind = LOGOP_STATEMENT};
 
-	/* or the user would be there without the role */
-	for (uint32_t i = 0; i < s->nroles && p->is_admin && missing == NULL; i++)
-		missing = auth_role_is_known(v, bytes_from_cstr(s->roles[i])) ?
-					  NULL :
-					  s->roles[i];
-	store_unpin();
-	if (missing != NULL)
-		return console_fail(p->error, "42704", "role \"%s\" does not exist",
-							missing);
-	m->name = (char *) s->names[0];
-	if (s->has_password)
-		m->password = text_of(p, s->password);
-	else
-	{
-		m->options = NEW_MESSAGE(p, Authpb__UserAddOptions,
-								 AUTHPB__USER_ADD_OPTIONS__INIT);
-		m->options->no_password = true;
-	}
-	add_step(p, RPC_AUTH_USER_ADD, m,
-			 s->if_exists ? ERR_USER_ALREADY_EXIST : ERR_NONE);
-	change_roles(p, s->names[0], true);
+	if (!permsql_read(p->statement, p->mcx, &op.statement, p->error))
+		return false;
+	add_logop(p, &op);
+	if (p->is_admin)
+		note_temporary_roles(p, &op.statement);
 	return true;
+}
+
+/* Tell the client if a GRANT leaves the end of a role as it is. */
+static void
+note_temporary_roles(Planner *p, const PermStatement *change)
+{
+	const PermModel model = permmodel_load_named(
+		store_pin(), &(PermStatement) {.users = change->users}, p->mcx);
+	PermPart part = permstatement_parts(change);
+
+	while (p->plan->notice == NULL && permstatement_next(&part))
+	{
+		const Membership *m =
+			permmodel_membership(permmodel_user(&model, part.user), part.role);
+
+		if (part.kind == PERMSTATEMENT_GRANT_ROLE && m != NULL &&
+			m->until_s != 0)
+			p->plan->notice = mcx_printf(
+				p->mcx,
+				"the role \"%s\" of \"%s\" still ends at %s; UNTIL 'infinity' would make it permanent",
+				reportrows_name(p->mcx, part.role),
+				reportrows_name(p->mcx, part.user),
+				reportrows_time(p->mcx, m->until_s));
+	}
+	store_unpin();
 }
 
 /*
@@ -271,6 +212,9 @@ alter_user(Planner *p)
 		NEW_MESSAGE(p, Etcdserverpb__AuthUserChangePasswordRequest,
 					ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT);
 
+	if (!s->has_password)
+		return console_fail(p->error, "0A000",
+							"the password of a user cannot be removed");
 	if (p->is_admin && has_no_password(s->names[0]))
 	{
 		(void) console_fail(
@@ -284,7 +228,7 @@ alter_user(Planner *p)
 	}
 	m->name = (char *) s->names[0];
 	m->password = text_of(p, s->password);
-	add_step(p, RPC_AUTH_USER_CHANGE_PASSWORD, m, ERR_NONE);
+	add_step(p, RPC_AUTH_USER_CHANGE_PASSWORD, m);
 	return true;
 }
 
@@ -296,199 +240,6 @@ has_no_password(const char *name)
 
 	store_unpin();
 	return has_none;
-}
-
-/* Plan DROP USER or DROP ROLE: one request for each name. */
-static void
-drop(Planner *p, bool is_user)
-{
-	const Statement *s = p->statement;
-
-	Assert(p->statement->kind ==
-		   (is_user ? STATEMENT_DROP_USER : STATEMENT_DROP_ROLE));
-	for (uint32_t i = 0; i < s->nnames; i++)
-	{
-		if (is_user)
-		{
-			Etcdserverpb__AuthUserDeleteRequest *m =
-				NEW_MESSAGE(p, Etcdserverpb__AuthUserDeleteRequest,
-							ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT);
-
-			m->name = (char *) s->names[i];
-			add_step(p, RPC_AUTH_USER_DELETE, m,
-					 s->if_exists ? ERR_USER_NOT_FOUND : ERR_NONE);
-		}
-		else
-		{
-			Etcdserverpb__AuthRoleDeleteRequest *m =
-				NEW_MESSAGE(p, Etcdserverpb__AuthRoleDeleteRequest,
-							ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT);
-
-			m->role = (char *) s->names[i];
-			add_step(p, RPC_AUTH_ROLE_DELETE, m,
-					 s->if_exists ? ERR_ROLE_NOT_FOUND : ERR_NONE);
-		}
-	}
-}
-
-/* Plan one request for each role that the user gains or loses. */
-static void
-change_roles(Planner *p, const char *user, bool is_grant)
-{
-	const Statement *s = p->statement;
-
-	for (uint32_t i = 0; i < s->nroles; i++)
-	{
-		if (is_grant)
-		{
-			Etcdserverpb__AuthUserGrantRoleRequest *m =
-				NEW_MESSAGE(p, Etcdserverpb__AuthUserGrantRoleRequest,
-							ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT);
-
-			m->user = (char *) user;
-			m->role = (char *) s->roles[i];
-			add_step(p, RPC_AUTH_USER_GRANT_ROLE, m, ERR_NONE);
-			note_if_temporary(p, user, s->roles[i]);
-		}
-		else
-		{
-			Etcdserverpb__AuthUserRevokeRoleRequest *m =
-				NEW_MESSAGE(p, Etcdserverpb__AuthUserRevokeRoleRequest,
-							ETCDSERVERPB__AUTH_USER_REVOKE_ROLE_REQUEST__INIT);
-
-			m->name = (char *) user;
-			m->role = (char *) s->roles[i];
-			add_step(p, RPC_AUTH_USER_REVOKE_ROLE, m, ERR_NONE);
-		}
-	}
-}
-
-/* etcd's API has no request for this. */
-static bool
-grant_until(Planner *p)
-{
-	const Statement *s = p->statement;
-	LogOp op = {.kind = LOGOP_USER_GRANT_ROLE_UNTIL};
-
-	if (!admin_read_until(s, p->mcx, &op.grant.until_s, p->error))
-		return false;
-	for (uint32_t i = 0; i < s->nnames; i++)
-	{
-		op.grant.user = bytes_from_cstr(s->names[i]);
-		for (uint32_t j = 0; j < s->nroles; j++)
-		{
-			op.grant.role = bytes_from_cstr(s->roles[j]);
-			add_logop(p, &op);
-		}
-	}
-	return true;
-}
-
-/* Such a GRANT succeeds, and changes nothing. */
-static void
-note_if_temporary(Planner *p, const char *user, const char *role)
-{
-	const UserEntry *entry = auth_user(store_pin(), bytes_from_cstr(user));
-	Membership *roles = entry != NULL ? user_copy_memberships(entry) : NULL;
-
-	for (uint32_t i = 0; entry != NULL && i < entry->nroles; i++)
-	{
-		if (roles[i].until_s != 0 && bytes_equal_cstr(roles[i].role, role))
-			p->plan->notice = mcx_printf(
-				p->mcx,
-				"the role \"%s\" of \"%s\" still ends at %s; UNTIL 'infinity' would make it permanent",
-				role, user, reportrows_time(p->mcx, roles[i].until_s));
-	}
-	free(roles);
-	store_unpin();
-}
-
-/* ---- permissions on keys ---- */
-
-/*
- * Plan GRANT or REVOKE on keys.  The API replaces the access to a range, so the
- * request includes the access that the role keeps.
- */
-static bool
-change_keys(Planner *p, const char *role, bool is_grant)
-{
-	const Statement *s = p->statement;
-	uint32_t has = access_of(store_pin(), role, &s->keys);
-	uint32_t wanted = is_grant ? has | s->access : has & ~s->access;
-
-	store_unpin();
-	if (!p->is_admin)
-		wanted = s->access;
-	else if (!is_grant && (has & s->access) == 0)
-	{
-		(void) console_fail(
-			p->error, "0LP01",
-			"the role \"%s\" has no such grant on exactly these keys", role);
-		snprintf(
-			p->error->hint, sizeof(p->error->hint),
-			"SELECT * FROM permissions WHERE role = '%s' shows what it has.",
-			role);
-		return false;
-	}
-	if (wanted == 0)
-		revoke_access(p, role);
-	else
-		grant_access(p, role, wanted);
-	return true;
-}
-
-/* The access of the role on exactly this range: bits ACCESS_x. */
-static uint32_t
-access_of(const StoreVersion *v, const char *role, const KeyRange *range)
-{
-	const RoleEntry *entry = auth_role(v, bytes_from_cstr(role));
-	uint32_t type;
-
-	return entry != NULL && role_find_perm(entry, range, &type) ?
-			   access_of_perm_type(type) :
-			   0;
-}
-
-/* Plan a request that sets the role's access to the statement's range. */
-static void
-grant_access(Planner *p, const char *role, uint32_t access)
-{
-	Etcdserverpb__AuthRoleGrantPermissionRequest *m =
-		NEW_MESSAGE(p, Etcdserverpb__AuthRoleGrantPermissionRequest,
-					ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT);
-
-	m->name = (char *) role;
-	m->perm = NEW_MESSAGE(p, Authpb__Permission, AUTHPB__PERMISSION__INIT);
-	m->perm->permtype = (Authpb__Permission__Type) perm_type_of_access(access);
-	m->perm->key = binary_of(p, p->statement->keys.begin);
-	m->perm->range_end = binary_of(p, keyrange_wire_end(&p->statement->keys));
-	add_step(p, RPC_AUTH_ROLE_GRANT_PERMISSION, m, ERR_NONE);
-}
-
-static void
-revoke_access(Planner *p, const char *role)
-{
-	Etcdserverpb__AuthRoleRevokePermissionRequest *m =
-		NEW_MESSAGE(p, Etcdserverpb__AuthRoleRevokePermissionRequest,
-					ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT);
-
-	m->role = (char *) role;
-	m->key = binary_of(p, p->statement->keys.begin);
-	m->range_end = binary_of(p, keyrange_wire_end(&p->statement->keys));
-	add_step(p, RPC_AUTH_ROLE_REVOKE_PERMISSION, m, ERR_NONE);
-}
-
-/* etcd's API has no request for this. */
-static void
-limit_role(Planner *p)
-{
-	LogOp op = {0};
-
-	op.kind = LOGOP_ROLE_LIMIT;
-	op.limit.role = bytes_from_cstr(p->statement->names[0]);
-	op.limit.prefix = p->statement->value;
-	op.limit.max_bytes = p->statement->number;
-	add_logop(p, &op);
 }
 
 /* The errors of a file tell about all roles, so only administrators get them.
@@ -626,9 +377,9 @@ change_data(Planner *p)
 	if (s->has_revision)
 		add_if_revision(p, op);
 	else if (s->kind == STATEMENT_PUT)
-		add_step(p, RPC_KV_PUT, op->request_put, ERR_NONE);
+		add_step(p, RPC_KV_PUT, op->request_put);
 	else
-		add_step(p, RPC_KV_DELETE_RANGE, op->request_delete_range, ERR_NONE);
+		add_step(p, RPC_KV_DELETE_RANGE, op->request_delete_range);
 	return true;
 }
 
@@ -650,7 +401,7 @@ add_if_revision(Planner *p, Etcdserverpb__RequestOp *op)
 	m->n_compare = m->n_success = 1;
 	m->compare = mcx_memdup(p->mcx, &compare, sizeof(compare));
 	m->success = mcx_memdup(p->mcx, &op, sizeof(op));
-	add_step(p, RPC_KV_TXN, m, ERR_NONE);
+	add_step(p, RPC_KV_TXN, m);
 }
 
 /* Plan CHECKPOINT or COMPACT. */
@@ -662,8 +413,7 @@ maintain(Planner *p)
 	if (s->kind == STATEMENT_CHECKPOINT)
 		add_step(p, RPC_MAINTENANCE_DEFRAGMENT,
 				 NEW_MESSAGE(p, Etcdserverpb__DefragmentRequest,
-							 ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT),
-				 ERR_NONE);
+							 ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT));
 	else
 	{
 		Etcdserverpb__CompactionRequest *m =
@@ -674,7 +424,7 @@ maintain(Planner *p)
 		m->revision = s->number != 0 ? s->number : store_pin()->kv_revision;
 		if (s->number == 0)
 			store_unpin();
-		add_step(p, RPC_KV_COMPACT, m, ERR_NONE);
+		add_step(p, RPC_KV_COMPACT, m);
 	}
 }
 

@@ -1,7 +1,6 @@
 /*
  * admin.h
- *    Statements that change users, roles, permissions or data, as requests of
- *    etcd's API.
+ *    Turns statements that change something into requests.
  */
 #ifndef CONSOLE_ADMIN_H
 #define CONSOLE_ADMIN_H
@@ -23,7 +22,6 @@ typedef struct AdminStep
 	 */
 	const AuthRequest *authreq;
 	const LogOp *op;
-	ErrCode ignored; /* this error is none (IF EXISTS) */
 } AdminStep;
 
 typedef struct AdminPlan
@@ -36,16 +34,11 @@ typedef struct AdminPlan
 
 /*
  * The requests that carry out a statement, one after the other.  Everything is
- * in mcx.  For a grant on keys it looks at what the role has now, because
- * etcd's API replaces the kind of access where SQL adds to it.  It does that
- * for administrators only: the requests of others are refused.  False with the
- * error set, also for a statement that is none of these.
+ * in mcx.  Only administrators get errors that reveal users or roles; the
+ * requests of others are refused.  False with the error set, also for a
+ * statement that changes nothing.
  */
 extern bool admin_plan(const Statement *statement, bool is_admin,
 					   MemContext *mcx, AdminPlan *plan, ConsoleError *error);
-
-/* sql_read_until() at the present time.  A time that has passed is an error. */
-extern bool admin_read_until(const Statement *statement, MemContext *mcx,
-							 int64_t *until_s, ConsoleError *error);
 
 #endif /* CONSOLE_ADMIN_H */

@@ -151,8 +151,6 @@ static bool
 make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 		  ConsoleError *error)
 {
-	Buf encoded = {.mcx = mcx};
-
 	*plan = (Plan) {.before = permmodel_load(v, mcx),
 					.after = permmodel_load(v, mcx)};
 	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
@@ -160,10 +158,7 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	plan->changes = permmodel_changes(&plan->before, &plan->after);
 	if (permchanges_are_empty(&plan->changes))
 		return true;
-	permchanges_encode(&plan->changes, &encoded);
-	plan->op.kind = LOGOP_PERMISSIONS;
-	plan->op.permissions.changes = buf_bytes(&encoded);
-	permchanges_digest(v, plan->op.permissions.digest);
+	plan->op = permchanges_make_entry(v, &plan->changes, mcx);
 	plan->impact = dryrun_compare(&plan->before, &plan->after);
 	plan->id = hash_plan(plan, mcx);
 	return true;

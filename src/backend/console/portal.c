@@ -15,6 +15,7 @@
 #include "authstore/authstore.h"
 #include "common/modulewire.h"
 #include "execute_internal.h"
+#include "permsql.h"
 #include "request/activity.h"
 #include "request/identify.h"
 #include "request/slowlog.h"
@@ -64,9 +65,11 @@ static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
 					const RowSink *rows);
 static ExecuteResult suspend(Portal *portal);
 static ExecuteResult change(Portal *portal, ConsoleError *error);
-static const char *hint_for(const Portal *portal);
+static ExecuteResult fail_step(Portal *portal, const AdminStep *step,
+							   ConsoleError *error);
 static void send_step(Portal *portal);
 static void on_changed(void *arg, const SubRequestResult *result);
+static void on_statement(void *arg, const SubRequestResult *result);
 static void on_deleted(void *arg, const SubRequestResult *result);
 static void on_compared(void *arg, const SubRequestResult *result);
 static void on_service(void *arg, const SubRequestResult *result);
@@ -394,8 +397,10 @@ identify_user(Portal *portal)
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
 		subrequest_set_value(session->subreq, s->value);
 	session->is_calling = true;
-	if (portal->prepared->query != NULL &&
-		sqlexec_reads_keys(portal->prepared->query))
+	/* a file that seems to change nothing never reaches the log */
+	if (s->kind == STATEMENT_APPLY ||
+		(portal->prepared->query != NULL &&
+		 sqlexec_reads_keys(portal->prepared->query)))
 		subrequest_reader(session->subreq,
 						  s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader,
 						  portal);
@@ -924,31 +929,16 @@ change(Portal *portal, ConsoleError *error)
 			portal->has_result = false;
 
 			/*
-			 * Class 42 is a refusal: no permission, no such name, or the name
-			 * is taken.  After others, such as a timeout, the change may count.
+			 * Classes 42 and 0L are refusals: no permission, no such name or
+			 * grant, or the name is taken.  After others, such as a timeout,
+			 * the change may count.
 			 */
 			if (portal->sqlstate != NULL &&
-				strncmp(portal->sqlstate, "42", 2) == 0)
+				(strncmp(portal->sqlstate, "42", 2) == 0 ||
+				 strncmp(portal->sqlstate, "0L", 2) == 0))
 				portal->prepared->session->nchanges--;
-			if (portal->sqlstate != NULL &&
-				(step->ignored == ERR_NONE ||
-				 portal->error_code != step->ignored))
-			{
-				(void) console_fail(error, portal->sqlstate, "%s",
-									portal->message);
-				snprintf(error->hint, sizeof(error->hint), "%s",
-						 hint_for(portal));
-				if (portal->next_step > 1)
-					snprintf(
-						error->detail, sizeof(error->detail),
-						"The first %u of %u changes of this statement were carried out.",
-						portal->next_step - 1, portal->plan.n);
-				portal->state = PORTAL_DONE;
-				return EXECUTE_FAILED;
-			}
 			if (portal->sqlstate != NULL)
-				portal->message[0] = '\0';
-			portal->sqlstate = NULL;
+				return fail_step(portal, step, error);
 		}
 		if (portal->next_step == portal->plan.n)
 		{
@@ -967,22 +957,23 @@ change(Portal *portal, ConsoleError *error)
 	}
 }
 
-/* A hint for an error of etcd's API, which has none of its own. */
-static const char *
-hint_for(const Portal *portal)
+/* End the statement.  The errors of etcd's API lack names and hints. */
+static ExecuteResult
+fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 {
-	StatementKind kind = portal->prepared->statement->kind;
+	const ErrCode code = portal->error_code;
 
-	if (portal->error_code == ERR_ROOT_USER_NOT_EXIST)
-		return "Say first: CREATE USER root PASSWORD '...' IN ROLE root";
-	if (portal->error_code == ERR_ROOT_ROLE_NOT_EXIST)
-		return "Say first: GRANT root TO root";
-	if (portal->error_code != ERR_ROLE_NOT_FOUND)
-		return "";
-	return kind == STATEMENT_GRANT_KEYS ?
-			   "A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user." :
-		   kind == STATEMENT_DROP_ROLE ? "Users are removed with DROP USER." :
-										 "";
+	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
+	if (code == ERR_ROOT_USER_NOT_EXIST)
+		strcpy(error->hint,
+			   "Say first: CREATE USER root PASSWORD '...' IN ROLE root");
+	if (code == ERR_ROOT_ROLE_NOT_EXIST)
+		strcpy(error->hint, "Say first: GRANT root TO root");
+	if (step->op != NULL && step->op->kind == LOGOP_STATEMENT &&
+		portal->prepared->session->is_admin)
+		permsql_explain_refusal(&step->op->statement, code, portal->mcx, error);
+	portal->state = PORTAL_DONE;
+	return EXECUTE_FAILED;
 }
 
 /*
@@ -994,6 +985,7 @@ send_step(Portal *portal)
 {
 	ConsoleSession *session = portal->prepared->session;
 	const AdminStep *step = &portal->plan.steps[portal->next_step];
+	const Statement *s = portal->prepared->statement;
 
 	Assert(portal->next_step < portal->plan.n);
 	session->nchanges++;
@@ -1001,7 +993,10 @@ send_step(Portal *portal)
 	if (step->authreq != NULL)
 		subrequest_service(session->subreq, step->authreq, on_service, portal);
 	else if (step->op != NULL)
-		subrequest_propose(session->subreq, step->op, on_changed, portal);
+		subrequest_propose(
+			session->subreq, step->op, s->has_password ? &s->password : NULL,
+			step->op->kind == LOGOP_STATEMENT ? on_statement : on_changed,
+			portal);
 	else
 		subrequest_rpc(session->subreq, step->rpc, step->message,
 					   step->rpc == RPC_KV_DELETE_RANGE ? on_deleted :
@@ -1019,6 +1014,18 @@ on_changed(void *arg, const SubRequestResult *result)
 
 	note_result(portal, result);
 	execute_resume(portal->prepared->session);
+}
+
+/* A statement that had nothing to change does not prevent ROLLBACK TO. */
+static void
+on_statement(void *arg, const SubRequestResult *result)
+{
+	Portal *portal = arg;
+
+	if (result->error == ERR_NONE &&
+		bytes_equal(result->response, BYTES_LITERAL("\0")))
+		portal->prepared->session->nchanges--;
+	on_changed(portal, result);
 }
 
 static void

@@ -12,6 +12,7 @@
 
 /* this layer and below */
 #include "authstore/usage.h"
+#include "command/command.h"
 #include "request/dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -31,11 +32,12 @@ struct SubRequest
 	MemContext *identity_mcx;
 	Identity identity;
 	uint64_t identity_revocations; /* the same for the request that found it */
-	AuthRequest authreq;  /* of subrequest_service(); its texts are in the
-							 request's memory */
-	const LogOp *op;	  /* of subrequest_propose() */
-	const KeyRange *keys; /* of subrequest_reader() and subrequest_scan() */
-	Buf audit_members;	  /* of subrequest_set_statement() */
+	AuthRequest authreq;   /* of subrequest_service(); its texts are in the
+							  request's memory */
+	const LogOp *op;	   /* of subrequest_propose() */
+	const Bytes *password; /* the same */
+	const KeyRange *keys;  /* of subrequest_reader() and subrequest_scan() */
+	Buf audit_members;	   /* of subrequest_set_statement() */
 };
 
 /* an event has a limited size, and no valid target is longer */
@@ -234,12 +236,13 @@ subrequest_member_rows(SubRequest *subreq, const MemberRequest *request,
 }
 
 void
-subrequest_propose(SubRequest *subreq, const LogOp *op, SubRequestDoneFn done,
-				   void *arg)
+subrequest_propose(SubRequest *subreq, const LogOp *op, const Bytes *password,
+				   SubRequestDoneFn done, void *arg)
 {
 	Request *req = make_request(subreq, &service_rpc, done, arg);
 
 	subreq->op = op;
+	subreq->password = password;
 	request_begin(req);
 	request_settle(req, request_identify(req, propose));
 }
@@ -404,6 +407,8 @@ propose(Request *req)
 	const SubRequest *subreq = req->protocol.state;
 	LogOp op = *subreq->op;
 
+	if (op.kind == LOGOP_STATEMENT)
+		return command_perm_statement(req, &op.statement, subreq->password);
 	return request_propose(req, &op, NULL);
 }
 

@@ -111,9 +111,13 @@ extern void subrequest_member_rows(SubRequest *subreq,
 								   const MemberRequest *request,
 								   SubRequestDoneFn done, void *arg);
 
-/* Propose an operation for the log, which lives until `done` is called. */
+/*
+ * Propose an operation for the log.  password: of CREATE USER, or NULL.  Both
+ * live until `done` is called.
+ */
 extern void subrequest_propose(SubRequest *subreq, const LogOp *op,
-							   SubRequestDoneFn done, void *arg);
+							   const Bytes *password, SubRequestDoneFn done,
+							   void *arg);
 
 extern bool subrequest_is_running(const SubRequest *subreq);
 

@@ -42,6 +42,7 @@ static uint32_t *objects;
 static uint32_t objects_cap;
 
 static CommandFence fence_of(const LogOp *op);
+static uint32_t add_objects(CommandFence *fence, AuthObject kind, Bytes names);
 static void add_object(CommandFence *fence, AuthObject kind, Bytes name);
 
 /*
@@ -91,6 +92,15 @@ fence_of(const LogOp *op)
 	CommandFence fence = {.base_index = op->base_index, .nchanged = 1};
 	AuthTarget target = logop_auth_target(op);
 
+	if (target.statement != NULL)
+	{
+		const uint32_t nusers =
+			add_objects(&fence, OBJECT_USER, target.statement->users);
+		const uint32_t nroles =
+			add_objects(&fence, OBJECT_ROLE, target.statement->roles);
+
+		fence.nchanged = nusers > 0 ? nusers : nroles;
+	}
 	if (target.user != NULL)
 		add_object(&fence, OBJECT_USER, *target.user);
 	if (target.role != NULL)
@@ -98,6 +108,18 @@ fence_of(const LogOp *op)
 	add_object(&fence, target.is_mode ? OBJECT_AUTH_ENABLED : OBJECT_ALL,
 			   BYTES_EMPTY);
 	return fence;
+}
+
+/* Add each of a statement's names, and return their number. */
+static uint32_t
+add_objects(CommandFence *fence, AuthObject kind, Bytes names)
+{
+	uint32_t n = 0;
+	Bytes name;
+
+	for (Cursor cur = cursor_make(names); cursor_get_bytes(&cur, &name); n++)
+		add_object(fence, kind, name);
+	return n;
 }
 
 static void

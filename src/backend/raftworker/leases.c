@@ -59,6 +59,7 @@ static bool has_followed;		  /* another leader, since the start */
 
 static void take_over(void);
 static void note_entry(const RaftEntry *entry);
+static bool deletes_users(const LogOp *op);
 static void forget_applied(void);
 static ErrCode admit_expiry(const StoreVersion *v, int64_t id);
 static void sift_checkpoint(const StoreVersion *v, LogOp *op);
@@ -114,7 +115,7 @@ leases_admit(LogOp *op)
 	}
 	if (error == ERR_NONE && leases_are_touched_by(op->kind))
 		list_add(&in_batch, op->lease.id, IN_BATCH);
-	if (op->kind == LOGOP_USER_DELETE)
+	if (deletes_users(op))
 		deletion_index = IN_BATCH;
 	return error;
 }
@@ -165,18 +166,29 @@ static void
 note_entry(const RaftEntry *entry)
 {
 	Bytes command = raft_entry_command(&entry->log);
+	const LogOpKind kind = logop_peek_kind(command);
 	LogOp op;
 
-	if (logop_peek_kind(command) == LOGOP_USER_DELETE &&
-		deletion_index != IN_BATCH)
-		deletion_index = entry->log.index;
 	/* These kinds have no arrays, so decoding needs no memory. */
-	if (!leases_are_touched_by(logop_peek_kind(command)) ||
+	if (!(leases_are_touched_by(kind) || logop_changes_auth(kind)) ||
 		!logop_decode(command, &op, NULL))
+		return;
+	if (deletes_users(&op) && deletion_index != IN_BATCH)
+		deletion_index = entry->log.index;
+	if (!leases_are_touched_by(kind))
 		return;
 	if (in_log.n == in_log.cap)
 		forget_applied();
 	list_add(&in_log, op.lease.id, entry->log.index);
+}
+
+/* Such an operation also revokes the users' leases that have no keys. */
+static bool
+deletes_users(const LogOp *op)
+{
+	return op->kind == LOGOP_USER_DELETE ||
+		   (op->kind == LOGOP_STATEMENT &&
+			op->statement.kind == PERMSTATEMENT_DROP_USER);
 }
 
 static void

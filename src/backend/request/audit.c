@@ -86,6 +86,9 @@ static AuditSettleFn settle;
 static ErrCode note_decision(Request *req, const StoreVersion *v,
 							 const AccessList *access, ErrCode error,
 							 bool is_enforced);
+static ErrCode queue_decision(Request *req, Bytes text, ErrCode error);
+static void put_parts(Buf *out, const PermStatement *s, Bytes members,
+					  ErrCode error);
 static void add_unchecked_login(Request *req);
 static PolicySource find_source(const Request *req, const StoreVersion *v,
 								const AccessOp *failed);
@@ -185,6 +188,7 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 {
 	AccessReport report = {.failed = NULL};
 	PolicySource source = {.module = BYTES_EMPTY};
+	Buf members;
 	Buf text;
 
 	if (error != ERR_NONE)
@@ -200,22 +204,30 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	if (error == ERR_NONE)
 		(void) explain_decision(v, &req->auth.identity, access, &report);
 	buf_init(&text, request_scratch(req));
-	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\",\"decision\":\"%s\"",
-			   class_of(req, access, error),
-			   strrchr(req->rpc->service, '.') + 1, req->rpc->method,
+	buf_init(&members, text.mcx);
+	buf_printf(&members, ",\"decision\":\"%s\"",
 			   error == ERR_NONE ? "permitted" : "denied");
 	if (error != ERR_NONE)
 	{
-		buf_printf(&text, ",\"error\":");
-		jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
+		buf_printf(&members, ",\"error\":");
+		jsontext_put_string(&members, bytes_from_cstr(err_info(error)->text));
 	}
 	if (!is_enforced)
-		buf_printf(&text, ",\"enforced\":false");
+		buf_printf(&members, ",\"enforced\":false");
 	if (source.module.len > 0)
-		put_key(&text, "module", source.module);
+		put_key(&members, "module", source.module);
 	if (source.rule.len > 0)
-		put_key(&text, "rule", source.rule);
-	buf_append(&text, req->audit.members.data, req->audit.members.len);
+		put_key(&members, "rule", source.rule);
+	buf_append(&members, req->audit.members.data, req->audit.members.len);
+	if (access->op != NULL && access->op->kind == LOGOP_STATEMENT)
+	{
+		put_parts(&text, &access->op->statement, buf_bytes(&members), error);
+		return queue_decision(req, buf_bytes(&text), error);
+	}
+	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\"",
+			   class_of(req, access, error),
+			   strrchr(req->rpc->service, '.') + 1, req->rpc->method);
+	buf_append(&text, members.data, members.len);
 	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
 	{
 		if (access->op != NULL)
@@ -229,16 +241,60 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 		else if (report.failed != NULL)
 			put_needs(&text, report.failed, NULL, 1);
 	}
+	return queue_decision(req, buf_bytes(&text), error);
+}
+
+/* Queue the events of a decision.  Returns `error`, or ERR_NOT_AUDITED. */
+static ErrCode
+queue_decision(Request *req, Bytes text, ErrCode error)
+{
 	/*
 	 * permissions may be checked twice, as before and after hashing a password
 	 */
-	if (!request_is_stream(req) &&
-		bytes_equal(buf_bytes(&text), req->audit.last_event))
+	if (!request_is_stream(req) && bytes_equal(text, req->audit.last_event))
 		return error;
-	if (!add_event(req, buf_bytes(&text)))
+	if (!add_event(req, text))
 		return guc_audit_required ? ERR_NOT_AUDITED : error;
-	req->audit.last_event = buf_bytes(&text);
+	req->audit.last_event = text;
 	return error;
+}
+
+/*
+ * An event with these members for each part of a statement, under the name of
+ * etcd's call for that change.  So one search finds a change, however it was
+ * made.  Of a statement that is denied, only the first part is noted.
+ */
+static void
+put_parts(Buf *out, const PermStatement *s, Bytes members, ErrCode error)
+{
+	static const char *const calls[] = {
+		[PERMSTATEMENT_CREATE_USER] = "Auth/UserAdd",
+		[PERMSTATEMENT_DROP_USER] = "Auth/UserDelete",
+		[PERMSTATEMENT_CREATE_ROLE] = "Auth/RoleAdd",
+		[PERMSTATEMENT_DROP_ROLE] = "Auth/RoleDelete",
+		[PERMSTATEMENT_GRANT_ROLE] = "Auth/UserGrantRole",
+		[PERMSTATEMENT_GRANT_ROLE_UNTIL] = "Console/Administer",
+		[PERMSTATEMENT_REVOKE_ROLE] = "Auth/UserRevokeRole",
+		[PERMSTATEMENT_GRANT_KEYS] = "Auth/RoleGrantPermission",
+		[PERMSTATEMENT_REVOKE_KEYS] = "Auth/RoleRevokePermission",
+		[PERMSTATEMENT_LIMIT_ROLE] = "Console/Administer",
+	};
+
+	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
+	{
+		const LogOp op = permstatement_part_op(&part);
+
+		Assert(part.kind < lengthof(calls));
+		buf_printf(out, "\"class\":\"%s\",\"rpc\":\"%s\"",
+				   error == ERR_NONE ? "auth" : "denied", calls[part.kind]);
+		buf_append(out, members.data, members.len);
+		put_auth_change(out, &op);
+		if (part.kind == PERMSTATEMENT_REVOKE_KEYS)
+			put_permission(out, op.role.perm_type);
+		buf_put_u8(out, '\n');
+		if (error != ERR_NONE)
+			break;
+	}
 }
 
 /*

@@ -18,6 +18,7 @@ static Bytes user_of(const LogOp *op);
 static bool accepts_operation(const Filter *filter, const DecodedEntry *entry);
 static bool accepts_txn(const Filter *filter, const TxnOp *txn);
 static bool accepts_part(const Filter *filter, const KvOp *op);
+static bool accepts_statement(const Filter *filter, const PermStatement *s);
 static bool wants_target(const Filter *filter, AuthTarget target);
 static bool wants_changes(const Filter *filter, Bytes encoded);
 static bool wants_prefix(const Filter *filter, Bytes prefix);
@@ -58,6 +59,8 @@ accepts_operation(const Filter *filter, const DecodedEntry *entry)
 			has_keys = wants_range(filter, &op->delete.range);
 			break;
 		case LOGOP_ANY_AUTH:
+			if (op->kind == LOGOP_STATEMENT)
+				return accepts_statement(filter, &op->statement);
 			has_keys = wants_target(filter, logop_auth_target(op));
 			break;
 		case LOGOP_COMPACT:
@@ -102,6 +105,23 @@ accepts_part(const Filter *filter, const KvOp *op)
 				   wants_range(filter, &op->delete.range);
 		case KVOP_TXN:
 			return accepts_txn(filter, &op->txn);
+	}
+	return false;
+}
+
+/* Like a transaction, a statement is also found by the kinds of its parts. */
+static bool
+accepts_statement(const Filter *filter, const PermStatement *s)
+{
+	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
+	{
+		const LogOp op = permstatement_part_op(&part);
+
+		if ((wants_kind(filter, KIND_LOGOP_STATEMENT) ||
+			 wants_kind(filter, describe_kind_of(op.kind))) &&
+			(!filter->has_prefix ||
+			 wants_target(filter, logop_auth_target(&op))))
+			return true;
 	}
 	return false;
 }

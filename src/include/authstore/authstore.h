@@ -240,6 +240,8 @@ typedef struct AuthSink
 	void (*on_tokens_invalid)(void *arg, Bytes user);
 	/* after on_user, if the user is new */
 	void (*on_user_added)(void *arg, Bytes name);
+	/* after on_tokens_invalid, if the user is gone */
+	void (*on_user_deleted)(void *arg, Bytes name);
 	void *arg;
 } AuthSink;
 

@@ -46,4 +46,10 @@ extern bool permchanges_sets_role(const PermChanges *changes, Bytes name);
 extern void permchanges_digest(const StoreVersion *v,
 							   uint8_t digest[PERMISSIONS_DIGEST_BYTES]);
 
+/* The entry for changes that were planned on v.  It is in mcx, and borrows
+ * nothing. */
+extern LogOp permchanges_make_entry(const StoreVersion *v,
+									const PermChanges *changes,
+									MemContext *mcx);
+
 #endif /* AUTHSTORE_PERMCHANGES_H */

@@ -68,4 +68,18 @@ extern ErrCode permmodel_run(PermModel *model, const PermStatement *s,
 extern PermChanges permmodel_changes(const PermModel *before,
 									 const PermModel *after);
 
+/*
+ * The changes that a statement would make to v, or its error.  They are in mcx,
+ * and borrow from v and the statement.
+ */
+extern ErrCode permmodel_plan(const StoreVersion *v, const PermStatement *s,
+							  MemContext *mcx, PermChanges *changes);
+
+/*
+ * Thread: apply.  Carry out a valid statement that the caller has authorized.
+ * After an error the draft is unchanged.  mcx is for temporary data.
+ */
+extern ErrCode permmodel_apply(StoreVersion *draft, const PermStatement *s,
+							   const AuthSink *sink, MemContext *mcx);
+
 #endif /* AUTHZ_PERMMODEL_H */

@@ -9,6 +9,7 @@
 #ifndef COMMAND_COMMAND_H
 #define COMMAND_COMMAND_H
 
+#include "common/permstatement.h"
 #include "request/request.h"
 
 /* kv.c */
@@ -58,6 +59,14 @@ extern ReqResult command_role_list(Request *req);
 extern ReqResult command_role_delete(Request *req);
 extern ReqResult command_role_grant_permission(Request *req);
 extern ReqResult command_role_revoke_permission(Request *req);
+
+/*
+ * permchange.c.  Not an RPC: the console runs a valid statement with it, whose
+ * texts last as long as the request.  password: of CREATE USER, or NULL; it is
+ * copied.  The response is one byte: 0 if there was nothing to change.
+ */
+extern ReqResult command_perm_statement(Request *req, const PermStatement *s,
+										const Bytes *password);
 
 /* cluster.c, maintenance.c, hash.c, snapshot.c, health.c */
 extern ReqResult command_member_list(Request *req);

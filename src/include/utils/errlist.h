@@ -77,6 +77,7 @@ ERR(ERR_TOO_MANY_MEMBERS, 9, 400, "54000", "claviger: a cluster has at most 64 m
 ERR(ERR_NO_PEER_PORT, 9, 400, "55000", "claviger: this member cannot listen for other members; its log names the setting to change")
 ERR(ERR_NEEDS_FORMAT, 9, 400, "55000", "claviger: this needs a newer data format; upgrade all members and run FINALIZE UPGRADE")
 ERR(ERR_FORMAT_NOT_AGREED, 9, 400, "55000", "claviger: not all members are connected and support the data format")
+ERR(ERR_PARTLY_DONE, 9, 400, "40003", "claviger: only some parts of the statement were carried out")
 ERR(ERR_PLAN_OUTDATED, 9, 400, "40001", "claviger: users or roles have changed since the plan")
 /* 11 OutOfRange */
 ERR(ERR_COMPACTED, 11, 400, "72000", "etcdserver: mvcc: required revision has been compacted")

@@ -32,6 +32,7 @@
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "authz/authorize.h"
+#include "authz/permmodel.h"
 #include "common/logop.h"
 #include "common/valueref.h"
 #include "state/apply/owners.h"
@@ -91,7 +92,8 @@ static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
-static ErrCode apply_auth(ApplyState *apply, const LogOp *op);
+static ErrCode apply_auth(ApplyState *apply, Entry *entry);
+static void forget_user(void *arg, Bytes user);
 static void release_leases(void *arg, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_tokens(ApplyState *apply, const LogOp *op);
@@ -137,6 +139,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.on_tokens_invalid = invalidate_tokens,
 		/* a new user ends the user of a module who had the name */
 		.on_user_added = release_leases,
+		.on_user_deleted = forget_user,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
@@ -317,7 +320,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			apply_lease_checkpoint(apply, entry);
 			return ERR_NONE;
 		case LOGOP_ANY_AUTH:
-			return apply_auth(apply, &entry->op);
+			return apply_auth(apply, entry);
 		case LOGOP_LOGIN:
 			return apply_login(apply, entry);
 		case LOGOP_LOGINS_USED:
@@ -468,25 +471,36 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
  * and the prefixes whose bytes are counted.
  */
 static ErrCode
-apply_auth(ApplyState *apply, const LogOp *op)
+apply_auth(ApplyState *apply, Entry *entry)
 {
+	const LogOp *op = &entry->op;
+	const uint64_t old_revision = apply->draft->auth_revision;
 	const UsageChange usage = usage_change(apply);
-	ErrCode error = auth_apply(apply->draft, op, &apply->auth);
-	uint8_t subject[USAGE_SUBJECT_BYTES];
+	ErrCode error = op->kind == LOGOP_STATEMENT ?
+						permmodel_apply(apply->draft, &op->statement,
+										&apply->auth, apply->scratch) :
+						auth_apply(apply->draft, op, &apply->auth);
 
 	if (error != ERR_NONE)
 		return error;
+	entry->result->count = apply->draft->auth_revision != old_revision;
 	valuecipher_note_revocation();
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);
-	if (op->kind == LOGOP_USER_DELETE)
-		usage_discard(&usage,
-					  usage_subject(USAGE_OF_USER, op->user.name, subject), 0);
-	if (op->kind == LOGOP_USER_DELETE)
-		release_leases(apply, op->user.name);
 	if (logop_has(op->kind, OP_CHANGES_LIMITS))
 		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
+}
+
+/* AuthSink.on_user_deleted: the record of use and the leases go too. */
+static void
+forget_user(void *arg, Bytes user)
+{
+	const UsageChange usage = usage_change(arg);
+	uint8_t subject[USAGE_SUBJECT_BYTES];
+
+	usage_discard(&usage, usage_subject(USAGE_OF_USER, user, subject), 0);
+	release_leases(arg, user);
 }
 
 /*

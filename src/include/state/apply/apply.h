@@ -23,7 +23,8 @@ typedef struct ApplyResult
 {
 	ErrCode error;
 	int64_t revision; /* for the response header */
-	int64_t count;	  /* deleted keys; txn: 1 if succeeded */
+	/* deleted keys; txn: 1 if succeeded; users, roles: 1 if any has changed */
+	int64_t count;
 	/*
 	 * the response's fields without the header; store_alloc()ed, or NULL; the
 	 * caller frees it
