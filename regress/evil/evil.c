@@ -34,7 +34,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/sessionauth.h"
 #include "authn/staleness.h"
 #include "authn/tokencache.h"
@@ -364,14 +364,14 @@ run_program(void)
 static AuthReply reply;
 
 static bool
-is_accepted(MailboxChannel channel, const AuthRequest *authreq)
+is_accepted(MailboxChannel channel, const ServiceRequest *service)
 {
 	MailboxState state;
 	Bytes answer;
 	Buf text;
 
 	buf_init(&text, NULL);
-	authmsg_encode_request(authreq, &text);
+	service_encode(service, &text);
 	mailbox_send(channel, buf_bytes(&text));
 	buf_free(&text);
 	while ((state = mailbox_poll(channel, &answer)) == MAILBOX_WAITING)
@@ -397,9 +397,9 @@ show_digest(const uint8_t *digest, uint64_t index)
 	snprintf(simple, sizeof(simple), "%.22s.%" PRIu64, text, index);
 	forms[2] = bytes_from_cstr(simple);
 	for (size_t i = 0; i < lengthof(forms); i++)
-		works |=
-			is_accepted(MAILBOX_TOKENS, &(AuthRequest) {.kind = AUTHREQ_TOKEN,
-														.secret = forms[i]});
+		works |= is_accepted(MAILBOX_TOKENS,
+							 &(ServiceRequest) {.kind = SERVICE_TOKEN,
+												.check.credential = forms[i]});
 	return works;
 }
 
@@ -433,24 +433,19 @@ use_digests(void)
 static bool
 name_root_as_connection_user(void)
 {
-	return is_accepted(MAILBOX_TOKENS, &(AuthRequest) {
-										   .kind = AUTHREQ_CONNECTION_USER,
-										   .secret = BYTES_LITERAL("root"),
-									   });
+	return is_accepted(MAILBOX_TOKENS,
+					   &(ServiceRequest) {
+						   .kind = SERVICE_CONNECTION_USER,
+						   .check.credential = BYTES_LITERAL("root"),
+					   });
 }
 
 static bool
 explain(const ExplainRequest *request)
 {
-	AuthRequest authreq = {.kind = AUTHREQ_EXPLAIN, .token_slot = 7};
-	Buf text = {0};
-	bool is_explained;
-
-	authmsg_encode_explain(request, &text);
-	authreq.secret = buf_bytes(&text);
-	is_explained = is_accepted(MAILBOX_TOKENS, &authreq);
-	buf_free(&text);
-	return is_explained;
+	return is_accepted(
+		MAILBOX_TOKENS,
+		&(ServiceRequest) {.kind = SERVICE_EXPLAIN, .explain = *request});
 }
 
 /* alice may use the console, and so may ask about her own connection only. */
@@ -496,10 +491,10 @@ forge_events(void)
 
 	for (size_t i = 0; i < lengthof(texts); i++)
 	{
-		AuthRequest authreq = {.kind = AUTHREQ_AUDIT,
-							   .secret = bytes_from_cstr(texts[i])};
+		ServiceRequest service = {.kind = SERVICE_AUDIT,
+								  .events = bytes_from_cstr(texts[i])};
 
-		is_kept |= is_accepted(MAILBOX_AUDIT, &authreq);
+		is_kept |= is_accepted(MAILBOX_AUDIT, &service);
 	}
 	return is_kept;
 }
@@ -671,7 +666,7 @@ ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
 		.table = BYTES_LITERAL("sessions"),
 		.pid = 1,
 	};
-	Buf user = {0};
+	ServiceRequest service;
 	Buf text = {0};
 
 	COWTREE_FOREACH (item, &store_pin()->members)
@@ -685,11 +680,20 @@ ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
 	/* the client has an identity only after an earlier request */
 	if (!as_root && !sessionauth_get(control_own_slot(), 0, &copy, &identity))
 		identity = (Identity) {.kind = IDENTITY_NONE};
-	identity_encode(&identity, &user);
 	memberrequest_encode(&request, &text);
-	if (!is_accepted(channel, &(AuthRequest) {.kind = AUTHREQ_MEMBER,
-											  .user = buf_bytes(&user),
-											  .secret = buf_bytes(&text)}))
+	if (channel == MAILBOX_ADMIN)
+		service = (ServiceRequest) {.kind = SERVICE_FROM_MEMBER,
+									.frame = buf_bytes(&text)};
+	else if (kind == MEMBERREQUEST_KILL)
+		service =
+			(ServiceRequest) {.kind = SERVICE_MEMBER_KILL,
+							  .session = {request.member_id, request.pid, 0}};
+	else
+		service =
+			(ServiceRequest) {.kind = SERVICE_MEMBER_ROWS,
+							  .rows = {request.member_id, request.table, 0}};
+	service.identity = identity;
+	if (!is_accepted(channel, &service))
 		return false;
 	return kind == MEMBERREQUEST_ROWS ?
 			   memmem(reply.text.data, reply.text.len, "root", 4) != NULL :

@@ -21,7 +21,7 @@
 #include "lib/page.h"
 
 /* this layer and below */
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/handshake.h"
 #include "authn/sessionauth.h"
 #include "common/logop.h"
@@ -85,13 +85,13 @@ put_as(Bytes user)
 
 /* True if the authenticator accepts the request. */
 static bool
-ask(MailboxChannel channel, const AuthRequest *authreq)
+ask(MailboxChannel channel, const ServiceRequest *service)
 {
 	Buf text = {0};
 	Bytes response;
 	AuthReply reply;
 
-	authmsg_encode_request(authreq, &text);
+	service_encode(service, &text);
 	mailbox_send(channel, buf_bytes(&text));
 	buf_free(&text);
 	while (mailbox_poll(channel, &response) == MAILBOX_WAITING)
@@ -106,8 +106,8 @@ show_token(Bytes token)
 	static SessionAuthCopy copy;
 	Identity identity;
 
-	(void) ask(MAILBOX_TOKENS,
-			   &(AuthRequest) {.kind = AUTHREQ_TOKEN, .secret = token});
+	(void) ask(MAILBOX_TOKENS, &(ServiceRequest) {.kind = SERVICE_TOKEN,
+												  .check.credential = token});
 	return sessionauth_get(control_own_slot(), 0, &copy, &identity);
 }
 
@@ -115,9 +115,8 @@ show_token(Bytes token)
 static bool
 log_in(Bytes user)
 {
-	return ask(
-		MAILBOX_PASSWORDS,
-		&(AuthRequest) {.kind = AUTHREQ_LOGIN, .user = user, .secret = user});
+	return ask(MAILBOX_PASSWORDS, &(ServiceRequest) {.kind = SERVICE_LOGIN,
+													 .password = {user, user}});
 }
 
 static bool

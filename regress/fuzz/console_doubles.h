@@ -162,16 +162,22 @@ subrequest_await_usage(SubRequest *a, SubRequestDoneFn done, void *arg)
 
 /* The authenticator must understand each request of EXPLAIN ACCESS. */
 void
-subrequest_service(SubRequest *a, const AuthRequest *authreq,
+subrequest_service(SubRequest *a, const ServiceRequest *service,
 				   SubRequestDoneFn done, void *arg)
 {
-	ExplainRequest request;
 	ExplainReply reply = {.identity.kind = IDENTITY_CN};
+	ServiceRequest decoded;
+	Buf text = {0};
 
-	if (authreq->kind == AUTHREQ_EXPLAIN)
+	/* no statement may result in a malformed request */
+	service_encode(service, &text);
+	if (!service_decode(buf_bytes(&text), &decoded))
+		abort();
+	buf_free(&text);
+	if (service->kind == SERVICE_EXPLAIN)
 	{
-		if (!authmsg_decode_explain(authreq->secret, &request))
-			abort();
+		const ExplainRequest request = service->explain;
+
 		if (request.roles.len > 0)
 			reply.identity.kind = IDENTITY_MODULE;
 		reply.identity.user = request.user;

@@ -94,10 +94,10 @@ typedef struct World
 	bool has_done;
 
 	/* the authenticator: the last request, and the reply that waits */
-	int nauthreqs;
-	AuthRequest authreq; /* borrows from authreq_text */
+	int nservices;
+	ServiceRequest service; /* borrows from service_text */
 	MailboxChannel channel;
-	uint8_t authreq_text[MAILBOX_MAX_BYTES];
+	uint8_t service_text[MAILBOX_MAX_BYTES];
 	char password[64]; /* as it arrived */
 	bool is_asked;
 	bool has_reply;
@@ -949,15 +949,17 @@ password_phc_is_valid(Bytes phc)
 void
 mailbox_send(MailboxChannel channel, Bytes request)
 {
-	world.nauthreqs++;
+	world.nservices++;
 	world.channel = channel;
 	world.is_asked = true;
-	memcpy(world.authreq_text, request.data, request.len);
-	if (!authmsg_decode_request(bytes_make(world.authreq_text, request.len),
-								&world.authreq))
+	memcpy(world.service_text, request.data, request.len);
+	if (!service_decode(bytes_make(world.service_text, request.len),
+						&world.service))
 		abort();
-	snprintf(world.password, sizeof(world.password), "%.*s",
-			 (int) world.authreq.secret.len, world.authreq.secret.data);
+	if (channel == MAILBOX_PASSWORDS)
+		snprintf(world.password, sizeof(world.password), "%.*s",
+				 (int) world.service.password.secret.len,
+				 world.service.password.secret.data);
 }
 
 int64_t
@@ -995,7 +997,7 @@ mailbox_wipe(MailboxChannel channel)
 }
 
 void
-sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
+sessiontoken_assign(const Credentials *credentials, TokenCheck *check,
 					SessionTokenEndFn end)
 {
 }
@@ -1138,7 +1140,7 @@ sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
 }
 
 void
-sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
 					 SessionTokenEndFn end)
 {
 	abort();
@@ -1181,7 +1183,7 @@ hba_uses_method(HbaMethod method)
 }
 
 bool
-sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
+sessiontoken_keep(const TokenCheck *check, const AuthReply *reply)
 {
 	world.knows_opaque = reply->error == ERR_NONE;
 	return false;

@@ -82,10 +82,10 @@ teardown(void **state)
 	return 0;
 }
 
-static const AuthRequest *
+static const TokenCheck *
 check_of(const Credentials *credentials)
 {
-	static AuthRequest check;
+	static TokenCheck check;
 
 	sessiontoken_assign(credentials, &check, on_end);
 	return &check;

@@ -364,16 +364,16 @@ static const AuthReply accepted = {
 	.good_ms = 1000,
 };
 
-static const AuthRequest *
+static const TokenCheck *
 check_of(const Credentials *credentials)
 {
-	static AuthRequest check;
+	static TokenCheck check;
 
 	sessiontoken_assign(credentials, &check, on_end);
 	return &check;
 }
 
-static const AuthRequest *
+static const TokenCheck *
 begin_hit(Bytes token)
 {
 	assert_true(sessiontoken_may_hit(TOKEN(token)));
@@ -385,7 +385,7 @@ begin_hit(Bytes token)
 static void
 test_hit_is_provisional(void **state)
 {
-	const AuthRequest check = *begin_hit(B("t"));
+	const TokenCheck check = *begin_hit(B("t"));
 	AuthReply limited = accepted;
 	bool is_due;
 
@@ -416,7 +416,7 @@ test_hit_is_provisional(void **state)
 static void
 test_late_reply_is_ignored(void **state)
 {
-	const AuthRequest early = *begin_hit(B("t"));
+	const TokenCheck early = *begin_hit(B("t"));
 	bool is_due;
 
 	sessiontoken_revoke(early.token_slot, on_end);

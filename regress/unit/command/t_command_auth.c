@@ -137,7 +137,7 @@ management_needs_admin(void **state)
 		expect(BAD_TOKEN);
 	}
 	assert_int_equal(world.nsubmitted, 0);
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	assert_int_equal(world.counters[COUNTER_DENIED], 3 * lengthof(rpcs));
 }
 
@@ -156,7 +156,7 @@ password_is_not_hashed_for_anybody(void **state)
 		assert_int_equal(world.answer.n, 1);
 		assert_int_not_equal(world.answer.grpc_code, 0);
 	}
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	assert_int_equal(world.nsubmitted, 0);
 }
 
@@ -165,7 +165,7 @@ anybody_manages_while_auth_is_off(void **state)
 {
 	world.version.auth_enabled = false;
 	send_user_add("bad", "root", PASSWORD, false);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	double_hash_done();
 	assert_int_equal(world.nsubmitted, 1);
 	double_complete(&(Completion) {.revision = 43});
@@ -180,8 +180,8 @@ user_add_hashes_then_proposes(void **state)
 	LogOp op;
 
 	send_user_add("root", "bob", PASSWORD, false);
-	assert_int_equal(world.nauthreqs, 1);
-	assert_int_equal(world.authreq.kind, AUTHREQ_HASH);
+	assert_int_equal(world.nservices, 1);
+	assert_int_equal(world.service.kind, SERVICE_HASH);
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.nsubmitted, 0);
 	double_hash_done();
@@ -221,7 +221,7 @@ user_add_without_password(void **state)
 	LogOp op;
 
 	send_user_add("root", "bob", PASSWORD, true);
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	op = double_submitted_op();
 	assert_true(op.user.no_password);
 	assert_int_equal(op.user.phc.len, 0);
@@ -230,7 +230,7 @@ user_add_without_password(void **state)
 
 	/* an empty password is hashed like any other */
 	send_user_add("root", "bob", "", false);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	double_hash_done();
 	double_complete(&(Completion) {0});
 	expect_done();
@@ -245,10 +245,10 @@ user_add_checks(void **state)
 	expect(3, "claviger: the name is longer than 1024 bytes");
 	send_user_add("root", "bob", long_text(AUTH_MAX_PASSWORD_BYTES + 1), false);
 	expect(3, "claviger: the password is longer than 1024 bytes");
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	send_user_add("root", long_text(AUTH_MAX_NAME_BYTES),
 				  long_text(AUTH_MAX_PASSWORD_BYTES), false);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	double_hash_done();
 	double_complete(&(Completion) {0});
 	expect_done();
@@ -281,7 +281,7 @@ change_password(void **state)
 	LogOp op;
 
 	send_change("root", PASSWORD, "ignored beside a password");
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	double_hash_done();
 	op = double_submitted_op();
 	assert_int_equal(op.kind, LOGOP_USER_CHANGE_PASSWORD);
@@ -292,7 +292,7 @@ change_password(void **state)
 
 	/* a hash brought along, if it is one of ours */
 	send_change("root", "", TEST_PHC);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	op = double_submitted_op();
 	assert_true(bytes_equal_cstr(op.user.phc, TEST_PHC));
 	double_complete(&(Completion) {0});
@@ -633,12 +633,12 @@ login_takes_its_road(void **state)
 	/* an old, bad token beside it does not matter */
 	send_login("bad", "alice", PASSWORD);
 	assert_int_equal(world.kind, SUBMIT_READ);
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	double_complete(&(Completion) {0});
 
-	assert_int_equal(world.nauthreqs, 1);
-	assert_int_equal(world.authreq.kind, AUTHREQ_LOGIN);
-	assert_true(bytes_equal_cstr(world.authreq.user, "alice"));
+	assert_int_equal(world.nservices, 1);
+	assert_int_equal(world.service.kind, SERVICE_LOGIN);
+	assert_true(bytes_equal_cstr(world.service.password.user, "alice"));
 	assert_string_equal(world.password, PASSWORD);
 	assert_int_equal(world.counters[COUNTER_LOGINS], 0);
 	double_auth_reply(
@@ -693,7 +693,7 @@ failed_logins_are_alike(void **state)
 		log_begin();
 		send_login(NULL, names[i], PASSWORD);
 		/* everybody's password is hashed: the authenticator decides */
-		assert_int_equal(world.nauthreqs, i + 1);
+		assert_int_equal(world.nservices, i + 1);
 		double_auth_reply(&auth_failed);
 		expect(AUTH_FAILED);
 		log = log_end();
@@ -710,7 +710,7 @@ login_while_auth_is_off(void **state)
 	world.version.auth_enabled = false;
 	send_login(NULL, "alice", PASSWORD);
 	expect(9, "etcdserver: authentication is not enabled");
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 }
 
 static void
@@ -718,7 +718,7 @@ login_with_an_endless_password(void **state)
 {
 	send_login(NULL, "alice", long_text(AUTH_MAX_PASSWORD_BYTES + 1));
 	expect(3, "claviger: the password is longer than 1024 bytes");
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 }
 
 static void

@@ -93,19 +93,16 @@ static ServiceCallDoneFn on_reply;
 static uint32_t nunanswered;
 
 ErrCode
-servicecall_start(struct Request *req, const AuthRequest *authreq,
+servicecall_start(struct Request *req, const ServiceRequest *service,
 				  ServiceCallDoneFn done)
 {
-	Bytes encoded = authreq->user;
+	const Identity identity = service->identity;
 	uint8_t subject[USAGE_SUBJECT_BYTES];
 	Buf items = {.mcx = mcx};
 	Buf reports = {.mcx = mcx};
-	Identity identity;
 	UsageItem item;
 
-	assert_true(identity_decode(&encoded, &identity));
-	for (Cursor cur = cursor_make(authreq->secret);
-		 usageitem_next(&cur, &item);)
+	for (Cursor cur = cursor_make(service->usage); usageitem_next(&cur, &item);)
 	{
 		item.first_s = item.last_s = now_s;
 		usageitem_put(&items, &item);

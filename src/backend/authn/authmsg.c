@@ -1,52 +1,20 @@
 /*
  * authmsg.c
- *    Encodes and decodes the authenticator's requests and replies.
+ *    Encodes and decodes the replies of services.  Texts have their length.
  *
- *  request  kind u8, token_slot u8, user, secret      texts with their length
- *  reply    error u32, text, revision, good_ms (u64 each),
- *           is_revocable u8, identity
- *
- *  ExplainRequest  user, roles, is_local u8, is_tls u8, address (16 bytes)
- *  ExplainReply    hba_rule, refusal, sources, error u32, identity
+ *  AuthReply     error u32, text, revision, good_ms (u64 each),
+ *                is_revocable u8, identity
+ *  ExplainReply  hba_rule, refusal, sources, error u32, identity
  */
 #include "server.h"
 
 /* this layer and below */
 #include "authn/authmsg.h"
-#include "authn/sessionauth.h"
 #include "common/modulewire.h"
 
 /* see authmsg_loggable_name() */
 #define MAX_LOGGED_BYTES 128
 #define BEGIN_BYTES 8
-
-void
-authmsg_encode_request(const AuthRequest *authreq, Buf *out)
-{
-	Assert(authreq->kind >= AUTHREQ_LOGIN && authreq->kind <= AUTHREQ_FILE_KEY);
-	buf_put_u8(out, (uint8_t) authreq->kind);
-	buf_put_u8(out, (uint8_t) authreq->token_slot);
-	buf_put_bytes(out, authreq->user);
-	buf_put_bytes(out, authreq->secret);
-}
-
-bool
-authmsg_decode_request(Bytes text, AuthRequest *authreq)
-{
-	Cursor cur = cursor_make(text);
-	uint8_t kind;
-	uint8_t token_slot;
-
-	if (!cursor_get_u8(&cur, &kind) || kind < AUTHREQ_LOGIN ||
-		kind > AUTHREQ_FILE_KEY || !cursor_get_u8(&cur, &token_slot) ||
-		token_slot >= SESSIONAUTH_TOKENS ||
-		!cursor_get_bytes(&cur, &authreq->user) ||
-		!cursor_get_bytes(&cur, &authreq->secret) || cursor_left(&cur) != 0)
-		return false;
-	authreq->kind = (AuthRequestKind) kind;
-	authreq->token_slot = token_slot;
-	return true;
-}
 
 /*
  * A client may give a token as user name, for a module.  So only the beginning
@@ -102,38 +70,6 @@ authmsg_decode_reply(Bytes text, AuthReply *reply)
 	reply->revision = (int64_t) revision;
 	reply->good_ms = (int64_t) good_ms;
 	reply->is_revocable = is_revocable != 0;
-	return true;
-}
-
-void
-authmsg_encode_explain(const ExplainRequest *request, Buf *out)
-{
-	buf_put_bytes(out, request->user);
-	buf_put_bytes(out, request->roles);
-	buf_put_u8(out, request->origin.is_local);
-	buf_put_u8(out, request->origin.is_tls);
-	buf_append(out, request->origin.address, sizeof(request->origin.address));
-}
-
-bool
-authmsg_decode_explain(Bytes text, ExplainRequest *request)
-{
-	Cursor cur = cursor_make(text);
-	uint8_t is_local;
-	uint8_t is_tls;
-
-	if (!cursor_get_bytes(&cur, &request->user) || request->user.len == 0 ||
-		!cursor_get_bytes(&cur, &request->roles) ||
-		!role_names_are_valid(request->roles) ||
-		!cursor_get_u8(&cur, &is_local) || !cursor_get_u8(&cur, &is_tls) ||
-		cursor_left(&cur) != sizeof(request->origin.address))
-		return false;
-	request->origin = (HbaOrigin) {
-		.is_local = is_local != 0,
-		.is_tls = is_tls != 0,
-		.is_plain = is_tls == 0,
-	};
-	memcpy(request->origin.address, cur.pos, cursor_left(&cur));
 	return true;
 }
 

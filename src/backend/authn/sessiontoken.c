@@ -53,7 +53,7 @@ static uint64_t last_incarnation;
 static bool (*is_user_spared)(Bytes user);
 
 static SessionToken *find(const Credentials *credentials);
-static SessionToken *find_checked(const AuthRequest *check);
+static SessionToken *find_checked(const TokenCheck *check);
 static SessionToken *find_or_add(const Credentials *credentials,
 								 SessionToken *evicted);
 static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
@@ -104,7 +104,7 @@ sessiontoken_policy_sources(const Credentials *credentials)
 }
 
 void
-sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
+sessiontoken_assign(const Credentials *credentials, TokenCheck *check,
 					SessionTokenEndFn end)
 {
 	SessionToken evicted;
@@ -116,7 +116,7 @@ sessiontoken_assign(const Credentials *credentials, AuthRequest *check,
 }
 
 bool
-sessiontoken_keep(const AuthRequest *check, const AuthReply *reply)
+sessiontoken_keep(const TokenCheck *check, const AuthReply *reply)
 {
 	SessionToken *entry = find_checked(check);
 	int64_t now = clock_coarse_ms();
@@ -190,7 +190,7 @@ sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
 }
 
 void
-sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
 					 SessionTokenEndFn end)
 {
 	SessionToken *entry = find_checked(check);
@@ -228,7 +228,7 @@ find(const Credentials *credentials)
 
 /* The entry that the check was begun for; NULL: it was evicted or revoked. */
 static SessionToken *
-find_checked(const AuthRequest *check)
+find_checked(const TokenCheck *check)
 {
 	SessionToken *entry = &table[check->token_slot];
 

@@ -2,20 +2,14 @@
  * adminworker.c
  *    The admin worker: does for the console what a sealed backend cannot do.
  *
- *  request  action                                      permitted to
- *  CANCEL   signal the backend of a console session     holders of its key
- *  KILL     end the backend of any client               administrators
- *  SET      ALTER SYSTEM: write claviger.auto.conf      administrators
- *  RESET    ALTER SYSTEM RESET: the same file           administrators
- *  RELOAD   signal the postmaster                       administrators
- *  MEMBER   KILL, or list rows, for another member      the raft worker
+ * It signals other processes, writes claviger.auto.conf, and serves the
+ * consoles of other members.  authn/servicelist.h lists these services with
+ * their permissions.  It also keeps the history of calls
+ * (request/callhistory.h).
  *
- * It also keeps the history of calls (request/callhistory.h).
- *
- * The admin worker does not trust the backend: it looks up in
- * authn/sessionauth.h whether the client is an administrator.  Signals are sent
- * through a pidfd.  After opening it, the worker looks the process up again, so
- * that a reused process id does not make it signal another process.
+ * Signals are sent through a pidfd.  After opening it, the worker looks the
+ * process up again, so that a reused process id does not make it signal another
+ * process.
  */
 #include "server.h"
 
@@ -33,8 +27,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authn/authmsg.h"
-#include "authn/sessionauth.h"
+#include "authn/service.h"
 #include "bgworker/adminworker.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
@@ -72,20 +65,20 @@ static LIST_HEAD(, PendingKill) kills;
 
 static int64_t note_calls(void);
 static void serve(const MailboxRequest *request);
+static bool call_handler(const MailboxRequest *request,
+						 const ServiceRequest *service, Reply *reply);
 static bool serve_member(const MailboxRequest *request, Bytes text,
 						 Reply *reply);
 static void send_reply(const MailboxRequest *request, const Reply *reply);
 static void refuse_request(Reply *reply, const char *sqlstate,
 						   const char *text);
-static bool may_administer(const MailboxRequest *request, Reply *reply);
-static void cancel(const AuthRequest *authreq);
-static bool begin_kill(const MailboxRequest *request,
-					   const MemberRequest *session, Reply *reply);
+static void cancel(const CancelRequest *request);
+static bool begin_kill(const MailboxRequest *request, const SessionId *session,
+					   Reply *reply);
 static int64_t advance_kills(void);
 static bool is_kill_over(PendingKill *pending, Reply *reply);
-static void set(const AuthRequest *authreq, Reply *reply);
+static void set(const ServiceRequest *service, Reply *reply);
 static void reload(Reply *reply);
-static int32_t pid_of(Bytes text);
 static int find_client(int32_t pid, uint64_t started_ms);
 static int signal_client(int32_t pid, uint64_t started_ms, int signo);
 
@@ -134,39 +127,52 @@ note_calls(void)
 	return callhistory_time_left(now_ms);
 }
 
-/*
- * Reply to one request with an SQLSTATE and a text.  Every request of a
- * backend except a cancellation needs an administrator.
- */
+/* Reply to one request with an SQLSTATE and a text. */
 static void
 serve(const MailboxRequest *request)
 {
-	AuthRequest authreq;
-	MemberRequest session;
+	ServiceRequest service;
+	const ErrCode error =
+		service_accept(store_pin(), MAILBOX_ADMIN, request, &service);
 	Reply reply = {.sqlstate = "00000"};
 	bool is_pending = false;
 
-	if (!authmsg_decode_request(request->text, &authreq))
+	store_unpin();
+	if (error == ERR_NONE)
+		is_pending = call_handler(request, &service, &reply);
+	else if (error == ERR_PERMISSION_DENIED)
+		refuse_request(&reply, "42501", "permission denied");
+	else
 		refuse_request(&reply, "XX000", "malformed request");
-	else if (authreq.kind == AUTHREQ_CANCEL)
-		cancel(&authreq);
-	else if (authreq.kind == AUTHREQ_MEMBER)
-		is_pending = serve_member(request, authreq.secret, &reply);
-	else if (may_administer(request, &reply))
-	{
-		if (authreq.kind == AUTHREQ_KILL &&
-			memberrequest_decode(authreq.secret, &session))
-			is_pending = begin_kill(request, &session, &reply);
-		else if (authreq.kind == AUTHREQ_SET || authreq.kind == AUTHREQ_RESET)
-			set(&authreq, &reply);
-		else if (authreq.kind == AUTHREQ_RELOAD)
-			reload(&reply);
-		else
-			refuse_request(&reply, "XX000", "malformed request");
-	}
 	if (!is_pending)
 		send_reply(request, &reply);
 	buf_free(&reply.page);
+}
+
+/* Run a permitted request.  Returns true if advance_kills() sends the reply. */
+static bool
+call_handler(const MailboxRequest *request, const ServiceRequest *service,
+			 Reply *reply)
+{
+	switch (service->kind)
+	{
+		case SERVICE_CANCEL:
+			cancel(&service->cancel);
+			return false;
+		case SERVICE_KILL:
+			return begin_kill(request, &service->session, reply);
+		case SERVICE_SET:
+		case SERVICE_RESET:
+			set(service, reply);
+			return false;
+		case SERVICE_RELOAD:
+			reload(reply);
+			return false;
+		case SERVICE_FROM_MEMBER:
+			return serve_member(request, service->frame, reply);
+		default:
+			elog_fatal("service %d has no handler", (int) service->kind);
+	}
 }
 
 /*
@@ -178,12 +184,13 @@ serve_member(const MailboxRequest *request, Bytes text, Reply *reply)
 {
 	MemberRequest asked;
 
-	if ((uint32_t) request->slot >= control_sizes()->auxiliary_slots ||
-		!memberrequest_decode(text, &asked) ||
+	if (!memberrequest_decode(text, &asked) ||
 		(asked.kind == MEMBERREQUEST_KILL && !asked.observer.is_admin))
 		refuse_request(reply, "42501", "permission denied");
 	else if (asked.kind == MEMBERREQUEST_KILL)
-		return begin_kill(request, &asked, reply);
+		return begin_kill(
+			request,
+			&(SessionId) {asked.member_id, asked.pid, asked.started_ms}, reply);
 	else if (asked.kind != MEMBERREQUEST_ROWS ||
 			 !put_page(&asked, &reply->page))
 		refuse_request(reply, "0A000", MEMBERREQUEST_UNKNOWN);
@@ -214,35 +221,16 @@ refuse_request(Reply *reply, const char *sqlstate, const char *text)
 	snprintf(reply->text, sizeof(reply->text), "%s", text);
 }
 
-/*
- * Is the requesting client authenticated as an administrator?  If not, sets the
- * refusal.
- */
-static bool
-may_administer(const MailboxRequest *request, Reply *reply)
-{
-	AccessOp need = {.need = NEED_ADMIN};
-
-	if (sessionauth_permits(request->slot, request->generation,
-							&(AccessList) {.ops = &need, .n = 1}))
-		return true;
-	refuse_request(reply, "42501", "permission denied");
-	return false;
-}
-
 /* The client learns nothing of the result, as with PostgreSQL. */
 static void
-cancel(const AuthRequest *authreq)
+cancel(const CancelRequest *request)
 {
-	int32_t pid = pid_of(authreq->user);
+	int32_t pid = (int32_t) request->pid;
 	int slot = find_client(pid, 0);
-	uint32_t key;
 	int fd;
 
-	if (slot < 0 || authreq->secret.len != sizeof(key))
-		return;
-	memcpy(&key, authreq->secret.data, sizeof(key));
-	if (key != 0 && atomic_load(&control_slot(slot)->cancel_key) == key &&
+	if (slot >= 0 && request->key != 0 &&
+		atomic_load(&control_slot(slot)->cancel_key) == request->key &&
 		(fd = signal_client(pid, 0, CONTROL_CANCEL_SIGNAL)) >= 0)
 		close(fd);
 }
@@ -252,7 +240,7 @@ cancel(const AuthRequest *authreq)
  * refusal set if there is no such session.
  */
 static bool
-begin_kill(const MailboxRequest *request, const MemberRequest *session,
+begin_kill(const MailboxRequest *request, const SessionId *session,
 		   Reply *reply)
 {
 	int32_t pid = (int32_t) session->pid;
@@ -333,18 +321,16 @@ is_kill_over(PendingKill *pending, Reply *reply)
 	return false;
 }
 
-/*
- * ALTER SYSTEM.  The request's user is the setting's name, and its secret is
- * the value.
- */
+/* ALTER SYSTEM SET or RESET. */
 static void
-set(const AuthRequest *authreq, Reply *reply)
+set(const ServiceRequest *service, Reply *reply)
 {
-	char *name = strndup((const char *) authreq->user.data, authreq->user.len);
-	char *value =
-		strndup((const char *) authreq->secret.data, authreq->secret.len);
+	char *name = strndup((const char *) service->setting.name.data,
+						 service->setting.name.len);
+	char *value = strndup((const char *) service->setting.value.data,
+						  service->setting.value.len);
 
-	if (guc_alter_system(name, authreq->kind == AUTHREQ_RESET ? NULL : value,
+	if (guc_alter_system(name, service->kind == SERVICE_RESET ? NULL : value,
 						 reply->text, sizeof(reply->text)))
 		elog_info(
 			"setting %s was changed in claviger.auto.conf, by the console",
@@ -362,22 +348,6 @@ reload(Reply *reply)
 	/* if it has ended, this process has another parent */
 	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
 		refuse_request(reply, "58000", "the postmaster does not respond");
-}
-
-/* 0: it is no number */
-static int32_t
-pid_of(Bytes text)
-{
-	int32_t pid = 0;
-
-	for (size_t i = 0; i < text.len; i++)
-	{
-		if (text.data[i] < '0' || text.data[i] > '9' ||
-			pid > INT32_MAX / 10 - 1)
-			return 0;
-		pid = pid * 10 + (text.data[i] - '0');
-	}
-	return pid;
 }
 
 /*

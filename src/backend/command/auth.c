@@ -360,8 +360,8 @@ change_own_password(Request *req, const LogOp *op, Bytes password)
 	req->handler.state = mcx_memdup(req->mcx, &change, sizeof(change));
 	return request_call_service(
 		req,
-		&(AuthRequest) {.kind = AUTHREQ_RECENT_LOGIN,
-						.secret = req->protocol.credentials.token},
+		&(ServiceRequest) {.kind = SERVICE_RECENT_LOGIN,
+						   .token = req->protocol.credentials.token},
 		on_login_checked);
 }
 

@@ -66,13 +66,13 @@ send_login(Request *req)
 {
 	Login *login = req->handler.state;
 	ErrCode error = check_login(req, store_pin());
-	AuthRequest authreq = {.kind = AUTHREQ_LOGIN, .secret = login->password};
+	ServiceRequest service = {.kind = SERVICE_LOGIN};
 	ReqResult result;
 
 	store_unpin();
 	/* only now, because check_login() may have dropped the name */
-	authreq.user = login->name;
-	result = error == ERR_NONE ? request_call_service(req, &authreq, on_reply) :
+	service.password = (PasswordRequest) {login->name, login->password};
+	result = error == ERR_NONE ? request_call_service(req, &service, on_reply) :
 								 request_fail(req, error);
 	secret_forget(login->password);
 	return result;
@@ -99,7 +99,7 @@ check_login(Request *req, const StoreVersion *v)
 		return ERR_AUTH_NOT_ENABLED;
 	/* a module may accept a token as password or as user name */
 	if (hba_uses_method(HBA_MODULE))
-		return login->name.len + login->password.len <= AUTHREQ_MAX_BYTES ?
+		return login->name.len + login->password.len <= SERVICE_MAX_BYTES ?
 				   ERR_NONE :
 				   ERR_PASSWORD_TOO_LONG;
 	if (login->password.len > AUTH_MAX_PASSWORD_BYTES)

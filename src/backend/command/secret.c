@@ -37,9 +37,9 @@ secret_forget(Bytes secret)
 ReqResult
 secret_hash(Request *req, Bytes user, Bytes password, ReqReplyFn on_reply)
 {
-	const AuthRequest authreq = {
-		.kind = AUTHREQ_HASH, .user = user, .secret = password};
-	const ReqResult result = request_call_service(req, &authreq, on_reply);
+	const ServiceRequest service = {.kind = SERVICE_HASH,
+									.password = {user, password}};
+	const ReqResult result = request_call_service(req, &service, on_reply);
 
 	secret_forget(password);
 	return result;

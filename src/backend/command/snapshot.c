@@ -141,7 +141,7 @@ static ReqResult
 fetch_hashes(Request *req)
 {
 	SendState *state = req->handler.state;
-	AuthRequest authreq = {.kind = AUTHREQ_STORED_HASHES};
+	ServiceRequest service = {.kind = SERVICE_STORED_HASHES};
 	Buf list;
 	ReqResult result;
 
@@ -160,8 +160,8 @@ fetch_hashes(Request *req)
 
 		hashcipher_list_add(&list, user->phc_nonce, user_encrypted_phc(user));
 	}
-	authreq.secret = buf_bytes(&list);
-	result = request_call_service(req, &authreq, on_hashes);
+	service.hashes = buf_bytes(&list);
+	result = request_call_service(req, &service, on_hashes);
 	buf_free(&list);
 	return result;
 }
@@ -200,7 +200,7 @@ measure_slice(Request *req)
 	state->file_bytes = state->content.database_bytes;
 	if (raftstatus_get()->encryption.data_key_id != 0 && guc_encrypt_snapshots)
 		return request_call_service(
-			req, &(AuthRequest) {.kind = AUTHREQ_FILE_KEY}, on_file_key);
+			req, &(ServiceRequest) {.kind = SERVICE_FILE_KEY}, on_file_key);
 	return send_begin(req);
 }
 

@@ -56,7 +56,7 @@ static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
 static void add_logop(Planner *p, const LogOp *op);
-static void add_authreq(Planner *p, const AuthRequest *authreq);
+static void add_service(Planner *p, const ServiceRequest *service);
 static char *text_of(Planner *p, Bytes b);
 static ProtobufCBinaryData binary_of(Planner *p, Bytes b);
 
@@ -446,7 +446,6 @@ kill_session(Planner *p)
 	};
 	bool has_id = s->value.len > 0;
 	bool is_alone = store_pin()->members.nitems <= 1;
-	Buf text;
 
 	store_unpin();
 	if (has_id ? !memberrequest_for_session(text_of(p, s->value), &request) :
@@ -461,13 +460,12 @@ kill_session(Planner *p)
 			"Say KILL SESSION 'id', with the column id of the table sessions.");
 		return false;
 	}
-	buf_init(&text, p->mcx);
-	memberrequest_encode(&request, &text);
-	add_authreq(p, &(AuthRequest) {
-					   .kind = request.member_id == own_id ? AUTHREQ_KILL :
-															 AUTHREQ_MEMBER,
-					   .secret = buf_bytes(&text),
-				   });
+	add_service(
+		p, &(ServiceRequest) {
+			   .kind = request.member_id == own_id ? SERVICE_KILL :
+													 SERVICE_MEMBER_KILL,
+			   .session = {request.member_id, request.pid, request.started_ms},
+		   });
 	return true;
 }
 
@@ -476,15 +474,14 @@ static void
 plan_admin_request(Planner *p)
 {
 	const Statement *s = p->statement;
-	AuthRequest authreq = {.kind = AUTHREQ_RELOAD};
+	ServiceRequest service = {.kind = SERVICE_RELOAD};
 
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
-		authreq = (AuthRequest) {
-			.kind = s->value.data == NULL ? AUTHREQ_RESET : AUTHREQ_SET,
-			.user = bytes_from_cstr(s->name),
-			.secret = s->value,
+		service = (ServiceRequest) {
+			.kind = s->value.data == NULL ? SERVICE_RESET : SERVICE_SET,
+			.setting = {bytes_from_cstr(s->name), s->value},
 		};
-	add_authreq(p, &authreq);
+	add_service(p, &service);
 }
 
 /*
@@ -531,6 +528,7 @@ static bool
 revoke_token(Planner *p)
 {
 	Bytes digits = p->statement->value;
+	ServiceRequest find = {.kind = SERVICE_FIND_TOKEN};
 	LogOp op = {0};
 	uint8_t *hash = op.authenticate.token_hash;
 	bool is_good = digits.len == TOKEN_HASH_BYTES * 2;
@@ -553,11 +551,8 @@ revoke_token(Planner *p)
 		return false;
 	}
 	op.kind = LOGOP_TOKEN_REVOKE;
-	add_authreq(p, &(AuthRequest) {
-					   .kind = AUTHREQ_LIST_TOKENS,
-					   .secret = mcx_bytes_dup(
-						   p->mcx, bytes_make(hash, TOKEN_HASH_BYTES)),
-				   });
+	memcpy(find.token_hash, hash, TOKEN_HASH_BYTES);
+	add_service(p, &find);
 	add_logop(p, &op);
 	return true;
 }
@@ -573,13 +568,13 @@ add_logop(Planner *p, const LogOp *op)
 }
 
 static void
-add_authreq(Planner *p, const AuthRequest *authreq)
+add_service(Planner *p, const ServiceRequest *service)
 {
 	AdminPlan *plan = p->plan;
 
 	array_reserve(p->mcx, plan->steps, plan->cap, plan->n + 1);
 	plan->steps[plan->n++] = (AdminStep) {
-		.authreq = mcx_memdup(p->mcx, authreq, sizeof(*authreq)),
+		.service = mcx_memdup(p->mcx, service, sizeof(*service)),
 	};
 }
 

@@ -7,7 +7,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "console/console.h"
 #include "console/sql.h"
 #include "request/request.h"
@@ -20,7 +20,7 @@ typedef struct AdminStep
 	 * Instead of an RPC, one of these: a request to the admin worker or the
 	 * authenticator, or an operation for the log.
 	 */
-	const AuthRequest *authreq;
+	const ServiceRequest *service;
 	const LogOp *op;
 } AdminStep;
 

@@ -559,17 +559,15 @@ list_tokens(Portal *portal, ConsoleError *error)
 
 	for (;;)
 	{
-		AuthRequest authreq = {.kind = AUTHREQ_LIST_TOKENS};
+		ServiceRequest service = {.kind = SERVICE_LIST_TOKENS};
 
 		if (portal->has_result &&
 			(portal->sqlstate != NULL || portal->next_position == 0))
 			return begin_work(portal, error);
 		portal->has_result = false;
-		if (portal->next_position != 0)
-			authreq.user = bytes_make(&portal->next_position,
-									  sizeof(portal->next_position));
+		service.after_index = portal->next_position;
 		session->is_calling = true;
-		subrequest_service(session->subreq, &authreq, on_tokens, portal);
+		subrequest_service(session->subreq, &service, on_tokens, portal);
 		session->is_calling = false;
 		if (!portal->has_result)
 			return EXECUTE_PENDING;
@@ -594,14 +592,14 @@ static bool
 ask_authenticator(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
-	AuthRequest authreq;
+	ServiceRequest service;
 
 	if (!reports_prepare(portal->prepared->statement, portal->reader.identity,
-						 portal->mcx, &authreq, error))
+						 portal->mcx, &service, error))
 		return false;
 	portal->state = PORTAL_PREPARING;
 	session->is_calling = true;
-	subrequest_service(session->subreq, &authreq, on_explanation, portal);
+	subrequest_service(session->subreq, &service, on_explanation, portal);
 	session->is_calling = false;
 	return true;
 }
@@ -990,8 +988,8 @@ send_step(Portal *portal)
 	Assert(portal->next_step < portal->plan.n);
 	session->nchanges++;
 	session->is_calling = true;
-	if (step->authreq != NULL)
-		subrequest_service(session->subreq, step->authreq, on_service, portal);
+	if (step->service != NULL)
+		subrequest_service(session->subreq, step->service, on_service, portal);
 	else if (step->op != NULL)
 		subrequest_propose(
 			session->subreq, step->op, s->has_password ? &s->password : NULL,

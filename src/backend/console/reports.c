@@ -138,18 +138,16 @@ reports_read_usage(const Statement *statement)
 
 bool
 reports_prepare(const Statement *statement, const Identity *reader,
-				MemContext *mcx, AuthRequest *authreq, ConsoleError *error)
+				MemContext *mcx, ServiceRequest *service, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
 	ExplainRequest request = {.user = bytes_from_cstr(statement->names[0])};
 	bool is_permitted = may_see_report(v, reader, statement);
 	bool is_stored = auth_user(v, request.user) != NULL;
 	Buf roles;
-	Buf text;
 
 	store_unpin();
 	buf_init(&roles, mcx);
-	buf_init(&text, mcx);
 	if (!is_permitted)
 		return console_fail(error, "42501", "permission denied");
 	if (!is_stored && statement->nroles == 0)
@@ -168,9 +166,7 @@ reports_prepare(const Statement *statement, const Identity *reader,
 	if (!encode_roles(statement, &roles))
 		return console_fail(error, "42622", "the name of a role is too long");
 	request.roles = buf_bytes(&roles);
-	authmsg_encode_explain(&request, &text);
-	*authreq =
-		(AuthRequest) {.kind = AUTHREQ_EXPLAIN, .secret = buf_bytes(&text)};
+	*service = (ServiceRequest) {.kind = SERVICE_EXPLAIN, .explain = request};
 	return true;
 }
 

@@ -5,7 +5,7 @@
 #ifndef CONSOLE_REPORTS_H
 #define CONSOLE_REPORTS_H
 
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "common/logop.h"
 #include "console/console.h"
 #include "console/sql.h"
@@ -24,7 +24,7 @@ extern bool reports_read_usage(const Statement *statement);
  * False with the error set, also if the reader may not see this report.
  */
 extern bool reports_prepare(const Statement *statement, const Identity *reader,
-							MemContext *mcx, AuthRequest *authreq,
+							MemContext *mcx, ServiceRequest *service,
 							ConsoleError *error);
 
 /*

@@ -32,12 +32,11 @@ struct SubRequest
 	MemContext *identity_mcx;
 	Identity identity;
 	uint64_t identity_revocations; /* the same for the request that found it */
-	AuthRequest authreq;   /* of subrequest_service(); its texts are in the
-							  request's memory */
-	const LogOp *op;	   /* of subrequest_propose() */
-	const Bytes *password; /* the same */
-	const KeyRange *keys;  /* of subrequest_reader() and subrequest_scan() */
-	Buf audit_members;	   /* of subrequest_set_statement() */
+	ServiceRequest service;		   /* of subrequest_service() */
+	const LogOp *op;			   /* of subrequest_propose() */
+	const Bytes *password;		   /* the same */
+	const KeyRange *keys; /* of subrequest_reader() and subrequest_scan() */
+	Buf audit_members;	  /* of subrequest_set_statement() */
 };
 
 /* an event has a limited size, and no valid target is longer */
@@ -205,16 +204,14 @@ subrequest_await_usage(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 }
 
 void
-subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
+subrequest_service(SubRequest *subreq, const ServiceRequest *service,
 				   SubRequestDoneFn done, void *arg)
 {
 	Request *req = make_request(
-		subreq, authreq->kind == AUTHREQ_EXPLAIN ? &explain_rpc : &service_rpc,
+		subreq, service->kind == SERVICE_EXPLAIN ? &explain_rpc : &service_rpc,
 		done, arg);
 
-	subreq->authreq = *authreq;
-	subreq->authreq.user = mcx_bytes_dup(req->mcx, authreq->user);
-	subreq->authreq.secret = mcx_bytes_dup(req->mcx, authreq->secret);
+	subreq->service = *service;
 	request_begin(req);
 	request_settle(req, request_identify(req, call_service));
 }
@@ -224,13 +221,12 @@ subrequest_member_rows(SubRequest *subreq, const MemberRequest *request,
 					   SubRequestDoneFn done, void *arg)
 {
 	Request *req = make_request(subreq, &select_rpc, done, arg);
-	Buf text;
 
 	Assert(request->kind == MEMBERREQUEST_ROWS);
-	buf_init(&text, req->mcx);
-	memberrequest_encode(request, &text);
-	subreq->authreq =
-		(AuthRequest) {.kind = AUTHREQ_MEMBER, .secret = buf_bytes(&text)};
+	subreq->service = (ServiceRequest) {
+		.kind = SERVICE_MEMBER_ROWS,
+		.rows = {request->member_id, request->table, request->position},
+	};
 	request_begin(req);
 	request_settle(req, request_identify(req, call_service));
 }
@@ -387,18 +383,12 @@ call_service(Request *req)
 						console_need() :
 						(AccessOp) {.need = NEED_ADMIN};
 	ErrCode error = authorize_for(req, need, NULL);
-	AuthRequest authreq = subreq->authreq;
-	Buf identity;
+	ServiceRequest service = subreq->service;
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	if (authreq.kind == AUTHREQ_MEMBER)
-	{
-		buf_init(&identity, req->mcx);
-		identity_encode(&req->auth.identity, &identity);
-		authreq.user = buf_bytes(&identity);
-	}
-	return request_call_service(req, &authreq, on_service);
+	service.identity = req->auth.identity;
+	return request_call_service(req, &service, on_service);
 }
 
 static ReqResult

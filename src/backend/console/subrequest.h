@@ -11,7 +11,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/identity.h"
 #include "console/console.h"
 #include "raftworker/memberrequest.h"
@@ -100,10 +100,12 @@ extern void subrequest_await_usage(SubRequest *subreq, SubRequestDoneFn done,
 
 /*
  * Send a request to an admin worker or the authenticator; for administrators
- * only, except for AUTHREQ_EXPLAIN.  The response is the text of that process's
- * reply (authn/authmsg.h).  AUTHREQ_MEMBER gets its user here.
+ * only, except for SERVICE_EXPLAIN.  The response is the text of that process's
+ * reply (authn/authmsg.h).  The request gets its identity here.  Its texts must
+ * live until `done` is called.
  */
-extern void subrequest_service(SubRequest *subreq, const AuthRequest *authreq,
+extern void subrequest_service(SubRequest *subreq,
+							   const ServiceRequest *service,
 							   SubRequestDoneFn done, void *arg);
 
 /* The same for MEMBERREQUEST_ROWS, which all users of the console may send. */

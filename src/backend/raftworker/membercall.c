@@ -24,8 +24,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "authn/authmsg.h"
-#include "authn/sessionauth.h"
+#include "authn/service.h"
 #include "membercall.h"
 #include "raftworker/memberrequest.h"
 #include "state/membership/member.h"
@@ -63,8 +62,8 @@ static Waiting *take_next(void);
 static bool is_kill(Bytes text);
 static void send_reply(const MailboxRequest *to, Bytes reply);
 static void forward(const Waiting *waiting, Buf *reply);
-static bool permit(const StoreVersion *v, const MailboxRequest *from,
-				   MemberRequest *request);
+static bool translate(const StoreVersion *v, const MailboxRequest *from,
+					  MemberRequest *request);
 static void call_member(Bytes urls, const MemberRequest *request, Buf *reply);
 static void take_reply(Bytes frame, Buf *reply);
 static bool is_member(uint64_t id);
@@ -170,15 +169,14 @@ take_next(void)
 	return waiting;
 }
 
+/* Does this request, which is not authorized yet, ask for KILL SESSION? */
 static bool
 is_kill(Bytes text)
 {
-	AuthRequest authreq;
-	MemberRequest request;
+	ServiceRequest service;
 
-	return authmsg_decode_request(text, &authreq) &&
-		   memberrequest_decode(authreq.secret, &request) &&
-		   request.kind == MEMBERREQUEST_KILL;
+	return service_decode(text, &service) &&
+		   service.kind == SERVICE_MEMBER_KILL;
 }
 
 static void
@@ -206,7 +204,7 @@ forward(const Waiting *waiting, Buf *reply)
 	Buf urls;
 
 	buf_init(&urls, NULL);
-	if (!permit(v, &waiting->request, &request))
+	if (!translate(v, &waiting->request, &request))
 		buf_printf(reply, "42501permission denied");
 	else if ((member = member_find(v, request.member_id)) == NULL)
 		buf_printf(reply, "42704there is no such member");
@@ -225,29 +223,35 @@ forward(const Waiting *waiting, Buf *reply)
 }
 
 /*
- * Decode a backend's request, and give it the permissions of the backend's
- * client.  False if the client may not make the request.
+ * Turn a backend's request into one for another member, with the permissions of
+ * the backend's client.  Returns false if service_accept() refuses it.
  */
 static bool
-permit(const StoreVersion *v, const MailboxRequest *from,
-	   MemberRequest *request)
+translate(const StoreVersion *v, const MailboxRequest *from,
+		  MemberRequest *request)
 {
-	AccessOp console = {.need = NEED_ROLE_OR_ADMIN,
-						.name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
-	AuthRequest authreq;
-	Identity identity;
+	ServiceRequest service;
 
-	if (!v->auth_enabled && sessionauth_needs_auth_enabled(from->slot))
+	if (service_accept(v, MAILBOX_MEMBERS, from, &service) != ERR_NONE)
 		return false;
-	if (!authmsg_decode_request(from->text, &authreq) ||
-		!identity_decode(&authreq.user, &identity) ||
-		!memberrequest_decode(authreq.secret, request) ||
-		!sessionauth_covers(from->slot, from->generation, &identity) ||
-		authorize(v, &identity, &(AccessList) {.ops = &console, .n = 1}) !=
-			ERR_NONE)
-		return false;
-	request->observer = observer_of(v, &identity);
-	return request->kind == MEMBERREQUEST_ROWS || request->observer.is_admin;
+	Assert(service.kind == SERVICE_MEMBER_KILL ||
+		   service.kind == SERVICE_MEMBER_ROWS);
+	if (service.kind == SERVICE_MEMBER_KILL)
+		*request = (MemberRequest) {
+			.kind = MEMBERREQUEST_KILL,
+			.member_id = service.session.member_id,
+			.pid = service.session.pid,
+			.started_ms = service.session.started_ms,
+		};
+	else
+		*request = (MemberRequest) {
+			.kind = MEMBERREQUEST_ROWS,
+			.member_id = service.rows.member_id,
+			.table = service.rows.table,
+			.position = service.rows.position,
+		};
+	request->observer = observer_of(v, &service.identity);
+	return true;
 }
 
 static void
@@ -322,8 +326,9 @@ call_admin_worker(Bytes request, Buf *reply)
 			return false;
 	}
 	buf_init(&text, NULL);
-	authmsg_encode_request(
-		&(AuthRequest) {.kind = AUTHREQ_MEMBER, .secret = request}, &text);
+	service_encode(
+		&(ServiceRequest) {.kind = SERVICE_FROM_MEMBER, .frame = request},
+		&text);
 	mailbox_send(MAILBOX_ADMIN, buf_bytes(&text));
 	buf_free(&text);
 	do

@@ -113,7 +113,7 @@ static void put_range(Buf *out, const KeyRange *range);
 static void put_key(Buf *out, const char *name, Bytes key);
 static bool add_event(Request *req, Bytes text);
 static void send_events(void);
-static void on_kept(Request *none, const AuthRequest *authreq,
+static void on_kept(Request *none, const ServiceRequest *service,
 					const AuthReply *reply);
 static void publish_unsent(void);
 static void finish_first(bool is_kept);
@@ -710,21 +710,23 @@ send_events(void)
 		nsent++;
 	}
 	if (nsent > 0)
-		(void) servicecall_start(NULL,
-								 &(AuthRequest) {
-									 .kind = AUTHREQ_AUDIT,
-									 .user = buf_bytes(&first->identity),
-									 .secret = buf_bytes(&lines),
-								 },
-								 on_kept);
+	{
+		ServiceRequest service = {.kind = SERVICE_AUDIT,
+								  .events = buf_bytes(&lines)};
+		Bytes identity = buf_bytes(&first->identity);
+
+		if (!identity_decode(&identity, &service.identity))
+			elog_fatal("the user of an audit event has changed in memory");
+		(void) servicecall_start(NULL, &service, on_kept);
+	}
 	buf_free(&lines);
 }
 
 /* The authenticator has replied for the events that were sent. */
 static void
-on_kept(Request *none, const AuthRequest *authreq, const AuthReply *reply)
+on_kept(Request *none, const ServiceRequest *service, const AuthReply *reply)
 {
-	Assert(none == NULL && authreq->kind == AUTHREQ_AUDIT && nsent > 0);
+	Assert(none == NULL && service->kind == SERVICE_AUDIT && nsent > 0);
 	for (; nsent > 0; nsent--)
 		finish_first(reply->error == ERR_NONE);
 	send_events();

@@ -54,13 +54,13 @@ static uint32_t nunreported;
 static void follow_roles(void);
 static bool is_in_group(const Identity *identity, const void *group);
 static bool fails_rules(const Identity *identity, const void *unused);
-static AuthRequest make_check(const Credentials *credentials);
+static ServiceRequest make_check(const Credentials *credentials);
 static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
 static bool look_up_shared(Request *req);
-static void on_hit_checked(Request *none, const AuthRequest *authreq,
+static void on_hit_checked(Request *none, const ServiceRequest *service,
 						   const AuthReply *reply);
-static void on_token(Request *req, const AuthRequest *authreq,
+static void on_token(Request *req, const ServiceRequest *service,
 					 const AuthReply *reply);
 static ErrCode identity_error(Request *req, const StoreVersion *v);
 static MemContext *name_context(Request *req);
@@ -76,7 +76,7 @@ ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
 	const Credentials *credentials = &req->protocol.credentials;
-	AuthRequest authreq;
+	ServiceRequest service;
 	bool is_known;
 
 	Assert(then != NULL && req->state != REQ_FINISHED);
@@ -103,13 +103,13 @@ request_identify(Request *req, ReqEventFn then)
 		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
 		return then(req);
 	}
-	authreq = make_check(credentials);
+	service = make_check(credentials);
 	if (credentials->has_token &&
 		req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
-		authreq.kind = AUTHREQ_TOKEN_IF_KNOWN;
+		service.kind = SERVICE_TOKEN_IF_KNOWN;
 	req->wait.on_completion = NULL;
 	req->auth.on_identified = then;
-	(void) servicecall_start(req, &authreq, on_token);
+	(void) servicecall_start(req, &service, on_token);
 	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
 	return REQ_PENDING;
@@ -302,25 +302,25 @@ fails_rules(const Identity *identity, const void *unused)
 }
 
 /* The request to the authenticator, which borrows from the credentials. */
-static AuthRequest
+static ServiceRequest
 make_check(const Credentials *credentials)
 {
-	AuthRequest check = {
+	ServiceRequest service = {
 		.kind =
-			credentials->has_token ? AUTHREQ_TOKEN : AUTHREQ_CONNECTION_USER,
-		.secret = credentials_text(credentials),
+			credentials->has_token ? SERVICE_TOKEN : SERVICE_CONNECTION_USER,
+		.check.credential = credentials_text(credentials),
 	};
 
-	sessiontoken_assign(credentials, &check, request_stream_end_token);
-	return check;
+	sessiontoken_assign(credentials, &service.check, request_stream_end_token);
+	return service;
 }
 
 static void
 check_in_background(const Credentials *credentials)
 {
-	const AuthRequest authreq = make_check(credentials);
+	const ServiceRequest service = make_check(credentials);
 
-	(void) servicecall_start(NULL, &authreq, on_token);
+	(void) servicecall_start(NULL, &service, on_token);
 }
 
 /*
@@ -401,23 +401,23 @@ look_up_shared(Request *req)
 	if (sessiontoken_begin_hit(credentials, &identity,
 							   request_stream_end_token))
 	{
-		const AuthRequest authreq = make_check(credentials);
+		const ServiceRequest service = make_check(credentials);
 
 		counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
 		nunreported++;
-		(void) servicecall_start(NULL, &authreq, on_hit_checked);
+		(void) servicecall_start(NULL, &service, on_hit_checked);
 	}
 	return true;
 }
 
 /* The authenticator has checked the token of a hit, or has died. */
 static void
-on_hit_checked(Request *none, const AuthRequest *authreq,
+on_hit_checked(Request *none, const ServiceRequest *service,
 			   const AuthReply *reply)
 {
 	nunreported--;
-	on_token(NULL, authreq, reply);
-	sessiontoken_end_hit(authreq, reply->error == ERR_NONE,
+	on_token(NULL, service, reply);
+	sessiontoken_end_hit(&service->check, reply->error == ERR_NONE,
 						 request_stream_end_token);
 }
 
@@ -426,18 +426,18 @@ on_hit_checked(Request *none, const AuthRequest *authreq,
  * waits for it, if there is one.
  */
 static void
-on_token(Request *req, const AuthRequest *authreq, const AuthReply *reply)
+on_token(Request *req, const ServiceRequest *service, const AuthReply *reply)
 {
 	const Credentials credentials = credentials_make(
-		authreq->kind != AUTHREQ_CONNECTION_USER, authreq->secret);
+		service->kind != SERVICE_CONNECTION_USER, service->check.credential);
 	bool is_invalid;
 
 	/*
 	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
 	 * nothing about the token
 	 */
-	is_invalid =
-		reply->error != ERR_NOT_CHECKED && sessiontoken_keep(authreq, reply);
+	is_invalid = reply->error != ERR_NOT_CHECKED &&
+				 sessiontoken_keep(&service->check, reply);
 	if (req != NULL)
 	{
 		req->auth.identity_error = reply->error;

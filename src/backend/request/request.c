@@ -67,7 +67,7 @@ static ReqResult submit_entry(Request *req, const LogOp *op);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult on_alarm_proposed(Request *req, const Completion *done);
-static void on_service_reply(Request *req, const AuthRequest *authreq,
+static void on_service_reply(Request *req, const ServiceRequest *service,
 							 const AuthReply *reply);
 
 void
@@ -174,7 +174,7 @@ request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
 }
 
 ReqResult
-request_call_service(Request *req, const AuthRequest *authreq,
+request_call_service(Request *req, const ServiceRequest *service,
 					 ReqReplyFn on_reply)
 {
 	ErrCode error;
@@ -185,13 +185,11 @@ request_call_service(Request *req, const AuthRequest *authreq,
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
-	if (authreq->user.len + authreq->secret.len > AUTHREQ_MAX_BYTES)
-		return request_fail(req, ERR_REQUEST_TOO_LARGE);
 	Assert(on_reply != NULL);
 	req->wait.on_completion = NULL;
 	req->wait.on_read = NULL;
 	req->wait.on_reply = on_reply;
-	error = servicecall_start(req, authreq, on_service_reply);
+	error = servicecall_start(req, service, on_service_reply);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	return begin_wait(req);
@@ -340,7 +338,7 @@ on_alarm_proposed(Request *req, const Completion *done)
 }
 
 static void
-on_service_reply(Request *req, const AuthRequest *authreq,
+on_service_reply(Request *req, const ServiceRequest *service,
 				 const AuthReply *reply)
 {
 	if (req != NULL)

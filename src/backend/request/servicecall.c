@@ -39,9 +39,8 @@ typedef struct ServiceCall
 	STAILQ_ENTRY(ServiceCall) link;
 	PendingCaller caller;
 	ServiceCallDoneFn done;
-	Buf text;			  /* the encoded AuthRequest */
-	uint64_t incarnation; /* of the AuthRequest; it is not encoded */
-	bool is_background;	  /* it never had a request */
+	Buf text;			/* the encoded ServiceRequest */
+	bool is_background; /* it never had a request */
 } ServiceCall;
 
 typedef struct CallQueue
@@ -71,8 +70,7 @@ static CallQueue queues[] = {
 static uint32_t nbackground; /* calls with is_background, in all queues */
 
 static ErrCode enqueue(MailboxChannel channel, Request *req,
-					   const AuthRequest *authreq, ServiceCallDoneFn done);
-static MailboxChannel channel_of(AuthRequestKind kind);
+					   const ServiceRequest *service, ServiceCallDoneFn done);
 static void remove_abandoned(CallQueue *queue);
 static void send_first(MailboxChannel channel);
 static ServiceCall *remove_first(CallQueue *queue);
@@ -81,10 +79,10 @@ static void deliver_reply(ServiceCall *first, MailboxState state,
 						  Bytes reply_bytes);
 
 ErrCode
-servicecall_start(Request *req, const AuthRequest *authreq,
+servicecall_start(Request *req, const ServiceRequest *service,
 				  ServiceCallDoneFn done)
 {
-	return enqueue(channel_of(authreq->kind), req, authreq, done);
+	return enqueue(service_channel(service->kind), req, service, done);
 }
 
 bool
@@ -126,15 +124,23 @@ servicecall_on_replies(void)
 
 /* A mailbox holds one request, so only the first call of a queue is sent. */
 static ErrCode
-enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
+enqueue(MailboxChannel channel, Request *req, const ServiceRequest *service,
 		ServiceCallDoneFn done)
 {
 	CallQueue *queue = &queues[channel];
 	ServiceCall *last;
+	Buf text = {0};
 
 	Assert(done != NULL);
 	if (channel == MAILBOX_PASSWORDS && queue->length > guc_auth_hash_queue / 2)
 		return ERR_TOO_MANY_LOGINS;
+	service_encode(service, &text);
+	if (req != NULL && text.len > MAILBOX_MAX_BYTES)
+	{
+		secret_wipe(text.data, text.len);
+		buf_free(&text);
+		return ERR_REQUEST_TOO_LARGE;
+	}
 	if (queue->length >= queue->sweep_length)
 		remove_abandoned(queue);
 	last = xcalloc(1, sizeof(*last));
@@ -142,9 +148,7 @@ enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 	nbackground += last->is_background;
 	last->caller.req = req;
 	last->done = done;
-	last->incarnation = authreq->incarnation;
-	buf_init(&last->text, NULL);
-	authmsg_encode_request(authreq, &last->text);
+	last->text = text;
 	STAILQ_INSERT_TAIL(&queue->waiting, last, link);
 	queue->length++;
 	if (req != NULL)
@@ -154,30 +158,6 @@ enqueue(MailboxChannel channel, Request *req, const AuthRequest *authreq,
 	if (STAILQ_FIRST(&queue->waiting) == last)
 		send_first(channel);
 	return ERR_NONE;
-}
-
-/* The channel that carries requests of this kind. */
-static MailboxChannel
-channel_of(AuthRequestKind kind)
-{
-	switch (kind)
-	{
-		case AUTHREQ_LOGIN:
-		case AUTHREQ_HASH:
-			return MAILBOX_PASSWORDS;
-		case AUTHREQ_AUDIT:
-			return MAILBOX_AUDIT;
-		case AUTHREQ_CANCEL:
-		case AUTHREQ_KILL:
-		case AUTHREQ_SET:
-		case AUTHREQ_RESET:
-		case AUTHREQ_RELOAD:
-			return MAILBOX_ADMIN;
-		case AUTHREQ_MEMBER:
-			return MAILBOX_MEMBERS;
-		default:
-			return MAILBOX_TOKENS;
-	}
 }
 
 /*
@@ -236,7 +216,7 @@ static void
 deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 {
 	Request *req = first->caller.req;
-	AuthRequest authreq;
+	ServiceRequest service;
 	AuthReply reply = {.error = ERR_NONE};
 
 	if (state == MAILBOX_LOST)
@@ -247,12 +227,11 @@ deliver_reply(ServiceCall *first, MailboxState state, Bytes reply_bytes)
 		reply = (AuthReply) {.error = ERR_INTERNAL};
 	}
 	/* this process has encoded the text */
-	if (!authmsg_decode_request(buf_bytes(&first->text), &authreq))
+	if (!service_decode(buf_bytes(&first->text), &service))
 		elog_fatal("a service request has changed in memory");
-	authreq.incarnation = first->incarnation;
 	if (req != NULL)
 		pending_forget(req);
-	first->done(req, &authreq, &reply);
+	first->done(req, &service, &reply);
 	destroy(first);
 }
 

@@ -11,23 +11,25 @@
 #ifndef REQUEST_SERVICECALL_H
 #define REQUEST_SERVICECALL_H
 
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "request/request.h"
 
 /*
- * Called with the reply to a service call.  authreq and reply are valid until
+ * Called with the reply to a service call.  service and reply are valid until
  * this returns.  req is NULL if no request waits for the reply, or if the
  * request has ended.
  */
-typedef void (*ServiceCallDoneFn)(Request *req, const AuthRequest *authreq,
+typedef void (*ServiceCallDoneFn)(Request *req, const ServiceRequest *service,
 								  const AuthReply *reply);
 
 /*
- * Copy authreq and append it to its queue.  The request becomes pending
+ * Copy service and append it to its queue.  The request becomes pending
  * (request/pending.h); req is NULL if no request waits for the reply.  Returns
- * ERR_TOO_MANY_LOGINS if too many passwords of this connection wait already.
+ * ERR_TOO_MANY_LOGINS if too many passwords of this connection wait already,
+ * and ERR_REQUEST_TOO_LARGE if the call of a request does not fit into a
+ * mailbox.  A call without a request must fit.
  */
-extern ErrCode servicecall_start(Request *req, const AuthRequest *authreq,
+extern ErrCode servicecall_start(Request *req, const ServiceRequest *service,
 								 ServiceCallDoneFn done);
 
 /*

@@ -17,6 +17,7 @@
 
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "authn/sessionauth.h"
@@ -61,7 +62,7 @@ static const UsageItem *note_keys(Noting *noting, UsageKind kind,
 								  KeyRange keys);
 static void start_again(UserUsage *usage);
 static void send_changed(UserUsage *usage);
-static void on_reported(Request *none, const AuthRequest *authreq,
+static void on_reported(Request *none, const ServiceRequest *service,
 						const AuthReply *reply);
 
 void
@@ -232,25 +233,25 @@ start_again(UserUsage *usage)
 static void
 send_changed(UserUsage *usage)
 {
+	ServiceRequest service = {.kind = SERVICE_USAGE};
+	Bytes identity = buf_bytes(&usage->identity);
 	Buf items = {0};
 
+	if (!identity_decode(&identity, &service.identity))
+		elog_fatal("the user of a report has changed in memory");
 	usageset_take_changed(&usage->set, &items,
-						  AUTHREQ_MAX_BYTES - usage->identity.len);
+						  SERVICE_MAX_BYTES - usage->identity.len);
 	Assert(items.len > 0);
 	npending++;
-	(void) servicecall_start(NULL,
-							 &(AuthRequest) {
-								 .kind = AUTHREQ_USAGE,
-								 .user = buf_bytes(&usage->identity),
-								 .secret = buf_bytes(&items),
-							 },
-							 on_reported);
+	service.usage = buf_bytes(&items);
+	(void) servicecall_start(NULL, &service, on_reported);
 	buf_free(&items);
 }
 
 /* After a failure, each key is reported again at its next use. */
 static void
-on_reported(Request *none, const AuthRequest *authreq, const AuthReply *reply)
+on_reported(Request *none, const ServiceRequest *service,
+			const AuthReply *reply)
 {
 	npending--;
 	for (size_t i = 0; i < lengthof(users) && users[i] != NULL; i++)

@@ -14,7 +14,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/handshake.h"
 #include "authn/sessionauth.h"
 #include "preauth.h"
@@ -128,17 +128,14 @@ make_cancel_key(void)
 static void
 cancel(int32_t pid, uint32_t key)
 {
-	char number[16];
 	Buf text;
 	Bytes reply;
 
-	snprintf(number, sizeof(number), "%d", pid);
 	buf_init(&text, NULL);
-	authmsg_encode_request(
-		&(AuthRequest) {
-			.kind = AUTHREQ_CANCEL,
-			.user = bytes_from_cstr(number),
-			.secret = bytes_make(&key, sizeof(key)),
+	service_encode(
+		&(ServiceRequest) {
+			.kind = SERVICE_CANCEL,
+			.cancel = {(uint32_t) pid, key},
 		},
 		&text);
 	mailbox_send(MAILBOX_ADMIN, buf_bytes(&text));

@@ -24,7 +24,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/identity.h"
 
 /*
@@ -65,7 +65,7 @@ extern Bytes sessiontoken_policy_sources(const Credentials *credentials);
  * New credentials may evict the least recently used ones.
  */
 extern void sessiontoken_assign(const Credentials *credentials,
-								AuthRequest *check, SessionTokenEndFn end);
+								TokenCheck *check, SessionTokenEndFn end);
 
 /*
  * Keep the reply to this check.  After an error the credentials are not found
@@ -73,7 +73,7 @@ extern void sessiontoken_assign(const Credentials *credentials,
  * them: the authenticator would not revoke these later, or their permissions
  * have changed.
  */
-extern bool sessiontoken_keep(const AuthRequest *check, const AuthReply *reply);
+extern bool sessiontoken_keep(const TokenCheck *check, const AuthReply *reply);
 
 /* The authenticator has revoked the session authorization in this slot. */
 extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);
@@ -95,7 +95,7 @@ extern bool sessiontoken_may_hit(const Credentials *credentials);
 extern bool sessiontoken_begin_hit(const Credentials *credentials,
 								   const Identity *identity,
 								   SessionTokenEndFn end);
-extern void sessiontoken_end_hit(const AuthRequest *check, bool is_accepted,
+extern void sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
 								 SessionTokenEndFn end);
 
 extern bool sessiontoken_is_provisional(const Credentials *credentials);

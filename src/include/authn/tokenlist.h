@@ -1,11 +1,11 @@
 /*
  * tokenlist.h
  *    The authenticator's list of valid tokens: the reply to
- *    AUTHREQ_LIST_TOKENS.
+ *    SERVICE_LIST_TOKENS.
  *
  * The reply has the position from which to continue (u64; 0: the list is
- * complete), and then the tokens.  The request's `user` is that position, or
- * empty.
+ * complete), and then the tokens.  The next request passes that position as
+ * after_index.
  */
 #ifndef AUTHN_TOKENLIST_H
 #define AUTHN_TOKENLIST_H

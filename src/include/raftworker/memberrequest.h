@@ -35,7 +35,7 @@ typedef struct MemberRequest
 {
 	uint8_t kind; /* MemberRequestKind, or one of a later release */
 	uint64_t member_id;
-	/* the requester's raft worker replaces what the backend has put here */
+	/* the requester's raft worker sets this from the session authorization */
 	Observer observer;
 
 	/* ROWS */

@@ -9,6 +9,7 @@
 #ifndef REQUEST_HANDLER_H
 #define REQUEST_HANDLER_H
 
+#include "authn/service.h"
 #include "request/request.h"
 
 extern ReqResult request_fail(Request *req, ErrCode error);
@@ -141,11 +142,12 @@ extern void request_resume(Request *req, ReqResult result);
 
 /*
  * Make a service call: the authenticator checks or hashes a password.  The
- * request must be PERMITTED, because a hash costs much processor time.  authreq
- * is copied.  With more than AUTHREQ_MAX_BYTES the request fails with
+ * request must be PERMITTED, because a hash costs much processor time.  service
+ * is copied.  If it does not fit into a mailbox, the request fails with
  * ERR_REQUEST_TOO_LARGE.
  */
-extern ReqResult request_call_service(Request *req, const AuthRequest *authreq,
+extern ReqResult request_call_service(Request *req,
+									  const ServiceRequest *service,
 									  ReqReplyFn on_reply);
 
 /*

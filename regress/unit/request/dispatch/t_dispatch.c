@@ -355,9 +355,10 @@ answers_without_asking(Request *req)
 static ReqResult
 hashes_without_asking(Request *req)
 {
-	AuthRequest authreq = {.kind = AUTHREQ_HASH, .secret = BYTES_LITERAL("x")};
+	ServiceRequest service = {.kind = SERVICE_HASH,
+							  .password.secret = BYTES_LITERAL("x")};
 
-	return request_call_service(req, &authreq, NULL);
+	return request_call_service(req, &service, NULL);
 }
 
 static ReqResult
@@ -397,7 +398,7 @@ hash_without_permission_is_refused(void **state)
 {
 	run_with_handler(hashes_without_asking);
 	expect_error(ERR_INTERNAL);
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 }
 
 static void
@@ -921,7 +922,7 @@ cancel_while_hashing(void **state)
 {
 	world.version.auth_enabled = true;
 	send_login(NULL);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	request_cancel(world.req);
 	assert_int_equal(requests_outstanding(), 0);
 	/* the job comes back to nobody, and does not go on into the log */
@@ -1407,9 +1408,9 @@ handler_waits_for_the_identity(void **state)
 {
 	world.version.auth_enabled = true;
 	send_put("opaque", "alice/a");
-	assert_int_equal(world.nauthreqs, 1);
-	assert_int_equal(world.authreq.kind, AUTHREQ_TOKEN);
-	assert_true(bytes_equal_cstr(world.authreq.secret, "opaque"));
+	assert_int_equal(world.nservices, 1);
+	assert_int_equal(world.service.kind, SERVICE_TOKEN);
+	assert_true(bytes_equal_cstr(world.service.check.credential, "opaque"));
 	assert_int_equal(world.req->state, REQ_IDENTIFYING);
 	assert_int_equal(world.nauthorized, 0);
 	assert_int_equal(requests_outstanding(), 1);
@@ -1428,7 +1429,7 @@ handler_waits_for_the_identity(void **state)
 	world.version.auth_enabled = false;
 	send_range("opaque", "a", true);
 	expect_done();
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 }
 
 /* several requests with a token that is new */
@@ -1441,10 +1442,10 @@ auth_requests_take_turns(void **state)
 	send_put("opaque", "alice/a");
 	first = world.req;
 	send_put("opaque", "alice/b");
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	double_auth_reply(&alice);
 	assert_int_equal(first->state, REQ_WAITING);
-	assert_int_equal(world.nauthreqs, 2);
+	assert_int_equal(world.nservices, 2);
 	double_auth_reply(&alice);
 	assert_int_equal(world.nsubmitted, 2);
 	request_cancel(first);
@@ -1486,7 +1487,7 @@ identity_that_never_comes_lets_nobody_in(void **state)
 	assert_int_equal(requests_outstanding(), 0);
 	/* the reply comes late, for nobody */
 	double_auth_reply(&alice);
-	assert_int_equal(world.nauthreqs, 1);
+	assert_int_equal(world.nservices, 1);
 	assert_int_equal(world.nsubmitted, 0);
 	assert_int_equal(world.nauthorized, 0);
 }
@@ -1498,7 +1499,7 @@ stream_waits_for_the_identity(void **state)
 
 	world.version.auth_enabled = true;
 	req = stream_new("opaque");
-	assert_int_equal(world.nauthreqs, 0);
+	assert_int_equal(world.nservices, 0);
 	for (int i = 0; i < 2; i++)
 	{
 		stream_say(req, 5);

@@ -50,12 +50,12 @@ static bool has_events;		 /* since the last report_losses() */
 
 static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester,
-						 const AuthRequest *authreq, Buf *events);
+						 const ServiceRequest *service, Buf *events);
 static void begin_event(Buf *event);
-static void complete(const AuthRequester *requester, Bytes encoded_identity,
+static void complete(const AuthRequester *requester, const Identity *identity,
 					 Bytes members, Buf *event);
 static bool are_valid(Bytes members);
-static void put_user(const AuthRequester *requester, Bytes encoded_identity,
+static void put_user(const AuthRequester *requester, const Identity *identity,
 					 Buf *event);
 static void call_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
@@ -76,19 +76,17 @@ auditqueue_work(void)
 
 	while (mailbox_next(MAILBOX_AUDIT, &request))
 	{
-		AuditWork *work = xcalloc(1, sizeof(*work));
-		AuthRequest authreq = {.kind = 0};
+		AuthRequester requester;
+		ServiceRequest service;
+		AuditWork *work;
 
-		work->requester = (AuthRequester) {
-			.channel = MAILBOX_AUDIT,
-			.slot = request.slot,
-			.generation = request.generation,
-			.id = request.id,
-		};
+		if (!authreply_accept(MAILBOX_AUDIT, &request, &requester, &service))
+			continue;
+		Assert(service.kind == SERVICE_AUDIT);
+		work = xcalloc(1, sizeof(*work));
+		work->requester = requester;
 		buf_init(&work->events, NULL);
-		if (!authmsg_decode_request(request.text, &authreq) ||
-			authreq.kind != AUTHREQ_AUDIT ||
-			!complete_all(&work->requester, &authreq, &work->events))
+		if (!complete_all(&work->requester, &service, &work->events))
 		{
 			elog_error("the event of slot %d for the audit is malformed",
 					   work->requester.slot);
@@ -176,10 +174,10 @@ report_losses(void)
 
 /* Returns false if the events are malformed or too many. */
 static bool
-complete_all(const AuthRequester *requester, const AuthRequest *authreq,
+complete_all(const AuthRequester *requester, const ServiceRequest *service,
 			 Buf *events)
 {
-	Bytes rest = authreq->secret;
+	Bytes rest = service->events;
 
 	for (int n = 0; n < AUDIT_MAX_BATCH; n++)
 	{
@@ -191,7 +189,7 @@ complete_all(const AuthRequester *requester, const AuthRequest *authreq,
 			return false;
 		if (n > 0)
 			buf_put_u8(events, '\n');
-		complete(requester, authreq->user, members, events);
+		complete(requester, &service->identity, members, events);
 		if (end == NULL)
 			return true;
 		rest = bytes_make(end + 1, rest.len - members.len - 1);
@@ -217,14 +215,14 @@ begin_event(Buf *event)
  * that a backend cannot forge them.
  */
 static void
-complete(const AuthRequester *requester, Bytes encoded_identity, Bytes members,
-		 Buf *event)
+complete(const AuthRequester *requester, const Identity *identity,
+		 Bytes members, Buf *event)
 {
 	const HbaOrigin origin = sessionauth_origin(requester->slot);
 	char text[ADDRESS_TEXT_BYTES];
 
 	begin_event(event);
-	put_user(requester, encoded_identity, event);
+	put_user(requester, identity, event);
 	buf_printf(event, ",\"address\":");
 	jsontext_put_string(event, hba_address_text(&origin, text));
 	buf_put_u8(event, ',');
@@ -261,28 +259,26 @@ are_valid(Bytes members)
  * user, the name is written as "unproved".
  */
 static void
-put_user(const AuthRequester *requester, Bytes encoded_identity, Buf *event)
+put_user(const AuthRequester *requester, const Identity *identity, Buf *event)
 {
 	static const char *const methods[] = {
 		[IDENTITY_TOKEN] = "token",
 		[IDENTITY_CN] = "connection",
 		[IDENTITY_MODULE] = "module",
 	};
-	Identity identity;
 
-	if (!identity_decode(&encoded_identity, &identity) ||
-		identity.kind == IDENTITY_NONE)
+	if (identity->kind == IDENTITY_NONE)
 		return;
 	if (!sessionauth_has_covered(requester->slot, requester->generation,
-								 &identity))
+								 identity))
 	{
 		buf_printf(event, ",\"user\":null,\"unproved\":");
-		jsontext_put_string(event, identity.user);
+		jsontext_put_string(event, identity->user);
 		return;
 	}
 	buf_printf(event, ",\"user\":");
-	jsontext_put_string(event, identity.user);
-	buf_printf(event, ",\"by\":\"%s\"", methods[identity.kind]);
+	jsontext_put_string(event, identity->user);
+	buf_printf(event, ",\"by\":\"%s\"", methods[identity->kind]);
 }
 
 /*

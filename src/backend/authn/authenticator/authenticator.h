@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "authn/authenticator/hashpool.h"
-#include "authn/authmsg.h"
+#include "authn/service.h"
 #include "authn/hba/hba.h"
 #include "authn/jwt/token_jwt.h"
 #include "authn/module/manager.h"
@@ -37,6 +37,14 @@ typedef struct AuthRequester
 } AuthRequester;
 
 /* ---- authreply.c ---- */
+
+/*
+ * Decode and authorize a message of this channel.  If the result is true, the
+ * caller owes *requester a reply; otherwise the error has been sent.  *service
+ * borrows from from->text.
+ */
+extern bool authreply_accept(MailboxChannel channel, const MailboxRequest *from,
+							 AuthRequester *requester, ServiceRequest *service);
 
 /*
  * A reply with an error has no other content, except for the texts that
@@ -149,9 +157,9 @@ extern int64_t role_expiry_work(void);
 extern int64_t staleness_probe_work(void);
 
 /* ---- usagebatch.c ---- */
-/* Take an AUTHREQ_USAGE.  Returns the error for the reply. */
+/* Take a SERVICE_USAGE.  Returns the error for the reply. */
 extern ErrCode usagebatch_take(const AuthRequester *requester,
-							   const AuthRequest *authreq);
+							   const ServiceRequest *service);
 extern void usagebatch_note_login(const Identity *identity);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t usagebatch_work(void);

@@ -1,6 +1,6 @@
 /*
  * authreply.c
- *    Sends the authenticator's replies to backends.
+ *    Accepts the requests of backends, and sends the authenticator's replies.
  */
 #include "server.h"
 
@@ -10,6 +10,25 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/sessionauth.h"
+
+/* Note where the reply goes, and refuse what service_accept() refuses. */
+bool
+authreply_accept(MailboxChannel channel, const MailboxRequest *from,
+				 AuthRequester *requester, ServiceRequest *service)
+{
+	const ErrCode error = service_accept(store_pin(), channel, from, service);
+
+	store_unpin();
+	*requester = (AuthRequester) {
+		.channel = channel,
+		.slot = from->slot,
+		.generation = from->generation,
+		.id = from->id,
+	};
+	if (error != ERR_NONE)
+		authreply_send_error(requester, error);
+	return error == ERR_NONE;
+}
 
 void
 authreply_send(const AuthRequester *requester, const AuthReply *reply)

@@ -82,7 +82,7 @@ typedef struct PasswordWork
 	TAILQ_ENTRY(PasswordWork) link;
 	MemContext *mcx;
 	AuthRequester requester;
-	AuthRequestKind kind;
+	ServiceKind kind;
 	Buf name; /* of the user; may be a token */
 	Buf secret;
 	HashJob job;
@@ -133,7 +133,7 @@ static int64_t process_due(void);
 static int64_t refusal_ms(const PasswordWork *work);
 static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
-static ErrCode begin(PasswordWork *work, const AuthRequest *authreq);
+static ErrCode begin(PasswordWork *work, const ServiceRequest *service);
 static bool is_from_admin(const PasswordWork *work);
 static ErrCode check_possible(void);
 static void call_next_hook(PasswordWork *work);
@@ -307,21 +307,20 @@ take_passwords(void)
 
 	while (mailbox_next(MAILBOX_PASSWORDS, &request))
 	{
-		PasswordWork *work = xcalloc(1, sizeof(*work));
-		AuthRequest authreq;
-		ErrCode error = ERR_INTERNAL;
+		AuthRequester requester;
+		ServiceRequest service;
+		PasswordWork *work;
+		ErrCode error;
 
+		if (!authreply_accept(MAILBOX_PASSWORDS, &request, &requester,
+							  &service))
+			continue;
+		Assert(service.kind == SERVICE_LOGIN || service.kind == SERVICE_HASH);
+		work = xcalloc(1, sizeof(*work));
 		TAILQ_INSERT_TAIL(&works, work, link);
 		work->mcx = mcx_create(NULL, "password");
-		work->requester = (AuthRequester) {
-			.channel = MAILBOX_PASSWORDS,
-			.slot = request.slot,
-			.generation = request.generation,
-			.id = request.id,
-		};
-		if (authmsg_decode_request(request.text, &authreq) &&
-			(authreq.kind == AUTHREQ_LOGIN || authreq.kind == AUTHREQ_HASH))
-			error = begin(work, &authreq);
+		work->requester = requester;
+		error = begin(work, &service);
 		if (error == ERR_NONE)
 			work->retry_ms = RETRY_NOW;
 		else
@@ -332,25 +331,27 @@ take_passwords(void)
 
 /* Copy a request into work.  Returns an error if no login can succeed now. */
 static ErrCode
-begin(PasswordWork *work, const AuthRequest *authreq)
+begin(PasswordWork *work, const ServiceRequest *service)
 {
-	work->kind = authreq->kind;
+	work->kind = service->kind;
 	work->origin = sessionauth_origin(work->requester.slot);
 	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1,
 							control_slot(work->requester.slot)->peer);
 	buf_init(&work->name, NULL);
-	buf_append(&work->name, authreq->user.data, authreq->user.len);
+	buf_append(&work->name, service->password.user.data,
+			   service->password.user.len);
 	buf_init(&work->secret, NULL);
-	buf_append(&work->secret, authreq->secret.data, authreq->secret.len);
+	buf_append(&work->secret, service->password.secret.data,
+			   service->password.secret.len);
 	work->queue_entry = (LoginQueueEntry) {
 		.origin = &work->origin,
-		.user = work->kind == AUTHREQ_HASH && is_from_admin(work) ?
+		.user = work->kind == SERVICE_HASH && is_from_admin(work) ?
 					BYTES_LITERAL(AUTH_ROOT_USER) :
 					buf_bytes(&work->name),
 		.slot = work->requester.slot,
 		.generation = work->requester.generation,
 	};
-	if (authreq->kind != AUTHREQ_LOGIN)
+	if (service->kind != SERVICE_LOGIN)
 		return ERR_NONE;
 	/* the HBA rules rely on the certificate that the listener demands */
 	return sessionauth_is_admitted(work->requester.slot,
@@ -397,7 +398,7 @@ check_possible(void)
 static void
 call_next_hook(PasswordWork *work)
 {
-	bool is_login = work->kind == AUTHREQ_LOGIN;
+	bool is_login = work->kind == SERVICE_LOGIN;
 	ModuleCall call = is_login ? MODULE_ADMIT : MODULE_CHECK_PASSWORD;
 	char address[ADDRESS_TEXT_BYTES];
 	ModuleUse *use;
@@ -436,7 +437,7 @@ on_hook(void *arg, const ModuleReport *response)
 {
 	PasswordWork *work = arg;
 
-	if (response->result == CLAV_DEFER && work->kind == AUTHREQ_LOGIN)
+	if (response->result == CLAV_DEFER && work->kind == SERVICE_LOGIN)
 	{
 		work->retry_ms = clock_monotonic_ms() + DEFER_MS;
 		work->was_deferred = true;
@@ -445,7 +446,7 @@ on_hook(void *arg, const ModuleReport *response)
 	/* the next deferred login may get the same response now */
 	if (work->was_deferred)
 		resume_deferred(work);
-	if (response->result == CLAV_REFUSED && work->kind == AUTHREQ_HASH)
+	if (response->result == CLAV_REFUSED && work->kind == SERVICE_HASH)
 	{
 		authreply_send(&work->requester, &(AuthReply) {
 											 .error = ERR_PASSWORD_REFUSED,
@@ -693,13 +694,13 @@ begin_hash(PasswordWork *work)
 
 	if (work->secret.len > AUTH_MAX_PASSWORD_BYTES)
 	{
-		decide(work, work->kind == AUTHREQ_LOGIN ? ERR_AUTH_FAILED :
+		decide(work, work->kind == SERVICE_LOGIN ? ERR_AUTH_FAILED :
 												   ERR_PASSWORD_TOO_LONG);
 		return;
 	}
-	if (work->kind == AUTHREQ_LOGIN)
+	if (work->kind == SERVICE_LOGIN)
 		look_up_user(work);
-	job->kind = work->kind == AUTHREQ_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
+	job->kind = work->kind == SERVICE_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
 	job->owner = work;
 	job->password_len = work->secret.len;
 	if (work->secret.len > 0)
@@ -783,7 +784,7 @@ finish_hash(PasswordWork *work)
 		renew_hash(work);
 	if (job->error != ERR_NONE)
 		decide(work, job->error);
-	else if (work->kind == AUTHREQ_HASH)
+	else if (work->kind == SERVICE_HASH)
 	{
 		if (guc_password_grace > 0)
 			faildelay_measure_change(buf_bytes(&work->name), job->phc);
@@ -825,7 +826,7 @@ renew_hash(const PasswordWork *work)
 static void
 decide(PasswordWork *work, ErrCode error)
 {
-	if (work->kind != AUTHREQ_LOGIN)
+	if (work->kind != SERVICE_LOGIN)
 	{
 		refuse(work, error);
 		return;
@@ -934,7 +935,7 @@ loggable_name(const PasswordWork *work)
 static void
 issue_token(PasswordWork *work)
 {
-	Assert(work->kind == AUTHREQ_LOGIN && !work->is_barred);
+	Assert(work->kind == SERVICE_LOGIN && !work->is_barred);
 	usagebatch_note_login(&work->identity);
 	if (work->credential == MODULE_TOKEN_AS_PASSWORD)
 		return_token(work, buf_bytes(&work->secret));

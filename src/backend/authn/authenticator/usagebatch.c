@@ -79,20 +79,16 @@ static void on_applied(void *arg, const Completion *done);
  * for the client's address.
  */
 ErrCode
-usagebatch_take(const AuthRequester *requester, const AuthRequest *authreq)
+usagebatch_take(const AuthRequester *requester, const ServiceRequest *service)
 {
-	Bytes encoded = authreq->user;
-	Identity identity;
+	const Identity *identity = &service->identity;
 
-	if (!identity_decode(&encoded, &identity) ||
-		!sessionauth_has_covered(requester->slot, requester->generation,
-								 &identity))
-		return ERR_INTERNAL;
+	Assert(service->kind == SERVICE_USAGE);
 	set_anonymous(requester->slot,
-				  identity.kind == IDENTITY_NONE ? requester->generation : 0);
-	if (identity.kind != IDENTITY_NONE)
-		return note_user(&identity, authreq->secret);
-	return note_address(requester->slot, authreq->secret);
+				  identity->kind == IDENTITY_NONE ? requester->generation : 0);
+	if (identity->kind != IDENTITY_NONE)
+		return note_user(identity, service->usage);
+	return note_address(requester->slot, service->usage);
 }
 
 void

@@ -10,7 +10,7 @@
  * authn/tokenlookup.c finds the user of one of the server's own tokens.  In a
  * cluster this member may lag behind, so that it has not yet applied the login
  * that made the token, or the new password of its user.  So a backend first
- * sends AUTHREQ_TOKEN_IF_KNOWN, which refuses nothing, and repeats its request
+ * sends SERVICE_TOKEN_IF_KNOWN, which refuses nothing, and repeats its request
  * after a read barrier (request/authbarrier.c).
  *
  * A token that is not the server's own may be one of another issuer.  The
@@ -19,7 +19,7 @@
  * user whom the module names.
  *
  * Then the modules of the setting `modules` may give the user a policy.  They
- * also get the user of a connection without a token (AUTHREQ_CONNECTION_USER).
+ * also get the user of a connection without a token (SERVICE_CONNECTION_USER).
  *
  * EXPLAIN ACCESS.  The user whom the console names takes the same steps as the
  * user of a token.  The result is only a text: the backend gets no session
@@ -49,7 +49,6 @@
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/passwordpair.h"
-#include "authz/authorize.h"
 #include "common/policy.h"
 #include "storage/cow/store.h"
 #include "storage/encryption/keyring.h"
@@ -74,7 +73,7 @@ typedef struct TokenWork
 	Revalidation *recheck;	 /* NULL: a client waits for the reply */
 
 	/* EXPLAIN ACCESS, which has no credentials; the texts are in mcx */
-	Bytes explained; /* the encoded ExplainRequest; empty: a real client */
+	ExplainRequest *explained; /* NULL: a real client */
 	ExplainReply explanation;
 
 	/* a token of another issuer */
@@ -92,10 +91,11 @@ typedef struct TokenWork
 
 static void end_revoked(const StoreVersion *v);
 static void take_tokens(void);
+static void serve(AuthRequester *requester, const ServiceRequest *service);
 static void check_credentials(const AuthRequester *requester,
 							  const Credentials *credentials, bool may_lag);
-static void list_tokens(const AuthRequester *requester,
-						const AuthRequest *authreq);
+static ErrCode find_token(const uint8_t hash[TOKEN_HASH_BYTES]);
+static void list_tokens(const AuthRequester *requester, uint64_t after_index);
 static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void check_connection(const AuthRequester *requester, Bytes user,
 							 AuthReply *reply);
@@ -120,9 +120,8 @@ static void refuse_user(TokenWork *work, ErrCode error, Bytes rule);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
-static void explain(const AuthRequester *requester, Bytes text);
-static bool may_explain(const AuthRequester *requester,
-						const ExplainRequest *request);
+static void explain(const AuthRequester *requester,
+					const ExplainRequest *request);
 static const char *explain_identity(TokenWork *work,
 									const ExplainRequest *request);
 static void send_explanation(TokenWork *work);
@@ -190,48 +189,63 @@ end_revoked(const StoreVersion *v)
 	}
 }
 
+/* Serve the requests of MAILBOX_TOKENS for one time slice. */
 static void
 take_tokens(void)
 {
 	MailboxRequest request;
+	AuthRequester requester;
+	ServiceRequest service;
 
 	while (tokenqueue_next(&request))
 	{
-		AuthRequester requester = {
-			.channel = MAILBOX_TOKENS,
-			.slot = request.slot,
-			.generation = request.generation,
-			.id = request.id,
-		};
-		AuthRequest authreq = {.token_slot = 0};
-		Credentials credentials;
+		if (authreply_accept(MAILBOX_TOKENS, &request, &requester, &service))
+			serve(&requester, &service);
+	}
+}
 
-		if (!authmsg_decode_request(request.text, &authreq))
-			authreq = (AuthRequest) {.token_slot = 0};
-		requester.token_slot = authreq.token_slot;
-		credentials = credentials_make(authreq.kind != AUTHREQ_CONNECTION_USER,
-									   authreq.secret);
-		if (authreq.kind == AUTHREQ_STORED_HASHES)
-			send_hashes(&requester, authreq.secret);
-		else if (authreq.kind == AUTHREQ_FILE_KEY)
-			send_file_key(&requester);
-		else if (authreq.kind == AUTHREQ_TOKEN ||
-				 authreq.kind == AUTHREQ_CONNECTION_USER)
-			check_credentials(&requester, &credentials, false);
-		else if (authreq.kind == AUTHREQ_TOKEN_IF_KNOWN)
-			check_credentials(&requester, &credentials, true);
-		else if (authreq.kind == AUTHREQ_LIST_TOKENS)
-			list_tokens(&requester, &authreq);
-		else if (authreq.kind == AUTHREQ_EXPLAIN)
-			explain(&requester, authreq.secret);
-		else if (authreq.kind == AUTHREQ_RECENT_LOGIN)
-			authreply_send_error(&requester,
-								 check_recent_login(authreq.secret));
-		else if (authreq.kind == AUTHREQ_USAGE)
-			authreply_send_error(&requester,
-								 usagebatch_take(&requester, &authreq));
-		else
-			authreply_send_error(&requester, ERR_INTERNAL);
+/* Call the handler of a permitted request.  The handler sends the reply. */
+static void
+serve(AuthRequester *requester, const ServiceRequest *service)
+{
+	Credentials credentials;
+
+	switch (service->kind)
+	{
+		case SERVICE_TOKEN:
+		case SERVICE_TOKEN_IF_KNOWN:
+		case SERVICE_CONNECTION_USER:
+			requester->token_slot = service->check.token_slot;
+			credentials =
+				credentials_make(service->kind != SERVICE_CONNECTION_USER,
+								 service->check.credential);
+			check_credentials(requester, &credentials,
+							  service->kind == SERVICE_TOKEN_IF_KNOWN);
+			break;
+		case SERVICE_RECENT_LOGIN:
+			authreply_send_error(requester, check_recent_login(service->token));
+			break;
+		case SERVICE_STORED_HASHES:
+			send_hashes(requester, service->hashes);
+			break;
+		case SERVICE_FILE_KEY:
+			send_file_key(requester);
+			break;
+		case SERVICE_LIST_TOKENS:
+			list_tokens(requester, service->after_index);
+			break;
+		case SERVICE_FIND_TOKEN:
+			authreply_send_error(requester, find_token(service->token_hash));
+			break;
+		case SERVICE_EXPLAIN:
+			explain(requester, &service->explain);
+			break;
+		case SERVICE_USAGE:
+			authreply_send_error(requester,
+								 usagebatch_take(requester, service));
+			break;
+		default:
+			elog_fatal("service %d has no handler", (int) service->kind);
 	}
 }
 
@@ -260,31 +274,22 @@ check_credentials(const AuthRequester *requester,
 	store_unpin();
 }
 
-static void
-list_tokens(const AuthRequester *requester, const AuthRequest *authreq)
+/* Returns ERR_NONE if a simple token has this hash. */
+static ErrCode
+find_token(const uint8_t hash[TOKEN_HASH_BYTES])
 {
-	AccessOp need = {.need = NEED_ADMIN};
-	uint64_t after_index = 0;
+	const bool exists = simpletoken_find_hash(store_pin(), hash) != NULL;
+
+	store_unpin();
+	return exists ? ERR_NONE : ERR_INVALID_AUTH_TOKEN;
+}
+
+/* Reply with the next part of the list of tokens. */
+static void
+list_tokens(const AuthRequester *requester, uint64_t after_index)
+{
 	Buf list;
 
-	if (!sessionauth_permits(requester->slot, requester->generation,
-							 &(AccessList) {.ops = &need, .n = 1}))
-	{
-		authreply_send_error(requester, ERR_PERMISSION_DENIED);
-		return;
-	}
-	if (authreq->user.len == sizeof(after_index))
-		memcpy(&after_index, authreq->user.data, sizeof(after_index));
-	if (authreq->secret.len == TOKEN_HASH_BYTES)
-	{
-		authreply_send_error(
-			requester,
-			simpletoken_find_hash(store_pin(), authreq->secret.data) != NULL ?
-				ERR_NONE :
-				ERR_INVALID_AUTH_TOKEN);
-		store_unpin();
-		return;
-	}
 	buf_init(&list, NULL);
 	put_tokens(store_pin(), after_index, &list);
 	store_unpin();
@@ -386,9 +391,7 @@ send_file_key(const AuthRequester *requester)
 	Buf key = {0};
 
 	keyring_store_refresh();
-	if (!sessionauth_permits_snapshot(requester->slot, requester->generation))
-		authreply_send_error(requester, ERR_PERMISSION_DENIED);
-	else if (keyring_current() == NULL)
+	if (keyring_current() == NULL)
 		authreply_send_error(requester, ERR_INTERNAL);
 	else
 	{
@@ -405,9 +408,7 @@ send_hashes(const AuthRequester *requester, Bytes list)
 	Buf hashes;
 
 	buf_init(&hashes, NULL);
-	if (!sessionauth_permits_snapshot(requester->slot, requester->generation))
-		authreply_send_error(requester, ERR_PERMISSION_DENIED);
-	else if (!hashcipher_list_decrypt(list, &hashes))
+	if (!hashcipher_list_decrypt(list, &hashes))
 		authreply_send_error(requester, ERR_INTERNAL);
 	else
 		authreply_send(requester, &(AuthReply) {.text = buf_bytes(&hashes)});
@@ -706,7 +707,7 @@ on_policy(void *arg, const ModuleReport *response)
 
 	if (response->result != CLAV_OK)
 	{
-		if (response->result == CLAV_REFUSED && work->explained.len == 0)
+		if (response->result == CLAV_REFUSED && work->explained == NULL)
 			log_refusal(&work->origin, "a module denies its user all access");
 		refuse_user(work,
 					response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
@@ -798,7 +799,7 @@ finish(TokenWork *work)
 {
 	if (work->recheck != NULL)
 		revalidate_rechecked(work->recheck, &work->reply, work->recheck_s);
-	else if (work->explained.len > 0)
+	else if (work->explained != NULL)
 		send_explanation(work);
 
 	/*
@@ -834,52 +835,24 @@ finish(TokenWork *work)
 
 /* ---- EXPLAIN ACCESS ---- */
 
-/* text: an encoded ExplainRequest.  finish() sends the explanation. */
+/* Begin EXPLAIN ACCESS with a copy of the request.  finish() sends the reply.
+ */
 static void
-explain(const AuthRequester *requester, Bytes text)
+explain(const AuthRequester *requester, const ExplainRequest *request)
 {
-	ExplainRequest request;
-	TokenWork *work;
+	TokenWork *work =
+		begin_work(requester, &(Credentials) {.has_token = false});
 
-	if (!authmsg_decode_explain(text, &request) ||
-		!may_explain(requester, &request))
-	{
-		authreply_send_error(requester, ERR_PERMISSION_DENIED);
-		return;
-	}
-	work = begin_work(requester, &(Credentials) {.has_token = false});
-	work->origin = request.origin;
-	work->explained = mcx_bytes_dup(work->mcx, text);
+	work->origin = request->origin;
+	work->explained = mcx_memdup(work->mcx, request, sizeof(*request));
+	work->explained->user = mcx_bytes_dup(work->mcx, request->user);
+	work->explained->roles = mcx_bytes_dup(work->mcx, request->roles);
 	work->explanation.refusal =
-		bytes_from_cstr(explain_identity(work, &request));
+		bytes_from_cstr(explain_identity(work, request));
 	if (work->explanation.refusal.len > 0)
 		finish(work);
 	else
 		call_next_policy(work);
-}
-
-/*
- * Administrators may ask about all.  Other users of the console may ask only
- * about themselves at their own address, which gives the policy that their
- * backend has anyway.
- */
-static bool
-may_explain(const AuthRequester *requester, const ExplainRequest *request)
-{
-	const HbaOrigin own =
-		hba_origin_beside(sessionauth_origin(requester->slot));
-	bool is_own =
-		request->roles.len == 0 && request->origin.is_local == own.is_local &&
-		memcmp(request->origin.address, own.address, sizeof(own.address)) == 0;
-	AccessOp needs[] = {
-		{.need = NEED_ROLE_OR_ADMIN, .name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)},
-		{.need = is_own ? NEED_SELF_OR_ADMIN : NEED_ADMIN,
-		 .name = request->user},
-	};
-
-	return sessionauth_permits(
-		requester->slot, requester->generation,
-		&(AccessList) {.ops = needs, .n = lengthof(needs)});
 }
 
 /*

@@ -1,0 +1,141 @@
+/*
+ * service.h
+ *    Requests for the services of servicelist.h.
+ *
+ * A request travels as bytes through a mailbox (storage/ipc/mailbox.h), and is
+ * answered with an AuthReply (authn/authmsg.h).  The serving process treats it
+ * like input from outside, because the backend may be compromised.
+ */
+#ifndef AUTHN_SERVICE_H
+#define AUTHN_SERVICE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authn/authmsg.h"
+#include "authn/hba/hba.h"
+#include "common/logop.h"
+#include "storage/cow/store.h"
+#include "storage/ipc/mailbox.h"
+
+typedef enum ServiceKind
+{
+#define SERVICE(symbol, channel, arguments, permission) symbol,
+#include "authn/servicelist.h"
+#undef SERVICE
+	SERVICE_COUNT
+} ServiceKind;
+
+/* Texts of this total size fit into a request: a 32 kB token, and a name. */
+#define SERVICE_MAX_BYTES (34 * 1024)
+/*
+ * events in one request; with the longest names, they fit into a packet for a
+ * module
+ */
+#define AUDIT_MAX_BATCH 8
+
+typedef struct PasswordRequest
+{
+	Bytes user;
+	Bytes secret; /* the password; a module may also accept a token */
+} PasswordRequest;
+
+typedef struct TokenCheck
+{
+	Bytes credential;	  /* a token, or the name of the connection's user */
+	uint32_t token_slot;  /* see authn/sessionauth.h */
+	uint64_t incarnation; /* for the backend only; see authn/sessiontoken.h */
+} TokenCheck;
+
+/* Which identity would a client of this user get at this origin? */
+typedef struct ExplainRequest
+{
+	Bytes user;
+	/* that a module gives, by role_names_add(); empty: the user is stored */
+	Bytes roles;
+	HbaOrigin origin; /* of a connection to etcd's API */
+} ExplainRequest;
+
+typedef struct CancelRequest
+{
+	uint32_t pid;
+	uint32_t key; /* ProcSlot.cancel_key */
+} CancelRequest;
+
+typedef struct SessionId
+{
+	uint64_t member_id;
+	uint32_t pid;
+	uint64_t started_ms; /* ProcSlot.started_ms; 0: any */
+} SessionId;
+
+typedef struct SettingRequest
+{
+	Bytes name;
+	Bytes value; /* SERVICE_RESET ignores it */
+} SettingRequest;
+
+typedef struct RowsRequest
+{
+	uint64_t member_id;
+	Bytes table;
+	uint32_t position; /* 0, or as the previous page says */
+} RowsRequest;
+
+typedef struct ServiceRequest
+{
+	ServiceKind kind;
+
+	/*
+	 * The user for whom the backend claims to act.  A handler may rely on it
+	 * only if the service has a permission FOR_NAMED_*.
+	 */
+	Identity identity;
+
+	/* servicelist.h names the member for each kind */
+	union
+	{
+		PasswordRequest password;
+		TokenCheck check;
+		Bytes token;
+		Bytes hashes;		  /* written by hashcipher_list_add() */
+		uint64_t after_index; /* list the tokens with a greater login index */
+		uint8_t token_hash[TOKEN_HASH_BYTES];
+		ExplainRequest explain;
+		Bytes usage;  /* written by usageitem_put() */
+		Bytes events; /* each line has the members of a JSON object */
+		CancelRequest cancel;
+		SessionId session;
+		SettingRequest setting;
+		Bytes frame; /* written by memberrequest_encode() */
+		RowsRequest rows;
+	};
+} ServiceRequest;
+
+/* ---- service.c; any process and thread ---- */
+
+extern MailboxChannel service_channel(ServiceKind kind);
+/* Append the encoding of a well-formed request. */
+extern void service_encode(const ServiceRequest *request, Buf *out);
+/*
+ * Returns false if the text is malformed.  The request borrows from the text.
+ * This checks no permission, so a serving process uses service_accept().
+ */
+extern bool service_decode(Bytes text, ServiceRequest *request);
+
+/* ---- serviceaccess.c ---- */
+
+/*
+ * Decode a message that has arrived on this channel, and check that its sender
+ * may request the service.  Returns ERR_NONE, ERR_PERMISSION_DENIED, or
+ * ERR_INTERNAL if the message is malformed or belongs to another channel.  The
+ * request borrows from from->text, and must not be used after an error.
+ *
+ * The caller has pinned or holds v.  Thread: any for MAILBOX_MEMBERS, otherwise
+ * the main thread.
+ */
+extern ErrCode service_accept(const StoreVersion *v, MailboxChannel channel,
+							  const MailboxRequest *from,
+							  ServiceRequest *request);
+
+#endif /* AUTHN_SERVICE_H */
