@@ -9,6 +9,9 @@
  */
 #include "server.h"
 
+/* this layer and below */
+#include "common/dataformat.h"
+
 /* what the tests share */
 #include "usage_rows.h"
 
@@ -49,6 +52,7 @@ start_once(void)
 	require(store_create((size_t) 1 << 30));
 	store_attach_writer();
 	store_draft()->auth_revision = 1;
+	store_draft()->format = DATA_FORMAT_NEWEST;
 	for (size_t i = 0; i < lengthof(ops); i++)
 		require(auth_apply(store_draft(), &ops[i], NULL) == ERR_NONE);
 }

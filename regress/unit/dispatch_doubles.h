@@ -710,8 +710,9 @@ authorize(const StoreVersion *v, const Identity *identity,
 		if ((op->need == NEED_READ || op->need == NEED_WRITE) &&
 			double_may_touch(identity->user, op->range.begin))
 			continue;
-		if ((op->need == NEED_SELF_OR_ADMIN ||
-			 op->need == NEED_ROLE_OR_ADMIN) &&
+		if ((op->need == NEED_SELF_OR_ADMIN || op->need == NEED_ROLE_OR_ADMIN ||
+			 op->need == NEED_SELF_OR_AUDITOR ||
+			 op->need == NEED_ROLE_OR_AUDITOR) &&
 			bytes_equal(op->name, identity->user))
 			continue;
 		return ERR_PERMISSION_DENIED;

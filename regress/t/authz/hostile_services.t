@@ -27,7 +27,8 @@ ROOT = {'root'}
 USERS = ROOT | PREDEFINED | {'plain', 'demoted'}
 EVERYONE = USERS | {'anonymous'}
 SNAPSHOT = ROOT | {'clav_snapshot'}
-CONSOLE = ROOT | {'clav_console'}
+AUDITORS = ROOT | {'clav_auditor'}
+CONSOLE = AUDITORS | {'clav_console'}
 
 # own: the clients that succeed; forged: those that succeed in the name of another user, if that makes a difference
 Rule = collections.namedtuple('Rule', 'own forged success refusal', defaults=(None, SERVED, DENIED))
@@ -40,9 +41,9 @@ EXPECTED = {
     'RECENT_LOGIN': Rule(USERS),
     'STORED_HASHES': Rule(SNAPSHOT),
     'FILE_KEY': Rule(SNAPSHOT),
-    'LIST_TOKENS': Rule(ROOT),
+    'LIST_TOKENS': Rule(AUDITORS),
     'FIND_TOKEN': Rule(ROOT),
-    'EXPLAIN': Rule(CONSOLE, forged=ROOT),
+    'EXPLAIN': Rule(CONSOLE, forged=AUDITORS),
     'USAGE': Rule(EVERYONE, forged=NOBODY),
     'AUDIT': Rule(EVERYONE),
     'CANCEL': Rule(EVERYONE),

@@ -2,7 +2,7 @@
 # build: asan
 # check-fast
 """Every RPC x {auth off, anonymous, bad token, user without role, user with
-role, root, CN, CN that no user has} against the table rpc_matrix.tsv.
+role, root, CN, CN that no user has, auditor} against the table rpc_matrix.tsv.
 
 With --json the same is asked through the JSON gateway (authz/gateway_matrix.t),
 but for what has no path there."""
@@ -384,7 +384,7 @@ def outcome(call, client, env):
 
 
 def set_up(root):
-    for name in ('root', 'norole', 'role'):
+    for name in ('root', 'norole', 'role', 'auditor'):
         root.call(AU + 'UserAdd', E.AuthUserAddRequest(name=name, password=name), E.AuthUserAddResponse)
     for name in ('root', 'r'):
         root.call(AU + 'RoleAdd', E.AuthRoleAddRequest(name=name), E.AuthRoleAddResponse)
@@ -393,7 +393,7 @@ def set_up(root):
                  T(permType=T.READ, key=b'q1')):
         root.call(AU + 'RoleGrantPermission', E.AuthRoleGrantPermissionRequest(name='r', perm=perm),
                   E.AuthRoleGrantPermissionResponse)
-    for user, role in (('root', 'root'), ('role', 'r')):
+    for user, role in (('root', 'root'), ('role', 'r'), ('auditor', 'clav_auditor')):
         root.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user=user, role=role),
                   E.AuthUserGrantRoleResponse)
 
@@ -447,6 +447,7 @@ def main():
     run('bad', client(token='notAToken.17'))
     run('norole', log_in('norole'))
     run('role', log_in('role'))
+    run('auditor', log_in('auditor'))
     run('cn', client('role'))
     run('unknown', client('unknown'))
     run('root', log_in('root'))     # ends with auth disable

@@ -87,7 +87,7 @@ def start(*args):
     member = cluster[0]
     member.put('/secret/early', marked('early'))
     member.console().ask("""CREATE ROLE own; GRANT READ ON PREFIX '/own/' TO own; GRANT READ ON KEY '/secret/narrow' TO own;
-        CREATE USER eve PASSWORD 'eve' IN ROLE own;
+        CREATE USER eve PASSWORD 'eve' IN ROLE own; CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor;
         PUT '/own/k' 'marked:own;'; PUT '/secret/narrow' 'marked:narrow;'; PUT '/secret/narrower' 'marked:neighbour;'""")
     cluster.enable_auth()
     for _ in range(SLOTS):
@@ -102,6 +102,10 @@ def test_encrypted():
     with load(member):
         TAP.equal(snoop(member, claviger.Client(member)), set(), 'without a login the attacker finds no value')
         TAP.equal(snoop(member, logged_in(member, 'eve')), {'own', 'narrow'}, 'as a user only those that the user may read')
+        auditor = claviger.Client(member, token=member.login('auditor', 'auditor'))
+        call(auditor, 'Auth/UserList')
+        TAP.equal(snoop(member, auditor), set(), 'and as an auditor none')
+        auditor.close()
 
     def new_rules():
         with open(os.path.join(member.data, 'claviger_hba.conf'), 'w') as file:

@@ -62,13 +62,14 @@ def test_what_counts(cluster, m1, m2, m3):
             ('compactor', 'clav_compact', lambda token: m3.call('KV/Compact', token=token, revision=revision),
              {('clav_compact', None)}),
             ('backup', 'clav_snapshot', m2.snapshot, {('clav_snapshot', None)}),
-            ('admin', 'root', lambda token: m3.call('Auth/UserList', token=token), {('root', None)})):
+            ('reviewer', 'root', lambda token: m3.call('Auth/UserList', token=token), {('clav_auditor', None)}),
+            ('admin', 'root', lambda token: m3.call('Auth/RoleAdd', token=token, name='added'), {('root', None)})):
         request(m1.add_user(name, role))
         expect(cluster, name, wanted | {LOGIN}, 'the request of %s counts' % name)
     for name, statement in ('planner', 'DUMP PERMISSIONS'), ('lister', 'SELECT name FROM users'):
         m1.add_user(name)
         m2.console(name, name).ask(statement)
-        expect(cluster, name, {LOGIN, ('clav_console', None), ('root', None)}, statement + ' is a use of the role root')
+        expect(cluster, name, {LOGIN, ('clav_console', None), ('clav_auditor', None)}, statement + ' is a use of clav_auditor')
     m1.console().ask("CREATE USER reader PASSWORD 'reader' IN ROLE app, clav_console")
     m2.console('reader', 'reader').ask("SELECT value FROM keys WHERE key = '/app/a'")
     m3.console('reader', 'reader').ask("SELECT count(*) FROM keys WHERE key >= '/b'")

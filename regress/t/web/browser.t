@@ -63,8 +63,8 @@ def test_from_denial_to_grant():
     TAP.like(confirm('Grant'), r'gains\s+alice: WRITE', 'a new role has a dry run too')
     TAP.equal([is_refused(company[1], user, 'KV/Put', **host) for user in ('alice', 'bob')], [False, True],
               'a role that others have is not extended')
-    is_refused(company[1], 'reports', 'Auth/UserList')
-    TAP.unlike(browser.find('tr', 'UserList').text, 'GRANT', 'the role root is not proposed')
+    is_refused(company[1], 'reports', 'Auth/AuthDisable')
+    TAP.unlike(browser.find('tr', 'AuthDisable').text, 'GRANT', 'the role root is not proposed')
 
 
 def test_access():
@@ -165,6 +165,12 @@ def test_other_user():
     company.admin.ask("ALTER USER alice PASSWORD 'new'")
     browser.click('nav a', 'Keys')
     TAP.ok(browser.find('.login .notice', 'Your login has ended'), 'a new password ends her page')
+    company.admin.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor")
+    browser.log_in('auditor')
+    for view in 'access', 'keys', 'denials', 'users', 'users?user=alice', 'cluster', 'sessions':
+        browser.visit(view)
+        TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'an auditor: %s without errors or grants' % view)
+    browser.log_out()
     browser.log_in('root')
 
 

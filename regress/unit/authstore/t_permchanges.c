@@ -300,6 +300,22 @@ test_no_store_memory_leaks(void **state)
 	assert_int_equal(settled_bytes(), used);
 }
 
+/* In format 5, apply must decide as release 1.0 does. */
+static void
+test_predefined_roles_follow_the_format(void **state)
+{
+	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT - 1;
+	check_refused(PLAN(USERS(USER("bob", AUTH_ROLE_AUDITOR, 0))),
+				  ERR_ROLE_NOT_FOUND);
+	add_role(AUTH_ROLE_AUDITOR);
+	apply_ok(PLAN(DROP(AUTH_ROLE_AUDITOR)));
+
+	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT;
+	apply_ok(PLAN(USERS(USER("bob", AUTH_ROLE_AUDITOR, 0))));
+	add_role(AUTH_ROLE_AUDITOR);
+	check_refused(PLAN(DROP(AUTH_ROLE_AUDITOR)), ERR_INVALID_AUTH_MGMT);
+}
+
 int
 main(void)
 {
@@ -315,6 +331,7 @@ main(void)
 		TEST(test_a_watch_ends_if_it_missed_a_gap),
 		TEST(test_a_watch_survives_changes_that_take_nothing),
 		TEST(test_no_store_memory_leaks),
+		TEST(test_predefined_roles_follow_the_format),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

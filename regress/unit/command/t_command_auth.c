@@ -494,7 +494,7 @@ user_get(void **state)
 	get.name = (char *) "alice";
 	double_send(RPC_AUTH_USER_GET, "alice", &get);
 	expect_done();
-	assert_int_equal(world.asked[0].need, NEED_SELF_OR_ADMIN);
+	assert_int_equal(world.asked[0].need, NEED_SELF_OR_AUDITOR);
 	answer = etcdserverpb__auth_user_get_response__unpack(
 		NULL, world.answer.len, world.answer.bytes);
 	assert_int_equal(answer->header->revision, TEST_REVISION);
@@ -519,7 +519,7 @@ role_get(void **state)
 	get.role = (char *) "r1";
 	double_send(RPC_AUTH_ROLE_GET, "root", &get);
 	expect_done();
-	assert_int_equal(world.asked[0].need, NEED_ROLE_OR_ADMIN);
+	assert_int_equal(world.asked[0].need, NEED_ROLE_OR_AUDITOR);
 	answer = etcdserverpb__auth_role_get_response__unpack(
 		NULL, world.answer.len, world.answer.bytes);
 	assert_int_equal(answer->n_perm, 1);
@@ -565,7 +565,7 @@ lists(void **state)
 	world.version.roles = tree;
 	double_send_bytes(RPC_AUTH_USER_LIST, "root", BYTES_EMPTY);
 	expect_done();
-	assert_int_equal(world.asked[0].need, NEED_ADMIN);
+	assert_int_equal(world.asked[0].need, NEED_AUDITOR);
 	users = etcdserverpb__auth_user_list_response__unpack(
 		NULL, world.answer.len, world.answer.bytes);
 	assert_int_equal(users->n_users, 2);
@@ -575,7 +575,7 @@ lists(void **state)
 
 	double_send_bytes(RPC_AUTH_ROLE_LIST, "root", BYTES_EMPTY);
 	expect_done();
-	assert_int_equal(world.asked[0].need, NEED_ADMIN);
+	assert_int_equal(world.asked[0].need, NEED_AUDITOR);
 	roles = etcdserverpb__auth_role_list_response__unpack(
 		NULL, world.answer.len, world.answer.bytes);
 	assert_int_equal(roles->n_roles, 2);

@@ -23,6 +23,7 @@ typedef enum ServicePermission
 
 	/* One of the users as which the client is authenticated ... */
 	FOR_ADMIN,	  /* is an administrator */
+	FOR_AUDITOR,  /* is an auditor or an administrator */
 	FOR_SNAPSHOT, /* may take a snapshot */
 	FOR_EXPLAIN,  /* may ask this question; see may_explain() */
 
@@ -45,7 +46,6 @@ static bool named_user_has(const StoreVersion *v, const MailboxRequest *from,
 						   const Identity *identity, AccessOp need);
 static bool may_explain(const MailboxRequest *from,
 						const ExplainRequest *request);
-static AccessOp console_need(void);
 
 /* Decode and authorize a request.  Each request passes here before its handler.
  */
@@ -72,6 +72,8 @@ is_permitted(const StoreVersion *v, const MailboxRequest *from,
 			return (uint32_t) from->slot < control_sizes()->auxiliary_slots;
 		case FOR_ADMIN:
 			return client_has(from, NEED_ADMIN);
+		case FOR_AUDITOR:
+			return client_has(from, NEED_AUDITOR);
 		case FOR_SNAPSHOT:
 			return sessionauth_permits_snapshot(from->slot, from->generation);
 		case FOR_EXPLAIN:
@@ -81,7 +83,8 @@ is_permitted(const StoreVersion *v, const MailboxRequest *from,
 			return sessionauth_has_covered(from->slot, from->generation,
 										   &request->identity);
 		case FOR_NAMED_CONSOLE_USER:
-			return named_user_has(v, from, &request->identity, console_need());
+			return named_user_has(v, from, &request->identity,
+								  required_for_console());
 		case FOR_NAMED_ADMIN:
 			return named_user_has(v, from, &request->identity,
 								  (AccessOp) {.need = NEED_ADMIN});
@@ -115,7 +118,7 @@ named_user_has(const StoreVersion *v, const MailboxRequest *from,
 }
 
 /*
- * Administrators may ask about anyone.  Other users of the console may ask only
+ * Auditors may ask about anyone.  Other users of the console may ask only
  * about themselves at their own address, which gives the policy that their
  * backend has anyway.
  */
@@ -127,20 +130,12 @@ may_explain(const MailboxRequest *from, const ExplainRequest *request)
 		request->roles.len == 0 && request->origin.is_local == own.is_local &&
 		memcmp(request->origin.address, own.address, sizeof(own.address)) == 0;
 	AccessOp needs[] = {
-		console_need(),
-		{.need = is_own ? NEED_SELF_OR_ADMIN : NEED_ADMIN,
+		required_for_console(),
+		{.need = is_own ? NEED_SELF_OR_AUDITOR : NEED_AUDITOR,
 		 .name = request->user},
 	};
 
 	return sessionauth_permits(
 		from->slot, from->generation,
 		&(AccessList) {.ops = needs, .n = lengthof(needs)});
-}
-
-/* The permission to use the console. */
-static AccessOp
-console_need(void)
-{
-	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,
-					   .name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
 }

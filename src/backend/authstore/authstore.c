@@ -517,6 +517,11 @@ check_changes(const StoreVersion *v, const PermChanges *changes)
 	}
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
+		if (auth_role_is_predefined_in(v, changes->dropped_roles[i]))
+			return ERR_INVALID_AUTH_MGMT;
+	}
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+	{
 		if (auth_role(v, changes->dropped_roles[i]) == NULL)
 			return ERR_ROLE_NOT_FOUND;
 	}

@@ -75,8 +75,9 @@ bool
 auth_role_is_predefined(Bytes role)
 {
 	static const char *const names[] = {
-		AUTH_ROOT_ROLE,	  AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
-		AUTH_ROLE_STATUS, AUTH_ROLE_CONSOLE,  AUTH_ROLE_PASSWORD,
+		AUTH_ROOT_ROLE,	   AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
+		AUTH_ROLE_STATUS,  AUTH_ROLE_CONSOLE,  AUTH_ROLE_PASSWORD,
+		AUTH_ROLE_AUDITOR,
 	};
 
 	for (size_t i = 0; i < lengthof(names); i++)
@@ -87,13 +88,21 @@ auth_role_is_predefined(Bytes role)
 	return false;
 }
 
+/* Before the format that introduces it, a name is that of an ordinary role. */
+bool
+auth_role_is_predefined_in(const StoreVersion *v, Bytes role)
+{
+	if (bytes_equal_cstr(role, AUTH_ROLE_PASSWORD))
+		return v->format >= AUTH_ROLE_PASSWORD_FORMAT;
+	if (bytes_equal_cstr(role, AUTH_ROLE_AUDITOR))
+		return v->format >= AUTH_ROLE_AUDITOR_FORMAT;
+	return auth_role_is_predefined(role);
+}
+
 bool
 auth_role_is_known(const StoreVersion *v, Bytes name)
 {
-	return auth_role(v, name) != NULL ||
-		   (auth_role_is_predefined(name) &&
-			(v->format >= AUTH_ROLE_PASSWORD_FORMAT ||
-			 !bytes_equal_cstr(name, AUTH_ROLE_PASSWORD)));
+	return auth_role(v, name) != NULL || auth_role_is_predefined_in(v, name);
 }
 
 RoleDef

@@ -76,8 +76,7 @@ permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 		get_array(&cur, mcx, sizeof(Bytes), &changes->ndropped);
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
-		if (!get_next_name(&cur, &name) || auth_role_is_predefined(name) ||
-			permchanges_sets_role(changes, name))
+		if (!get_next_name(&cur, &name) || permchanges_sets_role(changes, name))
 			return false;
 		changes->dropped_roles[i] = name;
 	}

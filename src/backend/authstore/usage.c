@@ -215,6 +215,9 @@ add_report(const UsageChange *change, const EntryParts *report)
 		usageset_decode(&set, old->items);
 	while (usageitem_next(&reported, &item))
 	{
+		/* a member of an earlier release cannot decode this item, and stops */
+		if (item.kind == USAGE_AUDITOR && v->format < AUTH_ROLE_AUDITOR_FORMAT)
+			break;
 		if (v->usage.since_s == 0)
 			set_since(change, item.first_s);
 		(void) usageset_add(&set, &item, &edges);

@@ -73,6 +73,7 @@ static AccessGrant
 find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 {
 	const AccessGrant none = {.role = BYTES_EMPTY};
+	const AccessGrant auditor = {.role = BYTES_LITERAL(AUTH_ROLE_AUDITOR)};
 	RoleNameCursor names = role_names_begin(identity->roles);
 
 	if (!store_authenticates(v) || identity->kind == IDENTITY_INTERNAL ||
@@ -96,6 +97,14 @@ find_grant(const StoreVersion *v, const Identity *identity, const AccessOp *op)
 								  lease_find(v, op->lease));
 		case NEED_ROLE_OR_ADMIN:
 			return (AccessGrant) {.role = op->name};
+		case NEED_AUDITOR:
+			return auditor;
+		case NEED_SELF_OR_AUDITOR:
+			return bytes_equal(op->name, identity->user) ? none : auditor;
+		case NEED_ROLE_OR_AUDITOR:
+			return role_names_contain(names, op->name) ?
+					   (AccessGrant) {.role = op->name} :
+					   auditor;
 		case NEED_PASSWORD_OR_ADMIN:
 			return (AccessGrant) {.role = BYTES_LITERAL(AUTH_ROLE_PASSWORD)};
 		default:

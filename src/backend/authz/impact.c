@@ -366,7 +366,10 @@ permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 static void
 add_role(Permitted *permitted, const PermModel *model, Bytes role)
 {
-	const UsageKind own = usagekind_of_role(role);
+	const UsageKind own =
+		model->v == NULL || auth_role_is_predefined_in(model->v, role) ?
+			usagekind_of_role(role) :
+			USAGE_KINDS;
 	const RoleDef *def = permmodel_role(model, role);
 
 	for (uint32_t i = 0; def != NULL && i < def->nlimits; i++)
@@ -381,6 +384,7 @@ add_role(Permitted *permitted, const PermModel *model, Bytes role)
 							&permitted->keys[USAGE_WRITE]);
 	for (UsageKind kind = USAGE_ADMIN; kind < USAGE_KINDS; kind++)
 		permitted->calls[kind] |= own == USAGE_ADMIN || own == kind;
+	permitted->calls[USAGE_CONSOLE] |= own == USAGE_AUDITOR;
 }
 
 static void

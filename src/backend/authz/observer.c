@@ -17,6 +17,7 @@ observer_of(const StoreVersion *v, const Identity *identity)
 {
 	return (Observer) {
 		.is_admin = has(v, identity, NEED_ADMIN, BYTES_EMPTY),
+		.sees_all = has(v, identity, NEED_AUDITOR, BYTES_EMPTY),
 		.sees_server = has(v, identity, NEED_ROLE_OR_ADMIN,
 						   BYTES_LITERAL(AUTH_ROLE_STATUS)),
 		.user = has(v, identity, NEED_SELF_OR_ADMIN, identity->user) ?

@@ -454,7 +454,7 @@ serve_user_get(Request *req)
 {
 	const Etcdserverpb__AuthUserGetRequest *message = req->message;
 
-	return readpinned_run_need(req, NEED_SELF_OR_ADMIN,
+	return readpinned_run_need(req, NEED_SELF_OR_AUDITOR,
 							   bytes_from_cstr(message->name),
 							   user_get_response);
 }
@@ -478,7 +478,7 @@ user_get_response(Request *req, const StoreVersion *v)
 static ReqResult
 serve_user_list(Request *req)
 {
-	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY,
+	return readpinned_run_need(req, NEED_AUDITOR, BYTES_EMPTY,
 							   user_list_response);
 }
 
@@ -494,7 +494,7 @@ serve_role_get(Request *req)
 {
 	const Etcdserverpb__AuthRoleGetRequest *message = req->message;
 
-	return readpinned_run_need(req, NEED_ROLE_OR_ADMIN,
+	return readpinned_run_need(req, NEED_ROLE_OR_AUDITOR,
 							   bytes_from_cstr(message->role),
 							   role_get_response);
 }
@@ -528,7 +528,7 @@ role_get_response(Request *req, const StoreVersion *v)
 static ReqResult
 serve_role_list(Request *req)
 {
-	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY,
+	return readpinned_run_need(req, NEED_AUDITOR, BYTES_EMPTY,
 							   role_list_response);
 }
 

@@ -40,10 +40,7 @@ readpinned_run_need(Request *req, AccessNeed need, Bytes name,
 	AccessList access;
 
 	required_init(&access, req->mcx);
-	if (need == NEED_SELF_OR_ADMIN || need == NEED_ROLE_OR_ADMIN)
-		required_add_name(&access, need, name);
-	else
-		required_add(&access, need);
+	required_add_name(&access, need, name);
 	return readpinned_run(req, &access, respond);
 }
 

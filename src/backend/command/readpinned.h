@@ -23,7 +23,7 @@ extern ReqResult readpinned_run(Request *req, const AccessList *access,
 
 /*
  * The same for a single need.  `name` is the user or role for
- * NEED_SELF_OR_ADMIN and NEED_ROLE_OR_ADMIN, otherwise it is not used.
+ * NEED_SELF_OR_* and NEED_ROLE_OR_*, otherwise it is not used.
  */
 extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
 									 ReadPinnedFn respond);

@@ -226,7 +226,7 @@ execute_login(ConsoleSession *session, const char *user, const char *password,
 	*demand = LOGIN_ACCEPTED;
 	if (!is_enabled)
 	{
-		session->is_admin = true;
+		session->is_admin = session->sees_all = true;
 		return EXECUTE_DONE;
 	}
 	if (!is_authenticated && password == NULL)
@@ -403,11 +403,10 @@ on_login_reader(void *arg, const SubRequestResult *result)
 void
 execute_note_admin(ConsoleSession *session, const Identity *identity)
 {
-	AccessOp need = {.need = NEED_ADMIN};
+	const Observer observer = observer_of(store_pin(), identity);
 
-	session->is_admin =
-		authorize(store_pin(), identity,
-				  &(AccessList) {.ops = &need, .n = 1}) == ERR_NONE;
+	session->is_admin = observer.is_admin;
+	session->sees_all = observer.sees_all;
 	store_unpin();
 }
 

@@ -133,6 +133,7 @@ struct ConsoleSession
 	Credentials credentials;
 	SubRequest *subreq;
 	bool is_admin;
+	bool sees_all;	 /* an auditor or an administrator */
 	bool is_calling; /* a request that ends now needs no resume() */
 	bool is_cancelled;
 	bool forbids_changes;

@@ -491,7 +491,7 @@ begin_work(Portal *portal, ConsoleError *error)
 								error);
 	}
 	else if (portal->state == PORTAL_IDENTIFYING &&
-			 portal->prepared->session->is_admin &&
+			 portal->prepared->session->sees_all &&
 			 portal->prepared->query != NULL &&
 			 sqlexec_reads_tokens(portal->prepared->query))
 	{

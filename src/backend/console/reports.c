@@ -48,7 +48,7 @@ typedef struct Reporter
 	const StoreVersion *v; /* as if authentication were on */
 	const char
 		*mode; /* in which nobody is refused; NULL: authentication is on */
-	bool reader_is_admin;
+	bool reader_sees_all;
 	MemContext *mcx;
 	Report *report;
 	ConsoleError *error;
@@ -196,7 +196,7 @@ reports_make(const Statement *statement, const Identity *reader,
 	Assert(reader != NULL);
 	as_if_on.auth_enabled = true;
 	as_if_on.auth_permissive = false;
-	r.reader_is_admin = observer_of(v, reader).is_admin;
+	r.reader_sees_all = observer_of(v, reader).sees_all;
 	*report = (Report) {
 		.mcx = mcx,
 		.explanation = report->explanation,
@@ -222,19 +222,19 @@ reports_make(const Statement *statement, const Identity *reader,
 
 /*
  * Stored users may have their own access explained, but may not try other
- * addresses and roles on the rules.  All else is for administrators.
+ * addresses and roles on the rules.  All else is for auditors.
  */
 static bool
 may_see_report(const StoreVersion *v, const Identity *reader,
 			   const Statement *s)
 {
-	AccessOp need = {.need = NEED_ADMIN};
+	AccessOp need = {.need = NEED_AUDITOR};
 	const AccessList needs = {.ops = &need, .n = 1};
 
 	if (reader->kind != IDENTITY_MODULE &&
 		s->kind == STATEMENT_EXPLAIN_ACCESS && s->address == NULL &&
 		s->nroles == 0)
-		need = (AccessOp) {.need = NEED_SELF_OR_ADMIN,
+		need = (AccessOp) {.need = NEED_SELF_OR_AUDITOR,
 						   .name = bytes_from_cstr(s->names[0])};
 	if (authorize(v, reader, &needs) != ERR_NONE)
 		return false;
@@ -453,14 +453,14 @@ put_authorization(Reporter *r, Buf *out)
 		put_gap(r, out);
 }
 
-/* Only administrators see a module's rule, which may name other users. */
+/* Only auditors see a module's rule, which may name other users. */
 static void
 put_source(const Reporter *r, const PolicySource *source, Buf *out)
 {
 	if (source->module.len > 0)
 		buf_printf(out, " by module %.*s", (int) source->module.len,
 				   source->module.data);
-	if (source->rule.len > 0 && (r->reader_is_admin || source->module.len == 0))
+	if (source->rule.len > 0 && (r->reader_sees_all || source->module.len == 0))
 		buf_printf(out, ": %.*s", (int) source->rule.len, source->rule.data);
 }
 

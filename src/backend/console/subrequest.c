@@ -55,7 +55,6 @@ static ReqResult call_service(Request *req);
 static ReqResult propose(Request *req);
 static ReqResult on_service(Request *req, const AuthReply *reply);
 static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
-static AccessOp console_need(void);
 
 static const RequestOps request_ops = {.finished = on_finished};
 
@@ -165,7 +164,7 @@ subrequest_observer(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 bool
 subrequest_is_still_admitted(const SubRequest *subreq)
 {
-	AccessOp need = console_need();
+	AccessOp need = required_for_console();
 	ErrCode error = authorize(store_pin(), &subreq->identity,
 							  &(AccessList) {.ops = &need, .n = 1});
 
@@ -324,7 +323,7 @@ static ReqResult
 note_reader(Request *req)
 {
 	SubRequest *subreq = req->protocol.state;
-	ErrCode error = authorize_for(req, console_need(), subreq->keys);
+	ErrCode error = authorize_for(req, required_for_console(), subreq->keys);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -339,7 +338,7 @@ static ReqResult
 note_scan(Request *req)
 {
 	const SubRequest *subreq = req->protocol.state;
-	AccessOp need = console_need();
+	AccessOp need = required_for_console();
 	const AccessList access = {
 		.ops = &need, .n = 1, .scan = subreq->keys, .mcx = req->mcx};
 	ErrCode error = request_authorize(req, store_pin(), &access);
@@ -379,9 +378,12 @@ static ReqResult
 call_service(Request *req)
 {
 	const SubRequest *subreq = req->protocol.state;
-	AccessOp need = req->rpc == &select_rpc || req->rpc == &explain_rpc ?
-						console_need() :
-						(AccessOp) {.need = NEED_ADMIN};
+	AccessOp need =
+		req->rpc == &select_rpc || req->rpc == &explain_rpc ?
+			required_for_console() :
+			(AccessOp) {.need = subreq->service.kind == SERVICE_LIST_TOKENS ?
+									NEED_AUDITOR :
+									NEED_ADMIN};
 	ErrCode error = authorize_for(req, need, NULL);
 	ServiceRequest service = subreq->service;
 
@@ -428,11 +430,4 @@ authorize_for(Request *req, AccessOp need, const KeyRange *keys)
 	error = request_authorize(req, v, &access);
 	store_unpin();
 	return error;
-}
-
-static AccessOp
-console_need(void)
-{
-	return (AccessOp) {.need = NEED_ROLE_OR_ADMIN,
-					   .name = BYTES_LITERAL(AUTH_ROLE_CONSOLE)};
 }

@@ -2,7 +2,7 @@
  * memberrequest.c
  *    Encodes and decodes the console's requests to a member.
  *
- *  magic u8, kind u8, member_id u64, is_admin u8, sees_server u8, user,
+ *  magic u8, kind u8, member_id u64, rank u8, sees_server u8, user,
  *  table, position u32, pid u32, started_ms u64     texts with their length
  *
  * A later release may append fields, which this one ignores.  So a field that
@@ -16,13 +16,23 @@
 /* member, process, start: a process id alone is used again, and elsewhere */
 #define SESSION_ID_FORMAT "%" PRIx64 "-%" PRIu32 "-%" PRIu64
 
+/* on the wire; release 1.0 treats an auditor as an ordinary user */
+typedef enum ObserverRank
+{
+	RANK_USER = 0,
+	RANK_ADMIN = 1,
+	RANK_AUDITOR = 2
+} ObserverRank;
+
 void
 memberrequest_encode(const MemberRequest *request, Buf *out)
 {
 	buf_put_u8(out, MEMBERREQUEST_MAGIC);
 	buf_put_u8(out, request->kind);
 	buf_put_u64(out, request->member_id);
-	buf_put_u8(out, request->observer.is_admin);
+	buf_put_u8(out, request->observer.is_admin ? RANK_ADMIN :
+					request->observer.sees_all ? RANK_AUDITOR :
+												 RANK_USER);
 	buf_put_u8(out, request->observer.sees_server);
 	buf_put_bytes(out, request->observer.user);
 	buf_put_bytes(out, request->table);
@@ -36,15 +46,16 @@ memberrequest_decode(Bytes text, MemberRequest *request)
 {
 	Cursor cur = cursor_make(text);
 	uint8_t magic;
-	uint8_t is_admin;
+	uint8_t rank;
 	uint8_t sees_server;
 
 	if (text.len > MEMBERREQUEST_MAX_BYTES || !cursor_get_u8(&cur, &magic) ||
 		magic != MEMBERREQUEST_MAGIC || !cursor_get_u8(&cur, &request->kind) ||
 		!cursor_get_u64(&cur, &request->member_id) ||
-		!cursor_get_u8(&cur, &is_admin) || !cursor_get_u8(&cur, &sees_server))
+		!cursor_get_u8(&cur, &rank) || !cursor_get_u8(&cur, &sees_server))
 		return false;
-	request->observer.is_admin = is_admin == 1;
+	request->observer.is_admin = rank == RANK_ADMIN;
+	request->observer.sees_all = rank == RANK_ADMIN || rank == RANK_AUDITOR;
 	request->observer.sees_server = sees_server == 1;
 	return cursor_get_bytes(&cur, &request->observer.user) &&
 		   cursor_get_bytes(&cur, &request->table) &&

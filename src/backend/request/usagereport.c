@@ -57,6 +57,7 @@ static uint32_t npending; /* reports without a reply */
 static UserUsage *find_user(Bytes name);
 static void note_need(Noting *noting, const AccessOp *op);
 static UsageKind kind_of_role_need(const Noting *noting, Bytes role);
+static UsageKind kind_of_auditing(const Noting *noting);
 static void note_lease(Noting *noting, UsageKind kind, const LeaseEntry *lease);
 static const UsageItem *note_keys(Noting *noting, UsageKind kind,
 								  KeyRange keys);
@@ -166,6 +167,17 @@ note_need(Noting *noting, const AccessOp *op)
 			kind = USAGE_ADMIN;
 			break;
 		case NEED_ROLE_OR_ADMIN:
+			kind = usagekind_of_role(op->name);
+			Assert(kind != USAGE_KINDS);
+			break;
+		case NEED_AUDITOR:
+			kind = kind_of_auditing(noting);
+			break;
+		case NEED_SELF_OR_AUDITOR:
+			if (!bytes_equal(op->name, noting->identity->user))
+				kind = kind_of_auditing(noting);
+			break;
+		case NEED_ROLE_OR_AUDITOR:
 			kind = kind_of_role_need(noting, op->name);
 			break;
 		case NEED_NOBODY:
@@ -176,15 +188,34 @@ note_need(Noting *noting, const AccessOp *op)
 	(void) note_keys(noting, kind, KEYRANGE_ALL);
 }
 
-/* The need of a role that is not predefined comes from RoleGet. */
+/*
+ * The kind for NEED_ROLE_OR_AUDITOR, which comes from the console and from
+ * RoleGet.  If the user lacks the named role, the use is that of an auditor;
+ * but for the console alone, an administrator could do with clav_console.
+ */
 static UsageKind
 kind_of_role_need(const Noting *noting, Bytes role)
 {
-	const UsageKind kind = usagekind_of_role(role);
+	const RoleNameCursor held = noting->edges.roles;
+	const UsageKind auditing = kind_of_auditing(noting);
+	const bool is_auditor =
+		auditing == USAGE_AUDITOR &&
+		role_names_contain(held, BYTES_LITERAL(AUTH_ROLE_AUDITOR));
 
-	if (kind != USAGE_KINDS)
-		return kind;
-	return role_names_contain(noting->edges.roles, role) ? USAGE_IDENTITY :
+	if (role_names_contain(held, role))
+		return auth_role_is_predefined_in(noting->v, role) ?
+				   usagekind_of_role(role) :
+				   USAGE_IDENTITY;
+	return bytes_equal_cstr(role, AUTH_ROLE_CONSOLE) && !is_auditor ?
+			   USAGE_CONSOLE :
+			   auditing;
+}
+
+/* The kind for what an auditor may do.  In earlier formats that needs root. */
+static UsageKind
+kind_of_auditing(const Noting *noting)
+{
+	return noting->v->format >= AUTH_ROLE_AUDITOR_FORMAT ? USAGE_AUDITOR :
 														   USAGE_ADMIN;
 }
 

@@ -18,6 +18,7 @@ export const PREDEFINED_ROLES = new Map([
 	['root', 'everything'],
 	['clav_console', 'using the console'],
 	['clav_status', 'seeing the state of the server'],
+	['clav_auditor', 'seeing all users, permissions and sessions'],
 	['clav_snapshot', 'saving snapshots, which have all values'],
 	['clav_compact', 'compacting and defragmenting'],
 	['clav_password', 'changing the own password'],

@@ -40,8 +40,11 @@
 #define AUTH_ROLE_PASSWORD "clav_password" /* changing the own password */
 #define AUTH_ROLE_STATUS \
 	"clav_status" /* tables about the server; hashes of readable data */
-/* the first data format in which AUTH_ROLE_PASSWORD is predefined */
+#define AUTH_ROLE_AUDITOR \
+	"clav_auditor" /* seeing who may do what, and who does */
+/* the first data formats in which these roles are predefined */
 #define AUTH_ROLE_PASSWORD_FORMAT 5
+#define AUTH_ROLE_AUDITOR_FORMAT 6
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024
@@ -141,6 +144,8 @@ typedef struct UserDef
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 /* root, and the predefined roles above */
 extern bool auth_role_is_predefined(Bytes role);
+/* The same in the data format of v.  Apply must use this one. */
+extern bool auth_role_is_predefined_in(const StoreVersion *v, Bytes role);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);

@@ -17,8 +17,7 @@ typedef struct PermChanges
 	uint32_t nroles;
 	UserDef *users; /* new and without a password, or with other roles */
 	uint32_t nusers;
-	Bytes
-		*dropped_roles; /* not among `roles`; in the log, none is predefined */
+	Bytes *dropped_roles; /* not among `roles`; apply refuses predefined ones */
 	uint32_t ndropped;
 } PermChanges;
 

@@ -37,6 +37,7 @@ typedef enum UsageKind
 	USAGE_STATUS,
 	USAGE_CONSOLE,
 	USAGE_PASSWORD,
+	USAGE_AUDITOR, /* from AUTH_ROLE_AUDITOR_FORMAT on */
 	USAGE_KINDS
 } UsageKind;
 

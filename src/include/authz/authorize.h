@@ -30,8 +30,12 @@ typedef enum AccessNeed
 	NEED_ROLE_OR_ADMIN,		/* the caller holds the role `name` */
 	NEED_PASSWORD_OR_ADMIN, /* name is the caller, who has a token and the role
 							   clav_password */
+	NEED_AUDITOR, /* clav_auditor or an administrator; never for a change or a
+					 value */
+	NEED_SELF_OR_AUDITOR, /* the same, or name is the caller */
+	NEED_ROLE_OR_AUDITOR, /* the same, or the caller holds the role `name` */
 	NEED_LEASE_WRITE, /* WRITE on every key attached to lease; range is the key
-						 to attach, if any */
+							 to attach, if any */
 	NEED_LEASE_READ,
 	NEED_EVERY_LEASE_READ, /* READ on all keys attached to any lease */
 	NEED_INTERNAL,		   /* the server itself, also while auth is off */
@@ -71,6 +75,8 @@ extern void required_add_lease(AccessList *list, AccessNeed need,
  * included.  Never leaves the list empty; an unknown kind becomes NEED_REFUSED.
  */
 extern void required_add_kvop(AccessList *list, const KvOp *op);
+/* The need of each use of the console. */
+extern AccessOp required_for_console(void);
 /* what a log operation needs; apply uses this, and so does the backend */
 extern void required_add_logop(AccessList *list, const LogOp *op);
 

@@ -15,7 +15,8 @@
 
 typedef struct Observer
 {
-	bool is_admin;	  /* sees all rows with their keys, and may end sessions */
+	bool is_admin; /* may end sessions; implies sees_all */
+	bool sees_all; /* an auditor: sees the rows of all users, with their keys */
 	bool sees_server; /* sees the rows of other users without their keys */
 	Bytes user;		  /* sees the rows with this name; empty: none */
 } Observer;

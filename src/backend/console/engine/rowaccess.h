@@ -3,7 +3,8 @@
  *    What a user may see in the tables of the console.
  *
  * authorize() decides, on the version that the query reads: an administrator
- * sees all, and so does everyone while authentication is off.
+ * sees all, and so does everyone while authentication is off.  An auditor sees
+ * all about users and their access, but no data.
  */
 #ifndef CONSOLE_ENGINE_ROWACCESS_H
 #define CONSOLE_ENGINE_ROWACCESS_H
@@ -48,13 +49,13 @@ row_access_note_use(const RowView *view, AccessOp op)
 					 &(AccessList) {.ops = &op, .n = 1});
 }
 
-/* Administrators see all users and roles, which is a use of the role root. */
+/* Auditors and administrators see all users, roles and what they do. */
 static inline bool
-row_access_admin(const RowView *view)
+row_access_auditor(const RowView *view)
 {
-	if (view->observer.is_admin)
-		row_access_note_use(view, (AccessOp) {.need = NEED_ADMIN});
-	return view->observer.is_admin;
+	if (view->observer.sees_all)
+		row_access_note_use(view, (AccessOp) {.need = NEED_AUDITOR});
+	return view->observer.sees_all;
 }
 
 /* users see themselves */
@@ -62,30 +63,30 @@ static inline bool
 row_access_user(const RowView *view, Bytes name)
 {
 	return (!bytes_equal(name, view->observer.user) &&
-			row_access_admin(view)) ||
+			row_access_auditor(view)) ||
 		   row_access(view,
 					  (AccessOp) {.need = NEED_SELF_OR_ADMIN, .name = name});
 }
 
 /*
  * The same for a name from control_copy_user().  A name that fills its field
- * may be the beginning of another user's, so only administrators pass.
+ * may be the beginning of another user's, so only auditors pass.
  */
 static inline bool
 row_access_slot_user(const RowView *view, const char field[SLOT_USER_BYTES])
 {
 	size_t len = strnlen(field, SLOT_USER_BYTES);
 
-	return view->observer.is_admin ||
-		   (len > 0 && len < SLOT_USER_BYTES - 1 &&
-			bytes_equal(bytes_make(field, len), view->observer.user));
+	return (len > 0 && len < SLOT_USER_BYTES - 1 &&
+			bytes_equal(bytes_make(field, len), view->observer.user)) ||
+		   row_access_auditor(view);
 }
 
 /* and the roles that they hold */
 static inline bool
 row_access_role(const RowView *view, Bytes name)
 {
-	return row_access_admin(view) ||
+	return row_access_auditor(view) ||
 		   row_access(view,
 					  (AccessOp) {.need = NEED_ROLE_OR_ADMIN, .name = name});
 }

@@ -152,7 +152,7 @@ denied_next(RowScan *scan, RowValue *row)
 	if (denial->module[0] != '\0')
 		row[7] = row_text(bytes_from_cstr(denial->module));
 	/* a rule may name other users, and networks */
-	if (denial->rule[0] != '\0' && scan->view->observer.is_admin)
+	if (denial->rule[0] != '\0' && scan->view->observer.sees_all)
 		row[8] = row_text(bytes_from_cstr(denial->rule));
 	row[9] = row_number(denial->is_enforced != 0);
 	if (denial->role[0] != '\0')

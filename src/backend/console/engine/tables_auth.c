@@ -412,9 +412,19 @@ typedef struct UsageScan
 } UsageScan;
 
 /*
- * The next row of usage.  Users see only keys that they may read, because an
- * entry may come from an earlier owner of their name.
+ * Users see only keys that they may read, because an entry may come from an
+ * earlier owner of their name.  Auditors and administrators see all keys but
+ * those that a module denies to them.
  */
+static bool
+may_see_used_keys(const RowView *view, const KeyRange *keys)
+{
+	return row_access_keys(view, keys) ||
+		   (view->observer.sees_all &&
+			!policy_denies(view->identity->policy, POLICY_READ, keys));
+}
+
+/* The next row of usage. */
 static RowStep
 usage_next(RowScan *scan, RowValue *row)
 {
@@ -431,13 +441,13 @@ usage_next(RowScan *scan, RowValue *row)
 											 cowtree_next(&s->cursor));
 		if (s->entry == NULL)
 			return ROW_END;
-		if (row_access_admin(view) ||
+		if (row_access_auditor(view) ||
 			(usage_is_of_user(s->entry) &&
 			 row_access_user(view, usage_name(s->entry))))
 			s->items = usage_items(s->entry);
 		return ROW_HIDDEN;
 	}
-	if (item.kind <= USAGE_WRITE && !row_access_keys(view, &item.keys))
+	if (item.kind <= USAGE_WRITE && !may_see_used_keys(view, &item.keys))
 		return ROW_HIDDEN;
 	row[usage_is_of_user(s->entry) ? 0 : 1] = row_stored(usage_name(s->entry));
 	row[2] = row_literal(usagekind_name(item.kind));
@@ -484,7 +494,7 @@ const RowSource table_usage = {
  * Go to the next user or role.  False: there is none in the range that is asked
  * for.
  *
- * Only an administrator's query looks for a name.  Others go over all names, so
+ * Only an auditor's query looks for a name.  Others go over all names, so
  * that the time of a query does not tell which names exist.
  */
 static bool
@@ -492,9 +502,7 @@ next_item(RowScan *scan, const CowTree *tree)
 {
 	static const KeyRange all = {.kind = KEYRANGE_FROM};
 	AuthScan *s = scan->state;
-	const KeyRange *wanted =
-		row_access(scan->view, (AccessOp) {.need = NEED_ADMIN}) ? &scan->keys :
-																  &all;
+	const KeyRange *wanted = scan->view->observer.sees_all ? &scan->keys : &all;
 
 	s->item = s->item == NULL ? cowtree_seek(tree, &s->cursor, wanted->begin) :
 								cowtree_next(&s->cursor);

@@ -32,6 +32,8 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	const RoundMember *member = &round->members[i / DIGEST_TABLES];
 	const MemberEntry *entry = member_find(scan->view->version, member->id);
 	DigestTable table = i % DIGEST_TABLES;
+	const AccessOp snapshot = {.need = NEED_ROLE_OR_ADMIN,
+							   .name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)};
 
 	row[0] = row_time(round->at_ms);
 	row[1] = row_number((int64_t) round->index);
@@ -42,11 +44,13 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 		row[4] = row_stored(member_info(entry).name);
 	row[5] = row_literal(digest_table_name(table));
 	/* a hash lets its reader test guesses of the data */
-	if (round_has_digest(member) &&
-		row_access_role(scan->view, BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)))
+	if (round_has_digest(member) && row_access(scan->view, snapshot))
+	{
+		row_access_note_use(scan->view, snapshot);
 		row[6] = row_text(bytes_from_cstr(
 			mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
 					   member->digest.hashes[table])));
+	}
 	row[7] = row_literal(results[round_table_status(round, member, table)]);
 }
 

@@ -76,8 +76,10 @@ leases_next(RowScan *scan, RowValue *row)
 
 	if (lease == NULL)
 		return ROW_END;
-	is_own = lease->owner != NULL &&
-			 row_access_user(scan->view, cowitem_key(&lease->owner->item));
+	is_own =
+		lease->owner != NULL && bytes_equal(cowitem_key(&lease->owner->item),
+											scan->view->observer.user);
+	/* not for auditors, because the id is enough to revoke an empty lease */
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
@@ -89,7 +91,8 @@ leases_next(RowScan *scan, RowValue *row)
 		row[3] = row_real(
 			(double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
 	row[4] = row_number((int64_t) lease_nkeys(lease));
-	if (is_own)
+	if (lease->owner != NULL &&
+		row_access_user(scan->view, cowitem_key(&lease->owner->item)))
 		row[5] = row_stored(cowitem_key(&lease->owner->item));
 	return ROW_FOUND;
 }

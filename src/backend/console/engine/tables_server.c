@@ -308,13 +308,20 @@ const RowSource table_settings = {
 
 /* ---- HBA rules and modules ---- */
 
+/* HBA rules and modules decide about access, so auditors see them too. */
+static bool
+may_see_rules(const RowView *view)
+{
+	return row_access_server(view) || row_access_auditor(view);
+}
+
 /* The next row of hba_file_rules, with secrets masked. */
 static RowStep
 hba_file_rules_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 
-	if (hba_current() == NULL || !row_access_server(scan->view))
+	if (hba_current() == NULL || !may_see_rules(scan->view))
 		return ROW_END;
 	s->rule = hba_next_rule(hba_current(), s->rule);
 	if (s->rule == NULL)
@@ -372,7 +379,7 @@ modules_next(RowScan *scan, RowValue *row)
 	Bytes value;
 	Buf text;
 
-	if (!row_access_server(scan->view) || !find_module(scan, s->i++, &module))
+	if (!may_see_rules(scan->view) || !find_module(scan, s->i++, &module))
 		return ROW_END;
 	buf_init(&text, rowsource_row_memory(scan));
 	settings = cursor_make(module.settings);

@@ -1,0 +1,197 @@
+#!/usr/bin/python3
+"""The role clav_auditor at the console: each table and each kind of statement.
+
+About users and their access, the auditor must get the same answers as root.  Everything else must be refused or empty.
+rpc_matrix.t covers the RPCs; hostile_services.t and snooping_backend.t cover a compromised backend.
+"""
+import os
+import re
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+import clusterauth
+import console
+import releases
+from cluster import Cluster
+from clusterauth import DENIED, outcome
+
+TAP = claviger.Tap()
+SECRET = 'classified'
+FILE = "MANAGE ROLES LIKE 'shop'; CREATE ROLE shop; GRANT READ ON PREFIX '/other/' TO shop;"
+QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
+
+# the tables in which an auditor sees what root sees, and their columns that do not change between two queries
+AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'role_limits', 'usage', 'denials',
+                         'watches', 'hba_file_rules', 'modules'], '*')
+AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name')
+CLOSED = ['keys', 'history', 'leases', 'lease_keys', 'processes', 'settings', 'log', 'certificates', 'corruption_checks', 'encryption',
+          'storage', 'metrics', 'calls', 'call_history']
+OPEN_TO_ALL = ['alarms']
+
+REPORTS = {
+    'EXPLAIN_ACCESS': "EXPLAIN ACCESS shop READ KEY '/shop/a' FROM '10.0.0.1'",
+    'WHO_CAN': "EXPLAIN WHO CAN READ PREFIX '/shop/'",
+    'SUGGEST_ROLE': 'SUGGEST ROLE FOR USER shop',
+    'DUMP': 'DUMP PERMISSIONS',
+}
+# refused, but EXPLAIN before them is a report
+EXPLAINABLE = {
+    'DROP_USER': 'DROP USER shop',
+    'DROP_ROLE': 'DROP ROLE shop',
+    'GRANT_ROLE': 'GRANT root TO auditor',
+    'REVOKE_ROLE': 'REVOKE shop FROM shop',
+    'GRANT_KEYS': 'GRANT READ ON ALL KEYS TO shop',
+    'REVOKE_KEYS': "REVOKE WRITE ON PREFIX '/shop/' FROM shop",
+    'AUTH_ENABLE': 'AUTH ENABLE',
+    'APPLY': 'APPLY PERMISSIONS ' + QUOTED_FILE,
+}
+REFUSED = {
+    'CREATE_USER': 'CREATE USER new',
+    'ALTER_USER': "ALTER USER auditor PASSWORD 'new'",
+    'CREATE_ROLE': 'CREATE ROLE new',
+    'LIMIT_ROLE': "ALTER ROLE shop LIMIT 1 ON PREFIX '/shop/'",
+    'AUTH_PERMISSIVE': 'AUTH ENABLE PERMISSIVE',
+    'AUTH_DISABLE': 'AUTH DISABLE',
+    'DISCARD_USAGE': 'DISCARD USAGE',
+    'PUT': "PUT '/shop/a' 'x'",
+    'GET': "GET '/shop/a'",
+    'DELETE': "DELETE '/shop/a'",
+    'KILL_SESSION': "KILL SESSION '{session}'",
+    'REVOKE_TOKEN': "REVOKE TOKEN '{token}'",
+    'COMPACT': 'COMPACT',
+    'CHECKPOINT': 'CHECKPOINT',
+    'FINALIZE_UPGRADE': 'FINALIZE UPGRADE',
+    'ALTER_SYSTEM': 'ALTER SYSTEM SET console_max_rows = 5',
+    'RELOAD': 'RELOAD',
+    'SHOW': 'SHOW encryption_key_command',
+}
+QUERIES = ['SELECT', 'COPY', 'DECLARE']
+OF_SESSION = ['EMPTY', 'FETCH', 'CLOSE', 'DEALLOCATE', 'DISCARD', 'BEGIN', 'COMMIT', 'ROLLBACK', 'SAVEPOINT', 'RELEASE', 'ROLLBACK_TO',
+              'SET', 'LOGOUT']
+OF_FILES = ['MANAGE_ROLES', 'MANAGE_USERS', 'ASSERT_CAN', 'ASSERT_CANNOT', 'ASSERT_ONLY']
+
+
+def source(path):
+    with open(os.path.join(HERE, '..', '..', '..', 'src', path)) as file:
+        return file.read()
+
+
+def write(member, name, text):
+    path = os.path.join(member.dir, name)
+    with open(path, 'w') as file:
+        file.write(text)
+    return path
+
+
+def check_same(root, auditor, statement):
+    """The record of use changes in the background, so the answers may need several attempts to agree."""
+    def answers():
+        root.send(statement)
+        auditor.send(statement)
+        return root.rows(), auditor.rows()
+
+    def agree():
+        expected, got = last[:] = answers()
+        return expected and got == expected
+
+    last = []
+    TAP.ok(claviger.wait_until(agree, 30), 'as for root: ' + statement[:70], last)
+
+
+def test_old_format(cluster, member):
+    """In format 5 the name is that of an ordinary role, as it is for release 1.0."""
+    root = member.console()
+    TAP.equal(console.sqlstate(lambda: root.ask('GRANT clav_auditor TO root')), '42704', 'format 5 lacks the role')
+    root.ask('CREATE ROLE clav_auditor')
+    token = member.add_user('early', 'clav_auditor')
+    TAP.equal([outcome(lambda: member.call('Auth/UserList', token=token)), console.sqlstate(lambda: member.console('early', 'early'))],
+              [DENIED, '42501'], 'and a role of that name permits nothing')
+    TAP.equal(root.value("SELECT missing_role FROM denials WHERE rpc LIKE '%UserList'"), 'root', 'the denial names root')
+    for each in cluster:
+        each.switch(6)
+    releases.wait_reports(cluster)
+    member.console().ask('FINALIZE UPGRADE')
+    TAP.equal(outcome(lambda: member.call('Auth/UserList', token=member.login('early', 'early'))), None, 'until FINALIZE UPGRADE')
+    member.call('Auth/RoleDelete', role='clav_auditor')
+
+
+def run_shop(root, member):
+    """Give each table a row of another user, at this member.  Returns the user's watch."""
+    root.ask("CREATE ROLE shop; GRANT READWRITE ON PREFIX '/shop/' TO shop; ALTER ROLE shop LIMIT 100000 ON PREFIX '/shop/'")
+    token = member.add_user('shop', 'shop')
+    member.put('/shop/a', SECRET, token=token, lease=member.call('Lease/LeaseGrant', token=token, TTL=3600).ID)
+    outcome(lambda: member.get('/payroll', token=token))
+    watch = member.watch(token, '/shop/a')
+    member.cluster.wait(lambda: len(root.ask("SELECT 1 FROM usage WHERE keys LIKE '%/shop/a%'")) == 2, 'the record of use')
+    return watch
+
+
+def test_tables(root, auditor):
+    TAP.equal(sorted([*AS_ROOT, *CLOSED, *OPEN_TO_ALL]), sorted(re.findall(r'^TABLE\((\w+)', source('backend/console/engine/tablelist.h'), re.M)),
+              'each table has an expectation')
+    for table, columns in AS_ROOT.items():
+        check_same(root, auditor, 'SELECT %s FROM %s' % (columns, table))
+    check_same(root, auditor, 'SELECT * FROM pg_roles')
+    TAP.equal(auditor.ask("SELECT keys FROM denials WHERE username = 'shop'"), [["KEY '/payroll'"]], "another member's denial, with its key")
+    TAP.equal([table for table in CLOSED if auditor.ask('TABLE ' + table)], [], 'no row about data or the server')
+    TAP.equal([table for table in [*AS_ROOT, 'pg_settings', 'pg_user'] if re.search(SECRET + r'|\$[A-Za-z0-9+/]{16}', str(auditor.ask('TABLE ' + table)))],
+              [], 'no value or password hash')
+
+
+def test_statements(member, root, auditor, guest):
+    kinds = re.findall(r'^\tSTATEMENT_(\w+)', re.search(r'enum StatementKind.*?} StatementKind', source('include/console/sql.h'), re.S)[0], re.M)
+    TAP.equal(sorted([*REPORTS, *EXPLAINABLE, *REFUSED, *QUERIES, *OF_SESSION, *OF_FILES]), sorted(kinds), 'each statement has an expectation')
+    for report in [*REPORTS.values()] + ['EXPLAIN ' + change for change in EXPLAINABLE.values()]:
+        guest.send(report)
+        check_same(root, auditor, report)
+        TAP.equal(console.sqlstate(guest.rows), '42501', 'but not for guest')
+    names = dict(session=root.value("SELECT min(id) FROM sessions WHERE username = 'shop'"),
+                 token=root.value("SELECT fingerprint FROM tokens WHERE username = 'shop'"))
+    before = member.call('Auth/AuthStatus')
+    for kind, statement in {**EXPLAINABLE, **REFUSED}.items():
+        TAP.equal(console.sqlstate(lambda: auditor.ask(statement.format(**names))), '42501', 'refused: ' + kind)
+    path = write(member, 'shop.sql', FILE)
+    plan = member.clavsql('plan', path, user='auditor', password='auditor')
+    TAP.equal(plan, (5, member.clavsql('plan', path)[1]), 'clavsql plan gives the plan of root')
+    after = member.call('Auth/AuthStatus')
+    TAP.equal((after.authRevision, after.header.revision), (before.authRevision, before.header.revision), 'nothing has changed')
+
+
+def test_other_roles(cluster, root, auditor):
+    TAP.equal(re.findall(r'GRANT (root|clav_\w+)', str(root.ask('SUGGEST ROLE FOR USER auditor'))), ['clav_auditor'],
+              'the record of use has no role that the auditor lacks')
+    TAP.like(str(root.ask('EXPLAIN REVOKE clav_auditor FROM auditor')), 'breaks', 'a dry run knows that the role is in use')
+    root.ask('GRANT clav_status TO auditor')
+    leader = cluster.leader()
+    hashes = 'SELECT hash FROM corruption_checks WHERE hash IS NOT NULL'
+    cluster.wait(lambda: leader.ask(hashes), 'a corruption check')
+    TAP.equal(leader.ask(hashes, user='auditor', password='auditor'), [], 'no hash of data, even with clav_status')
+    root.ask('REVOKE clav_auditor FROM auditor')
+    TAP.equal(console.sqlstate(lambda: auditor.ask('TABLE users')), '42501', 'a revocation reaches the open session')
+
+
+def main():
+    cluster = Cluster(2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], kind=releases.Member)
+    here, there = cluster
+    rules = write(here, 'hba', 'host all 192.0.2.1/32 naughty\nhost all all password\nlocal all password\n')
+    for member in cluster:
+        member.args.append('--hba-file=' + rules)
+        member.newest = 5
+    cluster.start().enable_auth()
+    test_old_format(cluster, here)
+
+    root = here.console()
+    root.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor; CREATE USER guest PASSWORD 'guest' IN ROLE clav_console")
+    watch = run_shop(root, there)
+    auditor = here.console('auditor', 'auditor')
+    test_tables(root, auditor)
+    test_statements(here, root, auditor, here.console('guest', 'guest'))
+    test_other_roles(cluster, root, auditor)
+    watch.close()
+    cluster.stop()
+    TAP.done()
+
+
+main()
