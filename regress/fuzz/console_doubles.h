@@ -195,8 +195,8 @@ subrequest_member_rows(SubRequest *a, const MemberRequest *request,
 }
 
 void
-subrequest_propose(SubRequest *a, const LogOp *op, SubRequestDoneFn done,
-				   void *arg)
+subrequest_propose(SubRequest *a, const LogOp *op, const Bytes *password,
+				   SubRequestDoneFn done, void *arg)
 {
 	begin_request(done, arg);
 }
