@@ -598,6 +598,12 @@ class Tap:
         self.n += 1
         print('ok %d # SKIP %s' % (self.n, reason), flush=True)
 
+    def requires(self, condition, reason):
+        """Returns the condition under which some checks can run, and reports a skip if it is false."""
+        if not condition:
+            self.skip(reason)
+        return condition
+
     def done(self):
         print('1..%d' % self.n, flush=True)
         sys.exit(1 if self.failed else 0)

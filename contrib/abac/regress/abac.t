@@ -208,7 +208,7 @@ def test_mistakes():
 test_rules()
 test_networks()
 test_size()
-if not claviger.SANITIZER:              # faketime and the sanitizers cannot be loaded together
+if TAP.requires(not claviger.SANITIZER, 'time windows: faketime does not work with a sanitizer'):
     test_windows()
 test_recheck()
 test_changes()

@@ -121,7 +121,9 @@ def test_attacks():
     yama = '/proc/sys/kernel/yama/ptrace_scope'
     may_trace = not os.path.exists(yama) or open(yama).read() == '0\n'
     failed = [attack for attack in attacks_on(target) if not target.attack(*attack)]
-    print('# not possible on this system:', failed)
+    for attack in failed:
+        TAP.skip('this system forbids the attack even without the sandbox: %s' % (attack,))
+    TAP.requires(LANDLOCK_ABI >= 4, 'Landlock cannot restrict TCP ports on this kernel')
     TAP.is_empty([attack for attack in failed if attack[0] not in OPTIONAL and (may_trace or attack[0] not in TRACING)],
                  'without the sandbox the attacks succeed')
     TAP.equal(target.modules_table(), 'naughty|4|off', '  and the console says that it is off')

@@ -120,7 +120,7 @@ def test_retry():
     TAP.ok(s_client_puts(server, ROOT, '-ciphersuites', 'TLS_AES_128_GCM_SHA256'), 'also with SHA-256')
 
     verifier = claviger.auxiliary(server, 'verifier')
-    if not claviger.SANITIZER:
+    if TAP.requires(not claviger.SANITIZER, 'a build with a sanitizer has no system call filter'):
         TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier has a filter for system calls')
     os.kill(verifier, signal.SIGSTOP)
     TAP.equal(connect(server).put(), None, 'without the verifier a client is not served')

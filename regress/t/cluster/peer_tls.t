@@ -160,7 +160,7 @@ def revocation_and_expiry(m1, m2):
     give(m2, 'first')
     TAP.ok(wait_until(can_write, 60), 'with new files it is back, without a signal')
     if claviger.SANITIZER:
-        return
+        return TAP.skip('expiry: the clock cannot be moved under a sanitizer')
     set_clock(31 * 86400)
     logs(m1, 'member %x: its certificate has expired' % m2.id, 'expiry ends a stream')
     set_clock(0)
@@ -181,7 +181,7 @@ def main():
     accepting(m1)
     left = claviger.metric(m1, 'claviger_peer_certificate_expiry_time_seconds') - time.time()
     TAP.equal(round(left / 86400), 30, '/metrics says when the certificates expire')
-    if not claviger.SANITIZER:
+    if TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer'):
         with claviger.open_connection(m1) as sock:
             sock.sendall(b'P')
             TAP.equal([has_key(pid, at('first.key')) for pid in (m1.process.pid, claviger.backend_of(m1, sock))],

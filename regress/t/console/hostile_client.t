@@ -108,6 +108,7 @@ def test_memory(server):
             ('compiled patterns', 'closed', run(columns(1500, ' OR '.join("i ~ '(%sx){1500}#'" % c for c in 'abcde')) +
                                                 ' FROM generate_series(1, 2) g(i)'))):
         if expected == 'closed' and claviger.SANITIZER:
+            TAP.skip(what + ': a build with a sanitizer has no memory limit')
             continue
         client = console.Client(server)
         client.ask('SELECT 1')
@@ -117,7 +118,7 @@ def test_memory(server):
         TAP.equal(answer if isinstance(answer, str) else 'done', expected, what + ' cannot exceed the limit')
         if answer == 'closed':
             TAP.ok(wait_until(lambda: 'out of memory' in open(server.log).read()[logged:]), 'the log has the reason')
-        elif not claviger.SANITIZER:
+        elif TAP.requires(not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'):
             used = int(status_of(client.pid, 'VmHWM')) - before
             TAP.ok(used < LIMIT_KB, 'the process has stayed below it', '%d kB' % used)
         client.close()

@@ -42,6 +42,6 @@ if kernel_collapses():
     server = claviger.Server().start()
     TAP.ok(claviger.wait_until(lambda: huge_kb_of_reader(server) > 0), 'a backend reads the store in huge pages')
 else:
-    print('# this kernel gives no huge pages for shared memory')
+    TAP.skip('this kernel gives no huge pages for shared memory')
 TAP.equal(huge_kb_of_reader(claviger.Server(['--huge-pages=false']).start()), 0, 'huge_pages=false leaves small pages')
 TAP.done()

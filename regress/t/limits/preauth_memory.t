@@ -37,8 +37,9 @@ def attack(server, name, pieces, settings=b''):
     wire.send(frame(PING, 0, 0, bytes(8)))
     is_read = wire.sees(lambda: any(f[:2] == (PING, ACK) for f in wire.frames))
     wire.memory()
-    TAP.ok(is_read and (claviger.SANITIZER or wire.peak - before < 1.6 * MB),
-           '%s: the backend grows by %.1f MB' % (name, (wire.peak - before) / MB), (is_read, wire.goaway()))
+    TAP.ok(is_read, '%s: the backend reads it' % name, wire.goaway())
+    if TAP.requires(not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'):
+        TAP.ok(wire.peak - before < 1.6 * MB, '%s: the backend grows by %.1f MB' % (name, (wire.peak - before) / MB))
     wire.close()
 
 

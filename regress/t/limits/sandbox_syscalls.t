@@ -83,6 +83,8 @@ def main():
     others()
     if os.path.basename(claviger.BUILDDIR) == 'build' and 'CLAVIGER_BINDIR' not in os.environ:
         file_use_is_noticed()
+    else:
+        TAP.skip('the use of files is tested in the default build only')
     TAP.done()
 
 

@@ -108,7 +108,7 @@ def memory(server):
         wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
         TAP.ok(session.is_served(), 'the connection goes on after a reload')
         # only root may read the signer's memory
-        if os.geteuid() == 0:
+        if TAP.requires(os.geteuid() == 0, "reading the signer's memory needs root"):
             TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind), 'the signer has the %s key' % kind)
         others = [p for p in claviger.processes(server) if p.lives and p.comm != 'clav signer']
         TAP.ok(backend in [p.pid for p in others] and len(others) >= 4, 'others are the backend and the auxiliaries', others)

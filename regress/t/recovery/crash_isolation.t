@@ -386,9 +386,9 @@ def check_after(server, points, token, worker, before, store_before):
         after = measure(server)
     print('# before %r\n# after  %r' % (before, after), flush=True)
     TAP.ok(all(after[name] <= before[name] for name in fds), 'no descriptor leaks', '%r\n%r' % (before, after))
-    # a sanitizer keeps what is freed, and looks for leaks itself
-    TAP.ok(claviger.SANITIZER or after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
-           'no memory leaks in raft worker and postmaster', '%r\n%r' % (before, after))
+    if TAP.requires(not claviger.SANITIZER, 'a sanitizer keeps freed memory, and looks for leaks itself'):
+        TAP.ok(after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
+               'no memory leaks in raft worker and postmaster', '%r\n%r' % (before, after))
     check_stopped(server)
     start = time.time()
     TAP.equal(server.stop(seconds=120), 0, 'stops in order')

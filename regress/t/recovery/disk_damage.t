@@ -327,7 +327,7 @@ def main():
         check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a segment).*No space left')
         check_full_disk('tables', 40, r'PANIC: could not .* the tables in ".*": No space left')
     else:
-        TAP.ok(True, 'full disks # SKIP needs root, to mount a small tmpfs')
+        TAP.skip('full disks need root, to mount a small tmpfs')
     TAP.done()
 
 

@@ -66,7 +66,7 @@ for client in clients:
 server.stop()
 server.popen = {}
 
-if os.geteuid() == 0:
+if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     # ---- files that somebody else has made ----
     claviger.let_everybody_run()
     os.chmod(server.dir, 0o755)
@@ -109,4 +109,6 @@ if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m
     finally:
         server.kill9()
         subprocess.run(['umount', '-l', disk], check=True)
+else:
+    TAP.skip('a small file system cannot be mounted here')
 TAP.done()

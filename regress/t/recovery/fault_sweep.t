@@ -477,8 +477,7 @@ def main():
         print('1..0 # SKIP sanitizers have an allocator of their own')
         return
     if not os.path.exists(SHIM):
-        print('1..0 # SKIP %s is not built' % SHIM)
-        return
+        sys.exit('%s is not built' % SHIM)
     sweep = Sweep()
     sweeps = [('%s of %s' % (what, whom), lambda whom=whom, what=what: sweep.run(whom, what)) for whom, what in (
         ('worker', 'allocation'), ('worker', 'write'), ('worker', 'half write'),

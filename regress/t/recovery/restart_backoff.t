@@ -108,7 +108,7 @@ def main():
     client.close()
     TAP.equal(server.stop(), 0, 'stops in order')
     end_soon()
-    if not claviger.SANITIZER:          # they need much address space
+    if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs unlimited address space'):
         no_memory_to_start_over()
     TAP.done()
 

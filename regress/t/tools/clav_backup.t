@@ -78,7 +78,7 @@ fcntl.flock(lock, fcntl.LOCK_EX)
 refused('two at one time', 'another clav_backup')
 os.close(lock)
 
-if os.geteuid() == 0:
+if tap.requires(os.geteuid() == 0, 'files of another user need root'):
     for name, path in ('in', store), ('below', store.parent):
         os.chown(path, 54321, -1)
         refused('root %s the directory of another user' % name, 'belongs to another user')

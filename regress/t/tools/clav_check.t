@@ -237,7 +237,7 @@ def check_spool():
 
 def check_other_user():
     if os.geteuid() != 0:
-        TAP.ok(True, "another user's directory # SKIP needs root")
+        TAP.skip("another user's directory needs root")
         return
     restore('killed')
     subprocess.run(['chown', '-R', '54321:54321', DATA], check=True)

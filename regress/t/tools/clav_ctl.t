@@ -145,7 +145,7 @@ def test_restart():
     forgeries = [lambda: record.write_bytes(b'1' + good), lambda: record.write_bytes(before.encode() + b'\0/\0'),
                  lambda: record.chmod(0o620), lambda: (record.unlink(), record.symlink_to(other)),
                  lambda: (record.unlink(), os.mkfifo(record))]
-    for forge in forgeries + [lambda: os.chown(record, 54321, -1)] * (os.geteuid() == 0):
+    for forge in forgeries + [lambda: os.chown(record, 54321, -1)] * TAP.requires(os.geteuid() == 0, 'chown needs root'):
         record.unlink()
         record.write_bytes(good)
         record.chmod(0o600)

@@ -34,5 +34,5 @@ if os.geteuid() == 0:
     tap.ok(is_signalled(SERVICE_USER), 'root stops a process of the service user')
     tap.ok(not is_signalled(0), 'but no process of root')
 else:
-    tap.ok(True, '# SKIP needs root')
+    tap.skip('needs root')
 tap.done()

@@ -65,7 +65,7 @@ def see_volume(name, directory_mode, **popen):
 
 see_volume('mode 0750', 0o750)
 see_volume('mode 0755', 0o755)
-if os.geteuid() == 0:
+if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     claviger.let_everybody_run()
     see_volume('mode 2770 of root, and a group', 0o2770, user=USER, group=USER, extra_groups=[GROUP])
 

@@ -234,7 +234,7 @@ def test_full_disk():
               '{ "$@"; echo $? $(ls "$0"); }')
     inside = ['unshare', '--map-root-user', '--mount', 'sh', '-c', script, small, source]
     if subprocess.run(inside + ['true'], capture_output=True).returncode != 0:
-        TAP.ok(True, '# SKIP a small file system cannot be mounted here')
+        TAP.skip('a small file system cannot be mounted here')
         return
     done = subprocess.run(inside + server_on(small).command(), capture_output=True, text=True, timeout=60 * claviger.SLOW)
     TAP.ok(done.stdout == '1 claviger.lock member\n' and 'No space left' in done.stderr,

@@ -137,7 +137,7 @@ def test_full_disk():
     inside = ['unshare', '--map-root-user', '--mount', 'sh', '-c',
               'mount -t tmpfs -o size=8k none "$0" && cd "$0" && { env "$@"; echo $? $(ls); }', small]
     if subprocess.run(inside + ['true'], capture_output=True).returncode != 0:
-        TAP.ok(True, '# SKIP a small file system cannot be mounted here')
+        TAP.skip('a small file system cannot be mounted here')
         return
     command = [os.path.abspath(claviger.BINDIR + '/clav_restore'), '-D', 'new', new_path(GOOD)]
     done = subprocess.run(inside + command, capture_output=True, text=True)
@@ -155,7 +155,7 @@ def test_root():
                command[0] + ' as root refuses the directory of another user', text)
 
 
-if os.geteuid() == 0:
+if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     test_root()
 test_damage()
 test_odd_users()

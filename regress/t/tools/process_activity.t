@@ -139,6 +139,6 @@ def client_gives_up():
 
 
 in_the_sandbox()
-if 'CLAVIGER_BINDIR' not in os.environ:
+if TAP.requires('CLAVIGER_BINDIR' not in os.environ, 'an installed server has no injection points'):
     client_gives_up()
 TAP.done()

@@ -1,8 +1,7 @@
 #!/usr/bin/python3
-"""The tools of the tests: regress/run gives a failed test a second chance, and lib/guard
+"""The tools of the tests: regress/run overlooks no failure and no skip, and lib/guard
 leaves no server behind when a test is stopped from outside."""
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -16,11 +15,26 @@ LIB = os.path.join(claviger.TOP, 'regress', 'lib')
 RUN = os.path.join(claviger.TOP, 'regress', 'run')
 DIRECTORY = tempfile.mkdtemp()
 
-PASSES = '#!/bin/sh\necho "ok 1"; echo "ok 2"; echo 1..2\n'
-FAILS = '#!/bin/sh\necho "ok 1"; echo "not ok 2 - the sum"; echo 1..2; exit 1\n'
+# what a program prints before it exits with status 0, and the counts: passed, failed, skipped
+OUTPUTS = [
+    ('passes.t', 'ok 1\nok 2\n1..2', (2, 0, 0)),
+    ('fails.t', 'ok 1\nnot ok 2 - the sum\n1..2', (1, 1, 0)),
+    ('todo.t', 'not ok 1 # TODO later\n1..1', (0, 1, 0)),
+    ('fails', 'ok 1\nnot ok the sum', (1, 1, 0)),
+    ('no_plan.t', 'ok 1', (1, 1, 0)),
+    ('ends_early.t', '1..2\nok 1', (1, 1, 0)),
+    ('no_checks.t', '1..0', (0, 1, 0)),
+    ('sanitizer.t', 'ok 1\n1..1\nWARNING: ThreadSanitizer: data race', (1, 1, 0)),
+    ('totals', '7 passed, 2 failed', (7, 2, 0)),
+    ('wrong_totals', 'not ok 1\n7 passed, 0 failed', (7, 1, 0)),
+    ('cmocka_fails', '[       OK ] a\n[  FAILED  ] b\n[  FAILED  ] 1 test(s), listed below:\n[  FAILED  ] b', (1, 1, 0)),
+    ('cmocka_teardown', '[       OK ] a\n[  FAILED  ] GROUP TEARDOWN', (1, 1, 0)),
+    ('cmocka_skips', '[  SKIPPED ] why\n[  SKIPPED ] 1 test(s), listed below:\n[  SKIPPED ] why', (0, 0, 1)),
+    ('skips.t', 'ok 1\nok 2 # SKIP why\nok 3 - disks # skip why\n1..3', (1, 0, 2)),
+    ('skips_all.t', '1..0 # SKIP why', (0, 0, 1)),
+]
 # fails when it runs for the first time
 UNSTABLE = '#!/bin/sh\nmkdir %s/seen 2>/dev/null && { echo "not ok 1 - too late"; echo 1..1; exit 1; }\necho "ok 1"; echo 1..1\n'
-REPORTS = UNSTABLE.replace('/seen', '/seen2').replace('too late', 'x\\nWARNING: ThreadSanitizer: data race')
 FUZZ_FINDS = '#!/bin/sh\nprintf "#512\\tNEW    cov: 9\\nERROR: libFuzzer: deadly signal\\n"; exit 77\n'
 
 PYTHON_SERVER = '''#!/usr/bin/python3
@@ -47,32 +61,27 @@ def run_tests(*programs):
     return done.returncode, done.stdout + done.stderr
 
 
-def test_second_chance():
-    good = write_program('good.t', PASSES)
-    status, output = run_tests(good, write_program('unstable.t', UNSTABLE % DIRECTORY))
-    TAP.equal(status, 0, 'a test that fails once does not fail the run')
-    TAP.ok('unstable, to be fixed: g/unstable.t' in output, 'but it is listed', output)
-    TAP.ok('not ok 1 - too late' in output, 'with the end of its log', output)
-    first = re.search(r'log of its failure: (\S+)', output)
-    TAP.ok(first and 'too late' in open(os.path.join(claviger.TOP, first[1])).read(), 'which is kept', output)
-    TAP.equal(output.splitlines()[-1], '3 passed, 0 failed', 'the last line counts the second run')
+def test_counts():
+    for name, text, counts in OUTPUTS:
+        status, output = run_tests(write_program(name, "#!/bin/sh\necho '%s'\n" % text))
+        _, failed, skipped = counts
+        TAP.equal((status, output.splitlines()[-1], output.count('failed: g/' + name), output.count('skipped: g/%s: why' % name)),
+                  (min(failed, 1), '%d passed, %d failed, %d skipped' % counts, min(failed, 1), skipped), 'the summary of ' + name)
 
-    status, output = run_tests(good, write_program('bad.t', FAILS))
-    TAP.equal(status, 1, 'a test that fails twice fails the run')
-    TAP.ok('failed: g/bad.t' in output and 'unstable' not in output, 'and is listed as failed', output)
-    TAP.equal(output.splitlines()[-1], '3 passed, 1 failed', 'the last line counts its checks')
 
-    status, output = run_tests(write_program('reports.t', REPORTS % DIRECTORY))
-    TAP.equal(status, 1, 'a report of a sanitizer has no second chance')
+def test_failures():
+    status, output = run_tests(write_program('unstable.t', UNSTABLE % DIRECTORY))
+    TAP.equal(status, 1, 'a test that would pass a second time fails the run')
+    TAP.ok('not ok 1 - too late' in output, 'the end of its log is shown', output)
     status, output = run_tests('sh -c "exit 3"', 'false', '/nowhere/program', 'true')
-    TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed'), 'programs without a count count as one check')
+    TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed, 0 skipped'), 'programs without a count count as one check')
 
 
 def test_variants():
     program = write_program('variant', '#!/bin/sh\necho "$N passed, 0 failed"\n')
     _, output = run_tests('N=1 ' + program, 'N=20 ' + program)
     logs = [name for name in os.listdir(os.path.join(DIRECTORY, 'logs', 'g')) if 'variant' in name]
-    TAP.equal((len(logs), output.splitlines()[-1]), (2, '21 passed, 0 failed'), 'programs that differ in a variable have a log each')
+    TAP.equal((len(logs), output.splitlines()[-1]), (2, '21 passed, 0 failed, 0 skipped'), 'programs that differ in a variable have a log each')
 
 
 def test_report_of_fuzz_target():
@@ -101,7 +110,8 @@ def test_nothing_left_behind():
                '%s to %s ends the server too' % (signo.name, os.path.basename(command[0])))
 
 
-test_second_chance()
+test_counts()
+test_failures()
 test_variants()
 test_report_of_fuzz_target()
 test_nothing_left_behind()

@@ -1049,14 +1049,22 @@ test_file_unreadable(void **state)
 	fclose(f);
 	bad(in_file(": the settings file is larger than 1 MiB"), "--config-file",
 		file);
-	if (geteuid() != 0)
-	{
-		write_file("");
-		chmod(file, 0);
-		bad(in_file(": cannot read the settings file: Permission denied"),
-			"--config-file", file);
-		unlink(file);
-	}
+}
+
+static void
+test_unreadable_file(void **state)
+{
+	const uid_t own = geteuid();
+
+	write_file("");
+	chmod(file, 0);
+	/* root can read any file */
+	if (own == 0 && seteuid(54321) != 0)
+		skip();
+	bad(in_file(": cannot read the settings file: Permission denied"),
+		"--config-file", file);
+	assert_int_equal(seteuid(own), 0);
+	unlink(file);
 }
 
 /* claviger.conf in the data directory is taken if it is there */
@@ -1662,6 +1670,7 @@ main(void)
 		cmocka_unit_test(test_copy_file),
 		cmocka_unit_test(test_file_errors),
 		cmocka_unit_test(test_file_unreadable),
+		cmocka_unit_test(test_unreadable_file),
 		cmocka_unit_test(test_file_in_data_dir),
 		cmocka_unit_test(test_feature_gates),
 		cmocka_unit_test(test_yaml),
