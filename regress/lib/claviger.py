@@ -6,6 +6,7 @@ needed.  Run with Debian's python3 (python3-grpcio, python3-protobuf).
 """
 import atexit
 import base64
+import contextlib
 import copy
 import fcntl
 import importlib
@@ -16,6 +17,7 @@ import shutil
 import signal
 import socket
 import stat
+import struct
 import subprocess
 import sys
 import tempfile
@@ -144,14 +146,26 @@ class Process:
         self.start = start
 
 
+def _child_pids(pid):
+    """The children of a process with one thread, as strings.  The kernel may omit a child if the
+    one before it is reaped during the read.  A second read shows whether any was."""
+    earlier = None
+    while True:
+        try:
+            with open('/proc/%s/task/%s/children' % (pid, pid)) as file:
+                pids = file.read().split()
+        except (FileNotFoundError, ProcessLookupError):
+            return []
+        if earlier is not None and set(earlier) <= set(pids):
+            return list(dict.fromkeys(earlier + pids))
+        earlier = pids
+
+
 def processes(server):
-    """The postmaster's children until it has reaped them, oldest first.  (What
-    /proc/PID/task/PID/children says leaves out some while others end.)"""
+    """The postmaster's children until it has reaped them, oldest first."""
     found = []
     parent = str(server.process.pid)
-    for name in os.listdir('/proc'):
-        if not name.isdigit():
-            continue
+    for name in _child_pids(parent):
         try:
             with open('/proc/%s/stat' % name) as file:
                 comm, fields = file.read().split('(', 1)[1].rsplit(')', 1)
@@ -184,23 +198,38 @@ def raft_worker(server):
 
 
 def connections():
-    """(local port, remote port, inode) of the IPv4 loopback."""
-    with open('/proc/net/tcp') as file:
-        rows = [line.split() for line in file][1:]
-    return [(int(row[1].split(':')[1], 16), int(row[2].split(':')[1], 16), row[9]) for row in rows
-            if row[1].startswith('0100007F:')]
+    """(local port, remote port, inode) of the IPv4 loopback.  This uses sock_diag(7), because
+    /proc/net/tcp is slow while other tests leave thousands of sockets in TIME_WAIT."""
+    netlink_sock_diag, by_family, dump_request, done, time_wait = 4, 20, 0x301, 3, 6
+    found = []
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, netlink_sock_diag) as kernel:
+        # nlmsghdr and inet_diag_req_v2
+        kernel.send(struct.pack('=IHH8xBB2xI48x', 72, by_family, dump_request,
+                                socket.AF_INET, socket.IPPROTO_TCP, 0xfff & ~(1 << time_wait)))
+        data = b''
+        while True:
+            data = data or kernel.recv(1 << 16)
+            length, kind = struct.unpack_from('=IH', data)
+            if kind == done:
+                return found
+            if kind != by_family:
+                raise RuntimeError('the kernel does not support sock_diag for TCP')
+            # nlmsghdr and inet_diag_msg
+            local, remote, address = struct.unpack_from('!20xHHI', data)
+            if address == socket.INADDR_LOOPBACK:
+                found.append((local, remote, '%d' % struct.unpack_from('=84xI', data)))
+            data = data[length:]
 
 
 def sockets_of(pid):
     """Inodes of its sockets."""
     found = set()
-    try:
+    with contextlib.suppress(OSError):              # the process has ended
         for fd in os.listdir('/proc/%d/fd' % pid):
-            name = os.readlink('/proc/%d/fd/%s' % (pid, fd))
-            if name.startswith('socket:['):
-                found.add(name[8:-1])
-    except OSError:             # it ends, or has closed what was listed
-        pass
+            with contextlib.suppress(OSError):      # it has closed this descriptor
+                name = os.readlink('/proc/%d/fd/%s' % (pid, fd))
+                if name.startswith('socket:['):
+                    found.add(name[8:-1])
     return found
 
 
