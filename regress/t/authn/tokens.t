@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-quick
 """Simple tokens and credentials: lifetime, renewal, what makes them invalid and
 what does not, on every backend."""
 import os

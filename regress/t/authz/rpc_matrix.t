@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: asan
-# check-fast
+# check-quick
 """Every RPC x {auth off, anonymous, bad token, user without role, user with
 role, root, CN, CN that no user has, auditor} against the table rpc_matrix.tsv.
 

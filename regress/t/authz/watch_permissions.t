@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-quick
 # build: asan
 """Watches end with the right to watch.
 

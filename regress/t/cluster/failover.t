@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-quick
 """Every member serves clients: through a change of leader, after a time away, and without a quorum."""
 import concurrent.futures
 import os

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# check-quick
 """Who may use the console and how much of it, and that a session sees nothing of others or of permissions that it has lost."""
 import os
 import pwd

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: tsan
-# check-fast
+# check-quick
 """Leases: granting, what hangs on them, expiry, keepalives, restarts, and who
 may do what while a stream is open."""
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: tsan
-# check-fast
+# check-quick
 """Watch: what a stream answers and tells, with the Python client and etcdctl."""
 import os
 import subprocess

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # build: tsan
-# check-fast
+# check-quick
 """Stop, restart, kill -9: users, roles, keys and revisions are as acknowledged,
 tokens are gone, and a dead backend costs its own connection only."""
 import os

@@ -3,6 +3,7 @@
  *    The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
  *    commits, damage on disk.
  */
+/* build: also plain */
 #include "server.h"
 
 /* system */
@@ -573,6 +574,7 @@ test_damaged_log(void **state)
 
 /* those of the executable go before libc's, also for the library */
 extern void *__libc_malloc(size_t size);
+extern void *__libc_calloc(size_t n, size_t size);
 extern void *__libc_realloc(void *old, size_t size);
 
 static int allocations_left; /* 0: not counted */
@@ -587,6 +589,12 @@ void *
 malloc(size_t size)
 {
 	return allocation_fails() ? NULL : __libc_malloc(size);
+}
+
+void *
+calloc(size_t n, size_t size)
+{
+	return allocation_fails() ? NULL : __libc_calloc(n, size);
 }
 
 void *

@@ -3,6 +3,7 @@
  *    The control area: slots given away and put right, generations, counters
  *    from several processes, subsystems.
  */
+/* build: also plain */
 #include "server.h"
 
 /* system */
