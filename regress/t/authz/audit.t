@@ -2,8 +2,10 @@
 # check-quick
 """What modules for the audit are told, and that no request is answered without it if a setting says so."""
 import concurrent.futures
+import http.client
 import json
 import os
+import signal
 import subprocess
 import sys
 import threading
@@ -124,6 +126,26 @@ def check_required(server, alice):
     for i in range(200):
         put(alice, b'a%d' % i, b'x')
     TAP.equal(len(events()) - before, 200, 'each answer comes after its event')
+
+
+def check_request_after_reload():
+    """The backend finds the reload and the request at the same time."""
+    stop = ('backend-loop', 'stop')
+    points = faults.Points([stop])
+    server = claviger.Server(['--modules=naughty events=/nowhere/events'], env=points.env()).start()
+    connection = http.client.HTTPConnection(server.endpoint, timeout=60 * claviger.SLOW)
+    request = '/v3/kv/range', '{"key": "YQ=="}'
+    connection.request('POST', *request)
+    connection.getresponse().read()
+    backend = claviger.backend_of(server, connection.sock)
+    points.arm(*stop, backend)
+    connection.sock.sendall(b'P')       # the first letter of POST wakes it
+    wait_for(lambda: faults.is_stopped(backend))
+    reload(server, audit_required='true')
+    connection.request('OST', *request)
+    os.kill(backend, signal.SIGCONT)
+    TAP.like(connection.getresponse().read().decode(), NOT_AUDITED, 'a request that is sent after a reload gets the new settings')
+    server.kill9()
 
 
 def check_batches(server):
@@ -292,6 +314,7 @@ def check_full_queue(server):
 
 
 def main():
+    check_request_after_reload()
     os.mkdir(DIRECTORY)
     server = console.Server().start()
     faults.set_up_auth(server)

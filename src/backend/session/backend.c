@@ -676,6 +676,10 @@ read_input(void)
 		{
 			case CONN_OK:
 				count_bytes(&control_self()->received, got);
+				/* the client may have sent this after a reload was confirmed */
+				if (backend.has_rings &&
+					control_reload_generation() != backend.reload_generation)
+					reload_if_requested();
 				if (!give_input(got))
 				{
 					/* still send the reason for the end (GOAWAY) */
