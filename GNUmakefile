@@ -134,6 +134,8 @@ $(BUILDDIR)/%.o: %.c | $(LIBRARIES_FOUND) $(PROTO_H) $(GRAMMAR_H)
 	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
 
 $(BUILDDIR)/regress/%.o: CPPFLAGS_ALL += $(CPPFLAGS_REGRESS)
+# With sanitizers, optimizing a unit test's own code takes longer than running it.
+$(BUILDDIR)/regress/unit/%.o: OPTIMIZE += $(if $(SANITIZE),-Og)
 
 -include $(shell find $(BUILDDIR) -name '*.d' -type f 2>/dev/null)
 
@@ -168,7 +170,7 @@ $(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 # ---- unit tests, fuzz targets and benchmarks of single parts: one file each ----
 # A function that the file defines replaces the object of the archive that has it.
 $(UNIT) $(FUZZ) $(MICRO): $(BUILDDIR)/%: $(BUILDDIR)/regress/%.o $(TOOLS_ARCHIVE) $(ARCHIVE)
-$(UNIT) $(BUILDDIR)/fuzz/fuzz_logdump: $(FRONTEND_ARCHIVE)
+$(filter $(BUILDDIR)/unit/frontend/%,$(UNIT)) $(BUILDDIR)/fuzz/fuzz_logdump: $(FRONTEND_ARCHIVE)
 $(UNIT) $(MICRO): LINK_WITH = $(LIBS_TEST)
 $(FUZZ): LINK_WITH = $(if $(filter fuzz,$(FLAVOUR)),-fsanitize=fuzzer) $(LIBS_TEST)
 $(FUZZ): $(if $(filter fuzz,$(FLAVOUR)),,$(BUILDDIR)/regress/fuzz/replay.o)

@@ -241,7 +241,10 @@ def check_backends():
     server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
                                    '--auth-hash-slots=1', '--argon2-memory=64',
                                    '--argon2-iterations=1', '--checkpoint-interval=1s'],
-                             env=points.env()).start()
+                             env=points.env())
+    # A slow disk keeps the load's requests in flight without using all CPUs.
+    server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
+    server.start()
     faults.set_up_auth(server)
     token = faults.token_of(server, 'root', 'root')
     worker = raft_worker(server)

@@ -73,7 +73,7 @@ class Admin(threading.Thread):
     def run(self):
         for i in itertools.count():
             for add in (True, False) if i % 3 == 0 else (True,):
-                if self.stop.is_set():
+                if self.stop.wait(0.003):
                     return
                 name = 'u%d' % len(self.expected['all'])
                 try:
@@ -148,7 +148,7 @@ class Trial:
         client = claviger.Client(self.server, token=token)
         self.kept.append((b'keep/%d' % self.rounds, put(client, b'keep/%d' % self.rounds, b'k')))
         admin = Admin(self.server, token, self.expected)
-        writers = faults.Writers(self.server, 3, prefix, token, os.urandom(8000))
+        writers = faults.Writers(self.server, 3, prefix, token, os.urandom(8000), 0.003)
         large = faults.Writers(self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04)
         gateway = faults.Writers(self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient)
         user = leasework.User(self.server, self.rounds, token)
