@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """A member that lags gets a snapshot, whatever breaks on the way."""
 import os
 import re

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """Members come and go, by etcdctl: the steps of doc/cluster.md, and the refusals."""
 import concurrent.futures
 import concurrent.futures

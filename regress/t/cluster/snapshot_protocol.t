@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """The test speaks state/snapshot/snapwire.h: as a caller that may not have a snapshot, and as a sender of bad ones."""
 import os
 import socket

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # check-quick
+# build: asan
 """Who may use the console and how much of it, and that a session sees nothing of others or of permissions that it has lost."""
 import os
 import pwd
