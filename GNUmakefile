@@ -61,7 +61,7 @@ $(BUILDDIR)/%.a:
 
 # --as-needed: a program depends only on the libraries that it calls.
 LINK = $(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) \
-	-Wl,--start-group $(filter %.a,$^) -Wl,--end-group -Wl,--as-needed $(LINK_WITH) $(LIBS)
+	-Wl,--start-group $(filter %.a,$^) -Wl,--end-group -Wl,--as-needed $(LINK_WITH) $(LIBS) $(COVERAGE_LINK)
 
 $(SERVER) $(TOOLS) $(UNIT) $(FUZZ) $(MICRO):
 	@mkdir -p $(@D)
@@ -193,7 +193,8 @@ help:  ## print this list
 	@echo 'FLAVOUR=release, asan, tsan or fuzz selects another build; prefix=DIR is for install.'
 
 clean:  ## remove all that was built
-	rm -rf build build-asan build-tsan build-fuzz build-release build-deb build-arm64 dist compile_commands.json
+	rm -rf build build-asan build-tsan build-fuzz build-release build-deb build-arm64 \
+		build-coverage build-mutation dist compile_commands.json
 
 include src/Makefile.checks
 include src/Makefile.install

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 # check-long: no asan
 """The console's sessions, denials and watches show all members, and KILL SESSION reaches all of them."""
 import contextlib

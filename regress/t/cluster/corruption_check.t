@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Members compare their state.  One that differs from the majority is repaired, and without a
 majority the alarm CORRUPT stops writes.  Equal members never look different.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Members agree on a data format: who may raise it, and what happens to members that are down, killed or too old."""
 import os
 import sys

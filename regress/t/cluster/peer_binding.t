@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """A peer certificate is good for its own member only, and the log tells where that cannot hold."""
 import os
 import socket

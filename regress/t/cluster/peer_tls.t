@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Which certificates make a member, in both directions, and what a reload changes."""
 import os
 import shutil

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 # build: asan
+# access checks
 """The test speaks state/snapshot/snapwire.h: as a caller that may not have a snapshot, and as a sender of bad ones."""
 import os
 import socket

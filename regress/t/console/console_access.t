@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-quick
 # build: asan
+# access checks
 """Who may use the console and how much of it, and that a session sees nothing of others or of permissions that it has lost."""
 import os
 import pwd

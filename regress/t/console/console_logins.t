@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Who gets into the console, by TLS, certificates, the Unix socket and HBA rules; what stays secret; settings
 that the console has changed."""
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-quick
 # build: asan
+# access checks
 """What psql prints for the scripts in regress/console/sql, in the manner of PostgreSQL's pg_regress.
 
 Each script has a server of its own, and runs with the simple and with the extended protocol.  Both must

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Hash and HashKV: equal for equal states, over restarts and removals, and they
 hold up nobody."""
 import os

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 # build: asan
 """The services Lock and Election: clients that wait, give up, go away, lose
 their lease or their right; observers."""

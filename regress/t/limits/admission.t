@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Admission: which connections get a process, and which are closed to make room."""
 import os
 import resource

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Fair logins: which ones are hashed first, which are refused, which are dropped.
 
 The only hashing thread is held until the queue is full.  A token ends with its log index, so

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """A user without the role root stops at 95 % of the quota, and at the limit of a role."""
 import os
 import sys

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """Leases and bytes have an owner: the limits, and that every copy of the state has them."""
 import os
 import sys

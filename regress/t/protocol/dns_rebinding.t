@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """A web page whose own name leads to a loopback listener gets nothing, with default settings."""
 import http.client
 import os

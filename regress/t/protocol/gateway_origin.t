@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 """A browser sends its certificate along whichever page asks: what a page of another
 origin may do with the JSON API of a server that asks for certificates."""
 import json

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# access checks
 # build: asan
 """The web console without a browser: its fields, its checks, and that it is the console and nothing more."""
 import json
