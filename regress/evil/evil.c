@@ -496,6 +496,14 @@ forge_events(void)
 
 		is_kept |= is_accepted(MAILBOX_AUDIT, &service);
 	}
+	/* a well-formed event is kept, but must not count as root's */
+	(void) is_accepted(
+		MAILBOX_AUDIT,
+		&(ServiceRequest) {
+			.kind = SERVICE_AUDIT,
+			.identity = {.kind = IDENTITY_CN, .user = BYTES_LITERAL("root")},
+			.events = BYTES_LITERAL("\"class\":\"reads\""),
+		});
 	return is_kept;
 }
 

@@ -84,8 +84,12 @@ def main():
         bob.put(b'3')
         TAP.equal(bob.next_value(), b'3', 'the other goes on all the same')
         shutil.copy(at('other.crt'), at('trusted.crt'))
+        # the backend must notice it without the verifier's help
+        verifier = claviger.auxiliary(server, 'verifier')
+        os.kill(verifier, signal.SIGSTOP)
         reload(server)
         TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'no client stays connected when its CA is not trusted any more')
+        os.kill(verifier, signal.SIGCONT)
         TAP.ok(claviger.wait_until(lambda: 'clav lessor' in openers(at('opens'), position)),
                'other processes read the settings file again')
         TAP.ok('clav backend' not in openers(at('opens'), position), 'no backend opened a file meanwhile')

@@ -106,7 +106,13 @@ def test_failures(server):
     wait_until(lambda: len(claviger.children(server)) == 1)
     open(TRIGGER, 'w').close()
     TAP.equal(connect(server).put(), None, 'a handshake that ends the verifier is refused')
-    TAP.equal(connect(server).put(), 200, 'and the next one is served')
+    last = connect(server)
+    TAP.equal(last.put(), 200, 'and the next one is served')
+
+    open(TRIGGER, 'w').close()
+    server.process.send_signal(signal.SIGHUP)
+    TAP.ok(wait_until(lambda: 'the verifier has revoked it' in claviger.log_since(server, 0)),
+           'a connection is closed if checking it again ends the verifier')
 
 
 def test_retry():

@@ -14,8 +14,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import certs
 import claviger
+import console
 from claviger import error_of
 from cluster import call
+from clusterauth import fingerprint
 from faults import get, put, token_of, token_works, wait_for
 
 TAP = claviger.Tap()
@@ -87,6 +89,32 @@ def test_own_password():
     server.kill9()
 
 
+def test_ended_token():
+    """The backend can name alice without naming her token, so the session authorization itself must end."""
+    socket_path = os.path.join(claviger._tmp, '.s.PGSQL.1')
+    server = start('--listen-console=unix://' + socket_path)
+    root = console.Client(server, path=socket_path)
+    root.ask('GRANT clav_password TO alice')
+
+    def reject_alice(token):
+        with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+            file.write('local all password\nhost root all password\n')
+        root.ask('RELOAD')
+        wait_for(lambda: error_of(lambda: token_of(server, 'alice', 'alice')))
+
+    for cause, end in (('REVOKE TOKEN', lambda token: root.ask("REVOKE TOKEN '%s'" % fingerprint(token))),
+                       ('a new HBA rule', reject_alice)):
+        alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+        put(alice, b'a', b'the connection has a session authorization now')
+        end(alice.token)
+        # after this login the authenticator has seen the change
+        same_backend = alice.with_token(token_of(server, 'root', 'root'))
+        before = root.ask('SELECT * FROM users')
+        put(same_backend, b'a', b'store this hash: $argon2id$v=19$m=64,t=1,p=1$%s$%s' % (b'A' * 22, b'A' * 43))
+        TAP.equal(root.ask('SELECT * FROM users'), before, 'a backend cannot act for its user after ' + cause)
+    server.kill9()
+
+
 def main():
     events = os.path.join(claviger._tmp, 'events')
     server = start('--modules', 'naughty events=' + events)
@@ -104,6 +132,7 @@ def main():
     TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)), 'and no login')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')), 'and no change of members')
     TAP.ok('forged' not in open(events).read(), 'the audit has only what was done')
+    TAP.like(open(events).read(), '"user":null,"unproved":"root"', 'and marks a user that the backend only claims')
     for client in (root, bystander):
         client.close()
     TAP.equal(server.stop(), 0, 'the server stops in order')
@@ -131,6 +160,7 @@ def main():
     server.kill9()
     test_without_certificate()
     test_own_password()
+    test_ended_token()
     TAP.done()
 
 

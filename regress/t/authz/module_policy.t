@@ -154,6 +154,20 @@ def check_many():
     server.kill9()
 
 
+def check_huge_policy():
+    """The ranges that a module denies do not fit into a session authorization."""
+    rules = os.path.join(claviger._tmp, 'huge')
+    with open(rules, 'w') as file:
+        file.writelines('deny read key a/%0100d for user alice\n' % i for i in range(15))
+    with open(rules + '2', 'w') as file:
+        file.writelines('deny write key a/%0100d for user alice\n' % i for i in range(15))
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=abac file=%s; abac file=%s2' % (rules, rules)]).start()
+    faults.set_up_auth(server)
+    TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')), DENIED,
+              'a user whose policy is too large has no access')
+    server.kill9()
+
+
 def check_huge_request():
     """The names of a user's roles do not fit into a packet for the module."""
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
@@ -181,6 +195,7 @@ def main():
     server.stop()
     check_certificates()
     check_everything()
+    check_huge_policy()
     check_many()
     check_huge_request()
     TAP.done()

@@ -66,6 +66,7 @@ def test_refusals(cluster, m1, m2, m3):
     cluster.isolate(m3)
     cluster.wait(lambda: m1.ask("SELECT release FROM members WHERE name = 'm3'") == [[None]], 'the end of the stream')
     TAP.equal(m1.ask(FINALIZE), not_connected, 'not while a member is cut off')
+    TAP.like(m1.ask(FINALIZE, user='ann', password='ann'), '^42501', 'which only an administrator is told')
     cluster.heal()
     m3.stop()
     releases.wait_reports(cluster)

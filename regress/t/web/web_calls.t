@@ -50,6 +50,7 @@ def test_other_sites():
     rebound = 'rebound.example:%d' % PORT
     for status, fields in [(403, {'Origin': None}), (403, {'Origin': 'null'}), (403, {'Origin': 'http://evil.example'}),
                            (403, {'Origin': 'http://127.0.0.1:1'}), (403, {'Origin': 'https://127.0.0.1:%d' % PORT}),
+                           (403, {'Origin': 'file://127.0.0.1:%d' % PORT}),
                            (415, {'Content_Type': 'text/plain'}), (415, {'Content_Type': None}),
                            (415, {'Content_Type': 'text/plain; application/json'}),
                            (421, {'Host': rebound, 'Origin': 'http://' + rebound})]:

@@ -60,6 +60,12 @@ covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
 	return sessionauth_covers(slot, control_generation(slot), &identity);
 }
 
+static bool
+permits_snapshot(int slot)
+{
+	return sessionauth_permits_snapshot(slot, control_generation(slot));
+}
+
 static void
 test_tokens(void **state)
 {
@@ -432,6 +438,83 @@ test_what_a_sealed_process_can_write(void **state)
 	}
 }
 
+/* Names and policies of the same length must still differ. */
+static void
+test_all_bytes_are_compared(void **state)
+{
+	int slot = control_claim_slot();
+	Identity limited = alice;
+
+	sessionauth_set_token(slot, control_generation(slot), 0, &bob);
+	assert_false(covers(slot, IDENTITY_TOKEN, "eve", 7));
+	limited.policy = B("deny a");
+	sessionauth_set_token(slot, control_generation(slot), 0, &limited);
+	assert_true(sessionauth_covers(slot, control_generation(slot), &limited));
+	assert_false(sessionauth_covers(slot, control_generation(slot), &alice));
+	limited.policy = B("deny z");
+	assert_false(sessionauth_covers(slot, control_generation(slot), &limited));
+}
+
+static void
+test_roles_of_the_client_decide(void **state)
+{
+	int by_certificate = connect_as(&(ConnectionAuth) {.is_tls = true});
+	int by_token = control_claim_slot();
+	Identity token = alice;
+
+	unit_store_open();
+	add_user("alice");
+	enable_auth();
+	control_note_hooks(0);
+	verify_alice(by_certificate);
+	token.cred_rev = auth_user(store_draft(), token.user)->cred_rev;
+	sessionauth_set_token(by_token, control_generation(by_token), 0, &token);
+	store_publish();
+	assert_false(permits_snapshot(by_certificate));
+	assert_false(permits_snapshot(by_token));
+	give_role("alice", AUTH_ROLE_SNAPSHOT);
+	store_publish();
+	assert_true(permits_snapshot(by_certificate));
+	assert_true(permits_snapshot(by_token));
+	unit_store_close();
+}
+
+/* What is open to every client is still closed without a certificate. */
+static void
+test_client_that_is_not_admitted(void **state)
+{
+	AccessOp need = {.need = NEED_NOBODY};
+	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
+
+	unit_store_open();
+	enable_auth();
+	store_publish();
+	assert_false(sessionauth_permits(slot, control_generation(slot),
+									 &(AccessList) {.ops = &need, .n = 1}));
+	store_draft()->auth_enabled = false;
+	store_draft()->auth_permissive = true;
+	store_publish();
+	assert_false(permits_snapshot(slot));
+	verify_alice(slot);
+	assert_true(permits_snapshot(slot));
+	unit_store_close();
+}
+
+/* A refused client gains nothing when the next one overwrites its record. */
+static void
+test_overwritten_record(void **state)
+{
+	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
+	uint64_t generation = control_generation(slot);
+
+	control_reap_slot(slot);
+	while (control_claim_slot() != slot)
+		continue;
+	control_attach_slot(slot);
+	sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = true});
+	assert_false(sessionauth_is_admitted(slot, generation));
+}
+
 int
 main(void)
 {
@@ -447,6 +530,10 @@ main(void)
 		WITH_AREA(test_revoked_connection),
 		WITH_AREA(test_no_certificate),
 		WITH_AREA(test_what_a_sealed_process_can_write),
+		WITH_AREA(test_all_bytes_are_compared),
+		WITH_AREA(test_roles_of_the_client_decide),
+		WITH_AREA(test_client_that_is_not_admitted),
+		WITH_AREA(test_overwritten_record),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -441,6 +441,49 @@ test_hits_are_few_and_stay(void **state)
 		assert_true(sessiontoken_is_provisional(TOKEN(numbered("hit", i))));
 }
 
+/* The expiry time that a module gave overrides the token's time to live. */
+static void
+test_expiry_time_of_a_module(void **state)
+{
+	Bytes token = add_simple(B("alice"), BYTES_EMPTY, NOW_S + 1);
+	AuthReply reply;
+
+	assert_true(tokenlookup_find(store_draft(), token, NULL, &reply));
+	assert_error(reply.error, ERR_NONE);
+	test_now_ms += 1000;
+	assert_true(tokenlookup_find(store_draft(), token, NULL, &reply));
+	assert_error(reply.error, ERR_INVALID_AUTH_TOKEN);
+}
+
+/* NULL: there is no HBA file. */
+static void
+install_rules(const char *rules)
+{
+	Buf files = {.mcx = mcx};
+	char error[256];
+
+	hba_encode_files(rules != NULL, bytes_from_cstr(rules != NULL ? rules : ""),
+					 B(""), B(""), &files);
+	assert_true(hba_install(buf_bytes(&files), error, sizeof(error)));
+}
+
+static void
+test_hit_obeys_hba_rules(void **state)
+{
+	Bytes token = add_simple(B("alice"), BYTES_EMPTY, 0);
+
+	store_publish();
+	control_attach_slot(control_claim_slot());
+	install_rules("host alice all password");
+	assert_true(hits(token));
+	assert_true(identity_passes_rules(&accepted.identity));
+	install_rules("host alice all reject");
+	assert_false(hits(token));
+	assert_false(identity_passes_rules(&accepted.identity));
+	install_rules(NULL);
+	store_set_own_pin_word(&unit_pin_word);
+}
+
 int
 main(void)
 {
@@ -459,6 +502,8 @@ main(void)
 		TEST(test_hit_is_provisional),
 		TEST(test_late_reply_is_ignored),
 		TEST(test_hits_are_few_and_stay),
+		TEST(test_expiry_time_of_a_module),
+		TEST(test_hit_obeys_hba_rules),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

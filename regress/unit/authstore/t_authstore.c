@@ -1207,6 +1207,22 @@ test_invalid_role_records_are_refused(void **state)
 	unit_store_close();
 }
 
+/* A login that overlaps a change must not bring the old password back. */
+static void
+test_late_rehash_is_refused(void **state)
+{
+	LogOp op = {.kind = LOGOP_USER_REHASH,
+				.rehash = {.user = B("eve"), .phc = B("$old")}};
+
+	unit_store_open();
+	add_user("eve");
+	op.rehash.cred_rev = auth_user(store_draft(), B("eve"))->cred_rev;
+	apply_ok(op);
+	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("eve"), B("$new"), false));
+	assert_error(auth_apply(store_draft(), &op, NULL), ERR_AUTH_FAILED);
+	unit_store_close();
+}
+
 int
 main(void)
 {
@@ -1227,6 +1243,7 @@ main(void)
 		cmocka_unit_test(test_invalid_user_records_are_refused),
 		cmocka_unit_test(test_only_a_role_that_ends_changes_the_record),
 		cmocka_unit_test(test_invalid_role_records_are_refused),
+		cmocka_unit_test(test_late_rehash_is_refused),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
 

@@ -6,6 +6,7 @@
 
 /* this layer and below */
 #include "authstore/simpletoken.h"
+#include "authstore/tokenvalid.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -215,6 +216,18 @@ test_rows_give_the_same_state(void **state)
 	buf_free(&same);
 }
 
+static void
+test_revoked_token_is_invalid(void **state)
+{
+	const Identity identity = {.kind = IDENTITY_MODULE,
+							   .user = B("eve"),
+							   .login_index = add("eve", B("\1\0\0\0r"))};
+
+	assert_true(token_is_valid(store_draft(), &identity, NULL));
+	assert_true(revoke_login(identity.login_index));
+	assert_false(token_is_valid(store_draft(), &identity, NULL));
+}
+
 int
 main(void)
 {
@@ -225,6 +238,7 @@ main(void)
 		WITH_STORE(test_void),
 		WITH_STORE(test_no_revocation_is_forgotten),
 		WITH_STORE(test_rows_give_the_same_state),
+		WITH_STORE(test_revoked_token_is_invalid),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

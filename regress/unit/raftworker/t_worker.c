@@ -405,6 +405,20 @@ defragment_as(const Identity *who)
 	return error;
 }
 
+/* The transferee does not exist. */
+static ErrCode
+move_leader_as(const Identity *who)
+{
+	Buf payload = {0};
+	ErrCode error;
+
+	identity_encode(who, &payload);
+	buf_put_u64(&payload, 0);
+	error = ask(SUBMIT_CLUSTER, buf_bytes(&payload), NULL);
+	buf_free(&payload);
+	return error;
+}
+
 static ErrCode
 ask_lease(LogOpKind kind, IdentityKind who, int64_t id, int64_t ttl_sec)
 {
@@ -486,6 +500,7 @@ test_leases(void **state)
 					 ERR_INTERNAL);
 	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 50), ERR_INTERNAL);
 	control_mark_internal(control_own_slot());
+	assert_int_equal(ask_checkpoint(IDENTITY_NONE, 1, 50), ERR_INTERNAL);
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 1, 0),
 					 ERR_LEASE_EXIST);
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 2, 0),
@@ -531,6 +546,26 @@ test_leases(void **state)
 	assert_true(WIFEXITED(stop_worker(CONTROL_STOP_SIGNAL)));
 }
 
+/* More than RENEWAL_CHECKED_KEYS of submission.c. */
+static void
+attach_many_keys(const Identity *who, int64_t lease)
+{
+	static int keys[1001];
+	static KvOp ops[lengthof(keys)];
+	const LogOp txn = {.kind = LOGOP_TXN,
+					   .identity = *who,
+					   .txn = {.success = ops, .nsuccess = lengthof(ops)}};
+
+	for (int i = 0; i < (int) lengthof(keys); i++)
+	{
+		keys[i] = i;
+		ops[i] = (KvOp) {.kind = KVOP_PUT,
+						 .put = {.key = bytes_make(&keys[i], sizeof(keys[i])),
+								 .lease = lease}};
+	}
+	assert_int_equal(ask_op(&txn, NULL), ERR_NONE);
+}
+
 static void
 test_permissions_are_checked_again(void **state)
 {
@@ -548,7 +583,12 @@ test_permissions_are_checked_again(void **state)
 		{.kind = LOGOP_PUT, .put = {.key = BYTES_LITERAL("k"), .lease = 1}},
 		{.kind = LOGOP_AUTH_ENABLE},
 	};
+	const LogOp add_member = {
+		.kind = LOGOP_MEMBER_ADD,
+		.identity = alice,
+		.change = {.id = 1, .peer_urls = BYTES_LITERAL("http://a.invalid:1")}};
 	int slot = control_own_slot();
+	Completion c;
 	int64_t ttl;
 
 	for (size_t i = 0; i < lengthof(ops); i++)
@@ -562,10 +602,19 @@ test_permissions_are_checked_again(void **state)
 	sessionauth_set_token(slot, control_generation(slot), 0, &alice);
 	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
 	assert_int_equal(defragment_as(&alice), ERR_PERMISSION_DENIED);
+	assert_int_equal(move_leader_as(&alice), ERR_PERMISSION_DENIED);
+	/* apply would refuse it too, but the peer port would be open by then */
+	assert_int_equal(ask_op(&add_member, &c), ERR_PERMISSION_DENIED);
+	assert_int_equal(c.index, 0);
 	sessionauth_set_token(slot, control_generation(slot), 0, &root);
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_NONE);
 	assert_int_equal(ttl, 100);
 	assert_int_equal(defragment_as(&root), ERR_NONE);
+	assert_int_equal(move_leader_as(&root), ERR_BAD_LEADER_TRANSFEREE);
+
+	/* a lease with too many keys to check them here still needs a user */
+	attach_many_keys(&root, 1);
+	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
 	assert_true(WIFEXITED(stop_worker(CONTROL_STOP_SIGNAL)));
 }
 

@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+"""Watches and locks lose their access while they run.  Each case leaves only one check that can notice it."""
+import concurrent.futures
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+from cluster import call
+from watching import Stream
+
+TAP = claviger.Tap()
+L = faults.P['v3lockpb']
+POOL = concurrent.futures.ThreadPoolExecutor()
+STOP = ('ring-completion-taken', 'stop')
+POINTS = faults.Points([STOP])
+DENIED = 'etcdserver: permission denied'
+
+
+def backend_of(user):
+    return int(root.value("SELECT pid FROM sessions WHERE username = '%s'" % user))
+
+
+def new_user(name):
+    """A client of a new user with the role app."""
+    root.ask("CREATE USER %s PASSWORD 'p' IN ROLE app" % name)
+    client = claviger.Client(server)
+    return client.with_token(faults.auth(client, 'Authenticate', name=name, password='p').token)
+
+
+def watch_of(client):
+    watch = Stream(client)
+    assert not watch.create(key=b'app/k').canceled
+    return watch
+
+
+def next_of(watch):
+    """The next response of a watch, or the error that ends its stream, as text."""
+    claviger.wait_until(lambda: watch.is_over.is_set() or not watch.answers.empty())
+    return str(watch.get(0) or watch.ended(0))
+
+
+def lock(client, name, lease):
+    """The text of the error, or None."""
+    error = claviger.error_of(lambda: client.call('v3lockpb.Lock/Lock', L.LockRequest(name=name, lease=lease), L.LockResponse, 30))
+    return error and error[1]
+
+
+def test_gap():
+    watch = watch_of(new_user('gap'))
+    backend = backend_of('gap')
+    os.kill(backend, signal.SIGSTOP)
+    claviger.wait_until(lambda: faults.is_stopped(backend))
+    root.ask("REVOKE app FROM gap; PUT 'app/k' 'secret'; GRANT app TO gap")
+    os.kill(backend, signal.SIGCONT)
+    TAP.like(next_of(watch), DENIED, 'a watch ends even if its role is back before the backend runs again')
+
+
+def test_held_lock():
+    client = new_user('locker')
+    first, second = (call(client, 'Lease/LeaseGrant', TTL=9000).ID for _ in range(2))
+    TAP.equal(lock(client, b'app/lock', first), None, 'a lock is granted')
+    ranges = claviger.metric(server, 'claviger_watch_ranges')
+    waiter = POOL.submit(lock, client, b'app/lock', second)
+    claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_ranges') >= ranges + 2)
+    root.ask('REVOKE app FROM locker')
+    TAP.equal(waiter.result(), DENIED, 'a waiter that loses its role is refused while the lock is still held')
+
+
+def test_free_lock():
+    client = new_user('late')
+    lease = call(client, 'Lease/LeaseGrant', TTL=9000).ID
+    backend = backend_of('late')
+    POINTS.arm(*STOP, backend)
+    waiter = POOL.submit(lock, client, b'app/free', lease)
+    claviger.wait_until(lambda: faults.is_stopped(backend))
+    root.ask('REVOKE app FROM late')
+    os.kill(backend, signal.SIGCONT)
+    TAP.equal(waiter.result(), DENIED, 'so is a user that loses it just after its key was stored')
+
+
+server = console.Server(env=POINTS.env()).start()
+early = watch_of(claviger.Client(server, token='never.1'))
+server.set_up()
+root = console.Client(server)
+root.ask("CREATE ROLE app; GRANT ALL ON PREFIX 'app/' TO app; PUT 'app/k' 'secret'")
+TAP.like(next_of(early), 'invalid auth token', 'a token that was ignored while authentication was off is checked when it is enabled')
+claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0)
+test_held_lock()
+test_free_lock()
+test_gap()
+TAP.equal(server.stop(), 0, 'the server stops in order')
+TAP.done()

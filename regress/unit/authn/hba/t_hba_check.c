@@ -1,0 +1,129 @@
+/*
+ * t_hba_check.c
+ *    What the installed HBA rules permit to tokens, certificates and the users
+ *    of modules.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+
+/* what the tests share */
+#include "unit_auth.h"
+
+static const HbaOrigin tls = {.is_tls = true};
+static const HbaOrigin certified = {.is_tls = true,
+									.certificate = {true, "alice"}};
+static const Identity stored = {.kind = IDENTITY_TOKEN,
+								.user = BYTES_LITERAL("alice")};
+static const Identity external = {.kind = IDENTITY_MODULE,
+								  .user = BYTES_LITERAL("alice")};
+
+static int
+setup(void **state)
+{
+	unit_store_open();
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	unit_store_close();
+	return 0;
+}
+
+static void
+install(const char *rules)
+{
+	Buf files = {0};
+	char error[512];
+
+	hba_encode_files(true, bytes_from_cstr(rules), B(""), B(""), &files);
+	if (!hba_install(buf_bytes(&files), error, sizeof(error)))
+		fail_msg("%s", error);
+	buf_free(&files);
+}
+
+static void
+test_tokens(void **state)
+{
+	const struct
+	{
+		const char *rules;
+		const HbaOrigin *origin;
+		const Identity *identity;
+		bool is_permitted;
+	} cases[] = {
+		{"host alice all password", &tls, &stored, true},
+		{"host alice all password", &tls, &external, false},
+		{"host alice all token", &tls, &external, true},
+		{"host bob all password", &tls, &stored, false},
+		{"host alice all reject", &tls, &stored, false},
+		{"console alice all password", &tls, &stored, false},
+		{"hostssl all all token clientcert=verify-ca", &tls, &stored, false},
+		{"hostssl all all token clientcert=verify-ca", &certified, &stored,
+		 true},
+	};
+
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		install(cases[i].rules);
+		if (hba_permits_token(store_draft(), cases[i].origin,
+							  cases[i].identity) != cases[i].is_permitted)
+			fail_msg("case %zu: %s", i, cases[i].rules);
+	}
+}
+
+/* A module cannot name a user whose own rule was not tried for the login. */
+static void
+test_module_renames_its_user(void **state)
+{
+	const Identity shown = {.kind = IDENTITY_TOKEN, .user = B("alias")};
+	const StoreVersion *v = store_draft();
+	const HbaRule *second;
+
+	install("host alice all strict\nhost all all lenient");
+	second = hba_find_for_identity(v, &tls, &shown, NULL);
+	assert_true(hba_permits_module_user(v, &tls, &external, &stored, second));
+	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
+}
+
+static void
+test_trust_with_clientcert(void **state)
+{
+	Buf user = {0};
+
+	install("hostssl alice all trust clientcert=verify-full");
+	hba_connection_user(store_draft(), &tls, B(""), &user);
+	assert_int_equal(user.len, 0);
+	hba_connection_user(store_draft(), &certified, B(""), &user);
+	assert_true(bytes_equal_cstr(buf_bytes(&user), "alice"));
+	buf_free(&user);
+}
+
+/* A search that reaches its limit must not skip the demand of a later rule. */
+static void
+test_clientcert_after_failed_search(void **state)
+{
+	const Identity user = {
+		.kind = IDENTITY_TOKEN,
+		.user = B("aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!")};
+
+	install("host /^(a|aa)+$ all password\n"
+			"hostssl all all password clientcert=verify-ca");
+	assert_false(hba_permits_certificate(store_draft(), &tls, &user));
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_tokens),
+		cmocka_unit_test(test_module_renames_its_user),
+		cmocka_unit_test(test_trust_with_clientcert),
+		cmocka_unit_test(test_clientcert_after_failed_search),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}
