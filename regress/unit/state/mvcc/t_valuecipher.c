@@ -33,7 +33,8 @@ fetch(const KvVersion *const *kvs, size_t n)
 static KvVersion *
 write_version(Bytes name, Bytes value)
 {
-	KvVersion *kv = mcx_alloc0(mcx, sizeof(*kv) + name.len + value.len);
+	KvVersion *kv = mcx_alloc0(
+		mcx, sizeof(*kv) + kvversion_alloc_size(name.len, value.len));
 
 	kv->item = (CowItem) {(uint32_t) name.len, KVVERSION_HEADER_BYTES, false};
 	kv->mod_revision = ++draft.kv_revision;
@@ -171,6 +172,33 @@ test_a_revocation_ends_the_epoch(void **state)
 	assert_false(bytes_equal(read_with_given(after, 0), VALUE));
 }
 
+/* The same leaf key has another pad in each version and in each epoch. */
+static void
+test_pads_of_wrapped_keys_differ(void **state)
+{
+	static const uint8_t name[KVVERSION_SHORT_KEY_BYTES + 1];
+	uint8_t pads[5][VALUE_KEY_BYTES] = {{0}};
+	KvVersion *kv = write_version(bytes_make(name, sizeof(name)), VALUE);
+	ValueScopes scopes;
+
+	valuecipher_scopes(kvversion_key(kv), &scopes);
+	for (size_t i = 1; i < lengthof(pads); i++)
+	{
+		int order;
+
+		kv->mod_revision += i == 2;
+		kv->sub_revision += i == 3;
+		draft.value_epoch += i == 4;
+		valuecipher_write(&draft, kv, VALUE);
+		assert_true(valuecipher_compare(kv, VALUE, &order) && order == 0);
+		valuecipher_derive(kv->epoch, &scopes, scopes.leaf, pads[i]);
+		for (size_t j = 0; j < VALUE_KEY_BYTES; j++)
+			pads[i][j] ^= kv->bytes[sizeof(name) + VALUE.len + j];
+		for (size_t j = 0; j < i; j++)
+			assert_memory_not_equal(pads[i], pads[j], VALUE_KEY_BYTES);
+	}
+}
+
 static void
 test_compare(void **state)
 {
@@ -197,6 +225,7 @@ main(void)
 		cmocka_unit_test(test_derivation),
 		cmocka_unit_test(test_a_key_opens_its_scope_and_no_more),
 		cmocka_unit_test(test_a_revocation_ends_the_epoch),
+		cmocka_unit_test(test_pads_of_wrapped_keys_differ),
 		cmocka_unit_test(test_compare),
 	};
 	int nfailed;

@@ -50,6 +50,10 @@
 #include "state/mvcc/prefixusage.h"
 #include "state/mvcc/vlog.h"
 
+/* these take as long as examining a short key, which is a unit of work */
+#define KEY_BYTES_PER_UNIT 1024
+#define VERSIONS_PER_UNIT 16
+
 typedef struct CompactState
 {
 	/* the compaction whose removal has not begun */
@@ -73,8 +77,8 @@ static bool pass_may_begin(StoreVersion *draft);
 static bool pass_step(StoreVersion *draft, uint32_t budget,
 					  const MvccSink *on_removed);
 static const KvVersion *pass_next_key(const StoreVersion *draft);
-static void key_examine(StoreVersion *draft, const KvVersion *newest,
-						const MvccSink *on_removed);
+static size_t key_examine(StoreVersion *draft, const KvVersion *newest,
+						  const MvccSink *on_removed);
 static const KvVersion *oldest_to_keep(const KvVersion *newest_to_keep);
 static void tail_free_one(StoreVersion *draft, const MvccSink *on_removed);
 static void tombstone_retire(StoreVersion *draft, const KvVersion *above,
@@ -197,8 +201,9 @@ pass_may_begin(StoreVersion *draft)
 }
 
 /*
- * Do `budget` units of work: a key examined or a version freed.  Returns true
- * when the pass has reached the last key.
+ * Do `budget` units of work: a key examined or a version freed.  A long key or
+ * history counts for more.  Returns true when the pass has reached the last
+ * key.
  */
 static bool
 pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
@@ -207,6 +212,7 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 	while (budget-- > 0)
 	{
 		const KvVersion *newest;
+		size_t extra;
 
 		if (compact.tail != NULL)
 		{
@@ -216,7 +222,9 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 		newest = pass_next_key(draft);
 		if (newest == NULL)
 			return true;
-		key_examine(draft, newest, on_removed);
+		extra = compact.key.len / KEY_BYTES_PER_UNIT +
+				key_examine(draft, newest, on_removed) / VERSIONS_PER_UNIT;
+		budget -= (uint32_t) size_min(budget, extra);
 	}
 	return false;
 }
@@ -250,25 +258,28 @@ pass_next_key(const StoreVersion *draft)
 
 /*
  * Cut off the tail of a key, or if it has none, remove its old tombstone.  If
- * a key has both, it is examined again once the tail is freed.
+ * a key has both, it is examined again once the tail is freed.  Returns the
+ * number of newer versions that it had to pass.
  */
-static void
+static size_t
 key_examine(StoreVersion *draft, const KvVersion *newest,
 			const MvccSink *on_removed)
 {
 	const KvVersion *above = NULL;
 	const KvVersion *keep = newest;
+	size_t npassed = 0;
 	bool is_old_tombstone;
 
 	Assert(compact.tail == NULL);
 	while (keep != NULL && keep->mod_revision > compact.pass)
 	{
+		npassed++;
 		above = keep;
 		keep = kvversion_prev(keep);
 	}
 	compact.key_is_done = true;
 	if (keep == NULL)
-		return;
+		return npassed;
 	is_old_tombstone =
 		kvversion_is_tombstone(keep) && keep->mod_revision < compact.pass;
 	keep = oldest_to_keep(keep);
@@ -280,6 +291,7 @@ key_examine(StoreVersion *draft, const KvVersion *newest,
 	}
 	else if (is_old_tombstone)
 		tombstone_retire(draft, above, keep, on_removed);
+	return npassed;
 }
 
 /*
@@ -310,7 +322,8 @@ tail_free_one(StoreVersion *draft, const MvccSink *on_removed)
 	compact.tail = kvversion_prev(kv);
 	version_gone(draft, kv, on_removed);
 	Assert(kv->mod_revision < draft->log.kept_revision);
-	store_free((void *) kv, kvversion_size(kv));
+	store_free((void *) kv,
+			   kvversion_alloc_size(kv->item.key_len, kv->value_len));
 }
 
 /*

@@ -14,6 +14,14 @@
  *
  * Each thread keeps the key of the last directory, so the next name in it costs
  * one CMAC.
+ *
+ * Deriving a key takes time in proportion to the name, and one transaction may
+ * make apply decrypt 200 000 values.  So a version with a long name carries the
+ * key of its leaf, which processes with the master key unwrap in constant time:
+ *
+ *  trailer   key XOR CMAC(master key, mod_revision, sub_revision, epoch)
+ *
+ * The revisions and the epoch determine the key, so no pad covers two keys.
  */
 #include "server.h"
 
@@ -35,6 +43,9 @@
 /* this layer and below */
 #include "state/mvcc/valuecipher.h"
 #include "storage/encryption/cmac.h"
+
+static_assert(KVVERSION_TRAILER_BYTES == VALUE_KEY_BYTES,
+			  "the trailer of a version holds a key");
 
 /* one for each thread */
 typedef struct Cipher
@@ -60,6 +71,7 @@ static const ValueKeyOps *key_ops;
 
 static bool decrypt(const KvVersion *kv, size_t len, Buf *out);
 static bool apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out);
+static void wrap_key(const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES]);
 static bool find_leaf_key(Cipher *cipher, const KvVersion *kv,
 						  uint8_t key[VALUE_KEY_BYTES]);
 static bool is_in_last_directory(const Cipher *cipher, uint32_t epoch,
@@ -148,6 +160,16 @@ valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
 			elog_panic("the epochs of the keys for values are used up");
 	}
 	kv->epoch = draft->value_epoch;
+	if (master_key != NULL &&
+		kvversion_has_trailer(kv->item.key_len, value.len))
+	{
+		uint8_t key[VALUE_KEY_BYTES];
+
+		/* backends must never see the plain key in store memory */
+		(void) find_leaf_key(own_cipher(), kv, key);
+		wrap_key(kv, key);
+		memcpy(kv->bytes + kv->item.key_len + value.len, key, sizeof(key));
+	}
 	(void) apply_keystream(kv, value, kv->bytes + kv->item.key_len);
 }
 
@@ -286,7 +308,13 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 		return true;
 	}
 	cipher = own_cipher();
-	if (!find_leaf_key(cipher, kv, key))
+	if (key_ops == NULL &&
+		kvversion_has_trailer(kv->item.key_len, kv->value_len))
+	{
+		memcpy(key, kv->bytes + kv->item.key_len + kv->value_len, sizeof(key));
+		wrap_key(kv, key);
+	}
+	else if (!find_leaf_key(cipher, kv, key))
 	{
 		key_ops->fetch(&kv, 1);
 		if (!find_leaf_key(cipher, kv, key))
@@ -298,6 +326,22 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 		EVP_EncryptUpdate(cipher->ctr, out, &len, in.data, (int) in.len) != 1)
 		elog_fatal("AES-128 has failed");
 	return true;
+}
+
+/*
+ * Wrap or unwrap the key of a version, in place.  No other text under the
+ * master key has 16 bytes.
+ */
+static void
+wrap_key(const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
+{
+	const uint64_t text[] = {(uint64_t) kv->mod_revision,
+							 (uint64_t) kv->sub_revision << 32 | kv->epoch};
+	uint8_t pad[VALUE_KEY_BYTES];
+
+	compute_cmac(own_cipher(), master_key, bytes_make(text, sizeof(text)), pad);
+	for (size_t i = 0; i < sizeof(pad); i++)
+		key[i] ^= pad[i];
 }
 
 static bool

@@ -248,7 +248,7 @@ mvcc_load(StoreVersion *draft, Bytes key, Bytes record)
 static KvVersion *
 version_create(Bytes key, size_t value_len)
 {
-	KvVersion *kv = store_alloc(KVVERSION_HEADER_BYTES + key.len + value_len);
+	KvVersion *kv = store_alloc(kvversion_alloc_size(key.len, value_len));
 
 	Assert(key.len <= UINT32_MAX && value_len <= UINT32_MAX);
 	memset(kv, 0, KVVERSION_HEADER_BYTES);

@@ -38,6 +38,30 @@ typedef struct KvVersion
 /* less than sizeof(KvVersion), which is padded */
 #define KVVERSION_HEADER_BYTES offsetof(KvVersion, bytes)
 
+/*
+ * If the key is longer than this, a value is followed by its encryption key in
+ * wrapped form (valuecipher.c).
+ */
+#define KVVERSION_SHORT_KEY_BYTES 128
+#define KVVERSION_TRAILER_BYTES 16
+
+/* Does a version with a key and a value of these lengths have that trailer? */
+static inline bool
+kvversion_has_trailer(size_t key_len, size_t value_len)
+{
+	return key_len > KVVERSION_SHORT_KEY_BYTES && value_len > 0;
+}
+
+/* The bytes to allocate for such a version. */
+static inline size_t
+kvversion_alloc_size(size_t key_len, size_t value_len)
+{
+	return KVVERSION_HEADER_BYTES + key_len + value_len +
+		   (kvversion_has_trailer(key_len, value_len) ?
+				KVVERSION_TRAILER_BYTES :
+				0);
+}
+
 /* the version of an item of the key tree; NULL for NULL */
 static inline const KvVersion *
 kvversion_from_item(const CowItem *item)
@@ -58,6 +82,7 @@ kvversion_key(const KvVersion *kv)
 	return cowitem_key(&kv->item);
 }
 
+/* The bytes that count for the quota, which leave out the trailer. */
 static inline size_t
 kvversion_size(const KvVersion *kv)
 {

@@ -74,8 +74,8 @@ extern bool valuecipher_is_on(void);
 
 /*
  * Thread: apply, or the loader.  Set the epoch and the value of a new version,
- * whose name, revisions and value_len are set.  The plain value never gets into
- * store memory.
+ * whose name, revisions and value_len are set, and which has
+ * kvversion_alloc_size() bytes.  The plain value never gets into store memory.
  */
 extern void valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value);
 
