@@ -47,7 +47,8 @@ typedef struct ReadBudget
 	uint64_t max_steps;	 /* 0: no bounds */
 	uint64_t max_bytes;
 	uint64_t steps;
-	uint64_t bytes; /* compared, or to be copied */
+	uint64_t nskipped; /* the keys that steps leaves out */
+	uint64_t bytes;	   /* compared, or to be copied */
 } ReadBudget;
 
 /* a walk over the live keys of a range at a revision, in key order */
@@ -59,6 +60,8 @@ typedef struct RangeScan
 	const CowTree *keys;
 	CowCursor cursor;
 	const CowItem *next; /* not yet looked at */
+	const CowItem *stop; /* the first item behind the range, or NULL */
+	uint64_t nreturned;
 	ReadBudget *budget;
 	ErrCode error; /* why it ended early */
 } RangeScan;

@@ -58,6 +58,7 @@ typedef struct RankedKv
 	Bytes value;  /* only for a sort by value */
 } RankedKv;
 
+static const CowItem *scan_seek(RangeScan *scan, Bytes key);
 static ErrCode range_direct(const StoreVersion *v, const RangeOp *op,
 							ReadBudget *budget, Buf *out);
 static ErrCode range_collected(const StoreVersion *v, const RangeOp *op,
@@ -217,6 +218,9 @@ mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
  * The scan of a range of one key looks the key up and needs no cursor.  The
  * scan at the newest revision skips parts of the tree that hold only
  * tombstones.
+ *
+ * The end is looked up once and then recognized by its address, so a step costs
+ * the same however long the keys are.
  */
 void
 mvcc_scan_begin(RangeScan *scan, const StoreVersion *v, const KeyRange *range,
@@ -230,15 +234,17 @@ mvcc_scan_begin(RangeScan *scan, const StoreVersion *v, const KeyRange *range,
 	scan->keys = &v->keys;
 	scan->budget = budget;
 	scan->error = ERR_NONE;
+	scan->nreturned = 0;
+	scan->cursor.depth = 0;
+	scan->next = scan->stop = NULL;
 	if (range->kind == KEYRANGE_POINT)
-	{
-		scan->cursor.depth = 0;
 		scan->next = cowtree_get(&v->keys, range->begin);
+	else if (!keyrange_is_empty(range))
+	{
+		if (range->kind == KEYRANGE_SPAN)
+			scan->stop = scan_seek(scan, range->end);
+		scan->next = scan_seek(scan, range->begin);
 	}
-	else if (revision <= 0)
-		scan->next = cowtree_seek_live(&v->keys, &scan->cursor, range->begin);
-	else
-		scan->next = cowtree_seek(&v->keys, &scan->cursor, range->begin);
 }
 
 /*
@@ -248,14 +254,11 @@ mvcc_scan_begin(RangeScan *scan, const StoreVersion *v, const KeyRange *range,
 const KvVersion *
 mvcc_scan_next(RangeScan *scan)
 {
-	while (scan->next != NULL)
+	while (scan->next != scan->stop)
 	{
-		const CowItem *item = scan->next;
-		const KvVersion *newest = kvversion_from_item(item);
+		const KvVersion *newest = kvversion_from_item(scan->next);
 		const KvVersion *kv;
 
-		if (keyrange_is_past(scan->range, cowitem_key(item)))
-			break;
 		scan->error = mvcc_budget_check(scan->budget);
 		if (scan->error != ERR_NONE)
 			break;
@@ -270,10 +273,15 @@ mvcc_scan_next(RangeScan *scan)
 			break;
 		if (kv != NULL || newest->mod_revision > scan->compacted_revision)
 			scan->budget->steps++;
+		else
+			scan->budget->nskipped++;
 		if (kv != NULL)
+		{
+			scan->nreturned++;
 			return kv;
+		}
 	}
-	scan->next = NULL;
+	scan->next = scan->stop;
 	return NULL;
 }
 
@@ -297,25 +305,25 @@ mvcc_scan_prefetch(const RangeScan *scan, const KvVersion *kv, uint64_t n)
 	valuecipher_prefetch(kvs, nfound);
 }
 
-/* Counts with the numbers that the tree keeps about its live items. */
+/*
+ * Counts with the numbers that the tree keeps about its live items.  It
+ * searches only for keys of the request, since a stored key may be far longer.
+ */
 uint64_t
 mvcc_scan_count_rest(const RangeScan *scan)
 {
-	Bytes next;
 	uint64_t until;
 
 	Assert(scan->revision <= 0);
-	if (scan->next == NULL)
-		return 0;
-	next = cowitem_key(scan->next);
-	if (keyrange_is_past(scan->range, next))
+	if (scan->next == scan->stop)
 		return 0;
 	if (scan->range->kind == KEYRANGE_POINT)
 		return !scan->next->is_tombstone;
 	until = scan->range->kind == KEYRANGE_SPAN ?
 				cowtree_live_below(scan->keys, scan->range->end) :
 				cowtree_live(scan->keys);
-	return until - cowtree_live_below(scan->keys, next);
+	return until - cowtree_live_below(scan->keys, scan->range->begin) -
+		   scan->nreturned;
 }
 
 /*
@@ -351,6 +359,15 @@ mvcc_budget_check(ReadBudget *budget)
 		return ERR_SNAPSHOT_RECLAIMED;
 	return clock_monotonic_ms() < budget->deadline_ms ? ERR_NONE :
 														ERR_SNAPSHOT_TOO_OLD;
+}
+
+/* Move the cursor to the first item from key on that the scan would visit. */
+static const CowItem *
+scan_seek(RangeScan *scan, Bytes key)
+{
+	return scan->revision <= 0 ?
+			   cowtree_seek_live(scan->keys, &scan->cursor, key) :
+			   cowtree_seek(scan->keys, &scan->cursor, key);
 }
 
 /* ---- ranges ---- */

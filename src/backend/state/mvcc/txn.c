@@ -36,6 +36,8 @@
 
 /* sorting a key costs this many steps beside the visit */
 #define SORT_STEPS 1
+/* copying the key tree takes about as long as this many walks over it */
+#define MAX_SKIPPED_PASSES 4
 /* the numbers of a KeyValue, its tags and lengths */
 #define KV_OVERHEAD_BYTES 64
 
@@ -79,6 +81,9 @@ typedef struct TxnRun
 	const PutOp **puts;
 	uint32_t nputs;
 	uint32_t cap_puts;
+
+	/* NULL, or a copy of v for old revisions: see hide_compacted_keys() */
+	StoreVersion *history;
 } TxnRun;
 
 typedef struct Branch
@@ -92,6 +97,8 @@ static ErrCode put_check(TxnRun *run, const KvOp *op);
 static ErrCode ranges_check(TxnRun *run, const TxnOp *txn);
 static ErrCode range_check(TxnRun *run, const RangeOp *op);
 static ErrCode range_measure(TxnRun *run, const RangeOp *op);
+static void hide_compacted_keys(TxnRun *run);
+static const StoreVersion *version_for(const TxnRun *run, const RangeOp *op);
 static void note_put(TxnRun *run, const PutOp *op);
 static ErrCode revision_check(const StoreVersion *v, int64_t revision);
 static ErrCode txn_execute(TxnRun *run, const TxnOp *txn);
@@ -137,12 +144,15 @@ mvcc_txn(MvccWrite *w, const TxnOp *op, bool *succeeded, Buf *out)
 	error = txn_prepare(&run, op);
 	if (error == ERR_NONE)
 		error = ranges_check(&run, op);
-	if (error != ERR_NONE)
-		return error;
-	run.next_choice = 0;
-	*succeeded = run.choices.data[0] != 0;
-	error = txn_execute(&run, op);
-	Assert(error == ERR_NONE);
+	if (error == ERR_NONE)
+	{
+		run.next_choice = 0;
+		*succeeded = run.choices.data[0] != 0;
+		error = txn_execute(&run, op);
+		Assert(error == ERR_NONE);
+	}
+	if (run.history != NULL)
+		cowtree_drop(&run.history->keys);
 	return error;
 }
 
@@ -298,7 +308,11 @@ range_measure(TxnRun *run, const RangeOp *op)
 	const KvVersion *kv;
 
 	Assert(run->w != NULL);
-	mvcc_scan_begin(&scan, run->v, &op->range, op->revision, budget);
+	if (run->history == NULL &&
+		budget->nskipped > MAX_SKIPPED_PASSES * run->v->keys.nitems)
+		hide_compacted_keys(run);
+	mvcc_scan_begin(&scan, version_for(run, op), &op->range, op->revision,
+					budget);
 	while (n < max_visits && (kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		uint64_t size = KV_OVERHEAD_BYTES + kvversion_key(kv).len +
@@ -330,6 +344,35 @@ range_measure(TxnRun *run, const RangeOp *op)
 	if (!op->count_only)
 		budget->bytes += bytes;
 	return mvcc_budget_check(budget);
+}
+
+/*
+ * Make a temporary key tree without the deleted keys that await their removal
+ * after a compaction.  Ranges at old revisions walk over such keys, but the
+ * budget cannot count them, because other members may have removed them
+ * already. Without this tree, each of thousands of ranges could walk over all
+ * of them.
+ */
+static void
+hide_compacted_keys(TxnRun *run)
+{
+	Assert(run->w->next_sub == 0);
+	run->history = mcx_alloc(run->scratch, sizeof(*run->history));
+	*run->history = *run->v;
+	run->history->keys = (CowTree) {0};
+	COWTREE_FOREACH (item, &run->v->keys)
+	{
+		if (!item->is_tombstone || kvversion_from_item(item)->mod_revision >
+									   run->v->compacted_revision)
+			cowtree_put(&run->history->keys, item);
+	}
+}
+
+/* What a range reads.  At an old revision it sees no change of this entry. */
+static const StoreVersion *
+version_for(const TxnRun *run, const RangeOp *op)
+{
+	return op->revision > 0 && run->history != NULL ? run->history : run->v;
 }
 
 static void
@@ -419,8 +462,8 @@ range_execute(TxnRun *run, const RangeOp *op)
 		return ERR_NONE;
 	arm = message_begin(run->out, OP_RANGE);
 	nested_header(run->out, revision_so_far(run));
-	error =
-		mvcc_range(run->v, op, run->budget.deadline_ms, run->scratch, run->out);
+	error = mvcc_range(version_for(run, op), op, run->budget.deadline_ms,
+					   run->scratch, run->out);
 	message_end(run->out, arm);
 	return error;
 }
