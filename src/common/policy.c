@@ -155,6 +155,30 @@ policy_allows(Bytes policy, uint8_t access, const KeyRange *range)
 	return false;
 }
 
+/* The range ends where the next item begins or ends. */
+KeyRange
+policy_uniform_range(Bytes policy, Bytes key)
+{
+	KeyRange uniform = {.kind = KEYRANGE_FROM, .begin = key};
+	Cursor items;
+	PolicyItem item;
+
+	(void) policy_open(policy, &items);
+	while (policy_next(&items, &item))
+	{
+		int c = bytes_compare(item.range.begin, key);
+		Bytes edge = c <= 0 && item.range.kind == KEYRANGE_SPAN ?
+						 item.range.end :
+						 item.range.begin;
+
+		if (c == 0 && item.range.kind == KEYRANGE_POINT)
+			return item.range;
+		if (bytes_compare(edge, key) > 0 && !keyrange_is_past(&uniform, edge))
+			uniform = (KeyRange) {KEYRANGE_SPAN, key, edge};
+	}
+	return uniform;
+}
+
 void
 policy_add_source(Buf *sources, const PolicySource *source)
 {

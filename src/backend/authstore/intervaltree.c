@@ -29,6 +29,10 @@
 #include "authstore/intervaltree.h"
 #include "storage/cow/store.h"
 
+/* merging trees costs about this many searches, and more for each range */
+#define MERGE_SEARCHES 64
+#define MERGE_SEARCHES_PER_RANGE 8
+
 struct IntervalNode
 {
 	const IntervalNode *left;
@@ -50,8 +54,9 @@ typedef struct Bound
 	bool plus_zero; /* a byte 0x00 follows */
 } Bound;
 
-static IntervalNode *make_node(const KeyRange *range);
-static const IntervalNode *build_balanced(const KeyRange *ranges, size_t n);
+static IntervalNode *make_node(const KeyRange *range, MemContext *mcx);
+static const IntervalNode *build_balanced(const KeyRange *ranges, size_t n,
+										  MemContext *mcx);
 static const IntervalNode *insert_at(const IntervalNode *node,
 									 IntervalNode *fresh);
 static const IntervalNode *delete_at(const IntervalNode *node,
@@ -72,12 +77,14 @@ static uint32_t height(const IntervalNode *node);
 static size_t node_size(const IntervalNode *node);
 
 static const IntervalNode *furthest(const IntervalTree *tree, Bound at);
-static const IntervalNode *furthest_of(const IntervalTree *const *trees,
-									   uint32_t n, Bound at);
-static bool covers_point(const IntervalTree *const *trees, uint32_t n,
-						 Bytes key);
-static bool covers_stretch(const IntervalTree *const *trees, uint32_t n,
-						   const KeyRange *range);
+static const IntervalNode *furthest_of(IntervalUnion *u, Bound at);
+static bool covers_point(IntervalUnion *u, Bytes key);
+static bool covers_stretch(IntervalUnion *u, const KeyRange *range);
+static bool use_merged(IntervalUnion *u);
+static KeyRange *list_ranges(const IntervalNode *node, KeyRange *out);
+static KeyRange point_as_span(Bytes key, MemContext *mcx);
+static int compare_begins(const void *a, const void *b);
+static IntervalReach reach_of(const IntervalNode *node);
 
 static const IntervalNode *find(const IntervalTree *tree,
 								const KeyRange *range);
@@ -99,7 +106,7 @@ intervaltree_insert(IntervalTree *tree, const KeyRange *range)
 	Assert(!keyrange_is_empty(range));
 	if (find(tree, range) != NULL)
 		return;
-	tree->root = insert_at(tree->root, make_node(range));
+	tree->root = insert_at(tree->root, make_node(range, NULL));
 	tree->nnodes++;
 }
 
@@ -119,7 +126,7 @@ intervaltree_build(IntervalTree *tree, const KeyRange *ranges, size_t n)
 {
 	for (size_t i = 1; i < n; i++)
 		Assert(compare_ranges(&ranges[i - 1], &ranges[i]) < 0);
-	tree->root = build_balanced(ranges, n);
+	tree->root = build_balanced(ranges, n, NULL);
 	tree->nnodes = n;
 }
 
@@ -133,31 +140,92 @@ intervaltree_drop(IntervalTree *tree)
 IntervalReach
 intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
 {
-	const IntervalNode *best = furthest(tree, (Bound) {key, key_plus_zero});
-	Bound end;
-
-	if (best == NULL)
-		return (IntervalReach) {.kind = REACH_NOTHING};
-	if (best->kind == KEYRANGE_FROM)
-		return (IntervalReach) {.kind = REACH_OPEN};
-	end = node_end(best);
-	return (IntervalReach) {REACH_END, end.bytes, end.plus_zero};
+	return reach_of(furthest(tree, (Bound) {key, key_plus_zero}));
 }
 
 bool
 intervaltree_union_covers(const IntervalTree *const *trees, uint32_t n,
 						  const KeyRange *range)
 {
+	IntervalUnion u;
+	bool covers;
+
+	intervalunion_init(&u, trees, n);
+	covers = intervalunion_covers(&u, range);
+	intervalunion_fini(&u);
+	return covers;
+}
+
+/* Sort the ranges, join neighbours in place, and build a tree of the rest. */
+IntervalTree
+intervaltree_coalesce(KeyRange *ranges, size_t n, MemContext *mcx)
+{
+	size_t nkept = 0;
+
+	Assert(mcx != NULL);
+	if (n > 1)
+		qsort(ranges, n, sizeof(*ranges), compare_begins);
+	for (size_t i = 0; i < n; i++)
+	{
+		KeyRange *last = nkept > 0 ? &ranges[nkept - 1] : NULL;
+		KeyRange next = ranges[i];
+
+		Assert(!keyrange_is_empty(&next));
+		if (next.kind == KEYRANGE_POINT)
+			next = point_as_span(next.begin, mcx);
+		if (last == NULL || bytes_compare(last->end, next.begin) < 0)
+			ranges[nkept++] = next;
+		else if (next.kind == KEYRANGE_FROM ||
+				 bytes_compare(last->end, next.end) < 0)
+			*last = (KeyRange) {next.kind, last->begin, next.end};
+		if (next.kind == KEYRANGE_FROM)
+			break;
+	}
+	return (IntervalTree) {build_balanced(ranges, nkept, mcx), nkept};
+}
+
+/* Begin a union.  Nothing is allocated until the trees are merged. */
+void
+intervalunion_init(IntervalUnion *u, const IntervalTree *const *trees,
+				   uint32_t n)
+{
+	*u = (IntervalUnion) {.trees = trees, .n = n};
+	for (uint32_t i = 0; i < n; i++)
+		u->nnodes += trees[i]->nnodes;
+}
+
+/* Free the merged tree, if there is one. */
+void
+intervalunion_fini(IntervalUnion *u)
+{
+	if (u->mcx != NULL)
+		mcx_destroy(u->mcx);
+}
+
+/* How far the ranges that contain the key reach. */
+IntervalReach
+intervalunion_reach(IntervalUnion *u, Bytes key)
+{
+	Bound at = {key, false};
+	const IntervalNode *node = furthest_of(u, at);
+
+	return reach_of(node != NULL && ends_behind(node, at) ? node : NULL);
+}
+
+/* Do the trees together cover the range without a gap? */
+bool
+intervalunion_covers(IntervalUnion *u, const KeyRange *range)
+{
 	switch (range->kind)
 	{
 		case KEYRANGE_POINT:
-			return covers_point(trees, n, range->begin);
+			return covers_point(u, range->begin);
 		case KEYRANGE_SPAN:
 			if (keyrange_is_empty(range))
-				return covers_point(trees, n, range->begin);
-			return covers_stretch(trees, n, range);
+				return covers_point(u, range->begin);
+			return covers_stretch(u, range);
 		case KEYRANGE_FROM:
-			return covers_stretch(trees, n, range);
+			return covers_stretch(u, range);
 	}
 	/* an invalid kind is never covered */
 	return false;
@@ -177,15 +245,15 @@ intervaltree_check(const IntervalTree *tree)
 
 /* ---- changing ---- */
 
-/* Allocate a node without children in the draft, with a copy of the range. */
+/* Allocate a node with a copy of the range: in mcx, or if NULL in the draft. */
 static IntervalNode *
-make_node(const KeyRange *range)
+make_node(const KeyRange *range, MemContext *mcx)
 {
 	size_t end_len = range->kind == KEYRANGE_SPAN ? range->end.len : 0;
-	IntervalNode *node;
+	size_t size = sizeof(IntervalNode) + range->begin.len + end_len;
+	IntervalNode *node = mcx != NULL ? mcx_alloc(mcx, size) : store_alloc(size);
 
-	node = store_alloc(sizeof(*node) + range->begin.len + end_len);
-	*node = (IntervalNode) {.stamp = store_draft()->number,
+	*node = (IntervalNode) {.stamp = mcx != NULL ? 0 : store_draft()->number,
 							.kind = range->kind,
 							.begin_len = (uint32_t) range->begin.len,
 							.end_len = (uint32_t) end_len};
@@ -199,16 +267,16 @@ make_node(const KeyRange *range)
 
 /* Build a subtree from sorted ranges. */
 static const IntervalNode *
-build_balanced(const KeyRange *ranges, size_t n)
+build_balanced(const KeyRange *ranges, size_t n, MemContext *mcx)
 {
 	size_t middle = n / 2;
 	IntervalNode *node;
 
 	if (n == 0)
 		return NULL;
-	node = make_node(&ranges[middle]);
-	node->left = build_balanced(ranges, middle);
-	node->right = build_balanced(ranges + middle + 1, n - middle - 1);
+	node = make_node(&ranges[middle], mcx);
+	node->left = build_balanced(ranges, middle, mcx);
+	node->right = build_balanced(ranges + middle + 1, n - middle - 1, mcx);
 	fix(node);
 	return node;
 }
@@ -442,14 +510,20 @@ furthest(const IntervalTree *tree, Bound at)
 
 /* The same over several trees. */
 static const IntervalNode *
-furthest_of(const IntervalTree *const *trees, uint32_t n, Bound at)
+furthest_of(IntervalUnion *u, Bound at)
 {
 	const IntervalNode *best = NULL;
 
-	for (uint32_t i = 0; i < n; i++)
+	if (use_merged(u))
 	{
-		const IntervalNode *node = furthest(trees[i], at);
+		u->nsearches++;
+		return furthest(&u->merged, at);
+	}
+	for (uint32_t i = 0; i < u->n; i++)
+	{
+		const IntervalNode *node = furthest(u->trees[i], at);
 
+		u->nsearches++;
 		if (node != NULL)
 			best = best == NULL ? node : later_end(best, node);
 	}
@@ -458,14 +532,17 @@ furthest_of(const IntervalTree *const *trees, uint32_t n, Bound at)
 
 /* Has one of the trees a range that holds this key? */
 static bool
-covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
+covers_point(IntervalUnion *u, Bytes key)
 {
 	Bound at = {key, false};
 
-	for (uint32_t i = 0; i < n; i++)
+	if (use_merged(u))
+		return intervalunion_reach(u, key).kind != REACH_NOTHING;
+	for (uint32_t i = 0; i < u->n; i++)
 	{
-		const IntervalNode *node = furthest(trees[i], at);
+		const IntervalNode *node = furthest(u->trees[i], at);
 
+		u->nsearches++;
 		if (node != NULL && ends_behind(node, at))
 			return true;
 	}
@@ -476,19 +553,15 @@ covers_point(const IntervalTree *const *trees, uint32_t n, Bytes key)
  * Is a range that is not empty covered?  Go from its begin to the furthest end
  * of the grants that begin there or before.  Continue from that end, until the
  * end of the range is reached or no grant leads further.
- *
- * XXX Each grant on the way costs a step.  A range that is covered by very
- * many touching grants (a..b, b..c, ...) needs as many steps.
  */
 static bool
-covers_stretch(const IntervalTree *const *trees, uint32_t n,
-			   const KeyRange *range)
+covers_stretch(IntervalUnion *u, const KeyRange *range)
 {
 	Bound at = {range->begin, false};
 
 	for (;;)
 	{
-		const IntervalNode *node = furthest_of(trees, n, at);
+		const IntervalNode *node = furthest_of(u, at);
 
 		if (node == NULL)
 			return false;
@@ -501,6 +574,71 @@ covers_stretch(const IntervalTree *const *trees, uint32_t n,
 			return false;
 		at = node_end(node);
 	}
+}
+
+/* Is there a merged tree?  Builds it when that has become worthwhile. */
+static bool
+use_merged(IntervalUnion *u)
+{
+	KeyRange *ranges;
+	KeyRange *end;
+
+	if (likely(u->nsearches <
+			   MERGE_SEARCHES + MERGE_SEARCHES_PER_RANGE * u->nnodes))
+		return false;
+	if (u->mcx != NULL)
+		return true;
+	u->mcx = mcx_create(NULL, "merged intervals");
+	ranges = end = mcx_alloc(u->mcx, u->nnodes * sizeof(*ranges));
+	for (uint32_t i = 0; i < u->n; i++)
+		end = list_ranges(u->trees[i]->root, end);
+	Assert(end == ranges + u->nnodes);
+	u->merged = intervaltree_coalesce(ranges, u->nnodes, u->mcx);
+	return true;
+}
+
+/* Write the ranges of a subtree to out.  Returns the position behind them. */
+static KeyRange *
+list_ranges(const IntervalNode *node, KeyRange *out)
+{
+	if (node == NULL)
+		return out;
+	out = list_ranges(node->left, out);
+	*out = node_range(node);
+	return list_ranges(node->right, out + 1);
+}
+
+/* The span [key, key + 0x00), which contains only the key. */
+static KeyRange
+point_as_span(Bytes key, MemContext *mcx)
+{
+	uint8_t *end = mcx_alloc0(mcx, key.len + 1);
+
+	if (key.len > 0)
+		memcpy(end, key.data, key.len);
+	return (KeyRange) {KEYRANGE_SPAN, key, bytes_make(end, key.len + 1)};
+}
+
+/* For qsort() over KeyRanges. */
+static int
+compare_begins(const void *a, const void *b)
+{
+	return bytes_compare(((const KeyRange *) a)->begin,
+						 ((const KeyRange *) b)->begin);
+}
+
+/* The end of a node's range; REACH_NOTHING for NULL. */
+static IntervalReach
+reach_of(const IntervalNode *node)
+{
+	Bound end;
+
+	if (node == NULL)
+		return (IntervalReach) {.kind = REACH_NOTHING};
+	if (node->kind == KEYRANGE_FROM)
+		return (IntervalReach) {.kind = REACH_OPEN};
+	end = node_end(node);
+	return (IntervalReach) {REACH_END, end.bytes, end.plus_zero};
 }
 
 /* The node with exactly this range, or NULL. */

@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "common/keyrange.h"
+#include "utils/mmgr.h"
 
 typedef struct IntervalNode IntervalNode;
 
@@ -62,6 +63,43 @@ extern IntervalReach intervaltree_reach(const IntervalTree *tree, Bytes key,
  */
 extern bool intervaltree_union_covers(const IntervalTree *const *trees,
 									  uint32_t n, const KeyRange *range);
+
+/*
+ * Several trees, for many queries by one thread.  A query searches each tree,
+ * and does so again for each range that it passes.  Once that has cost as much
+ * as merging the trees would, they are merged, and a query takes one search.
+ * Callers may read nsearches; the other fields are private.
+ */
+typedef struct IntervalUnion
+{
+	const IntervalTree *const *trees;
+	uint32_t n;
+	uint64_t nnodes;	/* in all trees */
+	uint64_t nsearches; /* so far, each in one tree */
+	MemContext *mcx;	/* holds merged; NULL: not merged yet */
+	IntervalTree merged;
+} IntervalUnion;
+
+/* The union borrows the array and the trees until intervalunion_fini(). */
+extern void intervalunion_init(IntervalUnion *u,
+							   const IntervalTree *const *trees, uint32_t n);
+extern void intervalunion_fini(IntervalUnion *u);
+
+/* As intervaltree_union_covers(). */
+extern bool intervalunion_covers(IntervalUnion *u, const KeyRange *range);
+
+/*
+ * An end up to which all keys from this one on are covered; REACH_NOTHING if
+ * the key itself is not.  The result is valid until intervalunion_fini().
+ */
+extern IntervalReach intervalunion_reach(IntervalUnion *u, Bytes key);
+
+/*
+ * A read-only tree in mcx with the keys of n ranges, none of which is empty.
+ * Ranges that overlap or touch become one.  Overwrites the array.
+ */
+extern IntervalTree intervaltree_coalesce(KeyRange *ranges, size_t n,
+										  MemContext *mcx);
 
 /* check order, balance and greatest ends; NULL if valid, else what is wrong */
 extern const char *intervaltree_check(const IntervalTree *tree);

@@ -94,6 +94,14 @@ extern ErrCode authorize(const StoreVersion *v, const Identity *identity,
 						 const AccessList *list);
 
 /*
+ * The steps (state/apply/cost.h) that authorize_entry() would take on v.  The
+ * estimate takes as long itself, but gives up on a long list.
+ */
+extern uint64_t authorize_estimate_steps(const StoreVersion *v,
+										 const Identity *identity,
+										 const AccessList *list);
+
+/*
  * Does permissive mode let a request of etcd's API go on, although this list
  * was refused with this error?
  */

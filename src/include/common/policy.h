@@ -79,6 +79,11 @@ extern bool policy_denies(Bytes policy, uint8_t access, const KeyRange *range);
 extern bool policy_denies_everything(Bytes policy);
 /* Is it allowed for all keys of the range, by the items together? */
 extern bool policy_allows(Bytes policy, uint8_t access, const KeyRange *range);
+/*
+ * A range that begins at key, and whose keys the policy treats all alike.  It
+ * borrows from both arguments.
+ */
+extern KeyRange policy_uniform_range(Bytes policy, Bytes key);
 
 extern void policy_add_source(Buf *sources, const PolicySource *source);
 /*
