@@ -43,11 +43,13 @@ def main():
     worker = claviger.children(server)[0]
     revision = get(b'new').header.revision
     # what is not compared and not run is not read
+    sorts = {'request_txn': {'success': [{'request_range': dict(key=b'n', range_end=b'o', keys_only=True, sort_target='VALUE')}] * 100}}
     nested = E.RequestOp(request_txn=E.TxnRequest(success=[op_range()] * 60))
     for name, fields in (('ranges', {'success': [op_put(b'new')] + [op_range()] * 127}),
                          ('counts of the past', {'success': [op_put(b'new')] + [op_range(count_only=True, revision=revision)] * 127}),
                          ('sorts', {'success': [op_put(b'new')] + [op_range(limit=1, sort_target=E.RangeRequest.VALUE)] * 127}),
                          ('compares', {'compare': [compare()] * 127, 'success': [op_put(b'new')]}),
+                         ('sorts of its own puts', {'success': [op_put(b'new', b'x' * 1000000), op_put(b'new2')] + [sorts] * 3}),
                          ('nested ranges', {'success': [op_put(b'new')] + [nested] * 20})):
         TAP.equal(error_of(lambda: txn(**fields)), REFUSED, name + ' are refused')
         answer = get(b'new')

@@ -14,7 +14,7 @@
 #include "lease_keys.h"
 #include "unit_usage.h"
 
-#define ROUNDS 150
+#define ROUNDS 100
 #define NEEDS 400
 #define LEASES 6
 

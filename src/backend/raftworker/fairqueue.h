@@ -2,7 +2,7 @@
  * fairqueue.h
  *    Decides whose operation may enter the log next.
  *
- * Work is counted in steps of apply (mvcc_estimate_steps()), about 150 ns each.
+ * Work is counted in steps of apply (state/apply/cost.h), about 150 ns each.
  * Thread: consensus, unless a function says otherwise.
  */
 #ifndef RAFTWORKER_FAIRQUEUE_H

@@ -7,7 +7,7 @@
  * alone until apply has caught up; backends whose rings are full then stop
  * reading from their clients.
  *
- * Time: each operation is decoded and estimated (mvcc_estimate_steps()) before
+ * Time: each operation is decoded and estimated (state/apply/cost.h) before
  * it leaves its ring.  It stays there, with all that its backend has submitted
  * behind it, while its user's budget is spent (fairqueue.c).  An operation is
  * expensive if apply needs more than CHEAP_STEPS for it.  The expensive ones of
@@ -39,6 +39,7 @@
 #include "fairqueue.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
+#include "state/apply/cost.h"
 #include "state/lease/lease.h"
 #include "state/lease/renewal.h"
 #include "state/membership/format.h"
@@ -67,12 +68,6 @@
  * as long.
  */
 #define EXPENSIVE_STEPS (FAIRQUEUE_BUDGET_STEPS / 4)
-/*
- * What a user is charged for the entry itself.  With these figures one user has
- * less than half of MAX_PENDING_ENTRIES and of MAX_PENDING_BYTES.
- */
-#define ENTRY_STEPS 128
-#define ENTRY_BYTES_PER_STEP 32
 /* what other requests may have added since the refusal */
 #define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
 /* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
@@ -268,8 +263,7 @@ may_leave_ring(uint32_t slot, const Submission *s)
 		return cleanup_may_pass(slot, s) ?
 				   RING_FILTER_TAKE :
 				   throttle(slot, !mvcc_is_small(&me.op));
-	if (!mvcc_is_small(&me.op))
-		me.op_steps = estimate(s);
+	me.op_steps = estimate(s);
 	if (me.op_steps <= CHEAP_STEPS)
 		return RING_FILTER_TAKE;
 	if (may_take_expensive() && (me.serves_queues || !fairqueue_has_queues()))
@@ -301,7 +295,7 @@ cleanup_may_pass(uint32_t slot, const Submission *s)
 static uint64_t
 charge_of(const Submission *s)
 {
-	return me.op_steps + ENTRY_STEPS + s->payload.len / ENTRY_BYTES_PER_STEP;
+	return cost_charge(&me.op, me.op_steps, s->payload.len);
 }
 
 static RingFilterResult
@@ -327,7 +321,7 @@ estimate(const Submission *s)
 		.total =
 			submission_unapplied_load().bytes + me.batch_bytes + s->payload.len,
 	};
-	uint64_t steps = mvcc_estimate_steps(store_pin(), &me.op, &unapplied);
+	uint64_t steps = cost_estimate(store_pin(), &me.op, &unapplied, me.scratch);
 
 	store_unpin();
 	return steps;
@@ -536,6 +530,8 @@ check_logop(const RaftWaiter *who)
 	if (leases_are_touched_by(me.op.kind))
 		return check_lease_permissions(who);
 	error = check_sender(who, &me.op.identity);
+	if (error == ERR_NONE && me.op.kind == LOGOP_TXN)
+		error = mvcc_check_proposal(&me.op.txn);
 	if (error != ERR_NONE)
 		return error;
 	if (me.op.kind == LOGOP_USER_CHANGE_PASSWORD)

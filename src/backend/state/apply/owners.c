@@ -42,6 +42,27 @@ owners_check_bytes(const StoreVersion *v, const LogOp *op,
 	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
 }
 
+/* Count the limits of all roles of an identity, for the cost model. */
+uint64_t
+owners_count_limits(const StoreVersion *v, const Identity *identity)
+{
+	RoleNameCursor roles;
+	Bytes name;
+	uint64_t n = 0;
+
+	if (likely(v->prefix_usages.nitems == 0) ||
+		!auth_is_limited(v, identity, &roles))
+		return 0;
+	while (role_names_next(&roles, &name))
+	{
+		const RoleEntry *role = auth_role(v, name);
+
+		if (role != NULL)
+			n += role->limits.nitems;
+	}
+	return n;
+}
+
 void
 owners_choose_prefixes(StoreVersion *draft)
 {

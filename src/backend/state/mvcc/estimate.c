@@ -41,14 +41,41 @@
  */
 #define BYTES_PER_STEP 32
 
+/*
+ * Finding the encryption key of a value, at worst.  It counts even without
+ * memory_encryption, because other members may have that setting on.
+ */
+#define DECRYPT_STEPS 16
+/* the searches for both ends of a range, in both passes, and its response */
+#define RANGE_STEPS 8
+/* a key's share of a sort */
+#define SORTED_KEY_STEPS 2
+/*
+ * Sorts by value may read this much of a transaction's own puts.  With the
+ * default settings, no transaction without nesting gets there.
+ */
+#define MAX_OWN_SORTED_BYTES (4 * (uint64_t) MVCC_TXN_MAX_BYTES)
+
 /* puts or compares in a transaction that needs no estimate */
 #define SMALL_OPS 8
 
 #define LOOK_KEYS 256
 #define POLL_MS 2
 
-#define TXN_MAX_READ_STEPS \
-	(MVCC_TXN_MAX_STEPS + MVCC_TXN_MAX_BYTES / BYTES_PER_STEP)
+#define TXN_MAX_BYTE_STEPS (MVCC_TXN_MAX_BYTES / BYTES_PER_STEP)
+
+/* what is known of a transaction without the store; all branches together */
+typedef struct TxnShape
+{
+	uint64_t nputs;
+	uint64_t put_value_bytes;
+	uint64_t nranges;
+	uint64_t nvalue_sorts;
+	uint64_t max_visits;	/* of keys and versions, by compares and ranges */
+	uint64_t max_decrypted; /* values */
+	uint64_t nkept_values;	/* puts with ignore_value */
+	unsigned nesting;		/* 0: it contains no transaction */
+} TxnShape;
 
 typedef struct Look
 {
@@ -56,11 +83,16 @@ typedef struct Look
 	const MvccUnapplied *unapplied;
 	ReadBudget budget;		  /* one for all ranges of the operation */
 	bool is_over;			  /* the budget is spent */
+	unsigned nesting;		  /* as in TxnShape */
 	ReadBudget delete_budget; /* one for all deletes */
 } Look;
 
 static bool copies_old_value(const PutOp *op);
 static bool ops_are_small(const KvOp *ops, uint32_t n);
+static void shape_add_txn(TxnShape *shape, const TxnOp *txn, unsigned nesting);
+static void shape_add_op(TxnShape *shape, const KvOp *op, unsigned nesting);
+static uint64_t max_visits_of(const KeyRange *range, int64_t revision);
+static uint64_t outer_txn_steps(Look *look, const TxnOp *txn);
 static uint64_t txn_steps(Look *look, const TxnOp *txn);
 static uint64_t branch_steps(Look *look, const KvOp *ops, uint32_t n);
 static uint64_t compare_steps(const Look *look, const CompareOp *op);
@@ -75,14 +107,16 @@ static uint64_t count_keys(const StoreVersion *v, const KeyRange *range);
 
 /*
  * True for a few puts that do not read the old value, and for operations that
- * do not touch keys.  A delete and a revoke may remove any number of keys.
+ * do not touch keys.  A delete and a revoke may remove any number of keys, and
+ * a compaction may visit them.
  */
 bool
 mvcc_is_small(const LogOp *op)
 {
 	const TxnOp *txn = &op->txn;
 
-	if (op->kind == LOGOP_DELETE || op->kind == LOGOP_LEASE_REVOKE)
+	if (op->kind == LOGOP_DELETE || op->kind == LOGOP_LEASE_REVOKE ||
+		op->kind == LOGOP_COMPACT)
 		return false;
 	if (op->kind == LOGOP_PUT)
 		return !copies_old_value(&op->put);
@@ -120,10 +154,15 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		case LOGOP_DELETE:
 			return delete_steps(&look, &op->delete);
 		case LOGOP_TXN:
-			return txn_steps(&look, &op->txn);
+			return outer_txn_steps(&look, &op->txn);
 		case LOGOP_LEASE_REVOKE:
 			return lease_steps(v, op->lease.id);
 		case LOGOP_COMPACT:
+			/* prefixusage_recount() */
+			if (v->prefix_usages.nitems > 0)
+				return v->prefix_usages.nitems + v->keys.nitems +
+					   (v->log.end - v->log.first);
+			break;
 		case LOGOP_LEASE_GRANT:
 		case LOGOP_LEASE_CHECKPOINT:
 		case LOGOP_LEASE_RENEW:
@@ -134,6 +173,42 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 			break;
 	}
 	return CHANGE_STEPS;
+}
+
+/*
+ * Deletes do not count here: a key is deleted only once, and its put was
+ * charged. A put with ignore_value copies a value of unknown size, and counts
+ * like the longest scan.
+ */
+uint64_t
+mvcc_worst_read_steps(const LogOp *op)
+{
+	TxnShape shape = {0};
+
+	if (op->kind == LOGOP_PUT)
+		shape.nkept_values = op->put.ignore_value;
+	else if (op->kind == LOGOP_TXN)
+		shape_add_txn(&shape, &op->txn, 0);
+	return size_min(shape.max_visits, MVCC_TXN_MAX_STEPS) *
+			   (1 + shape.nesting) +
+		   size_min(shape.max_decrypted, MVCC_TXN_MAX_STEPS) * DECRYPT_STEPS +
+		   shape.nkept_values * MVCC_TXN_MAX_STEPS;
+}
+
+/*
+ * The bounds in txn.c miss the values that a transaction puts and then sorts,
+ * and existing data formats cannot change them.  But only the member that
+ * responds does the sorting, so it can protect itself.
+ */
+ErrCode
+mvcc_check_proposal(const TxnOp *txn)
+{
+	TxnShape shape = {0};
+
+	shape_add_txn(&shape, txn, 0);
+	return shape.nvalue_sorts * shape.put_value_bytes > MAX_OWN_SORTED_BYTES ?
+			   ERR_TXN_READS_TOO_MUCH :
+			   ERR_NONE;
 }
 
 /*
@@ -158,6 +233,81 @@ ops_are_small(const KvOp *ops, uint32_t n)
 	return true;
 }
 
+/* Add a transaction that lies within `nesting` others. */
+static void
+shape_add_txn(TxnShape *shape, const TxnOp *txn, unsigned nesting)
+{
+	if (shape->nesting < nesting)
+		shape->nesting = nesting;
+	for (uint32_t i = 0; i < txn->ncompares; i++)
+	{
+		uint64_t n = max_visits_of(&txn->compares[i].range, 0);
+
+		shape->max_visits += n;
+		if (txn->compares[i].target == COMPARE_VALUE)
+			shape->max_decrypted += n;
+	}
+	for (uint32_t i = 0; i < txn->nsuccess; i++)
+		shape_add_op(shape, &txn->success[i], nesting);
+	for (uint32_t i = 0; i < txn->nfailure; i++)
+		shape_add_op(shape, &txn->failure[i], nesting);
+}
+
+/* Add one operation of such a transaction. */
+static void
+shape_add_op(TxnShape *shape, const KvOp *op, unsigned nesting)
+{
+	uint64_t n;
+
+	switch (op->kind)
+	{
+		case KVOP_RANGE:
+			n = size_min(max_visits_of(&op->range.range, op->range.revision),
+						 mvcc_range_max_visits(&op->range));
+			shape->nranges++;
+			shape->max_visits += n;
+			if (op->range.sort_target == SORT_BY_VALUE && n > 1)
+			{
+				shape->nvalue_sorts++;
+				shape->max_decrypted += n;
+			}
+			break;
+		case KVOP_PUT:
+			shape->nputs++;
+			shape->put_value_bytes += op->put.value.len;
+			shape->nkept_values += op->put.ignore_value;
+			break;
+		case KVOP_DELETE:
+			break;
+		case KVOP_TXN:
+			shape_add_txn(shape, &op->txn, nesting + 1);
+			break;
+	}
+}
+
+/* The most keys and versions that apply lets a scan of the range visit. */
+static uint64_t
+max_visits_of(const KeyRange *range, int64_t revision)
+{
+	return range->kind == KEYRANGE_POINT && revision <= 0 ? 1 :
+															MVCC_TXN_MAX_STEPS;
+}
+
+/* A whole transaction, whose ranges may also find the keys that it puts. */
+static uint64_t
+outer_txn_steps(Look *look, const TxnOp *txn)
+{
+	TxnShape shape = {0};
+
+	shape_add_txn(&shape, txn, 0);
+	look->nesting = shape.nesting;
+	return txn_steps(look, txn) +
+		   size_min(shape.nranges * shape.nputs, MVCC_TXN_MAX_STEPS) *
+			   (1 + shape.nesting) +
+		   size_min(shape.nvalue_sorts * shape.nputs, MVCC_TXN_MAX_STEPS) *
+			   DECRYPT_STEPS;
+}
+
 /* It is not known which branch will run, so the more expensive one counts. */
 static uint64_t
 txn_steps(Look *look, const TxnOp *txn)
@@ -175,44 +325,42 @@ txn_steps(Look *look, const TxnOp *txn)
 static uint64_t
 branch_steps(Look *look, const KvOp *ops, uint32_t n)
 {
-	uint64_t reads = 0;
-	uint64_t changes = 0;
+	uint64_t steps = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 	{
 		switch (ops[i].kind)
 		{
 			case KVOP_RANGE:
-				reads += range_steps(look, &ops[i].range);
+				steps += range_steps(look, &ops[i].range);
 				break;
 			case KVOP_PUT:
-				changes += put_steps(look, &ops[i].put);
+				steps += put_steps(look, &ops[i].put);
 				break;
 			case KVOP_DELETE:
-				changes += delete_steps(look, &ops[i].delete);
+				steps += delete_steps(look, &ops[i].delete);
 				break;
 			case KVOP_TXN:
-				changes += txn_steps(look, &ops[i].txn);
+				steps += 1 + txn_steps(look, &ops[i].txn);
 				break;
 		}
 	}
-	/* apply refuses a transaction that would read more */
-	return changes + (reads < TXN_MAX_READ_STEPS ? reads : TXN_MAX_READ_STEPS);
+	return steps;
 }
 
-/* Each key is compared with the end of the range, and each value with op's. */
+/* A compare of values decrypts each one, up to the length of its own. */
 static uint64_t
 compare_steps(const Look *look, const CompareOp *op)
 {
-	uint64_t bytes = op->target == COMPARE_VALUE ? op->value.len : 0;
+	bool decrypts = op->target == COMPARE_VALUE;
 	uint64_t n;
 
 	if (op->range.kind == KEYRANGE_POINT)
-		return 1;
-	if (op->range.kind == KEYRANGE_SPAN)
-		bytes += op->range.end.len;
-	n = size_min(1 + count_keys(look->v, &op->range), MVCC_TXN_MAX_STEPS);
-	return n + n * bytes / BYTES_PER_STEP;
+		return decrypts ? DECRYPT_STEPS : 1;
+	n = size_min(count_keys(look->v, &op->range), MVCC_TXN_MAX_STEPS);
+	return RANGE_STEPS + n +
+		   (decrypts ? n * (DECRYPT_STEPS + op->value.len / BYTES_PER_STEP) :
+					   0);
 }
 
 /* A put that returns or keeps the old value also reads it. */
@@ -234,7 +382,14 @@ range_steps(Look *look, const RangeOp *op)
 		!op->count_only && (!op->keys_only || op->sort_target == SORT_BY_VALUE);
 	uint64_t n = 0;
 	uint64_t bytes = needs_values ? new_bytes(look, op) : 0;
-	uint64_t most = needs_values ? TXN_MAX_READ_STEPS : MVCC_TXN_MAX_STEPS;
+	/* each enclosing transaction moves the response once more */
+	uint64_t key_steps =
+		1 + look->nesting +
+		(op->sort_target != SORT_BY_KEY ? SORTED_KEY_STEPS : 0) +
+		(op->sort_target == SORT_BY_VALUE ? DECRYPT_STEPS : 0);
+	uint64_t most = MVCC_TXN_MAX_STEPS * key_steps +
+					(needs_values ? TXN_MAX_BYTE_STEPS : 0);
+	uint64_t nskipped = look->budget.nskipped;
 	RangeScan scan;
 	const KvVersion *kv;
 
@@ -252,7 +407,10 @@ range_steps(Look *look, const RangeOp *op)
 			bytes += kv->value_len;
 	}
 	look->is_over = scan.error != ERR_NONE;
-	return look->is_over ? most : 1 + n + bytes / BYTES_PER_STEP;
+	nskipped = look->budget.nskipped - nskipped;
+	return look->is_over ?
+			   most :
+			   RANGE_STEPS + n * key_steps + nskipped + bytes / BYTES_PER_STEP;
 }
 
 /*
@@ -322,7 +480,7 @@ tombstone_steps(const StoreVersion *v, uint64_t nkeys, uint64_t nseen,
 {
 	uint64_t bytes = seen_bytes + (nkeys - nseen) * v->longest_key;
 
-	return 1 + CHANGE_STEPS * nkeys +
+	return RANGE_STEPS + CHANGE_STEPS * nkeys +
 		   size_min(bytes, v->tombstones_due) / BYTES_PER_STEP;
 }
 

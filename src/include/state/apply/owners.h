@@ -25,6 +25,10 @@ typedef struct TightestLimit
 extern ErrCode owners_check_bytes(const StoreVersion *v, const LogOp *op,
 								  TightestLimit *tightest);
 
+/* The number of limits that owners_check_bytes() checks for this identity. */
+extern uint64_t owners_count_limits(const StoreVersion *v,
+									const Identity *identity);
+
 /* ---- Thread: apply ---- */
 
 /*

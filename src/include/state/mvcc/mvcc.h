@@ -133,6 +133,16 @@ typedef struct MvccUnapplied
 extern uint64_t mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 									const MvccUnapplied *unapplied);
 
+/* The most steps that the reads of an operation take, whatever the store has.
+ */
+extern uint64_t mvcc_worst_read_steps(const LogOp *op);
+
+/*
+ * ERR_TXN_READS_TOO_MUCH if a transaction must not be proposed, because it may
+ * sort too many bytes of its own puts.  Apply must not decide by this.
+ */
+extern ErrCode mvcc_check_proposal(const TxnOp *txn);
+
 /*
  * True if an operation is cheap whatever the store holds.  The caller needs to
  * pin no version to find out.
