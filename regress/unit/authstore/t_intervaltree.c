@@ -205,7 +205,8 @@ static void
 check_reach(const IntervalTree *tree, const Model *m, const Str *at,
 			bool plus_zero)
 {
-	IntervalReach reach = intervaltree_reach(tree, str_bytes(at), plus_zero);
+	IntervalUnion u;
+	IntervalReach reach;
 	Str point = *at;
 	Str best = {0};
 	bool found = false;
@@ -222,7 +223,9 @@ check_reach(const IntervalTree *tree, const Model *m, const Str *at,
 			best = end;
 		found = true;
 	}
-	if (!found)
+	intervalunion_init(&u, &tree, 1);
+	reach = intervalunion_reach(&u, str_bytes(&point));
+	if (!found || str_compare(&best, &point) <= 0)
 		assert_int_equal(reach.kind, REACH_NOTHING);
 	else if (best.is_infinite)
 		assert_int_equal(reach.kind, REACH_OPEN);
@@ -237,6 +240,7 @@ check_reach(const IntervalTree *tree, const Model *m, const Str *at,
 			end[len++] = 0x00;
 		assert_true(bytes_equal(bytes_make(end, len), str_bytes(&best)));
 	}
+	intervalunion_fini(&u);
 }
 
 static void
@@ -454,8 +458,6 @@ test_no_grants(void **state)
 	assert_false(covers(&none, NULL, B("a"), B("b")));
 	assert_false(covers(&none, NULL, B("b"), B("a")));
 	assert_false(intervaltree_union_covers(NULL, 0, &all));
-	assert_int_equal(intervaltree_reach(&none, B("a"), false).kind,
-					 REACH_NOTHING);
 	unit_store_close();
 }
 

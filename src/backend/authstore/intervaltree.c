@@ -8,7 +8,7 @@
  *             /      \                         and the node itself
  *        [a, b)      [c]
  *
- * intervaltree_reach(key) walks down one path.  If a node begins at or before
+ * The search for a key walks down one path.  If a node begins at or before
  * the key, then so do all nodes to its left.  Their greatest end (low_max) is a
  * candidate, and the walk continues to the right.  Otherwise it continues to
  * the left.
@@ -135,12 +135,6 @@ intervaltree_drop(IntervalTree *tree)
 {
 	drop_subtree(tree->root);
 	*tree = (IntervalTree) {0};
-}
-
-IntervalReach
-intervaltree_reach(const IntervalTree *tree, Bytes key, bool key_plus_zero)
-{
-	return reach_of(furthest(tree, (Bound) {key, key_plus_zero}));
 }
 
 bool

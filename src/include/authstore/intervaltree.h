@@ -51,10 +51,6 @@ extern void intervaltree_drop(IntervalTree *tree);
 extern void intervaltree_build(IntervalTree *tree, const KeyRange *ranges,
 							   size_t n);
 
-/* the greatest end among intervals that begin at or before key */
-extern IntervalReach intervaltree_reach(const IntervalTree *tree, Bytes key,
-										bool key_plus_zero);
-
 /*
  * Do the ranges of several trees together cover this range without a gap?
  * Ranges that touch count together; a grant of the key k reaches to k + 0x00.
