@@ -130,6 +130,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size == 0)
 		return 0;
 	start_once();
+	/* both ways to merge */
+	store_draft()->format = USAGE_FULLEST_FORMAT - size % 2;
 	input = bytes_make(data + 1, size - 1);
 	rows = (UsageRows) {.mcx = mcx_create(NULL, "rows")};
 	change = usage_rows_change(&rows);

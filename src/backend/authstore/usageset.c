@@ -2,9 +2,13 @@
  * usageset.c
  *    What one user has done: a short list of key ranges and kinds of calls.
  *
- * Above USAGE_MAX_RANGES, the two neighbours with the longest common directory
- * become that directory.  The edges of the user's permissions cut the key space
- * into cells, and the directory is cut down to the cell of the two:
+ * Above USAGE_MAX_RANGES, the items of one directory become that directory.  It
+ * is the fullest of those in which no subdirectory could be merged, so that a
+ * busy queue does not cost the details about two secrets.  Among equals, and
+ * before USAGE_FULLEST_FORMAT, it is the one with the longest name.
+ *
+ * The edges of the user's permissions cut the key space into cells, and the
+ * directory is cut down to the cell of its items:
  *
  *  permissions        [ /app/a ............ /app/m )   [ /app/m ...... /app0 )
  *  used                  /app/b  /app/c  /app/d
@@ -25,6 +29,7 @@
 
 /* this layer and below */
 #include "authstore/usageset.h"
+#include "common/keypath.h"
 
 typedef struct UsageSetItem
 {
@@ -39,6 +44,7 @@ typedef struct Candidate
 	Bytes directory; /* borrows from the first of them */
 	KeyRange cell;	 /* has both; KEYRANGE_ALL if an edge lies between them */
 	bool is_in_cell;
+	uint32_t weight; /* see weigh_candidates() */
 } Candidate;
 
 static const char *const kind_roles[USAGE_KINDS] = {
@@ -61,6 +67,8 @@ static const UsageItem *merge_closest(UsageSet *set, UsageKind kind,
 									  UsageEdges *edges);
 static Candidate make_candidate(const KeyRange *a, const KeyRange *b,
 								UsageEdges *edges);
+static void weigh_candidates(Candidate *candidates, uint32_t n);
+static bool is_better(const Candidate *a, const Candidate *b);
 static void cut_to_cell(KeyRange *range, const KeyRange *cell);
 static KeyRange cell_of(UsageEdges *edges, Bytes key);
 static void collect_edges(UsageEdges *edges);
@@ -391,31 +399,34 @@ static const UsageItem *
 merge_closest(UsageSet *set, UsageKind kind, UsageEdges *edges)
 {
 	UsageItem merged = {.kind = kind, .is_merged = true, .first_s = INT64_MAX};
-	Candidate best = {.is_in_cell = false};
-	bool has_best = false;
+	Candidate candidates[USAGE_MAX_RANGES];
+	const Candidate *best = candidates;
+	uint32_t n = 0;
 	uint8_t end[USAGE_KEY_BYTES];
 
 	for (uint32_t i = 1; i < set->n; i++)
 	{
 		const UsageItem *a = &set->items[i - 1]->item;
 		const UsageItem *b = &set->items[i]->item;
-		Candidate next;
 
 		if (a->kind != kind || b->kind != kind)
 			continue;
-		next = make_candidate(&a->keys, &b->keys, edges);
-		if (!has_best || next.is_in_cell > best.is_in_cell ||
-			(next.is_in_cell == best.is_in_cell &&
-			 next.directory.len > best.directory.len))
-			best = next;
-		has_best = true;
+		Assert(n < lengthof(candidates));
+		candidates[n++] = make_candidate(&a->keys, &b->keys, edges);
 	}
-	Assert(has_best);
-	merged.keys = keyrange_prefix(best.directory, end);
-	cut_to_cell(&merged.keys, &best.cell);
+	Assert(n > 0);
+	weigh_candidates(candidates, n);
+	for (uint32_t i = 1; i < n; i++)
+	{
+		if (is_better(&candidates[i], best))
+			best = &candidates[i];
+	}
+	merged.keys = keyrange_prefix(best->directory, end);
+	cut_to_cell(&merged.keys, &best->cell);
 	return &insert(set, &merged)->item;
 }
 
+/* The weight is 1 if the two share a directory by the rules of keypath.h. */
 static Candidate
 make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 {
@@ -426,7 +437,52 @@ make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 						   keyrange_covers(&candidate.cell, b);
 	if (!candidate.is_in_cell)
 		candidate.cell = KEYRANGE_ALL;
+	if (edges->v->format >= USAGE_FULLEST_FORMAT)
+	{
+		const Bytes directory = keypath_common_directory(
+			keyrange_common_prefix(a), keyrange_common_prefix(b));
+
+		if (directory.len > 0)
+		{
+			candidate.directory = directory;
+			candidate.weight = 1;
+		}
+	}
 	return candidate;
+}
+
+/*
+ * Give each run of candidates with the same directory the sum of their weights.
+ * A run beside a longer directory gets 0, because that is its subdirectory.
+ */
+static void
+weigh_candidates(Candidate *candidates, uint32_t n)
+{
+	for (uint32_t begin = 0, end = 0; begin < n; begin = end)
+	{
+		const Bytes directory = candidates[begin].directory;
+		uint32_t weight = 0;
+
+		while (end < n && bytes_equal(candidates[end].directory, directory))
+			weight += candidates[end++].weight;
+		if ((begin > 0 &&
+			 candidates[begin - 1].directory.len > directory.len) ||
+			(end < n && candidates[end].directory.len > directory.len))
+			weight = 0;
+		for (uint32_t i = begin; i < end; i++)
+			candidates[i].weight = weight;
+	}
+}
+
+/* Should a be merged rather than b? */
+static bool
+is_better(const Candidate *a, const Candidate *b)
+{
+	if (a->is_in_cell != b->is_in_cell)
+		return a->is_in_cell;
+	if (a->weight != b->weight)
+		return a->weight > b->weight;
+	return a->directory.len > b->directory.len;
 }
 
 /* An edge that is too long for an item does not cut. */
