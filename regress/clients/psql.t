@@ -29,7 +29,7 @@ def says(console, command, *expected, user='app'):
 def backslash_commands(console):
     says(console, r'\du', r' root +\| Superuser, Create role\b', user='root')
     # psql 16 has dropped the column with the memberships
-    says(console, r'\du ap*', r' app +\| +(\| {app}|(?=\n))', r' app +\| Cannot login( +\| {}|\n)')
+    says(console, r'\du ap*', r' app +\| +(\| {app,clav_console}|(?=\n))', r' app +\| Cannot login( +\| {}|\n)')
     says(console, r'\l', r' claviger +\| root +\| UTF8')
     says(console, r'\l+', r' claviger +\| root +\| UTF8')
     says(console, r'\d', r' public \| keys +\| view \| root', r' public \| users +\| view')

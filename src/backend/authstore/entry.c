@@ -70,9 +70,9 @@ auth_role(const StoreVersion *v, Bytes name)
 	return (const RoleEntry *) get_named(&v->roles, name);
 }
 
-/* Such a role works by its name, even if it was not added. */
-bool
-auth_role_is_predefined(Bytes role)
+/* The names, in a fixed order. */
+Bytes
+auth_predefined_role(uint32_t i)
 {
 	static const char *const names[] = {
 		AUTH_ROOT_ROLE,	   AUTH_ROLE_SNAPSHOT, AUTH_ROLE_COMPACT,
@@ -80,9 +80,18 @@ auth_role_is_predefined(Bytes role)
 		AUTH_ROLE_AUDITOR,
 	};
 
-	for (size_t i = 0; i < lengthof(names); i++)
+	return i < lengthof(names) ? bytes_from_cstr(names[i]) : BYTES_EMPTY;
+}
+
+/* Such a role works by its name, even if it was not added. */
+bool
+auth_role_is_predefined(Bytes role)
+{
+	Bytes name;
+
+	for (uint32_t i = 0; (name = auth_predefined_role(i)).len > 0; i++)
 	{
-		if (bytes_equal_cstr(role, names[i]))
+		if (bytes_equal(role, name))
 			return true;
 	}
 	return false;

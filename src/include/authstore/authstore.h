@@ -146,6 +146,8 @@ extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 extern bool auth_role_is_predefined(Bytes role);
 /* The same in the data format of v.  Apply must use this one. */
 extern bool auth_role_is_predefined_in(const StoreVersion *v, Bytes role);
+/* The name of the ith predefined role, a constant; empty after the last one. */
+extern Bytes auth_predefined_role(uint32_t i);
 /* Can a user get this role?  Those above can be had without being added. */
 extern bool auth_role_is_known(const StoreVersion *v, Bytes name);
 extern const RoleEntry *auth_role(const StoreVersion *v, Bytes name);

@@ -172,9 +172,15 @@ catalogue_user_oid(const StoreVersion *v, Bytes name)
 	return FIRST_PERSON + 2 * (uint32_t) cowtree_live_below(&v->users, name);
 }
 
+/* A predefined role has an oid even if it was not added. */
 uint32_t
 catalogue_role_oid(const StoreVersion *v, Bytes name)
 {
+	for (uint32_t i = 0; auth_predefined_role(i).len > 0; i++)
+	{
+		if (bytes_equal(name, auth_predefined_role(i)))
+			return OID_PREDEFINED_ROLE + i;
+	}
 	return FIRST_PERSON + 1 +
 		   2 * (uint32_t) cowtree_live_below(&v->roles, name);
 }
@@ -190,9 +196,11 @@ catalogue_person(const StoreVersion *v, int64_t oid, bool *is_user)
 	const CowItem *item;
 	CowCursor cursor;
 
-	*is_user = oid % 2 == 0;
-	if (oid < FIRST_PERSON)
+	*is_user = oid >= FIRST_PERSON && oid % 2 == 0;
+	if (oid < OID_PREDEFINED_ROLE)
 		return BYTES_EMPTY;
+	if (oid < FIRST_PERSON)
+		return auth_predefined_role((uint32_t) (oid - OID_PREDEFINED_ROLE));
 	item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
 	for (int64_t i = (oid - FIRST_PERSON) / 2; i > 0 && item != NULL; i--)
 		item = cowtree_next(&cursor);

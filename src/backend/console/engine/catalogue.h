@@ -14,7 +14,8 @@
 #define OID_PG_CATALOG 11 /* schemas */
 #define OID_PUBLIC 2200
 #define OID_INFORMATION_SCHEMA 13000
-#define OID_OWNER 10 /* owns everything */
+#define OID_OWNER 10			 /* owns everything */
+#define OID_PREDEFINED_ROLE 6000 /* the first one */
 #define OID_DATABASE 20000
 #define OID_TABLESPACE 1663
 

@@ -97,7 +97,7 @@ catalogue_tablespace(RowScan *scan, RowValue *row)
 
 /* ---- users and roles ---- */
 
-/* First the users, then the roles. */
+/* First the users, then the stored roles, then the other predefined roles. */
 RowStep
 catalogue_roles(RowScan *scan, RowValue *row)
 {
@@ -105,15 +105,25 @@ catalogue_roles(RowScan *scan, RowValue *row)
 	const StoreVersion *v = scan->view->version;
 	CatalogueScan *s = scan->state;
 	bool is_user = s->i == 0;
-	const CowItem *item = next_item(s, is_user ? &v->users : &v->roles);
+	const CowItem *item = NULL;
 	Bytes name;
 
-	if (item == NULL)
+	if (s->i == 2)
+	{
+		name = auth_predefined_role(s->j++);
+		if (name.len == 0)
+			return ROW_END;
+		if (auth_role(v, name) != NULL || !auth_role_is_known(v, name))
+			return ROW_HIDDEN;
+	}
+	else if ((item = next_item(s, is_user ? &v->users : &v->roles)) != NULL)
+		name = cowitem_key(item);
+	else
 	{
 		s->is_begun = false;
-		return s->i++ == 0 ? ROW_HIDDEN : ROW_END;
+		s->i++;
+		return ROW_HIDDEN;
 	}
-	name = cowitem_key(item);
 	if (!(is_user ? row_access_user(scan->view, name) :
 					row_access_role(scan->view, name)))
 		return ROW_HIDDEN;
@@ -181,7 +191,7 @@ catalogue_auth_members(RowScan *scan, RowValue *row)
 		s->item = NULL;
 		return ROW_HIDDEN;
 	}
-	if (auth_role(v, role) == NULL)
+	if (!auth_role_is_known(v, role))
 		return ROW_HIDDEN;
 	r->roleid = row_number(catalogue_role_oid(v, role));
 	r->member = row_number(catalogue_user_oid(v, cowitem_key(item)));

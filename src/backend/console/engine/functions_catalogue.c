@@ -60,9 +60,6 @@ ALWAYS_NUMBER(has_database_privilege, 1)
 ALWAYS_NUMBER(has_schema_privilege, 1)
 ALWAYS_NUMBER(has_table_privilege, 1)
 
-/* clients ask for PostgreSQL's own roles; the table memberships has ours */
-ALWAYS_NUMBER(pg_has_role, 0)
-
 ALWAYS_NUMBER(pg_type_is_visible, 1)
 ALWAYS_NUMBER(pg_function_is_visible, 1)
 ALWAYS_NUMBER(pg_relation_is_publishable, 0)
@@ -85,6 +82,7 @@ static bool pass_number(sqlite3_context *context, sqlite3_value *value);
 static void give_name_or_number(sqlite3_context *context, sqlite3_value *value,
 								const char *name);
 static Bytes without_schema(Bytes name, const char *schema);
+static Bytes person_of(const StoreVersion *v, sqlite3_value *value);
 static bool give_person(sqlite3_context *context, int64_t oid);
 
 /* ---- tables ---- */
@@ -298,7 +296,7 @@ fn_pg_regrole_in(sqlite3_context *context, int n, sqlite3_value **args)
 		return;
 	if (auth_user(v, name) != NULL && row_access_user(fn_view(context), name))
 		sqlite3_result_int64(context, catalogue_user_oid(v, name));
-	else if (auth_role(v, name) != NULL &&
+	else if (auth_role_is_known(v, name) &&
 			 row_access_role(fn_view(context), name))
 		sqlite3_result_int64(context, catalogue_role_oid(v, name));
 	else
@@ -312,6 +310,34 @@ fn_pg_regrole_out(sqlite3_context *context, int n, sqlite3_value **args)
 	if (!fn_is_null(args[0]) &&
 		!give_person(context, sqlite3_value_int64(args[0])))
 		give_name_or_number(context, args[0], NULL);
+}
+
+/*
+ * pg_has_role([user,] role, privilege).  Like a superuser, an administrator has
+ * all roles, but none of PostgreSQL's own, for which clients ask.  The result
+ * is NULL for a user who is hidden or does not exist.
+ */
+void
+fn_pg_has_role(sqlite3_context *context, int n, sqlite3_value **args)
+{
+	const RowView *view = fn_view(context);
+	const StoreVersion *v = view->version;
+	const Bytes name = n == 3 ? person_of(v, args[0]) : view->observer.user;
+	const Bytes role = person_of(v, args[n - 2]);
+	const UserEntry *user = auth_user(v, name);
+	RoleNameCursor roles;
+
+	if (user != NULL && row_access_user(view, name))
+		roles = user_roles(user);
+	else if (bytes_equal(name, view->observer.user))
+		roles = role_names_begin(view->identity->roles);
+	else
+		return;
+	sqlite3_result_int(
+		context,
+		role_names_contain(roles, role) ||
+			(role_names_contain(roles, BYTES_LITERAL(AUTH_ROOT_ROLE)) &&
+			 auth_role_is_known(v, role)));
 }
 
 void
@@ -524,4 +550,15 @@ give_person(sqlite3_context *context, int64_t oid)
 		return false;
 	fn_give_text(context, name);
 	return true;
+}
+
+/* The user or role that an argument names, by its oid or by its name. */
+static Bytes
+person_of(const StoreVersion *v, sqlite3_value *value)
+{
+	bool is_user;
+
+	if (sqlite3_value_type(value) == SQLITE_INTEGER)
+		return catalogue_person(v, sqlite3_value_int64(value), &is_user);
+	return fn_text(value);
 }
