@@ -11,9 +11,11 @@ GRANTS = {
     'kube': ["GRANT READWRITE ON PREFIX '/registry/' TO kube_role", "GRANT READWRITE ON KEY 'compact_rev_key' TO kube_role",
              'GRANT clav_compact TO kube'],
     'vault': ["GRANT READWRITE ON PREFIX '/vault/' TO vault_role"],
-    'coredns': ["GRANT READ ON PREFIX '/skydns/' TO coredns_role"],
-    'patroni': ["GRANT READWRITE ON PREFIX '/service/' TO patroni_role"],
+    'coredns': ["GRANT READ ON PREFIX '/skydns/org/example/' TO coredns_role"],
+    'patroni': ["GRANT READWRITE ON PREFIX '/service/demo/' TO patroni_role"],
 }
+# CoreDNS was only asked about one zone.  The operator knows that it serves others, and accepts the offer.
+OFFERS = {'coredns': "GRANT READ ON PREFIX '/skydns/' TO coredns_role"}
 
 
 def ask(member, statement):
@@ -48,6 +50,9 @@ def grant_suggested(tap, cluster, user):
     tap.equal(sorted(grants), sorted(GRANTS[user] + ['GRANT %s_role TO %s' % (user, user)]), user + ': the suggested grants')
     tap.equal([console.sqlstate(lambda: ask(member, script)) for member in (cluster[0], cluster[-1])], [None, None],
               user + ': the statements run twice')
+    if user in OFFERS:
+        tap.ok('\n-- %s;' % OFFERS[user] in script, user + ': the wider grant is offered')
+        ask(cluster[0], OFFERS[user])
 
 
 def enable(tap, cluster):

@@ -8,6 +8,7 @@
 
 /* this layer and below */
 #include "authstore/usage.h"
+#include "common/dataformat.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -27,7 +28,7 @@ setup_store(void **state)
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
 	store_set_wipe_freed(true);
-	store_draft()->format = logop_format(LOGOP_USAGE);
+	store_draft()->format = DATA_FORMAT_NEWEST;
 	enable_auth();
 	return 0;
 }

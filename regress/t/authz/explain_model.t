@@ -156,7 +156,7 @@ def try_case(member, root, tokens, abac, seen):
     text = "'%s' %s %s '%s' FROM '%s' %s TLS" % (user, access, kind, key, address, 'WITH' if tls else 'WITHOUT')
     if user in NOT_STORED:
         text += ' IN ROLE ' + ', '.join("'%s'" % role for role in NOT_STORED[user])
-    said = decision(root, text)
+    said = decision(root, text).split(' (but ')[0]
     client = Connection(member, user, address, tls)
     keys = dict(key=key, range_end=key[:-1] + '0') if kind == 'prefix' else dict(key=key)
 
@@ -268,8 +268,8 @@ def check_example(members):
     TAP.equal(set(audited()), {('alice', 'abac', 'line 2: ' + rule), (None, 'naughty', None)}, 'so has the audit')
 
     root.ask("EXPLAIN WHO CAN WRITE KEY '/app/x'")
-    TAP.equal(root.notices, ['01000: the policies of modules may deny it to users in this list; users who are not '
-                             'stored are not listed, and may get any role from auth_file (HBA line 2)'],
+    TAP.equal(root.notices, ['01000: the policies of modules may deny it to users in this list; auth_file '
+                             '(HBA line 2) may give any role to users who are not stored'],
               'EXPLAIN WHO CAN says what modules may change')
 
     put_in_force(members, 'local', ['local all password'], [rule])

@@ -83,6 +83,12 @@ def test_access():
     browser.visit('access?by=users')
     browser.click('button.cell', "reports, PREFIX '/billing/'")
     TAP.ok(browser.find('td', "DENIED: nothing covers '/billing/'"), "a user's cell is explained by the server")
+    TAP.ok(browser.find('.badge', 'denied, with exceptions'), 'partial access is not shown as a plain denial')
+    browser.press(Keys.ESCAPE)
+    company.admin.ask('GRANT clav_snapshot TO reports')
+    browser.visit('access')
+    TAP.ok(browser.find('button.cell', "clav_snapshot, PREFIX '/billing/': read"), 'a snapshot counts as reading')
+    company.admin.ask('REVOKE clav_snapshot FROM reports')
 
 
 def test_keys():
@@ -307,7 +313,7 @@ def test_from_the_start():
     browser.visit('users?user=carol')
     browser.click('button', 'Apply')
     confirm('Apply')
-    TAP.ok(browser.find('tr', "WRITE ON PREFIX '/shop/'carol_role"), 'from no authentication to a user with a suggested role')
+    TAP.ok(browser.find('tr', "WRITE ON KEY '/shop/carts/7'carol_role"), 'from no authentication to a user with a suggested role')
 
 
 def test_idle():

@@ -6,12 +6,15 @@
 
 /* this layer and below */
 #include "console/permsql.h"
-#include "console/suggest.h"
+#include "console/suggestrows.h"
+#include "state/mvcc/mvcc.h"
 
 /* what the tests share */
 #include "hostile_names.h"
 #include "unit_usage.h"
 
+#define SUGGEST_TEST(fn) \
+	cmocka_unit_test_setup_teardown(fn, setup_permissive, teardown_store)
 #define READS(user, keys) record(user, USAGE_READ, keys)
 #define WRITES(user, keys) record(user, USAGE_WRITE, keys)
 
@@ -28,6 +31,27 @@ record(const char *user, UsageKind kind, KeyRange keys)
 			use_of(kind, keys, T0));
 	usage_apply(&(UsageChange) {store_draft(), ignore_row, NULL},
 				buf_bytes(&reports));
+}
+
+/* Store a key, without a record of its use. */
+static void
+store(const char *key)
+{
+	const KvRecord row = {.key = bytes_from_cstr(key),
+						  .mod_revision = ++store_draft()->kv_revision,
+						  .create_revision = 1,
+						  .version = 1};
+
+	mvcc_load_version(store_draft(), &row);
+}
+
+/* In permissive mode, present permissions are no bound. */
+static int
+setup_permissive(void **state)
+{
+	(void) setup_store(state);
+	apply_ok(op_plain(LOGOP_AUTH_PERMISSIVE));
+	return 0;
 }
 
 static void
@@ -83,7 +107,7 @@ suggest(const char *user)
 	ConsoleError error;
 	Buf text = {.mcx = mcx};
 
-	assert_true(suggest_role(store_draft(), user, &report, &error));
+	assert_true(suggestrows_put(store_draft(), user, &report, &error));
 	for (uint32_t i = 0; i < report.nvalues; i++)
 		buf_printf(&text, "%s\n", report.values[i].text.data);
 	script = mcx_strndup(mcx, text.data, text.len);
@@ -114,7 +138,7 @@ suggest(const char *user)
 	return model;
 }
 
-/* warning: a part of one; NULL: there is none */
+/* warning: a part of a comment; NULL: no others use the keys */
 static void
 expect(const char *user, const char *expected, const char *warning)
 {
@@ -137,6 +161,7 @@ test_kube_apiserver(void **state)
 		READS("kube", prefix_of(mcx_printf(mcx, "/registry/%s/", kinds[i])));
 		use_keys("kube", mcx_printf(mcx, "/registry/%s/n", kinds[i]), 30);
 	}
+	store("/registry/secrets/old");
 	READS("kube", key_of("/registry/health"));
 	READS("kube", key_of("compact_rev_key"));
 	WRITES("kube", key_of("compact_rev_key"));
@@ -153,11 +178,15 @@ test_vault(void **state)
 {
 	use_keys("vault", "/vault/core/k", 5);
 	use_keys("vault", "/vault/sys/token/id/h", 2);
-	expect("vault", "READWRITE PREFIX '/vault/'; ", NULL);
+	store("/vault/logical/old");
+	expect("vault", "READWRITE PREFIX '/vault/'; ",
+		   "opens 1 stored key beyond");
 
-	/* a repair by hand does not divide the directory */
 	WRITES("root", key_of("/vault/logical/x"));
-	expect("vault", "READWRITE PREFIX '/vault/'; ", "too: root (WRITE)");
+	expect(
+		"vault",
+		"READWRITE PREFIX '/vault/core/'; READWRITE PREFIX '/vault/sys/token/id/'; ",
+		"too: root (WRITE)");
 }
 
 static void
@@ -166,7 +195,14 @@ test_coredns_only_reads(void **state)
 	READS("dns", prefix_of("/skydns/local/cluster/a/"));
 	READS("dns", key_of("/skydns/local/cluster/b"));
 	WRITES("registrar", key_of("/skydns/local/cluster/b"));
-	expect("dns", "READ PREFIX '/skydns/'; ", "too: registrar (WRITE)");
+	expect("dns", "READ PREFIX '/skydns/local/cluster/'; ",
+		   "too: registrar (WRITE)");
+
+	store("/skydns/local/cluster/c");
+	expect(
+		"dns",
+		"READ PREFIX '/skydns/local/cluster/a/'; READ KEY '/skydns/local/cluster/b'; ",
+		"-- GRANT READ ON PREFIX '/skydns/' ");
 }
 
 static void
@@ -175,21 +211,88 @@ test_tenants_under_one_directory(void **state)
 	use_keys("shop", "/apps/shop/k", 3);
 	use_keys("billing", "/apps/billing/eu/k", 100);
 	expect("shop", "READWRITE PREFIX '/apps/shop/'; ", NULL);
-	expect("billing", "READWRITE PREFIX '/apps/billing/'; ", NULL);
+	expect("billing", "READWRITE PREFIX '/apps/billing/eu/'; ", NULL);
 
 	READS("shop", key_of("/apps/billing/prices"));
 	expect("shop",
-		   "READ PREFIX '/apps/billing/'; READWRITE PREFIX '/apps/shop/'; ",
+		   "READ KEY '/apps/billing/prices'; READWRITE PREFIX '/apps/shop/'; ",
 		   "too: billing (READWRITE)");
+}
+
+static void
+test_one_subdirectory_does_not_earn_its_parent(void **state)
+{
+	READS("shop", key_of("/secrets/shop"));
+	READS("shop", key_of("/secrets/shop/a"));
+	READS("shop", key_of("/secrets/shop/b"));
+	expect("shop", "READ KEY '/secrets/shop'; READ PREFIX '/secrets/shop/'; ",
+		   "-- GRANT READ ON PREFIX '/secrets/' ");
+}
+
+static void
+test_keys_of_others_need_not_exist(void **state)
+{
+	use_keys("a", "/locks/a", 2);
+	use_keys("b", "/locks/b", 1);
+	expect("a", "READWRITE KEY '/locks/a0'; READWRITE KEY '/locks/a1'; ",
+		   "only others use");
+}
+
+static void
+test_reading_is_no_reason_to_write(void **state)
+{
+	READS("a", prefix_of("/c/"));
+	use_keys("a", "/c/a", 2);
+	store("/c/b");
+	expect("a", "READWRITE PREFIX '/c/'; ", "and 1 to another kind of access");
+	WRITES("b", key_of("/c/b"));
+	expect("a", "READ PREFIX '/c/'; WRITE KEY '/c/a0'; WRITE KEY '/c/a1'; ",
+		   "only others use");
+}
+
+static void
+test_merged_ranges_prove_nothing(void **state)
+{
+	use_keys("a", "/q/a", 100);
+	store("/q/a1");
+	READS("backup", KEYRANGE_ALL);
+	expect("a", "READWRITE PREFIX '/q/'; ", "opens up to 1 stored key");
+	use_keys("b", "/q/b", 100);
+	expect("a", "", "only others use");
+}
+
+static void
+test_merging_depends_on_the_format(void **state)
+{
+	store("/apps/shop:1");
+	store("/apps/dormant:1");
+	use_keys("new", "/apps/shop:", 100);
+	expect("new", "READWRITE PREFIX '/apps/shop:'; ", NULL);
+
+	usage_discard(&(UsageChange) {store_draft(), ignore_row, NULL}, BYTES_EMPTY,
+				  0);
+	store_draft()->format = USAGE_FULLEST_FORMAT - 1;
+	use_keys("old", "/apps/shop:", 100);
+	expect("old", "", "-- GRANT READWRITE ON PREFIX '/apps/' ");
+}
+
+static void
+test_revoked_access_does_not_return(void **state)
+{
+	add_user("app");
+	use_keys("app", "/app/", 3);
+	record("app", USAGE_COMPACT, KEYRANGE_ALL);
+	apply_ok(op_plain(LOGOP_AUTH_ENABLE));
+	expect("app", "", "exceeds the user's permanent permissions");
 }
 
 static void
 test_flat_keys(void **state)
 {
-	use_keys("few", "job-", 2);
+	use_keys("few", "job-a", 1);
 	use_keys("some", "task:", 3);
 	use_keys("many", "node", 500);
-	expect("few", "READWRITE KEY 'job-0'; READWRITE KEY 'job-1'; ", NULL);
+	expect("few", "READWRITE KEY 'job-a0'; ", NULL);
 	expect("some", "READWRITE PREFIX 'task:'; ", NULL);
 	expect("many", "READWRITE PREFIX 'node'; ", NULL);
 }
@@ -210,13 +313,14 @@ static void
 test_all_keys_and_root_are_never_suggested(void **state)
 {
 	READS("backup", KEYRANGE_ALL);
-	expect("backup", "", "left out: GRANT READ ON ALL KEYS");
+	expect("backup", "", "-- GRANT READ ON ALL KEYS");
 	READS("lister", prefix_of("/"));
-	WRITES("lister", key_of("/own/k"));
-	expect("lister", "WRITE PREFIX '/own/'; ",
-		   "left out: GRANT READ ON PREFIX '/'");
+	WRITES("lister", key_of("/own/1"));
+	expect("lister", "WRITE PREFIX '/own/'; ", "-- GRANT READ ON PREFIX '/'");
 	record("boss", USAGE_ADMIN, KEYRANGE_ALL);
-	expect("boss", "", "left out: GRANT root TO boss");
+	expect("boss", "", "-- GRANT root TO boss");
+	record("curious", USAGE_SNAPSHOT, KEYRANGE_ALL);
+	expect("curious", "", "-- GRANT clav_snapshot TO curious");
 }
 
 static void
@@ -225,7 +329,7 @@ test_a_user_without_use(void **state)
 	Report report = {.mcx = mcx, .ncolumns = 1};
 	ConsoleError error;
 
-	assert_false(suggest_role(store_draft(), "root", &report, &error));
+	assert_false(suggestrows_put(store_draft(), "root", &report, &error));
 	assert_string_equal(error.sqlstate, "02000");
 }
 
@@ -233,17 +337,17 @@ test_a_user_without_use(void **state)
 static void
 add_left_out(uint32_t access, RangeSet *keys)
 {
-	static const char mark[] =
-		"\n-- warning: too wide to suggest, so left out: ";
+	static const char mark[] = "\n-- GRANT ";
 
 	for (const char *at = script; (at = strstr(at, mark)) != NULL;)
 	{
 		ConsoleError error;
 		const Statement *s;
 
-		at += strlen(mark);
-		s = sql_parse(bytes_make(at, (size_t) (strstr(at, " (keys or") - at)),
-					  NULL, 0, mcx, &error);
+		at += strlen("\n-- ");
+		s = sql_parse(
+			bytes_make(at, (size_t) (strstr(at, ";  -- left out") - at)), NULL,
+			0, mcx, &error);
 		assert_non_null(s);
 		if ((s->access & access) != 0)
 			rangeset_add(keys, &s->keys);
@@ -290,7 +394,7 @@ test_hostile_names_and_keys(void **state)
 							 reportrows_keys(mcx, &used[j]), script);
 			}
 		}
-		nwhole += strstr(script, "left out") == NULL;
+		nwhole += strstr(script, "too wide") == NULL;
 	}
 	assert_true(nwhole > lengthof(hostile_names) / 3);
 }
@@ -309,16 +413,22 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		STORE_TEST(test_kube_apiserver),
-		STORE_TEST(test_vault),
-		STORE_TEST(test_coredns_only_reads),
-		STORE_TEST(test_tenants_under_one_directory),
-		STORE_TEST(test_flat_keys),
-		STORE_TEST(test_present_permissions_are_not_widened),
-		STORE_TEST(test_all_keys_and_root_are_never_suggested),
-		STORE_TEST(test_a_user_without_use),
-		STORE_TEST(test_hostile_names_and_keys),
-		STORE_TEST(test_the_longest_names),
+		SUGGEST_TEST(test_kube_apiserver),
+		SUGGEST_TEST(test_vault),
+		SUGGEST_TEST(test_coredns_only_reads),
+		SUGGEST_TEST(test_tenants_under_one_directory),
+		SUGGEST_TEST(test_one_subdirectory_does_not_earn_its_parent),
+		SUGGEST_TEST(test_keys_of_others_need_not_exist),
+		SUGGEST_TEST(test_reading_is_no_reason_to_write),
+		SUGGEST_TEST(test_merged_ranges_prove_nothing),
+		SUGGEST_TEST(test_merging_depends_on_the_format),
+		SUGGEST_TEST(test_revoked_access_does_not_return),
+		SUGGEST_TEST(test_flat_keys),
+		SUGGEST_TEST(test_present_permissions_are_not_widened),
+		SUGGEST_TEST(test_all_keys_and_root_are_never_suggested),
+		SUGGEST_TEST(test_a_user_without_use),
+		SUGGEST_TEST(test_hostile_names_and_keys),
+		SUGGEST_TEST(test_the_longest_names),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

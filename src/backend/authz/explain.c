@@ -13,6 +13,10 @@
 #include "authz/authorize.h"
 #include "state/lease/lease.h"
 
+static bool permits_key(const StoreVersion *v, const Identity *identity,
+						uint32_t access, Bytes key);
+static bool permits(const StoreVersion *v, const Identity *identity,
+					AccessOp op);
 static AccessGrant find_grant(const StoreVersion *v, const Identity *identity,
 							  const AccessOp *op);
 static AccessGrant grant_on_key(const StoreVersion *v, RoleNameCursor names,
@@ -66,6 +70,71 @@ explain_find_source(const StoreVersion *v, const Identity *identity,
 			return source;
 	}
 	return none;
+}
+
+/*
+ * The decision can change only where a permission or an item of the policy
+ * begins or ends, so it is enough to try those keys and the first one.
+ */
+bool
+explain_permits_part(const StoreVersion *v, const Identity *identity,
+					 uint32_t access, const KeyRange *keys, MemContext *mcx)
+{
+	const UserEntry *user = auth_user(v, identity->user);
+	RangeSet edges = {.mcx = mcx};
+	PolicyItem item;
+	Cursor items;
+
+	rangeset_add(&edges, keys);
+	auth_add_permitted(
+		v, user != NULL ? user_roles(user) : role_names_begin(identity->roles),
+		PERM_READWRITE, &edges);
+	(void) policy_open(identity->policy, &items);
+	while (policy_next(&items, &item))
+		rangeset_add(&edges, &item.range);
+	for (uint32_t i = 0; i < edges.n; i++)
+	{
+		const KeyRange *range = &edges.ranges[i];
+
+		if (keyrange_contains(keys, range->begin) &&
+			permits_key(v, identity, access, range->begin))
+			return true;
+		if (range->kind == KEYRANGE_SPAN &&
+			keyrange_contains(keys, range->end) &&
+			permits_key(v, identity, access, range->end))
+			return true;
+	}
+	return false;
+}
+
+/* Ask for what the RPC Snapshot needs. */
+bool
+explain_permits_snapshot(const StoreVersion *v, const Identity *identity)
+{
+	return permits(v, identity,
+				   (AccessOp) {.need = NEED_ROLE_OR_ADMIN,
+							   .name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)});
+}
+
+/* Is any of `access` permitted on this key? */
+static bool
+permits_key(const StoreVersion *v, const Identity *identity, uint32_t access,
+			Bytes key)
+{
+	const KeyRange point = {.kind = KEYRANGE_POINT, .begin = key};
+	const AccessOp read = {.need = NEED_READ, .range = point};
+	const AccessOp write = {.need = NEED_WRITE, .range = point};
+
+	return ((access & ACCESS_READ) != 0 && permits(v, identity, read)) ||
+		   ((access & ACCESS_WRITE) != 0 && permits(v, identity, write));
+}
+
+/* authorize() for a single need. */
+static bool
+permits(const StoreVersion *v, const Identity *identity, AccessOp op)
+{
+	return authorize(v, identity, &(AccessList) {.ops = &op, .n = 1}) ==
+		   ERR_NONE;
 }
 
 /* Find the grant for a need that is met. */

@@ -24,6 +24,7 @@
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
 #include "authz/observer.h"
+#include "authz/whocan.h"
 #include "common/keytext.h"
 #include "common/modulewire.h"
 #include "dryrun.h"
@@ -32,7 +33,7 @@
 #include "reports.h"
 #include "request/usagereport.h"
 #include "state/apply/owners.h"
-#include "suggest.h"
+#include "suggestrows.h"
 
 /* the parts of the requested range that the user's roles permit */
 typedef struct Granted
@@ -62,7 +63,8 @@ static const ConsoleColumn access_columns[] = {{"role", PG_TEXT},
 											   {"keys", PG_TEXT},
 											   {"effect", PG_TEXT}};
 static const ConsoleColumn who_columns[] = {
-	{"user", PG_TEXT}, {"role", PG_TEXT}, {"keys", PG_TEXT}};
+	{"user", PG_TEXT},	 {"role", PG_TEXT},	  {"keys", PG_TEXT},
+	{"access", PG_TEXT}, {"covers", PG_TEXT}, {"via", PG_TEXT}};
 static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
 static const ConsoleColumn plan_columns[] = {{"kind", PG_TEXT},
 											 {"line", PG_TEXT}};
@@ -81,15 +83,16 @@ static const char *effect_of(Reporter *r, const KeyRange *range,
 							 uint32_t access);
 static void put_decision(Reporter *r);
 static void put_authorization(Reporter *r, Buf *out);
+static void put_remaining_access(const Reporter *r, Buf *out);
 static void put_source(const Reporter *r, const PolicySource *source, Buf *out);
 static void put_limit(const Reporter *r, Buf *out);
 static void put_gap(const Reporter *r, Buf *out);
 static Bytes find_gap(const KeyRange *requested, const KeyRange *ranges,
 					  uint32_t n);
-static void who_can(Reporter *r);
-static const char *module_caveats(const Reporter *r);
+static void who_can(Reporter *r, const StoreVersion *v);
+static void put_path(Reporter *r, const AccessPath *path);
+static const char *who_can_caveats(const Reporter *r);
 static bool explain_change(Reporter *r, const StoreVersion *v);
-static Identity identity_of(const UserEntry *user);
 static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
 					  AccessReport *why);
 
@@ -213,9 +216,9 @@ reports_make(const Statement *statement, const Identity *reader,
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
 	else if (statement->kind == STATEMENT_SUGGEST_ROLE)
-		is_made = suggest_role(v, statement->names[0], report, error);
+		is_made = suggestrows_put(v, statement->names[0], report, error);
 	else
-		who_can(&r);
+		who_can(&r, v);
 	store_unpin();
 	return is_made;
 }
@@ -294,6 +297,7 @@ explain_access(Reporter *r)
 {
 	const Identity *who = &r->reply.identity;
 	const UserEntry *user;
+	Buf current = {.mcx = r->mcx};
 	RoleNameCursor roles;
 	Bytes role;
 
@@ -308,7 +312,8 @@ explain_access(Reporter *r)
 								 (int) r->reply.hba_rule.len,
 								 r->reply.hba_rule.data));
 	user = auth_user(r->v, who->user);
-	roles = user != NULL ? user_roles(user) : role_names_begin(who->roles);
+	roles = user != NULL ? user_roles_now(user, &current) :
+						   role_names_begin(who->roles);
 	while (role_names_next(&roles, &role))
 		explain_role(r, role);
 	put_decision(r);
@@ -451,6 +456,20 @@ put_authorization(Reporter *r, Buf *out)
 		put_source(r, &source, out);
 	else
 		put_gap(r, out);
+	put_remaining_access(r, out);
+}
+
+/* A refusal of the whole request must not read as "no access to these keys". */
+static void
+put_remaining_access(const Reporter *r, Buf *out)
+{
+	const Statement *s = r->statement;
+	const Identity *who = &r->reply.identity;
+
+	if (explain_permits_part(r->v, who, s->access, &s->keys, r->mcx))
+		buf_printf(out, " (but a part is permitted)");
+	if ((s->access & ACCESS_READ) != 0 && explain_permits_snapshot(r->v, who))
+		buf_printf(out, " (but the user can read all keys in a snapshot)");
 }
 
 /* Only auditors see a module's rule, which may name other users. */
@@ -561,68 +580,91 @@ find_gap(const KeyRange *requested, const KeyRange *ranges, uint32_t n)
 
 /* ---- EXPLAIN WHO CAN READ keys ---- */
 
-/*
- * EXPLAIN WHO CAN: a row for each stored user with the access, and the first
- * grant that gives it.
- */
+/* A row for each path to the keys.  v has the real mode of authentication. */
 static void
-who_can(Reporter *r)
+who_can(Reporter *r, const StoreVersion *v)
 {
-	CowCursor cursor;
-	const CowItem *item = cowtree_seek(&r->v->users, &cursor, BYTES_EMPTY);
+	const WhoCanQuery query = {
+		.keys = r->statement->keys,
+		.access = r->statement->access,
+		.modules_give_roles = hba_uses_method(HBA_MODULE),
+		.roles_are_replaced = !guc_rbac,
+	};
+	const AccessPaths found = whocan_list(v, &query, r->mcx);
 
 	Assert(r->statement->kind == STATEMENT_WHO_CAN);
-	r->report->notice = module_caveats(r);
-	for (; item != NULL; item = cowtree_next(&cursor))
-	{
-		const Identity who = identity_of((const UserEntry *) item);
-		AccessReport why;
-		const AccessGrant *grant;
-
-		if (decide(r, &who, r->statement->access, &why) != ERR_NONE)
-			continue;
-		grant = why.ngrants > 0 ? &why.grants[0] : NULL;
-		reportrows_put(
-			r->report,
-			(const char *const[]) {
-				mcx_strndup(r->mcx, who.user.data, who.user.len),
-				grant == NULL ?
-					"" :
-					mcx_strndup(r->mcx, grant->role.data, grant->role.len),
-				grant == NULL || bytes_equal_cstr(grant->role, AUTH_ROOT_ROLE) ?
-					"ALL KEYS" :
-					reportrows_keys(r->mcx, &grant->range)});
-	}
+	for (uint32_t i = 0; i < found.n; i++)
+		put_path(r, &found.paths[i]);
+	r->report->notice = who_can_caveats(r);
 }
 
-/* How modules may make the list too short or too long; NULL: in no way. */
+/* Add a row of who_columns. */
+static void
+put_path(Reporter *r, const AccessPath *path)
+{
+	static const char *const vias[] = {
+		[VIA_PERMISSION] = "permission",
+		[VIA_ADMIN] = "administrator",
+		[VIA_SNAPSHOT] = "snapshot",
+		[VIA_COMPACTION] = "compaction of the history",
+		[VIA_POLICY] = "if a module's policy allows it",
+		[VIA_AUTH_OFF] = "authentication is off",
+		[VIA_PERMISSIVE] = "authentication is permissive",
+	};
+	static const char *const subjects[] = {
+		[SUBJECT_STORED_USER] = "",
+		[SUBJECT_MODULE_USER] = "user of a module: ",
+		[SUBJECT_ANY_MODULE_USER] = "any user of a module: ",
+		[SUBJECT_ANY_CLIENT] = "any client: ",
+	};
+	const char *until = path->until_s == 0 ?
+							"" :
+							mcx_printf(r->mcx, " until %s",
+									   reportrows_time(r->mcx, path->until_s));
+	const char *const row[] = {
+		path->user.len == 0 ? NULL : reportrows_name(r->mcx, path->user),
+		path->role.len == 0 ? NULL : reportrows_name(r->mcx, path->role),
+		reportrows_keys(r->mcx, &path->keys),
+		reportrows_access(path->access),
+		path->covers_all ? "all" : "part",
+		mcx_printf(r->mcx, "%s%s%s", subjects[path->subject], vias[path->via],
+				   until),
+	};
+
+	reportrows_put(r->report, row);
+}
+
+/* What the member's modules and HBA rules add to the list; NULL: nothing. */
 static const char *
-module_caveats(const Reporter *r)
+who_can_caveats(const Reporter *r)
 {
 	const Hba *hba = hba_current();
-	const HbaRule *rule = hba == NULL ? NULL : hba_next_module(hba, NULL);
-	Buf text;
+	const HbaRule *rule = NULL;
+	Buf text = {.mcx = r->mcx};
 
-	buf_init(&text, r->mcx);
 	if (!guc_rbac)
-		buf_printf(&text, "rbac is off: modules decide, and only "
-						  "administrators are listed");
-	else if (control_hooks_have(MODULE_LIMIT))
-		buf_printf(&text, "the policies of modules may deny it to users in "
-						  "this list");
-	if (rule != NULL)
 		buf_printf(&text,
-				   "%susers who are not stored are not listed, and may get "
-				   "any role from",
-				   text.len > 0 ? "; " : "");
-	while (rule != NULL)
+				   "rbac is off: modules decide, so all users are listed; ");
+	else if (control_hooks_have(MODULE_LIMIT))
+		buf_printf(
+			&text,
+			"the policies of modules may deny it to users in this list; ");
+	while (hba != NULL && (rule = hba_next_rule(hba, rule)) != NULL)
 	{
-		buf_printf(&text, " %s (HBA line %d)", rule->module, rule->line);
-		rule = hba_next_module(hba, rule);
-		if (rule != NULL)
-			buf_put_u8(&text, ',');
+		if (rule->method == HBA_MODULE)
+			buf_printf(
+				&text,
+				"%s (HBA line %d) may give any role to users who are not stored; ",
+				rule->module, rule->line);
+		else if (rule->method == HBA_TRUST)
+			buf_printf(
+				&text,
+				"trust (HBA line %d) lets clients act as its users without a password; ",
+				rule->line);
 	}
-	return text.len == 0 ? NULL : mcx_strndup(r->mcx, text.data, text.len);
+	return text.len == 0 ?
+			   NULL :
+			   mcx_strndup(r->mcx, text.data, text.len - strlen("; "));
 }
 
 /* ---- EXPLAIN GRANT, REVOKE, DROP and AUTH ENABLE ---- */
@@ -650,20 +692,6 @@ explain_change(Reporter *r, const StoreVersion *v)
 }
 
 /* ---- common ---- */
-
-/* A stored user without the policies of modules. */
-static Identity
-identity_of(const UserEntry *user)
-{
-	static const uint8_t no_roles = POLICY_REPLACE_ROLES;
-
-	return (Identity) {
-		.kind = IDENTITY_TOKEN,
-		.user = cowitem_key(&user->item),
-		.cred_rev = user->cred_rev,
-		.policy = guc_rbac ? BYTES_EMPTY : bytes_make(&no_roles, 1),
-	};
-}
 
 /* May the user do all that `access` has? */
 static ErrCode

@@ -8,7 +8,7 @@
  */
 import {query, user} from './api.js';
 import {el, escaped, link, put} from './dom.js';
-import {covers, intersection, overlaps, parseRange, quoteName, rangeText} from './keyrange.js';
+import {ALL_KEYS, covers, intersection, overlaps, parseRange, quoteName, rangeText} from './keyrange.js';
 import {
 	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantToRole, grantToUser, grantsOfUser, rangesWith,
 	revokeFromRole,
@@ -20,11 +20,14 @@ import {
 } from './widgets.js';
 
 const ACCESSES = ['READ', 'WRITE'];
+/* a snapshot contains all values, so the matrix shows its role as a reader */
+const SNAPSHOT = {role: 'clav_snapshot', access: 'READ', range: ALL_KEYS};
 const MAX_COLUMNS = 30;
 /* of a longer record of use the page reads nothing, and so marks nothing as unused */
 const MAX_USES = 50000;
 const USAGE_SQL = `SELECT username, access, keys, last_used FROM usage
-WHERE username IS NOT NULL AND keys IS NOT NULL LIMIT ${MAX_USES + 1}`;
+WHERE username IS NOT NULL AND (keys IS NOT NULL OR access = '${SNAPSHOT.role}') LIMIT ${MAX_USES + 1}`;
+const RBAC_SQL = "SELECT 1 FROM settings WHERE name = 'rbac' AND value <> default_value";
 
 export function show(parameters, signal) {
 	const byUser = parameters.get('by') === 'users';
@@ -40,11 +43,14 @@ export function show(parameters, signal) {
 
 	async function load() {
 		const [results] = await Promise.all([
-			query(`${PERMISSIONS_SQL};\n${USAGE_SQL}`, {signal}), root.reload(signal)]);
+			query(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL}`, {signal}), root.reload(signal)]);
 
-		subjects = subjectsOf(arrange(results), results[4], byUser);
+		subjects = subjectsOf(modelOf(results), results[4], byUser);
 		draw();
-		return {isUseUnknown: results[4].length > MAX_USES, since: results[0][0]?.known_since ?? null};
+		return {
+			isUseUnknown: results[4].length > MAX_USES, isRbacOff: results[5].length > 0,
+			since: results[0][0]?.known_since ?? null,
+		};
 	}
 
 	function draw() {
@@ -60,16 +66,27 @@ export function show(parameters, signal) {
 	return [
 		heading('Access', 'Who can touch which keys. Choose a cell to see why.',
 			switcher('Columns', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
-		el('section.card', panel({load, signal, render: ({isUseUnknown, since}) => [
+		el('section.card', panel({load, signal, render: ({isUseUnknown, isRbacOff, since}) => [
+			isRbacOff && notice('warning', 'The setting rbac is off: modules may allow more than these marks show.'),
 			isUseUnknown && notice('info', 'The record of use is too long for this page to mark unused access.'),
 			grid, note, legend(since),
-		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n\n${TREE_SQL}`)),
+		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL};\n\n${TREE_SQL}`)),
 	];
+}
+
+/* Users and roles as arrange() returns them, with the access that a snapshot gives. */
+function modelOf(results) {
+	const model = arrange(results);
+
+	model.roles.get(SNAPSHOT.role)?.grants.push(SNAPSHOT);
+	return model;
 }
 
 /* The columns: {name, isUser, grants, uses}.  uses is null if they are not known. */
 function subjectsOf(model, usage, byUser) {
-	const uses = Map.groupBy(usage.map(row => ({...row, range: parseRange(row.keys)})), row => row.username);
+	const useOf = row => row.keys === null ? {...row, ...SNAPSHOT, keys: rangeText(ALL_KEYS)} :
+		{...row, range: parseRange(row.keys)};
+	const uses = Map.groupBy(usage.map(useOf), row => row.username);
 	const isKnown = usage.length <= MAX_USES && [...model.users.values()].some(row => row.known_since);
 	/* a module may give any role to a user who is not stored */
 	const ofOthers = [...uses].flatMap(([name, rows]) => model.users.has(name) ? [] : rows);
@@ -196,11 +213,10 @@ function explainUser(name, access, range, signal) {
 		signal,
 		render(rows) {
 			const decision = rows.at(-1).effect;
-			const isPermitted = decision.startsWith('PERMITTED');
 
 			return [
 				el('div.decision', el('h3', access === 'READ' ? 'Reading' : 'Writing'),
-					isPermitted ? badge('ok', 'permitted') : badge('error', 'denied'),
+					decisionBadge(decision),
 					user.isAdmin && decision.startsWith('DENIED: nothing covers') && button('Grant…', grant)),
 				table([
 					['Role', row => row.role && el('bdi.name', row.role)],
@@ -212,12 +228,20 @@ function explainUser(name, access, range, signal) {
 	});
 }
 
+/* The last row of EXPLAIN ACCESS may deny the request, and still name a way to the keys. */
+function decisionBadge(decision) {
+	if (decision.startsWith('PERMITTED'))
+		return badge('ok', 'permitted');
+	return /^DENIED except| \(but /.test(decision) ? badge('warning', 'denied, with exceptions') :
+		badge('error', 'denied');
+}
+
 function explainRole(name, range, signal) {
 	return queryPanel({
 		sql: PERMISSIONS_SQL,
 		signal,
 		render(...results) {
-			const role = arrange(results).roles.get(name) ?? {grants: [], memberships: []};
+			const role = modelOf(results).roles.get(name) ?? {grants: [], memberships: []};
 			const mayChange = user.isAdmin && name !== 'root';
 
 			return [
@@ -226,7 +250,8 @@ function explainRole(name, range, signal) {
 				table([
 					['Permission', grant => permission(grant.access, rangeText(grant.range))],
 					['Effect', grant => covers([grant.range], range) ? 'covers all' : 'covers a part'],
-					['', grant => mayChange && button('Revoke…', () => revokeFromRole(grant)), 'actions'],
+					['', grant => mayChange && grant !== SNAPSHOT &&
+						button('Revoke…', () => revokeFromRole(grant)), 'actions'],
 				], role.grants.filter(grant => overlaps(grant.range, range)), muted('None.')),
 				el('h3', plural(role.memberships.length, 'user')),
 				el('p.chips', role.memberships.map(({username}) => userLink(username))),

@@ -172,10 +172,12 @@ function suggestion(name, signal) {
 				text: 'Read each line: it follows from what the client has done, and in permissive mode a client ' +
 					'can do anything. The statements only add, so there is no dry run.',
 			});
+			const needsRole = text => /^(-- )?GRANT (READ|WRITE|root |clav_)/.test(text);
 
-			if (!statements.some(text => /^GRANT (READ|WRITE|clav_)/.test(text)))
+			if (!rows.some(row => needsRole(row.statement)))
 				return empty('Nothing to suggest', 'No permitted request of this user needs a role.');
-			return el('div.padded', statement(rows.map(row => row.statement).join('\n')), button('Apply…', apply));
+			return el('div.padded', statement(rows.map(row => row.statement).join('\n')),
+				statements.some(needsRole) && button('Apply…', apply));
 		}});
 	} catch (error) {
 		return notice('info', error.message);

@@ -175,4 +175,16 @@ extern PolicySource explain_find_source(const StoreVersion *v,
 										const Identity *identity,
 										const AccessOp *failed, Bytes sources);
 
+/*
+ * Does authorize() permit any of `access` (bits ACCESS_x) on any key of the
+ * range?  Uses mcx for temporary memory.  Too slow for every request.
+ */
+extern bool explain_permits_part(const StoreVersion *v,
+								 const Identity *identity, uint32_t access,
+								 const KeyRange *keys, MemContext *mcx);
+
+/* Does authorize() permit a snapshot, which contains all values? */
+extern bool explain_permits_snapshot(const StoreVersion *v,
+									 const Identity *identity);
+
 #endif /* AUTHZ_AUTHORIZE_H */

@@ -306,6 +306,26 @@ put_effective(RowScan *scan, RowValue *row, uint32_t type,
 	return ROW_FOUND;
 }
 
+/* Fill in the row of the role clav_snapshot: a snapshot contains all values. */
+static RowStep
+put_snapshot(RowScan *scan, RowValue *row)
+{
+	const AuthScan *s = scan->state;
+	const UsageEntry *usage = usage_of_user(scan->view->version, s->user);
+	const int64_t last_s = usage_last_s(usage, USAGE_SNAPSHOT, NULL);
+
+	put_permission(scan, row + 1, PERM_READ,
+				   &(KeyRange) {.kind = KEYRANGE_FROM});
+	row[5] = row_stored(s->role_name);
+	row[6] = row_seconds(last_s);
+	if (last_s != 0)
+		row[7] = row_literal(access_names[PERM_READ]);
+	row[8] = row_number(false);
+	row[9] = row_seconds(usage_since_s(scan->view->version, usage));
+	row[10] = row_seconds(s->until_s);
+	return ROW_FOUND;
+}
+
 /* The next row of effective_permissions: one grant of one role of a user. */
 static RowStep
 effective_next(RowScan *scan, RowValue *row)
@@ -325,6 +345,8 @@ effective_next(RowScan *scan, RowValue *row)
 		return put_effective(scan, row, PERM_READWRITE,
 							 &(KeyRange) {.kind = KEYRANGE_FROM});
 	open_role(s, scan->view, s->role_name);
+	if (bytes_equal_cstr(s->role_name, AUTH_ROLE_SNAPSHOT))
+		return put_snapshot(scan, row);
 	return ROW_HIDDEN;
 }
 

@@ -1,9 +1,9 @@
 /*
- * suggest.h
+ * suggestrows.h
  *    SUGGEST ROLE: the statements for a role that fits what a user has done.
  */
-#ifndef CONSOLE_SUGGEST_H
-#define CONSOLE_SUGGEST_H
+#ifndef CONSOLE_SUGGESTROWS_H
+#define CONSOLE_SUGGESTROWS_H
 
 #include "reportrows.h"
 #include "storage/cow/store.h"
@@ -12,7 +12,7 @@
  * Add the statements to a report of one column.  They name keys of other users,
  * so they are for administrators.  False with the error set.
  */
-extern bool suggest_role(const StoreVersion *v, const char *user,
-						 Report *report, ConsoleError *error);
+extern bool suggestrows_put(const StoreVersion *v, const char *user,
+							Report *report, ConsoleError *error);
 
-#endif /* CONSOLE_SUGGEST_H */
+#endif /* CONSOLE_SUGGESTROWS_H */
