@@ -2,7 +2,8 @@
  * service.c
  *    Encodes and decodes requests for services.
  *
- * A request consists of its kind (one byte), its arguments, and the identity.
+ * A request consists of its kind (one byte), the identity, and its arguments.
+ * A secret comes last, so that a growing buffer leaves no copy of it behind.
  * Each type of arguments has one function for both directions (lib/codec.h).
  */
 #include "server.h"
@@ -48,26 +49,28 @@ service_encode(const ServiceRequest *request, Buf *out)
 {
 	Assert(request->kind < SERVICE_COUNT);
 	buf_put_u8(out, (uint8_t) request->kind);
+	identity_encode(&request->identity, out);
 	(void) services[request->kind].code(&(Codec) {.out = out},
 										(ServiceRequest *) request);
-	identity_encode(&request->identity, out);
 }
 
 /* Decode a request from untrusted bytes.  Trailing bytes are refused. */
 bool
 service_decode(Bytes text, ServiceRequest *request)
 {
-	Codec c = {.cur = cursor_make(text)};
-	uint8_t kind;
+	Codec c;
 	Bytes rest;
 
 	memset(request, 0, sizeof(*request));
-	if (!cursor_get_u8(&c.cur, &kind) || kind >= SERVICE_COUNT)
+	if (text.len == 0 || text.data[0] >= SERVICE_COUNT)
 		return false;
-	request->kind = (ServiceKind) kind;
-	return services[kind].code(&c, request) &&
-		   cursor_get_raw(&c.cur, cursor_left(&c.cur), &rest) &&
-		   identity_decode(&rest, &request->identity) && rest.len == 0;
+	request->kind = (ServiceKind) text.data[0];
+	rest = bytes_make(text.data + 1, text.len - 1);
+	if (!identity_decode(&rest, &request->identity))
+		return false;
+	c = codec_decoder(rest, NULL);
+	return services[request->kind].code(&c, request) &&
+		   cursor_left(&c.cur) == 0;
 }
 
 /* ---- the types of arguments ---- */
@@ -91,10 +94,10 @@ code_password(Codec *c, ServiceRequest *r)
 static bool
 code_check(Codec *c, ServiceRequest *r)
 {
-	return codec_bytes(c, &r->check.credential) &&
-		   codec_uint32(c, &r->check.token_slot) &&
+	return codec_uint32(c, &r->check.token_slot) &&
 		   r->check.token_slot < SESSIONAUTH_TOKENS &&
-		   codec_uint(c, &r->check.incarnation);
+		   codec_uint(c, &r->check.incarnation) &&
+		   codec_bytes(c, &r->check.credential);
 }
 
 /* A token as the client has sent it. */
@@ -136,7 +139,7 @@ code_explain(Codec *c, ServiceRequest *r)
 		!codec_flags(c, &origin->is_local, &origin->is_tls) ||
 		!codec_raw(c, origin->address, sizeof(origin->address)))
 		return false;
-	if (c->out == NULL)
+	if (codec_is_decoder(c))
 		origin->is_plain = !origin->is_tls;
 	return explain->user.len > 0 && role_names_are_valid(explain->roles);
 }
