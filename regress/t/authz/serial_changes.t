@@ -177,7 +177,7 @@ def test_all_or_nothing(cluster, data_format):
             ("GRANT WRITE ON KEY 'k' TO p, typo", '42704: role "typo" does not exist'),
             ("REVOKE READ ON KEY 'k' FROM p, typo", '0LP01: role "typo" does not exist')):
         TAP.equal((cluster[0].ask(statement), session.ask('DUMP PERMISSIONS')), (error, before), statement + ' changes nothing')
-    session.ask('DROP USER IF EXISTS typo, ann, bob; DROP ROLE p, q')
+    session.ask('DROP USER IF EXISTS typo, ann, bob; CREATE ROLE clav_status; DROP ROLE p, clav_status, q')
     TAP.equal(clusterauth.reads(cluster[:1], token), [clusterauth.BAD_TOKEN], 'DROP USER invalidates the tokens')
 
 

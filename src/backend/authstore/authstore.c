@@ -134,7 +134,6 @@ auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
 {
 	const Change change = {draft, sink};
 
-	Assert(check_changes(draft, changes) == ERR_NONE);
 	bump_revision(&change);
 	permhistory_add_changes(draft, changes);
 	for (uint32_t i = 0; i < changes->nroles; i++)

@@ -17,7 +17,8 @@ typedef struct PermChanges
 	uint32_t nroles;
 	UserDef *users; /* new and without a password, or with other roles */
 	uint32_t nusers;
-	Bytes *dropped_roles; /* not among `roles`; apply refuses predefined ones */
+	Bytes
+		*dropped_roles; /* not among `roles`; a file drops no predefined one */
 	uint32_t ndropped;
 } PermChanges;
 
