@@ -78,7 +78,7 @@ def random_change(data_format):
     ] + [
         Change(f"GRANT {of} TO {to} UNTIL '2099-01-01'", each(users + roles), adds=facts(users, roles)),
         Change(f'CREATE ROLE {of}', excludes=facts(roles), adds=facts(roles)),
-        Change(f'DROP ROLE {of}', each(roles), removes=facts(roles)),
+        Change(f'DROP ROLE {role}', each([role]), removes=[(role,)]),
         Change(f"ALTER ROLE {role} LIMIT 9 ON PREFIX 'k'", each([role]), adds=[(role, 'LIMIT')]),
         Change(f"ALTER ROLE {role} LIMIT NULL ON PREFIX 'k'", [[(role, 'LIMIT')]], removes=[(role, 'LIMIT')]),
         Change(('RoleGrantPermission', dict(name=role, perm=dict(permType=access, key=b'k'))), each([role]),
@@ -94,6 +94,7 @@ def random_change(data_format):
         changes += [
             Change(f"CREATE USER {user} PASSWORD 'pw' IN ROLE {of}", each(roles), [(user,)],
                    adds=[(user,)] + facts([user], roles)),
+            Change(f'DROP ROLE {of}', each(roles), removes=facts(roles)),
             Change(f'DROP USER {to}', each(users), removes=facts(users)),
         ]
     return RANDOM.choice(changes)
@@ -103,6 +104,7 @@ def send(member, session, change):
     """The outcome is unknown after a timeout or an election, which a busy machine can cause."""
     if isinstance(change.request, str):
         sqlstate = session.error(change.request)
+        assert sqlstate not in ('XX000', '40003', '22023', '42501', '42601'), (change.request, sqlstate)
         return DONE if sqlstate is None else REFUSED if sqlstate in REFUSALS else UNKNOWN
     try:
         member.call('Auth/' + change.request[0], **change.request[1])

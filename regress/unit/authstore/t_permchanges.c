@@ -316,6 +316,31 @@ test_predefined_roles_follow_the_format(void **state)
 	check_refused(PLAN(DROP(AUTH_ROLE_AUDITOR)), ERR_INVALID_AUTH_MGMT);
 }
 
+static void
+count_calls(void *count, Bytes name, const UserEntry *entry)
+{
+	++*(int *) count;
+}
+
+static void
+test_dropping_roles_rewrites_a_user_once(void **state)
+{
+	Bytes names[] = {B("x"), B("y"), B("z")};
+	int count = 0;
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		add_role((const char *) names[i].data);
+		give_role("alice", (const char *) names[i].data);
+	}
+	auth_apply_changes(store_draft(),
+					   &(PermChanges) {.dropped_roles = names, .ndropped = 3},
+					   &(AuthSink) {.on_user = count_calls, .arg = &count});
+	assert_int_equal(count, 1);
+	assert_false(user_has_role(auth_user(store_draft(), B("alice")), B("z")));
+	assert_true(user_has_role(auth_user(store_draft(), B("alice")), B("old")));
+}
+
 int
 main(void)
 {
@@ -329,6 +354,7 @@ main(void)
 		TEST(test_the_role_root_gets_no_limit),
 		TEST(test_a_watch_follows_its_keys_to_another_role),
 		TEST(test_a_watch_ends_if_it_missed_a_gap),
+		TEST(test_dropping_roles_rewrites_a_user_once),
 		TEST(test_a_watch_survives_changes_that_take_nothing),
 		TEST(test_no_store_memory_leaks),
 		TEST(test_predefined_roles_follow_the_format),

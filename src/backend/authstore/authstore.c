@@ -54,7 +54,8 @@ static void set_user(const Change *change, const UserDef *def);
 
 static bool is_role_of_root(Bytes user, Bytes role);
 static const UserEntry **list_users(const StoreVersion *draft, size_t *n);
-static void drop_role(const Change *change, const RoleEntry *role);
+static void drop_roles(const Change *change, const Bytes *names,
+					   uint32_t nnames);
 static void revoke_role(const Change *change, const UserEntry *user,
 						Bytes role);
 static void note_read_change(const Change *change, const RoleEntry *old,
@@ -140,8 +141,8 @@ auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
 		set_role(&change, &changes->roles[i]);
 	for (uint32_t i = 0; i < changes->nusers; i++)
 		set_user(&change, &changes->users[i]);
-	for (uint32_t i = 0; i < changes->ndropped; i++)
-		drop_role(&change, auth_role(draft, changes->dropped_roles[i]));
+	if (changes->ndropped > 0)
+		drop_roles(&change, changes->dropped_roles, changes->ndropped);
 }
 
 /* ---- on and off ---- */
@@ -402,15 +403,13 @@ static ErrCode
 role_delete(const Change *change, const LogOp *op)
 {
 	Bytes name = op->role.name;
-	const RoleEntry *role;
 
 	if (store_authenticates(change->draft) &&
 		bytes_equal_cstr(name, AUTH_ROOT_ROLE))
 		return ERR_INVALID_AUTH_MGMT;
-	role = auth_role(change->draft, name);
-	if (role == NULL)
+	if (auth_role(change->draft, name) == NULL)
 		return ERR_ROLE_NOT_FOUND;
-	drop_role(change, role);
+	drop_roles(change, &name, 1);
 	permhistory_add(change->draft, (PermChange) {.is_grant = false});
 	bump_revision(change);
 	return ERR_NONE;
@@ -596,22 +595,41 @@ list_users(const StoreVersion *draft, size_t *n)
 	return users;
 }
 
+/*
+ * Drop stored roles, whose names are sorted.  Each user is rewritten only once,
+ * because the store frees nothing before the entry is done.
+ */
 static void
-drop_role(const Change *change, const RoleEntry *entry)
+drop_roles(const Change *change, const Bytes *names, uint32_t nnames)
 {
-	const Bytes role = cowitem_key(&entry->item);
 	size_t nusers;
 	const UserEntry **users = list_users(change->draft, &nusers);
 
 	for (size_t i = 0; i < nusers; i++)
 	{
-		if (user_has_role(users[i], role))
-			revoke_role(change, users[i], role);
+		Membership *roles = user_copy_memberships(users[i]);
+		uint32_t nkept = 0;
+
+		for (uint32_t j = 0; j < users[i]->nroles; j++)
+		{
+			if (bsearch(&roles[j].role, names, nnames, sizeof(*names),
+						bytes_compare_pointed) == NULL)
+				roles[nkept++] = roles[j];
+		}
+		if (nkept < users[i]->nroles)
+			replace_roles(change, users[i], roles, nkept);
+		free(roles);
 	}
 	free(users);
-	tell_role(change, role, NULL);
-	cowtree_delete(&change->draft->roles, role);
-	role_drop(entry);
+	for (uint32_t i = 0; i < nnames; i++)
+	{
+		const RoleEntry *role = auth_role(change->draft, names[i]);
+
+		Assert(role != NULL);
+		tell_role(change, names[i], NULL);
+		cowtree_delete(&change->draft->roles, names[i]);
+		role_drop(role);
+	}
 }
 
 static void

@@ -145,27 +145,23 @@ plan_in_backend(Request *req)
 }
 
 /*
- * Is the statement more than one of etcd's operations, and can
- * LOGOP_PERMISSIONS express it?  That entry has no credentials, and drops
- * neither users nor predefined roles.
+ * Is the statement more than one of etcd's operations, and does
+ * LOGOP_PERMISSIONS suit it?  That entry has no credentials and drops no users.
+ * Release 1.0 may run out of memory if it drops many roles.
  */
 static bool
 needs_guard(const StoreVersion *v, const PermStatement *s)
 {
-	uint32_t nparts = 0;
+	PermPart part = permstatement_parts(s);
 
 	if (v->format < logop_format(LOGOP_PERMISSIONS) ||
 		s->kind == PERMSTATEMENT_CREATE_USER ||
-		s->kind == PERMSTATEMENT_DROP_USER)
+		s->kind == PERMSTATEMENT_DROP_USER ||
+		s->kind == PERMSTATEMENT_DROP_ROLE)
 		return false;
-	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
-	{
-		if (part.kind == PERMSTATEMENT_DROP_ROLE &&
-			auth_role_is_predefined(part.role))
-			return false;
-		nparts++;
-	}
-	return nparts > 1 || s->access == ACCESS_READ || s->access == ACCESS_WRITE;
+	(void) permstatement_next(&part);
+	return permstatement_next(&part) || s->access == ACCESS_READ ||
+		   s->access == ACCESS_WRITE;
 }
 
 /* After a conflict, this member has published the change that came between. */
