@@ -18,25 +18,26 @@ static bool count_names(Bytes names, uint32_t *n);
 static bool has_fields(const PermStatement *s, uint32_t nusers,
 					   uint32_t nroles);
 
-/* The statement may come from a compromised backend. */
+/* The statement may come from a compromised backend, so this takes linear time.
+ */
 bool
 permstatement_is_valid(const PermStatement *s)
 {
 	uint32_t nusers;
 	uint32_t nroles;
-	size_t nbytes = 0;
+	const uint64_t part_bytes = (uint64_t) PART_OVERHEAD_BYTES +
+								s->keys.begin.len + s->keys.end.len +
+								s->prefix.len;
 
 	if (!count_names(s->users, &nusers) || !count_names(s->roles, &nroles) ||
 		!has_fields(s, nusers, nroles))
 		return false;
-	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
-	{
-		nbytes += PART_OVERHEAD_BYTES + part.user.len + part.role.len +
-				  s->keys.begin.len + s->keys.end.len + s->prefix.len;
-		if (nbytes > PERMSTATEMENT_MAX_BYTES)
-			return false;
-	}
-	return true;
+	/* each name occurs once for each name of the other list */
+	nusers = nusers > 0 ? nusers : 1;
+	nroles = nroles > 0 ? nroles : 1;
+	return part_bytes * nusers * nroles + (uint64_t) s->users.len * nroles +
+			   (uint64_t) s->roles.len * nusers <=
+		   PERMSTATEMENT_MAX_BYTES;
 }
 
 /* With users, the walk over the roles begins anew for each user. */

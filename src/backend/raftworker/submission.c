@@ -255,8 +255,11 @@ may_leave_ring(uint32_t slot, const Submission *s)
 		return RING_FILTER_TAKE;
 	mcx_reset(me.scratch);
 	me.op_steps = 0;
-	me.op_is_valid =
-		s->payload.len > 0 && logop_decode(s->payload, &me.op, me.scratch);
+	/* a forged policy of any length would make the estimate itself slow */
+	me.op_is_valid = s->payload.len > 0 &&
+					 logop_decode(s->payload, &me.op, me.scratch) &&
+					 me.op.identity.roles.len + me.op.identity.policy.len <=
+						 SESSIONAUTH_MAX_PRIVILEGE_BYTES;
 	if (!me.op_is_valid)
 		return RING_FILTER_TAKE;
 	if (!fairqueue_begin(slot, &me.op.identity))
