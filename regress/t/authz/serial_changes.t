@@ -195,6 +195,14 @@ def test_audit(cluster):
               'the audit has one event for each part')
 
 
+def test_audit_of_many_parts(cluster):
+    """More parts than a connection's queue of events can hold."""
+    session = cluster[0].console()
+    session.ask('CREATE ROLE %s; CREATE ROLE last_one' % ', '.join('many%d' % i for i in range(3000)))
+    TAP.ok(clusterauth.audit_events(cluster[0].audit, target_role='last_one') and
+           claviger.metric(cluster[0], 'claviger_audit_lost_total') == 0, 'a long statement loses no audit events')
+
+
 def start(size, data_format):
     cluster = Cluster(size, ['--election-timeout=2000'], kind=releases.Member)
     for member in cluster:
@@ -214,6 +222,8 @@ def main():
         test_all_or_nothing(cluster, data_format)
         if data_format >= 6:
             test_audit(cluster)
+        if data_format >= 5:
+            test_audit_of_many_parts(cluster)
         cluster.stop()
     TAP.done()
 

@@ -47,6 +47,8 @@
 #include "storage/ipc/control.h"
 
 #define MAX_EVENTS 1000
+/* a request with more events than this waits for them if the queue fills up */
+#define FEW_EVENTS 2
 /*
  * Keys that do not fit go into further events; one key always fits.  With an
  * identity of the greatest size, an event must fit into a request to the
@@ -143,10 +145,15 @@ audit_unenforced(Request *req, const StoreVersion *v, const AccessList *access,
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
+	const bool would_displace = req->audit.nevents > FEW_EVENTS &&
+								nevents > MAX_EVENTS / 2 &&
+								!request_is_stream(req);
+
 	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED :
 														   ERR_NONE;
-	req->audit.delays_response =
-		guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
+	req->audit.delays_response = (guc_audit_required || would_displace) &&
+								 req->audit.nevents > 0 &&
+								 !req->audit.has_failed;
 	return req->audit.delays_response;
 }
 
@@ -662,7 +669,9 @@ put_key(Buf *out, const char *name, Bytes key)
 static bool
 add_event(Request *req, Bytes text)
 {
-	if (nevents >= MAX_EVENTS)
+	/* the many events of one statement must not refuse its own later ones */
+	if (nevents - (request_is_stream(req) ? 0 : req->audit.nevents) >=
+		MAX_EVENTS)
 	{
 		counter_add(COUNTER_AUDIT_LOST, 1);
 		req->audit.has_failed = true;
