@@ -56,7 +56,6 @@ static ErrCode change_keys(PermModel *m, const PermPart *part);
 static ErrCode limit_role(PermModel *m, const PermPart *part);
 static bool add_role(PermModel *m, RoleDef role);
 static bool add_user(PermModel *m, UserDef user);
-static bool can_be_granted(const PermModel *m, Bytes role);
 static bool protects_root(const PermModel *m);
 static bool remove_membership(UserDef *user, Bytes role);
 static bool is_root(Bytes name);
@@ -129,6 +128,14 @@ permmodel_user(const PermModel *model, Bytes name)
 		FIND(&name, model->users, model->nusers, bytes_compare_pointed);
 
 	return p.is_found ? &model->users[p.at] : NULL;
+}
+
+/* A new cluster has the newest data format. */
+bool
+permmodel_is_predefined(const PermModel *model, Bytes role)
+{
+	return model->v != NULL ? auth_role_is_predefined_in(model->v, role) :
+							  auth_role_is_predefined(role);
 }
 
 const Membership *
@@ -412,7 +419,8 @@ grant_role(PermModel *m, const PermPart *part)
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (!can_be_granted(m, part->role))
+	if (permmodel_role(m, part->role) == NULL &&
+		!permmodel_is_predefined(m, part->role))
 		return ERR_ROLE_NOT_FOUND;
 	if (until_s != 0 && is_root(part->user) && is_root(part->role))
 		return ERR_INVALID_AUTH_MGMT;
@@ -516,15 +524,6 @@ add_user(PermModel *m, UserDef user)
 	if (!p.is_found)
 		*INSERT(m->mcx, m->users, m->nusers, m->users_cap, p.at) = user;
 	return !p.is_found;
-}
-
-/* A predefined role need not exist, if the data format in force has it. */
-static bool
-can_be_granted(const PermModel *m, Bytes role)
-{
-	return permmodel_role(m, role) != NULL ||
-		   (auth_role_is_predefined(role) &&
-			(m->v == NULL || auth_role_is_known(m->v, role)));
 }
 
 /* Would the loss of root leave the cluster without an administrator? */

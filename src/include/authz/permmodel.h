@@ -37,6 +37,8 @@ extern PermModel permmodel_load_named(const StoreVersion *v,
 /* NULL: there is none.  Valid until a role or user is added or dropped. */
 extern RoleDef *permmodel_role(const PermModel *model, Bytes name);
 extern UserDef *permmodel_user(const PermModel *model, Bytes name);
+/* Does the data format in force predefine this role? */
+extern bool permmodel_is_predefined(const PermModel *model, Bytes role);
 /* user may be NULL. */
 extern const Membership *permmodel_membership(const UserDef *user, Bytes role);
 /* The role's bits ACCESS_x on exactly these keys.  role may be NULL. */
