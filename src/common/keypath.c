@@ -42,7 +42,10 @@ keypath_common_directory(Bytes a, Bytes b)
 	return BYTES_EMPTY;
 }
 
-/* The name may itself contain separators, as "web-shop" does. */
+/*
+ * The name may itself contain separators, as "web-shop" does.  The same
+ * separator must stand on both sides, so "/web-shop/" is not named "shop".
+ */
 bool
 keypath_is_named(Bytes directory, Bytes name)
 {
@@ -53,7 +56,8 @@ keypath_is_named(Bytes directory, Bytes name)
 		return false;
 	start = directory.len - 1 - name.len;
 	return bytes_equal(bytes_make(directory.data + start, name.len), name) &&
-		   (start == 0 || keypath_is_separator(directory.data[start - 1]));
+		   (start == 0 ||
+			directory.data[start - 1] == directory.data[directory.len - 1]);
 }
 
 /* Does this byte end a component of a path? */

@@ -409,6 +409,34 @@ test_the_longest_names(void **state)
 	expect(fits, "READ KEY 'k'; ", NULL);
 }
 
+/* The record knows nothing of payroll, or of the owner of /teams/data-api/. */
+static void
+test_keys_of_idle_teams(void **state)
+{
+	add_role("payroll");
+	give_range("payroll", PERM_READWRITE, prefix_of("/locks/payroll/"));
+	give_range("payroll", PERM_READ, key_of("/cfg/payroll"));
+	WRITES("shop", key_of("/locks/cart"));
+	WRITES("shop", key_of("/locks/order"));
+	expect("shop", "WRITE KEY '/locks/cart'; WRITE KEY '/locks/order'; ", NULL);
+	use_keys("busy", "/cfg/busy", USAGE_MAX_RANGES + 1);
+	expect("busy", "", NULL);
+
+	store("/teams/data-api/private");
+	READS("api", key_of("/teams/data-api/a"));
+	READS("api", key_of("/teams/data-api/b"));
+	expect("api",
+		   "READ KEY '/teams/data-api/a'; READ KEY '/teams/data-api/b'; ",
+		   NULL);
+}
+
+static void
+test_a_lock_outlives_its_lease(void **state)
+{
+	WRITES("job", key_of("/lock/5b9c1cfe56906966"));
+	expect("job", "WRITE PREFIX '/lock/'; ", NULL);
+}
+
 int
 main(void)
 {
@@ -424,6 +452,8 @@ main(void)
 		SUGGEST_TEST(test_merging_depends_on_the_format),
 		SUGGEST_TEST(test_revoked_access_does_not_return),
 		SUGGEST_TEST(test_flat_keys),
+		SUGGEST_TEST(test_a_lock_outlives_its_lease),
+		SUGGEST_TEST(test_keys_of_idle_teams),
 		SUGGEST_TEST(test_present_permissions_are_not_widened),
 		SUGGEST_TEST(test_all_keys_and_root_are_never_suggested),
 		SUGGEST_TEST(test_a_user_without_use),

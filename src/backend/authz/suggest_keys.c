@@ -36,6 +36,8 @@
 #define MIN_OWNER_ENTRIES 8
 /* a merged range is split around at most this many reads by other users */
 #define MAX_HOLES 8
+/* a hexadecimal name of this length is no word */
+#define MIN_LEASE_DIGITS 12
 
 /* a directory in which the user's paths diverge */
 typedef struct Directory
@@ -69,6 +71,8 @@ typedef struct Chooser
 	UsageItem *others; /* the reads and writes of everybody else */
 	uint32_t nothers;
 	uint32_t others_cap;
+	RangeSet reserved;		/* the permissions of roles that the user lacks; not
+							   normalized */
 	SuggestedGrant *grants; /* one access each, until combine_grants() */
 	uint32_t ngrants;
 	uint32_t grants_cap;
@@ -80,6 +84,7 @@ static void collect_permitted(const Chooser *c, AccessState *a,
 static void collect_directories(AccessState *a);
 static Directory *find_directory(AccessState *a, Bytes path);
 static void collect_others(Chooser *c);
+static void collect_reserved(Chooser *c, RoleNameCursor roles);
 static void choose(Chooser *c, AccessState *a);
 static void choose_item(Chooser *c, AccessState *a, const UsageItem *item);
 static void choose_merged(Chooser *c, AccessState *a, const KeyRange *keys);
@@ -91,6 +96,9 @@ static Doubt judge_widening(const Chooser *c, const AccessState *a,
 							const KeyRange *keys);
 static bool is_foreign(const Chooser *c, const AccessState *a,
 					   const UsageItem *other, const KeyRange *keys);
+static bool contains_reserved(const Chooser *c, const AccessState *a,
+							  const KeyRange *keys);
+static bool is_numbered(Bytes name);
 static bool owns_directory(const Chooser *c, Bytes path);
 static uint32_t count_entries(const AccessState *a, Bytes path);
 static bool is_too_wide(const KeyRange *keys);
@@ -118,6 +126,7 @@ suggest_keys(const StoreVersion *v, const UsageEntry *entry,
 	collect_permitted(&c, &c.write, roles);
 	collect_permitted(&c, &c.read, roles);
 	collect_others(&c);
+	collect_reserved(&c, roles);
 	choose(&c, &c.write);
 	choose(&c, &c.read);
 	combine_grants(&c);
@@ -183,12 +192,11 @@ collect_directories(AccessState *a)
 	{
 		const Bytes path = keyrange_common_prefix(&a->items[i].keys);
 		const Bytes parent = keypath_parent(path);
-		size_t end = parent.len;
 
 		paths[i] = path;
-		while (end < path.len && isdigit(path.data[end]))
-			end++;
-		if (a->access == ACCESS_WRITE && parent.len > 0 && end == path.len &&
+		if (a->access == ACCESS_WRITE && parent.len > 0 &&
+			is_numbered(
+				bytes_make(path.data + parent.len, path.len - parent.len)) &&
 			a->items[i].keys.kind == KEYRANGE_POINT)
 			(void) find_directory(a, parent);
 	}
@@ -241,6 +249,22 @@ collect_others(Chooser *c)
 			c->others[c->nothers++] = item;
 		}
 	}
+}
+
+/* A permission shows whose keys they are, even while its users are idle. */
+static void
+collect_reserved(Chooser *c, RoleNameCursor roles)
+{
+	Buf others = {.mcx = c->mcx};
+
+	COWTREE_FOREACH (item, &c->v->roles)
+	{
+		if (!role_names_contain(roles, cowitem_key(item)))
+			role_names_add(&others, cowitem_key(item));
+	}
+	c->reserved = (RangeSet) {.mcx = c->mcx};
+	auth_add_permitted(c->v, role_names_begin(buf_bytes(&others)),
+					   PERM_READWRITE, &c->reserved);
 }
 
 /* ---- the steps ---- */
@@ -323,6 +347,11 @@ choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
 			holes.n == MAX_HOLES || !rangeset_covers(&c->write.used, keys))
 			return;
 		set_add(&holes, &other->keys);
+	}
+	if (contains_reserved(c, a, keys))
+	{
+		add_grant(c, a, *keys, DOUBT_FOREIGN_KEYS);
+		return;
 	}
 	if (!is_one_owner && !(writes && is_tight))
 	{
@@ -423,6 +452,8 @@ judge_widening(const Chooser *c, const AccessState *a, const KeyRange *keys)
 		if (is_foreign(c, a, &c->others[i], keys))
 			return DOUBT_FOREIGN_KEYS;
 	}
+	if (contains_reserved(c, a, keys))
+		return DOUBT_FOREIGN_KEYS;
 	added = rangeset_subtract(&added, &a->granted);
 	added = rangeset_subtract(&added, &c->write.granted);
 	added = rangeset_subtract(&added, &c->named);
@@ -463,6 +494,37 @@ is_foreign(const Chooser *c, const AccessState *a, const UsageItem *other,
 	result = is_around ? has_versions(c->v, &added) : added.n > 0;
 	mcx_destroy(scratch);
 	return result;
+}
+
+/* Has another role a permission on a part of the keys that the user has not
+ * used? */
+static bool
+contains_reserved(const Chooser *c, const AccessState *a, const KeyRange *keys)
+{
+	for (uint32_t i = 0; i < c->reserved.n; i++)
+	{
+		const KeyRange part = rangeset_get(&c->reserved, i);
+
+		if (keyrange_overlaps(&part, keys) && !keyrange_covers(&part, keys) &&
+			!rangeset_covers(&a->named, &part) &&
+			!rangeset_covers(&a->granted, &part))
+			return true;
+	}
+	return false;
+}
+
+/* Is the name a decimal number, or the id of a lease, as in the key of a lock?
+ */
+static bool
+is_numbered(Bytes name)
+{
+	for (size_t i = 0; i < name.len; i++)
+	{
+		if (name.len >= MIN_LEASE_DIGITS ? !isxdigit(name.data[i]) :
+										   !isdigit(name.data[i]))
+			return false;
+	}
+	return true;
 }
 
 /*

@@ -197,6 +197,6 @@ revoke_notice(MemContext *mcx, RoleNameCursor roles, const char *user)
 		return NULL;
 	return mcx_printf(
 		mcx,
-		"the user keeps the permissions of other roles until you say: REVOKE %.*s FROM %s",
+		"the user keeps the permissions of other roles until you revoke them; first try EXPLAIN REVOKE %.*s FROM %s",
 		(int) list.len, list.data, user);
 }
