@@ -91,7 +91,7 @@ help_print_usage(FILE *out)
 		"  --help   -V, --version\n"
 		"\n"
 		"Exit status: 0 all done, 1 a statement failed, 2 no connection, 3 wrong usage.\n"
-		"Of plan also: 4 there are changes, 5 and they take away what was used.\n",
+		"Of plan also: 4 there are changes, 5 and they may break a user.\n",
 		out);
 }
 

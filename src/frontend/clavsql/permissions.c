@@ -67,7 +67,7 @@ permissions_plan(Session *session, const char *path, bool applies,
 	if (applies && status == EXIT_PLAN_BREAKS && !is_reviewed)
 		fprintf(
 			stderr,
-			"clavsql: nothing was changed, because the plan takes away what was used\n"
+			"clavsql: nothing was changed, because the plan may break a user\n"
 			"HINT:  If that is right, add --plan %s\n",
 			plan_id);
 	else if (applies && rows != NULL && plan_id != NULL)

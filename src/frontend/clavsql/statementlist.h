@@ -71,7 +71,7 @@ STATEMENT("EXPLAIN ACCESS",
 		  "EXPLAIN ACCESS alice READ PREFIX '/app/';")
 STATEMENT("EXPLAIN WHO",
 		  "EXPLAIN WHO CAN READ | WRITE keys",
-		  "List the users who can read or write keys.",
+		  "List everybody who can read or write any of the keys.",
 		  "EXPLAIN WHO CAN WRITE KEY '/app/color';")
 STATEMENT("EXPLAIN GRANT",
 		  "EXPLAIN GRANT ... | REVOKE ... | DROP USER ... | DROP ROLE ... | AUTH ENABLE",

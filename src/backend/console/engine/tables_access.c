@@ -170,12 +170,13 @@ static const RowColumn denials_columns[] = {
 	ROW_COLUMN("wanted", PG_TEXT, "READ, WRITE, ADMINISTER, or LOGIN."),
 	ROW_COLUMN_OR_NULL(
 		"keys", PG_TEXT,
-		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators see them."),
+		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators and auditors see them."),
 	ROW_COLUMN("reason", PG_TEXT,
 			   "The error that the client got, or would have got."),
 	ROW_COLUMN_OR_NULL("module", PG_TEXT, "The module whose policy refused."),
-	ROW_COLUMN_OR_NULL("rule", PG_TEXT,
-					   "The rule of that policy.  Administrators see it."),
+	ROW_COLUMN_OR_NULL(
+		"rule", PG_TEXT,
+		"The rule of that policy.  Administrators and auditors see it."),
 	ROW_COLUMN("enforced", PG_BOOL,
 			   "False: permissive mode has let the request go on."),
 	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,

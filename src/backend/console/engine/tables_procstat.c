@@ -60,7 +60,7 @@ static const RowColumn watches_columns[] = {
 			   "Who watches; empty: nobody was logged in."),
 	ROW_COLUMN_OR_NULL(
 		"keys", PG_TEXT,
-		"What is watched, as GRANT takes it; long keys are cut.  Of others, administrators see it."),
+		"What is watched, as GRANT takes it; long keys are cut.  Of others, administrators and auditors see it."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the watch began."),
 };
 
