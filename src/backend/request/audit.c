@@ -47,8 +47,6 @@
 #include "storage/ipc/control.h"
 
 #define MAX_EVENTS 1000
-/* a request with more events than this waits for them if the queue fills up */
-#define FEW_EVENTS 2
 /*
  * Keys that do not fit go into further events; one key always fits.  With an
  * identity of the greatest size, an event must fit into a request to the
@@ -145,8 +143,12 @@ audit_unenforced(Request *req, const StoreVersion *v, const AccessList *access,
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
-	const bool would_displace = req->audit.nevents > FEW_EVENTS &&
-								nevents > MAX_EVENTS / 2 &&
+	/*
+	 * Many events could displace those of later requests.  But no request waits
+	 * behind the backlog of a slow module.
+	 */
+	const bool would_displace = req->audit.nevents > AUDIT_MAX_BATCH &&
+								req->audit.nevents > nevents / 2 &&
 								!request_is_stream(req);
 
 	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED :
