@@ -348,11 +348,6 @@ choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
 			return;
 		set_add(&holes, &other->keys);
 	}
-	if (contains_reserved(c, a, keys))
-	{
-		add_grant(c, a, *keys, DOUBT_FOREIGN_KEYS);
-		return;
-	}
 	if (!is_one_owner && !(writes && is_tight))
 	{
 		add_grant(c, a, *keys, DOUBT_UNKNOWN_KEYS);
@@ -360,7 +355,13 @@ choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
 	}
 	parts = rangeset_subtract(&parts, &holes);
 	for (uint32_t i = 0; i < parts.n; i++)
-		add_grant(c, a, rangeset_get(&parts, i), DOUBT_NONE);
+	{
+		const KeyRange part = rangeset_get(&parts, i);
+
+		add_grant(c, a, part,
+				  contains_reserved(c, a, &part) ? DOUBT_FOREIGN_KEYS :
+												   DOUBT_NONE);
+	}
 }
 
 /* Step 3.  The owner of a directory also gets the keys of unknown users in it.
