@@ -133,13 +133,16 @@ def check_jwt():
                        'login': lambda: slow.login('alice', 'alice')}),
                   {'new': None, 'old': BAD_TOKEN, 'login': BAD_LOGIN}, 'JWTs at a follower that has missed a new password')
 
-    def index_after_logins():
+    def rehashes_after_logins():
         for member in cluster:
             log_in(member)
             member.put('k', '')
-        return cluster.wait_applied()
-    before = index_after_logins()
-    TAP.equal(index_after_logins() - before, 2, 'members with different costs do not hash a password in turn')
+        cluster.wait_applied()
+        status, log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), leader.data, '--kind', 'user-rehash')
+        assert status == 0, log
+        return log.count('user-rehash')
+    before = rehashes_after_logins()
+    TAP.equal(rehashes_after_logins(), before, 'members with different costs do not hash a password in turn')
 
     slow.set_clock(1800)
     TAP.equal(reads([slow], log_in(leader)) + reads([leader], log_in(slow)), [None] * 2, 'clocks may differ by less than the ttl')
