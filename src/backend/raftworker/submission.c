@@ -746,14 +746,21 @@ open_peer_port(const RaftWaiter *who)
 
 /*
  * A checkpoint is encoded again, because leases_admit() may have cut it, and so
- * is a change of users or roles, which has lost its base_us.
+ * is a change of users or roles, which has lost its base_us.  Before format 6
+ * the description of the credential is removed, which release 1.0 cannot
+ * decode.
  */
 static RaftEntry *
 make_entry(const Submission *s)
 {
+	const bool is_old_format = store_pin()->format < CREDENTIAL_INFO_FORMAT;
 	Buf encoded;
 
-	if (me.op.kind != LOGOP_LEASE_CHECKPOINT && !logop_changes_auth(me.op.kind))
+	store_unpin();
+	if (is_old_format && me.op.identity.credential.is_known)
+		me.op.identity.credential = (CredentialInfo) {.is_known = false};
+	else if (me.op.kind != LOGOP_LEASE_CHECKPOINT &&
+			 !logop_changes_auth(me.op.kind))
 		return raft_entry_create(s->payload);
 	buf_init(&encoded, me.scratch);
 	logop_encode(&me.op, &encoded);

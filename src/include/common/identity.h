@@ -25,6 +25,22 @@ typedef enum IdentityKind
 							  while a stored user has the name */
 } IdentityKind;
 
+#define CREDENTIAL_FINGERPRINT_BYTES 32
+
+/* the first data format whose log entries may contain a CredentialInfo */
+#define CREDENTIAL_INFO_FORMAT 6
+
+/*
+ * Describes the token or certificate from which an identity was derived.  It
+ * contains no secret.  All fields are zero if the credential is not known.
+ */
+typedef struct CredentialInfo
+{
+	bool is_known;
+	/* a SHA-256 digest, by which the credential is listed and revoked */
+	uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES];
+} CredentialInfo;
+
 typedef struct Identity
 {
 	IdentityKind kind;
@@ -34,6 +50,7 @@ typedef struct Identity
 	Bytes policy; /* the policy of modules (common/policy.h); empty: none */
 	/* of its simple token (authstore/simpletoken.h), or 0 */
 	uint64_t login_index;
+	CredentialInfo credential;
 } Identity;
 
 /* The encoding of log entries, which messages between processes use too. */
