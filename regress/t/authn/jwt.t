@@ -75,8 +75,8 @@ def check_transcript(server):
     head, claims, signature = token.split('.')
     TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, 'the header is as etcd writes it')
     claims = json.loads(unb64(claims))
-    TAP.ok(sorted(claims) == ['exp', 'revision', 'username'] and claims['username'] == 'alice' and
-           abs(claims['exp'] - time.time() - 600) < 60, 'and so are the claims', claims)
+    TAP.ok(sorted(claims) == ['exp', 'jti', 'revision', 'username'] and claims['username'] == 'alice' and
+           abs(claims['exp'] - time.time() - 600) < 60, "the claims include etcd's", claims)
     with open(path('signature'), 'wb') as file:
         file.write(unb64(signature))
     said = openssl('dgst', '-sha256', '-verify', path('one.pub'), '-signature', path('signature'),

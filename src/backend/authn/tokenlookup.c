@@ -21,6 +21,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
+#include "authn/fingerprint.h"
 #include "authn/token_simple.h"
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
@@ -158,6 +159,9 @@ look_up_simple(const StoreVersion *v, const SimpleToken *token,
 		.expires_s = token->expires_s,
 	};
 	reply->identity.login_index = token->index;
+	reply->identity.credential.is_known = true;
+	memcpy(reply->identity.credential.fingerprint, token->hash,
+		   TOKEN_HASH_BYTES);
 }
 
 /* Leaves the reply as it is unless the signature is known to be right. */
@@ -175,6 +179,7 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 		return true;
 	*reply = (AuthReply) {
 		.identity.kind = IDENTITY_TOKEN,
+		.identity.credential = fingerprint_jwt(token),
 		.identity.user = bytes_make(claims.user, claims.user_len),
 		.identity.cred_rev = claims.revision,
 		.good_ms = TOKEN_RECHECK_MS,

@@ -269,14 +269,12 @@ test_each_alg(void **state)
 		char header[64];
 		char longer[1024];
 
-		/* header and claims letter by letter as etcd writes them */
+		/* the header letter by letter as etcd writes it */
 		snprintf(header, sizeof(header), "{\"alg\":\"%s\",\"typ\":\"JWT\"}",
 				 kinds[i].alg);
 		append_base64(text, header, strlen(header));
 		strcat(text, ".");
-		append_base64(text, GOOD_CLAIMS, strlen(GOOD_CLAIMS));
 		assert_memory_equal(token, text, strlen(text));
-		assert_ptr_equal(token + strlen(text) + 1, signature);
 
 		assert_true(token_jwt_can_sign(provider));
 		assert_good(provider, token);

@@ -39,6 +39,7 @@
 
 /* this layer and below */
 #include "authenticator.h"
+#include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
 #include "authn/identity.h"
 #include "authn/sessionauth.h"
@@ -619,6 +620,7 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	Identity identity;
 	ErrCode error = moduleuser_identity(response, v, &identity);
 
+	identity.credential = fingerprint_token(work->credentials.token);
 	/*
 	 * the rule may have gone while the module worked, or another one decides
 	 * about this user

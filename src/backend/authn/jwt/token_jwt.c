@@ -2,7 +2,10 @@
  * token_jwt.c
  *    The server's own JSON Web Tokens (RFC 7519), with etcd's claims.
  *
- *  {"alg":"RS256","typ":"JWT"}  {"exp":1700000000,"revision":7,"username":"a"}
+ *  {"alg":"RS256","typ":"JWT"}
+ *  {"exp":1700000000,"jti":"...","revision":7,"username":"a"}
+ *
+ * The claim jti is random, so that each login can be revoked by itself.
  *
  * The order of the checks is: length, form, header, signature, claims.
  *
@@ -20,6 +23,7 @@
 
 /* this layer and below */
 #include "authn/jwt/token_jwt.h"
+#include "authn/token_simple.h"
 #include "jwt_internal.h"
 
 struct JwtProvider
@@ -113,6 +117,8 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 			   int64_t now_s, Buf *token, const char **why)
 {
 	const JwtKeys *keys = &provider->keys;
+	char id[TOKEN_RANDOM_CHARS + 1];
+	uint8_t id_hash[TOKEN_HASH_BYTES];
 	json_t *claims;
 	char *text;
 
@@ -124,9 +130,10 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
 		memchr(user.data, '\0', user.len) != NULL)
 		return false;
-	claims = json_pack("{s:I,s:I,s:s%}", "exp",
-					   (json_int_t) (now_s + provider->options.ttl_sec),
-					   "revision", (json_int_t) revision, "username",
+	token_make_random(id, id_hash);
+	claims = json_pack("{s:I,s:s,s:I,s:s%}", "exp",
+					   (json_int_t) (now_s + provider->options.ttl_sec), "jti",
+					   id, "revision", (json_int_t) revision, "username",
 					   (const char *) user.data, user.len);
 	*why = "the user's name is not UTF-8";
 	if (claims == NULL)

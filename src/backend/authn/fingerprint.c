@@ -1,0 +1,99 @@
+/*
+ * fingerprint.c
+ *    The fingerprint of a token, by which it is listed and revoked.
+ *
+ * A fingerprint is the SHA-256 of the part of a token that its holder cannot
+ * alter, so that a revoked token cannot return in another spelling:
+ *
+ *  simple token  the random part
+ *  JWT           "header.claims", which is exactly the text that is signed
+ *  any other     the whole text, without surrounding white space
+ *
+ * The signature of a JWT is left out, because anybody can turn an ECDSA
+ * signature (r, s) into the equally valid (r, -s), and because the service
+ * behind a module may accept several encodings of one signature.
+ */
+#include "server.h"
+
+/* system */
+#include <ctype.h>
+
+/* this layer and below */
+#include "authn/fingerprint.h"
+#include "authn/token_simple.h"
+#include "claviger/jose.h"
+
+static_assert(TOKEN_HASH_BYTES == CREDENTIAL_FINGERPRINT_BYTES,
+			  "the hash of a simple token is its fingerprint");
+
+static bool is_jwt(Bytes token);
+static Bytes signed_part(Bytes token);
+static Bytes trim_space(Bytes text);
+
+/* Choose the part to digest by the form of the token. */
+CredentialInfo
+fingerprint_token(Bytes token)
+{
+	CredentialInfo credential = {.is_known = true};
+	uint64_t index;
+
+	token = trim_space(token);
+	if (is_jwt(token))
+		return fingerprint_jwt(token);
+	if (!token_parse(token, credential.fingerprint, &index))
+		token_digest(token, credential.fingerprint);
+	return credential;
+}
+
+/* Digest the signed part of a JWT. */
+CredentialInfo
+fingerprint_jwt(Bytes token)
+{
+	CredentialInfo credential = {.is_known = true};
+
+	token_digest(signed_part(token), credential.fingerprint);
+	return credential;
+}
+
+/*
+ * Does the token begin with the header and the claims of a JWT?  Two periods
+ * are not enough: all tokens of an issuer may begin with "v4.public.".
+ */
+static bool
+is_jwt(Bytes token)
+{
+	const size_t len = signed_part(token).len;
+	Jws jws;
+	bool is_well_formed;
+
+	if (len == token.len)
+		return false;
+	is_well_formed =
+		jws_parse(&jws, (const char *) token.data, len + 1) == NULL &&
+		jws.alg != NULL;
+	jws_free(&jws);
+	return is_well_formed;
+}
+
+/* The text before the last period, or the whole token if it contains none. */
+static Bytes
+signed_part(Bytes token)
+{
+	for (size_t len = token.len; len > 0; len--)
+	{
+		if (token.data[len - 1] == '.')
+			return bytes_make(token.data, len - 1);
+	}
+	return token;
+}
+
+/* The text without leading and trailing white space. */
+static Bytes
+trim_space(Bytes text)
+{
+	while (text.len > 0 && isspace(text.data[0]))
+		text = bytes_make(text.data + 1, text.len - 1);
+	while (text.len > 0 && isspace(text.data[text.len - 1]))
+		text.len--;
+	return text;
+}

@@ -1,0 +1,22 @@
+/*
+ * fingerprint.h
+ *    The fingerprint of a token, by which it is listed and revoked.
+ *
+ * Only the main thread of a process may call these functions.
+ */
+#ifndef AUTHN_FINGERPRINT_H
+#define AUTHN_FINGERPRINT_H
+
+#include "common/identity.h"
+#include "lib/bytes.h"
+
+/*
+ * Describe a token of any kind and any issuer.  The text need not be a valid
+ * token.  Only is_known and the fingerprint are set in the result.
+ */
+extern CredentialInfo fingerprint_token(Bytes token);
+
+/* The same, but faster, for a token that is known to be a well-formed JWT. */
+extern CredentialInfo fingerprint_jwt(Bytes token);
+
+#endif /* AUTHN_FINGERPRINT_H */
