@@ -84,7 +84,9 @@ permstatement_part_op(const PermPart *part)
 	{
 		case PERMSTATEMENT_CREATE_USER:
 			return (LogOp) {.kind = LOGOP_USER_ADD,
-							.user = {part->user, s->phc, s->phc.len == 0}};
+							.user = {.name = part->user,
+									 .phc = s->phc,
+									 .no_password = s->phc.len == 0}};
 		case PERMSTATEMENT_DROP_USER:
 			return (LogOp) {.kind = LOGOP_USER_DELETE, .user.name = part->user};
 		case PERMSTATEMENT_CREATE_ROLE:

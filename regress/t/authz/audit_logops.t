@@ -51,6 +51,7 @@ def cases(server):
         'LEASE_REVOKE': (rpc('Lease/LeaseRevoke', ID=0xcd), 'writes', {'keys': [{'access': 'write', 'lease': 'cd'}]}),
         'USER_ADD': (auth('UserAdd', name='u', password='p'), 'auth', user),
         'USER_CHANGE_PASSWORD': (auth('UserChangePassword', name='u', password='q'), 'auth', user),
+        'USER_ALTER': (sql('ALTER USER u NOLOGIN'), 'auth', user | {'action': 'nologin'}),
         'ROLE_ADD': (auth('RoleAdd', name='g'), 'auth', role),
         'USER_GRANT_ROLE': (auth('UserGrantRole', user='u', role='g'), 'auth', user | role),
         'USER_GRANT_ROLE_UNTIL': (sql("GRANT g TO u UNTIL '2100-01-01'"), 'auth', user | role | {'until': 4102444800}),

@@ -1100,7 +1100,7 @@ test_invalid_user_records_are_refused(void **state)
 	buf = user_head(2, 0, 2, B("$phc")); /* version */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 4, 2, B("$phc")); /* a flag without meaning */
+	buf = user_head(1, 16, 2, B("$phc")); /* a flag without meaning */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
 	buf = user_head(1, 1, 2, B("$phc")); /* no password, yet a hash */

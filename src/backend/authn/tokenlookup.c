@@ -192,6 +192,9 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	user = auth_user(v, reply->identity.user);
 	if (user != NULL && user->cred_rev <= claims.revision)
 		reply->identity.cred_rev = user->cred_rev;
+	else if (user != NULL && user->old_cred_rev != 0 &&
+			 user->old_cred_rev <= claims.revision)
+		reply->identity.cred_rev = user->old_cred_rev;
 	if (claims.expires_s < now_s + TOKEN_RECHECK_MS / 1000)
 		reply->good_ms = claims.expires_s * 1000 - now_ms;
 	return claims.revision <= v->auth_revision;

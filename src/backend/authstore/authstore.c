@@ -17,6 +17,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -39,6 +40,17 @@ static ErrCode user_add(const Change *change, const LogOp *op);
 static ErrCode user_delete(const Change *change, const LogOp *op);
 static ErrCode user_change_password(const Change *change, const LogOp *op);
 static ErrCode user_rehash(const Change *change, const LogOp *op);
+static ErrCode user_alter(const Change *change, const LogOp *op);
+static ErrCode retain_password(const Change *change, const UserEntry *user,
+							   const LogOp *op);
+static void set_password(const Change *change, const UserEntry *old, Bytes phc);
+static void discard_old_password(const Change *change, const UserEntry *old);
+static ErrCode passwords_expire(const Change *change, int64_t now_s);
+static void set_no_login(const Change *change, const UserEntry *old,
+						 bool no_login);
+static bool could_lock_out(const StoreVersion *v, const UserEntry *user,
+						   Bytes caller);
+static bool is_permanent_admin(const UserEntry *user);
 static ErrCode user_grant_role(const Change *change, const LogOp *op);
 static ErrCode user_revoke_role(const Change *change, const LogOp *op);
 static ErrCode roles_expire(const Change *change, int64_t now_s);
@@ -63,8 +75,8 @@ static void note_read_change(const Change *change, const RoleEntry *old,
 static void add_user(const Change *change, UserParts *parts);
 static void replace_user(const Change *change, const UserEntry *old,
 						 const UserParts *parts);
-static void replace_hash(const Change *change, const UserEntry *old,
-						 uint64_t cred_rev, Bytes phc);
+static void replace_credentials(const Change *change, const UserEntry *old,
+								const UserParts *parts);
 static void replace_roles(const Change *change, const UserEntry *old,
 						  Membership *roles, uint32_t nroles);
 static void put_role(const Change *change, const RoleEntry *role);
@@ -97,6 +109,10 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return user_change_password(&change, op);
 		case LOGOP_USER_REHASH:
 			return user_rehash(&change, op);
+		case LOGOP_USER_ALTER:
+			return user_alter(&change, op);
+		case LOGOP_PASSWORDS_EXPIRED:
+			return passwords_expire(&change, op->expired_s);
 		case LOGOP_USER_GRANT_ROLE:
 		case LOGOP_USER_GRANT_ROLE_UNTIL:
 			return user_grant_role(&change, op);
@@ -259,13 +275,16 @@ user_change_password(const Change *change, const LogOp *op)
 		return ERR_USER_NOT_FOUND;
 	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
-	bump_revision(change);
-	replace_hash(
-		change, old, change->draft->auth_revision,
+	/* a user with clav_password must know the current password */
+	if (!old->is_admin && old->old_cred_rev != 0 &&
+		op->identity.cred_rev == old->old_cred_rev &&
+		bytes_equal(op->identity.user, op->user.name))
+		return ERR_PASSWORD_IN_GRACE;
+	set_password(
+		change, old,
 		old->no_password ?
 			BYTES_EMPTY :
 			passwordpair_change(op->user.phc, user_phc(old, plain), both));
-	tell_tokens_invalid(change, op->user.name);
 	return ERR_NONE;
 }
 
@@ -279,15 +298,191 @@ user_rehash(const Change *change, const LogOp *op)
 	const UserEntry *old = auth_user(change->draft, op->rehash.user);
 	uint8_t plain[AUTH_MAX_PHC_BYTES];
 	uint8_t both[AUTH_MAX_PHC_BYTES];
+	UserParts parts;
+	Bytes phc;
 
 	if (old == NULL || old->no_password || old->cred_rev != op->rehash.cred_rev)
 		return ERR_AUTH_FAILED;
 	if (op->rehash.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
-	replace_hash(
-		change, old, old->cred_rev,
-		passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both));
+	phc = passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both);
+	/* a longer hash must not displace the retained password */
+	if (old->old_cred_rev != 0 && passwordpair_split(phc).earlier.len == 0)
+		return ERR_CANNOT_RETAIN;
+	parts = user_parts(old, phc);
+	replace_user(change, old, &parts);
+	free(parts.roles);
 	return ERR_NONE;
+}
+
+/* ALTER USER.  Asking for the state that the user is in changes nothing. */
+static ErrCode
+user_alter(const Change *change, const LogOp *op)
+{
+	const UserEntry *user = auth_user(change->draft, op->user.name);
+
+	if (user == NULL)
+		return ERR_USER_NOT_FOUND;
+	switch (op->user.action)
+	{
+		case USER_RETAIN_PASSWORD:
+			return retain_password(change, user, op);
+		case USER_DISCARD_PASSWORD:
+			if (user->old_cred_rev != 0 || user->old_until_s != 0)
+				discard_old_password(change, user);
+			break;
+		case USER_NOLOGIN:
+			if (user->no_login)
+				break;
+			if (!op->user.is_forced &&
+				could_lock_out(change->draft, user, op->identity.user))
+				return ERR_NOLOGIN_LOCKS_OUT;
+			set_no_login(change, user, true);
+			break;
+		case USER_LOGIN:
+			if (user->no_login)
+				set_no_login(change, user, false);
+			break;
+	}
+	return ERR_NONE;
+}
+
+/* Set a new password, but only if the current one can be retained. */
+static ErrCode
+retain_password(const Change *change, const UserEntry *user, const LogOp *op)
+{
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	uint8_t both[AUTH_MAX_PHC_BYTES];
+	const PasswordPair pair = {
+		.current = passwordpair_split(op->user.phc).current,
+		.earlier = passwordpair_split(user_phc(user, plain)).current,
+		.until_s =
+			op->user.until_s != 0 ? op->user.until_s : (int64_t) CLOCK_MAX_S,
+	};
+	const Bytes phc = passwordpair_join(&pair, both);
+
+	if (phc.len == 0)
+		return ERR_CANNOT_RETAIN;
+	set_password(change, user, phc);
+	return ERR_NONE;
+}
+
+/*
+ * Store a new password.  If phc retains the previous one, the tokens of that
+ * password stay valid, except in the data formats of release 1.0.
+ */
+static void
+set_password(const Change *change, const UserEntry *old, Bytes phc)
+{
+	const bool keeps_tokens =
+		passwordpair_split(phc).earlier.len > 0 &&
+		change->draft->format >= logop_format(LOGOP_USER_ALTER);
+	UserParts parts = user_parts(old, phc);
+
+	bump_revision(change);
+	parts.cred_rev = change->draft->auth_revision;
+	parts.old_cred_rev = keeps_tokens ? old->cred_rev : 0;
+	replace_credentials(change, old, &parts);
+}
+
+/*
+ * Withdraw the old password and its tokens.  If it was retained before format
+ * 6, the tokens of both passwords look alike, so all of them are withdrawn.
+ */
+static void
+discard_old_password(const Change *change, const UserEntry *old)
+{
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	UserParts parts =
+		user_parts(old, passwordpair_split(user_phc(old, plain)).current);
+
+	bump_revision(change);
+	if (old->old_cred_rev == 0)
+		parts.cred_rev = change->draft->auth_revision;
+	parts.old_cred_rev = 0;
+	replace_credentials(change, old, &parts);
+}
+
+/* Discard each retained password whose end is not later than now_s. */
+static ErrCode
+passwords_expire(const Change *change, int64_t now_s)
+{
+	size_t nusers;
+	const UserEntry **users = list_users(change->draft, &nusers);
+
+	for (size_t i = 0; i < nusers; i++)
+	{
+		if (users[i]->old_cred_rev != 0 && users[i]->old_until_s <= now_s)
+			discard_old_password(change, users[i]);
+	}
+	free(users);
+	return ERR_NONE;
+}
+
+/* Disable or enable a user.  No token and no old password survives either. */
+static void
+set_no_login(const Change *change, const UserEntry *old, bool no_login)
+{
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	UserParts parts =
+		user_parts(old, passwordpair_split(user_phc(old, plain)).current);
+
+	Assert(old->no_login != no_login);
+	/*
+	 * A certificate is valid again after LOGIN.  For a watch that has missed
+	 * both changes, the user has lost all roles and got them back.
+	 */
+	if (no_login)
+		permhistory_add(change->draft, (PermChange) {.user = parts.name});
+	for (uint32_t i = 0; !no_login && i < parts.nroles; i++)
+		permhistory_add(change->draft,
+						(PermChange) {.is_grant = true,
+									  .user = parts.name,
+									  .role = parts.roles[i].role});
+	bump_revision(change);
+	parts.cred_rev = change->draft->auth_revision;
+	parts.old_cred_rev = 0;
+	parts.no_login = no_login;
+	replace_credentials(change, old, &parts);
+}
+
+/*
+ * Could disabling this user leave the cluster without an administrator?  That
+ * is always so for root, because all other statements rely on root to remain.
+ * Apply cannot know whether a user without a password has a certificate, so
+ * such an administrator counts only as the caller.
+ */
+static bool
+could_lock_out(const StoreVersion *v, const UserEntry *user, Bytes caller)
+{
+	if (bytes_equal_cstr(cowitem_key(&user->item), AUTH_ROOT_USER))
+		return true;
+	if (!user->is_admin)
+		return false;
+	COWTREE_FOREACH (item, &v->users)
+	{
+		const UserEntry *other = container_of(item, UserEntry, item);
+
+		if (other != user && !other->no_login && is_permanent_admin(other) &&
+			(other->phc_len > 0 || bytes_equal(cowitem_key(item), caller)))
+			return false;
+	}
+	return true;
+}
+
+/* Does the user hold the role root without an end? */
+static bool
+is_permanent_admin(const UserEntry *user)
+{
+	RoleNameCursor names = user_roles(user);
+	Bytes role;
+
+	for (uint32_t i = 0; user->is_admin && role_names_next(&names, &role); i++)
+	{
+		if (bytes_equal_cstr(role, AUTH_ROOT_ROLE))
+			return user_role_until_s(user, i) == 0;
+	}
+	return false;
 }
 
 /*
@@ -679,21 +874,17 @@ replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 	tell_user(change, cowitem_key(&user->item), user);
 }
 
-/* Replace the password hash and the credential revision of a user. */
+/*
+ * Store a changed result of user_parts() and free it.  Tokens that the user no
+ * longer accepts are removed.
+ */
 static void
-replace_hash(const Change *change, const UserEntry *old, uint64_t cred_rev,
-			 Bytes phc)
+replace_credentials(const Change *change, const UserEntry *old,
+					const UserParts *parts)
 {
-	Membership *roles = user_copy_memberships(old);
-	UserParts parts = {.name = cowitem_key(&old->item),
-					   .cred_rev = cred_rev,
-					   .no_password = old->no_password,
-					   .phc = phc,
-					   .roles = roles,
-					   .nroles = old->nroles};
-
-	replace_user(change, old, &parts);
-	free(roles);
+	replace_user(change, old, parts);
+	tell_tokens_invalid(change, parts->name);
+	free(parts->roles);
 }
 
 /* Replace the roles of a user; everything else stays. */
@@ -702,13 +893,11 @@ replace_roles(const Change *change, const UserEntry *old, Membership *roles,
 			  uint32_t nroles)
 {
 	uint8_t phc[AUTH_MAX_PHC_BYTES];
-	UserParts parts = {.name = cowitem_key(&old->item),
-					   .cred_rev = old->cred_rev,
-					   .no_password = old->no_password,
-					   .phc = user_phc(old, phc),
-					   .roles = roles,
-					   .nroles = nroles};
+	UserParts parts = user_parts(old, user_phc(old, phc));
 
+	free(parts.roles);
+	parts.roles = roles;
+	parts.nroles = nroles;
 	replace_user(change, old, &parts);
 }
 

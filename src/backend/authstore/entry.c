@@ -64,6 +64,14 @@ auth_user(const StoreVersion *v, Bytes name)
 	return (const UserEntry *) get_named(&v->users, name);
 }
 
+/* The revision must be that of the current or of the retained password. */
+bool
+user_accepts_revision(const UserEntry *user, uint64_t cred_rev)
+{
+	return user != NULL && !user->no_login && cred_rev != 0 &&
+		   (cred_rev == user->cred_rev || cred_rev == user->old_cred_rev);
+}
+
 const RoleEntry *
 auth_role(const StoreVersion *v, Bytes name)
 {
@@ -331,10 +339,25 @@ auth_add_permitted(const StoreVersion *v, RoleNameCursor roles, PermType access,
 
 /* ---- users ---- */
 
+/* The inverse of user_make(). */
+UserParts
+user_parts(const UserEntry *user, Bytes phc)
+{
+	return (UserParts) {.name = cowitem_key(&user->item),
+						.cred_rev = user->cred_rev,
+						.old_cred_rev = user->old_cred_rev,
+						.no_password = user->no_password,
+						.no_login = user->no_login,
+						.phc = phc,
+						.roles = user_copy_memberships(user),
+						.nroles = user->nroles};
+}
+
 /* Also finds out whether the user is an administrator. */
 UserEntry *
 user_make(const UserParts *parts)
 {
+	const PasswordPair pair = passwordpair_split(parts->phc);
 	size_t size = sizeof(UserEntry) + parts->name.len + parts->phc.len;
 	int64_t first_end_s = 0;
 	UserEntry *user;
@@ -359,6 +382,7 @@ user_make(const UserParts *parts)
 		.item = {.key_len = (uint32_t) parts->name.len,
 				 .key_offset = sizeof(UserEntry)},
 		.cred_rev = parts->cred_rev,
+		.old_cred_rev = parts->old_cred_rev,
 		.first_end_s = first_end_s,
 		.size = (uint32_t) size,
 		.nroles = parts->nroles,
@@ -367,8 +391,11 @@ user_make(const UserParts *parts)
 								(int) parts->phc.len, ~UINT32_C(0)),
 		.phc_offset = (uint32_t) (sizeof(UserEntry) + parts->name.len),
 		.phc_len = (uint32_t) parts->phc.len,
-		.no_password = parts->no_password};
-	put_scheme(user->phc_scheme, passwordpair_split(parts->phc).current);
+		.no_password = parts->no_password,
+		.no_login = parts->no_login};
+	put_scheme(user->phc_scheme, pair.current);
+	if (pair.earlier.len > 0)
+		user->old_until_s = clock_earlier(pair.until_s, CLOCK_MAX_S);
 
 	out = put((uint8_t *) (user + 1), parts->name);
 	hashcipher_apply(user->phc_nonce, parts->phc, out);

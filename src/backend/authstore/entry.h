@@ -20,11 +20,19 @@ typedef struct UserParts
 {
 	Bytes name;
 	uint64_t cred_rev;
+	uint64_t old_cred_rev;
 	bool no_password;
+	bool no_login;
 	Bytes phc;
 	Membership *roles;
 	uint32_t nroles;
 } UserParts;
+
+/*
+ * The parts of a stored user, with phc as the password hash.  The caller frees
+ * the array of roles; the names borrow from the user.
+ */
+extern UserParts user_parts(const UserEntry *user, Bytes phc);
 
 /* copies all parts */
 extern UserEntry *user_make(const UserParts *parts);

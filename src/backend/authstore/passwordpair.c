@@ -48,6 +48,21 @@ passwordpair_change(Bytes change, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 	return join(bytes_make(out, change.len + 1), earlier, out);
 }
 
+/* The inverse of passwordpair_split(). */
+Bytes
+passwordpair_join(const PasswordPair *pair, uint8_t out[AUTH_MAX_PHC_BYTES])
+{
+	char until[32];
+
+	snprintf(until, sizeof(until), "\n%" PRId64 " ", pair->until_s);
+	if (pair->current.len == 0 || pair->earlier.len == 0 ||
+		pair->current.len + strlen(until) + pair->earlier.len >
+			AUTH_MAX_PHC_BYTES)
+		return BYTES_EMPTY;
+	return join(join(pair->current, bytes_from_cstr(until), out), pair->earlier,
+				out);
+}
+
 Bytes
 passwordpair_rehash(Bytes hash, Bytes old, uint8_t out[AUTH_MAX_PHC_BYTES])
 {

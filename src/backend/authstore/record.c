@@ -3,13 +3,15 @@
  *    Records of users and roles, for the tables and for snapshots.
  *
  *  user record := version u8, flags u8, credential revision u64,
+ *      with flag 8: credential revision of the old password u64,
  *      phc bytes, number of roles varint,
  *      (role name bytes, with flag 2: until_s varint) ..., crc u32
  *  role record := version u8, number of permissions varint,
  *      (type varint, key bytes, range_end bytes) ...,
  *      limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
  *
- *  bytes := length varint, that many bytes     flags: 1 no password, 2 a role ends
+ *  bytes := length varint, that many bytes
+ *  flags := 1 no password, 2 a role ends, 4 NOLOGIN, 8 a retained password
  *
  * Role names and limits are sorted, and permissions by (key, range_end); there
  * are no duplicates.
@@ -47,8 +49,10 @@
 enum
 {
 	USER_RECORD_NO_PASSWORD = 1,
-	USER_RECORD_HAS_ENDS = 2, /* from data format 5 on */
-	USER_RECORD_ALL_FLAGS = 3
+	USER_RECORD_HAS_ENDS = 2,	 /* from data format 5 on */
+	USER_RECORD_NO_LOGIN = 4,	 /* from data format 6 on */
+	USER_RECORD_HAS_OLD_REV = 8, /* likewise */
+	USER_RECORD_ALL_FLAGS = 15
 };
 
 enum
@@ -83,12 +87,10 @@ user_encode(const UserEntry *user, Buf *out)
 void
 user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 {
-	Membership *roles = user_copy_memberships(user);
+	const UserParts parts = user_parts(user, phc);
 
-	put_user(&(UserParts) {cowitem_key(&user->item), user->cred_rev,
-						   user->no_password, phc, roles, user->nroles},
-			 out);
-	free(roles);
+	put_user(&parts, out);
+	free(parts.roles);
 }
 
 /* No password matches the empty hash, but the user can be given one later. */
@@ -289,13 +291,17 @@ static void
 put_user(const UserParts *user, Buf *out)
 {
 	size_t start = out->len;
-	uint8_t flags = user->no_password ? USER_RECORD_NO_PASSWORD : 0;
+	uint8_t flags = (user->no_password ? USER_RECORD_NO_PASSWORD : 0) |
+					(user->no_login ? USER_RECORD_NO_LOGIN : 0) |
+					(user->old_cred_rev != 0 ? USER_RECORD_HAS_OLD_REV : 0);
 
 	for (uint32_t i = 0; i < user->nroles; i++)
 		flags |= user->roles[i].until_s != 0 ? USER_RECORD_HAS_ENDS : 0;
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_u8(out, flags);
 	buf_put_u64(out, user->cred_rev);
+	if (user->old_cred_rev != 0)
+		buf_put_u64(out, user->old_cred_rev);
 	buf_put_bytes(out, user->phc);
 	buf_put_varint(out, user->nroles);
 	for (uint32_t i = 0; i < user->nroles; i++)
@@ -337,9 +343,15 @@ get_user(Cursor *cur, UserParts *parts, bool *has_ends)
 	uint8_t flags;
 
 	if (!cursor_get_u8(cur, &flags) || (flags & ~USER_RECORD_ALL_FLAGS) != 0 ||
-		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0 ||
-		!get_bytes(cur, AUTH_MAX_PHC_BYTES, &parts->phc))
+		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0)
 		return false;
+	if ((flags & USER_RECORD_HAS_OLD_REV) != 0 &&
+		(!cursor_get_u64(cur, &parts->old_cred_rev) ||
+		 parts->old_cred_rev == 0 || parts->old_cred_rev >= parts->cred_rev))
+		return false;
+	if (!get_bytes(cur, AUTH_MAX_PHC_BYTES, &parts->phc))
+		return false;
+	parts->no_login = (flags & USER_RECORD_NO_LOGIN) != 0;
 	*has_ends = (flags & USER_RECORD_HAS_ENDS) != 0;
 	parts->no_password = (flags & USER_RECORD_NO_PASSWORD) != 0;
 	return !parts->no_password || parts->phc.len == 0;

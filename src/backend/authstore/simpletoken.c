@@ -72,6 +72,7 @@ static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses,
 static void trim_all(const SimpleTokenChange *change, uint64_t keep);
 static void trim_owner(const SimpleTokenChange *change, const Identity *owner,
 					   uint64_t keep);
+static void remove_outdated(const SimpleTokenChange *change, Bytes name);
 static void remove_token(const SimpleTokenChange *change,
 						 const SimpleToken *token);
 static void link_token(StoreVersion *draft, const SimpleToken *token);
@@ -271,8 +272,7 @@ simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 
 	if (user.len > 0)
 	{
-		trim_owner(change, &(Identity) {.kind = IDENTITY_TOKEN, .user = user},
-				   0);
+		remove_outdated(change, user);
 		return;
 	}
 	trim_all(change, 0);
@@ -418,6 +418,39 @@ trim_owner(const SimpleTokenChange *change, const Identity *owner,
 					 &container_of(item, SimpleTokenEntry, by_owner)->info);
 	}
 	buf_free(&end);
+}
+
+/* Remove a stored user's tokens whose credential revision is no longer valid.
+ */
+static void
+remove_outdated(const SimpleTokenChange *change, Bytes name)
+{
+	const UserEntry *user = auth_user(change->draft, name);
+	const CowTree *tree = &change->draft->logins.by_owner;
+	const CowItem *item;
+	CowCursor cursor;
+	Buf first = {0};
+
+	put_owner_key(&(Identity) {.kind = IDENTITY_TOKEN, .user = name}, &first);
+	item = cowtree_seek(tree, &cursor, buf_bytes(&first));
+	while (item != NULL)
+	{
+		const SimpleToken *token =
+			&container_of(item, SimpleTokenEntry, by_owner)->info;
+
+		if (token->owner.kind != IDENTITY_TOKEN ||
+			!bytes_equal(token->owner.user, name))
+			break;
+		if (user_accepts_revision(user, token->owner.cred_rev))
+			item = cowtree_next(&cursor);
+		else
+		{
+			/* the retired entry keeps its key until the draft is published */
+			remove_token(change, token);
+			item = cowtree_seek(tree, &cursor, cowitem_key(item));
+		}
+	}
+	buf_free(&first);
 }
 
 static void

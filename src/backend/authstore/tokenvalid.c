@@ -28,9 +28,40 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 		return false;
 	/* the user may have been deleted, added again, or given a new password */
 	if (identity->kind == IDENTITY_TOKEN)
-		return stored != NULL && stored->cred_rev == identity->cred_rev;
+		return user_accepts_revision(stored, identity->cred_rev);
+	if (identity->kind == IDENTITY_CN && stored != NULL && stored->no_login)
+		return false;
 	/* a name means one user, and a stored user may have got it since */
 	if (identity->kind == IDENTITY_MODULE)
 		return stored == NULL;
 	return true;
+}
+
+/* Compare the credential revision of a token with those of its user. */
+TokenPassword
+token_password(const StoreVersion *v, const Identity *identity)
+{
+	const UserEntry *user = auth_user(v, identity->user);
+
+	if (identity->kind != IDENTITY_TOKEN)
+		return TOKEN_PASSWORD_NONE;
+	if (!user_accepts_revision(user, identity->cred_rev))
+		return TOKEN_PASSWORD_WITHDRAWN;
+	if (user->old_cred_rev == 0 && user->old_until_s != 0)
+		return TOKEN_PASSWORD_UNKNOWN;
+	return identity->cred_rev == user->cred_rev ? TOKEN_PASSWORD_CURRENT :
+												  TOKEN_PASSWORD_OLD;
+}
+
+/* The word for a TokenPassword. */
+const char *
+token_password_name(uint32_t password)
+{
+	static const char *const names[] = {
+		[TOKEN_PASSWORD_CURRENT] = "current",
+		[TOKEN_PASSWORD_OLD] = "old",
+		[TOKEN_PASSWORD_WITHDRAWN] = "withdrawn",
+	};
+
+	return password < lengthof(names) ? names[password] : NULL;
 }

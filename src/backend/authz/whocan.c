@@ -98,7 +98,8 @@ list_stored_user(Lister *l, const UserEntry *user)
 				l, (AccessPath) {.role = held->role, .until_s = held->until_s});
 	}
 	add_policy(l);
-	end_subject(l, SUBJECT_STORED_USER, def.name);
+	end_subject(l, user->no_login ? SUBJECT_DISABLED_USER : SUBJECT_STORED_USER,
+				def.name);
 }
 
 /* The record also knows the users that a module of another member has named. */

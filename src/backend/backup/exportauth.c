@@ -54,7 +54,7 @@ exportauth_role(const RoleEntry *role, Buf *out)
 /*
  * A user with an argon2id hash gets no hash, which no password matches.  The
  * option no_password would be wrong: root could never give that user a
- * password.
+ * password.  etcd lacks NOLOGIN, so such a user gets neither a hash nor roles.
  */
 bool
 exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
@@ -68,8 +68,10 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 	if (!utf8_is_valid(name))
 		return false;
 	pbwire_put_bytes(out, ETCD_USER_NAME, name);
-	pbwire_put_bytes(out, ETCD_USER_HASH, hash_for_etcd(phc));
-	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
+	pbwire_put_bytes(out, ETCD_USER_HASH,
+					 user->no_login ? BYTES_EMPTY : hash_for_etcd(phc));
+	for (uint32_t i = 0; !user->no_login && role_names_next(&cursor, &role);
+		 i++)
 	{
 		/* in etcd a role that has an end would stay for ever */
 		if (is_role_for_etcd(v, role) && user_role_until_s(user, i) == 0)
@@ -164,6 +166,14 @@ warn_of_user(const UserEntry *user, MemContext *mcx)
 		elog_warning("user %s is left out: its name is not UTF-8", name);
 		return false;
 	}
+	if (user->no_login)
+	{
+		elog_warning(
+			"user %s has NOLOGIN, and loses the password and all roles", name);
+		return false;
+	}
+	if (user->old_cred_rev != 0)
+		elog_warning("user %s loses the retained old password", name);
 	if (!has_hash && !user->no_password)
 		elog_warning("user %s needs a new password", name);
 	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)

@@ -43,20 +43,21 @@ enum
 	PERM_RANGE_END = 3
 };
 
-typedef struct OwnPassword
+/* an operation that waits for the hash of its password */
+typedef struct NewPassword
 {
 	LogOp op;
 	Bytes password;
-} OwnPassword;
+	bool has_grace; /* password_grace applies */
+} NewPassword;
 
 static ReqResult propose_kind(Request *req, LogOpKind kind);
 static ErrCode check_new_user(const LogOp *op, Bytes password);
 static ErrCode check_new_phc(Bytes password, Bytes phc);
 static bool is_admin(const Request *req);
-static ReqResult change_own_password(Request *req, const LogOp *op,
-									 Bytes password);
+static ReqResult change_own_password(Request *req, const NewPassword *change);
 static ReqResult on_login_checked(Request *req, const AuthReply *reply);
-static ReqResult propose_hashed(Request *req, const LogOp *op, Bytes password);
+static ReqResult propose_hashed(Request *req, const NewPassword *change);
 static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
 static ErrCode check_permission(
@@ -128,7 +129,7 @@ command_user_add(Request *req)
 	if (op.user.no_password)
 		return request_propose(req, &op, NULL);
 	/* an empty password is allowed, unlike no password */
-	return propose_hashed(req, &op, password);
+	return propose_hashed(req, &(NewPassword) {.op = op, .password = password});
 }
 
 ReqResult
@@ -157,6 +158,8 @@ command_user_change_password(Request *req)
 		.kind = LOGOP_USER_CHANGE_PASSWORD,
 		.user.name = bytes_from_cstr(message->name),
 	};
+	const NewPassword change = {
+		.op = op, .password = password, .has_grace = true};
 	ErrCode error = request_permit(req, &op);
 
 	if (error == ERR_NONE)
@@ -164,11 +167,32 @@ command_user_change_password(Request *req)
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	if (!is_admin(req))
-		return change_own_password(req, &op, password);
+		return change_own_password(req, &change);
 	if (password.len > 0)
-		return propose_hashed(req, &op, password);
+		return propose_hashed(req, &change);
 	op.user.phc = with_grace(req, phc);
 	return request_propose(req, &op, NULL);
+}
+
+/* ALTER USER ... PASSWORD with a clause that retains or discards the old one.
+ */
+ReqResult
+command_set_password(Request *req, const LogOp *op, Bytes password)
+{
+	NewPassword change = {
+		.op = *op,
+		.password = secret_take(
+			req, mcx_strndup(req->mcx, password.data, password.len)),
+	};
+	ErrCode error = request_permit(req, &change.op);
+
+	Assert(logop_changes_password(op) && change.password.len > 0);
+	if (error == ERR_NONE)
+		error = check_new_user(op, password);
+	if (error != ERR_NONE)
+		return request_fail(req, error);
+	return is_admin(req) ? propose_hashed(req, &change) :
+						   change_own_password(req, &change);
 }
 
 ReqResult
@@ -351,13 +375,11 @@ is_admin(const Request *req)
  * would get round the modules that check new passwords.
  */
 static ReqResult
-change_own_password(Request *req, const LogOp *op, Bytes password)
+change_own_password(Request *req, const NewPassword *change)
 {
-	const OwnPassword change = {*op, password};
-
-	if (password.len == 0)
+	if (change->password.len == 0)
 		return request_fail(req, ERR_PERMISSION_DENIED);
-	req->handler.state = mcx_memdup(req->mcx, &change, sizeof(change));
+	req->handler.state = mcx_memdup(req->mcx, change, sizeof(*change));
 	return request_call_service(
 		req,
 		&(ServiceRequest) {.kind = SERVICE_RECENT_LOGIN,
@@ -368,20 +390,20 @@ change_own_password(Request *req, const LogOp *op, Bytes password)
 static ReqResult
 on_login_checked(Request *req, const AuthReply *reply)
 {
-	const OwnPassword *change = req->handler.state;
+	const NewPassword *change = req->handler.state;
 
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
-	return propose_hashed(req, &change->op, change->password);
+	return propose_hashed(req, change);
 }
 
-/* Let the authenticator hash the password, and propose *op with the hash. */
+/* Let the authenticator hash the password, and propose the operation. */
 static ReqResult
-propose_hashed(Request *req, const LogOp *op, Bytes password)
+propose_hashed(Request *req, const NewPassword *change)
 {
 	Assert(req->auth.was_permitted);
-	req->handler.state = mcx_memdup(req->mcx, op, sizeof(*op));
-	return secret_hash(req, op->user.name, password, on_hashed);
+	req->handler.state = mcx_memdup(req->mcx, change, sizeof(*change));
+	return secret_hash(req, change->op.user.name, change->password, on_hashed);
 }
 
 /*
@@ -391,16 +413,15 @@ propose_hashed(Request *req, const LogOp *op, Bytes password)
 static ReqResult
 on_hashed(Request *req, const AuthReply *reply)
 {
-	LogOp *op = req->handler.state;
+	NewPassword *change = req->handler.state;
+	LogOp *op = &change->op;
 
-	Assert(op->kind == LOGOP_USER_ADD ||
-		   op->kind == LOGOP_USER_CHANGE_PASSWORD);
+	Assert(op->kind == LOGOP_USER_ADD || logop_changes_password(op));
 	if (reply->error != ERR_NONE)
 		return secret_fail_hash(req, reply);
 	/* the reply is valid only during this call, which encodes the entry */
-	op->user.phc = op->kind == LOGOP_USER_CHANGE_PASSWORD ?
-					   with_grace(req, reply->text) :
-					   reply->text;
+	op->user.phc =
+		change->has_grace ? with_grace(req, reply->text) : reply->text;
 	return request_propose(req, op, NULL);
 }
 

@@ -13,6 +13,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "utils/clock.h"
+#include "utils/guc.h"
 
 /* this layer and below */
 #include "admin.h"
@@ -43,6 +44,7 @@ static void add_step(Planner *p, RpcId rpc, void *message);
 static bool change_permissions(Planner *p);
 static void note_temporary_roles(Planner *p, const PermStatement *change);
 static bool alter_user(Planner *p);
+static bool change_password(Planner *p);
 static bool has_no_password(const char *name);
 static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
@@ -172,6 +174,9 @@ change_permissions(Planner *p)
 	add_logop(p, &op);
 	if (p->is_admin)
 		note_temporary_roles(p, &op.statement);
+	if (p->statement->user_clause == USER_CLAUSE_NOLOGIN)
+		p->plan->notice =
+			"a certificate or a module can still authenticate this user; ALTER USER ... NOLOGIN prevents that";
 	return true;
 }
 
@@ -201,21 +206,25 @@ note_temporary_roles(Planner *p, const PermStatement *change)
 }
 
 /*
- * For a user without a password, the request would succeed and change nothing,
- * as in etcd.
+ * Plan ALTER USER.  For a user without a password, a new one would succeed and
+ * change nothing, as in etcd.
  */
 static bool
 alter_user(Planner *p)
 {
+	static const UserAction actions[] = {
+		[USER_CLAUSE_RETAIN] = USER_RETAIN_PASSWORD,
+		[USER_CLAUSE_DISCARD] = USER_DISCARD_PASSWORD,
+		[USER_CLAUSE_NOLOGIN] = USER_NOLOGIN,
+		[USER_CLAUSE_LOGIN] = USER_LOGIN,
+	};
 	const Statement *s = p->statement;
-	Etcdserverpb__AuthUserChangePasswordRequest *m =
-		NEW_MESSAGE(p, Etcdserverpb__AuthUserChangePasswordRequest,
-					ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT);
+	LogOp op = {.kind = LOGOP_USER_ALTER,
+				.user.name = bytes_from_cstr(s->names[0]),
+				.user.action = actions[s->user_clause],
+				.user.is_forced = s->is_forced};
 
-	if (!s->has_password)
-		return console_fail(p->error, "0A000",
-							"the password of a user cannot be removed");
-	if (p->is_admin && has_no_password(s->names[0]))
+	if (s->has_password && p->is_admin && has_no_password(s->names[0]))
 	{
 		(void) console_fail(
 			p->error, "55000",
@@ -226,6 +235,35 @@ alter_user(Planner *p)
 			"DROP USER and CREATE USER ... PASSWORD make the user anew, with IN ROLE for the roles.");
 		return false;
 	}
+	if (s->user_clause == USER_CLAUSE_NONE)
+		return change_password(p);
+	if (s->has_password &&
+		(s->password.len == 0 || s->password.data[0] == '\0'))
+		return console_fail(p->error, "22023", "the new password is empty");
+	if (!permsql_read_until(s, p->mcx, &op.user.until_s, p->error))
+		return false;
+	/* every data format can replace a password that has leaked */
+	if (s->has_password && s->user_clause == USER_CLAUSE_DISCARD)
+		op.kind = LOGOP_USER_CHANGE_PASSWORD;
+	add_logop(p, &op);
+	return true;
+}
+
+/* A new password without a clause is etcd's call, so password_grace applies. */
+static bool
+change_password(Planner *p)
+{
+	const Statement *s = p->statement;
+	Etcdserverpb__AuthUserChangePasswordRequest *m =
+		NEW_MESSAGE(p, Etcdserverpb__AuthUserChangePasswordRequest,
+					ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT);
+
+	if (!s->has_password)
+		return console_fail(p->error, "0A000",
+							"the password of a user cannot be removed");
+	if (guc_password_grace > 0)
+		p->plan->notice =
+			"password_grace keeps the old password valid; if it has leaked, add DISCARD OLD PASSWORD";
 	m->name = (char *) s->names[0];
 	m->password = text_of(p, s->password);
 	add_step(p, RPC_AUTH_USER_CHANGE_PASSWORD, m);

@@ -93,7 +93,12 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 				user.roles[user.nroles++] = user.roles[j];
 		}
 		if (reportrows_can_quote(user.name) && (is_whole || user.nroles > 0))
+		{
 			changes.users[changes.nusers++] = user;
+			if (auth_user(v, user.name)->no_login)
+				report->notice =
+					"some of these users have NOLOGIN, which a file of permissions neither sets nor removes";
+		}
 	}
 	write_changes(&w, &changes);
 }

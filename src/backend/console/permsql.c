@@ -25,22 +25,32 @@ bool
 permsql_read(const Statement *s, MemContext *mcx, PermStatement *result,
 			 ConsoleError *error)
 {
-	const int64_t now_s = clock_realtime_s();
-
 	*result = translate(s, mcx);
-	if (!sql_read_until(s, now_s, &result->until_s, error))
+	if (!permsql_read_until(s, mcx, &result->until_s, error))
 		return false;
-	if (result->until_s != 0 && result->until_s <= now_s)
-		return console_fail(
-			error, "22008",
-			"the time after UNTIL has passed; the server's time is %s",
-			reportrows_time(mcx, now_s));
 	if (permstatement_is_valid(result))
 		return true;
 	(void) console_fail(error, "54000",
 						"the statement names too many users or roles");
 	strcpy(error->hint, "Divide it into several statements.");
 	return false;
+}
+
+/* Read the time after UNTIL, which must lie in the future. */
+bool
+permsql_read_until(const Statement *s, MemContext *mcx, int64_t *until_s,
+				   ConsoleError *error)
+{
+	const int64_t now_s = clock_realtime_s();
+
+	if (!sql_read_until(s, now_s, until_s, error))
+		return false;
+	if (*until_s != 0 && *until_s <= now_s)
+		return console_fail(
+			error, "22008",
+			"the time after UNTIL has passed; the server's time is %s",
+			reportrows_time(mcx, now_s));
+	return true;
 }
 
 /* Try the statement on a model, and put a refusal into words. */

@@ -613,6 +613,7 @@ put_path(Reporter *r, const AccessPath *path)
 	};
 	static const char *const subjects[] = {
 		[SUBJECT_STORED_USER] = "",
+		[SUBJECT_DISABLED_USER] = "disabled by NOLOGIN: ",
 		[SUBJECT_MODULE_USER] = "user of a module: ",
 		[SUBJECT_ANY_MODULE_USER] = "any user of a module: ",
 		[SUBJECT_ANY_CLIENT] = "any client: ",

@@ -401,6 +401,8 @@ propose(Request *req)
 
 	if (op.kind == LOGOP_STATEMENT)
 		return command_perm_statement(req, &op.statement, subreq->password);
+	if (logop_changes_password(&op))
+		return command_set_password(req, &op, *subreq->password);
 	return request_propose(req, &op, NULL);
 }
 

@@ -233,9 +233,14 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 		put_parts(&text, &access->op->statement, buf_bytes(&members), error);
 		return queue_decision(req, buf_bytes(&text), error);
 	}
-	buf_printf(&text, "\"class\":\"%s\",\"rpc\":\"%s/%s\"",
-			   class_of(req, access, error),
-			   strrchr(req->rpc->service, '.') + 1, req->rpc->method);
+	buf_printf(&text,
+			   "\"class\":\"%s\",\"rpc\":", class_of(req, access, error));
+	/* one search finds every new password, whichever statement has set it */
+	if (access->op != NULL && logop_changes_password(access->op))
+		buf_printf(&text, "\"Auth/UserChangePassword\"");
+	else
+		buf_printf(&text, "\"%s/%s\"", strrchr(req->rpc->service, '.') + 1,
+				   req->rpc->method);
 	buf_append(&text, members.data, members.len);
 	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
 	{
@@ -458,6 +463,8 @@ put_auth_change(Buf *out, const LogOp *op)
 		put_key(out, "target_user", *target.user);
 	if (target.role != NULL)
 		put_key(out, "target_role", *target.role);
+	if (target.action != NULL)
+		buf_printf(out, ",\"action\":\"%s\"", target.action);
 	if (target.until_s != NULL)
 		buf_printf(out, ",\"until\":%" PRId64, *target.until_s);
 	if (target.perm_type != NULL)

@@ -29,8 +29,10 @@ STATEMENT("CREATE USER",
 		  "Add a user.  Without a password the user logs in with a certificate.",
 		  "CREATE USER alice PASSWORD 'correct horse' IN ROLE app;")
 STATEMENT("ALTER USER",
-		  "ALTER USER name PASSWORD 'x'",
-		  "Give a user a new password.  \\password does it without showing it.",
+		  "ALTER USER name PASSWORD 'x' [RETAIN CURRENT PASSWORD [UNTIL 'time']]\n"
+		  "ALTER USER name [PASSWORD 'x'] DISCARD OLD PASSWORD\n"
+		  "ALTER USER name LOGIN | NOLOGIN [FORCE]",
+		  "Change a password, or disable a user.  \\password sets one without showing it.",
 		  "ALTER USER alice PASSWORD 'battery staple';")
 STATEMENT("DROP USER",
 		  "DROP USER [IF EXISTS] name, ...",

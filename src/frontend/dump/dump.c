@@ -358,6 +358,10 @@ dump_user(const UserEntry *user, bool shows_hash)
 	for (uint32_t i = 0; user->first_end_s != 0 && i < user->nroles; i++)
 		printf("%s%" PRId64 "%s", i == 0 ? ",\"roles_until\":[" : ",",
 			   user_role_until_s(user, i), i + 1 == user->nroles ? "]" : "");
+	if (user->no_login)
+		printf(",\"no_login\":true");
+	if (user->old_cred_rev != 0)
+		printf(",\"old_password_until\":%" PRId64, user->old_until_s);
 	if (shows_hash && phc.len > 0)
 		put_text("password_hash", passwordpair_split(phc).current);
 }

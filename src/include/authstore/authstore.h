@@ -12,6 +12,10 @@
  * So when a user is deleted, added again or gets a new password, only the
  * tokens of this user become invalid, and at once.
  *
+ * If the old password is retained, the user also keeps its credential revision.
+ * Earlier tokens and new logins with the old password have that revision, so
+ * exactly these become invalid when the old password is discarded.
+ *
  * Rules and errors: doc/reference/etcd-auth.md 1, 2, 6, 7.
  */
 #ifndef AUTHSTORE_AUTHSTORE_H
@@ -62,6 +66,11 @@ typedef struct UserEntry
 {
 	CowItem item; /* the name */
 	uint64_t cred_rev;
+	/* of the old password; 0: there is none, or it dates from before format 6
+	 */
+	uint64_t old_cred_rev;
+	/* when the old password expires; 0: there is none; CLOCK_MAX_S: never */
+	int64_t old_until_s;
 	int64_t
 		first_end_s; /* the least Membership.until_s but 0; 0: there is none */
 	uint32_t size;	 /* of the whole item */
@@ -74,6 +83,7 @@ typedef struct UserEntry
 	uint32_t roles_offset; /* up to the end of the item, nroles times: u32
 							  length, bytes; sorted */
 	bool no_password;
+	bool no_login; /* ALTER USER ... NOLOGIN: all credentials are refused */
 	bool is_admin; /* holds the role root */
 	/*
 	 * what stands before the salt, such as "$argon2id$v=19$m=65536,t=3,p=1";
@@ -142,6 +152,8 @@ typedef struct UserDef
 
 /* ---- reading ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
+/* Are tokens with this credential revision valid?  user may be NULL. */
+extern bool user_accepts_revision(const UserEntry *user, uint64_t cred_rev);
 /* root, and the predefined roles above */
 extern bool auth_role_is_predefined(Bytes role);
 /* The same in the data format of v.  Apply must use this one. */
@@ -243,7 +255,8 @@ typedef struct AuthSink
 	void (*on_user)(void *arg, Bytes name, const UserEntry *entry);
 	void (*on_role)(void *arg, Bytes name, const RoleEntry *entry);
 	void (*on_auth)(void *arg, const StoreVersion *draft);
-	/* the tokens of this user are invalid now; an empty name means all users */
+	/* some or all tokens of this user are invalid now; empty: all of all users
+	 */
 	void (*on_tokens_invalid)(void *arg, Bytes user);
 	/* after on_user, if the user is new */
 	void (*on_user_added)(void *arg, Bytes name);

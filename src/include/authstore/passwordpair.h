@@ -3,9 +3,9 @@
  *    The passwords of a user: the current one and, for some time, the one
  *    before it.
  *
- * With the setting password_grace, programs can get a new password one after
- * the other.  The store keeps both hashes as one text, wherever a user has a
- * hash:
+ * With RETAIN CURRENT PASSWORD or password_grace, programs can switch to a new
+ * password one after the other.  The store keeps both hashes as one text,
+ * wherever a user has a hash:
  *
  *  hash                             one password
  *  hash \n until " " earlier-hash   two; until: seconds since 1970 in decimal
@@ -37,6 +37,10 @@ extern PasswordPair passwordpair_split(Bytes text);
  */
 extern Bytes passwordpair_change(Bytes change, Bytes old,
 								 uint8_t out[AUTH_MAX_PHC_BYTES]);
+
+/* The text of two passwords, in out.  Empty if one is missing or too long. */
+extern Bytes passwordpair_join(const PasswordPair *pair,
+							   uint8_t out[AUTH_MAX_PHC_BYTES]);
 
 /* Thread: apply.  The same with another hash of the current password. */
 extern Bytes passwordpair_rehash(Bytes hash, Bytes old,

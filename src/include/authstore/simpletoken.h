@@ -89,7 +89,8 @@ extern void simpletoken_log_out(const SimpleTokenChange *change,
 /* Returns false if there is no such token. */
 extern bool simpletoken_revoke(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);
-/* Remove the tokens of a stored user; with an empty name, all tokens. */
+/* Remove the tokens that a stored user no longer accepts; with an empty name,
+ * all tokens. */
 extern void simpletoken_invalidate_all(const SimpleTokenChange *change,
 									   Bytes user);
 

@@ -61,6 +61,14 @@ extern ReqResult command_role_grant_permission(Request *req);
 extern ReqResult command_role_revoke_permission(Request *req);
 
 /*
+ * Not an RPC: the console proposes an operation for which
+ * logop_changes_password() is true, regardless of password_grace.  The password
+ * must not be empty, and is copied.  The name lasts as long as the request.
+ */
+extern ReqResult command_set_password(Request *req, const LogOp *op,
+									  Bytes password);
+
+/*
  * permchange.c.  Not an RPC: the console runs a valid statement with it, whose
  * texts last as long as the request.  password: of CREATE USER, or NULL; it is
  * copied.  The response is one byte: 0 if there was nothing to change.

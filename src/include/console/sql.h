@@ -49,8 +49,8 @@ typedef enum StatementKind
 	/* users, roles, permissions */
 	STATEMENT_CREATE_USER, /* names[0], password, has_password, roles (IN ROLE)
 							*/
-	STATEMENT_ALTER_USER,  /* names[0], password, has_password (false: PASSWORD
-							  NULL) */
+	STATEMENT_ALTER_USER,  /* names[0], password, has_password (false: NULL or
+							  none), user_clause */
 	STATEMENT_DROP_USER,   /* names, if_exists */
 	STATEMENT_CREATE_ROLE, /* names */
 	STATEMENT_DROP_ROLE,   /* names, if_exists */
@@ -92,6 +92,16 @@ typedef enum StatementKind
 	STATEMENT_RELOAD
 } StatementKind;
 
+/* what CREATE USER or ALTER USER says apart from a password and roles */
+typedef enum UserClause
+{
+	USER_CLAUSE_NONE,
+	USER_CLAUSE_RETAIN,	 /* RETAIN CURRENT PASSWORD; until */
+	USER_CLAUSE_DISCARD, /* DISCARD OLD PASSWORD */
+	USER_CLAUSE_NOLOGIN, /* is_forced */
+	USER_CLAUSE_LOGIN
+} UserClause;
+
 /* WITH TLS, WITHOUT TLS */
 typedef enum StatementTls
 {
@@ -129,6 +139,7 @@ typedef struct Statement
 	bool has_revision; /* IF REVISION number */
 	bool has_password;
 	Bytes password; /* the caller wipes it */
+	UserClause user_clause;
 	uint32_t access;
 	KeyRange keys;
 	Bytes value;

@@ -75,6 +75,8 @@ ERR(ERR_BAD_LEADER_TRANSFEREE, 9, 400, "22023", "etcdserver: bad leader transfer
 ERR(ERR_NO_INFLIGHT_DOWNGRADE, 9, 400, "55000", "etcdserver: no inflight downgrade job")
 ERR(ERR_TOO_MANY_MEMBERS, 9, 400, "54000", "claviger: a cluster has at most 64 members")
 ERR(ERR_NO_PEER_PORT, 9, 400, "55000", "claviger: this member cannot listen for other members; its log names the setting to change")
+ERR(ERR_CANNOT_RETAIN, 9, 400, "55000", "claviger: the user has no password that can be retained")
+ERR(ERR_NOLOGIN_LOCKS_OUT, 9, 400, "55000", "claviger: disabling root or the last administrator could lock you out; add FORCE to do it anyway")
 ERR(ERR_NEEDS_FORMAT, 9, 400, "55000", "claviger: this needs a newer data format; upgrade all members and run FINALIZE UPGRADE")
 ERR(ERR_FORMAT_NOT_AGREED, 9, 400, "55000", "claviger: not all members are connected and support the data format")
 ERR(ERR_PARTLY_DONE, 9, 400, "40003", "claviger: only some parts of the statement were carried out")

@@ -85,7 +85,7 @@ work(void)
 	if (!tokenqueue_is_empty() || mailbox_has_more(MAILBOX_VALUE_KEYS))
 		next_ms = 0;
 	next_ms = clock_earlier(next_ms, token_ttl_work());
-	next_ms = clock_earlier(next_ms, role_expiry_work());
+	next_ms = clock_earlier(next_ms, expiry_work());
 	/* after validate_work(), which may add a token that expires */
 	next_ms = clock_earlier(next_ms, revalidate_work());
 	next_ms = clock_earlier(next_ms, login_work());

@@ -5,7 +5,7 @@
  * A file calls only files in lower rows.  The README says what each is for.
  *
  *  authenticator.c
- *  login.c  rescue.c  staleness_probe.c  role_expiry.c
+ *  login.c  rescue.c  staleness_probe.c  expiry.c
  *  validate.c  faildelay.c
  *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
  *  authconfig.c  authreply.c  keyissue.c  moduleuser.c
@@ -105,8 +105,8 @@ extern int64_t login_work(void);
 
 /* Learn how long the slowest hash takes, before the first login fails. */
 extern void faildelay_measure(void);
-/* The user will have this hash, besides the present one. */
-extern void faildelay_measure_change(Bytes user, const char *phc);
+/* Before each login: the same for passwords that have been retained since. */
+extern void faildelay_measure_retained(void);
 /*
  * Called for each finished job.  Frees the jobs that faildelay.c has submitted;
  * they have no owner.
@@ -148,9 +148,9 @@ extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *token);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t token_ttl_work(void);
 
-/* ---- role_expiry.c ---- */
+/* ---- expiry.c ---- */
 /* Returns how long to sleep at most. */
-extern int64_t role_expiry_work(void);
+extern int64_t expiry_work(void);
 
 /* ---- staleness_probe.c ---- */
 /* Returns how long to sleep at most; -1: until woken. */

@@ -34,8 +34,9 @@ static int64_t slowest_ms;
 static int64_t slowest_before_ms;
 static int64_t window_ms;
 static uint32_t nmeasurements; /* that are not done */
+static uint64_t measured_cost; /* of the costliest user who was measured */
 
-static void find_costliest(HashJob *job);
+static uint64_t find_costliest(HashJob *job, bool only_retained);
 static uint64_t cost_of(const PasswordPair *pair);
 static void set_hashes(HashJob *job, const PasswordPair *pair);
 static HashJob *make_job(void);
@@ -50,23 +51,33 @@ faildelay_measure(void)
 		window_ms = clock_monotonic_ms();
 	/* without a hash, it takes as long as one of the present cost */
 	submit(make_job());
-	find_costliest(job);
+	measured_cost = find_costliest(job, false);
 	submit(job);
 }
 
+/* The password may have been changed at another member, so look at the store.
+ */
 void
-faildelay_measure_change(Bytes user, const char *phc)
+faildelay_measure_retained(void)
 {
-	HashJob *job = make_job();
-	uint8_t text[AUTH_MAX_PHC_BYTES];
-	PasswordPair pair = {.current = bytes_from_cstr(phc)};
-	const UserEntry *entry = auth_user(store_pin(), user);
+	static uint64_t seen_revision;
+	const uint64_t revision = store_pin()->auth_revision;
+	HashJob *job;
+	uint64_t cost;
 
-	if (entry != NULL)
-		pair.earlier = passwordpair_split(user_phc(entry, text)).current;
-	set_hashes(job, &pair);
 	store_unpin();
-	submit(job);
+	if (revision == seen_revision)
+		return;
+	seen_revision = revision;
+	job = make_job();
+	cost = find_costliest(job, true);
+	if (cost > measured_cost)
+	{
+		measured_cost = cost;
+		submit(job);
+	}
+	else
+		free(job);
 }
 
 /*
@@ -110,10 +121,10 @@ faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 
 /*
  * Copy the hashes of the user whose check costs most into the job; nothing if
- * there is no user.
+ * there is no user.  Returns that cost.
  */
-static void
-find_costliest(HashJob *job)
+static uint64_t
+find_costliest(HashJob *job, bool only_retained)
 {
 	const StoreVersion *v = store_pin();
 	uint64_t most = 0;
@@ -121,10 +132,13 @@ find_costliest(HashJob *job)
 	COWTREE_FOREACH (item, &v->users)
 	{
 		uint8_t text[AUTH_MAX_PHC_BYTES];
-		PasswordPair pair =
-			passwordpair_split(user_phc((const UserEntry *) item, text));
+		const UserEntry *user = container_of(item, UserEntry, item);
+		PasswordPair pair;
 		uint64_t cost;
 
+		if (only_retained && user->old_until_s == 0)
+			continue;
+		pair = passwordpair_split(user_phc(user, text));
 		if (pair.until_s <= clock_realtime_ms() / 1000)
 			pair.earlier = BYTES_EMPTY;
 		cost = cost_of(&pair);
@@ -134,6 +148,7 @@ find_costliest(HashJob *job)
 		set_hashes(job, &pair);
 	}
 	store_unpin();
+	return most;
 }
 
 static uint64_t

@@ -246,7 +246,7 @@ verify_hash(HashJob *job)
 	if (result == PASSWORD_MISMATCH && job->earlier_phc[0] != '\0')
 	{
 		result = password_check(password, bytes_from_cstr(job->earlier_phc));
-		job->matches = result == PASSWORD_MATCHES;
+		job->matches = job->matches_earlier = result == PASSWORD_MATCHES;
 		return;
 	}
 	job->matches = result == PASSWORD_MATCHES && !is_malformed;

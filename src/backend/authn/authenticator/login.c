@@ -20,7 +20,8 @@
  *
  * A login that must fail is hashed all the same, so that it takes as long as
  * one with a wrong password, and gets the same error: an unknown user, a user
- * without a password, a rule that refuses, a module that locks the user out.
+ * without a password or with NOLOGIN, a rule that refuses, a module that locks
+ * the user out.
  *
  * How long a hash takes differs between users.  So a refusal waits until the
  * slowest hash would be done (faildelay.c).  Without that, its time would tell
@@ -102,6 +103,7 @@ typedef struct PasswordWork
 	const HbaRule *rule;	/* the last one whose module was called */
 	uint64_t rule_serial;	/* for which `rule` is valid */
 	uint64_t cred_rev;		/* credential revision of the user, */
+	uint64_t old_cred_rev;	/* that of the retained password, or 0, */
 	uint64_t auth_revision; /* and auth revision, when the hash was read */
 	/* first part of the new token */
 	char random[TOKEN_RANDOM_CHARS + 1];
@@ -699,7 +701,10 @@ begin_hash(PasswordWork *work)
 		return;
 	}
 	if (work->kind == SERVICE_LOGIN)
+	{
 		look_up_user(work);
+		faildelay_measure_retained();
+	}
 	job->kind = work->kind == SERVICE_LOGIN ? HASH_JOB_VERIFY : HASH_JOB_MAKE;
 	job->owner = work;
 	job->password_len = work->secret.len;
@@ -742,6 +747,11 @@ look_up_user(PasswordWork *work)
 	const UserEntry *user = auth_user(v, buf_bytes(&work->name));
 
 	work->auth_revision = v->auth_revision;
+	if (user != NULL && user->no_login)
+	{
+		work->is_barred = true;
+		work->is_trusted = false;
+	}
 	if (user != NULL && !work->is_barred)
 	{
 		uint8_t text[AUTH_MAX_PHC_BYTES];
@@ -750,6 +760,7 @@ look_up_user(PasswordWork *work)
 		static_assert(AUTH_MAX_PHC_BYTES < PASSWORD_PHC_BYTES,
 					  "a job has room for a hash");
 		work->cred_rev = user->cred_rev;
+		work->old_cred_rev = user->old_cred_rev;
 		if (!user->no_password && pair.current.len > 0)
 			memcpy(work->job.phc, pair.current.data, pair.current.len);
 		if (!user->no_password && pair.earlier.len > 0 &&
@@ -786,8 +797,6 @@ finish_hash(PasswordWork *work)
 		decide(work, job->error);
 	else if (work->kind == SERVICE_HASH)
 	{
-		if (guc_password_grace > 0)
-			faildelay_measure_change(buf_bytes(&work->name), job->phc);
 		authreply_send(&work->requester,
 					   &(AuthReply) {.text = bytes_from_cstr(job->phc)});
 		end_work(work);
@@ -795,6 +804,13 @@ finish_hash(PasswordWork *work)
 	else
 	{
 		work->is_hashed = true;
+		/* date the token back, so that it is withdrawn with the old password */
+		if (job->matches_earlier && work->old_cred_rev != 0 &&
+			!work->is_trusted)
+		{
+			work->auth_revision = work->cred_rev - 1;
+			work->cred_rev = work->old_cred_rev;
+		}
 		work->identity = (Identity) {
 			.kind = IDENTITY_TOKEN,
 			.user = buf_bytes(&work->name),

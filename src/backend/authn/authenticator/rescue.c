@@ -36,7 +36,7 @@ typedef enum RescueStep
 {
 	RESCUE_NOTHING, /* there is no file, or all is done */
 	RESCUE_PASSWORD,
-	RESCUE_ROLE
+	RESCUE_ACCESS /* LOGIN and the role root, if root lacks them */
 } RescueStep;
 
 static RescueStep step;
@@ -116,6 +116,7 @@ find_next(LogOp *op)
 	const UserEntry *root = auth_user(store_pin(), name);
 	bool exists = root != NULL;
 	bool is_admin = exists && root->is_admin;
+	bool no_login = exists && root->no_login;
 
 	store_unpin();
 	if (step == RESCUE_PASSWORD)
@@ -123,12 +124,17 @@ find_next(LogOp *op)
 			.kind = exists ? LOGOP_USER_CHANGE_PASSWORD : LOGOP_USER_ADD,
 			.user = {.name = name, .phc = bytes_from_cstr(phc)},
 		};
+	else if (no_login)
+		*op = (LogOp) {
+			.kind = LOGOP_USER_ALTER,
+			.user = {.name = name, .action = USER_LOGIN},
+		};
 	else
 		*op = (LogOp) {
 			.kind = LOGOP_USER_GRANT_ROLE,
 			.grant = {.user = name, .role = BYTES_LITERAL(AUTH_ROOT_ROLE)},
 		};
-	return step == RESCUE_PASSWORD || !is_admin;
+	return step == RESCUE_PASSWORD || no_login || !is_admin;
 }
 
 /* If it failed, the step is tried again. */
@@ -137,7 +143,7 @@ on_done(void *arg, const Completion *done)
 {
 	is_proposed = false;
 	if (done->error == ERR_NONE)
-		step = RESCUE_ROLE;
+		step = RESCUE_ACCESS;
 }
 
 /* Remove the rescue file, and log whether root has a password now. */

@@ -10,6 +10,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "arraytext.h"
@@ -98,6 +99,10 @@ users_next(RowScan *scan, RowValue *row)
 	row[6] = row_seconds(usage_last_s(usage, USAGE_LOGIN, NULL));
 	row[7] = row_seconds(usage != NULL ? usage->last_s : 0);
 	row[8] = row_seconds(usage_since_s(scan->view->version, usage));
+	row[9] = row_number(!user->no_login);
+	row[10] = row_number(user->old_until_s != 0);
+	if (user->old_until_s != (int64_t) CLOCK_MAX_S)
+		row[11] = row_seconds(user->old_until_s);
 	return ROW_FOUND;
 }
 
@@ -121,6 +126,14 @@ static const RowColumn users_columns[] = {
 		"last_used", PG_TIMESTAMPTZ,
 		"The same for any request; NULL: none since known_since."),
 	COLUMN_KNOWN_SINCE,
+	ROW_COLUMN(
+		"can_login", PG_BOOL,
+		"False after ALTER USER ... NOLOGIN: all credentials are refused."),
+	ROW_COLUMN("has_old_password", PG_BOOL,
+			   "Whether the previous password is retained."),
+	ROW_COLUMN_OR_NULL(
+		"old_password_until", PG_TIMESTAMPTZ,
+		"When the retained password expires; NULL: never, or there is none."),
 };
 
 const RowSource table_users = {

@@ -75,6 +75,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 %token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT
 
 /* words of administration; those of "name" are names elsewhere */
+%token <name> LOGIN RETAIN
 %token TO USER ROLE IF ONLY
 %token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN UPGRADE
 
@@ -726,7 +727,7 @@ optional_words:
 
 setting:
 	name
-	| setting '.' NAME
+	| setting '.' name
 		{ $$ = text_join(p, text_fill(p, "@.@", text_literal(p, $1), text_literal(p, $3))); }
 ;
 
@@ -756,7 +757,7 @@ setting_item:
 user_statement:
 	CREATE USER if_not_exists account user_options
 		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $4)); }
-	| ALTER user_or_role account optional_with PASSWORD password
+	| ALTER user_or_role account optional_with user_change
 		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3)); }
 	| ALTER user_or_role account LIMIT byte_limit ON PREFIX STRING
 		{
@@ -894,7 +895,39 @@ user_option:
 	PASSWORD password
 	| NOLOGIN						{ statement_no_login(p, @1); }
 	| IN ROLE accounts				{ statement_roles(p, $3); }
-	| NAME							{ statement_check_word(p, @1, $1, "login encrypted"); }
+	| LOGIN
+	| NAME							{ statement_check_word(p, @1, $1, "encrypted"); }
+;
+
+user_change:
+	PASSWORD password
+	| PASSWORD STRING retain_password	{ statement_password(p, @2, $2); }
+	| PASSWORD STRING discard_password	{ statement_password(p, @2, $2); }
+	| discard_password
+	| LOGIN							{ p->statement->user_clause = USER_CLAUSE_LOGIN; }
+	| NOLOGIN						{ statement_no_login(p, @1); }
+	| NOLOGIN NAME
+		{
+			statement_check_word(p, @2, $2, "force");
+			statement_no_login(p, @1);
+			p->statement->is_forced = true;
+		}
+;
+
+retain_password:
+	RETAIN NAME PASSWORD until
+		{
+			statement_check_word(p, @2, $2, "current");
+			p->statement->user_clause = USER_CLAUSE_RETAIN;
+		}
+;
+
+discard_password:
+	DISCARD NAME PASSWORD
+		{
+			statement_check_word(p, @2, $2, "old");
+			p->statement->user_clause = USER_CLAUSE_DISCARD;
+		}
 ;
 
 password:
@@ -941,6 +974,9 @@ name:
 	NAME
 	| PASSWORD
 	| NOLOGIN
+	| LOGIN
+	| RETAIN
+	| DISCARD						{ $$ = "discard"; }
 	| KEY
 	| PREFIX
 	| RANGE

@@ -59,8 +59,6 @@ typedef struct Parser
 	bool in_query;	 /* which words are keywords? */
 	Bytes secret;	 /* a password, to be wiped */
 
-	bool has_no_login; /* statement.c: NOLOGIN */
-
 	/* scope.c, query.c */
 	struct Scope *scope;	 /* of the innermost SELECT */
 	struct NamedQuery *with; /* the newest first */

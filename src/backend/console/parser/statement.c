@@ -132,14 +132,15 @@ is_verifier(Bytes password)
 void
 statement_no_login(Parser *p, uint32_t at)
 {
-	p->has_no_login = true;
+	p->statement->user_clause = USER_CLAUSE_NOLOGIN;
 	check_login(p, at);
 }
 
 static void
 check_login(Parser *p, uint32_t at)
 {
-	if (p->has_no_login && p->statement->has_password)
+	if (p->statement->user_clause == USER_CLAUSE_NOLOGIN &&
+		p->statement->has_password)
 		parser_fail_hint(
 			p, at, "42601", "NOLOGIN excludes a password",
 			"A user without a password can log in with a certificate only.");

@@ -542,7 +542,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 	if (!store_authenticates(apply->draft))
 		return ERR_AUTH_NOT_ENABLED;
 	if (op->authenticate.is_stored ?
-			user == NULL || user->cred_rev != op->authenticate.cred_rev :
+			!user_accepts_revision(user, op->authenticate.cred_rev) :
 			user != NULL || !simpletoken_owner_fits(op->authenticate.user,
 													op->authenticate.roles))
 		return ERR_AUTH_FAILED;

@@ -34,10 +34,11 @@ typedef struct HashJob
 									 empty: no password matches */
 	/* VERIFY: matches as well; empty: none */
 	char earlier_phc[PASSWORD_PHC_BYTES];
-	PasswordCost cost; /* set by hashpool_submit() */
-	bool is_fast;	   /* likewise: the job is in the fast lane */
-	ErrCode error;	   /* result; if set, there is no other result */
-	bool matches;	   /* VERIFY: the result */
+	PasswordCost cost;	  /* set by hashpool_submit() */
+	bool is_fast;		  /* likewise: the job is in the fast lane */
+	ErrCode error;		  /* result; if set, there is no other result */
+	bool matches;		  /* VERIFY: the result */
+	bool matches_earlier; /* VERIFY: the match is with earlier_phc */
 	/*
 	 * VERIFY: if the password matches and its hash is outdated, a new one; else
 	 * empty

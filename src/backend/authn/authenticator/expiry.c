@@ -1,12 +1,14 @@
 /*
- * role_expiry.c
- *    The leader revokes the roles that were granted until a time that has come.
+ * expiry.c
+ *    The leader ends the roles and retained passwords whose time has come.
  *
  * Apply reads no clock, so the entry has the leader's time.  It revokes only
  * what has ended by then.  So it may arrive late or twice, and a grant that was
  * extended meanwhile stays.
  *
  * No request waits for this entry, because authorize() ignores an ended role.
+ * Likewise a login ignores an expired password; only its tokens last until the
+ * entry is applied.
  */
 #include "server.h"
 
@@ -24,51 +26,56 @@
 static bool is_proposed;
 static int64_t due_ms;
 
-static int64_t find_first_end_s(void);
+static LogOpKind find_due(int64_t now_s);
 static void on_applied(void *arg, const Completion *done);
 
+/* Propose an entry if something has expired. */
 int64_t
-role_expiry_work(void)
+expiry_work(void)
 {
 	const int64_t now_ms = clock_monotonic_ms();
 
 	if (now_ms >= due_ms)
 	{
-		LogOp op = {.kind = LOGOP_ROLES_EXPIRED,
-					.expired_s = clock_realtime_s()};
-		int64_t end_s;
+		LogOp op = {.expired_s = clock_realtime_s()};
 
 		due_ms = now_ms + POLL_MS;
 		if (!is_proposed && auxprocess_is_leader() &&
-			(end_s = find_first_end_s()) != 0 && end_s <= op.expired_s)
+			(op.kind = find_due(op.expired_s)) != 0)
 			is_proposed = auxprocess_propose(&op, on_applied, NULL);
 	}
 	return due_ms - now_ms;
 }
 
-/* 0: no role has an end.  The users are read only after a change. */
-static int64_t
-find_first_end_s(void)
+/* The kind of entry that is due, or 0.  Users are read only after a change. */
+static LogOpKind
+find_due(int64_t now_s)
 {
 	static uint64_t auth_revision;
-	static int64_t first_end_s;
+	static int64_t role_end_s = INT64_MAX;
+	static int64_t password_end_s = INT64_MAX;
 	const StoreVersion *v = store_pin();
 
 	if (v->auth_revision != auth_revision)
 	{
 		auth_revision = v->auth_revision;
-		first_end_s = 0;
+		role_end_s = password_end_s = INT64_MAX;
 		COWTREE_FOREACH (item, &v->users)
 		{
-			const int64_t end_s =
-				container_of(item, UserEntry, item)->first_end_s;
+			const UserEntry *user = container_of(item, UserEntry, item);
 
-			if (end_s != 0 && (first_end_s == 0 || end_s < first_end_s))
-				first_end_s = end_s;
+			if (user->first_end_s != 0)
+				role_end_s = clock_earlier(role_end_s, user->first_end_s);
+			/* never true before format 6, which introduces the entry */
+			if (user->old_cred_rev != 0)
+				password_end_s =
+					clock_earlier(password_end_s, user->old_until_s);
 		}
 	}
 	store_unpin();
-	return first_end_s;
+	if (password_end_s <= now_s)
+		return LOGOP_PASSWORDS_EXPIRED;
+	return role_end_s <= now_s ? LOGOP_ROLES_EXPIRED : 0;
 }
 
 static void
