@@ -42,6 +42,7 @@
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/procstat_credential.h"
 #include "storage/ipc/procstat_watch.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
@@ -1012,6 +1013,23 @@ procstat_watch_add(const KeyRange *range, Bytes user)
 void
 procstat_watch_remove(int place)
 {
+}
+
+int
+procstat_credential_add(const Identity *identity)
+{
+	return -1;
+}
+
+void
+procstat_credential_remove(int handle)
+{
+}
+
+TokenPassword
+token_password(const StoreVersion *v, const Identity *identity)
+{
+	return TOKEN_PASSWORD_NONE;
 }
 
 void

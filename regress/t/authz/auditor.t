@@ -25,7 +25,8 @@ QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
 # the tables in which an auditor sees what root sees, and their columns that do not change between two queries
 AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'role_limits', 'usage', 'denials',
                          'watches', 'hba_file_rules', 'modules'], '*')
-AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name')
+AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name',
+               session_credentials='session, username, fingerprint')
 CLOSED = ['keys', 'history', 'leases', 'lease_keys', 'processes', 'settings', 'log', 'certificates', 'corruption_checks', 'encryption',
           'storage', 'metrics', 'calls', 'call_history']
 OPEN_TO_ALL = ['alarms']

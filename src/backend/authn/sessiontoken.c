@@ -23,6 +23,7 @@
 #include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authn/token_simple.h"
+#include "storage/ipc/procstat_credential.h"
 
 /* these entries are not evicted, and each has a request in the mailbox queue */
 #define MAX_HITS (SESSIONAUTH_TOKENS / 4)
@@ -36,6 +37,7 @@ typedef struct SessionToken
 	uint64_t incarnation;	 /* 0: the slot is free */
 	MemContext *mcx;		 /* has the texts of identity; NULL: none yet */
 	Identity identity;
+	int procstat_handle; /* of identity, unless mcx is NULL */
 	Bytes sources;		 /* of its policy; in mcx */
 	bool is_revocable;	 /* see AuthReply */
 	bool is_hit;		 /* the check of a hit is under way */
@@ -314,6 +316,9 @@ is_spared(const SessionToken *entry)
 static void
 set_identity(SessionToken *entry, const Identity *identity)
 {
+	if (entry->mcx != NULL)
+		procstat_credential_remove(entry->procstat_handle);
+	entry->procstat_handle = procstat_credential_add(identity);
 	mcx_destroy(entry->mcx);
 	entry->mcx = mcx_create(NULL, "session token");
 	entry->identity = identity_copy(entry->mcx, identity);
@@ -346,5 +351,7 @@ destroy(SessionToken *removed)
 {
 	secret_wipe(removed->text.data, removed->text.len);
 	buf_free(&removed->text);
+	if (removed->mcx != NULL)
+		procstat_credential_remove(removed->procstat_handle);
 	mcx_destroy(removed->mcx);
 }

@@ -1,6 +1,6 @@
 /*
  * memberrows.c
- *    The rows that other members have in sessions, denials and watches.
+ *    The rows that other members have in cluster-wide tables, such as sessions.
  *
  * The backend asks one member after the other, for each table, for each page.
  * After a failure it asks that member no more, so a statement waits only once
@@ -47,6 +47,7 @@ static const char *take_page(MemberRows *rows, const RowSource *source,
 							 Cursor reply);
 static const char *give_up_member(MemberRows *rows, Bytes reason);
 static const char *make_warning(const MemberRows *rows, Bytes reason);
+static void next_table(MemberRows *rows);
 static void begin_table(MemberRows *rows, uint32_t member, uint32_t table);
 static const RowSource *find_table(Bytes name);
 
@@ -96,13 +97,19 @@ memberrows_take_reply(MemberRows *rows, Bytes reply)
 {
 	const char *table = sqlexec_cluster_wide_table(rows->query, rows->table);
 	Cursor cur = cursor_make(reply);
-	Bytes sqlstate;
+	Bytes sqlstate = BYTES_EMPTY;
+	const char *warning;
 
 	Assert(rows->member < rows->nmembers);
 	if (cursor_get_raw(&cur, strlen("00000"), &sqlstate) &&
 		bytes_equal_cstr(sqlstate, "00000"))
 		return take_page(rows, find_table(bytes_from_cstr(table)), cur);
-	return give_up_member(rows, bytes_make(cur.pos, cursor_left(&cur)));
+	if (!bytes_equal_cstr(sqlstate, "0A000"))
+		return give_up_member(rows, bytes_make(cur.pos, cursor_left(&cur)));
+	/* an earlier release lacks this table, but may have the others */
+	warning = make_warning(rows, bytes_make(cur.pos, cursor_left(&cur)));
+	next_table(rows);
+	return warning;
 }
 
 Bytes
@@ -171,10 +178,7 @@ take_page(MemberRows *rows, const RowSource *source, Cursor reply)
 					  " rows, at the limit of %d MiB or %d s",
 					  source->name, rows->nrows, MAX_TABLE_MIB, MAX_TABLE_S)));
 	}
-	if (sqlexec_cluster_wide_table(rows->query, rows->table + 1) != NULL)
-		begin_table(rows, rows->member, rows->table + 1);
-	else
-		begin_table(rows, rows->member + 1, 0);
+	next_table(rows);
 	return warning;
 }
 
@@ -198,6 +202,16 @@ make_warning(const MemberRows *rows, Bytes reason)
 	return mcx_printf(rows->mcx, "the result lacks rows of member %s: %s", name,
 					  mcx_strndup(rows->mcx, reason.data,
 								  size_min(reason.len, MAX_REASON_BYTES)));
+}
+
+/* Continue with the member's next table, or else with the next member. */
+static void
+next_table(MemberRows *rows)
+{
+	if (sqlexec_cluster_wide_table(rows->query, rows->table + 1) != NULL)
+		begin_table(rows, rows->member, rows->table + 1);
+	else
+		begin_table(rows, rows->member + 1, 0);
 }
 
 static void

@@ -33,6 +33,9 @@ TABLE(modules)
 TABLE(tokens)
 TABLE(denials)
 
+/* tables_credentials.c */
+TABLE(session_credentials)
+
 /* tables_procstat.c */
 TABLE(watches)
 TABLE(log)

@@ -32,6 +32,7 @@ enum
 	SESSION_CERTIFICATE_ISSUER,
 	SESSION_CERTIFICATE_SERIAL,
 	SESSION_CERTIFICATE_EXPIRES,
+	SESSION_USES_OLD_PASSWORD,
 	SESSION_COLUMNS
 };
 
@@ -52,5 +53,11 @@ extern Bytes tables_without_secrets(MemContext *mcx, Bytes text);
  * nonsense.
  */
 extern const char *tables_rpc_name(uint32_t rpc);
+
+/* The column sessions.uses_old_password for the client of a process slot. */
+extern RowValue tables_uses_old_password(const StoreVersion *v, int slot);
+
+/* A fingerprint as REVOKE TOKEN takes it, for this row. */
+extern RowValue tables_fingerprint(RowScan *scan, const uint8_t *fingerprint);
 
 #endif /* CONSOLE_ENGINE_TABLES_H */

@@ -155,6 +155,8 @@ sessions_next(RowScan *scan, RowValue *row)
 	row[SESSION_RECEIVED] = row_number((int64_t) atomic_load(&slot->received));
 	row[SESSION_SENT] = row_number((int64_t) atomic_load(&slot->sent));
 	put_certificate(scan, (int) s->i - 1, row);
+	row[SESSION_USES_OLD_PASSWORD] =
+		tables_uses_old_password(scan->view->version, (int) s->i - 1);
 	return ROW_FOUND;
 }
 
@@ -193,6 +195,9 @@ static const RowColumn sessions_columns[] = {
 					   "The certificate's serial number, in hexadecimal."),
 	ROW_COLUMN_OR_NULL("certificate_expires", PG_TIMESTAMPTZ,
 					   "When the certificate expires."),
+	ROW_COLUMN_OR_NULL(
+		"uses_old_password", PG_BOOL,
+		"Whether a token of any of its users depends on a retained password; NULL: unknown."),
 };
 
 const RowSource table_sessions = {

@@ -40,6 +40,8 @@ static const struct
 static uint8_t *stats;
 static uint32_t nslots;
 
+static bool next_record(ProcStatId id, uint32_t last_owner, uint32_t *position,
+						void *data, size_t bytes, int *slot, bool *is_current);
 static size_t record_bytes(ProcStatId id);
 static size_t owner_bytes(void);
 static uint32_t own_index(void);
@@ -93,13 +95,35 @@ procstat_remove(ProcStatId id, uint32_t index)
 		record_at(own_index(), id, index % kinds[id].records)->is_there = 0;
 }
 
-/* A record that changes while it is copied is skipped. */
+/* Walk over the records of all processes. */
 bool
 procstat_next(ProcStatId id, uint32_t *position, void *data, size_t bytes,
 			  int *slot, bool *is_current)
 {
+	return next_record(id, nslots, position, data, bytes, slot, is_current);
+}
+
+/* Walk over the records of one slot. */
+bool
+procstat_next_of_slot(ProcStatId id, int slot, uint32_t *position, void *data,
+					  size_t bytes, bool *is_current)
+{
+	const uint32_t first = (uint32_t) slot * kinds[id].records;
+	uint32_t at = first + *position;
+	const bool is_found =
+		next_record(id, (uint32_t) slot, &at, data, bytes, &slot, is_current);
+
+	*position = at - first;
+	return is_found;
+}
+
+/* A record that changes while it is copied is skipped. */
+static bool
+next_record(ProcStatId id, uint32_t last_owner, uint32_t *position, void *data,
+			size_t bytes, int *slot, bool *is_current)
+{
 	Assert(bytes <= kinds[id].bytes);
-	while (stats != NULL && *position < (nslots + 1) * kinds[id].records)
+	while (stats != NULL && *position < (last_owner + 1) * kinds[id].records)
 	{
 		uint32_t owner = *position / kinds[id].records;
 		const ProcStatRecord *record =

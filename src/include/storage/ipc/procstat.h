@@ -47,4 +47,8 @@ extern void procstat_remove(ProcStatId id, uint32_t index);
 extern bool procstat_next(ProcStatId id, uint32_t *position, void *record,
 						  size_t bytes, int *slot, bool *is_current);
 
+/* The same for one slot.  *position begins at 0, and counts within the slot. */
+extern bool procstat_next_of_slot(ProcStatId id, int slot, uint32_t *position,
+								  void *record, size_t bytes, bool *is_current);
+
 #endif /* STORAGE_IPC_PROCSTAT_H */
