@@ -37,9 +37,9 @@ def events():
 
 
 def last(n, condition=lambda: True):
-    """The last events, without their time, as soon as the condition holds."""
+    """The last events, without their time and token, as soon as the condition holds."""
     wait_for(condition)
-    return [{k: v for k, v in e.items() if k != 'time'} for e in events()[-n:]]
+    return [{k: v for k, v in e.items() if k not in ('time', 'token', 'password_state')} for e in events()[-n:]]
 
 
 def reload(server, **settings):

@@ -29,6 +29,8 @@ denials_note(const DenialCause *cause)
 		.rpc = cause->rpc,
 		.error = (uint16_t) cause->error,
 		.is_enforced = cause->is_enforced,
+		.password = (uint8_t) cause->password,
+		.has_token = cause->token.is_known,
 		.need = failed == NULL ? NEED_NOBODY : (uint8_t) failed->need,
 	};
 
@@ -43,6 +45,7 @@ denials_note(const DenialCause *cause)
 	}
 	if (failed != NULL && cause->error == ERR_PERMISSION_DENIED)
 		copy_text(denial.role, sizeof(denial.role), missing_role(failed));
+	memcpy(denial.token, cause->token.fingerprint, sizeof(denial.token));
 	copy_text(denial.module, sizeof(denial.module), cause->source.module);
 	copy_text(denial.rule, sizeof(denial.rule), cause->source.rule);
 	control_copy_user(denial.user, cause->user);

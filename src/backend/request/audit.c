@@ -35,6 +35,7 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "authn/fingerprint.h"
 #include "authn/sessiontoken.h"
 #include "authstore/permchanges.h"
 #include "authz/denials.h"
@@ -92,6 +93,7 @@ static void put_parts(Buf *out, const PermStatement *s, Bytes members,
 static void add_unchecked_login(Request *req);
 static PolicySource find_source(const Request *req, const StoreVersion *v,
 								const AccessOp *failed);
+static CredentialInfo presented_token(const Request *req);
 static bool is_on(const Request *req);
 static const char *class_of(const Request *req, const AccessList *access,
 							ErrCode error);
@@ -197,6 +199,7 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 {
 	AccessReport report = {.failed = NULL};
 	PolicySource source = {.module = BYTES_EMPTY};
+	CredentialInfo token = {.is_known = false};
 	Buf members;
 	Buf text;
 
@@ -204,9 +207,17 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	{
 		(void) explain_decision(v, &req->auth.identity, access, &report);
 		source = find_source(req, v, report.failed);
-		denials_note(&(DenialCause) {(uint16_t) req->rpc->id,
-									 req->auth.identity.user, report.failed,
-									 source, error, is_enforced});
+		token = presented_token(req);
+		denials_note(&(DenialCause) {
+			.rpc = (uint16_t) req->rpc->id,
+			.user = req->auth.identity.user,
+			.failed = report.failed,
+			.source = source,
+			.error = error,
+			.is_enforced = is_enforced,
+			.token = token,
+			.password = token_password(v, &req->auth.identity),
+		});
 	}
 	if (!is_on(req))
 		return error;
@@ -220,6 +231,14 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	{
 		buf_printf(&members, ",\"error\":");
 		jsontext_put_string(&members, bytes_from_cstr(err_info(error)->text));
+	}
+	/* the authenticator names a token only together with its user */
+	if (token.is_known && req->auth.identity.kind == IDENTITY_NONE)
+	{
+		buf_printf(&members, ",\"refused_token\":\"");
+		buf_put_hex(&members,
+					bytes_make(token.fingerprint, sizeof(token.fingerprint)));
+		buf_put_u8(&members, '"');
 	}
 	if (!is_enforced)
 		buf_printf(&members, ",\"enforced\":false");
@@ -350,6 +369,19 @@ find_source(const Request *req, const StoreVersion *v, const AccessOp *failed)
 		policy_next_source(&refusal, &source))
 		return source;
 	return (PolicySource) {.module = BYTES_EMPTY};
+}
+
+/* Describe the token of a request, even if it has not given an identity. */
+static CredentialInfo
+presented_token(const Request *req)
+{
+	const Credentials *credentials = &req->protocol.credentials;
+
+	if (!credentials->has_token || credentials->token.len == 0)
+		return (CredentialInfo) {.is_known = false};
+	return req->auth.identity.credential.is_known ?
+			   req->auth.identity.credential :
+			   fingerprint_token(credentials->token);
 }
 
 /*

@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "authstore/tokenvalid.h"
 #include "authz/authorize.h"
 #include "storage/ipc/control.h"
 
@@ -35,6 +36,9 @@ typedef struct Denial
 	char peer[SLOT_PEER_BYTES];
 	char role[DENIAL_ROLE_BYTES]; /* the predefined one that was missing; empty:
 									 none */
+	uint8_t password;			  /* TokenPassword */
+	uint8_t has_token;
+	uint8_t token[CREDENTIAL_FINGERPRINT_BYTES]; /* its fingerprint */
 	char module[DENIAL_MODULE_BYTES]; /* whose policy refused; empty: none */
 	char rule[POLICY_MAX_RULE_BYTES + 1];
 } Denial;
@@ -47,6 +51,8 @@ typedef struct DenialCause
 	PolicySource source;	/* may be empty */
 	ErrCode error;
 	bool is_enforced;
+	CredentialInfo token; /* that the client has presented, if any */
+	TokenPassword password;
 } DenialCause;
 
 extern void denials_note(const DenialCause *cause);

@@ -30,6 +30,7 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/sessionauth.h"
+#include "authstore/tokenvalid.h"
 #include "storage/cow/store.h"
 
 /* count lost events so long after the first event since the last count */
@@ -57,6 +58,7 @@ static void complete(const AuthRequester *requester, const Identity *identity,
 static bool are_valid(Bytes members);
 static void put_user(const AuthRequester *requester, const Identity *identity,
 					 Buf *event);
+static void put_token(const Identity *identity, Buf *event);
 static void call_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
 static void finish(AuditWork *work, ErrCode error);
@@ -117,8 +119,9 @@ auditqueue_note_rescue(const char *requester)
 }
 
 void
-auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
-					  AuditDoneFn done, void *arg)
+auditqueue_note_login(const HbaOrigin *origin, Bytes name,
+					  const Identity *identity, ErrCode error, AuditDoneFn done,
+					  void *arg)
 {
 	AuditWork *work = xcalloc(1, sizeof(*work));
 	char address[ADDRESS_TEXT_BYTES];
@@ -133,6 +136,8 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name, ErrCode error,
 			   "\"decision\":\"%s\",\"name\":",
 			   error == ERR_NONE ? "permitted" : "denied");
 	jsontext_put_string(&work->events, name);
+	if (error == ERR_NONE)
+		put_token(identity, &work->events);
 	if (error != ERR_NONE && error != ERR_AUTH_FAILED)
 	{
 		buf_printf(&work->events, ",\"error\":");
@@ -234,8 +239,8 @@ complete(const AuthRequester *requester, const Identity *identity,
 static bool
 are_valid(Bytes members)
 {
-	static const char *const own[] = {"time", "user", "by", "unproved",
-									  "address"};
+	static const char *const own[] = {
+		"time", "user", "by", "unproved", "address", "token", "password_state"};
 	Buf text;
 	json_t *object;
 	bool is_good;
@@ -279,6 +284,27 @@ put_user(const AuthRequester *requester, const Identity *identity, Buf *event)
 	buf_printf(event, ",\"user\":");
 	jsontext_put_string(event, identity->user);
 	buf_printf(event, ",\"by\":\"%s\"", methods[identity->kind]);
+	if (identity->kind != IDENTITY_CN)
+		put_token(identity, event);
+}
+
+/* Append a token's fingerprint, and which password the token depends on. */
+static void
+put_token(const Identity *identity, Buf *event)
+{
+	const char *password =
+		token_password_name(token_password(store_pin(), identity));
+
+	store_unpin();
+	if (identity->credential.is_known)
+	{
+		buf_printf(event, ",\"token\":\"");
+		buf_put_hex(event, bytes_make(identity->credential.fingerprint,
+									  CREDENTIAL_FINGERPRINT_BYTES));
+		buf_put_u8(event, '"');
+	}
+	if (password != NULL)
+		buf_printf(event, ",\"password_state\":\"%s\"", password);
 }
 
 /*

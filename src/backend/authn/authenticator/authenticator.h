@@ -177,10 +177,12 @@ typedef void (*AuditDoneFn)(void *arg, ErrCode error);
 
 /*
  * Give the event of a login to the modules.  error: ERR_NONE if the login is
- * permitted.  done may be NULL, and may be called before this returns.
+ * permitted; then identity is that of the new token.  done may be NULL, and may
+ * be called before this returns.
  */
 extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name,
-								  ErrCode error, AuditDoneFn done, void *arg);
+								  const Identity *identity, ErrCode error,
+								  AuditDoneFn done, void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
 

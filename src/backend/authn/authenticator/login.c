@@ -10,9 +10,11 @@
  *                  |            |
  *                outcome: may it still succeed?   (modules with outcome)
  *                  |
+ *                create the token, or sign a JWT
+ *                  |
  *                event for the audit ---> refusal, when it is due
  *                  |
- *                log entry of a simple token, or a signed JWT
+ *                log entry of a simple token; the reply
  *
  *  new password  is it good enough?               (modules with check_password)
  *                  |
@@ -34,7 +36,7 @@
  *
  * Each login that was taken from a mailbox passes decide() once, also if its
  * client has gone.  Right and wrong passwords take the same steps from there
- * until the audit has the event.
+ * until the audit has the event, apart from the creation of the token.
  *
  * If the hash was made by etcd (bcrypt), or with a lower cost than hashes have
  * now, the user gets a new hash of the same password (password_is_outdated()).
@@ -56,6 +58,7 @@
 #include "authenticator.h"
 #include "authn/authenticator/hashpool.h"
 #include "authn/authenticator/loginqueue.h"
+#include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/token_simple.h"
@@ -107,6 +110,7 @@ typedef struct PasswordWork
 	uint64_t auth_revision; /* and auth revision, when the hash was read */
 	/* first part of the new token */
 	char random[TOKEN_RANDOM_CHARS + 1];
+	Buf token;			  /* the new token, unless it is a simple one */
 	Identity identity;	  /* whose token it will be; in mcx */
 	Bytes canonical_user; /* as a module has named it; in mcx */
 	ModuleCredential credential;
@@ -161,8 +165,9 @@ static void audit_login(PasswordWork *work);
 static void on_audited(void *arg, ErrCode error);
 static Bytes loggable_name(const PasswordWork *work);
 static void issue_token(PasswordWork *work);
-static void return_token(PasswordWork *work, Bytes token);
-static void reply_with_jwt(PasswordWork *work, Bytes user);
+static ErrCode make_token(PasswordWork *work);
+static void return_token(PasswordWork *work);
+static bool sign_jwt(PasswordWork *work);
 static bool propose_login(PasswordWork *work);
 static void on_login(void *arg, const Completion *done);
 static void refuse(PasswordWork *work, ErrCode error);
@@ -882,6 +887,8 @@ tell_next_outcome(PasswordWork *work)
 					on_outcome, work);
 		return;
 	}
+	if (work->error == ERR_NONE)
+		work->error = make_token(work);
 	audit_login(work);
 }
 
@@ -914,11 +921,12 @@ audit_login(PasswordWork *work)
 		work->error == ERR_NONE ? work->identity.user : loggable_name(work);
 
 	if (guc_audit_required || work->error != ERR_NONE)
-		auditqueue_note_login(&work->origin, name, work->error, on_audited,
-							  work);
+		auditqueue_note_login(&work->origin, name, &work->identity, work->error,
+							  on_audited, work);
 	else
 	{
-		auditqueue_note_login(&work->origin, name, work->error, NULL, NULL);
+		auditqueue_note_login(&work->origin, name, &work->identity, work->error,
+							  NULL, NULL);
 		on_audited(work, ERR_NONE);
 	}
 }
@@ -948,34 +956,56 @@ loggable_name(const PasswordWork *work)
 	return authmsg_loggable_name(work->mcx, name, is_stored(name));
 }
 
+/* Only a simple token needs a log entry: each member can check the others. */
 static void
 issue_token(PasswordWork *work)
 {
 	Assert(work->kind == SERVICE_LOGIN && !work->is_barred);
 	usagebatch_note_login(&work->identity);
-	if (work->credential == MODULE_TOKEN_AS_PASSWORD)
-		return_token(work, buf_bytes(&work->secret));
-	else if (work->credential == MODULE_TOKEN_AS_NAME)
-		return_token(work, buf_bytes(&work->name));
-	/* a JWT of the server names a stored user, who has the stored roles only */
-	else if (authconfig_jwt() != NULL &&
-			 work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
-	{
-		reply_with_jwt(work, work->identity.user);
-		end_work(work);
-	}
+	if (work->token.len > 0)
+		return_token(work);
 	else if (!propose_login(work))
 		refuse(work, ERR_TOO_MANY_REQUESTS);
 }
 
 /*
- * Reply to a login with the other issuer's token that the client has presented.
- * A token of the server would stay valid after the issuer has revoked its own.
+ * Create the token of a login, so that the audit event can name it.  A client
+ * that has presented another issuer's token gets that one back, because a token
+ * of the server would stay valid after the issuer has revoked its own.
  */
-static void
-return_token(PasswordWork *work, Bytes token)
+static ErrCode
+make_token(PasswordWork *work)
 {
-	AuthReply reply = {.text = token,
+	CredentialInfo *credential = &work->identity.credential;
+
+	if (work->credential == MODULE_TOKEN_AS_PASSWORD)
+		buf_append(&work->token, work->secret.data, work->secret.len);
+	else if (work->credential == MODULE_TOKEN_AS_NAME)
+		buf_append(&work->token, work->name.data, work->name.len);
+	/* a JWT of the server names a stored user, who has the stored roles only */
+	else if (authconfig_jwt() != NULL &&
+			 work->identity.kind == IDENTITY_TOKEN && work->expires_s == 0)
+	{
+		if (!sign_jwt(work))
+			return ERR_VERIFY_ONLY_KEY;
+	}
+	else
+	{
+		token_make_random(work->random, credential->fingerprint);
+		credential->is_known = true;
+		return ERR_NONE;
+	}
+	if (work->token.len == 0)
+		return ERR_AUTH_FAILED;
+	*credential = fingerprint_token(buf_bytes(&work->token));
+	return ERR_NONE;
+}
+
+/* Reply with work->token. */
+static void
+return_token(PasswordWork *work)
+{
+	AuthReply reply = {.text = buf_bytes(&work->token),
 					   .revision = store_pin()->kv_revision,
 					   .identity.user = work->identity.user};
 
@@ -984,37 +1014,28 @@ return_token(PasswordWork *work, Bytes token)
 	end_work(work);
 }
 
-/* A JWT needs no log entry: each member can check it. */
-static void
-reply_with_jwt(PasswordWork *work, Bytes user)
+/* Put a JWT into work->token.  A failure is logged. */
+static bool
+sign_jwt(PasswordWork *work)
 {
 	const StoreVersion *v = store_pin();
-	AuthReply reply = {.revision = v->kv_revision, .identity.user = user};
 	const char *why;
-	Buf token;
 	bool is_signed;
 
-	buf_init(&token, NULL);
 	/*
 	 * The revision of the credentials that were checked, not the current one:
 	 * the password may have been changed since.
 	 */
-	is_signed = token_jwt_sign(authconfig_jwt(), user,
+	is_signed = token_jwt_sign(authconfig_jwt(), work->identity.user,
 							   work->auth_revision > 0 ? work->auth_revision :
 														 v->auth_revision,
-							   clock_realtime_ms() / 1000, &token, &why);
+							   clock_realtime_ms() / 1000, &work->token, &why);
 	store_unpin();
-	reply.text = buf_bytes(&token);
-	if (!is_signed)
-	{
-		elog_warning("could not sign a token: %s", why);
-		reply = (AuthReply) {.error = ERR_VERIFY_ONLY_KEY};
-	}
+	if (is_signed)
+		validate_preload(buf_bytes(&work->token));
 	else
-		validate_preload(buf_bytes(&token));
-	authreply_send(&work->requester, &reply);
-	secret_wipe(token.data, token.len);
-	buf_free(&token);
+		elog_warning("could not sign a token: %s", why);
+	return is_signed;
 }
 
 /* Returns false if the log does not take the entry now. */
@@ -1035,7 +1056,8 @@ propose_login(PasswordWork *work)
 		.authenticate.max_per_user = (uint32_t) guc_token_max_per_user,
 	};
 
-	token_make_random(work->random, op.authenticate.token_hash);
+	memcpy(op.authenticate.token_hash, identity->credential.fingerprint,
+		   TOKEN_HASH_BYTES);
 	return auxprocess_propose(&op, on_login, work);
 }
 
@@ -1092,6 +1114,8 @@ end_work(PasswordWork *work)
 	/* it may be a token */
 	secret_wipe(work->name.data, work->name.len);
 	buf_free(&work->name);
+	secret_wipe(work->token.data, work->token.len);
+	buf_free(&work->token);
 	mcx_destroy(work->mcx);
 	secret_wipe(work, sizeof(*work));
 	free(work);

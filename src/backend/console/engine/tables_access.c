@@ -157,6 +157,9 @@ denied_next(RowScan *scan, RowValue *row)
 	row[9] = row_number(denial->is_enforced != 0);
 	if (denial->role[0] != '\0')
 		row[10] = row_text(bytes_from_cstr(denial->role));
+	if (is_own && denial->has_token != 0)
+		row[11] = tables_fingerprint(scan, denial->token);
+	row[12] = row_literal(token_password_name(denial->password));
 	return ROW_FOUND;
 }
 
@@ -181,6 +184,12 @@ static const RowColumn denials_columns[] = {
 			   "False: permissive mode has let the request go on."),
 	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,
 					   "The predefined role that the call needs."),
+	ROW_COLUMN_OR_NULL(
+		"token", PG_TEXT,
+		"Fingerprint of the request's token.  Visible to its user, administrators and auditors."),
+	ROW_COLUMN_OR_NULL(
+		"password_state", PG_TEXT,
+		"Which password the token depended on: current, old or withdrawn."),
 };
 
 const RowSource table_denials = {
