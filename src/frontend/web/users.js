@@ -210,7 +210,7 @@ function setPassword(name) {
 
 	confirmChange({
 		title: 'Set a password',
-		text: 'This ends all tokens, watches and console sessions of the user.',
+		text: 'This ends all tokens, watches and console sessions of the user, unless password_grace is set.',
 		fields: password.fields,
 		make: () => password.value() ?
 			withPassword(password.value(), constant => `ALTER USER ${quoteName(name)} PASSWORD ${constant}`) : null,
