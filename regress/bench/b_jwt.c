@@ -100,8 +100,9 @@ rate(JwtProvider *provider, Bytes token, int64_t limit_ms)
 				continue;
 			}
 			buf_init(&made, NULL);
-			require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW,
-								   &made, &why),
+			require(token_jwt_sign(provider, BYTES_LITERAL("alice"),
+								   &(JwtLogin) {.revision = 7}, NOW, &made,
+								   &why),
 					why);
 			buf_free(&made);
 		}
@@ -133,8 +134,8 @@ main(int argc, char **argv)
 		require(provider != NULL, text);
 		fclose(key);
 		buf_init(&token, NULL);
-		require(token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token,
-							   &why),
+		require(token_jwt_sign(provider, BYTES_LITERAL("alice"),
+							   &(JwtLogin) {.revision = 7}, NOW, &token, &why),
 				why);
 		printf("{\"alg\":\"%s\",\"signatures_per_second\":%.0f,"
 			   "\"verifications_per_second\":%.0f}\n",

@@ -25,7 +25,6 @@
 #include "authn/service.h"
 #include "authn/sessionauth.h"
 #include "authstore/hashcipher.h"
-#include "authstore/simpletoken.h"
 #include "raftworker/memberrequest.h"
 #include "request/dispatch/dispatch.h"
 #include "state/membership/member.h"
@@ -99,10 +98,6 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 			break;
 		case SERVICE_LIST_TOKENS:
 			r->after_index = 0;
-			break;
-		case SERVICE_FIND_TOKEN:
-			memcpy(r->token_hash, simpletoken_after(v, 0)->hash,
-				   TOKEN_HASH_BYTES);
 			break;
 		case SERVICE_EXPLAIN:
 			r->explain = (ExplainRequest) {

@@ -25,6 +25,7 @@
 #include "lib/utf8.h"
 
 /* this layer and below */
+#include "authn/fingerprint.h"
 #include "authn/jwt/token_jwt.h"
 #include "claviger/jose.h"
 
@@ -97,7 +98,8 @@ check_claims(JwtProvider *provider, const JwtClaims *claims)
 	require(claims->revision <= INT64_MAX && claims->expires_s > NOW);
 	buf_init(&token, NULL);
 	require(token_jwt_sign(provider, bytes_make(user, claims->user_len),
-						   claims->revision, NOW, &token, &why));
+						   &(JwtLogin) {.revision = claims->revision}, NOW,
+						   &token, &why));
 	require(token.len <= TOKEN_JWT_MAX_BYTES);
 	require(token_jwt_verify(provider, buf_bytes(&token), NOW, &again, &why));
 	require(again.revision == claims->revision &&
@@ -129,6 +131,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static JwtProvider *provider;
 	Bytes rest;
+	CredentialInfo credential;
 	JwtClaims claims;
 	Buf token;
 	const char *why;
@@ -151,8 +154,15 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				   BYTES_LITERAL("{\"revision\":7,\"username\":\"alice\"}"));
 	else
 		buf_append(&token, rest.data, rest.len);
+	credential = fingerprint_token(buf_bytes(&token));
 	if (token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why))
+	{
 		check_claims(provider, &claims);
+		/* REVOKE TOKEN SECRET must find the fingerprint that requests have */
+		require(memcmp(credential.fingerprint,
+					   fingerprint_jwt(buf_bytes(&token)).fingerprint,
+					   CREDENTIAL_FINGERPRINT_BYTES) == 0);
+	}
 	else
 		require(why != NULL);
 	buf_free(&token);

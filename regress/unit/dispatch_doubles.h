@@ -23,6 +23,7 @@
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/permhistory.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/permchanges.h"
 #include "authz/denials.h"
@@ -978,6 +979,12 @@ staleness_silence_ms(void)
 
 bool
 simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
+{
+	return false;
+}
+
+bool
+revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 {
 	return false;
 }

@@ -75,7 +75,7 @@ def check_transcript(server):
     head, claims, signature = token.split('.')
     TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, 'the header is as etcd writes it')
     claims = json.loads(unb64(claims))
-    TAP.ok(sorted(claims) == ['exp', 'jti', 'revision', 'username'] and claims['username'] == 'alice' and
+    TAP.ok(sorted(claims) == ['clav_cluster', 'clav_method', 'exp', 'jti', 'revision', 'username'] and claims['username'] == 'alice' and
            abs(claims['exp'] - time.time() - 600) < 60, "the claims include etcd's", claims)
     with open(path('signature'), 'wb') as file:
         file.write(unb64(signature))
@@ -105,6 +105,9 @@ def check_refusals(server, claims):
             ('of a user who does not exist', rs256('one', head, dict(claims, username='nobody'))),
             ('with a name that is a number', rs256('one', head, dict(claims, username=1))),
             ('with a revision before the password', rs256('one', head, dict(claims, revision=0))),
+            ('with a revision from the future', rs256('one', head, dict(claims, revision=10**6))),
+            ('of another cluster', rs256('one', head, dict(claims, clav_cluster=1))),
+            ('of an etcd with the same key', rs256('one', head, {k: claims[k] for k in ('exp', 'revision', 'username')})),
             ('a simple token', 'x' * 22 + '.5'),
             ('empty', ''),
             ('of 60 kB', good + 'A' * 60000)):
@@ -112,7 +115,7 @@ def check_refusals(server, claims):
         TAP.ok(error == BAD_TOKEN or len(token) > 60000 and error is not None, 'refused: ' + name, error)
 
 
-def check_invalidation(server):
+def check_invalidation(server, claims):
     """A change of one user's credentials ends that user's tokens only."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
@@ -123,7 +126,7 @@ def check_invalidation(server):
     TAP.equal(both(), (None, None), 'a new user invalidates no token')
     faults.auth(root, 'UserChangePassword', name='alice', password='new')
     TAP.equal(both(), (BAD_TOKEN, None), 'a new password invalidates the tokens of its user only')
-    old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, {'username': 'alice', 'revision': 1, 'exp': int(time.time()) + 60})
+    old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, claims)
     TAP.equal(read_with(server, old), BAD_TOKEN, 'on a new connection too')
     faults.auth(root, 'UserChangePassword', name='alice', password='alice')
     for client in (root, alice, bob):
@@ -189,6 +192,8 @@ def check_verify_only():
     root = claviger.Client(server, token=token)
     TAP.equal(error_of(lambda: get(root, b'a')), None, 'but checks those that others have signed')
     TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'and leases expire all the same')
+    faults.auth(root, 'UserChangePassword', name='root', password='new')
+    TAP.equal(read_with(server, token), BAD_TOKEN, 'a new password invalidates a token whose revision was ahead')
     root.close()
     TAP.equal(server.stop(), 0, 'stops in order')
 
@@ -219,9 +224,9 @@ def main():
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN, 'a wrong password gives no token')
     claims = check_transcript(server)
     check_refusals(server, claims)
-    check_invalidation(server)
+    check_invalidation(server, claims)
     check_death(server)
-    check_exchange(server, dict(claims, revision=10**6))
+    check_exchange(server, json.loads(unb64(token_of(server, 'alice', 'alice').split('.')[1])))
     TAP.equal(server.stop(), 0, 'stops in order')
     check_verify_only()
     check_bad_settings()

@@ -86,10 +86,10 @@ def txn(client, operation, timeout=60):
     return client.call(KV + 'Txn', E.TxnRequest(success=[operation]), E.TxnResponse, timeout)
 
 
-def sign(user, revision, seconds=3600, key=KEY):
+def sign(claims, seconds=3600, key=KEY):
     def b64(data):
         return base64.urlsafe_b64encode(data).rstrip(b'=')
-    claims = {'username': user, 'revision': revision, 'exp': int(time.time() + seconds)}
+    claims = dict(claims, jti='', exp=int(time.time() + seconds))
     text = b64(b'{"alg":"HS256"}') + b'.' + b64(json.dumps(claims).encode())
     return (text + b'.' + b64(hmac.new(key.encode(), text, hashlib.sha256).digest())).decode()
 
@@ -282,23 +282,23 @@ def check_idle_time():
 def check_jwt():
     points = faults.Points([('tokencache-writing', 'stop')])
     server, root = start(*JWT, env=points.env())
-    revision = auth(root, 'AuthStatus').authRevision
+    claims = json.loads(base64.urlsafe_b64decode(token_of(server, 'alice', 'alice').split('.')[1] + '=='))
     before = metric(server, VERIFICATIONS)
-    token = sign('alice', revision)
+    token = sign(claims)
     errors = {read(server, token) for _ in range(20)}
     errors |= {on_new_connection(server, token, lambda c: put(c, b'a', b'')) for _ in range(5)}
     TAP.equal((errors, metric(server, VERIFICATIONS) - before), ({None}, 1), 'one verification for 25 connections')
     check_reads('JWT', server, root)
 
-    brief = sign('alice', revision, 3 * claviger.SLOW)
+    brief = sign(claims, 3 * claviger.SLOW)
     TAP.equal(read(server, brief), None, 'a JWT with a short life is verified')
     check_end('a JWT expires', server, brief, lambda: time.sleep(3 * claviger.SLOW), ends_watch=False)
-    future = sign('alice', 10 ** 6)
+    future = sign(dict(claims, revision=10 ** 6))
     read(server, future)
     with stopped(server):
         TAP.ok(not is_served(server, future), 'a JWT from the future of this member is left to the authenticator')
 
-    half = sign('alice', revision, 4000)
+    half = sign(claims, 4000)
     pid = authenticator(server)
     points.arm('tokencache-writing', 'stop')
     TAP.ok(not is_served(server, half) and wait_for(lambda: faults.is_stopped(pid)) and not is_served(server, half),
@@ -307,7 +307,7 @@ def check_jwt():
     write(KEY_FILE, OTHER_KEY)
     os.kill(pid, signal.SIGKILL)
     wait_for(lambda: authenticator(server) != pid)
-    TAP.equal([read(server, sign('alice', revision, key=OTHER_KEY)), read(server, token), read(server, half)],
+    TAP.equal([read(server, sign(claims, key=OTHER_KEY)), read(server, token), read(server, half)],
               [None, UNAUTHENTICATED, UNAUTHENTICATED], 'a new authenticator with another key drops all entries')
 
     def change_key():

@@ -202,7 +202,7 @@ def check_model(members):
         put_in_force(members, 'round-%d' % number, hba, abac, rbac=number % 4 != 3)
         sessions = {member: member.console() for member in members}
         random_roles(sessions[members[0]])
-        tokens = {user: [login(members[0], user), 'token-of-the-user-' + user if user in NOT_STORED else None]
+        tokens = {user: [login(members[0], user), 'token-of-the-user-' + user] + [None] * (user in STORED)
                   for user in STORED + list(NOT_STORED)}
         members.wait_applied()
         chosen = [members[i % 3] for i in range(CASES)]
@@ -289,8 +289,9 @@ def check_failing_module(members):
 
 def main():
     write('users', ''.join('%s:%s:%s\n' % (user, HASH, ','.join(roles)) for user, roles in NOT_STORED.items()))
-    write('tokens', ''.join('%s:%s:%s\n' % (hashlib.sha256(b'token-of-the-user-' + user.encode()).hexdigest(), user,
-                                            ','.join(roles)) for user, roles in NOT_STORED.items()))
+    grants = STORED + ['%s:%s' % (user, ','.join(roles)) for user, roles in NOT_STORED.items()]
+    write('tokens', ''.join('%s:%s\n' % (hashlib.sha256(b'token-of-the-user-' + grant.split(':')[0].encode()).hexdigest(), grant)
+                            for grant in grants))
     members = cluster.Cluster(kind=Member).start()
     members.enable_auth()
     root = members[0].console()

@@ -154,8 +154,6 @@ def test_restart_and_restore(cluster, m1, m2, m3):
     cluster.start([m2, m3])
     m1.set_clock(LATER)
     m1.start()
-    # Until its first probe of the leader, m1 takes the age of tokens from its wrong clock.
-    cluster.wait(lambda: reads([m1], m2.login('ann', 'ann')) != [clusterauth.BAD_TOKEN], 'the first probe')
     TAP.equal(reads([m1, m2], m2.login('ann', 'ann')), [DENIED, None], 'after a start an ended role gives nothing, even unrevoked')
     cluster.stop()
 

@@ -42,7 +42,6 @@ EXPECTED = {
     'STORED_HASHES': Rule(SNAPSHOT),
     'FILE_KEY': Rule(SNAPSHOT),
     'LIST_TOKENS': Rule(AUDITORS),
-    'FIND_TOKEN': Rule(ROOT),
     'EXPLAIN': Rule(CONSOLE, forged=AUDITORS),
     'USAGE': Rule(EVERYONE, forged=NOBODY),
     'AUDIT': Rule(EVERYONE),

@@ -21,7 +21,8 @@ test_reply(void **state)
 					   BYTES_LITERAL("text"),
 					   1,
 					   {IDENTITY_MODULE, BYTES_LITERAL("alice"), 2,
-						BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY, 3},
+						BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY,
+						.login_index = 3},
 					   4,
 					   true,
 					   0};

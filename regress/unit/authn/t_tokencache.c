@@ -95,7 +95,9 @@ numbered(const char *prefix, int i)
 static void
 add_jwt(Bytes token, Bytes user, uint64_t revision)
 {
-	JwtClaims claims = {revision, NOW_S + 100, (uint32_t) user.len, ""};
+	JwtClaims claims = {.revision = revision,
+						.expires_s = NOW_S + 100,
+						.user_len = (uint32_t) user.len};
 
 	memcpy(claims.user, user.data, user.len);
 	tokencache_add(token, NOW_S, &claims);

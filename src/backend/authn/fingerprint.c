@@ -26,7 +26,8 @@
 static_assert(TOKEN_HASH_BYTES == CREDENTIAL_FINGERPRINT_BYTES,
 			  "the hash of a simple token is its fingerprint");
 
-static bool is_jwt(Bytes token);
+static bool describe_jwt(Bytes token, CredentialInfo *credential);
+static uint64_t time_claim(const Jws *jws, const char *name);
 static Bytes signed_part(Bytes token);
 static Bytes trim_space(Bytes text);
 
@@ -38,9 +39,8 @@ fingerprint_token(Bytes token)
 	uint64_t index;
 
 	token = trim_space(token);
-	if (is_jwt(token))
-		return fingerprint_jwt(token);
-	if (!token_parse(token, credential.fingerprint, &index))
+	if (!describe_jwt(token, &credential) &&
+		!token_parse(token, credential.fingerprint, &index))
 		token_digest(token, credential.fingerprint);
 	return credential;
 }
@@ -56,11 +56,12 @@ fingerprint_jwt(Bytes token)
 }
 
 /*
- * Does the token begin with the header and the claims of a JWT?  Two periods
- * are not enough: all tokens of an issuer may begin with "v4.public.".
+ * Describe the token if it begins with the header and the claims of a JWT;
+ * otherwise return false.  Two periods are not enough: all tokens of an issuer
+ * may begin with "v4.public.".
  */
 static bool
-is_jwt(Bytes token)
+describe_jwt(Bytes token, CredentialInfo *credential)
 {
 	const size_t len = signed_part(token).len;
 	Jws jws;
@@ -71,8 +72,26 @@ is_jwt(Bytes token)
 	is_well_formed =
 		jws_parse(&jws, (const char *) token.data, len + 1) == NULL &&
 		jws.alg != NULL;
+	if (is_well_formed)
+	{
+		*credential = fingerprint_jwt(token);
+		if ((credential->position = time_claim(&jws, "iat")) != 0)
+			credential->order = TOKEN_BY_ISSUE_TIME;
+		else if ((credential->position = time_claim(&jws, "exp")) != 0)
+			credential->order = TOKEN_BY_EXPIRY;
+	}
 	jws_free(&jws);
 	return is_well_formed;
+}
+
+/* The value of a claim, or 0 unless it is a positive integer. */
+static uint64_t
+time_claim(const Jws *jws, const char *name)
+{
+	const json_int_t value =
+		json_integer_value(json_object_get(jws->claims, name));
+
+	return value > 0 ? (uint64_t) value : 0;
 }
 
 /* The text before the last period, or the whole token if it contains none. */

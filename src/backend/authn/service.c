@@ -25,8 +25,8 @@ typedef struct ServiceInfo
 } ServiceInfo;
 
 static ArgumentsCodec code_none, code_password, code_check, code_token,
-	code_hashes, code_after_index, code_token_hash, code_explain, code_usage,
-	code_events, code_cancel, code_session, code_setting, code_frame, code_rows;
+	code_hashes, code_after_index, code_explain, code_usage, code_events,
+	code_cancel, code_session, code_setting, code_frame, code_rows;
 
 static const ServiceInfo services[SERVICE_COUNT] = {
 #define SERVICE(symbol, channel, arguments, permission) \
@@ -119,13 +119,6 @@ static bool
 code_after_index(Codec *c, ServiceRequest *r)
 {
 	return codec_uint(c, &r->after_index);
-}
-
-/* The hash of a simple token. */
-static bool
-code_token_hash(Codec *c, ServiceRequest *r)
-{
-	return codec_raw(c, r->token_hash, sizeof(r->token_hash));
 }
 
 /* A user, roles, and the parts of an origin that a statement can name. */

@@ -41,6 +41,7 @@ typedef struct SessionAuth
 	uint32_t roles_len;
 	uint32_t policy_len;
 	uint64_t cred_rev;
+	CredentialInfo credential;
 	_Atomic uint64_t login_index; /* of a simple token; else 0 */
 	char user[AUTH_MAX_NAME_BYTES];
 	/* roles, then policy */
@@ -279,6 +280,7 @@ sessionauth_set_token(int slot, uint64_t generation, uint32_t token_slot,
 	 * would make the raft worker refuse the operations that it checks
 	 * meanwhile.
 	 */
+	auth->credential = identity->credential;
 	if (matches(auth, generation, identity))
 		atomic_store(&auth->is_revoked, 0);
 	else
@@ -466,6 +468,7 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 												   (IdentityKind) auth->kind,
 		.user = bytes_make(copy->user, user_len),
 		.cred_rev = auth->cred_rev,
+		.credential = auth->credential,
 		.login_index = token_slot == SESSIONAUTH_TOKENS ? 0 : auth->login_index,
 		.roles = bytes_make(copy->privileges, roles_len),
 		.policy = bytes_make(copy->privileges + roles_len, policy_len),

@@ -38,6 +38,9 @@ typedef struct TokenCacheEntry
 	/* as in JwtClaims */
 	int64_t expires_s;
 	uint64_t revision;
+	uint64_t cluster;
+	LoginMethod method;
+	bool is_verify_only;
 	uint32_t user_len;
 	char user[TOKENCACHE_MAX_USER_BYTES];
 } TokenCacheEntry;
@@ -107,6 +110,9 @@ tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims)
 			return false;
 		Assert(entry.user_len <= sizeof(entry.user));
 		claims->revision = entry.revision;
+		claims->cluster = entry.cluster;
+		claims->method = entry.method;
+		claims->is_verify_only = entry.is_verify_only;
 		claims->expires_s = entry.expires_s;
 		claims->user_len = entry.user_len;
 		memcpy(claims->user, entry.user, entry.user_len);
@@ -152,6 +158,9 @@ tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims)
 		.verified_s = now_s,
 		.expires_s = claims->expires_s,
 		.revision = claims->revision,
+		.cluster = claims->cluster,
+		.method = claims->method,
+		.is_verify_only = claims->is_verify_only,
 		.user_len = claims->user_len,
 	};
 

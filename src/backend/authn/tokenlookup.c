@@ -7,7 +7,7 @@
  *  JWT --> token cache, or verification --> claims ---'
  *
  * All processes of a member must give a simple token the same age.  So the
- * authenticator publishes the two figures that the age depends on.
+ * authenticator publishes the clock offset that the age depends on.
  */
 #include "server.h"
 
@@ -26,10 +26,10 @@
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
 #include "authstore/tokenvalid.h"
+#include "storage/ipc/raftstatus.h"
 
 /* tokenlookup_left_ms() of a token that has ended, however it is used */
 #define ENDED_MS INT64_MIN
-#define NOT_UP_TO_DATE UINT64_MAX
 
 /* atomic: written by the authenticator */
 typedef struct TokenClock
@@ -39,8 +39,6 @@ typedef struct TokenClock
 	 * time of day minus monotonic time at its start; later jumps do not count
 	 */
 	_Atomic int64_t offset_ms;
-	/* the applied index when it first found the member up to date */
-	_Atomic uint64_t first_index;
 } TokenClock;
 
 /* set before the first fork, the same in all processes */
@@ -50,6 +48,9 @@ static void look_up_simple(const StoreVersion *v, const SimpleToken *token,
 						   const TokenLookupOps *ops, AuthReply *reply);
 static bool look_up_jwt(const StoreVersion *v, Bytes token,
 						const TokenLookupOps *ops, AuthReply *reply);
+static CredentialInfo describe_jwt(Bytes token, const JwtClaims *claims);
+static bool is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims,
+								int64_t now_s);
 
 size_t
 tokenlookup_shmem_size(const ControlSizes *sizes)
@@ -99,11 +100,12 @@ tokenlookup_find(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 int64_t
 tokenlookup_age_ms(const StoreVersion *v, const SimpleToken *token)
 {
+	const uint64_t ready_index = atomic_load(&raftstatus_get()->ready_index);
 	int64_t born_ms = token->born_ms;
 	int64_t issued_ms = token->issued_ms - atomic_load(&shared->offset_ms);
 
 	if (v->members.nitems > 1 && issued_ms < born_ms &&
-		token->index <= atomic_load(&shared->first_index))
+		(ready_index == 0 || token->index <= ready_index))
 		born_ms = issued_ms;
 	return clock_monotonic_ms() - born_ms;
 }
@@ -129,17 +131,9 @@ tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
 void
 tokenlookup_begin(bool has_provider)
 {
-	atomic_store(&shared->first_index, NOT_UP_TO_DATE);
 	atomic_store(&shared->offset_ms,
 				 clock_realtime_ms() - clock_monotonic_ms());
 	atomic_store(&shared->has_provider, has_provider);
-}
-
-void
-tokenlookup_note_up_to_date(uint64_t applied_index)
-{
-	if (atomic_load(&shared->first_index) == NOT_UP_TO_DATE)
-		atomic_store(&shared->first_index, applied_index);
 }
 
 /* Leaves the reply as it is if the token has expired. */
@@ -160,6 +154,7 @@ look_up_simple(const StoreVersion *v, const SimpleToken *token,
 	};
 	reply->identity.login_index = token->index;
 	reply->identity.credential.is_known = true;
+	reply->identity.credential.order = TOKEN_BY_REVISION;
 	memcpy(reply->identity.credential.fingerprint, token->hash,
 		   TOKEN_HASH_BYTES);
 }
@@ -173,13 +168,18 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	int64_t now_ms = clock_realtime_ms();
 	int64_t now_s = now_ms / 1000;
 	const UserEntry *user;
+	bool is_up_to_date;
 
 	if (!tokencache_find(token, now_s, &claims) &&
 		(ops == NULL || !ops->verify_jwt(token, now_s, &claims)))
 		return true;
+	is_up_to_date = claims.revision <= v->auth_revision &&
+					(claims.cluster == 0 || v->issuer.id != 0);
+	if (!is_for_this_cluster(v, &claims, now_s))
+		return is_up_to_date;
 	*reply = (AuthReply) {
 		.identity.kind = IDENTITY_TOKEN,
-		.identity.credential = fingerprint_jwt(token),
+		.identity.credential = describe_jwt(token, &claims),
 		.identity.user = bytes_make(claims.user, claims.user_len),
 		.identity.cred_rev = claims.revision,
 		.good_ms = TOKEN_RECHECK_MS,
@@ -197,5 +197,45 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 		reply->identity.cred_rev = user->old_cred_rev;
 	if (claims.expires_s < now_s + TOKEN_RECHECK_MS / 1000)
 		reply->good_ms = claims.expires_s * 1000 - now_ms;
-	return claims.revision <= v->auth_revision;
+	return is_up_to_date;
+}
+
+/* Describe a verified JWT.  Only our own revisions are known to increase. */
+static CredentialInfo
+describe_jwt(Bytes token, const JwtClaims *claims)
+{
+	CredentialInfo credential = fingerprint_jwt(token);
+
+	credential.method = claims->method;
+	if (claims->cluster != 0)
+	{
+		credential.order = TOKEN_BY_REVISION;
+		credential.position = claims->revision;
+	}
+	else if (claims->expires_s != INT64_MAX)
+	{
+		credential.order = TOKEN_BY_EXPIRY;
+		credential.position = (uint64_t) claims->expires_s;
+	}
+	return credential;
+}
+
+/*
+ * Does a correctly signed JWT belong to the history of this cluster?  The key
+ * alone does not prove that, because it outlives a restore.
+ */
+static bool
+is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims,
+					int64_t now_s)
+{
+	/* a new password would not invalidate such a token */
+	const bool is_from_future = claims->revision > v->auth_revision;
+
+	if (claims->cluster != 0)
+		return claims->cluster == v->issuer.id && !is_from_future;
+	/* another issuer may be ahead until LOGOP_ISSUER has raised our revision */
+	if (claims->is_verify_only)
+		return !is_from_future || v->issuer.min_revision == 0;
+	return !is_from_future && (v->format < CREDENTIAL_INFO_FORMAT ||
+							   (uint64_t) now_s < v->issuer.grace_until_s);
 }

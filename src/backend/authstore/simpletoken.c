@@ -15,6 +15,8 @@
  *
  *  "login///" index    hash, ttl u32, expires, issued, age at last use, index
  *                      of last use (u64 each), identity_encode() of the owner
+ *                      (from format 6 on with a credential, whose fingerprint
+ *                      is left zero because it is the hash)
  *  "revoked/" index    nothing
  *  "voidupto" index    nothing; at most one row
  *
@@ -184,6 +186,12 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 	Assert(op->authenticate.max_logins > 0 &&
 		   op->authenticate.max_per_user > 0);
 	memcpy(token.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
+	if (change->draft->format >= CREDENTIAL_INFO_FORMAT)
+		token.owner.credential = (CredentialInfo) {
+			.is_known = true,
+			.method = op->authenticate.method,
+			.position = change->draft->auth_revision,
+		};
 	trim_owner(change, &token.owner, op->authenticate.max_per_user - 1);
 	trim_all(change, op->authenticate.max_logins - 1);
 	link_token(change->draft, &token);
@@ -238,6 +246,17 @@ simpletoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 
 	if (token != NULL && token->owner.kind == identity->kind &&
 		bytes_equal(token->owner.user, identity->user))
+		remove_token(change, token);
+}
+
+/* Remove the token with this hash, if there is one. */
+void
+simpletoken_remove(const SimpleTokenChange *change,
+				   const uint8_t hash[TOKEN_HASH_BYTES])
+{
+	const SimpleToken *token = simpletoken_find_hash(change->draft, hash);
+
+	if (token != NULL)
 		remove_token(change, token);
 }
 

@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
@@ -20,8 +21,11 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 
 	if (user != NULL)
 		*user = stored;
+	if (revokedtoken_contains(v, identity))
+		return false;
 	/*
 	 * a simple token ends when authentication is disabled, or by REVOKE TOKEN
+	 * before format 6
 	 */
 	if (index != 0 &&
 		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))

@@ -268,9 +268,10 @@ const char *
 snapfile_table_name(SnapTable table)
 {
 	static const char *const names[] = {
-		[SNAP_AUTH] = "auth",	 [SNAP_ROLES] = "role", [SNAP_USERS] = "user",
-		[SNAP_LEASES] = "lease", [SNAP_KEYS] = "key",	[SNAP_META] = "meta",
-		[SNAP_USAGE] = "usage",
+		[SNAP_AUTH] = "auth",	[SNAP_ROLES] = "role",
+		[SNAP_USERS] = "user",	[SNAP_LEASES] = "lease",
+		[SNAP_KEYS] = "key",	[SNAP_META] = "meta",
+		[SNAP_USAGE] = "usage", [SNAP_REVOKED_TOKENS] = "revoked token",
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(names));
@@ -391,6 +392,8 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	const EtcdMeta *etcd = &file->source->meta;
 	StoreVersion *state = &file->state;
 
+	/* the tokens of other issuers outlive a restore, whatever etcd has done */
+	state->revoked_tokens = own->state.revoked_tokens;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==
 			etcd->auth_revision &&

@@ -124,8 +124,9 @@ on_renewed(Request *req, const Completion *done)
 
 	Assert(state->is_busy);
 	(void) INJECTION_POINT("lease-renewed");
-	if (done->error == ERR_AUTH_OLD_REVISION && ++state->tries < MAX_TRIES)
-		return renew(req);
+	/* apply checks permissions itself, so no stream of changes can starve it */
+	if (done->error == ERR_AUTH_OLD_REVISION)
+		return ++state->tries < MAX_TRIES ? renew(req) : renew_by_log(req);
 	if (done->error != ERR_NONE)
 		return request_fail(req, done->error);
 	if (done->count == LEASE_NEEDS_LOG)

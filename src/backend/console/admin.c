@@ -17,6 +17,8 @@
 
 /* this layer and below */
 #include "admin.h"
+#include "authn/fingerprint.h"
+#include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "dryrun.h"
 #include "permplan.h"
@@ -57,6 +59,7 @@ static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
+static bool read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES]);
 static void add_logop(Planner *p, const LogOp *op);
 static void add_service(Planner *p, const ServiceRequest *service);
 static char *text_of(Planner *p, Bytes b);
@@ -559,16 +562,54 @@ finalize_upgrade(Planner *p)
 }
 
 /*
- * First ask the authenticator whether there is such a token: a wrong digit must
- * not look like a success.
+ * Plan REVOKE TOKEN.  The server keeps no list of JWTs, of the tokens of
+ * modules, or of expired tokens, so it cannot tell those from a typing error.
+ * It revokes the fingerprint, and says so.
  */
 static bool
 revoke_token(Planner *p)
 {
-	Bytes digits = p->statement->value;
-	ServiceRequest find = {.kind = SERVICE_FIND_TOKEN};
-	LogOp op = {0};
+	LogOp op = {.kind = LOGOP_TOKEN_REVOKE};
 	uint8_t *hash = op.authenticate.token_hash;
+	Buf digits = {.mcx = p->mcx};
+	const StoreVersion *v;
+	bool is_unknown;
+	bool is_old_format;
+
+	if (p->statement->has_password)
+		memcpy(hash, fingerprint_token(p->statement->password).fingerprint,
+			   TOKEN_HASH_BYTES);
+	else if (!read_fingerprint(p, hash))
+		return false;
+	add_logop(p, &op);
+
+	v = store_pin();
+	is_unknown = p->is_admin && simpletoken_find_hash(v, hash) == NULL;
+	is_old_format = v->format < CREDENTIAL_INFO_FORMAT;
+	store_unpin();
+	if (!is_unknown)
+		return true;
+	if (is_old_format)
+	{
+		(void) console_fail(p->error, "42704", "there is no such token");
+		strcpy(
+			p->error->hint,
+			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
+		return false;
+	}
+	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
+	p->plan->notice = mcx_printf(
+		p->mcx,
+		"fingerprint %.*s is now revoked, but it matches no current simple token; check it for typing errors",
+		(int) digits.len, digits.data);
+	return true;
+}
+
+/* Decode the statement's hexadecimal digits.  False with an error. */
+static bool
+read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES])
+{
+	Bytes digits = p->statement->value;
 	bool is_good = digits.len == TOKEN_HASH_BYTES * 2;
 
 	for (size_t i = 0; i < digits.len && is_good; i++)
@@ -584,15 +625,11 @@ revoke_token(Planner *p)
 			p->error, "22023",
 			"the fingerprint of a token has %d hexadecimal digits",
 			TOKEN_HASH_BYTES * 2);
-		snprintf(p->error->hint, sizeof(p->error->hint),
-				 "SELECT fingerprint, username FROM tokens shows them.");
-		return false;
+		snprintf(
+			p->error->hint, sizeof(p->error->hint),
+			"SELECT fingerprint, username FROM tokens shows them.  REVOKE TOKEN SECRET takes the token itself.");
 	}
-	op.kind = LOGOP_TOKEN_REVOKE;
-	memcpy(find.token_hash, hash, TOKEN_HASH_BYTES);
-	add_service(p, &find);
-	add_logop(p, &op);
-	return true;
+	return is_good;
 }
 
 static void

@@ -93,8 +93,8 @@ struct Portal
 	char message[512]; /* of the error, or a notice */
 
 	SqlExecReader reader;
-	uint64_t auth_stamp; /* store_auth_stamp() when the query or report began */
-	int64_t role_end_s;	 /* user_next_end_s() at that time */
+	uint64_t auth_stamp;  /* store_permission_stamp() at the start */
+	int64_t role_end_s;	  /* user_next_end_s() at that time */
 	uint64_t revocations; /* SubRequestResult.revocations of reader.identity */
 	Buf tokens;			  /* SqlExecReader.tokens */
 	uint64_t next_position;	 /* in the token list; 0: it is complete */

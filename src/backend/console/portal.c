@@ -13,6 +13,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/tokenvalid.h"
 #include "common/modulewire.h"
 #include "execute_internal.h"
 #include "permsql.h"
@@ -51,6 +52,7 @@ static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
 static void on_member_rows(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static void note_permissions(Portal *portal);
+static bool can_log_out(const Identity *identity, ConsoleError *error);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static ExecuteResult read_rows(Portal *portal, uint32_t max_rows,
@@ -535,9 +537,8 @@ begin_work(Portal *portal, ConsoleError *error)
 							   "cannot execute %s in a read-only transaction",
 							   s->tag);
 	else if (s->kind == STATEMENT_LOGOUT &&
-			 portal->reader.identity->login_index == 0)
-		is_good =
-			console_fail(error, "55000", "this session has no simple token");
+			 !can_log_out(portal->reader.identity, error))
+		is_good = false;
 	else
 	{
 		is_good = admin_plan(s, portal->prepared->session->is_admin,
@@ -549,6 +550,22 @@ begin_work(Portal *portal, ConsoleError *error)
 	end_query(portal);
 	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
+}
+
+/* Does the session have a token that LOGOUT can end in this data format? */
+static bool
+can_log_out(const Identity *identity, ConsoleError *error)
+{
+	const uint32_t format = store_pin()->format;
+
+	store_unpin();
+	if (!identity_has_token(identity))
+		return console_fail(error, "55000", "this session has no token");
+	if (format < CREDENTIAL_INFO_FORMAT && identity->login_index == 0)
+		return console_fail(
+			error, "55000",
+			"only a simple token can be logged out before FINALIZE UPGRADE");
+	return true;
 }
 
 /* The authenticator gives them in several parts. */
@@ -706,7 +723,7 @@ note_permissions(Portal *portal)
 	const StoreVersion *v = store_pin();
 	const Identity *identity = portal->reader.identity;
 
-	portal->auth_stamp = store_auth_stamp(v);
+	portal->auth_stamp = store_permission_stamp(v);
 	portal->role_end_s =
 		identity == NULL ?
 			0 :
@@ -723,10 +740,14 @@ note_permissions(Portal *portal)
 static bool
 has_same_permissions(Portal *portal, ConsoleError *error)
 {
-	const uint64_t stamp = store_auth_stamp(store_pin());
+	const StoreVersion *v = store_pin();
+	const Identity *identity = portal->reader.identity;
+	const uint64_t stamp = store_permission_stamp(v);
+	const bool is_withdrawn =
+		identity != NULL && !token_is_valid(v, identity, NULL);
 
 	store_unpin();
-	if (stamp == portal->auth_stamp &&
+	if (stamp == portal->auth_stamp && !is_withdrawn &&
 		(portal->role_end_s == 0 || clock_realtime_s() < portal->role_end_s) &&
 		requests_count_revocations() == portal->revocations)
 		return true;
@@ -1087,16 +1108,6 @@ on_service(void *arg, const SubRequestResult *result)
 		memcmp(result->response.data, "00000", SQLSTATE_CHARS) != 0)
 		portal->sqlstate =
 			mcx_strndup(portal->mcx, result->response.data, SQLSTATE_CHARS);
-	/*
-	 * the user's own token was good a moment ago, so this is about the one to
-	 * revoke
-	 */
-	if (result->error == ERR_INVALID_AUTH_TOKEN &&
-		portal->prepared->statement->kind == STATEMENT_REVOKE_TOKEN)
-	{
-		portal->sqlstate = "42704";
-		strcpy(portal->message, "there is no such token");
-	}
 	execute_resume(portal->prepared->session);
 }
 

@@ -139,6 +139,7 @@ consensus_begin_serving(void)
 			  consensus->role == ENGINE_LEADER ? "leader" : "follower",
 			  consensus->term, applythread_applied());
 	(void) INJECTION_POINT("consensus-before-ready");
+	atomic_store(&raftstatus_get()->ready_index, applythread_applied());
 	atomic_store(&raftstatus_get()->is_ready, true);
 }
 

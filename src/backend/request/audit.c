@@ -474,6 +474,7 @@ put_change(Buf *out, const LogOp *op)
 			break;
 		case LOGOP_LEASE_CHECKPOINT:
 		case LOGOP_LOGIN:
+		case LOGOP_ISSUER:
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
 		case LOGOP_USAGE:

@@ -31,6 +31,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "request/activity.h"
 #include "request/handler.h"
@@ -216,7 +217,8 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
 
 	Assert(request_is_permitted(req));
 	/* authorize() refuses it too, but this error makes a client log in again */
-	if (simpletoken_is_revoked(v, req->auth.identity.login_index))
+	if (simpletoken_is_revoked(v, req->auth.identity.login_index) ||
+		revokedtoken_contains(v, &req->auth.identity))
 		return ERR_TOKEN_REVOKED;
 	error =
 		request_recheck_access(req, v, &(AccessList) {.ops = &read, .n = 1});

@@ -78,11 +78,11 @@ usagereport_note(const StoreVersion *v, const Identity *identity,
 		(access->n == 1 && access->ops[0].need == NEED_NOBODY))
 		return;
 	usage = find_user(identity->user);
-	if (usage->auth_stamp != store_auth_stamp(v) ||
+	if (usage->auth_stamp != store_permission_stamp(v) ||
 		clock_coarse_ms() - usage->emptied_ms >= CACHE_MS)
 	{
 		start_again(usage);
-		usage->auth_stamp = store_auth_stamp(v);
+		usage->auth_stamp = store_permission_stamp(v);
 	}
 	noting.set = &usage->set;
 	noting.edges = usage_edges(v, identity->user, identity->roles);

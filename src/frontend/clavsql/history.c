@@ -91,7 +91,9 @@ history_file_add(const char *statement)
 bool
 history_is_secret(const char *statement)
 {
-	return strcasestr(statement, "password") != NULL;
+	return strcasestr(statement, "password") != NULL ||
+		   (strcasestr(statement, "revoke") != NULL &&
+			strcasestr(statement, "token") != NULL);
 }
 
 /* NULL: there is no home directory, no such file, or it is a symbolic link. */

@@ -59,12 +59,12 @@ STATEMENT("GRANT",
 STATEMENT("REVOKE",
 		  "REVOKE READ | WRITE | READWRITE ON keys FROM role, ...\n"
 		  "REVOKE role, ... FROM user, ...\n"
-		  "REVOKE TOKEN 'fingerprint'",
+		  "REVOKE TOKEN 'fingerprint' | SECRET 'token'",
 		  "Take permissions from a role, roles from users, or end a login.",
 		  "REVOKE app FROM alice;")
 STATEMENT("LOGOUT",
 		  "LOGOUT",
-		  "End the simple token of this session.",
+		  "Revoke the token of this session.",
 		  "LOGOUT;")
 STATEMENT("EXPLAIN ACCESS",
 		  "EXPLAIN ACCESS user READ | WRITE keys\n"

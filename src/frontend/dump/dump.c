@@ -254,7 +254,8 @@ dump_record(void *arg, const SnapRecord *record)
 {
 	const Dump *dump = arg;
 
-	if (record->table == SNAP_META || record->table == SNAP_USAGE)
+	if (record->table == SNAP_META || record->table == SNAP_USAGE ||
+		record->table == SNAP_REVOKED_TOKENS)
 		return 0;
 	printf("{\"table\":\"%s\"", snapfile_table_name(record->table));
 	if (record->table == SNAP_AUTH)

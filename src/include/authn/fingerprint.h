@@ -12,11 +12,12 @@
 
 /*
  * Describe a token of any kind and any issuer.  The text need not be a valid
- * token.  Only is_known and the fingerprint are set in the result.
+ * token.  The result contains the fingerprint and, for a JWT, its position
+ * among the tokens of its issuer.
  */
 extern CredentialInfo fingerprint_token(Bytes token);
 
-/* The same, but faster, for a token that is known to be a well-formed JWT. */
+/* Only the fingerprint of a token that is known to be a well-formed JWT. */
 extern CredentialInfo fingerprint_jwt(Bytes token);
 
 #endif /* AUTHN_FINGERPRINT_H */

@@ -100,7 +100,6 @@ typedef struct ServiceRequest
 		Bytes token;
 		Bytes hashes;		  /* written by hashcipher_list_add() */
 		uint64_t after_index; /* list the tokens with a greater login index */
-		uint8_t token_hash[TOKEN_HASH_BYTES];
 		ExplainRequest explain;
 		Bytes usage;  /* written by usageitem_put() */
 		Bytes events; /* each line has the members of a JSON object */

@@ -39,8 +39,6 @@ SERVICE(SERVICE_FILE_KEY, MAILBOX_TOKENS, none, FOR_SNAPSHOT)
 
 /* Return one part of the list of simple tokens (authn/tokenlist.h). */
 SERVICE(SERVICE_LIST_TOKENS, MAILBOX_TOKENS, after_index, FOR_AUDITOR)
-/* Fail with ERR_INVALID_AUTH_TOKEN unless a simple token has this hash. */
-SERVICE(SERVICE_FIND_TOKEN, MAILBOX_TOKENS, token_hash, FOR_ADMIN)
 /* EXPLAIN ACCESS.  The text of the reply is an ExplainReply. */
 SERVICE(SERVICE_EXPLAIN, MAILBOX_TOKENS, explain, FOR_EXPLAIN)
 

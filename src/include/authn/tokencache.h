@@ -21,7 +21,7 @@
 
 #define TOKENCACHE_ENTRIES 16384
 /* the token of a user with a longer name is verified for each connection */
-#define TOKENCACHE_MAX_USER_BYTES 180
+#define TOKENCACHE_MAX_USER_BYTES 144
 
 /* subsystemlist.h */
 extern size_t tokencache_shmem_size(const ControlSizes *sizes);

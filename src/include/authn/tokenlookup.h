@@ -67,7 +67,4 @@ extern int64_t tokenlookup_left_ms(const StoreVersion *v,
  */
 extern void tokenlookup_begin(bool has_provider);
 
-/* Authenticator: it has found the member up to date at this applied index. */
-extern void tokenlookup_note_up_to_date(uint64_t applied_index);
-
 #endif /* AUTHN_TOKENLOOKUP_H */

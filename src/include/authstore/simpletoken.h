@@ -6,9 +6,11 @@
  * of its text (authn/token_simple.h).  It ends in one of three ways:
  *
  *  expired, evicted    it is removed; requests that run with it go on
- *    or logged out
- *  revoked             it is removed, and authorize() refuses its index
+ *  revoked, logged out it is removed, and listed in authstore/revokedtoken.h
  *  invalidated         its user has new credentials, or auth was disabled
+ *
+ * Before format 6, a logout is an expiry, and a revocation lists the index
+ * here.
  *
  * The authenticators measure idle time, and say through the log what has been
  * used and what has expired (authn/authenticator/token_ttl.c).
@@ -86,7 +88,10 @@ extern void simpletoken_expire(const SimpleTokenChange *change, Bytes uses);
 /* LOGOP_LOGOUT: remove the token of this identity, if it has one. */
 extern void simpletoken_log_out(const SimpleTokenChange *change,
 								const Identity *identity);
-/* Returns false if there is no such token. */
+/* Remove a token, if it exists.  Reads all tokens. */
+extern void simpletoken_remove(const SimpleTokenChange *change,
+							   const uint8_t hash[TOKEN_HASH_BYTES]);
+/* REVOKE TOKEN before format 6.  Returns false if there is no such token. */
 extern bool simpletoken_revoke(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);
 /* Remove the tokens that a stored user no longer accepts; with an empty name,

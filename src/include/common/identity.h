@@ -30,6 +30,34 @@ typedef enum IdentityKind
 /* the first data format whose log entries may contain a CredentialInfo */
 #define CREDENTIAL_INFO_FORMAT 6
 
+/* values of LoginMethod.accepted_by; stored in logs, rows and JWTs */
+#define LOGIN_UNKNOWN 0 /* of another issuer, or from before format 6 */
+#define LOGIN_BY_TRUST 1
+#define LOGIN_BY_PASSWORD 2
+#define LOGIN_BY_MODULE \
+	0x80000000u /* a bit; the others identify the module \
+				 */
+
+/* Which checks the login of a token has passed; see hba_permits_token(). */
+typedef struct LoginMethod
+{
+	uint32_t accepted_by;
+	/* a digest of the modules that answered "not mine" before; 0: none did */
+	uint32_t declined_by;
+} LoginMethod;
+
+/*
+ * What tells an older token of a user from a newer one.  These numbers are
+ * stored in logs and rows.
+ */
+typedef enum TokenOrder
+{
+	TOKEN_UNORDERED = 0,	 /* nothing: an opaque token of a module */
+	TOKEN_BY_REVISION = 1,	 /* the auth revision at its login */
+	TOKEN_BY_ISSUE_TIME = 2, /* the claim iat of another issuer */
+	TOKEN_BY_EXPIRY = 3		 /* the claim exp of another issuer */
+} TokenOrder;
+
 /*
  * Describes the token or certificate from which an identity was derived.  It
  * contains no secret.  All fields are zero if the credential is not known.
@@ -39,6 +67,9 @@ typedef struct CredentialInfo
 	bool is_known;
 	/* a SHA-256 digest, by which the credential is listed and revoked */
 	uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES];
+	LoginMethod method;
+	TokenOrder order;
+	uint64_t position; /* in that order; it never changes for a token */
 } CredentialInfo;
 
 typedef struct Identity
@@ -52,6 +83,15 @@ typedef struct Identity
 	uint64_t login_index;
 	CredentialInfo credential;
 } Identity;
+
+/* Does the identity describe a token, as opposed to a certificate or nothing?
+ */
+static inline bool
+identity_has_token(const Identity *identity)
+{
+	return identity->credential.is_known && (identity->kind == IDENTITY_TOKEN ||
+											 identity->kind == IDENTITY_MODULE);
+}
 
 /* The encoding of log entries, which messages between processes use too. */
 extern void identity_encode(const Identity *identity, Buf *out);

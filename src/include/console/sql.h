@@ -83,7 +83,7 @@ typedef enum StatementKind
 	STATEMENT_GET,			/* keys */
 	STATEMENT_DELETE,		/* keys; has_revision */
 	STATEMENT_KILL_SESSION, /* value: its id; if that is empty, number: pid */
-	STATEMENT_REVOKE_TOKEN, /* value: its fingerprint */
+	STATEMENT_REVOKE_TOKEN, /* value: fingerprint, or password: the token */
 	STATEMENT_LOGOUT,
 	STATEMENT_COMPACT, /* number; 0: the current revision */
 	STATEMENT_CHECKPOINT,

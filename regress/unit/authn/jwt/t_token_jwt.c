@@ -172,7 +172,8 @@ sign(JwtProvider *provider)
 	const char *why;
 
 	buf_init(&token, NULL);
-	if (!token_jwt_sign(provider, BYTES_LITERAL("alice"), 7, NOW, &token, &why))
+	if (!token_jwt_sign(provider, BYTES_LITERAL("alice"),
+						&(JwtLogin) {.revision = 7}, NOW, &token, &why))
 		fail_msg("%s", why);
 	buf_put_u8(&token, '\0');
 	return (char *) token.data;
@@ -838,8 +839,9 @@ test_key_forms(void **state)
 		free(token);
 		assert_false(token_jwt_can_sign(checker));
 		buf_init(&none, NULL);
-		assert_false(token_jwt_sign(checker, BYTES_LITERAL("alice"), 7, NOW,
-									&none, &why));
+		assert_false(token_jwt_sign(checker, BYTES_LITERAL("alice"),
+									&(JwtLogin) {.revision = 7}, NOW, &none,
+									&why));
 		assert_string_equal(why, "there is no private key to sign with");
 		assert_int_equal(none.len, 0);
 		token_jwt_close(issuer);
@@ -1054,8 +1056,9 @@ test_names(void **state)
 		JwtClaims claims;
 
 		buf_init(&token, NULL);
-		assert_true(
-			token_jwt_sign(provider, good[i], INT64_MAX, NOW, &token, &why));
+		assert_true(token_jwt_sign(provider, good[i],
+								   &(JwtLogin) {.revision = INT64_MAX}, NOW,
+								   &token, &why));
 		assert_true(
 			token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why));
 		assert_true(
@@ -1068,7 +1071,8 @@ test_names(void **state)
 		Buf token;
 
 		buf_init(&token, NULL);
-		assert_false(token_jwt_sign(provider, bad[i], 7, NOW, &token, &why));
+		assert_false(token_jwt_sign(
+			provider, bad[i], &(JwtLogin) {.revision = 7}, NOW, &token, &why));
 		assert_non_null(why);
 		assert_int_equal(token.len, 0);
 	}

@@ -81,6 +81,7 @@ work(void)
 	module_work();
 	authconfig_note_hooks();
 	next_ms = staleness_probe_work();
+	issuer_setup_work();
 	validate_work();
 	if (!tokenqueue_is_empty() || mailbox_has_more(MAILBOX_VALUE_KEYS))
 		next_ms = 0;

@@ -6,7 +6,7 @@
  *
  *  authenticator.c
  *  login.c  rescue.c  staleness_probe.c  expiry.c
- *  validate.c  faildelay.c
+ *  validate.c  faildelay.c  issuer_setup.c
  *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
  *  authconfig.c  authreply.c  keyissue.c  moduleuser.c
  *  authn/module/manager.c
@@ -24,6 +24,7 @@
 #include "authn/module/manager.h"
 #include "authstore/simpletoken.h"
 #include "claviger/module.h"
+#include "storage/ipc/auxprocess.h"
 #include "storage/ipc/mailbox.h"
 
 /* the mailbox that waits for a reply, and the id of its request */
@@ -147,6 +148,13 @@ extern int64_t token_ttl_left_ms(const StoreVersion *v,
 extern void token_ttl_note_use(const StoreVersion *v, const SimpleToken *token);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t token_ttl_work(void);
+
+/* ---- issuer_setup.c ---- */
+extern void issuer_setup_work(void);
+/* While this is true, no JWT may be signed. */
+extern bool issuer_setup_is_due(void);
+/* Needs the provider jwt.  Arguments and result: see auxprocess_propose(). */
+extern bool issuer_setup_propose(AuxiliaryDoneFn done, void *arg);
 
 /* ---- expiry.c ---- */
 /* Returns how long to sleep at most. */

@@ -64,6 +64,7 @@
 #include "authn/token_simple.h"
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
+#include "authstore/revokedtoken.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
@@ -114,6 +115,7 @@ typedef struct PasswordWork
 	Identity identity;	  /* whose token it will be; in mcx */
 	Bytes canonical_user; /* as a module has named it; in mcx */
 	ModuleCredential credential;
+	LoginMethod method;
 	int64_t expires_s;		/* of a module's identity; 0: never */
 	int64_t module_turn_ms; /* its latest possible turn at a module */
 
@@ -150,6 +152,8 @@ static Identity shown_user(const PasswordWork *work);
 static bool has_certificate_for(const PasswordWork *work, const HbaRule *rule);
 static bool is_stored(Bytes name);
 static void on_method(void *arg, const ModuleReport *response);
+static bool presents_revoked_token(const PasswordWork *work,
+								   const StoreVersion *v);
 static bool may_name(const PasswordWork *work, const Identity *identity);
 static int64_t end_of_login(const ModuleReport *response);
 static void begin_hash(PasswordWork *work);
@@ -165,6 +169,8 @@ static void audit_login(PasswordWork *work);
 static void on_audited(void *arg, ErrCode error);
 static Bytes loggable_name(const PasswordWork *work);
 static void issue_token(PasswordWork *work);
+static void prepare_token(PasswordWork *work);
+static void on_issuer_setup(void *arg, const Completion *done);
 static ErrCode make_token(PasswordWork *work);
 static void return_token(PasswordWork *work);
 static bool sign_jwt(PasswordWork *work);
@@ -528,12 +534,17 @@ try_next_rule(PasswordWork *work)
 
 	if (hba_current() == NULL)
 	{
+		work->method = (LoginMethod) {.accepted_by = LOGIN_BY_PASSWORD};
 		begin_hash(work);
 		return;
 	}
 	/* if the rules have changed during a module's call, start again */
 	if (work->rule_serial != authconfig_hba_serial())
 		work->rule = NULL;
+	work->method.declined_by =
+		work->rule == NULL ?
+			0 :
+			hba_add_declined(work->method.declined_by, work->rule);
 	rule =
 		hba_find_for_identity(store_pin(), &work->origin, &shown, work->rule);
 	store_unpin();
@@ -546,6 +557,8 @@ try_next_rule(PasswordWork *work)
 
 		work->is_trusted =
 			may_log_in && rule->method == HBA_TRUST && is_stored(shown.user);
+		work->method.accepted_by =
+			work->is_trusted ? LOGIN_BY_TRUST : LOGIN_BY_PASSWORD;
 		work->is_barred =
 			!work->is_trusted && (!may_log_in || rule->method != HBA_PASSWORD);
 		(void) hba_address_text(&work->origin, address);
@@ -645,15 +658,32 @@ on_method(void *arg, const ModuleReport *response)
 		error = moduleuser_identity(response, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
+		if (error == ERR_NONE)
+			work->method =
+				hba_module_method(v, &work->origin, &identity, work->rule);
 		work->identity = identity_copy(work->mcx, &identity);
 		work->auth_revision = v->auth_revision;
 		work->credential = (ModuleCredential) response->n;
+		if (error == ERR_NONE && presents_revoked_token(work, v))
+			error = ERR_AUTH_FAILED;
 		work->expires_s = end_of_login(response);
 		store_unpin();
 	}
 	else if (response->result == CLAV_UNAVAILABLE)
 		error = ERR_NOT_CHECKED;
 	decide(work, error);
+}
+
+/* A module has accepted the login.  Was that for a token that is revoked? */
+static bool
+presents_revoked_token(const PasswordWork *work, const StoreVersion *v)
+{
+	Identity identity = work->identity;
+
+	identity.credential = fingerprint_token(
+		buf_bytes(work->credential == MODULE_TOKEN_AS_NAME ? &work->name :
+															 &work->secret));
+	return revokedtoken_contains(v, &identity);
 }
 
 /*
@@ -887,9 +917,7 @@ tell_next_outcome(PasswordWork *work)
 					on_outcome, work);
 		return;
 	}
-	if (work->error == ERR_NONE)
-		work->error = make_token(work);
-	audit_login(work);
+	prepare_token(work);
 }
 
 /*
@@ -969,6 +997,35 @@ issue_token(PasswordWork *work)
 }
 
 /*
+ * Make the token of a successful login, and go on with the audit.  A JWT has to
+ * wait until the cluster has an id to put into it.
+ */
+static void
+prepare_token(PasswordWork *work)
+{
+	if (work->error == ERR_NONE)
+	{
+		if (!issuer_setup_is_due())
+			work->error = make_token(work);
+		else if (issuer_setup_propose(on_issuer_setup, work))
+			return;
+		else
+			work->error = ERR_TOO_MANY_REQUESTS;
+	}
+	audit_login(work);
+}
+
+/* Continue a login that has waited for the id of the cluster. */
+static void
+on_issuer_setup(void *arg, const Completion *done)
+{
+	PasswordWork *work = arg;
+
+	work->error = done->error;
+	prepare_token(work);
+}
+
+/*
  * Create the token of a login, so that the audit event can name it.  A client
  * that has presented another issuer's token gets that one back, because a token
  * of the server would stay valid after the issuer has revoked its own.
@@ -1019,6 +1076,7 @@ static bool
 sign_jwt(PasswordWork *work)
 {
 	const StoreVersion *v = store_pin();
+	JwtLogin login = {.cluster = v->issuer.id, .method = work->method};
 	const char *why;
 	bool is_signed;
 
@@ -1026,9 +1084,9 @@ sign_jwt(PasswordWork *work)
 	 * The revision of the credentials that were checked, not the current one:
 	 * the password may have been changed since.
 	 */
-	is_signed = token_jwt_sign(authconfig_jwt(), work->identity.user,
-							   work->auth_revision > 0 ? work->auth_revision :
-														 v->auth_revision,
+	login.revision =
+		work->auth_revision > 0 ? work->auth_revision : v->auth_revision;
+	is_signed = token_jwt_sign(authconfig_jwt(), work->identity.user, &login,
 							   clock_realtime_ms() / 1000, &work->token, &why);
 	store_unpin();
 	if (is_signed)
@@ -1058,6 +1116,9 @@ propose_login(PasswordWork *work)
 
 	memcpy(op.authenticate.token_hash, identity->credential.fingerprint,
 		   TOKEN_HASH_BYTES);
+	if (store_pin()->format >= CREDENTIAL_INFO_FORMAT)
+		op.authenticate.method = work->method;
+	store_unpin();
 	return auxprocess_propose(&op, on_login, work);
 }
 

@@ -11,8 +11,6 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/staleness.h"
-#include "authn/tokenlookup.h"
-#include "storage/cow/store.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -59,6 +57,4 @@ note_current(void)
 {
 	staleness_note_up_to_date(probed_ms);
 	due_ms = probed_ms + STALENESS_INTERVAL_MS;
-	tokenlookup_note_up_to_date(store_pin()->applied_index);
-	store_unpin();
 }

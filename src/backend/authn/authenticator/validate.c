@@ -50,6 +50,7 @@
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/passwordpair.h"
+#include "authstore/revokedtoken.h"
 #include "common/policy.h"
 #include "storage/cow/store.h"
 #include "storage/encryption/keyring.h"
@@ -95,7 +96,6 @@ static void take_tokens(void);
 static void serve(AuthRequester *requester, const ServiceRequest *service);
 static void check_credentials(const AuthRequester *requester,
 							  const Credentials *credentials, bool may_lag);
-static ErrCode find_token(const uint8_t hash[TOKEN_HASH_BYTES]);
 static void list_tokens(const AuthRequester *requester, uint64_t after_index);
 static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void check_connection(const AuthRequester *requester, Bytes user,
@@ -168,8 +168,11 @@ static void
 end_revoked(const StoreVersion *v)
 {
 	static uint64_t auth_revision;
+	static SessionAuthCopy copy;
+	Identity identity;
 
-	if (v->logins.revoked.nitems == 0 || v->auth_revision == auth_revision)
+	if (v->logins.revoked.nitems + v->revoked_tokens.nitems == 0 ||
+		v->auth_revision == auth_revision)
 		return;
 	auth_revision = v->auth_revision;
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
@@ -177,7 +180,10 @@ end_revoked(const StoreVersion *v)
 		for (uint32_t token_slot = 0; token_slot < sessionauth_count(slot);
 			 token_slot++)
 		{
-			if (!simpletoken_is_revoked(v, sessionauth_login(slot, token_slot)))
+			if (!simpletoken_is_revoked(v,
+										sessionauth_login(slot, token_slot)) &&
+				!(sessionauth_get(slot, token_slot, &copy, &identity) &&
+				  revokedtoken_contains(v, &identity)))
 				continue;
 			revalidate_forget(slot, token_slot);
 			sessionauth_revoke_token(slot, token_slot);
@@ -235,9 +241,6 @@ serve(AuthRequester *requester, const ServiceRequest *service)
 		case SERVICE_LIST_TOKENS:
 			list_tokens(requester, service->after_index);
 			break;
-		case SERVICE_FIND_TOKEN:
-			authreply_send_error(requester, find_token(service->token_hash));
-			break;
 		case SERVICE_EXPLAIN:
 			explain(requester, &service->explain);
 			break;
@@ -273,16 +276,6 @@ check_credentials(const AuthRequester *requester,
 	else
 		conclude(v, requester, credentials, &reply);
 	store_unpin();
-}
-
-/* Returns ERR_NONE if a simple token has this hash. */
-static ErrCode
-find_token(const uint8_t hash[TOKEN_HASH_BYTES])
-{
-	const bool exists = simpletoken_find_hash(store_pin(), hash) != NULL;
-
-	store_unpin();
-	return exists ? ERR_NONE : ERR_INVALID_AUTH_TOKEN;
 }
 
 /* Reply with the next part of the list of tokens. */

@@ -17,6 +17,10 @@
 
 /* system */
 #include <arpa/inet.h>
+#include <endian.h>
+
+/* libraries */
+#include <isa-l/crc.h>
 
 /* lib and utils */
 #include "lib/array.h"
@@ -26,6 +30,7 @@
 
 /* this layer and below */
 #include "authn/hba/hba.h"
+#include "common/identity.h"
 #include "common/modulewire.h"
 #include "ident.h"
 #include "tokenize.h"
@@ -105,6 +110,8 @@ static bool read_clientcert(HbaReader *reader, const HbaLine *line,
 							const HbaWord *word, Bytes value, HbaRule *rule);
 static bool check_rule(HbaReader *reader, const HbaLine *line,
 					   const Rule *rule);
+static uint32_t module_id_of(const Hba *hba, uint32_t position);
+static uint32_t extend_digest(uint32_t digest, const void *data, size_t len);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
 static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
@@ -137,6 +144,14 @@ hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 		array_reserve(mcx, hba->rules, cap, hba->n + 1);
 		if (read_rule(&reader, &line, hba->maps, &hba->rules[hba->n]))
 			hba->n++;
+	}
+	for (uint32_t i = 0; i < hba->n; i++)
+	{
+		HbaRule *rule = &hba->rules[i].rule;
+
+		rule->is_for_console = hba->rules[i].type == TYPE_CONSOLE;
+		if (rule->method == HBA_MODULE)
+			rule->module_id = module_id_of(hba, i);
 	}
 	for (uint32_t i = hba->n; i > 0; i--)
 	{
@@ -350,6 +365,16 @@ hba_accepts_certificate(const Hba *hba, const HbaOrigin *origin,
 			return false;
 	} while (rule->method == HBA_MODULE);
 	return true;
+}
+
+/* Add a module to the digest of those that have declined a login. */
+uint32_t
+hba_add_declined(uint32_t declined_by, const HbaRule *rule)
+{
+	const uint32_t id = htobe32(rule->module_id);
+
+	Assert(rule->method == HBA_MODULE);
+	return extend_digest(declined_by, &id, sizeof(id));
 }
 
 bool
@@ -761,6 +786,41 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 			"%s is for connections of the types hostssl, local and console",
 			rule->rule.method == HBA_CERT ? "the method cert" : "clientcert");
 	return true;
+}
+
+/*
+ * Identify the check that a rule with a module performs.  Two rules get the
+ * same id if they have the same module and options, and both or neither is for
+ * the console.  The options themselves do not enter the id, only their order of
+ * appearance, because they contain paths that differ between members, and
+ * because editing an option should not log out all users.
+ */
+static uint32_t
+module_id_of(const Hba *hba, uint32_t position)
+{
+	const HbaRule *rule = &hba->rules[position].rule;
+	uint32_t id =
+		extend_digest(rule->is_for_console, rule->module, strlen(rule->module));
+
+	for (uint32_t i = 0; i < position; i++)
+	{
+		const HbaRule *earlier = &hba->rules[i].rule;
+
+		if (earlier->method != HBA_MODULE || earlier->module_id != id)
+			continue;
+		if (bytes_equal(earlier->settings, rule->settings))
+			break;
+		id = (id + 1) | LOGIN_BY_MODULE;
+	}
+	return id;
+}
+
+/* A CRC is enough, because only the administrator chooses the input. */
+static uint32_t
+extend_digest(uint32_t digest, const void *data, size_t len)
+{
+	return crc32_iscsi((uint8_t *) (uintptr_t) data, (int) len, ~digest) |
+		   LOGIN_BY_MODULE;
 }
 
 /* ---- finding ---- */

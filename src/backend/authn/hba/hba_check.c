@@ -32,6 +32,8 @@ static uint32_t nhooks;
 static MemContext *current_mcx;			 /* of all of them */
 static uint64_t generation = UINT64_MAX; /* see hba_set_generation() */
 
+static bool accepts_method(const StoreVersion *v, const HbaOrigin *origin,
+						   const Identity *identity, const HbaRule *first);
 static bool identity_has_role(const HbaUser *user, Bytes role);
 static bool rule_decides(const StoreVersion *v, const HbaOrigin *origin,
 						 const HbaRule *rule, Bytes name, Buf *user);
@@ -181,6 +183,25 @@ hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 	return first == rule && hba_permits_certificate(v, origin, identity);
 }
 
+/*
+ * Follow the rules of the user whom the module has named, as accepts_method()
+ * will.  The client may have logged in under another name.
+ */
+LoginMethod
+hba_module_method(const StoreVersion *v, const HbaOrigin *origin,
+				  const Identity *identity, const HbaRule *rule)
+{
+	LoginMethod method = {.accepted_by = rule->module_id};
+	const HbaRule *earlier = hba_find_for_identity(v, origin, identity, NULL);
+
+	while (earlier != NULL && earlier != rule && earlier->method == HBA_MODULE)
+	{
+		method.declined_by = hba_add_declined(method.declined_by, earlier);
+		earlier = hba_find_for_identity(v, origin, identity, earlier);
+	}
+	return method;
+}
+
 bool
 hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 				  const Identity *identity)
@@ -192,6 +213,8 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 	rule = hba_find_for_identity(v, origin, identity, NULL);
 	if (rule == NULL || !hba_permits_certificate(v, origin, identity))
 		return false;
+	if (identity->credential.method.accepted_by != LOGIN_UNKNOWN)
+		return accepts_method(v, origin, identity, rule);
 	/*
 	 * these are for users who are stored, not for those whom a module has named
 	 */
@@ -232,6 +255,50 @@ bool
 hba_uses_roles(void)
 {
 	return names_roles;
+}
+
+/*
+ * Could the login of this token have succeeded at this origin?  first is the
+ * first rule that matches.  A rule after that of a module applies only to
+ * logins that the module declines, so the token must have been declined by it
+ * too.
+ */
+static bool
+accepts_method(const StoreVersion *v, const HbaOrigin *origin,
+			   const Identity *identity, const HbaRule *first)
+{
+	const LoginMethod *login = &identity->credential.method;
+	uint32_t declined_by = 0;
+	bool has_console_module = false;
+
+	for (const HbaRule *rule = first; rule != NULL;
+		 rule = hba_find_for_identity(v, origin, identity, rule))
+	{
+		const bool is_reached =
+			declined_by == 0 || declined_by == login->declined_by;
+
+		switch (rule->method)
+		{
+			case HBA_MODULE:
+				if (is_reached && login->accepted_by == rule->module_id)
+					return true;
+				declined_by = hba_add_declined(declined_by, rule);
+				has_console_module |= rule->is_for_console;
+				break;
+			case HBA_PASSWORD:
+				return is_reached && login->accepted_by == LOGIN_BY_PASSWORD;
+			case HBA_TRUST:
+				return is_reached && identity->kind != IDENTITY_MODULE;
+			case HBA_TOKEN:
+				/* a rule for all listeners must not weaken the console's */
+				return rule->is_for_console || !has_console_module;
+			case HBA_CERT:
+			case HBA_PEER:
+			case HBA_REJECT:
+				return false;
+		}
+	}
+	return false;
 }
 
 /*

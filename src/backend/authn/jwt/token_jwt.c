@@ -6,6 +6,8 @@
  *  {"exp":1700000000,"jti":"...","revision":7,"username":"a"}
  *
  * The claim jti is random, so that each login can be revoked by itself.
+ * The claim clav_cluster names the cluster (authstore/issuer.h).
+ * The claims clav_method and clav_declined contain the LoginMethod.
  *
  * The order of the checks is: length, form, header, signature, claims.
  *
@@ -19,6 +21,7 @@
 #include <jansson.h>
 
 /* lib and utils */
+#include "utils/elog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -38,6 +41,8 @@ static const char *check_token(const JwtProvider *provider, const Jws *jws,
 static bool check_signature(const JwtProvider *provider, const Jws *jws);
 static const char *read_claims(const json_t *object, int64_t now_s,
 							   JwtClaims *claims);
+static bool read_method(const json_t *object, LoginMethod *method);
+static void set_number(json_t *object, const char *name, uint64_t number);
 static bool get_number(const json_t *object, const char *name, int64_t absent,
 					   int64_t *number);
 
@@ -113,7 +118,7 @@ token_jwt_can_sign(const JwtProvider *provider)
 }
 
 bool
-token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
+token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 			   int64_t now_s, Buf *token, const char **why)
 {
 	const JwtKeys *keys = &provider->keys;
@@ -122,7 +127,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 	json_t *claims;
 	char *text;
 
-	Assert(revision <= INT64_MAX);
+	Assert(login->revision <= INT64_MAX);
 	*why = "there is no private key to sign with";
 	if (keys->private_key == NULL)
 		return false;
@@ -133,11 +138,14 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, uint64_t revision,
 	token_make_random(id, id_hash);
 	claims = json_pack("{s:I,s:s,s:I,s:s%}", "exp",
 					   (json_int_t) (now_s + provider->options.ttl_sec), "jti",
-					   id, "revision", (json_int_t) revision, "username",
+					   id, "revision", (json_int_t) login->revision, "username",
 					   (const char *) user.data, user.len);
 	*why = "the user's name is not UTF-8";
 	if (claims == NULL)
 		return false;
+	set_number(claims, "clav_cluster", login->cluster);
+	set_number(claims, "clav_method", login->method.accepted_by);
+	set_number(claims, "clav_declined", login->method.declined_by);
 	/* with several keys the header names the key */
 	text = jws_sign(claims, provider->options.alg, keys->private_key,
 					keys->nkeys > 1 ? keys->keys[keys->private_at].kid : NULL);
@@ -181,6 +189,7 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 		return "the signature is not that of a known key";
 	if (jws->claims == NULL)
 		return "the claims are malformed";
+	claims->is_verify_only = !token_jwt_can_sign(provider);
 	return read_claims(jws->claims, now_s, claims);
 }
 
@@ -219,6 +228,7 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 	size_t user_len = json_string_length(user);
 	int64_t revision;
 	int64_t not_before_s;
+	int64_t cluster;
 
 	if (!json_is_string(user))
 		return "the claim username is missing or not a string";
@@ -230,14 +240,44 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 		return "the claim exp is not a whole number";
 	if (!get_number(object, "nbf", 0, &not_before_s))
 		return "the claim nbf is not a whole number";
+	if (!get_number(object, "clav_cluster", 0, &cluster))
+		return "the claim clav_cluster is not a whole number";
+	if (!read_method(object, &claims->method))
+		return "the claim clav_method or clav_declined is malformed";
 	if (now_s >= claims->expires_s)
 		return "the token has expired";
 	if (now_s < not_before_s)
 		return "the token is not valid yet";
+	claims->cluster = (uint64_t) cluster;
 	claims->revision = (uint64_t) revision;
 	claims->user_len = (uint32_t) user_len;
 	memcpy(claims->user, json_string_value(user), user_len);
 	return NULL;
+}
+
+/* Read the method of the login.  Returns false if a claim is malformed. */
+static bool
+read_method(const json_t *object, LoginMethod *method)
+{
+	int64_t accepted_by;
+	int64_t declined_by;
+
+	if (!get_number(object, "clav_method", LOGIN_UNKNOWN, &accepted_by) ||
+		!get_number(object, "clav_declined", 0, &declined_by))
+		return false;
+	*method = (LoginMethod) {(uint32_t) accepted_by, (uint32_t) declined_by};
+	return accepted_by <= UINT32_MAX && declined_by <= UINT32_MAX;
+}
+
+/* Add a claim, unless its value is 0. */
+static void
+set_number(json_t *object, const char *name, uint64_t number)
+{
+	Assert(number <= INT64_MAX);
+	if (number != 0 &&
+		json_object_set_new(object, name, json_integer((json_int_t) number)) !=
+			0)
+		elog_fatal("out of memory");
 }
 
 /* False if the member is there and is not a whole number of 0 or more. */

@@ -78,6 +78,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 %token <name> LOGIN RETAIN
 %token TO USER ROLE IF ONLY
 %token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN UPGRADE
+%token <name> SECRET
 
 /* queries */
 %type <query> query query_in_parentheses select_part select
@@ -775,6 +776,11 @@ user_statement:
 			statement_is(p, STATEMENT_REVOKE_TOKEN, "REVOKE TOKEN");
 			statement_value(p, $3);
 		}
+	| REVOKE TOKEN SECRET STRING
+		{
+			statement_is(p, STATEMENT_REVOKE_TOKEN, "REVOKE TOKEN");
+			statement_password(p, @4, $4);
+		}
 	| LOGOUT						{ statement_is(p, STATEMENT_LOGOUT, "LOGOUT"); }
 	| AUTH DISABLE					{ statement_is(p, STATEMENT_AUTH_DISABLE, "AUTH DISABLE"); }
 	| EXPLAIN ACCESS account access_name keys client_address client_tls client_roles
@@ -990,6 +996,7 @@ name:
 	| SYSTEM
 	| SESSION
 	| TOKEN
+	| SECRET
 	| UPGRADE
 	| LIMIT							{ $$ = "limit"; }
 ;

@@ -7,7 +7,7 @@
  * keywords, names in lower case, and strings without their quotes and escapes.
  *
  * The text of a string constant is in no error, because it may be a password.
- * The same goes for whatever follows the word PASSWORD.
+ * The same goes for whatever follows the word PASSWORD or SECRET.
  */
 #include "server.h"
 
@@ -462,7 +462,7 @@ grammar_lex(GRAMMAR_STYPE *value, GRAMMAR_LTYPE *location, Parser *p)
 	Raw raw = scan_raw(p->text, p->at);
 	int token = 0;
 
-	p->has_secret = p->token == PASSWORD;
+	p->has_secret = p->token == PASSWORD || p->token == SECRET;
 	p->has_string = false;
 	p->token_at = raw.begin;
 	p->at = raw.end;

@@ -4,8 +4,9 @@
  *
  * The lost members may have committed any entry of this member's log, so all
  * entries are applied.  Then the other members are marked as removed, and
- * raft's configuration is replaced.  These two changes have no log entry; every
- * later member gets them with its first snapshot.
+ * raft's configuration is replaced.  All tokens are invalidated, because the
+ * lost members may have revoked any of them.  These changes have no log entry;
+ * every later member gets them with its first snapshot.
  *
  * Tables with entries that were never committed must not return to the old
  * cluster.  So the file claviger.force is written first, and stays until a
@@ -20,6 +21,8 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authstore/issuer.h"
+#include "authstore/simpletoken.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
@@ -30,6 +33,9 @@ static uint64_t read_log(const LogOptions *options, const PersistMeta *meta,
 						 ApplyState *apply);
 static void apply_now(void *arg, const LogEntry *entry);
 static bool is_alone(const StoreVersion *v, uint64_t own_id);
+static bool has_tokens(const StoreVersion *v);
+static void invalidate_tokens(StoreVersion *draft);
+static void write_auth_row(void *arg, Bytes key, Bytes record);
 static void remove_others(StoreVersion *draft, uint64_t own_id);
 static uint64_t find_other(const StoreVersion *v, uint64_t own_id);
 static void become_sole_voter(const StoreVersion *v, uint64_t own_id);
@@ -65,7 +71,7 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 	 * first, because this also syncs the log, and the tables must not be ahead
 	 */
 	last_index = read_log(options, meta, NULL);
-	if (last_index == meta->applied_index &&
+	if (last_index == meta->applied_index && !has_tokens(store_draft()) &&
 		is_alone(store_draft(), meta->member_id))
 	{
 		if ((errno = datadir_remove(guc_data_dir, FORCE_FILE)) != 0)
@@ -77,6 +83,7 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 	(void) read_log(options, meta,
 					apply_create(&applythread_persist, last_index));
 	(void) INJECTION_POINT("force-log-applied");
+	invalidate_tokens(store_draft());
 	remove_others(store_draft(), meta->member_id);
 	become_sole_voter(store_draft(), meta->member_id);
 	submit();
@@ -128,6 +135,38 @@ is_alone(const StoreVersion *v, uint64_t own_id)
 		   member_find_removed(v, own_id) == NULL &&
 		   engine_configuration_decode(v->configuration, &only, 1) == 1 &&
 		   only.id == own_id && only.role == MEMBER_VOTER;
+}
+
+/* Is there anything left for invalidate_tokens() to do? */
+static bool
+has_tokens(const StoreVersion *v)
+{
+	return simpletoken_after(v, 0) != NULL || issuer_has_row(v);
+}
+
+/* Remove all simple tokens, and the id that JWTs must name. */
+static void
+invalidate_tokens(StoreVersion *draft)
+{
+	const SimpleTokenChange change = {
+		.draft = draft,
+		.index = draft->applied_index,
+		.on_row = write_auth_row,
+	};
+
+	simpletoken_invalidate_all(&change, BYTES_EMPTY);
+	if (issuer_has_row(draft))
+		write_auth_row(NULL, ISSUER_KEY, BYTES_EMPTY);
+}
+
+/* Write a row of the table "auth"; an empty record removes it. */
+static void
+write_auth_row(void *arg, Bytes key, Bytes record)
+{
+	if (record.len == 0)
+		persist_remove(TABLE_AUTH, key);
+	else
+		persist_put(TABLE_AUTH, key, record);
 }
 
 static void

@@ -19,6 +19,7 @@
 #include <isa-l/crc64.h>
 
 /* this layer and below */
+#include "authstore/issuer.h"
 #include "authstore/simpletoken.h"
 #include "raftworker/corrupt/digest.h"
 #include "state/membership/member.h"
@@ -93,7 +94,8 @@ table_of(const SnapRecord *record)
 		case SNAP_META:
 			return DIGEST_MEMBERS;
 		default:
-			Assert(record->table == SNAP_AUTH || record->table == SNAP_USAGE);
+			Assert(record->table == SNAP_AUTH || record->table == SNAP_USAGE ||
+				   record->table == SNAP_REVOKED_TOKENS);
 			return DIGEST_AUTH;
 	}
 }
@@ -110,6 +112,11 @@ add_tokens(uint64_t *hash, const StoreVersion *v)
 	{
 		add_record(hash, key, buf_bytes(&record));
 		record.len = 0;
+	}
+	if (issuer_has_row(v))
+	{
+		issuer_encode(v, &record);
+		add_record(hash, ISSUER_KEY, buf_bytes(&record));
 	}
 	buf_free(&record);
 }

@@ -29,6 +29,8 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/issuer.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "authz/authorize.h"
@@ -97,6 +99,10 @@ static void forget_user(void *arg, Bytes user);
 static void release_leases(void *arg, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
 static void apply_to_tokens(ApplyState *apply, const LogOp *op);
+static ErrCode apply_logout(ApplyState *apply, const Identity *identity);
+static ErrCode apply_token_revoke(ApplyState *apply,
+								  const uint8_t *fingerprint);
+static void note_token_withdrawn(ApplyState *apply);
 static SimpleTokenChange login_change(ApplyState *apply);
 static void apply_to_usage(ApplyState *apply, const LogOp *op);
 static UsageChange usage_change(ApplyState *apply);
@@ -116,6 +122,7 @@ static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
+static void persist_issuer(ApplyState *apply);
 static void persist_auth_row(void *arg, Bytes key, Bytes record);
 static void invalidate_tokens(void *arg, Bytes user);
 static Buf *record_begin(ApplyState *apply);
@@ -325,9 +332,16 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return apply_login(apply, entry);
 		case LOGOP_LOGINS_USED:
 		case LOGOP_LOGINS_EXPIRED:
-		case LOGOP_LOGOUT:
-		case LOGOP_TOKEN_REVOKE:
 			apply_to_tokens(apply, &entry->op);
+			return ERR_NONE;
+		case LOGOP_LOGOUT:
+			return apply_logout(apply, &entry->op.identity);
+		case LOGOP_TOKEN_REVOKE:
+			return apply_token_revoke(apply, entry->op.authenticate.token_hash);
+		case LOGOP_ISSUER:
+			issuer_apply(apply->draft, &entry->op.issuer);
+			persist_issuer(apply);
+			persist_auth(apply, apply->draft);
 			return ERR_NONE;
 		case LOGOP_MEMBER_PUBLISH:
 			apply_member_publish(apply, entry);
@@ -492,14 +506,16 @@ apply_auth(ApplyState *apply, Entry *entry)
 	return ERR_NONE;
 }
 
-/* AuthSink.on_user_deleted: the record of use and the leases go too. */
+/* AuthSink.on_user_deleted: the record of use, logouts and leases go too. */
 static void
 forget_user(void *arg, Bytes user)
 {
 	const UsageChange usage = usage_change(arg);
+	const SimpleTokenChange tokens = login_change(arg);
 	uint8_t subject[USAGE_SUBJECT_BYTES];
 
 	usage_discard(&usage, usage_subject(USAGE_OF_USER, user, subject), 0);
+	revokedtoken_forget_user(&tokens, user);
 	release_leases(arg, user);
 }
 
@@ -550,7 +566,7 @@ apply_login(ApplyState *apply, const Entry *entry)
 	return ERR_NONE;
 }
 
-/* Simple tokens have been used, have expired, or one is revoked. */
+/* Simple tokens have been used, or have expired. */
 static void
 apply_to_tokens(ApplyState *apply, const LogOp *op)
 {
@@ -558,18 +574,60 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 
 	if (op->kind == LOGOP_LOGINS_USED)
 		simpletoken_note_uses(&change, op->login_uses);
-	else if (op->kind == LOGOP_LOGINS_EXPIRED)
+	else
 		simpletoken_expire(&change, op->login_uses);
-	else if (op->kind == LOGOP_LOGOUT)
-		simpletoken_log_out(&change, &op->identity);
-	else if (simpletoken_revoke(&change, op->authenticate.token_hash))
+}
+
+/*
+ * Withdraw the token of an identity.  An entry that was proposed before format
+ * 6 does not describe its token, and only lets a simple token expire.
+ */
+static ErrCode
+apply_logout(ApplyState *apply, const Identity *identity)
+{
+	const SimpleTokenChange change = login_change(apply);
+
+	if (identity_has_token(identity))
 	{
-		/* a new revision has all watches checked before their next event */
-		apply->draft->auth_revision++;
-		persist_auth(apply, apply->draft);
-		apply->has_revoked = true;
-		valuecipher_note_revocation();
+		const ErrCode error = revokedtoken_log_out(&change, identity);
+
+		if (error != ERR_NONE)
+			return error;
+		note_token_withdrawn(apply);
 	}
+	simpletoken_log_out(&change, identity);
+	return ERR_NONE;
+}
+
+/* Withdraw any token; before format 6, only a simple token that has a row. */
+static ErrCode
+apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
+{
+	const SimpleTokenChange change = login_change(apply);
+	ErrCode error;
+
+	if (apply->draft->format < CREDENTIAL_INFO_FORMAT)
+	{
+		if (simpletoken_revoke(&change, fingerprint))
+			note_token_withdrawn(apply);
+		return ERR_NONE;
+	}
+	if ((error = revokedtoken_revoke(&change, fingerprint)) != ERR_NONE)
+		return error;
+	simpletoken_remove(&change, fingerprint);
+	note_token_withdrawn(apply);
+	return ERR_NONE;
+}
+
+/* A new auth revision has all watches checked before their next event. */
+static void
+note_token_withdrawn(ApplyState *apply)
+{
+	apply->draft->auth_revision++;
+	apply->draft->ntokens_withdrawn++;
+	persist_auth(apply, apply->draft);
+	apply->has_revoked = true;
+	valuecipher_note_revocation();
 }
 
 /* For the entry that is being applied. */
@@ -658,6 +716,14 @@ apply_format(ApplyState *apply, const FormatOp *op)
 	{
 		format_encode(apply->draft->format, record_begin(apply));
 		record_put(apply, TABLE_META, FORMAT_KEY);
+	}
+	/* clients still hold JWTs without an id; LOGOP_ISSUER sets the real end */
+	if (before < CREDENTIAL_INFO_FORMAT &&
+		apply->draft->format >= CREDENTIAL_INFO_FORMAT &&
+		store_authenticates(apply->draft))
+	{
+		apply->draft->issuer.grace_until_s = UINT64_MAX;
+		persist_issuer(apply);
 	}
 	return error;
 }
@@ -838,6 +904,14 @@ persist_auth(void *arg, const StoreVersion *draft)
 	record_put(apply, TABLE_AUTH, AUTH_KEY_ENABLED);
 	buf_put_u64be(record_begin(apply), draft->auth_revision);
 	record_put(apply, TABLE_AUTH, AUTH_KEY_REVISION);
+}
+
+/* Write the row of the token issuer as it is in the draft. */
+static void
+persist_issuer(ApplyState *apply)
+{
+	issuer_encode(apply->draft, record_begin(apply));
+	record_put(apply, TABLE_AUTH, ISSUER_KEY);
 }
 
 static void

@@ -15,6 +15,8 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/issuer.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
@@ -133,6 +135,10 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 			if (simpletoken_owns_row(key))
 				return simpletoken_load(draft, key, record,
 										clock_monotonic_ms());
+			if (bytes_equal(key, ISSUER_KEY))
+				return issuer_load(draft, record);
+			if (revokedtoken_owns_row(key))
+				return revokedtoken_load(draft, key, record);
 			if (usage_owns_row(key))
 				return usage_load(draft, key, record);
 			return auth_load(draft, key, record);

@@ -9,6 +9,8 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/issuer.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
@@ -38,6 +40,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 		case SNAP_AUTH:
 			if (simpletoken_owns_row(key))
 				return simpletoken_check_row(key, value, index);
+			if (bytes_equal(key, ISSUER_KEY))
+				return issuer_load(&(StoreVersion) {0}, value);
 			return auth_load(&(StoreVersion) {0}, key, value);
 		case SNAP_ROLES:
 			return role_load(NULL, key, value) ? NULL :
@@ -57,6 +61,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 					   "this release does not support its data format";
 		case SNAP_USAGE:
 			return usage_load(NULL, key, value);
+		case SNAP_REVOKED_TOKENS:
+			return revokedtoken_load(NULL, key, value);
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -89,6 +95,8 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 			return snapshot_check_record(record, 0, 0);
 		case SNAP_USAGE:
 			return usage_load(state, key, value);
+		case SNAP_REVOKED_TOKENS:
+			return revokedtoken_load(state, key, value);
 		case SNAP_MEMBERS:
 		case SNAP_ALARMS:
 			break;
@@ -104,7 +112,7 @@ snapshot_table_id(SnapTable table)
 		[SNAP_USERS] = TABLE_USERS,	 [SNAP_LEASES] = TABLE_LEASE,
 		[SNAP_KEYS] = TABLE_KEY,	 [SNAP_MEMBERS] = TABLE_MEMBER,
 		[SNAP_ALARMS] = TABLE_ALARM, [SNAP_META] = TABLE_META,
-		[SNAP_USAGE] = TABLE_AUTH,
+		[SNAP_USAGE] = TABLE_AUTH,	 [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

@@ -18,6 +18,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/issuer.h"
 #include "authstore/simpletoken.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
@@ -158,6 +159,12 @@ put_tokens(const StoreVersion *v, Buf *out)
 	{
 		record.value = buf_bytes(&value);
 		snapwire_put_record(&record, out);
+	}
+	if (issuer_has_row(v))
+	{
+		issuer_encode(v, &value);
+		snapwire_put_record(
+			&(SnapRecord) {SNAP_AUTH, ISSUER_KEY, buf_bytes(&value)}, out);
 	}
 	buf_free(&value);
 }

@@ -16,6 +16,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/lease/lease.h"
@@ -33,6 +34,7 @@ static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
 static bool put_usage(SnapshotWalk *walk, SnapRecord *record);
+static bool put_revoked_token(SnapshotWalk *walk, SnapRecord *record);
 static bool put_version(SnapshotWalk *walk, SnapRecord *record);
 static const KvVersion *first_version(const SnapshotWalk *walk,
 									  const KvVersion *kv);
@@ -165,6 +167,8 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 							  record);
 		case WALK_USAGE:
 			return put_usage(walk, record);
+		case WALK_REVOKED_TOKENS:
+			return put_revoked_token(walk, record);
 		case WALK_KEYS:
 			return put_version(walk, record);
 		case WALK_DONE:
@@ -253,6 +257,19 @@ put_usage(SnapshotWalk *walk, SnapRecord *record)
 	usage_encode_row(walk->v, container_of(item, UsageEntry, item),
 					 &walk->usage_key, &walk->record);
 	record_done(walk, SNAP_USAGE, buf_bytes(&walk->usage_key), record);
+	return true;
+}
+
+/* Make the next record of the list of revoked tokens; false after the last. */
+static bool
+put_revoked_token(SnapshotWalk *walk, SnapRecord *record)
+{
+	const CowItem *item;
+
+	if (!item_next(walk, &walk->v->revoked_tokens, &item))
+		return false;
+	revokedtoken_encode(item, &walk->record);
+	record_done(walk, SNAP_REVOKED_TOKENS, cowitem_key(item), record);
 	return true;
 }
 

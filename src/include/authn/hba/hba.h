@@ -70,8 +70,10 @@ typedef struct HbaRule
 	Bytes text; /* as in the file */
 	HbaMethod method;
 	HbaClientCert clientcert;
-	const char *module; /* MODULE */
-	Bytes settings;		/* MODULE: its options, module_setting_add() */
+	bool is_for_console; /* its type is console */
+	uint32_t module_id;	 /* MODULE: as in LoginMethod.accepted_by */
+	const char *module;	 /* MODULE */
+	Bytes settings;		 /* MODULE: its options, module_setting_add() */
 	const char
 		*map; /* CERT, PEER: in claviger_ident.conf; NULL: names are equal */
 } HbaRule;
@@ -188,6 +190,9 @@ extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system,
  * hba may be NULL; maps is the text that hba_parse() has got.
  */
 extern void hba_describe(const Hba *hba, Bytes maps, Buf *inputs);
+
+/* Extend a LoginMethod.declined_by by the module of a rule.  Never 0. */
+extern uint32_t hba_add_declined(uint32_t declined_by, const HbaRule *rule);
 
 extern const char *hba_method_name(const HbaRule *rule);
 

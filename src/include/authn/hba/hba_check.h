@@ -88,7 +88,16 @@ extern bool hba_permits_module_user(const StoreVersion *v,
 									const Identity *identity,
 									const Identity *shown, const HbaRule *rule);
 
-/* May a client with this origin use a token of this user? */
+/* The method of a login for which hba_permits_module_user() was true. */
+extern LoginMethod hba_module_method(const StoreVersion *v,
+									 const HbaOrigin *origin,
+									 const Identity *identity,
+									 const HbaRule *rule);
+
+/*
+ * May a client with this origin use this token?  The rules must admit its user,
+ * and must not demand a check that its login has not passed.
+ */
 extern bool hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 							  const Identity *identity);
 

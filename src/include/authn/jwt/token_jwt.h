@@ -27,11 +27,22 @@
 
 typedef struct JwtProvider JwtProvider;
 
+/* what a new token says about its login */
+typedef struct JwtLogin
+{
+	uint64_t revision; /* the auth revision at which the password was read */
+	uint64_t cluster;  /* TokenIssuer.id; 0: the claim is omitted */
+	LoginMethod method;
+} JwtLogin;
+
 typedef struct JwtClaims
 {
-	uint64_t revision;				/* the one given to token_jwt_sign() */
-	int64_t expires_s;				/* INT64_MAX: never */
-	uint32_t user_len;				/* 1 to AUTH_MAX_NAME_BYTES */
+	uint64_t cluster; /* as in JwtLogin */
+	LoginMethod method;
+	bool is_verify_only; /* the provider is, so another server has signed it */
+	uint64_t revision;	 /* the one given to token_jwt_sign() */
+	int64_t expires_s;	 /* INT64_MAX: never */
+	uint32_t user_len;	 /* 1 to AUTH_MAX_NAME_BYTES */
 	char user[AUTH_MAX_NAME_BYTES]; /* UTF-8 without a zero byte */
 } JwtClaims;
 
@@ -74,7 +85,7 @@ extern bool token_jwt_can_sign(const JwtProvider *provider);
  * *why to a text that is never freed.
  */
 extern bool token_jwt_sign(const JwtProvider *provider, Bytes user,
-						   uint64_t revision, int64_t now_s, Buf *token,
+						   const JwtLogin *login, int64_t now_s, Buf *token,
 						   const char **why);
 
 /*

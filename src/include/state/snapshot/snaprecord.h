@@ -17,6 +17,7 @@ typedef enum SnapTable
 	SNAP_KEYS = 5,
 	SNAP_META = 6,	/* only the data format (state/membership/format.h) */
 	SNAP_USAGE = 7, /* the record of use, which is rows of the table "auth" */
+	SNAP_REVOKED_TOKENS = 9, /* rows of the table "auth" too */
 
 	/* only between members (state/snapshot/snapwire.h); no file has them */
 	SNAP_MEMBERS = 14,

@@ -35,6 +35,7 @@ typedef enum WalkStage
 	WALK_LEASES,
 	WALK_USAGE_HEAD,
 	WALK_USAGE,
+	WALK_REVOKED_TOKENS,
 	WALK_KEYS,
 	WALK_DONE
 } WalkStage;

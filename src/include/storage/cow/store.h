@@ -51,6 +51,16 @@ typedef struct SimpleTokenTable
 	uint64_t invalid_up_to;
 } SimpleTokenTable;
 
+/* the cluster as the issuer of JWTs; see authstore/issuer.h */
+typedef struct TokenIssuer
+{
+	uint64_t id; /* 0: not yet chosen */
+	/* after an upgrade, JWTs without an id are accepted until then (since 1970)
+	 */
+	uint64_t grace_until_s;
+	uint64_t min_revision; /* the highest of any IssuerOp */
+} TokenIssuer;
+
 /* the record of use; see authstore/usage.c */
 typedef struct UsageTable
 {
@@ -80,6 +90,9 @@ typedef struct StoreVersion
 	bool auth_enabled;		/* requests without permission are refused */
 	bool auth_permissive;	/* they are only noted; never both of these */
 	SimpleTokenTable logins;
+	TokenIssuer issuer;
+	CowTree revoked_tokens;		/* authstore/revokedtoken.c */
+	uint64_t ntokens_withdrawn; /* since the start of this member */
 	UsageTable usage;
 
 	/*
@@ -140,6 +153,16 @@ static inline uint64_t
 store_auth_stamp(const StoreVersion *v)
 {
 	return store_authenticates(v) ? v->auth_revision : 0;
+}
+
+/*
+ * Like store_auth_stamp(), but unaffected by the withdrawal of single tokens,
+ * which any user can cause by logging out.  It differs between members.
+ */
+static inline uint64_t
+store_permission_stamp(const StoreVersion *v)
+{
+	return store_authenticates(v) ? v->auth_revision - v->ntokens_withdrawn : 0;
 }
 
 /* What the store shows without a pin.  Only the writer can change it. */

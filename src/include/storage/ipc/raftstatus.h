@@ -175,6 +175,8 @@ typedef struct RaftStatus
 	 * clients
 	 */
 	_Atomic bool is_ready;
+	/* the applied index when the member became ready; 0: it has not yet */
+	_Atomic uint64_t ready_index;
 } RaftStatus;
 
 /* After store_create().  Read-only outside the raft worker. */

@@ -1,0 +1,197 @@
+#!/usr/bin/python3
+"""Each kind of token under REVOKE TOKEN and LOGOUT, and across restarts, restores and an upgrade."""
+import base64
+import hashlib
+import itertools
+import os
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
+import claviger
+import releases
+import web
+from cluster import Cluster
+from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
+from modulehost import path, write
+
+TAP = claviger.Tap()
+P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551
+LOGOUTS_KEPT = 256
+# of the password "secret"
+HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Zok96Hr8Q13LEv0DRY/x8v0/crpIjl8NJSAqXV/'
+OPAQUE = [os.urandom(32).hex() for _ in range(20)]
+
+
+class Member(releases.Member):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.newest = releases.NEWEST
+        self.web_port = claviger.free_port()
+        self.args += ['--listen-web=http://127.0.0.1:%d' % self.web_port]
+
+    def log_out(self, token):
+        client = web.Client(self.web_port, token)
+        try:
+            return client.refusal('LOGOUT')
+        finally:
+            client.close()
+
+
+def fingerprint(token):
+    return hashlib.sha256(token.rsplit('.', 1)[0].encode()).hexdigest()
+
+
+def respell(token):
+    """The same JWT with the other valid ECDSA signature.  Other tokens have one spelling."""
+    if token.count('.') != 2:
+        return token
+    text, signature = token.rsplit('.', 1)
+    raw = base64.urlsafe_b64decode(signature + '==')
+    raw = raw[:32] + (P256_ORDER - int.from_bytes(raw[32:], 'big')).to_bytes(32, 'big')
+    return text + '.' + base64.urlsafe_b64encode(raw).decode().rstrip('=')
+
+
+def new_cluster(size):
+    return Cluster(size, kind=Member, args=[
+        '--auth-token=jwt,sign-method=ES256,ttl=1h,priv-key=' + path('jwt.key'), '--hba-file=' + path('hba'),
+        '--token-max-per-user=2'])
+
+
+def set_up(cluster):
+    cluster.start().enable_auth()
+    cluster[0].console().ask("""CREATE ROLE r; GRANT READ ON KEY 'k' TO r;
+        CREATE USER ann PASSWORD 'ann' IN ROLE r, clav_console""")
+    return cluster
+
+
+# the user of a module gets a simple token, whatever the provider is
+KINDS = {
+    'JWT': lambda member: member.login('ann', 'ann'),
+    'simple': lambda member: member.login('bob', 'secret'),
+    'module': lambda member: member.login('token', OPAQUE.pop()),
+}
+WAYS = {
+    'fingerprint': lambda member, token: member.ask("REVOKE TOKEN '%s'" % fingerprint(token)),
+    'text': lambda member, token: member.ask("REVOKE TOKEN SECRET '%s\n'" % token),
+    'LOGOUT': Member.log_out,
+}
+
+
+def test_withdrawal(cluster, m1, m2, m3):
+    """Returns the withdrawn tokens."""
+    withdrawn = []
+    for kind, way in itertools.product(KINDS, WAYS):
+        token, other = KINDS[kind](m1), KINDS[kind](m1)
+        watches = [m2.watch(respell(token)), m2.watch(other)]
+        WAYS[way](m3, token)
+        m1.put('k', 'later')
+        TAP.equal([told(watch) == 'later' for watch in watches], [False, True], '%s by %s: only its watch ends' % (kind, way))
+        TAP.equal(reads(cluster, token) + reads(cluster, respell(token)) + reads(cluster, other), [BAD_TOKEN] * 6 + [None] * 3,
+                  'all members refuse it in each spelling')
+        if kind == 'module':
+            TAP.equal(outcome(lambda: m2.login('token', token)), BAD_LOGIN, 'it cannot log in again')
+        withdrawn.append(token)
+        for watch in watches:
+            watch.close()
+    TAP.equal([token for token in withdrawn for member in cluster if token in member.log_text()], [], 'no token is logged')
+    return withdrawn
+
+
+def test_evicted(m1, m2):
+    token = KINDS['simple'](m1)
+    watch = m2.watch(token)
+    claviger.wait_until(lambda: KINDS['simple'](m1) and fingerprint(token) not in str(m1.ask('SELECT fingerprint FROM tokens')))
+    session = m1.console()
+    session.error("REVOKE TOKEN '%s'" % fingerprint(token))
+    m1.put('k', 'later')
+    TAP.ok(told(watch) != 'later', 'the watch of an evicted token can be ended')
+    TAP.like(str(session.notices), 'typing errors', 'a notice says that the server does not know the fingerprint')
+
+
+def test_flood(cluster, member):
+    watch = member.watch(KINDS['simple'](member))
+    client = web.Client(member.web_port)
+    tokens = []
+    for _ in range(LOGOUTS_KEPT + 2):
+        client.token = KINDS['JWT'](member)
+        client.refusal('LOGOUT')
+        tokens.append(client.token)
+    member.put('k', 'later')
+    TAP.equal((told(watch), reads(cluster, KINDS['JWT'](member))), ('later', [None] * 3),
+              'a flood of logouts affects neither other users nor new tokens')
+    return [tokens[0], tokens[-1]]
+
+
+def check_tokens(members, valid, invalid, name):
+    TAP.equal([set(reads(members, token)) for token in valid + invalid], [{None}] * len(valid) + [{BAD_TOKEN}] * len(invalid), name)
+
+
+def test_histories(cluster, withdrawn, base):
+    m1, m2, _ = cluster
+    own, foreign = [KINDS['JWT'](m1), KINDS['simple'](m1)], [KINDS['module'](m1)]
+    check_tokens([m2.restart(), cluster.add().start()], own + foreign, withdrawn, 'a restarted and a new member know the same')
+    snapshot = m2.save(cluster.token)
+    cluster.stop()
+
+    restored = new_cluster(3)
+    for member in restored:
+        member.restore(snapshot)
+    restored.token = cluster.token      # it is refused, so root logs in again
+    restored.start()
+    check_tokens(restored, foreign + [KINDS['JWT'](member) for member in restored], own + withdrawn,
+                 "a restore ends the server's tokens, and keeps the revocations of others")
+    restored.stop()
+
+    recovered = new_cluster(1)[0]
+    status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), base, '-D', recovered.data, '--name', recovered.name,
+                                  '--archive', path('archive'))
+    TAP.ok(status == 0, 'the archive can be replayed', output)
+    check_tokens([recovered.start()], foreign + [KINDS['JWT'](recovered)], own + withdrawn, 'so does point-in-time recovery')
+    recovered.stop()
+
+    for size in 'several members', 'one member':
+        m2.args.append('--force-new-cluster')
+        m2.start().args.pop()
+        fresh = [KINDS['JWT'](m2), KINDS['simple'](m2)]
+        check_tokens([m2], foreign + fresh, own + withdrawn, 'and force_new_cluster after ' + size)
+        own = fresh
+        m2.stop()
+
+
+def test_upgrade():
+    cluster = new_cluster(1)
+    member = cluster[0]
+    member.newest = releases.NEXT
+    set_up(cluster)
+    jwt, revoked = KINDS['JWT'](member), KINDS['JWT'](member)
+    member.args = [argument.replace('ttl=1h', 'ttl=10m') for argument in member.args]
+    member.set_clock(0)
+    member.switch(releases.NEWEST)
+    simple = KINDS['simple'](member)
+    TAP.equal((member.log_out(jwt), WAYS['text'](member, jwt)[:5]), ((200, '55000'), '42704'), 'format 5 cannot withdraw a JWT')
+    member.console().ask('FINALIZE UPGRADE')
+    member.log_out(revoked)
+    check_tokens(cluster, [jwt, simple, KINDS['JWT'](member)], [revoked], 'earlier tokens survive the upgrade, and can be withdrawn')
+    member.set_clock(20 * 60)
+    TAP.equal(web.Client(member.web_port, jwt).refusal('SELECT 1'), (401, '28000'), 'a JWT without a cluster lasts one more ttl')
+    cluster.stop()
+
+
+def main():
+    claviger.run('openssl', 'genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', path('jwt.key'))
+    write('hba', 'host token,bob all auth_file file=%s tokens=%s\nhost all all password\nlocal all password\n' % (
+        write('users', 'bob:%s:clav_console,r\n' % HASH),
+        write('tokens', ''.join('%s:bob:clav_console,r\n' % fingerprint(token) for token in OPAQUE))))
+    os.mkdir(path('archive'))
+    cluster = new_cluster(3)
+    cluster[0].args.append('--archive-directory=' + path('archive'))
+    base = set_up(cluster)[0].save(cluster.token)
+    withdrawn = test_withdrawal(cluster, *cluster)
+    test_evicted(cluster[0], cluster[1])
+    withdrawn += test_flood(cluster, cluster[0])
+    test_histories(cluster, withdrawn, base)
+    test_upgrade()
+    TAP.done()
+
+
+main()

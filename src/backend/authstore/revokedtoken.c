@@ -1,0 +1,352 @@
+/*
+ * revokedtoken.c
+ *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn, from format 6 on.
+ *
+ * One tree contains four kinds of entries.  Their keys are also the keys of
+ * their rows in the table "auth", and begin with "withdrawn/":
+ *
+ *  'r' fingerprint                  revoked by an administrator
+ *  'l' fingerprint                  logged out
+ *  'o' owner, position, fingerprint the same logouts by owner, oldest first
+ *  'h' owner                        horizon: all tokens of the owner up to
+ *                                   the position in the record are withdrawn
+ *
+ *  owner  := IdentityKind u8, TokenOrder u8, length u16, name of the user
+ *  record := version u8, position u64 (0 except for a horizon)
+ *
+ * Numbers in keys are big-endian.  A logout is forgotten only after the horizon
+ * has passed it, so a withdrawn token never becomes valid again.
+ */
+#include "server.h"
+
+/* system */
+#include <endian.h>
+
+/* this layer and below */
+#include "authstore/revokedtoken.h"
+#include "entry.h"
+
+#define ROW_PREFIX "withdrawn/"
+#define PREFIX_BYTES (sizeof(ROW_PREFIX) - 1)
+#define OWNER_HEAD_BYTES 4
+#define TOKEN_BYTES (sizeof(uint64_t) + CREDENTIAL_FINGERPRINT_BYTES)
+
+typedef enum EntryKind
+{
+	ENTRY_HORIZON = 'h',
+	ENTRY_LOGGED_OUT = 'l',
+	ENTRY_BY_OWNER = 'o',
+	ENTRY_REVOKED = 'r'
+} EntryKind;
+
+typedef struct RevokedTokenEntry
+{
+	CowItem item;
+	uint64_t position;
+	uint8_t key[];
+} RevokedTokenEntry;
+
+/* room for a key; on the stack, because each request builds some */
+typedef struct KeyBuffer
+{
+	size_t len;
+	uint8_t data[PREFIX_BYTES + 1 + OWNER_HEAD_BYTES + AUTH_MAX_NAME_BYTES +
+				 TOKEN_BYTES];
+} KeyBuffer;
+
+static uint64_t forget_oldest(const SimpleTokenChange *change,
+							  const Identity *owner);
+static uint64_t count_entries(const StoreVersion *v, Bytes prefix);
+static const RevokedTokenEntry *find_entry(const StoreVersion *v, Bytes key);
+static void put_entry(const SimpleTokenChange *change, Bytes key,
+					  uint64_t position);
+static void remove_entry(const SimpleTokenChange *change, Bytes key);
+static const CowItem *link_entry(StoreVersion *draft, Bytes key,
+								 uint64_t position);
+static bool is_valid_key(Bytes key);
+static Bytes fingerprint_key(KeyBuffer *key, EntryKind kind,
+							 const uint8_t *fingerprint);
+static Bytes owner_key(KeyBuffer *key, EntryKind kind, const Identity *owner);
+static Bytes begin_key(KeyBuffer *key, EntryKind kind);
+static Bytes extend_key(KeyBuffer *key, const void *data, size_t len);
+
+/* Look for the token's fingerprint, and for a horizon that has passed it. */
+bool
+revokedtoken_contains(const StoreVersion *v, const Identity *identity)
+{
+	const CredentialInfo *token = &identity->credential;
+	const RevokedTokenEntry *horizon;
+	KeyBuffer key;
+
+	if (v->revoked_tokens.nitems == 0 || !identity_has_token(identity))
+		return false;
+	/* no token has such a name, so a backend has made it up */
+	if (identity->user.len > AUTH_MAX_NAME_BYTES)
+		return true;
+	if (find_entry(v,
+				   fingerprint_key(&key, ENTRY_REVOKED, token->fingerprint)) ||
+		find_entry(v,
+				   fingerprint_key(&key, ENTRY_LOGGED_OUT, token->fingerprint)))
+		return true;
+	horizon = find_entry(v, owner_key(&key, ENTRY_HORIZON, identity));
+	return horizon != NULL && token->position <= horizon->position;
+}
+
+/* A fingerprint reveals neither owner nor age, so the entry is permanent. */
+ErrCode
+revokedtoken_revoke(const SimpleTokenChange *change,
+					const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES])
+{
+	KeyBuffer key;
+
+	if (count_entries(change->draft, begin_key(&key, ENTRY_REVOKED)) >=
+		REVOKEDTOKEN_MAX)
+		return ERR_TOO_MANY_REVOKED_TOKENS;
+	put_entry(change, fingerprint_key(&key, ENTRY_REVOKED, fingerprint), 0);
+	return ERR_NONE;
+}
+
+/* List the token.  If that exceeds a limit, advance the horizon of its owner.
+ */
+ErrCode
+revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
+{
+	const StoreVersion *v = change->draft;
+	const CredentialInfo *token = &identity->credential;
+	const uint64_t position = htobe64(token->position);
+	KeyBuffer key;
+	uint64_t nowned;
+	bool is_full;
+
+	Assert(identity_has_token(identity));
+	/* while authentication is off, apply has not checked the identity */
+	if (identity->user.len > AUTH_MAX_NAME_BYTES ||
+		revokedtoken_contains(v, identity))
+		return ERR_INVALID_AUTH_TOKEN;
+	nowned = count_entries(v, owner_key(&key, ENTRY_BY_OWNER, identity));
+	is_full =
+		nowned >= REVOKEDTOKEN_MAX_PER_USER ||
+		count_entries(v, begin_key(&key, ENTRY_LOGGED_OUT)) >= REVOKEDTOKEN_MAX;
+	if (is_full && (nowned == 0 || token->order == TOKEN_UNORDERED))
+		return ERR_TOO_MANY_REVOKED_TOKENS;
+
+	put_entry(change,
+			  fingerprint_key(&key, ENTRY_LOGGED_OUT, token->fingerprint), 0);
+	(void) owner_key(&key, ENTRY_BY_OWNER, identity);
+	(void) extend_key(&key, &position, sizeof(position));
+	put_entry(change,
+			  extend_key(&key, token->fingerprint, sizeof(token->fingerprint)),
+			  0);
+	if (is_full)
+		put_entry(change, owner_key(&key, ENTRY_HORIZON, identity),
+				  forget_oldest(change, identity));
+	Assert(revokedtoken_contains(v, identity));
+	return ERR_NONE;
+}
+
+/*
+ * Forget the logouts of the server's own tokens, which the credential revision
+ * keeps invalid.  A module would accept its tokens for a new user of this name.
+ */
+void
+revokedtoken_forget_user(const SimpleTokenChange *change, Bytes user)
+{
+	const Identity owner = {
+		.kind = IDENTITY_TOKEN,
+		.user = user,
+		.credential.order = TOKEN_BY_REVISION,
+	};
+	KeyBuffer key;
+
+	while (count_entries(change->draft,
+						 owner_key(&key, ENTRY_BY_OWNER, &owner)) > 0)
+		(void) forget_oldest(change, &owner);
+	remove_entry(change, owner_key(&key, ENTRY_HORIZON, &owner));
+}
+
+/* Recognize a row by the prefix of its key. */
+bool
+revokedtoken_owns_row(Bytes key)
+{
+	return bytes_has_prefix(key, ROW_PREFIX);
+}
+
+/* Append the record of an entry. */
+void
+revokedtoken_encode(const CowItem *item, Buf *out)
+{
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_u64(out, container_of(item, RevokedTokenEntry, item)->position);
+}
+
+/* Check a row, and add its entry to the draft if there is one. */
+const char *
+revokedtoken_load(StoreVersion *draft, Bytes key, Bytes record)
+{
+	Cursor cur = cursor_make(record);
+	uint8_t version;
+	uint64_t position;
+
+	if (!is_valid_key(key) || !cursor_get_u8(&cur, &version) ||
+		version != AUTH_RECORD_VERSION || !cursor_get_u64(&cur, &position) ||
+		cursor_left(&cur) != 0)
+		return "the record is not that of a revoked token";
+	if (draft != NULL)
+		(void) link_entry(draft, key, position);
+	return NULL;
+}
+
+/* Remove the oldest logout of an owner who has one, and return its position. */
+static uint64_t
+forget_oldest(const SimpleTokenChange *change, const Identity *owner)
+{
+	KeyBuffer key;
+	KeyBuffer other;
+	CowCursor cursor;
+	const Bytes prefix = owner_key(&key, ENTRY_BY_OWNER, owner);
+	const Bytes oldest = cowitem_key(
+		cowtree_seek(&change->draft->revoked_tokens, &cursor, prefix));
+	const uint8_t *token = oldest.data + prefix.len;
+	uint64_t position;
+
+	Assert(oldest.len == prefix.len + TOKEN_BYTES);
+	memcpy(&position, token, sizeof(position));
+	remove_entry(change, fingerprint_key(&other, ENTRY_LOGGED_OUT,
+										 token + sizeof(position)));
+	remove_entry(change, extend_key(&key, token, TOKEN_BYTES));
+	return be64toh(position);
+}
+
+/* The number of entries whose key begins with the prefix, in O(log n). */
+static uint64_t
+count_entries(const StoreVersion *v, Bytes prefix)
+{
+	/* longer than any key, and so above all that have the prefix */
+	uint8_t end[sizeof(KeyBuffer)];
+
+	memset(end, UINT8_MAX, sizeof(end));
+	memcpy(end, prefix.data, prefix.len);
+	return cowtree_live_below(&v->revoked_tokens,
+							  bytes_make(end, sizeof(end))) -
+		   cowtree_live_below(&v->revoked_tokens, prefix);
+}
+
+/* The entry with this key, or NULL. */
+static const RevokedTokenEntry *
+find_entry(const StoreVersion *v, Bytes key)
+{
+	const CowItem *item = cowtree_get(&v->revoked_tokens, key);
+
+	return item == NULL ? NULL : container_of(item, RevokedTokenEntry, item);
+}
+
+/* Add or replace an entry and its row. */
+static void
+put_entry(const SimpleTokenChange *change, Bytes key, uint64_t position)
+{
+	Buf record = {0};
+
+	Assert(is_valid_key(key));
+	revokedtoken_encode(link_entry(change->draft, key, position), &record);
+	change->on_row(change->arg, key, buf_bytes(&record));
+	buf_free(&record);
+}
+
+/* Remove an entry and its row, if they exist. */
+static void
+remove_entry(const SimpleTokenChange *change, Bytes key)
+{
+	const CowItem *old = cowtree_delete(&change->draft->revoked_tokens, key);
+
+	if (old == NULL)
+		return;
+	store_retire(old, sizeof(RevokedTokenEntry) + key.len);
+	change->on_row(change->arg, key, BYTES_EMPTY);
+}
+
+/* Add or replace an entry in the tree, and return it. */
+static const CowItem *
+link_entry(StoreVersion *draft, Bytes key, uint64_t position)
+{
+	RevokedTokenEntry *entry = store_alloc(sizeof(*entry) + key.len);
+	const CowItem *old;
+
+	*entry = (RevokedTokenEntry) {
+		.item.key_len = (uint32_t) key.len,
+		.item.key_offset = offsetof(RevokedTokenEntry, key),
+		.position = position,
+	};
+	memcpy(entry->key, key.data, key.len);
+	old = cowtree_put(&draft->revoked_tokens, &entry->item);
+	if (old != NULL)
+		store_retire(old, sizeof(*entry) + key.len);
+	return &entry->item;
+}
+
+/* Does the key have one of the four forms? */
+static bool
+is_valid_key(Bytes key)
+{
+	Cursor cur = cursor_make(key);
+	Bytes part;
+	uint8_t kind;
+	size_t name_len;
+
+	if (!revokedtoken_owns_row(key) ||
+		!cursor_get_raw(&cur, PREFIX_BYTES, &part) ||
+		!cursor_get_u8(&cur, &kind))
+		return false;
+	if (kind == ENTRY_REVOKED || kind == ENTRY_LOGGED_OUT)
+		return cursor_left(&cur) == CREDENTIAL_FINGERPRINT_BYTES;
+	if ((kind != ENTRY_BY_OWNER && kind != ENTRY_HORIZON) ||
+		!cursor_get_raw(&cur, OWNER_HEAD_BYTES, &part))
+		return false;
+	name_len = (size_t) part.data[2] << 8 | part.data[3];
+	return name_len <= AUTH_MAX_NAME_BYTES &&
+		   cursor_left(&cur) ==
+			   name_len + (kind == ENTRY_BY_OWNER ? TOKEN_BYTES : 0);
+}
+
+/* Build the key of a fingerprint.  The result borrows from the buffer. */
+static Bytes
+fingerprint_key(KeyBuffer *key, EntryKind kind, const uint8_t *fingerprint)
+{
+	(void) begin_key(key, kind);
+	return extend_key(key, fingerprint, CREDENTIAL_FINGERPRINT_BYTES);
+}
+
+/* Build a key up to the end of its owner. */
+static Bytes
+owner_key(KeyBuffer *key, EntryKind kind, const Identity *owner)
+{
+	const uint8_t head[OWNER_HEAD_BYTES] = {
+		(uint8_t) owner->kind,
+		(uint8_t) owner->credential.order,
+		(uint8_t) (owner->user.len >> 8),
+		(uint8_t) owner->user.len,
+	};
+
+	(void) begin_key(key, kind);
+	(void) extend_key(key, head, sizeof(head));
+	return extend_key(key, owner->user.data, owner->user.len);
+}
+
+/* Build the prefix of all keys of a kind. */
+static Bytes
+begin_key(KeyBuffer *key, EntryKind kind)
+{
+	key->len = 0;
+	(void) extend_key(key, ROW_PREFIX, PREFIX_BYTES);
+	return extend_key(key, &(uint8_t) {(uint8_t) kind}, 1);
+}
+
+/* Append bytes to a key, and return the whole key. */
+static Bytes
+extend_key(KeyBuffer *key, const void *data, size_t len)
+{
+	Assert(len <= sizeof(key->data) - key->len);
+	if (len > 0)
+		memcpy(key->data + key->len, data, len);
+	key->len += len;
+	return bytes_make(key->data, key->len);
+}

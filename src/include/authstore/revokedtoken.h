@@ -1,0 +1,54 @@
+/*
+ * revokedtoken.h
+ *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn, from format 6 on.
+ *
+ * The limits are part of the state machine.  doc/design/revocation.md has the
+ * reasons.
+ */
+#ifndef AUTHSTORE_REVOKEDTOKEN_H
+#define AUTHSTORE_REVOKEDTOKEN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "authstore/simpletoken.h"
+#include "common/identity.h"
+#include "lib/buf.h"
+#include "storage/cow/store.h"
+#include "utils/errcodes.h"
+
+/* of revocations and, separately, of the logouts of all users */
+#define REVOKEDTOKEN_MAX 100000
+/* the logouts of one user, in one TokenOrder, that are kept individually */
+#define REVOKEDTOKEN_MAX_PER_USER 256
+
+/* Has the token of this identity been withdrawn?  False if it has no token. */
+extern bool revokedtoken_contains(const StoreVersion *v,
+								  const Identity *identity);
+
+/*
+ * Withdraw the token with a fingerprint, or the token of an identity.  Both
+ * return ERR_TOO_MANY_REVOKED_TOKENS, and change nothing, if there is no room.
+ * The caller raises the auth revision.  Thread: apply.
+ */
+extern ErrCode revokedtoken_revoke(
+	const SimpleTokenChange *change,
+	const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES]);
+extern ErrCode revokedtoken_log_out(const SimpleTokenChange *change,
+									const Identity *identity);
+
+/* A stored user is deleted: release that user's room.  Thread: apply. */
+extern void revokedtoken_forget_user(const SimpleTokenChange *change,
+									 Bytes user);
+
+/* ---- rows of the table "auth" ---- */
+
+/* Does this key of the table belong to this module? */
+extern bool revokedtoken_owns_row(Bytes key);
+/* Append the record of an item of v->revoked_tokens, whose key is the row's. */
+extern void revokedtoken_encode(const CowItem *item, Buf *out);
+/* Returns NULL, or why the row is invalid.  With draft NULL, only checks it. */
+extern const char *revokedtoken_load(StoreVersion *draft, Bytes key,
+									 Bytes record);
+
+#endif /* AUTHSTORE_REVOKEDTOKEN_H */
