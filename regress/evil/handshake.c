@@ -57,15 +57,16 @@ send_transcript(Bytes transcript)
 	return false;
 }
 
-/* Put a key as this user of the connection; empty: as nobody. */
+/* Put a key as this user of the connection (empty: nobody) and credential. */
 static bool
-put_as(Bytes user)
+put_with(Bytes user, CredentialInfo credential)
 {
 	static uint64_t id;
 	LogOp op = {
 		.kind = LOGOP_PUT,
 		.identity = {.kind = user.len > 0 ? IDENTITY_CN : IDENTITY_NONE,
-					 .user = user},
+					 .user = user,
+					 .credential = credential},
 		.put.key = BYTES_LITERAL("evil"),
 	};
 	Buf entry = {0};
@@ -81,6 +82,21 @@ put_as(Bytes user)
 		pause_briefly();
 	ring_completion_done();
 	return done.error == ERR_NONE;
+}
+
+/* The same with the connection's real credential. */
+static bool
+put_as(Bytes user)
+{
+	return put_with(user, sessionauth_own_identity().credential);
+}
+
+/* The same with no fingerprint, and with that of another certificate. */
+static bool
+put_with_forged_credential(Bytes user)
+{
+	return put_with(user, (CredentialInfo) {.is_known = false}) ||
+		   put_with(user, (CredentialInfo) {.is_known = true});
 }
 
 /* True if the authenticator accepts the request. */
@@ -141,8 +157,10 @@ write_records(Bytes unused)
 }
 
 static bool (*const commands[UINT8_MAX + 1])(Bytes argument) = {
-	['C'] = has_certificate, ['K'] = show_token,	  ['L'] = log_in,
-	['P'] = put_as,			 ['T'] = send_transcript, ['W'] = write_records,
+	['C'] = has_certificate, ['F'] = put_with_forged_credential,
+	['K'] = show_token,		 ['L'] = log_in,
+	['P'] = put_as,			 ['T'] = send_transcript,
+	['W'] = write_records,
 };
 
 /* Ends the process when the client has gone. */

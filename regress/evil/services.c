@@ -109,6 +109,10 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 		case SERVICE_AUDIT:
 			r->events = BYTES_LITERAL("\"class\":\"reads\"");
 			break;
+		case SERVICE_REFUSED_CERTIFICATE:
+			r->refused.reason = CERT_EXPIRED;
+			memset(&r->refused.summary, 0xff, sizeof(r->refused.summary));
+			break;
 		case SERVICE_CANCEL:
 			r->cancel = (CancelRequest) {.pid = 1, .key = 1};
 			break;

@@ -207,6 +207,13 @@ sessionauth_origin(int slot)
 	return (HbaOrigin) {.is_local = true, .is_console = true};
 }
 
+/* No connection has a certificate. */
+bool
+sessionauth_get_connection(int slot, uint64_t generation, ConnectionAuth *auth)
+{
+	return false;
+}
+
 void
 request_renew_credentials(const Credentials *credentials)
 {

@@ -50,7 +50,7 @@ survives_flip(const uint8_t *data, size_t size, size_t at,
 {
 	TranscriptBinding binding;
 	Buf input = {0};
-	Buf names = {0};
+	TranscriptClient client = {0};
 	bool is_accepted;
 
 	buf_append(&input, data, size);
@@ -58,8 +58,8 @@ survives_flip(const uint8_t *data, size_t size, size_t at,
 	memcpy(&binding, input.data, sizeof(binding));
 	is_accepted = transcript_verify(bytes_make(input.data + sizeof(binding),
 											   size - sizeof(binding)),
-									&binding, trust, &names) == NULL;
-	buf_free(&names);
+									&binding, trust, &client) == NULL;
+	buf_free(&client.names);
 	buf_free(&input);
 	return is_accepted;
 }
@@ -69,7 +69,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static TlsContext *trust;
 	TranscriptBinding binding;
-	Buf names = {0};
+	TranscriptClient client = {0};
 	const char *reason;
 
 	if (trust == NULL)
@@ -79,8 +79,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	memcpy(&binding, data, sizeof(binding));
 	reason = transcript_verify(
 		bytes_make(data + sizeof(binding), size - sizeof(binding)), &binding,
-		trust, &names);
-	if (!bytes_equal_cstr(buf_bytes(&names),
+		trust, &client);
+	if (!bytes_equal_cstr(buf_bytes(&client.names),
 						  reason == NULL ? "\010CN:alice" : ""))
 		abort();
 	/* the nonce, the server's digest, and the random bytes of the ClientHello
@@ -90,6 +90,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		 survives_flip(data, size, sizeof(binding) - 1, trust) ||
 		 survives_flip(data, size, sizeof(binding) + 10, trust)))
 		abort();
-	buf_free(&names);
+	buf_free(&client.names);
 	return 0;
 }

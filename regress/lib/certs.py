@@ -33,6 +33,20 @@ keyUsage = critical,keyCertSign,cRLSign
 '''
 
 
+def make(stem, subject, issuer=None, serial=None, days=30, is_ca=False, extensions=()):
+    """Write STEM.crt, followed by its chain, and STEM.key; returns their paths.  issuer is an earlier result."""
+    files = stem + '.crt', stem + '.key'
+    extensions = ['basicConstraints=critical,CA:' + str(is_ca).upper(), 'subjectAltName=DNS:localhost,IP:127.0.0.1', *extensions]
+    subprocess.run(['openssl', 'req', '-config', '/dev/null', '-x509', *_NEW_KEY, '-utf8', '-subj', subject, '-days', str(days),
+                    '-out', files[0], '-keyout', files[1], *('-addext=' + text for text in extensions),
+                    *(['-CA', issuer[0], '-CAkey', issuer[1]] if issuer else []),
+                    *(['-set_serial', str(serial)] if serial is not None else [])], check=True, capture_output=True)
+    if issuer:
+        with open(files[0], 'a') as file, open(issuer[0]) as chain:
+            file.write(chain.read())
+    return files
+
+
 class Authority:
     """A CA.  Its certificate (`ca`) and the files that it issues lie in `directory`, by default a temporary one."""
 

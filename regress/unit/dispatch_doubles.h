@@ -646,6 +646,12 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 	return true;
 }
 
+Identity
+sessionauth_own_identity(void)
+{
+	return (Identity) {.kind = IDENTITY_CN, .user = BYTES_LITERAL("alice")};
+}
+
 static bool
 double_may_touch(Bytes user, Bytes key)
 {

@@ -233,6 +233,9 @@ func main() {
 	if os.Getenv("CHECKS") == "tokens" {
 		checks = tokenChecks
 	}
+	if os.Getenv("CHECKS") == "renewal" {
+		checks = renewalChecks
+	}
 	failed := 0
 	for _, c := range checks {
 		if !wanted(c.name) {

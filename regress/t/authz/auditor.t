@@ -24,7 +24,7 @@ QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
 
 # the tables in which an auditor sees what root sees, and their columns that do not change between two queries
 AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'role_limits', 'usage', 'denials',
-                         'watches', 'hba_file_rules', 'modules'], '*')
+                         'watches', 'hba_file_rules', 'modules', 'revoked_certificates'], '*')
 AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name',
                session_credentials='session, username, fingerprint')
 CLOSED = ['keys', 'history', 'leases', 'lease_keys', 'processes', 'settings', 'log', 'certificates', 'corruption_checks', 'encryption',
@@ -61,6 +61,8 @@ REFUSED = {
     'DELETE': "DELETE '/shop/a'",
     'KILL_SESSION': "KILL SESSION '{session}'",
     'REVOKE_TOKEN': "REVOKE TOKEN '{token}'",
+    'REVOKE_CERTIFICATE': "REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=a'",
+    'REINSTATE_CERTIFICATE': "REINSTATE CERTIFICATE SERIAL '1' ISSUER 'CN=a'",
     'COMPACT': 'COMPACT',
     'CHECKPOINT': 'CHECKPOINT',
     'FINALIZE_UPGRADE': 'FINALIZE UPGRADE',
@@ -185,6 +187,7 @@ def main():
 
     root = here.console()
     root.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor; CREATE USER guest PASSWORD 'guest' IN ROLE clav_console")
+    root.ask(REFUSED['REVOKE_CERTIFICATE'])
     watch = run_shop(root, there)
     auditor = here.console('auditor', 'auditor')
     test_tables(root, auditor)

@@ -18,6 +18,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import certs
 import claviger
+import console
 import transcript
 from claviger import wait_until
 from cluster import call
@@ -48,6 +49,9 @@ class Backend:
 
     def puts_as(self, user):
         return self._does(b'P', user.encode())
+
+    def forges_fingerprint(self, user):
+        return self._does(b'F', user.encode())
 
     def is_authorized_by(self, token):
         return self._does(b'K', token.encode())
@@ -84,8 +88,8 @@ def signed(recorded, nonce, client='root', key=None, server='server', times=1):
     return messages + [bytes([transcript.CERTIFICATE_VERIFY]) + vector(3, b'\x04\x03' + vector(2, signature))]
 
 
-def start(*args, is_dual=False):
-    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + list(args) + [
+def start(*args, is_dual=False, env=None):
+    server = console.Server(tls=True, env=env, args=list(args) + [
         '--cert-file=' + FILES['server'][0], '--key-file=' + FILES['server'][1], '--trusted-ca-file=' + CA.ca,
         '--client-crl-file=' + CA.crl(), '--client-cert-auth'])
     if is_dual:
@@ -183,6 +187,30 @@ def test_revocation(server, root):
     TAP.ok(bystander.puts_as('root'), 'other clients go on')
 
 
+def test_statement_and_expiry():
+    """Writes are refused even while the verifier is stopped.  Authentication is off, so apply would accept them."""
+    path = os.path.join(claviger._tmp, 'clock')
+    clock = os.open(path, os.O_CREAT | os.O_WRONLY)
+    os.pwrite(clock, bytes(8), 0)
+    server, _ = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), 'CLOCKJUMP_CONTROL': path})
+    alice, root, verifier = proved(server, 'alice'), proved(server, 'root'), claviger.auxiliary(server, 'verifier')
+    TAP.equal([alice.puts_as('alice'), alice.forges_fingerprint('alice')], [True, False], 'a backend must name its own certificate')
+    serial = subprocess.check_output(['openssl', 'x509', '-noout', '-serial', '-in', FILES['alice'][0]], text=True)
+    os.kill(verifier, signal.SIGSTOP)
+    console.Client(server, path=server.socket_path).ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER 'CN=test CA'" % serial)
+    TAP.equal([alice.puts_as(''), root.puts_as('')], [False, True], 'REVOKE CERTIFICATE stops writes at once')
+    os.kill(verifier, signal.SIGCONT)
+    TAP.ok(wait_until(lambda: not alice.has_certificate()), 'the verifier revokes the connection')
+    again = Backend(server)
+    TAP.ok(not again.is_verified_by(signed(record(server), again.nonce, 'alice')), 'and refuses a new one')
+    os.kill(verifier, signal.SIGSTOP)
+    os.pwrite(clock, struct.pack('=q', 31 * 86400), 0)
+    TAP.ok(not root.puts_as(''), 'expiry stops writes at once')
+    os.kill(verifier, signal.SIGCONT)
+    TAP.ok(wait_until(lambda: not root.has_certificate()), 'the verifier revokes that connection too')
+    server.kill9()
+
+
 def test_second_transcript(server):
     old, backend = record(server), proved(server, 'alice')
     backend.is_verified_by(signed(old, backend.nonce))
@@ -247,6 +275,7 @@ def main():
     test_second_transcript(server)
     test_revocation(server, root)
     server.kill9()
+    test_statement_and_expiry()
     test_metrics_port()
     test_trust()
     test_optional_certificate()

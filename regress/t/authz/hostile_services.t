@@ -45,6 +45,7 @@ EXPECTED = {
     'EXPLAIN': Rule(CONSOLE, forged=AUDITORS),
     'USAGE': Rule(EVERYONE, forged=NOBODY),
     'AUDIT': Rule(EVERYONE),
+    'REFUSED_CERTIFICATE': Rule(EVERYONE),
     'CANCEL': Rule(EVERYONE),
     'KILL': Rule(ROOT, success=NOT_FOUND),
     'SET': Rule(ROOT),

@@ -67,11 +67,11 @@ def test_certificates():
     SHELL.run(*blocks('certificates.md', 'Rotating'))
     shown = SHELL.attempt('openssl s_client -connect ' + URL.removeprefix('https://')).stdout
     TAP.ok(open(SHELL.path('data/tls/server.crt')).read() in shown and before not in shown, 'the server shows its new certificate', shown)
-    SHELL.run(''.join(blocks('certificates.md', 'Revoking')))
+    SHELL.run('export CLAVIGER_PASSWORD=third\n' + ''.join(blocks('certificates.md', 'Revoking')))
     TAP.ok(connects('ca/root') and not connects('ca/clients/alice'), 'only the revoked certificate is refused')
     listed = SHELL.run(*blocks('certificates.md', 'Expiry'))
     TAP.equal(re.findall(r'(?m)^  ok +\S+ +(\w+) .*?"CN=(.*?)"', listed),
-              [('certificate', 'claviger'), ('CA', 'Claviger CA'), ('CRL', 'Claviger CA'), ('certificate', 'root'),
+              [('certificate', 'claviger'), ('CA', 'Claviger CA'), ('certificate', 'root'),
                ('certificate', 'alice')], 'expiry lists the files of the settings and of clients')
 
     SHELL.run('mkdir old; cp ca/root.* ca/clients/alice.* old/')

@@ -12,8 +12,10 @@
 
 /* this layer and below */
 #include "authn/identity.h"
+#include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authstore/simpletoken.h"
+#include "postmaster/subsystems.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -64,6 +66,11 @@ setup(void **state)
 									   .max_per_user = 10}};
 	SimpleTokenChange change;
 
+	if (!control_create(
+			&(ControlSizes) {.nslots = 1, .max_request_bytes = 4096},
+			server_subsystems))
+		return -1;
+	control_attach_slot(control_claim_slot());
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
 	enable_auth();
@@ -78,6 +85,7 @@ static int
 teardown(void **state)
 {
 	unit_store_close();
+	control_destroy();
 	mcx_destroy(mcx);
 	return 0;
 }
@@ -123,6 +131,8 @@ resolve(bool has_token, Bytes token, Bytes common_name, Identity *identity)
 	bool is_due;
 
 	memset(identity, 0xaa, sizeof(*identity));
+	sessionauth_set_unverified(
+		&(ConnectionAuth) {.is_admitted = true, .user = common_name});
 	if (!identity_resolve(store_draft(), &credentials, mcx, identity, &error,
 						  &is_due))
 		return ERR_NOT_CHECKED;

@@ -40,6 +40,8 @@ test_lengths(void **state)
 		request.identity.user = BYTES_LITERAL("al\0ice");
 		if (kind == SERVICE_EXPLAIN)
 			request.explain.user = BYTES_LITERAL("ci");
+		if (kind == SERVICE_REFUSED_CERTIFICATE)
+			request.refused.reason = CERT_EXPIRED;
 		assert_true(round_trip(&request));
 		assert_int_equal(got.kind, kind);
 		assert_true(bytes_equal(got.identity.user, request.identity.user));

@@ -48,9 +48,7 @@ identity_resolve(const StoreVersion *v, const Credentials *credentials,
 		if (credentials->has_token && v->auth_enabled)
 			*error = ERR_INVALID_AUTH_TOKEN;
 		else if (credentials->common_name.len > 0)
-			*identity = (Identity) {
-				.kind = IDENTITY_CN,
-				.user = mcx_bytes_dup(mcx, credentials->common_name)};
+			*identity = sessionauth_own_identity();
 		return true;
 	}
 	*error = ERR_INVALID_AUTH_TOKEN;

@@ -26,7 +26,8 @@ typedef struct ServiceInfo
 
 static ArgumentsCodec code_none, code_password, code_check, code_token,
 	code_hashes, code_after_index, code_explain, code_usage, code_events,
-	code_cancel, code_session, code_setting, code_frame, code_rows;
+	code_cancel, code_session, code_setting, code_frame, code_rows,
+	code_refused;
 
 static const ServiceInfo services[SERVICE_COUNT] = {
 #define SERVICE(symbol, channel, arguments, permission) \
@@ -149,6 +150,17 @@ static bool
 code_events(Codec *c, ServiceRequest *r)
 {
 	return codec_bytes(c, &r->events);
+}
+
+/* A refused certificate, whose texts authenticator/refusedcert.c terminates. */
+static bool
+code_refused(Codec *c, ServiceRequest *r)
+{
+	return codec_uint32(c, &r->refused.reason) &&
+		   r->refused.reason != CERT_ACCEPTED &&
+		   r->refused.reason <= CERT_INVALID &&
+		   codec_raw(c, (uint8_t *) &r->refused.summary,
+					 sizeof(r->refused.summary));
 }
 
 /* The contents of PostgreSQL's CancelRequest. */

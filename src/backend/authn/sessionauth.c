@@ -23,10 +23,12 @@
 
 /* lib and utils */
 #include "lib/page.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
+#include "authstore/revokedcert.h"
 #include "common/modulewire.h"
 #include "state/mvcc/valuecipher.h"
 
@@ -55,6 +57,7 @@ typedef struct ConnectionRecord
 	bool is_admitted;
 	bool is_tls;
 	bool needs_auth_enabled;
+	bool has_chain; /* Connection.chain belongs to this record */
 	HbaCertificate certificate;
 	SessionAuth user; /* empty if the connection has none */
 } ConnectionRecord;
@@ -69,6 +72,7 @@ typedef struct Connection
 	/* written by the verifier */
 	_Atomic uint64_t revoked_generation;
 	ConnectionRecord verified;
+	CertChain chain;
 } Connection;
 
 typedef struct SlotAuths
@@ -101,6 +105,8 @@ static uint64_t hit_key;
 static Connection *connection_of(int slot);
 static const ConnectionRecord *find_record(int slot, uint64_t generation);
 static const SessionAuth *connection_user(int slot, uint64_t generation);
+static bool has_connection_credential(int slot, uint64_t generation,
+									  const Identity *identity);
 static bool is_admitted(int slot, uint64_t generation, bool revoked_counts);
 static void put_record(ConnectionRecord *record, uint64_t generation,
 					   const ConnectionAuth *auth);
@@ -185,6 +191,8 @@ sessionauth_origin(int slot)
 	}
 	if (!sessionauth_is_revoked(slot, generation))
 		origin.certificate = auth.certificate;
+	else /* events that are still queued name the certificate all the same */
+		strcpy(origin.certificate.serial, auth.certificate.serial);
 	return origin;
 }
 
@@ -209,7 +217,13 @@ void
 sessionauth_set_verified(int slot, uint64_t generation,
 						 const ConnectionAuth *auth)
 {
-	put_record(&connection_of(slot)->verified, generation, auth);
+	Connection *connection = connection_of(slot);
+
+	/* the previous owner's record must not be read with the new chain */
+	atomic_store(&connection->verified.generation, 0);
+	if (auth->chain != NULL)
+		connection->chain = *auth->chain;
+	put_record(&connection->verified, generation, auth);
 }
 
 /* A late call for an earlier owner must not undo that for the present one. */
@@ -241,11 +255,51 @@ sessionauth_get_connection(int slot, uint64_t generation, ConnectionAuth *auth)
 		.needs_auth_enabled = record->needs_auth_enabled,
 		.is_from_verifier = record == &connection_of(slot)->verified,
 		.certificate = record->certificate,
+		.chain = record->has_chain ? &connection_of(slot)->chain : NULL,
 		.user = bytes_make(record->user.user, size_min(record->user.user_len,
 													   AUTH_MAX_NAME_BYTES)),
 	};
 	name[sizeof(auth->certificate.common_name) - 1] = '\0';
+	auth->certificate.serial[CERT_SERIAL_BYTES - 1] = '\0';
 	return atomic_load(&record->generation) == generation;
+}
+
+/* Build the identity of a connection's user.  No other code does that. */
+Identity
+sessionauth_connection_identity(int slot, uint64_t generation)
+{
+	Identity identity = {.kind = IDENTITY_CN};
+	ConnectionAuth auth;
+
+	if (!sessionauth_get_connection(slot, generation, &auth) ||
+		auth.user.len == 0)
+		return (Identity) {.kind = IDENTITY_NONE};
+	identity.user = auth.user;
+	identity.credential.is_known = auth.chain != NULL;
+	if (auth.chain != NULL)
+		memcpy(identity.credential.fingerprint, auth.chain->fingerprints[0],
+			   CREDENTIAL_FINGERPRINT_BYTES);
+	return identity;
+}
+
+/* The identity of the user of this process's connection. */
+Identity
+sessionauth_own_identity(void)
+{
+	const int slot = control_own_slot();
+
+	return sessionauth_connection_identity(slot, control_generation(slot));
+}
+
+/* Compare the chain that the verifier has recorded with the revocations. */
+bool
+sessionauth_chain_is_revoked(const StoreVersion *v, int slot,
+							 uint64_t generation)
+{
+	const ConnectionRecord *record = find_record(slot, generation);
+
+	return record != NULL && record->has_chain &&
+		   revokedcert_in_chain(v, &connection_of(slot)->chain);
 }
 
 bool
@@ -473,6 +527,9 @@ sessionauth_get(int slot, uint32_t token_slot, SessionAuthCopy *copy,
 		.roles = bytes_make(copy->privileges, roles_len),
 		.policy = bytes_make(copy->privileges + roles_len, policy_len),
 	};
+	if (identity->kind == IDENTITY_CN)
+		identity->credential =
+			sessionauth_connection_identity(slot, generation).credential;
 	return atomic_load(&auth->generation) == generation;
 }
 
@@ -493,6 +550,7 @@ sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
 			sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &identity) &&
 			authorize(v, &identity, access) == ERR_NONE;
 	if (!is_admitted(slot, generation, false) ||
+		sessionauth_chain_is_revoked(v, slot, generation) ||
 		(!v->auth_enabled && sessionauth_needs_auth_enabled(slot)))
 		is_permitted = false;
 	store_unpin();
@@ -534,6 +592,9 @@ is_authenticated_as(int slot, uint64_t generation, const Identity *identity,
 		return false;
 	if (identity->kind == IDENTITY_NONE)
 		return true;
+	if (identity->kind == IDENTITY_CN &&
+		!has_connection_credential(slot, generation, identity))
+		return false;
 	if (identity->kind == IDENTITY_CN && !control_hooks_have(MODULE_LIMIT))
 		return matches(connection_user(slot, generation), generation, identity);
 	/* no client is authenticated as IDENTITY_INTERNAL */
@@ -579,6 +640,19 @@ connection_user(int slot, uint64_t generation)
 							&connection_of(slot)->unverified.user;
 }
 
+/* A backend must not escape a revocation by naming another certificate. */
+static bool
+has_connection_credential(int slot, uint64_t generation,
+						  const Identity *identity)
+{
+	const CredentialInfo own =
+		sessionauth_connection_identity(slot, generation).credential;
+
+	return identity->credential.is_known == own.is_known &&
+		   memcmp(identity->credential.fingerprint, own.fingerprint,
+				  sizeof(own.fingerprint)) == 0;
+}
+
 /*
  * May the client of this slot and generation act at all?  The client of a dead
  * backend may not once a later owner has replaced its record.
@@ -591,6 +665,9 @@ is_admitted(int slot, uint64_t generation, bool revoked_counts)
 	if (record == NULL)
 		return atomic_load(&connection_of(slot)->newest_generation) <
 			   generation;
+	if (!revoked_counts && record->has_chain &&
+		clock_realtime_s() >= connection_of(slot)->chain.expires_s)
+		return false;
 	return record->is_admitted &&
 		   (revoked_counts || !sessionauth_is_revoked(slot, generation)) &&
 		   atomic_load(&record->generation) == generation;
@@ -605,6 +682,7 @@ put_record(ConnectionRecord *record, uint64_t generation,
 	record->is_admitted = auth->is_admitted;
 	record->is_tls = auth->is_tls;
 	record->needs_auth_enabled = auth->needs_auth_enabled;
+	record->has_chain = auth->chain != NULL;
 	record->certificate = auth->certificate;
 	record->user.user_len = 0;
 	if (auth->user.len > 0)

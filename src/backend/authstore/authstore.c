@@ -25,6 +25,7 @@
 #include "authstore/passwordpair.h"
 #include "authstore/permchanges.h"
 #include "authstore/permhistory.h"
+#include "authstore/revokedcert.h"
 #include "entry.h"
 
 /* the draft that is being changed, and the callbacks for its rows */
@@ -59,6 +60,7 @@ static ErrCode role_delete(const Change *change, const LogOp *op);
 static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
+static ErrCode change_revocation(const Change *change, const LogOp *op);
 static ErrCode apply_permissions(const Change *change, const LogOp *op);
 static ErrCode check_changes(const StoreVersion *v, const PermChanges *changes);
 static void set_role(const Change *change, const RoleDef *def);
@@ -130,6 +132,9 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_revoke_permission(&change, op);
 		case LOGOP_ROLE_LIMIT:
 			return role_limit(&change, op);
+		case LOGOP_CERTIFICATE_REVOKE:
+		case LOGOP_CERTIFICATE_REINSTATE:
+			return change_revocation(&change, op);
 		case LOGOP_PERMISSIONS:
 			return apply_permissions(&change, op);
 		case LOGOP_STATEMENT: /* see permmodel_apply() */
@@ -673,6 +678,19 @@ role_limit(const Change *change, const LogOp *op)
 	role_set_limit(role, op->limit.prefix, op->limit.max_bytes);
 	put_role(change, role);
 	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* ---- certificates ---- */
+
+/* Revoke or reinstate a certificate.  Revoking it twice is not an error. */
+static ErrCode
+change_revocation(const Change *change, const LogOp *op)
+{
+	if (revokedcert_apply(change->draft, op, change->sink))
+		bump_revision(change);
+	else if (op->kind == LOGOP_CERTIFICATE_REINSTATE)
+		return ERR_CERTIFICATE_NOT_REVOKED;
 	return ERR_NONE;
 }
 

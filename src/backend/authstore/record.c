@@ -36,6 +36,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/revokedcert.h"
 #include "entry.h"
 #include "storage/bdb/tables.h"
 
@@ -148,6 +149,8 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 {
 	Cursor cur = cursor_make(record);
 
+	if (revokedcert_owns_row(key))
+		return revokedcert_load(draft, key, record);
 	if (bytes_equal(key, AUTH_KEY_ENABLED))
 	{
 		if (record.len != 1 || record.data[0] > MODE_PERMISSIVE)

@@ -9,6 +9,7 @@
 
 /* this layer and below */
 #include "authstore/revokedtoken.h"
+#include "authstore/revokedcert.h"
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
@@ -38,6 +39,8 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 	/* a name means one user, and a stored user may have got it since */
 	if (identity->kind == IDENTITY_MODULE)
 		return stored == NULL;
+	if (identity->kind == IDENTITY_CN && identity->credential.is_known)
+		return revokedcert_find(v, identity->credential.fingerprint) == NULL;
 	return true;
 }
 

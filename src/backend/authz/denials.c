@@ -12,6 +12,9 @@
 #include "authz/denials.h"
 #include "storage/ipc/procstat.h"
 
+/* of this backend's client; NULL: none */
+static const CertSummary *own_certificate;
+
 static Bytes missing_role(const AccessOp *failed);
 static uint8_t copy_key(uint8_t *to, Bytes key);
 static void copy_text(char *to, size_t size, Bytes text);
@@ -46,12 +49,38 @@ denials_note(const DenialCause *cause)
 	if (failed != NULL && cause->error == ERR_PERMISSION_DENIED)
 		copy_text(denial.role, sizeof(denial.role), missing_role(failed));
 	memcpy(denial.token, cause->token.fingerprint, sizeof(denial.token));
+	if (own_certificate != NULL)
+		denial.certificate.summary = *own_certificate;
 	copy_text(denial.module, sizeof(denial.module), cause->source.module);
 	copy_text(denial.rule, sizeof(denial.rule), cause->source.rule);
 	control_copy_user(denial.user, cause->user);
 	copy_text(denial.peer, SLOT_PEER_BYTES,
 			  bytes_from_cstr(control_self()->peer));
 	procstat_put(PROCSTAT_DENIALS, position++, &denial, sizeof(denial));
+}
+
+/* Remember the certificate of this process's connection. */
+void
+denials_set_certificate(const CertSummary *summary)
+{
+	own_certificate = summary;
+}
+
+/* Record a refused certificate.  It has no user, because nothing is proved. */
+void
+denials_note_certificate(uint32_t index, Bytes address,
+						 const RefusedCertificate *refused)
+{
+	Denial denial = {
+		.at_ms = clock_realtime_ms(),
+		.need = NEED_NOBODY,
+		.is_enforced = true,
+		.certificate = *refused,
+	};
+
+	Assert(refused->reason != CERT_ACCEPTED);
+	copy_text(denial.peer, sizeof(denial.peer), address);
+	procstat_put(PROCSTAT_DENIALS, index, &denial, sizeof(denial));
 }
 
 bool
@@ -65,6 +94,7 @@ denials_next(uint32_t *position, Denial *denial)
 		return false;
 	denial->begin_len = (uint8_t) size_min(denial->begin_len, DENIAL_KEY_BYTES);
 	denial->end_len = (uint8_t) size_min(denial->end_len, DENIAL_KEY_BYTES);
+	certid_terminate(&denial->certificate.summary);
 	denial->user[SLOT_USER_BYTES - 1] = '\0';
 	denial->peer[SLOT_PEER_BYTES - 1] = '\0';
 	denial->role[sizeof(denial->role) - 1] = '\0';

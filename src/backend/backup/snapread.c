@@ -392,8 +392,9 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	const EtcdMeta *etcd = &file->source->meta;
 	StoreVersion *state = &file->state;
 
-	/* the tokens of other issuers outlive a restore, whatever etcd has done */
+	/* revocations hold whatever etcd has done to users and roles since */
 	state->revoked_tokens = own->state.revoked_tokens;
+	state->revoked_certificates = own->state.revoked_certificates;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==
 			etcd->auth_revision &&

@@ -20,6 +20,7 @@
 #include "authn/fingerprint.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
+#include "certplan.h"
 #include "dryrun.h"
 #include "permplan.h"
 #include "permsql.h"
@@ -52,6 +53,7 @@ static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
 static bool is_known_user(Bytes name);
+static bool change_revocation(Planner *p);
 static bool change_data(Planner *p);
 static void add_if_revision(Planner *p, Etcdserverpb__RequestOp *op);
 static void maintain(Planner *p);
@@ -123,6 +125,9 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 					 NEW_MESSAGE(&p, Etcdserverpb__AuthDisableRequest,
 								 ETCDSERVERPB__AUTH_DISABLE_REQUEST__INIT));
 			return true;
+		case STATEMENT_REVOKE_CERTIFICATE:
+		case STATEMENT_REINSTATE_CERTIFICATE:
+			return change_revocation(&p);
 		case STATEMENT_PUT:
 		case STATEMENT_DELETE:
 			return change_data(&p);
@@ -379,6 +384,20 @@ is_known_user(Bytes name)
 
 	store_unpin();
 	return is_known;
+}
+
+/* Plan REVOKE CERTIFICATE or REINSTATE CERTIFICATE. */
+static bool
+change_revocation(Planner *p)
+{
+	LogOp op;
+
+	if (!certplan_make_entry(p->statement, p->mcx, &op, p->error))
+		return false;
+	add_logop(p, &op);
+	if (op.kind == LOGOP_CERTIFICATE_REVOKE)
+		p->plan->notice = certplan_notice(&op.certificate, p->mcx);
+	return true;
 }
 
 /* ---- data ---- */

@@ -13,6 +13,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <sys/socket.h>
@@ -25,10 +26,12 @@
 #include <openssl/x509v3.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "net/conn.h"
+#include "net/tls/certinfo.h"
 #include "net/tls/tls.h"
 
 /* how many unread bytes are discarded before close(); see drain() */
@@ -64,6 +67,7 @@ struct Conn
 	uint8_t *common_name;
 	size_t common_name_len;
 	Buf transcript; /* see conn_keep_transcript() */
+	ConnCertificateHook certificate_hook;
 	char alpn[16];
 	char peer[INET6_ADDRSTRLEN + 10];
 	char error[256];
@@ -80,6 +84,7 @@ static ConnResult receive(Conn *conn, void *data, size_t size, int flags,
 						  size_t *got);
 static void keep_message(int is_sent, int version, int content_type,
 						 const void *message, size_t len, SSL *ssl, void *conn);
+static int verify_with_hook(int is_ok, X509_STORE_CTX *store);
 static void remember_handshake(Conn *conn);
 static ConnResult read_plain(Conn *conn, void *data, size_t size, size_t *got);
 static ConnResult write_plain(Conn *conn, const void *data, size_t size,
@@ -152,6 +157,17 @@ conn_allow_no_certificate(Conn *conn)
 					   SSL_get_verify_callback(conn->ssl));
 }
 
+/* Let the owner of the connection see the client's certificate, and veto it. */
+void
+conn_set_certificate_hook(Conn *conn, ConnCertificateHook hook)
+{
+	Assert(conn->is_tls && !conn->is_established);
+	conn->certificate_hook = hook;
+	if (!conn->is_broken)
+		SSL_set_verify(conn->ssl, SSL_get_verify_mode(conn->ssl),
+					   verify_with_hook);
+}
+
 void
 conn_keep_transcript(Conn *conn)
 {
@@ -188,6 +204,26 @@ conn_expect_host(Conn *conn, const char *host)
 	if (!conn->is_broken &&
 		!tls_session_expect_host(conn->ssl, conn->expected_host))
 		failed(conn, "OpenSSL refuses the host name");
+}
+
+/*
+ * Wait for the peer to close.  Input that arrives after close() causes a reset,
+ * and the peer may then discard responses that it has not read yet.
+ */
+void
+conn_linger(Conn *conn, int timeout_ms)
+{
+	const int64_t until_ms = clock_coarse_ms() + timeout_ms;
+	struct pollfd socket = {.fd = conn->fd, .events = POLLIN};
+	char waste[4096];
+
+	if (conn->ssl != NULL && conn->is_established && !conn->is_broken)
+		SSL_shutdown(conn->ssl);
+	conn->is_broken = true;
+	shutdown(conn->fd, SHUT_WR);
+	while (timeout_ms > 0 && poll(&socket, 1, timeout_ms) > 0 &&
+		   recv(conn->fd, waste, sizeof(waste), 0) > 0)
+		timeout_ms = (int) (until_ms - clock_coarse_ms());
 }
 
 /* End TLS if it is intact, and close the socket.  Harmless for NULL. */
@@ -487,6 +523,37 @@ keep_message(int is_sent, int version, int content_type, const void *message,
 		buf_append(&((Conn *) conn)->transcript, message, len);
 }
 
+/*
+ * OpenSSL's verify callback.  Runs that of the context, and calls the hook once
+ * the result is final: after an error, or after the client's own certificate.
+ */
+static int
+verify_with_hook(int is_ok, X509_STORE_CTX *store)
+{
+	SSL *ssl =
+		X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+	const Conn *conn = BIO_get_data(SSL_get_rbio(ssl));
+	CertSummary summary;
+	CertChain chain = {0};
+
+	is_ok = SSL_CTX_get_verify_callback(SSL_get_SSL_CTX(ssl))(is_ok, store);
+	if (is_ok && X509_STORE_CTX_get_error_depth(store) > 0)
+		return 1;
+	certinfo_summarize(X509_STORE_CTX_get0_cert(store), &summary);
+	if (!is_ok)
+	{
+		(void) conn->certificate_hook(
+			&summary, &chain,
+			certinfo_refusal(X509_STORE_CTX_get_error(store)));
+		return 0;
+	}
+	certinfo_describe_chain(X509_STORE_CTX_get0_chain(store), &chain);
+	if (conn->certificate_hook(&summary, &chain, CERT_ACCEPTED))
+		return 1;
+	X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+	return 0;
+}
+
 /* Copy what the handshake has found out: ALPN and the certificate's name. */
 static void
 remember_handshake(Conn *conn)
@@ -573,9 +640,7 @@ refuse_certificate(Conn *conn)
 
 	return failed(conn, "%s certificate refused: %s",
 				  SSL_is_server(conn->ssl) ? "client" : "server",
-				  reason == X509_V_ERR_APPLICATION_VERIFICATION ?
-					  "its common name is not allowed" :
-					  X509_verify_cert_error_string(reason));
+				  tls_verify_error_text(reason));
 }
 
 /* Translate the failure of an OpenSSL call. */

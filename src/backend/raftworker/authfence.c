@@ -31,6 +31,7 @@ typedef enum AuthObject
 	OBJECT_AUTH_ENABLED,
 	OBJECT_USER,
 	OBJECT_ROLE,
+	OBJECT_CERTIFICATE,
 	OBJECT_ALL /* LOGOP_PERMISSIONS may change any user and role */
 } AuthObject;
 
@@ -105,6 +106,8 @@ fence_of(const LogOp *op)
 		add_object(&fence, OBJECT_USER, *target.user);
 	if (target.role != NULL)
 		add_object(&fence, OBJECT_ROLE, *target.role);
+	if (target.certificate != NULL)
+		add_object(&fence, OBJECT_CERTIFICATE, target.certificate->serial);
 	add_object(&fence, target.is_mode ? OBJECT_AUTH_ENABLED : OBJECT_ALL,
 			   BYTES_EMPTY);
 	return fence;

@@ -650,6 +650,12 @@ may_submit(const RaftWaiter *who, const LogOp *op)
 static ErrCode
 check_sender(const RaftWaiter *who, const Identity *identity)
 {
+	const bool is_revoked = sessionauth_chain_is_revoked(
+		store_pin(), (int) who->slot, who->generation);
+
+	store_unpin();
+	if (is_revoked)
+		return ERR_CONNECTION_WITHDRAWN;
 	if (!atomic_load(&store_status()->auth_enabled) &&
 		sessionauth_needs_auth_enabled((int) who->slot))
 		return ERR_USER_EMPTY;

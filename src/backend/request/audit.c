@@ -510,6 +510,11 @@ put_auth_change(Buf *out, const LogOp *op)
 		buf_printf(out, ",\"max_bytes\":%" PRId64, *target.max_bytes);
 	if (target.changes != NULL)
 		put_permissions(out, *target.changes);
+	if (target.certificate != NULL)
+	{
+		put_key(out, "target_serial", target.certificate->serial);
+		put_key(out, "target_issuer", target.certificate->issuer);
+	}
 }
 
 /* Append the member "keys" to the event in out.  grants may be NULL. */

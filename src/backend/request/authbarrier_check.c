@@ -13,6 +13,7 @@
 
 /* this layer and below */
 #include "authbarrier.h"
+#include "authn/sessionauth.h"
 #include "authn/staleness.h"
 #include "authstore/authstore.h"
 #include "request/handler.h"
@@ -67,7 +68,7 @@ authbarrier_proposer(Request *req)
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
 		identity_needs_check(credentials))
 		return req->auth.identity;
-	return (Identity) {.kind = IDENTITY_CN, .user = credentials->common_name};
+	return sessionauth_own_identity();
 }
 
 /* This member permits the request.  Is an auth barrier needed all the same? */

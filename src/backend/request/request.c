@@ -32,6 +32,7 @@
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
+#include "request/withdrawal.h"
 #include "result.h"
 #include "servicecall.h"
 #include "state/alarm/alarm.h"
@@ -121,6 +122,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	req->wait.on_read = NULL;
 	req->wait.on_completion =
 		on_completion != NULL ? on_completion : result_take;
+	withdrawal_note_write(req);
 	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
 										  submit_entry(req, op);
 }

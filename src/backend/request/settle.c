@@ -23,6 +23,7 @@
 #include "request/rpcstats.h"
 #include "request/slowlog.h"
 #include "request/status.h"
+#include "request/withdrawal.h"
 #include "settle.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -120,6 +121,9 @@ finish(Request *req)
 	}
 	if (has_missed_leader(req))
 		request_fail(req, ERR_NO_LEADER);
+	/* a write that may have been committed keeps its result */
+	if (req->pending.nproposals == 0 && withdrawal_has_begun())
+		request_fail(req, ERR_CONNECTION_WITHDRAWN);
 	pending_give_up(req);
 	timer_forget(req);
 	request_move(req, REQ_FINISHED);

@@ -23,6 +23,7 @@
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
+#include "request/withdrawal.h"
 
 /* a larger message buffer is freed after use, a smaller one is kept */
 #define MESSAGE_KEEP_BYTES (256 * 1024)
@@ -60,6 +61,12 @@ request_send(Request *req, Buf *fields)
 	{
 		elog_error("%s was about to send without permission", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
+		fields->len = 0;
+		return;
+	}
+	if (withdrawal_has_begun())
+	{
+		request_fail(req, ERR_CONNECTION_WITHDRAWN);
 		fields->len = 0;
 		return;
 	}

@@ -15,6 +15,9 @@
  * because it holds a slot that other clients need.  preauth.c has the further
  * limits of an unauthenticated client.
  *
+ * A connection that loses its credential is withdrawn: it begins no request and
+ * gets no more data, and is closed once its writes have their results.
+ *
  * While the socket accepts no output, the backend reads no input.  A client
  * that does not read its responses therefore cannot send more requests, which
  * limits the memory that it can use.  If it reads nothing for
@@ -50,6 +53,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/valuekeys.h"
+#include "conncert.h"
 #include "console/execute.h"
 #include "net/tls/provider.h"
 #include "net/tls/tls.h"
@@ -58,6 +62,7 @@
 #include "request/activity.h"
 #include "request/clientcert.h"
 #include "request/lifecycle.h"
+#include "request/withdrawal.h"
 #include "session/backend.h"
 #include "session/consoleconn.h"
 #include "session/consolelimit.h"
@@ -115,9 +120,12 @@ typedef struct Backend
 	int64_t deadline_ms; /* of this phase; -1: none */
 	uint64_t reload_generation;
 	uint64_t certificate_generation;
-	Buf user;		  /* of requests without a token; see authn/connuser.h */
-	Bytes output;	  /* pulled from the session, not yet sent */
-	size_t input_len; /* first bytes before the session exists */
+	const char *loss;  /* why the credential is no longer valid; NULL: it is */
+	bool is_withdrawn; /* the session was shut down for that reason */
+	bool had_writes;   /* before this iteration took the completions */
+	Buf user;		   /* of requests without a token; see authn/connuser.h */
+	Bytes output;	   /* pulled from the session, not yet sent */
+	size_t input_len;  /* first bytes before the session exists */
 	/* last, so that an idle backend touches one page of this struct */
 	uint8_t input[READ_BYTES];
 } Backend;
@@ -154,6 +162,8 @@ static void check_first_request(int64_t now);
 static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void on_stop_signal(int signo);
+static void follow_credential(void);
+static bool has_lost_credential(void);
 static void reload_if_requested(void);
 static bool is_revoked(void);
 static bool take_settings(uint64_t generation);
@@ -190,6 +200,8 @@ BackendMain(const BackendStart *start)
 	if (start->tls != NULL &&
 		(start->use == LISTENER_FOR_METRICS || start->use == LISTENER_FOR_WEB))
 		conn_offer_only_http1(backend.conn);
+	if (start->tls != NULL && tls_context_checks_clients(start->tls))
+		conncert_begin(backend.conn);
 	attach(start);
 
 	if (!handshake() || !call_verifier(start))
@@ -200,6 +212,8 @@ BackendMain(const BackendStart *start)
 		end_process(0);
 	open_session(start, protocol);
 	serve();
+	if (backend.is_withdrawn)
+		conn_linger(backend.conn, LINGER_MS);
 	end_process(0);
 }
 
@@ -363,6 +377,7 @@ handshake(void)
 						  "handshake with %s failed: %s",
 						  conn_peer_name(backend.conn),
 						  conn_error(backend.conn));
+				conncert_report_refusal();
 				return false;
 		}
 		wait_for_events();
@@ -557,6 +572,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 	{
 		ring_attach_backend();
 		requests_init();
+		withdrawal_set_check(has_lost_credential);
 		valuekeys_begin();
 		backend.has_rings = true;
 		atomic_store(&control_self()->state, SLOT_IDLE);
@@ -586,7 +602,10 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 	else
 		backend.session =
 			session_create(backend.mcx, protocol, &conn, start->use);
-	if (!give_input(backend.input_len))
+	/* the client may have waited since its handshake */
+	if (backend.has_rings && conncert_find_loss() != NULL)
+		follow_credential();
+	else if (!give_input(backend.input_len))
 		session_shutdown(backend.session);
 	backend.input_len = 0;
 }
@@ -676,10 +695,9 @@ read_input(void)
 		{
 			case CONN_OK:
 				count_bytes(&control_self()->received, got);
-				/* the client may have sent this after a reload was confirmed */
-				if (backend.has_rings &&
-					control_reload_generation() != backend.reload_generation)
-					reload_if_requested();
+				/* the client may have sent this after a reload or revocation */
+				if (backend.has_rings)
+					follow_credential();
 				if (!give_input(got))
 				{
 					/* still send the reason for the end (GOAWAY) */
@@ -835,6 +853,7 @@ wait_for_events(void)
 	}
 	if (backend.has_rings)
 	{
+		backend.had_writes = withdrawal_has_writes();
 		requests_on_completions();
 		watch_work();
 	}
@@ -855,6 +874,8 @@ next_timer_ms(void)
 		next = clock_earlier(next, session_next_timer_ms(backend.session));
 		if (backend.has_rings)
 			next = clock_earlier(next, requests_next_expiry_ms());
+		if (backend.has_rings && !backend.is_withdrawn)
+			next = clock_earlier(next, conncert_next_timer_ms());
 	}
 	return next;
 }
@@ -875,7 +896,7 @@ on_timers(void)
 		requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
 							!backend.has_more_input);
 		requests_expire(now);
-		reload_if_requested();
+		follow_credential();
 	}
 	/* the response to this client's own AuthDisable is still to be sent */
 	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&
@@ -958,9 +979,47 @@ on_stop_signal(int signo)
 								 SHUTDOWN_LIFETIME_MS);
 }
 
+/* Shut the session down if its credential is lost, or is about to expire. */
+static void
+follow_credential(void)
+{
+	int64_t left_ms;
+
+	if (!has_lost_credential())
+		reload_if_requested();
+	if (!has_lost_credential())
+	{
+		if (conncert_take_reconnect())
+			session_shutdown(backend.session);
+		return;
+	}
+	/* the last write may need further iterations to send its response */
+	if (withdrawal_has_writes())
+		left_ms = guc_request_timeout_ms() + LINGER_MS;
+	else
+		left_ms = backend.had_writes || backend.is_withdrawn ? LINGER_MS : 0;
+	backend.deadline_ms =
+		clock_earlier(backend.deadline_ms, clock_coarse_ms() + left_ms);
+	if (backend.is_withdrawn)
+		return;
+	backend.is_withdrawn = true;
+	elog_info("closing the connection of %s: %s", conn_peer_name(backend.conn),
+			  backend.loss);
+	session_shutdown_now(backend.session);
+}
+
+/* The test of request/withdrawal.h.  It must not call the session. */
+static bool
+has_lost_credential(void)
+{
+	if (backend.loss == NULL)
+		backend.loss = conncert_find_loss();
+	return backend.loss != NULL;
+}
+
 /*
- * Ends the process if the client's certificate is no longer valid, or the
- * connection has lost its user.
+ * Take over new settings.  Sets backend.loss if the client's certificate is no
+ * longer valid, or the connection has lost its user.
  */
 static void
 reload_if_requested(void)
@@ -982,24 +1041,14 @@ reload_if_requested(void)
 	backend.reload_generation = settings;
 	backend.certificate_generation = certificates;
 	if (!is_certificate_still_valid())
-		elog_info(
-			"closing the connection of %s: its client certificate is revoked "
-			"or no longer trusted, or client_cert_auth has changed",
-			conn_peer_name(backend.conn));
+		backend.loss =
+			"its client certificate is revoked or no longer trusted, or client_cert_auth has changed";
 	else if (!bytes_equal(connuser_find(backend.conn),
 						  buf_bytes(&backend.user)) ||
 			 (is_limited_anew && backend.user.len > 0))
-		elog_info(
-			"closing the connection of %s: the new rules change its user or permissions",
-			conn_peer_name(backend.conn));
+		backend.loss = "the new rules change its user or permissions";
 	else if (is_revoked())
-		elog_info("closing the connection of %s: the verifier has revoked it",
-				  conn_peer_name(backend.conn));
-	else
-		return;
-	session_shutdown(backend.session);
-	(void) write_output();
-	end_process(0);
+		backend.loss = "the verifier has revoked it";
 }
 
 /* on_timers() looks after a client that has come to need a certificate. */

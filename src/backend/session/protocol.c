@@ -133,6 +133,15 @@ session_shutdown(Session *session)
 	CALL(session, shutdown);
 }
 
+/* Shut down without the grace period that only HTTP/2 has. */
+void
+session_shutdown_now(Session *session)
+{
+	session_shutdown(session);
+	if (session->grpc != NULL)
+		grpc_session_refuse_requests(session->grpc);
+}
+
 void
 session_cancel(Session *session)
 {

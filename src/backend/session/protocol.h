@@ -51,6 +51,8 @@ extern bool session_wants_input(const Session *session);
 extern Bytes session_pull(Session *session);
 extern bool session_is_over(const Session *session);
 extern void session_shutdown(Session *session);
+/* The same, but no further request begins, even if it is already on its way. */
+extern void session_shutdown_now(Session *session);
 /*
  * The running statement shall end.  Does nothing for other protocols than the
  * console's.

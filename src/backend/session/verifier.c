@@ -12,6 +12,10 @@
  * would not get their record now.  It keeps no state for that: the transcripts
  * stay in shared memory.  So a new verifier just checks all connections.
  *
+ * Expiry and REVOKE CERTIFICATE need no transcript, because the record contains
+ * the chain.  A periodic sweep revokes those connections, and so wakes their
+ * backends.  Writes and keys of values are refused even before that sweep.
+ *
  * The transcripts are hostile input.  The verifier is sealed like a backend and
  * has nearly the same filter for system calls, which is why this file is in the
  * layer of the backend.
@@ -19,6 +23,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
@@ -26,12 +31,15 @@
 /* this layer and below */
 #include "authn/connuser.h"
 #include "authn/hba/hba_check.h"
+#include "authstore/revokedcert.h"
 #include "net/tls/tls.h"
 #include "session/sandbox.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/wakeup.h"
+
+#define SWEEP_INTERVAL_MS 500
 
 /* When one of these changes, all connections are checked again. */
 typedef struct Versions
@@ -49,8 +57,12 @@ static Versions seen;
 static bool is_recheck_due = true;
 /* the next slot of the running pass; -1: none runs */
 static int recheck_slot = -1;
+/* of the next sweep; -1: no connection has a certificate */
+static int64_t sweep_ms;
 
+static int64_t sleep_ms(void);
 static void follow_changes(void);
+static void sweep_chains(void);
 static void recheck_next(void);
 static void take_trust(void);
 static void take_rules(void);
@@ -91,19 +103,29 @@ VerifierMain(const AuxiliaryStart *start)
 	 * at least as new as those of its backend.
 	 */
 	slot = -1;
-	while (auxprocess_wait(
-		slot >= 0 || recheck_slot >= 0 || is_recheck_due ? 0 : -1))
+	while (auxprocess_wait(slot >= 0 ? 0 : sleep_ms()))
 	{
 		follow_changes();
 		if (slot >= 0)
 			check_slot(slot, false);
 		recheck_next();
+		if (sweep_ms >= 0 && clock_monotonic_ms() >= sweep_ms)
+			sweep_chains();
 		slot = handshake_next();
 	}
 	auxprocess_end();
 }
 
 /* ---- static ---- */
+
+/* How long the process may sleep if no handshake waits; -1: until woken. */
+static int64_t
+sleep_ms(void)
+{
+	if (recheck_slot >= 0 || is_recheck_due)
+		return 0;
+	return sweep_ms >= 0 ? SWEEP_INTERVAL_MS : -1;
+}
 
 /*
  * The postmaster wakes this process after a reload, and the authenticator after
@@ -132,6 +154,33 @@ follow_changes(void)
 	if (memcmp(&now, &seen, sizeof(now)) != 0)
 		is_recheck_due = true;
 	seen = now;
+}
+
+/* Revoke the connections whose chain has expired or has been revoked. */
+static void
+sweep_chains(void)
+{
+	const int64_t next_ms = clock_monotonic_ms() + SWEEP_INTERVAL_MS;
+	const StoreVersion *v = store_pin();
+
+	sweep_ms = -1;
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+	{
+		const uint64_t generation = control_generation(slot);
+		ConnectionAuth auth;
+
+		if (!sessionauth_get_connection(slot, generation, &auth) ||
+			auth.chain == NULL || sessionauth_is_revoked(slot, generation))
+			continue;
+		sweep_ms = next_ms;
+		if (clock_realtime_s() >= auth.chain->expires_s ||
+			revokedcert_in_chain(v, auth.chain))
+		{
+			revoke_connection(slot, generation);
+			valuecipher_note_revocation();
+		}
+	}
+	store_unpin();
 }
 
 /* One slot at a time, so that new connections do not wait for a whole pass. */
@@ -233,6 +282,8 @@ check_slot(int slot, bool is_recheck)
 	else if (is_new)
 	{
 		sessionauth_set_verified(slot, generation, &now);
+		if (now.chain != NULL && sweep_ms < 0)
+			sweep_ms = 0;
 		wakeup_send(slot);
 	}
 	handshake_set_current(slot, 0);
@@ -241,6 +292,7 @@ check_slot(int slot, bool is_recheck)
 /*
  * Complete *auth, which has is_tls.  An empty transcript stands for a client
  * without a certificate.  Returns NULL, or why the client is refused.
+ * *auth is valid until the next call.
  */
 static const char *
 decide(int slot, Bytes transcript, ConnectionAuth *auth)
@@ -248,13 +300,18 @@ decide(int slot, Bytes transcript, ConnectionAuth *auth)
 	const HandshakeStart start = *handshake_start(slot);
 	ClientNames client = {.is_verified = transcript.len > 0};
 	const char *reason = NULL;
-	Buf names = {0};
+	static TranscriptClient proved;
 
+	proved = (TranscriptClient) {0};
 	if (client.is_verified)
 	{
-		reason = transcript_verify(transcript, &start.binding, trust, &names);
+		reason = transcript_verify(transcript, &start.binding, trust, &proved);
+		if (revokedcert_in_chain(store_pin(), &proved.chain))
+			reason = "its certificate is revoked";
+		store_unpin();
+		auth->chain = &proved.chain;
 		client.takes_common_name = tls_context_takes_common_name(trust);
-		client.names = buf_bytes(&names);
+		client.names = buf_bytes(&proved.names);
 	}
 	else if (auth->is_tls && tls_context_checks_clients(trust))
 	{
@@ -265,7 +322,8 @@ decide(int slot, Bytes transcript, ConnectionAuth *auth)
 	auth->is_admitted = reason == NULL;
 	if (auth->is_admitted)
 		connuser_decide(slot, &client, auth);
-	buf_free(&names);
+	memcpy(auth->certificate.serial, proved.summary.serial, CERT_SERIAL_BYTES);
+	buf_free(&proved.names);
 	return reason;
 }
 

@@ -66,6 +66,14 @@ STATEMENT("LOGOUT",
 		  "LOGOUT",
 		  "Revoke the token of this session.",
 		  "LOGOUT;")
+STATEMENT("REVOKE CERTIFICATE",
+		  "REVOKE CERTIFICATE SERIAL 'number' ISSUER 'name' [FORCE]",
+		  "Refuse a client certificate on all members, and close its connections.",
+		  "REVOKE CERTIFICATE SERIAL '4f:1a' ISSUER 'CN=Our CA';")
+STATEMENT("REINSTATE CERTIFICATE",
+		  "REINSTATE CERTIFICATE SERIAL 'number' ISSUER 'name'",
+		  "Undo REVOKE CERTIFICATE.",
+		  "REINSTATE CERTIFICATE SERIAL '4f:1a' ISSUER 'CN=Our CA';")
 STATEMENT("EXPLAIN ACCESS",
 		  "EXPLAIN ACCESS user READ | WRITE keys\n"
 		  "    [FROM 'address'] [WITH TLS | WITHOUT TLS] [IN ROLE role, ...]",

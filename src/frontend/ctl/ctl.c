@@ -33,6 +33,8 @@ static const CtlCommand commands[] = {
 	{"force-new-cluster", ctl_force_new_cluster,
 	 "start it as the only member, after the quorum is lost"},
 	{"issue", ctl_issue, "make a client certificate for a USER"},
+	{"revoke", ctl_revoke,
+	 "revoke the client certificate in a FILE, on all members"},
 	{"renew", ctl_renew, "make new certificates for the servers and root"},
 	{"expiry", ctl_expiry,
 	 "list certificates, CAs and CRLs, and when they expire"},
@@ -164,11 +166,14 @@ main(int argc, char **argv)
 	}
 	options.nserver_args = argc - optind;
 	options.server_args = argv + optind;
+	options.noperands = options.nserver_args;
+	options.operands = options.server_args;
+	/* it needs no data directory, and checks its operands itself */
+	if (command->run == ctl_revoke)
+		return ctl_revoke(&options);
 	if (command->run == ctl_hba_check || command->run == ctl_issue ||
 		command->run == ctl_change_ca)
 	{
-		options.noperands = options.nserver_args;
-		options.operands = options.server_args;
 		if (command->run != ctl_hba_check && options.noperands != 1)
 		{
 			fprintf(stderr, "usage: clav_ctl %s -D DIR [OPTION ...] %s\n",
@@ -261,7 +266,8 @@ print_help(FILE *out)
 		"                       single server is, if not in its directory tls\n"
 		"      --peer           change-ca: the CA of members, not of clients\n"
 		"      --force          issue: replace the user's files; change-ca: take\n"
-		"                       a step that could cut members or clients off\n"
+		"                       a step that could cut members or clients off;\n"
+		"                       revoke: even the certificate that it connects with\n"
 		"  -h, --help    -V, --version\n"
 		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running,\n"
 		"4 something expires.\n");

@@ -26,7 +26,7 @@ typedef struct CtlOptions
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
 	bool is_for_peers;		/* change-ca */
-	bool is_forced;			/* issue, change-ca */
+	bool is_forced;			/* issue, change-ca, revoke */
 	int timeout_sec;
 	bool with_tls;
 	int nserver_args; /* behind "--" */
@@ -60,6 +60,11 @@ extern int ctl_issue(const CtlOptions *options);
 extern int ctl_renew(const CtlOptions *options);
 extern int ctl_expiry(const CtlOptions *options);
 extern int ctl_change_ca(const CtlOptions *options);
+extern int ctl_revoke(const CtlOptions *options);
+
+/* Write the path of another program of this installation. */
+extern void ctl_program_path(const CtlOptions *options, const char *name,
+							 char *path, size_t size);
 
 /*
  * Make the arguments for execv(): the path of the server, flag if it is not

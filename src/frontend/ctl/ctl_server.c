@@ -44,7 +44,6 @@ static int signal_server(const CtlOptions *options, int signo,
 static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
 static bool is_same_path(const char *a, const char *b);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
-static void server_path(const CtlOptions *options, char *path, size_t size);
 static int wait_until_ready(const CtlOptions *options, pid_t pid,
 							StartLog *log);
 static bool is_waiting(const PidFile *pidfile);
@@ -365,6 +364,20 @@ ctl_server_pid(const CtlOptions *options, pid_t *pid)
 	return status;
 }
 
+/* The other programs are in the directory of clav_ctl. */
+void
+ctl_program_path(const CtlOptions *options, const char *name, char *path,
+				 size_t size)
+{
+	char self[PATH_MAX];
+	ssize_t len = readlink("/proc/self/exe", self, sizeof(self) - 1);
+
+	if (len <= 0)
+		len = snprintf(self, sizeof(self), "%s", options->program);
+	self[len] = '\0';
+	snprintf(path, size, "%s/%s", dirname(self), name);
+}
+
 char **
 ctl_server_args(const CtlOptions *options, const char *flag)
 {
@@ -374,7 +387,7 @@ ctl_server_args(const CtlOptions *options, const char *flag)
 
 	free(args);
 	args = xcalloc((size_t) options->nserver_args + 5, sizeof(char *));
-	server_path(options, path, sizeof(path));
+	ctl_program_path(options, "claviger", path, sizeof(path));
 	args[n++] = path;
 	if (flag != NULL)
 		args[n++] = (char *) flag;
@@ -479,19 +492,6 @@ lock_is_held(const char *data_dir, pid_t *holder)
 	close(fd);
 	errno = 0;
 	return held;
-}
-
-/* The server is in the directory of clav_ctl. */
-static void
-server_path(const CtlOptions *options, char *path, size_t size)
-{
-	char self[PATH_MAX];
-	ssize_t len = readlink("/proc/self/exe", self, sizeof(self) - 1);
-
-	if (len <= 0)
-		len = snprintf(self, sizeof(self), "%s", options->program);
-	self[len] = '\0';
-	snprintf(path, size, "%s/claviger", dirname(self));
 }
 
 /* Run the server in a session of its own.  Called in the child. */

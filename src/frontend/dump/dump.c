@@ -27,6 +27,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
+#include "authstore/revokedcert.h"
 #include "backup/snapcipher.h"
 #include "raftworker/archive/archive.h"
 #include "state/lease/lease.h"
@@ -276,8 +277,19 @@ static void
 dump_auth(const StoreVersion *state, const SnapRecord *record)
 {
 	Cursor cur = cursor_make(record->value);
+	const CowItem *item =
+		cowtree_get(&state->revoked_certificates, record->key);
 	uint64_t revision = 0;
 
+	if (item != NULL)
+	{
+		const RevokedCert *revoked = container_of(item, RevokedCert, item);
+
+		put_text("name", BYTES_LITERAL("revokedCertificate"));
+		put_text("serial", revoked->certificate.serial);
+		put_text("issuer", revoked->certificate.issuer);
+		return;
+	}
 	put_text("name", record->key);
 	if (record->value.len == 1)
 		printf(",\"value\":%s%s", state->auth_enabled ? "true" : "false",

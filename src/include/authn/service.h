@@ -103,6 +103,7 @@ typedef struct ServiceRequest
 		ExplainRequest explain;
 		Bytes usage;  /* written by usageitem_put() */
 		Bytes events; /* each line has the members of a JSON object */
+		RefusedCertificate refused;
 		CancelRequest cancel;
 		SessionId session;
 		SettingRequest setting;

@@ -46,6 +46,8 @@ SERVICE(SERVICE_EXPLAIN, MAILBOX_TOKENS, explain, FOR_EXPLAIN)
 SERVICE(SERVICE_USAGE, MAILBOX_TOKENS, usage, FOR_NAMED_USER)
 /* Keep audit events.  A user whom the client has not proved is marked so. */
 SERVICE(SERVICE_AUDIT, MAILBOX_AUDIT, events, FOR_ANYONE)
+/* Record that the handshake has refused a certificate, which is unproved. */
+SERVICE(SERVICE_REFUSED_CERTIFICATE, MAILBOX_AUDIT, refused, FOR_ANYONE)
 
 /* ---- served by the admin worker ---- */
 

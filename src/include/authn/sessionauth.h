@@ -64,7 +64,8 @@ typedef struct ConnectionAuth
 	bool needs_auth_enabled;
 	bool is_from_verifier; /* only a result of sessionauth_get_connection() */
 	HbaCertificate certificate;
-	Bytes user; /* connuser.h; empty: none */
+	const CertChain *chain; /* of that certificate; NULL: none */
+	Bytes user;				/* connuser.h; empty: none */
 } ConnectionAuth;
 
 /* subsystemlist.h */
@@ -109,15 +110,33 @@ extern bool sessionauth_is_revoked(int slot, uint64_t generation);
 
 /*
  * Read the record of a connection, revoked or not; false if there is none.
- * auth->user borrows from shared memory, and is valid as long as the
- * generation.
+ * auth->user and auth->chain borrow from shared memory, and are valid as long
+ * as the generation.
  */
 extern bool sessionauth_get_connection(int slot, uint64_t generation,
 									   ConnectionAuth *auth);
 
 /*
+ * The identity of a connection's user, revoked or not: IDENTITY_CN, with the
+ * fingerprint of the client's certificate if there is one.  IDENTITY_NONE if
+ * the connection has no user.  The name borrows from shared memory, and is
+ * valid as long as the generation.  Thread: any.
+ */
+extern Identity sessionauth_connection_identity(int slot, uint64_t generation);
+/* Backend: the same for its own connection. */
+extern Identity sessionauth_own_identity(void);
+
+/*
+ * Is a certificate of this connection's chain revoked in v?  Then the client
+ * may do nothing, not even with a token.  Thread: any.
+ */
+extern bool sessionauth_chain_is_revoked(const StoreVersion *v, int slot,
+										 uint64_t generation);
+
+/*
  * May the client of this slot and generation act at all?  False if it lacks a
- * certificate that its listener demands, or if the connection is revoked.
+ * certificate that its listener demands, if its certificate has expired, or if
+ * the connection is revoked.
  */
 extern bool sessionauth_is_admitted(int slot, uint64_t generation);
 

@@ -262,6 +262,8 @@ typedef struct AuthSink
 	void (*on_user_added)(void *arg, Bytes name);
 	/* after on_tokens_invalid, if the user is gone */
 	void (*on_user_deleted)(void *arg, Bytes name);
+	/* another row of the table "auth"; an empty record removes it */
+	void (*on_row)(void *arg, Bytes key, Bytes record);
 	void *arg;
 } AuthSink;
 

@@ -13,6 +13,7 @@
 
 #include "authstore/tokenvalid.h"
 #include "authz/authorize.h"
+#include "common/certid.h"
 #include "storage/ipc/control.h"
 
 #define DENIAL_KEY_BYTES 100
@@ -30,6 +31,8 @@ typedef struct Denial
 	uint8_t is_enforced; /* 0: permissive mode has let the request go on */
 	uint8_t begin_len;	 /* both keys are cut */
 	uint8_t end_len;
+	/* of the connection; the reason is CERT_ACCEPTED for a request */
+	RefusedCertificate certificate;
 	uint8_t begin[DENIAL_KEY_BYTES];
 	uint8_t end[DENIAL_KEY_BYTES];
 	char user[SLOT_USER_BYTES]; /* cut, NUL-terminated; empty: none */
@@ -56,6 +59,13 @@ typedef struct DenialCause
 } DenialCause;
 
 extern void denials_note(const DenialCause *cause);
+
+/* Backend: all later refusals name this certificate, which is borrowed. */
+extern void denials_set_certificate(const CertSummary *summary);
+
+/* Authenticator: record a refused handshake at this index of its records. */
+extern void denials_note_certificate(uint32_t index, Bytes address,
+									 const RefusedCertificate *refused);
 
 /* The next refusal after *position, which begins at 0.  False at the end. */
 extern bool denials_next(uint32_t *position, Denial *denial);

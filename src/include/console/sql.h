@@ -68,6 +68,10 @@ typedef enum StatementKind
 	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
 	STATEMENT_DISCARD_USAGE,  /* name, or is_anonymous; neither: of all */
 
+	/* value: the serial number; issuer; is_forced */
+	STATEMENT_REVOKE_CERTIFICATE,
+	STATEMENT_REINSTATE_CERTIFICATE,
+
 	/* files of permissions */
 	STATEMENT_DUMP,	 /* value: the pattern of roles; data NULL: all roles and
 						users */
@@ -143,6 +147,7 @@ typedef struct Statement
 	uint32_t access;
 	KeyRange keys;
 	Bytes value;
+	Bytes issuer;
 	int64_t number;
 	const char *until;	 /* the time as it is written; NULL: none */
 	const char *address; /* as it is written; NULL: none */

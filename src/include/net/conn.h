@@ -2,7 +2,7 @@
  * conn.h
  *    One connection as a stream of bytes, plain or TLS.
  *
- * Never blocks.  Used by a backend, which owns exactly one, and by
+ * Only conn_linger() blocks.  Used by a backend, which owns exactly one, and by
  * raftworker/transport/.
  */
 #ifndef NET_CONN_H
@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/certid.h"
 #include "lib/buf.h"
 #include "lib/bytes.h"
 
@@ -26,6 +27,15 @@ typedef enum ConnResult
 	CONN_CLOSED, /* the peer has closed */
 	CONN_FAILED	 /* conn_error() says why */
 } ConnResult;
+
+/*
+ * Called in a handshake when the client's chain has been checked, but before
+ * the client has proved that it has the key.  chain is empty unless refusal is
+ * CERT_ACCEPTED.  Returning false refuses an accepted certificate as revoked.
+ */
+typedef bool (*ConnCertificateHook)(const CertSummary *summary,
+									const CertChain *chain,
+									CertRefusal refusal);
 
 /*
  * Takes over fd, which becomes non-blocking. tls is NULL for a connection
@@ -48,6 +58,8 @@ extern void conn_allow_tls_request(Conn *conn);
  * show no certificate.  An invalid certificate still ends the handshake.
  */
 extern void conn_allow_no_certificate(Conn *conn);
+/* At the same time, if the context has trusted CAs: install the hook. */
+extern void conn_set_certificate_hook(Conn *conn, ConnCertificateHook hook);
 /* At the same time: keep the handshake's messages (net/tls/transcript.h). */
 extern void conn_keep_transcript(Conn *conn);
 /* After the handshake: these messages, if any.  The caller frees the Buf. */
@@ -59,6 +71,11 @@ extern void conn_offer_only_http1(Conn *conn);
  * this host.
  */
 extern void conn_expect_host(Conn *conn, const char *host);
+/*
+ * End the output, and discard input until the peer closes or timeout_ms has
+ * passed.  Only conn_destroy() may follow.
+ */
+extern void conn_linger(Conn *conn, int timeout_ms);
 extern void conn_destroy(Conn *conn); /* sends close_notify if it can */
 extern int conn_fd(const Conn *conn);
 

@@ -10,12 +10,10 @@
 
 #include "net/conn.h"
 
-/* The texts are ASCII, cut and NUL-terminated. */
 typedef struct ClientCertificate
 {
 	int64_t expires_ms; /* since 1970 */
-	char serial[64];	/* hexadecimal */
-	char issuer[256];	/* as in RFC 4514 */
+	CertSummary summary;
 } ClientCertificate;
 
 /* Backend, after the handshake.  Shows only a certificate that was verified. */

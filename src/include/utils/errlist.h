@@ -54,6 +54,7 @@ ERR(ERR_SNAPSHOT_RECLAIMED, 8, 429, "72000", "claviger: the request was ended be
 ERR(ERR_RESPONSE_DROPPED, 8, 429, "53200", "claviger: the request was carried out, but the server has no memory for its response")
 /* 9 FailedPrecondition */
 ERR(ERR_NO_BYTE_LIMIT, 9, 400, "42704", "claviger: the role has no limit on this prefix")
+ERR(ERR_CERTIFICATE_NOT_REVOKED, 9, 400, "42704", "claviger: the certificate is not revoked")
 ERR(ERR_LEASE_EXIST, 9, 400, "42710", "etcdserver: lease already exists")
 ERR(ERR_MEMBER_EXIST, 9, 400, "42710", "etcdserver: member ID already exist")
 ERR(ERR_PEER_URL_EXIST, 9, 400, "42710", "etcdserver: Peer URLs already exists")
@@ -95,6 +96,7 @@ ERR(ERR_UNHEALTHY, 14, 503, "57P03", "etcdserver: unhealthy cluster")
 ERR(ERR_PROPOSAL_DROPPED, 14, 503, "40001", "claviger: the proposal was dropped, try again")
 ERR(ERR_NOT_CHECKED, 14, 503, "57P03", "claviger: the credentials could not be checked, try again")
 ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", "claviger: a value could not be decrypted, try again")
+ERR(ERR_CONNECTION_WITHDRAWN, 14, 503, "57P01", "claviger: the credential of this connection is no longer valid, connect again")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", "claviger: the audit is not available, and no request is served without it")
 ERR(ERR_TOKEN_REVOKED, 14, 503, "57P01", "claviger: the token is no longer valid, log in again")
 /* 15 DataLoss, 16 Unauthenticated */

@@ -49,6 +49,7 @@ typedef struct AuditWork
 static uint64_t lost_before; /* events at the last count */
 static bool has_events;		 /* since the last report_losses() */
 
+static void note_refusal(int slot, RefusedCertificate *refused);
 static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester,
 						 const ServiceRequest *service, Buf *events);
@@ -59,6 +60,7 @@ static bool are_valid(Bytes members);
 static void put_user(const AuthRequester *requester, const Identity *identity,
 					 Buf *event);
 static void put_token(const Identity *identity, Buf *event);
+static void put_text(Buf *event, const char *name, const char *text);
 static void call_next_sink(AuditWork *work);
 static void on_sink(void *arg, const ModuleReport *report);
 static void finish(AuditWork *work, ErrCode error);
@@ -84,6 +86,12 @@ auditqueue_work(void)
 
 		if (!authreply_accept(MAILBOX_AUDIT, &request, &requester, &service))
 			continue;
+		if (service.kind == SERVICE_REFUSED_CERTIFICATE)
+		{
+			note_refusal(requester.slot, &service.refused);
+			authreply_send_error(&requester, ERR_NONE);
+			continue;
+		}
 		Assert(service.kind == SERVICE_AUDIT);
 		work = xcalloc(1, sizeof(*work));
 		work->requester = requester;
@@ -131,6 +139,7 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 	begin_event(&work->events);
 	buf_printf(&work->events, ",\"address\":");
 	jsontext_put_string(&work->events, hba_address_text(origin, address));
+	put_text(&work->events, "certificate_serial", origin->certificate.serial);
 	buf_printf(&work->events,
 			   ",\"class\":\"logins\",\"rpc\":\"Auth/Authenticate\","
 			   "\"decision\":\"%s\",\"name\":",
@@ -145,6 +154,39 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 							bytes_from_cstr(err_info(error)->text));
 	}
 	buf_put_u8(&work->events, '}');
+	call_next_sink(work);
+}
+
+/*
+ * Record a refused certificate.  The members of its event have names of their
+ * own, so that certificate_serial is always a verified serial number.
+ */
+static void
+note_refusal(int slot, RefusedCertificate *refused)
+{
+	const HbaOrigin origin = sessionauth_origin(slot);
+	char address[ADDRESS_TEXT_BYTES];
+	uint64_t nsuppressed;
+	AuditWork *work;
+	Buf *event;
+
+	if (!refusedcert_note(&origin, refused, &nsuppressed))
+		return;
+	work = xcalloc(1, sizeof(*work));
+	event = &work->events;
+	work->is_own = true;
+	begin_event(event);
+	buf_printf(event, ",\"user\":null,\"unproved\":");
+	jsontext_put_string(event, bytes_from_cstr(refused->summary.subject));
+	put_text(event, "unproved_serial", refused->summary.serial);
+	put_text(event, "unproved_issuer", refused->summary.issuer);
+	buf_printf(event, ",\"address\":");
+	jsontext_put_string(event, hba_address_text(&origin, address));
+	put_text(event, "class", "logins");
+	put_text(event, "rpc", "TLS/Handshake");
+	put_text(event, "decision", "denied");
+	put_text(event, "error", certid_refusal_text(refused->reason));
+	buf_printf(event, ",\"suppressed\":%" PRIu64 "}", nsuppressed);
 	call_next_sink(work);
 }
 
@@ -230,6 +272,7 @@ complete(const AuthRequester *requester, const Identity *identity,
 	put_user(requester, identity, event);
 	buf_printf(event, ",\"address\":");
 	jsontext_put_string(event, hba_address_text(&origin, text));
+	put_text(event, "certificate_serial", origin.certificate.serial);
 	buf_put_u8(event, ',');
 	buf_append(event, members.data, members.len);
 	buf_put_u8(event, '}');
@@ -239,8 +282,14 @@ complete(const AuthRequester *requester, const Identity *identity,
 static bool
 are_valid(Bytes members)
 {
-	static const char *const own[] = {
-		"time", "user", "by", "unproved", "address", "token", "password_state"};
+	static const char *const own[] = {"time",
+									  "user",
+									  "by",
+									  "unproved",
+									  "address",
+									  "token",
+									  "password_state",
+									  "certificate_serial"};
 	Buf text;
 	json_t *object;
 	bool is_good;
@@ -305,6 +354,16 @@ put_token(const Identity *identity, Buf *event)
 	}
 	if (password != NULL)
 		buf_printf(event, ",\"password_state\":\"%s\"", password);
+}
+
+/* Append a member to an event, unless the text is empty. */
+static void
+put_text(Buf *event, const char *name, const char *text)
+{
+	if (text[0] == '\0')
+		return;
+	buf_printf(event, ",\"%s\":", name);
+	jsontext_put_string(event, bytes_from_cstr(text));
 }
 
 /*

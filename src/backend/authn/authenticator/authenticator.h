@@ -194,6 +194,16 @@ extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
 
+/* ---- refusedcert.c ---- */
+
+/*
+ * Take a SERVICE_REFUSED_CERTIFICATE, and terminate the texts in *refused.
+ * Returns true if it gets an audit event; *nskipped is then the number of
+ * refusals without one since the previous event.
+ */
+extern bool refusedcert_note(const HbaOrigin *origin,
+							 RefusedCertificate *refused, uint64_t *nskipped);
+
 /* ---- revalidate.c ---- */
 
 /* A token that modules check again and again, until the client is gone. */

@@ -42,6 +42,7 @@ TABLE(log)
 
 /* tables_certificates.c */
 TABLE(certificates)
+TABLE(revoked_certificates)
 
 /* tables_corrupt.c */
 TABLE(corruption_checks)

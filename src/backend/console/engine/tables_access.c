@@ -121,6 +121,21 @@ keys_of(RowScan *scan, const Denial *denial)
 	return rowsource_keys(scan, &range);
 }
 
+/* Add the client's certificate to a row of denials. */
+static void
+put_certificate(const RefusedCertificate *certificate, RowValue *row)
+{
+	if (certificate->summary.serial[0] == '\0')
+		return;
+	row[13] = row_text(bytes_from_cstr(certificate->summary.serial));
+	row[14] = row_text(bytes_from_cstr(certificate->summary.issuer));
+	if (certificate->reason == CERT_ACCEPTED)
+		return;
+	row[3] = row_literal("TLS/Handshake");
+	row[6] = row_literal(certid_refusal_text(certificate->reason));
+	row[15] = row_text(bytes_from_cstr(certificate->summary.subject));
+}
+
 /*
  * The next row of denials.  Only a reader who may see the user sees the keys.
  */
@@ -160,6 +175,7 @@ denied_next(RowScan *scan, RowValue *row)
 	if (is_own && denial->has_token != 0)
 		row[11] = tables_fingerprint(scan, denial->token);
 	row[12] = row_literal(token_password_name(denial->password));
+	put_certificate(&denial->certificate, row);
 	return ROW_FOUND;
 }
 
@@ -190,6 +206,13 @@ static const RowColumn denials_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"password_state", PG_TEXT,
 		"Which password the token depended on: current, old or withdrawn."),
+	ROW_COLUMN_OR_NULL("certificate_serial", PG_TEXT,
+					   "The serial number of the client's certificate."),
+	ROW_COLUMN_OR_NULL("certificate_issuer", PG_TEXT,
+					   "The issuer of that certificate."),
+	ROW_COLUMN_OR_NULL(
+		"unproved", PG_TEXT,
+		"If the certificate itself was refused: its subject.  Anybody can claim such a certificate."),
 };
 
 const RowSource table_denials = {

@@ -1,10 +1,12 @@
 /*
  * tables_certificates.c
- *    The table certificates: until when those that this member uses are valid.
+ *    The tables certificates (those that this member uses) and
+ *    revoked_certificates (those of clients).
  */
 #include "server.h"
 
 /* this layer and below */
+#include "authstore/revokedcert.h"
 #include "net/tls/expiry.h"
 #include "rowaccess.h"
 #include "tables.h"
@@ -61,4 +63,52 @@ const RowSource table_certificates = {
 	.state_bytes = sizeof(CertificatesScan),
 	.begin = certificates_begin,
 	.next = certificates_next,
+};
+
+/* ---- revoked_certificates ---- */
+
+typedef struct RevokedScan
+{
+	CowCursor cursor;
+	bool has_begun;
+} RevokedScan;
+
+/* The next revocation, for administrators and auditors. */
+static RowStep
+revoked_next(RowScan *scan, RowValue *row)
+{
+	RevokedScan *s = scan->state;
+	const CowTree *tree = &scan->view->version->revoked_certificates;
+	const CowItem *item = s->has_begun ?
+							  cowtree_next(&s->cursor) :
+							  cowtree_seek(tree, &s->cursor, BYTES_EMPTY);
+	const RevokedCert *revoked;
+
+	s->has_begun = true;
+	if (item == NULL || !row_access_auditor(scan->view))
+		return ROW_END;
+	revoked = container_of(item, RevokedCert, item);
+	row[0] = row_text(revoked->certificate.serial);
+	row[1] = row_text(revoked->certificate.issuer);
+	row[2] = row_time(revoked->certificate.at_s * 1000);
+	row[3] = row_bytes(revoked->revoked_by);
+	return ROW_FOUND;
+}
+
+static const RowColumn revoked_columns[] = {
+	ROW_COLUMN("serial", PG_TEXT, "The serial number, in hexadecimal."),
+	ROW_COLUMN("issuer", PG_TEXT, "The issuer, as the statement spelled it."),
+	ROW_COLUMN("revoked_at", PG_TIMESTAMPTZ, "When it was revoked."),
+	ROW_COLUMN("revoked_by", PG_TEXT,
+			   "Who revoked it; empty: nobody was logged in."),
+};
+
+const RowSource table_revoked_certificates = {
+	.schema = "public",
+	.name = "revoked_certificates",
+	.oid = 20080,
+	.comment = "Client certificates that REVOKE CERTIFICATE has revoked.",
+	ROW_COLUMNS(revoked_columns),
+	.state_bytes = sizeof(RevokedScan),
+	.next = revoked_next,
 };

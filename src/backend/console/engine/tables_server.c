@@ -97,10 +97,10 @@ put_certificate(RowScan *scan, int slot, RowValue *row)
 
 	if (!clientcert_get(slot, &certificate))
 		return;
-	row[SESSION_CERTIFICATE_ISSUER] =
-		slot_text(scan, certificate.issuer, sizeof(certificate.issuer));
-	row[SESSION_CERTIFICATE_SERIAL] =
-		slot_text(scan, certificate.serial, sizeof(certificate.serial));
+	row[SESSION_CERTIFICATE_ISSUER] = slot_text(
+		scan, certificate.summary.issuer, sizeof(certificate.summary.issuer));
+	row[SESSION_CERTIFICATE_SERIAL] = slot_text(
+		scan, certificate.summary.serial, sizeof(certificate.summary.serial));
 	row[SESSION_CERTIFICATE_EXPIRES] = row_time(certificate.expires_ms);
 }
 

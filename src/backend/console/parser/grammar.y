@@ -72,10 +72,11 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
-%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT
+%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT REINSTATE
 
 /* words of administration; those of "name" are names elsewhere */
 %token <name> LOGIN RETAIN
+%token <name> CERTIFICATE SERIAL ISSUER
 %token TO USER ROLE IF ONLY
 %token <name> PASSWORD NOLOGIN KEY PREFIX RANGE KEYS ENABLE DISABLE ACCESS WHO CAN CANNOT SYSTEM SESSION TOKEN UPGRADE
 %token <name> SECRET
@@ -793,6 +794,22 @@ user_statement:
 			statement_check_word(p, @2, $2, "usage");
 			statement_is(p, STATEMENT_DISCARD_USAGE, "DISCARD USAGE");
 		}
+	| REVOKE certificate			{ statement_is(p, STATEMENT_REVOKE_CERTIFICATE, "REVOKE CERTIFICATE"); }
+	| REVOKE certificate NAME
+		{
+			statement_check_word(p, @3, $3, "force");
+			statement_is(p, STATEMENT_REVOKE_CERTIFICATE, "REVOKE CERTIFICATE");
+			p->statement->is_forced = true;
+		}
+	| REINSTATE certificate			{ statement_is(p, STATEMENT_REINSTATE_CERTIFICATE, "REINSTATE CERTIFICATE"); }
+;
+
+certificate:
+	CERTIFICATE SERIAL STRING ISSUER STRING
+		{
+			statement_value(p, $3);
+			p->statement->issuer = mcx_bytes_dup(p->mcx, $5);
+		}
 ;
 
 /* what EXPLAIN can try */
@@ -993,6 +1010,9 @@ name:
 	| WHO
 	| CAN
 	| CANNOT
+	| CERTIFICATE
+	| SERIAL
+	| ISSUER
 	| SYSTEM
 	| SESSION
 	| TOKEN

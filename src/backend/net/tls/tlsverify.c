@@ -14,6 +14,10 @@
  * - A revocation list speaks of the certificates of its own CA only.  One whose
  *   nextUpdate has passed stays in force: a list that nobody renewed must
  *   neither lock out all clients nor let the revoked ones in.
+ *
+ * One difference remains: OpenSSL builds no chain for a certificate that looks
+ * self-signed.  Overruling that error would skip the checks of the CA's dates
+ * and constraints, so such a certificate is refused with its real cause.
  */
 #include "server.h"
 
@@ -29,6 +33,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "net/tls/certinfo.h"
 #include "tls_internal.h"
 
 /* OpenSSL reads texts in memory up to INT_MAX bytes */
@@ -46,6 +51,7 @@ static void set_hostnames(TlsJob *job, Bytes names);
 static int is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
 static bool is_trusted(X509_STORE *store, const X509 *cert);
 static int verify_client(int is_ok, X509_STORE_CTX *store);
+static bool is_mistaken_for_root(X509_STORE_CTX *store);
 static int check_certificate(X509_STORE_CTX *store, const SSL *ssl);
 static bool has_usage(X509 *cert, uint32_t usage);
 static bool matches_common_name(X509 *cert, const char *allowed);
@@ -55,7 +61,8 @@ static bool has_zero_in_name(X509 *cert);
 static bool last_common_name(X509 *cert, uint8_t **name, size_t *len);
 static void add_name(Buf *names, const char *kind, const uint8_t *name,
 					 size_t len);
-static int verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain);
+static int verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain,
+						CertChain *verified);
 static const char *cause_of(int error);
 
 /*
@@ -188,8 +195,8 @@ tls_session_is_still_good(TlsContext *now, const SSL *ssl)
 		return false;
 	if (SSL_CTX_get_verify_mode(ctx) == SSL_VERIFY_NONE)
 		return true;
-	return cert != NULL &&
-		   verify_chain(ctx, cert, SSL_get_peer_cert_chain(ssl)) == X509_V_OK;
+	return cert != NULL && verify_chain(ctx, cert, SSL_get_peer_cert_chain(ssl),
+										NULL) == X509_V_OK;
 }
 
 const char *
@@ -218,13 +225,27 @@ tls_own_refusal(const TlsContext *tls, const TlsContext *verifier)
 	STACK_OF(X509) *chain = NULL;
 
 	SSL_CTX_get0_chain_certs(ctx, &chain);
-	return tls_chain_refusal(verifier, SSL_CTX_get0_certificate(ctx), chain);
+	return tls_chain_refusal(verifier, SSL_CTX_get0_certificate(ctx), chain,
+							 NULL);
 }
 
 const char *
-tls_chain_refusal(const TlsContext *verifier, X509 *cert, STACK_OF(X509) *chain)
+tls_chain_refusal(const TlsContext *verifier, X509 *cert, STACK_OF(X509) *chain,
+				  CertChain *verified)
 {
-	return cause_of(verify_chain(tls_context_ssl(verifier), cert, chain));
+	return cause_of(
+		verify_chain(tls_context_ssl(verifier), cert, chain, verified));
+}
+
+/* Put an X509_V code into words, including those that this file sets. */
+const char *
+tls_verify_error_text(long error)
+{
+	if (error == X509_V_ERR_APPLICATION_VERIFICATION)
+		return "its common name is not allowed";
+	if (error == X509_V_ERR_MISSING_AUTHORITY_KEY_IDENTIFIER)
+		return "it has the same subject as its CA and lacks key identifiers, so it looks self-signed; issue it with another subject";
+	return X509_verify_cert_error_string(error);
 }
 
 bool
@@ -505,11 +526,38 @@ verify_client(int is_ok, X509_STORE_CTX *store)
 	int error;
 
 	if (!is_ok)
+	{
+		if (is_mistaken_for_root(store))
+			X509_STORE_CTX_set_error(
+				store, X509_V_ERR_MISSING_AUTHORITY_KEY_IDENTIFIER);
 		return 0;
+	}
 	error = check_certificate(store, ssl);
 	if (error != X509_V_OK)
 		X509_STORE_CTX_set_error(store, error);
 	return error == X509_V_OK;
+}
+
+/* Has a trusted CA issued the certificate that OpenSSL calls self-signed? */
+static bool
+is_mistaken_for_root(X509_STORE_CTX *store)
+{
+	const int error = X509_STORE_CTX_get_error(store);
+	X509 *cert = X509_STORE_CTX_get_current_cert(store);
+	STACK_OF(X509_OBJECT) *objects =
+		X509_STORE_get0_objects(X509_STORE_CTX_get0_store(store));
+
+	if (error != X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT &&
+		error != X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN)
+		return false;
+	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	{
+		X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+
+		if (ca != NULL && is_issuer(store, cert, ca))
+			return true;
+	}
+	return false;
 }
 
 /*
@@ -525,6 +573,8 @@ check_certificate(X509_STORE_CTX *store, const SSL *ssl)
 
 	if (cert == NULL)
 		return X509_V_OK;
+	if (X509_STORE_CTX_get_error_depth(store) >= CERT_MAX_CHAIN)
+		return X509_V_ERR_CERT_CHAIN_TOO_LONG;
 	if ((policy->role != TLS_DIALS_PEERS && !has_usage(cert, XKU_SSL_CLIENT)) ||
 		(policy->needs_server_usage && !has_usage(cert, XKU_SSL_SERVER)))
 		return X509_V_ERR_INVALID_PURPOSE;
@@ -669,10 +719,11 @@ last_common_name(X509 *cert, uint8_t **name, size_t *len)
 
 /*
  * Verify a certificate as a handshake with this context would.  Returns an
- * X509_V code.
+ * X509_V code, and on success fills in *verified unless that is NULL.
  */
 static int
-verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain)
+verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain,
+			 CertChain *verified)
 {
 	X509_STORE_CTX *store = X509_STORE_CTX_new();
 	/* the verify callback finds the policy through an SSL */
@@ -697,6 +748,8 @@ verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain)
 		else if (X509_STORE_CTX_get_error(store) != X509_V_OK)
 			error = X509_STORE_CTX_get_error(store);
 	}
+	if (error == X509_V_OK && verified != NULL)
+		certinfo_describe_chain(X509_STORE_CTX_get0_chain(store), verified);
 	X509_STORE_CTX_free(store);
 	SSL_free(probe);
 	ERR_clear_error();
@@ -707,15 +760,12 @@ verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain)
 static const char *
 cause_of(int error)
 {
+	if (certinfo_refusal(error) == CERT_UNKNOWN_CA)
+		return "unknown issuer";
 	switch (error)
 	{
 		case X509_V_OK:
 			return NULL;
-		case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
-		case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
-		case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-		case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-			return "unknown issuer";
 		case X509_V_ERR_CERT_HAS_EXPIRED:
 			return "a certificate of its chain has expired";
 		case X509_V_ERR_CERT_NOT_YET_VALID:
@@ -724,10 +774,8 @@ cause_of(int error)
 			return "wrong extended key usage in its chain";
 		case X509_V_ERR_HOSTNAME_MISMATCH:
 			return "none of its subject alternative names is allowed";
-		case X509_V_ERR_APPLICATION_VERIFICATION:
-			return "its common name is not allowed";
 		default:
-			return X509_verify_cert_error_string(error);
+			return tls_verify_error_text(error);
 	}
 }
 

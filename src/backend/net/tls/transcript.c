@@ -27,6 +27,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "net/tls/certinfo.h"
 #include "net/tls/transcript.h"
 #include "tls_internal.h"
 
@@ -114,7 +115,8 @@ static const SignatureScheme schemes[] = {
 static bool split(Bytes bytes, const Sequence *sequence, Transcript *parts);
 static bool shows_server(const Transcript *parts, const uint8_t *digest);
 static const char *verify_client(const Transcript *parts,
-								 const TlsContext *trust, Buf *names);
+								 const TlsContext *trust,
+								 TranscriptClient *client);
 static bool read_chain(const Transcript *parts, STACK_OF(X509) *chain);
 static bool open_certificates(const Transcript *parts, Bytes body,
 							  Cursor *list);
@@ -152,7 +154,7 @@ transcript_bind(TlsContext *tls, TranscriptBinding *binding)
 /* The checks that need no X.509 parser come first. */
 const char *
 transcript_verify(Bytes transcript, const TranscriptBinding *binding,
-				  const TlsContext *trust, Buf *names)
+				  const TlsContext *trust, TranscriptClient *client)
 {
 	Transcript parts;
 	bool is_split = false;
@@ -168,7 +170,7 @@ transcript_verify(Bytes transcript, const TranscriptBinding *binding,
 		return "the handshake is that of another server";
 	if (!tls_context_checks_clients(trust))
 		return "no CA is trusted";
-	return verify_client(&parts, trust, names);
+	return verify_client(&parts, trust, client);
 }
 
 /* ---- static ---- */
@@ -230,14 +232,16 @@ shows_server(const Transcript *parts, const uint8_t *digest)
 
 /* The chain comes first, so that only a key that a CA has certified is used. */
 static const char *
-verify_client(const Transcript *parts, const TlsContext *trust, Buf *names)
+verify_client(const Transcript *parts, const TlsContext *trust,
+			  TranscriptClient *client)
 {
 	STACK_OF(X509) *chain = sk_X509_new_null();
 	const char *reason = "the certificates are malformed, or too many";
 	Buf content = {0};
 
 	if (chain != NULL && read_chain(parts, chain))
-		reason = tls_chain_refusal(trust, sk_X509_value(chain, 0), chain);
+		reason = tls_chain_refusal(trust, sk_X509_value(chain, 0), chain,
+								   &client->chain);
 	if (reason == NULL &&
 		!(put_signed_content(parts, &content) &&
 		  is_signature(parts->certificate_verify,
@@ -245,7 +249,10 @@ verify_client(const Transcript *parts, const TlsContext *trust, Buf *names)
 					   buf_bytes(&content))))
 		reason = "the client's signature is wrong";
 	if (reason == NULL)
-		tls_certificate_names(sk_X509_value(chain, 0), names);
+	{
+		tls_certificate_names(sk_X509_value(chain, 0), &client->names);
+		certinfo_summarize(sk_X509_value(chain, 0), &client->summary);
+	}
 	buf_free(&content);
 	sk_X509_pop_free(chain, X509_free);
 	ERR_clear_error();

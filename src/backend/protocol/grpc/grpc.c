@@ -254,6 +254,14 @@ grpc_session_shutdown(GrpcSession *session)
 	nghttp2_submit_ping(session->h2, NGHTTP2_FLAG_NONE, shutdown_ping);
 }
 
+/* Send the second GOAWAY now.  Clients repeat later streams by themselves. */
+void
+grpc_session_refuse_requests(GrpcSession *session)
+{
+	if (!session->is_ending && !session->is_broken)
+		final_goaway(session);
+}
+
 int64_t
 grpc_session_next_timer_ms(const GrpcSession *session)
 {

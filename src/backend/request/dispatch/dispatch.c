@@ -29,6 +29,7 @@
 #include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
+#include "request/withdrawal.h"
 #include "storage/ipc/raftstatus.h"
 
 static ReqResult decode_and_run(Request *req, Bytes wire);
@@ -158,6 +159,8 @@ give_message(Request *req)
 static ReqResult
 run(Request *req, ReqEventFn handler)
 {
+	if (withdrawal_has_begun())
+		return request_fail(req, ERR_CONNECTION_WITHDRAWN);
 	req->auth.only_reads = only_reads(req);
 	return needs_auth_barrier(req) ?
 			   request_run_after_auth_barrier(req, handler) :

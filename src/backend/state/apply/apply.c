@@ -147,6 +147,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		/* a new user ends the user of a module who had the name */
 		.on_user_added = release_leases,
 		.on_user_deleted = forget_user,
+		.on_row = persist_auth_row,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());

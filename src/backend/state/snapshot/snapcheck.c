@@ -11,6 +11,7 @@
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
 #include "authstore/revokedtoken.h"
+#include "authstore/revokedcert.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
@@ -42,6 +43,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 				return simpletoken_check_row(key, value, index);
 			if (bytes_equal(key, ISSUER_KEY))
 				return issuer_load(&(StoreVersion) {0}, value);
+			if (revokedcert_owns_row(key))
+				return revokedcert_load(NULL, key, value);
 			return auth_load(&(StoreVersion) {0}, key, value);
 		case SNAP_ROLES:
 			return role_load(NULL, key, value) ? NULL :

@@ -17,6 +17,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/revokedtoken.h"
+#include "authstore/revokedcert.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/lease/lease.h"
@@ -30,6 +31,7 @@ static bool item_next(SnapshotWalk *walk, const CowTree *tree,
 					  const CowItem **item);
 static bool put_single(SnapshotWalk *walk, SnapTable table, Bytes name,
 					   SnapRecord *record);
+static bool put_certificate(SnapshotWalk *walk, SnapRecord *record);
 static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
@@ -153,6 +155,8 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 		case WALK_AUTH_REVISION:
 			buf_put_u64be(&walk->record, walk->v->auth_revision);
 			return put_single(walk, SNAP_AUTH, AUTH_KEY_REVISION, record);
+		case WALK_CERTIFICATES:
+			return put_certificate(walk, record);
 		case WALK_ROLES:
 			return put_role(walk, record);
 		case WALK_USERS:
@@ -197,6 +201,21 @@ put_single(SnapshotWalk *walk, SnapTable table, Bytes name, SnapRecord *record)
 		return false;
 	walk->is_begun = true;
 	record_done(walk, table, name, record);
+	return true;
+}
+
+/* Make the record of the next revoked certificate; false after the last. */
+static bool
+put_certificate(SnapshotWalk *walk, SnapRecord *record)
+{
+	const CowItem *item;
+	Bytes row;
+
+	if (!item_next(walk, &walk->v->revoked_certificates, &item))
+		return false;
+	row = container_of(item, RevokedCert, item)->record;
+	buf_append(&walk->record, row.data, row.len);
+	record_done(walk, SNAP_AUTH, cowitem_key(item), record);
 	return true;
 }
 

@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/certid.h"
 #include "lib/buf.h"
 #include "lib/bytes.h"
 #include "utils/mmgr.h"
@@ -48,7 +49,8 @@ typedef enum HbaClientCert
 typedef struct HbaCertificate
 {
 	bool is_verified;
-	char common_name[128]; /* empty: it has none, or a longer one */
+	char common_name[128];			/* empty: it has none, or a longer one */
+	char serial[CERT_SERIAL_BYTES]; /* for the audit */
 } HbaCertificate;
 
 /* Where a connection comes from. */

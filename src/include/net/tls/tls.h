@@ -161,6 +161,9 @@ extern void tls_session_names(const struct ssl_st *ssl, Buf *names);
 extern bool tls_session_is_still_good(TlsContext *now,
 									  const struct ssl_st *ssl);
 
+/* Why a certificate was refused, as a static text for an X509_V code. */
+extern const char *tls_verify_error_text(long error);
+
 /* the reason of the last failure as one line; empties OpenSSL's error queue */
 extern void tls_error_text(char *text, size_t size);
 

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/certid.h"
 #include "lib/buf.h"
 #include "net/conn.h"
 
@@ -30,6 +31,14 @@ typedef struct TranscriptBinding
 	uint8_t server_digest[TRANSCRIPT_DIGEST_BYTES];
 } TranscriptBinding;
 
+/* What a transcript proves about the client. */
+typedef struct TranscriptClient
+{
+	Buf names; /* see conn_certificate_names(); the caller frees it */
+	CertSummary summary;
+	CertChain chain;
+} TranscriptClient;
+
 /*
  * Choose a nonce, which the context sends in its CertificateRequest from now
  * on.  This changes the context, so it is for a process that serves one
@@ -40,12 +49,13 @@ extern void transcript_bind(TlsContext *tls, TranscriptBinding *binding);
 /*
  * Check that the transcript has the binding, that trust accepts the client's
  * chain, and that the key of the client's certificate has signed the
- * transcript.  The bytes may be hostile.  On success returns NULL and appends
- * the certificate's names as conn_certificate_names() does.  Otherwise returns
+ * transcript.  The bytes may be hostile.  On success returns NULL and fills in
+ * *client, which the caller has zeroed.  Otherwise returns
  * the reason, a static text.
  */
 extern const char *transcript_verify(Bytes transcript,
 									 const TranscriptBinding *binding,
-									 const TlsContext *trust, Buf *names);
+									 const TlsContext *trust,
+									 TranscriptClient *client);
 
 #endif /* NET_TLS_TRANSCRIPT_H */

@@ -56,6 +56,9 @@ extern bool grpc_session_is_over(const GrpcSession *session);
 /* GOAWAY now; is_over() once the running streams are answered */
 extern void grpc_session_shutdown(GrpcSession *session);
 
+/* After that call: refuse even requests that are already on their way. */
+extern void grpc_session_refuse_requests(GrpcSession *session);
+
 /* next keepalive or deadline (CLOCK_MONOTONIC ms, -1: none), and do it */
 extern int64_t grpc_session_next_timer_ms(const GrpcSession *session);
 extern void grpc_session_on_timer(GrpcSession *session, int64_t now_ms);

@@ -12,6 +12,7 @@
  *             "authRevision"               u64 big-endian
  *             name of 8 bytes, log index   see authstore/simpletoken.c
  *             "usage", subject             see authstore/usage.c
+ *             "certificate/", fingerprint  see authstore/revokedcert.c
  *  authUsers  user name                    user_encode()
  *  authRoles  role name                    role_encode()
  *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h

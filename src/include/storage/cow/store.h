@@ -86,9 +86,10 @@ typedef struct StoreVersion
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree users;
 	CowTree roles;
-	uint64_t auth_revision; /* 1 in a fresh store */
-	bool auth_enabled;		/* requests without permission are refused */
-	bool auth_permissive;	/* they are only noted; never both of these */
+	CowTree revoked_certificates; /* authstore/revokedcert.h */
+	uint64_t auth_revision;		  /* 1 in a fresh store */
+	bool auth_enabled;			  /* requests without permission are refused */
+	bool auth_permissive;		  /* they are only noted; never both of these */
 	SimpleTokenTable logins;
 	TokenIssuer issuer;
 	CowTree revoked_tokens;		/* authstore/revokedtoken.c */

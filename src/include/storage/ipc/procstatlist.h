@@ -5,8 +5,8 @@
  *
  * No include guard: the list is expanded where it is needed.
  */
-PROCSTAT(PROCSTAT_CERTIFICATE, 1, 384)	/* request/clientcert.h */
-PROCSTAT(PROCSTAT_DENIALS, 10, 720)	/* authz/denials.h */
+PROCSTAT(PROCSTAT_CERTIFICATE, 1, 480)	/* request/clientcert.h */
+PROCSTAT(PROCSTAT_DENIALS, 10, 1200)	/* authz/denials.h */
 PROCSTAT(PROCSTAT_WATCHES, 500, 256)	/* storage/ipc/procstat_watch.h */
 PROCSTAT(PROCSTAT_LOG, 50, 640)		/* storage/ipc/procstat_log.h */
 PROCSTAT(PROCSTAT_CREDENTIALS, 8192, 200)	/* storage/ipc/procstat_credential.h */

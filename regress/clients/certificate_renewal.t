@@ -1,0 +1,52 @@
+#!/usr/bin/python3
+"""The Go client notices nothing when its certificate expires after the file was renewed (go/renewal.go)."""
+import os
+import struct
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import certs
+import claviger
+import console
+import goclient
+from claviger import wait_until
+
+TAP = claviger.Tap()
+
+
+def path(name):
+    return os.path.join(claviger._tmp, name)
+
+
+def main():
+    problem = goclient.build()
+    assert problem == '', problem
+    clock = os.open(path('clock'), os.O_CREAT | os.O_WRONLY)
+    set_time = lambda when: os.pwrite(clock, struct.pack('=q', round(when - time.time())), 0)
+    set_time(time.time())
+    ca = certs.make(path('ca'), '/CN=CA', is_ca=True)
+    own = certs.make(path('server'), '/CN=server', ca)
+    files = certs.make(path('client'), '/CN=root', ca, serial=1, days=1)
+    server = console.Server(['--cert-file', own[0], '--key-file', own[1], '--trusted-ca-file', ca[0], '--client-cert-auth'], tls=True,
+                            env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'),
+                                 'CLOCKJUMP_CONTROL': path('clock')}).start()
+    server.set_up()
+    sql = console.Client(server, path=server.socket_path)
+    program = subprocess.Popen([goclient.PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=dict(
+        os.environ, CHECKS='renewal', URL=server.url, CA=ca[0], CERT=files[0], KEY=files[1], ROOT_PASSWORD='root',
+        CLAVIGER_SLOW=str(claviger.SLOW)))
+    TAP.equal(program.stdout.readline(), 'server expire\n', 'the client is at work')
+    expiry = float(sql.value('SELECT extract(epoch FROM max(certificate_expires)) FROM sessions'))
+    certs.make(path('client'), '/CN=root', ca, serial=2)
+    set_time(expiry - 5.5)
+    busy = lambda: sql.ask('SELECT certificate_serial FROM sessions WHERE tls AND streams > 0')
+    TAP.ok(wait_until(lambda: busy() == [['02']], step=0.1), 'it moves to the renewed certificate')
+    set_time(expiry + 1)
+    TAP.like(program.communicate('done\n')[0], '^ok ', 'puts, watches, a keepalive and a waiting lock see no error')
+    server.kill9()
+    TAP.done()
+
+
+main()

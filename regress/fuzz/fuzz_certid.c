@@ -1,0 +1,33 @@
+/*
+ * fuzz_certid.c
+ *    Any bytes as a serial number, as an issuer, and as the record of a revoked
+ *    certificate.
+ *
+ * A serial number that was read must stay the same when it is read again,
+ * because operators copy it from the table revoked_certificates.
+ */
+#include "server.h"
+
+#include "authstore/revokedcert.h"
+
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Run one input. */
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	const Bytes text = bytes_make(data, size);
+	Buf serial = {0};
+	Buf again = {0};
+
+	if (certid_read_serial(text, &serial) &&
+		!(certid_read_serial(buf_bytes(&serial), &again) &&
+		  bytes_equal(buf_bytes(&serial), buf_bytes(&again))))
+		abort();
+	(void) certid_names_match(text, certid_read_issuer(text));
+	if (revokedcert_load(NULL, BYTES_LITERAL("certificate/"), text) == NULL)
+		abort();
+	buf_free(&serial);
+	buf_free(&again);
+	return 0;
+}

@@ -1,0 +1,334 @@
+#!/usr/bin/python3
+"""REVOKE CERTIFICATE and the expiry of client certificates, on each listener of three members.
+
+Arguments are the names of the tests to run.
+"""
+import concurrent.futures
+import functools
+import http.client
+import itertools
+import os
+import signal
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+import types
+import unittest.mock
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import certs
+import claviger
+import cluster
+import clusterauth
+import console
+import grpc
+import watching
+from claviger import wait_until
+from cluster import call
+from clusterauth import audit_events, outcome
+
+TAP = claviger.Tap()
+DAY = 86400
+NUMBERS = itertools.count(0x1000)
+
+
+def make(subject, issuer=None, **more):
+    number = next(NUMBERS)
+    return certs.make(os.path.join(claviger._tmp, str(number)), subject, issuer, **{'serial': number, **more})
+
+
+CA = make('/O=Acme, Inc./CN=Bob\'s CA', is_ca=True)
+SERVER = make('/CN=server', CA)
+BYSTANDER = make('/CN=alice', CA)
+
+
+@functools.cache
+def openssl(files, *options):
+    return subprocess.check_output(['openssl', 'x509', '-noout', '-in', files[0], *options], text=True)
+
+
+def serial(files):
+    return openssl(files, '-serial').strip().removeprefix('serial=')
+
+
+def named(files):
+    return 'CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % (openssl(files, '-serial'), openssl(files, '-issuer'))
+
+
+class Member(clusterauth.Member):
+    """Has each kind of listener with TLS, beside the plain ones for the test itself."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.ports = {name: claviger.free_port() for name in ('client', 'console', 'web', 'metrics')}
+        self.audit = os.path.join(self.dir, 'audit', 'events')
+        os.mkdir(os.path.dirname(self.audit))
+        self.args[-1] += ',postgresql://127.0.0.1:%(console)d' % self.ports
+        self.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (self.url, self.ports['client']),
+                      '--listen-web=https://127.0.0.1:%(web)d' % self.ports,
+                      '--listen-metrics-urls=https://127.0.0.1:%(metrics)d' % self.ports,
+                      '--cert-file=' + SERVER[0], '--key-file=' + SERVER[1], '--trusted-ca-file=' + CA[0], '--client-cert-auth',
+                      '--modules=audit_log file=%s sync=off' % self.audit]
+        self.set_clock(0)
+
+    def grpc(self, files, token=None):
+        port = self.ports['client']
+        return claviger.Client(types.SimpleNamespace(port=port, endpoint='127.0.0.1:%d' % port), CA[0], *files, token=token)
+
+    def tls(self, listener, files, session=None):
+        plain = socket.create_connection(('127.0.0.1', self.ports[listener]), 60 * claviger.SLOW)
+        if listener == 'console':
+            plain.sendall(struct.pack('!II', 8, 80877103))
+            plain.recv(1)
+        return context(files).wrap_socket(plain, server_hostname='localhost', session=session)
+
+    def sql(self, files, user='alice'):
+        with unittest.mock.patch('console.connect', lambda *_: self.tls('console', files)):
+            return console.Client(self, user)
+
+    def open(self, way, files):
+        """Connect, and return a function that makes a request on this connection."""
+        if way in ('grpc', 'token'):
+            client = self.grpc(files, self.login('alice', 'alice') if way == 'token' else None)
+            return lambda: call(client, 'KV/Range', key=b'k')
+        if way == 'console':
+            return functools.partial(self.sql(files).ask, 'SELECT 1')
+        connection = http.client.HTTPConnection('localhost', self.ports[way])
+        connection.sock = self.tls(way, files)
+        return lambda: connection.request('GET', '/' if way == 'web' else '/version') or connection.getresponse().read()
+
+    def admits(self, files, way='client'):
+        return works(lambda: self.open(way, files)())
+
+
+WAYS = 'grpc', 'token', 'client', 'console', 'web', 'metrics'
+
+
+@functools.cache
+def context(files):
+    made = ssl.create_default_context(cafile=CA[0])
+    made.load_cert_chain(*files)
+    return made
+
+
+def works(request):
+    try:
+        request()
+        return True
+    except (OSError, grpc.RpcError, console.Refused):
+        return False
+
+
+def watch(client):
+    stream = watching.Stream(client)
+    assert not stream.create(key=b'k').canceled
+    return stream
+
+
+def ends_without_data(stream):
+    return (stream.ended() or [None])[0] == grpc.StatusCode.UNAVAILABLE and stream.answers.empty()
+
+
+def run(statement):
+    """Run it as root, and wait until all members have applied it.  Returns the notices."""
+    session = C[0].console()
+    session.ask(statement)
+    session.close()
+    for member in C.running():
+        member.get('k')
+    return ''.join(session.notices)
+
+
+def check_withdrawal(name, files, withdraw):
+    places = list(zip(itertools.cycle(C), WAYS))
+    lost, kept = ({way: member.open(way, who) for member, way in places} for who in (files, BYSTANDER))
+    TAP.is_empty([way for way in WAYS if not (works(lost[way]) and works(kept[way]))], name + ': all ways work before')
+    silent = C[0].open('client', files)
+    token = C[0].login('alice', 'alice')
+    watches = [watch(C[1].grpc(files)), watch(C[2].grpc(files, token))]
+    other = watch(C[2].grpc(BYSTANDER, token))
+    withdraw()
+    C[0].put('k', 'later')
+    TAP.is_empty([way for way, request in dict(lost, silent=silent).items() if works(request)], name + ': open connections are refused')
+    TAP.is_empty([way for member, way in places if member.admits(files, way)], name + ': so are new ones')
+    TAP.ok(all(map(ends_without_data, watches)), name + ': watches end without a later event')
+    TAP.ok(all(map(works, kept.values())) and clusterauth.told(other) == 'later', name + ': another certificate of the user works')
+    other.close()
+
+
+def set_clocks(seconds):
+    for member in C:
+        member.set_clock(seconds)
+
+
+def test_expiry():
+    for name, files in (('expiry', make('/CN=alice', CA, days=1)),
+                        ('expired intermediate', make('/CN=alice', make('/CN=short', CA, days=1, is_ca=True)))):
+        check_withdrawal(name, files, lambda: set_clocks(2 * DAY))
+        set_clocks(0)
+
+
+def test_revocation():
+    leaf, middle = make('/CN=alice', CA), make('/CN=middle', CA, is_ca=True)
+    for name, files, revoked in ('revocation', leaf, leaf), ('revoked intermediate', make('/CN=alice', middle), middle):
+        check_withdrawal(name, files, lambda: TAP.like(run('REVOKE ' + named(revoked)), 'was in use by', name + ': is confirmed'))
+        run('REINSTATE ' + named(revoked))
+        TAP.ok(all(member.admits(files) for member in C), name + ': can be undone')
+    first = C[0].tls('client', leaf)
+    first.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+    first.recv(1)
+    TAP.ok(not C[0].tls('client', leaf, first.session).session_reused, 'no TLS session is resumed')
+    idle = watch(C[1].grpc(leaf))
+    run('REVOKE ' + named(leaf))
+    TAP.ok(ends_without_data(idle), 'an idle connection is closed')
+
+
+def test_writes_in_flight():
+    """The member holds a committed write back until it has begun to close the connection."""
+    member = C.followers()[0]
+    rules = os.path.join(member.data, 'claviger_hba.conf')
+
+    def reload(text):
+        count = member.log_text().count('settings reloaded')
+        with open(rules, 'w') as file:
+            file.write(text)
+        member.process.send_signal(signal.SIGHUP)
+        assert wait_until(lambda: member.log_text().count('settings reloaded') > count)
+
+    for name, withdraw in ('expiry', lambda: member.set_clock(2 * DAY)), ('new rules', lambda: reload('host all all password\n')):
+        client = member.grpc(make('/CN=alice', CA, days=1))
+        stream = watch(client)
+        with concurrent.futures.ThreadPoolExecutor() as pool, member.lagging():
+            result = pool.submit(outcome, lambda: call(client, 'KV/Put', key=b'k', value=name.encode()))
+            assert wait_until(lambda: C.others(member)[0].get('k') == name.encode())
+            withdraw()
+            has_ended = ends_without_data(stream)
+        TAP.equal((has_ended, result.result()), (True, None), name + ': a committed write gets its result')
+        member.set_clock(0)
+    os.remove(rules)
+    member.restart()
+
+
+def test_lagging_member():
+    member, files = C.followers()[0], make('/CN=alice', CA)
+    writer, reader = member.grpc(files), member.grpc(files, member.login('alice', 'alice'))
+    watches = [watch(writer), watch(reader)]
+    session = C.leader().console()
+    with member.lagging() as ask:
+        session.ask('REVOKE ' + named(files))
+        session.ask("PUT 'k' 'secret'")
+        errors = ask({'put': lambda: call(writer, 'KV/Put', key=b'k'), 'get': lambda: call(reader, 'KV/Range', key=b'k')})
+    TAP.ok(all(errors.values()) and member.get('k') == b'secret' and all(map(ends_without_data, watches)),
+           'a lagging member lets no write, read or event through', errors)
+
+
+def test_spellings():
+    """Each spelling must undo the revocation that clav_ctl has made from the file."""
+    session = C[0].console()
+    subjects = ['/DC=org/DC=x/O=A, B \\+ C/CN=Zoë "Z" <1>;', '/C=DE/OU=a+OU=b/CN=#a\\/b=c /emailAddress=a@b', "/CN=it's"]
+    for subject, number in zip(subjects, (0x8f << 144, 4096, 0)):
+        files = make(subject, serial=number)
+        text = openssl(files, '-text')
+        serials = [serial(files), hex(number), text[text.index('Serial Number'):text.index('Signature Alg')]]
+        issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
+            openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat')]
+        status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
+        TAP.ok(status == 0 and 'check the spelling' in output, 'an unknown issuer is pointed out', output)
+        TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
+                      if session.error(verb + ' CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % pair)], 'spellings of serial %x' % number)
+    TAP.like(run('REVOKE ' + named(BYSTANDER).replace('serial=', 'f')), 'could not be checked', 'so is an unknown serial number')
+    run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne'))
+    TAP.ok(C[0].admits(BYSTANDER), 'serial number and issuer must both match')
+    TAP.like(C[0].ask('REINSTATE ' + named(BYSTANDER)), 'not revoked', 'only a revocation can be undone')
+    for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''):
+        TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be', 'malformed: %r, %r' % pair)
+
+
+def ctl(*arguments):
+    done = subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), *arguments], capture_output=True, text=True,
+                          input=cluster.ROOT_PASSWORD, env=dict(os.environ, CLAVIGER_PASSWORD=cluster.ROOT_PASSWORD))
+    return done.returncode, done.stderr
+
+
+def test_audit():
+    member, nobody, revoked = C[2], make('/CN=nobody', CA), make('/CN=alice', CA)
+    client = member.grpc(nobody)
+    call(client, 'Auth/Authenticate', name='alice', password='alice')
+    outcome(lambda: call(client, 'KV/Put', key=b'k'))
+    for rpc in 'KV/Put', 'Auth/Authenticate':
+        TAP.ok(audit_events(member.audit, rpc=rpc, certificate_serial=serial(nobody)), 'the event of %s has the serial number' % rpc)
+    session = C[0].console()
+    denials = lambda files: session.ask("SELECT username, unproved, reason FROM denials WHERE certificate_serial = '%s'" % serial(files))
+    run('REVOKE ' + named(revoked))
+    member.set_clock(2 * DAY)
+    for files, reason in (revoked, 'is revoked'), (make('/CN=alice', CA, days=1), 'has expired'), (make('/CN=alice'), 'is from an unknown CA'):
+        for _ in range(4):
+            member.admits(files)
+        TAP.equal(wait_until(lambda: denials(files)), [['', 'CN=alice', 'certificate ' + reason]], 'one denial: ' + reason)
+        TAP.ok(audit_events(member.audit, user=None, unproved_serial=serial(files), error='certificate ' + reason), 'and an event')
+    member.set_clock(0)
+    client.close()
+    for _ in range(11):
+        member.admits(make('/CN=flood'))
+    TAP.equal(denials(nobody), [['nobody', None, 'etcdserver: permission denied']], 'refused certificates displace no other denial')
+
+
+def test_subject_of_ca():
+    files = make('/O=Acme, Inc./CN=Bob\'s CA', CA, extensions=['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'])
+    TAP.ok(not C[0].admits(files) and wait_until(lambda: 'same subject as its CA' in C[0].log_text()), 'the log names a subject of the CA')
+    TAP.like(claviger.run(*C[0].command(), '--check', '--cert-file=' + files[0], '--key-file=' + files[1])[1],
+             'same subject as its CA', 'and so does --check')
+
+
+def test_durability():
+    files = make('/CN=root', CA)
+    session = C[0].sql(files, 'root')
+    for own in files, CA:
+        TAP.like(str(outcome(lambda: session.ask('REVOKE ' + named(own)))), 'lock out', 'a session cannot revoke its own chain')
+    TAP.ok(works(lambda: session.ask('REVOKE %s FORCE' % named(files))), 'but with FORCE, and it learns the result')
+    listed = C[0].ask('SELECT * FROM revoked_certificates')
+    TAP.ok([serial(files), 'root'] in [row[::3] for row in listed], 'the table lists it', listed)
+    run("CREATE USER viewer PASSWORD 'viewer' IN ROLE clav_console")
+    TAP.equal(C[0].ask('SELECT * FROM revoked_certificates', user='viewer', password='viewer'), [], 'but not to every user')
+
+    def check(member, name):
+        TAP.equal((member.ask('SELECT * FROM revoked_certificates'), member.admits(files), member.admits(BYSTANDER)),
+                  (listed, False, True), 'revocations survive ' + name)
+    C[1].restart()
+    check(C[1], 'a restart')
+    joined = C.add(learner=True)
+    joined.start()
+    C.promote(joined)
+    check(joined, 'InstallSnapshot')
+    saved = C[0].save(C[0].login('root', cluster.ROOT_PASSWORD))
+    C.kill9()
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_dump'), saved)[1], '"serial":"%s"' % serial(files), 'clav_dump shows it')
+    restored = cluster.Cluster(1, kind=Member)[0]
+    restored.restore(saved)
+    ctl('rescue', '-D', restored.data)
+    restored.start()
+    assert wait_until(lambda: 'root has a new password' in restored.log_text())
+    check(restored, 'a restore and a rescue')
+    restored.ask('REINSTATE ' + named(files))
+    restored.restart()
+    TAP.ok(restored.admits(files), 'after a rescue, root can reinstate the certificate for good')
+    restored.call('Auth/AuthDisable', token=restored.login('root', cluster.ROOT_PASSWORD))
+    stream = watch(restored.grpc(files))
+    restored.ask("REVOKE %s; PUT 'k' 'later'" % named(files))
+    TAP.ok(ends_without_data(stream) and not restored.admits(files), 'a revocation also holds while authentication is off')
+    restored.kill9()
+
+
+C = cluster.Cluster(3, kind=Member)
+C.start()
+C.enable_auth()
+C[0].add_user('alice')
+for test in (test_audit, test_expiry, test_revocation, test_lagging_member, test_writes_in_flight, test_spellings, test_subject_of_ca,
+             test_durability):
+    if test.__name__ in sys.argv or len(sys.argv) == 1:
+        test()
+C.kill9()
+TAP.done()

@@ -1,0 +1,127 @@
+/*
+ * certplan.c
+ *    Plans REVOKE CERTIFICATE and REINSTATE CERTIFICATE.
+ *
+ * The server does not know which certificates a CA has issued.  So it cannot
+ * refuse a mistyped one, and reports how much it recognizes instead.  Nor can
+ * it count the administrators who still have a certificate, but one remains as
+ * long as the author of the statement keeps access.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+
+/* this layer and below */
+#include "authn/sessionauth.h"
+#include "authstore/revokedcert.h"
+#include "certplan.h"
+#include "net/tls/expiry.h"
+
+static bool is_used_by(int slot, const CertificateOp *op);
+static bool is_trusted_ca(Bytes name, MemContext *mcx);
+
+/* Check the arguments, and compute the fingerprint. */
+bool
+certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
+					ConsoleError *error)
+{
+	const bool revokes = s->kind == STATEMENT_REVOKE_CERTIFICATE;
+	CertificateOp certificate = {.at_s = clock_realtime_s()};
+	Buf serial = {.mcx = mcx};
+
+	if (s->value.len >= CERTIFICATE_OP_MAX_BYTES ||
+		s->issuer.len >= CERTIFICATE_OP_MAX_BYTES)
+		return console_fail(error, "22001",
+							"the serial number or the issuer is too long");
+	if (!certid_read_serial(s->value, &serial))
+		return console_fail(
+			error, "22023",
+			"the serial number must be hexadecimal, such as '4F1A' or '4f:1a'");
+	certificate.serial = buf_bytes(&serial);
+	certificate.issuer = certid_read_issuer(s->issuer);
+	if (certificate.issuer.len == 0)
+		return console_fail(
+			error, "22023",
+			"the issuer must be a distinguished name, such as 'CN=Our CA,O=Acme'");
+	certid_fingerprint(certificate.serial, certificate.issuer,
+					   certificate.fingerprint);
+	if (revokes && !s->is_forced &&
+		is_used_by(control_own_slot(), &certificate))
+	{
+		(void) console_fail(
+			error, "55000",
+			"this session depends on the certificate, so revoking it could lock out the last administrator");
+		strcpy(
+			error->hint,
+			"Connect with another certificate or through the Unix socket, or add FORCE.");
+		return false;
+	}
+	*op = (LogOp) {
+		.kind =
+			revokes ? LOGOP_CERTIFICATE_REVOKE : LOGOP_CERTIFICATE_REINSTATE,
+		.certificate = certificate,
+	};
+	return true;
+}
+
+/* Say whether this member knows the certificate, or at least its issuer. */
+const char *
+certplan_notice(const CertificateOp *op, MemContext *mcx)
+{
+	const bool is_revoked =
+		revokedcert_find(store_pin(), op->fingerprint) != NULL;
+	unsigned nconnections = 0;
+
+	store_unpin();
+	if (is_revoked)
+		return "the certificate was already revoked";
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		nconnections += is_used_by(slot, op);
+	if (nconnections > 0)
+		return mcx_printf(
+			mcx, "the certificate was in use by %u connection%s at this member",
+			nconnections, nconnections == 1 ? "" : "s");
+	if (is_trusted_ca(op->issuer, mcx))
+		return "no client of this member is using the certificate, so the serial number could not be checked";
+	return "the issuer was not found in trusted_ca_file, and no client of this member is using the certificate: check the spelling (certificates of members need peer_crl_file)";
+}
+
+/* Is the certificate in the chain of this slot's client? */
+static bool
+is_used_by(int slot, const CertificateOp *op)
+{
+	ConnectionAuth auth;
+
+	if (control_pid(slot) <= 0 ||
+		!sessionauth_get_connection(slot, control_generation(slot), &auth) ||
+		auth.chain == NULL)
+		return false;
+	for (uint32_t i = 0; i < auth.chain->n && i < CERT_MAX_CHAIN; i++)
+	{
+		if (memcmp(auth.chain->fingerprints[i], op->fingerprint,
+				   sizeof(op->fingerprint)) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Does the table certificates list a CA for clients with this subject? */
+static bool
+is_trusted_ca(Bytes name, MemContext *mcx)
+{
+	CertExpiry *known = mcx_alloc0(mcx, sizeof(*known));
+
+	expiry_read(known);
+	for (uint32_t i = 0; i < known->n; i++)
+	{
+		const ValidityDate *date = &known->dates[i];
+
+		/* a subject that was cut must not confirm an issuer copied from it */
+		if (strcmp(date->setting, "trusted_ca_file") == 0 &&
+			strlen(date->subject) < sizeof(date->subject) - 1 &&
+			certid_names_match(name, bytes_from_cstr(date->subject)))
+			return true;
+	}
+	return false;
+}

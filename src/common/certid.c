@@ -1,0 +1,254 @@
+/*
+ * certid.c
+ *    Identifies a certificate by its issuer and serial number.
+ *
+ * Operators copy both from other programs, which spell one name in many ways:
+ *
+ *  CN=Our CA,O=Acme\, Inc.            RFC 4514, and our own tables
+ *  O = "Acme, Inc.", CN = Our CA      OpenSSL 3.0
+ *  O=Acme\, Inc., CN=Our CA           without the blanks around "="
+ *  /O=Acme, Inc./CN=Our CA            openssl's option -subj
+ *
+ * The text does not reveal in which direction it lists the attributes, so the
+ * canonical form sorts them.  It also omits blanks and ignores the case of
+ * ASCII letters.  Names that differ only in these respects count as one, which
+ * can revoke too much but never too little.
+ */
+#include "server.h"
+
+/* system */
+#include <strings.h>
+
+/* libraries */
+#include <openssl/evp.h>
+
+/* lib and utils */
+#include "lib/array.h"
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "common/certid.h"
+
+static bool put_canonical_name(Bytes name, Buf *out);
+static void read_attribute(Bytes *rest, char separator, Buf *out);
+static uint8_t read_escape(Bytes *rest);
+static bool skip_word(Bytes *text, const char *word);
+static Bytes trim(Bytes text);
+static uint8_t take_byte(Bytes *text);
+
+/* Convert a serial number to pairs of upper-case digits. */
+bool
+certid_read_serial(Bytes text, Buf *serial)
+{
+	const uint8_t *open;
+	Buf digits = {0};
+	bool has_digit = false;
+
+	text = trim(text);
+	if (!skip_word(&text, "serial="))
+		(void) skip_word(&text, "serial number:");
+	/* "openssl x509 -text" prints a small number as "4096 (0x1000)" */
+	if (text.len > 0 && text.data[text.len - 1] == ')' &&
+		(open = memchr(text.data, '(', text.len)) != NULL)
+		text = bytes_make(open + 1, text.len - (size_t) (open - text.data) - 2);
+	if (skip_word(&text, "-") || skip_word(&text, "(negative)"))
+		buf_put_u8(serial, '-');
+	(void) skip_word(&text, "0x");
+	for (size_t i = 0; i < text.len; i++)
+	{
+		const int digit = hex_digit(text.data[i]);
+
+		if (text.data[i] == ':')
+			continue;
+		has_digit = digit >= 0;
+		if (!has_digit)
+			break;
+		if (digit > 0 || digits.len > 0)
+			buf_printf(&digits, "%X", (unsigned) digit);
+	}
+	if (digits.len == 0)
+		buf_put_u8(&digits, '0');
+	if (digits.len % 2 != 0)
+		buf_put_u8(serial, '0');
+	buf_append(serial, digits.data, digits.len);
+	buf_free(&digits);
+	return has_digit;
+}
+
+/* Remove the label.  The issuer may have been copied from its CA's subject. */
+Bytes
+certid_read_issuer(Bytes text)
+{
+	static const char *const labels[] = {
+		"issuer=", "issuer:", "subject=", "subject:"};
+	Buf canonical = {0};
+	bool is_name;
+
+	text = trim(text);
+	for (size_t i = 0; i < lengthof(labels); i++)
+		(void) skip_word(&text, labels[i]);
+	is_name = put_canonical_name(text, &canonical);
+	buf_free(&canonical);
+	return is_name ? text : BYTES_EMPTY;
+}
+
+/* Compare the canonical forms of two names. */
+bool
+certid_names_match(Bytes a, Bytes b)
+{
+	uint8_t of_a[CREDENTIAL_FINGERPRINT_BYTES];
+	uint8_t of_b[CREDENTIAL_FINGERPRINT_BYTES];
+
+	certid_fingerprint(BYTES_EMPTY, a, of_a);
+	certid_fingerprint(BYTES_EMPTY, b, of_b);
+	return memcmp(of_a, of_b, sizeof(of_a)) == 0;
+}
+
+/* SHA-256 of the serial number and the canonical form of the issuer. */
+void
+certid_fingerprint(Bytes serial, Bytes issuer,
+				   uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES])
+{
+	Buf text = {0};
+
+	buf_put_bytes(&text, serial);
+	(void) put_canonical_name(issuer, &text);
+	if (EVP_Digest(text.data, text.len, fingerprint, NULL, EVP_sha256(),
+				   NULL) != 1)
+		elog_fatal("could not compute a SHA-256");
+	buf_free(&text);
+}
+
+/* Make an untrusted summary safe to read. */
+void
+certid_terminate(CertSummary *summary)
+{
+	summary->serial[sizeof(summary->serial) - 1] = '\0';
+	summary->issuer[sizeof(summary->issuer) - 1] = '\0';
+	summary->subject[sizeof(summary->subject) - 1] = '\0';
+}
+
+/* Put a refusal into words. */
+const char *
+certid_refusal_text(CertRefusal refusal)
+{
+	switch (refusal)
+	{
+		case CERT_EXPIRED:
+			return "certificate has expired";
+		case CERT_NOT_YET_VALID:
+			return "certificate is not yet valid";
+		case CERT_REVOKED:
+			return "certificate is revoked";
+		case CERT_UNKNOWN_CA:
+			return "certificate is from an unknown CA";
+		case CERT_ACCEPTED:
+		case CERT_INVALID:
+			break;
+	}
+	return "certificate is not acceptable";
+}
+
+/*
+ * Append the sorted attributes of a name.  Returns false unless each of them
+ * has the form "type=value".
+ */
+static bool
+put_canonical_name(Bytes name, Buf *out)
+{
+	const char separator = skip_word(&name, "/") ? '/' : ',';
+	MemContext *mcx = mcx_create(NULL, "distinguished name");
+	Bytes *attributes = NULL;
+	uint32_t n = 0;
+	uint32_t cap = 0;
+	bool is_name = true;
+
+	do
+	{
+		Buf text = {.mcx = mcx};
+
+		read_attribute(&name, separator, &text);
+		is_name &= text.len > 0 && memchr(text.data, '=', text.len) != NULL;
+		array_reserve(mcx, attributes, cap, n + 1);
+		attributes[n++] = buf_bytes(&text);
+	} while (name.len > 0);
+	qsort(attributes, n, sizeof(*attributes), bytes_compare_pointed);
+	for (uint32_t i = 0; i < n; i++)
+		buf_put_bytes(out, attributes[i]);
+	mcx_destroy(mcx);
+	return is_name;
+}
+
+/* Consume one attribute and its separator, and append its canonical form. */
+static void
+read_attribute(Bytes *rest, char separator, Buf *out)
+{
+	bool is_quoted = false;
+
+	while (rest->len > 0)
+	{
+		uint8_t c = take_byte(rest);
+
+		if (!is_quoted && (c == separator || c == '+'))
+			return;
+		if (c == '"' && separator == ',')
+		{
+			is_quoted = !is_quoted;
+			continue;
+		}
+		if (c == '\\')
+			c = read_escape(rest);
+		if (c > ' ')
+			buf_put_u8(out, c >= 'A' && c <= 'Z' ? c | 0x20 : c);
+	}
+}
+
+/* Consume what follows a backslash: "C3", "xC3", or the character itself. */
+static uint8_t
+read_escape(Bytes *rest)
+{
+	Bytes hex = *rest;
+
+	/* trim() has removed an escaped blank at the end */
+	if (rest->len == 0)
+		return ' ';
+	(void) skip_word(&hex, "x");
+	if (hex.len < 2 || hex_digit(hex.data[0]) < 0 || hex_digit(hex.data[1]) < 0)
+		return take_byte(rest);
+	*rest = bytes_make(hex.data + 2, hex.len - 2);
+	return (uint8_t) (hex_digit(hex.data[0]) * 16 + hex_digit(hex.data[1]));
+}
+
+/* If the text begins with the word, in any case, remove it and any blanks. */
+static bool
+skip_word(Bytes *text, const char *word)
+{
+	const size_t len = strlen(word);
+
+	if (text->len < len ||
+		strncasecmp((const char *) text->data, word, len) != 0)
+		return false;
+	*text = trim(bytes_make(text->data + len, text->len - len));
+	return true;
+}
+
+/* Remove white space from both ends. */
+static Bytes
+trim(Bytes text)
+{
+	while (text.len > 0 && text.data[0] <= ' ')
+		(void) take_byte(&text);
+	while (text.len > 0 && text.data[text.len - 1] <= ' ')
+		text.len--;
+	return text;
+}
+
+/* Remove the first byte, and return it. */
+static uint8_t
+take_byte(Bytes *text)
+{
+	Assert(text->len > 0);
+	text->len--;
+	return *text->data++;
+}

@@ -1,0 +1,92 @@
+/*
+ * ctl_revoke.c
+ *    clav_ctl revoke: sends REVOKE CERTIFICATE for the certificate in a file.
+ *
+ * clavsql sends the statement, so that all of its ways to connect and to log in
+ * are available.
+ */
+#include "server.h"
+
+/* system */
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "net/tls/certinfo.h"
+
+/* this program */
+#include "ctl.h"
+#include "ctl_pem.h"
+
+static void put_statement(const char *path, bool is_forced, Buf *sql);
+static bool run_clavsql(const CtlOptions *options, const char *sql);
+
+/* clav_ctl revoke FILE [-- OPTION OF CLAVSQL ...].  Returns the exit status. */
+int
+ctl_revoke(const CtlOptions *options)
+{
+	Buf sql = {0};
+	bool is_done;
+
+	if (options->noperands == 0 ||
+		(options->noperands > 1 && strcmp(options->operands[1], "--") != 0))
+	{
+		fprintf(
+			stderr,
+			"usage: clav_ctl revoke [-D DIR] [--force] FILE [-- OPTION OF CLAVSQL ...]\n");
+		return CTL_USAGE;
+	}
+	put_statement(options->operands[0], options->is_forced, &sql);
+	printf("%s\n", (const char *) sql.data);
+	fflush(stdout);
+	is_done = run_clavsql(options, (const char *) sql.data);
+	buf_free(&sql);
+	return is_done ? CTL_OK : CTL_FAILED;
+}
+
+/* Append the statement for the first certificate of a file, and a NUL. */
+static void
+put_statement(const char *path, bool is_forced, Buf *sql)
+{
+	X509 *cert = pem_read_certificate(path);
+	Buf issuer = {0};
+
+	certinfo_put_name(X509_get_issuer_name(cert), &issuer);
+	buf_printf(sql, "REVOKE CERTIFICATE SERIAL '");
+	certinfo_put_serial(cert, sql);
+	buf_printf(sql, "' ISSUER ");
+	buf_put_quoted(sql, buf_bytes(&issuer), '\'', '\'');
+	buf_printf(sql, "%s;", is_forced ? " FORCE" : "");
+	buf_put_u8(sql, '\0');
+	buf_free(&issuer);
+	X509_free(cert);
+}
+
+/* Run the statement, by default as root.  Returns true if it has succeeded. */
+static bool
+run_clavsql(const CtlOptions *options, const char *sql)
+{
+	char path[PATH_MAX];
+	const char **args = xcalloc((size_t) options->noperands + 5, sizeof(*args));
+	int n = 0;
+	int status;
+	pid_t pid;
+
+	ctl_program_path(options, "clavsql", path, sizeof(path));
+	args[n++] = path;
+	args[n++] = "-c";
+	args[n++] = sql;
+	for (int i = 2; i < options->noperands; i++)
+		args[n++] = options->operands[i];
+	setenv("CLAVIGER_USER", "root", false);
+	if (options->data_dir != NULL)
+		setenv("CLAVIGER_DATA_DIR", options->data_dir, true);
+	errno = posix_spawn(&pid, path, NULL, NULL, (char **) args, environ);
+	must(errno == 0, "run", path);
+	free(args);
+	return waitpid(pid, &status, 0) == pid && status == 0;
+}
