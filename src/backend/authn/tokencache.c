@@ -4,10 +4,9 @@
  *
  *  header | set 0: entry 0 .. entry 7 | set 1 | ...
  *
- * The digest of a token chooses its set.  Each entry has a sequence number,
- * which is odd while the authenticator writes.  A reader copies the entry, and
- * misses if the number was odd or has changed.  Readers never wait and never
- * retry, so a writer that stops or dies in an update only costs that one entry.
+ * The digest of a token chooses its set.  Each entry has a seqlock, and a read
+ * that overlaps a write of the authenticator is a miss.  Readers never retry,
+ * so a writer that stops or dies in an update only costs that one entry.
  *
  * A full set evicts an entry of the user who has most entries in it.  So a user
  * with many tokens evicts at most a fair share of each set, and then only that
@@ -20,6 +19,7 @@
 #include <stdatomic.h>
 
 /* lib and utils */
+#include "lib/seqlock.h"
 #include "utils/injection.h"
 
 /* this layer and below */
@@ -47,8 +47,8 @@ typedef struct TokenCacheEntry
 
 typedef struct CacheSlot
 {
-	alignas(CACHE_LINE_BYTES) _Atomic uint64_t sequence;
-	TokenCacheEntry entry; /* written while sequence is odd */
+	alignas(CACHE_LINE_BYTES) Seqlock lock;
+	TokenCacheEntry entry; /* protected by lock */
 } CacheSlot;
 
 static_assert(sizeof(CacheSlot) == 256, "the cache has 4 MB");
@@ -185,24 +185,19 @@ set_of(const uint8_t digest[TOKEN_HASH_BYTES])
 static bool
 read_slot(const CacheSlot *slot, TokenCacheEntry *copy)
 {
-	uint64_t sequence = atomic_load(&slot->sequence);
+	uint64_t sequence = seqlock_read_begin(&slot->lock);
 
 	*copy = slot->entry;
-	atomic_thread_fence(memory_order_acquire);
-	return sequence % 2 == 0 && atomic_load(&slot->sequence) == sequence;
+	return seqlock_read_end(&slot->lock, sequence);
 }
 
 static void
 write_slot(CacheSlot *slot, const TokenCacheEntry *entry)
 {
-	/* it is odd already if an earlier authenticator has died in here */
-	uint64_t odd = atomic_load(&slot->sequence) | 1;
-
-	atomic_store(&slot->sequence, odd);
-	atomic_thread_fence(memory_order_release);
+	seqlock_write_begin(&slot->lock);
 	slot->entry = *entry;
 	(void) INJECTION_POINT("tokencache-writing");
-	atomic_store(&slot->sequence, odd + 1);
+	seqlock_write_end(&slot->lock);
 }
 
 /*
@@ -223,7 +218,7 @@ choose_victim(CacheSlot *set, const TokenCacheEntry *added)
 	}
 	for (int i = 0; i < SET_ENTRIES; i++)
 	{
-		if (atomic_load(&set[i].sequence) % 2 == 1 ||
+		if (seqlock_is_writing(&set[i].lock) ||
 			set[i].entry.epoch != added->epoch ||
 			set[i].entry.expires_s <= added->verified_s)
 			return &set[i];

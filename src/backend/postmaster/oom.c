@@ -53,15 +53,16 @@ oom_evict(void)
 
 	for (int i = 0; i < STATUS_MAX_EVICTIONS; i++)
 	{
-		int slot = (int) atomic_load(&evictions[i].slot);
-		uint64_t generation = atomic_load(&evictions[i].generation);
+		uint64_t sequence = seqlock_read_begin(&evictions[i].lock);
+		int slot = (int) evictions[i].slot;
+		uint64_t generation = evictions[i].generation;
 		pid_t pid;
 
 		/*
 		 * the worker may be writing the entry; the next check finds it complete
 		 */
-		if (generation == 0 || slot != (int) atomic_load(&evictions[i].slot) ||
-			generation != control_generation(slot))
+		if (!seqlock_read_end(&evictions[i].lock, sequence) ||
+			generation == 0 || generation != control_generation(slot))
 			continue;
 		pid = pmchild_kill_once(slot);
 		if (pid != 0)

@@ -393,9 +393,12 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 			 keeps_responses(slot, wants_responses, now_ms)) &&
 			n < STATUS_MAX_EVICTIONS)
 		{
-			atomic_store(&evictions[n].generation, 0);
-			atomic_store(&evictions[n].slot, slot);
-			atomic_store(&evictions[n++].generation, generation);
+			Eviction *eviction = &evictions[n++];
+
+			seqlock_write_begin(&eviction->lock);
+			eviction->slot = slot;
+			eviction->generation = generation;
+			seqlock_write_end(&eviction->lock);
 		}
 	}
 }

@@ -13,6 +13,9 @@
 /* system */
 #include <stdatomic.h>
 
+/* lib and utils */
+#include "lib/seqlock.h"
+
 /* this layer and below */
 #include "request/callhistory.h"
 
@@ -77,7 +80,7 @@ callhistory_end_period(const RpcSums totals[RPC_COUNT], int64_t monotonic_ms,
 				.failed = totals[i].failed - history->totals[i].failed,
 				.took_us = totals[i].took_us - history->totals[i].took_us,
 			};
-		atomic_store(&history->current, current + 1);
+		seqlock_version_set(&history->current, current + 1);
 	}
 	memcpy(history->totals, totals, sizeof(history->totals));
 	history->begun_ms = monotonic_ms;
@@ -104,6 +107,6 @@ callhistory_get(uint64_t number, CallPeriod *period)
 {
 	Assert(number < callhistory_current());
 	*period = history->periods[number % CALLHISTORY_PERIODS];
-	atomic_thread_fence(memory_order_seq_cst);
-	return number >= callhistory_first();
+	return seqlock_version_reread(&history->current) - number <
+		   CALLHISTORY_PERIODS;
 }

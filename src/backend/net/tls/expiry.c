@@ -6,9 +6,7 @@
  * start would be worse.  So the log warns before the end, even if the server
  * has been running for months.
  *
- * The shared copy has one writer, the postmaster, which takes no lock.  The
- * version is odd while the postmaster writes.  If a reader finds the version
- * odd, or changed after copying, it copies again.
+ * The postmaster writes the shared copy, under a seqlock.
  */
 #include "server.h"
 
@@ -16,6 +14,7 @@
 #include <time.h>
 
 /* lib and utils */
+#include "lib/seqlock.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -30,7 +29,7 @@ static const int64_t limits_s[] = {30 * DAY_S, 7 * DAY_S, DAY_S, 0};
 
 typedef struct SharedValidity
 {
-	_Atomic uint64_t version;
+	Seqlock lock;
 	CertExpiry validity;
 } SharedValidity;
 
@@ -89,14 +88,9 @@ expiry_warn(CertExpiry *validity, int64_t now_s)
 void
 expiry_publish(const CertExpiry *validity)
 {
-	uint64_t version = atomic_load(&shared->version);
-
-	Assert(version % 2 == 0);
-	atomic_store(&shared->version, version + 1);
-	atomic_thread_fence(memory_order_seq_cst);
+	seqlock_write_begin(&shared->lock);
 	shared->validity = *validity;
-	atomic_thread_fence(memory_order_seq_cst);
-	atomic_store(&shared->version, version + 2);
+	seqlock_write_end(&shared->lock);
 }
 
 void
@@ -105,12 +99,10 @@ expiry_read(CertExpiry *validity)
 	Assert(shared != NULL);
 	for (int i = 0; i < READ_TRIES; i++)
 	{
-		uint64_t version = atomic_load(&shared->version);
+		uint64_t sequence = seqlock_read_begin(&shared->lock);
 
-		atomic_thread_fence(memory_order_seq_cst);
 		*validity = shared->validity;
-		atomic_thread_fence(memory_order_seq_cst);
-		if (version % 2 == 0 && atomic_load(&shared->version) == version)
+		if (seqlock_read_end(&shared->lock, sequence))
 			return;
 	}
 	validity->n = 0;

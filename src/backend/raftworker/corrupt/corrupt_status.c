@@ -8,6 +8,9 @@
  */
 #include "server.h"
 
+/* lib and utils */
+#include "lib/seqlock.h"
+
 /* this layer and below */
 #include "raftworker/corrupt/corrupt_status.h"
 #include "state/mvcc/valuecipher.h"
@@ -49,7 +52,7 @@ corrupt_status_publish(const Round *round)
 	next->mismatch = round_has_mismatch(round) ?
 						 blinded :
 						 shared->copies[generation % 2].mismatch;
-	atomic_store(&shared->generation, generation + 1);
+	seqlock_version_set(&shared->generation, generation + 1);
 }
 
 void
@@ -68,6 +71,5 @@ corrupt_status_read(CorruptStatus *copy)
 	{
 		generation = atomic_load(&shared->generation);
 		*copy = shared->copies[generation % 2];
-		atomic_thread_fence(memory_order_acquire);
-	} while (atomic_load(&shared->generation) != generation);
+	} while (seqlock_version_reread(&shared->generation) != generation);
 }

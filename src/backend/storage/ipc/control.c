@@ -37,6 +37,7 @@
 
 /* lib and utils */
 #include "lib/page.h"
+#include "lib/seqlock.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 
@@ -318,7 +319,8 @@ control_reap_slot(int slot_number)
 	 * owner, and one that has begun notices when it checks the generation
 	 * again.
 	 */
-	atomic_fetch_add(&titles[slot_number].generation, 1);
+	seqlock_version_set(&titles[slot_number].generation,
+						control_generation(slot_number) + 1);
 	atomic_store(&titles[slot_number].is_internal, false);
 	atomic_store(&titles[slot_number].pid, 0);
 	atomic_store(&slot->state, SLOT_DEAD);
@@ -341,6 +343,14 @@ control_generation(int slot)
 {
 	Assert(slot >= 0 && (uint32_t) slot < area_sizes.nslots);
 	return atomic_load(&titles[slot].generation);
+}
+
+/* The generation serves as the version of everything that the owner writes. */
+uint64_t
+control_generation_reread(int slot)
+{
+	Assert(slot >= 0 && (uint32_t) slot < area_sizes.nslots);
+	return seqlock_version_reread(&titles[slot].generation);
 }
 
 int32_t

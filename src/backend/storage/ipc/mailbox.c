@@ -32,6 +32,7 @@
 
 /* lib and utils */
 #include "lib/page.h"
+#include "lib/seqlock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -153,9 +154,9 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	awaited[channel] =
 		control_generation(control_own_slot()) << COUNTER_BITS | counter;
 	/* a service that copies the text meanwhile finds no request afterwards */
-	atomic_store(&own->request_id, 0);
+	seqlock_version_set(&own->request_id, 0);
 	replace_text(request_text(slot, channel), &own->request_bytes, request);
-	atomic_store(&own->request_id, awaited[channel]);
+	seqlock_version_set(&own->request_id, awaited[channel]);
 	set_pending(channel, slot);
 	(void) INJECTION_POINT("mailbox-sent");
 	mailbox_wake_service(channel);
@@ -404,13 +405,9 @@ take(MailboxChannel channel, int slot, MailboxRequest *request)
 	}
 	memcpy(copy, request_text(slot, channel), len);
 	copied = len;
-#ifndef __SANITIZE_THREAD__
-	/* TSan knows no fences */
-	atomic_thread_fence(memory_order_acquire);
-#endif
 	/* replaced meanwhile: the requester has set the bit again, or will */
-	if (atomic_load(&box->request_id) != id ||
-		control_generation(slot) != generation || generation % 2 == 0)
+	if (seqlock_version_reread(&box->request_id) != id ||
+		control_generation_reread(slot) != generation || generation % 2 == 0)
 		return false;
 	taken[channel][slot] = id;
 	atomic_store(&box->read, id);

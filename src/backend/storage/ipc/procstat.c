@@ -4,23 +4,20 @@
  *
  *  records of slot 0 | records of slot 1 | ... | records of the postmaster
  *
- * Each record has a version, which is odd while it is written.  The memory of
- * unused records is never touched.
+ * Each record has a seqlock.  The memory of unused records is never touched.
  */
 #include "server.h"
 
-/* system */
-#include <stdatomic.h>
-
 /* lib and utils */
 #include "lib/page.h"
+#include "lib/seqlock.h"
 
 /* this layer and below */
 #include "storage/ipc/procstat.h"
 
 typedef struct ProcStatRecord
 {
-	_Atomic uint32_t version; /* 0: never used */
+	Seqlock lock;
 	uint32_t is_there;
 	uint64_t generation; /* of the slot's owner */
 	uint8_t data[];
@@ -66,26 +63,22 @@ procstat_seal(int slot)
 	control_allow_write(stats + (size_t) slot * owner_bytes(), owner_bytes());
 }
 
-/* The version of a record is odd while the record is written. */
+/* Replace one of this process's records. */
 void
 procstat_put(ProcStatId id, uint32_t index, const void *data, size_t bytes)
 {
 	ProcStatRecord *record;
-	uint32_t version;
 
 	Assert(bytes <= kinds[id].bytes);
 	if (stats == NULL)
 		return;
 	record = record_at(own_index(), id, index % kinds[id].records);
-	version = atomic_load(&record->version);
-	atomic_store(&record->version, version | 1);
+	seqlock_write_begin(&record->lock);
 	record->is_there = 1;
 	record->generation =
 		own_index() < nslots ? control_generation((int) own_index()) : 0;
 	memcpy(record->data, data, bytes);
-	/* 0 would mean that it was never used */
-	atomic_store(&record->version,
-				 (version | 1) + 1 == 0 ? 2 : (version | 1) + 1);
+	seqlock_write_end(&record->lock);
 }
 
 void
@@ -129,10 +122,11 @@ next_record(ProcStatId id, uint32_t last_owner, uint32_t *position, void *data,
 		const ProcStatRecord *record =
 			record_at(owner, id, *position % kinds[id].records);
 		bool is_used = owner < control_slots_used() || owner == nslots;
-		uint32_t version = is_used ? atomic_load(&record->version) : 0;
+		uint64_t sequence =
+			is_used ? seqlock_read_begin(&record->lock) : SEQLOCK_UNWRITTEN;
 
 		/* records are used in order, from the first one */
-		if (version == 0)
+		if (sequence == SEQLOCK_UNWRITTEN)
 		{
 			*position = (owner + 1) * kinds[id].records;
 			continue;
@@ -142,8 +136,7 @@ next_record(ProcStatId id, uint32_t last_owner, uint32_t *position, void *data,
 		*slot = owner < nslots ? (int) owner : -1;
 		*is_current = owner == nslots ||
 					  control_generation((int) owner) == record->generation;
-		if (record->is_there != 0 && version % 2 == 0 &&
-			atomic_load(&record->version) == version)
+		if (record->is_there != 0 && seqlock_read_end(&record->lock, sequence))
 			return true;
 	}
 	return false;
@@ -152,7 +145,8 @@ next_record(ProcStatId id, uint32_t last_owner, uint32_t *position, void *data,
 static size_t
 record_bytes(ProcStatId id)
 {
-	return (sizeof(ProcStatRecord) + kinds[id].bytes + 15) & ~(size_t) 15;
+	return align_up(sizeof(ProcStatRecord) + kinds[id].bytes,
+					_Alignof(ProcStatRecord));
 }
 
 /* Whole pages, because a sealed process may write its own only. */

@@ -7,15 +7,14 @@
  * Each text has address space for its greatest size.  The kernel provides pages
  * when they are written.
  *
- * The postmaster takes no lock.  The version of a text is odd while the
- * postmaster writes, and increases by two for each new text.  A reader that
- * finds the version odd, or changed after copying, returns without a text.  It
- * does not have to try again: the postmaster announces the new text when it is
- * complete.
+ * Each text has a seqlock.  A reader that overlaps a write returns without a
+ * text.  It does not have to try again: the postmaster announces the new text
+ * when it is complete.
  */
 #include "server.h"
 
 /* lib and utils */
+#include "lib/seqlock.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -25,10 +24,7 @@
 
 typedef struct SharedText
 {
-	/* atomic: 0: nothing was published; odd: the postmaster writes */
-	_Atomic uint64_t version;
-
-	/* written by the postmaster while version is odd, like the text itself */
+	Seqlock lock; /* protects len and the text; the postmaster writes */
 	_Atomic uint64_t len;
 } SharedText;
 
@@ -53,14 +49,13 @@ static SharedText *shared;
 
 static uint8_t *text_of(PublishedText which);
 
-/* The version is odd while the text is written. */
+/* Postmaster.  Returns false, with a warning, if the text is too large. */
 bool
 published_set(PublishedText which, Bytes text)
 {
 	SharedText *entry = &shared[which];
-	uint64_t version = atomic_load(&entry->version);
 
-	Assert(version % 2 == 0);
+	Assert(!seqlock_is_writing(&entry->lock));
 	if (text.len > kinds[which].max_bytes)
 	{
 		elog_write(LOG_LEVEL_WARNING, NULL,
@@ -72,16 +67,14 @@ published_set(PublishedText which, Bytes text)
 		return false;
 	}
 	/* no reader misses a text that has not changed */
-	if (version > 0 &&
+	if (seqlock_read_begin(&entry->lock) != SEQLOCK_UNWRITTEN &&
 		bytes_equal(text, bytes_make(text_of(which), atomic_load(&entry->len))))
 		return true;
-	atomic_store(&entry->version, version + 1);
-	atomic_thread_fence(memory_order_seq_cst);
+	seqlock_write_begin(&entry->lock);
 	atomic_store(&entry->len, text.len);
 	if (text.len > 0)
 		memcpy(text_of(which), text.data, text.len);
-	atomic_thread_fence(memory_order_seq_cst);
-	atomic_store(&entry->version, version + 2);
+	seqlock_write_end(&entry->lock);
 	return true;
 }
 
@@ -89,14 +82,13 @@ bool
 published_get(PublishedText which, Buf *out)
 {
 	const SharedText *entry = &shared[which];
-	uint64_t version = atomic_load(&entry->version);
+	uint64_t sequence = seqlock_read_begin(&entry->lock);
 	uint64_t len = atomic_load(&entry->len);
 
-	if (version == 0 || version % 2 == 1 || len > kinds[which].max_bytes)
+	if (sequence == SEQLOCK_UNWRITTEN || len > kinds[which].max_bytes)
 		return false;
 	memcpy(buf_reserve(out, len), text_of(which), len);
-	atomic_thread_fence(memory_order_seq_cst);
-	if (atomic_load(&entry->version) != version)
+	if (!seqlock_read_end(&entry->lock, sequence))
 		return false;
 	out->len += len;
 	return true;

@@ -541,16 +541,12 @@ record_is_valid(const RingRecord *record, uint64_t waiting)
 
 /*
  * Has the slot kept its owner while we copied?  Otherwise the copy may be mixed
- * from two records.  The fence orders the copy before the check.
+ * from two records.
  */
 static bool
 copy_was_of(uint32_t slot, uint64_t generation)
 {
-#ifndef __SANITIZE_THREAD__
-	/* TSan does not support fences, and it sees one process only */
-	atomic_thread_fence(memory_order_acquire);
-#endif
-	return control_generation((int) slot) == generation;
+	return control_generation_reread((int) slot) == generation;
 }
 
 static void

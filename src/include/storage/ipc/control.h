@@ -201,6 +201,9 @@ extern int control_claim_auxiliary_slot(void);
  */
 extern uint64_t control_generation(int slot);
 
+/* The same, to check a copy of the owner's data afterwards (lib/seqlock.h). */
+extern uint64_t control_generation_reread(int slot);
+
 /* Of the slot's owner, which cannot forge it; 0 until it has attached. */
 extern int32_t control_pid(int slot);
 

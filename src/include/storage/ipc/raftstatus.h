@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/seqlock.h"
+
 /*
  * The resources that the raft worker uses, measured once a second.  0: the
  * system did not tell.
@@ -107,8 +109,9 @@ typedef struct EncryptionStatus
 /* a process that does not give memory back; see raftworker/memory.c */
 typedef struct Eviction
 {
-	_Atomic uint32_t slot;
-	_Atomic uint64_t generation; /* 0: none, also while slot changes */
+	Seqlock lock;
+	uint32_t slot;
+	uint64_t generation; /* 0: none */
 } Eviction;
 
 /*
