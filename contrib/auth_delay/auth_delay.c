@@ -376,7 +376,9 @@ show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES])
 {
 	const char *token = clav_login_token(login);
 
-	if (token != NULL && strcmp(token, user) == 0)
+	/* the name may have a line end after the token */
+	if (token != NULL && strlen(token) > SHOWN_TOKEN_BYTES &&
+		strncmp(token, user, strlen(token)) == 0)
 		snprintf(shown, MAX_USER_BYTES, "%.*s...", SHOWN_TOKEN_BYTES, user);
 	else
 		snprintf(shown, MAX_USER_BYTES, "%s", user);

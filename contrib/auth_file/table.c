@@ -94,6 +94,8 @@ parse(const Table *table, TableContents *contents)
 
 		number++;
 		next = text + bytes + 1;
+		if (bytes > 0 && text[bytes - 1] == '\r')
+			bytes--;
 		text[bytes] = '\0';
 		if (bytes == 0 || text[0] == '#')
 			continue;

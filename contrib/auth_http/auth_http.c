@@ -286,7 +286,8 @@ send_request(const char *request, HttpsResponse *response)
 static ClavResult
 fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 {
-	json_t *json = json_loads(response, JSON_REJECT_DUPLICATES, NULL);
+	json_t *json = json_loads(
+		response, JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
 	const char *user = claim_user(json_object_get(json, "user"));
 	const json_t *stored = json_object_get(json, "stored");
 	const json_t *expires = json_object_get(json, "expires");

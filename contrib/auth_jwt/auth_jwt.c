@@ -289,14 +289,15 @@ has_required_claims(const json_t *claims)
 			json_string_value(json_array_get(required_claims, i));
 		const char *equals = strchr(item, '=');
 		char *path = strndup(item, (size_t) (equals - item));
+		const json_t *claim = path == NULL ? NULL : find_claim(claims, path);
 
-		has_all =
-			path != NULL && has_value(find_claim(claims, path), equals + 1);
+		has_all = has_value(claim, equals + 1);
 		if (!has_all)
-			clav_log(
-				CLAV_INFO,
-				"a token is refused: its claim \"%.*s\" lacks the required value",
-				(int) (equals - item), item);
+			clav_log(CLAV_INFO, "a token is refused: its claim \"%.*s\" %s",
+					 (int) (equals - item), item,
+					 json_is_real(claim) ?
+						 "is a number, but not a 64-bit integer" :
+						 "lacks the required value");
 		free(path);
 	}
 	return has_all;

@@ -129,7 +129,8 @@ discover(const Fetch *fetch)
 	free(url);
 	if (text == NULL)
 		return NULL;
-	document = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, NULL);
+	document = json_loadb(
+		text, bytes, JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
 	free(text);
 	named_issuer = json_string_value(json_object_get(document, "issuer"));
 	jwks_uri = json_string_value(json_object_get(document, "jwks_uri"));

@@ -187,7 +187,8 @@ static json_t *
 parse(const char *text, size_t bytes)
 {
 	json_error_t error;
-	json_t *new_jwks = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
+	json_t *new_jwks = json_loadb(
+		text, bytes, JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, &error);
 	const json_t *list = json_object_get(new_jwks, "keys");
 
 	if (json_array_size(list) > MAX_KEYS)

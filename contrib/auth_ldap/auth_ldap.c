@@ -249,7 +249,7 @@ read_bind_password(void)
 
 	if (file != NULL)
 		fclose(file);
-	bind_password[strcspn(bind_password, "\n")] = '\0';
+	bind_password[strcspn(bind_password, "\r\n")] = '\0';
 	if (is_read && bind_password[0] != '\0')
 		return true;
 	clav_log(CLAV_ERROR, "%s has no password", path);

@@ -36,7 +36,7 @@ start(void)
 
 	if (file != NULL)
 		fclose(file);
-	password[strcspn(password, "\n")] = '\0';
+	password[strcspn(password, "\r\n")] = '\0';
 	if (is_read && password[0] != '\0')
 		return true;
 	clav_log(CLAV_ERROR, "%s has no password", clav_setting("password_file"));

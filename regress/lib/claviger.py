@@ -381,6 +381,8 @@ class Server:
         self.endpoint = '127.0.0.1:%d' % self.port
         self.args = list(args)
         self.env = dict(SANITIZER_ENV, CLAVIGER_LOG_FOR_PEOPLE='1', **os.environ)
+        # many tests stop an auxiliary process on purpose, and the default would replace it after 5 s
+        self.env.setdefault('CLAVIGER_WORKER_STALL_TIMEOUT', '60s')
         self.env.update(env or {})
         self.process = None
         self.popen = {}             # further arguments: user, group, preexec_fn

@@ -1114,6 +1114,12 @@ usagereport_is_pending(void)
 	return false;
 }
 
+const char *
+control_stalled_process(HealthProbe probe)
+{
+	return NULL;
+}
+
 bool
 control_hooks_have(uint32_t call)
 {

@@ -153,10 +153,10 @@ counter_add(CounterId id, uint64_t n)
 {
 }
 
-bool
-control_worker_is_stalled(void)
+const char *
+control_stalled_process(HealthProbe probe)
 {
-	return false;
+	return NULL;
 }
 
 void

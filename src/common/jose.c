@@ -85,7 +85,9 @@ static const JwsAlg algs[] = {
 static Bytes encode_pem(EVP_PKEY *pkey, bool is_private);
 static Bytes copy_bytes(const void *data, size_t len);
 static void wipe_and_free(const void *data, size_t len);
-static json_t *load_object(const uint8_t *text, size_t len, bool *is_ambiguous);
+static json_t *load_object(Jws *jws, Bytes text, bool *is_ambiguous);
+static void rewrite_big_integers(Bytes json, Buf *out);
+static size_t lexeme_len(const char *json);
 static size_t signature_bytes(const JwsAlg *alg, const Jwk *key);
 static bool libjwt_can_read(const Jws *jws, const JwsAlg *alg);
 static bool libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
@@ -245,14 +247,16 @@ jws_parse(Jws *jws, const char *text, size_t len)
 	jws->signature = parts[2];
 	jws->signature_bytes = lens[2];
 
-	jws->header = load_object(parts[0], lens[0], &is_ambiguous);
+	jws->header =
+		load_object(jws, bytes_make(parts[0], lens[0]), &is_ambiguous);
 	jws->is_jws = jws->header != NULL || is_ambiguous;
 	if (jws->header == NULL)
 		return is_ambiguous ? "the header has a member twice" :
 							  "the header is malformed";
 	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
 	jws->kid = json_string_value(json_object_get(jws->header, "kid"));
-	jws->claims = load_object(parts[1], lens[1], &is_ambiguous);
+	jws->claims =
+		load_object(jws, bytes_make(parts[1], lens[1]), &is_ambiguous);
 	return NULL;
 }
 
@@ -363,22 +367,80 @@ wipe_and_free(const void *data, size_t len)
 
 /*
  * Returns NULL unless the text is one JSON object.  jansson refuses zero bytes,
- * text that is not UTF-8, integers beyond 64 bits, and duplicate names; the
- * last sets *is_ambiguous.
+ * text that is not UTF-8, and duplicate names; the last sets *is_ambiguous.
  */
 static json_t *
-load_object(const uint8_t *text, size_t len, bool *is_ambiguous)
+load_object(Jws *jws, Bytes text, bool *is_ambiguous)
 {
 	json_error_t error;
-	json_t *value =
-		json_loadb((const char *) text, len, JSON_REJECT_DUPLICATES, &error);
+	json_t *value = json_loadb((const char *) text.data, text.len,
+							   JSON_REJECT_DUPLICATES, &error);
 
+	if (value == NULL && json_error_code(&error) == json_error_numeric_overflow)
+	{
+		Buf rewritten = {0};
+
+		rewrite_big_integers(text, &rewritten);
+		value = json_loadb((const char *) rewritten.data, rewritten.len,
+						   JSON_REJECT_DUPLICATES, &error);
+		buf_free(&rewritten);
+		jws->has_big_integers = true;
+	}
 	*is_ambiguous =
 		value == NULL && json_error_code(&error) == json_error_duplicate_key;
 	if (json_is_object(value))
 		return value;
 	json_decref(value);
 	return NULL;
+}
+
+/*
+ * Copy JSON text, and append ".0" to each integer beyond 64 bits.  jansson
+ * would refuse the whole text, and JSON_DECODE_INT_AS_REAL would also round the
+ * integers that matter.  Malformed text stays malformed.
+ */
+static void
+rewrite_big_integers(Bytes json, Buf *out)
+{
+	char *text = xcalloc(json.len + 1, 1);
+	size_t len;
+
+	memcpy(text, json.data, json.len);
+	for (const char *at = text; at < text + json.len; at += len)
+	{
+		char *end;
+
+		len = lexeme_len(at);
+		buf_append(out, at, len);
+		if (len == 1)
+			continue;
+		errno = 0;
+		(void) strtoll(at, &end, 10);
+		if (errno == ERANGE && end == at + len)
+			buf_append(out, ".0", 2);
+	}
+	free(text);
+}
+
+/*
+ * The length of the string or number at the start of a text that ends with a
+ * zero byte, or 1 for anything else.
+ */
+static size_t
+lexeme_len(const char *json)
+{
+	size_t len = strspn(json, "+-.0123456789Ee");
+
+	if (json[0] != '"')
+		return len > 0 ? len : 1;
+	for (len = 1; json[len] != '\0'; len++)
+	{
+		if (json[len] == '"')
+			return len + 1;
+		if (json[len] == '\\' && json[len + 1] != '\0')
+			len++;
+	}
+	return len;
 }
 
 /* RFC 7518, 3.4: an ECDSA signature is r and s, each as long as the curve. */
@@ -394,7 +456,8 @@ signature_bytes(const JwsAlg *alg, const Jwk *key)
 
 /*
  * libjwt 1.10 refuses each typ but JWT, also "at+jwt" of OAuth access tokens
- * (RFC 9068).  Its parser must not see claims that ours has refused.
+ * (RFC 9068), and big integers.  Its parser must not see claims that ours has
+ * refused.
  */
 static bool
 libjwt_can_read(const Jws *jws, const JwsAlg *alg)
@@ -402,6 +465,7 @@ libjwt_can_read(const Jws *jws, const JwsAlg *alg)
 	const char *typ = json_string_value(json_object_get(jws->header, "typ"));
 
 	return alg->libjwt_alg != JWT_ALG_INVAL && jws->claims != NULL &&
+		   !jws->has_big_integers &&
 		   (typ == NULL || strcasecmp(typ, "JWT") == 0);
 }
 

@@ -140,7 +140,7 @@ def test_faults():
     start_fails('1 GB', 'a hash that needs too much memory', 'ann:' + ARGON.replace('m=64', 'm=99999999'))
     start_fails('lines 1 and 3', 'a user twice', 'ann:*', 'bob:*', 'ann:*')
     start_fails('control character', 'a zero byte', 'ann:*\0')
-    start_fails('control character', 'a file of Windows', 'ann:*\r')
+    start_fails('control character', 'a carriage return within a line', 'ann:*\rbob:*')
     start_fails('a role is empty', 'an empty role', 'ann:*:a,,b')
     start_fails('a role is empty', 'a colon without roles', 'ann:*:')
     start_fails('nothing stands', 'no name', ':*')

@@ -159,11 +159,15 @@ def check_claims(key):
     TAP.equal([module.login(user='token', password=token()).result, module.login(user=token(), password='x').result,
                module.login(user='alice', password='secret').result], ['ok', 'ok', 'not mine'],
               'also as password or user name; other logins are left to other methods')
+    TAP.equal([module.login(user='token', password=token() + end).result for end in ('\n', '\r\n')], ['ok', 'ok'],
+              'and with the line end of its file')
     for name, changes, result, log in (
             ('expired', {'exp': now - 60}, 'refused', 'expired'),
             ('without exp', {'exp': None}, 'refused', '"exp"'),
             ('with exp as text', {'exp': str(now + 600)}, 'refused', '"exp"'),
             ('with exp beyond all time', {'exp': 1e300}, 'refused', '"exp"'),
+            ('with a 20-digit exp', {'exp': 10 ** 19}, 'refused', '"exp"'),
+            ('with a 20-digit number in another claim', {'id': 10 ** 19}, 'ok', ''),
             ('not valid yet', {'nbf': now + 60}, 'refused', '"nbf"'),
             ('made in the future', {'iat': now + 60}, 'refused', '"iat"'),
             ('for somebody else', {'aud': 'another'}, 'refused', '"aud"'),

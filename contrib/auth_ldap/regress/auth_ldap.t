@@ -267,7 +267,7 @@ def test_spellings(plain):
 
 def test_groups(plain):
     groups = {'uri': plain, 'group_basedn': 'ou=groups,dc=test', 'binddn': 'cn=service,dc=test',
-              'bindpasswd_file': write('bindpw', 'service-pw\n')}
+              'bindpasswd_file': write('bindpw', 'service-pw\r\n')}
     options = dict(USERS, **groups)
     check('groups are roles', options, 'Alice', 'alice-pw', 'ok: user alice, roles: admins readers')
     check('with a prefix', dict(options, role_prefix='read'), 'alice', 'alice-pw',

@@ -12,7 +12,7 @@ TAP = claviger.Tap()
 
 
 def test_logins():
-    module = Module('example', password_file=write('guests', 'welcome\nsecond line\n'), role='reader')
+    module = Module('example', password_file=write('guests', 'welcome\r\nsecond line\n'), role='reader')
     report = module.login('guest-ann', 'welcome')
     TAP.equal((report.result, report.user, report.is_stored, report.roles), ('ok', 'guest-ann', False, ['reader']),
               'a guest gets the role')

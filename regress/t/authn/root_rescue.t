@@ -37,10 +37,8 @@ def main():
     server.stop()
 
     TAP.equal(rescue(server.data, '')[0], 1, 'an empty password is refused')
-    status, text = rescue(server.data, 'new\r')
-    TAP.ok(status == 1 and 'carriage return' in text, 'so is a line from Windows, which root could not type', text)
     TAP.equal(rescue(server.dir, 'new')[0], 1, 'and a directory without a server')
-    status, text = rescue(server.data, 'new')
+    status, text = rescue(server.data, 'new\r')     # CR LF is not part of the password
     TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says when it works', text)
     with open(file) as request:
         TAP.ok('new' not in request.read() and os.stat(file).st_mode & 0o777 == 0o600,

@@ -60,7 +60,7 @@ class Session:
     def is_served(self):
         self.tls.sendall(REQUEST)
         answer = b''
-        while b'"health":"true"' not in answer:
+        while b'"health":' not in answer:       # "false" while the signer is stalled
             more = self.tls.recv(65536)
             if not more:
                 return False

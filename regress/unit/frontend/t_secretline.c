@@ -55,9 +55,10 @@ expect_refusal(Bytes contents, const char *words)
 static void
 test_one_line_at_a_time(void **state UNUSED)
 {
-	int fd = pipe_with(BYTES_LITERAL(" n\xc3\xb6u \nlast"));
+	int fd = pipe_with(BYTES_LITERAL(" n\xc3\xb6u \nWindows\r\nlast"));
 
 	expect_line(fd, " n\xc3\xb6u ");
+	expect_line(fd, "Windows");
 	expect_line(fd, "last");
 	close(fd);
 }
@@ -67,7 +68,7 @@ test_lines_that_nobody_can_type(void **state UNUSED)
 {
 	expect_refusal(BYTES_LITERAL(""), "empty");
 	expect_refusal(BYTES_LITERAL("\nsecond"), "empty");
-	expect_refusal(BYTES_LITERAL("a\r\n"), "carriage return");
+	expect_refusal(BYTES_LITERAL("a\r\r\n"), "carriage return");
 	expect_refusal(BYTES_LITERAL("a\0b\n"), "UTF-8");
 	expect_refusal(BYTES_LITERAL("n\xf6u\n"), "UTF-8");
 }

@@ -4,8 +4,9 @@
  *
  * Any client may call it, because a load balancer has no user.  Only one
  * service is registered: the whole server, whose name is the empty string.  The
- * response is always SERVING: while the store is not loaded, dispatch refuses
- * the request before it reaches this file.
+ * status is SERVING unless a process that clients need is stalled.  While the
+ * store is not loaded, dispatch refuses the request before it reaches this
+ * file.
  */
 #include "server.h"
 
@@ -14,15 +15,22 @@
 
 /* lib and utils */
 #include "lib/pbwire.h"
+#include "utils/clock.h"
 
 /* this layer and below */
 #include "command/command.h"
 #include "readpinned.h"
 #include "request/handler.h"
+#include "storage/ipc/control.h"
 
 #define SERVICE_UNKNOWN \
 	GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
 #define SERVING GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING
+#define NOT_SERVING \
+	GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING
+
+/* how often a Watch checks whether the status has changed */
+#define WATCH_POLL_MS 1000
 
 enum
 {
@@ -34,6 +42,9 @@ enum
 	MAP_VALUE = 2
 };
 
+static ReqResult send_changed_status(Request *req);
+static void send_status(Request *req, uint32_t status);
+static uint32_t current_status(void);
 static ReqResult serve_read(Request *req);
 static ErrCode read_response(Request *req, const StoreVersion *v);
 static ErrCode check_response(Request *req, const StoreVersion *v);
@@ -59,9 +70,9 @@ command_health_read(Request *req)
 }
 
 /*
- * Send the status once and keep the stream open.  The status does not change
- * while the connection exists.  The stream stays open for an unknown service
- * too, because by the protocol the service may be registered later.
+ * Send the status now and whenever it changes.  The stream stays open for an
+ * unknown service too, because by the protocol the service may be registered
+ * later.
  */
 ReqResult
 command_health_watch(Request *req)
@@ -69,7 +80,6 @@ command_health_watch(Request *req)
 	const Grpc__Health__V1__HealthCheckRequest *message = req->message;
 	AccessList access;
 	ErrCode error;
-	Buf fields;
 
 	required_init(&access, req->mcx);
 	required_add(&access, NEED_NOBODY);
@@ -77,11 +87,46 @@ command_health_watch(Request *req)
 	store_unpin();
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	buf_init(&fields, req->mcx);
-	pbwire_put_uint(&fields, CHECK_STATUS,
-					message->service[0] == '\0' ? SERVING : SERVICE_UNKNOWN);
+	if (message->service[0] != '\0')
+	{
+		send_status(req, SERVICE_UNKNOWN);
+		return request_park(req);
+	}
+	req->handler.state = mcx_alloc0(req->mcx, sizeof(uint32_t));
+	return send_changed_status(req);
+}
+
+/* The timer of a Watch.  The handler's state is the last status sent, or 0. */
+static ReqResult
+send_changed_status(Request *req)
+{
+	uint32_t *sent = req->handler.state;
+	uint32_t status = current_status();
+
+	if (status != *sent)
+		send_status(req, status);
+	*sent = status;
+	return request_wait_until(req, clock_monotonic_ms() + WATCH_POLL_MS,
+							  send_changed_status);
+}
+
+/* Send one message of a Watch. */
+static void
+send_status(Request *req, uint32_t status)
+{
+	Buf fields = {0};
+
+	pbwire_put_uint(&fields, CHECK_STATUS, status);
 	request_send(req, &fields);
-	return request_park(req);
+	buf_free(&fields);
+}
+
+/* The status of the server as a whole. */
+static uint32_t
+current_status(void)
+{
+	return control_stalled_process(PROBE_READINESS) == NULL ? SERVING :
+															  NOT_SERVING;
 }
 
 static ReqResult
@@ -107,7 +152,7 @@ check_response(Request *req, const StoreVersion *v)
 
 	if (message->service[0] != '\0')
 		return ERR_HEALTH_UNKNOWN_SERVICE;
-	pbwire_put_uint(&req->response.body, CHECK_STATUS, SERVING);
+	pbwire_put_uint(&req->response.body, CHECK_STATUS, current_status());
 	return ERR_NONE;
 }
 
@@ -119,7 +164,7 @@ list_response(Request *req, const StoreVersion *v)
 
 	buf_init(&status, req->mcx);
 	buf_init(&entry, req->mcx);
-	pbwire_put_uint(&status, CHECK_STATUS, SERVING);
+	pbwire_put_uint(&status, CHECK_STATUS, current_status());
 	pbwire_put_bytes_always(&entry, MAP_KEY, BYTES_EMPTY);
 	pbwire_put_bytes_always(&entry, MAP_VALUE, buf_bytes(&status));
 	pbwire_put_bytes_always(&req->response.body, LIST_STATUSES,

@@ -40,6 +40,7 @@
 #include "request/handler.h"
 #include "request/recvlimit.h"
 #include "request/rpcstats.h"
+#include "request/status.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/mvcc/vlog.h"
@@ -299,8 +300,8 @@ check_create(WatchStream *stream, const StoreVersion *v,
 	required_init(&access, request_scratch(req));
 	required_add_range(&access, NEED_READ, range);
 	error = request_authorize(req, v, &access);
-	/* end the stream, so that the client resumes it at another member */
-	if (error == ERR_NO_LEADER)
+	/* A refusal is final for the client, but it resumes a stream that fails. */
+	if (error != ERR_NONE && err_info(error)->grpc_code == GRPC_UNAVAILABLE)
 		(void) request_fail(req, error);
 	if (error != ERR_NONE)
 		return reason_of(error);
@@ -508,8 +509,15 @@ on_ended(Watch *watch, const StoreVersion *v, ErrCode error)
 	StreamWatch *sw = (StreamWatch *) watch;
 	WatchStream *stream = sw->stream;
 
+	/*
+	 * clientv3, which identifies itself by its API version, drops the reason
+	 * for canceling a running watch.  It does report why it cannot resume one.
+	 */
+	if (error == ERR_PERMISSION_DENIED &&
+		stream->req->protocol.client_api_version.len > 0)
+		error = ERR_RESUME_WATCHES;
 	/* end the whole stream, so that the client logs in again and resumes */
-	if (error == ERR_TOKEN_REVOKED)
+	if (error == ERR_TOKEN_REVOKED || error == ERR_RESUME_WATCHES)
 	{
 		watch_take_out(sw);
 		request_resume(stream->req, request_fail(stream->req, error));

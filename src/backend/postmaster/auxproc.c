@@ -5,6 +5,7 @@
  * One entry for each line of storage/ipc/auxlist.h.  An auxiliary process
  * changes nothing by itself, so its death is like a backend's: the slot is
  * freed, and a new process finds out from the store what there is to do.
+ * For the same reason a process that stalls is simply killed.
  */
 #include "server.h"
 
@@ -28,6 +29,7 @@
 #include "bgworker/adminworker.h"
 #include "console/memberrows.h"
 #include "datakeys.h"
+#include "heartbeat.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -36,6 +38,10 @@
 #define PAUSE_MIN_MS 100
 /* a process that has run for so long is started again at once */
 #define LIFE_LONG_MS 60000
+/* A process that has lost so much time is stalled, */
+#define AUX_STALL_MS 3000
+/* and by default it is replaced after so much. */
+#define AUX_REPLACE_MS 5000
 
 typedef struct AuxProc
 {
@@ -43,20 +49,33 @@ typedef struct AuxProc
 	void (*main)(const AuxiliaryStart *start);
 	pid_t pid; /* 0: not there */
 	int64_t started_ms;
-	int64_t due_ms;		/* not before; 0: at once */
-	int64_t stopped_ms; /* how long it has been seen stopped */
-	int64_t pause_ms;	/* the last one */
+	int64_t due_ms;	  /* not before; 0: at once */
+	int64_t pause_ms; /* the last one */
 	int64_t pause_max_ms;
+	bool is_essential;
+
+	/* of the current process */
+	int slot;
+	uint32_t heartbeats; /* at the last check */
+	int64_t cpu_ms;		 /* likewise */
+	int64_t lost_ms;	 /* since its last heartbeat; see heartbeat_lost_ms() */
+
+	int64_t outage_ms; /* the same, but it continues across restarts */
 } AuxProc;
 
 static AuxProc procs[AUX_COUNT] = {
-#define AUXILIARY(symbol, name_, main_fn, pause_max) \
-	{.name = name_, .main = main_fn, .pause_max_ms = pause_max},
+#define AUXILIARY(symbol, name_, main_fn, pause_max, essential) \
+	{.name = name_, \
+	 .main = main_fn, \
+	 .pause_max_ms = pause_max, \
+	 .is_essential = essential},
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 };
 
 static bool is_needed(const AuxProc *proc);
+static void check_progress(AuxProc *proc);
+static void set_outage(AuxProc *proc, int64_t outage_ms);
 static void start(AuxProc *proc);
 static void fail(AuxProc *proc);
 
@@ -91,12 +110,9 @@ auxproc_next_start_ms(void)
 	return (int) next;
 }
 
-/*
- * Each check counts as one interval, so that a postmaster that was stopped
- * itself does not charge that time to its children.
- */
+/* A process that waits for its restart makes no progress either. */
 void
-auxproc_replace_stopped(int64_t timeout_ms)
+auxproc_check_progress(void)
 {
 	static int64_t next_check_ms;
 	int64_t now = clock_monotonic_ms();
@@ -104,21 +120,28 @@ auxproc_replace_stopped(int64_t timeout_ms)
 	if (now < next_check_ms)
 		return;
 	next_check_ms = now + STALL_CHECK_MS;
-	if (timeout_ms > 0 && timeout_ms < STALL_MS)
-		timeout_ms = STALL_MS;
-	for (int i = 0; i < AUX_COUNT; i++)
+	for (AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
 	{
-		AuxProc *proc = &procs[i];
-
-		proc->stopped_ms = proc->pid != 0 && pmchild_is_stopped(proc->pid) ?
-							   proc->stopped_ms + STALL_CHECK_MS :
-							   0;
-		if (timeout_ms == 0 || proc->stopped_ms < timeout_ms)
-			continue;
-		elog_error("ending the stopped %s, to replace it", proc->name);
-		pmchild_signal_process(proc->pid, SIGKILL);
-		proc->stopped_ms = 0;
+		if (proc->pid != 0)
+			check_progress(proc);
+		else
+			set_outage(proc,
+					   is_needed(proc) ? proc->outage_ms + STALL_CHECK_MS : 0);
 	}
+}
+
+/* Liveness fails later than readiness, after a replacement has been tried. */
+const char *
+auxproc_find_stalled(HealthProbe probe)
+{
+	int64_t limit_ms = probe == PROBE_LIVENESS ? STALL_MS : AUX_STALL_MS;
+
+	for (const AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
+	{
+		if (proc->is_essential && proc->outage_ms >= limit_ms)
+			return proc->name;
+	}
+	return NULL;
 }
 
 /*
@@ -139,7 +162,10 @@ auxproc_on_exit(const Child *child, int status, bool is_running)
 	proc->pid = 0;
 	proc->due_ms = 0;
 	if (!is_running)
+	{
+		proc->outage_ms = 0;
 		return;
+	}
 	if (WIFSIGNALED(status))
 		elog_warning("%s was ended by signal %d", proc->name, WTERMSIG(status));
 	else
@@ -175,6 +201,47 @@ is_needed(const AuxProc *proc)
 	if (proc == &procs[AUX_LOGGER])
 		return elog_pipe_end() >= 0;
 	return atomic_load(&raftstatus_get()->is_ready);
+}
+
+/* Account for one interval, and kill a process that has lost too much time. */
+static void
+check_progress(AuxProc *proc)
+{
+	int64_t timeout_ms =
+		watchdog_timeout_ms(guc_worker_stall_timeout, AUX_REPLACE_MS);
+	uint32_t heartbeats = atomic_load(&control_slot(proc->slot)->heartbeats);
+	int64_t last_cpu_ms = proc->cpu_ms;
+	int64_t lost_ms;
+
+	Assert(proc->pid != 0);
+	proc->cpu_ms = heartbeat_cpu_ms(proc->pid);
+	if (heartbeats != proc->heartbeats)
+	{
+		proc->heartbeats = heartbeats;
+		proc->lost_ms = 0;
+		set_outage(proc, 0);
+		return;
+	}
+	lost_ms = heartbeat_lost_ms(heartbeat_run_state(proc->pid),
+								proc->cpu_ms - last_cpu_ms);
+	proc->lost_ms += lost_ms;
+	set_outage(proc, proc->outage_ms + lost_ms);
+	if (timeout_ms == 0 || proc->lost_ms < timeout_ms)
+		return;
+	elog_error("killing the stalled %s, to replace it", proc->name);
+	pmchild_signal_process(proc->pid, SIGKILL);
+	proc->lost_ms = 0;
+}
+
+/* Set the length of the outage, and log the beginning or end of a stall. */
+static void
+set_outage(AuxProc *proc, int64_t outage_ms)
+{
+	if (proc->outage_ms < AUX_STALL_MS && outage_ms >= AUX_STALL_MS)
+		elog_warning("the %s makes no progress", proc->name);
+	if (proc->outage_ms >= AUX_STALL_MS && outage_ms < AUX_STALL_MS)
+		elog_info("the %s makes progress again", proc->name);
+	proc->outage_ms = outage_ms;
 }
 
 /* On failure the next attempt comes after a pause. */
@@ -237,7 +304,9 @@ start(AuxProc *proc)
 		return;
 	}
 	proc->pid = pid;
-	proc->stopped_ms = 0;
+	proc->slot = slot;
+	proc->heartbeats = 0;
+	proc->cpu_ms = proc->lost_ms = 0;
 	proc->started_ms = clock_monotonic_ms();
 	pmchild_add(CHILD_AUXILIARY, pid, slot);
 }

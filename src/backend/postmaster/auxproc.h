@@ -13,6 +13,7 @@
 
 #include "postmaster/pmchild.h"
 #include "storage/ipc/auxprocess.h"
+#include "storage/ipc/control.h"
 
 /* fork those that are not there and whose time has come; PM_RUNNING only */
 extern void auxproc_start_due(void);
@@ -21,10 +22,13 @@ extern void auxproc_start_due(void);
 extern int auxproc_next_start_ms(void);
 
 /*
- * End those that a signal has stopped for timeout_ms (0: never), so that others
- * are started.  To be called once a second or more often.
+ * Detect stalled processes, and kill them after worker_stall_timeout, so that
+ * others are started.  To be called once a second or more often.
  */
-extern void auxproc_replace_stopped(int64_t timeout_ms);
+extern void auxproc_check_progress(void);
+
+/* The name of an essential process whose stall fails the probe, or NULL. */
+extern const char *auxproc_find_stalled(HealthProbe probe);
 
 /* a child of kind CHILD_AUXILIARY is gone; is_running: it should not be */
 extern void auxproc_on_exit(const Child *child, int status, bool is_running);

@@ -184,6 +184,7 @@ static void check_worker_ready(void);
 static void note_waiting(void);
 static void note_policy_mismatch(void);
 static void watch_worker(void);
+static void publish_health(void);
 static void report_listeners(void);
 static void on_signals(void);
 static void on_child_exits(void);
@@ -670,7 +671,7 @@ run_loop(void)
 		int ready[WAITSET_READY];
 		int n = waitset_wait(waitset, wait_timeout_ms(), ready);
 
-		if (!control_worker_is_stalled())
+		if (control_stalled_process(PROBE_LIVENESS) == NULL)
 			sdnotify_ping(clock_monotonic_ms());
 		for (int i = 0; i < n; i++)
 		{
@@ -687,10 +688,11 @@ run_loop(void)
 		{
 			admission_work(state == PM_RUNNING);
 			auxproc_start_due();
-			auxproc_replace_stopped(guc_worker_stall_timeout);
+			auxproc_check_progress();
 			if (tlsreload_on_timer())
 				recheck_clients();
 			watch_worker();
+			publish_health();
 			oom_evict();
 		}
 		if (state == PM_STOPPING_AUXILIARIES)
@@ -841,8 +843,9 @@ watch_worker(void)
 	};
 
 	Assert(is_admitting());
-	switch (watchdog_check(&stall_watch, &progress, clock_monotonic_ms(),
-						   guc_worker_stall_timeout))
+	switch (watchdog_check(
+		&stall_watch, &progress, clock_monotonic_ms(),
+		watchdog_timeout_ms(guc_worker_stall_timeout, STALL_REPLACE_MS)))
 	{
 		case STALL_NONE:
 			return;
@@ -880,7 +883,16 @@ watch_worker(void)
 				"in the kernel");
 			break;
 	}
-	control_note_worker_stalled(stall_watch.is_stalled);
+}
+
+/* Tell the health checks which process is stalled, if any. */
+static void
+publish_health(void)
+{
+	for (HealthProbe probe = 0; probe < PROBE_COUNT; probe++)
+		control_note_stalled_process(probe, stall_watch.is_stalled ?
+												"raft worker" :
+												auxproc_find_stalled(probe));
 }
 
 static void

@@ -82,6 +82,18 @@ watchdog_check(Watchdog *watch, const WorkerProgress *progress, int64_t now_ms,
 	return STALL_OVER;
 }
 
+/*
+ * The time after which a stalled process is replaced (0: never), given the
+ * value of worker_stall_timeout and the default for that kind of process.
+ */
+int64_t
+watchdog_timeout_ms(int64_t setting_ms, int64_t default_ms)
+{
+	if (setting_ms < 0)
+		return default_ms;
+	return setting_ms > 0 && setting_ms < STALL_MS ? STALL_MS : setting_ms;
+}
+
 /* The counts are odd during an operation; is the same one still running? */
 static bool
 is_stuck(uint64_t last, uint64_t now)

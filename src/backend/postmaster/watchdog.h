@@ -12,6 +12,8 @@
 #define STALL_CHECK_MS 1000
 /* a worker that shows no progress for so long is stalled */
 #define STALL_MS 10000
+/* by default it is replaced after so long */
+#define STALL_REPLACE_MS 60000
 
 /* A copy of what the worker's threads count in RaftStatus. */
 typedef struct WorkerProgress
@@ -52,5 +54,7 @@ typedef struct Watchdog
 extern StallEvent watchdog_check(Watchdog *watch,
 								 const WorkerProgress *progress, int64_t now_ms,
 								 int64_t timeout_ms);
+
+extern int64_t watchdog_timeout_ms(int64_t setting_ms, int64_t default_ms);
 
 #endif /* POSTMASTER_WATCHDOG_H */

@@ -18,7 +18,8 @@
  *
  * A member that is cut off serves what its own state permits, but keys only
  * within auth_max_staleness.  It cannot know that a refusal is right, so it
- * answers "no leader" instead, and the client tries another member.
+ * answers "no leader" instead, and the client takes its reads and streams to
+ * another member (see must_hide_no_leader() in settle.c).
  */
 #include "server.h"
 

@@ -34,6 +34,7 @@ static uint64_t response_bytes;
 static bool goes_on(Request *req);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
+static bool must_hide_no_leader(const Request *req);
 static void count_failure(ErrCode error);
 
 /*
@@ -121,6 +122,8 @@ finish(Request *req)
 	}
 	if (has_missed_leader(req))
 		request_fail(req, ERR_NO_LEADER);
+	else if (must_hide_no_leader(req))
+		request_fail(req, ERR_STREAM_NO_LEADER);
 	/* a write that may have been committed keeps its result */
 	if (req->pending.nproposals == 0 && withdrawal_has_begun())
 		request_fail(req, ERR_CONNECTION_WITHDRAWN);
@@ -161,6 +164,18 @@ has_missed_leader(const Request *req)
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
 			req->rpc->id == RPC_CLUSTER_MEMBER_PROMOTE) &&
 		   atomic_load(&raftstatus_get()->leader_id) == 0;
+}
+
+/*
+ * On a stream, clients take etcd's text for "no leader" as the answer to
+ * WithRequireLeader, and give up.  They resume after any other Unavailable.
+ * Whether they repeat a unary call does not depend on that text.
+ */
+static bool
+must_hide_no_leader(const Request *req)
+{
+	return req->response.error == ERR_NO_LEADER && request_is_stream(req) &&
+		   !req->protocol.require_leader;
 }
 
 /*

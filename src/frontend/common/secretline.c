@@ -4,8 +4,7 @@
  *
  * The bytes are read one by one, so that no copy stays in a buffer of the C
  * library.  A line is refused if its owner could not log in with it: etcd's API
- * carries passwords as UTF-8, and nobody types the carriage return that an
- * editor on Windows adds.
+ * carries passwords as UTF-8.  A line may end with LF or CR LF.
  */
 #include "server.h"
 
@@ -25,13 +24,15 @@ static const char *find_fault(Bytes line);
 char *
 secretline_read(int fd, const char **why)
 {
-	char *line = xmalloc(SECRETLINE_MAX_BYTES + 1);
+	char *line = xmalloc(SECRETLINE_MAX_BYTES + 2);
 	size_t len = 0;
 	ssize_t n = 0;
 
-	while (len <= SECRETLINE_MAX_BYTES && (n = read(fd, line + len, 1)) == 1 &&
-		   line[len] != '\n')
+	/* the longest line may be followed by CR LF */
+	while (len < SECRETLINE_MAX_BYTES + 2 &&
+		   (n = read(fd, line + len, 1)) == 1 && line[len] != '\n')
 		len++;
+	len = bytes_strip_line_end(bytes_make(line, len)).len;
 	*why = n < 0 ? strerror(errno) : find_fault(bytes_make(line, len));
 	if (*why != NULL)
 	{
@@ -70,6 +71,6 @@ find_fault(Bytes line)
 	if (!utf8_is_text(line))
 		return "the first line is not text in UTF-8";
 	if (line.data[line.len - 1] == '\r')
-		return "the first line ends with a carriage return";
+		return "the first line ends with several carriage returns";
 	return NULL;
 }

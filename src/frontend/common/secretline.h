@@ -9,11 +9,11 @@
 #define SECRETLINE_MAX_BYTES 32768
 
 /*
- * Read one line, and no byte behind it.  Returns the line without its newline;
+ * Read one line, and no byte behind it.  Returns the line without its line end;
  * the caller ends it with secret_free().  *why is NULL then.
  *
  * Returns NULL if the line cannot be read, is empty or too long, is not UTF-8
- * without zero bytes, or ends with a carriage return.  *why then has the
+ * without zero bytes, or ends with several carriage returns.  *why then has the
  * reason, which quotes nothing of the line.
  */
 extern char *secretline_read(int fd, const char **why);

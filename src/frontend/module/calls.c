@@ -38,7 +38,8 @@ struct ClavLogin
 	char *user;
 	char *canonical_user; /* "": the same */
 	char *password;
-	char *token; /* from the metadata; "": none */
+	char *token;				   /* NULL: none */
+	ModuleCredential token_source; /* 0: the metadata */
 	char *address;
 };
 
@@ -78,6 +79,7 @@ static MemContext *mcx; /* of the request */
 static char *explanation;
 static uint64_t naudited; /* requests of the packet */
 
+static void find_token(const ModuleRequest *request, ClavLogin *login);
 static ClavResult call(const ClavModule *module, const ModuleRequest *request,
 					   const ClavLogin *login, ClavGrant *grant);
 static void report_policy(const ClavModule *module,
@@ -129,9 +131,9 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		.user = text_of(request->user),
 		.canonical_user = text_of(request->canonical_user),
 		.password = text_of(request->password),
-		.token = text_of(request->token),
 		.address = text_of(request->address),
 	};
+	find_token(request, &login);
 	buf_init(&roles, mcx);
 	explanation = NULL;
 	result = call(module, request, &login, &grant);
@@ -159,10 +161,8 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		report.roles = buf_bytes(&roles);
 		report.expires_s = grant.expires_s;
 		report.recheck_s = grant.recheck_s;
-		if (grant.is_by_token && clav_login_token(&login) == login.password)
-			report.n = MODULE_TOKEN_AS_PASSWORD;
-		else if (grant.is_by_token && clav_login_token(&login) == login.user)
-			report.n = MODULE_TOKEN_AS_NAME;
+		if (grant.is_by_token)
+			report.n = login.token_source;
 	}
 	else if (result == CLAV_REFUSED && grant.user != NULL &&
 			 strlen(grant.user) <= MAX_NAME_BYTES)
@@ -170,11 +170,34 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 	report.text = bytes_from_cstr(explanation);
 	send_report(&report);
 	secret_wipe(login.password, strlen(login.password));
-	secret_wipe(login.token, strlen(login.token));
+	if (login.token != NULL)
+		secret_wipe(login.token, strlen(login.token));
 	/* the name may be a token */
 	secret_wipe(login.user, strlen(login.user));
 	mcx_destroy(mcx);
 	return result;
+}
+
+/*
+ * Set the token of a login that may have one.  Clients often send the whole
+ * content of a token file, so a line end is removed.  The password stays as it
+ * is.
+ */
+static void
+find_token(const ModuleRequest *request, ClavLogin *login)
+{
+	if (request->token.len > 0)
+		login->token = text_of(request->token);
+	else if (strcmp(login->user, "token") == 0)
+	{
+		login->token = text_of(bytes_strip_line_end(request->password));
+		login->token_source = MODULE_TOKEN_AS_PASSWORD;
+	}
+	else if (strlen(login->user) >= MODULE_MIN_TOKEN_CHARS)
+	{
+		login->token = text_of(bytes_strip_line_end(request->user));
+		login->token_source = MODULE_TOKEN_AS_NAME;
+	}
 }
 
 /* A module without a function for a hook permits the request. */
@@ -395,11 +418,7 @@ clav_login_password(const ClavLogin *login)
 const char *
 clav_login_token(const ClavLogin *login)
 {
-	if (login->token[0] != '\0')
-		return login->token;
-	if (strcmp(login->user, "token") == 0)
-		return login->password;
-	return strlen(login->user) >= MODULE_MIN_TOKEN_CHARS ? login->user : NULL;
+	return login->token;
 }
 
 const char *

@@ -375,8 +375,7 @@ read_secret(void)
 
 	if (fgets(line, sizeof(line), stdin) == NULL)
 		line[0] = '\0';
-	line[strcspn(line, "\n")] = '\0';
-	return bytes_from_cstr(line);
+	return bytes_strip_line_end(bytes_from_cstr(line));
 }
 
 /* Print a report in place of sending it to a server. */

@@ -66,7 +66,8 @@ extern bool jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason,
 typedef struct Jws
 {
 	/* for the caller; only jws_verify() shows that they can be trusted */
-	bool is_jws; /* false: the text is a token of another kind */
+	bool is_jws;		   /* false: the text is a token of another kind */
+	bool has_big_integers; /* beyond 64 bits; they have become real numbers */
 	json_t *header;
 	json_t *claims;	 /* NULL unless an object with unique names */
 	const char *alg; /* of the header; NULL unless a string */

@@ -144,7 +144,7 @@ extern const char *clav_login_canonical_user(const ClavLogin *login);
  * The token, if this may be one: from the metadata, the password of the user
  * name "token", or the user name itself.  NULL if the user name is too short
  * for that.  The module checks whether it is a token of its kind, and returns
- * CLAV_NOT_MINE if not.
+ * CLAV_NOT_MINE if not.  A line end after the token has been removed.
  */
 extern const char *clav_login_token(const ClavLogin *login);
 

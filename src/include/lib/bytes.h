@@ -104,6 +104,17 @@ bytes_equal_nocase(Bytes a, const char *s)
 		   (a.len == 0 || strncasecmp((const char *) a.data, s, a.len) == 0);
 }
 
+/* The text without the LF, CR LF or CR at its end, if there is one. */
+static inline Bytes
+bytes_strip_line_end(Bytes text)
+{
+	if (text.len > 0 && text.data[text.len - 1] == '\n')
+		text.len--;
+	if (text.len > 0 && text.data[text.len - 1] == '\r')
+		text.len--;
+	return text;
+}
+
 /* The value of a hexadecimal digit; -1: it is none. */
 static inline int
 hex_digit(uint8_t c)

@@ -102,7 +102,7 @@ GUC_INT(checkpoint_interval, 30000, 100, 3600000, "ms", GUC_START, "Longest time
 GUC_INT(max_leases_per_user, 0, 0, INT32_MAX, "", GUC_RELOAD, "Leases that a user without the role root may have; 0 means one for each 8 KiB of the quota, at most a million.")
 GUC_INT(lease_checkpoint_interval, 300000, 1000, 86400000, "ms", GUC_RELOAD, "Time without a keepalive after which the rest of a lease is noted in the log.")
 GUC_INT(worker_restart_pause, 5000, 0, 60000, "ms", GUC_RELOAD, "Longest pause before a raft worker that ends again and again is started anew.")
-GUC_INT(worker_stall_timeout, 60000, 0, 86400000, "ms", GUC_RELOAD, "Time after which a raft worker or an auxiliary process that has been stopped is replaced, 10 s at least; 0 means never.")
+GUC_INT(worker_stall_timeout, -1, -1, 86400000, "ms", GUC_RELOAD, "Time after which a stalled raft worker or auxiliary process is replaced, 10 s at least; 0 means never, and -1 means 60 s for the raft worker and 5 s for the others.")
 GUC_INT(persist_queue_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Bytes that may wait to be written to the tables.")
 GUC_INT(snapshot_send_rate, 536870912, 65536, INT64_MAX, "bytes", GUC_RELOAD, "Bytes a second at which a snapshot is sent to a member that lags or joins.")
 GUC_INT(corrupt_check_time, 300000, 0, INT32_MAX, "ms", GUC_RELOAD, "Time between corruption checks, which compare the members of a cluster; 0 means that this member requests none, not even after its start.")

@@ -253,6 +253,7 @@ craft_text(const char *header, const char *claims)
 }
 
 #define HS256_HEADER "{\"alg\":\"HS256\",\"typ\":\"JWT\"}"
+#define BIG "12345678901234567890"
 #define GOOD_CLAIMS "{\"exp\":1700000300,\"revision\":7,\"username\":\"alice\"}"
 
 /* ---- tests ---- */
@@ -593,7 +594,11 @@ test_claims_refused(void **state)
 		{"{\"username\":\"a\",\"revision\":7.0}", REVISION},
 		{"{\"username\":\"a\",\"revision\":7e0}", REVISION},
 		{"{\"username\":\"a\",\"revision\":-1}", REVISION},
-		{"{\"username\":\"a\",\"revision\":9223372036854775808}", MALFORMED},
+		{"{\"username\":\"a\",\"revision\":9223372036854775808}", REVISION},
+		{"{\"username\":\"a\",\"revision\":7,\"exp\":" BIG "}", EXP},
+		{"{\"id\":" BIG ",\"id\":1}", MALFORMED},
+		{"{\"id\":" BIG ",\"a\":0" BIG "}", MALFORMED},
+		{"{\"id\":" BIG ",\"a\":\"\\", MALFORMED},
 		{"{\"username\":\"a\",\"revision\":1e999}", MALFORMED},
 		{"{\"username\":\"a\",\"revision\":7,\"exp\":\"1700000300\"}", EXP},
 		{"{\"username\":\"a\",\"revision\":7,\"exp\":null}", EXP},
@@ -640,6 +645,42 @@ test_claims_refused(void **state)
 		craft_text(HS256_HEADER,
 				   "{\"exp\":1700000300,\"revision\":7,\"username\":\"alice\","
 				   "\"nbf\":1700000000,\"iat\":1800000000,\"aud\":[\"x\"]}"));
+	token_jwt_close(provider);
+}
+
+/* A big integer changes neither other numbers nor digits in strings. */
+static void
+test_big_integers(void **state)
+{
+	JwtProvider *provider = open_kind("HS256", "hmac");
+	char *token = craft_text(
+		"{\"alg\":\"HS256\",\"n\":" BIG "}",
+		"{\"a\\\\\":[" BIG ", -" BIG ",0." BIG "," BIG "e1,true],"
+		"\"username\":\"\\\"" BIG "\",\"revision\":9223372036854775807}");
+	JwtClaims claims;
+	const char *why;
+
+	assert_true(
+		token_jwt_verify(provider, bytes_from_cstr(token), NOW, &claims, &why));
+	assert_true(
+		bytes_equal_cstr(bytes_make(claims.user, claims.user_len), "\"" BIG));
+	assert_int_equal(claims.revision, INT64_MAX);
+	token_jwt_close(provider);
+}
+
+/* As in etcd, a line end is part of the secret.  The refusal says so. */
+static void
+test_secret_with_line_end(void **state)
+{
+	static const char secret[] = SECRET "\r\n";
+	JwtProvider *provider;
+
+	write_file("line.pem", secret, strlen(secret));
+	provider = open_provider("jwt,priv-key=line.pem,sign-method=HS256");
+	assert_good(provider, craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
+								strlen(GOOD_CLAIMS), secret, strlen(secret)));
+	assert_refused(provider, craft_text(HS256_HEADER, GOOD_CLAIMS),
+				   "the issuer omits the line end of the HMAC secret");
 	token_jwt_close(provider);
 }
 
@@ -1091,6 +1132,8 @@ main(void)
 		cmocka_unit_test(test_forms_refused),
 		cmocka_unit_test(test_headers_refused),
 		cmocka_unit_test(test_claims_refused),
+		cmocka_unit_test(test_big_integers),
+		cmocka_unit_test(test_secret_with_line_end),
 		cmocka_unit_test(test_public_key_is_no_secret),
 		cmocka_unit_test(test_jose_refuses_confused_keys),
 		cmocka_unit_test(test_clocks_differ),

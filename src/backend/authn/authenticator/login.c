@@ -300,10 +300,17 @@ send_refusal(PasswordWork *work)
 {
 	if (work->error == ERR_AUTH_FAILED)
 	{
+		Bytes password = buf_bytes(&work->secret);
+		const char *hint =
+			bytes_strip_line_end(password).len == password.len ?
+				NULL :
+				"The password has a line end, which is ignored only after a token.";
+
 		counter_add(COUNTER_LOGINS_FAILED, 1);
 		/* quoted, so that a name cannot imitate the rest of the line */
-		elog_warning("login of user %s from %s failed",
-					 quote_text(work->mcx, loggable_name(work)), work->peer);
+		elog_write(LOG_LEVEL_WARNING, NULL, hint,
+				   "login of user %s from %s failed",
+				   quote_text(work->mcx, loggable_name(work)), work->peer);
 	}
 	authreply_send_error(&work->requester, work->error);
 	end_work(work);
@@ -1052,6 +1059,8 @@ make_token(PasswordWork *work)
 		credential->is_known = true;
 		return ERR_NONE;
 	}
+	/* the module has checked the token without its line end */
+	work->token.len = bytes_strip_line_end(buf_bytes(&work->token)).len;
 	if (work->token.len == 0)
 		return ERR_AUTH_FAILED;
 	*credential = fingerprint_token(buf_bytes(&work->token));

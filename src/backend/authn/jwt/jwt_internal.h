@@ -47,6 +47,9 @@ typedef struct JwtKeys
 	uint32_t nkeys;
 	Jwk *private_key;	 /* NULL: verify only */
 	uint32_t private_at; /* index of its public key in keys */
+
+	/* NULL, or an HMAC secret without its line end, to explain a refusal */
+	Jwk *stripped_secret;
 } JwtKeys;
 
 /*

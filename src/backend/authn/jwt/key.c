@@ -134,6 +134,7 @@ token_jwt_unload_keys(JwtKeys *keys)
 	for (uint32_t i = 0; i < keys->nkeys; i++)
 		jwk_free(keys->keys[i].jwk);
 	jwk_free(keys->private_key);
+	jwk_free(keys->stripped_secret);
 	memset(keys, 0, sizeof(*keys));
 }
 
@@ -147,6 +148,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	PemPart part;
 	EVP_PKEY *pkey = NULL;
 	bool is_public = false;
+	Bytes stripped;
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 
 	if (!read_file(file))
@@ -175,6 +177,9 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	set_kid(&keys->keys[keys->nkeys], hash);
 	keys->keys[keys->nkeys++].jwk = jwk_from_secret(file->data, file->len);
 	keys->private_key = jwk_from_secret(file->data, file->len);
+	stripped = bytes_strip_line_end(bytes_make(file->data, file->len));
+	if (stripped.len < file->len)
+		keys->stripped_secret = jwk_from_secret(stripped.data, stripped.len);
 	return true;
 }
 

@@ -39,6 +39,8 @@ struct JwtProvider
 static const char *check_token(const JwtProvider *provider, const Jws *jws,
 							   int64_t now_s, JwtClaims *claims);
 static bool check_signature(const JwtProvider *provider, const Jws *jws);
+static const char *explain_bad_signature(const JwtProvider *provider,
+										 const Jws *jws);
 static const char *read_claims(const json_t *object, int64_t now_s,
 							   JwtClaims *claims);
 static bool read_method(const json_t *object, LoginMethod *method);
@@ -186,7 +188,7 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 	if (why != NULL)
 		return why;
 	if (!check_signature(provider, jws))
-		return "the signature is not that of a known key";
+		return explain_bad_signature(provider, jws);
 	if (jws->claims == NULL)
 		return "the claims are malformed";
 	claims->is_verify_only = !token_jwt_can_sign(provider);
@@ -215,6 +217,20 @@ check_signature(const JwtProvider *provider, const Jws *jws)
 			return true;
 	}
 	return false;
+}
+
+/*
+ * Why check_signature() has failed.  Many tools drop the line end when they
+ * read a secret from a file, but etcd does not.
+ */
+static const char *
+explain_bad_signature(const JwtProvider *provider, const Jws *jws)
+{
+	const Jwk *stripped = provider->keys.stripped_secret;
+
+	if (stripped != NULL && jws_verify(jws, provider->options.alg, stripped))
+		return "the issuer omits the line end of the HMAC secret";
+	return "the signature is not that of a known key";
 }
 
 /*

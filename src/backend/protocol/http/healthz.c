@@ -94,7 +94,7 @@ static void run_checks(HealthRun *run, Bytes only);
 static unsigned wanted_checks(const HealthRun *run, Bytes only);
 static bool is_excluded(const HttpExchange *x, const char *name);
 static bool has_alarm(AlarmType type);
-static const char *read_locally(HealthPage page);
+static const char *read_locally(const HealthRun *run);
 static void read_linearizably(HealthRun *run);
 static void respond_health(HealthRun *run, const char *reason);
 static void respond_checks(HealthRun *run);
@@ -186,9 +186,9 @@ run_health(HealthRun *run)
 	if (reason == NULL && !is_local &&
 		atomic_load(&raftstatus_get()->leader_id) == 0)
 		reason = "RAFT NO LEADER";
-	if (reason == NULL && is_local)
+	if (reason == NULL)
 	{
-		const char *failure = read_locally(run->page);
+		const char *failure = read_locally(run);
 
 		if (failure != NULL)
 			reason = mcx_printf(x->mcx, "RANGE ERROR:%s", failure);
@@ -236,7 +236,7 @@ run_checks(HealthRun *run, Bytes only)
 	if (run->checks & BIT(CHECK_DATA_CORRUPTION) && has_alarm(ALARM_CORRUPT))
 		run->failures[CHECK_DATA_CORRUPTION] = "alarm activated: CORRUPT";
 	if (run->checks & BIT(CHECK_SERIALIZABLE_READ))
-		run->failures[CHECK_SERIALIZABLE_READ] = read_locally(run->page);
+		run->failures[CHECK_SERIALIZABLE_READ] = read_locally(run);
 	if (run->checks & BIT(CHECK_NON_LEARNER) &&
 		atomic_load(&status->is_learner))
 		run->failures[CHECK_NON_LEARNER] = "not supported for learner";
@@ -316,17 +316,20 @@ has_alarm(AlarmType type)
 }
 
 /*
- * Does the member serve reads, and does the raft worker make progress?  Returns
+ * Does the member serve reads, and do its processes make progress?  Returns
  * the reason if not, else NULL.  A member that waits for the others passes
  * /livez, because a restart would not help.
  */
 static const char *
-read_locally(HealthPage page)
+read_locally(const HealthRun *run)
 {
-	if (page != PAGE_LIVEZ && !atomic_load(&raftstatus_get()->is_ready))
+	const char *stalled = control_stalled_process(
+		run->page == PAGE_LIVEZ ? PROBE_LIVENESS : PROBE_READINESS);
+
+	if (run->page != PAGE_LIVEZ && !atomic_load(&raftstatus_get()->is_ready))
 		return "the member waits for its cluster";
-	if (control_worker_is_stalled())
-		return "the raft worker makes no progress";
+	if (stalled != NULL)
+		return mcx_printf(run->x->mcx, "the %s makes no progress", stalled);
 	(void) store_pin();
 	store_unpin();
 	return NULL;

@@ -39,6 +39,8 @@
 #include "storage/ipc/wakeup.h"
 
 #define MAX_PROPOSALS RING_MAX_OUTSTANDING
+/* two heartbeats for each check of the postmaster, so that one may be late */
+#define HEARTBEAT_MS 500
 
 typedef struct Proposal
 {
@@ -61,6 +63,7 @@ static bool submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done,
 				   void *arg);
 static void set_signals(void);
 static void sleep_until(int64_t until_ms);
+static int wait_for_events(int64_t until_ms, int ready[WAITSET_READY]);
 static void read_signals(void);
 static void deliver(void);
 static void reload_if_requested(void);
@@ -207,18 +210,8 @@ static void
 sleep_until(int64_t until_ms)
 {
 	int ready[WAITSET_READY];
-	int64_t timeout = -1;
-	int n;
+	int n = wait_for_events(ring_arm_completions() ? until_ms : 0, ready);
 
-	if (until_ms >= 0)
-	{
-		timeout = until_ms - clock_monotonic_ms();
-		if (timeout < 0)
-			timeout = 0;
-	}
-	if (!ring_arm_completions())
-		timeout = 0;
-	n = waitset_wait(waitset, timeout, ready);
 	for (int i = 0; i < n; i++)
 	{
 		if (ready[i] == death_fd)
@@ -229,6 +222,29 @@ sleep_until(int64_t until_ms)
 			wakeup_clear(control_own_slot());
 	}
 	(void) INJECTION_POINT("auxiliary-loop");
+}
+
+/*
+ * Like waitset_wait(), but until a moment (-1: no limit), and with heartbeats
+ * meanwhile.  These do not return to the caller, so an idle process does no
+ * work.
+ */
+static int
+wait_for_events(int64_t until_ms, int ready[WAITSET_READY])
+{
+	for (;;)
+	{
+		int64_t now_ms = clock_monotonic_ms();
+		int64_t wake_ms = clock_earlier(until_ms, now_ms + HEARTBEAT_MS);
+		int n;
+
+		atomic_fetch_add(&control_self()->heartbeats, 1);
+		(void) INJECTION_POINT("auxiliary-heartbeat");
+		n = waitset_wait(waitset, wake_ms > now_ms ? wake_ms - now_ms : 0,
+						 ready);
+		if (n > 0 || wake_ms == until_ms)
+			return n;
+	}
 }
 
 static void

@@ -77,7 +77,7 @@ typedef struct ControlHeader
 	/* atomic: written by the postmaster */
 	_Atomic uint64_t reload_generation;
 	_Atomic uint64_t certificate_generation;
-	_Atomic bool worker_is_stalled;
+	const char *_Atomic stalled_processes[PROBE_COUNT];
 	_Atomic uint32_t nslots_used;
 
 	/* atomic: see control_note_hooks() */
@@ -486,10 +486,16 @@ control_bump_certificate_generation(void)
 	atomic_fetch_add(&header->certificate_generation, 1);
 }
 
+/*
+ * Postmaster.  name is NULL or a string constant, which has the same address in
+ * all processes.
+ */
 void
-control_note_worker_stalled(bool is_stalled)
+control_note_stalled_process(HealthProbe probe, const char *name)
 {
-	atomic_store(&header->worker_is_stalled, is_stalled);
+	/* every request reads this cache line, so avoid needless writes */
+	if (control_stalled_process(probe) != name)
+		atomic_store(&header->stalled_processes[probe], name);
 }
 
 void
@@ -506,10 +512,13 @@ control_hooks_have(uint32_t call)
 			1) != 0;
 }
 
-bool
-control_worker_is_stalled(void)
+/* Any process.  Nothing is stalled while there is no control area. */
+const char *
+control_stalled_process(HealthProbe probe)
 {
-	return header != NULL && atomic_load(&header->worker_is_stalled);
+	Assert(probe < PROBE_COUNT);
+	return header == NULL ? NULL :
+							atomic_load(&header->stalled_processes[probe]);
 }
 
 void
@@ -708,6 +717,7 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->wants_permit, false);
 	atomic_store(&slot->has_permit, false);
 	atomic_store(&slot->unsent_events, 0);
+	atomic_store(&slot->heartbeats, 0);
 	atomic_store(&slot->nstreams, 0);
 	atomic_store(&slot->nwatches, 0);
 	atomic_store(&slot->current_rpc, 0);

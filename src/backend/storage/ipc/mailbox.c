@@ -411,6 +411,8 @@ take(MailboxChannel channel, int slot, MailboxRequest *request)
 		return false;
 	taken[channel][slot] = id;
 	atomic_store(&box->read, id);
+	/* under load a service may not get to auxprocess_wait() for a long time */
+	atomic_fetch_add(&control_self()->heartbeats, 1);
 	*request = (MailboxRequest) {
 		.slot = slot,
 		.generation = generation,

@@ -1,7 +1,7 @@
 /*
  * auxlist.h
  *    The auxiliary processes: AUXILIARY(symbol, name, main function, longest
- *    pause).
+ *    pause, is essential).
  *
  *  void main_fn(const AuxiliaryStart *start)   never returns
  *
@@ -9,14 +9,17 @@
  * grows up to this many milliseconds.  It is short where clients wait for the
  * process.
  *
+ * The postmaster replaces any of them that stalls.  Clients are not served
+ * properly without an essential one, so the health checks fail meanwhile.
+ *
  * The name appears in log lines and, after "clav ", in top, which shows 15
  * bytes.  regress/lib/claviger.py has these names too, to tell the processes
  * from backends.  No include guard: the list is expanded where it is needed.
  */
-AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000)
-AUXILIARY(AUX_COMPACTOR, "compactor", CompactorMain, 60000)
-AUXILIARY(AUX_SIGNER, "signer", SignerMain, 1000)
-AUXILIARY(AUX_VERIFIER, "verifier", VerifierMain, 1000)
-AUXILIARY(AUX_AUTHENTICATOR, "authenticator", AuthenticatorMain, 1000)
-AUXILIARY(AUX_LOGGER, "logger", LoggerMain, 1000)
-AUXILIARY(AUX_ADMIN_WORKER, "admin worker", AdminWorkerMain, 1000)
+AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000, true)
+AUXILIARY(AUX_COMPACTOR, "compactor", CompactorMain, 60000, false)
+AUXILIARY(AUX_SIGNER, "signer", SignerMain, 1000, true)
+AUXILIARY(AUX_VERIFIER, "verifier", VerifierMain, 1000, true)
+AUXILIARY(AUX_AUTHENTICATOR, "authenticator", AuthenticatorMain, 1000, true)
+AUXILIARY(AUX_LOGGER, "logger", LoggerMain, 1000, false)
+AUXILIARY(AUX_ADMIN_WORKER, "admin worker", AdminWorkerMain, 1000, false)

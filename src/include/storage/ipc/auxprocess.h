@@ -18,7 +18,7 @@
  *  }
  *
  * Only the main thread of a process calls these functions.  Only the two waits
- * block.
+ * block.  A process that blocks elsewhere for seconds is replaced as stalled.
  */
 #ifndef STORAGE_IPC_AUXPROCESS_H
 #define STORAGE_IPC_AUXPROCESS_H
@@ -31,7 +31,7 @@
 
 typedef enum AuxiliaryKind
 {
-#define AUXILIARY(symbol, name, main_fn, pause_max_ms) symbol,
+#define AUXILIARY(symbol, name, main_fn, pause_max_ms, is_essential) symbol,
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 	AUX_COUNT
@@ -47,7 +47,7 @@ typedef struct AuxiliaryStart
 	uint64_t reload_generation; /* of the settings and rules at the fork */
 } AuxiliaryStart;
 
-#define AUXILIARY(symbol, name, main_fn, pause_max_ms) \
+#define AUXILIARY(symbol, name, main_fn, pause_max_ms, is_essential) \
 	extern void main_fn(const AuxiliaryStart *start) __attribute__((noreturn));
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY

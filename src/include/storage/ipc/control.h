@@ -112,6 +112,9 @@ typedef struct ProcSlot
 	/* atomic: the owner writes; control_reap_slot() counts them as lost */
 	_Atomic uint32_t unsent_events; /* for the audit */
 
+	/* atomic: an auxiliary process shows its progress to the postmaster */
+	_Atomic uint32_t heartbeats;
+
 	/* written by the owner; a torn read only shows in the activity view */
 	int64_t started_ms; /* CLOCK_REALTIME */
 	_Atomic uint32_t nstreams;
@@ -276,9 +279,17 @@ extern void control_bump_reload_generation(void);
 extern uint64_t control_certificate_generation(void);
 extern void control_bump_certificate_generation(void);
 
-/* set by the postmaster: does the raft worker make progress? */
-extern void control_note_worker_stalled(bool is_stalled);
-extern bool control_worker_is_stalled(void);
+/* the two questions that a health check can ask */
+typedef enum HealthProbe
+{
+	PROBE_READINESS, /* should clients use this member? */
+	PROBE_LIVENESS,	 /* can it recover without a restart? */
+	PROBE_COUNT
+} HealthProbe;
+
+/* The name of a stalled process that makes the probe fail, or NULL. */
+extern const char *control_stalled_process(HealthProbe probe);
+extern void control_note_stalled_process(HealthProbe probe, const char *name);
 
 /*
  * The calls that the modules of the setting `modules` implement:

@@ -1,0 +1,33 @@
+#!/usr/bin/python3
+"""Tokens and passwords that come from files, with each kind of line end."""
+import hashlib
+import os
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import claviger
+from cluster import ROOT_PASSWORD, Cluster
+from clusterauth import BAD_LOGIN, Member, outcome
+from modulehost import write
+
+TAP = claviger.Tap()
+TOKEN = 'a-token-that-is-long-enough-to-be-sent-as-a-user-name'
+
+cluster = Cluster(1, kind=Member, args=['--hba-file=' + write('hba', (
+    'local root password\r\nhost root all password\r\nhost all all auth_file file=%s tokens=%s\r\n' % (
+        write('users', '# nobody\r\n\r\noff:*\r\n', 0o600),
+        write('tokens', '%s:robot:root\r\n' % hashlib.sha256(TOKEN.encode()).hexdigest(), 0o600))))]).start()
+cluster.enable_auth()
+server = cluster[0]
+
+# a shell's $(cat FILE) leaves the CR of a CR LF
+for end in ('', '\n', '\r\n', '\r'):
+    TAP.equal([server.login('token', TOKEN + end), server.login(TOKEN + end, 'x')], [TOKEN, TOKEN],
+              '%r: a login with a token returns the bare token' % end)
+    status, output = server.clavsql('--password-file', write('password', ROOT_PASSWORD + end), '-c', 'SELECT 1', password='')
+    TAP.ok(status == 0, '%r: clavsql reads the password file' % end, output)
+    position = os.path.getsize(server.log)
+    TAP.equal((outcome(lambda: server.login('root', ROOT_PASSWORD + end)), 'line end' in claviger.log_since(server, position)),
+              (BAD_LOGIN, True) if end else (None, False), '%r: a password is compared exactly, and the log explains that' % end)
+TAP.equal(outcome(lambda: server.login('token', TOKEN + '\nx')), BAD_LOGIN, 'a second line is not ignored')
+TAP.done()

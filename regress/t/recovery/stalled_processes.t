@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+"""Each process of auxlist.h stalls: the probes fail if clients need it, and the postmaster replaces it.
+The scenes mostly wait, so they run side by side.  (The raft worker: stalled_worker.t.  Starvation: t_heartbeat.)"""
+import concurrent.futures
+import os
+import re
+import signal
+import socket
+import sys
+import time
+import urllib.error
+import urllib.request
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import claviger
+import faults
+
+TAP = claviger.Tap()
+H = claviger.load_protos()['health']
+SERVING, NOT_SERVING = H.HealthCheckResponse.SERVING, H.HealthCheckResponse.NOT_SERVING
+READY_PAGES = ('/readyz', '/health', '/health?serializable=true')
+HANG = ('auxiliary-heartbeat', 'sleep:600000')
+with open(os.path.join(claviger.TOP, 'src', 'include', 'storage', 'ipc', 'auxlist.h')) as listing:
+    IS_ESSENTIAL = {name: flag == 'true' for name, flag in re.findall(r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read())}
+
+
+def wait(condition):
+    return bool(claviger.wait_until(condition, 60, 0.1))
+
+
+class Server(claviger.Server):
+    """A server that needs all processes, because it has a TLS listener and a log file."""
+
+    def __init__(self, *args, **env):
+        self.points = faults.Points([HANG])
+        super().__init__(args, env=dict(self.points.env(), **env))
+        del self.env['CLAVIGER_WORKER_STALL_TIMEOUT']
+        self.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (self.url, claviger.free_port()),
+                      '--cert-file=%s/server.crt' % claviger._tmp, '--key-file=%s/server.key' % claviger._tmp,
+                      '--log-outputs=' + self.log, '--max-connections=20', '--raft-log-segment-bytes=1048576']
+        self.start()
+        assert wait(lambda: all(self.pids().values())), self.pids()
+        self.client = claviger.Client(self)
+
+    def pids(self):
+        return {name: claviger.auxiliary(self, name[:10]) for name in IS_ESSENTIAL}
+
+    def has_logged(self, text):
+        return text in claviger.log_since(self, 0)
+
+    def failure(self, page):
+        """The text of a page that fails, else ''."""
+        try:
+            urllib.request.urlopen(self.url + page, timeout=60 * claviger.SLOW).close()
+            return ''
+        except urllib.error.HTTPError as error:
+            return error.read().decode()
+
+    def grpc_health(self):
+        return self.client.call('grpc.health.v1.Health/Check', H.HealthCheckRequest(), H.HealthCheckResponse).status
+
+    def is_healthy(self):
+        return not any(map(self.failure, READY_PAGES + ('/livez',))) and self.grpc_health() == SERVING
+
+
+def has_pinged(systemd):
+    """Has the watchdog at this socket been pinged since the last call?"""
+    messages = []
+    try:
+        while True:
+            messages.append(systemd.recv(4096))
+    except BlockingIOError:
+        return b'WATCHDOG=1' in messages
+
+
+def probes(name):
+    server = Server('--worker-stall-timeout=0')
+    statuses = server.client.channel.unary_stream(
+        '/grpc.health.v1.Health/Watch', response_deserializer=H.HealthCheckResponse.FromString)(b'', timeout=200 * claviger.SLOW)
+    yield 'healthy at first', next(statuses).status == SERVING
+    pid, reason = server.pids()[name], 'the %s makes no progress' % name
+    os.kill(pid, signal.SIGSTOP)
+    yield 'the stall is logged', wait(lambda: server.has_logged(reason))
+    if IS_ESSENTIAL[name]:
+        yield 'the pages name the process', wait(lambda: all(reason in server.failure(page) for page in READY_PAGES))
+        yield 'gRPC health fails', server.grpc_health() == NOT_SERVING == next(statuses).status
+    else:
+        yield 'the probes pass', wait(server.is_healthy)
+    os.kill(pid, signal.SIGCONT)
+    yield 'the recovery is logged', wait(lambda: server.has_logged('the %s makes progress again' % name))
+    yield 'healthy again', wait(server.is_healthy) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
+    yield 'the server stops cleanly', server.stop() == 0
+
+
+def replacement(how):
+    server = Server()
+    old, worker = server.pids(), claviger.raft_worker(server)
+    if how == 'hanging':
+        del old['verifier']         # its sandbox hides the trigger file
+    for pid in old.values():
+        if how == 'stopped':
+            os.kill(pid, signal.SIGSTOP)
+        else:
+            server.points.arm(*HANG, pid)
+    for name, pid in old.items():
+        yield 'the %s is replaced' % name, wait(lambda: server.pids()[name] not in (None, pid))
+    yield 'healthy again, with the same raft worker', wait(server.is_healthy) and claviger.raft_worker(server) == worker
+
+
+def successors(action):
+    systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    systemd.bind(claviger._tmp + '/notify')
+    server = Server(CLAVIGER_INJECT='auxiliary-attached=' + action, NOTIFY_SOCKET=systemd.getsockname(), WATCHDOG_USEC='3000000')
+    yield '/livez fails', wait(lambda: not has_pinged(systemd) and 'makes no progress' in server.failure('/livez'))
+    has_pinged(systemd)
+    time.sleep(2)
+    yield 'systemd is not pinged', not has_pinged(systemd)
+    yield 'until they work', wait(lambda: os.killpg(server.process.pid, signal.SIGCONT) or
+                                  has_pinged(systemd) and server.is_healthy())
+
+
+def pause(seconds):
+    server = Server()
+    old = server.pids()
+    os.killpg(server.process.pid, signal.SIGSTOP)
+    time.sleep(seconds)
+    os.killpg(server.process.pid, signal.SIGCONT)
+    time.sleep(seconds)
+    yield 'neither a pause nor idleness is a stall', server.pids() == old and not server.has_logged('makes no progress')
+
+
+def main():
+    claviger.make_certificates(claviger._tmp)
+    TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'all processes are listed')
+    scenes = [(probes, name) for name in IS_ESSENTIAL]
+    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (pause, 6)]
+    with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
+        for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
+            for what, is_ok in results:
+                TAP.ok(is_ok, '%s, %s: %s' % (scene.__name__, argument, what))
+    TAP.done()
+
+
+main()
