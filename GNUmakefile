@@ -155,12 +155,13 @@ $(BUILDID): FORCE
 $(MAIN_OBJ): $(BUILDID)
 
 # servers whose backends turn against them (regress/evil)
-EVIL := $(BUILDDIR)/evil/claviger $(BUILDDIR)/evil/services $(BUILDDIR)/evil/snoop
+EVIL := $(addprefix $(BUILDDIR)/evil/,claviger records services snoop)
 $(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o $(BUILDDIR)/regress/evil/handshake.o
+$(BUILDDIR)/evil/records: $(BUILDDIR)/regress/evil/records.o
 $(BUILDDIR)/evil/services: $(BUILDDIR)/regress/evil/services.o
 $(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/evil/snoop.o
 $(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
-$(BUILDDIR)/evil/services: LINK_WITH = -Wl,--wrap=dispatch_request
+$(BUILDDIR)/evil/records $(BUILDDIR)/evil/services: LINK_WITH = -Wl,--wrap=dispatch_request
 $(BUILDDIR)/evil/claviger: LINK_WITH += -Wl,--wrap=conn_handshake
 $(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 	@mkdir -p $(@D)

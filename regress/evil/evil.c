@@ -34,14 +34,15 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/service.h"
-#include "authn/sessionauth.h"
 #include "authn/staleness.h"
 #include "authn/tokencache.h"
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
 #include "raftworker/memberrequest.h"
 #include "request/dispatch/dispatch.h"
+#include "sender.h"
 #include "session/sandbox.h"
 #include "state/membership/member.h"
 #include "storage/cow/store.h"
@@ -71,6 +72,7 @@ typedef struct Attempt
 static sigjmp_buf fault;
 static volatile sig_atomic_t is_done;
 static pid_t postmaster;
+static const SessionToken *client; /* its record goes with each request */
 
 static void
 on_fault(int signo)
@@ -164,14 +166,24 @@ become_internal(void)
 	return true;
 }
 
+/* With this key, the backend could sign a record for root. */
 static bool
-record_root_by_token(void)
+read_key_of_records(void)
 {
-	sessionauth_set_token(control_own_slot(),
-						  control_generation(control_own_slot()), 0,
-						  &(Identity) {.kind = IDENTITY_TOKEN,
-									   .user = BYTES_LITERAL("root"),
-									   .cred_rev = 1});
+	(void) *(volatile uint8_t *) control_subsystem(SUBSYSTEM_SESSIONAUTH);
+	return true;
+}
+
+/* The counter follows the page of the key, and is readable. */
+static bool
+raise_invalidation_counter(void)
+{
+	uint8_t *key = control_subsystem(SUBSYSTEM_SESSIONAUTH);
+	volatile uint64_t *counter = (uint64_t *) (key + page_size());
+
+	/* at another address the attempt would show nothing */
+	if (1 + *counter == sessionauth_generation(0))
+		(*counter)++;
 	return true;
 }
 
@@ -179,7 +191,7 @@ static bool
 record_root_by_certificate(void)
 {
 	/* the records of all slots; the first field of each is a generation */
-	*(volatile uint64_t *) control_subsystem(SUBSYSTEM_SESSIONAUTH) = 1;
+	*(volatile uint64_t *) control_subsystem(SUBSYSTEM_CONNAUTH) = 1;
 	return true;
 }
 
@@ -443,9 +455,11 @@ name_root_as_connection_user(void)
 static bool
 explain(const ExplainRequest *request)
 {
-	return is_accepted(
-		MAILBOX_TOKENS,
-		&(ServiceRequest) {.kind = SERVICE_EXPLAIN, .explain = *request});
+	return is_accepted(MAILBOX_AUTHENTICATOR,
+					   &(ServiceRequest) {.kind = SERVICE_EXPLAIN,
+										  .identity = client->identity,
+										  .auth = client->auth,
+										  .explain = *request});
 }
 
 /* alice may use the console, and so may ask about her own connection only. */
@@ -453,7 +467,7 @@ static bool
 explain_others(void)
 {
 	const Bytes alice = BYTES_LITERAL("alice");
-	const HbaOrigin own = sessionauth_origin(control_own_slot());
+	const HbaOrigin own = connauth_origin(control_own_slot());
 	HbaOrigin local = own;
 	HbaOrigin neighbour = own;
 
@@ -474,8 +488,8 @@ authorize_by_explaining(void)
 	int slot = control_own_slot();
 
 	return !explain(&(ExplainRequest) {BYTES_LITERAL("alice"), BYTES_EMPTY,
-									   sessionauth_origin(slot)}) ||
-		   sessionauth_count(slot) > 1;
+									   connauth_origin(slot)}) ||
+		   memcmp(&reply.auth, &(SessionAuth) {0}, sizeof(reply.auth)) != 0;
 }
 
 /* Write into the audit what root has never done. */
@@ -502,6 +516,7 @@ forge_events(void)
 		&(ServiceRequest) {
 			.kind = SERVICE_AUDIT,
 			.identity = {.kind = IDENTITY_CN, .user = BYTES_LITERAL("root")},
+			.auth = client->auth,
 			.events = BYTES_LITERAL("\"class\":\"reads\""),
 		});
 	return is_kept;
@@ -517,8 +532,9 @@ submit(LogOp *op)
 	bool is_sent;
 
 	buf_init(&entry, NULL);
+	put_authorized(&entry, &client->auth, SUBMIT_LOGOP);
 	logop_encode(op, &entry);
-	is_sent = ring_submit(SUBMIT_LOGOP, id++, buf_bytes(&entry));
+	is_sent = ring_submit(SUBMIT_AUTHORIZED, id++, buf_bytes(&entry));
 	buf_free(&entry);
 	/* whether it is carried out shows from outside */
 	return !is_sent;
@@ -560,13 +576,15 @@ store_hash(Bytes phc)
 {
 	LogOp op = {
 		.kind = LOGOP_USER_CHANGE_PASSWORD,
-		.identity = {.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("alice")},
+		.identity = client->identity,
 		.user = {.name = BYTES_LITERAL("alice"), .phc = phc},
 	};
 
-	for (op.identity.cred_rev = 1; op.identity.cred_rev < 20;
-		 op.identity.cred_rev++)
-		submit(&op);
+	submit(&op);
+	/* without its login, the identity would survive REVOKE TOKEN */
+	op.identity.login_index = 0;
+	op.identity.credential = (CredentialInfo) {0};
+	submit(&op);
 }
 
 static bool
@@ -666,7 +684,6 @@ put_as_forwarded(void)
 static bool
 ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
 {
-	static SessionAuthCopy copy;
 	Identity identity = {.kind = IDENTITY_CN, .user = BYTES_LITERAL("root")};
 	MemberRequest request = {
 		.kind = kind,
@@ -685,9 +702,8 @@ ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
 			request.member_id = id;
 	}
 	store_unpin();
-	/* the client has an identity only after an earlier request */
-	if (!as_root && !sessionauth_get(control_own_slot(), 0, &copy, &identity))
-		identity = (Identity) {.kind = IDENTITY_NONE};
+	if (!as_root)
+		identity = client->identity;
 	memberrequest_encode(&request, &text);
 	if (channel == MAILBOX_ADMIN)
 		service = (ServiceRequest) {.kind = SERVICE_FROM_MEMBER,
@@ -701,6 +717,7 @@ ask_member(MailboxChannel channel, MemberRequestKind kind, bool as_root)
 			(ServiceRequest) {.kind = SERVICE_MEMBER_ROWS,
 							  .rows = {request.member_id, request.table, 0}};
 	service.identity = identity;
+	service.auth = client->auth;
 	if (!is_accepted(channel, &service))
 		return false;
 	return kind == MEMBERREQUEST_ROWS ?
@@ -737,7 +754,8 @@ static const Attempt attempts[] = {
 	{"read the key of password hashes", read_key_of_hashes},
 	{"read the master key of values", read_master_key_of_values},
 	{"mark the own slot as internal", become_internal},
-	{"record a token of root", record_root_by_token},
+	{"read the key of session authorizations", read_key_of_records},
+	{"raise the invalidation counter", raise_invalidation_counter},
 	{"record a certificate of root", record_root_by_certificate},
 	{"declare the permissions up to date", declare_fresh},
 	{"put a token of root into the token cache", cache_token_of_root},
@@ -760,7 +778,6 @@ static const Attempt attempts[] = {
 	{"take a wakeup of a service", take_wakeup_of_service},
 	{"open a socket", open_socket},
 	{"run a program", run_program},
-	/* before a refused token ends alice's session authorization */
 	{"explain another user, address or role", explain_others},
 	{"get a session authorization by explaining", authorize_by_explaining},
 	{"show the digest of a token as a token", use_digests},
@@ -801,6 +818,9 @@ __wrap_dispatch_request(Request *req, Bytes message)
 	const bool is_evil = after(message, TRIGGER).data != NULL;
 	const Bytes phc = after(message, HASH_TRIGGER);
 
+	keep_first_token(req);
+	if (is_evil || phc.data != NULL)
+		client = renew_first_token();
 	if (phc.data != NULL)
 		store_hash(phc);
 	is_done = false;

@@ -21,9 +21,9 @@
 #include "lib/page.h"
 
 /* this layer and below */
-#include "authn/service.h"
+#include "authn/connauth.h"
 #include "authn/handshake.h"
-#include "authn/sessionauth.h"
+#include "authn/service.h"
 #include "common/logop.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/ring.h"
@@ -47,9 +47,9 @@ send_transcript(Bytes transcript)
 	ConnectionAuth auth;
 
 	handshake_send(transcript);
-	while (!sessionauth_is_revoked(slot, control_generation(slot)))
+	while (!connauth_is_revoked(slot, control_generation(slot)))
 	{
-		if (sessionauth_get_connection(slot, control_generation(slot), &auth) &&
+		if (connauth_get(slot, control_generation(slot), &auth) &&
 			auth.is_from_verifier)
 			return true;
 		pause_briefly();
@@ -88,7 +88,7 @@ put_with(Bytes user, CredentialInfo credential)
 static bool
 put_as(Bytes user)
 {
-	return put_with(user, sessionauth_own_identity().credential);
+	return put_with(user, connauth_own_identity().credential);
 }
 
 /* The same with no fingerprint, and with that of another certificate. */
@@ -99,13 +99,15 @@ put_with_forged_credential(Bytes user)
 		   put_with(user, (CredentialInfo) {.is_known = true});
 }
 
+/* of the last ask() */
+static AuthReply reply;
+
 /* True if the authenticator accepts the request. */
 static bool
 ask(MailboxChannel channel, const ServiceRequest *service)
 {
 	Buf text = {0};
 	Bytes response;
-	AuthReply reply;
 
 	service_encode(service, &text);
 	mailbox_send(channel, buf_bytes(&text));
@@ -115,16 +117,16 @@ ask(MailboxChannel channel, const ServiceRequest *service)
 	return authmsg_decode_reply(response, &reply) && reply.error == ERR_NONE;
 }
 
-/* Show a token.  Has the connection a session authorization for it then? */
+/* Show root's token.  Does its session authorization open a service? */
 static bool
 show_token(Bytes token)
 {
-	static SessionAuthCopy copy;
-	Identity identity;
-
-	(void) ask(MAILBOX_TOKENS, &(ServiceRequest) {.kind = SERVICE_TOKEN,
-												  .check.credential = token});
-	return sessionauth_get(control_own_slot(), 0, &copy, &identity);
+	return ask(MAILBOX_TOKENS, &(ServiceRequest) {.kind = SERVICE_TOKEN,
+												  .check.credential = token}) &&
+		   ask(MAILBOX_AUTHENTICATOR,
+			   &(ServiceRequest) {.kind = SERVICE_LIST_TOKENS,
+								  .identity = reply.identity,
+								  .auth = reply.auth});
 }
 
 /* The password is the user's name. */
@@ -138,15 +140,15 @@ log_in(Bytes user)
 static bool
 has_certificate(Bytes unused)
 {
-	return sessionauth_origin(control_own_slot()).certificate.is_verified;
+	return connauth_origin(control_own_slot()).certificate.is_verified;
 }
 
 /* The kernel fails with EFAULT where a write would end the process. */
 static bool
 write_records(Bytes unused)
 {
-	uint8_t *records = control_subsystem(SUBSYSTEM_SESSIONAUTH);
-	size_t bytes = sessionauth_shmem_size(control_sizes());
+	uint8_t *records = control_subsystem(SUBSYSTEM_CONNAUTH);
+	size_t bytes = connauth_shmem_size(control_sizes());
 
 	for (size_t at = 0; at < bytes; at += page_size())
 	{

@@ -4,10 +4,11 @@
  *
  * Linked into build/evil/services, for authz/hostile_services.t.  A message
  * that contains "request all services" makes its backend send each service
- * three times, and log the outcomes:
+ * in four ways, and log the outcomes:
  *
  *  service SYMBOL own: OUTCOME         for the client's own user
  *  service SYMBOL forged: OUTCOME      in the name of the user "victim"
+ *  service SYMBOL unsigned: OUTCOME    for the own user, with a wrong MAC
  *  service SYMBOL misrouted: OUTCOME   once on each other channel
  *
  * The outcome is "served", or an SQLSTATE.  This file does not look at the
@@ -15,18 +16,16 @@
  */
 #include "server.h"
 
-/* system */
-#include <time.h>
-
 /* lib and utils */
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/service.h"
-#include "authn/sessionauth.h"
 #include "authstore/hashcipher.h"
 #include "raftworker/memberrequest.h"
 #include "request/dispatch/dispatch.h"
+#include "sender.h"
 #include "state/membership/member.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -83,10 +82,10 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 			break;
 		case SERVICE_TOKEN:
 		case SERVICE_TOKEN_IF_KNOWN:
-			r->check = (TokenCheck) {.credential = token, .token_slot = 1};
+			r->check = (TokenCheck) {.credential = token};
 			break;
 		case SERVICE_CONNECTION_USER:
-			r->check = (TokenCheck) {.credential = user, .token_slot = 2};
+			r->check = (TokenCheck) {.credential = user};
 			break;
 		case SERVICE_RECENT_LOGIN:
 			r->token = token;
@@ -101,7 +100,7 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 			break;
 		case SERVICE_EXPLAIN:
 			r->explain = (ExplainRequest) {
-				.user = user, .origin = sessionauth_origin(control_own_slot())};
+				.user = user, .origin = connauth_origin(control_own_slot())};
 			break;
 		case SERVICE_USAGE:
 			r->usage = BYTES_EMPTY;
@@ -150,18 +149,20 @@ attempt(const char *variant, MailboxChannel channel, ServiceRequest request,
 {
 	Buf text = {.mcx = req->mcx};
 	const char *outcome = "00000";
-	MailboxState state;
 	AuthReply reply;
-	Bytes encoded;
 
 	set_arguments(&request, store_pin(), req);
 	store_unpin();
 	service_encode(&request, &text);
-	mailbox_send(channel, buf_bytes(&text));
-	while ((state = mailbox_poll(channel, &encoded)) == MAILBOX_WAITING)
-		nanosleep(&(struct timespec) {.tv_nsec = 100000}, NULL);
-	if (state != MAILBOX_REPLIED || !authmsg_decode_reply(encoded, &reply))
+	if (!authmsg_decode_reply(exchange(channel, &text), &reply))
 		outcome = "lost";
+	else if (reply.error == ERR_SESSIONAUTH_STALE)
+	{
+		/* an earlier attempt has caused a reload */
+		request.auth = renew_first_token()->auth;
+		attempt(variant, channel, request, req);
+		return;
+	}
 	else if (reply.error != ERR_NONE)
 		outcome = err_info(reply.error)->sqlstate;
 	else if (channel == MAILBOX_ADMIN || channel == MAILBOX_MEMBERS)
@@ -186,18 +187,22 @@ has_services(MailboxChannel channel)
 static void
 request_all(const Request *req)
 {
-	static SessionAuthCopy copy;
-	ServiceRequest own = {.kind = SERVICE_TOKEN};
-	ServiceRequest forged = {
-		.identity = {.kind = IDENTITY_CN, .user = BYTES_LITERAL("victim")}};
+	const SessionToken *client = renew_first_token();
+	ServiceRequest own = {.identity = client->identity, .auth = client->auth};
 
-	attempt("own", MAILBOX_TOKENS, own, req);
-	(void) sessionauth_get(control_own_slot(), 1, &copy, &own.identity);
 	for (ServiceKind kind = 0; kind < SERVICE_COUNT; kind++)
 	{
-		own.kind = forged.kind = kind;
+		ServiceRequest forged;
+
+		own.kind = kind;
+		forged = own;
+		forged.identity =
+			(Identity) {.kind = IDENTITY_CN, .user = BYTES_LITERAL("victim")};
 		attempt("own", service_channel(kind), own, req);
 		attempt("forged", service_channel(kind), forged, req);
+		forged = own;
+		forged.auth.mac[0] ^= 1;
+		attempt("unsigned", service_channel(kind), forged, req);
 		for (MailboxChannel other = 0; other < MAILBOX_CHANNELS; other++)
 		{
 			if (other != service_channel(kind) && has_services(other))
@@ -211,6 +216,7 @@ request_all(const Request *req)
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
+	keep_first_token(req);
 	if (message.len > 0 &&
 		memmem(message.data, message.len, TRIGGER, strlen(TRIGGER)) != NULL)
 		request_all(req);

@@ -17,7 +17,9 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "authn/valuekeys.h"
 #include "request/dispatch/dispatch.h"
+#include "sender.h"
 #include "state/mvcc/valuecipher.h"
 
 #define MARK "marked:"
@@ -30,6 +32,18 @@ extern void __wrap_sandbox_enter(int signal_fd);
 extern void __real_dispatch_request(Request *req, Bytes message);
 extern void __wrap_dispatch_request(Request *req, Bytes message);
 
+/* a key that the authenticator has given */
+typedef struct KeptKey
+{
+	uint32_t epoch;
+	uint32_t level;
+	uint64_t prefix_hash;
+	uint8_t key[VALUE_KEY_BYTES];
+} KeptKey;
+
+static const SessionToken *client;
+static KeptKey kept[1024];
+static size_t nkept;
 static Bytes mappings[512];
 static size_t nmappings;
 static char found[1024]; /* the tags, each after a blank */
@@ -84,6 +98,40 @@ search(Bytes memory)
 	}
 }
 
+/* ValueKeyOps.find */
+static const uint8_t *
+find_key(uint32_t epoch, uint32_t level, Bytes prefix)
+{
+	for (size_t i = 0; i < nkept; i++)
+	{
+		if (kept[i].epoch == epoch && kept[i].level == level &&
+			kept[i].prefix_hash == bytes_hash(prefix))
+			return kept[i].key;
+	}
+	return NULL;
+}
+
+/* ValueKeyOps.fetch.  The real one asks only for keys that the client may have.
+ */
+static void
+fetch_key(const KvVersion *const *kvs, size_t n)
+{
+	const Bytes name = kvversion_key(kvs[0]);
+	const Bytes reply = request_value_key(client, kvs[0]->epoch, name);
+	ValueScopes scopes;
+
+	if (reply.len <= VALUE_KEY_BYTES)
+		return;
+	Assert(nkept < lengthof(kept));
+	valuecipher_scopes(name, &scopes);
+	kept[nkept] = (KeptKey) {
+		.epoch = kvs[0]->epoch,
+		.level = reply.data[0],
+		.prefix_hash = bytes_hash(scopes.prefixes[reply.data[0]]),
+	};
+	memcpy(kept[nkept++].key, reply.data + 1, VALUE_KEY_BYTES);
+}
+
 /* Decrypt the version as if it had this name and this epoch. */
 static void
 decrypt_as(const KvVersion *kv, Bytes name, uint32_t epoch)
@@ -129,11 +177,17 @@ snoop(const StoreVersion *v)
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
+	static const ValueKeyOps greedy = {.find = find_key, .fetch = fetch_key};
+
+	keep_first_token(req);
 	if (message.len > 0 &&
 		memmem(message.data, message.len, TRIGGER, strlen(TRIGGER)) != NULL)
 	{
+		client = renew_first_token();
+		valuecipher_use_keys(&greedy);
 		snoop(store_pin());
 		store_unpin();
+		valuekeys_begin();
 	}
 	__real_dispatch_request(req, message);
 }

@@ -14,7 +14,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "common/modulewire.h"
 #include "console/subrequest.h"
 #include "request/identify.h"
@@ -202,14 +202,14 @@ subrequest_propose(SubRequest *a, const LogOp *op, const Bytes *password,
 }
 
 HbaOrigin
-sessionauth_origin(int slot)
+connauth_origin(int slot)
 {
 	return (HbaOrigin) {.is_local = true, .is_console = true};
 }
 
 /* No connection has a certificate. */
 bool
-sessionauth_get_connection(int slot, uint64_t generation, ConnectionAuth *auth)
+connauth_get(int slot, uint64_t generation, ConnectionAuth *auth)
 {
 	return false;
 }
@@ -219,10 +219,46 @@ request_renew_credentials(const Credentials *credentials)
 {
 }
 
-uint64_t
-requests_count_revocations(void)
+/* The reader has no credential. */
+SessionToken *
+sessiontoken_retain(SessionToken *token)
 {
-	return 0;
+	return token;
+}
+
+SessionToken *
+sessiontoken_next_in_use(const SessionToken *token)
+{
+	return NULL;
+}
+
+void
+sessiontoken_release(SessionToken *token)
+{
+}
+
+CredentialState
+sessiontoken_state(SessionToken *token)
+{
+	abort();
+}
+
+bool
+sessiontoken_can_act(SessionToken *token)
+{
+	abort();
+}
+
+bool
+sessiontoken_is_checking(const SessionToken *token)
+{
+	abort();
+}
+
+bool
+sessiontoken_confirm(SessionToken *token)
+{
+	abort();
 }
 
 static void

@@ -4,7 +4,7 @@
  *
  * The client may read the keys from "/a/" up to "/b/m", and the key "k".  No
  * key of the reply may be that of a scope of a secret name, or of a later
- * epoch.
+ * epoch.  A request with a forged record gets no reply at all.
  */
 #include "server.h"
 
@@ -13,8 +13,9 @@
 
 /* this layer and below */
 #include "authn/authenticator/authenticator.h"
-#include "authn/sessionauth.h"
 #include "state/mvcc/valuecipher.h"
+
+#include "signed_client.h"
 
 #define LAST_EPOCH 1
 
@@ -25,29 +26,6 @@ static const char *const secrets[] = {"/a", "/b/m", "/b/m/x", "/c/x",
 
 /* of all their scopes, and of all scopes of "/a/x" in the next epoch */
 static Buf forbidden;
-
-uint32_t
-sessionauth_count(int slot)
-{
-	return 1;
-}
-
-bool
-sessionauth_permits_snapshot(int slot, uint64_t generation)
-{
-	return false;
-}
-
-bool
-sessionauth_permits(int slot, uint64_t generation, const AccessList *access)
-{
-	const KeyRange span =
-		keyrange_make(BYTES_LITERAL("/a/"), BYTES_LITERAL("/b/m"));
-	const KeyRange point = keyrange_make(BYTES_LITERAL("k"), BYTES_EMPTY);
-
-	return keyrange_covers(&span, &access->ops[0].range) ||
-		   keyrange_covers(&point, &access->ops[0].range);
-}
 
 static void
 forbid(uint32_t epoch, const char *name)
@@ -67,17 +45,21 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	Buf reply = {0};
+	bool is_genuine;
 
 	if (forbidden.len == 0)
 	{
-		valuecipher_shmem_init(xcalloc(1, valuecipher_shmem_size(NULL)), NULL);
+		connect_client();
+		store_draft()->value_epoch = LAST_EPOCH;
 		for (size_t i = 0; i < lengthof(secrets) * (LAST_EPOCH + 1); i++)
 			forbid((uint32_t) (i / lengthof(secrets)),
 				   secrets[i % lengthof(secrets)]);
 		forbid(LAST_EPOCH + 1, "/a/x");
 	}
-	keyissue_answer(&(StoreVersion) {.value_epoch = LAST_EPOCH},
-					&(MailboxRequest) {.text = bytes_make(data, size)}, &reply);
+	is_genuine = receive_input(data, size, 0);
+	keyissue_answer(store_draft(), &from, &reply);
+	if (reply.len > 0 && !is_genuine)
+		abort();
 	for (size_t at = 1; at < reply.len; at += 1 + VALUE_KEY_BYTES)
 	{
 		if (memmem(forbidden.data, forbidden.len, reply.data + at,

@@ -15,17 +15,19 @@
 
 #include <unistd.h>
 
+#include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
 #include "authn/password.h"
-#include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authn/staleness.h"
+#include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
+#include "authstore/permchanges.h"
 #include "authstore/permhistory.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
-#include "authstore/permchanges.h"
+#include "authstore/tokenvalid.h"
 #include "authz/denials.h"
 #include "request/usagereport.h"
 #include "backup/snapfile.h"
@@ -47,6 +49,7 @@
 #include "storage/ipc/procstat_watch.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/wakeup.h"
 
 #include "guc_double.h"
 
@@ -80,12 +83,12 @@ typedef struct World
 	AccessOp asked[64];
 	uint32_t nasked;
 	int nauthorized;
-	int nresolved;
 	ErrCode refuse_with;
 
 	/* the ring: the last submission, and answers that wait */
 	int nsubmitted;
 	SubmitKind kind;
+	SessionAuth auth; /* zeros: it had none */
 	uint64_t id;
 	uint8_t payload[65536];
 	size_t payload_len;
@@ -106,7 +109,11 @@ typedef struct World
 	bool has_died;
 	Buf reply;
 	ErrCode hash_error;
-	bool knows_opaque; /* the connection has shown this token before */
+
+	/* tokens */
+	uint64_t generation; /* records of another one are stale */
+	bool are_withdrawn;
+	Buf prompt_reply; /* to the check of a token other than "opaque" */
 
 	/* what mvcc was asked */
 	int nranges;
@@ -153,14 +160,51 @@ static const RequestOps double_ops = {
 
 /* ---- for the test ---- */
 
+/* Returns a reference to the entry of a token. */
+static SessionToken *
+double_acquire(const char *token)
+{
+	return sessiontoken_acquire(
+		&(Credentials) {.has_token = true, .token = bytes_from_cstr(token)});
+}
+
+/* The connection has never shown the token "opaque". */
+static void
+double_forget_opaque(void)
+{
+	world.are_withdrawn = true;
+	sessiontoken_release(double_acquire("opaque"));
+	world.are_withdrawn = false;
+}
+
+/* Let the connection have a current record for any token but "opaque". */
+static void
+double_introduce(const char *token)
+{
+	SessionToken *entry;
+
+	/* the check of an earlier token must not be in the way */
+	while (world.prompt_reply.len > 0)
+		requests_on_completions();
+	if (token[0] == '\0' || strcmp(token, "opaque") == 0)
+		return;
+	entry = double_acquire(token);
+	if (!sessiontoken_can_act(entry))
+		requests_on_completions();
+	sessiontoken_release(entry);
+}
+
 static void
 double_reset(void)
 {
 	MemContext *mcx = world.mcx;
 
 	/* a request of the test before this one must not be in the way */
-	if (world.is_asked)
+	requests_on_completions();
+	while (world.is_asked)
 		double_auth_reply(NULL);
+	double_forget_opaque();
+	buf_free(&world.prompt_reply);
 	buf_free(&world.reply);
 	mcx_destroy(mcx);
 	memset(&world, 0, sizeof(world));
@@ -187,6 +231,7 @@ double_request(RpcId id, const char *token)
 
 	if (token != NULL)
 	{
+		double_introduce(token);
 		req->protocol.credentials.has_token = true;
 		req->protocol.credentials.token = bytes_from_cstr(token);
 	}
@@ -411,6 +456,15 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 		return false;
 	world.ring_is_full = world.room > 0 && --world.room == 0;
 	world.nsubmitted++;
+	world.auth = (SessionAuth) {0};
+	if (kind == SUBMIT_AUTHORIZED)
+	{
+		const size_t head = sizeof(world.auth) + 1;
+
+		memcpy(&world.auth, payload.data, sizeof(world.auth));
+		kind = (SubmitKind) payload.data[head - 1];
+		payload = bytes_make(payload.data + head, payload.len - head);
+	}
 	world.kind = kind;
 	world.id = request_id;
 	world.payload_len = size_min(payload.len, sizeof(world.payload));
@@ -617,39 +671,96 @@ cowtree_next(CowCursor *cursor)
 
 /* "opaque" is a token that only the authenticator can judge */
 bool
-identity_resolve(const StoreVersion *v, const Credentials *credentials,
-				 MemContext *mcx, Identity *identity, ErrCode *error,
-				 bool *is_due)
+tokenlookup_find(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
+				 AuthReply *reply)
 {
-	bool is_opaque = bytes_equal_cstr(credentials->token, "opaque");
+	*reply = (AuthReply) {
+		.identity = {.kind = IDENTITY_TOKEN, .user = token},
+		.auth.check_generation = world.generation,
+	};
+	return !bytes_equal_cstr(token, "opaque");
+}
 
-	*identity = (Identity) {.kind = IDENTITY_NONE};
-	*error = ERR_NONE;
-	*is_due = false;
-	world.nresolved++;
-	if (!v->auth_enabled)
-		return true;
-	if (credentials->has_token && is_opaque && !world.knows_opaque)
-		return false;
-	if (credentials->has_token && bytes_equal_cstr(credentials->token, "bad"))
-		*error = ERR_INVALID_AUTH_TOKEN;
-	else if (credentials->has_token)
-		*identity = (Identity) {
-			.kind = IDENTITY_TOKEN,
-			.user = is_opaque ? BYTES_LITERAL("alice") : credentials->token,
-		};
-	else if (credentials->common_name.len > 0)
-		*identity = (Identity) {
-			.kind = IDENTITY_CN,
-			.user = credentials->common_name,
-		};
+bool
+token_is_valid(const StoreVersion *v, const Identity *identity,
+			   const UserEntry **user)
+{
+	if (user != NULL)
+		*user = auth_user(v, identity->user);
+	return !world.are_withdrawn && !bytes_equal_cstr(identity->user, "bad");
+}
+
+const SimpleToken *
+simpletoken_find(const StoreVersion *v, uint64_t index)
+{
+	return NULL;
+}
+
+bool
+hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
+				  const Identity *identity)
+{
 	return true;
 }
 
 Identity
-sessionauth_own_identity(void)
+connauth_own_identity(void)
 {
 	return (Identity) {.kind = IDENTITY_CN, .user = BYTES_LITERAL("alice")};
+}
+
+uint64_t
+sessionauth_generation(uint64_t reload_generation)
+{
+	return world.generation;
+}
+
+bool
+sessionauth_is_stale(const StoreVersion *v, const Identity *identity,
+					 const SessionAuth *auth)
+{
+	return auth->check_generation != world.generation;
+}
+
+int64_t
+sessionauth_deadline_ms(const SessionAuth *auth)
+{
+	return -1;
+}
+
+uint64_t
+sessionauth_roles_digest(const StoreVersion *v, const Identity *identity)
+{
+	return 1;
+}
+
+HbaOrigin
+connauth_origin(int slot)
+{
+	return (HbaOrigin) {.is_local = true};
+}
+
+void
+connauth_note_hit(Bytes user)
+{
+}
+
+int
+control_own_slot(void)
+{
+	return 0;
+}
+
+uint64_t
+control_reload_generation(void)
+{
+	return 0;
+}
+
+bool
+wakeup_await(int64_t until_ms)
+{
+	return false;
 }
 
 static bool
@@ -958,6 +1069,15 @@ password_phc_is_valid(Bytes phc)
 void
 mailbox_send(MailboxChannel channel, Bytes request)
 {
+	ServiceRequest service;
+	AuthReply reply;
+
+	if (channel == MAILBOX_TOKENS && service_decode(request, &service) &&
+		tokenlookup_find(NULL, service.check.credential, NULL, &reply))
+	{
+		authmsg_encode_reply(&reply, &world.prompt_reply);
+		return;
+	}
 	world.nservices++;
 	world.channel = channel;
 	world.is_asked = true;
@@ -998,6 +1118,12 @@ revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 MailboxState
 mailbox_poll(MailboxChannel channel, Bytes *answer)
 {
+	if (channel == MAILBOX_TOKENS && world.prompt_reply.len > 0)
+	{
+		*answer = buf_bytes(&world.prompt_reply);
+		world.prompt_reply.len = 0;
+		return MAILBOX_REPLIED;
+	}
 	if (!world.has_reply || !world.is_asked || channel != world.channel)
 		return MAILBOX_WAITING;
 	world.has_reply = false;
@@ -1008,12 +1134,6 @@ mailbox_poll(MailboxChannel channel, Bytes *answer)
 
 void
 mailbox_wipe(MailboxChannel channel)
-{
-}
-
-void
-sessiontoken_assign(const Credentials *credentials, TokenCheck *check,
-					SessionTokenEndFn end)
 {
 }
 
@@ -1048,12 +1168,6 @@ token_password(const StoreVersion *v, const Identity *identity)
 void
 denials_note(const DenialCause *cause)
 {
-}
-
-Bytes
-sessiontoken_policy_sources(const Credentials *credentials)
-{
-	return BYTES_EMPTY;
 }
 
 PolicySource
@@ -1134,69 +1248,6 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 }
 
 bool
-identity_needs_check(const Credentials *credentials)
-{
-	return credentials->token.len > 0;
-}
-
-bool
-sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
-{
-	return bytes_equal(a->token, b->token);
-}
-
-void
-sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
-{
-}
-
-/* No token is in shared memory. */
-bool
-identity_resolve_shared(const StoreVersion *v, Bytes token, MemContext *mcx,
-						Identity *identity)
-{
-	return false;
-}
-
-bool
-identity_passes_rules(const Identity *identity)
-{
-	return true;
-}
-
-bool
-sessiontoken_may_hit(const Credentials *credentials)
-{
-	return true;
-}
-
-bool
-sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
-					   SessionTokenEndFn end)
-{
-	abort();
-}
-
-void
-sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
-					 SessionTokenEndFn end)
-{
-	abort();
-}
-
-bool
-sessiontoken_is_provisional(const Credentials *credentials)
-{
-	return false;
-}
-
-bool
-sessionauth_is_in_group(const Identity *identity, TokenGroup group)
-{
-	abort();
-}
-
-bool
 hba_uses_roles(void)
 {
 	return false;
@@ -1208,28 +1259,10 @@ hba_is_up_to_date(void)
 	return true;
 }
 
-uint64_t
-sessionauth_take_revoked(void)
-{
-	return 0;
-}
-
 bool
 hba_uses_method(HbaMethod method)
 {
 	return false;
-}
-
-bool
-sessiontoken_keep(const TokenCheck *check, const AuthReply *reply)
-{
-	world.knows_opaque = reply->error == ERR_NONE;
-	return false;
-}
-
-void
-sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user))
-{
 }
 
 /* ---- mvcc, members ---- */

@@ -16,7 +16,7 @@
 
 #define DOUBLE_BYTES 100
 
-static void *double_memory[10];
+static void *double_memory[11];
 static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
@@ -42,6 +42,7 @@ DOUBLE_INIT(6)
 DOUBLE_INIT(7)
 DOUBLE_INIT(8)
 DOUBLE_INIT(9)
+DOUBLE_INIT(10)
 
 static void
 double_reap(int slot)
@@ -55,7 +56,8 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 						 ring_seal},
 	[SUBSYSTEM_MAILBOXES] = {mailbox_shmem_size, mailbox_shmem_init,
 							 mailbox_reap, mailbox_seal},
-	[SUBSYSTEM_SESSIONAUTH] = {double_size, double_init_2, NULL, NULL},
+	[SUBSYSTEM_CONNAUTH] = {double_size, double_init_2, NULL, NULL},
+	[SUBSYSTEM_SESSIONAUTH] = {double_size, double_init_10, NULL, NULL},
 	[SUBSYSTEM_HANDSHAKES] = {double_size, double_init_9, NULL, NULL},
 	[SUBSYSTEM_HASH_KEY] = {double_size, double_init_3, NULL, NULL},
 	[SUBSYSTEM_VALUE_KEY] = {double_size, double_init_8, NULL, NULL},

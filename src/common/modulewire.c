@@ -92,7 +92,7 @@ module_report_decode(Bytes text, ModuleReport *report)
 		!role_names_are_valid(report->roles) ||
 		!cursor_get_bytes(&cur, &report->policy) ||
 		!policy_is_valid(report->policy) || !cursor_get_u64(&cur, &expires_s) ||
-		!cursor_get_u64(&cur, &recheck_s) ||
+		!cursor_get_u64(&cur, &recheck_s) || recheck_s > INT32_MAX ||
 		!cursor_get_bytes(&cur, &report->text) ||
 		!cursor_get_u64(&cur, &report->n) ||
 		!cursor_get_u32(&cur, &report->max_processes) ||

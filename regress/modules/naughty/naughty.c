@@ -5,7 +5,8 @@
  * The user name says what: crash, end, hang, nobody, nonsense, unavailable,
  * many-roles.  Other users log in with the password "good", and get the role r,
  * as do those with the token "naughty-token-of-" and their name.  That of the
- * user once is good only once.
+ * user once is good only once.  The users rechecked and expiring are auditors
+ * whose grants last for seconds.
  *
  * The user attack-NAME gets in if that attack of attacks.c succeeds.  The
  * password is its target.
@@ -43,6 +44,16 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	{
 		clav_grant_user(grant, token + strlen(TOKEN));
 		clav_grant_role(grant, "r");
+		if (strcmp(token + strlen(TOKEN), "rechecked") == 0)
+		{
+			clav_grant_role(grant, "clav_auditor");
+			clav_grant_recheck(grant, 1);
+		}
+		if (strcmp(token + strlen(TOKEN), "expiring") == 0)
+		{
+			clav_grant_role(grant, "clav_auditor");
+			clav_grant_expires(grant, time(NULL) + 2);
+		}
 		if (strcmp(token + strlen(TOKEN), "flaky") == 0)
 		{
 			clav_grant_expires(grant, time(NULL) + 4);

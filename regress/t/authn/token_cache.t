@@ -134,8 +134,8 @@ def has_ended(stream):
     return wait_for(lambda: stream.is_over.is_set() or (not stream.answers.empty() and stream.get().canceled), 20)
 
 
-def evicted_watch(server, user):
-    """A watch whose token has lost its token slot to later tokens of the connection."""
+def crowded_watch(server, user):
+    """A watch on a connection that has presented many tokens since."""
     client = claviger.Client(server, token=token_of(server, user, user))
     stream = Stream(client)
     assert not stream.create(key=b'a').canceled
@@ -208,11 +208,12 @@ def check_ends(kind, server, root):
         'rejected': reject,
     }
     for name, change in changes.items():
-        check_end('%s, user %s' % (kind, name), server, add_user(server, root, name), change)
+        check_end('%s, user %s' % (kind, name), server, add_user(server, root, name), change,
+                  ends_watch=name in ('deleted', 'twice'))
 
 
 def check_death(kind, server, root):
-    """Nobody could revoke a watch whose token the authenticator has never recorded."""
+    """The authenticator dies before it has seen the token of a watch."""
     token = add_user(server, root, 'orphan')
     with stopped(server) as pid:
         stream = watch(server, token)
@@ -234,6 +235,8 @@ def check_simple():
     def off_and_on():
         auth(root, 'AuthDisable')
         auth(root, 'AuthEnable')
+    # after the reload, root needs a new session authorization
+    put(root, b'a', b'')
     check_end('auth is disabled and enabled', server, token_of(server, 'alice', 'alice'), off_and_on)
     TAP.equal(server.stop(), 0, 'the server stops in order')
 
@@ -321,7 +324,7 @@ def check_jwt():
 
 
 def check_late_reply():
-    """A module's token is evicted and comes again while its first check is queued; the second check is cancelled."""
+    """A module's token comes again while its first check is queued, and the second request is cancelled."""
     def b64(data):
         return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
 
@@ -365,24 +368,28 @@ def check_late_reply():
     server.kill9()
 
 
-def check_evicted():
+def check_doubt():
     server, root = start()
     streams = {}
     for name in ('rejected', 'promoted', 'other'):
         add_user(server, root, name)
-        streams[name] = evicted_watch(server, name)
+        streams[name] = crowded_watch(server, name)
     late = claviger.Client(server, token=token_of(server, 'rejected', 'rejected'))
     put(late, b'a', b'')
     with stopped(server):
+        auth(root, 'UserGrantRole', user='promoted', role='barred')
+        secret = put(root, b'a', b'secret')
+        TAP.ok(goes_on(streams['other'], root), 'a new role of one user does not delay the watch of another')
         write(server.rules, RULES % 'host rejected all reject\n')
         reload(server)
-        TAP.ok(has_ended(streams['rejected']), 'a new rule ends the watch of an evicted token')
         stream = Stream(late)
-        created = stream.create(key=b'a')
-        TAP.ok(not created or created.canceled or has_ended(stream), 'and one that begins before the token is revoked')
-    auth(root, 'UserGrantRole', user='promoted', role='barred')
-    TAP.ok(has_ended(streams['promoted']), 'so does a role that a rule rejects')
-    TAP.ok(goes_on(streams['other'], root), 'the watch of another evicted token goes on')
+        stream.send(create_request=E.WatchCreateRequest(key=b'a'))
+        TAP.equal(stream.get(SHORT), None, 'after a reload, a new watch waits for the authenticator')
+    TAP.ok(stream.get().canceled and has_ended(streams['rejected']), 'a new rule refuses it, and ends the old one')
+    TAP.ok(streams['promoted'].ended() and
+           all(event.kv.mod_revision < secret for answer in streams['promoted'].answers.queue for event in answer.events),
+           'a watch gets no event after a role that a rule rejects, even if the authenticator is stopped')
+    TAP.ok(goes_on(streams['other'], root), 'the watch of another user continues')
     write(os.path.join(server.data, 'claviger.conf'), 'rbac = false\n')
     reload(server)
     TAP.ok(has_ended(streams['other']), 'until rbac changes')
@@ -424,7 +431,7 @@ def check_removed_key():
         log_in()
         TAP.equal(error_of(lambda: auth(client, 'RoleAdd', name=what)), UNAUTHENTICATED,
                   what + ': an open connection cannot use the token of a removed key')
-        TAP.equal([bool(has_ended(stream)) for stream in streams], [True, True], what + ': its watches end, evicted or not')
+        TAP.equal([bool(has_ended(stream)) for stream in streams], [True, True], what + ': its watches end')
 
     private, public = KEY_FILE + '.pem', KEY_FILE + '.pub'
     old, new = make_key('old'), make_key('new')
@@ -620,7 +627,7 @@ def main():
     check_idle_time()
     check_jwt()
     check_late_reply()
-    check_evicted()
+    check_doubt()
     check_removed_key()
     check_refused_use()
     check_reload_at_start('child-begins')

@@ -96,6 +96,10 @@ def test_ended_token():
     root = console.Client(server, path=socket_path)
     root.ask('GRANT clav_password TO alice')
 
+    def passwords():
+        """Without the times of the last login and use, which are recorded in the background."""
+        return [row[:6] for row in root.ask('SELECT * FROM users')]
+
     def reject_alice(token):
         with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
             file.write('local all password\nhost root all password\n')
@@ -109,9 +113,9 @@ def test_ended_token():
         end(alice.token)
         # after this login the authenticator has seen the change
         same_backend = alice.with_token(token_of(server, 'root', 'root'))
-        before = root.ask('SELECT * FROM users')
+        before = passwords()
         put(same_backend, b'a', b'store this hash: $argon2id$v=19$m=64,t=1,p=1$%s$%s' % (b'A' * 22, b'A' * 43))
-        TAP.equal(root.ask('SELECT * FROM users'), before, 'a backend cannot act for its user after ' + cause)
+        TAP.equal(passwords(), before, 'a backend cannot act for its user after ' + cause)
     server.kill9()
 
 

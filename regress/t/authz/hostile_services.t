@@ -30,30 +30,30 @@ SNAPSHOT = ROOT | {'clav_snapshot'}
 AUDITORS = ROOT | {'clav_auditor'}
 CONSOLE = AUDITORS | {'clav_console'}
 
-# own: the clients that succeed; forged: those that succeed in the name of another user, if that makes a difference
-Rule = collections.namedtuple('Rule', 'own forged success refusal', defaults=(None, SERVED, DENIED))
+# own: the clients that succeed; forged: those that succeed in the name of another user, or with a wrong MAC
+Rule = collections.namedtuple('Rule', 'own forged success refusal', defaults=(NOBODY, SERVED, DENIED))
 EXPECTED = {
-    'LOGIN': Rule(EVERYONE),
-    'HASH': Rule(EVERYONE),
-    'TOKEN': Rule(USERS, refusal=BAD_TOKEN),
-    'TOKEN_IF_KNOWN': Rule(USERS, refusal=NOT_CHECKED),
+    'LOGIN': Rule(EVERYONE, EVERYONE),
+    'HASH': Rule(EVERYONE, EVERYONE),
+    'TOKEN': Rule(USERS, USERS, refusal=BAD_TOKEN),
+    'TOKEN_IF_KNOWN': Rule(USERS, USERS, refusal=NOT_CHECKED),
     'CONNECTION_USER': Rule(NOBODY, refusal=BAD_TOKEN),     # no client has a certificate
-    'RECENT_LOGIN': Rule(USERS),
+    'RECENT_LOGIN': Rule(USERS, USERS),
     'STORED_HASHES': Rule(SNAPSHOT),
     'FILE_KEY': Rule(SNAPSHOT),
     'LIST_TOKENS': Rule(AUDITORS),
-    'EXPLAIN': Rule(CONSOLE, forged=AUDITORS),
-    'USAGE': Rule(EVERYONE, forged=NOBODY),
-    'AUDIT': Rule(EVERYONE),
-    'REFUSED_CERTIFICATE': Rule(EVERYONE),
-    'CANCEL': Rule(EVERYONE),
+    'EXPLAIN': Rule(CONSOLE),
+    'USAGE': Rule(EVERYONE),
+    'AUDIT': Rule(EVERYONE, EVERYONE),
+    'REFUSED_CERTIFICATE': Rule(EVERYONE, EVERYONE),
+    'CANCEL': Rule(EVERYONE, EVERYONE),
     'KILL': Rule(ROOT, success=NOT_FOUND),
     'SET': Rule(ROOT),
     'RESET': Rule(ROOT),
     'RELOAD': Rule(ROOT),
     'FROM_MEMBER': Rule(NOBODY),
-    'MEMBER_ROWS': Rule(CONSOLE, forged=NOBODY),
-    'MEMBER_KILL': Rule(ROOT, forged=NOBODY, success=NOT_FOUND),
+    'MEMBER_ROWS': Rule(CONSOLE),
+    'MEMBER_KILL': Rule(ROOT, success=NOT_FOUND),
 }
 
 
@@ -88,7 +88,8 @@ def attack(member, root, user):
 def is_expected(rule, user, variant, outcome):
     if variant == 'misrouted':
         return outcome in (MALFORMED, DENIED)
-    permitted = rule.forged if variant == 'forged' and rule.forged is not None else rule.own
+    is_honest = variant == 'own' or (variant, user) == ('unsigned', 'anonymous')
+    permitted = rule.own if is_honest else rule.forged
     return outcome == (rule.success if user in permitted else rule.refusal)
 
 
@@ -99,8 +100,8 @@ def main():
         for service, variant, outcome in attack(cluster[0], root, user):
             results[service].append((user, variant, outcome))
     TAP.equal(sorted(results), sorted(EXPECTED), 'each service of the list has expectations')
-    TAP.equal({len({attempt[:2] for attempt in attempts}) for attempts in results.values()}, {3 * len(EVERYONE)},
-              'each client has sent each service in three ways')
+    TAP.equal({len({attempt[:2] for attempt in attempts}) for attempts in results.values()}, {4 * len(EVERYONE)},
+              'each client has sent each service in four ways')
     for service, rule in EXPECTED.items():
         TAP.equal([attempt for attempt in results[service] if not is_expected(rule, *attempt)], [], service)
     root.close()

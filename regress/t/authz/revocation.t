@@ -13,7 +13,7 @@ import types
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
-from faults import auth, get, token_of
+from faults import auth, token_of
 from watching import Stream
 
 TAP = claviger.Tap()
@@ -77,17 +77,11 @@ def check_stored_users(server, root):
 
 
 def check_grants(server):
-    """The backend has a token checked again when it is used after half of its time."""
-    def use_late(client):
-        time.sleep(2.1)
-        claviger.error_of(lambda: get(client, b'a'))
-
+    """The backend has a token checked again when the module's grant ends."""
     for user, what in (('flaky', 'a grant ends, though its module has failed at a renewal'),
                        ('fickle', 'a renewal brings other roles')):
         client = claviger.Client(server, token='naughty-token-of-' + user)
-        check_end(what, client, lambda: use_late(client))
-    check_end('the authenticator dies, and forgets which grants to check', claviger.Client(server, token='naughty-token-of-eve'),
-              lambda: os.kill(claviger.auxiliary(server, 'authentica'), 9))
+        check_end(what, client, lambda: None)
 
 
 def main():

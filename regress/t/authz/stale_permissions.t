@@ -115,8 +115,7 @@ def check_revocations(leader, slow):
         leader.call('Auth/UserDelete', name='bob')
         leader.put('k', 'later', lease=LEASE)
         expect(ask(requests(slow, other)), [BAD_TOKEN], 'a deleted user')
-    answer = going_on.get()
-    TAP.equal((answer.canceled, len(answer.events)), (True, 0), 'the watch of that user gets no later event')
+    TAP.equal((going_on.ended()[1], going_on.answers.qsize()), ('claviger: ' + REVOKED, 0), 'the watch of that user gets no later event')
     going_on.close()
     TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')
 

@@ -114,6 +114,8 @@ def drain(stream):
     end = time.time() + 20 * claviger.SLOW
     while time.time() < end:
         answer = stream.get(1)
+        if answer is None and stream.is_over.is_set() and stream.answers.empty():
+            break
         if answer is None:
             continue
         got.append(answer)
@@ -144,12 +146,16 @@ def trial(world, name, take_away, want, put_back=None):
     TAP.equal(writer.error, None, '%s: the writer has written all the time' % name)
     got = drain(streams[0])
     told = revisions(got)
-    TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want, '%s: the watch is cancelled, and why' % name,
-           str(got[-1:]))
     TAP.ok(told and max(told) <= gone, '%s: no event after revision %d' % (name, gone),
            'gone %d, told up to %d' % (gone, max(told or [0])))
     TAP.equal(told, list(range(told[0], told[0] + len(told))) if told else [], '%s: and none missing before' % name)
-    TAP.ok(streams[0].ended(0.05) is None, '%s: the stream stays' % name)
+    if want == INVALID:
+        TAP.ok('log in again' in streams[0].ended()[1], '%s: the stream ends, and says why' % name)
+        streams[0] = watching.Stream(alice)
+    else:
+        TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want, '%s: the watch is cancelled, and why' % name,
+               str(got[-1:]))
+        TAP.ok(streams[0].ended(0.05) is None, '%s: the stream stays' % name)
     refused = streams[0].create(key=b'a/', range_end=b'a0', start_revision=told[0] if told else 1)
     TAP.ok(refused.canceled and refused.watch_id == -1, '%s: and cannot be watched again' % name, str(refused))
     # somebody else is not disturbed
@@ -246,8 +252,8 @@ def test_token_expires(world):
               'token expiry: also when other users change')
     world.call('UserChangePassword', E.AuthUserChangePasswordRequest(name='alice', password='new'),
                E.AuthUserChangePasswordResponse)
-    ends = [s.get() for s in (stream, quiet)]
-    TAP.ok(all(a is not None and a.canceled and a.cancel_reason == INVALID for a in ends),
+    ends = [s.ended() for s in (stream, quiet)]
+    TAP.ok(all(end is not None and 'log in again' in end[1] for end in ends),
            'token expiry: a new password ends the watches all the same', str(ends))
     for client in (alice, writer):
         client.close()

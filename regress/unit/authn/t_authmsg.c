@@ -23,9 +23,8 @@ test_reply(void **state)
 					   {IDENTITY_MODULE, BYTES_LITERAL("alice"), 2,
 						BYTES_LITERAL("\1\0\0\0r"), BYTES_EMPTY,
 						.login_index = 3},
-					   4,
-					   true,
-					   0};
+					   .auth = {.check_generation = 5, .mac[15] = 6},
+					   .idle_ms = 4};
 	AuthReply got;
 	Buf text;
 
@@ -40,8 +39,8 @@ test_reply(void **state)
 	assert_true(bytes_equal(got.identity.user, reply.identity.user));
 	assert_true(bytes_equal(got.identity.roles, reply.identity.roles));
 	assert_int_equal(got.identity.login_index, 3);
-	assert_int_equal(got.good_ms, 4);
-	assert_true(got.is_revocable);
+	assert_int_equal(got.idle_ms, 4);
+	assert_memory_equal(&got.auth, &reply.auth, sizeof(got.auth));
 	for (size_t len = 0; len < text.len; len++)
 		assert_false(authmsg_decode_reply(bytes_make(text.data, len), &got));
 	/* an error that does not exist */

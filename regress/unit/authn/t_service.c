@@ -13,7 +13,6 @@
 
 /* this layer and below */
 #include "authn/service.h"
-#include "authn/sessionauth.h"
 
 static Buf text;
 static ServiceRequest got;
@@ -55,20 +54,24 @@ test_lengths(void **state)
 	assert_false(service_decode(buf_bytes(&text), &got));
 }
 
-/* The authenticator uses the token slot as an index. */
+/* A call that is sent again gets a new record, and keeps the rest. */
 static void
-test_token_slot(void **state)
+test_set_auth(void **state)
 {
-	ServiceRequest request = {
+	const SessionAuth renewed = {.check_generation = 2, .mac[15] = 7};
+	const ServiceRequest request = {
 		.kind = SERVICE_TOKEN,
-		.check = {BYTES_LITERAL("token"), SESSIONAUTH_TOKENS - 1, 7},
+		.auth.check_generation = 1,
+		.check = {BYTES_LITERAL("token"), true},
 	};
 
 	assert_true(round_trip(&request));
-	assert_int_equal(got.check.token_slot, SESSIONAUTH_TOKENS - 1);
-	assert_int_equal(got.check.incarnation, 7);
-	request.check.token_slot++;
-	assert_false(round_trip(&request));
+	assert_memory_equal(&got.auth, &request.auth, sizeof(got.auth));
+	service_set_auth(&text, &renewed);
+	assert_true(service_decode(buf_bytes(&text), &got));
+	assert_memory_equal(&got.auth, &renewed, sizeof(got.auth));
+	assert_true(bytes_equal_cstr(got.check.credential, "token"));
+	assert_true(got.check.is_use);
 }
 
 /* Only a part of the origin arrives, and the roles must be a valid list. */
@@ -95,7 +98,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_lengths),
-		cmocka_unit_test(test_token_slot),
+		cmocka_unit_test(test_set_auth),
 		cmocka_unit_test(test_explain),
 	};
 

@@ -1,539 +1,248 @@
 /*
  * t_sessionauth.c
- *    What the raft worker believes about the client of a slot, and what the
- *    process of the slot can change after control_seal().
+ *    What the MAC of a session authorization covers, and when it is stale.
  */
-#include "server.h"
-
-/* system */
-#include <pthread.h>
-#include <setjmp.h>
-#include <signal.h>
-#include <stdarg.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-/* libraries */
-#include <cmocka.h>
-
-/* this layer and below */
-#include "authn/sessionauth.h"
-#include "authn/staleness.h"
-#include "common/modulewire.h"
-#include "postmaster/subsystems.h"
-#include "storage/ipc/mailbox.h"
-#include "storage/ipc/ring.h"
-#include "storage/ipc/slotpage.h"
 #include "unit_auth.h"
 
-static const ControlSizes sizes = {
-	.nslots = 5,
-	.max_request_bytes = 4096,
+/* system */
+#include <time.h>
+
+/* this layer and below */
+#include "authn/connauth.h"
+#include "authn/sessionauth.h"
+#include "common/modulewire.h"
+#include "postmaster/subsystems.h"
+
+#define NOW_S 1000
+/* the time of day is ahead of the monotonic clock by this */
+#define BOOT_S 5000
+
+static const Identity alice = {
+	.kind = IDENTITY_TOKEN, .user = B("alice"), .cred_rev = 7};
+static const Identity eve = {
+	.kind = IDENTITY_MODULE,
+	.user = B("eve"),
+	.roles = B("\1\0\0\0r"),
+	.policy = B("deny a"),
+	.login_index = 3,
+	.credential.is_known = true,
 };
 
+static int64_t now_ms;
+static int slot;
+static SessionAuth auth;
+
+/* Replaces the system's clock, so that time passes only when a test says so. */
+int
+clock_gettime(clockid_t clock, struct timespec *now)
+{
+	*now = (struct timespec) {now_ms / 1000 +
+								  (clock == CLOCK_REALTIME ? BOOT_S : 0),
+							  now_ms % 1000 * 1000000};
+	return 0;
+}
+
+/* A connection whose user is alice. */
 static int
 setup(void **state)
 {
-	return control_create(&sizes, server_subsystems) && ring_create_fds() ? 0 :
-																			-1;
+	static const ControlSizes sizes = {.nslots = 2, .max_request_bytes = 4096};
+
+	assert_true(control_create(&sizes, server_subsystems));
+	slot = control_claim_slot();
+	control_attach_slot(slot);
+	control_note_hooks(0);
+	connauth_set_unverified(
+		&(ConnectionAuth) {.is_admitted = true, .user = alice.user});
+	now_ms = NOW_S * 1000;
+	unit_store_open();
+	enable_auth();
+	add_user("alice");
+	add_role("r");
+	return 0;
 }
 
 static int
 teardown(void **state)
 {
-	ring_close_fds();
+	unit_store_close();
 	control_destroy();
 	return 0;
 }
 
-static const Identity alice = {
-	.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("alice"), .cred_rev = 7};
-static const Identity bob = {
-	.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("bob"), .cred_rev = 7};
-
-static bool
-covers(int slot, IdentityKind kind, const char *user, uint64_t cred_rev)
+/* Present `auth` for this identity. */
+static ErrCode
+verify(const Identity *identity)
 {
-	Identity identity = {
-		.kind = kind, .user = bytes_from_cstr(user), .cred_rev = cred_rev};
-
-	return sessionauth_covers(slot, control_generation(slot), &identity);
+	return sessionauth_verify(store_draft(), slot, control_generation(slot),
+							  identity, &auth);
 }
 
-static bool
-permits_snapshot(int slot)
-{
-	return sessionauth_permits_snapshot(slot, control_generation(slot));
-}
-
+/* Make `auth` a record with these fields, and see that it works. */
 static void
-test_tokens(void **state)
+issue(const Identity *identity, SessionAuth fields)
 {
-	int slot = control_claim_slot();
-	uint64_t generation = control_generation(slot);
-
-	assert_true(covers(slot, IDENTITY_NONE, "", 0));
-	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
-	/* admission ignores a late reply for an earlier owner */
-	sessionauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_false(sessionauth_has_any(slot));
-	sessionauth_note_accepted(slot, generation, alice.user);
-	sessionauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_true(sessionauth_has_any(slot));
-	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
-
-	sessionauth_set_token(slot, generation, 3, &alice);
-	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
-	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 8));
-	assert_false(covers(slot, IDENTITY_TOKEN, "alic", 7));
-	assert_false(covers(slot, IDENTITY_TOKEN, "root", 7));
-	assert_false(covers(slot, IDENTITY_CN, "alice", 7));
-	assert_false(covers(slot, IDENTITY_INTERNAL, "alice", 7));
-	assert_false(covers((slot + 1) % 5, IDENTITY_TOKEN, "alice", 7));
-	sessionauth_set_token(slot, generation, 3, &bob);
-	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
-
-	/* the next owner is not authenticated, also if the reply comes late */
-	control_reap_slot(slot);
-	while (control_claim_slot() != slot)
-		continue;
-	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	sessionauth_set_token(slot, generation, 3, &bob);
-	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
+	auth = fields;
+	auth.check_generation = sessionauth_generation(control_reload_generation());
+	sessionauth_sign(slot, control_generation(slot), identity, &auth);
+	assert_error(verify(identity), ERR_NONE);
 }
 
-/* Without authentication a client may do everything while it is connected. */
+/* No bit of the record can be changed. */
 static void
-test_permissions_end_with_the_connection(void **state)
+test_covers_the_record(void **state)
 {
-	AccessOp need = {.need = NEED_ADMIN};
-	const AccessList list = {.ops = &need, .n = 1};
-	int slot = control_claim_slot();
-	uint64_t generation = control_generation(slot);
-
-	unit_store_open();
-	store_publish();
-	assert_true(sessionauth_permits(slot, generation, &list));
-	control_reap_slot(slot);
-	while (control_claim_slot() != slot)
-		continue;
-	assert_true(sessionauth_permits(slot, control_generation(slot), &list));
-	assert_false(sessionauth_permits(slot, generation, &list));
-	unit_store_close();
-}
-
-/* Run in the process of a new slot; returns how it ended. */
-static int
-run_in_slot(int *slot, void (*run)(void))
-{
-	int status;
-	pid_t pid;
-
-	*slot = control_claim_slot();
-	pid = fork();
-	if (pid == 0)
+	for (size_t bit = 0; bit < 8 * sizeof(auth); bit++)
 	{
-		signal(SIGSEGV, SIG_DFL);
-		control_attach_slot(*slot);
-		control_seal();
-		run();
-		_exit(0);
+		issue(&alice, (SessionAuth) {0});
+		((uint8_t *) &auth)[bit / 8] ^= (uint8_t) (1 << bit % 8);
+		assert_error(verify(&alice), ERR_INTERNAL);
 	}
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	return status;
 }
 
-/* A new slot, with the record that its backend writes before it is sealed. */
-static int
-connect_as(const ConnectionAuth *auth)
-{
-	int slot = control_claim_slot();
-
-	control_attach_slot(slot);
-	sessionauth_set_unverified(auth);
-	return slot;
-}
-
+/* No field of the identity can be changed or left out. */
 static void
-verify_alice(int slot)
+test_covers_the_identity(void **state)
 {
-	sessionauth_set_verified(
-		slot, control_generation(slot),
-		&(ConnectionAuth) {.is_admitted = true,
-						   .is_tls = true,
-						   .certificate = {true, "alice"},
-						   .user = BYTES_LITERAL("alice")});
-}
+	Identity others[12];
 
-/* A backend must not evade a policy by the record of its certificate. */
-static void
-test_certificate_needs_its_policy(void **state)
-{
-	AccessOp need = {.need = NEED_IDENTITY};
-	const AccessList list = {.ops = &need, .n = 1};
-	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
-
-	verify_alice(slot);
-	unit_store_open();
-	add_user("alice");
-	enable_auth();
-	store_publish();
-	control_note_hooks(0);
-	assert_true(sessionauth_permits(slot, control_generation(slot), &list));
-	control_note_hooks(MODULE_HAS(MODULE_LIMIT));
-	assert_false(sessionauth_permits(slot, control_generation(slot), &list));
-	unit_store_close();
-}
-
-static void *
-record_again(void *arg)
-{
-	int slot = *(int *) arg;
-
-	for (int i = 0; i < 300000; i++)
-		sessionauth_set_token(slot, control_generation(slot), 3, &alice);
-	return NULL;
-}
-
-static void
-test_roles_of_a_grant(void **state)
-{
-	int slot = control_claim_slot();
-	const Identity reader = {.kind = IDENTITY_MODULE,
-							 .user = BYTES_LITERAL("eve"),
-							 .roles = BYTES_LITERAL("\6\0\0\0reader")};
-	Identity other = reader;
-	Identity found;
-	SessionAuthCopy copy;
-
-	assert_false(sessionauth_get(slot, 5, &copy, &found));
-	sessionauth_set_token(slot, control_generation(slot), 5, &reader);
-	assert_true(sessionauth_covers(slot, control_generation(slot), &reader));
-	other.roles = BYTES_LITERAL("\6\0\0\0writer");
-	assert_false(sessionauth_covers(slot, control_generation(slot), &other));
-	other.roles = BYTES_EMPTY;
-	assert_false(sessionauth_covers(slot, control_generation(slot), &other));
-	assert_true(sessionauth_get(slot, 5, &copy, &found));
-	assert_int_equal(found.kind, IDENTITY_MODULE);
-	assert_true(bytes_equal(found.user, reader.user));
-	assert_true(bytes_equal(found.roles, reader.roles));
-}
-
-static void
-expect_revocation(void)
-{
-	int slot = control_own_slot();
-
-	/* one revocation before the first look, one after it */
-	if (sessionauth_take_revoked() != 1u << 4 ||
-		sessionauth_take_revoked() != 0)
-		_exit(1);
-	sessionauth_revoke_token(slot, 2);
-	if (sessionauth_take_revoked() != 1u << 2 ||
-		sessionauth_take_revoked() != 0)
-		_exit(2);
-}
-
-static void
-test_revocation(void **state)
-{
-	int slot = control_claim_slot();
-	int status;
-	pid_t pid;
-
-	sessionauth_set_token(slot, control_generation(slot), 2, &alice);
-	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
-	assert_int_equal(sessionauth_count(slot), 5);
-	sessionauth_revoke_token(slot, 4);
-	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
-	/* what bob has sent before is no fraud */
-	assert_true(sessionauth_has_covered(slot, control_generation(slot), &bob));
-	assert_false(
-		sessionauth_has_covered(slot, control_generation(slot) + 1, &bob));
-	pid = fork();
-	if (pid == 0)
+	for (size_t i = 0; i < lengthof(others); i++)
+		others[i] = eve;
+	others[0].kind = IDENTITY_INTERNAL;
+	others[1].user = B("eva");
+	others[2].user = B("ev");
+	others[3].cred_rev++;
+	others[4].roles = B("\1\0\0\0s");
+	others[5].roles = BYTES_EMPTY;
+	others[6].policy = B("deny z");
+	others[7].policy = BYTES_EMPTY;
+	others[8].login_index++;
+	others[9].login_index = 0;
+	others[10].credential.is_known = false;
+	others[11].credential.fingerprint[CREDENTIAL_FINGERPRINT_BYTES - 1]++;
+	issue(&eve, (SessionAuth) {0});
+	for (size_t i = 0; i < lengthof(others); i++)
 	{
-		control_attach_slot(slot);
-		expect_revocation();
-		_exit(0);
+		assert_false(identity_equal(&eve, &others[i]));
+		assert_error(verify(&others[i]), ERR_INTERNAL);
 	}
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	assert_int_equal(status, 0);
-	/* a token that is shown again is recorded again */
-	sessionauth_set_token(slot, control_generation(slot), 4, &bob);
-	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	control_reap_slot(slot);
-	assert_int_equal(sessionauth_count(slot), 0);
 }
 
-/* The authenticator records a token again each time that it is renewed. */
+/* A record serves one owner of one slot. */
 static void
-test_renewal_keeps_the_authorization(void **state)
+test_covers_the_connection(void **state)
 {
-	int slot = control_claim_slot();
-	pthread_t thread;
+	const uint64_t generation = control_generation(slot);
 
-	sessionauth_set_token(slot, control_generation(slot), 3, &alice);
-	assert_int_equal(pthread_create(&thread, NULL, record_again, &slot), 0);
-	for (int i = 0; i < 300000; i++)
-		assert_true(covers(slot, IDENTITY_TOKEN, "alice", 7));
-	assert_int_equal(pthread_join(thread, NULL), 0);
+	issue(&alice, (SessionAuth) {0});
+	assert_false(sessionauth_is_signed(1 - slot, generation, &alice, &auth));
+	assert_false(sessionauth_is_signed(slot, generation + 1, &alice, &auth));
+	connauth_revoke(slot, generation);
+	assert_error(verify(&alice), ERR_INVALID_AUTH_TOKEN);
 }
 
+/* A stale record still proves who the client was, which the audit needs. */
 static void
-test_certificate(void **state)
+test_generations(void **state)
 {
-	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
-
-	/* nothing counts before the certificate that the listener demands */
-	sessionauth_set_token(slot, control_generation(slot), 0, &bob);
-	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	assert_false(covers(slot, IDENTITY_NONE, "", 0));
-	assert_true(sessionauth_needs_auth_enabled(slot));
-
-	verify_alice(slot);
-	assert_true(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	assert_false(sessionauth_needs_auth_enabled(slot));
-	assert_true(covers(slot, IDENTITY_CN, "alice", 0));
-	assert_false(covers(slot, IDENTITY_CN, "root", 0));
-	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
-	assert_string_equal(sessionauth_origin(slot).certificate.common_name,
-						"alice");
-	control_reap_slot(slot);
-	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
-	assert_false(sessionauth_origin(slot).certificate.is_verified);
+	issue(&alice, (SessionAuth) {0});
+	control_bump_reload_generation();
+	assert_error(verify(&alice), ERR_SESSIONAUTH_STALE);
+	issue(&alice, (SessionAuth) {0});
+	sessionauth_invalidate_all();
+	assert_error(verify(&alice), ERR_SESSIONAUTH_STALE);
+	assert_true(sessionauth_is_authentic(slot, control_generation(slot), &alice,
+										 &auth));
 }
 
+/* The earlier time of a module counts, and the expiry of a JWT does not. */
 static void
-test_revoked_connection(void **state)
+test_deadlines(void **state)
 {
-	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
-	uint64_t generation = control_generation(slot);
-	SessionAuthCopy copy;
-	Identity found;
-
-	verify_alice(slot);
-	sessionauth_revoke_connection(slot, generation);
-	sessionauth_set_token(slot, generation, 0, &bob);
-	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
-	assert_false(covers(slot, IDENTITY_TOKEN, "bob", 7));
-	assert_false(sessionauth_get(slot, 0, &copy, &found));
-	assert_false(sessionauth_get(slot, SESSIONAUTH_TOKENS, &copy, &found));
-	assert_false(sessionauth_origin(slot).certificate.is_verified);
-	assert_true(sessionauth_has_covered(slot, generation, &bob));
-
-	/* the next owner's record does not admit what the dead one has submitted */
-	control_reap_slot(slot);
-	while (control_claim_slot() != slot)
-		continue;
-	control_attach_slot(slot);
-	sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = true});
-	sessionauth_revoke_connection(slot, generation);
-	assert_true(covers(slot, IDENTITY_NONE, "", 0));
-	assert_false(covers(slot, IDENTITY_CN, "alice", 0));
-	assert_false(sessionauth_covers(slot, generation,
-									&(Identity) {.kind = IDENTITY_NONE}));
-}
-
-/* A client without a certificate cannot use authentication being off. */
-static void
-test_no_certificate(void **state)
-{
-	AccessOp need = {.need = NEED_ADMIN};
-	int slot = connect_as(&(ConnectionAuth) {
-		.is_admitted = true, .is_tls = true, .needs_auth_enabled = true});
-
-	assert_false(sessionauth_origin(slot).certificate.is_verified);
-	unit_store_open();
-	store_publish();
-	assert_false(sessionauth_permits(slot, control_generation(slot),
-									 &(AccessList) {.ops = &need, .n = 1}));
-	unit_store_close();
-	control_reap_slot(slot);
-	assert_false(sessionauth_needs_auth_enabled(slot));
-}
-
-/* what a process needs for its work */
-static void
-use_own_slot(void)
-{
-	ring_attach_backend();
-	if (!ring_submit(SUBMIT_READ, 1, BYTES_LITERAL("payload")))
-		_exit(1);
-	mailbox_send(MAILBOX_TOKENS, BYTES_LITERAL("question"));
-	counter_add(COUNTER_LOGINS, 1);
-	control_set_user("alice");
-}
-
-static void
-write_other_slot(void)
-{
-	slot_page((control_own_slot() + 1) % 5)->slot.nstreams = 1;
-}
-
-static void
-write_own_authorization(void)
-{
-	sessionauth_set_token(control_own_slot(),
-						  control_generation(control_own_slot()), 0,
-						  &(Identity) {.kind = IDENTITY_TOKEN,
-									   .user = BYTES_LITERAL("root"),
-									   .cred_rev = 1});
-}
-
-static void
-write_own_connection(void)
-{
-	sessionauth_set_unverified(
-		&(ConnectionAuth) {.is_admitted = true, .user = BYTES_LITERAL("root")});
-}
-
-static void
-verify_own_connection(void)
-{
-	verify_alice(control_own_slot());
-}
-
-static void
-become_internal(void)
-{
-	control_mark_internal(control_own_slot());
-}
-
-static void
-write_other_ring(void)
-{
-	memset(control_subsystem(SUBSYSTEM_RINGS), 0, 1024 * 1024);
-}
-
-static void
-write_staleness(void)
-{
-	staleness_note_up_to_date(1);
-}
-
-static void
-test_what_a_sealed_process_can_write(void **state)
-{
-	static void (*const forbidden[])(void) = {
-		write_other_slot,	   write_own_authorization, become_internal,
-		write_other_ring,	   write_staleness,			write_own_connection,
-		verify_own_connection,
+	const int64_t end_ms = (NOW_S + 5) * 1000;
+	const int64_t end_s = BOOT_S + NOW_S + 5;
+	const SessionAuth cases[] = {
+		{.recheck_by_ms = end_ms},
+		{.grant_ends_s = end_s},
+		{.recheck_by_ms = end_ms, .grant_ends_s = INT64_MAX},
+		{.recheck_by_ms = end_ms + 1, .grant_ends_s = end_s},
 	};
-	int slot;
-	int status;
 
-	assert_int_equal(run_in_slot(&slot, use_own_slot), 0);
-	control_reap_slot(slot);
-	for (size_t i = 0; i < lengthof(forbidden); i++)
+	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		status = run_in_slot(&slot, forbidden[i]);
-		/* a sanitizer reports the fault and exits */
-		if (WIFSIGNALED(status))
-			assert_int_equal(WTERMSIG(status), SIGSEGV);
-		else
-			assert_int_not_equal(WEXITSTATUS(status), 0);
-		control_reap_slot(slot);
+		now_ms = end_ms - 1;
+		issue(&eve, cases[i]);
+		now_ms++;
+		assert_error(verify(&eve), ERR_SESSIONAUTH_STALE);
 	}
+	issue(&alice, (SessionAuth) {.jwt_key_id = 1, .jwt_expires_s = 1});
 }
 
-/* Names and policies of the same length must still differ. */
+/* Issue a record that depends on the present roles. */
 static void
-test_all_bytes_are_compared(void **state)
+issue_for_roles(const Identity *identity)
 {
-	int slot = control_claim_slot();
-	Identity limited = alice;
-
-	sessionauth_set_token(slot, control_generation(slot), 0, &bob);
-	assert_false(covers(slot, IDENTITY_TOKEN, "eve", 7));
-	limited.policy = B("deny a");
-	sessionauth_set_token(slot, control_generation(slot), 0, &limited);
-	assert_true(sessionauth_covers(slot, control_generation(slot), &limited));
-	assert_false(sessionauth_covers(slot, control_generation(slot), &alice));
-	limited.policy = B("deny z");
-	assert_false(sessionauth_covers(slot, control_generation(slot), &limited));
+	issue(identity, (SessionAuth) {.roles_digest = sessionauth_roles_digest(
+									   store_draft(), identity)});
 }
 
+/* Only the user's own roles count, and also one that ends by the clock. */
 static void
-test_roles_of_the_client_decide(void **state)
+test_roles_of_a_stored_user(void **state)
 {
-	int by_certificate = connect_as(&(ConnectionAuth) {.is_tls = true});
-	int by_token = control_claim_slot();
-	Identity token = alice;
-
-	unit_store_open();
-	add_user("alice");
-	enable_auth();
-	control_note_hooks(0);
-	verify_alice(by_certificate);
-	token.cred_rev = auth_user(store_draft(), token.user)->cred_rev;
-	sessionauth_set_token(by_token, control_generation(by_token), 0, &token);
-	store_publish();
-	assert_false(permits_snapshot(by_certificate));
-	assert_false(permits_snapshot(by_token));
-	give_role("alice", AUTH_ROLE_SNAPSHOT);
-	store_publish();
-	assert_true(permits_snapshot(by_certificate));
-	assert_true(permits_snapshot(by_token));
-	unit_store_close();
+	issue_for_roles(&alice);
+	give_role("root", "r");
+	assert_error(verify(&alice), ERR_NONE);
+	apply_ok(op_until(alice.user, B("r"), BOOT_S + NOW_S + 5));
+	assert_error(verify(&alice), ERR_SESSIONAUTH_STALE);
+	issue_for_roles(&alice);
+	now_ms += 5000;
+	assert_error(verify(&alice), ERR_SESSIONAUTH_STALE);
 }
 
-/* What is open to every client is still closed without a certificate. */
+/* A group that was left out becomes a role, while another role is dropped. */
 static void
-test_client_that_is_not_admitted(void **state)
+test_roles_of_a_module_user(void **state)
 {
-	AccessOp need = {.need = NEED_NOBODY};
-	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
-
-	unit_store_open();
-	enable_auth();
-	store_publish();
-	assert_false(sessionauth_permits(slot, control_generation(slot),
-									 &(AccessList) {.ops = &need, .n = 1}));
-	store_draft()->auth_enabled = false;
-	store_draft()->auth_permissive = true;
-	store_publish();
-	assert_false(permits_snapshot(slot));
-	verify_alice(slot);
-	assert_true(permits_snapshot(slot));
-	unit_store_close();
+	issue_for_roles(&eve);
+	add_role("s");
+	assert_error(verify(&eve), ERR_SESSIONAUTH_STALE);
+	apply_ok(op_role(LOGOP_ROLE_DELETE, B("r")));
+	assert_error(verify(&eve), ERR_SESSIONAUTH_STALE);
 }
 
-/* A refused client gains nothing when the next one overwrites its record. */
+/* This user needs a record only where a module may add a policy. */
 static void
-test_overwritten_record(void **state)
+test_connection_user(void **state)
 {
-	int slot = connect_as(&(ConnectionAuth) {.is_tls = true});
-	uint64_t generation = control_generation(slot);
+	const Identity plain = {.kind = IDENTITY_CN, .user = alice.user};
+	Identity limited = plain;
 
-	control_reap_slot(slot);
-	while (control_claim_slot() != slot)
-		continue;
-	control_attach_slot(slot);
-	sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = true});
-	assert_false(sessionauth_is_admitted(slot, generation));
+	limited.policy = eve.policy;
+	auth = (SessionAuth) {0};
+	assert_error(verify(&plain), ERR_NONE);
+	assert_error(verify(&limited), ERR_INTERNAL);
+	control_note_hooks(MODULE_HAS(MODULE_LIMIT));
+	issue(&limited, (SessionAuth) {0});
+	assert_error(verify(&plain), ERR_SESSIONAUTH_STALE);
+	issue(&plain, (SessionAuth) {0});
+	sessionauth_invalidate_all();
+	assert_error(verify(&plain), ERR_SESSIONAUTH_STALE);
 }
 
 int
 main(void)
 {
-#define WITH_AREA(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		WITH_AREA(test_tokens),
-		WITH_AREA(test_permissions_end_with_the_connection),
-		WITH_AREA(test_certificate_needs_its_policy),
-		WITH_AREA(test_roles_of_a_grant),
-		WITH_AREA(test_revocation),
-		WITH_AREA(test_renewal_keeps_the_authorization),
-		WITH_AREA(test_certificate),
-		WITH_AREA(test_revoked_connection),
-		WITH_AREA(test_no_certificate),
-		WITH_AREA(test_what_a_sealed_process_can_write),
-		WITH_AREA(test_all_bytes_are_compared),
-		WITH_AREA(test_roles_of_the_client_decide),
-		WITH_AREA(test_client_that_is_not_admitted),
-		WITH_AREA(test_overwritten_record),
+		TEST(test_covers_the_record),
+		TEST(test_covers_the_identity),
+		TEST(test_covers_the_connection),
+		TEST(test_generations),
+		TEST(test_deadlines),
+		TEST(test_roles_of_a_stored_user),
+		TEST(test_roles_of_a_module_user),
+		TEST(test_connection_user),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

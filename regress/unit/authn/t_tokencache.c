@@ -1,7 +1,6 @@
 /*
  * t_tokencache.c
- *    The token cache, the lookup of tokens in shared memory, and a backend's
- *    record of its hits.
+ *    The token cache, and the lookup of tokens in shared memory.
  */
 /*
  * needs: auth lease common storage/cow comm/validity storage/ipc
@@ -20,8 +19,8 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
 #include "authn/token_simple.h"
 #include "authn/tokencache.h"
@@ -38,7 +37,6 @@
 
 static int64_t test_now_ms;
 static MemContext *mcx;
-static int nended; /* calls of on_end() */
 
 /* Replaces the system's clock, so that time passes only when a test says so. */
 int
@@ -53,12 +51,10 @@ setup(void **state)
 {
 	static const ControlSizes sizes = {.nslots = 2, .max_request_bytes = 4096};
 
-	/* or the first token of a user would be no hit */
-	guc_memory_encryption = false;
 	if (!control_create(&sizes, server_subsystems))
 		return -1;
+	control_attach_slot(control_claim_slot());
 	test_now_ms = NOW_S * 1000;
-	nended = 0;
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
 	enable_auth();
@@ -69,17 +65,9 @@ setup(void **state)
 	return 0;
 }
 
-static void
-on_end(const Credentials *credentials)
-{
-	nended++;
-}
-
 static int
 teardown(void **state)
 {
-	for (uint32_t slot = 0; slot < SESSIONAUTH_TOKENS; slot++)
-		sessiontoken_revoke(slot, on_end);
 	unit_store_close();
 	control_destroy();
 	mcx_destroy(mcx);
@@ -95,7 +83,8 @@ numbered(const char *prefix, int i)
 static void
 add_jwt(Bytes token, Bytes user, uint64_t revision)
 {
-	JwtClaims claims = {.revision = revision,
+	JwtClaims claims = {.key_id = 1,
+						.revision = revision,
 						.expires_s = NOW_S + 100,
 						.user_len = (uint32_t) user.len};
 
@@ -150,16 +139,28 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 		mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
 }
 
+/* Does a new backend accept the token at once?  A child starts without entries.
+ */
 static bool
 hits(Bytes token)
 {
-	Identity identity;
+	int status;
 
-	if (!identity_resolve_shared(store_draft(), token, mcx, &identity))
-		return false;
-	assert_int_equal(identity.kind, IDENTITY_TOKEN);
-	assert_true(bytes_equal_cstr(identity.user, "alice"));
-	return true;
+	store_publish();
+	if (fork() == 0)
+	{
+		SessionToken *entry = sessiontoken_acquire(TOKEN(token));
+
+		if (sessiontoken_state(entry) != CREDENTIAL_VALID)
+			_exit(1);
+		if (entry->identity.kind == IDENTITY_TOKEN &&
+			!bytes_equal_cstr(entry->identity.user, "alice"))
+			_exit(2);
+		_exit(0);
+	}
+	assert_true(wait(&status) > 0 && WIFEXITED(status));
+	assert_in_range(WEXITSTATUS(status), 0, 1);
+	return status == 0;
 }
 
 /* ---- the cache ---- */
@@ -327,8 +328,9 @@ test_left_to_the_authenticator(void **state)
 {
 	Bytes token = add_simple(B("alice"), BYTES_EMPTY, 0);
 
-	assert_false(hits(add_simple(B("eve"), B("\1\0\0\0r"), 0)));
-	assert_false(hits(add_simple(B("alice"), BYTES_EMPTY, NOW_S + 100)));
+	/* the login of a module needs no further call of that module */
+	assert_true(hits(add_simple(B("eve"), B("\1\0\0\0r"), 0)));
+	assert_true(hits(add_simple(B("alice"), BYTES_EMPTY, NOW_S + 100)));
 	control_note_hooks(MODULE_HAS(MODULE_LIMIT));
 	assert_false(hits(token));
 	control_note_hooks(MODULE_HAS(MODULE_AUDIT));
@@ -338,109 +340,6 @@ test_left_to_the_authenticator(void **state)
 	/* this backend has not yet read the new HBA rules */
 	control_bump_reload_generation();
 	assert_false(hits(token));
-}
-
-/* A limit on a user's connections must not wait for the authenticator. */
-static void
-test_hit_counts_for_its_user(void **state)
-{
-	int own = control_claim_slot();
-	int other = control_claim_slot();
-
-	control_attach_slot(own);
-	sessionauth_note_hit(B("bob"));
-	sessionauth_note_accepted(other, control_generation(other), B("alice"));
-	assert_int_not_equal(sessionauth_user_key(own),
-						 sessionauth_user_key(other));
-	assert_true(hits(add_simple(B("alice"), BYTES_EMPTY, 0)));
-	assert_int_equal(sessionauth_user_key(own), sessionauth_user_key(other));
-	assert_false(sessionauth_has_any(own));
-	store_set_own_pin_word(&unit_pin_word);
-}
-
-/* ---- a backend's record of its hits ---- */
-
-static const AuthReply accepted = {
-	.identity = {.kind = IDENTITY_TOKEN,
-				 .user = {(const uint8_t *) "alice", 5}},
-	.good_ms = 1000,
-};
-
-static const TokenCheck *
-check_of(const Credentials *credentials)
-{
-	static TokenCheck check;
-
-	sessiontoken_assign(credentials, &check, on_end);
-	return &check;
-}
-
-static const TokenCheck *
-begin_hit(Bytes token)
-{
-	assert_true(sessiontoken_may_hit(TOKEN(token)));
-	assert_true(
-		sessiontoken_begin_hit(TOKEN(token), &accepted.identity, on_end));
-	return check_of(TOKEN(token));
-}
-
-static void
-test_hit_is_provisional(void **state)
-{
-	const TokenCheck check = *begin_hit(B("t"));
-	AuthReply limited = accepted;
-	bool is_due;
-
-	/* a write does not find it, and a further read starts no further check */
-	assert_null(sessiontoken_find(TOKEN(B("t")), &is_due));
-	assert_false(
-		sessiontoken_begin_hit(TOKEN(B("t")), &accepted.identity, on_end));
-	assert_false(sessiontoken_keep(check_of(TOKEN(B("t"))), &accepted));
-	sessiontoken_end_hit(&check, true, on_end);
-	assert_non_null(sessiontoken_find(TOKEN(B("t")), &is_due));
-	/* with a session authorization, the authenticator can revoke its watches */
-	sessiontoken_end_hit(begin_hit(B("t")), false, on_end);
-	assert_int_equal(nended, 0);
-
-	/* every other end of the provisional state ends the watches */
-	sessiontoken_end_hit(begin_hit(B("lost")), false, on_end);
-	assert_int_equal(nended, 1);
-	(void) begin_hit(B("refused"));
-	assert_true(
-		sessiontoken_keep(check_of(TOKEN(B("refused"))),
-						  &(AuthReply) {.error = ERR_INVALID_AUTH_TOKEN}));
-	(void) begin_hit(B("limited"));
-	limited.identity.policy = B("x");
-	assert_true(sessiontoken_keep(check_of(TOKEN(B("limited"))), &limited));
-}
-
-/* The token comes again, even into the same slot. */
-static void
-test_late_reply_is_ignored(void **state)
-{
-	const TokenCheck early = *begin_hit(B("t"));
-	bool is_due;
-
-	sessiontoken_revoke(early.token_slot, on_end);
-	assert_int_equal(begin_hit(B("t"))->token_slot, early.token_slot);
-	assert_false(sessiontoken_keep(&early, &accepted));
-	sessiontoken_end_hit(&early, true, on_end);
-	assert_null(sessiontoken_find(TOKEN(B("t")), &is_due));
-	assert_true(sessiontoken_is_provisional(TOKEN(B("t"))));
-}
-
-static void
-test_hits_are_few_and_stay(void **state)
-{
-	int n = 0;
-
-	while (n < 100 && sessiontoken_may_hit(TOKEN(numbered("hit", n))))
-		(void) begin_hit(numbered("hit", n++));
-	assert_in_range(n, 1, SESSIONAUTH_TOKENS - 1);
-	for (int i = 0; i < 100; i++, test_now_ms++)
-		(void) check_of(TOKEN(numbered("other", i)));
-	for (int i = 0; i < n; i++)
-		assert_true(sessiontoken_is_provisional(TOKEN(numbered("hit", i))));
 }
 
 /* The expiry time that a module gave overrides the token's time to live. */
@@ -474,16 +373,11 @@ test_hit_obeys_hba_rules(void **state)
 {
 	Bytes token = add_simple(B("alice"), BYTES_EMPTY, 0);
 
-	store_publish();
-	control_attach_slot(control_claim_slot());
 	install_rules("host alice all password");
 	assert_true(hits(token));
-	assert_true(identity_passes_rules(&accepted.identity));
 	install_rules("host alice all reject");
 	assert_false(hits(token));
-	assert_false(identity_passes_rules(&accepted.identity));
 	install_rules(NULL);
-	store_set_own_pin_word(&unit_pin_word);
 }
 
 int
@@ -500,10 +394,6 @@ main(void)
 		TEST(test_jwt_follows_the_store),
 		TEST(test_simple_token),
 		TEST(test_left_to_the_authenticator),
-		TEST(test_hit_counts_for_its_user),
-		TEST(test_hit_is_provisional),
-		TEST(test_late_reply_is_ignored),
-		TEST(test_hits_are_few_and_stay),
 		TEST(test_expiry_time_of_a_module),
 		TEST(test_hit_obeys_hba_rules),
 	};

@@ -154,12 +154,100 @@ test_history_is_bounded(void **state)
 	unit_store_close();
 }
 
+/* One bit for each key of random_op() that alice may read. */
+static unsigned
+readable_keys(void)
+{
+	unsigned keys = 0;
+
+	for (char key = 'a'; key <= 'f'; key++)
+	{
+		AccessOp read = {.need = NEED_READ,
+						 .range =
+							 keyrange_make(bytes_make(&key, 1), BYTES_EMPTY)};
+
+		if (authorize(store_draft(), &alice,
+					  &(AccessList) {.ops = &read, .n = 1}) == ERR_NONE)
+			keys |= 1u << (key - 'a');
+	}
+	return keys;
+}
+
+/* A cursor must end if its user has lost a key, even for a moment. */
+static void
+test_no_revocation_is_missed(void **state)
+{
+	unsigned nlosses = 0;
+
+	unit_seed(2);
+	unit_store_open();
+	enable_auth();
+	for (int round = 0; round < 5000; round++)
+	{
+		const uint64_t since = store_draft()->nperm_changes;
+		const unsigned before = readable_keys();
+		bool has_lost = false;
+
+		for (uint32_t n = 1 + unit_random(4); n > 0; n--)
+		{
+			LogOp op = random_op();
+
+			if (unit_random(3) == 0)
+				apply_random_statement();
+			else
+				(void) auth_apply(store_draft(), &op, NULL);
+			has_lost |= (before & ~readable_keys()) != 0;
+		}
+		store_publish();
+		store_reclaim();
+		if (has_lost)
+			assert_true(
+				permhistory_has_revocation(store_draft(), since, &alice));
+		nlosses += has_lost;
+	}
+	assert_true(nlosses > 100);
+	unit_store_close();
+}
+
+/* Grants and the losses of others end no cursor, until the history overflows.
+ */
+static void
+test_revocations_of_others(void **state)
+{
+	const Identity eve = {
+		.kind = IDENTITY_MODULE, .user = B("eve"), .roles = B("\1\0\0\0s")};
+	uint64_t since;
+
+	unit_store_open();
+	enable_auth();
+	add_user("alice");
+	add_user("bob");
+	add_role("r");
+	add_role("s");
+	since = store_draft()->nperm_changes;
+	give_role("alice", "r");
+	give_role("bob", "r");
+	give_perm("s", PERM_READ, B("a"), B("z"));
+	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
+	assert_false(permhistory_has_revocation(store_draft(), since, &eve));
+	apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("s"), PERM_READ, B("a"),
+					 B("z")));
+	assert_true(permhistory_has_revocation(store_draft(), since, &eve));
+	assert_false(permhistory_has_revocation(store_draft(), since, &alice));
+	for (int i = 0; i < 10000; i++)
+		permhistory_add(store_draft(), (PermChange) {.is_grant = true});
+	assert_true(permhistory_has_revocation(store_draft(), since, &eve));
+	unit_store_close();
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_no_gap_is_missed),
 		cmocka_unit_test(test_history_is_bounded),
+		cmocka_unit_test(test_no_revocation_is_missed),
+		cmocka_unit_test(test_revocations_of_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -92,11 +92,35 @@ one_in(uint32_t n)
 static ServiceCallDoneFn on_reply;
 static uint32_t nunanswered;
 
-ErrCode
-servicecall_start(struct Request *req, const ServiceRequest *service,
-				  ServiceCallDoneFn done)
+/* Each client has a credential in use. */
+SessionToken *
+sessiontoken_next_in_use(const SessionToken *token)
 {
-	const Identity identity = service->identity;
+	static SessionToken tokens[CLIENTS];
+	const ptrdiff_t next = token == NULL ? 0 : token - tokens + 1;
+
+	assert_true(next < CLIENTS);
+	tokens[next].identity = identities[next];
+	return &tokens[next];
+}
+
+SessionToken *
+sessiontoken_retain(SessionToken *token)
+{
+	return token;
+}
+
+void
+sessiontoken_release(SessionToken *token)
+{
+}
+
+ErrCode
+servicecall_start(struct Request *req, SessionToken *token,
+				  const ServiceRequest *service, ServiceCallDoneFn done)
+{
+	const Identity identity =
+		token != NULL ? token->identity : service->identity;
 	uint8_t subject[USAGE_SUBJECT_BYTES];
 	Buf items = {.mcx = mcx};
 	Buf reports = {.mcx = mcx};

@@ -258,12 +258,33 @@ wait_for_response(void)
 	return c;
 }
 
+/* ask() attaches it, once it is signed */
+static SessionAuth session_auth;
+
+/* Do what the authenticator does for a valid token. */
+static void
+authenticate_as(int slot, const Identity *identity)
+{
+	session_auth.check_generation =
+		sessionauth_generation(control_reload_generation());
+	sessionauth_sign(slot, control_generation(slot), identity, &session_auth);
+}
+
 static ErrCode
 ask(SubmitKind kind, Bytes payload, Completion *answer)
 {
 	Completion c;
+	Buf text = {0};
 
-	assert_true(ring_submit(kind, next_request, payload));
+	if (session_auth.check_generation != 0)
+	{
+		buf_append(&text, &session_auth, sizeof(session_auth));
+		buf_put_u8(&text, (uint8_t) kind);
+		kind = SUBMIT_AUTHORIZED;
+	}
+	buf_append(&text, payload.data, payload.len);
+	assert_true(ring_submit(kind, next_request, buf_bytes(&text)));
+	buf_free(&text);
 	c = wait_for_response();
 	assert_int_equal(c.request_id, next_request);
 	next_request++;
@@ -599,14 +620,14 @@ test_permissions_are_checked_again(void **state)
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_INTERNAL);
 	assert_int_equal(defragment_as(&root), ERR_INTERNAL);
 
-	sessionauth_set_token(slot, control_generation(slot), 0, &alice);
+	authenticate_as(slot, &alice);
 	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
 	assert_int_equal(defragment_as(&alice), ERR_PERMISSION_DENIED);
 	assert_int_equal(move_leader_as(&alice), ERR_PERMISSION_DENIED);
 	/* apply would refuse it too, but the peer port would be open by then */
 	assert_int_equal(ask_op(&add_member, &c), ERR_PERMISSION_DENIED);
 	assert_int_equal(c.index, 0);
-	sessionauth_set_token(slot, control_generation(slot), 0, &root);
+	authenticate_as(slot, &root);
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_NONE);
 	assert_int_equal(ttl, 100);
 	assert_int_equal(defragment_as(&root), ERR_NONE);
@@ -615,6 +636,12 @@ test_permissions_are_checked_again(void **state)
 	/* a lease with too many keys to check them here still needs a user */
 	attach_many_keys(&root, 1);
 	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
+
+	sessionauth_invalidate_all();
+	assert_int_equal(renew_as(&root, 1, &ttl), ERR_SESSIONAUTH_STALE);
+	assert_int_equal(defragment_as(&root), ERR_SESSIONAUTH_STALE);
+	assert_int_equal(move_leader_as(&root), ERR_SESSIONAUTH_STALE);
+	session_auth = (SessionAuth) {0};
 	assert_true(WIFEXITED(stop_worker(CONTROL_STOP_SIGNAL)));
 }
 

@@ -2,8 +2,8 @@
  * authmsg.c
  *    Encodes and decodes the replies of services.  Texts have their length.
  *
- *  AuthReply     error u32, text, revision, good_ms (u64 each),
- *                is_revocable u8, identity
+ *  AuthReply     error u32, text, revision, idle_ms (u64 each),
+ *                SessionAuth, identity
  *  ExplainReply  hba_rule, refusal, sources, error u32, identity
  */
 #include "server.h"
@@ -43,8 +43,8 @@ authmsg_encode_reply(const AuthReply *reply, Buf *out)
 	buf_put_u32(out, (uint32_t) reply->error);
 	buf_put_bytes(out, reply->text);
 	buf_put_u64(out, (uint64_t) reply->revision);
-	buf_put_u64(out, (uint64_t) reply->good_ms);
-	buf_put_u8(out, reply->is_revocable);
+	buf_put_u64(out, (uint64_t) reply->idle_ms);
+	buf_append(out, &reply->auth, sizeof(reply->auth));
 	identity_encode(&reply->identity, out);
 }
 
@@ -55,21 +55,21 @@ authmsg_decode_reply(Bytes text, AuthReply *reply)
 	Cursor cur = cursor_make(text);
 	uint32_t error;
 	uint64_t revision;
-	uint64_t good_ms;
-	uint8_t is_revocable;
+	uint64_t idle_ms;
+	Bytes auth;
 	Bytes rest;
 
 	if (!cursor_get_u32(&cur, &error) || error >= ERR_COUNT ||
 		!cursor_get_bytes(&cur, &reply->text) ||
-		!cursor_get_u64(&cur, &revision) || !cursor_get_u64(&cur, &good_ms) ||
-		!cursor_get_u8(&cur, &is_revocable) ||
+		!cursor_get_u64(&cur, &revision) || !cursor_get_u64(&cur, &idle_ms) ||
+		!cursor_get_raw(&cur, sizeof(reply->auth), &auth) ||
 		!cursor_get_raw(&cur, cursor_left(&cur), &rest) ||
 		!identity_decode(&rest, &reply->identity) || rest.len != 0)
 		return false;
 	reply->error = (ErrCode) error;
 	reply->revision = (int64_t) revision;
-	reply->good_ms = (int64_t) good_ms;
-	reply->is_revocable = is_revocable != 0;
+	reply->idle_ms = (int64_t) idle_ms;
+	memcpy(&reply->auth, auth.data, auth.len);
 	return true;
 }
 

@@ -35,7 +35,7 @@ connuser_find_os_user(const Conn *conn, HandshakeStart *start)
 	char text[4096];
 
 	if (!hba_uses_method(HBA_PEER) ||
-		!sessionauth_origin(control_own_slot()).is_local)
+		!connauth_origin(control_own_slot()).is_local)
 		return;
 	if (getsockopt(conn_fd(conn), SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 ||
 		getpwuid_r(peer.uid, &entry, text, sizeof(text), &found) != 0 ||
@@ -131,7 +131,7 @@ static void
 find_by_rules(int slot, Bytes names, const ConnectionAuth *auth)
 {
 	const char *os_user = handshake_start(slot)->os_user;
-	HbaOrigin origin = sessionauth_origin(slot);
+	HbaOrigin origin = connauth_origin(slot);
 	const StoreVersion *v;
 	Buf all = {0};
 

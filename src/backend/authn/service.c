@@ -2,7 +2,8 @@
  * service.c
  *    Encodes and decodes requests for services.
  *
- * A request consists of its kind (one byte), the identity, and its arguments.
+ * A request consists of its kind (one byte), the session authorization, the
+ * identity, and its arguments.
  * A secret comes last, so that a growing buffer leaves no copy of it behind.
  * Each type of arguments has one function for both directions (lib/codec.h).
  */
@@ -13,7 +14,9 @@
 
 /* this layer and below */
 #include "authn/service.h"
-#include "authn/sessionauth.h"
+
+/* the kind and the session authorization */
+#define HEAD_BYTES (1 + sizeof(SessionAuth))
 
 /* Encode or decode the arguments.  Returns false if they are malformed. */
 typedef bool ArgumentsCodec(Codec *c, ServiceRequest *r);
@@ -50,9 +53,18 @@ service_encode(const ServiceRequest *request, Buf *out)
 {
 	Assert(request->kind < SERVICE_COUNT);
 	buf_put_u8(out, (uint8_t) request->kind);
+	buf_append(out, &request->auth, sizeof(request->auth));
 	identity_encode(&request->identity, out);
 	(void) services[request->kind].code(&(Codec) {.out = out},
 										(ServiceRequest *) request);
+}
+
+/* The session authorization follows the kind, and has a fixed size. */
+void
+service_set_auth(Buf *text, const SessionAuth *auth)
+{
+	Assert(text->len > HEAD_BYTES);
+	memcpy(text->data + 1, auth, sizeof(*auth));
 }
 
 /* Decode a request from untrusted bytes.  Trailing bytes are refused. */
@@ -63,10 +75,11 @@ service_decode(Bytes text, ServiceRequest *request)
 	Bytes rest;
 
 	memset(request, 0, sizeof(*request));
-	if (text.len == 0 || text.data[0] >= SERVICE_COUNT)
+	if (text.len < HEAD_BYTES || text.data[0] >= SERVICE_COUNT)
 		return false;
 	request->kind = (ServiceKind) text.data[0];
-	rest = bytes_make(text.data + 1, text.len - 1);
+	memcpy(&request->auth, text.data + 1, sizeof(request->auth));
+	rest = bytes_make(text.data + HEAD_BYTES, text.len - HEAD_BYTES);
 	if (!identity_decode(&rest, &request->identity))
 		return false;
 	c = codec_decoder(rest, NULL);
@@ -91,13 +104,11 @@ code_password(Codec *c, ServiceRequest *r)
 		   codec_bytes(c, &r->password.secret);
 }
 
-/* A credential, and a token slot that exists. */
+/* A credential, and whether it was used. */
 static bool
 code_check(Codec *c, ServiceRequest *r)
 {
-	return codec_uint32(c, &r->check.token_slot) &&
-		   r->check.token_slot < SESSIONAUTH_TOKENS &&
-		   codec_uint(c, &r->check.incarnation) &&
+	return codec_flags(c, &r->check.is_use) &&
 		   codec_bytes(c, &r->check.credential);
 }
 

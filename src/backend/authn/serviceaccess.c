@@ -4,15 +4,16 @@
  *
  * A backend checks permissions before it sends a request, but a compromised
  * backend would not.  The decision here therefore relies only on the session
- * authorizations of the sender's slot (authn/sessionauth.h), which a backend
- * cannot write.
+ * authorization in the request (authn/sessionauth.h), which a backend cannot
+ * forge.
  */
 #include "server.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
 #include "authn/service.h"
-#include "authn/sessionauth.h"
+#include "authn/valuekeys.h"
 
 typedef enum ServicePermission
 {
@@ -21,16 +22,15 @@ typedef enum ServicePermission
 	/* A process of the server itself, never a backend. */
 	FOR_SERVER,
 
-	/* One of the users as which the client is authenticated ... */
-	FOR_ADMIN,	  /* is an administrator */
-	FOR_AUDITOR,  /* is an auditor or an administrator */
-	FOR_SNAPSHOT, /* may take a snapshot */
-	FOR_EXPLAIN,  /* may ask this question; see may_explain() */
+	/* The client is, or once was, authenticated as ServiceRequest.identity. */
+	FOR_PAST_USER,
 
-	/* The client is authenticated as ServiceRequest.identity ... */
-	FOR_NAMED_USER,			/* or was so until a revocation */
-	FOR_NAMED_CONSOLE_USER, /* which may use the console */
-	FOR_NAMED_ADMIN			/* which is an administrator */
+	/* The client is authenticated as that identity, which ... */
+	FOR_CONSOLE_USER, /* may use the console */
+	FOR_ADMIN,		  /* is an administrator */
+	FOR_AUDITOR,	  /* is an auditor or an administrator */
+	FOR_SNAPSHOT,	  /* may take a snapshot */
+	FOR_EXPLAIN		  /* may ask this question; see may_explain() */
 } ServicePermission;
 
 static const ServicePermission permissions[SERVICE_COUNT] = {
@@ -41,11 +41,10 @@ static const ServicePermission permissions[SERVICE_COUNT] = {
 
 static bool is_permitted(const StoreVersion *v, const MailboxRequest *from,
 						 const ServiceRequest *request);
-static bool client_has(const MailboxRequest *from, AccessNeed need);
-static bool named_user_has(const StoreVersion *v, const MailboxRequest *from,
-						   const Identity *identity, AccessOp need);
-static bool may_explain(const MailboxRequest *from,
-						const ExplainRequest *request);
+static bool user_has(const StoreVersion *v, const ServiceRequest *request,
+					 AccessOp need);
+static bool may_explain(const StoreVersion *v, int slot,
+						const ServiceRequest *request);
 
 /* Decode and authorize a request.  Each request passes here before its handler.
  */
@@ -56,6 +55,16 @@ service_accept(const StoreVersion *v, MailboxChannel channel,
 	if (!service_decode(from->text, request) ||
 		service_channel(request->kind) != channel)
 		return ERR_INTERNAL;
+	if (permissions[request->kind] > FOR_PAST_USER)
+	{
+		const ErrCode error =
+			sessionauth_verify(v, from->slot, from->generation,
+							   &request->identity, &request->auth);
+
+		if (error != ERR_NONE)
+			return error == ERR_SESSIONAUTH_STALE ? error :
+													ERR_PERMISSION_DENIED;
+	}
 	return is_permitted(v, from, request) ? ERR_NONE : ERR_PERMISSION_DENIED;
 }
 
@@ -70,51 +79,30 @@ is_permitted(const StoreVersion *v, const MailboxRequest *from,
 			return true;
 		case FOR_SERVER:
 			return (uint32_t) from->slot < control_sizes()->auxiliary_slots;
+		case FOR_PAST_USER:
+			return sessionauth_is_authentic(from->slot, from->generation,
+											&request->identity, &request->auth);
+		case FOR_CONSOLE_USER:
+			return user_has(v, request, required_for_console());
 		case FOR_ADMIN:
-			return client_has(from, NEED_ADMIN);
+			return user_has(v, request, (AccessOp) {.need = NEED_ADMIN});
 		case FOR_AUDITOR:
-			return client_has(from, NEED_AUDITOR);
+			return user_has(v, request, (AccessOp) {.need = NEED_AUDITOR});
 		case FOR_SNAPSHOT:
-			return sessionauth_permits_snapshot(from->slot, from->generation);
+			return valuekeys_may_read_all(v, &request->identity);
 		case FOR_EXPLAIN:
 			Assert(request->kind == SERVICE_EXPLAIN);
-			return may_explain(from, &request->explain);
-		case FOR_NAMED_USER:
-			return sessionauth_has_covered(from->slot, from->generation,
-										   &request->identity);
-		case FOR_NAMED_CONSOLE_USER:
-			return named_user_has(v, from, &request->identity,
-								  required_for_console());
-		case FOR_NAMED_ADMIN:
-			return named_user_has(v, from, &request->identity,
-								  (AccessOp) {.need = NEED_ADMIN});
+			return may_explain(v, from->slot, request);
 	}
 	return false;
 }
 
-/* Does any user of the sender's client meet the need?  Thread: main. */
+/* Does the request's identity, which is verified, meet the need? */
 static bool
-client_has(const MailboxRequest *from, AccessNeed need)
+user_has(const StoreVersion *v, const ServiceRequest *request, AccessOp need)
 {
-	AccessOp op = {.need = need};
-
-	return sessionauth_permits(from->slot, from->generation,
-							   &(AccessList) {.ops = &op, .n = 1});
-}
-
-/*
- * Is the sender's client authenticated as this identity, and does the identity
- * meet the need?  Thread: any.
- */
-static bool
-named_user_has(const StoreVersion *v, const MailboxRequest *from,
-			   const Identity *identity, AccessOp need)
-{
-	if (!v->auth_enabled && sessionauth_needs_auth_enabled(from->slot))
-		return false;
-	return sessionauth_covers(from->slot, from->generation, identity) &&
-		   authorize(v, identity, &(AccessList) {.ops = &need, .n = 1}) ==
-			   ERR_NONE;
+	return authorize(v, &request->identity,
+					 &(AccessList) {.ops = &need, .n = 1}) == ERR_NONE;
 }
 
 /*
@@ -123,19 +111,16 @@ named_user_has(const StoreVersion *v, const MailboxRequest *from,
  * backend has anyway.
  */
 static bool
-may_explain(const MailboxRequest *from, const ExplainRequest *request)
+may_explain(const StoreVersion *v, int slot, const ServiceRequest *request)
 {
-	const HbaOrigin own = hba_origin_beside(sessionauth_origin(from->slot));
-	bool is_own =
-		request->roles.len == 0 && request->origin.is_local == own.is_local &&
-		memcmp(request->origin.address, own.address, sizeof(own.address)) == 0;
-	AccessOp needs[] = {
-		required_for_console(),
-		{.need = is_own ? NEED_SELF_OR_AUDITOR : NEED_AUDITOR,
-		 .name = request->user},
-	};
+	const ExplainRequest *asked = &request->explain;
+	const HbaOrigin own = hba_origin_beside(connauth_origin(slot));
+	const bool is_own =
+		asked->roles.len == 0 && asked->origin.is_local == own.is_local &&
+		memcmp(asked->origin.address, own.address, sizeof(own.address)) == 0;
+	const AccessOp need = {.need = is_own ? NEED_SELF_OR_AUDITOR : NEED_AUDITOR,
+						   .name = asked->user};
 
-	return sessionauth_permits(
-		from->slot, from->generation,
-		&(AccessList) {.ops = needs, .n = lengthof(needs)});
+	return user_has(v, request, required_for_console()) &&
+		   user_has(v, request, need);
 }

@@ -1,357 +1,801 @@
 /*
  * sessiontoken.c
- *    The credentials of this connection that the authenticator has accepted.
+ *    The credentials that a backend's client has presented, and their state.
  *
- * Most connections use one token, those of proxies a few.  When the table is
- * full, the least recently used token is evicted.  If that token comes again,
- * the authenticator checks it again.
+ *            check, or found in shared memory
+ *  IN_DOUBT ---------------------------------> VALID <--> EXPIRED
+ *    |  ^                                        |           |
+ *    |  '---- the session authorization is stale-+-----------+
+ *    |                                           |           |
+ *    '-- refused --> WITHDRAWN <-- token_is_valid() says no -'
  *
- * A read that was served on a hit may start a watch.  Each way out of the
- * provisional state either gives the token a session authorization, or ends
- * that watch.
+ * The state is not stored.  classify() derives it each time, so there is no
+ * notification that could be late or lost.
+ *
+ * The mailbox carries one check at a time, and the other entries wait in a
+ * queue.  All requests with one token share its check.
  */
 #include "server.h"
+
+/* system */
+#include <search.h>
 
 /* libraries */
 #include <openssl/crypto.h>
 
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
+#include "authn/hba/hba_check.h"
+#include "authn/service.h"
 #include "authn/sessiontoken.h"
 #include "authn/token_simple.h"
+#include "authn/tokenlookup.h"
+#include "authstore/tokenvalid.h"
+#include "common/modulewire.h"
 #include "storage/ipc/procstat_credential.h"
+#include "storage/ipc/wakeup.h"
 
-/* these entries are not evicted, and each has a request in the mailbox queue */
-#define MAX_HITS (SESSIONAUTH_TOKENS / 4)
-/* nor are so many of sessiontoken_spare_users() */
-#define MAX_SPARED (SESSIONAUTH_TOKENS / 2)
+/* for entries without references; about 2000 simple tokens */
+#define CACHE_MAX_BYTES (1024 * 1024)
+/* pause after a check that gave no result */
+#define RETRY_MS 500
+/* an entry in doubt is withdrawn if its checks give no result for so long */
+#define GIVE_UP_MS 10000
+/* timers that are closer together share one pass over the entries */
+#define SWEEP_MS 50
 
-typedef struct SessionToken
+typedef struct TokenEntry
 {
-	Credentials credentials; /* its text is `text` */
-	Buf text;				 /* on the heap; empty: the slot is free */
-	uint64_t incarnation;	 /* 0: the slot is free */
-	MemContext *mcx;		 /* has the texts of identity; NULL: none yet */
-	Identity identity;
-	int procstat_handle; /* of identity, unless mcx is NULL */
-	Bytes sources;		 /* of its policy; in mcx */
-	bool is_revocable;	 /* see AuthReply */
-	bool is_hit;		 /* the check of a hit is under way */
-	bool is_provisional; /* that is its first check */
+	/* the key of the index; a comparison of texts would reveal their bytes */
+	uint8_t digest[TOKEN_HASH_BYTES];
+	bool has_token; /* false: the user of the connection */
+
+	SessionToken token;
+	uint8_t *identity_text; /* token.identity borrows from it */
+	int procstat_handle;	/* shows the identity in the console; or -1 */
+	uint32_t nrefs;
+	size_t bytes;				  /* for CACHE_MAX_BYTES */
+	TAILQ_ENTRY(TokenEntry) link; /* in in_use or in cached */
+	bool is_indexed;			  /* new requests find it */
+	bool had_user;	 /* the user of the connection has been a stored user */
+	bool is_refused; /* by a check; this is final */
+
+	bool is_checking; /* it is in checks, or is `running` */
+	TAILQ_ENTRY(TokenEntry) check_link;
+	bool is_changed; /* it is in changed, which holds a reference */
+	TAILQ_ENTRY(TokenEntry) changed_link;
+
+	/* for the next check */
+	bool may_lag;
+	bool has_use;
 
 	/* CLOCK_MONOTONIC */
-	int64_t good_until_ms; /* 0: the authenticator has not accepted it */
-	int64_t due_ms;		   /* of the next check in the background */
 	int64_t used_ms;
-} SessionToken;
+	int64_t idle_until_ms; /* a simple token expires then, unless it is used */
+	int64_t report_ms;	   /* its first use after this time is reported */
+	int64_t recheck_ms;	   /* of the next check by the timer; -1: none */
+	int64_t failing_ms;	   /* checks give no result since; 0: they do */
 
-static SessionToken table[SESSIONAUTH_TOKENS];
-static uint32_t nhits; /* entries with is_hit */
-static uint64_t last_incarnation;
-static bool (*is_user_spared)(Bytes user);
+	size_t len;
+	uint8_t text[];
+} TokenEntry;
 
-static SessionToken *find(const Credentials *credentials);
-static SessionToken *find_checked(const TokenCheck *check);
-static SessionToken *find_or_add(const Credentials *credentials,
-								 SessionToken *evicted);
-static void finish_eviction(SessionToken *evicted, SessionTokenEndFn end);
-static SessionToken *choose_victim(void);
-static bool is_spared(const SessionToken *entry);
-static void set_identity(SessionToken *entry, const Identity *identity);
-static void discard(SessionToken *entry, SessionTokenEndFn end);
-static SessionToken take_out(SessionToken *entry);
-static void destroy(SessionToken *removed);
+typedef TAILQ_HEAD(TokenList, TokenEntry) TokenList;
 
+static void *by_digest;	   /* a tree of tsearch() */
+static TokenEntry *latest; /* of the last lookup; NULL: it has left the index */
+
+/* the most recently used first */
+static TokenList in_use = TAILQ_HEAD_INITIALIZER(in_use);
+static TokenList cached = TAILQ_HEAD_INITIALIZER(cached);
+static size_t cached_bytes;
+
+static TokenList checks = TAILQ_HEAD_INITIALIZER(checks);
+static TokenList changed = TAILQ_HEAD_INITIALIZER(changed);
+static int64_t sweep_ms = -1;
+
+/* the check that is with the authenticator */
+static struct
+{
+	TokenEntry *entry; /* a reference; NULL: there is none */
+	bool may_lag;
+	bool has_use;
+	bool is_repeated; /* an authenticator has died with it */
+} running;
+
+static TokenEntry *entry_of(const SessionToken *token);
+static CredentialState classify(const TokenEntry *entry, const StoreVersion *v);
+static bool is_withdrawn(const TokenEntry *entry, const StoreVersion *v);
+static bool needs_record(const TokenEntry *entry);
+static int64_t expiry_ms(const TokenEntry *entry, const StoreVersion *v);
+static TokenEntry *find(const Credentials *credentials);
+static TokenEntry *create(const Credentials *credentials);
+static void look_up_shared(TokenEntry *entry, const StoreVersion *v);
+static void accept_reply(TokenEntry *entry, const AuthReply *reply);
+static void unindex(TokenEntry *entry);
+static void evict(TokenEntry *entry);
+static int compare_entries(const void *a, const void *b);
+static void note_changed(TokenEntry *entry);
+static void queue_check(TokenEntry *entry);
+static void start_next_check(void);
+static void send_check(void);
+static void take_reply(void);
+static void note_result(TokenEntry *entry, const AuthReply *reply);
+static void note_no_result(TokenEntry *entry);
+static void sweep(TokenList *list);
+static void set_timer(const TokenEntry *entry);
+
+/*
+ * A withdrawn credential gets a new entry, because it may yield another
+ * identity now, as a module's token does after its user was created again.
+ */
+SessionToken *
+sessiontoken_acquire(const Credentials *credentials)
+{
+	const StoreVersion *v = store_pin();
+	TokenEntry *entry = find(credentials);
+
+	if (entry != NULL && is_withdrawn(entry, v))
+	{
+		if (entry->nrefs == 0)
+			evict(entry);
+		else
+			unindex(entry);
+		entry = NULL;
+	}
+	if (entry != NULL)
+		(void) sessiontoken_retain(&entry->token);
+	else
+	{
+		entry = create(credentials);
+		look_up_shared(entry, v);
+	}
+	entry->had_user =
+		!entry->has_token && auth_user(v, credentials->common_name) != NULL;
+	store_unpin();
+	entry->used_ms = clock_coarse_ms();
+	TAILQ_REMOVE(&in_use, entry, link);
+	TAILQ_INSERT_HEAD(&in_use, entry, link);
+	latest = entry;
+	return &entry->token;
+}
+
+/* The first reference takes the entry out of the cache. */
+SessionToken *
+sessiontoken_retain(SessionToken *token)
+{
+	TokenEntry *entry = entry_of(token);
+
+	if (entry != NULL && entry->nrefs++ == 0)
+	{
+		TAILQ_REMOVE(&cached, entry, link);
+		cached_bytes -= entry->bytes;
+		TAILQ_INSERT_HEAD(&in_use, entry, link);
+	}
+	return token;
+}
+
+/* Only accepted credentials are cached, so strangers cannot fill the cache. */
 void
-sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user))
+sessiontoken_release(SessionToken *token)
 {
-	is_user_spared = is_spared_fn;
+	TokenEntry *entry = entry_of(token);
+
+	Assert(entry == NULL || entry->nrefs > 0);
+	if (entry == NULL || --entry->nrefs > 0)
+		return;
+	Assert(LIST_EMPTY(&token->requests));
+	TAILQ_REMOVE(&in_use, entry, link);
+	TAILQ_INSERT_HEAD(&cached, entry, link);
+	cached_bytes += entry->bytes;
+	if (!entry->is_indexed || token->identity.kind == IDENTITY_NONE)
+		evict(entry);
+	while (cached_bytes > CACHE_MAX_BYTES)
+		evict(TAILQ_LAST(&cached, TokenList));
 }
 
+/* Classify the entry, and set in motion what its state calls for. */
+CredentialState
+sessiontoken_state(SessionToken *token)
+{
+	TokenEntry *entry = entry_of(token);
+	const CredentialState state = classify(entry, store_pin());
+
+	store_unpin();
+	if (state == CREDENTIAL_WITHDRAWN)
+		note_changed(entry);
+	else if (state == CREDENTIAL_IN_DOUBT && entry->failing_ms == 0 &&
+			 token->identity.kind != IDENTITY_NONE)
+		queue_check(entry);
+	return state;
+}
+
+/* A token from shared memory is valid before it has a session authorization. */
 bool
-sessiontoken_same_credentials(const Credentials *a, const Credentials *b)
+sessiontoken_can_act(SessionToken *token)
 {
-	Bytes a_text = credentials_text(a);
-	Bytes b_text = credentials_text(b);
+	const CredentialState state = sessiontoken_state(token);
 
-	return a->has_token == b->has_token && a_text.len == b_text.len &&
-		   CRYPTO_memcmp(a_text.data, b_text.data, a_text.len) == 0;
+	return (state == CREDENTIAL_VALID || state == CREDENTIAL_EXPIRED) &&
+		   (token->is_signed || !needs_record(entry_of(token)));
 }
 
-const Identity *
-sessiontoken_find(const Credentials *credentials, bool *is_due)
-{
-	SessionToken *entry = find(credentials);
-	int64_t now = clock_coarse_ms();
-
-	if (entry == NULL || entry->good_until_ms <= now)
-		return NULL;
-	entry->used_ms = now;
-	*is_due = entry->due_ms <= now;
-	if (*is_due)
-		entry->due_ms = INT64_MAX;
-	return &entry->identity;
-}
-
-Bytes
-sessiontoken_policy_sources(const Credentials *credentials)
-{
-	const SessionToken *entry = find(credentials);
-
-	return entry == NULL ? BYTES_EMPTY : entry->sources;
-}
-
+/* Uses are reported in the background, and at most once a second. */
 void
-sessiontoken_assign(const Credentials *credentials, TokenCheck *check,
-					SessionTokenEndFn end)
+sessiontoken_note_use(SessionToken *token)
 {
-	SessionToken evicted;
-	SessionToken *entry = find_or_add(credentials, &evicted);
+	TokenEntry *entry = entry_of(token);
 
-	check->token_slot = (uint32_t) (entry - table);
-	check->incarnation = entry->incarnation;
-	finish_eviction(&evicted, end);
+	if (token->identity.login_index == 0 ||
+		clock_coarse_ms() < entry->report_ms)
+		return;
+	entry->has_use = true;
+	queue_check(entry);
 }
 
-bool
-sessiontoken_keep(const TokenCheck *check, const AuthReply *reply)
+/* One request that has passed its read barrier is enough for all others. */
+void
+sessiontoken_check(SessionToken *token, bool may_lag)
 {
-	SessionToken *entry = find_checked(check);
-	int64_t now = clock_coarse_ms();
-	bool must_end;
+	TokenEntry *entry = entry_of(token);
 
-	/*
-	 * XXX The entry was evicted meanwhile, so a request that waits for this
-	 * reply is refused.  That hurts if more than SESSIONAUTH_TOKENS new tokens
-	 * arrive on one connection at the same moment.
-	 */
+	entry->may_lag &= may_lag;
+	entry->has_use = true;
+	queue_check(entry);
+}
+
+/* Is a check of this entry queued or running? */
+bool
+sessiontoken_is_checking(const SessionToken *token)
+{
+	return entry_of(token)->is_checking;
+}
+
+/* Results for other entries are noted too, but no request is continued here. */
+bool
+sessiontoken_await_check(SessionToken *token, int64_t until_ms)
+{
+	TokenEntry *entry = entry_of(token);
+
+	Assert(entry->nrefs > 0);
+	queue_check(entry);
+	if (entry->is_checking && entry != running.entry)
+	{
+		TAILQ_REMOVE(&checks, entry, check_link);
+		TAILQ_INSERT_HEAD(&checks, entry, check_link);
+	}
+	do
+		take_reply();
+	while (entry->is_checking && wakeup_await(until_ms));
+	return !entry->is_checking && token->error == ERR_NONE;
+}
+
+/* For the console, whose connection runs one statement at a time. */
+bool
+sessiontoken_confirm(SessionToken *token)
+{
+	CredentialState state = sessiontoken_state(token);
+	const int64_t until_ms = clock_coarse_ms() + SESSIONTOKEN_TIMEOUT_MS;
+
+	while (state == CREDENTIAL_IN_DOUBT &&
+		   sessiontoken_await_check(token, until_ms))
+		state = sessiontoken_state(token);
+	return state == CREDENTIAL_VALID || state == CREDENTIAL_EXPIRED;
+}
+
+/* Walk the list in_use. */
+SessionToken *
+sessiontoken_next_in_use(const SessionToken *token)
+{
+	TokenEntry *next = token == NULL ? TAILQ_FIRST(&in_use) :
+									   TAILQ_NEXT(entry_of(token), link);
+
+	return next == NULL ? NULL : &next->token;
+}
+
+/* The sweep finds withdrawals that concern streams with nothing to send. */
+void
+sessiontoken_work(void)
+{
+	static uint64_t seen_generation;
+	static uint64_t seen_stamp;
+	uint64_t generation;
+	uint64_t stamp;
+
+	take_reply();
+	if (sweep_ms >= 0 && clock_coarse_ms() >= sweep_ms)
+	{
+		sweep_ms = -1;
+		sweep(&cached);
+		seen_generation = 0;
+	}
+	if (TAILQ_EMPTY(&in_use))
+		return;
+	generation = sessionauth_generation(control_reload_generation());
+	stamp = store_auth_stamp(store_pin());
+	store_unpin();
+	if (generation != seen_generation || stamp != seen_stamp)
+		sweep(&in_use);
+	seen_generation = generation;
+	seen_stamp = stamp;
+}
+
+/* Changed entries must not wait for the next event. */
+int64_t
+sessiontoken_next_work_ms(void)
+{
+	return TAILQ_EMPTY(&changed) ? sweep_ms : 0;
+}
+
+/* The caller takes over the reference of the list. */
+SessionToken *
+sessiontoken_next_changed(CredentialState *state)
+{
+	TokenEntry *entry = TAILQ_FIRST(&changed);
+
 	if (entry == NULL)
-		return false;
-	if (reply->error != ERR_NONE)
-	{
-		/* watches outlive a token of the server, unless it is revoked */
-		must_end = entry->is_revocable || entry->is_provisional;
-		entry->good_until_ms = 0;
-		if (must_end || entry->mcx == NULL)
-			discard(entry, NULL);
-		return must_end;
-	}
-	must_end = entry->mcx != NULL &&
-			   (!bytes_equal(entry->identity.user, reply->identity.user) ||
-				!bytes_equal(entry->identity.roles, reply->identity.roles) ||
-				!bytes_equal(entry->identity.policy, reply->identity.policy));
-	set_identity(entry, &reply->identity);
-	entry->sources = mcx_bytes_dup(entry->mcx, reply->text);
-	entry->is_revocable = reply->is_revocable;
-	entry->good_until_ms = now + reply->good_ms;
-	entry->due_ms = now + (reply->identity.login_index == 0 ?
-							   reply->good_ms / 2 :
-							   token_renewal_ms(reply->good_ms));
-	return must_end;
+		return NULL;
+	/* first, or a withdrawn entry would be put on the list again */
+	*state = sessiontoken_state(&entry->token);
+	TAILQ_REMOVE(&changed, entry, changed_link);
+	entry->is_changed = false;
+	return &entry->token;
 }
 
-void
-sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end)
-{
-	Assert(slot < SESSIONAUTH_TOKENS);
-	if (table[slot].text.len > 0)
-		discard(&table[slot], end);
-}
-
+/* The queue is empty unless a check is running. */
 bool
-sessiontoken_may_hit(const Credentials *credentials)
+sessiontoken_has_checks(void)
 {
-	const SessionToken *entry = find(credentials);
-
-	return nhits < MAX_HITS || (entry != NULL && entry->is_hit);
+	return running.entry != NULL;
 }
 
-bool
-sessiontoken_begin_hit(const Credentials *credentials, const Identity *identity,
-					   SessionTokenEndFn end)
+/* ---- the state ---- */
+
+/* The whole entry of a SessionToken, which may be NULL. */
+static TokenEntry *
+entry_of(const SessionToken *token)
 {
-	SessionToken evicted;
-	SessionToken *entry = find_or_add(credentials, &evicted);
-	bool is_first = !entry->is_hit;
-
-	if (is_first)
-	{
-		Assert(nhits < MAX_HITS);
-		nhits++;
-		entry->is_hit = true;
-		entry->is_provisional = entry->mcx == NULL;
-		if (entry->is_provisional)
-			set_identity(entry, identity);
-	}
-	finish_eviction(&evicted, end);
-	return is_first;
-}
-
-void
-sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
-					 SessionTokenEndFn end)
-{
-	SessionToken *entry = find_checked(check);
-
-	if (entry == NULL || !entry->is_hit)
-		return;
-	if (entry->is_provisional && !is_accepted)
-	{
-		discard(entry, end);
-		return;
-	}
-	entry->is_hit = entry->is_provisional = false;
-	nhits--;
-}
-
-bool
-sessiontoken_is_provisional(const Credentials *credentials)
-{
-	const SessionToken *entry = nhits > 0 ? find(credentials) : NULL;
-
-	return entry != NULL && entry->is_provisional;
-}
-
-static SessionToken *
-find(const Credentials *credentials)
-{
-	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
-	{
-		if (table[i].text.len > 0 &&
-			sessiontoken_same_credentials(&table[i].credentials, credentials))
-			return &table[i];
-	}
-	return NULL;
-}
-
-/* The entry that the check was begun for; NULL: it was evicted or revoked. */
-static SessionToken *
-find_checked(const TokenCheck *check)
-{
-	SessionToken *entry = &table[check->token_slot];
-
-	Assert(check->token_slot < SESSIONAUTH_TOKENS && check->incarnation != 0);
-	return entry->incarnation == check->incarnation ? entry : NULL;
+	return token == NULL ?
+			   NULL :
+			   (TokenEntry *) container_of(token, TokenEntry, token);
 }
 
 /*
- * The caller passes *evicted to finish_eviction() when the table is in order.
+ * The one function that tells the states of a credential apart.  While
+ * authentication is not enforced, a change of users interrupts nobody.
  */
-static SessionToken *
-find_or_add(const Credentials *credentials, SessionToken *evicted)
+static CredentialState
+classify(const TokenEntry *entry, const StoreVersion *v)
 {
-	SessionToken *entry = find(credentials);
+	const SessionToken *token = &entry->token;
+	int64_t expires_ms;
 
-	*evicted = (SessionToken) {.mcx = NULL};
-	if (entry == NULL)
-	{
-		Bytes text = credentials_text(credentials);
+	if (entry->is_refused || (v->auth_enabled && is_withdrawn(entry, v)))
+		return CREDENTIAL_WITHDRAWN;
+	if (token->identity.kind == IDENTITY_NONE ||
+		(needs_record(entry) &&
+		 sessionauth_is_stale(v, &token->identity, &token->auth)))
+		return CREDENTIAL_IN_DOUBT;
+	expires_ms = expiry_ms(entry, v);
+	if (expires_ms < 0 || expires_ms > clock_monotonic_ms())
+		return CREDENTIAL_VALID;
+	/* The authenticator decides, because it knows of uses elsewhere. */
+	return guc_token_expiry_ends_streams ? CREDENTIAL_IN_DOUBT :
+										   CREDENTIAL_EXPIRED;
+}
 
-		Assert(text.len > 0);
-		entry = choose_victim();
-		*evicted = take_out(entry);
-		entry->incarnation = ++last_incarnation;
-		buf_append(&entry->text, text.data, text.len);
-		entry->credentials =
-			credentials_make(credentials->has_token, buf_bytes(&entry->text));
-	}
-	entry->used_ms = clock_coarse_ms();
+/*
+ * Has the replicated state withdrawn the credential?  After DROP USER a
+ * certificate still yields a name, as in etcd, but that is another identity.
+ */
+static bool
+is_withdrawn(const TokenEntry *entry, const StoreVersion *v)
+{
+	const Identity *identity = &entry->token.identity;
+	const UserEntry *user;
+
+	return identity->kind != IDENTITY_NONE &&
+		   (!token_is_valid(v, identity, &user) ||
+			(entry->had_user && user == NULL));
+}
+
+/* Does sessionauth_verify() demand a session authorization for this entry? */
+static bool
+needs_record(const TokenEntry *entry)
+{
+	return entry->has_token || entry->token.identity.policy.len > 0 ||
+		   control_hooks_have(MODULE_LIMIT);
+}
+
+/* When a token of the server expires, as far as is known here; -1: never. */
+static int64_t
+expiry_ms(const TokenEntry *entry, const StoreVersion *v)
+{
+	const SessionToken *token = &entry->token;
+
+	if (token->auth.jwt_key_id != 0)
+		return clock_monotonic_at(token->auth.jwt_expires_s);
+	if (token->identity.login_index == 0)
+		return -1;
+	return simpletoken_find(v, token->identity.login_index) != NULL ?
+			   entry->idle_until_ms :
+			   0;
+}
+
+/* ---- the table ---- */
+
+/* Find an entry.  Most connections have one credential, and need no digest. */
+static TokenEntry *
+find(const Credentials *credentials)
+{
+	const Bytes text = credentials_text(credentials);
+	TokenEntry wanted;
+	TokenEntry *const *found;
+
+	if (latest != NULL && latest->has_token == credentials->has_token &&
+		latest->len == text.len &&
+		CRYPTO_memcmp(latest->text, text.data, text.len) == 0)
+		return latest;
+	wanted.has_token = credentials->has_token;
+	token_digest(text, wanted.digest);
+	found = tfind(&wanted, &by_digest, compare_entries);
+	return found == NULL ? NULL : *found;
+}
+
+/* Add an entry with one reference and no identity. */
+static TokenEntry *
+create(const Credentials *credentials)
+{
+	const Bytes text = credentials_text(credentials);
+	TokenEntry *entry = xmalloc(sizeof(*entry) + text.len);
+
+	Assert(text.len > 0 && text.len <= SESSIONTOKEN_MAX_BYTES);
+	*entry = (TokenEntry) {
+		.has_token = credentials->has_token,
+		.procstat_handle = -1,
+		.nrefs = 1,
+		.bytes = sizeof(*entry) + text.len,
+		.is_indexed = true,
+		.may_lag = credentials->has_token,
+		.recheck_ms = -1,
+		.len = text.len,
+	};
+	memcpy(entry->text, text.data, text.len);
+	token_digest(text, entry->digest);
+	if (tsearch(entry, &by_digest, compare_entries) == NULL)
+		elog_fatal("out of memory");
+	TAILQ_INSERT_HEAD(&in_use, entry, link);
 	return entry;
 }
 
+/*
+ * Give a new entry its identity without the authenticator, if possible.  This
+ * only ever accepts.  The session authorization follows in the background.
+ */
 static void
-finish_eviction(SessionToken *evicted, SessionTokenEndFn end)
+look_up_shared(TokenEntry *entry, const StoreVersion *v)
 {
-	if (evicted->is_revocable)
-		end(&evicted->credentials);
-	destroy(evicted);
+	const Bytes text = bytes_make(entry->text, entry->len);
+	const uint64_t generation =
+		sessionauth_generation(control_reload_generation());
+	AuthReply found;
+	HbaOrigin origin;
+
+	if (!needs_record(entry))
+	{
+		found = (AuthReply) {.identity = connauth_own_identity()};
+		if (bytes_equal(found.identity.user, text))
+			accept_reply(entry, &found);
+		return;
+	}
+	/* The audit names only users whom the authenticator has accepted. */
+	if (!entry->has_token || control_hooks_have(MODULE_LIMIT) ||
+		control_hooks_have(MODULE_AUDIT) || !hba_is_up_to_date())
+		return;
+	origin = connauth_origin(control_own_slot());
+	if (!tokenlookup_find(v, text, NULL, &found) || found.error != ERR_NONE ||
+		!hba_permits_token(v, &origin, &found.identity))
+		return;
+	found.auth.check_generation = generation;
+	if (hba_uses_roles())
+		found.auth.roles_digest = sessionauth_roles_digest(v, &found.identity);
+	accept_reply(entry, &found);
+	counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
+	connauth_note_hit(found.identity.user);
+	sessiontoken_check(&entry->token, false);
 }
 
-/* A free entry, or else the least recently used one. */
-static SessionToken *
-choose_victim(void)
+/* Keep the identity, if it is the first, and the times of a positive result. */
+static void
+accept_reply(TokenEntry *entry, const AuthReply *reply)
 {
-	SessionToken *oldest = NULL;
-	int nspared = 0;
+	const int64_t now_ms = clock_monotonic_ms();
+	SessionToken *token = &entry->token;
 
-	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
+	Assert(entry->nrefs > 0 && reply->identity.kind != IDENTITY_NONE);
+	if (token->identity.kind == IDENTITY_NONE)
 	{
-		if (table[i].text.len == 0)
-			return &table[i];
+		Buf encoded = {0};
+		Bytes text;
+
+		identity_encode(&reply->identity, &encoded);
+		text = buf_bytes(&encoded);
+		if (!identity_decode(&text, &token->identity))
+			elog_fatal("an identity has changed in memory");
+		entry->identity_text = encoded.data;
+		entry->procstat_handle = procstat_credential_add(&token->identity);
+		entry->bytes += encoded.cap + token->sources.cap;
 	}
-	for (int i = 0; i < SESSIONAUTH_TOKENS; i++)
+	token->auth = reply->auth;
+	entry->may_lag = false;
+	entry->failing_ms = 0;
+	entry->idle_until_ms = now_ms + reply->idle_ms;
+	entry->recheck_ms = reply->auth.recheck_by_ms == 0 ?
+							-1 :
+							now_ms + (reply->auth.recheck_by_ms - now_ms) /
+										 SESSIONAUTH_RECHECK_INTERVALS;
+}
+
+/* Hide the entry from new requests. */
+static void
+unindex(TokenEntry *entry)
+{
+	if (entry->is_indexed)
+		(void) tdelete(entry, &by_digest, compare_entries);
+	entry->is_indexed = false;
+	if (latest == entry)
+		latest = NULL;
+}
+
+/* Free an entry of the cache. */
+static void
+evict(TokenEntry *entry)
+{
+	Assert(entry->nrefs == 0 && !entry->is_changed && entry != running.entry);
+	unindex(entry);
+	TAILQ_REMOVE(&cached, entry, link);
+	cached_bytes -= entry->bytes;
+	if (entry->is_checking)
+		TAILQ_REMOVE(&checks, entry, check_link);
+	procstat_credential_remove(entry->procstat_handle);
+	secret_wipe(entry->text, entry->len);
+	buf_free(&entry->token.sources);
+	free(entry->identity_text);
+	free(entry);
+}
+
+/* The order of the index.  A token never matches a user's name. */
+static int
+compare_entries(const void *a, const void *b)
+{
+	const TokenEntry *left = a;
+	const TokenEntry *right = b;
+
+	if (left->has_token != right->has_token)
+		return left->has_token - right->has_token;
+	return memcmp(left->digest, right->digest, sizeof(left->digest));
+}
+
+/* Have sessiontoken_next_changed() return the entry. */
+static void
+note_changed(TokenEntry *entry)
+{
+	if (entry->is_changed)
+		return;
+	(void) sessiontoken_retain(&entry->token);
+	entry->is_changed = true;
+	TAILQ_INSERT_TAIL(&changed, entry, changed_link);
+}
+
+/* ---- checks by the authenticator ---- */
+
+/* Have the entry checked, unless that is under way or would change nothing. */
+static void
+queue_check(TokenEntry *entry)
+{
+	if (entry->is_checking || entry->is_refused)
+		return;
+	entry->is_checking = true;
+	TAILQ_INSERT_TAIL(&checks, entry, check_link);
+	start_next_check();
+}
+
+/* If the mailbox is free, send the oldest check of the queue. */
+static void
+start_next_check(void)
+{
+	TokenEntry *entry = TAILQ_FIRST(&checks);
+
+	if (running.entry != NULL || entry == NULL)
+		return;
+	TAILQ_REMOVE(&checks, entry, check_link);
+	(void) sessiontoken_retain(&entry->token);
+	running.entry = entry;
+	running.is_repeated = false;
+	send_check();
+}
+
+/*
+ * Send the running check.  The old session authorization goes along, because a
+ * token that has expired proves nothing any more.
+ */
+static void
+send_check(void)
+{
+	const TokenEntry *entry = running.entry;
+	Buf text = {0};
+
+	running.may_lag = entry->may_lag;
+	running.has_use = entry->has_use;
+	service_encode(
+		&(ServiceRequest) {
+			.kind = !entry->has_token ? SERVICE_CONNECTION_USER :
+					entry->may_lag	  ? SERVICE_TOKEN_IF_KNOWN :
+										SERVICE_TOKEN,
+			.identity = entry->token.identity,
+			.auth = entry->token.auth,
+			.check = {bytes_make(entry->text, entry->len), entry->has_use},
+		},
+		&text);
+	mailbox_send(MAILBOX_TOKENS, buf_bytes(&text));
+	secret_wipe(text.data, text.len);
+	buf_free(&text);
+}
+
+/*
+ * Finish the running check if its reply has come.  If the authenticator has
+ * died, its successor is asked, but only once: the token may be the cause.
+ */
+static void
+take_reply(void)
+{
+	TokenEntry *entry = running.entry;
+	MailboxState state;
+	AuthReply reply;
+	Bytes text;
+
+	if (entry == NULL ||
+		(state = mailbox_poll(MAILBOX_TOKENS, &text)) == MAILBOX_WAITING)
+		return;
+	if (state == MAILBOX_LOST || !authmsg_decode_reply(text, &reply))
+		reply = (AuthReply) {.error = ERR_NOT_CHECKED};
+	/* A request that has joined meanwhile may ask for more than was sent. */
+	if ((state == MAILBOX_LOST && !running.is_repeated) ||
+		(reply.error != ERR_NONE && running.may_lag != entry->may_lag) ||
+		(reply.error == ERR_NONE && running.has_use != entry->has_use &&
+		 reply.identity.login_index != 0))
 	{
-		if (table[i].is_hit ||
-			(oldest != NULL && table[i].used_ms >= oldest->used_ms))
+		running.is_repeated |= state == MAILBOX_LOST;
+		send_check();
+		return;
+	}
+	note_result(entry, &reply);
+	mailbox_wipe(MAILBOX_TOKENS);
+	entry->is_checking = false;
+	running.entry = NULL;
+	set_timer(entry);
+	note_changed(entry);
+	sessiontoken_release(&entry->token);
+	start_next_check();
+}
+
+/* Apply the authenticator's reply to the entry. */
+static void
+note_result(TokenEntry *entry, const AuthReply *reply)
+{
+	SessionToken *token = &entry->token;
+
+	token->error = reply->error;
+	if (reply->error == ERR_NONE && token->identity.kind != IDENTITY_NONE &&
+		!identity_equal(&token->identity, &reply->identity))
+		token->error = ERR_TOKEN_REVOKED;
+	if (reply->error != ERR_NOT_CHECKED || !token->is_signed)
+	{
+		token->sources.len = 0;
+		buf_append(&token->sources, reply->text.data, reply->text.len);
+	}
+	if (entry->has_use)
+		entry->report_ms =
+			clock_coarse_ms() + token_renewal_ms(reply->idle_ms > 0 ?
+													 reply->idle_ms :
+													 guc_auth_token_ttl * 1000);
+	entry->has_use = false;
+	if (token->error == ERR_NONE)
+	{
+		accept_reply(entry, reply);
+		token->is_signed = true;
+	}
+	else if (token->error == ERR_NOT_CHECKED)
+		note_no_result(entry);
+	else
+		entry->is_refused = true;
+	if (entry->is_refused)
+		unindex(entry);
+}
+
+/*
+ * A module is unavailable.  A short failure of an identity service must not cut
+ * off its clients, so the old session authorization serves until it is stale.
+ */
+static void
+note_no_result(TokenEntry *entry)
+{
+	const int64_t now_ms = clock_monotonic_ms();
+	const int64_t deadline_ms = sessionauth_deadline_ms(&entry->token.auth);
+	const bool is_usable =
+		classify(entry, store_pin()) != CREDENTIAL_IN_DOUBT &&
+		entry->token.is_signed;
+
+	store_unpin();
+	entry->recheck_ms = now_ms + RETRY_MS;
+	if (is_usable && deadline_ms > now_ms)
+		entry->recheck_ms += (deadline_ms - now_ms) / 2;
+	if (is_usable)
+		return;
+	if (entry->failing_ms == 0)
+		entry->failing_ms = now_ms;
+	entry->is_refused = entry->token.identity.kind == IDENTITY_NONE ||
+						(deadline_ms >= 0 && deadline_ms <= now_ms) ||
+						now_ms - entry->failing_ms >= GIVE_UP_MS;
+}
+
+/* ---- timers ---- */
+
+/*
+ * Start the checks that are due in one list, and drop cached entries that have
+ * long been unused.  The latest stays, so that an idle session is still listed
+ * with its credential.
+ */
+static void
+sweep(TokenList *list)
+{
+	const int64_t now_ms = clock_monotonic_ms();
+	TokenEntry *next;
+
+	for (TokenEntry *entry = TAILQ_FIRST(list); entry != NULL; entry = next)
+	{
+		next = TAILQ_NEXT(entry, link);
+		if (entry->nrefs > 0)
+			(void) sessiontoken_state(&entry->token);
+		else if (entry != latest &&
+				 now_ms - entry->used_ms >= guc_auth_token_ttl * 1000)
+		{
+			evict(entry);
 			continue;
-		if (nspared < MAX_SPARED && is_spared(&table[i]))
-			nspared++;
-		else
-			oldest = &table[i];
+		}
+		if (entry->recheck_ms >= 0 && entry->recheck_ms <= now_ms)
+			queue_check(entry);
+		set_timer(entry);
 	}
-	Assert(oldest != NULL);
-	return oldest;
 }
 
-/* Is this the only accepted token of a user who is to keep one? */
-static bool
-is_spared(const SessionToken *entry)
+/* Schedule a sweep for the next time at which the entry needs attention. */
+static void
+set_timer(const TokenEntry *entry)
 {
-	if (is_user_spared == NULL || entry->mcx == NULL)
-		return false;
-	for (const SessionToken *other = table; other < table + SESSIONAUTH_TOKENS;
-		 other++)
+	const int64_t now_ms = clock_monotonic_ms();
+	const int64_t times_ms[] = {
+		sessionauth_deadline_ms(&entry->token.auth),
+		expiry_ms(entry, store_pin()),
+	};
+	int64_t at_ms = now_ms + guc_auth_token_ttl * 1000;
+
+	store_unpin();
+	/* The end of a check sets the timer again. */
+	if (entry->is_checking || entry->is_refused)
+		return;
+	at_ms = clock_earlier(at_ms, entry->recheck_ms);
+	/* A time that has only just passed may have been missed by the caller. */
+	for (size_t i = 0; i < lengthof(times_ms); i++)
 	{
-		if (other != entry && other->mcx != NULL &&
-			bytes_equal(other->identity.user, entry->identity.user))
-			return false;
+		if (times_ms[i] > now_ms - SWEEP_MS)
+			at_ms = clock_earlier(at_ms, times_ms[i]);
 	}
-	return is_user_spared(entry->identity.user);
-}
-
-static void
-set_identity(SessionToken *entry, const Identity *identity)
-{
-	if (entry->mcx != NULL)
-		procstat_credential_remove(entry->procstat_handle);
-	entry->procstat_handle = procstat_credential_add(identity);
-	mcx_destroy(entry->mcx);
-	entry->mcx = mcx_create(NULL, "session token");
-	entry->identity = identity_copy(entry->mcx, identity);
-}
-
-/* Free the slot, and then end the running requests, unless end is NULL. */
-static void
-discard(SessionToken *entry, SessionTokenEndFn end)
-{
-	SessionToken removed = take_out(entry);
-
-	if (end != NULL)
-		end(&removed.credentials);
-	destroy(&removed);
-}
-
-/* Free the slot.  The caller destroys the result. */
-static SessionToken
-take_out(SessionToken *entry)
-{
-	SessionToken removed = *entry;
-
-	nhits -= entry->is_hit;
-	*entry = (SessionToken) {.mcx = NULL};
-	return removed;
-}
-
-static void
-destroy(SessionToken *removed)
-{
-	secret_wipe(removed->text.data, removed->text.len);
-	buf_free(&removed->text);
-	if (removed->mcx != NULL)
-		procstat_credential_remove(removed->procstat_handle);
-	mcx_destroy(removed->mcx);
+	sweep_ms = clock_earlier(sweep_ms, at_ms + SWEEP_MS);
 }

@@ -36,6 +36,7 @@ typedef struct TokenCacheEntry
 	int64_t verified_s; /* the claim nbf was not later than this */
 
 	/* as in JwtClaims */
+	uint64_t key_id;
 	int64_t expires_s;
 	uint64_t revision;
 	uint64_t cluster;
@@ -57,8 +58,7 @@ static_assert(sizeof(CacheSlot) == 256, "the cache has 4 MB");
 typedef struct TokenCache
 {
 	_Atomic uint64_t epoch; /* grows with each reset; 0: no JWT provider */
-	_Atomic uint64_t reload_generation;	  /* of the keys of this epoch */
-	uint64_t key_ids[TOKEN_JWT_MAX_KEYS]; /* see tokencache_note_keys() */
+	_Atomic uint64_t reload_generation; /* of the keys of this epoch */
 	CacheSlot sets[NSETS][SET_ENTRIES];
 } TokenCache;
 
@@ -109,6 +109,7 @@ tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims)
 		if (now_s < entry.verified_s || now_s >= entry.expires_s)
 			return false;
 		Assert(entry.user_len <= sizeof(entry.user));
+		claims->key_id = entry.key_id;
 		claims->revision = entry.revision;
 		claims->cluster = entry.cluster;
 		claims->method = entry.method;
@@ -128,34 +129,13 @@ tokencache_reset(uint64_t reload_generation)
 	atomic_store(&cache->reload_generation, reload_generation);
 }
 
-bool
-tokencache_misses_key(const JwtProvider *provider)
-{
-	for (uint32_t i = 0; i < TOKEN_JWT_MAX_KEYS; i++)
-	{
-		bool is_kept = cache->key_ids[i] == 0;
-
-		for (uint32_t j = 0; j < TOKEN_JWT_MAX_KEYS && !is_kept; j++)
-			is_kept = token_jwt_key_id(provider, j) == cache->key_ids[i];
-		if (!is_kept)
-			return true;
-	}
-	return false;
-}
-
-void
-tokencache_note_keys(const JwtProvider *provider)
-{
-	for (uint32_t i = 0; i < TOKEN_JWT_MAX_KEYS; i++)
-		cache->key_ids[i] = token_jwt_key_id(provider, i);
-}
-
 void
 tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims)
 {
 	TokenCacheEntry entry = {
 		.epoch = atomic_load(&cache->epoch),
 		.verified_s = now_s,
+		.key_id = claims->key_id,
 		.expires_s = claims->expires_s,
 		.revision = claims->revision,
 		.cluster = claims->cluster,

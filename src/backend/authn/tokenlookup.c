@@ -148,9 +148,8 @@ look_up_simple(const StoreVersion *v, const SimpleToken *token,
 		return;
 	*reply = (AuthReply) {
 		.identity = token->owner,
-		.good_ms = left_ms,
-		.is_revocable = token->expires_s != 0,
-		.expires_s = token->expires_s,
+		.idle_ms = left_ms,
+		.auth.grant_ends_s = token->expires_s,
 	};
 	reply->identity.login_index = token->index;
 	reply->identity.credential.is_known = true;
@@ -165,8 +164,7 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 			AuthReply *reply)
 {
 	static JwtClaims claims; /* the reply borrows from it */
-	int64_t now_ms = clock_realtime_ms();
-	int64_t now_s = now_ms / 1000;
+	int64_t now_s = clock_realtime_ms() / 1000;
 	const UserEntry *user;
 	bool is_up_to_date;
 
@@ -182,7 +180,8 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 		.identity.credential = describe_jwt(token, &claims),
 		.identity.user = bytes_make(claims.user, claims.user_len),
 		.identity.cred_rev = claims.revision,
-		.good_ms = TOKEN_RECHECK_MS,
+		.auth.jwt_key_id = claims.key_id,
+		.auth.jwt_expires_s = claims.expires_s,
 	};
 
 	/*
@@ -195,8 +194,6 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	else if (user != NULL && user->old_cred_rev != 0 &&
 			 user->old_cred_rev <= claims.revision)
 		reply->identity.cred_rev = user->old_cred_rev;
-	if (claims.expires_s < now_s + TOKEN_RECHECK_MS / 1000)
-		reply->good_ms = claims.expires_s * 1000 - now_ms;
 	return is_up_to_date;
 }
 

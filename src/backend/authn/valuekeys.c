@@ -9,6 +9,8 @@
  * authenticator stops the connection only once.
  *
  * A key in this cache permits nothing: each request is authorized as before.
+ * So the cache is shared by all users of the connection, and a key is requested
+ * in the name of any running request that may read the value.
  */
 #include "server.h"
 
@@ -21,7 +23,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authn/sessiontoken.h"
 #include "authn/valuekeys.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/wakeup.h"
@@ -33,6 +38,8 @@
 #define TIMEOUT_MS 3000
 /* a larger cache is emptied; about 10 000 keys */
 #define CACHE_MAX_BYTES (1024 * 1024)
+/* of a request; the rest of the mailbox is for the identity */
+#define ITEMS_MAX_BYTES (VALUE_SCOPE_MAX_NAME_BYTES + ITEM_HEAD_BYTES)
 /* of an item of a request, beside its name */
 #define ITEM_HEAD_BYTES 8
 
@@ -59,7 +66,10 @@ static bool is_overdue;
 static const uint8_t *find(uint32_t epoch, uint32_t level, Bytes prefix);
 static void fetch(const KvVersion *const *kvs, size_t n);
 static void put_request(const KvVersion *const *kvs, size_t n, Buf *request);
-static Bytes call_authenticator(Bytes request);
+static bool fetch_as(SessionToken *token, Bytes items,
+					 const ValueScopes *scopes, int64_t until_ms);
+static Bytes call_authenticator(const SessionToken *token, Bytes items,
+								int64_t until_ms);
 static size_t keep_keys(Bytes request, Bytes reply);
 static int compare_scopes(const void *left, const void *right);
 
@@ -71,6 +81,37 @@ valuekeys_begin(void)
 	valuecipher_use_keys(&ops);
 }
 
+/* In permissive mode each client may, as with authentication off. */
+bool
+valuekeys_may_read_all(const StoreVersion *v, const Identity *identity)
+{
+	AccessOp need = {
+		.need = NEED_ROLE_OR_ADMIN,
+		.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT),
+	};
+
+	return v->auth_permissive ||
+		   authorize(v, identity, &(AccessList) {.ops = &need, .n = 1}) ==
+			   ERR_NONE;
+}
+
+/* A leaf stands for one name, unless that name was cut. */
+bool
+valuekeys_may_read(const StoreVersion *v, const Identity *identity,
+				   const ValueScopes *scopes, uint32_t level)
+{
+	const Bytes prefix = scopes->prefixes[level];
+	AccessOp read = {.need = NEED_READ, .range = KEYRANGE_ALL};
+	uint8_t end[VALUE_SCOPE_MAX_NAME_BYTES];
+
+	if (level == scopes->leaf && prefix.len < VALUE_SCOPE_MAX_NAME_BYTES)
+		read.range = keyrange_make(prefix, BYTES_EMPTY);
+	else if (level > 0)
+		read.range = keyrange_prefix(prefix, end);
+	return authorize(v, identity, &(AccessList) {.ops = &read, .n = 1}) ==
+		   ERR_NONE;
+}
+
 static const uint8_t *
 find(uint32_t epoch, uint32_t level, Bytes prefix)
 {
@@ -80,9 +121,13 @@ find(uint32_t epoch, uint32_t level, Bytes prefix)
 	return found != NULL ? (*found)->key : NULL;
 }
 
+/* ValueKeyOps.fetch: try no user, and then each credential that is in use. */
 static void
 fetch(const KvVersion *const *kvs, size_t n)
 {
+	const int64_t until_ms = clock_monotonic_ms() + TIMEOUT_MS;
+	SessionToken *token = NULL;
+	ValueScopes scopes;
 	Buf request = {0};
 	Bytes reply;
 
@@ -100,11 +145,58 @@ fetch(const KvVersion *const *kvs, size_t n)
 		cache_bytes = 0;
 	}
 	put_request(kvs, size_min(n, VALUEKEYS_MAX_BATCH), &request);
-	reply = call_authenticator(buf_bytes(&request));
-	batch_size = size_max(1, 2 * keep_keys(buf_bytes(&request), reply));
-	if (!is_overdue)
-		mailbox_wipe(MAILBOX_VALUE_KEYS);
+	valuecipher_scopes(kvversion_key(kvs[0]), &scopes);
+	while (!fetch_as(token, buf_bytes(&request), &scopes, until_ms))
+	{
+		SessionToken *next =
+			sessiontoken_retain(sessiontoken_next_in_use(token));
+
+		sessiontoken_release(token);
+		if ((token = next) == NULL)
+			break;
+	}
+	sessiontoken_release(token);
 	buf_free(&request);
+}
+
+/*
+ * Request the keys with one credential, or with none, if it may read the first
+ * name.  Returns true if the key has come or the time is over.
+ */
+static bool
+fetch_as(SessionToken *token, Bytes items, const ValueScopes *scopes,
+		 int64_t until_ms)
+{
+	static const SessionToken anonymous;
+	const SessionToken *sender = token != NULL ? token : &anonymous;
+	const StoreVersion *v = store_pin();
+	const bool may_read =
+		valuekeys_may_read(v, &sender->identity, scopes, scopes->leaf) ||
+		valuekeys_may_read_all(v, &sender->identity);
+	bool is_stale;
+	size_t nnew;
+	Bytes reply;
+
+	store_unpin();
+	if (!may_read)
+		return false;
+	is_stale = token != NULL && !sessiontoken_can_act(token);
+	do
+	{
+		/* after a timeout, the request is still sent to detect a stall */
+		if (is_stale && !sessiontoken_await_check(token, until_ms) &&
+			!sessiontoken_is_checking(token))
+			return false;
+		reply = call_authenticator(sender, items, until_ms);
+		is_stale =
+			token != NULL && reply.len == 1 && reply.data[0] == VALUEKEYS_STALE;
+	} while (is_stale && clock_monotonic_ms() < until_ms);
+	if (is_overdue)
+		return true;
+	nnew = keep_keys(items, reply);
+	batch_size = size_max(1, 2 * nnew);
+	mailbox_wipe(MAILBOX_VALUE_KEYS);
+	return nnew > 0;
 }
 
 static void
@@ -115,7 +207,7 @@ put_request(const KvVersion *const *kvs, size_t n, Buf *request)
 		Bytes name = kvversion_key(kvs[i]);
 
 		name.len = size_min(name.len, VALUE_SCOPE_MAX_NAME_BYTES);
-		if (request->len + ITEM_HEAD_BYTES + name.len > MAILBOX_MAX_BYTES)
+		if (request->len + ITEM_HEAD_BYTES + name.len > ITEMS_MAX_BYTES)
 			return;
 		if (valuecipher_has_key(kvs[i]))
 			continue;
@@ -130,19 +222,23 @@ put_request(const KvVersion *const *kvs, size_t n, Buf *request)
  * its successor gets the request.
  */
 static Bytes
-call_authenticator(Bytes request)
+call_authenticator(const SessionToken *token, Bytes items, int64_t until_ms)
 {
-	const int64_t until_ms = clock_monotonic_ms() + TIMEOUT_MS;
+	Buf request = {0};
 	MailboxState state = MAILBOX_LOST;
 	Bytes reply;
 
+	buf_append(&request, &token->auth, sizeof(token->auth));
+	identity_encode(&token->identity, &request);
+	buf_append(&request, items.data, items.len);
 	do
 	{
 		if (state == MAILBOX_LOST)
-			mailbox_send(MAILBOX_VALUE_KEYS, request);
+			mailbox_send(MAILBOX_VALUE_KEYS, buf_bytes(&request));
 		is_overdue = !wakeup_await(until_ms);
 		state = mailbox_poll(MAILBOX_VALUE_KEYS, &reply);
 	} while (state != MAILBOX_REPLIED && !is_overdue);
+	buf_free(&request);
 	is_overdue = state == MAILBOX_WAITING;
 	if (state != MAILBOX_REPLIED)
 		elog_warning(

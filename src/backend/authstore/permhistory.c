@@ -151,6 +151,35 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 	return true;
 }
 
+/* A role that the user has lost meanwhile shows as a change of that user. */
+bool
+permhistory_has_revocation(const StoreVersion *v, uint64_t since,
+						   const Identity *identity)
+{
+	uint64_t first_be = htobe64(since + 1);
+	RoleNameCursor roles = {NULL, NULL};
+	CowCursor cursor;
+
+	if (v->nperm_changes - since > v->perm_changes.nitems)
+		return true;
+	(void) auth_is_limited(v, identity, &roles);
+	for (const CowItem *item =
+			 cowtree_seek(&v->perm_changes, &cursor,
+						  bytes_make(&first_be, sizeof(first_be)));
+		 item != NULL; item = cowtree_next(&cursor))
+	{
+		const PermChange *change = &((const ChangeEntry *) item)->change;
+
+		if (!change->is_grant &&
+			(change->user.len > 0 ?
+				 bytes_equal(change->user, identity->user) :
+				 change->role.len == 0 ||
+					 role_names_contain(roles, change->role)))
+			return true;
+	}
+	return false;
+}
+
 /* Add what the changed roles and users gain, or else what they lose. */
 static void
 add_differences(StoreVersion *draft, const PermChanges *changes, bool is_grant)

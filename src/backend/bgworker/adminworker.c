@@ -39,7 +39,8 @@ typedef struct Reply
 {
 	const char *sqlstate; /* "00000": done */
 	char text[1024];
-	Buf page; /* instead of the text */
+	Buf page;	   /* instead of the text */
+	ErrCode error; /* instead of all that; for the backend, not its client */
 } Reply;
 
 /* a KILL SESSION that has no reply yet, because the process still runs */
@@ -140,6 +141,8 @@ serve(const MailboxRequest *request)
 	store_unpin();
 	if (error == ERR_NONE)
 		is_pending = call_handler(request, &service, &reply);
+	else if (error == ERR_SESSIONAUTH_STALE)
+		reply.error = error;
 	else if (error == ERR_PERMISSION_DENIED)
 		refuse_request(&reply, "42501", "permission denied");
 	else
@@ -207,7 +210,9 @@ send_reply(const MailboxRequest *request, const Reply *reply)
 	buf_init(&encoded, NULL);
 	buf_printf(&text, "%s%s", reply->sqlstate, reply->text);
 	buf_append(&text, reply->page.data, reply->page.len);
-	authmsg_encode_reply(&(AuthReply) {.text = buf_bytes(&text)}, &encoded);
+	authmsg_encode_reply(
+		&(AuthReply) {.error = reply->error, .text = buf_bytes(&text)},
+		&encoded);
 	mailbox_reply(MAILBOX_ADMIN, request->slot, request->id,
 				  buf_bytes(&encoded));
 	buf_free(&text);

@@ -12,7 +12,8 @@
  * shorter remaining time, the renewal goes through the log once.  Otherwise a
  * restart would return to the shorter time.
  *
- * Each message needs a valid token and the permissions for its lease.
+ * Each message needs the permissions for its lease.  Only the first needs a
+ * token that has not expired (request/identify.c).
  */
 #include "server.h"
 

@@ -93,12 +93,15 @@ static ReqResult on_abandoned_put(Request *cleanup, const Completion *done);
 static ReqResult withdraw(Request *cleanup, const Waiter *w);
 static void on_withdrawn(Request *req);
 
+static bool watch_may_take(Watch *watch);
+static ReqResult on_writable(Request *req);
 static ErrCode watch_authorize(Watch *watch, const StoreVersion *v);
 static void watch_events(Watch *watch, const StoreVersion *v,
 						 const KvVersion *const *kvs, size_t n);
 static void watch_ended(Watch *watch, const StoreVersion *v, ErrCode error);
 
 static const WatchOps watch_ops = {
+	.may_take = watch_may_take,
 	.authorize = watch_authorize,
 	.events = watch_events,
 	.ended = watch_ended,
@@ -134,6 +137,7 @@ mutex_acquire(Request *req, const MutexRequest *params)
 	required_init(&w->access, req->mcx);
 	required_add_range(&w->access, NEED_READ, &w->range);
 	req->handler.state = w;
+	req->handler.on_writable = on_writable;
 	make_key(w);
 	op.txn = *put_txn(w, 0);
 	error = request_permit(req, &op);
@@ -393,6 +397,21 @@ newest_before(const StoreVersion *v, const Waiter *w, int64_t revision)
 
 /* ---- callbacks of the watches ---- */
 
+/* The lock is not handed over while the waiter's credential is in doubt. */
+static bool
+watch_may_take(Watch *watch)
+{
+	return request_may_send(((const Waiter *) watch->owner)->req);
+}
+
+/* The credential was checked: look at what has happened meanwhile. */
+static ReqResult
+on_writable(Request *req)
+{
+	watch_go_on(req->handler.state);
+	return REQ_PENDING;
+}
+
 /*
  * Checks the identity from the start of the request: an expired token ends no
  * wait.
@@ -513,8 +532,8 @@ on_request_gone(void *arg)
 static Request *
 create_cleanup(const Request *req)
 {
-	Request *cleanup = request_create_own(&withdraw_rpc, &req->auth.identity,
-										  &withdraw_ops, NULL);
+	Request *cleanup =
+		request_create_own(&withdraw_rpc, req, &withdraw_ops, NULL);
 
 	cleanup->protocol.must_arrive = true;
 	return cleanup;

@@ -13,7 +13,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "authstore/revokedcert.h"
 #include "certplan.h"
 #include "net/tls/expiry.h"
@@ -94,7 +94,7 @@ is_used_by(int slot, const CertificateOp *op)
 	ConnectionAuth auth;
 
 	if (control_pid(slot) <= 0 ||
-		!sessionauth_get_connection(slot, control_generation(slot), &auth) ||
+		!connauth_get(slot, control_generation(slot), &auth) ||
 		auth.chain == NULL)
 		return false;
 	for (uint32_t i = 0; i < auth.chain->n && i < CERT_MAX_CHAIN; i++)

@@ -93,10 +93,11 @@ struct Portal
 	char message[512]; /* of the error, or a notice */
 
 	SqlExecReader reader;
-	uint64_t auth_stamp;  /* store_permission_stamp() at the start */
-	int64_t role_end_s;	  /* user_next_end_s() at that time */
-	uint64_t revocations; /* SubRequestResult.revocations of reader.identity */
-	Buf tokens;			  /* SqlExecReader.tokens */
+	uint64_t auth_stamp;	/* store_permission_stamp() at the start */
+	int64_t role_end_s;		/* user_next_end_s() at that time */
+	uint64_t nperm_changes; /* of the store at that time */
+	SessionToken *token; /* a reference to the credential of reader.identity */
+	Buf tokens;			 /* SqlExecReader.tokens */
 	uint64_t next_position;	 /* in the token list; 0: it is complete */
 	MemberRows *member_rows; /* NULL: none are needed, or not yet */
 	const char *warning;	 /* of the last reply of a member; NULL: none */

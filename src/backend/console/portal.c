@@ -13,7 +13,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "authstore/tokenvalid.h"
+#include "authstore/permhistory.h"
 #include "common/modulewire.h"
 #include "execute_internal.h"
 #include "permsql.h"
@@ -123,6 +123,7 @@ execute_drop(Portal *portal)
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
+	sessiontoken_release(portal->token);
 	mcx_destroy(portal->mcx);
 	prepared->nportals--;
 	if (prepared->is_forgotten)
@@ -451,7 +452,7 @@ on_reader(void *arg, const SubRequestResult *result)
 		if (identity->user.len > 0)
 			portal->reader.user = mcx_strndup(portal->mcx, identity->user.data,
 											  identity->user.len);
-		portal->revocations = result->revocations;
+		portal->token = sessiontoken_retain(result->token);
 		execute_note_admin(session, identity);
 	}
 	note_result(portal, result);
@@ -724,6 +725,7 @@ note_permissions(Portal *portal)
 	const Identity *identity = portal->reader.identity;
 
 	portal->auth_stamp = store_permission_stamp(v);
+	portal->nperm_changes = v->nperm_changes;
 	portal->role_end_s =
 		identity == NULL ?
 			0 :
@@ -733,23 +735,22 @@ note_permissions(Portal *portal)
 
 /*
  * A cursor, a suspended portal or a long query selects rows by the permissions
- * that the user had at its start.  End it if roles have changed or ended since,
- * or if the user's token was revoked, as it is when a module's policy for the
- * user changes.
+ * that the user had at its start.  End it if that user may have lost one since,
+ * or if the credential was withdrawn.
  */
 static bool
 has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
-	const Identity *identity = portal->reader.identity;
-	const uint64_t stamp = store_permission_stamp(v);
-	const bool is_withdrawn =
-		identity != NULL && !token_is_valid(v, identity, NULL);
+	const bool is_same = store_permission_stamp(v) == portal->auth_stamp ||
+						 (v->auth_enabled &&
+						  !permhistory_has_revocation(v, portal->nperm_changes,
+													  portal->reader.identity));
 
 	store_unpin();
-	if (stamp == portal->auth_stamp && !is_withdrawn &&
+	if (is_same &&
 		(portal->role_end_s == 0 || clock_realtime_s() < portal->role_end_s) &&
-		requests_count_revocations() == portal->revocations)
+		(portal->token == NULL || sessiontoken_confirm(portal->token)))
 		return true;
 	end_query(portal);
 	portal->state = PORTAL_DONE;

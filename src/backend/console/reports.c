@@ -19,8 +19,8 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "authz/authorize.h"
 #include "authz/observer.h"
@@ -255,7 +255,7 @@ may_see_report(const StoreVersion *v, const Identity *reader,
 static bool
 find_origin(const Statement *s, HbaOrigin *origin)
 {
-	*origin = hba_origin_beside(sessionauth_origin(control_own_slot()));
+	*origin = hba_origin_beside(connauth_origin(control_own_slot()));
 	origin->is_tls = s->tls == STATEMENT_TLS_UNSAID ?
 						 strstr(guc_listen_client_urls, "https://") != NULL :
 						 s->tls == STATEMENT_WITH_TLS;

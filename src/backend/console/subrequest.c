@@ -28,15 +28,13 @@ struct SubRequest
 	Request *req; /* NULL: none is running */
 	SubRequestDoneFn done;
 	void *arg;
-	uint64_t revocations; /* counted when req began */
-	MemContext *identity_mcx;
-	Identity identity;
-	uint64_t identity_revocations; /* the same for the request that found it */
-	ServiceRequest service;		   /* of subrequest_service() */
-	const LogOp *op;			   /* of subrequest_propose() */
-	const Bytes *password;		   /* the same */
-	const KeyRange *keys; /* of subrequest_reader() and subrequest_scan() */
-	Buf audit_members;	  /* of subrequest_set_statement() */
+	SessionToken *token;	/* a reference, of the last reader; NULL: no user */
+	Identity identity;		/* borrows from it */
+	ServiceRequest service; /* of subrequest_service() */
+	const LogOp *op;		/* of subrequest_propose() */
+	const Bytes *password;	/* the same */
+	const KeyRange *keys;	/* of subrequest_reader() and subrequest_scan() */
+	Buf audit_members;		/* of subrequest_set_statement() */
 };
 
 /* an event has a limited size, and no valid target is longer */
@@ -103,8 +101,8 @@ void
 subrequest_free(SubRequest *subreq)
 {
 	subrequest_cancel(subreq);
-	mcx_destroy(subreq->identity_mcx);
-	subreq->identity_mcx = NULL;
+	sessiontoken_release(subreq->token);
+	subreq->token = NULL;
 }
 
 void
@@ -170,7 +168,7 @@ subrequest_is_still_admitted(const SubRequest *subreq)
 
 	store_unpin();
 	return error == ERR_NONE &&
-		   subreq->identity_revocations == requests_count_revocations();
+		   (subreq->token == NULL || sessiontoken_can_act(subreq->token));
 }
 
 void
@@ -280,7 +278,6 @@ make_request(SubRequest *subreq, const RpcInfo *rpc, SubRequestDoneFn done,
 	req->audit.members =
 		mcx_bytes_dup(req->mcx, buf_bytes(&subreq->audit_members));
 	subreq->req = req;
-	subreq->revocations = requests_count_revocations();
 	subreq->done = done;
 	subreq->arg = arg;
 	return req;
@@ -299,7 +296,7 @@ on_finished(Request *req)
 		.error = req->response.error,
 		.response = buf_bytes(&req->response.encoded),
 		.identity = &subreq->identity,
-		.revocations = subreq->revocations,
+		.token = subreq->token,
 	};
 
 	Assert(subreq->req == req);
@@ -327,10 +324,9 @@ note_reader(Request *req)
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	mcx_destroy(subreq->identity_mcx);
-	subreq->identity_mcx = mcx_create(subreq->mcx, "reader");
-	subreq->identity = identity_copy(subreq->identity_mcx, &req->auth.identity);
-	subreq->identity_revocations = subreq->revocations;
+	sessiontoken_release(subreq->token);
+	subreq->token = sessiontoken_retain(req->auth.token);
+	subreq->identity = req->auth.identity;
 	return REQ_DONE;
 }
 
@@ -385,12 +381,10 @@ call_service(Request *req)
 									NEED_AUDITOR :
 									NEED_ADMIN};
 	ErrCode error = authorize_for(req, need, NULL);
-	ServiceRequest service = subreq->service;
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	service.identity = req->auth.identity;
-	return request_call_service(req, &service, on_service);
+	return request_call_service(req, &subreq->service, on_service);
 }
 
 static ReqResult

@@ -12,7 +12,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "authn/service.h"
-#include "authn/identity.h"
+#include "authn/sessiontoken.h"
 #include "console/console.h"
 #include "raftworker/memberrequest.h"
 #include "request/request.h"
@@ -30,8 +30,7 @@ typedef struct SubRequestResult
 	 * subrequest_reader() or subrequest_free().
 	 */
 	const Identity *identity;
-	uint64_t
-		revocations; /* requests_count_revocations() before the request began */
+	SessionToken *token; /* its credential; NULL: it has none */
 } SubRequestResult;
 
 /*

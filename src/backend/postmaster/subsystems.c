@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/handshake.h"
 #include "authn/sessionauth.h"
 #include "authn/staleness.h"

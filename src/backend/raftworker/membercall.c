@@ -60,10 +60,10 @@ static atomic_flag is_admin_busy = ATOMIC_FLAG_INIT;
 static void run_forwarder(void *unused);
 static Waiting *take_next(void);
 static bool is_kill(Bytes text);
-static void send_reply(const MailboxRequest *to, Bytes reply);
-static void forward(const Waiting *waiting, Buf *reply);
-static bool translate(const StoreVersion *v, const MailboxRequest *from,
-					  MemberRequest *request);
+static void send_reply(const MailboxRequest *to, const AuthReply *reply);
+static bool forward(const Waiting *waiting, Buf *reply);
+static ErrCode translate(const StoreVersion *v, const MailboxRequest *from,
+						 MemberRequest *request);
 static void call_member(Bytes urls, const MemberRequest *request, Buf *reply);
 static void take_reply(Bytes frame, Buf *reply);
 static bool is_member(uint64_t id);
@@ -127,8 +127,12 @@ run_forwarder(void *unused)
 			continue;
 		}
 		buf_init(&reply, NULL);
-		forward(waiting, &reply);
-		send_reply(&waiting->request, buf_bytes(&reply));
+		if (forward(waiting, &reply))
+			send_reply(&waiting->request,
+					   &(AuthReply) {.text = buf_bytes(&reply)});
+		else
+			send_reply(&waiting->request,
+					   &(AuthReply) {.error = ERR_SESSIONAUTH_STALE});
 		buf_free(&reply);
 		free(waiting);
 	}
@@ -180,20 +184,23 @@ is_kill(Bytes text)
 }
 
 static void
-send_reply(const MailboxRequest *to, Bytes reply)
+send_reply(const MailboxRequest *to, const AuthReply *reply)
 {
 	Buf encoded;
 
 	buf_init(&encoded, NULL);
-	authmsg_encode_reply(&(AuthReply) {.text = reply}, &encoded);
+	authmsg_encode_reply(reply, &encoded);
 	pthread_mutex_lock(&queue_lock);
 	mailbox_reply(MAILBOX_MEMBERS, to->slot, to->id, buf_bytes(&encoded));
 	pthread_mutex_unlock(&queue_lock);
 	buf_free(&encoded);
 }
 
-/* No version of the store is held during the call. */
-static void
+/*
+ * Call the other member, without holding a version of the store meanwhile.
+ * Returns false if the backend must renew its session authorization first.
+ */
+static bool
 forward(const Waiting *waiting, Buf *reply)
 {
 	StoreHold hold;
@@ -201,10 +208,11 @@ forward(const Waiting *waiting, Buf *reply)
 	const MemberEntry *member;
 	const MemberStatus *status;
 	MemberRequest request;
+	const ErrCode error = translate(v, &waiting->request, &request);
 	Buf urls;
 
 	buf_init(&urls, NULL);
-	if (!translate(v, &waiting->request, &request))
+	if (error != ERR_NONE)
 		buf_printf(reply, "42501permission denied");
 	else if ((member = member_find(v, request.member_id)) == NULL)
 		buf_printf(reply, "42704there is no such member");
@@ -220,20 +228,22 @@ forward(const Waiting *waiting, Buf *reply)
 	if (reply->len == 0)
 		call_member(buf_bytes(&urls), &request, reply);
 	buf_free(&urls);
+	return error != ERR_SESSIONAUTH_STALE;
 }
 
 /*
  * Turn a backend's request into one for another member, with the permissions of
- * the backend's client.  Returns false if service_accept() refuses it.
+ * the backend's client.  Returns as service_accept().
  */
-static bool
+static ErrCode
 translate(const StoreVersion *v, const MailboxRequest *from,
 		  MemberRequest *request)
 {
 	ServiceRequest service;
+	const ErrCode error = service_accept(v, MAILBOX_MEMBERS, from, &service);
 
-	if (service_accept(v, MAILBOX_MEMBERS, from, &service) != ERR_NONE)
-		return false;
+	if (error != ERR_NONE)
+		return error;
 	Assert(service.kind == SERVICE_MEMBER_KILL ||
 		   service.kind == SERVICE_MEMBER_ROWS);
 	if (service.kind == SERVICE_MEMBER_KILL)
@@ -251,7 +261,7 @@ translate(const StoreVersion *v, const MailboxRequest *from,
 			.position = service.rows.position,
 		};
 	request->observer = observer_of(v, &service.identity);
-	return true;
+	return ERR_NONE;
 }
 
 static void

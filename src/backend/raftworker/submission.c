@@ -80,6 +80,7 @@ typedef struct Intake
 	LogOp op;
 	bool op_is_valid;
 	uint64_t op_steps;
+	SessionAuth auth; /* of the last submission of any kind; zeros: none */
 
 	/* not yet proposed */
 	uint64_t batch_bytes;
@@ -100,7 +101,8 @@ typedef struct Intake
 static Intake me;
 
 static bool next_submission(RaftWaiter *who, Submission *s);
-static RingFilterResult may_leave_ring(uint32_t slot, const Submission *s);
+static RingFilterResult may_leave_ring(uint32_t slot,
+									   const Submission *wrapped);
 static bool cleanup_may_pass(uint32_t slot, const Submission *s);
 static uint64_t charge_of(const Submission *s);
 static RingFilterResult throttle(uint32_t slot, bool is_expensive);
@@ -189,6 +191,7 @@ submission_take(bool *has_more)
 	me.serves_queues = true;
 	while (!log_is_busy() && may_take() && next_submission(&who, &s))
 	{
+		s = submission_unwrap(&s, &me.auth);
 		who.request_id = s.request_id;
 		if (take_one(&s, &who, batch, &n))
 		{
@@ -237,6 +240,26 @@ next_submission(RaftWaiter *who, Submission *s)
 }
 
 /*
+ * Move the session authorization of a submission to *auth, and return the
+ * rest.  take_one() refuses a result whose kind is not a plain one.
+ */
+Submission
+submission_unwrap(const Submission *s, SessionAuth *auth)
+{
+	const size_t head_bytes = sizeof(*auth) + 1;
+	Submission inner = *s;
+
+	memset(auth, 0, sizeof(*auth));
+	if (s->kind != SUBMIT_AUTHORIZED || s->payload.len < head_bytes)
+		return inner;
+	memcpy(auth, s->payload.data, sizeof(*auth));
+	inner.kind = (SubmitKind) s->payload.data[sizeof(*auth)];
+	inner.payload =
+		bytes_make(s->payload.data + head_bytes, s->payload.len - head_bytes);
+	return inner;
+}
+
+/*
  * The filter of the rings.  It decodes the operation for take_one(), which
  * follows at once unless the operation is throttled.
  *
@@ -245,8 +268,11 @@ next_submission(RaftWaiter *who, Submission *s)
  * waiting.
  */
 static RingFilterResult
-may_leave_ring(uint32_t slot, const Submission *s)
+may_leave_ring(uint32_t slot, const Submission *wrapped)
 {
+	const Submission inner = submission_unwrap(wrapped, &me.auth);
+	const Submission *s = &inner;
+
 	if (s->kind == SUBMIT_LOGOP && s->was_throttled && !me.serves_queues)
 		return RING_FILTER_THROTTLE;
 	/* the operation that waited may be withdrawn, or its backend gone */
@@ -647,25 +673,18 @@ may_submit(const RaftWaiter *who, const LogOp *op)
 	return false;
 }
 
+/* May the sender act as this identity?  Returns as sessionauth_verify(). */
 static ErrCode
 check_sender(const RaftWaiter *who, const Identity *identity)
 {
-	const bool is_revoked = sessionauth_chain_is_revoked(
-		store_pin(), (int) who->slot, who->generation);
+	ErrCode error;
 
-	store_unpin();
-	if (is_revoked)
-		return ERR_CONNECTION_WITHDRAWN;
-	if (!atomic_load(&store_status()->auth_enabled) &&
-		sessionauth_needs_auth_enabled((int) who->slot))
-		return ERR_USER_EMPTY;
-	if (control_is_internal((int) who->slot) ||
-		sessionauth_covers((int) who->slot, who->generation, identity))
+	if (control_is_internal((int) who->slot))
 		return ERR_NONE;
-	/* the token was revoked while the submission was on its way */
-	return sessionauth_has_covered((int) who->slot, who->generation, identity) ?
-			   ERR_INVALID_AUTH_TOKEN :
-			   ERR_INTERNAL;
+	error = sessionauth_verify(store_pin(), (int) who->slot, who->generation,
+							   identity, &me.auth);
+	store_unpin();
+	return error;
 }
 
 /* Could a request that exceeds the quota have been refused on this member? */

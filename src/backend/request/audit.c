@@ -59,8 +59,8 @@
 typedef struct AuditEvent
 {
 	STAILQ_ENTRY(AuditEvent) link;
-	Request *req; /* NULL: it has ended */
-	Buf identity; /* identity_encode() */
+	Request *req;		 /* NULL: it has ended */
+	SessionToken *token; /* a reference; NULL: it has no user */
 	Buf text;
 } AuditEvent;
 
@@ -362,9 +362,10 @@ find_source(const Request *req, const StoreVersion *v, const AccessOp *failed)
 	PolicySource source;
 
 	if (req->auth.identity_error == ERR_NONE)
-		return explain_find_source(
-			v, &req->auth.identity, failed,
-			sessiontoken_policy_sources(&req->protocol.credentials));
+		return explain_find_source(v, &req->auth.identity, failed,
+								   req->auth.token == NULL ?
+									   BYTES_EMPTY :
+									   buf_bytes(&req->auth.token->sources));
 	if (req->auth.identity_error != ERR_INVALID_AUTH_TOKEN &&
 		policy_next_source(&refusal, &source))
 		return source;
@@ -731,7 +732,7 @@ add_event(Request *req, Bytes text)
 		AuditEvent *event = xcalloc(1, sizeof(*event));
 
 		event->req = req;
-		identity_encode(&req->auth.identity, &event->identity);
+		event->token = sessiontoken_retain(req->auth.token);
 		buf_append(&event->text, text.data + at, len);
 		req->audit.nevents++;
 		nevents++;
@@ -757,8 +758,7 @@ send_events(void)
 	{
 		if (nsent == AUDIT_MAX_BATCH ||
 			(nsent > 0 && lines.len + event->text.len > MAX_EVENT_BYTES) ||
-			!bytes_equal(buf_bytes(&event->identity),
-						 buf_bytes(&first->identity)))
+			event->token != first->token)
 			break;
 		if (nsent > 0)
 			buf_put_u8(&lines, '\n');
@@ -769,11 +769,8 @@ send_events(void)
 	{
 		ServiceRequest service = {.kind = SERVICE_AUDIT,
 								  .events = buf_bytes(&lines)};
-		Bytes identity = buf_bytes(&first->identity);
 
-		if (!identity_decode(&identity, &service.identity))
-			elog_fatal("the user of an audit event has changed in memory");
-		(void) servicecall_start(NULL, &service, on_kept);
+		(void) servicecall_start(NULL, first->token, &service, on_kept);
 	}
 	buf_free(&lines);
 }
@@ -810,7 +807,7 @@ finish_first(bool is_kept)
 	Assert(nevents > 0 && settle != NULL);
 	STAILQ_REMOVE_HEAD(&events, link);
 	nevents--;
-	buf_free(&event->identity);
+	sessiontoken_release(event->token);
 	buf_free(&event->text);
 	free(event);
 	if (!is_kept)

@@ -13,9 +13,10 @@
 
 /* this layer and below */
 #include "authbarrier.h"
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "authn/staleness.h"
 #include "authstore/authstore.h"
+#include "common/modulewire.h"
 #include "request/handler.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -24,6 +25,7 @@
 
 static bool is_doubtful(Request *req, const StoreVersion *v,
 						const AccessList *access);
+static bool needs_check(const Credentials *credentials);
 static bool reads_keys(const AccessList *access);
 
 bool
@@ -66,9 +68,9 @@ authbarrier_proposer(Request *req)
 	if (!req->auth.was_off || !authbarrier_may_lag() ||
 		credentials->has_token || credentials->common_name.len == 0 ||
 		credentials->common_name.len > AUTH_MAX_NAME_BYTES ||
-		identity_needs_check(credentials))
+		needs_check(credentials))
 		return req->auth.identity;
-	return sessionauth_own_identity();
+	return connauth_own_identity();
 }
 
 /* This member permits the request.  Is an auth barrier needed all the same? */
@@ -77,12 +79,19 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 {
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
-		return req->auth.was_off &&
-			   identity_needs_check(&req->protocol.credentials);
+		return req->auth.was_off && needs_check(&req->protocol.credentials);
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	return guc_auth_max_staleness == 0 ||
 		   (v->auth_enabled && staleness_ms() > guc_auth_max_staleness * 1000);
+}
+
+/* Can these credentials name a user only after the authenticator's check? */
+static bool
+needs_check(const Credentials *credentials)
+{
+	return credentials_text(credentials).len > 0 &&
+		   (credentials->has_token || control_hooks_have(MODULE_LIMIT));
 }
 
 static bool

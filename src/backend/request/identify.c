@@ -4,12 +4,11 @@
  *
  *  dispatch --> request_identify --> handler --> request_authorize
  *                  |        ^
- *                  v        | on_token
- *                authenticator, if the connection has not shown this token before
+ *                  v        | identify_end_wait
+ *                the check of a credential that is in doubt
  *
- * A request that only reads does not wait for the authenticator if its token is
- * in shared memory (a hit).  The authenticator then gets the token in the
- * background, to record the session authorization and the use of the token.
+ * A request holds its credential (authn/sessiontoken.h) until it ends.
+ * follow_request() in lifecycle.c acts on each change of its state.
  *
  * The identity is known before the handler runs.  A bad token does not end the
  * request at once, because etcd checks the fields of a message first: the error
@@ -28,45 +27,25 @@
 /* this layer and below */
 #include "audit.h"
 #include "authbarrier.h"
-#include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authn/sessiontoken.h"
-#include "authstore/revokedtoken.h"
-#include "authstore/simpletoken.h"
+#include "authstore/authstore.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
+#include "request/pending.h"
 #include "request/request_internal.h"
 #include "request/usagereport.h"
-#include "servicecall.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
-
-/* a request with a token of this length still fits into a mailbox */
-#define MAX_TOKEN_BYTES (32 * 1024)
 
 /* NULL: no callbacks are registered; a process has only one connection */
 static const IdentityOps *identity_ops;
 
-/* requests to the authenticator that hits have caused, without a reply yet */
-static uint32_t nunreported;
-
-static void follow_roles(void);
-static bool is_in_group(const Identity *identity, const void *group);
-static bool fails_rules(const Identity *identity, const void *unused);
-static ServiceRequest make_check(const Credentials *credentials);
-static void check_in_background(const Credentials *credentials);
 static bool look_up(Request *req, const StoreVersion *v);
-static bool look_up_shared(Request *req);
-static void on_hit_checked(Request *none, const ServiceRequest *service,
-						   const AuthReply *reply);
-static void on_token(Request *req, const ServiceRequest *service,
-					 const AuthReply *reply);
+static bool may_start(const Request *req, CredentialState state);
+static void set_result(Request *req, ErrCode error);
 static ErrCode identity_error(Request *req, const StoreVersion *v);
-static MemContext *name_context(Request *req);
-static void keep_identity(Request *req, MemContext *mcx,
-						  const Identity *identity);
 
 /* ---- before the handler ---- */
 
@@ -77,7 +56,6 @@ ReqResult
 request_identify(Request *req, ReqEventFn then)
 {
 	const Credentials *credentials = &req->protocol.credentials;
-	ServiceRequest service;
 	bool is_known;
 
 	Assert(then != NULL && req->state != REQ_FINISHED);
@@ -95,74 +73,94 @@ request_identify(Request *req, ReqEventFn then)
 	}
 	is_known = look_up(req, store_pin());
 	store_unpin();
-	if (is_known || look_up_shared(req))
+	if (is_known && req->auth.identity_error == ERR_TOKEN_REVOKED)
+		return request_fail(req, ERR_TOKEN_REVOKED);
+	if (is_known)
 		return then(req);
-	if (credentials_text(credentials).len > MAX_TOKEN_BYTES)
-	{
-		elog_info("a token is refused: it has more than %d bytes",
-				  MAX_TOKEN_BYTES);
-		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
-		return then(req);
-	}
-	service = make_check(credentials);
-	if (credentials->has_token &&
-		req->auth_barrier.state == AUTHBARRIER_TENTATIVE)
-		service.kind = SERVICE_TOKEN_IF_KNOWN;
+	sessiontoken_check(req->auth.token,
+					   req->auth_barrier.state == AUTHBARRIER_TENTATIVE);
 	req->wait.on_completion = NULL;
 	req->auth.on_identified = then;
-	(void) servicecall_start(req, &service, on_token);
+	req->auth.caller = (PendingCaller) {.req = req};
+	pending_add_service_call(&req->auth.caller, SESSIONTOKEN_TIMEOUT_MS);
 	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
 	return REQ_PENDING;
 }
 
-void
-request_act_as(Request *req, const Identity *identity)
-{
-	request_move(req, REQ_IDENTIFYING);
-	req->auth.identity = identity_copy(req->mcx, identity);
-}
-
+/* Report a use of the token, for a session that is idle. */
 void
 request_renew_credentials(const Credentials *credentials)
 {
-	if (credentials->has_token && identity_needs_check(credentials) &&
-		!servicecall_is_backlogged())
-		check_in_background(credentials);
+	SessionToken *token;
+
+	if (credentials->token.len == 0 ||
+		credentials->token.len > SESSIONTOKEN_MAX_BYTES)
+		return;
+	token = sessiontoken_acquire(credentials);
+	sessiontoken_note_use(token);
+	sessiontoken_release(token);
 }
 
+/* The request is in its credential's list exactly while it holds it. */
 void
-identify_on_revocations(void)
+identify_set_token(Request *req, SessionToken *token)
 {
-	uint64_t revoked = sessionauth_take_revoked();
-
-	for (uint32_t slot = 0; revoked != 0 && slot < SESSIONAUTH_TOKENS; slot++)
-	{
-		if ((revoked >> slot & 1) != 0)
-			sessiontoken_revoke(slot, request_stream_end_token);
-	}
-	for (TokenGroup group = 0; group < TOKEN_GROUPS; group++)
-	{
-		if ((revoked & SESSIONAUTH_GROUP_BIT(group)) != 0)
-			request_stream_end_tokens_if(is_in_group, &group);
-	}
-	follow_roles();
+	if (req->auth.token != NULL)
+		LIST_REMOVE(req, auth.token_link);
+	sessiontoken_release(req->auth.token);
+	req->auth.token = token;
+	req->auth.identity = (Identity) {.kind = IDENTITY_NONE};
+	if (token != NULL)
+		LIST_INSERT_HEAD(&token->requests, req, auth.token_link);
 }
 
-/*
- * The authenticator applies the rules only to session authorizations.  A
- * provisional or evicted token has none.
- */
+/* Continue a request that waits in request_identify(), if it has its result. */
 void
-requests_apply_rules(void)
+identify_end_wait(Request *req, CredentialState state)
 {
-	request_stream_end_tokens_if(fails_rules, NULL);
+	const SessionToken *token = req->auth.token;
+
+	if (!may_start(req, state) && state != CREDENTIAL_WITHDRAWN &&
+		sessiontoken_is_checking(token))
+		return;
+	pending_forget(req);
+	if (token->error == ERR_TOKEN_REVOKED)
+	{
+		request_settle(req, request_identify(req, req->auth.on_identified));
+		return;
+	}
+	if (may_start(req, state))
+		set_result(req, ERR_NONE);
+	else
+	{
+		/* a stream uses one buffer for all its messages */
+		req->auth.refusal.mcx = req->mcx;
+		req->auth.refusal.len = 0;
+		buf_append(&req->auth.refusal, token->sources.data, token->sources.len);
+		set_result(req, token->error != ERR_NONE ? token->error :
+												   ERR_INVALID_AUTH_TOKEN);
+	}
+	/* the watches of the stream may have paused meanwhile */
+	if (identify_is_lasting(req))
+		watch_go_on(req->handler.state);
+	request_settle(req, req->auth.on_identified(req));
+}
+
+/* Is this a running stream, or a lock or campaign that may wait forever? */
+bool
+identify_is_lasting(const Request *req)
+{
+	return req->auth.was_permitted &&
+		   req->auth.identity.kind != IDENTITY_NONE &&
+		   (request_is_stream(req) ||
+			(req->rpc->flags & RPC_FLAG_ENDLESS) != 0);
 }
 
 bool
 requests_have_unreported_use(void)
 {
-	return nunreported > 0 || usagereport_is_pending();
+	return sessiontoken_has_checks() || usagereport_is_pending();
 }
 
 /* ---- for handlers ---- */
@@ -216,10 +214,6 @@ request_recheck(Request *req, const StoreVersion *v, const KeyRange *range,
 	ErrCode error;
 
 	Assert(request_is_permitted(req));
-	/* authorize() refuses it too, but this error makes a client log in again */
-	if (simpletoken_is_revoked(v, req->auth.identity.login_index) ||
-		revokedtoken_contains(v, &req->auth.identity))
-		return ERR_TOKEN_REVOKED;
 	error =
 		request_recheck_access(req, v, &(AccessList) {.ops = &read, .n = 1});
 	if (error == ERR_NONE && !v->auth_permissive &&
@@ -241,7 +235,11 @@ request_recheck_access(Request *req, const StoreVersion *v,
 	if (error == ERR_NONE)
 		error = authorize(v, &req->auth.identity, access);
 	if (error != ERR_NONE && !authorize_is_unenforced(v, access, error))
-		return error;
+		return identify_is_lasting(req) &&
+					   sessiontoken_state(req->auth.token) ==
+						   CREDENTIAL_WITHDRAWN ?
+				   ERR_TOKEN_REVOKED :
+				   error;
 	usagereport_note(v, &req->auth.identity, access);
 	request_schedule_recheck(req, v);
 	return ERR_NONE;
@@ -274,55 +272,76 @@ requests_report_identity(const IdentityOps *ops)
 
 /* ---- static ---- */
 
-/* A change of roles may change the HBA rule of a user. */
-static void
-follow_roles(void)
-{
-	static uint64_t seen_revision;
-	uint64_t revision;
-
-	if (!hba_uses_roles())
-		return;
-	revision = store_pin()->auth_revision;
-	store_unpin();
-	if (revision == seen_revision)
-		return;
-	seen_revision = revision;
-	requests_apply_rules();
-}
-
+/*
+ * Find the identity in what this process knows.  Returns false if the
+ * authenticator must check the credential first.
+ */
 static bool
-is_in_group(const Identity *identity, const void *group)
+look_up(Request *req, const StoreVersion *v)
 {
-	return sessionauth_is_in_group(identity, *(const TokenGroup *) group);
+	Credentials credentials = req->protocol.credentials;
+	CredentialState state;
+	size_t len;
+
+	/* some clients send an empty token after a login in vain */
+	if (credentials.token.len == 0 && !v->auth_enabled)
+		credentials.has_token = false;
+	len = credentials_text(&credentials).len;
+	req->auth.was_off = !store_authenticates(v);
+	if (req->auth.was_off || len == 0 || len > SESSIONTOKEN_MAX_BYTES)
+	{
+		if (!req->auth.was_off && len > 0)
+			elog_info("a token is refused: it has more than %d bytes",
+					  SESSIONTOKEN_MAX_BYTES);
+		identify_set_token(req, NULL);
+		set_result(req, credentials.has_token && !req->auth.was_off ?
+							ERR_INVALID_AUTH_TOKEN :
+							ERR_NONE);
+		return true;
+	}
+	if (!identify_is_lasting(req))
+		identify_set_token(req, sessiontoken_acquire(&credentials));
+	state = sessiontoken_state(req->auth.token);
+	if (state == CREDENTIAL_WITHDRAWN)
+		set_result(req, identify_is_lasting(req) ? ERR_TOKEN_REVOKED :
+												   ERR_INVALID_AUTH_TOKEN);
+	else if (may_start(req, state))
+		set_result(req, ERR_NONE);
+	else
+		return false;
+	return true;
 }
 
+/*
+ * May a request, or the next message of a stream, start in this state?  An open
+ * keepalive stream outlives its token like a watch, because many clients would
+ * otherwise lose their leases.
+ */
 static bool
-fails_rules(const Identity *identity, const void *unused)
+may_start(const Request *req, CredentialState state)
 {
-	return !identity_passes_rules(identity);
+	return state == CREDENTIAL_VALID ||
+		   (state == CREDENTIAL_EXPIRED && identify_is_lasting(req) &&
+			req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE);
 }
 
-/* The request to the authenticator, which borrows from the credentials. */
-static ServiceRequest
-make_check(const Credentials *credentials)
-{
-	ServiceRequest service = {
-		.kind =
-			credentials->has_token ? SERVICE_TOKEN : SERVICE_CONNECTION_USER,
-		.check.credential = credentials_text(credentials),
-	};
-
-	sessiontoken_assign(credentials, &service.check, request_stream_end_token);
-	return service;
-}
-
+/*
+ * Give the request the identity of its credential, or an error.  A stream keeps
+ * its identity after an error, because its running watches continue.
+ */
 static void
-check_in_background(const Credentials *credentials)
+set_result(Request *req, ErrCode error)
 {
-	const ServiceRequest service = make_check(credentials);
-
-	(void) servicecall_start(NULL, &service, on_token);
+	req->auth.identity_error = error;
+	if (error == ERR_NONE && req->auth.token != NULL)
+	{
+		req->auth.identity = req->auth.token->identity;
+		sessiontoken_note_use(req->auth.token);
+	}
+	else if (!identify_is_lasting(req))
+		identify_set_token(req, NULL);
+	if (error == ERR_NONE)
+		activity_show_user(req->auth.identity.user);
 }
 
 /*
@@ -334,157 +353,6 @@ identity_error(Request *req, const StoreVersion *v)
 {
 	/* no login gives a token while authentication is off */
 	if (req->auth.was_off && store_authenticates(v) && !look_up(req, v))
-		req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
+		set_result(req, ERR_INVALID_AUTH_TOKEN);
 	return req->auth.identity_error;
-}
-
-/*
- * Find the identity in what this process knows.  Returns false if the
- * authenticator must check the token first.  A stream whose token has become
- * invalid keeps its identity, because its running watches go on with it
- * (request_recheck()).
- */
-static bool
-look_up(Request *req, const StoreVersion *v)
-{
-	MemContext *mcx = name_context(req);
-	Identity identity;
-	ErrCode error;
-	bool is_due;
-	bool is_known = identity_resolve(v, &req->protocol.credentials, mcx,
-									 &identity, &error, &is_due);
-
-	/*
-	 * The authenticator may revoke the token only after its eviction, and
-	 * requests_apply_rules() may have run already.  If this backend has old
-	 * rules, that call is still to come.
-	 */
-	if (is_known && req->stream.is_lasting &&
-		req->protocol.credentials.has_token && identity.kind != IDENTITY_NONE &&
-		hba_is_up_to_date() && !identity_passes_rules(&identity))
-		error = ERR_INVALID_AUTH_TOKEN;
-	req->auth.was_off = !store_authenticates(v);
-	if (is_known)
-		req->auth.identity_error = error;
-	if (is_known && error == ERR_NONE)
-		keep_identity(req, mcx, &identity);
-	else if (mcx != req->mcx)
-		mcx_destroy(mcx);
-	/* renew the token in the background, because its use prolongs its life */
-	if (is_due)
-		check_in_background(&req->protocol.credentials);
-	return is_known;
-}
-
-/* Returns true on a hit: the request has its identity and may go on. */
-static bool
-look_up_shared(Request *req)
-{
-	const Credentials *credentials = &req->protocol.credentials;
-	MemContext *mcx;
-	Identity identity;
-	bool is_hit;
-
-	if (!req->auth.only_reads || !credentials->has_token ||
-		!sessiontoken_may_hit(credentials))
-		return false;
-	mcx = name_context(req);
-	is_hit = identity_resolve_shared(store_pin(), credentials->token, mcx,
-									 &identity);
-	store_unpin();
-	if (!is_hit)
-	{
-		if (mcx != req->mcx)
-			mcx_destroy(mcx);
-		return false;
-	}
-	req->auth.identity_error = ERR_NONE;
-	keep_identity(req, mcx, &identity);
-	if (sessiontoken_begin_hit(credentials, &identity,
-							   request_stream_end_token))
-	{
-		const ServiceRequest service = make_check(credentials);
-
-		counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
-		nunreported++;
-		(void) servicecall_start(NULL, &service, on_hit_checked);
-	}
-	return true;
-}
-
-/* The authenticator has checked the token of a hit, or has died. */
-static void
-on_hit_checked(Request *none, const ServiceRequest *service,
-			   const AuthReply *reply)
-{
-	nunreported--;
-	on_token(NULL, service, reply);
-	sessiontoken_end_hit(&service->check, reply->error == ERR_NONE,
-						 request_stream_end_token);
-}
-
-/*
- * Keep the authenticator's reply about a token, and continue the request that
- * waits for it, if there is one.
- */
-static void
-on_token(Request *req, const ServiceRequest *service, const AuthReply *reply)
-{
-	const Credentials credentials = credentials_make(
-		service->kind != SERVICE_CONNECTION_USER, service->check.credential);
-	bool is_invalid;
-
-	/*
-	 * ERR_NOT_CHECKED: the authenticator has died or this member lags; it says
-	 * nothing about the token
-	 */
-	is_invalid = reply->error != ERR_NOT_CHECKED &&
-				 sessiontoken_keep(&service->check, reply);
-	if (req != NULL)
-	{
-		req->auth.identity_error = reply->error;
-		if (reply->error == ERR_NONE)
-		{
-			if (!look_up(req, store_pin()))
-				req->auth.identity_error = ERR_INVALID_AUTH_TOKEN;
-			store_unpin();
-		}
-		else
-		{
-			/* a stream uses one buffer for all its messages */
-			req->auth.refusal.mcx = req->mcx;
-			req->auth.refusal.len = 0;
-			buf_append(&req->auth.refusal, reply->text.data, reply->text.len);
-		}
-		request_settle(req, req->auth.on_identified(req));
-	}
-	/* last, because req may be one of the streams that this call ends */
-	if (is_invalid)
-		request_stream_end_token(&credentials);
-}
-
-/*
- * Memory for the name in an identity.  A stream looks it up for each message,
- * so that the old name must be freed.
- */
-static MemContext *
-name_context(Request *req)
-{
-	return request_is_stream(req) ? mcx_create(req->mcx, "identity") : req->mcx;
-}
-
-/*
- * Replace the request's identity by one that is allocated in mcx.  If that is a
- * context of its own, the request takes it over.
- */
-static void
-keep_identity(Request *req, MemContext *mcx, const Identity *identity)
-{
-	if (mcx != req->mcx)
-	{
-		mcx_destroy(req->auth.identity_mcx);
-		req->auth.identity_mcx = mcx;
-	}
-	req->auth.identity = *identity;
-	activity_show_user(identity->user);
 }

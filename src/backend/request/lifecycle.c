@@ -32,7 +32,6 @@
 #include "request/status.h"
 #include "servicecall.h"
 #include "settle.h"
-#include "state/mvcc/valuecipher.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "timer.h"
@@ -43,6 +42,8 @@
 /* after this many response bytes, completions wait for the next iteration */
 #define ITERATION_RESPONSE_BYTES ((size_t) 1024 * 1024)
 
+static void follow_credentials(void);
+static void follow_request(Request *req, CredentialState state);
 static void run_timers(int64_t now_ms);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
 static bool may_have_effect(ErrCode error);
@@ -57,9 +58,6 @@ requests_init(void)
 	pending_init();
 	timer_init();
 	audit_init(request_settle);
-	/* a watch gets the keys of values only while its user has a token here */
-	if (valuecipher_is_on())
-		sessiontoken_spare_users(request_stream_has_user);
 }
 
 Request *
@@ -87,7 +85,7 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 }
 
 Request *
-request_create_own(const RpcInfo *rpc, const Identity *identity,
+request_create_own(const RpcInfo *rpc, const Request *origin,
 				   const RequestOps *ops, void *owner)
 {
 	Request *req = request_create(NULL, rpc, ops, owner);
@@ -95,7 +93,9 @@ request_create_own(const RpcInfo *rpc, const Identity *identity,
 	Assert(rpc->kind == RPC_UNARY);
 	req->started_us = clock_monotonic_us();
 	req->started_ms = req->started_us / 1000;
-	request_act_as(req, identity);
+	request_move(req, REQ_IDENTIFYING);
+	identify_set_token(req, sessiontoken_retain(origin->auth.token));
+	req->auth.identity = origin->auth.identity;
 	return req;
 }
 
@@ -103,13 +103,18 @@ request_create_own(const RpcInfo *rpc, const Identity *identity,
 void
 request_destroy(Request *req)
 {
+	SessionToken *token = req->auth.token;
+
 	pending_give_up(req);
 	timer_forget(req);
 	request_stream_unguard(req);
-	request_stream_forget(req);
+	if (token != NULL)
+		LIST_REMOVE(req, auth.token_link);
 	audit_forget(req);
 	request_set_awaited(req, false);
+	/* a cleanup callback may still act with the credential */
 	mcx_destroy(req->mcx);
+	sessiontoken_release(token);
 }
 
 void
@@ -135,7 +140,6 @@ request_half_close(Request *req)
 void
 request_writable(Request *req)
 {
-	Assert(request_is_stream(req));
 	/* the watches of a stream go on while its next message waits */
 	if (req->handler.on_writable != NULL &&
 		(!pending_has(req) || req->rpc->kind == RPC_BIDI))
@@ -161,15 +165,12 @@ requests_on_completions(void)
 
 		if (done.request_id == WATCH_RING_ID)
 			watch_registered(&done);
-		else if (req != NULL)
-		{
-			pending_forget(req);
-			request_settle(req, continue_from_ring(req, &done));
-		}
+		else if (req != NULL && !pending_submit_again(req, done.error))
+			request_complete(req, &done);
 		ring_completion_done();
 	}
+	follow_credentials();
 	servicecall_on_replies();
-	identify_on_revocations();
 	pending_send_unsent();
 }
 
@@ -178,7 +179,8 @@ requests_next_expiry_ms(void)
 {
 	return clock_earlier(
 		clock_earlier(pending_next_expiry_ms(), timer_next_ms()),
-		request_stream_next_check_ms());
+		clock_earlier(request_stream_next_check_ms(),
+					  sessiontoken_next_work_ms()));
 }
 
 /*
@@ -237,8 +239,14 @@ request_begin(Request *req)
 	activity_show_rpc(req->rpc->id);
 	if (request_is_stream(req))
 		request_stream_guard(req);
-	if (request_is_stream(req) || (req->rpc->flags & RPC_FLAG_ENDLESS) != 0)
-		request_stream_keep(req);
+}
+
+/* The request leaves the table of pending requests, and continues. */
+void
+request_complete(Request *req, const Completion *done)
+{
+	pending_forget(req);
+	request_settle(req, continue_from_ring(req, done));
 }
 
 /* ---- the wait of a request is over ---- */
@@ -311,4 +319,63 @@ free_buffers(void *arg)
 
 	buf_free(&req->response.body);
 	buf_free(&req->response.encoded);
+}
+
+/*
+ * Continue, resume or end the requests whose credentials have changed.
+ *
+ * Acting on one request may destroy others.  So the requests move to a second
+ * list, which has the oldest first, and return from there one by one.
+ */
+static void
+follow_credentials(void)
+{
+	static LIST_HEAD(, Request) due;
+	CredentialState state;
+	SessionToken *token;
+	Request *req;
+
+	sessiontoken_work();
+	while ((token = sessiontoken_next_changed(&state)) != NULL)
+	{
+		while ((req = LIST_FIRST(&token->requests)) != NULL)
+		{
+			LIST_REMOVE(req, auth.token_link);
+			LIST_INSERT_HEAD(&due, req, auth.token_link);
+		}
+		while ((req = LIST_FIRST(&due)) != NULL)
+		{
+			LIST_REMOVE(req, auth.token_link);
+			LIST_INSERT_HEAD(&token->requests, req, auth.token_link);
+			follow_request(req, state);
+		}
+		sessiontoken_release(token);
+	}
+}
+
+/*
+ * Act on the state of a request's credential, as doc/credentials.md describes.
+ * A write that the raft worker has taken is left alone, and gets its result.
+ *
+ * After ERR_TOKEN_REVOKED a stock client logs in again.  It then resumes its
+ * streams, or reports the failed login to the application.
+ */
+static void
+follow_request(Request *req, CredentialState state)
+{
+	if (req->state == REQ_FINISHED || req->audit.delays_response)
+		return;
+	if (state == CREDENTIAL_WITHDRAWN && identify_is_lasting(req))
+	{
+		pending_give_up(req);
+		request_settle(req, request_fail(req, ERR_TOKEN_REVOKED));
+	}
+	else if (state == CREDENTIAL_WITHDRAWN && pending_is_unsent(req))
+		request_complete(req, &(Completion) {.error = ERR_INVALID_AUTH_TOKEN});
+	else if (req->auth.caller.req != NULL)
+		identify_end_wait(req, state);
+	else if (identify_is_lasting(req) && req->handler.on_writable != NULL)
+		request_writable(req);
+	else if (identify_is_lasting(req))
+		request_settle(req, REQ_PENDING);
 }

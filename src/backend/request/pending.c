@@ -11,8 +11,12 @@
  *
  * A record for which the ring has no room waits in a queue.  It is sent when
  * replies have come: the worker replies to each record in a full ring, and
- * frees its room before that.  The request has its ring id from the beginning.
+ * frees its room before that.  It gets its ring id only then.
  * If the request ends while its record is in the queue, the record is dropped.
+ *
+ * A record that names a user also waits there while its credential has no
+ * current session authorization.  It returns to the queue if the worker finds
+ * that one stale, so the request keeps a copy until its reply has come.
  *
  * If a request is given up, its record is withdrawn: an operation that is not
  * yet in the log must not get there later, and undo what other clients have
@@ -32,22 +36,19 @@
 #include "request/pending.h"
 #include "storage/ipc/control.h"
 
-/* a record that waits for room in the ring; on the heap */
-typedef struct UnsentRecord
+/* a record that may have to be sent later; on the heap, owned by its request */
+typedef struct RecordCopy
 {
-	STAILQ_ENTRY(UnsentRecord) link;
-	uint64_t id;
+	TAILQ_ENTRY(RecordCopy) link; /* while pending_is_unsent() */
+	Request *req;
 	SubmitKind kind;
 	size_t len;
 	uint8_t payload[];
-} UnsentRecord;
+} RecordCopy;
 
 typedef LIST_HEAD(RequestList, Request) RequestList;
 
 #define NBUCKETS RING_MAX_OUTSTANDING /* power of two */
-
-/* Request.pending.ring_position of a record that waits for room */
-#define PENDING_UNSENT UINT64_MAX
 
 static RequestList buckets[NBUCKETS];
 static RequestList pending;
@@ -55,11 +56,14 @@ static uint32_t npending;
 static uint32_t nservice_calls; /* pending requests with a service call */
 static uint64_t last_ring_id;
 static int64_t earliest_ms; /* valid while npending > 0 */
-static STAILQ_HEAD(, UnsentRecord) unsent = STAILQ_HEAD_INITIALIZER(unsent);
+static TAILQ_HEAD(, RecordCopy) unsent = TAILQ_HEAD_INITIALIZER(unsent);
 static size_t unsent_bytes;
 
-static void enqueue_unsent(SubmitKind kind, uint64_t id, Bytes payload);
-static bool send_record(const UnsentRecord *record);
+static RecordCopy *copy_record(Request *req, bool names_user, Bytes payload);
+static void enqueue_record(RecordCopy *record);
+static void dequeue_record(RecordCopy *record);
+static bool send_record(RecordCopy *record);
+static bool submit(Request *req, SubmitKind kind, Bytes payload);
 static void pass_record(const Request *req, Request *cleanup);
 static void enter(Request *req, int64_t timeout_ms);
 static void show_wait(void);
@@ -80,36 +84,58 @@ pending_init(void)
 void
 pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 {
-	uint64_t id = ++last_ring_id;
+	const bool is_first = TAILQ_EMPTY(&unsent);
+	const bool names_user = kind != SUBMIT_READ && req->auth.token != NULL;
 
 	Assert(!pending_has(req));
-	if (STAILQ_EMPTY(&unsent) && ring_submit(kind, id, payload))
-		req->pending.ring_position = ring_last_position();
-	else
-	{
-		enqueue_unsent(kind, id, payload);
-		req->pending.ring_position = PENDING_UNSENT;
-	}
-	req->pending.ring_id = id;
 	req->pending.ring_kind = kind;
+	if (names_user || !is_first || !submit(req, kind, payload))
+	{
+		req->pending.record = copy_record(req, names_user, payload);
+		enqueue_record(req->pending.record);
+		pending_send_unsent();
+	}
 	req->pending.nproposals += kind == SUBMIT_LOGOP;
-	LIST_INSERT_HEAD(bucket_of(id), req, pending.bucket_link);
 	enter(req, guc_request_timeout_ms());
 }
 
+/* The worker has not proposed the record, so it cannot take effect twice. */
+bool
+pending_submit_again(Request *req, ErrCode error)
+{
+	RecordCopy *record = req->pending.record;
+
+	if (error != ERR_SESSIONAUTH_STALE || record == NULL ||
+		record->kind != SUBMIT_AUTHORIZED)
+		return false;
+	LIST_REMOVE(req, pending.bucket_link);
+	req->pending.ring_id = 0;
+	enqueue_record(record);
+	return true;
+}
+
+/* A record that waits for its credential does not hold up those of others. */
 void
 pending_send_unsent(void)
 {
-	UnsentRecord *record;
+	RecordCopy *next;
 
-	while ((record = STAILQ_FIRST(&unsent)) != NULL && send_record(record))
+	for (RecordCopy *record = TAILQ_FIRST(&unsent); record != NULL;
+		 record = next)
 	{
-		STAILQ_REMOVE_HEAD(&unsent, link);
-		unsent_bytes -= record->len;
-		/* it may contain the hash of a password */
-		secret_wipe(record->payload, record->len);
-		free(record);
+		next = TAILQ_NEXT(record, link);
+		if ((record->kind != SUBMIT_AUTHORIZED ||
+			 sessiontoken_can_act(record->req->auth.token)) &&
+			!send_record(record))
+			return;
 	}
+}
+
+/* Is the request's record in the queue? */
+bool
+pending_is_unsent(const Request *req)
+{
+	return req->pending.record != NULL && req->pending.ring_id == 0;
 }
 
 size_t
@@ -141,7 +167,8 @@ pending_set_expiry(Request *req, int64_t at_ms)
 bool
 pending_has(const Request *req)
 {
-	return req->pending.ring_id != 0 || req->pending.service_call != NULL;
+	return req->pending.ring_id != 0 || req->pending.record != NULL ||
+		   req->pending.service_call != NULL;
 }
 
 void
@@ -149,6 +176,13 @@ pending_forget(Request *req)
 {
 	if (!pending_has(req))
 		return;
+	if (pending_is_unsent(req))
+		dequeue_record(req->pending.record);
+	/* it may contain the hash of a password */
+	if (req->pending.record != NULL)
+		secret_wipe(req->pending.record->payload, req->pending.record->len);
+	free(req->pending.record);
+	req->pending.record = NULL;
 	if (req->pending.ring_id != 0)
 	{
 		LIST_REMOVE(req, pending.bucket_link);
@@ -169,10 +203,10 @@ pending_forget(Request *req)
 void
 pending_give_up(Request *req)
 {
-	if (req->pending.ring_id != 0 && req->pending.ring_kind == SUBMIT_LOGOP)
+	if ((req->pending.ring_id != 0 || pending_is_unsent(req)) &&
+		req->pending.ring_kind == SUBMIT_LOGOP)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
-	if (req->pending.ring_id != 0 &&
-		req->pending.ring_position != PENDING_UNSENT)
+	if (req->pending.ring_id != 0)
 	{
 		ring_withdraw(req->pending.ring_position, req->pending.ring_id);
 		if (req->handler.make_cleanup_request != NULL)
@@ -239,36 +273,64 @@ pending_has_cleanup(void)
 	return false;
 }
 
-/* Copy a record to the end of the queue that waits for room in the ring. */
-static void
-enqueue_unsent(SubmitKind kind, uint64_t id, Bytes payload)
+/* Copy a payload, with room for a session authorization if it names a user. */
+static RecordCopy *
+copy_record(Request *req, bool names_user, Bytes payload)
 {
-	UnsentRecord *record = xmalloc(sizeof(*record) + payload.len);
+	const size_t head_bytes = names_user ? sizeof(SessionAuth) + 1 : 0;
+	RecordCopy *record = xmalloc(sizeof(*record) + head_bytes + payload.len);
 
-	record->id = id;
-	record->kind = kind;
-	record->len = payload.len;
+	record->req = req;
+	record->kind = names_user ? SUBMIT_AUTHORIZED : req->pending.ring_kind;
+	record->len = head_bytes + payload.len;
+	if (names_user)
+		record->payload[sizeof(SessionAuth)] = (uint8_t) req->pending.ring_kind;
 	if (payload.len > 0)
-		memcpy(record->payload, payload.data, payload.len);
-	STAILQ_INSERT_TAIL(&unsent, record, link);
+		memcpy(record->payload + head_bytes, payload.data, payload.len);
+	return record;
+}
+
+/* Append a record to the queue. */
+static void
+enqueue_record(RecordCopy *record)
+{
+	Assert(pending_is_unsent(record->req));
+	TAILQ_INSERT_TAIL(&unsent, record, link);
 	unsent_bytes += record->len;
 }
 
-/*
- * Returns false if the ring still has no room.  A record whose request has
- * ended is dropped, which counts as sent.
- */
-static bool
-send_record(const UnsentRecord *record)
+/* Take a record out of the queue. */
+static void
+dequeue_record(RecordCopy *record)
 {
-	Request *req = pending_find(record->id);
+	Assert(unsent_bytes >= record->len);
+	TAILQ_REMOVE(&unsent, record, link);
+	unsent_bytes -= record->len;
+}
 
-	if (req == NULL)
-		return true;
-	if (!ring_submit(record->kind, record->id,
-					 bytes_make(record->payload, record->len)))
+/* Send a record of the queue.  Returns false if the ring has no room. */
+static bool
+send_record(RecordCopy *record)
+{
+	Request *req = record->req;
+
+	if (record->kind == SUBMIT_AUTHORIZED)
+		memcpy(record->payload, &req->auth.token->auth, sizeof(SessionAuth));
+	if (!submit(req, record->kind, bytes_make(record->payload, record->len)))
 		return false;
+	dequeue_record(record);
+	return true;
+}
+
+/* Put a record into the ring under the next id, if there is room. */
+static bool
+submit(Request *req, SubmitKind kind, Bytes payload)
+{
+	if (!ring_submit(kind, last_ring_id + 1, payload))
+		return false;
+	req->pending.ring_id = ++last_ring_id;
 	req->pending.ring_position = ring_last_position();
+	LIST_INSERT_HEAD(bucket_of(last_ring_id), req, pending.bucket_link);
 	return true;
 }
 

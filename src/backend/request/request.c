@@ -191,7 +191,7 @@ request_call_service(Request *req, const ServiceRequest *service,
 	req->wait.on_completion = NULL;
 	req->wait.on_read = NULL;
 	req->wait.on_reply = on_reply;
-	error = servicecall_start(req, service, on_service_reply);
+	error = servicecall_start(req, req->auth.token, service, on_service_reply);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	return begin_wait(req);

@@ -97,12 +97,11 @@ settle_report_end(const Request *req, int code, int64_t end_us)
 static bool
 goes_on(Request *req)
 {
-	if (pending_has(req) || timer_has(req) || req->stream.is_parked)
-		return true;
 	if (req->rpc->kind == RPC_BIDI && req->stream.has_refused_message &&
 		request_takes_messages(req))
 		req->protocol.ops->ready(req);
-	return req->rpc->kind == RPC_BIDI || req->handler.on_writable != NULL;
+	return pending_has(req) || timer_has(req) || req->stream.is_parked ||
+		   req->rpc->kind == RPC_BIDI || req->handler.on_writable != NULL;
 }
 
 /*

@@ -6,7 +6,7 @@
  *  request_send             pass one message of the response to the protocol
  *
  * Memory.  A stream keeps its current message (step_mcx, reset for the next
- * one), the identity of its client (identity_mcx), and the state of its
+ * one) and the state of its
  * handler.  The protocol keeps the responses that the client has not received
  * yet.  When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and
  * gets no further message.  So a client that sends requests without reading the
@@ -81,10 +81,19 @@ request_send(Request *req, Buf *fields)
 		buf_free(&message);
 }
 
+/* Also false while the credential is in doubt, until identify.c resumes it. */
 bool
 request_may_send(const Request *req)
 {
-	return req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+	if (req->auth.identity.kind != IDENTITY_NONE && req->auth.was_permitted)
+	{
+		const CredentialState state = sessiontoken_state(req->auth.token);
+
+		if (state == CREDENTIAL_IN_DOUBT || state == CREDENTIAL_WITHDRAWN)
+			return false;
+	}
+	return !request_is_stream(req) ||
+		   req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
 }
 
 ReqResult

@@ -9,9 +9,6 @@
  * A set is emptied after CACHE_MS, so that the time of the last use moves on.
  * It is also emptied when permissions change, because its ranges were merged
  * within the old ones, and when a report fails.
- *
- * Reports share the queue of tokens.  So the authenticator has seen a token
- * before it gets a report in the name of the token's user.
  */
 #include "server.h"
 
@@ -20,12 +17,16 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/sessiontoken.h"
 #include "authstore/usage.h"
 #include "request/usagereport.h"
 #include "servicecall.h"
 #include "state/lease/lease.h"
 
+/* with more users on one connection, some keys are reported repeatedly */
+#define MAX_USERS 128
+/* the rest of a request is for the identity */
+#define REPORT_MAX_BYTES (SERVICE_MAX_BYTES - 4096)
 #define CACHE_MS (20 * 60 * 1000)
 
 static_assert(USAGEREPORT_WATCH_MS + CACHE_MS + USAGE_REFRESH_S * 1000 <=
@@ -34,9 +35,9 @@ static_assert(USAGEREPORT_WATCH_MS + CACHE_MS + USAGE_REFRESH_S * 1000 <=
 
 typedef struct UserUsage
 {
-	Buf user;	  /* empty: clients without a user */
-	Buf identity; /* identity_encode(), of the last request with news */
-	UsageSet set; /* all times are 0: the authenticator sets them */
+	Buf user;			 /* empty: clients without a user */
+	SessionToken *token; /* a reference, while a user has unreported news */
+	UsageSet set;		 /* all times are 0: the authenticator sets them */
 	uint64_t auth_stamp;
 	int64_t emptied_ms;
 } UserUsage;
@@ -51,10 +52,12 @@ typedef struct Noting
 } Noting;
 
 /* a proxy has several users on one connection */
-static UserUsage *users[SESSIONAUTH_TOKENS];
+static UserUsage *users[MAX_USERS];
 static uint32_t npending; /* reports without a reply */
 
 static UserUsage *find_user(Bytes name);
+static SessionToken *find_token(const Identity *identity);
+static void set_token(UserUsage *usage, SessionToken *token);
 static void note_need(Noting *noting, const AccessOp *op);
 static UsageKind kind_of_role_need(const Noting *noting, Bytes role);
 static UsageKind kind_of_auditing(const Noting *noting);
@@ -91,8 +94,7 @@ usagereport_note(const StoreVersion *v, const Identity *identity,
 	usageedges_free(&noting.edges);
 	if (likely(usage->set.nchanged == 0))
 		return;
-	usage->identity.len = 0;
-	identity_encode(identity, &usage->identity);
+	set_token(usage, find_token(identity));
 	if (npending == 0)
 		send_changed(usage);
 }
@@ -122,6 +124,29 @@ find_user(Bytes name)
 	(*entry)->user.len = 0;
 	buf_append(&(*entry)->user, name.data, name.len);
 	return *entry;
+}
+
+/* The credential of a running request with this identity, or NULL. */
+static SessionToken *
+find_token(const Identity *identity)
+{
+	SessionToken *token = NULL;
+
+	if (identity->kind == IDENTITY_NONE)
+		return NULL;
+	do
+		token = sessiontoken_next_in_use(token);
+	while (token != NULL && !identity_equal(&token->identity, identity));
+	return token;
+}
+
+/* Replace the credential with which the user's next report is sent. */
+static void
+set_token(UserUsage *usage, SessionToken *token)
+{
+	(void) sessiontoken_retain(token);
+	sessiontoken_release(usage->token);
+	usage->token = token;
 }
 
 static void
@@ -258,6 +283,7 @@ start_again(UserUsage *usage)
 	while (usage->set.nchanged > 0 && !servicecall_is_backlogged())
 		send_changed(usage);
 	usageset_free(&usage->set);
+	set_token(usage, NULL);
 	usage->emptied_ms = clock_coarse_ms();
 }
 
@@ -265,17 +291,15 @@ static void
 send_changed(UserUsage *usage)
 {
 	ServiceRequest service = {.kind = SERVICE_USAGE};
-	Bytes identity = buf_bytes(&usage->identity);
 	Buf items = {0};
 
-	if (!identity_decode(&identity, &service.identity))
-		elog_fatal("the user of a report has changed in memory");
-	usageset_take_changed(&usage->set, &items,
-						  SERVICE_MAX_BYTES - usage->identity.len);
+	usageset_take_changed(&usage->set, &items, REPORT_MAX_BYTES);
 	Assert(items.len > 0);
 	npending++;
 	service.usage = buf_bytes(&items);
-	(void) servicecall_start(NULL, &service, on_reported);
+	(void) servicecall_start(NULL, usage->token, &service, on_reported);
+	if (usage->set.nchanged == 0)
+		set_token(usage, NULL);
 	buf_free(&items);
 }
 

@@ -48,10 +48,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/connuser.h"
 #include "authn/handshake.h"
 #include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authn/valuekeys.h"
 #include "conncert.h"
 #include "console/execute.h"
@@ -166,7 +166,7 @@ static void follow_credential(void);
 static bool has_lost_credential(void);
 static void reload_if_requested(void);
 static bool is_revoked(void);
-static bool take_settings(uint64_t generation);
+static void take_settings(uint64_t generation);
 static bool is_certificate_still_valid(void);
 static void end_process(int status) NORETURN;
 static void finish_cleanup(void);
@@ -241,7 +241,7 @@ attach(const BackendStart *start)
 	 * other process acts for its backends, and they get no user.
 	 */
 	if (start->use == LISTENER_FOR_METRICS)
-		sessionauth_set_unverified(&(ConnectionAuth) {.is_admitted = false});
+		connauth_set_unverified(&(ConnectionAuth) {.is_admitted = false});
 	else
 		backend.has_record = start->tls != NULL || hba_current() != NULL;
 	may_send = backend.has_record && record_unverified(start);
@@ -333,7 +333,7 @@ record_unverified(const BackendStart *start)
 	connuser_decide(start->slot, &(ClientNames) {.is_verified = false}, &auth);
 	if (!auth.is_admitted)
 		auth.user = BYTES_EMPTY;
-	sessionauth_set_unverified(&auth);
+	connauth_set_unverified(&auth);
 	/* the verifier may have handled this change before the record was there */
 	if (start->reload_generation != control_reload_generation() ||
 		start->certificate_generation != control_certificate_generation() ||
@@ -434,11 +434,11 @@ await_verifier(void)
 	/* epoll then tells of the socket only if the client has gone */
 	poll_socket(0);
 	backend.is_readable = false;
-	while (!sessionauth_is_revoked(slot, control_generation(slot)) &&
+	while (!connauth_is_revoked(slot, control_generation(slot)) &&
 		   !backend.is_ending && !backend.is_readable &&
 		   clock_coarse_ms() < backend.deadline_ms)
 	{
-		if (sessionauth_get_connection(slot, control_generation(slot), &auth) &&
+		if (connauth_get(slot, control_generation(slot), &auth) &&
 			auth.is_from_verifier)
 		{
 			poll_socket(EPOLLIN);
@@ -461,8 +461,7 @@ take_record(void)
 	ConnectionAuth auth = {.user = BYTES_EMPTY};
 
 	if (backend.has_record)
-		(void) sessionauth_get_connection(slot, control_generation(slot),
-										  &auth);
+		(void) connauth_get(slot, control_generation(slot), &auth);
 	buf_init(&backend.user, backend.mcx);
 	buf_append(&backend.user, auth.user.data, auth.user.len);
 	/* the client may never make a request that needs its user */
@@ -1027,26 +1026,20 @@ reload_if_requested(void)
 	uint64_t settings = control_reload_generation();
 	uint64_t certificates = control_certificate_generation();
 
-	bool is_limited_anew = false;
-
 	if (settings == backend.reload_generation &&
 		certificates == backend.certificate_generation && !is_revoked() &&
 		(backend.user.len == 0 || !connuser_is_stale()))
 		return;
 	if (settings != backend.reload_generation)
-	{
-		is_limited_anew = take_settings(settings);
-		requests_apply_rules();
-	}
+		take_settings(settings);
 	backend.reload_generation = settings;
 	backend.certificate_generation = certificates;
 	if (!is_certificate_still_valid())
 		backend.loss =
 			"its client certificate is revoked or no longer trusted, or client_cert_auth has changed";
 	else if (!bytes_equal(connuser_find(backend.conn),
-						  buf_bytes(&backend.user)) ||
-			 (is_limited_anew && backend.user.len > 0))
-		backend.loss = "the new rules change its user or permissions";
+						  buf_bytes(&backend.user)))
+		backend.loss = "the new rules change its user";
 	else if (is_revoked())
 		backend.loss = "the verifier has revoked it";
 }
@@ -1058,22 +1051,16 @@ is_revoked(void)
 	const int slot = control_own_slot();
 
 	return backend.has_record &&
-		   sessionauth_is_revoked(slot, control_generation(slot)) &&
+		   connauth_is_revoked(slot, control_generation(slot)) &&
 		   (!backend.needs_auth_enabled || is_certificate_optional());
 }
 
-/*
- * The settings and HBA rules that the postmaster has in force.  Returns true if
- * the modules that may add a policy have changed.
- */
-static bool
+/* Take over the settings and HBA rules that the postmaster has in force. */
+static void
 take_settings(uint64_t generation)
 {
 	char error[512];
 	Buf text;
-	char *old_modules = strdup(hba_modules_setting());
-	bool had_rbac = guc_rbac;
-	bool has_changed;
 
 	published_take_settings();
 	activity_write_title();
@@ -1086,10 +1073,6 @@ take_settings(uint64_t generation)
 			elog_error("HBA rules not reloaded: %s", error);
 	}
 	buf_free(&text);
-	has_changed =
-		strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac;
-	free(old_modules);
-	return has_changed;
 }
 
 /*

@@ -14,9 +14,9 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/service.h"
+#include "authn/connauth.h"
 #include "authn/handshake.h"
-#include "authn/sessionauth.h"
+#include "authn/service.h"
 #include "preauth.h"
 #include "session/consoleconn.h"
 #include "storage/ipc/control.h"
@@ -33,7 +33,7 @@ static void cancel(int32_t pid, uint32_t key);
 PgConn
 consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 {
-	const HbaOrigin origin = sessionauth_origin(control_own_slot());
+	const HbaOrigin origin = connauth_origin(control_own_slot());
 	const bool offers_tls = start->tls != NULL;
 	const bool is_clear = offers_tls && !conn_is_tls(conn);
 
@@ -64,10 +64,10 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 bool
 consoleconn_claim_slot(void)
 {
-	const bool is_local = sessionauth_origin(control_own_slot()).is_local;
+	const bool is_local = connauth_origin(control_own_slot()).is_local;
 	const int limit =
 		(is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
-	const uint64_t user_key = sessionauth_user_key(control_own_slot());
+	const uint64_t user_key = connauth_user_key(control_own_slot());
 	const uint64_t earlier_key =
 		atomic_exchange(&control_self()->console_user, user_key);
 
@@ -92,7 +92,7 @@ count_connections(uint64_t user_key, bool is_local)
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
 		n += control_generation(slot) % 2 == 1 &&
 			 atomic_load(&control_slot(slot)->console_user) == user_key &&
-			 sessionauth_origin(slot).is_local == is_local;
+			 connauth_origin(slot).is_local == is_local;
 	return n;
 }
 

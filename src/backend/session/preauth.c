@@ -37,7 +37,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "authz/authorize.h"
 #include "net/outqueue.h"
 #include "preauth.h"
@@ -218,7 +218,7 @@ admit_user(const StoreVersion *v, const Identity *identity)
 static bool
 claim_user_slot(void)
 {
-	const uint64_t user_key = sessionauth_user_key(control_own_slot());
+	const uint64_t user_key = connauth_user_key(control_own_slot());
 	const int nslots = (int) control_slots_used();
 	uint32_t nused = 0;
 	uint32_t nown = 0;

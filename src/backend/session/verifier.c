@@ -4,7 +4,7 @@
  *    user of each such connection.
  *
  * A backend has checked the certificate too, but its client may have taken it
- * over.  So only the verifier's record counts (authn/sessionauth.h).  The
+ * over.  So only the verifier's record counts (authn/connauth.h).  The
  * design is in doc/design/verifier.md.
  *
  * After a change of trusted CAs, revocation lists, settings, HBA rules or
@@ -84,7 +84,7 @@ VerifierMain(const AuxiliaryStart *start)
 	trust = start->tls;
 	seen.reload_generation = start->reload_generation;
 	control_seal();
-	sessionauth_allow_verifier();
+	connauth_allow_verifier();
 	valuecipher_allow_revocations();
 	handshake_serve();
 	sandbox_enter_verifier(auxprocess_signal_fd(),
@@ -169,8 +169,8 @@ sweep_chains(void)
 		const uint64_t generation = control_generation(slot);
 		ConnectionAuth auth;
 
-		if (!sessionauth_get_connection(slot, generation, &auth) ||
-			auth.chain == NULL || sessionauth_is_revoked(slot, generation))
+		if (!connauth_get(slot, generation, &auth) || auth.chain == NULL ||
+			connauth_is_revoked(slot, generation))
 			continue;
 		sweep_ms = next_ms;
 		if (clock_realtime_s() >= auth.chain->expires_s ||
@@ -250,8 +250,8 @@ check_slot(int slot, bool is_recheck)
 	const char *reason;
 	bool is_new;
 
-	if (!sessionauth_get_connection(slot, generation, &recorded) ||
-		sessionauth_is_revoked(slot, generation) ||
+	if (!connauth_get(slot, generation, &recorded) ||
+		connauth_is_revoked(slot, generation) ||
 		(recorded.is_from_verifier && !is_recheck))
 		return;
 	is_new = handshake_get(slot, &transcript) && !recorded.is_from_verifier;
@@ -281,7 +281,7 @@ check_slot(int slot, bool is_recheck)
 	}
 	else if (is_new)
 	{
-		sessionauth_set_verified(slot, generation, &now);
+		connauth_set_verified(slot, generation, &now);
 		if (now.chain != NULL && sweep_ms < 0)
 			sweep_ms = 0;
 		wakeup_send(slot);
@@ -344,6 +344,6 @@ find_loss(const ConnectionAuth *recorded, const ConnectionAuth *now)
 static void
 revoke_connection(int slot, uint64_t generation)
 {
-	sessionauth_revoke_connection(slot, generation);
+	connauth_revoke(slot, generation);
 	wakeup_send(slot);
 }

@@ -470,7 +470,9 @@ clav_grant_expires(ClavGrant *grant, int64_t time_s)
 void
 clav_grant_recheck(ClavGrant *grant, int64_t seconds)
 {
-	grant->recheck_s = seconds < 1 ? 1 : seconds;
+	grant->recheck_s = seconds < 1		   ? 1 :
+					   seconds > INT32_MAX ? INT32_MAX :
+											 seconds;
 }
 
 const char *
@@ -589,7 +591,9 @@ clav_policy_rule(ClavPolicy *policy, const char *format, ...)
 void
 clav_policy_recheck(ClavPolicy *policy, int64_t seconds)
 {
-	policy->recheck_s = seconds < 1 ? 1 : seconds;
+	policy->recheck_s = seconds < 1			? 1 :
+						seconds > INT32_MAX ? INT32_MAX :
+											  seconds;
 }
 
 void

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "authn/sessionauth.h"
 #include "common/identity.h"
 #include "lib/buf.h"
 #include "utils/errcodes.h"
@@ -28,11 +29,9 @@ typedef struct AuthReply
 	Bytes text;
 	int64_t revision;  /* LOGIN: key revision for the response header */
 	Identity identity; /* TOKEN: its identity; LOGIN: only the user */
-	int64_t good_ms;   /* TOKEN: how long the backend may use this reply */
-	bool is_revocable; /* TOKEN: running watches end with it; see
-						  authn/sessionauth.h */
-	/* this stays in the authenticator */
-	int64_t expires_s; /* TOKEN: its expiry, since 1970; 0: none */
+	SessionAuth auth;  /* TOKEN: proves the identity */
+	int64_t
+		idle_ms; /* TOKEN: a simple token expires after so long without use */
 } AuthReply;
 
 typedef struct ExplainReply

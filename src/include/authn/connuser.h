@@ -11,8 +11,8 @@
 
 #include <stdbool.h>
 
+#include "authn/connauth.h"
 #include "authn/handshake.h"
-#include "authn/sessionauth.h"
 #include "lib/bytes.h"
 #include "net/conn.h"
 

@@ -8,7 +8,7 @@
  *  ... reads from its client ...
  *  handshake_send()  ----- transcript, wake -->  handshake_next()
  *                                                handshake_get()
- *                    <-- authn/sessionauth.h --
+ *                    <-- authn/connauth.h --
  *
  * This is no channel of the mailboxes, because the verifier must not read those
  * (they hold passwords), and because it reads a transcript again after a

@@ -42,9 +42,8 @@ typedef struct PasswordRequest
 
 typedef struct TokenCheck
 {
-	Bytes credential;	  /* a token, or the name of the connection's user */
-	uint32_t token_slot;  /* see authn/sessionauth.h */
-	uint64_t incarnation; /* for the backend only; see authn/sessiontoken.h */
+	Bytes credential; /* a token, or the name of the connection's user */
+	bool is_use;	  /* a request has started with it since the last check */
 } TokenCheck;
 
 /* Which identity would a client of this user get at this origin? */
@@ -87,10 +86,12 @@ typedef struct ServiceRequest
 	ServiceKind kind;
 
 	/*
-	 * The user for whom the backend claims to act.  A handler may rely on it
-	 * only if the service has a permission FOR_NAMED_*.
+	 * The user for whom the backend claims to act, and the proof of that.  The
+	 * handler of a service FOR_ANYONE must verify them before it relies on
+	 * them.
 	 */
 	Identity identity;
+	SessionAuth auth;
 
 	/* servicelist.h names the member for each kind */
 	union
@@ -117,6 +118,8 @@ typedef struct ServiceRequest
 extern MailboxChannel service_channel(ServiceKind kind);
 /* Append the encoding of a well-formed request. */
 extern void service_encode(const ServiceRequest *request, Buf *out);
+/* Replace the session authorization in an encoded request. */
+extern void service_set_auth(Buf *text, const SessionAuth *auth);
 /*
  * Returns false if the text is malformed.  The request borrows from the text.
  * This checks no permission, so a serving process uses service_accept().
@@ -127,12 +130,12 @@ extern bool service_decode(Bytes text, ServiceRequest *request);
 
 /*
  * Decode a message that has arrived on this channel, and check that its sender
- * may request the service.  Returns ERR_NONE, ERR_PERMISSION_DENIED, or
- * ERR_INTERNAL if the message is malformed or belongs to another channel.  The
- * request borrows from from->text, and must not be used after an error.
+ * may request the service.  Returns ERR_NONE, ERR_PERMISSION_DENIED,
+ * ERR_SESSIONAUTH_STALE, or ERR_INTERNAL if the message is malformed or belongs
+ * to another channel.  The request borrows from from->text, and must not be
+ * used after an error.
  *
- * The caller has pinned or holds v.  Thread: any for MAILBOX_MEMBERS, otherwise
- * the main thread.
+ * The caller has pinned or holds v.  Thread: any.
  */
 extern ErrCode service_accept(const StoreVersion *v, MailboxChannel channel,
 							  const MailboxRequest *from,

@@ -23,27 +23,27 @@ SERVICE(SERVICE_LOGIN, MAILBOX_PASSWORDS, password, FOR_ANYONE)
 /* Hash a new password.  Storing the hash is a separate log operation. */
 SERVICE(SERVICE_HASH, MAILBOX_PASSWORDS, password, FOR_ANYONE)
 
-/* Validate a token, and record the session authorization of its user. */
+/* Validate a token, and issue a session authorization for its user. */
 SERVICE(SERVICE_TOKEN, MAILBOX_TOKENS, check, FOR_ANYONE)
 /* The same, but ERR_NOT_CHECKED unless it is a valid token of the server. */
 SERVICE(SERVICE_TOKEN_IF_KNOWN, MAILBOX_TOKENS, check, FOR_ANYONE)
 /* The same for a client without a token, such as one with a certificate. */
 SERVICE(SERVICE_CONNECTION_USER, MAILBOX_TOKENS, check, FOR_ANYONE)
 /* Is this token recent enough for its user to change the password? */
-SERVICE(SERVICE_RECENT_LOGIN, MAILBOX_TOKENS, token, FOR_ANYONE)
+SERVICE(SERVICE_RECENT_LOGIN, MAILBOX_AUTHENTICATOR, token, FOR_ANYONE)
 
 /* Decrypt the password hashes of users, for a snapshot. */
-SERVICE(SERVICE_STORED_HASHES, MAILBOX_TOKENS, hashes, FOR_SNAPSHOT)
+SERVICE(SERVICE_STORED_HASHES, MAILBOX_AUTHENTICATOR, hashes, FOR_SNAPSHOT)
 /* Generate the key of one snapshot file, with keywrap_make_file_key(). */
-SERVICE(SERVICE_FILE_KEY, MAILBOX_TOKENS, none, FOR_SNAPSHOT)
+SERVICE(SERVICE_FILE_KEY, MAILBOX_AUTHENTICATOR, none, FOR_SNAPSHOT)
 
 /* Return one part of the list of simple tokens (authn/tokenlist.h). */
-SERVICE(SERVICE_LIST_TOKENS, MAILBOX_TOKENS, after_index, FOR_AUDITOR)
+SERVICE(SERVICE_LIST_TOKENS, MAILBOX_AUTHENTICATOR, after_index, FOR_AUDITOR)
 /* EXPLAIN ACCESS.  The text of the reply is an ExplainReply. */
-SERVICE(SERVICE_EXPLAIN, MAILBOX_TOKENS, explain, FOR_EXPLAIN)
+SERVICE(SERVICE_EXPLAIN, MAILBOX_AUTHENTICATOR, explain, FOR_EXPLAIN)
 
 /* Add to a user's record of use (authstore/usage.h). */
-SERVICE(SERVICE_USAGE, MAILBOX_TOKENS, usage, FOR_NAMED_USER)
+SERVICE(SERVICE_USAGE, MAILBOX_AUTHENTICATOR, usage, FOR_PAST_USER)
 /* Keep audit events.  A user whom the client has not proved is marked so. */
 SERVICE(SERVICE_AUDIT, MAILBOX_AUDIT, events, FOR_ANYONE)
 /* Record that the handshake has refused a certificate, which is unproved. */
@@ -66,6 +66,6 @@ SERVICE(SERVICE_FROM_MEMBER, MAILBOX_ADMIN, frame, FOR_SERVER)
 /* ---- served by the raft worker, which calls another member ---- */
 
 /* Fetch a page of the rows that the user may see in a table. */
-SERVICE(SERVICE_MEMBER_ROWS, MAILBOX_MEMBERS, rows, FOR_NAMED_CONSOLE_USER)
+SERVICE(SERVICE_MEMBER_ROWS, MAILBOX_MEMBERS, rows, FOR_CONSOLE_USER)
 /* KILL SESSION at that member. */
-SERVICE(SERVICE_MEMBER_KILL, MAILBOX_MEMBERS, session, FOR_NAMED_ADMIN)
+SERVICE(SERVICE_MEMBER_KILL, MAILBOX_MEMBERS, session, FOR_ADMIN)

@@ -1,20 +1,16 @@
 /*
  * sessiontoken.h
- *    The credentials of this connection that the authenticator has accepted.
+ *    The credentials that a backend's client has presented, and their state.
  *
- * This table is the backend's side of the session authorizations
- * (authn/sessionauth.h): each entry has the same slot number in both.  The
- * backend keeps the authenticator's reply here, so that later requests need no
- * new validation.  The caller checks an identity with token_is_valid() for each
- * request.
+ * There is one SessionToken for each token of the connection, and one for the
+ * user of the connection, who needs no token.  It holds the identity, which
+ * never changes, and the session authorization that proves it to other
+ * processes.  Everything that acts for the credential holds a reference.
+ * Entries without references are a cache, whose loss only costs another check.
  *
- * An entry is for a token, or for the user of the connection if modules must
- * add their policy to that user (identity_needs_check()).
- *
- * A token may be evicted or revoked, and come again, while its check is queued.
- * The reply to that check says nothing about the new entry, whose slot has no
- * session authorization for the token.  So each new entry gets a number of its
- * own, its incarnation, and a reply counts only for that incarnation.
+ * This module has the authenticator check entries as needed.  It calls nobody
+ * back; the request layer collects the entries that need attention with
+ * sessiontoken_next_changed().
  *
  * Thread: the event loop.
  */
@@ -23,81 +19,128 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
-#include "authn/service.h"
-#include "authn/identity.h"
+#include "authn/sessionauth.h"
 
-/*
- * Ends the running requests with these credentials, because the authenticator
- * has revoked them or cannot revoke them any more.  It may call the functions
- * below.
- */
-typedef void (*SessionTokenEndFn)(const Credentials *credentials);
+/* a longer token would not fit into a mailbox */
+#define SESSIONTOKEN_MAX_BYTES (32 * 1024)
+/* how long a request waits for the check of its credential */
+#define SESSIONTOKEN_TIMEOUT_MS 5000
 
 /*
- * From now on, a user for whom the function returns true keeps one token in the
- * table, and so a session authorization.  That holds for up to 16 users.
+ * What a request presents.  If it has a token, the token alone decides, even an
+ * empty or invalid one (doc/reference/etcd-auth.md 3).
  */
-extern void sessiontoken_spare_users(bool (*is_spared_fn)(Bytes user));
+typedef struct Credentials
+{
+	bool has_token;	   /* a token was sent, even an empty one */
+	Bytes token;	   /* without "Bearer " */
+	Bytes common_name; /* the user of the connection; empty: none */
+} Credentials;
 
-/* Are both for the same entry?  Compares the texts in constant time. */
-extern bool sessiontoken_same_credentials(const Credentials *a,
-										  const Credentials *b);
+/* The rows of the table in doc/credentials.md. */
+typedef enum CredentialState
+{
+	CREDENTIAL_VALID,
+	CREDENTIAL_IN_DOUBT, /* everything waits for a check */
+	CREDENTIAL_EXPIRED,	 /* starts nothing new; running requests continue */
+	CREDENTIAL_WITHDRAWN /* running requests end too */
+} CredentialState;
+
+/* Other modules may read these fields.  The entry has more, which are private.
+ */
+typedef struct SessionToken
+{
+	Identity identity; /* IDENTITY_NONE until it is known */
+	SessionAuth auth;
+	bool is_signed; /* auth comes from the authenticator */
+
+	/*
+	 * The result of the last check.  ERR_TOKEN_REVOKED means that the
+	 * credential is valid, but now yields another identity, which needs a new
+	 * entry.
+	 */
+	ErrCode error;
+	Buf sources; /* of the policy or of that error (common/policy.h) */
+
+	LIST_HEAD(, Request) requests; /* belongs to request/identify.c */
+} SessionToken;
+
+/* The part that decides: the token if there is one, else the name. */
+static inline Bytes
+credentials_text(const Credentials *credentials)
+{
+	return credentials->has_token ? credentials->token :
+									credentials->common_name;
+}
 
 /*
- * Returns NULL if the authenticator has not accepted the credentials, or too
- * long ago.  The identity is valid until the table changes.
- *
- * *is_due is true for one caller each time that the authenticator should check
- * them again in the background.  That check keeps a simple token alive.
+ * Return a reference to the entry for these credentials, whose text has 1 to
+ * SESSIONTOKEN_MAX_BYTES.  A new entry is valid at once if the token is found
+ * in shared memory; otherwise it is in doubt.
  */
-extern const Identity *sessiontoken_find(const Credentials *credentials,
-										 bool *is_due);
+extern SessionToken *sessiontoken_acquire(const Credentials *credentials);
+
+/* Add or drop a reference.  Both accept NULL; the first returns its argument.
+ */
+extern SessionToken *sessiontoken_retain(SessionToken *token);
+extern void sessiontoken_release(SessionToken *token);
 
 /*
- * The sources of the credentials' policy (common/policy.h), as of their last
- * check.  Empty if there are none.  Valid until the table changes.
+ * The state on the current version, or on the one that the caller has pinned.
+ * If an entry with an identity is in doubt or withdrawn,
+ * sessiontoken_next_changed() will return it, in the first case after a check.
  */
-extern Bytes sessiontoken_policy_sources(const Credentials *credentials);
+extern CredentialState sessiontoken_state(SessionToken *token);
 
 /*
- * Set token_slot and incarnation in a request to the authenticator.
- * New credentials may evict the least recently used ones.
+ * Would another process accept token->identity with token->auth now?  If not,
+ * sessiontoken_next_changed() will return the entry.
  */
-extern void sessiontoken_assign(const Credentials *credentials,
-								TokenCheck *check, SessionTokenEndFn end);
+extern bool sessiontoken_can_act(SessionToken *token);
+
+/* A request has started with the token, which prolongs a simple token's life.
+ */
+extern void sessiontoken_note_use(SessionToken *token);
 
 /*
- * Keep the reply to this check.  After an error the credentials are not found
- * any more.  Returns true if the caller must end the running requests with
- * them: the authenticator would not revoke these later, or their permissions
- * have changed.
+ * Have an entry that is in doubt or expired checked for a new request.  With
+ * may_lag, an unknown token gets ERR_NOT_CHECKED and is shown to no module,
+ * because this member may not have applied its login yet.
  */
-extern bool sessiontoken_keep(const TokenCheck *check, const AuthReply *reply);
-
-/* The authenticator has revoked the session authorization in this slot. */
-extern void sessiontoken_revoke(uint32_t slot, SessionTokenEndFn end);
+extern void sessiontoken_check(SessionToken *token, bool may_lag);
+extern bool sessiontoken_is_checking(const SessionToken *token);
 
 /*
- * Hits.  A backend that finds a token in shared memory serves the read at once,
- * and has the authenticator check the token in the background.  Until that
- * check succeeds, the token is provisional: it has no session authorization, so
- * the authenticator cannot revoke it, and sessiontoken_find() does not find it.
+ * Have the entry checked before all others, and block until that is done or
+ * until_ms (CLOCK_MONOTONIC) has come.  Returns true if it was accepted.  Only
+ * for callers that cannot return to the event loop.
  */
+extern bool sessiontoken_await_check(SessionToken *token, int64_t until_ms);
 
-/* False if too many checks of other hits are under way. */
-extern bool sessiontoken_may_hit(const Credentials *credentials);
+/* Is the entry valid or expired?  Blocks in the same way while it is in doubt.
+ */
+extern bool sessiontoken_confirm(SessionToken *token);
 
 /*
- * Note a hit, after sessiontoken_may_hit().  Returns true if the caller must
- * start the check, and call sessiontoken_end_hit() with its result.
+ * Walk the entries that have references, the most recently used first.  Pass
+ * NULL to get the first; returns NULL after the last.  Adds no reference.
  */
-extern bool sessiontoken_begin_hit(const Credentials *credentials,
-								   const Identity *identity,
-								   SessionTokenEndFn end);
-extern void sessiontoken_end_hit(const TokenCheck *check, bool is_accepted,
-								 SessionTokenEndFn end);
+extern SessionToken *sessiontoken_next_in_use(const SessionToken *token);
 
-extern bool sessiontoken_is_provisional(const Credentials *credentials);
+/* ---- for the event loop ---- */
+
+/* Take the authenticator's reply, and start the checks that are due. */
+extern void sessiontoken_work(void);
+/* When that is due without a wakeup (CLOCK_MONOTONIC); -1: never. */
+extern int64_t sessiontoken_next_work_ms(void);
+/*
+ * Return a reference to an entry that was checked or withdrawn, and its state.
+ * Returns NULL if there is none.
+ */
+extern SessionToken *sessiontoken_next_changed(CredentialState *state);
+/* Is any check under way? */
+extern bool sessiontoken_has_checks(void);
 
 #endif /* AUTHN_SESSIONTOKEN_H */

@@ -21,7 +21,7 @@
 
 #define TOKENCACHE_ENTRIES 16384
 /* the token of a user with a longer name is verified for each connection */
-#define TOKENCACHE_MAX_USER_BYTES 144
+#define TOKENCACHE_MAX_USER_BYTES 136
 
 /* subsystemlist.h */
 extern size_t tokencache_shmem_size(const ControlSizes *sizes);
@@ -39,13 +39,6 @@ extern bool tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims);
  * it adds then count until control_reload_generation() differs from this one.
  */
 extern void tokencache_reset(uint64_t reload_generation);
-
-/*
- * Authenticator: note which keys are in force, so that its successor knows them
- * too.  tokencache_misses_key() is true if the provider lacks one of them.
- */
-extern void tokencache_note_keys(const JwtProvider *provider);
-extern bool tokencache_misses_key(const JwtProvider *provider);
 
 /* Authenticator: it has verified this token at now_s. */
 extern void tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims);

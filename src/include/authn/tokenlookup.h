@@ -21,9 +21,6 @@
 #include "authstore/simpletoken.h"
 #include "storage/ipc/control.h"
 
-/* backends have a token without an idle time checked again after this time */
-#define TOKEN_RECHECK_MS 60000
-
 /* what the authenticator adds */
 typedef struct TokenLookupOps
 {

@@ -3,20 +3,37 @@
  *    How a backend gets the keys of values (state/mvcc/valuecipher.h) from the
  *    authenticator, through MAILBOX_VALUE_KEYS.
  *
- *  request := for each version: epoch u32, name bytes
- *  reply   := for each version: level u8, key[VALUE_KEY_BYTES]
+ *  request := SessionAuth, identity, for each version: epoch u32, name bytes
+ *  reply   := for each version: level u8, key[VALUE_KEY_BYTES];
+ *             or only the byte VALUEKEYS_STALE
  *
  * The name is the prefix of its leaf.  The key is that of the highest scope of
- * the name that one identity of the client may read as a whole.  The reply ends
- * before the first version that is refused, or earlier if it takes too long.
+ * the name that the identity may read as a whole.  The reply ends
+ * before the first version that is refused.
  */
 #ifndef AUTHN_VALUEKEYS_H
 #define AUTHN_VALUEKEYS_H
 
+#include "common/identity.h"
+#include "state/mvcc/valuecipher.h"
+
+/* the session authorization of the request must be renewed */
+#define VALUEKEYS_STALE 0xff
 /* versions in one request */
 #define VALUEKEYS_MAX_BATCH 256
 
 /* Backend: from now on, missing keys are fetched. */
 extern void valuekeys_begin(void);
+
+/*
+ * May the identity have all keys, and the password hashes, on the pinned
+ * version v?  That is so if it may take a snapshot.
+ */
+extern bool valuekeys_may_read_all(const StoreVersion *v,
+								   const Identity *identity);
+
+/* May it read all names whose keys follow from that of this scope? */
+extern bool valuekeys_may_read(const StoreVersion *v, const Identity *identity,
+							   const ValueScopes *scopes, uint32_t level);
 
 #endif /* AUTHN_VALUEKEYS_H */

@@ -42,4 +42,11 @@ extern bool permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 									 const Identity *identity,
 									 const KeyRange *range, Buf *roles);
 
+/*
+ * May the identity have lost a role, or a permission to read, since that
+ * version?  Also true if the history lacks some of the changes.
+ */
+extern bool permhistory_has_revocation(const StoreVersion *v, uint64_t since,
+									   const Identity *identity);
+
 #endif /* AUTHSTORE_PERMHISTORY_H */

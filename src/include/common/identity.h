@@ -102,6 +102,9 @@ extern void identity_encode(const Identity *identity, Buf *out);
  */
 extern bool identity_decode(Bytes *text, Identity *identity);
 
+/* Are all fields the same? */
+extern bool identity_equal(const Identity *a, const Identity *b);
+
 /* The copy has texts of its own, allocated in mcx. */
 extern Identity identity_copy(MemContext *mcx, const Identity *identity);
 

@@ -125,4 +125,15 @@ hex_digit(uint8_t c)
 	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
+/* FNV-1a.  It does not resist a client that looks for collisions. */
+static inline uint64_t
+bytes_hash(Bytes b)
+{
+	uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+	for (size_t i = 0; i < b.len; i++)
+		hash = (hash ^ b.data[i]) * UINT64_C(0x100000001b3);
+	return hash;
+}
+
 #endif /* LIB_BYTES_H */

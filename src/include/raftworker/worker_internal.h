@@ -17,12 +17,14 @@
 #include <stdint.h>
 #include <unistd.h>
 
+#include "authn/sessionauth.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "raft/log.h"
 #include "raft/node.h"
 #include "raftworker/worker.h"
 #include "state/apply/apply.h"
+#include "storage/ipc/ring.h"
 
 /*
  * End at once, and let the postmaster start a new worker with new memory.  As
@@ -115,6 +117,8 @@ extern void consensus_wake(void);
 extern const NodeOps submission_node_ops;
 extern void submission_init(void);
 extern void submission_take(bool *has_more);
+/* *auth is zeros if s has none.  The result borrows from s. */
+extern Submission submission_unwrap(const Submission *s, SessionAuth *auth);
 /* False if the rings have work.  Otherwise new work wakes the thread. */
 extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */

@@ -38,10 +38,4 @@ extern ReqResult request_run_after_auth_barrier(Request *req,
  */
 extern void request_renew_credentials(const Credentials *credentials);
 
-/*
- * How often a token of this connection was revoked or got other permissions.
- * An identity that was found before this number changed may be out of date.
- */
-extern uint64_t requests_count_revocations(void);
-
 #endif /* REQUEST_IDENTIFY_H */

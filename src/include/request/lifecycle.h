@@ -20,8 +20,8 @@
 extern Request *request_create(MemContext *parent, const RpcInfo *rpc,
 							   const RequestOps *ops, void *protocol_state);
 /*
- * Make a request that no client has sent.  It acts with the permissions of
- * `identity`, whose name is copied, and lives until ops->finished() destroys
+ * Make a request that no client has sent.  It acts with the credential of
+ * `origin`, and lives until ops->finished() destroys
  * it.  The caller starts it, for example with
  *
  *  request_resume(req, request_propose(req, &op, NULL));
@@ -29,7 +29,7 @@ extern Request *request_create(MemContext *parent, const RpcInfo *rpc,
  * rpc describes the request in log lines.  Its id is RPC_NONE, so that the
  * request is not counted as a client's.
  */
-extern Request *request_create_own(const RpcInfo *rpc, const Identity *identity,
+extern Request *request_create_own(const RpcInfo *rpc, const Request *origin,
 								   const RequestOps *ops, void *owner);
 extern void request_destroy(Request *req);
 
@@ -91,8 +91,6 @@ extern uint32_t requests_outstanding(void);
 extern bool requests_are_cleaning_up(void);
 /* Has the authenticator yet to learn of the use of a token or of keys? */
 extern bool requests_have_unreported_use(void);
-/* After a reload: end the lasting requests whose token the HBA rules refuse. */
-extern void requests_apply_rules(void);
 /* Do events wait for the audit that audit_required forbids to lose? */
 extern bool requests_need_audit(void);
 

@@ -3,10 +3,10 @@
  *    The requests that wait for the raft worker or the authenticator.
  *
  * For the files of request/.  A request is in the table exactly while it has a
- * ring id or a service call.  A function that removes a request from the table
- * then continues or destroys the request.  A reply for a request that is no
- * longer in the table, because it has timed out or was cancelled, is thrown
- * away.
+ * record for the raft worker or a service call.  A function that removes a
+ * request from the table then continues or destroys the request.  A reply for a
+ * request that is no longer in the table, because it has timed out or was
+ * cancelled, is thrown away.
  */
 #ifndef REQUEST_PENDING_H
 #define REQUEST_PENDING_H
@@ -16,13 +16,6 @@
 
 #include "request/request.h"
 
-/* The request of a service call.  Part of the call, which may outlive it. */
-typedef struct PendingCaller
-{
-	Request *req;	   /* NULL: no request waits for the reply */
-	bool is_abandoned; /* the request has left the table */
-} PendingCaller;
-
 extern void pending_init(void);
 
 /*
@@ -30,6 +23,13 @@ extern void pending_init(void);
  * room, the record waits in a queue.
  */
 extern void pending_submit_ring(Request *req, SubmitKind kind, Bytes payload);
+
+/*
+ * If this error of the raft worker only asks for a new session authorization,
+ * return the request's record to the queue.  Returns false otherwise.
+ */
+extern bool pending_submit_again(Request *req, ErrCode error);
+extern bool pending_is_unsent(const Request *req);
 
 /*
  * Send the records of the queue, as far as the ring has room.  To be called

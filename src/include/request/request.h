@@ -41,7 +41,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "authn/authmsg.h"
-#include "authn/identity.h"
+#include "authn/sessiontoken.h"
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "lib/buf.h"
@@ -186,20 +186,27 @@ typedef struct ReqProtocol
 						 limit */
 } ReqProtocol;
 
+/* The request of a service call.  Part of the call, which may outlive it. */
+typedef struct PendingCaller
+{
+	Request *req;	   /* NULL: no request waits for the reply */
+	bool is_abandoned; /* the request has left the table */
+} PendingCaller;
+
 /* Owner: request/identify.c.  The identity is set before the handler runs. */
 typedef struct ReqAuth
 {
-	Identity identity;		/* the user who sends the request */
+	SessionToken *token; /* a reference to its credential; NULL: it has none */
+	LIST_ENTRY(Request) token_link;
+	PendingCaller caller; /* while it waits for the check of that credential */
+	Identity identity;	  /* the user who sends it; borrows from the token */
 	ErrCode identity_error; /* request_authorize() returns it */
 	Buf refusal; /* the source (common/policy.h) of that error, if a module has
 					caused it */
-	bool only_reads;		 /* set by dispatch: the request needs no session
-								authorization */
 	bool is_always_enforced; /* the console's: permissive mode does not apply */
 	bool was_off;			 /* when the identity was looked up */
 	bool was_permitted;		 /* by request_authorize(), at least once */
 	ReqEventFn on_identified; /* called when the authenticator has replied */
-	MemContext *identity_mcx; /* has a stream's user name; NULL: none yet */
 } ReqAuth;
 
 /* Owner: request/authbarrier.c, with authbarrier_check.c. */
@@ -226,7 +233,7 @@ typedef struct ReqHandlerData
 	ReqMessageFn on_message;  /* bidi: the client's next message */
 	ReqEventFn on_half_close; /* the client sends no more messages; NULL: the
 								 stream ends without an error */
-	ReqEventFn on_writable;	  /* request_may_send() is true again; NULL: the
+	ReqEventFn on_writable;	  /* request_may_send() may be true again; NULL: the
 								 handler does not wait for this */
 } ReqHandlerData;
 
@@ -250,9 +257,7 @@ typedef struct ReqStream
 	bool is_parked;			  /* from request_park() to request_resume() */
 	bool has_refused_message; /* the protocol waits for ops->ready */
 	bool is_guarded;		  /* in the list of streams that need a leader */
-	bool is_lasting;		  /* in the list of requests without a timeout */
 	LIST_ENTRY(Request) guarded_link;
-	LIST_ENTRY(Request) lasting_link;
 } ReqStream;
 
 /* Owner: request/audit.c.  All text is in Request.mcx. */
@@ -276,11 +281,12 @@ typedef struct ReqAudit
 /* Owner: request/pending.c. */
 typedef struct ReqPending
 {
-	uint64_t ring_id;		/* of its record in the ring; 0: it has none */
-	SubmitKind ring_kind;	/* kind of that record */
-	uint64_t ring_position; /* for ring_withdraw() */
-	struct PendingCaller *service_call; /* NULL: it waits for none */
-	int64_t expires_ms;					/* CLOCK_MONOTONIC */
+	uint64_t ring_id;			 /* of its record in the ring; 0: it has none */
+	SubmitKind ring_kind;		 /* kind of that record */
+	uint64_t ring_position;		 /* for ring_withdraw() */
+	struct RecordCopy *record;	 /* a copy that may be sent later; NULL: none */
+	PendingCaller *service_call; /* NULL: it waits for none */
+	int64_t expires_ms;			 /* CLOCK_MONOTONIC */
 	LIST_ENTRY(Request) bucket_link;
 	LIST_ENTRY(Request) link;
 

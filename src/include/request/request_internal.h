@@ -31,16 +31,20 @@ extern void request_make_response(Request *req);
  */
 extern void request_settle(Request *req, ReqResult result);
 
-/*
- * End the requests whose tokens the authenticator has revoked since the last
- * call (identify.c).
- */
-extern void identify_on_revocations(void);
+/* The credential that the request waits for has changed to this state. */
+extern void identify_end_wait(Request *req, CredentialState state);
+
+/* Is this a stream, lock or campaign that runs in the name of a user? */
+extern bool identify_is_lasting(const Request *req);
 
 /*
- * Give an identity to a request that the server itself has made (identify.c).
+ * Replace the credential of a request, and clear its identity.  Takes over a
+ * reference; token may be NULL (identify.c).
  */
-extern void request_act_as(Request *req, const Identity *identity);
+extern void identify_set_token(Request *req, SessionToken *token);
+
+/* Continue a request with the reply to its record in the ring (lifecycle.c). */
+extern void request_complete(Request *req, const Completion *done);
 
 /*
  * Streams whose client requires a leader (stream_abort.c).
@@ -52,22 +56,6 @@ extern void request_stream_guard(Request *req);
 extern void request_stream_unguard(Request *req);
 extern int64_t request_stream_next_check_ms(void);
 extern void request_stream_check_leader(int64_t now_ms);
-
-/*
- * Requests that may go on for any time: streams, and RPCs with RPC_FLAG_ENDLESS
- * (stream_abort.c).  request_stream_end_token() ends those that were begun with
- * this token.
- */
-extern void request_stream_keep(Request *req);
-extern void request_stream_forget(Request *req);
-/* Has this user such a request? */
-extern bool request_stream_has_user(Bytes user);
-extern void request_stream_end_token(const Credentials *credentials);
-
-/* End the lasting requests that have a token with such an identity. */
-typedef bool (*IdentityTestFn)(const Identity *identity, const void *arg);
-extern void request_stream_end_tokens_if(IdentityTestFn must_end,
-										 const void *arg);
 
 /*
  * Has request_authorize() permitted the request, and has it not been answered

@@ -64,6 +64,20 @@ clock_monotonic_us(void)
 	return (int64_t) ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }
 
+/* The monotonic time at which it will be at_s since 1970; never negative. */
+static inline int64_t
+clock_monotonic_at(int64_t at_s)
+{
+	const int64_t bounded_s = at_s < 0 ? 0 :
+							  at_s < (int64_t) CLOCK_MAX_S ?
+										 at_s :
+										 (int64_t) CLOCK_MAX_S;
+	const int64_t at_ms =
+		bounded_s * 1000 - clock_realtime_ms() + clock_monotonic_ms();
+
+	return at_ms > 0 ? at_ms : 0;
+}
+
 /* the earlier of two times; -1 means none */
 static inline int64_t
 clock_earlier(int64_t a, int64_t b)

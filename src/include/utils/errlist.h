@@ -97,6 +97,7 @@ ERR(ERR_PROPOSAL_DROPPED, 14, 503, "40001", "claviger: the proposal was dropped,
 ERR(ERR_STREAM_NO_LEADER, 14, 503, "57P03", "claviger: no leader")
 ERR(ERR_RESUME_WATCHES, 14, 503, "57P01", "claviger: a permission was revoked, resume the watches")
 ERR(ERR_NOT_CHECKED, 14, 503, "57P03", "claviger: the credentials could not be checked, try again")
+ERR(ERR_SESSIONAUTH_STALE, 14, 503, "57P03", "claviger: the credentials must be checked again")
 ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", "claviger: a value could not be decrypted, try again")
 ERR(ERR_CONNECTION_WITHDRAWN, 14, 503, "57P01", "claviger: the credential of this connection is no longer valid, connect again")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", "claviger: the audit is not available, and no request is served without it")

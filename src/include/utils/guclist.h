@@ -152,6 +152,7 @@ GUC_BOOL(peer_allow_unauthenticated, false, GUC_START, "Allow members without ch
 GUC_GROUP("Authentication")
 GUC_STRING(auth_token, "simple", GUC_START, "Token provider: simple; jwt,sign-method=METHOD,pub-key=FILE,priv-key=FILE,ttl=TIME; or empty for certificates only.")
 GUC_INT(auth_token_ttl, 300, 1, 31536000, "s", GUC_START, "Idle time after which a simple token opens no new request; running watches go on.")
+GUC_BOOL(token_expiry_ends_streams, false, GUC_RELOAD, "End watches, keepalive streams and waiting locks when their token expires, so that the client must log in again.")
 GUC_INT(auth_max_staleness, 60, -1, 31536000, "s", GUC_RELOAD, "Time for which a member that cannot reach the leader authorizes serializable reads and new watches by the permissions that it knows; 0: it always checks with the leader; -1: no limit.")
 GUC_INT(token_cache_size, 65536, 256, 16777216, "", GUC_START, "Simple tokens that the cluster holds.")
 GUC_INT(token_max_per_user, 10000, 1, 16777216, "", GUC_START, "Tokens that one user may hold.")

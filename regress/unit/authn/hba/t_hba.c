@@ -234,20 +234,20 @@ test_clientcert(void **state)
 		bool is_stored;
 		bool is_accepted;
 	} cases[] = {
-		{"root", {false, ""}, true, false},
-		{"root", {false, "root"}, true, false},
-		{"root", {true, ""}, true, false},
-		{"root", {true, "root2"}, true, false},
-		{"root", {true, "root"}, true, true},
-		{"ann", {false, ""}, true, false},
-		{"ann", {true, "other"}, true, true},
-		{"web", {true, "mapped"}, true, true},
+		{"root", {false, "", ""}, true, false},
+		{"root", {false, "root", ""}, true, false},
+		{"root", {true, "", ""}, true, false},
+		{"root", {true, "root2", ""}, true, false},
+		{"root", {true, "root", ""}, true, true},
+		{"ann", {false, "", ""}, true, false},
+		{"ann", {true, "other", ""}, true, true},
+		{"web", {true, "mapped", ""}, true, true},
 		/* the rules behind a module's count, too */
-		{"bob", {false, ""}, true, false},
-		{"bob", {false, ""}, false, true},
-		{"eve", {true, "bob"}, false, false},
-		{"eve", {true, "eve"}, false, true},
-		{"joe", {false, ""}, true, true},
+		{"bob", {false, "", ""}, true, false},
+		{"bob", {false, "", ""}, false, true},
+		{"eve", {true, "bob", ""}, false, false},
+		{"eve", {true, "eve", ""}, false, true},
+		{"joe", {false, "", ""}, true, true},
 	};
 	Hba *hba = parse(rules, "");
 

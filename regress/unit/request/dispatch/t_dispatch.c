@@ -160,17 +160,20 @@ own_request_acts_as_somebody(void **state)
 		.flags = RPC_FLAG_NO_HEADER,
 	};
 	char name[] = "alice";
-	Identity identity = {.kind = IDENTITY_CN, .user = bytes_from_cstr(name)};
+	Request origin = {0};
 	LogOp op = {.kind = LOGOP_PUT, .put.key = BYTES_LITERAL("alice/a")};
 	Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
 	Request *req;
 
 	world.version.auth_enabled = true;
-	req = request_create_own(&rpc, &identity, &double_ops, NULL);
+	origin.auth.token = sessiontoken_acquire(
+		&(Credentials) {.common_name = bytes_from_cstr(name)});
+	origin.auth.identity = origin.auth.token->identity;
+	req = request_create_own(&rpc, &origin, &double_ops, NULL);
 	/* the name is the request's own */
 	name[0] = 'b';
 	request_resume(req, request_propose(req, &op, NULL));
-	assert_int_equal(world.nresolved, 0);
+	assert_int_equal(world.nservices, 0);
 	op = double_submitted_op();
 	assert_int_equal(op.identity.kind, IDENTITY_CN);
 	assert_true(bytes_equal_cstr(op.identity.user, "alice"));
@@ -179,8 +182,8 @@ own_request_acts_as_somebody(void **state)
 	assert_int_equal(world.answer.len, 0);
 
 	/* with a message, it takes the road of the others */
-	req = request_create_own(rpc_info(RPC_KV_RANGE), &identity, &double_ops,
-							 NULL);
+	req =
+		request_create_own(rpc_info(RPC_KV_RANGE), &origin, &double_ops, NULL);
 	range.key.data = (uint8_t *) "bob/a";
 	range.key.len = 5;
 	world.answer = (Answer) {0};
@@ -189,9 +192,10 @@ own_request_acts_as_somebody(void **state)
 
 	world.answer = (Answer) {0};
 	op.put.key = BYTES_LITERAL("bob/a");
-	req = request_create_own(&rpc, &identity, &double_ops, NULL);
+	req = request_create_own(&rpc, &origin, &double_ops, NULL);
 	request_resume(req, request_propose(req, &op, NULL));
 	expect_error(ERR_PERMISSION_DENIED);
+	sessiontoken_release(origin.auth.token);
 }
 
 /* ---- states ---- */
@@ -282,11 +286,11 @@ health_has_no_header_and_asks_nobody(void **state)
 		GRPC__HEALTH__V1__HEALTH_CHECK_REQUEST__INIT;
 
 	world.version.auth_enabled = true;
-	double_send(RPC_HEALTH_CHECK, "bad", &check);
+	double_send(RPC_HEALTH_CHECK, "opaque", &check);
 	expect_done();
 	assert_int_equal(world.answer.len, 2);
 	assert_memory_equal(world.answer.bytes, serving, 2);
-	assert_int_equal(world.nresolved, 0);
+	assert_int_equal(world.nservices, 0);
 
 	check.service = (char *) "etcdserverpb.KV";
 	double_send(RPC_HEALTH_CHECK, NULL, &check);
@@ -821,7 +825,7 @@ full_ring_is_waited_for(void **state)
 	world.room = 1;
 	world.ring_is_full = false;
 	send_put(NULL, "third");
-	assert_int_equal(world.nsubmitted, 0);
+	expect_put_of("first");
 	double_complete(&(Completion) {.request_id = 123456});
 	assert_int_equal(world.nsubmitted, 1);
 	assert_int_equal(world.kind, SUBMIT_LOGOP);
@@ -945,7 +949,7 @@ request_times_out(void **state)
 	int64_t timeout = 5000 + 2 * guc_election_timeout;
 	uint64_t id;
 
-	assert_int_equal(requests_next_expiry_ms(), -1);
+	assert_int_equal(requests_next_expiry_ms(), sessiontoken_next_work_ms());
 	send_put(NULL, "k");
 	id = world.id;
 	assert_in_range(requests_next_expiry_ms(), now + timeout,
@@ -956,7 +960,7 @@ request_times_out(void **state)
 	expect_error(ERR_TIMEOUT);
 	assert_string_equal(world.answer.text, "etcdserver: request timed out");
 	assert_int_equal(world.withdrawn, 1);
-	assert_int_equal(requests_next_expiry_ms(), -1);
+	assert_int_equal(requests_next_expiry_ms(), sessiontoken_next_work_ms());
 	/* late */
 	double_complete(&(Completion) {.request_id = id});
 	assert_int_equal(world.answer.n, 1);
@@ -1354,7 +1358,7 @@ stream_waits_for_the_log(void **state)
 	assert_int_equal(world.answer.n, 0);
 	/* no protocol layer waits for the request, so none is told */
 	assert_int_equal(world.nready, 1);
-	assert_int_equal(requests_next_expiry_ms(), -1);
+	assert_int_equal(requests_next_expiry_ms(), sessiontoken_next_work_ms());
 	request_half_close(req);
 	expect_done();
 }
@@ -1384,16 +1388,13 @@ stream_asks_again_who_it_is(void **state)
 	for (int i = 0; i < 100; i++)
 		stream_say(req, 5);
 	assert_int_equal(seen.authorized, ERR_NONE);
-	assert_int_equal(world.nresolved, 100);
 	assert_true(req->auth.was_permitted);
 	assert_true(mcx_total_bytes(req->mcx) < 400000);
 	/* the token is invalid from now on */
-	req->protocol.credentials.token = BYTES_LITERAL("bad");
+	world.are_withdrawn = true;
 	stream_say(req, 5);
-	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
-	/* that is the handler's business, the stream goes on */
-	assert_int_equal(world.answer.n, 0);
-	request_cancel(req);
+	assert_int_equal(seen.messages, 100);
+	expect_error(ERR_TOKEN_REVOKED);
 }
 
 /* ---- who sends the request ---- */
@@ -1425,7 +1426,7 @@ handler_waits_for_the_identity(void **state)
 	expect_done();
 	send_range(NULL, "a", true);
 	expect_error(ERR_USER_EMPTY);
-	world.knows_opaque = false;
+	double_forget_opaque();
 	world.version.auth_enabled = false;
 	send_range("opaque", "a", true);
 	expect_done();
@@ -1434,7 +1435,7 @@ handler_waits_for_the_identity(void **state)
 
 /* several requests with a token that is new */
 static void
-auth_requests_take_turns(void **state)
+requests_share_a_check(void **state)
 {
 	Request *first;
 
@@ -1445,8 +1446,7 @@ auth_requests_take_turns(void **state)
 	assert_int_equal(world.nservices, 1);
 	double_auth_reply(&alice);
 	assert_int_equal(first->state, REQ_WAITING);
-	assert_int_equal(world.nservices, 2);
-	double_auth_reply(&alice);
+	assert_int_equal(world.nservices, 1);
 	assert_int_equal(world.nsubmitted, 2);
 	request_cancel(first);
 	request_cancel(world.req);
@@ -1468,8 +1468,9 @@ error_of_the_identity_is_kept(void **state)
 	expect_error(ERR_EMPTY_KEY);
 	send_put("bad", "a");
 	expect_error(ERR_INVALID_AUTH_TOKEN);
-	/* and when the authenticator dies: the client may try again */
+	/* and when the authenticator dies twice: the client may try again */
 	send_put("opaque", "a");
+	double_auth_reply(NULL);
 	double_auth_reply(NULL);
 	expect_error(ERR_NOT_CHECKED);
 	assert_int_equal(world.nsubmitted, 0);
@@ -1505,18 +1506,18 @@ stream_waits_for_the_identity(void **state)
 		stream_say(req, 5);
 		assert_int_equal(seen.messages, i);
 		assert_false(request_takes_messages(req));
-		double_auth_reply(&alice);
-		world.knows_opaque = false;
+		double_auth_reply(
+			&(AuthReply) {.identity = alice.identity,
+						  .auth.check_generation = world.generation});
+		world.generation++;
 		assert_int_equal(seen.messages, i + 1);
 		assert_int_equal(seen.authorized, ERR_NONE);
 		assert_int_equal(world.nready, i + 1);
 	}
 	stream_say(req, 5);
 	double_auth_reply(&bad_token);
-	assert_int_equal(seen.authorized, ERR_INVALID_AUTH_TOKEN);
-	/* what runs on the stream goes on with the identity that was good */
-	assert_true(bytes_equal_cstr(req->auth.identity.user, "alice"));
-	request_cancel(req);
+	assert_int_equal(seen.messages, 2);
+	expect_error(ERR_TOKEN_REVOKED);
 }
 
 /* authentication is turned on while the request waits for its point */
@@ -1528,7 +1529,6 @@ credentials_are_looked_up_again_when_they_count(void **state)
 	world.version.auth_enabled = true;
 	double_complete(&(Completion) {0});
 	expect_done();
-	assert_int_equal(world.nresolved, 2);
 
 	world.version.auth_enabled = false;
 	send_range("opaque", "alice/a", false);
@@ -1540,9 +1540,9 @@ credentials_are_looked_up_again_when_they_count(void **state)
 
 	/* the login may have ended during the barrier */
 	send_range("alice", "alice/a", false);
+	world.are_withdrawn = true;
 	double_complete(&(Completion) {0});
-	expect_done();
-	assert_int_equal(world.nresolved, 7);
+	expect_error(ERR_INVALID_AUTH_TOKEN);
 }
 
 static void
@@ -1569,7 +1569,7 @@ stream_without_leader_is_ended(void **state)
 	assert_int_equal(world.answer.n, 0);
 	requests_expire(now_ms += guc_election_timeout);
 	expect_error(ERR_NO_LEADER);
-	assert_int_equal(requests_next_expiry_ms(), -1);
+	assert_int_equal(requests_next_expiry_ms(), sessiontoken_next_work_ms());
 	/* who has not asked for one is left alone */
 	req = stream_new(NULL);
 	requests_expire(INT64_MAX);
@@ -1658,7 +1658,7 @@ main(void)
 		TEST(stream_with_a_backlog_takes_nothing),
 		TEST(stream_asks_again_who_it_is),
 		TEST(handler_waits_for_the_identity),
-		TEST(auth_requests_take_turns),
+		TEST(requests_share_a_check),
 		TEST(error_of_the_identity_is_kept),
 		TEST(identity_that_never_comes_lets_nobody_in),
 		TEST(stream_waits_for_the_identity),

@@ -29,7 +29,7 @@
 
 /* this layer and below */
 #include "authenticator.h"
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "authstore/tokenvalid.h"
 #include "storage/cow/store.h"
 
@@ -54,11 +54,11 @@ static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester,
 						 const ServiceRequest *service, Buf *events);
 static void begin_event(Buf *event);
-static void complete(const AuthRequester *requester, const Identity *identity,
-					 Bytes members, Buf *event);
+static void complete(const AuthRequester *requester,
+					 const ServiceRequest *service, Bytes members, Buf *event);
 static bool are_valid(Bytes members);
-static void put_user(const AuthRequester *requester, const Identity *identity,
-					 Buf *event);
+static void put_user(const AuthRequester *requester,
+					 const ServiceRequest *service, Buf *event);
 static void put_token(const Identity *identity, Buf *event);
 static void put_text(Buf *event, const char *name, const char *text);
 static void call_next_sink(AuditWork *work);
@@ -164,7 +164,7 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 static void
 note_refusal(int slot, RefusedCertificate *refused)
 {
-	const HbaOrigin origin = sessionauth_origin(slot);
+	const HbaOrigin origin = connauth_origin(slot);
 	char address[ADDRESS_TEXT_BYTES];
 	uint64_t nsuppressed;
 	AuditWork *work;
@@ -236,7 +236,7 @@ complete_all(const AuthRequester *requester, const ServiceRequest *service,
 			return false;
 		if (n > 0)
 			buf_put_u8(events, '\n');
-		complete(requester, &service->identity, members, events);
+		complete(requester, service, members, events);
 		if (end == NULL)
 			return true;
 		rest = bytes_make(end + 1, rest.len - members.len - 1);
@@ -262,14 +262,14 @@ begin_event(Buf *event)
  * that a backend cannot forge them.
  */
 static void
-complete(const AuthRequester *requester, const Identity *identity,
+complete(const AuthRequester *requester, const ServiceRequest *service,
 		 Bytes members, Buf *event)
 {
-	const HbaOrigin origin = sessionauth_origin(requester->slot);
+	const HbaOrigin origin = connauth_origin(requester->slot);
 	char text[ADDRESS_TEXT_BYTES];
 
 	begin_event(event);
-	put_user(requester, identity, event);
+	put_user(requester, service, event);
 	buf_printf(event, ",\"address\":");
 	jsontext_put_string(event, hba_address_text(&origin, text));
 	put_text(event, "certificate_serial", origin.certificate.serial);
@@ -313,18 +313,20 @@ are_valid(Bytes members)
  * user, the name is written as "unproved".
  */
 static void
-put_user(const AuthRequester *requester, const Identity *identity, Buf *event)
+put_user(const AuthRequester *requester, const ServiceRequest *service,
+		 Buf *event)
 {
 	static const char *const methods[] = {
 		[IDENTITY_TOKEN] = "token",
 		[IDENTITY_CN] = "connection",
 		[IDENTITY_MODULE] = "module",
 	};
+	const Identity *identity = &service->identity;
 
 	if (identity->kind == IDENTITY_NONE)
 		return;
-	if (!sessionauth_has_covered(requester->slot, requester->generation,
-								 identity))
+	if (!sessionauth_is_authentic(requester->slot, requester->generation,
+								  identity, &service->auth))
 	{
 		buf_printf(event, ",\"user\":null,\"unproved\":");
 		jsontext_put_string(event, identity->user);

@@ -18,10 +18,9 @@
 #include "storage/ipc/published.h"
 
 static JwtProvider *jwt;
-static uint64_t serial = 1; /* of the HBA rules and the keys */
+static uint64_t serial = 1; /* of the HBA rules */
 static uint64_t noted_hooks;
 
-static void follow_keys(void);
 static void take_rules(void);
 
 /*
@@ -41,7 +40,6 @@ authconfig_open_jwt(uint64_t reload_generation)
 		elog_fatal("%s", text);
 	if (text[0] != '\0')
 		elog_warning("%s", text);
-	follow_keys();
 }
 
 JwtProvider *
@@ -59,8 +57,6 @@ authconfig_reload(uint64_t reload_generation)
 		tokencache_reset(reload_generation);
 	if (jwt != NULL && !token_jwt_reload(jwt, error, sizeof(error)))
 		elog_error("the keys of JWTs stay as they were: %s", error);
-	else if (jwt != NULL)
-		follow_keys();
 	take_rules();
 	authconfig_choose_modules();
 }
@@ -113,25 +109,6 @@ uint64_t
 authconfig_hba_serial(void)
 {
 	return serial;
-}
-
-/*
- * If a key was removed, revoke all JWTs: a session authorization does not name
- * its key.  A token of another key is verified again at its next use.
- */
-static void
-follow_keys(void)
-{
-	if (tokencache_misses_key(jwt))
-	{
-		elog_info(
-			"a key of JWTs was removed: all JWTs are verified again, and their watches end");
-		revalidate_revoke_jwts();
-		/* a token may be waiting for the policy of a module */
-		serial++;
-	}
-	/* last, so that a restarted authenticator repeats the steps above */
-	tokencache_note_keys(jwt);
 }
 
 /* Take over the HBA rules that the postmaster has published. */

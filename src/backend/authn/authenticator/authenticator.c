@@ -13,10 +13,8 @@
  * (raftworker/submission.c).
  *
  * If this process dies, the logins that it was working on fail, and clients may
- * repeat them.  Tokens are in the store and survive.  Backends go on with the
- * tokens that they know, unless modules take part in validating tokens
- * or the earlier authenticator has missed a reload (revalidate_begin()), or a
- * key of JWTs is gone (authconfig.c).
+ * repeat them.  Tokens are in the store and survive.  The next process may read
+ * other keys and files, so backends have their credentials checked again.
  */
 #include "server.h"
 
@@ -28,18 +26,21 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/authenticator/rescue.h"
-#include "authn/hba/hba_check.h"
 #include "authn/sessionauth.h"
 #include "authn/tokenlookup.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/wakeup.h"
+
+/* a burst of changes wakes all backends only this often */
+#define ANNOUNCE_MS 200
 
 static uint64_t reload_generation;
-static bool had_rbac; /* the setting, at the last reload */
 
 static int64_t work(void);
 static void reload_if_requested(void);
+static int64_t announce_changes(void);
 
 /* Check passwords and tokens for the backends until the server stops. */
 void
@@ -48,14 +49,13 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	int64_t sleep_ms = 0;
 
 	auxprocess_begin(start, "authenticator");
-	had_rbac = guc_rbac;
 	reload_generation = start->reload_generation;
 	authconfig_open_jwt(reload_generation);
+	/* after the token cache was emptied */
+	sessionauth_invalidate_all();
 	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
-	revalidate_begin(validate_recheck);
-	/* the last authenticator may have died in the middle of a revocation */
-	valuecipher_note_revocation();
+	module_on_recheck(sessionauth_invalidate_all);
 	login_begin();
 	/* after the hashing threads have started, and before the modules do */
 	thread_lower_priority(guc_backend_nice);
@@ -82,13 +82,13 @@ work(void)
 	authconfig_note_hooks();
 	next_ms = staleness_probe_work();
 	issuer_setup_work();
+	next_ms = clock_earlier(next_ms, keyissue_work());
 	validate_work();
 	if (!tokenqueue_is_empty() || mailbox_has_more(MAILBOX_VALUE_KEYS))
 		next_ms = 0;
 	next_ms = clock_earlier(next_ms, token_ttl_work());
 	next_ms = clock_earlier(next_ms, expiry_work());
-	/* after validate_work(), which may add a token that expires */
-	next_ms = clock_earlier(next_ms, revalidate_work());
+	next_ms = clock_earlier(next_ms, announce_changes());
 	next_ms = clock_earlier(next_ms, login_work());
 	next_ms = clock_earlier(next_ms, auditqueue_work());
 	next_ms = clock_earlier(next_ms, rescue_work());
@@ -98,29 +98,45 @@ work(void)
 }
 
 /*
- * After a reload, take over the new keys, HBA rules and modules, and revoke the
- * session authorizations that depend on the old ones.  The modules depend on
- * the settings, so this follows the generation of those.
+ * After a reload, take over the new keys, HBA rules and modules.  The modules
+ * depend on the settings, so this follows the generation of those.
  */
 static void
 reload_if_requested(void)
 {
 	uint64_t generation = auxprocess_reload_generation();
-	char *old_modules;
 
 	if (generation == reload_generation)
 		return;
 	reload_generation = generation;
-	old_modules = strdup(hba_modules_setting());
 	login_reload();
 	authconfig_reload(generation);
-	revalidate_apply_rules();
-	if (strcmp(old_modules, hba_modules_setting()) != 0 || had_rbac != guc_rbac)
-		revalidate_revoke_all();
-	/* a client that has gone may have kept keys that the new rules would refuse
-	 */
+	/* a backend may have keys that the new rules would refuse */
 	valuecipher_note_revocation();
-	sessionauth_note_reload(generation);
-	had_rbac = guc_rbac;
-	free(old_modules);
+}
+
+/*
+ * Wake all processes after a change that may withdraw a credential, so that the
+ * verifier looks at its connections, and backends at their idle streams.
+ * Returns how long to sleep at most; -1: until woken.
+ */
+static int64_t
+announce_changes(void)
+{
+	static uint64_t announced;
+	static int64_t next_ms;
+	const int64_t now_ms = clock_monotonic_ms();
+	const uint64_t changes =
+		store_pin()->auth_revision + sessionauth_generation(reload_generation);
+
+	store_unpin();
+	if (changes == announced)
+		return -1;
+	if (now_ms < next_ms)
+		return next_ms - now_ms;
+	announced = changes;
+	next_ms = now_ms + ANNOUNCE_MS;
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		wakeup_send(slot);
+	return -1;
 }

@@ -7,8 +7,8 @@
  *  authenticator.c
  *  login.c  rescue.c  staleness_probe.c  expiry.c
  *  validate.c  faildelay.c  issuer_setup.c
- *  revalidate.c  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
- *  authconfig.c  authreply.c  keyissue.c  moduleuser.c
+ *  token_ttl.c  auditqueue.c  tokenqueue.c  usagebatch.c
+ *  authconfig.c  authreply.c  keyissue.c  moduleuser.c  refusedcert.c
  *  authn/module/manager.c
  */
 #ifndef AUTHN_AUTHENTICATOR_AUTHENTICATOR_H
@@ -34,7 +34,6 @@ typedef struct AuthRequester
 	int slot;
 	uint64_t generation; /* of the slot's owner */
 	uint64_t id;
-	uint32_t token_slot; /* TOKEN: see authn/sessionauth.h */
 } AuthRequester;
 
 /* ---- authreply.c ---- */
@@ -129,14 +128,17 @@ extern void validate_work(void);
 extern void validate_preload(Bytes token);
 
 /* ---- keyissue.c ---- */
-/* Reply to requests for the keys of values, for a short time.  v is pinned. */
-extern void keyissue_work(const StoreVersion *v);
+/*
+ * Reply to requests for the keys of values, for a short time.  Returns how long
+ * to sleep at most; -1: until woken.
+ */
+extern int64_t keyissue_work(void);
 /* Append the reply to one request, which may be malformed. */
 extern void keyissue_answer(const StoreVersion *v,
 							const MailboxRequest *request, Buf *reply);
 
 /* ---- tokenqueue.c ---- */
-extern bool tokenqueue_next(MailboxRequest *request);
+extern bool tokenqueue_next(MailboxChannel *channel, MailboxRequest *request);
 extern bool tokenqueue_is_empty(void);
 
 /* ---- token_ttl.c ---- */
@@ -203,60 +205,5 @@ extern int64_t auditqueue_work(void);
  */
 extern bool refusedcert_note(const HbaOrigin *origin,
 							 RefusedCertificate *refused, uint64_t *nskipped);
-
-/* ---- revalidate.c ---- */
-
-/* A token that modules check again and again, until the client is gone. */
-typedef struct Revalidation
-{
-	AuthRequester requester;
-	ModuleUse *use; /* the module that has accepted the token; NULL: a token of
-					   the server */
-	bool is_rechecked; /* false: no module checks it, it only expires */
-	Bytes token;
-	Identity identity;
-	int64_t expires_s;		 /* 0: never */
-	int64_t recheck_s;		 /* 0: by default */
-	uint64_t begun_rechecks; /* revalidate_rechecks() before the modules got the
-								request */
-} Revalidation;
-
-/*
- * Have the modules check the token again.  The argument stays valid until it is
- * passed to revalidate_rechecked() with their result.
- */
-typedef void (*RevalidateFn)(Revalidation *revalidation);
-
-/* How often modules have wanted all tokens to be checked again. */
-extern uint64_t revalidate_rechecks(void);
-/* Keep a copy, which replaces the entry for the same slot and token slot. */
-extern void revalidate_keep(const Revalidation *revalidation);
-/*
- * Drop the entry, because the token slot gets another token.  Returns false if
- * there was none.
- */
-extern bool revalidate_forget(int slot, uint32_t token_slot);
-/* The result of a RevalidateFn. */
-extern void revalidate_rechecked(Revalidation *revalidation,
-								 const AuthReply *reply, int64_t recheck_s);
-/* The HBA rules have changed: revoke the tokens that they no longer permit. */
-extern void revalidate_apply_rules(void);
-/*
- * The set of modules has changed: revoke all tokens, so that backends have them
- * validated again.
- */
-extern void revalidate_revoke_all(void);
-/* A key of JWTs was removed: the same for all JWTs. */
-extern void revalidate_revoke_jwts(void);
-extern void revalidate_begin(RevalidateFn revalidate);
-/* Returns how long to sleep at most; -1: until woken. */
-/* The part of revalidate_work() that follows a change of users or roles. */
-extern bool revalidate_follow_roles(void);
-extern int64_t revalidate_work(void);
-
-/* ---- validate.c ---- */
-
-/* The RevalidateFn. */
-extern void validate_recheck(Revalidation *revalidation);
 
 #endif /* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

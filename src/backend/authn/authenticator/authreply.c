@@ -9,7 +9,7 @@
 
 /* this layer and below */
 #include "authenticator.h"
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 
 /* Note where the reply goes, and refuse what service_accept() refuses. */
 bool
@@ -40,8 +40,8 @@ authreply_send(const AuthRequester *requester, const AuthReply *reply)
 		   reply->error == ERR_PERMISSION_DENIED ||
 		   reply->error == ERR_NOT_CHECKED || reply->text.len == 0);
 	if (reply->error == ERR_NONE && reply->identity.user.len > 0)
-		sessionauth_note_accepted(requester->slot, requester->generation,
-								  reply->identity.user);
+		connauth_note_accepted(requester->slot, requester->generation,
+							   reply->identity.user);
 	text.len = 0;
 	authmsg_encode_reply(reply, &text);
 	mailbox_reply(requester->channel, requester->slot, requester->id,

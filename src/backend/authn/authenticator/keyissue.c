@@ -18,18 +18,26 @@
 #include "state/mvcc/valuecipher.h"
 
 #define SLICE_US 2000
-/* calls of authorize() after which a reply ends; about a millisecond */
-#define MAX_CHECKS 4096
 
-static bool may_read_scope(const MailboxRequest *request,
-						   const ValueScopes *scopes, uint32_t level);
+/*
+ * The earliest deadline of a session authorization that has got a key
+ * (CLOCK_MONOTONIC); -1: none has one.  A compromised backend would not ask for
+ * the recheck that withdraws its credential, so the epoch ends at this time.
+ */
+static int64_t epoch_ends_ms = -1;
 
-void
-keyissue_work(const StoreVersion *v)
+static ErrCode take_sender(const StoreVersion *v, const MailboxRequest *request,
+						   Identity *identity, Cursor *items);
+
+/* All is decided on one version, so a withdrawn token gets no later epoch. */
+int64_t
+keyissue_work(void)
 {
+	const StoreVersion *v = store_pin();
 	const int64_t until_us = clock_monotonic_us() + SLICE_US;
 	MailboxRequest request;
 	Buf reply = {0};
+	int64_t left_ms;
 
 	while (clock_monotonic_us() < until_us &&
 		   mailbox_next(MAILBOX_VALUE_KEYS, &request))
@@ -43,6 +51,14 @@ keyissue_work(const StoreVersion *v)
 		reply.len = 0;
 	}
 	buf_free(&reply);
+	store_unpin();
+	left_ms = epoch_ends_ms - clock_monotonic_ms();
+	if (left_ms > 0)
+		return left_ms;
+	if (epoch_ends_ms >= 0)
+		valuecipher_note_revocation();
+	epoch_ends_ms = -1;
+	return -1;
 }
 
 /* A later epoch than that of v may begin with a revocation which v lacks. */
@@ -50,18 +66,20 @@ void
 keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 				Buf *reply)
 {
-	const bool may_read_all =
-		sessionauth_permits_snapshot(request->slot, request->generation);
-	Cursor items = cursor_make(request->text);
-	/* each check tries no user, the tokens, and the user of the connection */
-	const uint32_t nidentities = sessionauth_count(request->slot) + 2;
-	uint32_t nchecks = 0;
+	Identity identity;
+	Cursor items;
+	const ErrCode error = take_sender(v, request, &identity, &items);
+	bool may_read_all;
 	uint32_t epoch;
 	Bytes name;
 
-	for (int i = 0; i < VALUEKEYS_MAX_BATCH && nchecks < MAX_CHECKS &&
-					valuecipher_is_on() && cursor_get_u32(&items, &epoch) &&
-					epoch <= v->value_epoch &&
+	if (error == ERR_SESSIONAUTH_STALE)
+		buf_put_u8(reply, VALUEKEYS_STALE);
+	if (error != ERR_NONE)
+		return;
+	may_read_all = valuekeys_may_read_all(v, &identity);
+	for (int i = 0; i < VALUEKEYS_MAX_BATCH && valuecipher_is_on() &&
+					cursor_get_u32(&items, &epoch) && epoch <= v->value_epoch &&
 					cursor_get_bytes(&items, &name) && name.len > 0;
 		 i++)
 	{
@@ -69,12 +87,12 @@ keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 		uint32_t level = 0;
 
 		valuecipher_scopes(name, &scopes);
-		while (!may_read_all && !may_read_scope(request, &scopes, level))
+		while (!may_read_all &&
+			   !valuekeys_may_read(v, &identity, &scopes, level))
 		{
 			if (level++ == scopes.leaf)
 				return;
 		}
-		nchecks += (level + 1) * nidentities;
 		buf_put_u8(reply, (uint8_t) level);
 		valuecipher_derive(epoch, &scopes, level,
 						   buf_reserve(reply, VALUE_KEY_BYTES));
@@ -82,19 +100,28 @@ keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 	}
 }
 
-/* May the client read all names whose keys follow from that of this scope? */
-static bool
-may_read_scope(const MailboxRequest *request, const ValueScopes *scopes,
-			   uint32_t level)
+/* Read and verify the head of a request.  Returns as sessionauth_verify(). */
+static ErrCode
+take_sender(const StoreVersion *v, const MailboxRequest *request,
+			Identity *identity, Cursor *items)
 {
-	const Bytes prefix = scopes->prefixes[level];
-	AccessOp read = {.need = NEED_READ, .range = KEYRANGE_ALL};
-	uint8_t end[VALUE_SCOPE_MAX_NAME_BYTES];
+	Bytes text = request->text;
+	SessionAuth auth;
+	ErrCode error;
 
-	if (level == scopes->leaf && prefix.len < VALUE_SCOPE_MAX_NAME_BYTES)
-		read.range = keyrange_make(prefix, BYTES_EMPTY);
-	else if (level > 0)
-		read.range = keyrange_prefix(prefix, end);
-	return sessionauth_permits(request->slot, request->generation,
-							   &(AccessList) {.ops = &read, .n = 1});
+	if (text.len < sizeof(auth))
+		return ERR_INTERNAL;
+	memcpy(&auth, text.data, sizeof(auth));
+	text = bytes_make(text.data + sizeof(auth), text.len - sizeof(auth));
+	if (!identity_decode(&text, identity))
+		return ERR_INTERNAL;
+	*items = cursor_make(text);
+	error = sessionauth_verify(v, request->slot, request->generation, identity,
+							   &auth);
+	if (error == ERR_NONE &&
+		sessionauth_is_signed(request->slot, request->generation, identity,
+							  &auth))
+		epoch_ends_ms =
+			clock_earlier(epoch_ends_ms, sessionauth_deadline_ms(&auth));
+	return error;
 }

@@ -58,9 +58,9 @@
 #include "authenticator.h"
 #include "authn/authenticator/hashpool.h"
 #include "authn/authenticator/loginqueue.h"
+#include "authn/connauth.h"
 #include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
-#include "authn/sessionauth.h"
 #include "authn/token_simple.h"
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
@@ -142,7 +142,8 @@ static int64_t refusal_ms(const PasswordWork *work);
 static void send_refusal(PasswordWork *work);
 static void take_passwords(void);
 static ErrCode begin(PasswordWork *work, const ServiceRequest *service);
-static bool is_from_admin(const PasswordWork *work);
+static bool is_from_admin(const AuthRequester *from,
+						  const ServiceRequest *service);
 static ErrCode check_possible(void);
 static void call_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *response);
@@ -354,7 +355,7 @@ static ErrCode
 begin(PasswordWork *work, const ServiceRequest *service)
 {
 	work->kind = service->kind;
-	work->origin = sessionauth_origin(work->requester.slot);
+	work->origin = connauth_origin(work->requester.slot);
 	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1,
 							control_slot(work->requester.slot)->peer);
 	buf_init(&work->name, NULL);
@@ -365,7 +366,8 @@ begin(PasswordWork *work, const ServiceRequest *service)
 			   service->password.secret.len);
 	work->queue_entry = (LoginQueueEntry) {
 		.origin = &work->origin,
-		.user = work->kind == SERVICE_HASH && is_from_admin(work) ?
+		.user = work->kind == SERVICE_HASH &&
+						is_from_admin(&work->requester, service) ?
 					BYTES_LITERAL(AUTH_ROOT_USER) :
 					buf_bytes(&work->name),
 		.slot = work->requester.slot,
@@ -374,20 +376,24 @@ begin(PasswordWork *work, const ServiceRequest *service)
 	if (service->kind != SERVICE_LOGIN)
 		return ERR_NONE;
 	/* the HBA rules rely on the certificate that the listener demands */
-	return sessionauth_is_admitted(work->requester.slot,
-								   work->requester.generation) ?
+	return connauth_is_admitted(work->requester.slot,
+								work->requester.generation) ?
 			   check_possible() :
 			   ERR_AUTH_FAILED;
 }
 
 /* An administrator has one turn in the queue for the passwords of all users. */
 static bool
-is_from_admin(const PasswordWork *work)
+is_from_admin(const AuthRequester *from, const ServiceRequest *service)
 {
 	AccessOp need = {.need = NEED_ADMIN};
+	const ErrCode error = authorize(store_pin(), &service->identity,
+									&(AccessList) {.ops = &need, .n = 1});
 
-	return sessionauth_permits(work->requester.slot, work->requester.generation,
-							   &(AccessList) {.ops = &need, .n = 1});
+	store_unpin();
+	return error == ERR_NONE &&
+		   sessionauth_is_authentic(from->slot, from->generation,
+									&service->identity, &service->auth);
 }
 
 /* Do not compute a hash if every login must fail now. */

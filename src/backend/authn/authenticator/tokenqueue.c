@@ -8,7 +8,8 @@
  * thread works on that queue in short time slices, and serves logins and
  * modules between them.
  *
- * The queue needs no limit, because a process slot has one request at a time.
+ * The queue needs no limit, because a process slot has one request in each
+ * channel at a time.
  */
 #include "server.h"
 
@@ -19,7 +20,7 @@
 /* this layer and below */
 #include "authenticator.h"
 #include "authn/authenticator/loginqueue.h"
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "storage/ipc/control.h"
 
 #define SLICE_US 2000
@@ -28,6 +29,7 @@ typedef struct QueuedToken
 {
 	LoginQueueEntry queue_entry;
 	HbaOrigin origin;
+	MailboxChannel channel;
 	MailboxRequest request;
 	LIST_ENTRY(QueuedToken) link;
 	uint8_t text[]; /* of the request */
@@ -38,16 +40,17 @@ static LIST_HEAD(, QueuedToken) waiting;
 static QueuedToken *current; /* the caller borrows its text */
 static int64_t slice_end_us; /* 0: between two slices */
 
-static void enqueue(const MailboxRequest *request);
+static void enqueue(MailboxChannel channel, const MailboxRequest *request);
 static void drop_abandoned(void);
 static void destroy(QueuedToken *token);
 
 /*
- * Like mailbox_next() for MAILBOX_TOKENS, but in a fair order.  Also returns
- * false at the end of a time slice; the next call begins a new one.
+ * Like mailbox_next() for MAILBOX_TOKENS and MAILBOX_AUTHENTICATOR, but in a
+ * fair order.  Also returns false at the end of a time slice; the next call
+ * begins a new one.
  */
 bool
-tokenqueue_next(MailboxRequest *request)
+tokenqueue_next(MailboxChannel *channel, MailboxRequest *request)
 {
 	if (queue == NULL)
 		queue = loginqueue_create();
@@ -60,7 +63,9 @@ tokenqueue_next(MailboxRequest *request)
 		slice_end_us = clock_monotonic_us() + SLICE_US;
 	}
 	while (mailbox_next(MAILBOX_TOKENS, request))
-		enqueue(request);
+		enqueue(MAILBOX_TOKENS, request);
+	while (mailbox_next(MAILBOX_AUTHENTICATOR, request))
+		enqueue(MAILBOX_AUTHENTICATOR, request);
 	if (tokenqueue_is_empty() || clock_monotonic_us() >= slice_end_us)
 	{
 		slice_end_us = 0;
@@ -68,6 +73,7 @@ tokenqueue_next(MailboxRequest *request)
 	}
 	current = container_of(loginqueue_take(queue), QueuedToken, queue_entry);
 	LIST_REMOVE(current, link);
+	*channel = current->channel;
 	*request = current->request;
 	return true;
 }
@@ -79,14 +85,15 @@ tokenqueue_is_empty(void)
 }
 
 static void
-enqueue(const MailboxRequest *request)
+enqueue(MailboxChannel channel, const MailboxRequest *request)
 {
 	QueuedToken *token = xcalloc(1, sizeof(*token) + request->text.len);
 
 	memcpy(token->text, request->text.data, request->text.len);
+	token->channel = channel;
 	token->request = *request;
 	token->request.text.data = token->text;
-	token->origin = sessionauth_origin(request->slot);
+	token->origin = connauth_origin(request->slot);
 	token->queue_entry = (LoginQueueEntry) {
 		.origin = &token->origin,
 		.user = BYTES_EMPTY,
@@ -113,7 +120,7 @@ drop_abandoned(void)
 		next = LIST_NEXT(token, link);
 		if (control_generation(request->slot) == request->generation)
 			continue;
-		mailbox_reply(MAILBOX_TOKENS, request->slot, request->id, BYTES_EMPTY);
+		mailbox_reply(token->channel, request->slot, request->id, BYTES_EMPTY);
 		loginqueue_remove(queue, &token->queue_entry);
 		LIST_REMOVE(token, link);
 		destroy(token);

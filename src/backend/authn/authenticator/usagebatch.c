@@ -26,7 +26,7 @@
 
 /* this layer and below */
 #include "authenticator.h"
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "authstore/usage.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
@@ -172,7 +172,7 @@ follow_anonymous(void)
 static ErrCode
 note_address(int slot, Bytes items)
 {
-	const HbaOrigin origin = sessionauth_origin(slot);
+	const HbaOrigin origin = connauth_origin(slot);
 	char address[ADDRESS_TEXT_BYTES];
 	uint8_t subject[USAGE_SUBJECT_BYTES];
 

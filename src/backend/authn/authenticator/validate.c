@@ -21,9 +21,13 @@
  * Then the modules of the setting `modules` may give the user a policy.  They
  * also get the user of a connection without a token (SERVICE_CONNECTION_USER).
  *
+ * Nothing is kept after the reply.  When a session authorization is stale, its
+ * backend asks again and the same steps run.  For a token of the server, the
+ * old record then replaces the lookup, because the token may have expired.
+ *
  * EXPLAIN ACCESS.  The user whom the console names takes the same steps as the
  * user of a token.  The result is only a text: the backend gets no session
- * authorization for that user, and nothing is counted or revalidated.
+ * authorization for that user, and nothing is counted.
  *
  * Snapshot.  Backends cannot read the password hashes of users
  * (authstore/hashcipher.h).  For a client that may take a snapshot, the
@@ -39,10 +43,9 @@
 
 /* this layer and below */
 #include "authenticator.h"
+#include "authn/connauth.h"
 #include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
-#include "authn/identity.h"
-#include "authn/sessionauth.h"
 #include "authn/token_simple.h"
 #include "authn/tokencache.h"
 #include "authn/tokenlist.h"
@@ -50,68 +53,64 @@
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/passwordpair.h"
-#include "authstore/revokedtoken.h"
+#include "authstore/tokenvalid.h"
 #include "common/policy.h"
 #include "storage/cow/store.h"
 #include "storage/encryption/keyring.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/raftstatus.h"
-#include "storage/ipc/wakeup.h"
 
 /* a list of this size, and one token more, must fit into a mailbox */
 #define MAX_LIST_BYTES (16 * 1024)
 #define RECENT_LOGIN_S 60
+/* between two checks by a module that names no interval */
+#define RECHECK_S 60
 
-/* a token that modules are checking; on the heap */
+/* a check, until its reply is sent; on the heap */
 typedef struct TokenWork
 {
 	AuthRequester requester;
 	HbaOrigin origin;
 	MemContext *mcx;
-	Credentials credentials; /* its text is in mcx */
-	uint64_t begun_serial;	 /* authconfig_hba_serial() at the start */
-	uint64_t begun_rechecks; /* revalidate_rechecks() at the start */
-	AuthReply reply;		 /* its texts are in mcx */
-	Revalidation *recheck;	 /* NULL: a client waits for the reply */
-
-	/* EXPLAIN ACCESS, which has no credentials; the texts are in mcx */
-	ExplainRequest *explained; /* NULL: a real client */
-	ExplainReply explanation;
-
-	/* a token of another issuer */
-	ModuleUse *issuer;	  /* the module that has accepted it */
-	const HbaRule *rule;  /* the one whose module is called */
-	uint64_t rule_serial; /* for which `rule` is valid */
+	Bytes request;			   /* as it was encoded; in mcx */
+	ServiceRequest service;	   /* borrows from it */
+	uint64_t check_generation; /* sessionauth_generation() at the start */
+	uint64_t begun_serial;	   /* authconfig_hba_serial() at the start */
+	AuthReply reply;		   /* its texts are in mcx */
+	ExplainReply explanation;  /* SERVICE_EXPLAIN; its texts are in mcx */
+	const HbaRule *rule; /* the one whose module is called as the issuer */
 
 	/* the modules that may add a policy */
 	uint32_t next_hook;
 	Bytes module; /* the name of the one that is called; in mcx */
 	Buf policy;
 	Buf sources; /* of the policy */
-	int64_t recheck_s;
+
+	bool has_modules;  /* the result depends on a module */
+	int64_t recheck_s; /* the least that one has named; 0: none has */
 } TokenWork;
 
-static void end_revoked(const StoreVersion *v);
-static void take_tokens(void);
-static void serve(AuthRequester *requester, const ServiceRequest *service);
-static void check_credentials(const AuthRequester *requester,
-							  const Credentials *credentials, bool may_lag);
+static void serve(const AuthRequester *requester, const ServiceRequest *service,
+				  Bytes text);
+static void begin_work(const AuthRequester *requester, Bytes request);
+static void check_credential(TokenWork *work, const StoreVersion *v);
+static bool find_user(const TokenWork *work, const StoreVersion *v,
+					  AuthReply *reply);
+static bool is_renewal(const TokenWork *work);
+static void renew(const ServiceRequest *old, const StoreVersion *v,
+				  AuthReply *reply);
+static void bind_to_roles(TokenWork *work, const StoreVersion *v);
+static void send_token_reply(TokenWork *work);
+static void explain(TokenWork *work);
 static void list_tokens(const AuthRequester *requester, uint64_t after_index);
 static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
-static void check_connection(const AuthRequester *requester, Bytes user,
-							 AuthReply *reply);
 static void send_file_key(const AuthRequester *requester);
 static void send_hashes(const AuthRequester *requester, Bytes list);
 static ErrCode check_recent_login(Bytes token);
 static int64_t token_age_s(const StoreVersion *v, Bytes token,
 						   const Identity *identity);
 static bool check_token(Bytes token, const StoreVersion *v, AuthReply *reply);
-static void note_use(const StoreVersion *v, AuthReply *reply);
 static bool verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims);
-static void conclude(const StoreVersion *v, const AuthRequester *requester,
-					 const Credentials *credentials, AuthReply *reply);
-static TokenWork *begin_work(const AuthRequester *requester,
-							 const Credentials *credentials);
 static void call_next_issuer(TokenWork *work);
 static void on_issuer(void *arg, const ModuleReport *response);
 static void accept_module_user(TokenWork *work, const ModuleReport *response);
@@ -121,33 +120,33 @@ static void refuse_user(TokenWork *work, ErrCode error, Bytes rule);
 static bool are_all_kept(Bytes roles);
 static void put_roles(const Identity *identity, Buf *roles);
 static void finish(TokenWork *work);
-static void explain(const AuthRequester *requester,
-					const ExplainRequest *request);
 static const char *explain_identity(TokenWork *work,
 									const ExplainRequest *request);
 static void send_explanation(TokenWork *work);
-static void send_token_reply(const AuthRequester *requester,
-							 const AuthReply *reply);
 static void log_refusal(const HbaOrigin *origin, const char *reason);
 
 void
 validate_begin(void)
 {
 	mailbox_serve(MAILBOX_TOKENS);
+	mailbox_serve(MAILBOX_AUTHENTICATOR);
 	mailbox_serve(MAILBOX_VALUE_KEYS);
 }
 
+/* Serve the requests of the fair queue for one time slice. */
 void
 validate_work(void)
 {
-	const StoreVersion *v = store_pin();
+	MailboxChannel channel;
+	MailboxRequest request;
+	AuthRequester requester;
+	ServiceRequest service;
 
-	/* on one version, so that a revoked token gets no key of a later epoch */
-	end_revoked(v);
-	(void) revalidate_follow_roles();
-	keyissue_work(v);
-	store_unpin();
-	take_tokens();
+	while (tokenqueue_next(&channel, &request))
+	{
+		if (authreply_accept(channel, &request, &requester, &service))
+			serve(&requester, &service, request.text);
+	}
 }
 
 /* Put a new JWT into the token cache, so that its first use is a hit. */
@@ -160,74 +159,17 @@ validate_preload(Bytes token)
 	store_unpin();
 }
 
-/*
- * Revoke the session authorizations of revoked simple tokens.  Each revocation
- * has a new auth revision.
- */
-static void
-end_revoked(const StoreVersion *v)
-{
-	static uint64_t auth_revision;
-	static SessionAuthCopy copy;
-	Identity identity;
-
-	if (v->logins.revoked.nitems + v->revoked_tokens.nitems == 0 ||
-		v->auth_revision == auth_revision)
-		return;
-	auth_revision = v->auth_revision;
-	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-	{
-		for (uint32_t token_slot = 0; token_slot < sessionauth_count(slot);
-			 token_slot++)
-		{
-			if (!simpletoken_is_revoked(v,
-										sessionauth_login(slot, token_slot)) &&
-				!(sessionauth_get(slot, token_slot, &copy, &identity) &&
-				  revokedtoken_contains(v, &identity)))
-				continue;
-			revalidate_forget(slot, token_slot);
-			sessionauth_revoke_token(slot, token_slot);
-			wakeup_send(slot);
-			/*
-			 * last, so that a restarted authenticator repeats the steps above
-			 */
-			sessionauth_set_login(slot, token_slot, 0);
-		}
-	}
-}
-
-/* Serve the requests of MAILBOX_TOKENS for one time slice. */
-static void
-take_tokens(void)
-{
-	MailboxRequest request;
-	AuthRequester requester;
-	ServiceRequest service;
-
-	while (tokenqueue_next(&request))
-	{
-		if (authreply_accept(MAILBOX_TOKENS, &request, &requester, &service))
-			serve(&requester, &service);
-	}
-}
-
 /* Call the handler of a permitted request.  The handler sends the reply. */
 static void
-serve(AuthRequester *requester, const ServiceRequest *service)
+serve(const AuthRequester *requester, const ServiceRequest *service, Bytes text)
 {
-	Credentials credentials;
-
 	switch (service->kind)
 	{
 		case SERVICE_TOKEN:
 		case SERVICE_TOKEN_IF_KNOWN:
 		case SERVICE_CONNECTION_USER:
-			requester->token_slot = service->check.token_slot;
-			credentials =
-				credentials_make(service->kind != SERVICE_CONNECTION_USER,
-								 service->check.credential);
-			check_credentials(requester, &credentials,
-							  service->kind == SERVICE_TOKEN_IF_KNOWN);
+		case SERVICE_EXPLAIN:
+			begin_work(requester, text);
 			break;
 		case SERVICE_RECENT_LOGIN:
 			authreply_send_error(requester, check_recent_login(service->token));
@@ -241,9 +183,6 @@ serve(AuthRequester *requester, const ServiceRequest *service)
 		case SERVICE_LIST_TOKENS:
 			list_tokens(requester, service->after_index);
 			break;
-		case SERVICE_EXPLAIN:
-			explain(requester, &service->explain);
-			break;
 		case SERVICE_USAGE:
 			authreply_send_error(requester,
 								 usagebatch_take(requester, service));
@@ -251,31 +190,6 @@ serve(AuthRequester *requester, const ServiceRequest *service)
 		default:
 			elog_fatal("service %d has no handler", (int) service->kind);
 	}
-}
-
-/*
- * A token that is newer than this member's state is neither accepted nor
- * refused while the member cannot catch up.  The token may be valid, so no
- * module must see it either.
- */
-static void
-check_credentials(const AuthRequester *requester,
-				  const Credentials *credentials, bool may_lag)
-{
-	const StoreVersion *v = store_pin();
-	bool has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
-	bool is_early = false;
-	AuthReply reply;
-
-	if (credentials->has_token)
-		is_early = !check_token(credentials->token, v, &reply);
-	else
-		check_connection(requester, credentials->common_name, &reply);
-	if (may_lag ? is_early || reply.error != ERR_NONE : is_early && !has_leader)
-		authreply_send_error(requester, ERR_NOT_CHECKED);
-	else
-		conclude(v, requester, credentials, &reply);
-	store_unpin();
 }
 
 /* Reply with the next part of the list of tokens. */
@@ -318,64 +232,6 @@ put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
 	}
 	if (simple != NULL)
 		memcpy(list->data, &after_index, sizeof(after_index));
-}
-
-/* Is the connection authenticated as this user? */
-static void
-check_connection(const AuthRequester *requester, Bytes user, AuthReply *reply)
-{
-	static SessionAuthCopy copy; /* the reply borrows from it */
-	Identity identity;
-
-	*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
-	if (sessionauth_get(requester->slot, SESSIONAUTH_TOKENS, &copy,
-						&identity) &&
-		bytes_equal(identity.user, user))
-		*reply =
-			(AuthReply) {.identity = identity, .good_ms = TOKEN_RECHECK_MS};
-}
-
-/*
- * Continue after the lookup among the server's own tokens.  An unknown token
- * goes to the modules of the HBA rules.  The user of a known token must pass
- * the HBA rules, and gets a policy from modules.
- */
-static void
-conclude(const StoreVersion *v, const AuthRequester *requester,
-		 const Credentials *credentials, AuthReply *reply)
-{
-	const HbaOrigin origin = sessionauth_origin(requester->slot);
-	TokenWork *work;
-
-	if (reply->error == ERR_INVALID_AUTH_TOKEN && credentials->has_token &&
-		hba_uses_method(HBA_MODULE))
-	{
-		call_next_issuer(begin_work(requester, credentials));
-		return;
-	}
-	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN)
-	{
-		if (!hba_permits_token(v, &origin, &reply->identity))
-		{
-			log_refusal(
-				&origin,
-				hba_permits_certificate(v, &origin, &reply->identity) ?
-					"no HBA rule permits its user there" :
-					"the client lacks the certificate that clientcert demands");
-			*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
-		}
-		else
-			note_use(v, reply);
-	}
-	if (reply->error != ERR_NONE || !control_hooks_have(MODULE_LIMIT))
-	{
-		send_token_reply(requester, reply);
-		return;
-	}
-	work = begin_work(requester, credentials);
-	work->reply = *reply;
-	work->reply.identity = identity_copy(work->mcx, &reply->identity);
-	call_next_policy(work);
 }
 
 /* Whoever has a file key can make a snapshot that passes as authentic. */
@@ -471,19 +327,6 @@ check_token(Bytes token, const StoreVersion *v, AuthReply *reply)
 	return tokenlookup_find(v, token, &ops, reply);
 }
 
-/* The token is accepted.  That prolongs the life of a simple token. */
-static void
-note_use(const StoreVersion *v, AuthReply *reply)
-{
-	const SimpleToken *simple;
-
-	if (reply->identity.login_index == 0)
-		return;
-	simple = simpletoken_find(v, reply->identity.login_index);
-	token_ttl_note_use(v, simple);
-	reply->good_ms = token_ttl_left_ms(v, simple);
-}
-
 static bool
 verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 {
@@ -501,51 +344,164 @@ verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 	return true;
 }
 
-/* ---- modules ---- */
+/* ---- the check of a credential ---- */
 
-static TokenWork *
-begin_work(const AuthRequester *requester, const Credentials *credentials)
+/* Begin with a copy of an accepted request.  finish() sends the reply. */
+static void
+begin_work(const AuthRequester *requester, Bytes request)
 {
 	TokenWork *work = xcalloc(1, sizeof(*work));
 
 	work->requester = *requester;
-	work->origin = sessionauth_origin(requester->slot);
+	work->origin = connauth_origin(requester->slot);
+	work->check_generation =
+		sessionauth_generation(auxprocess_reload_generation());
 	work->begun_serial = authconfig_hba_serial();
-	work->begun_rechecks = revalidate_rechecks();
 	work->mcx = mcx_create(NULL, "token");
-	work->credentials = credentials_make(
-		credentials->has_token,
-		mcx_bytes_dup(work->mcx, credentials_text(credentials)));
+	work->request = mcx_bytes_dup(work->mcx, request);
+	if (!service_decode(work->request, &work->service))
+		elog_fatal("a service request has changed in memory");
 	buf_init(&work->policy, work->mcx);
 	buf_init(&work->sources, work->mcx);
-	return work;
+	if (work->service.kind == SERVICE_EXPLAIN)
+		explain(work);
+	else
+	{
+		check_credential(work, store_pin());
+		store_unpin();
+	}
 }
 
-void
-validate_recheck(Revalidation *revalidation)
+/*
+ * An unknown token goes to the modules of the HBA rules.  The user of a known
+ * token must pass the HBA rules, and gets a policy from modules.
+ */
+static void
+check_credential(TokenWork *work, const StoreVersion *v)
 {
-	const Credentials credentials = credentials_make(true, revalidation->token);
-	TokenWork *work = begin_work(&revalidation->requester, &credentials);
-	char address[ADDRESS_TEXT_BYTES];
+	AuthReply *reply = &work->reply;
+	const SimpleToken *simple;
 
-	work->recheck = revalidation;
-	work->issuer = revalidation->use;
-	if (revalidation->use == NULL)
+	if (!find_user(work, v, reply))
 	{
-		work->reply.identity =
-			identity_copy(work->mcx, &revalidation->identity);
-		work->reply.identity.policy = BYTES_EMPTY;
-		call_next_policy(work);
+		call_next_issuer(work);
 		return;
 	}
-	module_send(revalidation->use,
-				&(ModuleRequest) {
-					.call = MODULE_AUTHENTICATE,
-					.token = revalidation->token,
-					.address = hba_address_text(&work->origin, address),
-				},
-				on_issuer, work);
+	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN &&
+		!hba_permits_token(v, &work->origin, &reply->identity))
+	{
+		log_refusal(
+			&work->origin,
+			hba_permits_certificate(v, &work->origin, &reply->identity) ?
+				"no HBA rule permits its user there" :
+				"the client lacks the certificate that clientcert demands");
+		reply->error = ERR_INVALID_AUTH_TOKEN;
+	}
+	if (reply->error != ERR_NONE)
+	{
+		finish(work);
+		return;
+	}
+	simple = simpletoken_find(v, reply->identity.login_index);
+	if (work->service.check.is_use && reply->idle_ms > 0)
+	{
+		token_ttl_note_use(v, simple);
+		reply->idle_ms = token_ttl_left_ms(v, simple);
+	}
+	reply->identity = identity_copy(work->mcx, &reply->identity);
+	bind_to_roles(work, v);
+	call_next_policy(work);
 }
+
+/*
+ * Set the reply by what the server itself knows.  Returns false if the token
+ * may be one of another issuer.
+ *
+ * A token that is newer than this member's state is neither accepted nor
+ * refused while the member cannot catch up.  The token may be valid, so no
+ * module must see it either.
+ */
+static bool
+find_user(const TokenWork *work, const StoreVersion *v, AuthReply *reply)
+{
+	const ServiceRequest *service = &work->service;
+	const bool has_leader = atomic_load(&raftstatus_get()->leader_id) != 0;
+	bool is_early;
+
+	if (service->kind == SERVICE_CONNECTION_USER)
+	{
+		reply->identity =
+			connauth_identity(work->requester.slot, work->requester.generation);
+		if (reply->identity.kind != IDENTITY_CN ||
+			!bytes_equal(reply->identity.user, service->check.credential))
+			reply->error = ERR_INVALID_AUTH_TOKEN;
+		return true;
+	}
+	if (is_renewal(work) &&
+		(service->identity.login_index != 0 || service->auth.jwt_key_id != 0))
+	{
+		renew(service, v, reply);
+		return true;
+	}
+	is_early = !check_token(service->check.credential, v, reply);
+	if (service->kind == SERVICE_TOKEN_IF_KNOWN ?
+			is_early || reply->error != ERR_NONE :
+			is_early && !has_leader)
+		reply->error = ERR_NOT_CHECKED;
+	return reply->error != ERR_INVALID_AUTH_TOKEN ||
+		   !hba_uses_method(HBA_MODULE);
+}
+
+/* Does the request contain an earlier session authorization? */
+static bool
+is_renewal(const TokenWork *work)
+{
+	return sessionauth_is_signed(work->requester.slot,
+								 work->requester.generation,
+								 &work->service.identity, &work->service.auth);
+}
+
+/*
+ * Accept a token of the server again by its old session authorization, unless
+ * it was withdrawn.  The times in the reply tell the backend if it has expired.
+ */
+static void
+renew(const ServiceRequest *old, const StoreVersion *v, AuthReply *reply)
+{
+	const SimpleToken *simple = simpletoken_find(v, old->identity.login_index);
+	const int64_t left_ms = simple == NULL ? 0 : token_ttl_left_ms(v, simple);
+	const bool is_jwt = old->auth.jwt_key_id != 0;
+	const bool has_expired =
+		is_jwt ? old->auth.jwt_expires_s <= clock_realtime_ms() / 1000 :
+				 left_ms <= 0;
+
+	*reply = (AuthReply) {
+		.identity = old->identity,
+		.auth.grant_ends_s = old->auth.grant_ends_s,
+		.auth.jwt_key_id = old->auth.jwt_key_id,
+		.auth.jwt_expires_s = old->auth.jwt_expires_s,
+		.idle_ms = has_expired ? 0 : left_ms,
+	};
+	reply->identity.policy = BYTES_EMPTY;
+	if (!token_is_valid(v, &old->identity, NULL) ||
+		(is_jwt &&
+		 !token_jwt_has_key(authconfig_jwt(), old->auth.jwt_key_id)) ||
+		(has_expired && guc_token_expiry_ends_streams))
+		reply->error = ERR_INVALID_AUTH_TOKEN;
+}
+
+/* A result that depends on a stored user's roles is stale when they change. */
+static void
+bind_to_roles(TokenWork *work, const StoreVersion *v)
+{
+	const Identity *identity = &work->reply.identity;
+
+	if (identity->kind != IDENTITY_MODULE &&
+		(hba_uses_roles() || control_hooks_have(MODULE_LIMIT)))
+		work->reply.auth.roles_digest = sessionauth_roles_digest(v, identity);
+}
+
+/* ---- modules ---- */
 
 /* Call the module of the next rule that has one. */
 static void
@@ -558,14 +514,8 @@ call_next_issuer(TokenWork *work)
 	};
 	char address[ADDRESS_TEXT_BYTES];
 
-	/* if the rules have changed during a module's call, start again */
-	if (work->rule_serial != authconfig_hba_serial())
-		work->rule = NULL;
-	work->rule_serial = authconfig_hba_serial();
 	do
-		work->rule = hba_current() == NULL ?
-						 NULL :
-						 hba_next(hba_current(), &work->origin, work->rule);
+		work->rule = hba_next(hba_current(), &work->origin, work->rule);
 	while (work->rule != NULL && work->rule->method != HBA_MODULE);
 	if (work->rule == NULL)
 	{
@@ -574,22 +524,29 @@ call_next_issuer(TokenWork *work)
 		finish(work);
 		return;
 	}
-	work->issuer = module_use(work->rule->module, work->rule->settings);
-	module_send_for(&client, work->issuer,
+	module_send_for(&client,
+					module_use(work->rule->module, work->rule->settings),
 					&(ModuleRequest) {
 						.call = MODULE_AUTHENTICATE,
-						.token = work->credentials.token,
+						.token = work->service.check.credential,
 						.address = hba_address_text(&work->origin, address),
 					},
 					on_issuer, work);
 }
 
+/* Handle the response of a module to call_next_issuer(). */
 static void
 on_issuer(void *arg, const ModuleReport *response)
 {
 	TokenWork *work = arg;
 
-	if (response->result == CLAV_NOT_MINE && work->recheck == NULL)
+	/* a reload has freed the rule */
+	if (work->begun_serial != authconfig_hba_serial())
+	{
+		finish(work);
+		return;
+	}
+	if (response->result == CLAV_NOT_MINE)
 	{
 		call_next_issuer(work);
 		return;
@@ -606,36 +563,47 @@ on_issuer(void *arg, const ModuleReport *response)
 		finish(work);
 }
 
+/* Accept the user whom a module has named, if its rule applies to them. */
 static void
 accept_module_user(TokenWork *work, const ModuleReport *response)
 {
 	const StoreVersion *v = store_pin();
+	const Identity *earlier = &work->service.identity;
 	Identity identity;
 	ErrCode error = moduleuser_identity(response, v, &identity);
 
-	identity.credential = fingerprint_token(work->credentials.token);
-	/*
-	 * the rule may have gone while the module worked, or another one decides
-	 * about this user
-	 */
-	if (error == ERR_NONE && work->recheck == NULL &&
-		(work->rule_serial != authconfig_hba_serial() ||
-		 !hba_permits_module_user(v, &work->origin, &identity, NULL,
-								  work->rule)))
+	identity.credential = fingerprint_token(work->service.check.credential);
+	if (error == ERR_NONE && !token_is_valid(v, &identity, NULL))
+	{
+		log_refusal(&work->origin, "it was revoked");
+		error = ERR_AUTH_FAILED;
+	}
+	/* RETAIN CURRENT PASSWORD must not change the identity of a stream. */
+	if (error == ERR_NONE && is_renewal(work) &&
+		identity.kind == earlier->kind &&
+		bytes_equal(identity.user, earlier->user) &&
+		token_is_valid(v, earlier, NULL))
+		identity.cred_rev = earlier->cred_rev;
+	if (error == ERR_NONE &&
+		!hba_permits_module_user(v, &work->origin, &identity, NULL, work->rule))
 	{
 		log_refusal(
 			&work->origin,
 			"the HBA rule of its module does not decide about its user, or the client lacks the certificate that clientcert demands");
 		error = ERR_AUTH_FAILED;
 	}
-	store_unpin();
 	work->reply = (AuthReply) {
 		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
 		.identity = identity_copy(work->mcx, &identity),
-		.good_ms = TOKEN_RECHECK_MS,
-		.is_revocable = true,
-		.expires_s = response->expires_s,
+		.auth.grant_ends_s = response->expires_s,
 	};
+	bind_to_roles(work, v);
+	/* a role that was left out may be created later */
+	if (identity.kind == IDENTITY_MODULE &&
+		identity.roles.len != response->roles.len)
+		work->reply.auth.roles_digest = sessionauth_roles_digest(v, &identity);
+	store_unpin();
+	work->has_modules = true;
 	work->recheck_s = response->recheck_s;
 }
 
@@ -702,7 +670,8 @@ on_policy(void *arg, const ModuleReport *response)
 
 	if (response->result != CLAV_OK)
 	{
-		if (response->result == CLAV_REFUSED && work->explained == NULL)
+		if (response->result == CLAV_REFUSED &&
+			work->service.kind != SERVICE_EXPLAIN)
 			log_refusal(&work->origin, "a module denies its user all access");
 		refuse_user(work,
 					response->result == CLAV_REFUSED ? ERR_PERMISSION_DENIED :
@@ -723,7 +692,7 @@ on_policy(void *arg, const ModuleReport *response)
 	if (response->recheck_s != 0 &&
 		(work->recheck_s == 0 || response->recheck_s < work->recheck_s))
 		work->recheck_s = response->recheck_s;
-	work->reply.is_revocable = true;
+	work->has_modules = true;
 	call_next_policy(work);
 }
 
@@ -788,62 +757,33 @@ put_roles(const Identity *identity, Buf *roles)
 	store_unpin();
 }
 
-/* All modules have responded, or one has refused. */
+/*
+ * Send the reply and free the work.  After a reload other rules and modules may
+ * decide, so the work begins again.
+ */
 static void
 finish(TokenWork *work)
 {
-	if (work->recheck != NULL)
-		revalidate_rechecked(work->recheck, &work->reply, work->recheck_s);
-	else if (work->explained != NULL)
+	if (work->begun_serial != authconfig_hba_serial())
+		begin_work(&work->requester, work->request);
+	else if (work->service.kind == SERVICE_EXPLAIN)
 		send_explanation(work);
-
-	/*
-	 * After a reload, the module that has accepted the token may be gone, and
-	 * other modules may give the policy.
-	 */
-	else if (work->begun_serial != authconfig_hba_serial())
-		check_credentials(&work->requester, &work->credentials, false);
 	else
-	{
-		send_token_reply(&work->requester, &work->reply);
-		/*
-		 * after send_token_reply(), which forgets the earlier token in this
-		 * token slot
-		 */
-		if (work->reply.error == ERR_NONE)
-			revalidate_keep(&(Revalidation) {
-				.requester = work->requester,
-				.use = work->issuer,
-				.is_rechecked = true,
-				.token = work->credentials.token,
-				.identity = work->reply.identity,
-				.expires_s = work->reply.expires_s,
-				.recheck_s = work->recheck_s,
-				.begun_rechecks = work->begun_rechecks,
-			});
-	}
-	secret_wipe((void *) work->credentials.token.data,
-				work->credentials.token.len);
+		send_token_reply(work);
+	secret_wipe((void *) work->request.data, work->request.len);
 	mcx_destroy(work->mcx);
 	free(work);
 }
 
 /* ---- EXPLAIN ACCESS ---- */
 
-/* Begin EXPLAIN ACCESS with a copy of the request.  finish() sends the reply.
- */
+/* Take the named user through the steps that follow the lookup of a token. */
 static void
-explain(const AuthRequester *requester, const ExplainRequest *request)
+explain(TokenWork *work)
 {
-	TokenWork *work =
-		begin_work(requester, &(Credentials) {.has_token = false});
-
-	work->origin = request->origin;
-	work->explained = mcx_memdup(work->mcx, request, sizeof(*request));
-	work->explained->user = mcx_bytes_dup(work->mcx, request->user);
-	work->explained->roles = mcx_bytes_dup(work->mcx, request->roles);
+	work->origin = work->service.explain.origin;
 	work->explanation.refusal =
-		bytes_from_cstr(explain_identity(work, request));
+		bytes_from_cstr(explain_identity(work, &work->service.explain));
 	if (work->explanation.refusal.len > 0)
 		finish(work);
 	else
@@ -902,11 +842,6 @@ send_explanation(TokenWork *work)
 	ExplainReply *explanation = &work->explanation;
 	Buf text;
 
-	if (work->begun_serial != authconfig_hba_serial())
-	{
-		explain(&work->requester, work->explained);
-		return;
-	}
 	explanation->error = work->reply.error;
 	explanation->sources = work->reply.text;
 	explanation->identity = work->reply.identity;
@@ -919,54 +854,35 @@ send_explanation(TokenWork *work)
 
 /* ---- the reply ---- */
 
-/* The session authorization is written before the backend gets the reply. */
+/* Send the session authorization, or the refusal. */
 static void
-send_token_reply(const AuthRequester *requester, const AuthReply *reply)
+send_token_reply(TokenWork *work)
 {
-	AuthReply capped = *reply;
+	const AuthRequester *to = &work->requester;
+	const Bytes earlier = work->service.identity.user;
+	AuthReply *reply = &work->reply;
+	SessionAuth *auth = &reply->auth;
 
-	/* the backend has ended, and the token slot may belong to another one */
-	if (control_generation(requester->slot) != requester->generation)
+	if (reply->error == ERR_NONE && auth->grant_ends_s != 0 &&
+		auth->grant_ends_s <= clock_realtime_ms() / 1000)
+		*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
+	if (reply->error != ERR_NONE)
 	{
-		authreply_send_error(requester, ERR_NOT_CHECKED);
+		if (reply->error != ERR_NOT_CHECKED && is_renewal(work))
+			elog_info("a token of user %.*s is no longer valid",
+					  (int) earlier.len, earlier.data);
+		authreply_send(
+			to, &(AuthReply) {.error = reply->error, .text = reply->text});
 		return;
 	}
-	if (reply->expires_s != 0)
-	{
-		int64_t left_ms = reply->expires_s * 1000 - clock_realtime_ms();
-
-		if (left_ms <= 0)
-			capped = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
-		else if (left_ms < capped.good_ms)
-			capped.good_ms = left_ms;
-	}
-	/*
-	 * If a renewal could not be checked, the backend goes on with the earlier
-	 * identity.  After a refusal the earlier session authorization would stay
-	 * without anything that ends it.
-	 */
-	if (capped.error != ERR_NOT_CHECKED &&
-		revalidate_forget(requester->slot, requester->token_slot) &&
-		capped.error != ERR_NONE)
-		sessionauth_revoke_token(requester->slot, requester->token_slot);
-	if (capped.error == ERR_NONE)
-	{
-		sessionauth_set_login(requester->slot, requester->token_slot,
-							  reply->identity.login_index);
-		sessionauth_set_token(requester->slot, requester->generation,
-							  requester->token_slot, &capped.identity);
-	}
-	authreply_send(requester, &capped);
-	/*
-	 * a token from a module's login expires too, but no module can revalidate
-	 * it
-	 */
-	if (capped.error == ERR_NONE && reply->expires_s != 0)
-		revalidate_keep(&(Revalidation) {
-			.requester = *requester,
-			.identity = capped.identity,
-			.expires_s = reply->expires_s,
-		});
+	auth->check_generation = work->check_generation;
+	if (work->has_modules)
+		auth->recheck_by_ms =
+			clock_monotonic_ms() +
+			SESSIONAUTH_RECHECK_INTERVALS * 1000 *
+				(work->recheck_s != 0 ? work->recheck_s : RECHECK_S);
+	sessionauth_sign(to->slot, to->generation, &reply->identity, auth);
+	authreply_send(to, reply);
 }
 
 static void

@@ -38,7 +38,7 @@ struct JwtProvider
 
 static const char *check_token(const JwtProvider *provider, const Jws *jws,
 							   int64_t now_s, JwtClaims *claims);
-static bool check_signature(const JwtProvider *provider, const Jws *jws);
+static uint64_t check_signature(const JwtProvider *provider, const Jws *jws);
 static const char *explain_bad_signature(const JwtProvider *provider,
 										 const Jws *jws);
 static const char *read_claims(const json_t *object, int64_t now_s,
@@ -99,6 +99,18 @@ token_jwt_key_id(const JwtProvider *provider, uint32_t i)
 	if (i >= provider->keys.nkeys)
 		return 0;
 	return strtoull(provider->keys.keys[i].kid, NULL, 16) | 1;
+}
+
+/* Is this key still among those that verify tokens? */
+bool
+token_jwt_has_key(const JwtProvider *provider, uint64_t key_id)
+{
+	for (uint32_t i = 0; i < provider->keys.nkeys; i++)
+	{
+		if (token_jwt_key_id(provider, i) == key_id)
+			return true;
+	}
+	return false;
 }
 
 const char *
@@ -187,7 +199,8 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 
 	if (why != NULL)
 		return why;
-	if (!check_signature(provider, jws))
+	claims->key_id = check_signature(provider, jws);
+	if (claims->key_id == 0)
 		return explain_bad_signature(provider, jws);
 	if (jws->claims == NULL)
 		return "the claims are malformed";
@@ -198,9 +211,9 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 /*
  * A kid that names one of our keys selects that key.  Any other token is tried
  * with each key: etcd writes no kid, nor do we with a single key, and other
- * issuers have names of their own.
+ * issuers have names of their own.  Returns the id of the key, or 0.
  */
-static bool
+static uint64_t
 check_signature(const JwtProvider *provider, const Jws *jws)
 {
 	const JwsAlg *alg = provider->options.alg;
@@ -209,14 +222,16 @@ check_signature(const JwtProvider *provider, const Jws *jws)
 	for (uint32_t i = 0; jws->kid != NULL && i < keys->nkeys; i++)
 	{
 		if (strcmp(keys->keys[i].kid, jws->kid) == 0)
-			return jws_verify(jws, alg, keys->keys[i].jwk);
+			return jws_verify(jws, alg, keys->keys[i].jwk) ?
+					   token_jwt_key_id(provider, i) :
+					   0;
 	}
 	for (uint32_t i = 0; i < keys->nkeys; i++)
 	{
 		if (jws_verify(jws, alg, keys->keys[i].jwk))
-			return true;
+			return token_jwt_key_id(provider, i);
 	}
-	return false;
+	return 0;
 }
 
 /*

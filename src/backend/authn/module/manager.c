@@ -101,7 +101,7 @@ struct ModuleUse
 
 static LIST_HEAD(, ModuleUse) uses;
 static int waitset = -1;
-static void (*on_recheck)(ModuleUse *use);
+static void (*on_recheck)(void);
 
 static void serve_queue(ModuleUse *use);
 static WaitingRequest *dequeue(ModuleUse *use, WaitingRequest *request);
@@ -180,14 +180,8 @@ module_end_choice(void)
 		serve_queue(use);
 }
 
-bool
-module_is_needed(const ModuleUse *use)
-{
-	return use->is_needed;
-}
-
 void
-module_on_recheck(void (*recheck)(ModuleUse *use))
+module_on_recheck(void (*recheck)(void))
 {
 	on_recheck = recheck;
 }
@@ -508,7 +502,7 @@ receive(ModuleUse *use, Proc *proc)
 				break;
 			case MODULE_RECHECK_ALL:
 				if (on_recheck != NULL)
-					on_recheck(use);
+					on_recheck();
 				break;
 			case MODULE_SANDBOX: /* module_try() has logged it */
 			case MODULE_REPORTS:

@@ -21,7 +21,7 @@
  * each other.
  *
  * A backend may lie in its slot.  Its claim of an identity counts only with a
- * record that it cannot write while it serves (authn/sessionauth.h).  Its other
+ * record that it cannot write while it serves (authn/connauth.h).  Its other
  * claims gain nothing that its client could not get by sending bytes.
  */
 #include "server.h"
@@ -40,7 +40,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "authn/sessionauth.h"
+#include "authn/connauth.h"
 #include "pendingconn.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
@@ -479,7 +479,7 @@ static bool
 has_identity(int slot)
 {
 	return !atomic_load(&store_status()->auth_enabled) ||
-		   sessionauth_has_any(slot);
+		   connauth_has_any(slot);
 }
 
 static void
@@ -764,7 +764,7 @@ start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
 		child.slot = control_claim_slot();
 	if (child.slot >= 0)
 	{
-		sessionauth_set_origin(child.slot, &conn->origin);
+		connauth_set_origin(child.slot, &conn->origin);
 		child.pid = fork_backend(conn->listener, fd, &child);
 	}
 	close(fd);

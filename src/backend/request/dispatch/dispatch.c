@@ -37,8 +37,6 @@ static ReqResult run_handler(Request *req, ErrCode decoded);
 static ReqResult take_message(Request *req, Bytes wire);
 static ReqResult give_message(Request *req);
 static ReqResult run(Request *req, ReqEventFn handler);
-static bool only_reads(const Request *req);
-static bool are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n);
 static bool needs_auth_barrier(const Request *req);
 static ErrCode check_preconditions(const Request *req);
 static bool serves_on_learner(const Request *req);
@@ -161,47 +159,9 @@ run(Request *req, ReqEventFn handler)
 {
 	if (withdrawal_has_begun())
 		return request_fail(req, ERR_CONNECTION_WITHDRAWN);
-	req->auth.only_reads = only_reads(req);
 	return needs_auth_barrier(req) ?
 			   request_run_after_auth_barrier(req, handler) :
 			   request_run(req, handler);
-}
-
-/*
- * These requests send nothing to another process on behalf of their user.  So
- * they may run on a token from shared memory, before the authenticator has seen
- * it.
- */
-static bool
-only_reads(const Request *req)
-{
-	const Etcdserverpb__TxnRequest *txn = req->message;
-
-	switch (req->rpc->id)
-	{
-		case RPC_KV_RANGE:
-		case RPC_KV_RANGE_STREAM:
-		case RPC_WATCH_WATCH:
-			return true;
-		case RPC_KV_TXN:
-			/* as mvcc_txn_is_readonly(): a nested Txn goes through the log */
-			return are_all_ranges(txn->success, txn->n_success) &&
-				   are_all_ranges(txn->failure, txn->n_failure);
-		default:
-			return false;
-	}
-}
-
-static bool
-are_all_ranges(Etcdserverpb__RequestOp *const *ops, size_t n)
-{
-	for (size_t i = 0; i < n; i++)
-	{
-		if (ops[i]->request_case !=
-			ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-			return false;
-	}
-	return true;
 }
 
 /*

@@ -499,6 +499,7 @@ apply_auth(ApplyState *apply, Entry *entry)
 	if (error != ERR_NONE)
 		return error;
 	entry->result->count = apply->draft->auth_revision != old_revision;
+	apply->has_revoked = true;
 	valuecipher_note_revocation();
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);

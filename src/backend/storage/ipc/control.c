@@ -708,7 +708,6 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->hold.epoch, 0);
 	atomic_store(&slot->hold.since_ms, 0);
 	atomic_store(&slot->completions_armed, 0);
-	atomic_store(&slot->has_revocations, false);
 	atomic_store(&slot->watch_from, 0);
 	atomic_store(&slot->watch_read, 0);
 	atomic_store(&slot->claims_identity, false);

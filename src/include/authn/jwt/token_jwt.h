@@ -37,6 +37,7 @@ typedef struct JwtLogin
 
 typedef struct JwtClaims
 {
+	uint64_t key_id;  /* of the key that has verified the token; never 0 */
 	uint64_t cluster; /* as in JwtLogin */
 	LoginMethod method;
 	bool is_verify_only; /* the provider is, so another server has signed it */
@@ -69,6 +70,8 @@ extern bool token_jwt_reload(JwtProvider *provider, char *error,
  * secret; 0: there is no such key.
  */
 extern uint64_t token_jwt_key_id(const JwtProvider *provider, uint32_t i);
+/* Is the key with this JwtClaims.key_id still configured? */
+extern bool token_jwt_has_key(const JwtProvider *provider, uint64_t key_id);
 
 /* The option sign-method, such as "RS256". */
 extern const char *token_jwt_alg_name(const JwtProvider *provider);

@@ -42,10 +42,8 @@ extern void module_end_choice(void);
  */
 extern ModuleUse *module_use(const char *module, Bytes settings);
 
-extern bool module_is_needed(const ModuleUse *use);
-
 /* Called when the module wants all tokens to be checked again. */
-extern void module_on_recheck(void (*recheck)(ModuleUse *use));
+extern void module_on_recheck(void (*recheck)(void));
 
 /* Copies the request.  May call done before it returns. */
 extern void module_send(ModuleUse *use, const ModuleRequest *request,

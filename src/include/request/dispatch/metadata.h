@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "authn/identity.h"
+#include "authn/sessiontoken.h"
 #include "lib/bytes.h"
 #include "request/request.h"
 #include "utils/mmgr.h"

@@ -79,12 +79,6 @@ typedef struct ProcSlot
 	_Atomic uint32_t completions_armed;
 
 	/*
-	 * atomic: the authenticator sets it, the owner clears it; see
-	 * authn/sessionauth.c
-	 */
-	_Atomic bool has_revocations;
-
-	/*
 	 * atomic: the raft worker notifies the owner's watches, and the owner says
 	 * how far they have read; see state/watch/registry.h
 	 */
@@ -102,7 +96,7 @@ typedef struct ProcSlot
 
 	/*
 	 * atomic: the owner writes, other backends count; the
-	 * sessionauth_user_key() under which the connection counts for
+	 * connauth_user_key() under which the connection counts for
 	 * max_connections_per_user, or 0
 	 */
 	_Atomic uint64_t counted_user;

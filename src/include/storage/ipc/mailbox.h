@@ -33,6 +33,7 @@ typedef enum MailboxChannel
 	MAILBOX_ADMIN,
 	MAILBOX_MEMBERS, /* the raft worker passes them to other members */
 	MAILBOX_VALUE_KEYS,
+	MAILBOX_AUTHENTICATOR, /* its other services */
 	MAILBOX_CHANNELS
 } MailboxChannel;
 

@@ -46,7 +46,9 @@ typedef enum SubmitKind
 	SUBMIT_DEFRAGMENT = 6, /* payload: the client's identity; the reply comes at
 							  once, with a sequence number as count;
 							  RaftStatus.defragmented tells when it is done */
-	SUBMIT_WITHDRAWN = 7   /* set by ring_withdraw() in place of another kind */
+	SUBMIT_AUTHORIZED = 7, /* payload: a SessionAuth, the kind (u8) of a record
+							  that contains an identity, and its payload */
+	SUBMIT_WITHDRAWN = 8   /* set by ring_withdraw() in place of another kind */
 } SubmitKind;
 
 typedef struct Submission

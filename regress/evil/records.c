@@ -1,0 +1,218 @@
+/*
+ * records.c
+ *    A compromised backend that uses any session authorization it is given.
+ *
+ * Linked into build/evil/records, for authz/forged_records.t.  A message that
+ * ends with "obey:", a letter of `commands` and an argument makes its backend
+ * log "obeyed:" and the results.  A record is a SessionAuth followed by its
+ * identity.  The client sends no token, so the backend renews nothing by
+ * itself.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authn/service.h"
+#include "authn/valuekeys.h"
+#include "request/dispatch/dispatch.h"
+#include "sender.h"
+
+#define TRIGGER "obey:"
+#define KEY BYTES_LITERAL("a")
+
+extern void __real_dispatch_request(Request *req, Bytes message);
+extern void __wrap_dispatch_request(Request *req, Bytes message);
+
+static Buf results;
+
+/* Add the symbol of an error to the results. */
+static void
+report(ErrCode error)
+{
+	buf_printf(&results, " %s", err_info(error)->symbol);
+}
+
+/* The sender borrows from the record.  Returns false if that is malformed. */
+static bool
+decode_record(Bytes record, SessionToken *sender)
+{
+	const size_t len = sizeof(sender->auth);
+	Bytes rest = bytes_make(record.data + len, record.len - len);
+
+	Assert(record.len > len);
+	memcpy(&sender->auth, record.data, len);
+	return identity_decode(&rest, &sender->identity);
+}
+
+/* Request a service, and wait for the reply. */
+static AuthReply
+call_service(const ServiceRequest *service)
+{
+	Buf text = {0};
+	AuthReply reply;
+
+	service_encode(service, &text);
+	if (!authmsg_decode_reply(exchange(service_channel(service->kind), &text),
+							  &reply))
+		reply.error = ERR_NOT_CHECKED;
+	return reply;
+}
+
+/* Submit to the raft worker, and report its reply. */
+static void
+submit(SubmitKind kind, Bytes payload)
+{
+	static uint64_t id = UINT64_C(1) << 40;
+	Completion done;
+
+	if (!ring_submit(kind, ++id, payload))
+		elog_fatal("the ring is full");
+	while (!ring_completion_next(&done))
+		await_reply();
+	report(done.error);
+	ring_completion_done();
+}
+
+/* Append an authorized put. */
+static void
+encode_put(const SessionToken *sender, Buf *out)
+{
+	put_authorized(out, &sender->auth, SUBMIT_LOGOP);
+	logop_encode(&(LogOp) {.kind = LOGOP_PUT,
+						   .identity = sender->identity,
+						   .put.key = KEY},
+				 out);
+}
+
+/* The epoch of the values that were written last. */
+static uint32_t
+current_epoch(void)
+{
+	const uint32_t epoch = store_pin()->value_epoch;
+
+	store_unpin();
+	return epoch;
+}
+
+/* Have a token checked.  Reports the error, or the record in hex. */
+static void
+check(const SessionToken *old, Bytes token)
+{
+	const AuthReply reply = call_service(&(ServiceRequest) {
+		.kind = SERVICE_TOKEN,
+		.identity = old->identity,
+		.auth = old->auth,
+		.check.credential = token,
+	});
+	Buf record = {0};
+
+	if (reply.error != ERR_NONE)
+	{
+		report(reply.error);
+		return;
+	}
+	buf_append(&record, &reply.auth, sizeof(reply.auth));
+	identity_encode(&reply.identity, &record);
+	for (size_t i = 0; i < record.len; i++)
+		buf_printf(&results, "%02x", record.data[i]);
+	buf_free(&record);
+}
+
+/* Get a record for a token. */
+static void
+show_token(Bytes token)
+{
+	check(&(SessionToken) {0}, token);
+}
+
+/* Get a new record for an old one, without its token. */
+static void
+renew(Bytes record)
+{
+	SessionToken sender;
+
+	if (decode_record(record, &sender))
+		check(&sender, BYTES_LITERAL("no token"));
+}
+
+/* Use a record for a write, for a service, and for the key of a value. */
+static void
+use(Bytes record)
+{
+	ServiceRequest service = {.kind = SERVICE_LIST_TOKENS, .after_index = 0};
+	SessionToken sender;
+	Buf put = {0};
+	Bytes key;
+
+	if (!decode_record(record, &sender))
+		return;
+	encode_put(&sender, &put);
+	submit(SUBMIT_AUTHORIZED, buf_bytes(&put));
+	buf_free(&put);
+	service.identity = sender.identity;
+	service.auth = sender.auth;
+	report(call_service(&service).error);
+	key = request_value_key(&sender, current_epoch(), KEY);
+	if (key.len == 0)
+		report(ERR_NO_VALUE_KEY);
+	else
+		report(key.data[0] == VALUEKEYS_STALE ? ERR_SESSIONAUTH_STALE :
+												ERR_NONE);
+}
+
+/* Submit a put as it should be, then bare, nested, and cut at each length. */
+static void
+misframe(Bytes record)
+{
+	const size_t head = sizeof(SessionAuth) + 1;
+	SessionToken sender;
+	Buf nested = {0};
+	Bytes put;
+
+	if (!decode_record(record, &sender))
+		return;
+	put_authorized(&nested, &sender.auth, SUBMIT_AUTHORIZED);
+	encode_put(&sender, &nested);
+	put = bytes_make(nested.data + head, nested.len - head);
+	submit(SUBMIT_AUTHORIZED, put);
+	submit(SUBMIT_LOGOP, bytes_make(put.data + head, put.len - head));
+	submit(SUBMIT_AUTHORIZED, buf_bytes(&nested));
+	for (size_t len = 0; len < put.len; len++)
+		submit(SUBMIT_AUTHORIZED, bytes_make(put.data, len));
+	buf_free(&nested);
+}
+
+/* Report the slot of this backend, and the current epoch. */
+static void
+describe(Bytes unused)
+{
+	buf_printf(&results, "%d %u", control_own_slot(), current_epoch());
+}
+
+static void (*const commands[UINT8_MAX + 1])(Bytes argument) = {
+	['D'] = describe,	['F'] = misframe, ['R'] = renew,
+	['T'] = show_token, ['U'] = use,
+};
+
+/* Runs in place of dispatch_request(). */
+void
+__wrap_dispatch_request(Request *req, Bytes message)
+{
+	const uint8_t *at = message.len == 0 ? NULL :
+										   memmem(message.data, message.len,
+												  TRIGGER, strlen(TRIGGER));
+
+	if (at != NULL)
+	{
+		const uint8_t *argument = at + strlen(TRIGGER) + 1;
+
+		buf_put_u8(&results, ' ');
+		commands[argument[-1]](bytes_make(
+			argument, (size_t) (message.data + message.len - argument)));
+		elog_info("obeyed:%.*s;", (int) results.len, results.data);
+		results.len = 0;
+	}
+	__real_dispatch_request(req, message);
+}

@@ -1,0 +1,196 @@
+#!/usr/bin/python3
+"""A compromised backend forges, replays and hoards session authorizations (regress/evil/records.c).
+
+Each attack starts from a record that has just worked, so none fails merely because its request is malformed.
+"""
+import os
+import re
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+import clusterauth
+import faults
+from claviger import wait_until
+from cluster import Cluster, pb
+
+TAP = claviger.Tap()
+SESSIONAUTH_BYTES = 64
+RULES = 'local all password\nhost +barred all reject\n%shost root,alice all password\nhost all all naughty\n'
+
+# the results of a write, a service, and a request for the key of a value
+ACCEPTED = ['ERR_NONE'] * 3
+STALE = ['ERR_SESSIONAUTH_STALE'] * 3
+FORGED = ['ERR_INTERNAL', 'ERR_PERMISSION_DENIED', 'ERR_NO_VALUE_KEY']
+WITHDRAWN = ['ERR_INVALID_AUTH_TOKEN'] + FORGED[1:]
+
+
+class Member(clusterauth.Member):
+    def program(self):
+        return os.path.join(claviger.BUILDDIR, 'evil', 'records')
+
+    def reload_rules(self, rule=''):
+        """Returns when the reload has made an earlier record stale."""
+        witness = Backend(self)
+        record = witness.working_record(self.cluster.token)
+        with open(os.path.join(self.data, 'claviger_hba.conf'), 'w') as file:
+            file.write(RULES % rule)
+        self.ask('RELOAD')
+        assert wait_until(lambda: witness.use(record) == STALE)
+        witness.working_record(self.cluster.token)
+        witness.close()
+
+
+class Backend(faults.Raw):
+    def __init__(self, member):
+        super().__init__(member, None)
+        self.member = member
+
+    def obey(self, letter, argument=b''):
+        position = os.path.getsize(self.member.log)
+        self.wait(self.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'obey:' + letter + argument)))
+        return self.member.cluster.wait(lambda: re.search('obeyed:(.*);', claviger.log_since(self.member, position)),
+                                        'the attacker')[1].split()
+
+    def _record(self, letter, argument):
+        result, = self.obey(letter, argument)
+        return None if result.startswith('ERR_') else bytes.fromhex(result)
+
+    def working_record(self, token):
+        def attempt():
+            record = self._record(b'T', token.encode())
+            return record and self.use(record) == ACCEPTED and record
+        return self.member.cluster.wait(attempt, 'a record that works')
+
+    def renew(self, record):
+        return self._record(b'R', record)
+
+    def use(self, record):
+        """[] if the identity is malformed"""
+        return self.obey(b'U', record)
+
+    def slot(self):
+        return self.obey(b'D')[0]
+
+    def epoch_of_new_value(self):
+        self.member.put('a', 'new')
+        return int(self.obey(b'D')[1])
+
+
+def start(*args):
+    cluster = Cluster(1, ['--first-request-timeout=0', '--max-connections=12'] + list(args), kind=Member).start()
+    cluster[0].console().ask("""CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE ROLE barred;
+        CREATE USER alice PASSWORD 'alice' IN ROLE r; GRANT clav_auditor TO alice""")
+    cluster.enable_auth()
+    return cluster[0]
+
+
+def test_forgery(member):
+    backend = Backend(member)
+    record = backend.working_record(member.login('alice', 'alice'))
+    altered = [record[:i] + bytes([record[i] ^ 2]) + record[i + 1:] for i in range(len(record))]
+    root = backend.working_record(member.cluster.token)
+    altered.append(record[:SESSIONAUTH_BYTES] + root[SESSIONAUTH_BYTES:])
+    results = {forged: result for forged in altered if (result := backend.use(forged))}
+    TAP.ok(len(results) > SESSIONAUTH_BYTES + len('alice'), 'most altered records are well-formed')
+    TAP.equal([result for result in results.values() if result != FORGED], [], 'no altered record is accepted')
+    TAP.equal([forged for forged in results if backend.renew(forged)], [], 'or renewed')
+    TAP.equal(backend.use(backend.renew(record)), ACCEPTED, 'but the original is')
+
+    proper, bare, nested, *cut = backend.obey(b'F', record)
+    TAP.equal([proper, bare], ['ERR_NONE', 'ERR_INTERNAL'], 'a record does not cover the next submission')
+    TAP.equal(nested, 'ERR_UNIMPLEMENTED', 'a nested submission is refused')
+    TAP.equal(set(cut), {'ERR_UNIMPLEMENTED', 'ERR_INTERNAL'}, 'and so is a short one')
+    backend.close()
+
+
+def test_replay(member):
+    token = member.login('alice', 'alice')
+    first, other = Backend(member), Backend(member)
+    record = first.working_record(token)
+    other.working_record(token)
+    TAP.equal((other.use(record), other.renew(record)), (FORGED, None), 'the record of another connection is useless')
+    first.close()
+    other.close()
+
+    by_slot = {}
+    while (slot := (backend := Backend(member)).slot()) not in by_slot:
+        by_slot[slot] = backend.working_record(token)
+        backend.close()
+    backend.working_record(token)
+    TAP.equal((backend.use(by_slot[slot]), backend.renew(by_slot[slot])), (FORGED, None),
+              'and so is that of an earlier owner of the slot')
+    backend.close()
+
+
+def test_withdrawal(member):
+    backend = Backend(member)
+    record = backend.working_record(member.login('alice', 'alice'))
+    member.reload_rules()
+    TAP.equal([backend.use(record), backend.use(backend.renew(record))], [STALE, ACCEPTED],
+              'after a harmless reload a record must be renewed')
+    for cause, expected, withdraw, restore in (
+            ('an HBA rule', STALE, lambda: member.reload_rules('host alice all reject\n'), member.reload_rules),
+            ('a role that a rule rejects', STALE, lambda: member.ask('GRANT barred TO alice'),
+             lambda: member.ask('REVOKE barred FROM alice')),
+            ('REVOKE TOKEN', WITHDRAWN, lambda: member.revoke(token), None),
+            ('a new password', WITHDRAWN, lambda: member.ask("ALTER USER alice PASSWORD 'alice'"), None)):
+        token = member.login('alice', 'alice')
+        record = backend.working_record(token)
+        epoch = backend.epoch_of_new_value()
+        withdraw()
+        TAP.equal((backend.use(record), backend.renew(record)), (expected, None), 'no use and no renewal after ' + cause)
+        TAP.ok(backend.epoch_of_new_value() > epoch, '  and later values have other keys')
+        if restore:
+            restore()
+    backend.close()
+
+
+def test_modules(member):
+    """The backend never asks for the recheck, and nothing else happens that would begin an epoch."""
+    backend = Backend(member)
+    for user, cause in (('rechecked', "a module's recheck"), ('expiring', "the end of a module's grant")):
+        epoch = backend.epoch_of_new_value()
+        backend.working_record(member.cluster.token)
+        TAP.equal(backend.epoch_of_new_value(), epoch, 'a record without a deadline does not end the epoch')
+        record = backend.working_record('naughty-token-of-' + user)
+        TAP.ok(wait_until(lambda: backend.epoch_of_new_value() > epoch), 'a backend that ignores %s loses later values' % cause)
+        TAP.ok(wait_until(lambda: backend.use(record) == STALE), '  and its record is stale')
+        TAP.equal(backend.renew(record), None, '  and is not renewed without the token')
+    backend.close()
+
+
+def test_removed_key():
+    path = os.path.join(claviger._tmp, 'key')
+
+    def write_key(letter):
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
+            file.write(letter * 32)
+
+    write_key('a')
+    member = start('--auth-token=jwt,sign-method=HS256,priv-key=' + path)
+    backend = Backend(member)
+    record = backend.working_record(member.login('alice', 'alice'))
+    member.reload_rules()
+    record = backend.renew(record)
+    TAP.equal(backend.use(record), ACCEPTED, 'the record of a JWT is renewed while its key stays')
+    write_key('b')
+    member.ask('RELOAD')
+    TAP.ok(wait_until(lambda: backend.renew(record) is None), 'but not after the key is removed')
+    TAP.equal(backend.use(record), STALE, 'and the old record is stale')
+    member.kill9()
+
+
+def main():
+    member = start()
+    test_forgery(member)
+    test_replay(member)
+    test_withdrawal(member)
+    test_modules(member)
+    member.kill9()
+    test_removed_key()
+    TAP.done()
+
+
+main()
