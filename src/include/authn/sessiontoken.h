@@ -48,8 +48,7 @@ typedef enum CredentialState
 	CREDENTIAL_WITHDRAWN /* running requests end too */
 } CredentialState;
 
-/* Other modules may read these fields.  The entry has more, which are private.
- */
+/* Other modules may read these fields.  The rest of the entry is private. */
 typedef struct SessionToken
 {
 	Identity identity; /* IDENTITY_NONE until it is known */
