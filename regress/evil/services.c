@@ -131,7 +131,8 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 			r->rows = (RowsRequest) {other_member(v), rows.table, 0};
 			break;
 		case SERVICE_MEMBER_KILL:
-			/* a real member would repeat the check, and hide its absence here
+			/*
+			 * a real member would repeat the check, and hide its absence here
 			 */
 			r->session = (SessionId) {.member_id = 1, .pid = 1};
 			break;

@@ -111,7 +111,8 @@ find_key(uint32_t epoch, uint32_t level, Bytes prefix)
 	return NULL;
 }
 
-/* ValueKeyOps.fetch.  The real one asks only for keys that the client may have.
+/*
+ * ValueKeyOps.fetch.  The real one asks only for keys that the client may have.
  */
 static void
 fetch_key(const KvVersion *const *kvs, size_t n)

@@ -83,7 +83,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (!bytes_equal_cstr(buf_bytes(&client.names),
 						  reason == NULL ? "\010CN:alice" : ""))
 		abort();
-	/* the nonce, the server's digest, and the random bytes of the ClientHello
+	/*
+	 * the nonce, the server's digest, and the random bytes of the ClientHello
 	 */
 	if (reason == NULL &&
 		(survives_flip(data, size, 0, trust) ||

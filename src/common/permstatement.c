@@ -18,7 +18,8 @@ static bool count_names(Bytes names, uint32_t *n);
 static bool has_fields(const PermStatement *s, uint32_t nusers,
 					   uint32_t nroles);
 
-/* The statement may come from a compromised backend, so this takes linear time.
+/*
+ * The statement may come from a compromised backend, so this takes linear time.
  */
 bool
 permstatement_is_valid(const PermStatement *s)

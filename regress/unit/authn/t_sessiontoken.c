@@ -385,7 +385,8 @@ test_hit(void **state)
 	sessiontoken_release(token);
 }
 
-/* A token never falls back to the user of the connection, or is taken for it.
+/*
+ * A token never falls back to the user of the connection, or is taken for it.
  */
 static void
 test_connection_user(void **state)
@@ -491,7 +492,8 @@ fail_checks_for(int64_t ms)
 	}
 }
 
-/* The old record serves during a module's failure, but only until its deadline.
+/*
+ * The old record serves during a module's failure, but only until its deadline.
  */
 static void
 test_unavailable_module(void **state)
@@ -634,7 +636,8 @@ test_logout(void **state)
 	work();
 }
 
-/* A name that now means another user withdraws the tokens of the earlier one.
+/*
+ * A name that now means another user withdraws the tokens of the earlier one.
  */
 static void
 test_name_is_taken(void **state)

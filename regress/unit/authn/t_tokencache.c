@@ -139,7 +139,8 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 		mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
 }
 
-/* Does a new backend accept the token at once?  A child starts without entries.
+/*
+ * Does a new backend accept the token at once?  A child starts without entries.
  */
 static bool
 hits(Bytes token)

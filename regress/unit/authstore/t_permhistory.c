@@ -209,7 +209,8 @@ test_no_revocation_is_missed(void **state)
 	unit_store_close();
 }
 
-/* Grants and the losses of others end no cursor, until the history overflows.
+/*
+ * Grants and the losses of others end no cursor, until the history overflows.
  */
 static void
 test_revocations_of_others(void **state)

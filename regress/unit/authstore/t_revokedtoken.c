@@ -97,7 +97,8 @@ test_logouts_against_model(void **state)
 					 7 * 2 * REVOKEDTOKEN_MAX_PER_USER + 5);
 }
 
-/* Revocations and logouts fill up separately, and a full list forgets nothing.
+/*
+ * Revocations and logouts fill up separately, and a full list forgets nothing.
  */
 static void
 test_full_lists(void **state)

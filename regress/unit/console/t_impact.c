@@ -35,7 +35,8 @@
 #define REQUESTS_PER_CHANGE 25
 #define SAMPLE_KEYS 40
 
-/* clients: the stored users, then a user of a module, then one without a user
+/*
+ * clients: the stored users, then a user of a module, then one without a user
  */
 #define STORED 3
 #define MODULE_CLIENT STORED

@@ -170,7 +170,8 @@ test_queued_write_is_withdrawn(void **state)
 	expect_quiet(2);
 }
 
-/* The event loop may sleep after the second put, so that must be sent at once.
+/*
+ * The event loop may sleep after the second put, so that must be sent at once.
  */
 static void
 test_queued_write_holds_up_nobody(void **state)
@@ -250,7 +251,8 @@ test_queued_call_times_out(void **state)
 	expect_quiet(0);
 }
 
-/* The service refuses the old record, and the client is told to log in again.
+/*
+ * The service refuses the old record, and the client is told to log in again.
  */
 static void
 test_queued_call_is_withdrawn(void **state)

@@ -46,7 +46,8 @@ static bool user_has(const StoreVersion *v, const ServiceRequest *request,
 static bool may_explain(const StoreVersion *v, int slot,
 						const ServiceRequest *request);
 
-/* Decode and authorize a request.  Each request passes here before its handler.
+/*
+ * Decode and authorize a request.  Each request passes here before its handler.
  */
 ErrCode
 service_accept(const StoreVersion *v, MailboxChannel channel,

@@ -236,7 +236,8 @@ add_reads(StoreVersion *draft, const RoleDef *role, const RoleDef *other,
 		permhistory_add(draft, change);
 }
 
-/* Add the roles that `user` has and `other` lacks.  One revocation is enough.
+/*
+ * Add the roles that `user` has and `other` lacks.  One revocation is enough.
  */
 static void
 add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,

@@ -106,7 +106,8 @@ revokedtoken_revoke(const SimpleTokenChange *change,
 	return ERR_NONE;
 }
 
-/* List the token.  If that exceeds a limit, advance the horizon of its owner.
+/*
+ * List the token.  If that exceeds a limit, advance the horizon of its owner.
  */
 ErrCode
 revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)

@@ -439,7 +439,8 @@ trim_owner(const SimpleTokenChange *change, const Identity *owner,
 	buf_free(&end);
 }
 
-/* Remove a stored user's tokens whose credential revision is no longer valid.
+/*
+ * Remove a stored user's tokens whose credential revision is no longer valid.
  */
 static void
 remove_outdated(const SimpleTokenChange *change, Bytes name)

@@ -51,7 +51,8 @@ static void add_path(Lister *l, AccessPath path);
 static void end_subject(Lister *l, SubjectKind subject, Bytes user);
 static bool subject_covers(const Lister *l, uint32_t access);
 
-/* While nobody is refused, the later paths show what AUTH ENABLE would leave.
+/*
+ * While nobody is refused, the later paths show what AUTH ENABLE would leave.
  */
 AccessPaths
 whocan_list(const StoreVersion *v, const WhoCanQuery *query, MemContext *mcx)
@@ -162,7 +163,8 @@ add_role(Lister *l, AccessPath path)
 	}
 }
 
-/* A policy depends on the client's address and the time, so assume the worst.
+/*
+ * A policy depends on the client's address and the time, so assume the worst.
  */
 static void
 add_policy(Lister *l)

@@ -109,7 +109,8 @@ snapfile_warn_of_etcd(const SnapFile *file)
 			"restrict a user here, revoke that user's roles");
 }
 
-/* Empty if etcd cannot check the current password.  An earlier one is dropped.
+/*
+ * Empty if etcd cannot check the current password.  An earlier one is dropped.
  */
 static Bytes
 hash_for_etcd(Bytes phc)

@@ -174,7 +174,8 @@ command_user_change_password(Request *req)
 	return request_propose(req, &op, NULL);
 }
 
-/* ALTER USER ... PASSWORD with a clause that retains or discards the old one.
+/*
+ * ALTER USER ... PASSWORD with a clause that retains or discards the old one.
  */
 ReqResult
 command_set_password(Request *req, const LogOp *op, Bytes password)

@@ -288,7 +288,8 @@ has_no_password(const char *name)
 	return has_none;
 }
 
-/* The errors of a file tell about all roles, so only administrators get them.
+/*
+ * The errors of a file tell about all roles, so only administrators get them.
  */
 static bool
 apply_file(Planner *p)

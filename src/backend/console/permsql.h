@@ -38,7 +38,8 @@ extern bool permsql_declare(PermModel *model, const Statement *s,
 extern void permsql_explain_refusal(const PermStatement *s, ErrCode code,
 									MemContext *mcx, ConsoleError *error);
 
-/* As sql_read_until() at the present time, but a time in the past is an error.
+/*
+ * As sql_read_until() at the present time, but a time in the past is an error.
  */
 extern bool permsql_read_until(const Statement *s, MemContext *mcx,
 							   int64_t *until_s, ConsoleError *error);

@@ -533,7 +533,8 @@ put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 	list_end(&list);
 }
 
-/* Append the member "changes": each changed role and user with all that it has.
+/*
+ * Append the member "changes": each changed role and user with all that it has.
  */
 static void
 put_permissions(Buf *out, Bytes encoded)

@@ -81,7 +81,8 @@ credentials_text(const Credentials *credentials)
  */
 extern SessionToken *sessiontoken_acquire(const Credentials *credentials);
 
-/* Add or drop a reference.  Both accept NULL; the first returns its argument.
+/*
+ * Add or drop a reference.  Both accept NULL; the first returns its argument.
  */
 extern SessionToken *sessiontoken_retain(SessionToken *token);
 extern void sessiontoken_release(SessionToken *token);
@@ -99,7 +100,8 @@ extern CredentialState sessiontoken_state(SessionToken *token);
  */
 extern bool sessiontoken_can_act(SessionToken *token);
 
-/* A request has started with the token, which prolongs a simple token's life.
+/*
+ * A request has started with the token, which prolongs a simple token's life.
  */
 extern void sessiontoken_note_use(SessionToken *token);
 
@@ -118,7 +120,8 @@ extern bool sessiontoken_is_checking(const SessionToken *token);
  */
 extern bool sessiontoken_await_check(SessionToken *token, int64_t until_ms);
 
-/* Is the entry valid or expired?  Blocks in the same way while it is in doubt.
+/*
+ * Is the entry valid or expired?  Blocks in the same way while it is in doubt.
  */
 extern bool sessiontoken_confirm(SessionToken *token);
 

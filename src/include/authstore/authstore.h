@@ -66,7 +66,8 @@ typedef struct UserEntry
 {
 	CowItem item; /* the name */
 	uint64_t cred_rev;
-	/* of the old password; 0: there is none, or it dates from before format 6
+	/*
+	 * of the old password; 0: there is none, or it dates from before format 6
 	 */
 	uint64_t old_cred_rev;
 	/* when the old password expires; 0: there is none; CLOCK_MAX_S: never */
@@ -255,7 +256,8 @@ typedef struct AuthSink
 	void (*on_user)(void *arg, Bytes name, const UserEntry *entry);
 	void (*on_role)(void *arg, Bytes name, const RoleEntry *entry);
 	void (*on_auth)(void *arg, const StoreVersion *draft);
-	/* some or all tokens of this user are invalid now; empty: all of all users
+	/*
+	 * some or all tokens of this user are invalid now; empty: all of all users
 	 */
 	void (*on_tokens_invalid)(void *arg, Bytes user);
 	/* after on_user, if the user is new */

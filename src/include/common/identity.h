@@ -84,7 +84,8 @@ typedef struct Identity
 	CredentialInfo credential;
 } Identity;
 
-/* Does the identity describe a token, as opposed to a certificate or nothing?
+/*
+ * Does the identity describe a token, as opposed to a certificate or nothing?
  */
 static inline bool
 identity_has_token(const Identity *identity)

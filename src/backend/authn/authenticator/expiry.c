@@ -19,7 +19,8 @@
 #include "authenticator.h"
 #include "storage/ipc/auxprocess.h"
 
-/* how often to look for new grants, a new leader, and a clock that has jumped
+/*
+ * how often to look for new grants, a new leader, and a clock that has jumped
  */
 #define POLL_MS 500
 

@@ -55,7 +55,8 @@ faildelay_measure(void)
 	submit(job);
 }
 
-/* The password may have been changed at another member, so look at the store.
+/*
+ * The password may have been changed at another member, so look at the store.
  */
 void
 faildelay_measure_retained(void)

@@ -234,7 +234,8 @@ mailbox_next(MailboxChannel channel, MailboxRequest *request)
 	/* it may have been a password */
 	secret_wipe(copy, copied);
 	copied = 0;
-	/* the first word is read twice: from next_slot on, and at last as a whole
+	/*
+	 * the first word is read twice: from next_slot on, and at last as a whole
 	 */
 	for (uint32_t n = 0; n <= npending_words; n++)
 	{

@@ -138,7 +138,8 @@ typedef struct HbaChange
 	bool is_admitted; /* afterwards, from some origin */
 } HbaChange;
 
-/* Compare what the rules permit to a user before and after a change of roles.
+/*
+ * Compare what the rules permit to a user before and after a change of roles.
  */
 extern HbaChange hba_compare(const Hba *hba, const HbaUser *before,
 							 const HbaUser *after);

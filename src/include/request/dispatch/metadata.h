@@ -65,7 +65,8 @@ extern bool metadata_is_grpc(Bytes content_type);
 /* Split "/package.Service/Method" at its last slash; false if it has none. */
 extern bool metadata_split_path(Bytes path, Bytes *service, Bytes *method);
 
-/* The token in the value of a field, without "Bearer ".  It borrows from value.
+/*
+ * The token in the value of a field, without "Bearer ".  It borrows from value.
  */
 extern Bytes metadata_token(Bytes value);
 

@@ -55,7 +55,8 @@ typedef struct SimpleTokenTable
 typedef struct TokenIssuer
 {
 	uint64_t id; /* 0: not yet chosen */
-	/* after an upgrade, JWTs without an id are accepted until then (since 1970)
+	/*
+	 * after an upgrade, JWTs without an id are accepted until then (since 1970)
 	 */
 	uint64_t grace_until_s;
 	uint64_t min_revision; /* the highest of any IssuerOp */
