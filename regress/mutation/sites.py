@@ -10,16 +10,17 @@ PERMITS = re.compile(r'''
     authorize(_request|_entry|_read_since|_sender|_lease|_for)? | \w+_authorize | \w*permits\w* | (request_)?permit
   | request_recheck\w* | readpinned_check_need | admit_allows_link | policy_allows | covers_(every_)?lease
   | \w*may_(see|read_|explain|administer|audit|name|call|have_snapshot)\w* | may_submit | owner_may_write
-  | service_accept | is_permitted | client_has | named_user_has | sessionauth_has_covered
+  | service_accept | is_permitted | user_has | sessionauth_(verify|is_authentic|is_signed) | is_renewal | take_sender
   | row_access\w* | is_admin | check_(sender|own_password|lease_permissions|list|list_is_valid)
-  | sessionauth_covers | is_authenticated_as | matches | (sessionauth_)?is_admitted | control_is_internal
+  | connauth_(is_user|was_admitted) | (connauth_)?is_admitted | valuekeys_may_read | control_is_internal
   | authorize_is_unenforced | is_open_when_permissive
   | token_is_valid | token_jwt_verify | check_signature | identity_error | is_certificate_still_valid
   | hba_\w*accepts_certificate | fits_(origin|address) | \w*passes_rules | has_certificate_for
-  | is_for_this_cluster | accepts_method
+  | sessiontoken_confirm | may_start | user_accepts_revision | token_jwt_has_key | is_for_this_cluster | accepts_method
   | origin_is_(same|own_host|allowed) | is_allowed_host''', re.VERBOSE)
 # Functions that return true to refuse something.
-REFUSES = re.compile(r'is_denied|policy_denies\w*|\w+_is_revoked|revokedtoken_contains|presents_revoked_token|connauth_needs_auth_enabled')
+REFUSES = re.compile(r'is_denied|policy_denies\w*|\w+_is_revoked|revokedtoken_contains|presents_revoked_token|connauth_needs_auth_enabled'
+                     r'|sessionauth_is_stale|is_withdrawn|withdrawal_has_begun|revokedcert_in_chain|permhistory_has_revocation')
 # Fields that hold an earlier decision.  A stored user's is_admin is data.
 FIELD = re.compile(r'(?<![\w.>])(?!user->|root->)(\w+(\.|->))+(\w*is_admin|is_auditor|sees_\w+)\b(?! [|&]?=\s)')
 ERROR = r'ERR_(PERMISSION_DENIED|AUTH_FAILED|INVALID_AUTH_TOKEN|USER_EMPTY|TOKEN_REVOKED|LOGIN_TOO_OLD|PASSWORD_IN_GRACE)\b'

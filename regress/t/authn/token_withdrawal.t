@@ -106,6 +106,11 @@ def test_evicted(m1, m2):
     m1.put('k', 'later')
     TAP.ok(told(watch) != 'later', 'the watch of an evicted token can be ended')
     TAP.like(str(session.notices), 'typing errors', 'a notice says that the server does not know the fingerprint')
+    token = KINDS['JWT'](m2)
+    watch = m1.watch(token)
+    session = m1.console()
+    TAP.equal((session.error("REVOKE TOKEN '%s'" % fingerprint(token)), session.notices), (None, []), 'but not if the token is in use there')
+    watch.close()
 
 
 def test_flood(cluster, member):

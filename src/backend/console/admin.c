@@ -27,6 +27,7 @@
 #include "raftworker/memberrequest.h"
 #include "reportrows.h"
 #include "state/membership/format.h"
+#include "storage/ipc/procstat_credential.h"
 #include "storage/ipc/raftstatus.h"
 
 typedef struct Planner
@@ -61,6 +62,7 @@ static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
+static bool is_token_in_use(const uint8_t *fingerprint);
 static bool read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES]);
 static void add_logop(Planner *p, const LogOp *op);
 static void add_service(Planner *p, const ServiceRequest *service);
@@ -583,8 +585,8 @@ finalize_upgrade(Planner *p)
 
 /*
  * Plan REVOKE TOKEN.  The server keeps no list of JWTs, of the tokens of
- * modules, or of expired tokens, so it cannot tell those from a typing error.
- * It revokes the fingerprint, and says so.
+ * modules, or of expired tokens, so it cannot tell an unused one from a typing
+ * error.  It revokes the fingerprint, and says so.
  */
 static bool
 revoke_token(Planner *p)
@@ -617,12 +619,35 @@ revoke_token(Planner *p)
 			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
 		return false;
 	}
+	if (is_token_in_use(hash))
+		return true;
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(
 		p->mcx,
-		"fingerprint %.*s is now revoked, but it matches no current simple token; check it for typing errors",
+		"fingerprint %.*s is now revoked, but this member knows no such token; check it for typing errors",
 		(int) digits.len, digits.data);
 	return true;
+}
+
+/* Does session_credentials list this token for a connection of this member? */
+static bool
+is_token_in_use(const uint8_t *fingerprint)
+{
+	ProcStatCredential entry;
+
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+	{
+		uint32_t position = 0;
+
+		while (procstat_credential_next(slot, &position, &entry))
+		{
+			if (entry.identity.kind != IDENTITY_CN &&
+				memcmp(entry.identity.credential.fingerprint, fingerprint,
+					   CREDENTIAL_FINGERPRINT_BYTES) == 0)
+				return true;
+		}
+	}
+	return false;
 }
 
 /* Decode the statement's hexadecimal digits.  False with an error. */

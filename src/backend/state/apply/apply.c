@@ -71,9 +71,9 @@ struct ApplyState
 	MvccSink on_version;
 	MvccSink on_removed;
 	AuthSink auth;
-	uint64_t nremoved; /* versions, by the idle step under way */
-	bool has_revoked;  /* a token, in this batch */
-	int64_t last_us;   /* when the last entry was done */
+	uint64_t nremoved;	   /* versions, by the idle step under way */
+	bool has_changed_auth; /* in this batch */
+	int64_t last_us;	   /* when the last entry was done */
 };
 
 typedef struct Entry
@@ -222,10 +222,10 @@ apply_batch_end(ApplyState *apply)
 	Assert(apply->draft != NULL);
 	apply->draft = NULL;
 	store_publish();
-	/* the authenticator ends what runs with a revoked token */
-	if (apply->has_revoked)
+	/* the authenticator wakes the backends, whose streams may be idle */
+	if (apply->has_changed_auth)
 		mailbox_wake_service(MAILBOX_TOKENS);
-	apply->has_revoked = false;
+	apply->has_changed_auth = false;
 	if (store_bytes_retired() >= RECLAIM_BYTES)
 		store_reclaim();
 }
@@ -499,7 +499,7 @@ apply_auth(ApplyState *apply, Entry *entry)
 	if (error != ERR_NONE)
 		return error;
 	entry->result->count = apply->draft->auth_revision != old_revision;
-	apply->has_revoked = true;
+	apply->has_changed_auth = true;
 	valuecipher_note_revocation();
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);
@@ -628,7 +628,7 @@ note_token_withdrawn(ApplyState *apply)
 	apply->draft->auth_revision++;
 	apply->draft->ntokens_withdrawn++;
 	persist_auth(apply, apply->draft);
-	apply->has_revoked = true;
+	apply->has_changed_auth = true;
 	valuecipher_note_revocation();
 }
 
