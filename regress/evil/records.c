@@ -101,7 +101,7 @@ static void
 check(const SessionToken *old, Bytes token)
 {
 	const AuthReply reply = call_service(&(ServiceRequest) {
-		.kind = SERVICE_TOKEN,
+		.kind = token.len > 0 ? SERVICE_ISSUER_TOKEN : SERVICE_TOKEN,
 		.identity = old->identity,
 		.auth = old->auth,
 		.check.credential = token,
@@ -179,7 +179,8 @@ misframe(Bytes record)
 	submit(SUBMIT_AUTHORIZED, put);
 	submit(SUBMIT_LOGOP, bytes_make(put.data + head, put.len - head));
 	submit(SUBMIT_AUTHORIZED, buf_bytes(&nested));
-	for (size_t len = 0; len < put.len; len++)
+	/* all results must fit into one line of the log */
+	for (size_t len = 0; len < put.len; len += len < head - 8 ? 8 : 1)
 		submit(SUBMIT_AUTHORIZED, bytes_make(put.data, len));
 	buf_free(&nested);
 }

@@ -81,6 +81,7 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 											 BYTES_LITERAL("plain")};
 			break;
 		case SERVICE_TOKEN:
+		case SERVICE_ISSUER_TOKEN:
 		case SERVICE_TOKEN_IF_KNOWN:
 			r->check = (TokenCheck) {.credential = token};
 			break;

@@ -54,6 +54,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 			clav_grant_role(grant, "clav_auditor");
 			clav_grant_expires(grant, time(NULL) + 2);
 		}
+		if (strcmp(token + strlen(TOKEN), "auditor") == 0)
+			clav_grant_role(grant, "clav_auditor");
 		if (strcmp(token + strlen(TOKEN), "flaky") == 0)
 		{
 			clav_grant_expires(grant, time(NULL) + 4);

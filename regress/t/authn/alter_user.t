@@ -167,7 +167,7 @@ def test_other_credentials(member):
     TAP.equal(attempts(), [None] * 3, 'CREATE USER ... NOLOGIN only excludes a password')
     root.ask('ALTER USER eve NOLOGIN; ALTER USER bot NOLOGIN')
     root.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'eve'; CREATE USER eve IN ROLE root, clav_status $$")
-    TAP.equal(attempts(), [BAD_LOGIN, BAD_TOKEN, BAD_TOKEN], 'NOLOGIN refuses certificates, trust and modules, even after a file of permissions')
+    TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN], 'NOLOGIN refuses certificates, trust and modules, even after a file of permissions')
     TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN', 'EXPLAIN ACCESS says so')
     TAP.like(str([row for row in root.ask("EXPLAIN WHO CAN READ KEY 'k'") if row[0] == 'eve']), 'NOLOGIN', 'and WHO CAN')
     root.ask('ALTER USER eve LOGIN; ALTER USER bot LOGIN')

@@ -16,7 +16,7 @@ from claviger import wait_until
 from cluster import Cluster, pb
 
 TAP = claviger.Tap()
-SESSIONAUTH_BYTES = 64
+SESSIONAUTH_BYTES = 72
 RULES = 'local all password\nhost +barred all reject\n%shost root,alice all password\nhost all all naughty\n'
 
 # the results of a write, a service, and a request for the key of a value
@@ -158,6 +158,14 @@ def test_modules(member):
         TAP.ok(wait_until(lambda: backend.epoch_of_new_value() > epoch), 'a backend that ignores %s loses later values' % cause)
         TAP.ok(wait_until(lambda: backend.use(record) == STALE), '  and its record is stale')
         TAP.equal(backend.renew(record), None, '  and is not renewed without the token')
+    record = backend.working_record('naughty-token-of-auditor')
+    member.reload_rules()
+    renewed = backend.renew(record)
+    TAP.equal((backend.use(renewed), renewed[8:SESSIONAUTH_BYTES - 16]), (ACCEPTED, record[8:SESSIONAUTH_BYTES - 16]),
+              "a module's decision survives a harmless reload, with its deadline")
+    TAP.equal(backend.renew(record.replace(b'auditor', b'mallory', 1)), None, '  but not for another user')
+    member.reload_rules('host nobody all reject\n')
+    TAP.equal(backend.renew(renewed), None, '  and not a change of the rules')
     backend.close()
 
 

@@ -36,6 +36,7 @@ EXPECTED = {
     'LOGIN': Rule(EVERYONE, EVERYONE),
     'HASH': Rule(EVERYONE, EVERYONE),
     'TOKEN': Rule(USERS, USERS, refusal=BAD_TOKEN),
+    'ISSUER_TOKEN': Rule(USERS, USERS, refusal=BAD_TOKEN),
     'TOKEN_IF_KNOWN': Rule(USERS, USERS, refusal=NOT_CHECKED),
     'CONNECTION_USER': Rule(NOBODY, refusal=BAD_TOKEN),     # no client has a certificate
     'RECENT_LOGIN': Rule(USERS, USERS),

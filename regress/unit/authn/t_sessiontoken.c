@@ -392,9 +392,12 @@ static void
 test_connection_user(void **state)
 {
 	Credentials credentials = {.common_name = B("Alice ")};
-	SessionToken *user = sessiontoken_acquire(&credentials);
+	SessionToken *user;
 	SessionToken *token;
 
+	connauth_set_unverified(&(ConnectionAuth) {
+		.is_admitted = true, .user = credentials.common_name});
+	user = sessiontoken_acquire(&credentials);
 	assert_true(sessiontoken_can_act(user));
 	assert_int_equal(user->identity.kind, IDENTITY_CN);
 	assert_true(bytes_equal(user->identity.user, credentials.common_name));
@@ -708,6 +711,50 @@ test_many_tokens(void **state)
 	assert_in_range(mallinfo2().uordblks, 0, heap_bytes + 32 * 1024);
 }
 
+/* A waiting request overtakes the checks of idle streams, but starves none. */
+static void
+test_order_of_checks(void **state)
+{
+	static const char *const order[] = {"a", "x", "b", "y", "c"};
+	SessionToken *tokens[lengthof(order)];
+
+	for (size_t i = 0; i < lengthof(order); i += 2)
+		tokens[i] = accepted(order[i], eve, (SessionAuth) {0});
+	sessionauth_invalidate_all();
+	for (size_t i = 0; i < lengthof(order); i += 2)
+		assert_state(tokens[i], IN_DOUBT);
+	for (size_t i = 1; i < lengthof(order); i += 2)
+		tokens[i] = present(order[i]);
+	for (size_t i = 0; i < lengthof(order); i++)
+	{
+		accept_as(eve, (SessionAuth) {0});
+		assert_ptr_equal(changed, tokens[i]);
+		sessiontoken_release(tokens[i]);
+	}
+}
+
+/* The issuer is asked again only about the tokens that are still being used. */
+static void
+test_rechecks_by_issuer(void **state)
+{
+	const SessionAuth auth = {.issuer_generation = 1,
+							  .recheck_by_ms = now_ms + 30000};
+
+	sessiontoken_release(accepted("unused", eve, auth));
+	sessiontoken_release(accepted("used", eve, auth));
+	pass(1000);
+	sessiontoken_release(acquire("used"));
+	sessiontoken_release(accepted("latest", alice, (SessionAuth) {0}));
+	pass(10000);
+	assert_int_equal(mailbox.check.kind, SERVICE_ISSUER_TOKEN);
+	assert_true(
+		bytes_equal(mailbox.check.check.credential, BYTES_LITERAL("used")));
+	refuse(ERR_INVALID_AUTH_TOKEN);
+	assert_int_not_equal(mailbox.state, MAILBOX_WAITING);
+	/* the other one is no longer accepted without a check */
+	sessiontoken_release(accepted("unused", eve, (SessionAuth) {0}));
+}
+
 int
 main(void)
 {
@@ -731,6 +778,8 @@ main(void)
 		TEST(test_name_is_taken),
 		TEST(test_auth_off),
 		TEST(test_many_tokens),
+		TEST(test_order_of_checks),
+		TEST(test_rechecks_by_issuer),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

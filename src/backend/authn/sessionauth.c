@@ -33,7 +33,7 @@
 
 #define KEY_BYTES 32
 
-static_assert(sizeof(SessionAuth) == 6 * 8 + SESSIONAUTH_MAC_BYTES,
+static_assert(sizeof(SessionAuth) == 7 * 8 + SESSIONAUTH_MAC_BYTES,
 			  "the MAC would cover padding");
 
 /* set before the first fork, the same in all processes */
@@ -73,7 +73,14 @@ sessionauth_seal(int slot)
 uint64_t
 sessionauth_generation(uint64_t reload_generation)
 {
-	return 1 + reload_generation + atomic_load(invalidations);
+	return reload_generation + sessionauth_issuer_generation();
+}
+
+/* While this stays the same, the issuers of tokens need not be asked early. */
+uint64_t
+sessionauth_issuer_generation(void)
+{
+	return 1 + atomic_load(invalidations);
 }
 
 /* Only administrators name roles, so the hash need not resist an attacker. */

@@ -12,7 +12,7 @@
  * The state is not stored.  classify() derives it each time, so there is no
  * notification that could be late or lost.
  *
- * The mailbox carries one check at a time, and the other entries wait in a
+ * A mailbox carries one check at a time, and the other entries wait in a
  * queue.  All requests with one token share its check.
  */
 #include "server.h"
@@ -50,6 +50,25 @@
 /* timers that are closer together share one pass over the entries */
 #define SWEEP_MS 50
 
+typedef TAILQ_HEAD(TokenList, TokenEntry) TokenList;
+
+/* The checks that use one mailbox, which carries one at a time. */
+typedef struct CheckQueue
+{
+	MailboxChannel channel;
+
+	/* These lists take turns.  They hold no references. */
+	TokenList urgent; /* a request waits for the check */
+	TokenList background;
+	bool was_urgent;
+
+	/* the check that is with the authenticator */
+	struct TokenEntry *running; /* a reference; NULL: there is none */
+	bool may_lag;
+	bool has_use;
+	bool is_repeated; /* an authenticator has died with it */
+} CheckQueue;
+
 typedef struct TokenEntry
 {
 	/* the key of the index; a comparison of texts would reveal their bytes */
@@ -63,10 +82,11 @@ typedef struct TokenEntry
 	size_t bytes;				  /* for CACHE_MAX_BYTES */
 	TAILQ_ENTRY(TokenEntry) link; /* in in_use or in cached */
 	bool is_indexed;			  /* new requests find it */
-	bool had_user;	 /* the user of the connection has been a stored user */
+	bool had_user;	 /* the user of the connection was stored and enabled */
 	bool is_refused; /* by a check; this is final */
 
-	bool is_checking; /* it is in checks, or is `running` */
+	CheckQueue *queue; /* of its check; NULL: none is queued or running */
+	bool is_urgent;
 	TAILQ_ENTRY(TokenEntry) check_link;
 	bool is_changed; /* it is in changed, which holds a reference */
 	TAILQ_ENTRY(TokenEntry) changed_link;
@@ -77,6 +97,7 @@ typedef struct TokenEntry
 
 	/* CLOCK_MONOTONIC */
 	int64_t used_ms;
+	int64_t accepted_ms;   /* by the last successful check */
 	int64_t idle_until_ms; /* a simple token expires then, unless it is used */
 	int64_t report_ms;	   /* its first use after this time is reported */
 	int64_t recheck_ms;	   /* of the next check by the timer; -1: none */
@@ -86,8 +107,6 @@ typedef struct TokenEntry
 	uint8_t text[];
 } TokenEntry;
 
-typedef TAILQ_HEAD(TokenList, TokenEntry) TokenList;
-
 static void *by_digest;	   /* a tree of tsearch() */
 static TokenEntry *latest; /* of the last lookup; NULL: it has left the index */
 
@@ -96,22 +115,25 @@ static TokenList in_use = TAILQ_HEAD_INITIALIZER(in_use);
 static TokenList cached = TAILQ_HEAD_INITIALIZER(cached);
 static size_t cached_bytes;
 
-static TokenList checks = TAILQ_HEAD_INITIALIZER(checks);
 static TokenList changed = TAILQ_HEAD_INITIALIZER(changed);
 static int64_t sweep_ms = -1;
 
-/* the check that is with the authenticator */
-static struct
-{
-	TokenEntry *entry; /* a reference; NULL: there is none */
-	bool may_lag;
-	bool has_use;
-	bool is_repeated; /* an authenticator has died with it */
-} running;
+/* A slow issuer of tokens must not delay the checks that do not need it. */
+static CheckQueue server_checks = {
+	.channel = MAILBOX_TOKENS,
+	.urgent = TAILQ_HEAD_INITIALIZER(server_checks.urgent),
+	.background = TAILQ_HEAD_INITIALIZER(server_checks.background),
+};
+static CheckQueue issuer_checks = {
+	.channel = MAILBOX_ISSUER_TOKENS,
+	.urgent = TAILQ_HEAD_INITIALIZER(issuer_checks.urgent),
+	.background = TAILQ_HEAD_INITIALIZER(issuer_checks.background),
+};
 
 static TokenEntry *entry_of(const SessionToken *token);
 static CredentialState classify(const TokenEntry *entry, const StoreVersion *v);
 static bool is_withdrawn(const TokenEntry *entry, const StoreVersion *v);
+static bool is_enabled_user(const StoreVersion *v, Bytes name);
 static bool needs_record(const TokenEntry *entry);
 static int64_t expiry_ms(const TokenEntry *entry, const StoreVersion *v);
 static TokenEntry *find(const Credentials *credentials);
@@ -122,13 +144,16 @@ static void unindex(TokenEntry *entry);
 static void evict(TokenEntry *entry);
 static int compare_entries(const void *a, const void *b);
 static void note_changed(TokenEntry *entry);
-static void queue_check(TokenEntry *entry);
-static void start_next_check(void);
-static void send_check(void);
-static void take_reply(void);
+static void queue_check(TokenEntry *entry, CheckQueue *queue);
+static void make_urgent(TokenEntry *entry);
+static TokenList *waiting_list(const TokenEntry *entry);
+static void start_next_check(CheckQueue *queue);
+static void send_check(CheckQueue *queue);
+static void take_reply(CheckQueue *queue);
 static void note_result(TokenEntry *entry, const AuthReply *reply);
 static void note_no_result(TokenEntry *entry);
 static void sweep(TokenList *list);
+static bool is_unused(const TokenEntry *entry, int64_t now_ms);
 static void set_timer(const TokenEntry *entry);
 
 /*
@@ -157,7 +182,7 @@ sessiontoken_acquire(const Credentials *credentials)
 		look_up_shared(entry, v);
 	}
 	entry->had_user =
-		!entry->has_token && auth_user(v, credentials->common_name) != NULL;
+		!entry->has_token && is_enabled_user(v, credentials->common_name);
 	store_unpin();
 	entry->used_ms = clock_coarse_ms();
 	TAILQ_REMOVE(&in_use, entry, link);
@@ -212,7 +237,7 @@ sessiontoken_state(SessionToken *token)
 		note_changed(entry);
 	else if (state == CREDENTIAL_IN_DOUBT && entry->failing_ms == 0 &&
 			 token->identity.kind != IDENTITY_NONE)
-		queue_check(entry);
+		queue_check(entry, &server_checks);
 	return state;
 }
 
@@ -222,8 +247,11 @@ sessiontoken_can_act(SessionToken *token)
 {
 	const CredentialState state = sessiontoken_state(token);
 
-	return (state == CREDENTIAL_VALID || state == CREDENTIAL_EXPIRED) &&
-		   (token->is_signed || !needs_record(entry_of(token)));
+	if ((state == CREDENTIAL_VALID || state == CREDENTIAL_EXPIRED) &&
+		(token->is_signed || !needs_record(entry_of(token))))
+		return true;
+	make_urgent(entry_of(token));
+	return false;
 }
 
 /* Uses are reported in the background, and at most once a second. */
@@ -236,7 +264,7 @@ sessiontoken_note_use(SessionToken *token)
 		clock_coarse_ms() < entry->report_ms)
 		return;
 	entry->has_use = true;
-	queue_check(entry);
+	queue_check(entry, &server_checks);
 }
 
 /* One request that has passed its read barrier is enough for all others. */
@@ -247,14 +275,15 @@ sessiontoken_check(SessionToken *token, bool may_lag)
 
 	entry->may_lag &= may_lag;
 	entry->has_use = true;
-	queue_check(entry);
+	queue_check(entry, &server_checks);
+	make_urgent(entry);
 }
 
 /* Is a check of this entry queued or running? */
 bool
 sessiontoken_is_checking(const SessionToken *token)
 {
-	return entry_of(token)->is_checking;
+	return entry_of(token)->queue != NULL;
 }
 
 /* Results for other entries are noted too, but no request is continued here. */
@@ -264,16 +293,19 @@ sessiontoken_await_check(SessionToken *token, int64_t until_ms)
 	TokenEntry *entry = entry_of(token);
 
 	Assert(entry->nrefs > 0);
-	queue_check(entry);
-	if (entry->is_checking && entry != running.entry)
+	queue_check(entry, &server_checks);
+	make_urgent(entry);
+	if (waiting_list(entry) != NULL)
 	{
-		TAILQ_REMOVE(&checks, entry, check_link);
-		TAILQ_INSERT_HEAD(&checks, entry, check_link);
+		TAILQ_REMOVE(waiting_list(entry), entry, check_link);
+		TAILQ_INSERT_HEAD(waiting_list(entry), entry, check_link);
 	}
 	do
-		take_reply();
-	while (entry->is_checking && wakeup_await(until_ms));
-	return !entry->is_checking && token->error == ERR_NONE;
+	{
+		take_reply(&server_checks);
+		take_reply(&issuer_checks);
+	} while (entry->queue != NULL && wakeup_await(until_ms));
+	return entry->queue == NULL && token->error == ERR_NONE;
 }
 
 /* For the console, whose connection runs one statement at a time. */
@@ -308,7 +340,8 @@ sessiontoken_work(void)
 	uint64_t generation;
 	uint64_t stamp;
 
-	take_reply();
+	take_reply(&server_checks);
+	take_reply(&issuer_checks);
 	if (sweep_ms >= 0 && clock_coarse_ms() >= sweep_ms)
 	{
 		sweep_ms = -1;
@@ -348,11 +381,11 @@ sessiontoken_next_changed(CredentialState *state)
 	return &entry->token;
 }
 
-/* The queue is empty unless a check is running. */
+/* Only these checks report uses.  None is queued unless one is running. */
 bool
 sessiontoken_has_checks(void)
 {
-	return running.entry != NULL;
+	return server_checks.running != NULL;
 }
 
 /* ---- the state ---- */
@@ -391,18 +424,29 @@ classify(const TokenEntry *entry, const StoreVersion *v)
 }
 
 /*
- * Has the replicated state withdrawn the credential?  After DROP USER a
- * certificate still yields a name, as in etcd, but that is another identity.
+ * Has the replicated state withdrawn the credential?  After DROP USER or
+ * NOLOGIN a certificate still yields a name, as in etcd, but that is another
+ * identity, which authorize() refuses.  A revoked certificate ends the whole
+ * connection.
  */
 static bool
 is_withdrawn(const TokenEntry *entry, const StoreVersion *v)
 {
 	const Identity *identity = &entry->token.identity;
-	const UserEntry *user;
 
+	if (identity->kind == IDENTITY_CN)
+		return entry->had_user && !is_enabled_user(v, identity->user);
 	return identity->kind != IDENTITY_NONE &&
-		   (!token_is_valid(v, identity, &user) ||
-			(entry->had_user && user == NULL));
+		   !token_is_valid(v, identity, NULL);
+}
+
+/* Is a user of this name stored, and allowed to log in? */
+static bool
+is_enabled_user(const StoreVersion *v, Bytes name)
+{
+	const UserEntry *user = auth_user(v, name);
+
+	return user != NULL && !user->no_login;
 }
 
 /* Does sessionauth_verify() demand a session authorization for this entry? */
@@ -532,14 +576,17 @@ accept_reply(TokenEntry *entry, const AuthReply *reply)
 		entry->procstat_handle = procstat_credential_add(&token->identity);
 		entry->bytes += encoded.cap + token->sources.cap;
 	}
+	/* a renewal without the issuer postpones nothing */
+	if (reply->auth.recheck_by_ms == 0)
+		entry->recheck_ms = -1;
+	else if (reply->auth.recheck_by_ms != token->auth.recheck_by_ms)
+		entry->recheck_ms = now_ms + (reply->auth.recheck_by_ms - now_ms) /
+										 SESSIONAUTH_RECHECK_INTERVALS;
 	token->auth = reply->auth;
 	entry->may_lag = false;
 	entry->failing_ms = 0;
+	entry->accepted_ms = now_ms;
 	entry->idle_until_ms = now_ms + reply->idle_ms;
-	entry->recheck_ms = reply->auth.recheck_by_ms == 0 ?
-							-1 :
-							now_ms + (reply->auth.recheck_by_ms - now_ms) /
-										 SESSIONAUTH_RECHECK_INTERVALS;
 }
 
 /* Hide the entry from new requests. */
@@ -557,12 +604,12 @@ unindex(TokenEntry *entry)
 static void
 evict(TokenEntry *entry)
 {
-	Assert(entry->nrefs == 0 && !entry->is_changed && entry != running.entry);
+	Assert(entry->nrefs == 0 && !entry->is_changed);
 	unindex(entry);
 	TAILQ_REMOVE(&cached, entry, link);
 	cached_bytes -= entry->bytes;
-	if (entry->is_checking)
-		TAILQ_REMOVE(&checks, entry, check_link);
+	if (entry->queue != NULL)
+		TAILQ_REMOVE(waiting_list(entry), entry, check_link);
 	procstat_credential_remove(entry->procstat_handle);
 	secret_wipe(entry->text, entry->len);
 	buf_free(&entry->token.sources);
@@ -597,28 +644,53 @@ note_changed(TokenEntry *entry)
 
 /* Have the entry checked, unless that is under way or would change nothing. */
 static void
-queue_check(TokenEntry *entry)
+queue_check(TokenEntry *entry, CheckQueue *queue)
 {
-	if (entry->is_checking || entry->is_refused)
+	if (entry->queue != NULL || entry->is_refused)
 		return;
-	entry->is_checking = true;
-	TAILQ_INSERT_TAIL(&checks, entry, check_link);
-	start_next_check();
+	entry->queue = queue;
+	TAILQ_INSERT_TAIL(waiting_list(entry), entry, check_link);
+	start_next_check(queue);
 }
 
-/* If the mailbox is free, send the oldest check of the queue. */
+/* A request waits for the entry's check, if there is one. */
 static void
-start_next_check(void)
+make_urgent(TokenEntry *entry)
 {
-	TokenEntry *entry = TAILQ_FIRST(&checks);
+	if (!entry->is_urgent && waiting_list(entry) != NULL)
+	{
+		TAILQ_REMOVE(&entry->queue->background, entry, check_link);
+		TAILQ_INSERT_TAIL(&entry->queue->urgent, entry, check_link);
+	}
+	entry->is_urgent = entry->queue != NULL;
+}
 
-	if (running.entry != NULL || entry == NULL)
+/* The list in which the entry waits for its check to start, or NULL. */
+static TokenList *
+waiting_list(const TokenEntry *entry)
+{
+	if (entry->queue == NULL || entry == entry->queue->running)
+		return NULL;
+	return entry->is_urgent ? &entry->queue->urgent : &entry->queue->background;
+}
+
+/* If the mailbox is free, send the next check of the queue. */
+static void
+start_next_check(CheckQueue *queue)
+{
+	TokenEntry *entry = TAILQ_FIRST(&queue->urgent);
+
+	if (entry == NULL ||
+		(queue->was_urgent && !TAILQ_EMPTY(&queue->background)))
+		entry = TAILQ_FIRST(&queue->background);
+	if (queue->running != NULL || entry == NULL)
 		return;
-	TAILQ_REMOVE(&checks, entry, check_link);
+	TAILQ_REMOVE(waiting_list(entry), entry, check_link);
 	(void) sessiontoken_retain(&entry->token);
-	running.entry = entry;
-	running.is_repeated = false;
-	send_check();
+	queue->running = entry;
+	queue->was_urgent = entry->is_urgent;
+	queue->is_repeated = false;
+	send_check(queue);
 }
 
 /*
@@ -626,24 +698,25 @@ start_next_check(void)
  * token that has expired proves nothing any more.
  */
 static void
-send_check(void)
+send_check(CheckQueue *queue)
 {
-	const TokenEntry *entry = running.entry;
+	const TokenEntry *entry = queue->running;
 	Buf text = {0};
 
-	running.may_lag = entry->may_lag;
-	running.has_use = entry->has_use;
+	queue->may_lag = entry->may_lag;
+	queue->has_use = entry->has_use;
 	service_encode(
 		&(ServiceRequest) {
-			.kind = !entry->has_token ? SERVICE_CONNECTION_USER :
-					entry->may_lag	  ? SERVICE_TOKEN_IF_KNOWN :
-										SERVICE_TOKEN,
+			.kind = queue == &issuer_checks ? SERVICE_ISSUER_TOKEN :
+					!entry->has_token		? SERVICE_CONNECTION_USER :
+					entry->may_lag			? SERVICE_TOKEN_IF_KNOWN :
+											  SERVICE_TOKEN,
 			.identity = entry->token.identity,
 			.auth = entry->token.auth,
 			.check = {bytes_make(entry->text, entry->len), entry->has_use},
 		},
 		&text);
-	mailbox_send(MAILBOX_TOKENS, buf_bytes(&text));
+	mailbox_send(queue->channel, buf_bytes(&text));
 	secret_wipe(text.data, text.len);
 	buf_free(&text);
 }
@@ -653,36 +726,42 @@ send_check(void)
  * died, its successor is asked, but only once: the token may be the cause.
  */
 static void
-take_reply(void)
+take_reply(CheckQueue *queue)
 {
-	TokenEntry *entry = running.entry;
+	TokenEntry *entry = queue->running;
 	MailboxState state;
 	AuthReply reply;
 	Bytes text;
 
 	if (entry == NULL ||
-		(state = mailbox_poll(MAILBOX_TOKENS, &text)) == MAILBOX_WAITING)
+		(state = mailbox_poll(queue->channel, &text)) == MAILBOX_WAITING)
 		return;
 	if (state == MAILBOX_LOST || !authmsg_decode_reply(text, &reply))
 		reply = (AuthReply) {.error = ERR_NOT_CHECKED};
 	/* A request that has joined meanwhile may ask for more than was sent. */
-	if ((state == MAILBOX_LOST && !running.is_repeated) ||
-		(reply.error != ERR_NONE && running.may_lag != entry->may_lag) ||
-		(reply.error == ERR_NONE && running.has_use != entry->has_use &&
+	if ((state == MAILBOX_LOST && !queue->is_repeated) ||
+		(reply.error != ERR_NONE && queue->may_lag != entry->may_lag) ||
+		(reply.error == ERR_NONE && queue->has_use != entry->has_use &&
 		 reply.identity.login_index != 0))
 	{
-		running.is_repeated |= state == MAILBOX_LOST;
-		send_check();
+		queue->is_repeated |= state == MAILBOX_LOST;
+		send_check(queue);
 		return;
 	}
-	note_result(entry, &reply);
-	mailbox_wipe(MAILBOX_TOKENS);
-	entry->is_checking = false;
-	running.entry = NULL;
-	set_timer(entry);
-	note_changed(entry);
+	queue->running = NULL;
+	entry->queue = NULL;
+	if (reply.error == ERR_ISSUER_NEEDED)
+		queue_check(entry, &issuer_checks);
+	else
+	{
+		entry->is_urgent = false;
+		note_result(entry, &reply);
+		set_timer(entry);
+		note_changed(entry);
+	}
+	mailbox_wipe(queue->channel);
 	sessiontoken_release(&entry->token);
-	start_next_check();
+	start_next_check(queue);
 }
 
 /* Apply the authenticator's reply to the entry. */
@@ -760,19 +839,30 @@ sweep(TokenList *list)
 
 	for (TokenEntry *entry = TAILQ_FIRST(list); entry != NULL; entry = next)
 	{
+		const bool has_issuer = entry->token.auth.issuer_generation != 0;
+
 		next = TAILQ_NEXT(entry, link);
 		if (entry->nrefs > 0)
 			(void) sessiontoken_state(&entry->token);
-		else if (entry != latest &&
-				 now_ms - entry->used_ms >= guc_auth_token_ttl * 1000)
+		else if (entry != latest && is_unused(entry, now_ms))
 		{
 			evict(entry);
 			continue;
 		}
 		if (entry->recheck_ms >= 0 && entry->recheck_ms <= now_ms)
-			queue_check(entry);
+			queue_check(entry, has_issuer ? &issuer_checks : &server_checks);
 		set_timer(entry);
 	}
+}
+
+/* Has a cached entry been idle for long, or since its issuer was last asked? */
+static bool
+is_unused(const TokenEntry *entry, int64_t now_ms)
+{
+	return now_ms - entry->used_ms >= guc_auth_token_ttl * 1000 ||
+		   (entry->token.auth.issuer_generation != 0 &&
+			entry->recheck_ms <= now_ms &&
+			entry->used_ms <= entry->accepted_ms);
 }
 
 /* Schedule a sweep for the next time at which the entry needs attention. */
@@ -788,7 +878,7 @@ set_timer(const TokenEntry *entry)
 
 	store_unpin();
 	/* The end of a check sets the timer again. */
-	if (entry->is_checking || entry->is_refused)
+	if (entry->queue != NULL || entry->is_refused)
 		return;
 	at_ms = clock_earlier(at_ms, entry->recheck_ms);
 	/* A time that has only just passed may have been missed by the caller. */

@@ -66,6 +66,8 @@ static bool is_overdue;
 static const uint8_t *find(uint32_t epoch, uint32_t level, Bytes prefix);
 static void fetch(const KvVersion *const *kvs, size_t n);
 static void put_request(const KvVersion *const *kvs, size_t n, Buf *request);
+static bool fetch_as_any(bool waits, Bytes items, const ValueScopes *scopes,
+						 int64_t until_ms);
 static bool fetch_as(SessionToken *token, Bytes items,
 					 const ValueScopes *scopes, int64_t until_ms);
 static Bytes call_authenticator(const SessionToken *token, Bytes items,
@@ -126,7 +128,6 @@ static void
 fetch(const KvVersion *const *kvs, size_t n)
 {
 	const int64_t until_ms = clock_monotonic_ms() + TIMEOUT_MS;
-	SessionToken *token = NULL;
 	ValueScopes scopes;
 	Buf request = {0};
 	Bytes reply;
@@ -146,17 +147,32 @@ fetch(const KvVersion *const *kvs, size_t n)
 	}
 	put_request(kvs, size_min(n, VALUEKEYS_MAX_BATCH), &request);
 	valuecipher_scopes(kvversion_key(kvs[0]), &scopes);
-	while (!fetch_as(token, buf_bytes(&request), &scopes, until_ms))
-	{
-		SessionToken *next =
-			sessiontoken_retain(sessiontoken_next_in_use(token));
-
-		sessiontoken_release(token);
-		if ((token = next) == NULL)
-			break;
-	}
-	sessiontoken_release(token);
+	if (!fetch_as(NULL, buf_bytes(&request), &scopes, until_ms) &&
+		!fetch_as_any(false, buf_bytes(&request), &scopes, until_ms))
+		(void) fetch_as_any(true, buf_bytes(&request), &scopes, until_ms);
 	buf_free(&request);
+}
+
+/* Try fetch_as() with each credential; with those in doubt only if waits. */
+static bool
+fetch_as_any(bool waits, Bytes items, const ValueScopes *scopes,
+			 int64_t until_ms)
+{
+	SessionToken *token = sessiontoken_retain(sessiontoken_next_in_use(NULL));
+	bool is_done = false;
+
+	while (token != NULL)
+	{
+		SessionToken *next;
+
+		if (waits || sessiontoken_state(token) != CREDENTIAL_IN_DOUBT)
+			is_done = fetch_as(token, items, scopes, until_ms);
+		next = is_done ? NULL :
+						 sessiontoken_retain(sessiontoken_next_in_use(token));
+		sessiontoken_release(token);
+		token = next;
+	}
+	return is_done;
 }
 
 /*

@@ -176,6 +176,8 @@ range_slice(Request *req)
 	}
 	if (!state->is_over)
 		return request_wait_until(req, 0, range_slice);
+	if (!request_may_send(req))
+		return wait_for_room(req);
 	error = count_rest(state);
 	if (error != ERR_NONE)
 		return request_fail(req, error);

@@ -23,7 +23,10 @@ SERVICE(SERVICE_LOGIN, MAILBOX_PASSWORDS, password, FOR_ANYONE)
 /* Hash a new password.  Storing the hash is a separate log operation. */
 SERVICE(SERVICE_HASH, MAILBOX_PASSWORDS, password, FOR_ANYONE)
 
-/* Validate a token, and issue a session authorization for its user. */
+/*
+ * Validate a token, and issue a session authorization for its user.  Fails with
+ * ERR_ISSUER_NEEDED if only SERVICE_ISSUER_TOKEN can decide.
+ */
 SERVICE(SERVICE_TOKEN, MAILBOX_TOKENS, check, FOR_ANYONE)
 /* The same, but ERR_NOT_CHECKED unless it is a valid token of the server. */
 SERVICE(SERVICE_TOKEN_IF_KNOWN, MAILBOX_TOKENS, check, FOR_ANYONE)
@@ -48,6 +51,9 @@ SERVICE(SERVICE_USAGE, MAILBOX_AUTHENTICATOR, usage, FOR_PAST_USER)
 SERVICE(SERVICE_AUDIT, MAILBOX_AUDIT, events, FOR_ANYONE)
 /* Record that the handshake has refused a certificate, which is unproved. */
 SERVICE(SERVICE_REFUSED_CERTIFICATE, MAILBOX_AUDIT, refused, FOR_ANYONE)
+
+/* As SERVICE_TOKEN, but ask the modules of the HBA rules if necessary. */
+SERVICE(SERVICE_ISSUER_TOKEN, MAILBOX_ISSUER_TOKENS, check, FOR_ANYONE)
 
 /* ---- served by the admin worker ---- */
 

@@ -41,8 +41,9 @@
  */
 typedef struct SessionAuth
 {
-	uint64_t check_generation; /* sessionauth_generation() before the check */
-	uint64_t roles_digest;	   /* sessionauth_roles_digest() before the check */
+	uint64_t check_generation;	/* sessionauth_generation() before the check */
+	uint64_t issuer_generation; /* if a module has accepted the token */
+	uint64_t roles_digest; /* sessionauth_roles_digest() before the check */
 	int64_t recheck_by_ms; /* CLOCK_MONOTONIC; modules must be asked by then */
 	int64_t grant_ends_s;  /* since 1970; the end that a module has set */
 	uint64_t jwt_key_id;   /* of the key that signed a JWT of the server */
@@ -62,6 +63,9 @@ extern void sessionauth_seal(int slot);
  * generation.  It grows with each reload and each sessionauth_invalidate_all().
  */
 extern uint64_t sessionauth_generation(uint64_t reload_generation);
+
+/* A number, never 0, that grows only with sessionauth_invalidate_all(). */
+extern uint64_t sessionauth_issuer_generation(void);
 
 /*
  * A number, never 0, that changes with the roles of a stored user.  For the

@@ -122,9 +122,15 @@ take_rules(void)
 	/* the postmaster has parsed the same text */
 	if (!published_get(PUBLISHED_HBA, &text))
 		elog_error("the HBA rules could not be read again");
+	else if (hba_is_installed(buf_bytes(&text)))
+		elog_debug("the HBA rules have not changed");
 	else if (!hba_install(buf_bytes(&text), error, sizeof(error)))
 		elog_error("the HBA rules stay as they were: %s", error);
 	else
+	{
 		serial++;
+		/* another module may now decide about a token */
+		sessionauth_invalidate_all();
+	}
 	buf_free(&text);
 }

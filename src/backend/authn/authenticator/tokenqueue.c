@@ -45,7 +45,7 @@ static void drop_abandoned(void);
 static void destroy(QueuedToken *token);
 
 /*
- * Like mailbox_next() for MAILBOX_TOKENS and MAILBOX_AUTHENTICATOR, but in a
+ * Like mailbox_next() for the three channels below, but in a
  * fair order.  Also returns false at the end of a time slice; the next call
  * begins a new one.
  */
@@ -64,6 +64,8 @@ tokenqueue_next(MailboxChannel *channel, MailboxRequest *request)
 	}
 	while (mailbox_next(MAILBOX_TOKENS, request))
 		enqueue(MAILBOX_TOKENS, request);
+	while (mailbox_next(MAILBOX_ISSUER_TOKENS, request))
+		enqueue(MAILBOX_ISSUER_TOKENS, request);
 	while (mailbox_next(MAILBOX_AUTHENTICATOR, request))
 		enqueue(MAILBOX_AUTHENTICATOR, request);
 	if (tokenqueue_is_empty() || clock_monotonic_us() >= slice_end_us)

@@ -13,10 +13,11 @@
  * sends SERVICE_TOKEN_IF_KNOWN, which refuses nothing, and repeats its request
  * after a read barrier (request/authbarrier.c).
  *
- * A token that is not the server's own may be one of another issuer.  The
- * modules that the rules name are called in their order, until one does not
- * return "not mine".  The rule counts only if it is also the first one for the
- * user whom the module names.
+ * A token that is not the server's own may be one of another issuer.  Its check
+ * can be slow, so the backend must request it separately
+ * (SERVICE_ISSUER_TOKEN).  The modules that the rules name are called in their
+ * order, until one does not return "not mine".  The rule counts only if it is
+ * also the first one for the user whom the module names.
  *
  * Then the modules of the setting `modules` may give the user a policy.  They
  * also get the user of a connection without a token (SERVICE_CONNECTION_USER).
@@ -24,6 +25,7 @@
  * Nothing is kept after the reply.  When a session authorization is stale, its
  * backend asks again and the same steps run.  For a token of the server, the
  * old record then replaces the lookup, because the token may have expired.
+ * It also stands in for another issuer while nothing that concerns it changes.
  *
  * EXPLAIN ACCESS.  The user whom the console names takes the same steps as the
  * user of a token.  The result is only a text: the backend gets no session
@@ -72,12 +74,13 @@ typedef struct TokenWork
 	AuthRequester requester;
 	HbaOrigin origin;
 	MemContext *mcx;
-	Bytes request;			   /* as it was encoded; in mcx */
-	ServiceRequest service;	   /* borrows from it */
-	uint64_t check_generation; /* sessionauth_generation() at the start */
-	uint64_t begun_serial;	   /* authconfig_hba_serial() at the start */
-	AuthReply reply;		   /* its texts are in mcx */
-	ExplainReply explanation;  /* SERVICE_EXPLAIN; its texts are in mcx */
+	Bytes request;				/* as it was encoded; in mcx */
+	ServiceRequest service;		/* borrows from it */
+	uint64_t check_generation;	/* sessionauth_generation() at the start */
+	uint64_t issuer_generation; /* likewise */
+	uint64_t begun_serial;		/* authconfig_hba_serial() at the start */
+	AuthReply reply;			/* its texts are in mcx */
+	ExplainReply explanation;	/* SERVICE_EXPLAIN; its texts are in mcx */
 	const HbaRule *rule; /* the one whose module is called as the issuer */
 
 	/* the modules that may add a policy */
@@ -96,6 +99,7 @@ static void begin_work(const AuthRequester *requester, Bytes request);
 static void check_credential(TokenWork *work, const StoreVersion *v);
 static bool find_user(const TokenWork *work, const StoreVersion *v,
 					  AuthReply *reply);
+static bool issuer_still_permits(const TokenWork *work, const StoreVersion *v);
 static bool is_renewal(const TokenWork *work);
 static void renew(const ServiceRequest *old, const StoreVersion *v,
 				  AuthReply *reply);
@@ -129,6 +133,7 @@ void
 validate_begin(void)
 {
 	mailbox_serve(MAILBOX_TOKENS);
+	mailbox_serve(MAILBOX_ISSUER_TOKENS);
 	mailbox_serve(MAILBOX_AUTHENTICATOR);
 	mailbox_serve(MAILBOX_VALUE_KEYS);
 }
@@ -167,6 +172,7 @@ serve(const AuthRequester *requester, const ServiceRequest *service, Bytes text)
 	{
 		case SERVICE_TOKEN:
 		case SERVICE_TOKEN_IF_KNOWN:
+		case SERVICE_ISSUER_TOKEN:
 		case SERVICE_CONNECTION_USER:
 		case SERVICE_EXPLAIN:
 			begin_work(requester, text);
@@ -356,6 +362,7 @@ begin_work(const AuthRequester *requester, Bytes request)
 	work->origin = connauth_origin(requester->slot);
 	work->check_generation =
 		sessionauth_generation(auxprocess_reload_generation());
+	work->issuer_generation = sessionauth_issuer_generation();
 	work->begun_serial = authconfig_hba_serial();
 	work->mcx = mcx_create(NULL, "token");
 	work->request = mcx_bytes_dup(work->mcx, request);
@@ -382,10 +389,22 @@ check_credential(TokenWork *work, const StoreVersion *v)
 	AuthReply *reply = &work->reply;
 	const SimpleToken *simple;
 
+	if (work->service.kind == SERVICE_TOKEN && issuer_still_permits(work, v))
+	{
+		reply->identity = work->service.identity;
+		reply->auth = work->service.auth;
+		bind_to_roles(work, v);
+		call_next_policy(work);
+		return;
+	}
 	if (!find_user(work, v, reply))
 	{
-		call_next_issuer(work);
-		return;
+		if (work->service.kind == SERVICE_ISSUER_TOKEN)
+		{
+			call_next_issuer(work);
+			return;
+		}
+		reply->error = ERR_ISSUER_NEEDED;
 	}
 	if (reply->error == ERR_NONE && reply->identity.kind != IDENTITY_CN &&
 		!hba_permits_token(v, &work->origin, &reply->identity))
@@ -452,6 +471,22 @@ find_user(const TokenWork *work, const StoreVersion *v, AuthReply *reply)
 		   !hba_uses_method(HBA_MODULE);
 }
 
+/*
+ * Is the old record for another issuer's token stale only because of a reload
+ * that has left the HBA rules alone?  Asking the issuer again would flood it,
+ * and would turn a reload during its outage into one of ours.
+ */
+static bool
+issuer_still_permits(const TokenWork *work, const StoreVersion *v)
+{
+	const Identity *identity = &work->service.identity;
+	SessionAuth auth = work->service.auth;
+
+	auth.check_generation = sessionauth_generation(control_reload_generation());
+	return auth.issuer_generation == work->issuer_generation &&
+		   is_renewal(work) && !sessionauth_is_stale(v, identity, &auth);
+}
+
 /* Does the request contain an earlier session authorization? */
 static bool
 is_renewal(const TokenWork *work)
@@ -483,7 +518,8 @@ renew(const ServiceRequest *old, const StoreVersion *v, AuthReply *reply)
 		.idle_ms = has_expired ? 0 : left_ms,
 	};
 	reply->identity.policy = BYTES_EMPTY;
-	if (!token_is_valid(v, &old->identity, NULL) ||
+	/* AUTH DISABLE invalidates simple tokens, but interrupts nobody. */
+	if ((v->auth_enabled && !token_is_valid(v, &old->identity, NULL)) ||
 		(is_jwt &&
 		 !token_jwt_has_key(authconfig_jwt(), old->auth.jwt_key_id)) ||
 		(has_expired && guc_token_expiry_ends_streams))
@@ -595,6 +631,7 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	work->reply = (AuthReply) {
 		.error = error == ERR_NONE ? ERR_NONE : ERR_INVALID_AUTH_TOKEN,
 		.identity = identity_copy(work->mcx, &identity),
+		.auth.issuer_generation = work->issuer_generation,
 		.auth.grant_ends_s = response->expires_s,
 	};
 	bind_to_roles(work, v);
@@ -868,7 +905,8 @@ send_token_reply(TokenWork *work)
 		*reply = (AuthReply) {.error = ERR_INVALID_AUTH_TOKEN};
 	if (reply->error != ERR_NONE)
 	{
-		if (reply->error != ERR_NOT_CHECKED && is_renewal(work))
+		if (reply->error != ERR_NOT_CHECKED &&
+			reply->error != ERR_ISSUER_NEEDED && is_renewal(work))
 			elog_info("a token of user %.*s is no longer valid",
 					  (int) earlier.len, earlier.data);
 		authreply_send(
@@ -876,7 +914,8 @@ send_token_reply(TokenWork *work)
 		return;
 	}
 	auth->check_generation = work->check_generation;
-	if (work->has_modules)
+	/* only the issuer itself can extend the deadline of its token */
+	if (work->has_modules && auth->recheck_by_ms == 0)
 		auth->recheck_by_ms =
 			clock_monotonic_ms() +
 			SESSIONAUTH_RECHECK_INTERVALS * 1000 *

@@ -26,6 +26,7 @@ typedef struct RoleLookup
 static const Hba *current;
 static bool names_roles;
 static const char *modules_text = "";
+static Bytes current_text; /* as given to hba_install() */
 static Bytes maps_text;
 static HbaModule *hooks;
 static uint32_t nhooks;
@@ -80,6 +81,7 @@ hba_install(Bytes text, char *error, size_t error_size)
 		mcx_destroy(current_mcx);
 		current_mcx = mcx;
 		current = fresh;
+		current_text = mcx_bytes_dup(mcx, text);
 		names_roles = fresh != NULL && hba_names_roles(fresh);
 		modules_text = fresh_text;
 		maps_text = mcx_bytes_dup(mcx, maps);
@@ -89,6 +91,13 @@ hba_install(Bytes text, char *error, size_t error_size)
 	}
 	mcx_destroy(mcx);
 	return false;
+}
+
+/* Compare a text with that of the rules in force. */
+bool
+hba_is_installed(Bytes text)
+{
+	return bytes_equal(text, current_text);
 }
 
 void

@@ -33,6 +33,9 @@ extern void hba_encode_files(bool has_rules, Bytes rules, Bytes maps,
  */
 extern bool hba_install(Bytes text, char *error, size_t error_size);
 
+/* Would hba_install() of this text change nothing? */
+extern bool hba_is_installed(Bytes text);
+
 /*
  * Backend: the rules of this process are those of this reload generation
  * (storage/ipc/control.h).

@@ -34,6 +34,7 @@ typedef enum MailboxChannel
 	MAILBOX_MEMBERS, /* the raft worker passes them to other members */
 	MAILBOX_VALUE_KEYS,
 	MAILBOX_AUTHENTICATOR, /* its other services */
+	MAILBOX_ISSUER_TOKENS, /* may wait for the service behind a module */
 	MAILBOX_CHANNELS
 } MailboxChannel;
 

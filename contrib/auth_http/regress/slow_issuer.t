@@ -1,0 +1,86 @@
+#!/usr/bin/python3
+# build: asan
+"""Several users share a connection, as behind a proxy, while the service that checks some of their tokens hangs."""
+import concurrent.futures
+import json
+import os
+import sys
+import threading
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '../../../regress', directory) for directory in ('lib', 'fault')]
+import claviger
+import clusterauth
+from cluster import Cluster, call
+from clusterauth import BAD_TOKEN, outcome, told
+from modulehost import write
+from watching import Stream
+from webservice import Service
+
+TAP = claviger.Tap()
+
+
+class Issuer:
+    """Accepts the tokens that begin with "good", but answers only while .is_up is set."""
+
+    def __init__(self):
+        self.is_up = threading.Event()
+        self.is_up.set()
+        self.asked = []
+
+    def __call__(self, handler, body):
+        token = json.loads(body)['token']
+        self.asked.append(token)
+        self.is_up.wait(120)
+        return (200, json.dumps({'user': token, 'roles': ['root']})) if token.startswith('good') else (403, '')
+
+
+def watch(client):
+    stream = Stream(client)
+    assert stream.create(key=b'k').created
+    return stream
+
+
+def put(client, value):
+    return outcome(lambda: call(client, 'KV/Put', key=b'k', value=value, prev_kv=True))
+
+
+def reload(member):
+    status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', member.data)
+    assert status == 0, output
+
+
+def main():
+    issuer = Issuer()
+    rules = 'local all password\nhost root,ann all password\nhost all all auth_http url=%s timeout_ms=60000\n' % Service(issuer, None).url
+    cluster = Cluster(1, ['--hba-file=' + write('rules', rules), '--module-timeout=100s'], kind=clusterauth.Member).start()
+    cluster.enable_auth()
+    member = cluster[0]
+    ann = claviger.Client(member, token=member.add_user('ann'))
+    guest = ann.with_token('good-token-of-a-guest')
+    watches = [watch(ann), watch(guest)]
+
+    issuer.is_up.clear()
+    stranger = concurrent.futures.ThreadPoolExecutor().submit(put, ann.with_token('token-of-a-stranger'), b'')
+    assert claviger.wait_until(lambda: 'token-of-a-stranger' in issuer.asked)
+    TAP.equal([put(ann.with_token(member.login('ann', 'ann')), b'1'), *map(told, watches)], [None, '1', '1'],
+              "a new token of the server does not wait for the check of a stranger's token")
+    reload(member)
+    TAP.equal([put(guest, b'2'), *map(told, watches)], [None, '2', '2'], 'a reload with the same rules does not need the issuer')
+
+    write('rules', 'host nobody all reject\n' + rules)
+    reload(member)
+    TAP.equal([put(ann, b'3'), told(watches[0]), watches[1].answers.empty()], [None, '3', True],
+              "with new rules only the issuer's tokens wait for it")
+    issuer.is_up.set()
+    TAP.equal(told(watches[1]), '3', 'and they lose nothing')
+    TAP.ok(stranger.result() in (BAD_TOKEN, 'request timed out'), 'the stranger is refused')
+
+    member.ask('AUTH DISABLE')
+    reload(member)
+    TAP.equal([put(ann.with_token(None), b'4'), *map(told, watches)], [None, '4', '4'], 'with authentication off, a reload ends no watch')
+    member.kill9()
+    TAP.done()
+
+
+main()
