@@ -13,6 +13,7 @@ CATCH_UP_SECONDS = 1
 Event = P['mvccpb'].Event
 PERMISSION = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
 EMPTY_RANGE = 'mvcc: watcher range is empty'
+WITHDRAWN = ('UNAVAILABLE', 'claviger: the token is no longer valid, log in again')
 REVOKED = (PERMISSION, 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token',
            'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
            'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old')
@@ -42,6 +43,7 @@ class Run:
         self.ahead = {}             # lease that only etcd has renewed: by how many seconds at most
         self.owners = {}            # lease: the identity that has granted it with authentication on
         self.counts = {}            # (method, code): how often
+        self.withdrawn = set()      # numbers of streams
         self.requests_of = {}       # (stream, id): the create request
         self.compacted_of = {}      # (stream, id): the compacted revision at its creation
 
@@ -139,7 +141,19 @@ class Run:
     def step_watch(self, step):
         kind = step.message.WhichOneof('request_union')
         streams = self.streams(step.stream, step.identity)
-        return getattr(self, 'watch_' + kind)(step, streams)
+        if self.is_withdrawn(step.stream):
+            return None
+        found = getattr(self, 'watch_' + kind)(step, streams)
+        return None if self.is_withdrawn(step.stream) else found
+
+    def is_withdrawn(self, number):
+        """Has Claviger ended the stream because of its token?  Then it must also refuse a read with that token."""
+        stream = self.pair.claviger.streams[number]
+        if (number not in self.withdrawn and stream.snapshot()[1] == WITHDRAWN
+                and self.read_as(stream, E.WatchCreateRequest()).code == 'UNAUTHENTICATED'):
+            self.withdrawn.add(number)
+            self.known['watch-revoked'].seen += 1
+        return number in self.withdrawn
 
     def watch_create_request(self, step, streams):
         before = [sum(r.created for r in stream.snapshot()[0]) for stream in streams]
@@ -227,7 +241,7 @@ class Run:
             for id, log in compare.watch_logs(stream.snapshot()[0])[0].items():
                 if id not in (-1, compare.REFUSED) and not any(e[0] == 'canceled' for e in log):
                     found.append((number, id))
-        return found
+        return [at for at in found if not self.is_withdrawn(at[0])]
 
     def steady_watches(self):
         """Those of them that no compaction can end."""
@@ -257,6 +271,8 @@ class Run:
         etcd, claviger = self.pair.sides
         for number in etcd.streams:
             (a, a_end), (b, b_end) = etcd.streams[number].snapshot(), claviger.streams[number].snapshot()
+            if self.is_withdrawn(number):
+                continue
             if a_end != b_end:
                 return ['stream %d: %s' % (number, end or 'open') for end in (a_end, b_end)]
             (a_logs, a_broken), (b_logs, b_broken) = compare.watch_logs(a), compare.watch_logs(b)
