@@ -101,7 +101,8 @@ static void
 check(const SessionToken *old, Bytes token)
 {
 	const AuthReply reply = call_service(&(ServiceRequest) {
-		.kind = token.len > 0 ? SERVICE_ISSUER_TOKEN : SERVICE_TOKEN,
+		.kind = old->identity.kind == IDENTITY_NONE ? SERVICE_ISSUER_TOKEN :
+													  SERVICE_TOKEN,
 		.identity = old->identity,
 		.auth = old->auth,
 		.check.credential = token,

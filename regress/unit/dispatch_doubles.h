@@ -1212,6 +1212,11 @@ permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 }
 
 void
+watch_recheck_now(void)
+{
+}
+
+void
 watch_recheck_by(int64_t realtime_ms)
 {
 }

@@ -9,6 +9,7 @@ import sys
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
 import releases
+import watching
 import web
 from cluster import Cluster
 from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
@@ -113,6 +114,16 @@ def test_evicted(m1, m2):
     watch.close()
 
 
+def test_retrying_watcher(member):
+    client = claviger.Client(member, token='invalid')
+    streams = [watching.Stream(client) for _ in range(17)]
+    reasons = {stream.create(key=b'k').cancel_reason.endswith('invalid auth token') for stream in streams[:-1]}
+    streams[-1].send(create_request=watching.E.WatchCreateRequest(key=b'k'))
+    TAP.equal((reasons, streams[-1].ended()[1]), ({True}, 'etcdserver: invalid auth token'),
+              'a client that retries with an invalid token cannot leave ever more streams open')
+    client.close()
+
+
 def test_flood(cluster, member):
     watch = member.watch(KINDS['simple'](member))
     client = web.Client(member.web_port)
@@ -193,6 +204,7 @@ def main():
     base = set_up(cluster)[0].save(cluster.token)
     withdrawn = test_withdrawal(cluster, *cluster)
     test_evicted(cluster[0], cluster[1])
+    test_retrying_watcher(cluster[0])
     withdrawn += test_flood(cluster, cluster[0])
     test_histories(cluster, withdrawn, base)
     test_upgrade()

@@ -458,8 +458,21 @@ test_changed_identity(void **state)
 	accept_as(promoted, (SessionAuth) {0});
 	assert_error(token->error, ERR_TOKEN_REVOKED);
 	assert_true(identity_equal(&token->identity, &eve));
+	assert_state(token, WITHDRAWN);
+	assert_ptr_equal(acquire("t"), token->successor);
+	sessiontoken_release(token);
+	work();
+	token = sessiontoken_next_in_use(NULL);
+	assert_true(identity_equal(&token->identity, &promoted));
+	assert_true(sessiontoken_can_act(token));
+
+	/* another user does not inherit the running requests */
+	promoted.user = B("mallory");
+	sessionauth_invalidate_all();
+	work();
+	accept_as(promoted, (SessionAuth) {0});
+	assert_null(token->successor);
 	expect_withdrawal(token, "t");
-	sessiontoken_release(accepted("t", promoted, (SessionAuth) {0}));
 }
 
 /* A caller that blocks is served before those that wait in the queue. */

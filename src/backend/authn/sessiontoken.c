@@ -151,6 +151,7 @@ static void start_next_check(CheckQueue *queue);
 static void send_check(CheckQueue *queue);
 static void take_reply(CheckQueue *queue);
 static void note_result(TokenEntry *entry, const AuthReply *reply);
+static void add_successor(TokenEntry *entry, const AuthReply *reply);
 static void note_no_result(TokenEntry *entry);
 static void sweep(TokenList *list);
 static bool is_unused(const TokenEntry *entry, int64_t now_ms);
@@ -614,6 +615,7 @@ evict(TokenEntry *entry)
 	secret_wipe(entry->text, entry->len);
 	buf_free(&entry->token.sources);
 	free(entry->identity_text);
+	sessiontoken_release(entry->token.successor);
 	free(entry);
 }
 
@@ -794,8 +796,35 @@ note_result(TokenEntry *entry, const AuthReply *reply)
 		note_no_result(entry);
 	else
 		entry->is_refused = true;
+	if (token->error == ERR_TOKEN_REVOKED)
+		add_successor(entry, reply);
 	if (entry->is_refused)
 		unindex(entry);
+}
+
+/* Make an entry for the reply, if it changes only what modules permit. */
+static void
+add_successor(TokenEntry *entry, const AuthReply *reply)
+{
+	const Bytes text = bytes_make(entry->text, entry->len);
+	Identity updated = entry->token.identity;
+	TokenEntry *successor;
+
+	Assert(entry->is_refused && entry->token.successor == NULL);
+	updated.roles = reply->identity.roles;
+	updated.policy = reply->identity.policy;
+	if (!entry->is_indexed || !identity_equal(&updated, &reply->identity))
+		return;
+	unindex(entry);
+	successor = create(&(Credentials) {
+		.has_token = entry->has_token, .token = text, .common_name = text});
+	successor->had_user = entry->had_user;
+	successor->used_ms = entry->used_ms;
+	note_result(successor, reply);
+	set_timer(successor);
+	entry->token.successor = &successor->token;
+	if (latest == NULL)
+		latest = successor;
 }
 
 /*

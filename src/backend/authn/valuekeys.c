@@ -202,7 +202,8 @@ fetch_as(SessionToken *token, Bytes items, const ValueScopes *scopes,
 		/* after a timeout, the request is still sent to detect a stall */
 		if (is_stale && !sessiontoken_await_check(token, until_ms) &&
 			!sessiontoken_is_checking(token))
-			return false;
+			return token->successor != NULL &&
+				   fetch_as(token->successor, items, scopes, until_ms);
 		reply = call_authenticator(sender, items, until_ms);
 		is_stale =
 			token != NULL && reply.len == 1 && reply.data[0] == VALUEKEYS_STALE;

@@ -54,6 +54,12 @@
 /* encoded events are kept for the next watch if there are no more than this */
 #define SAME_EVENTS 64
 #define REFUSED_ID (-1)
+/*
+ * As in etcd, a stream stays open after a refusal.  But if the token is
+ * invalid, etcd's client 3.4 opens another stream without closing this one, and
+ * would use up all streams of a connection that a proxy shares among its users.
+ */
+#define MAX_USELESS_STREAMS 16
 
 /* WatchResponse, mvccpb.Event */
 enum
@@ -105,12 +111,14 @@ typedef struct WatchStream
 	bool wants_progress; /* the client has asked for progress */
 	bool wants_notify;	 /* periodic progress is due */
 	bool is_waiting;	 /* is in the list `waiting` */
+	bool is_useless;	 /* its token was invalid from the start */
 	LIST_ENTRY(WatchStream) waiting_link;
 } WatchStream;
 
 /* streams that send progress after the watcher group's next iteration */
 static LIST_HEAD(, WatchStream) waiting;
 static size_t total_bytes;
+static uint32_t nuseless; /* streams with is_useless */
 
 static ReqResult on_message(Request *req, const void *message);
 static ReqResult on_half_close(Request *req);
@@ -227,6 +235,7 @@ stream_free(void *arg)
 	WatchStream *stream = arg;
 
 	stream_stop_watches(stream);
+	nuseless -= stream->is_useless;
 	free(stream->buckets);
 }
 
@@ -303,6 +312,13 @@ check_create(WatchStream *stream, const StoreVersion *v,
 	/* A refusal is final for the client, but it resumes a stream that fails. */
 	if (error != ERR_NONE && err_info(error)->grpc_code == GRPC_UNAVAILABLE)
 		(void) request_fail(req, error);
+	if (error == ERR_INVALID_AUTH_TOKEN && !req->auth.was_permitted &&
+		!stream->is_useless)
+	{
+		stream->is_useless = true;
+		if (++nuseless > MAX_USELESS_STREAMS)
+			(void) request_fail(req, error);
+	}
 	if (error != ERR_NONE)
 		return reason_of(error);
 	if (params->start_revision < 0)

@@ -115,6 +115,33 @@ identify_set_token(Request *req, SessionToken *token)
 		LIST_INSERT_HEAD(&token->requests, req, auth.token_link);
 }
 
+/*
+ * A snapshot or a RangeStream is authorized only once, so it stays behind and
+ * ends.  Everything else is authorized again before it has a further effect.
+ */
+bool
+identify_move_to_successor(Request *req)
+{
+	const bool had_identity = req->auth.identity.kind != IDENTITY_NONE;
+	SessionToken *token = req->auth.token;
+
+	if (token->successor == NULL ||
+		(req->auth.was_permitted && req->rpc->kind == RPC_SERVER_STREAM &&
+		 (req->rpc->flags & RPC_FLAG_ENDLESS) == 0))
+		return false;
+	while (token->successor != NULL)
+		token = token->successor;
+	identify_set_token(req, sessiontoken_retain(token));
+	if (had_identity)
+	{
+		req->auth.identity = token->identity;
+		pending_update_identity(req);
+		watch_recheck_now();
+		watch_go_on(req->handler.state);
+	}
+	return true;
+}
+
 /* Continue a request that waits in request_identify(), if it has its result. */
 void
 identify_end_wait(Request *req, CredentialState state)
@@ -301,6 +328,8 @@ look_up(Request *req, const StoreVersion *v)
 	}
 	if (!identify_is_lasting(req))
 		identify_set_token(req, sessiontoken_acquire(&credentials));
+	else
+		(void) identify_move_to_successor(req);
 	state = sessiontoken_state(req->auth.token);
 	if (state == CREDENTIAL_WITHDRAWN)
 		set_result(req, identify_is_lasting(req) ? ERR_TOKEN_REVOKED :
@@ -315,13 +344,16 @@ look_up(Request *req, const StoreVersion *v)
 /*
  * May a request, or the next message of a stream, start in this state?  An open
  * keepalive stream outlives its token like a watch, because many clients would
- * otherwise lose their leases.
+ * otherwise lose their leases.  Some open a stream for each keepalive, so a JWT
+ * also stays good for that on the connection where it was accepted.
  */
 static bool
 may_start(const Request *req, CredentialState state)
 {
 	return state == CREDENTIAL_VALID ||
-		   (state == CREDENTIAL_EXPIRED && identify_is_lasting(req) &&
+		   (state == CREDENTIAL_EXPIRED &&
+			(identify_is_lasting(req) ||
+			 req->auth.token->auth.jwt_key_id != 0) &&
 			req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE);
 }
 

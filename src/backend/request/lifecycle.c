@@ -365,6 +365,8 @@ follow_request(Request *req, CredentialState state)
 {
 	if (req->state == REQ_FINISHED || req->audit.delays_response)
 		return;
+	if (identify_move_to_successor(req))
+		state = sessiontoken_state(req->auth.token);
 	if (state == CREDENTIAL_WITHDRAWN && identify_is_lasting(req))
 	{
 		pending_give_up(req);

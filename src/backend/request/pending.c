@@ -30,6 +30,7 @@
 
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -48,6 +49,8 @@ typedef struct RecordCopy
 
 typedef LIST_HEAD(RequestList, Request) RequestList;
 
+/* of SUBMIT_AUTHORIZED: the session authorization, and the inner kind */
+#define AUTH_HEAD_BYTES (sizeof(SessionAuth) + 1)
 #define NBUCKETS RING_MAX_OUTSTANDING /* power of two */
 
 static RequestList buckets[NBUCKETS];
@@ -112,6 +115,45 @@ pending_submit_again(Request *req, ErrCode error)
 	req->pending.ring_id = 0;
 	enqueue_record(record);
 	return true;
+}
+
+/* Each payload is a log operation, or begins with the identity. */
+void
+pending_update_identity(Request *req)
+{
+	const bool is_unsent = pending_is_unsent(req);
+	RecordCopy *old = req->pending.record;
+	Buf payload = {0};
+	Bytes rest;
+	LogOp op;
+
+	if (old == NULL || old->kind != SUBMIT_AUTHORIZED)
+		return;
+	rest =
+		bytes_make(old->payload + AUTH_HEAD_BYTES, old->len - AUTH_HEAD_BYTES);
+	if (req->pending.ring_kind != SUBMIT_LOGOP &&
+		identity_decode(&rest, &op.identity))
+	{
+		identity_encode(&req->auth.identity, &payload);
+		buf_append(&payload, rest.data, rest.len);
+	}
+	else if (logop_decode(rest, &op, req->mcx))
+	{
+		op.identity = req->auth.identity;
+		logop_encode(&op, &payload);
+	}
+	else
+		elog_fatal("a submission has changed in memory");
+	req->pending.record = copy_record(req, true, buf_bytes(&payload));
+	if (is_unsent)
+	{
+		dequeue_record(old);
+		enqueue_record(req->pending.record);
+	}
+	secret_wipe(old->payload, old->len);
+	free(old);
+	secret_wipe(payload.data, payload.len);
+	buf_free(&payload);
 }
 
 /* A record that waits for its credential does not hold up those of others. */
@@ -277,7 +319,7 @@ pending_has_cleanup(void)
 static RecordCopy *
 copy_record(Request *req, bool names_user, Bytes payload)
 {
-	const size_t head_bytes = names_user ? sizeof(SessionAuth) + 1 : 0;
+	const size_t head_bytes = names_user ? AUTH_HEAD_BYTES : 0;
 	RecordCopy *record = xmalloc(sizeof(*record) + head_bytes + payload.len);
 
 	record->req = req;

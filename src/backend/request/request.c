@@ -251,8 +251,11 @@ take_base_index(Request *req)
 static ReqResult
 submit_auth_change(Request *req)
 {
-	const AuthChange *change = req->wait.auth_change;
+	AuthChange *change = req->wait.auth_change;
 
+	/* the request may have moved to a successor of its credential */
+	if (req->auth.token != NULL)
+		change->op.identity = req->auth.identity;
 	if (change->ndropped > 0 && has_unread_input)
 		return change->on_completion(
 			req, &(Completion) {.error = ERR_PROPOSAL_DROPPED});

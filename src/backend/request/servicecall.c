@@ -45,6 +45,7 @@ typedef struct ServiceCall
 	Buf text;			 /* the encoded ServiceRequest */
 	SessionToken *token; /* a reference; NULL: the call names no user */
 	bool was_stale;		 /* the service has refused its session authorization */
+	bool is_repeated;	 /* an authenticator has died with it */
 	bool is_background;	 /* it never had a request */
 } ServiceCall;
 
@@ -165,6 +166,13 @@ take_reply(MailboxChannel channel, MailboxState state, Bytes text)
 	if (first->was_stale &&
 		sessiontoken_state(first->token) == CREDENTIAL_WITHDRAWN)
 		reply.error = ERR_INVALID_AUTH_TOKEN;
+	/* Ask the next authenticator, but only once: the call may be the cause. */
+	if (state == MAILBOX_LOST && !first->is_repeated &&
+		(channel == MAILBOX_PASSWORDS || channel == MAILBOX_AUTHENTICATOR))
+	{
+		first->is_repeated = true;
+		is_done = false;
+	}
 	if (is_done)
 		(void) remove_first(queue);
 	send_first(channel);

@@ -63,6 +63,12 @@ typedef struct SessionToken
 	ErrCode error;
 	Buf sources; /* of the policy or of that error (common/policy.h) */
 
+	/*
+	 * That new entry, if only the roles or the policy differ, so that running
+	 * requests can move there; else NULL.  This entry holds a reference.
+	 */
+	struct SessionToken *successor;
+
 	LIST_HEAD(, Request) requests; /* belongs to request/identify.c */
 } SessionToken;
 

@@ -29,6 +29,10 @@ extern void pending_submit_ring(Request *req, SubmitKind kind, Bytes payload);
  * return the request's record to the queue.  Returns false otherwise.
  */
 extern bool pending_submit_again(Request *req, ErrCode error);
+
+/* The request's identity has changed: put it into the record, if there is one.
+ */
+extern void pending_update_identity(Request *req);
 extern bool pending_is_unsent(const Request *req);
 
 /*

@@ -31,6 +31,9 @@ extern void request_make_response(Request *req);
  */
 extern void request_settle(Request *req, ReqResult result);
 
+/* Switch to the successor of the request's credential; false if it cannot. */
+extern bool identify_move_to_successor(Request *req);
+
 /* The credential that the request waits for has changed to this state. */
 extern void identify_end_wait(Request *req, CredentialState state);
 

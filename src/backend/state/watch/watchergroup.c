@@ -242,6 +242,13 @@ watch_recheck_by(int64_t realtime_ms)
 		group.recheck_ms = realtime_ms;
 }
 
+/* Set a time that has passed, whatever the clock does. */
+void
+watch_recheck_now(void)
+{
+	group.recheck_ms = 1;
+}
+
 int64_t
 watch_next_work_ms(void)
 {

@@ -134,6 +134,8 @@ extern void watch_set_iteration_end(void (*fn)(const StoreVersion *v));
  * need.
  */
 extern void watch_recheck_by(int64_t realtime_ms);
+/* The same before the next event. */
+extern void watch_recheck_now(void);
 
 /* ---- for the backend's loop ---- */
 
