@@ -129,11 +129,31 @@ def pause(seconds):
     yield 'neither a pause nor idleness is a stall', server.pids() == old and not server.has_logged('makes no progress')
 
 
+def full_pipe(name):
+    reader, writer = os.pipe()
+    pipe = '/proc/%d/fd/%d' % (os.getpid(), writer)
+    server = claviger.Server()
+    del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
+    command = ['sh', '-c', 'exec "$@" 2>' + pipe, 'sh'] + server.command()
+    server.command = lambda: command
+    server.start()
+    pid = claviger.wait_until(lambda: claviger.auxiliary(server, name[:10]))
+    with open(pipe, 'wb', buffering=0) as filler:
+        os.set_blocking(filler.fileno(), False)
+        while filler.write(b'x'):
+            pass
+    os.kill(pid, signal.SIGSTOP)
+    yield 'the postmaster works while nobody reads its log', wait(lambda: claviger.auxiliary(server, name[:10]) not in (None, pid))
+    server.kill9()
+    os.close(reader)
+    os.close(writer)
+
+
 def main():
     claviger.make_certificates(claviger._tmp)
     TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'all processes are listed')
     scenes = [(probes, name) for name in IS_ESSENTIAL]
-    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (pause, 6)]
+    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (pause, 6), (full_pipe, 'authenticator')]
     with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
         for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
             for what, is_ok in results:

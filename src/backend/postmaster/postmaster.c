@@ -213,6 +213,7 @@ PostmasterMain(void)
 	char error[1024];
 
 	elog_set_process_name("postmaster");
+	elog_drop_when_blocked();
 	umask(0077);
 	signal(SIGPIPE, SIG_IGN);
 	sigemptyset(&handled_signals);

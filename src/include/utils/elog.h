@@ -56,6 +56,12 @@ extern void elog_set_format(LogFormat format);
 extern void elog_set_process_name(const char *name);
 
 /*
+ * From now on this process, but not its children, drops the lines for an output
+ * whose reader has stopped reading.  Only for a process with a single thread.
+ */
+extern void elog_drop_when_blocked(void);
+
+/*
  * Append log lines to fd from now on (default 2).  The caller keeps the
  * descriptor open.
  */

@@ -13,6 +13,7 @@
 
 /* system */
 #include <fcntl.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <sys/stat.h>
 #include <syslog.h>
@@ -28,6 +29,8 @@
 #define MAX_OUTPUTS 8
 #define MAX_HELD 200
 #define COPIES_PER_ITERATION 1000
+/* a reader that takes nothing for so long has stopped reading */
+#define BLOCKED_MS 200
 #define OPEN_FLAGS (O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC)
 
 typedef struct LogOutput
@@ -37,6 +40,7 @@ typedef struct LogOutput
 	bool is_journal;   /* gets priorities */
 	bool is_piped;	   /* its lines go into the pipe; no fd */
 	bool was_terminal; /* if is_piped */
+	bool is_blocked;   /* its last line was dropped */
 } LogOutput;
 
 /* priorities of syslog, which the journal uses */
@@ -52,6 +56,7 @@ static _Atomic LogFormat format = LOG_FORMAT_CONSOLE;
 static const char *process_name = "claviger";
 static LogOutput outputs[MAX_OUTPUTS] = {{.fd = STDERR_FILENO}};
 static int noutputs = 1;
+static pid_t dropping_pid; /* see elog_drop_when_blocked() */
 
 /* between elog_hold() and elog_release() */
 static bool is_holding;
@@ -63,6 +68,7 @@ static ElogObserver observer;
 static void log_event(const char *caller, LogLevel level, const char *detail,
 					  const char *hint, const char *fmt, va_list args);
 static void write_event(const LogEvent *event);
+static bool wait_writable(LogOutput *output);
 static bool wants_json(const LogOutput *output);
 static void hold_event(const LogEvent *event);
 static LogOutput output_of(int fd);
@@ -93,6 +99,13 @@ elog_set_process_name(const char *name)
 {
 	Assert(name != NULL);
 	process_name = name;
+}
+
+/* Remember the pid, so that children do not inherit the behaviour. */
+void
+elog_drop_when_blocked(void)
+{
+	dropping_pid = getpid();
 }
 
 /* The caller owns the descriptor. */
@@ -359,6 +372,8 @@ write_event(const LogEvent *event)
 		size_t len = wants_json(&outputs[i]) ? logline_json(line, event) :
 											   logline_console(line, event);
 
+		if (event->pid == dropping_pid && !wait_writable(&outputs[i]))
+			continue;
 		buffer[0] = '<';
 		buffer[1] = (char) ('0' + priorities[event->level]);
 		buffer[2] = '>';
@@ -369,6 +384,23 @@ write_event(const LogEvent *event)
 		else if (write(outputs[i].fd, line - before, len + before) < 0)
 			continue;
 	}
+}
+
+/*
+ * Does the output have room?  Only the first line of an outage waits for it.
+ * O_NONBLOCK would also affect all other processes that share the descriptor.
+ *
+ * XXX The write still blocks if another process takes the last room first.
+ */
+static bool
+wait_writable(LogOutput *output)
+{
+	struct pollfd entry = {.fd = output->fd, .events = POLLOUT};
+
+	Assert(!output->is_piped);
+	output->is_blocked =
+		poll(&entry, 1, output->is_blocked ? 0 : BLOCKED_MS) <= 0;
+	return !output->is_blocked;
 }
 
 static bool
