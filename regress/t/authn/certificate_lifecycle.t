@@ -242,6 +242,10 @@ def test_spellings():
     TAP.like(run('REVOKE ' + named(BYSTANDER).replace('serial=', 'f')), 'could not be checked', 'so is an unknown serial number')
     run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne'))
     TAP.ok(C[0].admits(BYSTANDER), 'serial number and issuer must both match')
+    ca = make('/CN=other CA', is_ca=True)[0]
+    TAP.equal([ctl('revoke', *force, ca, '--', '-h', C[0].dir, '-p', '5432')[0] for force in ([], ['--force'])], [1, 0], 'a CA needs --force')
+    os.makedirs(os.path.join(claviger._tmp, 'prepared', 'admin'))
+    TAP.like(ctl('revoke', '-D', os.path.join(claviger._tmp, 'prepared'), files[0])[1], "member's data directory", "a hint for a cluster's directory")
     TAP.like(C[0].ask('REINSTATE ' + named(BYSTANDER)), 'not revoked', 'only a revocation can be undone')
     for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''):
         TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be', 'malformed: %r, %r' % pair)

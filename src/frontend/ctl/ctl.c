@@ -267,7 +267,7 @@ print_help(FILE *out)
 		"      --peer           change-ca: the CA of members, not of clients\n"
 		"      --force          issue: replace the user's files; change-ca: take\n"
 		"                       a step that could cut members or clients off;\n"
-		"                       revoke: even the certificate that it connects with\n"
+		"                       revoke: even a CA, or its own certificate\n"
 		"  -h, --help    -V, --version\n"
 		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running,\n"
 		"4 something expires.\n");

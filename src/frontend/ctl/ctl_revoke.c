@@ -12,6 +12,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* libraries */
+#include <openssl/x509v3.h>
+
 /* lib and utils */
 #include "utils/mmgr.h"
 
@@ -45,6 +48,11 @@ ctl_revoke(const CtlOptions *options)
 	fflush(stdout);
 	is_done = run_clavsql(options, (const char *) sql.data);
 	buf_free(&sql);
+	if (!is_done && options->noperands == 1 && options->data_dir != NULL &&
+		ctl_is_cluster(options))
+		ctl_fail(
+			"%s is the directory of a cluster; run this command on the host of any member, with -D and that member's data directory",
+			options->data_dir);
 	return is_done ? CTL_OK : CTL_FAILED;
 }
 
@@ -55,6 +63,10 @@ put_statement(const char *path, bool is_forced, Buf *sql)
 	X509 *cert = pem_read_certificate(path);
 	Buf issuer = {0};
 
+	if (!is_forced && X509_check_ca(cert) != 0)
+		ctl_fail(
+			"%s is the certificate of a CA, so all of its clients would be refused; --force revokes it anyway",
+			path);
 	certinfo_put_name(X509_get_issuer_name(cert), &issuer);
 	buf_printf(sql, "REVOKE CERTIFICATE SERIAL '");
 	certinfo_put_serial(cert, sql);
