@@ -7,6 +7,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
 import console
+import web
 from browser import Browser
 from company import Company
 from selenium.webdriver import Keys
@@ -177,7 +178,15 @@ def test_other_user():
         browser.visit(view)
         TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'an auditor: %s without errors or grants' % view)
     browser.log_out()
+    token = web.Client(company[0].web_port).login('auditor').token
+    browser.script('const field = document.querySelector("[name=token]"); field.value = arguments[0]; field.form.requestSubmit()', token)
+    browser.log_out()
+    TAP.equal(company.admin.value("SELECT count(*) FROM tokens WHERE username = 'auditor'"), '1', 'a pasted token is only forgotten')
     browser.log_in('root')
+    company.admin.ask('ALTER USER auditor NOLOGIN')
+    for view in 'users', 'users?user=auditor':
+        browser.visit(view)
+        TAP.ok(browser.all('.badge', 'NOLOGIN'), view + ' marks a disabled user')
 
 
 def test_logout_without_server():

@@ -18,6 +18,8 @@ export const user = {name: '', isAdmin: false, warning: null};
 
 const tabs = new BroadcastChannel('claviger');
 let token = null;
+/* the token that a password login in some tab has created; other programs may use any other one */
+let ownToken = null;
 let isLoggedIn = false;
 /* true from a logout until the page is loaded again */
 let hasEnded = false;
@@ -35,7 +37,9 @@ export class SqlError extends Error {
 
 tabs.addEventListener('message', ({data}) => {
 	if (data.kind === 'ask' && isLoggedIn && token !== null)
-		tabs.postMessage({kind: 'token', token});
+		tabs.postMessage({kind: 'token', token, isOwn: token === ownToken});
+	else if (data.kind === 'token' && data.isOwn && !isLoggedIn)
+		ownToken ??= data.token;
 	else if (data.kind === 'logout' && isLoggedIn)
 		endLogin();
 });
@@ -66,6 +70,9 @@ export async function logIn({token: given = token, ...credentials}) {
 	if (hasEnded)
 		return;
 	token = reply.token ?? given;
+	/* a login with a token as its name or password returns that token */
+	if ('password' in credentials && !Object.values(credentials).some(text => text.includes(token)))
+		ownToken = token;
 	/* held until the logout; it tells new tabs that an answer will come */
 	if (!isLoggedIn && token !== null)
 		navigator.locks?.request('token', {mode: 'shared'}, () => new Promise(end => releaseLock = end));
@@ -108,7 +115,10 @@ async function endLogin() {
 	releaseLock();
 	showOnly('Logging out…');
 	try {
-		await run('LOGOUT', {signal: AbortSignal.timeout(LOGOUT_MS)});
+		if (token === ownToken)
+			await run('LOGOUT', {signal: AbortSignal.timeout(LOGOUT_MS)});
+		else
+			reason += ' The token that you have entered stays valid.';
 	} catch (error) {
 		/* another tab may have ended the same token */
 		if (!error.sqlstate?.startsWith('28'))

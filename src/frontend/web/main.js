@@ -129,7 +129,7 @@ function showFrame() {
 		el('aside.side', brand(), el('nav', {'aria-label': 'Views'}, links), el('div.account',
 			el('div', el('bdi.name', user.name || 'No login'), member),
 			button(icon('theme'), switchTheme, 'quiet', {'aria-label': 'Switch between light and dark'}),
-			hasToken() && button('Log out', logOut, 'quiet', {title: 'Sends the statement LOGOUT'}))),
+			hasToken() && button('Log out', logOut, 'quiet', {title: 'Sends LOGOUT, unless you have entered a token'}))),
 		el('main', banners, content),
 		el('div.toasts', {role: 'status'}));
 	showBanners();

@@ -24,7 +24,8 @@ export const PREDEFINED_ROLES = new Map([
 	['clav_password', 'changing the own password'],
 ]);
 
-export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, last_login, last_used, known_since FROM users;
+export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, last_login, last_used, known_since
+FROM users;
 SELECT name FROM roles;
 SELECT username, role, valid_until FROM memberships;
 SELECT role, access, keys FROM permissions`;

@@ -64,7 +64,8 @@ function showList(isRoles, signal) {
 
 function userTable(users) {
 	return table([
-		['User', row => [userLink(row.name), !row.has_password && el('small', 'no password')]],
+		['User', row => [userLink(row.name), !row.can_login && el('div', disabledBadge()),
+			!row.has_password && el('small', 'no password')]],
 		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
 			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
 		['Last login', row => time(row.last_login, 'none'), 'tight'],
@@ -83,6 +84,10 @@ function roleTable(roles) {
 		]],
 		['Users', role => count(role.memberships.length), 'number'],
 	], roles, empty('No roles'));
+}
+
+function disabledBadge() {
+	return badge('warning', 'disabled by NOLOGIN');
 }
 
 function grantText({access, range}) {
@@ -143,7 +148,7 @@ function userPage(name, results) {
 		.sort((a, b) => PREDEFINED_ROLES.has(a) - PREDEFINED_ROLES.has(b) || (a === 'root') - (b === 'root'));
 
 	return [
-		facts(['Logs in with', row.has_password ? 'a password' : 'a certificate or module'],
+		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
 			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row)]),
 		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
 			user.isAdmin && button('Give a role…', () => grantRole(lacking, [name]))),
