@@ -124,7 +124,18 @@ def test_retrying_watcher(member):
     client.close()
 
 
+def test_secrets(member):
+    token, session = KINDS['JWT'](member), member.console()
+    session.ask("REVOKE TOKEN SECRET ' Bearer %s'" % token)
+    TAP.equal((reads([member], token), session.notices), ([BAD_TOKEN], []), 'a JWT from a header is revoked without a warning')
+    session.ask("REVOKE TOKEN SECRET '%s'" % token)
+    TAP.like(str(session.notices), 'already revoked', 'a repetition is pointed out')
+    TAP.equal([session.error("REVOKE TOKEN SECRET '%s'" % text) for text in ('', ' ', 'Bearer ')], ['22023'] * 3, 'an empty secret is refused')
+
+
 def test_flood(cluster, member):
+    """From here on, the JWTs are those of a retained password, and so are dated back."""
+    member.console().ask("ALTER USER ann PASSWORD 'new' RETAIN CURRENT PASSWORD")
     watch = member.watch(KINDS['simple'](member))
     client = web.Client(member.web_port)
     tokens = []
@@ -148,6 +159,9 @@ def test_histories(cluster, withdrawn, base):
     check_tokens([m2.restart(), cluster.add().start()], own + foreign, withdrawn, 'a restarted and a new member know the same')
     snapshot = m2.save(cluster.token)
     cluster.stop()
+
+    log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), '-D', m1.data)[1]
+    TAP.is_empty([token for token in withdrawn if fingerprint(token) not in log], 'clav_logdump shows their fingerprints')
 
     restored = new_cluster(3)
     for member in restored:
@@ -193,6 +207,16 @@ def test_upgrade():
     cluster.stop()
 
 
+def test_console_module():
+    write('hba', 'console bob,token all auth_file file=%s\n' % path('users') + open(path('hba')).read())
+    cluster = set_up(new_cluster(1))
+    member, token = cluster[0], KINDS['module'](cluster[0])
+    TAP.equal((reads(cluster, token), member.log_out(token)), ([None], (401, '28000')), "a module's token does not bypass the console's module")
+    TAP.equal([web.refusal(lambda: web.Client(member.web_port).login(user, password))
+               for user, password in (('token', OPAQUE.pop()), ('bob', 'secret'))], [(401, '28P01'), None], 'nor does a login with it')
+    cluster.stop()
+
+
 def main():
     claviger.run('openssl', 'genpkey', '-algorithm', 'EC', '-pkeyopt', 'ec_paramgen_curve:P-256', '-out', path('jwt.key'))
     write('hba', 'host token,bob all auth_file file=%s tokens=%s\nhost all all password\nlocal all password\n' % (
@@ -205,9 +229,11 @@ def main():
     withdrawn = test_withdrawal(cluster, *cluster)
     test_evicted(cluster[0], cluster[1])
     test_retrying_watcher(cluster[0])
+    test_secrets(cluster[0])
     withdrawn += test_flood(cluster, cluster[0])
     test_histories(cluster, withdrawn, base)
     test_upgrade()
+    test_console_module()
     TAP.done()
 
 

@@ -29,7 +29,6 @@ static_assert(TOKEN_HASH_BYTES == CREDENTIAL_FINGERPRINT_BYTES,
 static bool describe_jwt(Bytes token, CredentialInfo *credential);
 static uint64_t time_claim(const Jws *jws, const char *name);
 static Bytes signed_part(Bytes token);
-static Bytes trim_space(Bytes text);
 
 /* Choose the part to digest by the form of the token. */
 CredentialInfo
@@ -38,7 +37,7 @@ fingerprint_token(Bytes token)
 	CredentialInfo credential = {.is_known = true};
 	uint64_t index;
 
-	token = trim_space(token);
+	token = fingerprint_trim(token);
 	if (!describe_jwt(token, &credential) &&
 		!token_parse(token, credential.fingerprint, &index))
 		token_digest(token, credential.fingerprint);
@@ -53,6 +52,26 @@ fingerprint_jwt(Bytes token)
 
 	token_digest(signed_part(token), credential.fingerprint);
 	return credential;
+}
+
+/* Check the form only. */
+bool
+fingerprint_is_jwt(Bytes token)
+{
+	CredentialInfo credential;
+
+	return describe_jwt(token, &credential);
+}
+
+/* The text without leading and trailing white space. */
+Bytes
+fingerprint_trim(Bytes text)
+{
+	while (text.len > 0 && isspace(text.data[0]))
+		text = bytes_make(text.data + 1, text.len - 1);
+	while (text.len > 0 && isspace(text.data[text.len - 1]))
+		text.len--;
+	return text;
 }
 
 /*
@@ -104,15 +123,4 @@ signed_part(Bytes token)
 			return bytes_make(token.data, len - 1);
 	}
 	return token;
-}
-
-/* The text without leading and trailing white space. */
-static Bytes
-trim_space(Bytes text)
-{
-	while (text.len > 0 && isspace(text.data[0]))
-		text = bytes_make(text.data + 1, text.len - 1);
-	while (text.len > 0 && isspace(text.data[text.len - 1]))
-		text.len--;
-	return text;
 }

@@ -39,6 +39,7 @@ typedef struct TokenCacheEntry
 	uint64_t key_id;
 	int64_t expires_s;
 	uint64_t revision;
+	uint64_t position;
 	uint64_t cluster;
 	LoginMethod method;
 	bool is_verify_only;
@@ -111,6 +112,7 @@ tokencache_find(Bytes token, int64_t now_s, JwtClaims *claims)
 		Assert(entry.user_len <= sizeof(entry.user));
 		claims->key_id = entry.key_id;
 		claims->revision = entry.revision;
+		claims->position = entry.position;
 		claims->cluster = entry.cluster;
 		claims->method = entry.method;
 		claims->is_verify_only = entry.is_verify_only;
@@ -138,6 +140,7 @@ tokencache_add(Bytes token, int64_t now_s, const JwtClaims *claims)
 		.key_id = claims->key_id,
 		.expires_s = claims->expires_s,
 		.revision = claims->revision,
+		.position = claims->position,
 		.cluster = claims->cluster,
 		.method = claims->method,
 		.is_verify_only = claims->is_verify_only,

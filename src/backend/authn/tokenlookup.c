@@ -207,7 +207,7 @@ describe_jwt(Bytes token, const JwtClaims *claims)
 	if (claims->cluster != 0)
 	{
 		credential.order = TOKEN_BY_REVISION;
-		credential.position = claims->revision;
+		credential.position = claims->position;
 	}
 	else if (claims->expires_s != INT64_MAX)
 	{

@@ -83,13 +83,23 @@ revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 	/* no token has such a name, so a backend has made it up */
 	if (identity->user.len > AUTH_MAX_NAME_BYTES)
 		return true;
-	if (find_entry(v,
-				   fingerprint_key(&key, ENTRY_REVOKED, token->fingerprint)) ||
+	if (revokedtoken_is_revoked(v, token->fingerprint) ||
 		find_entry(v,
 				   fingerprint_key(&key, ENTRY_LOGGED_OUT, token->fingerprint)))
 		return true;
 	horizon = find_entry(v, owner_key(&key, ENTRY_HORIZON, identity));
 	return horizon != NULL && token->position <= horizon->position;
+}
+
+/* Look for an administrator's revocation.  Logouts do not count. */
+bool
+revokedtoken_is_revoked(const StoreVersion *v,
+						const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES])
+{
+	KeyBuffer key;
+
+	return find_entry(v, fingerprint_key(&key, ENTRY_REVOKED, fingerprint)) !=
+		   NULL;
 }
 
 /* A fingerprint reveals neither owner nor age, so the entry is permanent. */

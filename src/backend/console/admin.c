@@ -7,6 +7,10 @@
  */
 #include "server.h"
 
+/* system */
+#include <ctype.h>
+#include <strings.h>
+
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
@@ -18,6 +22,7 @@
 /* this layer and below */
 #include "admin.h"
 #include "authn/fingerprint.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "certplan.h"
@@ -62,6 +67,7 @@ static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
+static Bytes bare_token(Bytes text);
 static bool is_token_in_use(const uint8_t *fingerprint);
 static bool read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES]);
 static void add_logop(Planner *p, const LogOp *op);
@@ -593,14 +599,16 @@ revoke_token(Planner *p)
 {
 	LogOp op = {.kind = LOGOP_TOKEN_REVOKE};
 	uint8_t *hash = op.authenticate.token_hash;
+	const Bytes secret = bare_token(p->statement->password);
 	Buf digits = {.mcx = p->mcx};
 	const StoreVersion *v;
 	bool is_unknown;
 	bool is_old_format;
 
+	if (p->statement->has_password && secret.len == 0)
+		return console_fail(p->error, "22023", "the token is empty");
 	if (p->statement->has_password)
-		memcpy(hash, fingerprint_token(p->statement->password).fingerprint,
-			   TOKEN_HASH_BYTES);
+		memcpy(hash, fingerprint_token(secret).fingerprint, TOKEN_HASH_BYTES);
 	else if (!read_fingerprint(p, hash))
 		return false;
 	add_logop(p, &op);
@@ -608,8 +616,10 @@ revoke_token(Planner *p)
 	v = store_pin();
 	is_unknown = p->is_admin && simpletoken_find_hash(v, hash) == NULL;
 	is_old_format = v->format < CREDENTIAL_INFO_FORMAT;
+	if (p->is_admin && revokedtoken_is_revoked(v, hash))
+		p->plan->notice = "the token was already revoked";
 	store_unpin();
-	if (!is_unknown)
+	if (!is_unknown || p->plan->notice != NULL)
 		return true;
 	if (is_old_format)
 	{
@@ -619,7 +629,7 @@ revoke_token(Planner *p)
 			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
 		return false;
 	}
-	if (is_token_in_use(hash))
+	if (fingerprint_is_jwt(secret) || is_token_in_use(hash))
 		return true;
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(
@@ -627,6 +637,20 @@ revoke_token(Planner *p)
 		"fingerprint %.*s is now revoked, but this member knows no such token; check it for typing errors",
 		(int) digits.len, digits.data);
 	return true;
+}
+
+/* The token in a text that may be the value of an Authorization header. */
+static Bytes
+bare_token(Bytes text)
+{
+	static const char scheme[] = "Bearer";
+	const size_t n = strlen(scheme);
+
+	text = fingerprint_trim(text);
+	if (text.len < n || strncasecmp((const char *) text.data, scheme, n) != 0 ||
+		(text.len > n && !isspace(text.data[n])))
+		return text;
+	return fingerprint_trim(bytes_make(text.data + n, text.len - n));
 }
 
 /* Does session_credentials list this token for a connection of this member? */

@@ -20,4 +20,10 @@ extern CredentialInfo fingerprint_token(Bytes token);
 /* Only the fingerprint of a token that is known to be a well-formed JWT. */
 extern CredentialInfo fingerprint_jwt(Bytes token);
 
+/* Does the text have the form of a JWT?  Its signature is not checked. */
+extern bool fingerprint_is_jwt(Bytes token);
+
+/* The text without the white space around it, which fingerprints ignore. */
+extern Bytes fingerprint_trim(Bytes text);
+
 #endif /* AUTHN_FINGERPRINT_H */

@@ -26,6 +26,11 @@
 extern bool revokedtoken_contains(const StoreVersion *v,
 								  const Identity *identity);
 
+/* Has REVOKE TOKEN listed this fingerprint? */
+extern bool revokedtoken_is_revoked(
+	const StoreVersion *v,
+	const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES]);
+
 /*
  * Withdraw the token with a fingerprint, or the token of an identity.  Both
  * return ERR_TOO_MANY_REVOKED_TOKENS, and change nothing, if there is no room.

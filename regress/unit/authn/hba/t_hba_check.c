@@ -89,6 +89,55 @@ test_module_renames_its_user(void **state)
 	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
 }
 
+/* Passwords pass from the console's module to a general rule; tokens do not. */
+static void
+test_after_console_module(void **state)
+{
+	const HbaOrigin web = {.is_tls = true, .is_console = true};
+	const StoreVersion *v = store_draft();
+	const HbaRule *second;
+
+	install("console all all strict\nhost all all lenient");
+	second = hba_find_for_identity(v, &tls, &stored, NULL);
+	assert_true(hba_permits_module_user(v, &tls, &stored, NULL, second));
+	assert_true(hba_permits_module_user(v, &web, &stored, &stored, second));
+	assert_false(hba_permits_module_user(v, &web, &stored, NULL, second));
+}
+
+/* A login at alice's first rule, and its token after a change of the rules. */
+static void
+test_module_ids(void **state)
+{
+	const struct
+	{
+		const char *before;
+		const char *after;
+		bool is_permitted;
+	} cases[] = {
+		{"host alice all m f=a\nhost all all m f=b", "host all all m f=b",
+		 false},
+		{"host all all m f=a\nhost all all m f=b", "host all all m f=b", false},
+		{"host bob all m f=a\nhost all all m f=b", "host all all m f=b", true},
+		{"host all all m f=/one/a", "host  all  all  m f=/two/b", true},
+		{"host bob all m f=a\nhost all all m f=a",
+		 "host bob all m f=a\nhost alice all m f=a", true},
+	};
+	const StoreVersion *v = store_draft();
+
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		Identity user = external;
+
+		install(cases[i].before);
+		user.credential.method = hba_module_method(
+			v, &tls, &user, hba_find_for_identity(v, &tls, &user, NULL));
+		assert_true(hba_permits_token(v, &tls, &user));
+		install(cases[i].after);
+		if (hba_permits_token(v, &tls, &user) != cases[i].is_permitted)
+			fail_msg("case %zu: %s", i, cases[i].before);
+	}
+}
+
 static void
 test_trust_with_clientcert(void **state)
 {
@@ -121,6 +170,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_tokens),
 		cmocka_unit_test(test_module_renames_its_user),
+		cmocka_unit_test(test_after_console_module),
+		cmocka_unit_test(test_module_ids),
 		cmocka_unit_test(test_trust_with_clientcert),
 		cmocka_unit_test(test_clientcert_after_failed_search),
 	};

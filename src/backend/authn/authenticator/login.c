@@ -101,14 +101,16 @@ typedef struct PasswordWork
 	uint32_t nadmitted; /* the first so many modules have admitted it */
 	int64_t retry_ms;	/* process_due() goes on then; 0: it does not */
 	bool was_deferred;
-	bool is_locked_out;		/* a module has not admitted it */
-	bool is_barred;			/* it fails, whatever the password */
-	bool is_trusted;		/* it succeeds, whatever the password */
-	const HbaRule *rule;	/* the last one whose module was called */
-	uint64_t rule_serial;	/* for which `rule` is valid */
-	uint64_t cred_rev;		/* credential revision of the user, */
-	uint64_t old_cred_rev;	/* that of the retained password, or 0, */
-	uint64_t auth_revision; /* and auth revision, when the hash was read */
+	bool is_locked_out;		 /* a module has not admitted it */
+	bool is_disabled;		 /* its user has NOLOGIN */
+	bool is_barred;			 /* it fails, whatever the password */
+	bool is_trusted;		 /* it succeeds, whatever the password */
+	const HbaRule *rule;	 /* the last one whose module was called */
+	uint64_t rule_serial;	 /* for which `rule` is valid */
+	uint64_t cred_rev;		 /* credential revision of the user, */
+	uint64_t old_cred_rev;	 /* that of the retained password, or 0, */
+	uint64_t auth_revision;	 /* and auth revision, when the hash was read */
+	uint64_t dated_back_rev; /* for the retained password's JWT, or 0 */
 	/* first part of the new token */
 	char random[TOKEN_RANDOM_CHARS + 1];
 	Buf token;			  /* the new token, unless it is a simple one */
@@ -302,6 +304,8 @@ send_refusal(PasswordWork *work)
 	if (work->error == ERR_AUTH_FAILED)
 	{
 		Bytes password = buf_bytes(&work->secret);
+		const char *detail =
+			work->is_disabled ? "The user is disabled by NOLOGIN." : NULL;
 		const char *hint =
 			bytes_strip_line_end(password).len == password.len ?
 				NULL :
@@ -309,7 +313,7 @@ send_refusal(PasswordWork *work)
 
 		counter_add(COUNTER_LOGINS_FAILED, 1);
 		/* quoted, so that a name cannot imitate the rest of the line */
-		elog_write(LOG_LEVEL_WARNING, NULL, hint,
+		elog_write(LOG_LEVEL_WARNING, detail, hint,
 				   "login of user %s from %s failed",
 				   quote_text(work->mcx, loggable_name(work)), work->peer);
 	}
@@ -668,6 +672,7 @@ on_method(void *arg, const ModuleReport *response)
 	{
 		const StoreVersion *v = store_pin();
 
+		work->credential = (ModuleCredential) response->n;
 		error = moduleuser_identity(response, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
@@ -676,7 +681,6 @@ on_method(void *arg, const ModuleReport *response)
 				hba_module_method(v, &work->origin, &identity, work->rule);
 		work->identity = identity_copy(work->mcx, &identity);
 		work->auth_revision = v->auth_revision;
-		work->credential = (ModuleCredential) response->n;
 		if (error == ERR_NONE && presents_revoked_token(work, v))
 			error = ERR_AUTH_FAILED;
 		work->expires_s = end_of_login(response);
@@ -701,14 +705,18 @@ presents_revoked_token(const PasswordWork *work, const StoreVersion *v)
 
 /*
  * The client may have logged in as "token", and the module says that it is
- * root.
+ * root.  A token in a login must also be acceptable without the login.
  */
 static bool
 may_name(const PasswordWork *work, const Identity *identity)
 {
 	const Identity shown = shown_user(work);
-	bool is_permitted = hba_permits_module_user(store_pin(), &work->origin,
-												identity, &shown, work->rule);
+	const StoreVersion *v = store_pin();
+	bool is_permitted =
+		hba_permits_module_user(v, &work->origin, identity, &shown,
+								work->rule) &&
+		(work->credential == MODULE_CREDENTIAL_OTHER ||
+		 hba_permits_module_user(v, &work->origin, identity, NULL, work->rule));
 
 	store_unpin();
 	if (!is_permitted)
@@ -797,7 +805,7 @@ look_up_user(PasswordWork *work)
 	work->auth_revision = v->auth_revision;
 	if (user != NULL && user->no_login)
 	{
-		work->is_barred = true;
+		work->is_disabled = work->is_barred = true;
 		work->is_trusted = false;
 	}
 	if (user != NULL && !work->is_barred)
@@ -856,7 +864,7 @@ finish_hash(PasswordWork *work)
 		if (job->matches_earlier && work->old_cred_rev != 0 &&
 			!work->is_trusted)
 		{
-			work->auth_revision = work->cred_rev - 1;
+			work->dated_back_rev = work->cred_rev - 1;
 			work->cred_rev = work->old_cred_rev;
 		}
 		work->identity = (Identity) {
@@ -1101,6 +1109,12 @@ sign_jwt(PasswordWork *work)
 	 */
 	login.revision =
 		work->auth_revision > 0 ? work->auth_revision : v->auth_revision;
+	/* logouts need the true order of the logins */
+	if (work->dated_back_rev != 0)
+	{
+		login.position = login.revision;
+		login.revision = work->dated_back_rev;
+	}
 	is_signed = token_jwt_sign(authconfig_jwt(), work->identity.user, &login,
 							   clock_realtime_ms() / 1000, &work->token, &why);
 	store_unpin();

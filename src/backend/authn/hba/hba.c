@@ -44,6 +44,7 @@ typedef enum ConnectionType
 	TYPE_CONSOLE
 } ConnectionType;
 
+/* these numbers enter the ids of modules, which tokens store */
 typedef enum UserItemKind
 {
 	USER_ALL,
@@ -70,6 +71,7 @@ typedef struct Rule
 	bool is_any_address;
 	uint8_t address[16];
 	unsigned prefix_bits; /* of 128 */
+	uint32_t columns_digest;
 } Rule;
 
 struct Hba
@@ -111,6 +113,7 @@ static bool read_clientcert(HbaReader *reader, const HbaLine *line,
 static bool check_rule(HbaReader *reader, const HbaLine *line,
 					   const Rule *rule);
 static uint32_t module_id_of(const Hba *hba, uint32_t position);
+static uint32_t digest_columns(const Rule *rule);
 static uint32_t extend_digest(uint32_t digest, const void *data, size_t len);
 static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
@@ -495,6 +498,7 @@ read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps,
 								 "a rule has one method");
 	if (!read_method(reader, line, &line->fields[at].words[0], rule))
 		return false;
+	rule->columns_digest = digest_columns(rule);
 	return read_options(reader, line, at + 1, maps, rule) &&
 		   check_rule(reader, line, rule);
 }
@@ -789,30 +793,56 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 }
 
 /*
- * Identify the check that a rule with a module performs.  Two rules get the
- * same id if they have the same module and options, and both or neither is for
- * the console.  The options themselves do not enter the id, only their order of
- * appearance, because they contain paths that differ between members, and
- * because editing an option should not log out all users.
+ * Identify the check that a rule with a module performs; earlier rules must
+ * have their ids.  Rules share the id of the first of them if they have the
+ * same module and options, and all or none are for the console.
+ *
+ * The id follows from the columns, not from the options, which contain secrets
+ * and paths that differ between members.  Rules with equal columns are
+ * numbered.  Their count enters too, so that none inherits a deleted rule's id.
  */
 static uint32_t
 module_id_of(const Hba *hba, uint32_t position)
 {
-	const HbaRule *rule = &hba->rules[position].rule;
-	uint32_t id =
-		extend_digest(rule->is_for_console, rule->module, strlen(rule->module));
+	const Rule *own = &hba->rules[position];
+	uint32_t id = own->columns_digest;
 
-	for (uint32_t i = 0; i < position; i++)
+	for (const Rule *other = hba->rules; other < hba->rules + hba->n; other++)
 	{
-		const HbaRule *earlier = &hba->rules[i].rule;
-
-		if (earlier->method != HBA_MODULE || earlier->module_id != id)
+		if (other->rule.method != HBA_MODULE ||
+			strcmp(other->rule.module, own->rule.module) != 0)
 			continue;
-		if (bytes_equal(earlier->settings, rule->settings))
-			break;
-		id = (id + 1) | LOGIN_BY_MODULE;
+		if (other < own &&
+			other->rule.is_for_console == own->rule.is_for_console &&
+			bytes_equal(other->rule.settings, own->rule.settings))
+			return other->rule.module_id;
+		if (other->columns_digest == own->columns_digest)
+			id = extend_digest(id, &(uint8_t) {other == own}, 1);
 	}
 	return id;
+}
+
+/* A digest of the type, users, address and method, whatever their spelling. */
+static uint32_t
+digest_columns(const Rule *rule)
+{
+	Buf text = {0};
+	uint32_t digest;
+
+	buf_put_bytes(&text, bytes_from_cstr(type_names[rule->type]));
+	buf_put_bytes(&text, bytes_from_cstr(hba_method_name(&rule->rule)));
+	buf_put_u8(&text, rule->is_local);
+	buf_put_u8(&text, rule->is_any_address);
+	buf_put_varint(&text, rule->prefix_bits);
+	buf_append(&text, rule->address, sizeof(rule->address));
+	for (uint32_t i = 0; i < rule->nusers; i++)
+	{
+		buf_put_varint(&text, rule->users[i].kind);
+		buf_put_bytes(&text, rule->users[i].name);
+	}
+	digest = extend_digest(0, text.data, text.len);
+	buf_free(&text);
+	return digest;
 }
 
 /* A CRC is enough, because only the administrator chooses the input. */

@@ -183,6 +183,9 @@ hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 			shown == NULL ? first :
 							hba_find_for_identity(v, origin, shown, NULL);
 
+		/* a rule for all listeners must not weaken the console's */
+		if (shown == NULL && first->is_for_console && !rule->is_for_console)
+			return false;
 		while (called != NULL && called != first)
 			called = hba_find_for_identity(v, origin, shown, called);
 		if (called == NULL)

@@ -8,6 +8,7 @@
  * The claim jti is random, so that each login can be revoked by itself.
  * The claim clav_cluster names the cluster (authstore/issuer.h).
  * The claims clav_method and clav_declined contain the LoginMethod.
+ * The claim clav_position is the revision of the login, if that is later.
  *
  * The order of the checks is: length, form, header, signature, claims.
  *
@@ -158,6 +159,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 	if (claims == NULL)
 		return false;
 	set_number(claims, "clav_cluster", login->cluster);
+	set_number(claims, "clav_position", login->position);
 	set_number(claims, "clav_method", login->method.accepted_by);
 	set_number(claims, "clav_declined", login->method.declined_by);
 	/* with several keys the header names the key */
@@ -260,6 +262,7 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 	int64_t revision;
 	int64_t not_before_s;
 	int64_t cluster;
+	int64_t position;
 
 	if (!json_is_string(user))
 		return "the claim username is missing or not a string";
@@ -273,6 +276,8 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 		return "the claim nbf is not a whole number";
 	if (!get_number(object, "clav_cluster", 0, &cluster))
 		return "the claim clav_cluster is not a whole number";
+	if (!get_number(object, "clav_position", revision, &position))
+		return "the claim clav_position is not a whole number";
 	if (!read_method(object, &claims->method))
 		return "the claim clav_method or clav_declined is malformed";
 	if (now_s >= claims->expires_s)
@@ -281,6 +286,7 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 		return "the token is not valid yet";
 	claims->cluster = (uint64_t) cluster;
 	claims->revision = (uint64_t) revision;
+	claims->position = (uint64_t) position;
 	claims->user_len = (uint32_t) user_len;
 	memcpy(claims->user, json_string_value(user), user_len);
 	return NULL;

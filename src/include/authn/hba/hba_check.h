@@ -84,6 +84,7 @@ extern bool hba_permits_certificate(const StoreVersion *v,
  * about the user: each one that fits must name a module that was called too,
  * and has returned "not mine".  The modules that were called are those of the
  * rules that fit the user `shown`; NULL: all, because a token shows no name.
+ * A token never passes from a rule of the type console to one of another type.
  * The origin must also have the certificate that the user needs.
  */
 extern bool hba_permits_module_user(const StoreVersion *v,

@@ -30,7 +30,8 @@ typedef struct JwtProvider JwtProvider;
 /* what a new token says about its login */
 typedef struct JwtLogin
 {
-	uint64_t revision; /* the auth revision at which the password was read */
+	uint64_t revision; /* an auth revision at which the password was current */
+	uint64_t position; /* that of the login, if it is later; else 0 */
 	uint64_t cluster;  /* TokenIssuer.id; 0: the claim is omitted */
 	LoginMethod method;
 } JwtLogin;
@@ -42,6 +43,7 @@ typedef struct JwtClaims
 	LoginMethod method;
 	bool is_verify_only; /* the provider is, so another server has signed it */
 	uint64_t revision;	 /* the one given to token_jwt_sign() */
+	uint64_t position;	 /* the auth revision of the login */
 	int64_t expires_s;	 /* INT64_MAX: never */
 	uint32_t user_len;	 /* 1 to AUTH_MAX_NAME_BYTES */
 	char user[AUTH_MAX_NAME_BYTES]; /* UTF-8 without a zero byte */
