@@ -62,12 +62,16 @@ class Model:
         self.current, self.old, self.can_login = password, None, True
 
     def change(self, kind, password):
+        """Returns the SQLSTATE of a refusal."""
+        if kind == 'retain' and self.old is not None:
+            return '55000'
         if kind in ('grace', 'retain', 'replace'):
             self.current, self.old = password, None if kind == 'replace' else self.current
         elif kind == 'discard':
             self.old = None
         elif self.can_login != (kind == 'login'):
             self.can_login, self.old = kind == 'login', None
+        return None
 
     def accepts(self, password):
         return self.can_login and password in (self.current, self.old)
@@ -82,11 +86,11 @@ def test_model(name, cluster):
     model, live, dead = Model('p'), [], []
     for n, kind in enumerate(['login'] + steps):
         candidates = {model.current, model.old} - {None}
-        root.ask("ALTER USER '%s' %s" % (user, CHANGES[kind].format(n)))
-        model.change(kind, str(n))
+        got = {'error': root.error("ALTER USER '%s' %s" % (user, CHANGES[kind].format(n)))}
+        want = {'error': model.change(kind, str(n))}
         member.put('k', str(n))
-        got = {'watches': [told(login.watch) == str(n) for login in live]}
-        want = {'watches': [model.accepts(login.password) for login in live]}
+        got['watches'] = [told(login.watch) == str(n) for login in live]
+        want['watches'] = [model.accepts(login.password) for login in live]
         for login in [login for login in live if not model.accepts(login.password)]:
             live.remove(login)
             dead.append(login)
@@ -165,11 +169,17 @@ def test_other_credentials(member):
         clients = client, claviger.Client(member, token='of-a-module')
         return logins(member, 'eve', 'any') + [outcome(lambda: call(each, 'KV/Put', key=b'k')) for each in clients]
     TAP.equal(attempts(), [None] * 3, 'CREATE USER ... NOLOGIN only excludes a password')
+    TAP.equal(root.ask("SELECT fingerprint FROM session_credentials WHERE kind = 'connection'"), [[None]], 'a certificate has no fingerprint')
     root.ask('ALTER USER eve NOLOGIN; ALTER USER bot NOLOGIN')
     root.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'eve'; CREATE USER eve IN ROLE root, clav_status $$")
     TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN], 'NOLOGIN refuses certificates, trust and modules, even after a file of permissions')
     TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN', 'EXPLAIN ACCESS says so')
     TAP.like(str([row for row in root.ask("EXPLAIN WHO CAN READ KEY 'k'") if row[0] == 'eve']), 'NOLOGIN', 'and WHO CAN')
+    TAP.like(member.log_text(), r'eve.* failed.*\s*.*The user is disabled by NOLOGIN', 'and the log')
+    root.ask('GRANT clav_auditor TO ann')
+    users = claviger.run('env', 'CLAVIGER_USER=ann', 'CLAVIGER_PASSWORD=secret word', program('clavsql'),
+                         '-h', member.dir, '-p', '5432', '-c', r'\du')[1]
+    TAP.like(users, 'eve .*NOLOGIN', 'and clavsql')
     root.ask('ALTER USER eve LOGIN; ALTER USER bot LOGIN')
     root.ask("ALTER USER root PASSWORD 'next' RETAIN CURRENT PASSWORD")
     TAP.equal(attempts(), [None] * 3, 'LOGIN admits them again')
@@ -229,6 +239,9 @@ def test_backup_and_lockout(member):
     member.start()
     restored.wait(lambda: 'root has a new password' in member.log_text(), 'the rescue')
     TAP.equal(logins(member, 'root', 'rescued') + logins(member, 'app', 'three'), [None, BAD_LOGIN], 'clav_ctl rescue enables root')
+    member.console('root', 'rescued').ask('AUTH DISABLE')
+    member.console().ask('ALTER USER root NOLOGIN FORCE')
+    TAP.like(str(member.ask('AUTH ENABLE')), 'ALTER USER root LOGIN', 'AUTH ENABLE needs an enabled root')
     restored.stop()
 
 

@@ -169,8 +169,9 @@ auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
 /* ---- on and off ---- */
 
 /*
- * Needs a user root with the role root, or no client could administrate the
- * cluster.  Tokens stay valid between permissive mode and enforcement.
+ * Needs an enabled user root with the role root, or no client could
+ * administrate the cluster.  Tokens stay valid between permissive mode and
+ * enforcement.
  */
 static ErrCode
 auth_enable(const Change *change, bool is_permissive)
@@ -185,6 +186,8 @@ auth_enable(const Change *change, bool is_permissive)
 		return ERR_ROOT_USER_NOT_EXIST;
 	if (!root->is_admin)
 		return ERR_ROOT_ROLE_NOT_EXIST;
+	if (root->no_login)
+		return ERR_ROOT_DISABLED;
 	/* store_auth_stamp() must change; coming from off, it does so by itself */
 	if (store_authenticates(draft))
 		draft->auth_revision++;
@@ -366,6 +369,9 @@ retain_password(const Change *change, const UserEntry *user, const LogOp *op)
 	};
 	const Bytes phc = passwordpair_join(&pair, both);
 
+	/* a repeated statement would drop the password that clients still use */
+	if (user->old_cred_rev != 0)
+		return ERR_ALREADY_RETAINED;
 	if (phc.len == 0)
 		return ERR_CANNOT_RETAIN;
 	set_password(change, user, phc);

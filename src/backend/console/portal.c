@@ -17,6 +17,7 @@
 #include "common/modulewire.h"
 #include "execute_internal.h"
 #include "permsql.h"
+#include "reportrows.h"
 #include "request/activity.h"
 #include "request/identify.h"
 #include "request/slowlog.h"
@@ -982,6 +983,7 @@ static ExecuteResult
 fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 {
 	const ErrCode code = portal->error_code;
+	const Statement *s = portal->prepared->statement;
 
 	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
 	if (code == ERR_ROOT_USER_NOT_EXIST)
@@ -989,6 +991,14 @@ fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 			   "Say first: CREATE USER root PASSWORD '...' IN ROLE root");
 	if (code == ERR_ROOT_ROLE_NOT_EXIST)
 		strcpy(error->hint, "Say first: GRANT root TO root");
+	if (code == ERR_ALREADY_RETAINED)
+		strcpy(
+			error->hint,
+			"When no client uses it any more, run ALTER USER ... DISCARD OLD PASSWORD.");
+	if (code == ERR_USER_NOT_FOUND && s->kind == STATEMENT_ALTER_USER)
+		(void) console_fail(
+			error, portal->sqlstate, "user \"%s\" does not exist",
+			reportrows_name(portal->mcx, bytes_from_cstr(s->names[0])));
 	if (step->op != NULL && step->op->kind == LOGOP_STATEMENT &&
 		portal->prepared->session->is_admin)
 		permsql_explain_refusal(&step->op->statement, code, portal->mcx, error);

@@ -112,7 +112,7 @@ credentials_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	scan->rowid = s->position;
 	put_credential(scan, (int) slot, row);
-	if (is_own && credential->is_known)
+	if (is_own && identity_has_token(&s->entry.identity))
 		row[5] = tables_fingerprint(scan, credential->fingerprint);
 	return ROW_FOUND;
 }
