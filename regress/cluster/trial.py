@@ -48,6 +48,13 @@ SNAPSHOT_LINE = re.compile(r'fetched a snapshot')
 PASSING_ERROR = re.compile(r'UNAVAILABLE|DEADLINE_EXCEEDED')
 
 
+def lost_access(write, operations):
+    """Does a committed write lack its values because its user may have lost access before the response?"""
+    return 'could not be decrypted' in write.error and write.password is not None and any(
+        op.cell == write.cell and op.kind.startswith(('revoke', 'set password')) and op.begin < write.end
+        and (op.end > write.begin or op.error) for op in operations)
+
+
 class Trial:
     def __init__(self, options):
         self.options = options
@@ -199,7 +206,7 @@ class Trial:
         yield 'every request ends in time', [
             op for op in operations if self.waited_seconds(op) > REQUEST_SECONDS * claviger.SLOW]
         yield 'other errors tell the client to try again', [
-            op for op in operations if op.error and not PASSING_ERROR.match(op.error)]
+            op for op in operations if op.error and not PASSING_ERROR.match(op.error) and not lost_access(op, operations)]
         yield 'the logs name one leader for each term', self.disputed_terms()
         yield 'the members have equal hashes', self.differences()
 

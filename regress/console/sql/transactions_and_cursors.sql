@@ -35,11 +35,14 @@ CLOSE ALL;
 SELECT key FROM keys;
 \unset FETCH_COUNT
 
--- Permissions that have changed hold for a query that has begun, too
+-- A query that has begun ends when its user loses a role, but not after other changes
 BEGIN;
 DECLARE c CURSOR FOR SELECT key FROM keys;
 FETCH 1 FROM c;
 CREATE ROLE later;
+GRANT later TO root;
+FETCH 1 FROM c;
+REVOKE later FROM root;
 FETCH 1 FROM c;
 ROLLBACK;
 

@@ -103,7 +103,7 @@ def check_revocation(server, root, restarts):
     TAP.ok(watch.create(key=b'a').created, 'alice watches a key')
     # apply wakes only the backends that have a watch; the authenticator must wake this one
     idle = Stream(claviger.Client(server, token=token))
-    TAP.ok(idle.create(key=b'forbidden').canceled, 'and has a stream without a watch')
+    TAP.ok(idle.create(key=b'a', start_revision=-1).canceled, 'and has a stream without a watch')
     (fingerprint,), = root.ask("SELECT fingerprint FROM tokens WHERE username = 'alice' AND source = 'password' "
                                'ORDER BY login_index DESC LIMIT 1')
     if restarts:

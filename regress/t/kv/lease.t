@@ -259,8 +259,8 @@ def test_auth(server, c):
     TAP.equal(stream.ask(empty).TTL, 100, 'a lease without keys is anybody\'s')
     root.call(AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='user', password='x'),
               E.AuthUserChangePasswordResponse)
-    TAP.equal(error_of(lambda: stream.ask(empty)), (S.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
-              'an invalid token ends the stream')
+    TAP.equal(error_of(lambda: stream.ask(empty)), (S.UNAVAILABLE, 'claviger: the token is no longer valid, log in again'),
+              'a withdrawn token ends the stream')
     stream = KeepAlives(claviger.Client(server))
     TAP.equal(error_of(lambda: stream.ask(empty)), (S.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
               'nobody keeps nothing')

@@ -2,6 +2,7 @@
 """Data moves from etcd to Claviger and back, and clients see the same."""
 import os
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -148,6 +149,8 @@ def test_accounts(server):
     root = login(new, 'root', 'nöu')
     TAP.equal(accounts(root)[0], dict(root=['app', 'root'], ann=['app'], machine=['root']), 'root has the new one')
     TAP.ok(history(root) == history(login(server, 'root', 'nöu')), 'the revision of a compacted deletion stays')
+    # a snapshot shows that etcd has run only after etcd has stored the version of its cluster
+    assert claviger.wait_until(lambda: b'not_decided' not in urllib.request.urlopen('http://%s/version' % new.endpoint).read())
     unchanged = save(new, 'root:nöu')
     root('Auth/UserChangePassword', name='ann', password='other')
     TAP.equal(permissions(login(new, 'ann', 'other')), permissions(login(server, 'ann', 'ann-pw')), 'so do the permissions')

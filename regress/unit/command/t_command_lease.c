@@ -188,14 +188,16 @@ keep_alive_asks_again_when_permissions_move(void **state)
 	double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
 	assert_int_equal(world.answer.error, ERR_PERMISSION_DENIED);
 
-	/* not for ever */
+	/* in the end the log decides */
 	double_reset();
 	req = keep_alive_open();
 	keep_alive_send(req, 7);
-	while (world.answer.n == 0 && world.nsubmitted < 100)
+	for (int i = 0; i < 16; i++)
 		double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
-	assert_int_equal(world.answer.error, ERR_AUTH_OLD_REVISION);
-	assert_int_equal(world.nsubmitted, 16);
+	assert_int_equal(submitted(LOGOP_LEASE_RENEW).lease.id, 7);
+	double_complete(&(Completion) {.revision = 43, .count = 10});
+	expect_ttl(1, 7, 10);
+	request_half_close(req);
 }
 
 static void
