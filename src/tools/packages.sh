@@ -12,6 +12,7 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 PACKAGES_SHOW="etcd-client curl"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml
+	python3-cryptography python3-hpack
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
@@ -29,7 +30,7 @@ PACKAGES_CROSS="mmdebstrap gcc-aarch64-linux-gnu qemu-user"
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	postgresql patroni python3-etcd python3-dnspython python3-psycopg2
 	python3-psycopg python3-asyncpg libdbd-pg-perl libpostgresql-jdbc-java
-	default-jdk-headless"
+	default-jdk-headless haproxy"
 
 say() {
 	printf '== %s\n' "$*"

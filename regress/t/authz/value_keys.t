@@ -9,6 +9,7 @@ import faults
 import claviger
 import clusterauth
 import grpc
+import rawgrpc
 import watching
 from cluster import Cluster, call, pb
 from clusterauth import outcome, told
@@ -93,6 +94,23 @@ def test_proxy(cluster, ann):
     watch.close()
 
 
+def test_changing_epochs(cluster, ann):
+    """The authenticator must not answer from a version that is older than the request."""
+    connections = [rawgrpc.Connection(cluster.leader().port) for _ in range(8)]
+    errors = []
+    for turn in range(60):
+        calls = []
+        for i, connection in enumerate(connections):
+            calls += [rawgrpc.Call(connection, 'etcdserverpb.Auth/RoleAdd', cluster.token, name='%d.%d' % (turn, i)),
+                      rawgrpc.Call(connection, 'etcdserverpb.KV/Put', cluster.token, key=b'epoch', value=b'v', prev_kv=True)]
+        for each in calls:
+            try:
+                each.next()
+            except rawgrpc.Failed as error:
+                errors.append(str(error))
+    TAP.is_empty(errors, 'no key is missing while each write begins an epoch')
+
+
 def test_death(cluster, ann):
     member = cluster[0]
     new_epoch(member)
@@ -134,7 +152,7 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_changing_epochs, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
     TAP.done()

@@ -29,11 +29,14 @@ static int64_t epoch_ends_ms = -1;
 static ErrCode take_sender(const StoreVersion *v, const MailboxRequest *request,
 						   Identity *identity, Cursor *items);
 
-/* All is decided on one version, so a withdrawn token gets no later epoch. */
+/*
+ * Each request is decided on one version, so a withdrawn token gets no later
+ * epoch.  That version is pinned after the request was taken, because an
+ * earlier one may lack the epoch or the permission that the backend has seen.
+ */
 int64_t
 keyissue_work(void)
 {
-	const StoreVersion *v = store_pin();
 	const int64_t until_us = clock_monotonic_us() + SLICE_US;
 	MailboxRequest request;
 	Buf reply = {0};
@@ -42,7 +45,8 @@ keyissue_work(void)
 	while (clock_monotonic_us() < until_us &&
 		   mailbox_next(MAILBOX_VALUE_KEYS, &request))
 	{
-		keyissue_answer(v, &request, &reply);
+		keyissue_answer(store_pin(), &request, &reply);
+		store_unpin();
 		counter_add(COUNTER_VALUE_KEY_REQUESTS, 1);
 		(void) INJECTION_POINT("value-keys-before-reply");
 		mailbox_reply(MAILBOX_VALUE_KEYS, request.slot, request.id,
@@ -51,7 +55,6 @@ keyissue_work(void)
 		reply.len = 0;
 	}
 	buf_free(&reply);
-	store_unpin();
 	left_ms = epoch_ends_ms - clock_monotonic_ms();
 	if (left_ms > 0)
 		return left_ms;
