@@ -187,7 +187,9 @@ test_no_revocation_is_missed(void **state)
 		const uint64_t since = store_draft()->nperm_changes;
 		const unsigned before = readable_keys();
 		bool has_lost = false;
+		Buf roles = {0};
 
+		permhistory_put_roles(store_draft(), &alice, &roles);
 		for (uint32_t n = 1 + unit_random(4); n > 0; n--)
 		{
 			LogOp op = random_op();
@@ -201,8 +203,9 @@ test_no_revocation_is_missed(void **state)
 		store_publish();
 		store_reclaim();
 		if (has_lost)
-			assert_true(
-				permhistory_has_revocation(store_draft(), since, &alice));
+			assert_true(permhistory_has_revocation(
+				store_draft(), since, alice.user, buf_bytes(&roles)));
+		buf_free(&roles);
 		nlosses += has_lost;
 	}
 	assert_true(nlosses > 100);
@@ -230,14 +233,18 @@ test_revocations_of_others(void **state)
 	give_role("bob", "r");
 	give_perm("s", PERM_READ, B("a"), B("z"));
 	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
-	assert_false(permhistory_has_revocation(store_draft(), since, &eve));
+	assert_false(
+		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
 	apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("s"), PERM_READ, B("a"),
 					 B("z")));
-	assert_true(permhistory_has_revocation(store_draft(), since, &eve));
-	assert_false(permhistory_has_revocation(store_draft(), since, &alice));
+	assert_true(
+		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
+	assert_false(permhistory_has_revocation(store_draft(), since, alice.user,
+											B("\1\0\0\0r")));
 	for (int i = 0; i < 10000; i++)
 		permhistory_add(store_draft(), (PermChange) {.is_grant = true});
-	assert_true(permhistory_has_revocation(store_draft(), since, &eve));
+	assert_true(
+		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
 	unit_store_close();
 }
 

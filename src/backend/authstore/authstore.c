@@ -616,7 +616,7 @@ role_delete(const Change *change, const LogOp *op)
 	if (auth_role(change->draft, name) == NULL)
 		return ERR_ROLE_NOT_FOUND;
 	drop_roles(change, &name, 1);
-	permhistory_add(change->draft, (PermChange) {.is_grant = false});
+	permhistory_add(change->draft, (PermChange) {.role = name});
 	bump_revision(change);
 	return ERR_NONE;
 }

@@ -107,8 +107,9 @@ permhistory_add_changes(StoreVersion *draft, const PermChanges *changes)
 {
 	add_differences(draft, changes, true);
 	add_differences(draft, changes, false);
-	if (changes->ndropped > 0)
-		permhistory_add(draft, (PermChange) {.is_grant = false});
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+		permhistory_add(draft,
+						(PermChange) {.role = changes->dropped_roles[i]});
 }
 
 /* The disabling counts as a change that the history lacks. */
@@ -126,14 +127,12 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 						 Buf *roles)
 {
 	uint64_t first_be = htobe64(since + 1);
-	RoleNameCursor names = {NULL, NULL};
 	CowCursor cursor;
 	bool is_revoked = false;
 
 	if (v->nperm_changes - since > v->perm_changes.nitems)
 		return false;
-	(void) auth_is_limited(v, identity, &names);
-	buf_append(roles, names.pos, (size_t) (names.end - names.pos));
+	permhistory_put_roles(v, identity, roles);
 	for (const CowItem *item =
 			 cowtree_seek(&v->perm_changes, &cursor,
 						  bytes_make(&first_be, sizeof(first_be)));
@@ -151,18 +150,27 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 	return true;
 }
 
-/* A role that the user has lost meanwhile shows as a change of that user. */
+/* Append the names of the identity's roles, unless authentication is off. */
+void
+permhistory_put_roles(const StoreVersion *v, const Identity *identity,
+					  Buf *roles)
+{
+	RoleNameCursor names = {NULL, NULL};
+
+	(void) auth_is_limited(v, identity, &names);
+	buf_append(roles, names.pos, (size_t) (names.end - names.pos));
+}
+
+/* This needs the earlier roles, because a dropped role has no members. */
 bool
-permhistory_has_revocation(const StoreVersion *v, uint64_t since,
-						   const Identity *identity)
+permhistory_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
+						   Bytes roles)
 {
 	uint64_t first_be = htobe64(since + 1);
-	RoleNameCursor roles = {NULL, NULL};
 	CowCursor cursor;
 
 	if (v->nperm_changes - since > v->perm_changes.nitems)
 		return true;
-	(void) auth_is_limited(v, identity, &roles);
 	for (const CowItem *item =
 			 cowtree_seek(&v->perm_changes, &cursor,
 						  bytes_make(&first_be, sizeof(first_be)));
@@ -172,9 +180,9 @@ permhistory_has_revocation(const StoreVersion *v, uint64_t since,
 
 		if (!change->is_grant &&
 			(change->user.len > 0 ?
-				 bytes_equal(change->user, identity->user) :
+				 bytes_equal(change->user, user) :
 				 change->role.len == 0 ||
-					 role_names_contain(roles, change->role)))
+					 role_names_contain(role_names_begin(roles), change->role)))
 			return true;
 	}
 	return false;

@@ -96,6 +96,7 @@ struct Portal
 	uint64_t auth_stamp;	/* store_permission_stamp() at the start */
 	int64_t role_end_s;		/* user_next_end_s() at that time */
 	uint64_t nperm_changes; /* of the store at that time */
+	Buf roles;				/* of the user at that time; in mcx */
 	SessionToken *token; /* a reference to the credential of reader.identity */
 	Buf tokens;			 /* SqlExecReader.tokens */
 	uint64_t next_position;	 /* in the token list; 0: it is complete */

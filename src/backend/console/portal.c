@@ -727,6 +727,9 @@ note_permissions(Portal *portal)
 
 	portal->auth_stamp = store_permission_stamp(v);
 	portal->nperm_changes = v->nperm_changes;
+	buf_init(&portal->roles, portal->mcx);
+	if (identity != NULL)
+		permhistory_put_roles(v, identity, &portal->roles);
 	portal->role_end_s =
 		identity == NULL ?
 			0 :
@@ -744,9 +747,10 @@ has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
 	const bool is_same = store_permission_stamp(v) == portal->auth_stamp ||
-						 (v->auth_enabled &&
-						  !permhistory_has_revocation(v, portal->nperm_changes,
-													  portal->reader.identity));
+						 (v->auth_enabled && !permhistory_has_revocation(
+												 v, portal->nperm_changes,
+												 portal->reader.identity->user,
+												 buf_bytes(&portal->roles)));
 
 	store_unpin();
 	if (is_same &&

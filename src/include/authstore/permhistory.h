@@ -17,7 +17,7 @@ typedef struct PermChange
 {
 	bool is_grant;		   /* else a revocation */
 	Bytes user;			   /* empty: it may concern any user */
-	Bytes role;			   /* by which a grant comes */
+	Bytes role;			   /* empty: it may concern any role */
 	const KeyRange *range; /* NULL: any keys */
 } PermChange;
 
@@ -43,10 +43,13 @@ extern bool permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 									 const KeyRange *range, Buf *roles);
 
 /*
- * May the identity have lost a role, or a permission to read, since that
- * version?  Also true if the history lacks some of the changes.
+ * May the user have lost a role, or a permission to read, since that version?
+ * Also true if the history lacks some of the changes.  `roles` is what
+ * permhistory_put_roles() has appended to an empty Buf for that version.
  */
 extern bool permhistory_has_revocation(const StoreVersion *v, uint64_t since,
-									   const Identity *identity);
+									   Bytes user, Bytes roles);
+extern void permhistory_put_roles(const StoreVersion *v,
+								  const Identity *identity, Buf *roles);
 
 #endif /* AUTHSTORE_PERMHISTORY_H */
