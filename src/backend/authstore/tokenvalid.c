@@ -13,6 +13,9 @@
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
+static bool depends_on_password(const StoreVersion *v,
+								const Identity *identity);
+
 bool
 token_is_valid(const StoreVersion *v, const Identity *identity,
 			   const UserEntry **user)
@@ -32,8 +35,10 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))
 		return false;
 	/* the user may have been deleted, added again, or given a new password */
-	if (identity->kind == IDENTITY_TOKEN)
+	if (depends_on_password(v, identity))
 		return user_accepts_revision(stored, identity->cred_rev);
+	if (identity->kind == IDENTITY_TOKEN)
+		return stored != NULL && !stored->no_login;
 	if (identity->kind == IDENTITY_CN && stored != NULL && stored->no_login)
 		return false;
 	/* a name means one user, and a stored user may have got it since */
@@ -50,7 +55,7 @@ token_password(const StoreVersion *v, const Identity *identity)
 {
 	const UserEntry *user = auth_user(v, identity->user);
 
-	if (identity->kind != IDENTITY_TOKEN)
+	if (!depends_on_password(v, identity))
 		return TOKEN_PASSWORD_NONE;
 	if (!user_accepts_revision(user, identity->cred_rev))
 		return TOKEN_PASSWORD_WITHDRAWN;
@@ -71,4 +76,17 @@ token_password_name(uint32_t password)
 	};
 
 	return password < lengthof(names) ? names[password] : NULL;
+}
+
+/*
+ * Does a new password withdraw this credential?  A token of another issuer
+ * would be accepted again at once, so its streams continue.  Before format 6,
+ * apply cannot tell such a token from the server's own.
+ */
+static bool
+depends_on_password(const StoreVersion *v, const Identity *identity)
+{
+	return identity->kind == IDENTITY_TOKEN &&
+		   (identity->credential.method.accepted_by != LOGIN_ELSEWHERE ||
+			v->format < CREDENTIAL_INFO_FORMAT);
 }

@@ -27,7 +27,7 @@ extern bool token_is_valid(const StoreVersion *v, const Identity *identity,
 /* To which password of its user a token is bound. */
 typedef enum TokenPassword
 {
-	TOKEN_PASSWORD_NONE,	/* it is not the token of a stored user */
+	TOKEN_PASSWORD_NONE,	/* it depends on no stored password */
 	TOKEN_PASSWORD_UNKNOWN, /* either: the old one was retained before format 6
 							 */
 	TOKEN_PASSWORD_CURRENT,

@@ -31,9 +31,11 @@ typedef enum IdentityKind
 #define CREDENTIAL_INFO_FORMAT 6
 
 /* values of LoginMethod.accepted_by; stored in logs, rows and JWTs */
-#define LOGIN_UNKNOWN 0 /* of another issuer, or from before format 6 */
+#define LOGIN_UNKNOWN 0 /* signed by etcd, or from before format 6 */
 #define LOGIN_BY_TRUST 1
 #define LOGIN_BY_PASSWORD 2
+#define LOGIN_ELSEWHERE 3 /* no login here: a module checks the token itself \
+						   */
 #define LOGIN_BY_MODULE \
 	0x80000000u /* a bit; the others identify the module \
 				 */

@@ -609,12 +609,13 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	ErrCode error = moduleuser_identity(response, v, &identity);
 
 	identity.credential = fingerprint_token(work->service.check.credential);
+	identity.credential.method.accepted_by = LOGIN_ELSEWHERE;
 	if (error == ERR_NONE && !token_is_valid(v, &identity, NULL))
 	{
 		log_refusal(&work->origin, "it was revoked");
 		error = ERR_AUTH_FAILED;
 	}
-	/* RETAIN CURRENT PASSWORD must not change the identity of a stream. */
+	/* A new password must not change the identity of a stream. */
 	if (error == ERR_NONE && is_renewal(work) &&
 		identity.kind == earlier->kind &&
 		bytes_equal(identity.user, earlier->user) &&
