@@ -9,6 +9,7 @@ import threading
 import claviger
 
 SETUP = os.path.join(claviger.TOP, 'regress', 'console', 'setup.sql')
+SSL_REQUEST = struct.pack('!IHH', 8, 1234, 5679)
 
 
 class Server(claviger.Server):
@@ -142,9 +143,14 @@ def connect(server, path=None):
 class Client:
     """A connection without psql, for tests that need its socket, or many statements at different times."""
 
-    def __init__(self, server, user='root', password=None, path=None, **parameters):
+    def __init__(self, server, user='root', password=None, path=None, tls=None, **parameters):
         self.socket = connect(server, path)
         self.socket.settimeout(60 * claviger.SLOW)
+        if tls:                         # an SSLContext
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.socket.sendall(SSL_REQUEST)
+            self.socket.recv(1)
+            self.socket = tls.wrap_socket(self.socket, server_hostname='localhost')
         self.stream = self.socket.makefile('rb')
         pairs = dict(parameters, user=user, database='claviger')
         body = struct.pack('!I', 3 << 16) + b''.join(b'%s\0%s\0' % (k.encode(), v.encode()) for k, v in pairs.items()) + b'\0'

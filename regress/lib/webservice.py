@@ -74,6 +74,7 @@ class Service(http.server.ThreadingHTTPServer):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = 'HTTP/1.1'       # connections stay open
+    disable_nagle_algorithm = True      # or each body would wait 40 ms after its header
 
     def do_GET(self):
         self.server.requests += 1
