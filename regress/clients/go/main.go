@@ -220,6 +220,10 @@ func main() {
 		runReaction()
 		return
 	}
+	if os.Getenv("CHECKS") == "credentials" {
+		runApplications()
+		return
+	}
 	client = connectApp()
 	root = client
 	if hasAuth() {
