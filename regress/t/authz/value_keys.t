@@ -94,15 +94,18 @@ def test_proxy(cluster, ann):
     watch.close()
 
 
-def test_changing_epochs(cluster, ann):
+def test_changing_epochs():
     """The authenticator must not answer from a version that is older than the request."""
-    connections = [rawgrpc.Connection(cluster.leader().port) for _ in range(8)]
+    cluster = Cluster(1, args=['--unsafe-no-fsync']).start()
+    cluster.enable_auth()
+    connections = [rawgrpc.Connection(cluster[0].port) for _ in range(8)]
+    put_and_get = [dict(request_put=dict(key=b'k', value=b'v')), dict(request_range=dict(key=b'k'))]
     errors = []
-    for turn in range(60):
+    for turn in range(120):
         calls = []
         for i, connection in enumerate(connections):
             calls += [rawgrpc.Call(connection, 'etcdserverpb.Auth/RoleAdd', cluster.token, name='%d.%d' % (turn, i)),
-                      rawgrpc.Call(connection, 'etcdserverpb.KV/Put', cluster.token, key=b'epoch', value=b'v', prev_kv=True)]
+                      rawgrpc.Call(connection, 'etcdserverpb.KV/Txn', cluster.token, success=put_and_get)]
         for each in calls:
             try:
                 each.next()
@@ -152,9 +155,10 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_changing_epochs, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
+    test_changing_epochs()
     TAP.done()
 
 
