@@ -44,7 +44,7 @@ listen claviger
 
 class Application:
     def __init__(self, site, event, kind, distance, route, url):
-        self.credential = Credential(site, site.add_user(kind))
+        self.credential = Credential(site, site.add_user(kind, 'clav_console'))
         self.name = '%s, %s, %s' % (kind, distance, route)
         self.said = collections.defaultdict(list)
         login = {} if kind == CERTIFICATE else dict(zip(('User', 'Password'), self.credential.login))
