@@ -1,0 +1,100 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""5000 tokens on one connection, as behind a proxy: none is refused, no stream ends, and the backend's memory is bounded."""
+import collections
+import os
+import re
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+from modulehost import write
+from rawgrpc import Call, Connection, Failed
+
+TAP = claviger.Tap()
+NTOKENS = int(os.environ.get('MANY_TOKENS', 5000))
+NUSERS = 100
+NSTREAMS = 400                          # watches, and as many keepalives; max_concurrent_streams is 1000
+BATCH = 100
+# The cache of unused tokens is full after 3000.  Until then, each takes more than 500 bytes.
+WARM_UP = 3000
+MAX_GROWTH_KB = 400
+
+
+def key(i):
+    """Only watchers have keys of their own, because the record of use takes memory for each key."""
+    return b'/u%d/%d' % (i % NUSERS, min(i, NSTREAMS))
+
+
+def outcomes(calls, is_good=lambda response: True):
+    """Counts the calls by the outcome of their next response: True, False, or the text of an error."""
+    counts = collections.Counter()
+    for call in calls:
+        try:
+            counts[is_good(call.next())] += 1
+        except Failed as error:
+            counts[str(error)] += 1
+    return counts
+
+
+def in_batches(numbers, make_call):
+    for start in range(0, len(numbers), BATCH):
+        yield from [make_call(i) for i in numbers[start:start + BATCH]]
+
+
+def memory_kb(pid):
+    with open('/proc/%d/status' % pid) as file:
+        return int(re.search(r'RssAnon:\s*(\d+)', file.read())[1])
+
+
+def test(name, provider):
+    server = console.Server(['--auth-token=' + provider, '--auth-token-ttl=3600', '--argon2-memory=8', '--backend-nice=0',
+                             '--unsafe-no-fsync']).start()
+    server.set_up()
+    session = console.Client(server)
+    for i in range(NUSERS):
+        session.ask("CREATE ROLE u{0}; GRANT READWRITE ON PREFIX '/u{0}/' TO u{0}; CREATE USER u{0} PASSWORD 'pw' IN ROLE u{0}".format(i))
+    connection = Connection(server.port)
+    backend = claviger.backend_of(server, connection.socket)
+    tokens = [login.next().token for login in in_batches(range(NTOKENS), lambda i: Call(
+        connection, 'etcdserverpb.Auth/Authenticate', name='u%d' % (i % NUSERS), password='pw'))]
+    TAP.equal(len(set(tokens)), NTOKENS, name + ': all tokens differ')
+    sizes = [memory_kb(backend)]
+
+    def calls(method, numbers, fields):
+        return in_batches(numbers, lambda i: Call(connection, 'etcdserverpb.' + method, tokens[i], **fields(i)))
+
+    def put(numbers):
+        return outcomes(calls('KV/Put', numbers, lambda i: dict(key=key(i), value=b'v')))
+
+    watchers, lessees = range(NSTREAMS), range(NSTREAMS, 2 * NSTREAMS)
+    opened = outcomes(calls('Lease/LeaseGrant', lessees, lambda i: dict(ID=i, TTL=3600)))
+    watches = list(calls('Watch/Watch', watchers, lambda i: dict(create_request=dict(key=key(i)))))
+    keepalives = list(calls('Lease/LeaseKeepAlive', lessees, lambda i: dict(ID=i)))
+    TAP.equal(opened + outcomes(watches + keepalives), {True: 3 * NSTREAMS}, 'each stream opens with a token of its own')
+    sizes.append(memory_kb(backend))
+    for numbers in range(NSTREAMS, WARM_UP), range(WARM_UP, NTOKENS):
+        TAP.equal(put(numbers), {True: len(numbers)}, '%d further tokens write' % len(numbers))
+        sizes.append(memory_kb(backend))
+    print('# private memory of the backend: %d kB after the logins, %d with streams, %d after %d tokens, %d after all' %
+          (*sizes[:3], WARM_UP, sizes[3]))
+    TAP.ok(sizes[3] - sizes[2] < MAX_GROWTH_KB, 'the backend has stopped growing')
+    TAP.equal(outcomes(calls('KV/Put', range(0, NTOKENS, 49), lambda i: dict(key=key(i + 1)))).keys(),
+              {'etcdserver: permission denied'}, "no token acts as its neighbor's user")
+
+    server.process.send_signal(signal.SIGHUP)
+    claviger.wait_until(lambda: 'settings reloaded' in claviger.log_since(server, 0))
+    for i, keepalive in zip(lessees, keepalives):
+        keepalive.send(ID=i)
+    TAP.equal(put(watchers), {True: NSTREAMS}, 'the first tokens write after a reload has put all in doubt')
+    TAP.equal(outcomes(watches, lambda response: [event.kv.value for event in response.events] == [b'v']), {True: NSTREAMS},
+              'all watches continue')
+    TAP.equal(outcomes(keepalives, lambda response: response.TTL > 0), {True: NSTREAMS}, 'all keepalives continue')
+    server.kill9()
+
+
+test('simple', 'simple')
+test('JWT', 'jwt,sign-method=HS256,ttl=1h,priv-key=' + write('key', 'k' * 32))
+TAP.done()
