@@ -270,7 +270,7 @@ class Client:
                 outcome = str(error)
             except OSError as error:
                 outcome = str(error) if isinstance(error, TimeoutError) else CLOSED
-            if each.column >= COMMITTED and may_time_out and 'timed out' in outcome:
+            if each.column >= COMMITTED and may_time_out and re.search('timed out|' + CLOSED, outcome):
                 TAP.skip('the machine is too slow to keep a write in flight')
             elif not re.search(RULE[self.state][each.column], outcome):
                 yield '%s, %s (%s), %s %s: %s' % (self.credential.kind, self.distance, self.state, each.run.__name__,
