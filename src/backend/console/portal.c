@@ -746,11 +746,12 @@ static bool
 has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
-	const bool is_same = store_permission_stamp(v) == portal->auth_stamp ||
-						 (v->auth_enabled && !permhistory_has_revocation(
-												 v, portal->nperm_changes,
-												 portal->reader.identity->user,
-												 buf_bytes(&portal->roles)));
+	const Identity *identity = portal->reader.identity;
+	const bool is_same =
+		store_permission_stamp(v) == portal->auth_stamp ||
+		(v->auth_enabled && identity != NULL &&
+		 !permhistory_has_revocation(v, portal->nperm_changes, identity->user,
+									 buf_bytes(&portal->roles)));
 
 	store_unpin();
 	if (is_same &&

@@ -28,8 +28,7 @@ extern bool token_is_valid(const StoreVersion *v, const Identity *identity,
 typedef enum TokenPassword
 {
 	TOKEN_PASSWORD_NONE,	/* it depends on no stored password */
-	TOKEN_PASSWORD_UNKNOWN, /* either: the old one was retained before format 6
-							 */
+	TOKEN_PASSWORD_UNKNOWN, /* the old one was retained before format 6 */
 	TOKEN_PASSWORD_CURRENT,
 	TOKEN_PASSWORD_OLD,		 /* DISCARD OLD PASSWORD would withdraw the token */
 	TOKEN_PASSWORD_WITHDRAWN /* by a change, NOLOGIN or DROP USER */

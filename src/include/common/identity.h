@@ -34,11 +34,10 @@ typedef enum IdentityKind
 #define LOGIN_UNKNOWN 0 /* signed by etcd, or from before format 6 */
 #define LOGIN_BY_TRUST 1
 #define LOGIN_BY_PASSWORD 2
-#define LOGIN_ELSEWHERE 3 /* no login here: a module checks the token itself \
-						   */
-#define LOGIN_BY_MODULE \
-	0x80000000u /* a bit; the others identify the module \
-				 */
+/* no login here: a module checks the token itself */
+#define LOGIN_ELSEWHERE 3
+/* a bit; the others identify the module */
+#define LOGIN_BY_MODULE 0x80000000u
 
 /* Which checks the login of a token has passed; see hba_permits_token(). */
 typedef struct LoginMethod
