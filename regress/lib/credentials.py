@@ -306,10 +306,16 @@ def reject(site, targets):
     site.reload()
 
 
+def reject_others(site, targets):
+    site.rejected = ['nobody_%d' % next(_numbers)]
+    site.reload()
+
+
 def cancel_grant(site, targets):
+    """The module would notice at its next recheck.  An unrelated change of the HBA rules has it asked at once."""
     for target in targets:
         del site.grants[target.token]
-    site.reload()
+    reject_others(site, targets)
 
 
 def restore(site, targets):
@@ -349,6 +355,7 @@ class Event:
 
 EVENTS = [
     Event('reload', IN_DOUBT, ANY_USER, ALL, reload()),
+    Event('change of the HBA rules for others', IN_DOUBT, ANY_USER, ALL, reject_others),
     Event('kill of the authenticator', IN_DOUBT, ANY_USER, ALL, kill_authenticator),
     Event('removal of another JWT key', IN_DOUBT, ANY_USER, {JWT}, replace_jwt_key(1)),
     Event('RETAIN CURRENT PASSWORD', IN_DOUBT, SAME_USER, STORED, RETAIN),

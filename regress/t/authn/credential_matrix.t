@@ -103,6 +103,19 @@ def keep_alive(client, rpc):
     expect(call.next().TTL > 0, True)
 
 
+@driver(LASTING, BUSY, 'etcdserverpb.Lease/LeaseKeepAlive')
+def stream_for_each_keep_alive(client, rpc):
+    """As aetcd does it.  That keeps a simple token alive by itself, but not a JWT."""
+    call = client.call(rpc, ID=client.lease)
+    call.next()
+    yield
+    if client.credential.kind == JWT:
+        call = client.call(rpc, ID=client.lease)
+    else:
+        call.send(ID=client.lease)
+    call.next()
+
+
 @driver(LASTING, QUIET, 'etcdserverpb.Lease/LeaseKeepAlive')
 def quiet_stream(client, rpc):
     """A stream that must end does so without any prompting.  One that continues stays listed, so that it can be revoked."""
