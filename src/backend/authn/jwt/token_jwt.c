@@ -39,7 +39,8 @@ struct JwtProvider
 
 static const char *check_token(const JwtProvider *provider, const Jws *jws,
 							   int64_t now_s, JwtClaims *claims);
-static uint64_t check_signature(const JwtProvider *provider, const Jws *jws);
+static bool check_signature(const JwtProvider *provider, const Jws *jws,
+							uint64_t *key_id);
 static const char *explain_bad_signature(const JwtProvider *provider,
 										 const Jws *jws);
 static const char *read_claims(const json_t *object, int64_t now_s,
@@ -201,8 +202,7 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 
 	if (why != NULL)
 		return why;
-	claims->key_id = check_signature(provider, jws);
-	if (claims->key_id == 0)
+	if (!check_signature(provider, jws, &claims->key_id))
 		return explain_bad_signature(provider, jws);
 	if (jws->claims == NULL)
 		return "the claims are malformed";
@@ -213,27 +213,27 @@ check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
 /*
  * A kid that names one of our keys selects that key.  Any other token is tried
  * with each key: etcd writes no kid, nor do we with a single key, and other
- * issuers have names of their own.  Returns the id of the key, or 0.
+ * issuers have names of their own.  On success, *key_id identifies the key.
  */
-static uint64_t
-check_signature(const JwtProvider *provider, const Jws *jws)
+static bool
+check_signature(const JwtProvider *provider, const Jws *jws, uint64_t *key_id)
 {
 	const JwsAlg *alg = provider->options.alg;
 	const JwtKeys *keys = &provider->keys;
 
 	for (uint32_t i = 0; jws->kid != NULL && i < keys->nkeys; i++)
 	{
+		*key_id = token_jwt_key_id(provider, i);
 		if (strcmp(keys->keys[i].kid, jws->kid) == 0)
-			return jws_verify(jws, alg, keys->keys[i].jwk) ?
-					   token_jwt_key_id(provider, i) :
-					   0;
+			return jws_verify(jws, alg, keys->keys[i].jwk);
 	}
 	for (uint32_t i = 0; i < keys->nkeys; i++)
 	{
+		*key_id = token_jwt_key_id(provider, i);
 		if (jws_verify(jws, alg, keys->keys[i].jwk))
-			return token_jwt_key_id(provider, i);
+			return true;
 	}
-	return 0;
+	return false;
 }
 
 /*
