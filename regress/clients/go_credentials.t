@@ -51,7 +51,8 @@ class Application:
         self.description = dict(login, URL=url, Certificate=self.credential.certificate, Prefix=self.credential.prefix)
         self.is_locked_out = event.state_of(kind, distance) == WITHDRAWN and not can_log_in_after(event, kind)
         # The client repeats a keepalive until the lease has expired, and a refused handshake until the caller's deadline.
-        self.awaited = REQUESTS if not self.is_locked_out else set() if kind == CERTIFICATE else REQUESTS - {'keepalive'}
+        fails_handshake = kind == CERTIFICATE and 'certificate' in event.name.lower()
+        self.awaited = REQUESTS if not self.is_locked_out else set() if fails_handshake else REQUESTS - {'keepalive'}
         site.operator.put(self.credential.prefix + 'lock/0', 'held')
 
     def targets(self, site, event):

@@ -252,7 +252,9 @@ def reload(**settings):
 
 
 def kill_authenticator(site, targets):
-    os.kill(claviger.wait_until(lambda: claviger.auxiliary(site.holder, 'authentica')), signal.SIGKILL)
+    old = claviger.wait_until(lambda: claviger.auxiliary(site.holder, 'authentica'))
+    os.kill(old, signal.SIGKILL)
+    assert claviger.wait_until(lambda: claviger.auxiliary(site.holder, 'authentica') not in (None, old))
 
 
 def replace_jwt_key(index):

@@ -12,7 +12,7 @@ sys.path[:0] = [os.path.join(HERE, '../../../regress', directory) for directory 
 import claviger
 import clusterauth
 from cluster import Cluster, call
-from clusterauth import BAD_TOKEN, outcome, told
+from clusterauth import BAD_TOKEN, DENIED, outcome, told
 from modulehost import write
 from watching import Stream
 from webservice import Service
@@ -53,7 +53,9 @@ def reload(member):
 def main():
     issuer = Issuer()
     rules = 'local all password\nhost root,ann all password\nhost all all auth_http url=%s timeout_ms=60000\n' % Service(issuer, None).url
-    cluster = Cluster(1, ['--hba-file=' + write('rules', rules), '--module-timeout=100s'], kind=clusterauth.Member).start()
+    policy = write('policy', '# none\n')
+    cluster = Cluster(1, ['--hba-file=' + write('rules', rules), '--module-timeout=100s', '--modules=abac file=' + policy],
+                      kind=clusterauth.Member).start()
     cluster.enable_auth()
     member = cluster[0]
     ann = claviger.Client(member, token=member.add_user('ann'))
@@ -67,6 +69,8 @@ def main():
               "a new token of the server does not wait for the check of a stranger's token")
     reload(member)
     TAP.equal([put(guest, b'2'), *map(told, watches)], [None, '2', '2'], 'a reload with the same rules does not need the issuer')
+    os.rename(write('next', 'deny read prefix other for all\n'), policy)
+    TAP.ok(claviger.wait_until(lambda: outcome(lambda: call(guest, 'KV/Range', key=b'other')) == DENIED), 'nor does a new policy')
 
     write('rules', 'host nobody all reject\n' + rules)
     reload(member)

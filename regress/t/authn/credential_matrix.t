@@ -34,6 +34,8 @@ SERVED = '^served$'
 LOG_IN = 'invalid auth token|^28000'
 # After "server stopped" or a closed connection, a client comes back with its renewed certificate.
 REFUSED = LOG_IN + '|no longer valid|permission denied|server stopped|^40001|^57P01|' + CLOSED
+# A client would not log in again after these, and other tokens may share the connection.
+NOT_FOR_TOKENS = 'permission denied|server stopped|' + CLOSED
 # A committed write is never reported as refused, but the values in its response are further data.
 DONE = SERVED + '|the request was carried out'
 NEW, LASTING, COMMITTED, COMMITTED_WITH_VALUES = range(4)
@@ -285,7 +287,8 @@ class Client:
                 outcome = str(error) if isinstance(error, TimeoutError) else CLOSED
             if each.column >= COMMITTED and may_time_out and re.search('timed out|' + CLOSED, outcome):
                 TAP.skip('the machine is too slow to keep a write in flight')
-            elif not re.search(RULE[self.state][each.column], outcome):
+            elif not re.search(RULE[self.state][each.column], outcome) or (
+                    self.credential.token and self.group not in CONSOLE and re.search(NOT_FOR_TOKENS, outcome)):
                 yield '%s, %s (%s), %s %s: %s' % (self.credential.kind, self.distance, self.state, each.run.__name__,
                                                   each.rpc.split('/')[-1], outcome)
 
@@ -378,10 +381,28 @@ def test_event(site, event):
         connection.close()
 
 
+def test_lost_permission(site):
+    """A long response also ends if only the permission is gone, as when a user is dropped and at once created again."""
+    for group, driver_name in (BUSY, 'stalled_range'), (SNAPSHOT, 'stalled_snapshot'):
+        user = site.add_user(CERTIFICATE, 'clav_snapshot')
+        client = Client(site, credentials.EVENTS[0], group, user, TARGET)
+        client.connect({})
+        request, = (each.run(client, each.rpc) for each in DRIVERS if each.run.__name__ == driver_name)
+        next(request)
+        site.holder.ask('REVOKE %s FROM %s' % (user.roles[group == SNAPSHOT], user.name))
+        try:
+            outcome = next(request, 'served')
+        except Failed as error:
+            outcome = str(error)
+        TAP.like(outcome, 'permission denied', '%s: a %s ends with its permission' % (site.name, driver_name.replace('_', ' ')))
+        client.connection.close()
+
+
 def test_site(*arguments):
     site = credentials.Site(*arguments)
     for i, value in enumerate(SHARED_VALUES):
         site.operator.put('/shared/%02d' % i, value)
+    test_lost_permission(site)
     for event in site.events(sys.argv[1:]):
         test_event(site, event)
     TAP.is_empty([line for member in site.cluster for line in claviger.log_since(member, 0).splitlines()

@@ -73,7 +73,8 @@ def test(name, provider):
     opened = outcomes(calls('Lease/LeaseGrant', lessees, lambda i: dict(ID=i, TTL=3600)))
     watches = list(calls('Watch/Watch', watchers, lambda i: dict(create_request=dict(key=key(i)))))
     keepalives = list(calls('Lease/LeaseKeepAlive', lessees, lambda i: dict(ID=i)))
-    TAP.equal(opened + outcomes(watches + keepalives), {True: 3 * NSTREAMS}, 'each stream opens with a token of its own')
+    TAP.equal(opened + outcomes(watches, lambda response: not response.canceled) + outcomes(keepalives), {True: 3 * NSTREAMS},
+              'each stream opens with a token of its own')
     sizes.append(memory_kb(backend))
     for numbers in range(NSTREAMS, WARM_UP), range(WARM_UP, NTOKENS):
         TAP.equal(put(numbers), {True: len(numbers)}, '%d further tokens write' % len(numbers))
@@ -85,7 +86,7 @@ def test(name, provider):
               {'etcdserver: permission denied'}, "no token acts as its neighbor's user")
 
     server.process.send_signal(signal.SIGHUP)
-    claviger.wait_until(lambda: 'settings reloaded' in claviger.log_since(server, 0))
+    assert claviger.wait_until(lambda: 'settings reloaded' in claviger.log_since(server, 0))
     for i, keepalive in zip(lessees, keepalives):
         keepalive.send(ID=i)
     TAP.equal(put(watchers), {True: NSTREAMS}, 'the first tokens write after a reload has put all in doubt')

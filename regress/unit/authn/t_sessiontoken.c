@@ -768,6 +768,26 @@ test_rechecks_by_issuer(void **state)
 	sessiontoken_release(accepted("unused", eve, (SessionAuth) {0}));
 }
 
+/* A doubt that arises during a failing recheck does not depend on the issuer.
+ */
+static void
+test_doubt_during_recheck(void **state)
+{
+	const SessionAuth auth = {.issuer_generation = 1,
+							  .recheck_by_ms = now_ms + 30000};
+	SessionToken *token = accepted("t", eve, auth);
+
+	pass(11000);
+	assert_int_equal(mailbox.check.kind, SERVICE_ISSUER_TOKEN);
+	sessionauth_invalidate_policies();
+	refuse(ERR_NOT_CHECKED);
+	pass(1000);
+	assert_int_equal(mailbox.check.kind, SERVICE_TOKEN);
+	accept_as(eve, (SessionAuth) {0});
+	assert_state(token, VALID);
+	sessiontoken_release(token);
+}
+
 int
 main(void)
 {
@@ -793,6 +813,7 @@ main(void)
 		TEST(test_many_tokens),
 		TEST(test_order_of_checks),
 		TEST(test_rechecks_by_issuer),
+		TEST(test_doubt_during_recheck),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

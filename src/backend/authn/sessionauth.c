@@ -36,15 +36,22 @@
 static_assert(sizeof(SessionAuth) == 7 * 8 + SESSIONAUTH_MAC_BYTES,
 			  "the MAC would cover padding");
 
+/* counters that the authenticator writes */
+typedef struct Invalidations
+{
+	_Atomic uint64_t of_all;
+	_Atomic uint64_t of_policies;
+} Invalidations;
+
 /* set before the first fork, the same in all processes */
 static uint8_t *key;
-static _Atomic uint64_t *invalidations; /* written by the authenticator */
+static Invalidations *invalidations;
 
 static uint64_t digest_all_roles(const StoreVersion *v);
 static void compute_mac(Bytes text, uint8_t mac[SESSIONAUTH_MAC_BYTES]);
 static EVP_MAC_CTX *create_context(void);
 
-/* The key has a page of its own, because backends read the counter. */
+/* The key has a page of its own, because backends read the counters. */
 size_t
 sessionauth_shmem_size(const ControlSizes *sizes)
 {
@@ -56,7 +63,7 @@ void
 sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	key = memory;
-	invalidations = (_Atomic uint64_t *) (key + page_size());
+	invalidations = (Invalidations *) (key + page_size());
 	if (getrandom(key, KEY_BYTES, 0) != KEY_BYTES)
 		elog_fatal("no random bytes are available for a key: %s",
 				   strerror(errno));
@@ -69,18 +76,19 @@ sessionauth_seal(int slot)
 	control_hide(key, KEY_BYTES);
 }
 
-/* Both counters only grow, so their sum stays the same only if both do. */
+/* The counters only grow, so their sum stays the same only if they all do. */
 uint64_t
 sessionauth_generation(uint64_t reload_generation)
 {
-	return reload_generation + sessionauth_issuer_generation();
+	return reload_generation + sessionauth_issuer_generation() +
+		   atomic_load(&invalidations->of_policies);
 }
 
 /* While this stays the same, the issuers of tokens need not be asked early. */
 uint64_t
 sessionauth_issuer_generation(void)
 {
-	return 1 + atomic_load(invalidations);
+	return 1 + atomic_load(&invalidations->of_all);
 }
 
 /* Only administrators name roles, so the hash need not resist an attacker. */
@@ -148,7 +156,15 @@ sessionauth_sign(int slot, uint64_t generation, const Identity *identity,
 void
 sessionauth_invalidate_all(void)
 {
-	atomic_fetch_add(invalidations, 1);
+	atomic_fetch_add(&invalidations->of_all, 1);
+	valuecipher_note_revocation();
+}
+
+/* The same, but the answers of issuers remain usable. */
+void
+sessionauth_invalidate_policies(void)
+{
+	atomic_fetch_add(&invalidations->of_policies, 1);
 	valuecipher_note_revocation();
 }
 

@@ -87,6 +87,7 @@ typedef struct TokenEntry
 
 	CheckQueue *queue; /* of its check; NULL: none is queued or running */
 	bool is_urgent;
+	bool is_periodic; /* only the timer has sent it to the issuer */
 	TAILQ_ENTRY(TokenEntry) check_link;
 	bool is_changed; /* it is in changed, which holds a reference */
 	TAILQ_ENTRY(TokenEntry) changed_link;
@@ -145,6 +146,8 @@ static void evict(TokenEntry *entry);
 static int compare_entries(const void *a, const void *b);
 static void note_changed(TokenEntry *entry);
 static void queue_check(TokenEntry *entry, CheckQueue *queue);
+static void queue_recheck(TokenEntry *entry);
+static void resolve_doubt(TokenEntry *entry);
 static void make_urgent(TokenEntry *entry);
 static TokenList *waiting_list(const TokenEntry *entry);
 static void start_next_check(CheckQueue *queue);
@@ -238,7 +241,7 @@ sessiontoken_state(SessionToken *token)
 		note_changed(entry);
 	else if (state == CREDENTIAL_IN_DOUBT && entry->failing_ms == 0 &&
 			 token->identity.kind != IDENTITY_NONE)
-		queue_check(entry, &server_checks);
+		resolve_doubt(entry);
 	return state;
 }
 
@@ -651,8 +654,34 @@ queue_check(TokenEntry *entry, CheckQueue *queue)
 	if (entry->queue != NULL || entry->is_refused)
 		return;
 	entry->queue = queue;
+	entry->is_periodic = false;
 	TAILQ_INSERT_TAIL(waiting_list(entry), entry, check_link);
 	start_next_check(queue);
+}
+
+/* Start the check by the timer.  A doubt may be resolved without the issuer. */
+static void
+queue_recheck(TokenEntry *entry)
+{
+	if (entry->token.auth.issuer_generation == 0 || entry->failing_ms != 0)
+		queue_check(entry, &server_checks);
+	else if (entry->queue == NULL)
+	{
+		queue_check(entry, &issuer_checks);
+		entry->is_periodic = true;
+	}
+}
+
+/* Check an entry that is in doubt, without waiting for its periodic check. */
+static void
+resolve_doubt(TokenEntry *entry)
+{
+	if (entry->is_periodic && waiting_list(entry) != NULL)
+	{
+		TAILQ_REMOVE(waiting_list(entry), entry, check_link);
+		entry->queue = NULL;
+	}
+	queue_check(entry, &server_checks);
 }
 
 /* A request waits for the entry's check, if there is one. */
@@ -868,8 +897,6 @@ sweep(TokenList *list)
 
 	for (TokenEntry *entry = TAILQ_FIRST(list); entry != NULL; entry = next)
 	{
-		const bool has_issuer = entry->token.auth.issuer_generation != 0;
-
 		next = TAILQ_NEXT(entry, link);
 		if (entry->nrefs > 0)
 			(void) sessiontoken_state(&entry->token);
@@ -879,7 +906,7 @@ sweep(TokenList *list)
 			continue;
 		}
 		if (entry->recheck_ms >= 0 && entry->recheck_ms <= now_ms)
-			queue_check(entry, has_issuer ? &issuer_checks : &server_checks);
+			queue_recheck(entry);
 		set_timer(entry);
 	}
 }

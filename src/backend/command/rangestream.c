@@ -57,6 +57,7 @@ enum
 typedef struct RangeStream
 {
 	RangeOp op;
+	AccessList access; /* checked again before each slice */
 	StoreHold hold;
 	RangePart part;
 	Buf chunk;			 /* fields of a RangeResponse; heap */
@@ -116,12 +117,11 @@ range_begin(Request *req)
 	RangeStream *state = req->handler.state;
 	const StoreVersion *v = store_hold(&state->hold);
 	KvOp op = {.kind = KVOP_RANGE, .range = state->op};
-	AccessList access;
 	ErrCode error;
 
-	required_init(&access, req->mcx);
-	required_add_kvop(&access, &op);
-	error = request_authorize(req, v, &access);
+	required_init(&state->access, req->mcx);
+	required_add_kvop(&state->access, &op);
+	error = request_authorize(req, v, &state->access);
 	if (error == ERR_NONE && state->op.revision > v->kv_revision)
 		error = ERR_FUTURE_REV;
 	if (error == ERR_NONE && state->op.revision > 0 &&
@@ -160,6 +160,10 @@ range_slice(Request *req)
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
+	error = request_recheck_access(req, store_pin(), &state->access);
+	store_unpin();
+	if (error != ERR_NONE)
+		return request_fail(req, error);
 	while (!state->is_over && bytes < SLICE_BYTES)
 	{
 		if (!request_may_send(req))

@@ -60,6 +60,7 @@ enum
 
 typedef struct SendState
 {
+	AccessList access; /* checked again before each slice */
 	StoreHold hold;
 	CowCursor users; /* HASHES: the next user whose hash is missing */
 	const CowItem *user;
@@ -101,17 +102,16 @@ command_snapshot(Request *req)
 	SendState *state = mcx_alloc0(req->mcx, sizeof(*state));
 	const StoreVersion *v = store_hold(&state->hold);
 	const RaftStatus *status = raftstatus_get();
-	AccessList access;
 	ErrCode error;
 
 	buf_init(&state->hashes, NULL);
 	buf_init(&state->made, NULL);
 	mcx_on_reset(req->mcx, snapshot_end, state);
 	req->handler.state = state;
-	required_init(&access, req->mcx);
-	required_add_name(&access, NEED_ROLE_OR_ADMIN,
+	required_init(&state->access, req->mcx);
+	required_add_name(&state->access, NEED_ROLE_OR_ADMIN,
 					  BYTES_LITERAL(AUTH_ROLE_SNAPSHOT));
-	error = request_authorize(req, v, &access);
+	error = request_authorize(req, v, &state->access);
 	if (error != ERR_NONE)
 	{
 		/* the request may go on, with a second run of its handler */
@@ -247,12 +247,17 @@ static ReqResult
 send_slice(Request *req)
 {
 	SendState *state = req->handler.state;
+	ErrCode error;
 
 	Assert(state->began_ms > 0);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (is_too_slow(req))
 		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
+	error = request_recheck_access(req, store_pin(), &state->access);
+	store_unpin();
+	if (error != ERR_NONE)
+		return request_fail(req, error);
 	if (!request_may_send(req))
 		return send_wait(req);
 	if (state->made.len - state->made_sent < CHUNK_BYTES)

@@ -115,19 +115,14 @@ identify_set_token(Request *req, SessionToken *token)
 		LIST_INSERT_HEAD(&token->requests, req, auth.token_link);
 }
 
-/*
- * A snapshot or a RangeStream is authorized only once, so it stays behind and
- * ends.  Everything else is authorized again before it has a further effect.
- */
+/* Every request is authorized again before it has a further effect. */
 bool
 identify_move_to_successor(Request *req)
 {
 	const bool had_identity = req->auth.identity.kind != IDENTITY_NONE;
 	SessionToken *token = req->auth.token;
 
-	if (token->successor == NULL ||
-		(req->auth.was_permitted && req->rpc->kind == RPC_SERVER_STREAM &&
-		 (req->rpc->flags & RPC_FLAG_ENDLESS) == 0))
+	if (token->successor == NULL)
 		return false;
 	while (token->successor != NULL)
 		token = token->successor;

@@ -67,6 +67,7 @@ static void send_first(MailboxChannel channel);
 static ServiceCall *remove_first(CallQueue *queue);
 static void destroy(ServiceCall *call);
 static void take_reply(MailboxChannel channel, MailboxState state, Bytes text);
+static void move_to_successor(ServiceCall *call);
 static void deliver_reply(ServiceCall *first, const AuthReply *reply);
 
 /* A mailbox holds one request, so only the first call of a queue is sent. */
@@ -161,11 +162,14 @@ take_reply(MailboxChannel channel, MailboxState state, Bytes text)
 	}
 	first->was_stale =
 		reply.error == ERR_SESSIONAUTH_STALE && first->token != NULL;
+	move_to_successor(first);
 	is_done = !first->was_stale || (!sessiontoken_can_act(first->token) &&
 									!sessiontoken_is_checking(first->token));
 	if (first->was_stale &&
 		sessiontoken_state(first->token) == CREDENTIAL_WITHDRAWN)
 		reply.error = ERR_INVALID_AUTH_TOKEN;
+	/* the new identity may be longer */
+	is_done |= first->text.len > MAILBOX_MAX_BYTES;
 	/* Ask the next authenticator, but only once: the call may be the cause. */
 	if (state == MAILBOX_LOST && !first->is_repeated &&
 		(channel == MAILBOX_PASSWORDS || channel == MAILBOX_AUTHENTICATOR))
@@ -180,6 +184,28 @@ take_reply(MailboxChannel channel, MailboxState state, Bytes text)
 		deliver_reply(first, &reply);
 	secret_wipe(copy.data, copy.len);
 	buf_free(&copy);
+}
+
+/* Repeat a stale call in the name of its credential's newest successor. */
+static void
+move_to_successor(ServiceCall *call)
+{
+	while (call->was_stale && call->token->successor != NULL)
+	{
+		SessionToken *successor = sessiontoken_retain(call->token->successor);
+		ServiceRequest service;
+		Buf text = {0};
+
+		if (!service_decode(buf_bytes(&call->text), &service))
+			elog_fatal("a service request has changed in memory");
+		service.identity = successor->identity;
+		service_encode(&service, &text);
+		secret_wipe(call->text.data, call->text.len);
+		buf_free(&call->text);
+		call->text = text;
+		sessiontoken_release(call->token);
+		call->token = successor;
+	}
 }
 
 /*

@@ -60,7 +60,7 @@ extern void sessionauth_seal(int slot);
 
 /*
  * The generation for a check that is made with the configuration of this reload
- * generation.  It grows with each reload and each sessionauth_invalidate_all().
+ * generation.  It grows with each reload and each invalidation.
  */
 extern uint64_t sessionauth_generation(uint64_t reload_generation);
 
@@ -90,6 +90,8 @@ extern void sessionauth_sign(int slot, uint64_t generation,
 
 /* Make all records stale.  The caller wakes the backends. */
 extern void sessionauth_invalidate_all(void);
+/* The same, without a change of sessionauth_issuer_generation(). */
+extern void sessionauth_invalidate_policies(void);
 
 /* ---- in the processes that act for a backend ---- */
 

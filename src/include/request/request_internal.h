@@ -31,7 +31,7 @@ extern void request_make_response(Request *req);
  */
 extern void request_settle(Request *req, ReqResult result);
 
-/* Switch to the successor of the request's credential; false if it cannot. */
+/* Switch to the successor of the request's credential, if it has one. */
 extern bool identify_move_to_successor(Request *req);
 
 /* The credential that the request waits for has changed to this state. */

@@ -41,6 +41,7 @@ static uint64_t reload_generation;
 static int64_t work(void);
 static void reload_if_requested(void);
 static int64_t announce_changes(void);
+static void on_recheck(const ModuleUse *use);
 
 /* Check passwords and tokens for the backends until the server stops. */
 void
@@ -55,7 +56,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	sessionauth_invalidate_all();
 	tokenlookup_begin(guc_auth_token[0] != '\0');
 	rescue_begin();
-	module_on_recheck(sessionauth_invalidate_all);
+	module_on_recheck(on_recheck);
 	login_begin();
 	/* after the hashing threads have started, and before the modules do */
 	thread_lower_priority(guc_backend_nice);
@@ -139,4 +140,14 @@ announce_changes(void)
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
 		wakeup_send(slot);
 	return -1;
+}
+
+/* A module has called clav_recheck_all(). */
+static void
+on_recheck(const ModuleUse *use)
+{
+	if (module_has_function(use, MODULE_AUTHENTICATE))
+		sessionauth_invalidate_all();
+	else
+		sessionauth_invalidate_policies();
 }

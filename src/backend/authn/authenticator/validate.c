@@ -472,9 +472,10 @@ find_user(const TokenWork *work, const StoreVersion *v, AuthReply *reply)
 }
 
 /*
- * Is the old record for another issuer's token stale only because of a reload
- * that has left the HBA rules alone?  Asking the issuer again would flood it,
- * and would turn a reload during its outage into one of ours.
+ * Is the old record for another issuer's token stale only because of a new
+ * policy, or of a reload that has left the HBA rules alone?  Asking the issuer
+ * again would flood it, and would turn a reload during its outage into one of
+ * ours.
  */
 static bool
 issuer_still_permits(const TokenWork *work, const StoreVersion *v)

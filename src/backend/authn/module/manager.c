@@ -101,7 +101,7 @@ struct ModuleUse
 
 static LIST_HEAD(, ModuleUse) uses;
 static int waitset = -1;
-static void (*on_recheck)(void);
+static void (*on_recheck)(const ModuleUse *use);
 
 static void serve_queue(ModuleUse *use);
 static WaitingRequest *dequeue(ModuleUse *use, WaitingRequest *request);
@@ -181,7 +181,7 @@ module_end_choice(void)
 }
 
 void
-module_on_recheck(void (*recheck)(void))
+module_on_recheck(void (*recheck)(const ModuleUse *use))
 {
 	on_recheck = recheck;
 }
@@ -502,7 +502,7 @@ receive(ModuleUse *use, Proc *proc)
 				break;
 			case MODULE_RECHECK_ALL:
 				if (on_recheck != NULL)
-					on_recheck();
+					on_recheck(use);
 				break;
 			case MODULE_SANDBOX: /* module_try() has logged it */
 			case MODULE_REPORTS:

@@ -43,7 +43,7 @@ extern void module_end_choice(void);
 extern ModuleUse *module_use(const char *module, Bytes settings);
 
 /* Called when the module wants all tokens to be checked again. */
-extern void module_on_recheck(void (*recheck)(void));
+extern void module_on_recheck(void (*recheck)(const ModuleUse *use));
 
 /* Copies the request.  May call done before it returns. */
 extern void module_send(ModuleUse *use, const ModuleRequest *request,
