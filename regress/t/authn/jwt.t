@@ -19,7 +19,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import grpc
+import releases
 from claviger import error_of
+from cluster import Cluster
 from faults import AU, E, KV, get, put, token_of, wait_for
 
 TAP = claviger.Tap()
@@ -56,6 +58,14 @@ def rs256(name, header, claims):
     """A token that openssl signs."""
     text = b64(json.dumps(header).encode()) + '.' + b64(json.dumps(claims).encode())
     return text + '.' + b64(openssl('dgst', '-sha256', '-sign', path(name + '.key'), data=text.encode()))
+
+
+def es256(claims):
+    text = b64(b'{"alg":"ES256"}') + '.' + b64(json.dumps(claims).encode())
+    der = openssl('dgst', '-sha256', '-sign', path('ec.key'), data=text.encode())
+    r_len = der[3]
+    r, s = der[4:4 + r_len], der[6 + r_len:]
+    return text + '.' + b64(r[-32:].rjust(32, b'\0') + s[-32:].rjust(32, b'\0'))
 
 
 def start(options):
@@ -184,18 +194,25 @@ def check_verify_only():
     faults.set_up_auth(server)
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY, 'a verify-only key makes no tokens')
     claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 60}
-    text = b64(b'{"alg":"ES256"}') + '.' + b64(json.dumps(claims).encode())
-    der = openssl('dgst', '-sha256', '-sign', path('ec.key'), data=text.encode())
-    r_len = der[3]
-    r, s = der[4:4 + r_len], der[6 + r_len:]
-    token = text + '.' + b64(r[-32:].rjust(32, b'\0') + s[-32:].rjust(32, b'\0'))
+    token = es256(claims)
     root = claviger.Client(server, token=token)
     TAP.equal(error_of(lambda: get(root, b'a')), None, 'but checks those that others have signed')
     TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'and leases expire all the same')
     faults.auth(root, 'UserChangePassword', name='root', password='new')
     TAP.equal(read_with(server, token), BAD_TOKEN, 'a new password invalidates a token whose revision was ahead')
+    TAP.equal(read_with(server, es256(dict(claims, revision=10**15))), BAD_TOKEN, 'no revision is high enough to escape that')
     root.close()
     TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def check_old_format():
+    cluster = Cluster(1, ['--auth-token=jwt,sign-method=ES256,priv-key=' + path('ec.key')], kind=releases.Member)
+    cluster[0].newest = releases.NEXT
+    cluster.start().enable_auth()
+    claims = json.loads(unb64(cluster.token.split('.')[1]))
+    TAP.equal([read_with(cluster[0], es256(each)) for each in (claims, dict(claims, revision=10**6))], [None, BAD_TOKEN],
+              'format 5 also refuses a revision from the future')
+    cluster.stop()
 
 
 def check_bad_settings():
@@ -229,6 +246,7 @@ def main():
     check_exchange(server, json.loads(unb64(token_of(server, 'alice', 'alice').split('.')[1])))
     TAP.equal(server.stop(), 0, 'stops in order')
     check_verify_only()
+    check_old_format()
     check_bad_settings()
     TAP.done()
 

@@ -28,6 +28,7 @@ PLACES = {
     'module elsewhere': (['auth_file file={one}'], MODULE),
     'other options': (['auth_file file={two}'], {'other options'}),
     'declined': (['auth_jwt jwks_file={jwks} issuer=i audience=a', 'password'], {'declined'}),
+    'declined, then trust': (['auth_jwt jwks_file={jwks} issuer=i audience=a', 'trust'], {'declined'}),
     'web password': (['password'], PASSWORDS),
     'web module': (['auth_file file={one}'], {'web module'}),
 }

@@ -50,7 +50,7 @@ def check_tokens(server):
     watch = Stream(alice)
     TAP.ok(watch.create(key=b'a/secret/x').created, 'without the module, alice watches all of [a, b)')
     reload(server, modules='"naughty"')
-    TAP.ok(watch.ended(5), 'the module is loaded: the streams of the user end, so that the client starts them again')
+    TAP.like(watch.get().cancel_reason, 'permission denied', 'the module is loaded, and cancels the watch that it denies')
     check_denials(alice, 'alice')
     watch = Stream(alice)
     TAP.ok(watch.create(key=b'a/secret/x').canceled, 'the user gets no watch on what is denied')
@@ -150,7 +150,7 @@ def check_many():
     with open(rules + '.new', 'w') as file:
         file.write('deny read everything for all\n')
     os.rename(rules + '.new', rules)
-    TAP.ok(all(watch.ended(10) for watch in watches), 'all lose access soon after the rules change')
+    TAP.ok(all('permission denied' in watch.get(10).cancel_reason for watch in watches), 'all lose access soon after the rules change')
     server.kill9()
 
 

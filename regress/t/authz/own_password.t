@@ -81,6 +81,7 @@ def test_grace_and_certificates():
               'a certificate does not stand for the password')
     member.call('Auth/UserChangePassword', name='ann', password='replaced')
     TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), IN_GRACE, 'a replaced password cannot set another during its grace')
+    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), IN_GRACE, 'nor can the new one')
     member.set_clock(700)
     TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), None, 'after the grace the user changes the password')
     cluster.stop()

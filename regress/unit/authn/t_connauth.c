@@ -404,6 +404,8 @@ test_client_that_is_not_admitted(void **state)
 	enable_auth();
 	store_publish();
 	assert_false(covers(slot, IDENTITY_NONE, "", 0));
+	assert_false(sessionauth_is_authentic(slot, control_generation(slot),
+										  &nobody, &(SessionAuth) {0}));
 	store_draft()->auth_enabled = false;
 	store_draft()->auth_permissive = true;
 	store_publish();

@@ -733,6 +733,10 @@ static void
 authenticator_dies(void **state)
 {
 	send_login(NULL, "alice", PASSWORD);
+	/* the login is repeated once */
+	double_auth_reply(NULL);
+	assert_int_equal(world.answer.n, 0);
+	assert_true(bytes_equal_cstr(world.service.password.secret, PASSWORD));
 	double_auth_reply(NULL);
 	expect(14, "claviger: the credentials could not be checked, try again");
 	assert_int_equal(world.counters[COUNTER_LOGINS_FAILED], 0);

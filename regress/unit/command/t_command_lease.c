@@ -15,6 +15,7 @@
 #include "v3lockpb.pb-c.h"
 
 /* this layer and below */
+#include "request/withdrawal.h"
 #include "state/lease/renewal.h"
 
 #include "dispatch_setup.h"
@@ -200,6 +201,45 @@ keep_alive_asks_again_when_permissions_move(void **state)
 	request_half_close(req);
 }
 
+/* The test for withdrawal_set_check(). */
+static bool
+is_always_withdrawn(void)
+{
+	return true;
+}
+
+/* Whenever a connection loses its certificate, no response follows. */
+static void
+keep_alive_on_withdrawn_connection(void **state)
+{
+	enum
+	{
+		BEFORE_REQUEST,
+		BEFORE_RESPONSE,
+		BEFORE_END
+	};
+
+	for (int when = BEFORE_REQUEST; when <= BEFORE_END; when++)
+	{
+		Request *req;
+
+		double_reset();
+		req = keep_alive_open();
+		if (when == BEFORE_RESPONSE)
+			keep_alive_send(req, 7);
+		withdrawal_set_check(is_always_withdrawn);
+		if (when == BEFORE_REQUEST)
+			keep_alive_send(req, 7);
+		else if (when == BEFORE_RESPONSE)
+			double_complete(&(Completion) {.revision = 43, .count = 10});
+		else
+			request_half_close(req);
+		withdrawal_set_check(NULL);
+		assert_int_equal(world.answer.error, ERR_CONNECTION_WITHDRAWN);
+		assert_int_equal(world.nsubmitted, when == BEFORE_RESPONSE);
+	}
+}
+
 static void
 keep_alive_through_the_log(void **state)
 {
@@ -308,6 +348,7 @@ main(void)
 		TEST(grant_asks_for_the_right_first),
 		TEST(keep_alive_one_after_the_other),
 		TEST(keep_alive_asks_again_when_permissions_move),
+		TEST(keep_alive_on_withdrawn_connection),
 		TEST(keep_alive_through_the_log),
 		TEST(lock_without_the_right_leaves_nothing),
 		TEST(lock_grants_and_puts),

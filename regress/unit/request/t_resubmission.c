@@ -223,10 +223,11 @@ test_call_is_sent_again(void **state)
 	assert_int_equal(world.service.auth.check_generation, 1);
 	assert_true(
 		bytes_equal_cstr(world.service.password.secret, "long enough word"));
-	/* a service that has died may have acted */
+	/* the death of the authenticator leads to one more attempt */
+	double_auth_reply(NULL);
 	double_auth_reply(NULL);
 	expect_answer(ERR_NOT_CHECKED);
-	assert_int_equal(world.nservices, 4);
+	assert_int_equal(world.nservices, 5);
 	expect_quiet(0);
 }
 
