@@ -788,6 +788,33 @@ test_doubt_during_recheck(void **state)
 	sessiontoken_release(token);
 }
 
+/* A new policy keeps the time of the issuer's check. */
+static void
+test_successor_keeps_timer(void **state)
+{
+	const SessionAuth auth = {.issuer_generation = 1,
+							  .recheck_by_ms = now_ms + 30000};
+	SessionToken *token = accepted("t", eve, auth);
+	Identity promoted = eve;
+
+	promoted.roles = B("\1\0\0\0s");
+	pass(9000);
+	sessionauth_invalidate_policies();
+	work();
+	accept_as(promoted, auth);
+	pass(1100);
+	assert_int_equal(mailbox.check.kind, SERVICE_ISSUER_TOKEN);
+
+	/* a request does not fail together with that check */
+	sessionauth_invalidate_policies();
+	sessiontoken_check(token->successor, false);
+	refuse(ERR_NOT_CHECKED);
+	assert_true(sessiontoken_is_checking(token->successor));
+	assert_int_equal(mailbox.check.kind, SERVICE_TOKEN);
+	accept_as(promoted, (SessionAuth) {0});
+	sessiontoken_release(token);
+}
+
 int
 main(void)
 {
@@ -814,6 +841,7 @@ main(void)
 		TEST(test_order_of_checks),
 		TEST(test_rechecks_by_issuer),
 		TEST(test_doubt_during_recheck),
+		TEST(test_successor_keeps_timer),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

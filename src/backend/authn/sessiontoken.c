@@ -584,8 +584,10 @@ accept_reply(TokenEntry *entry, const AuthReply *reply)
 	if (reply->auth.recheck_by_ms == 0)
 		entry->recheck_ms = -1;
 	else if (reply->auth.recheck_by_ms != token->auth.recheck_by_ms)
-		entry->recheck_ms = now_ms + (reply->auth.recheck_by_ms - now_ms) /
-										 SESSIONAUTH_RECHECK_INTERVALS;
+		entry->recheck_ms =
+			clock_earlier(entry->recheck_ms > now_ms ? entry->recheck_ms : -1,
+						  now_ms + (reply->auth.recheck_by_ms - now_ms) /
+									   SESSIONAUTH_RECHECK_INTERVALS);
 	token->auth = reply->auth;
 	entry->may_lag = false;
 	entry->failing_ms = 0;
@@ -783,6 +785,10 @@ take_reply(CheckQueue *queue)
 	entry->queue = NULL;
 	if (reply.error == ERR_ISSUER_NEEDED)
 		queue_check(entry, &issuer_checks);
+	/* a request that waits meanwhile may not need the issuer that has failed */
+	else if (reply.error == ERR_NOT_CHECKED && entry->is_periodic &&
+			 entry->is_urgent)
+		queue_check(entry, &server_checks);
 	else
 	{
 		entry->is_urgent = false;
@@ -849,6 +855,8 @@ add_successor(TokenEntry *entry, const AuthReply *reply)
 		.has_token = entry->has_token, .token = text, .common_name = text});
 	successor->had_user = entry->had_user;
 	successor->used_ms = entry->used_ms;
+	successor->recheck_ms = entry->recheck_ms;
+	successor->token.auth = entry->token.auth;
 	note_result(successor, reply);
 	set_timer(successor);
 	entry->token.successor = &successor->token;

@@ -899,6 +899,11 @@ send_token_reply(TokenWork *work)
 {
 	const AuthRequester *to = &work->requester;
 	const Bytes earlier = work->service.identity.user;
+	const int64_t interval_s =
+		work->recheck_s != 0 ? work->recheck_s : RECHECK_S;
+	const int64_t recheck_by_ms =
+		clock_monotonic_ms() +
+		SESSIONAUTH_RECHECK_INTERVALS * 1000 * interval_s;
 	AuthReply *reply = &work->reply;
 	SessionAuth *auth = &reply->auth;
 
@@ -917,11 +922,9 @@ send_token_reply(TokenWork *work)
 	}
 	auth->check_generation = work->check_generation;
 	/* only the issuer itself can extend the deadline of its token */
-	if (work->has_modules && auth->recheck_by_ms == 0)
-		auth->recheck_by_ms =
-			clock_monotonic_ms() +
-			SESSIONAUTH_RECHECK_INTERVALS * 1000 *
-				(work->recheck_s != 0 ? work->recheck_s : RECHECK_S);
+	if (work->has_modules &&
+		(auth->recheck_by_ms == 0 || recheck_by_ms < auth->recheck_by_ms))
+		auth->recheck_by_ms = recheck_by_ms;
 	sessionauth_sign(to->slot, to->generation, &reply->identity, auth);
 	authreply_send(to, reply);
 }
