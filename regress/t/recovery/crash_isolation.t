@@ -295,16 +295,12 @@ def check_backends():
     return server
 
 
-NOT_CHECKED = (grpc.StatusCode.UNAVAILABLE, 'claviger: the credentials could not be checked, try again')
-
-
 def authenticator(server):
     return claviger.auxiliary(server, 'authentica')
 
 
 def check_authenticator(server, points):
-    """The logins that a dead authenticator had fail with an error that clients
-    repeat; all else goes on."""
+    """The next authenticator takes over the logins of a dead one, and clients notice nothing."""
     token = faults.token_of(server, 'root', 'root')
     writers = faults.Writers(server, 4, token=token)
     wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
@@ -328,8 +324,7 @@ def check_authenticator(server, points):
         errors += results
         again.append(error_of(lambda: faults.token_of(server, 'root', 'root')))
     acknowledged = writers.end()
-    TAP.ok(NOT_CHECKED in errors and set(errors) <= {NOT_CHECKED, None},
-           'logins that the authenticator had when it died may be repeated', errors)
+    TAP.equal(set(errors), {None}, 'logins that the authenticator had when it died succeed')
     TAP.equal(set(again), {None}, 'and the next ones succeed')
     TAP.equal(writers.errors, [], 'clients that are logged in go on (%d puts)' % len(acknowledged))
 
