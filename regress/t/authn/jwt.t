@@ -146,7 +146,7 @@ def check_invalidation(server, claims):
 def check_death(server):
     """Clients that are logged in do not need the authenticator."""
     client = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
-    get(client, b'a')
+    put(client, b'a', b'first')
     victim = claviger.auxiliary(server, 'authentica')
     os.kill(victim, signal.SIGSTOP)
     TAP.equal([error_of(lambda: put(client, b'a', b'%d' % i)) for i in range(20)], [None] * 20,

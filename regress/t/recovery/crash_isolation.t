@@ -351,7 +351,8 @@ def check_tokens_survive(server, points):
 def check_stopped(server):
     """Not dead, but it does not go on either: only logins wait for it."""
     root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
-    get(root, b'k')
+    # a read would not wait for the session authorization
+    put(root, b'k', b'v')
     victim = authenticator(server)
     os.kill(victim, signal.SIGSTOP)
     changed = error_of(lambda: root.call(faults.AU + 'UserDelete', E.AuthUserDeleteRequest(name='alice'),
