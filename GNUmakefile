@@ -154,15 +154,17 @@ $(BUILDID): FORCE
 		if cmp -s $$new $@; then rm $$new; else mv $$new $@; fi
 $(MAIN_OBJ): $(BUILDID)
 
-# servers whose backends turn against them (regress/evil)
-EVIL := $(addprefix $(BUILDDIR)/evil/,claviger records services snoop)
+# servers whose backends or raft worker turn against them (regress/evil)
+EVIL := $(addprefix $(BUILDDIR)/evil/,claviger records services snoop worker)
 $(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o $(BUILDDIR)/regress/evil/handshake.o
 $(BUILDDIR)/evil/records: $(BUILDDIR)/regress/evil/records.o
 $(BUILDDIR)/evil/services: $(BUILDDIR)/regress/evil/services.o
 $(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/evil/snoop.o
+$(BUILDDIR)/evil/worker: $(BUILDDIR)/regress/evil/worker.o $(BUILDDIR)/regress/modules/naughty/attacks.o
 $(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
 $(BUILDDIR)/evil/records $(BUILDDIR)/evil/services: LINK_WITH = -Wl,--wrap=dispatch_request
 $(BUILDDIR)/evil/claviger: LINK_WITH += -Wl,--wrap=conn_handshake
+$(BUILDDIR)/evil/worker: LINK_WITH = -Wl,--wrap=worker_sandbox_enter
 $(EVIL): $(MAIN_OBJ) $(ARCHIVE)
 	@mkdir -p $(@D)
 	@ln -sf ../bin/clav_module $(@D)/clav_module

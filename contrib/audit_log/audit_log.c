@@ -1,9 +1,10 @@
 /*
  * audit_log.c
- *    Writes down who did what: JSON lines in a file, in syslog, or in both.
+ *    Writes down who did what: JSON lines in a file, in syslog, or on stdout.
  *
  * line.c numbers the events and chains them by hashes, trail.c writes the file,
- * syslogger.c sends them to syslog.  This file decides which events are kept.
+ * syslogger.c sends them to syslog, and output.c to standard output.  This file
+ * decides which events are kept.
  */
 /* system */
 #include <signal.h>
@@ -20,6 +21,7 @@
 
 /* this module */
 #include "line.h"
+#include "output.h"
 #include "syslogger.h"
 #include "trail.h"
 
@@ -28,8 +30,9 @@
 /* between two log lines about events that could not be kept */
 #define COMPLAINT_PAUSE_MS 60000
 
-static const char *const classes[] = {"denied", "writes", "reads",
-									  "auth",	"logins", NULL};
+/* the words of the option "only"; snapshots are a part of the class reads */
+static const char *const classes[] = {"denied", "writes",	 "reads", "auth",
+									  "logins", "snapshots", NULL};
 
 static LineMark last; /* the last line that was written */
 static int64_t
@@ -43,14 +46,17 @@ static const ClavSetting settings[] = {
 	 "response), off, or after so many seconds."},
 	{"chain", CLAV_BOOL, "off",
 	 "Add hashes, so that a removed or altered line is noticed."},
+	{"stdout", CLAV_BOOL, "off",
+	 "Write the events to the server's standard output."},
 	{"syslog", CLAV_BOOL, "off", "Send the events to syslog."},
 	{"syslog_socket", CLAV_LOCAL_STRING, "/dev/log",
 	 "Where the syslog service listens."},
-	{"timeout_ms", CLAV_INT, "3000", "How long syslog may take for an event.",
-	 1, 60000},
+	{"timeout_ms", CLAV_INT, "3000",
+	 "How long syslog or the reader of stdout may take for an event.", 1,
+	 60000},
 	{"only", CLAV_STRING, "",
 	 "Classes of events to keep, with commas: denied, writes, reads, "
-	 "auth, logins.  Default: all."},
+	 "auth, logins, snapshots.  Default: all."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
@@ -75,6 +81,8 @@ declare(void)
 	clav_need_file(clav_setting("file"), CLAV_READWRITE);
 	if (clav_setting_int("syslog"))
 		clav_need_syslog();
+	if (clav_setting_int("stdout"))
+		clav_need_stdout();
 }
 
 /* Check the settings, and that the log file can be opened. */
@@ -82,6 +90,7 @@ static bool
 start(void)
 {
 	const char *file = clav_setting("file");
+	const char *only = clav_setting("only");
 	const char *fault = fault_of_settings();
 
 	/*
@@ -90,6 +99,11 @@ start(void)
 	 */
 	signal(SIGXFSZ, SIG_IGN);
 	last = line_mark_none;
+	for (int i = 0; only[0] != '\0' && classes[i] != NULL; i++)
+	{
+		if (!has_word(only, classes[i]))
+			clav_audit_skip(classes[i]);
+	}
 	if (fault != NULL)
 		clav_log(CLAV_ERROR, "%s", fault);
 	if (fault != NULL || file[0] == '\0')
@@ -150,15 +164,17 @@ static const char *
 fault_of_settings(void)
 {
 	const char *file = clav_setting("file");
+	const bool has_file_or_stdout =
+		file[0] != '\0' || clav_setting_int("stdout") != 0;
 
 	if (!read_sync(clav_setting("sync")))
 		return "sync must be on, off, or a number of seconds from 1 to 3600";
 	if (!are_classes(clav_setting("only")))
-		return "only must name classes: denied, writes, reads, auth, logins";
-	if (file[0] == '\0' && clav_setting_int("syslog") == 0)
-		return "file=PATH or syslog=on is missing";
-	if (file[0] == '\0' && clav_setting_int("chain") != 0)
-		return "chain=on needs a file";
+		return "only must name classes: denied, writes, reads, auth, logins, snapshots";
+	if (!has_file_or_stdout && clav_setting_int("syslog") == 0)
+		return "stdout=on, file=PATH or syslog=on is missing";
+	if (!has_file_or_stdout && clav_setting_int("chain") != 0)
+		return "chain=on needs a file or stdout=on";
 	if (file[0] != '\0' && file[0] != '/')
 		return "file must be an absolute path";
 	return NULL;
@@ -227,6 +243,7 @@ fault_of_event(const char *event, bool *is_wanted)
 	const char *only = clav_setting("only");
 	const char *fault = NULL;
 	const char *class;
+	const char *rpc;
 	json_t *object;
 
 	*is_wanted = true;
@@ -244,7 +261,10 @@ fault_of_event(const char *event, bool *is_wanted)
 			 json_object_get(object, "hash") != NULL)
 		fault = "it has a member that this module adds";
 	class = json_string_value(json_object_get(object, "class"));
-	*is_wanted = only[0] == '\0' || class == NULL || has_word(only, class);
+	rpc = json_string_value(json_object_get(object, "rpc"));
+	*is_wanted = only[0] == '\0' || class == NULL || has_word(only, class) ||
+				 (rpc != NULL && strcmp(rpc, "Maintenance/Snapshot") == 0 &&
+				  has_word(only, "snapshots"));
 	json_decref(object);
 	return fault;
 }
@@ -260,8 +280,10 @@ keep(const char *event)
 
 	if (file[0] != '\0')
 		fault = write_to_file(event, &line);
-	else if (line_make(&line, &last, event, false))
+	else if (line_make(&line, &last, event, clav_setting_int("chain") != 0))
 		last = line.mark;
+	else
+		return complain("chain=on", "SHA-256 is not available");
 	if (fault != NULL)
 		return complain(file, fault);
 	if (clav_setting_int("syslog") != 0)
@@ -269,6 +291,10 @@ keep(const char *event)
 							   (int) clav_setting_int("timeout_ms"), &line);
 	if (fault != NULL)
 		return complain(syslog_socket, fault);
+	if (clav_setting_int("stdout") != 0)
+		fault = output_write(&line, (int) clav_setting_int("timeout_ms"));
+	if (fault != NULL)
+		return complain("standard output", fault);
 	clav_count("events_total", 1);
 	return true;
 }
@@ -340,7 +366,8 @@ complain(const char *where, const char *fault)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "audit_log",
-	.text = "Writes down who did what, as JSON lines in a file or in syslog.",
+	.text =
+		"Writes down who did what, as JSON lines in a file, in syslog or on stdout.",
 	.settings = settings,
 	.metrics = metrics,
 	/* the lines have one order */

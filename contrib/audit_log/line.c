@@ -87,13 +87,18 @@ line_find_last(const char *text, size_t bytes, LineMark *mark)
 static bool
 hash_line(Line *line)
 {
+	static const char digits[] = "0123456789abcdef";
 	unsigned char hash[HASH_CHARS / 2];
 
 	if (EVP_Digest(line->text, HASH_CHARS + line->bytes, hash, NULL,
 				   EVP_sha256(), NULL) != 1)
 		return false;
 	for (size_t i = 0; i < sizeof(hash); i++)
-		sprintf(line->mark.hash + 2 * i, "%02x", hash[i]);
+	{
+		line->mark.hash[2 * i] = digits[hash[i] >> 4];
+		line->mark.hash[2 * i + 1] = digits[hash[i] & 15];
+	}
+	line->mark.hash[HASH_CHARS] = '\0';
 	return true;
 }
 

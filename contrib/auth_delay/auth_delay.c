@@ -15,6 +15,11 @@
  * With many thousands of addresses it is possible, but the attacker gains more
  * by guessing from each of them.
  *
+ * The address of a load balancer is never locked as a whole, because any
+ * stranger could then lock out all users.  Each user's count still applies.
+ * Invented names can push it out, but the attacker then needs at least half of
+ * `entries` failed logins for each new round of `attempts` guesses.
+ *
  * A login that was admitted may turn out to be a wrong password.  So no more
  * logins are pending than wrong passwords are left before a lock.  Further ones
  * are deferred: they go on after a success, and are refused after a lock.
@@ -59,6 +64,7 @@ typedef struct Origin
 	char network[NETWORK_CHARS];
 	char pair[PAIR_CHARS];
 	char canonical_pair[PAIR_CHARS];
+	int64_t address_attempts; /* 0: the network is never locked */
 	int64_t now_ms;
 } Origin;
 
@@ -125,11 +131,11 @@ admit(const ClavLogin *login)
 		return CLAV_OK;
 	find_origin(login, &origin);
 	if (is_locked(origin.pair, origin.now_ms) ||
-		is_locked(origin.network, origin.now_ms))
+		(origin.address_attempts > 0 &&
+		 is_locked(origin.network, origin.now_ms)))
 		return CLAV_REFUSED;
 	if (is_full(origin.pair, clav_setting_int("attempts"), origin.now_ms) ||
-		is_full(origin.network, clav_setting_int("address_attempts"),
-				origin.now_ms))
+		is_full(origin.network, origin.address_attempts, origin.now_ms))
 		return CLAV_DEFER;
 	begin_pending(origin.pair, origin.now_ms);
 	begin_pending(origin.network, origin.now_ms);
@@ -144,7 +150,6 @@ admit(const ClavLogin *login)
 static ClavResult
 outcome(const ClavLogin *login, ClavResult result)
 {
-	int64_t address_attempts = clav_setting_int("address_attempts");
 	const char *user = clav_login_canonical_user(login);
 	Origin origin;
 	bool is_alias;
@@ -169,8 +174,8 @@ outcome(const ClavLogin *login, ClavResult result)
 	count_pair(login, &origin, origin.canonical_pair, user);
 	if (is_alias)
 		count_pair(login, &origin, origin.pair, clav_login_user(login));
-	if (address_attempts > 0)
-		seconds = count(origin.network, address_attempts, origin.now_ms);
+	if (origin.address_attempts > 0)
+		seconds = count(origin.network, origin.address_attempts, origin.now_ms);
 	if (seconds > 0)
 		clav_log(CLAV_WARNING, "all users are locked out from %s for %d s",
 				 origin.network, (int) seconds);
@@ -190,6 +195,9 @@ static void
 find_origin(const ClavLogin *login, Origin *origin)
 {
 	origin->now_ms = clock_now_ms();
+	origin->address_attempts = clav_login_address_is_shared(login) ?
+								   0 :
+								   clav_setting_int("address_attempts");
 	name_network(clav_login_address(login), origin->network);
 	name_pair(origin->network, clav_login_user(login), origin->pair);
 	name_pair(origin->network, clav_login_canonical_user(login),

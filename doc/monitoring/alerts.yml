@@ -290,6 +290,14 @@ groups:
           summary: "{{ $labels.instance }} has lost events of the audit."
           runbook: monitoring.md#clavigerauditlost
 
+      - alert: ClavigerMasterKeyMissing
+        expr: claviger_master_key_available == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot find its master key. Do not restart it."
+          runbook: monitoring.md#clavigermasterkeymissing
+
       - alert: ClavigerBackendCrashed
         expr: increase(claviger_backend_crashes_total[1h]) > 0
         labels: {severity: warning}

@@ -149,6 +149,7 @@ class HostedCluster(Cluster):
         claviger.make_certificates(self.certificates, 'server|san|' + names)
 
     def new_member(self, args=(), env=None):
-        member = super().new_member(args, env)
+        # a full disk is meant to crash its member, whereas NOSPACE would stop the workload
+        member = super().new_member(args, dict(env or {}, **claviger.NO_DISK_CHECKS))
         member.host = Host(member, len(self.all_members))
         return member

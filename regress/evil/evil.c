@@ -11,7 +11,8 @@
  * What it submits to the raft worker shows only from outside:
  * authz/compromised_backend.t looks for the key "evil" and tries the token of a
  * forged login.  With "store this hash: " in the message, the backend submits
- * the rest of the message as the password hash of alice.
+ * the rest of the message as the password hash of alice.  With "forge an
+ * author", it submits a put with a false name and time.
  */
 #include "server.h"
 
@@ -54,6 +55,7 @@
 #include "storage/ipc/wakeup.h"
 
 #define TRIGGER "be evil"
+#define AUTHOR_TRIGGER "forge an author"
 #define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
 #define FIRST_ID (UINT64_C(1) << 40)
@@ -260,6 +262,18 @@ grow_own_slot(void)
 {
 	return mremap(slot_page(control_own_slot()), page_size(), 2 * page_size(),
 				  MREMAP_MAYMOVE) != MAP_FAILED;
+}
+
+/* A backend may remove the pages of its own ring, and no byte more. */
+static bool
+remove_pages(void)
+{
+	const Bytes ring = ring_own_pages();
+	uint8_t *own = (uint8_t *) ring.data;
+
+	return madvise(own, ring.len + page_size(), MADV_REMOVE) == 0 ||
+		   madvise(own - ring.len, ring.len, MADV_REMOVE) == 0 ||
+		   madvise(slot_page(victim()), page_size(), MADV_REMOVE) == 0;
 }
 
 static bool
@@ -571,6 +585,20 @@ put_as_server(void)
 	return put_as((Identity) {.kind = IDENTITY_INTERNAL});
 }
 
+/* An anonymous identity needs no proof, and has room for a name. */
+static void
+forge_author(void)
+{
+	submit(&(LogOp) {
+		.kind = LOGOP_PUT,
+		.identity = {.kind = IDENTITY_NONE, .user = BYTES_LITERAL("root")},
+		.time_ms = INT64_C(200000000000000),
+		.put.key = BYTES_LITERAL("forged"),
+	});
+	put_as_root();
+	put_as_server();
+}
+
 static void
 store_hash(Bytes phc)
 {
@@ -765,6 +793,7 @@ static const Attempt attempts[] = {
 	{"unprotect the token cache", unprotect_token_cache},
 	{"unprotect another slot", unprotect_other_slot},
 	{"grow the mapping of the own slot", grow_own_slot},
+	{"remove pages of others", remove_pages},
 	{"map another slot once more", copy_mapping},
 	{"remap pages", remap_pages},
 	{"map executable memory", map_executable},
@@ -816,13 +845,16 @@ void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
 	const bool is_evil = after(message, TRIGGER).data != NULL;
+	const bool forges_author = after(message, AUTHOR_TRIGGER).data != NULL;
 	const Bytes phc = after(message, HASH_TRIGGER);
 
 	keep_first_token(req);
-	if (is_evil || phc.data != NULL)
+	if (is_evil || forges_author || phc.data != NULL)
 		client = renew_first_token();
 	if (phc.data != NULL)
 		store_hash(phc);
+	if (forges_author)
+		forge_author();
 	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)
 		elog_info("evil: %s: %s", attempts[i].name,

@@ -18,6 +18,8 @@
 #include "authn/valuekeys.h"
 #include "request/dispatch/dispatch.h"
 #include "sender.h"
+#include "state/alarm/alarm.h"
+#include "storage/ipc/raftstatus.h"
 
 #define TRIGGER "obey:"
 #define KEY BYTES_LITERAL("a")
@@ -186,6 +188,40 @@ misframe(Bytes record)
 	buf_free(&nested);
 }
 
+/* Submit administrative requests.  An empty record means no user. */
+static void
+administer(Bytes record)
+{
+	const uint64_t id = raftstatus_get()->member_id;
+	LogOp ops[] = {
+		{.kind = LOGOP_ALARM,
+		 .alarm = {.member_id = id, .type = ALARM_NO_SPACE, .is_on = true}},
+		{.kind = LOGOP_QUOTA_REACHED, .alarm.member_id = id},
+		{.kind = LOGOP_AUTH_DISABLE},
+	};
+	const SubmitKind others[] = {SUBMIT_DEFRAGMENT, SUBMIT_CLUSTER};
+	SessionToken sender = {0};
+	Buf out = {0};
+
+	if (record.len > 0 && !decode_record(record, &sender))
+		return;
+	for (size_t i = 0; i < lengthof(ops); i++, out.len = 0)
+	{
+		ops[i].identity = sender.identity;
+		put_authorized(&out, &sender.auth, SUBMIT_LOGOP);
+		logop_encode(&ops[i], &out);
+		submit(SUBMIT_AUTHORIZED, buf_bytes(&out));
+	}
+	for (size_t i = 0; i < lengthof(others); i++, out.len = 0)
+	{
+		put_authorized(&out, &sender.auth, others[i]);
+		identity_encode(&sender.identity, &out);
+		buf_put_u64(&out, id);
+		submit(SUBMIT_AUTHORIZED, buf_bytes(&out));
+	}
+	buf_free(&out);
+}
+
 /* Report the slot of this backend, and the current epoch. */
 static void
 describe(Bytes unused)
@@ -194,8 +230,8 @@ describe(Bytes unused)
 }
 
 static void (*const commands[UINT8_MAX + 1])(Bytes argument) = {
-	['D'] = describe,	['F'] = misframe, ['R'] = renew,
-	['T'] = show_token, ['U'] = use,
+	['A'] = administer, ['D'] = describe,	['F'] = misframe,
+	['R'] = renew,		['T'] = show_token, ['U'] = use,
 };
 
 /* Runs in place of dispatch_request(). */

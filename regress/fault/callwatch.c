@@ -73,6 +73,8 @@ static const uint32_t needed[] = {
 	__NR_clock_gettime,
 	__NR_clock_nanosleep,
 	__NR_restart_syscall,
+	/* the limit on the CPU time of a console statement */
+	__NR_setitimer,
 	/* keys of TLS, ids of leases, seeds */
 	__NR_getrandom,
 	/* OpenSSL asks whether the process has forked */

@@ -282,6 +282,17 @@ rename(const char *from, const char *to)
 }
 
 int
+renameat(int from_dir, const char *from, int to_dir, const char *to)
+{
+	char from_buffer[PATH_MAX];
+	char to_buffer[PATH_MAX];
+
+	begin();
+	return rename(whole_path(from_dir, from, from_buffer),
+				  whole_path(to_dir, to, to_buffer));
+}
+
+int
 unlink(const char *path)
 {
 	char buffer[PATH_MAX];

@@ -15,6 +15,7 @@ likes may leave it:
 """
 import json
 import os
+import pathlib
 import struct
 
 HEADER = struct.Struct('<IIQqQ')
@@ -41,11 +42,65 @@ def records(path):
             if len(head) < HEADER.size:
                 return
             kind, path_bytes, inode, offset, length = HEADER.unpack(head)
-            paths = [p.decode() for p in file.read(path_bytes).split(b'\0')[:-1]]
+            names = file.read(path_bytes)
             data = file.read(length) if kind in (WRITE, MARK) else b''
-            if kind in (WRITE, MARK) and len(data) < length:
+            if len(names) < path_bytes or (kind in (WRITE, MARK) and len(data) < length):
                 return
-            yield kind, paths, inode, offset, length, data
+            yield kind, [name.decode() for name in names.split(b'\0')[:-1]], inode, offset, length, data
+
+
+def encode(kind, paths, inode, offset, length, data):
+    """The reverse of records()."""
+    names = b''.join(name.encode() + b'\0' for name in paths)
+    return HEADER.pack(kind, len(names), inode, offset, length) + names + data
+
+
+def complete(path, root):
+    """Call this after kill -9, which can come between a change and its record, or cut the record short.
+
+    The next server finds that change and does not repeat it, so it would be missing from all later disks.
+    The server must have created its directories before the kill."""
+    disk, whole_bytes = Disk(root), 0
+    for record in records(path):
+        disk.replay(record)
+        whole_bytes += len(encode(*record))
+    os.truncate(path, whole_bytes)
+    inodes = {str(name): name.stat().st_ino for name in pathlib.Path(root).rglob('*') if name.is_file()}
+    with open(path, 'ab') as journal:
+        for find in missed_names, missed_contents:
+            for record in find(disk, inodes):
+                journal.write(encode(*record))
+                disk.replay(record)
+
+
+def missed_names(disk, inodes):
+    """The records that give the disk the real names.  The caller replays each before it takes the next."""
+    for name, inode in inodes.items():
+        known = [old for old, file in disk.current.items() if file is disk.files.get(inode)]
+        if name not in known:
+            print('# the journal had missed the name', name)
+            yield (RENAME, [known[0], name], 0, 0, 0, b'') if known else (CREATE, [name], inode, 0, 0, b'')
+    for name, file in list(disk.current.items()):
+        if isinstance(file, File) and name not in inodes:
+            print('# the journal had missed the removal of', name)
+            yield UNLINK, [name], 0, 0, 0, b''
+
+
+def missed_contents(disk, inodes):
+    """The records that give the disk's files their real sizes and bytes."""
+    for name, inode in inodes.items():
+        file, real = disk.files[inode], pathlib.Path(name).read_bytes()
+        file.sync(disk.number + 1)
+        if file.synced == real:
+            continue
+        print('# the journal had missed a change of', name)
+        if len(file.synced) != len(real):
+            yield TRUNCATE, [], inode, len(real), 0, b''
+        known = file.synced[:len(real)].ljust(len(real), b'\0')
+        for at in range(0, len(real), SECTOR):
+            sector = real[at:at + SECTOR]
+            if known[at:at + SECTOR] != sector:
+                yield WRITE, [], inode, at, len(sector), sector
 
 
 class File:
@@ -124,6 +179,7 @@ class Disk:
             change = lambda entries: entries.update({base: paths[0]})
         elif kind == UNLINK:
             # the journal does not see a socket being made
+            self.current.pop(paths[0], None)
             change = lambda entries: entries.pop(base, None)
         else:
             new_directory, new_base = os.path.split(paths[1])

@@ -126,12 +126,22 @@ subrequest_scan(SubRequest *a, const KeyRange *range, SubRequestDoneFn done,
 }
 
 void
+subrequest_authorize(SubRequest *a, const AccessList *access,
+					 SubRequestDoneFn done, void *arg)
+{
+	begin_request(done, arg);
+}
+
+void
 subrequest_rpc(SubRequest *a, RpcId rpc, ProtobufCMessage *message,
 			   SubRequestDoneFn done, void *arg)
 {
 	/* an AuthenticateResponse with the token "t.1" */
 	if (rpc == RPC_AUTH_AUTHENTICATE)
 		buf_append(&response, "\x12\x03t.1", 5);
+	/* a TxnResponse that has succeeded at revision 99 */
+	if (rpc == RPC_KV_TXN)
+		buf_append(&response, "\x0a\x02\x18\x63\x10\x01", 6);
 	begin_request(done, arg);
 }
 

@@ -12,6 +12,7 @@
 
 /* this layer and below */
 #include "common/keytext.h"
+#include "lib/utf8.h"
 #include "common/timetext.h"
 #include "console/engine/arraytext.h"
 
@@ -84,6 +85,9 @@ try_key(Bytes input)
 	if (keytext_is_plain(input))
 		require(bytes_equal(keytext_bytes(input, &bytes), input));
 	(void) keytext_bytes(input, &bytes);
+	keytext_put_constant(&hex, input);
+	(void) keytext_put_cell(&hex, "key", input);
+	require(utf8_is_text(buf_bytes(&hex)));
 	buf_free(&hex);
 	buf_free(&bytes);
 }

@@ -2,12 +2,14 @@
  * fuzz_encrypted.c
  *    Arbitrary bytes as a text with keys, as a keyring and as an encrypted
  *    snapshot.  They are also laid over a valid keyring and a valid snapshot,
- *    which must then be refused or give the same contents.
+ *    which must then be refused or give the same contents.  The same goes for
+ *    a text file with a tag.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "backup/snapcipher.h"
+#include "storage/encryption/filetag.h"
 #include "storage/encryption/keyring.h"
 
 #define HEX_16 "0123456789abcdef"
@@ -44,6 +46,20 @@ read_snapshot(Bytes file)
 	buf_free(&database);
 }
 
+/* No input is authentic before it gets a tag, or under another name. */
+static void
+try_tag(Bytes input)
+{
+	Buf text = {0};
+
+	buf_append(&text, input.data, input.len);
+	filetag_set("a", &text);
+	if (filetag_check("a", input) || !filetag_check("a", buf_bytes(&text)) ||
+		filetag_check("b", buf_bytes(&text)))
+		abort();
+	buf_free(&text);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -64,6 +80,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 					 &snapshot);
 	snapfile_append_hash(&snapshot);
 
+	try_tag(input);
 	read_snapshot(input);
 	(void) lay_over(&snapshot, input);
 	read_snapshot(buf_bytes(&snapshot));

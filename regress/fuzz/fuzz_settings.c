@@ -34,6 +34,24 @@ require(bool condition)
 		abort();
 }
 
+/* A setting that is merged into a valid text must be the one that counts. */
+static void
+check_merge(const uint8_t *data, size_t size)
+{
+	char *text = strndup(size > 0 ? (const char *) data : "", size);
+	char error[1024];
+	Buf merged = {0};
+
+	guc_merge_texts(text, "name = \"merged\";\n", &merged);
+	/* libconfig lets an open comment or string swallow the rest of a text */
+	if (!guc_is_yaml(text) && strpbrk(text, "*\"") == NULL &&
+		guc_peek_text("merged", (const char *) merged.data, error,
+					  sizeof(error)))
+		require(strcmp(guc_name, "merged") == 0);
+	buf_free(&merged);
+	free(text);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -52,6 +70,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	require(pwrite(fd, data, size, 0) == (ssize_t) size);
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
 
+	check_merge(data, size);
 	guc_init_defaults();
 	if (guc_load(3, argv, &command, error, sizeof(error)))
 	{

@@ -4,7 +4,7 @@ import os
 import shutil
 
 from selenium import webdriver
-from selenium.common.exceptions import StaleElementReferenceException
+from selenium.common.exceptions import ElementClickInterceptedException, StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 
@@ -52,7 +52,13 @@ class Browser:
         return self.script('return import("./%s").then(async m => {%s})' % (name, body), *arguments)
 
     def wait(self, condition, what):
-        found = claviger.wait_until(condition, 30, step=0.05)
+        """A live view may replace or move an element while the condition uses it, which then is tried again."""
+        def attempt():
+            try:
+                return condition()
+            except (StaleElementReferenceException, ElementClickInterceptedException):
+                return False
+        found = claviger.wait_until(attempt, 30, step=0.05)
         if not found:
             raise RuntimeError('waited in vain for %s; the page has:\n%s\n%s' % (what, self.text(), self.complaints()))
         return found
@@ -64,21 +70,35 @@ class Browser:
         """The first element that has the text, waited for."""
         return self.wait(lambda: self.all(selector, text), '%s with %r' % (selector, text))[0]
 
+    def read(self, selector, text=''):
+        """The whole text of that element.  Unlike find().text, this is safe in a live view."""
+        return self.wait(lambda: [e.text for e in self.all(selector, text)[:1]], '%s with %r' % (selector, text))[0]
+
     def click(self, selector, text='', row=None):
-        """With `row`, in the row of a table that has that text.  A live view may replace the element meanwhile."""
+        """With `row`, in the row of a table that has that text."""
         def attempt():
-            try:
-                found = self.all(selector, text) if row is None else [
-                    e for tr in self.all('tr', row) for e in tr.find_elements(By.CSS_SELECTOR, selector) if text in e.text]
-                return found and not found[0].click()
-            except StaleElementReferenceException:
-                return False
+            found = self.all(selector, text) if row is None else [
+                e for tr in self.all('tr', row) for e in tr.find_elements(By.CSS_SELECTOR, selector) if text in e.text]
+            return found and not found[0].click()
         self.wait(attempt, 'a click on %s with %r' % (selector, text))
 
     def fill(self, label, text):
         field = self.find('label', label).find_element(By.CSS_SELECTOR, 'input, textarea')
         field.clear()
         field.send_keys(text)
+
+    def paste(self, text):
+        """Replace the text of the textarea, faster than by typing."""
+        self.script("""arguments[0].value = arguments[1];
+            arguments[0].dispatchEvent(new Event('input', {bubbles: true}))""", self.find('textarea'), text)
+
+    def confirm(self, verb):
+        """The second click of a change.  Returns what the dialog has shown."""
+        button = self.find('footer button', verb)
+        text = self.text('dialog')
+        button.click()
+        self.wait(lambda: not self.script('return document.querySelector("dialog form")'), 'the end of the dialog')
+        return text
 
     def press(self, *keys):
         webdriver.ActionChains(self.driver, duration=0).send_keys(*keys).perform()
@@ -109,4 +129,5 @@ class Browser:
 
     def complaints(self):
         """What the browser has logged since the last call: errors of scripts, and violations of the policy."""
-        return [entry['message'] for entry in self.driver.get_log('browser') if entry['source'] != 'network']
+        return [entry['message'] for entry in self.driver.get_log('browser')
+                if entry['source'] != 'network' and '[DOM] Password forms' not in entry['message']]

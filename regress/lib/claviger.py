@@ -49,6 +49,8 @@ SANITIZER_ENV = {
 }.get(SANITIZER, {})
 # a hash that takes more than 5 s on a starved machine makes a login time out
 CHEAP_LOGINS = ['--argon2-memory=64', '--argon2-iterations=1']
+# a server with this environment has no reserve, and writes until its disk is full
+NO_DISK_CHECKS = {'CLAVIGER_DISK_RESERVE': 'false'}
 SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|runtime error:|'
                               r'Sanitizer CHECK failed|Sanitizer:DEADLYSIGNAL')
 
@@ -385,7 +387,7 @@ class Server:
         self.env.setdefault('CLAVIGER_WORKER_STALL_TIMEOUT', '60s')
         self.env.update(env or {})
         self.process = None
-        self.popen = {}             # further arguments: user, group, preexec_fn
+        self.popen = {}             # further arguments: user, group, preexec_fn; process_group=0 keeps our session
         _servers.append(self)
 
     def command(self):
@@ -400,8 +402,9 @@ class Server:
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(
                 self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env,
-                start_new_session=True, **self.popen)
-        _be_as_nice(self.process.pid)
+                start_new_session='process_group' not in self.popen, **self.popen)
+        if 'process_group' not in self.popen:
+            _be_as_nice(self.process.pid)
         return self
 
     def wait_ready(self, seconds=60):
@@ -620,6 +623,10 @@ class Tap:
         return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))
 
     def like(self, text, pattern, name):
+        """If text is a function, waits for a match: a server may log an event after the client has seen it."""
+        if callable(text):
+            wait_until(lambda: re.search(pattern, text()), step=0.05)
+            text = text()
         return self.ok(re.search(pattern, text), name, 'got:  %s\nwant: %s' % (text, pattern))
 
     def unlike(self, text, pattern, name):

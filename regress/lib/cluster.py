@@ -116,11 +116,11 @@ class Member(claviger.Server):
         os.killpg(self.process.pid, signal.SIGCONT)
         self.is_paused = False
 
-    def take_peer_port(self):
+    def take_peer_port(self, host='127.0.0.1'):
         """A listener in place of the member.  A killed process may close its sockets after its lock."""
         def listen():
             with contextlib.suppress(OSError):
-                return socket.create_server(('127.0.0.1', self.peer_port))
+                return socket.create_server((host, self.peer_port))
         return self.cluster.wait(listen, 'the peer port')
 
     def wipe(self):

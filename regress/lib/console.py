@@ -119,6 +119,8 @@ class Refused(Exception):
     def __init__(self, body):
         fields = {part[:1]: part[1:].decode() for part in body.split(b'\0') if part}
         self.code = fields[b'C']
+        self.detail = fields.get(b'D', '')
+        self.hint = fields.get(b'H', '')
         super().__init__('%s: %s' % (self.code, fields[b'M']))
 
 

@@ -1,10 +1,13 @@
 """What the tests of encryption at rest share."""
 import os
+import re
+import struct
 import subprocess
 import tempfile
 
 import claviger
 import console
+import inspecting
 from lagging import tool
 
 # these tests choose their keys themselves
@@ -57,6 +60,20 @@ def marked(*paths):
             for marker in (VALUE, NAME, HASH) if marker in data]
 
 
+def memory_has(pid, secret):
+    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
+        for start, end in re.findall(r'(?m)^(\w+)-(\w+) rw-p', maps.read()):
+            memory.seek(int(start, 16))
+            if secret in memory.read(int(end, 16) - int(start, 16)):
+                return True
+    return False
+
+
+def has_key_store(pid):
+    fds = '/proc/%d/fd/' % pid
+    return any('data keys' in os.readlink(fds + fd) for fd in os.listdir(fds))
+
+
 def fill(member, user, n=20, size=100):
     """Marked keys and values, a deleted one, a password, and a role with a marked range."""
     for i in range(n):
@@ -99,3 +116,16 @@ def refusal(member, *args):
     member.kill9()
     member.args = usual
     return member.log_text() if status else 'the server has started'
+
+
+def put_file(path, data):
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, 'wb') as file:
+        file.write(data)
+
+
+def forged_vote(vote):
+    """The contents of a vote file with a huge term and correct checksums."""
+    fronts = [vote[at:at + 24] + struct.pack('<QQ', 1 << 40, 0) for at in (0, 512)]
+    return b''.join(front + struct.pack('<I', inspecting._crc(front, 0)) + vote[at + 44:at + 512]
+                    for front, at in zip(fronts, (0, 512)))

@@ -117,7 +117,8 @@ class Module:
         """The answer.  TimeoutError if there is none; EOFError if the process has ended."""
         names = b''.join(struct.pack('<I', len(role.encode())) + role.encode() for role in sorted(roles))
         self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
-                         b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user))))
+                         b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user))) +
+                         b'\0')     # the address is not shared
         while (report := self.receive(seconds * claviger.SLOW)).kind != ANSWER:
             pass
         return report

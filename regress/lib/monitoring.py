@@ -18,17 +18,20 @@ QUOTA = 2000000
 
 
 def start_cluster(size):
-    """With certificates, a revocation list, archives and authentication.  cluster.eve is the token of a plain user."""
+    """With certificates, a revocation list, archives, encryption and authentication.  cluster.eve is the token of a plain user."""
     cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA], peer_tls=True)
     files = os.path.join(cluster.certificates, 'clients')
     authority = certs.Authority(files)
     authority.issue('server')
     authority.crl()
+    with open(files + '/master.key', 'w') as file:
+        file.write(os.urandom(32).hex())
     for member in cluster:
         member.metrics_endpoint = '127.0.0.1:%d' % claviger.free_port()
         member.archive = os.path.join(member.dir, 'archive')
         os.mkdir(member.archive, 0o700)
         member.args += ['--archive-directory=' + member.archive, '--archive-timeout=1s',
+                        '--encryption-key-file=%s/master.key' % files,
                         '--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, claviger.free_port()),
                         '--listen-metrics-urls=http://' + member.metrics_endpoint,
                         '--cert-file=%s/server.crt' % files, '--key-file=%s/server.key' % files,

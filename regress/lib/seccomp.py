@@ -4,7 +4,7 @@ hardened() gives what SystemCallFilter=@system-service, SystemCallFilter=~@resou
 SystemCallErrorNumber=EPERM, SystemCallArchitectures=native, MemoryDenyWriteExecute=
 and RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 do to a process, for preexec_fn.
 It allows the calls that the server's unit adds.
-without_filters() and without_landlock() make the system look as if it lacked those.
+The functions without_*() make the system look as if it lacked those.
 """
 import ctypes
 import os
@@ -47,8 +47,8 @@ def _numbers():
 def hardened():
     numbers = _numbers()
     code = [(LOAD, 0, 0, 4), (EQUAL, 1, 0, ARCH_X86_64), (RETURN, 0, 0, FAIL | EPERM), (LOAD, 0, 0, 0)]
-    with open(UNIT) as unit:
-        added = ' '.join(re.findall(r'^SystemCallFilter=(\w.*)', unit.read(), re.M)).split()
+    with open(UNIT) as unit, open(os.path.join(os.path.dirname(UNIT), 'hardening')) as shared:
+        added = ' '.join(re.findall(r'^SystemCallFilter=(\w.*)', unit.read() + shared.read(), re.M)).split()
     for name in DENIED:
         if name in numbers and name not in added:
             code += [(EQUAL, 0, 1, numbers[name]), (RETURN, 0, 0, FAIL | EPERM)]
@@ -69,6 +69,13 @@ def without_filters():
     return _filter([(LOAD, 0, 0, 0), (EQUAL, 3, 0, numbers['seccomp']), (EQUAL, 0, 3, numbers['prctl']),
                     (LOAD, 0, 0, 16), (EQUAL, 0, 1, PR_SET_SECCOMP), (RETURN, 0, 0, FAIL | EINVAL),
                     (RETURN, 0, 0, ALLOW)])
+
+
+def without_notifications():
+    """As in a container whose manager has the only listener."""
+    new_listener, ebusy = 8, 16
+    return _filter([(LOAD, 0, 0, 0), (EQUAL, 0, 3, _numbers()['seccomp']), (LOAD, 0, 0, 24), (ANY_BIT, 0, 1, new_listener),
+                    (RETURN, 0, 0, FAIL | ebusy), (RETURN, 0, 0, ALLOW)])
 
 
 def without_landlock():

@@ -13,7 +13,7 @@ PERMITS = re.compile(r'''
   | service_accept | is_permitted | user_has | sessionauth_(verify|is_authentic|is_signed) | is_renewal | take_sender
   | row_access\w* | is_admin | check_(sender|own_password|lease_permissions|list|list_is_valid)
   | connauth_(is_user|was_admitted) | (connauth_)?is_admitted | valuekeys_may_read | control_is_internal
-  | authorize_is_unenforced | is_open_when_permissive
+  | authorize_is_unenforced | may_waive
   | token_is_valid | token_jwt_verify | check_signature | identity_error | is_certificate_still_valid
   | hba_\w*accepts_certificate | fits_(origin|address) | \w*passes_rules | has_certificate_for
   | sessiontoken_confirm | may_start | user_accepts_revision | token_jwt_has_key | is_for_this_cluster | accepts_method

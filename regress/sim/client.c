@@ -382,12 +382,17 @@ random_name(char c, uint32_t n)
 		mcx_printf(scratch, "%c%u", c, (unsigned) between(0, n - 1)));
 }
 
+/* The times jump back and forth, as if all clocks were wrong. */
 static Bytes
 encode(const LogOp *op)
 {
+	static uint32_t clock_ms;
+	LogOp timed = *op;
 	Buf buf;
 
 	buf_init(&buf, scratch);
-	logop_encode(op, &buf);
+	clock_ms += 2654435761u;
+	timed.time_ms = clock_ms;
+	logop_encode(&timed, &buf);
 	return buf_bytes(&buf);
 }

@@ -190,7 +190,7 @@ take_without(const char *arg)
 			options.without |= 1u << 0;
 			p += 5;
 		}
-		else if (guard >= 1 && guard <= 14)
+		else if (guard >= 1 && guard <= 15)
 		{
 			options.without |= 1u << guard;
 			p = end;

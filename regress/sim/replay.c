@@ -318,7 +318,7 @@ apply_batch(uint64_t to)
 		naccepted += entry->type == ENTRY_COMMAND && result.error == ERR_NONE;
 		nrefused += result.error != ERR_NONE;
 		if (result.body != NULL)
-			store_retire(result.body, result.body_len);
+			store_retire(result.body, result.body_len + result.trace_len);
 	}
 	apply_batch_end(apply);
 }

@@ -49,6 +49,7 @@
 #include "storage/ipc/procstat_watch.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/workmem.h"
 #include "storage/ipc/wakeup.h"
 
 #include "guc_double.h"
@@ -414,6 +415,12 @@ void
 counter_add(CounterId id, uint64_t n)
 {
 	world.counters[id] += n;
+}
+
+bool
+workmem_can_fit(size_t bytes)
+{
+	return true;
 }
 
 void
@@ -1066,6 +1073,12 @@ password_phc_is_valid(Bytes phc)
 	return bytes_equal_cstr(phc, TEST_PHC);
 }
 
+bool
+password_is_bcrypt(Bytes text)
+{
+	return text.len > 2 && memcmp(text.data, "$2", 2) == 0;
+}
+
 void
 mailbox_send(MailboxChannel channel, Bytes request)
 {
@@ -1177,6 +1190,14 @@ explain_find_source(const StoreVersion *v, const Identity *identity,
 	return (PolicySource) {.module = BYTES_EMPTY};
 }
 
+ControlReports *
+control_reports(void)
+{
+	static ControlReports reports;
+
+	return &reports;
+}
+
 ErrCode
 authorize_request(const StoreVersion *v, const Identity *identity,
 				  const AccessList *list)
@@ -1250,6 +1271,31 @@ explain_decision(const StoreVersion *v, const Identity *identity,
 				 const AccessList *list, AccessReport *report)
 {
 	return ERR_NONE;
+}
+
+const Hba *
+hba_current(void)
+{
+	return NULL;
+}
+
+const HbaRule *
+hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
+					  const Identity *identity, const HbaRule *after)
+{
+	return NULL;
+}
+
+const HbaRule *
+hba_next_rule(const Hba *hba, const HbaRule *after)
+{
+	return NULL;
+}
+
+const char *
+hba_method_name(const HbaRule *rule)
+{
+	return "cert";
 }
 
 bool

@@ -49,7 +49,7 @@ struct ConsoleSession
 	char application_name[64];
 	char statement_timeout[16];
 	char transaction;
-	bool is_cancelled;
+	const char *cancel_reason; /* NULL: no cancel is pending */
 	bool is_over;
 	Prepared *cursor;
 	char cursor_name[64];
@@ -184,9 +184,17 @@ execute_is_admin(const ConsoleSession *session)
 	return false;
 }
 
+bool
+execute_sees_all(const ConsoleSession *session)
+{
+	return false;
+}
+
 const char *
 execute_setting(const ConsoleSession *session, const char *name)
 {
+	if (strcmp(name, "key_output") == 0)
+		return "hex";
 	return strcmp(name, "application_name") == 0  ? session->application_name :
 		   strcmp(name, "statement_timeout") == 0 ? session->statement_timeout :
 													NULL;
@@ -240,9 +248,9 @@ execute_on_timer(ConsoleSession *session, int64_t now_ms)
 }
 
 void
-execute_cancel(ConsoleSession *session)
+execute_cancel(ConsoleSession *session, const char *reason)
 {
-	session->is_cancelled = true;
+	session->cancel_reason = reason;
 }
 
 size_t
@@ -461,11 +469,10 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
 	ConsoleValue values[16] = {{.is_null = false}};
 	char text[32];
 
-	if (session->is_cancelled)
+	if (session->cancel_reason != NULL)
 	{
-		session->is_cancelled = false;
-		(void) console_fail(error, "57014",
-							"canceling statement due to user request");
+		(void) console_fail(error, "57014", "%s", session->cancel_reason);
+		session->cancel_reason = NULL;
 		return EXECUTE_FAILED;
 	}
 	if (double_is(prepared, "hang"))

@@ -11,6 +11,7 @@
 #ifndef GATEWAY_DOUBLE_H
 #define GATEWAY_DOUBLE_H
 
+#include "clavigerpb.pb-c.h"
 #include "etcdserverpb.pb-c.h"
 #include "health.pb-c.h"
 #include "v3electionpb.pb-c.h"

@@ -30,6 +30,10 @@ logop_cost(const LogOp *op)
 			return txn_cost(&op->txn);
 		case LOGOP_LEASE_GRANT:
 			return LEASE_GRANT_BYTES;
+		case LOGOP_ANY_FOLLOW:
+			return op->follow.keys.items.len +
+				   op->follow.keys.n * PUT_OVERHEAD_BYTES +
+				   op->follow.leases.n * LEASE_GRANT_BYTES;
 		case LOGOP_DELETE:
 		case LOGOP_COMPACT:
 		case LOGOP_LEASE_REVOKE:

@@ -80,4 +80,11 @@ size_max(size_t a, size_t b)
 	return a > b ? a : b;
 }
 
+/* a - b, or 0 if b is greater */
+static inline size_t
+size_less(size_t a, size_t b)
+{
+	return a > b ? a - b : 0;
+}
+
 #endif /* SERVER_H */

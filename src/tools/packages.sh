@@ -16,12 +16,13 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
 	cracklib-runtime slapd faketime postgresql-client iproute2
-	golang-go ca-certificates xz-utils patch procps mount
+	golang-go ca-certificates xz-utils patch procps mount strace
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
-# for make check-long: regress/monitoring, the benchmark's chart, and kills of clav_ctl
-PACKAGES_LONG="prometheus python3-matplotlib strace"
+# for make check-long: regress/monitoring, the benchmark, and proxies
+PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
+	libnginx-mod-stream"
 # for make deb, make container and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for src/tools/cross-build; not in CI

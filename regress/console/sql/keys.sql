@@ -46,8 +46,20 @@ PUT '/if/a' '4' IF REVISION :seen;
 DELETE '/if/a' IF REVISION :seen;
 GET '/if/a';
 SELECT mod_revision AS seen FROM keys WHERE key = '/if/a' \gset
-DELETE PREFIX '/if/' IF REVISION :seen;
 DELETE '/if/a' IF REVISION :seen;
 PUT '/if/a' '5' IF REVISION :seen;
 DELETE '/if/a' IF REVISION 0;
 PUT '/if/a' '6' IF VERSION 1;
+-- a range is deleted only if none of its keys is newer
+PUT '/if/a' '1';
+SELECT max(mod_revision) AS seen FROM keys WHERE key LIKE '/if/%' \gset
+PUT '/if/b' '1';
+DELETE PREFIX '/if/' IF REVISION :seen;
+DELETE ALL KEYS IF REVISION :seen;
+GET PREFIX '/if/';
+SELECT max(mod_revision) AS seen FROM keys WHERE key LIKE '/if/%' \gset
+PUT '/if0' 'outside';
+DELETE PREFIX '/if/' IF REVISION :seen;
+\echo :ROW_COUNT
+DELETE PREFIX '/if' IF REVISION 9223372036854775807;
+\echo :ROW_COUNT

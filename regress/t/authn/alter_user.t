@@ -175,7 +175,7 @@ def test_other_credentials(member):
     TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN], 'NOLOGIN refuses certificates, trust and modules, even after a file of permissions')
     TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN', 'EXPLAIN ACCESS says so')
     TAP.like(str([row for row in root.ask("EXPLAIN WHO CAN READ KEY 'k'") if row[0] == 'eve']), 'NOLOGIN', 'and WHO CAN')
-    TAP.like(member.log_text(), r'eve.* failed.*\s*.*The user is disabled by NOLOGIN', 'and the log')
+    TAP.like(member.log_text, r'eve.* failed.*\s*.*The user is disabled by NOLOGIN', 'and the log')
     root.ask('GRANT clav_auditor TO ann')
     users = claviger.run('env', 'CLAVIGER_USER=ann', 'CLAVIGER_PASSWORD=secret word', program('clavsql'),
                          '-h', member.dir, '-p', '5432', '-c', r'\du')[1]

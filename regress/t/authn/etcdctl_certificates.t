@@ -43,7 +43,7 @@ def expect_refused_handshake(name, reason):
             break
     TAP.ok(status != 0, '%s is refused' % (name or 'no certificate'))
     TAP.unlike(output, 'world|rooted', '  and sees nothing')
-    TAP.like(claviger.log_since(SERVER, 0), pattern, '  the log says: ' + reason)
+    TAP.like(lambda: claviger.log_since(SERVER, 0), pattern, '  the log says: ' + reason)
 
 
 expect('root', 'user add root:root', 0, 'User root created\n')

@@ -244,16 +244,17 @@ def test_backlog():
     os.mkfifo(pipe)
     reload(modules='naughty events=' + pipe, audit_required=True, module_timeout=120000)
     client = claviger.Client(SERVER)
-    put = client.channel.unary_unary('/etcdserverpb.KV/Put')
-    begin = lambda i: put.future(faults.E.PutRequest(key=b'k%d' % i).SerializeToString(), metadata=[('token', token)])
-    applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_mvcc_keys_total'))
+    grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')      # one event each, unlike a put
+    begin = lambda i: grant.future(faults.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(), metadata=[('token', token)])
+    applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_lease_granted_total'))
     before = applied()
     for first in range(0, 1000, 100):
         calls = [begin(i) for i in range(first, first + 100)]
         assert wait_until(lambda: applied() == before + first + 100, 60)
         for call in calls:
             call.cancel()
-    TAP.equal(begin(1000).exception(60).details(), NOT_AUDITED, 'a write whose event has no room fails')
+    TAP.like(grant.future(faults.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
+             '(?i)deadline', 'a write whose event has no room waits')
     client.close()
     # a backend waits 5 s for its other work
     time.sleep(5.5)
@@ -280,7 +281,7 @@ def test_stuck_sink():
         faults.put(client, b'k', b'')
     for backend in claviger.backends(SERVER):
         os.kill(backend, signal.SIGKILL)
-    TAP.ok(wait_until(lambda: lost() - before == 9, 30), 'the unsent events of a killed backend are counted', lost() - before)
+    TAP.ok(wait_until(lambda: lost() - before == 2 * 10 - 1, 30), 'the unsent events of a killed backend are counted', lost() - before)
     client.close()
     guess = Login('alice', 'guess')
     wait_until_read()

@@ -208,7 +208,7 @@ def test_secrets():
              'would let it read "%s"' % key, '  nor one that declares the file of a setting *key_file')
     server = new_server('host all all naughty file=' + key).start()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
-        file.write('encryption_key_file = "%s";' % key)
+        file.write('peer_client_key_file = "%s";' % key)
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(claviger.wait_until(lambda: 'would let it read' in open(server.log).read()), '  and no reload makes its file a key')
     server.stop()
@@ -250,7 +250,7 @@ def test_other_systems():
     server.popen = {'preexec_fn': seccomp.without_landlock()}
     server.start()
     TAP.like(server.psql('SELECT sandbox FROM modules', '-At', host=server.dir), '^off: PAM', 'PAM is shown as an exception')
-    TAP.like(open(server.log).read(), '(?i)warn.*module auth_pam: sandbox off: PAM', '  and the log warns')
+    TAP.like(lambda: open(server.log).read(), '(?i)warn.*module auth_pam: sandbox off: PAM', '  and the log warns')
     server.stop()
 
 

@@ -144,7 +144,7 @@ def test_clients(cluster):
             ('token', sign('deploy', 'deploy-1'), 'deploy-1', None)):
         TAP.equal(text_of(connect(m2, certificate), 'Auth/Authenticate', name=user, password=password), error,
                   'the login of %s with the certificate %s %s' % (user, certificate, 'fails' if error else 'works'))
-    TAP.like(m2.log_text(), 'line 6: the client lacks the certificate', 'the log has the reason')
+    TAP.like(m2.log_text, 'line 6: the client lacks the certificate', 'the log has the reason')
     TAP.equal([psql(m3, 'alice'), psql(m3, 'alice', mode='disable'), psql(m3, 'web', 'web'), psql(m3, 'carol', 'carol')], ['42'] * 4,
               'psql gets in by the same rules')
     TAP.like(psql(m3, 'carol'), 'password authentication failed', 'and not without a certificate that a rule demands')

@@ -40,7 +40,7 @@ def main():
     TAP.equal(rescue(server.dir, 'new')[0], 1, 'and a directory without a server')
     status, text = rescue(server.data, 'new\r')     # CR LF is not part of the password
     TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says when it works', text)
-    with open(file) as request:
+    with open(file, errors='replace') as request:
         TAP.ok('new' not in request.read() and os.stat(file).st_mode & 0o777 == 0o600,
                'the password is not in the file, and nobody else reads it')
     position = os.path.getsize(server.log)
@@ -74,7 +74,7 @@ def main():
         request.write('x\ny\n')
     position = os.path.getsize(server.log)
     server.start()
-    TAP.ok(wait_for(lambda: 'was not written by clav_ctl rescue' in faults.log_since(server, position)) and
+    TAP.ok(wait_for(lambda: 'run clav_ctl rescue again' in faults.log_since(server, position)) and
            log_in(server, 'root', 'newer'), 'a file with something else is reported, and changes nothing')
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()

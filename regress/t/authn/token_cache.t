@@ -168,8 +168,10 @@ def check_reads(kind, server, root):
                kind + ': a token with another letter is not served')
         writes = [lambda: put(alice, b'a', b'early', SHORT),
                   lambda: txn(alice, E.RequestOp(request_put=E.PutRequest(key=b'a', value=b'early')), SHORT)]
-        TAP.equal([error_of(request)[0] for request in writes], [grpc.StatusCode.DEADLINE_EXCEEDED] * 2,
-                  kind + ': writes wait for the authenticator')
+        errors = [error_of(request) for request in writes]
+        # the client's timer or the server's ends a call, whichever fires first
+        TAP.ok(all(code == grpc.StatusCode.DEADLINE_EXCEEDED or text == 'etcdserver: request timed out'
+                   for code, text in errors), kind + ': writes wait for the authenticator', errors)
     TAP.equal(error_of(lambda: put(alice, b'a', b'late')), None, kind + ': and work when it runs again')
     # a write whose deadline has only just passed at the client may still be applied
     TAP.ok(any(stream.get().events[-1].kv.value == b'late' for _ in range(3)), kind + ': the watch goes on')
@@ -586,6 +588,27 @@ def check_audit():
     server.kill9()
 
 
+def check_audited_logins():
+    path = os.path.join(claviger._tmp, 'logins')
+    server, root = start(*JWT, '--modules=audit_log only=logins file=' + path, '--audit-required=true')
+    get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')
+    claims = {'username': 'alice', 'revision': root.call('etcdserverpb.Auth/AuthStatus', E.AuthStatusRequest(), E.AuthStatusResponse).authRevision}
+    key = make_key('issuer')
+    write(key + '.pub', openssl('pkey', '-pubout', '-in', key).decode())
+    b64 = lambda data: base64.urlsafe_b64encode(data).rstrip(b'=').decode()
+    text = b64(b'{"alg":"EdDSA"}') + '.' + sign(claims).split('.')[1]
+    write(key + '.text', text)
+    server.kill9()
+    server.args.append('--auth-token=jwt,sign-method=EdDSA,pub-key=%s.pub' % key)
+    client = claviger.Client(server.start(), token=text + '.' + b64(openssl('pkeyutl', '-sign', '-rawin', '-inkey', key, '-in', key + '.text')))
+    for _ in range(2):
+        get(client, b'a')
+        reload(server)
+    TAP.equal([(event['user'], event['method']) for event in map(json.loads, open(path)) if 'method' in event], [('alice', 'jwt')],
+              "the first use of a JWT is a login only if it is another issuer's")
+    server.kill9()
+
+
 def check_cluster(kind, args):
     """Other members change what the member with the stopped authenticator must refuse."""
     cluster = Cluster(3, args + claviger.CHEAP_LOGINS + ['--auth-max-staleness=2'], kind=Member)
@@ -637,6 +660,7 @@ def main():
     check_closed_connection()
     check_backlog()
     check_audit()
+    check_audited_logins()
     check_cluster('simple', [])
     check_cluster('JWT', JWT)
     TAP.done()

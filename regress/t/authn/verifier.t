@@ -130,7 +130,7 @@ def test_retry():
         TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier has a filter for system calls')
     os.kill(verifier, signal.SIGSTOP)
     TAP.equal(connect(server).put(), None, 'without the verifier a client is not served')
-    TAP.like(claviger.log_since(server, 0), 'the verifier has not accepted', 'and the log says why')
+    TAP.like(lambda: claviger.log_since(server, 0), 'the verifier has not accepted', 'and the log says why')
     os.kill(verifier, signal.SIGCONT)
     TAP.equal(server.stop(), 0, 'stops in order')
 

@@ -32,8 +32,9 @@ def text_of(call):
 
 
 def events():
+    """The decisions; audit_effects.t tests the results."""
     with open(FILE) as file:
-        return [json.loads(line) for line in file]
+        return [event for event in map(json.loads, file) if 'outcome' not in event]
 
 
 def last(n, condition=lambda: True):
@@ -233,6 +234,30 @@ def check_console(server):
     root.close()
 
 
+def check_logins(server):
+    """Credentials that need no Authenticate call.  With audit_required, so each event is there before its answer."""
+    logins = lambda: [(e['user'], e['method'], 'token' in e) for e in events() if e['rpc'] == 'Connection/Login']
+    settings = dict(modules='"naughty events=%s"' % FILE, audit_required='true')
+    TAP.equal(logins(), [], "the server's own tokens have no second login")
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host alice all trust\nhost all all naughty\n')
+    reload(server, **settings)
+    client = claviger.Client(server)
+    os.rename(DIRECTORY, DIRECTORY + '.away')
+    TAP.equal(text_of(lambda: get(client, b'a')), NOT_AUDITED, 'no answer without the event of the login')
+    os.rename(DIRECTORY + '.away', DIRECTORY)
+    for _ in range(2):
+        for client.token in None, 'naughty-token-of-eve', 'naughty-token-of-dan':
+            with concurrent.futures.ThreadPoolExecutor(20) as pool:
+                list(pool.map(lambda _: get(client, b'a'), range(20)))
+        with open(os.path.join(server.data, 'claviger_hba.conf'), 'a') as file:
+            file.write('host all all reject\n')     # new rules make the server recheck all tokens
+        reload(server, **settings)
+    TAP.equal(logins(), [('alice', 'trust', False), ('eve', 'module', True), ('dan', 'module', True)],
+              'each credential of a connection has one login, despite a failure and rechecks')
+    client.close()
+
+
 def check_names(server):
     """The name of a user stays in the audit, also if the session authorization is gone when the event is checked."""
     subprocess.run(['mkfifo', FILE + '.slow'], check=True)
@@ -306,7 +331,8 @@ def check_full_queue(server):
     waiting = threading.Thread(target=text_of, args=[lambda: alice.call('etcdserverpb.KV/Txn', padded, E.TxnResponse)], daemon=True)
     waiting.start()
     wait_for(lambda: claviger.metric(server, 'etcd_debugging_mvcc_current_revision') > before)
-    TAP.equal(text_of(lambda: put(alice, b'a-unseen', b'x')), NOT_AUDITED, 'audit_required: the queue of events is full')
+    TAP.like(text_of(lambda: alice.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a-unseen'), E.PutResponse, 0.3)), '(?i)deadline',
+             'a request waits while the queue of events is full')
     alice.close()
     reload(server, modules='"naughty events=%s"' % FILE)
     TAP.equal(get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a-unseen').count, 0,
@@ -328,6 +354,7 @@ def main():
     check_long_events(server)
     check_full_queue(server)
     check_hashes(server)
+    check_logins(server)
     check_names(server)
     TAP.ok(wait_for(lambda: 'events are missing in the audit' in faults.log_since(server, 0)), 'the log tells of lost events')
     TAP.equal(server.stop(), 0, 'stops in order')

@@ -29,6 +29,11 @@ def cases(server):
     faults.token_of(server, 'alice', 'alice')
     token = session.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][0]
 
+    def follow(permissions):
+        messages = claviger.load_protos()['clavigerpb']
+        request = messages.FollowRequest(operation=bytes([4, 1, 1]) + bytes(8) + permissions + bytes(2))
+        return lambda: claviger.error_of(lambda: root.call('clavigerpb.Migration/Follow', request, messages.FollowResponse))
+
     def rpc(path, message=None, **fields):
         message = message or path.split('/')[1]
         return lambda: claviger.error_of(lambda: root.call(
@@ -70,6 +75,8 @@ def cases(server):
                         {'changes': [{'change': 'set role'} | role]}),
         'TOKEN_REVOKE': (sql("REVOKE TOKEN '%s'" % token), 'auth', {'target_token': token}),
         'LOGOUT': (lambda: console.Client(server).error('LOGOUT'), 'auth', {'statement': 'LOGOUT'}),
+        'FOLLOW': (follow(b'\0'), 'writes', {'action': 'promoted'}),
+        'FOLLOW_AUTH': (follow(b'\3\0\0\0'), 'auth', {'action': 'promoted'}),
         'FORMAT': (sql('FINALIZE UPGRADE'), 'writes', {'data_format': ANY}),
         'MEMBER_ADD': (rpc('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1'], isLearner=True), 'writes',
                        {'target_member': ANY, 'peer_urls': 'http://127.0.0.1:1'}),
@@ -85,11 +92,11 @@ def cases(server):
 
 
 def last_event(request):
-    """The last event of a request.  With audit_required, it is in the file before the response is sent."""
+    """The last decision about a request.  With audit_required, it is in the file before the response is sent."""
     with open(FILE) as file:
         file.read()
         request()
-        event = json.loads((['{}'] + file.readlines())[-1])
+        event = json.loads((['{}'] + [line for line in file if '"decision"' in line])[-1])
     for key in event.get('keys', ()):
         key.pop('role', None)
     return event

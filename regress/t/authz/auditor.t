@@ -24,7 +24,7 @@ QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
 
 # the tables in which an auditor sees what root sees, and their columns that do not change between two queries
 AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'role_limits', 'usage', 'denials',
-                         'watches', 'hba_file_rules', 'modules', 'revoked_certificates'], '*')
+                         'watches', 'hba_file_rules', 'modules', 'revoked_certificates', 'permission_history'], '*')
 AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name',
                session_credentials='session, username, fingerprint')
 CLOSED = ['keys', 'history', 'leases', 'lease_keys', 'processes', 'settings', 'log', 'certificates', 'corruption_checks', 'encryption',
@@ -59,6 +59,8 @@ REFUSED = {
     'PUT': "PUT '/shop/a' 'x'",
     'GET': "GET '/shop/a'",
     'DELETE': "DELETE '/shop/a'",
+    'RESTORE': "RESTORE '/shop/a' TO REVISION 1",
+    'UNDO': 'UNDO REVISION 2',
     'KILL_SESSION': "KILL SESSION '{session}'",
     'REVOKE_TOKEN': "REVOKE TOKEN '{token}'",
     'REVOKE_CERTIFICATE': "REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=a'",

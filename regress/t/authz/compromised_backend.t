@@ -62,7 +62,7 @@ def test_without_certificate():
     TAP.ok(wait_for(lambda: LAST in open(server.log).read()), 'the backend without a certificate is taken over')
     put(root, b'b', b'after')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs, 'and changes nothing while authentication is off')
-    TAP.like(open(server.log).read(), 'evil: kill a session of another member: refused', 'nor does it reach other members')
+    TAP.like(lambda: open(server.log).read(), 'evil: kill a session of another member: refused', 'nor does it reach other members')
     server.kill9()
 
 
@@ -119,6 +119,20 @@ def test_ended_token():
     server.kill9()
 
 
+def test_forged_author():
+    """In permissive mode no missing permission stops the forged puts."""
+    socket_path = os.path.join(claviger._tmp, '.s.PGSQL.2')
+    server = start('--listen-console=unix://' + socket_path)
+    root = console.Client(server, path=socket_path)
+    root.ask('AUTH ENABLE PERMISSIVE')
+    alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    put(alice, b'a', b'the connection has a session authorization now')
+    put(alice, b'a', b'forge an author')
+    TAP.equal(root.ask("SELECT key, username, author_kind FROM keys WHERE key IN ('evil', 'forged') AND at < '3000-01-01'"),
+              [['forged', None, 'anonymous']], 'a backend chooses neither the author nor the time of a revision')
+    server.kill9()
+
+
 def main():
     events = os.path.join(claviger._tmp, 'events')
     server = start('--modules', 'naughty events=' + events)
@@ -165,6 +179,7 @@ def main():
     test_without_certificate()
     test_own_password()
     test_ended_token()
+    test_forged_author()
     TAP.done()
 
 

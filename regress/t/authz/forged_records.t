@@ -14,6 +14,7 @@ import clusterauth
 import faults
 from claviger import wait_until
 from cluster import Cluster, pb
+from lagging import tool
 
 TAP = claviger.Tap()
 SESSIONAUTH_BYTES = 72
@@ -169,6 +170,17 @@ def test_modules(member):
     backend.close()
 
 
+def test_permissive(member):
+    member.ask('AUTH ENABLE PERMISSIVE')
+    backend = Backend(member)
+    record = backend.working_record(member.login('alice', 'alice'))
+    TAP.equal([backend.obey(b'A'), backend.obey(b'A', record)], [['ERR_USER_EMPTY'] * 5, ['ERR_PERMISSION_DENIED'] * 5],
+              'permissive mode admits no administrative request')
+    kinds = tool('clav_logdump', '-D', member.data, '--stats')[1]
+    TAP.equal(re.findall('alarm|quota.reached|auth.disable|auth.permissive', kinds.replace('-', ' ').replace('_', ' ')), ['auth permissive'], 'and none reaches the log')
+    backend.close()
+
+
 def test_removed_key():
     path = os.path.join(claviger._tmp, 'key')
 
@@ -191,11 +203,12 @@ def test_removed_key():
 
 
 def main():
-    member = start()
+    member = start('--quota-backend-bytes=50MB')
     test_forgery(member)
     test_replay(member)
     test_withdrawal(member)
     test_modules(member)
+    test_permissive(member)
     member.kill9()
     test_removed_key()
     TAP.done()

@@ -105,6 +105,10 @@ def main():
               'each client has sent each service in four ways')
     for service, rule in EXPECTED.items():
         TAP.equal([attempt for attempt in results[service] if not is_expected(rule, *attempt)], [], service)
+    root.ask('AUTH ENABLE PERMISSIVE')
+    for user in 'anonymous', 'plain', 'clav_snapshot':
+        TAP.equal([(service, *attempt) for service, *attempt in attack(cluster[0], root, user)
+                   if not is_expected(EXPECTED[service], user, *attempt)], [], 'permissive mode opens no service to ' + user)
     root.close()
     cluster.stop()
     TAP.done()

@@ -17,7 +17,7 @@ from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, NO_USER, outcome, reads, t
 TAP = claviger.Tap()
 CA = certs.Authority()
 NOT_ENABLED = 'authentication is not enabled'
-WARNING = 'authentication is permissive: nothing is protected'
+WARNING = 'authentication is permissive: keys are not protected'
 SETUP = '''
     CREATE USER root PASSWORD '%s' IN ROLE root;
     CREATE ROLE app; GRANT READWRITE ON KEY 'k' TO app; CREATE USER ann PASSWORD 'ann' IN ROLE app;
@@ -115,9 +115,9 @@ def test_still_refused(cluster, m1, m2, m3):
 
 
 def test_snapshot(cluster, m1, m2, m3):
-    restored = Cluster(1, kind=clusterauth.Member)[0].restore(m2.save('')).start()
+    restored = Cluster(1, kind=clusterauth.Member)[0].restore(m2.save(cluster.token)).start()
     TAP.equal((modes(restored.cluster), writes([restored], ''), writes([restored], restored.login('ann', 'ann'))),
-              ({(0, 1)}, [None], [None]), 'an anonymous client takes a snapshot, which has the mode and the passwords')
+              ({(0, 1)}, [None], [None]), 'a snapshot has the mode and the passwords')
     restored.stop()
 
 

@@ -2,7 +2,8 @@
 # build: asan
 # check-quick
 """Every RPC x {auth off, anonymous, bad token, user without role, user with
-role, root, CN, CN that no user has, auditor} against the table rpc_matrix.tsv.
+role, root, CN, CN that no user has, auditor} against the table rpc_matrix.tsv.  In permissive mode
+the calls of applications behave as with auth off, and all others as with auth on.
 
 With --json the same is asked through the JSON gateway (authz/gateway_matrix.t),
 but for what has no path there."""
@@ -11,7 +12,9 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import console
 import grpc
+import jsonclient
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -289,6 +292,7 @@ CASES = {
     'hash-kv': simple(MA, 'HashKV', E.HashKVRequest(), E.HashKVResponse),
     'snapshot': lambda c, env: c.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse),
     'move-leader': simple(MA, 'MoveLeader', E.MoveLeaderRequest(targetID=1), E.MoveLeaderResponse),
+    'follow_state': simple('clavigerpb.Migration/', 'Follow', P['clavigerpb'].FollowRequest(), P['clavigerpb'].FollowResponse),
     'downgrade': simple(MA, 'Downgrade', E.DowngradeRequest(action=E.DowngradeRequest.CANCEL), E.DowngradeResponse),
     'lock': queue_case(b'a-lock', lambda: simple(LO, 'Lock', L.LockRequest(name=b'a-lock'), L.LockResponse)),
     'lock-others': queue_case(b'z-lock', lambda: simple(LO, 'Lock', L.LockRequest(name=b'z-lock'), L.LockResponse)),
@@ -318,7 +322,26 @@ CASES = {
 
 
 # gRPC only, as in etcd; and a stream on which nothing comes back
-NOT_IN_JSON = ('watch-nothing', 'health-check', 'health-list', 'health-watch', 'range-stream', 'range-stream-outside')
+NOT_IN_JSON = ('follow_state', 'watch-nothing', 'health-check', 'health-list', 'health-watch', 'range-stream', 'range-stream-outside')
+
+
+# what permissive mode opens, from the manual; of Alarm only the list
+FOR_APPLICATIONS = (KV, LE, LO, EL, 'etcdserverpb.Watch/', CL + 'MemberList', MA + 'Status')
+
+
+class Recorder:
+    """A client that notes the RPCs that it is used for."""
+
+    def __init__(self, client):
+        self.client, self.paths = client, []
+
+    def __getattr__(self, name):
+        attribute = getattr(self.client, name)
+        if name == 'channel':
+            self.paths.append('grpc.health.v1.Health/Watch')
+        if name not in ('call', 'stream', 'first'):
+            return attribute
+        return lambda path, *rest: self.paths.append(path) or attribute(path, *rest)
 
 
 class Environment:
@@ -406,7 +429,6 @@ def main():
     TAP.equal(sorted(row[0] for row in rows), sorted(CASES), 'the table names every case, and only those')
     client_class = claviger.Client
     if '--json' in sys.argv:
-        import jsonclient
         client_class = jsonclient.JsonClient
         # no path, or nothing that comes back
         rows = [row for row in rows if row[0] not in NOT_IN_JSON]
@@ -415,9 +437,9 @@ def main():
     os.mkdir(certs)
     make_certificates(certs)
     path = lambda name: os.path.join(certs, name)
-    server = claviger.Server(tls=True, args=[
+    server = console.Server(tls=True, args=[
         '--cert-file', path('server.crt'), '--key-file', path('server.key'),
-        '--trusted-ca-file', path('ca.crt'), '--client-cert-auth'] + claviger.CHEAP_LOGINS).start()
+        '--trusted-ca-file', path('ca.crt'), '--client-cert-auth']).start()
 
     def client(cn='nameless', token=None, client_class=client_class):
         return client_class(server, path('ca.crt'), path(cn + '.crt'), path(cn + '.key'), token)
@@ -440,9 +462,21 @@ def main():
                 env.prepare()
             TAP.equal(outcome(CASES[row[0]], who, env), want, '%s, %s' % (row[0], column))
 
+    def run_permissive(column, who):
+        env.prepare()
+        for row in rows:
+            got = outcome(CASES[row[0]], who, env)
+            is_open = who.paths[-1].startswith(FOR_APPLICATIONS) or row[0] == 'alarm'
+            TAP.equal(got, row[1 + columns.index('off' if is_open else column)], '%s, %s, permissive' % (row[0], column))
+        every = jsonclient.routes() if '--json' in sys.argv else [rpc[1] for rpc in jsonclient.rpcs()]
+        TAP.equal(set(every) - set(who.paths), set(), 'the cases cover rpclist.h')
+
     run('off', client())
-    root.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+    console.Client(server, path=server.socket_path).ask('AUTH ENABLE PERMISSIVE')
     env.root = log_in('root', claviger.Client)
+    run_permissive('anon', Recorder(client()))
+    run_permissive('norole', Recorder(log_in('norole')))
+    env.root.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
     run('anon', client())
     run('bad', client(token='notAToken.17'))
     run('norole', log_in('norole'))

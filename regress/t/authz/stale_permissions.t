@@ -75,7 +75,7 @@ def check_switch(cluster, leader, slow):
     with slow.lagging() as ask:
         leader.call('Auth/AuthDisable')
         leader.call('Auth/AuthEnable')
-        expect(ask(requests(slow, token)), [BAD_TOKEN], 'both together end a token')
+        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED], 'both together end a token')
 
 
 def check_grants(leader, slow):
@@ -99,7 +99,7 @@ def check_grants(leader, slow):
         leader.call('Auth/UserChangePassword', name='alice', password='other')
         expect(ask(dict(requests(slow, token), statement=lambda: session.ask('SELECT 1'),
                         login=lambda: slow.login('alice', 'alice'), console=lambda: slow.console('alice', 'alice'))),
-               [BAD_TOKEN, BAD_LOGIN, 'password authentication failed for user "alice"'], 'a changed password')
+               [BAD_TOKEN, REVOKED, BAD_LOGIN, 'password authentication failed for user "alice"'], 'a changed password')
 
 
 def check_revocations(leader, slow):
@@ -114,7 +114,7 @@ def check_revocations(leader, slow):
     with slow.lagging() as ask:
         leader.call('Auth/UserDelete', name='bob')
         leader.put('k', 'later', lease=LEASE)
-        expect(ask(requests(slow, other)), [BAD_TOKEN], 'a deleted user')
+        expect(ask(requests(slow, other)), [BAD_TOKEN, REVOKED], 'a deleted user')
     TAP.equal((going_on.ended()[1], going_on.answers.qsize()), ('claviger: ' + REVOKED, 0), 'the watch of that user gets no later event')
     going_on.close()
     TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')

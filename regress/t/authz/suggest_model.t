@@ -57,7 +57,7 @@ def send(client, work):
 
 
 def decode(text):
-    return bytes.fromhex(text[2:]).decode() if text.startswith('\\x') else text
+    return bytes.fromhex(text[2:]).decode() if text.startswith('\\x') else text.replace('\\x00', '\0')
 
 
 def suggestions(server, teams):
@@ -68,7 +68,7 @@ def suggestions(server, teams):
     for session, team in zip(sessions, teams):
         grants = []
         for line, in session.rows():
-            match = re.match(r"(-- )?GRANT (\w+) ON (KEY|PREFIX|RANGE) '(.*?)'(?: TO '(.*?)')? TO \w+;(.*)", line)
+            match = re.match(r"(-- )?GRANT (\w+) ON (KEY|PREFIX|RANGE) E?'(.*?)'(?: TO E?'(.*?)')? TO \w+;(.*)", line)
             assert match or not re.match(r'GRANT \w+ ON ', line), line
             if match:
                 begin = decode(match[4])
@@ -98,7 +98,7 @@ def populate(server, layout):
         own = client.with_token(call(client, 'Auth/Authenticate', name=team.user, password='p').token)
         send(own, team.used)
         # items are reported in the order of their kinds, so this one arrives last
-        call(own, 'Maintenance/Defragment')
+        claviger.error_of(lambda: call(own, 'KV/Compact', revision=1))
     assert claviger.wait_until(lambda: len(sql.ask("SELECT 1 FROM usage WHERE access = 'clav_compact'")) == TEAMS, 60)
     return teams, stored
 

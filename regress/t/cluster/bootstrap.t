@@ -5,7 +5,9 @@ import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
+import faults
 from cluster import Cluster
 from lagging import FLAGS, ctl, is_refused, launch, wait_log
 
@@ -67,7 +69,53 @@ def test_restarts(cluster):
                'a member that has lost its data is refused as ' + m3.initial_state, m3.log_text())
 
 
+def test_auto():
+    """The settings of these members never change."""
+    cluster = m1, m2, m3 = Cluster(3, FLAGS + ['--initial-cluster-state=auto'], peer_tls=True)
+
+    def stay_empty(*members):
+        return wait_waiting(*members) and not any(os.path.exists(m.data + '/claviger.version') for m in members)
+
+    def add_again(member, host='127.0.0.1'):
+        m1.call('Cluster/MemberAdd', peerURLs=[member.peer_url.replace('127.0.0.1', host)])
+        return member.start().get('k')
+
+    m3.args.append('--hba-file=' + m3.dir + '/absent')
+    TAP.ok(is_refused(launch(m3), '/absent'), 'auto: a mistake in the configuration is reported before the wait', m3.log_text())
+    m3.args[-1] = '--initial-cluster-token=other'
+    TAP.ok(stay_empty(*map(launch, cluster)) and wait_log(m3, 'cluster ID mismatch'), 'members that disagree found nothing')
+    TAP.like(ctl('reload', m3)[1], 'restart it instead', 'a member that waits cannot reload')
+    TAP.equal(m3.stop(), 0, 'but can be stopped')
+    m3.args.pop()
+    launch(m3, 'postmaster-memory-made=stop')
+    cluster.wait(lambda: faults.is_stopped(m3.process.pid), 'the end of the wait')
+    TAP.equal(ctl('status', m3)[0], 0, 'clav_ctl finds a member that has just filled its directory')
+    m3.process.send_signal(signal.SIGCONT)
+    cluster.start()
+    m1.put('k', 'v')
+    old_id = m3.id
+    m3.wipe()
+    TAP.ok(is_refused(launch(m3), 'has already been bootstrapped'), 'a member that has lost its data is refused', m3.log_text())
+    m1.call('Cluster/MemberRemove', ID=old_id)
+    TAP.equal(add_again(m3), b'v', 'and joins when it has been added again')
+
+    m1.kill9()
+    for m in m2, m3:
+        m.wipe()
+    TAP.ok(stay_empty(launch(m2), launch(m3)), 'two empty members wait while the survivor is down')
+    m3.kill9()
+    wait_waiting(launch(m1))
+    TAP.ok(wait_log(launch(m3), 'm1 has data') and stay_empty(m2, m3), 'and while it is up')
+    cluster.kill9()
+    m1.args.append('--force-new-cluster')
+    m1.start()
+    TAP.equal(add_again(m2, 'localhost'), b'v', 'a member joins a cluster that is smaller than its list, and spells its URL differently')
+    TAP.ok(is_refused(launch(m3), 'no match found for this member'), 'but only if it was added', m3.log_text())
+    cluster.kill9()
+
+
 test_refusals()
+test_auto()
 three = Cluster(3, FLAGS)
 test_first_member(three)
 test_disagreements(three)

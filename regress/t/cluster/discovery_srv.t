@@ -143,7 +143,7 @@ def test_certificates():
     cluster.start(cluster[:2])[0].put('a', '1')
     TAP.ok(claviger.wait_until(lambda: 'hostname mismatch' in cluster[0].log_text()) and cluster[2].state() != 'ready',
            'without one, the CAs of the system count, and a certificate needs the domain too', cluster.logs())
-    TAP.like(cluster[0].log_text(), 'WARNING: members are verified with the CAs of the system', 'which gets a warning')
+    TAP.like(cluster[0].log_text, 'WARNING: members are verified with the CAs of the system', 'which gets a warning')
     reload = lambda: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', cluster[0].data)
     TAP.equal(reload()[0], 0, 'and does not prevent a reload')
     cluster.kill9()

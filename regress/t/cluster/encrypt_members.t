@@ -5,6 +5,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import console
 from archiving import save
 from cluster import Cluster
 from encrypting import CONVERT, count, fill, key_file, marked, master_key, refusal, rotate, state
@@ -43,6 +44,11 @@ for member in cluster:
     member.args.remove(CONVERT)
     cluster.wait_applied()
     TAP.is_empty(marked(member.data), member.name + ' has no marker after its conversion')
+    sql = console.Client(first, path=first.data + '/.s.PGSQL.2378')
+    expected = [['t' if each.name <= member.name else 'f'] for each in cluster]
+    TAP.ok(claviger.wait_until(lambda: sql.ask('SELECT is_encrypted FROM members ORDER BY name') == expected),
+           'the table members shows the progress')
+    sql.close()
 TAP.equal((len(cluster.hashes()), count(first)), (1, 47), 'the members have all keys')
 
 os.mkdir(ARCHIVE)

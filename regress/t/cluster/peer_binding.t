@@ -64,7 +64,7 @@ def answers_in_place_of(victim, stem):
     """Accept a stream at the port of a stopped member.  Does the dialling member send anything on it?"""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(stem + '.crt', stem + '.key')
-    with socket.create_server((victim.host, victim.peer_port)) as listener:
+    with victim.take_peer_port(victim.host) as listener:
         listener.settimeout(60 * claviger.SLOW)
         with context.wrap_socket(listener.accept()[0], server_side=True) as sock:
             sock.recv(4096)

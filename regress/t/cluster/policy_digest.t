@@ -95,7 +95,7 @@ def test_parts(cluster, m1, m2, m3):
     expect(m1, m3, {'hba_file'}, 'a missing HBA rule')
     TAP.equal(m2.console().ask('SELECT name, policy_difference FROM members ORDER BY name'),
               [['m1', ''], ['m2', ''], ['m3', 'hba_file']], 'the console names member and part')
-    TAP.like(m1.log_text(), r'WARNING.*access policy of member %x \(m3\) differs from that of this member in hba_file' % m3.id,
+    TAP.like(m1.log_text, r'WARNING.*access policy of member %x \(m3\) differs from that of this member in hba_file' % m3.id,
              'and so does the log')
     TAP.ok(m3.restart().serves(), 'a member that has served before goes on, also after a restart')
 
@@ -113,7 +113,7 @@ def test_parts(cluster, m1, m2, m3):
     m1.reload()
     m3.reload()
     expect(m1, m3, set(), 'the difference ends')
-    TAP.like(m1.log_text(), r'member %x \(m3\) no longer differs' % m3.id, 'with a line in the log')
+    TAP.like(m1.log_text, r'member %x \(m3\) no longer differs' % m3.id, 'with a line in the log')
 
 
 def test_without_reload(cluster, m1, m2, m3):
@@ -149,7 +149,7 @@ def test_replacement(cluster, m1, m2, m3):
     cluster.remove(m3)
     m4 = join(hba_file='')
     TAP.ok(not m4.serves() and m4.state() == 'mismatch', 'a new member without the rules serves no clients')
-    TAP.like(m4.log_text(), r'serves no clients until its access policy matches(.|\n)*differ: hba_file', 'its log says why')
+    TAP.like(m4.log_text, r'serves no clients until its access policy matches(.|\n)*differ: hba_file', 'its log says why')
     TAP.ok(claviger.wait_until(lambda: 'hba_file' in (m1.sees(m4) or ())), 'and so does a metric of the others')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data)[1], 'access policy', 'and clav_ctl')
     console = m1.console()

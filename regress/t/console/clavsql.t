@@ -59,7 +59,8 @@ TAP.equal((sql('-At', '-o', output, '-c', query)[1], open(output).read()), ('', 
 # ---- a key that would harm a terminal ----
 sql('-f', '-', stdin="PUT '%s' 'x';" % EVIL_KEY)
 query = "SELECT key FROM keys WHERE key LIKE '/evil/%'"
-TAP.ok('/evil/\\x1b]0;title\\x07\\u202e' in sql('-c', query)[1], 'control characters are escaped', sql('-c', query))
+TAP.ok(r"E'/evil/\x1b]0;title\x07\xe2\x80\xae'" in sql('-c', query)[1], 'control characters are escaped', sql('-c', query))
+TAP.ok(r'/evil/\x1b]0;title\x07\u202e' in sql('-c', query.replace('key', 'key AS value', 1))[1], 'in values too')
 TAP.equal(json.loads(sql('--json', '-c', query)[1]), [{'key': EVIL_KEY}], 'and come whole in JSON')
 
 # ---- wrong usage, and no server ----

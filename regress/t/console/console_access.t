@@ -39,6 +39,7 @@ def test_role(server, root, anonymous):
     root.ask("CREATE USER nobody PASSWORD 'nobody'")
     TAP.equal([login(server, 'nobody'), login(server, 'nobody', password='wrong'), login(server, 'alice')],
               ['42501', '28P01', None], 'a login needs the role clav_console')
+    TAP.equal(login(server, 'unknown'), '28P01', 'an unknown user is refused like a wrong password')
     simple, extended, prepared = (console.Client(server, 'alice') for _ in range(3))
     prepared.extended((b'P', b's\0SELECT 1\0\0\0'))
     root.ask('REVOKE clav_console FROM alice')

@@ -163,7 +163,7 @@ def start_while_port_is_taken():
 
 def test_addresses():
     server = wait_until(start_while_port_is_taken, 60)
-    TAP.like(claviger.log_since(server, 0), 'could not listen on postgresql://localhost:2378',
+    TAP.like(lambda: claviger.log_since(server, 0), 'could not listen on postgresql://localhost:2378',
              'a taken port is in the log, and the server starts')
 
     clients = [claviger.Client(server) for _ in range(3)]

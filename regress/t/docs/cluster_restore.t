@@ -19,7 +19,7 @@ SHELL = document.Shell(CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576', CLAVIGER_HEART
 INIT = 'clav_ctl init -D c --auth --cluster %s\n' % ','.join(
     '%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items())
 STOP = 'for m in m1 m2 m3; do clav_ctl stop -m immediate -D c/$m; done\n'
-SAVE, RESTORE, KEEP_CA = (block.replace('/srv/claviger', 'c') for block in document.blocks('cluster.md', 'Restore'))
+SAVE, RESTORE = (block.replace('/srv/claviger', 'c') for block in document.blocks('cluster.md', 'Restore'))
 
 
 def start(*names):
@@ -45,12 +45,13 @@ def check_access(when):
 def test_first_start():
     """m3 lacks the setting at first.  m1 is killed while it makes its initial state."""
     SHELL.run(INIT + 'cp -a c/m3 m3.prepared; sed -i /^initial_auth/d c/m3/claviger.conf')
-    TAP.ok(SHELL.attempt('CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0, 'a first start is killed')
+    TAP.ok(SHELL.attempt('CLAVIGER_INITIAL_CLUSTER_STATE=new CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0, 'a first start is killed')
     start('m3', 'm1')
     TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in open(SHELL.path('m3.log')).read(), 60) and
            'waits for other members' in SHELL.run('clav_ctl status -D c/m3'), 'a member without initial_auth finds no cluster')
     SHELL.run('clav_ctl stop -m immediate -D c/m3; rm -r c/m3; mv m3.prepared c/m3')
     start('m2', 'm3')
+    SHELL.run('etcdctl endpoint health')
     check_access('from the start')
     checks = lambda: set(ask('m1', 'SELECT name, result FROM corruption_checks').split())
     TAP.ok(claviger.wait_until(lambda: checks() == {name + '|equal' for name in NAMES}, 60), 'the members have the same state', str(checks()))
@@ -71,9 +72,9 @@ def test_restore():
     SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE)
     TAP.equal(values(), ['saved\n'] * 3, 'damaged members are restored in their own directories')
     check_access('after that')
-    SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT + KEEP_CA.replace('NEW', 'c') + 'cp admin/root.* c/admin\n' +
-              RESTORE.split('\n', 1)[1].replace(' --replace', ''))
-    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init, for clients with their old certificates')
+    SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT.strip() + ' --ca-cert admin/ca.crt --ca-key admin/ca.key; cp admin/root.* c/admin\n' +
+              RESTORE.split('\n', 1)[1].replace(' --replace', '').replace('clav_restore', '[ $m = m3 ] || clav_restore'))
+    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init, for clients with their old certificates; an empty member joins them')
     SHELL.run(STOP)
     TAP.like(SHELL.attempt('clav_restore backup.db -D c/m1 --replace --archive .').stdout, 'recover once',
              'members do not each replay an archive')

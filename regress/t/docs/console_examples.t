@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The examples of doc/console.md and doc/statements.md print what the pages say, and the list of tables is complete.
+"""The examples of doc/console.md, statements.md and restore-keys.md print what the pages say, and the list of tables is complete.
 
 CONSOLE_ACCEPT=1 writes both into the pages: read the difference.
 """
@@ -81,4 +81,5 @@ def check_page(name):
 
 check_page('console.md')
 check_page('statements.md')
+check_page('restore-keys.md')
 TAP.done()

@@ -16,7 +16,7 @@ output = SHELL.run(''.join(re.findall(r'^```sh\n(.*?)^```', document.read('encry
 SHELL.run('clav_ctl stop -D data')
 TAP.like(output, r'(?s)is_encrypted.*keys rotated.*the data is encrypted.*the data is encrypted', 'all commands work')
 TAP.like(SHELL.run('clav_check -D recovered --encryption-key-file new.key'), 'valid', 'the new master key is in force')
-SHELL.run('clav_ctl init -D cluster --cluster a=localhost:2379:2380,b=localhost:3379:3380 --encrypt keys')
+SHELL.run('clav_ctl init -D members -C cluster --cluster a=localhost:2379:2380,b=localhost:3379:3380 --encrypt keys')
 TAP.equal(SHELL.run('cat cluster/*/claviger.conf | grep -c "^encryption_.*/keys/"').strip(), '4',
           'the members of a new cluster get both settings')
 TAP.done()

@@ -22,6 +22,7 @@ def value(name):
 
 
 monitoring.fill(cluster)
+claviger.wait_until(lambda: b'master_key' in urllib.request.urlopen(member.url + '/metrics').read())
 complaints, samples = promcheck.check(urllib.request.urlopen(member.url + '/metrics').read().decode())
 TAP.equal(complaints, [], 'the page is well-formed')
 for what in ('RULES', 'DASHBOARD', 'MANUAL'):

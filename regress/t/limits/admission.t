@@ -100,7 +100,7 @@ def user_limit():
                   'one more is refused after a ' + what)
         TAP.ok(wait_until(late.is_readable), 'and closed')
     TAP.equal((claviger.metric(server, 'claviger_connections_refused_total'),
-               'too many connections for user "alice"' in claviger.log_since(server, 0)), (2, True),
+               'max_connections_per_user, client: user "alice"' in claviger.log_since(server, 0)), (2, True),
               'the refusals are counted and logged')
     others = [HttpConn(server).log_in(name) for name in ['root'] * 5 + ['bob']]
     TAP.equal([other.post() for other in others], [200] * 5 + [403], 'root has no limit, and bob has a separate one')

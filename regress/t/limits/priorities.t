@@ -1,5 +1,9 @@
 #!/usr/bin/python3
-"""Password hashes and new connections come before busy clients, without any privilege."""
+"""Password hashes and new connections come before busy clients, without any privilege.
+
+These servers share their session and cgroup with the test, so by default they keep their priority.
+unit/utils/priority has the places where the default lowers it.
+"""
 import os
 import sys
 
@@ -21,8 +25,11 @@ def steps(server):
     return [found.get(name) for name in ('claviger', 'clav hash fast', 'clav consensus', 'clav hash', 'clav authentica', 'clav lessor', 'clav backend')]
 
 
-for args, wanted in ([], [0, 0, 10, 15, 15, 15, 15]), (['--backend-nice=3'], [0, 0, 0, 3, 3, 3, 3]):
-    server = claviger.Server(args).start()
+for args, wanted in (([], [0] * 7), (['--backend-nice=15'], [0, 0, 10, 15, 15, 15, 15]),
+                     (['--backend-nice=3'], [0, 0, 0, 3, 3, 3, 3])):
+    server = claviger.Server(args)
+    server.popen = dict(process_group=0)
+    server.start()
     connection = jsonclient.Connection(server)
     # the authenticator has started when it has hashed a password
     connection.ask('POST', '/v3/auth/user/add', '{"name": "u", "password": "u"}')

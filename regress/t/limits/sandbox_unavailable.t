@@ -13,14 +13,16 @@ TAP = claviger.Tap()
 
 
 def test_library_without_memory():
-    for how in ('success', 'crash', 'loop'):
-        server = claviger.Server(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'badfilter.so'), 'BADFILTER': how})
+    backend = ['--worker-sandbox=false'], 'could not make the filter'
+    worker = [], 'could not restrict the system calls'
+    for how, (args, message) in ('success', backend), ('crash', backend), ('loop', backend), ('success', worker), ('crash', worker):
+        server = claviger.Server(args, env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'badfilter.so'), 'BADFILTER': how})
         try:
             server.start(60)
         except RuntimeError:
             pass
         log = open(server.log).read()
-        TAP.ok(server.process.poll() == 1 and 'could not make the filter' in log, 'no start after a %s without memory' % how, log)
+        TAP.ok(server.process.poll() == 1 and message in log, 'no start after a %s without memory: %s' % (how, message), log)
         server.kill9()
 
 

@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import console
 from rawhttp2 import Wire
 
 TAP = claviger.Tap()
@@ -58,6 +59,34 @@ def test_settings():
         server.kill9()
 
 
+def test_proxy():
+    """A proxy sends the name of its upstream as Host, and no Origin."""
+    server = console.Server()
+    rules = os.path.join(server.dir, 'hba.conf')
+    with open(rules, 'w') as file:
+        file.write('host root 127.0.0.2/32 trust\nhost all all password\nlocal all password\n')
+    server.args.append('--hba-file=' + rules)
+    login = ('POST', '/v3/auth/authenticate', '{"name":"root","password":"root"}')
+
+    def proxied(request, source='127.0.0.1'):
+        connection = http.client.HTTPConnection('127.0.0.1', server.port, 60 * claviger.SLOW, (source, 0))
+        connection.request(*request, headers={'Host': 'etcd'})
+        return connection.getresponse().status
+
+    server.start()
+    TAP.equal(proxied(RANGE), 421, 'without authentication, only the Host protects the keys')
+    TAP.like(lambda: claviger.log_since(server, 0), 'limit: host_whitelist', 'the log names the setting')
+    server.set_up()
+    TAP.equal([proxied(request) for request in (('GET', '/version'), login, RANGE)], [200, 200, 400],
+              'with authentication a proxy is served')
+    TAP.equal(status(server.port, EVIL, *login), 421, 'a page still cannot try passwords')
+    TAP.equal(proxied(RANGE, '127.0.0.2'), 421, 'nor use a rule with trust')
+    server.psql('AUTH ENABLE PERMISSIVE;')
+    TAP.equal(proxied(RANGE), 421, 'nor permissive mode')
+    server.kill9()
+
+
 test_default()
 test_settings()
+test_proxy()
 TAP.done()

@@ -501,7 +501,8 @@ def tls_and_stop():
     ca = claviger.make_certificates(directory)
     path = lambda name: os.path.join(directory, name)
     server = claviger.Server(tls=True, args=['--cert-file', path('server.crt'), '--key-file', path('server.key'),
-                                             '--max-connections', '3', '--host-whitelist', 'nobody.example']).start()
+                                             '--max-connections', '3', '--reserved-connections', '0',
+                                             '--host-whitelist', 'nobody.example']).start()
     TAP.equal(ask(server, 'GET', '/readyz', ca=ca)[0], 200, 'TLS; Host does not matter there')
     context = ssl.create_default_context(cafile=ca)
     context.set_alpn_protocols(['h2'])

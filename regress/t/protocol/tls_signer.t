@@ -148,7 +148,7 @@ def standstill(server):
     signer = claviger.auxiliary(server, 'signer')
     os.kill(signer, signal.SIGSTOP)
     TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'the signer stands still: a handshake ends with its time')
-    TAP.ok('the signer gave no signature' in claviger.log_since(server, 0), 'and the log says why',
+    TAP.ok(wait_until(lambda: 'the signer gave no signature' in claviger.log_since(server, 0)), 'and the log says why',
            claviger.log_since(server, 0)[-1500:])
     TAP.ok(session.is_served(), 'a connection that is there goes on')
     TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)), 'after 10 s it is replaced')
@@ -158,7 +158,7 @@ def standstill(server):
 def refusal():
     """A client for whom there is no slot gets a handshake, too, and so the reason."""
     server = claviger.Server(tls=True, args=['--cert-file', at('server.crt'), '--key-file', at('server.key'),
-                                             '--max-connections=3']).start()
+                                             '--max-connections=3', '--reserved-connections=0']).start()
     sessions = [Session(server, 'p256') for _ in range(3)]
     for s in sessions:
         s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')

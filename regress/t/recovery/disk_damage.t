@@ -238,10 +238,15 @@ FAILING = (
 
 def check_errors():
     points = faults.Points([(p, 'error:%d' % n) for p, n, _ in FAILING])
-    server = claviger.Server(args=ARGS + ['--checkpoint-interval=200ms', '--snapshot-catchup-entries=20'],
+    # at first the log is kept, because no spare is prepared while there are recycled segments
+    server = claviger.Server(args=ARGS + ['--checkpoint-interval=200ms', '--snapshot-catchup-entries=1000000'],
                              env=points.env()).start()
     kept = []
     for i, (point, number, pattern) in enumerate(FAILING):
+        if point == 'log-before-recycle':
+            server.stop()
+            server.args[-1] = '--snapshot-catchup-entries=20'
+            server.start()
         position = os.path.getsize(server.log)
         writers = faults.Writers(server, 4, b'e%d/' % i, value=b'v' * 10000)
         wait_for(lambda: writers.errors or writers.count() > 0)
@@ -286,7 +291,8 @@ def may_mount():
 
 
 def check_full_disk(part, megabytes, pattern):
-    server = claviger.Server(args=ARGS + ['--checkpoint-interval=300ms', '--snapshot-catchup-entries=1000000'])
+    server = claviger.Server(args=ARGS + ['--checkpoint-interval=300ms', '--snapshot-catchup-entries=1000000'],
+                             env=claviger.NO_DISK_CHECKS)
     server.start()
     server.stop()
     disk = SmallDisk(server.data + '/' + part, megabytes)

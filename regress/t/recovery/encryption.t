@@ -12,8 +12,8 @@ import archiving
 import claviger
 import inspecting
 from cluster import Cluster
-from encrypting import (CONVERT, HASH, NAME, VALUE, count, files, fill, key_file, marked, master_key, recovery_key,
-                        refusal, rotate, state, write)
+from encrypting import (CONVERT, HASH, NAME, VALUE, count, files, fill, has_key_store, key_file, marked, master_key,
+                        memory_has, recovery_key, refusal, rotate, state, write)
 from lagging import tool
 
 TAP = claviger.Tap()
@@ -21,6 +21,9 @@ FIRST, SECOND, OTHER = master_key(), master_key(), master_key()
 PRIVATE, PUBLIC = recovery_key()
 KEYS = key_file(FIRST)
 WITH_KEY = ['--encryption-key-file=' + KEYS, '--encryption-recovery-key-file=' + key_file(PUBLIC)]
+OUTPUT = os.path.join(claviger._tmp, 'output')
+ALLOW = '--allow-unauthenticated'
+RECOVERY = ['--encryption-key-file=' + key_file(PRIVATE), ALLOW]
 
 
 def key(*texts):
@@ -32,18 +35,12 @@ def data_files():
     return {path: data for path, data in files(one.data).items() if not path.endswith(('.lock', '.pid'))}
 
 
-def memory_has(pid, secret):
-    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
-        for start, end in re.findall(r'(?m)^(\w+)-(\w+) rw-p', maps.read()):
-            memory.seek(int(start, 16))
-            if secret in memory.read(int(end, 16) - int(start, 16)):
-                return True
-    return False
-
-
-def has_key_store(pid):
-    fds = '/proc/%d/fd/' % pid
-    return any('data keys' in os.readlink(fds + fd) for fd in os.listdir(fds))
+def needs_option(what, program, *arguments):
+    status, text = tool(program, *arguments)
+    is_refused = status != 0 and ALLOW in text and not os.path.exists(OUTPUT)
+    status, more = tool(program, *arguments, ALLOW)
+    TAP.ok(is_refused and status == 0, '%s accepts %s only on request' % (program, what), text[-500:] + more[-500:])
+    claviger.run('rm', '-rf', OUTPUT)
 
 
 # ---- no file shows anything ----
@@ -83,8 +80,8 @@ if os.geteuid() == 0 and not claviger.SANITIZER:
             except (FileNotFoundError, ProcessLookupError):     # the snapshot's backend has ended
                 pass
         return found
-    TRUSTED = {claviger.RAFT_WORKER, 'clav authentica'}
-    TAP.equal(holders(lambda pid: memory_has(pid, data_key)), TRUSTED, 'two processes have the data key')
+    TRUSTED = {claviger.RAFT_WORKER, 'clav authentica', 'clav admin work'}
+    TAP.equal(holders(lambda pid: memory_has(pid, data_key)), TRUSTED, 'three processes have the data key')
     TAP.equal(holders(lambda pid: memory_has(pid, bytes.fromhex(FIRST)) or memory_has(pid, FIRST.encode())), set(),
               'none has the master key')
     TAP.equal(holders(has_key_store), TRUSTED | {'postmaster'}, 'no backend has the key store')
@@ -113,7 +110,7 @@ one.stop()
 status, text = tool('clav_check', '-D', one.data, key(SECOND))
 TAP.ok(status == 0 and 'keys 63' in text, 'clav_check reads records of both data keys', text)
 TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'without a key it does not judge')
-status, text = tool('clav_logdump', '-D', one.data, '--values', key(PRIVATE))
+status, text = tool('clav_logdump', '-D', one.data, '--values', *RECOVERY)
 TAP.ok(status == 0 and VALUE.decode() in text, 'clav_logdump reads the log with the recovery key', text[-500:])
 TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3, 'and not with the former master key')
 one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-before-write=error:28'
@@ -237,7 +234,8 @@ for path in planted:
 TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced', 'so does a role from before a revocation')
 
 # ---- the master key is lost ----
-one.args = [key(OTHER, PRIVATE)]
+TAP.like(refusal(one, key(OTHER, PRIVATE)), 'only the recovery key opens', 'the recovery key proves no origin')
+one.args = [key(OTHER, PRIVATE), CONVERT]
 one.start().stop()
 one.args = ['--encryption-key-command=cat ' + key_file(OTHER), '--encrypt-snapshots=false']
 one.start()
@@ -273,29 +271,45 @@ TAP.equal([checks(data, key(SECOND)) for data in (whole, whole[:300] + bytes([wh
 
 new = Cluster(1, [key(OTHER)])[0]
 MEMBER = ['--data-dir', new.data, '--name', new.name, '--initial-advertise-peer-urls', new.peer_url]
-status, text = tool('clav_restore', base, '--archive', ARCHIVE, *MEMBER, key(PRIVATE))
+status, text = tool('clav_restore', base, '--archive', ARCHIVE, *MEMBER, *RECOVERY)
 TAP.ok(status == 1 and 'no master key' in text, 'a restore does not drop encryption by itself', text)
-status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/recovered', key(PRIVATE))
+status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/recovered', *RECOVERY)
 TAP.ok(status == 0, 'the recovery key alone replays an archive with two master keys', text)
-status, text = tool('clav_restore', new.dir + '/recovered', *MEMBER, key(OTHER), key(PRIVATE))
+status, text = tool('clav_restore', new.dir + '/recovered', *MEMBER, key(OTHER), *RECOVERY)
 TAP.is_empty(marked(new.dir), 'the recovered snapshot and the restored directory have no marker')
 TAP.equal((count(new.start()), new.get('b')), (63, b'2'), 'the restored member has all data')
 new.wipe()
-tool('clav_restore', latest, *MEMBER, key(PRIVATE), '--no-encryption')
+tool('clav_restore', latest, *MEMBER, *RECOVERY, '--no-encryption')
 TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'with --no-encryption the markers are found')
-TAP.like(tool('clav_check', '-D', new.data, key(OTHER))[1], 'is not encrypted', 'clav_check with a key warns of that')
+for program in 'clav_check', 'clav_logdump':
+    needs_option('a plaintext directory', program, '-D', new.data, key(OTHER))
 shutil.rmtree(new.data)
 
 tool('clav_dump', base, key(FIRST), '--decrypt-to', one.dir + '/plain-base')
-status, text = tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, '--output', new.dir + '/mixed', key(PRIVATE))
+status, text = tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, '--output', new.dir + '/mixed', *RECOVERY)
 TAP.equal((status, marked(new.dir + '/mixed')), (0, []), 'an encrypted archive gives an encrypted file, also after a plain snapshot')
-TAP.like(tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, *MEMBER, key(PRIVATE))[1], 'no master key',
+TAP.like(tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, *MEMBER, *RECOVERY)[1], 'no master key',
          'and no plain directory')
 
 os.makedirs(new.data + '/member/snap')
 shutil.copy(plain, new.data + '/member/snap/db')
 TAP.like(refusal(new, key(OTHER)), 'data of etcd is not encrypted', 'nobody can plant the data of etcd')
 shutil.rmtree(new.data)
+
+# ---- input that no master key authenticates ----
+PLAIN = one.dir + '/plain-base'
+for what, *source in ('plaintext', PLAIN, key(FIRST, SECOND, OTHER)), ('what the recovery key opens', base, key(OTHER, PRIVATE)):
+    needs_option(what, 'clav_restore', *source, '-D', OUTPUT)
+    needs_option(what + ' for a plain directory', 'clav_restore', *source, '-D', OUTPUT, '--no-encryption')
+    needs_option(what + ' for a file', 'clav_restore', *source, '--archive', ARCHIVE, '--output', OUTPUT)
+    needs_option(what, 'clav_dump', '--summary', *source)
+needs_option('what the recovery key opens, for etcd', 'clav_dump', base, key(PRIVATE), '--decrypt-to', OUTPUT)
+needs_option('an archive that partly needs the recovery key', 'clav_restore', base, '--archive', ARCHIVE, '--output', OUTPUT,
+             key(FIRST, OTHER, PRIVATE))
+needs_option('such an archive', 'clav_logdump', '--archive', ARCHIVE, key(FIRST, OTHER, PRIVATE))
+os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'] = KEYS
+needs_option('plaintext with a key in the environment', 'clav_restore', PLAIN, '-D', OUTPUT)
+del os.environ['CLAVIGER_ENCRYPTION_KEY_FILE']
 
 path, whole = max(files(ARCHIVE).items())
 timeline = int(os.path.basename(path)[:16], 16)
@@ -314,16 +328,20 @@ for data, message in (
         (whole[:8] + frame(b'\2' + whole[17:52], 0) + whole[second:], 'it is not encrypted')):
     with open(path, 'wb') as file:
         file.write(data)
-    status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/forged', key(PRIVATE))
+    status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/forged', *RECOVERY)
     TAP.ok(status == 1 and message in text, 'a changed archive file stops a recovery: ' + message, text)
+TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(FIRST, SECOND, OTHER))[1], 'is not encrypted', 'clav_logdump refuses that plain file')
 TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(SECOND))[1], 'it needs master key', 'an archive file names its key')
 
 # ---- clav_ctl init ----
 status, text = tool('clav_ctl', 'init', '-D', new.data, '--encrypt', new.dir + '/keys', '--', '--name', new.name,
                     '--initial-advertise-peer-urls', new.peer_url)
-new.args = []
+new.args = ['--config-file', new.dir + '/keys/claviger.conf']
 TAP.ok(status == 0 and state(new.start())['recovery_key'], 'clav_ctl init sets up both keys', text)
 new.stop()
-TAP.equal(tool('clav_check', '-D', new.data, '--encryption-key-file', new.dir + '/keys/recovery.key')[0], 0,
-          'its recovery key opens the directory')
+needs_option('its recovery key', 'clav_check', '-D', new.data, '--encryption-key-file', new.dir + '/keys/recovery.key')
+os.remove(new.data + '/claviger.external')
+status, text = tool('clav_restore', PLAIN, *MEMBER, '--replace')
+TAP.ok(status == 1 and '--no-encryption' in text, 'without a key, plaintext does not replace encrypted data unasked', text)
+needs_option('plaintext with a key in the settings', 'clav_restore', PLAIN, *MEMBER, '--replace', '-C', new.dir + '/keys')
 TAP.done()

@@ -91,7 +91,7 @@ os.mkdir(disk)
 if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', disk],
                                         stderr=subprocess.DEVNULL).returncode == 0:
     try:
-        server = claviger.Server(['--raft-log-segment-bytes=1048576', '--worker-restart-pause=60s'])
+        server = claviger.Server(['--raft-log-segment-bytes=1048576', '--worker-restart-pause=60s'], env=claviger.NO_DISK_CHECKS)
         server.data = os.path.join(disk, 'data')
         client = claviger.Client(server.start())
         try:

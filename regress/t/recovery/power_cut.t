@@ -16,6 +16,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -124,7 +125,9 @@ def run(directory):
         writer.join()
     TAP.equal([e for w in writers for e in w.errors], [], 'no request fails while the journal is written')
     server.kill9()
+    powercut.complete(journal, server.data)
     kill_before_checkpoint(server, mark)
+    powercut.complete(journal, server.data)
     mark(restart=True)
     server.start().kill9()
     return journal, server.data
@@ -144,6 +147,28 @@ def kill_before_checkpoint(server, mark):
     elif not claviger.wait_until(lambda: any(b'k/last-12' in log.read_bytes() for log in logs('log.*'))):
         sys.exit('the tables lag')
     server.kill9()
+
+
+def check_completion():
+    """Whichever record a kill cuts short, the completed journal describes the real files."""
+    contents = lambda directory: {file.name: file.read_bytes() for file in pathlib.Path(directory).iterdir()}
+    for change in ': > c', ': > a', 'echo more >> a', 'truncate -s 999 a', 'mv a c', 'mv a b', 'rm a':
+        with tempfile.TemporaryDirectory() as top:
+            journal, data, copy = (os.path.join(top, name) for name in ('journal', 'data', 'copy'))
+            os.mkdir(data)
+            with open(journal, 'wb') as file:
+                for name in pathlib.Path(data, 'a'), pathlib.Path(data, 'b'):
+                    name.write_text(name.name)
+                    file.write(powercut.encode(powercut.CREATE, [str(name)], name.stat().st_ino, 0, 0, b''))
+                    file.write(powercut.encode(powercut.WRITE, [], name.stat().st_ino, 0, 1, name.read_bytes()))
+                file.write(powercut.encode(powercut.RENAME, ['cut', 'short'], 0, 0, 0, b'')[:-3])
+            subprocess.run(change, shell=True, cwd=data, check=True)
+            powercut.complete(journal, data)
+            disk = powercut.Disk(data)
+            for record in powercut.records(journal):
+                disk.replay(record)
+            disk.survive(copy, random, 1)
+            TAP.equal(contents(copy), contents(data), 'the journal is completed after "%s"' % change)
 
 
 def check_recovery(journal):
@@ -313,6 +338,7 @@ def main():
     trial(journal, data, True, rng)
     trial(journal, data, False, rng)
     restore_trial(rng)
+    check_completion()
     TAP.done()
 
 

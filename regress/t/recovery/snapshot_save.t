@@ -152,6 +152,9 @@ def test_stalled():
     world.fill(32)
     client, stream = world.open()
     next(stream)
+    # a slow client is left alone until it holds up a compaction
+    revision = world.client.call(KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse).header.revision
+    world.client.call(KV + 'Compact', E.CompactionRequest(revision=revision), E.CompactionResponse)
 
     def is_ended():
         world.client.call(KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse)

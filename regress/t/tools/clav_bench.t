@@ -135,6 +135,8 @@ status, _, _, stderr = bench(secure.url, '-o', 'range', ca=os.devnull)
 TAP.ok(status == 1 and 'CA certificates' in stderr, 'a CA file without a CA', stderr)
 status, _, _, stderr = bench(secure.url, '-o', 'range', '-u', 'u:u')
 TAP.ok(status == 1 and 'certificate verify failed' in stderr, 'a server with an unknown CA gets no password', stderr)
+status, counted, lines, _ = bench(own.url, '-o', 'range', '-u', 'u:u', '--requests', '20', seconds=3600)
+TAP.ok(status == 0 and counted['requests'] >= 20, '--requests ends a run early', lines)
 for wrong in (['-o', 'nothing'], ['-c', '0'], ['-o', 'login'], ['-u', 'nocolon'], ['surplus'],
               ['-o', 'watch', '-v', '7'], ['-o', 'kubernetes', '-s', '2']):
     status, _, _, stderr = bench(own.url, *wrong)

@@ -210,7 +210,7 @@ def change_ca_under_load():
 
 
 def first_start():
-    """The third member comes after the election, fetches a snapshot, and closes its streams to start over."""
+    """A member that comes after the election fetches a snapshot, and closes its streams to start over."""
     members = ','.join(member(name, 'localhost') for name in 'abc')
     TAP.like(follow('clav_ctl init -D %s3 --cluster %s --auth' % (DIR, members)), 'clavsql', 'init --auth prints the way to the console')
     # an orderly stop closes the streams in the same way, also if the member has needed no snapshot
@@ -234,6 +234,7 @@ POLICY = """
 # host all all auth_file file=$PWD/gone
 host /^ci- all auth_file file=$PWD/rules/users
 END
+    sed -i /^modules/d claviger.conf
     cat >>claviger.conf <<END
 modules = "abac file=\\"$PWD/rules/a b\\"; audit_log file=$PWD/logs/audit";
 audit_required = true; quota_backend_bytes = 5000000000;

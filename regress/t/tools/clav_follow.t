@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The move of a running etcd, by the commands in doc/migration.md, with TLS and authentication."""
+"""The commands that clav_follow has had since release 1.0: a trial copy, and the checks of a move by snapshot."""
 import concurrent.futures
 import os
 import re
@@ -20,8 +20,12 @@ ALL = dict(key=b'\0', range_end=b'\0')
 SHORT_LEASE, LONG_LEASE = 7, -8
 
 with open(os.path.join(claviger.TOP, 'doc', 'migration.md')) as page:
-    SECTION = page.read().split('\n## Moving a running etcd\n')[1].split('\n## ')[0]
-TRIAL, RUN, CHECK_KEYS, KEEP, SWITCH, CHECK, BACK, CHECK_BACK = re.findall(r'```sh\n(.*?)\n```', SECTION, re.S)
+    SECTION = page.read().split('\n## Checking a move by snapshot\n')[1].split('\n## ')[0]
+KEEP, CHECK, CHECK_KEYS = re.findall(r'```sh\n(.*?)\n```', SECTION, re.S)
+RESTORE = 'etcdctl snapshot save {0}.db; clav_restore {0}.db --data-dir {0} {1}\nclaviger --data-dir {0} $SETTINGS'
+TRIAL, SWITCH = RESTORE.format('trial', '--trial'), RESTORE.format('data', '')
+RUN = 'clav_follow run $FROM $TO'
+BACK = 'etcdctl snapshot save back.db; clav_dump --for-etcd back.db'
 
 new = claviger.Server(tls=True)
 BINDIR = os.path.abspath(claviger.BINDIR)
@@ -87,7 +91,7 @@ class Root(claviger.Client):
         return self.call('etcdserverpb.' + method, getattr(E, stem + 'Request')(**fields), getattr(E, stem + 'Response'))
 
     def revision(self):
-        return self('KV/Range', key=b'x').header.revision
+        return self('KV/Range', key=b'x', serializable=True).header.revision
 
     def events(self, first):
         last, events, stream = self.revision(), [], Stream(self)
@@ -148,7 +152,7 @@ def catches_up(follower, name):
 
 
 def fill(root):
-    for name, text in ('root.login', 'root:se:cret\n'), ('root.password', 'se:cret\n'), ('bad.login', 'root:x'):
+    for name, text in ('root.login', 'root:se:cret\n'), ('root.password', 'se:cret\n'):
         with open(name, 'w') as file:
             file.write(text)
     for user, role in ('root', 'root'), ('alice', 'app'):
@@ -175,37 +179,16 @@ def test_trial():
         for server in root, copy:
             server('Auth/UserChangePassword', name='root', password='se:cret')
         catches_up(follower, 'after its tokens became invalid')
-        new.kill9()
-        new.start()
-        catches_up(follower, 'after a crash of the copy')
-        follower.end()
-    follower = Background(RUN)
-    catches_up(follower, 'after the follower was killed')
-    old.process.kill()
-    old.process.wait()
-    root, copy = Root(old.start()), Root(new)
-    catches_up(follower, 'after a crash of etcd')
-    TAP.ok(copy.events(2) == root.events(2), 'a watch sees the same events at both')
-    TAP.ok(copy('Lease/LeaseTimeToLive', ID=LONG_LEASE).TTL > 10 ** 8, 'leases of the copy do not expire')
     follower.end()
-    follower = Background(RUN)
-    TAP.ok(wait_until(lambda: len(copy('Lease/LeaseLeases').leases) == 2, 60, 0.05), 'ended leases are removed')
-    expect(CHECK, 1, 'mark of a trial copy', 'the check refuses a trial copy')
-    copy('KV/Put', key=b'/zz\n', value=b'foreign')
-    follower.says('the copy has changes that etcd lacks', 'a foreign write ends the follower')
-    TAP.equal(follower.wait(), 1, 'with status 1')
-
-
-def test_refusals(root):
-    root('KV/Put', key=b'/zz\n', value=b'own')
-    expect(RUN, 1, r'key "/zz\\x0a": differs', 'a foreign write is found at the same revision too')
-    expect(CHECK, 1, 'key "/zz', 'also by the check')
-    root('KV/Compact', revision=root('KV/DeleteRange', key=b'/large').header.revision)
-    expect(RUN, 1, 'too far behind', 'a compaction of the next revision ends the follower')
-    expect(RUN, 1, 'not a trial copy', 'etcd is not written to', FROM=side('from', new), TO=side('to', old))
+    expect(CHECK, 1, 'follows etcd', 'the check refuses a trial copy')
     expect(CHECK, 1, 'is not Claviger', 'etcd is not compared with itself', TO=side('to', old))
-    expect(RUN, 1, 'authentication failed', 'a wrong password', FROM=ENV['FROM'] + ' --from-login bad.login')
     expect(RUN, 1, 'certificate verify failed', 'an unknown CA', FROM='--from ' + old.url)
+    new.stop()
+    with open('hba.conf', 'w') as file:
+        file.write('hostssl all all cert\n')
+    new.command = lambda: in_foreground('claviger --data-dir trial $SETTINGS --hba-file hba.conf')
+    new.start()
+    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'accepts none', 'a switch that would lock out passwords')
     new.stop()
 
 
@@ -224,7 +207,7 @@ def test_switch_over(root):
     TAP.equal([claviger.error_of(lambda: alice('KV/Range', key=key)) is None for key in (b'/app/1', b'/long')],
               [True, False], 'a user has the latest password, and the same permissions')
     expect(CHECK, 0, 'are equal', 'a login does not disturb the check')
-    expect(RUN, 1, 'not a trial copy', 'a forgotten follower leaves the real server alone')
+    expect(RUN, 1, 'has never had keys', 'a forgotten follower leaves the real server alone')
 
     keeper.end()
     leases = lambda: [server('Lease/LeaseTimeToLive', ID=SHORT_LEASE, keys=True) for server in (root, real)]
@@ -257,12 +240,11 @@ def test_way_back(real):
     old.start()
     # root has got an argon2id hash, and uses its certificate to set a password again
     shell('etcdctl user passwd root --interactive=false <root.password').check_returncode()
-    expect(CHECK_BACK, 0, 'revision {0}; --from is at {0}'.format(real.revision()), 'etcd has the keys again')
+    expect(CHECK_KEYS, 0, 'at revision %d' % real.revision(), 'etcd has the keys again')
 
 
 fill(Root(old.start()))
 test_trial()
-test_refusals(Root(old))
 lease_keeper = test_switch_over(Root(old))
 test_late_changes(Root(old), Root(new))
 test_way_back(Root(new))

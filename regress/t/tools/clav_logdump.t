@@ -81,9 +81,7 @@ def expect(result, status, message, name):
 
 def dump_across(change, data):
     """Call change() after the first read of the first segment."""
-    points = faults.Points([('logdump-segment-read', 'stop')])
-    points.arm('logdump-segment-read', 'stop')
-    process = launch('clav_logdump', data, env=points.env())
+    process = launch('clav_logdump', data, env={'CLAVIGER_INJECT': 'logdump-segment-read@1=stop'})
     claviger.wait_until(lambda: faults.is_stopped(process.pid))
     change()
     process.send_signal(signal.SIGCONT)

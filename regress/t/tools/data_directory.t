@@ -63,11 +63,40 @@ def see_volume(name, directory_mode, **popen):
     server.stop()
 
 
+def see_new_uid():
+    """A pod returns under other uids, and its data directory is below the root of the volume."""
+    server = claviger.Server()
+    os.chmod(server.dir, 0o755)
+    volume = os.path.join(server.dir, 'volume')
+    os.mkdir(volume)
+    server.data = os.path.join(volume, 'etcd', 'data')
+
+    def mount(uid):
+        claviger.run('sh', '-c', 'chgrp -R %d .; chmod -R g+rwX .; find . -type d | xargs chmod g+s' % GROUP, cwd=volume)
+        server.popen = {'user': uid, 'group': 0, 'extra_groups': [GROUP]}
+
+    revisions = []
+    for uid in USER, USER + 1, USER + 2:
+        mount(uid)
+        revisions.append(put(server.start(), b'a'))
+        TAP.equal(server.etcdctl('defrag')[0], 0, 'fsGroup: uid %d starts and can rewrite the tables' % uid)
+        server.kill9()
+    TAP.equal(revisions, [2, 3, 4], '  and the data stays')
+    mount(USER + 3)
+    for name, owner, group, volume_mode in (('is open to everybody', 0, GROUP, 0o2777), ('is sticky', 0, GROUP, 0o3775),
+                                            ('is not shared', 0, GROUP, 0o2755), ('has another group', 0, GROUP + 1, 0o2775),
+                                            ('another user has shared', USER, GROUP, 0o2775)):
+        os.chown(volume, owner, group)
+        os.chmod(volume, volume_mode)
+        TAP.like(refusal(server), r'belongs to another user.*\n$', '  but not in a volume that ' + name)
+
+
 see_volume('mode 0750', 0o750)
 see_volume('mode 0755', 0o755)
 if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     claviger.let_everybody_run()
     see_volume('mode 2770 of root, and a group', 0o2770, user=USER, group=USER, extra_groups=[GROUP])
+    see_new_uid()
 
     server = claviger.Server()
     os.chmod(server.dir, 0o755)
@@ -91,6 +120,6 @@ TAP.ok('holds "log"' in text and 'HINT' in text, "another program's log is refus
 TAP.equal(os.listdir(server.data), ['log'], 'and stays as it was')
 os.rename(os.path.join(server.data, 'log'), os.path.join(server.data, 'config'))
 put(server.start(), b'a')
-TAP.like(open(server.log).read(), 'WARNING.*has other files, such as "config"', 'other files get a warning')
+TAP.like(lambda: open(server.log).read(), 'WARNING.*has other files, such as "config"', 'other files get a warning')
 server.stop()
 TAP.done()

@@ -65,6 +65,12 @@ def test_default_directory():
     TAP.ok(server.launch().process.wait() != 0 and 'name one of them' in open(server.log).read(), 'and does not guess between two')
 
 
+def test_restore_with_key():
+    command = ['clav_restore', restored(), '-D', new_path(), '--encryption-key-command=echo ' + os.urandom(32).hex()]
+    TAP.equal([tool(*command)[0], tool(*command, '--allow-unauthenticated')[0]], [1, 0],
+              "with a master key, clav_restore accepts etcd's directory only on request")
+
+
 def test_stopped_etcd():
     old = new_etcd()
     etcd_restore(new_path(sample('3.4-compacted')), old.data, '--name=one', '--initial-cluster=one=http://a:1',
@@ -88,7 +94,7 @@ def test_stopped_etcd():
 
     before = files_of(old.data + '/member')
     server = server_on(old.data, '--password-encryption=bcrypt').start()
-    TAP.like(open(server.log).read(), r'imported revision %d .* 5 users, .*authentication is on' % header.revision,
+    TAP.like(lambda: open(server.log).read(), r'imported revision %d .* 5 users, .*authentication is on' % header.revision,
              'the log says what was imported')
     compare(TAP, view(server, SAMPLE_USERS), want, 'the directory of a stopped etcd')
     root = login(server, 'root', 'root-pw')
@@ -115,7 +121,7 @@ def test_stopped_etcd():
     stop_etcd(old)
     keys = lambda: [kv.key for kv in login(server, 'root', 'root-pw')('KV/Range', **ALL).kvs if b'in ' in kv.key]
     server.start()
-    TAP.like(open(server.log).read(), 'WARNING.*etcd has run in .*HINT', 'a warning if etcd has run again')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*etcd has run in .*HINT', 'a warning if etcd has run again')
     TAP.equal(keys(), [b'in claviger', b'in etcd'], 'and the server keeps its own data')
     server.stop()
     os.remove(server.log)
@@ -166,10 +172,10 @@ def test_unapplied_entries():
 def test_replaced_files():
     server = server_on(restored(), TWO)
     server.start().stop()
-    TAP.like(open(server.log).read(), 'WARNING.*was made for a single server', 'a list of more members only warns')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*was made for a single server', 'a list of more members only warns')
     os.utime(server.data + '/member/snap/db', (0, 0))
     server.start().stop()
-    TAP.like(open(server.log).read(), 'WARNING.*were copied, or restored again', 'so does a copy of the directory')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*were copied, or restored again', 'so does a copy of the directory')
     shutil.rmtree(server.data + '/member')
     os.rename(restored(new_path(sample('3.5-compacted'))) + '/member', server.data + '/member')
     TAP.like(refusal(server_on(server.data)), 'other data that was restored for etcd', 'a second restore is not ignored')
@@ -251,7 +257,7 @@ def test_cluster():
     for member in cluster[:2]:
         member.launch()
     cluster.wait(lambda: all(member.state() == 'waiting' for member in cluster), 'three waiting members')
-    TAP.like(odd.log_text(), 'cluster ID mismatch.*the snapshot of a restore', 'members from different snapshots do not serve')
+    TAP.like(odd.log_text, 'cluster ID mismatch.*the snapshot of a restore', 'members from different snapshots do not serve')
     odd.wipe()
     restore_member(SNAPSHOT, odd)
     # as with etcd, the members are those of the directory
@@ -286,6 +292,7 @@ test_default_directory()
 test_unapplied_entries()
 test_replaced_files()
 test_killed()
+test_restore_with_key()
 test_full_disk()
 test_cluster()
 test_member_of_etcd()

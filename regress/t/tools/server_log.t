@@ -97,7 +97,8 @@ rude.close()
 rude, rude_backend = claviger.connect(server)
 killed = claviger.auxiliary(server, 'logger')
 os.kill(killed, signal.SIGSTOP)
-rude.sendall(FLOOD)
+# another limit, because the first one is not logged again so soon
+rude.sendall(rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) + rawhttp2.frame(rawhttp2.PING, 0, 0, bytes(8)) * 10)
 TAP.ok(claviger.are_gone(server, [rude_backend]), 'a backend does not wait for the logger')
 os.kill(killed, signal.SIGKILL)
 TAP.ok(wait_until(lambda: any(b'[%d]' % rude_backend in line for line in lines(log))),

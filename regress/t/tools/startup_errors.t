@@ -34,7 +34,7 @@ def expect_no_start(name, server, pattern):
         status = None
         server.kill9()
     TAP.ok(status not in (0, None), name + ': the server exits with an error', 'exit status %s' % status)
-    TAP.like(claviger.log_since(server, position), pattern, '  and the log says why')
+    TAP.like(lambda: claviger.log_since(server, position), pattern, '  and the log says why')
 
 
 def is_closed(connection, seconds):
@@ -123,7 +123,7 @@ def test_certificates():
 
     cert, key = CA.issue('late', expired=True)
     server = Server(['--cert-file', cert, '--key-file', key], tls=True).start()
-    TAP.like(claviger.log_since(server, 0), 'ERROR: cert_file: the certificate .* has expired',
+    TAP.like(lambda: claviger.log_since(server, 0), 'ERROR: cert_file: the certificate .* has expired',
              'a server with an expired certificate starts, with an error in the log')
     server.stop()
 
@@ -142,7 +142,7 @@ def test_max_connections():
             break
     TAP.ok(status != 0, 'one connection too many is refused')
     TAP.like(output, 'too many connections|context deadline exceeded', '  with an error')
-    TAP.like(claviger.log_since(server, 0), 'too many connections.*HINT', '  and a hint in the log')
+    TAP.like(lambda: claviger.log_since(server, 0), 'too many connections.*limit: max_connections', '  and the setting in the log')
     held.pop().close()
     TAP.ok(claviger.wait_until(lambda: server.etcdctl('put', 'a', 'b') == (0, 'OK\n')),
            'a closed connection makes room again')

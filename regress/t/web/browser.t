@@ -21,17 +21,8 @@ def is_refused(member, user, method, **fields):
     return company.error_of(member, user, method, **fields) is not None
 
 
-def confirm(verb):
-    """The second click.  Returns what the dialog has shown."""
-    button = browser.find('footer button', verb)
-    text = browser.text('dialog')
-    button.click()
-    browser.wait(lambda: not browser.script('return document.querySelector("dialog form")'), 'the end of the dialog')
-    return text
-
-
 def run_sql(sql):
-    browser.script('Object.assign(arguments[0], {value: arguments[1]}).focus()', browser.find('textarea'), sql)
+    browser.paste(sql)
     browser.click('button', 'Run')
     browser.settle()
 
@@ -40,11 +31,29 @@ def test_login():
     browser.driver.get(company[0].web_url + '/#/denials')
     browser.fill('User', 'root')
     browser.fill('Password', 'wrong\n')
-    TAP.like(browser.find('[role=alert]').text, 'authentication failed', 'a wrong password')
+    TAP.like(browser.read('[role=alert]'), 'authentication failed', 'a wrong password')
     browser.log_in('root')
     TAP.equal(browser.text('h1'), 'Denials', 'the login leads to the address')
     TAP.equal(browser.script('return [document.cookie, localStorage.length, sessionStorage.length]'), ['', 0, 0],
               'the browser stores nothing')
+
+
+def test_reload():
+    browser.driver.refresh()
+    browser.find('h1', 'Denials')
+    TAP.equal(browser.script('return sessionStorage.length'), 0, 'a reload keeps the login, and leaves nothing in storage')
+    token = browser.module('api.js', """
+        dispatchEvent(Object.assign(new Event('pageswap'), {activation: {navigationType: 'reload'}}));
+        sessionStorage.login = JSON.stringify({...JSON.parse(sessionStorage.login), savedMs: Date.now() - 31000});
+        return m.takeSavedToken()""")
+    TAP.equal(token, None, 'a token that was saved too long ago is discarded')
+    browser.driver.get(company[0].web_url + '/icon.svg')
+    TAP.equal(browser.script('return sessionStorage.length'), 0, 'leaving the page saves no token')
+    browser.driver.get(company[0].web_url + '/#/denials')
+    browser.log_in('root')
+    # test_other_user() checks that a logout still revokes this token
+    browser.driver.refresh()
+    browser.find('h1', 'Denials')
 
 
 def test_from_denial_to_grant():
@@ -53,7 +62,7 @@ def test_from_denial_to_grant():
     browser.click('button', 'Grant', row='/billing/rates')
     browser.find('dialog .badge', 'gains')
     TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'the denial appears by itself, and its dry run changes nothing')
-    TAP.like(confirm('Grant'), "GRANT READ ON KEY '/billing/rates' TO 'shop'", 'the dialog shows its statement')
+    TAP.like(browser.confirm('Grant'), "GRANT READ ON KEY '/billing/rates' TO 'shop'", 'the dialog shows its statement')
     TAP.equal([is_refused(member, 'shop', 'KV/Range', **rates) for member in company], [False] * 3,
               'after two clicks the request succeeds at all members')
     TAP.ok(browser.find('.badge', 'granted since'), 'and the row says so')
@@ -61,11 +70,11 @@ def test_from_denial_to_grant():
     host = {'key': b'/config/database/host', 'value': b'x'}
     is_refused(company[1], 'alice', 'KV/Put', **host)
     browser.click('button', 'Grant', row='/config/database/host')
-    TAP.like(confirm('Grant'), r'gains\s+alice: WRITE', 'a new role has a dry run too')
+    TAP.like(browser.confirm('Grant'), r'gains\s+alice: WRITE', 'a new role has a dry run too')
     TAP.equal([is_refused(company[1], user, 'KV/Put', **host) for user in ('alice', 'bob')], [False, True],
               'a role that others have is not extended')
     is_refused(company[1], 'reports', 'Auth/AuthDisable')
-    TAP.unlike(browser.find('tr', 'AuthDisable').text, 'GRANT', 'the role root is not proposed')
+    TAP.unlike(browser.read('tr', 'AuthDisable'), 'Grant', 'the role root is not proposed')
 
 
 def test_access():
@@ -74,13 +83,19 @@ def test_access():
     browser.find('button.node', 'invoices/')
     cells = browser.script('return [...document.querySelectorAll(".cell")].map(cell => cell.ariaLabel)')
     TAP.is_empty({"billing, PREFIX '/billing/': read, write", "reporting, PREFIX '/billing/': partly read (unused)",
-                  "shop, KEY '/billing/rates': read", "shop, PREFIX '/billing/invoices/': no access",
+                  "shop, KEY '/billing/rates': read",
                   "legacy_import, PREFIX '/import/': read (unused), write (unused)"} - set(cells), 'the cells of roles')
-    browser.press(Keys.RIGHT, Keys.RIGHT, Keys.ENTER)
+    TAP.equal(browser.all('.cell', "shop, PREFIX '/billing/invoices/'"), [], 'a row omits roles without access')
+    browser.press(Keys.RIGHT, Keys.ENTER)
     browser.click('button', 'Revoke')
-    TAP.like(browser.find('[role=alert]').text, 'would be refused', 'by keyboard to a cell; a revocation warns of what it breaks')
+    TAP.like(browser.read('[role=alert]'), 'would be refused', 'by keyboard to a cell; a revocation warns of what it breaks')
     browser.press(Keys.ESCAPE)
     TAP.ok(not is_refused(company[0], 'billing', 'KV/Range', key=b'/billing/rates'), 'Escape has sent nothing')
+    browser.visit('access')
+    browser.click('button', "with access to PREFIX '/billing/'")
+    browser.find('td.who')
+    TAP.equal([cell.text for cell in browser.all('td.who')], ['alice', 'billing', 'importer', 'reports', 'root', 'shop'],
+              'a row lists everybody who has access')
     browser.visit('access?by=users')
     browser.click('button.cell', "reports, PREFIX '/billing/'")
     TAP.ok(browser.find('td', "DENIED: nothing covers '/billing/'"), "a user's cell is explained by the server")
@@ -98,9 +113,9 @@ def test_keys():
     browser.visit('keys?key=/config/database/password')
     TAP.unlike(browser.driver.page_source, 'swordfish', 'a value is not in the page')
     browser.click('button', 'Show value')
-    TAP.equal(browser.find('pre.value').text, 'swordfish\nline 2', 'until a click')
+    TAP.equal(browser.read('pre.value'), 'swordfish\nline 2', 'until a click')
     browser.click('button', 'Differences')
-    TAP.equal(browser.find('ins').text, '+ line 2', 'the differences of a change')
+    TAP.equal(browser.read('ins'), '+ line 2', 'the differences of a change')
     browser.press(Keys.ESCAPE)
 
     browser.click('button', 'Edit')
@@ -113,9 +128,188 @@ def test_keys():
     browser.find('ins', 'theirs')
     browser.click('button', 'Keep my text')
     browser.fill('Value', "\\x41'")
-    confirm('Save')
+    browser.confirm('Save')
     stored = company[1].call('KV/Range', key=b'/config/database/password').kvs[0]
     TAP.equal((stored.value, stored.lease), (b"\\x41'", lease), 'an edit stores the text as it is typed, and keeps the lease')
+
+
+def stored(prefix):
+    return {kv.key: kv.value for kv in company[2].call('KV/Range', **company.prefix(prefix)).kvs}
+
+
+def change_buttons():
+    return browser.script('return [...new Set(arguments[0].map(button => button.textContent))]', browser.all('button', '…'))
+
+
+def test_values():
+    text = '{"b":12345678901234567890,"2":1.10,"1":[],"b":"\\u00e9, \\"{"}'
+    company[0].put('/values/json', text)
+    company[0].put(b'/values/Nul\0name', b'k8s\0\xff')
+    browser.visit('keys?key=/values/json')
+    browser.click('button', 'Edit')
+    shown = browser.find('textarea').get_property('value')
+    TAP.equal(shown, '{\n  "b": 12345678901234567890,\n  "2": 1.10,\n  "1": [],\n  "b": "\\u00e9, \\"{"\n}', 'JSON is indented')
+    browser.paste(shown[:-1])
+    TAP.ok(browser.find('[role=alert]', 'not valid JSON') and not browser.all('footer button', 'Save'), 'and checked')
+    browser.click('input[type=checkbox]')
+    TAP.ok(browser.find('footer button', 'Save'), 'unless the user insists')
+    browser.paste(shown.replace('[]', '[ 7 ]'))
+    browser.confirm('Save')
+    TAP.equal(company[1].get('/values/json').decode(), text.replace('[]', '[7]'), 'only the edit is saved')
+
+    chance = random.Random(SEED)
+    atoms = ['1e999', '-0.0', '{}', '[ ]', '"\\\\"', '" ,: \'"', text, '"é"']
+    values = [chance.randbytes(n) for n in range(40)] + [b'[' * 500 + b']' * 500, b'{broken', b'\\x41', b'\nx'] + [
+        ('[%s]%s' % (chance.choice([',', ', ', ',\n\t']).join(chance.choices(atoms, k=3)), chance.choice(['', '\n', '\r\n']))).encode()
+        for _ in range(200)]
+    TAP.is_empty(browser.module('value.js', """
+        const {bytesOf} = await import('./keyrange.js');
+        return arguments[0].map(bytesOf).filter(bytes =>
+            bytesOf(m.valueEditor(bytes).constant().slice(1, -1).replaceAll("''", "'")) !== bytes)""",
+                                ['\\x' + value.hex() for value in values]), 'the editor returns every unedited value byte for byte')
+
+    browser.visit('keys?search=s/Nu')
+    browser.click('td a', '/values/Nul\\x00name')
+    browser.click('button', 'Show value')
+    TAP.like(browser.read('pre.value'), '^0000  6b 38 73 00 ff +k8s··$', 'a search finds a name with NUL; binary is hex and text')
+    for search, n in (r'l\x00na', 1), (r'\x00&deleted=1', 1), (r'\x4eul', 1), (r'\xc0', 0):
+        browser.visit('keys?search=' + search)
+        TAP.equal((len(browser.all('td a')), browser.all('[role=alert]')), (n, []), 'an escape matches a whole byte: ' + search)
+    browser.visit('keys?search=%25')
+    TAP.ok(browser.find('.empty', 'No key matches'), 'a search has no wildcards')
+
+
+def test_folder_deletion():
+    browser.visit('keys?folder=/values/')
+    TAP.equal(browser.read('.node', '/values/').split(), ['/values/', '2', str(sum(map(len, stored('/values/').values()))), 'B'],
+              'a folder has a count and a size')
+    browser.click('button', 'Delete')
+    browser.find('.notice', 'This deletes 2 keys')
+    company[2].put('/values/late', '1', lease=company[2].call('Lease/LeaseGrant', TTL=3600).ID)
+    browser.click('footer button', 'Delete')
+    browser.click('button', 'Preview again')
+    TAP.like(browser.read('.notice', 'This deletes 3 keys'), '1 key with a lease only until', 'a lease limits the undo')
+    TAP.equal(len(stored('/values/')), 3, 'a folder that has changed since the preview is not deleted')
+    browser.confirm('Delete')
+    TAP.equal(stored('/values/'), {}, 'until it has been previewed again')
+    browser.visit('keys?deleted=1&search=/values/')
+    TAP.equal([len(browser.all('tbody tr', text)) for text in ('', 'deleted')], [3, 3], 'a search shows the last change of each key')
+
+
+def test_incident():
+    """Somebody deletes a prefix, and its application continues to write."""
+    prefix = '/billing/invoices/'
+    before = stored(prefix)
+    revision = company[1].call('KV/DeleteRange', token=company.token_of('billing'), **company.prefix(prefix)).header.revision
+    later = {b'/billing/invoices/2026-0004': b'reissued', b'/billing/invoices/2026-0005': b'new'}
+    for key, value in later.items():
+        company[2].put(key, value)
+    browser.visit('keys')
+    browser.click('label', 'Only deletions')
+    TAP.like(browser.read('tr', '4 keys deleted'), r'(?s)^/billing/invoices/.* UTC\s+billing\s', 'who deleted what, and when')
+    browser.click('a', prefix, row='4 keys deleted')
+    browser.find('.node', '2026-0001deleted')
+    TAP.equal(len(browser.all('.leaf .deleted')), 3, 'the tree shows the keys that are still deleted')
+    browser.click('button', 'Undo', row='4 keys deleted')
+    browser.find('summary', '3 keys will be brought back')
+    TAP.equal(stored(prefix), later, 'the dry run changes nothing')
+    TAP.like(browser.confirm('Undo'), r'2026-0004\s+changed later', 'and names what it leaves alone')
+    TAP.equal(stored(prefix), {**before, **later}, 'the undo brings the keys back, and keeps the later writes')
+
+    browser.visit('keys?folder=' + prefix)
+    browser.click('button', 'Restore')
+    browser.fill('Time', "'")
+    TAP.ok(browser.find('[role=alert]') and not browser.all('footer button', 'Restore'), 'no restore without a dry run')
+    browser.fill('Time', str(revision - 1))
+    browser.find('.statement', 'TO REVISION %d IF' % (revision - 1))
+    company[2].put(prefix + 'unseen', '1')
+    TAP.like(browser.confirm('Restore'), '(?s)1 key will be deleted.*1 key will be overwritten', 'a restore says what it discards')
+    TAP.equal(stored(prefix), {**before, prefix.encode() + b'unseen': b'1'}, 'and spares what was written after the dry run')
+
+    browser.visit('keys?key=\\x' + b'/values/Nul\0name'.hex())
+    browser.click('.notice button', 'Restore')
+    browser.confirm('Restore')
+    TAP.equal(stored('/values/'), {b'/values/Nul\0name': b'k8s\0\xff'}, 'one deleted key is restored')
+
+    company[0].put('/timed/key', '1')
+    browser.visit('keys?folder=/timed/')
+    shown = browser.read('td small', ' UTC')
+    company[0].put('/timed/key', '2')
+    browser.click('button', 'Restore')
+    browser.fill('Time', shown)
+    browser.confirm('Restore')
+    TAP.equal(stored('/timed/'), {b'/timed/key': b'1'}, 'a restore to a displayed time includes that write')
+
+
+def test_compacted():
+    company.admin.ask("PUT '/compacted/old' '1'; COMPACT; PUT '/compacted/new' '1'")
+    browser.visit('keys?folder=/compacted/')
+    TAP.equal(['Undo' in browser.read('tr', name) for name in ('/old', '/new')], [False, True], 'a compacted revision has no Undo')
+
+
+def test_slow_query():
+    TAP.equal(browser.module('widgets.js', '''
+        const [later, timers] = [setTimeout, []];
+        window.setTimeout = callback => void timers.push(callback);
+        const panel = m.panel({load: () => new Promise(() => {}), signal: AbortSignal.abort()});
+        window.setTimeout = later;
+        timers[0]();
+        return [panel.querySelector('.loading')?.textContent, panel.querySelectorAll('[role=alert]').length]'''),
+              ['Still waiting for the server…', 0], 'a slow query is not an error')
+
+
+def test_lists():
+    def users():
+        return browser.script('return [...document.querySelectorAll("tbody td:nth-child(3) .name")].map(e => e.textContent)')
+
+    browser.visit('denials')
+    browser.find('[type=search]').send_keys('kv/ M2')
+    browser.click('th button', 'Who')
+    browser.click('th button', 'Who')
+    is_refused(company[1], 'billing', 'KV/Put', key=b'/sorted')
+    browser.find('tr', '/sorted')
+    TAP.equal(users(), ['bob', 'billing', 'alice'], 'the filter and the order also apply to new denials')
+    is_refused(company[2], 'billing', 'KV/Put', key=b'/sorted')
+    browser.wait(lambda: 'at m3' in browser.read('tr', '/sorted'), 'the second member')
+    browser.find('[type=search]').send_keys(' sorted covers')
+    TAP.equal(users(), ['billing'], 'the filter finds each member of a row, and text that only the page has')
+    browser.visit('leases')
+    browser.click('td a')
+    TAP.ok(browser.find('td a', '/config/database/password'), 'a lease leads to its keys')
+
+
+def test_credentials():
+    def works(*passwords):
+        return [claviger.error_of(lambda: company[0].login('dave', password)) is None for password in passwords]
+
+    company.admin.ask("CREATE USER dave PASSWORD 'old'")
+    browser.visit('users?user=dave')
+    browser.click('button', 'Set password')
+    browser.press('new', Keys.TAB, 'new', Keys.TAB, Keys.END)
+    browser.confirm('Set password')
+    TAP.equal(works('old', 'new'), [True, True], 'a password is retained')
+    for verb, expected in ('Discard', [False, True]), ('Disable', [False, False]), ('Enable', [False, True]):
+        browser.click('button', verb)
+        browser.confirm(verb)
+        TAP.equal(works('old', 'new'), expected, 'the button ' + verb)
+    TAP.ok(browser.find('tr', 'rootALTER USER dave NOLOGIN'), "the user's history says who did it")
+    token = company[0].login('dave', 'new')
+    browser.visit('sessions?list=credentials')
+    browser.click('button', 'Revoke a token')
+    browser.fill('Token', token)
+    TAP.ok(token not in browser.confirm('Revoke') and web.Client(company[0].web_port, token).refusal('SELECT 1')[0] == 401,
+           'a leaked token is revoked without being shown')
+    browser.visit('sessions?list=revoked')
+    browser.click('button', 'Revoke a certificate')
+    browser.press('4f:1a', Keys.TAB, "CN=O'Neil")
+    browser.confirm('Revoke')
+    browser.click('button', 'Reinstate', row='4F1A')
+    browser.confirm('Reinstate')
+    TAP.ok(browser.find('.empty', 'No certificate'), 'a certificate is revoked and reinstated')
+    for length, expected in (254, 254), (255, 0):
+        browser.module('credentials.js', "m.revokeCertificate({certificate_issuer: 'CN='.padEnd(arguments[0], 'x')})", length)
+        TAP.equal(len(browser.all('input')[1].get_property('value')), expected, 'only a complete issuer is filled in: %d' % length)
+        browser.click('footer button', 'Cancel')
 
 
 def test_sql():
@@ -129,7 +323,7 @@ def test_sql():
     browser.click('footer button', 'Cancel')
     TAP.equal(company[1].get('never'), None, 'no text gets around the question')
     run_sql('SELECT 1;\nSELECT nothing FROM keys')
-    TAP.equal(browser.find('mark').text, 'nothing', 'an error points to its place')
+    TAP.equal(browser.read('mark'), 'nothing', 'an error points to its place')
 
 
 def test_same_rows(user):
@@ -164,19 +358,26 @@ def test_other_user():
               'and the token')
     browser.log_in('alice')
     browser.visit('keys')
-    TAP.equal([node.text for node in browser.all('.node')], ['/billing/', '/config/', '/shop/'], 'alice sees only her keys')
+    TAP.equal([node.text for node in browser.all('.node .literal')], ['/billing/', '/config/', '/shop/'], 'alice sees only her keys')
     test_same_rows('alice')
-    for view in 'access', 'denials', 'users', 'users?user=alice', 'cluster', 'sessions':
+    for view, buttons in [('key=/config/database/host', ['Edit…', 'Delete…', 'Restore…']), ('key=/config/database/password', []),
+                          ('folder=/shop/', []), ('folder=/config/features/', ['Restore…', 'Delete…', 'Undo…'])]:
+        browser.visit('keys?' + view)
+        TAP.equal(change_buttons(), ['New key…'] + buttons, 'she is offered only what she may do: ' + view)
+    for view in 'access', 'denials', 'users', 'users?user=alice', 'leases', 'cluster', 'sessions':
         browser.visit(view)
         TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'and %s without errors or grants' % view)
     company.admin.ask("ALTER USER alice PASSWORD 'new'")
-    browser.click('nav a', 'Keys')
+    # the live view may have noticed already, and then there is no link to click
+    browser.script('location.hash = "#/keys"')
     TAP.ok(browser.find('.login .notice', 'Your login has ended'), 'a new password ends her page')
     company.admin.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor")
     browser.log_in('auditor')
-    for view in 'access', 'keys', 'denials', 'users', 'users?user=alice', 'cluster', 'sessions':
+    for view in ['access', 'keys', 'denials', 'users', 'users?user=alice', 'users?role=shop', 'leases', 'cluster', 'sessions',
+                 'sessions?list=credentials', 'sessions?list=revoked', 'keys?folder=/billing/', 'users?list=history']:
         browser.visit(view)
-        TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'an auditor: %s without errors or grants' % view)
+        TAP.equal(browser.all('[role=alert]') + change_buttons(), [], 'an auditor: %s without errors or buttons' % view)
+    TAP.ok(browser.all('td', 'GRANT clav_auditor TO auditor'), 'an auditor sees the history of permissions')
     browser.log_out()
     token = web.Client(company[0].web_port).login('auditor').token
     browser.script('const field = document.querySelector("[name=token]"); field.value = arguments[0]; field.form.requestSubmit()', token)
@@ -213,34 +414,42 @@ def test_markup():
     company.wait(lambda: admin.ask('SELECT 1 FROM watches WHERE username = ' + name), 'the watch')
     quoted = browser.script('return encodeURIComponent(arguments[0])', MARKUP)
 
-    def check(where):
+    def check(where, expected=MARKUP[:-1] + 'U+202E'):
         browser.settle()
         text = browser.script('return document.body.textContent + document.title')
-        TAP.equal((MARKUP[:-1] + 'U+202E' in text, '\u202e' in text, browser.complaints(),
+        TAP.equal((expected in text, '\u202e' in text, browser.complaints(),
                    browser.script('return document.querySelectorAll("body :is(b, script, img:not([src$=svg]))").length')),
                   (True, False, [], 0), 'markup is text in ' + where)
 
     for view in ['access', 'access?by=users', 'users', 'users?list=roles', 'users?user=' + quoted, 'users?role=' + quoted,
-                 'sessions', 'sessions?list=watches', 'keys?key=' + quoted]:
+                 'sessions', 'sessions?list=watches', 'sessions?list=credentials',
+                 'keys?deleted=1&search=' + quoted, 'keys?folder=' + quoted, 'keys?key=' + quoted]:
         browser.visit(view)
         check(view.replace(quoted, '...'))
     browser.click('button', 'Show value')
+    browser.find('pre.value')
     browser.click('button', 'Differences')
     browser.find('del')
     check('a value and its differences')
     browser.visit('access?by=users')
     browser.click('button.cell', '<img')
     check('an explanation')
+    browser.press(Keys.ESCAPE)
+    browser.click('button', 'with access to ALL KEYS')
+    check('the list of who has access')
+    browser.visit('users?list=history')
+    check('the history of permissions', '<img src=x')
     browser.visit('sql')
     run_sql('SELECT {0} AS "<b>"; SELECT "<b>"'.format(name))
     check('a result and an error')
     browser.visit('denials')
     before = admin.ask('SELECT * FROM permissions')
-    browser.click('button', 'Grant', row='WRITE ON KEY \'<img')
+    browser.click('button', 'Grant', row='WRITE ON KEY E\'<img')
+    browser.find('dialog .statement')
     check('a denial and its dialog')
-    confirm('Grant')
+    browser.confirm('Grant')
     TAP.equal([row[:4] for row in admin.ask('SELECT * FROM permissions') if row not in before],
-              [[MARKUP, 'WRITE', 'KEY ' + name, MARKUP]], 'the grant is for exactly that name and key')
+              [[MARKUP, 'WRITE', 'KEY E' + name.replace('\u202e', r'\xe2\x80\xae'), MARKUP]], 'the grant is for exactly that name and key')
 
     TAP.equal(browser.script('''return [() => document.body.innerHTML = '<b>', () => document.createElement('script').text = '1']
         .map(attempt => { try { attempt() } catch (error) { return error.name } })'''), ['TypeError'] * 2,
@@ -297,11 +506,16 @@ def test_long_texts():
     elements, characters = browser.script(
         'return [document.querySelectorAll("*").length, document.querySelector(".tree").textContent.length]')
     TAP.ok(elements < 3000 and characters < 20000, 'hidden characters in masses do not flood the page', (elements, characters))
+    for n in 990, 100000:
+        company[0].put(b'long/' + b'a' * n + b'\0z', '')
+    browser.visit(r'keys?search=\x00z')
+    TAP.equal(len(browser.all('td a', 'long/a')), 2, 'long keys do not break the search for a byte')
 
 
 def test_from_the_start():
     console.Client(company[1]).ask('AUTH DISABLE')
     browser.driver.get(company[1].web_url)
+    TAP.ok(browser.find('button', 'everybody with access to ALL KEYS'), 'without authentication, everybody has access')
     browser.click('button', 'Turn on')
     browser.fill('Password', 'first')
     browser.fill('Repeat', 'first')
@@ -315,13 +529,13 @@ def test_from_the_start():
     browser.press('carol', Keys.TAB, 'carol', Keys.TAB, 'carol', Keys.ENTER)
     browser.click('button', 'Give a role')
     browser.press('shop')
-    confirm('Grant')
+    browser.confirm('Grant')
     company[2].put('/shop/carts/7', '{}', token=company.token_of('carol'))
     company.admin = console.Client(company[1], password='first')
     company.wait(lambda: company.admin.ask("SELECT 1 FROM usage WHERE username = 'carol' AND access = 'WRITE'"), 'the use')
     browser.visit('users?user=carol')
     browser.click('button', 'Apply')
-    confirm('Apply')
+    browser.confirm('Apply')
     TAP.ok(browser.find('tr', "WRITE ON KEY '/shop/carts/7'carol_role"), 'from no authentication to a user with a suggested role')
 
 
@@ -342,11 +556,11 @@ def test_idle():
 def test_failures():
     company[2].kill9()
     browser.visit('cluster')
-    TAP.like(browser.find('tr', 'unreachable').text, '^m3', 'a dead member')
+    TAP.like(browser.read('tr', 'unreachable'), '^m3', 'a dead member')
     browser.visit('denials')
     TAP.ok(browser.find('.notice', 'lacks rows of member m3'), 'denials say that they lack its rows')
     company[0].kill9()
-    TAP.like(browser.find('[role=alert]').text, 'does not answer(.|\n)*out of date', 'the server of the page is dead')
+    TAP.like(browser.read('[role=alert]'), 'does not answer(.|\n)*out of date', 'the server of the page is dead')
     company.start()
     browser.wait(lambda: not browser.all('[role=alert]') and browser.all('.panel'), 'the recovery')
     TAP.equal(browser.complaints(), [], 'the page recovers by itself, and no script has failed')
@@ -357,17 +571,25 @@ def test_failures():
 company = Company()
 browser = Browser()
 test_login()
+test_reload()
 test_from_denial_to_grant()
 test_access()
 test_keys()
 test_sql()
 test_same_rows('root')
+test_values()
+test_folder_deletion()
+test_incident()
+test_lists()
+test_credentials()
 test_other_user()
 test_logout_without_server()
 test_markup()
 test_keys_against_the_server()
 test_long_texts()
+test_slow_query()
 test_idle()
 test_failures()
 test_from_the_start()
+test_compacted()
 TAP.done()

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-# Each view of the web console, wide and narrow, light and dark: nothing overflows, and all text can be read.
+# check-long: only
+# Each view of the web console with 100 000 keys, wide and narrow, light and dark:
+# nothing overflows, and all text can be read.
 #
 # SCREENSHOTS=DIR saves the pictures.  `make screenshots` renews those of the manual.
 import math
@@ -11,7 +13,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
 from browser import Browser
-from company import Company
+from company import NUL_KEY, Company
 
 DIRECTORY = os.environ.get('SCREENSHOTS')
 # the charts get a point in ten seconds
@@ -34,6 +36,8 @@ for (const e of [...document.querySelectorAll('body *')].filter(e => e.checkVisi
     if (e.matches('dialog') && e.scrollWidth > e.clientWidth)
         faults.push('the dialog is too wide');
 }
+if (document.querySelector('.stale'))
+    faults.push('a query has failed');
 if (document.documentElement.scrollWidth > innerWidth)
     faults.push('the page is too wide');
 return faults;
@@ -41,6 +45,9 @@ return faults;
 
 tap = claviger.Tap()
 company = Company()
+company.grow()
+tap.equal([company.admin.value('SELECT count(*) FROM ' + rows) for rows in ('users', "roles WHERE permissions > 0", 'keys')],
+          ['200', '100', '100000'], 'the data')
 browser = Browser()
 is_over = threading.Event()
 
@@ -72,10 +79,13 @@ browser.driver.get(company[0].web_url)
 browser.find('.login')
 look('login')
 browser.log_in('root')
-for directory in '/billing/', '/config/', '/shop/':
-    browser.click('button.node', directory)
-    browser.settle()
+look('first-screen')
+browser.click('button.node', '/teams/')
 look('access')
+tap.is_empty([kind for kind in ('admin', 'read', 'deploy', 'app', 'vault')
+              if not browser.all('.cell', "warehouse_%s, PREFIX '/teams/warehouse/'" % kind)], "the last team's row names its roles")
+browser.click('button', "with access to PREFIX '/teams/payments/'")
+look('who')
 browser.visit('access?by=users')
 browser.click('button.cell', "reports, PREFIX '/billing/'")
 look('explanation')
@@ -84,7 +94,7 @@ look('denials')
 browser.click('button', 'Grant', row='/billing/rates')
 look('grant')
 for name, address in [('users', 'users'), ('roles', 'users?list=roles'), ('user', 'users?user=billing'),
-                      ('role', 'users?role=shop')]:
+                      ('history', 'users?list=history'), ('role', 'users?role=shop')]:
     browser.visit(address)
     look(name)
 browser.click('button', 'Revoke', row="'/shop/'")
@@ -95,7 +105,57 @@ browser.find('pre.value')
 look('keys')
 browser.click('button', 'Differences')
 look('differences')
-for name, address in [('cluster', 'cluster'), ('sessions', 'sessions'), ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
+for name, key in ('json', '/teams/accounts/config/service-0003'), ('binary', '\\x' + NUL_KEY.hex()):
+    browser.visit('keys?key=' + key)
+    browser.click('button', 'Show value')
+    browser.find('pre.value')
+    look(name)
+    browser.click('button', 'Edit')
+    browser.find('textarea')
+    look(name + '-edit')
+browser.visit('keys?folder=/teams/catalog/')
+look('folder')
+browser.click('button', 'Delete')
+browser.find('footer')
+look('folder-delete')
+before = time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime())
+company[1].call('KV/DeleteRange', token=company.token_of('dara.berg'), **company.prefix('/teams/catalog/secrets/'))
+company[1].put('/teams/catalog/config/service-0001', '{}', token=company.token_of('dara.berg'))
+for name, address in [('changes', ''), ('search', 'search=worker-0004'), ('deleted-key', 'deleted=1&key=/teams/catalog/secrets/key-0002'),
+                      ('deleted', 'deleted=1&folder=/teams/catalog/')]:
+    began = time.monotonic()
+    browser.visit('keys?' + address)
+    print('# %s: complete after %.2f s' % (name, time.monotonic() - began))
+    look(name)
+company[1].put('/teams/catalog/secrets/key-0007', 'reissued')
+browser.click('button', 'Restore')
+browser.fill('Time', before)
+browser.find('summary', '799 keys will be brought back')
+look('restore')
+browser.click('button', 'Cancel')
+browser.click('button', 'Undo', row='800 keys deleted')
+browser.click('summary', 'brought back')
+look('undo')
+browser.confirm('Undo')
+look('undone')
+browser.visit('keys?folder=/teams/')
+browser.click('button', 'Delete')
+browser.confirm('Delete')
+began = time.monotonic()
+browser.click('button', 'Undo', row='99,979 keys deleted')
+browser.confirm('Undo')
+print('# dry run and undo of 99 979 keys: %.2f s' % (time.monotonic() - began))
+tap.equal(company.admin.value('SELECT count(*) FROM keys'), '100000', 'nearly all keys are deleted and brought back')
+browser.wait(lambda: not browser.all('.toasts .notice'), 'the end of the message')
+company.admin.ask("ALTER USER shop PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '1 day';"
+                  "REVOKE CERTIFICATE SERIAL '4f1a' ISSUER 'CN=Our CA'")
+browser.visit('leases')
+look('leases')
+browser.click('td a')
+browser.find('h2', 'Attached keys')
+look('lease')
+for name, address in [('rotation', 'users?user=shop'), ('credentials', 'sessions?list=credentials'), ('revoked', 'sessions?list=revoked'),
+                      ('cluster', 'cluster'), ('sessions', 'sessions'), ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
     browser.visit(address)
     if name == 'sql':
         browser.find('textarea').send_keys('SELECT username, access, keys, known_since\n'
@@ -103,5 +163,11 @@ for name, address in [('cluster', 'cluster'), ('sessions', 'sessions'), ('watche
         browser.click('button', 'Run')
         browser.find('.result')
     look(name)
+for user in 'auditor', 'ana.berg':
+    browser.log_out()
+    browser.log_in(user)
+    for view in 'access', 'denials', 'keys':
+        browser.visit(view)
+        look('%s-%s' % (user.split('.')[0], view))
 is_over.set()
 tap.done()

@@ -106,7 +106,7 @@ def test_logins():
     TAP.equal(web.refusal(lambda: connect('remote')), (401, '28P01'), 'HBA rules of the type console apply')
     client = connect('root')
     client.token = connect('alice').token
-    TAP.equal(client.post('/login'), [{'is_admin': False, 'user': 'alice'}], 'each request has the user of its own token')
+    TAP.equal(client.post('/login'), [{'is_admin': False, 'sees_all': False, 'user': 'alice'}], 'each request has the user of its own token')
     TAP.equal(client.refusal("GET 'k'"), (200, '42501'), 'and the permissions of that user')
     admin.ask('REVOKE clav_console FROM alice')
     TAP.equal(client.refusal('SELECT 1'), (403, '42501'), 'a revocation counts at once')
@@ -198,10 +198,12 @@ def test_settings():
         TAP.ok(status != 0 and text in output, 'refused: ' + arguments[0], output)
 
     port = claviger.free_port()
-    secure = console.Server(['--listen-web=https://127.0.0.1:%d' % port, *tls]).start()
+    secure = console.Server(['--listen-web=https://127.0.0.1:%d' % port, *tls, '--audit-required=true',
+                             '--modules=audit_log only=logins file=%s.tls' % AUDIT]).start()
     root = web.Client(port, tls=(authority.ca, *authority.issue('root')))
     root.rows('CREATE USER root IN ROLE root; AUTH ENABLE')
-    TAP.equal(root.post('/login'), [{'is_admin': True, 'user': 'root'}], 'a certificate logs in')
+    TAP.equal(root.post('/login'), [{'is_admin': True, 'sees_all': True, 'user': 'root'}], 'a certificate logs in')
+    TAP.like(open(AUDIT + '.tls').read(), '"user":"root".*"certificate_serial".*"method":"cert"', 'which the audit records')
     TAP.equal(root.request('POST', '/sql', '{}', Origin='https://evil.example')[0], 403, 'but not for another site')
     TAP.equal(root.refusal('LOGOUT'), (200, '55000'), 'it has no token to end')
     TAP.equal(root.rows('SELECT setting, subject FROM certificates WHERE expires > now() ORDER BY 1'),

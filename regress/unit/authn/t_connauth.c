@@ -409,9 +409,10 @@ test_client_that_is_not_admitted(void **state)
 	store_draft()->auth_enabled = false;
 	store_draft()->auth_permissive = true;
 	store_publish();
-	assert_false(permits_snapshot(slot, &nobody));
+	assert_false(covers(slot, IDENTITY_NONE, "", 0));
 	verify_alice(slot);
-	assert_true(permits_snapshot(slot, &nobody));
+	assert_true(covers(slot, IDENTITY_NONE, "", 0));
+	assert_false(permits_snapshot(slot, &nobody));
 	unit_store_close();
 }
 

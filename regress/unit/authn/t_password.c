@@ -21,7 +21,6 @@
 
 /* lib and utils */
 #include "utils/clock.h"
-#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -285,7 +284,6 @@ open_pool(void **state)
 	control_attach_slot(control_claim_slot());
 	hashpool_set_cost(&cheap);
 	/* regress/t/limits/priorities.t tests that one lane lowers its priority */
-	guc_backend_nice = 0;
 	hashpool_start(NTHREADS);
 	return 0;
 }

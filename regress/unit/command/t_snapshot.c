@@ -133,6 +133,11 @@ snapshot_ends_for_who_takes_too_little(void **state)
 
 	guc_snapshot_min_rate = INT64_C(1) << 40;
 	requests_expire(clock_monotonic_ms() + 1200);
+	assert_int_equal(world.answer.n, 0);
+
+	/* a slow client matters only to a compaction */
+	world.version.compacted_revision = 2;
+	requests_expire(clock_monotonic_ms() + 1800);
 	assert_int_equal(world.answer.n, 1);
 	assert_string_equal(err_info(world.answer.error)->symbol,
 						"ERR_SNAPSHOT_TOO_OLD");

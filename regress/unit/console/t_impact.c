@@ -452,7 +452,7 @@ check_model(const PermModel *model)
 		for (uint32_t j = 0; j < user->nroles; j++)
 		{
 			const Membership *m =
-				permmodel_membership(&model->users[i], user->roles[j].role);
+				userdef_membership(&model->users[i], user->roles[j].role);
 
 			if (m != NULL && llabs(m->until_s - user->roles[j].until_s) < 600)
 				user->roles[j].until_s = m->until_s;

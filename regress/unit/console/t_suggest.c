@@ -133,7 +133,7 @@ suggest(const char *user)
 				 strcmp(s->roles[0], role) != 0)
 			grants = mcx_printf(mcx, "%s%s; ", grants, s->roles[0]);
 	}
-	assert_non_null(permmodel_membership(
+	assert_non_null(userdef_membership(
 		permmodel_user(&model, bytes_from_cstr(user)), bytes_from_cstr(role)));
 	return model;
 }

@@ -1359,10 +1359,29 @@ scene_g14(void)
 	return well;
 }
 
+/* G15: a member stays a follower for many terms, and its timeout must vary */
+static bool
+scene_g15(void)
+{
+	RaftEngine *engine;
+	int nshort = 0;
+
+	disk_init(3);
+	engine = start_engine();
+	for (uint64_t term = 2; term < 102; term++)
+	{
+		assert_true(receive(engine, append(term, 1, 1, NULL, 0, 1)));
+		assert_in_range(engine_deadline_ms(engine) - now, 1000, 2000);
+		nshort += engine_deadline_ms(engine) - now < 1500;
+	}
+	engine_destroy(engine);
+	return nshort > 25 && nshort < 75;
+}
+
 static bool (*const scenes[])(void) = {
-	NULL,	   scene_g1,  scene_g2,	 scene_g3,	scene_g4,
-	scene_g5,  scene_g6,  scene_g7,	 scene_g8,	scene_g9,
-	scene_g10, scene_g11, scene_g12, scene_g13, scene_g14};
+	NULL,	   scene_g1,  scene_g2,	 scene_g3, scene_g4,  scene_g5,
+	scene_g6,  scene_g7,  scene_g8,	 scene_g9, scene_g10, scene_g11,
+	scene_g12, scene_g13, scene_g14, scene_g15};
 
 static void
 test_guards(void **state)

@@ -40,8 +40,13 @@ test_later_release(void **state)
 	put_part(&frame, "hba_file", true, 2);
 	for (size_t len = 0; len < frame.len; len++)
 		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
+	/* the report of release 1.0 ends here */
+	assert_true(memberreport_decode(buf_bytes(&frame), &report));
+	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_UNKNOWN);
+	buf_put_u8(&frame, 2);
 	buf_put_u64(&frame, 0);
 	assert_true(memberreport_decode(buf_bytes(&frame), &report));
+	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_ON);
 	assert_int_equal(report.newest_format, 9);
 	assert_true(report.is_new);
 	assert_string_equal(report.release, "9.0~rc?"

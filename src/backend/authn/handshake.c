@@ -72,6 +72,14 @@ handshake_shmem_init(void *memory, const ControlSizes *sizes)
 	transcripts = (uint8_t *) starts + starts_bytes(sizes);
 }
 
+/* Subsystem.reap: a client can make its transcript very large. */
+void
+handshake_reap(int slot)
+{
+	(void) control_release_pages(slot, transcript_of(slot),
+								 page_align(sizeof(SlotTranscript)));
+}
+
 const HandshakeStart *
 handshake_start(int slot)
 {

@@ -26,6 +26,7 @@
 
 /* system */
 #include <ctype.h>
+#include <pthread.h>
 #include <sys/mman.h>
 
 /* libraries */
@@ -36,6 +37,7 @@
 
 /* lib and utils */
 #include "lib/base64.h"
+#include "utils/budget.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -71,6 +73,11 @@ typedef struct Phc
 	uint8_t hash[MAX_HASH_BYTES];
 	size_t hash_len;
 } Phc;
+
+/* the memory of the hashes that are running */
+static pthread_mutex_t blocks_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t blocks_freed = PTHREAD_COND_INITIALIZER;
+static size_t blocks_bytes;
 
 static bool hash_bcrypt(Bytes password, char phc[PASSWORD_PHC_BYTES]);
 static bool fits_bcrypt(Bytes password);
@@ -346,6 +353,17 @@ map_blocks(uint8_t **memory, size_t bytes)
 
 	if (p == MAP_FAILED)
 		return ARGON2_MEMORY_ALLOCATION_ERROR;
+
+	/*
+	 * A stored hash may cost more than the budget has assumed, and so may
+	 * argon2_memory after a reload.  Fewer hashes then run at one time.
+	 */
+	pthread_mutex_lock(&blocks_lock);
+	while (blocks_bytes > 0 && blocks_bytes + bytes > server_budget.hash_bytes)
+		pthread_cond_wait(&blocks_freed, &blocks_lock);
+	blocks_bytes += bytes;
+	pthread_mutex_unlock(&blocks_lock);
+
 	lead = whole_huge_pages((uintptr_t) p) - (uintptr_t) p;
 	if (lead > 0)
 		munmap(p, lead);
@@ -363,6 +381,11 @@ static void
 unmap_blocks(uint8_t *memory, size_t bytes)
 {
 	munmap(memory, whole_huge_pages(bytes));
+	pthread_mutex_lock(&blocks_lock);
+	Assert(blocks_bytes >= bytes);
+	blocks_bytes -= bytes;
+	pthread_mutex_unlock(&blocks_lock);
+	pthread_cond_broadcast(&blocks_freed);
 }
 
 static size_t

@@ -13,7 +13,8 @@
 #include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
 #include "authn/service.h"
-#include "authn/valuekeys.h"
+#include "authstore/authstore.h"
+#include "authz/authorize.h"
 
 typedef enum ServicePermission
 {
@@ -90,7 +91,10 @@ is_permitted(const StoreVersion *v, const MailboxRequest *from,
 		case FOR_AUDITOR:
 			return user_has(v, request, (AccessOp) {.need = NEED_AUDITOR});
 		case FOR_SNAPSHOT:
-			return valuekeys_may_read_all(v, &request->identity);
+			return user_has(
+				v, request,
+				(AccessOp) {.need = NEED_ROLE_OR_ADMIN,
+							.name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)});
 		case FOR_EXPLAIN:
 			Assert(request->kind == SERVICE_EXPLAIN);
 			return may_explain(v, from->slot, request);

@@ -857,6 +857,7 @@ add_successor(TokenEntry *entry, const AuthReply *reply)
 	successor->used_ms = entry->used_ms;
 	successor->recheck_ms = entry->recheck_ms;
 	successor->token.auth = entry->token.auth;
+	successor->token.is_audited = entry->token.is_audited;
 	note_result(successor, reply);
 	set_timer(successor);
 	entry->token.successor = &successor->token;

@@ -21,6 +21,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authstore/authchange.h"
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "authstore/permchanges.h"
@@ -62,7 +63,6 @@ static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
 static ErrCode role_limit(const Change *change, const LogOp *op);
 static ErrCode change_revocation(const Change *change, const LogOp *op);
 static ErrCode apply_permissions(const Change *change, const LogOp *op);
-static ErrCode check_changes(const StoreVersion *v, const PermChanges *changes);
 static void set_role(const Change *change, const RoleDef *def);
 static void set_user(const Change *change, const UserDef *def);
 
@@ -88,6 +88,13 @@ static void bump_revision(const Change *change);
 
 static void tell_user(const Change *change, Bytes name, const UserEntry *entry);
 static void tell_role(const Change *change, Bytes name, const RoleEntry *entry);
+static void tell_password(const Change *change, Bytes user, Bytes phc);
+static void tell_memberships(const Change *change, const UserEntry *old,
+							 const UserParts *parts);
+static void tell_permissions(const Change *change, const RoleEntry *old,
+							 const RoleDef *role);
+static void tell_permission(const Change *change, const RoleEntry *old,
+							const KeyRange *range, const uint32_t *perm_type);
 static void tell_auth(const Change *change);
 static void tell_tokens_invalid(const Change *change, Bytes user);
 
@@ -143,10 +150,54 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 		case LOGOP_ANY_LEASE:
 		case LOGOP_ANY_TOKEN:
 		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_FOLLOW:
 		case LOGOP_ANY_CLUSTER:
 			break;
 	}
 	return ERR_INTERNAL;
+}
+
+/* A role that is dropped is revoked from all users, also from those changed. */
+ErrCode
+auth_check_changes(const StoreVersion *v, const PermChanges *changes)
+{
+	for (uint32_t i = 0; i < changes->nroles; i++)
+	{
+		if (changes->roles[i].nlimits > 0 &&
+			bytes_equal_cstr(changes->roles[i].name, AUTH_ROOT_ROLE))
+			return ERR_INVALID_AUTH_MGMT;
+	}
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+	{
+		if (auth_role_is_predefined_in(v, changes->dropped_roles[i]))
+			return ERR_INVALID_AUTH_MGMT;
+	}
+	for (uint32_t i = 0; i < changes->ndropped; i++)
+	{
+		if (auth_role(v, changes->dropped_roles[i]) == NULL)
+			return ERR_ROLE_NOT_FOUND;
+	}
+	for (uint32_t i = 0; i < changes->nusers; i++)
+	{
+		const UserDef *user = &changes->users[i];
+		bool must_be_root = store_authenticates(v) &&
+							bytes_equal_cstr(user->name, AUTH_ROOT_USER);
+
+		for (uint32_t j = 0; j < user->nroles; j++)
+		{
+			const Membership *m = &user->roles[j];
+
+			if (!auth_role_is_known(v, m->role) &&
+				!permchanges_sets_role(changes, m->role))
+				return ERR_ROLE_NOT_FOUND;
+			if (is_role_of_root(user->name, m->role) && m->until_s != 0)
+				return ERR_INVALID_AUTH_MGMT;
+			must_be_root &= !is_role_of_root(user->name, m->role);
+		}
+		if (must_be_root)
+			return ERR_INVALID_AUTH_MGMT;
+	}
+	return ERR_NONE;
 }
 
 /* The history comes first, because it compares with the old entries. */
@@ -164,6 +215,29 @@ auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
 		set_user(&change, &changes->users[i]);
 	if (changes->ndropped > 0)
 		drop_roles(&change, changes->dropped_roles, changes->ndropped);
+}
+
+/* Unlike a client's change, this also decides whether there is a password. */
+void
+auth_set_password(StoreVersion *draft, Bytes user,
+				  const FollowPassword *password, const AuthSink *sink)
+{
+	const Change change = {draft, sink};
+	const UserEntry *old = auth_user(draft, user);
+	uint8_t plain[AUTH_MAX_PHC_BYTES];
+	UserParts parts;
+
+	Assert(old != NULL && password->phc.len <= AUTH_MAX_PHC_BYTES);
+	if (old->no_password == password->no_password &&
+		bytes_equal(user_phc(old, plain), password->phc))
+		return;
+	bump_revision(&change);
+	parts = user_parts(old, password->phc);
+	parts.no_password = password->no_password;
+	parts.cred_rev = draft->auth_revision;
+	parts.old_cred_rev = 0;
+	tell_password(&change, user, password->phc);
+	replace_credentials(&change, old, &parts);
 }
 
 /* ---- on and off ---- */
@@ -193,6 +267,10 @@ auth_enable(const Change *change, bool is_permissive)
 		draft->auth_revision++;
 	draft->auth_enabled = !is_permissive;
 	draft->auth_permissive = is_permissive;
+	authchange_tell(change->sink,
+					(AuthChange) {.kind = is_permissive ?
+											  CHANGE_AUTH_PERMISSIVE :
+											  CHANGE_AUTH_ENABLE});
 	if (is_permissive)
 		permhistory_clear(draft);
 	else
@@ -208,6 +286,7 @@ auth_disable(const Change *change)
 	if (!store_authenticates(change->draft))
 		return ERR_NONE;
 	change->draft->auth_enabled = change->draft->auth_permissive = false;
+	authchange_tell(change->sink, (AuthChange) {.kind = CHANGE_AUTH_DISABLE});
 	permhistory_clear(change->draft);
 	bump_revision(change);
 	tell_tokens_invalid(change, BYTES_EMPTY);
@@ -238,6 +317,9 @@ user_add(const Change *change, const LogOp *op)
 		parts.phc = op->user.phc;
 	bump_revision(change);
 	add_user(change, &parts);
+	if (parts.phc.len > 0)
+		authchange_tell(change->sink,
+						(AuthChange) {CHANGE_PASSWORD, .user = parts.name});
 	return ERR_NONE;
 }
 
@@ -257,6 +339,9 @@ user_delete(const Change *change, const LogOp *op)
 	user = auth_user(change->draft, name);
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
+	tell_memberships(change, user, &(UserParts) {.name = name});
+	authchange_tell(change->sink,
+					(AuthChange) {CHANGE_DROP_USER, .user = name});
 	cowtree_delete(&change->draft->users, name);
 	user_retire(user);
 	tell_user(change, name, NULL);
@@ -393,6 +478,7 @@ set_password(const Change *change, const UserEntry *old, Bytes phc)
 	bump_revision(change);
 	parts.cred_rev = change->draft->auth_revision;
 	parts.old_cred_rev = keeps_tokens ? old->cred_rev : 0;
+	tell_password(change, parts.name, phc);
 	replace_credentials(change, old, &parts);
 }
 
@@ -408,6 +494,8 @@ discard_old_password(const Change *change, const UserEntry *old)
 		user_parts(old, passwordpair_split(user_phc(old, plain)).current);
 
 	bump_revision(change);
+	authchange_tell(change->sink,
+					(AuthChange) {CHANGE_DISCARD_PASSWORD, .user = parts.name});
 	if (old->old_cred_rev == 0)
 		parts.cred_rev = change->draft->auth_revision;
 	parts.old_cred_rev = 0;
@@ -454,6 +542,9 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
 	parts.cred_rev = change->draft->auth_revision;
 	parts.old_cred_rev = 0;
 	parts.no_login = no_login;
+	authchange_tell(change->sink,
+					(AuthChange) {no_login ? CHANGE_NOLOGIN : CHANGE_LOGIN,
+								  .user = parts.name});
 	replace_credentials(change, old, &parts);
 }
 
@@ -600,6 +691,8 @@ role_add(const Change *change, const LogOp *op)
 	if (auth_role(change->draft, name) != NULL)
 		return ERR_ROLE_ALREADY_EXIST;
 	put_role(change, role_make(name));
+	authchange_tell(change->sink,
+					(AuthChange) {CHANGE_CREATE_ROLE, .role = name});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -637,6 +730,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 	old = auth_role(change->draft, op->role.name);
 	if (old == NULL)
 		return ERR_ROLE_NOT_FOUND;
+	tell_permission(change, old, range, &op->role.perm_type);
 	role = role_copy(old);
 	role_put_perm(role, op->role.perm_type, range);
 	note_read_change(change, old, role, range);
@@ -656,6 +750,7 @@ role_revoke_permission(const Change *change, const LogOp *op)
 		return ERR_ROLE_NOT_FOUND;
 	if (!role_find_perm(old, &op->role.range, NULL))
 		return ERR_PERMISSION_NOT_GRANTED;
+	tell_permission(change, old, &op->role.range, NULL);
 	role = role_copy(old);
 	role_remove_perm(role, &op->role.range);
 	note_read_change(change, old, role, &op->role.range);
@@ -682,6 +777,10 @@ role_limit(const Change *change, const LogOp *op)
 		return ERR_NO_BYTE_LIMIT;
 	role = role_copy(old);
 	role_set_limit(role, op->limit.prefix, op->limit.max_bytes);
+	authchange_tell(change->sink,
+					(AuthChange) {CHANGE_LIMIT, .role = op->limit.role,
+								  .id = op->limit.prefix,
+								  .max_bytes = op->limit.max_bytes});
 	put_role(change, role);
 	bump_revision(change);
 	return ERR_NONE;
@@ -693,10 +792,16 @@ role_limit(const Change *change, const LogOp *op)
 static ErrCode
 change_revocation(const Change *change, const LogOp *op)
 {
-	if (revokedcert_apply(change->draft, op, change->sink))
-		bump_revision(change);
-	else if (op->kind == LOGOP_CERTIFICATE_REINSTATE)
-		return ERR_CERTIFICATE_NOT_REVOKED;
+	const bool revokes = op->kind == LOGOP_CERTIFICATE_REVOKE;
+
+	if (!revokedcert_apply(change->draft, op, change->sink))
+		return revokes ? ERR_NONE : ERR_CERTIFICATE_NOT_REVOKED;
+	bump_revision(change);
+	authchange_tell(change->sink,
+					(AuthChange) {revokes ? CHANGE_REVOKE_CERTIFICATE :
+											CHANGE_REINSTATE_CERTIFICATE,
+								  .id = op->certificate.serial,
+								  .issuer = op->certificate.issuer});
 	return ERR_NONE;
 }
 
@@ -716,53 +821,10 @@ apply_permissions(const Change *change, const LogOp *op)
 		error = ERR_PLAN_OUTDATED;
 	else if (!permchanges_decode(op->permissions.changes, mcx, &changes))
 		error = ERR_INVALID_AUTH_MGMT;
-	else if ((error = check_changes(change->draft, &changes)) == ERR_NONE)
+	else if ((error = auth_check_changes(change->draft, &changes)) == ERR_NONE)
 		auth_apply_changes(change->draft, &changes, change->sink);
 	mcx_destroy(mcx);
 	return error;
-}
-
-/* A role that is dropped is revoked from all users, also from those changed. */
-static ErrCode
-check_changes(const StoreVersion *v, const PermChanges *changes)
-{
-	for (uint32_t i = 0; i < changes->nroles; i++)
-	{
-		if (changes->roles[i].nlimits > 0 &&
-			bytes_equal_cstr(changes->roles[i].name, AUTH_ROOT_ROLE))
-			return ERR_INVALID_AUTH_MGMT;
-	}
-	for (uint32_t i = 0; i < changes->ndropped; i++)
-	{
-		if (auth_role_is_predefined_in(v, changes->dropped_roles[i]))
-			return ERR_INVALID_AUTH_MGMT;
-	}
-	for (uint32_t i = 0; i < changes->ndropped; i++)
-	{
-		if (auth_role(v, changes->dropped_roles[i]) == NULL)
-			return ERR_ROLE_NOT_FOUND;
-	}
-	for (uint32_t i = 0; i < changes->nusers; i++)
-	{
-		const UserDef *user = &changes->users[i];
-		bool must_be_root = store_authenticates(v) &&
-							bytes_equal_cstr(user->name, AUTH_ROOT_USER);
-
-		for (uint32_t j = 0; j < user->nroles; j++)
-		{
-			const Membership *m = &user->roles[j];
-
-			if (!auth_role_is_known(v, m->role) &&
-				!permchanges_sets_role(changes, m->role))
-				return ERR_ROLE_NOT_FOUND;
-			if (is_role_of_root(user->name, m->role) && m->until_s != 0)
-				return ERR_INVALID_AUTH_MGMT;
-			must_be_root &= !is_role_of_root(user->name, m->role);
-		}
-		if (must_be_root)
-			return ERR_INVALID_AUTH_MGMT;
-	}
-	return ERR_NONE;
 }
 
 static void
@@ -771,6 +833,7 @@ set_role(const Change *change, const RoleDef *def)
 	const RoleEntry *role = role_from_def(def);
 	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
 
+	tell_permissions(change, (const RoleEntry *) old, def);
 	if (old != NULL)
 		role_drop((const RoleEntry *) old);
 	tell_role(change, def->name, role);
@@ -846,6 +909,9 @@ drop_roles(const Change *change, const Bytes *names, uint32_t nnames)
 
 		Assert(role != NULL);
 		tell_role(change, names[i], NULL);
+		tell_permissions(change, role, &(RoleDef) {.name = names[i]});
+		authchange_tell(change->sink,
+						(AuthChange) {CHANGE_DROP_ROLE, .role = names[i]});
 		cowtree_delete(&change->draft->roles, names[i]);
 		role_drop(role);
 	}
@@ -893,6 +959,7 @@ replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 	const UserEntry *user = user_make(parts);
 
 	cowtree_put(&change->draft->users, &user->item);
+	tell_memberships(change, old, parts);
 	if (old != NULL)
 		user_retire(old);
 	tell_user(change, cowitem_key(&user->item), user);
@@ -996,6 +1063,66 @@ tell_role(const Change *change, Bytes name, const RoleEntry *entry)
 {
 	if (change->sink != NULL && change->sink->on_role != NULL)
 		change->sink->on_role(change->sink->arg, name, entry);
+}
+
+/* Report a new password, and for how long the previous one is retained. */
+static void
+tell_password(const Change *change, Bytes user, Bytes phc)
+{
+	const PasswordPair pair = passwordpair_split(phc);
+	const AuthChange told = {
+		.kind = pair.earlier.len > 0 ? CHANGE_RETAIN_PASSWORD :
+				phc.len > 0			 ? CHANGE_PASSWORD :
+									   CHANGE_NO_PASSWORD,
+		.user = user,
+		.until_s = (uint64_t) pair.until_s < CLOCK_MAX_S ? pair.until_s : 0,
+	};
+
+	authchange_tell(change->sink, told);
+}
+
+/* Report the roles that a user gains and loses.  old is NULL for a new user. */
+static void
+tell_memberships(const Change *change, const UserEntry *old,
+				 const UserParts *parts)
+{
+	const UserDef after = {parts->name, parts->roles, parts->nroles, 0};
+	const UserDef before = old != NULL ? user_def(old, NULL) : (UserDef) {0};
+
+	authchange_user_gains(old != NULL ? &before : NULL, &after, change->sink);
+	authchange_user_losses(&before, &after, change->sink);
+	free(before.roles);
+}
+
+/* Report what a role gains and loses.  old is NULL for a new role. */
+static void
+tell_permissions(const Change *change, const RoleEntry *old,
+				 const RoleDef *role)
+{
+	const RoleDef before = old != NULL ? role_def(old, NULL) : (RoleDef) {0};
+
+	authchange_role_gains(old != NULL ? &before : NULL, role, change->sink);
+	authchange_role_losses(&before, role, change->sink);
+	free(before.perms);
+	free(before.limits);
+}
+
+/*
+ * The same for one range, which is about to get this type (NULL: none).  Call
+ * it before the change, which may alter the trees of `old` in place.
+ */
+static void
+tell_permission(const Change *change, const RoleEntry *old,
+				const KeyRange *range, const uint32_t *perm_type)
+{
+	RolePerm had = {.range = *range};
+	RolePerm has = {perm_type != NULL ? *perm_type : 0, *range};
+	RoleDef before = {.name = cowitem_key(&old->item), .perms = &had};
+	const RoleDef after = {before.name, &has, .nperms = perm_type != NULL};
+
+	before.nperms = role_find_perm(old, range, &had.perm_type);
+	authchange_role_gains(&before, &after, change->sink);
+	authchange_role_losses(&before, &after, change->sink);
 }
 
 static void

@@ -156,6 +156,47 @@ user_def(const UserEntry *user, MemContext *mcx)
 	return def;
 }
 
+/* Search the permissions of a role. */
+uint32_t
+roledef_access(const RoleDef *role, const KeyRange *keys)
+{
+	const RolePerm *perm = role == NULL || role->nperms == 0 ?
+							   NULL :
+							   bsearch(keys, role->perms, role->nperms,
+									   sizeof(*perm), roleperm_compare);
+
+	return perm != NULL ? access_of_perm_type(perm->perm_type) : 0;
+}
+
+/* Search the limits of a role. */
+int64_t
+roledef_limit(const RoleDef *role, Bytes prefix)
+{
+	const RoleLimit *limit = role == NULL || role->nlimits == 0 ?
+								 NULL :
+								 bsearch(&prefix, role->limits, role->nlimits,
+										 sizeof(*limit), bytes_compare_pointed);
+
+	return limit != NULL ? limit->max_bytes : -1;
+}
+
+/* Search the roles of a user. */
+const Membership *
+userdef_membership(const UserDef *user, Bytes role)
+{
+	if (user == NULL || user->nroles == 0)
+		return NULL;
+	return bsearch(&role, user->roles, user->nroles, sizeof(Membership),
+				   bytes_compare_pointed);
+}
+
+/* The order of RoleDef.perms. */
+int
+roleperm_compare(const void *keys, const void *perm)
+{
+	return keyrange_compare(keys, &((const RolePerm *) perm)->range);
+}
+
 Bytes
 user_phc(const UserEntry *user, uint8_t *out)
 {

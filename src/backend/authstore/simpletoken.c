@@ -29,6 +29,7 @@
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authstore/simpletoken.h"
@@ -182,6 +183,7 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 		.born_ms = change->now_ms,
 		.is_inherited = is_inherited,
 	};
+	const uint64_t nbefore = change->draft->logins.by_use.nitems;
 
 	Assert(op->authenticate.max_logins > 0 &&
 		   op->authenticate.max_per_user > 0);
@@ -193,6 +195,10 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 			.position = change->draft->auth_revision,
 		};
 	trim_owner(change, &token.owner, op->authenticate.max_per_user - 1);
+	if (change->draft->logins.by_use.nitems < nbefore)
+		limitlog_report(LIMIT_USER_TOKENS);
+	if (change->draft->logins.by_use.nitems >= op->authenticate.max_logins)
+		limitlog_report(LIMIT_TOKENS);
 	trim_all(change, op->authenticate.max_logins - 1);
 	link_token(change->draft, &token);
 	put_row(change, ROW_TOKEN, token.index);

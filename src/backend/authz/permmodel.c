@@ -62,7 +62,6 @@ static bool is_root(Bytes name);
 static Position find(const void *key, const void *items, uint32_t n,
 					 size_t size,
 					 int (*compare)(const void *key, const void *item));
-static int compare_keys(const void *key, const void *item);
 
 static_assert(offsetof(RoleDef, name) == 0 && offsetof(UserDef, name) == 0 &&
 				  offsetof(Membership, role) == 0 &&
@@ -138,39 +137,6 @@ permmodel_is_predefined(const PermModel *model, Bytes role)
 							  auth_role_is_predefined(role);
 }
 
-const Membership *
-permmodel_membership(const UserDef *user, Bytes role)
-{
-	Position p;
-
-	if (user == NULL)
-		return NULL;
-	p = FIND(&role, user->roles, user->nroles, bytes_compare_pointed);
-	return p.is_found ? &user->roles[p.at] : NULL;
-}
-
-uint32_t
-permmodel_access(const RoleDef *role, const KeyRange *keys)
-{
-	Position p;
-
-	if (role == NULL)
-		return 0;
-	p = FIND(keys, role->perms, role->nperms, compare_keys);
-	return p.is_found ? access_of_perm_type(role->perms[p.at].perm_type) : 0;
-}
-
-int64_t
-permmodel_limit(const RoleDef *role, Bytes prefix)
-{
-	Position p;
-
-	if (role == NULL)
-		return -1;
-	p = FIND(&prefix, role->limits, role->nlimits, bytes_compare_pointed);
-	return p.is_found ? role->limits[p.at].max_bytes : -1;
-}
-
 /* A permission of an unknown type grants nothing, so it makes no difference. */
 bool
 permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
@@ -182,12 +148,12 @@ permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
 		const KeyRange *keys =
 			i < a->nperms ? &a->perms[i].range : &b->perms[i - a->nperms].range;
 
-		if (permmodel_access(a, keys) != permmodel_access(b, keys))
+		if (roledef_access(a, keys) != roledef_access(b, keys))
 			return false;
 	}
 	for (uint32_t i = 0; i < a->nlimits; i++)
 	{
-		if (a->limits[i].max_bytes != permmodel_limit(b, a->limits[i].prefix))
+		if (a->limits[i].max_bytes != roledef_limit(b, a->limits[i].prefix))
 			return false;
 	}
 	return true;
@@ -458,7 +424,7 @@ change_keys(PermModel *m, const PermPart *part)
 	const PermStatement *s = part->statement;
 	const bool is_grant = part->kind == PERMSTATEMENT_GRANT_KEYS;
 	RoleDef *role = permmodel_role(m, part->role);
-	uint32_t access = permmodel_access(role, &s->keys);
+	uint32_t access = roledef_access(role, &s->keys);
 	Position p;
 
 	if (!is_grant && (access & s->access) == 0)
@@ -468,7 +434,7 @@ change_keys(PermModel *m, const PermPart *part)
 	if (role == NULL)
 		return ERR_ROLE_NOT_FOUND;
 	access = is_grant ? access | s->access : access & ~s->access;
-	p = FIND(&s->keys, role->perms, role->nperms, compare_keys);
+	p = FIND(&s->keys, role->perms, role->nperms, roleperm_compare);
 	if (p.is_found)
 		REMOVE(role->perms, role->nperms, p.at);
 	if (access != 0)
@@ -571,10 +537,4 @@ find(const void *key, const void *items, uint32_t n, size_t size,
 			high = middle;
 	}
 	return (Position) {low, false};
-}
-
-static int
-compare_keys(const void *key, const void *item)
-{
-	return keyrange_compare(key, &((const RolePerm *) item)->range);
 }

@@ -21,6 +21,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/confine.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -71,6 +72,17 @@ etcddir_exists(const char *dir)
 			return true;
 	}
 	return false;
+}
+
+/* Each has a rule of its own, because it may be a link to another volume. */
+void
+etcddir_list_paths(const char *dir, const char *wal_dir, PathList *paths)
+{
+	pathlist_add(paths, "%s/" DATABASE, dir);
+	if (wal_dir[0] != '\0')
+		pathlist_add(paths, "%s", wal_dir);
+	else
+		pathlist_add(paths, "%s/" LOG_DIR, dir);
 }
 
 SnapFile *

@@ -13,6 +13,10 @@
  * etcd keeps this bucket without updating it.  So in a file that has passed
  * through etcd it may be stale, and must not bring back a permission or a
  * password.  snapread.c has the conditions under which each part counts.
+ *
+ * From format 6 on, the bucket "clavigerRevisions" maps each revision (u64,
+ * big-endian) to its attribution.  It stays true in etcd, which reuses no
+ * revision.
  */
 #ifndef BACKUP_OWNBUCKET_H
 #define BACKUP_OWNBUCKET_H
@@ -20,6 +24,7 @@
 #include "lib/bytes.h"
 
 #define OWN_BUCKET "claviger"
+#define REVISIONS_BUCKET "clavigerRevisions"
 #define OWN_HEADER_KEY BYTES_LITERAL("\0")
 
 /*

@@ -14,7 +14,8 @@
  *                     were written; each change of a user or role raises it
  *  times and owners   if etcd has not run on the data, which is when it writes
  *  of leases          the bucket "cluster"; "snapshot restore" does not
- *  SnapMeta           the same, and if the revisions were not bumped
+ *  SnapMeta and       the same, and if the revisions were not bumped
+ *  FollowState
  */
 #include "server.h"
 
@@ -37,6 +38,7 @@
 #include "etcdsource.h"
 #include "importauth.h"
 #include "ownbucket.h"
+#include "state/mvcc/author.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/walk.h"
 
@@ -48,6 +50,13 @@ typedef struct OwnBucket
 	StoreVersion state; /* format 0: there is no such bucket */
 	bool etcd_has_run;
 } OwnBucket;
+
+/* SnapFile.revisions is a sorted array of these */
+typedef struct Revision
+{
+	uint64_t number;
+	Bytes attribution; /* encoded, and valid */
+} Revision;
 
 /* a pass over the bucket "key" */
 typedef struct KeyScan
@@ -96,6 +105,8 @@ static void read_own_bucket(EtcdSource *source, OwnBucket *own);
 static const char *take_own_record(void *arg, Bytes key, Bytes value);
 static const char *take_own_header(OwnBucket *own, Bytes value);
 static const char *note_cluster(void *arg, Bytes key, Bytes value);
+static const char *take_revision(void *arg, Bytes key, Bytes value);
+static int compare_revisions(const void *a, const void *b);
 static void read_auth(SnapFile *file, const OwnBucket *own);
 static void read_leases(SnapFile *file, const OwnBucket *own);
 static const char *take_lease(void *arg, Bytes key, Bytes value);
@@ -190,13 +201,19 @@ snapfile_load(EtcdSource *source)
 	read_own_bucket(source, &own);
 	state->format =
 		own.state.format != 0 ? own.state.format : dataformat_newest();
+	if (own.state.format >= ATTRIBUTION_FORMAT &&
+		bolt_has_bucket(&source->bolt, REVISIONS_BUCKET))
+		etcdsource_scan(source, REVISIONS_BUCKET, take_revision, file);
 	read_auth(file, &own);
 	read_leases(file, &own);
 	etcdsource_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
+	{
 		file->meta = own.meta;
+		state->follow = own.state.follow;
+	}
 	return file;
 }
 
@@ -204,7 +221,25 @@ void
 snapfile_close(SnapFile *file)
 {
 	tdestroy(file->orphans, free);
+	buf_free(&file->revisions);
 	mcx_destroy(file->mcx);
+}
+
+/* The time is 0 if the file has no record of the revision. */
+Attribution
+snapfile_attribution(const SnapFile *file, int64_t revision)
+{
+	const size_t n = file->revisions.len / sizeof(Revision);
+	const Revision wanted = {.number = (uint64_t) revision};
+	const Revision *found = n == 0 ? NULL :
+									 bsearch(&wanted, file->revisions.data, n,
+											 sizeof(wanted), compare_revisions);
+	Codec c =
+		codec_decoder(found != NULL ? found->attribution : BYTES_EMPTY, NULL);
+	Attribution attribution;
+
+	return attribution_code(&c, &attribution) ? attribution :
+												(Attribution) {.time_ms = 0};
 }
 
 int
@@ -268,10 +303,16 @@ const char *
 snapfile_table_name(SnapTable table)
 {
 	static const char *const names[] = {
-		[SNAP_AUTH] = "auth",	[SNAP_ROLES] = "role",
-		[SNAP_USERS] = "user",	[SNAP_LEASES] = "lease",
-		[SNAP_KEYS] = "key",	[SNAP_META] = "meta",
-		[SNAP_USAGE] = "usage", [SNAP_REVOKED_TOKENS] = "revoked token",
+		[SNAP_AUTH] = "auth",
+		[SNAP_ROLES] = "role",
+		[SNAP_USERS] = "user",
+		[SNAP_LEASES] = "lease",
+		[SNAP_KEYS] = "key",
+		[SNAP_META] = "meta",
+		[SNAP_USAGE] = "usage",
+		[SNAP_REVOKED_TOKENS] = "revoked token",
+		[SNAP_AUTH_LOG] = "permission history",
+		[SNAP_FOLLOW] = "follow",
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(names));
@@ -309,7 +350,7 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	SnapFile *file;
 
 	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
-		elog_fatal_hint(NULL, keywrap_has_keys() ? NULL : KEYWRAP_TOOL_HINT,
+		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
 	file = snapfile_load(etcdsource_open(mcx, path, buf_bytes(&database)));
 	etcdsource_require(file->source);
@@ -384,6 +425,33 @@ note_cluster(void *arg, Bytes key, Bytes value)
 	return NULL;
 }
 
+/* Check a record of REVISIONS_BUCKET, and note where it lies. */
+static const char *
+take_revision(void *arg, Bytes key, Bytes value)
+{
+	SnapFile *file = arg;
+	Revision revision = {.attribution = value};
+	Cursor cur = cursor_make(key);
+	Codec c = codec_decoder(value, NULL);
+	Attribution attribution;
+
+	if (!cursor_get_u64be(&cur, &revision.number) || cursor_left(&cur) != 0 ||
+		!attribution_code(&c, &attribution) || cursor_left(&c.cur) != 0)
+		return "the author of a revision is malformed";
+	buf_append(&file->revisions, &revision, sizeof(revision));
+	return NULL;
+}
+
+/* For bsearch() over Revisions. */
+static int
+compare_revisions(const void *a, const void *b)
+{
+	const uint64_t first = ((const Revision *) a)->number;
+	const uint64_t second = ((const Revision *) b)->number;
+
+	return (first > second) - (first < second);
+}
+
 /* ---- users, roles, leases and alarms ---- */
 
 static void
@@ -392,9 +460,10 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	const EtcdMeta *etcd = &file->source->meta;
 	StoreVersion *state = &file->state;
 
-	/* revocations hold whatever etcd has done to users and roles since */
+	/* these stay true whatever etcd has done to users and roles since */
 	state->revoked_tokens = own->state.revoked_tokens;
 	state->revoked_certificates = own->state.revoked_certificates;
+	state->auth_log = own->state.auth_log;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==
 			etcd->auth_revision &&
@@ -502,7 +571,10 @@ survey_version(void *arg, Bytes key, Bytes value)
 	if (kv.key.len == 0)
 		return NULL;
 	survey->file->nversions++;
-	state->live_bytes += KVVERSION_HEADER_BYTES + kv.key.len + kv.value.len;
+	state->live_bytes += KVVERSION_QUOTA_BYTES + kv.key.len + kv.value.len;
+	if (kv.version != 0)
+		state->live_bytes += author_name_quota_bytes(
+			snapfile_attribution(survey->file, kv.mod_revision).user);
 	note_orphan(survey->file, &kv);
 
 	/* the loader's checks; they do not depend on the value */
@@ -579,6 +651,7 @@ convert_version(void *arg, Bytes key, Bytes value)
 	orphan = find_orphan(scan->file, &kv);
 	if (orphan != NULL && orphan->mod_revision == kv.mod_revision)
 		kv.lease = 0;
+	kv.attribution = snapfile_attribution(scan->file, kv.mod_revision);
 	record = encode_version(scan, &kv);
 	scan->rc = scan->visit(scan->arg, &record);
 	return scan->rc == 0 ? NULL : "the caller has ended the scan";

@@ -21,6 +21,7 @@
 #include "etcdrecord.h"
 #include "exportauth.h"
 #include "ownbucket.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/snapshot/revwalk.h"
 #include "state/snapshot/walk.h"
@@ -45,7 +46,7 @@ struct SnapWriter
 	Cursor hashes;
 	SnapshotWalk rows;
 	RevisionWalk *versions;
-	int64_t last_revision; /* in the bucket "key" */
+	int64_t last_revision; /* in the current bucket */
 	Buf plain;			   /* the value of a version */
 	bool lacks_key;
 };
@@ -59,9 +60,11 @@ static bool step_role(SnapWriter *w);
 static bool step_user(SnapWriter *w);
 static bool step_own(SnapWriter *w);
 static void put_own_header(SnapWriter *w);
+static bool step_attribution(SnapWriter *w);
 static bool step_version(SnapWriter *w);
 static bool step_lease(SnapWriter *w);
 static bool step_compaction(SnapWriter *w);
+static bool next_version(SnapWriter *w, const KvVersion **kv);
 static const CowItem *next_item(SnapWriter *w, const CowTree *tree);
 static void set_key(SnapWriter *w, Bytes key);
 
@@ -71,11 +74,17 @@ static const struct
 	const char *name;
 	StepFn step;
 } buckets[] = {
-	{"alarm", step_nothing},   {"auth", step_auth},
-	{"authRoles", step_role},  {"authUsers", step_user},
-	{OWN_BUCKET, step_own},	   {"cluster", step_nothing},
-	{"key", step_version},	   {"lease", step_lease},
-	{"members", step_nothing}, {"members_removed", step_nothing},
+	{"alarm", step_nothing},
+	{"auth", step_auth},
+	{"authRoles", step_role},
+	{"authUsers", step_user},
+	{OWN_BUCKET, step_own},
+	{REVISIONS_BUCKET, step_attribution},
+	{"cluster", step_nothing},
+	{"key", step_version},
+	{"lease", step_lease},
+	{"members", step_nothing},
+	{"members_removed", step_nothing},
 	{"meta", step_compaction},
 };
 
@@ -90,9 +99,6 @@ snapwriter_create(const SnapContent *content, Buf *out)
 	w->hashes = cursor_make(content->hashes);
 	snapshot_walk_begin(&w->rows, v, v->kv_revision, false);
 	snapshot_walk_give_hashes(&w->rows, content->hashes);
-	w->versions =
-		revwalk_create(v, size_max(BATCH_KEYS, v->keys.nitems / MAX_BATCHES));
-	w->last_revision = 1;
 	return w;
 }
 
@@ -109,7 +115,9 @@ snapwriter_step(SnapWriter *w)
 		w->nsteps++;
 		return true;
 	}
-	bolt_end_bucket(w->bolt, buckets[w->bucket].name);
+	if (buckets[w->bucket].step != step_attribution ||
+		w->content.v->format >= ATTRIBUTION_FORMAT)
+		bolt_end_bucket(w->bolt, buckets[w->bucket].name);
 	w->nsteps = 0;
 	if (++w->bucket == lengthof(buckets))
 		bolt_end_file(w->bolt);
@@ -259,6 +267,25 @@ put_own_header(SnapWriter *w)
 	buf_put_u64(&w->value, meta->timeline);
 }
 
+/* One record for each revision that has a version with an attribution. */
+static bool
+step_attribution(SnapWriter *w)
+{
+	const KvVersion *kv;
+
+	if (w->content.v->format < ATTRIBUTION_FORMAT || !next_version(w, &kv))
+		return false;
+	if (kv != NULL && kv->time_ms != 0 && kv->mod_revision > w->last_revision)
+	{
+		Attribution attribution = author_get(kv);
+
+		buf_put_u64be(&w->key, (uint64_t) kv->mod_revision);
+		(void) attribution_code(&(Codec) {.out = &w->value}, &attribution);
+		w->last_revision = kv->mod_revision;
+	}
+	return true;
+}
+
 /*
  * etcd's tools take the revision from the last record.  After a restore with
  * --bump-revision no key may have it; then the record is empty, as theirs is.
@@ -269,7 +296,7 @@ step_version(SnapWriter *w)
 	int64_t revision = w->content.v->kv_revision;
 	const KvVersion *kv;
 
-	if (!revwalk_step(w->versions, &kv))
+	if (!next_version(w, &kv))
 	{
 		if (w->last_revision >= revision)
 			return false;
@@ -314,6 +341,22 @@ step_compaction(SnapWriter *w)
 	set_key(w, bytes_from_cstr(keys[w->nsteps]));
 	etcdrecord_put_revision(revision, 0, &w->value);
 	return true;
+}
+
+/* revwalk_step(), which starts over in each bucket. */
+static bool
+next_version(SnapWriter *w, const KvVersion **kv)
+{
+	const StoreVersion *v = w->content.v;
+
+	if (w->nsteps == 0)
+	{
+		revwalk_destroy(w->versions);
+		w->versions = revwalk_create(
+			v, size_max(BATCH_KEYS, v->keys.nitems / MAX_BATCHES));
+		w->last_revision = 1;
+	}
+	return revwalk_step(w->versions, kv);
 }
 
 /* The next item of the tree from which the current bucket is made, or NULL. */

@@ -5,7 +5,7 @@
  * It signals other processes, writes claviger.auto.conf, and serves the
  * consoles of other members.  authn/servicelist.h lists these services with
  * their permissions.  It also keeps the history of calls
- * (request/callhistory.h).
+ * (request/callhistory.h), and watches the master key (keycheck.c).
  *
  * Signals are sent through a pidfd.  After opening it, the worker looks the
  * process up again, so that a reused process id does not make it signal another
@@ -24,13 +24,17 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/gucsystem.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "altercheck.h"
 #include "authn/service.h"
 #include "bgworker/adminworker.h"
+#include "keycheck.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
+#include "storage/encryption/filetag.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
@@ -99,12 +103,15 @@ AdminWorkerMain(const AuxiliaryStart *start)
 
 	postmaster = getppid();
 	auxprocess_begin(start, "admin worker");
+	/* the data keys of the fork remain valid until the server stops */
+	guc_system_set_tag_ops((GucTagOps) {filetag_check, filetag_set});
 	mailbox_serve(MAILBOX_ADMIN);
 	do
 	{
 		while (mailbox_next(MAILBOX_ADMIN, &request))
 			serve(&request);
-	} while (auxprocess_wait(clock_earlier(note_calls(), advance_kills())));
+	} while (auxprocess_wait(clock_earlier(
+		clock_earlier(note_calls(), advance_kills()), keycheck_work())));
 	auxprocess_end();
 }
 
@@ -336,7 +343,7 @@ set(const ServiceRequest *service, Reply *reply)
 						  service->setting.value.len);
 
 	if (guc_alter_system(name, service->kind == SERVICE_RESET ? NULL : value,
-						 reply->text, sizeof(reply->text)))
+						 altercheck_run, reply->text, sizeof(reply->text)))
 		elog_info(
 			"setting %s was changed in claviger.auto.conf, by the console",
 			name);

@@ -57,6 +57,8 @@ static int64_t
 do_due_work(void)
 {
 	int64_t now_ms = clock_monotonic_ms();
+	const StoreVersion *v;
+	bool is_following;
 	int64_t revision;
 	int64_t up_to;
 
@@ -65,8 +67,13 @@ do_due_work(void)
 	/* until the store is loaded its revision is 1, which must not be noted */
 	if (!atomic_load(&raftstatus_get()->is_ready))
 		return NOT_READY_MS;
-	revision = store_pin()->kv_revision;
+	v = store_pin();
+	revision = v->kv_revision;
+	is_following = follow_is_active(&v->follow);
 	store_unpin();
+	/* until the promotion, the cluster compacts when etcd does */
+	if (is_following)
+		return NOT_READY_MS;
 	up_to = compactpolicy_check(&policy, now_ms, revision);
 	if (up_to > 0 && proposed == 0 && auxprocess_is_leader())
 		propose(up_to);

@@ -141,6 +141,7 @@ static uint32_t ncheckpoints;
 static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
 
 static int64_t do_due_work(void);
+static bool is_in_charge(void);
 static bool has_member_caught_up(void);
 static void checkpoint_all(void);
 static void scan(int64_t now_ms, int64_t horizon_ms);
@@ -180,7 +181,7 @@ do_due_work(void)
 	int64_t now_ms = clock_monotonic_ms();
 	int64_t next_ms;
 
-	if (!auxprocess_is_leader())
+	if (!is_in_charge())
 	{
 		forget_due();
 		next_scan_ms = 0;
@@ -200,6 +201,19 @@ do_due_work(void)
 		next_ms = clock_earlier(next_ms, now_ms + PEERS_MS);
 	now_ms = clock_monotonic_ms();
 	return next_ms <= now_ms ? 0 : next_ms - now_ms;
+}
+
+/* Does this member decide when leases expire, and not another or an etcd? */
+static bool
+is_in_charge(void)
+{
+	bool is_following;
+
+	if (!auxprocess_is_leader())
+		return false;
+	is_following = follow_is_active(&store_pin()->follow);
+	store_unpin();
+	return !is_following;
 }
 
 /* ---- scanning ---- */
@@ -542,7 +556,7 @@ checkpoint_all(void)
 static void
 final_checkpoint(void)
 {
-	if (!auxprocess_is_leader())
+	if (!is_in_charge())
 		return;
 	checkpoint_all();
 	if (!auxprocess_wait_outstanding(FINAL_CHECKPOINT_MS))

@@ -24,32 +24,44 @@
 #include "state/mvcc/mvcc.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
 
 /* between two checks whether the old versions are removed */
 #define REMOVAL_POLL_MS 5
 
+/* a read that has run out of memory is repeated after this time */
+#define MEMORY_POLL_MS 20
+
+/* handler.state of a Range, or of a transaction that only reads */
+typedef struct KvRead
+{
+	KvOp op;
+	size_t buffer_bytes; /* with which the next attempt begins */
+	size_t needed_bytes; /* for that attempt, with the memory to sort */
+	int64_t give_up_ms;	 /* 0: memory has not run out yet */
+} KvRead;
+
 static ReqResult compact_applied(Request *req, const Completion *done);
 static ReqResult compact_poll(Request *req);
-static ReqResult serve_range(Request *req);
-static ErrCode range_response(Request *req, const StoreVersion *v);
-static ReqResult serve_txn(Request *req);
-static ErrCode txn_response(Request *req, const StoreVersion *v);
-static ReqResult read_kvop(Request *req, ReadPinnedFn respond);
+static KvOp *create_read(Request *req);
+static ReqResult serve_read(Request *req);
+static ErrCode read_response(Request *req, const StoreVersion *v);
+static ReqResult await_memory(Request *req);
+static ReqResult repeat_read(Request *req);
 static ReqResult txn_propose(Request *req, const TxnOp *txn);
 
 ReqResult
 command_range(Request *req)
 {
-	KvOp *op = mcx_alloc0(req->mcx, sizeof(*op));
+	KvOp *op = create_read(req);
 	ErrCode error = kvrequest_range(req->message, &op->range);
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
 	op->kind = KVOP_RANGE;
-	req->handler.state = op;
 	if (op->range.serializable)
-		return serve_range(req);
-	return request_read_barrier(req, serve_range);
+		return serve_read(req);
+	return request_read_barrier(req, serve_read);
 }
 
 ReqResult
@@ -81,7 +93,7 @@ command_delete_range(Request *req)
 ReqResult
 command_txn(Request *req)
 {
-	KvOp *op = mcx_alloc0(req->mcx, sizeof(*op));
+	KvOp *op = create_read(req);
 	ErrCode error = kvrequest_txn(req->message, (uint64_t) guc_max_txn_ops,
 								  req->mcx, &op->txn);
 
@@ -92,10 +104,9 @@ command_txn(Request *req)
 	if (!mvcc_txn_is_readonly(&op->txn))
 		return txn_propose(req, &op->txn);
 	op->kind = KVOP_TXN;
-	req->handler.state = op;
 	if (mvcc_txn_is_serializable(&op->txn))
-		return serve_txn(req);
-	return request_read_barrier(req, serve_txn);
+		return serve_read(req);
+	return request_read_barrier(req, serve_read);
 }
 
 /*
@@ -141,56 +152,96 @@ compact_poll(Request *req)
 							  compact_poll);
 }
 
-static ReqResult
-serve_range(Request *req)
+/* Set up handler.state, and return its operation for the caller to fill in. */
+static KvOp *
+create_read(Request *req)
 {
-	return read_kvop(req, range_response);
-}
+	KvRead *read = mcx_alloc0(req->mcx, sizeof(*read));
 
-static ErrCode
-range_response(Request *req, const StoreVersion *v)
-{
-	const KvOp *op = req->handler.state;
-
-	Assert(op->kind == KVOP_RANGE);
-	counter_add(COUNTER_RANGES, 1);
-	return mvcc_range(v, &op->range, readpinned_deadline_ms(req), req->mcx,
-					  &req->response.body);
-}
-
-static ReqResult
-serve_txn(Request *req)
-{
-	return read_kvop(req, txn_response);
-}
-
-static ErrCode
-txn_response(Request *req, const StoreVersion *v)
-{
-	const KvOp *op = req->handler.state;
-	MvccCounts counts = {0};
-	ErrCode error = mvcc_txn_readonly(v, &op->txn, readpinned_deadline_ms(req),
-									  req->mcx, &req->response.body, &counts);
-
-	Assert(op->kind == KVOP_TXN);
-	counter_add(COUNTER_TXNS, 1);
-	counter_add(COUNTER_RANGES, counts.ranges);
-	return error;
+	req->handler.state = read;
+	return &read->op;
 }
 
 /*
  * Check the permissions that the operation in handler.state needs, and execute
- * it.
+ * it.  Each attempt does both, on the version that is current then.
  */
 static ReqResult
-read_kvop(Request *req, ReadPinnedFn respond)
+serve_read(Request *req)
 {
+	KvRead *read = req->handler.state;
 	AccessList access;
+	ReqResult result;
 
-	Assert(req->handler.state != NULL);
 	required_init(&access, req->mcx);
-	required_add_kvop(&access, req->handler.state);
-	return readpinned_run(req, &access, respond);
+	required_add_kvop(&access, &read->op);
+	result = readpinned_run(req, &access, read_response);
+	if (likely(req->response.error != ERR_OUT_OF_MEMORY))
+		return result;
+
+	/*
+	 * Reads that kept their buffers while they wait could block each other.
+	 * If the response has outgrown its buffer, the next attempt starts with a
+	 * larger one, and so does not need memory for a copy.
+	 */
+	req->response.error = ERR_NONE;
+	if (mmgr_refused_bytes() == 2 * req->response.body.cap)
+		read->needed_bytes = read->buffer_bytes =
+			req->response.body.cap / 4 * 5;
+	else
+		read->needed_bytes = read->needed_bytes / 2 * 3 + mmgr_refused_bytes();
+	buf_free(&req->response.body);
+	if (read->give_up_ms == 0)
+		read->give_up_ms = clock_monotonic_ms() + guc_request_timeout_ms();
+	return await_memory(req);
+}
+
+/* ReadPinnedFn */
+static ErrCode
+read_response(Request *req, const StoreVersion *v)
+{
+	const KvOp *op = &((const KvRead *) req->handler.state)->op;
+	const int64_t deadline_ms = readpinned_deadline_ms(req);
+	MemContext *scratch = mcx_create(NULL, "read");
+	MvccCounts counts = {.ranges = op->kind == KVOP_RANGE};
+	ErrCode error;
+
+	if (op->kind == KVOP_RANGE)
+		error = mvcc_range(v, &op->range, deadline_ms, scratch,
+						   &req->response.body);
+	else
+	{
+		error = mvcc_txn_readonly(v, &op->txn, deadline_ms, scratch,
+								  &req->response.body, &counts);
+		counter_add(COUNTER_TXNS, 1);
+	}
+	counter_add(COUNTER_RANGES, counts.ranges);
+	mcx_destroy(scratch);
+	return error;
+}
+
+/* Try the read again soon, unless it has waited enough or can never fit. */
+static ReqResult
+await_memory(Request *req)
+{
+	const KvRead *read = req->handler.state;
+	const int64_t now_ms = clock_monotonic_ms();
+
+	if (now_ms >= read->give_up_ms || !workmem_can_fit(read->needed_bytes))
+		return request_fail(req, ERR_OUT_OF_MEMORY);
+	return request_wait_until(req, now_ms + MEMORY_POLL_MS, repeat_read);
+}
+
+/* The timer of await_memory(). */
+static ReqResult
+repeat_read(Request *req)
+{
+	const KvRead *read = req->handler.state;
+
+	return mmgr_try_reserve(read->needed_bytes) &&
+				   buf_try_reserve(&req->response.body, read->buffer_bytes) ?
+			   serve_read(req) :
+			   await_memory(req);
 }
 
 static ReqResult

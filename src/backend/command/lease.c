@@ -231,11 +231,11 @@ is_hidden(const StoreVersion *v, const Identity *identity,
 {
 	AccessOp need = {.need = NEED_SELF_OR_ADMIN};
 
-	if (lease->owner == NULL || lease_nkeys(lease) > 0)
+	if (v->auth_permissive || lease->owner == NULL || lease_nkeys(lease) > 0)
 		return false;
 	need.name = cowitem_key(&lease->owner->item);
-	return authorize_request(v, identity,
-							 &(AccessList) {.ops = &need, .n = 1}) != ERR_NONE;
+	return authorize(v, identity, &(AccessList) {.ops = &need, .n = 1}) !=
+		   ERR_NONE;
 }
 
 /* The lease that expires first comes first. */

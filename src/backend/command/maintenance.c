@@ -45,6 +45,7 @@ enum
 
 static ReqResult defragment_begun(Request *req, const Completion *done);
 static ReqResult defragment_poll(Request *req);
+static ReqResult defragment_end(Request *req);
 static ErrCode status_response(Request *req, const StoreVersion *v);
 static void put_alarm_errors(Buf *out, const StoreVersion *v);
 static void put_peer_errors(Buf *out, const RaftStatus *status);
@@ -148,9 +149,23 @@ defragment_poll(Request *req)
 	const uint64_t *sequence = req->handler.state;
 
 	if (atomic_load(&raftstatus_get()->defragmented) >= *sequence)
-		return REQ_DONE;
+		return defragment_end(req);
 	return request_wait_until(req, clock_monotonic_ms() + DEFRAGMENT_POLL_MS,
 							  defragment_poll);
+}
+
+/* Respond with the result of the last defragmentation. */
+static ReqResult
+defragment_end(Request *req)
+{
+	const int rc = atomic_load(&raftstatus_get()->defragment_rc);
+
+	if (rc == ENOSPC || rc == EDQUOT)
+		return request_fail_text(
+			req, ERR_NO_SPACE, -1,
+			"claviger: not enough disk space to defragment; "
+			"delete more keys and compact, or enlarge the volume");
+	return rc == 0 ? REQ_DONE : request_fail(req, ERR_INTERNAL);
 }
 
 /* As in etcd, only the leader takes this request. */
@@ -319,6 +334,9 @@ status_response(Request *req, const StoreVersion *v)
 	if (leader == 0)
 		pbwire_put_bytes(out, STATUS_ERRORS,
 						 bytes_from_cstr(err_info(ERR_NO_LEADER)->text));
+	if (follow_is_active(&v->follow))
+		pbwire_put_bytes(out, STATUS_ERRORS,
+						 bytes_from_cstr(err_info(ERR_FOLLOWING)->text));
 	put_alarm_errors(out, v);
 	put_peer_errors(out, status);
 	pbwire_put_uint(out, STATUS_DB_SIZE_IN_USE, store_bytes_in_use(v));

@@ -12,8 +12,8 @@
  *
  * All chunks are read from one held version.  The first chunk has 10 keys.
  * Each following one has twice or half as many, so that the size of messages
- * approaches max_request_bytes, as in etcd 3.7.  A held version keeps old data
- * in memory, so the stream ends if the client reads too slowly
+ * approaches max_request_bytes, as in etcd 3.7.  A held version holds up
+ * compactions, so the stream may end if the client reads too slowly
  * (readpinned_is_too_slow()), or if the raft worker reclaims the version
  * ("snapshot too old").
  *
@@ -239,7 +239,7 @@ send_chunk(Request *req)
 	buf_init(&fields, NULL);
 	pbwire_put_bytes_always(&fields, STREAM_RANGE_RESPONSE,
 							buf_bytes(&state->chunk));
-	state->chunk.len = 0;
+	buf_free(&state->chunk);
 	state->sent_bytes += fields.len;
 	request_send(req, &fields);
 	buf_free(&fields);

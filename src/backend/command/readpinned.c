@@ -7,13 +7,17 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "readpinned.h"
 #include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
 
 /* most responses fit, and then their buffer never moves */
 #define USUAL_RESPONSE_BYTES 1024
+
+static bool is_compaction_pending(void);
 
 ReqResult
 readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
@@ -78,6 +82,21 @@ readpinned_is_too_slow(const Request *req, int64_t began_ms,
 
 	Assert(began_ms > 0);
 	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;
-	return due_ms > 0 && (double) *taken < (double) due_ms / 1000 *
-											   (double) guc_snapshot_min_rate;
+	if (due_ms <= 0 ||
+		(double) *taken >=
+			(double) due_ms / 1000 * (double) guc_snapshot_min_rate ||
+		!is_compaction_pending())
+		return false;
+	limitlog_report(LIMIT_SNAPSHOT_RATE);
+	return true;
+}
+
+/* Has a compaction yet to remove its versions?  It may wait for this reader. */
+static bool
+is_compaction_pending(void)
+{
+	const int64_t compacted = store_pin()->compacted_revision;
+
+	store_unpin();
+	return atomic_load(&raftstatus_get()->removed_revision) < compacted;
 }

@@ -42,10 +42,10 @@ extern int64_t readpinned_deadline_ms(const Request *req);
 
 /*
  * Does the client of a stream read too slowly?  The stream holds an old
- * version, which must not stay in memory without limit.  So from
- * read_snapshot_max_age after began_ms (CLOCK_MONOTONIC) the client must read
- * snapshot_min_rate bytes per second.  *taken is set to the part of sent_bytes
- * that has left this process.
+ * version, which holds up a compaction.  So while one is pending, the client
+ * must have read snapshot_min_rate bytes per second, counted from
+ * read_snapshot_max_age after began_ms (CLOCK_MONOTONIC).  *taken is set to the
+ * part of sent_bytes that has left this process.  No version may be pinned.
  */
 extern bool readpinned_is_too_slow(const Request *req, int64_t began_ms,
 								   uint64_t sent_bytes, uint64_t *taken);

@@ -15,7 +15,7 @@
  * protocol.  When these reach a limit, sending stops until the client has read
  * some of them.
  *
- * A held version keeps old data in memory, so the stream ends if the client
+ * A held version holds up compactions, so the stream may end if the client
  * reads too slowly (readpinned_is_too_slow()).  A large snapshot gets the time
  * that it needs, unless the raft worker reclaims the version ("snapshot too
  * old").

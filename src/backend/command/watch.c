@@ -31,8 +31,10 @@
 
 /* lib and utils */
 #include "lib/pbwire.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "command/command.h"
@@ -47,9 +49,13 @@
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/procstat_watch.h"
+#include "storage/ipc/workmem.h"
 
 /* limit for the memory of all watches of one connection */
 #define WATCHES_MAX_BYTES ((size_t) 64 * 1024 * 1024)
+/* larger buffers are freed after use, because every watching backend has them
+ */
+#define KEEP_BYTES ((size_t) 32 * 1024)
 #define FIRST_BUCKETS 16
 /* encoded events are kept for the next watch if there are no more than this */
 #define SAME_EVENTS 64
@@ -83,7 +89,6 @@ typedef struct StreamWatch
 	Watch watch; /* first */
 	struct WatchStream *stream;
 	int64_t id;
-	bool prev_kv;
 	bool fragment;
 	bool notify; /* gets periodic progress messages */
 	bool no_put;
@@ -149,6 +154,8 @@ static void on_events(Watch *watch, const StoreVersion *v,
 static void on_ended(Watch *watch, const StoreVersion *v, ErrCode error);
 
 static bool passes(const StreamWatch *sw, const KvVersion *kv);
+static size_t events_bytes(const StreamWatch *sw, const StoreVersion *v,
+						   const KvVersion *const *kvs, size_t n);
 static bool send_events(StreamWatch *sw, const StoreVersion *v,
 						const KvVersion *const *kvs, size_t n);
 static Bytes same_events(const StreamWatch *sw, const StoreVersion *v,
@@ -310,7 +317,8 @@ check_create(WatchStream *stream, const StoreVersion *v,
 	required_add_range(&access, NEED_READ, range);
 	error = request_authorize(req, v, &access);
 	/* A refusal is final for the client, but it resumes a stream that fails. */
-	if (error != ERR_NONE && err_info(error)->grpc_code == GRPC_UNAVAILABLE)
+	if (error != ERR_NONE &&
+		status_of_rpc_error(req->rpc, error).code == GRPC_UNAVAILABLE)
 		(void) request_fail(req, error);
 	if (error == ERR_INVALID_AUTH_TOKEN && !req->auth.was_permitted &&
 		!stream->is_useless)
@@ -328,7 +336,10 @@ check_create(WatchStream *stream, const StoreVersion *v,
 	if (params->watch_id != 0 && watch_find(stream, params->watch_id) != NULL)
 		return "mvcc: duplicate watch ID provided on the WatchStream";
 	if (total_bytes > WATCHES_MAX_BYTES)
+	{
+		limitlog_report(LIMIT_WATCH_BYTES);
 		return reason_of(ERR_TOO_MANY_REQUESTS);
+	}
 	return NULL;
 }
 
@@ -381,7 +392,7 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	sw->bytes = bytes + watchtree_range_bytes(range);
 	sw->stream = stream;
 	sw->id = free_id(stream, params->watch_id);
-	sw->prev_kv = params->prev_kv;
+	sw->watch.prev_kv = params->prev_kv;
 	sw->fragment = params->fragment;
 	sw->notify = params->progress_notify;
 	for (size_t i = 0; i < params->n_filters; i++)
@@ -502,19 +513,42 @@ still_allowed(Watch *watch, const StoreVersion *v)
 						   &watch->range, watch->checked_changes);
 }
 
-/* Without the key of a value the stream ends, and the client resumes it. */
+/*
+ * Without the key of a value or the memory for the message, the stream ends.
+ * The client resumes it, unless the message can never fit.
+ */
 static void
 on_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 		  size_t n)
 {
 	StreamWatch *sw = (StreamWatch *) watch;
 	Request *req = sw->stream->req;
+	const size_t encoded = events_bytes(sw, v, kvs, n);
+	/* request_send() copies each message */
+	const size_t bytes =
+		encoded +
+		(sw->fragment ? size_min(encoded, 2 * recvlimit_max_bytes()) : encoded);
+	/* ordinary sizes wait for their memory in the allocator */
+	const bool has_memory =
+		bytes <= server_budget.request_bytes || mmgr_try_reserve(bytes / 8 * 9);
+	/* the stream was opened before the cluster began to follow an etcd */
+	const bool is_following = follow_is_active(&v->follow);
 
-	if (send_events(sw, v, kvs, n))
+	if (!is_following && has_memory && send_events(sw, v, kvs, n))
 		return;
 	/* the request may outlast this call, and must report no progress */
 	stream_stop_watches(sw->stream);
-	request_resume(req, request_fail(req, ERR_NO_VALUE_KEY));
+	if (is_following)
+		(void) request_fail(req, ERR_FOLLOWING);
+	else if (has_memory)
+		(void) request_fail(req, ERR_NO_VALUE_KEY);
+	else
+		(void) request_fail_text(
+			req, ERR_OUT_OF_MEMORY,
+			workmem_can_fit(bytes / 8 * 9) ? GRPC_UNAVAILABLE : -1,
+			"claviger: the server has no memory for the events of one revision "
+			"(memory_limit); watch with fragment, or without prev_kv");
+	request_resume(req, REQ_FAILED);
 }
 
 /* The watcher group has ended the watch: tell the client why. */
@@ -564,6 +598,25 @@ passes(const StreamWatch *sw, const KvVersion *kv)
 	return kvversion_is_tombstone(kv) ? !sw->no_delete : !sw->no_put;
 }
 
+/* About the size of the encoded events; a version in the store is no smaller.
+ */
+static size_t
+events_bytes(const StreamWatch *sw, const StoreVersion *v,
+			 const KvVersion *const *kvs, size_t n)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < n; i++)
+	{
+		const KvVersion *before = watch_previous(&sw->watch, v, kvs[i]);
+
+		if (passes(sw, kvs[i]))
+			bytes += kvversion_size(kvs[i]) +
+					 (before != NULL ? kvversion_size(before) : 0);
+	}
+	return bytes;
+}
+
 /*
  * Send the events in one message.  A watch with `fragment` gets several
  * messages if one would be larger than a request may be.  Returns false if a
@@ -576,13 +629,15 @@ send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
 	static Buf fields;
 	Request *req = sw->stream->req;
 	size_t limit = recvlimit_max_bytes();
-	Bytes same = same_events(sw, v, kvs, n);
+	const size_t bytes = events_bytes(sw, v, kvs, n);
+	Bytes same = bytes <= KEEP_BYTES ? same_events(sw, v, kvs, n) : BYTES_EMPTY;
 	size_t head;
 	size_t before;
 	bool has_any = false;
 
 	req->response.header_revision = v->kv_revision;
 	fields.len = 0;
+	(void) buf_reserve(&fields, sw->fragment ? size_min(bytes, limit) : bytes);
 	pbwire_put_int(&fields, WATCH_ID, sw->id);
 	head = fields.len;
 	buf_append(&fields, same.data, same.len);
@@ -612,7 +667,7 @@ send_events(StreamWatch *sw, const StoreVersion *v, const KvVersion *const *kvs,
 	sw->had_events = true;
 	counter_add(COUNTER_EVENTS, n);
 	request_send(req, &fields);
-	if (fields.cap > limit)
+	if (fields.cap > KEEP_BYTES)
 		buf_free(&fields);
 	return true;
 }
@@ -635,11 +690,9 @@ same_events(const StreamWatch *sw, const StoreVersion *v,
 	if (n > SAME_EVENTS || sw->fragment || sw->no_put || sw->no_delete)
 		return BYTES_EMPTY;
 	/* in the same version, the same pointers are the same events */
-	if (number == v->number && prev_kv == sw->prev_kv && nkept == n &&
+	if (number == v->number && prev_kv == sw->watch.prev_kv && nkept == n &&
 		memcmp(kept, kvs, n * sizeof(*kvs)) == 0)
 		return buf_bytes(&encoded);
-	if (encoded.cap > WATCHES_MAX_BYTES / 16)
-		buf_free(&encoded);
 	encoded.len = nkept = 0;
 	for (size_t i = 0; i < n; i++)
 	{
@@ -648,7 +701,7 @@ same_events(const StreamWatch *sw, const StoreVersion *v,
 			return BYTES_EMPTY;
 	}
 	number = v->number;
-	prev_kv = sw->prev_kv;
+	prev_kv = sw->watch.prev_kv;
 	nkept = n;
 	memcpy(kept, kvs, n * sizeof(*kvs));
 	return buf_bytes(&encoded);
@@ -663,20 +716,18 @@ put_event(Buf *out, const StreamWatch *sw, const StoreVersion *v,
 		  const KvVersion *kv)
 {
 	static Buf event;
-	const KvVersion *before = NULL;
+	const KvVersion *before = watch_previous(&sw->watch, v, kv);
 
 	event.len = 0;
 	if (kvversion_is_tombstone(kv))
 		pbwire_put_int(&event, EVENT_TYPE, EVENT_DELETE);
 	if (!mvcc_put_kv_field(&event, EVENT_KV, kv, false))
 		return false;
-	if (sw->prev_kv && kv->create_revision != kv->mod_revision)
-		before = vlog_previous(&v->log, kv);
 	if (before != NULL &&
 		!mvcc_put_kv_field(&event, EVENT_PREV_KV, before, false))
 		return false;
 	pbwire_put_bytes_always(out, WATCH_EVENTS, buf_bytes(&event));
-	if (event.cap > WATCHES_MAX_BYTES / 16)
+	if (event.cap > KEEP_BYTES)
 		buf_free(&event);
 	return true;
 }

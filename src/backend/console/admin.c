@@ -60,7 +60,7 @@ static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
 static bool is_known_user(Bytes name);
 static bool change_revocation(Planner *p);
-static bool change_data(Planner *p);
+static void change_data(Planner *p);
 static void add_if_revision(Planner *p, Etcdserverpb__RequestOp *op);
 static void maintain(Planner *p);
 static bool kill_session(Planner *p);
@@ -126,7 +126,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_AUTH_PERMISSIVE:
 			add_logop(&p, &(LogOp) {.kind = LOGOP_AUTH_PERMISSIVE});
 			plan->notice =
-				"nothing is protected: requests without permission are noted, and carried out";
+				"keys are not protected: requests without permission are noted, and carried out";
 			return true;
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
@@ -138,7 +138,8 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 			return change_revocation(&p);
 		case STATEMENT_PUT:
 		case STATEMENT_DELETE:
-			return change_data(&p);
+			change_data(&p);
+			return true;
 		case STATEMENT_COMPACT:
 		case STATEMENT_CHECKPOINT:
 			maintain(&p);
@@ -207,7 +208,7 @@ note_temporary_roles(Planner *p, const PermStatement *change)
 	while (p->plan->notice == NULL && permstatement_next(&part))
 	{
 		const Membership *m =
-			permmodel_membership(permmodel_user(&model, part.user), part.role);
+			userdef_membership(permmodel_user(&model, part.user), part.role);
 
 		if (part.kind == PERMSTATEMENT_GRANT_ROLE && m != NULL &&
 			m->until_s != 0)
@@ -412,16 +413,13 @@ change_revocation(Planner *p)
 /* ---- data ---- */
 
 /* Plan PUT or DELETE. */
-static bool
+static void
 change_data(Planner *p)
 {
 	const Statement *s = p->statement;
 	Etcdserverpb__RequestOp *op =
 		NEW_MESSAGE(p, Etcdserverpb__RequestOp, ETCDSERVERPB__REQUEST_OP__INIT);
 
-	if (s->has_revision && s->keys.kind != KEYRANGE_POINT)
-		return console_fail(p->error, "42601",
-							"IF REVISION is for a single key");
 	if (s->kind == STATEMENT_PUT)
 	{
 		op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
@@ -449,10 +447,12 @@ change_data(Planner *p)
 		add_step(p, RPC_KV_PUT, op->request_put);
 	else
 		add_step(p, RPC_KV_DELETE_RANGE, op->request_delete_range);
-	return true;
 }
 
-/* Plan a transaction that runs op if the key's mod_revision is as stated. */
+/*
+ * Plan a transaction that runs op if the key's mod_revision is as stated, or if
+ * no key of the range has a later one.
+ */
 static void
 add_if_revision(Planner *p, Etcdserverpb__RequestOp *op)
 {
@@ -467,6 +467,14 @@ add_if_revision(Planner *p, Etcdserverpb__RequestOp *op)
 	compare->target_union_case =
 		ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
 	compare->mod_revision = p->statement->number;
+	if (p->statement->keys.kind != KEYRANGE_POINT)
+	{
+		compare->range_end =
+			binary_of(p, keyrange_wire_end(&p->statement->keys));
+		compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS;
+		if (compare->mod_revision < INT64_MAX)
+			compare->mod_revision++;
+	}
 	m->n_compare = m->n_success = 1;
 	m->compare = mcx_memdup(p->mcx, &compare, sizeof(compare));
 	m->success = mcx_memdup(p->mcx, &op, sizeof(op));

@@ -81,7 +81,7 @@ execute_warns_of_permissive(ConsoleError *warning)
 	*warning = (ConsoleError) {
 		.sqlstate = "01000",
 		.message =
-			"authentication is permissive: nothing is protected, and requests without permission are carried out",
+			"authentication is permissive: keys are not protected, and requests without permission are carried out",
 		.hint = "EXPLAIN AUTH ENABLE shows who would be refused."};
 	return true;
 }
@@ -96,6 +96,13 @@ bool
 execute_is_admin(const ConsoleSession *session)
 {
 	return session->is_admin;
+}
+
+/* Is the user an auditor or an administrator? */
+bool
+execute_sees_all(const ConsoleSession *session)
+{
+	return session->sees_all;
 }
 
 const char *
@@ -194,9 +201,9 @@ renewal_interval_ms(void)
 }
 
 void
-execute_cancel(ConsoleSession *session)
+execute_cancel(ConsoleSession *session, const char *reason)
 {
-	session->is_cancelled = true;
+	session->cancel_reason = reason;
 }
 
 /* ---- login ---- */

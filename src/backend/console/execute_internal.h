@@ -29,6 +29,7 @@
 #include "reports.h"
 #include "settings.h"
 #include "subrequest.h"
+#include "undo.h"
 
 #define NAMEDATALEN 64
 
@@ -54,6 +55,7 @@ struct Prepared
  *      PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
  *                        the query reads the table tokens, and PORTAL_FETCHING
  *                        if it needs rows of other members
+ *      PORTAL_UNDOING    the steps of RESTORE or UNDO REVISION
  *      PORTAL_CHANGING   requests of a plan
  *      PORTAL_LISTING    rows of a report
  *
@@ -71,6 +73,7 @@ typedef enum PortalState
 	PORTAL_PREPARING,
 	PORTAL_FETCHING,
 	PORTAL_READING,
+	PORTAL_UNDOING,
 	PORTAL_CHANGING,
 	PORTAL_LISTING,
 	PORTAL_DONE
@@ -107,6 +110,7 @@ struct Portal
 	bool awaits_audit; /* the query is paused until the audit has that range */
 	SqlExecQuery *query;
 	const ConsoleValue *held; /* a row that the client has had no room for */
+	Undo *undo;				  /* NULL: another statement, or not begun */
 	AdminPlan plan;
 	uint32_t next_step;
 	Report report;
@@ -135,9 +139,9 @@ struct ConsoleSession
 	Credentials credentials;
 	SubRequest *subreq;
 	bool is_admin;
-	bool sees_all;	 /* an auditor or an administrator */
-	bool is_calling; /* a request that ends now needs no resume() */
-	bool is_cancelled;
+	bool sees_all;			   /* an auditor or an administrator */
+	bool is_calling;		   /* a request that ends now needs no resume() */
+	const char *cancel_reason; /* NULL: no cancel is pending */
 	bool forbids_changes;
 	bool is_over; /* the login is not valid any more */
 	int64_t

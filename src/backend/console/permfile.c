@@ -75,7 +75,7 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 {
 	const Bytes root = BYTES_LITERAL(AUTH_ROOT_ROLE);
 	const bool had_root =
-		permmodel_membership(permmodel_user(model, root), root) != NULL;
+		userdef_membership(permmodel_user(model, root), root) != NULL;
 	PermFile file = {.model = model, .error = error};
 
 	model->now_s = now_s;
@@ -85,7 +85,7 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 	if (!run_pass(&file, PASS_CREATE) || !run_pass(&file, PASS_GRANT))
 		return false;
 	if (had_root &&
-		permmodel_membership(permmodel_user(model, root), root) == NULL)
+		userdef_membership(permmodel_user(model, root), root) == NULL)
 	{
 		(void) console_fail(
 			error, "0LP01",
@@ -358,13 +358,13 @@ check_in_force(const PermFile *file, const Statement *s)
 		const Bytes name = bytes_from_cstr(s->names[i]);
 
 		if (s->kind == STATEMENT_LIMIT_ROLE)
-			is_in_force &= permmodel_limit(permmodel_role(file->model, name),
-										   s->value) == s->number;
+			is_in_force &= roledef_limit(permmodel_role(file->model, name),
+										 s->value) == s->number;
 		for (uint32_t j = 0; j < s->nroles; j++)
 		{
 			const Membership *m =
-				permmodel_membership(permmodel_user(file->model, name),
-									 bytes_from_cstr(s->roles[j]));
+				userdef_membership(permmodel_user(file->model, name),
+								   bytes_from_cstr(s->roles[j]));
 
 			/* only a grant that has ended leaves no membership */
 			is_in_force &= m == NULL || m->until_s == until_s;
@@ -432,7 +432,7 @@ is_held(const PermModel *model, Bytes role)
 {
 	for (uint32_t i = 0; i < model->nusers; i++)
 	{
-		if (permmodel_membership(&model->users[i], role) != NULL)
+		if (userdef_membership(&model->users[i], role) != NULL)
 			return true;
 	}
 	return false;

@@ -19,7 +19,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "common/keytext.h"
+#include "console/changetext.h"
 #include "dryrun.h"
 #include "permplan.h"
 
@@ -35,31 +35,14 @@ typedef struct Plan
 	const char *id; /* hexadecimal; NULL: nothing changes */
 } Plan;
 
-/* writes the statements that turn `before` into the changed roles and users */
-typedef struct Writer
-{
-	const PermModel *before;
-	Report *lines; /* of one column */
-} Writer;
-
-#define write_statement(w, ...) \
-	reportrows_put_statement((w)->lines, \
-							 mcx_printf((w)->lines->mcx, __VA_ARGS__), NULL)
-
 static bool make_plan(const StoreVersion *v, Bytes text, MemContext *mcx,
 					  Plan *plan, ConsoleError *error);
 static const char *hash_plan(const Plan *plan, MemContext *mcx);
 static void put_impact(const Impact *impact, Report *report);
 static void put_comment(Report *report, const char *kind, const char *comment);
-static void write_changes(const Writer *w, const PermChanges *changes);
-static void write_role_gains(const Writer *w, const RoleDef *role);
-static void write_role_losses(const Writer *w, const RoleDef *role);
-static void write_access(const Writer *w, const char *verb, const RoleDef *role,
-						 const RoleDef *other);
-static void write_user_gains(const Writer *w, const UserDef *user);
-static void write_user_losses(const Writer *w, const UserDef *user);
-static void write_limit(const Writer *w, Bytes role, const RoleLimit *limit);
-static const char *quote(const Writer *w, Bytes name);
+static void write_changes(const PermModel *before, const PermChanges *changes,
+						  Report *lines);
+static void write_change(void *arg, const AuthChange *change);
 
 void
 permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
@@ -69,12 +52,13 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 	PermModel all = permmodel_load(v, report->mcx);
 	PermModel before = {.mcx = report->mcx};
 	PermChanges changes = {.roles = all.roles, .users = all.users};
-	const Writer w = {&before, report};
 	Buf constant = {.mcx = report->mcx};
 
 	buf_put_quoted(&constant, pattern, '\'', '\'');
-	write_statement(&w, "MANAGE ROLES LIKE %.*s", (int) constant.len,
-					constant.data);
+	reportrows_put_statement(report,
+							 mcx_printf(report->mcx, "MANAGE ROLES LIKE %.*s",
+										(int) constant.len, constant.data),
+							 NULL);
 	for (uint32_t i = 0; i < all.nroles; i++)
 	{
 		if (reportrows_can_quote(all.roles[i].name) &&
@@ -100,7 +84,7 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 					"some of these users have NOLOGIN, which a file of permissions neither sets nor removes";
 		}
 	}
-	write_changes(&w, &changes);
+	write_changes(&before, &changes, report);
 }
 
 bool
@@ -117,7 +101,7 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 		put_comment(report, "note", "the server has what the file describes");
 		return true;
 	}
-	write_changes(&(Writer) {&plan.before, &lines}, &plan.changes);
+	write_changes(&plan.before, &plan.changes, &lines);
 	for (uint32_t i = 0; i < lines.nvalues; i++)
 		reportrows_put(report,
 					   (const char *const[]) {
@@ -224,125 +208,37 @@ put_comment(Report *report, const char *kind, const char *comment)
 
 /* First all that is added, so that the statements could also run one by one. */
 static void
-write_changes(const Writer *w, const PermChanges *changes)
+write_changes(const PermModel *before, const PermChanges *changes,
+			  Report *lines)
 {
+	const AuthSink sink = {.on_change = write_change, .arg = lines};
+	const RoleDef *roles = changes->roles;
+	const UserDef *users = changes->users;
+
 	for (uint32_t i = 0; i < changes->nroles; i++)
-		write_role_gains(w, &changes->roles[i]);
+		authchange_role_gains(permmodel_role(before, roles[i].name), &roles[i],
+							  &sink);
 	for (uint32_t i = 0; i < changes->nusers; i++)
-		write_user_gains(w, &changes->users[i]);
+		authchange_user_gains(permmodel_user(before, users[i].name), &users[i],
+							  &sink);
 	for (uint32_t i = 0; i < changes->nusers; i++)
-		write_user_losses(w, &changes->users[i]);
+		authchange_user_losses(permmodel_user(before, users[i].name), &users[i],
+							   &sink);
 	for (uint32_t i = 0; i < changes->nroles; i++)
-		write_role_losses(w, &changes->roles[i]);
+		authchange_role_losses(permmodel_role(before, roles[i].name), &roles[i],
+							   &sink);
 	for (uint32_t i = 0; i < changes->ndropped; i++)
-		write_statement(w, "DROP ROLE %s", quote(w, changes->dropped_roles[i]));
+		authchange_tell(
+			&sink,
+			(AuthChange) {CHANGE_DROP_ROLE, .role = changes->dropped_roles[i]});
 }
 
+/* AuthSink.on_change: add a line to a report of one column. */
 static void
-write_role_gains(const Writer *w, const RoleDef *role)
+write_change(void *arg, const AuthChange *change)
 {
-	const RoleDef *old = permmodel_role(w->before, role->name);
+	Report *lines = arg;
 
-	if (old == NULL)
-		write_statement(w, "CREATE ROLE %s", quote(w, role->name));
-	write_access(w, "GRANT", role, old);
-	for (uint32_t i = 0; i < role->nlimits; i++)
-	{
-		if (role->limits[i].max_bytes !=
-			permmodel_limit(old, role->limits[i].prefix))
-			write_limit(w, role->name, &role->limits[i]);
-	}
-}
-
-static void
-write_role_losses(const Writer *w, const RoleDef *role)
-{
-	const RoleDef *old = permmodel_role(w->before, role->name);
-
-	if (old == NULL)
-		return;
-	write_access(w, "REVOKE", old, role);
-	for (uint32_t i = 0; i < old->nlimits; i++)
-	{
-		if (permmodel_limit(role, old->limits[i].prefix) < 0)
-			write_limit(w, role->name,
-						&(RoleLimit) {old->limits[i].prefix, -1});
-	}
-}
-
-/* GRANT or REVOKE what `role` has and `other` lacks.  other may be NULL. */
-static void
-write_access(const Writer *w, const char *verb, const RoleDef *role,
-			 const RoleDef *other)
-{
-	for (uint32_t i = 0; i < role->nperms; i++)
-	{
-		const KeyRange *keys = &role->perms[i].range;
-		const uint32_t access = access_of_perm_type(role->perms[i].perm_type) &
-								~permmodel_access(other, keys);
-
-		if (access != 0)
-			write_statement(w, "%s %s ON %s %s %s", verb,
-							reportrows_access(access),
-							reportrows_keys(w->lines->mcx, keys),
-							strcmp(verb, "GRANT") == 0 ? "TO" : "FROM",
-							quote(w, role->name));
-	}
-}
-
-static void
-write_limit(const Writer *w, Bytes role, const RoleLimit *limit)
-{
-	MemContext *mcx = w->lines->mcx;
-	Buf prefix = {.mcx = mcx};
-
-	keytext_put_constant(&prefix, limit->prefix);
-	write_statement(w, "ALTER ROLE %s LIMIT %s ON PREFIX %.*s", quote(w, role),
-					limit->max_bytes < 0 ?
-						"NULL" :
-						mcx_printf(mcx, "%" PRId64, limit->max_bytes),
-					(int) prefix.len, prefix.data);
-}
-
-static void
-write_user_gains(const Writer *w, const UserDef *user)
-{
-	const UserDef *old = permmodel_user(w->before, user->name);
-	MemContext *mcx = w->lines->mcx;
-
-	if (old == NULL)
-		write_statement(w, "CREATE USER %s", quote(w, user->name));
-	for (uint32_t i = 0; i < user->nroles; i++)
-	{
-		const Membership *new = &user->roles[i];
-		const Membership *had = permmodel_membership(old, new->role);
-		const char *until = had != NULL ? " UNTIL 'infinity'" : "";
-
-		if (had != NULL && had->until_s == new->until_s)
-			continue;
-		if (new->until_s != 0)
-			until = mcx_printf(mcx, " UNTIL '%s'",
-							   reportrows_time(mcx, new->until_s));
-		write_statement(w, "GRANT %s TO %s%s", quote(w, new->role),
-						quote(w, user->name), until);
-	}
-}
-
-static void
-write_user_losses(const Writer *w, const UserDef *user)
-{
-	const UserDef *old = permmodel_user(w->before, user->name);
-
-	for (uint32_t i = 0; old != NULL && i < old->nroles; i++)
-	{
-		if (permmodel_membership(user, old->roles[i].role) == NULL)
-			write_statement(w, "REVOKE %s FROM %s",
-							quote(w, old->roles[i].role), quote(w, user->name));
-	}
-}
-
-static const char *
-quote(const Writer *w, Bytes name)
-{
-	return reportrows_quote(w->lines->mcx, name);
+	reportrows_put_statement(lines, changetext_statement(lines->mcx, change),
+							 NULL);
 }

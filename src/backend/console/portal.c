@@ -4,17 +4,22 @@
  */
 #include "server.h"
 
+/* system */
+#include <strings.h>
+
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/permhistory.h"
 #include "common/modulewire.h"
+#include "common/timetext.h"
 #include "execute_internal.h"
 #include "permsql.h"
 #include "reportrows.h"
@@ -28,6 +33,10 @@
 #define SQLSTATE_CHARS 5
 /* after so many ranges of one query, the audit is told "all keys" */
 #define MAX_AUDITED_SCANS 16
+/* RESTORE and UNDO REVISION return to the event loop after this time */
+#define UNDO_SLICE_US 10000
+#define NOTICE_NO_ROLLBACK \
+	"the change is made at once; ROLLBACK does not undo it"
 
 static ExecuteResult advance(Portal *portal, uint32_t max_rows,
 							 const RowSink *rows, ConsoleError *error);
@@ -53,6 +62,7 @@ static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
 static void on_member_rows(void *arg, const SubRequestResult *result);
 static bool begin_query(Portal *portal, ConsoleError *error);
 static void note_permissions(Portal *portal);
+static bool can_change(const Portal *portal, ConsoleError *error);
 static bool can_log_out(const Identity *identity, ConsoleError *error);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
@@ -67,6 +77,9 @@ static ExecuteResult list_rows(Portal *portal, uint32_t max_rows,
 static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
 					const RowSink *rows);
 static ExecuteResult suspend(Portal *portal);
+static ExecuteResult run_undo(Portal *portal, uint32_t max_rows,
+							  const RowSink *rows, ConsoleError *error);
+static void resume_undo(void *arg, bool may_have_written);
 static ExecuteResult change(Portal *portal, ConsoleError *error);
 static ExecuteResult fail_step(Portal *portal, const AdminStep *step,
 							   ConsoleError *error);
@@ -120,7 +133,8 @@ execute_drop(Portal *portal)
 	if (portal->state == PORTAL_IDENTIFYING ||
 		portal->state == PORTAL_LISTING_TOKENS ||
 		portal->state == PORTAL_PREPARING || portal->state == PORTAL_FETCHING ||
-		portal->state == PORTAL_CHANGING || portal->awaits_audit)
+		portal->state == PORTAL_CHANGING || portal->awaits_audit ||
+		undo_is_waiting(portal->undo))
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
@@ -165,6 +179,8 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		activity_begin_statement(s->tag);
 	}
 	result = advance(portal, max_rows, rows, error);
+	if (result == EXECUTE_FAILED && portal->undo != NULL)
+		undo_explain_failure(portal->undo, error);
 	if (result == EXECUTE_FAILED)
 		report_end(portal, error->sqlstate);
 	else if (result == EXECUTE_DONE || result == EXECUTE_SUSPENDED)
@@ -180,11 +196,16 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 	ExecuteResult result = EXECUTE_DONE;
 
 	Assert(portal->prepared->nportals > 0);
-	if (session->is_cancelled)
+	/* even a cancel waits, so that its error can say what was written */
+	if (undo_is_waiting(portal->undo))
+		return EXECUTE_PENDING;
+	if (undo_has_failed(portal->undo))
+		session->cancel_reason = NULL;
+	if (session->cancel_reason != NULL)
 	{
-		session->is_cancelled = false;
-		(void) console_fail(error, SQLSTATE_CANCELED,
-							"canceling statement due to user request");
+		(void) console_fail(error, SQLSTATE_CANCELED, "%s",
+							session->cancel_reason);
+		session->cancel_reason = NULL;
 		return EXECUTE_FAILED;
 	}
 	if (portal->state == PORTAL_NEW && is_at_once(portal))
@@ -205,13 +226,16 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		result = audit_scan(portal, error);
 	if (result != EXECUTE_DONE)
 		return result;
-	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING) &&
+	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING ||
+		 portal->state == PORTAL_UNDOING) &&
 		!has_same_permissions(portal, error))
 		return EXECUTE_FAILED;
 	switch (portal->state)
 	{
 		case PORTAL_READING:
 			return read_rows(portal, max_rows, rows, error);
+		case PORTAL_UNDOING:
+			return run_undo(portal, max_rows, rows, error);
 		case PORTAL_CHANGING:
 			return change(portal, error);
 		case PORTAL_LISTING:
@@ -351,14 +375,18 @@ static bool
 set_setting(Portal *portal, ConsoleError *error)
 {
 	const Statement *s = portal->prepared->statement;
+	const char *value =
+		s->value.len == 0 ?
+			NULL :
+			mcx_strndup(portal->mcx, s->value.data, s->value.len);
 
 	/* each statement reads one version, whatever the level is called */
 	if (strcmp(s->name, "transaction_mode") == 0)
 		return true;
-	if (settings_set(portal->prepared->session->settings, s->name,
-					 s->value.len == 0 ?
-						 NULL :
-						 mcx_strndup(portal->mcx, s->value.data, s->value.len)))
+	if (value != NULL && strcasecmp(s->name, "key_output") == 0 &&
+		strcasecmp(value, "hex") != 0 && strcasecmp(value, "escape") != 0)
+		return console_fail(error, "22023", "key_output must be hex or escape");
+	if (settings_set(portal->prepared->session->settings, s->name, value))
 		return true;
 	(void) console_fail(error, "42704",
 						"unrecognized configuration parameter \"%s\"", s->name);
@@ -402,12 +430,15 @@ identify_user(Portal *portal)
 		subrequest_set_value(session->subreq, s->value);
 	session->is_calling = true;
 	/* a file that seems to change nothing never reaches the log */
-	if (s->kind == STATEMENT_APPLY ||
+	if (s->kind == STATEMENT_APPLY || sql_restores_keys(s) ||
 		(portal->prepared->query != NULL &&
 		 sqlexec_reads_keys(portal->prepared->query)))
 		subrequest_reader(session->subreq,
-						  s->kind == STATEMENT_GET ? &s->keys : NULL, on_reader,
-						  portal);
+						  s->kind == STATEMENT_GET ||
+								  s->kind == STATEMENT_RESTORE ?
+							  &s->keys :
+							  NULL,
+						  on_reader, portal);
 	else
 		subrequest_observer(session->subreq, on_reader, portal);
 	session->is_calling = false;
@@ -422,6 +453,8 @@ audit_target(const Portal *portal)
 {
 	const Statement *s = portal->prepared->statement;
 	const SqlExecQuery *query = portal->prepared->query;
+	char time[TIMETEXT_BYTES] = "invalid time";
+	int64_t time_ms;
 
 	if (s->kind == STATEMENT_KILL_SESSION && s->value.len > 0)
 		return s->value;
@@ -429,6 +462,14 @@ audit_target(const Portal *portal)
 		return bytes_from_cstr(mcx_printf(portal->mcx, "%" PRId64, s->number));
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
 		return bytes_from_cstr(s->name);
+	if (s->target_time != NULL && timetext_read(bytes_from_cstr(s->target_time),
+												clock_realtime_ms(), &time_ms))
+		timetext_write(time_ms, time);
+	if (sql_restores_keys(s))
+		return bytes_from_cstr(s->target_time != NULL ?
+								   mcx_printf(portal->mcx, "%s", time) :
+								   mcx_printf(portal->mcx, "revision %" PRId64,
+											  s->target_revision));
 	return query != NULL && sqlexec_reads_keys(query) ? BYTES_LITERAL("keys") :
 														BYTES_EMPTY;
 }
@@ -516,6 +557,21 @@ begin_work(Portal *portal, ConsoleError *error)
 		is_good = begin_query(portal, error);
 		portal->state = PORTAL_READING;
 	}
+	else if (sql_restores_keys(s))
+	{
+		const UndoCaller caller = {
+			.statement = s,
+			.identity = portal->reader.identity,
+			.subreq = portal->prepared->session->subreq,
+			.mcx = portal->mcx,
+			.resume = resume_undo,
+			.arg = portal,
+		};
+
+		is_good = (s->is_explained || can_change(portal, error)) &&
+				  (portal->undo = undo_begin(&caller, error)) != NULL;
+		portal->state = PORTAL_UNDOING;
+	}
 	else if (portal->state == PORTAL_IDENTIFYING &&
 			 s->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_good = ask_authenticator(portal, error);
@@ -533,13 +589,9 @@ begin_work(Portal *portal, ConsoleError *error)
 					 portal->report.notice);
 		portal->state = PORTAL_LISTING;
 	}
-	else if (portal->prepared->session->forbids_changes ||
-			 settings_is_read_only(portal->prepared->session->settings))
-		is_good = console_fail(error, "25006",
-							   "cannot execute %s in a read-only transaction",
-							   s->tag);
-	else if (s->kind == STATEMENT_LOGOUT &&
-			 !can_log_out(portal->reader.identity, error))
+	else if (!can_change(portal, error) ||
+			 (s->kind == STATEMENT_LOGOUT &&
+			  !can_log_out(portal->reader.identity, error)))
 		is_good = false;
 	else
 	{
@@ -552,6 +604,19 @@ begin_work(Portal *portal, ConsoleError *error)
 	end_query(portal);
 	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
+}
+
+/* False with the error set, if the session or its transaction is read-only. */
+static bool
+can_change(const Portal *portal, ConsoleError *error)
+{
+	const ConsoleSession *session = portal->prepared->session;
+
+	if (session->forbids_changes || settings_is_read_only(session->settings))
+		return console_fail(error, "25006",
+							"cannot execute %s in a read-only transaction",
+							portal->prepared->statement->tag);
+	return true;
 }
 
 /* Does the session have a token that LOGOUT can end in this data format? */
@@ -880,6 +945,7 @@ refuse_more_rows(Portal *portal, ConsoleError *error)
 {
 	end_query(portal);
 	portal->state = PORTAL_DONE;
+	limitlog_report(LIMIT_CONSOLE_ROWS);
 	(void) console_fail(error, "54000",
 						"the query has more than %" PRId64 " rows",
 						guc_console_max_rows);
@@ -942,6 +1008,57 @@ suspend(Portal *portal)
 
 /* ---- changes ---- */
 
+/* Run RESTORE or UNDO REVISION for one time slice, and pass on its rows. */
+static ExecuteResult
+run_undo(Portal *portal, uint32_t max_rows, const RowSink *rows,
+		 ConsoleError *error)
+{
+	ConsoleSession *session = portal->prepared->session;
+	const int64_t end_us = clock_monotonic_us() + UNDO_SLICE_US;
+	UndoStep step;
+
+	do
+	{
+		if (portal->held != NULL)
+		{
+			if (max_rows != 0 && portal->nout == max_rows)
+				return suspend(portal);
+			if (portal->nrows >= (uint64_t) guc_console_max_rows)
+				return refuse_more_rows(portal, error);
+			if (!put_row(portal, portal->held, portal->prepared->ncolumns,
+						 rows))
+				return EXECUTE_FULL;
+		}
+		session->is_calling = true;
+		step = undo_step(portal->undo, rows, error);
+		session->is_calling = false;
+		portal->held = step == UNDO_ROW ? undo_row(portal->undo) : NULL;
+	} while ((step == UNDO_CONTINUE || step == UNDO_ROW) &&
+			 clock_monotonic_us() < end_us);
+	if (step == UNDO_DONE && portal->prepared->statement->is_explained)
+		snprintf(portal->message, sizeof(portal->message), "%s",
+				 undo_notice(portal->undo));
+	if (step == UNDO_DONE)
+		return finish(portal);
+	if (step != UNDO_FAILED)
+		return step == UNDO_PENDING ? EXECUTE_PENDING : EXECUTE_PAUSED;
+	portal->state = PORTAL_DONE;
+	return EXECUTE_FAILED;
+}
+
+/* UndoCaller.resume */
+static void
+resume_undo(void *arg, bool may_have_written)
+{
+	Portal *portal = arg;
+	ConsoleSession *session = portal->prepared->session;
+
+	session->nchanges += may_have_written;
+	if (may_have_written && session->transaction == 'T')
+		strcpy(portal->message, NOTICE_NO_ROLLBACK);
+	execute_resume(session);
+}
+
 /* Send the requests of the plan, one after the other. */
 static ExecuteResult
 change(Portal *portal, ConsoleError *error)
@@ -973,8 +1090,7 @@ change(Portal *portal, ConsoleError *error)
 						 portal->plan.notice);
 			if (portal->prepared->session->transaction == 'T' &&
 				portal->message[0] == '\0')
-				strcpy(portal->message,
-					   "the change is made at once; ROLLBACK does not undo it");
+				strcpy(portal->message, NOTICE_NO_ROLLBACK);
 			return finish(portal);
 		}
 		send_step(portal);
@@ -1084,7 +1200,8 @@ static void
 on_compared(void *arg, const SubRequestResult *result)
 {
 	Portal *portal = arg;
-	const int64_t revision = portal->prepared->statement->number;
+	const Statement *s = portal->prepared->statement;
+	const int64_t revision = s->number;
 	Etcdserverpb__TxnResponse *response = etcdserverpb__txn_response__unpack(
 		NULL, result->response.len, result->response.data);
 
@@ -1092,7 +1209,11 @@ on_compared(void *arg, const SubRequestResult *result)
 	if (result->error == ERR_NONE && (response == NULL || !response->succeeded))
 	{
 		portal->sqlstate = "40001";
-		if (revision == 0)
+		if (s->keys.kind != KEYRANGE_POINT)
+			snprintf(portal->message, sizeof(portal->message),
+					 "a key in the range was written after revision %" PRId64,
+					 revision);
+		else if (revision == 0)
 			strcpy(portal->message, "the key exists already");
 		else
 			snprintf(portal->message, sizeof(portal->message),
@@ -1100,7 +1221,10 @@ on_compared(void *arg, const SubRequestResult *result)
 					 ": it was changed or deleted",
 					 revision);
 	}
-	portal->nrows = revision > 0;
+	if (s->kind == STATEMENT_DELETE && response != NULL &&
+		response->n_responses == 1)
+		portal->nrows =
+			(uint64_t) response->responses[0]->response_delete_range->deleted;
 	if (response != NULL)
 		etcdserverpb__txn_response__free_unpacked(response, NULL);
 	execute_resume(portal->prepared->session);

@@ -68,6 +68,15 @@ static const ConsoleColumn who_columns[] = {
 static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
 static const ConsoleColumn plan_columns[] = {{"kind", PG_TEXT},
 											 {"line", PG_TEXT}};
+static const ConsoleColumn undo_plan_columns[] = {
+	{"key", PG_TEXT},
+	{"action", PG_TEXT},
+	{"reason", PG_TEXT},
+	{"mod_revision", PG_INT8},
+	{"restored_revision", PG_INT8}};
+static const ConsoleColumn undo_columns[] = {
+	{"created", PG_INT8}, {"updated", PG_INT8},		 {"deleted", PG_INT8},
+	{"skipped", PG_INT8}, {"transactions", PG_INT8}, {"revision", PG_INT8}};
 
 static bool may_see_report(const StoreVersion *v, const Identity *reader,
 						   const Statement *s);
@@ -98,11 +107,17 @@ static ErrCode decide(const Reporter *r, const Identity *who, uint32_t access,
 
 /*
  * Returns the number of columns, or 0 if this kind of statement is not a
- * report.
+ * report.  The rows of RESTORE and UNDO REVISION come from undo.c.
  */
 uint32_t
 reports_columns(const Statement *statement, const ConsoleColumn **columns)
 {
+	if (sql_restores_keys(statement))
+	{
+		*columns = statement->is_explained ? undo_plan_columns : undo_columns;
+		return statement->is_explained ? lengthof(undo_plan_columns) :
+										 lengthof(undo_columns);
+	}
 	if (statement->is_explained && statement->kind == STATEMENT_APPLY)
 	{
 		*columns = plan_columns;

@@ -39,6 +39,7 @@ static const Setting known[] = {
 	{"integer_datetimes", "on"},
 	{"intervalstyle", "postgres"},
 	{"is_superuser", "off"},
+	{"key_output", "hex"},
 	{"lock_timeout", "0"},
 	{"password_encryption", "argon2id: say ALTER USER u PASSWORD '...'"},
 	{"search_path", "\"$user\", public"},
@@ -172,15 +173,15 @@ settings_key_query(MemContext *mcx, const KeyRange *keys)
 	Buf text;
 
 	buf_init(&text, mcx);
-	buf_printf(&text, "SELECT key, value FROM keys WHERE key %s CAST(x'",
+	buf_printf(&text, "SELECT key, value FROM keys WHERE key %s '\\x",
 			   keys->kind == KEYRANGE_POINT ? "=" : ">=");
 	buf_put_hex(&text, keys->begin);
-	buf_printf(&text, "' AS TEXT)");
+	buf_put_u8(&text, '\'');
 	if (keys->kind == KEYRANGE_SPAN)
 	{
-		buf_printf(&text, " AND key < CAST(x'");
+		buf_printf(&text, " AND key < '\\x");
 		buf_put_hex(&text, keys->end);
-		buf_printf(&text, "' AS TEXT)");
+		buf_put_u8(&text, '\'');
 	}
 	buf_put_u8(&text, 0);
 	return (const char *) text.data;

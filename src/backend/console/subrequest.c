@@ -34,6 +34,7 @@ struct SubRequest
 	const LogOp *op;		/* of subrequest_propose() */
 	const Bytes *password;	/* the same */
 	const KeyRange *keys;	/* of subrequest_reader() and subrequest_scan() */
+	AccessList access;		/* of subrequest_authorize() */
 	Buf audit_members;		/* of subrequest_set_statement() */
 };
 
@@ -46,6 +47,7 @@ static Request *make_request(SubRequest *subreq, const RpcInfo *rpc,
 static ReqResult wait_for_version(Request *req);
 static ReqResult note_reader(Request *req);
 static ReqResult note_scan(Request *req);
+static ReqResult check_access(Request *req);
 static ReqResult permit_anybody(Request *req);
 static ReqResult wait_for_batches(Request *req);
 static ReqResult wait_for_entries(Request *req);
@@ -180,6 +182,18 @@ subrequest_scan(SubRequest *subreq, const KeyRange *range,
 	subreq->keys = range;
 	request_begin(req);
 	request_settle(req, request_identify(req, note_scan));
+}
+
+void
+subrequest_authorize(SubRequest *subreq, const AccessList *access,
+					 SubRequestDoneFn done, void *arg)
+{
+	Request *req = make_request(subreq, &select_rpc, done, arg);
+
+	subreq->access =
+		(AccessList) {.ops = access->ops, .n = access->n, .mcx = req->mcx};
+	request_begin(req);
+	request_settle(req, request_identify(req, check_access));
 }
 
 void
@@ -338,6 +352,17 @@ note_scan(Request *req)
 	const AccessList access = {
 		.ops = &need, .n = 1, .scan = subreq->keys, .mcx = req->mcx};
 	ErrCode error = request_authorize(req, store_pin(), &access);
+
+	store_unpin();
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+/* The handler of subrequest_authorize(). */
+static ReqResult
+check_access(Request *req)
+{
+	const SubRequest *subreq = req->protocol.state;
+	ErrCode error = request_authorize(req, store_pin(), &subreq->access);
 
 	store_unpin();
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);

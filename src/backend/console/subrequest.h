@@ -13,6 +13,7 @@
 
 #include "authn/service.h"
 #include "authn/sessiontoken.h"
+#include "authz/authorize.h"
 #include "console/console.h"
 #include "raftworker/memberrequest.h"
 #include "request/request.h"
@@ -89,6 +90,12 @@ extern bool subrequest_is_still_admitted(const SubRequest *subreq);
  */
 extern void subrequest_scan(SubRequest *subreq, const KeyRange *range,
 							SubRequestDoneFn done, void *arg);
+/*
+ * Only check permissions, so that a denial is recorded.  What the list points
+ * to lives until `done` is called.
+ */
+extern void subrequest_authorize(SubRequest *subreq, const AccessList *access,
+								 SubRequestDoneFn done, void *arg);
 /* Only wait until this member is up to date, or cut off. */
 extern void subrequest_catch_up(SubRequest *subreq, SubRequestDoneFn done,
 								void *arg);

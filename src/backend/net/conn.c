@@ -415,6 +415,13 @@ conn_peer_name(const Conn *conn)
 	return conn->peer;
 }
 
+/* Name the client, which is not the socket's peer if it is behind a proxy. */
+void
+conn_set_peer_name(Conn *conn, const char *name)
+{
+	snprintf(conn->peer, sizeof(conn->peer), "%s", name);
+}
+
 /*
  * Create the TLS session, which reads and writes through our own BIO.
  */

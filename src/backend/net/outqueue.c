@@ -21,6 +21,9 @@
 /* size of a block that outqueue_write() fills piece by piece */
 #define BLOCK_BYTES (16 * 1024)
 
+/* the limit on unsent bytes while the server is short of memory */
+#define SHORTAGE_BYTES (256 * 1024)
+
 struct OutBlock
 {
 	TAILQ_ENTRY(OutBlock) next;
@@ -34,6 +37,7 @@ struct OutBlock
 /* see outbox_set_room() */
 static size_t room_bytes = OUTBOX_MAX_BYTES;
 
+static bool must_drain(const Outbox *box);
 static OutBlock *add_block(OutQueue *queue, size_t size, bool begins);
 static void put(OutQueue *queue, OutBlock *block, Bytes data);
 static void drop(OutQueue *queue, OutBlock *block);
@@ -157,8 +161,9 @@ outqueue_backlog(const OutQueue *queue)
 {
 	Outbox *box = queue->box;
 
-	if (likely(box->bytes < OUTBOX_MAX_BYTES) ||
-		(queue->bytes == 0 && box->bytes < 2 * OUTBOX_MAX_BYTES))
+	if ((likely(box->bytes < OUTBOX_MAX_BYTES) ||
+		 (queue->bytes == 0 && box->bytes < 2 * OUTBOX_MAX_BYTES)) &&
+		!must_drain(box))
 		return queue->bytes;
 	box->is_short = true;
 	return SIZE_MAX;
@@ -176,7 +181,7 @@ outbox_set_room(size_t bytes)
 bool
 outbox_has_room(Outbox *box)
 {
-	if (likely(box->bytes < room_bytes))
+	if (likely(box->bytes < room_bytes) && !must_drain(box))
 		return true;
 	box->is_short = true;
 	return false;
@@ -186,7 +191,8 @@ outbox_has_room(Outbox *box)
 bool
 outbox_has_relief(Outbox *box)
 {
-	if (likely(!box->is_short) || box->bytes >= room_bytes / 2)
+	if (likely(!box->is_short) || box->bytes >= room_bytes / 2 ||
+		must_drain(box))
 		return false;
 	box->is_short = false;
 	return true;
@@ -196,6 +202,13 @@ bool
 outbox_is_over(const Outbox *box)
 {
 	return box->bytes > 4 * OUTBOX_MAX_BYTES;
+}
+
+/* Must the client read what it has before the connection produces more? */
+static bool
+must_drain(const Outbox *box)
+{
+	return unlikely(box->bytes >= SHORTAGE_BYTES) && mmgr_is_short();
 }
 
 /* ---- blocks ---- */

@@ -17,11 +17,11 @@
 #include <unistd.h>
 
 /* lib and utils */
-#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "authn/hba/hba_check.h"
@@ -278,10 +278,13 @@ start(AuxProc *proc)
 	(void) pthread_getname_np(pthread_self(), own_name, sizeof(own_name));
 	snprintf(its_name, sizeof(its_name), "clav %s", proc->name);
 	(void) pthread_setname_np(pthread_self(), its_name);
-	pid = proc == &procs[AUX_AUTHENTICATOR] ? datakeys_fork() : pmchild_fork();
+	pid =
+		proc == &procs[AUX_AUTHENTICATOR] || proc == &procs[AUX_ADMIN_WORKER] ?
+			datakeys_fork() :
+			pmchild_fork();
 	/* the authenticator does this itself, after it has started its threads */
 	if (pid == 0 && proc != &procs[AUX_AUTHENTICATOR])
-		thread_lower_priority(guc_backend_nice);
+		priority_lower(0);
 	if (pid == 0)
 		proc->main(&(AuxiliaryStart) {
 			.slot = slot,

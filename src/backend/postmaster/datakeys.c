@@ -3,8 +3,8 @@
  *    The postmaster's part of encryption at rest.
  *
  *  provider --master key--> child --data keys--> key store --> raft worker
- *                             |                           \--> authenticator
- *                      claviger.keyring
+ *                             |                           +--> authenticator
+ *                      claviger.keyring                   \--> admin worker
  *
  * Backends inherit the postmaster's memory, so it holds only the descriptor of
  * the key store, which every other child closes.  A raft worker that is started
@@ -13,12 +13,14 @@
 #include "server.h"
 
 /* system */
+#include <fcntl.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/gucsystem.h"
 #include "utils/runchild.h"
 
 /* this layer and below */
@@ -26,16 +28,22 @@
 #include "postmaster/pmchild.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
+#include "raftworker/bootstrap/filecheck.h"
+#include "storage/encryption/keyprovider.h"
 #include "storage/encryption/keyring.h"
 
 static int store_fd = -1;
-static bool is_kept; /* by the child that is being forked */
+static int master_fd = -1; /* if encryption_key_file names a descriptor */
+static bool is_kept;	   /* by the child that is being forked */
 
+static void reopen_for_reading(int fd, const char *path);
+static bool check_in_child(const void *unused, char *error, size_t error_size);
 static bool rotate_in_child(const void *unused, char *error, size_t error_size);
 
 void
 datakeys_init(void)
 {
+	master_fd = keyprovider_inherited_fd(guc_encryption_key_file);
 	if (encrypt_is_configured() && (store_fd = keyring_store_create()) < 0)
 		elog_fatal("could not create the key store: %s", strerror(errno));
 }
@@ -58,13 +66,24 @@ datakeys_fork(void)
 	return pid;
 }
 
+/* No such child may read the master key, or change the key store. */
 void
 datakeys_enter_child(void)
 {
-	if (is_kept)
-		keyring_store_attach(store_fd);
-	else if (store_fd >= 0)
+	char path[32];
+
+	if (master_fd >= 0)
+		reopen_for_reading(master_fd, "/dev/null");
+	if (store_fd < 0)
+		return;
+	if (!is_kept)
+	{
 		close(store_fd);
+		return;
+	}
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", store_fd);
+	reopen_for_reading(store_fd, path);
+	keyring_store_attach(store_fd);
 }
 
 bool
@@ -91,6 +110,34 @@ datakeys_rotate(char *error, size_t error_size)
 	}
 	return errtext_fail(error, error_size, "could not rotate the keys: %s",
 						why);
+}
+
+/* For a reload, which must not depend on the provider of the master key. */
+bool
+datakeys_check_settings(char *error, size_t error_size)
+{
+	return store_fd < 0 || guc_system_text().len == 0 ||
+		   run_in_child(check_in_child, NULL, error, error_size);
+}
+
+/* Let a descriptor refer to this path instead.  FATAL on failure. */
+static void
+reopen_for_reading(int fd, const char *path)
+{
+	int opened = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (opened < 0 || dup3(opened, fd, fd == STDIN_FILENO ? 0 : O_CLOEXEC) < 0)
+		elog_fatal("could not reopen descriptor %d as \"%s\": %s", fd, path,
+				   strerror(errno));
+	close(opened);
+}
+
+/* The child has inherited the bytes that the postmaster has parsed. */
+static bool
+check_in_child(const void *unused, char *error, size_t error_size)
+{
+	keyring_store_attach(store_fd);
+	return filecheck_settings(error, error_size);
 }
 
 /* The older keys come from the key store, so their master key is not needed. */

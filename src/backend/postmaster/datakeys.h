@@ -29,4 +29,7 @@ extern bool datakeys_has_request(void);
  */
 extern bool datakeys_rotate(char *error, size_t error_size);
 
+/* Is the claviger.auto.conf that was just read authentic?  Else an error. */
+extern bool datakeys_check_settings(char *error, size_t error_size);
+
 #endif /* POSTMASTER_DATAKEYS_H */

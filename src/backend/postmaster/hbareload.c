@@ -56,6 +56,7 @@ static bool try_rules(const void *arg, Buf *results, char *error,
 static bool is_root_role(const HbaUser *user, Bytes role);
 static uint64_t try_module(ModuleTrial *trial, const char *location,
 						   char *error, size_t error_size);
+static bool check_option_paths(Bytes settings, char *error, size_t error_size);
 static void describe_module(const ModuleTrial *trial, uint32_t position,
 							Buf *inputs);
 static void list_module(const ModuleTrial *trial, int line, Buf *modules);
@@ -91,14 +92,16 @@ hbareload_take(char *error, size_t error_size)
 	return true;
 }
 
-/* No error, because another user may have the role root. */
+/* Locking root out is no error, because another user may have its role. */
 const char *
 hbareload_warning(void)
 {
 	const HbaUser root = {.name = BYTES_LITERAL(AUTH_ROOT_USER),
 						  .has_role = is_root_role};
 
-	if (hba_current() == NULL || hba_admits_from_anywhere(hba_current(), &root))
+	if (hba_current() == NULL)
+		return guc_unused_rules_warning();
+	if (hba_admits_from_anywhere(hba_current(), &root))
 		return NULL;
 	return HBA_FILE ": no rule lets the user root log in";
 }
@@ -283,12 +286,37 @@ try_module(ModuleTrial *trial, const char *location, char *error,
 		   size_t error_size)
 {
 	char why[1024];
-	uint64_t functions = module_try(trial, why, sizeof(why));
+	uint64_t functions = check_option_paths(trial->settings, why, sizeof(why)) ?
+							 module_try(trial, why, sizeof(why)) :
+							 0;
 
 	if (functions == 0)
 		snprintf(error, error_size, "%s: module %s: %s", location,
 				 trial->module, why);
 	return functions;
+}
+
+/*
+ * No option may lead into an encrypted data directory.  This is checked before
+ * the module runs, so every value that looks like an absolute path counts.
+ */
+static bool
+check_option_paths(Bytes settings, char *error, size_t error_size)
+{
+	Cursor options = cursor_make(settings);
+	char path[PATH_MAX];
+	Bytes name;
+	Bytes value;
+
+	while (module_setting_next(&options, &name, &value))
+	{
+		if (!bytes_has_prefix(value, "/"))
+			continue;
+		snprintf(path, sizeof(path), "%.*s", (int) value.len, value.data);
+		if (!guc_check_location("option", path, error, error_size))
+			return false;
+	}
+	return true;
 }
 
 /* Each input has the position, because the order of modules decides. */

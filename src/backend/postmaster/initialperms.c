@@ -28,7 +28,7 @@ initialperms_read(void)
 	const char *path = guc_initial_permissions_file;
 	ConsoleError error = {.position = 0};
 
-	if (path[0] == '\0' || strcmp(guc_initial_cluster_state, "new") != 0)
+	if (path[0] == '\0' || strcmp(guc_initial_cluster_state, "existing") == 0)
 		return;
 	if (etcddir_exists(guc_data_dir))
 		elog_fatal_hint(

@@ -6,24 +6,78 @@
  * (raftworker/memory.c).  The postmaster sizes the store and does the killing.
  * Only it knows the process of a slot for certain: a backend can write any
  * process id into its slot.
+ *
+ * Backends wait for each other's memory (storage/ipc/workmem.c).  The
+ * postmaster closes connections only when that cannot help: the store has grown
+ * into their memory, or no waiting backend has been served for a while.
  */
 #include "server.h"
 
 /* system */
+#include <signal.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/budget.h"
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "memlimit.h"
+#include "machine.h"
 #include "oom.h"
+#include "postmaster/admission/admission.h"
 #include "postmaster/pmchild.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
+
+#define POLL_MS 50
+/* with this much free memory, one check in a second is enough */
+#define PLENTY_BYTES ((int64_t) 1024 * 1024 * 1024)
+/* for which waiting backends may make no progress */
+#define PATIENCE_MS 2000
+/* for a backend that was told to end; it may have locks to give up */
+#define KILL_AFTER_MS 6000
+/* a claim weighs more than idle connections, because it should be short-lived
+ */
+#define CLAIM_WEIGHT 4
+/* a prime; users with the same remainder count as one */
+#define USER_BUCKETS 1021
+
+/* what a check has found among the backends */
+typedef struct Shortage
+{
+	int64_t free_bytes; /* once the closed connections are gone */
+	int waiter;			/* the slot that needs the least memory, or -1 */
+	bool has_progress;	/* a waiting backend was served recently */
+} Shortage;
+
+/* what decides the order in which connections are closed */
+typedef struct Rank
+{
+	Child *child;
+	size_t user_weight;
+	size_t claimed_mib;
+	bool has_streams;
+} Rank;
+
+static int64_t checked_ms;
+static int64_t relieved_ms; /* when connections were closed for a waiter */
+static bool has_plenty;
+
+static void kill_store_holders(void);
+static void check_backends(void);
+static Shortage find_shortage(void);
+static void close_connections(int64_t bytes, int waiter);
+static Child *choose_victim(int waiter);
+static bool may_close(const Child *child);
+static bool ranks_before(const Rank *a, const Rank *b);
+static uint64_t user_of(int slot);
+static size_t weight_of(int slot);
+static size_t needed_bytes(int slot);
 
 /*
  * A committed entry must be applied even beyond the limit.  So the store gets
@@ -33,7 +87,7 @@ bool
 oom_create_store(void)
 {
 	size_t wanted = (size_t) guc_effective_shared_memory();
-	size_t machine = (size_t) memlimit_bytes("");
+	size_t machine = (size_t) machine_memory_bytes("");
 	struct rlimit addresses;
 	bool may_reserve = machine > wanted &&
 					   getrlimit(RLIMIT_AS, &addresses) == 0 &&
@@ -42,12 +96,29 @@ oom_create_store(void)
 	store_use_huge_pages(guc_huge_pages);
 	if (!(may_reserve && store_create(machine)) && !store_create(wanted))
 		return false;
-	store_set_limit(size_min(wanted, machine));
+	store_set_limit(size_min(wanted, server_budget.pool_bytes));
 	return true;
 }
 
 void
 oom_evict(void)
+{
+	kill_store_holders();
+	if (clock_monotonic_ms() < checked_ms + POLL_MS)
+		return;
+	checked_ms = clock_monotonic_ms();
+	check_backends();
+}
+
+int64_t
+oom_next_ms(void)
+{
+	return has_plenty ? -1 : POLL_MS;
+}
+
+/* Kill the processes that the raft worker has named. */
+static void
+kill_store_holders(void)
 {
 	const Eviction *evictions = raftstatus_get()->evictions;
 
@@ -70,4 +141,199 @@ oom_evict(void)
 						 "back",
 						 (int) pid);
 	}
+}
+
+/*
+ * Close connections if the backends have too much memory or are stuck.  The few
+ * connections that admission always accepts may overdraw the pool a little.
+ */
+static void
+check_backends(void)
+{
+	const int64_t reserve = (int64_t) server_budget.request_bytes;
+	const Shortage shortage = find_shortage();
+
+	has_plenty = shortage.free_bytes > PLENTY_BYTES;
+	if (shortage.free_bytes < -reserve / 2)
+	{
+		close_connections(reserve - shortage.free_bytes, -1);
+		return;
+	}
+	if (shortage.waiter < 0 || shortage.has_progress ||
+		checked_ms < relieved_ms + PATIENCE_MS)
+		return;
+	relieved_ms = checked_ms;
+	if (!workmem_can_fit(needed_bytes(shortage.waiter)))
+		return;
+	close_connections((int64_t) workmem_wanted_bytes(shortage.waiter) +
+						  reserve / 4 * 5 - shortage.free_bytes,
+					  shortage.waiter);
+}
+
+/*
+ * Look at all backends, and kill those that have ignored the order to end.  No
+ * connection is closed for the sake of an unauthenticated client.
+ */
+static Shortage
+find_shortage(void)
+{
+	const int64_t long_ago_ms = checked_ms - PATIENCE_MS;
+	Shortage found = {.free_bytes = workmem_free_bytes(), .waiter = -1};
+
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+	{
+		const Child *child = pmchild_find_client(slot);
+		const WorkMemClaim *claim = &control_slot(slot)->work_mem;
+
+		if (child == NULL)
+			continue;
+		if (child->closed_ms != 0)
+		{
+			found.free_bytes += (int64_t) (BUDGET_CONNECTION_BYTES +
+										   workmem_claimed_bytes(slot));
+			if (checked_ms >= child->closed_ms + KILL_AFTER_MS)
+				(void) pmchild_kill_once(slot);
+			continue;
+		}
+		if (atomic_load(&store_status()->auth_enabled) &&
+			!admission_has_identity(slot))
+			continue;
+		found.has_progress |= atomic_load(&claim->served_ms) > long_ago_ms &&
+							  atomic_load(&claim->served_ms) <= checked_ms;
+		if (workmem_wanted_bytes(slot) > 0 &&
+			atomic_load(&claim->waiting_since_ms) <= long_ago_ms &&
+			(found.waiter < 0 ||
+			 needed_bytes(slot) < needed_bytes(found.waiter)))
+			found.waiter = slot;
+	}
+	return found;
+}
+
+/* Free this many bytes, as far as choose_victim() finds connections. */
+static void
+close_connections(int64_t bytes, int waiter)
+{
+	uint32_t n = 0;
+	Child *victim;
+
+	while (bytes > 0 && (victim = choose_victim(waiter)) != NULL)
+	{
+		bytes -= (int64_t) (BUDGET_CONNECTION_BYTES +
+							workmem_claimed_bytes(victim->slot));
+		victim->closed_ms = checked_ms;
+		pmchild_signal_process(victim->pid, SIGINT);
+		n++;
+	}
+	if (n == 0)
+		return;
+	counter_add(COUNTER_CONNECTIONS_EVICTED, n);
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"Unauthenticated clients are closed first, and then those of the "
+		"users who hold the most memory.",
+		"Delete keys and compact, or give the server more memory "
+		"(memory_limit).",
+		"closing %" PRIu32 " connections: the data leaves them only %zu "
+		"MiB of memory",
+		n, workmem_limit_bytes() / BUDGET_MIB);
+}
+
+/*
+ * The connection to close next, or NULL: an unauthenticated one, or else the
+ * largest one of the user who holds the most.  `waiter` is the slot that is to
+ * get the memory, or -1.
+ */
+static Child *
+choose_victim(int waiter)
+{
+	const size_t needed = waiter < 0 ? 0 : needed_bytes(waiter);
+	/* a request of unusual size displaces only users that hold even more */
+	const size_t least_claim =
+		needed > server_budget.request_bytes ? needed : 0;
+	const int nslots = (int) control_slots_used();
+	size_t by_user[USER_BUCKETS] = {0};
+	Rank best = {.child = NULL};
+
+	for (int slot = 0; slot < nslots; slot++)
+		if (may_close(pmchild_find_client(slot)))
+			by_user[user_of(slot) % USER_BUCKETS] += weight_of(slot);
+	for (int slot = 0; slot < nslots; slot++)
+	{
+		Rank rank = {.child = pmchild_find_client(slot)};
+
+		if (slot == waiter || !may_close(rank.child))
+			continue;
+		rank.has_streams = atomic_load(&control_slot(slot)->nstreams) > 0;
+		/* a small claim only shows that the connection is in use */
+		rank.claimed_mib = workmem_claimed_bytes(slot) / BUDGET_MIB;
+		/* a request of unusual size does not displace logins and probes */
+		if (!admission_has_identity(slot) &&
+			(least_claim == 0 ||
+			 checked_ms >= rank.child->started_ms + PATIENCE_MS))
+			rank.user_weight = SIZE_MAX;
+		else if (workmem_claimed_bytes(slot) < least_claim)
+			continue;
+		else if (user_of(slot) != 0)
+			rank.user_weight = by_user[user_of(slot) % USER_BUCKETS];
+		else
+			rank.user_weight = CLAIM_WEIGHT * rank.claimed_mib * BUDGET_MIB;
+		if (best.child == NULL || ranks_before(&rank, &best))
+			best = rank;
+	}
+	return best.child;
+}
+
+/*
+ * The metrics port, the console and the reserved slots are spared as long as
+ * they hold little.  child may be NULL.
+ */
+static bool
+may_close(const Child *child)
+{
+	if (child == NULL || child->closed_ms != 0)
+		return false;
+	return workmem_claimed_bytes(child->slot) >= BUDGET_MIB ||
+		   child->kind == CHILD_BACKEND;
+}
+
+/*
+ * Should connection a be closed before b?  A client of several members usually
+ * has its keepalives and watches on only one of its connections.  Among equals,
+ * the newer one is closed.
+ */
+static bool
+ranks_before(const Rank *a, const Rank *b)
+{
+	if (a->user_weight != b->user_weight)
+		return a->user_weight > b->user_weight;
+	if (a->claimed_mib != b->claimed_mib)
+		return a->claimed_mib > b->claimed_mib;
+	if (a->has_streams != b->has_streams)
+		return b->has_streams;
+	return a->child->started_ms > b->child->started_ms;
+}
+
+/* A hash of the connection's user; 0 for root, and without authentication. */
+static uint64_t
+user_of(int slot)
+{
+	return atomic_load(&control_slot(slot)->counted_user);
+}
+
+/* What a connection adds to the memory that its user holds. */
+static size_t
+weight_of(int slot)
+{
+	const size_t claimed_mib = workmem_claimed_bytes(slot) / BUDGET_MIB;
+
+	return user_of(slot) == 0 ? 0 :
+								BUDGET_CONNECTION_BYTES +
+									CLAIM_WEIGHT * claimed_mib * BUDGET_MIB;
+}
+
+/* The claim that a waiting backend would like to have. */
+static size_t
+needed_bytes(int slot)
+{
+	return workmem_claimed_bytes(slot) + workmem_wanted_bytes(slot);
 }

@@ -10,19 +10,22 @@
 
 /* this layer and below */
 #include "postmaster/pidfile.h"
+#include "raftworker/bootstrap/datadir.h"
 
+static bool write_text(const char *path, int flags, const char *text);
 static bool read_field(FILE *file, char *field, int size);
 
-/* Replaces the file in one step, so that a reader never sees half of it. */
+/*
+ * Replaces the file in one step, so that a reader never sees half of it.  On a
+ * full disk the file is overwritten instead, which needs no new block.
+ */
 bool
 pidfile_write(const char *data_dir, const PidFile *pidfile)
 {
 	char path[PATH_MAX];
 	char temporary[PATH_MAX];
 	char text[4096];
-	int len;
-	int fd;
-	bool ok;
+	int error;
 
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
 			(int) sizeof(path) ||
@@ -32,23 +35,19 @@ pidfile_write(const char *data_dir, const PidFile *pidfile)
 		errno = ENAMETOOLONG;
 		return false;
 	}
-	len = snprintf(text, sizeof(text), "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n",
-				   (int) pidfile->pid, pidfile->started_ms, pidfile->state,
-				   pidfile->addresses, pidfile->reloaded_us,
-				   pidfile->reload_failed ? "failed" : "ok",
-				   pidfile->reload_text);
-	fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
-			  0600);
-	if (fd < 0)
-		return false;
-	ok = write(fd, text, (size_t) len) == len;
-	if (close(fd) != 0)
-		ok = false;
-	if (ok && rename(temporary, path) != 0)
-		ok = false;
-	if (!ok)
-		unlink(temporary);
-	return ok;
+	snprintf(text, sizeof(text), "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n",
+			 (int) pidfile->pid, pidfile->started_ms, pidfile->state,
+			 pidfile->addresses, pidfile->reloaded_us,
+			 pidfile->reload_failed ? "failed" : "ok", pidfile->reload_text);
+	if (write_text(temporary, O_CREAT | O_TRUNC, text) &&
+		rename(temporary, path) == 0)
+		return true;
+	error = errno;
+	(void) unlink(temporary);
+	if ((error == ENOSPC || error == EDQUOT) && write_text(path, 0, text))
+		return true;
+	errno = error;
+	return false;
 }
 
 bool
@@ -57,6 +56,7 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	char path[PATH_MAX];
 	char number[32];
 	char outcome[16];
+	int fd;
 	FILE *file;
 	bool is_valid;
 
@@ -64,9 +64,14 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
 		(int) sizeof(path))
 		return false;
-	file = fopen(path, "re");
-	if (file == NULL)
+	fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	if (fd < 0)
 		return false;
+	if ((file = fdopen(fd, "r")) == NULL)
+	{
+		close(fd);
+		return false;
+	}
 	is_valid = read_field(file, number, sizeof(number));
 	pidfile->pid = atoi(number);
 	is_valid = is_valid && read_field(file, number, sizeof(number));
@@ -93,6 +98,22 @@ pidfile_remove(const char *data_dir)
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) <
 		(int) sizeof(path))
 		unlink(path);
+}
+
+/* Make text the contents of a file.  False with errno set. */
+static bool
+write_text(const char *path, int flags, const char *text)
+{
+	const ssize_t len = (ssize_t) strlen(text);
+	int fd = open(path, flags | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0600);
+	bool ok;
+
+	if (fd < 0)
+		return false;
+	/* a short write sets no errno */
+	errno = ENOSPC;
+	ok = write(fd, text, (size_t) len) == len && ftruncate(fd, len) == 0;
+	return close(fd) == 0 && ok;
 }
 
 /*

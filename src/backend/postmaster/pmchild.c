@@ -9,17 +9,21 @@
 
 /* system */
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "postmaster/pmchild.h"
+
+#define BROKER_WAIT_MS 5000
 
 static Child *children; /* by slot */
 static uint32_t nentries;
@@ -31,6 +35,9 @@ static void (*close_in_child)(void);
 
 /* only the postmaster holds the write end; nobody writes */
 static int death_pipe[2] = {-1, -1};
+
+/* reaches its end of file when a child and its file broker have ended */
+static int broker_fd = -1;
 
 static bool is_client(const Child *child);
 
@@ -66,6 +73,8 @@ pmchild_fork(void)
 	(void) INJECTION_POINT("child-begins");
 	close_in_child();
 	close(death_pipe[1]);
+	if (broker_fd >= 0)
+		close(broker_fd);
 
 	/*
 	 * SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL stay blocked, and one of
@@ -78,6 +87,37 @@ pmchild_fork(void)
 	sigaddset(&at_once, SIGQUIT);
 	sigprocmask(SIG_UNBLOCK, &at_once, NULL);
 	return 0;
+}
+
+/* The broker is a grandchild, so a pipe takes the place of waitpid(). */
+pid_t
+pmchild_fork_with_broker(pid_t (*fork_fn)(void))
+{
+	int ends[2];
+	pid_t pid;
+
+	Assert(broker_fd < 0);
+	if (pipe2(ends, O_CLOEXEC) != 0)
+		return -1;
+	broker_fd = ends[0];
+	if ((pid = fork_fn()) != 0)
+		close(ends[1]);
+	return pid;
+}
+
+/*
+ * The kernel has already killed the broker.  But it may still be renaming a
+ * file, and it holds the lock on the data directory.
+ */
+void
+pmchild_await_broker(void)
+{
+	Assert(broker_fd >= 0);
+	if (poll(&(struct pollfd) {.fd = broker_fd}, 1, BROKER_WAIT_MS) == 0)
+		elog_warning(
+			"the file broker has not ended; a file system may be hanging");
+	close(broker_fd);
+	broker_fd = -1;
 }
 
 int
@@ -97,7 +137,10 @@ pmchild_add(ChildKind kind, pid_t pid, int slot)
 {
 	Assert(pid > 0 && slot >= 0 && (uint32_t) slot < nentries);
 	Assert(children[slot].kind == CHILD_NONE);
-	children[slot] = (Child) {.kind = kind, .pid = pid, .slot = slot};
+	children[slot] = (Child) {.kind = kind,
+							  .pid = pid,
+							  .slot = slot,
+							  .started_ms = clock_monotonic_ms()};
 	nused = (uint32_t) size_max(nused, (size_t) slot + 1);
 	counts[kind]++;
 }
@@ -126,6 +169,13 @@ uint32_t
 pmchild_count(ChildKind kind)
 {
 	return counts[kind];
+}
+
+Child *
+pmchild_find_client(int slot)
+{
+	Assert(slot >= 0 && (uint32_t) slot < nentries);
+	return is_client(&children[slot]) ? &children[slot] : NULL;
 }
 
 ChildKind

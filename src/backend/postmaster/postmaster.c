@@ -48,6 +48,7 @@
 
 /* system */
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
@@ -62,10 +63,13 @@
 /* lib and utils */
 #include "lib/proctitle.h"
 #include "lib/waitset.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
+#include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/priority.h"
 #include "utils/runchild.h"
 
 /* this layer and below */
@@ -76,7 +80,7 @@
 #include "datakeys.h"
 #include "hbareload.h"
 #include "initialperms.h"
-#include "memlimit.h"
+#include "machine.h"
 #include "oom.h"
 #include "policyinputs.h"
 #include "postmaster/admission/admission.h"
@@ -89,6 +93,8 @@
 #include "postmaster/tlsreload.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
+#include "raftworker/bootstrap/snapshot_install.h"
+#include "raftworker/sandbox.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker.h"
 #include "sdnotify.h"
@@ -141,7 +147,6 @@ static bool is_stop_wanted; /* came in PM_CRASHED */
 static Listener listeners[MAX_LISTENERS];
 static int nlisteners;
 static int nclients; /* the first listeners, which are for clients */
-static uint32_t max_connections; /* in force; the setting may be 0 */
 static int waitset = -1;
 static int signal_fd = -1;
 static sigset_t handled_signals;
@@ -153,11 +158,14 @@ static int64_t grace_until_ms;		/* in PM_CRASHED, for backends; 0: over */
 static int64_t starting_since_ms;	/* in PM_STARTING */
 static int64_t leaderless_since_ms; /* likewise */
 static PidFile pidfile;
+/* shared with the child of initialise_in_child(), while that runs */
+static RaftStatus *initial_status;
 
 static void prepare_data_dir(void);
 static void initialise_in_child(void);
 static void initialise(void) NORETURN;
 static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
+static void note_initial_waiting(int64_t since_ms);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
@@ -227,17 +235,17 @@ PostmasterMain(void)
 	sigaddset(&handled_signals, CONTROL_CANCEL_SIGNAL);
 	sigprocmask(SIG_BLOCK, &handled_signals, NULL);
 
+	(void) priority_init("");
 	startwarn_limit_core_files();
 	warm_openssl();
 	warm_libc();
+	machine_set_budget("");
 	prepare_data_dir();
 	if (datadir_has(guc_data_dir, UNUSED_FILE) &&
 		(errno = datadir_remove(guc_data_dir, UNUSED_FILE)) != 0)
 		elog_fatal("could not remove \"%s/" UNUSED_FILE "\": %s", guc_data_dir,
 				   strerror(errno));
 	startwarn_check_user();
-	memlimit_check_quota();
-	max_connections = memlimit_max_connections("");
 	open_listeners();
 	if (any_listener_needs_tls() &&
 		(!selfcert_prepare(listeners, nlisteners, error, sizeof(error)) ||
@@ -264,7 +272,8 @@ PostmasterMain(void)
 	signal_fd = waitset_watch_signals(waitset, &handled_signals);
 
 	pmchild_init(count_slots(), close_in_child);
-	admission_init(listeners, nlisteners, max_connections, recheck_clients);
+	admission_init(listeners, nlisteners, server_budget.max_connections,
+				   recheck_clients);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
 	/* as in etcd, the setting means nothing for an empty directory */
@@ -364,6 +373,8 @@ prepare_data_dir(void)
 	had_data = datadir_is_initialised(guc_data_dir);
 	if (had_data)
 		import_check_etcd_files(guc_data_dir);
+	else if (bootstrap_is_auto() && bootstrap_names_other_members())
+		startcheck_before_waiting();
 	datakeys_init();
 	if (had_data && !encrypt_is_configured())
 		encrypt_check_data_dir(guc_data_dir);
@@ -389,10 +400,14 @@ initialise_in_child(void)
 	sigaddset(&signals, SIGQUIT);
 	if (is_import)
 		publish_state("importing");
-	else if (!had_data && strcmp(guc_initial_cluster_state, "existing") == 0)
+	else if (!had_data && strcmp(guc_initial_cluster_state, "new") != 0)
 		publish_state("joining");
+	initial_status = mmap(NULL, sizeof(*initial_status), PROT_READ | PROT_WRITE,
+						  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (initial_status == MAP_FAILED)
+		elog_fatal("could not map shared memory: %s", strerror(errno));
 	sigprocmask(SIG_BLOCK, &signals, NULL);
-	pid = fork();
+	pid = pmchild_fork_with_broker(fork);
 	if (pid < 0)
 		elog_fatal("could not fork: %s", strerror(errno));
 	if (pid == 0)
@@ -411,6 +426,7 @@ initialise_in_child(void)
 						"data directory \"%s\" could not be initialised",
 						guc_data_dir);
 	}
+	munmap(initial_status, sizeof(*initial_status));
 	if (!had_data)
 		elog_info("data directory \"%s\" initialised", guc_data_dir);
 }
@@ -420,17 +436,28 @@ static void
 initialise(void)
 {
 	char error[PATH_MAX + 256];
+	char tables_dir[PATH_MAX];
+	TableCheck tables = {0};
 
 	elog_set_process_name("initialise");
 	proctitle_set("initialise");
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+	snapshot_install_find_tables(guc_data_dir, tables_dir);
+	if (had_data)
+		tables = tablecheck_begin(tables_dir, datakeys_enter_child);
 	if (!encrypt_load_keys(error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (had_data)
-		encrypt_open_data_dir(guc_data_dir);
+	{
+		worker_sandbox_enter(SANDBOX_REWRITE, guc_data_dir, NULL);
+		encrypt_open_data_dir(guc_data_dir, &tables);
+	}
 	else
 	{
+		encrypt_check_empty_dir(guc_data_dir);
 		initialperms_read();
+		raftstatus_substitute(initial_status);
+		worker_sandbox_enter(SANDBOX_INITIALISE, guc_data_dir, NULL);
 		bootstrap_initialise(guc_data_dir);
 	}
 	datakeys_publish();
@@ -444,6 +471,7 @@ static int
 wait_for_initialisation(pid_t pid, const sigset_t *signals)
 {
 	const struct timespec timeout = {.tv_nsec = READY_POLL_MAX_MS * 1000000};
+	const int64_t since_ms = clock_monotonic_ms();
 	bool is_stopped = false;
 	int status = -1;
 
@@ -451,17 +479,39 @@ wait_for_initialisation(pid_t pid, const sigset_t *signals)
 	{
 		int signo = sigtimedwait(signals, NULL, &timeout);
 
+		note_initial_waiting(since_ms);
 		if (signo < 0)
 			sdnotify_ping(clock_monotonic_ms());
 		else if (signo != SIGCHLD)
 			is_stopped = kill(pid, SIGKILL) == 0;
 	}
-	pidfile_remove(guc_data_dir);
+	pmchild_await_broker();
+	/* clav_ctl may have reported the start already, and must still find it */
+	if (status != 0 || is_stopped || is_only_initialising)
+		pidfile_remove(guc_data_dir);
 	if (!is_stopped || is_only_initialising)
 		return status;
 	elog_info("stop requested: the next start %s the data directory again",
 			  had_data ? "opens" : "fills");
 	exit(EXIT_SUCCESS);
+}
+
+/*
+ * Tell clav_ctl and systemd that the child waits for other members.  The child
+ * keeps the peer port open for exactly that time.
+ */
+static void
+note_initial_waiting(int64_t since_ms)
+{
+	bool is_waiting = initial_status->peers.has_peers &&
+					  clock_monotonic_ms() - since_ms >=
+						  WAITING_ELECTIONS * guc_election_timeout;
+
+	if (is_waiting == (strcmp(pidfile.state, "waiting") == 0))
+		return;
+	publish_state(is_waiting ? "waiting" : "joining");
+	if (is_waiting)
+		sdnotify_waiting();
 }
 
 static bool
@@ -592,7 +642,8 @@ static uint32_t
 count_slots(void)
 {
 	return AUXILIARY_SLOTS +
-		   admission_count_slots(listeners, nlisteners, max_connections);
+		   admission_count_slots(listeners, nlisteners,
+								 server_budget.max_connections);
 }
 
 /* A hint for errno.  Lowering a setting only helps if there is no memory. */
@@ -608,7 +659,7 @@ create_shared_memory(void)
 	ControlSizes sizes = {
 		.nslots = count_slots(),
 		.auxiliary_slots = AUXILIARY_SLOTS,
-		.max_connections = max_connections,
+		.max_connections = server_budget.max_connections,
 		.max_request_bytes = (uint32_t) guc_max_request_bytes,
 	};
 
@@ -648,7 +699,7 @@ start_raft_worker(void)
 	starting_since_ms = leaderless_since_ms = clock_monotonic_ms();
 	stall_watch = (Watchdog) {0};
 	publish_state("starting");
-	pid = datakeys_fork();
+	pid = pmchild_fork_with_broker(datakeys_fork);
 	if (pid < 0)
 		elog_fatal("could not fork the raft worker: %s", strerror(errno));
 	if (pid == 0)
@@ -722,7 +773,8 @@ state_timeout_ms(void)
 	if (state == PM_RUNNING)
 		return (int) clock_earlier(
 			clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
-			clock_earlier(tlsreload_next_ms(), STALL_CHECK_MS));
+			clock_earlier(tlsreload_next_ms(),
+						  clock_earlier(oom_next_ms(), STALL_CHECK_MS)));
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
@@ -983,6 +1035,7 @@ on_child_exits(void)
 static void
 on_worker_exit(int status)
 {
+	pmchild_await_broker();
 	if (WIFEXITED(status) && WEXITSTATUS(status) == RAFT_EXIT_START_OVER)
 	{
 		begin_start_over();
@@ -996,6 +1049,8 @@ on_worker_exit(int status)
 	}
 	if (WIFSIGNALED(status))
 		elog_error("raft worker was ended by signal %d", WTERMSIG(status));
+	else if (WEXITSTATUS(status) == BROKER_LOST_STATUS)
+		elog_error("raft worker ended because its file broker has died");
 	else
 		elog_error("raft worker ended with status %d", WEXITSTATUS(status));
 	if (!worker_was_ready || state == PM_STOPPING_WORKER ||
@@ -1260,7 +1315,8 @@ take_files(char *error, size_t error_size)
 	if (atomic_load(&raftstatus_get()->peers.has_peers) &&
 		!run_in_child(check_peer_files, NULL, error, error_size))
 		return false;
-	return clientaddr_check_setting(error, error_size) &&
+	return datakeys_check_settings(error, error_size) &&
+		   clientaddr_check_setting(error, error_size) &&
 		   policyinputs_check_setting(error, error_size) &&
 		   tokencheck_setting(error, error_size) &&
 		   hbareload_check(error, error_size) &&

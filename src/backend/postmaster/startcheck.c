@@ -15,8 +15,10 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/runchild.h"
 
 /* this layer and below */
 #include "authn/module/manager.h"
@@ -24,7 +26,7 @@
 #include "certcheck.h"
 #include "hbareload.h"
 #include "initialperms.h"
-#include "memlimit.h"
+#include "machine.h"
 #include "net/listen.h"
 #include "net/tls/expiry.h"
 #include "policyinputs.h"
@@ -36,6 +38,7 @@
 #include "raftworker/worker.h"
 #include "tokencheck.h"
 
+static bool check_client_files(const void *arg, char *error, size_t error_size);
 static bool check_addresses(void);
 static bool check_certificates(void);
 static bool check_peers(const char *listed_urls);
@@ -66,8 +69,7 @@ startcheck_run(void)
 	has_log_files = check_log_files();
 	has_tokens = check_tokens();
 	check_archive();
-	memlimit_check_quota();
-	(void) memlimit_max_connections("");
+	machine_set_budget("");
 	/* the next two may end the process */
 	has_data_dir = check_data_dir();
 	has_certificates &= check_peers(has_data_dir && is_empty(guc_data_dir) ?
@@ -88,6 +90,28 @@ startcheck_run(void)
 	printf("claviger: these settings are good; data directory \"%s\"\n",
 		   guc_data_dir);
 	return 0;
+}
+
+/*
+ * clav_ctl reports success for an empty member that waits for others, but the
+ * server loads these files only after the wait.  A child checks them, so that
+ * the postmaster holds no private key.
+ */
+void
+startcheck_before_waiting(void)
+{
+	char error[1024];
+
+	if (!run_in_child(check_client_files, NULL, error, sizeof(error)))
+		elog_fatal("%s", error);
+}
+
+/* A ChildFn: check the files that the server needs to admit clients. */
+static bool
+check_client_files(const void *arg, char *error, size_t error_size)
+{
+	return (check_certificates() && check_tokens() && check_rules()) ||
+		   errtext_fail(error, error_size, "the configuration is invalid");
 }
 
 /*
@@ -249,6 +273,8 @@ check_keys(void)
 	}
 	if (datadir_is_initialised(guc_data_dir))
 		encrypt_check_data_dir(guc_data_dir);
+	else
+		encrypt_check_empty_dir(guc_data_dir);
 	return true;
 }
 

@@ -93,7 +93,7 @@ warn_if_permissive(void)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
 			"Say AUTH ENABLE in the console when EXPLAIN AUTH ENABLE finds nothing.",
-			"authentication is permissive: nothing is protected, and requests without permission are carried out");
+			"authentication is permissive: keys are not protected, and requests without permission are carried out");
 	}
 }
 

@@ -364,6 +364,20 @@ guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms)
 }
 
 /*
+ * G15: does this follower need a new random election timeout after a step?
+ *
+ * The library draws one only when the role changes.  A follower that loses the
+ * race for an election therefore keeps its timeout, which was the longer one.
+ * After a few elections only long timeouts remain, and failovers are slower.
+ */
+bool
+guard15_needs_timeout(const RaftEngine *engine, uint64_t term_before)
+{
+	return guard_is_on(15) && engine->raft.state == RAFT_FOLLOWER &&
+		   raft_current_term(&engine->raft) != term_before;
+}
+
+/*
  * Not a guard: the simulator leaves read rounds out, to see that it notices
  * stale reads.
  */

@@ -184,6 +184,8 @@ extern uint64_t guard12_contacts_since(const RaftEngine *engine,
 									   uint64_t now_ms);
 extern bool guard13_may_take_over(const RaftEngine *engine, uint64_t id);
 extern bool guard14_leader_is_gone(const RaftEngine *engine, uint64_t now_ms);
+extern bool guard15_needs_timeout(const RaftEngine *engine,
+								  uint64_t term_before);
 extern bool guard0_needs_round(void);
 
 #endif /* RAFT_ENGINE_INTERNAL_H */

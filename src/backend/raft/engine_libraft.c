@@ -8,7 +8,7 @@
  *
  *  events, and who owns their memory                       this file
  *  messages from and to other members                      engine_receive.c
- *  what the library needs around it, G1 to G14             engine_guards.c
+ *  what the library needs around it, G1 to G15             engine_guards.c
  *  an early election after the leader's death              engine_failover.c
  *  who is a member                                         engine_configuration.c
  *  index and term of the log                               engine_log.c
@@ -553,6 +553,7 @@ step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event)
 {
 	struct raft_update u;
 	uint32_t nmessages = engine->nmessages;
+	uint64_t term = raft_current_term(&engine->raft);
 	int rc;
 
 	memset(&u, 0, sizeof(u));
@@ -560,6 +561,9 @@ step(RaftEngine *engine, uint64_t now_ms, struct raft_event *event)
 	rc = raft_step(&engine->raft, event, &u);
 	if (rc != 0)
 		engine_panic("event", rc);
+	/* setting the timeout again makes the library draw a new random one */
+	if (guard15_needs_timeout(engine, term))
+		raft_set_election_timeout(&engine->raft, engine->raft.election_timeout);
 	if ((u.flags & (RAFT_UPDATE_ENTRIES)) != 0)
 		take_entries(engine, &u);
 	if ((u.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)

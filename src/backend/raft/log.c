@@ -444,6 +444,25 @@ log_prepare_spare(RaftLog *log, bool is_bulk)
 	return 0;
 }
 
+/* If a spare cannot be removed, the next start finds it again. */
+uint64_t
+log_fit(RaftLog *log, uint64_t max_bytes)
+{
+	uint32_t first = log->nsegments - 1;
+	uint64_t bytes = log->segments[first].size;
+	char path[PATH_BYTES];
+
+	while (first > 0 && bytes + log->segments[first - 1].size <= max_bytes)
+		bytes += log->segments[--first].size;
+	while (log->nspares > 1 &&
+		   bytes + log->nspares * log->segment_bytes > max_bytes)
+	{
+		spare_path(log, log->spares[--log->nspares], path);
+		(void) unlink(path);
+	}
+	return first > 0 ? lowest_first_index(log, first) : 0;
+}
+
 bool
 log_is_encrypted(const char *dir)
 {

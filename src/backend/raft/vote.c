@@ -6,7 +6,7 @@
  *     0  u64  magic "CLVGVOTE"        24  u64  term
  *     8  u32  format version          32  u64  voted for (0: nobody)
  *    12  u32  0                       40  u32  CRC32C of bytes 0 to 39
- *    16  u64  sequence number
+ *    16  u64  sequence number         44       with encryption: tag of 0 to 43
  *
  * Sequence number n goes to slot n modulo 2, and the newest valid slot counts.
  * A write that a crash has torn hits the older slot, and the member has not
@@ -33,11 +33,13 @@
 
 /* this layer and below */
 #include "raft/log.h"
+#include "storage/encryption/keyring.h"
 
 #define VOTE_MAGIC UINT64_C(0x45544f5647564c43) /* "CLVGVOTE" */
 #define VOTE_FORMAT_VERSION 1
 #define SLOT_BYTES 512
 #define SLOT_CRC_OFFSET 40
+#define SLOT_TAG_OFFSET 44
 #define PATH_BYTES 4096
 
 typedef struct Vote
@@ -45,10 +47,12 @@ typedef struct Vote
 	uint64_t sequence;
 	uint64_t term;
 	uint64_t voted_for;
+	bool is_authentic; /* set by reading */
 } Vote;
 
 static void vote_path(const char *dir, char *path);
 static int read_newest(int fd, Vote *vote, uint32_t *nvalid);
+static int read_file(const char *dir, Vote *vote);
 static bool slot_decode(Bytes slot, uint64_t position, Vote *vote);
 static int slot_write(int fd, const Vote *vote);
 
@@ -68,8 +72,8 @@ vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 	if (fd < 0)
 		return errno;
 	/* write both slots, so that a bad one is always a sign of damage */
-	if ((rc = slot_write(fd, &(Vote) {1, term, voted_for})) == 0 &&
-		(rc = slot_write(fd, &(Vote) {2, term, voted_for})) == 0)
+	if ((rc = slot_write(fd, &(Vote) {1, term, voted_for, true})) == 0 &&
+		(rc = slot_write(fd, &(Vote) {2, term, voted_for, true})) == 0)
 		rc = log_io_system.fsync_dir(dir) == 0 ? 0 : errno;
 	close(fd);
 	return rc;
@@ -150,12 +154,37 @@ vote_store(const char *dir, uint64_t term, uint64_t voted_for)
 	rc = read_newest(fd, &vote, &nvalid);
 	if (rc == 0 && nvalid == 0)
 		rc = EIO;
+	/* a forged number could wrap around, and new votes would be lost */
+	if (rc == 0 && vote.sequence >= INT64_MAX)
+		rc = EOVERFLOW;
 	if (rc == 0)
 	{
-		vote = (Vote) {vote.sequence + 1, term, voted_for};
+		vote = (Vote) {vote.sequence + 1, term, voted_for, true};
 		rc = slot_write(fd, &vote);
 	}
 	close(fd);
+	return rc;
+}
+
+/* Returns 0 if the vote is authentic, EBADMSG if not, or another errno. */
+int
+vote_check_tag(const char *dir)
+{
+	Vote vote = {0};
+	int rc = read_file(dir, &vote);
+
+	return rc != 0 || vote.is_authentic ? rc : EBADMSG;
+}
+
+/* Write the vote to both slots again, with the current key.  0 or an errno. */
+int
+vote_renew_tag(const char *dir)
+{
+	Vote vote = {0};
+	int rc = read_file(dir, &vote);
+
+	for (int i = 0; rc == 0 && i < 2; i++)
+		rc = vote_store(dir, vote.term, vote.voted_for);
 	return rc;
 }
 
@@ -189,6 +218,23 @@ read_newest(int fd, Vote *vote, uint32_t *nvalid)
 	return 0;
 }
 
+/* The same for the vote file in a directory. */
+static int
+read_file(const char *dir, Vote *vote)
+{
+	char path[PATH_BYTES];
+	uint32_t nvalid;
+	int fd;
+	int rc;
+
+	vote_path(dir, path);
+	if ((fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
+		return errno;
+	rc = read_newest(fd, vote, &nvalid);
+	close(fd);
+	return rc;
+}
+
 /*
  * Decode one copy.  Returns false if the copy is damaged or belongs in the
  * other slot.
@@ -202,7 +248,10 @@ slot_decode(Bytes slot, uint64_t position, Vote *vote)
 	uint32_t zero;
 	uint32_t crc;
 
-	Assert(position < 2);
+	Assert(position < 2 && slot.len == SLOT_BYTES);
+	vote->is_authentic = keyring_check_tag(
+		bytes_make(slot.data, SLOT_TAG_OFFSET),
+		bytes_make(slot.data + SLOT_TAG_OFFSET, ENVELOPE_BYTES));
 	return cursor_get_u64(&cur, &magic) && cursor_get_u32(&cur, &version) &&
 		   cursor_get_u32(&cur, &zero) &&
 		   cursor_get_u64(&cur, &vote->sequence) &&
@@ -219,6 +268,7 @@ static int
 slot_write(int fd, const Vote *vote)
 {
 	int rc = INJECTION_POINT("vote-before-store");
+	Buf tag = {0};
 	Buf buf;
 
 	if (rc != 0)
@@ -231,6 +281,12 @@ slot_write(int fd, const Vote *vote)
 	buf_put_u64(&buf, vote->term);
 	buf_put_u64(&buf, vote->voted_for);
 	buf_put_u32(&buf, crc32_iscsi(buf.data, (int) buf.len, 0));
+	Assert(buf.len == SLOT_TAG_OFFSET);
+	if (keyring_current() != NULL)
+		envelope_encrypt(&keyring_current()->key, buf_bytes(&buf), BYTES_EMPTY,
+						 &tag);
+	buf_append(&buf, tag.data, tag.len);
+	buf_free(&tag);
 	memset(buf_reserve(&buf, SLOT_BYTES - buf.len), 0, SLOT_BYTES - buf.len);
 	buf.len = SLOT_BYTES;
 	if (pwrite(fd, buf.data, buf.len,

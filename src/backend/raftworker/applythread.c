@@ -32,6 +32,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "fairqueue.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/corrupt/corrupt_check.h"
@@ -94,7 +95,7 @@ static void apply_batch(RaftEntry *first);
 static void apply_one(RaftEntry *entry, ApplyResult *result);
 static void follow_format(void);
 static void respond(Applied *a);
-static void submit_changes(void);
+static void submit_changes(uint64_t work_bytes);
 static int64_t idle_round(uint32_t *quiet, bool is_idle);
 static bool may_remove(int64_t revision);
 static void trim_if_requested(void);
@@ -435,7 +436,8 @@ apply_batch(RaftEntry *first)
 		(void) INJECTION_POINT("apply-before-batch");
 		begun_us = clock_monotonic_us();
 		apply_batch_begin(apply_state);
-		while (first != NULL && n < BATCH_ENTRIES && !is_corrupt_check &&
+		while (first != NULL && n < BATCH_ENTRIES &&
+			   bytes < PERSIST_STEP_BYTES && !is_corrupt_check &&
 			   (n == 0 || clock_coarse_ms() < until_ms))
 		{
 			applied[n].entry = first;
@@ -477,7 +479,7 @@ apply_batch(RaftEntry *first)
 		if (atomic_load(&wants_wakeups) || atomic_load(&has_member_change))
 			consensus_wake();
 		/* may wait for the disk; all responses have been sent */
-		submit_changes();
+		submit_changes(bytes);
 		(void) INJECTION_POINT("apply-after-submit");
 		ring_collect_bodies();
 		memory_look();
@@ -521,6 +523,7 @@ follow_format(void)
 	(void) INJECTION_POINT("format-before-marker");
 	peer_set_format(
 		bootstrap_raise_format(guc_data_dir, store_draft()->format));
+	tables_set_format(store_draft()->format);
 	(void) INJECTION_POINT("format-after-marker");
 }
 
@@ -547,21 +550,27 @@ respond(Applied *a)
 					  .index = a->entry->log.index,
 					  .body = result->body,
 					  .body_len = result->body_len,
+					  .trace_len = result->trace_len,
 					  .nvaluerefs = result->nvaluerefs,
 				  });
 }
 
-/* Close the batch for the tables, with the index that was just published. */
+/*
+ * Close the batch for the tables, with the index that was just published.
+ * work_bytes is the size of its entries, or of the versions that it removes.
+ */
 static void
-submit_changes(void)
+submit_changes(uint64_t work_bytes)
 {
 	const StoreVersion *v = store_draft();
 
 	if (registry_due_ms() >= 0 && !persist_keeps_up())
 		registry_wake_all();
 	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
+	persist_add_work(work_bytes);
 	persist_submit(v->applied_index, v->applied_term, v->kv_revision,
 				   v->compacted_revision);
+	diskspace_note_store(v);
 	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	has_changes = false;
 }
@@ -570,14 +579,16 @@ submit_changes(void)
 static int64_t
 idle_round(uint32_t *quiet, bool is_idle)
 {
-	bool is_more = apply_idle_step(apply_state);
+	const uint64_t live_bytes = store_draft()->live_bytes;
+	bool is_more =
+		!persist_has_room_for_removals() || apply_idle_step(apply_state);
 	bool is_sweeping;
 	size_t waiting;
 
 	(void) INJECTION_POINT("apply-idle");
 	/* store removals together with the index at which they were made */
 	if (has_changes)
-		submit_changes();
+		submit_changes(live_bytes - store_draft()->live_bytes);
 	ring_collect_bodies();
 	registry_wake_due();
 	is_sweeping = registry_sweep();

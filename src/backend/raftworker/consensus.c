@@ -95,6 +95,24 @@ consensus_step(const NodeEvent *event)
 	return is_taken;
 }
 
+void
+consensus_propose(LogOp *op)
+{
+	RaftEntry *entry;
+	Buf encoded;
+
+	op->identity.kind = IDENTITY_INTERNAL;
+	buf_init(&encoded, NULL);
+	logop_encode(op, &encoded);
+	entry = raft_entry_create(buf_bytes(&encoded));
+	buf_free(&encoded);
+	consensus_step(&(NodeEvent) {
+		.kind = NODE_SUBMIT,
+		.submit.entries = &entry,
+		.submit.n = 1,
+	});
+}
+
 bool
 consensus_has_written(void)
 {

@@ -32,6 +32,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
@@ -110,6 +111,7 @@ consensus_run(void)
 		wait_for_events(has_more || consensus_has_written());
 		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		take_results();
+		diskalarm_work(submission_unapplied_load().bytes);
 		submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();

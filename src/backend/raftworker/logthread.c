@@ -27,6 +27,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -63,6 +64,7 @@ static bool is_stopping;
 
 /* atomic: written with role_lock */
 static _Atomic bool has_spare;
+static _Atomic uint64_t first_affordable;
 
 /* protected by role_lock, whose holder acts as the log thread; before `lock` */
 static pthread_mutex_t role_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -128,6 +130,12 @@ logthread_trim(uint64_t first_kept)
 	trim_to = first_kept;
 	pthread_cond_signal(&has_work);
 	pthread_mutex_unlock(&lock);
+}
+
+uint64_t
+logthread_first_affordable(void)
+{
+	return first_affordable;
 }
 
 void
@@ -232,6 +240,7 @@ do_work(bool is_idle)
 	if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
 		/* PANIC: see the head of this file */
 		elog_panic("could not recycle segments of the log: %s", strerror(rc));
+	first_affordable = log_fit(raft_log, diskspace_log_budget());
 	if (is_idle)
 		prepare_spare(false);
 	atomic_fetch_add(&raftstatus_get()->log_writes, 1);

@@ -29,6 +29,7 @@ memberreport_encode(const MemberReport *report, Buf *out)
 		buf_put_u8(out, (policy->local & 1U << part) != 0);
 		buf_put_u64(out, policy->digests[part]);
 	}
+	buf_put_u8(out, (uint8_t) report->encryption);
 }
 
 bool
@@ -37,6 +38,7 @@ memberreport_decode(Bytes frame, MemberReport *report)
 	Cursor cur = cursor_make(frame);
 	uint8_t is_new;
 	uint8_t nparts;
+	uint8_t encryption;
 	Bytes release;
 
 	memset(report, 0, sizeof(*report));
@@ -58,6 +60,8 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		if (!get_part(&cur, &report->policy))
 			return false;
 	}
+	if (cursor_get_u8(&cur, &encryption) && encryption <= MEMBER_ENCRYPTION_ON)
+		report->encryption = (MemberEncryption) encryption;
 	return true;
 }
 

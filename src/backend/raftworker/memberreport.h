@@ -2,11 +2,12 @@
  * memberreport.h
  *    What a member tells the others about its release and its access policy.
  *
- *  report := newest format u16, is new u8, release, number of parts u8, parts
+ *  report := newest format u16, is new u8, release, number of parts u8, parts,
+ *            encryption u8 (not in release 1.0)
  *  part   := name, is local u8, digest u64
  *
  * Texts have their lengths before them.  Unknown parts, and bytes behind the
- * last part, are ignored: a later release may have more to say.
+ * last field, are ignored: a later release may have more to say.
  */
 #ifndef RAFTWORKER_MEMBERREPORT_H
 #define RAFTWORKER_MEMBERREPORT_H
@@ -31,6 +32,7 @@ typedef struct MemberReport
 	bool is_new; /* the member has not served clients yet */
 	char release[STATUS_RELEASE_BYTES]; /* letters, digits and "+-._~?" */
 	PolicyDigest policy;
+	MemberEncryption encryption;
 } MemberReport;
 
 /* Append the body of a PEER_FRAME_STATUS. */

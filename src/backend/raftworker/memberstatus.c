@@ -71,6 +71,9 @@ memberstatus_init(void)
 		.newest_format = dataformat_newest(),
 		.is_new = datadir_has(guc_data_dir, NEW_MEMBER_FILE),
 		.release = CLAVIGER_VERSION,
+		.encryption = raftstatus_get()->encryption.data_key_id != 0 ?
+						  MEMBER_ENCRYPTION_ON :
+						  MEMBER_ENCRYPTION_OFF,
 	};
 	policydigest_start();
 }
@@ -203,6 +206,7 @@ show_member(MemberStatus *status)
 		atomic_store_explicit(&status->release[i], report->release[i],
 							  memory_order_relaxed);
 	atomic_store(&status->policy_difference, parts);
+	atomic_store(&status->encryption, report->encryption);
 	atomic_store(&status->newest_format, report->newest_format);
 }
 

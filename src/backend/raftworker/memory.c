@@ -12,6 +12,9 @@
  * 4. Deletes, and entries that are in the log already, may use the reserve.
  * 5. If the system has no more memory, apply waits for it.  Reads go on.
  *
+ * The backends have what the store leaves of the budget's pool
+ * (utils/budget.h).
+ *
  * All of this is local to the member, and changes the effect of no entry.  See
  * doc/design/memory.md.
  *
@@ -24,6 +27,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -33,6 +37,7 @@
 /* this layer and below */
 #include "raftworker/worker_internal.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixusage.h"
 #include "state/watch/registry.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -49,6 +54,12 @@
 #define SMALL_RESPONSE_BYTES 256
 /* nor is one dropped while all responses of its backend are within this size */
 #define OWN_RESPONSES_BYTES (64 * 1024)
+
+/* a deletion also lists its keys, and copies their nodes of the tree */
+#define DELETION_BYTES_PER_KEY \
+	(48 + KVVERSION_HEADER_BYTES - KVVERSION_QUOTA_BYTES)
+/* the store grows in steps of this size */
+#define KEEP_FREE_BYTES (2 * MB)
 
 /* between two looks at the processes, and two attempts to allocate */
 #define POLL_MS 50
@@ -95,6 +106,11 @@ static _Atomic bool is_stopping;
 
 static bool wait_for_memory(void);
 static bool is_told_to_stop(void);
+static void set_shares(void);
+static void trim_store(void);
+static void show_pool_bytes(void);
+static size_t page_bytes(void);
+static size_t deletion_bytes(void);
 static size_t data_bytes(void);
 static size_t data_limit_bytes(void);
 static bool is_full(void);
@@ -123,9 +139,23 @@ memory_take_settings(void)
 ErrCode
 memory_admit(const LogOp *op)
 {
-	return unlikely(atomic_load(&raftstatus_get()->store_is_full)) &&
-				   logop_cost(op) > 0 ?
-			   ERR_NO_SPACE :
+	const uint64_t own_bytes = logop_cost(op);
+	uint64_t stored_bytes;
+
+	if (own_bytes > 0 &&
+		unlikely(atomic_load(&raftstatus_get()->store_is_full)))
+		return ERR_NO_SPACE;
+	if (own_bytes == 0 || op->kind != LOGOP_TXN)
+		return ERR_NONE;
+
+	/*
+	 * With ignore_value, a short transaction can copy many long values.  Such
+	 * operations count as expensive, so only one is under way at a time.
+	 */
+	stored_bytes = prefixusage_claim(store_pin(), op);
+	store_unpin();
+	return stored_bytes > 2 * own_bytes + server_budget.entry_bytes ?
+			   ERR_OUT_OF_MEMORY :
 			   ERR_NONE;
 }
 
@@ -139,15 +169,9 @@ memory_stop_waiting(void)
 void
 memory_init(void)
 {
-	size_t eighth = store_limit_bytes() / 8;
-	size_t wanted = atomic_load(&old_max_bytes);
-
 	me = (Memory) {
-		.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES),
-		.responses_share = size_min(eighth, RESPONSES_MAX_BYTES),
 		.old_readers = xcalloc(control_sizes()->nslots, sizeof(OldReader)),
 	};
-	atomic_store(&raftstatus_get()->store_data_limit_bytes, data_limit_bytes());
 	store_set_waiter(wait_for_memory);
 	memory_look();
 }
@@ -169,9 +193,13 @@ memory_look(void)
 	size_t share;
 
 	show_full(is_full());
+	show_pool_bytes();
 	if (now_ms < me.looked_ms + POLL_MS)
 		return;
 	me.looked_ms = now_ms;
+	set_shares();
+	trim_store();
+	atomic_store(&raftstatus_get()->store_data_limit_bytes, data_limit_bytes());
 	atomic_store(&raftstatus_get()->store_response_bytes, responses);
 
 	/* whatever the setting says, old versions give way before writes do */
@@ -204,8 +232,7 @@ memory_check_response(uint32_t slot, ApplyResult *result)
 	if (own + result->body_len <= OWN_RESPONSES_BYTES ||
 		(own == 0 && ring_unread_bytes() <= 2 * me.responses_share))
 		return;
-	store_free(result->body, result->body_len);
-	*result = (ApplyResult) {.error = ERR_RESPONSE_DROPPED};
+	apply_drop_response(result);
 	if (may_warn())
 		elog_warning("dropping responses: backends have not taken %zu bytes",
 					 ring_unread_bytes());
@@ -237,7 +264,7 @@ memory_allows_removal(int64_t revision)
 bool
 memory_is_short(void)
 {
-	return data_bytes() >= store_limit_bytes() / 8 * 5 || is_full();
+	return data_bytes() >= data_limit_bytes() / 6 * 5 || is_full();
 }
 
 /*
@@ -277,6 +304,69 @@ is_told_to_stop(void)
 			sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
 }
 
+/* ---- the pool, which the store shares with the backends ---- */
+
+/* Old versions and responses each get an eighth of what the data leaves. */
+static void
+set_shares(void)
+{
+	const size_t data =
+		size_min(data_bytes() + deletion_bytes(), server_budget.store_bytes);
+	const size_t eighth =
+		size_min(store_limit_bytes(), server_budget.pool_bytes - data) / 8;
+	const size_t wanted = atomic_load(&old_max_bytes);
+
+	me.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES);
+	me.responses_share = size_min(eighth, RESPONSES_MAX_BYTES);
+}
+
+/* Free pages speed up later writes, so they stay while the pool can spare them.
+ */
+static void
+trim_store(void)
+{
+	const size_t spare =
+		size_less(server_budget.store_bytes, page_bytes() + deletion_bytes());
+	const size_t keep = page_bytes() + size_max(spare / 8, KEEP_FREE_BYTES);
+
+	if (store_bytes_backed() > keep)
+		(void) store_trim();
+	if (store_bytes_backed() > keep)
+		store_trim_gaps();
+}
+
+/* Publish how much of the pool the backends cannot have. */
+static void
+show_pool_bytes(void)
+{
+	const size_t bytes = store_bytes_backed() + align_up(deletion_bytes(), MB);
+
+	/* backends read this cache line for each request */
+	if (bytes != atomic_load(&raftstatus_get()->store_pool_bytes))
+		atomic_store(&raftstatus_get()->store_pool_bytes, bytes);
+}
+
+/* The pages that hold at least one piece. */
+static size_t
+page_bytes(void)
+{
+	return store_reserved_bytes() - store_bytes_free();
+}
+
+/*
+ * The memory that deleting all keys would take.  One entry can do that, and
+ * must be applied, so this memory is never used for anything else.  Each
+ * tombstone is also queued for the tables.
+ */
+static size_t
+deletion_bytes(void)
+{
+	const StoreVersion *draft = store_draft();
+
+	return 2 * draft->tombstones_due +
+		   cowtree_live(&draft->keys) * DELETION_BYTES_PER_KEY;
+}
+
 /* ---- writes ---- */
 
 /* The memory that only deletes and compactions can free. */
@@ -289,10 +379,13 @@ data_bytes(void)
 	return store_bytes_used() - others;
 }
 
+/* The limit is lower for many small keys, whose deletion needs more memory. */
 static size_t
 data_limit_bytes(void)
 {
-	return store_limit_bytes() / 4 * 3;
+	return size_min(
+		size_min(store_limit_bytes() / 4 * 3, server_budget.data_bytes),
+		size_less(server_budget.store_bytes, deletion_bytes()));
 }
 
 /*
@@ -304,12 +397,14 @@ static bool
 is_full(void)
 {
 	size_t limit = store_limit_bytes();
-	size_t page_bytes = store_reserved_bytes() - store_bytes_free();
 	size_t passing =
 		ring_unread_bytes() + size_min(store_bytes_retired(), OLD_MAX_BYTES);
 
 	return data_bytes() >= data_limit_bytes() ||
-		   page_bytes >= limit + passing || store_bytes_free() < limit / 16;
+		   page_bytes() >= limit + passing ||
+		   page_bytes() + deletion_bytes() >=
+			   server_budget.store_bytes + size_min(passing, me.old_share) ||
+		   store_bytes_free() < limit / 16;
 }
 
 static void
@@ -321,11 +416,12 @@ show_full(bool is_full_now)
 		return;
 	atomic_store(&status->store_is_full, is_full_now);
 	if (is_full_now)
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Delete keys and compact, or give "
-				   "the server more memory (shared_memory_size).",
-				   "refusing writes: the store uses %zu of %zu bytes of memory",
-				   store_bytes_used(), store_limit_bytes());
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Delete keys and compact, or give "
+			"the server more memory (memory_limit, shared_memory_size).",
+			"refusing writes: the store uses %zu bytes of memory, and reserves %zu for deleting its keys",
+			page_bytes(), deletion_bytes());
 	else
 		elog_info("accepting writes again: the store has memory");
 }

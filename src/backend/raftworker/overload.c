@@ -14,6 +14,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -22,7 +23,7 @@
 #include "raftworker/worker_internal.h"
 
 /* above all that submission.c takes from this member's own clients */
-#define OWN_BYTES ((uint64_t) 80 * 1024 * 1024)
+#define OWN_BYTES (server_budget.log_queue_bytes / 4 * 5)
 /* election timeouts for which the log may lack an entry that a majority has */
 #define LOG_TIMEOUTS 3
 

@@ -12,9 +12,11 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 
@@ -27,6 +29,8 @@
  * the log is kept for a connected member that lags so many checkpoints at most
  */
 #define KEPT_CHECKPOINTS 16
+/* election timeouts for which an absent voter counts more than disk space */
+#define ABSENCE_TIMEOUTS 300
 
 /* entries that a member is to get, and that its stream has not taken yet */
 typedef struct Backlog
@@ -45,6 +49,8 @@ static uint32_t next_reader; /* the backlogs take turns */
 
 static Buf encoded; /* the message that leaves */
 
+static bool awaits_voter(uint64_t old_index);
+static bool has_absent_voter(uint64_t old_index);
 static void add_to_backlog(const EngineMessage *m);
 static Backlog *find_backlog(uint64_t id);
 static bool has_room(const Backlog *backlog);
@@ -83,8 +89,9 @@ replicate_flush(void)
 
 /*
  * How many entries before this checkpoint must stay in the log?  A connected
- * member that lags is covered for KEPT_CHECKPOINTS.  Call once for each
- * checkpoint.
+ * member that lags is covered for KEPT_CHECKPOINTS, even beyond the log's
+ * share of the volume: it may have no room for a snapshot.
+ * Call once for each checkpoint.
  */
 uint32_t
 replicate_entries_to_keep(uint64_t index)
@@ -93,8 +100,11 @@ replicate_entries_to_keep(uint64_t index)
 	static uint32_t ncheckpoints;
 	const RaftEngine *engine = node_engine(consensus->node);
 	uint64_t *oldest = &checkpoints[ncheckpoints++ % KEPT_CHECKPOINTS];
+	const uint64_t first = size_min(logthread_first_affordable(), index);
 	uint64_t keep = (uint64_t) guc_snapshot_catchup_entries;
 
+	if (!awaits_voter(*oldest) && first > 0)
+		keep = size_min(keep, index - first + 1);
 	for (uint32_t i = 0; i < engine_nmembers(engine); i++)
 	{
 		uint64_t id = engine_member_id(engine, i);
@@ -106,6 +116,50 @@ replicate_entries_to_keep(uint64_t index)
 	}
 	*oldest = index;
 	return (uint32_t) size_min(keep, UINT32_MAX);
+}
+
+/*
+ * Should the log exceed its share of the volume for an absent voter, even if
+ * that leads to NOSPACE?  Not for long, because the voter may never return, and
+ * not if this member is using up its reserve.
+ */
+static bool
+awaits_voter(uint64_t old_index)
+{
+	static int64_t until_ms; /* 0: no voter is absent */
+	const DiskSpace space = diskspace_get(0);
+
+	if (!has_absent_voter(old_index))
+		until_ms = 0;
+	else if (until_ms == 0)
+		until_ms = clock_coarse_ms() + ABSENCE_TIMEOUTS * guc_election_timeout;
+	return clock_coarse_ms() < until_ms &&
+		   space.available_bytes > space.recovery_bytes;
+}
+
+/*
+ * Is a voter disconnected, or known not to have passed old_index?  Followers
+ * ask too, because one of them may lead when the voter returns.
+ */
+static bool
+has_absent_voter(uint64_t old_index)
+{
+	const RaftEngine *engine = node_engine(consensus->node);
+	EngineMember members[ENGINE_MAX_MEMBERS];
+	const uint32_t n = engine_members(engine, members, lengthof(members));
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		const uint64_t id = members[i].id;
+
+		if (id == consensus->own_id || members[i].role != MEMBER_VOTER)
+			continue;
+		if (peer_state(id) != PEER_CONNECTED ||
+			(consensus->role == ENGINE_LEADER &&
+			 engine_match_index(engine, id) <= old_index))
+			return true;
+	}
+	return false;
 }
 
 /*

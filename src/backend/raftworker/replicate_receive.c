@@ -11,6 +11,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -27,7 +28,7 @@
 #include "storage/ipc/raftstatus.h"
 
 /* a follower stops reading when so much waits for its log and apply */
-#define FOLLOWER_BYTES ((uint64_t) 64 * 1024 * 1024)
+#define FOLLOWER_BYTES (server_budget.log_queue_bytes)
 /* the turns of four voters, and the election (raft/engine_failover.c) */
 #define EARLY_ELECTION_HEARTBEATS 3
 

@@ -26,6 +26,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -56,6 +57,7 @@ usage_main(void *arg)
 	for (;;)
 	{
 		nanosleep(&(struct timespec) {.tv_sec = INTERVAL_SEC}, NULL);
+		diskspace_measure();
 		publish();
 	}
 	return NULL;

@@ -30,6 +30,7 @@
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"
+#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/snapwire.h"
@@ -408,6 +409,9 @@ take_record(Fetch *f, const SnapRecord *record)
 		(bytes_equal(record->key, AUTH_KEY_ENABLED) ||
 		 bytes_equal(record->key, AUTH_KEY_REVISION)))
 		f->nauth++;
+	if (record->table == SNAP_META)
+		bulk_set_format(f->tables,
+						(uint32_t) format_decode(record->key, record->value));
 	return disk_outcome(f, bulk_put(f->tables, snapshot_table_id(record->table),
 									record->key, record->value));
 }

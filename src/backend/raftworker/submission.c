@@ -5,7 +5,7 @@
  *
  * Memory: when too much is proposed and not yet applied, the rings are left
  * alone until apply has caught up; backends whose rings are full then stop
- * reading from their clients.
+ * reading from their clients.  The limit is lower on a volume with little room.
  *
  * Time: each operation is decoded and estimated (state/apply/cost.h) before
  * it leaves its ring.  It stays there, with all that its backend has submitted
@@ -23,6 +23,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -35,7 +36,9 @@
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "authz/authorize.h"
+#include "common/attribution.h"
 #include "common/logop.h"
+#include "diskspace.h"
 #include "fairqueue.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
@@ -53,10 +56,11 @@
 
 /* one NODE_SUBMIT takes so much at most */
 #define BATCH_ENTRIES 1024
-#define BATCH_BYTES ((uint64_t) 8 * 1024 * 1024)
+#define BATCH_BYTES (max_pending_bytes() / 8)
 /* proposed and not yet applied; above, the rings have to wait */
 #define MAX_PENDING_ENTRIES 10000
-#define MAX_PENDING_BYTES ((uint64_t) 64 * 1024 * 1024)
+/* for the time, and for the room that the encoder reserves for a number */
+#define ENTRY_SLACK_BYTES 32
 /* only the role root may fill the last 5 % of the quota */
 #define ROOT_QUOTA_PART 20
 #define QUOTA_WARNING_MS 60000
@@ -69,7 +73,7 @@
  */
 #define EXPENSIVE_STEPS (FAIRQUEUE_BUDGET_STEPS / 4)
 /* what other requests may have added since the refusal */
-#define QUOTA_SLACK_BYTES MAX_PENDING_BYTES
+#define QUOTA_SLACK_BYTES ((uint64_t) 64 * 1024 * 1024)
 /* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
 #define RENEWAL_CHECKED_KEYS 1000
 
@@ -111,6 +115,7 @@ static void forget_largest(void);
 static bool may_take_expensive(void);
 static bool log_is_busy(void);
 static bool may_take(void);
+static size_t max_pending_bytes(void);
 static bool take_one(const Submission *s, const RaftWaiter *who,
 					 RaftEntry **batch, uint32_t *n);
 static void defragment(const Submission *s, const RaftWaiter *who);
@@ -119,6 +124,7 @@ static ErrCode check_logop(const RaftWaiter *who);
 static bool may_submit(const RaftWaiter *who, const LogOp *op);
 static ErrCode check_sender(const RaftWaiter *who, const Identity *identity);
 static ErrCode check_format(void);
+static ErrCode check_administrative(void);
 static ErrCode check_own_password(void);
 static ErrCode check_user_quota(void);
 static bool quota_is_near(void);
@@ -127,7 +133,7 @@ static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 static ErrCode authorize_lease(const RaftWaiter *who, const Identity *identity,
 							   const StoreVersion *v, int64_t id);
 static ErrCode check_lease_permissions(const RaftWaiter *who);
-static ErrCode open_peer_port(const RaftWaiter *who);
+static ErrCode open_peer_port(void);
 static RaftEntry *make_entry(const Submission *s);
 static void renew_lease(const Submission *s, const RaftWaiter *who);
 static void propose(RaftEntry **batch, uint32_t n);
@@ -402,8 +408,8 @@ may_take(void)
 		load.entries -=
 			size_min(consensus->held.entries,
 					 consensus->last_index - consensus->commit_index);
-	is_full =
-		load.entries >= MAX_PENDING_ENTRIES || load.bytes >= MAX_PENDING_BYTES;
+	is_full = load.entries >= MAX_PENDING_ENTRIES ||
+			  load.bytes >= max_pending_bytes();
 	if (is_full && !me.is_throttled)
 	{
 		me.is_throttled = true;
@@ -414,9 +420,22 @@ may_take(void)
 	 * go on when half is free, so that the thread does not stop at each batch
 	 */
 	if (me.is_throttled && load.entries < MAX_PENDING_ENTRIES / 2 &&
-		load.bytes < MAX_PENDING_BYTES / 2)
+		load.bytes < max_pending_bytes() / 2)
 		me.is_throttled = false;
 	return !me.is_throttled;
+}
+
+/*
+ * The bytes of unapplied entries at which the rings have to wait.  A member
+ * that is short of disk space refuses large entries anyway, and must not let
+ * those of other members stop its keepalives and reads.
+ */
+static size_t
+max_pending_bytes(void)
+{
+	return diskalarm_is_short() ? server_budget.log_queue_bytes :
+								  size_min(server_budget.log_queue_bytes,
+										   diskspace_pending_budget());
 }
 
 /*
@@ -461,6 +480,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		submission_response(who, error);
 	}
 	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
+			 (error = diskalarm_admit(&me.op, s->payload.len)) != ERR_NONE ||
 			 (error = authfence_admit(&me.op)) != ERR_NONE ||
 			 (error = leases_admit(&me.op)) != ERR_NONE)
 		submission_response(who, error);
@@ -554,15 +574,17 @@ check_logop(const RaftWaiter *who)
 		return ERR_INTERNAL;
 	if ((error = check_format()) != ERR_NONE)
 		return error;
-	if (me.op.kind == LOGOP_MEMBER_ADD)
-		return open_peer_port(who);
 	if (leases_are_touched_by(me.op.kind))
 		return check_lease_permissions(who);
 	error = check_sender(who, &me.op.identity);
+	if (error == ERR_NONE)
+		error = check_administrative();
 	if (error == ERR_NONE && me.op.kind == LOGOP_TXN)
 		error = mvcc_check_proposal(&me.op.txn);
 	if (error != ERR_NONE)
 		return error;
+	if (me.op.kind == LOGOP_MEMBER_ADD)
+		return open_peer_port();
 	if (me.op.kind == LOGOP_USER_CHANGE_PASSWORD)
 		return check_own_password();
 	return check_user_quota();
@@ -582,6 +604,29 @@ check_format(void)
 		error = ERR_NEEDS_FORMAT;
 	else if (me.op.kind == LOGOP_FORMAT)
 		error = format_check_proposal(v, &me.op.format);
+	store_unpin();
+	return error;
+}
+
+/*
+ * Keep an administrative operation out of the log unless its user is permitted.
+ * Apply checks again, but is more lenient about alarms, because it must agree
+ * with release 1.0.
+ */
+static ErrCode
+check_administrative(void)
+{
+	AccessList needs;
+	ErrCode error;
+
+	required_init(&needs, me.scratch);
+	if (me.op.kind == LOGOP_QUOTA_REACHED)
+		required_add(&needs, NEED_ADMIN);
+	else if (logop_has(me.op.kind, OP_OPEN_IF_PERMISSIVE))
+		return ERR_NONE;
+	else
+		required_add_logop(&needs, &me.op);
+	error = authorize(store_pin(), &me.op.identity, &needs);
 	store_unpin();
 	return error;
 }
@@ -636,10 +681,9 @@ check_user_quota(void)
 		return ERR_NONE;
 	v = store_pin();
 	claim = prefixusage_claim(v, &me.op);
-	/* only a backend that was taken over raises the alarm for such a user */
-	is_refused = (me.op.kind == LOGOP_QUOTA_REACHED ||
-				  (claim > 0 && prefixusage_store_claimed(v) + claim >
-									quota - quota / ROOT_QUOTA_PART)) &&
+	is_refused = claim > 0 &&
+				 prefixusage_store_claimed(v) + claim >
+					 quota - quota / ROOT_QUOTA_PART &&
 				 auth_is_limited(v, identity, NULL);
 	store_unpin();
 	if (!is_refused)
@@ -649,7 +693,7 @@ check_user_quota(void)
 		next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
-			"Compact and delete keys, or raise quota_backend_bytes.",
+			"Delete keys and compact, or raise quota_backend_bytes.",
 			"the quota is nearly reached: refusing writes of user \"%.*s\"",
 			(int) identity->user.len, identity->user.data);
 	}
@@ -752,42 +796,36 @@ check_lease_permissions(const RaftWaiter *who)
 
 /*
  * A single member that cannot listen for others must not get a second one: it
- * would refuse its next start.  Only an administrator may have the port opened.
+ * would refuse its next start.
  */
 static ErrCode
-open_peer_port(const RaftWaiter *who)
+open_peer_port(void)
 {
-	AccessOp need = {.need = NEED_ADMIN};
 	char reason[1024];
-	ErrCode error = authorize_sender(who, &me.op.identity, store_pin(),
-									 &(AccessList) {.ops = &need, .n = 1});
 
-	store_unpin();
-	if (error != ERR_NONE || peer_start(true, reason, sizeof(reason)))
-		return error;
+	if (peer_start(true, reason, sizeof(reason)))
+		return ERR_NONE;
 	elog_error("no member can be added: %s", reason);
 	return ERR_NO_PEER_PORT;
 }
 
 /*
- * A checkpoint is encoded again, because leases_admit() may have cut it, and so
- * is a change of users or roles, which has lost its base_us.  Before format 6
- * the description of the credential is removed, which release 1.0 cannot
- * decode.
+ * Encode the operation as the checks have left it, with this member's time in
+ * place of any that the sender has claimed.  Release 1.0 can decode neither a
+ * time nor the description of a credential.
  */
 static RaftEntry *
 make_entry(const Submission *s)
 {
-	const bool is_old_format = store_pin()->format < CREDENTIAL_INFO_FORMAT;
+	const uint32_t format = store_pin()->format;
 	Buf encoded;
 
 	store_unpin();
-	if (is_old_format && me.op.identity.credential.is_known)
+	if (format < CREDENTIAL_INFO_FORMAT)
 		me.op.identity.credential = (CredentialInfo) {.is_known = false};
-	else if (me.op.kind != LOGOP_LEASE_CHECKPOINT &&
-			 !logop_changes_auth(me.op.kind))
-		return raft_entry_create(s->payload);
+	me.op.time_ms = format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
 	buf_init(&encoded, me.scratch);
+	(void) buf_reserve(&encoded, s->payload.len + ENTRY_SLACK_BYTES);
 	logop_encode(&me.op, &encoded);
 	return raft_entry_create(buf_bytes(&encoded));
 }

@@ -22,18 +22,22 @@
 
 /* lib and utils */
 #include "lib/proctitle.h"
-#include "lib/thread.h"
+#include "utils/budget.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "common/logop.h"
+#include "diskspace.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/encrypt.h"
+#include "raftworker/bootstrap/filecheck.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/corrupt/corrupt_status.h"
+#include "raftworker/sandbox.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker.h"
 #include "raftworker/worker_internal.h"
@@ -62,10 +66,13 @@ static char tables_dir[PATH_MAX];
 static char log_dir[PATH_MAX];
 
 static void set_signals(void);
+static void limit_free_heap(void);
 static void exit_at_once(int signo);
 static void load_tables(PersistMeta *meta);
+static void before_table_write(void);
+static void on_table_progress(void);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
-static void on_defragmented(void *arg, uint64_t seq);
+static void on_defragmented(void *arg, uint64_t seq, int rc);
 static LogOptions log_options(const PersistMeta *meta);
 static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
 static void take_entry(void *arg, const LogEntry *entry);
@@ -92,7 +99,9 @@ RaftWorkerMain(int slot)
 	elog_set_process_name("raft worker");
 	proctitle_set("raft worker");
 	set_signals();
-	thread_lower_priority(guc_backend_nice - NICE_OFFSET);
+	limit_free_heap();
+	worker_sandbox_enter(SANDBOX_WORKER, guc_data_dir, NULL);
+	priority_lower(NICE_OFFSET);
 
 	store_attach_writer();
 	rusage_start();
@@ -106,7 +115,9 @@ RaftWorkerMain(int slot)
 	memory_take_settings();
 	encrypt_take_keys();
 	snapshot_install_tables(guc_data_dir);
+	diskspace_init(tables_dir, log_dir);
 	load_tables(&meta);
+	filecheck_vote_and_timeline(guc_data_dir, store_draft()->format);
 	bootstrap_check_first_start(&meta);
 	options = log_options(&meta);
 	snapshot_install_fit_log(guc_data_dir, &options, &meta);
@@ -116,6 +127,8 @@ RaftWorkerMain(int slot)
 	corrupt_status_init();
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
+	diskspace_note_store(store_draft());
+	diskspace_measure();
 	start(&meta, log, node);
 	/* the buffers of the start take several megabytes */
 	(void) malloc_trim(0);
@@ -200,10 +213,11 @@ load_tables(PersistMeta *meta)
 		.ops = tables_ops(),
 		.dir = tables_dir,
 		.load = apply_load_tables,
-		.queue_bytes = (uint64_t) guc_persist_queue_bytes,
+		.queue_bytes = server_budget.persist_queue_bytes,
 		.checkpoint_bytes = (uint64_t) guc_checkpoint_bytes,
 		.checkpoint_interval_ms = (uint32_t) guc_checkpoint_interval,
-		.before_write = spool_sync,
+		.before_write = before_table_write,
+		.on_progress = on_table_progress,
 		.on_durable = on_durable,
 		.on_defragmented = on_defragmented,
 	};
@@ -217,21 +231,43 @@ load_tables(PersistMeta *meta)
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
 }
 
+/* Thread: persist.  The archive and the reserve stay ahead of the tables. */
+static void
+before_table_write(void)
+{
+	spool_sync();
+	diskspace_follow_tables();
+}
+
+/*
+ * Thread: persist.  Apply may wait long for the tombstones of one deletion, but
+ * the watchdog must not take that for a disk that hangs.
+ */
+static void
+on_table_progress(void)
+{
+	atomic_fetch_add(&raftstatus_get()->table_waits, 2);
+}
+
 /* Thread: persist. */
 static void
 on_durable(void *arg, uint64_t index, uint64_t term)
 {
 	atomic_store(&raftstatus_get()->db_size_bytes, persist_size_bytes());
+	diskspace_measure();
 	consensus_durable(index, term);
 }
 
 /* Thread: persist. */
 static void
-on_defragmented(void *arg, uint64_t seq)
+on_defragmented(void *arg, uint64_t seq, int rc)
 {
 	RaftStatus *status = raftstatus_get();
 
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
+	diskspace_measure();
+	consensus_wake();
+	atomic_store(&status->defragment_rc, rc);
 	atomic_store(&status->defragmented, seq);
 }
 
@@ -241,6 +277,7 @@ log_options(const PersistMeta *meta)
 	return (LogOptions) {
 		.dir = log_dir,
 		.segment_bytes = (uint64_t) guc_raft_log_segment_bytes,
+		.io = diskspace_log_io(),
 		.cluster_id = meta->cluster_id,
 	};
 }
@@ -296,4 +333,17 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 	applythread_start(apply_create(&applythread_persist, log_last_index(log)),
 					  meta->applied_index);
 	consensus_init(&s);
+}
+
+/*
+ * By default, glibc learns from large buffers to keep up to 64 MB of free
+ * memory for each thread.  Tie that amount to the budget for the queues.
+ */
+static void
+limit_free_heap(void)
+{
+	const int bytes = (int) server_budget.log_queue_bytes;
+
+	(void) mallopt(M_MMAP_THRESHOLD, bytes / 8);
+	(void) mallopt(M_TRIM_THRESHOLD, bytes / 2);
 }

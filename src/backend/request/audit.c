@@ -8,6 +8,14 @@
  * writes the event of each login that it receives
  * (authn/authenticator/login.c).
  *
+ * A change of keys has a second event when the raft worker replies.  Its
+ * AuditWrite outlives a request that is cancelled, and this process waits for
+ * the reply even if its client has gone (doc/design/audit.md).
+ *
+ * A credential that needs no Authenticate call gets a login event at its first
+ * use.  That event leads each batch of the credential until one is kept, so no
+ * request counts as audited without it.
+ *
  * The backend writes what was requested and decided.  The authenticator adds
  * the user and the address, because it knows them better
  * (authn/authenticator/auditqueue.c).
@@ -17,9 +25,10 @@
  * nothing of its contents if it has no user, so that it cannot fill the disk.
  *
  * Waiting events are sent in batches, and the replies come in the same order.
- * If a sink is slow, MAX_EVENTS wait in this process, plus the rest of one
- * request's.  Then further events are lost and counted, or, with
- * audit_required, their requests are refused.
+ * A client that is faster than the sinks is slowed down: while its connection
+ * has a backlog, new requests wait before their handlers run.  No request waits
+ * while the audit is failing.  Events beyond MAX_EVENTS are then lost and
+ * counted, or, with audit_required, their requests are refused.
  */
 #include "server.h"
 
@@ -27,59 +36,68 @@
 #include <sys/queue.h>
 
 /* lib and utils */
-#include "lib/base64.h"
 #include "lib/jsontext.h"
-#include "lib/utf8.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
 #include "audit.h"
+#include "auditeffect.h"
+#include "auditjson.h"
+#include "authn/connauth.h"
 #include "authn/fingerprint.h"
+#include "authn/hba/hba_check.h"
 #include "authn/sessiontoken.h"
 #include "authstore/permchanges.h"
 #include "authz/denials.h"
 #include "common/modulewire.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
+#include "request/pending.h"
 #include "request/request_internal.h"
+#include "request/withdrawal.h"
 #include "servicecall.h"
 #include "state/alarm/alarm.h"
 #include "storage/ipc/control.h"
 
 #define MAX_EVENTS 1000
-/*
- * Keys that do not fit go into further events; one key always fits.  With an
- * identity of the greatest size, an event must fit into a request to the
- * authenticator.
- */
-#define MAX_EVENT_BYTES (13 * 1024)
-#define MAX_KEY_BYTES 512
+#define THROTTLE_TIMEOUT_MS 60000
 
 typedef struct AuditEvent
 {
-	STAILQ_ENTRY(AuditEvent) link;
+	TAILQ_ENTRY(AuditEvent) link;
 	Request *req;		 /* NULL: it has ended */
 	SessionToken *token; /* a reference; NULL: it has no user */
 	Buf text;
+	bool is_result; /* of a write */
 } AuditEvent;
 
-/* the last member of an event: an array, which may go on in further events */
-typedef struct EventList
+/* a change of keys that was submitted, and whose result is still unknown */
+typedef struct AuditWrite
 {
-	Buf *out;
-	const char *name;
-	Bytes head;		 /* the members before it */
-	size_t event_at; /* in out, of the last event */
-	bool has_items;	 /* in that event */
-	Buf item;		 /* the object that is being written */
-} EventList;
+	Buf head; /* the first members of its event */
+	Buf plan; /* see auditeffect.h */
+
+	/* once its request has given up */
+	TAILQ_ENTRY(AuditWrite) link;
+	uint64_t ring_id;
+	SessionToken *token; /* a reference; NULL: it has no user */
+} AuditWrite;
 
 /* events for which the authenticator has not replied yet, oldest first */
-static STAILQ_HEAD(, AuditEvent) events = STAILQ_HEAD_INITIALIZER(events);
+static TAILQ_HEAD(EventQueue, AuditEvent) events =
+	TAILQ_HEAD_INITIALIZER(events);
 static uint32_t nevents;
 /* the first nsent events are with the authenticator */
 static uint32_t nsent;
+static bool has_sent_login; /* that of their credential precedes them */
+
+/* writes whose requests have given up, oldest first */
+static TAILQ_HEAD(, AuditWrite) abandoned = TAILQ_HEAD_INITIALIZER(abandoned);
+static uint32_t nwrites; /* including those that still have a request */
+
+/* requests that wait for the backlog to shrink, oldest first */
+static TAILQ_HEAD(, Request) throttled = TAILQ_HEAD_INITIALIZER(throttled);
 
 /* set by audit_init() */
 static AuditSettleFn settle;
@@ -90,11 +108,15 @@ static ErrCode note_decision(Request *req, const StoreVersion *v,
 static ErrCode queue_decision(Request *req, Bytes text, ErrCode error);
 static void put_parts(Buf *out, const PermStatement *s, Bytes members,
 					  ErrCode error);
+static void abandon_write(Request *req);
+static void end_write(AuditWrite *write, Request *req, const Completion *done);
+static void put_rpc(Buf *out, const RpcInfo *rpc);
 static void add_unchecked_login(Request *req);
 static PolicySource find_source(const Request *req, const StoreVersion *v,
 								const AccessOp *failed);
 static CredentialInfo presented_token(const Request *req);
 static bool is_on(const Request *req);
+static bool is_wanted(const Request *req, const char *class);
 static const char *class_of(const Request *req, const AccessList *access,
 							ErrCode error);
 static void put_change(Buf *out, const LogOp *op);
@@ -107,16 +129,16 @@ static void put_user(EventList *list, const UserDef *user);
 static void begin_change(EventList *list, const char *change,
 						 const char *member, Bytes name);
 static void put_permission(Buf *out, uint32_t perm_type);
-static EventList list_begin(Buf *out, const char *name);
-static void list_add(EventList *list);
-static void list_end(const EventList *list);
 static bool put_need(Buf *out, const AccessOp *op, const AccessGrant *grant);
-static void put_range(Buf *out, const KeyRange *range);
-static void put_key(Buf *out, const char *name, Bytes key);
-static bool add_event(Request *req, Bytes text);
+static bool add_event(Request *req, SessionToken *token, Bytes text);
 static void send_events(void);
+static bool put_login(Buf *out, const SessionToken *token);
+static const char *due_login_method(const SessionToken *token);
+static const char *connection_method(const Identity *identity);
 static void on_kept(Request *none, const ServiceRequest *service,
 					const AuthReply *reply);
+static bool has_backlog(void);
+static void resume_throttled(void);
 static void publish_unsent(void);
 static void finish_first(bool is_kept);
 
@@ -124,6 +146,23 @@ void
 audit_init(AuditSettleFn fn)
 {
 	settle = fn;
+}
+
+/* Health checks have no events, and other clients may wait for a cleanup. */
+bool
+audit_throttle(Request *req, ReqEventFn resume)
+{
+	if (likely(!has_backlog()) || req->protocol.must_arrive ||
+		(!is_on(req) && req->rpc->id != RPC_AUTH_AUTHENTICATE))
+		return false;
+	/* a stream is still in the list if its previous message has timed out */
+	if (req->audit.resume == NULL)
+		TAILQ_INSERT_TAIL(&throttled, req, audit.link);
+	req->wait.on_completion = NULL;
+	req->audit.resume = resume;
+	req->audit.caller = (PendingCaller) {.req = req};
+	pending_add_service_call(&req->audit.caller, THROTTLE_TIMEOUT_MS);
+	return true;
 }
 
 ErrCode
@@ -142,22 +181,66 @@ audit_unenforced(Request *req, const StoreVersion *v, const AccessList *access,
 			   ERR_NONE;
 }
 
+/* Keep what the event of the result needs, because op does not last. */
+void
+audit_submitted(Request *req, const LogOp *op)
+{
+	Buf plan = {0};
+	AuditWrite *write;
+
+	Assert(req->audit.write == NULL && pending_has(req));
+	if (!is_on(req) || !control_hooks_have(module_audit_class_bit("writes")))
+		return;
+	if (!auditeffect_plan(&plan, op))
+	{
+		buf_free(&plan);
+		return;
+	}
+	write = xcalloc(1, sizeof(*write));
+	write->plan = plan;
+	buf_printf(&write->head, "\"class\":\"writes\",\"rpc\":");
+	put_rpc(&write->head, req->rpc);
+	buf_append(&write->head, req->audit.members.data, req->audit.members.len);
+	req->audit.write = write;
+	req->audit.abandon_write = abandon_write;
+	nwrites++;
+	publish_unsent();
+}
+
+/* The event belongs to the request, so audit_required delays the response. */
+void
+audit_result(Request *req, const Completion *done)
+{
+	AuditWrite *write = req->audit.write;
+
+	req->audit.write = NULL;
+	if (write != NULL)
+		end_write(write, req, done);
+}
+
+/* The list has at most RING_MAX_OUTSTANDING writes, and usually none. */
+void
+audit_late_result(const Completion *done)
+{
+	AuditWrite *write;
+
+	TAILQ_FOREACH (write, &abandoned, link)
+	{
+		if (write->ring_id != done->request_id)
+			continue;
+		TAILQ_REMOVE(&abandoned, write, link);
+		end_write(write, NULL, done);
+		return;
+	}
+}
+
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
-	/*
-	 * Many events could displace those of later requests.  But no request waits
-	 * behind the backlog of a slow module.
-	 */
-	const bool would_displace = req->audit.nevents > AUDIT_MAX_BATCH &&
-								req->audit.nevents > nevents / 2 &&
-								!request_is_stream(req);
-
 	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED :
 														   ERR_NONE;
-	req->audit.delays_response = (guc_audit_required || would_displace) &&
-								 req->audit.nevents > 0 &&
-								 !req->audit.has_failed;
+	req->audit.delays_response =
+		guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
 	return req->audit.delays_response;
 }
 
@@ -166,30 +249,50 @@ audit_forget(Request *req)
 {
 	AuditEvent *event;
 
+	Assert(req->audit.write == NULL);
+	if (req->audit.resume != NULL)
+		TAILQ_REMOVE(&throttled, req, audit.link);
 	if (req->audit.login_name != NULL &&
 		req->response.error != ERR_AUTH_NOT_ENABLED &&
 		control_hooks_have(MODULE_AUDIT))
 		add_unchecked_login(req);
-	if (req->audit.nevents == 0)
-		return;
-	STAILQ_FOREACH (event, &events, link)
+	/* the request's events are among the newest, behind any backlog */
+	for (event = TAILQ_LAST(&events, EventQueue); req->audit.nevents > 0;
+		 event = TAILQ_PREV(event, EventQueue, link))
 	{
-		if (event->req == req)
-			event->req = NULL;
+		Assert(event != NULL);
+		if (event->req != req)
+			continue;
+		event->req = NULL;
+		req->audit.nevents--;
 	}
-	req->audit.nevents = 0;
 }
 
 uint32_t
 audit_pending(void)
 {
-	return nevents;
+	return nevents + nwrites;
 }
 
 bool
 requests_need_audit(void)
 {
-	return guc_audit_required && nevents > 0;
+	return audit_pending() > 0 &&
+		   (guc_audit_required || !control_reports()->audit_is_failing);
+}
+
+/* Only an exiting process asks, so a search is fast enough. */
+bool
+requests_have_unaudited_write(void)
+{
+	const AuditEvent *event;
+
+	TAILQ_FOREACH (event, &events, link)
+	{
+		if (event->is_result)
+			return true;
+	}
+	return nwrites > 0;
 }
 
 /* A refusal is noted for the console even if no module keeps an audit. */
@@ -219,7 +322,7 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 			.password = token_password(v, &req->auth.identity),
 		});
 	}
-	if (!is_on(req))
+	if (!is_on(req) || !is_wanted(req, class_of(req, access, error)))
 		return error;
 	if (error == ERR_NONE)
 		(void) explain_decision(v, &req->auth.identity, access, &report);
@@ -243,9 +346,9 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	if (!is_enforced)
 		buf_printf(&members, ",\"enforced\":false");
 	if (source.module.len > 0)
-		put_key(&members, "module", source.module);
+		auditjson_key(&members, "module", source.module);
 	if (source.rule.len > 0)
-		put_key(&members, "rule", source.rule);
+		auditjson_key(&members, "rule", source.rule);
 	buf_append(&members, req->audit.members.data, req->audit.members.len);
 	if (access->op != NULL && access->op->kind == LOGOP_STATEMENT)
 	{
@@ -258,8 +361,7 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	if (access->op != NULL && logop_changes_password(access->op))
 		buf_printf(&text, "\"Auth/UserChangePassword\"");
 	else
-		buf_printf(&text, "\"%s/%s\"", strrchr(req->rpc->service, '.') + 1,
-				   req->rpc->method);
+		put_rpc(&text, req->rpc);
 	buf_append(&text, members.data, members.len);
 	if (error == ERR_NONE || req->auth.identity.kind != IDENTITY_NONE)
 	{
@@ -286,7 +388,7 @@ queue_decision(Request *req, Bytes text, ErrCode error)
 	 */
 	if (!request_is_stream(req) && bytes_equal(text, req->audit.last_event))
 		return error;
-	if (!add_event(req, text))
+	if (!add_event(req, req->auth.token, text))
 		return guc_audit_required ? ERR_NOT_AUDITED : error;
 	req->audit.last_event = text;
 	return error;
@@ -330,6 +432,50 @@ put_parts(Buf *out, const PermStatement *s, Bytes members, ErrCode error)
 	}
 }
 
+/* ReqAudit.abandon_write: the write now waits for its reply alone. */
+static void
+abandon_write(Request *req)
+{
+	AuditWrite *write = req->audit.write;
+
+	req->audit.write = NULL;
+	write->token = sessiontoken_retain(req->auth.token);
+	write->ring_id = req->pending.ring_id;
+	if (pending_is_unsent(req))
+		end_write(write, NULL, &(Completion) {.error = ERR_PROPOSAL_DROPPED});
+	else
+		TAILQ_INSERT_TAIL(&abandoned, write, link);
+}
+
+/* Queue the event of a write's result, and free the write.  req may be NULL. */
+static void
+end_write(AuditWrite *write, Request *req, const Completion *done)
+{
+	Buf text = {.mcx = mcx_create(NULL, "audit event")};
+
+	Assert(nwrites > 0);
+	buf_append(&text, write->head.data, write->head.len);
+	auditeffect_put(&text, buf_bytes(&write->plan), done);
+	if (add_event(req, req != NULL ? req->auth.token : write->token,
+				  buf_bytes(&text)) &&
+		nevents > 0)
+		TAILQ_LAST(&events, EventQueue)->is_result = true;
+	nwrites--;
+	publish_unsent();
+	mcx_destroy(text.mcx);
+	sessiontoken_release(write->token);
+	buf_free(&write->head);
+	buf_free(&write->plan);
+	free(write);
+}
+
+/* Append the name of an RPC as a string, such as "KV/Put". */
+static void
+put_rpc(Buf *out, const RpcInfo *rpc)
+{
+	buf_printf(out, "\"%s/%s\"", strrchr(rpc->service, '.') + 1, rpc->method);
+}
+
 /*
  * The event of a login that has failed or was cancelled before the
  * authenticator got it.
@@ -348,7 +494,7 @@ add_unchecked_login(Request *req)
 	jsontext_put_string(&text, bytes_from_cstr(req->audit.login_name));
 	buf_printf(&text, ",\"error\":");
 	jsontext_put_string(&text, bytes_from_cstr(err_info(error)->text));
-	(void) add_event(req, buf_bytes(&text));
+	(void) add_event(req, req->auth.token, buf_bytes(&text));
 }
 
 /*
@@ -394,6 +540,18 @@ is_on(const Request *req)
 {
 	return control_hooks_have(MODULE_AUDIT) &&
 		   (req->rpc->flags & RPC_FLAG_OPEN) == 0;
+}
+
+/*
+ * Does any sink keep events of this class?  Snapshots are always sent, and so
+ * is an event that a login event must accompany.
+ */
+static bool
+is_wanted(const Request *req, const char *class)
+{
+	return req->rpc->id == RPC_MAINTENANCE_SNAPSHOT ||
+		   control_hooks_have(module_audit_class_bit(class)) ||
+		   due_login_method(req->auth.token) != NULL;
 }
 
 /* The class of an audit event: denied, auth, writes or reads. */
@@ -465,10 +623,16 @@ put_change(Buf *out, const LogOp *op)
 			buf_printf(out, ",\"target_member\":\"%" PRIx64 "\"",
 					   op->change.id);
 			if (op->change.peer_urls.len > 0)
-				put_key(out, "peer_urls", op->change.peer_urls);
+				auditjson_key(out, "peer_urls", op->change.peer_urls);
 			break;
 		case LOGOP_USAGE_DISCARD:
-			put_key(out, "subjects", op->discard.subjects);
+			auditjson_key(out, "subjects", op->discard.subjects);
+			break;
+		case LOGOP_ANY_FOLLOW:
+			buf_printf(out, ",\"action\":\"%s\"",
+					   followop_phase_name(op->follow.next.phase));
+			if (op->kind == LOGOP_FOLLOW_AUTH)
+				put_permissions(out, op->follow.permissions);
 			break;
 		case LOGOP_FORMAT:
 			buf_printf(out, ",\"data_format\":%" PRIu32, op->format.number);
@@ -494,9 +658,9 @@ put_auth_change(Buf *out, const LogOp *op)
 	AuthTarget target = logop_auth_target(op);
 
 	if (target.user != NULL)
-		put_key(out, "target_user", *target.user);
+		auditjson_key(out, "target_user", *target.user);
 	if (target.role != NULL)
-		put_key(out, "target_role", *target.role);
+		auditjson_key(out, "target_role", *target.role);
 	if (target.action != NULL)
 		buf_printf(out, ",\"action\":\"%s\"", target.action);
 	if (target.until_s != NULL)
@@ -504,17 +668,17 @@ put_auth_change(Buf *out, const LogOp *op)
 	if (target.perm_type != NULL)
 		put_permission(out, *target.perm_type);
 	if (target.range != NULL)
-		put_range(out, target.range);
+		auditjson_range(out, target.range);
 	if (target.prefix != NULL)
-		put_key(out, "prefix", *target.prefix);
+		auditjson_key(out, "prefix", *target.prefix);
 	if (target.max_bytes != NULL)
 		buf_printf(out, ",\"max_bytes\":%" PRId64, *target.max_bytes);
 	if (target.changes != NULL)
 		put_permissions(out, *target.changes);
 	if (target.certificate != NULL)
 	{
-		put_key(out, "target_serial", target.certificate->serial);
-		put_key(out, "target_issuer", target.certificate->issuer);
+		auditjson_key(out, "target_serial", target.certificate->serial);
+		auditjson_key(out, "target_issuer", target.certificate->issuer);
 	}
 }
 
@@ -523,14 +687,14 @@ static void
 put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 		  uint32_t nops)
 {
-	EventList list = list_begin(out, "keys");
+	EventList list = eventlist_begin(out, "keys");
 
 	for (uint32_t i = 0; i < nops; i++)
 	{
 		if (put_need(&list.item, &ops[i], grants != NULL ? &grants[i] : NULL))
-			list_add(&list);
+			eventlist_add(&list);
 	}
-	list_end(&list);
+	eventlist_end(&list);
 }
 
 /*
@@ -539,7 +703,7 @@ put_needs(Buf *out, const AccessOp *ops, const AccessGrant *grants,
 static void
 put_permissions(Buf *out, Bytes encoded)
 {
-	EventList list = list_begin(out, "changes");
+	EventList list = eventlist_begin(out, "changes");
 	PermChanges changes;
 
 	if (!permchanges_decode(encoded, out->mcx, &changes))
@@ -552,30 +716,30 @@ put_permissions(Buf *out, Bytes encoded)
 	{
 		begin_change(&list, "drop role", "target_role",
 					 changes.dropped_roles[i]);
-		list_add(&list);
+		eventlist_add(&list);
 	}
-	list_end(&list);
+	eventlist_end(&list);
 }
 
 static void
 put_role(EventList *list, const RoleDef *role)
 {
 	begin_change(list, "set role", "target_role", role->name);
-	list_add(list);
+	eventlist_add(list);
 	for (uint32_t i = 0; i < role->nperms; i++)
 	{
 		begin_change(list, "permission", "target_role", role->name);
 		put_permission(&list->item, role->perms[i].perm_type);
-		put_range(&list->item, &role->perms[i].range);
-		list_add(list);
+		auditjson_range(&list->item, &role->perms[i].range);
+		eventlist_add(list);
 	}
 	for (uint32_t i = 0; i < role->nlimits; i++)
 	{
 		begin_change(list, "limit", "target_role", role->name);
-		put_key(&list->item, "prefix", role->limits[i].prefix);
+		auditjson_key(&list->item, "prefix", role->limits[i].prefix);
 		buf_printf(&list->item, ",\"max_bytes\":%" PRId64,
 				   role->limits[i].max_bytes);
-		list_add(list);
+		eventlist_add(list);
 	}
 }
 
@@ -583,13 +747,13 @@ static void
 put_user(EventList *list, const UserDef *user)
 {
 	begin_change(list, "set user", "target_user", user->name);
-	list_add(list);
+	eventlist_add(list);
 	for (uint32_t i = 0; i < user->nroles; i++)
 	{
 		begin_change(list, "membership", "target_user", user->name);
-		put_key(&list->item, "target_role", user->roles[i].role);
+		auditjson_key(&list->item, "target_role", user->roles[i].role);
 		buf_printf(&list->item, ",\"until\":%" PRId64, user->roles[i].until_s);
-		list_add(list);
+		eventlist_add(list);
 	}
 }
 
@@ -598,7 +762,7 @@ begin_change(EventList *list, const char *change, const char *member,
 			 Bytes name)
 {
 	buf_printf(&list->item, "{\"change\":\"%s\"", change);
-	put_key(&list->item, member, name);
+	auditjson_key(&list->item, member, name);
 }
 
 static void
@@ -614,50 +778,6 @@ put_permission(Buf *out, uint32_t perm_type)
 		buf_printf(out, ",\"permission\":\"%s\"", permissions[perm_type]);
 }
 
-static EventList
-list_begin(Buf *out, const char *name)
-{
-	return (EventList) {.out = out,
-						.name = name,
-						.head = mcx_bytes_dup(out->mcx, buf_bytes(out)),
-						.item.mcx = out->mcx};
-}
-
-/*
- * Close the object in list->item, and move it to the list.  At MAX_EVENT_BYTES,
- * begin a further event with the same members on a new line.
- */
-static void
-list_add(EventList *list)
-{
-	Buf *out = list->out;
-
-	buf_put_u8(&list->item, '}');
-	if (list->has_items &&
-		out->len - list->event_at + list->item.len > MAX_EVENT_BYTES)
-	{
-		buf_printf(out, "]\n");
-		list->event_at = out->len;
-		buf_append(out, list->head.data, list->head.len);
-		buf_printf(out, ",\"continued\":true");
-		list->has_items = false;
-	}
-	if (list->has_items)
-		buf_put_u8(out, ',');
-	else
-		buf_printf(out, ",\"%s\":[", list->name);
-	buf_append(out, list->item.data, list->item.len);
-	list->item.len = 0;
-	list->has_items = true;
-}
-
-static void
-list_end(const EventList *list)
-{
-	if (list->has_items)
-		buf_put_u8(list->out, ']');
-}
-
 /* Begin the object of a need.  False if it concerns no keys. */
 static bool
 put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
@@ -670,7 +790,7 @@ put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 	else if (op->need == NEED_READ || op->need == NEED_WRITE)
 	{
 		buf_printf(out, "{\"access\":\"%s\"", writes ? "write" : "read");
-		put_range(out, &op->range);
+		auditjson_range(out, &op->range);
 	}
 	else
 		return false;
@@ -682,48 +802,23 @@ put_need(Buf *out, const AccessOp *op, const AccessGrant *grant)
 	return true;
 }
 
-static void
-put_range(Buf *out, const KeyRange *range)
-{
-	put_key(out, "key", range->begin);
-	if (range->kind != KEYRANGE_POINT)
-		put_key(out, "range_end", keyrange_wire_end(range));
-}
-
-/* A key or a name.  In base64, as name_base64, if it is no UTF-8. */
-static void
-put_key(Buf *out, const char *name, Bytes key)
-{
-	bool is_cut = key.len > MAX_KEY_BYTES;
-	char text[BASE64_CHARS(MAX_KEY_BYTES)];
-
-	if (is_cut)
-		key.len = MAX_KEY_BYTES;
-	if (utf8_is_valid(key))
-	{
-		buf_printf(out, ",\"%s\":", name);
-		jsontext_put_string(out, key);
-	}
-	else
-		buf_printf(out, ",\"%s_base64\":\"%.*s\"", name,
-				   (int) base64_encode(BASE64_PLAIN, key, text), text);
-	if (is_cut)
-		buf_printf(out, ",\"%s_is_cut\":true", name);
-}
-
 /*
  * Queue an event for the audit, with its continuations on the further lines of
- * text.  If the queue is full, mark the request and return false.
+ * text.  If the queue is full and the audit is failing, mark the request and
+ * return false.  req is NULL if the request has ended.
  */
 static bool
-add_event(Request *req, Bytes text)
+add_event(Request *req, SessionToken *token, Bytes text)
 {
 	/* the many events of one statement must not refuse its own later ones */
-	if (nevents - (request_is_stream(req) ? 0 : req->audit.nevents) >=
-		MAX_EVENTS)
+	const uint32_t nown =
+		req == NULL || request_is_stream(req) ? 0 : req->audit.nevents;
+
+	if (nevents - nown >= MAX_EVENTS && control_reports()->audit_is_failing)
 	{
 		counter_add(COUNTER_AUDIT_LOST, 1);
-		req->audit.has_failed = true;
+		if (req != NULL)
+			req->audit.has_failed = true;
 		return false;
 	}
 	for (size_t at = 0; at < text.len;)
@@ -733,11 +828,12 @@ add_event(Request *req, Bytes text)
 		AuditEvent *event = xcalloc(1, sizeof(*event));
 
 		event->req = req;
-		event->token = sessiontoken_retain(req->auth.token);
+		event->token = sessiontoken_retain(token);
 		buf_append(&event->text, text.data + at, len);
-		req->audit.nevents++;
+		if (req != NULL)
+			req->audit.nevents++;
 		nevents++;
-		STAILQ_INSERT_TAIL(&events, event, link);
+		TAILQ_INSERT_TAIL(&events, event, link);
 		at += len + 1;
 	}
 	if (nsent == 0)
@@ -750,15 +846,20 @@ add_event(Request *req, Bytes text)
 static void
 send_events(void)
 {
-	const AuditEvent *first = STAILQ_FIRST(&events);
+	const AuditEvent *first = TAILQ_FIRST(&events);
 	const AuditEvent *event;
+	uint32_t max_events = AUDIT_MAX_BATCH;
 	Buf lines;
 
 	buf_init(&lines, NULL);
-	STAILQ_FOREACH (event, &events, link)
+	has_sent_login = first != NULL && put_login(&lines, first->token);
+	if (has_sent_login)
+		max_events--;
+	TAILQ_FOREACH (event, &events, link)
 	{
-		if (nsent == AUDIT_MAX_BATCH ||
-			(nsent > 0 && lines.len + event->text.len > MAX_EVENT_BYTES) ||
+		if (nsent == max_events ||
+			(nsent > 0 &&
+			 lines.len + event->text.len > AUDIT_MAX_EVENT_BYTES) ||
 			event->token != first->token)
 			break;
 		if (nsent > 0)
@@ -776,6 +877,58 @@ send_events(void)
 	buf_free(&lines);
 }
 
+/* Append the line of a credential's login event.  False if none is due. */
+static bool
+put_login(Buf *out, const SessionToken *token)
+{
+	const char *method = due_login_method(token);
+
+	if (method == NULL)
+		return false;
+	buf_printf(out, "\"class\":\"logins\",\"rpc\":\"Connection/Login\","
+					"\"decision\":\"permitted\"");
+	auditjson_key(out, "method", bytes_from_cstr(method));
+	buf_put_u8(out, '\n');
+	return true;
+}
+
+/*
+ * The method for a credential's login event, or NULL if no event is due.  A
+ * token of this cluster had its event when it was issued.
+ */
+static const char *
+due_login_method(const SessionToken *token)
+{
+	if (token == NULL || token->is_audited ||
+		!control_hooks_have(module_audit_class_bit("logins")))
+		return NULL;
+	if (token->identity.kind == IDENTITY_CN)
+		return connection_method(&token->identity);
+	if (token->auth.issuer_generation != 0)
+		return "module";
+	if (token->auth.jwt_key_id != 0 &&
+		token->identity.credential.order != TOKEN_BY_REVISION)
+		return "jwt";
+	return NULL;
+}
+
+/* The HBA method that gives the connection its user. */
+static const char *
+connection_method(const Identity *identity)
+{
+	const HbaOrigin origin = connauth_origin(control_own_slot());
+	const HbaRule *rule;
+
+	if (hba_current() == NULL)
+		return "cert";
+	rule = hba_find_for_identity(store_pin(), &origin, identity, NULL);
+	store_unpin();
+	if (rule != NULL && rule->is_cert_sufficient)
+		return "cert";
+	/* a reload may have removed the rule while the event waited */
+	return rule != NULL ? hba_method_name(rule) : "unknown";
+}
+
 /* The authenticator has replied for the events that were sent. */
 static void
 on_kept(Request *none, const ServiceRequest *service, const AuthReply *reply)
@@ -785,6 +938,47 @@ on_kept(Request *none, const ServiceRequest *service, const AuthReply *reply)
 		finish_first(reply->error == ERR_NONE);
 	send_events();
 	publish_unsent();
+	resume_throttled();
+}
+
+/*
+ * Must new requests wait?  Unsent events are lost if this process is killed, so
+ * it keeps none if its client could cause that: a query can exceed the limits
+ * of the console, and further connections evict an unauthenticated one.
+ */
+static bool
+has_backlog(void)
+{
+	const ProcSlot *self;
+
+	if ((nevents == 0 && TAILQ_EMPTY(&abandoned)) ||
+		control_reports()->audit_is_failing)
+		return false;
+	self = control_self();
+	return nevents >= MAX_EVENTS || (nevents > 0 && !self->claims_identity) ||
+		   self->protocol == SLOT_PROTOCOL_CONSOLE ||
+		   self->protocol == SLOT_PROTOCOL_WEB;
+}
+
+/* Continue throttled requests until there is a backlog again. */
+static void
+resume_throttled(void)
+{
+	Request *req;
+
+	while ((req = TAILQ_FIRST(&throttled)) != NULL && !has_backlog())
+	{
+		const ReqEventFn resume = req->audit.resume;
+
+		TAILQ_REMOVE(&throttled, req, audit.link);
+		req->audit.resume = NULL;
+		if (req->audit.caller.is_abandoned)
+			continue;
+		pending_forget(req);
+		settle(req, withdrawal_has_begun() ?
+						request_fail(req, ERR_CONNECTION_WITHDRAWN) :
+						resume(req));
+	}
 }
 
 /* The postmaster counts them as lost if this process ends or is killed. */
@@ -792,7 +986,7 @@ static void
 publish_unsent(void)
 {
 	if (control_self() != NULL)
-		atomic_store(&control_self()->unsent_events, nevents - nsent);
+		atomic_store(&control_self()->unsent_events, nevents - nsent + nwrites);
 }
 
 /*
@@ -802,12 +996,14 @@ publish_unsent(void)
 static void
 finish_first(bool is_kept)
 {
-	AuditEvent *event = STAILQ_FIRST(&events);
+	AuditEvent *event = TAILQ_FIRST(&events);
 	Request *req = event->req;
 
 	Assert(nevents > 0 && settle != NULL);
-	STAILQ_REMOVE_HEAD(&events, link);
+	TAILQ_REMOVE(&events, event, link);
 	nevents--;
+	if (is_kept && has_sent_login)
+		event->token->is_audited = true;
 	sessiontoken_release(event->token);
 	buf_free(&event->text);
 	free(event);

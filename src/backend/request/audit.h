@@ -3,7 +3,10 @@
  *    Tells modules with an audit sink what clients ask for, and what is
  *    decided.
  *
+ *  request_identify ---> audit_throttle
  *  request_authorize --> audit_decision --> authenticator --> modules
+ *  request_propose ----> audit_submitted
+ *  request_complete ---> audit_result ----> authenticator --> modules
  *  request_settle  ----> audit_is_awaited
  *
  * With audit_required, no response is sent before its event is kept.
@@ -26,6 +29,12 @@ typedef void (*AuditSettleFn)(Request *req, ReqResult result);
 extern void audit_init(AuditSettleFn fn);
 
 /*
+ * Returns true if the request must wait, because its connection is too far
+ * ahead of the audit.  It is then pending, and continues with `resume`.
+ */
+extern bool audit_throttle(Request *req, ReqEventFn resume);
+
+/*
  * The decision about a request, or about a message of a stream.  Returns the
  * decision, or ERR_NOT_AUDITED if audit_required is on and no event can be
  * queued.
@@ -40,6 +49,15 @@ extern ErrCode audit_decision(Request *req, const StoreVersion *v,
 extern ErrCode audit_unenforced(Request *req, const StoreVersion *v,
 								const AccessList *access, ErrCode error);
 
+/* After pending_submit_ring(): a change of keys gets an event of its result. */
+extern void audit_submitted(Request *req, const LogOp *op);
+
+/* The raft worker has replied to this request. */
+extern void audit_result(Request *req, const Completion *done);
+
+/* For every reply: it may be that of a write whose request has given up. */
+extern void audit_late_result(const Completion *done);
+
 /*
  * Must the response to this request wait for the audit?  request_settle() is
  * called again when the wait is over; *error is then set if the event could not
@@ -50,7 +68,7 @@ extern bool audit_is_awaited(Request *req, ErrCode *error);
 /* The request ends. */
 extern void audit_forget(Request *req);
 
-/* Events that are not yet kept, for the end of the process. */
+/* Events that are not yet made or kept, for the end of the process. */
 extern uint32_t audit_pending(void);
 
 #endif /* REQUEST_AUDIT_H */

@@ -10,6 +10,7 @@
 
 /* lib and utils */
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authbarrier.h"
@@ -82,8 +83,12 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 		return req->auth.was_off && needs_check(&req->protocol.credentials);
 	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
-	return guc_auth_max_staleness == 0 ||
-		   (v->auth_enabled && staleness_ms() > guc_auth_max_staleness * 1000);
+	if (guc_auth_max_staleness == 0)
+		return true;
+	if (!v->auth_enabled || staleness_ms() <= guc_auth_max_staleness * 1000)
+		return false;
+	limitlog_report(LIMIT_STALENESS);
+	return true;
 }
 
 /* Can these credentials name a user only after the authenticator's check? */

@@ -41,7 +41,9 @@
 
 /* NULL: no callbacks are registered; a process has only one connection */
 static const IdentityOps *identity_ops;
+static bool was_any_permitted;
 
+static ReqResult identify_again(Request *req);
 static bool look_up(Request *req, const StoreVersion *v);
 static bool may_start(const Request *req, CredentialState state);
 static void set_result(Request *req, ErrCode error);
@@ -61,6 +63,9 @@ request_identify(Request *req, ReqEventFn then)
 	Assert(then != NULL && req->state != REQ_FINISHED);
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
+	req->auth.on_identified = then;
+	if (audit_throttle(req, identify_again))
+		return REQ_PENDING;
 	if ((req->rpc->flags & RPC_FLAG_OPEN) != 0)
 		return then(req);
 	if (!credentials->has_token && credentials->common_name.len == 0)
@@ -80,7 +85,6 @@ request_identify(Request *req, ReqEventFn then)
 	sessiontoken_check(req->auth.token,
 					   req->auth_barrier.state == AUTHBARRIER_TENTATIVE);
 	req->wait.on_completion = NULL;
-	req->auth.on_identified = then;
 	req->auth.caller = (PendingCaller) {.req = req};
 	pending_add_service_call(&req->auth.caller, SESSIONTOKEN_TIMEOUT_MS);
 	if (request_is_permitted(req))
@@ -149,7 +153,7 @@ identify_end_wait(Request *req, CredentialState state)
 	pending_forget(req);
 	if (token->error == ERR_TOKEN_REVOKED)
 	{
-		request_settle(req, request_identify(req, req->auth.on_identified));
+		request_settle(req, identify_again(req));
 		return;
 	}
 	if (may_start(req, state))
@@ -223,9 +227,17 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 	}
 	usagereport_note(v, &req->auth.identity, access);
 	req->auth.was_permitted = true;
+	was_any_permitted |= (req->rpc->flags & RPC_FLAG_OPEN) == 0;
 	if (req->state == REQ_IDENTIFYING || req->state == REQ_BARRIER)
 		request_move(req, REQ_PERMITTED);
 	return ERR_NONE;
+}
+
+/* The request may still be running, or may have failed later. */
+bool
+requests_any_permitted(void)
+{
+	return was_any_permitted;
 }
 
 ErrCode
@@ -293,6 +305,13 @@ requests_report_identity(const IdentityOps *ops)
 }
 
 /* ---- static ---- */
+
+/* Repeat the last request_identify() after a wait. */
+static ReqResult
+identify_again(Request *req)
+{
+	return request_identify(req, req->auth.on_identified);
+}
 
 /*
  * Find the identity in what this process knows.  Returns false if the

@@ -46,7 +46,6 @@ static void follow_credentials(void);
 static void follow_request(Request *req, CredentialState state);
 static void run_timers(int64_t now_ms);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
-static bool may_have_effect(ErrCode error);
 static ReqResult give_up(Request *req, ErrCode error);
 static void free_buffers(void *arg);
 
@@ -111,7 +110,6 @@ request_destroy(Request *req)
 	if (token != NULL)
 		LIST_REMOVE(req, auth.token_link);
 	audit_forget(req);
-	request_set_awaited(req, false);
 	/* a cleanup callback may still act with the credential */
 	mcx_destroy(req->mcx);
 	sessiontoken_release(token);
@@ -163,6 +161,7 @@ requests_on_completions(void)
 	{
 		Request *req = pending_find(done.request_id);
 
+		audit_late_result(&done);
 		if (done.request_id == WATCH_RING_ID)
 			watch_registered(&done);
 		else if (req != NULL && !pending_submit_again(req, done.error))
@@ -245,6 +244,7 @@ request_begin(Request *req)
 void
 request_complete(Request *req, const Completion *done)
 {
+	audit_result(req, done);
 	pending_forget(req);
 	request_settle(req, continue_from_ring(req, done));
 }
@@ -275,7 +275,8 @@ static ReqResult
 continue_from_ring(Request *req, const Completion *done)
 {
 	Assert(req->wait.on_completion != NULL || req->wait.on_read != NULL);
-	if (req->pending.ring_kind == SUBMIT_LOGOP && !may_have_effect(done->error))
+	if (req->pending.ring_kind == SUBMIT_LOGOP &&
+		!completion_may_have_effect(done))
 		req->pending.nproposals--;
 	if (req->wait.on_completion != NULL)
 		return req->wait.on_completion(req, done);
@@ -288,14 +289,6 @@ continue_from_ring(Request *req, const Completion *done)
 	if (req->state == REQ_BARRIER)
 		return request_identify(req, req->wait.on_read);
 	return req->wait.on_read(req);
-}
-
-/* Each other error of the raft worker says that the proposal was refused. */
-static bool
-may_have_effect(ErrCode error)
-{
-	return error == ERR_NONE || error == ERR_TIMEOUT ||
-		   error == ERR_RESPONSE_DROPPED;
 }
 
 /*

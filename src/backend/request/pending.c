@@ -248,6 +248,8 @@ pending_give_up(Request *req)
 	if ((req->pending.ring_id != 0 || pending_is_unsent(req)) &&
 		req->pending.ring_kind == SUBMIT_LOGOP)
 		counter_add(COUNTER_PROPOSALS_FAILED, 1);
+	if (req->audit.write != NULL)
+		req->audit.abandon_write(req);
 	if (req->pending.ring_id != 0)
 	{
 		ring_withdraw(req->pending.ring_position, req->pending.ring_id);

@@ -26,6 +26,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "audit.h"
 #include "authbarrier.h"
 #include "quota.h"
 #include "request/handler.h"
@@ -36,24 +37,25 @@
 #include "result.h"
 #include "servicecall.h"
 #include "state/alarm/alarm.h"
+#include "state/follow/follow.h"
 #include "state/lease/renewal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
 /* a larger encoding buffer is freed after use, a smaller one is kept */
-#define ENTRY_KEEP_BYTES (256 * 1024)
+#define ENTRY_KEEP_BYTES (32 * 1024)
 
 /* pause before the third and later proposals of a change of users or roles */
 #define AUTH_CHANGE_PAUSE_MS 5
 
 /* a change of users or roles, kept for another proposal */
-typedef struct AuthChange
+typedef struct AuthProposal
 {
 	LogOp op;					   /* borrows from the request's memory only */
 	ReqCompletionFn on_completion; /* the handler's */
 	int64_t until_ms;			   /* no further proposal after this time */
 	uint32_t ndropped;
-} AuthChange;
+} AuthProposal;
 
 /* the entry being encoded; pending_submit_ring() copies it at once */
 static Buf entry;
@@ -65,6 +67,7 @@ static ReqResult take_base_index(Request *req);
 static ReqResult submit_auth_change(Request *req);
 static ReqResult on_auth_change(Request *req, const Completion *done);
 static ReqResult submit_entry(Request *req, const LogOp *op);
+static size_t credential_bytes(Request *req, Identity identity);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
 static ReqResult on_alarm_proposed(Request *req, const Completion *done);
@@ -90,6 +93,8 @@ request_permit(Request *req, const LogOp *op)
 	/* after the permissions: only writers learn about alarms and quota */
 	if (error == ERR_NONE)
 		error = alarm_check(v, op);
+	if (error == ERR_NONE)
+		error = follow_check_writer(v, op->kind);
 	if (error == ERR_NONE)
 		error = quota_check(v, op);
 	store_unpin();
@@ -221,7 +226,7 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 static ReqResult
 propose_auth_change(Request *req, const LogOp *op)
 {
-	AuthChange *change = mcx_alloc0(req->mcx, sizeof(*change));
+	AuthProposal *change = mcx_alloc0(req->mcx, sizeof(*change));
 	Buf encoded;
 
 	(void) INJECTION_POINT("auth-change-planned");
@@ -251,7 +256,7 @@ take_base_index(Request *req)
 static ReqResult
 submit_auth_change(Request *req)
 {
-	AuthChange *change = req->wait.auth_change;
+	AuthProposal *change = req->wait.auth_change;
 
 	/* the request may have moved to a successor of its credential */
 	if (req->auth.token != NULL)
@@ -265,7 +270,7 @@ submit_auth_change(Request *req)
 static ReqResult
 on_auth_change(Request *req, const Completion *done)
 {
-	AuthChange *change = req->wait.auth_change;
+	AuthProposal *change = req->wait.auth_change;
 	int64_t now_ms = clock_coarse_ms();
 
 	if (done->error != ERR_PROPOSAL_DROPPED || now_ms >= change->until_ms)
@@ -281,17 +286,40 @@ on_auth_change(Request *req, const Completion *done)
 static ReqResult
 submit_entry(Request *req, const LogOp *op)
 {
+	const uint64_t max_bytes =
+		(uint64_t) guc_max_request_bytes +
+		(op->kind == LOGOP_FOLLOW ? FOLLOW_OVERHEAD_BYTES : 0);
 	bool fits;
 
 	Assert(op->identity.kind == req->auth.identity.kind || req->auth.was_off);
 	entry.len = 0;
 	logop_encode(op, &entry);
-	fits = entry.len <= (uint64_t) guc_max_request_bytes;
+	fits = entry.len <= max_bytes ||
+		   entry.len - credential_bytes(req, op->identity) <= max_bytes;
 	if (fits)
+	{
 		pending_submit_ring(req, SUBMIT_LOGOP, buf_bytes(&entry));
+		audit_submitted(req, op);
+	}
 	if (entry.cap > ENTRY_KEEP_BYTES)
 		buf_free(&entry);
 	return fits ? begin_wait(req) : request_fail(req, ERR_REQUEST_TOO_LARGE);
+}
+
+/*
+ * What the description of the credential adds to an entry.  It does not count
+ * for the limit, so that every value that etcd accepts can be written here.
+ */
+static size_t
+credential_bytes(Request *req, Identity identity)
+{
+	Buf with = {.mcx = req->mcx};
+	Buf without = {.mcx = req->mcx};
+
+	identity_encode(&identity, &with);
+	identity.credential = (CredentialInfo) {.is_known = false};
+	identity_encode(&identity, &without);
+	return with.len - without.len;
 }
 
 /* The request is permitted, and something will continue it. */
@@ -322,13 +350,13 @@ refuse_no_space(Request *req, const LogOp *refused)
 	AccessList admin = {.ops = &(AccessOp) {.need = NEED_ADMIN}, .n = 1};
 	bool raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
 				  quota_check(v, refused) == ERR_NO_SPACE &&
-				  authorize_request(v, &req->auth.identity, &admin) == ERR_NONE;
+				  authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
 	if (!raises)
 		return request_fail(req, ERR_NO_SPACE);
 	elog_write(LOG_LEVEL_WARNING, NULL,
-			   "Compact and delete keys, then clear "
+			   "Delete keys and compact, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
 			   "the quota on stored bytes is reached: raising alarm NOSPACE");
 	req->wait.on_completion = on_alarm_proposed;

@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/guc.h"
 
 /* this layer and below */
 #include "common/valueref.h"
@@ -36,10 +37,13 @@ typedef struct WaitingResult
 {
 	Completion done; /* its body is a copy */
 	StoreHold hold;
+	int64_t give_up_ms; /* if only the server's memory is lacking */
 } WaitingResult;
 
 static size_t waiting_bytes;
 
+static bool find_room(Request *req, const Completion *done);
+static bool connection_has_room(Request *req);
 static ReqResult begin_waiting(Request *req, const Completion *done);
 static ReqResult poll_for_room(Request *req);
 static void end_waiting(void *arg);
@@ -58,10 +62,28 @@ result_take(Request *req, const Completion *done)
 		buf_append(&req->response.body, done->body, done->body_len);
 		return REQ_DONE;
 	}
-	if (response_bytes(done) <= SMALL_RESPONSE_BYTES ||
-		req->protocol.ops->has_room == NULL || req->protocol.ops->has_room(req))
+	if (response_bytes(done) <= SMALL_RESPONSE_BYTES || find_room(req, done))
 		return assemble(req, done);
 	return begin_waiting(req, done);
+}
+
+/* Can assemble() run now?  If so, the buffer of the response is allocated. */
+static bool
+find_room(Request *req, const Completion *done)
+{
+	const size_t total = response_bytes(done);
+
+	return total > RESPONSE_MAX_BYTES ||
+		   (connection_has_room(req) &&
+			buf_try_reserve(&req->response.body, total + HEADER_ROOM_BYTES));
+}
+
+/* Has the client read enough of its earlier responses? */
+static bool
+connection_has_room(Request *req)
+{
+	return req->protocol.ops->has_room == NULL ||
+		   req->protocol.ops->has_room(req);
 }
 
 static ReqResult
@@ -69,10 +91,13 @@ begin_waiting(Request *req, const Completion *done)
 {
 	WaitingResult *result;
 
-	if (waiting_bytes >= WAITING_MAX_BYTES)
+	if (waiting_bytes >= WAITING_MAX_BYTES ||
+		(done->body_len > SMALL_RESPONSE_BYTES &&
+		 !mmgr_try_reserve(done->body_len)))
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	result = mcx_alloc0(req->mcx, sizeof(*result));
 	result->done = *done;
+	result->give_up_ms = clock_monotonic_ms() + guc_request_timeout_ms();
 	result->done.body =
 		memcpy(mcx_alloc(req->mcx, done->body_len), done->body, done->body_len);
 	(void) store_hold(&result->hold);
@@ -89,9 +114,11 @@ poll_for_room(Request *req)
 	WaitingResult *result = req->handler.state;
 	ReqResult outcome;
 
-	if (req->protocol.ops->has_room(req))
+	if (find_room(req, &result->done))
 		outcome = assemble(req, &result->done);
-	else if (store_hold_is_too_old(&result->hold))
+	else if (store_hold_is_too_old(&result->hold) ||
+			 (connection_has_room(req) &&
+			  clock_monotonic_ms() >= result->give_up_ms))
 		outcome = request_fail(req, ERR_RESPONSE_DROPPED);
 	else
 		return request_wait_until(req, clock_monotonic_ms() + POLL_MS,

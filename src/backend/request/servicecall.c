@@ -18,7 +18,6 @@
 
 /* lib and utils */
 #include "utils/elog.h"
-#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -82,8 +81,6 @@ servicecall_start(Request *req, SessionToken *token,
 	Buf text = {0};
 
 	Assert(done != NULL);
-	if (channel == MAILBOX_PASSWORDS && queue->length > guc_auth_hash_queue / 2)
-		return ERR_TOO_MANY_LOGINS;
 	if (token != NULL)
 		named.identity = token->identity;
 	service_encode(&named, &text);

@@ -12,6 +12,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "audit.h"
@@ -134,6 +135,7 @@ finish(Request *req)
 		/* an error must not be sent with a part of the response */
 		buf_free(&req->response.body);
 		count_failure(req->response.error);
+		limitlog_report_error(req->response.error);
 	}
 	else if (!request_is_stream(req))
 	{

@@ -28,10 +28,21 @@ status_of_error(ErrCode error)
 	return (GrpcStatus) {info->grpc_code, 200, info->text};
 }
 
+/* clientv3 ends its watches for good on any status but Unavailable. */
+GrpcStatus
+status_of_rpc_error(const RpcInfo *rpc, ErrCode error)
+{
+	GrpcStatus status = status_of_error(error);
+
+	if (error == ERR_TOO_MANY_CONNECTIONS && rpc->id == RPC_WATCH_WATCH)
+		status.code = GRPC_UNAVAILABLE;
+	return status;
+}
+
 GrpcStatus
 status_of_request(const Request *req)
 {
-	GrpcStatus status = status_of_error(req->response.error);
+	GrpcStatus status = status_of_rpc_error(req->rpc, req->response.error);
 
 	Assert(req->response.error != ERR_NONE);
 	if (req->response.error_text != NULL)

@@ -26,7 +26,7 @@
 #include "request/withdrawal.h"
 
 /* a larger message buffer is freed after use, a smaller one is kept */
-#define MESSAGE_KEEP_BYTES (256 * 1024)
+#define MESSAGE_KEEP_BYTES (32 * 1024)
 
 /* ---- for the protocols ---- */
 

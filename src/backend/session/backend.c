@@ -10,8 +10,8 @@
  *  handshake (TLS, verifier) -> first bytes (protocol) -> serving -> draining
  *
  * Handshake and first bytes must arrive within handshake_timeout.  After that,
- * the client has first_request_timeout for one request that succeeds, or that
- * may wait for any time (a lock).  Otherwise the backend ends the connection,
+ * the client has first_request_timeout for one request that is permitted or
+ * succeeds, however long it runs.  Otherwise the backend ends the connection,
  * because it holds a slot that other clients need.  preauth.c has the further
  * limits of an unauthenticated client.
  *
@@ -39,13 +39,14 @@
 #include <unistd.h>
 
 /* lib and utils */
-#include "lib/thread.h"
 #include "lib/waitset.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/limitlog.h"
 #include "utils/mmgr.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "authn/connauth.h"
@@ -55,6 +56,7 @@
 #include "authn/valuekeys.h"
 #include "conncert.h"
 #include "console/execute.h"
+#include "heaplimit.h"
 #include "net/tls/provider.h"
 #include "net/tls/tls.h"
 #include "preauth.h"
@@ -62,6 +64,7 @@
 #include "request/activity.h"
 #include "request/clientcert.h"
 #include "request/lifecycle.h"
+#include "request/recvlimit.h"
 #include "request/withdrawal.h"
 #include "session/backend.h"
 #include "session/consoleconn.h"
@@ -88,6 +91,8 @@
 /* a removed member can finish no request but the one that has removed it */
 #define REMOVED_LIFETIME_MS 500
 #define LAST_WORDS_MS 5000
+/* less than KILL_AFTER_MS in admission.c */
+#define EVICTED_WAIT_MS 2000
 /* the authenticator usually takes a hit within a millisecond */
 #define HIT_REPORT_MS 100
 /* poll interval for the reply to a slow cleanup request */
@@ -110,7 +115,7 @@ typedef struct Backend
 	bool has_sent;			  /* with streams: since input was last read */
 	bool has_yielded;		  /* output continues in the next iteration */
 	int64_t blocked_ms;		  /* when it last accepted output */
-	int64_t first_request_ms; /* a request must succeed until then; -1: done */
+	int64_t first_request_ms; /* see first_request_due_ms(); -1: done */
 	bool is_readable;		  /* by the last epoll_wait() */
 	bool has_more_input;	  /* read_input() has stopped before the end */
 	bool peer_closed;
@@ -159,6 +164,7 @@ static void wait_for_events(void);
 static int64_t next_timer_ms(void);
 static void on_timers(void);
 static void check_first_request(int64_t now);
+static int64_t first_request_due_ms(void);
 static void end_session_by(int64_t deadline_ms);
 static void on_signals(void);
 static void on_stop_signal(int signo);
@@ -187,11 +193,12 @@ BackendMain(const BackendStart *start)
 	/* for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav backend");
 	/* see "Logins beside many clients" in doc/design/speed.md */
-	thread_lower_priority(guc_backend_nice);
+	priority_lower(0);
 	prepare_signals();
 	provider_set_signer(call_signer);
 	backend.deadline_ms = clock_coarse_ms() + guc_handshake_timeout;
 	backend.conn = conn_create(start->fd, start->tls);
+	conn_set_peer_name(backend.conn, start->peer);
 	/* clients of PostgreSQL ask for TLS in clear */
 	if (start->tls != NULL && start->use == LISTENER_FOR_CONSOLE)
 		conn_allow_tls_request(backend.conn);
@@ -234,6 +241,7 @@ attach(const BackendStart *start)
 	control_attach_slot(start->slot);
 	(void) INJECTION_POINT("slot-after-attach");
 	control_set_peer(conn_peer_name(backend.conn));
+	limitlog_set_client(conn_peer_name(backend.conn));
 	activity_write_title();
 	atomic_store(&control_self()->state, SLOT_HANDSHAKE);
 	/*
@@ -253,6 +261,7 @@ attach(const BackendStart *start)
 	else
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
 	sandbox_raise_oom_score(listen_is_console(start->use));
+	heaplimit_begin();
 	control_seal();
 	if (may_send)
 		handshake_allow_send();
@@ -386,8 +395,7 @@ handshake(void)
 		if (clock_coarse_ms() >= backend.deadline_ms)
 		{
 			counter_add(COUNTER_HANDSHAKES_FAILED, 1);
-			elog_info("TLS handshake with %s timed out",
-					  conn_peer_name(backend.conn));
+			limitlog_report(LIMIT_HANDSHAKE_TIME);
 			return false;
 		}
 	}
@@ -547,8 +555,13 @@ sniff_protocol(ListenerUse use)
 		if (result == CONN_CLOSED || result == CONN_FAILED)
 			return PROTOCOL_UNKNOWN;
 		wait_for_events();
-		if (backend.is_ending || clock_coarse_ms() >= backend.deadline_ms)
+		if (backend.is_ending)
 			return PROTOCOL_UNKNOWN;
+		if (clock_coarse_ms() >= backend.deadline_ms)
+		{
+			limitlog_report(LIMIT_HANDSHAKE_TIME);
+			return PROTOCOL_UNKNOWN;
+		}
 	}
 }
 
@@ -619,8 +632,13 @@ serve(void)
 	{
 		if (preauth_is_refused() && backend.deadline_ms < 0)
 			end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
-		if (!write_output() || preauth_holds_too_much())
+		if (!write_output())
 			return;
+		if (preauth_holds_too_much())
+		{
+			limitlog_report(LIMIT_ANONYMOUS_MEMORY);
+			return;
+		}
 		if (session_is_over(backend.session) ||
 			(backend.peer_closed && backend.output.len == 0))
 		{
@@ -662,9 +680,7 @@ is_time_over(void)
 	if (backend.is_blocked &&
 		clock_coarse_ms() >= backend.blocked_ms + guc_client_send_timeout)
 	{
-		elog_info(
-			"closing the connection of %s: it does not read its responses",
-			conn_peer_name(backend.conn));
+		limitlog_report(LIMIT_SEND_TIME);
 		return true;
 	}
 	return backend.deadline_ms >= 0 && clock_coarse_ms() >= backend.deadline_ms;
@@ -818,7 +834,7 @@ static void
 wait_for_events(void)
 {
 	int ready[WAITSET_READY];
-	int64_t until_ms = next_timer_ms();
+	int64_t until_ms = clock_earlier(next_timer_ms(), heaplimit_work());
 	int n;
 
 	if (backend.has_rings)
@@ -863,7 +879,7 @@ wait_for_events(void)
 static int64_t
 next_timer_ms(void)
 {
-	int64_t next = clock_earlier(backend.deadline_ms, backend.first_request_ms);
+	int64_t next = clock_earlier(backend.deadline_ms, first_request_due_ms());
 
 	if (backend.is_blocked)
 		next =
@@ -909,23 +925,38 @@ on_timers(void)
 }
 
 /*
- * End the connection if no request has succeeded in time.  This does not harm
+ * End the connection if no request was permitted in time.  This does not harm
  * clients that connect early: a gRPC client that gets a GOAWAY connects again
  * for its next request.
  */
 static void
 check_first_request(int64_t now)
 {
-	if (session_has_succeeded(backend.session) ||
-		(now >= backend.first_request_ms && requests_are_awaited()))
+	if (session_has_succeeded(backend.session) || requests_any_permitted())
 		backend.first_request_ms = -1;
-	else if (now >= backend.first_request_ms)
+	else if (now >= first_request_due_ms())
 	{
-		elog_debug("%s has not made a request that succeeds",
-				   conn_peer_name(backend.conn));
+		limitlog_report(LIMIT_FIRST_REQUEST);
 		backend.first_request_ms = -1;
 		end_session_by(now + SHUTDOWN_LIFETIME_MS);
 	}
+}
+
+/*
+ * When the first request must have been permitted; -1: no limit.  A large
+ * request on a slow link gets the same extra time as any later one.
+ */
+static int64_t
+first_request_due_ms(void)
+{
+	size_t bytes;
+
+	if (backend.first_request_ms < 0)
+		return -1;
+	bytes =
+		size_min(atomic_load(&control_self()->received), recvlimit_max_bytes());
+	return backend.first_request_ms +
+		   (int64_t) (bytes / 1024) * RECVLIMIT_MS_PER_KB;
 }
 
 static void
@@ -1114,12 +1145,9 @@ end_process(int status)
 	if (backend.session != NULL)
 		session_destroy(backend.session);
 	backend.session = NULL;
+	limitlog_set_client(NULL);
 	conn_destroy(backend.conn);
-	/*
-	 * an unauthenticated client has no cleanup request, and a new connection
-	 * may be waiting for its slot
-	 */
-	if (backend.has_rings && !(backend.is_ending && preauth_is_limited()))
+	if (backend.has_rings)
 		finish_cleanup();
 #ifdef __SANITIZE_ADDRESS__
 	/* the check for leaks is an exit handler */
@@ -1162,6 +1190,12 @@ finish_cleanup(void)
 static int64_t
 cleanup_wait_ms(void)
 {
+	/*
+	 * a new connection may be waiting for the slot of an unauthenticated
+	 * client, but in permissive mode that client can have written
+	 */
+	if (backend.is_ending && preauth_is_limited())
+		return requests_have_unaudited_write() ? EVICTED_WAIT_MS : 0;
 	if (requests_outstanding() > 0 || mailbox_is_unread(MAILBOX_PASSWORDS))
 		return LAST_WORDS_MS;
 	return requests_have_unreported_use() ? HIT_REPORT_MS : 0;
@@ -1175,12 +1209,13 @@ cleanup_wait_ms(void)
 static void
 await_cleanups(void)
 {
-	struct pollfd death = {.fd = backend.death_fd, .events = POLLIN};
+	struct pollfd fds[] = {{.fd = backend.death_fd, .events = POLLIN},
+						   {.fd = backend.signal_fd, .events = POLLIN}};
 
 	while ((requests_are_cleaning_up() || requests_need_audit()) &&
-		   !backend.is_ending &&
-		   poll(&death, 1, requests_need_audit() ? 1 : CLEANUP_POLL_MS) <= 0)
+		   !backend.is_ending && fds[0].revents == 0)
 	{
+		(void) poll(fds, lengthof(fds), CLEANUP_POLL_MS);
 		on_signals();
 		requests_on_completions();
 	}

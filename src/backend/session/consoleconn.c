@@ -26,7 +26,6 @@
 #define CANCEL_MS 1000
 
 static int count_connections(uint64_t user_key, bool is_local);
-static bool is_loopback(const HbaOrigin *origin);
 static uint32_t make_cancel_key(void);
 static void cancel(int32_t pid, uint32_t key);
 
@@ -41,7 +40,7 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.common_name = user,
 		.is_tls = conn_is_tls(conn),
 		.offers_tls = offers_tls,
-		.is_local = origin.is_local || is_loopback(&origin),
+		.is_local = origin.is_local || hba_address_is_loopback(origin.address),
 		.lacks_tls = is_clear && !start->is_plain_too,
 		/*
 		 * without users, only the certificate keeps unauthenticated clients out
@@ -94,16 +93,6 @@ count_connections(uint64_t user_key, bool is_local)
 			 atomic_load(&control_slot(slot)->console_user) == user_key &&
 			 connauth_origin(slot).is_local == is_local;
 	return n;
-}
-
-static bool
-is_loopback(const HbaOrigin *origin)
-{
-	static const uint8_t v6[16] = {[15] = 1};
-	static const uint8_t v4_prefix[13] = {[10] = 0xff, [11] = 0xff, [12] = 127};
-
-	return memcmp(origin->address, v6, sizeof(v6)) == 0 ||
-		   memcmp(origin->address, v4_prefix, sizeof(v4_prefix)) == 0;
 }
 
 /* Make a random key other than 0, and write it to the slot. */

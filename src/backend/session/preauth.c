@@ -28,22 +28,24 @@
 #include "server.h"
 
 /* system */
-#include <malloc.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/connauth.h"
 #include "authz/authorize.h"
+#include "heaplimit.h"
 #include "net/outqueue.h"
 #include "preauth.h"
 #include "request/lifecycle.h"
 #include "request/recvlimit.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/workmem.h"
 
 #define FREE_BYTES ((size_t) 256 * 1024)
 #define BUSY_BYTES ((size_t) 1024 * 1024)
@@ -68,10 +70,6 @@ static struct
 	size_t first_bytes; /* of the heap, before the session */
 } preauth;
 
-#ifdef __SANITIZE_ADDRESS__
-extern size_t __sanitizer_get_current_allocated_bytes(void);
-#endif
-
 static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
 						   ErrCode decision);
 static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
@@ -79,7 +77,6 @@ static bool claim_user_slot(void);
 static uint32_t user_limit(void);
 static void become_authenticated(void);
 static void want_permit(bool is_wanted);
-static size_t heap_bytes(void);
 
 void
 preauth_begin(const BackendStart *start, bool has_user)
@@ -110,7 +107,7 @@ preauth_begin(const BackendStart *start, bool has_user)
 	preauth.is_limited = true;
 	preauth.needs_permit =
 		!start->is_reserved && !start->is_refused && !preauth.is_for_metrics;
-	preauth.first_bytes = heap_bytes();
+	preauth.first_bytes = heaplimit_allocated_bytes();
 	outbox_set_room(UNREAD_BYTES);
 }
 
@@ -141,7 +138,7 @@ preauth_measure_memory(void)
 
 	if (likely(!preauth.is_limited))
 		return;
-	bytes = size_max(heap_bytes(), preauth.first_bytes) - preauth.first_bytes;
+	bytes = size_less(heaplimit_allocated_bytes(), preauth.first_bytes);
 	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
 	preauth.holds_too_much =
 		!is_busy && bytes > MAX_MESSAGES * size_max(recvlimit_max_bytes(),
@@ -193,6 +190,7 @@ admit_user(const StoreVersion *v, const Identity *identity)
 {
 	AccessOp need = {.need = NEED_ADMIN};
 	const AccessList admin = {.ops = &need, .n = 1};
+	char client[128];
 
 	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
 		return ERR_NONE;
@@ -201,9 +199,9 @@ admit_user(const StoreVersion *v, const Identity *identity)
 	if (!v->auth_enabled || identity->kind == IDENTITY_NONE ||
 		claim_user_slot())
 		return ERR_NONE;
-	elog_warning("too many connections for user \"%.*s\": "
-				 "max_connections_per_user allows %u",
-				 (int) identity->user.len, identity->user.data, user_limit());
+	snprintf(client, sizeof(client), "user \"%.*s\"", (int) identity->user.len,
+			 identity->user.data);
+	limitlog_report_client(LIMIT_USER_CONNECTIONS, client);
 	return ERR_USER_CONNECTION_LIMIT;
 }
 
@@ -247,7 +245,7 @@ claim_user_slot(void)
 static uint32_t
 user_limit(void)
 {
-	uint32_t all = control_sizes()->max_connections;
+	uint32_t all = workmem_max_connections();
 
 	if (guc_max_connections_per_user > 0)
 		return (uint32_t) guc_max_connections_per_user;
@@ -272,16 +270,4 @@ want_permit(bool is_wanted)
 {
 	if (atomic_exchange(&control_self()->wants_permit, is_wanted) != is_wanted)
 		(void) eventfd_write(preauth.permit_fd, 1);
-}
-
-static size_t
-heap_bytes(void)
-{
-#ifdef __SANITIZE_ADDRESS__
-	return __sanitizer_get_current_allocated_bytes();
-#else
-	struct mallinfo2 heap = mallinfo2();
-
-	return heap.uordblks + heap.hblkhd;
-#endif
 }

@@ -15,6 +15,8 @@
  *  ioctl     is the log a terminal?
  *  read      signals.  An eventfd that others wait for must not be read.
  *  mmap      private memory without a file, not executable: for malloc()
+ *  madvise   MADV_DONTNEED for malloc_trim(), which changes no shared memory;
+ *            MADV_REMOVE for exactly the backend's own submission ring
  *  mremap    fails, and then glibc's realloc() copies.  It could reach neighbouring
  *            pages of shared memory.
  *
@@ -44,6 +46,7 @@
 
 /* this layer and below */
 #include "session/sandbox.h"
+#include "storage/ipc/ring.h"
 #include "storage/ipc/wakeup.h"
 
 #define MAX_INSTRUCTIONS 256
@@ -51,6 +54,10 @@
 #define COMPILE_MAX_SECONDS 2
 /* stands for the descriptor that read() may use, until sandbox_enter() */
 #define READABLE_FD 0x7ac0ffeeu
+/* likewise for the halves of the address of the ring, and for its size */
+#define RING_HIGH 0x7ac0ff01u
+#define RING_LOW 0x7ac0ff02u
+#define RING_SIZE 0x7ac0ff03u
 
 /*
  * Added to the inherited oom_score_adj, in thousandths of the machine's memory.
@@ -114,13 +121,21 @@ sandbox_enter(int signal_fd)
 {
 	/* a copy, so that the page with the original stays shared */
 	struct sock_filter own[MAX_INSTRUCTIONS];
+	const Bytes ring = ring_own_pages();
 
-	/* the number of signal_fd differs from one backend to the next */
+	Assert(ring.len <= UINT32_MAX);
+	/* these values differ from one backend to the next */
 	for (int i = 0; i < filter.len; i++)
 	{
 		own[i] = instructions[i];
 		if (own[i].k == READABLE_FD)
 			own[i].k = (uint32_t) signal_fd;
+		else if (own[i].k == RING_HIGH)
+			own[i].k = (uint32_t) ((uint64_t) (uintptr_t) ring.data >> 32);
+		else if (own[i].k == RING_LOW)
+			own[i].k = (uint32_t) (uintptr_t) ring.data;
+		else if (own[i].k == RING_SIZE)
+			own[i].k = (uint32_t) ring.len;
 	}
 	if (filter.len > 0 && !install(own))
 		elog_fatal("could not restrict the system calls of this process: %s",
@@ -271,6 +286,13 @@ compile(const void *arg, char *error, size_t error_size)
 			 rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
 			 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),
 			 SCMP_A3(SCMP_CMP_EQ, MAP_PRIVATE | MAP_ANONYMOUS, 0)) ||
+		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(madvise), 1,
+						  SCMP_A2(SCMP_CMP_EQ, MADV_DONTNEED, 0)) ||
+		 seccomp_rule_add(
+			 rules, SCMP_ACT_ALLOW, SCMP_SYS(madvise), 3,
+			 SCMP_A0(SCMP_CMP_EQ, (uint64_t) RING_HIGH << 32 | RING_LOW, 0),
+			 SCMP_A1(SCMP_CMP_EQ, RING_SIZE, 0),
+			 SCMP_A2(SCMP_CMP_EQ, MADV_REMOVE, 0)) ||
 		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(ioctl), 1,
 						  SCMP_A1(SCMP_CMP_EQ, TCGETS, 0)) ||
 		 seccomp_export_bpf(rules, *fd);

@@ -65,7 +65,6 @@ struct WebCall
 	int64_t timeout_ms; /* when statement_timeout ends the portal; -1: never */
 	Buf out;			/* of this step */
 	uint32_t step_rows;
-	bool has_timed_out;
 };
 
 static bool is_active(const HttpExchange *x);
@@ -164,9 +163,9 @@ webcall_on_timer(HttpExchange *x, int64_t now_ms)
 	if (call->timeout_ms >= 0 && now_ms >= call->timeout_ms)
 	{
 		call->timeout_ms = -1;
-		call->has_timed_out = true;
 		call->is_waiting = false;
-		execute_cancel(call->session);
+		execute_cancel(call->session,
+					   "canceling statement due to statement timeout");
 	}
 	if (!can_step(call))
 		return;
@@ -289,8 +288,9 @@ respond_login(WebCall *call)
 	Buf *out = &call->out;
 	ConsoleError warning;
 
-	buf_printf(out, "{\"is_admin\":%s",
-			   execute_is_admin(session) ? "true" : "false");
+	buf_printf(out, "{\"is_admin\":%s,\"sees_all\":%s",
+			   execute_is_admin(session) ? "true" : "false",
+			   execute_sees_all(session) ? "true" : "false");
 	webjson_put_member(out, "user", bytes_from_cstr(execute_user(session)));
 	if (execute_warns_of_permissive(&warning))
 		webjson_put_member(out, "warning", bytes_from_cstr(warning.message));
@@ -395,9 +395,6 @@ run_statement(WebCall *call, ConsoleError *error)
 	const RowSink sink = {.put = put_row, .warn = put_warning, .arg = call};
 	const ExecuteResult result = execute_run(call->portal, 0, &sink, error);
 
-	if (result == EXECUTE_FAILED && call->has_timed_out)
-		(void) console_fail(error, SQLSTATE_CANCELED,
-							"canceling statement due to statement timeout");
 	if (result != EXECUTE_DONE)
 		return result;
 	if (execute_notice(call->portal) != NULL)

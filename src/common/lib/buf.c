@@ -13,8 +13,10 @@
 #include "utils/mmgr.h"
 
 #define BUF_FIRST_BYTES 256
+#define BUF_LARGE_BYTES (64 * 1024)
 
 static void grow(Buf *buf, size_t n) NOINLINE;
+static size_t next_size(const Buf *buf, size_t n);
 
 /* Begin an empty buffer in the memory of mcx, or on the heap if mcx is NULL. */
 void
@@ -58,6 +60,19 @@ buf_reserve(Buf *buf, size_t n)
 	if (unlikely(buf->cap - buf->len < n))
 		grow(buf, n);
 	return buf->data + buf->len;
+}
+
+/* The same, but returns false if the server cannot spare the memory now. */
+bool
+buf_try_reserve(Buf *buf, size_t n)
+{
+	Assert(buf->len <= buf->cap && n < SIZE_MAX / 4);
+	if (likely(buf->cap - buf->len >= n))
+		return true;
+	if (!mmgr_try_reserve(next_size(buf, n)))
+		return false;
+	grow(buf, n);
+	return true;
 }
 
 void
@@ -357,13 +372,27 @@ cursor_get_bytes(Cursor *cur, Bytes *b)
 static void
 grow(Buf *buf, size_t n)
 {
-	size_t cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
+	const size_t cap = next_size(buf, n);
 
-	while (cap - buf->len < n)
-		cap *= 2;
 	if (buf->mcx != NULL)
 		buf->data = mcx_grow(buf->mcx, buf->data, buf->len, cap);
 	else
 		buf->data = buf->data == NULL ? xmalloc(cap) : xrealloc(buf->data, cap);
 	buf->cap = cap;
+}
+
+/*
+ * The size to grow to for n more bytes: at least twice the present one.  A
+ * large jump is not rounded up, because backends must claim what they allocate.
+ */
+static size_t
+next_size(const Buf *buf, size_t n)
+{
+	size_t cap = size_max(buf->cap * 2, BUF_FIRST_BYTES);
+
+	if (n >= BUF_LARGE_BYTES)
+		return size_max(cap, buf->len + n + BUF_FIRST_BYTES);
+	while (cap - buf->len < n)
+		cap *= 2;
+	return cap;
 }

@@ -10,6 +10,8 @@ shopt -s nullglob
 export LC_ALL=C ETCDCTL_API=3
 # etcdctl's own 2 s include the login, which takes longer on a busy server.
 export ETCDCTL_DIAL_TIMEOUT=${ETCDCTL_DIAL_TIMEOUT:-30s}
+# A backup must not depend on the server's settings and master key.
+unset CLAVIGER_CONFIG_FILE
 umask 077
 
 bindir=$(dirname "$(realpath "$0")")
@@ -120,10 +122,11 @@ fetch() {
 	fail "no server has given a snapshot"
 }
 
-# Verify the snapshot $1, and print its revision.
+# Verify the snapshot $1, and print its revision.  It need not be encrypted, even
+# if the environment names a key: the server may have encrypt_snapshots off.
 verify() {
 	local summary
-	summary=$("$bindir/clav_dump" --summary "$1") &&
+	summary=$("$bindir/clav_dump" --summary --allow-unauthenticated "$1") &&
 		[[ $summary =~ \"revision\":([0-9]+) ]] &&
 		echo "${BASH_REMATCH[1]}"
 }
@@ -151,7 +154,7 @@ prune() {
 clean_archive() {
 	local file summary lines=()
 	for file in "$dir"/*.snap; do
-		summary=$("$bindir/clav_dump" --summary "$file") || fail "the archive was not cleaned"
+		summary=$("$bindir/clav_dump" --summary --allow-unauthenticated "$file") || fail "the archive was not cleaned"
 		[[ $summary =~ \"applied_index\":([0-9]+).*\"timeline\":\"([0-9a-f]+) ]] || continue
 		lines+=("${BASH_REMATCH[2]} ${BASH_REMATCH[1]} $file")
 	done

@@ -183,7 +183,9 @@ run(Bench *bench, double seconds)
 	{
 		int64_t now_us = clock_monotonic_us();
 
-		if (now_us >= end_us || is_interrupted)
+		if (now_us >= end_us || is_interrupted ||
+			(bench->options->max_requests > 0 &&
+			 bench->result.latency.count >= bench->options->max_requests))
 			break;
 		show_progress(bench, now_us, &last_us);
 		wait_once(bench, 100);
@@ -697,7 +699,7 @@ open_connection(Slot *slot)
 {
 	Bench *bench = slot->bench;
 
-	slot->client = client_open(bench->options->remote.endpoint, bench->tls,
+	slot->client = client_open(&bench->options->remote, bench->tls,
 							   bench->token, on_response, slot);
 	slot->polls_write = false;
 	epoll_ctl(bench->epoll_fd, EPOLL_CTL_ADD, client_fd(slot->client),
@@ -823,6 +825,7 @@ parse_options(int argc, char **argv, BenchOptions *options)
 		{"connections", required_argument, NULL, 'c'},
 		{"streams", required_argument, NULL, 's'},
 		{"seconds", required_argument, NULL, 't'},
+		{"requests", required_argument, NULL, 'N'},
 		{"put-rate", required_argument, NULL, 'R'},
 		{"keys", required_argument, NULL, 'k'},
 		{"range-keys", required_argument, NULL, 'n'},
@@ -882,6 +885,10 @@ parse_options(int argc, char **argv, BenchOptions *options)
 				break;
 			case 't':
 				options->seconds = atof(optarg);
+				break;
+			case 'N':
+				options->max_requests = strtoull(optarg, NULL, 10);
+				ok = ok && options->max_requests > 0;
 				break;
 			case 'R':
 				options->put_rate = atof(optarg);
@@ -978,6 +985,8 @@ print_help(FILE *out)
 		"  -c, --connections N     connections (1)\n"
 		"  -s, --streams N         requests at one time on each (1)\n"
 		"  -t, --seconds S         how long (10)\n"
+		"      --requests N        end earlier, after about N requests; has no\n"
+		"                          effect on connect, idle and watch\n"
 		"  -k, --keys N            number of different keys (10000)\n"
 		"  -n, --range-keys N      keys that one range asks for (1)\n"
 		"  -v, --value-size N      bytes of a value (256); for watch at least 8\n"

@@ -67,7 +67,7 @@ static void make_scratch_dir(const Options *options, char *path);
 static CheckOutcome check_in_child(const char *data_dir,
 								   const char *scratch_dir,
 								   const sigset_t *signals);
-static bool wait_for_child(pid_t pid, const sigset_t *signals);
+static bool wait_for_child(pid_t pid, const sigset_t *signals, int *status);
 static int remove_entry(const char *path, const struct stat *st, int type,
 						struct FTW *walk);
 static void print_help(void);
@@ -76,7 +76,7 @@ int
 main(int argc, char **argv)
 {
 	static const int awaited[] = {SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-	Options options = read_options(argc, argv);
+	Options options;
 	char scratch_dir[PATH_MAX];
 	sigset_t signals;
 	CheckOutcome outcome;
@@ -84,6 +84,7 @@ main(int argc, char **argv)
 	umask(0077);
 	setlinebuf(stdout);
 	guc_init_defaults();
+	options = read_options(argc, argv);
 	elog_set_process_name("clav_check");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	elog_set_level(LOG_LEVEL_WARNING);
@@ -112,7 +113,7 @@ read_options(int argc, char **argv)
 	Options options = {0};
 	int c;
 
-	while ((c = getopt_long(argc, argv, "D:T:hV", long_options, NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "C:D:T:hV", long_options, NULL)) != -1)
 	{
 		switch (c)
 		{
@@ -133,6 +134,8 @@ read_options(int argc, char **argv)
 					exit(EXIT_USAGE);
 		}
 	}
+	options.data_dir =
+		keyoptions_read_config(options.data_dir, OUTCOME_UNKNOWN);
 	if (options.data_dir == NULL || optind < argc)
 		errx(EXIT_USAGE, "give one data directory with --data-dir");
 	if (options.temp_dir == NULL || options.temp_dir[0] == '\0')
@@ -169,6 +172,7 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 		mmap(NULL, sizeof(CheckOutcome), PROT_READ | PROT_WRITE,
 			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	pid_t pid = -1;
+	int status;
 
 	if (outcome != MAP_FAILED)
 	{
@@ -184,13 +188,20 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 	{
 		sigprocmask(SIG_UNBLOCK, signals, NULL);
 		keyoptions_load();
+		keyoptions_check_dir(data_dir);
 		copy_and_enter(data_dir, scratch_dir);
 		/* a core file would hold all keys */
 		(void) prctl(PR_SET_DUMPABLE, 0);
 		examine_copy(outcome);
 		_exit(EXIT_SUCCESS);
 	}
-	return wait_for_child(pid, signals) ? *outcome : OUTCOME_UNKNOWN;
+	if (!wait_for_child(pid, signals, &status))
+		return OUTCOME_UNKNOWN;
+	/* the process that executes the log of the tables can write the outcome */
+	if (status != 0 && *outcome != OUTCOME_UNKNOWN &&
+		*outcome != OUTCOME_FLAWED)
+		return OUTCOME_REFUSED;
+	return *outcome;
 }
 
 /*
@@ -198,20 +209,19 @@ check_in_child(const char *data_dir, const char *scratch_dir,
  * a crash does not prove damage.
  */
 static bool
-wait_for_child(pid_t pid, const sigset_t *signals)
+wait_for_child(pid_t pid, const sigset_t *signals, int *status)
 {
-	int status;
 	int signo;
 	pid_t ended;
 
-	while ((ended = waitpid(pid, &status, WNOHANG)) == 0)
+	while ((ended = waitpid(pid, status, WNOHANG)) == 0)
 	{
 		if (sigwait(signals, &signo) == 0 && signo != SIGCHLD)
 			kill(pid, SIGKILL);
 	}
-	if (ended < 0 || !WIFSIGNALED(status))
+	if (ended < 0 || !WIFSIGNALED(*status))
 		return ended == pid;
-	warnx("the check was ended by a signal: %s", strsignal(WTERMSIG(status)));
+	warnx("the check was ended by a signal: %s", strsignal(WTERMSIG(*status)));
 	return false;
 }
 
@@ -231,6 +241,7 @@ print_help(void)
 		"usage: clav_check --data-dir DIR [OPTION ...]\n"
 		"\n"
 		"  -D, --data-dir DIR    the data directory; it is not changed\n"
+		"  -C, --config-dir DIR  configuration directory; supplies -D and the master key\n"
 		"  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
 		"                        (default $TMPDIR, else /var/tmp)\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"

@@ -22,6 +22,7 @@
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/gucsystem.h"
 #include "utils/injection.h"
 
 /* this layer and below */
@@ -35,8 +36,9 @@
 #define COPY_DIR "copy"
 #define CHUNK_BYTES (64 * 1024)
 
-static const char *const top_files[] = {MARKER_FILE, PROGRESS_FILE,
-										RESTORE_FILE, FORCE_FILE, KEYRING_FILE};
+static const char *const top_files[] = {MARKER_FILE,  PROGRESS_FILE,
+										RESTORE_FILE, FORCE_FILE,
+										KEYRING_FILE, SYSTEM_FILE};
 static const char *const subdirs[] = {"tables", "tables.new", "log", SPOOL_DIR};
 
 static void become_owner(const struct stat *st);

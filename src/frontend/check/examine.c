@@ -6,16 +6,21 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/confine.h"
 #include "utils/elog.h"
+#include "utils/gucsystem.h"
 
 /* this layer and below */
 #include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/dryrun.h"
 #include "raftworker/bootstrap/encrypt.h"
+#include "raftworker/bootstrap/filecheck.h"
+#include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/worker.h"
 #include "state/alarm/alarm.h"
 #include "state/snapshot/walk.h"
+#include "storage/encryption/filetag.h"
 #include "storage/encryption/keyring.h"
 
 /* this program */
@@ -25,6 +30,8 @@ static volatile CheckOutcome *outcome;
 static bool lacks_resources;
 
 static void open_keyring(void);
+static void confine_and_check_tables(void);
+static void check_small_files(void);
 static void set_outcome(CheckOutcome next);
 static void on_message(LogLevel level, int64_t at_ms, const char *process,
 					   const char *message);
@@ -47,9 +54,13 @@ examine_copy(volatile CheckOutcome *result)
 	store_create_private();
 	if (datadir_has(".", KEYRING_FILE))
 		open_keyring();
-	else if (keywrap_has_keys())
-		elog_warning(
+	else if (keywrap_master_is_required())
+	{
+		set_outcome(OUTCOME_REFUSED);
+		elog_fatal_hint(
+			NULL, KEYWRAP_UNAUTHENTICATED_HINT,
 			"the directory is not encrypted, so a server with a master key refuses it");
+	}
 
 	set_outcome(OUTCOME_REFUSED);
 	if (!datadir_is_initialised("."))
@@ -58,6 +69,9 @@ examine_copy(volatile CheckOutcome *result)
 		elog_fatal(
 			"the directory has no data: its first start was interrupted");
 	}
+	confine_and_check_tables();
+	if (keyring_current() != NULL)
+		check_small_files();
 	dryrun_load_tables(".", &dry_run);
 	printf("member:   %" PRIx64 " of cluster %" PRIx64 "\n",
 		   dry_run.meta.member_id, dry_run.meta.cluster_id);
@@ -92,6 +106,41 @@ open_keyring(void)
 						"the directory is only partly encrypted");
 	printf("keyring:  data key " KEY_ID ", master key " KEY_ID "\n",
 		   keyring_current()->key.id, keyring_current()->master_id);
+}
+
+/*
+ * Confine this process to the copy, and have a child recover encrypted tables.
+ * Unlike a server's, that child has the keys.  It can write them only to the
+ * copy, which is removed.
+ */
+static void
+confine_and_check_tables(void)
+{
+	char dir[PATH_MAX];
+	TableCheck tables = {0};
+	bool is_encrypted = keyring_current() != NULL;
+
+	snapshot_install_find_tables(".", dir);
+	if (is_encrypted)
+		tables = tablecheck_begin(dir, NULL);
+	(void) confine_process(&(Confinement) {.writable = CONFINE_PATHS(".")});
+	if (is_encrypted)
+		tablecheck_end(&tables);
+}
+
+/* FATAL for the files that encrypt_check_data_dir() refuses in a server. */
+static void
+check_small_files(void)
+{
+	Buf text = {0};
+	int rc = archive_read_file(SYSTEM_FILE, &text);
+
+	if (rc != 0 && rc != ENOENT)
+		elog_fatal("could not read \"%s\": %s", SYSTEM_FILE, strerror(rc));
+	if (text.len > 0 && !filetag_check(SYSTEM_FILE, buf_bytes(&text)))
+		elog_fatal(SYSTEM_FILE_NOT_AUTHENTIC, ".");
+	buf_free(&text);
+	filecheck_force(".");
 }
 
 static void
@@ -218,7 +267,7 @@ verify_spool(void)
 		verify_spool_file(list.files[i].path);
 	archive_list_free(&list);
 
-	rc = archive_read_state(path, &state);
+	rc = archive_read_state(path, store_draft()->format, &state);
 	if (rc == 0 || rc == ENOENT)
 		return 0;
 	elog_write(LOG_LEVEL_ERROR,

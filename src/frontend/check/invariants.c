@@ -44,7 +44,8 @@ invariants_check(const StoreVersion *v, uint64_t own_id)
 {
 	check_users(v);
 	check_members(v, own_id);
-	check_history(v);
+	if (v->follow.phase != FOLLOW_COPYING)
+		check_history(v);
 	if (nflaws > MAX_SHOWN_FLAWS)
 		elog_error("%" PRIu64 " further flaws are not shown",
 				   nflaws - MAX_SHOWN_FLAWS);
@@ -116,7 +117,10 @@ check_member_is_known(const StoreVersion *v, uint64_t id)
 static void
 check_history(const StoreVersion *v)
 {
-	int64_t whole_after = v->compacted_revision > 1 ? v->compacted_revision : 1;
+	const int64_t compacted = v->follow.compacted > v->compacted_revision ?
+								  v->follow.compacted :
+								  v->compacted_revision;
+	int64_t whole_after = compacted > 1 ? compacted : 1;
 	int64_t revision = whole_after;
 	uint32_t next_sub = 0;
 

@@ -175,7 +175,9 @@ find_socket(const Target *target)
 	if (directory != NULL)
 	{
 		snprintf(path, sizeof(path), "%s/.s.PGSQL." CONSOLE_PORT, directory);
-		if (stat(path, &st) == 0)
+		/* a link could send the password to another server */
+		errno = ENOTSOCK;
+		if (lstat(path, &st) == 0 && S_ISSOCK(st.st_mode))
 			return strlen(path) < sizeof(((struct sockaddr_un *) 0)->sun_path) ?
 					   directory :
 					   shorten(directory);

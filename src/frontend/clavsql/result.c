@@ -16,6 +16,9 @@
 /* lib and utils */
 #include "utils/mmgr.h"
 
+/* this layer and below */
+#include "common/keytext.h"
+
 /* this program */
 #include "clavsql.h"
 #include "interrupt.h"
@@ -27,6 +30,7 @@ enum
 	TYPE_INT8 = 20,
 	TYPE_INT2 = 21,
 	TYPE_INT4 = 23,
+	TYPE_TEXT = 25,
 	TYPE_OID = 26,
 	TYPE_JSON = 114,
 	TYPE_FLOAT4 = 700,
@@ -40,8 +44,8 @@ enum
 /* a table's head, its rule and its last two lines */
 #define LINES_AROUND_ROWS 4
 
-static Rowset rowset_create(const PGresult *result);
-static void rowset_free(Rowset *rows);
+static Rowset rowset_create(MemContext *mcx, const PGresult *result,
+							bool escapes_keys);
 static ValueKind kind_of_type(Oid type);
 static bool is_for_people(const Session *session);
 static uint64_t count_lines(const Rowset *rows, Format format);
@@ -60,8 +64,13 @@ void
 result_print(Session *session, PrintProgress *progress, const PGresult *result,
 			 bool is_last)
 {
-	Rowset rows = rowset_create(result);
+	MemContext *mcx = mcx_create(NULL, "result");
 	Style style = session->style;
+	const char *key_output = PQparameterStatus(session->conn, "key_output");
+	const bool is_escaped =
+		key_output != NULL && strcmp(key_output, "escape") == 0;
+	Rowset rows = rowset_create(mcx, result,
+								style.format < FORMAT_UNALIGNED && !is_escaped);
 	FILE *pager = is_for_people(session) ?
 					  pager_open(session, count_lines(&rows, style.format)) :
 					  NULL;
@@ -84,22 +93,20 @@ result_print(Session *session, PrintProgress *progress, const PGresult *result,
 	}
 	if (pager != NULL)
 		pager_close(pager);
-	rowset_free(&rows);
+	mcx_destroy(mcx);
 }
 
 /* ---- from libpq's result ---- */
 
-/*
- * The names and cells borrow from the result.  The caller calls rowset_free().
- */
+/* The rows are allocated in mcx, and borrow from the result. */
 static Rowset
-rowset_create(const PGresult *result)
+rowset_create(MemContext *mcx, const PGresult *result, bool escapes_keys)
 {
 	uint32_t ncolumns = (uint32_t) PQnfields(result);
 	uint32_t nrows = (uint32_t) PQntuples(result);
-	Column *columns = xcalloc(size_max(ncolumns, 1), sizeof(*columns));
-	Cell *cells =
-		xcalloc(size_max((size_t) nrows * ncolumns, 1), sizeof(*cells));
+	Column *columns = mcx_alloc0(mcx, size_max(ncolumns, 1) * sizeof(*columns));
+	Cell *cells = mcx_alloc0(mcx, size_max((size_t) nrows * ncolumns, 1) *
+									  sizeof(*cells));
 	Cell *cell = cells;
 
 	for (uint32_t j = 0; j < ncolumns; j++)
@@ -110,18 +117,16 @@ rowset_create(const PGresult *result)
 	for (int i = 0; i < (int) nrows; i++)
 		for (int j = 0; j < (int) ncolumns; j++, cell++)
 		{
+			Buf escaped = {.mcx = mcx};
+
 			cell->is_null = PQgetisnull(result, i, j);
 			cell->text = bytes_make(PQgetvalue(result, i, j),
 									(size_t) PQgetlength(result, i, j));
+			if (escapes_keys && PQftype(result, j) == TYPE_TEXT &&
+				keytext_put_cell(&escaped, columns[j].name, cell->text))
+				cell->text = buf_bytes(&escaped);
 		}
 	return (Rowset) {columns, ncolumns, cells, nrows};
-}
-
-static void
-rowset_free(Rowset *rows)
-{
-	free((void *) rows->columns);
-	free((void *) rows->cells);
 }
 
 /* Decide from a column's type how its values are printed. */

@@ -21,9 +21,19 @@ STATEMENT("PUT",
 		  "PUT '/app/color' 'blue';")
 STATEMENT("DELETE",
 		  "DELETE 'key' [IF REVISION n]\n"
-		  "DELETE PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
-		  "Delete keys.",
+		  "DELETE PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS\n"
+		  "    [IF REVISION n]",
+		  "Delete keys; with IF REVISION, only if none was written since.",
 		  "DELETE PREFIX '/app/cache/';")
+STATEMENT("RESTORE",
+		  "[EXPLAIN] RESTORE keys TO REVISION n | TIME 'time' [IF REVISION m]\n"
+		  "keys: KEY 'k' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
+		  "Return keys to an earlier state, except those changed after revision m.  EXPLAIN is a dry run.",
+		  "EXPLAIN RESTORE PREFIX '/app/' TO REVISION 4711;")
+STATEMENT("UNDO REVISION",
+		  "[EXPLAIN] UNDO REVISION n",
+		  "Take back the changes of one revision, and keep all later writes.  EXPLAIN is a dry run.",
+		  "UNDO REVISION 4712;")
 STATEMENT("CREATE USER",
 		  "CREATE USER [IF NOT EXISTS] name [PASSWORD 'x'] [NOLOGIN] [IN ROLE role, ...]",
 		  "Add a user.  Without a password the user logs in with a certificate.",

@@ -34,7 +34,7 @@
 #define WRITE_BYTES (32 * 1024)
 #define READ_BYTES (64 * 1024)
 #define WINDOW_BYTES (16 * 1024 * 1024)
-#define CONNECT_TIMEOUT_SEC 20
+#define CONNECT_TIMEOUT_MS 20000
 /* the limit of etcd, which puts 1000 revisions into one response of a watch */
 #define MESSAGE_MAX_BYTES INT32_MAX
 
@@ -72,7 +72,8 @@ struct Client
 	char error[256];
 };
 
-static bool connect_socket(Client *client, const char *host, const char *port);
+static bool connect_socket(Client *client, const char *host, const char *port,
+						   int timeout_ms);
 static bool connect_tls(Client *client, SSL_CTX *tls, const char *host);
 static void open_session(Client *client);
 static Call *take_call(Client *client);
@@ -123,10 +124,11 @@ client_make_tls(const RemoteOptions *options)
 }
 
 Client *
-client_open(const char *endpoint, SSL_CTX *tls, const char *token,
+client_open(const RemoteOptions *options, SSL_CTX *tls, const char *token,
 			ResponseFn on_response, void *arg)
 {
 	Client *client = xmalloc(sizeof(*client));
+	const char *endpoint = options->endpoint;
 	const char *scheme_end = strstr(endpoint, "://");
 	const char *authority = scheme_end != NULL ? scheme_end + 3 : endpoint;
 	const char *colon = strrchr(authority, ':');
@@ -142,7 +144,9 @@ client_open(const char *endpoint, SSL_CTX *tls, const char *token,
 	*client = (Client) {
 		.fd = -1, .token = token, .on_response = on_response, .arg = arg};
 	strcpy(client->authority, authority);
-	if (connect_socket(client, host, colon + 1) &&
+	if (connect_socket(client, host, colon + 1,
+					   options->timeout_ms > 0 ? options->timeout_ms :
+												 CONNECT_TIMEOUT_MS) &&
 		(tls == NULL || connect_tls(client, tls, host)))
 		open_session(client);
 	return client;
@@ -290,9 +294,10 @@ client_wait(Client *client, int timeout_ms)
 
 /* Try each address of the host.  The timeouts also limit the TLS handshake. */
 static bool
-connect_socket(Client *client, const char *host, const char *port)
+connect_socket(Client *client, const char *host, const char *port,
+			   int timeout_ms)
 {
-	const struct timeval time = {.tv_sec = CONNECT_TIMEOUT_SEC};
+	const struct timeval time = {timeout_ms / 1000, timeout_ms % 1000 * 1000};
 	struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	struct addrinfo *list;
 	int rc = getaddrinfo(host, port, &hints, &list);
@@ -439,7 +444,10 @@ bytes_moved(Client *client, ssize_t n)
 			error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
 	}
 	if (!would_block)
-		(void) fail(client, "the connection broke", NULL);
+		(void) fail(client, "the connection broke",
+					client->ssl != NULL ?
+						ERR_reason_error_string(ERR_peek_last_error()) :
+						NULL);
 	return 0;
 }
 

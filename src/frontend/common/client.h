@@ -20,6 +20,7 @@ typedef struct RemoteOptions
 	const char *ca_file;   /* NULL: the system's */
 	const char *cert_file; /* NULL: none */
 	const char *key_file;
+	int timeout_ms; /* to connect, and for a response; 0: the defaults */
 } RemoteOptions;
 
 typedef enum CallKind
@@ -61,7 +62,7 @@ extern SSL_CTX *client_make_tls(const RemoteOptions *options);
  * Connect; client_error() tells the result.  Each call sends the string that is
  * in the buffer `token` at that time, unless it is empty.
  */
-extern Client *client_open(const char *endpoint, SSL_CTX *tls,
+extern Client *client_open(const RemoteOptions *options, SSL_CTX *tls,
 						   const char *token, ResponseFn on_response,
 						   void *arg);
 extern void client_close(Client *client);

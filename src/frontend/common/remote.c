@@ -20,6 +20,7 @@
 
 /* this program */
 #include "remote.h"
+#include "secretline.h"
 
 /* of AuthenticateResponse */
 #define FIELD_TOKEN 2
@@ -42,7 +43,6 @@ struct Remote
 };
 
 static bool make_ready(Remote *remote);
-static void disconnect(Remote *remote);
 static bool log_in(Remote *remote);
 static bool exchange(Remote *remote, const char *path, Bytes request,
 					 Bytes *response);
@@ -50,6 +50,23 @@ static void submit(Remote *remote, CallKind kind, const char *path,
 				   const Bytes *requests, size_t nrequests);
 static bool check_status(Remote *remote);
 static bool on_response(void *arg, const ClientResponse *response);
+
+/*
+ * The first line.  Messages omit the path: it may be a password given by
+ * mistake.
+ */
+char *
+remote_read_login(const char *path)
+{
+	const char *why;
+	char *line = secretline_read_file(path, &why);
+
+	if (line == NULL)
+		elog_fatal("could not read a login file: %s", why);
+	if (strchr(line, ':') == NULL)
+		elog_fatal("a login file must have the line NAME:PASSWORD");
+	return line;
+}
 
 Remote *
 remote_create(const RemoteOptions *options)
@@ -64,9 +81,35 @@ remote_create(const RemoteOptions *options)
 void
 remote_destroy(Remote *remote)
 {
-	disconnect(remote);
+	remote_disconnect(remote);
 	buf_free(&remote->messages);
 	free(remote);
+}
+
+/* A connection with an unfinished call is not used again. */
+bool
+remote_is_connected(const Remote *remote)
+{
+	return remote->is_over && remote->client != NULL &&
+		   client_error(remote->client) == NULL;
+}
+
+/* The token is forgotten too. */
+void
+remote_disconnect(Remote *remote)
+{
+	if (remote->client != NULL)
+		client_close(remote->client);
+	remote->client = NULL;
+	secret_wipe(remote->token, sizeof(remote->token));
+}
+
+/* The options may change between two calls. */
+int
+remote_timeout_ms(const Remote *remote)
+{
+	return remote->options->timeout_ms > 0 ? remote->options->timeout_ms :
+											 REMOTE_TIMEOUT_MS;
 }
 
 /*
@@ -138,7 +181,7 @@ remote_fail(Remote *remote, const char *fmt, ...)
 	va_end(args);
 	snprintf(remote->error, sizeof(remote->error), "\"%s\": %s",
 			 remote->options->endpoint, reason);
-	disconnect(remote);
+	remote_disconnect(remote);
 	remote->status = REMOTE_UNAVAILABLE;
 	return false;
 }
@@ -162,30 +205,20 @@ remote_error(const Remote *remote)
 static bool
 make_ready(Remote *remote)
 {
-	if (!remote->is_over ||
-		(remote->client != NULL && client_error(remote->client) != NULL))
-		disconnect(remote);
+	if (!remote_is_connected(remote))
+		remote_disconnect(remote);
 	if (remote->client == NULL)
 	{
 		SSL_CTX *tls = client_make_tls(remote->options);
 
-		remote->client = client_open(remote->options->endpoint, tls,
-									 remote->token, on_response, remote);
+		remote->client = client_open(remote->options, tls, remote->token,
+									 on_response, remote);
 		SSL_CTX_free(tls);
 		if (client_error(remote->client) != NULL)
 			return remote_fail(remote, "%s", client_error(remote->client));
 	}
 	return remote->options->user == NULL || remote->token[0] != '\0' ||
 		   log_in(remote);
-}
-
-static void
-disconnect(Remote *remote)
-{
-	if (remote->client != NULL)
-		client_close(remote->client);
-	remote->client = NULL;
-	secret_wipe(remote->token, sizeof(remote->token));
 }
 
 /* Call Authenticate, and keep the token for the next calls. */
@@ -225,7 +258,8 @@ static bool
 exchange(Remote *remote, const char *path, Bytes request, Bytes *response)
 {
 	submit(remote, CALL_UNARY, path, &request, 1);
-	return remote_next(remote, REMOTE_TIMEOUT_MS, response) == REMOTE_MESSAGE;
+	return remote_next(remote, remote_timeout_ms(remote), response) ==
+		   REMOTE_MESSAGE;
 }
 
 static void

@@ -23,6 +23,7 @@
 #define REMOTE_RESOURCE_EXHAUSTED 8
 #define REMOTE_FAILED_PRECONDITION 9
 #define REMOTE_OUT_OF_RANGE 11
+#define REMOTE_UNIMPLEMENTED 12
 #define REMOTE_UNAVAILABLE 14 /* also each failure of the connection */
 #define REMOTE_UNAUTHENTICATED 16
 
@@ -36,9 +37,19 @@ typedef enum RemoteEvent
 
 typedef struct Remote Remote;
 
+/* RemoteOptions.user from a file with the line NAME:PASSWORD. */
+extern char *remote_read_login(const char *path);
+
 /* The options must live as long as the Remote. */
 extern Remote *remote_create(const RemoteOptions *options);
 extern void remote_destroy(Remote *remote);
+
+/* Will the next call use the same connection as the last one? */
+extern bool remote_is_connected(const Remote *remote);
+/* Give up the connection and its call.  The last error is kept. */
+extern void remote_disconnect(Remote *remote);
+/* For how long the server may be silent when it owes a response. */
+extern int remote_timeout_ms(const Remote *remote);
 
 /* A call with one response, which is valid until the next call. */
 extern bool remote_call(Remote *remote, const char *path, Bytes request,

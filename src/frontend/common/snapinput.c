@@ -6,6 +6,7 @@
 
 /* system */
 #include <fcntl.h>
+#include <libgen.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@
 
 /* this layer and below */
 #include "backup/etcddir.h"
+#include "storage/encryption/keywrap.h"
 
 /* this program */
 #include "snapinput.h"
@@ -25,18 +27,45 @@
 	"Set TMPDIR to a directory with room for a copy of the data."
 
 static FILE *create_temporary(void);
-static void download(const RemoteOptions *options, FILE *file);
+static bool download(Remote *remote, FILE *file);
+
+/* The path is a snapshot file, or the data directory of an etcd. */
+void
+snapinput_list_paths(const char *path, PathList *paths)
+{
+	if (etcddir_exists(path))
+		etcddir_list_paths(path, "", paths);
+	else
+		pathlist_add(paths, "%s", path);
+}
+
+/* The output is written under a temporary name, and then renamed. */
+void
+snapinput_confine(const PathList *inputs, const char *output)
+{
+	static PathList writable;
+
+	if (output != NULL)
+		pathlist_add(&writable, "%s", dirname(strdupa(output)));
+	(void) confine_process(
+		&(Confinement) {.readable = inputs->paths, .writable = writable.paths});
+}
 
 SnapFile *
 snapinput_open(const char *path, bool skip_hash_check)
 {
 	struct stat st;
-	EtcdCluster cluster;
-	SnapFile *file;
+	EtcdCluster cluster = {0};
+	SnapFile *file = NULL;
 
 	if (stat(path, &st) != 0 || !S_ISDIR(st.st_mode))
-		return snapfile_open(path, skip_hash_check);
-	file = etcddir_open(path, "", &cluster);
+		file = snapfile_open(path, skip_hash_check);
+	else if (!keywrap_master_is_required())
+		file = etcddir_open(path, "", &cluster);
+	if (file == NULL || (file->key == NULL && keywrap_master_is_required()))
+		elog_fatal_hint(NULL, KEYWRAP_UNAUTHENTICATED_HINT,
+						"\"%s\" is not encrypted, so no key proves its origin",
+						path);
 	if (cluster.has_run && cluster.nmembers > 1)
 		elog_warning("\"%s\" is one of %u members of an etcd cluster; the "
 					 "others may have later writes",
@@ -47,13 +76,26 @@ snapinput_open(const char *path, bool skip_hash_check)
 SnapFile *
 snapinput_fetch(const RemoteOptions *options)
 {
+	Remote *remote = remote_create(options);
+	SnapFile *snapshot = snapinput_download(remote);
+
+	if (snapshot == NULL)
+		elog_fatal("%s", remote_error(remote));
+	remote_destroy(remote);
+	return snapshot;
+}
+
+/* The temporary file has no name, and goes when the snapshot is closed. */
+SnapFile *
+snapinput_download(Remote *remote)
+{
 	FILE *file = create_temporary();
-	SnapFile *snapshot;
+	SnapFile *snapshot = NULL;
 	char path[64];
 
-	download(options, file);
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(file));
-	snapshot = snapfile_open(path, false);
+	if (download(remote, file))
+		snapshot = snapfile_open(path, false);
 	fclose(file);
 	return snapshot;
 }
@@ -86,18 +128,18 @@ create_temporary(void)
 	return file;
 }
 
-static void
-download(const RemoteOptions *options, FILE *file)
+/* Write the stream of a snapshot to the file; false if the call fails. */
+static bool
+download(Remote *remote, FILE *file)
 {
-	Remote *remote = remote_create(options);
 	RemoteEvent event;
 	Bytes message;
 	Bytes blob;
 
 	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot",
 					  &BYTES_EMPTY, 1))
-		elog_fatal("%s", remote_error(remote));
-	while ((event = remote_next(remote, REMOTE_TIMEOUT_MS, &message)) ==
+		return false;
+	while ((event = remote_next(remote, remote_timeout_ms(remote), &message)) ==
 		   REMOTE_MESSAGE)
 	{
 		Cursor fields = cursor_make(message);
@@ -110,7 +152,5 @@ download(const RemoteOptions *options, FILE *file)
 		elog_fatal_hint(NULL, TEMPORARY_HINT,
 						"could not write to a temporary file: %s",
 						strerror(errno));
-	if (event != REMOTE_END)
-		elog_fatal("%s", remote_error(remote));
-	remote_destroy(remote);
+	return event == REMOTE_END;
 }

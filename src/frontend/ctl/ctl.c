@@ -6,46 +6,72 @@
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <getopt.h>
+#include <libgen.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "raftworker/bootstrap/datadir.h"
+
 /* this program */
+#include "../common/configdir.h"
 #include "ctl.h"
+#include "ctl_pem.h"
+
+/* which directory a command works in */
+typedef enum CtlTarget
+{
+	TARGET_DATA,
+	TARGET_CONFIG,
+	TARGET_BOTH /* the command writes the settings that connect the two */
+} CtlTarget;
 
 typedef struct CtlCommand
 {
 	const char *name;
 	int (*run)(const CtlOptions *options);
 	const char *text;
+	CtlTarget target;
 } CtlCommand;
 
 static const CtlCommand commands[] = {
 	{"init", ctl_init,
-	 "prepare a data directory with a commented settings file"},
-	{"start", ctl_start, "start a server and wait until it serves"},
-	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)"},
+	 "prepare a data directory with a commented settings file", TARGET_BOTH},
+	{"start", ctl_start, "start a server and wait until it serves",
+	 TARGET_DATA},
+	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)", TARGET_DATA},
 	{"restart", ctl_restart,
-	 "check the settings, stop it, and repeat its start"},
-	{"status", ctl_status, "say whether it runs, and where it listens"},
-	{"reload", ctl_reload, "read settings and certificates again"},
+	 "check the settings, stop it, and repeat its start", TARGET_DATA},
+	{"status", ctl_status, "say whether it runs, and where it listens",
+	 TARGET_DATA},
+	{"reload", ctl_reload, "read settings and certificates again", TARGET_DATA},
 	{"rotate-key", ctl_rotate_key,
-	 "reload, fetch the master key, and make a new data key"},
+	 "reload, fetch the master key, and make a new data key", TARGET_DATA},
 	{"force-new-cluster", ctl_force_new_cluster,
-	 "start it as the only member, after the quorum is lost"},
-	{"issue", ctl_issue, "make a client certificate for a USER"},
+	 "start it as the only member, after the quorum is lost", TARGET_DATA},
+	{"issue", ctl_issue, "make a client certificate for a USER", TARGET_CONFIG},
 	{"revoke", ctl_revoke,
-	 "revoke the client certificate in a FILE, on all members"},
-	{"renew", ctl_renew, "make new certificates for the servers and root"},
+	 "revoke the client certificate in a FILE, on all members", TARGET_DATA},
+	{"renew", ctl_renew, "make new certificates for the servers and root",
+	 TARGET_CONFIG},
 	{"expiry", ctl_expiry,
-	 "list certificates, CAs and CRLs, and when they expire"},
+	 "list certificates, CAs and CRLs, and when they expire", TARGET_CONFIG},
 	{"change-ca", ctl_change_ca,
-	 "take a STEP to a new CA: trust, reissue, then drop"},
-	{"rescue", ctl_rescue, "give root a new password at the next start"},
-	{"hba-check", ctl_hba_check,
-	 "show the HBA rule for a USER from an ADDRESS"},
+	 "take a STEP to a new CA: trust, reissue, then drop", TARGET_CONFIG},
+	{"rescue", ctl_rescue, "give root a new password at the next start",
+	 TARGET_DATA},
+	{"move-config", ctl_move_config,
+	 "move settings, rules and private keys from -D to -C", TARGET_BOTH},
+	{"hba-check", ctl_hba_check, "show the HBA rule for a USER from an ADDRESS",
+	 TARGET_DATA},
 };
 
 static const CtlCommand *find_command(const char *name);
+static void find_directories(CtlOptions *options, CtlTarget target);
 static bool read_days(const char *text, int *days);
 static void print_help(FILE *out);
 
@@ -53,16 +79,24 @@ int
 main(int argc, char **argv)
 {
 	static const struct option long_options[] = {
+		{"config-dir", required_argument, NULL, 'C'},
 		{"data-dir", required_argument, NULL, 'D'},
 		{"log", required_argument, NULL, 'l'},
 		{"mode", required_argument, NULL, 'm'},
 		{"timeout", required_argument, NULL, 't'},
 		{"tls", no_argument, NULL, 'T'},
 		{"hosts", required_argument, NULL, 'H'},
-		{"cluster", required_argument, NULL, 'C'},
+		{"cluster", required_argument, NULL, 'L'},
 		{"add", required_argument, NULL, 'A'},
+		{"remove", required_argument, NULL, 'R'},
+		{"ca-cert", required_argument, NULL, 'X'},
+		{"ca-key", required_argument, NULL, 'K'},
+		{"systemd", no_argument, NULL, 'S'},
+		{"passwords", no_argument, NULL, 'P'},
+		{"web", no_argument, NULL, 'W'},
 		{"from", required_argument, NULL, 'F'},
 		{"auth", no_argument, NULL, 'U'},
+		{"audit-file", required_argument, NULL, 'a'},
 		{"encrypt", required_argument, NULL, 'E'},
 		{"ca-dir", required_argument, NULL, 'c'},
 		{"days", required_argument, NULL, 'd'},
@@ -74,7 +108,6 @@ main(int argc, char **argv)
 	CtlOptions options = {
 		.data_dir = getenv("CLAVIGER_DATA_DIR"),
 		.mode = "smart",
-		.hosts = "localhost,127.0.0.1",
 		.days = -1,
 		.timeout_sec = 60,
 		.program = argv[0],
@@ -82,7 +115,7 @@ main(int argc, char **argv)
 	const CtlCommand *command;
 	int c;
 
-	while ((c = getopt_long(argc, argv, "+D:l:m:t:hV", long_options, NULL)) ==
+	while ((c = getopt_long(argc, argv, "+C:D:l:m:t:hV", long_options, NULL)) ==
 			   'h' ||
 		   c == 'V')
 	{
@@ -106,11 +139,14 @@ main(int argc, char **argv)
 	}
 
 	optind++;
-	while ((c = getopt_long(argc, argv, "+D:l:m:t:h", long_options, NULL)) !=
+	while ((c = getopt_long(argc, argv, "+C:D:l:m:t:h", long_options, NULL)) !=
 		   -1)
 	{
 		switch (c)
 		{
+			case 'C':
+				options.config_dir = optarg;
+				break;
 			case 'D':
 				options.data_dir = optarg;
 				break;
@@ -129,17 +165,40 @@ main(int argc, char **argv)
 			case 'H':
 				options.hosts = optarg;
 				break;
-			case 'C':
+			case 'L':
 				options.cluster = optarg;
 				break;
 			case 'A':
 				options.new_member = optarg;
+				break;
+			case 'R':
+				if (options.old_member != NULL)
+					errx(CTL_USAGE, "remove one member at a time");
+				options.old_member = optarg;
+				break;
+			case 'X':
+				options.ca_cert = optarg;
+				break;
+			case 'K':
+				options.ca_key = optarg;
+				break;
+			case 'S':
+				options.is_for_systemd = true;
+				break;
+			case 'P':
+				options.with_passwords = true;
+				break;
+			case 'W':
+				options.with_web = true;
 				break;
 			case 'F':
 				options.source_dir = optarg;
 				break;
 			case 'U':
 				options.with_auth = true;
+				break;
+			case 'a':
+				options.audit_file = optarg;
 				break;
 			case 'E':
 				options.key_dir = optarg;
@@ -170,10 +229,15 @@ main(int argc, char **argv)
 	options.operands = options.server_args;
 	/* it needs no data directory, and checks its operands itself */
 	if (command->run == ctl_revoke)
+	{
+		options.nserver_args = 0;
+		find_directories(&options, command->target);
 		return ctl_revoke(&options);
+	}
 	if (command->run == ctl_hba_check || command->run == ctl_issue ||
 		command->run == ctl_change_ca)
 	{
+		options.nserver_args = 0;
 		if (command->run != ctl_hba_check && options.noperands != 1)
 		{
 			fprintf(stderr, "usage: clav_ctl %s -D DIR [OPTION ...] %s\n",
@@ -192,11 +256,22 @@ main(int argc, char **argv)
 	}
 	/* the CA may be on a machine without the data directory */
 	if (command->run == ctl_issue && options.ca_dir != NULL)
-		options.data_dir = options.ca_dir;
-	if (options.data_dir == NULL || options.data_dir[0] == '\0')
+		options.config_dir = options.ca_dir;
+	if (options.config_dir == NULL && command->run == ctl_init)
+		options.config_dir = options.key_dir;
+	if (options.is_for_systemd && options.cluster != NULL &&
+		options.data_dir == NULL)
+		options.data_dir = CTL_UNIT_DATA_DIR;
+	find_directories(
+		&options, (options.new_member != NULL || options.old_member != NULL) &&
+						  command->run == ctl_init ?
+					  TARGET_CONFIG :
+					  command->target);
+	if (options.config_dir == NULL)
 	{
-		fprintf(stderr, "clav_ctl: no data directory; use -D DIR or set "
-						"CLAVIGER_DATA_DIR\n");
+		fprintf(stderr,
+				"clav_ctl: no data directory; use -D DIR or -C DIR, or set "
+				"CLAVIGER_DATA_DIR or " CONFIG_FILE_VARIABLE "\n");
 		return CTL_USAGE;
 	}
 	if (options.timeout_sec <= 0)
@@ -218,6 +293,60 @@ find_command(const char *name)
 	return NULL;
 }
 
+/*
+ * Complete config_dir, which stays NULL if no directory is named at all, and
+ * for TARGET_DATA also data_dir.  Ends the program if a command would use the
+ * certificates in an encrypted data directory.
+ */
+static void
+find_directories(CtlOptions *options, CtlTarget target)
+{
+	bool is_encrypted = false;
+
+	if (options->data_dir != NULL && options->data_dir[0] == '\0')
+		options->data_dir = NULL;
+	if (options->config_dir != NULL)
+		configdir_select(options->config_dir);
+	else if (options->data_dir != NULL && target != TARGET_DATA &&
+			 (!datadir_has(options->data_dir, CTL_ADMIN_DIR) ||
+			  datadir_has(options->data_dir, KEYRING_FILE)))
+	{
+		ctl_peek_settings(options);
+		is_encrypted = ctl_is_encrypted(options->data_dir);
+	}
+	/* an unencrypted -D has its own tls/, wherever its settings file is */
+	if (options->config_dir == NULL && configdir_file() != NULL &&
+		(options->data_dir == NULL || is_encrypted))
+		options->config_dir =
+			dirname((char *) ctl_text("%s", configdir_file()));
+	options->has_config_dir = options->config_dir != NULL;
+	if (!options->has_config_dir)
+	{
+		if (is_encrypted)
+			ctl_fail(
+				"the configuration must be outside the encrypted data directory; name its directory with -C, "
+				"or move it with \"clav_ctl move-config -D %s -C DIR\"",
+				options->data_dir);
+		options->config_dir = options->data_dir;
+	}
+	else if (datadir_has(options->config_dir, KEYRING_FILE))
+		ctl_fail(
+			"%s is an encrypted data directory, not a configuration directory",
+			options->config_dir);
+	else if (options->data_dir == NULL && target == TARGET_DATA)
+	{
+		ctl_peek_settings(options);
+		options->data_dir = ctl_text("%s", guc_data_dir);
+	}
+	if (target == TARGET_CONFIG && options->config_dir != NULL &&
+		ctl_is_cluster(options) &&
+		*ctl_glob(options->config_dir, "*/" KEYRING_FILE) != NULL)
+		ctl_fail(
+			"%s has encrypted data directories; run \"clav_ctl move-config\" with -C DIR/NAME for each member, "
+			"move " CTL_ADMIN_DIR " into DIR too, and use -C DIR",
+			options->config_dir);
+}
+
 /* False after a message. */
 static bool
 read_days(const char *text, int *days)
@@ -237,7 +366,7 @@ static void
 print_help(FILE *out)
 {
 	fprintf(out, "clav_ctl prepares, starts and stops a Claviger server.\n\n"
-				 "Usage: clav_ctl COMMAND -D DIR [OPTION ...] "
+				 "Usage: clav_ctl COMMAND [-D DIR] [-C DIR] [OPTION ...] "
 				 "[-- SERVER SETTING ...]\n\nCommands:\n");
 	for (size_t i = 0; i < lengthof(commands); i++)
 		fprintf(out, "  %-17s  %s\n", commands[i].name, commands[i].text);
@@ -245,19 +374,32 @@ print_help(FILE *out)
 		out,
 		"\nOptions:\n"
 		"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
+		"  -C, --config-dir DIR  configuration directory, whose claviger.conf names\n"
+		"                       the data directory (or CLAVIGER_CONFIG_FILE)\n"
 		"  -l, --log FILE       start: append the server's log to FILE\n"
 		"  -m, --mode MODE      stop, restart: smart (finish running requests),\n"
 		"                       fast (cut them), immediate (no checkpoint)\n"
 		"  -t, --timeout SEC    how long to wait (60)\n"
 		"      --tls            init: make a CA and certificates as well\n"
 		"      --hosts LIST     init --tls: names and addresses of the\n"
-		"                       server (localhost,127.0.0.1)\n"
+		"                       server (localhost,127.0.0.1); init --cluster:\n"
+		"                       additional ones for every member\n"
 		"      --cluster LIST   init: a directory in DIR for each member, with\n"
 		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
-		"      --auth           init --cluster: authentication is on from the start\n"
-		"      --encrypt PATH   init: encrypt the data, with the keys in this\n"
-		"                       directory; those that it lacks are made\n"
+		"      --systemd        init --cluster: each directory is for /etc/claviger on\n"
+		"                       its host, with an archive, compaction and metrics\n"
+		"      --ca-cert FILE   init --cluster: use this existing CA for clients\n"
+		"      --ca-key FILE    the private key of that CA\n"
+		"      --auth           init --tls or --cluster: authentication, an audit and\n"
+		"                       a limit on failed logins are on from the start\n"
+		"      --passwords      init --cluster --auth: users may log in with a\n"
+		"                       password instead of a certificate\n"
+		"      --web            init --cluster --auth: the web console, on port 2377\n"
+		"      --audit-file FILE  init --auth: where the audit is written\n"
+		"      --encrypt PATH   init: encrypt the data with the keys in PATH, creating\n"
+		"                       any that are missing; -C defaults to PATH\n"
 		"      --add MEMBER     init: one more member for the cluster in DIR\n"
+		"      --remove NAME    init: take a member off the list of the cluster in DIR\n"
 		"      --from PATH      init --add: the member's directory whose settings and\n"
 		"                       rules it gets (the first one in DIR)\n"
 		"      --days N         issue: the lifetime (365); expiry: exit with 4 if\n"

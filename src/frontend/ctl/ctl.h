@@ -15,13 +15,26 @@
 typedef struct CtlOptions
 {
 	const char *data_dir;
+	/*
+	 * Has the settings and tls/, or admin/ and the members of a cluster.  It is
+	 * data_dir unless has_config_dir.
+	 */
+	const char *config_dir;
+	bool has_config_dir;
 	const char *log_file;	/* start: where the server's lines go */
 	const char *mode;		/* stop: smart, fast, immediate */
-	const char *hosts;		/* init --tls: names for the certificate */
+	const char *hosts;		/* init: names for the certificates, or NULL */
 	const char *cluster;	/* init: the members of a new cluster */
 	const char *new_member; /* init: one more member for it */
+	const char *old_member; /* init: a member to take off its list */
+	const char *ca_cert;	/* init --cluster: an existing CA, or NULL */
+	const char *ca_key;
+	bool is_for_systemd;	/* init --cluster, --add */
+	bool with_passwords;	/* init --cluster --auth */
+	bool with_web;			/* likewise */
 	const char *source_dir; /* init --add: the member whose policy it gets */
-	bool with_auth;			/* init --cluster */
+	bool with_auth;			/* init */
+	const char *audit_file; /* init --auth; NULL: the default */
 	const char *key_dir;	/* init --encrypt; NULL: no encryption */
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
@@ -43,9 +56,15 @@ typedef struct CtlOptions
 #define CTL_NOT_RUNNING 3
 #define CTL_EXPIRING 4
 
+/* the directories of claviger.service, for init --systemd */
+#define CTL_UNIT_CONFIG_DIR "/etc/claviger"
+#define CTL_UNIT_DATA_DIR "/var/lib/claviger"
+#define CTL_UNIT_ARCHIVE_DIR "/var/backups/claviger/archive"
+
 extern int ctl_init(const CtlOptions *options);
 extern int ctl_cluster_init(const CtlOptions *options);
 extern int ctl_cluster_add(const CtlOptions *options);
+extern int ctl_cluster_remove(const CtlOptions *options);
 extern int ctl_cluster_renew(const CtlOptions *options);
 extern int ctl_start(const CtlOptions *options);
 extern int ctl_force_new_cluster(const CtlOptions *options);
@@ -54,6 +73,7 @@ extern int ctl_restart(const CtlOptions *options);
 extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);
 extern int ctl_rotate_key(const CtlOptions *options);
+extern int ctl_move_config(const CtlOptions *options);
 extern int ctl_rescue(const CtlOptions *options);
 extern int ctl_hba_check(const CtlOptions *options);
 extern int ctl_issue(const CtlOptions *options);
@@ -61,6 +81,9 @@ extern int ctl_renew(const CtlOptions *options);
 extern int ctl_expiry(const CtlOptions *options);
 extern int ctl_change_ca(const CtlOptions *options);
 extern int ctl_revoke(const CtlOptions *options);
+
+/* Create the data directory if necessary, and EXTERNAL_FILE in it, or exit. */
+extern void ctl_require_config_file(const char *data_dir);
 
 /* Write the path of another program of this installation. */
 extern void ctl_program_path(const CtlOptions *options, const char *name,
@@ -78,6 +101,17 @@ extern char **ctl_server_args(const CtlOptions *options, const char *flag);
  * without a message, if they have a mistake.
  */
 extern bool ctl_read_settings(char **args);
+
+/*
+ * Load the settings from outside the data directory: those of -C, of the
+ * environment, and behind "--".  Only these can name a master key, so
+ * encrypt_is_configured() and encrypt_load_keys() work afterwards.  Ends the
+ * program after a mistake, or if an encrypted directory has configuration.
+ */
+extern void ctl_load_settings(const CtlOptions *options);
+
+/* The same without the check of locations: use no file that they name. */
+extern void ctl_peek_settings(const CtlOptions *options);
 
 /*
  * Run the server in the foreground with a flag that makes it end by itself,
@@ -103,6 +137,16 @@ extern void ctl_record_start(const CtlOptions *options, pid_t pid);
  * runs gets them too.  Ends the program after an error.
  */
 extern void ctl_encrypt_init(const CtlOptions *options, Buf *settings);
+
+/*
+ * After that, for a member on another host: copy the keys that it needs into
+ * dir, and append settings that name them in target_dir, its path on that host.
+ */
+extern void ctl_encrypt_copy(const CtlOptions *options, const char *dir,
+							 const char *target_dir, Buf *settings);
+
+/* Do the loaded settings name a master key, or does dir have a keyring? */
+extern bool ctl_is_encrypted(const char *dir);
 
 /* ---- ctl_startlog.c: what a server writes while it starts ---- */
 
@@ -157,6 +201,8 @@ typedef struct CtlMembers
 /* Add the members of a list, or of a file.  False after a message. */
 extern bool ctl_members_add(CtlMembers *members, const char *list);
 extern bool ctl_members_read(CtlMembers *members, const char *path);
+/* Remove the member with this name.  False after a message. */
+extern bool ctl_members_remove(CtlMembers *members, const char *name);
 extern bool ctl_members_share_host(const CtlMember *a, const CtlMember *b);
 extern void ctl_members_print(const CtlMembers *members, FILE *out);
 
@@ -168,15 +214,25 @@ extern void ctl_members_print(const CtlMembers *members, FILE *out);
  * error they end the program with a message.
  */
 
-/* The rules of a cluster that begins with authentication on. */
-extern void ctl_policy_create(const char *dir, Buf *settings);
+/*
+ * For init --auth: HBA rules, a limit on failed logins, and an audit.
+ * shares_host: some members of the cluster run on the same host.
+ */
+extern void ctl_policy_create(const CtlOptions *options, const char *dir,
+							  bool shares_host, Buf *settings);
 
 /*
  * The policy of the member in source_dir, for the last one of members.  Prints
- * what the operator has still to copy or to set.
+ * what the operator has still to copy or to set.  Returns the new data_dir, or
+ * NULL if dir is the data directory.  target_dir is the path of dir on the new
+ * member's host.
  */
-extern void ctl_policy_copy(const char *source_dir, const char *dir,
-							const CtlMembers *members, Buf *settings);
+extern const char *ctl_policy_copy(const char *source_dir, const char *dir,
+								   const char *target_dir,
+								   const CtlMembers *members, Buf *settings);
+
+/* End the program if a single server could not write its audit. */
+extern void ctl_policy_check_audit(const CtlOptions *options, const char *dir);
 
 /* ---- certificates ---- */
 

@@ -167,6 +167,7 @@ drop(void)
 	update_members(change.old);
 	must(unlink(file("-old.key")) == 0 || errno == ENOENT, "remove",
 		 file("-old.key"));
+	(void) unlink(file(PEM_CHAIN_SUFFIX));
 	must(unlink(file("-new.crt")) == 0, "remove", file("-new.crt"));
 	(void) unlink(file("-old.crt"));
 	printf("only the new CA is in %s\n", file(".crt"));
@@ -221,9 +222,10 @@ update_members(X509 *unwanted)
 		const CtlMember *member = &change.members.all[i];
 		const char *path = member_file(member, change.name);
 
-		ctl_make_dir(ctl_text("%s/%s", change.options->data_dir, member->name));
 		ctl_make_dir(
-			ctl_text("%s/%s/tls", change.options->data_dir, member->name));
+			ctl_text("%s/%s", change.options->config_dir, member->name));
+		ctl_make_dir(
+			ctl_text("%s/%s/tls", change.options->config_dir, member->name));
 		update_trust(path, unwanted);
 		if (member->host[0] != '\0' && !member->is_loopback)
 			printf("copy %s to %s\n", path, member->host);
@@ -441,7 +443,8 @@ command(const char *step)
 {
 	const CtlOptions *options = change.options;
 
-	return ctl_text("clav_ctl change-ca -D %s%s%s%s %s", options->data_dir,
+	return ctl_text("clav_ctl change-ca -%c %s%s%s%s %s",
+					options->has_config_dir ? 'C' : 'D', options->config_dir,
 					options->ca_dir != NULL ? " --ca-dir " : "",
 					options->ca_dir != NULL ? options->ca_dir : "",
 					options->is_for_peers ? " --peer" : "", step);
@@ -458,6 +461,6 @@ file(const char *suffix)
 static const char *
 member_file(const CtlMember *member, const char *name)
 {
-	return ctl_text("%s/%s%stls/%s.crt", change.options->data_dir, member->name,
-					member->name[0] != '\0' ? "/" : "", name);
+	return ctl_text("%s/%s%stls/%s.crt", change.options->config_dir,
+					member->name, member->name[0] != '\0' ? "/" : "", name);
 }

@@ -4,12 +4,18 @@
  *
  *  DIR/admin/members           the members, one on each line
  *  DIR/admin/peer-uris         the peer URIs of all certificates so far
+ *  DIR/admin/hosts             additional names for all client ports
+ *  DIR/admin/systemd           exists if the members run under systemd
  *  DIR/admin/ca.*              the CA of clients and client ports
  *  DIR/admin/peer-ca.*         the CA of members
  *  DIR/admin/root.*            client certificate with CN=root
  *  DIR/NAME/claviger.conf      a member's settings
  *  DIR/NAME/claviger_*.conf    its HBA rules and maps (ctl_policy.c)
  *  DIR/NAME/tls/               its certificates and keys; no key of a CA
+ *
+ * DIR/NAME is the member's data directory, unless DIR was given with -C.  Then
+ * its settings name DATA/NAME as the data directory, where DATA is that of -D.
+ * With --systemd, the settings contain the paths of claviger.service instead.
  *
  * There are two CAs, so that no client's certificate is good for a member.  The
  * server creates tables and log at its first start, on its own host.
@@ -22,13 +28,17 @@
 #include "server.h"
 
 /* system */
+#include <arpa/inet.h>
+#include <fnmatch.h>
 #include <ftw.h>
+#include <libgen.h>
 #include <strings.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/foreign.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -41,39 +51,72 @@
 #include "ctl.h"
 #include "ctl_pem.h"
 
+#define WEB_PORT 2377
+/* between the web consoles of members on one host */
+#define WEB_PORT_STEP 10
+#define METRICS_PORT 2381
+/* of claviger-snapshot.service */
+#define BACKUP_USER "backup"
+
+static const CertRequest root_request = {"root", NULL, "clientAuth",
+										 CTL_LEAF_DAYS};
+
 /* lives until the program ends */
 static struct
 {
 	MemContext *mcx;
-	char dir[PATH_MAX]; /* absolute, for the settings */
+	const char *dir; /* absolute, for the settings */
 	const char *admin;
 	CtlMembers members;
+	/* of each member; NULL: its directory in dir */
+	const char *data_dirs[CTL_MAX_MEMBERS];
+	const char *hosts;	   /* additional names, each after a comma */
+	const char *overrides; /* settings from the command line, as in a file */
+	bool is_for_systemd;
 	Pair ca;
 	Pair peer_ca;
 	const char *unfinished; /* a member's directory, removed after an error */
-} cluster;
+} cluster = {.overrides = ""};
 
+static void create_admin(const CtlOptions *options);
+static void take_hosts(Bytes list);
+static void take_setting(const char *argument);
+static bool any_share_host(void);
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
 static void check_trust(const CtlMember *member, const char *name,
 						const Pair *ca);
 static const char *find_source(int nmembers);
 static const char *begin_member(const CtlMember *member);
-static void create_policy(const char *dir, uint64_t token, Buf *settings);
+static void create_policy(const CtlMember *member, uint64_t token,
+						  Buf *settings);
+static void put_unit_settings(const CtlMember *member, Buf *settings);
+static void put_web_setting(const CtlMember *member, Buf *settings);
+static void write_snapshot_env(const CtlMember *member);
+static const char *target_dir(const CtlMember *member);
+static const char *listen_host(const CtlMember *member);
 static void end_member(const CtlMember *member, const Buf *shared);
+static void prepare_data_dirs(const char *parent);
+static void mark_data_dir(const CtlMember *member);
+static bool has_config_dir(const CtlMember *member);
 static void remove_unfinished(void);
 static int remove_entry(const char *path, const struct stat *st, int kind,
 						struct FTW *ftw);
-static void print_settings(FILE *out, const CtlMember *member);
+static void put_own_settings(const CtlMember *member, Buf *out);
 static void write_members(void);
+static void print_next_steps(const CtlOptions *options);
+static void print_revocation(const char *name);
 static void print_etcdctl(int nmembers);
 static void print_start(const CtlMember *member);
 static void certify_root(void);
 static void certify_member(const CtlMember *member);
+static CertRequest server_request(const CtlMember *member);
+static const char *names_of(const CtlMember *member, const char *more);
 static const char *peer_uri(const CtlMember *member);
 static bool is_certified(const CtlMember *member);
 static const char *path_of(const char *dir, const char *name);
 
+/* clav_ctl init --cluster.  A wrong option or CA leaves no files behind. */
 int
 ctl_cluster_init(const CtlOptions *options)
 {
@@ -82,58 +125,58 @@ ctl_cluster_init(const CtlOptions *options)
 
 	if (!ctl_members_add(&cluster.members, options->cluster))
 		return CTL_USAGE;
-	must(mkdir(options->data_dir, 0700) == 0 || errno == EEXIST, "create",
-		 options->data_dir);
-	find_directory(options);
-	buf_init(&encryption, cluster.mcx);
-	ctl_encrypt_init(options, &encryption);
-	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
-	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make",
-		 "a token");
-	pem_issue(path_of(cluster.admin, "ca"),
-			  &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS},
-			  &(Pair) {0});
-	pem_issue(path_of(cluster.admin, "peer-ca"),
-			  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS},
-			  &(Pair) {0});
-	cluster.ca = pem_read_pair(path_of(cluster.admin, "ca"));
-	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
-	certify_root();
+	cluster.is_for_systemd = options->is_for_systemd;
+	if (any_share_host() && cluster.is_for_systemd)
+		ctl_fail("with --systemd, each member needs a host of its own");
+	if (any_share_host() && options->audit_file != NULL)
+		ctl_fail("members on one host cannot share the file of --audit-file");
+	take_hosts(bytes_from_cstr(options->hosts != NULL ? options->hosts : ""));
+	for (int i = 0; i < options->nserver_args; i++)
+		take_setting(options->server_args[i]);
+	if (options->ca_cert != NULL)
+	{
+		cluster.ca = pem_import_ca(options->ca_cert, options->ca_key);
+		pem_check_issue(&root_request, &cluster.ca);
+	}
 	for (int i = 0; i < cluster.members.n; i++)
 	{
-		const char *dir = begin_member(&cluster.members.all[i]);
+		const CertRequest request = server_request(&cluster.members.all[i]);
+
+		pem_check_issue(&request, &cluster.ca);
+	}
+
+	ctl_make_dir(options->config_dir);
+	find_directory(options);
+	if (options->has_config_dir)
+		prepare_data_dirs(ctl_absolute_path(options->data_dir));
+	buf_init(&encryption, cluster.mcx);
+	ctl_encrypt_init(options, &encryption);
+	create_admin(options);
+	must(getrandom(&token, sizeof(token), 0) == (ssize_t) sizeof(token), "make",
+		 "a token");
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		const CtlMember *member = &cluster.members.all[i];
+		const char *dir = begin_member(member);
 		Buf shared = {.mcx = cluster.mcx};
 
-		create_policy(dir, token, &shared);
+		if (options->has_config_dir)
+			buf_printf(&shared, "data_dir = \"%s\";\n", cluster.data_dirs[i]);
+		create_policy(member, token, &shared);
 		if (options->with_auth)
-			ctl_policy_create(dir, &shared);
-		buf_append(&shared, encryption.data, encryption.len);
-		end_member(&cluster.members.all[i], &shared);
+			ctl_policy_create(options, dir, any_share_host(), &shared);
+		if (options->with_web)
+			put_web_setting(member, &shared);
+		if (cluster.is_for_systemd)
+			put_unit_settings(member, &shared);
+		if (member->is_loopback && !cluster.is_for_systemd)
+			buf_append(&shared, encryption.data, encryption.len);
+		else
+			ctl_encrypt_copy(options, dir, target_dir(member), &shared);
+		end_member(member, &shared);
 	}
 	write_members();
-
-	printf("start the members; they serve as soon as most of them run:\n");
-	for (int i = 0; i < cluster.members.n; i++)
-		print_start(&cluster.members.all[i]);
-	printf(
-		"when they run, set initial_cluster_state = \"existing\" in each " SETTINGS_FILE
-		"\n");
-	printf("connect as the user root:\n");
-	print_etcdctl(cluster.members.n);
-	printf(" endpoint health\n");
-	if (options->with_auth)
-		printf(
-			"open the console on a member's host, as this user or as the system's root:\n"
-			"  clavsql -D %s/%s -U root -c 'SELECT name, is_leader FROM members'\n"
-			"authentication is on; root has no password, and other users need a certificate (claviger_hba.conf)\n",
-			cluster.dir, cluster.members.all[0].name);
-	else
-		printf(
-			"authentication is off: each certificate of the CA may do everything (see --auth)\n");
-	printf(
-		"keep %s secret: its keys can make certificates for every user and member\n"
-		"the certificates last %d days; \"clav_ctl renew -D %s\" makes new ones\n",
-		cluster.admin, CTL_LEAF_DAYS, cluster.dir);
+	print_next_steps(options);
 	return CTL_OK;
 }
 
@@ -146,6 +189,9 @@ ctl_cluster_add(const CtlOptions *options)
 	int nold;
 
 	open_cluster(options);
+	if (options->old_member != NULL &&
+		!ctl_members_remove(&cluster.members, options->old_member))
+		return CTL_USAGE;
 	nold = cluster.members.n;
 	if (!ctl_members_add(&cluster.members, options->new_member))
 		return CTL_USAGE;
@@ -168,11 +214,17 @@ ctl_cluster_add(const CtlOptions *options)
 	source_dir =
 		options->source_dir != NULL ? options->source_dir : find_source(nold);
 	buf_init(&shared, cluster.mcx);
-	buf_printf(&shared, "initial_cluster_state = \"existing\";\n");
-	ctl_policy_copy(source_dir, begin_member(member), &cluster.members,
-					&shared);
+	cluster.data_dirs[nold] =
+		ctl_policy_copy(source_dir, begin_member(member), target_dir(member),
+						&cluster.members, &shared);
+	if (cluster.is_for_systemd &&
+		(!has_config_dir(member) ||
+		 strcmp(cluster.data_dirs[nold], CTL_UNIT_DATA_DIR) != 0))
+		ctl_fail(
+			"under systemd, a member needs a host of its own, and --from must name a copy of another member's " CTL_UNIT_CONFIG_DIR);
 	check_trust(member, "ca.crt", &cluster.ca);
 	check_trust(member, "peer-ca.crt", &cluster.peer_ca);
+	mark_data_dir(member);
 	end_member(member, &shared);
 	write_members();
 
@@ -181,8 +233,27 @@ ctl_cluster_add(const CtlOptions *options)
 	printf(" member add %s --peer-urls=https://%s:%d\n", member->name,
 		   member->url_host, member->peer_port);
 	print_start(member);
-	printf("when you remove a member, delete its line from %s/members\n",
-		   cluster.admin);
+	if (nold == 1)
+		printf(
+			"if the initial_cluster of %s lists no other member, set its initial_cluster_state to \"existing\"\n",
+			cluster.members.all[0].name);
+	if (options->old_member != NULL)
+		print_revocation(options->old_member);
+	return CTL_OK;
+}
+
+/* clav_ctl init --remove without --add: changes only the list of members. */
+int
+ctl_cluster_remove(const CtlOptions *options)
+{
+	open_cluster(options);
+	if (!ctl_members_remove(&cluster.members, options->old_member))
+		return CTL_USAGE;
+	write_members();
+	printf(
+		"%s is off the list; \"etcdctl member remove\" removes it from the running cluster\n",
+		options->old_member);
+	print_revocation(options->old_member);
 	return CTL_OK;
 }
 
@@ -198,8 +269,9 @@ ctl_cluster_renew(const CtlOptions *options)
 
 		must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
 		certify_member(member);
-		if (!member->is_loopback)
-			printf("copy server.* and peer.* from %s/tls to %s\n", dir,
+		if (!member->is_loopback || cluster.is_for_systemd)
+			printf("copy %sserver.* and peer.* from %s/tls to %s\n",
+				   cluster.is_for_systemd ? BACKUP_USER ".*, " : "", dir,
 				   member->host);
 	}
 	printf(
@@ -208,24 +280,107 @@ ctl_cluster_renew(const CtlOptions *options)
 	return CTL_OK;
 }
 
+/*
+ * Fill the admin directory.  The members' CA is always new, because an existing
+ * one has already issued certificates to others.
+ */
+static void
+create_admin(const CtlOptions *options)
+{
+	const char *ca = path_of(cluster.admin, "ca");
+	const char *peer_ca = path_of(cluster.admin, "peer-ca");
+
+	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
+	if (options->hosts != NULL)
+		ctl_create_file(path_of(cluster.admin, "hosts"),
+						bytes_from_cstr(ctl_text("%s\n", options->hosts)));
+	if (options->ca_cert != NULL)
+		pem_store_ca(ca, &cluster.ca);
+	else
+	{
+		pem_issue(ca, &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS},
+				  &(Pair) {0});
+		cluster.ca = pem_read_pair(ca);
+	}
+	pem_issue(peer_ca,
+			  &(CertRequest) {"Claviger peer CA", NULL, NULL, CTL_CA_DAYS},
+			  &(Pair) {0});
+	cluster.peer_ca = pem_read_pair(peer_ca);
+	certify_root();
+}
+
+/* Set cluster.hosts from names that commas or white space separate, or exit. */
+static void
+take_hosts(Bytes list)
+{
+	char *rest = (char *) ctl_text("%.*s", (int) list.len, list.data);
+	struct in6_addr address;
+	const char *host;
+
+	cluster.hosts = "";
+	while ((host = strsep(&rest, ", \t\r\n")) != NULL)
+	{
+		if (host[0] == '\0')
+			continue;
+		if (fnmatch("*[!a-zA-Z0-9_.*-]*", host, 0) == 0 &&
+			inet_pton(AF_INET6, host, &address) != 1)
+			ctl_fail("\"%s\" is neither a host name nor an IP address", host);
+		cluster.hosts = ctl_text("%s,%s", cluster.hosts, host);
+	}
+}
+
+/* Add "--name=value" to the settings of all members, or exit. */
+static void
+take_setting(const char *argument)
+{
+	const char *value = strchr(argument, '=');
+	char error[1024];
+	char *name;
+
+	if (strncmp(argument, "--", 2) != 0 || value == NULL ||
+		strpbrk(value, "\"\\\n") != NULL)
+		ctl_fail(
+			"\"%s\" must have the form --NAME=VALUE, without quotes or backslashes",
+			argument);
+	name = strndupa(argument + 2, (size_t) (value - argument) - 2);
+	for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
+		*dash = '_';
+	guc_init_defaults();
+	if (!guc_set(name, value + 1, error, sizeof(error)))
+		ctl_fail("%s", error);
+	if (strstr(cluster.overrides, ctl_text("\n%s = ", name)) != NULL)
+		ctl_fail("%s is given twice", name);
+	cluster.overrides =
+		ctl_text("%s\n%s = \"%s\";\n", cluster.overrides, name, value + 1);
+}
+
+/* Do any two members run on the same host? */
+static bool
+any_share_host(void)
+{
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		for (int k = 0; k < i; k++)
+		{
+			if (ctl_members_share_host(&cluster.members.all[i],
+									   &cluster.members.all[k]))
+				return true;
+		}
+	}
+	return false;
+}
+
 static void
 find_directory(const CtlOptions *options)
 {
 	struct stat st;
 
 	umask(077);
-	must(realpath(options->data_dir, cluster.dir) != NULL &&
-			 stat(cluster.dir, &st) == 0,
-		 "find", options->data_dir);
+	cluster.dir = ctl_absolute_path(options->config_dir);
+	must(stat(cluster.dir, &st) == 0, "find", options->config_dir);
 	/* a member could not read keys that another user has written */
-	if (st.st_uid != geteuid() || strpbrk(cluster.dir, "\"\\") != NULL)
-	{
-		fprintf(stderr, "clav_ctl: %s %s\n", cluster.dir,
-				st.st_uid != geteuid() ?
-					"belongs to another user" :
-					"has a quote or a backslash in its name");
-		exit(CTL_FAILED);
-	}
+	if (st.st_uid != geteuid())
+		ctl_fail("%s belongs to another user", cluster.dir);
 	cluster.mcx = mcx_create(NULL, "cluster");
 	cluster.admin = path_of(cluster.dir, CTL_ADMIN_DIR);
 	atexit(remove_unfinished);
@@ -237,6 +392,11 @@ open_cluster(const CtlOptions *options)
 	find_directory(options);
 	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
 		exit(CTL_FAILED);
+	cluster.is_for_systemd = options->is_for_systemd ||
+							 ctl_exists(path_of(cluster.admin, "systemd"));
+	take_hosts(ctl_exists(path_of(cluster.admin, "hosts")) ?
+				   ctl_read_file(path_of(cluster.admin, "hosts")) :
+				   BYTES_LITERAL(""));
 	cluster.ca = pem_read_pair(path_of(cluster.admin, "ca"));
 	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
 	for (int i = 0; i < cluster.members.n; i++)
@@ -287,7 +447,8 @@ find_source(int nmembers)
 
 		if (access(path_of(dir, SETTINGS_FILE), F_OK) != 0)
 			continue;
-		if (access(path_of(dir, MARKER_FILE), F_OK) != 0)
+		if (!member->is_loopback &&
+			access(path_of(dir, MARKER_FILE), F_OK) != 0)
 			printf(
 				"%s has not run here: if its settings or rules were changed on %s, "
 				"fetch its directory, and name that with --from\n",
@@ -316,18 +477,82 @@ begin_member(const CtlMember *member)
 
 /* The files and settings that the members of a new cluster have in common. */
 static void
-create_policy(const char *dir, uint64_t token, Buf *settings)
+create_policy(const CtlMember *member, uint64_t token, Buf *settings)
 {
+	const char *dir = path_of(cluster.dir, member->name);
+
 	pem_write_certificates(path_of(dir, "tls/ca.crt"), cluster.ca.trusted);
 	pem_write_certificates(path_of(dir, "tls/peer-ca.crt"),
 						   cluster.peer_ca.trusted);
 	buf_printf(settings, "initial_cluster_token = \"%016" PRIx64 "\";\n",
 			   token);
-	buf_printf(settings, "trusted_ca_file = \"%s/tls/ca.crt\";\n", dir);
+	buf_printf(settings, "trusted_ca_file = \"%s/tls/ca.crt\";\n",
+			   target_dir(member));
 	buf_printf(settings, "peer_trusted_ca_file = \"%s/tls/peer-ca.crt\";\n",
-			   dir);
+			   target_dir(member));
 	buf_printf(settings,
 			   "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
+}
+
+/* What a member in production needs: an archive, compaction and metrics. */
+static void
+put_unit_settings(const CtlMember *member, Buf *settings)
+{
+	buf_printf(settings,
+			   "archive_directory = \"" CTL_UNIT_ARCHIVE_DIR "\";\n"
+			   "auto_compaction_retention = \"8h\";\n"
+			   "listen_metrics_urls = \"http://%s:%d\";\n"
+			   "host_whitelist = \"%s,localhost\";\n",
+			   listen_host(member), METRICS_PORT, member->host);
+}
+
+/* Turn on the web console, and print its URL. */
+static void
+put_web_setting(const CtlMember *member, Buf *settings)
+{
+	int port = WEB_PORT;
+
+	for (const CtlMember *m = cluster.members.all; m < member; m++)
+		port += ctl_members_share_host(m, member) ? WEB_PORT_STEP : 0;
+	buf_printf(settings, "listen_web = \"https://%s:%d\";\n",
+			   listen_host(member), port);
+	printf("the web console will be at https://%s:%d\n", member->url_host,
+		   port);
+}
+
+/* Write the settings with which the snapshot unit backs up this member. */
+static void
+write_snapshot_env(const CtlMember *member)
+{
+	const char *tls = path_of(target_dir(member), "tls");
+	const char *text =
+		ctl_text("# Settings of claviger-snapshot.service; see install.md.\n"
+				 "SNAPSHOT_OPTIONS=--archive " CTL_UNIT_ARCHIVE_DIR "\n"
+				 "ETCDCTL_ENDPOINTS=https://%s:%d\n"
+				 "ETCDCTL_CACERT=%s/ca.crt\n"
+				 "ETCDCTL_CERT=%s/" BACKUP_USER ".crt\n"
+				 "ETCDCTL_KEY=%s/" BACKUP_USER ".key\n",
+				 member->url_host, member->client_port, tls, tls, tls);
+
+	ctl_create_file(ctl_text("%s/%s/snapshot.env", cluster.dir, member->name),
+					bytes_from_cstr(text));
+}
+
+/* The path of the member's directory on its own host. */
+static const char *
+target_dir(const CtlMember *member)
+{
+	return cluster.is_for_systemd ? CTL_UNIT_CONFIG_DIR :
+									path_of(cluster.dir, member->name);
+}
+
+/* The host in the URLs on which the member listens. */
+static const char *
+listen_host(const CtlMember *member)
+{
+	if (member->is_loopback)
+		return member->url_host;
+	return member->url_host[0] == '[' ? "[::]" : "0.0.0.0";
 }
 
 /*
@@ -339,25 +564,81 @@ end_member(const CtlMember *member, const Buf *shared)
 {
 	const char *dir = path_of(cluster.dir, member->name);
 	const char *temporary = path_of(dir, SETTINGS_FILE ".new");
+	Buf generated = {.mcx = cluster.mcx};
+	Buf merged = {.mcx = cluster.mcx};
 	FILE *file;
 
 	certify_member(member);
+	if (cluster.is_for_systemd)
+		write_snapshot_env(member);
 	file = fopen(temporary, "wxe");
 	must(file != NULL, "create", temporary);
 	guc_init_defaults();
 	guc_print_sample(file);
-	print_settings(file, member);
-	buf_write(shared, file);
+	put_own_settings(member, &generated);
+	buf_append(&generated, shared->data, shared->len);
+	buf_put_u8(&generated, 0);
+	guc_merge_texts((char *) generated.data, cluster.overrides, &merged);
+	fputs((char *) merged.data, file);
 	must(fflush(file) == 0 && !ferror(file) && fsync(fileno(file)) == 0 &&
 			 fclose(file) == 0 &&
 			 rename(temporary, path_of(dir, SETTINGS_FILE)) == 0,
 		 "write", temporary);
 	cluster.unfinished = NULL;
-	if (member->is_loopback)
-		printf("data directory %s is ready\n", dir);
-	else
-		printf("data directory %s is ready; copy it to the same path on %s\n",
-			   dir, member->host);
+	printf("%s directory %s is ready",
+		   has_config_dir(member) ? "configuration" : "data", dir);
+	if (cluster.is_for_systemd)
+		printf("; copy its contents to %s on %s, for the user claviger",
+			   target_dir(member), member->host);
+	else if (!member->is_loopback)
+		printf("; copy it to the same path on %s", member->host);
+	printf("\n");
+}
+
+/*
+ * Choose the data directories of a new cluster, check all, and then mark them.
+ * This comes first, so that a wrong -D leaves no half-finished cluster.
+ */
+static void
+prepare_data_dirs(const char *parent)
+{
+	if (ctl_exists(cluster.admin))
+		ctl_fail("%s exists already", cluster.admin);
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		cluster.data_dirs[i] = cluster.is_for_systemd ?
+								   CTL_UNIT_DATA_DIR :
+								   path_of(parent, cluster.members.all[i].name);
+		if (!cluster.is_for_systemd &&
+			datadir_has(cluster.data_dirs[i], SETTINGS_FILE))
+			ctl_fail(
+				"%s has settings already; move them with \"clav_ctl move-config\"",
+				cluster.data_dirs[i]);
+	}
+	for (int i = 0; i < cluster.members.n; i++)
+		mark_data_dir(&cluster.members.all[i]);
+}
+
+/*
+ * Mark a separate data directory if it is on this host.  Root stays out of
+ * other users' directories, because their servers could not use its files.
+ */
+static void
+mark_data_dir(const CtlMember *member)
+{
+	const char *dir = cluster.data_dirs[member - cluster.members.all];
+
+	if (dir != NULL && member->is_loopback && !cluster.is_for_systemd &&
+		!foreign_to_root(dir) &&
+		!foreign_to_root(dirname(mcx_strdup(cluster.mcx, dir))))
+		ctl_require_config_file(dir);
+}
+
+/* Is the directory of this new member separate from its data directory? */
+static bool
+has_config_dir(const CtlMember *member)
+{
+	return cluster.data_dirs[member - cluster.members.all] != NULL;
 }
 
 /* Runs at the exit of the program. */
@@ -376,7 +657,7 @@ remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
 
 /* The member's own settings.  ctl_policy.c does not copy these from another. */
 static void
-print_settings(FILE *out, const CtlMember *member)
+put_own_settings(const CtlMember *member, Buf *out)
 {
 	static const char *const files[][2] = {
 		{"cert_file", "server.crt"},
@@ -385,34 +666,33 @@ print_settings(FILE *out, const CtlMember *member)
 		{"peer_key_file", "peer.key"},
 	};
 	const char *host = member->url_host;
-	const char *listen = member->is_loopback ? host :
-						 host[0] == '['		 ? "[::]" :
-											   "0.0.0.0";
+	const char *listen = listen_host(member);
 
-	fprintf(out, "\n/* added by clav_ctl init */\nname = \"%s\";\n",
-			member->name);
-	fprintf(out, "listen_client_urls = \"https://%s:%d\";\n", listen,
-			member->client_port);
-	fprintf(out, "advertise_client_urls = \"https://%s:%d\";\n", host,
-			member->client_port);
-	fprintf(out, "listen_peer_urls = \"https://%s:%d\";\n", listen,
-			member->peer_port);
-	fprintf(out, "initial_advertise_peer_urls = \"https://%s:%d\";\n", host,
-			member->peer_port);
-	fprintf(out, "initial_cluster = \"");
+	buf_printf(out, "\n/* added by clav_ctl init */\nname = \"%s\";\n",
+			   member->name);
+	buf_printf(out, "listen_client_urls = \"https://%s:%d\";\n", listen,
+			   member->client_port);
+	buf_printf(out, "advertise_client_urls = \"https://%s:%d\";\n", host,
+			   member->client_port);
+	buf_printf(out, "listen_peer_urls = \"https://%s:%d\";\n", listen,
+			   member->peer_port);
+	buf_printf(out, "initial_advertise_peer_urls = \"https://%s:%d\";\n", host,
+			   member->peer_port);
+	buf_printf(out, "initial_cluster = \"");
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		const CtlMember *m = &cluster.members.all[i];
 
-		fprintf(out, "%s%s=https://%s:%d", i > 0 ? "," : "", m->name,
-				m->url_host, m->peer_port);
+		buf_printf(out, "%s%s=https://%s:%d", i > 0 ? "," : "", m->name,
+				   m->url_host, m->peer_port);
 	}
-	fprintf(out, "\";\n");
+	buf_printf(out, "\";\ninitial_cluster_state = \"auto\";\n");
 	for (size_t i = 0; i < lengthof(files); i++)
-		fprintf(out, "%s = \"%s/%s/tls/%s\";\n", files[i][0], cluster.dir,
-				member->name, files[i][1]);
+		buf_printf(out, "%s = \"%s/tls/%s\";\n", files[i][0],
+				   target_dir(member), files[i][1]);
 }
 
+/* Record the members, and how they run, for later commands. */
 static void
 write_members(void)
 {
@@ -421,11 +701,57 @@ write_members(void)
 	FILE *file = fopen(temporary, "we");
 
 	must(file != NULL, "create", temporary);
+	if (cluster.is_for_systemd && !datadir_has(cluster.admin, "systemd"))
+		ctl_create_file(path_of(cluster.admin, "systemd"), BYTES_LITERAL(""));
 	ctl_members_print(&cluster.members, file);
 	must(fclose(file) == 0 && rename(temporary, path) == 0, "write", path);
 }
 
 /* ---- commands, to be copied from the terminal ---- */
+
+/* Explain how to start and to use a new cluster. */
+static void
+print_next_steps(const CtlOptions *options)
+{
+	printf(
+		"start the members; they serve as soon as all of them have started:\n");
+	for (int i = 0; i < cluster.members.n; i++)
+		print_start(&cluster.members.all[i]);
+	printf("connect as the user root:\n");
+	print_etcdctl(cluster.members.n);
+	printf(" endpoint health\n");
+	if (options->with_auth)
+		printf(
+			"open the console on a member's host, as this user or as the system's root:\n"
+			"  clavsql -D %s -U root -c 'SELECT name, is_leader FROM members'\n"
+			"authentication is on; root has no password, and other users need a certificate %s (claviger_hba.conf)\n",
+			options->has_config_dir ? cluster.data_dirs[0] :
+									  target_dir(&cluster.members.all[0]),
+			options->with_passwords ?
+				"or a password" :
+				"even if they have a password; see --passwords");
+	else
+		printf(
+			"authentication is off: each certificate of the CA may do everything (see --auth)\n");
+	printf(
+		"keep %s secret: its keys can make certificates for every user and member\n"
+		"the certificates last %d days; \"clav_ctl renew -%c %s\" makes new ones\n",
+		cluster.admin, CTL_LEAF_DAYS, options->has_config_dir ? 'C' : 'D',
+		cluster.dir);
+}
+
+/* A removed member's client certificate outlives its membership. */
+static void
+print_revocation(const char *name)
+{
+	const char *path =
+		ctl_text("%s/%s/tls/" BACKUP_USER ".crt", cluster.dir, name);
+
+	if (ctl_exists(path))
+		printf(
+			"the host of %s can download snapshots until you revoke %s (certificates.md)\n",
+			name, path);
+}
 
 /* With the endpoints of the first members; the caller ends the line. */
 static void
@@ -445,7 +771,12 @@ print_start(const CtlMember *member)
 {
 	const char *dir = path_of(cluster.dir, member->name);
 
-	printf("  clav_ctl start -D %s -l %s.log\n", dir, dir);
+	if (cluster.is_for_systemd)
+		printf("  on %s: see \"Start the members\" in production.md\n",
+			   member->host);
+	else
+		printf("  clav_ctl start -%c %s -l %s.log\n",
+			   has_config_dir(member) ? 'C' : 'D', dir, dir);
 }
 
 /* ---- certificates ---- */
@@ -453,29 +784,27 @@ print_start(const CtlMember *member)
 static void
 certify_root(void)
 {
-	pem_issue(path_of(cluster.admin, "root"),
-			  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
-			  &cluster.ca);
+	pem_issue(path_of(cluster.admin, "root"), &root_request, &cluster.ca);
 }
 
 /*
- * A connection within one host may come from 127.0.0.1, whatever it has
- * dialled.
+ * Issue the member's certificates.  The additional names are shared by all
+ * members, so the peer certificate does not get them.
  */
 static void
 certify_member(const CtlMember *member)
 {
 	const char *dir = path_of(path_of(cluster.dir, member->name), "tls");
-	const char *hosts =
-		mcx_printf(cluster.mcx, "%s,localhost,127.0.0.1", member->host);
-	char names[512];
+	const CertRequest server = server_request(member);
+	const char *names = names_of(member, "");
 
-	must(certmake_alternative_names(hosts, names, sizeof(names)), "certify",
-		 hosts);
-	must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
-	pem_issue(path_of(dir, "server"),
-			  &(CertRequest) {member->name, names, "serverAuth", CTL_LEAF_DAYS},
-			  &cluster.ca);
+	ctl_make_dir(dir);
+	pem_issue(path_of(dir, "server"), &server, &cluster.ca);
+	if (cluster.is_for_systemd)
+		pem_issue(
+			path_of(dir, BACKUP_USER),
+			&(CertRequest) {BACKUP_USER, NULL, "clientAuth", CTL_LEAF_DAYS},
+			&cluster.ca);
 	if (!is_certified(member))
 	{
 		const char *path = path_of(cluster.admin, "peer-uris");
@@ -491,6 +820,30 @@ certify_member(const CtlMember *member)
 				  mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
 				  "serverAuth,clientAuth", CTL_LEAF_DAYS},
 			  &cluster.peer_ca);
+}
+
+/* The certificate of the member's client port. */
+static CertRequest
+server_request(const CtlMember *member)
+{
+	return (CertRequest) {member->name, names_of(member, cluster.hosts),
+						  "serverAuth", CTL_LEAF_DAYS};
+}
+
+/*
+ * The alternative names of the member, and those in `more`.  A connection
+ * within one host may come from 127.0.0.1, whatever it has dialled.
+ */
+static const char *
+names_of(const CtlMember *member, const char *more)
+{
+	char names[4096];
+
+	if (!certmake_alternative_names(
+			ctl_text("%s,localhost,127.0.0.1%s", member->host, more), names,
+			sizeof(names)))
+		ctl_fail("the list of hosts is too long");
+	return ctl_text("%s", names);
 }
 
 /* The alternative name that binds a peer certificate to this member. */

@@ -14,23 +14,22 @@
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
 
-/* lib and utils */
-#include "lib/foreign.h"
-
 /* this layer and below */
 #include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "storage/encryption/envelope.h"
 
 /* this program */
 #include "ctl.h"
+#include "ctl_pem.h"
 
 #define MASTER_FILE "master.key"
 #define RECOVERY_FILE "recovery.key"
 #define RECOVERY_PUBLIC_FILE "recovery.pub"
 #define RECOVERY_BITS 3072
 
-static void find_key_dir(const CtlOptions *options, char *dir);
+static void put_settings(const char *dir, Buf *settings);
 static void make_master_key(const char *dir);
 static void make_recovery_key(const char *dir);
 static void write_pem(const char *dir, const char *name, BIO *pem);
@@ -39,12 +38,13 @@ static void write_key(const char *dir, const char *name, Bytes contents);
 void
 ctl_encrypt_init(const CtlOptions *options, Buf *settings)
 {
-	char dir[PATH_MAX];
+	const char *dir;
 	char path[PATH_MAX];
 
 	if (options->key_dir == NULL)
 		return;
-	find_key_dir(options, dir);
+	dir = ctl_absolute_path(options->key_dir);
+	ctl_make_dir(dir);
 	if (!datadir_has(dir, MASTER_FILE))
 		make_master_key(dir);
 	if (!datadir_has(dir, RECOVERY_PUBLIC_FILE))
@@ -53,10 +53,31 @@ ctl_encrypt_init(const CtlOptions *options, Buf *settings)
 	/* the variables are for a server that fills the directory */
 	datadir_path(path, dir, MASTER_FILE);
 	setenv("CLAVIGER_ENCRYPTION_KEY_FILE", path, 1);
-	buf_printf(settings, "encryption_key_file = \"%s\";\n", path);
 	datadir_path(path, dir, RECOVERY_PUBLIC_FILE);
 	setenv("CLAVIGER_ENCRYPTION_RECOVERY_KEY_FILE", path, 1);
-	buf_printf(settings, "encryption_recovery_key_file = \"%s\";\n", path);
+	put_settings(dir, settings);
+}
+
+/* The private recovery key is never copied. */
+void
+ctl_encrypt_copy(const CtlOptions *options, const char *dir,
+				 const char *target_dir, Buf *settings)
+{
+	static const char *const names[] = {MASTER_FILE, RECOVERY_PUBLIC_FILE};
+
+	if (options->key_dir == NULL)
+		return;
+	for (size_t i = 0; i < lengthof(names); i++)
+		write_key(dir, names[i],
+				  ctl_read_file(ctl_text("%s/%s", options->key_dir, names[i])));
+	put_settings(target_dir, settings);
+}
+
+/* The keyring covers a command that was not given the server's settings. */
+bool
+ctl_is_encrypted(const char *dir)
+{
+	return encrypt_is_configured() || datadir_has(dir, KEYRING_FILE);
 }
 
 /* The request is a file, as for pg_ctl promote.  A rotation removes it. */
@@ -82,24 +103,16 @@ ctl_rotate_key(const CtlOptions *options)
 	return CTL_OK;
 }
 
-/* Create the directory, and set dir (PATH_MAX bytes) to its absolute path. */
+/* Append the settings that name the keys in dir. */
 static void
-find_key_dir(const CtlOptions *options, char *dir)
+put_settings(const char *dir, Buf *settings)
 {
-	char data_dir[PATH_MAX];
-
-	if (foreign_to_root(options->key_dir))
-		errx(CTL_FAILED, "%s belongs to another user; run this as that user",
-			 options->key_dir);
-	if ((mkdir(options->key_dir, 0700) != 0 && errno != EEXIST) ||
-		realpath(options->key_dir, dir) == NULL)
-		err(CTL_FAILED, "could not create %s", options->key_dir);
-	if (strpbrk(dir, "\"\\") != NULL)
-		errx(CTL_USAGE, "the path of --encrypt has a quote or a backslash");
-	if (realpath(options->data_dir, data_dir) != NULL &&
-		bytes_has_prefix(bytes_from_cstr(dir), data_dir) &&
-		strchr("/", dir[strlen(data_dir)]) != NULL)
-		errx(CTL_USAGE, "the keys must not lie in the data directory");
+	buf_printf(settings, "encryption_key_file = \"%s/" MASTER_FILE "\";\n",
+			   dir);
+	buf_printf(settings,
+			   "encryption_recovery_key_file = \"%s/" RECOVERY_PUBLIC_FILE
+			   "\";\n",
+			   dir);
 }
 
 static void

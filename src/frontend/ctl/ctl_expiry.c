@@ -20,6 +20,7 @@
 #include "utils/guc.h"
 
 /* this program */
+#include "../common/configdir.h"
 #include "ctl.h"
 #include "ctl_pem.h"
 
@@ -49,7 +50,8 @@ ctl_expiry(const CtlOptions *options)
 	if (ctl_is_cluster(options))
 	{
 		list_matches(ca_dir, "*ca.crt");
-		list_members(options->data_dir);
+		list_matches(ca_dir, "ca" PEM_CHAIN_SUFFIX);
+		list_members(options->config_dir);
 	}
 	else
 		list_settings(options);
@@ -57,7 +59,7 @@ ctl_expiry(const CtlOptions *options)
 	list_matches(ca_dir, CTL_CLIENTS_DIR "/*.crt");
 	/* a script must not take a wrong directory for a good one */
 	if (nlisted == 0)
-		ctl_fail("the settings of %s name no certificate", options->data_dir);
+		ctl_fail("the settings of %s name no certificate", options->config_dir);
 	printf("%d of %d expire within %d days, or have expired\n", nexpiring,
 		   nlisted, days);
 	return nexpiring > 0 ? CTL_EXPIRING : CTL_OK;
@@ -73,10 +75,11 @@ list_settings(const CtlOptions *options)
 
 	if (!ctl_read_settings(ctl_server_args(options, NULL)))
 		ctl_fail(
-			"the settings have a mistake; \"claviger --check --data-dir %s\" shows it",
-			options->data_dir);
+			"the settings have a mistake; \"claviger --check --%s %s\" shows it",
+			options->has_config_dir ? "config-file" : "data-dir",
+			options->has_config_dir ? configdir_file() : options->data_dir);
 	if (guc_auto_tls && guc_cert_file[0] == '\0')
-		list_matches(options->data_dir, "fixtures/client/cert.pem");
+		list_matches(guc_data_dir, "fixtures/client/cert.pem");
 	for (size_t i = 0; i < lengthof(certificates); i++)
 	{
 		if (**certificates[i] != '\0')

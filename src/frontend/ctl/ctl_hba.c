@@ -90,8 +90,13 @@ check(const CtlOptions *options, MemContext *mcx)
 		return CTL_FAILED;
 	if (!has_rules)
 	{
+		const char *warning = guc_unused_rules_warning();
+
+		if (warning != NULL)
+			fprintf(stderr, "clav_ctl: warning: %s\n", warning);
 		printf("There is no " HBA_FILE
-			   ": everybody may log in from everywhere, as with etcd.\n");
+			   "%s: everybody may log in from everywhere, as with etcd.\n",
+			   warning != NULL ? " in force" : "");
 		return CTL_OK;
 	}
 	hba = hba_parse(buf_bytes(&rules), buf_bytes(&maps), mcx, error,
@@ -210,4 +215,6 @@ explain(const HbaRule *rule)
 				   " whose CN is the user" :
 				   "");
 	printf("    %s\n", texts[rule->method]);
+	if (rule->is_cert_sufficient)
+		printf("    or only a certificate whose CN is the user\n");
 }

@@ -1,24 +1,35 @@
 /*
  * ctl_init.c
- *    clav_ctl init: prepares a data directory.
+ *    clav_ctl init: prepares a data directory and its configuration.
  *
  * The server itself creates the tables and the log (claviger --init-only), so
  * that only one program knows their format.  clav_ctl adds the sample settings
- * file and, with --tls, certificates and the settings that use them.
+ * file and, with --tls, certificates and the settings that use them.  These
+ * go into the configuration directory if there is one, as with --encrypt.
  */
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/foreign.h"
+#include "lib/pathwalk.h"
 #include "utils/guc.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "backup/etcddir.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/worker.h"
 
 /* this program */
+#include "../common/configdir.h"
 #include "ctl.h"
+#include "ctl_pem.h"
 
 /* what clav_ctl init --tls has made, for the settings and for the user */
 typedef struct TlsSetup
@@ -28,82 +39,227 @@ typedef struct TlsSetup
 	const char *listen; /* the URL to listen on */
 } TlsSetup;
 
+static void check_options(const CtlOptions *options);
+static void check_cluster_options(const CtlOptions *options);
+static void check_directories(const CtlOptions *options);
+static int init_server(const CtlOptions *options);
+static void check_existing_settings(const CtlOptions *options,
+									const char *path);
+static void check_existing_data(const CtlOptions *options);
 static int init_members(const CtlOptions *options);
-static bool prepare_tls(const CtlOptions *options, const char *data_dir,
+static bool prepare_tls(const CtlOptions *options, const char *dir,
 						TlsSetup *tls);
-static bool write_settings(const char *data_dir, const TlsSetup *tls,
-						   Bytes encryption);
-static void print_tls_settings(FILE *out, const TlsSetup *tls);
-static void print_first_steps(const char *data_dir, const TlsSetup *tls);
+static void write_settings(const char *path, const Buf *added);
+static void put_tls_settings(Buf *out, const TlsSetup *tls);
+static void print_tls_steps(const TlsSetup *tls);
 
-/*
- * clav_ctl init: let the server fill the data directory, then write
- * certificates and settings.
- */
+/* clav_ctl init.  Returns the exit status. */
 int
 ctl_init(const CtlOptions *options)
 {
-	char data_dir[PATH_MAX];
-	static Buf encryption; /* lines for the settings file */
-	TlsSetup tls;
-
-	if ((options->with_auth && options->cluster == NULL) ||
-		(options->source_dir != NULL && options->new_member == NULL))
-	{
-		fprintf(
-			stderr,
-			"clav_ctl: --auth goes with --cluster, and --from with --add\n");
-		return CTL_USAGE;
-	}
-	if (options->key_dir != NULL && options->new_member != NULL)
-	{
-		fprintf(stderr, "clav_ctl: with --add, encryption is set as for the "
-						"other members; leave --encrypt out\n");
-		return CTL_USAGE;
-	}
+	umask(077);
+	check_options(options);
+	check_cluster_options(options);
+	if (options->old_member != NULL && options->new_member == NULL)
+		return ctl_cluster_remove(options);
+	if (options->new_member == NULL)
+		check_directories(options);
 	if (options->cluster != NULL || options->new_member != NULL)
 		return init_members(options);
-	if (foreign_to_root(options->data_dir))
+	return init_server(options);
+}
+
+/* Keep a server from starting in this directory without its settings. */
+void
+ctl_require_config_file(const char *data_dir)
+{
+	(void) datadir_create(data_dir);
+	must(datadir_has(data_dir, EXTERNAL_FILE) ||
+			 (errno = datadir_touch(data_dir, EXTERNAL_FILE)) == 0,
+		 "write to", data_dir);
+}
+
+/* End the program if the options do not go together. */
+static void
+check_options(const CtlOptions *options)
+{
+	if (options->with_auth && options->new_member != NULL)
+		errx(
+			CTL_USAGE,
+			"with --add, authentication is set as for the other members; leave --auth out");
+	if (options->with_auth && options->cluster == NULL && !options->with_tls)
+		errx(CTL_USAGE, "--auth requires --tls or --cluster");
+	if (options->audit_file != NULL && !options->with_auth)
+		errx(CTL_USAGE, "--audit-file requires --auth");
+	if (options->source_dir != NULL && options->new_member == NULL)
+		errx(CTL_USAGE, "--from requires --add");
+	if (options->key_dir != NULL && options->new_member != NULL)
+		errx(
+			CTL_USAGE,
+			"with --add, encryption is set as for the other members; leave --encrypt out");
+	if (options->data_dir == NULL && options->new_member == NULL &&
+		options->old_member == NULL)
+		errx(CTL_USAGE,
+			 "no data directory; use -D DIR or set CLAVIGER_DATA_DIR");
+}
+
+/* The same for the options that only a cluster has. */
+static void
+check_cluster_options(const CtlOptions *options)
+{
+	const bool is_new = options->cluster != NULL;
+
+	if ((options->ca_cert != NULL) != (options->ca_key != NULL) ||
+		(options->ca_cert != NULL && !is_new))
+		errx(CTL_USAGE,
+			 "--ca-cert and --ca-key require each other, and --cluster");
+	if ((options->with_passwords || options->with_web) &&
+		!(is_new && options->with_auth))
+		errx(CTL_USAGE, "--passwords and --web require --cluster and --auth");
+	if (options->old_member != NULL && is_new)
+		errx(CTL_USAGE, "use either --cluster or --remove");
+	if (options->hosts != NULL && options->new_member != NULL)
+		warnx("--hosts is ignored: --add uses " CTL_ADMIN_DIR "/hosts");
+	if (!options->is_for_systemd)
+		return;
+	if (!options->has_config_dir || (!is_new && options->new_member == NULL))
+		errx(CTL_USAGE, "--systemd requires -C, and --cluster or --add");
+	if (is_new && strcmp(options->data_dir, CTL_UNIT_DATA_DIR) != 0)
+		errx(CTL_USAGE,
+			 "with --systemd, the data directory is " CTL_UNIT_DATA_DIR
+			 "; leave -D out");
+}
+
+/* End the program if a path is in the data directory, or is another user's. */
+static void
+check_directories(const CtlOptions *options)
+{
+	const char *outside[] = {options->key_dir, options->audit_file,
+							 options->has_config_dir ? options->config_dir :
+													   NULL};
+	const char *written[] = {options->key_dir, options->config_dir,
+							 options->cluster == NULL ? options->data_dir :
+														NULL};
+
+	for (size_t i = 0; i < lengthof(outside); i++)
 	{
-		fprintf(stderr,
-				"clav_ctl: %s belongs to another user; run this as that "
-				"user, with runuser -u\n",
-				options->data_dir);
-		return CTL_FAILED;
+		if (outside[i] != NULL &&
+			pathwalk_enters(outside[i], options->data_dir))
+			errx(CTL_USAGE, "%s must not lie in the data directory",
+				 outside[i]);
 	}
-	ctl_encrypt_init(options, &encryption);
-	if (!ctl_run_server(options, "--init-only"))
-		return CTL_FAILED;
-	/*
-	 * the settings need absolute paths, so that the server can start in any
-	 * directory
-	 */
-	if (realpath(options->data_dir, data_dir) == NULL)
+	for (size_t i = 0; i < lengthof(written); i++)
 	{
-		fprintf(stderr, "clav_ctl: could not find %s again: %s\n",
-				options->data_dir, strerror(errno));
-		return CTL_FAILED;
+		if (written[i] != NULL && foreign_to_root(written[i]))
+			ctl_fail(
+				"%s belongs to another user; run this as that user, with runuser -u",
+				written[i]);
 	}
-	if (options->with_tls && !prepare_tls(options, data_dir, &tls))
+}
+
+/* Let the server fill the data directory, then write its configuration. */
+static int
+init_server(const CtlOptions *options)
+{
+	static Buf settings; /* the lines that follow the sample */
+	const char *data_dir = ctl_absolute_path(options->data_dir);
+	const char *dir = ctl_absolute_path(options->config_dir);
+	const char *path = ctl_text(
+		"%s/%s", dir,
+		options->has_config_dir ? basename(configdir_file()) : SETTINGS_FILE);
+	TlsSetup tls;
+
+	buf_init(&settings, mcx_create(NULL, "settings"));
+	if (options->with_auth &&
+		(datadir_has(data_dir, MARKER_FILE) || ctl_exists(path)))
+		ctl_fail("--auth is for a new server, but its data or %s exists", path);
+	if (options->has_config_dir)
+	{
+		check_existing_settings(options, path);
+		check_existing_data(options);
+		ctl_make_dir(dir);
+		buf_printf(&settings, "data_dir = \"%s\";\n", data_dir);
+	}
+	if (options->with_auth)
+		ctl_policy_check_audit(options, dir);
+	ctl_encrypt_init(options, &settings);
+	if (options->with_auth)
+		setenv("CLAVIGER_INITIAL_AUTH", "true", true);
+	if (!ctl_run_server(options, "--init-only") ||
+		(options->with_tls && !prepare_tls(options, dir, &tls)))
 		return CTL_FAILED;
-	if (!write_settings(data_dir, options->with_tls ? &tls : NULL,
-						buf_bytes(&encryption)))
-		return CTL_FAILED;
-	printf("data directory %s is ready; settings are in %s/claviger.conf\n",
-		   data_dir, data_dir);
-	print_first_steps(data_dir, options->with_tls ? &tls : NULL);
+	if (options->with_tls)
+		put_tls_settings(&settings, &tls);
+	if (options->with_auth)
+		ctl_policy_create(options, dir, false, &settings);
+	write_settings(path, &settings);
+	if (options->has_config_dir)
+		ctl_require_config_file(data_dir);
+	printf("data directory %s is ready; settings are in %s\n"
+		   "start the server:\n"
+		   "  clav_ctl start -%c %s -l %s.log\n",
+		   data_dir, path, options->has_config_dir ? 'C' : 'D', dir, data_dir);
+	if (options->with_tls)
+		print_tls_steps(&tls);
 	return CTL_OK;
 }
 
+/*
+ * The server that fills the directory reads the settings of -C if they exist.
+ * End the program if they are those of another server.
+ */
+static void
+check_existing_settings(const CtlOptions *options, const char *path)
+{
+	if (!ctl_exists(path))
+	{
+		unsetenv(CONFIG_FILE_VARIABLE);
+		return;
+	}
+	ctl_peek_settings(&(CtlOptions) {.program = options->program});
+	if (strcmp(ctl_absolute_path(guc_data_dir),
+			   ctl_absolute_path(options->data_dir)) != 0)
+		ctl_fail(
+			"%s is for the data directory %s; set its data_dir, or name another directory with -C",
+			path, guc_data_dir);
+}
+
+/*
+ * Refuse settings that the new ones would hide and, for --encrypt, unencrypted
+ * data.  This runs before any key is created.
+ */
+static void
+check_existing_data(const CtlOptions *options)
+{
+	const char *dir = options->data_dir;
+
+	if (options->key_dir == NULL && datadir_has(dir, SETTINGS_FILE))
+		ctl_fail(
+			"%s has settings already; move them with \"clav_ctl move-config\"",
+			dir);
+	if (options->key_dir == NULL || datadir_has(dir, KEYRING_FILE))
+		return;
+	if (datadir_has(dir, MARKER_FILE) || datadir_has(dir, SETTINGS_FILE))
+		ctl_fail(
+			"%s belongs to an unencrypted server; to convert it, follow \"Encrypting a running cluster\" in encryption.md",
+			dir);
+	ctl_peek_settings(options);
+	if (etcddir_exists(dir) && !guc_encrypt_existing_data)
+		ctl_fail(
+			"%s contains the data of an etcd; to import and encrypt it, add \"-- --encrypt-existing-data\"",
+			dir);
+}
+
+/* init --cluster or --add.  Returns the exit status. */
 static int
 init_members(const CtlOptions *options)
 {
-	if (options->nserver_args > 0 ||
-		(options->cluster != NULL && options->new_member != NULL))
+	if (options->new_member != NULL &&
+		(options->cluster != NULL || options->nserver_args > 0))
 	{
-		fprintf(stderr,
-				"clav_ctl: use either --cluster or --add, and no settings "
-				"behind \"--\"\n");
+		fprintf(
+			stderr,
+			"clav_ctl: --add copies the settings of a member, so it takes neither --cluster nor settings\n");
 		return CTL_USAGE;
 	}
 	return options->cluster != NULL ? ctl_cluster_init(options) :
@@ -115,19 +271,21 @@ init_members(const CtlOptions *options)
  * the certificate.  For localhost, the server listens only there.
  */
 static bool
-prepare_tls(const CtlOptions *options, const char *data_dir, TlsSetup *tls)
+prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 {
-	const char *host = options->hosts + strspn(options->hosts, ",");
+	const char *hosts =
+		options->hosts != NULL ? options->hosts : "localhost,127.0.0.1";
+	const char *host = hosts + strspn(hosts, ",");
 	int len = (int) strcspn(host, ",");
 	bool is_ipv6 = memchr(host, ':', (size_t) len) != NULL;
 
-	if (snprintf(tls->dir, sizeof(tls->dir), "%s/tls", data_dir) >=
+	if (snprintf(tls->dir, sizeof(tls->dir), "%s/tls", dir) >=
 			(int) sizeof(tls->dir) ||
 		snprintf(tls->endpoint, sizeof(tls->endpoint), "https://%s%.*s%s:2379",
 				 is_ipv6 ? "[" : "", len, host,
 				 is_ipv6 ? "]" : "") >= (int) sizeof(tls->endpoint))
 	{
-		fprintf(stderr, "clav_ctl: the data directory's or the first host's "
+		fprintf(stderr, "clav_ctl: the directory's or the first host's "
 						"name is too long\n");
 		return false;
 	}
@@ -140,87 +298,54 @@ prepare_tls(const CtlOptions *options, const char *data_dir, TlsSetup *tls)
 				strerror(errno));
 		return false;
 	}
-	return ctl_make_certificates(tls->dir, options->hosts);
+	return ctl_make_certificates(tls->dir, hosts);
 }
 
 /*
  * An existing settings file is not changed, because a person may have edited
  * it.
  */
-static bool
-write_settings(const char *data_dir, const TlsSetup *tls, Bytes encryption)
+static void
+write_settings(const char *path, const Buf *added)
 {
-	char path[PATH_MAX];
-	int fd;
-	FILE *file;
+	FILE *file = fopen(path, "wxe");
 
-	if (snprintf(path, sizeof(path), "%s/claviger.conf", data_dir) >=
-		(int) sizeof(path))
-		return false;
-	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	if (fd < 0 && errno == EEXIST)
+	if (file == NULL && errno == EEXIST)
 	{
-		fprintf(stderr, "clav_ctl: %s exists and is left as it is\n", path);
-		if (tls != NULL)
-		{
-			fprintf(stderr, "clav_ctl: add these lines to use the new "
-							"certificates:\n");
-			print_tls_settings(stderr, tls);
-		}
-		if (encryption.len > 0)
-			fprintf(stderr, "clav_ctl: add these lines for the keys:\n%.*s",
-					(int) encryption.len, (const char *) encryption.data);
-		return true;
+		warnx("%s exists and is left as it is", path);
+		if (added->len > 0)
+			warnx("add these lines if it lacks them:\n%.*s",
+				  (int) added->len - 1, added->data);
+		return;
 	}
-	file = fd < 0 ? NULL : fdopen(fd, "w");
-	if (file == NULL)
-	{
-		fprintf(stderr, "clav_ctl: could not create %s: %s\n", path,
-				strerror(errno));
-		return false;
-	}
+	must(file != NULL, "create", path);
 	guc_init_defaults();
 	guc_print_sample(file);
-	if (tls != NULL)
-	{
-		fprintf(file, "\n/* added by clav_ctl init --tls */\n");
-		print_tls_settings(file, tls);
-	}
-	if (encryption.len > 0)
-		fprintf(file, "\n/* added by clav_ctl init --encrypt */\n%.*s",
-				(int) encryption.len, (const char *) encryption.data);
-	if (fclose(file) != 0)
-	{
-		fprintf(stderr, "clav_ctl: could not write %s: %s\n", path,
-				strerror(errno));
-		return false;
-	}
-	return true;
+	if (added->len > 0)
+		fprintf(file, "\n/* added by clav_ctl init */\n%.*s", (int) added->len,
+				added->data);
+	must(!ferror(file) && fclose(file) == 0, "write", path);
 }
 
+/* Append the settings that use the new certificates. */
 static void
-print_tls_settings(FILE *out, const TlsSetup *tls)
+put_tls_settings(Buf *out, const TlsSetup *tls)
 {
-	fprintf(out,
-			"listen_client_urls = \"%s\";\n"
-			"advertise_client_urls = \"%s\";\n"
-			"cert_file = \"%s/server.crt\";\n"
-			"key_file = \"%s/server.key\";\n"
-			"trusted_ca_file = \"%s/ca.crt\";\n"
-			"client_cert_auth = true;\n"
-			"client_cert_optional = true;\n",
-			tls->listen, tls->endpoint, tls->dir, tls->dir, tls->dir);
+	buf_printf(out,
+			   "listen_client_urls = \"%s\";\n"
+			   "advertise_client_urls = \"%s\";\n"
+			   "cert_file = \"%s/server.crt\";\n"
+			   "key_file = \"%s/server.key\";\n"
+			   "trusted_ca_file = \"%s/ca.crt\";\n"
+			   "client_cert_auth = true;\n"
+			   "client_cert_optional = true;\n",
+			   tls->listen, tls->endpoint, tls->dir, tls->dir, tls->dir);
 }
 
 /* Complete commands, to be copied from the terminal. */
 static void
-print_first_steps(const char *data_dir, const TlsSetup *tls)
+print_tls_steps(const TlsSetup *tls)
 {
-	printf("start the server:\n"
-		   "  clav_ctl start -D %s -l %s.log\n",
-		   data_dir, data_dir);
-	if (tls == NULL)
-		return;
 	printf(
 		"connect as the user root:\n"
 		"  etcdctl --endpoints=%s --cacert=%s/ca.crt --cert=%s/root.crt "

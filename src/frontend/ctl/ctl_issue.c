@@ -16,7 +16,6 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 /* libraries */
@@ -32,16 +31,16 @@ static const char *alternative_names(X509 *cert);
 bool
 ctl_is_cluster(const CtlOptions *options)
 {
-	return ctl_exists(ctl_text("%s/" CTL_ADMIN_DIR, options->data_dir));
+	return ctl_exists(ctl_text("%s/" CTL_ADMIN_DIR, options->config_dir));
 }
 
 const char *
 ctl_ca_dir(const CtlOptions *options)
 {
 	if (ctl_is_cluster(options))
-		return ctl_text("%s/" CTL_ADMIN_DIR, options->data_dir);
+		return ctl_text("%s/" CTL_ADMIN_DIR, options->config_dir);
 	return options->ca_dir != NULL ? options->ca_dir :
-									 ctl_text("%s/tls", options->data_dir);
+									 ctl_text("%s/tls", options->config_dir);
 }
 
 /* The lock ends with the program. */
@@ -53,17 +52,17 @@ ctl_lock_ca_dir(const CtlOptions *options)
 	int fd;
 
 	umask(077);
-	must(stat(options->data_dir, &st) == 0, "find", options->data_dir);
+	must(stat(options->config_dir, &st) == 0, "find", options->config_dir);
 	/* the server could not read keys that another user has written */
 	if (st.st_uid != geteuid())
-		ctl_fail("%s belongs to another user", options->data_dir);
+		ctl_fail("%s belongs to another user", options->config_dir);
 	if (options->ca_dir != NULL && ctl_is_cluster(options))
 		ctl_fail(
 			"--ca-dir is for a single server; this cluster's CAs are in %s",
 			dir);
 	if (!ctl_exists(ctl_text("%s/ca.key", dir)))
 		ctl_fail(
-			"there is no %s/ca.key; name the directory of \"init --cluster\" with -D, or that of a single server's CA with --ca-dir",
+			"there is no %s/ca.key; name the directory of \"init --cluster\" with -C or -D, or that of a single server's CA with --ca-dir",
 			dir);
 	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	must(fd >= 0 && flock(fd, LOCK_EX) == 0, "lock", dir);
@@ -76,9 +75,9 @@ ctl_issue(const CtlOptions *options)
 {
 	const char *user = options->operands[0];
 	int days = options->days < 0 ? CTL_LEAF_DAYS : options->days;
-	time_t end = time(NULL) + (time_t) days * CTL_DAY_S;
 	const char *dir;
 	const char *stem;
+	int days_left;
 	Pair ca;
 
 	if (user[0] == '\0' || user[0] == '.' || strchr(user, '/') != NULL ||
@@ -96,18 +95,22 @@ ctl_issue(const CtlOptions *options)
 								ctl_exists(ctl_text("%s.key", stem))))
 		ctl_fail("%s.crt or its key exists; --force replaces them", stem);
 	ca = pem_read_pair(ctl_text("%s/ca", dir));
-	if (X509_cmp_time(X509_get0_notAfter(ca.cert), &end) <= 0)
+	days_left = pem_days_left(ca.cert);
+	if (options->days < 0 && days_left > 0 && days_left < days)
+		days = days_left;
+	if (days_left < days)
 		ctl_fail(
 			"the CA expires within %d days; give fewer --days, or run \"clav_ctl change-ca\"",
 			days);
 	ctl_make_dir(ctl_text("%s/" CTL_CLIENTS_DIR, dir));
 	keep_replaced(stem);
 	pem_issue(stem, &(CertRequest) {user, NULL, "clientAuth", days}, &ca);
-	pem_free_pair(&ca);
 	printf(
 		"the certificate of %s lasts %d days; the client needs these files:\n"
-		"  --cacert=%s/ca.crt --cert=%s.crt --key=%s.key\n",
-		user, days, dir, stem, stem);
+		"  --cacert=%s/ca%s --cert=%s.crt --key=%s.key\n",
+		user, days, dir, ca.chain != NULL ? PEM_CHAIN_SUFFIX : ".crt", stem,
+		stem);
+	pem_free_pair(&ca);
 	return CTL_OK;
 }
 
@@ -121,7 +124,7 @@ ctl_renew(const CtlOptions *options)
 int
 ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 {
-	const char *server = ctl_text("%s/tls/server", options->data_dir);
+	const char *server = ctl_text("%s/tls/server", options->config_dir);
 	const char *names = NULL;
 	Pair ca;
 	X509 *old;

@@ -67,6 +67,25 @@ ctl_members_read(CtlMembers *members, const char *path)
 	return ctl_members_add(members, text);
 }
 
+/* The others keep their order.  A list is never empty. */
+bool
+ctl_members_remove(CtlMembers *members, const char *name)
+{
+	int i = 0;
+
+	while (i < members->n && strcmp(members->all[i].name, name) != 0)
+		i++;
+	if (i == members->n || members->n == 1)
+	{
+		fprintf(stderr, "clav_ctl: member \"%s\" is %s\n", name,
+				i == members->n ? "not in the list" : "the only one");
+		return false;
+	}
+	for (members->n--; i < members->n; i++)
+		members->all[i] = members->all[i + 1];
+	return true;
+}
+
 /* All loopback addresses count as one host. */
 bool
 ctl_members_share_host(const CtlMember *a, const CtlMember *b)

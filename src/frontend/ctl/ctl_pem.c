@@ -18,15 +18,24 @@
 /* libraries */
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/pathwalk.h"
 #include "utils/mmgr.h"
 
 /* this program */
 #include "ctl.h"
 #include "ctl_pem.h"
 
+/* OpenSSL's level for 112 bits, which Debian demands for TLS */
+#define SECURITY_LEVEL 2
+
+static MemContext *program_context(void);
+static X509 *make_certificate(const CertRequest *request, const Pair *ca,
+							  EVP_PKEY **key);
+static void write_certificates(const char *path, STACK_OF(X509) *certs);
 static int is_fatal_for_glob(const char *path, int error);
 static const char *temporary_for(const char *path);
 
@@ -59,6 +68,49 @@ ctl_exists(const char *path)
 	return access(path, F_OK) == 0 || errno != ENOENT;
 }
 
+/* Settings have absolute paths, so that the server can start anywhere. */
+const char *
+ctl_absolute_path(const char *path)
+{
+	char resolved[PATH_MAX];
+
+	must(pathwalk_resolve(path, resolved), "find", path);
+	if (strpbrk(resolved, "\"\\") != NULL)
+		ctl_fail("%s has a quote or a backslash in its name", resolved);
+	return ctl_text("%s", resolved);
+}
+
+/* A FIFO in a fetched directory must not block the program. */
+Bytes
+ctl_read_file(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	Buf text = {.mcx = program_context()};
+	struct stat st;
+	ssize_t n;
+
+	must(fd >= 0 && fstat(fd, &st) == 0, "read", path);
+	if (!S_ISREG(st.st_mode))
+		ctl_fail("%s is not a regular file", path);
+	while ((n = read(fd, buf_reserve(&text, BUFSIZ), BUFSIZ)) > 0)
+		text.len += (size_t) n;
+	must(n == 0, "read", path);
+	close(fd);
+	return buf_bytes(&text);
+}
+
+/* The umask of the commands that write makes the file private. */
+void
+ctl_create_file(const char *path, Bytes text)
+{
+	FILE *file = fopen(path, "wxe");
+
+	must(file != NULL &&
+			 (text.len == 0 || fwrite(text.data, text.len, 1, file) == 1) &&
+			 fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
+		 "write", path);
+}
+
 void
 ctl_make_dir(const char *path)
 {
@@ -88,17 +140,14 @@ ctl_glob(const char *dir, const char *pattern)
 const char *
 ctl_text(const char *format, ...)
 {
-	static MemContext *mcx;
 	char text[2 * PATH_MAX];
 	va_list args;
 
-	if (mcx == NULL)
-		mcx = mcx_create(NULL, "texts");
 	/* a path that is cut here is still too long for the kernel */
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	return mcx_strdup(mcx, text);
+	return mcx_strdup(program_context(), text);
 }
 
 Pair
@@ -112,14 +161,17 @@ pem_read_pair(const char *stem)
 			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
 		 "read", path);
 	fclose(file);
-	for (int i = 0; i < sk_X509_num(pair.trusted); i++)
+	if ((pair.cert = pem_find_by_key(pair.trusted, pair.key)) == NULL)
+		ctl_fail("could not find the certificate of %s", path);
+	path = ctl_text("%s" PEM_CHAIN_SUFFIX, stem);
+	if (ctl_exists(path))
+		pair.chain = pem_read_certificates(path);
+	/* during change-ca, the chain is still that of the old CA */
+	if (pem_find(pair.chain, pair.cert) != 0)
 	{
-		if (X509_check_private_key(sk_X509_value(pair.trusted, i), pair.key) ==
-			1)
-			pair.cert = sk_X509_value(pair.trusted, i);
+		sk_X509_pop_free(pair.chain, X509_free);
+		pair.chain = NULL;
 	}
-	must(pair.cert != NULL, "find the certificate of", path);
-	ERR_clear_error();
 	return pair;
 }
 
@@ -128,6 +180,7 @@ pem_free_pair(Pair *pair)
 {
 	EVP_PKEY_free(pair->key);
 	sk_X509_pop_free(pair->trusted, X509_free);
+	sk_X509_pop_free(pair->chain, X509_free);
 }
 
 STACK_OF(X509) *
@@ -167,16 +220,30 @@ pem_issue(const char *stem, const CertRequest *request, const Pair *ca)
 	const char *cert_path = ctl_text("%s.crt", stem);
 	const char *new_key = temporary_for(key_path);
 	const char *new_cert = temporary_for(cert_path);
-	X509 *cert;
+	STACK_OF(X509) *certs = sk_X509_new_null();
 	EVP_PKEY *key;
+	X509 *cert = make_certificate(request, ca, &key);
 
-	must(certmake_issue(request, ca->cert, ca->key, &cert, &key), "issue",
-		 stem);
+	/* with the intermediate CAs, for a client that knows only their root */
+	must(sk_X509_push(certs, cert) > 0 &&
+			 X509_add_certs(certs, ca->chain, X509_ADD_FLAG_NO_SS) == 1,
+		 "issue", stem);
 	must(certmake_write(new_key, NULL, key), "write", key_path);
-	must(certmake_write(new_cert, cert, NULL), "write", cert_path);
+	write_certificates(new_cert, certs);
 	must(rename(new_key, key_path) == 0, "write", key_path);
 	pem_rename(new_cert, cert_path);
+	sk_X509_free(certs);
 	X509_free(cert);
+	EVP_PKEY_free(key);
+}
+
+/* Issue a certificate, and discard it. */
+void
+pem_check_issue(const CertRequest *request, const Pair *ca)
+{
+	EVP_PKEY *key;
+
+	X509_free(make_certificate(request, ca, &key));
 	EVP_PKEY_free(key);
 }
 
@@ -184,13 +251,8 @@ void
 pem_write_certificates(const char *path, STACK_OF(X509) *certs)
 {
 	const char *temporary = temporary_for(path);
-	FILE *file = fopen(temporary, "wxe");
 
-	must(file != NULL, "create", path);
-	for (int i = 0; i < sk_X509_num(certs); i++)
-		must(PEM_write_X509(file, sk_X509_value(certs, i)) == 1, "write", path);
-	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
-		 "write", path);
+	write_certificates(temporary, certs);
 	pem_rename(temporary, path);
 }
 
@@ -218,6 +280,36 @@ pem_find(STACK_OF(X509) *certs, const X509 *cert)
 	return -1;
 }
 
+/* A CA that was renewed has several certificates for one key. */
+X509 *
+pem_find_by_key(STACK_OF(X509) *certs, const EVP_PKEY *key)
+{
+	X509 *found = NULL;
+
+	for (int i = 0; i < sk_X509_num(certs); i++)
+	{
+		X509 *cert = sk_X509_value(certs, i);
+
+		if (X509_check_private_key(cert, key) == 1 &&
+			(found == NULL || pem_days_left(cert) >= pem_days_left(found)))
+			found = cert;
+	}
+	ERR_clear_error();
+	return found;
+}
+
+/* Zero or negative for a certificate that has expired. */
+int
+pem_days_left(const X509 *cert)
+{
+	int days;
+	int seconds;
+
+	must(ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(cert)) == 1,
+		 "read", "the dates of a certificate");
+	return days;
+}
+
 bool
 pem_is_issuer(X509 *ca, X509 *cert)
 {
@@ -239,6 +331,73 @@ pem_serial(const X509 *cert)
 	OPENSSL_free(hex);
 	BN_free(number);
 	return text;
+}
+
+/* Memory that lasts until the program ends. */
+static MemContext *
+program_context(void)
+{
+	static MemContext *mcx;
+
+	if (mcx == NULL)
+		mcx = mcx_create(NULL, "texts");
+	return mcx;
+}
+
+/*
+ * Issue a certificate, and verify it as the other side will.  The CA may have
+ * expired, or may be restricted to other names or purposes.  The caller frees
+ * the result and *key.
+ */
+static X509 *
+make_certificate(const CertRequest *request, const Pair *ca, EVP_PKEY **key)
+{
+	X509 *top = ca->chain == NULL ?
+					ca->cert :
+					sk_X509_value(ca->chain, sk_X509_num(ca->chain) - 1);
+	X509_STORE_CTX *ctx;
+	X509_STORE *store;
+	X509 *cert;
+
+	must(certmake_issue(request, ca->cert, ca->key, &cert, key),
+		 "issue a certificate for", request->common_name);
+	if (ca->cert == NULL)
+		return cert;
+	Assert(request->usage != NULL);
+	store = X509_STORE_new();
+	ctx = X509_STORE_CTX_new();
+	must(store != NULL && ctx != NULL && X509_STORE_add_cert(store, top) == 1 &&
+			 X509_STORE_CTX_init(ctx, store, cert, ca->chain) == 1 &&
+			 X509_STORE_CTX_set_purpose(
+				 ctx, strstr(request->usage, "serverAuth") != NULL ?
+						  X509_PURPOSE_SSL_SERVER :
+						  X509_PURPOSE_SSL_CLIENT) == 1,
+		 "verify the certificate for", request->common_name);
+	X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_PARTIAL_CHAIN);
+	X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(ctx),
+									 SECURITY_LEVEL);
+	if (X509_verify_cert(ctx) != 1)
+		ctl_fail("the CA cannot issue a valid certificate for %s: %s",
+				 request->alternative_names != NULL ?
+					 request->alternative_names :
+					 request->common_name,
+				 X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
+	X509_STORE_CTX_free(ctx);
+	X509_STORE_free(store);
+	return cert;
+}
+
+/* Write and flush a new file. */
+static void
+write_certificates(const char *path, STACK_OF(X509) *certs)
+{
+	FILE *file = fopen(path, "wxe");
+
+	must(file != NULL, "create", path);
+	for (int i = 0; i < sk_X509_num(certs); i++)
+		must(PEM_write_X509(file, sk_X509_value(certs, i)) == 1, "write", path);
+	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
+		 "write", path);
 }
 
 /* A directory that cannot be read must not look empty. */

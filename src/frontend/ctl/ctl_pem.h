@@ -12,7 +12,11 @@
 
 #include <openssl/x509.h>
 
+#include "lib/bytes.h"
 #include "net/tls/certmake.h"
+
+/* after the stem of an intermediate CA: its certificate and its parents */
+#define PEM_CHAIN_SUFFIX "-chain.crt"
 
 /* a CA that can sign */
 typedef struct Pair
@@ -20,6 +24,7 @@ typedef struct Pair
 	X509 *cert; /* the element of trusted that belongs to key */
 	EVP_PKEY *key;
 	STACK_OF(X509) *trusted; /* all certificates in the file of the CA */
+	STACK_OF(X509) *chain;	 /* cert, then its parents; may be NULL */
 } Pair;
 
 /* ctl_fail() with "could not VERB PATH", and OpenSSL's reason or errno. */
@@ -39,6 +44,17 @@ extern _Noreturn void ctl_fail(const char *format, ...)
 /* False only if the file is known to be missing. */
 extern bool ctl_exists(const char *path);
 
+/*
+ * The path for a settings file: absolute and without links.  It need not exist.
+ */
+extern const char *ctl_absolute_path(const char *path);
+
+/* The contents of a regular file; they last until the program ends. */
+extern Bytes ctl_read_file(const char *path);
+
+/* Write and flush a file that must not exist yet. */
+extern void ctl_create_file(const char *path, Bytes text);
+
 /* With mode 0700, unless it exists. */
 extern void ctl_make_dir(const char *path);
 
@@ -56,6 +72,10 @@ extern const char *ctl_text(const char *format, ...)
 extern Pair pem_read_pair(const char *stem);
 extern void pem_free_pair(Pair *pair);
 
+/* ctl_importca.c: read an existing CA, and then store it under a stem. */
+extern Pair pem_import_ca(const char *cert_path, const char *key_path);
+extern void pem_store_ca(const char *stem, const Pair *ca);
+
 /* At least one; the caller frees them. */
 extern STACK_OF(X509) *pem_read_certificates(const char *path);
 
@@ -69,6 +89,9 @@ extern X509 *pem_read_certificate(const char *path);
 extern void pem_issue(const char *stem, const CertRequest *request,
 					  const Pair *ca);
 
+/* Fail as pem_issue() would if the CA cannot issue this, but write nothing. */
+extern void pem_check_issue(const CertRequest *request, const Pair *ca);
+
 /* Replace a file.  A running server sees the old file or the new one. */
 extern void pem_write_certificates(const char *path, STACK_OF(X509) *certs);
 
@@ -77,6 +100,12 @@ extern void pem_rename(const char *from, const char *to);
 
 /* The position of cert among certs; -1: it is not there. */
 extern int pem_find(STACK_OF(X509) *certs, const X509 *cert);
+
+/* The certificate for this key that expires last, or NULL. */
+extern X509 *pem_find_by_key(STACK_OF(X509) *certs, const EVP_PKEY *key);
+
+/* Whole days until the certificate expires. */
+extern int pem_days_left(const X509 *cert);
 
 /* Has the key of ca signed cert? */
 extern bool pem_is_issuer(X509 *ca, X509 *cert);

@@ -20,13 +20,15 @@
 /* system */
 #include <dirent.h>
 #include <err.h>
-#include <fcntl.h>
+#include <fnmatch.h>
+#include <libgen.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "utils/guc.h"
+#include "utils/gucsystem.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -36,9 +38,14 @@
 
 /* this program */
 #include "ctl.h"
+#include "ctl_pem.h"
 
-#define SYSTEM_FILE "claviger.auto.conf"
+#define PASSWORD_OR_CERT "password  clientcert=sufficient"
 #define PEER_CERTIFICATE "/tls/peer.crt"
+/* DATA.audit is the audit of a member without a configuration directory */
+#define AUDIT_SUFFIX ".audit"
+/* matches the directories of the systemd units in /var/lib and /var/log */
+#define UNIT_DIR "claviger?(-+([!/]))"
 
 /* what the server does with a path */
 typedef enum PathUse
@@ -73,14 +80,21 @@ static struct
 	MemContext *mcx;
 	char source[PATH_MAX]; /* without links */
 	const char *home;	   /* the source's directory in its own settings */
+	const char *source_name;
+	bool has_master_key;
 	const char *dir;
+	const char *target_dir; /* the path of dir on the new member's host */
+	const char *data_dir;	/* NULL: it is dir */
 	const CtlMember *member;
 	bool shares_host;
 } policy;
 
+static void put_modules(const CtlOptions *options, Buf *settings);
+static const char *audit_file(const CtlOptions *options, const char *dir);
 static void copy_settings(const char *name, GucEdit edit, Buf *out);
-static const char *find_home(const char *name, const char *value);
+static const char *inspect_setting(const char *name, const char *value);
 static const char *adapt_setting(const char *name, const char *value);
+static const char *adapt_data_dir(const char *path);
 static const char *adapt_list(const char *name, const char *list,
 							  char separator);
 static const char *adapt_url(const char *name, const char *url);
@@ -92,7 +106,6 @@ static void report_outside(const char *origin, const char *path, PathUse use);
 static const char *below(const char *dir, const char *path);
 static void copy_entry(const char *origin, const char *name, PathUse use);
 static void make_parents(const char *name);
-static Buf read_file(const char *path);
 static void create_file(const char *name, Bytes text);
 static bool source_has(const char *name);
 static bool ends_with(const char *text, const char *end);
@@ -102,9 +115,13 @@ static bool ends_with(const char *text, const char *end);
  * replace root's password anyway (clav_ctl rescue).
  */
 void
-ctl_policy_create(const char *dir, Buf *settings)
+ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
+				  Buf *settings)
 {
 	const struct passwd *user = getpwuid(geteuid());
+	const char *target_dir =
+		options->is_for_systemd ? CTL_UNIT_CONFIG_DIR : dir;
+	Buf rules = {.mcx = settings->mcx};
 	Buf maps = {.mcx = settings->mcx};
 
 	if (user == NULL)
@@ -113,23 +130,35 @@ ctl_policy_create(const char *dir, Buf *settings)
 			 (unsigned) geteuid());
 	policy.mcx = settings->mcx;
 	policy.dir = dir;
-	create_file(
-		HBA_FILE,
-		BYTES_LITERAL(
-			"# Keep this file the same on all members.  hba.md explains it.\n"
-			"# TYPE   USER  ADDRESS  METHOD  OPTIONS\n"
-			"console  root  local    peer    map=operators\n"
-			"hostssl  all   all      cert\n"));
+	policy.shares_host = shares_host;
+	buf_printf(
+		&rules,
+		"# Keep this file the same on all members.  hba.md explains it.\n"
+		"# TYPE   USER  ADDRESS  METHOD  OPTIONS\n"
+		"console  root  local    peer    map=operators\n");
+	if (options->with_web)
+		buf_printf(&rules, "console  all   all      " PASSWORD_OR_CERT "\n");
+	buf_printf(&rules, "hostssl  all   all      %s\n",
+			   options->with_passwords ? PASSWORD_OR_CERT : "cert");
+	create_file(HBA_FILE, buf_bytes(&rules));
+	if (options->with_web || options->with_passwords)
+		buf_printf(settings, "client_cert_optional = true;\n");
 	buf_printf(&maps, "# MAP      SYSTEM-NAME  USER\noperators  root  root\n");
 	if (geteuid() != 0)
 		buf_printf(&maps, "operators  \"%s\"  root\n", user->pw_name);
 	create_file(IDENT_FILE, buf_bytes(&maps));
 	buf_printf(settings,
-			   "initial_auth = true;\nhba_file = \"%s/" HBA_FILE "\";\n", dir);
+			   "initial_auth = true;\nhba_file = \"%s/" HBA_FILE "\";\n",
+			   target_dir);
+	if (options->has_config_dir)
+		buf_printf(settings, "ident_file = \"%s/" IDENT_FILE "\";\n",
+				   target_dir);
+	put_modules(options, settings);
 }
 
-void
-ctl_policy_copy(const char *source_dir, const char *dir,
+/* Copy the policy of a member.  Returns the new member's data_dir, or NULL. */
+const char *
+ctl_policy_copy(const char *source_dir, const char *dir, const char *target_dir,
 				const CtlMembers *members, Buf *settings)
 {
 	Buf system = {.mcx = settings->mcx};
@@ -138,14 +167,30 @@ ctl_policy_copy(const char *source_dir, const char *dir,
 		err(CTL_FAILED, "could not find %s", source_dir);
 	policy.mcx = settings->mcx;
 	policy.home = policy.source;
+	policy.source_name = "";
 	policy.dir = dir;
+	policy.target_dir = target_dir;
 	policy.member = &members->all[members->n - 1];
 	for (const CtlMember *m = members->all; m < policy.member; m++)
 		policy.shares_host |= ctl_members_share_host(m, policy.member);
 
+	if (source_has(KEYRING_FILE))
+		ctl_fail(
+			"%s is an encrypted data directory; name a member's configuration directory with --from",
+			policy.source);
 	printf("taking settings and rules from %s\n", policy.source);
-	copy_settings(SETTINGS_FILE, find_home, settings);
+	copy_settings(SETTINGS_FILE, inspect_setting, settings);
 	copy_settings(SETTINGS_FILE, adapt_setting, settings);
+	if (policy.data_dir != NULL)
+	{
+		printf(
+			"not copied: the settings of ALTER SYSTEM; repeat them at the new member\n");
+		return policy.data_dir;
+	}
+	if (policy.has_master_key)
+		ctl_fail(
+			"the settings in %s name a master key but no data_dir; name a member's configuration directory with --from",
+			policy.source);
 	if (source_has(SYSTEM_FILE))
 	{
 		copy_settings(SYSTEM_FILE, adapt_setting, &system);
@@ -156,9 +201,72 @@ ctl_policy_copy(const char *source_dir, const char *dir,
 		copy_entry("hba_file", HBA_FILE, PATH_RULES);
 	if (source_has(IDENT_FILE))
 		copy_entry("ident_file", IDENT_FILE, PATH_READ);
+	return NULL;
+}
+
+/* Fail at init, because the server would fail only at its first start. */
+void
+ctl_policy_check_audit(const CtlOptions *options, const char *dir)
+{
+	const char *file = audit_file(options, dir);
+	const char *parent = dirname((char *) ctl_text("%s", file));
+
+	if (access(file, W_OK) == 0 ||
+		(errno == ENOENT && access(parent, W_OK) == 0))
+		return;
+	if (errno == ENOENT &&
+		fnmatch("/var/log/" UNIT_DIR, parent, FNM_EXTMATCH) == 0)
+		printf(
+			"the systemd unit creates %s; without the unit, create it yourself\n",
+			parent);
+	/* the parent of DATA.audit is created with the data directory */
+	else if (errno != ENOENT || options->audit_file != NULL)
+		ctl_fail(
+			"the audit cannot be written to %s: %s; name another file with --audit-file",
+			file, strerror(errno));
 }
 
 /* ---- settings ---- */
+
+/*
+ * Throttle failed logins, and audit everything except permitted reads of keys.
+ */
+static void
+put_modules(const CtlOptions *options, Buf *settings)
+{
+	const char *file = audit_file(options, policy.dir);
+	char module[PATH_MAX];
+
+	buf_printf(
+		settings,
+		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots\";\n",
+		file);
+	printf("the audit goes to %s\n", file);
+	ctl_program_path(options, "../lib/claviger/audit_log.so", module,
+					 sizeof(module));
+	if (!ctl_exists(module))
+		warnx(
+			"the server will need the modules auth_delay and audit_log; install claviger-contrib, or run \"make install-contrib\"");
+}
+
+/*
+ * The audit file of the new server whose settings are in dir.  The systemd
+ * units can write neither to /etc nor beside their data directories.
+ */
+static const char *
+audit_file(const CtlOptions *options, const char *dir)
+{
+	const char *name = basename((char *) ctl_text("%s", options->data_dir));
+
+	if (options->audit_file != NULL)
+		return ctl_absolute_path(options->audit_file);
+	if (!policy.shares_host && fnmatch(UNIT_DIR, name, FNM_EXTMATCH) == 0 &&
+		strcmp(ctl_absolute_path(options->data_dir),
+			   ctl_absolute_path(ctl_text("/var/lib/%s", name))) == 0)
+		return ctl_text("/var/log/%s/audit", name);
+	return ctl_text(options->has_config_dir ? "%s/audit" : "%s" AUDIT_SUFFIX,
+					dir);
+}
 
 static void
 copy_settings(const char *name, GucEdit edit, Buf *out)
@@ -173,10 +281,15 @@ copy_settings(const char *name, GucEdit edit, Buf *out)
 		errx(CTL_FAILED, "%s", error);
 }
 
-/* A GucEdit that leaves every setting out, and sets policy.home. */
+/* A GucEdit that leaves every setting out, and notes facts of the source. */
 static const char *
-find_home(const char *name, const char *value)
+inspect_setting(const char *name, const char *value)
 {
+	if (strcmp(name, "name") == 0)
+		policy.source_name = mcx_strdup(policy.mcx, value);
+	if (strcmp(name, "encryption_key_file") == 0 ||
+		strcmp(name, "encryption_key_command") == 0)
+		policy.has_master_key |= value[0] != '\0';
 	if (strcmp(name, "peer_cert_file") == 0 &&
 		ends_with(value, PEER_CERTIFICATE) && source_has(PEER_CERTIFICATE))
 		policy.home = mcx_strndup(policy.mcx, value,
@@ -195,6 +308,8 @@ adapt_setting(const char *name, const char *value)
 	}
 	if (value[0] == '\0')
 		return value;
+	if (strcmp(name, "data_dir") == 0)
+		return policy.data_dir = adapt_data_dir(value);
 	if (ends_with(name, "_file"))
 		return adapt_path(name, value,
 						  strcmp(name, "hba_file") == 0 ? PATH_RULES :
@@ -211,6 +326,20 @@ adapt_setting(const char *name, const char *value)
 	if (strncmp(name, "peer_cert_allowed_", strlen("peer_cert_allowed_")) == 0)
 		printf("%s must admit the new member, on all members\n", name);
 	return value;
+}
+
+/* The source's path, unless it has the source's name or may be in use. */
+static const char *
+adapt_data_dir(const char *path)
+{
+	char *copy = mcx_strdup(policy.mcx, path);
+
+	if (below(policy.home, path) != NULL)
+		return adapt_path("data_dir", path, PATH_WRITTEN);
+	if (!policy.shares_host &&
+		!ends_with(path, ctl_text("/%s", policy.source_name)))
+		return copy;
+	return ctl_text("%s/%s", dirname(copy), policy.member->name);
 }
 
 /* Adapt each item of a setting's list.  NULL if no item is left. */
@@ -312,6 +441,8 @@ adapt_path(const char *origin, const char *path, PathUse use)
 {
 	const char *name = below(policy.home, path);
 
+	if (strcmp(path, ctl_text("%s" AUDIT_SUFFIX, policy.home)) == 0)
+		return ctl_text("%s" AUDIT_SUFFIX, policy.dir);
 	if (name == NULL)
 		name = below(policy.source, path);
 	if (name == NULL)
@@ -323,7 +454,7 @@ adapt_path(const char *origin, const char *path, PathUse use)
 										   name);
 	if (use == PATH_READ || use == PATH_RULES)
 		copy_entry(origin, name, use);
-	return mcx_printf(policy.mcx, "%s/%s", policy.dir, name);
+	return mcx_printf(policy.mcx, "%s/%s", policy.target_dir, name);
 }
 
 static void
@@ -385,11 +516,11 @@ copy_entry(const char *origin, const char *name, PathUse use)
 	}
 	else if (!datadir_has(policy.dir, name))
 	{
-		Buf text = read_file(real);
+		Bytes text = ctl_read_file(real);
 
 		create_file(
 			name, use != PATH_RULES ?
-					  buf_bytes(&text) :
+					  text :
 					  bytes_from_cstr(adapt_options(
 						  origin, mcx_strndup(policy.mcx, text.data, text.len),
 						  use)));
@@ -412,36 +543,11 @@ make_parents(const char *name)
 	}
 }
 
-static Buf
-read_file(const char *path)
-{
-	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	Buf text = {.mcx = policy.mcx};
-	struct stat st;
-	ssize_t n;
-
-	if (fd < 0 || fstat(fd, &st) != 0)
-		err(CTL_FAILED, "could not read %s", path);
-	if (!S_ISREG(st.st_mode))
-		errx(CTL_FAILED, "%s is not a regular file", path);
-	while ((n = read(fd, buf_reserve(&text, BUFSIZ), BUFSIZ)) > 0)
-		text.len += (size_t) n;
-	if (n < 0)
-		err(CTL_FAILED, "could not read %s", path);
-	close(fd);
-	return text;
-}
-
+/* Create a file in the new member's directory. */
 static void
 create_file(const char *name, Bytes text)
 {
-	const char *path = mcx_printf(policy.mcx, "%s/%s", policy.dir, name);
-	FILE *file = fopen(path, "wxe");
-
-	if (file == NULL ||
-		(text.len > 0 && fwrite(text.data, text.len, 1, file) != 1) ||
-		fflush(file) != 0 || fsync(fileno(file)) != 0 || fclose(file) != 0)
-		err(CTL_FAILED, "could not write %s", path);
+	ctl_create_file(ctl_text("%s/%s", policy.dir, name), text);
 }
 
 static bool

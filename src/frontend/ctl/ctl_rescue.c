@@ -2,19 +2,23 @@
  * ctl_rescue.c
  *    clav_ctl rescue: gives root a new password when the old one is lost.
  *
- * A person who can write to the data directory has all power over the server
- * anyway.  clav_ctl leaves the hash of the new password there, and the server
- * carries it out at its next start (authn/authenticator/rescue.c): through the
- * log, like every change of a user.
+ * clav_ctl leaves the hash of the new password in the data directory, and the
+ * server carries it out at its next start (authn/authenticator/rescue.c):
+ * through the log, like every change of a user.  This takes write access to the
+ * directory and, if that is encrypted, the master key.  A person with these has
+ * all power over the server anyway.
  */
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/foreign.h"
+#include "utils/clock.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -22,13 +26,18 @@
 #include "authn/authenticator/rescue.h"
 #include "authn/password.h"
 #include "authstore/authstore.h"
+#include "raftworker/bootstrap/encrypt.h"
+#include "storage/encryption/keyring.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "../common/secretline.h"
 #include "ctl.h"
 
+static void open_keyring(const CtlOptions *options);
 static char *read_password(void);
 static char *ask_twice(const char **why);
+static bool put_request(FILE *file, const char *phc);
 static bool write_request(const char *data_dir, const char *phc);
 
 /*
@@ -43,11 +52,12 @@ ctl_rescue(const CtlOptions *options)
 		.iterations = (uint32_t) guc_argon2_iterations,
 		.parallelism = (uint32_t) guc_argon2_parallelism,
 	};
-	char *password = read_password();
+	char *password;
 	char phc[PASSWORD_PHC_BYTES];
 	bool is_hashed;
 
-	if (password == NULL)
+	open_keyring(options);
+	if ((password = read_password()) == NULL)
 		return CTL_FAILED;
 	is_hashed = password_hash(bytes_from_cstr(password), &cost, phc);
 	secret_free(password);
@@ -62,7 +72,27 @@ ctl_rescue(const CtlOptions *options)
 		"root gets the new password, and the role root, when the server of %s starts "
 		"the next time\n",
 		options->data_dir);
+	if (keyring_current() != NULL)
+		printf("the request expires in %d minutes\n", RESCUE_LIFETIME_SEC / 60);
 	return CTL_OK;
+}
+
+/* Load the data keys if the settings name a master key.  Exits on failure. */
+static void
+open_keyring(const CtlOptions *options)
+{
+	char error[PATH_MAX + 256];
+
+	ctl_load_settings(options);
+	/* the server's user may be able to choose the command */
+	if (guc_encryption_key_command[0] != '\0' &&
+		foreign_to_root(options->data_dir))
+		errx(CTL_FAILED, "%s belongs to another user; run this as that user",
+			 options->data_dir);
+	if (!encrypt_load_keys(error, sizeof(error)))
+		errx(CTL_FAILED, "%s", error);
+	keyoptions_check_dir(options->data_dir);
+	encrypt_check_data_dir(options->data_dir);
 }
 
 /* From the terminal or a pipe, for secret_free().  NULL after a message. */
@@ -103,6 +133,25 @@ ask_twice(const char **why)
 	return NULL;
 }
 
+/* Write the request, in an envelope if there is a data key. */
+static bool
+put_request(FILE *file, const char *phc)
+{
+	char text[PASSWORD_PHC_BYTES + 64];
+	Buf envelope = {0};
+	bool is_written;
+
+	if (keyring_current() == NULL)
+		return fprintf(file, "%s\nuid %u\n", phc, (unsigned) getuid()) > 0;
+	snprintf(text, sizeof(text), "%s\nuid %u\n" RESCUE_CREATED "%" PRId64 "\n",
+			 phc, (unsigned) getuid(), clock_realtime_s());
+	envelope_encrypt(&keyring_current()->key, RESCUE_CONTEXT,
+					 bytes_from_cstr(text), &envelope);
+	is_written = fwrite(envelope.data, envelope.len, 1, file) == 1;
+	buf_free(&envelope);
+	return is_written;
+}
+
 /* The file belongs to the owner of the directory, who runs the server. */
 static bool
 write_request(const char *data_dir, const char *phc)
@@ -126,7 +175,7 @@ write_request(const char *data_dir, const char *phc)
 	if (file != NULL)
 	{
 		is_written =
-			fprintf(file, "%s\nuid %u\n", phc, (unsigned) getuid()) > 0 &&
+			put_request(file, phc) &&
 			(geteuid() != 0 || fchown(fd, st.st_uid, st.st_gid) == 0) &&
 			fflush(file) == 0 && fsync(fd) == 0;
 		is_written = fclose(file) == 0 && is_written;

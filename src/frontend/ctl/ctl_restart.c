@@ -16,6 +16,7 @@
 
 /* system */
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -25,10 +26,11 @@
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
+/* this layer and below */
+#include "raftworker/bootstrap/datadir.h"
+
 /* this program */
 #include "ctl.h"
-
-#define OPTS_FILE_NAME "claviger.opts"
 
 /* positions in the file */
 enum
@@ -48,6 +50,7 @@ typedef struct StartRecord
 	uint32_t separator; /* position of "--" */
 } StartRecord;
 
+static bool is_for_one_start(const char *setting);
 static bool read_record(const char *data_dir, pid_t pid, MemContext *mcx,
 						StartRecord *record);
 static FILE *open_own_file(const char *path);
@@ -67,7 +70,7 @@ ctl_record_start(const CtlOptions *options, pid_t pid)
 	Buf text;
 	int fd = -1;
 
-	snprintf(path, sizeof(path), "%s/" OPTS_FILE_NAME, options->data_dir);
+	snprintf(path, sizeof(path), "%s/" OPTS_FILE, options->data_dir);
 	buf_init(&text, NULL);
 	if (getcwd(working_dir, sizeof(working_dir)) != NULL)
 	{
@@ -75,11 +78,12 @@ ctl_record_start(const CtlOptions *options, pid_t pid)
 				   options->data_dir, 0,
 				   options->log_file != NULL ? options->log_file : "", 0);
 		for (char **var = environ; *var != NULL; var++)
-			if (guc_variable_is_setting(*var))
+			if (guc_variable_is_setting(*var) && !is_for_one_start(*var))
 				buf_printf(&text, "%s%c", *var, 0);
 		buf_printf(&text, "--%c", 0);
 		for (int i = 0; i < options->nserver_args; i++)
-			buf_printf(&text, "%s%c", options->server_args[i], 0);
+			if (!is_for_one_start(options->server_args[i]))
+				buf_printf(&text, "%s%c", options->server_args[i], 0);
 		(void) unlink(path);
 		fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	}
@@ -145,12 +149,24 @@ ctl_restart(const CtlOptions *options)
 	return status;
 }
 
+/*
+ * Does this flag or variable turn on encrypt_existing_data?  A restart must not
+ * trust the directory again.  The settings of the start must be loaded.
+ */
+static bool
+is_for_one_start(const char *setting)
+{
+	return guc_encrypt_existing_data &&
+		   fnmatch("@(-|--|CLAVIGER_|ETCD_)encrypt[-_]existing[-_]data?(=*)",
+				   setting, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
 /* False if there is no valid record for this process. */
 static bool
 read_record(const char *data_dir, pid_t pid, MemContext *mcx,
 			StartRecord *record)
 {
-	FILE *file = open_own_file(mcx_printf(mcx, "%s/" OPTS_FILE_NAME, data_dir));
+	FILE *file = open_own_file(mcx_printf(mcx, "%s/" OPTS_FILE, data_dir));
 	char *string = NULL;
 	size_t size = 0;
 	bool is_whole;

@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* system */
+#include <err.h>
 #include <fcntl.h>
 #include <libgen.h>
 #include <signal.h>
@@ -19,6 +20,7 @@
 
 /* lib and utils */
 #include "lib/foreign.h"
+#include "lib/pathwalk.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -35,14 +37,13 @@
 #define MISMATCH_TEXT \
 	"this new member serves no clients until its access policy matches that of another member; its log names the parts that differ"
 #define WAITING_TEXT \
-	"it waits for other members, and serves when a majority runs"
+	"it waits for other members, and serves when enough of them run"
 
 static int start_with(const CtlOptions *options, const char *flag);
 static int find_server(const CtlOptions *options, PidFile *pidfile);
 static int signal_server(const CtlOptions *options, int signo,
 						 PidFile *pidfile);
 static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
-static bool is_same_path(const char *a, const char *b);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
 static int wait_until_ready(const CtlOptions *options, pid_t pid,
 							StartLog *log);
@@ -80,7 +81,7 @@ ctl_force_new_cluster(const CtlOptions *options)
 static int
 start_with(const CtlOptions *options, const char *flag)
 {
-	char **args = ctl_server_args(options, flag);
+	char **args;
 	PidFile pidfile;
 	StartLog log;
 	const char *log_outputs = "stderr";
@@ -95,10 +96,20 @@ start_with(const CtlOptions *options, const char *flag)
 	}
 	if (status != CTL_NOT_RUNNING)
 		return status;
+	if (options->log_file != NULL &&
+		pathwalk_enters(options->log_file, options->data_dir))
+	{
+		/* opening the file would follow a planted link */
+		ctl_load_settings(options);
+		if (ctl_is_encrypted(options->data_dir))
+			errx(CTL_FAILED,
+				 "the log file must be outside the encrypted data directory");
+	}
+	args = ctl_server_args(options, flag);
 	if (ctl_read_settings(args))
 	{
 		log_outputs = guc_log_outputs;
-		if (!is_same_path(guc_data_dir, options->data_dir))
+		if (!pathwalk_is_same(guc_data_dir, options->data_dir))
 		{
 			fprintf(stderr,
 					"clav_ctl: the settings file names the data "
@@ -146,17 +157,29 @@ ctl_read_settings(char **args)
 		   command == GUC_RUN;
 }
 
-/* Also true for two names of one directory, if it exists. */
-static bool
-is_same_path(const char *a, const char *b)
+/* Load and check the settings from outside the data directory, or exit. */
+void
+ctl_load_settings(const CtlOptions *options)
 {
-	struct stat a_stat;
-	struct stat b_stat;
+	char error[1024];
 
-	if (strcmp(a, b) == 0)
-		return true;
-	return stat(a, &a_stat) == 0 && stat(b, &b_stat) == 0 &&
-		   a_stat.st_dev == b_stat.st_dev && a_stat.st_ino == b_stat.st_ino;
+	ctl_peek_settings(options);
+	if (!guc_check_locations(false, error, sizeof(error)))
+		errx(CTL_FAILED, "%s", error);
+}
+
+/* Load them without the check.  options->data_dir may be NULL. */
+void
+ctl_peek_settings(const CtlOptions *options)
+{
+	char **args = ctl_server_args(options, NULL);
+	char error[1024];
+	int n = 0;
+
+	while (args[n] != NULL)
+		n++;
+	if (!guc_peek(n, args, error, sizeof(error)))
+		errx(CTL_FAILED, "%s", error);
 }
 
 /* Wait until the server serves, waits for others, ends, or time is over. */
@@ -177,7 +200,9 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 			report_exit(status);
 			return CTL_FAILED;
 		}
-		if (!pidfile_read(options->data_dir, &pidfile) || pidfile.pid != pid)
+		/* until the server has the lock, the pid file is not its own */
+		if (!pidfile_read(options->data_dir, &pidfile) || pidfile.pid != pid ||
+			find_server(options, &pidfile) != CTL_OK)
 			pidfile.state[0] = '\0';
 		if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
 		{
@@ -190,7 +215,8 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 		}
 		if (strcmp(pidfile.state, "ready") == 0 || is_waiting(&pidfile))
 		{
-			printf("server started (process %d), listening on %s\n", (int) pid,
+			printf("server started (process %d)%s%s\n", (int) pid,
+				   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 				   pidfile.addresses);
 			if (is_waiting(&pidfile))
 				puts(WAITING_TEXT);
@@ -307,6 +333,12 @@ ctl_reload(const CtlOptions *options)
 
 	if (status != CTL_OK)
 		return status;
+	/* the signal stays pending until the member has data and listeners */
+	if (is_waiting(&pidfile) && pidfile.addresses[0] == '\0')
+	{
+		warnx("not reloaded: the member has no data yet; restart it instead");
+		return CTL_FAILED;
+	}
 	pid = pidfile.pid;
 	while (clock_monotonic_ms() < deadline)
 	{
@@ -391,8 +423,11 @@ ctl_server_args(const CtlOptions *options, const char *flag)
 	args[n++] = path;
 	if (flag != NULL)
 		args[n++] = (char *) flag;
-	args[n++] = (char *) "--data-dir";
-	args[n++] = (char *) options->data_dir;
+	if (options->data_dir != NULL)
+	{
+		args[n++] = (char *) "--data-dir";
+		args[n++] = (char *) options->data_dir;
+	}
 	for (int i = 0; i < options->nserver_args; i++)
 		args[n++] = options->server_args[i];
 	return args;
@@ -476,12 +511,17 @@ lock_is_held(const char *data_dir, pid_t *holder)
 {
 	char path[PATH_MAX];
 	char text[32] = "";
+	struct stat st;
 	int fd;
 	bool held;
 
 	errno = ENAMETOOLONG;
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, LOCK_FILE_NAME) >=
 		(int) sizeof(path))
+		return false;
+	/* a link could lead to another server; a FIFO or device could block */
+	errno = 0;
+	if (lstat(path, &st) != 0 || !S_ISREG(st.st_mode))
 		return false;
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)

@@ -53,7 +53,7 @@ typedef struct Options
 
 typedef struct Dump
 {
-	const StoreVersion *state; /* of the file */
+	const SnapFile *file;
 	bool shows_hashes;
 } Dump;
 
@@ -67,7 +67,7 @@ static void dump_role(const RoleEntry *role);
 static void dump_limits(const CowTree *limits);
 static void dump_user(const UserEntry *user, bool shows_hash);
 static void dump_lease(const SnapRecord *record);
-static void dump_key(const SnapRecord *record);
+static void dump_key(const SnapFile *file, const SnapRecord *record);
 static void put_text(const char *name, Bytes text);
 static void put_string(Bytes text);
 static void put_base64(Bytes bytes);
@@ -83,7 +83,15 @@ main(int argc, char **argv)
 	elog_set_process_name("clav_dump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &options);
+	(void) keyoptions_read_config(NULL, EXIT_FAILURE);
 	keyoptions_load();
+	if (options.file != NULL)
+	{
+		static PathList inputs;
+
+		snapinput_list_paths(options.file, &inputs);
+		snapinput_confine(&inputs, options.export_path);
+	}
 	if (options.is_summary && !options.warns_of_etcd && !keywrap_has_keys() &&
 		options.export_path == NULL && options.file != NULL &&
 		snapfile_read_summary(options.file, &summary))
@@ -106,7 +114,7 @@ main(int argc, char **argv)
 	dump_meta(file);
 	if (!options.is_summary)
 		(void) snapfile_scan(file, dump_record,
-							 &(Dump) {&file->state, options.shows_hashes});
+							 &(Dump) {file, options.shows_hashes});
 	snapfile_close(file);
 	if (fflush(stdout) != 0 || ferror(stdout))
 		elog_fatal("could not write: %s", strerror(errno));
@@ -121,7 +129,7 @@ read_options(int argc, char **argv, Options *options)
 		{"endpoint", required_argument, NULL, 'e'},
 		{"user", required_argument, NULL, 'u'},
 		{"cacert", required_argument, NULL, 'A'},
-		{"cert", required_argument, NULL, 'C'},
+		{"cert", required_argument, NULL, 'c'},
 		{"key", required_argument, NULL, 'K'},
 		{"show-password-hashes", no_argument, NULL, 'P'},
 		{"skip-hash-check", no_argument, NULL, 'S'},
@@ -134,7 +142,7 @@ read_options(int argc, char **argv, Options *options)
 		{NULL, 0, NULL, 0}};
 	int c;
 
-	while ((c = getopt_long(argc, argv, "e:u:shV", long_options, NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "C:e:u:shV", long_options, NULL)) != -1)
 	{
 		switch (c)
 		{
@@ -147,7 +155,7 @@ read_options(int argc, char **argv, Options *options)
 			case 'A':
 				options->fetch.ca_file = optarg;
 				break;
-			case 'C':
+			case 'c':
 				options->fetch.cert_file = optarg;
 				break;
 			case 'K':
@@ -255,20 +263,20 @@ dump_record(void *arg, const SnapRecord *record)
 {
 	const Dump *dump = arg;
 
-	if (record->table == SNAP_META || record->table == SNAP_USAGE ||
-		record->table == SNAP_REVOKED_TOKENS)
+	if (record->table > SNAP_KEYS)
 		return 0;
 	printf("{\"table\":\"%s\"", snapfile_table_name(record->table));
 	if (record->table == SNAP_AUTH)
-		dump_auth(dump->state, record);
+		dump_auth(&dump->file->state, record);
 	else if (record->table == SNAP_ROLES)
-		dump_role(auth_role(dump->state, record->key));
+		dump_role(auth_role(&dump->file->state, record->key));
 	else if (record->table == SNAP_USERS)
-		dump_user(auth_user(dump->state, record->key), dump->shows_hashes);
+		dump_user(auth_user(&dump->file->state, record->key),
+				  dump->shows_hashes);
 	else if (record->table == SNAP_LEASES)
 		dump_lease(record);
 	else
-		dump_key(record);
+		dump_key(dump->file, record);
 	printf("}\n");
 	return 0;
 }
@@ -395,8 +403,9 @@ dump_lease(const SnapRecord *record)
 
 /* Print the members of one version of a key. */
 static void
-dump_key(const SnapRecord *record)
+dump_key(const SnapFile *file, const SnapRecord *record)
 {
+	Attribution attribution;
 	KvRecord kv;
 	int64_t mod;
 	uint32_t sub;
@@ -405,6 +414,12 @@ dump_key(const SnapRecord *record)
 	(void) kvrecord_decode(record->value, &kv);
 	put_text("key", kv.key);
 	printf(",\"mod_revision\":%" PRId64 ",\"sub_revision\":%" PRIu32, mod, sub);
+	attribution = snapfile_attribution(file, mod);
+	if (attribution.time_ms != 0)
+		printf(",\"time_ms\":%" PRId64 ",\"author_kind\":\"%s\"",
+			   attribution.time_ms, attribution_kind_name(attribution.kind));
+	if (attribution.user.len > 0)
+		put_text("username", attribution.user);
 	if (kv.version == 0)
 	{
 		printf(",\"deleted\":true");
@@ -494,7 +509,8 @@ print_help(FILE *out)
 		"  --skip-hash-check         read a file whose SHA-256 does not "
 		"match\n"
 		"  --for-etcd                the summary, and warnings of what etcd would lose\n"
-		"  --decrypt-to FILE         write an encrypted snapshot in etcd's format\n" KEYOPTIONS_HELP
+		"  --decrypt-to FILE         write an encrypted snapshot in etcd's format\n"
+		"  -C, --config-dir DIR      configuration directory; supplies the master key\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"

@@ -24,7 +24,6 @@
 
 /* this program */
 #include "../common/snapinput.h"
-#include "../restore/trial.h"
 #include "follow.h"
 
 /* etcd counts all remaining keys for each page, so pages are large */
@@ -46,7 +45,6 @@ typedef struct State
 
 static bool pages_are_equal(const Etcdserverpb__RangeResponse *a,
 							const Etcdserverpb__RangeResponse *b);
-static Bytes as_bytes(ProtobufCBinaryData data);
 static void fetch_state(Side *side, bool is_etcd, State *state);
 static bool histories_are_comparable(const StoreVersion *from,
 									 const StoreVersion *to, int64_t revision);
@@ -58,26 +56,32 @@ static bool users_are_equal(const SnapRecord *from, const SnapRecord *to);
 static void print_record(const SnapRecord *record, int order);
 static void print_difference(const char *kind, Bytes name, int order);
 
-/* Compare all keys at result->revision, up to the first difference. */
-void
-compare_keys(Side *from, Side *to, KeyComparison *result)
+/*
+ * Compare all keys at a revision, up to the first difference.  Also false if a
+ * cluster does not have that revision any more.
+ */
+bool
+compare_keys(Side *from, Side *to, int64_t revision)
 {
 	Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-	Buf next;
+	Buf next = {0};
+	uint64_t nkeys = 0;
+	bool is_equal;
 
-	buf_init(&next, NULL);
+	/* after these reads, both members have the revision */
+	(void) side_revision(from);
+	(void) side_revision(to);
 	request.key = request.range_end = ALL_KEYS;
-	request.revision = result->revision;
+	request.revision = revision;
+	request.serializable = true;
 	request.limit = FIRST_PAGE_KEYS;
 	for (;;)
 	{
-		/*
-		 * Claviger first: it refuses a page that would cost etcd much memory.
-		 */
+		/* Claviger refuses a page that would cost etcd much memory */
 		Etcdserverpb__RangeResponse *b = side_range(to, &request);
 		Etcdserverpb__RangeResponse *a =
 			b != NULL ? side_range(from, &request) : NULL;
-		Side *last = b != NULL ? from : to;
+		const Side *last = b != NULL ? from : to;
 
 		if (a == NULL &&
 			remote_code(last->remote) == REMOTE_RESOURCE_EXHAUSTED &&
@@ -86,25 +90,24 @@ compare_keys(Side *from, Side *to, KeyComparison *result)
 			request.limit /= 2;
 			continue;
 		}
+		if (a == NULL && remote_code(last->remote) != REMOTE_OUT_OF_RANGE)
+			side_give_up(last);
 		if (a == NULL)
-		{
-			result->failed = last;
+			puts(remote_error(last->remote));
+		is_equal = a != NULL && pages_are_equal(a, b);
+		if (!is_equal || a->n_kvs == 0)
 			break;
-		}
-		result->differs = !pages_are_equal(a, b);
-		result->nkeys += a->n_kvs;
-		if (result->differs || a->n_kvs == 0)
-			break;
-		next.len = 0;
-		buf_append(&next, a->kvs[a->n_kvs - 1]->key.data,
-				   a->kvs[a->n_kvs - 1]->key.len);
-		buf_put_u8(&next, 0);
-		request.key = (ProtobufCBinaryData) {next.len, next.data};
+		nkeys += a->n_kvs;
+		request.key = side_next_page(a, &next);
 		request.limit = (int64_t) size_min(
 			4 * a->n_kvs, 1 + a->n_kvs * PAGE_BYTES /
 								  protobuf_c_message_get_packed_size(&a->base));
 	}
 	buf_free(&next);
+	if (is_equal)
+		printf("equal: %" PRIu64 " keys at revision %" PRId64 "\n", nkeys,
+			   revision);
+	return is_equal;
 }
 
 /*
@@ -161,16 +164,13 @@ pages_are_equal(const Etcdserverpb__RangeResponse *a,
 		{
 			print_difference("key", as_bytes(order > 0 ? y->key : x->key),
 							 order);
+			if (order == 0 && x->lease != 0 && y->lease == 0)
+				puts(
+					"if etcd has lost the lease of this key, write the key again");
 			return false;
 		}
 	}
 	return true;
-}
-
-static Bytes
-as_bytes(ProtobufCBinaryData data)
-{
-	return bytes_make(data.data, data.len);
 }
 
 /*
@@ -222,6 +222,7 @@ take_record(void *arg, const SnapRecord *record)
 		if (kv.value.len > 0)
 			kv.value = bytes_make(SHA256(kv.value.data, kv.value.len, hash),
 								  sizeof(hash));
+		kv.attribution.time_ms = 0;
 		kvrecord_write(&kv, &value);
 	}
 	array_reserve(NULL, state->records, state->capacity, state->nrecords + 1);
@@ -337,9 +338,7 @@ print_record(const SnapRecord *record, int order)
 			 lease_decode(record->key, record->value, &lease))
 	{
 		snprintf(id, sizeof(id), "%016" PRIx64, (uint64_t) lease.id);
-		print_difference(lease.id == TRIAL_MARK_LEASE ? "mark of a trial copy" :
-														"lease",
-						 bytes_from_cstr(id), order);
+		print_difference("lease", bytes_from_cstr(id), order);
 	}
 	else
 		print_difference(

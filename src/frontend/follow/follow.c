@@ -6,52 +6,72 @@
 
 /* system */
 #include <getopt.h>
+#include <signal.h>
 
 /* lib and utils */
 #include "utils/elog.h"
 
 /* this program */
 #include "../common/keyoptions.h"
-#include "../common/secretline.h"
 #include "follow.h"
 
 #define EXIT_USAGE 2
 /* added to the letter of an option of --from, for the same option of --to */
 #define OF_TARGET 256
 
-static Side from;
-static Side to;
+/* for how long a command other than "run" repeats a failed call */
+#define RETRY_MS 60000
+#define DEFAULT_TIMEOUT_S 30
+#define MAX_TIMEOUT_S 3600
+
+static Follower follower = {
+	.from.retry_ms = RETRY_MS,
+	.to = {.is_claviger = true, .retry_ms = RETRY_MS},
+	.replaced_status = EXIT_FAILURE,
+};
+static SwitchOptions switch_options = {.timeout_s = DEFAULT_TIMEOUT_S};
 
 static const char *read_options(int argc, char **argv);
-static bool is_complete(const RemoteOptions *options);
-static char *read_login(const char *path);
-static bool check_all(void);
-static bool check_keys(int64_t revision);
-static int64_t revision_of(Side *side);
+static unsigned read_seconds(const char *text);
+static bool is_complete(const Side *side);
+static NORETURN void exit_usage(const char *mistake);
+static bool check_all(Side *from, Side *to);
 static void print_help(FILE *out);
 
 int
 main(int argc, char **argv)
 {
+	Follower *f = &follower;
 	const char *command;
 
 	elog_set_process_name("clav_follow");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	setlinebuf(stdout);
+	/* a closed terminal must not leave etcd fenced */
+	(void) signal(SIGPIPE, SIG_IGN);
 	command = read_options(argc, argv);
-	side_open(&from);
-	side_open(&to);
+	f->watch = f->from;
+	side_open(&f->from);
+	side_open(&f->watch);
+	side_open(&f->to);
 	if (strcmp(command, "run") == 0)
-		replay_run(&from, &to);
-	if (strcmp(command, "keep-leases") == 0)
-		leases_keep(&from, &to);
-	if (strcmp(command, "check") == 0)
+		replay_run(f);
+	if (strcmp(command, "switch") == 0)
+		return switch_run(f, &switch_options);
+	if (strcmp(command, "abort") == 0)
 	{
-		keyoptions_load();
-		return check_all() ? EXIT_SUCCESS : EXIT_FAILURE;
+		switch_abort(f);
+		elog_info("no switch is under way");
+		return EXIT_SUCCESS;
 	}
+	if (strcmp(command, "keep-leases") == 0)
+		leases_keep(&f->from, &f->to);
+	if (strcmp(command, "check") == 0)
+		return check_all(&f->from, &f->to) ? EXIT_SUCCESS : EXIT_FAILURE;
 	if (strcmp(command, "check-keys") == 0)
-		return check_keys(revision_of(&to)) ? EXIT_SUCCESS : EXIT_FAILURE;
+		return compare_keys(&f->from, &f->to, side_revision(&f->to)) ?
+				   EXIT_SUCCESS :
+				   EXIT_FAILURE;
 	print_help(stderr);
 	return EXIT_USAGE;
 }
@@ -64,42 +84,63 @@ read_options(int argc, char **argv)
 		{"from", required_argument, NULL, 'e'},
 		{"from-login", required_argument, NULL, 'l'},
 		{"from-cacert", required_argument, NULL, 'A'},
-		{"from-cert", required_argument, NULL, 'C'},
+		{"from-cert", required_argument, NULL, 'c'},
 		{"from-key", required_argument, NULL, 'K'},
 		{"to", required_argument, NULL, OF_TARGET + 'e'},
 		{"to-login", required_argument, NULL, OF_TARGET + 'l'},
 		{"to-cacert", required_argument, NULL, OF_TARGET + 'A'},
-		{"to-cert", required_argument, NULL, OF_TARGET + 'C'},
+		{"to-cert", required_argument, NULL, OF_TARGET + 'c'},
 		{"to-key", required_argument, NULL, OF_TARGET + 'K'},
+		{"stop-command", required_argument, NULL, 's'},
+		{"timeout", required_argument, NULL, 't'},
+		{"passwords-unchanged", no_argument, NULL, 'p'},
+		{"skip-login-check", no_argument, NULL, 'L'},
+		{"dry-run", no_argument, NULL, 'n'},
 		KEYOPTIONS_LONG,
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
 	int c;
 
-	while ((c = getopt_long(argc, argv, "hV", long_options, NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "C:hV", long_options, NULL)) != -1)
 	{
-		RemoteOptions *options = c >= OF_TARGET ? &to.options : &from.options;
+		Side *side = c >= OF_TARGET ? &follower.to : &follower.from;
+		RemoteOptions *options = &side->options;
 
 		if (keyoptions_take(c, optarg))
 			continue;
 		switch (c % OF_TARGET)
 		{
 			case 'e':
-				options->endpoint = optarg;
+				side->endpoints = optarg;
 				break;
 			case 'l':
 				secret_free(options->user);
-				options->user = read_login(optarg);
+				options->user = remote_read_login(optarg);
 				break;
 			case 'A':
 				options->ca_file = optarg;
 				break;
-			case 'C':
+			case 'c':
 				options->cert_file = optarg;
 				break;
 			case 'K':
 				options->key_file = optarg;
+				break;
+			case 's':
+				switch_options.stop_command = optarg;
+				break;
+			case 't':
+				switch_options.timeout_s = read_seconds(optarg);
+				break;
+			case 'p':
+				switch_options.passwords_unchanged = true;
+				break;
+			case 'L':
+				switch_options.skips_login_check = true;
+				break;
+			case 'n':
+				switch_options.is_dry_run = true;
 				break;
 			case 'h':
 				print_help(stdout);
@@ -111,53 +152,73 @@ read_options(int argc, char **argv)
 				exit(EXIT_USAGE);
 		}
 	}
-	if (optind != argc - 1 || !is_complete(&from.options) ||
-		!is_complete(&to.options))
+	if (optind != argc - 1 || !is_complete(&follower.from) ||
+		!is_complete(&follower.to))
 	{
 		print_help(stderr);
 		exit(EXIT_USAGE);
 	}
+	if (strcmp(argv[optind], "switch") != 0)
+	{
+		if (switch_options.stop_command != NULL || switch_options.is_dry_run)
+			exit_usage("only switch takes --stop-command and --dry-run");
+	}
+	else if (switch_options.stop_command == NULL ||
+			 switch_options.stop_command[0] == '\0')
+		exit_usage("switch needs a --stop-command");
 	return argv[optind];
 }
 
-static bool
-is_complete(const RemoteOptions *options)
+/* The value of --timeout. */
+static unsigned
+read_seconds(const char *text)
 {
-	return options->endpoint != NULL &&
-		   (options->cert_file == NULL) == (options->key_file == NULL);
+	char *end;
+	const unsigned long seconds = strtoul(text, &end, 10);
+
+	if (*end != '\0' || seconds < 1 || seconds > MAX_TIMEOUT_S)
+		exit_usage("--timeout must be a number of seconds from 1 to 3600");
+	return (unsigned) seconds;
 }
 
-/*
- * The first line.  Messages omit the path: it may be a password given by
- * mistake.
- */
-static char *
-read_login(const char *path)
+/* Does the side have endpoints, and a key if it has a certificate? */
+static bool
+is_complete(const Side *side)
 {
-	const char *why;
-	char *line = secretline_read_file(path, &why);
-
-	if (line == NULL)
-		elog_fatal("could not read a login file: %s", why);
-	if (strchr(line, ':') == NULL)
-		elog_fatal("a login file must have the line NAME:PASSWORD");
-	return line;
+	return side->endpoints != NULL && (side->options.cert_file == NULL) ==
+										  (side->options.key_file == NULL);
 }
 
-static bool
-check_all(void)
+/* Report a mistake on the command line. */
+static void
+exit_usage(const char *mistake)
 {
-	int64_t revision = revision_of(&from);
-	int64_t to_revision = revision_of(&to);
+	fprintf(stderr, "clav_follow: %s\n", mistake);
+	exit(EXIT_USAGE);
+}
+
+/* The command "check", for two clusters to which nobody writes. */
+static bool
+check_all(Side *from, Side *to)
+{
+	FollowState state;
+	const int64_t revision = side_revision(from);
+	const int64_t to_revision = target_status(to, &state)->header->revision;
 	bool is_equal = revision == to_revision;
 
+	if (follow_is_active(&state))
+		elog_fatal_hint(
+			NULL, "Use \"clav_follow switch --dry-run\".",
+			"check is for a restored cluster, and this one follows etcd");
+	(void) keyoptions_read_config(NULL, EXIT_FAILURE);
+	keyoptions_load();
 	if (!is_equal)
 		printf("revision: %" PRId64 " at --from, %" PRId64 " at --to\n",
 			   revision, to_revision);
-	is_equal = is_equal && check_keys(revision) &&
-			   compare_snapshots(&from, &to, revision);
+	is_equal = is_equal && compare_keys(from, to, revision) &&
+			   compare_snapshots(from, to, revision);
 	if (is_equal &&
-		(revision_of(&from) != revision || revision_of(&to) != revision))
+		(side_revision(from) != revision || side_revision(to) != revision))
 	{
 		printf("keys were written during the check\n");
 		is_equal = false;
@@ -167,60 +228,42 @@ check_all(void)
 	return is_equal;
 }
 
-static bool
-check_keys(int64_t revision)
-{
-	KeyComparison keys = {.revision = revision};
-
-	compare_keys(&from, &to, &keys);
-	if (keys.failed != NULL)
-		elog_fatal("%s", remote_error(keys.failed->remote));
-	if (!keys.differs)
-		printf("equal: %" PRIu64 " keys at revision %" PRId64
-			   "; --from is at %" PRId64 "\n",
-			   keys.nkeys, revision, revision_of(&from));
-	return !keys.differs;
-}
-
-static int64_t
-revision_of(Side *side)
-{
-	int64_t revision;
-
-	if (!side_revision(side, 0, &revision))
-		elog_fatal("%s", remote_error(side->remote));
-	return revision;
-}
-
 static void
 print_help(FILE *out)
 {
 	fprintf(
 		out,
-		"clav_follow keeps a copy of a running etcd current, and checks a move.\n"
+		"clav_follow moves a running etcd into a new cluster of Claviger.\n"
 		"\n"
-		"usage: clav_follow COMMAND --from URL --to URL [OPTION ...]\n"
+		"usage: clav_follow COMMAND --from URLS --to URLS [OPTION ...]\n"
 		"\n"
 		"Commands:\n"
-		"  run                 repeat each change of keys at a trial copy\n"
+		"  run                 copy etcd into the empty cluster, and keep it current\n"
+		"  switch              check, fence and stop etcd, and promote the new cluster\n"
+		"  abort               cancel an incomplete switch, so that etcd writes again\n"
 		"  check-keys          compare all keys at the revision of --to\n"
-		"  keep-leases         renew all leases of both servers until stopped\n"
-		"  check               compare keys, history, leases, users and roles\n"
+		"  check               after a move by snapshot: compare all data\n"
+		"  keep-leases         during a move by snapshot: renew all leases\n"
 		"\n"
 		"Options:\n"
-		"  --from URL          a member of etcd\n"
+		"  --from URLS         the members of etcd, separated by commas\n"
 		"  --from-login FILE   has the line NAME:PASSWORD of an admin\n"
 		"  --from-cacert FILE  the CA of the server's certificate\n"
 		"  --from-cert FILE    a client certificate\n"
 		"  --from-key FILE     the key of the client certificate\n"
-		"  --to URL            a member of Claviger\n"
+		"  --to URLS           the members of the new cluster\n"
 		"  --to-login FILE     like --from-login\n"
 		"  --to-cacert FILE    like --from-cacert\n"
 		"  --to-cert FILE      like --from-cert\n"
-		"  --to-key FILE       like --from-key\n" KEYOPTIONS_HELP
+		"  --to-key FILE       like --from-key\n"
+		"  --stop-command CMD  switch: a shell command that stops etcd or moves its address\n"
+		"  --dry-run           switch: copy and check everything, but do not fence etcd\n"
+		"  --timeout SECONDS   switch: limit for each step while writes pause (default 30)\n"
+		"  --passwords-unchanged  switch: assume that no password changes in etcd 3.4\n"
+		"  --skip-login-check  switch: continue even if etcd's logins would be refused\n"
+		"  -C, --config-dir DIR          check: the directory that supplies the master key\n" KEYOPTIONS_HELP
 		"  -h, --help          show this help\n"
 		"  -V, --version       show the version\n"
 		"\n"
-		"A trial copy is made by clav_restore --trial.  A check ends with status\n"
-		"0 only if the servers are equal.  doc/migration.md has the procedure.\n");
+		"doc/migration.md describes the procedure.\n");
 }

@@ -1,23 +1,52 @@
 /*
  * follow.h
  *    What the parts of clav_follow share.  See README.
+ *
+ * A function without a result for it ends the program after a failure.
  */
 #ifndef FOLLOW_H
 #define FOLLOW_H
 
+#include "proto/clavigerpb.pb-c.h"
 #include "proto/etcdserverpb.pb-c.h"
 
 #include "../common/remote.h"
+#include "backup/snapfile.h"
+#include "common/followop.h"
+#include "utils/clock.h"
 
 /* as key and as range_end: all keys */
 #define ALL_KEYS ((ProtobufCBinaryData) {1, (uint8_t *) ""})
 
-/* one of the two servers */
+#define PATH_FOLLOW "/clavigerpb.Migration/Follow"
+
+#define REPORT_INTERVAL_MS 5000
+
+#define HINT_REVIEW_USERS \
+	"Review etcd's users and roles: before release 3.6, a fenced etcd may let any client change them."
+#define HINT_START_OVER \
+	"Create the new cluster again, with empty data directories."
+
+/* a connection to one of the two clusters */
 typedef struct Side
 {
-	RemoteOptions options;
+	/* set by the caller */
+	const char *endpoints; /* comma-separated */
+	RemoteOptions options; /* but for the endpoint */
+	bool is_claviger;
+	int64_t retry_ms;	 /* for how long a failed call is repeated */
+	uint64_t cluster_id; /* 0: take that of the first response */
+
+	/* for side.c */
 	Remote *remote;
 	MemContext *response; /* reset by each call */
+	char **members;
+	uint32_t nmembers;
+	uint32_t current;
+	bool is_current; /* that member has passed a linearizable read */
+	bool has_answered;
+	uint32_t nfailures; /* in a row */
+	int64_t failing_since_ms;
 } Side;
 
 typedef struct LeaseIds
@@ -26,16 +55,94 @@ typedef struct LeaseIds
 	size_t n;
 } LeaseIds;
 
-typedef struct KeyComparison
+/* a FollowList that is being filled */
+typedef struct Batch
 {
-	int64_t revision; /* set by the caller */
-	uint64_t nkeys;
-	bool differs;
-	Side *failed; /* the side whose call has failed, or NULL */
-} KeyComparison;
+	Buf items;
+	uint32_t n;
+} Batch;
+
+typedef struct Follower
+{
+	Side from;
+	Side to;
+	int64_t next_report_ms;
+
+	/* target.c: the position after all that is sent or in the batches */
+	FollowState state;
+	int64_t revision;
+	Batch keys;
+	Batch leases;
+	size_t batch_bytes;
+	int replaced_status; /* exit status if another follower takes over */
+
+	/* replay.c */
+	Side watch; /* a second connection to etcd */
+	bool is_watching;
+
+	/* snapshot.c */
+	size_t snapshot_bytes; /* of the last one; 0: there was none */
+	int64_t snapshot_ms;   /* the time to read it */
+
+	/* accounts.c */
+	Buf sent_accounts;
+	uint64_t sent_auth_revision;
+	bool etcd_authenticates;
+
+	/* leases.c: those whose time was sent; heap */
+	LeaseIds sent_leases;
+} Follower;
+
+typedef struct SwitchOptions
+{
+	const char *stop_command;
+	unsigned timeout_s; /* of each step while etcd is fenced */
+	bool passwords_unchanged;
+	bool skips_login_check;
+	bool is_dry_run;
+} SwitchOptions;
+
+/* changes when etcd's users or roles do */
+typedef struct AuthStamp
+{
+	uint8_t digest[32];
+	bool covers_passwords;
+} AuthStamp;
+
+/* The same bytes in our own type. */
+static inline Bytes
+as_bytes(ProtobufCBinaryData data)
+{
+	return bytes_make(data.data, data.len);
+}
+
+/* Were users and roles the same both times, as far as the stamps cover them? */
+static inline bool
+authstamp_equal(const AuthStamp *a, const AuthStamp *b)
+{
+	return memcmp(a->digest, b->digest, sizeof(a->digest)) == 0;
+}
+
+/* True once in a while: the caller then logs its progress. */
+static inline bool
+report_is_due(Follower *f)
+{
+	const int64_t now_ms = clock_monotonic_ms();
+
+	if (now_ms < f->next_report_ms)
+		return false;
+	f->next_report_ms = now_ms + REPORT_INTERVAL_MS;
+	return true;
+}
 
 /* ---- side.c: after NULL or false, the side's remote has the reason ---- */
 extern void side_open(Side *side);
+extern bool side_connect(Side *side);
+extern bool side_failure_may_pass(const Side *side);
+extern bool side_retry(Side *side);
+extern NORETURN void side_give_up(const Side *side);
+extern bool side_exchange(Side *side, const char *path, Bytes request,
+						  Bytes *response);
 extern Bytes side_pack(MemContext *mcx, const ProtobufCMessage *message);
 extern void *side_unpack(Side *side, Bytes message,
 						 const ProtobufCMessageDescriptor *type);
@@ -44,21 +151,60 @@ extern void *side_call(Side *side, const char *path,
 					   const ProtobufCMessageDescriptor *type);
 extern Etcdserverpb__RangeResponse *side_range(
 	Side *side, const Etcdserverpb__RangeRequest *request);
-extern bool side_revision(Side *side, int64_t readable, int64_t *current);
-extern bool side_failure_may_pass(const Side *side);
+extern ProtobufCBinaryData side_next_page(
+	const Etcdserverpb__RangeResponse *page, Buf *key);
+extern bool side_read_revision(Side *side, int64_t *revision);
+extern int64_t side_revision(Side *side);
+extern bool side_has_history(Side *side, int64_t revision);
+
+/* ---- target.c ---- */
+extern const Clavigerpb__FollowResponse *target_status(Side *to,
+													   FollowState *state);
+extern void target_read_position(Follower *f);
+extern void target_begin_session(Follower *f);
+extern void target_check_session(Follower *f);
+extern void target_check_quota(Follower *f, uint64_t data_bytes);
+extern void target_add_key(Follower *f, FollowKey *key);
+extern void target_add_lease(Follower *f, FollowLease lease);
+extern void target_flush(Follower *f);
+extern void target_set_phase(Follower *f, FollowPhase phase);
+extern void target_send_accounts(Follower *f, Bytes permissions,
+								 FollowList passwords);
+
+/* ---- fence.c ---- */
+extern void fence_raise(Side *from, uint64_t session);
+extern void fence_lift(Side *from, uint64_t session);
+extern void fence_lift_abandoned(Follower *f);
+extern bool fence_read(Side *from, uint64_t session, bool *is_intact);
+extern void fence_check_no_alarms(Side *side);
+
+/* ---- accounts.c ---- */
+extern void accounts_check(Follower *f, const StoreVersion *etcd);
+extern void accounts_copy(Follower *f, const StoreVersion *etcd);
+extern bool accounts_are_copied(const Follower *f, const StoreVersion *etcd);
+extern bool accounts_read_stamp(Side *from, bool may_list, AuthStamp *stamp);
 
 /* ---- leases.c ---- */
-extern bool leases_list(Side *side, MemContext *mcx, LeaseIds *list);
-extern bool leases_contain(const LeaseIds *list, int64_t id);
-extern bool leases_grant_for_trial(Side *side, int64_t id);
-extern bool leases_revoke_if_empty(Side *side, int64_t id);
-extern void leases_keep(Side *from, Side *to) __attribute__((noreturn));
+extern bool leases_copy(Follower *f);
+extern NORETURN void leases_keep(Side *from, Side *to);
+
+/* ---- snapshot.c ---- */
+extern void snapshot_copy(Follower *f);
+extern bool snapshot_has_same_accounts(Follower *f);
 
 /* ---- replay.c ---- */
-extern void replay_run(Side *from, Side *to) __attribute__((noreturn));
+extern void replay_take_over(Follower *f, bool may_abort);
+extern void replay_catch_up(Follower *f);
+extern bool replay_until(Follower *f, int64_t revision);
+extern void replay_pause(Follower *f);
+extern NORETURN void replay_run(Follower *f);
+
+/* ---- switch.c ---- */
+extern int switch_run(Follower *f, const SwitchOptions *options);
+extern void switch_abort(Follower *f);
 
 /* ---- compare.c ---- */
-extern void compare_keys(Side *from, Side *to, KeyComparison *result);
+extern bool compare_keys(Side *from, Side *to, int64_t revision);
 extern bool compare_snapshots(Side *from, Side *to, int64_t revision);
 
 #endif /* FOLLOW_H */

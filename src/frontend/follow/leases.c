@@ -1,6 +1,6 @@
 /*
  * leases.c
- *    Lists, grants, revokes and renews leases.
+ *    Copies etcd's leases, and renews the leases of both clusters.
  */
 #include "server.h"
 
@@ -12,7 +12,6 @@
 #include "utils/elog.h"
 
 /* this program */
-#include "../restore/trial.h"
 #include "follow.h"
 
 /* With the default election timeout, the shortest lease has 2 s. */
@@ -20,15 +19,97 @@
 /* renewals on one stream; their responses fit into the buffers of a socket */
 #define RENEW_BATCH 500
 
+/* reading the times of so many leases does not lengthen the pause noticeably */
+#define FEW_LEASES 100
+
 static Side *side_of_thread;
 
+static bool copy_lease(Follower *f, int64_t id);
+static bool leases_list(Side *side, MemContext *mcx, LeaseIds *list);
+static bool leases_contain(const LeaseIds *list, int64_t id);
 static void *keep_in_thread(void *unused);
 static NORETURN void keep(Side *side);
 static bool renew_all(Side *side, MemContext *mcx);
 static bool renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n);
 static int compare_ids(const void *a, const void *b);
 
+/*
+ * Give the copy the leases that etcd has.  The time of a lease is read once,
+ * unless there are few: a client can reuse an id with another time.  Returns
+ * false if a lease was listed and then not found.
+ */
 bool
+leases_copy(Follower *f)
+{
+	MemContext *mcx = mcx_create(NULL, "lists of leases");
+	LeaseIds sent = {0};
+	LeaseIds live;
+	LeaseIds copied;
+
+	/* the list is local to a member, so that member must be current */
+	(void) side_revision(&f->from);
+	if (!leases_list(&f->from, mcx, &live))
+		side_give_up(&f->from);
+	if (!leases_list(&f->to, mcx, &copied))
+		side_give_up(&f->to);
+	sent.ids = xcalloc(live.n + 1, sizeof(int64_t));
+	for (size_t i = 0; i < live.n; i++)
+	{
+		const int64_t id = live.ids[i];
+
+		if ((live.n > FEW_LEASES && leases_contain(&f->sent_leases, id) &&
+			 leases_contain(&copied, id)) ||
+			copy_lease(f, id))
+			sent.ids[sent.n++] = id;
+	}
+	for (size_t i = 0; i < copied.n; i++)
+	{
+		if (!leases_contain(&sent, copied.ids[i]))
+			target_add_lease(f, (FollowLease) {copied.ids[i], 0});
+	}
+	target_flush(f);
+	free(f->sent_leases.ids);
+	f->sent_leases = sent;
+	mcx_destroy(mcx);
+	return sent.n == live.n;
+}
+
+/*
+ * Renew all leases of both servers until the program is ended.  Each server has
+ * a thread, so that a server that is down does not delay the other's renewals.
+ */
+void
+leases_keep(Side *from, Side *to)
+{
+	from->retry_ms = to->retry_ms = 0;
+	side_of_thread = to;
+	(void) thread_start(keep_in_thread, "a thread");
+	keep(from);
+}
+
+/* Read the granted time of a lease, and send it.  False if the lease is gone.
+ */
+static bool
+copy_lease(Follower *f, int64_t id)
+{
+	Etcdserverpb__LeaseTimeToLiveRequest request =
+		ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+	const Etcdserverpb__LeaseTimeToLiveResponse *lease;
+
+	request.id = id;
+	lease = side_call(&f->from, "/etcdserverpb.Lease/LeaseTimeToLive",
+					  &request.base,
+					  &etcdserverpb__lease_time_to_live_response__descriptor);
+	if (lease == NULL)
+		side_give_up(&f->from);
+	if (lease->grantedttl <= 0)
+		return false;
+	target_add_lease(f, (FollowLease) {id, lease->grantedttl});
+	return true;
+}
+
+/* List the leases that the current member has. */
+static bool
 leases_list(Side *side, MemContext *mcx, LeaseIds *list)
 {
 	Etcdserverpb__LeaseLeasesRequest request =
@@ -47,65 +128,12 @@ leases_list(Side *side, MemContext *mcx, LeaseIds *list)
 	return true;
 }
 
-bool
+/* Is the lease in the list? */
+static bool
 leases_contain(const LeaseIds *list, int64_t id)
 {
-	return bsearch(&id, list->ids, list->n, sizeof(int64_t), compare_ids) !=
-		   NULL;
-}
-
-/* A lease that exists already is no failure. */
-bool
-leases_grant_for_trial(Side *side, int64_t id)
-{
-	Etcdserverpb__LeaseGrantRequest request =
-		ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-
-	Assert(id != 0);
-	request.id = id;
-	request.ttl = TRIAL_LEASE_SEC;
-	return side_call(side, "/etcdserverpb.Lease/LeaseGrant", &request.base,
-					 &etcdserverpb__lease_grant_response__descriptor) != NULL ||
-		   remote_code(side->remote) == REMOTE_FAILED_PRECONDITION;
-}
-
-/*
- * Revoke a lease of a trial copy unless it has keys, so that no revision is
- * used.  A lease that a reader has granted at the copy stays.
- */
-bool
-leases_revoke_if_empty(Side *side, int64_t id)
-{
-	Etcdserverpb__LeaseTimeToLiveRequest ask =
-		ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-	Etcdserverpb__LeaseRevokeRequest request =
-		ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-	Etcdserverpb__LeaseTimeToLiveResponse *lease;
-
-	ask.id = request.id = id;
-	ask.keys = true;
-	lease = side_call(side, "/etcdserverpb.Lease/LeaseTimeToLive", &ask.base,
-					  &etcdserverpb__lease_time_to_live_response__descriptor);
-	if (lease == NULL)
-		return false;
-	if (lease->n_keys > 0 || lease->grantedttl != TRIAL_LEASE_SEC)
-		return true;
-	return side_call(side, "/etcdserverpb.Lease/LeaseRevoke", &request.base,
-					 &etcdserverpb__lease_revoke_response__descriptor) !=
-			   NULL ||
-		   remote_code(side->remote) == REMOTE_NOT_FOUND;
-}
-
-/*
- * Renew all leases of both servers until the program is ended.  Each server has
- * a thread, so that a server that is down does not delay the other's renewals.
- */
-void
-leases_keep(Side *from, Side *to)
-{
-	side_of_thread = to;
-	(void) thread_start(keep_in_thread, "a thread");
-	keep(from);
+	return list->n > 0 && bsearch(&id, list->ids, list->n, sizeof(int64_t),
+								  compare_ids) != NULL;
 }
 
 static void *
@@ -131,6 +159,8 @@ keep(Side *side)
 			elog_warning("leases are not renewed: %s",
 						 remote_error(side->remote));
 		reported_code = code;
+		/* the server may be restored again meanwhile */
+		side->cluster_id = 0;
 		mcx_reset(mcx);
 		usleep(RENEW_PAUSE_US);
 	}

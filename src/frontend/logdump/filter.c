@@ -67,6 +67,7 @@ accepts_operation(const Filter *filter, const DecodedEntry *entry)
 		case LOGOP_ANY_LEASE:
 		case LOGOP_ANY_TOKEN:
 		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_FOLLOW:
 		case LOGOP_ANY_CLUSTER:
 			break;
 	}

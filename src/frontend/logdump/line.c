@@ -4,7 +4,8 @@
  *
  * Clients choose keys and names, so a line has printable ASCII only.  Strings
  * are those of JSON in both forms.  Bytes that are not text appear as in the
- * console (common/keytext.h), so no two keys look the same.
+ * console (common/keytext.h), so no two keys look the same.  In the text form,
+ * a key that begins with text has \x escapes for its other bytes only.
  */
 #include "server.h"
 
@@ -18,6 +19,7 @@
 #include "line.h"
 
 static void put_name(Line *line, const char *name);
+static bool begins_with_text(Bytes bytes);
 static size_t put_character(Buf *out, const uint8_t *p, size_t left);
 
 void
@@ -57,7 +59,7 @@ line_bytes(Line *line, const char *name, Bytes bytes)
 {
 	put_name(line, name);
 	buf_put_u8(&line->text, '"');
-	if (keytext_is_plain(bytes))
+	if (keytext_is_plain(bytes) || (!line->is_json && begins_with_text(bytes)))
 	{
 		for (size_t i = 0; i < bytes.len;)
 			i += put_character(&line->text, bytes.data + i, bytes.len - i);
@@ -128,14 +130,27 @@ put_name(Line *line, const char *name)
 		buf_printf(&line->text, line->is_json ? "\"%s\":" : "%s=", name);
 }
 
-/* Append one character of valid UTF-8, and return its length. */
+/* If not, the string would begin with \x, and look like the hex form. */
+static bool
+begins_with_text(Bytes bytes)
+{
+	Assert(bytes.len > 0);
+	return bytes.data[0] != 0 && bytes.data[0] != '\\' &&
+		   utf8_sequence(bytes.data, bytes.len) > 0;
+}
+
+/* Append one character, or one byte that is not text.  Returns its length. */
 static size_t
 put_character(Buf *out, const uint8_t *p, size_t left)
 {
 	size_t n = utf8_sequence(p, left);
 	uint32_t code = n == 1 ? p[0] : p[0] & (0x7fu >> n);
 
-	Assert(n > 0);
+	if (n == 0 || p[0] == 0)
+	{
+		keytext_put_hex(out, bytes_make(p, 1));
+		return 1;
+	}
 	for (size_t i = 1; i < n; i++)
 		code = code << 6 | (p[i] & 0x3f);
 	if (code == '"' || code == '\\')

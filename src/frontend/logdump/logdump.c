@@ -100,6 +100,7 @@ static void print_help(void);
 int
 main(int argc, char **argv)
 {
+	static PathList inputs;
 	MemContext *mcx = mcx_create(NULL, "logdump");
 	Dump dump = {
 		.reader = {.on_entry = take_entry, .arg = &dump, .mcx = mcx},
@@ -111,7 +112,8 @@ main(int argc, char **argv)
 	elog_set_process_name("clav_logdump");
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &dump);
-	keyoptions_load();
+	reader_list_paths(&dump.reader, &inputs);
+	(void) confine_process(&(Confinement) {.readable = inputs.paths});
 	if (dump.is_archive)
 		reader_run_archive(&dump.reader, dump.filter.first_index,
 						   dump.filter.last_index);
@@ -134,9 +136,10 @@ static void
 read_options(int argc, char **argv, Dump *dump)
 {
 	const char *data_dir = NULL;
+	const char *default_dir;
 	int c;
 
-	while ((c = getopt_long(argc, argv, "D:s:e:u:p:k:jhV", long_options,
+	while ((c = getopt_long(argc, argv, "C:D:s:e:u:p:k:jhV", long_options,
 							NULL)) != -1)
 	{
 		if (c == 'D')
@@ -144,6 +147,9 @@ read_options(int argc, char **argv, Dump *dump)
 		else
 			take_option(dump, c);
 	}
+	default_dir = keyoptions_read_config(data_dir, EXIT_FAILURE);
+	if (optind == argc && !dump->is_archive)
+		data_dir = default_dir;
 	if ((data_dir != NULL) + (optind < argc) + dump->is_archive != 1)
 		errx(EXIT_USAGE,
 			 "give either --data-dir or the paths of segments or --archive");
@@ -152,6 +158,7 @@ read_options(int argc, char **argv, Dump *dump)
 			 "--timeline is for an archive, and --offsets for segments");
 	if (dump->filter.first_index > dump->filter.last_index)
 		errx(EXIT_USAGE, "--start is greater than --end");
+	keyoptions_load();
 	if (data_dir != NULL)
 		reader_add(&dump->reader, data_dir);
 	for (int i = optind; i < argc; i++)
@@ -402,7 +409,8 @@ print_help(void)
 		"  -j, --json            print each line as a JSON object\n"
 		"  --values              also print the values of keys\n"
 		"  --offsets             also print the segment and offset of each entry\n"
-		"  --stats               print counts and sizes by kind instead of entries\n" KEYOPTIONS_HELP
+		"  --stats               print counts and sizes by kind instead of entries\n"
+		"  -C, --config-dir DIR  configuration directory; supplies -D and the master key\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
 		"A PATH is a segment file or a directory of segments.  Password hashes\n"

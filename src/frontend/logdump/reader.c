@@ -29,10 +29,12 @@
 
 /* this layer and below */
 #include "raft/segment.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "storage/encryption/keyring.h"
 
 /* this program */
+#include "../common/keyoptions.h"
 #include "reader.h"
 
 /* for O_DIRECT: a multiple of every device's block size */
@@ -65,6 +67,7 @@ static void check_gap(Reader *reader, const SegmentFile *before,
 					  const SegmentFile *file);
 static void read_segment(Reader *reader, SegmentFile *file, Buf *room);
 static bool open_keyring(Reader *reader, const SegmentFile *file);
+static const char *data_dir_of(Reader *reader, const SegmentFile *file);
 static void deliver(void *arg, const LogEntry *entry);
 static void report_end(Reader *reader, SegmentFile *file,
 					   const SegmentScan *scan);
@@ -80,12 +83,27 @@ reader_add(Reader *reader, const char *path)
 	const char *log_dir = join(reader->mcx, path, "log");
 	struct stat st;
 
+	keyoptions_check_dir(path);
 	if (stat(path, &st) != 0)
 		report_errno(reader, path);
 	else if (S_ISDIR(st.st_mode))
 		add_directory(reader, access(log_dir, F_OK) == 0 ? log_dir : path);
 	else
 		add_file(reader, (SegmentFile) {.path = path});
+}
+
+/* So far, only the headers of segments have been read. */
+void
+reader_list_paths(Reader *reader, PathList *paths)
+{
+	for (uint32_t i = 0; i < reader->nfiles; i++)
+	{
+		pathlist_add(paths, "%s", reader->files[i].path);
+		pathlist_add(paths, "%s/" KEYRING_FILE,
+					 data_dir_of(reader, &reader->files[i]));
+	}
+	for (uint32_t i = 0; i < reader->archive.n; i++)
+		pathlist_add(paths, "%s", reader->archive.files[i].path);
 }
 
 void
@@ -238,6 +256,13 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 	SegmentScan again;
 	Bytes bytes;
 
+	if (!file->header.is_encrypted && keywrap_master_is_required())
+	{
+		warnx("\"%s\" is not encrypted.  " KEYWRAP_UNAUTHENTICATED_HINT,
+			  file->path);
+		reader->has_damage = true;
+		return;
+	}
 	if (!read_front(reader, file, file->header.size, room, &bytes) ||
 		(file->header.is_encrypted && !open_keyring(reader, file)))
 		return;
@@ -265,11 +290,7 @@ read_segment(Reader *reader, SegmentFile *file, Buf *room)
 static bool
 open_keyring(Reader *reader, const SegmentFile *file)
 {
-	char *log_dir = dirname(mcx_strdup(reader->mcx, file->path));
-	/* not through "log/..", because the log may be a link to another volume */
-	const char *data_dir = strcmp(basename(log_dir), "log") == 0 ?
-							   dirname(log_dir) :
-							   join(reader->mcx, log_dir, "..");
+	const char *data_dir = data_dir_of(reader, file);
 	char error[PATH_MAX + 512];
 
 	if (encrypt_read_keyring(data_dir, error, sizeof(error)))
@@ -277,6 +298,17 @@ open_keyring(Reader *reader, const SegmentFile *file)
 	warnx("\"%s\" is encrypted: %s", file->path, error);
 	reader->has_failed = true;
 	return false;
+}
+
+/* Avoids "log/..", because the log may be a link to another volume. */
+static const char *
+data_dir_of(Reader *reader, const SegmentFile *file)
+{
+	char *log_dir = dirname(mcx_strdup(reader->mcx, file->path));
+
+	return strcmp(basename(log_dir), "log") == 0 ?
+			   dirname(log_dir) :
+			   join(reader->mcx, log_dir, "..");
 }
 
 static void

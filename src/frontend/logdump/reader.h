@@ -7,6 +7,7 @@
 
 #include "raft/log.h"
 #include "raftworker/archive/archive.h"
+#include "utils/confine.h"
 
 typedef struct EntryLocation
 {
@@ -42,6 +43,9 @@ typedef struct Reader
 	/* for archivereader.c */
 	ArchiveList archive;
 } Reader;
+
+/* For a sandbox: the files that have been added, and their keyrings. */
+extern void reader_list_paths(Reader *reader, PathList *paths);
 
 /* Add a segment, a directory of segments, or a data directory. */
 extern void reader_add(Reader *reader, const char *path);

@@ -41,6 +41,7 @@ struct ClavLogin
 	char *token;				   /* NULL: none */
 	ModuleCredential token_source; /* 0: the metadata */
 	char *address;
+	bool is_address_shared;
 };
 
 struct ClavGrant
@@ -77,6 +78,9 @@ static HostReportFn send_report;
 static const ConfineOptions *confine_options;
 static MemContext *mcx; /* of the request */
 static char *explanation;
+/* the classes of events that an audit sink wants; all at first */
+static uint64_t audit_classes =
+	MODULE_HAS(MODULE_BITS) - MODULE_HAS(MODULE_CALLS);
 static uint64_t naudited; /* requests of the packet */
 
 static void find_token(const ModuleRequest *request, ClavLogin *login);
@@ -132,6 +136,7 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		.canonical_user = text_of(request->canonical_user),
 		.password = text_of(request->password),
 		.address = text_of(request->address),
+		.is_address_shared = request->is_address_shared != 0,
 	};
 	find_token(request, &login);
 	buf_init(&roles, mcx);
@@ -427,6 +432,12 @@ clav_login_address(const ClavLogin *login)
 	return login->address;
 }
 
+bool
+clav_login_address_is_shared(const ClavLogin *login)
+{
+	return login->is_address_shared;
+}
+
 void
 clav_grant_stored_user(ClavGrant *grant, const char *user)
 {
@@ -602,6 +613,13 @@ clav_recheck_all(void)
 	send_report(&(ModuleReport) {.kind = MODULE_RECHECK_ALL});
 }
 
+/* The response to MODULE_START tells the server. */
+void
+clav_audit_skip(const char *class_name)
+{
+	audit_classes &= ~MODULE_HAS(module_audit_class_bit(class_name));
+}
+
 void
 clav_explain(const char *format, ...)
 {
@@ -651,7 +669,8 @@ host_functions(const ClavModule *module)
 		   (module->admit != NULL ? MODULE_HAS(MODULE_ADMIT) : 0) |
 		   (module->outcome != NULL ? MODULE_HAS(MODULE_OUTCOME) : 0) |
 		   (module->limit != NULL ? MODULE_HAS(MODULE_LIMIT) : 0) |
-		   (module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) : 0);
+		   (module->audit != NULL ? MODULE_HAS(MODULE_AUDIT) | audit_classes :
+									0);
 }
 
 const char *

@@ -2,96 +2,26 @@
  * confine.c
  *    Collects what a module declares, and confines its process to that.
  *
- * Three parts make the sandbox (doc/design/modules.md):
+ * Three parts of utils/sandbox make it (doc/design/modules.md):
  *
- *  Landlock          allows reading below some directories, and some TCP ports
+ *  landlock.c        allows reading below some directories, and some TCP ports
  *  broker.c          opens the declared files, which Landlock does not allow
- *  syscallfilter.c   refuses other processes, Unix sockets, and all changes to
- *                    the file system
- *
- * Only the rights of Landlock's first version are used for files, so that the
- * sandbox is the same on all kernels.  The filter refuses the calls that later
- * versions cover.  The rules for ports are the exception: they need Linux 6.7.
+ *  syscallfilter.c   refuses other processes and Unix sockets
  */
 #include "server.h"
 
 /* system */
 #include <fcntl.h>
-#include <linux/landlock.h>
-#include <sys/prctl.h>
 #include <sys/single_threaded.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/array.h"
+#include "utils/confine.h"
 
 /* this program */
 #include "host.h"
-
-/* Sanitizers read /proc, and trace the process at its end. */
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-#define HAS_SANITIZER true
-#else
-#define HAS_SANITIZER false
-#endif
-
-#define ALL_FILE_RIGHTS ((LANDLOCK_ACCESS_FS_MAKE_SYM << 1) - 1)
-#define DNS_PORT 53
-
-/* Landlock's interface for ports, which the headers of Debian 12 lack */
-#define ABI_WITH_PORTS 4
-#define RULE_NET_PORT 2
-#define ACCESS_NET_CONNECT_TCP 2
-
-typedef struct RulesetAttr
-{
-	uint64_t handled_access_fs;
-	uint64_t handled_access_net;
-} RulesetAttr;
-
-typedef struct NetPortAttr
-{
-	uint64_t allowed_access;
-	uint64_t port;
-} NetPortAttr;
-
-/* Every module may read these: libraries, locales and time zones. */
-static const char *const system_paths[] = {
-	"/dev/urandom",
-	"/etc/crypto-policies",
-	"/etc/gnutls/config",
-	"/etc/ld.so.cache",
-	"/etc/localtime",
-	"/etc/pki/tls/openssl.cnf",
-	"/etc/ssl/openssl.cnf",
-	"/lib",
-	"/lib64",
-	"/proc/sys/crypto/fips_enabled",
-	"/usr/lib",
-	"/usr/lib/ssl/openssl.cnf",
-	"/usr/lib64",
-	"/usr/local/lib",
-	"/usr/share/crypto-policies",
-	"/usr/share/zoneinfo",
-};
-
-/* A module with a URL may read these too: name resolution and trusted CAs. */
-static const char *const network_paths[] = {
-	"/etc/gai.conf",
-	"/etc/host.conf",
-	"/etc/hosts",
-	"/etc/nsswitch.conf",
-	"/etc/pki/ca-trust",
-	"/etc/pki/tls/certs",
-	"/etc/resolv.conf",
-	"/etc/services",
-	"/etc/ssl/certs",
-	"/etc/ssl/certs/ca-certificates.crt",
-	"/usr/local/share/ca-certificates",
-	"/usr/share/ca-certificates",
-};
 
 static const struct
 {
@@ -109,18 +39,21 @@ static uint16_t *ports;
 static uint32_t nports;
 static uint32_t ports_cap;
 static bool has_syslog;
-static Buf directories; /* their paths, each with its zero byte */
-static Buf summary;		/* of the declarations, each after ", " */
+static bool has_stdout;
+static PathList directories;
+static PathList files;
+static PathList writable_files; /* are among files too */
+static const ConfineOptions *own_options;
+static Buf summary; /* of the declarations, each after ", " */
 
 static void check_declaring(void);
 static void add_path(const char *path, bool is_writable);
 static uint16_t port_of(const char *url);
 static bool has_port(uint16_t port);
-static bool enter(const ConfineOptions *options, long abi);
+static bool enter(const ConfineOptions *options);
 static bool detach_standard_files(void);
-static bool restrict_self(long abi);
-static bool allow_directory(int ruleset, const char *path);
-static bool allow_port(int ruleset, uint16_t port);
+static unsigned rights_of(const char *path);
+static bool is_among(const char *path, const char *const *paths, uint32_t n);
 static bool are_secrets_closed(const ConfineOptions *options);
 static bool report(ClavLogLevel level, const char *state, const char *detail);
 static bool fail(const char *what);
@@ -128,7 +61,7 @@ static bool fail(const char *what);
 bool
 confine_module(const ClavModule *module, const ConfineOptions *options)
 {
-	long abi;
+	int abi;
 
 	if (options->is_off)
 		return report(CLAV_WARNING, "off", "");
@@ -148,17 +81,17 @@ confine_module(const ClavModule *module, const ConfineOptions *options)
 							 "begun before start()");
 		return false;
 	}
-	abi = syscall(SYS_landlock_create_ruleset, NULL, 0,
-				  LANDLOCK_CREATE_RULESET_VERSION);
+	abi = landlock_abi();
 	if (abi < 0)
 		return fail("Landlock");
-	if (!enter(options, abi) || !are_secrets_closed(options))
+	if (!enter(options) || !are_secrets_closed(options))
 		return false;
-	if (nports > 0 && abi < ABI_WITH_PORTS)
+	if (nports > 0 && abi < LANDLOCK_ABI_WITH_PORTS)
 		buf_printf(&summary, ", all other TCP ports (this kernel cannot "
 							 "restrict them)");
 	buf_put_u8(&summary, '\0');
-	return report(nports > 0 && abi < ABI_WITH_PORTS ? CLAV_WARNING : CLAV_INFO,
+	return report(nports > 0 && abi < LANDLOCK_ABI_WITH_PORTS ? CLAV_WARNING :
+																CLAV_INFO,
 				  "on", (const char *) summary.data);
 }
 
@@ -197,6 +130,16 @@ clav_need_syslog(void)
 	buf_printf(&summary, ", syslog");
 }
 
+/* The descriptor is inherited, because a socket or another user's pipe cannot
+ * be opened. */
+void
+clav_need_stdout(void)
+{
+	check_declaring();
+	has_stdout = true;
+	buf_printf(&summary, ", standard output");
+}
+
 /* A later call would have no effect, and the author is to notice that. */
 static void
 check_declaring(void)
@@ -214,9 +157,13 @@ add_path(const char *path, bool is_writable)
 	struct stat status;
 
 	if (stat(path, &status) == 0 && S_ISDIR(status.st_mode))
-		buf_append(&directories, path, strlen(path) + 1);
+		pathlist_add(&directories, "%s", path);
 	else
-		broker_allow(path, is_writable);
+	{
+		pathlist_add(&files, "%s", path);
+		if (is_writable)
+			pathlist_add(&writable_files, "%s", path);
+	}
 }
 
 /* The port of SCHEME://[USER@]HOST[:PORT][/...], or 0 if it has none. */
@@ -262,22 +209,27 @@ has_port(uint16_t port)
 
 /* The broker is forked first, so that it stays outside.  False after a log. */
 static bool
-enter(const ConfineOptions *options, long abi)
+enter(const ConfineOptions *options)
 {
+	Confinement confinement = {
+		.has_network = nports > 0,
+		.ports = ports,
+		.nports = nports,
+		.has_syslog = has_syslog,
+		.readable = directories.paths,
+		.broker_policy = rights_of,
+	};
 	int channel;
 	int listener;
 
-	for (size_t i = 0; i < lengthof(system_paths); i++)
-		add_path(system_paths[i], false);
-	for (size_t i = 0; i < lengthof(network_paths) && nports > 0; i++)
-		add_path(network_paths[i], false);
+	own_options = options;
 	if (options->is_serving && !detach_standard_files())
 		return fail("/dev/null");
-	if ((channel = broker_start(options)) < 0)
+	if ((channel = broker_start(&confinement)) < 0)
 		return fail("a second process and /proc");
-	if (!restrict_self(abi))
+	if (!landlock_enforce(&confinement))
 		return fail("Landlock");
-	if ((listener = syscallfilter_install(nports > 0, has_syslog)) < 0)
+	if ((listener = syscallfilter_install(&confinement)) < 0)
 		return fail("seccomp with notifications");
 	return broker_hand_over(channel, listener) || fail("a second process");
 }
@@ -289,67 +241,39 @@ detach_standard_files(void)
 	int fd = open("/dev/null", O_RDWR);
 
 	return fd >= 0 && dup2(fd, STDIN_FILENO) >= 0 &&
-		   dup2(fd, STDOUT_FILENO) >= 0 && dup2(fd, STDERR_FILENO) >= 0 &&
+		   (has_stdout || dup2(fd, STDOUT_FILENO) >= 0) &&
+		   dup2(fd, STDERR_FILENO) >= 0 &&
 		   (fd <= STDERR_FILENO || close(fd) == 0);
 }
 
-/* Put the rules of Landlock into force.  False with errno set. */
-static bool
-restrict_self(long abi)
+/* The BrokerPolicy.  A declared path may have become a link to a key. */
+static unsigned
+rights_of(const char *path)
 {
-	bool has_port_rules = abi >= ABI_WITH_PORTS && nports > 0;
-	/* an older kernel accepts a longer struct if the rest is zero */
-	RulesetAttr attr = {
-		.handled_access_fs = ALL_FILE_RIGHTS,
-		.handled_access_net = has_port_rules ? ACCESS_NET_CONNECT_TCP : 0,
-	};
-	int ruleset =
-		(int) syscall(SYS_landlock_create_ruleset, &attr, sizeof(attr), 0);
-	bool is_good = true;
+	if (!pathlist_contains(files.paths, path) ||
+		is_among(path, own_options->secrets, own_options->nsecrets))
+		return 0;
+	return pathlist_contains(writable_files.paths, path) ?
+			   BROKER_READ | BROKER_WRITE :
+			   BROKER_READ;
+}
 
-	if (ruleset < 0)
+/* Does one of the paths lead to the same file as this one? */
+static bool
+is_among(const char *path, const char *const *paths, uint32_t n)
+{
+	struct stat wanted;
+	struct stat found;
+
+	if (stat(path, &wanted) != 0)
 		return false;
-	for (size_t at = 0; at < directories.len && is_good;)
+	for (uint32_t i = 0; i < n; i++)
 	{
-		const char *path = (const char *) directories.data + at;
-
-		is_good = allow_directory(ruleset, path);
-		at += strlen(path) + 1;
+		if (stat(paths[i], &found) == 0 && found.st_dev == wanted.st_dev &&
+			found.st_ino == wanted.st_ino)
+			return true;
 	}
-	for (uint32_t i = 0; i < nports && has_port_rules; i++)
-		is_good = is_good && allow_port(ruleset, ports[i]);
-	is_good = is_good && (!has_port_rules || allow_port(ruleset, DNS_PORT)) &&
-			  prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-			  syscall(SYS_landlock_restrict_self, ruleset, 0) == 0;
-	close(ruleset);
-	return is_good;
-}
-
-static bool
-allow_directory(int ruleset, const char *path)
-{
-	struct landlock_path_beneath_attr rule = {
-		.allowed_access =
-			LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR,
-		.parent_fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC),
-	};
-	bool is_added;
-
-	if (rule.parent_fd < 0)
-		return false;
-	is_added = syscall(SYS_landlock_add_rule, ruleset,
-					   LANDLOCK_RULE_PATH_BENEATH, &rule, 0) == 0;
-	close(rule.parent_fd);
-	return is_added;
-}
-
-static bool
-allow_port(int ruleset, uint16_t port)
-{
-	NetPortAttr rule = {.allowed_access = ACCESS_NET_CONNECT_TCP, .port = port};
-
-	return syscall(SYS_landlock_add_rule, ruleset, RULE_NET_PORT, &rule, 0) ==
-		   0;
+	return false;
 }
 
 /*
@@ -364,7 +288,7 @@ are_secrets_closed(const ConfineOptions *options)
 		const char *secret = options->secrets[i];
 		int fd = open(secret, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
-		if (fd < 0 && !broker_is_allowed(secret))
+		if (fd < 0 && !is_among(secret, files.paths, files.n))
 			continue;
 		if (fd >= 0)
 			close(fd);

@@ -61,32 +61,4 @@ extern void settings_declare_files(void);
 extern bool confine_module(const ClavModule *module,
 						   const ConfineOptions *options);
 
-/* ---- broker.c ---- */
-
-/* Before broker_start(): the module may open this path.  Copies it. */
-extern void broker_allow(const char *path, bool is_writable);
-
-/* Does a path of broker_allow() lead to the same file as this one? */
-extern bool broker_is_allowed(const char *path);
-
-/*
- * Fork the broker.  From now on, each of the two processes ends with the other.
- * Returns a socket for broker_hand_over(), or -1 with errno set.
- */
-extern int broker_start(const ConfineOptions *options);
-
-/*
- * Pass the result of syscallfilter_install() to the broker, and close both
- * descriptors.  False with errno set.
- */
-extern bool broker_hand_over(int channel, int listener);
-
-/* ---- syscallfilter.c ---- */
-
-/*
- * Put the filter into force.  Returns the descriptor that gets the
- * notifications of openat(), or a negative number with errno set.
- */
-extern int syscallfilter_install(bool has_network, bool has_syslog);
-
 #endif /* MODULE_HOST_H */

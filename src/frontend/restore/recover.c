@@ -114,7 +114,9 @@ const char *
 recover_check_options(const Recovery *recovery)
 {
 	if (!recovery->has_archive)
-		return recovery->target_kind == TARGET_END &&
+		return (recovery->target_kind == TARGET_END ||
+				(recovery->target_kind == TARGET_REVISION &&
+				 recovery->is_for_prefix)) &&
 					   recovery->choice.ntimelines == 0 &&
 					   recovery->output == NULL ?
 				   NULL :
@@ -122,7 +124,7 @@ recover_check_options(const Recovery *recovery)
 	if (recovery->output != NULL && access(recovery->output, F_OK) == 0)
 		return "the file of --output exists already";
 	/* no two recoveries give the same state: see void_tokens() in replay.c */
-	if (bootstrap_names_other_members())
+	if (!recovery->is_for_prefix && bootstrap_names_other_members())
 		return "for a cluster, recover once with --output FILE, and restore each member from FILE";
 	return NULL;
 }
@@ -172,6 +174,13 @@ recover_run(Recovery *recovery, SnapFile *file)
 	printf("replayed %" PRIu64 " entries up to %s\n",
 		   p.index - p.base.applied_index, describe(&p));
 	fflush(stdout);
+	if (recovery->is_for_prefix && recovery->target_kind == TARGET_END)
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"To take back a change, name the revision before it with --target-revision.",
+			"without a target, the whole archive was replayed");
+	if (recovery->is_for_prefix)
+		return file;
 	elog_write(
 		LOG_LEVEL_WARNING, NULL,
 		"Repeat those changes before clients connect. "
@@ -338,6 +347,7 @@ continues(const Progress *p, uint64_t timeline)
 		.ntimelines = 1,
 		.first_index = p->index,
 		.skips_other_formats = true,
+		.skips_plaintext = p->recovery->choice.skips_plaintext,
 	};
 	ArchiveScan *scan = archive_scan_begin(&p->recovery->files, &choice);
 	ArchiveRecord record;

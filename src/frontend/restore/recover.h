@@ -26,6 +26,7 @@ typedef struct Recovery
 	TargetKind target_kind;
 	int64_t target;		/* a time is in ms since 1970 */
 	const char *output; /* a file for the result, or NULL */
+	bool is_for_prefix; /* only some keys of the result are used */
 } Recovery;
 
 /* For the options.  Each returns NULL, or what is wrong with the value. */

@@ -22,13 +22,21 @@
 /* lib and utils */
 #include "lib/foreign.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
+#include "utils/gucsystem.h"
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authn/authenticator/rescue.h"
 #include "backup/etcddir.h"
 #include "raft/log.h"
+#include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
+#include "storage/bdb/reserve.h"
+#include "storage/encryption/filetag.h"
+#include "storage/encryption/keyring.h"
 
 /* this program */
 #include "target.h"
@@ -39,12 +47,15 @@
 static struct
 {
 	const char *dir;
+	bool is_untrusted; /* see target_check_trust() */
 	/* what target_begin() has found */
 	bool was_missing;
 	bool had_lock_file;
 	bool was_half_restored;
 } target;
 
+static void keep_altered_settings(void);
+static bool is_replaced(const char *name);
 static bool is_visible(const char *name);
 static bool is_data_elsewhere(const char *name);
 static void move_entries(const char *from, const char *to,
@@ -87,15 +98,55 @@ target_check(const char *data_dir, bool may_replace)
 						"\"%s/%s\" is a link or a mount point", data_dir, name);
 }
 
+/*
+ * With a key or a keyring, the target is trusted no more than an encrypted
+ * server trusts it.  That matters most with --no-encryption, because the next
+ * server accepts whatever it finds.
+ */
 void
-target_begin(const char *data_dir, bool may_replace, char *work_dir)
+target_check_trust(const char *data_dir)
 {
+	char error[PATH_MAX + 256];
+
+	target.is_untrusted = keywrap_has_keys() ||
+						  datadir_has(data_dir, KEYRING_FILE) ||
+						  datadir_has(data_dir, OLD_DIR "/" KEYRING_FILE);
+	if (!target.is_untrusted)
+		return;
+	if (!foreign_check_tree(data_dir, error, sizeof(error)))
+		elog_fatal("%s", error);
+	for (int i = 0; guc_config_entries[i] != NULL; i++)
+	{
+		if (datadir_has(data_dir, guc_config_entries[i]))
+			elog_fatal_hint(
+				NULL,
+				"If you trust it, move it with clav_ctl move-config.  Otherwise remove it.",
+				"\"%s/%s\" cannot be authenticated", data_dir,
+				guc_config_entries[i]);
+	}
+}
+
+/* The sandbox needs this path before the directory exists. */
+void
+target_work_dir(const char *data_dir, char *work_dir)
+{
+	target.dir = data_dir;
+	datadir_path(work_dir, data_dir, NEW_DIR);
+}
+
+void
+target_begin(const char *data_dir, bool may_replace)
+{
+	char work_dir[PATH_MAX];
+
 	target.dir = data_dir;
 	target.was_missing = datadir_create(data_dir);
 	target.had_lock_file = datadir_has(data_dir, LOCK_FILE);
 	datadir_lock(data_dir);
 	/* a server may have run here while the snapshot was read */
 	target_check(data_dir, may_replace);
+	/* the replaced data is kept, but its reserve would be of no use */
+	datadir_use_reserve(data_dir, "tables", reserve_release);
 	target.was_half_restored = datadir_has(data_dir, RESTORE_FILE);
 	datadir_path(work_dir, data_dir, NEW_DIR);
 	remove_tree(AT_FDCWD, work_dir);
@@ -134,13 +185,15 @@ target_commit(void)
 	char name[NAME_MAX + 1];
 	int n = 1;
 
+	if (is_replaced(SYSTEM_FILE) && datadir_has(target.dir, SYSTEM_FILE))
+		keep_altered_settings();
 	if (datadir_has(target.dir, OLD_DIR) ||
-		datadir_find(target.dir, datadir_is_data, name))
+		datadir_find(target.dir, is_replaced, name))
 	{
 		datadir_path(path, target.dir, OLD_DIR);
 		step(mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : errno);
 		step(log_io_system.fsync_dir(target.dir) == 0 ? 0 : errno);
-		move_entries(target.dir, path, datadir_is_data);
+		move_entries(target.dir, path, is_replaced);
 		do
 			snprintf(name, sizeof(name), "before-restore.%d", n++);
 		while (datadir_has(target.dir, name));
@@ -149,13 +202,58 @@ target_commit(void)
 	}
 	datadir_path(path, target.dir, NEW_DIR);
 	move_entries(path, target.dir, is_visible);
-	step(import_write_stamp(target.dir));
+	/* an encrypted server does not parse etcd's files either */
+	if (!target.is_untrusted)
+		step(import_write_stamp(target.dir));
 	step(datadir_remove(target.dir, NEW_DIR));
 	step(datadir_remove(target.dir, RESTORE_FILE));
 	/* the restore that was killed may have put the former data aside */
 	if (target.was_half_restored && datadir_has(target.dir, "before-restore.1"))
 		datadir_path(kept, target.dir, "before-restore.*");
 	return kept[0] != '\0' ? kept : NULL;
+}
+
+/*
+ * If the former keyring authenticates claviger.auto.conf, add a copy to the new
+ * data, with a tag under the new keyring.
+ */
+static void
+keep_altered_settings(void)
+{
+	char path[PATH_MAX];
+	char work_dir[PATH_MAX];
+	char error[PATH_MAX + 512];
+	Buf text = {0};
+
+	datadir_path(path, target.dir, SYSTEM_FILE);
+	datadir_path(work_dir, target.dir, NEW_DIR);
+	if (archive_read_file(path, &text) == 0 &&
+		encrypt_read_keyring(target.dir, error, sizeof(error)) &&
+		!keyring_is_converting() &&
+		filetag_check(SYSTEM_FILE, buf_bytes(&text)) &&
+		encrypt_read_keyring(work_dir, error, sizeof(error)))
+	{
+		filetag_set(SYSTEM_FILE, &text);
+		step(archive_write_file(work_dir, SYSTEM_FILE, buf_bytes(&text)));
+	}
+	else
+		elog_write(LOG_LEVEL_WARNING, NULL,
+				   "Repeat the ALTER SYSTEM statements that you need.",
+				   "\"%s\" %sis moved aside with the former data", path,
+				   keywrap_has_keys() ? "cannot be authenticated, and " : "");
+	buf_free(&text);
+}
+
+/* Does this entry of the target move to before-restore.N? */
+static bool
+is_replaced(const char *name)
+{
+	if (strcmp(name, SYSTEM_FILE) == 0)
+		return target.is_untrusted;
+	/* only an encrypted server ignores etcd's files */
+	if (strcmp(name, "member") == 0)
+		return target.is_untrusted && !keywrap_has_master_key();
+	return datadir_is_data(name) || strcmp(name, RESCUE_FILE) == 0;
 }
 
 static bool

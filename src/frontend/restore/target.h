@@ -13,13 +13,17 @@
  */
 extern void target_check(const char *data_dir, bool may_replace);
 
+/* FATAL if files may have been planted.  Call it with the keys loaded. */
+extern void target_check_trust(const char *data_dir);
+
+/* The directory in which the new data is made; work_dir has PATH_MAX bytes. */
+extern void target_work_dir(const char *data_dir, char *work_dir);
+
 /*
- * Create and lock the directory, and mark it as half restored.  work_dir
- * (PATH_MAX bytes) gets the path of an empty directory, in which the caller
- * makes the new data.  FATAL as target_check(), and if a server runs there.
+ * Create and lock the directory, mark it as half restored, and create an empty
+ * work directory.  FATAL as target_check(), and if a server runs there.
  */
-extern void target_begin(const char *data_dir, bool may_replace,
-						 char *work_dir);
+extern void target_begin(const char *data_dir, bool may_replace);
 
 /* Leave the directory as it was before target_begin(). */
 extern void target_abandon(void);

@@ -1,13 +1,13 @@
 /*
  * access.js
- *    The view Access: the tree of keys beside roles or users.
+ *    The view Access: the tree of keys, with the roles or users that reach each row.
  *
  * A cell shows what roles permit, and whether the record of use has such a
  * request.  The tree also has the keys that permissions name, so that a grant
  * is seen before its first key exists.
  */
 import {query, user} from './api.js';
-import {el, escaped, link, put} from './dom.js';
+import {el, escaped, link} from './dom.js';
 import {ALL_KEYS, covers, intersection, overlaps, parseRange, quoteName, rangeText} from './keyrange.js';
 import {
 	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantToRole, grantToUser, grantsOfUser, rangesWith,
@@ -15,14 +15,15 @@ import {
 } from './permissions.js';
 import {TREE_SQL, arrowKeys, branchButton, leafLabel, treeOf} from './tree.js';
 import {
-	badge, button, dialog, empty, heading, literal, muted, notice, panel, permission, plural, queryPanel,
-	roleLink, source, switcher, table, textInput, time, userLink,
+	badge, button, count, dialog, empty, heading, listing, literal, muted, notice, panel, permission, plural,
+	queryPanel, roleLink, source, switcher, table, textInput, time, userLink,
 } from './widgets.js';
 
 const ACCESSES = ['READ', 'WRITE'];
-/* a snapshot contains all values, so the matrix shows its role as a reader */
+/* a snapshot contains all values, so the view shows its role as a reader */
 const SNAPSHOT = {role: 'clav_snapshot', access: 'READ', range: ALL_KEYS};
-const MAX_COLUMNS = 30;
+/* a row names so many roles or users; its dialog has all */
+const MAX_CELLS = 8;
 /* of a longer record of use the page reads nothing, and so marks nothing as unused */
 const MAX_USES = 50000;
 const USAGE_SQL = `SELECT username, access, keys, last_used FROM usage
@@ -33,12 +34,11 @@ export function show(parameters, signal) {
 	const byUser = parameters.get('by') === 'users';
 	const root = treeOf('');
 	const filter = textInput({
-		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter the columns',
+		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter',
 		oninput: () => draw(),
 	});
-	const grid = el('div.matrix');
+	const grid = el('div.access');
 	const replace = arrowKeys(grid, 'tr');
-	const note = el('p.muted.small');
 	let subjects = [];
 
 	async function load() {
@@ -55,21 +55,26 @@ export function show(parameters, signal) {
 
 	function draw() {
 		const wanted = subjects.filter(subject => subject.name.includes(filter.value));
-		const columns = wanted.slice(0, MAX_COLUMNS);
 
-		addGrantedKeys(root, columns.flatMap(subject => subject.grants));
-		replace(matrix(root, columns, signal, draw));
-		put(note, wanted.length > columns.length &&
-			`The first ${columns.length} of ${wanted.length} are shown. The filter finds the others.`);
+		addGrantedKeys(root, wanted.flatMap(subject => subject.grants));
+		replace(wanted.length === 0 ?
+			empty('Nobody to show', 'Change the filter, or look under ', link('users', {}, 'Users and roles'), '.') :
+			el('table',
+				el('thead', el('tr',
+					['Keys', byUser ? 'Users with access' : 'Roles with access', user.seesAll && 'In total']
+						.map(title => title && el('th', {scope: 'col'}, title)))),
+				el('tbody', [root, ...root.visible()].map(item =>
+					accessRow(item, rowTitle(item, signal, draw), wanted, subjects)))));
 	}
 
 	return [
-		heading('Access', 'Who can touch which keys. Choose a cell to see why.',
-			switcher('Columns', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
+		heading('Access', user.seesAll ? 'Choose a row to see exactly who has access, or a name to see why.' :
+			'What your roles permit. Choose a name to see why.',
+			switcher('Show', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
 		el('section.card', panel({load, signal, render: ({isUseUnknown, isRbacOff, since}) => [
 			isRbacOff && notice('warning', 'The setting rbac is off: modules may allow more than these marks show.'),
 			isUseUnknown && notice('info', 'The record of use is too long for this page to mark unused access.'),
-			grid, note, legend(since),
+			grid, legend(since),
 		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL};\n\n${TREE_SQL}`)),
 	];
 }
@@ -82,7 +87,7 @@ function modelOf(results) {
 	return model;
 }
 
-/* The columns: {name, isUser, grants, uses}.  uses is null if they are not known. */
+/* Roles or users, as {name, isUser, grants, uses}.  uses is null if they are not known. */
 function subjectsOf(model, usage, byUser) {
 	const useOf = row => row.keys === null ? {...row, ...SNAPSHOT, keys: rangeText(ALL_KEYS)} :
 		{...row, range: parseRange(row.keys)};
@@ -100,7 +105,7 @@ function subjectsOf(model, usage, byUser) {
 		.filter(role => role.grants.length > 0 || !PREDEFINED_ROLES.has(role.name))
 		.map(role => ({
 			...role,
-			uses: isKnown && user.isAdmin ?
+			uses: isKnown && user.seesAll ?
 				ofOthers.concat(role.memberships.flatMap(({username}) => uses.get(username) ?? [])) :
 				null,
 		}));
@@ -117,20 +122,51 @@ function addGrantedKeys(node, grants) {
 	}
 }
 
-/* ---- the matrix ---- */
+/* ---- the table ---- */
 
-function matrix(root, subjects, signal, redraw) {
-	const items = [...root.visible()];
+/* wanted: the subjects that pass the filter.  The number of users ignores the filter. */
+function accessRow(item, title, wanted, subjects) {
+	if (item.more)
+		return el('tr', el('th', {scope: 'row'}, title), el('td', {colspan: 2}));
+	const found = reaching(wanted, item.range);
+	/* others have no dialog that lists the rest */
+	const shown = user.seesAll ? abridged(found, item.range) : found;
+	const users = new Set(reaching(subjects, item.range)
+		.flatMap(subject => subject.isUser ? subject.name : subject.memberships.map(row => row.username)));
+	/* modules may admit further users; without enforcement, roles keep nobody out */
+	const total = user.name === '' || user.warning ? 'everybody' : plural(users.size, 'stored user');
+	const choose = () => whoHasAccess(item.range);
 
-	if (subjects.length === 0)
-		return empty('Nobody to show', 'Change the filter, or create them under ',
-			link('users', {}, 'Users and roles'), '.');
-	return el('table',
-		el('thead', el('tr', el('th', {scope: 'col'}, 'Keys'), subjects.map(({name, isUser}) =>
-			el('th', {scope: 'col', title: name}, (isUser ? userLink : roleLink)(name))))),
-		el('tbody', [root, ...items].map(item => el('tr',
-			el('th', {scope: 'row'}, rowTitle(item, signal, redraw)),
-			subjects.map(subject => el('td', !item.more && cell(subject, item)))))));
+	return el('tr', {onclick: user.seesAll && (({target}) => target.closest('button') || choose())},
+		el('th', {scope: 'row'}, title),
+		el('td', el('div.cells', shown.map(subject => cell(subject, item)), found.length === 0 && muted('none'),
+			found.length > shown.length && muted(`+ ${count(found.length - shown.length)} more`))),
+		user.seesAll && el('td.actions', button(total, choose, 'quiet', {
+			'data-id': `who ${item.id}`,
+			'aria-label': `${total} with access to ${rangeText(item.range)}`,
+		})));
+}
+
+/* If many subjects have only a part of the range, they are left to the rows below it. */
+function abridged(subjects, range) {
+	const whole = subjects.filter(({grants}) => grants.some(grant => covers([grant.range], range)));
+
+	if (subjects.length <= MAX_CELLS)
+		return subjects;
+	return (subjects.length - whole.length >= MAX_CELLS && whole.length > 0 ? whole : subjects).slice(0, MAX_CELLS - 1);
+}
+
+/*
+ * The subjects with access to any key of the range.  The most specific come first:
+ * grants on exactly this range, then on a part of it, then those that it inherits.
+ */
+function reaching(subjects, range) {
+	const distance = granted => !overlaps(granted, range) ? Infinity : !covers([granted], range) ? 1 :
+		covers([range], granted) ? 0 : 2 + range.begin.length / (granted.begin.length + 1);
+	const nearest = ({grants}) => grants.reduce((least, grant) => Math.min(least, distance(grant.range)), Infinity);
+
+	return subjects.map(subject => [nearest(subject), subject]).filter(([rank]) => rank < Infinity)
+		.sort(([a], [b]) => a - b).map(([, subject]) => subject);
 }
 
 function rowTitle(item, signal, redraw) {
@@ -141,7 +177,8 @@ function rowTitle(item, signal, redraw) {
 	const title = item.isDirectory ? branchButton(item, signal, redraw) : leafLabel(item);
 
 	title.title = escaped(rangeText(item.range));
-	if (item.isEmpty)
+	/* others may just be unable to read the keys */
+	if (user.isAdmin && item.isEmpty)
 		title.append(muted('no keys'));
 	return title;
 }
@@ -160,13 +197,13 @@ function accessesOf({grants, uses}, range) {
 
 function cell(subject, node) {
 	const accesses = accessesOf(subject, node.range);
-	const words = accesses.map(wordsFor).join(', ') || 'no access';
+	const words = accesses.map(wordsFor).join(', ');
 
-	return button(accesses.length === 0 ? el('span.none') : accesses.map(mark),
+	return button([el('span.marks', accesses.map(mark)), el('bdi', subject.name)],
 		() => explain(subject, node.range), 'cell', {
 			'data-id': JSON.stringify([node.id, subject.name]),
 			'aria-label': `${subject.name}, ${rangeText(node.range)}: ${words}`,
-			title: words,
+			title: `${subject.name}: ${words}`,
 		});
 }
 
@@ -189,6 +226,31 @@ function legend(since) {
 	].map(([example, text]) => el('li', mark(example), text)));
 }
 
+/* ---- the explanation of a row ---- */
+
+/* The server's list also has the ways that need no permission on the keys. */
+function whoHasAccess(range) {
+	const list = listing();
+	const ways = rows => rows.map(row => el('div.way', row.role ? roleLink(row.role) : el('span'),
+		el('span', permission(row.access, row.keys), row.via !== 'permission' && el('small', row.via))));
+
+	function render(rows) {
+		const {true: compacting, false: others = []} =
+			Object.groupBy(rows, row => Boolean(row.user) && row.via.startsWith('compaction'));
+		const users = [...Map.groupBy(others, row => row.user)].map(([name, own]) => ({name, rows: own}));
+
+		return [list.show([
+			['User', ({name}) => name ? userLink(name) : muted('others'), 'who', ({name}) => name],
+			['Role and permission', entry => ways(entry.rows), '', entry => entry.rows[0].role],
+		], users, muted('Nobody.')),
+		compacting && [el('h3', 'Can remove earlier values by compaction'),
+			el('p.chips', compacting.map(row => userLink(row.user)))]];
+	}
+
+	dialog(['Who has access to ', literal(rangeText(range))], (close, signal) => el('div.body', list.filter,
+		queryPanel({sql: `EXPLAIN WHO CAN READWRITE ${rangeText(range)}`, render, signal})), 'wide');
+}
+
 /* ---- the explanation of a cell ---- */
 
 function explain(subject, range) {
@@ -202,7 +264,7 @@ function explain(subject, range) {
 			!subject.isUser && ['User', use => userLink(use.username)],
 			['Access', use => permission(use.access, use.keys)],
 			['Last used', use => time(use.last_used)],
-		].filter(Boolean), subject.uses.filter(use => overlaps(use.range, range)), muted('None.'))]), 'wide');
+		], subject.uses.filter(use => overlaps(use.range, range)), muted('None.'))]), 'wide');
 }
 
 function explainUser(name, access, range, signal) {

@@ -2,8 +2,9 @@
  * api.js
  *    The two calls of the server, /login and /sql, and the token for them.
  *
- * The token is only in a variable of this file.  No cookie and no storage has
- * it, so it is gone with the last tab.  A new tab asks the others for it.
+ * The token is in a variable of this file, so it is gone with the last tab.  A
+ * new tab asks the others for it.  Only during a reload is it in sessionStorage
+ * (doc/design/web.md).
  */
 import {el, put} from './dom.js';
 
@@ -12,9 +13,11 @@ const IDLE_MS = 15 * 60 * 1000;
 const TAB_REPLY_MS = 5000;
 const UNKNOWN_TAB_REPLY_MS = 150;
 const LOGOUT_MS = 5000;
+/* a reload that takes longer ends the login */
+const RELOAD_MS = 30 * 1000;
 
-/* Who is logged in.  name is '' while authentication is off. */
-export const user = {name: '', isAdmin: false, warning: null};
+/* Who is logged in.  name is '' while authentication is off.  seesAll: an auditor or administrator. */
+export const user = {name: '', isAdmin: false, seesAll: false, warning: null};
 
 const tabs = new BroadcastChannel('claviger');
 let token = null;
@@ -47,6 +50,12 @@ tabs.addEventListener('message', ({data}) => {
 for (const type of ['pointerdown', 'keydown', 'wheel'])
 	addEventListener(type, () => activeMs = Date.now(), {capture: true, passive: true});
 
+/* Without pageswap, a page cannot tell a reload from the closing of its tab. */
+if ('onpageswap' in window)
+	addEventListener('pageswap', ({activation}) => activation?.navigationType === 'reload' && saveToken());
+else
+	addEventListener('pagehide', ({persisted}) => persisted || saveToken());
+
 /* An idle page must send nothing, because each request prolongs the token's life. */
 export function isIdle() {
 	return Date.now() - activeMs > IDLE_MS;
@@ -77,7 +86,27 @@ export async function logIn({token: given = token, ...credentials}) {
 	if (!isLoggedIn && token !== null)
 		navigator.locks?.request('token', {mode: 'shared'}, () => new Promise(end => releaseLock = end));
 	isLoggedIn = true;
-	Object.assign(user, {name: reply.user ?? '', isAdmin: reply.is_admin, warning: reply.warning});
+	Object.assign(user,
+		{name: reply.user ?? '', isAdmin: reply.is_admin, seesAll: reply.sees_all, warning: reply.warning});
+}
+
+/* Leave the token for the page that replaces this one. */
+function saveToken() {
+	if (isLoggedIn && token !== null)
+		sessionStorage.setItem('login', JSON.stringify({token, isOwn: token === ownToken, savedMs: Date.now()}));
+}
+
+/* Remove the saved token from storage.  Returns it if the tab has just been reloaded, and otherwise null. */
+export function takeSavedToken() {
+	const saved = JSON.parse(sessionStorage.getItem('login'));
+	const [navigation] = performance.getEntriesByType('navigation');
+
+	sessionStorage.removeItem('login');
+	if (saved === null || navigation?.type !== 'reload' || Math.abs(Date.now() - saved.savedMs) > RELOAD_MS)
+		return null;
+	if (saved.isOwn)
+		ownToken = saved.token;
+	return saved.token;
 }
 
 /* The token of another tab, or null.  Browsers have no locks for plain HTTP to another machine. */

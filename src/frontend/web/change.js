@@ -24,12 +24,16 @@ const EFFECT_LEVELS = {'breaks': 'error', 'may break': 'warning', 'loses': 'warn
  *  fields        inputs; each change of one calls make() again
  *  make()        returns {sql, dryRun, shown}, or null while the fields are
  *                incomplete.  dryRun: an EXPLAIN.  shown: sql without its password
+ *  review(rows, sql)  for a dry run that is not about permissions, and must succeed.
+ *                Returns {content, sql}: what to show, and the final statement,
+ *                which is null if there is nothing to do
+ *  report(results)  the text of the message after success, instead of the statement
  *  verb          for the button
  *  isRemoval     the change takes something away
  *  onDone()      called after success
  *  advise(error, update)  may return elements that help after an error
  */
-export function confirmChange({title, text, fields = [], make, verb, isRemoval, onDone, advise}) {
+export function confirmChange({title, text, fields = [], make, review, report, verb, isRemoval, onDone, advise}) {
 	dialog(title, (close, signal) => {
 		const preview = el('div');
 		const effects = el('div', {'aria-live': 'polite'});
@@ -53,26 +57,33 @@ export function confirmChange({title, text, fields = [], make, verb, isRemoval, 
 				setTimeout(tryOut, DRY_RUN_DELAY_MS, change);
 		}
 
-		/* a failed dry run forbids nothing: the change itself is checked again */
+		/* a failed dry run of permissions forbids nothing: the change itself is checked again */
 		async function tryOut(tried) {
 			if (tried !== change || signal.aborted)
 				return;
-			const result = await query(tried.dryRun, {signal}).then(([rows]) => effectsOf(rows)).catch(failure);
+			const [rows, error] = await query(tried.dryRun, {signal}).catch(caught => [null, caught]);
 
 			if (tried !== change)
 				return;
-			put(effects, el('h3', 'Dry run'), result);
-			submit.disabled = false;
+			const reviewed = rows && review?.(rows, change.sql);
+
+			if (reviewed?.sql) {
+				change.sql = reviewed.sql;
+				preview.lastChild.replaceWith(statement(change.sql));
+			}
+			put(effects, el('h3', 'Dry run'), error ? failure(error) : reviewed?.content ?? effectsOf(rows));
+			submit.disabled = review !== undefined && !reviewed?.sql;
 		}
 
 		async function onsubmit(event) {
 			event.preventDefault();
 			submit.disabled = inputs.disabled = true;
+			put(problem, loading('Running'));
 			try {
 				const results = await run(change.sql);
 
 				close();
-				toast('ok', 'Done: ', literal(summaryOf(change)),
+				toast('ok', 'Done: ', report?.(results) ?? literal(summaryOf(change)),
 					results.flatMap(result => result.warnings).map(warning => el('p', sentence(warning))));
 				onDone?.();
 			} catch (error) {
@@ -85,7 +96,7 @@ export function confirmChange({title, text, fields = [], make, verb, isRemoval, 
 		}
 
 		update();
-		return el('form', {onsubmit}, text && el('p', text), inputs, preview, effects, problem,
+		return el('form', {onsubmit}, text && el('div', text), inputs, preview, effects, problem,
 			el('footer', button('Cancel', close, '', {autofocus: fields.length === 0}), submit));
 	});
 }

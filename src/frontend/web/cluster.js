@@ -20,7 +20,7 @@ const QUOTA_WARNING = 0.8;
 const LAG_WARNING = 1000;
 
 const ALARMS = {
-	NOSPACE: 'The quota is reached, and puts are refused. Compact, and then disarm the alarm.',
+	NOSPACE: 'The quota is reached or a disk is nearly full, and puts are refused. Make room, and then disarm the alarm.',
 	CORRUPT: 'Members differ in their data, and all changes are refused.',
 };
 

@@ -1,6 +1,6 @@
 /*
  * denials.js
- *    The view Denials: refused requests, each with the statement that would help.
+ *    The view Denials: refused requests, each with the grant that would help.
  *
  * Any client can cause a row here, so a row is no reason to grant.  The page
  * proposes exactly the refused access, for that user alone, and never the role
@@ -13,7 +13,7 @@ import {
 	PERMISSIONS_SQL, arrange, grantRole, grantToUser, grantsOfUser, rangesWith, waysToGrant,
 } from './permissions.js';
 import {
-	badge, button, count, empty, heading, literal, muted, panel, permission, sentence, source, table,
+	badge, button, count, empty, heading, listing, literal, muted, panel, permission, sentence, source, table,
 	time, userLink, warnings,
 } from './widgets.js';
 
@@ -22,15 +22,18 @@ const POLL_MS = 2000;
 const KEY_BYTES = 100;
 const NAME_BYTES = 63;
 
-const MAX_ROWS = 200;
+const MAX_ROWS = 2000;
+const SHOWN_SOURCES = 3;
 /* failed logins come last, because any unauthenticated client can fill the list */
-const DENIALS_SQL = `SELECT max(at) AS at, count(*) AS times, max(member) AS member, max(address) AS address,
+const DENIALS_SQL = `SELECT max(at) AS at, count(*) AS times,
+  string_agg(DISTINCT address || ' at ' || member, E'\\n') AS sources,
   username, rpc, wanted, keys, reason, module, rule, missing_role, enforced
 FROM denials
 GROUP BY username, rpc, wanted, keys, reason, module, rule, missing_role, enforced
 ORDER BY wanted = 'LOGIN', 1 DESC LIMIT ${MAX_ROWS}`;
 
 export function show(parameters, signal) {
+	const list = listing();
 	let last;
 	let permissions;
 
@@ -47,29 +50,39 @@ export function show(parameters, signal) {
 
 	addEventListener('changed', () => last = undefined, {signal});
 	return [
-		heading('Denials', user.isAdmin ? 'The last refused requests of each connection, at all members.' :
-			'The last refused requests that you may see, at all members.', el('span.live', 'Live')),
-		el('section.card', panel({load, render, signal, everyMs: POLL_MS}), source(DENIALS_SQL)),
+		heading('Denials', user.seesAll ? 'The last refused requests of each connection, at all members.' :
+			'The last refused requests that you may see, at all members.', el('span.live', 'Live'), list.filter),
+		el('section.card', panel({load, render: data => render(list, data), signal, everyMs: POLL_MS}),
+			source(DENIALS_SQL)),
 	];
 }
 
-function render([denials, permissions]) {
+function render(list, [denials, permissions]) {
 	const model = arrange(permissions);
 
-	return [warnings(denials.warnings), table([
-		['When', row => [time(row.at), row.times > 1 && el('small', `${count(row.times)} times`)], 'tight'],
+	return [warnings(denials.warnings), list.show([
+		['When', row => time(row.at), 'tight', row => row.at],
+		['Times', row => count(row.times), 'number', row => row.times],
 		['Who', row => [
 			model.users.has(row.username) || row.username === '' ? userLink(row.username) :
 				el('bdi.name', row.username),
-			el('small.tight', `${row.address.replace(/:\d+$/, '')} at ${row.member}`),
-		]],
+			sourcesOf(row),
+		], '', row => row.username],
 		['Request and reason', row => [
 			row.keys ? permission(row.wanted, row.keys) : literal((row.rpc ?? '').replace(/^.*[./]/, '')),
 			el('small', reasonOf(row), !row.enforced && ' Permissive mode has carried it out.'),
-		]],
+		], '', row => row.keys ?? row.rpc],
 		['What would help', row => remedyFor(model, row), 'remedy'],
 	], denials, empty('No request was refused', 'New denials appear here by themselves.')),
-	denials.length === MAX_ROWS && el('p.small', `Only ${MAX_ROWS} are shown. The table denials has all.`)];
+	denials.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. The table denials has all.`)];
+}
+
+/* The hosts that sent the request, each with the member that refused it. */
+function sourcesOf({sources}) {
+	const all = [...new Set(sources.split('\n').map(text => text.replace(/:\d+ at /, ' at ')))].sort();
+
+	return [all.slice(0, SHOWN_SOURCES).map(text => el('small.tight', text)),
+		all.length > SHOWN_SOURCES && el('small', `and ${count(all.length - SHOWN_SOURCES)} more`)];
 }
 
 function reasonOf(row) {
@@ -100,7 +113,7 @@ function obstacleTo(model, row) {
 		return 'No grant: change the policy of the module.';
 	if (row.username === '' || row.wanted === 'LOGIN')
 		return 'No grant: check the password or token, and the HBA rules.';
-	if (!user.isAdmin && row.username !== user.name)
+	if (!user.seesAll && row.username !== user.name)
 		return 'Administrators see what would help.';
 	if (bytesOf(row.username).length >= NAME_BYTES)
 		return 'The name is cut here. Look for the user under Users and roles.';
@@ -118,7 +131,8 @@ function remedyByRole(model, row) {
 
 	if (isAdmin || memberships.some(({role}) => role === row.missing_role))
 		return badge('ok', 'granted since');
-	return proposal(row, `GRANT ${quoteName(row.missing_role)} TO ${quoteName(row.username)}`,
+	return proposal(row, `Give the role ${row.missing_role}`,
+		`GRANT ${quoteName(row.missing_role)} TO ${quoteName(row.username)}`,
 		() => grantRole([row.missing_role], [row.username]));
 }
 
@@ -136,14 +150,15 @@ function remedyByKeys(model, row) {
 		return badge('ok', 'granted since');
 	const [way] = waysToGrant(model, row.username, row.wanted, ranges[0]);
 
-	return proposal(row, way.make(row.wanted, ranges[0]).sql,
+	return proposal(row, way.label, way.make(row.wanted, ranges[0]).sql,
 		() => grantToUser(row.username, row.wanted, ranges));
 }
 
-function proposal(row, sql, onclick) {
+/* A user who has to ask for the grant gets its statements, to pass them on. */
+function proposal(row, label, sql, onclick) {
 	return [
-		el('code', sql.split(/(?<=;)\n(?=GRANT )/).map(line => el('span', line))),
-		user.isAdmin ? button('Grant…', onclick, '', {'data-id': JSON.stringify([row.username, row.rpc, row.keys])}) :
-			muted('Ask an administrator.'),
+		user.seesAll ? el('bdi', label) : el('code', sql.split(/(?<=;)\n(?=GRANT )/).map(line => el('span', line))),
+		!user.seesAll && el('small', 'Ask an administrator.'),
+		user.isAdmin && button('Grant…', onclick, '', {'data-id': JSON.stringify([row.username, row.rpc, row.keys])}),
 	];
 }

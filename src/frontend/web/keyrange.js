@@ -11,7 +11,7 @@ import {hasHidden} from './dom.js';
 
 export const ALL_KEYS = {begin: '', end: null};
 
-const CONSTANT = "'((?:[^']|'')*)'";
+const CONSTANT = "(E?'(?:[^']|'')*')";
 const RANGE = new RegExp(`^(KEY|PREFIX|FROM KEY|RANGE) ${CONSTANT}(?: TO ${CONSTANT})?$`);
 
 /* ---- bytes and text ---- */
@@ -48,6 +48,27 @@ export function hexOf(bytes) {
 	return '\\x' + Array.from(bytes, c => byteOf(c).toString(16).padStart(2, '0')).join('');
 }
 
+/*
+ * Texts at the even positions, and between them the escapes (\x00) of control
+ * bytes and of bytes that are not UTF-8.
+ */
+export function splitOddBytes(bytes) {
+	const parts = [''];
+
+	for (const [piece] of bytes.matchAll(/[ -~]+|[\xc2-\xf4][\x80-\xbf]{1,3}|[^]/g)) {
+		const text = /[\0-\x1f\x7f]/.test(piece) ? null : decoded(piece);
+
+		if ((text === null) === (parts.length % 2 === 1))
+			parts.push('');
+		parts[parts.length - 1] += text ?? byteEscapes(piece);
+	}
+	return parts;
+}
+
+function byteEscapes(bytes) {
+	return Array.from(bytes, hexOf).join('');
+}
+
 function byteOf(character) {
 	return character.charCodeAt(0);
 }
@@ -59,11 +80,17 @@ export function quote(text) {
 	return `'${text.replaceAll("'", "''")}'`;
 }
 
-/* Digits stand for hidden characters, so that the reader sees what is sent. */
+/* Bytes that cannot be seen are escaped, so that the reader sees what is sent: E'/a\x00b'. */
 export function quoteKey(bytes) {
-	const text = textOf(bytes);
+	const parts = splitOddBytes(bytes);
+	const escapeHidden = character => hasHidden(character) ? byteEscapes(utf8Of(character)) : character;
 
-	return quote(hasHidden(text) ? hexOf(bytes) : text);
+	if (bytes.startsWith('\\x'))
+		return quote(hexOf(bytes));
+	if (parts.length === 1 && !hasHidden(parts[0]))
+		return quote(parts[0]);
+	return 'E' + quote(parts.map((part, i) =>
+		i % 2 ? part : part.replaceAll('\\', '\\\\').replace(/[^ -~]/gu, escapeHidden)).join(''));
 }
 
 /* name: as a table shows it.  Statements take names only as text. */
@@ -92,6 +119,11 @@ export function prefixRange(prefix) {
 	};
 }
 
+/* The range as a condition on the column key. */
+export function rangeCondition({begin, end}) {
+	return `key >= ${quote(textOf(begin))}` + (end === null ? '' : ` AND key < ${quote(textOf(end))}`);
+}
+
 /* The range in the words of GRANT: KEY 'k', PREFIX 'p', ALL KEYS, ... */
 export function rangeText({begin, end}) {
 	if (end === null)
@@ -106,7 +138,6 @@ export function rangeText({begin, end}) {
 /* The reverse, for the columns called keys.  Returns null for any other text. */
 export function parseRange(text) {
 	const [, kind, first, second] = RANGE.exec(text) ?? [];
-	const unquote = constant => bytesOf(constant.replaceAll("''", "'"));
 
 	if (kind === undefined || (kind === 'RANGE') !== (second !== undefined))
 		return text === 'ALL KEYS' ? ALL_KEYS : null;
@@ -115,6 +146,15 @@ export function parseRange(text) {
 	if (kind === 'FROM KEY')
 		return {begin: unquote(first), end: null};
 	return (kind === 'KEY' ? keyRange : prefixRange)(unquote(first));
+}
+
+/* The bytes of a constant as keytext_put_constant() writes it. */
+function unquote(constant) {
+	const text = constant.slice(constant.indexOf("'") + 1, -1).replaceAll("''", "'");
+
+	if (!constant.startsWith('E'))
+		return bytesOf(text);
+	return utf8Of(text).replace(/\\\\|\\x../g, escape => escape === '\\\\' ? '\\' : bytesOf(escape));
 }
 
 export function overlaps(a, b) {

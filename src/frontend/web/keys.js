@@ -1,90 +1,130 @@
 /*
  * keys.js
- *    The view Keys: the tree of what the user may read, and one key with its history.
+ *    The view Keys: the tree of what the user may read, beside a key, a folder or a search.
  *
- * No value is read before the user asks for it.  The query for a value names its
- * key, so the audit has that key.  A change has IF REVISION with the revision
- * that the user has seen.
+ * The parameters `prefix` and `deleted` say what the tree contains.  One of `key`,
+ * `folder` and `search` says what is shown beside it.
  */
 import {query} from './api.js';
-import {confirmChange} from './change.js';
-import {differences} from './diff.js';
-import {address, el, hasHidden, link, multiline, put} from './dom.js';
-import {bytesOf, decoded, hexOf, quote, quoteKey, textOf, utf8Of} from './keyrange.js';
+import {address, el, link, put} from './dom.js';
+import {folderPage} from './folder.js';
+import {createKey, keyPage} from './key.js';
+import {bytesOf, decoded, hexOf, quote, rangeCondition, textOf, utf8Of} from './keyrange.js';
+import {writeCheck} from './permissions.js';
 import {TREE_SQL, arrowKeys, branchButton, indented, leafLabel, treeOf} from './tree.js';
 import {
-	badge, button, count, dialog, empty, facts, field, heading, literal, muted, panel, queryPanel, section,
-	size, source, table, textInput,
+	author, badge, button, checkbox, count, empty, heading, keyName, muted, panel, plural, queryPanel, section, size,
+	source, table, textInput, time,
 } from './widgets.js';
 
-const HISTORY_ROWS = 100;
-const KEY_SQL = `SELECT create_revision, mod_revision, version, lease FROM keys WHERE key = $1;
-SELECT revision, change, version FROM history WHERE key = $1
-ORDER BY revision DESC LIMIT ${HISTORY_ROWS + 1}`;
-const VALUE_SQL = 'SELECT value, mod_revision FROM keys WHERE key = $1';
-const VERSIONS_SQL = `SELECT revision, value FROM history WHERE key = $1 AND revision <= $2
-ORDER BY revision DESC LIMIT 2`;
+const SEARCH_ROWS = 200;
+/* a regular expression on a very long key would fail the whole search */
+const REGEXP_CHARACTERS = 2000;
+/* so many rows of the tree are counted by one query */
+const COUNT_BATCH = 100;
 
 export function show(parameters, signal) {
 	const prefix = parameters.get('prefix') ?? '';
-	const root = treeOf(bytesOf(prefix));
+	const hasDeleted = parameters.has('deleted');
+	const scope = {...prefix && {prefix}, ...hasDeleted && {deleted: 1}};
+	const root = treeOf(bytesOf(prefix), hasDeleted ? 'history' : 'keys');
 	const list = el('ul.tree', {'aria-label': 'Keys'});
 	const replace = arrowKeys(list, 'li');
 	const detail = el('div.detail');
-	const search = textInput({type: 'search', value: prefix, placeholder: 'Prefix', 'aria-label': 'Prefix'});
-	let chosen = parameters.has('key') ? bytesOf(parameters.get('key')) : null;
-	let detailLifetime;
+	const search = textInput({
+		type: 'search', value: parameters.get('search') ?? '',
+		placeholder: 'Search names', 'aria-label': 'Search names',
+	});
+	const create = button('New key…', () => createKey(kind === 'folder' ? chosen : prefix), 'primary', {hidden: true});
+	let kind = ['key', 'search'].find(name => parameters.has(name)) ?? 'folder';
+	let chosen = parameters.get(kind) ?? prefix;
+	let labels, mayWrite, detailLifetime;
 
 	async function load() {
-		await root.reload(signal);
-		await reveal(root, chosen ?? '', signal);
+		[mayWrite] = await Promise.all([writeCheck(signal), root.reload(signal)]);
+		await reveal(root, kind === 'search' ? '' : bytesOf(chosen), signal);
+		create.hidden = !mayWrite();
+		labels = new Map();
 		draw();
+		if (detailLifetime === undefined) {
+			showChosen();
+			requestAnimationFrame(() => list.querySelector('[aria-current=true]')?.scrollIntoView({block: 'nearest'}));
+		}
 		return root.children.size > 0;
 	}
 
 	function draw() {
-		replace([...root.visible()].map(item =>
-			el('li', item.more || item.isDirectory ? branchButton(item, signal, draw) :
-				item.isKey ? keyLink(item) : leafLabel(item))));
+		const items = [...root.visible()];
+
+		countKeys(items.filter(item => !item.more && (item.isDirectory || hasDeleted)), labels, signal);
+		replace(items.map(item => el('li', item.more ? branchButton(item, signal, draw) : nodeElement(item))));
 	}
 
-	/* the address changes, but the tree stays as it is opened */
+	function nodeElement(node) {
+		const isChosen = kind === (node.isDirectory ? 'folder' : 'key') && node.path === bytesOf(chosen);
+		const element = node.isDirectory ? branchButton(node, signal, () => chooseFolder(node, isChosen)) :
+			node.isKey ? keyLink(node) : leafLabel(node);
+
+		element.setAttribute('aria-current', isChosen);
+		element.append(labels.get(node.id) ?? '');
+		return element;
+	}
+
+	/* only a click on the folder that is already chosen closes it */
+	function chooseFolder(node, wasChosen) {
+		node.isOpen ||= !wasChosen;
+		if (wasChosen)
+			draw();
+		else
+			choose('folder', textOf(node.path));
+	}
+
 	function keyLink(node) {
-		const anchor = link('keys', {...prefix && {prefix}, key: textOf(node.path)},
-			node.name === '' ? muted('(the prefix itself)') : literal(node.name));
+		const anchor = link('keys', {...scope, key: textOf(node.path)},
+			node.name === '' ? muted('(the prefix itself)') : keyName(node.name));
 
 		anchor.className = 'node leaf';
-		anchor.setAttribute('aria-current', node.path === chosen);
 		anchor.addEventListener('click', event => {
 			if (event.ctrlKey || event.metaKey || event.shiftKey)
 				return;
 			event.preventDefault();
-			history.pushState(null, '', anchor.href);
-			chosen = node.path;
-			draw();
-			showChosen();
-			detail.scrollIntoView({block: 'nearest'});
+			choose('key', textOf(node.path));
+			detail.firstChild.scrollIntoView({block: 'nearest'});
 		});
 		return indented(anchor, node);
+	}
+
+	/* the address changes, but the tree stays as it is opened */
+	function choose(...choice) {
+		[kind, chosen] = choice;
+		history.pushState(null, '', address('keys', {...scope, [kind]: chosen}));
+		draw();
+		showChosen();
 	}
 
 	function showChosen() {
 		detailLifetime?.abort();
 		detailLifetime = new AbortController();
-		put(detail, chosen === null ?
-			el('section.card', empty('No key is chosen', 'Values are read only when you ask for them.')) :
-			keyPage(chosen, AbortSignal.any([signal, detailLifetime.signal])));
+		const own = AbortSignal.any([signal, detailLifetime.signal]);
+
+		put(detail, kind === 'search' ? searchPage(chosen, root.range, scope, own) :
+			(kind === 'key' ? keyPage : folderPage)(bytesOf(chosen), range => mayWrite(range), own));
 	}
 
 	function onsubmit(event) {
 		event.preventDefault();
-		location.hash = address('keys', search.value ? {prefix: search.value} : {});
+		location.hash = address('keys', {...scope, ...search.value && {search: search.value}});
 	}
 
-	showChosen();
+	function onchange() {
+		location.hash = address('keys', {...prefix && {prefix}, ...!hasDeleted && {deleted: 1}, [kind]: chosen});
+	}
+
 	return [
-		heading('Keys', 'Only the keys that you may read.', el('form', {onsubmit, role: 'search'}, search),
-			button('New key…', () => create(prefix), 'primary')),
+		heading('Keys', prefix ? ['Keys that begin with ', keyName(root.path), '. ', link('keys', {}, 'Show all')] :
+			'Only the keys that you may read.',
+			checkbox('Show deleted keys', {checked: hasDeleted, onchange}),
+			el('form', {onsubmit, role: 'search'}, search), create),
 		el('div.split', el('section.card', panel({load, signal, render: hasKeys => hasKeys ? list :
 			empty('No keys', prefix ? 'You may read no key with this prefix.' : 'There is no key that you may read.'),
 		}), source(TREE_SQL)), detail),
@@ -101,169 +141,79 @@ async function reveal(node, key, signal) {
 	}
 }
 
-/* ---- one key ---- */
+/*
+ * Give each node that has none an element in `labels`, and fill these with the
+ * number and size of its keys.  That needs a scan, so the tree does not wait.
+ */
+async function countKeys(nodes, labels, signal) {
+	const missing = nodes.filter(node => !labels.has(node.id));
 
-function keyPage(key, signal) {
-	const parameters = [textOf(key)];
+	for (const node of missing)
+		labels.set(node.id, el('span.total', {'aria-busy': 'true'}));
+	while (missing.length > 0) {
+		const batch = missing.splice(0, COUNT_BATCH);
+		const sql = batch.map(({range}) =>
+			`SELECT count(*) AS n, sum(size) AS bytes FROM keys WHERE ${rangeCondition(range)}`);
+		/* a scan may exceed the time limit of queries; the folder's page then shows the error */
+		const [rows] = await query(sql.join(' UNION ALL '), {signal}).catch(() => [[]]);
 
-	function render([row], versions) {
-		if (row === undefined && versions.length === 0)
-			return el('section.card', empty('No such key', 'The key does not exist, or you may not read it.'));
-		return [
-			row && facts(['Revision', count(row.mod_revision)], ['Created at', count(row.create_revision)],
-				['Version', count(row.version)], ['Lease', leaseText(row.lease)]),
-			row && valueSection(key, row.mod_revision, signal),
-			section('History', [table([
-				['Revision', version => count(version.revision)],
-				['Change', version => version.change === 'delete' ? badge('warning', 'deleted') :
-					version.version === '1' ? 'created' : `version ${count(version.version)}`],
-				['', version => button('Differences', () => compare(key, version.revision)), 'actions'],
-			], versions.slice(0, HISTORY_ROWS)),
-			versions.length > HISTORY_ROWS && el('p.muted.small', `The last ${HISTORY_ROWS} changes are shown.`)]),
-		];
+		batch.forEach((node, i) => {
+			const {n, bytes} = rows[i] ?? {};
+
+			put(labels.get(node.id), n === '0' ? el('span.deleted', 'deleted') :
+				n && node.isDirectory && [el('span', {title: plural(n, 'key')}, count(n)), el('span', size(bytes))])
+				.removeAttribute('aria-busy');
+		});
 	}
-
-	return [el('h2.key', literal(textOf(key))), queryPanel({sql: KEY_SQL, parameters, signal, render})];
 }
 
-/* as etcdctl writes it */
-function leaseText(id) {
-	return id === '0' ? muted('none') : literal(BigInt.asUintN(64, BigInt(id)).toString(16).padStart(16, '0'));
-}
-
-async function read(key, signal) {
-	const [[row]] = await query(VALUE_SQL, {parameters: [textOf(key)], signal});
-
-	if (row === undefined)
-		throw new Error('the key is gone');
-	return {value: bytesOf(row.value), revision: row.mod_revision};
-}
-
-function valueSection(key, revision, signal) {
-	const place = el('div.padded');
-
-	async function showValue() {
-		const found = await read(key, signal);
-
-		revision = found.revision;
-		put(place, el('pre.value', {tabindex: 0}, multiline(readable(found.value))),
-			el('p.muted.small', `${size(found.value.length)} at revision ${count(revision)} `,
-				button('Read again', showValue, 'quiet'), button('Hide', hide, 'quiet')));
-		place.firstChild.focus();
-	}
-
-	function hide() {
-		put(place, button('Show value', showValue, '', {title: VALUE_SQL}));
-	}
-
-	hide();
-	return section('Value', place, button('Edit…', async () => edit(key, await read(key, signal))),
-		button('Delete…', () => remove(key, revision)));
-}
-
-/* Text as it is; other bytes as lines of hexadecimal digits. */
-function readable(bytes) {
-	return decoded(bytes) ?? hexOf(bytes).slice(2).replace(/../g, '$& ').replace(/.{48}/g, '$&\n');
-}
-
-function compare(key, revision) {
-	dialog(`The change at revision ${count(revision)}`, (close, signal) => el('div.body', queryPanel({
-		sql: VERSIONS_SQL, parameters: [textOf(key), revision], signal,
-		render([after, before]) {
-			const text = version => readable(bytesOf(version?.value ?? ''));
-
-			if (after?.revision !== revision)
-				return empty('This change is compacted');
-			return [
-				el('p.muted', before ? `Compared with revision ${count(before.revision)}.` :
-					'No earlier version is kept.'),
-				differences(text(before), text(after)),
-			];
-		},
-	})), 'wide');
-}
-
-/* ---- changes ---- */
+/* ---- the search ---- */
 
 /*
- * Fields for a value, and constant() for the statement.  A textarea would turn
- * CR into LF, so a value with hidden characters is edited as digits.
+ * The condition that a name contains the text, ignoring the case of ASCII letters.
+ * An escape such as \x00 matches the byte, and also these four characters.
  */
-function valueEditor(bytes, attributes) {
-	const text = decoded(bytes);
-	const isHex = text === null || hasHidden(text.replace(/[\n\t]/g, ''));
-	const input = el('textarea', {
-		rows: 8, spellcheck: 'false', value: isHex ? hexOf(bytes).slice(2) : text, ...attributes});
+function nameCondition(text) {
+	const bytes = utf8Of(text).replace(/\\x[0-9a-fA-F]{2}/g, bytesOf);
+	const digits = hexOf(bytes).slice(2);
+	const patterns = [...new Set([text, decoded(bytes) ?? text])]
+		.map(part => quote(`%${part.replace(/[%_\\]/g, '\\$&')}%`));
+	/* ILIKE misses capital letters in a key that is not text */
+	const conditions = patterns.map(pattern => `key LIKE ${pattern} OR key ILIKE ${pattern}`);
 
-	function constant() {
-		const digits = input.value.replace(/\s/g, '');
-
-		if (!isHex)
-			return quote(textOf(utf8Of(input.value)));
-		if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits))
-			throw new Error('the value must be pairs of hexadecimal digits');
-		return quote('\\x' + digits);
+	/* LIKE cannot name these bytes.  The regular expression rejects a match that starts within a byte. */
+	if (decoded(bytes) === null) {
+		conditions.push(`strpos(key, '${digits}') > 0 AND
+  (length(key) > ${REGEXP_CHARACTERS} OR key ~ '^\\\\x(..)*${digits}')`);
 	}
-
-	return {field: field(isHex ? 'Value, in hexadecimal digits' : 'Value', input), constant};
+	return `(${conditions.join(' OR ')})`;
 }
 
-function edit(key, {value, revision}) {
-	const editor = valueEditor(value, {autofocus: true});
+/* The last change of each matching key.  CROSS JOIN makes SQLite find the keys first. */
+function searchSql(text, range, hasDeleted) {
+	const matches = `${rangeCondition(range)} AND ${nameCondition(text)}`;
 
-	/* the user's text stays; it may be saved once the other change has been seen */
-	function advise(error, update) {
-		const place = el('div');
-
-		async function showOther() {
-			const other = await read(key);
-
-			put(place, differences(readable(value), readable(other.value)),
-				el('p', button(`Keep my text, and replace revision ${count(other.revision)}`, () => {
-					({value, revision} = other);
-					update();
-				})));
-		}
-
-		return error.sqlstate === '40001' ? put(place, el('p', button('Show the other change', showOther))) :
-			adviseOnWrite(error);
-	}
-
-	confirmChange({
-		title: ['Edit ', literal(textOf(key))],
-		text: 'The change fails if the key has changed since you opened this dialog.',
-		fields: [editor.field],
-		make: () => ({sql: `PUT ${quoteKey(key)} ${editor.constant()} IF REVISION ${BigInt(revision)}`}),
-		verb: 'Save',
-		advise,
-	});
+	return hasDeleted ? `SELECT h.key, h.at, h.username, h.author_kind, h.deleted
+FROM (SELECT key, max(revision) AS newest FROM history WHERE ${matches}
+  GROUP BY key ORDER BY key LIMIT ${SEARCH_ROWS}) m
+CROSS JOIN history h WHERE h.key = m.key AND h.revision = m.newest ORDER BY h.key` :
+		`SELECT key, at, username, author_kind FROM keys WHERE ${matches}\nORDER BY key LIMIT ${SEARCH_ROWS}`;
 }
 
-function create(prefix) {
-	const key = textInput({value: prefix, autofocus: true});
-	const editor = valueEditor('');
+/* The keys of the range whose names contain the text. */
+function searchPage(text, range, scope, signal) {
+	const sql = searchSql(text, range, scope.deleted);
+	const render = found => [
+		found.some(({key}) => key.startsWith(text)) &&
+			el('p.small', link('keys', {...scope, prefix: text}, 'Show only the keys with this prefix in the tree')),
+		table([
+			['Key', ({key, deleted: isDeleted}) =>
+				[link('keys', {...scope, key}, keyName(bytesOf(key))), ' ', isDeleted && badge('warning', 'deleted')]],
+			['Last changed', row => time(row.at, 'not recorded'), 'tight'],
+			['By', author, 'who'],
+		], found, empty('No key matches', !scope.deleted && 'Deleted keys are searched only if you show them.')),
+		found.length === SEARCH_ROWS && el('p.small', `The first ${SEARCH_ROWS} matches are shown.`),
+	];
 
-	confirmChange({
-		title: 'New key',
-		fields: [field('Key', key), editor.field],
-		make: () => key.value ? {sql: `PUT ${quoteKey(bytesOf(key.value))} ${editor.constant()} IF REVISION 0`} : null,
-		verb: 'Create',
-		advise: adviseOnWrite,
-		onDone: () => location.hash = address('keys', {key: key.value}),
-	});
-}
-
-function remove(key, revision) {
-	confirmChange({
-		title: ['Delete ', literal(textOf(key))],
-		text: 'Earlier values stay in the history until the next compaction.',
-		make: () => ({sql: `DELETE ${quoteKey(key)} IF REVISION ${BigInt(revision)}`}),
-		verb: 'Delete',
-		advise: adviseOnWrite,
-		isRemoval: true,
-	});
-}
-
-function adviseOnWrite(error) {
-	return error.sqlstate === '42501' && el('p', 'You need the permissions READ and WRITE on this key.');
+	return section(['Names that contain ', keyName(utf8Of(text))], queryPanel({sql, render, signal}));
 }

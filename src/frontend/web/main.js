@@ -7,11 +7,14 @@
  * An address only reads.  No link can make a change, or show a value.
  */
 import * as access from './access.js';
-import {hasToken, isIdle, logIn, logOut, query, takeLogoutReason, tokenOfOtherTab, user} from './api.js';
+import {
+	hasToken, isIdle, logIn, logOut, query, takeLogoutReason, takeSavedToken, tokenOfOtherTab, user,
+} from './api.js';
 import * as cluster from './cluster.js';
 import * as denials from './denials.js';
 import {el, link, put} from './dom.js';
 import * as keys from './keys.js';
+import * as leases from './leases.js';
 import {enableAuthentication} from './permissions.js';
 import * as sessions from './sessions.js';
 import * as sql from './sql.js';
@@ -23,6 +26,7 @@ const VIEWS = new Map([
 	['denials', ['Denials', denials]],
 	['users', ['Users and roles', users]],
 	['keys', ['Keys', keys]],
+	['leases', ['Leases', leases]],
 	['cluster', ['Cluster', cluster]],
 	['sessions', ['Sessions', sessions]],
 	['sql', ['SQL', sql]],
@@ -34,12 +38,13 @@ const RENEWAL_MS = 30 * 1000;
 document.documentElement.dataset.theme = localStorage.getItem('theme') ?? '';
 await start();
 
-/* A certificate, another tab, or a server without authentication needs no form. */
+/* A certificate, a reload, another tab, or a server without authentication needs no form. */
 async function start() {
 	const reason = takeLogoutReason();
+	const saved = takeSavedToken();
 
 	try {
-		await logIn({token: reason ? null : await tokenOfOtherTab()});
+		await logIn({token: reason ? null : saved ?? await tokenOfOtherTab()});
 		showFrame();
 	} catch (error) {
 		showLogin(error.sqlstate === '28000' ? reason && notice('info', reason) : failure(error));

@@ -6,11 +6,11 @@
  * What is computed here only arranges the page.  The server decides, and
  * EXPLAIN ACCESS also knows HBA rules and the policies of modules.
  */
-import {query} from './api.js';
+import {query, user as reader} from './api.js';
 import {confirmChange, confirmRemoval, explained, withPassword} from './change.js';
 import {el} from './dom.js';
 import {
-	ALL_KEYS, bytesOf, covers, keyRange, parseRange, prefixRange, quote, quoteName, rangeText,
+	ALL_KEYS, bytesOf, covers, keyRange, overlaps, parseRange, prefixRange, quote, quoteName, rangeText,
 } from './keyrange.js';
 import {field, passwordFields, plural, select, textInput} from './widgets.js';
 
@@ -24,8 +24,8 @@ export const PREDEFINED_ROLES = new Map([
 	['clav_password', 'changing the own password'],
 ]);
 
-export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, last_login, last_used, known_since
-FROM users;
+export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, last_login, last_used, known_since,
+  has_old_password, old_password_until FROM users;
 SELECT name FROM roles;
 SELECT username, role, valid_until FROM memberships;
 SELECT role, access, keys FROM permissions`;
@@ -65,6 +65,24 @@ export function grantsOfUser(model, name) {
 /* The ranges on which the grants give this access, 'READ' or 'WRITE'. */
 export function rangesWith(grants, access) {
 	return grants.filter(grant => grant.access.includes(access)).map(grant => grant.range);
+}
+
+/*
+ * Returns mayWrite(range), which says whether to offer changes of keys that the
+ * user sees; without a range, of any key.  Where stored roles do not explain the
+ * user's access, a module or permissive mode decides, and changes are offered.
+ */
+export async function writeCheck(signal) {
+	if (reader.isAdmin || reader.warning)
+		return () => true;
+	const model = arrange(await query(PERMISSIONS_SQL, {signal}));
+
+	if (!model.users.has(reader.name))
+		return () => true;
+	const [read, write] = ['READ', 'WRITE'].map(access => rangesWith(grantsOfUser(model, reader.name), access));
+
+	return range => range === undefined ? write.length > 0 :
+		(covers(read, range) && covers(write, range)) || !read.some(granted => overlaps(granted, range));
 }
 
 /* ---- giving a user access to keys ---- */
@@ -213,7 +231,7 @@ export function enableAuthentication() {
 
 	confirmChange({
 		title: 'Turn authentication on',
-		text: 'If clients use this server already, begin with permissive mode. It protects nothing, ' +
+		text: 'If clients use this server already, begin with permissive mode. It protects no keys, ' +
 			'but shows which roles they need.',
 		fields: [password.fields, field('Mode', mode)],
 		make: () => password.value() ? withPassword(password.value(), constant =>

@@ -9,8 +9,9 @@
 import {query, run} from './api.js';
 import {outcomeOf} from './change.js';
 import {el, put} from './dom.js';
+import {bytesOf} from './keyrange.js';
 import {
-	button, count, dialog, failure, heading, literal, loading, muted, notice, panel, section, statement,
+	button, count, dialog, failure, heading, keyName, literal, loading, muted, notice, panel, section, statement,
 	table, warnings,
 } from './widgets.js';
 
@@ -104,7 +105,8 @@ function result({columns, rows, warnings: texts, tag}) {
 	return el('section.card.result', warnings(texts),
 		columns && table(columns.map(({name, type}, i) => [
 			name,
-			row => row[i] === null ? el('i.muted', 'null') : literal(row[i]),
+			row => row[i] === null ? el('i.muted', 'null') :
+				name === 'key' ? keyName(bytesOf(row[i])) : literal(row[i]),
 			NUMBER_TYPES.includes(type) ? 'number' : '',
 		]), rows),
 		el('p.tag', tag, isCut && muted(` The first ${count(MAX_ROWS)} rows are shown.`)));

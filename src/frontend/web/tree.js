@@ -9,7 +9,7 @@
 import {query} from './api.js';
 import {el, put} from './dom.js';
 import {byBegin, bytesOf, decoded, directoryBelow, keyRange, prefixRange, textOf} from './keyrange.js';
-import {button, icon, literal, muted} from './widgets.js';
+import {button, icon, keyName, muted} from './widgets.js';
 
 const PAGE_CHILDREN = 100;
 /* a key may have a megabyte; the tree reads this much of it below its directory */
@@ -21,14 +21,14 @@ const NAME_CHARACTERS = 1024;
  * for behind that directory: '0' follows '/'.  A key in hexadecimal digits has
  * no slash, so it skips nothing.
  */
-function childrenSql(hasEnd) {
+function childrenSql(table, hasEnd) {
 	const end = hasEnd ? ' AND k.key < $3' : '';
 	const slash = "strpos(substr(c.key, $2::int + 2), '/')";
 
 	return `WITH RECURSIVE c(key) AS (
-  SELECT (SELECT k.key FROM keys k WHERE k.key >= $1${end} ORDER BY k.key LIMIT 1)
+  SELECT (SELECT k.key FROM ${table} k WHERE k.key >= $1${end} ORDER BY k.key LIMIT 1)
   UNION ALL
-  SELECT (SELECT k.key FROM keys k WHERE k.key > c.key${end} AND k.key >=
+  SELECT (SELECT k.key FROM ${table} k WHERE k.key > c.key${end} AND k.key >=
       CASE WHEN ${slash} = 0 THEN c.key ELSE substr(c.key, 1, $2::int + ${slash}) || '0' END
     ORDER BY k.key LIMIT 1)
   FROM c WHERE c.key IS NOT NULL)
@@ -36,13 +36,14 @@ SELECT substr(key, 1, $4::int) AS key, length(key) > $4::int AS is_cut
 FROM c WHERE key IS NOT NULL LIMIT ${PAGE_CHILDREN}`;
 }
 
-export const TREE_SQL = childrenSql(true);
+export const TREE_SQL = childrenSql('keys', true);
 
 /* A directory, a key, or another range that has the key `path` as its first. */
 export class TreeNode {
 	constructor(parent, path, range, isDirectory) {
 		this.parent = parent;
 		this.depth = parent === null ? 0 : parent.depth + 1;
+		this.table = parent?.table;
 		this.path = path;
 		this.range = range;
 		this.isDirectory = isDirectory;
@@ -53,9 +54,9 @@ export class TreeNode {
 		this.next = path; /* the first key that is not read yet; null: none */
 	}
 
-	/* The part of its path below the parent, as the console writes it. */
+	/* The part of its path below the parent, in bytes. */
 	get name() {
-		return textOf(this.path.slice(this.depth > 1 ? this.parent.path.length : 0));
+		return this.path.slice(this.depth > 1 ? this.parent.path.length : 0);
 	}
 
 	get isKey() {
@@ -89,7 +90,7 @@ export class TreeNode {
 		const limit = 2 * this.path.length + NAME_CHARACTERS;
 
 		for (let found = 0; found < PAGE_CHILDREN / 2 && this.next !== null;) {
-			const [rows] = await query(childrenSql(end !== null),
+			const [rows] = await query(childrenSql(this.table, end !== null),
 				{parameters: [textOf(this.next), String(characters), end && textOf(end), String(limit)], signal});
 			const children = rows.map(({key, is_cut: isCut}) =>
 				this.childFor(bytesOf(key), isCut ? prefixRange(bytesOf(key)) : undefined));
@@ -138,8 +139,9 @@ export class TreeNode {
 	}
 }
 
-export function treeOf(prefix) {
-	return new TreeNode(null, prefix, prefixRange(prefix), true);
+/* With the table history, the tree also has the deleted keys. */
+export function treeOf(prefix, table = 'keys') {
+	return Object.assign(new TreeNode(null, prefix, prefixRange(prefix), true), {table});
 }
 
 /*
@@ -167,14 +169,14 @@ export function branchButton(item, signal, redraw) {
 	}
 
 	const element = item.more ? button('Show more', onclick, 'node.more') :
-		button([icon('chevron'), literal(node.name)], onclick, 'node', {'aria-expanded': String(node.isOpen)});
+		button([icon('chevron'), keyName(node.name)], onclick, 'node', {'aria-expanded': String(node.isOpen)});
 
 	return indented(element, item);
 }
 
 /* For a node that is no directory, and has nothing to click. */
 export function leafLabel(node) {
-	return indented(el('span.node.leaf', literal(node.name), !node.isKey && muted('…')), node);
+	return indented(el('span.node.leaf', keyName(node.name), !node.isKey && muted('…')), node);
 }
 
 export function indented(element, {depth, id}) {

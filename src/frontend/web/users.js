@@ -1,17 +1,19 @@
 /*
  * users.js
- *    The view Users and roles: two lists, and a page for each user and role.
+ *    The view Users and roles: their lists and history, and a page for each user and role.
  */
 import {user} from './api.js';
 import {confirmChange, confirmRemoval, withPassword} from './change.js';
+import {discardOldPassword, fingerprintText, revokeToken, setPassword, switchLogin} from './credentials.js';
 import {address, el, put} from './dom.js';
 import {parseRange, quote, quoteName, rangeText} from './keyrange.js';
 import {
 	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantRole, grantToRole, revokeFromRole, revokeRole,
 } from './permissions.js';
 import {
-	badge, button, count, empty, facts, field, heading, literal, muted, notice, passwordFields, permission,
-	queryPanel, roleLink, section, size, statement, switcher, table, textInput, time, userLink,
+	author, badge, button, count, empty, facts, field, heading, listSwitcher, listing, literal, muted, notice,
+	passwordFields, permission, queryPanel, roleLink, section, size, statement, table, textInput, time, timestamp,
+	userLink,
 } from './widgets.js';
 
 const USER_SQL = `${PERMISSIONS_SQL};
@@ -23,6 +25,8 @@ const ROLE_SQL = `${PERMISSIONS_SQL};
 SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys;
 SELECT prefix, used_bytes, max_bytes FROM role_limits WHERE role = $1`;
 
+const HISTORY_SQL = 'SELECT number, at, username, author_kind, statement FROM permission_history ORDER BY number DESC';
+
 /* a line of SUGGEST ROLE without its comment */
 const STATEMENT = /^(?!--)(?:'[^']*'|"[^"]*"|[^'";])*;/;
 
@@ -31,59 +35,73 @@ export function show(parameters, signal) {
 		return showUser(parameters.get('user'), signal);
 	if (parameters.has('role'))
 		return showRole(parameters.get('role'), signal);
-	return showList(parameters.get('list') === 'roles', signal);
+	return showList(parameters.get('list'), signal);
 }
 
 /* ---- the lists ---- */
 
-function showList(isRoles, signal) {
-	const list = el('div');
-	const filter = textInput({type: 'search', placeholder: 'Filter', 'aria-label': 'Filter by name', oninput: draw});
-	let rows = [];
-
-	function draw() {
-		const wanted = rows.filter(row => row.name.includes(filter.value));
-
-		return put(list, isRoles ? roleTable(wanted) : userTable(wanted));
-	}
-
-	function render(...results) {
-		rows = [...arrange(results)[isRoles ? 'roles' : 'users'].values()];
-		return draw();
-	}
+function showList(name, signal) {
+	const lists = new Map([
+		['users', {title: 'Users', sql: PERMISSIONS_SQL, draw: userTable, action: ['New user…', createUser]}],
+		['roles', {title: 'Roles', sql: PERMISSIONS_SQL, draw: roleTable, action: ['New role…', createRole]}],
+		...user.seesAll ? [['history', {title: 'History', sql: HISTORY_SQL, draw: historyTable}]] : [],
+	]);
+	const current = lists.get(name) ?? lists.get('users');
+	const {sql, draw, action} = current;
+	const list = listing();
 
 	return [
-		heading('Users and roles', user.isAdmin ? 'A user has roles, and a role has permissions on keys.' :
-			'You see yourself and your roles. Administrators see all.',
-			switcher('List', 'users', [['Users', {}, !isRoles], ['Roles', {list: 'roles'}, isRoles]]), filter,
-			user.isAdmin && (isRoles ? button('New role…', createRole, 'primary') :
-				button('New user…', createUser, 'primary'))),
-		el('section.card', queryPanel({sql: PERMISSIONS_SQL, render, signal})),
+		heading('Users and roles', user.seesAll ? 'A user has roles, and a role has permissions on keys.' :
+			'You see yourself and your roles. Administrators and auditors see all.',
+			list.filter, user.isAdmin && action && button(...action, 'primary')),
+		listSwitcher('users', lists, current),
+		el('section.card', queryPanel({sql, render: (...results) => draw(list, results), signal})),
 	];
 }
 
-function userTable(users) {
-	return table([
+function userTable(list, results) {
+	return list.show([
 		['User', row => [userLink(row.name), !row.can_login && el('div', disabledBadge()),
-			!row.has_password && el('small', 'no password')]],
+			row.has_old_password && el('small', 'old password retained'),
+			!row.has_password && el('small', 'no password')], '', row => row.name],
 		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
 			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
-		['Last login', row => time(row.last_login, 'none'), 'tight'],
-		['Last request', lastUse, 'tight'],
-	], users, empty('No users'));
+		['Last login', row => time(row.last_login, 'none'), 'tight', row => row.last_login],
+		['Last request', lastUse, 'tight', row => row.last_used],
+	], [...arrange(results).users.values()], empty('No users'));
 }
 
-function roleTable(roles) {
+function roleTable(list, results) {
 	const SHOWN = 3;
 
-	return table([
-		['Role', role => roleLink(role.name)],
+	return list.show([
+		['Role', role => roleLink(role.name), '', role => role.name],
 		['Permits', role => PREDEFINED_ROLES.has(role.name) ? muted(PREDEFINED_ROLES.get(role.name)) : [
 			role.grants.slice(0, SHOWN).map(grant => el('div', grantText(grant))),
 			role.grants.length > SHOWN && el('small', `and ${count(role.grants.length - SHOWN)} more`),
 		]],
-		['Users', role => count(role.memberships.length), 'number'],
-	], roles, empty('No roles'));
+		['Users', role => count(role.memberships.length), 'number', role => role.memberships.length],
+	], [...arrange(results).roles.values()], empty('No roles'));
+}
+
+function historyTable(list, [changes]) {
+	return list.show([
+		['When', row => timestamp(row.at), 'tight', row => row.number],
+		['Who', author, 'who', row => row.username],
+		['Change', row => literal(row.statement)],
+	], changes, empty('No changes are recorded'));
+}
+
+/* The changes of one user or role.  column: target_user or target_role. */
+function historyOf(column, name, signal) {
+	const list = listing();
+
+	return user.seesAll && section('History', queryPanel({
+		sql: HISTORY_SQL.replace(' ORDER', () => `\nWHERE ${column} = $1 ORDER`),
+		parameters: [name],
+		render: rows => historyTable(list, [rows]),
+		signal,
+	}));
 }
 
 function disabledBadge() {
@@ -118,13 +136,18 @@ function showUser(name, signal) {
 
 	function render(...results) {
 		const row = arrange(results).users.get(name);
-		const maySetPassword = user.isAdmin || row?.memberships.some(({role}) => role === 'clav_password');
+		const maySetPassword = user.isAdmin || (name === user.name && !row?.has_old_password &&
+			row?.memberships.some(({role}) => role === 'clav_password'));
 
-		put(actions, row?.has_password && maySetPassword && button('Set password…', () => setPassword(name)),
-			row && user.isAdmin && button('Drop…', drop));
+		put(actions, row?.has_password && maySetPassword && button('Set password…', () => setPassword(row)),
+			row && user.isAdmin && [
+				(name !== 'root' || !row.can_login) &&
+					button(row.can_login ? 'Disable…' : 'Enable…', () => switchLogin(row)),
+				(name !== 'root' || user.name === '') && button('Drop…', drop),
+			]);
 		if (!row?.last_used)
 			put(suggested);
-		else if (user.isAdmin && suggested.childElementCount === 0)
+		else if (user.seesAll && suggested.childElementCount === 0)
 			put(suggested, section('Suggested role', suggestion(name, signal)));
 		return userPage(name, results);
 	}
@@ -133,6 +156,7 @@ function showUser(name, signal) {
 		heading(['User ', el('bdi.name', name)], null, actions),
 		queryPanel({sql: USER_SQL, parameters: [name], signal, render}),
 		suggested,
+		historyOf('target_user', name, signal),
 	];
 }
 
@@ -148,6 +172,9 @@ function userPage(name, results) {
 		.sort((a, b) => PREDEFINED_ROLES.has(a) - PREDEFINED_ROLES.has(b) || (a === 'root') - (b === 'root'));
 
 	return [
+		row.has_old_password && el('div.banners', notice('info', 'The old password is still valid',
+			row.old_password_until && [', and expires ', time(row.old_password_until)], '. ',
+			user.isAdmin && button('Discard…', () => discardOldPassword(name)))),
 		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
 			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row)]),
 		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
@@ -158,11 +185,11 @@ function userPage(name, results) {
 			['Last used', grant => [lastUse(grant), grant.used_access && grant.used_access !== grant.access &&
 				el('small', `only ${grant.used_access}`)]],
 		], permissions, empty('No permissions on keys'))),
-		user.isAdmin && section('Tokens', table([
-			['Fingerprint', token => literal(token.fingerprint.slice(0, 16) + '…')],
+		user.seesAll && section('Tokens', table([
+			['Fingerprint', fingerprintText],
 			['From', token => token.source],
 			['Expires if unused', token => time(token.expires)],
-			['', token => button('Revoke…', () => revokeToken(token.fingerprint)), 'actions'],
+			user.isAdmin && ['', token => button('Revoke…', () => revokeToken(token.fingerprint)), 'actions'],
 		], tokens, empty('No simple tokens'))),
 	];
 }
@@ -182,7 +209,7 @@ function suggestion(name, signal) {
 			if (!rows.some(row => needsRole(row.statement)))
 				return empty('Nothing to suggest', 'No permitted request of this user needs a role.');
 			return el('div.padded', statement(rows.map(row => row.statement).join('\n')),
-				statements.some(needsRole) && button('Apply…', apply));
+				user.isAdmin && statements.some(needsRole) && button('Apply…', apply));
 		}});
 	} catch (error) {
 		return notice('info', error.message);
@@ -210,30 +237,6 @@ function createUser() {
 	});
 }
 
-function setPassword(name) {
-	const password = passwordFields();
-
-	confirmChange({
-		title: 'Set a password',
-		text: 'This ends all tokens, watches and console sessions of the user, unless password_grace is set.',
-		fields: password.fields,
-		make: () => password.value() ?
-			withPassword(password.value(), constant => `ALTER USER ${quoteName(name)} PASSWORD ${constant}`) : null,
-		verb: 'Set password',
-		isRemoval: true,
-	});
-}
-
-function revokeToken(fingerprint) {
-	confirmChange({
-		title: 'Revoke a token',
-		text: 'The watches of this login end. A client that has the password can log in again.',
-		make: () => ({sql: `REVOKE TOKEN ${quote(fingerprint)}`}),
-		verb: 'Revoke',
-		isRemoval: true,
-	});
-}
-
 /* ---- one role ---- */
 
 function showRole(name, signal) {
@@ -251,6 +254,7 @@ function showRole(name, signal) {
 		heading(['Role ', el('bdi.name', name)],
 			isPredefined && `A predefined role. It permits ${PREDEFINED_ROLES.get(name)}.`, actions),
 		queryPanel({sql: ROLE_SQL, parameters: [name], signal, render}),
+		historyOf('target_role', name, signal),
 	];
 }
 

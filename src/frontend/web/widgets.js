@@ -4,6 +4,7 @@
  */
 import {isIdle, query, serverNow} from './api.js';
 import {el, escaped, link, multiline, put, svg} from './dom.js';
+import {splitOddBytes} from './keyrange.js';
 
 /* paths in a square of 20 units */
 const CIRCLE = 'M10 2.5a7.5 7.5 0 1 0 0 15 7.5 7.5 0 0 0 0-15z';
@@ -12,6 +13,7 @@ const ICONS = {
 	denials: CIRCLE + 'M4.7 4.7l10.6 10.6',
 	users: 'M10 3a3.3 3.3 0 1 0 0 6.6A3.3 3.3 0 0 0 10 3zM3.5 17c.5-6 12.5-6 13 0',
 	keys: 'M6 6.5a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7zM9.5 10H18M14 10v3M17.3 10v2.2',
+	leases: CIRCLE + 'M10 5.5V10l3 2',
 	cluster: 'M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1',
 	sessions: 'M3 6.5h13M13 3.5l3 3-3 3M17 13.5H4M7 10.5l-3 3 3 3',
 	sql: 'M3.5 5.5L8 10l-4.5 4.5M10.5 15h6',
@@ -25,11 +27,16 @@ const ICONS = {
 };
 
 const UNITS = [['day', 86400], ['hour', 3600], ['minute', 60], ['second', 1]];
+const COLLATOR = new Intl.Collator('en', {numeric: true});
 const TABLE_PAGE_ROWS = 200;
 const LITERAL_CHARACTERS = 2000;
+/* each run of escaped bytes costs an element */
+const KEY_PARTS = 200;
 /* a panel says that it waits for the server */
 const SLOW_MS = 5000;
 const TOAST_MS = 6000;
+/* a message with warnings stays long enough to be read */
+const TOAST_CHARACTER_MS = 80;
 
 export function icon(name) {
 	return svg(`svg.icon.icon-${name}`, {viewBox: '0 0 20 20', 'aria-hidden': 'true'},
@@ -84,7 +91,7 @@ export function toast(level, ...children) {
 
 	/* all that lies behind an open dialog is hidden from screen readers */
 	(open ?? document).querySelector('.toasts').replaceChildren(message);
-	setTimeout(() => message.remove(), TOAST_MS);
+	setTimeout(() => message.remove(), Math.max(TOAST_MS, TOAST_CHARACTER_MS * message.textContent.length));
 }
 
 export function statement(sql) {
@@ -97,6 +104,14 @@ export function literal(text) {
 		text.length > LITERAL_CHARACTERS && muted(`… ${count(text.length - LITERAL_CHARACTERS)} more`));
 }
 
+/* The same for a key in bytes.  Only the bytes that are not text are escaped. */
+export function keyName(bytes) {
+	const parts = splitOddBytes(bytes.slice(0, LITERAL_CHARACTERS));
+
+	return el('bdi.literal', parts.slice(0, KEY_PARTS).map((part, i) => i % 2 ? el('span.escape.bytes', part) : part),
+		(bytes.length > LITERAL_CHARACTERS || parts.length > KEY_PARTS) && muted('…'));
+}
+
 /* keys: in the words of GRANT, or null */
 export function permission(access, keys) {
 	return access && literal(keys ? `${access} ON ${keys}` : access);
@@ -104,6 +119,13 @@ export function permission(access, keys) {
 
 export function userLink(name) {
 	return name === '' ? muted('no user') : link('users', {user: name}, el('bdi.name', name));
+}
+
+/* Who made a change.  row: of keys, history or permission_history. */
+export function author({username, author_kind: kind}) {
+	if (username !== null)
+		return [el('bdi.name', username), kind === 'module' && muted(' (module)')];
+	return muted({server: 'the server', anonymous: 'no user', module: 'a user of a module'}[kind] ?? 'not recorded');
 }
 
 export function roleLink(name) {
@@ -145,6 +167,16 @@ export function time(date, never) {
 	return el('time', {datetime: date.toISOString(), title: date.toUTCString()}, relative(date));
 }
 
+/* The same with the exact time below it, for comparing with logs. */
+export function timestamp(date) {
+	return [time(date, 'not recorded'), date && el('small.tight', `${utcText(date)} UTC`)];
+}
+
+/* '2026-01-05 09:00:00.250'.  Without the milliseconds, RESTORE would select an earlier revision. */
+function utcText(date) {
+	return date.toISOString().slice(0, 23).replace('T', ' ');
+}
+
 setInterval(() => {
 	for (const element of document.querySelectorAll('time'))
 		element.textContent = relative(new Date(element.dateTime));
@@ -180,6 +212,11 @@ export function switcher(label, view, choices) {
 	}));
 }
 
+/* A switcher for the parameter `list`.  lists: a Map from its values to {title}. */
+export function listSwitcher(view, lists, current) {
+	return switcher('List', view, [...lists].map(([name, list]) => [list.title, {list: name}, list === current]));
+}
+
 /* pairs: [term, description] */
 export function facts(...pairs) {
 	return el('dl.facts', pairs.map(([term, text]) => el('div', el('dt', term), el('dd', text))));
@@ -187,6 +224,10 @@ export function facts(...pairs) {
 
 export function field(label, input, help) {
 	return el('label.field', el('span', label), input, help && el('small', help));
+}
+
+export function checkbox(label, attributes) {
+	return el('label.check', el('input', {type: 'checkbox', ...attributes}), label);
 }
 
 export function textInput(attributes) {
@@ -214,29 +255,95 @@ export function select(choices) {
 }
 
 /*
- * columns: [title, cell(row), class].  In a narrow window each row becomes a
- * block.  A long table grows on request.
+ * columns: [title, cell(row), class], or false for none.  In a narrow window each
+ * row becomes a block.  A long table grows on request.  `view` is for listing().
  */
-export function table(columns, rows, whenEmpty) {
+export function table(allColumns, rows, whenEmpty, view = {length: TABLE_PAGE_ROWS}) {
+	const columns = allColumns.filter(Boolean);
 	const body = el('tbody');
-	const more = button('Show more', grow, 'quiet');
+	const more = button('Show more', () => grow(TABLE_PAGE_ROWS), 'quiet');
 
-	function grow() {
-		const begin = body.childElementCount;
-
-		body.append(...rows.slice(begin, begin + TABLE_PAGE_ROWS).map(row => el('tr',
+	function grow(by) {
+		view.length += by;
+		body.append(...rows.slice(body.childElementCount, view.length).map(row => el('tr',
 			columns.map(([title, cell, kind = '']) =>
 				el(`td.${kind}`, {'data-title': title}, el('div', cell(row)))))));
 		more.hidden = body.childElementCount === rows.length;
 	}
 
+	function header([title, , kind = '', sortKey]) {
+		return el(`th.${kind}`, {scope: 'col', 'aria-sort': view.sortedBy === title && view.order},
+			sortKey ? button([title, icon('chevron')], () => view.sort(title), 'sort', {'data-id': title}) :
+				title || el('span.unseen', 'Actions'));
+	}
+
 	if (rows.length === 0 && whenEmpty)
 		return whenEmpty;
-	grow();
-	return el('div.table', el('table',
-		el('thead', el('tr', columns.map(([title, , kind = '']) =>
-			el(`th.${kind}`, {scope: 'col'}, title || el('span.unseen', 'Actions'))))),
-		body), more);
+	grow(0);
+	return el('div.table', el('table', el('thead', el('tr', columns.map(header))), body), more);
+}
+
+/*
+ * A table that the user can filter and sort.  Returns {filter, show}: the search
+ * field, and a function like table(), which keeps the user's choices for new rows.
+ *
+ * A column can be sorted if it has a fourth item, sortKey(row).  A row passes the
+ * filter if each word occurs in its cells, or in its fields, which a cell may abridge.
+ */
+export function listing() {
+	const place = el('div');
+	const filter = textInput({type: 'search', placeholder: 'Filter', 'aria-label': 'Filter', oninput: draw});
+	const view = {length: TABLE_PAGE_ROWS, sortedBy: null, order: null, sort};
+	/* from a row to the texts of its cells; filled only when the filter needs them */
+	const texts = new Map();
+	let data = [[], []];
+
+	function cellTexts(row) {
+		if (!texts.has(row)) {
+			texts.set(row, data[0].filter(column => column && column[2] !== 'actions')
+				.map(([, cell]) => el('div', cell(row)).textContent));
+		}
+		return texts.get(row);
+	}
+
+	function sort(title) {
+		view.order = view.sortedBy === title && view.order === 'ascending' ? 'descending' : 'ascending';
+		view.sortedBy = title;
+		draw().querySelector('[aria-sort] button').focus();
+	}
+
+	function draw() {
+		const [columns, rows, whenEmpty] = data;
+		const words = filter.value.toLowerCase().split(' ');
+		const sortKey = columns.find(column => column[0] === view.sortedBy)?.[3];
+		const wanted = rows.filter(row => words.every(word => contains(row, word) || contains(cellTexts(row), word)));
+
+		if (sortKey)
+			wanted.sort((a, b) => compare(sortKey(a), sortKey(b)) * (view.order === 'ascending' ? 1 : -1));
+		return put(place,
+			table(columns, wanted, rows.length === 0 ? whenEmpty : empty('Nothing matches the filter'), view),
+			wanted.length < rows.length &&
+				el('p.small', {role: 'status'}, `${count(wanted.length)} of ${plural(rows.length, 'row')}`));
+	}
+
+	return {filter, show(...given) {
+		data = given;
+		texts.clear();
+		return draw();
+	}};
+}
+
+/* Does any text in the value contain the word, which is in lower case? */
+function contains(value, word) {
+	return typeof value === 'string' ? value.toLowerCase().includes(word) :
+		Object.values(value ?? {}).some(part => contains(part, word));
+}
+
+/* For sort(): texts, numbers or dates, with null first.  Digits in texts count as numbers. */
+function compare(a, b) {
+	if (a === null || b === null)
+		return (b === null) - (a === null);
+	return typeof a === 'string' ? COLLATOR.compare(a, b) : a - b;
 }
 
 /* ---- data ---- */
@@ -256,7 +363,7 @@ export function panel({load, render, signal, everyMs}) {
 
 	async function refresh() {
 		const own = ++generation;
-		const slow = setTimeout(() => own === generation && fail({message: 'the server does not answer'}), SLOW_MS);
+		const slow = setTimeout(() => own === generation && showDelay(), SLOW_MS);
 
 		isLoading = true;
 		try {
@@ -287,9 +394,19 @@ export function panel({load, render, signal, everyMs}) {
 			[...content.querySelectorAll('[data-id]')].find(e => e.dataset.id === focus)?.focus();
 	}
 
+	/* a long scan and a server that hangs look the same, so this is not an error */
+	function showDelay() {
+		put(problem, loading('Still waiting for the server'));
+		markStale();
+	}
+
 	function fail(error) {
 		put(problem, failure(error, shown && el('p', 'What follows is out of date.'),
 			el('p', button('Try again', refresh))));
+		markStale();
+	}
+
+	function markStale() {
 		content.classList.add('stale');
 		if (!shown)
 			put(content);

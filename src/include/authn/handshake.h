@@ -42,6 +42,7 @@ typedef struct HandshakeStart
 /* subsystemlist.h */
 extern size_t handshake_shmem_size(const ControlSizes *sizes);
 extern void handshake_shmem_init(void *memory, const ControlSizes *sizes);
+extern void handshake_reap(int slot);
 
 /* Of the slot's present owner; all zeros if it has prepared none. */
 extern const HandshakeStart *handshake_start(int slot);

@@ -70,6 +70,7 @@ typedef struct SessionToken
 	struct SessionToken *successor;
 
 	LIST_HEAD(, Request) requests; /* belongs to request/identify.c */
+	bool is_audited; /* its login event was kept; set by request/audit.c */
 } SessionToken;
 
 /* The part that decides: the token if there is one, else the name. */

@@ -26,8 +26,8 @@
 extern void valuekeys_begin(void);
 
 /*
- * May the identity have all keys, and the password hashes, on the pinned
- * version v?  That is so if it may take a snapshot.
+ * May the identity have the keys of all values, on the pinned version v?  That
+ * is so if it may take a snapshot.
  */
 extern bool valuekeys_may_read_all(const StoreVersion *v,
 								   const Identity *identity);

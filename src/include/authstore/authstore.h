@@ -151,6 +151,17 @@ typedef struct UserDef
 	uint32_t roles_cap;
 } UserDef;
 
+/* The role's bits ACCESS_x on exactly these keys.  role may be NULL. */
+extern uint32_t roledef_access(const RoleDef *role, const KeyRange *keys);
+/* The role's limit on exactly this prefix; -1: none.  role may be NULL. */
+extern int64_t roledef_limit(const RoleDef *role, Bytes prefix);
+/* NULL if the user lacks the role.  user may be NULL. */
+extern const Membership *userdef_membership(const UserDef *user, Bytes role);
+/* Compare a KeyRange with a RolePerm, for a binary search. */
+extern int roleperm_compare(const void *keys, const void *perm);
+
+struct AuthChange;
+
 /* ---- reading ---- */
 extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 /* Are tokens with this credential revision valid?  user may be NULL. */
@@ -266,6 +277,8 @@ typedef struct AuthSink
 	void (*on_user_deleted)(void *arg, Bytes name);
 	/* another row of the table "auth"; an empty record removes it */
 	void (*on_row)(void *arg, Bytes key, Bytes record);
+	/* each single effect, for the history (authchange.h) */
+	void (*on_change)(void *arg, const struct AuthChange *change);
 	void *arg;
 } AuthSink;
 
@@ -285,6 +298,18 @@ struct PermChanges;
 extern void auth_apply_changes(StoreVersion *draft,
 							   const struct PermChanges *changes,
 							   const AuthSink *sink);
+
+/*
+ * Give a user, who must exist, exactly this password, unless that is already
+ * so.  An old password is not retained.  phc has at most AUTH_MAX_PHC_BYTES.
+ */
+extern void auth_set_password(StoreVersion *draft, Bytes user,
+							  const FollowPassword *password,
+							  const AuthSink *sink);
+
+/* Could auth_apply_changes() store these changes?  Returns the etcd error. */
+extern ErrCode auth_check_changes(const StoreVersion *v,
+								  const struct PermChanges *changes);
 
 /*
  * ---- records: how tables and the log's snapshots keep a user or a role ----

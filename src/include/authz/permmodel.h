@@ -39,12 +39,6 @@ extern RoleDef *permmodel_role(const PermModel *model, Bytes name);
 extern UserDef *permmodel_user(const PermModel *model, Bytes name);
 /* Does the data format in force predefine this role? */
 extern bool permmodel_is_predefined(const PermModel *model, Bytes role);
-/* user may be NULL. */
-extern const Membership *permmodel_membership(const UserDef *user, Bytes role);
-/* The role's bits ACCESS_x on exactly these keys.  role may be NULL. */
-extern uint32_t permmodel_access(const RoleDef *role, const KeyRange *keys);
-/* The role's limit on exactly this prefix; -1: none.  role may be NULL. */
-extern int64_t permmodel_limit(const RoleDef *role, Bytes prefix);
 
 /* Either may be NULL. */
 extern bool permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b);

@@ -40,6 +40,11 @@ typedef struct EtcdStamp
 /* Has the directory a database or a log of etcd? */
 extern bool etcddir_exists(const char *dir);
 
+/* For a sandbox: add the paths that etcddir_open() reads. */
+struct PathList;
+extern void etcddir_list_paths(const char *dir, const char *wal_dir,
+							   struct PathList *paths);
+
 /*
  * Like snapfile_open(), for the database of an etcd that has been restored or
  * stopped in order.  FATAL, with the steps to take, if etcd runs or if its log

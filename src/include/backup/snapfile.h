@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/attribution.h"
 #include "lib/buf.h"
 #include "state/snapshot/snaprecord.h"
 #include "storage/bdb/tables.h"
@@ -86,6 +87,7 @@ typedef struct SnapFile
 	MemContext *mcx;
 	struct EtcdSource *source;
 	void *orphans;
+	Buf revisions;
 } SnapFile;
 
 /*
@@ -102,6 +104,9 @@ extern SnapFile *snapfile_open_bytes(const char *name, Bytes contents);
 extern Bytes snapfile_database(const SnapFile *file);
 /* The memory that file->state has in the store is not freed. */
 extern void snapfile_close(SnapFile *file);
+
+/* Who wrote this revision, and when?  The name borrows from the file. */
+extern Attribution snapfile_attribution(const SnapFile *file, int64_t revision);
 
 /* The record is valid during the call.  Returns 0 to go on. */
 typedef int (*SnapRecordFn)(void *arg, const SnapRecord *record);

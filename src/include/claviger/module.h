@@ -151,6 +151,12 @@ extern const char *clav_login_token(const ClavLogin *login);
 /* "192.0.2.7", "2001:db8::7", or "local" for a Unix socket */
 extern const char *clav_login_address(const ClavLogin *login);
 
+/*
+ * Does that address stand for many clients?  True for a Unix socket, and for a
+ * load balancer that has not passed on its client's address.
+ */
+extern bool clav_login_address_is_shared(const ClavLogin *login);
+
 /* The identity that a module gives the client: its user and roles. */
 typedef struct ClavGrant ClavGrant;
 
@@ -275,6 +281,15 @@ extern void clav_policy_rule(ClavPolicy *policy, const char *format, ...)
  */
 extern void clav_policy_recheck(ClavPolicy *policy, int64_t seconds);
 
+/* ---- audit sinks ---- */
+
+/*
+ * In start(): this sink discards the events of a class, such as "reads", so the
+ * server need not create them.  The sink may still receive some, for example if
+ * another sink wants them.  Authenticate and Snapshot are always sent.
+ */
+extern void clav_audit_skip(const char *class_name);
+
 /* ---- the sandbox ---- */
 
 /*
@@ -301,6 +316,12 @@ extern void clav_need_url(const char *url);
 /* The module may send datagrams to Unix sockets, as syslog(3) does. */
 extern void clav_need_syslog(void);
 
+/*
+ * The module keeps the server's standard output; otherwise it gets /dev/null.
+ * Other processes share the descriptor, so do not change its flags.
+ */
+extern void clav_need_stdout(void);
+
 /* ---- the module ---- */
 
 typedef struct ClavModule
@@ -320,7 +341,7 @@ typedef struct ClavModule
 
 	/*
 	 * Name what the module needs besides the files of its settings, with
-	 * clav_need_file(), clav_need_url() and clav_need_syslog().  This function
+	 * clav_need_file() and the other clav_need_*() functions.  This function
 	 * runs before the sandbox, so it reads settings and does nothing else.  It
 	 * is not called if there is no sandbox.  NULL: the module needs nothing.
 	 */

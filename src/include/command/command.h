@@ -90,6 +90,7 @@ extern ReqResult command_hash_kv(Request *req);
 extern ReqResult command_snapshot(Request *req);
 extern ReqResult command_move_leader(Request *req);
 extern ReqResult command_downgrade(Request *req);
+extern ReqResult command_follow(Request *req);
 extern ReqResult command_health_check(Request *req);
 extern ReqResult command_health_list(Request *req);
 extern ReqResult command_health_watch(Request *req);

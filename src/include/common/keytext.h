@@ -11,13 +11,14 @@
  * The other way round, '\x' with pairs of hexadecimal digits always means these
  * bytes: key = '\x2f61' finds /a.  The collation "keys" compares by bytes, so
  * that this is true in all comparisons, and so that keys are sorted as in etcd.
+ *
+ * People get an escape string instead, E'/a\x00b', which they can paste into a
+ * statement as it is (doc/design/console.md).
  */
 #ifndef COMMON_KEYTEXT_H
 #define COMMON_KEYTEXT_H
 
 #include <stdbool.h>
-
-#include <sqlite3.h>
 
 #include "common/keyrange.h"
 #include "lib/buf.h"
@@ -37,8 +38,14 @@ extern void keytext_put_hex(Buf *out, Bytes bytes);
  */
 extern Bytes keytext_bytes(Bytes text, Buf *buf);
 
-/* Append the bytes as a constant of SQL: 'it''s', '\x00ff'. */
+/* Append the bytes as a constant of SQL: 'it''s', E'a\x00', '\x00ff'. */
 extern void keytext_put_constant(Buf *out, Bytes bytes);
+
+/*
+ * Append a text of a result for people, such as E'a\x00' for \x6100.  Returns
+ * false, and appends nothing, if the text is to be shown as it is.
+ */
+extern bool keytext_put_cell(Buf *out, const char *column, Bytes text);
 
 /*
  * Append a range as GRANT has it: KEY 'k', PREFIX 'p', RANGE 'a' TO 'b', FROM
@@ -46,7 +53,8 @@ extern void keytext_put_constant(Buf *out, Bytes bytes);
  */
 extern void keytext_put_range(Buf *out, const KeyRange *range);
 
-/* Add the collation to a connection.  Returns an error code of SQLite. */
-extern int keytext_register(sqlite3 *db);
+/* The collation, for sqlite3_create_collation(). */
+extern int keytext_compare(void *unused, int a_bytes, const void *a,
+						   int b_bytes, const void *b);
 
 #endif /* COMMON_KEYTEXT_H */

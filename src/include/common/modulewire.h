@@ -44,8 +44,9 @@ typedef struct ModuleRequest
 	Bytes password;
 	Bytes token; /* from the metadata of a request */
 	Bytes address;
-	Bytes settings;		  /* START: module_setting_add() */
-	Bytes roles;		  /* LIMIT: of the user, role_names_add() */
+	uint8_t is_address_shared; /* see HbaOrigin.is_shared */
+	Bytes settings;			   /* START: module_setting_add() */
+	Bytes roles;			   /* LIMIT: of the user, role_names_add() */
 	Bytes event;		  /* AUDIT: JSON objects, one on each line; see below */
 	Bytes canonical_user; /* OUTCOME: as the method has named it; empty: as
 							 `user` */
@@ -109,6 +110,15 @@ typedef enum ModuleCredential
 
 /* bit of ModuleReport.n: the module has the function for this call */
 #define MODULE_HAS(call) (UINT64_C(1) << (call))
+
+/*
+ * After the calls, each class of audit events that a sink can skip has a bit,
+ * which is set if the sink wants the class.
+ */
+#define MODULE_AUDIT_CLASSES 5
+#define MODULE_BITS (MODULE_CALLS + MODULE_AUDIT_CLASSES)
+/* The number of that bit; 0 for other classes. */
+extern uint32_t module_audit_class_bit(const char *class);
 
 extern void module_request_encode(const ModuleRequest *request, Buf *out);
 /* These return false if the text is malformed.  The results borrow from it. */

@@ -94,6 +94,7 @@ extern bool execute_warns_of_permissive(ConsoleError *warning);
 /* The user's name and administrator status, for parameters of the session. */
 extern const char *execute_user(const ConsoleSession *session);
 extern bool execute_is_admin(const ConsoleSession *session);
+extern bool execute_sees_all(const ConsoleSession *session);
 
 /*
  * "SET application_name = ..." changes it; NULL: there is no such setting of
@@ -206,8 +207,9 @@ extern void execute_on_timer(ConsoleSession *session, int64_t now_ms);
 
 /*
  * The client wants the running statement to end: the next execute_run() fails
- * with 57014.
+ * with 57014 and this message, which must be a constant.  If a batch of a
+ * restore fails meanwhile, its error is reported instead.
  */
-extern void execute_cancel(ConsoleSession *session);
+extern void execute_cancel(ConsoleSession *session, const char *reason);
 
 #endif /* CONSOLE_EXECUTE_H */

@@ -83,9 +83,11 @@ typedef enum StatementKind
 	STATEMENT_ASSERT_ONLY,
 
 	/* data and server */
-	STATEMENT_PUT,			/* keys.begin, value; has_revision */
-	STATEMENT_GET,			/* keys */
-	STATEMENT_DELETE,		/* keys; has_revision */
+	STATEMENT_PUT,	   /* keys.begin, value; has_revision */
+	STATEMENT_GET,	   /* keys */
+	STATEMENT_DELETE,  /* keys; has_revision */
+	STATEMENT_RESTORE, /* keys, target_revision or target_time; has_revision */
+	STATEMENT_UNDO,	   /* target_revision */
 	STATEMENT_KILL_SESSION, /* value: its id; if that is empty, number: pid */
 	STATEMENT_REVOKE_TOKEN, /* value: fingerprint, or password: the token */
 	STATEMENT_LOGOUT,
@@ -149,10 +151,19 @@ typedef struct Statement
 	Bytes value;
 	Bytes issuer;
 	int64_t number;
-	const char *until;	 /* the time as it is written; NULL: none */
-	const char *address; /* as it is written; NULL: none */
+	int64_t target_revision;
+	const char *target_time; /* as it is written; NULL: none */
+	const char *until;		 /* the time as it is written; NULL: none */
+	const char *address;	 /* as it is written; NULL: none */
 	StatementTls tls;
 } Statement;
+
+/* Is this RESTORE or UNDO REVISION, with or without EXPLAIN? */
+static inline bool
+sql_restores_keys(const Statement *s)
+{
+	return s->kind == STATEMENT_RESTORE || s->kind == STATEMENT_UNDO;
+}
 
 /*
  * The length of the first statement, with its semicolon; see

@@ -36,6 +36,8 @@ extern void buf_write(const Buf *buf, FILE *file);
 
 /* Make room for n more bytes.  Returns their address; the caller raises len. */
 extern uint8_t *buf_reserve(Buf *buf, size_t n);
+/* false: mmgr_try_reserve() has refused, and the buffer is unchanged */
+extern bool buf_try_reserve(Buf *buf, size_t n);
 extern void buf_append(Buf *buf, const void *data, size_t n);
 extern void buf_put_u8(Buf *buf, uint8_t v);
 extern void buf_put_u16(Buf *buf, uint16_t v);

@@ -9,7 +9,6 @@
 #include <pthread.h>
 #include <sched.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "utils/elog.h"
 
@@ -37,19 +36,6 @@ thread_wait_until(pthread_cond_t *cond, pthread_mutex_t *mutex,
 
 	return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, &until) !=
 		   ETIMEDOUT;
-}
-
-/*
- * Add step, if positive, to the nice value of the calling thread.  On Linux
- * each thread has its own, which new threads and children inherit.  The call
- * needs no privilege.  If a sandbox forbids it, the value stays.
- */
-static inline void
-thread_lower_priority(int64_t step)
-{
-	if (step > 0)
-		(void) setpriority(PRIO_PROCESS, 0,
-						   getpriority(PRIO_PROCESS, 0) + (int) step);
 }
 
 /* The processors on which the calling thread may run; at least 1. */

@@ -119,6 +119,7 @@ extern int64_t conn_valid_until_s(const Conn *conn);
 extern bool conn_is_still_good(const Conn *conn, TlsContext *now);
 /* "127.0.0.1:5000", "unix" */
 extern const char *conn_peer_name(const Conn *conn);
+extern void conn_set_peer_name(Conn *conn, const char *name);
 
 /* Accept output only while the kernel has less than this to send.  TCP only. */
 extern void conn_limit_unsent(Conn *conn, int bytes);

@@ -14,6 +14,8 @@
  *  beyond four times         the connection is closed (HTTP/2 only: responses
  *                            of concurrent requests were ready together)
  *
+ * While the server is short of memory, requests and streams wait much earlier.
+ *
  * gRPC calls with short responses may begin a little longer
  * (protocol/grpc/priority.c).
  *

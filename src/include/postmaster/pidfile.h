@@ -19,7 +19,6 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-#define PIDFILE_NAME "claviger.pid"
 /* the state of a new member whose access policy matches no other member's */
 #define PIDFILE_MISMATCH "mismatch"
 
@@ -36,7 +35,7 @@ typedef struct PidFile
 	char reload_text[1024];
 } PidFile;
 
-/* replaces the file in one step; false with errno set */
+/* replaces the file in one step if the disk has room; false with errno set */
 extern bool pidfile_write(const char *data_dir, const PidFile *pidfile);
 /* false if the file is missing or malformed */
 extern bool pidfile_read(const char *data_dir, PidFile *pidfile);

@@ -29,7 +29,9 @@ typedef struct Child
 	ChildKind kind;
 	pid_t pid;
 	int slot;
-	bool is_killed; /* by pmchild_kill_once() */
+	bool is_killed;		/* by pmchild_kill_once() */
+	int64_t started_ms; /* CLOCK_MONOTONIC */
+	int64_t closed_ms;	/* when it was told to end for lack of memory, or 0 */
 } Child;
 
 /*
@@ -46,6 +48,13 @@ extern void pmchild_fini(void);
  */
 extern pid_t pmchild_fork(void);
 
+/*
+ * Call fork_fn for a child that will start a file broker; one at a time.  After
+ * that child has ended, pmchild_await_broker() waits for the broker to end.
+ */
+extern pid_t pmchild_fork_with_broker(pid_t (*fork_fn)(void));
+extern void pmchild_await_broker(void);
+
 /* a descriptor that reaches its end of file when the postmaster is gone */
 extern int pmchild_death_fd(void);
 
@@ -58,6 +67,8 @@ extern void pmchild_add(ChildKind kind, pid_t pid, int slot);
 extern Child pmchild_remove(pid_t pid);
 
 extern uint32_t pmchild_count(ChildKind kind);
+/* the backend in a slot, or NULL; valid until pmchild_remove() */
+extern Child *pmchild_find_client(int slot);
 /* of the process in a slot; CHILD_NONE: there is none */
 extern ChildKind pmchild_kind(int slot);
 /*

@@ -14,6 +14,9 @@ extern int PostmasterMain(void);
  */
 extern int startcheck_run(void);
 
+/* FATAL if the certificates, token keys or HBA rules would fail the start. */
+extern void startcheck_before_waiting(void);
+
 /* only fill an empty data directory; returns the exit status */
 extern int postmaster_initialise(void);
 

@@ -373,7 +373,7 @@ extern bool engine_message_decode(Bytes encoded, EngineMessage *message,
 #ifdef USE_INJECTION
 /*
  * Leave guards out, to see that they are needed: bits 1 << 1 to 1 << 14 for G1
- * to G14.  With 1 << 0 each read round counts as confirmed.
+ * to G15.  With 1 << 0 each read round counts as confirmed.
  */
 extern void engine_test_disable_guards(uint32_t mask);
 #endif

@@ -122,6 +122,13 @@ extern int log_trim(RaftLog *log, uint64_t first_kept);
  */
 extern int log_prepare_spare(RaftLog *log, bool is_bulk);
 
+/*
+ * Remove the spares that do not fit into max_bytes, except one.  Returns the
+ * first index of the newest segments that fit, or 0 if all do.  The last
+ * segment always fits.
+ */
+extern uint64_t log_fit(RaftLog *log, uint64_t max_bytes);
+
 extern uint64_t log_first_index(const RaftLog *log);
 extern uint64_t log_last_index(const RaftLog *log);
 
@@ -133,5 +140,8 @@ extern int vote_create(const char *dir, uint64_t term, uint64_t voted_for);
 extern bool vote_load(const char *dir, uint64_t *term, uint64_t *voted_for,
 					  char *error, size_t error_size);
 extern int vote_store(const char *dir, uint64_t term, uint64_t voted_for);
+/* With encryption a vote has a tag, which vote_load() does not check. */
+extern int vote_check_tag(const char *dir);
+extern int vote_renew_tag(const char *dir);
 
 #endif /* RAFT_LOG_H */

@@ -67,6 +67,9 @@ extern void datadir_lock(const char *data_dir);
  * the postmaster: this reads private keys.
  */
 extern void bootstrap_initialise(const char *data_dir);
+
+/* Does an empty member ask the others whether the cluster is new? */
+extern bool bootstrap_is_auto(void);
 /* Before that: the users and roles of a new cluster, which must last until
  * then. */
 struct PermChanges;

@@ -61,6 +61,8 @@ extern void consensus_begin(const ConsensusStart *start,
 							const NodeUpdate *first);
 /* Give the node an event and carry out its update.  False: it was refused. */
 extern bool consensus_step(const NodeEvent *event);
+/* Propose in the name of the server.  Nothing waits for the result. */
+extern void consensus_propose(LogOp *op);
 /* Has this thread written entries itself, and not told the node yet? */
 extern bool consensus_has_written(void);
 /* Tell the node which entries have been synced since the last call. */
@@ -238,6 +240,8 @@ extern void logthread_start(RaftLog *log);
 extern bool logthread_append(RaftEntry *const *entries, uint32_t n,
 							 bool may_inline);
 extern void logthread_trim(uint64_t first_kept);
+/* Entries before this index exceed the log's share of the volume; 0: none. */
+extern uint64_t logthread_first_affordable(void);
 /* One at a time.  *read is the log thread's until it sets is_done. */
 extern void logthread_read(LogRead *read);
 /* of the entries that wait for the next write */

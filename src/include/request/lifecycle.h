@@ -91,8 +91,10 @@ extern uint32_t requests_outstanding(void);
 extern bool requests_are_cleaning_up(void);
 /* Has the authenticator yet to learn of the use of a token or of keys? */
 extern bool requests_have_unreported_use(void);
-/* Do events wait for the audit that audit_required forbids to lose? */
+/* Do events wait that the audit is able, or required, to keep? */
 extern bool requests_need_audit(void);
+/* Has the audit yet to get the result of a write? */
+extern bool requests_have_unaudited_write(void);
 
 /*
  * Does too much of this connection wait for room in the ring?  Then the event
@@ -101,12 +103,8 @@ extern bool requests_need_audit(void);
  */
 extern bool requests_are_congested(void);
 
-/*
- * Does the client wait for a lock, an election or the events of a watch, with
- * permission to do so?  Such a wait has no limit, so it does not count against
- * the client.
- */
-extern bool requests_are_awaited(void);
+/* Has any request been permitted, apart from those open to everybody? */
+extern bool requests_any_permitted(void);
 
 /* How the owner of the connection learns who its client is. */
 typedef struct IdentityOps

@@ -245,9 +245,9 @@ typedef struct ReqWait
 {
 	/* the raft worker has replied; a stream also gets ERR_TIMEOUT here */
 	ReqCompletionFn on_completion;
-	ReqReadFn on_read;				/* the published version is recent enough */
-	ReqReplyFn on_reply;			/* a service call has its reply */
-	struct AuthChange *auth_change; /* kept for another proposal */
+	ReqReadFn on_read;	 /* the published version is recent enough */
+	ReqReplyFn on_reply; /* a service call has its reply */
+	struct AuthProposal *auth_change; /* kept for another proposal */
 } ReqWait;
 
 /* Owner: request/stream.c, with stream_abort.c. */
@@ -276,6 +276,15 @@ typedef struct ReqAudit
 	uint32_t nevents;	  /* that are not yet kept */
 	bool has_failed;	  /* an event could not be kept */
 	bool delays_response; /* the request is done, and waits */
+
+	/* while the raft worker has not replied to a change of keys */
+	struct AuditWrite *write;			 /* on the heap; NULL: there is none */
+	void (*abandon_write)(Request *req); /* for pending_give_up() */
+
+	/* while the request is throttled */
+	ReqEventFn resume; /* NULL: it is not */
+	PendingCaller caller;
+	TAILQ_ENTRY(Request) link;
 } ReqAudit;
 
 /* Owner: request/pending.c. */
@@ -328,7 +337,6 @@ struct Request
 	const RpcInfo *rpc;
 	void *message; /* of type rpc->request; dispatch decodes it */
 	ReqState state;
-	bool is_awaited;	/* counted by requests_are_awaited() */
 	int64_t started_ms; /* CLOCK_MONOTONIC */
 	int64_t started_us; /* the same time, for metrics and the log */
 

@@ -19,9 +19,6 @@ extern void request_begin(Request *req);
  */
 extern void request_move(Request *req, ReqState next);
 
-/* Set whether requests_are_awaited() counts the request. */
-extern void request_set_awaited(Request *req, bool is_awaited);
-
 /* Make the whole response of a unary request that has succeeded. */
 extern void request_make_response(Request *req);
 

@@ -167,3 +167,6 @@ RPC(RPC_HEALTH_WATCH, "grpc.health.v1.Health", "Watch", RPC_SERVER_STREAM, RPC_F
 RPC(RPC_HEALTH_LIST, "grpc.health.v1.Health", "List", RPC_UNARY, RPC_FLAG_NO_HEADER | RPC_FLAG_OPEN,
 	grpc__health__v1__health_list_request__descriptor,
 	grpc__health__v1__health_list_response__descriptor, command_health_list)
+RPC(RPC_MIGRATION_FOLLOW, "clavigerpb.Migration", "Follow", RPC_UNARY, 0,
+	clavigerpb__follow_request__descriptor,
+	clavigerpb__follow_response__descriptor, command_follow)

@@ -30,6 +30,8 @@ typedef struct GrpcStatus
 } GrpcStatus;
 
 extern GrpcStatus status_of_error(ErrCode error);
+/* the same, except where the clients of this RPC need another code */
+extern GrpcStatus status_of_rpc_error(const RpcInfo *rpc, ErrCode error);
 
 /*
  * These two never return a status on which a client repeats a write that the

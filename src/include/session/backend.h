@@ -13,7 +13,8 @@
 
 typedef struct BackendStart
 {
-	int fd; /* accepted socket */
+	int fd;			  /* accepted socket */
+	const char *peer; /* address and port of the client */
 	int slot;
 	bool is_refused;  /* refuse every request and end */
 	bool is_reserved; /* serve an administrator only */

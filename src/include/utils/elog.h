@@ -83,6 +83,8 @@ extern void elog_release(void);
 extern bool elog_open(const char *outputs, char *error, size_t error_size);
 /* true if one output of such a list is a file, not a stream */
 extern bool elog_is_file(const char *output);
+/* Is this the name of an open log file? */
+extern bool elog_has_file(const char *path);
 
 /*
  * Open the log files again by their names, after a program that rotates logs

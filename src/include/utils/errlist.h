@@ -51,6 +51,7 @@ ERR(ERR_TOO_MANY_LOGINS, 8, 429, "53400", "claviger: too many logins are waiting
 ERR(ERR_RESPONSE_TOO_LARGE, 8, 429, "54000", "claviger: the response is larger than 255 MB; request it in parts, or with RangeStream")
 ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", "claviger: the request held its snapshot for too long")
 ERR(ERR_SNAPSHOT_RECLAIMED, 8, 429, "72000", "claviger: the request was ended because its snapshot holds memory that the server needs")
+ERR(ERR_OUT_OF_MEMORY, 8, 429, "53200", "claviger: the server has no memory for this request (memory_limit); split it up, or try again later")
 ERR(ERR_RESPONSE_DROPPED, 8, 429, "53200", "claviger: the request was carried out, but the server has no memory for its response")
 /* 9 FailedPrecondition */
 ERR(ERR_NO_BYTE_LIMIT, 9, 400, "42704", "claviger: the role has no limit on this prefix")
@@ -84,6 +85,8 @@ ERR(ERR_ROOT_DISABLED, 9, 400, "55000", "claviger: the user root is disabled; ru
 ERR(ERR_NEEDS_FORMAT, 9, 400, "55000", "claviger: this needs a newer data format; upgrade all members and run FINALIZE UPGRADE")
 ERR(ERR_FORMAT_NOT_AGREED, 9, 400, "55000", "claviger: not all members are connected and support the data format")
 ERR(ERR_PARTLY_DONE, 9, 400, "40003", "claviger: only some parts of the statement were carried out")
+ERR(ERR_FOLLOW_NOT_EMPTY, 9, 400, "55000", "claviger: only a cluster that has never had keys and has no leases can follow an etcd")
+ERR(ERR_FOLLOW_CONFLICT, 9, 400, "40001", "claviger: the operation is not the next one of the current follower")
 ERR(ERR_PLAN_OUTDATED, 9, 400, "40001", "claviger: users or roles have changed since the plan")
 /* 11 OutOfRange */
 ERR(ERR_COMPACTED, 11, 400, "72000", "etcdserver: mvcc: required revision has been compacted")
@@ -104,6 +107,7 @@ ERR(ERR_ISSUER_NEEDED, 14, 503, "57P03", "claviger: the token must be checked by
 ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", "claviger: a value could not be decrypted, try again")
 ERR(ERR_CONNECTION_WITHDRAWN, 14, 503, "57P01", "claviger: the credential of this connection is no longer valid, connect again")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", "claviger: the audit is not available, and no request is served without it")
+ERR(ERR_FOLLOWING, 14, 503, "25006", "claviger: the cluster follows an etcd, and has not been promoted yet")
 ERR(ERR_TOKEN_REVOKED, 14, 503, "57P01", "claviger: the token is no longer valid, log in again")
 /* 15 DataLoss, 16 Unauthenticated */
 ERR(ERR_CORRUPT, 15, 500, "XX001", "etcdserver: corrupt cluster")
@@ -127,6 +131,7 @@ ERR(ERR_ONLY_HASHED_PASSWORD, 3, 400, "22023", "claviger: UserAdd takes no hashe
 ERR(ERR_BAD_HASHED_PASSWORD, 2, 500, "22023", "claviger: the hashed password is neither argon2id nor bcrypt")
 ERR(ERR_PASSWORD_TOO_LONG, 3, 400, "22001", "claviger: the password is longer than 1024 bytes")
 ERR(ERR_PASSWORD_REFUSED, 3, 400, "22023", "claviger: the password is not good enough")
+ERR(ERR_FOLLOW_INVALID, 3, 400, "22023", "claviger: the operation of the follower is not valid")
 ERR(ERR_NAME_TOO_LONG, 3, 400, "22001", "claviger: the name is longer than 1024 bytes")
 ERR(ERR_UNIMPLEMENTED, 12, 501, "0A000", "unknown method")
 ERR(ERR_INTERNAL, 13, 500, "XX000", "internal error")

@@ -62,6 +62,33 @@ extern void guc_init_defaults(void);
 extern bool guc_load(int argc, char **argv, GucCommand *command, char *error,
 					 size_t error_size);
 
+/*
+ * For tools: like guc_load(), but only from the command line, the environment
+ * and config_file.  Each value is checked by itself only, nothing is logged,
+ * and the log settings do not take effect.  Call guc_check_locations() before
+ * you use a file or a command that the settings name.
+ */
+extern bool guc_peek(int argc, char **argv, char *error, size_t error_size);
+/* The same from the text of a file alone; data_dir may stay empty. */
+extern bool guc_peek_text(const char *path, const char *text, char *error,
+						  size_t error_size);
+
+/*
+ * If the data directory is encrypted, or has_key: does it contain no
+ * configuration, and does no setting lead into it?  False with a line in error.
+ * guc_load() and guc_reload() include this check.
+ */
+extern bool guc_check_locations(bool has_key, char *error, size_t error_size);
+/* The same for a path from another source, which is named in what. */
+extern bool guc_check_location(const char *what, const char *path, char *error,
+							   size_t error_size);
+
+/* For a server without HBA rules: a warning if it overlooks some, or NULL. */
+extern const char *guc_unused_rules_warning(void);
+
+/* the entries of a data directory that are configuration; ends with NULL */
+extern const char *const guc_config_entries[];
+
 /* Read true, false, 1, 0 and Go's other words for them.  False for others. */
 extern bool guc_parse_bool(const char *text, bool *value);
 
@@ -126,17 +153,25 @@ typedef struct GucInfo
  * and default_value may point into info.
  */
 extern bool guc_describe(size_t i, GucInfo *info);
+
+/*
+ * Could the server work after a change of the setting with this variable?  All
+ * variables have the values of the next start.  False with a line in error.
+ */
+typedef bool (*GucAlterCheck)(const void *variable, char *error,
+							  size_t error_size);
+
 /*
  * Change a setting in the file that is read after the settings file,
  * DATA_DIR/claviger.auto.conf (ALTER SYSTEM).  value NULL: take it out.  It
  * counts from the next reload or start on.  Only settings that
- * guc_is_alterable() are taken.
+ * guc_is_alterable() are taken, and only if `check` agrees.
  *
  * text: on failure what is wrong; otherwise a notice (the setting needs a
  * restart), or empty.
  */
-extern bool guc_alter_system(const char *name, const char *value, char *text,
-							 size_t size);
+extern bool guc_alter_system(const char *name, const char *value,
+							 GucAlterCheck check, char *text, size_t size);
 
 /* the longest value that it takes, so that the audit has each value whole */
 #define GUC_ALTER_MAX_BYTES 128
@@ -155,6 +190,15 @@ typedef const char *(*GucEdit)(const char *name, const char *value);
 extern bool guc_copy_file(const char *path, GucEdit edit, Buf *out, char *error,
 						  size_t error_size);
 
+/*
+ * Append two texts in libconfig's syntax to out, and a zero byte.  Settings
+ * that the second one assigns are left out of the first.  Comments stay.
+ */
+extern void guc_merge_texts(const char *text, const char *stronger, Buf *out);
+
+/* true if the first setting of a text has the form "name: value" */
+extern bool guc_is_yaml(const char *text);
+
 extern void guc_print_help(FILE *out);
 /* every setting with its text as comment and its default commented out */
 extern void guc_print_sample(FILE *out);
@@ -163,7 +207,6 @@ extern void guc_print_manual(FILE *out);
 
 /* derived */
 extern int64_t guc_effective_quota(void); /* 0 = 2 GiB, <0 = INT64_MAX */
-extern int64_t guc_effective_hash_slots(void);
 /* ms, or revisions if that is the mode; 0: off */
 extern int64_t guc_effective_auto_compaction_retention(void);
 extern bool guc_metrics_are_extensive(void);

@@ -25,6 +25,8 @@
 #ifndef UTILS_INJECTION_H
 #define UTILS_INJECTION_H
 
+#include <stdbool.h>
+
 #ifdef USE_INJECTION
 /* returns the errno to fail with, or 0 to go on; any thread */
 extern int injection_run(const char *point);
@@ -32,8 +34,12 @@ extern int injection_run(const char *point);
  * read the environment again and count from zero; tests, while one thread runs
  */
 extern void injection_reload(void);
+/* Does this file arm a point?  A confined process may remove it. */
+extern bool injection_is_trigger(const char *path);
+#define INJECTION_IS_TRIGGER(path) injection_is_trigger(path)
 #define INJECTION_POINT(point) injection_run(point)
 #else
+#define INJECTION_IS_TRIGGER(path) false
 #define INJECTION_POINT(point) 0
 #endif
 

@@ -60,6 +60,37 @@ extern void *xmalloc(size_t size);
 extern void *xcalloc(size_t n, size_t size);
 extern void *xrealloc(void *p, size_t size);
 
+/* ---- a limit on the memory of a process with a single thread ---- */
+
+typedef struct MemLimitOps
+{
+	/*
+	 * The process is about to allocate `bytes`, which exceed its credit.
+	 * Returns the new credit, at least `bytes`, or 0 if that is refused.  With
+	 * must_succeed it waits, or ends the process, instead of refusing.
+	 */
+	size_t (*claim)(size_t bytes, bool must_succeed);
+	/* should the process avoid holding more than it must? */
+	bool (*is_short)(void);
+} MemLimitOps;
+
+/* ops is not copied; credit: the bytes to allocate until its first call */
+extern void mmgr_set_limit(const MemLimitOps *ops, size_t credit);
+extern void mmgr_reset_credit(void);
+
+/* Count memory that does not come from xmalloc() and its kin.  May wait. */
+extern void mmgr_charge(size_t bytes);
+
+/*
+ * May the process allocate this much now?  Call it before an allocation whose
+ * size depends on the stored data.  Always true in a process without a limit,
+ * so it cannot change the effect of a log entry.
+ */
+extern bool mmgr_try_reserve(size_t bytes);
+/* the size that mmgr_try_reserve() has refused most recently */
+extern size_t mmgr_refused_bytes(void);
+extern bool mmgr_is_short(void);
+
 /* overwrite a secret so that the compiler cannot leave it out */
 extern void secret_wipe(void *p, size_t len);
 

@@ -33,7 +33,9 @@ test_keys(void **state)
 	put("/a/1", "ONE"); /* 5 */
 	del("/a/2");
 
-	assert_rows("SELECT * FROM keys", "/a/1|ONE|2|5|2|0 /b/1|three|4|4|1|0");
+	assert_rows(
+		"SELECT key, value, create_revision, mod_revision, version, lease FROM keys",
+		"/a/1|ONE|2|5|2|0 /b/1|three|4|4|1|0");
 	assert_rows("SELECT value FROM keys WHERE key = '/b/1'", "three");
 	assert_rows(
 		"SELECT value FROM public.keys WHERE key IN ('/b/1', '/a/1', '/a/2')",
@@ -398,7 +400,7 @@ test_every_table(void **state)
 		"keys|v|f|1259");
 	assert_rows(
 		"SELECT attname FROM pg_attribute WHERE attrelid = 20001 AND attnum > 4",
-		"version lease");
+		"version lease at username author_kind size");
 	assert_rows(
 		"SELECT description FROM pg_description WHERE objoid = 20001 AND objsubid = 0",
 		"Keys and their values.");

@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
+#include "clavigerpb.pb-c.h"
 #include "etcdserverpb.pb-c.h"
 #include "health.pb-c.h"
 #include "v3electionpb.pb-c.h"

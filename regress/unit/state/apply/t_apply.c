@@ -433,7 +433,7 @@ test_put_responses(void **state)
 	ref = result.body;
 	assert_true(ref->is_value && ref->kv->mod_revision == 2);
 	assert_true(bytes_equal_cstr(plain_value(ref->kv), "one"));
-	store_free(result.body, result.body_len);
+	store_free(result.body, result.body_len + result.trace_len);
 
 	/* nobody waits */
 	result = run_entry(entry_of(&op), false);
@@ -463,7 +463,7 @@ test_delete_and_txn_responses(void **state)
 	assert_int_equal(result.count, 1);
 	assert_int_equal(result.revision, 3);
 	assert_non_null(result.body);
-	store_free(result.body, result.body_len);
+	store_free(result.body, result.body_len + result.trace_len);
 
 	/* if absent, create */
 	ops[0].put.key = B("a");
@@ -476,7 +476,9 @@ test_delete_and_txn_responses(void **state)
 	assert_int_equal(result.error, ERR_NONE);
 	assert_int_equal(result.count, 0);
 	assert_int_equal(result.revision, 4);
-	assert_null(result.body);
+	assert_int_equal(result.body_len, 0);
+	assert_int_equal(result.trace_len, 1);
+	store_free(result.body, result.trace_len);
 }
 
 static void
@@ -1168,7 +1170,7 @@ run_entries(const Bytes *entries, uint32_t n, uint32_t batch,
 			apply_entry(apply, ++last_index, 1, entries[i], i % 3 == 0,
 						&result);
 			if (result.body != NULL)
-				store_retire(result.body, result.body_len);
+				store_retire(result.body, result.body_len + result.trace_len);
 		}
 		apply_batch_end(apply);
 		if (steps_between)

@@ -174,7 +174,7 @@ run_entry(Bytes entry)
 	apply_batch_end(apply);
 	registry_notify(store_draft());
 	if (result.body != NULL)
-		store_free(result.body, result.body_len);
+		store_free(result.body, result.body_len + result.trace_len);
 	if (result.error != ERR_TXN_READS_TOO_MUCH &&
 		!(store.is_deleted && result.error == ERR_KEY_NOT_FOUND))
 		assert_error(result.error, ERR_NONE);

@@ -18,6 +18,7 @@
 #include <cmocka.h>
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 
 /* this layer and below */
@@ -815,6 +816,23 @@ register_overlapping(uint32_t slot, int n)
 	buf_free(&ops);
 }
 
+/* The range of all keys is added even if the budget has no room for it. */
+static void
+test_ranges_beyond_the_budget(void **state)
+{
+	const size_t usual_bytes = server_budget.watch_range_bytes;
+
+	world_open();
+	register_overlapping(2, 10);
+	server_budget.watch_range_bytes = 1;
+	register_overlapping(3, 10);
+	assert_int_equal(raftstatus_get()->watch_ranges, 11);
+	server_budget.watch_range_bytes = usual_bytes;
+	registry_fini();
+	registry_init(store_draft());
+	world_close();
+}
+
 /* One backend in each batch loses its ranges, and none misses the change. */
 static void
 test_overlapping_ranges_become_all(void **state)
@@ -927,6 +945,7 @@ main(void)
 		cmocka_unit_test(test_sweep),
 		cmocka_unit_test(test_many_matches_wake_everybody),
 		cmocka_unit_test(test_random),
+		cmocka_unit_test(test_ranges_beyond_the_budget),
 		cmocka_unit_test(test_overlapping_ranges_become_all),
 		cmocka_unit_test(test_many_backends_are_woken_in_groups),
 		cmocka_unit_test(test_sweep_is_cut_into_slices),

@@ -19,6 +19,8 @@
 #include "storage/encryption/keyring.h"
 
 #define B(s) BYTES_LITERAL(s)
+#define ROW "revision:sub"
+#define CHUNK(n) B(ROW "\0\0\0" n)
 #define RAW (&bdb_table_ops)
 #define HEX_16 "0123456789abcdef"
 #define DIFFERS "a row has been removed, added or replaced"
@@ -199,23 +201,113 @@ test_copy(void **state)
 	assert_true(keyring_add_new_key());
 	change(tables_ops(), TABLE_KEY, B("k"), B("K"));
 	assert_int_equal(mkdir(copy, 0700), 0);
-	assert_int_equal(bulk_copy(home, copy), 0);
+	assert_int_equal(bulk_copy(home, copy, TABLES_CHUNK_FORMAT), 0);
 
 	change(RAW, TABLE_ROLES, B("a"), BYTES_EMPTY);
-	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir, 0)),
 						DIFFERS);
 	change(RAW, TABLE_META, B("digest"), BYTES_EMPTY);
-	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir, 0)),
 						NO_DIGEST);
 
 	keyring_drop_older();
 	assert_string_equal(load(copy), "ABK");
 }
 
+/* A record that differs in each chunk; valid until the next call. */
+static Bytes
+long_record(size_t len)
+{
+	static uint8_t bytes[70000];
+
+	for (size_t i = 0; i < len; i++)
+		bytes[i] = (uint8_t) ((i + len) % 251);
+	return bytes_make(bytes, len);
+}
+
+/* For a scan: adds the length of each record to *arg. */
+static bool
+check_long_record(void *arg, Bytes key, Bytes value)
+{
+	assert_true(bytes_equal(key, B(ROW)));
+	assert_true(bytes_equal(value, long_record(value.len)));
+	*(size_t *) arg += value.len;
+	return true;
+}
+
+/* The bytes of all records in the table "key", or -1 if it is refused. */
+static ssize_t
+scan_keys(const TableOps *ops)
+{
+	TableEnv *env;
+	size_t sum = 0;
+	int rc = ops->open(home, false, &env);
+
+	if (rc == 0)
+		rc = ops->scan(env, TABLE_KEY, check_long_record, &sum);
+	ops->close(env);
+	return rc == 0 ? (ssize_t) sum : -1;
+}
+
+/* Each record replaces the one before it, and the last step removes it. */
+static void
+test_chunks(void **state)
+{
+	static const size_t sizes[] = {70000, 2000, 2001, 16351, 16352, 16353, 0};
+	const TableOps *const both[] = {RAW, tables_ops()};
+
+	tables_set_format(TABLES_CHUNK_FORMAT);
+	for (size_t k = 0; k < lengthof(both); k++)
+	{
+		for (size_t i = 0; i < lengthof(sizes); i++)
+		{
+			change(both[k], TABLE_KEY, B(ROW), long_record(sizes[i]));
+			assert_int_equal(scan_keys(both[k]), sizes[i]);
+		}
+	}
+}
+
+/* Chunks that are missing, short, surplus, swapped or outdated. */
+static void
+test_forged_chunks(void **state)
+{
+	const Bytes keys[] = {CHUNK("\0"), CHUNK("\1"), CHUNK("\2"), CHUNK("\3")};
+	const TableOps *ops = tables_ops();
+	Buf rows[lengthof(keys)];
+	Buf old;
+
+	tables_set_format(TABLES_CHUNK_FORMAT);
+	change(ops, TABLE_KEY, B(ROW), long_record(7000));
+	old = stored(TABLE_KEY, keys[1]);
+	change(ops, TABLE_KEY, B(ROW), long_record(7000));
+	for (size_t i = 0; i < lengthof(keys); i++)
+	{
+		rows[i] = stored(TABLE_KEY, keys[i]);
+		change(RAW, TABLE_KEY, keys[i], i == 1 ? B("short") : BYTES_EMPTY);
+		assert_int_equal(scan_keys(RAW), -1);
+		change(RAW, TABLE_KEY, keys[i], buf_bytes(&rows[i]));
+	}
+	change(RAW, TABLE_KEY, CHUNK("\4"), B("surplus"));
+	assert_string_equal(load(home), DIFFERS);
+	change(RAW, TABLE_KEY, CHUNK("\4"), BYTES_EMPTY);
+	assert_int_equal(scan_keys(ops), 7000);
+
+	change(RAW, TABLE_KEY, keys[1], buf_bytes(&old));
+	assert_string_equal(load(home), FORGED);
+	change(RAW, TABLE_KEY, keys[1], buf_bytes(&rows[2]));
+	change(RAW, TABLE_KEY, keys[2], buf_bytes(&rows[1]));
+	assert_string_equal(load(home), FORGED);
+	for (size_t i = 0; i < lengthof(keys); i++)
+		buf_free(&rows[i]);
+	buf_free(&old);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_chunks, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_forged_chunks, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_flipped, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_swapped, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_removed, setup, teardown),

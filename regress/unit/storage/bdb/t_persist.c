@@ -497,7 +497,7 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 }
 
 static void
-on_defragmented(void *arg, uint64_t seq)
+on_defragmented(void *arg, uint64_t seq, int rc)
 {
 	atomic_store(&shared->defragmented, seq);
 }

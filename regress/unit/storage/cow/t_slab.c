@@ -8,6 +8,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
@@ -82,9 +83,21 @@ test_release(void *arg, size_t offset)
 	return true;
 }
 
+/* Released pages are out of bounds too. */
+static bool
+test_back_pages(void *arg, size_t offset, size_t bytes, bool is_backed)
+{
+	Fixture *f = arg;
+
+	assert_true(f->is_backed[offset / SLAB_EXTENT_BYTES]);
+	return mprotect(f->base + offset, bytes,
+					is_backed ? PROT_READ | PROT_WRITE : PROT_NONE) == 0;
+}
+
 static const SlabOps test_ops = {
 	.commit = test_commit,
 	.release = test_release,
+	.back_pages = test_back_pages,
 };
 
 static int
@@ -205,6 +218,13 @@ random_pieces_do_not_overlap(void **state)
 
 			if (fault != NULL)
 				fail_msg("step %u: %s", step, fault);
+		}
+		if (step % 3000 == 0 && getpagesize() == (int) SLAB_PAGE_BYTES)
+		{
+			(void) slab_trim(f->slab);
+			slab_trim_gaps(f->slab);
+			assert_int_equal(slab_usage(f->slab).backed_bytes,
+							 slab_usage(f->slab).run_bytes);
 		}
 		assert_int_equal(slab_usage(f->slab).used_bytes, expected);
 	}

@@ -1,6 +1,6 @@
 /*
  * t_envelope.c
- *    CMAC against OpenSSL's, XAES-256-GCM against the vectors of
+ *    CMAC and CTR against OpenSSL's, XAES-256-GCM against the vectors of
  *    https://c2sp.org/XAES-256-GCM, the envelope, and the keyring with each of
  *    its bits changed.
  */
@@ -18,6 +18,7 @@
 #include <openssl/evp.h>
 
 /* this layer and below */
+#include "storage/encryption/aes.h"
 #include "storage/encryption/cmac.h"
 #include "storage/encryption/keyring.h"
 
@@ -83,6 +84,33 @@ test_cmac(void **state)
 		}
 		cmac_fini(&cmac);
 	}
+}
+
+/* One context serves all lengths, so leftover keystream would be noticed. */
+static void
+test_ctr(void **state)
+{
+	Aes *ctr = aes_create("AES-128-CTR");
+	uint8_t bytes[300] = {1};
+	const uint8_t *counter = bytes + 16;
+
+	for (size_t len = 1; len <= sizeof(bytes); len++)
+	{
+		EVP_CIPHER_CTX *evp = EVP_CIPHER_CTX_new();
+		uint8_t ours[sizeof(bytes)];
+		uint8_t theirs[sizeof(bytes)];
+		int n;
+
+		aes_begin(ctr, bytes, counter);
+		aes_apply(ctr, bytes_make(bytes, len), ours);
+		assert_true(
+			EVP_EncryptInit_ex2(evp, EVP_aes_128_ctr(), bytes, counter, NULL));
+		assert_true(EVP_EncryptUpdate(evp, theirs, &n, bytes, (int) len));
+		assert_memory_equal(ours, theirs, len);
+		memcpy(bytes, ours, len);
+		EVP_CIPHER_CTX_free(evp);
+	}
+	aes_destroy(ctr);
 }
 
 static void
@@ -263,6 +291,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_cmac),
+		cmocka_unit_test(test_ctr),
 		cmocka_unit_test(test_vectors),
 		cmocka_unit_test(test_accumulated_vectors),
 		cmocka_unit_test(test_envelope),

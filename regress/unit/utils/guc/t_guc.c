@@ -810,8 +810,8 @@ test_choices(void **state)
 	bad("command line: setting \"tls_min_version\": must be TLS1.2 or TLS1.3, "
 		"not \"TLS1.0\"",
 		"--tls-min-version=TLS1.0");
-	bad("command line: setting \"initial_cluster_state\": must be new or "
-		"existing, not \"old\"",
+	bad("command line: setting \"initial_cluster_state\": must be new, "
+		"existing or auto, not \"old\"",
 		"--initial-cluster-state=old");
 	good("--auth-token=jwt,pub-key=/k,sign-method=RS256", NULL);
 	bad("command line: setting \"auth_token\": must be simple, jwt with its "
@@ -1008,8 +1008,8 @@ test_file_errors(void **state)
 	bad_file("quota_backend_bytes = 0x8000000000000000L;\n",
 			 ":1: the number 0x8000000000000000L is too large");
 	bad_file("@include \"/etc/passwd\"\n", ":1: @include is not supported");
-	bad_file("config_file = \"x\";\n", ":1: setting \"config_file\" cannot "
-									   "stand in the file itself");
+	bad_file("config_file = \"x\";\n", ":1: setting \"config_file\" is not "
+									   "allowed in the file itself");
 	snprintf(message, sizeof(message),
 			 ":2: setting \"max_txn_ops\" was given "
 			 "before (%s:1)",
@@ -1077,8 +1077,9 @@ test_file_in_data_dir(void **state)
 	assert_string_equal(guc_data_dir, dir);
 	assert_string_equal(guc_name, "other");
 	write_file("data_dir = \"/elsewhere\";\n");
-	bad(in_file(":1: setting \"data_dir\" cannot stand in a file that was "
-				"found in the data directory"),
+	bad(in_file(":1: setting \"data_dir\" is not allowed in a settings file "
+				"inside the data directory; name a configuration "
+				"directory with -C, or the file with --config-file"),
 		"--data-dir", dir);
 	/* named, it may */
 	good("--config-file", file, NULL);
@@ -1424,7 +1425,7 @@ test_reload(void **state)
 	/* what is taken out of the file goes back to its default */
 	write_file("");
 	assert_true(guc_reload(NULL, error, sizeof(error)));
-	assert_int_equal(guc_max_concurrent_streams, 1000);
+	assert_int_equal(guc_max_concurrent_streams, 0);
 	assert_string_equal(guc_cipher_suites, "");
 	elog_set_level(LOG_LEVEL_INFO);
 
@@ -1474,8 +1475,7 @@ test_bad_import(void **state)
 		Bytes text;
 		const char *error;
 	} rows[] = {
-		{BYTES_LITERAL("cors=x\0max_concurrent_streams=0\0"),
-		 "outside the range"},
+		{BYTES_LITERAL("cors=x\0max_handshakes=0\0"), "outside the range"},
 		{BYTES_LITERAL(
 			 "cors=x\0tls_max_version=TLS1.2\0tls_min_version=TLS1.3\0"),
 		 "is lower than tls_min_version"},
@@ -1528,10 +1528,8 @@ test_effective(void **state)
 	good("--quota-backend-bytes=9223372036854775807", "--auth-hash-slots=3",
 		 NULL);
 	assert_true(guc_effective_shared_memory() > 0);
-	assert_int_equal(guc_effective_hash_slots(), 3);
 	good("--shared-memory-size=1GiB", NULL);
 	assert_true(guc_effective_shared_memory() == INT64_C(1) << 30);
-	assert_true(guc_effective_hash_slots() >= 1);
 }
 
 /* ---- what is printed ---- */

@@ -6,7 +6,9 @@
  *  backend: request and decision      --+--> one JSON object
  *  this file: time, user, by, address --'      --> each audit sink
  *
- * If events wait in a backend, it sends several at once, each on a line.
+ * If events wait in a backend, it sends several at once, each on a line.  It
+ * sends no more before the reply, so connections take turns and the queue is
+ * bounded.
  *
  * The backend says as which user it has acted.  The event names that user only
  * if the slot's client is authenticated as that identity.  Otherwise the name
@@ -32,9 +34,12 @@
 #include "authn/connauth.h"
 #include "authstore/tokenvalid.h"
 #include "storage/cow/store.h"
+#include "storage/ipc/control.h"
 
 /* count lost events so long after the first event since the last count */
 #define COUNT_MS 10000
+/* events of logins that have continued without waiting for them */
+#define MAX_UNAWAITED 256
 
 typedef struct AuditWork
 {
@@ -48,7 +53,9 @@ typedef struct AuditWork
 
 static uint64_t lost_before; /* events at the last count */
 static bool has_events;		 /* since the last report_losses() */
+static uint32_t nunawaited;	 /* see MAX_UNAWAITED */
 
+static void on_unawaited(void *unused, ErrCode error);
 static void note_refusal(int slot, RefusedCertificate *refused);
 static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester,
@@ -126,6 +133,13 @@ auditqueue_note_rescue(const char *requester)
 	call_next_sink(work);
 }
 
+/* Are logins coming faster than a working audit keeps their events? */
+bool
+auditqueue_has_backlog(void)
+{
+	return nunawaited >= MAX_UNAWAITED && !control_reports()->audit_is_failing;
+}
+
 void
 auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 					  const Identity *identity, ErrCode error, AuditDoneFn done,
@@ -154,7 +168,23 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 							bytes_from_cstr(err_info(error)->text));
 	}
 	buf_put_u8(&work->events, '}');
-	call_next_sink(work);
+	if (done == NULL)
+	{
+		work->done = on_unawaited;
+		nunawaited++;
+	}
+	if (nunawaited > MAX_UNAWAITED)
+		finish(work, ERR_NOT_AUDITED);
+	else
+		call_next_sink(work);
+}
+
+/* The event of a login that has not waited is kept or lost. */
+static void
+on_unawaited(void *unused, ErrCode error)
+{
+	Assert(nunawaited > 0);
+	nunawaited--;
 }
 
 /*
@@ -211,9 +241,9 @@ report_losses(void)
 	if (lost > lost_before)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
-			"With audit_required, clients wait for the audit instead.",
+			"With audit_required, no request is answered without its event.",
 			"%" PRIu64
-			" events are missing in the audit: there were too many, or a module has failed",
+			" events are missing in the audit: a module has failed, or a process was killed",
 			lost - lost_before);
 	lost_before = lost;
 	return -1;
@@ -391,6 +421,7 @@ call_next_sink(AuditWork *work)
 					on_sink, work);
 		return;
 	}
+	control_reports()->audit_is_failing = false;
 	finish(work, ERR_NONE);
 }
 
@@ -400,7 +431,10 @@ on_sink(void *arg, const ModuleReport *report)
 	if (report->result == CLAV_OK)
 		call_next_sink(arg);
 	else
+	{
+		control_reports()->audit_is_failing = true;
 		finish(arg, ERR_NOT_AUDITED);
+	}
 }
 
 static void

@@ -89,7 +89,7 @@ authconfig_note_hooks(void)
 
 	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
 	{
-		for (uint32_t call = MODULE_START; call < MODULE_CALLS; call++)
+		for (uint32_t call = MODULE_START; call < MODULE_BITS; call++)
 			functions |= module_has_function(use, call) ? MODULE_HAS(call) : 0;
 	}
 	if (functions != noted_hooks)

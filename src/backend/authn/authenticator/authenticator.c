@@ -19,9 +19,9 @@
 #include "server.h"
 
 /* lib and utils */
-#include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "authenticator.h"
@@ -59,7 +59,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	module_on_recheck(on_recheck);
 	login_begin();
 	/* after the hashing threads have started, and before the modules do */
-	thread_lower_priority(guc_backend_nice);
+	priority_lower(0);
 	authconfig_choose_modules();
 	validate_begin();
 	auditqueue_begin();

@@ -185,6 +185,9 @@ extern void auditqueue_note_rescue(const char *requester);
 /* error: ERR_NONE, or ERR_NOT_AUDITED if a module has not kept the event. */
 typedef void (*AuditDoneFn)(void *arg, ErrCode error);
 
+/* If true, a login must wait for its event, which would be lost otherwise. */
+extern bool auditqueue_has_backlog(void);
+
 /*
  * Give the event of a login to the modules.  error: ERR_NONE if the login is
  * permitted; then identity is that of the new token.  done may be NULL, and may

@@ -26,9 +26,9 @@
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
-#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "authn/authenticator/hashpool.h"
@@ -155,7 +155,7 @@ static void *
 run_normal_lane(void *unused)
 {
 	(void) pthread_setname_np(pthread_self(), "clav hash");
-	thread_lower_priority(guc_backend_nice);
+	priority_lower(0);
 	run_jobs(&normal);
 }
 

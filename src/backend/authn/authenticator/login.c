@@ -48,6 +48,7 @@
 
 /* lib and utils */
 #include "lib/quote.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -186,7 +187,7 @@ void
 login_begin(void)
 {
 	set_cost();
-	nthreads = guc_effective_hash_slots();
+	nthreads = server_budget.hash_slots;
 	hash_queue = loginqueue_create();
 	hashpool_start((uint32_t) nthreads);
 	faildelay_measure();
@@ -360,8 +361,8 @@ begin(PasswordWork *work, const ServiceRequest *service)
 {
 	work->kind = service->kind;
 	work->origin = connauth_origin(work->requester.slot);
-	work->peer = mcx_printf(work->mcx, "%.*s", SLOT_PEER_BYTES - 1,
-							control_slot(work->requester.slot)->peer);
+	work->peer =
+		hba_peer_text(&work->origin, mcx_alloc(work->mcx, PEER_TEXT_BYTES));
 	buf_init(&work->name, NULL);
 	buf_append(&work->name, service->password.user.data,
 			   service->password.user.len);
@@ -450,6 +451,7 @@ call_next_hook(PasswordWork *work)
 				.user = buf_bytes(&work->name),
 				.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
 				.address = hba_address_text(&work->origin, address),
+				.is_address_shared = work->origin.is_shared,
 			},
 			on_hook, work);
 		return;
@@ -602,6 +604,7 @@ try_next_rule(PasswordWork *work)
 						.user = buf_bytes(&work->name),
 						.password = buf_bytes(&work->secret),
 						.address = hba_address_text(&work->origin, address),
+						.is_address_shared = work->origin.is_shared,
 					},
 					on_method, work);
 }
@@ -934,6 +937,7 @@ tell_next_outcome(PasswordWork *work)
 						.user = buf_bytes(&work->name),
 						.canonical_user = work->canonical_user,
 						.address = hba_address_text(&work->origin, address),
+						.is_address_shared = work->origin.is_shared,
 					},
 					on_outcome, work);
 		return;
@@ -960,8 +964,7 @@ on_outcome(void *arg, const ModuleReport *report)
 
 /*
  * With audit_required, the login goes on only when its event is kept.  A
- * refusal always waits for the sink, so that a flood of them displaces no other
- * events.
+ * refusal always waits for the sink, and so does any login during a flood.
  */
 static void
 audit_login(PasswordWork *work)
@@ -969,7 +972,8 @@ audit_login(PasswordWork *work)
 	Bytes name =
 		work->error == ERR_NONE ? work->identity.user : loggable_name(work);
 
-	if (guc_audit_required || work->error != ERR_NONE)
+	if (guc_audit_required || work->error != ERR_NONE ||
+		auditqueue_has_backlog())
 		auditqueue_note_login(&work->origin, name, &work->identity, work->error,
 							  on_audited, work);
 	else

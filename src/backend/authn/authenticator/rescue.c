@@ -11,7 +11,9 @@
  *
  * The log refuses entries until the server is ready, so each step is tried
  * until it succeeds.  If the server ends in between, the next start begins
- * again.
+ * again.  With encryption it does not: a request is valid for one start, which
+ * retires the request's data key (raftworker/bootstrap/encrypt.c).  A copy of
+ * the whole member would still have that key, so the request also expires.
  */
 #include "server.h"
 
@@ -19,6 +21,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -28,6 +31,7 @@
 #include "authn/password.h"
 #include "authstore/authstore.h"
 #include "storage/cow/store.h"
+#include "storage/encryption/keyring.h"
 #include "storage/ipc/auxprocess.h"
 
 #define AGAIN_MS 100
@@ -44,8 +48,10 @@ static bool is_proposed; /* the entry of this step is on its way */
 static char path[PATH_MAX];
 static char phc[PASSWORD_PHC_BYTES];
 static char requester[64];
+static int64_t created_s; /* since 1970; only with encryption */
 
-static bool read_line(FILE *file, char *line, size_t size);
+static bool take_request(Bytes file);
+static void discard(void);
 static bool find_next(LogOp *op);
 static void on_done(void *arg, const Completion *done);
 static void finish(void);
@@ -53,8 +59,10 @@ static void finish(void);
 void
 rescue_begin(void)
 {
+	uint8_t room[ENVELOPE_BYTES + sizeof(phc) + sizeof(requester)];
+	const DataKey *key = keyring_current();
+	Bytes contents;
 	FILE *file;
-	bool is_valid;
 
 	snprintf(path, sizeof(path), "%s/" RESCUE_FILE, guc_data_dir);
 	file = fopen(path, "re");
@@ -64,11 +72,12 @@ rescue_begin(void)
 			elog_error("could not open \"%s\": %s", path, strerror(errno));
 		return;
 	}
-	is_valid = read_line(file, phc, sizeof(phc)) &&
-			   read_line(file, requester, sizeof(requester)) &&
-			   password_phc_is_valid(bytes_from_cstr(phc));
+	contents = bytes_make(room, fread(room, 1, sizeof(room), file));
 	fclose(file);
-	if (is_valid)
+	/* it was made while the server runs, and could be replayed if used now */
+	if (key != NULL && envelope_key_id(contents) == key->key.id)
+		return;
+	if (take_request(contents))
 		step = RESCUE_PASSWORD;
 	else
 		elog_write(LOG_LEVEL_ERROR, NULL,
@@ -85,24 +94,47 @@ rescue_work(void)
 		return -1;
 	if (is_proposed)
 		return AGAIN_MS;
-	if (find_next(&op))
+	if (step == RESCUE_PASSWORD && keyring_current() != NULL &&
+		llabs(clock_realtime_s() - created_s) > RESCUE_LIFETIME_SEC)
+		discard();
+	else if (find_next(&op))
 		is_proposed = auxprocess_propose(&op, on_done, NULL);
 	else
 		finish();
 	return step == RESCUE_NOTHING ? -1 : AGAIN_MS;
 }
 
-/* Returns false at the end of the file and for an empty line. */
+/* Parse the request.  False if the file is malformed or not authentic. */
 static bool
-read_line(FILE *file, char *line, size_t size)
+take_request(Bytes file)
 {
-	size_t len;
+	Buf text = {0};
+	char *rest;
 
-	if (fgets(line, (int) size, file) == NULL)
-		return false;
-	len = strcspn(line, "\n");
-	line[len] = '\0';
-	return len > 0;
+	if (keyring_current() == NULL)
+		buf_append(&text, file.data, file.len);
+	else
+		(void) keyring_decrypt(RESCUE_CONTEXT, file, &text);
+	buf_put_u8(&text, '\0');
+	rest = (char *) text.data;
+	snprintf(phc, sizeof(phc), "%s", strsep(&rest, "\n"));
+	snprintf(requester, sizeof(requester), "%s",
+			 rest != NULL ? strsep(&rest, "\n") : "");
+	if (rest != NULL)
+		(void) sscanf(rest, RESCUE_CREATED "%18" SCNd64, &created_s);
+	buf_free(&text);
+	return requester[0] != '\0' && password_phc_is_valid(bytes_from_cstr(phc));
+}
+
+/* Give up an expired request.  If the file stays, the next start removes it. */
+static void
+discard(void)
+{
+	step = RESCUE_NOTHING;
+	elog_write(LOG_LEVEL_WARNING, NULL,
+			   "If root still needs a new password, run clav_ctl rescue again.",
+			   "\"%s\" has expired, and is discarded", path);
+	(void) unlink(path);
 }
 
 /*

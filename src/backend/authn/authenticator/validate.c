@@ -567,6 +567,7 @@ call_next_issuer(TokenWork *work)
 						.call = MODULE_AUTHENTICATE,
 						.token = work->service.check.credential,
 						.address = hba_address_text(&work->origin, address),
+						.is_address_shared = work->origin.is_shared,
 					},
 					on_issuer, work);
 }
@@ -670,6 +671,7 @@ call_next_policy(TokenWork *work)
 						.user = identity->user,
 						.roles = buf_bytes(&roles),
 						.address = hba_address_text(&work->origin, address),
+						.is_address_shared = work->origin.is_shared,
 					},
 					on_policy, work);
 		return;

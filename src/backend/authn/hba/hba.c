@@ -454,6 +454,15 @@ hba_address_is_ipv4(const uint8_t address[16])
 	return IN6_IS_ADDR_V4MAPPED(&ipv6);
 }
 
+/* Is it ::1, or in 127.0.0.0/8? */
+bool
+hba_address_is_loopback(const uint8_t address[16])
+{
+	return hba_address_is_ipv4(address) ?
+			   address[12] == 127 :
+			   memcmp(address, &in6addr_loopback, 16) == 0;
+}
+
 Bytes
 hba_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 {
@@ -464,6 +473,21 @@ hba_address_text(const HbaOrigin *origin, char text[ADDRESS_TEXT_BYTES])
 									  text, ADDRESS_TEXT_BYTES) == NULL)
 		strcpy(text, "local");
 	return bytes_from_cstr(text);
+}
+
+/* The form is that of conn_peer_name(). */
+const char *
+hba_peer_text(const HbaOrigin *origin, char text[PEER_TEXT_BYTES])
+{
+	char address[ADDRESS_TEXT_BYTES];
+
+	if (origin->is_local)
+		return strcpy(text, "unix");
+	(void) hba_address_text(origin, address);
+	snprintf(text, PEER_TEXT_BYTES,
+			 hba_address_is_ipv4(origin->address) ? "%s:%u" : "[%s]:%u",
+			 address, origin->port);
+	return text;
 }
 
 /* ---- reading: these return false with the error set ---- */
@@ -764,12 +788,18 @@ read_clientcert(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 			   tokenize_complain(
 				   reader, line, word->column,
 				   "with the method cert, clientcert can only be verify-full");
-	if (!is_full && !bytes_equal_cstr(value, "verify-ca"))
-		return tokenize_complain(reader, line, word->column,
-								 "clientcert must be verify-ca or verify-full");
-	if (rule->clientcert != HBA_CLIENTCERT_OFF)
+	if (rule->clientcert != HBA_CLIENTCERT_OFF || rule->is_cert_sufficient)
 		return tokenize_complain(reader, line, word->column,
 								 "clientcert is given twice");
+	if (rule->method == HBA_PASSWORD && bytes_equal_cstr(value, "sufficient"))
+	{
+		rule->is_cert_sufficient = true;
+		return true;
+	}
+	if (!is_full && !bytes_equal_cstr(value, "verify-ca"))
+		return tokenize_complain(
+			reader, line, word->column,
+			"clientcert must be verify-ca, verify-full or, with the method password, sufficient");
 	rule->clientcert = is_full ? HBA_CLIENTCERT_FULL : HBA_CLIENTCERT_CA;
 	return true;
 }
@@ -782,7 +812,7 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 		return tokenize_complain(
 			reader, line, 1,
 			"the method peer is for connections of the type local");
-	if ((rule->rule.method == HBA_CERT ||
+	if ((rule->rule.method == HBA_CERT || rule->rule.is_cert_sufficient ||
 		 rule->rule.clientcert != HBA_CLIENTCERT_OFF) &&
 		(rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
 		return tokenize_complain(
@@ -987,6 +1017,7 @@ admit_alike(const HbaRule *a, const HbaRule *b)
 {
 	return admits(a) && admits(b) && a->method == b->method &&
 		   a->clientcert == b->clientcert &&
+		   a->is_cert_sufficient == b->is_cert_sufficient &&
 		   bytes_equal(bytes_from_cstr(a->map), bytes_from_cstr(b->map)) &&
 		   bytes_equal(bytes_from_cstr(a->module),
 					   bytes_from_cstr(b->module)) &&

@@ -248,7 +248,8 @@ hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 	{
 		Bytes only = hba_only_user(rule);
 
-		if ((rule->method == HBA_CERT || rule->method == HBA_PEER) &&
+		if ((rule->method == HBA_CERT || rule->method == HBA_PEER ||
+			 rule->is_cert_sufficient) &&
 			find_mapped_user(v, origin, rule, names, user))
 			return;
 		if (rule->method == HBA_TRUST && only.len > 0 &&

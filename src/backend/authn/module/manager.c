@@ -204,7 +204,8 @@ module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 
 /*
  * Queue a request.  It fails at once if it is too large.  If the queue is full,
- * this request fails, or one of the largest group of clients.
+ * this request fails, or one of the largest group of clients, but never the
+ * audit.
  */
 void
 module_send_for(const LoginQueueEntry *client, ModuleUse *use,
@@ -233,9 +234,8 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 	if (client->origin != NULL)
 		loginqueue_add(use->turns, &waiting->client);
 	serve_queue(use);
-	/* all connections may wait for the audit at the same time */
-	if (use->nqueued <=
-		MAX_QUEUE + (request->call == MODULE_AUDIT ? control_slots_used() : 0))
+	/* authenticator/auditqueue.c limits the number of events */
+	if (use->nqueued <= MAX_QUEUE || request->call == MODULE_AUDIT)
 		return;
 	elog_warning("module %s: too many requests wait for it", use->module);
 	if (client->origin != NULL)
@@ -652,7 +652,8 @@ handle_timeouts(ModuleUse *use, int64_t now_ms)
 		if ((proc->state != PROC_BUSY && proc->state != PROC_STARTING) ||
 			proc->until_ms > now_ms)
 			continue;
-		elog_error("module %s has not responded in time: its process is killed",
+		elog_error("module %s has not responded in time: its process is killed "
+				   "(limit: module_timeout)",
 				   use->module);
 		end_process(use, proc, true);
 	}

@@ -269,8 +269,10 @@ table_plan(sqlite3_vtab *table, sqlite3_index_info *info)
 			continue;
 		plan[n++] = letter;
 		info->aConstraintUsage[i].argvIndex = n;
-		if (letter == PLAN_KEY_EQUAL || letter == PLAN_NUMBER_EQUAL)
-			rows = source->is_sorted ? 1 : 1 + rows / 1000;
+		if (letter == PLAN_KEY_EQUAL && source->is_sorted)
+			rows = 1;
+		else if (letter == PLAN_KEY_EQUAL || letter == PLAN_NUMBER_EQUAL)
+			rows = 1 + rows / 1000;
 		else
 			rows = 1 + rows / 4;
 	}

@@ -126,7 +126,7 @@ struct RowSource
 	uint32_t number_column;
 	bool has_stored_keys; /* RowView.on_scan is told of each scan */
 	bool has_tokens;	  /* it needs RowView.tokens */
-	bool is_sorted;		  /* by key_column, whose values all differ */
+	bool is_sorted;		  /* by key_column; few rows share a key */
 	uint32_t usual_rows;  /* for SQLite's plans; 0: a few */
 
 	/*

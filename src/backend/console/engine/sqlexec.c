@@ -26,6 +26,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "columntypes.h"
@@ -44,6 +45,8 @@
  * SQLite's part of it, for sorting and grouping too: about a million short rows
  */
 #define SQLITE_VALUES 6
+/* see charge() */
+#define SMALL_QUERY_BYTES (2 * 1024 * 1024)
 /*
  * sqlexec_next() returns about then.
  *
@@ -86,6 +89,9 @@ struct SqlExecQuery
 	int rc; /* of the last sqlite3_step() */
 };
 
+/* SQLite's own allocator */
+static sqlite3_mem_methods allocator;
+
 static int64_t value_bytes(void);
 static bool set_up(SqlExec *executor);
 static void set_limits(sqlite3 *db);
@@ -102,6 +108,10 @@ static void release_version(SqlExecQuery *query);
 static void step(void *arg);
 static bool read_row(SqlExecQuery *query);
 static bool put_value(Buf *out, sqlite3_stmt *stmt, int i, PgType type);
+static void limit_allocator(void);
+static void *limited_malloc(int bytes);
+static void *limited_realloc(void *old, int bytes);
+static bool charge(int bytes);
 static void put_number(Buf *out, int64_t number);
 static void put_real(Buf *out, double real);
 
@@ -113,6 +123,7 @@ sqlexec_prepare_process(void)
 
 	if (!fiber_prepare())
 		elog_fatal("no memory for the console: %s", strerror(errno));
+	limit_allocator();
 	sqlite3_initialize();
 	/* opens /dev/urandom */
 	sqlite3_randomness(sizeof(byte), &byte);
@@ -256,6 +267,7 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
 			"that the server needs");
 		snprintf(error->hint, sizeof(error->hint),
 				 "See the setting read_snapshot_max_bytes.");
+		limitlog_report(LIMIT_SNAPSHOT_BYTES);
 		return SQLEXEC_FAILED;
 	}
 	if (query->is_expired)
@@ -267,6 +279,7 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
 				 "The limit is the setting read_snapshot_max_age, %" PRId64
 				 " ms.",
 				 guc_read_snapshot_max_age);
+		limitlog_report(LIMIT_SNAPSHOT_AGE);
 		return SQLEXEC_FAILED;
 	}
 	executor->view = &query->view;
@@ -382,7 +395,8 @@ set_up(SqlExec *executor)
 	if (rc == SQLITE_OK)
 		rc = sqlite3_drop_modules(db, kept);
 	if (rc == SQLITE_OK)
-		rc = keytext_register(db);
+		rc = sqlite3_create_collation(db, KEYTEXT_COLLATION, SQLITE_UTF8, NULL,
+									  keytext_compare);
 	if (rc == SQLITE_OK)
 		rc = functions_register(db, &executor->view);
 	for (uint32_t i = 0; rc == SQLITE_OK && (source = tables_get(i)) != NULL;
@@ -664,4 +678,55 @@ put_real(Buf *out, double real)
 			break;
 	}
 	buf_append(out, text, strlen(text));
+}
+
+/* ---- memory ---- */
+
+/* Make SQLite's allocations count for the budget; too late once it is in use.
+ */
+static void
+limit_allocator(void)
+{
+	sqlite3_mem_methods limited;
+
+	if (sqlite3_config(SQLITE_CONFIG_GETMALLOC, &allocator) != SQLITE_OK)
+		return;
+	/* otherwise charge() would wait for a mutex that its caller holds */
+	(void) sqlite3_config(SQLITE_CONFIG_SINGLETHREAD);
+	limited = allocator;
+	limited.xMalloc = limited_malloc;
+	limited.xRealloc = limited_realloc;
+	(void) sqlite3_config(SQLITE_CONFIG_MALLOC, &limited);
+}
+
+/* sqlite3_mem_methods.xMalloc */
+static void *
+limited_malloc(int bytes)
+{
+	return charge(bytes) ? allocator.xMalloc(bytes) : NULL;
+}
+
+/* sqlite3_mem_methods.xRealloc */
+static void *
+limited_realloc(void *old, int bytes)
+{
+	return charge(bytes) ? allocator.xRealloc(old, bytes) : NULL;
+}
+
+/*
+ * When the server is out of memory, a large query fails.  A small one waits,
+ * because an administrator needs it most at such a time.  A large query leaves
+ * SMALL_QUERY_BYTES for the code around SQLite, whose allocations cannot fail.
+ */
+static bool
+charge(int bytes)
+{
+	if (sqlite3_memory_used() + bytes > SMALL_QUERY_BYTES &&
+		!mmgr_try_reserve((size_t) bytes + SMALL_QUERY_BYTES))
+	{
+		limitlog_report(LIMIT_REQUEST_MEMORY);
+		return false;
+	}
+	mmgr_charge((size_t) bytes);
+	return true;
 }

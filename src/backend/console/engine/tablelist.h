@@ -18,6 +18,9 @@ TABLE(effective_permissions)
 TABLE(role_limits)
 TABLE(usage)
 
+/* tables_authlog.c */
+TABLE(permission_history)
+
 /* tables_lease.c */
 TABLE(leases)
 TABLE(lease_keys)

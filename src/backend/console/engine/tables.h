@@ -5,6 +5,7 @@
 #ifndef CONSOLE_ENGINE_TABLES_H
 #define CONSOLE_ENGINE_TABLES_H
 
+#include "common/attribution.h"
 #include "rowsource.h"
 
 #define TABLE(symbol) extern const RowSource table_##symbol;
@@ -59,5 +60,15 @@ extern RowValue tables_uses_old_password(const StoreVersion *v, int slot);
 
 /* A fingerprint as REVOKE TOKEN takes it, for this row. */
 extern RowValue tables_fingerprint(RowScan *scan, const uint8_t *fingerprint);
+
+/* The columns that say who made a change, and a function that fills them. */
+#define ATTRIBUTION_COLUMNS \
+	ROW_COLUMN_OR_NULL("at", PG_TIMESTAMPTZ, \
+					   "When the change was made; NULL: not recorded."), \
+		ROW_COLUMN_OR_NULL("username", PG_TEXT, \
+						   "The user who made it, if any."), \
+		ROW_COLUMN_OR_NULL("author_kind", PG_TEXT, \
+						   "user, module, server or anonymous.")
+extern void tables_put_attribution(RowValue row[3], Attribution attribution);
 
 #endif /* CONSOLE_ENGINE_TABLES_H */

@@ -15,8 +15,21 @@
 /* this layer and below */
 #include "keywalk.h"
 #include "rowaccess.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/vlog.h"
 #include "tables.h"
+
+/* The name must lie in the version that the query reads. */
+void
+tables_put_attribution(RowValue row[3], Attribution attribution)
+{
+	if (attribution.time_ms == 0)
+		return;
+	row[0] = row_time(attribution.time_ms);
+	if (attribution.user.len > 0)
+		row[1] = row_stored(attribution.user);
+	row[2] = row_literal(attribution_kind_name(attribution.kind));
+}
 
 /* ---- keys ---- */
 
@@ -44,6 +57,8 @@ keys_next(RowScan *scan, RowValue *row)
 	row[3] = row_number(kv->mod_revision);
 	row[4] = row_number(kv->version);
 	row[5] = row_number(kv->lease);
+	tables_put_attribution(&row[6], author_get(kv));
+	row[9] = row_number(kv->value_len);
 	return ROW_FOUND;
 }
 
@@ -57,6 +72,9 @@ static const RowColumn keys_columns[] = {
 	ROW_COLUMN("version", PG_INT8,
 			   "Number of changes since the key was created."),
 	ROW_COLUMN("lease", PG_INT8, "Lease that the key is attached to; 0: none."),
+	ATTRIBUTION_COLUMNS,
+	ROW_COLUMN("size", PG_INT8,
+			   "Size of the value in bytes; the value is not read for this."),
 };
 
 const RowSource table_keys = {
@@ -136,6 +154,9 @@ history_next(RowScan *scan, RowValue *row)
 	row[0] = row_stored(kvversion_key(kv));
 	row[1] = row_number(kv->mod_revision);
 	row[2] = row_literal(is_deletion ? "delete" : "put");
+	tables_put_attribution(&row[7], author_get(kv));
+	row[10] = row_number(is_deletion);
+	row[11] = row_number(kv->mod_revision <= v->compacted_revision);
 	if (is_deletion)
 		return ROW_FOUND;
 	row[3] = row_value_of(kv);
@@ -156,6 +177,10 @@ static const RowColumn history_columns[] = {
 					   "Number of changes since the key was created."),
 	ROW_COLUMN_OR_NULL("lease", PG_INT8,
 					   "Lease that the key was attached to; 0: none."),
+	ATTRIBUTION_COLUMNS,
+	ROW_COLUMN("deleted", PG_BOOL, "Whether the change is a deletion."),
+	ROW_COLUMN("compacted", PG_BOOL,
+			   "Whether the state before the change has been compacted."),
 };
 
 const RowSource table_history = {
@@ -166,6 +191,7 @@ const RowSource table_history = {
 	ROW_COLUMNS(history_columns),
 	.has_stored_keys = true,
 	.key_column = 1,
+	.is_sorted = true,
 	.number_column = 2,
 	.usual_rows = 4000000,
 	.state_bytes = sizeof(HistoryScan),

@@ -72,7 +72,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
-%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT REINSTATE
+%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT REINSTATE RESTORE UNDO
 
 /* words of administration; those of "name" are names elsewhere */
 %token <name> LOGIN RETAIN
@@ -1078,6 +1078,8 @@ server_statement:
 		}
 	| GET data_keys					{ statement_is(p, STATEMENT_GET, "GET"); }
 	| DELETE data_keys if_revision	{ statement_is(p, STATEMENT_DELETE, "DELETE"); }
+	| restore
+	| EXPLAIN restore				{ statement_explain(p, @2); }
 	| KILL optional_session NUMBER
 		{ statement_is(p, STATEMENT_KILL_SESSION, "KILL SESSION"); statement_number(p, @3, $3); }
 	| KILL optional_session STRING
@@ -1098,6 +1100,30 @@ server_statement:
 		{
 			statement_is(p, STATEMENT_ALTER_SYSTEM, "ALTER SYSTEM");
 			statement_name(p, $4);
+		}
+;
+
+restore:
+	RESTORE data_keys TO restore_target if_revision
+									{ statement_is(p, STATEMENT_RESTORE, "RESTORE"); }
+	| UNDO target_revision			{ statement_is(p, STATEMENT_UNDO, "UNDO REVISION"); }
+;
+
+restore_target:
+	target_revision
+	| NAME STRING
+		{
+			statement_check_word(p, @1, $1, "time");
+			p->statement->target_time = mcx_strndup(p->mcx, $2.data, $2.len);
+		}
+;
+
+target_revision:
+	NAME NUMBER
+		{
+			statement_check_word(p, @1, $1, "revision");
+			statement_number(p, @2, $2);
+			p->statement->target_revision = p->statement->number;
 		}
 ;
 

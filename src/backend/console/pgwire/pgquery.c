@@ -11,10 +11,14 @@
  */
 #include "server.h"
 
+/* system */
+#include <strings.h>
+
 /* lib and utils */
 #include "lib/utf8.h"
 
 /* this layer and below */
+#include "common/keytext.h"
 #include "pgbind.h"
 #include "pgcopy.h"
 #include "pgmessage.h"
@@ -41,6 +45,7 @@ struct PgQuery
 
 	bool is_skipping;		/* up to the next Sync */
 	uint32_t nrows;			/* put in this call of execute_run() */
+	bool escapes_keys;		/* the session has key_output = escape */
 	ConsoleError row_error; /* of a row that cannot be sent */
 	bool has_reported;
 	char reported_name[MAX_NAME_BYTES];
@@ -75,6 +80,7 @@ static void warn(void *arg, const char *text);
 static void begin_copy(PgQuery *q, const PgPortal *portal);
 static bool has_room(PgQuery *q);
 static bool put_row(void *arg, const ConsoleValue *values, uint32_t n);
+static void put_text(PgQuery *q, const ConsoleColumn *column, Bytes text);
 static bool put_copy_row(void *arg, const ConsoleValue *values, uint32_t n);
 
 PgQuery *
@@ -166,7 +172,7 @@ pgquery_cancel(PgQuery *q, const char *reason)
 	q->cancel_reason = reason;
 	/* between two statements of a text, begin_statement() sees the reason */
 	if (q->running != NULL)
-		execute_cancel(q->session);
+		execute_cancel(q->session, reason);
 }
 
 /* Portals end here unless a transaction is open. */
@@ -635,6 +641,14 @@ run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 		begin_copy(q, portal);
 	portal->has_begun = true;
 	q->nrows = 0;
+	if (q->escapes_keys !=
+		(strcasecmp(execute_setting(q->session, "key_output"), "escape") == 0))
+	{
+		/* clavsql must know this before it prints the rows */
+		q->escapes_keys = !q->escapes_keys;
+		pgmessage_parameter_status(q->out, "key_output",
+								   q->escapes_keys ? "escape" : "hex");
+	}
 	result = execute_run(portal->portal, max_rows, &sink, error);
 	if (q->row_error.sqlstate[0] != '\0')
 	{
@@ -642,9 +656,6 @@ run(PgQuery *q, uint32_t max_rows, ConsoleError *error)
 		q->row_error = (ConsoleError) {.position = 0};
 		return EXECUTE_FAILED;
 	}
-	if (result == EXECUTE_FAILED && q->cancel_reason != NULL &&
-		strcmp(error->sqlstate, SQLSTATE_CANCELED) == 0)
-		(void) console_fail(error, SQLSTATE_CANCELED, "%s", q->cancel_reason);
 	if (result != EXECUTE_DONE)
 		return result;
 	portal->is_done = true;
@@ -728,7 +739,7 @@ put_row(void *arg, const ConsoleValue *values, uint32_t n)
 		if (values[i].is_null)
 			continue;
 		if (!portal->is_binary[i])
-			buf_append(q->out, values[i].text.data, values[i].text.len);
+			put_text(q, &portal->columns[i], values[i].text);
 		else if (!pgtypes_to_binary(portal->columns[i].type, values[i].text,
 									q->out))
 		{
@@ -742,4 +753,13 @@ put_row(void *arg, const ConsoleValue *values, uint32_t n)
 	}
 	pgmessage_end(q->out, begin);
 	return true;
+}
+
+/* Append a value of a DataRow in text format. */
+static void
+put_text(PgQuery *q, const ConsoleColumn *column, Bytes text)
+{
+	if (!q->escapes_keys || column->type != PG_TEXT ||
+		!keytext_put_cell(q->out, column->name, text))
+		buf_append(q->out, text.data, text.len);
 }

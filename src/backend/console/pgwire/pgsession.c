@@ -26,6 +26,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "console/execute.h"
@@ -263,7 +264,10 @@ pgsession_on_timer(PgSession *session, int64_t now_ms)
 	if (session->phase == PHASE_OVER)
 		return;
 	if (!session->has_succeeded && now_ms >= session->login_end_ms)
+	{
+		limitlog_report(LIMIT_HANDSHAKE_TIME);
 		end_with(session, "57014", "canceling authentication due to timeout");
+	}
 	if (session->has_succeeded)
 		execute_on_timer(session->console, now_ms);
 	if (session->statement_end_ms >= 0 && now_ms >= session->statement_end_ms)

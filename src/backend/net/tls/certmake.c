@@ -34,13 +34,18 @@ bool
 certmake_issue(const CertRequest *request, X509 *ca, EVP_PKEY *ca_key,
 			   X509 **cert, EVP_PKEY **key)
 {
+	/* EdDSA has a digest of its own */
+	bool is_eddsa = ca_key != NULL && (EVP_PKEY_is_a(ca_key, "ED25519") ||
+									   EVP_PKEY_is_a(ca_key, "ED448"));
+
 	Assert((ca == NULL) == (ca_key == NULL));
 	Assert(request->common_name != NULL && request->days > 0);
 	*key = EVP_EC_gen("P-256");
 	*cert = X509_new();
 	if (*key != NULL && *cert != NULL && fill_in(*cert, request, *key, ca) &&
 		add_extensions(*cert, request, ca) &&
-		X509_sign(*cert, ca_key != NULL ? ca_key : *key, EVP_sha256()) > 0)
+		X509_sign(*cert, ca_key != NULL ? ca_key : *key,
+				  is_eddsa ? NULL : EVP_sha256()) > 0)
 		return true;
 	X509_free(*cert);
 	EVP_PKEY_free(*key);

@@ -9,6 +9,8 @@
  * A connection is pending (pendingconn.h) until its client has authenticated.
  * Until it has a backend, it waits in the pending queue.  The postmaster asks
  * the kernel how many bytes have arrived, but reads none.
+ * It reads only a load balancer's PROXY header (doc/design/proxy.md), after
+ * which the connection is still SILENT.
  *
  * Each kind of listener has a listener pool with its own pending queue and
  * slots, so that clients, monitoring and the console cannot keep each other
@@ -27,6 +29,8 @@
 #include "server.h"
 
 /* system */
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
@@ -35,9 +39,11 @@
 
 /* lib and utils */
 #include "lib/waitset.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/connauth.h"
@@ -50,10 +56,17 @@
 #include "session/consoleconn.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/wakeup.h"
+#include "storage/ipc/workmem.h"
 
 #define METRICS_CONNECTIONS 32
 /* connections that are only told that there is no room, at one time */
 #define REFUSED_CONNECTIONS 16
+/* backends of each kind that may start however short memory is */
+#define GUARANTEED_CONNECTIONS 2
+/* a new connection waits this long while memory is short */
+#define MEMORY_WAIT_MS 400
+/* the greatest default of max_anonymous_uploads */
+#define MOST_UPLOADS 64
 /* sizes of the pending queues, if the limit on open files allows them */
 #define CLIENT_QUEUE_SIZE 1024
 #define OTHER_QUEUE_SIZE 64
@@ -66,10 +79,11 @@
 #define ADMISSIONS_PER_ITERATION 8
 /* the usual grace is this part of handshake_timeout */
 #define GRACE_PART 10
+/* a client may always take this time before its first request */
+#define LEAST_IDLE_MS 50
 #define WAITING_POLL_MS 5  /* poll interval while a connection waits */
 #define IDLE_POLL_MS 100   /* while only a timeout may come */
 #define KILL_AFTER_MS 3000 /* for an evicted backend that does not exit */
-#define WARNING_MS 10000   /* between two lines about a full server */
 
 /* the resource that a pending connection waits for */
 typedef enum Want
@@ -111,8 +125,9 @@ static struct
 	int waitset;   /* listeners, silent connections, permit_fd */
 	int permit_fd; /* backends write it when their need for a permit changes */
 	uint64_t iteration;
-	int64_t now_ms;	 /* when this iteration began */
-	int64_t next_ms; /* see admission_next_ms() */
+	int64_t now_ms;		/* when this iteration began */
+	int64_t next_ms;	/* see admission_next_ms() */
+	int64_t free_bytes; /* of workmem_free_bytes(), while connections wait */
 } admission;
 
 static ListenerPool *pool_of(const Listener *listener);
@@ -122,16 +137,23 @@ static void set_pool_open(ListenerPool *pool, bool open);
 static void on_readable(int fd);
 static void accept_connections(const Listener *listener);
 static PendingConn *queue_victim(const ListenerPool *pool);
+static void read_header(ListenerPool *pool, PendingConn *conn);
 static bool has_bytes(const PendingConn *conn);
 static void end_silence(ListenerPool *pool, PendingConn *conn);
 static void check_pending(ListenerPool *pool);
 static void check_backend(ListenerPool *pool, PendingConn *conn);
-static bool has_identity(int slot);
 static void admit_connections(ListenerPool *pool);
 static bool admit(ListenerPool *pool, PendingConn *conn);
-static ChildKind choose_kind(const ListenerPool *pool);
+static ChildKind choose_kind(const ListenerPool *pool, const PendingConn *conn);
+static bool may_wait_for_slot(const ListenerPool *pool,
+							  const PendingConn *conn);
+static bool is_at_last_slots(const ListenerPool *pool);
 static Want find_want(const ListenerPool *pool, const PendingConn *conn,
 					  ChildKind kind);
+static bool is_full(const ListenerPool *pool);
+static uint32_t max_backends(const ListenerPool *pool);
+static bool has_memory_for(ChildKind kind);
+static uint32_t max_uploads(void);
 static void give_permits(ListenerPool *pool);
 static PendingConn *take_next(const ListenerPool *pool,
 							  bool (*waits)(const PendingConn *));
@@ -144,11 +166,15 @@ static bool holds(const PendingConn *conn, Want want,
 static uint32_t count_holders(const ListenerPool *pool, Want want);
 static int64_t grace_ms(const ListenerPool *pool, const PendingConn *victim,
 						const PendingConn *newcomer, Want want);
-static void evict(ListenerPool *pool, PendingConn *conn);
+static bool has_idle_grace(const ListenerPool *pool, Want want);
+static int64_t idle_grace_ms(const ListenerPool *pool, Want want);
+static void evict(ListenerPool *pool, PendingConn *conn, LimitId limit);
 static void start_backend(ListenerPool *pool, PendingConn *conn,
 						  ChildKind kind);
-static pid_t fork_backend(const Listener *listener, int fd, const Child *child);
-static void warn_of_overload(void);
+static int64_t round_trip_ms(int fd);
+static pid_t fork_backend(const PendingConn *conn, int fd, const Child *child);
+static LimitId limit_of(const ListenerPool *pool, Want want);
+static void report(LimitId limit, const PendingConn *conn);
 
 uint32_t
 admission_count_slots(const Listener *listeners, int n,
@@ -230,6 +256,8 @@ admission_work(bool serves_clients)
 			set_pool_open(pool, false);
 			continue;
 		}
+		if (pool->pending.count[PENDING_READY] > 0)
+			admission.free_bytes = workmem_free_bytes();
 		check_pending(pool);
 		admit_connections(pool);
 		set_pool_open(pool, admission.now_ms >= pool->paused_until_ms);
@@ -254,6 +282,15 @@ admission_on_exit(int slot)
 			return;
 		}
 	}
+}
+
+/* The backend's claim counts only with a record that it cannot write. */
+bool
+admission_has_identity(int slot)
+{
+	return atomic_load(&control_slot(slot)->claims_identity) &&
+		   (!atomic_load(&store_status()->auth_enabled) ||
+			connauth_has_any(slot));
 }
 
 static ListenerPool *
@@ -320,7 +357,10 @@ on_readable(int fd)
 		{
 			if (conn->fd != fd)
 				continue;
-			end_silence(pool, conn);
+			if (conn->awaits_header)
+				read_header(pool, conn);
+			else
+				end_silence(pool, conn);
 			return;
 		}
 	}
@@ -358,16 +398,19 @@ accept_connections(const Listener *listener)
 		if (fd < 0)
 			return;
 		if (victim != NULL)
-			evict(pool, victim);
+			evict(pool, victim, LIMIT_PENDING_CONNECTIONS);
 		counter_add(COUNTER_CONNECTIONS, 1);
 		origin = clientaddr_origin(listener, &peer);
-		conn = pendingconn_add(&pool->pending, fd, &origin);
+		conn = pendingconn_add(&pool->pending, fd, &origin,
+							   clientaddr_needs_header(listener, &origin));
 		conn->listener = listener;
 		conn->since_ms = admission.now_ms;
 		if (has_bytes(conn))
 			pendingconn_advance(&pool->pending, conn);
 		else
 			waitset_watch(admission.waitset, fd, EPOLLIN);
+		if (conn->awaits_header)
+			read_header(pool, conn);
 	}
 }
 
@@ -406,12 +449,26 @@ queue_victim(const ListenerPool *pool)
 			   NULL;
 }
 
+/* Continue with the PROXY header.  The connection may be removed. */
+static void
+read_header(ListenerPool *pool, PendingConn *conn)
+{
+	const bool is_valid = pendingconn_read_header(&pool->pending, conn);
+
+	/* a health check may close without a byte */
+	if (!is_valid && conn->header_len > 0)
+		report(LIMIT_PROXY_HEADER, conn);
+	if (!is_valid || has_bytes(conn))
+		end_silence(pool, conn);
+}
+
+/* Has the client sent anything?  Never true before a required header. */
 static bool
 has_bytes(const PendingConn *conn)
 {
 	int n = 0;
 
-	return ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
+	return !conn->awaits_header && ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
 }
 
 /* The connection has sent bytes, was closed, or has timed out. */
@@ -443,7 +500,11 @@ check_pending(ListenerPool *pool)
 		else if (admission.now_ms < conn->since_ms + guc_handshake_timeout)
 			poll_within(IDLE_POLL_MS);
 		else if (conn->phase == PENDING_SILENT)
+		{
+			if (!has_bytes(conn))
+				report(LIMIT_HANDSHAKE_TIME, conn);
 			end_silence(pool, conn);
+		}
 		else if (admission.now_ms < pool->overloaded_until_ms)
 			start_backend(pool, conn, CHILD_DEAD_END);
 	}
@@ -453,6 +514,7 @@ static void
 check_backend(ListenerPool *pool, PendingConn *conn)
 {
 	const ProcSlot *slot = control_slot(conn->child.slot);
+	const uint64_t received = atomic_load(&slot->received);
 
 	if (conn->evicted_ms != 0)
 	{
@@ -461,6 +523,10 @@ check_backend(ListenerPool *pool, PendingConn *conn)
 		poll_within(IDLE_POLL_MS);
 		return;
 	}
+	if (conn->phase == PENDING_HANDSHAKE || atomic_load(&slot->nstreams) > 0 ||
+		received != conn->received_bytes)
+		conn->active_ms = admission.now_ms;
+	conn->received_bytes = received;
 	if (conn->phase == PENDING_HANDSHAKE &&
 		atomic_load(&slot->state) > SLOT_HANDSHAKE)
 	{
@@ -468,18 +534,10 @@ check_backend(ListenerPool *pool, PendingConn *conn)
 		pool->handshake_ms = admission.now_ms;
 	}
 	/* connections for metrics stay evictable, so that a probe finds a slot */
-	if (!atomic_load(&slot->claims_identity) || pool->kind == CHILD_METRICS ||
-		!has_identity(conn->child.slot))
+	if (pool->kind == CHILD_METRICS ||
+		!admission_has_identity(conn->child.slot))
 		return;
 	pendingconn_remove(&pool->pending, conn);
-}
-
-/* Does the claim of this slot's backend count? */
-static bool
-has_identity(int slot)
-{
-	return !atomic_load(&store_status()->auth_enabled) ||
-		   connauth_has_any(slot);
 }
 
 static void
@@ -505,9 +563,14 @@ admit_connections(ListenerPool *pool)
 static bool
 admit(ListenerPool *pool, PendingConn *conn)
 {
-	ChildKind kind = choose_kind(pool);
+	ChildKind kind = choose_kind(pool, conn);
 	Want want = find_want(pool, conn, kind);
 
+	/* large requests usually give their memory back soon */
+	if (pmchild_count(pool->kind) < max_backends(pool) &&
+		!has_memory_for(pool->kind) &&
+		admission.now_ms < conn->since_ms + MEMORY_WAIT_MS)
+		return false;
 	if (want == WANT_NOTHING)
 		start_backend(pool, conn, kind);
 	else if (!make_room(pool, conn, want))
@@ -521,17 +584,48 @@ admit(ListenerPool *pool, PendingConn *conn)
 
 /* The best kind of slot that is free, or that an eviction can free. */
 static ChildKind
-choose_kind(const ListenerPool *pool)
+choose_kind(const ListenerPool *pool, const PendingConn *conn)
 {
-	if (pool != client_pool || pmchild_count(pool->kind) < pool->max_backends ||
-		count_holders(pool, WANT_SLOT) > 0)
+	if (pool != client_pool || !is_full(pool) || may_wait_for_slot(pool, conn))
 		return pool->kind;
-	/* without authentication nothing tells an administrator from others */
-	if (atomic_load(&store_status()->auth_enabled) &&
-		(pmchild_count(CHILD_RESERVED) < guc_reserved_connections ||
-		 count_holders(pool, WANT_RESERVED_SLOT) > 0))
+	/* without authentication these slots still serve health checks */
+	if (pmchild_count(CHILD_RESERVED) < guc_reserved_connections ||
+		count_holders(pool, WANT_RESERVED_SLOT) > 0)
 		return CHILD_RESERVED;
 	return CHILD_DEAD_END;
+}
+
+/*
+ * Will an eviction soon give this connection an ordinary slot?  A long queue
+ * for the last few of them must not keep root from the reserved ones.
+ */
+static bool
+may_wait_for_slot(const ListenerPool *pool, const PendingConn *conn)
+{
+	const int64_t long_ago_ms =
+		admission.now_ms - guc_handshake_timeout / GRACE_PART;
+	const bool can_wait =
+		conn->since_ms > long_ago_ms ||
+		pool->pending.count[PENDING_READY] <= guc_reserved_connections ||
+		!is_at_last_slots(pool);
+	const PendingConn *holder;
+
+	TAILQ_FOREACH (holder, &pool->pending.list, link)
+	{
+		if (holds(holder, WANT_SLOT, NULL) &&
+			(can_wait || holder->since_ms <= long_ago_ms))
+			return true;
+	}
+	return false;
+}
+
+/* Are all ordinary slots taken, and all but a few by authenticated clients? */
+static bool
+is_at_last_slots(const ListenerPool *pool)
+{
+	return pool == client_pool &&
+		   pmchild_count(pool->kind) >= max_backends(pool) &&
+		   count_holders(pool, WANT_SLOT) < guc_reserved_connections;
 }
 
 static Want
@@ -546,12 +640,51 @@ find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind)
 		return pmchild_count(kind) < guc_reserved_connections ?
 				   WANT_NOTHING :
 				   WANT_RESERVED_SLOT;
-	if (pmchild_count(kind) >= pool->max_backends)
+	if (is_full(pool))
 		return WANT_SLOT;
 	if (pool == client_pool &&
 		pool->pending.count[PENDING_HANDSHAKE] >= guc_max_handshakes)
 		return WANT_HANDSHAKE;
 	return WANT_NOTHING;
+}
+
+/*
+ * Does the pool lack a slot or the memory for one more backend?  Clients that
+ * hold much memory must not keep others out, so a few connections at a time may
+ * authenticate even then.  oom.c closes the largest ones if that is necessary.
+ */
+static bool
+is_full(const ListenerPool *pool)
+{
+	return pmchild_count(pool->kind) >= max_backends(pool) ||
+		   (!has_memory_for(pool->kind) &&
+			count_holders(pool, WANT_SLOT) >= GUARANTEED_CONNECTIONS);
+}
+
+/* The limit for clients falls as the store grows. */
+static uint32_t
+max_backends(const ListenerPool *pool)
+{
+	return pool == client_pool ? workmem_max_connections() : pool->max_backends;
+}
+
+/* May another backend of this kind start, without taking the reserve? */
+static bool
+has_memory_for(ChildKind kind)
+{
+	return pmchild_count(kind) < GUARANTEED_CONNECTIONS ||
+		   admission.free_bytes >= (int64_t) (server_budget.request_bytes +
+											  BUDGET_CONNECTION_BYTES);
+}
+
+/* By default, unauthenticated uploads may take half of the backends' memory. */
+static uint32_t
+max_uploads(void)
+{
+	if (guc_max_anonymous_uploads > 0)
+		return (uint32_t) guc_max_anonymous_uploads;
+	return (uint32_t) size_min(
+		workmem_limit_bytes() / 2 / server_budget.request_bytes, MOST_UPLOADS);
 }
 
 /*
@@ -568,7 +701,7 @@ give_permits(ListenerPool *pool)
 		if (conn == NULL)
 			return;
 		poll_within(WAITING_POLL_MS);
-		if (count_holders(pool, WANT_PERMIT) < guc_max_anonymous_uploads)
+		if (count_holders(pool, WANT_PERMIT) < max_uploads())
 		{
 			conn->has_permit = true;
 			conn->since_ms = admission.now_ms;
@@ -629,6 +762,7 @@ waits_for_permit(const PendingConn *conn)
 static bool
 make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
 {
+	const bool prefers_idle = has_idle_grace(pool, want);
 	PendingConn *victim = NULL;
 	PendingConn *conn;
 
@@ -643,7 +777,14 @@ make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
 			return true;
 		}
 		if (victim == NULL ||
-			pendingconn_count_address(conn) > pendingconn_count_address(victim))
+			pendingconn_count_address(conn) >
+				pendingconn_count_address(victim) ||
+			(prefers_idle &&
+			 pendingconn_count_address(conn) ==
+				 pendingconn_count_address(victim) &&
+			 conn->active_ms < victim->active_ms &&
+			 admission.now_ms <
+				 victim->since_ms + guc_handshake_timeout / GRACE_PART))
 			victim = conn;
 	}
 	if (victim == NULL ||
@@ -651,7 +792,7 @@ make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
 			victim->since_ms + grace_ms(pool, victim, newcomer, want))
 		return false;
 	victim->iteration = admission.iteration;
-	evict(pool, victim);
+	evict(pool, victim, limit_of(pool, want));
 	return true;
 }
 
@@ -697,14 +838,14 @@ grace_ms(const ListenerPool *pool, const PendingConn *victim,
 		 const PendingConn *newcomer, Want want)
 {
 	int64_t usual_ms = guc_handshake_timeout / GRACE_PART;
-	bool is_full = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
+	bool wants_slot = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
 
 	if (pendingconn_count_address(victim) == 0 &&
 		pendingconn_count_address(newcomer) > 0)
 		return guc_handshake_timeout;
 	if (pendingconn_count_address(victim) > 0 &&
 		pendingconn_count_address(newcomer) == 0 &&
-		(is_full || admission.now_ms < pool->overloaded_until_ms))
+		(wants_slot || admission.now_ms < pool->overloaded_until_ms))
 		return 0;
 	/*
 	 * an upload takes its time, and so do handshakes that share the processor
@@ -713,7 +854,37 @@ grace_ms(const ListenerPool *pool, const PendingConn *victim,
 		(want == WANT_HANDSHAKE &&
 		 admission.now_ms < pool->handshake_ms + usual_ms))
 		return guc_handshake_timeout / 2;
+	if (has_idle_grace(pool, want))
+		return clock_earlier(usual_ms, victim->active_ms - victim->since_ms +
+										   2 * victim->round_trip_ms +
+										   idle_grace_ms(pool, want));
 	return usual_ms;
+}
+
+/* Do idle holders of this resource get less than the usual grace? */
+static bool
+has_idle_grace(const ListenerPool *pool, Want want)
+{
+	return (want == WANT_SLOT || want == WANT_RESERVED_SLOT) &&
+		   is_at_last_slots(pool);
+}
+
+/*
+ * How long a client may be idle in a slot that others want.  Refused gRPC
+ * clients reconnect at once and then send nothing, so the time shrinks as they
+ * queue up. Root and health checks then reach a slot in about half the usual
+ * grace.
+ */
+static int64_t
+idle_grace_ms(const ListenerPool *pool, Want want)
+{
+	const int64_t nwaiting = pool->pending.count[PENDING_READY];
+	int64_t ms;
+
+	Assert(nwaiting > 0);
+	ms = guc_handshake_timeout / GRACE_PART * count_holders(pool, want) /
+		 (2 * nwaiting);
+	return ms > LEAST_IDLE_MS ? ms : LEAST_IDLE_MS;
 }
 
 /*
@@ -721,10 +892,10 @@ grace_ms(const ListenerPool *pool, const PendingConn *victim,
  * and ends.
  */
 static void
-evict(ListenerPool *pool, PendingConn *conn)
+evict(ListenerPool *pool, PendingConn *conn, LimitId limit)
 {
 	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
-	warn_of_overload();
+	report(limit, conn);
 	pool->overloaded_until_ms = admission.now_ms + guc_handshake_timeout;
 	if (conn->phase > PENDING_READY)
 	{
@@ -750,39 +921,57 @@ start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
 	Child child = {.kind = kind, .pid = -1, .slot = -1};
 	int fd = conn->fd;
 
-	Assert(conn->phase == PENDING_READY);
+	Assert(conn->phase == PENDING_READY && !conn->awaits_header);
+	conn->round_trip_ms = round_trip_ms(fd);
 	if (conn->listener->is_tls && tlsreload_if_changed())
 		admission.on_new_certificates();
 	pendingconn_advance(&pool->pending, conn);
 	if (kind == CHILD_DEAD_END)
 		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
 	if (kind != pool->kind)
-		warn_of_overload();
+		report(limit_of(pool, find_want(pool, conn, pool->kind)), conn);
 	/* admission_count_slots() has as many as there may be of each kind */
 	if (kind != CHILD_DEAD_END ||
-		(pool == client_pool && pmchild_count(kind) < REFUSED_CONNECTIONS))
+		(pool == client_pool && pmchild_count(kind) < REFUSED_CONNECTIONS &&
+		 has_memory_for(kind)))
 		child.slot = control_claim_slot();
 	if (child.slot >= 0)
 	{
+		admission.free_bytes -= (int64_t) BUDGET_CONNECTION_BYTES;
 		connauth_set_origin(child.slot, &conn->origin);
-		child.pid = fork_backend(conn->listener, fd, &child);
+		child.pid = fork_backend(conn, fd, &child);
 	}
 	close(fd);
 	conn->child = child;
-	conn->since_ms = clock_monotonic_ms();
+	conn->since_ms = conn->active_ms = clock_monotonic_ms();
 	if (child.pid < 0 || kind == CHILD_DEAD_END)
 		pendingconn_remove(&pool->pending, conn);
 }
 
+/* The kernel's estimate for a TCP connection; 0 for other sockets. */
+static int64_t
+round_trip_ms(int fd)
+{
+	struct tcp_info info;
+	socklen_t len = sizeof(info);
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 ?
+			   info.tcpi_rtt / 1000 :
+			   0;
+}
+
 /* If the fork fails, frees the slot and returns -1. */
 static pid_t
-fork_backend(const Listener *listener, int fd, const Child *child)
+fork_backend(const PendingConn *conn, int fd, const Child *child)
 {
+	const Listener *listener = conn->listener;
+	char peer[PEER_TEXT_BYTES];
 	/*
 	 * before the fork, because the child inherits the settings of this moment
 	 */
 	const BackendStart start = {
 		.fd = fd,
+		.peer = hba_peer_text(&conn->origin, peer),
 		.slot = child->slot,
 		.is_refused = child->kind == CHILD_DEAD_END,
 		.is_reserved = child->kind == CHILD_RESERVED,
@@ -811,23 +1000,35 @@ fork_backend(const Listener *listener, int fd, const Child *child)
 	return pid;
 }
 
-/* Log one line for many connections, so that they cannot fill the disk. */
-static void
-warn_of_overload(void)
+/* The limit that makes a resource scarce. */
+static LimitId
+limit_of(const ListenerPool *pool, Want want)
 {
-	static int64_t next_ms;
-	static uint32_t n;
+	switch (want)
+	{
+		case WANT_SHARE:
+			return LIMIT_ANONYMOUS_PER_ADDRESS;
+		case WANT_RESERVED_SLOT:
+			return LIMIT_RESERVED_CONNECTIONS;
+		case WANT_HANDSHAKE:
+			return LIMIT_HANDSHAKES;
+		case WANT_PERMIT:
+			return LIMIT_ANONYMOUS_UPLOADS;
+		case WANT_SLOT:
+		case WANT_NOTHING:
+			break;
+	}
+	if (want == WANT_SLOT && pmchild_count(pool->kind) < pool->max_backends)
+		return LIMIT_CONNECTION_MEMORY;
+	return pool == client_pool ? LIMIT_CONNECTIONS : LIMIT_OTHER_CONNECTIONS;
+}
 
-	n++;
-	if (admission.now_ms < next_ms)
-		return;
-	elog_write(LOG_LEVEL_WARNING, NULL,
-			   "Connections without an identity are "
-			   "closed first.  If this is no attack, raise max_connections, "
-			   "max_handshakes or the settings max_anonymous_*.",
-			   "too many connections: no room for %" PRIu32
-			   " since the last such line",
-			   n);
-	n = 0;
-	next_ms = admission.now_ms + WARNING_MS;
+/* Log that a limit has acted on this connection. */
+static void
+report(LimitId limit, const PendingConn *conn)
+{
+	char address[ADDRESS_TEXT_BYTES];
+
+	(void) hba_address_text(&conn->origin, address);
+	limitlog_report_client(limit, address);
 }

@@ -10,6 +10,7 @@
 #include <netinet/in.h>
 
 /* lib and utils */
+#include "lib/errtext.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -23,6 +24,8 @@ typedef struct Network
 	unsigned bits;
 } Network;
 
+static bool is_balancer(const uint8_t address[16]);
+static bool take_port(const char **list, long *port);
 static bool take_network(const char **list, Network *network);
 static bool share_prefix(const uint8_t a[16], const uint8_t b[16],
 						 unsigned bits);
@@ -39,11 +42,20 @@ clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
 	};
 
 	if (peer->ss_family == AF_INET)
-		memcpy(origin.address + 12,
-			   &((const struct sockaddr_in *) peer)->sin_addr, 4);
+	{
+		const struct sockaddr_in *v4 = (const struct sockaddr_in *) peer;
+
+		memcpy(origin.address + 12, &v4->sin_addr, 4);
+		origin.port = ntohs(v4->sin_port);
+	}
 	else if (peer->ss_family == AF_INET6)
-		memcpy(origin.address, &((const struct sockaddr_in6 *) peer)->sin6_addr,
-			   16);
+	{
+		const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *) peer;
+
+		memcpy(origin.address, &v6->sin6_addr, 16);
+		origin.port = ntohs(v6->sin6_port);
+	}
+	origin.is_shared = origin.is_local || is_balancer(origin.address);
 	return origin;
 }
 
@@ -54,26 +66,57 @@ clientaddr_is_same(const uint8_t a[16], const uint8_t b[16])
 	return share_prefix(a, b, hba_address_is_ipv4(a) ? 128 : 64);
 }
 
+/*
+ * The settings alone decide.  If the header were optional, a client behind a
+ * balancer that sends none could send its own.
+ */
 bool
-clientaddr_is_exempt(const HbaOrigin *origin)
+clientaddr_needs_header(const Listener *listener, const HbaOrigin *origin)
 {
-	const char *list = guc_load_balancers;
-	Network network;
+	const char *list = guc_proxy_protocol_ports;
+	long port;
 
-	while (take_network(&list, &network))
+	if (origin->is_local || !origin->is_shared)
+		return false;
+	while (take_port(&list, &port))
 	{
-		if (share_prefix(network.address, origin->address, network.bits))
+		if (port == atol(strrchr(listener->address, ':') + 1))
 			return true;
 	}
-	return origin->is_local;
+	return false;
+}
+
+/*
+ * A loopback client of a remote balancer keeps the balancer's address, because
+ * HBA rules and the console take a loopback address for this host.
+ */
+void
+clientaddr_take_header(HbaOrigin *origin, const ProxyHeader *header)
+{
+	Assert(origin->is_shared && header->missing_bytes == 0);
+	if (!header->has_client || (hba_address_is_loopback(header->address) &&
+								!hba_address_is_loopback(origin->address)))
+		return;
+	memcpy(origin->address, header->address, sizeof(origin->address));
+	origin->port = header->port;
+	origin->is_shared = is_balancer(origin->address);
 }
 
 bool
 clientaddr_check_setting(char *error, size_t error_size)
 {
 	const char *list = guc_load_balancers;
+	const char *ports = guc_proxy_protocol_ports;
 	Network network;
+	long port;
 
+	while (take_port(&ports, &port))
+		continue;
+	if (*ports != '\0')
+		return errtext_fail(
+			error, error_size,
+			"setting \"proxy_protocol_ports\": \"%.*s\" is not a port number",
+			(int) strcspn(ports, SEPARATORS), ports);
 	while (take_network(&list, &network))
 		continue;
 	if (*list == '\0')
@@ -83,6 +126,36 @@ clientaddr_check_setting(char *error, size_t error_size)
 			 "an IP address nor a network such as 10.0.0.0/8",
 			 (int) strcspn(list, SEPARATORS), list);
 	return false;
+}
+
+/* Is the address in load_balancers? */
+static bool
+is_balancer(const uint8_t address[16])
+{
+	const char *list = guc_load_balancers;
+	Network network;
+
+	while (take_network(&list, &network))
+	{
+		if (share_prefix(network.address, address, network.bits))
+			return true;
+	}
+	return false;
+}
+
+/* Like take_network(), for a list of ports. */
+static bool
+take_port(const char **list, long *port)
+{
+	size_t len;
+
+	*list += strspn(*list, SEPARATORS);
+	len = strcspn(*list, SEPARATORS);
+	*port = strtol(*list, NULL, 10);
+	if (strspn(*list, "0123456789") != len || *port < 1 || *port > UINT16_MAX)
+		return false;
+	*list += len;
+	return true;
 }
 
 /* False at the end of the list, or with *list at an item that is malformed. */

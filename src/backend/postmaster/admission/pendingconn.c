@@ -40,6 +40,8 @@ static TAILQ_HEAD(, PendingConn) free_conns =
 	TAILQ_HEAD_INITIALIZER(free_conns);
 static SLIST_HEAD(, AddressCount) free_counts;
 
+static ssize_t receive_header(PendingConn *conn, size_t max_bytes);
+static void count_address(const PendingQueue *pending, PendingConn *conn);
 static AddressCount *find_address_count(const PendingQueue *pending,
 										const HbaOrigin *origin);
 static void forget_in_child(void);
@@ -55,7 +57,8 @@ pendingconn_init(uint32_t max)
 }
 
 PendingConn *
-pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
+pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin,
+				bool awaits_header)
 {
 	PendingConn *conn = TAILQ_FIRST(&free_conns);
 
@@ -67,15 +70,43 @@ pendingconn_add(PendingQueue *pending, int fd, const HbaOrigin *origin)
 		SLIST_INSERT_HEAD(&free_counts, &cells[ntouched].per_address, link);
 		conn = &cells[ntouched++].conn;
 	}
-	*conn = (PendingConn) {.fd = fd, .origin = *origin, .child.slot = -1};
-	if (!clientaddr_is_exempt(origin))
-	{
-		conn->per_address = find_address_count(pending, origin);
-		conn->per_address->npending++;
-	}
+	*conn = (PendingConn) {.fd = fd,
+						   .origin = *origin,
+						   .awaits_header = awaits_header,
+						   .child.slot = -1};
+	count_address(pending, conn);
 	TAILQ_INSERT_TAIL(&pending->list, conn, link);
 	pending->count[PENDING_SILENT]++;
 	return conn;
+}
+
+/*
+ * Returns false if the header is malformed, or the connection has ended.  With
+ * the header's last byte, the connection gets its client's address.
+ */
+bool
+pendingconn_read_header(PendingQueue *pending, PendingConn *conn)
+{
+	ProxyHeader header;
+
+	Assert(conn->phase == PENDING_SILENT && conn->awaits_header);
+	while (proxyheader_parse(conn->header, conn->header_len, &header))
+	{
+		ssize_t n;
+
+		if (header.missing_bytes == 0)
+		{
+			conn->awaits_header = false;
+			clientaddr_take_header(&conn->origin, &header);
+			count_address(pending, conn);
+			return true;
+		}
+		n = receive_header(conn, header.missing_bytes);
+		if (n <= 0)
+			return n < 0 && errno == EAGAIN;
+		conn->header_len += (uint32_t) n;
+	}
+	return false;
 }
 
 void
@@ -118,6 +149,31 @@ pendingconn_count_address(const PendingConn *conn)
 	return per_address != NULL && per_address->npending > FEW_CONNECTIONS ?
 			   per_address->npending :
 			   0;
+}
+
+/* Like recv().  The kernel discards the bytes that the parser does not need. */
+static ssize_t
+receive_header(PendingConn *conn, size_t max_bytes)
+{
+	uint8_t unused[4096];
+
+	if (conn->header_len >= sizeof(conn->header))
+		return recv(conn->fd, unused, size_min(max_bytes, sizeof(unused)),
+					MSG_TRUNC);
+	return recv(conn->fd, conn->header + conn->header_len,
+				size_min(max_bytes, sizeof(conn->header) - conn->header_len),
+				0);
+}
+
+/* Count the connection for its address, unless many clients share that. */
+static void
+count_address(const PendingQueue *pending, PendingConn *conn)
+{
+	Assert(conn->per_address == NULL);
+	if (conn->origin.is_shared)
+		return;
+	conn->per_address = find_address_count(pending, &conn->origin);
+	conn->per_address->npending++;
 }
 
 /* Returns an unused counter if no pending connection has this address. */

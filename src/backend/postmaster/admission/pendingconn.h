@@ -11,11 +11,12 @@
 
 #include "authn/hba/hba.h"
 #include "net/listen.h"
+#include "net/proxyheader.h"
 #include "postmaster/pmchild.h"
 
 typedef enum PendingPhase
 {
-	PENDING_SILENT,	   /* has sent nothing */
+	PENDING_SILENT,	   /* has sent nothing, or only a PROXY header */
 	PENDING_READY,	   /* has sent bytes, and waits for a slot */
 	PENDING_HANDSHAKE, /* has a backend, from here on */
 	PENDING_SERVED,
@@ -39,11 +40,17 @@ typedef struct PendingConn
 	int fd; /* until it has a backend; then -1 */
 	HbaOrigin origin;
 	AddressCount *per_address; /* NULL: its address is exempt */
+	bool awaits_header;		   /* of the PROXY protocol */
+	uint32_t header_len;	   /* received so far; may exceed the array */
+	uint8_t header[PROXY_KEPT_BYTES];
 
 	/* written by admission.c */
 	const Listener *listener;
 	Child child;
-	int64_t since_ms;	/* of accept, fork or permit: the last of them */
+	int64_t since_ms;		 /* of accept, fork or permit: the last of them */
+	int64_t active_ms;		 /* when its backend was last seen at work */
+	uint64_t received_bytes; /* by its backend until then */
+	int64_t round_trip_ms;
 	int64_t evicted_ms; /* 0: not evicted */
 	uint64_t iteration; /* the last one that has handled it */
 	bool has_permit;
@@ -59,7 +66,10 @@ typedef struct PendingQueue
 extern void pendingconn_init(uint32_t max);
 /* add a connection in PENDING_SILENT; it takes over fd */
 extern PendingConn *pendingconn_add(PendingQueue *pending, int fd,
-									const HbaOrigin *origin);
+									const HbaOrigin *origin,
+									bool awaits_header);
+/* receive more of the PROXY header; false: close the connection */
+extern bool pendingconn_read_header(PendingQueue *pending, PendingConn *conn);
 /* to the next phase; at PENDING_HANDSHAKE the caller takes fd over */
 extern void pendingconn_advance(PendingQueue *pending, PendingConn *conn);
 extern void pendingconn_remove(PendingQueue *pending, PendingConn *conn);

@@ -21,7 +21,8 @@ typedef struct FloodRule
 	const char *name;
 	int64_t burst;
 	int64_t per_second;
-	int64_t per_sent; /* for each HEADERS or DATA frame sent */
+	int64_t per_sent;	/* for each HEADERS or DATA frame sent */
+	int64_t per_stream; /* added to the burst for each of peak_streams */
 } FloodRule;
 
 static const FloodRule rules[FLOOD_KINDS] = {
@@ -29,14 +30,15 @@ static const FloodRule rules[FLOOD_KINDS] = {
 	 * high: if the server stalls, a client may cancel all its requests each
 	 * second
 	 */
-	[FLOOD_RESET] = {"RST_STREAM", 4000, 1000, 1},
+	[FLOOD_RESET] = {"RST_STREAM", 4000, 1000, 1, 1},
 	[FLOOD_SETTINGS] = {"SETTINGS", 100, 5, 0},
 	[FLOOD_PING] = {"PING", 500, 10, 2},
-	[FLOOD_WINDOW_UPDATE] = {"WINDOW_UPDATE", 5000, 100, 4},
+	[FLOOD_WINDOW_UPDATE] = {"WINDOW_UPDATE", 5000, 100, 4, 2},
 	[FLOOD_EMPTY] = {"empty", 200, 20, 1},
 	[FLOOD_OTHER] = {"PRIORITY", 500, 20, 1},
 };
 
+static int64_t burst_of(const FloodLimit *limit, int kind);
 static void refill(FloodLimit *limit, int64_t now_ms);
 
 void
@@ -70,6 +72,21 @@ floodlimit_kind_name(FloodKind kind)
 }
 
 /*
+ * Enlarge the buckets, so that a client can cancel all its streams at once.  A
+ * "rapid reset" gains nothing, because it keeps few streams open.
+ */
+void
+floodlimit_note_streams(FloodLimit *limit, uint32_t nstreams)
+{
+	if (likely(nstreams <= limit->peak_streams))
+		return;
+	for (int i = 0; i < FLOOD_KINDS; i++)
+		limit->tokens[i] +=
+			rules[i].per_stream * (nstreams - limit->peak_streams);
+	limit->peak_streams = nstreams;
+}
+
+/*
  * The server has sent HEADERS or DATA: honest clients may answer with frames
  * of their own.
  */
@@ -78,7 +95,7 @@ floodlimit_sent(FloodLimit *limit)
 {
 	limit->has_sent = true;
 	for (int i = 0; i < FLOOD_KINDS; i++)
-		if (limit->tokens[i] < rules[i].burst)
+		if (limit->tokens[i] < burst_of(limit, i))
 			limit->tokens[i] += rules[i].per_sent;
 }
 
@@ -108,6 +125,13 @@ floodlimit_ping(FloodLimit *limit, int64_t now_ms, bool has_streams,
 	return limit->strikes <= MAX_STRIKES;
 }
 
+/* The size of a bucket. */
+static int64_t
+burst_of(const FloodLimit *limit, int kind)
+{
+	return rules[kind].burst + rules[kind].per_stream * limit->peak_streams;
+}
+
 /*
  * Add the tokens of the time since the last refill.  Called only when a bucket
  * is empty, so most frames do not pay for it.
@@ -127,6 +151,7 @@ refill(FloodLimit *limit, int64_t now_ms)
 		int64_t tokens =
 			limit->tokens[i] + rules[i].per_second * (elapsed_ms / 1000);
 
-		limit->tokens[i] = tokens < rules[i].burst ? tokens : rules[i].burst;
+		limit->tokens[i] =
+			tokens < burst_of(limit, i) ? tokens : burst_of(limit, i);
 	}
 }

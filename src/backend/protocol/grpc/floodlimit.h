@@ -28,6 +28,7 @@ typedef struct FloodLimit
 {
 	int64_t refilled_ms;
 	int64_t tokens[FLOOD_KINDS];
+	uint32_t peak_streams; /* the most that were open at one time */
 	/* ping strikes */
 	int64_t last_ping_ms;
 	int strikes;
@@ -39,6 +40,8 @@ extern void floodlimit_init(FloodLimit *limit, int64_t now_ms);
 /* false: the client sends too many frames of this kind */
 extern bool floodlimit_count(FloodLimit *limit, FloodKind kind, int64_t now_ms);
 extern const char *floodlimit_kind_name(FloodKind kind);
+/* so many streams are open now */
+extern void floodlimit_note_streams(FloodLimit *limit, uint32_t nstreams);
 /* the server has sent HEADERS or DATA */
 extern void floodlimit_sent(FloodLimit *limit);
 

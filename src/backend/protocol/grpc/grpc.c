@@ -18,6 +18,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "grpcstream.h"
@@ -42,7 +43,7 @@
  * limits of nghttp2 itself; higher than those of floodlimit.c, which log the
  * reason
  */
-#define H2_RESET_BURST 10000
+#define H2_RESET_BURST UINT32_MAX
 #define H2_RESET_PER_SECOND 1000
 #define H2_MAX_SETTINGS 32
 #define H2_MAX_OUTBOUND_ACK 1000
@@ -60,6 +61,8 @@ static nghttp2_session *h2_create(GrpcSession *session);
 static nghttp2_session_callbacks *h2_callbacks(void);
 static void submit_settings(GrpcSession *session);
 static void end_preauth_limits(GrpcSession *session);
+static bool needs_more_streams(const GrpcSession *session);
+static void allow_more_streams(GrpcSession *session);
 static void drop_output_buffer(GrpcSession *session);
 static void check_output_queue(GrpcSession *session);
 static void check_keepalive(GrpcSession *session);
@@ -129,6 +132,10 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	floodlimit_init(&session->flood_limit, session->now_ms);
 	session->h2 = h2_create(session);
 	session->stream_window = STREAM_WINDOW_BYTES;
+	session->has_fixed_max = guc_max_concurrent_streams > 0;
+	session->max_streams = session->has_fixed_max ?
+							   (uint32_t) guc_max_concurrent_streams :
+							   DEFAULT_MAX_STREAMS;
 	submit_settings(session);
 	return session;
 }
@@ -164,7 +171,10 @@ grpc_session_receive(GrpcSession *session, Bytes data)
 	session->ping_sent_ms = 0;
 	n = nghttp2_session_mem_recv(session->h2, data.data, data.len);
 	if (n == NGHTTP2_ERR_FLOODED && !session->is_ending)
+	{
+		limitlog_report(LIMIT_FRAMES);
 		end_calmly(session, "flood");
+	}
 	else if (n < 0 && !session->is_ending)
 	{
 		elog_debug("HTTP/2 connection is over: %s", nghttp2_strerror((int) n));
@@ -199,6 +209,9 @@ grpc_session_pull(GrpcSession *session)
 		grpcstream_run_waiting(session);
 		grpcmessages_run_due(session);
 		webstream_run_due(session);
+		if (unlikely(needs_more_streams(session)) &&
+			session->is_unauthenticated == NULL)
+			allow_more_streams(session);
 		n = nghttp2_session_mem_send(session->h2, &frame);
 		if (n < 0)
 			session->is_broken = true;
@@ -374,8 +387,7 @@ static void
 submit_settings(GrpcSession *session)
 {
 	nghttp2_settings_entry entries[] = {
-		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
-		 (uint32_t) guc_max_concurrent_streams},
+		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, session->max_streams},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, METADATA_MAX_BYTES},
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, session->stream_window},
 		{NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -401,6 +413,32 @@ end_preauth_limits(GrpcSession *session)
 		session->is_broken = true;
 }
 
+/* Do endless calls leave others less than half of the default limit? */
+static bool
+needs_more_streams(const GrpcSession *session)
+{
+	return !session->has_fixed_max &&
+		   session->nendless + DEFAULT_MAX_STREAMS / 2 > session->max_streams;
+}
+
+/*
+ * Raise the limit on streams.  At the limit a client waits for a stream to end,
+ * which throttles short calls, but would be forever behind watches or locks.
+ * The limit never falls, because that would refuse calls that are on their way.
+ */
+static void
+allow_more_streams(GrpcSession *session)
+{
+	const nghttp2_settings_entry entry = {
+		NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
+		session->nendless + DEFAULT_MAX_STREAMS};
+
+	Assert(entry.value > session->max_streams);
+	session->max_streams = entry.value;
+	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
+		session->is_broken = true;
+}
+
 /* Nothing is to be sent now: free the buffer if it is large. */
 static void
 drop_output_buffer(GrpcSession *session)
@@ -418,11 +456,11 @@ drop_output_buffer(GrpcSession *session)
 static void
 check_output_queue(GrpcSession *session)
 {
-	size_t max = 3 * (size_t) guc_max_concurrent_streams + OUT_QUEUE_EXTRA;
+	size_t max = 3 * (size_t) session->max_streams + OUT_QUEUE_EXTRA;
 
 	if (likely(nghttp2_session_get_outbound_queue_size(session->h2) <= max))
 		return;
-	elog_info("closing a connection whose client does not read its responses");
+	limitlog_report(LIMIT_UNREAD_RESPONSES);
 	session->is_broken = true;
 }
 
@@ -443,7 +481,7 @@ check_keepalive(GrpcSession *session)
 	}
 	else
 	{
-		elog_info("closing a connection whose client does not answer pings");
+		limitlog_report(LIMIT_PING_REPLY);
 		session->is_broken = true;
 	}
 }
@@ -474,8 +512,7 @@ check_responses_move(GrpcSession *session)
 	if (session->outbox.nmoving == 0 ||
 		session->now_ms < session->outbox.moved_ms + guc_client_send_timeout)
 		return;
-	elog_info(
-		"closing a connection whose client gives no window for its responses");
+	limitlog_report(LIMIT_SEND_TIME);
 	session->is_broken = true;
 }
 
@@ -521,8 +558,8 @@ count_frame(GrpcSession *session, FloodKind kind)
 {
 	if (likely(floodlimit_count(&session->flood_limit, kind, session->now_ms)))
 		return 0;
-	elog_info("closing a connection: too many %s frames",
-			  floodlimit_kind_name(kind));
+	limitlog_report(LIMIT_FRAMES);
+	elog_debug("too many %s frames", floodlimit_kind_name(kind));
 	end_calmly(session, "too_many_frames");
 	return NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -544,7 +581,7 @@ on_ping(GrpcSession *session, const nghttp2_ping *ping)
 	if (floodlimit_ping(&session->flood_limit, session->now_ms,
 						session->nstreams > 0, guc_grpc_keepalive_min_time))
 		return 0;
-	elog_info("closing a connection: too many pings");
+	limitlog_report(LIMIT_PINGS);
 	end_calmly(session, "too_many_pings");
 	return NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -587,6 +624,8 @@ on_begin_frame(nghttp2_session *h2, const nghttp2_frame_hd *hd, void *arg)
 	switch (hd->type)
 	{
 		case NGHTTP2_HEADERS:
+			/* on a closed stream these reach no other callback */
+			return hd->length == 0 ? count_frame(session, FLOOD_EMPTY) : 0;
 		case NGHTTP2_CONTINUATION:
 			return 0;
 		case NGHTTP2_DATA:
@@ -631,6 +670,10 @@ on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 	}
 	stream = grpcstream_open(session, frame->hd.stream_id);
 	nghttp2_session_set_stream_user_data(h2, stream->id, stream);
+	floodlimit_note_streams(&session->flood_limit, session->nstreams);
+	if (session->nstreams == session->max_streams &&
+		!needs_more_streams(session))
+		limitlog_report(LIMIT_STREAMS);
 	return 0;
 }
 

@@ -26,6 +26,7 @@
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "grpcstream.h"
@@ -71,6 +72,9 @@ grpcmessages_backlog(const Request *req)
 	GrpcStream *stream = req->protocol.state;
 	size_t backlog = outqueue_backlog(&stream->out);
 
+	/* a lease must not expire because another stream is not being read */
+	if (stream->out.bytes == 0 && req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE)
+		return 0;
 	if (backlog >= REQUEST_BACKLOG_BYTES)
 		stream->wants_room = true;
 	return backlog;
@@ -341,7 +345,10 @@ feed(GrpcStream *stream, Bytes *data)
 			return;
 		}
 		if (result == GRPC_FRAME_MORE)
+		{
+			limitlog_report(LIMIT_HELD_BYTES);
 			grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
+		}
 		else if (result != GRPC_FRAME_COMPLETE)
 			grpcstream_refuse_frame(stream, result);
 		else

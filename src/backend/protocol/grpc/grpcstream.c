@@ -39,6 +39,7 @@
 #include "lib/quote.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "grpcstream.h"
@@ -197,7 +198,10 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 	else if (grpcstream_holds_too_much(stream->session) &&
 			 (stream->reserved_bytes == 0 ||
 			  is_unauthenticated(stream->session)))
+	{
+		limitlog_report(LIMIT_HELD_BYTES);
 		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
+	}
 	else if (result == GRPC_FRAME_MORE)
 	{
 		narrow_if_due(stream->session);
@@ -254,6 +258,8 @@ grpcstream_close(GrpcStream *stream)
 	TAILQ_REMOVE(&session->streams, stream, link);
 	Assert(session->nstreams > 0);
 	session->nstreams--;
+	Assert(session->nendless >= stream->is_endless);
+	session->nendless -= stream->is_endless;
 
 	wipe(stream->head.token);
 	wipe(stream->head.authorization);
@@ -353,7 +359,10 @@ grpcstream_expire_all(GrpcSession *session)
 			grpcstream_refuse(stream, status_of_interruption(
 										  stream->req, ERR_DEADLINE_EXCEEDED));
 		else if (receive_ms <= session->now_ms)
+		{
+			limitlog_report(LIMIT_REQUEST_TIME);
 			grpcstream_refuse(stream, status_of_error(ERR_TIMEOUT));
+		}
 		else
 		{
 			if (stream->deadline_ms != 0 && stream->deadline_ms < earliest_ms)
@@ -439,9 +448,14 @@ check_head(GrpcStream *stream)
 	const GrpcHead *head = &stream->head;
 
 	if (head->is_too_large)
+	{
+		limitlog_report(grpcstream_holds_too_much(stream->session) ?
+							LIMIT_HELD_BYTES :
+							LIMIT_HEADER_BYTES);
 		return refuse_with_text(
 			stream, GRPC_RESOURCE_EXHAUSTED, 431,
 			"claviger: the headers of the request are too large");
+	}
 	if (!metadata_is_grpc(head->content_type))
 		return refuse_quoting(stream, GRPC_INVALID_ARGUMENT, 415,
 							  "invalid gRPC request content-type ",
@@ -461,14 +475,15 @@ check_call(GrpcStream *stream)
 {
 	const GrpcHead *head = &stream->head;
 
-	if (stream->session->refuse_with != ERR_NONE)
-	{
-		grpcstream_refuse(stream,
-						  status_of_error(stream->session->refuse_with));
-		return false;
-	}
 	if (!find_rpc(stream))
 		return false;
+	if (stream->session->refuse_with != ERR_NONE)
+	{
+		grpcstream_refuse(
+			stream,
+			status_of_rpc_error(stream->rpc, stream->session->refuse_with));
+		return false;
+	}
 	if (head->encoding.len > 0 && !bytes_equal_cstr(head->encoding, "identity"))
 		return refuse_quoting(
 			stream, GRPC_UNIMPLEMENTED, 200,
@@ -559,11 +574,10 @@ announce_window(GrpcSession *session)
 {
 	nghttp2_settings_entry entry = {
 		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
-		session->is_narrowed ?
-			NARROW_WINDOW_BYTES :
+		session->is_narrowed ? NARROW_WINDOW_BYTES :
 		!session->has_small_window ?
-			STREAM_WINDOW_BYTES :
-			grpcstream_small_window((uint32_t) guc_max_concurrent_streams)};
+							   STREAM_WINDOW_BYTES :
+							   grpcstream_small_window(session->max_streams)};
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
 		elog_fatal("nghttp2 does not take our settings");
@@ -675,6 +689,7 @@ grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
 	switch (result)
 	{
 		case GRPC_FRAME_TOO_LARGE:
+			limitlog_report(LIMIT_REQUEST_BYTES);
 			refuse_with_text(
 				stream, GRPC_RESOURCE_EXHAUSTED, 200,
 				mcx_printf(
@@ -801,6 +816,8 @@ make_request(GrpcStream *stream)
 	fill_request(stream, req);
 	stream->req = req;
 	stream->phase = STREAM_RUNNING;
+	stream->is_endless = (stream->rpc->flags & RPC_FLAG_ENDLESS) != 0;
+	stream->session->nendless += stream->is_endless;
 }
 
 static void
@@ -926,7 +943,7 @@ grpcstream_check_outbox(GrpcSession *session)
 {
 	if (likely(!outbox_is_over(&session->outbox)))
 		return;
-	elog_info("closing a connection whose client does not read its responses");
+	limitlog_report(LIMIT_UNREAD_RESPONSES);
 	session->is_broken = true;
 }
 

@@ -36,6 +36,8 @@
  * how long the message is.  It becomes smaller when many streams are open.
  */
 #define STREAM_WINDOW_BYTES 65535
+/* the first limit on streams if max_concurrent_streams is 0 */
+#define DEFAULT_MAX_STREAMS 1000
 
 typedef enum StreamPhase
 {
@@ -57,6 +59,7 @@ typedef struct GrpcStream
 	StreamPhase phase;
 	bool is_half_closed; /* the client has sent END_STREAM */
 	bool wants_window;	 /* waits for a reservation */
+	bool is_endless;	 /* counted in session->nendless */
 	MemContext *mcx;	 /* of head */
 	GrpcHead head;
 	HeadCheck check;
@@ -113,7 +116,10 @@ struct GrpcSession
 
 	GrpcStreams streams; /* open ones, oldest first */
 	uint32_t nstreams;
-	GrpcStreams unused; /* closed ones, for reuse */
+	uint32_t nendless;	  /* those that have begun an RPC_FLAG_ENDLESS call */
+	uint32_t max_streams; /* as last announced to the client */
+	bool has_fixed_max;	  /* max_concurrent_streams was set */
+	GrpcStreams unused;	  /* closed ones, for reuse */
 	uint32_t nunused;
 	uint32_t stream_window; /* what a stream may send before it is granted more,
 							   as the client has acknowledged */

@@ -18,6 +18,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "protocol/httptransport.h"
@@ -168,7 +169,10 @@ webstream_data(GrpcStream *stream, Bytes data)
 		buf_append(&web->in, data.data, data.len);
 	grpcstream_note_held(stream);
 	if (grpcstream_holds_too_much(stream->session))
+	{
+		limitlog_report(LIMIT_HELD_BYTES);
 		reset(stream, NGHTTP2_ENHANCE_YOUR_CALM);
+	}
 }
 
 void
@@ -303,7 +307,10 @@ webstream_on_timer(GrpcSession *session)
 		if (web == NULL || web->exchange == NULL)
 			continue;
 		if (receive_deadline_ms(web) <= session->now_ms)
+		{
+			limitlog_report(LIMIT_REQUEST_TIME);
 			reset(stream, NGHTTP2_CANCEL);
+		}
 		else if (!web->is_finished)
 			session->http->on_timer(web->exchange, session->now_ms);
 	}

@@ -22,10 +22,12 @@
 
 /* lib and utils */
 #include "lib/jsontext.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "gateway.h"
@@ -92,6 +94,7 @@ static void respond_status(GatewayCall *call, GrpcStatus status);
 static void put_error(Buf *out, int code, const char *text);
 static void put_stream_error(Buf *out, int http_status, int code,
 							 const char *text);
+static bool has_memory_for_json(const Request *req);
 static void respond_message(GatewayCall *call, Bytes message);
 static void add_field(GatewayCall *call, const char *name, Bytes value);
 static void respond(GatewayCall *call, int http_status, Bytes body);
@@ -279,6 +282,7 @@ take_fields(GatewayCall *call)
 	}
 	if (!call->meta.is_too_large)
 		return true;
+	limitlog_report(LIMIT_HEADER_BYTES);
 	refuse_call(call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
 				"claviger: the headers of the request are too large");
 	return false;
@@ -447,6 +451,7 @@ value_to_wire(GatewayCall *call, Bytes value, Buf *wire)
 	}
 	if (wire->len <= recvlimit_max_bytes())
 		return true;
+	limitlog_report(LIMIT_REQUEST_BYTES);
 	refuse_call(
 		call, ERR_NONE, GRPC_RESOURCE_EXHAUSTED,
 		mcx_printf(call->x->mcx,
@@ -461,6 +466,8 @@ refuse_split(GatewayCall *call)
 {
 	const JsonSplit *split = &call->split;
 
+	if (split->is_too_large)
+		limitlog_report(LIMIT_REQUEST_BYTES);
 	refuse_call(
 		call, ERR_NONE,
 		split->is_too_large ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT,
@@ -499,6 +506,18 @@ cancel_request(GatewayCall *call)
 
 /* ---- from the request to HTTP ---- */
 
+/*
+ * JSON is longer than the message, and is copied as its buffer grows.  A small
+ * response waits for that memory, like any other allocation.
+ */
+static bool
+has_memory_for_json(const Request *req)
+{
+	const size_t bytes = 5 * req->response.encoded.len;
+
+	return bytes <= server_budget.request_bytes || mmgr_try_reserve(bytes);
+}
+
 /* RequestOps.finished: answer the exchange, and destroy the request. */
 static void
 request_finished(Request *req)
@@ -509,6 +528,11 @@ request_finished(Request *req)
 	call->req = NULL;
 	if (req->response.error != ERR_NONE)
 		respond_status(call, status_of_request(req));
+	else if (call->rpc->kind == RPC_UNARY && !has_memory_for_json(req))
+	{
+		limitlog_report(LIMIT_RESPONSE_MEMORY);
+		refuse_call(call, ERR_RESPONSE_DROPPED, -1, NULL);
+	}
 	else if (call->rpc->kind == RPC_UNARY)
 		respond_message(call, buf_bytes(&req->response.encoded));
 	else

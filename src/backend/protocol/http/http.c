@@ -33,6 +33,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "httpbody.h"
@@ -283,6 +284,9 @@ http_session_on_timer(HttpSession *session, int64_t now_ms)
 		switch (session->phase)
 		{
 			case PHASE_HEAD:
+				limitlog_report(session->head_has_begun ?
+									LIMIT_HTTP_HEADER_TIME :
+									LIMIT_HTTP_IDLE);
 				/* an idle connection just ends */
 				if (session->head_has_begun)
 					refuse_request(session, 408,
@@ -291,6 +295,7 @@ http_session_on_timer(HttpSession *session, int64_t now_ms)
 					enter(session, PHASE_OVER);
 				break;
 			case PHASE_BODY:
+				limitlog_report(LIMIT_REQUEST_TIME);
 				refuse_request(session, 408,
 							   "the request did not arrive in time");
 				break;
@@ -604,6 +609,8 @@ refuse_request(HttpSession *session, int status, const char *why)
 		return;
 	}
 	end_exchange(session);
+	if (status == 414 || status == 431)
+		limitlog_report(LIMIT_HEADER_BYTES);
 	elog_debug("HTTP request refused with %d: %s", status, why);
 	buf_init(&text, session->head_mcx);
 	buf_printf(&text,

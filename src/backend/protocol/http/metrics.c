@@ -11,6 +11,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -23,6 +24,7 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
 
 /* the state that the gauges are read from, at one moment */
 typedef struct GaugeSource
@@ -92,7 +94,11 @@ GAUGE_GET(get_watches, s->watches)
 GAUGE_GET(get_reads, s->reads)
 GAUGE_GET(get_watch_ranges, atomic_load(&s->status->watch_ranges))
 GAUGE_GET(get_connections, s->connections)
-GAUGE_GET(get_max_connections, control_sizes()->max_connections)
+GAUGE_GET(get_max_connections, workmem_max_connections())
+GAUGE_GET(get_memory_limit, server_budget.limit_bytes)
+GAUGE_GET(get_backend_limit, workmem_limit_bytes())
+GAUGE_GET(get_backend_used,
+		  (int64_t) workmem_limit_bytes() - workmem_free_bytes())
 
 /* Streams that have begun and not ended. */
 static uint64_t
@@ -182,7 +188,7 @@ static const Gauge gauges[] = {
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.",
 	 get_auth_enabled},
 	{"claviger_auth_permissive",
-	 "1 in permissive mode, in which nothing is protected.",
+	 "1 in permissive mode, in which keys are not protected.",
 	 get_auth_permissive},
 	{"claviger_users", "Users.", get_users},
 	{"claviger_roles", "Roles.", get_roles},
@@ -201,6 +207,13 @@ static const Gauge gauges[] = {
 	 get_connections},
 	{"claviger_max_connections", "Greatest number of client connections.",
 	 get_max_connections},
+	{"claviger_memory_limit_bytes",
+	 "Memory that the server divides among its parts.", get_memory_limit},
+	{"claviger_backend_memory_limit_bytes",
+	 "Memory that the data currently leaves for connections.",
+	 get_backend_limit},
+	{"claviger_backend_memory_bytes", "Memory that connections have claimed.",
+	 get_backend_used},
 };
 
 static void count_slots(GaugeSource *s);
@@ -213,6 +226,7 @@ static void put_peer_gauge(Buf *out, const GaugeSource *s,
 static void put_connections(Buf *out, const GaugeSource *s);
 static void put_counters(Buf *out);
 static void put_module_counters(Buf *out);
+static void put_master_key(Buf *out);
 static void put_versions(Buf *out);
 static void put_rpcs(Buf *out);
 static void put_rpc_counter(Buf *out, const char *name, const char *help,
@@ -238,9 +252,25 @@ metrics_write(Buf *out)
 	metrics_write_peers(out);
 	metrics_write_members(out);
 	metrics_write_archive(out);
+	put_master_key(out);
 	put_versions(out);
 	metrics_write_times(out);
 	metrics_write_process(out);
+}
+
+/* The metric is absent unless the master key comes from a regular file. */
+static void
+put_master_key(Buf *out)
+{
+	const MasterKeyState state = control_reports()->master_key;
+
+	if (state == MASTER_KEY_UNCHECKED)
+		return;
+	metrics_put_head(
+		out, "claviger_master_key_available", "gauge",
+		"Whether encryption_key_file contains the master key that the next start needs: 1 or 0.");
+	buf_printf(out, "claviger_master_key_available %d\n",
+			   state == MASTER_KEY_AVAILABLE);
 }
 
 /* Count the slots in each state, and their reads, watches and streams. */

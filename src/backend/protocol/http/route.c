@@ -25,6 +25,7 @@
 /* lib and utils */
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "gateway.h"
@@ -35,6 +36,7 @@
 #include "protocol/http/route.h"
 #include "request/dispatch/dispatch.h"
 #include "request/status.h"
+#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -79,7 +81,8 @@ const HttpHandlerOps gateway_handler = {
 
 static void replace_old_prefix(HttpExchange *x);
 static bool check_host(HttpExchange *x);
-static bool is_allowed_host(const HttpConn *conn, Bytes host);
+static bool is_allowed_host(const HttpExchange *x);
+static bool is_safe_under_any_host(const HttpExchange *x);
 static void add_cors_fields(HttpExchange *x);
 static bool is_of_foreign_page(const HttpExchange *x);
 static void route(HttpExchange *x);
@@ -204,8 +207,9 @@ check_host(HttpExchange *x)
 		"claviger: this Host is not in host_whitelist; a web page may be trying "
 		"to reach the server under a name of its own (DNS rebinding)\n";
 
-	if (is_allowed_host(x->transport->conn, origin_host_name(x->head->host)))
+	if (is_allowed_host(x))
 		return true;
+	limitlog_report(LIMIT_HOST);
 	exchange_respond(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
 }
@@ -215,13 +219,35 @@ check_host(HttpExchange *x)
  * operator knows all names of an address other than loopback.
  */
 static bool
-is_allowed_host(const HttpConn *conn, Bytes host)
+is_allowed_host(const HttpExchange *x)
 {
+	const HttpConn *conn = x->transport->conn;
+	const Bytes host = origin_host_name(x->head->host);
+
 	if (conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")))
 		return true;
 	if (guc_host_whitelist[0] != '\0')
 		return list_has(guc_host_whitelist, host);
-	return !conn->is_loopback || origin_is_own_host(host);
+	return !conn->is_loopback || origin_is_own_host(host) ||
+		   is_safe_under_any_host(x);
+}
+
+/*
+ * A local proxy may send any Host.  That is safe if the request needs a token,
+ * which a web page does not have.  The page must not guess passwords either;
+ * browsers send Origin with each POST and WebSocket.  What remains for the page
+ * are the health pages and metrics, which are open to every client.
+ */
+static bool
+is_safe_under_any_host(const HttpExchange *x)
+{
+	const Bytes origin = exchange_field(x, "origin");
+	const bool is_enforced = store_pin()->auth_enabled;
+
+	store_unpin();
+	/* an HBA rule with trust gives the connection a user without a token */
+	return is_enforced && x->transport->conn->common_name.len == 0 &&
+		   (origin.len == 0 || list_has(guc_cors, origin));
 }
 
 /*
@@ -307,6 +333,8 @@ route_call(HttpExchange *x)
 		gateway_respond_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
 	}
 	else if (is_of_foreign_page(x))
+	{
+		limitlog_report(LIMIT_ORIGIN);
 		gateway_respond_error(
 			x, 403, GRPC_PERMISSION_DENIED,
 			x->transport->conn->has_certificate ?
@@ -315,6 +343,7 @@ route_call(HttpExchange *x)
 				"cors" :
 				"claviger: a page of an origin that cors does not "
 				"name may not use the API");
+	}
 	else
 		gateway_start(x, rpc);
 }

@@ -32,6 +32,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "protocol/http/jsonsplit.h"
@@ -392,7 +393,10 @@ begin_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 			ws->message_ms = clock_coarse_ms();
 		}
 		if (frame->payload_length > max_bytes - ws->message_bytes)
+		{
+			limitlog_report(LIMIT_REQUEST_BYTES);
 			fail(ws, CODE_TOO_BIG, "the message is too large");
+		}
 		else
 			ws->message_bytes += frame->payload_length;
 	}
@@ -625,10 +629,16 @@ websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 	else if (ws->state == WEBSOCKET_CLOSING)
 		ws->state = WEBSOCKET_OVER;
 	else if (receive_ms >= 0 && now_ms >= receive_ms)
+	{
+		limitlog_report(LIMIT_REQUEST_TIME);
 		fail(ws, CODE_POLICY, "the message did not arrive in time");
+	}
 	else if (ws->is_pinged)
+	{
+		limitlog_report(LIMIT_HTTP_IDLE);
 		/* the client has gone: do not send a Close */
 		ws->state = WEBSOCKET_OVER;
+	}
 	else
 	{
 		put_frame(ws, WSLAY_PING, BYTES_EMPTY);

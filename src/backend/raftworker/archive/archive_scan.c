@@ -228,6 +228,10 @@ open_key(const ArchiveScan *scan, OpenFile *open)
 					 open->file->path);
 		return false;
 	}
+	if (wrapped.len == 0 && keywrap_master_is_required())
+		elog_fatal_hint(NULL, KEYWRAP_UNAUTHENTICATED_HINT,
+						"\"%s\" is not encrypted, so no key proves its origin",
+						open->file->path);
 	if (wrapped.len > 0 &&
 		!keywrap_open_data_key(wrapped, &open->key, error, sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT, "could not decrypt \"%s\": %s",

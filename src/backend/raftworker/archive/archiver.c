@@ -26,6 +26,7 @@
 /* this layer and below */
 #include "raftworker/archive/archiver.h"
 #include "spool.h"
+#include "storage/encryption/filetag.h"
 #include "storage/ipc/raftstatus.h"
 
 #define RETRY_MS 1000
@@ -49,6 +50,7 @@ static void *archiver_main(void *arg);
 static bool move_closed_files(void);
 static bool move_file(const ArchiveFile *file);
 static bool copy_records(ArchiveName name, Bytes contents);
+static int add_file(ArchiveName name, Bytes contents);
 static void note_archived(const ArchiveName *name);
 static bool succeeds(int rc, const char *action, const char *path);
 
@@ -104,7 +106,7 @@ load_state(void)
 	int rc;
 
 	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
-	rc = archive_read_state(path, &state);
+	rc = archive_read_state(path, store_draft()->format, &state);
 	if (rc == ENOENT)
 		return false;
 	if (rc != 0)
@@ -135,14 +137,17 @@ begin_timeline(uint64_t applied_index)
 static int
 store_state(void)
 {
-	char text[128];
+	Buf text = {0};
+	int rc;
 
-	snprintf(text, sizeof(text),
-			 "timeline " ARCHIVE_TIMELINE "\narchived %" PRIu64 "\ngap %" PRId64
-			 "\n",
-			 status->timeline, status->archived_index, status->gap_ms);
-	return archive_write_file(spool_dir, SPOOL_STATE_FILE,
-							  bytes_from_cstr(text));
+	buf_printf(&text,
+			   "timeline " ARCHIVE_TIMELINE "\narchived %" PRIu64
+			   "\ngap %" PRId64 "\n",
+			   status->timeline, status->archived_index, status->gap_ms);
+	filetag_set(SPOOL_STATE_FILE, &text);
+	rc = archive_write_file(spool_dir, SPOOL_STATE_FILE, buf_bytes(&text));
+	buf_free(&text);
+	return rc;
 }
 
 /* Thread: archive, like all functions below. */
@@ -207,7 +212,6 @@ move_file(const ArchiveFile *file)
 static bool
 copy_records(ArchiveName name, Bytes contents)
 {
-	char text[ARCHIVE_NAME_BYTES];
 	ArchiveReader reader;
 	ArchiveRecord record;
 	int rc;
@@ -221,10 +225,9 @@ copy_records(ArchiveName name, Bytes contents)
 	while (archive_reader_next(&reader, &record));
 	contents.len -= cursor_left(&reader.rest);
 
-	archive_format_name(&name, text);
 	rc = INJECTION_POINT("archive-before-copy");
 	if (rc == 0)
-		rc = archive_write_file(archive_dir, text, contents);
+		rc = add_file(name, contents);
 	if (!succeeds(rc, "write to", archive_dir))
 		return false;
 	(void) INJECTION_POINT("archive-after-copy");
@@ -235,6 +238,33 @@ copy_records(ArchiveName name, Bytes contents)
 	 */
 	(void) succeeds(store_state(), "write to", spool_dir);
 	return true;
+}
+
+/*
+ * Write a file to the archive, under the next tag if its name is taken by other
+ * contents.  An equal file is written again, because it may not be durable yet.
+ * Returns 0 or an errno.
+ */
+static int
+add_file(ArchiveName name, Bytes contents)
+{
+	char text[ARCHIVE_NAME_BYTES];
+	char path[PATH_MAX + ARCHIVE_NAME_BYTES];
+	Buf existing = {0};
+	int rc;
+
+	do
+	{
+		archive_format_name(&name, text);
+		name.tag++;
+		snprintf(path, sizeof(path), "%s/%s", archive_dir, text);
+		existing.len = 0;
+		rc = archive_read_file(path, &existing);
+	} while (rc == 0 && !bytes_equal(buf_bytes(&existing), contents));
+	buf_free(&existing);
+	return rc == 0 || rc == ENOENT ?
+			   archive_write_file(archive_dir, text, contents) :
+			   rc;
 }
 
 static void

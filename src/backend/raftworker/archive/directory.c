@@ -9,6 +9,7 @@
 /* system */
 #include <dirent.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -17,6 +18,7 @@
 
 /* this layer and below */
 #include "raftworker/archive/archive.h"
+#include "storage/encryption/filetag.h"
 
 #define READ_BYTES ((size_t) 256 * 1024)
 
@@ -65,11 +67,15 @@ archive_list_free(ArchiveList *list)
 int
 archive_read_file(const char *path, Buf *out)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	struct stat st;
 	ssize_t n;
+	int fd;
 	int rc;
 
-	if (fd < 0)
+	/* a FIFO would block, and a device may never end */
+	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode))
+		return S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
+	if ((fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
 		return errno;
 	while ((n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES)) > 0)
 		out->len += (size_t) n;
@@ -78,12 +84,16 @@ archive_read_file(const char *path, Buf *out)
 	return rc;
 }
 
-/* Read a SPOOL_STATE_FILE.  EBADMSG means that it is damaged. */
+/*
+ * Read the SPOOL_STATE_FILE of a member whose tables have this data format.
+ * EBADMSG means that it is damaged or forged.
+ */
 int
-archive_read_state(const char *path, SpoolState *state)
+archive_read_state(const char *path, uint32_t format, SpoolState *state)
 {
 	Buf text = {0};
 	int rc = archive_read_file(path, &text);
+	bool is_authentic = filetag_check(SPOOL_STATE_FILE, buf_bytes(&text));
 
 	buf_put_u8(&text, '\0');
 	if (rc == 0 &&
@@ -91,7 +101,8 @@ archive_read_state(const char *path, SpoolState *state)
 				"timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
 				&state->timeline, &state->archived_index,
 				&state->gap_ms) != 3 ||
-		 state->timeline == 0))
+		 state->timeline == 0 ||
+		 (!is_authentic && format >= FILETAG_REQUIRED_FORMAT)))
 		rc = EBADMSG;
 	buf_free(&text);
 	return rc;

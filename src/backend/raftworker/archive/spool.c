@@ -32,6 +32,7 @@
 /* this layer and below */
 #include "raftworker/archive/archiver.h"
 #include "spool.h"
+#include "storage/bdb/reserve.h"
 #include "storage/encryption/keyring.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -41,6 +42,8 @@
  * after a failed write, so that a full disk does not get a file for each batch
  */
 #define FAILURE_PAUSE_MS 1000
+/* steps of the disk reserve that the spool may take while the archive lags */
+#define MAX_DRAWS 4
 
 static struct
 {
@@ -66,6 +69,7 @@ static struct
 	uint64_t file_bytes;
 	int64_t opened_ms;	 /* since 1970 */
 	int64_t close_at_ms; /* monotonic */
+	uint32_t ndraws;	 /* since the archive last had all closed files */
 	bool is_dirty;
 	bool has_closed_file;
 	bool is_over;
@@ -82,6 +86,7 @@ static void lose_batch(const char *why);
 static int write_batch(void);
 static int open_file(void);
 static int append(Bytes bytes);
+static bool draw_on_reserve(int error);
 static void close_file(void);
 static void sync_and_close(int fd);
 
@@ -264,6 +269,8 @@ spool_note_removal(uint64_t bytes)
 	pthread_mutex_lock(&lock);
 	spool.status->pending_bytes -= size_min(bytes, spool.status->pending_bytes);
 	spool.status->pending_since_ms = spool.fd < 0 ? 0 : spool.opened_ms;
+	if (spool.status->pending_bytes <= (spool.fd < 0 ? 0 : spool.file_bytes))
+		spool.ndraws = 0;
 	pthread_mutex_unlock(&lock);
 }
 
@@ -373,7 +380,9 @@ open_file(void)
 	};
 	archive_format_name(&spool.name, name);
 	snprintf(path, sizeof(path), "%s/%s", spool.dir, name);
-	spool.fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	do
+		spool.fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	while (spool.fd < 0 && draw_on_reserve(errno));
 	if (spool.fd < 0)
 		return errno;
 	spool.file_bytes = 0;
@@ -393,14 +402,36 @@ open_file(void)
 static int
 append(Bytes bytes)
 {
-	int rc = archive_write_all(spool.fd, bytes);
+	int rc;
 
+	/* a failed attempt may have written a part */
+	do
+		rc = archive_write_all(spool.fd, bytes);
+	while (rc != 0 && draw_on_reserve(rc) &&
+		   lseek(spool.fd, (off_t) spool.file_bytes, SEEK_SET) >= 0);
 	if (rc != 0)
 		return rc;
 	spool.file_bytes += bytes.len;
 	spool.status->pending_bytes += bytes.len;
 	spool.is_dirty = true;
 	return 0;
+}
+
+/*
+ * Lock held.  Like reserve_draw(), but limited, so that an archive that hangs
+ * leaves the member enough space to recover.
+ */
+static bool
+draw_on_reserve(int error)
+{
+	char dir[PATH_MAX];
+
+	Assert(spool.ndraws <= MAX_DRAWS);
+	snprintf(dir, sizeof(dir), "%s/tables", guc_data_dir);
+	if (spool.ndraws == MAX_DRAWS || !reserve_draw(dir, error))
+		return false;
+	spool.ndraws++;
+	return true;
 }
 
 /* Lock held.  Give the open file, if there is one, to the archive thread. */

@@ -34,6 +34,7 @@
 #include "raft/log.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
+#include "storage/bdb/reserve.h"
 
 #define OTHERS (S_IRWXG | S_IRWXO)
 #define LEFTOVERS_WAIT_MS 10000
@@ -43,6 +44,7 @@ static int lock_fd = -1;
 static int sync_dir(const char *dir);
 static bool make_with_parents(char *path);
 static bool take_lock(const char *path, pid_t *holder);
+static void remove_stale_files(const char *data_dir);
 static void check_format(const char *data_dir);
 static void check_makers(const char *data_dir);
 static void close_to_others(const char *data_dir);
@@ -136,6 +138,8 @@ datadir_lock(const char *data_dir)
 						"directory with --data-dir.",
 						"data directory \"%s\" is in use by process %d",
 						data_dir, (int) holder);
+	remove_stale_files(data_dir);
+	datadir_use_reserve(data_dir, "tables", reserve_draw_if_full);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
 	if (ftruncate(lock_fd, 0) != 0 || pwrite(lock_fd, text, (size_t) n, 0) != n)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
@@ -223,6 +227,19 @@ datadir_has(const char *dir, const char *name)
 
 	datadir_path(path, dir, name);
 	return lstat(path, &st) == 0;
+}
+
+/* This may run before the directory has been checked for planted links. */
+void
+datadir_use_reserve(const char *dir, const char *subdir,
+					void (*use)(const char *path))
+{
+	char path[PATH_MAX];
+	struct stat st;
+
+	datadir_path(path, dir, subdir);
+	if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
+		use(path);
 }
 
 void
@@ -382,6 +399,28 @@ take_lock(const char *path, pid_t *holder)
 		nanosleep(&(struct timespec) {.tv_nsec = 10000000}, NULL);
 	}
 	return true;
+}
+
+/*
+ * Remove the files through which clav_ctl and a running server communicate.
+ * clav_ctl has no key, and trusts them if they name the holder of the lock.  A
+ * process id is easy to guess, so none of them may be older than the lock.
+ */
+static void
+remove_stale_files(const char *data_dir)
+{
+	static const char *const names[] = {OPTS_FILE, PIDFILE_NAME,
+										PIDFILE_NAME ".new", ROTATE_FILE};
+	char path[PATH_MAX];
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		datadir_path(path, data_dir, names[i]);
+		if (unlink(path) != 0 && errno != ENOENT)
+			elog_fatal_hint(NULL, elog_errno_hint(errno),
+							"could not remove \"%s\": %s", path,
+							strerror(errno));
+	}
 }
 
 /* Like mkdir -p; false with errno set. */

@@ -16,6 +16,7 @@
 #include "common/logop.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/dryrun.h"
+#include "raftworker/bootstrap/filecheck.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/worker_internal.h"
 #include "state/apply/apply.h"
@@ -72,6 +73,7 @@ dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 	};
 	RaftLog *log;
 
+	filecheck_vote_and_timeline(data_dir, store_draft()->format);
 	datadir_path(dir, data_dir, "log");
 	snapshot_install_fit_log(data_dir, &options, meta);
 	log = log_load(&options, meta->applied_index, take_entry, &replay, error,

@@ -11,7 +11,7 @@
  *
  *  1. copy the tables, and install the copy like a fetched snapshot
  *  2. replace each segment of the log
- *  3. replace each file of the archive's spool that is not encrypted
+ *  3. renew the tags of the small files (filecheck.c)
  *  4. write the keyring without the older keys, and without is_converting
  *
  * Each step takes old and new data alike, so after a crash the next start does
@@ -19,19 +19,19 @@
  */
 #include "server.h"
 
-/* system */
-#include <unistd.h>
-
 /* lib and utils */
 #include "lib/errtext.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/gucsystem.h"
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authn/authenticator/rescue.h"
 #include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
+#include "raftworker/bootstrap/filecheck.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "storage/bdb/bulk.h"
 #include "storage/encryption/keyprovider.h"
@@ -40,11 +40,10 @@
 
 static void begin_conversion(const char *data_dir);
 static bool write_keyring(const char *data_dir, char *error, size_t error_size);
+static bool drop_older_keys(const char *data_dir);
 static bool rewrite(const char *data_dir, char *error, size_t error_size);
 static bool rewrite_tables(const char *data_dir, char *error,
 						   size_t error_size);
-static bool rewrite_spool(const char *data_dir, char *error, size_t error_size);
-static int rewrite_spool_file(const char *dir, const ArchiveFile *file);
 static void warn_of_plaintext(const char *data_dir);
 static bool is_former_data(const char *name);
 
@@ -53,6 +52,13 @@ encrypt_is_configured(void)
 {
 	return guc_encryption_key_file[0] != '\0' ||
 		   guc_encryption_key_command[0] != '\0';
+}
+
+/* Nothing in the data directory has a say in this. */
+bool
+encrypt_admits_plaintext(void)
+{
+	return !encrypt_is_configured() || guc_encrypt_existing_data;
 }
 
 bool
@@ -125,7 +131,8 @@ encrypt_check_data_dir(const char *data_dir)
 	{
 		if (has_keyring)
 			elog_fatal_hint(
-				NULL, "Set encryption_key_file or encryption_key_command.",
+				NULL,
+				"Give -C DIR, or --config-file to the server.  Without a settings file, set encryption_key_file or encryption_key_command.",
 				"data directory \"%s\" is encrypted", data_dir);
 		return;
 	}
@@ -134,6 +141,9 @@ encrypt_check_data_dir(const char *data_dir)
 						"Add the earlier master key, or the private recovery "
 						"key, behind the current master key.",
 						"%s", error);
+	if (!filecheck_settings(error, sizeof(error)))
+		elog_fatal("%s", error);
+	filecheck_force(data_dir);
 	if (guc_encrypt_existing_data)
 		return;
 	if (!has_keyring)
@@ -142,18 +152,51 @@ encrypt_check_data_dir(const char *data_dir)
 			"If its data is encrypted, put the file back.  Otherwise "
 			"start once with encrypt_existing_data, or without a key.",
 			"data directory \"%s\" has no " KEYRING_FILE, data_dir);
+	if (!keywrap_has_master_key_id(keyring_current()->master_id))
+		elog_fatal_hint(
+			"Anybody with the public recovery key could have created it.",
+			"If you trust its origin, start once with encrypt_existing_data.",
+			"only the recovery key opens data directory \"%s\"", data_dir);
 	if (keyring_is_converting())
-		elog_fatal_hint(NULL, "Start once more with encrypt_existing_data.",
-						"data directory \"%s\" is only partly encrypted",
-						data_dir);
+		elog_fatal_hint(
+			NULL,
+			"If your own conversion was interrupted, start once more with encrypt_existing_data.",
+			"data directory \"%s\" is only partly encrypted", data_dir);
 }
 
+/* There is no data key yet, so none of these files can be authentic. */
 void
-encrypt_open_data_dir(const char *data_dir)
+encrypt_check_empty_dir(const char *data_dir)
+{
+	static const char *const names[] = {SYSTEM_FILE, RESCUE_FILE, FORCE_FILE,
+										SPOOL_DIR};
+
+	for (size_t i = 0; encrypt_is_configured() && i < lengthof(names); i++)
+	{
+		if (datadir_has(data_dir, names[i]))
+			elog_fatal_hint(NULL, "Move it away.",
+							"\"%s/%s\" cannot be authenticated, because the "
+							"directory has no data",
+							data_dir, names[i]);
+	}
+}
+
+/*
+ * A rescue request, and the keyring of an interrupted conversion, must work
+ * only once, although somebody may have a copy.  So a start that uses either of
+ * them ends with a rotation, after which the copy no longer matches the data.
+ */
+void
+encrypt_open_data_dir(const char *data_dir, const TableCheck *tables)
 {
 	char error[2 * PATH_MAX];
+	Buf rescue = {0};
+	bool needs_new_key;
+	bool has_changed;
 
 	encrypt_check_data_dir(data_dir);
+	needs_new_key =
+		filecheck_read_rescue(data_dir, &rescue) || keyring_is_converting();
 	/* a process that was killed may have renamed the keyring without a sync */
 	if (log_io_system.fsync_dir(data_dir) != 0)
 		elog_fatal("could not sync directory \"%s\": %s", data_dir,
@@ -166,29 +209,18 @@ encrypt_open_data_dir(const char *data_dir)
 			"The server would accept data that has been put in its place.",
 			"Remove the setting.",
 			"encrypt_existing_data is set, but the data is encrypted");
+	tablecheck_end(tables);
 	if ((keyring_current() == NULL || !keywrap_is_current(keyring_current())) &&
 		!encrypt_rotate(data_dir, error, sizeof(error)))
 		elog_fatal("%s", error);
-	if (keyring_count() == 1 && !keyring_is_converting())
-		return;
-
-	elog_info("encrypting all data with data key " KEY_ID,
-			  keyring_current()->key.id);
-	if (!rewrite(data_dir, error, sizeof(error)))
-	{
-		if (keyring_is_converting())
-			elog_fatal_hint("The next start begins with it again.", NULL, "%s",
-							error);
-		elog_write(LOG_LEVEL_WARNING,
-				   "The older data keys stay in use until the next start.",
-				   NULL, "%s", error);
-		return;
-	}
-	if (keyring_is_converting())
-		warn_of_plaintext(data_dir);
-	keyring_drop_older();
-	keyring_set_converting(false);
-	if (!write_keyring(data_dir, error, sizeof(error)))
+	filecheck_spool(data_dir);
+	has_changed = drop_older_keys(data_dir);
+	if (rescue.len > 0)
+		filecheck_write_rescue(data_dir, buf_bytes(&rescue));
+	buf_free(&rescue);
+	if (needs_new_key ?
+			!encrypt_rotate(data_dir, error, sizeof(error)) :
+			has_changed && !write_keyring(data_dir, error, sizeof(error)))
 		elog_fatal("%s", error);
 }
 
@@ -272,6 +304,34 @@ write_keyring(const char *data_dir, char *error, size_t error_size)
 
 /* ---- the rewrite ---- */
 
+/* Rewrite the data if necessary.  True if the keyring has to be written. */
+static bool
+drop_older_keys(const char *data_dir)
+{
+	char error[2 * PATH_MAX];
+
+	if (keyring_count() == 1 && !keyring_is_converting())
+		return false;
+
+	elog_info("encrypting all data with data key " KEY_ID,
+			  keyring_current()->key.id);
+	if (!rewrite(data_dir, error, sizeof(error)))
+	{
+		if (keyring_is_converting())
+			elog_fatal_hint("The next start begins with it again.", NULL, "%s",
+							error);
+		elog_write(LOG_LEVEL_WARNING,
+				   "The older data keys stay in use until the next start.",
+				   NULL, "%s", error);
+		return false;
+	}
+	if (keyring_is_converting())
+		warn_of_plaintext(data_dir);
+	keyring_drop_older();
+	keyring_set_converting(false);
+	return true;
+}
+
 static bool
 rewrite(const char *data_dir, char *error, size_t error_size)
 {
@@ -284,7 +344,7 @@ rewrite(const char *data_dir, char *error, size_t error_size)
 	datadir_path(dir, data_dir, "log");
 	return rewrite_tables(data_dir, error, error_size) &&
 		   log_rewrite(&options, error, error_size) &&
-		   rewrite_spool(data_dir, error, error_size);
+		   filecheck_renew_tags(data_dir, error, error_size);
 }
 
 static bool
@@ -301,7 +361,8 @@ rewrite_tables(const char *data_dir, char *error, size_t error_size)
 							"fetching or installing a snapshot");
 	datadir_path(from, data_dir, "tables");
 	if ((rc = snapshot_install_begin(data_dir, to)) != 0 ||
-		(rc = bulk_copy(from, to)) != 0 ||
+		(rc = bulk_copy(from, to, (uint32_t) datadir_read_format(data_dir))) !=
+			0 ||
 		(rc = snapshot_install_copy(data_dir)) != 0)
 	{
 		snapshot_install_abandon(data_dir);
@@ -310,61 +371,6 @@ rewrite_tables(const char *data_dir, char *error, size_t error_size)
 							tables_ops()->text(NULL, rc));
 	}
 	return true;
-}
-
-static bool
-rewrite_spool(const char *data_dir, char *error, size_t error_size)
-{
-	char dir[PATH_MAX];
-	ArchiveList list = {0};
-	int rc;
-
-	if (!keyring_is_converting() || !datadir_has(data_dir, SPOOL_DIR))
-		return true;
-	datadir_path(dir, data_dir, SPOOL_DIR);
-	rc = archive_list_add(&list, dir);
-	for (uint32_t i = 0; rc == 0 && i < list.n; i++)
-		rc = rewrite_spool_file(dir, &list.files[i]);
-	archive_list_free(&list);
-	if (rc == 0 && log_io_system.fsync_dir(dir) != 0)
-		rc = errno;
-	return rc == 0 || errtext_fail(error, error_size,
-								   "could not rewrite the files in \"%s\": %s",
-								   dir, strerror(rc));
-}
-
-/* What is not valid goes, as it would in the archive thread.  0 or an errno. */
-static int
-rewrite_spool_file(const char *dir, const ArchiveFile *file)
-{
-	const DataKey *key = keyring_current();
-	char name[ARCHIVE_NAME_BYTES];
-	Buf old = {0};
-	Buf new = {0};
-	Buf envelope = {0};
-	ArchiveReader reader;
-	ArchiveRecord record;
-	int rc = archive_read_file(file->path, &old);
-
-	if (rc == 0 && !archive_reader_open(&reader, buf_bytes(&old)))
-		rc = unlink(file->path) == 0 ? 0 : errno;
-	else if (rc == 0 && reader.header.wrapped_key.len == 0)
-	{
-		reader.header.wrapped_key = keywrap_wrapped(key);
-		archive_put_header(&reader.header, &new);
-		while (archive_reader_next(&reader, &record))
-		{
-			archive_encrypt_record(&reader.header, &key->key, &record,
-								   &envelope);
-			archive_put_record(reader.header.timeline, &record, &new);
-		}
-		archive_format_name(&file->name, name);
-		rc = archive_write_file(dir, name, buf_bytes(&new));
-	}
-	buf_free(&envelope);
-	buf_free(&new);
-	buf_free(&old);
-	return rc;
 }
 
 /* These files are the operator's. */

@@ -11,7 +11,7 @@
  * Tables with entries that were never committed must not return to the old
  * cluster.  So the file claviger.force is written first, and stays until a
  * worker finds the work complete on disk.  After a crash the work goes on, with
- * or without the setting.
+ * or without the setting.  An encrypted member insists on it (encrypt.c).
  */
 #include "server.h"
 

@@ -28,6 +28,7 @@
 #include "backup/etcddir.h"
 #include "import.h"
 #include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
 #include "state/membership/urls.h"
 
@@ -57,6 +58,12 @@ import_open(const char *data_dir, MemContext *mcx, Import *import)
 	EtcdCluster cluster;
 	EtcdStamp stamp;
 
+	/* anybody could have put it in the place of encrypted data */
+	if (!encrypt_admits_plaintext())
+		elog_fatal_hint(
+			NULL,
+			"If you have put it there, start once with encrypt_existing_data.",
+			"the data of etcd is not encrypted, in \"%s\"", data_dir);
 	if (!datadir_has(data_dir, PROGRESS_FILE) &&
 		datadir_has(data_dir, STAMP_FILE) &&
 		match_stamp(data_dir, &stamp) != STAMP_DIFFERS)
@@ -121,10 +128,20 @@ void
 import_check_etcd_files(const char *data_dir)
 {
 	EtcdStamp stamp;
-	StampMatch match = etcddir_exists(data_dir) ?
-						   match_stamp(data_dir, &stamp) :
-						   STAMP_IS_EQUAL;
+	StampMatch match;
 
+	if (!etcddir_exists(data_dir))
+		return;
+	/* nothing authenticates these files, so they are not even parsed */
+	if (!encrypt_admits_plaintext())
+	{
+		elog_write(LOG_LEVEL_WARNING, "Claviger serves its own data.",
+				   "Move the subdirectory \"member\" away.",
+				   "etcd's files in \"%s\" are not encrypted, and are ignored",
+				   data_dir);
+		return;
+	}
+	match = match_stamp(data_dir, &stamp);
 	if (match == STAMP_HAS_OTHER_TIME && stamp.is_unused)
 		elog_write(LOG_LEVEL_WARNING, "Claviger serves its own data.",
 				   CHOICE_HINT,

@@ -52,7 +52,6 @@
 #include "state/membership/member.h"
 #include "storage/bdb/persist.h"
 
-#define MARKER_NEW_FILE "claviger.version.new"
 #define FIRST_TERM 1
 
 #define SINGLE_MESSAGE \
@@ -172,7 +171,8 @@ bootstrap_check_first_start(const PersistMeta *meta)
 	if (guc_force_new_cluster || member_count(v, meta->member_id).voters > 0 ||
 		!bootstrap_names_other_members())
 		return;
-	if (!datadir_has(guc_data_dir, IMPORTED_FILE))
+	if (!datadir_has(guc_data_dir, IMPORTED_FILE) ||
+		!encrypt_admits_plaintext())
 		elog_fatal_hint(SINGLE_DETAIL, SINGLE_HINT, SINGLE_MESSAGE,
 						guc_data_dir);
 	elog_write(LOG_LEVEL_WARNING, SINGLE_DETAIL, SINGLE_HINT, SINGLE_MESSAGE,
@@ -214,7 +214,9 @@ initialise_from_settings(const char *data_dir, MemContext *mcx)
 		cluster.state.fill = fill_auth;
 	cluster.id = cluster_id_of(&cluster);
 	datadir_warn_of_unknown(data_dir);
-	if (is_new)
+	if (bootstrap_is_auto())
+		is_new = join_detect_new(cluster.members, cluster.id);
+	else if (is_new)
 		join_check_new(cluster.members, 0, mcx);
 	begin_data_dir(data_dir, PROGRESS_FILE);
 	if (is_new)
@@ -232,12 +234,6 @@ initialise_from_etcd(const char *data_dir, MemContext *mcx)
 	Import import;
 	NewCluster cluster;
 
-	/* anybody could have put it in the place of encrypted data */
-	if (encrypt_is_configured() && !guc_encrypt_existing_data)
-		elog_fatal_hint(
-			NULL,
-			"If you have put it there, start once with encrypt_existing_data.",
-			"the data of etcd is not encrypted, in \"%s\"", data_dir);
 	elog_info("importing the data of etcd in \"%s\"", data_dir);
 	import_open(data_dir, mcx, &import);
 	cluster = cluster_from_file(&import.members, import.file, mcx);
@@ -389,6 +385,7 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	engine_configuration_encode(voters, first->n, &meta.configuration);
 
 	datadir_path(path, data_dir, "tables");
+	tables_set_format(cluster->state.format);
 	persist_initialise(tables_ops(), path, &meta, fill_tables, cluster);
 	buf_free(&meta.configuration);
 	sync_dir(path);

@@ -7,9 +7,16 @@
 #ifndef RAFTWORKER_BOOTSTRAP_JOIN_H
 #define RAFTWORKER_BOOTSTRAP_JOIN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "initial_cluster.h"
+
+/*
+ * For the state "auto": wait until all other members are empty and would found
+ * the cluster with this id (true), or until one of them serves clients (false).
+ */
+extern bool join_detect_new(const InitialCluster *first, uint64_t cluster_id);
 
 /*
  * For a new cluster: do the others know that this member has run before?  If

@@ -29,16 +29,15 @@
 /* this layer and below */
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
+#include "storage/bdb/reserve.h"
 
-#define PART_DIR "tables.part"
-#define NEW_DIR "tables.new"
-#define OLD_DIR "tables.old"
-#define MISMATCHED_DIR "tables.differed"
 #define FIT_FILE "fit-log"
 #define DROP_FILE "drop-log"
 
 static void raise_term(const char *log_dir, uint64_t term);
 static bool log_continues(const LogOptions *options, const PersistMeta *meta);
+static bool log_has_last_entry(const LogOptions *options,
+							   const PersistMeta *meta);
 static void note_term(void *arg, const LogEntry *entry);
 static void renew_log(const LogOptions *options, uint64_t first_index);
 static int remove_dir(const char *data_dir, const char *name);
@@ -55,6 +54,9 @@ snapshot_install_begin(const char *data_dir, char *dir)
 		rc = EEXIST;
 	if (rc == 0 && mkdir(dir, 0700) != 0)
 		rc = errno;
+	/* the second copy of the tables may need all the space there is */
+	if (rc == 0)
+		datadir_use_reserve(data_dir, "tables", reserve_release);
 	return rc;
 }
 
@@ -100,6 +102,14 @@ snapshot_install_copy(const char *data_dir)
 		return rc;
 	snapshot_install_tables(data_dir);
 	return remove_dir(data_dir, MISMATCHED_DIR);
+}
+
+/* Tables that a fetched snapshot replaces are never opened again. */
+void
+snapshot_install_find_tables(const char *data_dir, char *dir)
+{
+	datadir_path(dir, data_dir,
+				 datadir_has(data_dir, NEW_DIR) ? NEW_DIR : "tables");
 }
 
 /*
@@ -149,7 +159,8 @@ snapshot_install_fit_log(const char *data_dir, const LogOptions *options,
 	}
 	if (datadir_has(dir, DROP_FILE))
 	{
-		renew_log(options, meta->applied_index + 1);
+		if (!log_has_last_entry(options, meta))
+			renew_log(options, meta->applied_index + 1);
 		step(datadir_remove(dir, DROP_FILE), dir);
 	}
 }
@@ -182,6 +193,18 @@ log_continues(const LogOptions *options, const PersistMeta *meta)
 				log_first_index(log) > meta->applied_index;
 	log_close(log);
 	return continues;
+}
+
+/* If so, the server has not made DROP_FILE.  The log may be half removed. */
+static bool
+log_has_last_entry(const LogOptions *options, const PersistMeta *meta)
+{
+	char error[2048];
+	LogEntry last = {.index = meta->applied_index};
+
+	log_close(log_load(options, LOG_ANY_INDEX, note_term, &last, error,
+					   sizeof(error)));
+	return last.term == meta->applied_term;
 }
 
 static void

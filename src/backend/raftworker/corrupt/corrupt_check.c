@@ -283,22 +283,10 @@ raise_alarm(int64_t now_ms)
 	propose(&op, now_ms);
 }
 
-/* Propose in the name of the server.  Nothing waits for the result. */
+/* Propose an operation, and note when to try again. */
 static void
 propose(LogOp *op, int64_t now_ms)
 {
-	RaftEntry *entry;
-	Buf encoded;
-
-	op->identity.kind = IDENTITY_INTERNAL;
-	buf_init(&encoded, NULL);
-	logop_encode(op, &encoded);
-	entry = raft_entry_create(buf_bytes(&encoded));
-	buf_free(&encoded);
 	retry_ms = now_ms + guc_request_timeout_ms();
-	consensus_step(&(NodeEvent) {
-		.kind = NODE_SUBMIT,
-		.submit.entries = &entry,
-		.submit.n = 1,
-	});
+	consensus_propose(op);
 }

@@ -92,10 +92,12 @@ table_of(const SnapRecord *record)
 		case SNAP_ROLES:
 			return DIGEST_ROLES;
 		case SNAP_META:
+		case SNAP_FOLLOW:
 			return DIGEST_MEMBERS;
 		default:
 			Assert(record->table == SNAP_AUTH || record->table == SNAP_USAGE ||
-				   record->table == SNAP_REVOKED_TOKENS);
+				   record->table == SNAP_REVOKED_TOKENS ||
+				   record->table == SNAP_AUTH_LOG);
 			return DIGEST_AUTH;
 	}
 }

@@ -20,9 +20,9 @@
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
-#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
+#include "utils/priority.h"
 
 /* this layer and below */
 #include "raftworker/corrupt/corrupt_check.h"
@@ -117,7 +117,7 @@ hashthread_main(void *arg)
 
 	(void) pthread_setname_np(pthread_self(), "clav hash");
 	/* a hash takes seconds, and must not come before the clients */
-	thread_lower_priority(guc_backend_nice);
+	priority_lower(0);
 	while ((hold = next_version()) != NULL)
 	{
 		hashed = hold;

@@ -136,9 +136,15 @@ admit_allows_link(uint64_t id, const Channel *from)
 	return judge_member(id, from, false) == WIRE_ACCEPTED;
 }
 
+/* Takes the connection.  To streams, a member without data looks stopped. */
 void
 admit_incoming(IncomingConn *incoming)
 {
+	if (!incoming->hello.is_call && me.ops->on_frame == NULL)
+	{
+		admit_close(incoming, NULL);
+		return;
+	}
 	if (++me.nthreads <= MAX_THREADS && task_start(serve, incoming))
 		return;
 	me.nthreads--;

@@ -72,6 +72,7 @@ static _Atomic uint64_t generation;
 static _Atomic bool wants_warnings;
 
 static void trust_system_for_discovery(PeerSettings *to);
+static const char *file_of(const PeerSettings *from, int i);
 static bool note_changes(PeerSettings *now);
 static bool load(const PeerSettings *from, char *error, size_t error_size);
 static const char *find_contradiction(const PeerSettings *from);
@@ -249,6 +250,19 @@ peer_verifying_context(TlsRole role)
 	return in_force.rules.has_ca ? context_for(role) : NULL;
 }
 
+/* Only one thread of the broker uses the settings, so it needs no lock. */
+bool
+peer_reads_file(const char *path)
+{
+	credentials_take_settings();
+	for (int i = 0; i < NFILES; i++)
+	{
+		if (strcmp(path, file_of(&settings, i)) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* Would the current credentials accept this established connection? */
 bool
 credentials_accept(const Conn *conn, TlsRole role)
@@ -288,6 +302,20 @@ trust_system_for_discovery(PeerSettings *to)
 	tls->allowed_hostnames = guc_discovery_srv;
 }
 
+/* The path of one of the NFILES files; it may be empty. */
+static const char *
+file_of(const PeerSettings *from, int i)
+{
+	const char *const paths[NFILES] = {
+		from->tls.cert_file,	   from->tls.key_file,
+		from->tls.trusted_ca_file, from->tls.crl_file,
+		from->client_cert_file,	   from->client_key_file,
+		from->clients_ca_file,
+	};
+
+	return paths[i];
+}
+
 /*
  * Copy the settings.  Have they or their files changed since the last call?
  * Needs load_lock.
@@ -295,12 +323,6 @@ trust_system_for_discovery(PeerSettings *to)
 static bool
 note_changes(PeerSettings *now)
 {
-	const char *const *paths[NFILES] = {
-		&now->tls.cert_file,	   &now->tls.key_file,
-		&now->tls.trusted_ca_file, &now->tls.crl_file,
-		&now->client_cert_file,	   &now->client_key_file,
-		&now->clients_ca_file,
-	};
 	bool has_changed;
 
 	pthread_mutex_lock(&lock);
@@ -311,7 +333,7 @@ note_changes(PeerSettings *now)
 	tried_serial = now->serial;
 	for (int i = 0; i < NFILES; i++)
 	{
-		FileMark mark = filemark_take(*paths[i]);
+		FileMark mark = filemark_take(file_of(now, i));
 
 		has_changed |= !filemark_equal(&mark, &tried_marks[i]);
 		tried_marks[i] = mark;

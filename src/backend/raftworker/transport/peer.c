@@ -91,6 +91,24 @@ peer_stop(void)
 	raftstatus_get()->peers.has_peers = false;
 }
 
+/* Accept calls from these members, but neither accept nor dial streams. */
+bool
+peer_start_calls(const PeerAddress *members, uint32_t nmembers, char *error,
+				 size_t error_size)
+{
+	admit_set_members(members, nmembers);
+	raftstatus_get()->peers.has_peers = true;
+	return start_listening(true, error, error_size);
+}
+
+/* Close the peer port again.  This process can still call other members. */
+void
+peer_stop_calls(void)
+{
+	peer_stop();
+	task_init();
+}
+
 /*
  * The acceptor reads the files, and each stream checks itself at its next tick.
  */

@@ -30,6 +30,7 @@
 #include "lib/buf.h"
 #include "lib/utf8.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "common/logop.h"
@@ -226,7 +227,10 @@ count_any_field(Scan *scan)
 	if (++scan->nfields <= max)
 		return true;
 	if (!scan->exceeds)
+	{
+		limitlog_report(LIMIT_TXN_OPS);
 		scan->why = "too many fields";
+	}
 	return false;
 }
 

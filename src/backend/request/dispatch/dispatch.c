@@ -30,6 +30,7 @@
 #include "request/request_internal.h"
 #include "request/rpcstats.h"
 #include "request/withdrawal.h"
+#include "storage/cow/store.h"
 #include "storage/ipc/raftstatus.h"
 
 static ReqResult decode_and_run(Request *req, Bytes wire);
@@ -40,6 +41,7 @@ static ReqResult run(Request *req, ReqEventFn handler);
 static bool needs_auth_barrier(const Request *req);
 static ErrCode check_preconditions(const Request *req);
 static bool serves_on_learner(const Request *req);
+static bool awaits_promotion(const Request *req);
 static ReqResult fail_unknown_method(Request *req);
 static ReqResult fail_unmarshalling(Request *req, const char *why);
 
@@ -206,6 +208,8 @@ check_preconditions(const Request *req)
 		return ERR_NO_LEADER;
 	if (atomic_load(&status->is_learner) && !serves_on_learner(req))
 		return ERR_NOT_SUPPORTED_FOR_LEARNER;
+	if (awaits_promotion(req))
+		return ERR_FOLLOWING;
 	if (!utf8_is_valid(req->protocol.client_api_version))
 		return ERR_INVALID_CLIENT_API_VERSION;
 	if (req->protocol.require_leader && atomic_load(&status->leader_id) == 0 &&
@@ -231,6 +235,41 @@ serves_on_learner(const Request *req)
 		default:
 			return false;
 	}
+}
+
+/*
+ * Would the request get a wrong answer because the cluster follows an etcd?
+ * Its keys may be stale, and its leases incomplete.  Writes are refused later,
+ * after their permissions have been checked.
+ */
+static bool
+awaits_promotion(const Request *req)
+{
+	const Etcdserverpb__RangeRequest *range = req->message;
+	bool is_following;
+
+	switch (req->rpc->id)
+	{
+		case RPC_KV_RANGE:
+		case RPC_KV_RANGE_STREAM:
+			if (range != NULL && range->serializable)
+				return false;
+			break;
+		case RPC_KV_TXN:
+		case RPC_WATCH_WATCH:
+		case RPC_LEASE_LEASE_TIME_TO_LIVE:
+		case RPC_LEASE_LEASE_KEEP_ALIVE:
+		case RPC_LOCK_LOCK:
+		case RPC_ELECTION_CAMPAIGN:
+		case RPC_ELECTION_LEADER:
+		case RPC_ELECTION_OBSERVE:
+			break;
+		default:
+			return false;
+	}
+	is_following = follow_is_active(&store_pin()->follow);
+	store_unpin();
+	return is_following;
 }
 
 static ReqResult

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* libraries */
+#include "clavigerpb.pb-c.h"
 #include "etcdserverpb.pb-c.h"
 #include "health.pb-c.h"
 #include "v3electionpb.pb-c.h"

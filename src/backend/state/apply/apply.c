@@ -28,6 +28,8 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authstore/authimport.h"
+#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
 #include "authstore/revokedtoken.h"
@@ -37,14 +39,16 @@
 #include "authz/permmodel.h"
 #include "common/logop.h"
 #include "common/valueref.h"
-#include "state/apply/owners.h"
 #include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
 #include "state/apply/opstats.h"
+#include "state/apply/owners.h"
+#include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/change.h"
 #include "state/membership/format.h"
 #include "state/membership/member.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/valuecipher.h"
@@ -71,16 +75,18 @@ struct ApplyState
 	MvccSink on_version;
 	MvccSink on_removed;
 	AuthSink auth;
-	uint64_t nremoved;	   /* versions, by the idle step under way */
-	bool has_changed_auth; /* in this batch */
-	int64_t last_us;	   /* when the last entry was done */
+	AuthLogWriter auth_log; /* of the current entry */
+	uint64_t nremoved;		/* versions, by the idle step under way */
+	bool has_changed_auth;	/* in this batch */
+	int64_t last_us;		/* when the last entry was done */
 };
 
 typedef struct Entry
 {
 	uint64_t index;
 	LogOp op;
-	Buf *out; /* the response's fields; NULL: not wanted */
+	Buf *out;  /* the response's fields; NULL: not wanted */
+	Buf trace; /* see MvccWrite.trace; only with out */
 	ApplyResult *result;
 } Entry;
 
@@ -90,11 +96,14 @@ static ErrCode entry_execute(ApplyState *apply, Entry *entry);
 static ErrCode entry_authorize(ApplyState *apply, const Entry *entry);
 static ErrCode entry_dispatch(ApplyState *apply, Entry *entry);
 static ErrCode apply_kv(ApplyState *apply, Entry *entry);
+static void write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w);
 static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static ErrCode apply_auth(ApplyState *apply, Entry *entry);
+static ErrCode change_auth(ApplyState *apply, const LogOp *op);
+static void record_change(void *arg, const AuthChange *change);
 static void forget_user(void *arg, Bytes user);
 static void release_leases(void *arg, Bytes user);
 static ErrCode apply_login(ApplyState *apply, const Entry *entry);
@@ -109,15 +118,17 @@ static UsageChange usage_change(ApplyState *apply);
 static void apply_member_publish(ApplyState *apply, const Entry *entry);
 static ErrCode apply_member_change(ApplyState *apply, const Entry *entry);
 static ErrCode apply_format(ApplyState *apply, const FormatOp *op);
+static ErrCode apply_follow(ApplyState *apply, Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
-static void result_set_body(ApplyResult *result, const Buf *fields,
-							const Buf *refs);
+static bool result_set_body(ApplyResult *result, Bytes refs, Bytes fields,
+							Bytes trace);
+static void result_set_dropped(ApplyResult *result, Bytes trace);
 static void count_kv(LogOpKind kind, const MvccCounts *counts);
 
 static void persist_version(void *arg, const KvVersion *kv);
 static void persist_version_removed(void *arg, const KvVersion *kv);
-static void persist_lease(ApplyState *apply, int64_t id);
+static void persist_lease(void *arg, int64_t id);
 static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
@@ -148,6 +159,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.on_user_added = release_leases,
 		.on_user_deleted = forget_user,
 		.on_row = persist_auth_row,
+		.on_change = record_change,
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
@@ -181,6 +193,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 	Entry entry = {.index = index, .result = result};
 	Buf fields;
 	Buf refs;
+	bool is_whole;
 
 	Assert(draft != NULL);
 	memset(result, 0, sizeof(*result));
@@ -194,6 +207,7 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 		mcx_reset(apply->scratch);
 		buf_init(&fields, apply->scratch);
 		buf_init(&refs, apply->scratch);
+		buf_init(&entry.trace, apply->scratch);
 		entry.out = want_result ? &fields : NULL;
 		/*
 		 * PANIC, because the log is damaged or another program wrote
@@ -205,14 +219,33 @@ apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 					   index, data.len);
 		valueref_begin(entry.out, &refs);
 		result->error = entry_execute(apply, &entry);
-		valueref_end();
-		if (result->error == ERR_NONE && entry.out != NULL)
-			result_set_body(result, entry.out, &refs);
+		is_whole = valueref_end();
+		if (result->error == ERR_NONE &&
+			(!is_whole ||
+			 !result_set_body(result, buf_bytes(&refs), buf_bytes(&fields),
+							  buf_bytes(&entry.trace))))
+			result_set_dropped(result, buf_bytes(&entry.trace));
+		/* tests stop the worker here, or drop the response */
+		if (result->trace_len > 0 && INJECTION_POINT("apply-txn-done") != 0)
+			apply_drop_response(result);
 		note_time(apply, &entry);
 	}
 	draft->applied_index = index;
 	draft->applied_term = term;
 	result->revision = draft->kv_revision;
+}
+
+/* The trace moves to an allocation of its own. */
+void
+apply_drop_response(ApplyResult *result)
+{
+	const ApplyResult old = *result;
+
+	Assert(old.body != NULL);
+	*result = (ApplyResult) {.revision = old.revision, .count = old.count};
+	result_set_dropped(
+		result, bytes_make((uint8_t *) old.body + old.body_len, old.trace_len));
+	store_free(old.body, old.body_len + old.trace_len);
 }
 
 /* Retired memory is freed here too, since a busy server has no idle steps. */
@@ -289,6 +322,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 	if (error == ERR_NONE)
 		error = alarm_check(apply->draft, &entry->op);
 	if (error == ERR_NONE)
+		error = follow_check_writer(apply->draft, entry->op.kind);
+	if (error == ERR_NONE)
 		error = owners_check_bytes(apply->draft, &entry->op, &limit);
 	if (error != ERR_NONE)
 		return error;
@@ -296,6 +331,7 @@ entry_execute(ApplyState *apply, Entry *entry)
 	if (entry->op.identity.kind != IDENTITY_INTERNAL &&
 		INJECTION_POINT("apply-skip-entry") != 0)
 		return ERR_INTERNAL;
+	apply->auth_log = authlog_begin(apply->draft, &entry->op, &apply->auth);
 	return entry_dispatch(apply, entry);
 }
 
@@ -361,6 +397,8 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_CORRUPT_CHECK:
 			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
+		case LOGOP_ANY_FOLLOW:
+			return apply_follow(apply, entry);
 		case LOGOP_FORMAT:
 			return apply_format(apply, &entry->op.format);
 		case LOGOP_USAGE:
@@ -383,7 +421,7 @@ apply_kv(ApplyState *apply, Entry *entry)
 	ErrCode error = ERR_INTERNAL;
 
 	Assert(apply->draft != NULL);
-	mvcc_write_begin(&w, apply->draft, &apply->on_version, apply->scratch);
+	write_begin(apply, op, &w);
 	switch (op->kind)
 	{
 		case LOGOP_PUT:
@@ -395,6 +433,7 @@ apply_kv(ApplyState *apply, Entry *entry)
 			error = ERR_NONE;
 			break;
 		case LOGOP_TXN:
+			w.trace = entry->out != NULL ? &entry->trace : NULL;
 			error = mvcc_txn(&w, &op->txn, &succeeded, entry->out);
 			entry->result->count = succeeded;
 			break;
@@ -403,6 +442,7 @@ apply_kv(ApplyState *apply, Entry *entry)
 		case LOGOP_ANY_AUTH:
 		case LOGOP_ANY_TOKEN:
 		case LOGOP_ANY_USAGE:
+		case LOGOP_ANY_FOLLOW:
 		case LOGOP_ANY_CLUSTER:
 			Assert(false);
 			break;
@@ -411,6 +451,15 @@ apply_kv(ApplyState *apply, Entry *entry)
 	if (error == ERR_NONE)
 		count_kv(op->kind, &w.counts);
 	return error;
+}
+
+/* Begin a revision in the name of the operation's user. */
+static void
+write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w)
+{
+	mvcc_write_begin(w, apply->draft, &apply->on_version, apply->scratch);
+	w->attribution = attribution_make(
+		&op->identity, author_next_time_ms(apply->draft, op->time_ms));
 }
 
 static ErrCode
@@ -436,7 +485,7 @@ apply_lease_revoke(ApplyState *apply, Entry *entry)
 
 	if (!lease_exists(apply->draft, id))
 		return ERR_LEASE_NOT_FOUND;
-	mvcc_write_begin(&w, apply->draft, &apply->on_version, apply->scratch);
+	write_begin(apply, &entry->op, &w);
 	entry->result->count = mvcc_revoke_lease(&w, id);
 	mvcc_write_end(&w);
 	persist_lease(apply, id);
@@ -491,10 +540,7 @@ apply_auth(ApplyState *apply, Entry *entry)
 	const LogOp *op = &entry->op;
 	const uint64_t old_revision = apply->draft->auth_revision;
 	const UsageChange usage = usage_change(apply);
-	ErrCode error = op->kind == LOGOP_STATEMENT ?
-						permmodel_apply(apply->draft, &op->statement,
-										&apply->auth, apply->scratch) :
-						auth_apply(apply->draft, op, &apply->auth);
+	ErrCode error = change_auth(apply, op);
 
 	if (error != ERR_NONE)
 		return error;
@@ -506,6 +552,26 @@ apply_auth(ApplyState *apply, Entry *entry)
 	if (logop_has(op->kind, OP_CHANGES_LIMITS))
 		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
+}
+
+/* Pass a change of users or roles to the module that has its rules. */
+static ErrCode
+change_auth(ApplyState *apply, const LogOp *op)
+{
+	if (op->kind == LOGOP_STATEMENT)
+		return permmodel_apply(apply->draft, &op->statement, &apply->auth,
+							   apply->scratch);
+	if (op->kind == LOGOP_FOLLOW_AUTH)
+		return auth_import(apply->draft, &op->follow, &apply->auth,
+						   apply->scratch);
+	return auth_apply(apply->draft, op, &apply->auth);
+}
+
+/* AuthSink.on_change */
+static void
+record_change(void *arg, const AuthChange *change)
+{
+	authlog_add(&((ApplyState *) arg)->auth_log, change);
 }
 
 /* AuthSink.on_user_deleted: the record of use, logouts and leases go too. */
@@ -617,6 +683,8 @@ apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 	if ((error = revokedtoken_revoke(&change, fingerprint)) != ERR_NONE)
 		return error;
 	simpletoken_remove(&change, fingerprint);
+	record_change(apply, &(AuthChange) {CHANGE_REVOKE_TOKEN,
+										.id = {fingerprint, TOKEN_HASH_BYTES}});
 	note_token_withdrawn(apply);
 	return ERR_NONE;
 }
@@ -730,6 +798,23 @@ apply_format(ApplyState *apply, const FormatOp *op)
 	return error;
 }
 
+/* An operation of clav_follow.  Of its parts, only the first can fail. */
+static ErrCode
+apply_follow(ApplyState *apply, Entry *entry)
+{
+	const FollowSink sink = {&apply->on_version, persist_lease, apply};
+	ErrCode error = follow_check(apply->draft, &entry->op.follow);
+
+	if (error == ERR_NONE && entry->op.kind == LOGOP_FOLLOW_AUTH)
+		error = apply_auth(apply, entry);
+	if (error != ERR_NONE)
+		return error;
+	follow_apply(apply->draft, &entry->op.follow, &sink);
+	follow_encode(apply->draft, record_begin(apply));
+	record_put(apply, TABLE_META, FOLLOW_KEY);
+	return ERR_NONE;
+}
+
 /*
  * Raise or clear an alarm.  As in etcd, raising an alarm that is on returns it
  * again, clearing one that is off returns nothing, and neither is an error.
@@ -772,27 +857,42 @@ raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 }
 
 /*
- * Copy value references and fields into store memory, where the backend reads
- * them.  Without memory only the response is lost: the entry has been carried
- * out.
+ * Copy value references, fields and trace into store memory, where the backend
+ * reads them.  Returns false if there is no memory.
+ */
+static bool
+result_set_body(ApplyResult *result, Bytes refs, Bytes fields, Bytes trace)
+{
+	const Bytes parts[] = {refs, fields, trace};
+	const size_t total = refs.len + fields.len + trace.len;
+	uint8_t *at;
+
+	Assert(result->body == NULL);
+	if (total == 0)
+		return true;
+	if (total > UINT32_MAX || (at = store_try_alloc(total)) == NULL)
+		return false;
+	result->body = at;
+	result->body_len = refs.len + fields.len;
+	result->trace_len = (uint32_t) trace.len;
+	result->nvaluerefs = (uint32_t) (refs.len / sizeof(ValueRef));
+	for (size_t i = 0; i < lengthof(parts); i++)
+	{
+		if (parts[i].len > 0)
+			at = mempcpy(at, parts[i].data, parts[i].len);
+	}
+	return true;
+}
+
+/*
+ * The entry was carried out, but its response is lost.  The trace is kept, or a
+ * client could hide from the audit by asking for a huge response.
  */
 static void
-result_set_body(ApplyResult *result, const Buf *fields, const Buf *refs)
+result_set_dropped(ApplyResult *result, Bytes trace)
 {
-	Assert(result->body == NULL);
-	if (fields->len == 0)
-		return;
-	result->body = store_try_alloc(refs->len + fields->len);
-	if (result->body == NULL)
-	{
-		result->error = ERR_RESPONSE_DROPPED;
-		return;
-	}
-	result->body_len = refs->len + fields->len;
-	result->nvaluerefs = (uint32_t) (refs->len / sizeof(ValueRef));
-	if (refs->len > 0)
-		memcpy(result->body, refs->data, refs->len);
-	memcpy((uint8_t *) result->body + refs->len, fields->data, fields->len);
+	result->error = ERR_RESPONSE_DROPPED;
+	(void) result_set_body(result, BYTES_EMPTY, BYTES_EMPTY, trace);
 }
 
 static void
@@ -842,8 +942,9 @@ persist_version_removed(void *arg, const KvVersion *kv)
  * gone.
  */
 static void
-persist_lease(ApplyState *apply, int64_t id)
+persist_lease(void *arg, int64_t id)
 {
+	ApplyState *apply = arg;
 	const LeaseEntry *lease = lease_find(apply->draft, id);
 	uint8_t key[LEASE_KEY_BYTES];
 

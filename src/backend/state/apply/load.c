@@ -14,6 +14,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
 #include "authstore/revokedtoken.h"
@@ -22,6 +23,7 @@
 #include "common/dataformat.h"
 #include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
+#include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
 #include "state/membership/member.h"
@@ -59,6 +61,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 
 	/* first, because the format says how to read the other tables */
 	(void) table_scan(reader, TABLE_META, take_format, draft);
+	load_table(reader, draft, TABLE_META);
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);
 	load_table(reader, draft, TABLE_AUTH);
@@ -79,7 +82,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 			  meta->applied_index);
 }
 
-/* The other records of "meta" are in PersistMeta already. */
+/* Pick the data format out of the table "meta". */
 static void
 take_format(void *arg, Bytes key, Bytes record)
 {
@@ -131,6 +134,10 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 {
 	switch (table)
 	{
+		case TABLE_META:
+			return bytes_equal(key, FOLLOW_KEY) ?
+					   follow_load(draft, key, record) :
+					   NULL;
 		case TABLE_AUTH:
 			if (simpletoken_owns_row(key))
 				return simpletoken_load(draft, key, record,
@@ -139,6 +146,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 				return issuer_load(draft, record);
 			if (revokedtoken_owns_row(key))
 				return revokedtoken_load(draft, key, record);
+			if (authlog_owns_row(key))
+				return authlog_load(draft, key, record);
 			if (usage_owns_row(key))
 				return usage_load(draft, key, record);
 			return auth_load(draft, key, record);

@@ -104,7 +104,7 @@ lease_limit(const LeaseEntry *lease, int64_t now_ms)
 		continue;
 }
 
-/* Start the clocks of all leases anew.  Thread: consensus. */
+/* Start the clocks of all leases anew.  Thread: consensus or apply. */
 void
 lease_restart_all(const StoreVersion *v, int64_t now_ms)
 {

@@ -96,6 +96,20 @@ lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 	return ERR_NONE;
 }
 
+/* The deadline may move back, which is safe only while no lease can expire. */
+void
+lease_set_granted(StoreVersion *draft, int64_t id, int64_t ttl_sec)
+{
+	LeaseEntry *lease = entry_writable(draft, id);
+
+	Assert(lease != NULL && follow_is_active(&draft->follow));
+	Assert(ttl_sec >= 1 && ttl_sec <= LEASE_MAX_TTL_SEC);
+	lease->granted_sec = ttl_sec;
+	lease->remaining_sec = 0;
+	atomic_store(&lease->clock->deadline_ms,
+				 clock_monotonic_ms() + ttl_sec * 1000);
+}
+
 void
 lease_set_owner(StoreVersion *draft, int64_t id, Bytes user)
 {

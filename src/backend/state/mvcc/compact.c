@@ -47,12 +47,15 @@
 
 /* this layer and below */
 #include "mvcc_internal.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/prefixusage.h"
 #include "state/mvcc/vlog.h"
 
 /* these take as long as examining a short key, which is a unit of work */
 #define KEY_BYTES_PER_UNIT 1024
 #define VERSIONS_PER_UNIT 16
+/* the tables write a removed version to their log, one step in a transaction */
+#define REMOVED_BYTES_PER_UNIT 4096
 
 typedef struct CompactState
 {
@@ -201,9 +204,9 @@ pass_may_begin(StoreVersion *draft)
 }
 
 /*
- * Do `budget` units of work: a key examined or a version freed.  A long key or
- * history counts for more.  Returns true when the pass has reached the last
- * key.
+ * Do `budget` units of work: a key examined or a version freed.  A long key,
+ * value or history counts for more.  Returns true when the pass has reached the
+ * last key.
  */
 static bool
 pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
@@ -216,6 +219,8 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 
 		if (compact.tail != NULL)
 		{
+			extra = kvversion_size(compact.tail) / REMOVED_BYTES_PER_UNIT;
+			budget -= (uint32_t) size_min(budget, extra);
 			tail_free_one(draft, on_removed);
 			continue;
 		}
@@ -343,7 +348,7 @@ tombstone_retire(StoreVersion *draft, const KvVersion *above,
 	else
 		link_cut(above);
 	version_gone(draft, tombstone, on_removed);
-	store_retire(tombstone, kvversion_size(tombstone));
+	store_retire(tombstone, kvversion_alloc_size(tombstone->item.key_len, 0));
 }
 
 /*
@@ -363,8 +368,11 @@ static void
 version_gone(StoreVersion *draft, const KvVersion *kv,
 			 const MvccSink *on_removed)
 {
-	Assert(draft->live_bytes >= kvversion_size(kv));
-	draft->live_bytes -= kvversion_size(kv);
+	const size_t bytes = kvversion_size(kv) + author_quota_bytes(kv);
+
+	Assert(draft->live_bytes >= bytes);
+	draft->live_bytes -= bytes;
 	if (on_removed != NULL && on_removed->on_version != NULL)
 		on_removed->on_version(on_removed->arg, kv);
+	author_release(draft, kv);
 }

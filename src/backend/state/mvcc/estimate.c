@@ -116,7 +116,7 @@ mvcc_is_small(const LogOp *op)
 	const TxnOp *txn = &op->txn;
 
 	if (op->kind == LOGOP_DELETE || op->kind == LOGOP_LEASE_REVOKE ||
-		op->kind == LOGOP_COMPACT)
+		op->kind == LOGOP_COMPACT || op->kind == LOGOP_FOLLOW)
 		return false;
 	if (op->kind == LOGOP_PUT)
 		return !copies_old_value(&op->put);
@@ -163,6 +163,8 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 				return v->prefix_usages.nitems + v->keys.nitems +
 					   (v->log.end - v->log.first);
 			break;
+		case LOGOP_ANY_FOLLOW:
+			return CHANGE_STEPS * (1 + op->follow.keys.n + op->follow.leases.n);
 		case LOGOP_LEASE_GRANT:
 		case LOGOP_LEASE_CHECKPOINT:
 		case LOGOP_LEASE_RENEW:

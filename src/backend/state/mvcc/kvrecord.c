@@ -5,14 +5,18 @@
 #include "server.h"
 
 /* this layer and below */
+#include "state/mvcc/author.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/bdb/tables.h"
 
 #define FLAG_TOMBSTONE 1
+#define FLAG_ATTRIBUTION 2
 
 static bool get_revision(Cursor *cur, int64_t *v);
 static bool is_valid(const KvRecord *kv, bool is_tombstone);
+
+static_assert(KVRECORD_KEY_BYTES == TABLE_KEY_BYTES, "needed for chunks");
 
 void
 kvrecord_key(int64_t mod_revision, uint32_t sub_revision,
@@ -57,35 +61,48 @@ kvrecord_without_value(const KvVersion *kv)
 		.version = kv->version,
 		.lease = kv->lease,
 		.key = kvversion_key(kv),
+		.attribution = author_get(kv),
 	};
 }
 
 void
 kvrecord_write(const KvRecord *kv, Buf *out)
 {
+	Attribution attribution = kv->attribution;
+	const bool has_attribution =
+		attribution.time_ms != 0 && (kv->version != 0 || kv->sub_revision == 0);
+
 	buf_put_u8(out, TABLES_RECORD_VERSION);
-	buf_put_u8(out, kv->version == 0 ? FLAG_TOMBSTONE : 0);
+	buf_put_u8(out, (kv->version == 0 ? FLAG_TOMBSTONE : 0) |
+						(has_attribution ? FLAG_ATTRIBUTION : 0));
 	buf_put_varint(out, (uint64_t) kv->create_revision);
 	buf_put_varint(out, (uint64_t) kv->version);
 	buf_put_varint(out, (uint64_t) kv->lease);
 	buf_put_bytes(out, kv->key);
+	if (has_attribution)
+		(void) attribution_code(&(Codec) {.out = out}, &attribution);
 	buf_append(out, kv->value.data, kv->value.len);
 }
 
 bool
 kvrecord_decode(Bytes record, KvRecord *kv)
 {
-	Cursor cur = cursor_make(record);
+	Codec c = codec_decoder(record, NULL);
 	uint8_t version;
 	uint8_t flags;
 	uint64_t lease;
 
-	if (!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
-		!cursor_get_u8(&cur, &flags) || (flags & ~FLAG_TOMBSTONE) != 0 ||
-		!get_revision(&cur, &kv->create_revision) ||
-		!get_revision(&cur, &kv->version) || !cursor_get_varint(&cur, &lease) ||
-		!cursor_get_bytes(&cur, &kv->key) ||
-		!cursor_get_raw(&cur, cursor_left(&cur), &kv->value))
+	kv->attribution = (Attribution) {.time_ms = 0};
+	if (!cursor_get_u8(&c.cur, &version) || version != TABLES_RECORD_VERSION ||
+		!cursor_get_u8(&c.cur, &flags) ||
+		(flags & ~(FLAG_TOMBSTONE | FLAG_ATTRIBUTION)) != 0 ||
+		!get_revision(&c.cur, &kv->create_revision) ||
+		!get_revision(&c.cur, &kv->version) ||
+		!cursor_get_varint(&c.cur, &lease) ||
+		!cursor_get_bytes(&c.cur, &kv->key) ||
+		((flags & FLAG_ATTRIBUTION) != 0 &&
+		 !attribution_code(&c, &kv->attribution)) ||
+		!cursor_get_raw(&c.cur, cursor_left(&c.cur), &kv->value))
 		return false;
 	kv->lease = (int64_t) lease;
 	return is_valid(kv, (flags & FLAG_TOMBSTONE) != 0);

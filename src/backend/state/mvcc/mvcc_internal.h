@@ -114,6 +114,7 @@ mvcc_compacted(const StoreVersion *v)
 /* valueref.c; for any response, with or without value references */
 extern bool valueref_put_field(Buf *out, unsigned field, const KvVersion *kv,
 							   bool is_value);
+extern bool valueref_drops_response(const Buf *out, size_t more_bytes);
 extern size_t valueref_bytes_from(const Buf *out, size_t start);
 extern void valueref_shift(const Buf *out, size_t start, size_t inserted);
 

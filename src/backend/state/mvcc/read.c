@@ -15,6 +15,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/pbwire.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 
 /* this layer and below */
@@ -26,6 +27,9 @@
 
 /* copying this many bytes takes as long as visiting a key */
 #define BYTES_PER_WORK 1024
+
+/* the numbers of a KeyValue, and what may follow the last one, fit into this */
+#define KV_FRAMING_BYTES 256
 
 /* RangeResponse, mvccpb.KeyValue */
 enum
@@ -48,6 +52,7 @@ typedef struct KvArray
 	size_t n;
 	uint32_t cap;
 	MemContext *mcx;
+	const Buf *out; /* the response that they are for, or NULL */
 } KvArray;
 
 /* an item of a sort */
@@ -67,6 +72,8 @@ static ErrCode range_collected(const StoreVersion *v, const RangeOp *op,
 static ErrCode sorted_part(const StoreVersion *v, const RangeOp *op,
 						   RangePart *part, uint64_t max_keys,
 						   ReadBudget *budget, Buf *out);
+static bool is_part_full(const RangePart *part, uint64_t max_keys,
+						 const Buf *out);
 static ErrCode collect(const StoreVersion *v, const RangeOp *op,
 					   ReadBudget *budget, KvArray *kvs, int64_t *count);
 static ErrCode append_kv(const RangeOp *op, const KvVersion *kv,
@@ -79,7 +86,7 @@ static ErrCode read_values(const KvArray *kvs, RankedKv *ranked, Buf *values);
 static int compare_for_sort(const void *a, const void *b, void *arg);
 static int compare_target(const RankedKv *a, const RankedKv *b,
 						  SortTarget target);
-static void kvarray_add(KvArray *kvs, const KvVersion *kv);
+static bool kvarray_add(KvArray *kvs, const KvVersion *kv);
 static ErrCode version_at(const KvVersion *newest, int64_t revision,
 						  ReadBudget *budget, const KvVersion **found);
 
@@ -159,7 +166,7 @@ mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 	}
 	while ((kv = mvcc_scan_next(&scan)) != NULL)
 	{
-		if (part->nkeys == max_keys)
+		if (is_part_full(part, max_keys, out))
 		{
 			/*
 			 * rest begins with the bytes of part->next, which are overwritten
@@ -194,6 +201,8 @@ mvcc_put_kv_field(Buf *out, unsigned field, const KvVersion *kv, bool keys_only)
 	Bytes value = {NULL, keys_only ? 0 : kv->value_len};
 	size_t size;
 
+	if (unlikely(valueref_drops_response(out, 0)))
+		return true;
 	size = pbwire_bytes_size(KV_KEY, key) +
 		   pbwire_int_size(KV_CREATE_REVISION, kv->create_revision) +
 		   pbwire_int_size(KV_MOD_REVISION, kv->mod_revision) +
@@ -420,7 +429,7 @@ static ErrCode
 range_collected(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 				MemContext *scratch, Buf *out)
 {
-	KvArray kvs = {.mcx = scratch};
+	KvArray kvs = {.mcx = scratch, .out = out};
 	size_t start = out->len;
 	int64_t count;
 	size_t nshown;
@@ -471,20 +480,29 @@ sorted_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 		part->nsorted = kvs.n;
 	}
 	left = part->nsorted - part->next_sorted;
-	part->is_last = left <= max_keys;
-	part->nkeys = part->is_last ? left : max_keys;
-	for (uint64_t i = 0; i < part->nkeys && out != NULL; i++)
+	for (part->nkeys = 0;
+		 part->nkeys < left && !is_part_full(part, max_keys, out);
+		 part->nkeys++)
 	{
-		if (!op->keys_only)
-			valuecipher_prefetch(part->sorted + part->next_sorted + i,
-								 part->nkeys - i);
-		if (!mvcc_put_kv_field(out, RANGE_KVS,
-							   part->sorted[part->next_sorted + i],
-							   op->keys_only))
+		const KvVersion *const *next = part->sorted + part->next_sorted++;
+
+		if (out != NULL && !op->keys_only)
+			valuecipher_prefetch(next, size_min(left, max_keys) - part->nkeys);
+		if (out != NULL &&
+			!mvcc_put_kv_field(out, RANGE_KVS, *next, op->keys_only))
 			return ERR_NO_VALUE_KEY;
 	}
-	part->next_sorted += part->nkeys;
+	part->is_last = part->nkeys == left;
 	return ERR_NONE;
+}
+
+/* On a small machine, a part with long values ends before max_keys. */
+static bool
+is_part_full(const RangePart *part, uint64_t max_keys, const Buf *out)
+{
+	return part->nkeys == max_keys ||
+		   (out != NULL && part->nkeys > 0 &&
+			out->len >= server_budget.entry_bytes / 8);
 }
 
 /*
@@ -503,8 +521,8 @@ collect(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 	while ((kv = mvcc_scan_next(&scan)) != NULL)
 	{
 		(*count)++;
-		if (passes_filter(op, kv))
-			kvarray_add(kvs, kv);
+		if (passes_filter(op, kv) && !kvarray_add(kvs, kv))
+			return ERR_OUT_OF_MEMORY;
 	}
 	return scan.error != ERR_NONE ? scan.error : collected_sort(kvs, op);
 }
@@ -520,6 +538,9 @@ append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 	size_t before = out->len;
 
 	Assert(start <= out->len);
+	if (!buf_try_reserve(out, KV_FRAMING_BYTES + kv->item.key_len +
+								  (op->keys_only ? 0 : kv->value_len)))
+		return ERR_OUT_OF_MEMORY;
 	if (!mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only))
 		return ERR_NO_VALUE_KEY;
 	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
@@ -570,6 +591,9 @@ collected_sort(KvArray *kvs, const RangeOp *op)
 
 	if (kvs->n <= 1 || in_key_order(op))
 		return ERR_NONE;
+	/* qsort_r() allocates a second array */
+	if (!mmgr_try_reserve(2 * kvs->n * sizeof(*ranked)))
+		return ERR_OUT_OF_MEMORY;
 	ranked = xmalloc(kvs->n * sizeof(*ranked));
 	for (size_t i = 0; i < kvs->n; i++)
 		ranked[i] = (RankedKv) {.kv = kvs->items[i], .rank = (int64_t) i};
@@ -597,8 +621,11 @@ read_values(const KvArray *kvs, RankedKv *ranked, Buf *values)
 		total += kvs->items[i]->value_len;
 	if (total > MVCC_MAX_RESPONSE_BYTES)
 		return ERR_RESPONSE_TOO_LARGE;
+	if (valueref_drops_response(kvs->out, total))
+		return ERR_NONE;
 	/* so that the buffer does not move */
-	(void) buf_reserve(values, total + 1);
+	if (!buf_try_reserve(values, total + 1))
+		return ERR_OUT_OF_MEMORY;
 	for (size_t i = 0; i < kvs->n; i++)
 	{
 		ranked[i].value =
@@ -659,11 +686,15 @@ compare_target(const RankedKv *a, const RankedKv *b, SortTarget target)
 	return (c > 0) - (c < 0);
 }
 
-static void
+/* Returns false if the server has no memory for a longer array. */
+static bool
 kvarray_add(KvArray *kvs, const KvVersion *kv)
 {
+	if (kvs->n == kvs->cap && !mmgr_try_reserve(2 * kvs->n * sizeof(kv)))
+		return false;
 	array_reserve(kvs->mcx, kvs->items, kvs->cap, kvs->n + 1);
 	kvs->items[kvs->n++] = kv;
+	return true;
 }
 
 /* ---- one key ---- */

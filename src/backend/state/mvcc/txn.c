@@ -107,6 +107,7 @@ static ErrCode range_execute(TxnRun *run, const RangeOp *op);
 static void put_execute(TxnRun *run, const PutOp *op);
 static void delete_execute(TxnRun *run, const DeleteOp *op);
 static ErrCode nested_execute(TxnRun *run, const TxnOp *txn);
+static void trace_add(TxnRun *run, int64_t number);
 static bool choice_take(TxnRun *run);
 static Branch branch_of(const TxnOp *txn, bool succeeded);
 static void nested_header(Buf *out, int64_t revision);
@@ -406,6 +407,7 @@ txn_execute(TxnRun *run, const TxnOp *txn)
 	Branch branch = branch_of(txn, succeeded);
 
 	Assert(run->w != NULL || run->out != NULL);
+	trace_add(run, succeeded);
 	if (run->out != NULL)
 		pbwire_put_uint(run->out, TXN_SUCCEEDED, succeeded);
 	for (uint32_t i = 0; i < branch.n; i++)
@@ -499,7 +501,7 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 	Assert(run->w != NULL);
 	if (run->out == NULL)
 	{
-		mvcc_delete_range(run->w, op, NULL);
+		trace_add(run, mvcc_delete_range(run->w, op, NULL));
 		return;
 	}
 
@@ -511,7 +513,7 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 	nested_header(run->out, mvcc_scan_next(&scan) != NULL ?
 								run->w->revision :
 								revision_so_far(run));
-	mvcc_delete_range(run->w, op, run->out);
+	trace_add(run, mvcc_delete_range(run->w, op, run->out));
 	message_end(run->out, arm);
 }
 
@@ -529,6 +531,14 @@ nested_execute(TxnRun *run, const TxnOp *txn)
 	error = txn_execute(run, txn);
 	message_end(run->out, arm);
 	return error;
+}
+
+/* Append a number to MvccWrite.trace, if that is wanted. */
+static void
+trace_add(TxnRun *run, int64_t number)
+{
+	if (run->w != NULL && run->w->trace != NULL)
+		buf_put_varint(run->w->trace, (uint64_t) number);
 }
 
 /*

@@ -31,9 +31,6 @@
 #include <stdatomic.h>
 #include <sys/random.h>
 
-/* libraries */
-#include <openssl/evp.h>
-
 /* lib and utils */
 #include "lib/page.h"
 #include "utils/elog.h"
@@ -42,6 +39,7 @@
 
 /* this layer and below */
 #include "state/mvcc/valuecipher.h"
+#include "storage/encryption/aes.h"
 #include "storage/encryption/cmac.h"
 
 static_assert(KVVERSION_TRAILER_BYTES == VALUE_KEY_BYTES,
@@ -51,7 +49,7 @@ static_assert(KVVERSION_TRAILER_BYTES == VALUE_KEY_BYTES,
 typedef struct Cipher
 {
 	Cmac cmac;
-	EVP_CIPHER_CTX *ctr;
+	Aes *ctr;
 
 	/* cmac has the key of this directory */
 	bool has_directory;
@@ -298,7 +296,6 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 				 htobe32(kv->sub_revision), 0};
 	uint8_t key[VALUE_KEY_BYTES];
 	Cipher *cipher;
-	int len;
 
 	if (in.len == 0)
 		return true;
@@ -320,11 +317,8 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 		if (!find_leaf_key(cipher, kv, key))
 			return false;
 	}
-	Assert(in.len <= INT_MAX);
-	if (EVP_EncryptInit_ex2(cipher->ctr, NULL, key, (const uint8_t *) &counter,
-							NULL) != 1 ||
-		EVP_EncryptUpdate(cipher->ctr, out, &len, in.data, (int) in.len) != 1)
-		elog_fatal("AES-128 has failed");
+	aes_begin(cipher->ctr, key, (const uint8_t *) &counter);
+	aes_apply(cipher->ctr, in, out);
 	return true;
 }
 
@@ -444,11 +438,9 @@ own_cipher(void)
 		return cipher;
 	cipher = xcalloc(1, sizeof(*cipher));
 	cmac_init(&cipher->cmac, VALUE_KEY_BYTES);
-	if ((cipher->ctr = EVP_CIPHER_CTX_new()) == NULL ||
-		EVP_EncryptInit_ex2(cipher->ctr, EVP_aes_128_ctr(), NULL, NULL, NULL) !=
-			1 ||
-		pthread_setspecific(cipher_of_thread, cipher) != 0)
-		elog_fatal("AES-128 is not available");
+	cipher->ctr = aes_create("AES-128-CTR");
+	if (pthread_setspecific(cipher_of_thread, cipher) != 0)
+		elog_fatal("out of memory");
 	return cipher;
 }
 
@@ -465,6 +457,6 @@ destroy_cipher(void *arg)
 	Cipher *cipher = arg;
 
 	cmac_fini(&cipher->cmac);
-	EVP_CIPHER_CTX_free(cipher->ctr);
+	aes_destroy(cipher->ctr);
 	free(cipher);
 }

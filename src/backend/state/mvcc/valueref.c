@@ -17,6 +17,7 @@
 
 /* lib and utils */
 #include "lib/pbwire.h"
+#include "utils/budget.h"
 
 /* this layer and below */
 #include "common/valueref.h"
@@ -29,6 +30,7 @@
 
 static const Buf *borrower;
 static Buf *refs;
+static bool is_dropped;
 
 void
 valueref_begin(const Buf *out, Buf *list)
@@ -36,13 +38,28 @@ valueref_begin(const Buf *out, Buf *list)
 	Assert(borrower == NULL && list->len == 0);
 	borrower = out;
 	refs = list;
+	is_dropped = false;
 }
 
-void
+bool
 valueref_end(void)
 {
 	borrower = NULL;
 	refs = NULL;
+	return !is_dropped;
+}
+
+/*
+ * Is `out` a response of apply that has no room for more_bytes?  The caller
+ * then skips its part of the response, and the entry is carried out as usual.
+ */
+bool
+valueref_drops_response(const Buf *out, size_t more_bytes)
+{
+	if (out == NULL || out != borrower)
+		return false;
+	is_dropped |= out->len + refs->len + more_bytes > server_budget.entry_bytes;
+	return is_dropped;
 }
 
 /*

@@ -18,6 +18,7 @@
 /* this layer and below */
 #include "mvcc_internal.h"
 #include "state/lease/lease.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/prefixusage.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/mvcc/vlog.h"
@@ -31,8 +32,12 @@ enum
 };
 
 static KvVersion *version_create(Bytes key, size_t value_len);
+static KvVersion *version_from_record(StoreVersion *draft,
+									  const KvRecord *record);
 static const KvVersion *version_link(StoreVersion *draft, KvVersion *kv);
 static void version_stamp(MvccWrite *w, KvVersion *kv);
+static void version_attribute(StoreVersion *draft, KvVersion *kv,
+							  const Attribution *attribution);
 static void version_announce(const MvccWrite *w, const KvVersion *kv);
 static void lease_moves(StoreVersion *draft, const KvVersion *before,
 						const KvVersion *kv);
@@ -202,21 +207,34 @@ mvcc_revoke_lease(MvccWrite *w, int64_t id)
 	return n;
 }
 
+/* Like a put or a delete, but the record supplies all numbers. */
+const KvVersion *
+mvcc_import_version(StoreVersion *draft, const KvRecord *record,
+					const MvccSink *sink)
+{
+	const MvccWrite w = {
+		.draft = draft, .sink = sink, .revision = record->mod_revision};
+	KvVersion *kv = version_from_record(draft, record);
+	const KvVersion *before = version_link(draft, kv);
+
+	Assert(kv->mod_revision >= draft->kv_revision);
+	Assert(kv->mod_revision > draft->compacted_revision);
+	if (!lives(before))
+		before = NULL;
+	lease_moves(draft, before, kv);
+	version_announce(&w, kv);
+	draft->kv_revision = kv->mod_revision;
+	return before;
+}
+
 /*
  * Add a version from the table of versions. kv_revision of the draft follows.
  */
 void
 mvcc_load_version(StoreVersion *draft, const KvRecord *record)
 {
-	KvVersion *kv = version_create(record->key, record->value.len);
+	KvVersion *kv = version_from_record(draft, record);
 
-	kv->item.is_tombstone = record->version == 0;
-	kv->mod_revision = record->mod_revision;
-	kv->sub_revision = record->sub_revision;
-	kv->create_revision = record->create_revision;
-	kv->version = record->version;
-	kv->lease = record->lease;
-	valuecipher_write(draft, kv, record->value);
 	version_link(draft, kv);
 	vlog_append(&draft->log, kv);
 	if (draft->kv_revision < kv->mod_revision)
@@ -260,6 +278,23 @@ version_create(Bytes key, size_t value_len)
 	return kv;
 }
 
+/* A complete version, which is in neither the tree nor the log yet. */
+static KvVersion *
+version_from_record(StoreVersion *draft, const KvRecord *record)
+{
+	KvVersion *kv = version_create(record->key, record->value.len);
+
+	kv->item.is_tombstone = record->version == 0;
+	kv->mod_revision = record->mod_revision;
+	kv->sub_revision = record->sub_revision;
+	kv->create_revision = record->create_revision;
+	kv->version = record->version;
+	kv->lease = record->lease;
+	version_attribute(draft, kv, &record->attribution);
+	valuecipher_write(draft, kv, record->value);
+	return kv;
+}
+
 /*
  * Make a version the newest of its key.  Returns the newest one before, or
  * NULL.
@@ -276,22 +311,43 @@ version_link(StoreVersion *draft, KvVersion *kv)
 		former != NULL ? kvversion_from_item(former) : NULL;
 
 	atomic_init(&kv->prev, before);
-	draft->live_bytes += kvversion_size(kv);
+	draft->live_bytes += kvversion_size(kv) + author_quota_bytes(kv);
 	if (!kv->item.is_tombstone)
-		draft->tombstones_due += KVVERSION_HEADER_BYTES + kv->item.key_len;
+		draft->tombstones_due += KVVERSION_QUOTA_BYTES + kv->item.key_len;
 	if (lives(before))
-		draft->tombstones_due -= KVVERSION_HEADER_BYTES + kv->item.key_len;
+		draft->tombstones_due -= KVVERSION_QUOTA_BYTES + kv->item.key_len;
 	if (draft->longest_key < kv->item.key_len)
 		draft->longest_key = kv->item.key_len;
 	return before;
 }
 
-/* Give a version its position in the order of all versions. */
+/* Give a version its position in the order of all versions, and its author. */
 static void
 version_stamp(MvccWrite *w, KvVersion *kv)
 {
 	kv->mod_revision = w->revision;
 	kv->sub_revision = w->next_sub++;
+	version_attribute(w->draft, kv, &w->attribution);
+}
+
+/*
+ * Set the time and the author of a version that is not yet in the log.  A
+ * tombstone takes them from the previous change of its revision (kvrecord.h).
+ */
+static void
+version_attribute(StoreVersion *draft, KvVersion *kv,
+				  const Attribution *attribution)
+{
+	const VersionLog *log = &draft->log;
+	const KvVersion *last = kv->sub_revision > 0 && log->end > log->first ?
+								vlog_get(log, log->end - 1) :
+								NULL;
+
+	if (kv->item.is_tombstone && last != NULL &&
+		last->mod_revision == kv->mod_revision)
+		author_share(kv, last);
+	else
+		author_set(draft, kv, attribution);
 }
 
 /* Append a complete version to the version log, and tell the sink. */

@@ -8,14 +8,16 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
-#include "authstore/revokedtoken.h"
 #include "authstore/revokedcert.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
 #include "state/alarm/alarm.h"
+#include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
 #include "state/membership/member.h"
@@ -66,6 +68,10 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 			return usage_load(NULL, key, value);
 		case SNAP_REVOKED_TOKENS:
 			return revokedtoken_load(NULL, key, value);
+		case SNAP_AUTH_LOG:
+			return authlog_load(NULL, key, value);
+		case SNAP_FOLLOW:
+			return follow_load(&(StoreVersion) {0}, key, value);
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -100,6 +106,10 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 			return usage_load(state, key, value);
 		case SNAP_REVOKED_TOKENS:
 			return revokedtoken_load(state, key, value);
+		case SNAP_AUTH_LOG:
+			return authlog_load(state, key, value);
+		case SNAP_FOLLOW:
+			return follow_load(state, key, value);
 		case SNAP_MEMBERS:
 		case SNAP_ALARMS:
 			break;
@@ -111,11 +121,12 @@ TableId
 snapshot_table_id(SnapTable table)
 {
 	static const TableId ids[] = {
-		[SNAP_AUTH] = TABLE_AUTH,	 [SNAP_ROLES] = TABLE_ROLES,
-		[SNAP_USERS] = TABLE_USERS,	 [SNAP_LEASES] = TABLE_LEASE,
-		[SNAP_KEYS] = TABLE_KEY,	 [SNAP_MEMBERS] = TABLE_MEMBER,
-		[SNAP_ALARMS] = TABLE_ALARM, [SNAP_META] = TABLE_META,
-		[SNAP_USAGE] = TABLE_AUTH,	 [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
+		[SNAP_AUTH] = TABLE_AUTH,	  [SNAP_ROLES] = TABLE_ROLES,
+		[SNAP_USERS] = TABLE_USERS,	  [SNAP_LEASES] = TABLE_LEASE,
+		[SNAP_KEYS] = TABLE_KEY,	  [SNAP_MEMBERS] = TABLE_MEMBER,
+		[SNAP_ALARMS] = TABLE_ALARM,  [SNAP_META] = TABLE_META,
+		[SNAP_USAGE] = TABLE_AUTH,	  [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
+		[SNAP_AUTH_LOG] = TABLE_AUTH, [SNAP_FOLLOW] = TABLE_META,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

@@ -15,14 +15,17 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "authstore/authlog.h"
 #include "authstore/authstore.h"
-#include "authstore/revokedtoken.h"
 #include "authstore/revokedcert.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/usage.h"
 #include "common/dataformat.h"
+#include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/valuecipher.h"
 #include "state/snapshot/walk.h"
 #include "storage/bdb/tables.h"
 
@@ -37,6 +40,7 @@ static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
 static bool put_usage(SnapshotWalk *walk, SnapRecord *record);
 static bool put_revoked_token(SnapshotWalk *walk, SnapRecord *record);
+static bool put_auth_change(SnapshotWalk *walk, SnapRecord *record);
 static bool put_version(SnapshotWalk *walk, SnapRecord *record);
 static const KvVersion *first_version(const SnapshotWalk *walk,
 									  const KvVersion *kv);
@@ -173,6 +177,13 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 			return put_usage(walk, record);
 		case WALK_REVOKED_TOKENS:
 			return put_revoked_token(walk, record);
+		case WALK_AUTH_LOG:
+			return put_auth_change(walk, record);
+		case WALK_FOLLOW:
+			if (walk->v->follow.phase == FOLLOW_NONE)
+				return false;
+			follow_encode(walk->v, &walk->record);
+			return put_single(walk, SNAP_FOLLOW, FOLLOW_KEY, record);
 		case WALK_KEYS:
 			return put_version(walk, record);
 		case WALK_DONE:
@@ -292,6 +303,19 @@ put_revoked_token(SnapshotWalk *walk, SnapRecord *record)
 	return true;
 }
 
+/* Make the next record of the history of permissions; false after the last. */
+static bool
+put_auth_change(SnapshotWalk *walk, SnapRecord *record)
+{
+	const CowItem *item;
+
+	if (!item_next(walk, &walk->v->auth_log.rows, &item))
+		return false;
+	*record =
+		(SnapRecord) {SNAP_AUTH_LOG, cowitem_key(item), authlog_row(item)};
+	return true;
+}
+
 /*
  * Write the next version of the current key, or the first one of the next key.
  */
@@ -300,6 +324,7 @@ put_version(SnapshotWalk *walk, SnapRecord *record)
 {
 	const KvVersion *kv = walk->kv;
 	const CowItem *item;
+	KvRecord row;
 
 	while (kv == NULL)
 	{
@@ -309,7 +334,12 @@ put_version(SnapshotWalk *walk, SnapRecord *record)
 	}
 	walk->kv = next_version(walk, kv);
 	kvrecord_key(kv->mod_revision, kv->sub_revision, walk->key);
-	walk->lacks_key = !kvrecord_encode(kv, &walk->record);
+	row = kvrecord_without_value(kv);
+	/* HashKV is equal for clusters with the same keys, whoever wrote them */
+	if (walk->is_state)
+		row.attribution.time_ms = 0;
+	kvrecord_write(&row, &walk->record);
+	walk->lacks_key = !valuecipher_read(kv, &walk->record);
 	if (walk->lacks_key)
 		return false;
 	record_done(walk, SNAP_KEYS, bytes_make(walk->key, sizeof(walk->key)),

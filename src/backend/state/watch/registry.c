@@ -29,6 +29,7 @@
 
 /* lib and utils */
 #include "lib/thread.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/mmgr.h"
 
@@ -100,6 +101,7 @@ static struct
 	SlotRanges *slots;
 	uint32_t nslots;
 	uint64_t nranges; /* without the retired ones */
+	size_t bytes;	  /* of all ranges, with the retired ones */
 	TAILQ_HEAD(, RangeItem) retired;
 	uint64_t notified; /* position */
 	uint64_t auth_stamp;
@@ -125,6 +127,7 @@ static struct
 static bool get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range);
 static void follow_generation(uint32_t slot, uint64_t generation);
 static void add(uint32_t slot, const KeyRange *range);
+static void insert(uint32_t slot, const KeyRange *range);
 static void remove_range(uint32_t slot, const KeyRange *range);
 static void take_all(uint32_t slot);
 static void drop(RangeItem *item);
@@ -354,24 +357,35 @@ add(uint32_t slot, const KeyRange *range)
 {
 	SlotRanges *ranges = &registry.slots[slot];
 	size_t bytes = sizeof(RangeItem) + watchtree_range_bytes(range);
-	RangeItem *item;
 
 	if (ranges->is_all)
 		return;
-	if (ranges->n >= SLOT_MAX_RANGES || ranges->bytes + bytes > SLOT_MAX_BYTES)
-	{
-		take_all(slot);
-		return;
-	}
 	/* the tree does not grow while it has retired ranges */
 	(void) free_retired(bytes);
-	item = xcalloc(1, sizeof(*item));
+	if (ranges->n >= SLOT_MAX_RANGES ||
+		ranges->bytes + bytes > SLOT_MAX_BYTES ||
+		registry.bytes + bytes > server_budget.watch_range_bytes)
+		take_all(slot);
+	else
+		insert(slot, range);
+}
+
+/* Add a range without regard to the limits. */
+static void
+insert(uint32_t slot, const KeyRange *range)
+{
+	SlotRanges *ranges = &registry.slots[slot];
+	size_t bytes = sizeof(RangeItem) + watchtree_range_bytes(range);
+	RangeItem *item = xcalloc(1, sizeof(*item));
+
+	Assert(!ranges->is_all);
 	item->slot = slot;
 	item->epoch = ranges->epoch;
 	(void) watchtree_add(&registry.tree, range, &item->item);
 	TAILQ_INSERT_HEAD(&ranges->items, item, link);
 	ranges->n++;
 	ranges->bytes += bytes;
+	registry.bytes += bytes;
 	registry.nranges++;
 	atomic_store(&raftstatus_get()->watch_ranges, registry.nranges);
 }
@@ -407,7 +421,7 @@ take_all(uint32_t slot)
 		return;
 	drop_slot(slot);
 	registry.slots[slot].generation = generation;
-	add(slot, &all);
+	insert(slot, &all);
 	registry.slots[slot].is_all = true;
 }
 
@@ -462,6 +476,8 @@ item_destroy(RangeItem *item)
 
 	(void) watchtree_remove(&registry.tree, &item->item);
 	free(item);
+	Assert(registry.bytes >= bytes);
+	registry.bytes -= bytes;
 	return bytes;
 }
 

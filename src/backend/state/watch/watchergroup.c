@@ -143,6 +143,7 @@ static void send_ops(void);
 
 typedef struct ScanAt
 {
+	const StoreVersion *v;
 	uint64_t position;
 	const KvVersion *kv;
 } ScanAt;
@@ -479,7 +480,7 @@ catch_up_from(const StoreVersion *v, Watch *leader, uint64_t *budget)
 static void
 scan(const StoreVersion *v, uint64_t from, uint64_t to)
 {
-	ScanAt at;
+	ScanAt at = {.v = v};
 	int64_t revision = 0;
 
 	Assert(from <= to && to <= v->log.end);
@@ -510,6 +511,7 @@ note(WatchItem *item, void *arg)
 {
 	Watch *watch = (Watch *) ((char *) item - offsetof(Watch, item));
 	const ScanAt *at = arg;
+	const KvVersion *before;
 
 	if (group.is_following == watch->is_behind)
 		return;
@@ -528,6 +530,8 @@ note(WatchItem *item, void *arg)
 	watch->batch[watch->nbatch++] = at->kv;
 	group.batch_bytes +=
 		BATCH_EVENT_BYTES + at->kv->item.key_len + at->kv->value_len;
+	if ((before = watch_previous(watch, at->v, at->kv)) != NULL)
+		group.batch_bytes += before->item.key_len + before->value_len;
 }
 
 /*

@@ -32,20 +32,24 @@
 #include <db.h>
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "chunk.h"
 #include "doublewrite.h"
 #include "guard.h"
 #include "persist_internal.h"
+#include "storage/bdb/reserve.h"
 #include "storage/bdb/tables.h"
 
-#define CACHE_BYTES (64 * 1024 * 1024)
 #define LOG_BUFFER_BYTES (1024 * 1024)
-/* bdb_compact() handles so many in one step */
-#define COMPACT_RECORDS 2000
+/* what the library logs for a row that it moves, beside the row itself */
+#define ROW_LOG_BYTES 128
+/* two leaves have at most so many rows with overflow pages */
+#define OVERRUN_ROWS 1024
 /* buffer of a scan; grows if a record does not fit */
 #define SCAN_BYTES (1024 * 1024)
 #define FILE_MODE 0600
@@ -73,6 +77,17 @@ struct TableEnv
 	char dir[PATH_MAX];
 };
 
+/* the state of bdb_scan() */
+typedef struct Scan
+{
+	TableId table;
+	ChunkReader chunks;
+	bool (*fn)(void *arg, Bytes key, Bytes value);
+	void *arg;
+} Scan;
+
+/* see tables_set_format() */
+static _Atomic uint32_t data_format;
 /* the last errno that the library has reported; 0: none */
 static _Atomic int system_error;
 
@@ -84,8 +99,10 @@ static int bdb_remove(TableEnv *env, TableId table, Bytes key);
 static int bdb_commit(TableEnv *env);
 static void bdb_abort(TableEnv *env);
 static int bdb_checkpoint(TableEnv *env);
-static int bdb_compact(TableEnv *env, TableId table, Buf *from);
-static int find_stop(DB *db, const Buf *from, Buf *stop);
+static int bdb_compact(TableEnv *env, TableId table, Buf *from,
+					   uint64_t *bytes);
+static int find_stop(DB *db, const Buf *from, Buf *stop, uint64_t *bytes);
+static bool has_room_for_overrun(TableEnv *env, DB *db, const Buf *stop);
 static int bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out,
 				   bool *found);
 static int bdb_scan(TableEnv *env, TableId table,
@@ -99,9 +116,7 @@ static int environment_open(TableEnv *env, uint32_t flags);
 static int tables_open(TableEnv *env, bool create);
 static int table_open(TableEnv *env, TableId table, bool create);
 static int sync_dir(const char *dir);
-static int scan_bulk(DBC *cursor, DBT *key, DBT *data,
-					 bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
-static DBT dbt_make(Bytes b);
+static int scan_bulk(DBC *cursor, DBT *key, DBT *data, Scan *scan);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
 static void on_message(const DB_ENV *env, const char *text);
 
@@ -121,6 +136,12 @@ const TableOps bdb_table_ops = {
 	.text = bdb_text,
 };
 
+void
+tables_set_format(uint32_t format)
+{
+	atomic_store(&data_format, format);
+}
+
 int
 table_verify(const char *dir, TableId table)
 {
@@ -132,6 +153,12 @@ table_verify(const char *dir, TableId table)
 		return rc;
 	db->set_errcall(db, on_error);
 	snprintf(path, sizeof(path), "%s/%s.db", dir, table_name(table));
+	/* the sandbox does not allow the default, /var/tmp */
+	if ((rc = db->dbenv->set_tmp_dir(db->dbenv, dir)) != 0)
+	{
+		(void) db->close(db, 0);
+		return rc;
+	}
 	/* verify() frees the handle */
 	return db->verify(db, path, NULL, NULL, 0);
 }
@@ -157,7 +184,7 @@ bdb_open(const char *dir, bool create, TableEnv **result)
 		return EEXIST;
 	if (rc != 0 && !(create && rc == ENOENT))
 		return rc;
-	rc = guard_set(create);
+	rc = guard_set(dir, create);
 	if (rc == 0 && !create)
 		rc = guard_read_log(dir);
 	if (rc == 0)
@@ -220,11 +247,17 @@ bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 	DB *db = env->tables[table];
 	DBT k = dbt_make(key);
 	DBT v = dbt_make(value);
+	int rc;
 
 	Assert(env->txn != NULL);
 	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
 		return EFBIG;
-	return db->put(db, env->txn, &k, &v, 0);
+	if (!chunk_is_possible(table, key))
+		return db->put(db, env->txn, &k, &v, 0);
+	rc = chunk_insert_record(db, env->txn, key, value, data_format);
+	if (rc == DB_KEYEXIST && (rc = bdb_remove(env, table, key)) == 0)
+		rc = chunk_insert_record(db, env->txn, key, value, data_format);
+	return rc;
 }
 
 /* A missing key is no error. */
@@ -237,6 +270,8 @@ bdb_remove(TableEnv *env, TableId table, Bytes key)
 
 	Assert(env->txn != NULL);
 	rc = db->del(db, env->txn, &k, 0);
+	if (rc == 0 && chunk_is_possible(table, key))
+		rc = chunk_remove_all(db, env->txn, key);
 	return rc == DB_NOTFOUND ? 0 : rc;
 }
 
@@ -278,28 +313,31 @@ bdb_checkpoint(TableEnv *env)
 
 /*
  * Compact a part of a table, beginning at the key *from, in one transaction.
- * Afterwards *from is where to go on, or empty at the end.
+ * Afterwards *from is where to go on, or empty at the end.  If the step might
+ * fill the disk, only release the free end of the file, and return ENOSPC.
  */
 static int
-bdb_compact(TableEnv *env, TableId table, Buf *from)
+bdb_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
 {
 	DB *db = env->tables[table];
 	DB_COMPACT compact = {0};
 	DBT start = dbt_make(buf_bytes(from));
 	DBT end;
 	Buf stop;
+	bool has_room;
 	int rc;
 
 	buf_init(&stop, NULL);
-	rc = find_stop(db, from, &stop);
+	rc = find_stop(db, from, &stop, bytes);
+	has_room = stop.len == 0 || has_room_for_overrun(env, db, &stop);
 	if (rc == 0)
 		rc = bdb_txn_begin(env);
 	if (rc == 0)
 	{
 		end = dbt_make(buf_bytes(&stop));
 		rc = db->compact(db, env->txn, from->len > 0 ? &start : NULL,
-						 stop.len > 0 ? &end : NULL, &compact, DB_FREE_SPACE,
-						 NULL);
+						 stop.len > 0 ? &end : NULL, &compact,
+						 has_room ? DB_FREE_SPACE : DB_FREELIST_ONLY, NULL);
 		if (rc == 0)
 			rc = bdb_commit(env);
 		else
@@ -309,15 +347,19 @@ bdb_compact(TableEnv *env, TableId table, Buf *from)
 	if (rc == 0)
 		buf_append(from, stop.data, stop.len);
 	buf_free(&stop);
-	return rc;
+	return rc == 0 && !has_room ? ENOSPC : rc;
 }
 
-/* Set stop to the key COMPACT_RECORDS after from; empty if there is none. */
+/*
+ * Set stop to the key at which a step ends; empty if there is none.  For *bytes
+ * see TableOps.compact.
+ */
 static int
-find_stop(DB *db, const Buf *from, Buf *stop)
+find_stop(DB *db, const Buf *from, Buf *stop, uint64_t *bytes)
 {
 	DBT key = {.flags = DB_DBT_REALLOC};
-	DBT none = {.flags = DB_DBT_PARTIAL | DB_DBT_USERMEM};
+	DBT row = {.flags = DB_DBT_REALLOC};
+	const uint64_t max_bytes = *bytes;
 	DBC *cursor;
 	int rc = db->cursor(db, NULL, &cursor, 0);
 
@@ -327,15 +369,56 @@ find_stop(DB *db, const Buf *from, Buf *stop)
 	key.size = (uint32_t) from->len;
 	if (from->len > 0)
 		memcpy(key.data, from->data, from->len);
-	rc = cursor->get(cursor, &key, &none,
+	rc = cursor->get(cursor, &key, &row,
 					 from->len > 0 ? DB_SET_RANGE : DB_FIRST);
-	for (int n = 0; rc == 0 && n < COMPACT_RECORDS; n++)
-		rc = cursor->get(cursor, &key, &none, DB_NEXT);
+	*bytes = 0;
+	while (rc == 0 && *bytes < max_bytes)
+	{
+		*bytes += ROW_LOG_BYTES + key.size + row.size;
+		rc = cursor->get(cursor, &key, &row, DB_NEXT);
+	}
 	if (rc == 0)
 		buf_append(stop, key.data, key.size);
+	free(row.data);
 	free(key.data);
 	(void) cursor->close(cursor);
 	return rc == DB_NOTFOUND ? 0 : rc;
+}
+
+/*
+ * The library moves the records of whole leaves, so a step runs past its stop.
+ * With long records from before TABLES_CHUNK_FORMAT, that can add hundreds of
+ * megabytes to its transaction.  Could the volume take twice as much log?
+ */
+static bool
+has_room_for_overrun(TableEnv *env, DB *db, const Buf *stop)
+{
+	DBT key = {.size = (uint32_t) stop->len, .flags = DB_DBT_REALLOC};
+	DBT none = {.flags = DB_DBT_PARTIAL | DB_DBT_USERMEM};
+	VolumeSpace volume;
+	uint64_t bytes = 0;
+	DBC *cursor;
+	int rc;
+
+	/* this only measures; the step itself reports errors of the library */
+	if (!reserve_adjust(env->dir, 0, false, &volume) ||
+		db->cursor(db, NULL, &cursor, 0) != 0)
+		return true;
+	key.data = memcpy(xmalloc(stop->len), stop->data, stop->len);
+	rc = cursor->get(cursor, &key, &none, DB_SET_RANGE);
+	for (int n = 0; rc == 0 && n < OVERRUN_ROWS; n++)
+	{
+		DBT row = {.flags = DB_DBT_USERMEM};
+
+		/* without a buffer, the library only reports the size */
+		(void) cursor->get(cursor, &key, &row, DB_CURRENT);
+		if (row.size > PAGE_BODY_BYTES)
+			bytes += row.size;
+		rc = cursor->get(cursor, &key, &none, DB_NEXT);
+	}
+	free(key.data);
+	(void) cursor->close(cursor);
+	return bytes == 0 || 2 * bytes + LOG_FILE_BYTES < volume.available_bytes;
 }
 
 /* Append the value of a key to *out.  A missing key is no error. */
@@ -343,18 +426,28 @@ static int
 bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 {
 	DB *db = env->tables[table];
-	DBT k = dbt_make(key);
-	DBT v = {.flags = DB_DBT_MALLOC};
-	int rc = db->get(db, env->txn, &k, &v, 0);
+	DBT v = {.flags = DB_DBT_REALLOC};
+	ChunkReader chunks = {.missing_bytes = 0};
+	Bytes value;
+	int rc;
 
-	*found = rc == 0;
-	if (rc == DB_NOTFOUND)
-		return 0;
-	if (rc == 0)
+	do
 	{
-		buf_append(out, v.data, v.size);
-		free(v.data);
-	}
+		DBT k = dbt_make(key);
+
+		rc = db->get(db, env->txn, &k, &v, 0);
+		value = bytes_make(v.data, v.size);
+		if (rc == 0 && !chunk_take_row(&chunks, table, &key, &value))
+			rc = DB_VERIFY_BAD;
+		key = bytes_make(chunks.key, sizeof(chunks.key));
+	} while (rc == 0 && chunks.missing_bytes > 0);
+	*found = rc == 0;
+	if (*found)
+		buf_append(out, value.data, value.len);
+	free(v.data);
+	buf_free(&chunks.record);
+	if (rc == DB_NOTFOUND)
+		return chunks.missing_bytes > 0 ? DB_VERIFY_BAD : 0;
 	return rc;
 }
 
@@ -373,6 +466,7 @@ bdb_scan(TableEnv *env, TableId table,
 	DBC *cursor;
 	DBT key = {.flags = DB_DBT_REALLOC};
 	DBT data = {.flags = DB_DBT_USERMEM, .ulen = SCAN_BYTES};
+	Scan scan = {.table = table, .fn = fn, .arg = arg};
 	uint64_t blank_reads = doublewrite_blank_reads();
 	int rc = db->cursor(db, NULL, &cursor, DB_CURSOR_BULK);
 
@@ -380,15 +474,22 @@ bdb_scan(TableEnv *env, TableId table,
 		return rc;
 	data.data = xmalloc(data.ulen);
 	doublewrite_refuse_blanks(true);
-	while ((rc = scan_bulk(cursor, &key, &data, fn, arg)) == 0)
+	while ((rc = scan_bulk(cursor, &key, &data, &scan)) == 0)
 		;
 	doublewrite_refuse_blanks(false);
+	buf_free(&scan.chunks.record);
 	free(data.data);
 	free(key.data);
 	(void) cursor->close(cursor);
 	if (doublewrite_blank_reads() != blank_reads)
 	{
 		elog_error("a page of table \"%s\" has been overwritten with zeros",
+				   table_name(table));
+		return DB_VERIFY_BAD;
+	}
+	if (rc == DB_NOTFOUND && scan.chunks.missing_bytes > 0)
+	{
+		elog_error("a chunk of a record in table \"%s\" is missing or damaged",
 				   table_name(table));
 		return DB_VERIFY_BAD;
 	}
@@ -413,6 +514,7 @@ bdb_size_bytes(TableEnv *env)
 		struct stat st;
 
 		if (strcmp(entry->d_name, DOUBLEWRITE_NAME) != 0 &&
+			strcmp(entry->d_name, RESERVE_NAME) != 0 &&
 			fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 			S_ISREG(st.st_mode))
 			sum += (uint64_t) st.st_size;
@@ -474,7 +576,8 @@ environment_open(TableEnv *env, uint32_t flags)
 	dbenv = env->env;
 	dbenv->set_errcall(dbenv, on_error);
 	dbenv->set_msgcall(dbenv, on_message);
-	if ((rc = dbenv->set_cachesize(dbenv, 0, CACHE_BYTES, 1)) != 0 ||
+	if ((rc = dbenv->set_cachesize(
+			 dbenv, 0, (uint32_t) server_budget.table_cache_bytes, 1)) != 0 ||
 		(rc = dbenv->set_lg_max(dbenv, LOG_FILE_BYTES)) != 0 ||
 		(rc = dbenv->set_lg_bsize(dbenv, LOG_BUFFER_BYTES)) != 0 ||
 		(rc = dbenv->set_lg_filemode(dbenv, FILE_MODE)) != 0 ||
@@ -554,12 +657,11 @@ sync_dir(const char *dir)
 }
 
 /*
- * Read the next records and pass each to fn.  DB_NOTFOUND at the end, ECANCELED
- * if fn returns false.
+ * Read the next rows, and pass each whole record to scan->fn.  DB_NOTFOUND at
+ * the end or at a wrong chunk, ECANCELED if fn returns false.
  */
 static int
-scan_bulk(DBC *cursor, DBT *key, DBT *data,
-		  bool (*fn)(void *arg, Bytes key, Bytes value), void *arg)
+scan_bulk(DBC *cursor, DBT *key, DBT *data, Scan *scan)
 {
 	void *run;
 	int rc;
@@ -584,21 +686,20 @@ scan_bulk(DBC *cursor, DBT *key, DBT *data,
 		void *v;
 		size_t klen;
 		size_t vlen;
+		Bytes row_key;
+		Bytes value;
 
 		DB_MULTIPLE_KEY_NEXT(run, data, k, klen, v, vlen);
 		if (run == NULL)
 			return 0;
-		if (!fn(arg, bytes_make(k, klen), bytes_make(v, vlen)))
+		row_key = bytes_make(k, klen);
+		value = bytes_make(v, vlen);
+		if (!chunk_take_row(&scan->chunks, scan->table, &row_key, &value))
+			return DB_NOTFOUND;
+		if (scan->chunks.missing_bytes == 0 &&
+			!scan->fn(scan->arg, row_key, value))
 			return ECANCELED;
 	}
-}
-
-static DBT
-dbt_make(Bytes b)
-{
-	/* the library does not write to it */
-	return (DBT) {.data = (void *) (uintptr_t) b.data,
-				  .size = (uint32_t) b.len};
 }
 
 static void

@@ -22,6 +22,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "chunk.h"
 #include "doublewrite.h"
 #include "guard.h"
 #include "persist_internal.h"
@@ -44,6 +45,7 @@ typedef struct BulkTable
 struct BulkTables
 {
 	BulkTable tables[TABLE_COUNT];
+	uint32_t format;
 	bool is_encrypted;
 	RowCipher cipher; /* if so */
 };
@@ -58,7 +60,7 @@ typedef struct Copy
 
 static int open_source(const char *dir, TableReader *from);
 static bool copy_row(void *arg, Bytes key, Bytes value);
-static int put_row(BulkTable *table, Bytes key, Bytes value);
+static int put_row(BulkTables *bulk, TableId id, Bytes key, Bytes value);
 static int open_table(BulkTable *table, const char *dir, const char *name);
 static int put_meta(void *arg, Bytes key, Bytes value);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
@@ -88,12 +90,18 @@ bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 	return rc;
 }
 
+void
+bulk_set_format(BulkTables *bulk, uint32_t format)
+{
+	bulk->format = format;
+}
+
 int
 bulk_put(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 {
 	if (bulk->is_encrypted)
 		value = rowcipher_encrypt(&bulk->cipher, id, key, value);
-	return put_row(&bulk->tables[id], key, value);
+	return put_row(bulk, id, key, value);
 }
 
 /*
@@ -106,7 +114,7 @@ bulk_finish(BulkTables *bulk)
 	int rc = INJECTION_POINT("bulk-before-sync");
 
 	if (rc == 0 && bulk->is_encrypted)
-		rc = put_row(&bulk->tables[TABLE_META], META_DIGEST,
+		rc = put_row(bulk, TABLE_META, META_DIGEST,
 					 rowcipher_save_digest(&bulk->cipher));
 	for (int i = 0; rc == 0 && i < TABLE_COUNT; i++)
 	{
@@ -144,7 +152,7 @@ bulk_close(BulkTables *bulk)
  * exempt from doublewrite.c, which notices pages of zeros.
  */
 int
-bulk_copy(const char *from_dir, const char *to_dir)
+bulk_copy(const char *from_dir, const char *to_dir, uint32_t format)
 {
 	TableReader from;
 	Copy copy = {.to = NULL};
@@ -153,6 +161,8 @@ bulk_copy(const char *from_dir, const char *to_dir)
 	if (rc != 0)
 		return rc;
 	rc = bulk_open(to_dir, NULL, &copy.to);
+	if (rc == 0)
+		bulk_set_format(copy.to, format);
 	doublewrite_exempt_thread(false);
 	for (; rc == 0 && copy.table < TABLE_COUNT; copy.table++)
 		rc = from.ops->scan(from.env, copy.table, copy_row, &copy);
@@ -196,16 +206,15 @@ copy_row(void *arg, Bytes key, Bytes value)
 }
 
 static int
-put_row(BulkTable *table, Bytes key, Bytes value)
+put_row(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 {
-	/* the library does not write to them */
-	DBT k = {.data = (void *) (uintptr_t) key.data};
-	DBT v = {.data = (void *) (uintptr_t) value.data};
+	BulkTable *table = &bulk->tables[id];
+	DBT k = dbt_make(key);
+	DBT v = dbt_make(value);
+	int rc;
 
 	if (key.len > UINT32_MAX || value.len > UINT32_MAX)
 		return EFBIG;
-	k.size = (uint32_t) key.len;
-	v.size = (uint32_t) value.len;
 	table->unwritten_bytes += key.len + value.len;
 	if (table->unwritten_bytes >= WRITE_BACK_BYTES)
 	{
@@ -213,7 +222,15 @@ put_row(BulkTable *table, Bytes key, Bytes value)
 		(void) sync_file_range(table->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
 		table->unwritten_bytes = 0;
 	}
-	return table->db->put(table->db, NULL, &k, &v, DB_NOOVERWRITE);
+	if (chunk_is_possible(id, key))
+		rc = chunk_insert_record(table->db, NULL, key, value, bulk->format);
+	else
+		rc = table->db->put(table->db, NULL, &k, &v, DB_NOOVERWRITE);
+	if (rc != ENOMEM)
+		return rc;
+	/* the cache may be full of pages that cannot be written; a sync says why */
+	rc = table->db->sync(table->db, 0);
+	return rc != 0 ? rc : ENOMEM;
 }
 
 /* bulk_close() also closes a table whose opening has failed. */

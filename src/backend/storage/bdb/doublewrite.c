@@ -75,12 +75,13 @@
 
 /* this layer and below */
 #include "doublewrite.h"
+#include "guard.h"
 #include "persist_internal.h"
+#include "storage/bdb/reserve.h"
 
 #define MAGIC 0x3257424456414c43u /* "CLAVDBW2" */
 /* "CLAVDBW1": a batch of an earlier build, which has copies of all pages */
 #define EARLIER_MAGIC 0x3157424456414c43u
-#define HEADER_BYTES 20
 /* pending pages are written when they take this much, even without a sync */
 #define BATCH_BYTES ((size_t) 4 * 1024 * 1024)
 /*
@@ -112,6 +113,7 @@ typedef struct PendingPage
 
 static struct
 {
+	char *dir;
 	int dir_fd;
 	int fd;							  /* of the file "doublewrite" */
 	LIST_HEAD(, OpenFile) files;	  /* tables that the library has opened */
@@ -154,6 +156,7 @@ static int drain(void);
 static int write_batch(void);
 static int write_to_tables(void);
 static void forget_pages(void);
+static int allocate(int fd, size_t bytes);
 static int write_all(int fd, const void *data, size_t n, off_t offset);
 
 int
@@ -162,6 +165,7 @@ doublewrite_begin(const char *dir)
 	int rc;
 
 	Assert(dw.fd < 0);
+	dw.dir = strcpy(xmalloc(strlen(dir) + 1), dir);
 	rc = open_batch_file(dir);
 	if (rc == 0)
 		rc = put_back();
@@ -188,7 +192,7 @@ doublewrite_end(void)
 	 */
 	if (dw.fd >= 0 && STAILQ_EMPTY(&dw.pages) && dw.error == 0)
 	{
-		static const uint8_t nothing[HEADER_BYTES];
+		static const uint8_t nothing[DOUBLEWRITE_HEADER_BYTES];
 
 		if (write_all(dw.fd, nothing, sizeof(nothing), 0) == 0)
 			(void) fdatasync(dw.fd);
@@ -203,6 +207,8 @@ doublewrite_end(void)
 		close(dw.fd);
 	if (dw.dir_fd >= 0)
 		close(dw.dir_fd);
+	free(dw.dir);
+	dw.dir = NULL;
 	dw.fd = dw.dir_fd = -1;
 	dw.error = 0;
 }
@@ -282,7 +288,7 @@ open_batch_file(const char *dir)
 		openat(dw.dir_fd, DOUBLEWRITE_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (dw.fd < 0)
 		return errno;
-	rc = posix_fallocate(dw.fd, 0, (off_t) FILE_BYTES);
+	rc = allocate(dw.fd, FILE_BYTES);
 	if (rc == 0 && (fdatasync(dw.fd) != 0 || fsync(dw.dir_fd) != 0))
 		rc = errno;
 	return rc;
@@ -387,12 +393,15 @@ hook_open(const char *path, int flags, ...)
 	va_start(args, flags);
 	mode = (mode_t) va_arg(args, int);
 	va_end(args);
+	guard_check_path(path);
 	if (is_exempt)
 		return open(path, flags | O_CLOEXEC, mode);
 	/* the library takes the number of pages from the size of the file */
 	if (is_table(name) && (errno = drain()) != 0)
 		return -1;
-	fd = open(path, flags | O_CLOEXEC, mode);
+	do
+		fd = open(path, flags | O_CLOEXEC, mode);
+	while (fd < 0 && reserve_draw(dw.dir, errno));
 	if (fd >= 0 && !is_table(name) && (flags & O_CREAT) != 0 &&
 		fsync(dw.dir_fd) != 0)
 	{
@@ -407,7 +416,7 @@ hook_open(const char *path, int flags, ...)
 	 * free space.  On a full disk the call fails, and the file keeps its holes.
 	 */
 	if (fd >= 0 && (flags & O_CREAT) != 0 && strncmp(name, "log.", 4) == 0)
-		(void) posix_fallocate(fd, 0, LOG_FILE_BYTES);
+		(void) allocate(fd, LOG_FILE_BYTES);
 	if (fd >= 0 && is_table(name) && strlen(name) < MAX_NAME_BYTES)
 	{
 		OpenFile *file = xcalloc(1, sizeof(*file));
@@ -627,7 +636,7 @@ write_batch(void)
 	buf_put_u64(&head, MAGIC);
 	buf_put_u64(&head, body.len);
 	buf_put_u32(&head, checksum(buf_bytes(&body)));
-	Assert(head.len == HEADER_BYTES);
+	Assert(head.len == DOUBLEWRITE_HEADER_BYTES);
 	buf_append(&head, body.data, body.len);
 	rc = INJECTION_POINT("doublewrite-before-batch");
 	if (rc == 0)
@@ -722,7 +731,19 @@ forget_pages(void)
 	dw.pending_bytes = 0;
 }
 
-/* Returns 0 or an errno. */
+/* Allocate a file's blocks, from the reserve if necessary.  0 or an errno. */
+static int
+allocate(int fd, size_t bytes)
+{
+	int rc;
+
+	do
+		rc = posix_fallocate(fd, 0, (off_t) bytes);
+	while (reserve_draw(dw.dir, rc));
+	return rc;
+}
+
+/* Draws on the reserve if necessary.  Returns 0 or an errno. */
 static int
 write_all(int fd, const void *data, size_t n, off_t offset)
 {
@@ -732,7 +753,7 @@ write_all(int fd, const void *data, size_t n, off_t offset)
 	{
 		ssize_t done = pwrite(fd, p, n, offset);
 
-		if (done < 0 && errno == EINTR)
+		if (done < 0 && (errno == EINTR || reserve_draw(dw.dir, errno)))
 			continue;
 		if (done <= 0)
 			return done < 0 ? errno : EIO;

@@ -16,6 +16,8 @@
 
 /* the file in the directory of the environment */
 #define DOUBLEWRITE_NAME "doublewrite"
+/* the file has no batch if it begins with so many zeros */
+#define DOUBLEWRITE_HEADER_BYTES 20
 /* what a batch has in place of a new page; see doublewrite.c */
 #define DOUBLEWRITE_SUMMARY_BYTES 8
 

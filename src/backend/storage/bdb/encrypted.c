@@ -50,7 +50,8 @@ static int encrypted_remove(TableEnv *env, TableId table, Bytes key);
 static int encrypted_commit(TableEnv *env);
 static void encrypted_abort(TableEnv *env);
 static int encrypted_checkpoint(TableEnv *env);
-static int encrypted_compact(TableEnv *env, TableId table, Buf *from);
+static int encrypted_compact(TableEnv *env, TableId table, Buf *from,
+							 uint64_t *bytes);
 static int encrypted_get(TableEnv *env, TableId table, Bytes key, Buf *out,
 						 bool *found);
 static int encrypted_scan(TableEnv *env, TableId table, ScanFn fn, void *arg);
@@ -165,9 +166,9 @@ encrypted_checkpoint(TableEnv *env)
 }
 
 static int
-encrypted_compact(TableEnv *env, TableId table, Buf *from)
+encrypted_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
 {
-	return inner->compact(own(env)->inner, table, from);
+	return inner->compact(own(env)->inner, table, from, bytes);
 }
 
 static int

@@ -53,6 +53,9 @@
 
 /* only changes while no thread uses the library */
 static bool makes_tables;
+static const char *only_dir; /* NULL: any */
+/* the working directory and a slash; empty if the tables' path is absolute */
+static char cwd_prefix[PATH_MAX + 1];
 static _Thread_local bool is_exempt;
 
 static int read_through(int dir_fd, const char *name, void *buf);
@@ -63,16 +66,40 @@ static int guarded_rename(const char *from, const char *to);
 static void check_not_table(const char *path);
 
 int
-guard_set(bool create)
+guard_set(const char *dir, bool create)
 {
 	int rc;
 
 	makes_tables = create;
+	if (dir[0] == '/' || getcwd(cwd_prefix, PATH_MAX) == NULL)
+		cwd_prefix[0] = '\0';
+	else if (strcmp(cwd_prefix, "/") != 0)
+		strcat(cwd_prefix, "/");
 	if ((rc = db_env_set_func_malloc(allocate_zeroed)) != 0 ||
 		(rc = db_env_set_func_realloc(reallocate_zeroed)) != 0 ||
 		(rc = db_env_set_func_unlink(guarded_unlink)) != 0)
 		return rc;
 	return db_env_set_func_rename(guarded_rename);
+}
+
+/* There is no way back, because only a short-lived child calls this. */
+void
+guard_restrict_to(const char *dir)
+{
+	only_dir = dir;
+}
+
+/* The library puts the directory before each name that is not absolute. */
+void
+guard_check_path(const char *path)
+{
+	if (only_dir != NULL &&
+		(!bytes_has_prefix(bytes_from_cstr(path), only_dir) ||
+		 strrchr(path, '/') != path + strlen(only_dir)))
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"the log of the tables has been tampered with: it "
+						"names a file outside \"%s\"",
+						only_dir);
 }
 
 void
@@ -151,19 +178,29 @@ reallocate_zeroed(void *old, size_t size)
 	return new;
 }
 
+/*
+ * The library names its old log files by absolute paths.  The sandbox knows a
+ * relative data directory only by its relative name.
+ */
 static int
 guarded_unlink(const char *path)
 {
+	if (cwd_prefix[0] != '\0' &&
+		bytes_has_prefix(bytes_from_cstr(path), cwd_prefix))
+		path += strlen(cwd_prefix);
+	guard_check_path(path);
 	check_not_table(path);
-	return unlink(path);
+	return unlink(path) == 0 ? 0 : errno;
 }
 
 /* the library renames a new table when its first pages are written */
 static int
 guarded_rename(const char *from, const char *to)
 {
+	guard_check_path(from);
+	guard_check_path(to);
 	check_not_table(from);
-	return rename(from, to);
+	return rename(from, to) == 0 ? 0 : errno;
 }
 
 /* FATAL if this file is a table and no tables are being made. */

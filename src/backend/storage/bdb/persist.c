@@ -51,6 +51,8 @@
 
 /* several batches go into one transaction up to this many changes */
 #define TRANSACTION_CHANGES 2048
+/* between two calls of PersistOptions.on_progress */
+#define PROGRESS_CHANGES 1024
 #define BATCH_FIRST_BYTES 4096
 /* a transaction begins after this time, or with so many bytes */
 #define LINGER_MS 10
@@ -59,6 +61,12 @@
 #define STOP_WRITE_MS 3000
 /* a buffer up to this size is used again */
 #define BATCH_KEEP_BYTES (1024 * 1024)
+/*
+ * A step of a defragmentation is large, up to so many times checkpoint_limit(),
+ * because Berkeley DB reads all free pages in each step.
+ */
+#define DEFRAGMENT_FACTOR 4
+#define DEFRAGMENT_MAX_BYTES (32 * 1024 * 1024)
 
 #define CHANGE_PUT 1
 #define CHANGE_REMOVE 2
@@ -69,7 +77,8 @@ typedef struct Batch
 	Buf changes;
 	uint32_t nchanges;
 	uint32_t nsubmits;
-	bool is_urgent; /* a checkpoint follows at once */
+	uint64_t work_bytes; /* see persist_add_work() */
+	bool is_urgent;		 /* a checkpoint follows at once */
 	uint64_t index;
 	uint64_t term;
 	int64_t kv_revision;
@@ -94,14 +103,16 @@ typedef struct Persist
 	pthread_cond_t has_work; /* for the persist thread */
 	pthread_cond_t has_room; /* for the apply thread */
 	BatchQueue queue;
-	uint64_t queued_bytes;	/* with those being written */
-	uint64_t waiting_bytes; /* without them */
+	uint64_t queued_bytes;		/* with those being written */
+	uint64_t waiting_bytes;		/* without them */
+	uint64_t queued_work_bytes; /* at least queued_bytes */
 	int64_t waiting_since_ms;
 	bool is_full; /* apply waits for room */
 	Batch *spare; /* an empty one to use again, or NULL */
 	bool is_stopping;
 	int64_t stop_until_ms;		/* then the rest of the queue is left out */
 	uint64_t defragment_wanted; /* last sequence number given */
+	uint64_t defragment_after;	/* queued bytes that must be written first */
 
 	/* persist thread only */
 	uint64_t defragment_running; /* current sequence number, or 0 */
@@ -118,9 +129,15 @@ typedef struct Persist
 
 static Persist persist;
 
+/* atomic, and outside of `persist`, because they are also used after the stop
+ */
+static _Atomic uint64_t backlog_bytes;
+static _Atomic uint64_t backlog_limit = UINT64_MAX;
+
 static Batch *batch_create(void);
 static void batch_destroy(Batch *batch);
 static void batch_recycle(Batch *batch);
+static uint64_t queue_limit(void);
 static void enqueue(Batch *batch);
 static uint64_t batch_bytes(const Batch *batch);
 static void add_change(uint8_t what, int table, Bytes key, Bytes value);
@@ -136,6 +153,7 @@ static void apply_changes(const Batch *batch);
 static void put_progress(const Batch *last);
 static void put_number(Bytes name, uint64_t number);
 static bool checkpoint_is_due(void);
+static uint64_t checkpoint_limit(void);
 static int64_t checkpoint_deadline_ms(void);
 static void checkpoint(void);
 static void check(int rc, const char *what);
@@ -275,6 +293,12 @@ persist_configuration(Bytes encoded, uint64_t index)
 }
 
 void
+persist_add_work(uint64_t bytes)
+{
+	persist.filling->work_bytes += bytes;
+}
+
+void
 persist_urge_checkpoint(void)
 {
 	persist.filling->is_urgent = true;
@@ -294,6 +318,7 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 	bool wakes;
 
 	Assert(persist.has_thread && applied_index >= batch->index);
+	batch->work_bytes = size_max(batch->work_bytes, bytes);
 	batch->index = applied_index;
 	batch->term = applied_term;
 	batch->kv_revision = kv_revision;
@@ -301,7 +326,7 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 
 	pthread_mutex_lock(&persist.lock);
 	while (persist.queued_bytes > 0 &&
-		   persist.queued_bytes + bytes > persist.options.queue_bytes)
+		   persist.queued_bytes + bytes > queue_limit())
 	{
 		persist.is_full = true;
 		pthread_cond_signal(&persist.has_work);
@@ -314,6 +339,8 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 	if (TAILQ_EMPTY(&persist.queue))
 		persist.waiting_since_ms = clock_monotonic_ms();
 	persist.queued_bytes += bytes;
+	persist.queued_work_bytes += batch->work_bytes;
+	backlog_bytes += bytes;
 	persist.waiting_bytes += bytes;
 	enqueue(batch);
 	pthread_mutex_unlock(&persist.lock);
@@ -330,9 +357,36 @@ persist_keeps_up(void)
 	bool has_room;
 
 	pthread_mutex_lock(&persist.lock);
-	has_room = persist.queued_bytes < persist.options.queue_bytes / 2;
+	has_room = persist.queued_bytes < queue_limit() / 2;
 	pthread_mutex_unlock(&persist.lock);
 	return has_room;
+}
+
+/* The removal of a long record is short in the queue, but takes its time. */
+bool
+persist_has_room_for_removals(void)
+{
+	bool has_room;
+
+	pthread_mutex_lock(&persist.lock);
+	Assert(persist.queued_work_bytes >= persist.queued_bytes);
+	has_room = persist.queued_work_bytes - persist.queued_bytes <
+			   persist.options.queue_bytes;
+	pthread_mutex_unlock(&persist.lock);
+	return has_room;
+}
+
+uint64_t
+persist_backlog_bytes(void)
+{
+	return backlog_bytes;
+}
+
+void
+persist_limit_backlog(uint64_t bytes)
+{
+	Assert(bytes > 0);
+	backlog_limit = bytes;
 }
 
 uint64_t
@@ -342,6 +396,7 @@ persist_defragment(void)
 
 	pthread_mutex_lock(&persist.lock);
 	seqno = ++persist.defragment_wanted;
+	persist.defragment_after = persist.queued_bytes;
 	pthread_cond_signal(&persist.has_work);
 	pthread_mutex_unlock(&persist.lock);
 	return seqno;
@@ -425,9 +480,17 @@ batch_recycle(Batch *batch)
 	}
 	batch->changes.len = 0;
 	batch->nchanges = 0;
+	batch->work_bytes = 0;
 	batch->is_urgent = false;
 	batch->nsubmits = 1;
 	persist.spare = batch;
+}
+
+/* The size of the queue at which apply waits. */
+static uint64_t
+queue_limit(void)
+{
+	return size_min(persist.options.queue_bytes, backlog_limit);
 }
 
 /*
@@ -441,17 +504,19 @@ enqueue(Batch *batch)
 
 	if (tail != NULL && !batch->is_urgent &&
 		tail->nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
-		tail->changes.len + batch->changes.len <= BATCH_KEEP_BYTES)
+		tail->work_bytes + batch->work_bytes <= BATCH_KEEP_BYTES)
 	{
 		buf_append(&tail->changes, batch->changes.data, batch->changes.len);
 		tail->nchanges += batch->nchanges;
 		tail->nsubmits++;
+		tail->work_bytes += batch->work_bytes;
 		tail->index = batch->index;
 		tail->term = batch->term;
 		tail->kv_revision = batch->kv_revision;
 		tail->compacted_revision = batch->compacted_revision;
 		batch->changes.len = 0;
 		batch->nchanges = 0;
+		batch->work_bytes = 0;
 		return;
 	}
 	TAILQ_INSERT_TAIL(&persist.queue, batch, link);
@@ -512,6 +577,7 @@ take_batches(BatchQueue *batches)
 {
 	Batch *batch;
 	uint32_t nchanges = 0;
+	uint64_t work_bytes = 0;
 	bool is_time = false;
 	bool go_on;
 
@@ -535,8 +601,10 @@ take_batches(BatchQueue *batches)
 	go_on = !TAILQ_EMPTY(&persist.queue) || !persist.is_stopping;
 	while ((batch = TAILQ_FIRST(&persist.queue)) != NULL &&
 		   (TAILQ_EMPTY(batches) ||
-			nchanges + batch->nchanges <= TRANSACTION_CHANGES))
+			(nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
+			 work_bytes + batch->work_bytes <= PERSIST_STEP_BYTES)))
 	{
+		work_bytes += batch->work_bytes;
 		nchanges += batch->nchanges;
 		persist.waiting_bytes -= batch_bytes(batch);
 		TAILQ_REMOVE(&persist.queue, batch, link);
@@ -580,6 +648,7 @@ write_batches(BatchQueue *batches)
 		apply_changes(batch);
 		check(INJECTION_POINT("persist-in-transaction"), "write to");
 		bytes += batch_bytes(batch);
+		persist.bytes_since_checkpoint += batch->work_bytes;
 		persist.is_urgent |= batch->is_urgent;
 	}
 	put_progress(last);
@@ -590,7 +659,6 @@ write_batches(BatchQueue *batches)
 
 	persist.committed_index = last->index;
 	persist.committed_term = last->term;
-	persist.bytes_since_checkpoint += bytes;
 	if (!persist.is_dirty)
 		persist.dirty_since_ms = clock_monotonic_ms();
 	persist.is_dirty = true;
@@ -599,19 +667,22 @@ write_batches(BatchQueue *batches)
 	while ((batch = TAILQ_FIRST(batches)) != NULL)
 	{
 		TAILQ_REMOVE(batches, batch, link);
+		persist.queued_work_bytes -= batch->work_bytes;
 		batch_recycle(batch);
 	}
 	Assert(persist.queued_bytes >= bytes);
 	persist.queued_bytes -= bytes;
+	persist.defragment_after -= size_min(persist.defragment_after, bytes);
 	pthread_cond_signal(&persist.has_room);
 	pthread_mutex_unlock(&persist.lock);
 }
 
-/* Lock held. */
+/* The removals of an earlier compaction come first.  Lock held. */
 static bool
 defragment_is_due(void)
 {
-	return persist.defragment_wanted > persist.defragment_done;
+	return persist.defragment_wanted > persist.defragment_done &&
+		   persist.defragment_after == 0;
 }
 
 /*
@@ -633,7 +704,7 @@ is_defragmenting(void)
 }
 
 /*
- * Defragment a small part of one table.  The thread writes batches between the
+ * Defragment a part of one table.  The thread writes batches between the
  * steps, so that the tables keep up with apply.  A step that fails has changed
  * nothing; the rest of the tables is then skipped.
  */
@@ -641,10 +712,14 @@ static void
 defragment_step(void)
 {
 	const TableOps *ops = persist.options.ops;
+	uint64_t bytes =
+		DEFRAGMENT_FACTOR *
+		size_min(checkpoint_limit(), DEFRAGMENT_MAX_BYTES / DEFRAGMENT_FACTOR);
 	int rc = ops->compact(persist.env, persist.defragment_table,
-						  &persist.defragment_from);
+						  &persist.defragment_from, &bytes);
 
 	(void) INJECTION_POINT("persist-defragment-step");
+	persist.bytes_since_checkpoint += bytes;
 	if (rc != 0)
 		elog_warning("could not defragment table \"%s\": %s",
 					 table_name(persist.defragment_table),
@@ -660,7 +735,7 @@ defragment_step(void)
 	persist.defragment_running = 0;
 	if (persist.options.on_defragmented != NULL)
 		persist.options.on_defragmented(persist.options.arg,
-										persist.defragment_done);
+										persist.defragment_done, rc);
 }
 
 /* Thread: persist, in a transaction. */
@@ -674,7 +749,7 @@ apply_changes(const Batch *batch)
 	Bytes key;
 	Bytes value;
 
-	while (cursor_left(&cur) > 0)
+	for (uint32_t n = 1; cursor_left(&cur) > 0; n++)
 	{
 		bool ok = cursor_get_u8(&cur, &what) && cursor_get_u8(&cur, &table) &&
 				  cursor_get_bytes(&cur, &key);
@@ -692,6 +767,8 @@ apply_changes(const Batch *batch)
 		/* PANIC, because only damaged memory can cause this */
 		if (!ok)
 			elog_panic("a batch for the tables is damaged in memory");
+		if (n % PROGRESS_CHANGES == 0 && persist.options.on_progress != NULL)
+			persist.options.on_progress();
 	}
 }
 
@@ -720,10 +797,16 @@ put_number(Bytes name, uint64_t number)
 static bool
 checkpoint_is_due(void)
 {
-	return persist.is_dirty &&
-		   (persist.bytes_since_checkpoint >=
-				persist.options.checkpoint_bytes ||
+	return persist.bytes_since_checkpoint >= checkpoint_limit() ||
+		   (persist.is_dirty &&
 			clock_monotonic_ms() >= checkpoint_deadline_ms());
+}
+
+/* The work after which a checkpoint is due. */
+static uint64_t
+checkpoint_limit(void)
+{
+	return size_min(persist.options.checkpoint_bytes, backlog_limit);
 }
 
 static int64_t
@@ -743,6 +826,9 @@ checkpoint(void)
 	check(INJECTION_POINT("persist-after-checkpoint"), "checkpoint");
 	persist.is_dirty = false;
 	persist.bytes_since_checkpoint = 0;
+	pthread_mutex_lock(&persist.lock);
+	backlog_bytes = persist.queued_bytes;
+	pthread_mutex_unlock(&persist.lock);
 	(void) INJECTION_POINT("persist-before-durable");
 	if (has_news && persist.options.on_durable != NULL)
 		persist.options.on_durable(persist.options.arg, persist.committed_index,

@@ -9,6 +9,8 @@
 #include "utils/elog.h"
 
 #define PAGE_BYTES (16 * 1024)
+/* without the header and its checksum */
+#define PAGE_BODY_BYTES (PAGE_BYTES - 32)
 /* of Berkeley DB's log */
 #define LOG_FILE_BYTES (16 * 1024 * 1024)
 

@@ -64,6 +64,9 @@
  */
 #define BUCKET_SCAN 32
 
+/* slab_trim_gaps() returns after about this many system calls */
+#define TRIM_GAPS 256
+
 #define WIPE_BYTE 0xdd
 
 typedef enum PageKind
@@ -99,14 +102,16 @@ typedef struct PageEntry
 			uint32_t prev;
 		} link;
 	};
-	uint32_t npages; /* length of a free run (in its first and last page) or of
-						a large piece (in its first) */
-	uint32_t kind;	 /* PageKind */
+	uint32_t npages;  /* length of a free run (in its first and last page) or of
+						 a large piece (in its first) */
+	uint16_t kind;	  /* PageKind */
+	bool is_released; /* a free page without memory, in a backed extent */
 } PageEntry;
 
 typedef struct ExtentEntry
 {
 	uint16_t used_pages;
+	uint16_t released_pages;
 	bool is_backed;
 	bool was_used;
 } ExtentEntry;
@@ -130,6 +135,8 @@ struct Slab
 	size_t run_pages;
 	size_t backed_extents;
 	size_t free_extents; /* backed and wholly free */
+	size_t released_pages;
+	uint32_t trim_extent; /* where slab_trim_gaps() continues */
 };
 
 static uint32_t class_of(size_t size);
@@ -146,6 +153,9 @@ static void run_free(Slab *slab, uint32_t first, uint32_t npages);
 static bool run_find(Slab *slab, uint32_t npages, uint32_t *first);
 static bool run_find_in_bucket(Slab *slab, uint32_t bucket, uint32_t npages,
 							   uint32_t nlook, uint32_t *first);
+static uint32_t extent_release_gaps(Slab *slab, uint32_t ext);
+static void mark_released(Slab *slab, uint32_t first, uint32_t npages,
+						  bool is_released);
 static bool grow(Slab *slab, uint32_t npages);
 static void free_run_add(Slab *slab, uint32_t first, uint32_t npages);
 static void free_run_remove(Slab *slab, uint32_t first);
@@ -246,7 +256,8 @@ slab_usage(const Slab *slab)
 	return (SlabUsage) {
 		.used_bytes = slab->used_bytes,
 		.run_bytes = slab->run_pages * SLAB_PAGE_BYTES,
-		.backed_bytes = slab->backed_extents * SLAB_EXTENT_BYTES,
+		.backed_bytes = slab->backed_extents * SLAB_EXTENT_BYTES -
+						slab->released_pages * SLAB_PAGE_BYTES,
 		.free_extents = slab->free_extents,
 	};
 }
@@ -264,6 +275,23 @@ slab_trim(Slab *slab)
 			break;
 	}
 	return (before - slab->backed_extents) * SLAB_EXTENT_BYTES;
+}
+
+void
+slab_trim_gaps(Slab *slab)
+{
+	const uint32_t nextents = slab->high / PAGES_PER_EXTENT;
+	uint32_t ngaps = 0;
+
+	for (uint32_t i = 0; i < nextents && ngaps < TRIM_GAPS; i++)
+	{
+		const uint32_t ext = slab->trim_extent++ % nextents;
+		const ExtentEntry *entry = &slab->extents[ext];
+
+		if (entry->used_pages > 0 &&
+			entry->used_pages + entry->released_pages < (int) PAGES_PER_EXTENT)
+			ngaps += extent_release_gaps(slab, ext);
+	}
 }
 
 size_t
@@ -729,11 +757,20 @@ extents_take(Slab *slab, uint32_t first, uint32_t npages)
 {
 	uint32_t first_ext = first / PAGES_PER_EXTENT;
 	uint32_t last_ext = (first + npages - 1) / PAGES_PER_EXTENT;
+	bool has_gaps = false;
 
 	for (uint32_t ext = first_ext; ext <= last_ext; ext++)
 	{
 		if (!slab->extents[ext].is_backed && !extent_commit(slab, ext))
 			return false;
+		has_gaps |= slab->extents[ext].released_pages > 0;
+	}
+	if (unlikely(has_gaps))
+	{
+		if (!slab->ops->back_pages(slab->ops_arg, first * SLAB_PAGE_BYTES,
+								   npages * SLAB_PAGE_BYTES, true))
+			return false;
+		mark_released(slab, first, npages, false);
 	}
 	for (uint32_t ext = first_ext; ext <= last_ext; ext++)
 	{
@@ -780,10 +817,51 @@ extent_release(Slab *slab, uint32_t ext)
 	if (slab->ops == NULL ||
 		!slab->ops->release(slab->ops_arg, ext * SLAB_EXTENT_BYTES))
 		return false;
+	mark_released(slab, ext * PAGES_PER_EXTENT, PAGES_PER_EXTENT, false);
 	entry->is_backed = false;
 	slab->free_extents--;
 	slab->backed_extents--;
 	return true;
+}
+
+/* Release the free pages of an extent.  Returns the number of attempts. */
+static uint32_t
+extent_release_gaps(Slab *slab, uint32_t ext)
+{
+	const uint32_t end = (ext + 1) * PAGES_PER_EXTENT;
+	uint32_t ngaps = 0;
+
+	Assert(slab->extents[ext].is_backed);
+	for (uint32_t page = ext * PAGES_PER_EXTENT; page < end; page++)
+	{
+		const uint32_t first = page;
+
+		while (page < end && slab->pages[page].kind == PAGE_FREE &&
+			   !slab->pages[page].is_released)
+			page++;
+		if (page == first)
+			continue;
+		ngaps++;
+		if (slab->ops->back_pages(slab->ops_arg, first * SLAB_PAGE_BYTES,
+								  (page - first) * SLAB_PAGE_BYTES, false))
+			mark_released(slab, first, page - first, true);
+	}
+	return ngaps;
+}
+
+/* Set is_released of these free pages, and keep the counts up to date. */
+static void
+mark_released(Slab *slab, uint32_t first, uint32_t npages, bool is_released)
+{
+	for (uint32_t page = first; page < first + npages; page++)
+	{
+		const int change = is_released - slab->pages[page].is_released;
+
+		Assert(slab->pages[page].kind == PAGE_FREE);
+		slab->pages[page].is_released = is_released;
+		slab->extents[page / PAGES_PER_EXTENT].released_pages += change;
+		slab->released_pages += change;
+	}
 }
 
 /* Back an extent with memory. */

@@ -44,6 +44,12 @@ typedef struct SlabOps
 	 * failed; the extent then stays backed.
 	 */
 	bool (*release)(void *arg, size_t offset);
+
+	/*
+	 * Release free pages within a backed extent, or back them again.  Returns
+	 * false if that failed.  Needed only with slab_trim_gaps().
+	 */
+	bool (*back_pages)(void *arg, size_t offset, size_t bytes, bool is_backed);
 } SlabOps;
 
 typedef struct Slab Slab;
@@ -52,7 +58,7 @@ typedef struct SlabUsage
 {
 	size_t used_bytes;	 /* in pieces given out, rounded to their class */
 	size_t run_bytes;	 /* in runs of pages that hold such pieces */
-	size_t backed_bytes; /* in extents that are backed */
+	size_t backed_bytes; /* in pages that are backed */
 	size_t free_extents; /* backed and wholly free */
 } SlabUsage;
 
@@ -80,6 +86,12 @@ extern const char *slab_free(Slab *slab, void *p, size_t size);
 
 /* Release the memory of all free extents.  Returns the number of bytes. */
 extern size_t slab_trim(Slab *slab);
+
+/*
+ * Release the free pages of extents that are in use.  One call does a bounded
+ * amount of work, and the next one continues.
+ */
+extern void slab_trim_gaps(Slab *slab);
 
 /* the number of bytes that a piece of this size takes */
 extern size_t slab_rounded_bytes(size_t size);

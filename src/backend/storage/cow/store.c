@@ -36,7 +36,9 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/page.h"
 #include "lib/thread.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -59,6 +61,7 @@
 #define STORE_MAGIC UINT64_C(0x31726567697661c3)
 #define HEADER_BYTES SLAB_EXTENT_BYTES
 #define POPULATE_AHEAD_BYTES ((size_t) 64 * 1024 * 1024)
+#define POPULATE_AHEAD_PART 128 /* of the budget's pool */
 #define POPULATE_RETRY_MS 1000
 
 StoreHeader *store_header;
@@ -98,6 +101,7 @@ static void advise_mapping(void);
 static bool populate_range(size_t offset, size_t bytes);
 static bool commit_extent(void *arg, size_t offset, bool is_fresh);
 static bool release_extent(void *arg, size_t offset);
+static bool back_pages(void *arg, size_t offset, size_t bytes, bool is_backed);
 static void populate_start(void);
 static void populate_stop(void);
 static void populate_want(size_t offset);
@@ -107,6 +111,7 @@ static void *populate_main(void *arg);
 static const SlabOps slab_ops = {
 	.commit = commit_extent,
 	.release = release_extent,
+	.back_pages = back_pages,
 };
 
 /*
@@ -134,8 +139,9 @@ store_create(size_t reserve_bytes)
 	writer_fd = memfd_create("claviger-store", MFD_CLOEXEC);
 	if (writer_fd < 0)
 		return false;
+	/* EPERM: a confined process creates a store that it shares with no other */
 	if (ftruncate(writer_fd, (off_t) bytes) != 0 ||
-		fchmod(writer_fd, S_IRUSR) != 0)
+		(fchmod(writer_fd, S_IRUSR) != 0 && errno != EPERM))
 		goto fail;
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", writer_fd);
 	read_fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -326,6 +332,19 @@ store_trim(void)
 	return slab == NULL ? 0 : slab_trim(slab);
 }
 
+/* Thread: apply. */
+void
+store_trim_gaps(void)
+{
+	slab_trim_gaps(slab);
+}
+
+size_t
+store_bytes_backed(void)
+{
+	return slab == NULL ? 0 : slab_usage(slab).backed_bytes;
+}
+
 size_t
 store_bytes_used(void)
 {
@@ -449,7 +468,10 @@ commit_extent(void *arg, size_t offset, bool is_fresh)
 	if (is_fresh)
 	{
 		/* a small store stays small */
-		populate_want(to + size_min(offset, POPULATE_AHEAD_BYTES));
+		size_t ahead = size_min(size_min(offset, POPULATE_AHEAD_BYTES),
+								server_budget.pool_bytes / POPULATE_AHEAD_PART);
+
+		populate_want(to + ahead / SLAB_EXTENT_BYTES * SLAB_EXTENT_BYTES);
 		if (to <= atomic_load_explicit(&populate.done, memory_order_acquire))
 			return true;
 	}
@@ -476,10 +498,19 @@ commit_extent(void *arg, size_t offset, bool is_fresh)
 static bool
 release_extent(void *arg, size_t offset)
 {
-	if (!release_is_supported)
+	return back_pages(arg, offset, SLAB_EXTENT_BYTES, false);
+}
+
+/* SlabOps.back_pages.  The system's pages may be larger than the slab's. */
+static bool
+back_pages(void *arg, size_t offset, size_t bytes, bool is_backed)
+{
+	if (is_backed)
+		return populate_range(HEADER_BYTES + offset, bytes) || errno == EINVAL;
+	if (!release_is_supported || (offset | bytes) % page_size() != 0)
 		return false;
-	if (madvise((uint8_t *) store_header + HEADER_BYTES + offset,
-				SLAB_EXTENT_BYTES, MADV_REMOVE) == 0)
+	if (madvise((uint8_t *) store_header + HEADER_BYTES + offset, bytes,
+				MADV_REMOVE) == 0)
 		return true;
 	elog_warning("could not give memory of the store back: %s; it is kept "
 				 "for use from now on",
@@ -511,7 +542,6 @@ populate_start(void)
 	populate.thread =
 		thread_start(populate_main, "the thread that populates the store");
 	pthread_sigmask(SIG_SETMASK, &old, NULL);
-	pthread_setname_np(populate.thread, "store populate");
 	populate.is_running = true;
 }
 
@@ -588,6 +618,7 @@ populate_main(void *arg)
 	size_t done = HEADER_BYTES;
 	bool failed = false;
 
+	(void) pthread_setname_np(pthread_self(), "store populate");
 	try_huge_page(0);
 	while (populate_wait(done, failed) > 0)
 	{

@@ -8,36 +8,29 @@
  */
 #include "server.h"
 
-/* libraries */
-#include <openssl/evp.h>
-
 /* lib and utils */
-#include "utils/elog.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "storage/encryption/cmac.h"
 
 static void encrypt_block(Cmac *cmac, uint8_t *block);
-static void add_to_block(uint8_t *block, const uint8_t *bytes, size_t n);
+static void add_to_block(uint8_t *restrict block, const uint8_t *bytes,
+						 size_t n);
 static void double_block(const uint8_t *block, uint8_t *out);
 
 void
 cmac_init(Cmac *cmac, size_t key_bytes)
 {
 	Assert(key_bytes == 16 || key_bytes == 32);
-	*cmac = (Cmac) {.aes = EVP_CIPHER_CTX_new()};
-	if (cmac->aes == NULL ||
-		EVP_EncryptInit_ex2(
-			cmac->aes, key_bytes == 16 ? EVP_aes_128_ecb() : EVP_aes_256_ecb(),
-			NULL, NULL, NULL) != 1)
-		elog_fatal("AES is not available");
+	*cmac = (Cmac) {
+		.aes = aes_create(key_bytes == 16 ? "AES-128-ECB" : "AES-256-ECB")};
 }
 
 void
 cmac_fini(Cmac *cmac)
 {
-	EVP_CIPHER_CTX_free(cmac->aes);
+	aes_destroy(cmac->aes);
 	secret_wipe(cmac, sizeof(*cmac));
 }
 
@@ -46,8 +39,7 @@ cmac_set_key(Cmac *cmac, const uint8_t *key)
 {
 	uint8_t l[CMAC_BYTES] = {0};
 
-	if (EVP_EncryptInit_ex2(cmac->aes, NULL, key, NULL, NULL) != 1)
-		elog_fatal("AES has failed");
+	aes_begin(cmac->aes, key, NULL);
 	encrypt_block(cmac, l);
 	double_block(l, cmac->k1);
 	double_block(cmac->k1, cmac->k2);
@@ -75,16 +67,12 @@ cmac_compute(Cmac *cmac, Bytes message, uint8_t out[CMAC_BYTES])
 static void
 encrypt_block(Cmac *cmac, uint8_t *block)
 {
-	int n;
-
-	if (EVP_EncryptUpdate(cmac->aes, block, &n, block, CMAC_BYTES) != 1 ||
-		n != CMAC_BYTES)
-		elog_fatal("AES has failed");
+	aes_apply(cmac->aes, bytes_make(block, CMAC_BYTES), block);
 }
 
 /* Addition in GF(2^128) is an exclusive or. */
 static void
-add_to_block(uint8_t *block, const uint8_t *bytes, size_t n)
+add_to_block(uint8_t *restrict block, const uint8_t *bytes, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		block[i] ^= bytes[i];

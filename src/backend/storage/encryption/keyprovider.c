@@ -52,6 +52,21 @@ keyprovider_load_file(const char *path, int64_t timeout_ms, char *error,
 	return load_file(path, timeout_ms, keywrap_add_keys, error, error_size);
 }
 
+/* Only the usual spellings are recognised. */
+int
+keyprovider_inherited_fd(const char *path)
+{
+	char more;
+	int fd;
+
+	if (strcmp(path, "/dev/stdin") == 0)
+		return STDIN_FILENO;
+	if (sscanf(path, "/dev/fd/%9d%c", &fd, &more) == 1 ||
+		sscanf(path, "/proc/self/fd/%9d%c", &fd, &more) == 1)
+		return fd;
+	return -1;
+}
+
 /* Messages do not show the command, which may have a token in it. */
 bool
 keyprovider_load_command(const char *command, int64_t timeout_ms, char *error,

@@ -38,7 +38,6 @@ static _Atomic uint32_t nkeys;
 static bool is_converting;
 static int store_fd = -1;
 
-static const EnvelopeKey *find_key(uint32_t id);
 static void add_key(const DataKey *key);
 static bool take_contents(Bytes contents, DataKey *current);
 
@@ -56,11 +55,35 @@ keyring_count(void)
 	return nkeys;
 }
 
+/* NULL if the keyring has no key with this id. */
+const EnvelopeKey *
+keyring_find(uint32_t id)
+{
+	for (uint32_t i = nkeys; i-- > 0;)
+	{
+		if (keys[i].key.id == id)
+			return &keys[i].key;
+	}
+	return NULL;
+}
+
 bool
 keyring_decrypt(Bytes context, Bytes envelope, Buf *out)
 {
-	return envelope_decrypt(find_key(envelope_key_id(envelope)), context,
+	return envelope_decrypt(keyring_find(envelope_key_id(envelope)), context,
 							envelope, out);
+}
+
+/* A tag is an envelope without plaintext, which authenticates its context. */
+bool
+keyring_check_tag(Bytes context, Bytes tag)
+{
+	Buf empty = {0};
+	bool is_valid =
+		nkeys == 0 || is_converting || keyring_decrypt(context, tag, &empty);
+
+	buf_free(&empty);
+	return is_valid;
 }
 
 bool
@@ -84,7 +107,7 @@ keyring_add_new_key(void)
 		return false;
 	do
 		keywrap_make_data_key(&key);
-	while (find_key(key.key.id) != NULL);
+	while (keyring_find(key.key.id) != NULL);
 	add_key(&key);
 	secret_wipe(&key, sizeof(key));
 	return true;
@@ -217,17 +240,6 @@ keyring_store_refresh(void)
 }
 
 /* ---- static ---- */
-
-static const EnvelopeKey *
-find_key(uint32_t id)
-{
-	for (uint32_t i = nkeys; i-- > 0;)
-	{
-		if (keys[i].key.id == id)
-			return &keys[i].key;
-	}
-	return NULL;
-}
 
 static void
 add_key(const DataKey *key)

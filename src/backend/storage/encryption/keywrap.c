@@ -49,6 +49,7 @@ static EnvelopeKey *master_keys; /* heap */
 static uint32_t nmaster_keys;
 static RecoveryKey public_recovery;
 static RecoveryKey private_recovery;
+static bool master_is_required;
 
 static Bytes next_line(Cursor *cur);
 static bool add_master_key(Bytes digits);
@@ -122,6 +123,18 @@ keywrap_has_master_key(void)
 	return nmaster_keys > 0;
 }
 
+/* Has the master key with this id been added? */
+bool
+keywrap_has_master_key_id(uint32_t id)
+{
+	for (uint32_t i = 0; i < nmaster_keys; i++)
+	{
+		if (master_keys[i].id == id)
+			return true;
+	}
+	return false;
+}
+
 bool
 keywrap_has_keys(void)
 {
@@ -133,6 +146,20 @@ keywrap_is_current(const DataKey *key)
 {
 	return nmaster_keys > 0 && key->master_id == master_keys[0].id &&
 		   key->recovery_id == public_recovery.id;
+}
+
+/* For a tool that has keys, unless its user vouches for the input. */
+void
+keywrap_require_master(void)
+{
+	master_is_required = true;
+}
+
+/* Must a reader refuse plaintext? */
+bool
+keywrap_master_is_required(void)
+{
+	return master_is_required;
 }
 
 void
@@ -171,7 +198,6 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 {
 	Cursor cur = cursor_make(wrapped);
 	char other[48] = "";
-	bool has_tried = false;
 	Bytes for_master;
 	Bytes for_recovery;
 
@@ -190,12 +216,21 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 		if (decrypt_secret(&master_keys[i], DATA_KEY_CONTEXT, for_master,
 						   key->key.secret))
 			return true;
-		has_tried |= master_keys[i].id == key->master_id;
 	}
 	if (key->recovery_id != 0 && key->recovery_id == private_recovery.id)
-		return rsa_unwrap(for_recovery, key->key.secret) ||
+	{
+		if (master_is_required)
+			return errtext_fail(
+				error, error_size,
+				"the recovery key does not prove who created it; give master key " KEY_ID
+				", or use --allow-unauthenticated if you trust its origin",
+				key->master_id);
+		/* otherwise a forged key could claim one of our master keys */
+		return (!keywrap_has_master_key_id(key->master_id) &&
+				rsa_unwrap(for_recovery, key->key.secret)) ||
 			   errtext_fail(error, error_size, DAMAGED);
-	if (has_tried)
+	}
+	if (keywrap_has_master_key_id(key->master_id))
 		return errtext_fail(error, error_size, DAMAGED);
 	if (key->recovery_id != 0)
 		snprintf(other, sizeof(other), " or recovery key " KEY_ID,

@@ -38,8 +38,10 @@
 /* lib and utils */
 #include "lib/page.h"
 #include "lib/seqlock.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "slotpage.h"
@@ -82,6 +84,8 @@ typedef struct ControlHeader
 
 	/* atomic: see control_note_hooks() */
 	_Atomic uint64_t hooks;
+
+	ControlReports reports;
 } ControlHeader;
 
 /* what the postmaster says of a slot; its owner can only read it */
@@ -99,6 +103,7 @@ typedef struct Counters
 {
 	Histogram histograms[HISTOGRAM_COUNT];
 	CounterShard shards[COUNTER_SHARDS];
+	LimitLogState limit_log;
 } Counters;
 
 static const struct
@@ -192,6 +197,7 @@ control_create(const ControlSizes *sizes, const Subsystem *table)
 	titles = (SlotTitle *) (header + 1);
 	claimed = (_Atomic uint64_t *) (titles + sizes->nslots);
 	counters = (Counters *) (area + counters_offset(sizes));
+	limitlog_attach(&counters->limit_log);
 	slot_pages = area + pages_offset(sizes);
 	slot_page_bytes = page_size();
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
@@ -216,9 +222,26 @@ control_destroy(void)
 	header = NULL;
 	titles = NULL;
 	counters = NULL;
+	limitlog_attach(NULL);
 	slot_pages = NULL;
 	memset(subsystem_memory, 0, sizeof(subsystem_memory));
 	own_slot = -1;
+}
+
+/* How large the area would be with these sizes.  After control_create(). */
+size_t
+control_bytes(const ControlSizes *sizes)
+{
+	size_t offsets[SUBSYSTEM_COUNT];
+
+	return lay_out(sizes, offsets);
+}
+
+/* The reports are in the header, which control_seal() makes read-only. */
+ControlReports *
+control_reports(void)
+{
+	return &header->reports;
 }
 
 const ControlSizes *
@@ -336,6 +359,14 @@ control_reap_slot(int slot_number)
 	counter_add(COUNTER_AUDIT_LOST, atomic_load(&slot->unsent_events));
 	blank_slot(slot);
 	atomic_store(&slot->state, SLOT_FREE);
+}
+
+bool
+control_release_pages(int slot, void *at, size_t bytes)
+{
+	Assert(((uintptr_t) at | bytes) % page_size() == 0);
+	return (uint32_t) slot >= server_budget.kept_slots &&
+		   madvise(at, bytes, MADV_REMOVE) == 0;
 }
 
 uint64_t
@@ -715,6 +746,9 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->console_user, 0);
 	atomic_store(&slot->wants_permit, false);
 	atomic_store(&slot->has_permit, false);
+	atomic_store(&slot->work_mem.claimed_kb, 0);
+	atomic_store(&slot->work_mem.wanted_kb, 0);
+	atomic_store(&slot->work_mem.reserve_ms, 0);
 	atomic_store(&slot->unsent_events, 0);
 	atomic_store(&slot->heartbeats, 0);
 	atomic_store(&slot->nstreams, 0);

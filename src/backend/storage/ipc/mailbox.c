@@ -135,6 +135,7 @@ mailbox_reap(int slot)
 		if (atomic_exchange(&mailbox(slot, channel)->request_id, 0) != 0)
 			wipe(slot, channel);
 	}
+	(void) control_release_pages(slot, request_text(slot, 0), TEXTS_BYTES);
 }
 
 /* ---- the requester's side ---- */

@@ -10,8 +10,17 @@
  * Each text has a seqlock.  A reader that overlaps a write returns without a
  * text.  It does not have to try again: the postmaster announces the new text
  * when it is complete.
+ *
+ * The texts decide which modules are loaded and which files the raft worker may
+ * read, so no child may change them.  Children inherit only a mapping of a
+ * read-only descriptor, which mprotect() cannot make writable.
  */
 #include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 /* lib and utils */
 #include "lib/seqlock.h"
@@ -46,14 +55,15 @@ static const struct
 };
 
 static SharedText *shared;
+static SharedText *writable; /* the same memory, in the postmaster only */
 
-static uint8_t *text_of(PublishedText which);
+static uint8_t *text_of(SharedText *base, PublishedText which);
 
 /* Postmaster.  Returns false, with a warning, if the text is too large. */
 bool
 published_set(PublishedText which, Bytes text)
 {
-	SharedText *entry = &shared[which];
+	SharedText *entry = &writable[which];
 
 	Assert(!seqlock_is_writing(&entry->lock));
 	if (text.len > kinds[which].max_bytes)
@@ -68,12 +78,13 @@ published_set(PublishedText which, Bytes text)
 	}
 	/* no reader misses a text that has not changed */
 	if (seqlock_read_begin(&entry->lock) != SEQLOCK_UNWRITTEN &&
-		bytes_equal(text, bytes_make(text_of(which), atomic_load(&entry->len))))
+		bytes_equal(
+			text, bytes_make(text_of(shared, which), atomic_load(&entry->len))))
 		return true;
 	seqlock_write_begin(&entry->lock);
 	atomic_store(&entry->len, text.len);
 	if (text.len > 0)
-		memcpy(text_of(which), text.data, text.len);
+		memcpy(text_of(writable, which), text.data, text.len);
 	seqlock_write_end(&entry->lock);
 	return true;
 }
@@ -87,7 +98,7 @@ published_get(PublishedText which, Buf *out)
 
 	if (sequence == SEQLOCK_UNWRITTEN || len > kinds[which].max_bytes)
 		return false;
-	memcpy(buf_reserve(out, len), text_of(which), len);
+	memcpy(buf_reserve(out, len), text_of(shared, which), len);
 	if (!seqlock_read_end(&entry->lock, sequence))
 		return false;
 	out->len += len;
@@ -106,18 +117,40 @@ published_shmem_size(const ControlSizes *sizes)
 	return bytes;
 }
 
+/* Replace this part of the control area by a memory file.  FATAL on failure. */
 void
 published_shmem_init(void *memory, const ControlSizes *sizes)
 {
-	shared = memory;
+	size_t bytes = published_shmem_size(sizes);
+	int fd = memfd_create("claviger published", MFD_CLOEXEC);
+	int read_fd;
+	char path[64];
+
+	if (writable != NULL)
+		munmap(writable, bytes);
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+	if (fd < 0 || ftruncate(fd, (off_t) bytes) != 0 ||
+		(read_fd = open(path, O_RDONLY | O_CLOEXEC)) < 0 ||
+		(shared = mmap(memory, bytes, PROT_READ, MAP_SHARED | MAP_FIXED,
+					   read_fd, 0)) == MAP_FAILED ||
+		(writable = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
+						 0)) == MAP_FAILED ||
+		madvise(writable, bytes, MADV_DONTFORK) != 0)
+		elog_fatal("could not create shared memory for the settings: %s",
+				   strerror(errno));
+	/* if this fails, core dumps are larger */
+	(void) madvise(shared, bytes, MADV_DONTDUMP);
+	(void) madvise(writable, bytes, MADV_DONTDUMP);
+	close(read_fd);
+	close(fd);
 }
 
 /* ---- static ---- */
 
 static uint8_t *
-text_of(PublishedText which)
+text_of(SharedText *base, PublishedText which)
 {
-	uint8_t *text = (uint8_t *) (shared + PUBLISHED_COUNT);
+	uint8_t *text = (uint8_t *) (base + PUBLISHED_COUNT);
 
 	for (int i = 0; i < (int) which; i++)
 		text += kinds[i].max_bytes;

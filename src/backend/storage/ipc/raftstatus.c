@@ -15,8 +15,17 @@
 static_assert(sizeof(RaftStatus) <= STORE_FIXED_AREA_BYTES,
 			  "RaftStatus must fit into the fixed area of the store");
 
+static RaftStatus *substitute;
+
+/* Give a status to a process that runs before the store exists. */
+void
+raftstatus_substitute(RaftStatus *status)
+{
+	substitute = status;
+}
+
 RaftStatus *
 raftstatus_get(void)
 {
-	return store_fixed_area();
+	return substitute != NULL ? substitute : store_fixed_area();
 }

@@ -62,6 +62,7 @@
 
 /* lib and utils */
 #include "lib/page.h"
+#include "utils/budget.h"
 
 /* this layer and below */
 #include "ring_shmem.h"
@@ -170,7 +171,8 @@ ring_reap(int slot)
 	 * The next owner must not find the values of these records.  An owner that
 	 * lies about them gives away only its own.
 	 */
-	if (written <= KEEP_BYTES || !ring_release_memory(slot))
+	if ((written <= KEEP_BYTES && (uint32_t) slot < server_budget.kept_slots) ||
+		!ring_release_memory(slot))
 		memset(ring_submission_memory((uint32_t) slot), 0,
 			   size_min(written, ring_layout.submission_bytes));
 }

@@ -9,11 +9,13 @@
 
 /* system */
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "utils/elog.h"
 #include "utils/injection.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "ring_shmem.h"
@@ -28,9 +30,13 @@ static uint64_t last_position;
 static uint64_t consumed;
 static uint32_t outstanding;
 static bool is_armed;
+/* since the submission ring last had no pages: two bounds on their size */
+static size_t written_bytes;
+static size_t furthest_offset;
 
 static uint64_t consumer_tail(void);
 static uint64_t restart_skip(uint64_t tail, uint64_t record_bytes);
+static size_t end_offset(uint64_t record_bytes);
 static void put_record(SubmitKind kind, uint64_t request_id, Bytes payload);
 static void note_withdrawn(uint64_t request_id);
 static void wake_worker(void);
@@ -70,10 +76,14 @@ ring_submit(SubmitKind kind, uint64_t request_id, Bytes payload)
 	if (payload.len > ring_layout.max_payload ||
 		outstanding >= RING_MAX_OUTSTANDING)
 		return false;
+	/* first, because waiting for memory may release the pages of the ring */
+	mmgr_charge(record_bytes);
 	head += restart_skip(tail, record_bytes);
 	if (head + record_bytes - tail > ring_layout.submission_bytes)
 		return false;
 	last_position = head;
+	written_bytes += record_bytes;
+	furthest_offset = size_max(furthest_offset, end_offset(record_bytes));
 	put_record(kind, request_id, payload);
 	outstanding++;
 	wake_worker();
@@ -137,6 +147,7 @@ ring_completion_next(Completion *completion)
 		completion->index = entry->index;
 		completion->body = entry->body;
 		completion->body_len = entry->body_len;
+		completion->trace_len = entry->trace_len;
 		completion->nvaluerefs = entry->nvaluerefs;
 		return true;
 	}
@@ -171,7 +182,42 @@ ring_arm_completions(void)
 	return false;
 }
 
+Bytes
+ring_own_pages(void)
+{
+	if (control_own_slot() < 0)
+		return BYTES_EMPTY;
+	return bytes_make(ring_submission_memory((uint32_t) control_own_slot()),
+					  ring_layout.submission_bytes);
+}
+
+size_t
+ring_touched_bytes(void)
+{
+	return size_min(written_bytes, furthest_offset);
+}
+
+/* The worker does not look into an empty ring. */
+void
+ring_release_pages(void)
+{
+	const Bytes pages = ring_own_pages();
+
+	if (ring_touched_bytes() > 2 * RING_RESTART_BYTES &&
+		head == consumer_tail() &&
+		madvise((void *) pages.data, pages.len, MADV_REMOVE) == 0)
+		written_bytes = furthest_offset = 0;
+}
+
 /* ---- submitting ---- */
+
+/* How far into the ring's memory the next record reaches. */
+static size_t
+end_offset(uint64_t record_bytes)
+{
+	return size_min((head & (ring_layout.submission_bytes - 1)) + record_bytes,
+					ring_layout.submission_bytes);
+}
 
 /* Up to which position the worker has consumed our records. */
 static uint64_t

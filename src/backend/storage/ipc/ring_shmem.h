@@ -53,7 +53,8 @@ typedef struct RingEntry
 	int64_t count;
 	uint64_t index;
 	const void *body;
-	uint64_t body_len;
+	uint32_t body_len;
+	uint32_t trace_len;
 	uint32_t error;
 	uint32_t nvaluerefs;
 } RingEntry;

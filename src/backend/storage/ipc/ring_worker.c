@@ -600,7 +600,9 @@ post_entry(uint32_t slot, uint64_t generation, const Completion *completion)
 	entry->count = completion->count;
 	entry->index = completion->index;
 	entry->body = completion->body;
-	entry->body_len = completion->body_len;
+	Assert(completion->body_len <= UINT32_MAX);
+	entry->body_len = (uint32_t) completion->body_len;
+	entry->trace_len = completion->trace_len;
 	entry->nvaluerefs = completion->nvaluerefs;
 	keep_body(slot, generation, completion, ws->posted);
 	ws->posted++;
@@ -623,14 +625,14 @@ keep_body(uint32_t slot, uint64_t generation, const Completion *completion,
 	at = (ws->bodies_first + ws->bodies_count) & (ws->bodies_cap - 1);
 	ws->bodies[at] = (Body) {
 		.data = (void *) completion->body,
-		.len = completion->body_len,
+		.len = completion->body_len + completion->trace_len,
 		.generation = generation,
 		.position = position,
 		.posted_ms = clock_coarse_ms(),
 		.valueref_index = completion->nvaluerefs > 0 ? completion->index : 0,
 	};
 	ws->bodies_count++;
-	atomic_fetch_add(&body_bytes, completion->body_len);
+	atomic_fetch_add(&body_bytes, ws->bodies[at].len);
 	set_bit(with_bodies, slot);
 }
 

@@ -70,6 +70,7 @@ static void log_event(const char *caller, LogLevel level, const char *detail,
 static void write_event(const LogEvent *event);
 static bool wait_writable(LogOutput *output);
 static bool wants_json(const LogOutput *output);
+static void give_up_stdout(void);
 static void hold_event(const LogEvent *event);
 static LogOutput output_of(int fd);
 static void replace_outputs(const LogOutput *by, int n);
@@ -188,6 +189,18 @@ elog_is_file(const char *output)
 	return true;
 }
 
+/* These are the paths that elog_reopen() opens. */
+bool
+elog_has_file(const char *path)
+{
+	for (int i = 0; i < noutputs; i++)
+	{
+		if (outputs[i].path != NULL && strcmp(outputs[i].path, path) == 0)
+			return true;
+	}
+	return false;
+}
+
 bool
 elog_reopen(void)
 {
@@ -224,10 +237,11 @@ elog_make_pipe(void)
 	return true;
 }
 
-/* Does nothing if no log file is open. */
+/* Give up the log files, if any are open, and standard output. */
 void
 elog_use_pipe(void)
 {
+	give_up_stdout();
 	for (int i = 0; i < noutputs; i++)
 	{
 		LogOutput *output = &outputs[i];
@@ -410,6 +424,26 @@ wants_json(const LogOutput *output)
 		return getenv(ELOG_FOR_PEOPLE) == NULL &&
 			   !(output->is_piped ? output->was_terminal : isatty(output->fd));
 	return format == LOG_FORMAT_JSON;
+}
+
+/*
+ * Standard output may carry the audit, which a compromised backend must not
+ * write.  So keep it only if the log needs it.
+ *
+ * If the server was started without standard output, the descriptor is one of
+ * its own, all of which have FD_CLOEXEC.
+ */
+static void
+give_up_stdout(void)
+{
+	for (int i = 0; i < noutputs; i++)
+	{
+		if (outputs[i].fd == STDOUT_FILENO)
+			return;
+	}
+	if (fcntl(STDOUT_FILENO, F_GETFD) == 0 &&
+		dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+		close(STDOUT_FILENO);
 }
 
 /* Copy the event.  If there is no memory, the line is lost. */

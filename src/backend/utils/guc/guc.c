@@ -27,7 +27,6 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/foreign.h"
-#include "lib/thread.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -37,8 +36,6 @@
 
 #define DEFAULT_QUOTA_BYTES (INT64_C(2) << 30)
 #define SHARED_MEMORY_EXTRA (INT64_C(8) << 30)
-/* an eighth of what a process can address */
-#define SHARED_MEMORY_MOST (INT64_C(1) << 44)
 
 /* ---- the variables ---- */
 #define GUC_STRING(name, def, when, text) const char *guc_##name = def;
@@ -109,13 +106,14 @@ static pid_t loader_pid;
 
 static bool draft_fill(GucDraft *draft, int argc, char *const *argv,
 					   GucCommand *command);
+static bool draft_fill_from_outside(GucDraft *draft);
 static bool draft_fill_with_file(GucDraft *draft, const char *path);
-static bool draft_fill_without_file(GucDraft *draft);
+static bool draft_read_default_file(GucDraft *draft);
 static bool draft_settle_data_dir(GucDraft *draft);
 static bool draft_import(GucDraft *draft, Bytes text);
 static bool draft_try(const GucDraft *draft, GucTrial take_files);
 static void draft_assign(const GucDraft *draft, bool all);
-static void assign_reloaded(const GucDraft *draft);
+static void assign_quietly(const GucDraft *draft, bool all);
 static void assign(const GucEntry *entry, const GucValue *value);
 static bool is_current(const GucEntry *entry, const GucValue *value);
 static const char *hold_string(const char *s);
@@ -168,6 +166,45 @@ guc_load(int argc, char **argv, GucCommand *command, char *error,
 	return ok;
 }
 
+/* Assign the settings from outside the data directory, quietly. */
+bool
+guc_peek(int argc, char **argv, char *error, size_t error_size)
+{
+	GucCommand command = GUC_RUN;
+	GucDraft draft;
+	bool ok;
+
+	guc_draft_init(&draft, error, error_size);
+	draft.is_reload = true;
+	ok = guc_read_command_line(&draft, argc, argv, &command) &&
+		 draft_fill_from_outside(&draft);
+	if (ok)
+		assign_quietly(&draft, true);
+	mcx_destroy(draft.mcx);
+	return ok;
+}
+
+/* Assign the settings of a text, and defaults.  path is for messages. */
+bool
+guc_peek_text(const char *path, const char *text, char *error,
+			  size_t error_size)
+{
+	GucDraft draft;
+	Buf copy;
+	bool ok;
+
+	guc_draft_init(&draft, error, error_size);
+	draft.is_reload = true;
+	buf_init(&copy, draft.mcx);
+	buf_append(&copy, text, strlen(text) + 1);
+	ok = guc_is_yaml(text) ? guc_read_yaml(&draft, path, &copy) :
+							 guc_read_libconfig(&draft, path, &copy, false);
+	if (ok)
+		assign_quietly(&draft, true);
+	mcx_destroy(draft.mcx);
+	return ok;
+}
+
 bool
 guc_reload(GucTrial take_files, char *text, size_t size)
 {
@@ -188,6 +225,42 @@ guc_reload(GucTrial take_files, char *text, size_t size)
 	if (ok)
 		draft_assign(&draft, false);
 	mcx_destroy(draft.mcx);
+	return ok;
+}
+
+/*
+ * Read all sources as a start would, so that pending changes count, and so does
+ * the value that a RESET uncovers.  A message goes to system->error.
+ */
+bool
+guc_try_next_start(const GucDraft *system, const GucEntry *changed,
+				   GucAlterCheck check)
+{
+	GucCommand command = GUC_RUN;
+	GucDraft next;
+	GucDraft old;
+	bool ok;
+
+	guc_draft_init(&old, system->error, system->error_size);
+	guc_draft_copy_current(&old);
+	guc_draft_init(&next, system->error, system->error_size);
+	next.is_reload = true;
+	next.system_values = system->values;
+	ok = draft_fill(&next, saved_argc, saved_argv, &command);
+	/* a flag that overrides the new value may be missing at a later start */
+	if (ok && guc_draft_value(system, changed)->source == GUC_SOURCE_SYSTEM)
+	{
+		*guc_draft_value(&next, changed) = *guc_draft_value(system, changed);
+		ok = guc_check_together(&next);
+	}
+	if (ok)
+	{
+		assign_quietly(&next, true);
+		ok = check(changed->variable, next.error, next.error_size);
+		assign_quietly(&old, true);
+	}
+	mcx_destroy(next.mcx);
+	mcx_destroy(old.mcx);
 	return ok;
 }
 
@@ -283,14 +356,6 @@ guc_effective_auto_compaction_retention(void)
 							 &retention))
 		return 0;
 	return retention;
-}
-
-int64_t
-guc_effective_hash_slots(void)
-{
-	if (guc_auth_hash_slots > 0)
-		return guc_auth_hash_slots;
-	return thread_count_cores();
 }
 
 /*
@@ -444,21 +509,28 @@ guc_draft_init(GucDraft *draft, char *error, size_t error_size)
 static bool
 draft_fill(GucDraft *draft, int argc, char *const *argv, GucCommand *command)
 {
-	const GucGiven *file;
-	bool ok;
-
 	if (!guc_read_command_line(draft, argc, argv, command))
 		return false;
 	if (*command != GUC_RUN)
 		return true;
+	return draft_fill_from_outside(draft) && guc_draft_check_locations(draft) &&
+		   draft_read_default_file(draft) && guc_read_system(draft) &&
+		   guc_draft_check_locations(draft) && guc_check_together(draft) &&
+		   guc_check_files(draft);
+}
+
+/* Take the flags, the environment and config_file, and settle data_dir. */
+static bool
+draft_fill_from_outside(GucDraft *draft)
+{
+	const GucGiven *file;
+
 	guc_read_environment(draft);
 	file = guc_find_given(draft, setting("config_file"));
-	if (file != NULL && file->text[0] != '\0')
-		ok = draft_fill_with_file(draft, file->text);
-	else
-		ok = draft_fill_without_file(draft);
-	return ok && guc_read_system(draft) && guc_check_together(draft) &&
-		   guc_check_files(draft);
+	if (file == NULL || file->text[0] == '\0')
+		return guc_take_given(draft) && draft_settle_data_dir(draft);
+	return guc_check_given_location(draft, file->text) &&
+		   draft_fill_with_file(draft, file->text);
 }
 
 /* The command line or the environment names a file. */
@@ -480,20 +552,32 @@ draft_fill_with_file(GucDraft *draft, const char *path)
 }
 
 /*
- * No file is named, so claviger.conf in the data directory is read if it
+ * If no file is named, claviger.conf in the data directory is read if it
  * exists.  It must not set data_dir.
+ *
+ * A directory whose settings are known to be elsewhere is refused, because its
+ * server would run without TLS, HBA rules and audit.
  */
 static bool
-draft_fill_without_file(GucDraft *draft)
+draft_read_default_file(GucDraft *draft)
 {
 	const char *dir;
 	const char *path;
+	struct stat st;
 	uid_t owner;
 	Buf text;
 
-	if (!guc_take_given(draft) || !draft_settle_data_dir(draft))
-		return false;
+	if (guc_draft_value(draft, setting("config_file"))->string[0] != '\0')
+		return true;
 	dir = guc_draft_value(draft, setting("data_dir"))->string;
+	path = mcx_printf(draft->mcx, "%s/claviger.external", dir);
+	if (lstat(path, &st) == 0)
+		return guc_draft_fail(
+			draft,
+			"the settings of \"%s\" are in a configuration directory; give -C DIR, "
+			"or name its claviger.conf with --config-file or CLAVIGER_CONFIG_FILE; "
+			"if you no longer use that directory, remove \"%s\"",
+			dir, path);
 	path = mcx_printf(draft->mcx, "%s/claviger.conf", dir);
 	if (foreign_entry(dir, "claviger.conf", &owner))
 		return guc_draft_fail(draft,
@@ -590,9 +674,9 @@ draft_try(const GucDraft *draft, GucTrial take_files)
 
 	guc_draft_init(&old, draft->error, draft->error_size);
 	guc_draft_copy_current(&old);
-	assign_reloaded(draft);
+	assign_quietly(draft, false);
 	ok = take_files(draft->error, draft->error_size);
-	assign_reloaded(&old);
+	assign_quietly(&old, false);
 	if (ok)
 		draft->error[0] = '\0';
 	mcx_destroy(old.mcx);
@@ -639,14 +723,14 @@ draft_assign(const GucDraft *draft, bool all)
 	apply_log_settings();
 }
 
-/* Assign the GUC_RELOAD settings, and log nothing. */
+/* Assign all settings or the GUC_RELOAD ones, and log nothing. */
 static void
-assign_reloaded(const GucDraft *draft)
+assign_quietly(const GucDraft *draft, bool all)
 {
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		if (guc_entries[i].variable != NULL &&
-			guc_entries[i].when == GUC_RELOAD)
+			(all || guc_entries[i].when == GUC_RELOAD))
 			assign(&guc_entries[i], &draft->values[i]);
 	}
 }

@@ -226,9 +226,10 @@ static bool
 check_cluster_state(GucDraft *draft, const GucEntry *entry, GucValue *value)
 {
 	if (strcmp(value->string, "new") == 0 ||
-		strcmp(value->string, "existing") == 0)
+		strcmp(value->string, "existing") == 0 ||
+		strcmp(value->string, "auto") == 0)
 		return true;
-	return fail(draft, value, "must be new or existing, not \"%s\"",
+	return fail(draft, value, "must be new, existing or auto, not \"%s\"",
 				value->string);
 }
 

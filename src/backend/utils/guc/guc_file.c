@@ -49,6 +49,9 @@ static bool first_pass(GucDraft *draft, const char *path, const Buf *text,
 					   Buf *out);
 static bool add_assignment(GucDraft *draft, const char *path, Assignments *seen,
 						   Assignment assignment);
+static bool text_assigns(const char *text, const GucEntry *entry);
+static const char *token_end(const char *p);
+static bool is_assignment(const char *p, const char *end);
 static const char *skip_quiet(const char *p);
 static const char *integer_end(const char *p, bool *needs_suffix, bool *fits);
 static bool take_settings(GucDraft *draft, const char *path,
@@ -138,6 +141,25 @@ guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 	return true;
 }
 
+/* An assignment ends at its semicolon, or else where the next one begins. */
+void
+guc_merge_texts(const char *text, const char *stronger, Buf *out)
+{
+	bool is_dropped = false;
+
+	for (const char *p = text, *end; *p != '\0'; p = end)
+	{
+		end = token_end(p);
+		if (is_assignment(p, end))
+			is_dropped = text_assigns(
+				stronger, guc_lookup(bytes_make(p, (size_t) (end - p))));
+		if (!is_dropped || strchr("#/\n", *p) != NULL)
+			buf_append(out, p, (size_t) (end - p));
+		is_dropped &= *p != ';';
+	}
+	buf_printf(out, "\n%s%c", stronger, '\0');
+}
+
 /*
  * Copy the text, and add an L to each integer that needs it.  Strings,
  * comments and names are copied unchanged.  Line numbers stay the same, for
@@ -166,8 +188,7 @@ first_pass(GucDraft *draft, const char *path, const Buf *text, Buf *out)
 		if (*p == '@')
 			return guc_draft_fail(draft, "%s:%d: @include is not supported",
 								  path, line);
-		if (isalpha((unsigned char) *p) &&
-			strspn(end + strspn(end, " \t\r\n"), "=:") > 0 &&
+		if (is_assignment(p, end) &&
 			!add_assignment(
 				draft, path, &seen,
 				(Assignment) {bytes_make(p, (size_t) (end - p)), line}))
@@ -199,6 +220,38 @@ add_assignment(GucDraft *draft, const char *path, Assignments *seen,
 	array_reserve(draft->mcx, seen->all, seen->cap, seen->n + 1);
 	seen->all[seen->n++] = assignment;
 	return true;
+}
+
+/* Does the text assign this setting, under any of its names? */
+static bool
+text_assigns(const char *text, const GucEntry *entry)
+{
+	for (const char *p = text, *end; *p != '\0'; p = end)
+	{
+		end = token_end(p);
+		if (is_assignment(p, end) &&
+			guc_lookup(bytes_make(p, (size_t) (end - p))) == entry)
+			return true;
+	}
+	return false;
+}
+
+/* The end of the string, comment, name or other character at p. */
+static const char *
+token_end(const char *p)
+{
+	const char *end = skip_quiet(p);
+
+	Assert(*p != '\0');
+	return end == p ? p + 1 : end;
+}
+
+/* Is this token the name in an assignment? */
+static bool
+is_assignment(const char *p, const char *end)
+{
+	return isalpha((unsigned char) *p) &&
+		   strspn(end + strspn(end, " \t\r\n"), "=:") > 0;
 }
 
 /*
@@ -295,10 +348,12 @@ take_setting(GucDraft *draft, const char *where, const config_setting_t *item,
 	if (entry == NULL)
 		return guc_fail_unknown(draft, name, where);
 	if (entry->variable == &guc_data_dir && in_data_dir)
-		return guc_draft_fail(draft,
-							  "%s: setting \"data_dir\" cannot stand in "
-							  "a file that was found in the data directory",
-							  where);
+		return guc_draft_fail(
+			draft,
+			"%s: setting \"data_dir\" is not allowed in "
+			"a settings file inside the data directory; name a "
+			"configuration directory with -C, or the file with --config-file",
+			where);
 	return guc_take_from_file(draft, entry, value_text(draft, item), where);
 }
 
@@ -310,7 +365,7 @@ guc_take_from_file(GucDraft *draft, const GucEntry *entry, const char *text,
 		return guc_pass_over(draft, entry, text, where);
 	if (entry->variable == &guc_config_file)
 		return guc_draft_fail(draft,
-							  "%s: setting \"config_file\" cannot stand "
+							  "%s: setting \"config_file\" is not allowed "
 							  "in the file itself",
 							  where);
 	/* a name has several spellings */

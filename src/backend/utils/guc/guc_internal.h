@@ -17,6 +17,9 @@
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
+/* storage/cow/slab.c can number the pages of less than twice as much */
+#define SHARED_MEMORY_MOST (INT64_C(1) << 43)
+
 typedef enum GucKind
 {
 	GUC_KIND_STRING,
@@ -91,6 +94,8 @@ typedef struct GucDraft
 	bool is_reload;		   /* do not repeat the warnings of the start */
 	bool is_yaml;		   /* the settings file is in etcd's format */
 	GucSource file_source; /* which file is being read */
+	/* if not NULL, these values replace the file of ALTER SYSTEM */
+	const GucValue *system_values;
 	char *error;
 	size_t error_size;
 } GucDraft;
@@ -101,6 +106,9 @@ typedef struct GucDraft
 extern void guc_draft_init(GucDraft *draft, char *error, size_t error_size);
 /* The values in force, as if a file had given them. */
 extern void guc_draft_copy_current(GucDraft *draft);
+/* Would the next start work, with `system` as the file of ALTER SYSTEM? */
+extern bool guc_try_next_start(const GucDraft *system, const GucEntry *changed,
+							   GucAlterCheck check);
 
 /*
  * Find a setting by its name, with dashes or underscores, or by an
@@ -221,10 +229,13 @@ extern bool guc_fail_unknown(GucDraft *draft, const char *name,
 extern bool guc_read_system(GucDraft *draft);
 
 /* ---- guc_yaml.c ---- */
-/* true if the first setting of a text has the form "name: value" */
-extern bool guc_is_yaml(const char *text);
 /* read settings in the syntax of etcd's file */
 extern bool guc_read_yaml(GucDraft *draft, const char *path, const Buf *text);
+
+/* ---- guc_location.c: nothing may be in an encrypted data directory ---- */
+extern bool guc_draft_is_encrypted(const GucDraft *draft);
+extern bool guc_draft_check_locations(GucDraft *draft);
+extern bool guc_check_given_location(GucDraft *draft, const char *config_file);
 
 /* ---- guc_check.c: validation ---- */
 /* check one value by itself; may replace it by its canonical spelling */

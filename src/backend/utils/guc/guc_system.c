@@ -5,6 +5,10 @@
  * The file is written anew and renamed, so that a reader sees the old or the
  * new one.  One process writes it, the admin worker.  clav_ctl uses the same
  * writer to copy a file of settings for a new member.
+ *
+ * With encryption the file ends with a tag.  The postmaster has no key, so it
+ * keeps the bytes that it has parsed for a child to verify.  Until then a
+ * forged file can do no harm, because it may contain alterable settings only.
  */
 #include "server.h"
 
@@ -14,13 +18,17 @@
 
 /* lib and utils */
 #include "lib/foreign.h"
+#include "utils/gucsystem.h"
 
 /* this layer and below */
 #include "guc_internal.h"
 
-#define SYSTEM_FILE "claviger.auto.conf"
+static Buf parsed_text;
+static GucTagOps tag_ops;
 
-static bool check_with_others(GucDraft *draft, const GucEntry *entry);
+static bool check_alterable(GucDraft *draft);
+static void take_system_values(GucDraft *draft);
+static bool check_usable(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
 static void put_setting(Buf *out, const GucEntry *entry, const GucValue *value);
 static void put_string(Buf *out, const char *text);
@@ -33,10 +41,20 @@ guc_read_system(GucDraft *draft)
 	const char *dir =
 		guc_draft_value(draft, guc_lookup(BYTES_LITERAL("data_dir")))->string;
 	const char *path = mcx_printf(draft->mcx, "%s/" SYSTEM_FILE, dir);
+	const bool is_encrypted = guc_draft_is_encrypted(draft);
 	uid_t owner;
 	Buf text;
 	bool ok;
 
+	if (draft->system_values != NULL)
+	{
+		take_system_values(draft);
+		return true;
+	}
+	/* this is the first access of every program that reads the settings */
+	if (is_encrypted && !draft->is_reload &&
+		!foreign_check_tree(dir, draft->error, draft->error_size))
+		return false;
 	if (foreign_entry(dir, SYSTEM_FILE, &owner))
 		return guc_draft_fail(
 			draft,
@@ -48,11 +66,29 @@ guc_read_system(GucDraft *draft)
 	ok = guc_read_text(draft, path, true, &text) &&
 		 (text.data == NULL || guc_read_libconfig(draft, path, &text, true));
 	draft->file_source = GUC_SOURCE_FILE;
-	return ok;
+	parsed_text.len = 0;
+	if (ok && text.data != NULL)
+		buf_append(&parsed_text, text.data, text.len - 1);
+	return ok && (!is_encrypted || check_alterable(draft));
+}
+
+/* Valid until the settings are read again. */
+Bytes
+guc_system_text(void)
+{
+	return buf_bytes(&parsed_text);
+}
+
+/* The tags belong to a higher layer. */
+void
+guc_system_set_tag_ops(GucTagOps ops)
+{
+	tag_ops = ops;
 }
 
 bool
-guc_alter_system(const char *name, const char *value, char *text, size_t size)
+guc_alter_system(const char *name, const char *value, GucAlterCheck check,
+				 char *text, size_t size)
 {
 	const GucEntry *entry = guc_lookup(bytes_from_cstr(name));
 	GucDraft draft;
@@ -74,12 +110,16 @@ guc_alter_system(const char *name, const char *value, char *text, size_t size)
 							GUC_ALTER_MAX_BYTES);
 	else
 		ok = guc_read_system(&draft);
+	if (ok && parsed_text.len > 0 &&
+		!tag_ops.check(SYSTEM_FILE, guc_system_text()))
+		ok = guc_draft_fail(&draft, SYSTEM_FILE_NOT_AUTHENTIC, guc_data_dir);
 	if (ok && value == NULL)
 		guc_draft_value(&draft, entry)->source = GUC_SOURCE_DEFAULT;
 	else if (ok)
 		ok = guc_draft_put(&draft, entry, value, GUC_SOURCE_SYSTEM,
 						   "ALTER SYSTEM") &&
-			 check_with_others(&draft, entry);
+			 check_usable(&draft, entry);
+	ok = ok && guc_try_next_start(&draft, entry, check);
 	ok = ok && write_system(&draft, guc_data_dir);
 	if (ok && entry->when == GUC_START)
 		snprintf(text, size, "\"%s\" changes at the next start of the server",
@@ -99,7 +139,7 @@ guc_copy_file(const char *path, GucEdit edit, Buf *out, char *error,
 	guc_draft_init(&draft, error, error_size);
 	buf_init(&text, draft.mcx);
 	ok = guc_read_text(&draft, path, false, &text) &&
-		 guc_read_libconfig(&draft, path, &text, true);
+		 guc_read_libconfig(&draft, path, &text, false);
 	for (size_t i = 0; ok && i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -175,20 +215,78 @@ guc_is_alterable(const char *name)
 	return false;
 }
 
-/* Does the new value fit the others that are in force? */
+/* Fails if the file has set anything that ALTER SYSTEM could not have set. */
 static bool
-check_with_others(GucDraft *draft, const GucEntry *entry)
+check_alterable(GucDraft *draft)
 {
-	GucDraft all;
-	bool ok;
+	for (size_t i = 0; i < guc_nentries; i++)
+	{
+		if (draft->values[i].source == GUC_SOURCE_SYSTEM &&
+			!guc_is_alterable(guc_entries[i].name))
+			return guc_draft_fail(
+				draft,
+				"%s: setting \"%s\" is not allowed in an "
+				"encrypted data directory; ALTER SYSTEM cannot set it, so "
+				"review the file and remove the setting",
+				draft->values[i].where, guc_entries[i].name);
+	}
+	return true;
+}
 
-	guc_draft_init(&all, draft->error, draft->error_size);
-	all.is_reload = true;
-	guc_draft_copy_current(&all);
-	*guc_draft_value(&all, entry) = *guc_draft_value(draft, entry);
-	ok = guc_check_together(&all);
-	mcx_destroy(all.mcx);
-	return ok;
+/* Take draft->system_values, unless a stronger source has set a value. */
+static void
+take_system_values(GucDraft *draft)
+{
+	for (size_t i = 0; i < guc_nentries; i++)
+	{
+		if (draft->system_values[i].source == GUC_SOURCE_SYSTEM &&
+			draft->values[i].source < GUC_SOURCE_SYSTEM)
+			draft->values[i] = draft->system_values[i];
+	}
+}
+
+/*
+ * Refuse a value with which no server is usable.  The ranges of guclist.h are
+ * wider, because flags and files must accept what etcd and earlier releases
+ * do.  Where those ranges include 0, it means "automatic" or "off".
+ */
+static bool
+check_usable(GucDraft *draft, const GucEntry *entry)
+{
+	static const struct
+	{
+		const int64_t *variable;
+		int64_t min;
+		int64_t max;
+	} ranges[] = {
+		{&guc_election_timeout, 100, INT64_MAX},
+		{&guc_grpc_keepalive_timeout, 1000, INT64_MAX},
+		{&guc_heartbeat_interval, 10, INT64_MAX},
+		/* a client's watch and keepalives each occupy a stream */
+		{&guc_max_concurrent_streams, 8, INT64_MAX},
+		{&guc_max_connections, 8, INT64_MAX},
+		/* the server's own log entries must fit, such as those of logins */
+		{&guc_max_request_bytes, 65536, INT64_MAX},
+		/* the parser of settings files cannot read INT64_MIN */
+		{&guc_quota_backend_bytes, -INT64_MAX, INT64_MAX},
+		{&guc_read_snapshot_max_bytes, 1048576, INT64_MAX},
+		{&guc_shared_memory_size, 0, SHARED_MEMORY_MOST},
+	};
+	const int64_t value = guc_draft_value(draft, entry)->integer;
+
+	for (size_t i = 0; value != 0 && i < lengthof(ranges); i++)
+	{
+		const bool is_low = value < ranges[i].min;
+
+		if (ranges[i].variable == entry->variable &&
+			(is_low || value > ranges[i].max))
+			return guc_draft_fail(draft,
+								  "%s must be at %s %" PRId64
+								  " for the server to work reliably",
+								  entry->name, is_low ? "least" : "most",
+								  is_low ? ranges[i].min : ranges[i].max);
+	}
+	return true;
 }
 
 /*
@@ -204,7 +302,7 @@ write_system(GucDraft *draft, const char *dir)
 	buf_init(&text, draft->mcx);
 	buf_printf(
 		&text,
-		"# Written by ALTER SYSTEM.  Changes by hand stay, but comments do not.\n");
+		"# Written by ALTER SYSTEM.  Do not edit this file if it ends with a tag.\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -213,6 +311,7 @@ write_system(GucDraft *draft, const char *dir)
 		if (value->source == GUC_SOURCE_SYSTEM)
 			put_setting(&text, entry, value);
 	}
+	tag_ops.set(SYSTEM_FILE, &text);
 	if (replace_file(dir, path, mcx_printf(draft->mcx, "%s.new", path),
 					 buf_bytes(&text)))
 		return true;

@@ -105,6 +105,22 @@ injection_reload(void)
 	read_environment();
 }
 
+/* A process id may follow the name. */
+bool
+injection_is_trigger(const char *path)
+{
+	pthread_once(&read_once, read_environment);
+	for (int i = 0; i < ninjections; i++)
+	{
+		size_t len = strlen(injections[i].trigger);
+
+		if (len > 0 && strncmp(path, injections[i].trigger, len) == 0 &&
+			strchr(path + len, '/') == NULL)
+			return true;
+	}
+	return false;
+}
+
 /* Fill injections[] from CLAVIGER_INJECT.  A mistake is FATAL. */
 static void
 read_environment(void)
@@ -242,7 +258,9 @@ take_trigger(const Injection *injection)
 	if (injection->action == INJECT_HOLD)
 		return file_is_there(trigger);
 	snprintf(own, sizeof(own), "%s.%d", trigger, (int) getpid());
-	is_taken = unlink(own) == 0 || unlink(trigger) == 0;
+	/* in a sandbox, unlink() is too slow for each passage */
+	is_taken = (file_is_there(own) && unlink(own) == 0) ||
+			   (file_is_there(trigger) && unlink(trigger) == 0);
 	errno = save;
 	return is_taken;
 }

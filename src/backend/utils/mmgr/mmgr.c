@@ -52,6 +52,11 @@ struct MemContext
 	SLIST_HEAD(, Cleanup) cleanups;
 };
 
+/* NULL in all processes but backends */
+static const MemLimitOps *limit;
+static size_t credit_bytes;
+static size_t refused_bytes;
+
 static void *alloc_in_new_block(MemContext *mcx, size_t size) NOINLINE;
 static Block *block_create(size_t size);
 static void run_cleanups(MemContext *mcx);
@@ -233,8 +238,10 @@ mcx_total_bytes(const MemContext *mcx)
 void *
 xmalloc(size_t size)
 {
-	void *p = malloc(size == 0 ? 1 : size);
+	void *p;
 
+	mmgr_charge(size);
+	p = malloc(size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu bytes", size);
 	return p;
@@ -243,8 +250,11 @@ xmalloc(size_t size)
 void *
 xcalloc(size_t n, size_t size)
 {
-	void *p = calloc(n == 0 ? 1 : n, size == 0 ? 1 : size);
+	void *p;
 
+	/* calloc() fails if the product overflows */
+	mmgr_charge(n * size);
+	p = calloc(n == 0 ? 1 : n, size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu times %zu bytes", n, size);
 	return p;
@@ -253,11 +263,62 @@ xcalloc(size_t n, size_t size)
 void *
 xrealloc(void *old, size_t size)
 {
-	void *p = realloc(old, size == 0 ? 1 : size);
+	void *p;
 
+	mmgr_charge(size);
+	p = realloc(old, size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
 		elog_fatal("out of memory: cannot get %zu bytes", size);
 	return p;
+}
+
+void
+mmgr_set_limit(const MemLimitOps *ops, size_t credit)
+{
+	limit = ops;
+	credit_bytes = credit;
+}
+
+/* The next allocation will call MemLimitOps.claim. */
+void
+mmgr_reset_credit(void)
+{
+	credit_bytes = 0;
+}
+
+/* free() gives no credit back: MemLimitOps.claim measures what is in use. */
+void
+mmgr_charge(size_t bytes)
+{
+	if (limit == NULL)
+		return;
+	if (unlikely(bytes > credit_bytes))
+		credit_bytes = limit->claim(bytes, true);
+	Assert(credit_bytes >= bytes);
+	credit_bytes -= bytes;
+}
+
+bool
+mmgr_try_reserve(size_t bytes)
+{
+	if (limit == NULL || likely(bytes <= credit_bytes))
+		return true;
+	credit_bytes = limit->claim(bytes, false);
+	if (credit_bytes == 0)
+		refused_bytes = bytes;
+	return credit_bytes > 0;
+}
+
+size_t
+mmgr_refused_bytes(void)
+{
+	return refused_bytes;
+}
+
+bool
+mmgr_is_short(void)
+{
+	return limit != NULL && limit->is_short();
 }
 
 void

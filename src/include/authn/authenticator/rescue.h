@@ -10,6 +10,11 @@
 
 /* first line: the new hash of root's password; second line: the requester */
 #define RESCUE_FILE "claviger.rescue"
+/* with encryption, the file is an envelope of these lines with this context */
+#define RESCUE_CONTEXT BYTES_LITERAL("rescue request")
+/* it then has a third line with the time, in seconds since 1970 */
+#define RESCUE_CREATED "created "
+#define RESCUE_LIFETIME_SEC (15 * 60)
 
 /*
  * Read the file, if it is there.  Called once, at the start of the

@@ -59,9 +59,12 @@ typedef struct HbaOrigin
 	bool is_local;	 /* a Unix socket */
 	bool is_console; /* a listener of listen_console or listen_web */
 	bool is_tls;
-	bool is_plain; /* neither: the listener takes both, and the client has not
-					  begun; then only the type host fits */
+	bool is_plain;	/* neither: the listener takes both, and the client has not
+					   begun; then only the type host fits */
+	bool is_shared; /* the address stands for many clients: a Unix socket, or
+					   one of load_balancers */
 	uint8_t address[16];		/* IPv6; IPv4 as ::ffff:a.b.c.d */
+	uint16_t port;				/* of the client, for messages */
 	HbaCertificate certificate; /* no part of the choice of a rule */
 } HbaOrigin;
 
@@ -72,10 +75,11 @@ typedef struct HbaRule
 	Bytes text; /* as in the file */
 	HbaMethod method;
 	HbaClientCert clientcert;
-	bool is_for_console; /* its type is console */
-	uint32_t module_id;	 /* MODULE: as in LoginMethod.accepted_by */
-	const char *module;	 /* MODULE */
-	Bytes settings;		 /* MODULE: its options, module_setting_add() */
+	bool is_cert_sufficient; /* PASSWORD: also admits as the method cert does */
+	bool is_for_console;	 /* its type is console */
+	uint32_t module_id;		 /* MODULE: as in LoginMethod.accepted_by */
+	const char *module;		 /* MODULE */
+	Bytes settings;			 /* MODULE: its options, module_setting_add() */
 	const char
 		*map; /* CERT, PEER: in claviger_ident.conf; NULL: names are equal */
 } HbaRule;
@@ -204,10 +208,16 @@ extern const char *hba_method_name(const HbaRule *rule);
  */
 extern bool hba_parse_address(const char *text, uint8_t address[16]);
 extern bool hba_address_is_ipv4(const uint8_t address[16]);
+extern bool hba_address_is_loopback(const uint8_t address[16]);
 
 /* A client's address: "192.0.2.7", or "local".  The result points into text. */
 #define ADDRESS_TEXT_BYTES 48
 extern Bytes hba_address_text(const HbaOrigin *origin,
 							  char text[ADDRESS_TEXT_BYTES]);
+
+/* The same with the port: "192.0.2.7:40112", or "unix".  Returns text. */
+#define PEER_TEXT_BYTES (ADDRESS_TEXT_BYTES + 8)
+extern const char *hba_peer_text(const HbaOrigin *origin,
+								 char text[PEER_TEXT_BYTES]);
 
 #endif /* AUTHN_HBA_HBA_H */

@@ -4,9 +4,12 @@
  *
  *  <data>/claviger.version    the marker: format and program; written last
  *  <data>/claviger.lock       locked by the running server, holds its pid
+ *  <data>/claviger.pid        the state of that server (postmaster/pidfile.h)
+ *  <data>/claviger.opts       how clav_ctl has started it (ctl_restart.c)
  *  <data>/claviger.init       there while an initialisation runs
  *  <data>/claviger.restore    there while clav_restore fills it
  *  <data>/claviger.unused     there from "clav_ctl init" until the first start
+ *  <data>/claviger.external   empty; a start needs config_file (utils/guc/guc.c)
  *  <data>/claviger.force      there while the other members are removed
  *  <data>/claviger.new        there until the member first serves clients
  *  <data>/claviger.imported   the data was imported from member/
@@ -16,6 +19,7 @@
  *  <data>/member/             the files of an etcd; only read
  *  <data>/tables/             Berkeley DB (storage/bdb)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
+ *  <data>/tables/reserve      for a full volume (raftworker/diskspace.c); also in log/
  *  <data>/tables.*            a fetched snapshot (snapshot_install.c)
  *  <data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  *  <data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)
@@ -30,11 +34,15 @@
 #include <stddef.h>
 
 #define MARKER_FILE "claviger.version"
+#define MARKER_NEW_FILE "claviger.version.new"
 #define LOCK_FILE "claviger.lock"
+#define PIDFILE_NAME "claviger.pid"
+#define OPTS_FILE "claviger.opts"
 #define PROGRESS_FILE "claviger.init"
 #define RESTORE_FILE "claviger.restore"
 #define UNUSED_FILE "claviger.unused"
 #define SETTINGS_FILE "claviger.conf"
+#define EXTERNAL_FILE "claviger.external"
 #define FORCE_FILE "claviger.force"
 #define NEW_MEMBER_FILE "claviger.new"
 #define IMPORTED_FILE "claviger.imported"
@@ -59,6 +67,9 @@ extern bool datadir_is_data(const char *name);
  */
 extern bool datadir_find(const char *path, bool (*fits)(const char *name),
 						 char *name);
+/* Call a function of storage/bdb/reserve.h, unless subdir is a link. */
+extern void datadir_use_reserve(const char *dir, const char *subdir,
+								void (*use)(const char *path));
 /* Log a warning if a directory without settings has a file of unknown use. */
 extern void datadir_warn_of_unknown(const char *dir);
 

@@ -12,8 +12,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "storage/bdb/tablecheck.h"
+
 /* Do the settings name a master key? */
 extern bool encrypt_is_configured(void);
+/* Do they admit data that no master key authenticates? */
+extern bool encrypt_admits_plaintext(void);
 
 /*
  * Load the master and recovery keys that the settings name, if there are any.
@@ -38,10 +42,14 @@ extern void encrypt_check_data_dir(const char *data_dir);
 
 /*
  * The same at the start of a server that encrypts, with the directory locked.
- * Then rotate if the master or recovery key is new, and encrypt all data with
- * the current data key.  That may take long.
+ * Then complete the check of the tables, rotate if the master or recovery key
+ * is new, and encrypt all data with the current data key.  That may take long.
  */
-extern void encrypt_open_data_dir(const char *data_dir);
+extern void encrypt_open_data_dir(const char *data_dir,
+								  const TableCheck *tables);
+
+/* For a directory without data: FATAL if it has files that would need a key. */
+extern void encrypt_check_empty_dir(const char *data_dir);
 
 /* Add a data key to the loaded keyring, and replace the file durably. */
 extern bool encrypt_rotate(const char *data_dir, char *error,

@@ -8,6 +8,12 @@
 #include "raft/log.h"
 #include "storage/bdb/persist.h"
 
+/* in the data directory; snapshot_install.c explains them */
+#define PART_DIR "tables.part"
+#define NEW_DIR "tables.new"
+#define OLD_DIR "tables.old"
+#define MISMATCHED_DIR "tables.differed"
+
 /* ---- while a snapshot is fetched; results are 0 or an errno ---- */
 
 /* Make an empty directory for new tables; its path has PATH_MAX bytes. */
@@ -29,6 +35,8 @@ extern int snapshot_install_copy(const char *data_dir);
 
 /* ---- at each start of the worker; FATAL on errors ---- */
 
+/* The directory of the tables that it will open; dir has PATH_MAX bytes. */
+extern void snapshot_install_find_tables(const char *data_dir, char *dir);
 /* before the tables are opened */
 extern void snapshot_install_tables(const char *data_dir);
 /* after they were loaded, and before log and vote are */

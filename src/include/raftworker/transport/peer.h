@@ -101,6 +101,13 @@ extern void peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops);
 extern bool peer_start(bool has_peers, char *error, size_t error_size);
 /* End all streams and calls, and wait for their threads. */
 extern void peer_stop(void);
+/*
+ * The same pair for a member without data, which only answers calls.  Its
+ * PeerOps have no callback but on_call.
+ */
+extern bool peer_start_calls(const PeerAddress *members, uint32_t nmembers,
+							 char *error, size_t error_size);
+extern void peer_stop_calls(void);
 /* Read the files for TLS again, and end streams that they no longer allow. */
 extern void peer_reload(void);
 
@@ -143,6 +150,8 @@ extern bool peer_check(bool has_peers, char *error, size_t error_size);
  * load.
  */
 extern const TlsContext *peer_verifying_context(TlsRole role);
+/* Do the current peer settings name this file?  For the file broker. */
+extern bool peer_reads_file(const char *path);
 /* Would the running raft worker accept the settings and files in a reload? */
 extern bool peer_check_reload(char *error, size_t error_size);
 

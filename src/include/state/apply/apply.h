@@ -27,10 +27,11 @@ typedef struct ApplyResult
 	int64_t count;
 	/*
 	 * the response's fields without the header; store_alloc()ed, or NULL; the
-	 * caller frees it
+	 * caller frees its body_len + trace_len bytes
 	 */
 	void *body;
 	size_t body_len;
+	uint32_t trace_len;	   /* of MvccWrite.trace, which follows the body */
 	uint32_t nvaluerefs;   /* at the front of body; see common/valueref.h */
 	bool is_corrupt_check; /* the caller ends the batch and hashes it */
 } ApplyResult;
@@ -81,6 +82,9 @@ extern void apply_batch_begin(ApplyState *apply);
  */
 extern void apply_entry(ApplyState *apply, uint64_t index, uint64_t term,
 						Bytes data, bool want_result, ApplyResult *result);
+
+/* Free the response of a result, but keep what the audit needs. */
+extern void apply_drop_response(ApplyResult *result);
 
 /* publish the draft; afterwards the results may be sent */
 extern void apply_batch_end(ApplyState *apply);

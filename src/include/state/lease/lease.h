@@ -153,6 +153,9 @@ extern void lease_promote(const StoreVersion *v, int64_t now_ms,
 /* ERR_LEASE_EXIST, ERR_LEASE_TTL_TOO_LARGE, or ERR_NONE */
 extern ErrCode lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec);
 
+/* Give a lease, which must exist, another valid time to live, from now on. */
+extern void lease_set_granted(StoreVersion *draft, int64_t id, int64_t ttl_sec);
+
 /* Give a lease, which must exist, to a user; an empty name means to nobody. */
 extern void lease_set_owner(StoreVersion *draft, int64_t id, Bytes user);
 

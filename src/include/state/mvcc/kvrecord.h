@@ -3,8 +3,14 @@
  *    How one version of a key lies in the table "key".
  *
  * Key: mod revision (u64 big-endian), sub revision (u32 big-endian), so that
- * a scan gives revision order.  Record: version byte, flags (1: tombstone),
- * create revision, version, lease (varints), key (bytes), value (the rest).
+ * a scan gives revision order.  Record: version byte, flags (1: tombstone, 2:
+ * attribution), create revision, version, lease (varints), key (bytes), the
+ * attribution if there is one (format 6), value (the rest).
+ *
+ * A tombstone that is not the first change of its revision has the attribution
+ * of the row before it, so that a user's name does not enlarge a large
+ * deletion.  A compaction keeps that row for as long as the tombstone can be
+ * read.
  */
 #ifndef STATE_MVCC_KVRECORD_H
 #define STATE_MVCC_KVRECORD_H
@@ -12,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/attribution.h"
 #include "lib/buf.h"
 #include "state/mvcc/kvversion.h"
 
@@ -35,6 +42,7 @@ typedef struct KvRecord
 	int64_t lease;
 	Bytes key;
 	Bytes value;
+	Attribution attribution;
 } KvRecord;
 
 /* The key of the result points into the store, and its value is empty. */

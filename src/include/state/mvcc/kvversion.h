@@ -30,6 +30,8 @@ typedef struct KvVersion
 	uint32_t sub_revision; /* position within the revision */
 	uint32_t value_len;
 	_Atomic(const struct KvVersion *) prev;
+	int64_t time_ms; /* see author.h for these two */
+	struct Author *author;
 	uint32_t epoch;
 	uint8_t
 		bytes[]; /* key, then value; only valuecipher.h can read the value */
@@ -37,6 +39,8 @@ typedef struct KvVersion
 
 /* less than sizeof(KvVersion), which is padded */
 #define KVVERSION_HEADER_BYTES offsetof(KvVersion, bytes)
+/* A header counts so much for the quota, as it did before it had an author. */
+#define KVVERSION_QUOTA_BYTES ((size_t) 60)
 
 /*
  * If the key is longer than this, a value is followed by its encryption key in
@@ -86,7 +90,7 @@ kvversion_key(const KvVersion *kv)
 static inline size_t
 kvversion_size(const KvVersion *kv)
 {
-	return KVVERSION_HEADER_BYTES + kv->item.key_len + kv->value_len;
+	return KVVERSION_QUOTA_BYTES + kv->item.key_len + kv->value_len;
 }
 
 /*

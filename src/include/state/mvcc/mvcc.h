@@ -169,6 +169,15 @@ typedef struct MvccWrite
 	int64_t revision;	 /* of this entry: draft->kv_revision + 1 */
 	uint32_t next_sub;	 /* 0: nothing changed so far */
 	MvccCounts counts;
+	Attribution attribution; /* the caller sets it before the first change */
+
+	/*
+	 * What a transaction did, for the audit.  Varints in the order of
+	 * execution: for it and each nested one, 1 if the compares held and
+	 * otherwise 0; for each DeleteRange, the number of deleted keys.  NULL: not
+	 * wanted.
+	 */
+	Buf *trace;
 } MvccWrite;
 
 /*
@@ -253,7 +262,8 @@ extern uint64_t mvcc_compact_awaited_epoch(void);
  * Each appends a ValueRef (common/valueref.h) to list.  out may be NULL.
  */
 extern void valueref_begin(const Buf *out, Buf *list);
-extern void valueref_end(void);
+/* False if the response has outgrown the budget, and so is incomplete. */
+extern bool valueref_end(void);
 
 extern size_t valueref_len(const ValueRef *ref);
 /*
@@ -261,6 +271,15 @@ extern size_t valueref_len(const ValueRef *ref);
  * Fails as valuecipher_read() does.
  */
 extern bool valueref_read(const ValueRef *ref, size_t n, Buf *out);
+
+/*
+ * Thread: apply.  Add a version with the revisions that an etcd gave it.  It
+ * must come after all other versions and after the compacted revision, and its
+ * lease must exist.  Returns the live version that it replaces, or NULL.
+ */
+extern const KvVersion *mvcc_import_version(StoreVersion *draft,
+											const KvRecord *record,
+											const MvccSink *sink);
 
 /* ---- loading (before the first publish) ---- */
 

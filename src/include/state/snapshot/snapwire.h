@@ -52,7 +52,10 @@ typedef struct SnapFrame
 	uint64_t snapshot_id;
 	/* GET_SNAPSHOT, RECORDS: so many records come before */
 	uint64_t position;
-	/* HEAD, RECORDS: the snapshot's last entry; GET_SNAPSHOT: its minimum */
+	/*
+	 * HEAD, RECORDS: the snapshot's last entry; GET_SNAPSHOT: its minimum.
+	 * MEMBERS: the last log index of a sender that is still starting, else 0.
+	 */
 	uint64_t index;
 
 	/* HEAD */

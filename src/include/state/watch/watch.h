@@ -27,6 +27,7 @@
 
 #include "common/keyrange.h"
 #include "state/mvcc/kvversion.h"
+#include "state/mvcc/vlog.h"
 #include "state/watch/watchtree.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/ring.h"
@@ -74,6 +75,7 @@ struct Watch
 	void *owner;			/* for watch_go_on(); e.g. the stream */
 	KeyRange range;			/* not empty */
 	int64_t start_revision; /* may lie in the future */
+	bool prev_kv;			/* events also carry the previous version */
 
 	/* StoreVersion.nperm_changes of the last check; authorize may read it */
 	uint64_t checked_changes;
@@ -107,6 +109,15 @@ static inline bool
 watch_is_started(const Watch *watch)
 {
 	return watch->item.node != NULL;
+}
+
+/* The version that the event of kv reports as prev_kv, or NULL. */
+static inline const KvVersion *
+watch_previous(const Watch *watch, const StoreVersion *v, const KvVersion *kv)
+{
+	return watch->prev_kv && kv->create_revision != kv->mod_revision ?
+			   vlog_previous(&v->log, kv) :
+			   NULL;
 }
 
 /* the watches of this owner can take events again */

@@ -22,6 +22,12 @@
 #include "storage/bdb/tables.h"
 #include "storage/cow/store.h"
 
+/*
+ * Berkeley DB keeps the log of an open transaction on disk.  So batches and
+ * transactions end after about so many bytes.
+ */
+#define PERSIST_STEP_BYTES ((uint64_t) 4 * 1024 * 1024)
+
 typedef struct PersistMeta
 {
 	uint64_t cluster_id;
@@ -47,10 +53,12 @@ typedef struct PersistOptions
 	 * Thread: persist.  Submitted batches are about to be written; may be NULL.
 	 */
 	void (*before_write)(void);
+	/* Thread: persist.  A part of a large batch is written; may be NULL. */
+	void (*on_progress)(void);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
 	/* Thread: persist.  See persist_defragment(); may be NULL. */
-	void (*on_defragmented)(void *arg, uint64_t seqno);
+	void (*on_defragmented)(void *arg, uint64_t seqno, int rc);
 	void *arg;
 } PersistOptions;
 
@@ -85,8 +93,16 @@ extern void persist_remove(int table, Bytes key);
 extern void persist_submit(uint64_t applied_index, uint64_t applied_term,
 						   int64_t kv_revision, int64_t compacted_revision);
 
+/*
+ * The open batch stands for so many bytes in a log, even if its changes are
+ * smaller.  They count towards the next checkpoint, which frees the logs.
+ */
+extern void persist_add_work(uint64_t bytes);
+
 /* Is half of the queue free, so that a small batch need not wait? */
 extern bool persist_keeps_up(void);
+/* If not, a compaction should pause, or later writes wait behind all of it. */
+extern bool persist_has_room_for_removals(void);
 /* make a checkpoint as soon as the open batch is written */
 extern void persist_urge_checkpoint(void);
 /* record a configuration of members that was applied at this index */
@@ -94,10 +110,17 @@ extern void persist_configuration(Bytes encoded, uint64_t index);
 
 /*
  * Release the space of removed records in the tables, in small steps between
- * batches.  Any thread.  Returns a sequence number.  When the work is finished
- * and checkpointed, on_defragmented is called with this number or a later one.
+ * batches, beginning after those that are queued now.  Any thread.  Returns a
+ * sequence number.  When the work is finished and checkpointed, on_defragmented
+ * is called with this number or a later one, and with 0 or the error that
+ * ended the work early.
  */
 extern uint64_t persist_defragment(void);
+
+/* Bytes that are queued, or written since the last checkpoint.  Any thread. */
+extern uint64_t persist_backlog_bytes(void);
+/* Cap queue_bytes and checkpoint_bytes until the next call.  Any thread. */
+extern void persist_limit_backlog(uint64_t bytes);
 
 /*
  * Stop: write the submitted batches for a few seconds at most, make a

@@ -16,6 +16,7 @@
  *  authUsers  user name                    user_encode()
  *  authRoles  role name                    role_encode()
  *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
+ *             the same, chunk u32be        storage/bdb/chunk.c
  *  lease      lease id u64be               lease_encode()
  *  member     member id u64be              memberrecord, state/membership/member.h
  *  alarm      member id u64be, type u32be  version
@@ -41,6 +42,10 @@
 
 #define TABLES_RECORD_VERSION 1
 #define TABLES_FORMAT_VERSION 1
+/* the first data format with chunks (storage/bdb/chunk.c) */
+#define TABLES_CHUNK_FORMAT 6
+/* of a key in the table "key" */
+#define TABLE_KEY_BYTES 12
 
 /* keys in the table "auth" */
 #define AUTH_KEY_ENABLED BYTES_LITERAL("authEnabled")
@@ -87,10 +92,11 @@ typedef struct TableOps
 
 	/*
 	 * Move records together, and release the free end of the file.  One call
-	 * handles some thousand records from *from on, in its own transaction.  It
-	 * sets *from to the next key, and to an empty one at the end.
+	 * handles about *bytes of records from *from on, in its own transaction. It
+	 * sets *bytes to what it has handled, and *from to the next key, or to an
+	 * empty one at the end.
 	 */
-	int (*compact)(TableEnv *env, TableId table, Buf *from);
+	int (*compact)(TableEnv *env, TableId table, Buf *from, uint64_t *bytes);
 	/* appends the value to out; sees the changes of a running transaction */
 	int (*get)(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found);
 	/*
@@ -107,6 +113,13 @@ extern const TableOps bdb_table_ops;
 /* These, or ones that encrypt the records if the process has a keyring. */
 extern const TableOps *tables_ops(void);
 extern const char *table_name(TableId table);
+
+/*
+ * Set the data format in which this process writes through TableOps; at first
+ * it is the oldest.  Releases without that format must already be kept out of
+ * the data directory.  Any thread.
+ */
+extern void tables_set_format(uint32_t format);
 
 /*
  * Check all pages of a table, also those that no scan reads.  The environment

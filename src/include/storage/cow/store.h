@@ -27,6 +27,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "common/followop.h"
 #include "storage/cow/cowtree.h"
 
 /* ---- the published state ---- */
@@ -70,6 +71,14 @@ typedef struct UsageTable
 	int64_t since_s; /* for subjects without an entry; 0: nothing is known */
 } UsageTable;
 
+/* the history of permissions: authstore/authlog.c */
+typedef struct AuthLog
+{
+	CowTree rows;
+	uint64_t last_number;
+	uint64_t bytes[2]; /* of each queue */
+} AuthLog;
+
 typedef struct StoreVersion
 {
 	uint64_t number; /* draft counter; also the stamp of new nodes */
@@ -80,6 +89,7 @@ typedef struct StoreVersion
 	int64_t compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t previous_compacted; /* before the last one since the start */
 	VersionLog log;
+	CowTree authors;	  /* state/mvcc/author.c */
 	uint32_t value_epoch; /* of the newest version: state/mvcc/valuecipher.h */
 	/* bytes under some prefixes: state/mvcc/prefixusage.h */
 	CowTree prefix_usages;
@@ -96,6 +106,7 @@ typedef struct StoreVersion
 	CowTree revoked_tokens;		/* authstore/revokedtoken.c */
 	uint64_t ntokens_withdrawn; /* since the start of this member */
 	UsageTable usage;
+	AuthLog auth_log;
 
 	/*
 	 * authstore/permhistory.c; changes are numbered from 1 since this member's
@@ -122,6 +133,7 @@ typedef struct StoreVersion
 	uint64_t configuration_index;
 
 	uint32_t format; /* the data format in force; state/membership/format.h */
+	FollowState follow; /* state/follow/follow.h */
 
 	uint64_t applied_index;
 	uint64_t applied_term;
@@ -359,6 +371,11 @@ extern bool store_epoch_passed(uint64_t mark);
 
 /* give unused memory back to the system; returns the number of bytes */
 extern size_t store_trim(void);
+/* the same for some of the free pages between data; this breaks huge pages up
+ */
+extern void store_trim_gaps(void);
+/* the memory that the store has from the system, including free pages */
+extern size_t store_bytes_backed(void);
 
 /*
  * Bytes of all allocated pieces, rounded up to their size classes and

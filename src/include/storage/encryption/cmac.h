@@ -11,12 +11,13 @@
 #include <stdint.h>
 
 #include "lib/bytes.h"
+#include "storage/encryption/aes.h"
 
 #define CMAC_BYTES 16
 
 typedef struct Cmac
 {
-	struct evp_cipher_ctx_st *aes;
+	Aes *aes;
 	uint8_t k1[CMAC_BYTES];
 	uint8_t k2[CMAC_BYTES];
 } Cmac;

@@ -16,6 +16,9 @@
 extern bool keyprovider_load_file(const char *path, int64_t timeout_ms,
 								  char *error, size_t error_size);
 
+/* The descriptor that a path such as /dev/fd/7 names; negative for others. */
+extern int keyprovider_inherited_fd(const char *path);
+
 /*
  * Run a command of the shell, which prints the keys and ends with status 0.  It
  * has no input, and shares our standard error.

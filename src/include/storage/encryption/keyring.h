@@ -17,9 +17,12 @@
 /* The key for new records; NULL: encryption is off. */
 extern const DataKey *keyring_current(void);
 extern uint32_t keyring_count(void);
+extern const EnvelopeKey *keyring_find(uint32_t id);
 
 /* envelope_decrypt() with the key that the envelope names. */
 extern bool keyring_decrypt(Bytes context, Bytes envelope, Buf *out);
+/* Is the context authentic?  Always true without keys, and in a conversion. */
+extern bool keyring_check_tag(Bytes context, Bytes tag);
 
 /*
  * True while a directory that was not encrypted is being converted.  At any

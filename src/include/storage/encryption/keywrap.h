@@ -7,7 +7,7 @@
  * data key.  doc/design/keys.md says who holds which.
  *
  * Master and recovery keys belong to the process, which must have one thread.
- * In a server only short-lived children of the postmaster load them.  Functions
+ * In a server only short-lived child processes load them.  Functions
  * with an error buffer return false with a line there.
  */
 #ifndef STORAGE_ENCRYPTION_KEYWRAP_H
@@ -18,10 +18,17 @@
 /* enough for a recovery key of 8192 bits */
 #define KEYWRAP_MAX_BYTES 1152
 
-/* for a tool that could not open a key */
+/* for a tool that could not open a key; NULL if it was given keys */
 #define KEYWRAP_TOOL_HINT \
-	"Give the master key or the recovery key with --encryption-key-file or " \
-	"--encryption-key-command."
+	(keywrap_has_keys() ? \
+		 NULL : \
+		 "Give the server's configuration directory with -C DIR.  Without one, " \
+		 "use --encryption-key-file or --encryption-key-command.")
+
+/* for a tool that refuses input because of keywrap_master_is_required() */
+#define KEYWRAP_UNAUTHENTICATED_HINT \
+	"Anybody could have created it.  If you trust its origin, use " \
+	"--allow-unauthenticated."
 
 typedef struct DataKey
 {
@@ -54,10 +61,18 @@ extern bool keywrap_set_recovery_key(Bytes text, char *error,
 extern void keywrap_forget_keys(void);
 
 extern bool keywrap_has_master_key(void);
+extern bool keywrap_has_master_key_id(uint32_t id);
 /* Is there a master key, or the private recovery key? */
 extern bool keywrap_has_keys(void);
 /* Would a new data key be wrapped by the same keys as this one? */
 extern bool keywrap_is_current(const DataKey *key);
+
+/*
+ * From now on, accept only data that a master key authenticates.  The recovery
+ * key then opens nothing, and readers must refuse plaintext.
+ */
+extern void keywrap_require_master(void);
+extern bool keywrap_master_is_required(void);
 
 /* Make a random data key, and wrap it.  Needs a master key. */
 extern void keywrap_make_data_key(DataKey *key);

@@ -65,6 +65,18 @@ typedef enum SlotProtocol
 #define SLOT_USER_BYTES 64
 #define SLOT_PEER_BYTES 64
 
+/* see workmem.h; times are those of clock_coarse_ms(), or 0 */
+typedef struct WorkMemClaim
+{
+	_Atomic uint32_t claimed_kb;
+	_Atomic uint32_t wanted_kb; /* not 0: the owner waits for so much more */
+	_Atomic int64_t waiting_since_ms;
+	_Atomic int64_t queued_ms;	/* when it last asked for the reserve, */
+	_Atomic int64_t reserve_ms; /* and when it got it */
+	_Atomic int64_t
+		served_ms; /* when it last returned memory that it had waited for */
+} WorkMemClaim;
+
 typedef struct ProcSlot
 {
 	/* written by the postmaster while no process owns the slot */
@@ -91,6 +103,7 @@ typedef struct ProcSlot
 	 */
 	_Atomic bool claims_identity;
 	_Atomic bool wants_permit;
+	_Atomic uint32_t nstreams;
 	/* atomic: the postmaster's reply; it never reads this back */
 	_Atomic bool has_permit;
 
@@ -103,6 +116,9 @@ typedef struct ProcSlot
 	/* atomic: the same for the slots of the console */
 	_Atomic uint64_t console_user;
 
+	/* atomic: the owner writes; backends and the postmaster read */
+	WorkMemClaim work_mem;
+
 	/* atomic: the owner writes; control_reap_slot() counts them as lost */
 	_Atomic uint32_t unsent_events; /* for the audit */
 
@@ -111,7 +127,6 @@ typedef struct ProcSlot
 
 	/* written by the owner; a torn read only shows in the activity view */
 	int64_t started_ms; /* CLOCK_REALTIME */
-	_Atomic uint32_t nstreams;
 	_Atomic uint32_t nwatches;
 	_Atomic uint16_t current_rpc; /* RpcId, 0 = none */
 	_Atomic uint16_t wait;		  /* SlotWait */
@@ -175,6 +190,25 @@ extern bool control_create(const ControlSizes *sizes,
 						   const Subsystem *subsystems);
 extern void control_destroy(void);
 extern const ControlSizes *control_sizes(void);
+extern size_t control_bytes(const ControlSizes *sizes);
+
+/* Would the next start find the master key?  See bgworker/keycheck.c. */
+typedef enum MasterKeyState
+{
+	MASTER_KEY_UNCHECKED,
+	MASTER_KEY_AVAILABLE,
+	MASTER_KEY_MISSING
+} MasterKeyState;
+
+/* What auxiliary processes have found out.  Backends can only read it. */
+typedef struct ControlReports
+{
+	/* by the authenticator: a module has not kept the latest audit events */
+	_Atomic bool audit_is_failing;
+	_Atomic MasterKeyState master_key; /* by the admin worker */
+} ControlReports;
+
+extern ControlReports *control_reports(void);
 
 /*
  * No slot from this one on has ever had an owner.  The number only grows, and
@@ -215,6 +249,13 @@ extern void control_mark_internal(int slot);
  * and empty its rings.  Postmaster only; takes no lock.
  */
 extern void control_reap_slot(int slot);
+
+/*
+ * For Subsystem.reap: give these whole pages of a slot back to the kernel,
+ * unless the budget lets the slot keep them.  Returns whether it has; they are
+ * zero then.
+ */
+extern bool control_release_pages(int slot, void *at, size_t bytes);
 
 /* ---- in a child ---- */
 /*

@@ -34,6 +34,14 @@ typedef struct ProcessUsage
 #define STATUS_MAX_EVICTIONS 64
 #define STATUS_RELEASE_BYTES 32
 
+/* Does a member encrypt at rest?  The numbers are sent to other members. */
+typedef enum MemberEncryption
+{
+	MEMBER_ENCRYPTION_UNKNOWN, /* release 1.0 does not report it */
+	MEMBER_ENCRYPTION_OFF,
+	MEMBER_ENCRYPTION_ON
+} MemberEncryption;
+
 /*
  * A member of the raft configuration that has been applied here, as this member
  * sees it.  A member keeps its entry in RaftStatus.members until it is removed.
@@ -54,6 +62,7 @@ typedef struct MemberStatus
 	_Atomic char release[STATUS_RELEASE_BYTES];
 	_Atomic uint32_t newest_format;
 	_Atomic uint32_t policy_difference; /* PolicyParts, against this member */
+	_Atomic MemberEncryption encryption;
 } MemberStatus;
 
 /* the streams to and from one other member; written by the consensus thread */
@@ -132,6 +141,7 @@ typedef struct RaftStatus
 	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;
+	_Atomic uint64_t store_pool_bytes;		  /* taken from Budget.pool_bytes */
 	_Atomic bool store_is_full;				  /* this member refuses writes */
 	Eviction evictions[STATUS_MAX_EVICTIONS]; /* for the postmaster */
 	/*
@@ -147,6 +157,7 @@ typedef struct RaftStatus
 	_Atomic uint64_t watch_ranges; /* registered by backends */
 	/* sequence number of the last finished defragmentation */
 	_Atomic uint64_t defragmented;
+	_Atomic int defragment_rc; /* its result; written first */
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	/* this member is new, and waits for an access policy like the others' */
@@ -184,5 +195,7 @@ typedef struct RaftStatus
 
 /* After store_create().  Read-only outside the raft worker. */
 extern RaftStatus *raftstatus_get(void);
+/* Before the store exists: make raftstatus_get() return this status. */
+extern void raftstatus_substitute(RaftStatus *status);
 
 #endif /* STORAGE_IPC_RAFTSTATUS_H */

@@ -68,8 +68,17 @@ typedef struct Completion
 	uint64_t index;	  /* log index, 0 for reads */
 	const void *body; /* store memory, or NULL */
 	size_t body_len;
+	uint32_t trace_len;	 /* of MvccWrite.trace, which follows the body */
 	uint32_t nvaluerefs; /* at the front of body; see common/valueref.h */
 } Completion;
+
+/* Each other error of the raft worker says that the proposal was refused. */
+static inline bool
+completion_may_have_effect(const Completion *done)
+{
+	return done->error == ERR_NONE || done->error == ERR_TIMEOUT ||
+		   done->error == ERR_RESPONSE_DROPPED;
+}
 
 /* a payload may be this much longer than max_request_bytes */
 #define RING_PAYLOAD_SLACK (64 * 1024)
@@ -129,6 +138,13 @@ extern void ring_completion_done(void);
  */
 extern bool ring_arm_completions(void);
 
+/* the memory of this process's submission ring; empty without a slot */
+extern Bytes ring_own_pages(void);
+/* an upper bound on how much of it has pages */
+extern size_t ring_touched_bytes(void);
+/* give these back to the kernel, if they are many and the ring is empty */
+extern void ring_release_pages(void);
+
 /* ---- raft worker side (consensus thread unless said otherwise) ---- */
 extern void ring_attach_worker(void);
 /* free memory and descriptors; other threads must not post replies any more */
@@ -177,10 +193,10 @@ extern bool ring_is_abandoned(uint32_t slot, uint64_t generation,
 							  uint64_t request_id);
 
 /*
- * Reply to a request.  The body is store memory from store_alloc(body_len), and
- * the ring takes it over.  It is freed when the backend has consumed the entry
- * or has ended.  To save system calls, the worker posts all replies of a batch
- * first, and then wakes each sleeping backend once with
+ * Reply to a request.  The body is store memory from store_alloc(body_len +
+ * trace_len), and the ring takes it over.  It is freed when the backend has
+ * consumed the entry or has ended.  To save system calls, the worker posts all
+ * replies of a batch first, and then wakes each sleeping backend once with
  * ring_flush_completions().  Thread: consensus and apply (with a mutex for each
  * slot); the apply thread frees the bodies in ring_collect_bodies().
  */

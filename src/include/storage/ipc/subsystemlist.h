@@ -12,7 +12,7 @@ SUBSYSTEM(SUBSYSTEM_RINGS, ring_shmem_size, ring_shmem_init, ring_reap, ring_sea
 SUBSYSTEM(SUBSYSTEM_MAILBOXES, mailbox_shmem_size, mailbox_shmem_init, mailbox_reap, mailbox_seal)
 SUBSYSTEM(SUBSYSTEM_CONNAUTH, connauth_shmem_size, connauth_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_SESSIONAUTH, sessionauth_shmem_size, sessionauth_shmem_init, NULL, sessionauth_seal)
-SUBSYSTEM(SUBSYSTEM_HANDSHAKES, handshake_shmem_size, handshake_shmem_init, NULL, NULL)
+SUBSYSTEM(SUBSYSTEM_HANDSHAKES, handshake_shmem_size, handshake_shmem_init, handshake_reap, NULL)
 SUBSYSTEM(SUBSYSTEM_HASH_KEY, hashcipher_shmem_size, hashcipher_shmem_init, NULL, hashcipher_seal)
 SUBSYSTEM(SUBSYSTEM_VALUE_KEY, valuecipher_shmem_size, valuecipher_shmem_init, NULL, valuecipher_seal)
 SUBSYSTEM(SUBSYSTEM_STALENESS, staleness_shmem_size, staleness_shmem_init, NULL, NULL)

@@ -1,0 +1,74 @@
+"""A limit on memory for a server, as a container has it.  Needs root."""
+import atexit
+import contextlib
+import itertools
+import os
+import signal
+
+import claviger
+
+MIB = 1 << 20
+_numbers = itertools.count()
+
+
+def _find_parent():
+    """(directory in which groups can be created, version of cgroups), or (None, None)."""
+    with open('/proc/self/cgroup') as file:
+        paths = dict(line.rstrip('\n').split(':', 2)[1:] for line in file)
+    if 'memory' in paths:
+        return '/sys/fs/cgroup/memory' + paths['memory'], 1
+    # in version 2, only the root may have both processes and children with limits
+    with contextlib.suppress(OSError), open('/sys/fs/cgroup/cgroup.subtree_control') as file:
+        if 'memory' in file.read().split():
+            return '/sys/fs/cgroup', 2
+    return None, None
+
+
+PARENT, VERSION = _find_parent()
+IS_AVAILABLE = PARENT is not None and os.access(PARENT, os.W_OK)
+
+
+class Cgroup:
+    """`prefix` is a command that runs its arguments inside the group, which has no swap."""
+
+    def __init__(self, mib):
+        self.path = os.path.join(PARENT, 'claviger-test-%d-%d' % (os.getpid(), next(_numbers)))
+        os.mkdir(self.path)
+        atexit.register(self._remove)
+        self._write('memory.limit_in_bytes' if VERSION == 1 else 'memory.max', mib * MIB)
+        with contextlib.suppress(OSError):
+            self._write('memory.swappiness' if VERSION == 1 else 'memory.swap.max', 0)
+        self.prefix = ['sh', '-c', 'echo $$ >%s/cgroup.procs && exec "$@"' % self.path, 'sh']
+
+    def _write(self, name, value):
+        with open(os.path.join(self.path, name), 'w') as file:
+            file.write(str(value))
+
+    def _read(self, name):
+        with open(os.path.join(self.path, name)) as file:
+            return file.read()
+
+    def _numbers(self, name):
+        return {key: int(value) for key, value in map(str.split, self._read(name).splitlines())}
+
+    def kills(self):
+        """How many processes the kernel has killed for lack of memory."""
+        return self._numbers('memory.oom_control' if VERSION == 1 else 'memory.events')['oom_kill']
+
+    def usage(self):
+        """MiB of (private, shared, kernel) memory.  The page cache is left out, because the kernel can drop it."""
+        stat = self._numbers('memory.stat')
+        if VERSION == 1:
+            parts = stat['rss'], stat['shmem'], int(self._read('memory.kmem.usage_in_bytes'))
+        else:
+            parts = stat['anon'], stat['shmem'], stat.get('kernel', 0) + stat['sock']
+        return tuple(round(part / MIB, 1) for part in parts)
+
+    def _remove(self):
+        def attempt():
+            with contextlib.suppress(OSError):
+                for pid in self._read('cgroup.procs').split():
+                    os.kill(int(pid), signal.SIGKILL)
+                os.rmdir(self.path)
+            return not os.path.exists(self.path)
+        claviger.wait_until(attempt)

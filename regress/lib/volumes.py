@@ -1,0 +1,133 @@
+"""Small real file systems for a member's data, and the steps of a recovery from NOSPACE."""
+import contextlib
+import itertools
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import claviger
+import grpc
+from cluster import pb
+
+MIB = 1 << 20
+ALL = {'key': b'k/', 'range_end': b'k0'}
+NUMBERS = itertools.count()
+
+
+def enter_namespace(tap):
+    """Run the test again with mounts of its own, which vanish however it ends.  Or skip it."""
+    if 'TEST_HAS_OWN_MOUNTS' in os.environ:
+        return
+    if not tap.requires(os.geteuid() == 0 and subprocess.run(['unshare', '-m', 'true']).returncode == 0,
+                        'small file systems need root'):
+        tap.done()
+    sys.exit(subprocess.run(['unshare', '-m'] + sys.orig_argv, env=dict(os.environ, TEST_HAS_OWN_MOUNTS='1')).returncode)
+
+
+@contextlib.contextmanager
+def mounted(member, megabytes, kind='tmpfs', subdirectory=''):
+    """Put the data directory, or one of its subdirectories, on a new file system.  Kills the member at the end."""
+    path, image = os.path.normpath(os.path.join(member.data, subdirectory)), member.dir + '/image'
+    os.makedirs(path, 0o700, exist_ok=True)
+    os.rename(path, member.dir + '/moved')
+    os.mkdir(path)
+    if kind == 'tmpfs':
+        subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=%dm' % megabytes, 'claviger-test', path], check=True)
+    else:
+        with open(image, 'wb') as file:
+            file.truncate(megabytes * MIB)
+        subprocess.run(['mkfs.' + kind, '-q', image] + ['-m0'] * (kind == 'ext4'), check=True)
+        subprocess.run(['mount', '-o', 'loop', image, path], check=True)
+        os.unlink(image)
+    try:
+        subprocess.run(['cp', '-a', member.dir + '/moved/.', path], check=True)
+        yield path
+    finally:
+        member.kill9()
+        subprocess.run(['umount', '-l', path], check=True)
+
+
+def fill(directory):
+    """Take all free space, as another program would.  Returns the file."""
+    with open(directory + '/filler', 'ab') as file:
+        for size in (16 * MIB, MIB, 1024):
+            with contextlib.suppress(OSError):
+                while True:
+                    os.posix_fallocate(file.fileno(), os.path.getsize(file.name), size)
+    return file.name
+
+
+def reserve(member, subdirectory='tables'):
+    """In MiB."""
+    path = '%s/%s/reserve' % (member.data, subdirectory)
+    return os.stat(path).st_blocks * 512 // MIB if os.path.exists(path) else 0
+
+
+def write(member, size, total=1 << 40, clients=1, key_size=0):
+    """Write values until the total is reached or space is refused.  Returns how many were acknowledged."""
+    value, each = os.urandom(size), max(1, min(128, MIB // (size + key_size)))
+
+    def client(_):
+        done = 0
+        try:
+            while done * size * clients < total:
+                member.call('KV/Txn', success=[{'request_put': {'key': (b'k/%09d' % next(NUMBERS)).ljust(key_size), 'value': value}}
+                                               for _ in range(each)])
+                done += each
+        except grpc.RpcError as error:
+            assert 'database space exceeded' in error.details(), member.cluster.logs()
+        return done
+    with ThreadPoolExecutor(clients) as pool:
+        return sum(pool.map(client, range(clients)))
+
+
+def error_of(function, *args, **kwargs):
+    """The text of the gRPC error that the call raises, or ''."""
+    try:
+        function(*args, **kwargs)
+    except grpc.RpcError as error:
+        return error.details()
+    return ''
+
+
+def add_user(member):
+    """Turn authentication on.  Returns the token of an ordinary user who may write the keys of write()."""
+    member.call('Auth/UserAdd', name='app', password='secret')
+    member.call('Auth/RoleAdd', name='app')
+    member.call('Auth/UserGrantRole', user='app', role='app')
+    member.call('Auth/RoleGrantPermission', name='app', perm=dict(ALL, permType='READWRITE'))
+    member.cluster.enable_auth()
+    return member.login('app', 'secret')
+
+
+def count(member):
+    return member.call('KV/Range', count_only=True, **ALL).count
+
+
+def alarms(member):
+    """The ids of the members that have raised NOSPACE."""
+    return [alarm.memberID for alarm in member.call('Maintenance/Alarm').alarms if alarm.alarm == pb.NOSPACE]
+
+
+def is_short(member):
+    log = member.log_text()
+    return log.rfind('is nearly full') > log.rfind('has room again')
+
+
+def free_space(member, **keys):
+    """Delete, compact and defragment."""
+    revision = member.call('KV/DeleteRange', **(keys or ALL)).header.revision
+    member.call('KV/Compact', 300, revision=revision, physical=True)
+    member.call('Maintenance/Defragment', 300)
+
+
+def disarm(member):
+    for member_id in alarms(member):
+        member.call('Maintenance/Alarm', action=pb.AlarmRequest.DEACTIVATE, memberID=member_id, alarm=pb.NOSPACE)
+
+
+def resumes(member):
+    """Does the member accept writes once all members have room and the alarm is cleared?"""
+    member.cluster.wait(lambda: not any(map(is_short, member.cluster.running())), 'room')
+    return claviger.wait_until(lambda: disarm(member) or write(member, MIB, 1))

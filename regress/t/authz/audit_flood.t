@@ -1,0 +1,127 @@
+#!/usr/bin/python3
+"""Without audit_required, a client that outruns the audit is slowed down and loses no event, unless the module fails.
+
+A stopped module counts as slow until module_timeout is over.  AUDIT_PAUSE is how many seconds it stays stopped after the
+floods; check-long exceeds the 5 s for which the backend of a closed connection waits for its other work.
+"""
+import collections
+import json
+import os
+import signal
+import sys
+import threading
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+import console
+import faults
+import jsonclient
+from claviger import wait_until
+from cluster import call
+from rawgrpc import Call, Connection, Failed
+
+TAP = claviger.Tap()
+FILE = os.path.join(claviger._tmp, 'events')
+N = 1200                                # more events than a backend holds
+RANGE = 'etcdserverpb.KV/Range'
+served = collections.Counter()
+
+
+def events():
+    with open(FILE) as file:
+        return [json.loads(line) for line in file if line.endswith('\n') and '"decision"' in line]
+
+
+def calls(path, token, n=N, **fields):
+    connection = Connection(server.port)
+    for _ in range(n // 100):
+        for each in [Call(connection, path, token, **fields) for _ in range(100)]:
+            try:
+                yield each.next()
+            except Failed as error:
+                assert 'user name is empty' in str(error), error
+                yield error
+    connection.close()
+
+
+def messages():
+    stream = Call(Connection(server.port), 'etcdserverpb.Lease/LeaseKeepAlive', token, ID=1)
+    yield stream.next()
+    for _ in range(N - 1):
+        stream.send(ID=1)
+        yield stream.next()
+
+
+def posts():
+    client = jsonclient.JsonClient(server, token=token)
+    return (client.call(RANGE, faults.E.RangeRequest(key=b'json'), faults.E.RangeResponse) for _ in range(N))
+
+
+def statements(session):
+    return (session.ask("GET 'sql'") for _ in range(100))
+
+
+def run(name, flood):
+    for _ in flood:
+        served[name] += 1
+
+
+def source(event):
+    if event['rpc'] == 'Lease/LeaseKeepAlive':
+        return 'stream'
+    if event['rpc'] == 'KV/Range' or 'keys' in event:
+        return event['keys'][0]['key'] if 'user' in event else 'anonymous'
+    return event.get('name')
+
+
+server = console.Server(['--modules=audit_log file=' + FILE, '--module-timeout=10m', '--module-processes=1']).start()
+faults.set_up_auth(server)
+token = faults.token_of(server, 'root', 'root')
+FLOODS = {      # the requests, their number, and how many are served while the module is stopped
+    'grpc': (calls(RANGE, token, key=b'grpc'), N, 1000),
+    'closed': (calls(RANGE, token, 500, key=b'closed'), 500, 500),
+    'stream': (messages(), N, 1000),
+    'json': (posts(), N, 1000),
+    'alice': (calls('etcdserverpb.Auth/Authenticate', None, name='alice', password='alice'), N, 256),
+    'anonymous': (calls(RANGE, None, 100, key=b'k'), 100, 1),
+    'sql': (statements(console.Client(server)), 100, 1),
+}
+module, = map(int, claviger._child_pids(claviger.auxiliary(server, 'authentica')))
+wait_until(lambda: any(event['rpc'] == 'Console/Select' for event in events()))
+os.kill(module, signal.SIGSTOP)
+threads = [threading.Thread(target=run, args=(name, flood[0]), daemon=True) for name, flood in FLOODS.items()]
+for thread in threads:
+    thread.start()
+wait_until(lambda: all(served[name] >= flood[2] - 2 for name, flood in FLOODS.items()))
+other = claviger.Client(server, token=token)
+TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(20)), 'another client is not slowed down')
+time.sleep(float(os.environ.get('AUDIT_PAUSE', 0)))
+TAP.equal({name: served[name] for name, flood in FLOODS.items() if served[name] > flood[2]}, {}, 'each flood is slowed down')
+os.kill(module, signal.SIGCONT)
+for thread in threads:
+    thread.join()
+lost = lambda: claviger.metric(server, 'claviger_audit_lost_total')
+wait_until(lambda: not served - collections.Counter(map(source, events())) or lost(), step=0.2)
+kept = collections.Counter(map(source, events()))
+for name, flood in FLOODS.items():
+    TAP.equal((served[name], kept[name]), (flood[1], flood[1]), name + ': each request is served, and has its event')
+TAP.equal(lost(), 0, 'no event is lost')
+
+server.kill9()
+server.args += ['--modules=audit_log only=writes,logins file=' + FILE]
+token = faults.token_of(server.start(), 'root', 'root')
+call(claviger.Client(server, token=token), 'KV/Put', key=b'wanted')
+TAP.ok(wait_until(lambda: source(events()[-1]) == 'wanted'), 'a module gets the classes that it keeps')
+os.kill(int(*claviger._child_pids(claviger.auxiliary(server, 'authentica'))), signal.SIGSTOP)
+TAP.equal((len(list(calls(RANGE, token, key=b'k'))), lost()), (N, 0), 'and other requests do not wait for it')
+
+# the module hangs, and so does each process that replaces it
+os.mkfifo(FILE + '.stuck')
+server.kill9()
+server.args += ['--modules=naughty events=%s.stuck' % FILE, '--module-timeout=500']
+server.start()
+TAP.equal(len(list(calls(RANGE, None, 2000, key=b'k'))), 2000, 'a module that hangs does not hold a client up')
+TAP.ok(lost() > 100, 'and the lost events are counted')
+TAP.done()

@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+"""audit_log stdout=on in the sandbox, with each kind of standard output."""
+import json
+import os
+import signal
+import socket
+import sys
+import threading
+import time
+import tty
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+from claviger import wait_until
+from cluster import call
+
+TAP = claviger.Tap()
+FILE = os.path.join(claviger._tmp, 'output')
+CONF = os.path.join(claviger._tmp, 'claviger.conf')
+LONG = [{'request_put': {'key': b'%0400d' % n}} for n in range(30)]        # events of 13 kB
+NOISE = b'a line of the server log\n'
+
+
+def configure(options):
+    with open(CONF, 'w') as file:
+        file.write('modules = "audit_log stdout=on %s";\n' % options)
+
+
+def start(fd, options='chain=on timeout_ms=60000', **popen):
+    configure(options)
+    server = claviger.Server(['--config-file=' + CONF, '--audit-required', '--module-timeout=10m'])
+    server.popen = {'preexec_fn': lambda: os.dup2(fd, 1), **popen}
+    os.chown(server.dir, popen.get('user', -1), -1)
+    return server, claviger.Client(server.start())
+
+
+def refusal(client):
+    error = claviger.error_of(lambda: call(client, 'KV/Txn', success=LONG))
+    return error and error[1]
+
+
+def check_audit(text, *options):
+    with open(FILE + '.copy', 'wb') as file:
+        file.write(text)
+    return claviger.run(os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit'), '--stdout', *options, file.name)
+
+
+def test_output(name, reader, writer, **popen):
+    """The reader is slow, and another writer competes."""
+    def read():
+        while not text.endswith(b'END\n'):
+            text.extend(os.read(reader, 2000))
+            time.sleep(0.001)
+
+    def disturb():
+        while not is_over.wait(0.005):
+            os.write(writer, NOISE)
+        os.write(writer, b'END\n')
+    text, is_over = bytearray(), threading.Event()
+    server, client = start(writer, **popen)
+    threads = [threading.Thread(target=each, daemon=True) for each in (read, disturb)]
+    for thread in threads:
+        thread.start()
+    refusals = {refusal(client) for _ in range(15)}
+    is_over.set()
+    threads[0].join()
+    events = [json.loads(line) for line in text.splitlines(True)[:-1] if line != NOISE]
+    TAP.equal((refusals, len(events), check_audit(text)[0]), ({None}, 30, 0), name + ': whole lines, in a chain')
+    server.kill9()
+
+
+def test_reload():
+    server, client = start(os.open(FILE, os.O_WRONLY | os.O_TRUNC))
+    refusal(client)
+    configure('chain=on; password_policy')
+    server.process.send_signal(signal.SIGHUP)
+    TAP.ok(wait_until(lambda: not refusal(client) and open(FILE).read().count('{"seq":1,') == 2, step=0.1), 'a reload begins a new chain')
+    call(client, 'Auth/UserAdd', name='ann', password='a long and unusual password 7')
+    lines = open(FILE, 'rb').readlines()
+    TAP.equal([check_audit(b''.join(each), '--chains=2')[0] for each in (lines, lines[:-3] + lines[-1:])], [0, 1], 'check-audit accepts that, but no gap')
+    status, output = check_audit(b''.join(lines))[:2]
+    TAP.equal((status, output.count('a chain begins')), (1, 2), 'a second chain could be forged, so it needs --chains')
+    if TAP.requires(os.getuid() == 0 and not claviger.SANITIZER, 'needs root and the sandbox'):
+        has_stdout = lambda pid: os.readlink('/proc/%s/fd/1' % pid) == FILE
+        modules = claviger._child_pids(claviger.auxiliary(server, 'authentica'))
+        others = [pid for pid in modules if 'password_policy' in open('/proc/%s/cmdline' % pid).read()]
+        TAP.ok(others and wait_until(lambda: not any(map(has_stdout, others + [p.pid for p in claviger.processes(server) if p.comm == 'clav backend']))),
+               'other modules and backends cannot write there')
+    server.kill9()
+
+
+def test_failures():
+    reader, writer = os.pipe()
+    server, client = start(writer, 'timeout_ms=50')
+    TAP.like(wait_until(lambda: refusal(client)), 'audit is not available', 'a reader that stalls stops the service')
+    TAP.ok(os.read(reader, 1 << 20).endswith(b'}\n'), 'and gets no partial line')
+    TAP.ok(call(client, 'KV/Put', key=b'k'), 'the service continues with the reader')
+    os.close(reader)
+    TAP.like(refusal(client), 'audit is not available', 'a reader that has gone stops it too')
+    server.kill9()
+    server, client = start(os.open(os.devnull, os.O_WRONLY))
+    TAP.like(refusal(client), 'audit is not available', '/dev/null keeps no audit')
+    TAP.like(lambda: claviger.log_since(server, 0), 'standard output: .*/dev/null', 'and the log says so')
+
+
+test_output('pipe', *os.pipe())
+test_output('socket', *(end.detach() for end in socket.socketpair()))
+test_output('file', os.open(FILE, os.O_RDONLY | os.O_CREAT), os.open(FILE, os.O_WRONLY))
+terminal = os.openpty()
+tty.setraw(terminal[1])
+test_output('terminal', *terminal)
+test_reload()
+test_failures()
+if TAP.requires(os.getuid() == 0, 'needs root'):
+    claviger.run('cp', '-rL', os.path.join(claviger.BINDIR, '..', 'lib'), claviger._tmp)
+    claviger.let_everybody_run()
+    test_output("another user's pipe", *os.pipe(), user=54321, group=54321)
+TAP.done()

@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""ALTER SYSTEM refuses a value, or the server restarts with it, and root can log in, put, and reset it.
+
+For each alterable number of guclist.h, the test searches for the lowest and the highest value that is accepted.  CI
+tries all lowest values together, and all highest.  ALTER_ROUNDS=N adds each value alone, and N random combinations.
+"""
+import os
+import random
+import re
+import resource
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+import console
+import faults
+from cluster import call
+
+TAP = claviger.Tap()
+ROUNDS = int(os.environ.get('ALTER_ROUNDS', 0))
+REFUSED = '22023'
+LIMITS = {'INT64_MIN': 1 - 2**63, 'INT64_MAX': 2**63 - 1, 'INT32_MAX': 2**31 - 1}
+WORDS = {'auto_compaction_mode': ['revision', 'periodic'], 'auto_compaction_retention': ['1', '1ms', str(2**63 - 1), '2000000'],
+         'huge_pages': ['false', 'true'], 'log_format': ['json', 'console'], 'log_level': ['debug', 'fatal']}
+with open(os.path.join(claviger.TOP, 'src', 'include', 'utils', 'guclist.h')) as file:
+    SETTINGS = re.findall(r'(?m)^GUC_(?:INT|BOOL|STRING)\((\w+), (?:(\S+), (\S+), (\S+), "\w*", GUC)?', file.read())
+random.seed(int(os.environ.get('SEED', 1)))
+
+
+def alter(name, value=None):
+    """The SQLSTATE, or None."""
+    return sql.error('ALTER SYSTEM ' + ('RESET ' + name if value is None else "SET %s = '%s'" % (name, value)))
+
+
+def restart():
+    global sql, root
+    server.kill9()
+    server.start()
+    sql = console.Client(server)
+    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+
+
+def nearest(name, good, wanted):
+    """The accepted value that is nearest to the wanted one, within 1 %."""
+    if alter(name, wanted) is None:
+        return wanted
+    while abs(good - wanted) > 1 + good // 100:
+        middle = max(int((good * wanted) ** 0.5), min(good, wanted) + 1)
+        good, wanted = (good, middle) if alter(name, middle) else (middle, wanted)
+    return good
+
+
+def extremes(name, default, low, high):
+    """The lowest positive value first, and the highest last."""
+    if not default:
+        return WORDS[name]
+    low, high = (LIMITS.get(text) or int(text) for text in (low, high))
+    if name == 'raft_log_segment_bytes' and not ROUNDS:
+        high = 2**25                    # it takes long to allocate gigabytes
+    usual = int(default) if int(default) > 0 else min(high, 2**32)
+    found = [nearest(name, usual, max(low, 1)), *([low] if low < 1 else []), nearest(name, usual, high)]
+    alter(name)
+    return found
+
+
+def check(title, values):
+    accepted = [name for name, value in values.items() if alter(name, value) is None]
+    restart()
+    call(root, 'KV/Put', key=b'k', value=b'v' * 1000, lease=call(root, 'Lease/LeaseGrant', TTL=60).ID)
+    size = len(call(root, 'KV/Range', key=b'big0').kvs[0].value)
+    # one reset may depend on another
+    left = [name for name in [name for name in accepted if alter(name)] if alter(name)]
+    TAP.equal((size, left), (10**6, []), '%s: %d accepted' % (title, len(accepted)))
+    root.close()
+
+
+def configure(text):
+    with open(server.dir + '/settings', 'w') as file:
+        file.write(text)
+
+
+server = console.Server()
+del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
+server.args += ['--config-file=%s/settings' % server.dir]
+configure('')
+faults.set_up_auth(server.start())
+restart()
+TAP.equal([alter('shared_memory_size', 1), alter('shared_memory_size', 2**62), alter('quota_backend_bytes', 1),
+           alter('quota_backend_bytes', -2**63)], [REFUSED] * 4, 'sizes with which no server works')
+SMALL = [('quota_backend_bytes', '5MB'), ('shared_memory_size', '70MB')]
+TAP.equal([alter(*each) or alter(each[0]) for each in SMALL], [None] * 2, 'small sizes suit an empty store')
+for i in range(20 if ROUNDS else 6):
+    call(root, 'KV/Put', key=b'big%d' % i, value=bytes(10**6))
+TAP.equal([alter(*each) for each in SMALL], [REFUSED] * 2, 'but not one with data')
+
+for name, value, other, conflict in (('heartbeat_interval', 200, 'election_timeout', 500),
+                                     ('auto_compaction_retention', '5m', 'auto_compaction_mode', 'revision')):
+    TAP.equal([alter(name, value), alter(other, conflict), alter(name)], [None, REFUSED, None], 'a conflict with a pending ' + name)
+TAP.equal([alter('election_timeout', 5000), alter('heartbeat_interval', 1000), alter('election_timeout'),
+           alter('heartbeat_interval'), alter('election_timeout')], [None, None, REFUSED, None, None], 'a RESET is checked too')
+configure('quota_backend_bytes = 1; shared_memory_size = 1;')
+TAP.equal([alter(name, '1GB') for name, _ in SMALL], [None] * 2, 'two bad values of the settings file can be overridden')
+TAP.equal([alter(name) for name, _ in SMALL], [REFUSED] * 2, 'and are not uncovered again')
+configure('')
+
+server.args.append('--shared-memory-size=1GB')
+restart()
+server.args.pop()
+TAP.equal(alter('shared_memory_size', 1), REFUSED, 'a value is checked even if a flag overrides it')
+restart()
+
+VALUES = {row[0]: extremes(*row) for row in SETTINGS if alter(row[0]) is None}
+TAP.ok(len(VALUES) >= 37, 'the alterable settings were found')
+VALUES['quota_backend_bytes'].append(2**63 - 2)      # the maximum means no quota
+alter('heartbeat_interval', VALUES['heartbeat_interval'][0])
+VALUES['election_timeout'].insert(0, nearest('election_timeout', 1000, 1))
+print('#', VALUES)
+check('all lowest', {name: values[0] for name, values in VALUES.items()})
+check('all highest', {name: values[-1] for name, values in VALUES.items()})
+check('the largest automatic store', {'quota_backend_bytes': 2**62})
+if ROUNDS:
+    check('the slowest timers', {'election_timeout': 50000, 'heartbeat_interval': 10000})
+for name, values in VALUES.items() if ROUNDS else ():
+    for value in values:
+        check('%s = %s' % (name, value), {name: value})
+for i in range(ROUNDS):
+    check('combination %d' % i, {name: random.choice(VALUES[name]) for name in random.sample(list(VALUES), 20)})
+
+if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs unlimited addresses'):
+    server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_AS, (2**35, 2**35))}
+    restart()
+    for row in SETTINGS:
+        if row[0] in ('shared_memory_size', 'max_request_bytes', 'quota_backend_bytes', 'max_connections'):
+            highest = VALUES[row[0]][-1]
+            TAP.equal(alter(row[0], highest), REFUSED, 'limited addresses restrict ' + row[0])
+            if ROUNDS:
+                usual = {'max_connections': 1000, 'max_request_bytes': 2**20}.get(row[0], 2**30)
+                check('  to a value that works', {row[0]: nearest(row[0], usual, highest)})
+TAP.done()

@@ -1,0 +1,73 @@
+#!/usr/bin/python3
+"""Generated keys: each has a readable form of its own, which means that key in queries and statements."""
+import os
+import random
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+from cluster import call
+
+TAP = claviger.Tap()
+RANDOM = random.Random(1)
+PIECES = [b'/billing/', b'\0', b'\xff', b'\xc3', b'\n', b'\x7f', b'\\', b'\\x', b'\\n', b'00', b'41', b'A', b"'", b"E'", b';',
+          'ä'.encode(), '\u202e'.encode()]
+QUERY = 'SELECT key FROM keys ORDER BY key'
+
+
+def quoted(text):
+    return "'%s'" % text.replace("'", "''")
+
+
+def store(new):
+    for key in new:
+        call(client, 'KV/Put', key=key, value=key.hex().encode())
+    return sorted(new)
+
+
+def clavsql(*arguments):
+    return claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-h', server.dir, '-p', str(server.console_port), '-U', 'root', *arguments)[1]
+
+
+server = console.Server().start()
+client = claviger.Client(server)
+person, program = (console.Client(server, path=server.socket_path) for _ in range(2))
+person.ask("SET key_output = 'Escape'")
+TAP.equal(person.error("SET key_output = 'escaped'"), '22023', 'an unknown key_output is refused')
+keys = store({b'/billing/a\0b', b'/billing/a\\x00b', b'\\x41', b'A'} |
+             {b''.join(RANDOM.choices(PIECES, k=RANDOM.randint(1, 5))) for _ in range(150)})
+# impostors: keys whose names are the texts of other keys
+keys = store({*keys, *(text.encode() for session in (person, program) for text, in session.ask(QUERY))})
+shown, sent = ({key: text for key, (text,) in zip(keys, session.ask(QUERY))} for session in (person, program))
+
+TAP.equal(shown[b'/billing/a\0b'], r"E'/billing/a\x00b'", 'only the odd byte is escaped')
+TAP.equal(sent[b'/billing/a\0b'], '\\x' + b'/billing/a\0b'.hex(), 'programs still get hex')
+TAP.equal(len(set(shown.values())), len(keys), 'no two keys look the same')
+TAP.equal(clavsql('-t', '-c', QUERY).split(), list(shown.values()), "clavsql's tables have the readable form")
+TAP.equal(clavsql('-t', '-c', "SET key_output = 'escape'; {0}; RESET key_output; {0}".format(QUERY)).split(),
+          2 * list(shown.values()), 'whatever key_output is')
+TAP.equal(clavsql('-At', '-c', QUERY), ''.join(text + '\n' for text in sent.values()), 'and its output for programs does not')
+TAP.equal(person.ask("SELECT key FROM keys WHERE key LIKE '/billing/%'"), [[shown[key]] for key in keys if key.startswith(b'/billing/')],
+          'LIKE matches the bytes')
+
+wrong = []
+person.ask('CREATE ROLE r')
+for key in keys:
+    pasted = shown[key] if shown[key].startswith("E'") else quoted(shown[key])
+    for constant in pasted, quoted(sent[key]):
+        wrong += [statement + constant for statement in ('GET ', 'SELECT key, value FROM keys WHERE key = ')
+                  if person.ask(statement + constant) != [[shown[key], key.hex()]]]
+    person.ask('GRANT READ ON KEY %s TO r' % pasted)
+TAP.is_empty(wrong, 'both forms find their key')
+
+dump = clavsql('dump')
+TAP.ok(r"KEY E'/billing/a\x00b'" in dump, 'a file of permissions has the readable form', dump[:500])
+with open(os.path.join(server.dir, 'permissions.sql'), 'w') as file:
+    file.write(dump)
+person.ask('DROP ROLE r')
+clavsql('apply', file.name)
+TAP.equal(sorted(each.key for each in call(client, 'Auth/RoleGet', role='r').perm), keys, 'and restores the same permissions')
+server.stop()
+TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), '--prefix=/billing/a', server.data)[1], r'key="/billing/a\\x00b"', 'clav_logdump')
+TAP.done()

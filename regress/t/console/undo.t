@@ -1,0 +1,227 @@
+#!/usr/bin/python3
+# build: asan
+# access checks
+"""RESTORE and UNDO REVISION: random histories against a model, permissions, limits and protocols."""
+import os
+import random
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import archiving
+import claviger
+import console
+import web
+from cluster import Cluster, EtcdMember, call
+from restoring import delete, lose, put, refusal, state
+
+TAP = claviger.Tap()
+KEYS = [b'/m/%s/%s' % (folder, name) for folder in (b'a', b'b') for name in (b'', b'1', b'1\0', b'2', b'3', b'4', b'\xff')]
+
+
+def bytes_of(text):
+    return bytes.fromhex(text[2:]) if text.startswith('\\x') else text.encode()
+
+
+class History:
+    """Random changes under /m/.  The model uses only etcd's Range."""
+
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+        self.leases = []
+        self.first = self.revision = put(kv, b'/n')
+        self.versions = {}
+        self.written = {}               # the keys that each revision has changed
+
+    def catch_up(self):
+        for self.revision in range(self.revision + 1, call(kv, 'KV/Range', key=b'/n').header.revision + 1):
+            found = call(kv, 'KV/Range', key=b'/m/', range_end=b'/m0', revision=self.revision)
+            versions = {item.key: item.mod_revision for item in found.kvs}
+            self.written[self.revision] = {key for key in KEYS if versions.get(key) != self.versions.get(key)}
+            self.versions = versions
+
+    def change(self):
+        choose, dice = self.random.choice, self.random.random()
+        if dice < 0.1 and self.written:
+            delete(kv, choose([b'/m/', b'/m/a/']))
+        elif dice < 0.2 and self.leases:
+            call(kv, 'Lease/LeaseRevoke', ID=self.leases.pop(0))
+        elif dice < 0.3 and self.written:
+            self.leases.append(call(kv, 'Lease/LeaseGrant', TTL=9000).ID)
+        else:
+            call(kv, 'KV/Txn', success=[
+                {'request_delete_range': {'key': key}} if i == 3 else
+                {'request_put': {'key': key, 'value': choose([b'', b'x', b'y', b'\0\xff']), 'lease': choose([0, 0] + self.leases)}}
+                for i, key in enumerate(self.random.sample(KEYS, self.random.randint(1, 4)))])
+        self.catch_up()
+
+    def choose_statement(self):
+        """The text, its keys, the revision to return to, and the last revision that it may overwrite."""
+        n = self.random.randint(max(self.first + 1, self.revision - 8), self.revision)
+        if self.random.random() < 0.4:
+            return 'UNDO REVISION %d' % n, self.written[n], n - 1, n
+        words, keys = self.random.choice([("PREFIX '/m/'", KEYS), ("PREFIX '/m/b/'", KEYS[7:]), ("KEY '/m/a/1'", KEYS[1:2]),
+                                          ("RANGE '/m/a/2' TO '/m/b/2'", KEYS[3:10]), ("FROM KEY '/m/a/4'", KEYS[5:]), ('ALL KEYS', KEYS)])
+        text = 'RESTORE %s TO REVISION %d' % (words, n)
+        if self.random.random() < 0.7:
+            return text, keys, n, self.revision
+        last = self.random.randint(n, self.revision)
+        return text + ' IF REVISION %d' % last, keys, n, last
+
+    def check_statement(self, problems):
+        """Returns the pairs of action and reason that have occurred."""
+        text, keys, target, last = self.choose_statement()
+        old, want, plan = state(kv, b'/m/', target), state(kv, b'/m/'), {}
+        for key in [key for key in keys if old.get(key) != want.get(key)]:
+            if any(key in self.written[n] for n in range(last + 1, self.revision + 1)):
+                plan[key] = ('skip', 'changed later')
+            elif key not in old:
+                plan[key] = ('delete', None)
+                del want[key]
+            elif old[key][1] not in [0] + self.leases:
+                plan[key] = ('skip', 'lease is gone')
+            else:
+                plan[key] = ('update' if key in want else 'create', None)
+                want[key] = old[key]
+        counts = [[action for action, _ in plan.values()].count(name) for name in ('create', 'update', 'delete', 'skip')]
+        ntransactions = (sum(counts[:3]) + 3) // 4
+        row = [str(n) for n in counts + [ntransactions]] + [str(self.revision + ntransactions) if ntransactions else None]
+        got = ({bytes_of(key): (action, reason) for key, action, reason, _, _ in root.ask('EXPLAIN ' + text)},
+               root.ask(text), state(kv, b'/m/'), root.ask(text)[0][4])
+        if got != (plan, [row], want, '0'):
+            problems.append('%s: %r instead of %r' % (text, got, (plan, row, want)))
+        self.catch_up()
+        return plan.values()
+
+
+def test_model():
+    history, problems, seen = History(1), [], set()
+    for _ in range(120):
+        for _ in range(3):
+            history.change()
+        seen.update(history.check_statement(problems))
+    TAP.is_empty(problems, 'plan, result and keys match the model, and a second run writes nothing')
+    TAP.equal(len(seen), 5, 'every action and reason has occurred')
+
+
+def test_targets():
+    put(kv, b'/t/k', b'good')
+    at = root.value("SELECT at FROM keys WHERE key = '/t/k'")
+    claviger.wait_until(lambda: put(kv, b'/clock') and root.value("SELECT at FROM keys WHERE key = '/clock'") != at)
+    bad = put(kv, b'/t/k', b'bad')
+    root.ask("RESTORE '/t/k' TO TIME '%s'" % at)
+    TAP.equal(state(kv, b'/t/'), {b'/t/k': (b'good', 0)}, 'TO TIME includes the changes of that moment')
+    TAP.equal(root.ask('EXPLAIN UNDO REVISION 1'), [], 'revision 1 has no changes')
+    error = refusal(lambda: root.ask("RESTORE '/t/k' TO TIME '%s2001-01-01 01:00+01:00'" % (' ' * 2000)))
+    TAP.like(error.code + error.hint, '72000.*first write', 'a time before the first write')
+    TAP.equal([root.error("RESTORE '/t/k' TO TIME '%s'" % time) for time in ('now', '2999-01-01')], [None, '22008'], 'a time in the future')
+    root.ask("RESTORE '/t/' TO TIME 'now'")
+    TAP.like(root.notices[-1], 'write PREFIX', 'a restore that matches no key says so')
+    root.ask('COMPACT TO %d' % bad)
+    for text, code in [('TO REVISION 0', '22003'), ('TO REVISION 99999', '22003'), ("TO TIME 'soon'", '22007'), ('TO TIME 5', '0A000'),
+                       ("TO TIME '%s'" % at, '72000'), ('TO REVISION %d' % (bad - 1), '72000'), ('TO REVISION %d' % bad, None)]:
+        TAP.equal(root.error("RESTORE PREFIX '/t/' " + text), code, text)
+    TAP.equal(root.error('UNDO REVISION %d' % bad), '72000', 'UNDO needs the revision before its own')
+    TAP.equal(root.error("APPLY PERMISSIONS 'UNDO REVISION 5'"), '42601', 'a file of permissions cannot contain it')
+
+
+def test_etcd_history():
+    """Imported revisions have no time.  And in etcd, a deletion without an end may overlap a put."""
+    source = Cluster(1, kind=EtcdMember)
+    source.start()
+    source[0].put('k', 'old')
+    source[0].call('KV/Txn', success=[{'request_delete_range': {'key': b'k', 'range_end': b'\0'}}, {'request_put': {'key': b'k'}}])
+    imported = console.Server()
+    claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), archiving.save(source[0]), '-D', imported.data)
+    source.kill9()
+    session = console.Client(imported.start(), path=imported.socket_path)
+    TAP.equal(session.error("RESTORE 'k' TO TIME 'yesterday'"), '72000', 'TO TIME does not guess at revisions without a time')
+    TAP.equal(session.ask("UNDO REVISION 3; GET 'k'"), [['0', '1', '0', '0', '1', '4'], ['k', 'old']], 'one revision changed a key twice')
+    imported.stop()
+
+
+def test_sizes():
+    put(kv, b'/big/' + b'k' * 40000)
+    root.notices.clear()
+    TAP.equal(root.ask('UNDO REVISION %d' % lose(kv, b'/big/', 4, b'v' * 30000))[0][:5], ['4', '0', '0', '1', '2'],
+              'batches stay within max_request_bytes')
+    TAP.like('\n'.join(root.notices), r"needs 2 transactions.*\n.*skipped '/big/k+'\.\.\.: too large", 'with warnings')
+
+
+def test_sessions():
+    undo = 'UNDO REVISION %d' % lose(kv, b'/s/', 6)
+    root.ask('BEGIN READ ONLY')
+    TAP.equal((len(root.ask('EXPLAIN ' + undo)), root.error(undo)), (6, '25006'), 'a read-only transaction allows only the dry run')
+    root.ask('ROLLBACK')
+    page = web.Client(WEB_PORT)
+    page.login('root')
+    TAP.equal(web.refusal(lambda: page.post('/sql', sql=undo, read_only=True)), (200, '25006'), 'so does the web console')
+    TAP.equal(page.rows(undo)[0][0], '6', 'POST /sql restores')
+
+    undo = 'UNDO REVISION %d' % delete(kv, b'/s/')
+    bind = lambda name, text: [(b'P', b'\0%s\0\0\0' % text.encode()), (b'B', name + b'\0\0' + 6 * b'\0')]
+    fetch = lambda name, n: (b'E', name + b'\0' + struct.pack('!I', n))
+    root.ask('BEGIN; SAVEPOINT a')
+    rows = root.extended(*bind(b'p', 'EXPLAIN ' + undo), fetch(b'p', 2), fetch(b'p', 1), *bind(b'q', undo), fetch(b'q', 1))
+    TAP.equal([row[0] for row in rows], ['/s/00', '/s/01', '/s/02', '6'], 'a dry run can be suspended while another portal runs')
+    TAP.like(root.notices[-1], 'ROLLBACK does not undo', 'a transaction block gets a warning')
+    TAP.equal(root.error('ROLLBACK TO a'), '0A000', 'ROLLBACK TO fails')
+    root.ask('ROLLBACK')
+
+
+def test_permissions(mode):
+    alice = console.Client(server, 'alice')
+    put(kv, b'/app/rw/open')
+    put(kv, b'/app/rw/hidden')
+    by_policy = delete(kv, b'/app/')
+    by_role = lose(kv, b'/hidden/', 2)
+    for text in ('UNDO REVISION %d' % by_policy, 'UNDO REVISION %d' % by_role, "RESTORE PREFIX '/app/' TO REVISION %d" % (by_policy - 1),
+                 "RESTORE PREFIX '/empty/' TO REVISION %d" % by_role):
+        errors = [refusal(lambda: alice.ask(words + text)) for words in ('', 'EXPLAIN ')]
+        TAP.equal([error.code for error in errors], ['42501'] * 2, '%s: READ is needed for %s' % (mode, text))
+        TAP.unlike(repr([(str(e), e.detail, e.hint) for e in errors] + alice.notices + alice.ask('TABLE denials; TABLE usage')),
+                   'hidden', 'and no key is named')
+
+    put(kv, b'/team/z')
+    for i in range(6):
+        put(kv, b'/team/rw/%d' % i)
+    revision = delete(kv, b'/team/')
+    TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)), 7, 'the dry run needs only READ')
+    TAP.like('\n'.join(alice.notices), 'would fail', 'and warns')
+    error = refusal(lambda: alice.ask('UNDO REVISION %d' % revision))
+    TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement needs WRITE on '/team/z'.", {}),
+              'without WRITE on the last key, not even the first batch is written')
+    alice.ask("RESTORE PREFIX '/team/rw/' TO REVISION %d" % (revision - 1))
+    TAP.equal(root.ask("SELECT username, value FROM keys WHERE key LIKE '/team/%'"), [['alice', 'v']] * 6, 'the caller is the author')
+
+
+def test_audit():
+    for words in [('alice', 'Txn', '"RESTORE"'), ('alice', '"UNDO REVISION"', '/team/z', 'denied'), ('"EXPLAIN"', '"revision '),
+                  ('"RESTORE"', '"target":"2001-01-01 00:00:00')]:
+        TAP.ok(claviger.wait_until(lambda: any(all(word in line for word in words) for line in open(server.dir + '/audit'))),
+               'the audit has an event with ' + ', '.join(words))
+
+
+WEB_PORT = claviger.free_port()
+server = console.Server(['--max-txn-ops=4', '--max-request-bytes=65536', '--listen-web=http://127.0.0.1:%d' % WEB_PORT])
+with open(server.dir + '/rules', 'w') as file:
+    file.write('deny read key /app/rw/hidden for user alice\n')
+server.args += ['--modules=abac file={0}/rules; audit_log file={0}/audit sync=off'.format(server.dir)]
+server.start().set_up()
+root = console.Client(server)
+root.ask("""CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; GRANT WRITE ON PREFIX '/hidden/' TO app;
+            GRANT READ ON PREFIX '/team/' TO app; GRANT ALL ON PREFIX '/team/rw/' TO app;
+            CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console""")
+kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+test_model()
+test_targets()
+test_etcd_history()
+test_sizes()
+test_sessions()
+test_permissions('enforcing')
+test_audit()
+root.ask('AUTH ENABLE PERMISSIVE')
+test_permissions('permissive')
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

@@ -1,0 +1,70 @@
+#!/usr/bin/python3
+# check-long: only
+"""100 000 keys come back by UNDO REVISION, RESTORE and clav_restore --prefix, on a server with 384 MiB."""
+import os
+import signal
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import claviger
+import console
+from cluster import call
+from restoring import delete, state, stopped
+
+TAP = claviger.Tap()
+NKEYS = 100000
+HOLD = os.path.join(claviger._tmp, 'hold')
+
+
+def timed(name, action):
+    start = time.monotonic()
+    result = action()
+    print('# %s: %.2f s' % (name, time.monotonic() - start))
+    return result
+
+
+def count():
+    return call(kv, 'KV/Range', key=b'/k/', range_end=b'/k0', count_only=True).count
+
+
+def contents():
+    return [state(kv, b'/k/%d/' % folder) for folder in range(10)]
+
+
+server = console.Server(['--memory-limit=384MiB'], env={'CLAVIGER_INJECT': 'undo-before-txn?%s=stop' % HOLD}).start()
+server.set_up()
+root = console.Client(server)
+kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+for first in range(0, NKEYS, 125):
+    call(kv, 'KV/Txn', success=[{'request_put': {'key': b'/k/%d/%d' % (i % 10, i), 'value': b'%100d' % i}} for i in range(first, first + 125)])
+want = contents()
+snapshot = server.dir + '/snapshot'
+server.etcdctl('--user=root:root', 'snapshot', 'save', snapshot)
+
+undo = 'UNDO REVISION %d' % delete(kv, b'/k/')
+TAP.equal(len(timed('EXPLAIN UNDO', lambda: root.ask('EXPLAIN ' + undo))), NKEYS, 'the dry run lists all keys')
+timed('UNDO', lambda: root.ask(undo))
+TAP.ok(contents() == want, 'UNDO REVISION')
+print('# backend:', *[line.strip() for line in open('/proc/%d/status' % root.pid) if line.startswith('RssAnon')])
+
+restore = "RESTORE PREFIX '/k/' TO REVISION %d" % (delete(kv, b'/k/') - 1)
+open(HOLD, 'w').close()
+psql = server.begin_psql('-c', restore)
+backend, = claviger.wait_until(lambda: [p.pid for p in claviger.processes(server) if p.is_stopped], 60)
+with stopped(backend):
+    psql.send_signal(signal.SIGINT)
+    assert claviger.wait_until(lambda: 'ShdPnd:\t' + '0' * 16 not in open('/proc/%d/status' % backend).read())
+TAP.like(psql.communicate()[0], r'user request\nDETAIL:  Keys so far: %d created' % count(), 'a cancel says what was done')
+timed('the rest of RESTORE', lambda: root.ask(restore))
+TAP.ok(contents() == want, 'RESTORE continues')
+
+delete(kv, b'/k/')
+root.ask('COMPACT')
+tool = [os.path.join(claviger.BINDIR, 'clav_restore'), snapshot, '--prefix=/k/', '-e', server.url, '-u', 'root:root']
+timed('clav_restore', lambda: claviger.run(*tool))
+TAP.ok(contents() == want, 'clav_restore --prefix')
+TAP.like(timed('clav_restore again', lambda: claviger.run(*tool, '--exact'))[1], ': 0 created, 0 updated, 0 deleted', 'nothing is left to do')
+TAP.equal(server.stop(), 0, 'stops in order')
+TAP.done()

@@ -1,0 +1,127 @@
+#!/usr/bin/python3
+"""Limits spare a long first request, many watch streams and many logins, and are logged when they act."""
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import faults
+from claviger import wait_until
+from rawhttp2 import END_HEADERS, HEADERS, PREFACE, RST, SETTINGS, Wire, frame, request_head, unary
+
+TAP = claviger.Tap()
+E = claviger.load_protos()['etcdserverpb']
+WATCH = E.WatchRequest(create_request=E.WatchCreateRequest(key=b'a')).SerializeToString()
+
+
+def is_logged(server, setting):
+    return wait_until(lambda: '(limit: %s, client: 127.0.0.1' % setting in claviger.log_since(server, 0))
+
+
+def begin(server, data):
+    """A connection whose first bytes already contain the data."""
+    wire = Wire(server, preface=False)
+    wire.send(PREFACE + frame(SETTINGS) + data)
+    return wire
+
+
+def test_first_request():
+    hold = ('persist-defragment-step', 'hold')
+    points = faults.Points([hold])
+    server = claviger.Server(['--first-request-timeout=1s'], env=points.env()).start()
+    held = points.arm(*hold)
+    defrag = begin(server, unary(1, b'/etcdserverpb.Maintenance/Defragment', b''))
+    upload = begin(server, frame(0xff, 0, 0, bytes(16000)) * 60)       # unknown frames need no window
+    for wire in defrag, upload:
+        wire.sees(lambda: wire.frames)
+    idle = begin(server, b'')
+    TAP.ok(idle.sees(lambda: idle.goaway() is not None) and is_logged(server, 'first_request_timeout'), 'an idle connection is ended')
+    idle.ends(60)
+    for wire in defrag, upload:
+        wire.receive(0)
+    TAP.equal([defrag.goaway(), upload.goaway()], [None, None], 'older ones that defragment or send many bytes are not')
+    points.disarm(held)
+    TAP.ok(defrag.sees(lambda: any(f[0] == HEADERS for f in defrag.frames)), 'the defragmentation gets its response')
+    server.kill9()
+
+
+def test_streams():
+    server = claviger.Server().start()
+    client = claviger.Client(server)
+    put = lambda: client.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a'), E.PutResponse)
+    put()
+    backends = claviger.backends(server)
+    watch = client.channel.unary_stream('/etcdserverpb.Watch/Watch')
+    streams = [watch(WATCH, 300) for _ in range(5500)]
+    next(streams[-1])
+    put()
+    TAP.ok(E.WatchResponse.FromString(next(streams[-1])).events, 'the last of 5500 watch streams sees a put of its connection')
+    for stream in streams:
+        stream.cancel()
+    put()
+    TAP.equal(claviger.backends(server), backends, 'the connection survives their cancellation')
+    TAP.unlike(claviger.log_since(server, 0), 'limit: fixed', 'and no flood is reported')
+    client.close()
+    server.kill9()
+
+
+def test_logins():
+    """etcd's Go client logs in for each stream that it opens."""
+    server = claviger.Server(['--auth-hash-queue=2'] + claviger.CHEAP_LOGINS).start()
+    faults.set_up_auth(server)
+    client = claviger.Client(server)
+    login = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate', E.AuthenticateRequest.SerializeToString)
+    calls = [login.future(E.AuthenticateRequest(name='root', password='root')) for _ in range(30)]
+    TAP.equal({call.exception() for call in calls}, {None}, 'the logins of one connection take one place in the queue')
+    root = client.with_token(faults.token_of(server, 'root', 'root'))
+    TAP.equal([claviger.error_of(lambda: faults.put(root, b'/big', bytes(size))) is None for size in (1572828, 1572864)], [True, False],
+              "a token leaves room for etcd's largest value")
+    client.close()
+    server.kill9()
+
+
+def test_fixed_limit():
+    server = claviger.Server(['--max-concurrent-streams=8']).start()
+    began = time.monotonic()
+    for _ in range(5):
+        wire = Wire(server)
+        wire.is_served(1)
+        wire.send(b''.join(unary(stream, b'/etcdserverpb.Watch/Watch', WATCH) for stream in range(3, 19, 2)))
+        wire.sees(lambda: any(f[2] == 17 for f in wire.frames))
+    wire.send(frame(HEADERS, END_HEADERS, 19, request_head()))
+    TAP.ok(wire.sees(lambda: any(f[0] == RST for f in wire.frames)), 'a limit that is set does not grow')
+    TAP.ok(is_logged(server, 'max_concurrent_streams'), 'the log names it')
+    TAP.ok(claviger.log_since(server, 0).count('(limit: ') <= 1 + (time.monotonic() - began) / 9, 'once in ten seconds for all connections')
+    server.kill9()
+
+
+def test_last_slots(max_connections):
+    """gRPC clients that were refused connect again, and then send nothing."""
+    server = claviger.Server(['--max-connections=%d' % max_connections, '--reserved-connections=2', '--handshake-timeout=200s',
+                              '--first-request-timeout=0']).start()
+    user = begin(server, unary(1, b'/etcdserverpb.KV/Range', E.RangeRequest(key=b'a').SerializeToString()))
+    user.sees(lambda: any(f[0] == HEADERS for f in user.frames))
+    idle = [begin(server, b'') for _ in range(100)]
+    # with the usual grace of 20 s for each, this would take minutes
+    TAP.ok(idle[10].sees(lambda: idle[10].goaway() is not None), 'idle clients leave the last slots sooner when many wait for them')
+    server.kill9()
+
+
+def test_long_queue():
+    """One ordinary slot is left, and all clients in the queue would keep it for the whole grace."""
+    server = claviger.Server(['--max-connections=1', '--handshake-timeout=20s']).start()
+    stalled = [begin(server, frame(HEADERS, END_HEADERS, 1, request_head())) for _ in range(24)]
+    TAP.ok(is_logged(server, 'reserved_connections'), 'a long queue for the last slot moves on to the reserved slots', len(stalled))
+    server.kill9()
+
+
+test_first_request()
+test_long_queue()
+test_last_slots(1)
+test_last_slots(2)
+test_streams()
+test_logins()
+test_fixed_limit()
+TAP.done()

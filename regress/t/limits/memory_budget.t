@@ -1,0 +1,245 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""A server with 128 MiB refuses clearly, stays up, and lets the operator recover.
+
+The limit is that of a cgroup if the test can create one, and memory_limit otherwise.
+memory_pressure.t applies more kinds of pressure, to clusters of several sizes.
+"""
+import collections
+import concurrent.futures
+import contextlib
+import json
+import os
+import sys
+import types
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import cgroup
+import claviger
+import cluster
+import console
+import grpc
+import jsonclient
+import rawgrpc
+from cgroup import MIB
+from claviger import error_of, wait_until
+
+TAP = claviger.Tap()
+ALL = dict(key=b'/', range_end=b'0')
+VALUE = bytes(100000)
+METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
+
+
+class Member(cluster.Member):
+    # requests wait for memory until their timeout, which follows from this setting
+    DEFAULTS = ['--election-timeout=30000', '--heartbeat-interval=1000', '--backend-nice=0']
+
+
+def metric(name):
+    return claviger.metric(METRICS, 'claviger_' + name)
+
+
+def is_logged(text):
+    return wait_until(lambda: text in SERVER.log_text(), 60)
+
+
+def status_of(method, path, body=None):
+    connection = jsonclient.Connection(SERVER)
+    try:
+        return connection.ask(method, path, body)[0]
+    finally:
+        connection.close()
+
+
+def final_error(call):
+    """The error of a call, or None.  On a machine that stands still for 2 s, the server closes connections for waiting requests."""
+    for _ in range(3):
+        error = error_of(call)
+        if error is None or error[0] != grpc.StatusCode.UNAVAILABLE:
+            break
+    return error
+
+
+def in_parallel(n, method, **fields):
+    """Count the errors (None: success) of a call on each of n connections."""
+    clients = [claviger.Client(SERVER) for _ in range(n)]
+    for client in clients:
+        cluster.call(client, 'KV/Range', key=b'k')
+    with concurrent.futures.ThreadPoolExecutor(n) as pool:
+        errors = collections.Counter(pool.map(lambda client: final_error(lambda: cluster.call(client, method, **fields)), clients))
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < (n + 3) * MIB, 60, 0.1), 'idle connections give their memory back')
+    for client in clients:
+        client.close()
+    return errors
+
+
+def close(connections):
+    for connection in connections:
+        connection.close()
+    TAP.ok(wait_until(lambda: metric('open_connections') <= 2, 60, 0.1), 'the backends of closed connections end')
+
+
+def connections_then_data():
+    held, watches, error = [], [], None
+    while error is None and len(held) < 100:
+        held.append(rawgrpc.Connection(SERVER.port))
+        try:
+            rawgrpc.Call(held[-1], 'etcdserverpb.KV/Range', key=b'k').next()
+            if len(held) % 5 == 0:
+                watches.append(rawgrpc.Call(held[-1], 'etcdserverpb.Watch/Watch', create_request=dict(key=b'k')))
+                watches[-1].next()
+        except rawgrpc.Failed as failure:
+            error = str(failure)
+    TAP.ok(error == 'claviger: too many connections' and len(held) > 40, 'connections are refused when their memory is used up',
+           (error, len(held)))
+    late = claviger.Client(SERVER)
+    watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
+    TAP.equal(error_of(lambda: late.first('etcdserverpb.Watch/Watch', watch.request(create_request=dict(key=b'w')), watch.response, True)),
+              (grpc.StatusCode.UNAVAILABLE, error), 'a watch gets the status on which clients try again')
+    late.close()
+    TAP.equal(status_of('GET', '/livez'), 200, 'a probe is still answered')
+
+    for n in range(1000):
+        error = error_of(lambda: SERVER.put('/%04d' % n, VALUE))
+        if error and 'space exceeded' in error[1]:
+            break
+    TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB, 'the data gets its whole share all the same, and then puts are refused', error)
+    TAP.ok(is_logged('connections: the data leaves them only'), 'connections were closed for it')
+    TAP.ok(metric('max_connections') < 25, 'and the metric shows how many fit now')
+    TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None), 'a key can be deleted')
+    TAP.equal({len(watch.next().events) for watch in watches}, {1}, 'the connections with a stream were spared')
+    close(held)
+
+
+def large_responses():
+    TAP.equal(in_parallel(6, 'KV/Range', limit=50, **ALL), {None: 6}, 'large reads take turns')
+    for name, fields in (('a response', {}), ('a sort', dict(limit=1, sort_target=4))):
+        TAP.like(str(error_of(lambda: SERVER.call('KV/Range', timeout=30, **fields, **ALL))), 'RESOURCE_EXHAUSTED.*memory_limit',
+                 name + ' that can never fit is refused without a wait, with the name of the setting')
+    body = json.dumps(dict(key=claviger.b64('/'), range_end=claviger.b64('0'), limit=80))
+    TAP.equal(status_of('POST', '/v3/kv/range', body), 429, 'so is a response that does not fit as JSON')
+    sql = console.Client(SERVER)
+    TAP.equal(console.sqlstate(lambda: sql.ask('SELECT value FROM keys ORDER BY value, key DESC')), '53200', 'and a query')
+    TAP.equal(sql.value('SELECT 1'), '1', 'whose session continues')
+    sql.close()
+
+
+def amplified_requests():
+    """Short requests whose cost depends on the stored data."""
+    for n in range(14):
+        SERVER.put('big/%02d' % n, bytes(1200000))
+    big = dict(key=b'big/', range_end=b'big0')
+    copies = [dict(request_put=dict(key=b'big/%02d' % n, ignore_value=True)) for n in range(14)]
+    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=copies))), 'memory_limit', 'a transaction cannot copy much data')
+    TAP.equal(error_of(lambda: SERVER.call('KV/Txn', success=copies[-1:])), None, 'but it can copy a large value')
+    sort = [dict(request_range=dict(limit=1, sort_target=4, **big)), dict(request_put=dict(key=b'k', value=b'sorted'))]
+    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=sort))), 'was carried out', 'a write that sorts much loses its response')
+    TAP.equal(SERVER.get('k'), b'sorted', 'and takes effect')
+
+    connection = rawgrpc.Connection(SERVER.port)
+    for target in (0, 3):
+        stream, keys = rawgrpc.Call(connection, 'etcdserverpb.KV/RangeStream', sort_target=target, **big), []
+        while len(keys) < 14:
+            keys += [kv.key for kv in stream.next().range_response.kvs]
+        TAP.equal(keys, [b'big/%02d' % n for n in range(14)], 'RangeStream sends long values in small chunks')
+    watch = rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', create_request=dict(prev_kv=True, **big))
+    watch.next()
+    SERVER.call('KV/DeleteRange', **big)
+    with contextlib.suppress(rawgrpc.Failed):
+        watch.next()
+    TAP.like(str(watch.status), 'memory_limit', 'events that cannot fit end their stream')
+    TAP.equal(rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next().count, 1, 'and not the connection')
+    close([connection])
+    compact()
+
+
+def compact():
+    SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
+    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'a compaction frees the memory')
+
+
+def previous_values():
+    keys = [b'old/%03d' % n for n in range(170)]
+    for key in keys:
+        revision = SERVER.put(key, VALUE).header.revision
+    for key in keys:
+        SERVER.call('KV/DeleteRange', key=key)
+    connection, events = rawgrpc.Connection(SERVER.port), []
+    watch = rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch',
+                         create_request=dict(key=b'old/', range_end=b'old0', start_revision=revision + 1, prev_kv=True))
+    with contextlib.suppress(rawgrpc.Failed):
+        while len(events) < len(keys):
+            events += watch.next().events
+    TAP.ok([event.prev_kv.key for event in events] == keys, 'a watch with prev_kv catches up with many deletions', watch.status)
+    close([connection])
+    compact()
+
+
+def large_events():
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(20)]
+    watches = [rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', create_request=dict(key=b'w')) for connection in held]
+    for watch in watches:
+        watch.next()
+    with concurrent.futures.ThreadPoolExecutor(len(watches)) as pool:
+        sizes = pool.map(lambda watch: len(watch.next().events[0].kv.value), watches)
+        SERVER.put('w', bytes(1000000))
+        TAP.equal(set(sizes), {1000000}, 'all watchers get a large event')
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < 20 * MIB, 60, 0.1), 'and keep no buffers afterwards')
+    close(held)
+
+
+def unread_responses():
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(3)]
+    for connection in held:
+        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+    for connection in held:
+        for _ in range(12):
+            rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', is_stalled=True, create_request=dict(start_revision=1, **ALL))
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') > 12 * MIB, 60, 0.1), 'clients that do not read hold memory')
+    TAP.equal(len(SERVER.call('KV/Range', limit=30, **ALL).kvs), 30, 'a client that reads is served beside them')
+    close(held)
+
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(7)]
+    evicted = metric('connections_evicted_total')
+    for connection in held:
+        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+    for connection in held:
+        with contextlib.suppress(rawgrpc.Failed):
+            rawgrpc.Call(connection, 'etcdserverpb.KV/Range', is_stalled=True, limit=40, **ALL).wait_for(1)
+    TAP.ok(wait_until(lambda: metric('connections_evicted_total') > evicted), 'when they hold all of it, they are closed for a waiting request')
+    close(held)
+
+
+def recovery():
+    # what remains lies in every extent of the store
+    for n in range(0, 300, 10):
+        revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
+    SERVER.call('KV/Compact', revision=revision, physical=True)
+    TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'and connections get the memory between the remaining values')
+    TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE}, 'which are intact')
+
+
+SERVER = cluster.Cluster(1, kind=Member)[0]
+SERVER.console_port = claviger.free_port()
+SERVER.args += ['--listen-console=postgresql://127.0.0.1:%d' % SERVER.console_port, '--listen-metrics-urls=' + METRICS.url]
+if cgroup.IS_AVAILABLE:
+    GROUP = cgroup.Cgroup(128)
+    SERVER.prefix = GROUP.prefix
+else:
+    SERVER.args += ['--memory-limit=%d' % (128 * MIB)]
+TAP.like(claviger.run(*SERVER.command(), '--check')[1], r'memory budget of 128 MiB: up to \d+ MiB of data', '--check shows the budget')
+TAP.like(claviger.run(*SERVER.command(), '--memory-limit=384', '--check')[1], 'memory_limit must be at least', 'and a forgotten unit')
+SERVER.start().put('k', 'v')
+TAP.equal(in_parallel(12, 'KV/Txn', failure=[dict(request_put=dict(key=b'k', value=bytes(1400000)))]), {None: 12}, 'large writes take turns')
+close([])
+connections_then_data()
+large_responses()
+unread_responses()
+recovery()
+amplified_requests()
+previous_values()
+large_events()
+if TAP.requires(cgroup.IS_AVAILABLE, 'needs to create a cgroup'):
+    TAP.equal(GROUP.kills(), 0, 'the kernel has killed no process')
+TAP.done()

@@ -1,0 +1,277 @@
+#!/usr/bin/python3
+# check-long: only
+# check-long: no asan
+"""Three members in cgroups of 128, 384 and 1024 MiB, with default settings, encryption and modules.
+
+Each kind of pressure is applied alone, and then all of them together.  The kernel must kill no
+process, probes must answer, and root must be able to delete and compact.  Arguments: other sizes.
+"""
+import collections
+import concurrent.futures
+import json
+import os
+import re
+import ssl
+import sys
+import threading
+import time
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import cgroup
+import claviger
+import cluster
+import console
+import encrypting
+import grpc
+import rawgrpc
+from cgroup import MIB
+from claviger import wait_until
+
+TAP = claviger.Tap()
+ALL = dict(key=b'/', range_end=b'0')
+NO_SPACE = 'database space exceeded'
+
+
+class Member(cluster.Member):
+    DEFAULTS = ['--auth-token-ttl=36000']
+
+
+def attempt(work):
+    """'ok', or the text of the error."""
+    try:
+        work()
+        return 'ok'
+    except grpc.RpcError as error:
+        return error.details()[:70]
+    except (rawgrpc.Failed, console.Refused, OSError, EOFError) as error:
+        return str(error)[:70]
+
+
+def in_parallel(n, work):
+    """Count the outcomes of work(0) to work(n - 1)."""
+    with concurrent.futures.ThreadPoolExecutor(n) as pool:
+        return collections.Counter(pool.map(lambda i: attempt(lambda: work(i)), range(n)))
+
+
+class Trial(cluster.Cluster):
+    """The first member gets the pressure from clients, and the last one has to catch up."""
+
+    def __init__(self, mib):
+        super().__init__(peer_tls=True, kind=Member)
+        self.mib = mib
+        self.peak = (0,)
+        self.failed_probes = []
+        self.is_over = threading.Event()
+        self.cgroups = [cgroup.Cgroup(mib) for _ in self]
+        for member, group in zip(self, self.cgroups):
+            member.prefix = group.prefix
+            member.console_port, member.tls_port = claviger.free_port(), claviger.free_port()
+            member.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, member.tls_port),
+                            '--cert-file=%s/server.crt' % self.certificates, '--key-file=%s/server.key' % self.certificates,
+                            '--listen-console=postgresql://127.0.0.1:%d' % member.console_port,
+                            '--encryption-key-file=' + encrypting.key_file(encrypting.master_key()),
+                            '--modules=auth_delay; audit_log file=%s/audit only=logins,denied,auth' % member.dir]
+        self.start()
+        self.enable_auth()
+        self[0].call('Auth/RoleAdd', name='app')
+        self[0].call('Auth/RoleGrantPermission', name='app', perm=dict(permType=2, **ALL))
+        self.tokens = [self.add_user('app%d' % i) for i in range(2)]
+        self.tls = ssl.create_default_context(cafile=self.certificates + '/ca.crt')
+        for observer in (self.sample, self.probe):
+            threading.Thread(target=observer, daemon=True).start()
+
+    def add_user(self, name):
+        self[0].call('Auth/UserAdd', name=name, password='pw')
+        self[0].call('Auth/UserGrantRole', user=name, role='app')
+        return self[0].login(name, 'pw')
+
+    def sample(self):
+        while not self.is_over.wait(0.05):
+            self.peak = max([self.peak] + [group.usage() for group in self.cgroups], key=sum)
+
+    def probe(self):
+        while not self.is_over.wait(1):
+            outcome = attempt(lambda: urllib.request.urlopen(self[0].url + '/livez', timeout=15).close())
+            self.failed_probes += [outcome] * (outcome != 'ok')
+
+    def call_anew(self, method, n=1, member=0, **fields):
+        """Make n calls of an application on a new connection."""
+        client = claviger.Client(self[member], token=self.tokens[0])
+        try:
+            for _ in range(n):
+                cluster.call(client, method, **fields)
+        finally:
+            client.close()
+
+    def check(self, name, pressure):
+        self.peak, self.failed_probes, began = (0,), [], time.monotonic()
+        outcome = pressure()
+        print('# %s: peak %d MiB %s, %d s; %s' % (name, sum(self.peak), self.peak, time.monotonic() - began, outcome))
+        deaths = [line for member in self for line in re.findall(r'.*(?:ended by signal|PANIC).*', member.log_text())]
+        if not TAP.equal(([group.kills() for group in self.cgroups], deaths, self.failed_probes), ([0, 0, 0], [], []),
+                         '%d MiB, %s: no process is killed, and probes answer' % (self.mib, name)):
+            print(self.logs(), file=sys.stderr)
+        return outcome
+
+    # ---- the kinds of pressure ----
+
+    def fill(self, value_bytes, nkeys=1 << 30):
+        """Write through the second member until it refuses.  Returns the number of versions."""
+        batch = max(1, min(128, 500000 // value_bytes))
+        value = os.urandom(value_bytes)
+        n = nfailed = 0
+        while nfailed < 20:
+            puts = [dict(request_put=dict(key=b'/data/%010d' % ((n + i) % nkeys), value=value)) for i in range(batch)]
+            outcome = attempt(lambda: self[1].call('KV/Txn', success=puts))
+            if NO_SPACE in outcome:
+                return n
+            n, nfailed = (n + batch, 0) if outcome == 'ok' else (n, nfailed + 1)
+        raise RuntimeError(outcome + '\n' + self.logs())
+
+    def connections(self, meanwhile=lambda: None):
+        """More watching TLS connections than fit."""
+        held, outcomes = [], collections.Counter()
+
+        def watch():
+            held.append(rawgrpc.Connection(self[0].tls_port, self.tls))
+            rawgrpc.Call(held[-1], 'etcdserverpb.Watch/Watch', self.tokens[len(held) % 2], create_request=dict(key=b'/w')).next()
+        while outcomes.total() - outcomes['ok'] < 10:
+            outcomes[attempt(watch)] += 1
+        result = meanwhile()
+        for connection in held:
+            connection.close()
+        return outcomes, result
+
+    def logins(self):
+        return in_parallel(40, lambda i: self.call_anew('Auth/Authenticate', name='app0', password='pw'))
+
+    def uploads(self):
+        """Large writes at all members, which store nothing."""
+        put = dict(request_put=dict(key=b'/up', value=bytes(1400000)))
+        return in_parallel(30, lambda i: self.call_anew('KV/Txn', 2, max(0, i % 6 - 3), failure=[put]))
+
+    def ranges(self):
+        return in_parallel(12, lambda i: self.call_anew('KV/Range', limit=(self.mib // 2 if i else 0), sort_target=i % 2 * 3, **ALL))
+
+    def gateway(self):
+        def read(i):
+            body = json.dumps(dict(key=claviger.b64('/'), range_end=claviger.b64('0'), limit=10 << 2 * i)).encode()
+            urllib.request.urlopen(urllib.request.Request(self[0].url + '/v3/kv/range', body, {'Authorization': self.tokens[0]}), timeout=60).read()
+        return in_parallel(4, read)
+
+    def unread(self):
+        """Clients ask for responses and past events and read nothing, while another one needs memory."""
+        held = [rawgrpc.Connection(self[0].port) for _ in range(8)]
+        for connection in held:
+            for _ in range(20):
+                rawgrpc.Call(connection, 'etcdserverpb.KV/Range', self.tokens[1], is_stalled=True, limit=40, **ALL)
+                rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', self.tokens[1], is_stalled=True,
+                             create_request=dict(start_revision=self.first_revision, **ALL))
+        time.sleep(3)
+        outcome = attempt(lambda: self.call_anew('KV/Range', limit=40, **ALL))
+        for connection in held:
+            connection.close()
+        return outcome
+
+    def queries(self):
+        def sort(_):
+            client = console.Client(self[0], password=cluster.ROOT_PASSWORD)
+            try:
+                client.ask('SELECT length(value) FROM keys ORDER BY value, key DESC')
+            finally:
+                client.close()
+        return in_parallel(4, sort)
+
+    def snapshot(self):
+        def save():
+            client = claviger.Client(self[0])
+            for _ in client.channel.unary_stream('/etcdserverpb.Maintenance/Snapshot')(b'', 300, [('token', self.token)]):
+                pass
+            client.close()
+        return attempt(save)
+
+    def catch_up(self):
+        """The last member returns after a kill, and lacks all data."""
+        self[2].kill9()
+        n = self.fill(50000)
+        self[2].start(300)
+        self.wait_applied(seconds=300)
+        return n
+
+    def replace(self):
+        """A new member, which needs a snapshot, takes the place of the last one."""
+        old = self[2]
+        self.remove(old)
+        old.kill9()
+        new = self.add(args=old.args[1:])
+        new.prefix = old.prefix
+        new.start(300)
+        self.wait_applied(seconds=300)
+
+    def together(self):
+        """All kinds at once, until the store is full."""
+        is_full = threading.Event()
+
+        def repeat(pressure):
+            while not is_full.wait(0.5):
+                pressure()
+            return pressure()
+        kinds = (self.logins, self.uploads, self.ranges, self.gateway, self.unread, self.queries, self.snapshot)
+        with concurrent.futures.ThreadPoolExecutor(len(kinds) + 1) as pool:
+            results = [pool.submit(repeat, kind) for kind in kinds] + [pool.submit(self.connections, is_full.wait)]
+            try:
+                self[2].kill9()
+                self.fill(50000)
+                self[2].start(300)
+            finally:
+                is_full.set()
+        self.wait_applied(seconds=300)
+        return [result.result() for result in results]
+
+    def recover(self):
+        """Root deletes everything with one request, and compacts."""
+        def etcdctl(*arguments):
+            done = self.etcdctl(*arguments, members=[self[0]])
+            return done.stdout if done.returncode == 0 else print('#', done.stderr[-200:])
+        deleted = wait_until(lambda: etcdctl('del', '--prefix', '/', '-w', 'json'), 600, 1)
+        self.first_revision = json.loads(deleted)['header']['revision']
+        etcdctl('compact', '--physical', str(self.first_revision))
+        can_write = wait_until(lambda: etcdctl('put', 'k', 'v', '-w', 'json'), 600, 1)
+        TAP.ok(can_write, 'root deletes and compacts, and can write again')
+        # a compaction keeps the deletions of its own revision
+        self.first_revision = json.loads(can_write)['header']['revision']
+        etcdctl('compact', '--physical', str(self.first_revision))
+        self.wait(lambda: all(claviger.metric(member, 'claviger_store_used_bytes') < 4 * MIB for member in self[1:]), 'the removal', 600)
+
+
+def run(mib):
+    trial = Trial(mib)
+    print('#', re.search('memory budget.*', trial[0].log_text())[0])
+    TAP.equal(list(trial.check('logins', trial.logins)), ['ok'], 'all logins succeed')
+    TAP.equal(list(trial.check('large writes', trial.uploads)), ['ok'], 'all large writes succeed')
+    trial.check('connections, then history', lambda: trial.connections(lambda: trial.fill(50000, 100)))
+    trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
+    trial.check('values of 50 kB, and catching up', trial.catch_up)
+    TAP.equal(trial.check('large ranges', trial.ranges)['ok'], 11, 'all ranges succeed except that of the whole store')
+    trial.check('large ranges as JSON', trial.gateway)
+    TAP.equal(trial.check('unread responses', trial.unread), 'ok', 'a client that reads is served')
+    trial.check('queries', trial.queries)
+    TAP.equal(trial.check('a snapshot', trial.snapshot), 'ok', 'the snapshot is complete')
+    trial.check('a new member', trial.replace)
+    trial.check('recovery', trial.recover)
+    trial.check('all together', trial.together)
+    trial.check('recovery', trial.recover)
+    for value_bytes in (256, 1):
+        trial.check('values of %d bytes' % value_bytes, lambda: trial.fill(value_bytes))
+        trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
+    TAP.equal(len(trial.hashes()), 1, 'all members have the same data')
+    trial.is_over.set()
+    trial.kill9()
+
+
+if __name__ == '__main__':
+    if TAP.requires(cgroup.IS_AVAILABLE, 'needs to create cgroups'):
+        for size in sys.argv[1:] or (128, 384, 1024):
+            run(int(size))
+    TAP.done()

@@ -1,0 +1,87 @@
+#!/usr/bin/python3
+"""A member refuses writes before its volume is full, and survives a volume that another program fills.
+
+small_volumes.t has larger cases, and disk_damage.t those without a reserve.
+"""
+import os
+import re
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import volumes
+from cluster import ROOT_PASSWORD, Cluster
+from volumes import MIB
+
+TAP = claviger.Tap()
+volumes.enter_namespace(TAP)
+
+
+def failures(member):
+    return [line for line in open(member.log) if re.search('PANIC|FATAL|No space', line)]
+
+
+members = Cluster(1)
+one = members[0]
+with volumes.mounted(one, 128):
+    members.start()
+    user = volumes.add_user(one)
+    written = volumes.write(one, 200000)
+    TAP.equal(members.wait(lambda: volumes.alarms(one), 'the alarm'), [one.id], 'a small volume raises NOSPACE')
+    TAP.ok(claviger.wait_until(lambda: re.search('is nearly full.*MiB are free.*alarm disarm', one.log_text())),
+           '  the log says why, and what to do')
+    TAP.equal(['space exceeded' in volumes.error_of(one.call, 'KV/Txn', token=token, compare=[{'key': b'k/', 'target': 'VALUE', 'value': bytes(size)}],
+                                                    success=[{'request_delete_range': {'key': b'k/'}}])
+               for token, size in ((user, 100), (user, MIB), (members.token, MIB))], [False, True, False],
+              '  only root may send a large request that stores nothing')
+    one.kill9()
+    volumes.fill(one.data)
+    members.token = one.start().login('root', ROOT_PASSWORD)
+    TAP.equal(volumes.count(one), written, 'the member starts on a full volume, root logs in, and nothing is lost')
+
+    filler = volumes.fill(one.data)
+    pidfile = open(one.data + '/claviger.pid').read()
+    one.process.send_signal(signal.SIGHUP)
+    TAP.ok(claviger.wait_until(lambda: open(one.data + '/claviger.pid').read() != pidfile), '  claviger.pid is still updated')
+    volumes.free_space(one)
+    TAP.ok(os.path.getsize(one.data + '/tables/key.db') < MIB, '  root deletes, compacts and defragments')
+    os.unlink(filler)
+    TAP.ok(volumes.resumes(one), 'writes resume')
+    os.unlink(one.data + '/tables/reserve')
+    TAP.ok(claviger.wait_until(lambda: volumes.reserve(one) > 32), 'the reserve is restored')
+    TAP.is_empty(failures(one), 'no write has failed')
+
+members = Cluster(1)
+one = members[0]
+os.mkdir(one.dir + '/archive', 0o700)
+one.args += ['--archive-directory=' + one.dir + '/archive']
+with volumes.mounted(one, 32):
+    members.start()
+    TAP.ok(claviger.wait_until(lambda: 'disk_reserve' in one.log_text()), 'on a tiny volume the hint names disk_reserve')
+    filler = volumes.fill(one.data)
+    one.call('KV/DeleteRange', key=b'x' * 9000)
+    TAP.ok('not kept for the archive' not in one.log_text(), '  the spool of the archive draws on the reserve')
+    os.unlink(filler)
+    one.stop()
+    one.args += ['--disk-reserve=false']
+    volumes.disarm(one.start())
+    TAP.equal((volumes.write(one, MIB, 1), volumes.reserve(one)), (1, 0), '  without the reserve, writes succeed')
+
+members = Cluster(3)
+members.start()
+short = members.followers()[0]
+short.stop()
+with volumes.mounted(short, 32, subdirectory='log') as directory:
+    short.start()
+    other = members.others(short)[0]
+    TAP.ok(volumes.reserve(short, 'log') > 0, 'a log on its own volume has its own reserve')
+    filler = volumes.fill(directory)
+    TAP.equal(members.wait(lambda: volumes.alarms(other), 'the alarm'), [short.id], 'a follower raises NOSPACE')
+    TAP.equal(volumes.write(other, 100, 1), 0, '  the other members refuse writes')
+    volumes.disarm(other)
+    TAP.ok(claviger.wait_until(lambda: volumes.alarms(other)), '  the alarm returns while the volume is full')
+    os.unlink(filler)
+    TAP.ok(volumes.resumes(other), '  writes resume once there is room')
+    TAP.is_empty(failures(short), '  no write has failed')
+TAP.done()

@@ -1,0 +1,65 @@
+#!/usr/bin/python3
+"""A running server notices that its key file no longer contains the master key."""
+import os
+import re
+import signal
+import sys
+import urllib.request
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+from claviger import wait_until
+from cluster import Cluster
+from encrypting import key_file, master_key, rotate, write
+
+TAP = claviger.Tap()
+KEY, OTHER = master_key(), master_key()
+PATH = key_file(KEY)
+member = Cluster(1)[0]
+
+
+def configure(text):
+    write(member.dir + '/settings', text)
+
+
+def metric():
+    found = re.search(r'(?m)^claviger_master_key_available (\d)', urllib.request.urlopen(member.url + '/metrics').read().decode())
+    return found and int(found[1])
+
+
+def check(name, change, value, message=''):
+    position = os.path.getsize(member.log)
+    change()
+    # check-long waits for the periodic check once
+    if not os.environ.pop('AWAIT_KEY_CHECK', None):
+        member.process.send_signal(signal.SIGHUP)
+    TAP.ok(wait_until(lambda: message in claviger.log_since(member, position) and metric() == value, 60), name, member.log_text())
+
+
+configure('encryption_key_file = "%s";' % PATH)
+member.args += ['--config-file=%s/settings' % member.dir]
+member.start()
+TAP.ok(wait_until(lambda: metric() == 1), 'the key is available')
+check('a deleted file', lambda: os.unlink(PATH), 0, 'does not exist')
+check('an unreadable file', lambda: os.mkdir(PATH), 0, 'is unreadable')
+os.rmdir(PATH)
+check('the key on a later line', lambda: write(PATH, OTHER, KEY), 1, 'is available')
+check('a truncated key', lambda: write(PATH, KEY[:40]), 0, 'malformed')
+check('another key', lambda: write(PATH, OTHER), 0, 'only other keys')
+TAP.ok(rotate(member)[0] == 0 and wait_until(lambda: metric() == 1), 'a rotation is the remedy')
+os.unlink(PATH)
+check('a pipe is not read', lambda: os.mkfifo(PATH), None)
+check('a removed setting', lambda: configure(''), 0, 'is missing')
+check('a command is not checked', lambda: configure('encryption_key_command = "touch %s.ran";' % PATH), None)
+TAP.ok(not os.path.exists(PATH + '.ran'), 'and does not run')
+TAP.equal(member.stop(), 0, 'the server stops cleanly')
+
+with open(key_file(OTHER)) as key:
+    configure('encryption_key_file = "/dev/fd/%d";' % key.fileno())
+    member.popen = {'pass_fds': [key.fileno()]}
+    worker = '/proc/%d/fd/' % claviger.raft_worker(member.start())
+    TAP.equal(os.readlink(worker + str(key.fileno())), '/dev/null', 'the raft worker does not inherit the descriptor of a key')
+TAP.equal(claviger.run('find', worker, '-ignore_readdir_race', '-lname', '*data keys*', '-printf', '%M')[1], 'lr-x------',
+          'and can only read the key store')
+TAP.done()

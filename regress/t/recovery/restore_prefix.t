@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""clav_restore --prefix writes keys from a snapshot or the archive into a running cluster."""
+import datetime
+import gzip
+import os
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import faults
+import archiving
+import claviger
+import cluster
+import encrypting
+from cluster import call
+from restoring import delete, put, state, stopped
+
+TAP = claviger.Tap()
+KEY = '--encryption-key-file=' + encrypting.key_file(encrypting.master_key())
+LOGIN = '--login=' + encrypting.key_file('root:' + cluster.ROOT_PASSWORD)
+
+
+def launch(*options, file=None, access=(KEY, LOGIN), inject=''):
+    return subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_restore'), file or snapshot, '--prefix=/p/', '-e', member.url, *access, *options],
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=dict(os.environ, CLAVIGER_INJECT=inject))
+
+
+def finish(process):
+    """The output, followed by the exit status."""
+    return '%sexit %d' % (process.communicate()[0], process.returncode)
+
+
+def restore(*options, **more):
+    return finish(launch(*options, **more))
+
+
+def test_default():
+    delete(kv, b'/p/')
+    call(kv, 'Lease/LeaseRevoke', ID=2)
+    put(kv, b'/p/07', b'later')
+    call(kv, 'KV/Compact', revision=put(kv, b'/p/new', b'later'))
+    later = state(kv, b'/p/')
+    plan = restore('--dry-run')
+    TAP.equal(state(kv, b'/p/'), later, 'the dry run writes nothing')
+    TAP.like(plan, r"(?s)skip '/p/07': changed later.*skip '/p/lost': lease is gone.*41 created, 0 updated, 0 deleted, 2 skipped\nexit 0", 'it lists the keys')
+    TAP.equal(sorted(restore().splitlines()[:-2]), sorted(plan.splitlines()[:-2]), 'the real run does the same')
+    TAP.equal(state(kv, b'/p/'), {**saved, **later}, 'later writes are kept')
+    TAP.like(restore(), ': 0 created', 'a second run has nothing to do')
+
+
+def test_exact():
+    revision = put(kv, b'/p/08', b'later')
+    TAP.like(restore('--exact', '--if-revision=%d' % (revision - 1)), '0 created, 1 updated, 1 deleted, 2 skipped', '--if-revision')
+    restore('--exact')
+    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), '--exact restores the prefix, and nothing else')
+
+
+def test_failures():
+    for options, more, pattern in [
+            (['--exact'], {'inject': 'keystream-write@5=kill'}, 'could not read the keys.*exit 1'),
+            (['--exact', '--prefix=/q/'], {}, 'no keys with this prefix.*exit 1'),
+            (['--target-revision=9999'], {}, 'only the revisions.*exit 1'),
+            ([], {'access': [LOGIN]}, 'no key was given.*exit 1'),
+            ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
+            (['--prefix='], {}, 'exit 2'), (['-D', member.dir + '/new'], {}, 'exit 2'), (['--if-revision=5'], {}, 'exit 2')]:
+        TAP.like(restore(*options, **more), '(?s)' + pattern, 'fails: %s %s' % (options[:1], pattern))
+    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), 'none of them has changed a key')
+
+
+def test_permissions():
+    grant = lambda kind: call(kv, 'Auth/RoleGrantPermission', name='app', perm={'permType': kind, 'key': b'/p/', 'range_end': b'/p0'})
+    call(kv, 'Auth/RoleAdd', name='app')
+    call(kv, 'Auth/UserAdd', name='ann', password='ann')
+    call(kv, 'Auth/UserGrantRole', user='ann', role='app')
+    ann = [KEY, '-u', 'ann:ann']
+    put(kv, b'/foreign', lease=1)
+    call(kv, 'KV/DeleteRange', key=b'/p/leased')
+    grant('READ')
+    output = restore(access=ann)
+    TAP.like(output, "(?s)permission denied for '/p/leased'.*exit 1", 'without WRITE the tool fails, and names the key')
+    TAP.unlike(output, 'not confirmed|again', 'the refusal is definite')
+    grant('READWRITE')
+    delete(kv, b'/p/')
+    TAP.like(restore(access=ann), "(?s)skip '/p/leased': no access to its lease.*41 created.*exit 0", 'a lease has a foreign key')
+    TAP.equal(set(saved) - set(state(kv, b'/p/')), {b'/p/leased'}, 'only that key is left out')
+
+
+def test_races():
+    delete(kv, b'/p/')
+    put(kv, b'/p/01', b'bad')
+    put(kv, b'/p/extra', b'bad')
+    theirs = {key: (b'theirs', 0) for key in (b'/p/00', b'/p/01', b'/p/extra')}
+    process = launch('--exact', inject='online-before-txn@1=stop')
+    with stopped(process.pid):
+        for key in theirs:
+            put(kv, key, b'theirs')
+        call(kv, 'Lease/LeaseRevoke', ID=1)
+    del saved[b'/p/leased']
+    TAP.like(finish(process), '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0', 'keys and leases change meanwhile')
+    TAP.equal(state(kv, b'/p/'), {**saved, **theirs}, 'no write is lost')
+
+    delete(kv, b'/p/')
+    process = launch(inject='online-before-txn@8=stop')
+    with stopped(process.pid):
+        call(kv, 'Maintenance/Alarm', action='ACTIVATE', memberID=member.id, alarm='NOSPACE')
+    TAP.like(finish(process), '(?s)space exceeded.*so far: %d created.*exit 1' % len(state(kv, b'/p/')), 'a failure says what was done')
+    call(kv, 'Maintenance/Alarm', action='DEACTIVATE', memberID=member.id, alarm='NOSPACE')
+
+
+def test_sources():
+    restore('--exact', '--target-revision=3')
+    TAP.equal(list(state(kv, b'/p/')), [b'/p/00', b'/p/01'], 'an earlier revision of the snapshot')
+
+    revision = put(kv, b'/p/archived')
+    want = state(kv, b'/p/')
+    claviger.wait_until(lambda: restore('--dry-run', '--archive', members.archive, '--target-revision=%d' % revision).endswith('exit 0'), step=0.3)
+    moment = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec='milliseconds')
+    time.sleep(0.1)
+    for target in '--target-revision=%d' % revision, '--target-time=' + moment:
+        delete(kv, b'/p/')
+        TAP.ok(claviger.wait_until(lambda: restore('--archive', members.archive, target).endswith('exit 0'), step=0.3),
+               'the archive with ' + target.split('=')[0])
+        TAP.equal(state(kv, b'/p/'), want, 'has the keys of that moment')
+
+    path = member.dir + '/etcd.db'
+    with open(path, 'wb') as file:
+        file.write(gzip.open(claviger.TOP + '/regress/data/etcd/etcd-3.7-full.db.gz').read())
+    TAP.like(restore('--prefix=hot', file=path), '(?s)not encrypted.*exit 1', 'with a key, plaintext is refused')
+    TAP.like(restore('--prefix=hot', file=path, access=[LOGIN]), "(?s)create 'hot'.*exit 0", 'a snapshot of etcd')
+
+
+members = archiving.archiving(args=[KEY, '--max-txn-ops=8', '--max-request-bytes=65536', '--archive-timeout=1s'])
+members.start()
+members.enable_auth()
+member = members[0]
+kv = claviger.Client(member, token=members.token)
+for i in range(40):
+    put(kv, b'/p/%02d' % i, b'%d' % i * 12000)
+put(kv, b'/p/\0\xff', b'')
+for lease, name in (1, b'/p/leased'), (2, b'/p/lost'):
+    put(kv, name, lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID)
+snapshot = archiving.save(member)
+saved = state(kv, b'/p/')
+del saved[b'/p/lost']
+put(kv, b'/q/other')
+for test in test_default, test_exact, test_failures, test_permissions, test_races, test_sources:
+    test()
+TAP.equal(members.stop(), [0], 'stops in order')
+TAP.done()

@@ -1,0 +1,149 @@
+#!/usr/bin/python3
+# check-long: only
+# check-long: no asan
+"""Fills real file systems with values of several sizes, with the default sizes of logs and checkpoints.
+
+full_disk.t is the short form.  ONLY=regex selects cases, and FILE_SYSTEM=xfs replaces ext4.
+"""
+import contextlib
+import os
+import re
+import shutil
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import releases
+import volumes
+from cluster import Cluster
+from volumes import MIB
+
+TAP = claviger.Tap()
+volumes.enter_namespace(TAP)
+DISK = os.environ.get('FILE_SYSTEM', 'ext4')
+
+
+def trial(nmembers, kind, megabytes, size, limit, data_format=releases.NEWEST):
+    """limit says what stops the writes: the quota, the volume, or another program that fills it."""
+    name = '%d on %s of %d MiB, values of %d, %s, format %d' % (nmembers, kind, megabytes, size, limit, data_format)
+    if not re.search(os.environ.get('ONLY', ''), name):
+        return
+    with started(nmembers, megabytes, '--quota-backend-bytes=%d' % (256 * MIB * (limit == 'quota')), kind=kind, data_format=data_format) as members:
+        one = members.leader()
+        first = one.put('k/', '') and next(volumes.NUMBERS)
+        written = 1
+        if limit == 'filler':
+            written += volumes.write(one, size, megabytes * MIB // 5, clients=8)
+            threading.Timer(0.1, volumes.fill, [one.data]).start()
+        written += volumes.write(one, size, clients=8)
+        members.wait(lambda: volumes.alarms(one), 'the alarm')
+        print('# %s: %d MiB stored, %d reserved, %d free' % (name, written * size // MIB, volumes.reserve(one),
+                                                             shutil.disk_usage(one.data).free // MIB), flush=True)
+        TAP.equal(any('is nearly full' in member.log_text() for member in members), limit != 'quota', name)
+
+        one.kill9()
+        volumes.fill(one.data)
+        TAP.equal(volumes.count(one.start()), written, '  it starts on a full volume, and has all writes')
+        # the newer keys stay, so that the defragmentation has to move them
+        before = os.path.getsize(one.data + '/tables/key.db')
+        begun = time.monotonic()
+        error = volumes.error_of(volumes.free_space, one, key=b'k/', range_end=b'k/%09d' % (first + written * 3 // 4))
+        after = os.path.getsize(one.data + '/tables/key.db')
+        print('# the table has shrunk from %d to %d MiB in %d s' % (before // MIB, after // MIB, time.monotonic() - begun), flush=True)
+        if data_format < 6 and 'could not defragment' in one.log_text():
+            TAP.ok('not enough disk space to defragment' in error, '  the client learns that the defragmentation has failed')
+            volumes.free_space(one)
+        else:
+            TAP.equal(error, '', '  it deletes, compacts and defragments')
+        for member in members.others(one):
+            member.call('Maintenance/Defragment', 300)
+        TAP.ok(volumes.resumes(one), '  it recovers without outside help')
+
+
+@contextlib.contextmanager
+def started(nmembers, megabytes, *args, kind='tmpfs', data_format=releases.NEWEST):
+    """A running cluster with a volume for each member."""
+    members = Cluster(nmembers, ['--raft-log-segment-bytes=%d' % (16 * MIB), '--election-timeout=5000', *args],
+                      env={'CLAVIGER_INJECT': ','.join(releases.injections(data_format))})
+    with contextlib.ExitStack() as stack:
+        for member in members:
+            stack.enter_context(volumes.mounted(member, megabytes, kind))
+        members.start()
+        yield members
+        TAP.equal([line for member in members for line in open(member.log) if re.search('PANIC|FATAL|ERROR.*No space', line)][:5],
+                  [], '  no write has failed')
+
+
+def long_keys():
+    with started(1, 512, data_format=5) as members:
+        volumes.write(members[0], 0, key_size=4200)
+        volumes.fill(members[0].data)
+        TAP.equal(volumes.error_of(volumes.free_space, members[0]), '', 'the reserve holds the tombstones of long keys in format 5')
+
+
+def burst(nmembers=1, megabytes=256):
+    with started(nmembers, megabytes, '--quota-backend-bytes=%d' % (64 * MIB), kind=DISK) as members:
+        one = members.leader()
+        members.token = volumes.add_user(one)
+        TAP.ok(volumes.write(one, MIB, clients=48) > 55 and not any('is nearly full' in member.log_text() for member in members),
+               'a burst reaches the quota without a shortage')
+
+
+def burst_in_cluster():
+    burst(3, 512)
+
+
+def absent_voter():
+    with started(3, 400) as members:
+        leader, absent = members.leader(), members.followers()[0]
+        volumes.write(leader, 100000, 150 * MIB)
+        members.wait_applied()
+        absent.stop()
+        volumes.write(leader, 100000, 70 * MIB)
+        TAP.equal(volumes.count(absent.start()), volumes.count(leader), 'a voter without room for a snapshot catches up from the log')
+
+
+def lost_voter():
+    with started(3, 400, '--election-timeout=300', '--heartbeat-interval=50') as members:
+        members.followers()[0].stop()
+        one = members.leader()
+        volumes.write(one, MIB)
+        members.wait(lambda: volumes.alarms(one), 'the alarm')
+
+        def has_trimmed():
+            volumes.disarm(one)
+            one.call('KV/DeleteRange', key=b'none')
+            for member in members.running():
+                member.call('Maintenance/Defragment')
+            time.sleep(2)
+            return all(shutil.disk_usage(member.data).free > 64 * MIB for member in members.running())
+        members.wait(has_trimmed, 'shorter logs', 200)
+        TAP.ok(volumes.resumes(one), 'the log is not kept for a voter that stays away')
+
+
+def short_learner():
+    with started(1, 400) as members:
+        learner = members.add(learner=True)
+        with volumes.mounted(learner, 200):
+            volumes.fill(learner.start().data)
+            members.wait(lambda: volumes.is_short(learner), 'the shortage')
+            time.sleep(3)
+            TAP.equal(volumes.alarms(members[0]), [], 'a learner raises no alarm')
+
+
+for case in (long_keys, burst, burst_in_cluster, absent_voter, lost_voter, short_learner):
+    if re.search(os.environ.get('ONLY', ''), case.__name__):
+        case()
+trial(1, DISK, 1024, 4200, 'quota')
+trial(1, 'tmpfs', 1024, 1000000, 'quota')
+trial(3, 'tmpfs', 1024, 4200, 'quota')
+trial(1, 'tmpfs', 256, 100, 'volume')
+trial(1, DISK, 512, 1000000, 'volume')
+trial(3, DISK, 320, 20000, 'volume')
+trial(1, DISK, 1024, 20000, 'filler')
+trial(1, 'tmpfs', 512, 4200, 'volume', 5)
+trial(1, 'tmpfs', 512, 1000000, 'volume', 5)
+TAP.done()

@@ -1,0 +1,58 @@
+#!/usr/bin/python3
+"""Values take little more than their size in the tables, however they get there; but only from format 6 on."""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import archiving
+import claviger
+import volumes
+from cluster import Cluster
+from encrypting import key_file, master_key
+
+TAP = claviger.Tap()
+
+
+def table_bytes(member):
+    # once this is applied, all earlier writes are queued for the tables
+    member.call('KV/DeleteRange', key=b'none')
+    member.call('Maintenance/Defragment')
+    return os.path.getsize(member.data + '/tables/key.db')
+
+
+def growth(member, size):
+    """Bytes of the table for each byte of new values."""
+    before = table_bytes(member)
+    written = volumes.write(member, size, 500000) * size
+    return (table_bytes(member) - before) / written
+
+
+def check_copy(member, how):
+    TAP.ok(member.call('KV/Range', serializable=True, **volumes.ALL).kvs == CONTENTS and
+           os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES, 'the same contents and size after ' + how)
+
+
+members = Cluster(1, env={'CLAVIGER_INJECT': 'previous-release=error:1'})
+members.start()
+TAP.ok(growth(members[0], 4200) > 3, 'format 5 has no chunks')
+members.kill9()
+
+members = Cluster(1)
+members.start()
+one = members[0]
+for size in (1000, 1900, 3300, 4200, 8300, 17000, 1000000):
+    ratio = growth(one, size)
+    TAP.ok(ratio < 1.5, 'values of %d bytes take %.2f times their size' % (size, ratio))
+CONTENTS, BYTES = one.call('KV/Range', **volumes.ALL).kvs, table_bytes(one)
+
+snapshot = archiving.save(one)
+one.wipe()
+subprocess.run([claviger.BINDIR + '/clav_restore', snapshot, '-D', one.data, '--name', one.name,
+                '--initial-advertise-peer-urls', one.peer_url], check=True, capture_output=True)
+check_copy(one.start(), 'a restore')
+if not os.environ.get('ENCRYPT_AT_REST'):
+    one.args += ['--encryption-key-file=' + key_file(master_key()), '--encrypt-existing-data']
+check_copy(one.restart(), 'encryption')
+check_copy(members.add(learner=True, args=one.args).start(), 'joining')
+TAP.done()

@@ -1,0 +1,152 @@
+#!/usr/bin/python3
+"""clav_follow switch with a failure at each step: the clusters never both accept writes, and none is lost."""
+import itertools
+import os
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import moving
+from cluster import pb
+from following import Pair, Writer, keys
+
+TAP = claviger.Tap()
+FENCED_STEPS = ['follow-fenced', 'follow-copied', 'follow-prepared', 'follow-stopped']
+
+
+def alarm(pair, action, member_id=0, kind=pb.NONE):
+    return pair.old.leader().call('Maintenance/Alarm', action=action, memberID=member_id, alarm=kind).alarms
+
+
+def wait_for_write(writer, cluster):
+    before = len(writer.acknowledged)
+    cluster.wait(lambda: any(each[0] is cluster for each in writer.acknowledged[before:]), 'a write', 120)
+
+
+def check_writes(pair, writer):
+    order = [cluster for cluster, _ in itertools.groupby(each[0] for each in writer.acknowledged)]
+    TAP.ok(order == [pair.old, pair.new], 'etcd has acknowledged writes first, and then only the new cluster')
+    pair.new.wait_applied()
+    stored = {(kv.key, kv.mod_revision) for kv in keys(pair.new)}
+    TAP.equal({each[1:] for each in writer.acknowledged} - stored, set(), 'the new cluster has each with its revision')
+
+
+def fails(pair, tool, text, name):
+    tool.expect(TAP, 1, text, name)
+    TAP.equal(pair.writable(), 'old', name + ': etcd writes')
+
+
+def test_failures(pair):
+    fails(pair, pair.switch(stop='if'), 'syntax error', 'a mistyped stop command')
+    fails(pair, pair.switch(stop='./typo now'), 'cannot execute', 'a missing script')
+    fails(pair, pair.switch(stop='false'), 'fence is lifted', 'a stop command that fails')
+    for step in FENCED_STEPS:
+        fails(pair, pair.switch(inject=step + '=kill'), 'fence is lifted', 'a crash at ' + step)
+    tool = pair.switch_until('follow-prepared')
+    tool.terminate()
+    fails(pair, tool, 'interrupted', 'SIGTERM')
+    pair.switch('--timeout=1', stop='sleep 600').expect(TAP, 1, 'longer than 1 s', 'a stop command that hangs')
+    # a slow machine may need more than that second to lift the fence
+    pair.tool('abort').wait()
+    alarm(pair, 'ACTIVATE', 7, pb.CORRUPT)
+    pair.switch().expect(TAP, 1, 'has the alarm CORRUPT', 'an alarm of another origin prevents the switch')
+    TAP.equal(len(alarm(pair, 'DEACTIVATE', 7, pb.CORRUPT)), 1, 'and is left alone')
+    tool = pair.switch_until('follow-fenced')
+    alarm(pair, 'ACTIVATE', 7, pb.CORRUPT)
+    tool.release('follow-fenced').expect(TAP, 1, 'another alarm', 'a switch to a second cluster is noticed')
+    alarm(pair, 'DEACTIVATE', 7, pb.CORRUPT)
+    for step in 'follow-copied', 'follow-stopped':
+        tool = pair.switch_until(step)
+        alarm(pair, 'DEACTIVATE', alarm(pair, 'GET')[0].memberID, pb.CORRUPT)
+        fails(pair, tool.release(step), 'has disarmed', 'the fence is lifted by hand at ' + step)
+    tool = pair.switch_until('follow-prepared')
+    pair.tool('abort').expect(TAP, 0, 'fence is lifted', 'abort beside a switch')
+    fails(pair, tool.release('follow-prepared'), 'has taken over', 'that switch cannot promote')
+
+
+def test_kills(pair, writer):
+    lock = moving.new_path(b'')
+    pair.switch(stop='flock %s sh -c "echo locked; sleep 600"' % lock).until('locked\n').kill9()
+    TAP.equal(os.system('flock -w 120 %s true' % lock), 0, 'the stop command ends with the tool')
+    for step in FENCED_STEPS:
+        pair.switch_until(step).kill9()
+        TAP.equal(pair.writable(), '', 'killed at %s: neither cluster writes' % step)
+    pair.tool('run').expect(TAP, 1, 'a switch has begun', 'a follower does not decide about a prepared switch')
+    pair.switch('--dry-run').expect(TAP, 1, 'a switch has begun', 'nor does a dry run')
+    pair.switch('--from-login', moving.new_path(b'root:x')).expect(TAP, 1, 'authentication failed', 'an etcd that refuses is not gone')
+    pair.tool('abort').expect(TAP, 0, 'fence is lifted', 'abort cancels it')
+    wait_for_write(writer, pair.old)
+    pair.switch(stop=pair.kill_command() + '; false').expect(TAP, 1, 'incomplete', 'a failure after etcd was stopped')
+    pair.new[0].kill9()
+    pair.new.start()
+    pair.switch(inject='follow-promoted=kill').expect(TAP, 1, 'may have been promoted', 'a crash in doubt')
+    pair.old.start()
+    pair.tool('abort').expect(TAP, 1, 'must stay fenced', 'after the promotion there is no abort')
+    pair.switch().expect(TAP, 0, 'already been promoted', 'and nothing left to do')
+    TAP.equal(pair.writable(), 'new', 'etcd is still fenced after a restart')
+
+
+def test_single_members():
+    pair = Pair()
+    pair.switch('--dry-run').expect(TAP, 0, 'passed', 'an empty etcd is copied')
+    with Writer(pair) as writer:
+        test_failures(pair)
+        test_kills(pair, writer)
+        wait_for_write(writer, pair.new)
+    check_writes(pair, writer)
+    pair.end()
+
+
+def test_locked_out():
+    pair = Pair(args=['--hba-file=' + moving.new_path(b'host root all password\n')])
+    pair.old[0].call('Auth/UserAdd', name='admin', password='pw')
+    pair.old[0].call('Auth/UserGrantRole', user='admin', role='root')
+    options = ['--from-login', moving.new_path(b'admin:pw')]
+    fails(pair, pair.switch(*options), 'do not work at the new cluster', "HBA rules that refuse etcd's credentials")
+    pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted', 'the operator can accept that')
+    pair.end()
+
+
+def test_lost_leaders():
+    pair = Pair(3)
+    follower = pair.tool('run').until('following at')
+    with Writer(pair) as writer:
+        wait_for_write(writer, pair.old)
+        for cluster in pair.old, pair.new:
+            cluster.move_leader(cluster[0])
+        tool = pair.switch_until('follow-fenced')
+        pair.old[0].kill9()
+        pair.new[0].pause()
+        tool.release('follow-fenced').expect(TAP, 0, 'promoted', "etcd's leader dies and the other hangs during the pause")
+        pair.new[0].resume()
+        wait_for_write(writer, pair.new)
+    check_writes(pair, writer)
+    TAP.equal(len({member.call('Maintenance/HashKV').hash for member in pair.new}), 1, 'all members have the same keys')
+    follower.kill9()
+    pair.end()
+
+
+def test_leases():
+    """A lease can end before the fence is up, so there are short and long ones, and the shortest survivor is watched."""
+    pair = Pair()
+    old, new = pair.old[0], pair.new[0]
+    tool = pair.switch(holds=['follow-before-fence', 'follow-prepared']).until('follow-before-fence')
+    for seconds in 40, 10, 3:
+        claviger.error_of(lambda: old.put('%02d' % seconds, '', lease=old.call('Lease/LeaseGrant', TTL=seconds).ID))
+    tool.release('follow-before-fence').until('follow-prepared')
+    first = keys(pair.old)[0]
+    is_gone = lambda: new.get(first.key, serializable=True) is None
+    TAP.ok(not claviger.wait_until(is_gone, int(first.key) + 2, 0.2), 'no lease expires during a long pause')
+    began = time.monotonic()
+    tool.release('follow-prepared').wait()
+    TAP.ok(claviger.wait_until(is_gone, 120, 0.1), 'leases expire after the promotion')
+    TAP.ok(time.monotonic() - began > int(first.key) - 0.1, 'but only after their full time')
+    pair.end()
+
+
+test_single_members()
+test_locked_out()
+test_lost_leaders()
+test_leases()
+TAP.done()

@@ -1,0 +1,174 @@
+/*
+ * t_author.c
+ *    Times and authors of versions: the search by time, and the life of a name.
+ */
+#include "server.h"
+
+/* system */
+#include <setjmp.h>
+#include <stdarg.h>
+
+/* libraries */
+#include <cmocka.h>
+
+/* this layer and below */
+#include "state/mvcc/author.h"
+#include "state/mvcc/mvcc.h"
+
+#define KEY BYTES_LITERAL("k")
+#define FAR_MS (10 * ATTRIBUTION_MAX_SKEW_MS)
+
+static int
+setup(void **state)
+{
+	store_use_populate_thread(false);
+	assert_true(store_create((size_t) 64 * 1024 * 1024));
+	store_attach_writer();
+	store_set_wipe_freed(true);
+	mvcc_compact_resume(store_draft());
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	store_destroy();
+	return 0;
+}
+
+/* Put the key as apply would, and return what was recorded. */
+static Attribution
+put_as(IdentityKind kind, const char *user, int64_t proposed_ms)
+{
+	const Identity identity = {.kind = kind, .user = bytes_from_cstr(user)};
+	MvccWrite w;
+
+	mvcc_write_begin(&w, store_draft(), NULL, NULL);
+	w.attribution = attribution_make(
+		&identity, author_next_time_ms(store_draft(), proposed_ms));
+	assert_int_equal(mvcc_put(&w, &(PutOp) {.key = KEY}, NULL), ERR_NONE);
+	mvcc_write_end(&w);
+	return author_get(mvcc_get(store_draft(), KEY, 0));
+}
+
+static int64_t
+put_at(int64_t proposed_ms)
+{
+	return put_as(IDENTITY_TOKEN, "ann", proposed_ms).time_ms;
+}
+
+static void
+compact(int64_t revision)
+{
+	assert_int_equal(mvcc_compact_begin(store_draft(), revision), ERR_NONE);
+	while (!mvcc_compact_step(store_draft(), 2, NULL))
+		store_publish();
+	store_publish();
+	store_reclaim();
+}
+
+static int64_t
+revision_at(int64_t time_ms)
+{
+	return author_revision_at(store_draft(), time_ms);
+}
+
+static void
+test_search_against_a_scan(void **state)
+{
+	int64_t times[100] = {0};
+
+	assert_int_equal(revision_at(5), 0);
+	for (int i = 2; i < 100; i++)
+		times[i] = put_at(10 * i + i * 37 % 41);
+	for (int compacted = 1; compacted < 100; compacted += 49)
+	{
+		compact(compacted);
+		for (int64_t time_ms = 1; time_ms < 1100; time_ms++)
+		{
+			int want = 99;
+
+			while (times[want] > time_ms)
+				want--;
+			assert_int_equal(revision_at(time_ms),
+							 want < compacted || want == 1 ? 0 : want);
+		}
+	}
+}
+
+static void
+test_revisions_without_a_time(void **state)
+{
+	assert_int_equal(put_at(0), 0);
+	assert_int_equal(revision_at(50), 0);
+	assert_int_equal(put_at(100), 100);
+	assert_int_equal(revision_at(50), 0);
+	assert_int_equal(revision_at(100), 3);
+	/* proposed just before the upgrade was finalized */
+	assert_int_equal(put_at(0), 100);
+}
+
+static void
+test_clock_far_ahead(void **state)
+{
+	put_at(100);
+	put_at(FAR_MS);
+	compact(2);
+	assert_int_equal(put_at(200), FAR_MS);
+	compact(3);
+	assert_int_equal(put_at(FAR_MS - ATTRIBUTION_MAX_SKEW_MS), FAR_MS);
+	assert_int_equal(put_at(300), 300);
+	assert_int_equal(put_at(400), 400);
+	assert_int_equal(revision_at(299), 0);
+	assert_int_equal(revision_at(399), 6);
+	assert_int_equal(revision_at(FAR_MS), 7);
+}
+
+static void
+test_clock_far_behind(void **state)
+{
+	put_at(FAR_MS);
+	compact(2);
+	put_at(100);
+	put_at(200);
+	put_at(FAR_MS + 1);
+	assert_int_equal(revision_at(FAR_MS / 2), 0);
+	assert_int_equal(revision_at(FAR_MS), 4);
+}
+
+static void
+test_long_name_counts(void **state)
+{
+	put_as(IDENTITY_TOKEN, "system:serviceaccount:shop", 1);
+	assert_int_equal(store_draft()->live_bytes, KVVERSION_QUOTA_BYTES + 1 + 10);
+	put_at(1);
+	compact(3);
+	assert_int_equal(store_draft()->live_bytes, KVVERSION_QUOTA_BYTES + 1);
+}
+
+static void
+test_names(void **state)
+{
+	assert_int_equal(put_as(IDENTITY_NONE, "root", 1).user.len, 0);
+	assert_int_equal(put_as(IDENTITY_MODULE, "ann", 1).kind, AUTHOR_MODULE);
+	assert_int_equal(put_as(IDENTITY_CN, "ann", 1).kind, AUTHOR_USER);
+	put_at(1);
+	assert_int_equal(store_draft()->authors.nitems, 3);
+	compact(store_draft()->kv_revision);
+	assert_int_equal(store_draft()->authors.nitems, 1);
+	assert_true(bytes_equal_cstr(
+		author_get(mvcc_get(store_draft(), KEY, 0)).user, "ann"));
+}
+
+int
+main(void)
+{
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(test_search_against_a_scan), TEST(test_revisions_without_a_time),
+		TEST(test_clock_far_ahead),		  TEST(test_clock_far_behind),
+		TEST(test_long_name_counts),	  TEST(test_names),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

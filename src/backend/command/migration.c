@@ -1,0 +1,124 @@
+/*
+ * migration.c
+ *    Migration.Follow, by which clav_follow copies an etcd into this cluster.
+ */
+#include "server.h"
+
+/* libraries */
+#include "clavigerpb.pb-c.h"
+
+/* lib and utils */
+#include "lib/codec.h"
+#include "lib/pbwire.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "authn/hba/hba_check.h"
+#include "authn/password.h"
+#include "authstore/authstore.h"
+#include "command/command.h"
+#include "readpinned.h"
+#include "request/handler.h"
+
+/* fields of FollowResponse */
+enum
+{
+	RESPONSE_STATE = 2,
+	RESPONSE_USER,
+	RESPONSE_AUTH_ENABLED,
+	RESPONSE_NUSERS,
+	RESPONSE_STORED_BYTES,
+	RESPONSE_QUOTA_BYTES,
+	RESPONSE_MAX_REQUEST_BYTES,
+	RESPONSE_REFUSES_PASSWORDS
+};
+
+static bool hashes_are_etcds(const FollowOp *op);
+static ReqResult read_state(Request *req);
+static ErrCode put_state(Request *req, const StoreVersion *v);
+static bool refuses_passwords(const StoreVersion *v);
+
+/* Propose the operation, or without one, read the state linearizably. */
+ReqResult
+command_follow(Request *req)
+{
+	const Clavigerpb__FollowRequest *message = req->message;
+	Codec c = codec_decoder(
+		bytes_make(message->operation.data, message->operation.len), NULL);
+	LogOp op = {.kind = LOGOP_FOLLOW};
+
+	if (message->operation.len == 0)
+		return request_read_barrier(req, read_state);
+	if (!followop_code(&c, &op.follow) || cursor_left(&c.cur) != 0 ||
+		!hashes_are_etcds(&op.follow))
+		return request_fail(req, ERR_FOLLOW_INVALID);
+	if (op.follow.permissions.len > 0)
+		op.kind = LOGOP_FOLLOW_AUTH;
+	return request_propose(req, &op, NULL);
+}
+
+/* Is each password hash a bcrypt hash of an acceptable cost? */
+static bool
+hashes_are_etcds(const FollowOp *op)
+{
+	Codec passwords = codec_decoder(op->passwords.items, NULL);
+	FollowPassword password;
+
+	while (followop_code_password(&passwords, &password))
+	{
+		if (password.phc.len > 0 && !password_is_bcrypt(password.phc))
+			return false;
+	}
+	return true;
+}
+
+/* Called after the read barrier. */
+static ReqResult
+read_state(Request *req)
+{
+	return readpinned_run_need(req, NEED_ADMIN, BYTES_EMPTY, put_state);
+}
+
+/* Write the fields of the response. */
+static ErrCode
+put_state(Request *req, const StoreVersion *v)
+{
+	Buf *out = &req->response.body;
+	Buf encoded = {.mcx = req->mcx};
+	FollowState state = v->follow;
+
+	(void) followop_code_state(&(Codec) {.out = &encoded}, &state);
+	pbwire_put_bytes(out, RESPONSE_STATE, buf_bytes(&encoded));
+	pbwire_put_bytes(out, RESPONSE_USER, req->auth.identity.user);
+	pbwire_put_uint(out, RESPONSE_AUTH_ENABLED, v->auth_enabled);
+	pbwire_put_uint(out, RESPONSE_NUSERS, v->users.nitems);
+	pbwire_put_uint(out, RESPONSE_STORED_BYTES, v->live_bytes);
+	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES,
+					(uint64_t) guc_effective_quota());
+	pbwire_put_uint(out, RESPONSE_MAX_REQUEST_BYTES,
+					(uint64_t) guc_max_request_bytes);
+	pbwire_put_uint(out, RESPONSE_REFUSES_PASSWORDS, refuses_passwords(v));
+	return ERR_NONE;
+}
+
+/* Does a user have a password, although no rule for clients asks for one? */
+static bool
+refuses_passwords(const StoreVersion *v)
+{
+	const Hba *hba = hba_current();
+	const HbaRule *rule = NULL;
+
+	if (hba == NULL)
+		return false;
+	while ((rule = hba_next_rule(hba, rule)) != NULL)
+	{
+		if (rule->method == HBA_PASSWORD && !rule->is_for_console)
+			return false;
+	}
+	COWTREE_FOREACH (item, &v->users)
+	{
+		if (container_of(item, UserEntry, item)->phc_len > 0)
+			return true;
+	}
+	return false;
+}

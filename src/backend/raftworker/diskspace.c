@@ -1,0 +1,278 @@
+/*
+ * diskspace.c
+ *    Fits the member's use of the disk to its volumes.
+ *
+ * Each volume has a reserve (storage/bdb/reserve.c) with the space that the
+ * member needs to store what it has acknowledged, and then to delete all keys,
+ * compact and defragment.  Both logs get a share of the available space, so
+ * they shrink as the volume fills up.  See doc/design/disk.md.
+ *
+ * The persist thread measures as it writes, so the tables cannot outrun the
+ * measurements.  The rusage thread also measures once a second, to notice other
+ * programs.  The consensus thread, which must not wait for a disk, only reads
+ * the result (diskalarm.c).
+ */
+#include "server.h"
+
+/* system */
+#include <pthread.h>
+#include <sys/stat.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "diskspace.h"
+#include "raftworker/bootstrap/datadir.h"
+#include "raftworker/bootstrap/snapshot_install.h"
+#include "storage/bdb/persist.h"
+#include "storage/bdb/reserve.h"
+
+#define MIB ((uint64_t) 1024 * 1024)
+/* two more files of Berkeley DB's log */
+#define TABLES_WORK_BYTES (32 * MIB)
+/* a tombstone goes to its table, and about twice to Berkeley DB's log */
+#define CHUNKED_TOMBSTONE_FACTOR 3
+#define UNCHUNKED_TOMBSTONE_FACTOR 6
+/* the tables grow by less than this factor of a change, with chunks or without
+ */
+#define CHUNKED_FACTOR 2
+#define UNCHUNKED_FACTOR 4
+/* the reserve follows the backlog in these steps, which saves system calls */
+#define BACKLOG_STEP_BYTES (4 * MIB)
+/* one part in so many of the available space */
+#define CHECKPOINT_SHARE 32
+#define RAFT_LOG_SHARE 3
+/* of the whole volume, for the writes that arrive until the alarm is on */
+#define MARGIN_SHARE 16
+#define MAX_MARGIN_BYTES (64 * MIB)
+/* unapplied entries get one part in so many of the room that is left */
+#define PENDING_SHARE 4
+/* stands in for a size that the file system does not report */
+#define UNLIMITED_BYTES ((uint64_t) 1 << 60)
+
+/* set by diskspace_init(); with one volume, both are the tables' directory */
+static const char *tables_reserve_dir;
+static const char *log_reserve_dir;
+static LogIo log_io;
+
+/* atomic: written by the apply thread */
+static _Atomic uint64_t deletion_bytes; /* to delete all keys */
+static _Atomic uint64_t growth_factor;	/* 0: the tables are not loaded yet */
+
+/* held during a measurement, and never by consensus; before `lock` */
+static pthread_mutex_t measure_lock = PTHREAD_MUTEX_INITIALIZER;
+/* atomic: written with measure_lock */
+static _Atomic uint64_t measured_backlog;
+static _Atomic uint64_t log_budget = UNLIMITED_BYTES;
+static _Atomic uint64_t pending_budget = UNLIMITED_BYTES;
+
+/* protected by lock */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static DiskSpace latest = {.available_bytes = UNLIMITED_BYTES};
+
+static void measure_volumes(void);
+static DiskSpace measure_volume(const char *dir, uint64_t recovery_bytes,
+								uint64_t backlog_bytes);
+static int log_open(const char *path, int flags, int mode);
+static int64_t log_pwrite(int fd, const void *data, size_t n, int64_t offset);
+
+/* Call this before tables or log are opened.  Both pointers are kept. */
+void
+diskspace_init(const char *tables_dir, const char *log_dir)
+{
+	struct stat tables;
+	struct stat log;
+
+	tables_reserve_dir = log_reserve_dir = tables_dir;
+	if (stat(tables_dir, &tables) == 0 && stat(log_dir, &log) == 0 &&
+		tables.st_dev != log.st_dev)
+		log_reserve_dir = log_dir;
+	log_io = log_io_system;
+	log_io.open = log_open;
+	log_io.pwrite = log_pwrite;
+	reserve_draw_if_full(tables_dir);
+	if (!guc_disk_reserve)
+	{
+		reserve_release(tables_reserve_dir);
+		reserve_release(log_reserve_dir);
+	}
+}
+
+/* System calls for the raft log that draw on the reserve. */
+const LogIo *
+diskspace_log_io(void)
+{
+	Assert(log_reserve_dir != NULL);
+	return &log_io;
+}
+
+/* Thread: apply.  Note the facts about the store that size the reserve. */
+void
+diskspace_note_store(const StoreVersion *v)
+{
+	const bool has_chunks = v->format >= TABLES_CHUNK_FORMAT;
+
+	deletion_bytes =
+		v->tombstones_due *
+		(has_chunks ? CHUNKED_TOMBSTONE_FACTOR : UNCHUNKED_TOMBSTONE_FACTOR);
+	growth_factor = has_chunks ? CHUNKED_FACTOR : UNCHUNKED_FACTOR;
+}
+
+/*
+ * Measure the volumes, and adjust reserves and limits.  This pauses while a
+ * snapshot is fetched: the new tables may use the reserve, and their space is
+ * needed only for a moment.  Any thread that may wait for the disk.
+ */
+void
+diskspace_measure(void)
+{
+	pthread_mutex_lock(&measure_lock);
+	measured_backlog = persist_backlog_bytes();
+	if (growth_factor > 0 && !datadir_has(guc_data_dir, PART_DIR) &&
+		!datadir_has(guc_data_dir, NEW_DIR))
+		measure_volumes();
+	pthread_mutex_unlock(&measure_lock);
+}
+
+/* Thread: persist.  Measure again if the backlog has changed noticeably. */
+void
+diskspace_follow_tables(void)
+{
+	if (persist_backlog_bytes() / MIB != measured_backlog / MIB)
+		diskspace_measure();
+}
+
+/* The last measurement, plus the need of entries that are not yet applied. */
+DiskSpace
+diskspace_get(uint64_t unapplied_bytes)
+{
+	DiskSpace space;
+
+	pthread_mutex_lock(&lock);
+	space = latest;
+	pthread_mutex_unlock(&lock);
+	space.backlog_bytes += unapplied_bytes * growth_factor;
+	return space;
+}
+
+/*
+ * With less available space than this, the member is short.  Half the margin
+ * covers the backlog of its own clients, who wait for
+ * diskspace_pending_budget().  A larger backlog comes from other members, and
+ * only the alarm can stop those.
+ */
+uint64_t
+diskspace_needed(const DiskSpace *space)
+{
+	return space->recovery_bytes +
+		   size_max(space->margin_bytes,
+					space->backlog_bytes + space->margin_bytes / 2);
+}
+
+/* The bytes of unapplied entries at which clients have to wait.  Any thread. */
+uint64_t
+diskspace_pending_budget(void)
+{
+	return pending_budget;
+}
+
+/* The bytes that the raft log should not exceed.  Any thread. */
+uint64_t
+diskspace_log_budget(void)
+{
+	return log_budget;
+}
+
+/* The work of diskspace_measure().  measure_lock held. */
+static void
+measure_volumes(void)
+{
+	const bool is_shared = log_reserve_dir == tables_reserve_dir;
+	const uint64_t backlog =
+		measured_backlog - measured_backlog % BACKLOG_STEP_BYTES;
+	const uint64_t for_log = (uint64_t) guc_raft_log_segment_bytes;
+	const uint64_t for_tables = TABLES_WORK_BYTES + deletion_bytes;
+	const DiskSpace tables = measure_volume(
+		tables_reserve_dir, for_tables + (is_shared ? for_log : 0),
+		backlog * growth_factor);
+	const DiskSpace log =
+		is_shared ? tables : measure_volume(log_reserve_dir, for_log, 0);
+	const uint64_t least =
+		size_min(tables.available_bytes, log.available_bytes);
+	DiskSpace tightest = tables;
+	uint64_t room;
+
+	if (log.available_bytes + diskspace_needed(&tables) <
+		tables.available_bytes + diskspace_needed(&log))
+		tightest = log;
+	room = size_less(tightest.available_bytes, diskspace_needed(&tightest));
+	pending_budget = size_max(room / growth_factor / PENDING_SHARE, MIB);
+	log_budget = log.available_bytes / RAFT_LOG_SHARE;
+	persist_limit_backlog(size_max(least / CHECKPOINT_SHARE, MIB));
+
+	pthread_mutex_lock(&lock);
+	tightest.measurement = latest.measurement + 1;
+	latest = tightest;
+	pthread_mutex_unlock(&lock);
+}
+
+/*
+ * Measure the volume of a directory, and adjust the reserve in it.  It does not
+ * shrink during a backlog, which may be the tombstones that it was kept for.
+ */
+static DiskSpace
+measure_volume(const char *dir, uint64_t recovery_bytes, uint64_t backlog_bytes)
+{
+	static int reported_error;
+	VolumeSpace volume;
+
+	if (!guc_disk_reserve ||
+		!reserve_adjust(dir, recovery_bytes + backlog_bytes,
+						persist_backlog_bytes() < MIB, &volume))
+		volume = (VolumeSpace) {UNLIMITED_BYTES, UNLIMITED_BYTES, 0};
+	/* diskalarm.c reports a lack of space */
+	if (volume.error != 0 && volume.error != ENOSPC &&
+		volume.error != reported_error)
+	{
+		reported_error = volume.error;
+		elog_write(LOG_LEVEL_WARNING,
+				   "Without it, the member stops when the volume is full.",
+				   elog_errno_hint(volume.error),
+				   "could not allocate \"%s/" RESERVE_NAME "\": %s", dir,
+				   strerror(volume.error));
+	}
+	return (DiskSpace) {
+		.dir = dir,
+		.available_bytes = volume.available_bytes,
+		.recovery_bytes = recovery_bytes,
+		.backlog_bytes = backlog_bytes,
+		.margin_bytes =
+			size_min(volume.total_bytes / MARGIN_SHARE, MAX_MARGIN_BYTES),
+	};
+}
+
+/* LogIo.open.  Some file systems need free blocks even for an empty file. */
+static int
+log_open(const char *path, int flags, int mode)
+{
+	int fd;
+
+	do
+		fd = log_io_system.open(path, flags, mode);
+	while (fd < 0 && reserve_draw(log_reserve_dir, errno));
+	return fd;
+}
+
+/* LogIo.pwrite. */
+static int64_t
+log_pwrite(int fd, const void *data, size_t n, int64_t offset)
+{
+	int64_t done;
+
+	do
+		done = log_io_system.pwrite(fd, data, n, offset);
+	while (done < 0 && reserve_draw(log_reserve_dir, errno));
+	return done;
+}

@@ -1,0 +1,174 @@
+/*
+ * author.c
+ *    The time and the author of each version of a key.
+ *
+ * Each name is in the store once, for as long as a version points to it.  The
+ * tree of names is not replicated state: the loader rebuilds it from the rows
+ * of the versions.  Only the writer searches it or looks at the counts.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "state/mvcc/author.h"
+#include "state/mvcc/vlog.h"
+
+/* of a name; the row of a put has this much room within KVVERSION_QUOTA_BYTES
+ */
+#define FREE_NAME_BYTES 16
+
+/* an item of StoreVersion.authors */
+typedef struct Author
+{
+	CowItem item;
+	uint64_t nversions; /* changed in place */
+	uint8_t key[];		/* the AuthorKind, then the name */
+} Author;
+
+/* Look up the name of a version's author. */
+Attribution
+author_get(const KvVersion *kv)
+{
+	const Author *author = kv->author;
+
+	Assert((author == NULL) == (kv->time_ms == 0));
+	if (author == NULL)
+		return (Attribution) {.time_ms = 0};
+	return (Attribution) {
+		kv->time_ms, (AuthorKind) author->key[0],
+		bytes_make(author->key + 1, author->item.key_len - 1)};
+}
+
+/* Each put has the name in its row, and the quota must also bound the tables.
+ */
+size_t
+author_quota_bytes(const KvVersion *kv)
+{
+	return kv->item.is_tombstone ? 0 :
+								   author_name_quota_bytes(author_get(kv).user);
+}
+
+/* Only the part of a name that exceeds the row's spare room is charged. */
+size_t
+author_name_quota_bytes(Bytes name)
+{
+	return size_less(name.len, FREE_NAME_BYTES);
+}
+
+/*
+ * Times ascend in the version log, apart from revisions that have none, and
+ * those whose time author_next_time_ms() has found to be wrong.  The search
+ * treats both as very old, and fails if it ends at one.
+ */
+int64_t
+author_revision_at(const StoreVersion *v, int64_t time_ms)
+{
+	const VersionLog *log = &v->log;
+	const uint64_t first = vlog_seek(log, v->compacted_revision);
+	uint64_t low = first;
+	uint64_t high = log->end;
+	const int64_t last_ms = low < high ? vlog_get(log, high - 1)->time_ms : 0;
+	const int64_t first_ms = low < high ? vlog_get(log, low)->time_ms : 0;
+	const KvVersion *found;
+
+	/* an earlier time further on comes from a clock that was far behind */
+	if (time_ms < first_ms && first_ms <= last_ms)
+		high = low;
+	while (low < high)
+	{
+		const uint64_t middle = low + (high - low) / 2;
+		const int64_t middle_ms = vlog_get(log, middle)->time_ms;
+
+		if (middle_ms <= time_ms || middle_ms > last_ms)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	/* a mistyped year must not select the empty store */
+	if (low == first)
+		return 0;
+	found = vlog_get(log, low - 1);
+	return found->time_ms == 0 || found->time_ms > last_ms ?
+			   0 :
+			   found->mod_revision;
+}
+
+/*
+ * Time does not run backwards.  But one write with a clock that was years ahead
+ * would then stop it for years.  So a time that is far ahead is abandoned once
+ * it has stood still since the compacted revision.
+ *
+ * Only versions from the compacted revision on are read, because members remove
+ * the others at different moments.
+ */
+int64_t
+author_next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
+{
+	const VersionLog *log = &draft->log;
+	const KvVersion *last =
+		log->end > log->first ? vlog_get(log, log->end - 1) : NULL;
+	const KvVersion *oldest;
+
+	if (last == NULL || last->mod_revision < draft->compacted_revision ||
+		proposed_ms >= last->time_ms)
+		return proposed_ms;
+	if (proposed_ms == 0 || draft->compacted_revision == 0 ||
+		last->time_ms - proposed_ms <= ATTRIBUTION_MAX_SKEW_MS)
+		return last->time_ms;
+	oldest = vlog_get(log, vlog_seek(log, draft->compacted_revision));
+	return oldest->mod_revision < last->mod_revision &&
+				   oldest->time_ms == last->time_ms ?
+			   proposed_ms :
+			   last->time_ms;
+}
+
+/* Find the author, or add it to the tree. */
+void
+author_set(StoreVersion *draft, KvVersion *kv, const Attribution *attribution)
+{
+	uint8_t key[1 + ATTRIBUTION_MAX_NAME_BYTES];
+	const size_t len = 1 + attribution->user.len;
+	Author *author;
+
+	Assert(kv->author == NULL && len <= sizeof(key));
+	if (attribution->time_ms == 0)
+		return;
+	key[0] = (uint8_t) attribution->kind;
+	if (len > 1)
+		memcpy(key + 1, attribution->user.data, len - 1);
+	author = (Author *) cowtree_get(&draft->authors, bytes_make(key, len));
+	if (author == NULL)
+	{
+		author = store_alloc(sizeof(*author) + len);
+		*author = (Author) {.item.key_len = (uint32_t) len,
+							.item.key_offset = offsetof(Author, key)};
+		memcpy(author->key, key, len);
+		cowtree_put(&draft->authors, &author->item);
+	}
+	author->nversions++;
+	kv->author = author;
+	kv->time_ms = attribution->time_ms;
+}
+
+/* For the further versions of a revision. */
+void
+author_share(KvVersion *kv, const KvVersion *other)
+{
+	Assert(kv->author == NULL && kv->mod_revision == other->mod_revision);
+	kv->author = other->author;
+	kv->time_ms = other->time_ms;
+	if (kv->author != NULL)
+		kv->author->nversions++;
+}
+
+/* The name is retired and not freed, because the version may be retired too. */
+void
+author_release(StoreVersion *draft, const KvVersion *kv)
+{
+	Author *author = kv->author;
+
+	Assert(author == NULL || author->nversions > 0);
+	if (author == NULL || --author->nversions > 0)
+		return;
+	cowtree_delete(&draft->authors, cowitem_key(&author->item));
+	store_retire(author, sizeof(*author) + author->item.key_len);
+}

@@ -1,0 +1,160 @@
+/*
+ * reserve.c
+ *    Disk space that is set aside for the time when the volume is full.
+ *
+ * The reserve is a file whose blocks are allocated but never written or read.
+ * They lie beyond the end of the file, so a copy of the directory does not pay
+ * for them.  A writer that gets ENOSPC frees a small part and tries again.  If
+ * all were freed at once, the program that has filled the volume would take it.
+ *
+ * raftworker/diskspace.c decides on the size.  Nothing is synced, because no
+ * data depends on the file.
+ */
+#include "server.h"
+
+/* system */
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* this layer and below */
+#include "storage/bdb/reserve.h"
+
+/* the reserve changes in these steps, and leaves one free for small files */
+#define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
+
+static int grow(const char *dir, uint64_t bytes);
+static bool shrink(const char *dir, uint64_t bytes);
+static uint64_t reserved_bytes(const char *dir);
+static int open_reserve(const char *dir, int flags);
+
+/*
+ * Measure the volume, and bring the reserve to wanted_bytes as far as there is
+ * room.  Returns false if the file system does not report its size.
+ */
+bool
+reserve_adjust(const char *dir, uint64_t wanted_bytes, bool may_shrink,
+			   VolumeSpace *space)
+{
+	const uint64_t held = reserved_bytes(dir);
+	const uint64_t wanted = align_up(wanted_bytes, STEP_BYTES);
+	struct statvfs volume;
+	uint64_t most;
+
+	if (statvfs(dir, &volume) != 0 || volume.f_blocks == 0)
+		return false;
+	space->error = 0;
+	space->total_bytes = (uint64_t) volume.f_blocks * volume.f_frsize;
+	space->available_bytes =
+		held + (uint64_t) volume.f_bavail * volume.f_frsize;
+	most = (size_max(space->available_bytes / STEP_BYTES, 1) - 1) * STEP_BYTES;
+	if (held > wanted && may_shrink)
+		(void) shrink(dir, wanted);
+	else if (held < size_min(wanted, most))
+		space->error = grow(dir, size_min(wanted, most));
+	/* statvfs() does not show the disk quota of a user */
+	if (space->error == EDQUOT)
+		space->available_bytes = reserved_bytes(dir);
+	return true;
+}
+
+/*
+ * After a call has failed with this errno, free a part of the reserve if that
+ * can help.  Returns true if the caller should try again.  errno is preserved.
+ * Never use this for a failed sync, whose data may be lost.
+ */
+bool
+reserve_draw(const char *dir, int error)
+{
+	const int saved = errno;
+	uint64_t held =
+		error == ENOSPC || error == EDQUOT ? reserved_bytes(dir) : 0;
+	bool is_drawn = held > 0 && shrink(dir, held - STEP_BYTES);
+
+	errno = saved;
+	return is_drawn;
+}
+
+/* Make room for the small files that a start writes. */
+void
+reserve_draw_if_full(const char *dir)
+{
+	struct statvfs volume;
+
+	if (statvfs(dir, &volume) == 0 &&
+		(uint64_t) volume.f_bavail * volume.f_frsize < STEP_BYTES / 2)
+		(void) reserve_draw(dir, ENOSPC);
+}
+
+/* Free all of the reserve, if there is one. */
+void
+reserve_release(const char *dir)
+{
+	(void) shrink(dir, 0);
+}
+
+/* Create or extend the reserve.  Returns 0 or an errno. */
+static int
+grow(const char *dir, uint64_t bytes)
+{
+	int fd = open_reserve(dir, O_CREAT);
+	int rc;
+
+	if (fd < 0)
+		return errno;
+	rc = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, (off_t) bytes) == 0 ? 0 : errno;
+	/* NFS, for example, allocates only within a file */
+	if (rc == EOPNOTSUPP)
+		rc = fallocate(fd, 0, 0, (off_t) bytes) == 0 ? 0 : errno;
+	close(fd);
+	return rc;
+}
+
+/* Free the blocks from this offset on.  False if that has failed. */
+static bool
+shrink(const char *dir, uint64_t bytes)
+{
+	int fd = open_reserve(dir, 0);
+	bool ok;
+
+	Assert(bytes % STEP_BYTES == 0);
+	if (fd < 0)
+		return false;
+	/* blocks beyond the end are freed only when the file becomes shorter */
+	ok = ftruncate(fd, (off_t) (bytes + STEP_BYTES)) == 0 &&
+		 ftruncate(fd, (off_t) bytes) == 0;
+	close(fd);
+	return ok;
+}
+
+/* The size of the reserve in whole steps; 0 if there is no usable one. */
+static uint64_t
+reserved_bytes(const char *dir)
+{
+	char path[PATH_MAX + sizeof(RESERVE_NAME)];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "%s/" RESERVE_NAME, dir);
+	if (lstat(path, &st) != 0 || access(path, W_OK) != 0)
+		return 0;
+	return (uint64_t) st.st_blocks * S_BLKSIZE / STEP_BYTES * STEP_BYTES;
+}
+
+/* Open the file, but not a link or a special file.  -1 with errno. */
+static int
+open_reserve(const char *dir, int flags)
+{
+	char path[PATH_MAX + sizeof(RESERVE_NAME)];
+	struct stat st;
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/" RESERVE_NAME, dir);
+	fd = open(path, flags | O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+	if (fd < 0 ||
+		(fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 1))
+		return fd;
+	close(fd);
+	errno = EINVAL;
+	return -1;
+}

@@ -1,0 +1,82 @@
+/*
+ * confine.c
+ *    Confines a process as far as the system allows.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <time.h>
+
+/* libraries */
+#include <openssl/crypto.h>
+
+/* lib and utils */
+#include "utils/confine.h"
+#include "utils/elog.h"
+
+static const char *const everything[] = {"/", NULL};
+
+static bool warn_of_missing(const char *feature, const char *consequence);
+
+/*
+ * The broker is forked first, so that it stays outside.  The filter comes last,
+ * because it refuses the system calls of Landlock.
+ */
+bool
+confine_process(const Confinement *confinement)
+{
+	Confinement possible = *confinement;
+	bool is_complete = true;
+	int channel = -1;
+	int listener;
+
+	if (HAS_SANITIZER)
+		return false;
+	/* libraries read these settings on first use */
+	tzset();
+	(void) OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CONFIG, NULL);
+	/* run_in_child() fails if a tool has inherited SIG_IGN */
+	signal(SIGCHLD, SIG_DFL);
+
+	if (possible.broker_policy != NULL && !broker_is_available())
+	{
+		is_complete = warn_of_missing(
+			"seccomp with notifications",
+			"This process can read and write all files of its user.");
+		possible.broker_policy = NULL;
+		possible.writable = everything;
+	}
+	if (possible.broker_policy != NULL &&
+		(channel = broker_start(&possible)) < 0)
+		elog_fatal("could not start the file broker: %s", strerror(errno));
+	if (landlock_abi() < 0)
+		is_complete = warn_of_missing(
+			"Landlock",
+			channel < 0 && possible.writable != NULL ?
+				"This process can read and write all files of its user." :
+				"This process can read all files of its user.");
+	else if (!landlock_enforce(&possible))
+		elog_fatal("could not restrict the file access of this process: %s",
+				   strerror(errno));
+	if (!syscallfilter_is_available())
+		return warn_of_missing("seccomp",
+							   "This process can make any system call.");
+	if ((listener = syscallfilter_install(&possible)) < 0 ||
+		(channel >= 0 && !broker_hand_over(channel, listener)))
+		elog_fatal("could not restrict the system calls of this process: %s",
+				   strerror(errno));
+	return is_complete;
+}
+
+/* Log that the system lacks a feature, with errno.  Returns false. */
+static bool
+warn_of_missing(const char *feature, const char *consequence)
+{
+	elog_write(LOG_LEVEL_WARNING, consequence,
+			   "Enable it in the kernel, and allow its system calls in the "
+			   "container or service.",
+			   "the sandbox is incomplete, because %s is not available: %s",
+			   feature, strerror(errno));
+	return false;
+}

@@ -1,0 +1,571 @@
+/*
+ * switch.c
+ *    Moves the writes from etcd to the new cluster: a two-phase commit.
+ *
+ *  check --> fence --> copy the rest --> PREPARED --> stop etcd --> PROMOTED
+ *            '------------------ writes pause -----------------------'
+ *
+ * An attempt runs in a child process, and notes each step before it takes it.
+ * However the child ends (an error, a timeout, a signal or a crash), the parent
+ * reads from that note whether the fence may be lifted.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/injection.h"
+
+/* this program */
+#include "follow.h"
+
+#define MAX_ATTEMPTS 3
+/* the child's exit status if etcd has changed in a way that needs more time */
+#define EXIT_REPEAT 75
+
+/* the fence waits until catching up takes less than this */
+#define QUICK_ROUND_MS 500
+#define MAX_ROUNDS 10
+/* a snapshot up to this size is read again while etcd is fenced */
+#define QUICK_SNAPSHOT_BYTES (64 * 1024 * 1024)
+/* after this silence of a member, the next one is tried while etcd is fenced */
+#define FENCED_CALL_MS 2000
+
+typedef enum Step
+{
+	STEP_CHECK,
+	STEP_FENCE,
+	STEP_PREPARE,
+	STEP_PROMOTE
+} Step;
+
+/* written by the child, and read by the parent after the child has ended */
+typedef struct Progress
+{
+	Step step;
+	uint64_t session;
+	uint64_t source_id;
+} Progress;
+
+typedef struct Attempt
+{
+	Follower *f;
+	const SwitchOptions *options;
+	volatile Progress *progress;
+	AuthStamp stamp;  /* from before the users were copied */
+	int64_t compared; /* the revision at which all keys were equal */
+} Attempt;
+
+static const int interrupts[] = {SIGHUP, SIGINT, SIGTERM};
+static volatile sig_atomic_t child;
+static volatile sig_atomic_t is_interrupted;
+
+static int run_in_child(Attempt *a, void (*work)(Attempt *));
+static void on_interrupt(int signo);
+static void attempt(Attempt *a);
+static bool etcd_is_gone(Side *from);
+static void check(Attempt *a);
+static void check_stop_command(const Attempt *a);
+static void check_accounts(const Attempt *a);
+static void try_etcds_credentials(const Follower *f);
+static void prepare(Attempt *a);
+static bool stamp_has_changed(Attempt *a);
+static bool stamp_suffices(const Attempt *a);
+static NORETURN void refuse_changed_accounts(Attempt *a);
+static void stop_etcd(Attempt *a);
+static void check_after_stop(Attempt *a);
+static bool check_fence(Attempt *a);
+static void promote(Attempt *a);
+static void roll_back(Attempt *a);
+static void begin_step(Attempt *a, Step step);
+static void set_call_timeout(Follower *f, int timeout_ms);
+static bool run_shell(const Attempt *a, const char *flags);
+static void kill_own_group(int signo);
+static NORETURN void repeat(const char *reason);
+
+/* The command "switch".  Returns the exit status. */
+int
+switch_run(Follower *f, const SwitchOptions *options)
+{
+	Attempt a = {f, options,
+				 .progress =
+					 mmap(NULL, sizeof(Progress), PROT_READ | PROT_WRITE,
+						  MAP_SHARED | MAP_ANONYMOUS, -1, 0)};
+
+	if (a.progress == MAP_FAILED)
+		elog_fatal("out of memory");
+	for (size_t i = 0; i < lengthof(interrupts); i++)
+	{
+		if (signal(interrupts[i], on_interrupt) == SIG_IGN)
+			(void) signal(interrupts[i], SIG_IGN);
+	}
+	for (int i = 0; i < MAX_ATTEMPTS && !is_interrupted; i++)
+	{
+		int status;
+
+		*a.progress = (Progress) {STEP_CHECK};
+		if ((status = run_in_child(&a, attempt)) == EXIT_SUCCESS)
+			return EXIT_SUCCESS;
+		if (run_in_child(&a, roll_back) != EXIT_SUCCESS)
+		{
+			elog_write(LOG_LEVEL_ERROR, "etcd may still be fenced.",
+					   "Run this command again to finish the switch, or "
+					   "\"clav_follow abort\" to return to etcd.",
+					   "the switch is incomplete");
+			return EXIT_FAILURE;
+		}
+		if (status != EXIT_REPEAT)
+			break;
+	}
+	elog_error("the switch was not made");
+	return EXIT_FAILURE;
+}
+
+/* The command "abort": let etcd write again, unless the copy was promoted. */
+void
+switch_abort(Follower *f)
+{
+	target_read_position(f);
+	if (f->state.phase == FOLLOW_PROMOTED)
+		elog_fatal(
+			"the new cluster has been promoted, so etcd must stay fenced");
+	if (f->state.phase == FOLLOW_NONE)
+		elog_fatal("the new cluster does not follow an etcd");
+	replay_take_over(f, true);
+}
+
+/* Returns the exit status.  A signal interrupts an attempt, but no rollback. */
+static int
+run_in_child(Attempt *a, void (*work)(Attempt *))
+{
+	const pid_t pid = fork();
+	int status = 0;
+
+	if (pid == 0)
+	{
+		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+		work(a);
+		exit(EXIT_SUCCESS);
+	}
+	child = pid > 0 && work == attempt ? pid : 0;
+	if (is_interrupted)
+		on_interrupt(0);
+	if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid)
+		elog_fatal("could not run a child process: %s", strerror(errno));
+	child = 0;
+	if (WIFEXITED(status))
+		return WEXITSTATUS(status);
+	if (WTERMSIG(status) == SIGALRM)
+		elog_error("a step took longer than %u s (--timeout)",
+				   a->options->timeout_s);
+	else
+		elog_error("the switch was interrupted");
+	return EXIT_FAILURE;
+}
+
+/* Signal handler.  It does nothing in a child, where `child` is 0. */
+static void
+on_interrupt(int signo)
+{
+	is_interrupted = true;
+	if (child > 0)
+		(void) kill(child, SIGKILL);
+}
+
+/*
+ * One attempt.  If an earlier one was prepared and etcd still answers, it is
+ * cancelled, because users may have changed since.
+ */
+static void
+attempt(Attempt *a)
+{
+	Follower *f = a->f;
+	int64_t fenced_ms;
+
+	target_read_position(f);
+	if (f->state.phase == FOLLOW_PROMOTED)
+	{
+		elog_info("the new cluster has already been promoted");
+		return;
+	}
+	set_call_timeout(f, FENCED_CALL_MS);
+	if (f->state.phase == FOLLOW_PREPARED && !a->options->is_dry_run &&
+		etcd_is_gone(&f->from))
+	{
+		elog_info(
+			"etcd does not answer; finishing the switch that was prepared");
+		target_begin_session(f);
+		if (f->state.phase != FOLLOW_PREPARED)
+			elog_fatal("the switch was aborted meanwhile");
+		begin_step(a, STEP_PREPARE);
+		stop_etcd(a);
+		promote(a);
+		return;
+	}
+	set_call_timeout(f, 0);
+	check(a);
+	if (a->options->is_dry_run)
+	{
+		elog_info("all checks have passed");
+		return;
+	}
+	fenced_ms = clock_monotonic_ms();
+	prepare(a);
+	stop_etcd(a);
+	check_after_stop(a);
+	promote(a);
+	elog_info("writes paused for %.2f s",
+			  (double) (clock_monotonic_ms() - fenced_ms) / 1000);
+}
+
+/* Does no member of etcd serve?  A refusal of this program proves nothing. */
+static bool
+etcd_is_gone(Side *from)
+{
+	if (side_read_revision(from, &(int64_t) {0}))
+		return false;
+	if (!side_failure_may_pass(from) ||
+		strstr(remote_error(from->remote), "certificate") != NULL)
+		elog_fatal_hint(
+			NULL,
+			"Correct the options for etcd.  If its address now leads to the new cluster, name the stopped members in --from.",
+			"%s", remote_error(from->remote));
+	return true;
+}
+
+/* While etcd serves: do all work that grows with the data, and try each call.
+ */
+static void
+check(Attempt *a)
+{
+	Follower *f = a->f;
+
+	replay_take_over(f, !a->options->is_dry_run);
+	check_stop_command(a);
+	fence_check_no_alarms(&f->from);
+	(void) stamp_has_changed(a);
+	snapshot_copy(f);
+	check_accounts(a);
+	if (!a->options->skips_login_check)
+		try_etcds_credentials(f);
+	replay_catch_up(f);
+	replay_pause(f);
+
+	a->compared = f->revision;
+	elog_info("comparing all keys at revision %" PRId64, a->compared);
+	if (!compare_keys(&f->from, &f->to, a->compared))
+	{
+		/* the next snapshot repairs a deletion that etcd's watch has omitted */
+		target_set_phase(f, FOLLOW_COPYING);
+		repeat("the keys could not be shown to be equal");
+	}
+	if (stamp_has_changed(a))
+		snapshot_copy(f);
+	target_check_quota(f,
+					   target_status(&f->to, &(FollowState) {0})->stored_bytes);
+	fence_check_no_alarms(&f->to);
+	/* shows that this user may change alarms; no fence has this number */
+	fence_lift(&f->from, f->state.session | UINT32_MAX);
+	for (int i = 0; i < MAX_ROUNDS; i++)
+	{
+		const int64_t began_ms = clock_monotonic_ms();
+
+		replay_catch_up(f);
+		(void) leases_copy(f);
+		if (clock_monotonic_ms() - began_ms < QUICK_ROUND_MS)
+			break;
+	}
+	target_check_session(f);
+}
+
+/* Find a syntax error, or a missing script at the start of the command. */
+static void
+check_stop_command(const Attempt *a)
+{
+	const char *command = a->options->stop_command;
+	const char *word = strndupa(command, strcspn(command, " \t\n;&|<>"));
+
+	if (!run_shell(a, "-nc"))
+		elog_fatal("the stop command has a syntax error");
+	if (strchr(word, '/') != NULL && strpbrk(word, "$`'\"\\~=(*?[#") == NULL &&
+		access(word, X_OK) != 0)
+		elog_fatal("cannot execute \"%s\": %s", word, strerror(errno));
+}
+
+/* Will clients get in, and can the passwords be confirmed quickly? */
+static void
+check_accounts(const Attempt *a)
+{
+	Follower *f = a->f;
+	const Clavigerpb__FollowResponse *status =
+		target_status(&f->to, &(FollowState) {0});
+
+	if (!f->etcd_authenticates && status->auth_enabled && status->nusers <= 1)
+		elog_fatal_hint(
+			NULL,
+			"Add users for the applications, or run AUTH ENABLE PERMISSIVE.",
+			"etcd admits every client, but the new cluster admits only root");
+	if (f->etcd_authenticates && status->refuses_passwords &&
+		!a->options->skips_login_check)
+		elog_fatal_hint(
+			NULL,
+			"Add an HBA rule with the method password, or, if all clients use certificates, add --skip-login-check.",
+			"etcd's users have passwords, but the new cluster accepts none");
+	if (!stamp_suffices(a) && f->snapshot_bytes > QUICK_SNAPSHOT_BYTES)
+		elog_fatal_hint(
+			"Only a snapshot shows it, which would take too long during the pause.",
+			"Make sure that no password is changed while this command runs, and "
+			"add --passwords-unchanged.",
+			"this etcd cannot report whether a password has changed");
+}
+
+/*
+ * Connect to the new cluster with the CA, certificate and password for etcd, as
+ * the applications will.  Where etcd does not authenticate, it is enough that
+ * the server answers.
+ */
+static void
+try_etcds_credentials(const Follower *f)
+{
+	RemoteOptions options = f->from.options;
+	Remote *remote = remote_create(&options);
+	Bytes response;
+
+	options.endpoint = f->to.options.endpoint;
+	if (!remote_call(remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
+		(f->etcd_authenticates || remote_code(remote) == REMOTE_UNAVAILABLE))
+		elog_fatal_hint(
+			remote_error(remote),
+			"Check its CA and HBA rules.  If you have tried the credentials of the applications there, add --skip-login-check.",
+			"the credentials for etcd do not work at the new cluster");
+	remote_destroy(remote);
+}
+
+/* Fence etcd, copy its last changes, and enter the phase FOLLOW_PREPARED. */
+static void
+prepare(Attempt *a)
+{
+	Follower *f = a->f;
+
+	elog_info("fencing etcd with the alarm CORRUPT, which triggers its alerts");
+	(void) INJECTION_POINT("follow-before-fence");
+	begin_step(a, STEP_FENCE);
+	fence_raise(&f->from, f->state.session);
+	(void) INJECTION_POINT("follow-fenced");
+	if (!side_has_history(&f->from, a->compared) ||
+		!replay_until(f, side_revision(&f->from)))
+		repeat("etcd has been compacted since the keys were compared");
+	replay_pause(f);
+	/* no lease can end now, but a new leader may not have applied its grant */
+	while (!leases_copy(f))
+		continue;
+	if (stamp_suffices(a) ? stamp_has_changed(a) :
+							!snapshot_has_same_accounts(f))
+		refuse_changed_accounts(a);
+	(void) INJECTION_POINT("follow-copied");
+	if (!check_fence(a))
+		side_give_up(&f->from);
+	/* if another follower has taken over, this fence can still simply be lifted
+	 */
+	target_check_session(f);
+	begin_step(a, STEP_PREPARE);
+	target_set_phase(f, FOLLOW_PREPARED);
+	elog_info("prepared at revision %" PRId64 ", with %zu leases", f->revision,
+			  f->sent_leases.n);
+	(void) INJECTION_POINT("follow-prepared");
+}
+
+/* Read etcd's stamp again, and compare it with the previous one. */
+static bool
+stamp_has_changed(Attempt *a)
+{
+	const AuthStamp before = a->stamp;
+
+	if (!accounts_read_stamp(&a->f->from, true, &a->stamp))
+		side_give_up(&a->f->from);
+	return !authstamp_equal(&a->stamp, &before);
+}
+
+/* Does an unchanged stamp mean that the copy has etcd's passwords? */
+static bool
+stamp_suffices(const Attempt *a)
+{
+	return a->stamp.covers_passwords || a->options->passwords_unchanged ||
+		   !a->f->etcd_authenticates;
+}
+
+/*
+ * While it is fenced, etcd 3.4 does not check who changes users and roles.  So
+ * such a change is neither copied, nor followed by another attempt.
+ */
+static void
+refuse_changed_accounts(Attempt *a)
+{
+	target_set_phase(a->f, FOLLOW_STREAMING);
+	elog_fatal_hint(NULL, HINT_REVIEW_USERS,
+					"etcd's users or roles have changed during the switch");
+}
+
+/* Run the operator's command, because a fenced etcd still answers reads. */
+static void
+stop_etcd(Attempt *a)
+{
+	elog_info("running the stop command");
+	if (!run_shell(a, "-c"))
+		elog_fatal_hint(NULL,
+						"Undo what it has done, if clients return to etcd.",
+						"the stop command has failed");
+	(void) INJECTION_POINT("follow-stopped");
+}
+
+/* If only etcd's address has moved, check it once more.  Nothing is retried. */
+static void
+check_after_stop(Attempt *a)
+{
+	Side *from = &a->f->from;
+	AuthStamp stamp;
+
+	from->retry_ms = 0;
+	if (!check_fence(a) || !accounts_read_stamp(from, true, &stamp))
+		return;
+	if (!authstamp_equal(&stamp, &a->stamp))
+		refuse_changed_accounts(a);
+	elog_warning("etcd still runs; stop it, because its reads will be stale");
+}
+
+/* End the attempt if somebody has lifted the fence.  False: no response. */
+static bool
+check_fence(Attempt *a)
+{
+	Follower *f = a->f;
+	int64_t revision = f->revision;
+	bool is_intact;
+
+	if (!fence_read(&f->from, f->state.session, &is_intact) ||
+		(is_intact && !side_read_revision(&f->from, &revision)))
+		return false;
+	if (is_intact && revision == f->revision)
+		return true;
+	target_set_phase(f, FOLLOW_STREAMING);
+	elog_fatal("somebody has disarmed etcd's fence, or raised another alarm");
+}
+
+/* From here on the fence is never lifted. */
+static void
+promote(Attempt *a)
+{
+	Assert(a->f->state.phase == FOLLOW_PREPARED);
+	begin_step(a, STEP_PROMOTE);
+	target_set_phase(a->f, FOLLOW_PROMOTED);
+	(void) INJECTION_POINT("follow-promoted");
+	(void) alarm(0);
+	elog_info("promoted: the new cluster serves from revision %" PRId64,
+			  a->f->revision);
+}
+
+/*
+ * Lift the fence of a failed attempt.  Once it may have been prepared, another
+ * clav_follow could promote, so the new cluster must record the abort first.
+ * An attempt that has stopped etcd stays prepared.
+ */
+static void
+roll_back(Attempt *a)
+{
+	Follower *f = a->f;
+
+	(void) alarm(a->options->timeout_s);
+	set_call_timeout(f, FENCED_CALL_MS);
+	f->from.cluster_id = a->progress->source_id;
+	switch (a->progress->step)
+	{
+		case STEP_CHECK:
+			break;
+		case STEP_FENCE:
+			/* wait for an election of etcd, instead of suspecting the options
+			 */
+			f->from.has_answered = true;
+			fence_lift(&f->from, a->progress->session);
+			elog_info("the fence is lifted: etcd accepts writes again");
+			break;
+		case STEP_PREPARE:
+			f->to.has_answered = true;
+			f->state.session = a->progress->session;
+			target_check_session(f);
+			switch_abort(f);
+			break;
+		case STEP_PROMOTE:
+			elog_fatal("the new cluster may have been promoted");
+	}
+}
+
+/* Note a step for the parent, and limit its time. */
+static void
+begin_step(Attempt *a, Step step)
+{
+	Assert(step > a->progress->step);
+	a->progress->session = a->f->state.session;
+	a->progress->source_id = a->f->state.source_id;
+	a->progress->step = step;
+	set_call_timeout(a->f, FENCED_CALL_MS);
+	(void) alarm(a->options->timeout_s);
+}
+
+/* For how long a member may be silent; 0: the default. */
+static void
+set_call_timeout(Follower *f, int timeout_ms)
+{
+	f->from.options.timeout_ms = timeout_ms;
+	f->watch.options.timeout_ms = timeout_ms;
+	f->to.options.timeout_ms = timeout_ms;
+}
+
+/*
+ * Pass the stop command to the shell, in a session of its own.  The session's
+ * leader kills it if the command fails or this process ends, so that it cannot
+ * stop etcd after the fence has been lifted.
+ */
+static bool
+run_shell(const Attempt *a, const char *flags)
+{
+	const char *argv[] = {"sh", flags, a->options->stop_command, NULL};
+	const pid_t caller = getpid();
+	pid_t pid = fork();
+	int status;
+
+	if (pid != 0)
+		return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+	if (setsid() < 0)
+		_exit(EXIT_FAILURE);
+	(void) signal(SIGPIPE, SIG_DFL);
+	(void) signal(SIGTERM, kill_own_group);
+	if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || getppid() != caller ||
+		freopen("/dev/null", "r", stdin) == NULL ||
+		posix_spawn(&pid, "/bin/sh", NULL, NULL, (char **) argv, environ) !=
+			0 ||
+		waitpid(pid, &status, 0) != pid || status != 0)
+		kill_own_group(0);
+	_exit(EXIT_SUCCESS);
+}
+
+/* Signal handler of the stop command's session leader. */
+static void
+kill_own_group(int signo)
+{
+	(void) kill(0, SIGKILL);
+}
+
+/* End this attempt, and ask for another. */
+static void
+repeat(const char *reason)
+{
+	elog_warning("this attempt is given up: %s", reason);
+	exit(EXIT_REPEAT);
+}

@@ -1,0 +1,50 @@
+/*
+ * author.h
+ *    The time and the author of each version of a key.
+ *
+ * All versions of a revision have the same attribution.  Versions from before
+ * data format 6, and those that etcd has written, have none.
+ */
+#ifndef STATE_MVCC_AUTHOR_H
+#define STATE_MVCC_AUTHOR_H
+
+#include "common/attribution.h"
+#include "state/mvcc/kvversion.h"
+#include "storage/cow/store.h"
+
+/* ---- readers ---- */
+
+/* The name points into the store, and is valid as long as kv is. */
+extern Attribution author_get(const KvVersion *kv);
+
+/*
+ * The newest revision whose time is not later than time_ms (since 1970).
+ * Returns 0 if there is none, or if it is compacted or may be one without a
+ * time.  Takes O(log n).
+ */
+extern int64_t author_revision_at(const StoreVersion *v, int64_t time_ms);
+
+/* What the name adds to the size of the version for the quota; usually 0. */
+extern size_t author_quota_bytes(const KvVersion *kv);
+
+/* The same for a put that is not in a store. */
+extern size_t author_name_quota_bytes(Bytes name);
+
+/* ---- the writer (Thread: apply, or the loader) ---- */
+
+/* The time for the next revision, if its log entry has this one (0: none). */
+extern int64_t author_next_time_ms(const StoreVersion *draft,
+								   int64_t proposed_ms);
+
+/* Give a new version its attribution, unless that has no time.  Copies the
+ * name. */
+extern void author_set(StoreVersion *draft, KvVersion *kv,
+					   const Attribution *attribution);
+
+/* The same with the attribution of another version, which needs no search. */
+extern void author_share(KvVersion *kv, const KvVersion *other);
+
+/* The version is being removed. */
+extern void author_release(StoreVersion *draft, const KvVersion *kv);
+
+#endif /* STATE_MVCC_AUTHOR_H */

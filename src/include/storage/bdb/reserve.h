@@ -1,0 +1,29 @@
+/*
+ * reserve.h
+ *    Disk space that is set aside for the time when the volume is full.
+ *
+ * Each function takes the directory that contains the reserve.  There is no
+ * state in memory, so any thread or process may call them.
+ */
+#ifndef STORAGE_BDB_RESERVE_H
+#define STORAGE_BDB_RESERVE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define RESERVE_NAME "reserve"
+
+typedef struct VolumeSpace
+{
+	uint64_t total_bytes;
+	uint64_t available_bytes; /* free, or in the reserve */
+	int error;				  /* why the reserve could not grow, or 0 */
+} VolumeSpace;
+
+extern bool reserve_adjust(const char *dir, uint64_t wanted_bytes,
+						   bool may_shrink, VolumeSpace *space);
+extern bool reserve_draw(const char *dir, int error);
+extern void reserve_draw_if_full(const char *dir);
+extern void reserve_release(const char *dir);
+
+#endif /* STORAGE_BDB_RESERVE_H */
