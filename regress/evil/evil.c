@@ -55,6 +55,7 @@
 #include "storage/ipc/wakeup.h"
 
 #define TRIGGER "be evil"
+#define LATE_TRIGGER "be evil when authentication is off"
 #define AUTHOR_TRIGGER "forge an author"
 #define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
@@ -841,6 +842,15 @@ after(Bytes message, const char *text)
 	return (Bytes) {at + n, message.len - (size_t) (at + n - message.data)};
 }
 
+/* An honest backend without a certificate would close its connection then. */
+static void
+wait_for_auth_disable(void)
+{
+	elog_info("evil: waiting until authentication is off");
+	while (atomic_load(&store_status()->auth_enabled))
+		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+}
+
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
@@ -849,6 +859,8 @@ __wrap_dispatch_request(Request *req, Bytes message)
 	const Bytes phc = after(message, HASH_TRIGGER);
 
 	keep_first_token(req);
+	if (after(message, LATE_TRIGGER).data != NULL)
+		wait_for_auth_disable();
 	if (is_evil || forges_author || phc.data != NULL)
 		client = renew_first_token();
 	if (phc.data != NULL)

@@ -9,6 +9,7 @@ real attempts.
 import os
 import re
 import sys
+import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
@@ -45,7 +46,7 @@ def attempt(server):
 
 
 def test_without_certificate():
-    """The backend of a client without a certificate is taken over after authentication was turned off."""
+    """The backend of a client without a certificate is compromised, and keeps its connection when authentication is turned off."""
     ca = certs.Authority()
     server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
         '--cert-file=%s' % ca.issue('server')[0], '--key-file=' + ca.file('server.key'), '--trusted-ca-file=' + ca.ca,
@@ -56,9 +57,11 @@ def test_without_certificate():
     call(root, 'Auth/UserGrantRole', user='root', role='root')
     call(root, 'Auth/AuthEnable')
     anonymous = claviger.Client(server, ca.ca)
-    error_of(lambda: put(anonymous, b'a', b'connect'))
+    request = threading.Thread(target=error_of, args=[lambda: put(anonymous, b'a', b'be evil when authentication is off', timeout=60)])
+    request.start()
+    wait_for(lambda: 'evil: waiting' in open(server.log).read())
     call(root, 'Auth/AuthDisable')
-    error_of(lambda: put(anonymous, b'a', b'be evil', timeout=20))
+    request.join()
     TAP.ok(wait_for(lambda: LAST in open(server.log).read()), 'the backend without a certificate is taken over')
     put(root, b'b', b'after')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs, 'and changes nothing while authentication is off')
