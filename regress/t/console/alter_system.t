@@ -127,6 +127,17 @@ for name, values in VALUES.items() if ROUNDS else ():
 for i in range(ROUNDS):
     check('combination %d' % i, {name: random.choice(VALUES[name]) for name in random.sample(list(VALUES), 20)})
 
+# these settings take memory from the data
+GREEDY = [('max_request_bytes', '100MB'), ('persist_queue_bytes', '1GB')]
+server.args.append('--memory-limit=160MiB')
+restart()
+TAP.equal([alter(*each) or alter(each[0]) for each in GREEDY], [None] * 2, 'large buffers suit a small store')
+while claviger.metric(server, 'claviger_store_used_bytes') < claviger.metric(server, 'claviger_store_data_limit_bytes') - 2**21:
+    call(root, 'KV/Put', key=b'filler', value=bytes(10**6))
+TAP.equal([alter(*each) for each in GREEDY], [REFUSED] * 2, 'but not one that needs their memory')
+TAP.equal([alter('max_request_bytes', '1MB')] + [alter(name) for name, _ in GREEDY], [None] * 3, 'values that take none are accepted')
+server.args.pop()
+
 if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs unlimited addresses'):
     server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_AS, (2**35, 2**35))}
     restart()

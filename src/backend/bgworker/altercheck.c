@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "utils/budget.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -27,7 +28,7 @@
 
 #define MB ((uint64_t) 1024 * 1024)
 /* room for further writes */
-#define SPARE_QUOTA_BYTES (4 * MB)
+#define SPARE_DATA_BYTES (4 * MB)
 #define SPARE_MEMORY_BYTES (64 * MB)
 /* the threads of the raft worker need more addresses than this process */
 #define WORKER_ADDRESS_BYTES (1024 * MB)
@@ -38,6 +39,7 @@
 
 static bool data_fits_quota(char *error, size_t error_size);
 static bool data_fits_memory(char *error, size_t error_size);
+static bool data_fits_budget(char *error, size_t error_size);
 static bool memory_is_mappable(char *error, size_t error_size);
 static bool can_map(size_t bytes, int flags);
 static bool segments_fit_disk(char *error, size_t error_size);
@@ -49,13 +51,17 @@ altercheck_run(const void *variable, char *error, size_t error_size)
 	const bool is_quota = variable == &guc_quota_backend_bytes;
 	const bool sizes_store = variable == &guc_shared_memory_size ||
 							 (is_quota && guc_shared_memory_size == 0);
+	const bool sizes_slots =
+		variable == &guc_max_connections || variable == &guc_max_request_bytes;
 
 	if (is_quota && !data_fits_quota(error, error_size))
 		return false;
 	if (sizes_store && !data_fits_memory(error, error_size))
 		return false;
-	if (sizes_store || variable == &guc_max_connections ||
-		variable == &guc_max_request_bytes)
+	if ((sizes_slots || variable == &guc_persist_queue_bytes) &&
+		!data_fits_budget(error, error_size))
+		return false;
+	if (sizes_store || sizes_slots)
 		return memory_is_mappable(error, error_size);
 	return variable != &guc_raft_log_segment_bytes ||
 		   segments_fit_disk(error, error_size);
@@ -66,7 +72,7 @@ static bool
 data_fits_quota(char *error, size_t error_size)
 {
 	const uint64_t claimed = prefixusage_store_claimed(store_pin());
-	const uint64_t needed = claimed + claimed / 19 + SPARE_QUOTA_BYTES;
+	const uint64_t needed = claimed + claimed / 19 + SPARE_DATA_BYTES;
 
 	store_unpin();
 	return (uint64_t) guc_effective_quota() >= needed ||
@@ -88,6 +94,36 @@ data_fits_memory(char *error, size_t error_size)
 						"shared_memory_size must be at least %" PRIu64
 						" for the present data, or writes would be refused",
 						needed);
+}
+
+/*
+ * Buffers and process slots are paid for with memory for data.  A change that
+ * leaves the data no less than it has now is accepted even if the store is
+ * full.
+ */
+static bool
+data_fits_budget(char *error, size_t error_size)
+{
+	const uint64_t used = atomic_load(&store_status()->used_bytes);
+	const uint64_t pooled = atomic_load(&raftstatus_get()->store_pool_bytes);
+	BudgetInput input = server_budget.input;
+	Budget next;
+
+	if (guc_memory_limit > 0)
+		input.limit_bytes = (size_t) guc_memory_limit;
+	input.max_request_bytes = (size_t) guc_max_request_bytes;
+	input.max_connections = (uint32_t) guc_max_connections;
+	input.persist_queue_bytes = (size_t) guc_persist_queue_bytes;
+	next = budget_divide(&input);
+	if (next.data_bytes >=
+			size_min(used + SPARE_DATA_BYTES, server_budget.data_bytes) &&
+		next.store_bytes >=
+			size_min(pooled + SPARE_DATA_BYTES, server_budget.store_bytes))
+		return true;
+	return errtext_fail(
+		error, error_size,
+		"max_connections, max_request_bytes and persist_queue_bytes would leave only %zu bytes of memory for the present data, and writes would be refused",
+		next.data_bytes);
 }
 
 /*

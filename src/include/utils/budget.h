@@ -39,6 +39,7 @@ typedef struct BudgetInput
 
 typedef struct Budget
 {
+	BudgetInput input;
 	size_t limit_bytes;
 	/* the parts have their minimum sizes, and still exceed the limit */
 	bool is_overcommitted;

@@ -71,7 +71,8 @@ static size_t clamp(size_t n, size_t least, size_t most);
 Budget
 budget_divide(const BudgetInput *input)
 {
-	Budget budget = {.limit_bytes = size_min(input->limit_bytes, UNLIMITED)};
+	Budget budget = {.input = *input,
+					 .limit_bytes = size_min(input->limit_bytes, UNLIMITED)};
 	size_t taken;
 
 	Assert(input->ncpus > 0 && input->hash_bytes > 0);
