@@ -106,6 +106,20 @@ def planted_files():
         refused('clav_ctl ' + command, 'encrypted data directory')
 
 
+def as_root():
+    """In the layout of production.md, the settings belong to the server's user."""
+    if not TAP.requires(os.geteuid() == 0, 'files of another user need root'):
+        return
+    run('mkdir theirs; echo \'data_dir = "data"; encryption_key_command = "touch ran";\' >theirs/claviger.conf')
+    for path in 'theirs/claviger.conf', 'theirs':
+        run('chown -R 0 theirs; chown 1234 ' + path)
+        for command in ('clav_check', 'clav_dump snap', 'clav_logdump', 'clav_restore snap --replace', 'clav_ctl rescue', 'clav_ctl start',
+                        'clav_restore snap --archive keys --output out', 'clav_restore snap --prefix k -e ' + URL):
+            refused(command + ' -C theirs', 'run this as that user', '%s as root, if %s is not its own' % (command, path))
+            run('rm -f ran')
+    TAP.like(SHELL.attempt('clav_ctl status -C theirs').stdout, 'no server', 'a command that needs no key still works')
+
+
 def cluster():
     run('''clav_ctl init -D volumes -C c --cluster a=localhost,b=localhost --auth --encrypt keys
         clav_ctl init -C c --add d=localhost; clav_ctl renew -C c; clav_ctl issue -C c app; clav_ctl expiry -C c
@@ -218,6 +232,7 @@ def kills():
 new_server()
 paths()
 planted_files()
+as_root()
 cluster()
 mistakes()
 move_config()

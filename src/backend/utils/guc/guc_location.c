@@ -14,6 +14,7 @@
 /* system */
 #include <libgen.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* lib and utils */
 #include "lib/pathwalk.h"
@@ -29,6 +30,7 @@ const char *const guc_config_entries[] = {
 	"tls",			 "fixtures",		  NULL};
 
 static bool check_all(GucDraft *draft);
+static bool check_command_owner(GucDraft *draft);
 static bool check_setting(GucDraft *draft, const char *name);
 static const char *path_in_word(const GucDraft *draft, const char *name,
 								char *word);
@@ -152,6 +154,8 @@ check_all(GucDraft *draft)
 			dir, found, dir);
 	if (!draft->is_reload && !check_working_dir(draft))
 		return false;
+	if (command->string[0] != '\0' && !check_command_owner(draft))
+		return false;
 	if (command->string[0] != '\0' && home != NULL &&
 		pathwalk_enters(home, dir))
 		return guc_draft_fail(
@@ -174,6 +178,31 @@ check_all(GucDraft *draft)
 		if (guc_entries[i].kind == GUC_KIND_STRING &&
 			!check_setting(draft, guc_entries[i].name))
 			return false;
+	}
+	return true;
+}
+
+/*
+ * The settings usually belong to the server's user.  If root ran their command,
+ * for example in clav_check, that user could become root.
+ */
+static bool
+check_command_owner(GucDraft *draft)
+{
+	const char *file = value_of(draft, "config_file")->string;
+	const char *paths[] = {file, dirname(mcx_strdup(draft->mcx, file))};
+	struct stat st;
+
+	if (geteuid() != 0 || file[0] == '\0')
+		return true;
+	for (size_t i = 0; i < lengthof(paths); i++)
+	{
+		if (stat(paths[i], &st) == 0 && st.st_uid != 0)
+			return guc_draft_fail(
+				draft,
+				"root does not run encryption_key_command, because \"%s\" belongs to another user; "
+				"run this as that user, with runuser -u",
+				paths[i]);
 	}
 	return true;
 }
