@@ -1,9 +1,7 @@
 #!/usr/bin/python3
 """Three members go up to the next release, back, and up again, while etcd's Go client writes to all of them."""
-import itertools
 import os
 import sys
-import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', 'lib'), os.path.join(HERE, '..', 'fault')]
@@ -18,49 +16,6 @@ WRITERS = 4
 UNAVAILABLE = 14
 
 
-class Load:
-    """Each writer counts in a key of its own, with one put at a time."""
-
-    def __init__(self, cluster):
-        self.client = goclient.Writer(ROOT_PASSWORD)
-        self.endpoints = [member.endpoint for member in cluster]
-        self.results = [[] for _ in range(WRITERS)]
-        self.is_over = False
-        self.threads = [threading.Thread(target=self.write, args=(i,), daemon=True) for i in range(WRITERS)]
-        for thread in self.threads:
-            thread.start()
-
-    def write(self, i):
-        for n in itertools.takewhile(lambda _: not self.is_over, itertools.count()):
-            self.results[i].append(self.client.put(self.endpoints, 'k%d' % i, '%d/%d' % (i, n), 30 * claviger.SLOW))
-
-    def failures_during(self, step):
-        """The failed puts from the beginning of the step until each writer has made 20 more."""
-        before = [len(results) for results in self.results]
-        step()
-        after = [len(results) + 20 for results in self.results]
-        assert claviger.wait_until(lambda: all(len(results) >= n for results, n in zip(self.results, after)), 60)
-        return [result for results, n in zip(self.results, before) for result in results[n:] if result['Code'] != 0]
-
-    def end(self):
-        self.is_over = True
-        for thread in self.threads:
-            thread.join()
-
-
-def lost_or_repeated(results, last_value):
-    """A put must find the last acknowledged value, or that of a later put whose outcome is unknown."""
-    possible, version, problems = {''}, 0, []
-    for result in results:
-        if result['Code'] != 0:
-            possible.add(result['Value'])
-            continue
-        if result['PrevValue'] not in possible or not version <= result['PrevVersion'] < version + len(possible):
-            problems.append(str(result))
-        possible, version = {result['Value']}, result['PrevVersion'] + 1
-    return problems + ['the last value is ' + last_value] * (last_value not in possible)
-
-
 def main():
     problem = goclient.build()
     if not TAP.ok(not problem, 'the program builds', problem):
@@ -68,7 +23,7 @@ def main():
     cluster = Cluster(3, releases.ARGS, kind=releases.Member).start()
     cluster.enable_auth()
     cluster[0].ask('CREATE ROLE app')
-    load = Load(cluster)
+    load = goclient.Load([member.endpoint for member in cluster], ROOT_PASSWORD, WRITERS)
 
     def roll(newest):
         for member in cluster:
@@ -106,8 +61,7 @@ def main():
     cluster.wait_applied()
     TAP.equal([(member.in_force(), member.marker()) for member in cluster], [(NEXT, NEXT)] * 3, 'all have the next format')
     TAP.equal(cluster[0].ask(releases.FEATURE), [], 'its feature works')
-    TAP.is_empty([problem for i, results in enumerate(load.results)
-                  for problem in lost_or_repeated(results, cluster[0].get('k%d' % i).decode())],
+    TAP.is_empty(load.lost_or_repeated(lambda key: cluster[0].get(key).decode()),
                  'none of %d puts is lost or applied twice' % sum(map(len, load.results)))
     cluster.wait_applied()
     TAP.equal(len({member.call('Maintenance/Hash').hash for member in cluster}), 1, 'the members have the same state')

@@ -5,6 +5,7 @@ Debian's.
 """
 import concurrent.futures
 import fcntl
+import itertools
 import json
 import os
 import shutil
@@ -44,9 +45,9 @@ def build():
 class Writer:
     """One clientv3.Client of root.  It logs in at the first put, and ends with this process."""
 
-    def __init__(self, password):
+    def __init__(self, password, **env):
         self._program = subprocess.Popen([PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1,
-                                         env=dict(os.environ, CHECKS='writer', ROOT_PASSWORD=password))
+                                         env=dict(os.environ, CHECKS='writer', ROOT_PASSWORD=password, **env))
         self._results = {}
         self._sending = threading.Lock()
         threading.Thread(target=self._read, daemon=True).start()
@@ -61,3 +62,50 @@ class Writer:
     def _read(self):
         for result in map(json.loads, self._program.stdout):
             self._results.pop(result['Value']).set_result(result)
+
+
+class Load:
+    """Each writer counts in a key of its own, with one put at a time."""
+
+    def __init__(self, endpoints, password, writers, **env):
+        self.client = Writer(password, **env)
+        self.endpoints = endpoints
+        self.results = [[] for _ in range(writers)]
+        self.is_over = False
+        self.threads = [threading.Thread(target=self.write, args=(i,), daemon=True) for i in range(writers)]
+        for thread in self.threads:
+            thread.start()
+
+    def write(self, i):
+        for n in itertools.takewhile(lambda _: not self.is_over, itertools.count()):
+            self.results[i].append(self.client.put(self.endpoints, 'k%d' % i, '%d/%d' % (i, n), 30 * claviger.SLOW))
+
+    def failures_during(self, step):
+        """The failed puts from the beginning of the step until each writer has made 20 more."""
+        before = [len(results) for results in self.results]
+        step()
+        after = [len(results) + 20 for results in self.results]
+        assert claviger.wait_until(lambda: all(len(results) >= n for results, n in zip(self.results, after)), 60)
+        return [result for results, n in zip(self.results, before) for result in results[n:] if result['Code'] != 0]
+
+    def end(self):
+        self.is_over = True
+        for thread in self.threads:
+            thread.join()
+
+    def lost_or_repeated(self, get):
+        """The problems in the results; get(key) returns the key's value as text."""
+        return [problem for i, results in enumerate(self.results) for problem in _lost_or_repeated(results, get('k%d' % i))]
+
+
+def _lost_or_repeated(results, last_value):
+    """A put must find the last acknowledged value, or that of a later put whose outcome is unknown."""
+    possible, version, problems = {''}, 0, []
+    for result in results:
+        if result['Code'] != 0:
+            possible.add(result['Value'])
+            continue
+        if result['PrevValue'] not in possible or not version <= result['PrevVersion'] < version + len(possible):
+            problems.append(str(result))
+        possible, version = {result['Value']}, result['PrevVersion'] + 1
+    return problems + ['the last value is ' + last_value] * (last_value not in possible)
