@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The packages of `make container` in a clean Debian, from installation to purge.
+"""The packages of `make deb` in a clean Debian, from installation to purge.
 
 Needs root, apt's mirror and cgroup2.  The system runs its own systemd (see boot), because
 the scripts of the packages do most of their work only there.
@@ -7,7 +7,6 @@ the scripts of the packages do most of their work only there.
 import glob
 import os
 import pathlib
-import signal
 import sys
 import tempfile
 
@@ -159,23 +158,10 @@ def test_removal(s):
         sed -i /example/d /var/lib/claviger/claviger_hba.conf; systemctl start claviger; {READ_KEY}''', 'precious')
 
 
-def test_container(root):
-    # A container engine provides /etc/hosts.
-    host.must(f'''mkdir {root}; tar -x --numeric-owner -f dist/claviger-rootfs.tar -C {root}
-        echo 127.0.0.1 localhost >{root}/etc/hosts''')
-    command = 'setpriv --reuid 999 --regid 999 --clear-groups --pdeathsig keep claviger --data-dir /var/lib/claviger'
-    for name, script in (('takes', 'etcdctl put k boxed'), ('keeps', 'etcdctl get k | grep boxed')):
-        with booted(root, 'clav', command) as (s, pid, process):
-            s.soon(f'the container {name} a key', script)
-            os.kill(pid, signal.SIGTERM)
-            tap.equal(process.wait(60), 0, 'the server stops in order as process 1')
-
-
 os.chdir(TOP)
 host.check('lintian has no errors or warnings', 'lintian --allow-root --fail-on error,warning dist/deb/*.changes')
 install(work / 'debian')
 with booted(work / 'debian', 'systemd', '/lib/systemd/systemd') as (system, _, _):
     for test in (test_server, test_modules, test_logrotate, test_snapshots, test_upgrade, test_removal):
         test(system)
-test_container(work / 'container')
 tap.done()

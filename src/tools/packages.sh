@@ -8,13 +8,16 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 	protobuf-c-compiler protobuf-compiler libisal-dev libpcre2-dev libjansson-dev
 	libhttp-parser-dev libwslay-dev libseccomp-dev libsqlite3-dev
 	libpq-dev libedit-dev libjwt-dev"
+PACKAGES_MODULES="libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev"
+# for contrib/container
+PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"
 # for quickstart and the tutorial
 PACKAGES_SHOW="etcd-client curl"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml
 	python3-cryptography python3-hpack
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
-	libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev
+	$PACKAGES_MODULES
 	cracklib-runtime slapd faketime postgresql-client iproute2
 	golang-go ca-certificates xz-utils patch procps mount strace
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
@@ -23,8 +26,11 @@ PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, and proxies
 PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
 	libnginx-mod-stream"
-# for make deb, make container and regress/package; not in CI
+# for make deb and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
+# for regress/container; not in CI
+PACKAGES_CONTAINER="mmdebstrap podman runc netavark aardvark-dns catatonit iptables conntrack
+	containerd containernetworking-plugins"
 # for src/tools/cross-build; not in CI
 PACKAGES_CROSS="mmdebstrap gcc-aarch64-linux-gnu qemu-user"
 # what regress/clients tries; prepare_postgresql first, and install_npm
