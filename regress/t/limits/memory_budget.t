@@ -220,6 +220,13 @@ def recovery():
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE}, 'which are intact')
 
 
+def pending_connections():
+    """Each could fill its socket's receive buffer, which counts for a cgroup of version 2."""
+    held = [claviger.open_connection(SERVER) for _ in range(200)]
+    TAP.ok(is_logged('too many connections are silent'), 'few connections may wait for a process')
+    close(held)
+
+
 SERVER = cluster.Cluster(1, kind=Member)[0]
 SERVER.console_port = claviger.free_port()
 SERVER.args += ['--listen-console=postgresql://127.0.0.1:%d' % SERVER.console_port, '--listen-metrics-urls=' + METRICS.url]
@@ -240,6 +247,7 @@ recovery()
 amplified_requests()
 previous_values()
 large_events()
+pending_connections()
 if TAP.requires(cgroup.IS_AVAILABLE, 'needs to create a cgroup'):
     TAP.equal(GROUP.kills(), 0, 'the kernel has killed no process')
 TAP.done()

@@ -62,6 +62,7 @@ typedef struct Budget
 	/* enough for a backend to complete one request of the greatest size */
 	size_t request_bytes;
 	uint32_t max_connections;
+	uint32_t max_pending; /* accepted connections without a backend */
 	/* process slots below this number keep their pages for the next owner */
 	uint32_t kept_slots;
 } Budget;

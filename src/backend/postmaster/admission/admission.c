@@ -67,11 +67,13 @@
 #define MEMORY_WAIT_MS 400
 /* the greatest default of max_anonymous_uploads */
 #define MOST_UPLOADS 64
-/* sizes of the pending queues, if the limit on open files allows them */
+/* sizes of the pending queues, if open files and memory allow them */
 #define CLIENT_QUEUE_SIZE 1024
 #define OTHER_QUEUE_SIZE 64
 #define ALL_QUEUES_SIZE (CLIENT_QUEUE_SIZE + 3 * OTHER_QUEUE_SIZE)
 #define MIN_QUEUE_SIZE 2
+/* despite little memory: a queue in which one address can exceed its share */
+#define SMALL_QUEUE_SIZE 16
 /* descriptors of the postmaster that belong to no client and no listener */
 #define OWN_FILES 48
 /* far more accepts than forks, so that a flood does not fill the backlog */
@@ -213,9 +215,13 @@ admission_init(const Listener *listeners, int n, uint32_t max_connections,
 	{
 		size_t size =
 			pool == client_pool ? CLIENT_QUEUE_SIZE : OTHER_QUEUE_SIZE;
+		size_t by_files =
+			size_max(MIN_QUEUE_SIZE, size * spare_files() / ALL_QUEUES_SIZE);
+		size_t by_memory =
+			size_max(SMALL_QUEUE_SIZE,
+					 size * server_budget.max_pending / ALL_QUEUES_SIZE);
 
-		pool->queue_size = (uint32_t) size_max(
-			MIN_QUEUE_SIZE, size * spare_files() / ALL_QUEUES_SIZE);
+		pool->queue_size = (uint32_t) size_min(by_files, by_memory);
 		TAILQ_INIT(&pool->pending.list);
 	}
 	pendingconn_init(nslots + ALL_QUEUES_SIZE);

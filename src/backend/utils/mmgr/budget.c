@@ -16,6 +16,8 @@
 #define FIXED_BYTES (24 * BUDGET_MIB)
 /* for what is not counted: page cache, socket buffers, modules */
 #define MARGIN_PART 16
+/* tcp_rmem's default; a client can fill this much before it has a backend */
+#define RECEIVE_BUFFER_BYTES ((size_t) 128 * 1024)
 
 #define HASH_PART 16
 #define TABLE_CACHE_PART 96
@@ -60,6 +62,7 @@ Budget server_budget = {
 	.data_bytes = UNLIMITED,
 	.request_bytes = LEAST_REQUEST_BYTES,
 	.max_connections = BUDGET_MOST_CONNECTIONS,
+	.max_pending = UINT32_MAX,
 	.kept_slots = UINT32_MAX,
 };
 
@@ -79,6 +82,8 @@ budget_divide(const BudgetInput *input)
 	taken = FIXED_BYTES + budget.limit_bytes / MARGIN_PART +
 			size_services(input, &budget);
 	divide_pool(input, size_less(budget.limit_bytes, taken), &budget);
+	budget.max_pending = (uint32_t) size_min(
+		budget.limit_bytes / MARGIN_PART / RECEIVE_BUFFER_BYTES, UINT32_MAX);
 	budget.kept_slots =
 		(uint32_t) size_min(budget.limit_bytes / KEPT_SLOT_BYTES, UINT32_MAX);
 	Assert(budget.data_bytes < budget.store_bytes &&
