@@ -60,6 +60,14 @@ def final_error(call):
     return error
 
 
+def outcome(connection, token=None, **fields):
+    """'OK', or the text of the error of a Range."""
+    try:
+        return rawgrpc.Call(connection, 'etcdserverpb.KV/Range', token, **fields).next() and 'OK'
+    except rawgrpc.Failed as failure:
+        return str(failure)
+
+
 def in_parallel(n, method, **fields):
     """Count the errors (None: success) of a call on each of n connections."""
     clients = [claviger.Client(SERVER) for _ in range(n)]
@@ -210,6 +218,19 @@ def unread_responses():
     close(held)
 
 
+def idle_probes():
+    """Anybody may hold connections to the metrics port."""
+    probes = [jsonclient.Connection(types.SimpleNamespace(port=int(METRICS.url.rsplit(':')[-1]))) for _ in range(22)]
+    for probe in probes:
+        probe.ask('GET', '/livez')
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(12)]
+    for connection in held:
+        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
+    TAP.equal(outcome(held[0], limit=45, **ALL), 'OK', 'a large read is served beside idle connections to the metrics port')
+    TAP.equal({outcome(connection, key=b'k') for connection in held}, {'OK'}, 'which are closed before those of clients')
+    close(held + probes)
+
+
 def recovery():
     # what remains lies in every extent of the store
     for n in range(0, 300, 10):
@@ -243,6 +264,7 @@ close([])
 connections_then_data()
 large_responses()
 unread_responses()
+idle_probes()
 recovery()
 amplified_requests()
 previous_values()

@@ -285,13 +285,19 @@ choose_victim(int waiter)
 
 /*
  * The metrics port, the console and the reserved slots are spared as long as
- * they hold little.  child may be NULL.
+ * they hold little.  But anybody can occupy the first two over TCP, so there an
+ * unauthenticated client only has time for a probe or a login.  child may be
+ * NULL.
  */
 static bool
 may_close(const Child *child)
 {
 	if (child == NULL || child->closed_ms != 0)
 		return false;
+	if ((child->kind == CHILD_METRICS || child->kind == CHILD_CONSOLE) &&
+		!admission_has_identity(child->slot) &&
+		checked_ms >= child->started_ms + PATIENCE_MS)
+		return true;
 	return workmem_claimed_bytes(child->slot) >= BUDGET_MIB ||
 		   child->kind == CHILD_BACKEND;
 }
