@@ -21,6 +21,7 @@ import console
 import grpc
 import jsonclient
 import rawgrpc
+import volumes
 from cgroup import MIB
 from claviger import error_of, wait_until
 
@@ -32,7 +33,7 @@ METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port()
 
 class Member(cluster.Member):
     # requests wait for memory until their timeout, which follows from this setting
-    DEFAULTS = ['--election-timeout=30000', '--heartbeat-interval=1000', '--backend-nice=0']
+    DEFAULTS = ['--election-timeout=30000', '--heartbeat-interval=1000', '--backend-nice=0', '--client-send-timeout=10m']
 
 
 def metric(name):
@@ -241,6 +242,32 @@ def recovery():
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE}, 'which are intact')
 
 
+def overtaken_request():
+    """One user holds nearly all memory, and keeps small requests taking turns for the rest."""
+    for n in range(50):
+        SERVER.put('k/%02d' % n, VALUE)
+    token, victim = volumes.add_user(SERVER), rawgrpc.Connection(SERVER.port)
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(30)]
+    outcome(victim, SERVER.cluster.token, key=b'k')
+    for connection in held:
+        outcome(connection, token, key=b'k/')
+    for connection in held[3:]:
+        free = metric('backend_memory_limit_bytes') - metric('backend_memory_bytes')
+        if free > 2.6 * MIB:
+            limit = 30 if free > 14 * MIB else 12 if free > 5.5 * MIB else 5
+            with contextlib.suppress(rawgrpc.Failed):
+                rawgrpc.Call(connection, 'etcdserverpb.KV/Range', token, is_stalled=True, limit=limit, **volumes.ALL).wait_for(1)
+
+    def repeat(connection):
+        while not large.done() and outcome(connection, token, limit=4, **volumes.ALL) == 'OK':
+            pass
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        large = pool.submit(outcome, victim, SERVER.cluster.token, **volumes.ALL)
+        pool.map(repeat, held[:3])
+    TAP.equal(large.result(), 'OK', "a user's small requests do not keep another user's large one waiting forever")
+    close(held + [victim])
+
+
 def pending_connections():
     """Each could fill its socket's receive buffer, which counts for a cgroup of version 2."""
     held = [claviger.open_connection(SERVER) for _ in range(200)]
@@ -269,6 +296,7 @@ recovery()
 amplified_requests()
 previous_values()
 large_events()
+overtaken_request()
 pending_connections()
 if TAP.requires(cgroup.IS_AVAILABLE, 'needs to create a cgroup'):
     TAP.equal(GROUP.kills(), 0, 'the kernel has killed no process')

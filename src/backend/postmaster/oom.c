@@ -9,7 +9,8 @@
  *
  * Backends wait for each other's memory (storage/ipc/workmem.c).  The
  * postmaster closes connections only when that cannot help: the store has grown
- * into their memory, or no waiting backend has been served for a while.
+ * into their memory, no waiting backend has been served for a while, or one
+ * user's memory keeps another user waiting.
  */
 #include "server.h"
 
@@ -39,6 +40,8 @@
 #define PLENTY_BYTES ((int64_t) 1024 * 1024 * 1024)
 /* for which waiting backends may make no progress */
 #define PATIENCE_MS 2000
+/* for which one may wait while others are served; below the request timeout */
+#define OVERTAKEN_MS 4000
 /* for a backend that was told to end; it may have locks to give up */
 #define KILL_AFTER_MS 6000
 /* a claim weighs more than idle connections, because it should be short-lived
@@ -71,8 +74,10 @@ static bool has_plenty;
 static void kill_store_holders(void);
 static void check_backends(void);
 static Shortage find_shortage(void);
-static void close_connections(int64_t bytes, int waiter);
-static Child *choose_victim(int waiter);
+static int find_overtaken(size_t *weight);
+static void close_connections(int64_t bytes, int waiter, size_t spared_weight);
+static Child *choose_victim(int waiter, size_t spared_weight);
+static void weigh_users(size_t by_user[USER_BUCKETS]);
 static bool may_close(const Child *child);
 static bool ranks_before(const Rank *a, const Rank *b);
 static uint64_t user_of(int slot);
@@ -152,22 +157,25 @@ check_backends(void)
 {
 	const int64_t reserve = (int64_t) server_budget.request_bytes;
 	const Shortage shortage = find_shortage();
+	int waiter = shortage.waiter;
+	size_t spared_weight = 0;
 
 	has_plenty = shortage.free_bytes > PLENTY_BYTES;
 	if (shortage.free_bytes < -reserve / 2)
 	{
-		close_connections(reserve - shortage.free_bytes, -1);
+		close_connections(reserve - shortage.free_bytes, -1, 0);
 		return;
 	}
-	if (shortage.waiter < 0 || shortage.has_progress ||
-		checked_ms < relieved_ms + PATIENCE_MS)
+	if (waiter < 0 || checked_ms < relieved_ms + PATIENCE_MS)
+		return;
+	if (shortage.has_progress && (waiter = find_overtaken(&spared_weight)) < 0)
 		return;
 	relieved_ms = checked_ms;
-	if (!workmem_can_fit(needed_bytes(shortage.waiter)))
+	if (!workmem_can_fit(needed_bytes(waiter)))
 		return;
-	close_connections((int64_t) workmem_wanted_bytes(shortage.waiter) +
-						  reserve / 4 * 5 - shortage.free_bytes,
-					  shortage.waiter);
+	close_connections((int64_t) workmem_wanted_bytes(waiter) + reserve / 4 * 5 -
+						  shortage.free_bytes,
+					  waiter, spared_weight);
 }
 
 /*
@@ -209,14 +217,44 @@ find_shortage(void)
 	return found;
 }
 
+/*
+ * Small requests can take turns forever in what another user leaves, so their
+ * progress does not help a larger one.  Returns the slot that has waited too
+ * long and whose user would hold the least, and sets *weight to that; or -1.
+ */
+static int
+find_overtaken(size_t *weight)
+{
+	size_t by_user[USER_BUCKETS];
+	int found = -1;
+
+	weigh_users(by_user);
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+	{
+		const Child *child = pmchild_find_client(slot);
+		const size_t wanted = workmem_wanted_bytes(slot);
+		const size_t own =
+			by_user[user_of(slot) % USER_BUCKETS] + CLAIM_WEIGHT * wanted;
+
+		if (child == NULL || child->closed_ms != 0 || wanted == 0 ||
+			atomic_load(&control_slot(slot)->work_mem.waiting_since_ms) >
+				checked_ms - OVERTAKEN_MS ||
+			!admission_has_identity(slot) || (found >= 0 && own >= *weight))
+			continue;
+		found = slot;
+		*weight = own;
+	}
+	return found;
+}
+
 /* Free this many bytes, as far as choose_victim() finds connections. */
 static void
-close_connections(int64_t bytes, int waiter)
+close_connections(int64_t bytes, int waiter, size_t spared_weight)
 {
 	uint32_t n = 0;
 	Child *victim;
 
-	while (bytes > 0 && (victim = choose_victim(waiter)) != NULL)
+	while (bytes > 0 && (victim = choose_victim(waiter, spared_weight)) != NULL)
 	{
 		bytes -= (int64_t) (BUDGET_CONNECTION_BYTES +
 							workmem_claimed_bytes(victim->slot));
@@ -241,27 +279,30 @@ close_connections(int64_t bytes, int waiter)
 /*
  * The connection to close next, or NULL: an unauthenticated one, or else the
  * largest one of the user who holds the most.  `waiter` is the slot that is to
- * get the memory, or -1.
+ * get the memory, or -1.  Unless spared_weight is 0, only the connections of
+ * users who hold more than that are candidates.
  */
 static Child *
-choose_victim(int waiter)
+choose_victim(int waiter, size_t spared_weight)
 {
 	const size_t needed = waiter < 0 ? 0 : needed_bytes(waiter);
 	/* a request of unusual size displaces only users that hold even more */
 	const size_t least_claim =
 		needed > server_budget.request_bytes ? needed : 0;
 	const int nslots = (int) control_slots_used();
-	size_t by_user[USER_BUCKETS] = {0};
+	size_t by_user[USER_BUCKETS];
 	Rank best = {.child = NULL};
 
-	for (int slot = 0; slot < nslots; slot++)
-		if (may_close(pmchild_find_client(slot)))
-			by_user[user_of(slot) % USER_BUCKETS] += weight_of(slot);
+	weigh_users(by_user);
 	for (int slot = 0; slot < nslots; slot++)
 	{
 		Rank rank = {.child = pmchild_find_client(slot)};
 
 		if (slot == waiter || !may_close(rank.child))
+			continue;
+		if (spared_weight > 0 &&
+			(user_of(slot) == 0 ||
+			 by_user[user_of(slot) % USER_BUCKETS] <= spared_weight))
 			continue;
 		rank.has_streams = atomic_load(&control_slot(slot)->nstreams) > 0;
 		/* a small claim only shows that the connection is in use */
@@ -281,6 +322,16 @@ choose_victim(int waiter)
 			best = rank;
 	}
 	return best.child;
+}
+
+/* Add up what the connections of each user hold. */
+static void
+weigh_users(size_t by_user[USER_BUCKETS])
+{
+	memset(by_user, 0, USER_BUCKETS * sizeof(*by_user));
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		if (may_close(pmchild_find_client(slot)))
+			by_user[user_of(slot) % USER_BUCKETS] += weight_of(slot);
 }
 
 /*
