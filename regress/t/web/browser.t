@@ -241,6 +241,21 @@ def test_incident():
     TAP.equal(stored('/timed/'), {b'/timed/key': b'1'}, 'a restore to a displayed time includes that write')
 
 
+def test_write_during_dry_run():
+    """IF REVISION makes the dry run behave as if it had begun before the last write."""
+    good = company[0].put('/busy/damaged', 'good').header.revision
+    began = company[0].put('/busy/damaged', 'bad').header.revision
+    company[0].put('/busy/written', 'theirs')
+    browser.visit('keys?folder=/busy/')
+    browser.script('''const [send, began] = [fetch, arguments[0]];
+        window.fetch = (path, options) =>
+            send(path, {...options, body: options.body.replace(/EXPLAIN RESTORE PREFIX '.busy[^"]*/, `$& IF REVISION ${began}`)})''', began)
+    browser.click('button', 'Restore')
+    browser.fill('Time', str(good))
+    TAP.like(browser.confirm('Restore'), '1 key will be left alone', 'a key is written during the dry run')
+    TAP.equal(stored('/busy/'), {b'/busy/damaged': b'good', b'/busy/written': b'theirs'}, 'and the restore does leave it alone')
+
+
 def test_compacted():
     company.admin.ask("PUT '/compacted/old' '1'; COMPACT; PUT '/compacted/new' '1'")
     browser.visit('keys?folder=/compacted/')
@@ -580,6 +595,7 @@ test_same_rows('root')
 test_values()
 test_folder_deletion()
 test_incident()
+test_write_during_dry_run()
 test_lists()
 test_credentials()
 test_other_user()

@@ -58,9 +58,10 @@ export function undo(revision) {
 	});
 }
 
-/* Every write after the dry run has a higher revision than this. */
+/* Every write since the dry run began has a higher revision than this.  A skipped key may be such a write. */
 function newestRevision(rows) {
-	return rows.map(row => BigInt(row.mod_revision)).reduce((a, b) => a > b ? a : b, 0n);
+	return rows.filter(row => row.action !== 'skip').map(row => BigInt(row.mod_revision))
+		.reduce((a, b) => a > b ? a : b, 0n);
 }
 
 /* For confirmChange(): the keys of a dry run, grouped by what happens to them. */
