@@ -257,9 +257,14 @@ def test_write_during_dry_run():
 
 
 def test_compacted():
-    company.admin.ask("PUT '/compacted/old' '1'; COMPACT; PUT '/compacted/new' '1'")
+    company.admin.ask("PUT '/compacted/old' '1'; PUT '/other' '1'; COMPACT; PUT '/compacted/new' '1'")
     browser.visit('keys?folder=/compacted/')
     TAP.equal(['Undo' in browser.read('tr', name) for name in ('/old', '/new')], [False, True], 'a compacted revision has no Undo')
+    company.admin.ask("DELETE '/compacted/old'")
+    browser.visit('keys?key=/compacted/old')
+    browser.click('.notice button', 'Restore')
+    browser.confirm('Restore')
+    TAP.equal(company.admin.ask("GET '/compacted/old'"), [['/compacted/old', '1']], 'a value from before the compaction is restored')
 
 
 def test_slow_query():

@@ -22,7 +22,7 @@ import {
 const HISTORY_ROWS = 100;
 const KEY_SQL = `SELECT create_revision, mod_revision, version, lease, size, at, username, author_kind
 FROM keys WHERE key = $1;
-SELECT revision, deleted, version, at, username, author_kind FROM history WHERE key = $1
+SELECT revision, deleted, compacted, version, at, username, author_kind FROM history WHERE key = $1
 ORDER BY revision DESC LIMIT ${HISTORY_ROWS + 1}`;
 const VALUE_SQL = 'SELECT value, mod_revision FROM keys WHERE key = $1';
 const VERSIONS_SQL = `SELECT revision, value FROM history WHERE key = $1 AND revision <= $2
@@ -32,8 +32,10 @@ ORDER BY revision DESC LIMIT 2`;
 export function keyPage(key, mayWrite, signal) {
 	function render([row], versions) {
 		const isWritable = mayWrite(keyRange(key));
+		/* a compacted revision cannot be read, but its value lasted until the next change */
+		const revisionOf = version => version.compacted ? String(BigInt(versions.at(-2).revision) - 1n) : version.revision;
 		const restoreButton = (version, kind) => isWritable && version && !version.deleted &&
-			button('Restore…', () => restoreTo(keyRange(key), version.revision), kind);
+			button('Restore…', () => restoreTo(keyRange(key), revisionOf(version)), kind);
 
 		if (row === undefined && versions.length === 0)
 			return el('section.card', empty('No such key', 'The key does not exist, or you may not read it.'));
