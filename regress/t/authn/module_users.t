@@ -101,6 +101,7 @@ def test_user_added():
     TAP.ok(all(wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled), 10)
                for watch in watches), 'and the watches')
     TAP.equal(ROOT.ask('SELECT owner FROM leases'), [[None]], 'and does not inherit the lease')
+    TAP.equal(ROOT.ask("SELECT username, author_kind FROM keys WHERE key = 'a1'"), [['eve', 'module']], 'nor become the author of a key')
 
 
 def test_user_deleted():
@@ -108,6 +109,7 @@ def test_user_deleted():
     put(claviger.Client(SERVER, token=sign('bob', issuer='stored')), b'a-secret', b'')
     TAP.ok(wait_until(lambda: 'a-secret' in str(ROOT.ask('SUGGEST ROLE FOR USER bob'))), 'a stored user has used a key')
     ROOT.ask('DROP USER bob')
+    TAP.equal(ROOT.ask("SELECT username, author_kind FROM keys WHERE key = 'a-secret'"), [['bob', 'user']], 'and remains its author')
     bob = console.Client(SERVER, 'token', sign('bob', 'r', 'clav_console'))
     TAP.equal(bob.error('SUGGEST ROLE FOR USER bob'), '42501', 'a later user of a module with that name does not learn which')
     TAP.equal(bob.ask("SELECT * FROM memberships WHERE role = 'r'"), [['bob', 'r', None]], 'but sees the roles of the grant')
