@@ -73,7 +73,7 @@ function changeSection(range, mayWrite, signal) {
 			table([
 				['Change', changeText],
 				['When', row => timestamp(row.at), 'tight'],
-				['Who', row => [author(row), el('small.tight', `revision ${count(row.revision)}`)]],
+				['Who', row => [author(row), el('small.tight', `revision ${count(row.revision)}`)], 'who'],
 				['', row => row.compacted ? muted('compacted') :
 					mayUndo(row) && button('Undo…', () => undo(row.revision), 'quiet'), 'actions'],
 			], rows, empty('No changes', 'The history reaches back to the last compaction.')),
