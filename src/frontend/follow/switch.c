@@ -41,6 +41,7 @@
 
 typedef enum Step
 {
+	STEP_BEGIN, /* an earlier command may have fenced etcd, or promoted */
 	STEP_CHECK,
 	STEP_FENCE,
 	STEP_PREPARE,
@@ -111,9 +112,16 @@ switch_run(Follower *f, const SwitchOptions *options)
 	{
 		int status;
 
-		*a.progress = (Progress) {STEP_CHECK};
+		*a.progress = (Progress) {STEP_BEGIN};
 		if ((status = run_in_child(&a, attempt)) == EXIT_SUCCESS)
 			return EXIT_SUCCESS;
+		if (a.progress->step == STEP_BEGIN)
+		{
+			elog_write(LOG_LEVEL_ERROR,
+					   "If an earlier switch was incomplete, it still is.",
+					   NULL, "the switch could not begin");
+			return EXIT_FAILURE;
+		}
 		if (run_in_child(&a, roll_back) != EXIT_SUCCESS)
 		{
 			elog_write(LOG_LEVEL_ERROR, "etcd may still be fenced.",
@@ -249,6 +257,7 @@ check(Attempt *a)
 	Follower *f = a->f;
 
 	replay_take_over(f, !a->options->is_dry_run);
+	a->progress->step = STEP_CHECK;
 	check_stop_command(a);
 	fence_check_no_alarms(&f->from);
 	(void) stamp_has_changed(a);
@@ -486,6 +495,7 @@ roll_back(Attempt *a)
 	f->from.cluster_id = a->progress->source_id;
 	switch (a->progress->step)
 	{
+		case STEP_BEGIN:
 		case STEP_CHECK:
 			break;
 		case STEP_FENCE:
