@@ -111,6 +111,28 @@ def test_locked_out():
     pair.end()
 
 
+def test_compactions():
+    """etcd 3.4 lets anybody compact, and while it is fenced, lets anybody add a user."""
+    pair = Pair()
+    old = pair.old[0]
+
+    def compact():
+        old.put('k', '')
+        old.call('KV/Compact', token='', revision=old.call('KV/DeleteRange', key=b'k').header.revision)
+
+    tool = pair.switch(holds=['follow-before-fence', 'follow-fenced']).until('follow-before-fence')
+    compact()
+    tool.release('follow-before-fence').until('follow-fenced')
+    old.call('Auth/UserAdd', token='', name='intruder', password='pw')
+    fails(pair, tool.release('follow-fenced'), "Review etcd's users", 'a compaction just before the fence')
+    TAP.equal(pair.new[0].call('Auth/UserList').users, ['root'], 'no second attempt copies what the fence has let in')
+    tool = pair.switch_until('follow-compared')
+    compact()
+    tool.release('follow-compared').expect(TAP, 0, 'promoted', 'after an earlier compaction the checks are repeated')
+    TAP.equal(tool.text().count('fencing etcd'), 1, 'without a needless pause')
+    pair.end()
+
+
 def test_lost_leaders():
     pair = Pair(3)
     follower = pair.tool('run').until('following at')
@@ -150,6 +172,7 @@ def test_leases():
 
 test_single_members()
 test_locked_out()
+test_compactions()
 test_lost_leaders()
 test_leases()
 TAP.done()

@@ -44,6 +44,17 @@ fence_lift(Side *from, uint64_t session)
 						"If etcd is fenced, run \"clav_follow abort\" when it "
 						"answers again.",
 						"%s", remote_error(from->remote));
+	elog_write(LOG_LEVEL_WARNING, NULL, HINT_REVIEW_USERS,
+			   "the fence is lifted: etcd accepts writes again");
+}
+
+/* End the program unless this user may change alarms. */
+void
+fence_check_permission(Side *from, uint64_t session)
+{
+	/* no fence has this number */
+	if (call_alarm(from, ACTION(DEACTIVATE), session | UINT32_MAX) == NULL)
+		side_give_up(from);
 }
 
 /* Lift the fences of this copy's earlier sessions, none of which can promote.
@@ -56,11 +67,7 @@ fence_lift_abandoned(Follower *f)
 	Assert(f->state.phase == FOLLOW_COPYING ||
 		   f->state.phase == FOLLOW_STREAMING);
 	while ((session = find_abandoned(f)) != 0)
-	{
 		fence_lift(&f->from, session);
-		elog_write(LOG_LEVEL_WARNING, NULL, HINT_REVIEW_USERS,
-				   "the fence is lifted: etcd accepts writes again");
-	}
 }
 
 /*

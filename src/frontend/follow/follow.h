@@ -174,6 +174,7 @@ extern void target_send_accounts(Follower *f, Bytes permissions,
 /* ---- fence.c ---- */
 extern void fence_raise(Side *from, uint64_t session);
 extern void fence_lift(Side *from, uint64_t session);
+extern void fence_check_permission(Side *from, uint64_t session);
 extern void fence_lift_abandoned(Follower *f);
 extern bool fence_read(Side *from, uint64_t session, bool *is_intact);
 extern void fence_check_no_alarms(Side *side);

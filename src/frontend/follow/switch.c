@@ -39,6 +39,8 @@
 /* after this silence of a member, the next one is tried while etcd is fenced */
 #define FENCED_CALL_MS 2000
 
+#define COMPACTED_MESSAGE "etcd has been compacted since the keys were compared"
+
 typedef enum Step
 {
 	STEP_BEGIN, /* an earlier command may have fenced etcd, or promoted */
@@ -276,13 +278,13 @@ check(Attempt *a)
 		target_set_phase(f, FOLLOW_COPYING);
 		repeat("the keys could not be shown to be equal");
 	}
+	(void) INJECTION_POINT("follow-compared");
 	if (stamp_has_changed(a))
 		snapshot_copy(f);
 	target_check_quota(f,
 					   target_status(&f->to, &(FollowState) {0})->stored_bytes);
 	fence_check_no_alarms(&f->to);
-	/* shows that this user may change alarms; no fence has this number */
-	fence_lift(&f->from, f->state.session | UINT32_MAX);
+	fence_check_permission(&f->from, f->state.session);
 	for (int i = 0; i < MAX_ROUNDS; i++)
 	{
 		const int64_t began_ms = clock_monotonic_ms();
@@ -292,6 +294,8 @@ check(Attempt *a)
 		if (clock_monotonic_ms() - began_ms < QUICK_ROUND_MS)
 			break;
 	}
+	if (!side_has_history(&f->from, a->compared))
+		repeat(COMPACTED_MESSAGE);
 	target_check_session(f);
 }
 
@@ -371,7 +375,7 @@ prepare(Attempt *a)
 	(void) INJECTION_POINT("follow-fenced");
 	if (!side_has_history(&f->from, a->compared) ||
 		!replay_until(f, side_revision(&f->from)))
-		repeat("etcd has been compacted since the keys were compared");
+		elog_fatal(COMPACTED_MESSAGE);
 	replay_pause(f);
 	/* no lease can end now, but a new leader may not have applied its grant */
 	while (!leases_copy(f))
@@ -503,7 +507,6 @@ roll_back(Attempt *a)
 			 */
 			f->from.has_answered = true;
 			fence_lift(&f->from, a->progress->session);
-			elog_info("the fence is lifted: etcd accepts writes again");
 			break;
 		case STEP_PREPARE:
 			f->to.has_answered = true;
@@ -572,7 +575,10 @@ kill_own_group(int signo)
 	(void) kill(0, SIGKILL);
 }
 
-/* End this attempt, and ask for another. */
+/*
+ * End this attempt, and ask for another.  Only before the fence, because the
+ * next attempt would copy the users that a fenced etcd has let anybody add.
+ */
 static void
 repeat(const char *reason)
 {
