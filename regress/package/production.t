@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""The commands of doc/production.md, on five Debian systems with systemd and ssh.
+"""The commands of doc/production.md and doc/migration.md, on five Debian systems with systemd and ssh.
+
+The new cluster takes over from an etcd of three members, which run on the administrator's system.
 
 Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
 """
@@ -11,6 +13,7 @@ import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
+import etcd
 from claviger import TOP
 from systems import booted, host, tap
 
@@ -18,8 +21,12 @@ WORK = tempfile.mkdtemp()
 NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
 STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
 VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
-SETUP = ''.join(block for step in STEPS for block in document.blocks('production.md', step))
-LOOPS = ''.join(re.findall(r'(?ms)^PACKAGES=.*?\n|^for .*?done\n', SETUP))
+INSTALL, INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS)
+LOOPS = ''.join(re.findall(r'(?ms)^PACKAGES=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
+ADOPT = ' --ca-cert etcd-ca.crt --ca-key etcd-ca.key --hosts etcd1,etcd2,etcd3 --passwords\n'
+FOLLOW, REHEARSE, SWITCH = re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## ')[1])
+AT_ETCD = 'cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=etcd-ca.crt\n'
+AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
 REPLACE = document.blocks('production.md', 'Replace a member')[0]
 AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl'
 
@@ -27,7 +34,7 @@ AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_K
 def make_systems():
     """The systems cannot reach apt's mirror, so they have the packages' dependencies already."""
     host.must(f'''. src/tools/packages.sh
-        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl \
+        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2 \
             --customize-hook='copy-in dist/deb /' \
             --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
                 dpkg --purge claviger claviger-tools claviger-contrib"'
@@ -37,7 +44,9 @@ def make_systems():
         cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
         printf 'StrictHostKeyChecking no\\nLogLevel error\\n' >root/.ssh/config
         printf '127.0.0.1 localhost\\n10.0.0.11 kv1\\n10.0.0.12 kv2\\n10.0.0.13 kv3\\n10.0.0.14 kv4\\n' >etc/hosts
-        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done''')
+        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done
+        printf '10.0.0.21 etcd1\\n10.0.0.22 etcd2\\n10.0.0.23 etcd3\\n' >>etc/hosts
+        cp {etcd.PROGRAM} usr/bin''')
 
 
 def connect(pids):
@@ -49,6 +58,58 @@ def connect(pids):
             nsenter -n -t {pid} sh -c 'ip address add 10.0.0.1{n}/24 dev eth0 && ip link set eth0 up' ''')
 
 
+def start_etcd(admin):
+    """With TLS, passwords, and a script that kills it and moves its addresses."""
+    admin.must(AT_ETCD + '''
+        key='-config /dev/null -x509 -days 1000 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc'
+        openssl req $key -keyout etcd-ca.key -out etcd-ca.crt -subj /CN=etcd-ca -addext basicConstraints=critical,CA:TRUE
+        openssl req $key -keyout etcd.key -out etcd.crt -subj /CN=etcd -CA etcd-ca.crt -CAkey etcd-ca.key \
+            -addext subjectAltName=DNS:etcd1,DNS:etcd2,DNS:etcd3
+        for n in 1 2 3; do
+            ip address add 10.0.0.2$n/32 dev br0
+            systemd-run -d -u etcd$n etcd --name $n --cert-file etcd.crt --key-file etcd.key \
+                --listen-client-urls https://10.0.0.2$n:2379 --advertise-client-urls https://etcd$n:2379 \
+                --listen-peer-urls http://10.0.0.2$n:2380 --initial-advertise-peer-urls http://10.0.0.2$n:2380 \
+                --initial-cluster 1=http://10.0.0.21:2380,2=http://10.0.0.22:2380,3=http://10.0.0.23:2380
+        done
+        etcdctl user add root:secret --command-timeout=60s --dial-timeout=60s
+        etcdctl user add app:secret; etcdctl role add app; etcdctl user grant-role app app
+        etcdctl role grant-permission app readwrite --prefix /imported/
+        etcdctl auth enable
+        echo root:secret >root.login
+        echo 'systemctl kill -s KILL etcd1 etcd2 etcd3
+            for n in 1 2 3; do ip address del 10.0.0.2$n/32 dev br0; ssh kv$n ip address replace 10.0.0.2$n/32 dev eth0; done' >take-over
+        chmod +x take-over''')
+
+
+def take_over(admin):
+    """An application keeps its addresses, CA and password, while it writes, watches and renews a lease."""
+    admin.must(AS_APP + '''
+        lease=$(etcdctl lease grant 30 | cut -d' ' -f2)
+        etcdctl put /imported/leased x --lease $lease
+        etcdctl lease keep-alive $lease >renewals 2>&1 &
+        etcdctl watch --prefix /imported/n --rev 1 >events 2>&1 &
+        for ((n = 0; ; n++)); do
+            [ ! -e enough ] || { mv acknowledged all-acknowledged; break; }
+            if etcdctl put /imported/n$n x; then echo /imported/n$n >>acknowledged; fi
+        done >writes 2>&1 &''')
+    admin.check('the commands of migration.md succeed', f'''cd /deb; {VARIABLES}
+        {{ {FOLLOW} }} >follower 2>&1
+        timeout 120 sh -c 'until grep "following at revision" follower && [ -s acknowledged ]; do sleep 0.3; done'
+        {REHEARSE}{SWITCH}
+        wait $!
+        wc -l <acknowledged >before; : >renewals''', 'all checks have passed.*writes paused for')
+    admin.soon('the application writes again', 'cd /deb; [ $(wc -l <acknowledged) -gt $(($(cat before) + 1)) ]')
+    admin.soon('it renews its lease', 'grep -a "keepalived with TTL(30)" /deb/renewals')
+    admin.soon('it has stopped writing', 'cd /deb; touch enough; [ -e all-acknowledged ]')
+    admin.check('no acknowledged write is lost', AS_APP + '''
+        etcdctl get --prefix /imported/n --keys-only --sort-by=MODIFY | grep . >stored
+        ! grep -vxFf stored all-acknowledged''')
+    admin.soon('its watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored')
+    admin.check('it has its permissions, and no more', AS_APP + 'etcdctl get /imported/leased; etcdctl get /other || true',
+                'leased\nx.*permission denied')
+
+
 os.chdir(TOP)
 make_systems()
 with contextlib.ExitStack() as stack:
@@ -56,8 +117,11 @@ with contextlib.ExitStack() as stack:
     admin = systems[0]
     connect(pids)
     admin.soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
-    tap.equal(len(STEPS), 5, 'the chapter has its steps')
-    admin.check('all commands succeed', 'set -x -o pipefail; cd /deb\n' + SETUP)
+    admin.check('the packages are installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
+    start_etcd(admin)
+    admin.check('the cluster starts', f'set -x -o pipefail; cd /deb\n{VARIABLES.split("export")[0]}{INIT.rstrip()}{ADOPT}{START}')
+    take_over(admin)
+    admin.check('the remaining steps succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{SNAPSHOTS}{APPLICATIONS}')
     admin.check('the application has its prefix, and no more', f'''{VARIABLES}
         {AS_BILLING} put /billing/rate 1
         {AS_BILLING} put /other 1 || true''', 'OK.*permission denied')
@@ -66,7 +130,7 @@ with contextlib.ExitStack() as stack:
             ls /var/backups/claviger/*.snap
             ! find /var/lib/claviger /etc/claviger -name '*ca.key' -o -name recovery.key | grep .''')
         system.check('its volumes have no private key and no plaintext', '''
-            ! grep -r -e 'PRIVATE KEY' -e /billing/ /var/lib/claviger /var/backups/claviger''')
+            ! grep -r -e 'PRIVATE KEY' -e /billing/ -e /imported/ /var/lib/claviger /var/backups/claviger''')
         system.must('systemctl restart claviger')
     admin.check('the audit has the refusal', 'for host in kv1 kv2 kv3; do ssh $host cat /var/log/claviger/audit; done',
                 '"user":"billing"[^\n]*"denied"')
