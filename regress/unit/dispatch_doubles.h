@@ -1050,6 +1050,12 @@ role_names_next(RoleNameCursor *cursor, Bytes *name)
 	return true;
 }
 
+bool
+auth_role_is_predefined_in(const StoreVersion *v, Bytes role)
+{
+	return false;
+}
+
 void
 role_perms_begin(const RoleEntry *role, RolePermCursor *cursor)
 {

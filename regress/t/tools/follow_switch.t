@@ -9,7 +9,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import moving
 from cluster import pb
-from following import Pair, Writer, keys
+from following import Pair, Tool, Writer, keys
 
 TAP = claviger.Tap()
 FENCED_STEPS = ['follow-fenced', 'follow-copied', 'follow-prepared', 'follow-stopped']
@@ -111,6 +111,21 @@ def test_locked_out():
     pair.end()
 
 
+def test_no_users():
+    pair = Pair()
+    pair.old[0].call('Auth/AuthDisable')
+    new = pair.new[0]
+    command = ['switch', '--from', pair.old[0].url, '--to', new.url, '--to-login', pair.login, '--stop-command', 'true', '--dry-run']
+    new.call('Auth/UserAdd', name='backup', password='pw')
+    new.call('Auth/UserGrantRole', user='backup', role='clav_snapshot')
+    Tool(command).expect(TAP, 1, 'admits only root', "the clients of an open etcd would be locked out, in spite of a backup job's user")
+    Tool(command + ['--skip-login-check']).expect(TAP, 0, 'passed', 'unless they log in as root or through a module')
+    new.call('Auth/RoleAdd', name='app')
+    new.call('Auth/UserGrantRole', user='backup', role='app')
+    Tool(command).expect(TAP, 0, 'passed', 'or a user has a role for keys')
+    pair.end()
+
+
 def test_compactions():
     """etcd 3.4 lets anybody compact, and while it is fenced, lets anybody add a user."""
     pair = Pair()
@@ -176,6 +191,7 @@ def test_leases():
 
 test_single_members()
 test_locked_out()
+test_no_users()
 test_compactions()
 test_lost_leaders()
 test_leases()

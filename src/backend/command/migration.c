@@ -36,6 +36,7 @@ enum
 static bool hashes_are_etcds(const FollowOp *op);
 static ReqResult read_state(Request *req);
 static ErrCode put_state(Request *req, const StoreVersion *v);
+static uint64_t count_key_users(const StoreVersion *v);
 static bool refuses_passwords(const StoreVersion *v);
 
 /* Propose the operation, or without one, read the state linearizably. */
@@ -91,7 +92,7 @@ put_state(Request *req, const StoreVersion *v)
 	pbwire_put_bytes(out, RESPONSE_STATE, buf_bytes(&encoded));
 	pbwire_put_bytes(out, RESPONSE_USER, req->auth.identity.user);
 	pbwire_put_uint(out, RESPONSE_AUTH_ENABLED, v->auth_enabled);
-	pbwire_put_uint(out, RESPONSE_NUSERS, v->users.nitems);
+	pbwire_put_uint(out, RESPONSE_NUSERS, count_key_users(v));
 	pbwire_put_uint(out, RESPONSE_STORED_BYTES, v->live_bytes);
 	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES,
 					(uint64_t) guc_effective_quota());
@@ -99,6 +100,26 @@ put_state(Request *req, const StoreVersion *v)
 					(uint64_t) guc_max_request_bytes);
 	pbwire_put_uint(out, RESPONSE_REFUSES_PASSWORDS, refuses_passwords(v));
 	return ERR_NONE;
+}
+
+/* Count the users who have root's role, or one that is not predefined. */
+static uint64_t
+count_key_users(const StoreVersion *v)
+{
+	uint64_t n = 0;
+
+	COWTREE_FOREACH (item, &v->users)
+	{
+		const UserEntry *user = container_of(item, UserEntry, item);
+		RoleNameCursor roles = user_roles(user);
+		bool uses_keys = user->is_admin;
+		Bytes role;
+
+		while (!uses_keys && role_names_next(&roles, &role))
+			uses_keys = !auth_role_is_predefined_in(v, role);
+		n += uses_keys;
+	}
+	return n;
 }
 
 /* Does a user have a password, although no rule for clients asks for one? */

@@ -321,10 +321,11 @@ check_accounts(const Attempt *a)
 	const Clavigerpb__FollowResponse *status =
 		target_status(&f->to, &(FollowState) {0});
 
-	if (!f->etcd_authenticates && status->auth_enabled && status->nusers <= 1)
+	if (!f->etcd_authenticates && status->auth_enabled && status->nusers <= 1 &&
+		!a->options->skips_login_check)
 		elog_fatal_hint(
 			NULL,
-			"Add users for the applications, or run AUTH ENABLE PERMISSIVE.",
+			"Add users and roles for the applications, or run AUTH ENABLE PERMISSIVE.  If they log in as root or through a module, add --skip-login-check.",
 			"etcd admits every client, but the new cluster admits only root");
 	if (f->etcd_authenticates && status->refuses_passwords &&
 		!a->options->skips_login_check)
