@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import document
+import etcd
 
 TAP = claviger.Tap()
 PORT, WEB_PORT, CONSOLE_PORT = (claviger.free_port() for _ in range(3))
@@ -117,6 +118,29 @@ def test_logins():
     run('clav_ctl stop -m immediate -D c/a')
 
 
+def test_switch():
+    """regress/package/production.t does this with three members, and with the commands of the manual."""
+    run('cert etcd etcd $(by top) -addext subjectAltName=IP:127.0.0.2; echo root:secret >root.login')
+    url = 'https://127.0.0.2:%d' % claviger.free_port()
+    old = etcd.EtcdServer(['--listen-client-urls', url, '--cert-file', SHELL.path('etcd.pem'), '--key-file', SHELL.path('etcd-key.pem')]).start()
+    run(f'''export ETCDCTL_ENDPOINTS={url} ETCDCTL_CACERT=top.pem
+        etcdctl put marked-key marked-value; etcdctl user add root:secret; etcdctl user add ann:secret
+        etcdctl role add app; etcdctl role grant-permission app write k; etcdctl user grant-role ann app; etcdctl auth enable
+        clav_ctl init -C final -D data --cluster a=127.0.0.1:{PORT}:{claviger.free_port()} --auth --passwords --encrypt final \
+            --ca-cert top.pem --ca-key top-key.pem
+        clav_ctl start -C final/a -l a.log -- {' '.join(claviger.CHEAP_LOGINS)}''')
+    switch = f'''clav_follow switch --from {url} --from-cacert top.pem --from-login root.login --to https://127.0.0.1:{PORT} \
+        --to-cacert top.pem --to-cert final/admin/root.crt --to-key final/admin/root.key --stop-command "kill -9 {old.process.pid}"'''
+    warning = 'clients that keep the address "%s"' % url
+    TAP.ok(warning in run(switch + ' --dry-run'), "a dry run notices that the certificate lacks etcd's address")
+    run('echo 127.0.0.2 >final/admin/hosts; clav_ctl renew -C final; clav_ctl reload -C final/a')
+    TAP.ok(claviger.wait_until(lambda: warning not in run(switch + ' --dry-run')), 'until it has been renewed')
+    TAP.like(run(switch), 'writes paused for', 'the switch to a cluster with TLS and encryption')
+    TAP.equal([writes(Authorization=login('secret')), writes()], [True, False], "a user writes with etcd's CA and password")
+    run('clav_ctl stop -C final/a')
+    TAP.equal(run('grep -rl marked- data || true'), '', 'the copy is encrypted')
+
+
 def test_settings():
     run('clav_ctl init -D more --cluster a=127.0.0.1 -- --max-txn-ops=500 --client-cert-auth=false; claviger --data-dir more/a --check')
     TAP.equal(run('grep -E "^(max_txn_ops|client_cert_auth)" more/a/claviger.conf'), 'max_txn_ops = "500";\nclient_cert_auth = "false";\n',
@@ -140,6 +164,7 @@ def test_systemd():
 test_kinds_of_ca()
 test_refusals()
 test_logins()
+test_switch()
 test_settings()
 test_systemd()
 TAP.done()

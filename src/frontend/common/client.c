@@ -72,6 +72,7 @@ struct Client
 	char error[256];
 };
 
+static const char *read_host(const char *endpoint, char *host, size_t size);
 static bool connect_socket(Client *client, const char *host, const char *port,
 						   int timeout_ms);
 static bool connect_tls(Client *client, SSL_CTX *tls, const char *host);
@@ -128,26 +129,20 @@ client_open(const RemoteOptions *options, SSL_CTX *tls, const char *token,
 			ResponseFn on_response, void *arg)
 {
 	Client *client = xmalloc(sizeof(*client));
-	const char *endpoint = options->endpoint;
-	const char *scheme_end = strstr(endpoint, "://");
-	const char *authority = scheme_end != NULL ? scheme_end + 3 : endpoint;
-	const char *colon = strrchr(authority, ':');
 	char host[sizeof(client->authority)];
-	int brackets;
+	char name[sizeof(host)];
+	const char *authority = read_host(options->endpoint, host, sizeof(host));
 
-	if (colon == NULL || colon == authority || colon[1] == '\0' ||
-		strlen(authority) >= sizeof(host))
-		elog_fatal("endpoint \"%s\" is not host:port", endpoint);
-	brackets = authority[0] == '[' && colon[-1] == ']';
-	snprintf(host, sizeof(host), "%.*s",
-			 (int) (colon - authority) - 2 * brackets, authority + brackets);
+	(void) read_host(options->verify_as != NULL ? options->verify_as :
+												  options->endpoint,
+					 name, sizeof(name));
 	*client = (Client) {
 		.fd = -1, .token = token, .on_response = on_response, .arg = arg};
 	strcpy(client->authority, authority);
-	if (connect_socket(client, host, colon + 1,
+	if (connect_socket(client, host, strrchr(authority, ':') + 1,
 					   options->timeout_ms > 0 ? options->timeout_ms :
 												 CONNECT_TIMEOUT_MS) &&
-		(tls == NULL || connect_tls(client, tls, host)))
+		(tls == NULL || connect_tls(client, tls, name)))
 		open_session(client);
 	return client;
 }
@@ -291,6 +286,24 @@ client_wait(Client *client, int timeout_ms)
 }
 
 /* ---- the connection ---- */
+
+/* Copy the endpoint's host, and return its part host:port. */
+static const char *
+read_host(const char *endpoint, char *host, size_t size)
+{
+	const char *scheme_end = strstr(endpoint, "://");
+	const char *authority = scheme_end != NULL ? scheme_end + 3 : endpoint;
+	const char *colon = strrchr(authority, ':');
+	int brackets;
+
+	if (colon == NULL || colon == authority || colon[1] == '\0' ||
+		strlen(authority) >= size)
+		elog_fatal("endpoint \"%s\" is not host:port", endpoint);
+	brackets = authority[0] == '[' && colon[-1] == ']';
+	snprintf(host, size, "%.*s", (int) (colon - authority) - 2 * brackets,
+			 authority + brackets);
+	return authority;
+}
 
 /* Try each address of the host.  The timeouts also limit the TLS handshake. */
 static bool

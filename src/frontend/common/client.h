@@ -20,7 +20,8 @@ typedef struct RemoteOptions
 	const char *ca_file;   /* NULL: the system's */
 	const char *cert_file; /* NULL: none */
 	const char *key_file;
-	int timeout_ms; /* to connect, and for a response; 0: the defaults */
+	int timeout_ms;		   /* to connect, and for a response; 0: the defaults */
+	const char *verify_as; /* the certificate must suit this endpoint instead */
 } RemoteOptions;
 
 typedef enum CallKind

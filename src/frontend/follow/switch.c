@@ -79,6 +79,7 @@ static void check(Attempt *a);
 static void check_stop_command(const Attempt *a);
 static void check_accounts(const Attempt *a);
 static void try_etcds_credentials(const Follower *f);
+static void try_etcds_names(const Follower *f);
 static void prepare(Attempt *a);
 static bool stamp_has_changed(Attempt *a);
 static bool stamp_suffices(const Attempt *a);
@@ -266,7 +267,10 @@ check(Attempt *a)
 	snapshot_copy(f);
 	check_accounts(a);
 	if (!a->options->skips_login_check)
+	{
 		try_etcds_credentials(f);
+		try_etcds_names(f);
+	}
 	replay_catch_up(f);
 	replay_pause(f);
 
@@ -361,6 +365,34 @@ try_etcds_credentials(const Follower *f)
 			"Check its CA and HBA rules.  If you have tried the credentials of the applications there, add --skip-login-check.",
 			"the credentials for etcd do not work at the new cluster");
 	remote_destroy(remote);
+}
+
+/*
+ * Warn if the new cluster's certificate lacks a name of etcd.  That is no
+ * error, because clients may know only the name of a load balancer.
+ */
+static void
+try_etcds_names(const Follower *f)
+{
+	RemoteOptions options = f->from.options;
+
+	options.endpoint = f->to.options.endpoint;
+	options.user = NULL;
+	for (uint32_t i = 0; i < f->from.nmembers; i++)
+	{
+		Remote *remote = remote_create(&options);
+		Bytes response;
+
+		options.verify_as = f->from.members[i];
+		if (!remote_call(remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
+			strstr(remote_error(remote), "certificate verify failed") != NULL)
+			elog_write(
+				LOG_LEVEL_WARNING, NULL,
+				"Add its host to the certificates of all members.",
+				"clients that keep the address \"%s\" will refuse the new cluster's certificate",
+				options.verify_as);
+		remote_destroy(remote);
+	}
 }
 
 /* Fence etcd, copy its last changes, and enter the phase FOLLOW_PREPARED. */
