@@ -301,7 +301,7 @@ def ranges_300_of_1_mb(server, client):
     client.burst(300, 'KV/Range', **ALL)
 
 
-@case('a response is too large')
+@case()
 def range_of_260_mb(server, client):
     client.fill(260, MB)
     client.do('KV/Range', **ALL)

@@ -29,7 +29,7 @@ def compare():
 
 def main():
     # the answer to the first of these was 600 MB, and the end of the raft worker
-    server = claviger.Server(args=['--quota-backend-bytes', '100000000', '--shared-memory-size', '500000000']).start()
+    server = claviger.Server(args=['--quota-backend-bytes', '100000000', '--shared-memory-size', '500000000', '--max-txn-ops', '256']).start()
     client = claviger.Client(server)
 
     def txn(**f):
@@ -62,6 +62,11 @@ def main():
     TAP.equal({r.response_range.count for r in answer.responses[1:]}, {KEYS}, 'counting keys does not look at them')
     answer = txn(success=[op_range(count_only=True)] * 127)
     TAP.equal(answer.responses[126].response_range.count, KEYS, 'one that only reads may read more')
+    # the bounds do not count a value of the transaction itself that is the first of a sorted range
+    last = E.RequestOp(request_txn=E.TxnRequest(success=[E.RequestOp(request_range=E.RangeRequest(
+        key=b'k04998', range_end=b'l', limit=1, sort_order=E.RangeRequest.DESCEND))] * 100))
+    TAP.like(str(error_of(lambda: txn(success=[op_put(b'kz', b'x' * 1500000)] + [last] * 15))), 'the request was carried out',
+             'a response of more than 2 GiB is dropped')
     TAP.equal(claviger.children(server)[0], worker, 'still the same raft worker')
     client.close()
     TAP.equal(server.stop(), 0, 'stops in order')

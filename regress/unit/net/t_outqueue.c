@@ -180,9 +180,6 @@ test_limit(void **state UNUSED)
 	assert_int_equal(outqueue_backlog(&b), 0);
 	add_large(&a, OUTBOX_MAX_BYTES);
 	assert_true(outqueue_backlog(&b) == SIZE_MAX);
-	assert_false(outbox_is_over(&box));
-	add_large(&b, 2 * OUTBOX_MAX_BYTES);
-	assert_true(outbox_is_over(&box));
 	/* they are woken once, when half of the limit is free */
 	outqueue_clear(&b);
 	assert_false(outbox_has_relief(&box));

@@ -198,12 +198,6 @@ outbox_has_relief(Outbox *box)
 	return true;
 }
 
-bool
-outbox_is_over(const Outbox *box)
-{
-	return box->bytes > 4 * OUTBOX_MAX_BYTES;
-}
-
 /* Must the client read what it has before the connection produces more? */
 static bool
 must_drain(const Outbox *box)

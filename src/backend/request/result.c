@@ -23,8 +23,6 @@
 #include "result.h"
 #include "state/mvcc/mvcc.h"
 
-/* as for reads: a connection could not send more */
-#define RESPONSE_MAX_BYTES ((size_t) 255 * 1024 * 1024)
 /* a response up to this size does not wait */
 #define SMALL_RESPONSE_BYTES (16 * 1024)
 /* limit for all results that wait, without the values they refer to */
@@ -73,7 +71,7 @@ find_room(Request *req, const Completion *done)
 {
 	const size_t total = response_bytes(done);
 
-	return total > RESPONSE_MAX_BYTES ||
+	return total > MVCC_MAX_RESPONSE_BYTES ||
 		   (connection_has_room(req) &&
 			buf_try_reserve(&req->response.body, total + HEADER_ROOM_BYTES));
 }
@@ -158,7 +156,7 @@ assemble(Request *req, const Completion *done)
 	size_t total = response_bytes(done);
 	size_t at = 0;
 
-	if (total > RESPONSE_MAX_BYTES)
+	if (total > MVCC_MAX_RESPONSE_BYTES)
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
 	for (uint32_t i = 0; i < done->nvaluerefs; i++)

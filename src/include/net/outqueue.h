@@ -11,8 +11,9 @@
  *  from there on             no request begins; a stream sends only when the
  *                            client has taken all that it sent before
  *  from twice that on        no stream sends
- *  beyond four times         the connection is closed (HTTP/2 only: responses
- *                            of concurrent requests were ready together)
+ *
+ * Requests that have begun still add their responses.  Only the server's budget
+ * of memory limits those (session/heaplimit.c).
  *
  * While the server is short of memory, requests and streams wait much earlier.
  *
@@ -86,7 +87,5 @@ extern bool outbox_has_room(Outbox *box);
 extern bool outbox_has_relief(Outbox *box);
 /* for all of this process: no request begins from so many unsent bytes on */
 extern void outbox_set_room(size_t bytes);
-/* is there so much that the connection must be closed? */
-extern bool outbox_is_over(const Outbox *box);
 
 #endif /* NET_OUTQUEUE_H */

@@ -48,6 +48,7 @@ ERR(ERR_TOO_MANY_LEASES, 8, 429, "53400", "claviger: too many leases")
 ERR(ERR_TOO_MANY_CONNECTIONS, 8, 429, "53300", "claviger: too many connections")
 ERR(ERR_USER_CONNECTION_LIMIT, 8, 429, "53300", "claviger: too many connections for this user")
 ERR(ERR_TOO_MANY_LOGINS, 8, 429, "53400", "claviger: too many logins are waiting to be checked")
+/* the limit is 2 GiB, but error texts stay as in 1.0 (doc/upgrade.md) */
 ERR(ERR_RESPONSE_TOO_LARGE, 8, 429, "54000", "claviger: the response is larger than 255 MB; request it in parts, or with RangeStream")
 ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", "claviger: the request held its snapshot for too long")
 ERR(ERR_SNAPSHOT_RECLAIMED, 8, 429, "72000", "claviger: the request was ended because its snapshot holds memory that the server needs")

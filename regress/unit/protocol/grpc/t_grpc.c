@@ -1362,24 +1362,25 @@ test_closed_window(void **state)
 	assert_true(grpc_session_is_over(server));
 }
 
-/* answers of requests that were running already */
+/* requests that were running already are answered, however much is unsent */
 static void
 test_unread_responses_of_running(void **state)
 {
 	const size_t size = 100 * 1024 * 1024;
 
-	for (int i = 0; i < 4; i++)
+	for (int i = 0; i < 3; i++)
 		call_simple("P", NULL, 0);
-	assert_int_equal(doubled.npending, 4);
-	for (int n = 0; n < 4; n++)
+	assert_int_equal(doubled.npending, 3);
+	for (int n = 0; n < 3; n++)
 	{
 		Request *req = doubled.pending[0];
 
 		memset(buf_reserve(&req->response.encoded, size), 'x', size);
 		req->response.encoded.len = size;
 		double_finish(req);
-		assert_int_equal(grpc_session_is_over(server), n >= 2);
 	}
+	assert_false(grpc_session_is_over(server));
+	assert_true(server->outbox.bytes > 3 * size);
 }
 
 /* ---- requests that do not come to an end ---- */

@@ -1512,6 +1512,26 @@ test_deadline(void **state)
 	assert_true(out.len > 1000);
 }
 
+/* few keys, but their values take long to decrypt */
+static void
+test_deadline_of_sort_by_value(void **state)
+{
+	const size_t size = 1024 * 1024;
+	RangeOp op = {.range = keyrange_make(B("k"), B("l")),
+				  .keys_only = true,
+				  .sort_target = SORT_BY_VALUE};
+	char *value = memset(mcx_alloc0(scratch, size + 1), 'v', size);
+	Buf out;
+
+	buf_init(&out, NULL);
+	put("k1", value);
+	put("k2", value);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		ERR_SNAPSHOT_TOO_OLD);
+	buf_free(&out);
+}
+
 /*
  * Counting, cutting at a limit and passing over deleted keys visit few keys:
  * the clock is read every few hundred, and a deadline that is over goes unseen.
@@ -2221,6 +2241,8 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_compact_waits_for_readers, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_deadline, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_deadline_of_sort_by_value, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_counts_visit_no_keys, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_writer_reads_little, setup,

@@ -898,7 +898,6 @@ request_finished(Request *req)
 			stream->out.must_move = true;
 			session->iteration_bytes += req->response.encoded.len;
 			grpcmessages_add(stream, &req->response.encoded);
-			grpcstream_check_outbox(session);
 		}
 		grpcmessages_finish(stream, status);
 	}
@@ -935,16 +934,6 @@ grpcstream_resume(GrpcStream *stream)
 	stream->is_deferred = false;
 	grpcstream_submitted(
 		stream, nghttp2_session_resume_data(stream->session->h2, stream->id));
-}
-
-/* Close the connection if its client has far too much to read. */
-void
-grpcstream_check_outbox(GrpcSession *session)
-{
-	if (likely(!outbox_is_over(&session->outbox)))
-		return;
-	limitlog_report(LIMIT_UNREAD_RESPONSES);
-	session->is_broken = true;
 }
 
 /*

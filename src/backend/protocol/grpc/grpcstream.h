@@ -203,8 +203,6 @@ extern void grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result);
 extern void grpcstream_submitted(GrpcStream *stream, int rc);
 /* the response has more bytes, or has ended: let nghttp2 ask for them */
 extern void grpcstream_resume(GrpcStream *stream);
-/* close the connection if its client has far too much to read */
-extern void grpcstream_check_outbox(GrpcSession *session);
 
 /* RequestOps of calls with many messages */
 extern void grpcmessages_send(Request *req, Buf *message);

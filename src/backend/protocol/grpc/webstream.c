@@ -464,7 +464,6 @@ write_body(HttpTransport *transport, Bytes data)
 		return;
 	outqueue_write(&web->stream->out, data);
 	priority_rank(web->stream);
-	grpcstream_check_outbox(web->stream->session);
 	grpcstream_resume(web->stream);
 }
 

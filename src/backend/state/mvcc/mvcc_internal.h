@@ -16,12 +16,6 @@
 #include "utils/errcodes.h"
 
 /*
- * The limit for one response.  A connection with 256 MB of unsent responses is
- * closed (protocol/grpc/grpcstream.c), so a larger response could not be sent.
- */
-#define MVCC_MAX_RESPONSE_BYTES ((size_t) 255 * 1024 * 1024)
-
-/*
  * How many keys a transaction that writes may look at, and how many bytes it
  * may compare and return.  The steps take about 30 ms.  Writers wait meanwhile.
  */

@@ -81,8 +81,10 @@ static ErrCode append_kv(const RangeOp *op, const KvVersion *kv,
 static bool in_key_order(const RangeOp *op);
 static bool has_filter(const RangeOp *op);
 static bool passes_filter(const RangeOp *op, const KvVersion *kv);
-static ErrCode collected_sort(KvArray *kvs, const RangeOp *op);
-static ErrCode read_values(const KvArray *kvs, RankedKv *ranked, Buf *values);
+static ErrCode collected_sort(KvArray *kvs, const RangeOp *op,
+							  ReadBudget *budget);
+static ErrCode read_values(const KvArray *kvs, RankedKv *ranked,
+						   ReadBudget *budget, Buf *values);
 static int compare_for_sort(const void *a, const void *b, void *arg);
 static int compare_target(const RankedKv *a, const RankedKv *b,
 						  SortTarget target);
@@ -524,7 +526,8 @@ collect(const StoreVersion *v, const RangeOp *op, ReadBudget *budget,
 		if (passes_filter(op, kv) && !kvarray_add(kvs, kv))
 			return ERR_OUT_OF_MEMORY;
 	}
-	return scan.error != ERR_NONE ? scan.error : collected_sort(kvs, op);
+	return scan.error != ERR_NONE ? scan.error :
+									collected_sort(kvs, op, budget);
 }
 
 /*
@@ -583,7 +586,7 @@ passes_filter(const RangeOp *op, const KvVersion *kv)
  * share a megabyte, and the budget of a transaction does not count that.
  */
 static ErrCode
-collected_sort(KvArray *kvs, const RangeOp *op)
+collected_sort(KvArray *kvs, const RangeOp *op, ReadBudget *budget)
 {
 	RankedKv *ranked;
 	Buf values = {0};
@@ -598,7 +601,7 @@ collected_sort(KvArray *kvs, const RangeOp *op)
 	for (size_t i = 0; i < kvs->n; i++)
 		ranked[i] = (RankedKv) {.kv = kvs->items[i], .rank = (int64_t) i};
 	if (op->sort_target == SORT_BY_VALUE)
-		error = read_values(kvs, ranked, &values);
+		error = read_values(kvs, ranked, budget, &values);
 	if (error == ERR_NONE)
 		qsort_r(ranked, kvs->n, sizeof(*ranked), compare_for_sort, (void *) op);
 	for (size_t i = 0; i < kvs->n; i++)
@@ -613,7 +616,8 @@ collected_sort(KvArray *kvs, const RangeOp *op)
  * may.  A transaction that writes stays below that by its budget.
  */
 static ErrCode
-read_values(const KvArray *kvs, RankedKv *ranked, Buf *values)
+read_values(const KvArray *kvs, RankedKv *ranked, ReadBudget *budget,
+			Buf *values)
 {
 	size_t total = 0;
 
@@ -628,6 +632,11 @@ read_values(const KvArray *kvs, RankedKv *ranked, Buf *values)
 		return ERR_OUT_OF_MEMORY;
 	for (size_t i = 0; i < kvs->n; i++)
 	{
+		ErrCode error = mvcc_budget_check(budget);
+
+		if (error != ERR_NONE)
+			return error;
+		budget->work += 1 + kvs->items[i]->value_len / BYTES_PER_WORK;
 		ranked[i].value =
 			bytes_make(values->data + values->len, kvs->items[i]->value_len);
 		valuecipher_prefetch(kvs->items + i, kvs->n - i);

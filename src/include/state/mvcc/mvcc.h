@@ -34,6 +34,12 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
+/*
+ * The largest message of gRPC.  Building a response stops at this size.  Below
+ * it, the budget of memory decides (session/heaplimit.c).
+ */
+#define MVCC_MAX_RESPONSE_BYTES ((size_t) INT32_MAX)
+
 /* ---- reading ---- */
 
 /*
