@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # check-long: only
-"""100 000 keys come back by UNDO REVISION, RESTORE and clav_restore --prefix, on a server with 384 MiB."""
+"""100 000 keys come back by UNDO REVISION, RESTORE and clav_restore --prefix, on a server with 384 MiB and a quota."""
 import os
+import re
 import signal
 import sys
 import time
@@ -11,10 +12,11 @@ import faults
 import claviger
 import console
 from cluster import call
-from restoring import delete, state, stopped
+from restoring import delete, put, refusal, state, stopped
 
 TAP = claviger.Tap()
 NKEYS = 100000
+QUOTA = 128 << 20
 HOLD = os.path.join(claviger._tmp, 'hold')
 
 
@@ -33,7 +35,8 @@ def contents():
     return [state(kv, b'/k/%d/' % folder) for folder in range(10)]
 
 
-server = console.Server(['--memory-limit=384MiB'], env={'CLAVIGER_INJECT': 'undo-before-txn?%s=stop' % HOLD}).start()
+server = console.Server(['--memory-limit=384MiB', '--quota-backend-bytes=%d' % QUOTA],
+                        env={'CLAVIGER_INJECT': 'undo-before-txn?%s=stop' % HOLD}).start()
 server.set_up()
 root = console.Client(server)
 kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
@@ -66,5 +69,23 @@ tool = [os.path.join(claviger.BINDIR, 'clav_restore'), snapshot, '--prefix=/k/',
 timed('clav_restore', lambda: claviger.run(*tool))
 TAP.ok(contents() == want, 'clav_restore --prefix')
 TAP.like(timed('clav_restore again', lambda: claviger.run(*tool, '--exact'))[1], ': 0 created, 0 updated, 0 deleted', 'nothing is left to do')
+
+# Old versions of another key leave room for the deletions, and for about half of the keys.
+while call(kv, 'Maintenance/Status').dbSize < QUOTA - 200 * NKEYS:
+    put(kv, b'/ballast', bytes(1 << 20))
+good = delete(kv, b'/k/') - 1
+restore = "RESTORE PREFIX '/k/' TO REVISION %d" % good
+error = refusal(lambda: root.ask(restore))
+done = count()
+print('# %s\n# %s\n# %s' % (error, error.detail, error.hint))
+TAP.ok(0 < done < NKEYS, 'the quota stops RESTORE half way', done)
+TAP.like('%s\n%s' % (error, error.detail), r'^53100: .*space exceeded\nKeys so far: %d created' % done, 'the error says why, and what was done')
+restore += re.search(r' IF REVISION \d+', error.hint)[0]
+TAP.equal((root.error(restore), count()), ('53100', done), 'without room a second run changes nothing')
+root.ask('COMPACT TO %d' % good)
+assert claviger.wait_until(lambda: call(kv, 'Maintenance/Status').dbSize < QUOTA / 2)
+server.etcdctl('--user=root:root', 'alarm', 'disarm')
+TAP.equal(root.ask(restore)[0][:4], [str(NKEYS - done), '0', '0', '0'], 'after a compaction up to its target, RESTORE does the rest')
+TAP.ok(contents() == want, 'and all keys are back')
 TAP.equal(server.stop(), 0, 'stops in order')
 TAP.done()
