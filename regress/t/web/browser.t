@@ -298,6 +298,27 @@ def test_lists():
     TAP.ok(browser.find('td a', '/config/database/password'), 'a lease leads to its keys')
 
 
+def test_sessions():
+    def users():
+        return browser.script('return [...document.querySelectorAll("tbody td:first-child .name")].map(e => e.textContent)')
+
+    company.admin.ask('; '.join("CREATE USER job{0} PASSWORD 'job{0}' IN ROLE clav_console".format(n) for n in (2, 9, 10, 11)))
+    clients = [console.Client(member, user) for member, user in zip(company, ('job9', 'job11', 'job2'))]
+    browser.visit('sessions')
+    browser.find('[type=search]').send_keys('JOB')
+    TAP.equal(sorted(users()), ['job11', 'job2', 'job9'], 'sessions are filtered')
+    browser.click('th button', 'Member')
+    TAP.equal(users(), ['job9', 'job11', 'job2'], 'and sorted by member')
+    browser.click('th button', 'User')
+    browser.click('th button', 'User')
+    clients.append(console.Client(company[1], 'job10'))
+    browser.find('tr', 'job10')
+    TAP.equal(users(), ['job11', 'job10', 'job9', 'job2'], 'the filter and the order also apply to new sessions')
+    for client in clients:
+        client.close()
+    company.admin.ask('DROP USER job2, job9, job10, job11')
+
+
 def test_credentials():
     def works(*passwords):
         return [claviger.error_of(lambda: company[0].login('dave', password)) is None for password in passwords]
@@ -602,6 +623,7 @@ test_folder_deletion()
 test_incident()
 test_write_during_dry_run()
 test_lists()
+test_sessions()
 test_credentials()
 test_other_user()
 test_logout_without_server()
