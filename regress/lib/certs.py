@@ -77,6 +77,10 @@ class Authority:
         self._openssl('ca', '-batch', '-in', 'new.csr', '-out', 'new.crt', '-notext', *dates)
         return self._publish('new.crt', name + '.crt'), self._publish('new.key', name + '.key')
 
+    def export_key(self):
+        """Write ca.key, and return its path."""
+        return self._publish('ca.key', 'ca.key')
+
     def revoke(self, name):
         """Put NAME.crt on all later revocation lists."""
         self._openssl('ca', '-batch', '-revoke', self.file(name + '.crt'))

@@ -216,6 +216,10 @@ func main() {
 		runWriter()
 		return
 	}
+	if os.Getenv("CHECKS") == "holder" {
+		runHolder()
+		return
+	}
 	if os.Getenv("CHECKS") == "reaction" {
 		runReaction()
 		return
