@@ -1532,6 +1532,26 @@ test_deadline_of_sort_by_value(void **state)
 	buf_free(&out);
 }
 
+/* none of the ranges is long enough to read the clock itself */
+static void
+test_deadline_between_ranges(void **state)
+{
+	const size_t size = 1024 * 1024;
+	KvOp get = {.kind = KVOP_RANGE,
+				.range.range = keyrange_make(B("k"), BYTES_EMPTY)};
+	TxnOp txn = {.nsuccess = 2, .success = (KvOp[]) {get, get}};
+	MvccCounts counts = {0};
+	Buf out;
+
+	buf_init(&out, scratch);
+	put("k", memset(mcx_alloc0(scratch, size + 1), 'v', size));
+	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
+									   clock_monotonic_ms() - 1, scratch, &out,
+									   &counts),
+					 ERR_SNAPSHOT_TOO_OLD);
+	assert_int_equal(out.len, 0);
+}
+
 /*
  * Counting, cutting at a limit and passing over deleted keys visit few keys:
  * the clock is read every few hundred, and a deadline that is over goes unseen.
@@ -2242,6 +2262,8 @@ main(void)
 										teardown),
 		cmocka_unit_test_setup_teardown(test_deadline, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_deadline_of_sort_by_value, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_deadline_between_ranges, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_counts_visit_no_keys, setup,
 										teardown),

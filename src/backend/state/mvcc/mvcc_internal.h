@@ -22,6 +22,9 @@
 #define MVCC_TXN_MAX_STEPS 200000
 #define MVCC_TXN_MAX_BYTES (64 * 1024 * 1024)
 
+/* copying this many bytes takes as long as visiting a key */
+#define MVCC_BYTES_PER_WORK 1024
+
 /* versions whose values get their keys in one round trip */
 #define MVCC_PREFETCH_VERSIONS 256
 

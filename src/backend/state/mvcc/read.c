@@ -25,9 +25,6 @@
 /* the clock is read once for this many keys and older versions */
 #define WORK_PER_CLOCK_READ 256
 
-/* copying this many bytes takes as long as visiting a key */
-#define BYTES_PER_WORK 1024
-
 /* the numbers of a KeyValue, and what may follow the last one, fit into this */
 #define KV_FRAMING_BYTES 256
 
@@ -546,7 +543,7 @@ append_kv(const RangeOp *op, const KvVersion *kv, ReadBudget *budget,
 		return ERR_OUT_OF_MEMORY;
 	if (!mvcc_put_kv_field(out, RANGE_KVS, kv, op->keys_only))
 		return ERR_NO_VALUE_KEY;
-	budget->work += (uint32_t) ((out->len - before) / BYTES_PER_WORK);
+	budget->work += (uint32_t) ((out->len - before) / MVCC_BYTES_PER_WORK);
 	return out->len - start > MVCC_MAX_RESPONSE_BYTES ? ERR_RESPONSE_TOO_LARGE :
 														ERR_NONE;
 }
@@ -636,7 +633,7 @@ read_values(const KvArray *kvs, RankedKv *ranked, ReadBudget *budget,
 
 		if (error != ERR_NONE)
 			return error;
-		budget->work += 1 + kvs->items[i]->value_len / BYTES_PER_WORK;
+		budget->work += 1 + kvs->items[i]->value_len / MVCC_BYTES_PER_WORK;
 		ranked[i].value =
 			bytes_make(values->data + values->len, kvs->items[i]->value_len);
 		valuecipher_prefetch(kvs->items + i, kvs->n - i);

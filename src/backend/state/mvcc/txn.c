@@ -413,8 +413,11 @@ txn_execute(TxnRun *run, const TxnOp *txn)
 	for (uint32_t i = 0; i < branch.n; i++)
 	{
 		size_t response = 0;
-		ErrCode error;
+		ErrCode error =
+			run->w == NULL ? mvcc_budget_check(&run->budget) : ERR_NONE;
 
+		if (error != ERR_NONE)
+			return error;
 		if (run->out != NULL)
 			response = message_begin(run->out, TXN_RESPONSES);
 		error = op_execute(run, &branch.ops[i]);
@@ -423,9 +426,12 @@ txn_execute(TxnRun *run, const TxnOp *txn)
 		if (run->out != NULL)
 			message_end(run->out, response);
 		/* the first pass has measured a transaction that writes */
-		if (run->w == NULL &&
-			run->out->len - run->out_start > MVCC_MAX_RESPONSE_BYTES)
+		if (run->w != NULL)
+			continue;
+		if (run->out->len - run->out_start > MVCC_MAX_RESPONSE_BYTES)
 			return ERR_RESPONSE_TOO_LARGE;
+		run->budget.work +=
+			(uint32_t) ((run->out->len - response) / MVCC_BYTES_PER_WORK);
 	}
 	return ERR_NONE;
 }
