@@ -6,6 +6,10 @@
  * read barrier, unless the client has asked for a serializable read, and is
  * answered from a pinned version.  A write becomes a log operation;
  * request_propose() checks permissions, quota and size.
+ *
+ * Many reads of a connection may pass their barrier together.  The large ones
+ * then wait until the client has read the earlier responses.  Only an attempt
+ * shows whether a read is large: see read_response().
  */
 #include "server.h"
 
@@ -32,6 +36,15 @@
 /* a read that has run out of memory is repeated after this time */
 #define MEMORY_POLL_MS 20
 
+/* between two checks whether the connection has room for a large response */
+#define ROOM_POLL_MS 20
+
+/* a response up to this size does not wait for the client */
+#define SMALL_RESPONSE_BYTES (16 * 1024)
+
+/* ends a read when it first looks at the clock: after 256 keys or 256 kB */
+#define PAST_DEADLINE_MS 1
+
 /* handler.state of a Range, or of a transaction that only reads */
 typedef struct KvRead
 {
@@ -39,13 +52,22 @@ typedef struct KvRead
 	size_t buffer_bytes; /* with which the next attempt begins */
 	size_t needed_bytes; /* for that attempt, with the memory to sort */
 	int64_t give_up_ms;	 /* 0: memory has not run out yet */
+	bool lacks_room;	 /* the last attempt was too large for the connection */
+	bool is_queued;		 /* counted in nqueued_reads */
 } KvRead;
+
+/* reads that had to wait for room and have not ended yet */
+static uint32_t nqueued_reads;
 
 static ReqResult compact_applied(Request *req, const Completion *done);
 static ReqResult compact_poll(Request *req);
 static KvOp *create_read(Request *req);
 static ReqResult serve_read(Request *req);
 static ErrCode read_response(Request *req, const StoreVersion *v);
+static bool connection_has_room(const Request *req);
+static bool connection_is_full(const Request *req);
+static ReqResult await_room(Request *req);
+static void leave_queue(void *arg);
 static ReqResult await_memory(Request *req);
 static ReqResult repeat_read(Request *req);
 static ReqResult txn_propose(Request *req, const TxnOp *txn);
@@ -178,30 +200,40 @@ serve_read(Request *req)
 	result = readpinned_run(req, &access, read_response);
 	if (likely(req->response.error != ERR_OUT_OF_MEMORY))
 		return result;
+	req->response.error = ERR_NONE;
+	if (read->lacks_room)
+	{
+		buf_free(&req->response.body);
+		return await_room(req);
+	}
 
 	/*
 	 * Reads that kept their buffers while they wait could block each other.
 	 * If the response has outgrown its buffer, the next attempt starts with a
 	 * larger one, and so does not need memory for a copy.
 	 */
-	req->response.error = ERR_NONE;
 	if (mmgr_refused_bytes() == 2 * req->response.body.cap)
 		read->needed_bytes = read->buffer_bytes =
 			req->response.body.cap / 4 * 5;
 	else
 		read->needed_bytes = read->needed_bytes / 2 * 3 + mmgr_refused_bytes();
 	buf_free(&req->response.body);
-	if (read->give_up_ms == 0)
-		read->give_up_ms = clock_monotonic_ms() + guc_request_timeout_ms();
 	return await_memory(req);
 }
 
-/* ReadPinnedFn */
+/*
+ * ReadPinnedFn.  Without room, or behind reads that wait for it, only a short
+ * read succeeds.  That may still return one large value, so it has a limit too.
+ */
 static ErrCode
 read_response(Request *req, const StoreVersion *v)
 {
-	const KvOp *op = &((const KvRead *) req->handler.state)->op;
-	const int64_t deadline_ms = readpinned_deadline_ms(req);
+	KvRead *read = req->handler.state;
+	const KvOp *op = &read->op;
+	const bool must_be_short =
+		!connection_has_room(req) || (nqueued_reads > 0 && !read->is_queued);
+	const int64_t deadline_ms =
+		must_be_short ? PAST_DEADLINE_MS : readpinned_deadline_ms(req);
 	MemContext *scratch = mcx_create(NULL, "read");
 	MvccCounts counts = {.ranges = op->kind == KVOP_RANGE};
 	ErrCode error;
@@ -210,34 +242,90 @@ read_response(Request *req, const StoreVersion *v)
 		error = mvcc_range(v, &op->range, deadline_ms, scratch,
 						   &req->response.body);
 	else
-	{
 		error = mvcc_txn_readonly(v, &op->txn, deadline_ms, scratch,
 								  &req->response.body, &counts);
-		counter_add(COUNTER_TXNS, 1);
-	}
-	counter_add(COUNTER_RANGES, counts.ranges);
 	mcx_destroy(scratch);
+	read->lacks_room =
+		must_be_short && (error == ERR_SNAPSHOT_TOO_OLD ||
+						  (req->response.body.len > SMALL_RESPONSE_BYTES &&
+						   connection_is_full(req)));
+	if (read->lacks_room)
+		return ERR_OUT_OF_MEMORY;
+	if (op->kind == KVOP_TXN)
+		counter_add(COUNTER_TXNS, 1);
+	counter_add(COUNTER_RANGES, counts.ranges);
 	return error;
+}
+
+/* Has the client read enough of its earlier responses for a long read? */
+static bool
+connection_has_room(const Request *req)
+{
+	const RequestOps *ops = req->protocol.ops;
+
+	return (ops->has_room == NULL || ops->has_room(req)) &&
+		   !connection_is_full(req);
+}
+
+/* Is so much unsent that even a stream would have to stop? */
+static bool
+connection_is_full(const Request *req)
+{
+	const RequestOps *ops = req->protocol.ops;
+
+	return ops->backlog != NULL && ops->backlog(req) >= REQUEST_BACKLOG_BYTES;
+}
+
+/*
+ * Wait for the client, which client_send_timeout bounds.  All reads poll at the
+ * same instants, so that the oldest one gets the room.
+ */
+static ReqResult
+await_room(Request *req)
+{
+	KvRead *read = req->handler.state;
+	const int64_t now_ms = clock_monotonic_ms();
+
+	if (!read->is_queued)
+	{
+		read->is_queued = true;
+		nqueued_reads++;
+		mcx_on_reset(req->mcx, leave_queue, NULL);
+	}
+	read->give_up_ms = 0;
+	return request_wait_until(
+		req, now_ms - now_ms % ROOM_POLL_MS + ROOM_POLL_MS, repeat_read);
+}
+
+static void
+leave_queue(void *arg)
+{
+	Assert(nqueued_reads > 0);
+	nqueued_reads--;
 }
 
 /* Try the read again soon, unless it has waited enough or can never fit. */
 static ReqResult
 await_memory(Request *req)
 {
-	const KvRead *read = req->handler.state;
+	KvRead *read = req->handler.state;
 	const int64_t now_ms = clock_monotonic_ms();
 
+	if (read->give_up_ms == 0)
+		read->give_up_ms = now_ms + guc_request_timeout_ms();
 	if (now_ms >= read->give_up_ms || !workmem_can_fit(read->needed_bytes))
 		return request_fail(req, ERR_OUT_OF_MEMORY);
 	return request_wait_until(req, now_ms + MEMORY_POLL_MS, repeat_read);
 }
 
-/* The timer of await_memory(). */
+/* The timer of await_room() and await_memory(). */
 static ReqResult
 repeat_read(Request *req)
 {
 	const KvRead *read = req->handler.state;
 
+	if (!connection_has_room(req))
+		return await_room(req);
 	return mmgr_try_reserve(read->needed_bytes) &&
 				   buf_try_reserve(&req->response.body, read->buffer_bytes) ?
 			   serve_read(req) :

@@ -153,7 +153,7 @@ typedef struct RequestOps
 	/*
 	 * How many bytes given to message() has the client not received yet?  If
 	 * the whole connection holds too much, the protocol returns a larger
-	 * number, so that the stream stops sending.
+	 * number, so that the stream stops sending and large reads wait.
 	 */
 	size_t (*backlog)(const Request *req);
 

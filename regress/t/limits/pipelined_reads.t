@@ -1,0 +1,76 @@
+#!/usr/bin/python3
+"""Reads that have passed their read barrier together wait for their client.
+
+A single member needs no barrier, so the test has two.  It counts the responses
+that begin before a short one, so nothing depends on the clock."""
+import json
+import os
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import cluster
+import rawhttp2 as h2
+
+E = claviger.load_protos()['etcdserverpb']
+TAP = claviger.Tap()
+MB = 1 << 20
+WIDE = 1 << 30
+ALL = dict(key=b'l', range_end=b'm')
+
+
+def grpc_range(**fields):
+    return lambda stream: h2.unary(stream, b'/etcdserverpb.KV/Range', E.RangeRequest(**fields).SerializeToString())
+
+
+def grpc_txn(stream):
+    gets = [dict(request_range=dict(key=b'l%d' % i)) for i in range(5)]
+    return h2.unary(stream, b'/etcdserverpb.KV/Txn', E.TxnRequest(success=gets).SerializeToString())
+
+
+def json_range(stream):
+    head = (h2.field(b':method', b'POST') + h2.field(b':scheme', b'http') + h2.field(b':path', b'/v3/kv/range') +
+            h2.field(b':authority', b'127.0.0.1'))
+    body = json.dumps({name: claviger.b64(key) for name, key in ALL.items()}).encode()
+    return h2.frame(h2.HEADERS, h2.END_HEADERS, stream, head) + h2.frame(h2.DATA, h2.END_STREAM, stream, body)
+
+
+def begun(wire):
+    """The numbers of the requests whose responses have begun."""
+    return [f[2] // 2 for f in wire.frames if f[0] == h2.HEADERS and not f[1] & h2.END_STREAM]
+
+
+def burst(server, requests):
+    """Send all at once, and wait for the head of the last response.  The window of the connection stays small."""
+    wire = h2.Wire(server, settings=h2.setting(4, WIDE))
+    wire.send(b''.join(request(2 * i + 1) for i, request in enumerate(requests)))
+    wire.sees(lambda: len(requests) - 1 in begun(wire))
+    return wire
+
+
+def main():
+    members = cluster.Cluster(2)
+    members.start()
+    server = members.leader()
+    for i in range(5):
+        server.put(b'l%d' % i, b'v' * MB)
+    short = grpc_range(keys_only=True, **ALL)
+
+    for name, request, n, fit in (('ranges', grpc_range(**ALL), 16, 13), ('transactions', grpc_txn, 16, 13),
+                                  ('reads of one large value', grpc_range(key=b'l0'), 135, 129), ('ranges as JSON', json_range, 23, 20)):
+        wire = burst(server, [request] * n + [short])
+        TAP.ok(n in begun(wire) and len(begun(wire)) <= fit + 1, name + ' wait for room, and a short range passes them', begun(wire))
+        wire.close()
+
+    wire = burst(server, [grpc_range(**ALL)] * 16 + [grpc_range(key=b'l0')])
+    TAP.equal(begun(wire), list(range(13)) + [16], 'a read of one large value passes ranges too')
+    wire.send(h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', WIDE)))
+    wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 17)
+    TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == h2.DATA) // MB, 16 * 5 + 1, 'all are answered when the client reads')
+    wire.close()
+    members.stop()
+    TAP.done()
+
+
+main()
