@@ -106,6 +106,17 @@ def planted_files():
         refused('clav_ctl ' + command, 'encrypted data directory')
 
 
+def passwords():
+    TAP.like(run('clav_ctl init -D pw-data -C pw --tls --auth --passwords'), 'a certificate or a password', 'a single server with --passwords')
+    root = ETCDCTL.format('pw/tls', 'root')
+    run('; '.join([START % 'pw', root + 'user add ann:right', root + 'user grant-role ann root']))
+    login = 'etcdctl --endpoints=%s --cacert=pw/tls/ca.crt put k v --user ann:' % URL
+    TAP.like(run(login + 'right'), 'OK', 'accepts a password without a certificate')
+    SHELL.attempt('for i in 1 2 3 4 5; do %swrong || true; done' % login)
+    refused(login + 'right', 'authentication failed', 'a client that has guessed five times')
+    run('clav_ctl stop -C pw')
+
+
 def as_root():
     """In the layout of production.md, the settings belong to the server's user."""
     if not TAP.requires(os.geteuid() == 0, 'files of another user need root'):
@@ -232,6 +243,7 @@ def kills():
 new_server()
 paths()
 planted_files()
+passwords()
 as_root()
 cluster()
 mistakes()

@@ -392,7 +392,7 @@ print_help(FILE *out)
 		"      --ca-key FILE    the private key of that CA\n"
 		"      --auth           init --tls or --cluster: authentication, an audit and\n"
 		"                       a limit on failed logins are on from the start\n"
-		"      --passwords      init --cluster --auth: users may log in with a\n"
+		"      --passwords      init --auth: users may log in with a\n"
 		"                       password instead of a certificate\n"
 		"      --web            init --cluster --auth: the web console, on port 2377\n"
 		"      --audit-file FILE  init --auth: where the audit is written\n"

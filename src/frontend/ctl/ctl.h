@@ -30,7 +30,7 @@ typedef struct CtlOptions
 	const char *ca_cert;	/* init --cluster: an existing CA, or NULL */
 	const char *ca_key;
 	bool is_for_systemd;	/* init --cluster, --add */
-	bool with_passwords;	/* init --cluster --auth */
+	bool with_passwords;	/* init --auth */
 	bool with_web;			/* likewise */
 	const char *source_dir; /* init --add: the member whose policy it gets */
 	bool with_auth;			/* init */
@@ -220,6 +220,7 @@ extern void ctl_members_print(const CtlMembers *members, FILE *out);
  */
 extern void ctl_policy_create(const CtlOptions *options, const char *dir,
 							  bool shares_host, Buf *settings);
+extern void ctl_policy_print_logins(const CtlOptions *options);
 
 /*
  * The policy of the member in source_dir, for the last one of members.  Prints

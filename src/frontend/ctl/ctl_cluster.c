@@ -721,15 +721,14 @@ print_next_steps(const CtlOptions *options)
 	print_etcdctl(cluster.members.n);
 	printf(" endpoint health\n");
 	if (options->with_auth)
+	{
 		printf(
 			"open the console on a member's host, as this user or as the system's root:\n"
-			"  clavsql -D %s -U root -c 'SELECT name, is_leader FROM members'\n"
-			"authentication is on; root has no password, and other users need a certificate %s (claviger_hba.conf)\n",
+			"  clavsql -D %s -U root -c 'SELECT name, is_leader FROM members'\n",
 			options->has_config_dir ? cluster.data_dirs[0] :
-									  target_dir(&cluster.members.all[0]),
-			options->with_passwords ?
-				"or a password" :
-				"even if they have a password; see --passwords");
+									  target_dir(&cluster.members.all[0]));
+		ctl_policy_print_logins(options);
+	}
 	else
 		printf(
 			"authentication is off: each certificate of the CA may do everything (see --auth)\n");

@@ -113,9 +113,10 @@ check_cluster_options(const CtlOptions *options)
 		(options->ca_cert != NULL && !is_new))
 		errx(CTL_USAGE,
 			 "--ca-cert and --ca-key require each other, and --cluster");
-	if ((options->with_passwords || options->with_web) &&
-		!(is_new && options->with_auth))
-		errx(CTL_USAGE, "--passwords and --web require --cluster and --auth");
+	if (options->with_passwords && !options->with_auth)
+		errx(CTL_USAGE, "--passwords requires --auth");
+	if (options->with_web && !(is_new && options->with_auth))
+		errx(CTL_USAGE, "--web requires --cluster and --auth");
 	if (options->old_member != NULL && is_new)
 		errx(CTL_USAGE, "use either --cluster or --remove");
 	if (options->hosts != NULL && options->new_member != NULL)
@@ -201,6 +202,8 @@ init_server(const CtlOptions *options)
 		   data_dir, path, options->has_config_dir ? 'C' : 'D', dir, data_dir);
 	if (options->with_tls)
 		print_tls_steps(&tls);
+	if (options->with_auth)
+		ctl_policy_print_logins(options);
 	return CTL_OK;
 }
 

@@ -141,7 +141,9 @@ ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
 	buf_printf(&rules, "hostssl  all   all      %s\n",
 			   options->with_passwords ? PASSWORD_OR_CERT : "cert");
 	create_file(HBA_FILE, buf_bytes(&rules));
-	if (options->with_web || options->with_passwords)
+	/* a single server has this among its settings for TLS */
+	if (options->cluster != NULL &&
+		(options->with_web || options->with_passwords))
 		buf_printf(settings, "client_cert_optional = true;\n");
 	buf_printf(&maps, "# MAP      SYSTEM-NAME  USER\noperators  root  root\n");
 	if (geteuid() != 0)
@@ -154,6 +156,18 @@ ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
 		buf_printf(settings, "ident_file = \"%s/" IDENT_FILE "\";\n",
 				   target_dir);
 	put_modules(options, settings);
+}
+
+/* Tell the operator how clients log in under ctl_policy_create()'s rules. */
+void
+ctl_policy_print_logins(const CtlOptions *options)
+{
+	printf(
+		"authentication is on; root has no password, and other users need a certificate %s (" HBA_FILE
+		")\n",
+		options->with_passwords ?
+			"or a password" :
+			"even if they have a password; see --passwords");
 }
 
 /* Copy the policy of a member.  Returns the new member's data_dir, or NULL. */
