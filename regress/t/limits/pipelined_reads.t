@@ -5,6 +5,7 @@ A single member needs no barrier, so the test has two.  It counts the responses
 that begin before a short one, so nothing depends on the clock."""
 import json
 import os
+import signal
 import struct
 import sys
 
@@ -20,8 +21,8 @@ WIDE = 1 << 30
 ALL = dict(key=b'l', range_end=b'm')
 
 
-def grpc_range(**fields):
-    return lambda stream: h2.unary(stream, b'/etcdserverpb.KV/Range', E.RangeRequest(**fields).SerializeToString())
+def grpc_range(head=None, **fields):
+    return lambda stream: h2.unary(stream, b'/etcdserverpb.KV/Range', E.RangeRequest(**fields).SerializeToString(), head)
 
 
 def grpc_txn(stream):
@@ -49,6 +50,28 @@ def burst(server, requests):
     return wire
 
 
+def read_all(wire, n):
+    """Open the window, and wait for the ends of n calls."""
+    wire.send(h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', WIDE)))
+    assert wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == n)
+
+
+def withdrawn_while_waiting(server):
+    """The client decides how long its reads wait, and an HBA rule rejects it meanwhile."""
+    server.cluster.enable_auth()
+    token = server.login('root', cluster.ROOT_PASSWORD)
+    head = h2.request_head(extra=h2.field(b'token', token.encode()))
+    wire = burst(server, [grpc_range(head, **ALL)] * 16 + [grpc_range(head, key=b'l0')])
+    served = begun(wire)
+    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
+        file.write('host all all reject\n')
+    server.process.send_signal(signal.SIGHUP)
+    assert claviger.wait_until(lambda: claviger.error_of(lambda: server.call('KV/Range', token=token, key=b'k')))
+    read_all(wire, 17)
+    TAP.ok(len(served) < 17 and begun(wire) == served, 'reads that were waiting get no data after the token is withdrawn', begun(wire))
+    wire.close()
+
+
 def main():
     members = cluster.Cluster(2)
     members.start()
@@ -65,10 +88,10 @@ def main():
 
     wire = burst(server, [grpc_range(**ALL)] * 16 + [grpc_range(key=b'l0')])
     TAP.equal(begun(wire), list(range(13)) + [16], 'a read of one large value passes ranges too')
-    wire.send(h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', WIDE)))
-    wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 17)
+    read_all(wire, 17)
     TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == h2.DATA) // MB, 16 * 5 + 1, 'all are answered when the client reads')
     wire.close()
+    withdrawn_while_waiting(server)
     members.stop()
     TAP.done()
 

@@ -25,6 +25,7 @@
 #include "kvrequest.h"
 #include "readpinned.h"
 #include "request/handler.h"
+#include "request/identify.h"
 #include "state/mvcc/mvcc.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -277,8 +278,8 @@ connection_is_full(const Request *req)
 }
 
 /*
- * Wait for the client, which client_send_timeout bounds.  All reads poll at the
- * same instants, so that the oldest one gets the room.
+ * Wait until the client reads, or until the request's own deadline.  All reads
+ * poll at the same instants, so that the oldest one gets the room.
  */
 static ReqResult
 await_room(Request *req)
@@ -318,7 +319,10 @@ await_memory(Request *req)
 	return request_wait_until(req, now_ms + MEMORY_POLL_MS, repeat_read);
 }
 
-/* The timer of await_room() and await_memory(). */
+/*
+ * The timer of await_room() and await_memory().  The client decides how long it
+ * has no room, so its credential may have been withdrawn meanwhile.
+ */
 static ReqResult
 repeat_read(Request *req)
 {
@@ -328,7 +332,7 @@ repeat_read(Request *req)
 		return await_room(req);
 	return mmgr_try_reserve(read->needed_bytes) &&
 				   buf_try_reserve(&req->response.body, read->buffer_bytes) ?
-			   serve_read(req) :
+			   request_identify(req, serve_read) :
 			   await_memory(req);
 }
 
