@@ -279,8 +279,8 @@ close_connections(int64_t bytes, int waiter, size_t spared_weight)
 /*
  * The connection to close next, or NULL: an unauthenticated one, or else the
  * largest one of the user who holds the most.  `waiter` is the slot that is to
- * get the memory, or -1.  Unless spared_weight is 0, only the connections of
- * users who hold more than that are candidates.
+ * get the memory, or -1.  Unless spared_weight is 0, users who hold no more
+ * than that keep their connections.
  */
 static Child *
 choose_victim(int waiter, size_t spared_weight)
@@ -300,10 +300,6 @@ choose_victim(int waiter, size_t spared_weight)
 
 		if (slot == waiter || !may_close(rank.child))
 			continue;
-		if (spared_weight > 0 &&
-			(user_of(slot) == 0 ||
-			 by_user[user_of(slot) % USER_BUCKETS] <= spared_weight))
-			continue;
 		rank.has_streams = atomic_load(&control_slot(slot)->nstreams) > 0;
 		/* a small claim only shows that the connection is in use */
 		rank.claimed_mib = workmem_claimed_bytes(slot) / BUDGET_MIB;
@@ -318,6 +314,8 @@ choose_victim(int waiter, size_t spared_weight)
 			rank.user_weight = by_user[user_of(slot) % USER_BUCKETS];
 		else
 			rank.user_weight = CLAIM_WEIGHT * rank.claimed_mib * BUDGET_MIB;
+		if (spared_weight > 0 && rank.user_weight <= spared_weight)
+			continue;
 		if (best.child == NULL || ranks_before(&rank, &best))
 			best = rank;
 	}
@@ -383,9 +381,9 @@ weight_of(int slot)
 {
 	const size_t claimed_mib = workmem_claimed_bytes(slot) / BUDGET_MIB;
 
-	return user_of(slot) == 0 ? 0 :
-								BUDGET_CONNECTION_BYTES +
-									CLAIM_WEIGHT * claimed_mib * BUDGET_MIB;
+	if (!admission_has_identity(slot))
+		return 0;
+	return BUDGET_CONNECTION_BYTES + CLAIM_WEIGHT * claimed_mib * BUDGET_MIB;
 }
 
 /* The claim that a waiting backend would like to have. */
