@@ -49,6 +49,8 @@ def test_server(s):
     s.check('nothing starts by itself', 'ls -A /var/lib/claviger; find /etc/systemd -name "clav*"', r'\A\Z')
     s.check('the server starts without privileges', '''
         echo CLAVIGER_LOG_OUTPUTS=stderr,/var/log/claviger/server.log >>/etc/default/claviger
+        # without this controller the unit has no CPU cgroup, and the default lowers no priority
+        grep -qw cpu /sys/fs/cgroup/cgroup.controllers || echo CLAVIGER_BACKEND_NICE=15 >>/etc/default/claviger
         systemctl enable --now claviger
         etcdctl put k precious; etcdctl user add backup:sesame; etcdctl user grant-role backup clav_snapshot
         etcdctl user add root:secret; etcdctl auth enable
