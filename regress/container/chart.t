@@ -72,7 +72,8 @@ def test_install():
         'kubectl label namespace kv pod-security.kubernetes.io/enforce=restricted')
     TAP.like(SHELL.attempt(install.strip() + ' --set encryption.existingSecrets=keys').stdout, 'existingSecrets',
              'a misspelt value is refused')
-    TAP.unlike(run(install), '(?i)warning', 'the chart installs under the policy "restricted"')
+    # Helm sometimes warns when it cancels a watch of its own.
+    TAP.unlike(run(install), '(?i)warning(?!: watch ended)', 'the chart installs under the policy "restricted"')
     TAP.like(run(console), r'\(3 rows\)', 'three members')
     run(blocks('Connect an application')[0])
     TAP.like(SHELL.attempt(CLIENT + 'get a').stdout, 'user name is empty', 'authentication is on')
