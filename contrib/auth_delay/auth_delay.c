@@ -16,7 +16,7 @@
  * by guessing from each of them.
  *
  * The address of a load balancer is never locked as a whole, because any
- * stranger could then lock out all users.  Each user's count still applies.
+ * attacker could then lock out all users.  Each user's count still applies.
  * Invented names can push it out, but the attacker then needs at least half of
  * `entries` failed logins for each new round of `attempts` guesses.
  *

@@ -43,7 +43,8 @@ tls:
   # With "chart": let this upgrade replace the secrets that you have deleted.
   issueMissing: false
   # With "cert-manager": the issuer for the client port and its clients, such as
-  # {kind: Issuer, name: etcd}.  Whoever can use it can become root.  The default is a new CA.
+  # {kind: Issuer, name: etcd}.  Any user of that issuer can become root.
+  # The default is a new CA.
   issuerRef: {}
 
 encryption:

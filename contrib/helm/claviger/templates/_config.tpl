@@ -40,7 +40,7 @@ claviger.conf: |
   {{ $key }} = {{ quote $value }};
   {{- end }}
 claviger_hba.conf: |
-  # Whoever can run a command in the pod can also read its data and keys.
+  # A user who can run a command in the pod can also read its data and keys.
   local    root  trust
   {{- .Values.hbaFirst | default "" | nindent 2 }}
   {{- if .Values.serviceAccountLogin.enabled }}
