@@ -1,9 +1,12 @@
 """Members that play the two releases of an upgrade.
 
-An earlier release is the same build without its newest data formats (src/common/dataformat.c).
+Member plays an earlier release with this build, without its newest data formats (src/common/dataformat.c).
+first_release() provides the real programs of release 1.0.0.
 """
 import os
 import re
+import subprocess
+import tempfile
 
 import claviger
 import clusterauth
@@ -12,6 +15,20 @@ import faults
 OLD, NEXT, NEWEST = 4, 5, 6
 FEATURE = 'DISCARD USAGE'
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
+FIRST_RELEASE_COMMIT = '9b1421511168f7bf48c731b9ae4a9f58b2e7b988'
+
+
+def first_release(tap):
+    """The directory with the programs of 1.0.0: OLD_BINDIR, or a build from the history.  Skips the test if there is neither."""
+    if 'OLD_BINDIR' in os.environ:
+        return os.environ['OLD_BINDIR']
+    if subprocess.run(['git', '-C', claviger.TOP, 'cat-file', '-e', FIRST_RELEASE_COMMIT]).returncode != 0:
+        tap.skip('this tree has no history; set OLD_BINDIR')
+        tap.done()
+    source = tempfile.mkdtemp(prefix='release-', dir=claviger._tmp)
+    subprocess.run('git -C %s archive %s | tar -x && env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 all >&2'
+                   % (claviger.TOP, FIRST_RELEASE_COMMIT), shell=True, cwd=source, check=True)
+    return source + '/build/bin'
 
 
 def injections(newest):

@@ -6,28 +6,18 @@
 The old release is built from the history, unless OLD_BINDIR names its programs.
 """
 import os
-import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
 import document
+import releases
 
-RELEASE_COMMIT = '9b1421511168f7bf48c731b9ae4a9f58b2e7b988'
 TAP = claviger.Tap()
 SHELL = document.Shell(CLAVIGER_LISTEN_CONSOLE='postgresql://127.0.0.1:0', CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')
 PORTS = {name: claviger.free_port() for name in 'abc'}
 run = SHELL.run
 written = []
-
-
-def build_old_release():
-    if subprocess.run(['git', '-C', claviger.TOP, 'cat-file', '-e', RELEASE_COMMIT]).returncode != 0:
-        TAP.skip('this tree has no history; set OLD_BINDIR')
-        TAP.done()
-    run('mkdir source; git -C %s archive %s | tar -C source -x; env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 -C source all'
-        % (claviger.TOP, RELEASE_COMMIT))
-    return SHELL.path('source/build/bin')
 
 
 def soon(command):
@@ -67,7 +57,7 @@ def upgrade(name):
     check('after the upgrade of ' + name)
 
 
-SHELL.env['OLD'] = os.environ.get('OLD_BINDIR') or build_old_release()
+SHELL.env['OLD'] = releases.first_release(TAP)
 run('$OLD/clav_ctl init -D data --auth --encrypt keys --cluster ' +
     ','.join('%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items()))
 run('cp data/admin/{ca.crt,root.*} .; for m in a b c; do $OLD/clav_ctl start -D data/$m -l $m.log; done')
