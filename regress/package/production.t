@@ -5,23 +5,15 @@ The new cluster takes over from an etcd of three members, which run on the admin
 
 Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
 """
-import contextlib
 import os
 import re
 import sys
-import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
-import etcd
-from claviger import TOP
-from systems import booted, host, tap
+from production import APPLICATIONS, INIT, INSTALL, NAMES, SNAPSHOTS, START, VARIABLES, hosts
+from systems import tap
 
-WORK = tempfile.mkdtemp()
-NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
-STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
-VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
-INSTALL, INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS)
 LOOPS = ''.join(re.findall(r'(?ms)^PACKAGES=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
 ADOPT = ' --ca-cert etcd-ca.crt --ca-key etcd-ca.key --hosts etcd1,etcd2,etcd3 --passwords\n'
 FOLLOW, REHEARSE, SWITCH = re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## ')[1])
@@ -29,33 +21,6 @@ AT_ETCD = 'cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:23
 AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
 REPLACE = document.blocks('production.md', 'Replace a member')[0]
 AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl'
-
-
-def make_systems():
-    """The systems cannot reach apt's mirror, so they have the packages' dependencies already."""
-    host.must(f'''. src/tools/packages.sh
-        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2 \
-            --customize-hook='copy-in dist/deb /' \
-            --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
-                dpkg --purge claviger claviger-tools claviger-contrib"'
-        cd {WORK}/admin
-        mkdir -p root/.ssh
-        chroot . ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
-        cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
-        printf 'StrictHostKeyChecking no\\nLogLevel error\\n' >root/.ssh/config
-        printf '127.0.0.1 localhost\\n10.0.0.11 kv1\\n10.0.0.12 kv2\\n10.0.0.13 kv3\\n10.0.0.14 kv4\\n' >etc/hosts
-        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done
-        printf '10.0.0.21 etcd1\\n10.0.0.22 etcd2\\n10.0.0.23 etcd3\\n' >>etc/hosts
-        cp {etcd.PROGRAM} usr/bin''')
-
-
-def connect(pids):
-    """The administrator's system has the bridge."""
-    admin = f'nsenter -n -t {pids[0]} ip'
-    host.must(f'{admin} link add br0 up type bridge; {admin} address add 10.0.0.10/24 dev br0')
-    for n, pid in enumerate(pids[1:], 1):
-        host.must(f'''{admin} link add kv{n} up master br0 type veth peer name eth0 netns {pid}
-            nsenter -n -t {pid} sh -c 'ip address add 10.0.0.1{n}/24 dev eth0 && ip link set eth0 up' ''')
 
 
 def start_etcd(admin):
@@ -110,14 +75,8 @@ def take_over(admin):
                 'leased\nx.*permission denied')
 
 
-os.chdir(TOP)
-make_systems()
-with contextlib.ExitStack() as stack:
-    systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd')) for name in NAMES))
+with hosts() as systems:
     admin = systems[0]
-    connect(pids)
-    admin.soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
-    admin.check('the packages are installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
     start_etcd(admin)
     admin.check('the cluster starts', f'set -x -o pipefail; cd /deb\n{VARIABLES.split("export")[0]}{INIT.rstrip()}{ADOPT}{START}')
     take_over(admin)

@@ -1,0 +1,59 @@
+"""The machines of doc/production.md: the administrator's and four hosts, each with systemd and ssh.
+
+Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
+"""
+import contextlib
+import os
+import re
+import tempfile
+
+import document
+import etcd
+from claviger import TOP
+from systems import booted, host
+
+WORK = tempfile.mkdtemp()
+NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
+STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
+VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
+INSTALL, INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS)
+
+
+def make_systems():
+    """The systems cannot reach apt's mirror, so they have the packages' dependencies already."""
+    host.must(f'''. src/tools/packages.sh
+        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl \
+            --customize-hook='copy-in dist/deb /' \
+            --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
+                dpkg --purge claviger claviger-tools claviger-contrib"'
+        cd {WORK}/admin
+        mkdir -p root/.ssh
+        chroot . ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
+        cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
+        printf 'StrictHostKeyChecking no\\nLogLevel error\\n' >root/.ssh/config
+        printf '127.0.0.1 localhost\\n10.0.0.11 kv1\\n10.0.0.12 kv2\\n10.0.0.13 kv3\\n10.0.0.14 kv4\\n' >etc/hosts
+        for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done
+        printf '10.0.0.21 etcd1\\n10.0.0.22 etcd2\\n10.0.0.23 etcd3\\n' >>etc/hosts
+        cp {etcd.PROGRAM} usr/bin''')
+
+
+def connect(pids):
+    """The administrator's system has the bridge."""
+    admin = f'nsenter -n -t {pids[0]} ip'
+    host.must(f'{admin} link add br0 up type bridge; {admin} address add 10.0.0.10/24 dev br0')
+    for n, pid in enumerate(pids[1:], 1):
+        host.must(f'''{admin} link add kv{n} up master br0 type veth peer name eth0 netns {pid}
+            nsenter -n -t {pid} sh -c 'ip address add 10.0.0.1{n}/24 dev eth0 && ip link set eth0 up' ''')
+
+
+@contextlib.contextmanager
+def hosts():
+    """A System for each of NAMES, after the chapter's first step has installed the packages."""
+    os.chdir(TOP)
+    make_systems()
+    with contextlib.ExitStack() as stack:
+        systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd')) for name in NAMES))
+        connect(pids)
+        systems[0].soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
+        systems[0].check('the packages are installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
+        yield systems

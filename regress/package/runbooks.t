@@ -1,0 +1,170 @@
+#!/usr/bin/python3
+"""Causes each incident of doc/runbooks.md in the cluster of doc/production.md, and runs the commands of its runbook.
+
+Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
+"""
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
+import document
+from production import APPLICATIONS, INIT, SNAPSHOTS, START, hosts
+from systems import tap
+
+OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB --archive-timeout=1s\n'
+AS_BILLING = 'ETCDCTL_CERT=/srv/claviger/admin/clients/billing.crt ETCDCTL_KEY=/srv/claviger/admin/clients/billing.key etcdctl'
+AS_SHOP = 'env -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --user shop --password'
+LOGIN = '''curl -s --cacert $ETCDCTL_CACERT https://kv2:2379/v3/auth/authenticate -d '{"name":"shop","password":"%s"}' |
+    sed 's/.*"token":"\\([^"]*\\).*/\\1/' '''
+PUT_WITH_TOKEN = '''for host in $HOSTS; do
+    curl -s --cacert $ETCDCTL_CACERT https://$host:2379/v3/kv/put -H "Authorization: %s" -d '{"key":"L2JpbGxpbmcvdA=="}'; done'''
+NO_SPACE = 'database space exceeded'
+unused = set(re.findall(r'(?m)^#+ (.*)\n(?:(?!#).*\n)*?    ', document.read('runbooks.md')))
+
+
+def blocks(heading):
+    unused.discard(heading)
+    return document.blocks('runbooks.md', heading)
+
+
+PREPARE = 'cd /root\n' + blocks('Before you begin')[0]
+
+
+def must(script):
+    return admin.must(PREPARE + script).strip()
+
+
+def check(name, script, pattern=''):
+    admin.check(name, 'set -o pipefail\n' + PREPARE + script, pattern)
+
+
+def soon(name, script):
+    admin.soon(name, PREPARE + script)
+
+
+def check_cluster(name):
+    soon(name, 'etcdctl endpoint health; for host in $HOSTS; do '
+         f'ETCDCTL_ENDPOINTS=https://$host:2379 {AS_BILLING} get /billing/rate | grep -x 1.5; done')
+
+
+def test_password():
+    replace, investigate, as_administrator = blocks('A leaked password')
+    must(f'''sql "CREATE USER shop PASSWORD 'leaked' IN ROLE billing"; {AS_SHOP} leaked put /billing/by-attacker x''')
+    token = must(LOGIN % 'leaked')
+    check('the new password works', f'{replace}{AS_SHOP} "$PASSWORD" put /billing/by-shop x', 'OK')
+    check('the leaked one does not', f'! {AS_SHOP} leaked get /billing/rate', 'authentication failed')
+    check('nor does its token', PUT_WITH_TOKEN % token, '(invalid auth token.*){3}')
+    check('the logins, changes and permissions are shown', investigate,
+          r'"address":"10.0.0.10".*by-attacker.*READWRITE +\| PREFIX ./billing/')
+    check('so are the changes to users', as_administrator, 'CREATE USER shop.*kv3:2380')
+
+
+def test_token():
+    revoke, investigate = blocks('A leaked token')
+    must('''sql "ALTER USER shop PASSWORD 'secret'"''')
+    leaked, other = must(LOGIN % 'secret'), must(LOGIN % 'secret')
+    check('the leaked token works', PUT_WITH_TOKEN % leaked, '("revision".*){3}')
+    check('until it is revoked', f'TOKEN={leaked}\n{revoke}' + PUT_WITH_TOKEN % leaked, '(invalid auth token.*){3}')
+    check('another token still works', PUT_WITH_TOKEN % other, '("revision".*){3}')
+    check('the audit has its login and its writes', investigate, '(?=.*"name":"shop").*KV/Put')
+
+
+def test_certificate():
+    revoke, issue, investigate = blocks('A leaked certificate')
+    must('cp /srv/claviger/admin/clients/billing.* .')
+    check('the certificate is replaced, and the audit has its use', revoke + issue + investigate, '"user":"billing"[^\n]*KV/Put')
+    check('the leaked certificate is refused', '! ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl get /billing/rate')
+    check_cluster('the new one works')
+
+
+def test_deleted_prefix():
+    find, preview, undo = blocks('A deleted prefix')
+    fetch, restore = blocks('If the history has been compacted')
+    must(f'{AS_BILLING} del --prefix /billing/')
+    revision = re.search(r'(\d+) \|.*\| billing ', must(find))[1]
+    check('the deletion is previewed and undone', f'REVISION={revision}\n{preview}{undo}', 'dry run.*\n/billing/rate\n')
+    check_cluster('the keys are back')
+
+    must(f'{AS_BILLING} del --prefix /billing/')
+    revision = re.search(r'(\d+) \|.*\| billing ', must(find))[1]
+    must(f'etcdctl put /other x; etcdctl compaction --physical {int(revision) + 1}')
+    kv1.soon('the archive has the deletion', 'clav_logdump -C /etc/claviger --archive /var/backups/claviger/archive | '
+             f'grep "revision_after={revision} "')
+    check('the audit has its revision', fetch, f'"revision":{revision},.*\\.snap')
+    check('the keys are recovered', f'REVISION={revision} SNAPSHOT=$(ls backups/*.snap)\n{restore}')
+    check_cluster('with values that are newer than the snapshot')
+
+
+def test_quota():
+    investigate, compact = blocks('A full quota')
+    fill = "for n in $(seq 40); do printf '%%0500000d' 0 | %s put /billing/large; done; false"
+    check('a user and then root fill the quota', f'({fill % AS_BILLING}) || ({fill % "etcdctl"}) || etcdctl alarm list', 'alarm:NOSPACE')
+    check('the writer is found', investigate, r'16777216.*-\n billing ')
+    check('writes resume after the compaction', f'{compact}{AS_BILLING} put /billing/large x', 'OK')
+
+
+def test_disk():
+    investigate, defragment, disarm = blocks('A full disk')
+    kv2.run('cat /dev/zero >/var/lib/claviger/foreign')
+    soon('a full volume stops writes', f'etcdctl put /other x 2>&1 | grep "{NO_SPACE}"')
+    check('the volume and the file are found', investigate, 'NOSPACE.*100%.*/foreign')
+    kv2.must('rm /var/lib/claviger/foreign')
+    check('the members are defragmented', defragment, '(Finished defragmenting.*){3}')
+    kv2.soon('the member has room', 'journalctl -u claviger | grep "has room again"')
+    check('writes resume', f'{disarm}{AS_BILLING} put /billing/large y', 'OK')
+
+
+def test_member_and_quorum():
+    investigate, rejoin, health = blocks('A lost member')
+    kv3.must('systemctl stop claviger; rm -r /var/lib/claviger/tables')
+    soon('the lost member is found', investigate.rstrip() + r' | grep -E "kv3 +\| f"')
+    check('it is added again', rejoin)
+    soon('all members are healthy', health)
+    check_cluster('and have the data')
+
+    for system in kv2, kv3:
+        system.must('systemctl stop claviger')
+    check('the survivor becomes a cluster', blocks('A lost quorum')[0] + f'{AS_BILLING} put /billing/alone x', 'started, kv1, [^\n]*\nOK')
+    for name in 'kv2', 'kv3':
+        check(name + ' is added again', re.sub(r'etcdctl member remove .*\n.*\n', '', rejoin).replace('kv3', name))
+    check_cluster('the cluster is complete')
+
+
+def test_master_key():
+    function, put_back = blocks('A lost master key')
+    generate, rotate = blocks('If no copy is left')
+    start, clean_up = blocks('If a member has already stopped')
+    lose = 'rm /srv/claviger/master.key; for host in $HOSTS; do ssh $host rm /etc/claviger/master.key; done\n'
+    restart = 'for host in $HOSTS; do ssh $host systemctl restart claviger; done\n'
+    newest_snapshot = 'clav_dump -C /etc/claviger $(ls /var/backups/claviger/*.snap | tail -1)'
+
+    kv2.must('rm /etc/claviger/master.key')
+    check('a member starts with the copy of its key', function + put_back + 'ssh kv2 systemctl restart claviger')
+
+    check('running members get a new key, and start with it', function + lose + generate + rotate + restart)
+    check_cluster('they have their data')
+    kv1.check('and the key opens the new snapshot', newest_snapshot, '/billing/rate')
+
+    must(lose + 'for host in $HOSTS; do ssh $host systemctl stop claviger; done')
+    check('stopped members start with the recovery key', function + generate + start)
+    check_cluster('they have their data')
+    check('they no longer need the recovery key', function + clean_up + restart + '''
+        for host in $HOSTS; do ssh $host '! grep -e "PRIVATE KEY" -e ^encrypt_existing /etc/claviger/{master.key,claviger.conf}'; done''')
+    check_cluster('and still have their data')
+    kv1.check('the key opens the new snapshot', newest_snapshot, '/billing/rate')
+
+
+with hosts() as (admin, kv1, kv2, kv3, _):
+    kv2.must('mount -t tmpfs -o size=512m,mode=700,uid=$(id -u claviger),gid=$(id -g claviger) data /var/lib/claviger')
+    must(f'{INIT.rstrip()}{OPTIONS}{START}{SNAPSHOTS}{APPLICATIONS}mv /srv/claviger/recovery.key .; {AS_BILLING} put /billing/rate 1.5')
+    test_password()
+    test_token()
+    test_certificate()
+    test_deleted_prefix()
+    test_quota()
+    test_disk()
+    test_member_and_quorum()
+    test_master_key()
+tap.equal(unused, set(), 'the commands of every section were run')
+tap.done()
