@@ -1,4 +1,5 @@
-# Alert rules for Prometheus.  monitoring.md says what to do about each alert.
+# Alert rules for Prometheus.  monitoring.md explains each alert, and runbooks.md
+# has the procedures for emergencies.
 #
 # Each cluster is one job whose name begins with "claviger".  The rules select
 # by that name wherever etcd or other programs have a metric of the same name.
@@ -18,7 +19,7 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
+          summary: "{{ $labels.instance }} is not responding."
           runbook: monitoring.md#clavigermemberdown
 
       - alert: ClavigerUnavailable
@@ -28,8 +29,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No member of {{ $labels.job }} answers and has a leader."
-          runbook: monitoring.md#clavigerunavailable
+          summary: "No reachable member of {{ $labels.job }} has a leader."
+          runbook: runbooks.md#a-lost-quorum
 
       - alert: ClavigerNoLeader
         expr: etcd_server_has_leader{job=~"claviger.*"} == 0
@@ -44,7 +45,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach member {{ $labels.Remote }}."
+          summary: "{{ $labels.instance }} cannot reach member {{ $labels.Remote }}."
           runbook: monitoring.md#clavigerpeerunreachable
 
       - alert: ClavigerLeaderChanges
@@ -71,14 +72,14 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has writes to do, but applies none."
+          summary: "{{ $labels.instance }} has pending writes but is not applying any."
           runbook: monitoring.md#clavigerstalled
 
       - alert: ClavigerRestarting
         expr: resets(process_cpu_seconds_total{job=~"claviger.*"}[30m]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "The raft worker of {{ $labels.instance }} starts again and again."
+          summary: "The raft worker of {{ $labels.instance }} keeps restarting."
           runbook: monitoring.md#clavigerrestarting
 
       - alert: ClavigerRequestsFail
@@ -89,7 +90,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests."
+          summary: "{{ $labels.instance }} is failing {{ $value | humanizePercentage }} of its requests."
           runbook: monitoring.md#clavigerrequestsfail
 
       - alert: ClavigerRequestsSlow
@@ -107,7 +108,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Syncs of the log take {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          summary: "Log syncs take {{ $value | humanizeDuration }} on {{ $labels.instance }}."
           runbook: monitoring.md#clavigerdiskslow
 
   - name: claviger-capacity
@@ -125,7 +126,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
-          runbook: monitoring.md#clavigerquotahigh
+          runbook: runbooks.md#a-full-quota
 
       - alert: ClavigerQuotaReached
         # refusals keep the ratio just below 0.95
@@ -133,8 +134,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is at the end of its quota."
-          runbook: monitoring.md#clavigerquotareached
+          summary: "{{ $labels.instance }} has reached its quota."
+          runbook: runbooks.md#a-full-quota
 
       - alert: ClavigerQuotaFillsSoon
         expr: |
@@ -144,28 +145,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will reach its quota within four hours."
-          runbook: monitoring.md#clavigerquotafillssoon
+          runbook: runbooks.md#a-full-quota
 
       - alert: ClavigerWritesRefused
         expr: increase(claviger_no_space_refusals_total[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses writes for lack of space."
+          summary: "{{ $labels.instance }} is rejecting writes for lack of space."
           runbook: monitoring.md#clavigerwritesrefused
 
       - alert: ClavigerNoSpaceAlarm
         expr: max by (job) (etcd_debugging_server_alarms{job=~"claviger.*", alarm_type="NOSPACE"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has the alarm NOSPACE."
-          runbook: monitoring.md#clavigernospacealarm
+          summary: "{{ $labels.job }} has raised the NOSPACE alarm."
+          runbook: runbooks.md#a-full-quota
 
       - alert: ClavigerUserAtLimit
         expr: increase(claviger_limit_refusals_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A user of {{ $labels.instance }} keeps meeting a limit on bytes or leases."
+          summary: "A user of {{ $labels.instance }} keeps hitting a limit on bytes or leases."
           runbook: monitoring.md#clavigeruseratlimit
 
       - alert: ClavigerMemoryHigh
@@ -183,7 +184,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses writes for lack of memory."
+          summary: "{{ $labels.instance }} is rejecting writes for lack of memory."
           runbook: monitoring.md#clavigermemoryfull
 
       - alert: ClavigerDiskLow
@@ -192,7 +193,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
-          runbook: monitoring.md#clavigerdisklow
+          runbook: runbooks.md#a-full-disk
 
       - alert: ClavigerConnectionsHigh
         expr: claviger_open_connections / claviger_max_connections > 0.8
@@ -206,7 +207,7 @@ groups:
         expr: increase(claviger_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses connections."
+          summary: "{{ $labels.instance }} is refusing connections."
           runbook: monitoring.md#clavigerconnectionsrefused
 
   - name: claviger-integrity
@@ -215,14 +216,14 @@ groups:
         expr: max by (job) (etcd_debugging_server_alarms{job=~"claviger.*", alarm_type="CORRUPT"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has the alarm CORRUPT."
+          summary: "{{ $labels.job }} has raised the CORRUPT alarm."
           runbook: monitoring.md#clavigercorruptalarm
 
       - alert: ClavigerMembersDiffered
         expr: max by (job) (increase(claviger_corruption_checks_failed_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Members of {{ $labels.job }} have had different data."
+          summary: "Members of {{ $labels.job }} were found to have different data."
           runbook: monitoring.md#clavigermembersdiffered
 
       - alert: ClavigerNotCompared
@@ -230,7 +231,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not compared with the other members."
+          summary: "{{ $labels.instance }} is not being compared with the other members."
           runbook: monitoring.md#clavigernotcompared
 
       - alert: ClavigerUpgradeNotFinalized
@@ -287,7 +288,7 @@ groups:
         expr: increase(claviger_audit_lost_total[15m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has lost events of the audit."
+          summary: "{{ $labels.instance }} has lost audit events."
           runbook: monitoring.md#clavigerauditlost
 
       - alert: ClavigerMasterKeyMissing
@@ -296,7 +297,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot find its master key. Do not restart it."
-          runbook: monitoring.md#clavigermasterkeymissing
+          runbook: runbooks.md#a-lost-master-key
 
       - alert: ClavigerBackendCrashed
         expr: increase(claviger_backend_crashes_total[1h]) > 0

@@ -29,9 +29,11 @@ for what in ('RULES', 'DASHBOARD', 'MANUAL'):
     named = set(re.findall(r'\b(?:claviger|etcd|grpc_server|process)_\w+', str(getattr(monitoring, what))))
     missing = named - {name for name, labels in samples}
     TAP.ok(named and not missing, 'the %d metrics in the %s exist' % (len(named), what.lower()), missing)
-TAP.equal([rule['annotations']['runbook'] for rule in monitoring.ALERTS.values()],
-          ['monitoring.md#' + name.lower() for name in re.findall(r'^### (\w+)', monitoring.MANUAL, re.M)],
-          'each alert points to its section of the manual')
+sections = dict(re.findall(r'(?ms)^### (\w+)\n(.*?)(?=^#|\Z)', monitoring.MANUAL))
+TAP.equal(list(monitoring.ALERTS), list(sections), 'each alert has a section in the manual')
+TAP.is_empty([name for name, rule in monitoring.ALERTS.items() if rule['annotations']['runbook'] not in
+              ['monitoring.md#' + name.lower()] + re.findall(r'\((runbooks\.md#.*?)\)', sections[name])],
+             'each alert points to its section, or to a runbook that the section links to')
 
 TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_bytes') > 0.94 * monitoring.QUOTA,
        'the claimed size explains a refusal that dbSize does not')
