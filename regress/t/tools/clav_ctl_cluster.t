@@ -128,7 +128,7 @@ def change_ca_before_add():
     shell = document.Shell()
     os.symlink(DIR, shell.path('cluster'))
     old = read('admin/peer-ca.crt')
-    for step in document.blocks('certificates.md', 'Changing a CA of clav_ctl')[0].splitlines():
+    for step in document.blocks('certificates.md', 'Changing the CA of a cluster')[0].splitlines():
         TAP.ok(wait_until(lambda: shell.attempt(step).returncode == 0, 60), step)
     shell.run('clav_ctl renew -D cluster')
     TAP.ok(old not in read('m1/tls/peer-ca.crt') and
