@@ -68,7 +68,7 @@ def check_page(name):
 
     fresh = BLOCK.sub(with_answers, page)
     tables = console.Client(server, path=server.socket_path).ask(DESCRIPTIONS)
-    fresh = TABLES.sub(lambda _: '\n| table | |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
+    fresh = TABLES.sub(lambda _: '\n| Table | Description |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
     if 'CONSOLE_ACCEPT' in os.environ:
         with open(os.path.join(claviger.TOP, 'doc', name), 'w') as file:
             file.write(fresh)
