@@ -291,7 +291,7 @@ def main():
         with open(RECORD, 'w') as file:
             json.dump(record, file, indent=0, sort_keys=True)
 
-    table = document.read('operations.md').partition('| the message has |')[2].partition('\n\n')[0]
+    table = document.read('operations.md').partition('| Message contains |')[2].partition('\n\n')[0]
     exceptions = [text for row in table.split('\n')[2:] for text in re.findall('`(.*?)`', row.split('|')[1])]
     ours_alone = {case: text for case, text in refusals.items() if name_of(case) not in record['refused']}
     TAP.is_empty(['%r: %s' % (name_of(case), text.strip().split('\n')[-1]) for case, text in ours_alone.items()
