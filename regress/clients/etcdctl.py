@@ -432,7 +432,7 @@ def _(c):
 
 row('defrag', 'defrag')
 row('defrag --cluster', 'defrag --cluster')
-row('defrag --data-dir', works='no', remark="works on etcd's own files, not on a server; Claviger needs no defragmentation")
+row('defrag --data-dir', works='no', remark="This option operates on etcd's data files. Run `defrag` against the server instead.")
 
 
 @trial('snapshot save')
@@ -471,7 +471,7 @@ for _option in ('--data-dir', '--name', '--initial-cluster', '--initial-cluster-
     row('snapshot restore ' + _option)          # all are in that trial
 trial('snapshot restore --wal-dir')(lambda c: _restore(c, '--wal-dir'))
 for _option in ('', ' --data-dir', ' --wal-dir', ' --transformer', ' --no-ttl'):
-    row('migrate' + _option, works='no', remark="turns etcd v2 files into etcd v3 files; there is no v2 store here"
+    row('migrate' + _option, works='no', remark="This command converts etcd v2 files to v3, and Claviger has no v2 store."
         if not _option else '')
 
 @trial('member list')
@@ -491,8 +491,8 @@ def _(c):
     c.run('move-leader', own_member(c))
 
 
-CLUSTER = 'tried on a cluster'
-row('member add', '!member add m2', remark='a new voter gets its vote when it has caught up')
+CLUSTER = 'Tested on a cluster'
+row('member add', '!member add m2', remark='A new voting member starts voting once it has caught up.')
 row('member add --peer-urls', '!member add m2 --peer-urls=bad', remark=CLUSTER)
 row('member add --learner', '!member add m2 --learner --peer-urls=bad', remark=CLUSTER)
 row('member remove', '!member remove 1234', remark=CLUSTER)
@@ -523,7 +523,7 @@ def _(c):
     mirror(c, ['mirror/a'])
 
 
-row('make-mirror --prefix', remark='with make-mirror')
+row('make-mirror --prefix', remark='Tested with `make-mirror`')
 
 
 @trial('make-mirror --dest-prefix')
@@ -544,7 +544,7 @@ def _(c):
 
 
 for _option in ('--dest-cert', '--dest-key', '--dest-insecure-transport'):
-    row('make-mirror ' + _option, remark='with --dest-cacert', where='tls')
+    row('make-mirror ' + _option, remark='Tested with `--dest-cacert`', where='tls')
 
 
 def in_line(c, prefix):
@@ -635,7 +635,7 @@ def _(c):
     c.run('user', 'passwd', 'alice', '--interactive=false', stdin='changed\n')
 
 
-row('user passwd --interactive', remark='with user passwd', where='auth')
+row('user passwd --interactive', remark='Tested with `user passwd`', where='auth')
 row('auth enable', 'auth enable', '!put key x', '!--user alice:wrong put key x', where='auth')
 row('--user', '--user alice:changed put key x', '!--user alice:changed put other x',
     '--user root:secret user list', where='auth')
@@ -648,7 +648,7 @@ row('user delete', 'user delete alice', '!user delete alice', where='auth')
 # ---- check ----
 
 
-@trial('check perf', where='alone', remark='60 seconds of load')
+@trial('check perf', where='alone', remark='The command generates load for 60 seconds.')
 def _(c):
     status, out, err = c.raw('check', 'perf', '--load=s', '--auto-compact', '--auto-defrag', '--prefix=/check/', seconds=90)
     text = out.decode(errors='replace')
@@ -657,7 +657,7 @@ def _(c):
 
 
 for _option in ('--load', '--prefix', '--auto-compact', '--auto-defrag'):
-    row('check perf ' + _option, remark='with check perf', where='alone')
+    row('check perf ' + _option, remark='Tested with `check perf`', where='alone')
 
 
 @trial('check datascale', where='alone')
@@ -670,11 +670,11 @@ def _(c):
 
 
 for _option in ('--load', '--prefix', '--auto-compact', '--auto-defrag'):
-    row('check datascale ' + _option, remark='with check datascale', where='alone')
+    row('check datascale ' + _option, remark='Tested with `check datascale`', where='alone')
 
 # ---- options of all commands ----
 
-row('--endpoints', remark='in every row')
+row('--endpoints', remark='Used in every test')
 
 
 @trial('--write-out')
@@ -690,19 +690,20 @@ def _(c):
 
 
 row('--hex', '--hex put 0a0b 0c', '--hex get 0a0b')
-row('--debug', '--debug get none', remark='the client prints its settings and logs')
+row('--debug', '--debug get none', remark='The client prints its settings and log messages.')
 row('--command-timeout', '--command-timeout=30s get none')
 row('--dial-timeout', '--dial-timeout=30s get none', '!--dial-timeout=500ms --endpoints 127.0.0.1:1 get none')
 row('--keepalive-time', '--keepalive-time=5s get none')
 row('--keepalive-timeout', '--keepalive-timeout=5s get none')
 row('--cacert', 'put tls x', 'get tls', where='tls')
-row('--cert', 'user list', remark="the certificate's CN is the user when the server has client-cert-auth", where='tls')
-row('--key', remark='with --cert', where='tls')
+row('--cert', 'user list', where='tls',
+    remark="With `client-cert-auth`, the server uses the certificate's CN as the user name.")
+row('--key', remark='Tested with `--cert`', where='tls')
 row('--insecure-skip-tls-verify', '--insecure-skip-tls-verify=true get tls', where='tls')
 row('--insecure-transport', '--insecure-transport=true get none')
 for _option in ('--discovery-srv', '--discovery-srv-name', '--insecure-discovery'):
-    row(_option, works='client', remark='asks the DNS for endpoints, nothing of the server')
-row('version', 'version', remark='the server is not asked', works='client')
+    row(_option, works='client', remark='The client looks up endpoints in DNS, without involving the server.')
+row('version', 'version', remark='The command does not contact the server.', works='client')
 for _shell in ('bash', 'zsh', 'fish', 'powershell'):
-    row('completion ' + _shell, 'completion ' + _shell, works='client', remark='the server is not asked')
-row('help', 'help', works='client', remark='the server is not asked')
+    row('completion ' + _shell, 'completion ' + _shell, works='client', remark='The command does not contact the server.')
+row('help', 'help', works='client', remark='The command does not contact the server.')

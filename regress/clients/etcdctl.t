@@ -23,20 +23,27 @@ import etcdctl
 
 MANUAL = os.path.join(claviger.TOP, 'doc', 'etcdctl.md')
 TAP = claviger.Tap()
-WORKS = {'yes': 'yes', 'part': 'in part', 'no': 'no', 'client': 'yes'}
+WORKS = {'yes': 'Yes', 'part': 'Partly', 'no': 'No', 'client': 'Yes'}
 
 
 def manual():
     """The text of doc/etcdctl.md."""
-    version = subprocess.run([etcdctl.PROGRAM, 'version'], capture_output=True, text=True).stdout.split('\n')[0]
+    version = subprocess.run([etcdctl.PROGRAM, 'version'], capture_output=True, text=True).stdout.split('\n')[0].split()[-1]
     lines = ['# etcdctl with Claviger', '',
-             "This table has every command and option of Debian's etcdctl (%s)." % version,
-             'Each is run with etcd-server and with Claviger, and exit status, output and errors are compared.', '',
-             '| command | options | works | remark |', '|---|---|---|---|']
+             "You can use etcd's command-line client, etcdctl, with Claviger. Every command",
+             "works except `defrag --data-dir` and `migrate`, which operate directly on etcd's",
+             'data files. See [clients.md](clients.md#etcdctl) for how to connect.', '',
+             'When authentication is enabled, the `--cluster` option of etcdctl 3.4 fails with',
+             'Claviger, just as it does with etcd 3.7.', '',
+             "The following table lists all commands and options of Debian's etcdctl %s." % version,
+             'The tests run the commands against both etcd and Claviger, and compare the exit',
+             'status, the output and the error messages. The `check` commands are run against',
+             'Claviger only.', '',
+             '| Command | Options | Supported | Notes |', '|---|---|---|---|']
     table = []
     for r in etcdctl.ROWS:
         command, dashes, option = r.name.partition('--')
-        entry = (command.strip(), ['`--%s`' % option] * bool(dashes), 'not yet' if r.todo else WORKS[r.works],
+        entry = (command.strip(), ['`--%s`' % option] * bool(dashes), 'Not yet' if r.todo else WORKS[r.works],
                  '; '.join(filter(None, [r.remark, r.todo and 'not yet: ' + r.todo])))
         # an option without a remark joins the row before it, unless that row is about one other option
         if table and table[-1][::2] == entry[::2] and not entry[3] and not (table[-1][3] and is_of_option):
@@ -45,7 +52,8 @@ def manual():
             table.append(entry)
             is_of_option = bool(dashes)
     for command, options, works, remark in table:
-        lines.append('| %s | %s | %s | %s |' % ('`%s`' % command if command else 'all', ' '.join(options), works, remark))
+        name = '`%s`' % command if command else 'All commands'
+        lines.append('| %s | %s | %s | %s |' % (name, ' '.join(options), works, remark))
     return '\n'.join(lines) + '\n'
 
 
