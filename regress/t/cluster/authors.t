@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import cluster
 import clusterauth
+import releases
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -135,7 +136,7 @@ def test_quota_warning(member):
 
 def test_upgrade():
     member = cluster.Cluster(1, kind=clusterauth.Member)[0]
-    member.env['CLAVIGER_INJECT'] = 'previous-release=error:1'
+    member.env['CLAVIGER_INJECT'] = ','.join(releases.injections(5))
     member.start().stop()
     del member.env['CLAVIGER_INJECT']
     member.start().ask("PUT 'old' 'v'; CREATE ROLE old; FINALIZE UPGRADE; PUT 'new' 'v'; CREATE ROLE later")

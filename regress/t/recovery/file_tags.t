@@ -8,11 +8,12 @@ import struct
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import archiving
 import claviger
 import console
 import inspecting
+import releases
 from cluster import ROOT_PASSWORD
 from encrypting import (CONVERT, files, forged_vote, key_file, marked, master_key, put_file, recovery_key, refusal,
                         rotate, write)
@@ -65,7 +66,7 @@ def rescue(password, *args, prefix=()):
 
 
 # ---- an interrupted conversion, in the data format of release 1.0 ----
-one.env['CLAVIGER_INJECT'] = 'previous-release=error:1'
+one.env['CLAVIGER_INJECT'] = ','.join(releases.injections(5))
 one.start()
 sql('ALTER SYSTEM SET max_txn_ops = 200')
 one.stop()

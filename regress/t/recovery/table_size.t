@@ -4,9 +4,10 @@ import os
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import archiving
 import claviger
+import releases
 import volumes
 from cluster import Cluster
 from encrypting import key_file, master_key
@@ -33,7 +34,7 @@ def check_copy(member, how):
            os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES, 'the same contents and size after ' + how)
 
 
-members = Cluster(1, env={'CLAVIGER_INJECT': 'previous-release=error:1'})
+members = Cluster(1, env={'CLAVIGER_INJECT': ','.join(releases.injections(5))})
 members.start()
 TAP.ok(growth(members[0], 4200) > 3, 'format 5 has no chunks')
 members.kill9()

@@ -4,7 +4,8 @@
  *
  * LOGOP(symbol, number, name, submitter, format, metric, permit, flags)
  *
- *  number     stored in logs, and never reused; 31 and 33 are taken
+ *  number     stored in logs, and never reused (31 and 33 are retired); less
+ *             than OPSTATS_KINDS
  *  name       for clav_logdump
  *  submitter  a LogOpSubmitter, enforced by raftworker/submission.c
  *  format     the first data format that has the kind (dataformat.h)
