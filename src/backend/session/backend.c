@@ -192,7 +192,7 @@ BackendMain(const BackendStart *start)
 	elog_use_pipe();
 	/* for top and perf */
 	(void) pthread_setname_np(pthread_self(), "clav backend");
-	/* see "Logins beside many clients" in doc/design/speed.md */
+	/* see "Logins under heavy load" in doc/design/speed.md */
 	priority_lower(0);
 	prepare_signals();
 	provider_set_signer(call_signer);
