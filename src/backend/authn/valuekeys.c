@@ -1,10 +1,10 @@
 /*
  * valuekeys.c
- *    The keys of values that a backend has got from the authenticator.
+ *    A backend's cache of the value keys that the authenticator has issued.
  *
  * The backend waits for a missing key inside the handler, which it does for
  * nothing else.  A reply takes microseconds, and every reader of values would
- * otherwise need a way to stop and go on.  After TIMEOUT_MS the read fails.
+ * otherwise need a way to suspend and resume.  After TIMEOUT_MS the read fails.
  * Further reads then fail at once until the reply has come, so that a stalled
  * authenticator stops the connection only once.
  *
@@ -83,7 +83,10 @@ valuekeys_begin(void)
 	valuecipher_use_keys(&ops);
 }
 
-/* In permissive mode each client may, as with authentication off. */
+/*
+ * May the identity have the keys of all values?  In permissive mode every
+ * client may, as when authentication is off.
+ */
 bool
 valuekeys_may_read_all(const StoreVersion *v, const Identity *identity)
 {
@@ -97,7 +100,11 @@ valuekeys_may_read_all(const StoreVersion *v, const Identity *identity)
 			   ERR_NONE;
 }
 
-/* A leaf stands for one name, unless that name was cut. */
+/*
+ * May the identity read every name that the key of this scope decrypts?  A leaf
+ * covers a single name, unless the name was truncated; then it covers a prefix,
+ * as a directory does.
+ */
 bool
 valuekeys_may_read(const StoreVersion *v, const Identity *identity,
 				   const ValueScopes *scopes, uint32_t level)
@@ -114,6 +121,7 @@ valuekeys_may_read(const StoreVersion *v, const Identity *identity,
 		   ERR_NONE;
 }
 
+/* ValueKeyOps.find: look up exactly this scope in the cache. */
 static const uint8_t *
 find(uint32_t epoch, uint32_t level, Bytes prefix)
 {
@@ -123,7 +131,10 @@ find(uint32_t epoch, uint32_t level, Bytes prefix)
 	return found != NULL ? (*found)->key : NULL;
 }
 
-/* ValueKeyOps.fetch: try no user, and then each credential that is in use. */
+/*
+ * ValueKeyOps.fetch: request the keys without a user first, and then with each
+ * credential that is in use.  May empty the cache.
+ */
 static void
 fetch(const KvVersion *const *kvs, size_t n)
 {
@@ -153,7 +164,10 @@ fetch(const KvVersion *const *kvs, size_t n)
 	buf_free(&request);
 }
 
-/* Try fetch_as() with each credential; with those in doubt only if waits. */
+/*
+ * Try fetch_as() with each credential in use until one returns true.
+ * Credentials that are in doubt are tried only if `waits` is set.
+ */
 static bool
 fetch_as_any(bool waits, Bytes items, const ValueScopes *scopes,
 			 int64_t until_ms)
@@ -176,8 +190,9 @@ fetch_as_any(bool waits, Bytes items, const ValueScopes *scopes,
 }
 
 /*
- * Request the keys with one credential, or with none, if it may read the first
- * name.  Returns true if the key has come or the time is over.
+ * Request the keys with one credential (NULL: none), provided that it may read
+ * the first name.  Returns true if no other credential should be tried, because
+ * a key has arrived or the request has timed out.
  */
 static bool
 fetch_as(SessionToken *token, Bytes items, const ValueScopes *scopes,
@@ -216,6 +231,10 @@ fetch_as(SessionToken *token, Bytes items, const ValueScopes *scopes,
 	return nnew > 0;
 }
 
+/*
+ * Append request items for the versions whose keys are missing, up to
+ * batch_size items and ITEMS_MAX_BYTES.
+ */
 static void
 put_request(const KvVersion *const *kvs, size_t n, Buf *request)
 {
@@ -235,8 +254,8 @@ put_request(const KvVersion *const *kvs, size_t n, Buf *request)
 }
 
 /*
- * Returns the reply, or nothing after the timeout.  If the authenticator dies,
- * its successor gets the request.
+ * Send a request and wait for the reply, which is empty after a timeout.  If
+ * the authenticator dies, the request is sent again to its successor.
  */
 static Bytes
 call_authenticator(const SessionToken *token, Bytes items, int64_t until_ms)
@@ -264,7 +283,7 @@ call_authenticator(const SessionToken *token, Bytes items, int64_t until_ms)
 	return reply;
 }
 
-/* Returns the number of keys that were new. */
+/* Add the keys of a reply to the cache.  Returns how many of them were new. */
 static size_t
 keep_keys(Bytes request, Bytes reply)
 {

@@ -10,9 +10,9 @@
  *             last one is filled with zeros
  *
  * The context of a chunk is the summary and the chunk's number, so chunks
- * cannot be moved, and the file cannot be cut.  etcdctl saves only files whose
- * size modulo 512 is that of the SHA-256.  The hash also lets a backup job
- * without keys check what it has saved.
+ * cannot be moved, and the file cannot be truncated.  etcdctl saves only files
+ * whose size modulo 512 is that of the SHA-256.  The hash also lets a backup
+ * job without keys check what it has saved.
  */
 #include "server.h"
 
@@ -39,6 +39,10 @@ struct SnapEncryptor
 static Bytes chunk_context(Buf *context, uint64_t number);
 static void wipe_key(void *arg);
 
+/*
+ * Append the head of the file, and return an encryptor for the chunks.  Returns
+ * NULL, with nothing appended, if file_key is malformed.
+ */
 SnapEncryptor *
 snapcipher_begin(MemContext *mcx, Bytes file_key, const SnapSummary *summary,
 				 Buf *out)
@@ -71,6 +75,10 @@ snapcipher_begin(MemContext *mcx, Bytes file_key, const SnapSummary *summary,
 	return e;
 }
 
+/*
+ * Consume as many complete chunks from *plain as it contains.  Over all calls,
+ * the caller must supply exactly the number of bytes given in the summary.
+ */
 void
 snapcipher_encrypt(SnapEncryptor *e, Buf *plain, Buf *out)
 {
@@ -104,6 +112,7 @@ snapcipher_file_bytes(uint64_t database_bytes)
 		   (database_bytes + PLAIN_BYTES - 1) / PLAIN_BYTES * CHUNK_BYTES;
 }
 
+/* Encrypt a database that is entirely in memory, under a new file key. */
 void
 snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 				 Buf *out)
@@ -125,6 +134,10 @@ snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 	mcx_destroy(mcx);
 }
 
+/*
+ * Parse the summary, which needs no key.  The summary is not authenticated
+ * until snapcipher_decrypt() has succeeded.
+ */
 bool
 snapcipher_peek(Bytes file, SnapSummary *summary)
 {
@@ -148,6 +161,10 @@ snapcipher_peek(Bytes file, SnapSummary *summary)
 	return true;
 }
 
+/*
+ * Authenticate and decrypt a whole untrusted file.  The caller checks the
+ * trailing SHA-256.  After a failure, out may contain the first chunks.
+ */
 bool
 snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 				   size_t error_size)
@@ -189,6 +206,7 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 	return true;
 }
 
+/* Replace whatever follows the summary in *context with the chunk's number. */
 static Bytes
 chunk_context(Buf *context, uint64_t number)
 {

@@ -40,6 +40,10 @@ static void reopen_for_reading(int fd, const char *path);
 static bool check_in_child(const void *unused, char *error, size_t error_size);
 static bool rotate_in_child(const void *unused, char *error, size_t error_size);
 
+/*
+ * Create the empty key store, before any child that needs it is forked.  The
+ * postmaster never reads from the store.
+ */
 void
 datakeys_init(void)
 {
@@ -48,6 +52,7 @@ datakeys_init(void)
 		elog_fatal("could not create the key store: %s", strerror(errno));
 }
 
+/* Copy this child's keyring into the key store.  A failure is FATAL. */
 void
 datakeys_publish(void)
 {
@@ -55,6 +60,7 @@ datakeys_publish(void)
 		elog_fatal("could not write to the key store: %s", strerror(errno));
 }
 
+/* Fork a child that gets the data keys from datakeys_enter_child(). */
 pid_t
 datakeys_fork(void)
 {
@@ -66,7 +72,11 @@ datakeys_fork(void)
 	return pid;
 }
 
-/* No such child may read the master key, or change the key store. */
+/*
+ * Restrict a new child's access to keys.  No child of pmchild_fork() may read
+ * the master key or change the key store, and only a child of datakeys_fork()
+ * may read the store.
+ */
 void
 datakeys_enter_child(void)
 {
@@ -92,6 +102,10 @@ datakeys_has_request(void)
 	return datadir_has(guc_data_dir, ROTATE_FILE);
 }
 
+/*
+ * Add a data key in a short-lived child, so that no key enters the postmaster's
+ * memory.  The request file is removed only on success.
+ */
 bool
 datakeys_rotate(char *error, size_t error_size)
 {
@@ -112,7 +126,10 @@ datakeys_rotate(char *error, size_t error_size)
 						why);
 }
 
-/* For a reload, which must not depend on the provider of the master key. */
+/*
+ * Authenticate claviger.auto.conf during a reload.  This uses the key store,
+ * because a reload must not depend on the provider of the master key.
+ */
 bool
 datakeys_check_settings(char *error, size_t error_size)
 {
@@ -132,7 +149,10 @@ reopen_for_reading(int fd, const char *path)
 	close(opened);
 }
 
-/* The child has inherited the bytes that the postmaster has parsed. */
+/*
+ * Check the tag of the settings.  The child has inherited the very bytes that
+ * the postmaster parsed.
+ */
 static bool
 check_in_child(const void *unused, char *error, size_t error_size)
 {
@@ -140,7 +160,10 @@ check_in_child(const void *unused, char *error, size_t error_size)
 	return filecheck_settings(error, error_size);
 }
 
-/* The older keys come from the key store, so their master key is not needed. */
+/*
+ * Add a data key to the keyring's file, and then to the key store.  The older
+ * keys come from the store, so their master key is not needed.
+ */
 static bool
 rotate_in_child(const void *unused, char *error, size_t error_size)
 {

@@ -26,6 +26,10 @@ typedef struct EntryContext
 static EntryContext context_of(const SegmentHeader *header,
 							   const LogEntry *entry);
 
+/*
+ * Like segment_batch_encode(), but encrypts the data of each entry with the
+ * current data key.  The result is valid only in the segment with this header.
+ */
 void
 segment_encrypt_batch(const SegmentHeader *header, SegmentChain *chain,
 					  const LogEntry *entries, uint32_t n, Buf *out)
@@ -55,6 +59,11 @@ segment_encrypt_batch(const SegmentHeader *header, SegmentChain *chain,
 	free(encrypted);
 }
 
+/*
+ * Make entry->data point to its plaintext in `room`, which is overwritten.  An
+ * entry of an unencrypted segment is left as it is.  Returns false if the entry
+ * is not authentic.
+ */
 bool
 segment_decrypt_entry(const SegmentHeader *header, LogEntry *entry, Buf *room)
 {
@@ -70,6 +79,9 @@ segment_decrypt_entry(const SegmentHeader *header, LogEntry *entry, Buf *room)
 	return true;
 }
 
+/*
+ * The fields that bind an entry to its position, in little-endian byte order.
+ */
 static EntryContext
 context_of(const SegmentHeader *header, const LogEntry *entry)
 {

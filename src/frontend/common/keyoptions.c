@@ -31,6 +31,7 @@ static bool allows_unauthenticated;
 
 static void load(int option, const char *value);
 
+/* Remember a key option for keyoptions_load().  value is not copied. */
 bool
 keyoptions_take(int option, const char *value)
 {
@@ -77,6 +78,10 @@ keyoptions_read_config(const char *data_dir, int failure_status)
 	return guc_data_dir;
 }
 
+/*
+ * Load the keys from the options, or else from the environment.  Having a key
+ * makes authenticated input mandatory, unless the user has waived that.
+ */
 void
 keyoptions_load(void)
 {
@@ -107,7 +112,10 @@ keyoptions_check_dir(const char *dir)
 		elog_fatal("%s", error);
 }
 
-/* value may be NULL or empty, and then names nothing. */
+/*
+ * Load the keys of one option; FATAL on failure.  A NULL or empty value is
+ * ignored.
+ */
 static void
 load(int option, const char *value)
 {

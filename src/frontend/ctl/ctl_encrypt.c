@@ -35,6 +35,10 @@ static void make_recovery_key(const char *dir);
 static void write_pem(const char *dir, const char *name, BIO *pem);
 static void write_key(const char *dir, const char *name, Bytes contents);
 
+/*
+ * Generate the master and recovery keys that the key directory lacks, and
+ * append the settings that name them.  Does nothing without a key directory.
+ */
 void
 ctl_encrypt_init(const CtlOptions *options, Buf *settings)
 {
@@ -58,7 +62,10 @@ ctl_encrypt_init(const CtlOptions *options, Buf *settings)
 	put_settings(dir, settings);
 }
 
-/* The private recovery key is never copied. */
+/*
+ * Copy the master key and the public recovery key into dir, and append settings
+ * that name them under target_dir.  The private recovery key is never copied.
+ */
 void
 ctl_encrypt_copy(const CtlOptions *options, const char *dir,
 				 const char *target_dir, Buf *settings)
@@ -73,14 +80,20 @@ ctl_encrypt_copy(const CtlOptions *options, const char *dir,
 	put_settings(target_dir, settings);
 }
 
-/* The keyring covers a command that was not given the server's settings. */
+/*
+ * Is the directory encrypted, or meant to be?  The keyring is checked too,
+ * because the command may not have been given the server's settings.
+ */
 bool
 ctl_is_encrypted(const char *dir)
 {
 	return encrypt_is_configured() || datadir_has(dir, KEYRING_FILE);
 }
 
-/* The request is a file, as for pg_ctl promote.  A rotation removes it. */
+/*
+ * clav_ctl rotate-key.  The request is a file, as for pg_ctl promote.  The
+ * server removes the file during the reload only if the rotation has succeeded.
+ */
 int
 ctl_rotate_key(const CtlOptions *options)
 {
@@ -131,6 +144,7 @@ make_master_key(const char *dir)
 		   dir);
 }
 
+/* Generate an RSA key pair.  An existing private key is never overwritten. */
 static void
 make_recovery_key(const char *dir)
 {
@@ -157,7 +171,7 @@ make_recovery_key(const char *dir)
 		   dir);
 }
 
-/* Frees pem. */
+/* Write the contents of a memory BIO as a key file, and free the BIO. */
 static void
 write_pem(const char *dir, const char *name, BIO *pem)
 {
@@ -168,7 +182,10 @@ write_pem(const char *dir, const char *name, BIO *pem)
 	BIO_free(pem);
 }
 
-/* Durably, and with the name of the directory: data depends on it at once. */
+/*
+ * Write a key file durably.  The parent directory is synced too, because the
+ * key directory may be new, and data will depend on the key immediately.
+ */
 static void
 write_key(const char *dir, const char *name, Bytes contents)
 {

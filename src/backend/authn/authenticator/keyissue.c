@@ -20,7 +20,7 @@
 #define SLICE_US 2000
 
 /*
- * The earliest deadline of a session authorization that has got a key
+ * The earliest deadline of a session authorization that has received a key
  * (CLOCK_MONOTONIC); -1: none has one.  A compromised backend would not ask for
  * the recheck that withdraws its credential, so the epoch ends at this time.
  */
@@ -30,7 +30,10 @@ static ErrCode take_sender(const StoreVersion *v, const MailboxRequest *request,
 						   Identity *identity, Cursor *items);
 
 /*
- * Each request is decided on one version, so a withdrawn token gets no later
+ * Serve waiting requests for one time slice.  Returns the milliseconds until
+ * the epoch has to end, or -1.
+ *
+ * Each request is decided on one version, so a revoked token gets no later
  * epoch.  That version is pinned after the request was taken, because an
  * earlier one may lack the epoch or the permission that the backend has seen.
  */
@@ -64,7 +67,11 @@ keyissue_work(void)
 	return -1;
 }
 
-/* A later epoch than that of v may begin with a revocation which v lacks. */
+/*
+ * Append the reply to an untrusted request: for each name, the key of the
+ * widest scope that the sender may read.  An epoch later than that of v is
+ * refused, because it may begin with a revocation that v lacks.
+ */
 void
 keyissue_answer(const StoreVersion *v, const MailboxRequest *request,
 				Buf *reply)

@@ -14,8 +14,9 @@
  *  3. renew the tags of the small files (filecheck.c)
  *  4. write the keyring without the older keys, and without is_converting
  *
- * Each step takes old and new data alike, so after a crash the next start does
- * all of them again.  New files leave no free pages or spare segments behind.
+ * Each step accepts both old and new data, so after a crash the next start
+ * repeats all the steps.  New files leave no free pages or spare segments
+ * behind.
  */
 #include "server.h"
 
@@ -54,13 +55,20 @@ encrypt_is_configured(void)
 		   guc_encryption_key_command[0] != '\0';
 }
 
-/* Nothing in the data directory has a say in this. */
+/*
+ * Is unauthenticated data acceptable?  Only the settings decide this, never the
+ * contents of the data directory.
+ */
 bool
 encrypt_admits_plaintext(void)
 {
 	return !encrypt_is_configured() || guc_encrypt_existing_data;
 }
 
+/*
+ * Load the configured master and recovery keys into this process.  Succeeds
+ * without loading anything if encryption is off.
+ */
 bool
 encrypt_load_keys(char *error, size_t error_size)
 {
@@ -82,6 +90,10 @@ encrypt_load_keys(char *error, size_t error_size)
 										  timeout_ms, error, error_size);
 }
 
+/*
+ * Discard the loaded keyring and start afresh.  Any data that the directory's
+ * old keyring protected becomes unreadable.
+ */
 void
 encrypt_create_keyring(const char *data_dir)
 {
@@ -99,6 +111,9 @@ encrypt_create_keyring(const char *data_dir)
 				   strerror(errno));
 }
 
+/*
+ * Load the directory's keyring with the keys that are already in this process.
+ */
 bool
 encrypt_read_keyring(const char *data_dir, char *error, size_t error_size)
 {
@@ -118,8 +133,9 @@ encrypt_read_keyring(const char *data_dir, char *error, size_t error_size)
 }
 
 /*
- * Only a setting admits plaintext.  Anything in the directory could have been
- * put there together with forged data.
+ * Load the keyring, and exit with FATAL unless the directory matches the
+ * settings and keys.  Only a setting can admit plaintext, because anything in
+ * the directory could have been planted along with forged data.
  */
 void
 encrypt_check_data_dir(const char *data_dir)
@@ -164,7 +180,10 @@ encrypt_check_data_dir(const char *data_dir)
 			"data directory \"%s\" is only partly encrypted", data_dir);
 }
 
-/* There is no data key yet, so none of these files can be authentic. */
+/*
+ * Reject files that would influence a new member.  There is no data key yet, so
+ * none of them can be authentic.
+ */
 void
 encrypt_check_empty_dir(const char *data_dir)
 {
@@ -182,8 +201,12 @@ encrypt_check_empty_dir(const char *data_dir)
 }
 
 /*
+ * Prepare an existing directory for the raft worker: convert it, rotate the
+ * keys and rewrite the data, as necessary.  The caller must have locked the
+ * directory.
+ *
  * A rescue request, and the keyring of an interrupted conversion, must work
- * only once, although somebody may have a copy.  So a start that uses either of
+ * only once, even if someone has kept a copy.  So a start that uses either of
  * them ends with a rotation, after which the copy no longer matches the data.
  */
 void
@@ -224,6 +247,10 @@ encrypt_open_data_dir(const char *data_dir, const TableCheck *tables)
 		elog_fatal("%s", error);
 }
 
+/*
+ * Add a data key and write the keyring durably.  If the write fails, the new
+ * key remains current in this process, so the caller must not encrypt anything.
+ */
 bool
 encrypt_rotate(const char *data_dir, char *error, size_t error_size)
 {
@@ -250,6 +277,7 @@ encrypt_rotate(const char *data_dir, char *error, size_t error_size)
 	return true;
 }
 
+/* Pick up keys from a rotation, and publish their ids for monitoring. */
 void
 encrypt_take_keys(void)
 {
@@ -266,7 +294,11 @@ encrypt_take_keys(void)
 	status->data_key_id = key->key.id;
 }
 
-/* Once the keyring exists, no raft worker runs until the conversion is over. */
+/*
+ * Mark a directory without a keyring as being converted; FATAL if that is
+ * unsafe.  Once the keyring exists, no raft worker runs until the conversion is
+ * complete.
+ */
 static void
 begin_conversion(const char *data_dir)
 {
@@ -284,6 +316,7 @@ begin_conversion(const char *data_dir)
 	keyring_set_converting(true);
 }
 
+/* Replace the keyring's file atomically and durably. */
 static bool
 write_keyring(const char *data_dir, char *error, size_t error_size)
 {
@@ -304,7 +337,11 @@ write_keyring(const char *data_dir, char *error, size_t error_size)
 
 /* ---- the rewrite ---- */
 
-/* Rewrite the data if necessary.  True if the keyring has to be written. */
+/*
+ * Rewrite the data with the current key, if necessary, and drop the older keys.
+ * Returns true if the keyring has to be written.  A failed rewrite is FATAL
+ * during a conversion, and otherwise only logs a warning.
+ */
 static bool
 drop_older_keys(const char *data_dir)
 {
@@ -332,6 +369,7 @@ drop_older_keys(const char *data_dir)
 	return true;
 }
 
+/* Perform steps 1 to 3 of the rewrite described at the top of this file. */
 static bool
 rewrite(const char *data_dir, char *error, size_t error_size)
 {
@@ -347,6 +385,9 @@ rewrite(const char *data_dir, char *error, size_t error_size)
 		   filecheck_renew_tags(data_dir, error, error_size);
 }
 
+/*
+ * Copy the tables under the current key, and install the copy in their place.
+ */
 static bool
 rewrite_tables(const char *data_dir, char *error, size_t error_size)
 {
@@ -373,7 +414,10 @@ rewrite_tables(const char *data_dir, char *error, size_t error_size)
 	return true;
 }
 
-/* These files are the operator's. */
+/*
+ * Warn about old data that the conversion leaves alone, because removing it is
+ * the operator's decision.
+ */
 static void
 warn_of_plaintext(const char *data_dir)
 {
@@ -386,6 +430,7 @@ warn_of_plaintext(const char *data_dir)
 				   data_dir, name);
 }
 
+/* Is this etcd's directory, or data that a restore has set aside? */
 static bool
 is_former_data(const char *name)
 {

@@ -86,6 +86,7 @@ static Cipher *own_cipher(void);
 static void create_thread_key(void);
 static void destroy_cipher(void *arg);
 
+/* The master key gets a page to itself, so that it can be hidden separately. */
 size_t
 valuecipher_shmem_size(const ControlSizes *sizes)
 {
@@ -93,9 +94,10 @@ valuecipher_shmem_size(const ControlSizes *sizes)
 }
 
 /*
- * Backends inherit the postmaster's memory, so the key goes from the kernel
- * into its page and is not used here.  They also inherit the contexts, which
- * take OpenSSL milliseconds to make.
+ * Generate the master key.  Backends inherit the postmaster's memory, so the
+ * kernel writes the key directly into its page, and the postmaster never uses
+ * it.  Backends also inherit the cipher contexts, which take OpenSSL
+ * milliseconds to create.
  */
 void
 valuecipher_shmem_init(void *memory, const ControlSizes *sizes)
@@ -113,7 +115,7 @@ valuecipher_shmem_init(void *memory, const ControlSizes *sizes)
 	own_cipher()->has_directory = false;
 }
 
-/* Subsystem.seal */
+/* Subsystem.seal: make the master key inaccessible to this process. */
 void
 valuecipher_seal(int slot)
 {
@@ -128,6 +130,7 @@ valuecipher_allow_revocations(void)
 		control_allow_write(is_epoch_over, sizeof(*is_epoch_over));
 }
 
+/* Derive keys from those that ops supplies, instead of from the master key. */
 void
 valuecipher_use_keys(const ValueKeyOps *ops)
 {
@@ -143,8 +146,12 @@ valuecipher_is_on(void)
 /* ---- writing ---- */
 
 /*
- * The authenticator gives out no epoch above that of the version by which it
- * decides.  So a new epoch stays secret until the revocation is published.
+ * Encrypt the value into a new version, and begin a new epoch first if a
+ * revocation is pending.
+ *
+ * The authenticator issues no keys for an epoch later than that of the store
+ * version it has pinned.  A new epoch therefore stays secret until the
+ * revocation is published.
  */
 void
 valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
@@ -171,6 +178,10 @@ valuecipher_write(StoreVersion *draft, KvVersion *kv, Bytes value)
 	(void) apply_keystream(kv, value, kv->bytes + kv->item.key_len);
 }
 
+/*
+ * End the epoch at the next write.  Several calls before that write end it only
+ * once.
+ */
 void
 valuecipher_note_revocation(void)
 {
@@ -186,7 +197,11 @@ valuecipher_read(const KvVersion *kv, Buf *out)
 	return decrypt(kv, kv->value_len, out);
 }
 
-/* Decrypts no more than `other` has, because only that counts for a budget. */
+/*
+ * Compare a stored value with `other`.  At most other.len bytes are decrypted,
+ * because only those are charged to the budget.  *order is meaningless if the
+ * result is false.
+ */
 bool
 valuecipher_compare(const KvVersion *kv, Bytes other, int *order)
 {
@@ -201,6 +216,7 @@ valuecipher_compare(const KvVersion *kv, Bytes other, int *order)
 	return has_key;
 }
 
+/* Can this process decrypt the value without asking the authenticator? */
 bool
 valuecipher_has_key(const KvVersion *kv)
 {
@@ -224,6 +240,10 @@ valuecipher_prefetch(const KvVersion *const *kvs, size_t n)
 
 /* ---- giving keys out ---- */
 
+/*
+ * Split a name into its scopes: the root, each directory within the limits, and
+ * the leaf.
+ */
 void
 valuecipher_scopes(Bytes name, ValueScopes *scopes)
 {
@@ -243,6 +263,10 @@ valuecipher_scopes(Bytes name, ValueScopes *scopes)
 		bytes_make(name.data, size_min(name.len, VALUE_SCOPE_MAX_NAME_BYTES));
 }
 
+/*
+ * Derive the key of the scope at `level` from the master key, which a backend
+ * cannot read.  The caller is responsible for authorization.
+ */
 void
 valuecipher_derive(uint32_t epoch, const ValueScopes *scopes, uint32_t level,
 				   uint8_t key[VALUE_KEY_BYTES])
@@ -255,7 +279,11 @@ valuecipher_derive(uint32_t epoch, const ValueScopes *scopes, uint32_t level,
 	derive_down(cipher, scopes, 0, level, key);
 }
 
-/* Its 8 bytes are no text that gives a key: an epoch has 4. */
+/*
+ * Replace a hash of values with its MAC under the master key.  The result
+ * cannot reveal a key, because the input is 8 bytes long and that of a root key
+ * is 4.
+ */
 uint64_t
 valuecipher_blind(uint64_t hash)
 {
@@ -323,8 +351,8 @@ apply_keystream(const KvVersion *kv, Bytes in, uint8_t *out)
 }
 
 /*
- * Wrap or unwrap the key of a version, in place.  No other text under the
- * master key has 16 bytes.
+ * Wrap or unwrap the key of a version, in place.  No other input to a CMAC
+ * under the master key is 16 bytes long, so the pad is used for nothing else.
  */
 static void
 wrap_key(const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
@@ -338,6 +366,11 @@ wrap_key(const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
 		key[i] ^= pad[i];
 }
 
+/*
+ * Derive the key that encrypts a version, from the master key or from a key
+ * that this backend was given.  Never waits; returns false if the backend has
+ * no suitable key.
+ */
 static bool
 find_leaf_key(Cipher *cipher, const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
 {
@@ -373,6 +406,9 @@ find_leaf_key(Cipher *cipher, const KvVersion *kv, uint8_t key[VALUE_KEY_BYTES])
 	return true;
 }
 
+/*
+ * Does cipher->cmac still hold the key of the leaf's directory for this epoch?
+ */
 static bool
 is_in_last_directory(const Cipher *cipher, uint32_t epoch,
 					 const ValueScopes *scopes)
@@ -382,7 +418,10 @@ is_in_last_directory(const Cipher *cipher, uint32_t epoch,
 					   bytes_make(cipher->directory, cipher->directory_len));
 }
 
-/* The key of any of the scopes, and its level; NULL: there is none. */
+/*
+ * Return the key of the widest scope that this backend has a key for, and set
+ * *level.  Returns NULL if it has none.
+ */
 static const uint8_t *
 find_given_key(uint32_t epoch, const ValueScopes *scopes, uint32_t *level)
 {
@@ -406,6 +445,7 @@ derive_down(Cipher *cipher, const ValueScopes *scopes, uint32_t from,
 		compute_cmac(cipher, key, added_by(scopes, level), key);
 }
 
+/* The bytes by which the prefix at `level` extends that of its parent. */
 static Bytes
 added_by(const ValueScopes *scopes, uint32_t level)
 {
@@ -415,7 +455,10 @@ added_by(const ValueScopes *scopes, uint32_t level)
 	return bytes_make(prefix.data + begin, prefix.len - begin);
 }
 
-/* key NULL: the key of the last call.  out may be the key. */
+/*
+ * Compute a CMAC.  If key is NULL, the key of the previous call is reused.  out
+ * may be the same buffer as key.
+ */
 static void
 compute_cmac(Cipher *cipher, const uint8_t *key, Bytes text,
 			 uint8_t out[VALUE_KEY_BYTES])
@@ -428,7 +471,7 @@ compute_cmac(Cipher *cipher, const uint8_t *key, Bytes text,
 	cmac_compute(&cipher->cmac, text, out);
 }
 
-/* Made at the thread's first call. */
+/* Return this thread's Cipher, which is created on first use. */
 static Cipher *
 own_cipher(void)
 {

@@ -1,9 +1,9 @@
 /*
  * encrypted.c
- *    TableOps that encrypt each record on its way to bdb.c.
+ *    TableOps that encrypt each record before passing it to bdb.c.
  *
  * Berkeley DB never sees plaintext, so its log, its free pages and the file
- * doublewrite have none either.  The keys of rows stay readable (tables.h).
+ * doublewrite contain none either.  The keys of rows stay readable (tables.h).
  *
  * Each commit writes the digest of all rows (rowcipher.c).  Opening reads all
  * rows once and compares them with it, before the caller gets any of them.
@@ -22,7 +22,7 @@
 
 typedef bool (*ScanFn)(void *arg, Bytes key, Bytes value);
 
-/* what callers have as a TableEnv */
+/* the struct behind the callers' TableEnv pointer */
 typedef struct EncryptedEnv
 {
 	TableEnv *inner;
@@ -82,12 +82,20 @@ static const TableOps encrypted_table_ops = {
 	.text = encrypted_text,
 };
 
+/*
+ * Choose between encrypted and plain tables.  The keyring must be loaded first,
+ * because a process without keys gets the plain ones.
+ */
 const TableOps *
 tables_ops(void)
 {
 	return keyring_current() != NULL ? &encrypted_table_ops : &bdb_table_ops;
 }
 
+/*
+ * Open the tables, and verify the digest unless they are new.  Verification
+ * reads every row.  *result is NULL after an error.
+ */
 static int
 encrypted_open(const char *dir, bool create, TableEnv **result)
 {
@@ -114,6 +122,7 @@ encrypted_close(TableEnv *env)
 	free(env);
 }
 
+/* Begin a transaction, and save the digest so that an abort can restore it. */
 static int
 encrypted_txn_begin(TableEnv *env)
 {
@@ -121,7 +130,10 @@ encrypted_txn_begin(TableEnv *env)
 	return inner->txn_begin(own(env)->inner);
 }
 
-/* After an error the digest is wrong until the transaction is aborted. */
+/*
+ * Store an encrypted row and update the digest.  After an error the digest is
+ * wrong until the transaction is aborted.
+ */
 static int
 encrypted_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 {
@@ -142,6 +154,10 @@ encrypted_remove(TableEnv *env, TableId table, Bytes key)
 	return rc != 0 ? rc : inner->remove(own(env)->inner, table, key);
 }
 
+/*
+ * Commit the rows together with their digest, so that a crash cannot separate
+ * them.
+ */
 static int
 encrypted_commit(TableEnv *env)
 {
@@ -171,6 +187,10 @@ encrypted_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
 	return inner->compact(own(env)->inner, table, from, bytes);
 }
 
+/*
+ * Append the decrypted record, or return ROW_NOT_AUTHENTIC.  The row's tag is
+ * checked here, but the digest is checked only when the tables are opened.
+ */
 static int
 encrypted_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 {
@@ -187,6 +207,10 @@ encrypted_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
 	return 0;
 }
 
+/*
+ * Pass each decrypted row to fn.  The scan stops with ROW_NOT_AUTHENTIC at the
+ * first forged row, after fn has seen the rows before it.
+ */
 static int
 encrypted_scan(TableEnv *env, TableId table, ScanFn fn, void *arg)
 {
@@ -219,7 +243,10 @@ encrypted_text(TableEnv *env, int code)
 	}
 }
 
-/* Load the digest.  Nothing must remain of it without the rows. */
+/*
+ * Load the stored digest and check that the rows match it: subtracting all of
+ * them must leave zero.  Returns 0 or an error code.
+ */
 static int
 verify_digest(EncryptedEnv *e)
 {
@@ -241,6 +268,7 @@ verify_digest(EncryptedEnv *e)
 	return rc;
 }
 
+/* Scan callback for verify_digest(). */
 static bool
 subtract_row(void *arg, Bytes key, Bytes stored)
 {
@@ -251,6 +279,9 @@ subtract_row(void *arg, Bytes key, Bytes stored)
 	return true;
 }
 
+/*
+ * Scan callback for encrypted_scan().  The digest row is hidden from callers.
+ */
 static bool
 decrypt_row(void *arg, Bytes key, Bytes stored)
 {
@@ -264,7 +295,9 @@ decrypt_row(void *arg, Bytes key, Bytes stored)
 	return !scan->has_forgery && scan->fn(scan->arg, key, record);
 }
 
-/* Before a row is replaced or removed.  It need not exist. */
+/*
+ * Take a row out of the digest before it is replaced or removed, if it exists.
+ */
 static int
 subtract_old_row(EncryptedEnv *e, TableId table, Bytes key)
 {
@@ -277,6 +310,7 @@ subtract_old_row(EncryptedEnv *e, TableId table, Bytes key)
 	return rc;
 }
 
+/* Read a row into e->stored without decrypting it. */
 static int
 read_row(EncryptedEnv *e, TableId table, Bytes key, bool *found)
 {

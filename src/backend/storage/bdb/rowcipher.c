@@ -3,10 +3,10 @@
  *    Encrypts the rows of the tables, and keeps the digest of all of them.
  *
  * Each record is an envelope, whose context is its table and the key of its
- * row.  That shows a record which was changed or moved.  It does not show a row
- * that is missing, or an old one, such as a role from before a revocation.
+ * row.  That detects a record that was changed or moved.  It does not detect a
+ * missing row or an outdated one, such as a role from before a revocation.
  *
- * The digest shows those.  It is the sum of AES-256 over the tags of all rows,
+ * The digest detects both.  It is the sum of AES-256 over the tags of all rows,
  * an incremental hash of a multiset (Clarke and others, Asiacrypt 2003).  Sum
  * and key are secret, in the encrypted row "digest" of "meta":
  *
@@ -31,6 +31,10 @@ static void set_hash_key(RowCipher *cipher, const uint8_t *key);
 static RowDigest hash_row(RowCipher *cipher, Bytes stored);
 static Bytes context_of(RowCipher *cipher, TableId table, Bytes key);
 
+/*
+ * Start with the digest of no rows and a random hash key.  For existing tables,
+ * rowcipher_load_digest() then replaces both.
+ */
 void
 rowcipher_init(RowCipher *cipher)
 {
@@ -50,6 +54,10 @@ rowcipher_fini(RowCipher *cipher)
 	secret_wipe(cipher, sizeof(*cipher));
 }
 
+/*
+ * Encrypt a record with the current data key and add it to the digest.  If the
+ * row replaces another one, the caller must subtract the old row.
+ */
 Bytes
 rowcipher_encrypt(RowCipher *cipher, TableId table, Bytes key, Bytes record)
 {
@@ -64,6 +72,10 @@ rowcipher_encrypt(RowCipher *cipher, TableId table, Bytes key, Bytes record)
 	return buf_bytes(&cipher->result);
 }
 
+/*
+ * Decrypt a row, which succeeds only under the table and key that it was
+ * written for.  *record is valid until the next call with this cipher.
+ */
 bool
 rowcipher_decrypt(RowCipher *cipher, TableId table, Bytes key, Bytes stored,
 				  Bytes *record)
@@ -76,6 +88,9 @@ rowcipher_decrypt(RowCipher *cipher, TableId table, Bytes key, Bytes stored,
 	return true;
 }
 
+/*
+ * Undo a row's contribution to the digest.  The row is not authenticated here.
+ */
 void
 rowcipher_subtract(RowCipher *cipher, Bytes stored)
 {
@@ -85,6 +100,9 @@ rowcipher_subtract(RowCipher *cipher, Bytes stored)
 		cipher->digest.sums[i] -= row.sums[i];
 }
 
+/*
+ * Return the encrypted digest row, which the caller stores along with the rows.
+ */
 Bytes
 rowcipher_save_digest(RowCipher *cipher)
 {
@@ -100,6 +118,9 @@ rowcipher_save_digest(RowCipher *cipher)
 	return buf_bytes(&cipher->result);
 }
 
+/*
+ * Take the hash key and the sums from a stored digest row, if it is authentic.
+ */
 bool
 rowcipher_load_digest(RowCipher *cipher, Bytes stored)
 {
@@ -128,7 +149,10 @@ set_hash_key(RowCipher *cipher, const uint8_t *key)
 		elog_fatal("AES-256 is not available");
 }
 
-/* A row that is too short for a tag counts too, so that the sum is wrong. */
+/*
+ * Compute a row's contribution to the digest.  A row that is too short to have
+ * a tag also contributes, so that inserting one makes the sum wrong.
+ */
 static RowDigest
 hash_row(RowCipher *cipher, Bytes stored)
 {
@@ -145,6 +169,7 @@ hash_row(RowCipher *cipher, Bytes stored)
 	return (RowDigest) {{le64toh(row.sums[0]), le64toh(row.sums[1])}};
 }
 
+/* Build the context that binds a record to its row, in cipher->context. */
 static Bytes
 context_of(RowCipher *cipher, TableId table, Bytes key)
 {

@@ -46,7 +46,7 @@ extern void rowcipher_subtract(RowCipher *cipher, Bytes stored);
 
 /* The row META_DIGEST, with the same lifetime.  It is not in the digest. */
 extern Bytes rowcipher_save_digest(RowCipher *cipher);
-/* Go on from that row.  False if it is not authentic. */
+/* Continue from a saved digest row.  False if it is not authentic. */
 extern bool rowcipher_load_digest(RowCipher *cipher, Bytes stored);
 
 #endif /* STORAGE_BDB_ROWCIPHER_H */

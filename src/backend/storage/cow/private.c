@@ -20,6 +20,10 @@ static StorePinWord pin_word;
 
 static StorePinWord *get_pin_word(uint32_t i);
 
+/*
+ * Create a store for a single-process tool.  If the address space is limited,
+ * the reservation is halved until it fits.  A failure is FATAL.
+ */
 void
 store_create_private(void)
 {

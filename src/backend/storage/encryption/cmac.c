@@ -1,6 +1,6 @@
 /*
  * cmac.c
- *    AES-CMAC, made of OpenSSL's AES.
+ *    AES-CMAC, built on OpenSSL's AES.
  *
  * OpenSSL has a CMAC too, but 3.0 looks several parameters up by name for each
  * message.  That takes longer than the cipher, and a range needs one CMAC for
@@ -19,6 +19,10 @@ static void add_to_block(uint8_t *restrict block, const uint8_t *bytes,
 						 size_t n);
 static void double_block(const uint8_t *block, uint8_t *out);
 
+/*
+ * Prepare for AES-128 or AES-256.  Call cmac_set_key() before the first
+ * message.
+ */
 void
 cmac_init(Cmac *cmac, size_t key_bytes)
 {
@@ -34,6 +38,7 @@ cmac_fini(Cmac *cmac)
 	secret_wipe(cmac, sizeof(*cmac));
 }
 
+/* Set the key and derive the subkeys K1 and K2 (RFC 4493, 2.3). */
 void
 cmac_set_key(Cmac *cmac, const uint8_t *key)
 {
@@ -46,6 +51,10 @@ cmac_set_key(Cmac *cmac, const uint8_t *key)
 	secret_wipe(l, sizeof(l));
 }
 
+/*
+ * Compute the MAC of a message, which may be empty (RFC 4493, 2.4).  out is
+ * cleared before the message is read, so the two must not overlap.
+ */
 void
 cmac_compute(Cmac *cmac, Bytes message, uint8_t out[CMAC_BYTES])
 {
@@ -78,7 +87,7 @@ add_to_block(uint8_t *restrict block, const uint8_t *bytes, size_t n)
 		block[i] ^= bytes[i];
 }
 
-/* A shift to the left, and a reduction without a branch on the key. */
+/* Multiply by x in GF(2^128), without a branch that depends on the key. */
 static void
 double_block(const uint8_t *block, uint8_t *out)
 {

@@ -3,9 +3,9 @@
  *    Authenticated encryption of one record, for all files.
  *
  * Nonces are random, so there is no counter that a crash or a cloned volume
- * could repeat.  A call for random bytes takes twice as long as encrypting a
- * small record, so each thread fetches several nonces at once.  The child of a
- * fork drops those of its parent.
+ * could repeat.  Requesting random bytes takes twice as long as encrypting a
+ * small record, so each thread fetches several nonces at once.  A forked child
+ * discards the nonces that it has inherited.
  */
 #include "server.h"
 
@@ -32,6 +32,7 @@ static void watch_forks(void);
 static void drop_nonces(void);
 static void fill_random(void *out, size_t size);
 
+/* Generate a random key.  The id is never 0, which stands for "no key". */
 void
 envelope_make_key(EnvelopeKey *key)
 {
@@ -40,6 +41,10 @@ envelope_make_key(EnvelopeKey *key)
 	while (key->id == 0);
 }
 
+/*
+ * Append an envelope of plain.len + ENVELOPE_BYTES bytes to out.  The buffer
+ * may move as it grows, so context and plain must not point into it.
+ */
 void
 envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain, Buf *out)
 {
@@ -53,6 +58,11 @@ envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain, Buf *out)
 	out->len += size;
 }
 
+/*
+ * Verify an untrusted envelope and append its plaintext to out.  After a
+ * failure out->len is unchanged, but the spare capacity of out may contain
+ * unauthenticated bytes.
+ */
 bool
 envelope_decrypt(const EnvelopeKey *key, Bytes context, Bytes envelope,
 				 Buf *out)
@@ -75,6 +85,10 @@ envelope_decrypt(const EnvelopeKey *key, Bytes context, Bytes envelope,
 	return true;
 }
 
+/*
+ * Return the id for looking up the key.  Nothing is authenticated at this
+ * point.
+ */
 uint32_t
 envelope_key_id(Bytes envelope)
 {
@@ -84,6 +98,7 @@ envelope_key_id(Bytes envelope)
 	return envelope.len >= ENVELOPE_BYTES && cursor_get_u32(&cur, &id) ? id : 0;
 }
 
+/* Copy a nonce that has not been used before from this thread's supply. */
 static void
 take_nonce(uint8_t *nonce)
 {
@@ -96,6 +111,7 @@ take_nonce(uint8_t *nonce)
 	memcpy(nonce, nonces[--nnonces], XAES_NONCE_BYTES);
 }
 
+/* Make sure that a parent and its child never use the same nonce. */
 static void
 watch_forks(void)
 {
@@ -103,6 +119,7 @@ watch_forks(void)
 		elog_fatal("out of memory");
 }
 
+/* Runs in a forked child, where only the forking thread's supply survives. */
 static void
 drop_nonces(void)
 {

@@ -2,9 +2,9 @@
  * keyprovider.c
  *    Loads master and recovery keys from a file or from a command.
  *
- * A command reaches every other kind of provider, such as a TPM, an HSM or
- * Vault, with that provider's own client.  It has a process group of its own,
- * so that all its processes can be ended when its time is over.
+ * Any other provider, such as a TPM, an HSM or Vault, is reached through a
+ * command that runs the provider's own client.  The command gets its own
+ * process group, so that all its processes can be killed on a timeout.
  */
 #include "server.h"
 
@@ -45,6 +45,7 @@ static int spawn_shell(const char *command, int output_fd, pid_t *pid);
 static int read_text(int fd, int64_t deadline_ms, KeyText *text);
 static int wait_for_exit(pid_t pid, int64_t deadline_ms, int *status);
 
+/* Add the master keys, and any private recovery key, from a file or a pipe. */
 bool
 keyprovider_load_file(const char *path, int64_t timeout_ms, char *error,
 					  size_t error_size)
@@ -52,7 +53,10 @@ keyprovider_load_file(const char *path, int64_t timeout_ms, char *error,
 	return load_file(path, timeout_ms, keywrap_add_keys, error, error_size);
 }
 
-/* Only the usual spellings are recognised. */
+/*
+ * Return the descriptor that a path refers to, or a negative number.  Only
+ * /dev/stdin, /dev/fd/N and /proc/self/fd/N are recognized.
+ */
 int
 keyprovider_inherited_fd(const char *path)
 {
@@ -67,7 +71,10 @@ keyprovider_inherited_fd(const char *path)
 	return -1;
 }
 
-/* Messages do not show the command, which may have a token in it. */
+/*
+ * Add the keys that a shell command prints.  Error messages do not quote the
+ * command, because it may contain a token.
+ */
 bool
 keyprovider_load_command(const char *command, int64_t timeout_ms, char *error,
 						 size_t error_size)
@@ -92,6 +99,10 @@ keyprovider_load_recovery_file(const char *path, int64_t timeout_ms,
 					 error_size);
 }
 
+/*
+ * Read a key file and pass its contents to take().  The contents are wiped
+ * afterwards, so take() must copy what it keeps.
+ */
 static bool
 load_file(const char *path, int64_t timeout_ms, TakeFn take, char *error,
 		  size_t error_size)
@@ -131,6 +142,10 @@ sync_key_file(const char *path, int fd)
 	close(dir_fd);
 }
 
+/*
+ * Collect the output of a command, which must exit with status 0 within
+ * timeout_ms.  The caller must wipe *text even after a failure.
+ */
 static bool
 run_command(const char *command, int64_t timeout_ms, KeyText *text, char *error,
 			size_t error_size)
@@ -173,7 +188,9 @@ run_command(const char *command, int64_t timeout_ms, KeyText *text, char *error,
 }
 
 /*
- * The shell inherits neither our signals nor our descriptors.  0 or an errno.
+ * Start the command with its standard output on output_fd.  The shell inherits
+ * no signal settings and no descriptor except standard error.  Returns 0 or an
+ * errno value.
  */
 static int
 spawn_shell(const char *command, int output_fd, pid_t *pid)
@@ -206,7 +223,9 @@ spawn_shell(const char *command, int output_fd, pid_t *pid)
 	return rc;
 }
 
-/* Read up to the end.  Returns 0, ETIMEDOUT, EFBIG or another errno. */
+/*
+ * Read until end of file.  Returns 0, ETIMEDOUT, EFBIG or another errno value.
+ */
 static int
 read_text(int fd, int64_t deadline_ms, KeyText *text)
 {
@@ -231,7 +250,9 @@ read_text(int fd, int64_t deadline_ms, KeyText *text)
 	return EFBIG;
 }
 
-/* Returns 0, ETIMEDOUT or another errno. */
+/*
+ * Reap the child by the deadline.  Returns 0, ETIMEDOUT or another errno value.
+ */
 static int
 wait_for_exit(pid_t pid, int64_t deadline_ms, int *status)
 {

@@ -41,6 +41,10 @@ static int store_fd = -1;
 static void add_key(const DataKey *key);
 static bool take_contents(Bytes contents, DataKey *current);
 
+/*
+ * Return the newest key, or NULL if this process does not encrypt.  Any thread
+ * may call this while another one adds a key.
+ */
 const DataKey *
 keyring_current(void)
 {
@@ -67,6 +71,9 @@ keyring_find(uint32_t id)
 	return NULL;
 }
 
+/*
+ * Decrypt with any key of the keyring.  An unknown key id fails like a forgery.
+ */
 bool
 keyring_decrypt(Bytes context, Bytes envelope, Buf *out)
 {
@@ -98,6 +105,11 @@ keyring_set_converting(bool on)
 	is_converting = on;
 }
 
+/*
+ * Generate a data key with an unused id and make it current.  The process must
+ * have a master key.  Only memory changes: the caller must write the keyring's
+ * file before anything is encrypted with the new key.
+ */
 bool
 keyring_add_new_key(void)
 {
@@ -113,6 +125,10 @@ keyring_add_new_key(void)
 	return true;
 }
 
+/*
+ * Wipe all keys except the current one, once no record needs them.  The current
+ * key moves, so pointers to keys become invalid.
+ */
 void
 keyring_drop_older(void)
 {
@@ -123,6 +139,7 @@ keyring_drop_older(void)
 	nkeys = 1;
 }
 
+/* Wipe all keys.  The process then reads and writes plaintext. */
 void
 keyring_clear(void)
 {
@@ -131,6 +148,10 @@ keyring_clear(void)
 	is_converting = false;
 }
 
+/*
+ * Serialize the keyring in the file format shown above.  The keyring must not
+ * be empty.  The result contains no secret in the clear.
+ */
 void
 keyring_encode(Buf *out)
 {
@@ -157,6 +178,11 @@ keyring_encode(Buf *out)
 	buf_free(&head);
 }
 
+/*
+ * Replace the keyring with the contents of an untrusted file.  A failure leaves
+ * the keyring empty, which means "no encryption", so the caller must not
+ * continue to use the data directory.
+ */
 bool
 keyring_decode(Bytes file, char *error, size_t error_size)
 {
@@ -196,6 +222,10 @@ keyring_store_create(void)
 	return memfd_create("claviger data keys", MFD_CLOEXEC);
 }
 
+/*
+ * Append the keys that are newer than those in the store.  The keys already in
+ * the store must be the first keys of this keyring, in the same order.
+ */
 bool
 keyring_store_write(int fd)
 {
@@ -214,6 +244,10 @@ keyring_store_write(int fd)
 	return true;
 }
 
+/*
+ * Take this process's keys from the store from now on.  An empty store is
+ * FATAL.
+ */
 void
 keyring_store_attach(int fd)
 {
@@ -224,6 +258,7 @@ keyring_store_attach(int fd)
 		elog_fatal("the key store is empty");
 }
 
+/* Load the keys that a rotation has added.  Does nothing without a store. */
 void
 keyring_store_refresh(void)
 {
@@ -241,6 +276,10 @@ keyring_store_refresh(void)
 
 /* ---- static ---- */
 
+/*
+ * Make a copy of the key current.  The array is allocated once at its full
+ * size, so that other threads can keep pointers into it.
+ */
 static void
 add_key(const DataKey *key)
 {
@@ -251,7 +290,11 @@ add_key(const DataKey *key)
 	nkeys++;
 }
 
-/* Add the older keys, and then the current one. */
+/*
+ * Fill the empty keyring from the decrypted contents of its file: first the
+ * older keys, then *current.  Returns false if the contents are malformed, and
+ * the caller must then clear the keyring.
+ */
 static bool
 take_contents(Bytes contents, DataKey *current)
 {

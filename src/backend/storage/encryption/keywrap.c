@@ -11,9 +11,9 @@
  * The id of a master or recovery key is the beginning of a SHA-256 over it, so
  * that a message can say which key is missing.
  *
- * Everybody can wrap a key of their own with the public recovery key.  So data
- * that only the recovery key has opened is secret, but not proven to be ours.
- * A master key is tried first for that reason.
+ * Anyone can wrap a key of their own with the public recovery key.  So data
+ * that only the recovery key has opened is confidential, but not proven to be
+ * ours.  A master key is tried first for that reason.
  */
 #include "server.h"
 
@@ -62,6 +62,11 @@ static void rsa_wrap(const uint8_t *secret, Buf *out);
 static bool rsa_unwrap(Bytes wrapped, uint8_t *secret);
 static bool use_oaep(EVP_PKEY_CTX *ctx);
 
+/*
+ * Parse the text of a key file, which must contain at least one key.  A private
+ * recovery key in PEM ends the text.  After an error, the keys from the
+ * preceding lines remain loaded.
+ */
 bool
 keywrap_add_keys(Bytes text, char *error, size_t error_size)
 {
@@ -94,6 +99,10 @@ keywrap_add_keys(Bytes text, char *error, size_t error_size)
 		   errtext_fail(error, error_size, "there is no key");
 }
 
+/*
+ * Set the public key that wraps new data keys in addition to the master key.  A
+ * private key is rejected, because it should not be stored on the server.
+ */
 bool
 keywrap_set_recovery_key(Bytes text, char *error, size_t error_size)
 {
@@ -107,6 +116,10 @@ keywrap_set_recovery_key(Bytes text, char *error, size_t error_size)
 						RECOVERY_MIN_BITS, RECOVERY_MAX_BITS);
 }
 
+/*
+ * Wipe the master and recovery keys.  Data keys that are already open still
+ * work.
+ */
 void
 keywrap_forget_keys(void)
 {
@@ -141,6 +154,10 @@ keywrap_has_keys(void)
 	return nmaster_keys > 0 || private_recovery.rsa != NULL;
 }
 
+/*
+ * Is the data key wrapped by the first master key and by the configured
+ * recovery key?  If not, the keyring is due for a rotation.
+ */
 bool
 keywrap_is_current(const DataKey *key)
 {
@@ -148,7 +165,7 @@ keywrap_is_current(const DataKey *key)
 		   key->recovery_id == public_recovery.id;
 }
 
-/* For a tool that has keys, unless its user vouches for the input. */
+/* A tool that has keys calls this, unless its user vouches for the input. */
 void
 keywrap_require_master(void)
 {
@@ -162,6 +179,10 @@ keywrap_master_is_required(void)
 	return master_is_required;
 }
 
+/*
+ * Generate a data key, and wrap it with the first master key and with the
+ * public recovery key, if one is set.  The caller must wipe *key.
+ */
 void
 keywrap_make_data_key(DataKey *key)
 {
@@ -192,6 +213,12 @@ keywrap_make_data_key(DataKey *key)
 	buf_free(&wrapped);
 }
 
+/*
+ * Unwrap an untrusted data key with a master key, or else with the private
+ * recovery key.  The error distinguishes a damaged key from a missing master
+ * key.  key->created_ms is left 0, because the wrapped form does not contain
+ * it.
+ */
 bool
 keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 					  size_t error_size)
@@ -241,6 +268,11 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 		keywrap_has_keys() ? "other keys were given" : "no key was given");
 }
 
+/*
+ * Generate the key for one file.  The appended bytes begin with the secret in
+ * the clear, so only the wrapped part from keywrap_split_file_key() may be
+ * stored.
+ */
 void
 keywrap_make_file_key(const DataKey *data_key, Buf *out)
 {
@@ -256,6 +288,7 @@ keywrap_make_file_key(const DataKey *data_key, Buf *out)
 	secret_wipe(&key, sizeof(key));
 }
 
+/* Split the output of keywrap_make_file_key().  Only its length is checked. */
 bool
 keywrap_split_file_key(Bytes text, EnvelopeKey *file_key, Bytes *wrapped)
 {
@@ -268,6 +301,10 @@ keywrap_split_file_key(Bytes text, EnvelopeKey *file_key, Bytes *wrapped)
 	return true;
 }
 
+/*
+ * Unwrap a file key and the data key that protects it.  This requires a master
+ * key or the private recovery key, but no keyring.
+ */
 bool
 keywrap_open_file_key(Bytes wrapped, DataKey *data_key, EnvelopeKey *file_key,
 					  char *error, size_t error_size)
@@ -287,7 +324,7 @@ keywrap_open_file_key(Bytes wrapped, DataKey *data_key, EnvelopeKey *file_key,
 
 /* ---- reading keys ---- */
 
-/* Without its end, and without blanks before that. */
+/* Return the next line, without its newline and trailing whitespace. */
 static Bytes
 next_line(Cursor *cur)
 {
@@ -302,6 +339,9 @@ next_line(Cursor *cur)
 	return line;
 }
 
+/*
+ * Add a key given in hexadecimal.  Returns false if the digits are not a key.
+ */
 static bool
 add_master_key(Bytes digits)
 {
@@ -323,7 +363,10 @@ add_master_key(Bytes digits)
 	return is_key;
 }
 
-/* Replace *key, if the text has a suitable one. */
+/*
+ * Replace *key if the PEM text contains an RSA key of an accepted size.  The id
+ * is computed from the public key, so both halves of a pair have the same id.
+ */
 static bool
 read_recovery_key(Bytes pem, bool is_private, RecoveryKey *key)
 {
@@ -378,8 +421,11 @@ fingerprint(const char *label, Bytes key)
 	return id != 0 ? id : 1;
 }
 
-/* ---- wrapping; a secret has XAES_KEY_BYTES ---- */
+/* ---- wrapping; a secret is XAES_KEY_BYTES long ---- */
 
+/*
+ * Decrypt an envelope that contains one key.  *secret is set only on success.
+ */
 static bool
 decrypt_secret(const EnvelopeKey *key, Bytes context, Bytes envelope,
 			   uint8_t *secret)
@@ -395,6 +441,7 @@ decrypt_secret(const EnvelopeKey *key, Bytes context, Bytes envelope,
 	return is_valid;
 }
 
+/* Append the secret, encrypted with the public recovery key. */
 static void
 rsa_wrap(const uint8_t *secret, Buf *out)
 {
@@ -409,6 +456,10 @@ rsa_wrap(const uint8_t *secret, Buf *out)
 	EVP_PKEY_CTX_free(ctx);
 }
 
+/*
+ * Decrypt a secret with the private recovery key.  Success does not prove who
+ * encrypted it.
+ */
 static bool
 rsa_unwrap(Bytes wrapped, uint8_t *secret)
 {

@@ -1,14 +1,14 @@
 /*
  * xaes.c
- *    XAES-256-GCM, made of CMAC and OpenSSL's AES-256-GCM.
+ *    XAES-256-GCM, built from CMAC and OpenSSL's AES-256-GCM.
  *
  * The first half of the nonce derives a key (NIST SP 800-108r1, with CMAC), and
  * the second half is the nonce of GCM.  The names M1 and M2 are those of the
  * specification.
  *
- * To create OpenSSL's contexts takes longer than to encrypt a record.  So each
- * thread keeps its own, and the part of the derivation that depends on the key
- * alone.
+ * Creating OpenSSL's contexts takes longer than encrypting a record, so each
+ * thread keeps its own, along with the part of the derivation that depends on
+ * the key alone.
  */
 #include "server.h"
 
@@ -48,6 +48,10 @@ static void create_thread_key(void);
 static void destroy_contexts(void *arg);
 static void check(bool has_succeeded);
 
+/*
+ * Write plain.len + XAES_TAG_BYTES bytes to out.  The caller must never use a
+ * nonce twice with the same key.
+ */
 void
 xaes_encrypt(const uint8_t key[XAES_KEY_BYTES],
 			 const uint8_t nonce[XAES_NONCE_BYTES], Bytes aad, Bytes plain,
@@ -63,6 +67,10 @@ xaes_encrypt(const uint8_t key[XAES_KEY_BYTES],
 							  tag) == 1);
 }
 
+/*
+ * Decrypt a message and verify its tag.  out is written before the tag is
+ * checked, so the caller must ignore it if the result is false.
+ */
 bool
 xaes_decrypt(const uint8_t key[XAES_KEY_BYTES],
 			 const uint8_t nonce[XAES_NONCE_BYTES], Bytes aad, Bytes encrypted,
@@ -111,7 +119,10 @@ begin_message(const uint8_t *key, const uint8_t *nonce, Bytes aad,
 	return c->gcm;
 }
 
-/* Input without out is additional data. */
+/*
+ * Feed bytes to the cipher.  If out is NULL, they are additional authenticated
+ * data.
+ */
 static void
 update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out)
 {
@@ -123,6 +134,7 @@ update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out)
 			  (size_t) n == in.len);
 }
 
+/* Return this thread's contexts, which are created on first use. */
 static Contexts *
 get_contexts(void)
 {
