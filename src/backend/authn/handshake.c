@@ -1,6 +1,6 @@
 /*
  * handshake.c
- *    The way of a TLS handshake from a backend to the verifier.
+ *    Passes the transcript of a TLS handshake from a backend to the verifier.
  *
  *  Header | bitmap | SlotStart[nslots] | SlotTranscript[nslots]
  *
@@ -72,7 +72,10 @@ handshake_shmem_init(void *memory, const ControlSizes *sizes)
 	transcripts = (uint8_t *) starts + starts_bytes(sizes);
 }
 
-/* Subsystem.reap: a client can make its transcript very large. */
+/*
+ * Subsystem.reap: release the transcript's pages, because a client can make it
+ * very large.
+ */
 void
 handshake_reap(int slot)
 {
@@ -80,6 +83,10 @@ handshake_reap(int slot)
 								 page_align(sizeof(SlotTranscript)));
 }
 
+/*
+ * Return what the slot's backend recorded before it read from its client.  A
+ * record left by an earlier owner of the slot is reported as all zeros.
+ */
 const HandshakeStart *
 handshake_start(int slot)
 {
@@ -92,7 +99,10 @@ handshake_start(int slot)
 
 /* ---- backend ---- */
 
-/* The slot's earlier owner may have left a transcript. */
+/*
+ * Record start while this backend is still trustworthy, that is, before it is
+ * sealed.  A transcript left by the slot's earlier owner is invalidated first.
+ */
 void
 handshake_prepare(const HandshakeStart *start)
 {
@@ -104,6 +114,10 @@ handshake_prepare(const HandshakeStart *start)
 	atomic_store(&starts[slot].generation, control_generation(slot));
 }
 
+/*
+ * Make the verifier check all connections again.  A sealed backend cannot call
+ * this, because the counter is read-only for it.
+ */
 void
 handshake_request_recheck(void)
 {
@@ -119,6 +133,10 @@ handshake_allow_send(void)
 						sizeof(SlotTranscript));
 }
 
+/*
+ * Publish this backend's transcript and wake the verifier, without waiting for
+ * its decision.  Requires handshake_allow_send().
+ */
 void
 handshake_send(Bytes transcript)
 {
@@ -136,6 +154,7 @@ handshake_send(Bytes transcript)
 
 /* ---- verifier ---- */
 
+/* Register this process as the verifier, so that backends wake it. */
 void
 handshake_serve(void)
 {
@@ -143,6 +162,10 @@ handshake_serve(void)
 	atomic_store(&header->verifier_slot, (uint32_t) control_own_slot() + 1);
 }
 
+/*
+ * Take the next slot from the bitmap in round-robin order, or return -1.  Any
+ * backend that may send can set any bit, so the result is only a hint.
+ */
 int
 handshake_next(void)
 {
@@ -163,6 +186,11 @@ handshake_next(void)
 	return -1;
 }
 
+/*
+ * Append a copy of the slot's transcript, if there is one.  A compromised
+ * backend can change the bytes and their length at any time, so the length is
+ * clamped and only the copy may be parsed.
+ */
 bool
 handshake_get(int slot, Buf *transcript)
 {
@@ -181,6 +209,10 @@ handshake_recheck_requests(void)
 	return atomic_load(&header->recheck_requests);
 }
 
+/*
+ * Record which connection the verifier is checking, in case the check crashes
+ * it.
+ */
 void
 handshake_set_current(int slot, uint64_t generation)
 {
@@ -188,6 +220,10 @@ handshake_set_current(int slot, uint64_t generation)
 	atomic_store(&header->current_generation, generation);
 }
 
+/*
+ * Return the generation from the last handshake_set_current(), which an earlier
+ * verifier may have called.  *slot is always a valid slot.
+ */
 uint64_t
 handshake_current(int *slot)
 {
@@ -219,7 +255,10 @@ transcript_of(int slot)
 	return (SlotTranscript *) (transcripts + offset);
 }
 
-/* If the verifier is dead, its slot may be another process's: no harm. */
+/*
+ * Wake the verifier.  If it has died, its slot may belong to another process,
+ * for which the wakeup is harmless.
+ */
 static void
 wake_verifier(void)
 {

@@ -37,7 +37,10 @@ static bool verifies_host(Bytes text, ListenUrl *url);
 static void report(const OwnCertificate *own, LogLevel level, const char *cause,
 				   const char *detail);
 
-/* tls: the context of the client port.  Logs warnings only. */
+/*
+ * Warn if clients would probably reject the certificate in tls, the context of
+ * the client port.
+ */
 void
 certcheck_client_port(const TlsContext *tls)
 {
@@ -58,9 +61,10 @@ certcheck_client_port(const TlsContext *tls)
 }
 
 /*
- * Call this after a successful peer_check().  listed_urls: this member's URLs
- * in the list of a new cluster, or NULL if the data directory has them.  False
- * if an error was logged.
+ * Check this member's peer certificates in both directions.  Call this after a
+ * successful peer_check().  listed_urls: this member's URLs in the list of a
+ * new cluster, or NULL if the data directory has them.  False if an error was
+ * logged.
  */
 bool
 certcheck_peers(bool has_peers, const char *listed_urls)
@@ -99,7 +103,11 @@ certcheck_peers(bool has_peers, const char *listed_urls)
 		   is_good;
 }
 
-/* False if the certificate has a fault for which every verifier refuses it. */
+/*
+ * Check for defects that make every verifier reject the certificate.  Returns
+ * false if there is one, which is logged as an error if is_needed, and
+ * otherwise as a warning.
+ */
 static bool
 check_alone(const OwnCertificate *own, bool is_needed)
 {
@@ -111,6 +119,10 @@ check_alone(const OwnCertificate *own, bool is_needed)
 	return cause == NULL;
 }
 
+/*
+ * Warn if a verifier with this server's own settings would reject the
+ * certificate.
+ */
 static void
 check_trust(const OwnCertificate *own, const TlsContext *verifier,
 			const char *ca_setting)
@@ -127,8 +139,8 @@ check_trust(const OwnCertificate *own, const TlsContext *verifier,
 }
 
 /*
- * Log each URL whose host the certificate lacks.  One good URL is enough for
- * the others.  False if an error was logged.
+ * Log each URL whose host the certificate does not name.  That is an error only
+ * if is_needed and no URL is usable.  Returns false if an error was logged.
  */
 static bool
 check_urls(const OwnCertificate *own, const char *urls, bool is_needed)
@@ -156,7 +168,10 @@ check_urls(const OwnCertificate *own, const char *urls, bool is_needed)
 	return !is_needed;
 }
 
-/* Is it an https URL? */
+/*
+ * Parse a URL, and return true if its clients verify the host name, as with
+ * https.
+ */
 static bool
 verifies_host(Bytes text, ListenUrl *url)
 {

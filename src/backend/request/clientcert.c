@@ -13,6 +13,10 @@
 #include "request/clientcert.h"
 #include "storage/ipc/procstat.h"
 
+/*
+ * Publish the client's verified certificate for display.  No access decision
+ * depends on this record.
+ */
 void
 clientcert_show(const Conn *conn)
 {
@@ -28,7 +32,10 @@ clientcert_show(const Conn *conn)
 	procstat_put(PROCSTAT_CERTIFICATE, 0, &shown, sizeof(shown));
 }
 
-/* A backend that was taken over can write any record. */
+/*
+ * Copy the record of a slot.  A compromised backend can write any bytes there,
+ * so the strings are terminated here.
+ */
 bool
 clientcert_get(int slot, ClientCertificate *certificate)
 {

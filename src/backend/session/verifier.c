@@ -3,9 +3,9 @@
  *    The verifier: checks client certificates for the backends, and records the
  *    user of each such connection.
  *
- * A backend has checked the certificate too, but its client may have taken it
- * over.  So only the verifier's record counts (authn/connauth.h).  The
- * design is in doc/design/verifier.md.
+ * A backend has checked the certificate too, but its client may have
+ * compromised it.  So only the verifier's record is trusted (authn/connauth.h).
+ * The design is in doc/design/verifier.md.
  *
  * After a change of trusted CAs, revocation lists, settings, HBA rules or
  * roles, the verifier checks all connections again, and revokes those that
@@ -128,8 +128,9 @@ sleep_ms(void)
 }
 
 /*
- * The postmaster wakes this process after a reload, and the authenticator after
- * a change of roles.
+ * Load new HBA rules and trusted CAs, and schedule a recheck of all connections
+ * if anything relevant has changed.  The postmaster wakes this process after a
+ * reload, and the authenticator wakes it after a change of roles.
  */
 static void
 follow_changes(void)
@@ -183,7 +184,9 @@ sweep_chains(void)
 	store_unpin();
 }
 
-/* One slot at a time, so that new connections do not wait for a whole pass. */
+/*
+ * Recheck a single slot, so that new connections do not wait for a whole pass.
+ */
 static void
 recheck_next(void)
 {
@@ -200,8 +203,9 @@ recheck_next(void)
 }
 
 /*
- * If the postmaster is replacing the text, its announcement follows.  After a
- * FATAL, the next verifier inherits what the postmaster has in force.
+ * Load the trusted CAs that the postmaster has published.  If the postmaster is
+ * replacing the text right now, it announces the change afterwards.  After a
+ * FATAL, the next verifier inherits the postmaster's current CAs.
  */
 static void
 take_trust(void)
@@ -220,7 +224,7 @@ take_trust(void)
 	buf_free(&text);
 }
 
-/* As take_trust(). */
+/* Load the published HBA rules, in the same way as take_trust(). */
 static void
 take_rules(void)
 {
@@ -270,12 +274,12 @@ check_slot(int slot, bool is_recheck)
 
 	if (reason != NULL)
 	{
-		/* a backend that is intact logs the end of its connection itself */
+		/* an uncompromised backend logs the end of its connection itself */
 		elog_write(is_new ? LOG_LEVEL_WARNING : LOG_LEVEL_DEBUG, NULL, NULL,
 				   "refused the client of process %d: %s",
 				   (int) control_pid(slot), reason);
 		revoke_connection(slot, generation);
-		/* a new client has got no key for its certificate */
+		/* a new client has received no key for its certificate */
 		if (!is_new)
 			valuecipher_note_revocation();
 	}
@@ -327,7 +331,10 @@ decide(int slot, Bytes transcript, ConnectionAuth *auth)
 	return reason;
 }
 
-/* Returns what the record gives the client beyond its due, or NULL. */
+/*
+ * Return why the recorded authorization is no longer justified, or NULL if it
+ * still is.
+ */
 static const char *
 find_loss(const ConnectionAuth *recorded, const ConnectionAuth *now)
 {
@@ -341,6 +348,7 @@ find_loss(const ConnectionAuth *recorded, const ConnectionAuth *now)
 	return NULL;
 }
 
+/* Revoke the connection's record, and wake its backend so that it notices. */
 static void
 revoke_connection(int slot, uint64_t generation)
 {

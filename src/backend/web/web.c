@@ -1,6 +1,6 @@
 /*
  * web.c
- *    What a request to the web console asks for, and whether it may.
+ *    Routes requests to the web console, and rejects those from other sites.
  *
  *  GET /, /main.js ...   a file of the page
  *  POST /login, /sql     webcall.c
@@ -15,7 +15,8 @@
  *  policy    The browser runs only our scripts, refuses to parse text as HTML,
  *            and lets the page talk only to this server.
  *
- * The settings host_whitelist and cors are for the API, and open nothing here.
+ * The settings host_whitelist and cors are for the API, and have no effect
+ * here.
  */
 #include "server.h"
 
@@ -25,7 +26,7 @@
 #include "web/webfiles.h"
 #include "webcall.h"
 
-/* of every response */
+/* header fields of every response */
 static const char *const fixed_fields[][2] = {
 	{"content-security-policy",
 	 "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -63,6 +64,10 @@ const HttpHandlerOps web_handler = {
 	.destroy = destroy,
 };
 
+/*
+ * HttpHandlerOps.start: check the Host field and route the request.  The
+ * security fields are added first, so that error responses carry them too.
+ */
 static void
 start(HttpExchange *x)
 {
@@ -84,6 +89,9 @@ start(HttpExchange *x)
 		respond_file(x);
 }
 
+/*
+ * Start /login or /sql, provided that the request is a same-origin JSON POST.
+ */
 static void
 start_call(HttpExchange *x, WebCallKind kind)
 {
@@ -107,6 +115,7 @@ is_json(Bytes content_type)
 		   bytes_has_prefix(content_type, CONTENT_JSON ";");
 }
 
+/* Serve one of the built-in files.  The path never reaches the file system. */
 static void
 respond_file(HttpExchange *x)
 {
@@ -134,7 +143,7 @@ do_nothing(HttpExchange *x)
 {
 }
 
-/* Only HTTP/2 asks, because it has many requests at a time. */
+/* Always 0: only HTTP/2 uses this, because it runs many requests at a time. */
 static size_t
 held_bytes(const HttpExchange *x)
 {

@@ -33,7 +33,7 @@
 /* the escapes of JSON make a statement longer */
 #define BODY_MAX_BYTES (2 * SQL_MAX_BYTES)
 #define BODY_MAX_VALUES 1024
-/* a step makes this much output, and waits while this much is unsent */
+/* a step produces this much output, and waits while this much is unsent */
 #define STEP_BYTES (64 * 1024)
 
 #define CONTENT_JSON_LINES "application/x-ndjson"
@@ -82,6 +82,10 @@ static void put_warning(void *arg, const char *text);
 static void resume(void *arg);
 static bool deallocate(void *arg, const char *name);
 
+/*
+ * Attach a call with a new console session, not yet logged in, to the exchange.
+ * webcall_destroy() releases both.
+ */
 void
 webcall_start(HttpExchange *x, WebCallKind kind)
 {
@@ -102,13 +106,20 @@ webcall_start(HttpExchange *x, WebCallKind kind)
 	buf_init(&call->out, NULL);
 }
 
+/*
+ * Hold back the body of /sql until the login has succeeded.  Without an active
+ * call the body is accepted, and webcall_body() discards it.
+ */
 bool
 webcall_wants_body(const HttpExchange *x)
 {
 	return !is_active(x) || x->web->phase == PHASE_BODY;
 }
 
-/* The body is one object.  Only blanks may follow it. */
+/*
+ * Collect the body, which must be one JSON object followed only by whitespace.
+ * Anything else is rejected immediately, with status 400 or 413.
+ */
 void
 webcall_body(HttpExchange *x, Bytes data)
 {
@@ -141,6 +152,7 @@ webcall_end_of_body(HttpExchange *x)
 		x->web->is_body_complete = true;
 }
 
+/* When webcall_on_timer() is next due: 0 for immediately, -1 for never. */
 int64_t
 webcall_next_timer_ms(const HttpExchange *x)
 {
@@ -152,6 +164,9 @@ webcall_next_timer_ms(const HttpExchange *x)
 						 execute_next_timer_ms(x->web->session));
 }
 
+/*
+ * Enforce statement_timeout, and run one step of the current phase if possible.
+ */
 void
 webcall_on_timer(HttpExchange *x, int64_t now_ms)
 {
@@ -177,6 +192,7 @@ webcall_on_timer(HttpExchange *x, int64_t now_ms)
 		step_statements(call);
 }
 
+/* Close the session, and wipe the output, which may contain a token. */
 void
 webcall_destroy(HttpExchange *x)
 {
@@ -198,6 +214,10 @@ is_active(const HttpExchange *x)
 	return x->web != NULL && !x->is_finished;
 }
 
+/*
+ * Can the call make progress now?  It waits for the rest of the body, for
+ * another process, or for a slow client to read the output.
+ */
 static bool
 can_step(const WebCall *call)
 {
@@ -208,7 +228,10 @@ can_step(const WebCall *call)
 	return !call->is_waiting && transport->ops->backlog(transport) < STEP_BYTES;
 }
 
-/* The body is complete: read it, and go on to the next phase. */
+/*
+ * Parse the complete body and continue with the next phase, or respond with
+ * 400.
+ */
 static void
 read_request(WebCall *call)
 {
@@ -244,7 +267,10 @@ read_request(WebCall *call)
 
 /* ---- the login ---- */
 
-/* A password of the body counts before a token of the head. */
+/*
+ * Begin or continue the login.  A password in the body takes precedence over a
+ * token in the Authorization field.
+ */
 static void
 step_login(WebCall *call)
 {
@@ -281,6 +307,10 @@ step_login(WebCall *call)
 		call->phase = PHASE_BODY;
 }
 
+/*
+ * Describe the user to the page.  A token is included only after a password
+ * login.
+ */
 static void
 respond_login(WebCall *call)
 {
@@ -300,7 +330,10 @@ respond_login(WebCall *call)
 	exchange_respond(call->x, 200, CONTENT_JSON, buf_bytes(out));
 }
 
-/* The connection ends, as that of psql does. */
+/*
+ * Respond with the HTTP status that matches the SQLSTATE, and close the
+ * connection, as a failed login with psql does.
+ */
 static void
 refuse_login(WebCall *call, const ConsoleError *error)
 {
@@ -325,7 +358,11 @@ refuse(WebCall *call, int status, const ConsoleError *error)
 
 /* ---- statements ---- */
 
-/* Go on with the first statement that has not ended.  An error ends all. */
+/*
+ * Advance the first unfinished statement and send its output.  An error skips
+ * the remaining statements.  It is reported in the body, because status 200 has
+ * already been sent.
+ */
 static void
 step_statements(WebCall *call)
 {
@@ -345,14 +382,20 @@ step_statements(WebCall *call)
 	}
 	exchange_write(call->x, buf_bytes(&call->out));
 	call->out.len = call->step_rows = 0;
-	/* blanks need no right: the last statement may have ended the login */
+	/*
+	 * do not run trailing whitespace: the last statement may have ended the
+	 * login
+	 */
 	if (result == EXECUTE_FAILED ||
 		(result == EXECUTE_DONE &&
 		 strspn((const char *) call->rest.data, " \t\r\n") == call->rest.len))
 		exchange_end(call->x);
 }
 
-/* EXECUTE_DONE: call->portal is set, and the columns are written. */
+/*
+ * Prepare and bind the next statement.  On EXECUTE_DONE, call->portal is set
+ * and the column descriptions are in call->out.
+ */
 static ExecuteResult
 begin_statement(WebCall *call, ConsoleError *error)
 {
@@ -388,7 +431,10 @@ begin_statement(WebCall *call, ConsoleError *error)
 	return EXECUTE_DONE;
 }
 
-/* EXECUTE_DONE: the tag is written, and call->rest has moved on. */
+/*
+ * Run the portal for one step.  On EXECUTE_DONE, the command tag is in
+ * call->out and call->rest begins with the next statement.
+ */
 static ExecuteResult
 run_statement(WebCall *call, ConsoleError *error)
 {
@@ -410,9 +456,12 @@ run_statement(WebCall *call, ConsoleError *error)
 	return EXECUTE_DONE;
 }
 
-/* ---- what execute.h calls ---- */
+/* ---- callbacks for execute.h ---- */
 
-/* The first row of a step is always taken (execute.h). */
+/*
+ * Append a row, or return false if this step has produced enough output.  The
+ * first row of a step is always accepted, as execute.h requires.
+ */
 static bool
 put_row(void *arg, const ConsoleValue *values, uint32_t n)
 {

@@ -2,8 +2,8 @@
  * webjson.c
  *    The JSON of /login and /sql.
  *
- * A value is a string in PostgreSQL's text form, or null.  It is never a number
- * of JSON, because JavaScript would round the id of a lease.
+ * A value is a string in PostgreSQL's text form, or null.  It is never a JSON
+ * number, because JavaScript would round the id of a lease.
  */
 #include "server.h"
 
@@ -22,6 +22,11 @@ static bool read_parameters(const json_t *array, MemContext *mcx,
 							WebRequest *request, ConsoleError *error);
 static void free_json(void *root);
 
+/*
+ * Parse an untrusted request body.  Unknown and duplicate members are errors.
+ * All members are optional here, so the caller checks for those that it
+ * requires.
+ */
 bool
 webjson_read_request(Bytes text, MemContext *mcx, WebRequest *request,
 					 ConsoleError *error)
@@ -87,6 +92,7 @@ webjson_put_text(Buf *out, const char *name, const char *text)
 	buf_printf(out, "}\n");
 }
 
+/* Append an error line, omitting the fields that are empty. */
 void
 webjson_put_error(Buf *out, const ConsoleError *error)
 {
@@ -109,7 +115,7 @@ webjson_put_member(Buf *out, const char *name, Bytes text)
 	jsontext_put_string(out, text);
 }
 
-/* The values borrow from the array. */
+/* Convert an array of strings and nulls.  The values borrow from the array. */
 static bool
 read_parameters(const json_t *array, MemContext *mcx, WebRequest *request,
 				ConsoleError *error)

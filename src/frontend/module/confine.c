@@ -2,7 +2,7 @@
  * confine.c
  *    Collects what a module declares, and confines its process to that.
  *
- * Three parts of utils/sandbox make it (doc/design/modules.md):
+ * The sandbox consists of three parts of utils/sandbox (doc/design/modules.md):
  *
  *  landlock.c        allows reading below some directories, and some TCP ports
  *  broker.c          opens the declared files, which Landlock does not allow
@@ -58,6 +58,11 @@ static bool are_secrets_closed(const ConfineOptions *options);
 static bool report(ClavLogLevel level, const char *state, const char *detail);
 static bool fail(const char *what);
 
+/*
+ * Collect the module's declarations, enter the sandbox and report its state to
+ * the server.  Returns true also if the sandbox is turned off.  After false,
+ * which has been logged, the module must not be started.
+ */
 bool
 confine_module(const ClavModule *module, const ConfineOptions *options)
 {
@@ -97,6 +102,10 @@ confine_module(const ClavModule *module, const ConfineOptions *options)
 
 /* ---- declarations ---- */
 
+/*
+ * Declare a file or a directory.  A relative path is ignored, and a directory
+ * is only ever readable.
+ */
 void
 clav_need_file(const char *path, ClavAccess access)
 {
@@ -109,6 +118,10 @@ clav_need_file(const char *path, ClavAccess access)
 	buf_printf(&summary, ", %s %s", is_writable ? "write" : "read", path);
 }
 
+/*
+ * Allow outgoing TCP connections to the URL's port, on any host.  A URL whose
+ * port is unknown is ignored.
+ */
 void
 clav_need_url(const char *url)
 {
@@ -130,8 +143,10 @@ clav_need_syslog(void)
 	buf_printf(&summary, ", syslog");
 }
 
-/* The descriptor is inherited, because a socket or another user's pipe cannot
- * be opened. */
+/*
+ * Keep standard output open.  The descriptor has to be inherited, because a
+ * socket or another user's pipe cannot be opened by name.
+ */
 void
 clav_need_stdout(void)
 {
@@ -140,7 +155,10 @@ clav_need_stdout(void)
 	buf_printf(&summary, ", standard output");
 }
 
-/* A later call would have no effect, and the author is to notice that. */
+/*
+ * Exit unless declare() is running.  A later declaration would have no effect,
+ * and the module's author should notice that.
+ */
 static void
 check_declaring(void)
 {
@@ -207,7 +225,10 @@ has_port(uint16_t port)
 
 /* ---- the sandbox ---- */
 
-/* The broker is forked first, so that it stays outside.  False after a log. */
+/*
+ * Enter the sandbox.  The broker is forked first, so that it stays outside.
+ * Returns false after logging the failure.
+ */
 static bool
 enter(const ConfineOptions *options)
 {
@@ -234,7 +255,10 @@ enter(const ConfineOptions *options)
 	return broker_hand_over(channel, listener) || fail("a second process");
 }
 
-/* They are the server's: its log, and perhaps the operator's terminal. */
+/*
+ * Redirect the standard descriptors to /dev/null.  They are inherited from the
+ * server, and lead to its log and perhaps to the operator's terminal.
+ */
 static bool
 detach_standard_files(void)
 {
@@ -246,7 +270,10 @@ detach_standard_files(void)
 		   (fd <= STDERR_FILENO || close(fd) == 0);
 }
 
-/* The BrokerPolicy.  A declared path may have become a link to a key. */
+/*
+ * The BrokerPolicy: grant the declared files, unless one has become a link to a
+ * secret of the server.
+ */
 static unsigned
 rights_of(const char *path)
 {

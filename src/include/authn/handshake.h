@@ -1,6 +1,6 @@
 /*
  * handshake.h
- *    The way of a TLS handshake from a backend to the verifier.
+ *    Passes the transcript of a TLS handshake from a backend to the verifier.
  *
  *  backend                                       verifier
  *  handshake_prepare()

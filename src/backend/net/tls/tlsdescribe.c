@@ -18,6 +18,10 @@
 static void describe_list(X509_CRL *crl, Buf *inputs);
 static void add_hash(Buf *inputs, PolicyPart part, Bytes bytes);
 
+/*
+ * Append a policy input for each trusted CA, revocation list and permitted host
+ * name.
+ */
 void
 tls_context_describe(const TlsContext *tls, Buf *inputs)
 {
@@ -48,7 +52,10 @@ tls_context_describe(const TlsContext *tls, Buf *inputs)
 	}
 }
 
-/* The issuer and the serial numbers, which loading the list has sorted. */
+/*
+ * Describe a revocation list by its issuer and serial numbers, which were
+ * sorted when the list was loaded.  An empty list adds nothing.
+ */
 static void
 describe_list(X509_CRL *crl, Buf *inputs)
 {

@@ -94,7 +94,10 @@ is_valid_host(Bytes host)
 	return !is_first;
 }
 
-/* b has no zero byte, so a name with one is never equal to it. */
+/*
+ * Compare without regard to case.  b contains no zero byte, so a certificate
+ * name with an embedded one never matches.
+ */
 static bool
 is_equal(Bytes a, Bytes b)
 {

@@ -2,12 +2,12 @@
  * transcript.c
  *    Verifies a client's certificate from the messages of its TLS handshake.
  *
- * Only five messages are looked into.  The others count as bytes that the
- * client has signed; its own TLS library has checked them.
+ * Only five messages are parsed.  The others are treated as opaque bytes that
+ * the client has signed; its own TLS library has checked them.
  *
  *  ServerHello            the hash function of TLS 1.3
  *  server's Certificate   is it ours?
- *  CertificateRequest     has it the nonce?
+ *  CertificateRequest     does it contain the nonce?
  *  client's Certificate   the chain
  *  CertificateVerify      the client's signature over all messages before it
  *
@@ -127,6 +127,10 @@ static bool is_signature(Bytes certificate_verify, EVP_PKEY *key,
 						 Bytes content);
 static bool get_vector(Cursor *cur, size_t length_bytes, Bytes *vector);
 
+/*
+ * Make this connection's handshake recognizable, by adding a random name to the
+ * CAs that the server requests.  Must be called before the handshake.
+ */
 void
 transcript_bind(TlsContext *tls, TranscriptBinding *binding)
 {
@@ -151,7 +155,11 @@ transcript_bind(TlsContext *tls, TranscriptBinding *binding)
 		elog_fatal("could not add a nonce to the TLS handshake");
 }
 
-/* The checks that need no X.509 parser come first. */
+/*
+ * Return NULL if an untrusted transcript proves the client's identity on this
+ * connection, and otherwise the reason.  The checks that need no X.509 parser
+ * come first.
+ */
 const char *
 transcript_verify(Bytes transcript, const TranscriptBinding *binding,
 				  const TlsContext *trust, TranscriptClient *client)
@@ -215,7 +223,7 @@ split(Bytes bytes, const Sequence *sequence, Transcript *parts)
 	return false;
 }
 
-/* Has the first certificate of the server this SHA-256? */
+/* Does the server's first certificate have this SHA-256? */
 static bool
 shows_server(const Transcript *parts, const uint8_t *digest)
 {
@@ -230,7 +238,10 @@ shows_server(const Transcript *parts, const uint8_t *digest)
 		   memcmp(shown, digest, sizeof(shown)) == 0;
 }
 
-/* The chain comes first, so that only a key that a CA has certified is used. */
+/*
+ * Verify the client's chain and signature; returns NULL or the reason.  The
+ * chain is checked first, so that only a key that a CA has certified is used.
+ */
 static const char *
 verify_client(const Transcript *parts, const TlsContext *trust,
 			  TranscriptClient *client)
@@ -285,7 +296,10 @@ read_chain(const Transcript *parts, STACK_OF(X509) *chain)
 	return true;
 }
 
-/* The body of a Certificate message: RFC 8446, 4.4.2, and RFC 5246, 7.4.2. */
+/*
+ * Position *list at the first entry of a Certificate message (RFC 8446, 4.4.2,
+ * and RFC 5246, 7.4.2).
+ */
 static bool
 open_certificates(const Transcript *parts, Bytes body, Cursor *list)
 {
@@ -300,6 +314,7 @@ open_certificates(const Transcript *parts, Bytes body, Cursor *list)
 	return true;
 }
 
+/* Read the next certificate of the list, and skip its TLS 1.3 extensions. */
 static bool
 get_certificate(const Transcript *parts, Cursor *list, Bytes *der)
 {
@@ -359,7 +374,10 @@ put_hash(const EVP_MD *md, Bytes bytes, Buf *out)
 	return true;
 }
 
-/* Has the body of the CertificateVerify the key's signature of content? */
+/*
+ * Does the CertificateVerify body contain this key's signature of content?  A
+ * scheme that is not in schemes[], or does not match the key's type, fails.
+ */
 static bool
 is_signature(Bytes certificate_verify, EVP_PKEY *key, Bytes content)
 {

@@ -16,6 +16,10 @@
 
 static bool urls_have_host(const char *urls, const char *host);
 
+/*
+ * Strip the port, and the brackets of an IPv6 address.  The name is not
+ * validated.
+ */
 Bytes
 origin_host_name(Bytes host)
 {
@@ -33,7 +37,10 @@ origin_host_name(Bytes host)
 						 bytes_make(host.data, (size_t) (end - host.data));
 }
 
-/* Browsers always send a host, so an empty one is no risk. */
+/*
+ * Is this host name safe from DNS rebinding?  An empty name is, because
+ * browsers always send a host.
+ */
 bool
 origin_is_own_host(Bytes host)
 {
@@ -55,6 +62,10 @@ origin_is_own_host(Bytes host)
 		   urls_have_host(guc_listen_web, name);
 }
 
+/*
+ * Compare the Origin field with the connection's scheme and the Host field,
+ * byte for byte.  Whether Host names this server is a separate check.
+ */
 bool
 origin_is_same(const HttpExchange *x)
 {
@@ -67,7 +78,7 @@ origin_is_same(const HttpExchange *x)
 					   x->head->host);
 }
 
-/* Does a list of URLs of the form SCHEME://HOST:PORT have this host name? */
+/* Does a list of URLs of the form SCHEME://HOST:PORT contain this host name? */
 static bool
 urls_have_host(const char *urls, const char *host)
 {

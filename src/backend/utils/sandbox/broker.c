@@ -111,7 +111,10 @@ static void respond(BrokerCall *call, int result, uint32_t flags);
 static int receive_listener(int channel);
 static struct cmsghdr *init_message(FdMessage *message);
 
-/* A filter cannot be removed, so a child tries one. */
+/*
+ * Test for seccomp notifications in a child, because a filter cannot be
+ * removed.
+ */
 bool
 broker_is_available(void)
 {
@@ -125,8 +128,9 @@ broker_is_available(void)
 }
 
 /*
- * The confined process opens its memory itself, because the system may forbid
- * that to the broker (kernel.yama.ptrace_scope).
+ * Fork the broker, before the sandbox is entered.  The confined process opens
+ * its memory itself, because the system may forbid that to the broker
+ * (kernel.yama.ptrace_scope).
  */
 int
 broker_start(const Confinement *confinement)
@@ -155,7 +159,10 @@ broker_start(const Confinement *confinement)
 	return ends[0];
 }
 
-/* If the broker has died before the handler is set, sendmsg() fails. */
+/*
+ * Send the listener to the broker, and exit from now on if the broker dies.  If
+ * it has died before the handler is set, sendmsg() fails.
+ */
 bool
 broker_hand_over(int channel, int listener)
 {
@@ -248,9 +255,9 @@ is_reading(const BrokerCall *call)
 }
 
 /*
- * Does the policy allow the call?  If so, its arguments are ready for
- * perform(). Nothing moves to another directory, where a relative link would
- * lead elsewhere.
+ * Does the policy allow the call?  If so, its arguments are rewritten for
+ * perform().  A file cannot be renamed into another directory, where a relative
+ * link would lead elsewhere.
  */
 static bool
 grant(BrokerCall *call)
@@ -340,7 +347,10 @@ find_directory(int dir_fd)
 	return *dir;
 }
 
-/* Files of the system, such as /etc/hosts, are replaced too. */
+/*
+ * Return the BROKER_x rights for a path.  System files such as /etc/hosts are
+ * handled here because they can be replaced too.
+ */
 static unsigned
 rights_of(const char *path)
 {
@@ -410,7 +420,7 @@ respond(BrokerCall *call, int result, uint32_t flags)
 	free(call);
 }
 
-/* Returns -1 if the confined process has sent none. */
+/* Receive the notification descriptor, or return -1 if none was sent. */
 static int
 receive_listener(int channel)
 {
@@ -424,7 +434,7 @@ receive_listener(int channel)
 	return listener;
 }
 
-/* Returns the control message, whose data are the descriptor. */
+/* Prepare a message for one descriptor, and return its control header. */
 static struct cmsghdr *
 init_message(FdMessage *message)
 {

@@ -124,7 +124,9 @@ static bool allow_two(scmp_filter_ctx filter, int call, uint64_t first,
 					  uint64_t second);
 static bool allow_if(scmp_filter_ctx filter, CallRule rule);
 
-/* A kernel that has filters gets as far as reading the null pointer. */
+/*
+ * Probe with a null filter: a kernel that supports filters fails with EFAULT.
+ */
 bool
 syscallfilter_is_available(void)
 {
@@ -133,7 +135,8 @@ syscallfilter_is_available(void)
 }
 
 /*
- * A child compiles the filter, because after a failed allocation libseccomp 2.5
+ * Compile and load the filter, which cannot be removed afterwards.  A child
+ * compiles the filter, because after a failed allocation libseccomp 2.5
  * crashes, loops forever, or reports success with a wrong filter.
  */
 int
@@ -272,8 +275,10 @@ allow_conditional(scmp_filter_ctx filter, const CompileJob *job)
 }
 
 /*
- * With a Unix stream socket, a process can reach the console as the server's
- * user.  A pair of datagram sockets could send to other addresses too.
+ * Allow only the kinds of sockets that the confinement names.  With a Unix
+ * stream socket, a process could reach the console as the server's user.
+ * Datagram socket pairs are not allowed, because they can send to other
+ * addresses too.
  */
 static bool
 allow_sockets(scmp_filter_ctx filter, const Confinement *confinement)
@@ -290,7 +295,10 @@ allow_sockets(scmp_filter_ctx filter, const Confinement *confinement)
 			 allow_pair(filter, SOCK_SEQPACKET)));
 }
 
-/* Landlock's ports do not cover MPTCP and SCTP.  UDP is for name resolution. */
+/*
+ * Allow TCP, and UDP for name resolution.  MPTCP and SCTP are excluded, because
+ * Landlock's port rules do not cover them.
+ */
 static bool
 allow_network(scmp_filter_ctx filter, int family)
 {
