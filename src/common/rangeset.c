@@ -17,7 +17,10 @@ static void append(RangeSet *set, KeyRange range);
 static uint32_t find_first_not_before(const RangeSet *set, Bytes key);
 static int compare_begins(const void *a, const void *b);
 
-/* An empty range adds nothing. */
+/*
+ * Append a range, which leaves the set unnormalized.  An empty range adds
+ * nothing.
+ */
 void
 rangeset_add(RangeSet *set, const KeyRange *range)
 {
@@ -34,6 +37,7 @@ rangeset_add(RangeSet *set, const KeyRange *range)
 		append(set, *range);
 }
 
+/* Sort the ranges, and merge those that overlap or touch. */
 void
 rangeset_normalize(RangeSet *set)
 {
@@ -68,6 +72,10 @@ rangeset_get(const RangeSet *set, uint32_t i)
 	return range;
 }
 
+/*
+ * Is the whole range in the set?  Ranges never touch, so a single one must
+ * cover it.
+ */
 bool
 rangeset_covers(const RangeSet *set, const KeyRange *range)
 {
@@ -84,6 +92,7 @@ rangeset_overlaps(const RangeSet *set, const KeyRange *range)
 	return i < set->n && keyrange_overlaps(&set->ranges[i], range);
 }
 
+/* Both sets must be normalized, and the result is normalized too. */
 RangeSet
 rangeset_subtract(const RangeSet *a, const RangeSet *b)
 {
@@ -128,7 +137,10 @@ append(RangeSet *set, KeyRange range)
 	set->ranges[set->n++] = range;
 }
 
-/* The first range that has the key or lies behind it; set->n: there is none. */
+/*
+ * Return the index of the first range that contains the key or follows it, or
+ * set->n.
+ */
 static uint32_t
 find_first_not_before(const RangeSet *set, Bytes key)
 {

@@ -7,8 +7,8 @@
  *             number of dropped roles varint, name bytes ...
  *
  * The records are those of the tables (record.c), so a new cluster can begin
- * with them.  Of a user's record only the roles count.  authstore.c applies the
- * changes.
+ * with them.  Only the roles in a user's record are used.  authstore.c applies
+ * the changes.
  */
 #include "server.h"
 
@@ -22,7 +22,7 @@
 #include "authstore/permchanges.h"
 #include "entry.h"
 
-/* of a name with its length; bounds the arrays */
+/* the shortest encoded name, which bounds the size of the arrays */
 #define NAME_MIN_BYTES 2
 
 static void put_role(const RoleDef *role, Buf *out);
@@ -32,6 +32,10 @@ static void *get_array(Cursor *cur, MemContext *mcx, size_t item_bytes,
 					   uint32_t *n);
 static bool get_next_name(Cursor *cur, Bytes *name);
 
+/*
+ * Append the encoding.  The arrays must be sorted by name, or it will not
+ * decode.
+ */
 void
 permchanges_encode(const PermChanges *changes, Buf *out)
 {
@@ -46,6 +50,10 @@ permchanges_encode(const PermChanges *changes, Buf *out)
 		buf_put_bytes(out, changes->dropped_roles[i]);
 }
 
+/*
+ * Decode untrusted changes.  Names must be in strictly ascending order, and no
+ * role may be both set and dropped.
+ */
 bool
 permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 {
@@ -84,6 +92,7 @@ permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 		   changes->dropped_roles != NULL && cursor_left(&cur) == 0;
 }
 
+/* Do the changes create or redefine this role? */
 bool
 permchanges_sets_role(const PermChanges *changes, Bytes name)
 {
@@ -92,6 +101,10 @@ permchanges_sets_role(const PermChanges *changes, Bytes name)
 				   bytes_compare_pointed) != NULL;
 }
 
+/*
+ * Hash the state that a plan depends on.  The result is compared across
+ * members, so it must depend on replicated state only.
+ */
 void
 permchanges_digest(const StoreVersion *v,
 				   uint8_t digest[PERMISSIONS_DIGEST_BYTES])
@@ -120,7 +133,10 @@ permchanges_digest(const StoreVersion *v,
 	mcx_destroy(mcx);
 }
 
-/* Apply refuses the entry unless users and roles are still as in v. */
+/*
+ * Build the log operation.  Apply rejects it unless users and roles are still
+ * as in v.
+ */
 LogOp
 permchanges_make_entry(const StoreVersion *v, const PermChanges *changes,
 					   MemContext *mcx)
@@ -152,7 +168,7 @@ put_user(const UserDef *user, Buf *out)
 	put_named(user->name, &record, out);
 }
 
-/* Frees the record. */
+/* Append a name and its record, and free the record. */
 static void
 put_named(Bytes name, Buf *record, Buf *out)
 {
@@ -161,7 +177,9 @@ put_named(Bytes name, Buf *record, Buf *out)
 	buf_free(record);
 }
 
-/* Read a count, and make an array for it.  NULL and 0 if the count is invalid.
+/*
+ * Read a count and allocate an array for it.  A count that the remaining input
+ * cannot hold yields NULL, with *n set to 0.
  */
 static void *
 get_array(Cursor *cur, MemContext *mcx, size_t item_bytes, uint32_t *n)
@@ -176,7 +194,10 @@ get_array(Cursor *cur, MemContext *mcx, size_t item_bytes, uint32_t *n)
 	return mcx_alloc(mcx, (count + 1) * item_bytes);
 }
 
-/* *name is the one before, or empty.  Names must ascend. */
+/*
+ * Read a name, which must sort after the previous one in *name (initially
+ * empty).
+ */
 static bool
 get_next_name(Cursor *cur, Bytes *name)
 {

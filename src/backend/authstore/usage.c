@@ -1,11 +1,11 @@
 /*
  * usage.c
- *    The record of use: what each user has done, as replicated state.
+ *    The usage record: what each user has done, as replicated state.
  *
  * A missing entry means "no use since StoreVersion.usage.since_s".  A full
- * record evicts an entry and moves that time behind the entry's last use, so
- * the statement stays true.  Users who are not stored go first, because their
- * number is not in the hands of the administrator.
+ * record evicts an entry and advances that time past the entry's last use, so
+ * the statement stays true.  Users who are not stored are evicted first,
+ * because the administrator does not control their number.
  *
  *  report := subject bytes, roles bytes, items bytes
  *
@@ -46,6 +46,10 @@ static void tell_row(const UsageChange *change, const UsageEntry *entry,
 static bool subject_is_valid(Bytes subject);
 static Bytes append(uint8_t **out, Bytes b);
 
+/*
+ * Build the key of an entry in out.  The caller must have checked the name's
+ * length.
+ */
 Bytes
 usage_subject(char kind, Bytes name, uint8_t out[USAGE_SUBJECT_BYTES])
 {
@@ -55,6 +59,10 @@ usage_subject(char kind, Bytes name, uint8_t out[USAGE_SUBJECT_BYTES])
 	return bytes_make(out, 1 + name.len);
 }
 
+/*
+ * Look up a user's entry.  Any name is accepted; NULL means that there is no
+ * entry.
+ */
 const UsageEntry *
 usage_of_user(const StoreVersion *v, Bytes name)
 {
@@ -81,6 +89,11 @@ usage_last_s(const UsageEntry *entry, UsageKind kind, const KeyRange *keys)
 	return last_s;
 }
 
+/*
+ * Prepare the edges of a user's permissions, which are collected on first use.
+ * `roles` applies only if the user is not stored.  The caller must call
+ * usageedges_free().
+ */
 UsageEdges
 usage_edges(const StoreVersion *v, Bytes user, Bytes roles)
 {
@@ -101,6 +114,11 @@ usage_put_report(Buf *reports, Bytes subject, Bytes roles, Bytes items)
 	buf_put_bytes(reports, items);
 }
 
+/*
+ * Merge reports into the draft, and evict entries to stay within the limits.
+ * The result must be the same on every member, so no clock is read here.
+ * Thread: apply.
+ */
 void
 usage_apply(const UsageChange *change, Bytes reports)
 {
@@ -121,6 +139,11 @@ usage_apply(const UsageChange *change, Bytes reports)
 	}
 }
 
+/*
+ * Remove entries.  A complete subject matches only itself; anything shorter is
+ * a prefix.  For a single subject, an empty entry is left to record now_s,
+ * unless that is 0.  Thread: apply.
+ */
 void
 usage_discard(const UsageChange *change, Bytes subjects, int64_t now_s)
 {
@@ -161,6 +184,10 @@ usage_owns_row(Bytes key)
 	return bytes_begin_with(key, ROW_PREFIX);
 }
 
+/*
+ * Validate a stored row and, if there is a draft, load it.  Returns NULL or a
+ * static message.
+ */
 const char *
 usage_load(StoreVersion *draft, Bytes key, Bytes record)
 {
@@ -194,7 +221,10 @@ usage_load(StoreVersion *draft, Bytes key, Bytes record)
 	return NULL;
 }
 
-/* The record begins with its first item. */
+/*
+ * Merge one report into its subject's entry, which is rewritten only if it
+ * changes.  The first item ever reported sets the start of the usage record.
+ */
 static void
 add_report(const UsageChange *change, const EntryParts *report)
 {
@@ -233,7 +263,10 @@ add_report(const UsageChange *change, const EntryParts *report)
 	usageedges_free(&edges);
 }
 
-/* Evict the entry with the oldest use, of a stored user only if all are. */
+/*
+ * Evict the least recently used entry, and advance since_s to cover the loss.
+ * A stored user is evicted only if all entries belong to stored users.
+ */
 static void
 evict_one(const UsageChange *change)
 {
@@ -270,7 +303,10 @@ is_stored(const StoreVersion *v, const UsageEntry *entry)
 	return usage_is_of_user(entry) && auth_user(v, usage_name(entry)) != NULL;
 }
 
-/* With 0 there is no row, so that data format 4 never has one. */
+/*
+ * Set the time from which the record is complete.  0 removes the row, so that
+ * data format 4 never has one.
+ */
 static void
 set_since(const UsageChange *change, int64_t since_s)
 {
@@ -282,6 +318,7 @@ set_since(const UsageChange *change, int64_t since_s)
 	tell_row(change, NULL, since_s == 0);
 }
 
+/* Like put_entry(), but also reports the changed row. */
 static void
 replace_entry(const UsageChange *change, const EntryParts *parts)
 {
@@ -317,6 +354,7 @@ put_entry(StoreVersion *draft, const EntryParts *parts)
 	return entry;
 }
 
+/* Remove an entry from the draft, and report the removal of its row. */
 static void
 remove_entry(const UsageChange *change, const UsageEntry *entry)
 {
@@ -325,7 +363,7 @@ remove_entry(const UsageChange *change, const UsageEntry *entry)
 											   cowitem_key(&entry->item)));
 }
 
-/* item may be NULL. */
+/* Release an entry that has left the tree.  item may be NULL. */
 static void
 retire_entry(StoreVersion *draft, const CowItem *item)
 {
@@ -337,13 +375,21 @@ retire_entry(StoreVersion *draft, const CowItem *item)
 	store_retire(entry, entry->size);
 }
 
-/* Without the header, whose size depends on the machine. */
+/*
+ * The size that is charged against USAGE_MAX_BYTES.  It excludes the struct,
+ * whose size depends on the machine, so that all members evict the same
+ * entries.
+ */
 static size_t
 counted_bytes(const UsageEntry *entry)
 {
 	return entry->size - sizeof(*entry);
 }
 
+/*
+ * Report a changed row to the caller's on_row().  A NULL entry means the row of
+ * since_s.
+ */
 static void
 tell_row(const UsageChange *change, const UsageEntry *entry, bool is_removed)
 {
@@ -365,7 +411,7 @@ subject_is_valid(Bytes subject)
 			subject.data[0] == USAGE_OF_ADDRESS);
 }
 
-/* Copy b to *out and move *out behind it.  Returns the copy. */
+/* Copy b to *out and advance *out past it.  Returns the copy. */
 static Bytes
 append(uint8_t **out, Bytes b)
 {

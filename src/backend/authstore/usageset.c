@@ -4,8 +4,8 @@
  *
  * Above USAGE_MAX_RANGES, the items of one directory become that directory.  It
  * is the fullest of those in which no subdirectory could be merged, so that a
- * busy queue does not cost the details about two secrets.  Among equals, and
- * before USAGE_FULLEST_FORMAT, it is the one with the longest name.
+ * busy queue does not displace the details about two secrets.  Among equals,
+ * and before USAGE_FULLEST_FORMAT, it is the one with the longest name.
  *
  * The edges of the user's permissions cut the key space into cells, and the
  * directory is cut down to the cell of its items:
@@ -113,6 +113,10 @@ usageitem_includes(const UsageItem *old, const UsageItem *item)
 		   item->last_s < old->last_s + USAGE_REFRESH_S;
 }
 
+/*
+ * Record a use, and merge ranges if its kind then has too many.  Apply calls
+ * this too, so the result must be deterministic.
+ */
 const UsageItem *
 usageset_add(UsageSet *set, const UsageItem *item, UsageEdges *edges)
 {
@@ -131,6 +135,10 @@ usageset_add(UsageSet *set, const UsageItem *item, UsageEdges *edges)
 	return keyrange_covers(&merged->keys, &bounded.keys) ? merged : found;
 }
 
+/*
+ * Append changed items while they fit, and mark them as unchanged.  The set
+ * keeps all its items; set->nchanged tells whether any remain to be taken.
+ */
 void
 usageset_take_changed(UsageSet *set, Buf *out, size_t max_bytes)
 {
@@ -158,6 +166,10 @@ usageset_encode(const UsageSet *set, Buf *out)
 		usageitem_put(out, &set->items[i]->item);
 }
 
+/*
+ * Fill an empty set.  The order and number of the items are not checked, so
+ * they must have come from usageset_encode() or passed usageset_is_valid().
+ */
 void
 usageset_decode(UsageSet *set, Bytes items)
 {
@@ -193,6 +205,7 @@ usageitem_put(Buf *out, const UsageItem *item)
 	buf_put_varint(out, (uint64_t) (item->last_s - item->first_s));
 }
 
+/* Decode one untrusted item, and check its kind, key lengths and times. */
 bool
 usageitem_next(Cursor *items, UsageItem *item)
 {
@@ -226,6 +239,9 @@ usageitem_next(Cursor *items, UsageItem *item)
 	return true;
 }
 
+/*
+ * Are all items well-formed, in strictly ascending order and within the limits?
+ */
 bool
 usageset_is_valid(Bytes items)
 {
@@ -246,8 +262,9 @@ usageset_is_valid(Bytes items)
 /* ---- adding ---- */
 
 /*
- * An item with the same keys or more, which usageitem_next() accepts.  A range
- * without keys needs the permission on its first key, so it counts as that.
+ * Return an item that covers at least the same keys and is short enough for
+ * usageitem_next().  The result may point into `end`.  An empty range requires
+ * the permission on its first key, so it is recorded as that key.
  */
 static UsageItem
 shorten(const UsageItem *item, uint8_t end[USAGE_KEY_BYTES])
@@ -271,6 +288,10 @@ shorten(const UsageItem *item, uint8_t end[USAGE_KEY_BYTES])
 	return result;
 }
 
+/*
+ * Does `old` already represent the keys of `item`?  A merged range represents
+ * all that it covers; any other range represents only itself.
+ */
 static bool
 stands_for(const UsageItem *old, const UsageItem *item)
 {
@@ -280,9 +301,10 @@ stands_for(const UsageItem *old, const UsageItem *item)
 }
 
 /*
- * The item that stands for this one, or NULL.  A merged range may be older than
- * a permission that ends inside it.  Such a range gets no new time, or all
- * permissions that it touches would look used for ever.
+ * Return the item that represents this one, with its time refreshed if due, or
+ * NULL.  A merged range may be older than a permission that ends inside it.
+ * Such a range is not refreshed, because all permissions that it touches would
+ * then look used forever.
  */
 static const UsageItem *
 find_or_refresh(UsageSet *set, const UsageItem *item, UsageEdges *edges)
@@ -332,6 +354,7 @@ insert(UsageSet *set, const UsageItem *item)
 	return own;
 }
 
+/* Copy an item and its keys into a single heap allocation. */
 static UsageSetItem *
 copy_item(const UsageItem *item)
 {
@@ -426,7 +449,10 @@ merge_closest(UsageSet *set, UsageKind kind, UsageEdges *edges)
 	return &insert(set, &merged)->item;
 }
 
-/* The weight is 1 if the two share a directory by the rules of keypath.h. */
+/*
+ * Describe the merge of two neighbors.  Its weight is 1 if they share a
+ * directory by the rules of keypath.h.
+ */
 static Candidate
 make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 {
@@ -453,7 +479,8 @@ make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 
 /*
  * Give each run of candidates with the same directory the sum of their weights.
- * A run beside a longer directory gets 0, because that is its subdirectory.
+ * A run next to a longer directory gets 0, because the longer one is its
+ * subdirectory.
  */
 static void
 weigh_candidates(Candidate *candidates, uint32_t n)
@@ -485,7 +512,7 @@ is_better(const Candidate *a, const Candidate *b)
 	return a->directory.len > b->directory.len;
 }
 
-/* An edge that is too long for an item does not cut. */
+/* Narrow a range to the cell.  An edge that is too long to store is ignored. */
 static void
 cut_to_cell(KeyRange *range, const KeyRange *cell)
 {
@@ -497,7 +524,7 @@ cut_to_cell(KeyRange *range, const KeyRange *cell)
 		*range = (KeyRange) {KEYRANGE_SPAN, range->begin, cell->end};
 }
 
-/* From the last edge up to the key, to the first edge behind it. */
+/* Return the range from the last edge at or before the key to the next edge. */
 static KeyRange
 cell_of(UsageEdges *edges, Bytes key)
 {
@@ -523,6 +550,9 @@ cell_of(UsageEdges *edges, Bytes key)
 	return cell;
 }
 
+/*
+ * Build the sorted array of keys at which the user's permissions begin or end.
+ */
 static void
 collect_edges(UsageEdges *edges)
 {

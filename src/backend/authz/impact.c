@@ -1,15 +1,15 @@
 /*
  * impact.c
- *    Who loses and who gains by a change of permissions, and who has used what
- *    is lost.
+ *    Determines which users lose or gain access through a permission change,
+ *    and whether they have used the access that they lose.
  *
- * For each user the keys before and after the change are two sets.  An item of
- * the record of use that touches their difference is reported.  An item has all
- * keys of the requests that it stands for, so a change without such a row
- * refuses no recorded request.
+ * For each user the keys before and after the change are two sets.  Each item
+ * of the usage record that overlaps their difference is reported.  An item
+ * covers all keys of the requests that it represents, so if nothing is
+ * reported, the change would not deny any recorded request.
  *
- * A role may end, so the sets are also compared at each such time.  A loss that
- * comes only then is reported as IMPACT_MAY_BREAK.
+ * A role grant may expire, so the sets are also compared at each expiry time.
+ * A loss that occurs only then is reported as IMPACT_MAY_BREAK.
  *
  * A user whom a module names has the roles that the module gave last.
  *
@@ -81,6 +81,11 @@ static void note_unused(Impact *impact, ImpactEffect effect,
 static void add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
 					const UsageItem *item);
 
+/*
+ * Compare two models for every affected stored user, and for every user in the
+ * usage record whose roles come from a module.  The result is allocated in
+ * after->mcx.
+ */
 Impact
 impact_of_change(const PermModel *before, const PermModel *after, ImpactOps ops)
 {
@@ -128,6 +133,10 @@ impact_of_change(const PermModel *before, const PermModel *after, ImpactOps ops)
 	return impact;
 }
 
+/*
+ * Report the recorded use that the current permissions do not allow, and that
+ * would therefore fail after AUTH ENABLE.
+ */
 Impact
 impact_of_enforcing(const StoreVersion *v, MemContext *mcx)
 {
@@ -169,7 +178,10 @@ subject_of_user(const StoreVersion *v, Bytes name)
 	return (Subject) {name, false, usage, usage_since_s(v, usage)};
 }
 
-/* Has the user other roles afterwards, or a role that has changed? */
+/*
+ * Might the change alter this stored user's permissions?  `changed` contains
+ * the roles whose definitions differ.
+ */
 static bool
 is_affected(const UserDef *old, const UserDef *new, const PermModel *changed)
 {
@@ -183,6 +195,9 @@ is_affected(const UserDef *old, const UserDef *new, const PermModel *changed)
 	return !permmodel_users_are_equal(old, new);
 }
 
+/*
+ * Add the rows for one user's lost and gained permissions, and for new limits.
+ */
 static void
 compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 			 const PermModel *after)
@@ -192,7 +207,7 @@ compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 	const Permitted lost = subtract(&old, &new);
 	const Permitted gained = subtract(&new, &old);
 
-	/* a new stored user ends the user of a module with that name */
+	/* a new stored user displaces a module's user of the same name */
 	if (subject->usage != NULL && subject->usage->roles.len > 0 &&
 		permmodel_user(before, subject->name) == NULL &&
 		permmodel_user(after, subject->name) != NULL)
@@ -206,6 +221,10 @@ compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 	note_unused(impact, IMPACT_GAINS, subject, &gained);
 }
 
+/*
+ * Report used access that will be lost when a temporary role expires, apart
+ * from what lost_now already contains.
+ */
 static void
 note_later_losses(Impact *impact, const Subject *subject,
 				  const PermModel *before, const PermModel *after,
@@ -251,7 +270,10 @@ note_limits(Impact *impact, const Subject *subject, const Permitted *old,
 	}
 }
 
-/* Has the user this limit or a lower one?  None binds an administrator. */
+/*
+ * Is the user already subject to this limit or a lower one?  Limits never apply
+ * to an administrator.
+ */
 static bool
 is_bound_by(const Permitted *permitted, const RoleLimit *limit)
 {
@@ -264,7 +286,10 @@ is_bound_by(const Permitted *permitted, const RoleLimit *limit)
 	return false;
 }
 
-/* Rows for what a user's other roles mean to HBA rules and to modules. */
+/*
+ * Add rows for the effect of a user's changed roles on HBA rules and module
+ * policies.
+ */
 static void
 compare_roles(Impact *impact, const Subject *subject, const UserDef *old,
 			  const UserDef *new, const ImpactOps *ops)
@@ -337,7 +362,10 @@ put_roles_at(const UserDef *user, int64_t time_s, Buf *roles)
 	}
 }
 
-/* Roles that end at time_s or earlier are left out. */
+/*
+ * Compute what the subject may do under a model, leaving out the roles that
+ * have expired by time_s.  With time_s 0, all roles are included.
+ */
 static Permitted
 permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 {
@@ -363,6 +391,9 @@ permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 	return permitted;
 }
 
+/*
+ * Add a role's keys, limits and calls.  The caller must normalize the key sets.
+ */
 static void
 add_role(Permitted *permitted, const PermModel *model, Bytes role)
 {
@@ -386,6 +417,7 @@ add_role(Permitted *permitted, const PermModel *model, Bytes role)
 	permitted->calls[USAGE_CONSOLE] |= own == USAGE_AUDITOR;
 }
 
+/* Add the keys and calls of `more` to *all.  Limits are ignored. */
 static void
 unite(Permitted *all, const Permitted *more)
 {
@@ -403,6 +435,9 @@ unite(Permitted *all, const Permitted *more)
 		all->calls[kind] |= more->calls[kind];
 }
 
+/*
+ * Return the keys and calls that a permits and b does not.  Limits are ignored.
+ */
 static Permitted
 subtract(const Permitted *a, const Permitted *b)
 {
@@ -418,7 +453,11 @@ subtract(const Permitted *a, const Permitted *b)
 	return rest;
 }
 
-/* Rows for the recorded use of what is lost.  effect: of a certain loss. */
+/*
+ * Add rows for the recorded use of lost access.  `effect` applies where the
+ * loss is certain; a merged range that is only partly lost is reported as
+ * IMPACT_MAY_BREAK.
+ */
 static void
 note_used(Impact *impact, const Subject *subject, const Permitted *lost,
 		  ImpactEffect effect)
@@ -444,7 +483,10 @@ note_used(Impact *impact, const Subject *subject, const Permitted *lost,
 	add_run(impact, subject, run, n, lost, effect);
 }
 
-/* Are both of one kind, and lost with all of their common directory? */
+/*
+ * Can two items share a row?  They must be of the same kind, and their whole
+ * common directory must be lost.
+ */
 static bool
 are_alike(const UsageItem *a, const UsageItem *b, const Permitted *lost)
 {
@@ -456,7 +498,7 @@ are_alike(const UsageItem *a, const UsageItem *b, const Permitted *lost)
 		   rangeset_covers(&lost->keys[a->kind], &keys);
 }
 
-/* A row for each item, or one for the directory of many. */
+/* Add a row for each item, or one for their directory if there are too many. */
 static void
 add_run(Impact *impact, const Subject *subject, const UsageItem *run,
 		uint32_t n, const Permitted *lost, ImpactEffect effect)
@@ -487,8 +529,8 @@ add_run(Impact *impact, const Subject *subject, const UsageItem *run,
 }
 
 /*
- * A row for all that is gained, or lost without a recorded use.  The role root
- * stands for the other predefined roles.
+ * Add rows for access that is gained, or lost without any recorded use.  A row
+ * for the role root replaces those for the other predefined roles.
  */
 static void
 note_unused(Impact *impact, ImpactEffect effect, const Subject *subject,
@@ -515,6 +557,7 @@ note_unused(Impact *impact, ImpactEffect effect, const Subject *subject,
 	}
 }
 
+/* Count a row, and store it unless its effect already has IMPACT_MAX_ROWS. */
 static void
 add_row(Impact *impact, ImpactEffect effect, const Subject *subject,
 		const UsageItem *item)

@@ -12,6 +12,10 @@
 static bool has(const StoreVersion *v, const Identity *identity,
 				AccessNeed need, Bytes name);
 
+/*
+ * Ask authorize() once for each level of visibility, so that rows can then be
+ * filtered without the user's roles.
+ */
 Observer
 observer_of(const StoreVersion *v, const Identity *identity)
 {
@@ -26,6 +30,7 @@ observer_of(const StoreVersion *v, const Identity *identity)
 	};
 }
 
+/* Does the identity satisfy this one requirement? */
 static bool
 has(const StoreVersion *v, const Identity *identity, AccessNeed need,
 	Bytes name)

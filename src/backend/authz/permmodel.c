@@ -70,6 +70,7 @@ static_assert(offsetof(RoleDef, name) == 0 && offsetof(UserDef, name) == 0 &&
 static_assert(PERMSTATEMENT_MAX_BYTES <= AUTH_MAX_PERM_KEY_BYTES,
 			  "the store can take the keys of any statement");
 
+/* Copy all users and roles of v into a model that can be changed freely. */
 PermModel
 permmodel_load(const StoreVersion *v, MemContext *mcx)
 {
@@ -86,7 +87,10 @@ permmodel_load(const StoreVersion *v, MemContext *mcx)
 	return model;
 }
 
-/* The cost does not depend on the number of other users and roles. */
+/*
+ * Load only the users and roles that a statement names, so that the cost does
+ * not depend on how many others exist.
+ */
 PermModel
 permmodel_load_named(const StoreVersion *v, const PermStatement *s,
 					 MemContext *mcx)
@@ -129,7 +133,10 @@ permmodel_user(const PermModel *model, Bytes name)
 	return p.is_found ? &model->users[p.at] : NULL;
 }
 
-/* A new cluster has the newest data format. */
+/*
+ * Is the role predefined in the model's data format?  A new cluster has the
+ * newest format.
+ */
 bool
 permmodel_is_predefined(const PermModel *model, Bytes role)
 {
@@ -137,7 +144,10 @@ permmodel_is_predefined(const PermModel *model, Bytes role)
 							  auth_role_is_predefined(role);
 }
 
-/* A permission of an unknown type grants nothing, so it makes no difference. */
+/*
+ * Do two roles have the same permissions and limits?  Their names are not
+ * compared.  A permission of an unknown type grants nothing, so it is ignored.
+ */
 bool
 permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
 {
@@ -159,6 +169,7 @@ permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
 	return true;
 }
 
+/* Do two users have the same roles with the same expiry times? */
 bool
 permmodel_users_are_equal(const UserDef *a, const UserDef *b)
 {
@@ -173,6 +184,10 @@ permmodel_users_are_equal(const UserDef *a, const UserDef *b)
 	return true;
 }
 
+/*
+ * Add the role's keys to the set, which the caller must then normalize.  The
+ * role root has all keys, even if it is not stored.
+ */
 void
 permmodel_add_permitted(const PermModel *model, Bytes role, uint32_t access,
 						RangeSet *set)
@@ -188,7 +203,10 @@ permmodel_add_permitted(const PermModel *model, Bytes role, uint32_t access,
 	}
 }
 
-/* Each part sees the effects of those before it. */
+/*
+ * Run the parts of a statement in order, up to the first error.  Each part sees
+ * the effects of those before it.
+ */
 ErrCode
 permmodel_run(PermModel *model, const PermStatement *s, PermPart *failed)
 {
@@ -205,7 +223,10 @@ permmodel_run(PermModel *model, const PermStatement *s, PermPart *failed)
 	return ERR_NONE;
 }
 
-/* The arrays of the result are sorted, because those of the models are. */
+/*
+ * Compute the difference between two models.  The arrays of the result are
+ * sorted, because those of the models are.
+ */
 PermChanges
 permmodel_changes(const PermModel *before, const PermModel *after)
 {
@@ -252,6 +273,7 @@ permmodel_plan(const StoreVersion *v, const PermStatement *s, MemContext *mcx,
 }
 
 /*
+ * Plan a statement on the draft, and store the changes if it succeeds.
  * Credentials are not in the model, so etcd's operations add and delete users.
  * The entries that the changes borrow from last until the draft is published.
  */

@@ -58,7 +58,10 @@ suggest_role(const StoreVersion *v, const UsageEntry *entry, MemContext *mcx)
 	return s.result;
 }
 
-/* The suggested role has no end, so it must not rest on a role that has one. */
+/*
+ * Return the user's roles without the temporary ones.  The suggested role is
+ * permanent, so it must not be derived from a role that expires.
+ */
 static RoleNameCursor
 permanent_roles(const Suggester *s)
 {

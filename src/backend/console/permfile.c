@@ -1,8 +1,8 @@
 /*
  * permfile.c
- *    A file of permissions: statements that describe users and roles.
+ *    A permissions file: statements that describe users and roles.
  *
- * The file describes a state, so the order of its statements does not matter.
+ * The file is declarative, so the order of its statements does not matter.
  * They run on a model (authz/permmodel.h) in four passes:
  *
  *  MANAGE          remove all that the file is responsible for
@@ -11,8 +11,8 @@
  *  ASSERT          check the result, and that no statement has undone another
  *
  * A file never drops a user, whose password would be lost, nor a predefined
- * role. A name that no statement can have, because it is not UTF-8, is never
- * managed.
+ * role.  A name that no statement can contain, because it is not UTF-8, is
+ * never managed.
  */
 #include "server.h"
 
@@ -31,7 +31,7 @@ typedef enum Pass
 	PASS_CREATE,
 	PASS_GRANT,
 	PASS_ASSERT,
-	PASS_NONE /* a file cannot have the statement */
+	PASS_NONE /* not allowed in a file */
 } Pass;
 
 typedef struct FileStatement
@@ -70,6 +70,11 @@ static bool fail_assertion(const PermFile *file, Bytes role, const char *verb,
 						   uint32_t access, const KeyRange *keys);
 static bool fail_at_line(ConsoleError *error, uint32_t line);
 
+/*
+ * Bring the model into the state that the file describes.  A file cannot revoke
+ * the role root from the user root.  After a failure the model is partly
+ * changed, and the caller must discard it.
+ */
 bool
 permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 {
@@ -97,7 +102,9 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 	return run_pass(&file, PASS_ASSERT);
 }
 
-/* The time is 0, so that all members get the same roles, also those that end.
+/*
+ * Turn a file into the first users and roles of a cluster.  It is evaluated at
+ * time 0, so that all members get the same grants, including temporary ones.
  */
 bool
 permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
@@ -121,6 +128,10 @@ permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
 
 /* ---- reading ---- */
 
+/*
+ * Parse and check all statements, and move the MANAGE statements to the front.
+ * A file without any statement is an error.
+ */
 static bool
 parse(PermFile *file, Bytes text)
 {
@@ -147,12 +158,12 @@ parse(PermFile *file, Bytes text)
 		line += count_lines(one, one.len);
 		text = bytes_make(text.data + one.len, text.len - one.len);
 	}
-	/* a dump that has failed must not pass for a state that the server has */
+	/* the empty output of a failed dump must not be taken for a valid file */
 	return !is_empty ||
 		   console_fail(file->error, "42601", "the file has no statement");
 }
 
-/* The line breaks among the first bytes. */
+/* Count the newlines in the first nbytes of the text. */
 static uint32_t
 count_lines(Bytes text, size_t nbytes)
 {
@@ -187,7 +198,12 @@ pass_of(const Statement *s)
 	}
 }
 
-/* A time such as '8 hours' would grant the role anew with each apply. */
+/*
+ * Reject what a file must not contain: passwords, statements of other kinds,
+ * names that are not UTF-8, and relative times.  A time such as '8 hours' would
+ * extend the grant each time the file is applied.  It is detected by evaluating
+ * it at two different times.
+ */
 static bool
 check_form(const PermFile *file, const Statement *s)
 {
@@ -223,7 +239,10 @@ check_form(const PermFile *file, const Statement *s)
 
 /* ---- running ---- */
 
-/* kind: STATEMENT_MANAGE_ROLES or STATEMENT_MANAGE_USERS */
+/*
+ * Is the file responsible for this name?  kind is STATEMENT_MANAGE_ROLES or
+ * STATEMENT_MANAGE_USERS.
+ */
 static bool
 manages(const PermFile *file, StatementKind kind, Bytes name)
 {
@@ -237,6 +256,10 @@ manages(const PermFile *file, StatementKind kind, Bytes name)
 	return false;
 }
 
+/*
+ * Remove the managed roles and memberships, so that the later passes rebuild
+ * them.  A predefined role is only emptied, and all users remain.
+ */
 static void
 remove_managed(const PermFile *file)
 {
@@ -284,7 +307,10 @@ run_pass(const PermFile *file, Pass pass)
 	return true;
 }
 
-/* Carry out the part of a statement that belongs to this pass. */
+/*
+ * Run the part of a statement that belongs to this pass.  CREATE USER ...  IN
+ * ROLE is treated as a GRANT after the user has been created.
+ */
 static bool
 run_statement(const PermFile *file, const Statement *s, Pass pass)
 {
@@ -308,7 +334,10 @@ run_statement(const PermFile *file, const Statement *s, Pass pass)
 		   check_assertion(file, s, s->access & ACCESS_WRITE);
 }
 
-/* A membership belongs to a file that manages its role or its user. */
+/*
+ * Fail if the statement changes something that the file does not manage.  A
+ * membership belongs to a file that manages either its role or its user.
+ */
 static bool
 check_managed(const PermFile *file, const Statement *s)
 {
@@ -342,8 +371,9 @@ check_managed(const PermFile *file, const Statement *s)
 /* ---- assertions ---- */
 
 /*
- * A limit has one value, and a membership one end.  Otherwise the order of the
- * statements would matter, and a role would stay after its end.
+ * Fail if another statement has overridden this one's limit or expiry time.
+ * Otherwise the order of the statements would matter, and a role could outlast
+ * its expiry.
  */
 static bool
 check_in_force(const PermFile *file, const Statement *s)
@@ -366,7 +396,7 @@ check_in_force(const PermFile *file, const Statement *s)
 				userdef_membership(permmodel_user(file->model, name),
 								   bytes_from_cstr(s->roles[j]));
 
-			/* only a grant that has ended leaves no membership */
+			/* only an expired grant leaves no membership */
 			is_in_force &= m == NULL || m->until_s == until_s;
 		}
 	}
@@ -376,7 +406,11 @@ check_in_force(const PermFile *file, const Statement *s)
 			   s->kind == STATEMENT_LIMIT_ROLE ? "limit" : "end to the role");
 }
 
-/* access: ACCESS_READ, ACCESS_WRITE, or 0 for nothing to check. */
+/*
+ * Evaluate an ASSERT statement for ACCESS_READ or ACCESS_WRITE; access 0 checks
+ * nothing.  ASSERT ONLY also considers root, and the snapshot role if any user
+ * has it, even if they are not stored.
+ */
 static bool
 check_assertion(const PermFile *file, const Statement *s, uint32_t access)
 {
@@ -438,7 +472,10 @@ is_held(const PermModel *model, Bytes role)
 	return false;
 }
 
-/* A snapshot has all keys. */
+/*
+ * Return the keys to which a role gives this access.  The snapshot role can
+ * read all keys, because a snapshot contains them.
+ */
 static RangeSet
 keys_of_role(const PermModel *model, Bytes role, uint32_t access)
 {
@@ -464,7 +501,10 @@ fail_assertion(const PermFile *file, Bytes role, const char *verb,
 		strcmp(verb, "can") == 0 ? "some" : "all", reportrows_keys(mcx, keys));
 }
 
-/* The position of an error is one in the file's statement, so it is dropped. */
+/*
+ * Prefix the message with the line number, and return false.  The error's
+ * position is dropped, because it refers to a statement inside the file.
+ */
 static bool
 fail_at_line(ConsoleError *error, uint32_t line)
 {

@@ -5,8 +5,9 @@
  *
  * A plan is the difference between the state and a file (permfile.c).  Its id
  * is a hash of the state, of that difference, and of the users whom it would
- * break.  So APPLY ... IF PLAN carries out exactly what was reviewed, at any
- * member, or nothing.  A dump is the difference between nothing and the state.
+ * break.  So APPLY ...  IF PLAN applies either exactly what was reviewed or
+ * nothing, on any member.  A dump is the difference between nothing and the
+ * state.
  */
 #include "server.h"
 
@@ -44,6 +45,10 @@ static void write_changes(const PermModel *before, const PermChanges *changes,
 						  Report *lines);
 static void write_change(void *arg, const AuthChange *change);
 
+/*
+ * Write a permissions file for the roles that match the statement's pattern,
+ * and for the users who have them.  Names that are not UTF-8 are left out.
+ */
 void
 permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 {
@@ -87,6 +92,9 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 	write_changes(&before, &changes, report);
 }
 
+/*
+ * Report the changes, their impact and the plan id, without changing anything.
+ */
 bool
 permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 				 ConsoleError *error)
@@ -111,6 +119,10 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 	return true;
 }
 
+/*
+ * Plan the file again and return its log operation.  With IF PLAN, this fails
+ * unless the new plan has the id that was reviewed.
+ */
 bool
 permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 					LogOp *op, ConsoleError *error)
@@ -135,7 +147,10 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 	return true;
 }
 
-/* plan->op is in mcx, and borrows nothing from v. */
+/*
+ * Run the file on a copy of v and compare the two.  plan->id stays NULL if
+ * nothing changes.  plan->op is allocated in mcx, and borrows nothing from v.
+ */
 static bool
 make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 		  ConsoleError *error)
@@ -153,7 +168,11 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	return true;
 }
 
-/* Without keys and times of use, which change while the applications run. */
+/*
+ * Compute the plan id from the log operation and the names of the users who may
+ * break.  The keys and times of their use are left out, because those change
+ * while applications run.
+ */
 static const char *
 hash_plan(const Plan *plan, MemContext *mcx)
 {
@@ -206,7 +225,10 @@ put_comment(Report *report, const char *kind, const char *comment)
 
 /* ---- changes as statements ---- */
 
-/* First all that is added, so that the statements could also run one by one. */
+/*
+ * Write the changes as statements.  Additions come before removals, so that the
+ * statements could also be run one by one.
+ */
 static void
 write_changes(const PermModel *before, const PermChanges *changes,
 			  Report *lines)

@@ -23,6 +23,10 @@
 
 static const char *finish(Buf *text);
 
+/*
+ * Append a row.  The texts are not copied, and a NULL pointer becomes an SQL
+ * NULL.
+ */
 void
 reportrows_put(Report *report, const char *const *texts)
 {
@@ -42,6 +46,11 @@ reportrows_put_statement(Report *report, const char *statement,
 							   report->mcx, statement, comment)});
 }
 
+/*
+ * Join a statement and a comment; either may be NULL.  Control characters in
+ * the comment are replaced, so that a newline in a key cannot inject a
+ * statement.
+ */
 const char *
 reportrows_line(MemContext *mcx, const char *statement, const char *comment)
 {
@@ -63,6 +72,10 @@ reportrows_can_quote(Bytes name)
 		   memchr(name.data, 0, name.len) == NULL;
 }
 
+/*
+ * Quote a name if necessary.  A name that is too long for an identifier becomes
+ * a string constant.  The caller must have checked reportrows_can_quote().
+ */
 const char *
 reportrows_quote(MemContext *mcx, Bytes name)
 {
@@ -77,6 +90,10 @@ reportrows_quote(MemContext *mcx, Bytes name)
 	return finish(&text);
 }
 
+/*
+ * Format any name for display, in hexadecimal unless it is plain text.  Use
+ * reportrows_quote() for names in statements.
+ */
 const char *
 reportrows_name(MemContext *mcx, Bytes name)
 {

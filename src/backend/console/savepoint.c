@@ -3,8 +3,9 @@
  *    Savepoints: SAVEPOINT, RELEASE, ROLLBACK TO.
  *
  * ROLLBACK TO undoes what belongs to the session: SET, DECLARE, and the failed
- * state of the transaction.  A change of the server is made at once and cannot
- * be undone, so ROLLBACK TO fails if there may have been one.
+ * state of the transaction.  A change to the server's data takes effect
+ * immediately and cannot be undone, so ROLLBACK TO fails if there may have been
+ * one.
  */
 #include "server.h"
 
@@ -81,6 +82,7 @@ savepoint_release_after(ConsoleSession *session, const Savepoint *kept)
 	}
 }
 
+/* Push a savepoint that records the session's settings and counters. */
 static bool
 define(ConsoleSession *session, const char *name, ConsoleError *error)
 {

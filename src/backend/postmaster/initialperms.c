@@ -1,6 +1,6 @@
 /*
  * initialperms.c
- *    The file of permissions with which a new cluster begins.
+ *    The permissions file with which a new cluster begins.
  *
  * The console has the parser and the raft worker's code makes the tables.  Only
  * this layer may call both.
@@ -18,7 +18,9 @@
 #include "raftworker/archive/archive.h"
 #include "raftworker/worker.h"
 
-/* The memory stays until the process ends, because the tables borrow from it.
+/*
+ * Parse initial_permissions_file and pass the result to the bootstrap code.
+ * The memory is never freed, because the tables borrow from it.
  */
 void
 initialperms_read(void)

@@ -1,14 +1,15 @@
 /*
  * usagereport.c
- *    A backend reports what its clients use, for the record of use.
+ *    A backend reports what its clients use, for the usage record.
  *
  * The backend keeps a UsageSet for each user of its connection, and reports
- * what is new in it.  So most requests cost one comparison of keys.  One report
- * is on its way at a time, and the next one has all that came meanwhile.
+ * what is new in it.  So most requests cost one comparison of keys.  Normally
+ * one report is in flight at a time, and the next one contains everything that
+ * was noted meanwhile.
  *
- * A set is emptied after CACHE_MS, so that the time of the last use moves on.
- * It is also emptied when permissions change, because its ranges were merged
- * within the old ones, and when a report fails.
+ * A set is emptied after CACHE_MS, so that the time of the last use keeps
+ * advancing.  It is also emptied when permissions change, because its ranges
+ * were merged within the old ones, and when a report fails.
  */
 #include "server.h"
 
@@ -69,6 +70,10 @@ static void send_changed(UserUsage *usage);
 static void on_reported(Request *none, const ServiceRequest *service,
 						const AuthReply *reply);
 
+/*
+ * Record an authorized request, and report anything new unless a report is
+ * already in flight.
+ */
 void
 usagereport_note(const StoreVersion *v, const Identity *identity,
 				 const AccessList *access)
@@ -105,7 +110,10 @@ usagereport_is_pending(void)
 	return npending > 0;
 }
 
-/* If all entries are taken, they go to new users in turn. */
+/*
+ * Find or create the user's entry.  If all entries are taken, they are reused
+ * in round-robin order.
+ */
 static UserUsage *
 find_user(Bytes name)
 {
@@ -149,6 +157,7 @@ set_token(UserUsage *usage, SessionToken *token)
 	usage->token = token;
 }
 
+/* Record one requirement of a request as the kind of use that it implies. */
 static void
 note_need(Noting *noting, const AccessOp *op)
 {
@@ -276,7 +285,10 @@ note_keys(Noting *noting, UsageKind kind, KeyRange keys)
 						&noting->edges);
 }
 
-/* Empty the set.  Its news are lost only if the authenticator is far behind. */
+/*
+ * Report the unsent items, and empty the set.  Items are lost only if the
+ * authenticator is far behind.
+ */
 static void
 start_again(UserUsage *usage)
 {
@@ -287,6 +299,9 @@ start_again(UserUsage *usage)
 	usage->emptied_ms = clock_coarse_ms();
 }
 
+/*
+ * Send one report with as many changed items as fit.  The set must have some.
+ */
 static void
 send_changed(UserUsage *usage)
 {
@@ -303,7 +318,10 @@ send_changed(UserUsage *usage)
 	buf_free(&items);
 }
 
-/* After a failure, each key is reported again at its next use. */
+/*
+ * Send what has accumulated meanwhile.  After a failure, each key is reported
+ * again at its next use.
+ */
 static void
 on_reported(Request *none, const ServiceRequest *service,
 			const AuthReply *reply)

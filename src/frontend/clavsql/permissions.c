@@ -21,6 +21,10 @@
 static char *read_file(Session *session, const char *path);
 static void print_line(const Session *session, const char *line);
 
+/*
+ * Print the permissions file for all roles, or for those that match the
+ * pattern.
+ */
 void
 permissions_dump(Session *session, const char *pattern)
 {
@@ -34,6 +38,12 @@ permissions_dump(Session *session, const char *pattern)
 	PQclear(rows);
 }
 
+/*
+ * Print the plan for a file, and apply it if `applies` is set.  plan_id is the
+ * id that the operator has reviewed, or NULL; without it, a plan that may break
+ * a user is not applied.  Returns the exit status for the plan; errors are
+ * recorded in the session.
+ */
 int
 permissions_plan(Session *session, const char *path, bool applies,
 				 const char *plan_id)
@@ -106,6 +116,9 @@ read_file(Session *session, const char *path)
 	return NULL;
 }
 
+/*
+ * Print a line from the server, made safe for display if it goes to a terminal.
+ */
 static void
 print_line(const Session *session, const char *line)
 {

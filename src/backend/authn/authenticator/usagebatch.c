@@ -1,18 +1,18 @@
 /*
  * usagebatch.c
- *    Collects the reports of backends, and proposes them for the record of use.
+ *    Collects the reports of backends, and proposes them for the usage record.
  *
  * Only what the record lacks becomes a log entry (authstore/usage.h).  So a
- * user who goes on with the same keys costs two entries an hour, and a flood
- * of new keys one entry in USAGE_BATCH_MS.
+ * user who keeps using the same keys costs two entries per hour, and a flood of
+ * new keys costs one entry per USAGE_BATCH_MS.
  *
  * Reports wait here while there is no leader.  If this process dies they are
  * lost; backends report a key again when it is used after their cache has
  * expired.
  *
- * A connection without a user may be quiet for long.  So that DISCARD USAGE
- * does not hide it from the check of AUTH ENABLE, it is noted again after each
- * discard, until it closes or reports for a user.
+ * A connection without a user may stay idle for a long time.  So that DISCARD
+ * USAGE does not hide it from the check of AUTH ENABLE, it is noted again after
+ * each discard, until it closes or reports for a user.
  */
 #include "server.h"
 
@@ -75,8 +75,8 @@ static void remove_first(void);
 static void on_applied(void *arg, const Completion *done);
 
 /*
- * A backend may report only for a user as whom its client has authenticated, or
- * for the client's address.
+ * Queue a backend's report.  A backend may report only for a user as whom its
+ * client has authenticated, or for the client's address.
  */
 ErrCode
 usagebatch_take(const AuthRequester *requester, const ServiceRequest *service)
@@ -91,6 +91,7 @@ usagebatch_take(const AuthRequester *requester, const ServiceRequest *service)
 	return note_address(requester->slot, service->usage);
 }
 
+/* Queue a login for the usage record.  It is dropped if the queue is full. */
 void
 usagebatch_note_login(const Identity *identity)
 {
@@ -102,6 +103,10 @@ usagebatch_note_login(const Identity *identity)
 	buf_free(&items);
 }
 
+/*
+ * Do the pending work.  Returns the milliseconds until the next call is due, or
+ * -1.
+ */
 int64_t
 usagebatch_work(void)
 {
@@ -110,7 +115,10 @@ usagebatch_work(void)
 	return clock_earlier(next_ms, propose());
 }
 
-/* Returns the time until the next call is due, in ms; -1: none is. */
+/*
+ * Propose the next batch when it is due; only one is in flight at a time.
+ * Returns the milliseconds until the next call is due, or -1.
+ */
 static int64_t
 propose(void)
 {
@@ -130,7 +138,10 @@ propose(void)
 	return is_proposed ? -1 : RETRY_MS;
 }
 
-/* generation 0: the connection has a user */
+/*
+ * Remember that the slot's connection has no user.  Generation 0 means that it
+ * has one.
+ */
 static void
 set_anonymous(int slot, uint64_t generation)
 {
@@ -143,7 +154,10 @@ set_anonymous(int slot, uint64_t generation)
 		anonymous[slot] = generation;
 }
 
-/* A discard changes the auth stamp.  Returns the same as propose(). */
+/*
+ * Report the open connections without a user again when the auth stamp has
+ * changed, as it does after DISCARD USAGE.  Returns the same as propose().
+ */
 static int64_t
 follow_anonymous(void)
 {
@@ -169,6 +183,7 @@ follow_anonymous(void)
 	return nanonymous > 0 ? USAGE_BATCH_MS / 2 : -1;
 }
 
+/* Queue items under the address of the slot's client. */
 static ErrCode
 note_address(int slot, Bytes items)
 {
@@ -183,6 +198,10 @@ note_address(int slot, Bytes items)
 					  cursor_make(items));
 }
 
+/*
+ * Queue items under the user's name.  Returns ERR_INTERNAL if its length is
+ * invalid.
+ */
 static ErrCode
 note_user(const Identity *identity, Bytes items)
 {
@@ -195,7 +214,11 @@ note_user(const Identity *identity, Bytes items)
 					  cursor_make(items));
 }
 
-/* The items get the time of this member. */
+/*
+ * Queue the items that the usage record lacks, stamped with this member's time
+ * instead of the backend's.  Returns ERR_TOO_MANY_REQUESTS if the queue is
+ * full.
+ */
 static ErrCode
 note_items(const Identity *identity, Bytes subject, Cursor items)
 {
@@ -226,6 +249,7 @@ note_items(const Identity *identity, Bytes subject, Cursor items)
 	return error;
 }
 
+/* Would reporting the item leave the entry unchanged?  entry may be NULL. */
 static bool
 is_recorded(const UsageEntry *entry, Bytes roles, const UsageItem *item)
 {
@@ -241,7 +265,10 @@ is_recorded(const UsageEntry *entry, Bytes roles, const UsageItem *item)
 	return false;
 }
 
-/* Returns NULL if too many subjects wait already. */
+/*
+ * Return the subject's queue entry, with its roles updated.  Returns NULL if
+ * too many subjects are waiting already.
+ */
 static WaitingUsage *
 find_or_add(Bytes subject, Bytes roles)
 {
@@ -267,8 +294,9 @@ find_or_add(Bytes subject, Bytes roles)
 }
 
 /*
- * Move what waits into the next entry, as far as it fits.  If max_request_bytes
- * has no room for one item of a subject, that subject is left out.
+ * Move as many waiting items as fit into the next log entry.  If
+ * max_request_bytes has no room for one item of a subject, that subject is left
+ * out.
  */
 static void
 fill_reports(void)
@@ -309,7 +337,10 @@ remove_first(void)
 	free(usage);
 }
 
-/* An entry whose fate is unknown is proposed again; twice does no harm. */
+/*
+ * Finish a proposal.  After an error the same reports are proposed again,
+ * because applying them twice is harmless.
+ */
 static void
 on_applied(void *arg, const Completion *done)
 {
