@@ -17,14 +17,14 @@
 #include "bolt.h"
 #include "boltpage.h"
 
-/* bbolt takes the size from the file, whatever its machine has */
+/* bbolt reads the page size from the file, regardless of the machine's */
 #define PAGE_BYTES 4096
 #define FREE_LIST_PAGE BOLT_META_PAGES
-/* each branch has two children at least */
+/* each branch has at least two children */
 #define MAX_LEVELS 64
 
 /*
- * A leaf takes further pages until at most this part of them is padding.
+ * A leaf grows by further pages until at most 1/PADDING_PART of it is padding.
  * Otherwise values of a few KB would leave a third of the file empty.
  */
 #define PADDING_PART 16
@@ -66,6 +66,11 @@ static size_t node_data_bytes(const Node *node, uint32_t n);
 static void node_drop(Node *node, uint32_t n);
 static void node_free(Node *node);
 
+/*
+ * Begin a file by appending its meta pages and its free list.  The meta pages
+ * depend on the final size, so the file is valid only if file_bytes is exact; a
+ * first run can measure it.
+ */
 BoltWriter *
 bolt_create(uint64_t file_bytes, Buf *out)
 {
@@ -79,6 +84,7 @@ bolt_create(uint64_t file_bytes, Buf *out)
 	return w;
 }
 
+/* Add a record to the current bucket.  Keys must be nonempty and ascending. */
 void
 bolt_put(BoltWriter *w, Bytes key, Bytes value)
 {
@@ -89,6 +95,10 @@ bolt_put(BoltWriter *w, Bytes key, Bytes value)
 	node_add(leaf, key, value, 0);
 }
 
+/*
+ * Write the rest of the current bucket, which may be empty, and give it its
+ * name.  Names must be ascending.
+ */
 void
 bolt_end_bucket(BoltWriter *w, const char *name)
 {
@@ -104,6 +114,10 @@ bolt_end_bucket(BoltWriter *w, const char *name)
 	buf_free(&value);
 }
 
+/*
+ * Write the root page, which lists the buckets.  The last bucket must have been
+ * ended.
+ */
 void
 bolt_end_file(BoltWriter *w)
 {
@@ -171,6 +185,7 @@ write_node(BoltWriter *w, const Node *node, uint32_t n)
 	return number;
 }
 
+/* Append one meta page for a file of npages pages. */
 static void
 write_meta(BoltWriter *w, uint64_t npages)
 {
@@ -208,6 +223,7 @@ begin_page(BoltWriter *w, BoltPageKind kind, uint32_t n, size_t body_bytes)
 	return start;
 }
 
+/* Pad the page that began at `start`, and count it with its overflow pages. */
 static void
 end_page(BoltWriter *w, size_t start)
 {
@@ -218,7 +234,7 @@ end_page(BoltWriter *w, size_t start)
 	w->npages += (w->out->len - start) / PAGE_BYTES;
 }
 
-/* Should the next element, with so many bytes, begin another node? */
+/* Should the next element, of more_bytes, begin a new leaf? */
 static bool
 leaf_is_full(const Node *leaf, size_t more_bytes)
 {
@@ -229,7 +245,10 @@ leaf_is_full(const Node *leaf, size_t more_bytes)
 		   padding <= used / PADDING_PART;
 }
 
-/* flush_node() keeps one child back, and two have to remain. */
+/*
+ * The same for a branch, which is never full with fewer than three children:
+ * flush_node() holds one back, and two must remain.
+ */
 static bool
 branch_is_full(const Node *branch, size_t more_bytes)
 {
@@ -237,7 +256,7 @@ branch_is_full(const Node *branch, size_t more_bytes)
 		   node_bytes(branch) + BOLT_ELEMENT_BYTES + more_bytes > PAGE_BYTES;
 }
 
-/* that it takes in the file, without padding */
+/* The size of the node in the file, without padding. */
 static size_t
 node_bytes(const Node *node)
 {
@@ -256,7 +275,7 @@ node_add(Node *node, Bytes key, Bytes value, uint64_t child)
 	buf_append(&node->data, value.data, value.len);
 }
 
-/* of the first n elements */
+/* The total size of the keys and values of the first n elements. */
 static size_t
 node_data_bytes(const Node *node, uint32_t n)
 {

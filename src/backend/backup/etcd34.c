@@ -2,11 +2,11 @@
  * etcd34.c
  *    Has etcd 3.4 applied the changes that follow its applied index?
  *
- * etcd 3.4 saves its index only when keys change.  So after a clean stop too,
- * the log goes on with changes of users and leases, and with requests that were
- * refused.  The signs of a clean stop are not enough to trust these: a start
- * that fails after a crash leaves the same signs.  So the database has to agree
- * with them:
+ * etcd 3.4 saves its index only when keys change.  So even after a clean stop,
+ * the log continues with changes of users and leases, and with requests that
+ * were refused.  The signs of a clean stop are not enough to trust these: a
+ * start that fails after a crash leaves the same signs.  So the database has to
+ * be consistent with those entries:
  *
  *  keys             A change would have raised the index.  So only a Put passes
  *                   that its user had no permission for.
@@ -61,6 +61,10 @@ static void compare_lease(const StoreVersion *state, int64_t id,
 						  bool is_granted, Agreement *agreement);
 static bool may_write(const StoreVersion *state, Bytes name, Bytes key);
 
+/*
+ * Is the database consistent with the log entries after its applied index, by
+ * the rules above?  A malformed request header yields false.
+ */
 bool
 etcd34_shows_changes(const SnapFile *file, Bytes changes)
 {
@@ -85,6 +89,10 @@ etcd34_shows_changes(const SnapFile *file, Bytes changes)
 		   agreement.differing.leases.nitems == 0;
 }
 
+/*
+ * Check one field of a logged request against the database, and update
+ * *agreement.
+ */
 static void
 compare(const SnapFile *file, const PbField *header, const PbField *request,
 		Agreement *agreement)
@@ -115,6 +123,10 @@ compare(const SnapFile *file, const PbField *header, const PbField *request,
 			file->source->meta.auth_revision > seen_revision;
 }
 
+/*
+ * Note whether the database reflects a grant or revocation.  A later entry for
+ * the same lease overrides the result.
+ */
 static void
 compare_lease(const StoreVersion *state, int64_t id, bool is_granted,
 			  Agreement *agreement)
@@ -125,6 +137,10 @@ compare_lease(const StoreVersion *state, int64_t id, bool is_granted,
 		(void) lease_grant(&agreement->differing, id, 1);
 }
 
+/*
+ * Would etcd have let this user put the key, given the database's users and
+ * roles?
+ */
 static bool
 may_write(const StoreVersion *state, Bytes name, Bytes key)
 {

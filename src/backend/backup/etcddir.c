@@ -4,8 +4,9 @@
  *
  * The database is complete only after a restore or a clean stop: etcd
  * acknowledges a write when it is in the log, and commits the database later.
- * doc/reference/etcd-files.md 6 has the signs of a clean stop.  In doubt the
- * directory is refused, because a snapshot is always possible.
+ * doc/reference/etcd-files.md 6 has the signs of a clean stop.  If there is any
+ * doubt, the directory is rejected, because the operator can always take a
+ * snapshot instead.
  */
 #include "server.h"
 
@@ -57,6 +58,10 @@ static void read_cluster(EtcdSource *source, const EtcdWal *wal,
 static const char *take_stored_member(void *arg, Bytes key, Bytes value);
 static const char *add_member(MemberList *list, uint64_t id, Bytes text);
 
+/*
+ * Might the directory contain etcd's data?  A path that cannot be examined is
+ * assumed to exist.
+ */
 bool
 etcddir_exists(const char *dir)
 {
@@ -74,7 +79,10 @@ etcddir_exists(const char *dir)
 	return false;
 }
 
-/* Each has a rule of its own, because it may be a link to another volume. */
+/*
+ * List the database and the log separately, because either may be a link to
+ * another volume.
+ */
 void
 etcddir_list_paths(const char *dir, const char *wal_dir, PathList *paths)
 {
@@ -85,6 +93,10 @@ etcddir_list_paths(const char *dir, const char *wal_dir, PathList *paths)
 		pathlist_add(paths, "%s/" LOG_DIR, dir);
 }
 
+/*
+ * Load etcd's database after checking it against etcd's log.  Every failure is
+ * FATAL.  The database stays locked until snapfile_close().
+ */
 SnapFile *
 etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 {
@@ -129,6 +141,10 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 	return file;
 }
 
+/*
+ * Fingerprint etcd's files, so that a later change can be detected.  This takes
+ * no lock, and an unreadable log only leaves log_index 0.
+ */
 bool
 etcddir_stamp(const char *dir, const char *wal_dir, EtcdStamp *stamp)
 {
@@ -160,6 +176,10 @@ etcddir_stamp(const char *dir, const char *wal_dir, EtcdStamp *stamp)
 	return is_read;
 }
 
+/*
+ * Probe etcd's lock on the database.  The lock is released again before
+ * returning.
+ */
 bool
 etcddir_is_in_use(const char *dir)
 {
@@ -173,7 +193,10 @@ etcddir_is_in_use(const char *dir)
 	return is_locked;
 }
 
-/* After a change of a key, the index of etcd 3.4 is exact too. */
+/*
+ * Exit because the database may be incomplete.  The hint suggests a put,
+ * because after a key has changed, even etcd 3.4 saves an exact index.
+ */
 static void
 refuse(const char *dir, const char *doubt)
 {
@@ -203,7 +226,10 @@ log_dir_of(const char *dir, const char *wal_dir, MemContext *mcx)
 	return wal_dir[0] != '\0' ? wal_dir : mcx_printf(mcx, "%s/" LOG_DIR, dir);
 }
 
-/* Read the log.  Returns NULL if it fits the database, else the doubt. */
+/*
+ * Read the log into *wal.  Returns NULL if etcd appears to have stopped
+ * cleanly, and otherwise the reason for doubt.
+ */
 static const char *
 check_stop(const char *log_dir, const EtcdSource *source, EtcdWal *wal)
 {
@@ -231,7 +257,9 @@ check_stop(const char *log_dir, const EtcdSource *source, EtcdWal *wal)
 	return NULL;
 }
 
-/* Returns NULL, or why the log cannot be read. */
+/*
+ * Read all *.wal files in order.  Returns NULL, or why the log cannot be read.
+ */
 static const char *
 read_log(const char *log_dir, EtcdWal *wal, MemContext *mcx)
 {
@@ -270,7 +298,7 @@ read_log_file(const char *path, EtcdWal *wal)
 	return problem;
 }
 
-/* Compares the times of the last changes.  False if one is not known. */
+/* Was path modified no earlier than other?  False if either time is unknown. */
 static bool
 is_not_older(const char *path, const char *other)
 {
@@ -285,8 +313,9 @@ is_not_older(const char *path, const char *other)
 }
 
 /*
- * The log is asked first, because the restore of etcd 3.4 does not write the
- * members to the database, and may leave those of the old cluster there.
+ * Find the cluster's ids and members.  The log is preferred, because the
+ * restore of etcd 3.4 does not write the members to the database, and may leave
+ * those of the old cluster there.
  */
 static void
 read_cluster(EtcdSource *source, const EtcdWal *wal, EtcdCluster *cluster)
@@ -313,7 +342,7 @@ read_cluster(EtcdSource *source, const EtcdWal *wal, EtcdCluster *cluster)
 	};
 }
 
-/* The key is the id in hexadecimal digits. */
+/* Scan callback for the bucket "members", whose keys are ids in hexadecimal. */
 static const char *
 take_stored_member(void *arg, Bytes key, Bytes value)
 {
@@ -324,7 +353,10 @@ take_stored_member(void *arg, Bytes key, Bytes value)
 		value);
 }
 
-/* text is etcd's JSON of the member.  Returns NULL, or a problem. */
+/*
+ * Add a member from etcd's JSON, unless it is a learner other than this member.
+ * Returns NULL or an error message.
+ */
 static const char *
 add_member(MemberList *list, uint64_t id, Bytes text)
 {

@@ -20,6 +20,11 @@
 static const char *map_fd(int fd, Bytes *file);
 static void unmap(void *arg);
 
+/*
+ * Map a nonempty regular file read-only until mcx is reset.  A failure to lock
+ * the file is ignored unless another process holds the lock, so file systems
+ * without locks still work.
+ */
 const char *
 etcdsource_map(MemContext *mcx, const char *path, bool needs_lock, Bytes *file)
 {
@@ -42,6 +47,10 @@ etcdsource_map(MemContext *mcx, const char *path, bool needs_lock, Bytes *file)
 	return problem;
 }
 
+/*
+ * Begin reading a database.  An error is left in source->problem.  The bytes of
+ * the file must outlive the result.
+ */
 EtcdSource *
 etcdsource_open(MemContext *mcx, const char *path, Bytes file)
 {
@@ -56,6 +65,10 @@ etcdsource_open(MemContext *mcx, const char *path, Bytes file)
 	return source;
 }
 
+/*
+ * Visit the records of a bucket, unless an earlier step has failed.  An error,
+ * including one from visit(), is left in source->problem.
+ */
 void
 etcdsource_scan(EtcdSource *source, const char *bucket, BoltRecordFn visit,
 				void *arg)
@@ -78,6 +91,7 @@ etcdsource_require(const EtcdSource *source)
 				   source->problem);
 }
 
+/* Returns NULL or an error message, and leaves no stale value in errno. */
 static const char *
 map_fd(int fd, Bytes *file)
 {

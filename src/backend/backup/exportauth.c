@@ -27,6 +27,9 @@ static void put_message(Buf *out, unsigned field, Buf *message);
 static void warn_of_role(const RoleEntry *role, MemContext *mcx);
 static bool warn_of_user(const UserEntry *user, MemContext *mcx);
 
+/*
+ * Encode a role's name and permissions.  Its limits have no equivalent in etcd.
+ */
 bool
 exportauth_role(const RoleEntry *role, Buf *out)
 {
@@ -52,9 +55,10 @@ exportauth_role(const RoleEntry *role, Buf *out)
 }
 
 /*
- * A user with an argon2id hash gets no hash, which no password matches.  The
- * option no_password would be wrong: root could never give that user a
- * password.  etcd lacks NOLOGIN, so such a user gets neither a hash nor roles.
+ * Encode a user, without temporary roles.  A user with an argon2id hash gets no
+ * hash, which no password matches.  The option no_password would be wrong,
+ * because root could then never give that user a password.  etcd lacks NOLOGIN,
+ * so a user with NOLOGIN gets neither a hash nor roles.
  */
 bool
 exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
@@ -73,7 +77,7 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 	for (uint32_t i = 0; !user->no_login && role_names_next(&cursor, &role);
 		 i++)
 	{
-		/* in etcd a role that has an end would stay for ever */
+		/* in etcd a temporary role would never expire */
 		if (is_role_for_etcd(v, role) && user_role_until_s(user, i) == 0)
 			pbwire_put_bytes(out, ETCD_USER_ROLE, role);
 	}
@@ -83,6 +87,10 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 	return true;
 }
 
+/*
+ * Warn about the users, roles and restrictions that would be lost if etcd
+ * restored this snapshot.
+ */
 void
 snapfile_warn_of_etcd(const SnapFile *file)
 {
@@ -110,7 +118,8 @@ snapfile_warn_of_etcd(const SnapFile *file)
 }
 
 /*
- * Empty if etcd cannot check the current password.  An earlier one is dropped.
+ * Return the hash of the current password if etcd can check it, and otherwise
+ * nothing.  A retained old password is dropped.
  */
 static Bytes
 hash_for_etcd(Bytes phc)
@@ -121,8 +130,9 @@ hash_for_etcd(Bytes phc)
 }
 
 /*
- * A predefined role that was never added is left out.  Otherwise the user would
- * get the permissions of a later role with that name.
+ * May a grant of this role be exported?  A predefined role that was never added
+ * is left out, because the user would get the permissions of a later role with
+ * that name.
  */
 static bool
 is_role_for_etcd(const StoreVersion *v, Bytes role)
@@ -152,7 +162,10 @@ warn_of_role(const RoleEntry *role, MemContext *mcx)
 					 quote_text(mcx, name));
 }
 
-/* Returns true if the user can log in to etcd with a password. */
+/*
+ * Warn about what the user loses.  Returns true if the user can log in to etcd
+ * with a password.
+ */
 static bool
 warn_of_user(const UserEntry *user, MemContext *mcx)
 {

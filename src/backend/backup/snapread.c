@@ -4,11 +4,11 @@
  *
  * Users, roles and leases are built in a StoreVersion by the server's own code.
  * Keys stay in the file: opening checks them, and each scan converts them.  If
- * etcd has not finished a compaction, the versions that are due come along, and
+ * etcd has not finished a compaction, the compacted versions are included, and
  * the server removes them at its start.
  *
- * etcd's buckets are the truth.  Ours (ownbucket.h) adds to them only what etcd
- * cannot have made stale:
+ * etcd's buckets are authoritative.  Ours (ownbucket.h) adds to them only what
+ * etcd cannot have made stale:
  *
  *  users and roles    if etcd's auth revision and state are still those that
  *                     were written; each change of a user or role raises it
@@ -122,6 +122,11 @@ static SnapRecord encode_version(KeyScan *scan, const KvRecord *kv);
 static int fill_record(void *arg, const SnapRecord *record);
 static int digest_record(void *arg, const SnapRecord *record);
 
+/*
+ * Open a snapshot file, and decrypt it if necessary.  Every failure is FATAL.
+ * The key field of the result is NULL for a plaintext file, which nothing
+ * authenticates.
+ */
 SnapFile *
 snapfile_open(const char *path, bool skip_hash_check)
 {
@@ -157,6 +162,10 @@ snapfile_open(const char *path, bool skip_hash_check)
 	return file;
 }
 
+/*
+ * Read the summary of an encrypted snapshot without a key.  Returns false for
+ * any other file, including one that cannot be opened.
+ */
 bool
 snapfile_read_summary(const char *path, SnapSummary *summary)
 {
@@ -171,6 +180,7 @@ snapfile_read_summary(const char *path, SnapSummary *summary)
 	return is_encrypted;
 }
 
+/* Return the plaintext bbolt database, without a trailing SHA-256. */
 Bytes
 snapfile_database(const SnapFile *file)
 {
@@ -179,6 +189,10 @@ snapfile_database(const SnapFile *file)
 	return bytes_make(all.data, all.len - all.len % SECTOR_BYTES);
 }
 
+/*
+ * Open a plaintext database in memory, without checking its SHA-256.  The
+ * contents must outlive the result.  Every failure is FATAL.
+ */
 SnapFile *
 snapfile_open_bytes(const char *name, Bytes contents)
 {
@@ -189,6 +203,10 @@ snapfile_open_bytes(const char *name, Bytes contents)
 	return file;
 }
 
+/*
+ * Build the state from the database and validate all keys.  Errors are left in
+ * source->problem, which the caller must check before using the result.
+ */
 SnapFile *
 snapfile_load(EtcdSource *source)
 {
@@ -225,7 +243,10 @@ snapfile_close(SnapFile *file)
 	mcx_destroy(file->mcx);
 }
 
-/* The time is 0 if the file has no record of the revision. */
+/*
+ * Look up who wrote a revision, and when.  The time is 0 if the file has no
+ * record of the revision.
+ */
 Attribution
 snapfile_attribution(const SnapFile *file, int64_t revision)
 {
@@ -242,6 +263,10 @@ snapfile_attribution(const SnapFile *file, int64_t revision)
 												(Attribution) {.time_ms = 0};
 }
 
+/*
+ * Visit all records in the format of our tables, with the keys last.  A nonzero
+ * result from visit() stops the scan and is returned.
+ */
 int
 snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg)
 {
@@ -267,6 +292,10 @@ snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg)
 	return scan.rc;
 }
 
+/*
+ * Write the records of the SnapFile `arg` into tables.  This takes several
+ * transactions, so an error leaves the tables partly filled.
+ */
 int
 snapfile_fill(void *arg, const TableOps *ops, TableEnv *env)
 {
@@ -278,6 +307,10 @@ snapfile_fill(void *arg, const TableOps *ops, TableEnv *env)
 	return rc != 0 ? rc : ops->commit(env);
 }
 
+/*
+ * Append a SHA-256 of the snapshot's logical contents, which does not depend on
+ * the page layout or on encryption.
+ */
 void
 snapfile_digest(const SnapFile *file, Buf *out)
 {
@@ -319,6 +352,9 @@ snapfile_table_name(SnapTable table)
 	return names[table];
 }
 
+/*
+ * Exit with FATAL unless the file ends with the SHA-256 of the preceding bytes.
+ */
 static void
 check_hash(const char *path, Bytes file)
 {
@@ -341,6 +377,7 @@ check_hash(const char *path, Bytes file)
 				   path);
 }
 
+/* Decrypt the whole file into memory and load it.  Every failure is FATAL. */
 static SnapFile *
 open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 {
@@ -360,6 +397,10 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 
 /* ---- our own bucket ---- */
 
+/*
+ * Load our own bucket, if the file has one, and find out whether etcd has run
+ * since.
+ */
 static void
 read_own_bucket(EtcdSource *source, OwnBucket *own)
 {
@@ -369,6 +410,10 @@ read_own_bucket(EtcdSource *source, OwnBucket *own)
 	etcdsource_scan(source, "cluster", note_cluster, own);
 }
 
+/*
+ * Load one record of our bucket.  The first byte of its key names the table;
+ * the header must come first.
+ */
 static const char *
 take_own_record(void *arg, Bytes key, Bytes value)
 {
@@ -387,7 +432,10 @@ take_own_record(void *arg, Bytes key, Bytes value)
 	return snapshot_load_record(&own->state, &row);
 }
 
-/* The format comes first, because it says how to read the rest. */
+/*
+ * Parse the header.  The format is checked first, because it determines how to
+ * read the rest.
+ */
 static const char *
 take_own_header(OwnBucket *own, Bytes value)
 {
@@ -418,6 +466,7 @@ take_own_header(OwnBucket *own, Bytes value)
 	return NULL;
 }
 
+/* Any record in the bucket "cluster" shows that etcd has run on the data. */
 static const char *
 note_cluster(void *arg, Bytes key, Bytes value)
 {
@@ -454,6 +503,10 @@ compare_revisions(const void *a, const void *b)
 
 /* ---- users, roles, leases and alarms ---- */
 
+/*
+ * Take users and roles from our own bucket if etcd has not changed them, and
+ * otherwise import etcd's.
+ */
 static void
 read_auth(SnapFile *file, const OwnBucket *own)
 {
@@ -489,6 +542,10 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	importauth_read(file->source, state);
 }
 
+/*
+ * Load etcd's leases.  Remaining times and owners come from our own bucket,
+ * unless etcd has run on the data.
+ */
 static void
 read_leases(SnapFile *file, const OwnBucket *own)
 {
@@ -520,7 +577,10 @@ take_lease(void *arg, Bytes key, Bytes value)
 	return NULL;
 }
 
-/* An alarm belongs to a member of the old cluster, so it stays behind. */
+/*
+ * Warn about an alarm.  It belongs to a member of the old cluster, so it is not
+ * restored.
+ */
 static const char *
 report_alarm(void *arg, Bytes key, Bytes value)
 {
@@ -555,6 +615,10 @@ survey_keys(SnapFile *file)
 		twalk_r(file->orphans, warn_of_orphan, file->mcx);
 }
 
+/*
+ * Validate one version for survey_keys().  A record without a key only advances
+ * the revision.
+ */
 static const char *
 survey_version(void *arg, Bytes key, Bytes value)
 {
@@ -588,7 +652,7 @@ survey_version(void *arg, Bytes key, Bytes value)
 
 /*
  * An orphan is the newest version of a key, if its lease does not exist.  etcd
- * keeps such a key for ever; our server would not start with it.  file->orphans
+ * keeps such a key forever; our server would not start with it.  file->orphans
  * is a tsearch() tree of their KvRecords.
  */
 static void
@@ -618,6 +682,7 @@ find_orphan(const SnapFile *file, const KvRecord *kv)
 	return found == NULL ? NULL : *found;
 }
 
+/* twalk_r() callback: warn once for each orphan. */
 static void
 warn_of_orphan(const void *node, VISIT order, void *mcx)
 {
@@ -636,6 +701,10 @@ compare_keys(const void *a, const void *b)
 						 ((const KvRecord *) b)->key);
 }
 
+/*
+ * Pass one of etcd's versions to the visitor as our record.  An orphan loses
+ * its lease.
+ */
 static const char *
 convert_version(void *arg, Bytes key, Bytes value)
 {
@@ -657,7 +726,10 @@ convert_version(void *arg, Bytes key, Bytes value)
 	return scan->rc == 0 ? NULL : "the caller has ended the scan";
 }
 
-/* The result borrows from the scan. */
+/*
+ * Encode a version as a row.  The result is valid until the next call with this
+ * scan.
+ */
 static SnapRecord
 encode_version(KeyScan *scan, const KvRecord *kv)
 {
@@ -671,8 +743,9 @@ encode_version(KeyScan *scan, const KvRecord *kv)
 	};
 }
 
-/* ---- users of the scan ---- */
+/* ---- visitors for snapfile_scan() ---- */
 
+/* Store one record, and begin a new transaction every TRANSACTION_RECORDS. */
 static int
 fill_record(void *arg, const SnapRecord *record)
 {
@@ -688,6 +761,7 @@ fill_record(void *arg, const SnapRecord *record)
 					record->value);
 }
 
+/* Hash a record with its lengths, so that field boundaries are unambiguous. */
 static int
 digest_record(void *sha, const SnapRecord *record)
 {

@@ -88,6 +88,10 @@ static const struct
 	{"meta", step_compaction},
 };
 
+/*
+ * Begin a file in out.  *content is copied, but its version and its hashes must
+ * remain valid until snapwriter_destroy().
+ */
 SnapWriter *
 snapwriter_create(const SnapContent *content, Buf *out)
 {
@@ -102,6 +106,11 @@ snapwriter_create(const SnapContent *content, Buf *out)
 	return w;
 }
 
+/*
+ * Write at most one record, or finish a bucket.  Returns false when the file is
+ * complete or the key of a value is missing; snapwriter_lacks_key() tells
+ * which.
+ */
 bool
 snapwriter_step(SnapWriter *w)
 {
@@ -144,6 +153,10 @@ snapwriter_destroy(SnapWriter *w)
 	free(w);
 }
 
+/*
+ * Replace the contents of out with a complete snapshot file.  The file is
+ * written twice, because its first pages depend on its size.
+ */
 void
 snapfile_write(const StoreVersion *v, const SnapMeta *meta, Buf *out)
 {
@@ -183,6 +196,7 @@ step_nothing(SnapWriter *w)
 	return false;
 }
 
+/* Write whether authentication is enabled, and then the auth revision. */
 static bool
 step_auth(SnapWriter *w)
 {
@@ -199,6 +213,7 @@ step_auth(SnapWriter *w)
 	return w->nsteps == 1;
 }
 
+/* Write the next role, unless etcd cannot represent it. */
 static bool
 step_role(SnapWriter *w)
 {
@@ -211,6 +226,10 @@ step_role(SnapWriter *w)
 	return true;
 }
 
+/*
+ * Write the next user, unless etcd cannot represent it.  Consumes one password
+ * hash.
+ */
 static bool
 step_user(SnapWriter *w)
 {
@@ -228,7 +247,11 @@ step_user(SnapWriter *w)
 	return true;
 }
 
-/* The walk lists these tables in the order of their numbers. */
+/*
+ * Write the header of our own bucket, and then the rows of the tables that
+ * precede the keys.  The walk lists the tables in numerical order, so the
+ * records are sorted.
+ */
 static bool
 step_own(SnapWriter *w)
 {
@@ -249,6 +272,7 @@ step_own(SnapWriter *w)
 	return true;
 }
 
+/* Write the record that take_own_header() in snapread.c parses. */
 static void
 put_own_header(SnapWriter *w)
 {
@@ -267,7 +291,7 @@ put_own_header(SnapWriter *w)
 	buf_put_u64(&w->value, meta->timeline);
 }
 
-/* One record for each revision that has a version with an attribution. */
+/* Write one record for each revision that has a version with an attribution. */
 static bool
 step_attribution(SnapWriter *w)
 {
@@ -287,8 +311,11 @@ step_attribution(SnapWriter *w)
 }
 
 /*
+ * Write the next version with its decrypted value, or set w->lacks_key.
+ *
  * etcd's tools take the revision from the last record.  After a restore with
- * --bump-revision no key may have it; then the record is empty, as theirs is.
+ * --bump-revision, possibly no key has that revision.  An empty record is then
+ * added, as etcd's tools do.
  */
 static bool
 step_version(SnapWriter *w)
@@ -328,7 +355,10 @@ step_lease(SnapWriter *w)
 	return item != NULL;
 }
 
-/* Without these records etcd would respond to reads of history that is gone. */
+/*
+ * Write the compacted revision.  Without these records, etcd would serve reads
+ * of history that is gone.
+ */
 static bool
 step_compaction(SnapWriter *w)
 {

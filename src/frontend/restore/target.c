@@ -63,6 +63,10 @@ static void move_entries(const char *from, const char *to,
 static void remove_tree(int parent, const char *name);
 static void step(int rc);
 
+/*
+ * Exit unless a restore into this directory is safe.  target_begin() repeats
+ * the check once it holds the lock.
+ */
 void
 target_check(const char *data_dir, bool may_replace)
 {
@@ -99,9 +103,9 @@ target_check(const char *data_dir, bool may_replace)
 }
 
 /*
- * With a key or a keyring, the target is trusted no more than an encrypted
- * server trusts it.  That matters most with --no-encryption, because the next
- * server accepts whatever it finds.
+ * Reject a target that may contain planted files.  With a key or a keyring, the
+ * target is trusted no more than an encrypted server trusts it.  That matters
+ * most with --no-encryption, because the next server accepts whatever it finds.
  */
 void
 target_check_trust(const char *data_dir)
@@ -126,7 +130,10 @@ target_check_trust(const char *data_dir)
 	}
 }
 
-/* The sandbox needs this path before the directory exists. */
+/*
+ * Return the path of the work directory, which the sandbox needs before it
+ * exists.
+ */
 void
 target_work_dir(const char *data_dir, char *work_dir)
 {
@@ -134,6 +141,10 @@ target_work_dir(const char *data_dir, char *work_dir)
 	datadir_path(work_dir, data_dir, NEW_DIR);
 }
 
+/*
+ * Lock the directory and perform step 1.  target_commit() or target_abandon()
+ * must follow.
+ */
 void
 target_begin(const char *data_dir, bool may_replace)
 {
@@ -162,6 +173,10 @@ target_begin(const char *data_dir, bool may_replace)
 	}
 }
 
+/*
+ * Remove the new data and whatever target_begin() created.  The marker of an
+ * earlier, interrupted restore is kept.
+ */
 void
 target_abandon(void)
 {
@@ -177,6 +192,10 @@ target_abandon(void)
 		(void) rmdir(target.dir);
 }
 
+/*
+ * Perform steps 3 and 4.  Each move is durable before the next step begins, and
+ * the marker that blocks the server is removed last.
+ */
 const char *
 target_commit(void)
 {
@@ -276,7 +295,10 @@ is_data_elsewhere(const char *name)
 			(st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
 }
 
-/* Move the entries that fit to another directory, durably. */
+/*
+ * Durably move the entries that fits() accepts.  An existing entry is never
+ * overwritten.
+ */
 static void
 move_entries(const char *from, const char *to, bool (*fits)(const char *name))
 {
@@ -319,7 +341,10 @@ remove_tree(int parent, const char *name)
 		elog_error("could not remove \"%s\": %s", name, strerror(errno));
 }
 
-/* A step of target_commit() has ended with this errno, or 0. */
+/*
+ * Check the result (0 or an errno value) of a step of target_commit(); FATAL on
+ * failure.
+ */
 static void
 step(int rc)
 {

@@ -51,7 +51,10 @@ static bool read_response(Records *records, Bytes response, const char *scheme);
 static bool is_own(Records *records, const char *url);
 static int compare_urls(const void *a, const void *b);
 
-/* Waits for the name servers of resolv.conf.  The result is in mcx. */
+/*
+ * Build the member list from DNS.  Failed lookups are reported in the result.
+ * Waits for the name servers of resolv.conf.  The result is in mcx.
+ */
 Discovery
 discovery_run(MemContext *mcx)
 {
@@ -108,6 +111,11 @@ query(Records *records, const char *service, const char *scheme)
 	}
 }
 
+/*
+ * Add a URL for each SRV record of an untrusted DNS response.  Returns false if
+ * the response is malformed, and the caller must then drop the URLs that were
+ * added.
+ */
 static bool
 read_response(Records *records, Bytes response, const char *scheme)
 {

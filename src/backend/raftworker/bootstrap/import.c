@@ -2,9 +2,9 @@
  * import.c
  *    Decides about the files that an etcd has left in the data directory.
  *
- * A directory without our data is filled from them (init.c).  They stay as they
- * are, as the way back.  The members are those of etcd's files, because etcd
- * too ignores initial_cluster when it has data.
+ * A directory without our data is filled from them (init.c).  They are left
+ * unchanged, so that the operator can return to etcd.  The members are those of
+ * etcd's files, because etcd too ignores initial_cluster when it has data.
  *
  * claviger.etcd has a stamp of etcd's files from the moment at which our
  * data was made.  So a later start can tell:
@@ -52,6 +52,10 @@ static void add_member(const EtcdMember *member, InitialCluster *first,
 					   MemContext *mcx);
 static StampMatch match_stamp(const char *data_dir, EtcdStamp *now);
 
+/*
+ * Open etcd's data for import, and determine the first members.  It is FATAL if
+ * the same data was imported before, or if encryption forbids plaintext.
+ */
 void
 import_open(const char *data_dir, MemContext *mcx, Import *import)
 {
@@ -106,6 +110,10 @@ import_report(const Import *import)
 				   "logins will replace etcd's password hashes by argon2id");
 }
 
+/*
+ * Run the checks of an import without importing.  They are skipped while etcd
+ * runs.
+ */
 void
 import_check(const char *data_dir)
 {
@@ -124,6 +132,10 @@ import_check(const char *data_dir)
 	mcx_destroy(mcx);
 }
 
+/*
+ * For a directory that already has our data: warn or exit if etcd's files have
+ * changed since the import, according to the table above.
+ */
 void
 import_check_etcd_files(const char *data_dir)
 {
@@ -164,6 +176,10 @@ import_check_etcd_files(const char *data_dir)
 			   data_dir);
 }
 
+/*
+ * Record the state of etcd's files for later starts.  Returns 0 or an errno
+ * value.  Nothing is written if etcd's database is missing or unreadable.
+ */
 int
 import_write_stamp(const char *data_dir)
 {
@@ -177,7 +193,10 @@ import_write_stamp(const char *data_dir)
 	return datadir_write(data_dir, STAMP_FILE, text);
 }
 
-/* The mark of the unfinished work goes last, so this can be repeated. */
+/*
+ * Remove what an unfinished import has written.  The progress file is removed
+ * last, so an interrupted cleanup can be repeated.
+ */
 void
 import_abandon(const char *data_dir)
 {
@@ -201,7 +220,10 @@ import_abandon(const char *data_dir)
 		(void) datadir_remove(data_dir, PROGRESS_FILE);
 }
 
-/* FATAL unless all members will begin with this data. */
+/*
+ * Take the first members from etcd's cluster, or only this one with
+ * force_new_cluster.  FATAL unless all members will begin with this data.
+ */
 static void
 take_members(const char *data_dir, const EtcdCluster *cluster,
 			 InitialCluster *first, MemContext *mcx)
@@ -236,6 +258,10 @@ take_members(const char *data_dir, const EtcdCluster *cluster,
 						cluster->member_id, data_dir);
 }
 
+/*
+ * Add one of etcd's members.  FATAL for invalid URLs, a duplicate id or too
+ * many members.
+ */
 static void
 add_member(const EtcdMember *member, InitialCluster *first, MemContext *mcx)
 {

@@ -66,6 +66,10 @@ static void heap_add(RevisionWalk *walk, OldVersion version);
 static void heap_replace_top(OldVersion *heap, size_t n, OldVersion version);
 static bool is_older(OldVersion a, OldVersion b);
 
+/*
+ * Start a walk.  Without a compaction the version log contains everything, so
+ * no batch is allocated.
+ */
 RevisionWalk *
 revwalk_create(const StoreVersion *v, size_t batch_keys)
 {
@@ -111,6 +115,7 @@ revwalk_destroy(RevisionWalk *walk)
 	free(walk);
 }
 
+/* Start a pass over all keys to collect the next batch. */
 static void
 select_begin(RevisionWalk *walk)
 {
@@ -120,6 +125,9 @@ select_begin(RevisionWalk *walk)
 	walk->item = cowtree_seek(&walk->v->keys, &walk->cursor, BYTES_EMPTY);
 }
 
+/*
+ * Examine one key.  The heap keeps the oldest versions that are not listed yet.
+ */
 static void
 select_step(RevisionWalk *walk)
 {
@@ -206,6 +214,7 @@ old_version(const StoreVersion *v, const CowItem *item)
 	return kv;
 }
 
+/* Insert into the max-heap, which must have room. */
 static void
 heap_add(RevisionWalk *walk, OldVersion version)
 {
@@ -217,6 +226,7 @@ heap_add(RevisionWalk *walk, OldVersion version)
 	heap[i] = version;
 }
 
+/* Replace the newest version in a heap of n, and restore the heap order. */
 static void
 heap_replace_top(OldVersion *heap, size_t n, OldVersion version)
 {
@@ -233,6 +243,7 @@ heap_replace_top(OldVersion *heap, size_t n, OldVersion version)
 	heap[i] = version;
 }
 
+/* Order by revision, and then by position within the transaction. */
 static bool
 is_older(OldVersion a, OldVersion b)
 {

@@ -4,9 +4,9 @@
  *
  * etcd checks few of its settings, and a command line with which it runs must
  * start this server too.  So values are adapted if they come from a source that
- * etcd has: flags, the environment and YAML.  Another spelling is replaced
- * silently, another value with a warning.  A value that is not adapted goes to
- * the usual checks.  claviger.conf and ALTER SYSTEM are strict.
+ * etcd has: flags, the environment and YAML.  An alternative spelling is
+ * replaced silently, and a different value with a warning.  A value that is not
+ * adapted goes to the usual checks.  claviger.conf and ALTER SYSTEM are strict.
  */
 #include "server.h"
 
@@ -52,6 +52,10 @@ static const char *replace(GucDraft *draft, const GucEntry *entry,
 						   const char *where);
 static bool has_name(const GucEntry *entry, const char *name);
 
+/*
+ * Return the value to use for a setting that came from one of etcd's sources.
+ * The result may be text itself, and still has to pass the usual checks.
+ */
 const char *
 guc_etcd_adapt(GucDraft *draft, const GucEntry *entry, const char *text,
 			   const char *where)
@@ -83,7 +87,10 @@ guc_etcd_adapt(GucDraft *draft, const GucEntry *entry, const char *text,
 }
 
 /*
- * etcd takes every duration in both modes, and then counts its nanoseconds as
+ * Replace a retention that failed the usual check with 0, if etcd would accept
+ * it.  Returns whether it did so.
+ *
+ * etcd accepts any duration in both modes, and then counts its nanoseconds as
  * revisions.  A duration that is not valid here is negative or would never be
  * reached, so it turns automatic compaction off.
  */
@@ -100,6 +107,9 @@ guc_etcd_adapt_retention(GucDraft *draft, const GucEntry *entry,
 	return true;
 }
 
+/*
+ * Does etcd have this source of settings too (flags, the environment or YAML)?
+ */
 bool
 guc_etcd_has_source(const GucDraft *draft, GucSource source)
 {
@@ -107,7 +117,11 @@ guc_etcd_has_source(const GucDraft *draft, GucSource source)
 		   (source == GUC_SOURCE_FILE && draft->is_yaml);
 }
 
-/* A leading 0 is no mark of an octal number here. */
+/*
+ * Convert a number in Go's or YAML's notation to plain decimal, or return NULL.
+ * Underscores and hexadecimal are accepted, and with allows_float so are whole
+ * numbers such as 1e6.  A leading 0 does not mean octal.
+ */
 const char *
 guc_etcd_number(MemContext *mcx, const char *text, bool allows_float)
 {
@@ -139,7 +153,9 @@ guc_etcd_number(MemContext *mcx, const char *text, bool allows_float)
 			   NULL;
 }
 
-/* A number outside the range of one of numbers[] becomes the nearest in it. */
+/*
+ * Normalize a number, and clamp it to our range if the setting is in numbers[].
+ */
 static const char *
 adapt_number(GucDraft *draft, const GucEntry *entry, const char *text,
 			 const char *where)
@@ -177,8 +193,9 @@ adapt_number(GucDraft *draft, const GucEntry *entry, const char *text,
 }
 
 /*
- * Go reads a scheme in any case, and unix:PATH without the two slashes.  An
- * item of initial_cluster has "name=" before its URL, and may be empty.
+ * Normalize a list of URLs.  Go accepts a scheme in any case, and unix:PATH
+ * without the two slashes.  An item of initial_cluster has "name=" before its
+ * URL, and may be empty.
  */
 static const char *
 adapt_urls(MemContext *mcx, const char *text, bool has_names)
