@@ -14,7 +14,7 @@
  *
  * The operator copies files to the hosts, and may forget one.  So reissue and
  * drop first ask each member.  A TLS handshake needs no credentials for that:
- * the member shows its certificate, and names the CAs that it trusts.
+ * the member presents its certificate, and names the CAs that it trusts.
  */
 #include "server.h"
 
@@ -76,6 +76,10 @@ static const char *command(const char *step);
 static const char *file(const char *suffix);
 static const char *member_file(const CtlMember *member, const char *name);
 
+/*
+ * clav_ctl change-ca: run one step with the CA's directory locked.  Returns the
+ * exit status, or exits if the step fails.
+ */
 int
 ctl_change_ca(const CtlOptions *options)
 {
@@ -109,8 +113,9 @@ ctl_change_ca(const CtlOptions *options)
 /* ---- the steps ---- */
 
 /*
- * The file of the CA comes last: renew refuses while a member lacks one of its
- * CAs.
+ * Step 1: create the new CA, and add it to all files of trusted CAs.  The CA's
+ * own file comes last, because renew refuses to run while a member lacks one of
+ * the CAs in it.
  */
 static void
 trust(void)
@@ -127,6 +132,10 @@ trust(void)
 	printf("next: %s\n", command("reissue"));
 }
 
+/*
+ * Step 2: once all members trust the new CA, sign with its key and renew their
+ * certificates.
+ */
 static void
 reissue(void)
 {
@@ -151,6 +160,7 @@ reissue(void)
 	printf("next: %s\n", command("drop"));
 }
 
+/* Step 3: once no member or known client depends on the old CA, remove it. */
 static void
 drop(void)
 {
@@ -178,7 +188,10 @@ drop(void)
 
 /* ---- files ---- */
 
-/* The name is unique, because members tell only the names of their CAs. */
+/*
+ * Save the current CA's certificate and create a new CA.  Its name is unique,
+ * because a handshake reveals only the names of the CAs that a member trusts.
+ */
 static void
 make_new_ca(void)
 {
@@ -212,8 +225,10 @@ read_change(void)
 	return true;
 }
 
-/* update_trust() for each member, whose directory may have been moved to its
- * host. */
+/*
+ * Run update_trust() for each member.  A member's directory is created again if
+ * it has been moved to its host.
+ */
 static void
 update_members(X509 *unwanted)
 {
@@ -233,8 +248,9 @@ update_members(X509 *unwanted)
 }
 
 /*
- * Give a file of trusted CAs the new CA, and remove `unwanted` unless it is
- * NULL.  Other CAs stay.  A missing file begins as a copy of the CA's own.
+ * Add the new CA to a file of trusted CAs, and remove `unwanted` unless it is
+ * NULL.  Other CAs are kept.  A missing file starts as a copy of the CA's own
+ * file.
  */
 static void
 update_trust(const char *path, X509 *unwanted)
@@ -252,6 +268,7 @@ update_trust(const char *path, X509 *unwanted)
 	sk_X509_pop_free(certs, X509_free);
 }
 
+/* Has the new CA's key become the signing key? */
 static bool
 signs_with_new(void)
 {
@@ -284,7 +301,10 @@ has_new_issuer(const char *path)
 
 /* ---- checks; each prints the problems that it counts ---- */
 
-/* A single server reads its files before each connection, and is not asked. */
+/*
+ * Check each member's local files, and then the running member.  A single
+ * server is not contacted, because it reads its files before each connection.
+ */
 static int
 count_unready_members(Need need)
 {
@@ -319,7 +339,8 @@ count_unready_members(Need need)
 }
 
 /*
- * Returns NULL if the running member has what the step needs, else the problem.
+ * Probe a member with a TLS handshake.  Returns NULL if it is ready for the
+ * step, and otherwise the problem.
  */
 static const char *
 ask_member(const CtlMember *member, Need need)
@@ -364,7 +385,10 @@ ask_member(const CtlMember *member, Need need)
 							 ctl_text("member %s %s", member->name, problem);
 }
 
-/* A socket to the member's port for this CA; -1 with errno set. */
+/*
+ * Connect to the member's peer or client port, whichever this CA is for.
+ * Returns the socket, or -1 with errno set.
+ */
 static int
 connect_to(const CtlMember *member)
 {
@@ -399,7 +423,10 @@ connect_to(const CtlMember *member)
 	return fd;
 }
 
-/* The certificates of "clav_ctl issue" that would stop working. */
+/*
+ * Count the unexpired certificates from "clav_ctl issue" that would stop
+ * working.
+ */
 static int
 count_old_clients(void)
 {
@@ -427,6 +454,7 @@ count_old_clients(void)
 	return n;
 }
 
+/* Exit if the checks have found problems, unless --force was given. */
 static void
 refuse_if_any(int nproblems)
 {

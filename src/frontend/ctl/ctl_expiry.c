@@ -1,6 +1,7 @@
 /*
  * ctl_expiry.c
- *    clav_ctl expiry: lists certificates and revocation lists with their ends.
+ *    clav_ctl expiry: lists certificates and revocation lists with their expiry
+ *    dates.
  *
  * For a data directory these are the files that its settings name.  For the
  * directory of init --cluster they are the files that clav_ctl has made there.
@@ -40,6 +41,10 @@ static void print_item(const char *kind, const X509_NAME *subject,
 					   const ASN1_TIME *end);
 static void print_name(const char *label, const X509_NAME *name);
 
+/*
+ * clav_ctl expiry.  Returns CTL_EXPIRING if anything expires within the given
+ * number of days, or has expired.
+ */
 int
 ctl_expiry(const CtlOptions *options)
 {
@@ -65,6 +70,9 @@ ctl_expiry(const CtlOptions *options)
 	return nexpiring > 0 ? CTL_EXPIRING : CTL_OK;
 }
 
+/*
+ * List the certificates and revocation lists that the server's settings name.
+ */
 static void
 list_settings(const CtlOptions *options)
 {
@@ -92,7 +100,10 @@ list_settings(const CtlOptions *options)
 	}
 }
 
-/* Not the directories of members that were removed: nothing renews those. */
+/*
+ * List the certificates of current members.  The directories of removed members
+ * are skipped, because nothing renews their certificates.
+ */
 static void
 list_members(const char *dir)
 {
@@ -130,7 +141,10 @@ list_certificates(const char *path)
 	sk_X509_pop_free(certs, X509_free);
 }
 
-/* As the server does, read PEM with any number of lists, or one list in DER. */
+/*
+ * List a file's revocation lists.  Like the server, accept any number in PEM or
+ * one in DER.
+ */
 static void
 list_crls(const char *path)
 {
@@ -155,7 +169,10 @@ list_crls(const char *path)
 	fclose(file);
 }
 
-/* A revocation list has no subject and no serial, and may have no end. */
+/*
+ * Print one line and count it.  For a revocation list, subject and serial are
+ * NULL, and `end` may be.
+ */
 static void
 print_item(const char *kind, const X509_NAME *subject, const X509_NAME *issuer,
 		   const char *serial, const ASN1_TIME *end)
@@ -184,7 +201,10 @@ print_item(const char *kind, const X509_NAME *subject, const X509_NAME *issuer,
 	printf("\n");
 }
 
-/* RFC 2253 escapes quotes and control characters. */
+/*
+ * Print a name in the format of RFC 2253, which escapes quotes and control
+ * characters.
+ */
 static void
 print_name(const char *label, const X509_NAME *name)
 {

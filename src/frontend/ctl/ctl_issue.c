@@ -28,6 +28,7 @@
 static void keep_replaced(const char *stem);
 static const char *alternative_names(X509 *cert);
 
+/* Was the directory created by "init --cluster"? */
 bool
 ctl_is_cluster(const CtlOptions *options)
 {
@@ -43,7 +44,11 @@ ctl_ca_dir(const CtlOptions *options)
 									 ctl_text("%s/tls", options->config_dir);
 }
 
-/* The lock ends with the program. */
+/*
+ * Find and lock the CA's directory, and set the umask so that new files are
+ * private.  Exits if the directory is unusable.  The lock is held until the
+ * program exits.
+ */
 const char *
 ctl_lock_ca_dir(const CtlOptions *options)
 {
@@ -120,7 +125,11 @@ ctl_renew(const CtlOptions *options)
 	return ctl_renew_locked(options, ctl_lock_ca_dir(options));
 }
 
-/* A single server's new certificate has the hosts of its old one. */
+/*
+ * Issue new certificates for the server or the cluster, with the CA's directory
+ * locked.  A single server's new certificate names the same hosts as its old
+ * one.
+ */
 int
 ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 {
@@ -155,7 +164,10 @@ ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 	return CTL_OK;
 }
 
-/* The certificate that is replaced stays valid, and a revocation needs it. */
+/*
+ * Save a copy of a certificate that is about to be replaced.  It stays valid,
+ * and the operator needs it in order to revoke it.
+ */
 static void
 keep_replaced(const char *stem)
 {

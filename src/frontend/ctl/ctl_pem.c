@@ -68,7 +68,10 @@ ctl_exists(const char *path)
 	return access(path, F_OK) == 0 || errno != ENOENT;
 }
 
-/* Settings have absolute paths, so that the server can start anywhere. */
+/*
+ * Resolve a path for a settings file, so that the server can start in any
+ * directory.  Paths that would need escaping there are rejected.
+ */
 const char *
 ctl_absolute_path(const char *path)
 {
@@ -117,6 +120,10 @@ ctl_make_dir(const char *path)
 	must(mkdir(path, 0700) == 0 || errno == EEXIST, "create", path);
 }
 
+/*
+ * Expand a pattern below dir, whose own name is taken literally.  The next call
+ * frees the result.
+ */
 const char *const *
 ctl_glob(const char *dir, const char *pattern)
 {
@@ -125,7 +132,7 @@ ctl_glob(const char *dir, const char *pattern)
 	Buf whole;
 	int rc;
 
-	/* the name of the directory is no pattern */
+	/* escape the directory's name */
 	buf_init(&whole, NULL);
 	for (const char *c = dir; *c != '\0'; c++)
 		buf_printf(&whole, "%s%c", strchr("*?[\\", *c) != NULL ? "\\" : "", *c);
@@ -143,13 +150,17 @@ ctl_text(const char *format, ...)
 	char text[2 * PATH_MAX];
 	va_list args;
 
-	/* a path that is cut here is still too long for the kernel */
+	/* a path that is truncated here is still too long for the kernel */
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	return mcx_strdup(program_context(), text);
 }
 
+/*
+ * Read a CA's key, its certificate and, if it has one, its chain.  The caller
+ * must call pem_free_pair().
+ */
 Pair
 pem_read_pair(const char *stem)
 {
@@ -183,6 +194,10 @@ pem_free_pair(Pair *pair)
 	sk_X509_pop_free(pair->chain, X509_free);
 }
 
+/*
+ * Read all certificates of a file.  An empty or partly damaged file is an
+ * error.
+ */
 STACK_OF(X509) *
 pem_read_certificates(const char *path)
 {
@@ -212,7 +227,10 @@ pem_read_certificate(const char *path)
 	return first;
 }
 
-/* Both files are written before one is renamed: the disk may be full. */
+/*
+ * Generate a key and a certificate, and replace both files.  Both are written
+ * before either is renamed, so a full disk leaves the old pair intact.
+ */
 void
 pem_issue(const char *stem, const CertRequest *request, const Pair *ca)
 {
@@ -280,7 +298,10 @@ pem_find(STACK_OF(X509) *certs, const X509 *cert)
 	return -1;
 }
 
-/* A CA that was renewed has several certificates for one key. */
+/*
+ * Find the key's certificate that expires last.  A CA that was renewed has
+ * several certificates for one key.
+ */
 X509 *
 pem_find_by_key(STACK_OF(X509) *certs, const EVP_PKEY *key)
 {
@@ -310,6 +331,7 @@ pem_days_left(const X509 *cert)
 	return days;
 }
 
+/* Check only the signature, not the names or the dates. */
 bool
 pem_is_issuer(X509 *ca, X509 *cert)
 {
@@ -400,14 +422,20 @@ write_certificates(const char *path, STACK_OF(X509) *certs)
 		 "write", path);
 }
 
-/* A directory that cannot be read must not look empty. */
+/*
+ * Error callback for glob(): a directory that cannot be read must not look
+ * empty.
+ */
 static int
 is_fatal_for_glob(const char *path, int error)
 {
 	return error != ENOENT && error != ENOTDIR;
 }
 
-/* A free name beside path.  A killed run may have left a file there. */
+/*
+ * Return a temporary name next to path, after removing any file that a killed
+ * run has left there.
+ */
 static const char *
 temporary_for(const char *path)
 {

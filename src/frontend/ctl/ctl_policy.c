@@ -11,9 +11,9 @@
  * Other paths stay as they are, and are listed for the operator.
  *
  * The source may be a copy that was fetched from another host.  Its paths then
- * begin with the directory on that host, which its peer certificate's path
- * tells.  The copy is not trusted with this machine's files, among them the
- * keys of the CAs: no file is read that lies outside it.
+ * begin with the directory on that host, which is derived from the path of its
+ * peer certificate.  The copy is not trusted with this machine's files, among
+ * them the keys of the CAs: no file is read that lies outside it.
  */
 #include "server.h"
 
@@ -111,8 +111,9 @@ static bool source_has(const char *name);
 static bool ends_with(const char *text, const char *end);
 
 /*
- * The socket admits only the system's root and the server's user.  Both can
- * replace root's password anyway (clav_ctl rescue).
+ * Write the first HBA rules and identity map, and append the settings for them.
+ * The console's socket admits only the system's root and the server's user,
+ * both of whom can replace root's password anyway (clav_ctl rescue).
  */
 void
 ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
@@ -218,7 +219,10 @@ ctl_policy_copy(const char *source_dir, const char *dir, const char *target_dir,
 	return NULL;
 }
 
-/* Fail at init, because the server would fail only at its first start. */
+/*
+ * Check at init that the audit log can be written, because the server would
+ * otherwise fail only at its first start.
+ */
 void
 ctl_policy_check_audit(const CtlOptions *options, const char *dir)
 {
@@ -282,6 +286,10 @@ audit_file(const CtlOptions *options, const char *dir)
 					dir);
 }
 
+/*
+ * Append one of the source's settings files to out, passing each value through
+ * edit().  Exits if the file is a link that leads out of the source.
+ */
 static void
 copy_settings(const char *name, GucEdit edit, Buf *out)
 {
@@ -342,7 +350,10 @@ adapt_setting(const char *name, const char *value)
 	return value;
 }
 
-/* The source's path, unless it has the source's name or may be in use. */
+/*
+ * Choose the new member's data_dir.  It is the same as the source's, unless
+ * that contains the source's name or may be in use on the same host.
+ */
 static const char *
 adapt_data_dir(const char *path)
 {
@@ -391,7 +402,10 @@ adapt_list(const char *name, const char *list, char separator)
 	return result;
 }
 
-/* NULL if the address is the source's, or if the port may be taken. */
+/*
+ * Adapt a listen URL.  Returns NULL if it names the source's own address, or if
+ * its port may be taken.
+ */
 static const char *
 adapt_url(const char *name, const char *text)
 {
@@ -449,7 +463,11 @@ adapt_options(const char *origin, const char *text, PathUse use)
 	return (const char *) out.data;
 }
 
-/* The new member's path.  origin is the setting that has it, for messages. */
+/*
+ * Return the path for the new member, and copy the file if the server reads it.
+ * A path outside the source is only reported.  origin names the setting, for
+ * messages.
+ */
 static const char *
 adapt_path(const char *origin, const char *path, PathUse use)
 {
@@ -481,7 +499,10 @@ report_outside(const char *origin, const char *path, PathUse use)
 		   policy.member->host);
 }
 
-/* The rest of a path that begins with dir and has no "..", or NULL. */
+/*
+ * Return the part of path after dir, or NULL if it is not below dir or contains
+ * "..".  Links are not resolved.
+ */
 static const char *
 below(const char *dir, const char *path)
 {
@@ -493,7 +514,7 @@ below(const char *dir, const char *path)
 	return path + len + 1;
 }
 
-/* ---- files; a name is a path from the member's directory on ---- */
+/* ---- files; a name is a path relative to the member's directory ---- */
 
 /*
  * Copy a file or a directory, unless it has been copied before.  A link that
