@@ -46,6 +46,10 @@ policypart_put_names(PolicyParts parts, Buf *out)
 	}
 }
 
+/*
+ * Parse a list of part names separated by commas or spaces.  An empty list is
+ * valid.
+ */
 bool
 policypart_parse(const char *list, PolicyParts *parts)
 {
@@ -81,6 +85,10 @@ policypart_add_text(Buf *inputs, PolicyPart part, Bytes text)
 	policypart_add_input(inputs, &(PolicyInput) {part, text, BYTES_EMPTY});
 }
 
+/*
+ * Read the next input.  Returns false at the end, and also at a malformed
+ * input.
+ */
 bool
 policypart_next_input(Cursor *inputs, PolicyInput *input)
 {

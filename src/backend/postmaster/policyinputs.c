@@ -6,7 +6,7 @@
  *
  * The inputs come from what has been loaded, and not from the files.  So a
  * member whose files were edited, but whose reload was forgotten or has failed,
- * shows the rules by which it really decides.  The files of modules are the
+ * reports the rules that it actually enforces.  The files of modules are the
  * exception, because modules read them again without a reload.
  */
 #include "server.h"
@@ -42,6 +42,10 @@ policyinputs_check_setting(char *error, size_t error_size)
 	return false;
 }
 
+/*
+ * Publish the inputs in the format shown above.  local_policy must have passed
+ * policyinputs_check_setting().
+ */
 void
 policyinputs_publish(const Listener *listeners, int nlisteners)
 {
@@ -65,7 +69,10 @@ policyinputs_publish(const Listener *listeners, int nlisteners)
 	buf_free(&text);
 }
 
-/* Such a listener is a way around the client CAs. */
+/*
+ * Can another host connect without TLS?  Such a listener bypasses the client
+ * CAs.
+ */
 static bool
 serves_hosts_without_tls(const Listener *listeners, int n)
 {

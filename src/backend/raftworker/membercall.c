@@ -6,7 +6,7 @@
  *                       forward()             membercall_serve()
  *
  * forward() does not trust the backend: the request leaves with the permissions
- * that the session authorization gives.  membercall_serve() believes those
+ * that the session authorization gives.  membercall_serve() trusts those
  * permissions if the caller is a member.
  *
  * Each request is a call of its own, and no state outlasts it.  The consensus
@@ -81,6 +81,11 @@ membercall_start(void)
 	}
 }
 
+/*
+ * Pass another member's request to the admin worker, and send back the reply or
+ * an SQLSTATE with the reason.  This blocks for up to ADMIN_TIMEOUT_MS while it
+ * waits for the admin worker.
+ */
 void
 membercall_serve(PeerCall *call, uint64_t from, Bytes frame)
 {
@@ -112,6 +117,9 @@ membercall_serve(PeerCall *call, uint64_t from, Bytes frame)
 
 /* ---- the requester's member.  Thread: one of FORWARD_THREADS. ---- */
 
+/*
+ * Main loop of a forwarder thread.  Every request that it takes gets a reply.
+ */
 static void
 run_forwarder(void *unused)
 {
@@ -139,9 +147,10 @@ run_forwarder(void *unused)
 }
 
 /*
- * The oldest request, which the caller frees, or NULL.  The mailboxes alone
- * would always prefer the lowest slots.  KILL SESSION comes first, because any
- * user of the console can fill the queue with queries.
+ * Move new requests into the queue, and return the first one, which the caller
+ * frees, or NULL.  The mailboxes alone would always prefer the lowest slots.
+ * KILL SESSION goes to the front, because any console user can fill the queue
+ * with queries.
  */
 static Waiting *
 take_next(void)
@@ -183,6 +192,7 @@ is_kill(Bytes text)
 		   service.kind == SERVICE_MEMBER_KILL;
 }
 
+/* Reply to a backend.  The caller must not hold queue_lock. */
 static void
 send_reply(const MailboxRequest *to, const AuthReply *reply)
 {
@@ -264,6 +274,10 @@ translate(const StoreVersion *v, const MailboxRequest *from,
 	return ERR_NONE;
 }
 
+/*
+ * Send a request to another member and wait.  Appends the reply, or an SQLSTATE
+ * and the reason for the failure.
+ */
 static void
 call_member(Bytes urls, const MemberRequest *request, Buf *reply)
 {
@@ -291,7 +305,11 @@ call_member(Bytes urls, const MemberRequest *request, Buf *reply)
 	peercall_close(call);
 }
 
-/* A release that knows only calls for snapshots replies with their refusal. */
+/*
+ * Check a member's reply and append it without its magic byte.  An older
+ * release, which accepts only snapshot calls, replies with a refusal that lacks
+ * that byte.
+ */
 static void
 take_reply(Bytes frame, Buf *reply)
 {

@@ -32,6 +32,10 @@ memberreport_encode(const MemberReport *report, Buf *out)
 	buf_put_u8(out, (uint8_t) report->encryption);
 }
 
+/*
+ * Decode another member's report.  The release is truncated and sanitized, and
+ * fields that an older release does not send are left zero.
+ */
 bool
 memberreport_decode(Bytes frame, MemberReport *report)
 {
@@ -78,6 +82,9 @@ memberreport_compare(const PolicyDigest *own, const PolicyDigest *other)
 	return different & own->known & other->known & ~own->local;
 }
 
+/*
+ * Read one part's digest.  A part that this release does not know is skipped.
+ */
 static bool
 get_part(Cursor *cur, PolicyDigest *policy)
 {

@@ -13,7 +13,7 @@
 /* this layer and below */
 #include "raftworker/memberrequest.h"
 
-/* member, process, start: a process id alone is used again, and elsewhere */
+/* member, process id and start time, because process ids are not unique */
 #define SESSION_ID_FORMAT "%" PRIx64 "-%" PRIu32 "-%" PRIu64
 
 /* on the wire; release 1.0 treats an auditor as an ordinary user */
@@ -41,6 +41,10 @@ memberrequest_encode(const MemberRequest *request, Buf *out)
 	buf_put_u64(out, request->started_ms);
 }
 
+/*
+ * Decode a request.  The kind is not checked, so the caller must handle unknown
+ * kinds.  An unknown rank is treated as an ordinary user.
+ */
 bool
 memberrequest_decode(Bytes text, MemberRequest *request)
 {
@@ -72,7 +76,10 @@ memberrequest_session_id(MemContext *mcx, uint64_t member_id, int32_t pid,
 					  (uint64_t) started_ms);
 }
 
-/* Writing the numbers again refuses overflows, signs and blanks. */
+/*
+ * Parse a session id.  Formatting the numbers again and comparing the result
+ * rejects overflows, signs and spaces.
+ */
 bool
 memberrequest_for_session(const char *id, MemberRequest *request)
 {

@@ -4,16 +4,16 @@
  *    policy.
  *
  * Each member sends its report (memberreport.h) when a stream is new, when the
- * report changes, and once a second.  A report counts while the member is
+ * report changes, and once a second.  A report is valid while the member is
  * connected.  RaftStatus.members shows the release, the newest data format and
  * the parts of the policy that differ.  The digests stay in this process,
  * because a backend could try guesses of a module's secret against them.
  *
- * A difference stops no member that has served clients before, so that rules
- * can be changed member by member.  A new member, which NEW_MEMBER_FILE marks,
- * waits until its policy is that of an established member.  Another new member
- * is enough only in a cluster that was just created or restored, and in which
- * no member has served yet.
+ * A difference never stops a member that has served clients before, so that
+ * rules can be changed member by member.  A new member, which NEW_MEMBER_FILE
+ * marks, waits until its policy is that of an established member.  Another new
+ * member is enough only in a cluster that was just created or restored, and in
+ * which no member has served yet.
  *
  * Thread: consensus.
  */
@@ -64,6 +64,10 @@ static bool can_compare(const Peer *peer);
 static PolicyParts unconfirmed_parts(const Peer *peer);
 static Peer *find_peer(uint64_t id);
 
+/*
+ * Prepare this member's report, and start the thread that computes its policy
+ * digest.  The encryption status must already be published in RaftStatus.
+ */
 void
 memberstatus_init(void)
 {
@@ -78,7 +82,10 @@ memberstatus_init(void)
 	policydigest_start();
 }
 
-/* The member may have been restarted with another release. */
+/*
+ * Invalidate a member's report when it reconnects, because it may have
+ * restarted with another release, and send ours promptly.
+ */
 void
 memberstatus_on_connected(uint64_t id)
 {
@@ -89,6 +96,10 @@ memberstatus_on_connected(uint64_t id)
 	next_send_ms = next_look_ms = 0;
 }
 
+/*
+ * Store a member's report.  Returns false only if the frame is malformed; a
+ * report for which there is no free entry is dropped.
+ */
 bool
 memberstatus_take_frame(uint64_t from, Bytes frame)
 {
@@ -111,6 +122,10 @@ memberstatus_take_frame(uint64_t from, Bytes frame)
 	return true;
 }
 
+/*
+ * Send this member's report when it is due, and publish those of all members in
+ * RaftStatus.  Cheap enough to call in every iteration of the loop.
+ */
 void
 memberstatus_work(void)
 {
@@ -140,6 +155,11 @@ memberstatus_work(void)
 		show_member(&raftstatus_get()->members[i]);
 }
 
+/*
+ * May this member begin to serve clients?  A new member may once its policy
+ * matches that of another member, or if it has always been alone.  It then
+ * stops being new for good.
+ */
 bool
 memberstatus_may_serve(void)
 {
@@ -210,6 +230,9 @@ show_member(MemberStatus *status)
 	atomic_store(&status->newest_format, report->newest_format);
 }
 
+/*
+ * Log the parts in which a member's policy differs, whenever that set changes.
+ */
 static void
 log_difference(Peer *peer, PolicyParts parts)
 {
@@ -236,6 +259,10 @@ log_difference(Peer *peer, PolicyParts parts)
 	buf_free(&names);
 }
 
+/*
+ * Does a suitable member confirm this member's policy?  No confirmation is
+ * needed if all parts are local.
+ */
 static bool
 matches_another(bool is_new_cluster)
 {
@@ -253,8 +280,9 @@ matches_another(bool is_new_cluster)
 }
 
 /*
- * Tell the operator, once the reports have had their time.  A leader hands
- * over, because leases expire only under a leader that serves.
+ * Tell the operator why this member is waiting, once the reports have had time
+ * to arrive.  A leader also hands over its leadership, because leases expire
+ * only under a leader that serves clients.
  */
 static void
 refuse_to_serve(void)
@@ -296,7 +324,10 @@ refuse_to_serve(void)
 	buf_free(&names);
 }
 
-/* A removed member may stay connected for a moment, and does not count. */
+/*
+ * Are both digests available?  A removed member may stay connected for a
+ * moment, and is ignored.
+ */
 static bool
 can_compare(const Peer *peer)
 {

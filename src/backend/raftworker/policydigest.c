@@ -9,7 +9,8 @@
  * not have a file with passwords in its memory.
  *
  * The digest of a part is the sum of the hashes of its inputs, so their order
- * does not count.  64 bits find accidents, and members trust each other anyway.
+ * does not matter.  64 bits are enough to detect mistakes, and members trust
+ * each other anyway.
  *
  * Thread: policy, except where a comment says otherwise.
  */
@@ -57,6 +58,10 @@ policydigest_start(void)
 	pthread_detach(thread_start(policy_main, "the policy thread"));
 }
 
+/*
+ * Copy the digest if there is a new one.  Takes no lock otherwise.  Thread:
+ * consensus.
+ */
 bool
 policydigest_take(PolicyDigest *digest)
 {
@@ -70,8 +75,8 @@ policydigest_take(PolicyDigest *digest)
 }
 
 /*
- * The marks are taken before the files are read, so that no later change is
- * missed.
+ * Recompute the digest whenever an input or one of its files changes.  The file
+ * marks are taken before the files are read, so that no later change is missed.
  */
 static void *
 policy_main(void *arg)
@@ -104,6 +109,7 @@ policy_main(void *arg)
 	return NULL;
 }
 
+/* Append a FileMark for the file of each input, to detect changes cheaply. */
 static void
 append_marks(Bytes text, Buf *out)
 {
@@ -123,7 +129,10 @@ append_marks(Bytes text, Buf *out)
 	}
 }
 
-/* Returns false if a file could not be read; the digest is filled anyway. */
+/*
+ * Compute the digest of each part.  Returns false if a file could not be read;
+ * *digest is filled in anyway.
+ */
 static bool
 compute(Bytes text, PolicyDigest *digest)
 {
@@ -179,8 +188,9 @@ add_input(const PolicyInput *input, uint64_t *sum)
 }
 
 /*
- * Returns 0 or an errno.  A directory or a pipe counts as empty: reading a pipe
- * would take its bytes from the module.
+ * Feed a file's contents to the hash.  Returns 0 or an errno value.  Anything
+ * but a regular file is treated as empty, because reading a pipe would take its
+ * bytes from the module.
  */
 static int
 hash_file(EVP_MD_CTX *hash, const char *path)

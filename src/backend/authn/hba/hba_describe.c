@@ -3,8 +3,8 @@
  *    Describes the HBA rules and the identity maps, so that members can compare
  *    them.
  *
- * The description has the words of each line, without comments and blanks.  It
- * leaves out the options of modules, because these name files of one member;
+ * The description contains the words of each line, without comments and blanks.
+ * It leaves out the options of modules, because these name files of one member;
  * each module describes its options itself.
  */
 #include "server.h"
@@ -18,6 +18,10 @@
 static void put_lines(Bytes text, const HbaRule *rule, Buf *out);
 static bool is_module_option(const HbaRule *rule, const HbaWord *word);
 
+/*
+ * Append the policy inputs for the rules and the identity maps.  hba may be
+ * NULL.
+ */
 void
 hba_describe(const Hba *hba, Bytes maps, Buf *inputs)
 {
@@ -37,7 +41,10 @@ hba_describe(const Hba *hba, Bytes maps, Buf *inputs)
 	buf_free(&text);
 }
 
-/* The text has been parsed before.  rule: the one that it holds, or NULL. */
+/*
+ * Append the words of a text that is known to parse.  If the text is that of a
+ * rule, pass the rule, so that its module options are left out.
+ */
 static void
 put_lines(Bytes text, const HbaRule *rule, Buf *out)
 {
@@ -64,12 +71,13 @@ put_lines(Bytes text, const HbaRule *rule, Buf *out)
 				buf_put_bytes(out, word->text);
 			}
 		}
-		/* the end of the line: no field has no words */
+		/* the end of the line: a real field has at least one word */
 		buf_put_varint(out, 0);
 	}
 	mcx_destroy(reader.mcx);
 }
 
+/* Is this word a NAME=VALUE option that the rule passes to its module? */
 static bool
 is_module_option(const HbaRule *rule, const HbaWord *word)
 {

@@ -3,8 +3,8 @@
  *    The rows that other members have in cluster-wide tables, such as sessions.
  *
  * The backend asks one member after the other, for each table, for each page.
- * After a failure it asks that member no more, so a statement waits only once
- * for a member that does not reply.
+ * After a failure it skips that member, so a statement waits only once for a
+ * member that does not reply.
  */
 #include "server.h"
 
@@ -17,7 +17,7 @@
 #include "state/membership/member.h"
 #include "tables.h"
 
-/* a page ends with the row that makes it so long; a row has less than 2 kB */
+/* a page ends with the row that reaches this size; a row is under 2 kB */
 #define PAGE_BYTES (MEMBERREQUEST_MAX_REPLY_BYTES - 4 * 1024)
 /* limits for one table of one member */
 #define MAX_TABLE_MIB 4
@@ -51,6 +51,10 @@ static void next_table(MemberRows *rows);
 static void begin_table(MemberRows *rows, uint32_t member, uint32_t table);
 static const RowSource *find_table(Bytes name);
 
+/*
+ * Note which members to ask.  Returns NULL if the query reads no cluster-wide
+ * table, or if there is no other member.  The query must outlive the result.
+ */
 MemberRows *
 memberrows_create(const SqlExecQuery *query, MemContext *mcx)
 {
@@ -77,6 +81,9 @@ memberrows_create(const SqlExecQuery *query, MemContext *mcx)
 	return rows->nmembers > 0 ? rows : NULL;
 }
 
+/*
+ * Describe the next page to fetch.  The position advances only with its reply.
+ */
 bool
 memberrows_next_request(const MemberRows *rows, MemberRequest *request)
 {
@@ -92,6 +99,10 @@ memberrows_next_request(const MemberRows *rows, MemberRequest *request)
 	return true;
 }
 
+/*
+ * Process a reply, which begins with an SQLSTATE.  A failed or malformed reply
+ * does not fail the query: rows are left out, and a warning is returned.
+ */
 const char *
 memberrows_take_reply(MemberRows *rows, Bytes reply)
 {
@@ -118,6 +129,10 @@ memberrows_pages(const MemberRows *rows)
 	return buf_bytes(&rows->pages);
 }
 
+/*
+ * Serve one page to another member.  Rows are filtered by request->observer,
+ * which the requesting member has determined.
+ */
 bool
 memberrows_put_page(const MemberRequest *request, Buf *out)
 {
@@ -182,7 +197,7 @@ take_page(MemberRows *rows, const RowSource *source, Cursor reply)
 	return warning;
 }
 
-/* Go on with the next member.  Returns the warning. */
+/* Skip the member's remaining tables.  Returns the warning. */
 static const char *
 give_up_member(MemberRows *rows, Bytes reason)
 {
@@ -225,7 +240,7 @@ begin_table(MemberRows *rows, uint32_t member, uint32_t table)
 	rows->began_ms = clock_monotonic_ms();
 }
 
-/* NULL unless a table of the whole cluster has this name. */
+/* Return the cluster-wide table with this name, or NULL. */
 static const RowSource *
 find_table(Bytes name)
 {

@@ -17,6 +17,7 @@
 static bool open_page(RowPages *pages, Bytes page);
 static bool get_row(RowPages *pages, RowValue *row);
 
+/* Begin a page with the names of the table and its columns. */
 void
 rowpage_put_head(const RowSource *source, Buf *out)
 {
@@ -42,6 +43,10 @@ rowpage_put_row(const RowSource *source, const RowValue *row, Buf *out)
 	}
 }
 
+/*
+ * Validate a page from another member by decoding all of it.  Returns the
+ * number of rows, or -1.
+ */
 int64_t
 rowpage_count_rows(const RowSource *source, Bytes page)
 {
@@ -65,6 +70,11 @@ rowpage_begin_reading(RowPages *pages, const RowSource *source, Bytes list)
 	*pages = (RowPages) {.source = source, .list = cursor_make(list)};
 }
 
+/*
+ * Read the next row of this reader's table, skipping the pages of other tables.
+ * The pages must have passed rowpage_count_rows(), because a malformed row
+ * looks like the end here.
+ */
 bool
 rowpage_read_row(RowPages *pages, RowValue *row)
 {
@@ -79,7 +89,10 @@ rowpage_read_row(RowPages *pages, RowValue *row)
 	return get_row(pages, row);
 }
 
-/* Read the head.  False if it is malformed, or of another table. */
+/*
+ * Read a page's head, and map its columns to ours by name.  Returns false if
+ * the head is malformed or belongs to another table.
+ */
 static bool
 open_page(RowPages *pages, Bytes page)
 {
@@ -107,6 +120,10 @@ open_page(RowPages *pages, Bytes page)
 	return true;
 }
 
+/*
+ * Decode one row into the source's column order.  Returns false if it is
+ * truncated.
+ */
 static bool
 get_row(RowPages *pages, RowValue *row)
 {

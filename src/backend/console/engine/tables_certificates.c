@@ -17,6 +17,9 @@ typedef struct CertificatesScan
 	CertExpiry validity;
 } CertificatesScan;
 
+/*
+ * Copy the validity dates.  A user who may not see server state gets no rows.
+ */
 static void
 certificates_begin(RowScan *scan)
 {

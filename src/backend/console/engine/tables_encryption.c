@@ -20,6 +20,10 @@ row_key_id(RowScan *scan, uint32_t id)
 		bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), KEY_ID, id)));
 }
 
+/*
+ * Return the table's only row, if the user may see server state.  The key
+ * columns are NULL on a member that does not encrypt.
+ */
 static RowStep
 encryption_next(RowScan *scan, RowValue *row)
 {

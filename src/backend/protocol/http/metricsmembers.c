@@ -18,6 +18,10 @@
 static void put_release(Buf *out, const MemberStatus *member);
 static void put_difference(Buf *out, const MemberStatus *member);
 
+/*
+ * Append the metrics for the data format and for each member's release and
+ * policy.
+ */
 void
 metrics_write_members(Buf *out)
 {
@@ -38,6 +42,10 @@ metrics_write_members(Buf *out)
 		put_difference(out, &status->members[i]);
 }
 
+/*
+ * Append a member's sample, if it has reported.  The release needs no escaping,
+ * because memberreport_decode() has sanitized it.
+ */
 static void
 put_release(Buf *out, const MemberStatus *member)
 {
@@ -54,6 +62,7 @@ put_release(Buf *out, const MemberStatus *member)
 			   id, release, format);
 }
 
+/* Append one sample for each part of the policy, if the member has reported. */
 static void
 put_difference(Buf *out, const MemberStatus *member)
 {

@@ -23,6 +23,9 @@ static UrlMatch compare(const PeerUrl *a, const PeerUrl *b,
 static bool resolve_url(const PeerUrl *url, int64_t deadline_ms,
 						Resolved *found);
 
+/*
+ * Compare two lists of URLs as sets, by checking that each contains the other.
+ */
 UrlMatch
 urlmatch_compare(Bytes a, Bytes b, int64_t deadline_ms)
 {
@@ -35,7 +38,10 @@ urlmatch_compare(Bytes a, Bytes b, int64_t deadline_ms)
 	return back < forth ? back : forth;
 }
 
-/* The worst result among the wanted URLs. */
+/*
+ * Return the worst match among the wanted URLs.  DNS is consulted only for a
+ * URL that does not match without it.
+ */
 static UrlMatch
 contains_all(Bytes list, Bytes wanted, int64_t deadline_ms)
 {
@@ -76,6 +82,9 @@ contains(Bytes list, const PeerUrl *wanted, int64_t deadline_ms)
 	return best;
 }
 
+/*
+ * Compare two URLs, resolving their hosts only if the result depends on that.
+ */
 static UrlMatch
 compare(const PeerUrl *a, const PeerUrl *b, int64_t deadline_ms)
 {
