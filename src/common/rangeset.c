@@ -131,6 +131,7 @@ rangeset_intersect(const RangeSet *a, const RangeSet *b)
 static void
 append(RangeSet *set, KeyRange range)
 {
+	Assert(range.kind != KEYRANGE_POINT);
 	if (keyrange_is_empty(&range))
 		return;
 	array_reserve(set->mcx, set->ranges, set->cap, set->n + 1);

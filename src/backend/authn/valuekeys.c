@@ -238,6 +238,7 @@ fetch_as(SessionToken *token, Bytes items, const ValueScopes *scopes,
 static void
 put_request(const KvVersion *const *kvs, size_t n, Buf *request)
 {
+	Assert(n > 0 && n <= VALUEKEYS_MAX_BATCH);
 	for (size_t i = 0, nasked = 0; i < n && nasked < batch_size; i++)
 	{
 		Bytes name = kvversion_key(kvs[i]);

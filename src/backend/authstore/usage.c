@@ -274,6 +274,7 @@ evict_one(const UsageChange *change)
 	const UsageEntry *victim = NULL;
 	bool victim_is_stored = true;
 
+	Assert(v->usage.entries.nitems > 0);
 	COWTREE_FOREACH (item, &v->usage.entries)
 	{
 		const UsageEntry *entry = (const UsageEntry *) item;

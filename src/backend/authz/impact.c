@@ -94,6 +94,7 @@ impact_of_change(const PermModel *before, const PermModel *after, ImpactOps ops)
 	PermModel changed = {
 		.mcx = after->mcx}; /* has the roles that differ, by name */
 
+	Assert(v != NULL);
 	for (uint32_t i = 0; i < before->nroles; i++)
 	{
 		if (permmodel_roles_are_equal(
@@ -478,6 +479,8 @@ note_used(Impact *impact, const Subject *subject, const Permitted *lost,
 			add_run(impact, subject, run, n, lost, effect);
 			n = 0;
 		}
+		/* a run has one kind, and a usage set limits the items of each */
+		Assert(n < lengthof(run));
 		run[n++] = item;
 	}
 	add_run(impact, subject, run, n, lost, effect);

@@ -131,6 +131,7 @@ snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 				   size_min(PLAIN_BYTES, database.len - at));
 		snapcipher_encrypt(e, &plain, out);
 	}
+	Assert(e->left_bytes == 0);
 	mcx_destroy(mcx);
 }
 
@@ -210,6 +211,7 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 static Bytes
 chunk_context(Buf *context, uint64_t number)
 {
+	Assert(context->len >= SUMMARY_BYTES);
 	context->len = SUMMARY_BYTES;
 	buf_put_u64(context, number);
 	return buf_bytes(context);

@@ -66,6 +66,8 @@ datakeys_fork(void)
 {
 	pid_t pid;
 
+	/* backends would inherit any key that the postmaster had loaded */
+	Assert(keyring_count() == 0 && !keywrap_has_keys());
 	is_kept = true;
 	pid = pmchild_fork();
 	is_kept = false;
@@ -156,6 +158,7 @@ reopen_for_reading(int fd, const char *path)
 static bool
 check_in_child(const void *unused, char *error, size_t error_size)
 {
+	Assert(store_fd >= 0);
 	keyring_store_attach(store_fd);
 	return filecheck_settings(error, error_size);
 }
@@ -167,6 +170,7 @@ check_in_child(const void *unused, char *error, size_t error_size)
 static bool
 rotate_in_child(const void *unused, char *error, size_t error_size)
 {
+	Assert(store_fd >= 0);
 	keyring_store_attach(store_fd);
 	return encrypt_load_keys(error, error_size) &&
 		   encrypt_rotate(guc_data_dir, error, error_size) &&

@@ -17,6 +17,7 @@ memberreport_encode(const MemberReport *report, Buf *out)
 {
 	const PolicyDigest *policy = &report->policy;
 
+	Assert(report->newest_format != 0);
 	buf_put_u16(out, report->newest_format);
 	buf_put_u8(out, report->is_new);
 	buf_put_bytes(out, bytes_from_cstr(report->release));

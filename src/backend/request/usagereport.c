@@ -326,6 +326,7 @@ static void
 on_reported(Request *none, const ServiceRequest *service,
 			const AuthReply *reply)
 {
+	Assert(npending > 0);
 	npending--;
 	for (size_t i = 0; i < lengthof(users) && users[i] != NULL; i++)
 	{

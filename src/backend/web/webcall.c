@@ -240,6 +240,7 @@ read_request(WebCall *call)
 	bool is_valid = webjson_read_request(buf_bytes(&call->split.value),
 										 call->x->mcx, &call->request, &error);
 
+	Assert(call->phase == PHASE_BODY && call->is_body_complete);
 	if (is_valid && call->kind == WEBCALL_SQL && request->sql == NULL)
 		is_valid = console_fail(&error, "08P01", "the body has no member sql");
 	if (is_valid && (request->user == NULL) != (request->password == NULL))
@@ -369,6 +370,7 @@ step_statements(WebCall *call)
 	ConsoleError error = {.position = 0};
 	ExecuteResult result = EXECUTE_DONE;
 
+	Assert(call->kind == WEBCALL_SQL && call->x->has_begun);
 	if (call->portal == NULL)
 		result = begin_statement(call, &error);
 	if (result == EXECUTE_DONE)

@@ -259,6 +259,7 @@ update_trust(const char *path, X509 *unwanted)
 		pem_read_certificates(ctl_exists(path) ? path : file(".crt"));
 	int at;
 
+	Assert(change.new != NULL);
 	if (pem_find(certs, change.new) < 0)
 		must(X509_add_cert(certs, change.new, X509_ADD_FLAG_UP_REF) == 1,
 			 "write", path);

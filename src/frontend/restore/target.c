@@ -182,6 +182,7 @@ target_abandon(void)
 {
 	char work_dir[PATH_MAX];
 
+	Assert(target.dir != NULL);
 	datadir_path(work_dir, target.dir, NEW_DIR);
 	remove_tree(AT_FDCWD, work_dir);
 	if (!target.was_half_restored)
@@ -204,6 +205,7 @@ target_commit(void)
 	char name[NAME_MAX + 1];
 	int n = 1;
 
+	Assert(target.dir != NULL);
 	if (is_replaced(SYSTEM_FILE) && datadir_has(target.dir, SYSTEM_FILE))
 		keep_altered_settings();
 	if (datadir_has(target.dir, OLD_DIR) ||

@@ -305,6 +305,7 @@ fill_reports(void)
 		size_min(MAX_ENTRY_BYTES, (size_t) guc_max_request_bytes);
 	Buf items = {0};
 
+	Assert(!is_proposed && reports.len == 0);
 	for (int i = 0; i < MAX_ENTRY_REPORTS && nwaiting > 0; i++)
 	{
 		WaitingUsage *usage = STAILQ_FIRST(&waiting);

@@ -54,6 +54,7 @@ rowpage_count_rows(const RowSource *source, Bytes page)
 	RowValue row[ROWPAGE_MAX_COLUMNS];
 	int64_t nrows = 0;
 
+	Assert(source->ncolumns <= lengthof(row));
 	if (!open_page(&pages, page))
 		return -1;
 	for (; cursor_left(&pages.rows) > 0; nrows++)

@@ -336,6 +336,7 @@ put_signed_content(const Transcript *parts, Buf *content)
 	Buf hashed = {0};
 	bool is_hashed = true;
 
+	Assert(parts->first_message.len <= rest.len);
 	if (!parts->sequence->is_tls13)
 	{
 		buf_append(content, rest.data, rest.len);

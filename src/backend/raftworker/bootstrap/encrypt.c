@@ -217,6 +217,7 @@ encrypt_open_data_dir(const char *data_dir, const TableCheck *tables)
 	bool needs_new_key;
 	bool has_changed;
 
+	Assert(encrypt_is_configured());
 	encrypt_check_data_dir(data_dir);
 	needs_new_key =
 		filecheck_read_rescue(data_dir, &rescue) || keyring_is_converting();
@@ -304,6 +305,7 @@ begin_conversion(const char *data_dir)
 {
 	char dir[PATH_MAX];
 
+	Assert(keyring_count() == 0 && guc_encrypt_existing_data);
 	if (snapshot_install_is_pending(data_dir))
 		elog_fatal_hint(NULL, "Start it once more without encryption.",
 						"this member is fetching or installing a snapshot");

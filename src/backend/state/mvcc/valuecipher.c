@@ -441,6 +441,7 @@ static void
 derive_down(Cipher *cipher, const ValueScopes *scopes, uint32_t from,
 			uint32_t to, uint8_t key[VALUE_KEY_BYTES])
 {
+	Assert(from <= to && to <= scopes->leaf);
 	for (uint32_t level = from + 1; level <= to; level++)
 		compute_cmac(cipher, key, added_by(scopes, level), key);
 }

@@ -221,6 +221,7 @@ heap_add(RevisionWalk *walk, OldVersion version)
 	OldVersion *heap = walk->batch;
 	size_t i = walk->n++;
 
+	Assert(i < walk->capacity);
 	for (; i > 0 && is_older(heap[(i - 1) / 2], version); i = (i - 1) / 2)
 		heap[i] = heap[(i - 1) / 2];
 	heap[i] = version;

@@ -63,6 +63,7 @@ rowcipher_encrypt(RowCipher *cipher, TableId table, Bytes key, Bytes record)
 {
 	RowDigest row;
 
+	Assert(keyring_current() != NULL);
 	cipher->result.len = 0;
 	envelope_encrypt(&keyring_current()->key, context_of(cipher, table, key),
 					 record, &cipher->result);
@@ -108,6 +109,7 @@ rowcipher_save_digest(RowCipher *cipher)
 {
 	Buf plain = {0};
 
+	Assert(keyring_current() != NULL);
 	buf_append(&plain, cipher->hash_key, sizeof(cipher->hash_key));
 	buf_put_u64(&plain, cipher->digest.sums[0]);
 	buf_put_u64(&plain, cipher->digest.sums[1]);

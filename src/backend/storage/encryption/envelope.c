@@ -51,6 +51,7 @@ envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain, Buf *out)
 	size_t size = XAES_NONCE_BYTES + plain.len + XAES_TAG_BYTES;
 	uint8_t *nonce;
 
+	Assert(key->id != 0);
 	buf_put_u32(out, key->id);
 	nonce = buf_reserve(out, size);
 	take_nonce(nonce);

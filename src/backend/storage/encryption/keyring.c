@@ -304,6 +304,7 @@ take_contents(Bytes contents, DataKey *current)
 	uint64_t created_ms;
 	Bytes secret;
 
+	Assert(nkeys == 0);
 	if (!cursor_get_u8(&cur, &flag) || !cursor_get_u64(&cur, &created_ms))
 		return false;
 	is_converting = flag != 0;

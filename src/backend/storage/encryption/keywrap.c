@@ -278,6 +278,7 @@ keywrap_make_file_key(const DataKey *data_key, Buf *out)
 {
 	EnvelopeKey key;
 
+	Assert(data_key->wrapped_len > 0);
 	envelope_make_key(&key);
 	/* at once, so that the secret is not copied when out grows */
 	(void) buf_reserve(out, 2 * KEYWRAP_MAX_BYTES);
@@ -349,6 +350,7 @@ add_master_key(Bytes digits)
 	bool is_key =
 		digits.len == 2 * XAES_KEY_BYTES && buf_put_unhex(&secret, digits);
 
+	Assert(nmaster_keys < MAX_MASTER_KEYS);
 	if (master_keys == NULL)
 		master_keys = xcalloc(MAX_MASTER_KEYS, sizeof(*master_keys));
 	if (is_key)
