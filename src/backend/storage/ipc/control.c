@@ -168,6 +168,10 @@ static StorePinWord *pin_word(uint32_t i);
 static uint32_t next_pin_word(uint32_t i);
 static void set_text(char *field, size_t size, const char *text);
 
+/*
+ * Map the control area and initialize each subsystem.  Postmaster only, before
+ * the first fork.  Returns false with errno set.
+ */
 bool
 control_create(const ControlSizes *sizes, const Subsystem *table)
 {
@@ -211,6 +215,7 @@ control_create(const ControlSizes *sizes, const Subsystem *table)
 	return true;
 }
 
+/* Unmap the area in this process.  Does nothing if there is none. */
 void
 control_destroy(void)
 {
@@ -228,7 +233,7 @@ control_destroy(void)
 	own_slot = -1;
 }
 
-/* How large the area would be with these sizes.  After control_create(). */
+/* Compute the size of an area with these sizes.  Requires control_create(). */
 size_t
 control_bytes(const ControlSizes *sizes)
 {
@@ -261,9 +266,9 @@ control_slots_used(void)
 /*
  * Postmaster, before it forks the owner.  Returns -1 if all slots are taken.
  *
- * The first slots take turns, so that the denials and log lines of an ended
- * connection stay readable for long.  The others are used only when these are
- * all taken, because a slot keeps its pages.
+ * The first slots are used in rotation, so that the denials and log lines of a
+ * closed connection stay readable for a long time.  The others are used only
+ * when these are all taken, because a slot keeps its pages.
  */
 int
 control_claim_slot(void)
@@ -298,8 +303,8 @@ control_claim_auxiliary_slot(void)
 }
 
 /*
- * False if the slot has an owner.  Only the postmaster's own bitmap tells that:
- * the owner can write slot->state.
+ * Claim a slot, or return false if it has an owner.  Only the postmaster's own
+ * bitmap can be trusted for that, because the owner can write slot->state.
  */
 static bool
 claim(uint32_t i)
@@ -319,6 +324,10 @@ claim(uint32_t i)
 	return true;
 }
 
+/*
+ * Let the owner of a newly claimed slot act as the server itself.  The flag is
+ * outside the slot's page, so a sealed backend cannot set it.
+ */
 void
 control_mark_internal(int slot)
 {
@@ -361,6 +370,11 @@ control_reap_slot(int slot_number)
 	atomic_store(&slot->state, SLOT_FREE);
 }
 
+/*
+ * Return a dead slot's pages to the kernel, unless the slot is one of those
+ * that keep their pages.  Returns true if the pages were released, and so are
+ * zero.
+ */
 bool
 control_release_pages(int slot, void *at, size_t bytes)
 {
@@ -417,6 +431,10 @@ control_attach_slot(int slot_number)
 	atomic_store(&slot->state, SLOT_HANDSHAKE);
 }
 
+/*
+ * Make the area read-only for this process, except for the counters, its own
+ * slot and whatever each subsystem's seal() allows.
+ */
 void
 control_seal(void)
 {
@@ -431,12 +449,18 @@ control_seal(void)
 	}
 }
 
+/*
+ * Make a range writable again.  `at` must be page-aligned, and the size is
+ * rounded up to whole pages, so nothing that needs protection may share the
+ * last page.
+ */
 void
 control_allow_write(void *at, size_t bytes)
 {
 	protect(at, bytes, PROT_READ | PROT_WRITE);
 }
 
+/* Make a range unreadable, with the same rounding as control_allow_write(). */
 void
 control_hide(void *at, size_t bytes)
 {
@@ -476,7 +500,7 @@ control_set_peer(const char *peer)
 		set_text(slot_page(own_slot)->slot.peer, SLOT_PEER_BYTES, peer);
 }
 
-/* This process has so many watches more, or fewer. */
+/* Adjust this process's number of watches by a positive or negative amount. */
 void
 control_note_watches(int change)
 {
@@ -535,6 +559,7 @@ control_note_hooks(uint64_t functions)
 	atomic_store(&header->hooks, functions);
 }
 
+/* Does any module in the setting `modules` implement this call? */
 bool
 control_hooks_have(uint32_t call)
 {
@@ -597,6 +622,10 @@ stat_get(uint32_t cell)
 	return sum;
 }
 
+/*
+ * Count a duration; a negative one counts as 0.  Does nothing without a control
+ * area.
+ */
 void
 histogram_observe(HistogramId id, int64_t us)
 {
@@ -647,6 +676,7 @@ stat_observe(uint32_t cell, int64_t us)
 	stat_add(cell + STAT_TIMES_BUCKETS + 1, time_us);
 }
 
+/* Read the histogram that stat_observe() keeps at this cell. */
 void
 stat_get_times(uint32_t cell, HistogramValues *values)
 {
@@ -778,7 +808,11 @@ pin_word(uint32_t i)
 	return i % 2 == 0 ? &slot->pin : &slot->hold;
 }
 
-/* The words of slots without an owner are empty. */
+/*
+ * Return the first pin word at or after i whose slot has an owner, or the
+ * number of words.  Slots without an owner pin nothing, so the store's writer
+ * can skip them.
+ */
 static uint32_t
 next_pin_word(uint32_t i)
 {
@@ -796,7 +830,10 @@ next_pin_word(uint32_t i)
 	return 2 * area_sizes.nslots;
 }
 
-/* Copy text, cut to the field; the last byte of the field is never written. */
+/*
+ * Copy text, truncated to fit.  The last byte of the field is never written, so
+ * a concurrent reader always finds a terminator.
+ */
 static void
 set_text(char *field, size_t size, const char *text)
 {

@@ -72,7 +72,7 @@ static uint64_t counter;
 /* service: for each slot, the id of the request in progress, or 0 */
 static uint64_t *taken[MAILBOX_CHANNELS];
 
-/* service: where mailbox_next() goes on, so that slots take turns */
+/* service: where mailbox_next() continues, so that slots take turns */
 static uint32_t next_slot[MAILBOX_CHANNELS];
 
 /* service: its copy of the current request */
@@ -115,7 +115,10 @@ mailbox_shmem_init(void *memory, const ControlSizes *sizes)
 	texts = at + texts_offset(sizes);
 }
 
-/* Subsystem.seal: the mailboxes of others have their passwords and tokens. */
+/*
+ * Subsystem.seal: hide the mailboxes of other slots, which contain passwords
+ * and tokens.
+ */
 void
 mailbox_seal(int slot)
 {
@@ -124,7 +127,10 @@ mailbox_seal(int slot)
 	control_allow_write(request_text(slot, 0), TEXTS_BYTES);
 }
 
-/* Postmaster; the process of the slot is dead. */
+/*
+ * Subsystem.reap: wipe a dead process's mailboxes.  If it was a service, its
+ * requesters are told that their requests are lost.
+ */
 void
 mailbox_reap(int slot)
 {
@@ -141,8 +147,8 @@ mailbox_reap(int slot)
 /* ---- the requester's side ---- */
 
 /*
- * The id of a request has the slot's generation in it, so that a reply never
- * reaches a later owner.
+ * Publish a request and wake the service, without waiting.  The id of a request
+ * has the slot's generation in it, so that a reply never reaches a later owner.
  */
 void
 mailbox_send(MailboxChannel channel, Bytes request)
@@ -175,6 +181,11 @@ mailbox_wake_service(MailboxChannel channel)
 		wakeup_send((int) service - 1);
 }
 
+/*
+ * Check for the outcome of the last request, which is reported only once.
+ * *reply points into shared memory, and is empty unless the result is
+ * MAILBOX_REPLIED.
+ */
 MailboxState
 mailbox_poll(MailboxChannel channel, Bytes *reply)
 {
@@ -215,6 +226,10 @@ mailbox_wipe(MailboxChannel channel)
 
 /* ---- the service's side ---- */
 
+/*
+ * Become the service of a channel, once per process, and pick up the requests
+ * that are already waiting.
+ */
 void
 mailbox_serve(MailboxChannel channel)
 {
@@ -229,6 +244,11 @@ mailbox_serve(MailboxChannel channel)
 	}
 }
 
+/*
+ * Take the next request, visiting the slots in round-robin order.  The text is
+ * a private copy, so the backend cannot change it while it is being checked.
+ * All channels share that copy, and the next call wipes it.
+ */
 bool
 mailbox_next(MailboxChannel channel, MailboxRequest *request)
 {
@@ -271,6 +291,11 @@ mailbox_has_more(MailboxChannel channel)
 	return false;
 }
 
+/*
+ * Reply to a request from mailbox_next(), exactly once.  Until then the slot's
+ * next request is not taken.  The reply is dropped if the requester has died or
+ * has replaced its request.
+ */
 void
 mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes reply)
 {
@@ -299,8 +324,8 @@ mailbox_reply(MailboxChannel channel, int slot, uint64_t id, Bytes reply)
 /* ---- static ---- */
 
 /*
- * Clients choose most of a text, and other mailboxes lie behind this one.  So
- * the release build checks it too.
+ * Exit if a text does not fit.  Clients choose most of a text, and other
+ * mailboxes follow this one in memory, so release builds check this too.
  */
 static void
 check_length(Bytes text)
@@ -310,8 +335,8 @@ check_length(Bytes text)
 }
 
 /*
- * Is it the id of a request by this owner of a slot?  A backend that was taken
- * over can write any id, also that of the owner before it.
+ * Does the id belong to this generation of a slot?  A compromised backend can
+ * write any id, including one of the previous owner.
  */
 static bool
 is_of(uint64_t id, uint64_t generation)
@@ -361,7 +386,10 @@ wipe(int slot, MailboxChannel channel)
 	wipe_text(reply_text(slot, channel), &box->reply_bytes);
 }
 
-/* No byte is ever beyond *len, also if this process is killed on the way. */
+/*
+ * Overwrite a text.  No data ever lies beyond *len, even if this process is
+ * killed halfway, so wipe_text() always erases everything.
+ */
 static void
 replace_text(uint8_t *text, _Atomic uint32_t *len, Bytes new_text)
 {
@@ -371,7 +399,9 @@ replace_text(uint8_t *text, _Atomic uint32_t *len, Bytes new_text)
 		memcpy(text, new_text.data, new_text.len);
 }
 
-/* Only as much as was written: the other pages have never been touched. */
+/*
+ * Wipe only the bytes that were written, to avoid allocating the other pages.
+ */
 static void
 wipe_text(uint8_t *text, const _Atomic uint32_t *len)
 {
@@ -384,7 +414,10 @@ set_pending(MailboxChannel channel, int slot)
 	atomic_fetch_or(&pending[channel][slot / 64], UINT64_C(1) << slot % 64);
 }
 
-/* Copy the slot's request, if it has one that is new. */
+/*
+ * Copy the slot's request if it is new.  Returns false also if the request is
+ * invalid, or has changed during the copy.
+ */
 static bool
 take(MailboxChannel channel, int slot, MailboxRequest *request)
 {
