@@ -57,6 +57,10 @@ static KeyRange permentry_range(const PermEntry *perm);
 
 /* ---- reading ---- */
 
+/*
+ * Look up a user by any name, even an invalid one.  The result is valid while v
+ * is pinned; NULL means that there is no such user.
+ */
 const UserEntry *
 auth_user(const StoreVersion *v, Bytes name)
 {
@@ -64,7 +68,11 @@ auth_user(const StoreVersion *v, Bytes name)
 	return (const UserEntry *) get_named(&v->users, name);
 }
 
-/* The revision must be that of the current or of the retained password. */
+/*
+ * Is a credential with this revision still valid?  It must be that of the
+ * current or the retained password.  A missing user, or one with NOLOGIN,
+ * accepts none.
+ */
 bool
 user_accepts_revision(const UserEntry *user, uint64_t cred_rev)
 {
@@ -78,7 +86,9 @@ auth_role(const StoreVersion *v, Bytes name)
 	return (const RoleEntry *) get_named(&v->roles, name);
 }
 
-/* The names, in a fixed order. */
+/*
+ * Return the name of the i-th predefined role, or an empty name after the last.
+ */
 Bytes
 auth_predefined_role(uint32_t i)
 {
@@ -91,7 +101,10 @@ auth_predefined_role(uint32_t i)
 	return i < lengthof(names) ? bytes_from_cstr(names[i]) : BYTES_EMPTY;
 }
 
-/* Such a role works by its name, even if it was not added. */
+/*
+ * Is the role predefined in the newest data format?  Such a role works by its
+ * name, even if it was never added.
+ */
 bool
 auth_role_is_predefined(Bytes role)
 {
@@ -105,7 +118,10 @@ auth_role_is_predefined(Bytes role)
 	return false;
 }
 
-/* Before the format that introduces it, a name is that of an ordinary role. */
+/*
+ * The same for the data format of v.  Before the format that introduces a
+ * predefined role, its name is that of an ordinary role.
+ */
 bool
 auth_role_is_predefined_in(const StoreVersion *v, Bytes role)
 {
@@ -122,6 +138,10 @@ auth_role_is_known(const StoreVersion *v, Bytes name)
 	return auth_role(v, name) != NULL || auth_role_is_predefined_in(v, name);
 }
 
+/*
+ * Unpack a role into sorted arrays in mcx.  The name and keys borrow from the
+ * role.
+ */
 RoleDef
 role_def(const RoleEntry *role, MemContext *mcx)
 {
@@ -142,6 +162,10 @@ role_def(const RoleEntry *role, MemContext *mcx)
 	return def;
 }
 
+/*
+ * Unpack a user's memberships, including expired ones that are still stored.
+ * The array is in mcx, and the names borrow from the user.
+ */
 UserDef
 user_def(const UserEntry *user, MemContext *mcx)
 {
@@ -156,7 +180,10 @@ user_def(const UserEntry *user, MemContext *mcx)
 	return def;
 }
 
-/* Search the permissions of a role. */
+/*
+ * Return the ACCESS_x bits granted on exactly this range; ranges that merely
+ * cover it are ignored.  role may be NULL.
+ */
 uint32_t
 roledef_access(const RoleDef *role, const KeyRange *keys)
 {
@@ -168,7 +195,7 @@ roledef_access(const RoleDef *role, const KeyRange *keys)
 	return perm != NULL ? access_of_perm_type(perm->perm_type) : 0;
 }
 
-/* Search the limits of a role. */
+/* Return the limit on exactly this prefix, or -1.  role may be NULL. */
 int64_t
 roledef_limit(const RoleDef *role, Bytes prefix)
 {
@@ -180,7 +207,7 @@ roledef_limit(const RoleDef *role, Bytes prefix)
 	return limit != NULL ? limit->max_bytes : -1;
 }
 
-/* Search the roles of a user. */
+/* Return the user's membership in a role, or NULL.  user may be NULL. */
 const Membership *
 userdef_membership(const UserDef *user, Bytes role)
 {
@@ -197,6 +224,7 @@ roleperm_compare(const void *keys, const void *perm)
 	return keyrange_compare(keys, &((const RolePerm *) perm)->range);
 }
 
+/* Decrypt the user's password hash into out, which needs AUTH_MAX_PHC_BYTES. */
 Bytes
 user_phc(const UserEntry *user, uint8_t *out)
 {
@@ -210,6 +238,7 @@ user_encrypted_phc(const UserEntry *user)
 	return bytes_make((const uint8_t *) user + user->phc_offset, user->phc_len);
 }
 
+/* Iterate over all stored roles in sorted order, including expired ones. */
 RoleNameCursor
 user_roles(const UserEntry *user)
 {
@@ -217,6 +246,12 @@ user_roles(const UserEntry *user)
 							 (const uint8_t *) user + user->size};
 }
 
+/*
+ * Like user_roles(), but without the roles that have expired by this member's
+ * clock.  The result may point into *names, which must be empty and which the
+ * caller frees.  Apply must not use this, because clocks differ between
+ * members.
+ */
 RoleNameCursor
 user_roles_now(const UserEntry *user, Buf *names)
 {
@@ -237,6 +272,10 @@ user_roles_now(const UserEntry *user, Buf *names)
 	return role_names_begin(buf_bytes(names));
 }
 
+/*
+ * Return the next time after now_s at which one of the user's roles expires, or
+ * 0.
+ */
 int64_t
 user_next_end_s(const UserEntry *user, int64_t now_s)
 {
@@ -253,6 +292,7 @@ user_next_end_s(const UserEntry *user, int64_t now_s)
 	return next_s;
 }
 
+/* Return the expiry time of the user's i-th role, or 0 if it is permanent. */
 int64_t
 user_role_until_s(const UserEntry *user, uint32_t i)
 {
@@ -267,6 +307,7 @@ user_role_until_s(const UserEntry *user, uint32_t i)
 	return until_s;
 }
 
+/* Return a heap array of user->nroles memberships, which the caller frees. */
 Membership *
 user_copy_memberships(const UserEntry *user)
 {
@@ -278,6 +319,10 @@ user_copy_memberships(const UserEntry *user)
 	return roles;
 }
 
+/*
+ * Read the next name.  Lengths are not checked, so a list from outside must
+ * have passed role_names_are_valid().
+ */
 bool
 role_names_next(RoleNameCursor *cursor, Bytes *name)
 {
@@ -298,6 +343,11 @@ user_has_role(const UserEntry *user, Bytes role)
 	return role_names_contain(user_roles(user), role);
 }
 
+/*
+ * Is the identity subject to limits?  It is not while authentication is off,
+ * nor if it is the server itself or has the role root.  If the result is true,
+ * *roles is set to its roles, unless roles is NULL.
+ */
 bool
 auth_is_limited(const StoreVersion *v, const Identity *identity,
 				RoleNameCursor *roles)
@@ -318,7 +368,10 @@ auth_is_limited(const StoreVersion *v, const Identity *identity,
 	return !role_names_contain(names, BYTES_LITERAL(AUTH_ROOT_ROLE));
 }
 
-/* The names are sorted, so the search can stop early. */
+/*
+ * Is the role in the list?  The list must be sorted, because the search stops
+ * early.
+ */
 bool
 role_names_contain(RoleNameCursor names, Bytes role)
 {
@@ -353,6 +406,10 @@ role_perms_next(RolePermCursor *cursor, uint32_t *perm_type, KeyRange *range)
 	return true;
 }
 
+/*
+ * Add the ranges on which these roles have any of the given access.  The role
+ * root gets no special treatment, and the caller must normalize the set.
+ */
 void
 auth_add_permitted(const StoreVersion *v, RoleNameCursor roles, PermType access,
 				   RangeSet *set)
@@ -394,7 +451,10 @@ user_parts(const UserEntry *user, Bytes phc)
 						.nroles = user->nroles};
 }
 
-/* Also finds out whether the user is an administrator. */
+/*
+ * Allocate a user in store memory, with its password hash encrypted and
+ * is_admin derived from its roles.  The caller puts it into the draft.
+ */
 UserEntry *
 user_make(const UserParts *parts)
 {
@@ -457,8 +517,8 @@ user_make(const UserParts *parts)
 }
 
 /*
- * Algorithm, version and cost of a hash.  Those of etcd, "$2a$10$...", have no
- * sign between salt and hash.
+ * Copy the algorithm, version and cost of a hash.  etcd's hashes, "$2a$10$...",
+ * have no separator between salt and hash, so they have one field less.
  */
 static void
 put_scheme(char *out, Bytes phc)
@@ -514,8 +574,8 @@ role_retire(const RoleEntry *role)
 }
 
 /*
- * The trees are read while they are retired, which is safe until the next
- * publish.
+ * Retire a role with all its trees.  The trees are read while they are being
+ * retired, which is safe until the next publish.
  */
 void
 role_drop(const RoleEntry *role)
@@ -537,7 +597,10 @@ role_drop(const RoleEntry *role)
 	role_retire(role);
 }
 
-/* A key range of a role has one permission; its type is replaced. */
+/*
+ * Grant a valid range in a role that is not published yet.  A role has one
+ * permission per range, so an existing one is replaced.
+ */
 void
 role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 {
@@ -616,6 +679,10 @@ role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
 	cowtree_put(&mine->limits, &limit->item);
 }
 
+/*
+ * Build a role in store memory.  The permissions must be valid and free of
+ * duplicates.
+ */
 RoleEntry *
 role_from_def(const RoleDef *def)
 {
@@ -635,6 +702,9 @@ role_from_def(const RoleDef *def)
 	return role;
 }
 
+/*
+ * Can this range be granted?  It must have a first key and must not be empty.
+ */
 bool
 auth_range_is_valid(const KeyRange *range)
 {

@@ -77,6 +77,7 @@ static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n);
 static bool get_bytes(Cursor *cur, size_t max, Bytes *b);
 static bool name_is_valid(Bytes name);
 
+/* Append a user's record, which contains the decrypted password hash. */
 void
 user_encode(const UserEntry *user, Buf *out)
 {
@@ -94,7 +95,10 @@ user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out)
 	free(parts.roles);
 }
 
-/* No password matches the empty hash, but the user can be given one later. */
+/*
+ * Append the record of a new user with an empty hash.  No password matches that
+ * hash, but the user can be given a password later.
+ */
 void
 user_encode_def(const UserDef *user, Buf *out)
 {
@@ -144,6 +148,10 @@ auth_encode_mode(const StoreVersion *v, Buf *out)
 										 MODE_OFF);
 }
 
+/*
+ * Load a row of the table "auth": the mode, the auth revision or a revoked
+ * certificate.  Returns NULL, or why the row is invalid.
+ */
 const char *
 auth_load(StoreVersion *draft, Bytes key, Bytes record)
 {
@@ -168,6 +176,11 @@ auth_load(StoreVersion *draft, Bytes key, Bytes record)
 			   "the record is not an auth revision";
 }
 
+/*
+ * Validate a user's record and add the user to the draft.  With a NULL draft
+ * the record is only checked.  Returns false if it is invalid or the user
+ * exists already.
+ */
 bool
 user_load(StoreVersion *draft, Bytes name, Bytes record)
 {
@@ -182,6 +195,7 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 	return is_valid;
 }
 
+/* The same as user_load(), for a role. */
 bool
 role_load(StoreVersion *draft, Bytes name, Bytes record)
 {
@@ -290,6 +304,10 @@ crc_add(uint32_t crc, Bytes b)
 
 /* ---- the fields ---- */
 
+/*
+ * Append a user record.  Optional fields are written only when they are needed,
+ * so that a user without them stays readable in older data formats.
+ */
 static void
 put_user(const UserParts *user, Buf *out)
 {
@@ -360,7 +378,10 @@ get_user(Cursor *cur, UserParts *parts, bool *has_ends)
 	return !parts->no_password || parts->phc.len == 0;
 }
 
-/* Names must be sorted and different. */
+/*
+ * Read n memberships, whose names must be strictly ascending.  If has_ends is
+ * set, at least one must have an expiry time.
+ */
 static bool
 get_roles(Cursor *cur, Membership *roles, uint32_t n, bool has_ends)
 {
@@ -412,7 +433,10 @@ get_perm(Cursor *cur, RolePerm *perm)
 	return auth_range_is_valid(&perm->range);
 }
 
-/* Read the number of items that follow, each of at least min_bytes. */
+/*
+ * Read the number of items that follow.  It must be plausible for the remaining
+ * input, given min_bytes per item, so that it is safe to allocate by.
+ */
 static bool
 get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n)
 {

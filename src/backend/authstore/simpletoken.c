@@ -144,8 +144,9 @@ simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token)
 }
 
 /*
- * A full list of revocations forgets its lowest index.  So every token below
- * that list which has ended counts as revoked, even if it has only expired.
+ * Has this token been revoked in the list used before format 6?  A full list
+ * forgets its lowest index.  Every removed token below the list is therefore
+ * treated as revoked, even if it has only expired.
  */
 bool
 simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
@@ -163,6 +164,11 @@ simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 
 /* ---- changing ---- */
 
+/*
+ * Store a new token, after evicting tokens to stay within the per-user and
+ * total limits.  The limits come from the log entry, so that all members evict
+ * the same ones.
+ */
 void
 simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 				bool is_inherited)
@@ -204,6 +210,10 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 	put_row(change, ROW_TOKEN, token.index);
 }
 
+/*
+ * Move each used token to the end of the eviction order.  Unknown tokens are
+ * skipped.
+ */
 void
 simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 {
@@ -229,6 +239,10 @@ simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 	}
 }
 
+/*
+ * Remove the listed tokens, except those for which a later use has been applied
+ * since the expiry was proposed.
+ */
 void
 simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 {
@@ -243,7 +257,10 @@ simpletoken_expire(const SimpleTokenChange *change, Bytes uses)
 	}
 }
 
-/* Of an identity the raft worker has checked the user, but not login_index. */
+/*
+ * Remove the identity's own token.  The raft worker has verified the user but
+ * not login_index, so the token's owner is compared here.
+ */
 void
 simpletoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 {
@@ -266,6 +283,7 @@ simpletoken_remove(const SimpleTokenChange *change,
 		remove_token(change, token);
 }
 
+/* Remove a token and remember its index, so that running requests end too. */
 bool
 simpletoken_revoke(const SimpleTokenChange *change,
 				   const uint8_t hash[TOKEN_HASH_BYTES])
@@ -337,6 +355,10 @@ simpletoken_owns_row(Bytes key)
 	return row_kind(key) != ROW_KINDS;
 }
 
+/*
+ * Validate a stored row and add it to the draft, whose applied_index must be
+ * set.  A token's idle time restarts at now_ms.
+ */
 const char *
 simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 {
@@ -529,6 +551,10 @@ link_token(StoreVersion *draft, const SimpleToken *token)
 	cowtree_put(&draft->logins.by_owner, &entry->by_owner);
 }
 
+/*
+ * Remove a token from the three trees.  It stays readable until the draft is
+ * published.
+ */
 static void
 unlink_token(StoreVersion *draft, const SimpleToken *token)
 {
@@ -554,7 +580,10 @@ link_revoked(StoreVersion *draft, uint64_t index)
 	cowtree_put(&draft->logins.revoked, &entry->item);
 }
 
-/* With the length, so that no name is the beginning of another. */
+/*
+ * Append the owner's part of a key.  It includes the length of the name, so
+ * that one owner's key is never a prefix of another's.
+ */
 static void
 put_owner_key(const Identity *owner, Buf *out)
 {
@@ -637,6 +666,9 @@ row_kind(Bytes key)
 	return kind;
 }
 
+/*
+ * Append the record for a row key.  For a token row, the token must exist in v.
+ */
 static void
 encode_row(const StoreVersion *v, Bytes key, Buf *out)
 {
@@ -658,6 +690,10 @@ encode_row(const StoreVersion *v, Bytes key, Buf *out)
 	authrecord_close(out, start, key);
 }
 
+/*
+ * Decode and validate the fields of a token.  The owner borrows from the
+ * record.
+ */
 static bool
 decode_token(Cursor *cur, SimpleToken *token)
 {

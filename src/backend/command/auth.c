@@ -101,8 +101,9 @@ command_auth_status(Request *req)
 /* ---- users ---- */
 
 /*
- * hashedPassword is ignored beside a password or no_password.  Alone it is
- * refused, because the user would get the empty password.
+ * UserAdd.  hashedPassword is ignored if a password or no_password is given
+ * too.  On its own it is rejected, because the user would get the empty
+ * password.
  */
 ReqResult
 command_user_add(Request *req)
@@ -145,8 +146,9 @@ command_user_delete(Request *req)
 }
 
 /*
- * Instead of a password the client may send its hash, in the form that this
- * server makes.  Without both, the user has no password and cannot log in.
+ * UserChangePassword.  An administrator may send a hash in this server's format
+ * instead of a password.  If both are empty, the user is left without a
+ * password and cannot log in.
  */
 ReqResult
 command_user_change_password(Request *req)
@@ -333,6 +335,10 @@ propose_kind(Request *req, LogOpKind kind)
 	return request_propose(req, &op, NULL);
 }
 
+/*
+ * Check the lengths of the name and the password, before any time is spent on
+ * hashing.
+ */
 static ErrCode
 check_new_user(const LogOp *op, Bytes password)
 {
@@ -372,8 +378,9 @@ is_admin(const Request *req)
 }
 
 /*
- * For a user with the role clav_password.  A hash in place of the password
- * would get round the modules that check new passwords.
+ * Let a user with the role clav_password change their own password, which
+ * requires a recent login.  A hash is not accepted in place of the password,
+ * because it would bypass the modules that check new passwords.
  */
 static ReqResult
 change_own_password(Request *req, const NewPassword *change)
@@ -388,6 +395,10 @@ change_own_password(Request *req, const NewPassword *change)
 		on_login_checked);
 }
 
+/*
+ * Continue change_own_password() once the authenticator has confirmed a recent
+ * login.
+ */
 static ReqResult
 on_login_checked(Request *req, const AuthReply *reply)
 {
@@ -427,8 +438,8 @@ on_hashed(Request *req, const AuthReply *reply)
 }
 
 /*
- * Keep the earlier password valid for password_grace; see
- * authstore/passwordpair.h.
+ * Append a deadline to the hash, until which the previous password stays valid
+ * (password_grace).  See authstore/passwordpair.h.
  */
 static Bytes
 with_grace(Request *req, Bytes phc)
@@ -440,6 +451,9 @@ with_grace(Request *req, Bytes phc)
 				   clock_realtime_ms() / 1000 + guc_password_grace));
 }
 
+/*
+ * Reject a missing permission or an empty range.  Unknown types are accepted.
+ */
 static ErrCode
 check_permission(const Etcdserverpb__AuthRoleGrantPermissionRequest *m)
 {
@@ -471,6 +485,7 @@ auth_status_response(Request *req, const StoreVersion *v)
 	return ERR_NONE;
 }
 
+/* Serve UserGet after the read barrier.  Users may look up themselves. */
 static ReqResult
 serve_user_get(Request *req)
 {
@@ -511,6 +526,10 @@ user_list_response(Request *req, const StoreVersion *v)
 	return ERR_NONE;
 }
 
+/*
+ * Serve RoleGet after the read barrier.  Users may look up the roles that they
+ * have.
+ */
 static ReqResult
 serve_role_get(Request *req)
 {
