@@ -130,6 +130,10 @@ jws_alg_is_hmac(const JwsAlg *alg)
 	return alg->family == FAMILY_HS;
 }
 
+/*
+ * Wrap an OpenSSL key.  It is encoded as PEM once, here, because libjwt takes
+ * keys only as text.
+ */
 Jwk *
 jwk_from_pkey(EVP_PKEY *pkey, bool is_private)
 {
@@ -170,7 +174,10 @@ jwk_free(Jwk *key)
 	free(key);
 }
 
-/* This check keeps a public key from serving as the secret of an HMAC. */
+/*
+ * Check the key's type, size and curve against the algorithm.  This is what
+ * prevents a public key from being used as the secret of an HMAC.
+ */
 bool
 jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 {
@@ -209,6 +216,11 @@ jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 						alg->curve);
 }
 
+/*
+ * Split and decode an untrusted token.  Success requires only a valid header:
+ * the caller must check that jws->claims is not NULL, and must trust nothing
+ * before jws_verify().
+ */
 const char *
 jws_parse(Jws *jws, const char *text, size_t len)
 {
@@ -269,6 +281,10 @@ jws_free(Jws *jws)
 	*jws = (Jws) {.is_jws = false};
 }
 
+/*
+ * Check that the header names the caller's algorithm, so that a token never
+ * chooses how it is verified.
+ */
 const char *
 jws_check_header(const Jws *jws, const JwsAlg *alg)
 {
@@ -282,6 +298,10 @@ jws_check_header(const Jws *jws, const JwsAlg *alg)
 	return NULL;
 }
 
+/*
+ * Verify the signature of a token that jws_parse() has accepted.  The claims,
+ * including the expiry time, are not checked.
+ */
 bool
 jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
@@ -304,6 +324,10 @@ jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	return is_valid;
 }
 
+/*
+ * Sign with libjwt if it supports the algorithm, and otherwise with OpenSSL.
+ * Also returns NULL if the claims exceed JWS_MAX_BYTES.
+ */
 char *
 jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 		 const char *kid)
@@ -443,7 +467,10 @@ lexeme_len(const char *json)
 	return len;
 }
 
-/* RFC 7518, 3.4: an ECDSA signature is r and s, each as long as the curve. */
+/*
+ * The exact length of a signature with an asymmetric key.  For ECDSA it is r
+ * and s, each as long as the curve (RFC 7518, 3.4).
+ */
 static size_t
 signature_bytes(const JwsAlg *alg, const Jwk *key)
 {
@@ -455,9 +482,9 @@ signature_bytes(const JwsAlg *alg, const Jwk *key)
 /* ---- libjwt ---- */
 
 /*
- * libjwt 1.10 refuses each typ but JWT, also "at+jwt" of OAuth access tokens
- * (RFC 9068), and big integers.  Its parser must not see claims that ours has
- * refused.
+ * Can this token be given to libjwt?  Version 1.10 rejects big integers and
+ * every typ except JWT, including "at+jwt" of OAuth access tokens (RFC 9068).
+ * Its parser must also never see claims that ours has rejected.
  */
 static bool
 libjwt_can_read(const Jws *jws, const JwsAlg *alg)
@@ -469,6 +496,10 @@ libjwt_can_read(const Jws *jws, const JwsAlg *alg)
 		   (typ == NULL || strcasecmp(typ, "JWT") == 0);
 }
 
+/*
+ * Verify with libjwt.  The caller must have checked the header and the
+ * signature's length.
+ */
 static bool
 libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
@@ -504,7 +535,7 @@ libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 
 /* ---- OpenSSL ---- */
 
-/* Compares in constant time.  The length of an HMAC is no secret. */
+/* Verify an HMAC in constant time.  Its length is not secret. */
 static bool
 hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
@@ -522,6 +553,7 @@ hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	return is_valid;
 }
 
+/* Verify an asymmetric signature whose length the caller has checked. */
 static bool
 openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
@@ -552,6 +584,10 @@ openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	return is_valid;
 }
 
+/*
+ * Build and sign a PS or EdDSA token.  ECDSA would need its signature converted
+ * from DER, and is left to libjwt.
+ */
 static char *
 openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 			 const char *kid)
@@ -591,6 +627,9 @@ openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 	return (char *) token.data;
 }
 
+/*
+ * Select PSS padding for the PS algorithms.  The others keep OpenSSL's default.
+ */
 static bool
 set_padding(const JwsAlg *alg, EVP_PKEY_CTX *ctx, int salt_len)
 {

@@ -93,6 +93,11 @@ connauth_set_origin(int slot, const HbaOrigin *origin)
 	notes[slot].origin = *origin;
 }
 
+/*
+ * Combine the address from the postmaster with the connection's record.  A
+ * revoked connection keeps only the serial number of its certificate, for the
+ * audit log.
+ */
 HbaOrigin
 connauth_origin(int slot)
 {
@@ -115,6 +120,10 @@ connauth_origin(int slot)
 	return origin;
 }
 
+/*
+ * Record what the client is before it has sent anything.  Other processes can
+ * trust this, because the backend cannot change it once it is sealed.
+ */
 void
 connauth_set_unverified(const ConnectionAuth *auth)
 {
@@ -144,7 +153,10 @@ connauth_set_verified(int slot, uint64_t generation, const ConnectionAuth *auth)
 	put_record(&connection->verified, generation, auth);
 }
 
-/* A late call for an earlier owner must not undo that for the present one. */
+/*
+ * Revoke this generation and all earlier ones.  A late call for an earlier
+ * owner must not undo the revocation of the current one.
+ */
 void
 connauth_revoke(int slot, uint64_t generation)
 {
@@ -158,7 +170,11 @@ connauth_is_revoked(int slot, uint64_t generation)
 	return atomic_load(&connection_of(slot)->revoked_generation) >= generation;
 }
 
-/* The verifier reads hostile input, so the bounds of its texts are checked. */
+/*
+ * Copy a connection's record; false also if it is replaced during the copy.
+ * The verifier handles hostile input, so the lengths of its strings are not
+ * trusted.
+ */
 bool
 connauth_get(int slot, uint64_t generation, ConnectionAuth *auth)
 {
@@ -235,8 +251,8 @@ connauth_needs_auth_enabled(int slot)
 }
 
 /*
- * A late result for an earlier owner of the slot must not replace that for the
- * present one.
+ * Note that the client has authenticated.  A late result for an earlier owner
+ * of the slot must not replace that of the current one.
  */
 void
 connauth_note_accepted(int slot, uint64_t generation, Bytes user)
@@ -274,7 +290,10 @@ connauth_user_key(int slot)
 			   0;
 }
 
-/* Requests that were sent before a revocation are not forgeries. */
+/*
+ * Like connauth_is_admitted(), but ignores expiry and revocation, because
+ * requests that were sent before those are not forgeries.
+ */
 bool
 connauth_was_admitted(int slot, uint64_t generation)
 {
@@ -282,8 +301,9 @@ connauth_was_admitted(int slot, uint64_t generation)
 }
 
 /*
- * The fingerprint is compared too, so that a backend cannot escape a revocation
- * by naming another certificate.
+ * Is this identity exactly that of the connection?  The fingerprint is compared
+ * too, so that a backend cannot escape a revocation by naming another
+ * certificate.
  */
 bool
 connauth_is_user(int slot, uint64_t generation, const Identity *identity)
@@ -311,7 +331,10 @@ connection_of(int slot)
 						   (size_t) slot * page_align(sizeof(Connection)));
 }
 
-/* The record that counts for this owner of the slot, or NULL. */
+/*
+ * Return the record for this owner of the slot, or NULL.  The verifier's record
+ * takes precedence over the backend's.
+ */
 static const ConnectionRecord *
 find_record(int slot, uint64_t generation)
 {
@@ -328,8 +351,10 @@ find_record(int slot, uint64_t generation)
 }
 
 /*
- * May the client of this slot and generation act at all?  The client of a dead
- * backend may not once a later owner has replaced its record.
+ * May the client of this slot and generation act at all?  With revoked_counts,
+ * a revoked or expired client is still accepted.  A client without a record is
+ * admitted, unless a later owner of the slot has written one, which may have
+ * replaced it.
  */
 static bool
 is_admitted(int slot, uint64_t generation, bool revoked_counts)
@@ -347,6 +372,10 @@ is_admitted(int slot, uint64_t generation, bool revoked_counts)
 		   seqlock_version_reread(&record->generation) == generation;
 }
 
+/*
+ * Write a record.  Its generation is 0 meanwhile, so readers never accept a
+ * partial one.
+ */
 static void
 put_record(ConnectionRecord *record, uint64_t generation,
 		   const ConnectionAuth *auth)

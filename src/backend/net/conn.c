@@ -102,7 +102,10 @@ static int socket_bio_read(BIO *bio, char *data, int size);
 static int socket_bio_write(BIO *bio, const char *data, int size);
 static long socket_bio_ctrl(BIO *bio, int cmd, long num, void *ptr);
 
-/* If OpenSSL fails here, the connection is returned as broken. */
+/*
+ * Wrap a connected socket.  This never returns NULL: if OpenSSL fails, the
+ * connection is marked as broken, and its first use fails.
+ */
 Conn *
 conn_create(int fd, TlsContext *tls)
 {
@@ -124,7 +127,10 @@ conn_create(int fd, TlsContext *tls)
 	return conn;
 }
 
-/* Bytes in flight do not count, so a link with a long delay stays full. */
+/*
+ * Limit the bytes that wait in the kernel.  Bytes in flight are not counted, so
+ * a link with high latency still stays full.
+ */
 void
 conn_limit_unsent(Conn *conn, int bytes)
 {
@@ -146,6 +152,10 @@ conn_allow_tls_request(Conn *conn)
 	conn->may_request_tls = true;
 }
 
+/*
+ * Make the client certificate optional.  One that is presented is still
+ * verified.
+ */
 void
 conn_allow_no_certificate(Conn *conn)
 {
@@ -195,6 +205,7 @@ conn_offer_only_http1(Conn *conn)
 		tls_session_offer_only_http1(conn->ssl);
 }
 
+/* Require the server's certificate to name this host, which is copied. */
 void
 conn_expect_host(Conn *conn, const char *host)
 {
@@ -253,7 +264,10 @@ conn_fd(const Conn *conn)
 	return conn->fd;
 }
 
-/* Does nothing once the handshake is done. */
+/*
+ * Advance the handshake without blocking.  Returns CONN_OK once it is complete,
+ * which includes finding that a client uses no TLS where that is allowed.
+ */
 ConnResult
 conn_handshake(Conn *conn)
 {
@@ -313,7 +327,10 @@ conn_read(Conn *conn, void *data, size_t size, size_t *got)
 	return CONN_OK;
 }
 
-/* May send less than size; *sent tells how much. */
+/*
+ * Send up to size bytes without blocking; *sent is the number that were
+ * accepted.
+ */
 ConnResult
 conn_write(Conn *conn, const void *data, size_t size, size_t *sent)
 {
@@ -384,6 +401,11 @@ conn_has_certificate(const Conn *conn)
 	return conn->has_certificate;
 }
 
+/*
+ * Return the peer's certificate only if it was verified against trusted CAs.  A
+ * context without CAs completes handshakes with certificates that prove
+ * nothing.
+ */
 X509 *
 conn_verified_certificate(const Conn *conn)
 {
@@ -470,9 +492,9 @@ find_out_tls(Conn *conn)
 }
 
 /*
- * Nothing that the client sent in clear together with its request is taken for
- * a part of the encrypted stream: it is still in the socket, where the TLS
- * handshake fails on it.
+ * Handle PostgreSQL's SSLRequest and GSSENCRequest.  Only the request itself is
+ * read, so plaintext sent along with it cannot be injected into the encrypted
+ * stream: it stays in the socket, where the TLS handshake fails on it.
  */
 static ConnResult
 respond_to_tls_request(Conn *conn)
@@ -508,6 +530,7 @@ respond_to_tls_request(Conn *conn)
 	}
 }
 
+/* Drop the unused TLS session and continue without TLS. */
 static void
 go_on_plain(Conn *conn)
 {
@@ -600,7 +623,10 @@ read_plain(Conn *conn, void *data, size_t size, size_t *got)
 	return CONN_OK;
 }
 
-/* flags: of recv() */
+/*
+ * Call recv() with these flags, and translate the result.  A reset before the
+ * connection is established is treated as a normal close.
+ */
 static ConnResult
 receive(Conn *conn, void *data, size_t size, int flags, size_t *got)
 {
@@ -640,6 +666,9 @@ write_plain(Conn *conn, const void *data, size_t size, size_t *sent)
 	return socket_failed(conn, "could not send", errno);
 }
 
+/*
+ * Fail the handshake with the reason why the peer's certificate was rejected.
+ */
 static ConnResult
 refuse_certificate(Conn *conn)
 {
@@ -696,7 +725,9 @@ tls_result(Conn *conn, int rc)
 				  text);
 }
 
-/* error is an errno, or 0 for an end without one. */
+/*
+ * Fail with an errno value, or with 0 if the peer has closed without an error.
+ */
 static ConnResult
 socket_failed(Conn *conn, const char *what, int error)
 {
@@ -784,6 +815,10 @@ drain(int fd)
 
 /* ---- BIO over the connection's socket ---- */
 
+/*
+ * Create the BIO method, once.  On failure it stays NULL, and attach_tls()
+ * fails.
+ */
 static void
 make_socket_bio_method(void)
 {

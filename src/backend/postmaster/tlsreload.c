@@ -98,6 +98,10 @@ tlsreload_check_key(const TlsContext *tls, char *error, size_t error_size)
 	return key != NULL;
 }
 
+/*
+ * Create the key store and load the first context.  Returns false with a line
+ * in error.
+ */
 bool
 tlsreload_start(char *error, size_t error_size)
 {
@@ -153,6 +157,10 @@ tlsreload_publish(void)
 	(void) published_set(PUBLISHED_TRUST, tls_context_trust(context));
 }
 
+/*
+ * Reload if a file has changed.  Broken files are not retried until they change
+ * again.
+ */
 bool
 tlsreload_if_changed(void)
 {
@@ -187,7 +195,10 @@ tlsreload_on_timer(void)
 	return tlsreload_if_changed();
 }
 
-/* The caller waits so long at most. */
+/*
+ * Return how long the caller may sleep before tlsreload_on_timer() is due, or
+ * -1.
+ */
 int
 tlsreload_next_ms(void)
 {
@@ -216,7 +227,11 @@ current_options(void)
 	};
 }
 
-/* Runs in a child of the postmaster; see utils/runchild.h. */
+/*
+ * Check the private key and put it into the key store.  This runs in a child
+ * (utils/runchild.h), so that the key never enters the memory that backends
+ * inherit.
+ */
 static bool
 store_key(const void *arg, char *error, size_t error_size)
 {
@@ -236,7 +251,10 @@ store_key(const void *arg, char *error, size_t error_size)
 		options.key_file, strerror(errno));
 }
 
-/* False if the files are not usable; the old context stays in force then. */
+/*
+ * Replace the context, or return false and keep the old one.  An error is not
+ * logged again while it stays the same.
+ */
 static bool
 reload(void)
 {
@@ -291,6 +309,10 @@ load_settled(char *error, size_t error_size)
 	return fresh;
 }
 
+/*
+ * Put a context into force, and warn about a readable key or expiring
+ * certificates.
+ */
 static void
 replace_context(TlsContext *fresh)
 {

@@ -11,7 +11,7 @@
  *  hostssl    all           all            auth_ldap  uri=ldaps://ldap.example.org
  *
  * The rules are an array that is searched from its start, because there are few
- * and their order counts.
+ * and their order matters.
  */
 #include "server.h"
 
@@ -124,7 +124,10 @@ static void network_edge(const Rule *rule, bool is_end, uint8_t address[16]);
 static bool admits(const HbaRule *rule);
 static bool admit_alike(const HbaRule *a, const HbaRule *b);
 
-/* Parse the maps first, because rules refer to them. */
+/*
+ * Parse both files, stopping at the first error.  The maps are parsed first,
+ * because rules refer to them.
+ */
 Hba *
 hba_parse(Bytes rules, Bytes maps, MemContext *mcx, char *error,
 		  size_t error_size)
@@ -232,6 +235,10 @@ hba_find(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 	return hba_search(hba, origin, user, &rule) ? rule : NULL;
 }
 
+/*
+ * Advance *rule to the next rule that matches both origin and user, or to NULL.
+ * After false the caller must reject the user, and must not use *rule.
+ */
 bool
 hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 		   const HbaRule **rule)
@@ -254,7 +261,10 @@ hba_search(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 	return true;
 }
 
-/* The method token permits no login. */
+/*
+ * Can the user log in from at least one origin?  The method token does not
+ * count, because it permits no login.
+ */
 bool
 hba_admits_from_anywhere(const Hba *hba, const HbaUser *user)
 {
@@ -336,6 +346,10 @@ hba_first_clientcert(const Hba *hba)
 	return hba->first_clientcert;
 }
 
+/*
+ * Apply the option clientcert: verify-ca requires any verified certificate, and
+ * verify-full also requires its CN to equal the user's name.
+ */
 bool
 hba_rule_accepts_certificate(const HbaRule *rule, const HbaOrigin *origin,
 							 Bytes user)
@@ -586,7 +600,10 @@ read_users(HbaReader *reader, const HbaLine *line, Rule *rule)
 	return true;
 }
 
-/* Moves *at behind the address and its mask. */
+/*
+ * Read the address field, and a separate mask if one follows.  Advances *at
+ * past them.
+ */
 static bool
 read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 {
@@ -656,7 +673,10 @@ read_prefix(const char *text, bool is_ipv4, unsigned *bits)
 	return *end == '\0' && n <= (is_ipv4 ? 32 : 128);
 }
 
-/* 255.255.0.0: its ones are all at the beginning. */
+/*
+ * Convert a mask such as 255.255.0.0 to a prefix length.  Returns false,
+ * without setting an error, unless the word is a mask with contiguous ones.
+ */
 static bool
 read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 {
@@ -681,7 +701,10 @@ read_mask(const HbaWord *word, bool is_ipv4, unsigned *bits)
 	return true;
 }
 
-/* A word that is no method of the server is the name of a module. */
+/*
+ * Read the method.  A word that is not a built-in method is taken as a module's
+ * name.
+ */
 static bool
 read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 			Rule *rule)
@@ -711,7 +734,7 @@ read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	return true;
 }
 
-/* From the field at `at` to the last. */
+/* Read the options, from field `at` to the end of the line. */
 static bool
 read_options(HbaReader *reader, const HbaLine *line, uint32_t at,
 			 const IdentMap *maps, Rule *rule)
@@ -776,7 +799,10 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 	return true;
 }
 
-/* As in PostgreSQL, the method cert implies verify-full, and may repeat it. */
+/*
+ * Read the value of clientcert.  As in PostgreSQL, the method cert implies
+ * verify-full, and may repeat it.
+ */
 static bool
 read_clientcert(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 				Bytes value, HbaRule *rule)
@@ -904,6 +930,10 @@ fits_origin(const Rule *rule, const HbaOrigin *origin)
 			fits_address(rule, origin->address));
 }
 
+/*
+ * Is the address in the rule's network?  The caller compares the address
+ * families.
+ */
 static bool
 fits_address(const Rule *rule, const uint8_t address[16])
 {
@@ -915,6 +945,10 @@ fits_address(const Rule *rule, const uint8_t address[16])
 			(rule->address[whole] ^ address[whole]) >> (8 - rest) == 0);
 }
 
+/*
+ * Does any item of the rule's user list match?  REGEXP_FAILED means that a
+ * pattern reached a limit before any item matched.
+ */
 static RegexpResult
 fits_user(const Rule *rule, const HbaUser *user)
 {

@@ -147,6 +147,7 @@ hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
 	return hba_find(current, origin, &user, after);
 }
 
+/* Guess the origin of an API client on the host of this console session. */
 HbaOrigin
 hba_origin_beside(HbaOrigin session)
 {
@@ -170,6 +171,12 @@ hba_permits_certificate(const StoreVersion *v, const HbaOrigin *origin,
 								   identity->kind != IDENTITY_MODULE);
 }
 
+/*
+ * May the user whom this rule's module has named log in?  The rule must be the
+ * first one for that user, apart from module rules that were also tried and
+ * declined.  Otherwise a module could bypass an earlier rule by renaming the
+ * user.
+ */
 bool
 hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 						const Identity *identity, const Identity *shown,
@@ -214,6 +221,11 @@ hba_module_method(const StoreVersion *v, const HbaOrigin *origin,
 	return method;
 }
 
+/*
+ * May the token be used from this origin?  Without rules it always may.  A
+ * token that does not record its login method is judged by the first matching
+ * rule alone.
+ */
 bool
 hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 				  const Identity *identity)
@@ -235,7 +247,10 @@ hba_permits_token(const StoreVersion *v, const HbaOrigin *origin,
 	return rule->method == HBA_TOKEN || rule->method == HBA_MODULE;
 }
 
-/* The first rule that yields a user decides. */
+/*
+ * Find the user of a connection that has no token.  The first rule that yields
+ * a user decides.
+ */
 void
 hba_connection_user(const StoreVersion *v, const HbaOrigin *origin, Bytes names,
 					Buf *user)
@@ -377,7 +392,7 @@ find_mapped_user(const StoreVersion *v, const HbaOrigin *origin,
 		Cursor cur;
 		Bytes name;
 
-		/* each method believes its own names only */
+		/* peer uses only OS names, and cert only certificate names */
 		if ((rule->method == HBA_PEER) !=
 			(system.len > 3 && memcmp(system.data, "OS:", 3) == 0))
 			continue;

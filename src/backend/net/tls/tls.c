@@ -82,7 +82,10 @@ static void note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 					  const ASN1_TIME *from, const ASN1_TIME *until);
 static int64_t seconds_of(const ASN1_TIME *time);
 
-/* The context has no private key: its signatures come from the signer. */
+/*
+ * Load and check all files for a context.  A context for clients contains no
+ * private key, because its signatures come from the signer; one for peers does.
+ */
 TlsContext *
 tls_context_create(const TlsOptions *options, char *error, size_t error_size)
 {
@@ -131,6 +134,10 @@ tls_context_takes_common_name(const TlsContext *tls)
 	return tls_policy(tls->ctx)->takes_common_name;
 }
 
+/*
+ * Rebuild the client checks from the output of tls_context_trust(), for a
+ * process that cannot open files.  The result cannot serve connections.
+ */
 TlsContext *
 tls_trust_create(Bytes trust, char *error, size_t error_size)
 {
@@ -154,6 +161,10 @@ tls_key_id(const TlsContext *tls, uint8_t id[SIGNING_ID_BYTES])
 	return signing_key_id(SSL_CTX_get0_certificate(tls->ctx), id);
 }
 
+/*
+ * Read the private key, and check that it matches the context's certificate.  A
+ * key with a passphrase is an error.
+ */
 EVP_PKEY *
 tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 			 size_t error_size)
@@ -223,6 +234,10 @@ tls_session_offer_only_http1(SSL *ssl)
 	(void) SSL_set_app_data(ssl, protocols);
 }
 
+/*
+ * Note the host for the verify callback, and send it as SNI unless it is an
+ * address.
+ */
 bool
 tls_session_expect_host(SSL *ssl, char *host)
 {
@@ -246,6 +261,9 @@ tls_expected_host(const SSL *ssl)
 	return SSL_get_ex_data(ssl, host_index);
 }
 
+/*
+ * Return the earliest expiry in the verified chain, or INT64_MAX without one.
+ */
 int64_t
 tls_session_valid_until_s(const SSL *ssl)
 {
@@ -311,7 +329,10 @@ tls_error_text(char *text, size_t size)
 	ERR_clear_error();
 }
 
-/* False with the error set. */
+/*
+ * Create the job's SSL_CTX and policy.  On success, finish_context() must
+ * follow; on failure the job's error is set.
+ */
 static bool
 begin_context(TlsJob *job)
 {
@@ -338,7 +359,9 @@ begin_context(TlsJob *job)
 	return true;
 }
 
-/* The context of the job, or NULL if the job has failed. */
+/*
+ * Turn the job into a context if is_good.  Otherwise free it and return NULL.
+ */
 static TlsContext *
 finish_context(TlsJob *job, bool is_good)
 {
@@ -359,6 +382,10 @@ finish_context(TlsJob *job, bool is_good)
 	return tls;
 }
 
+/*
+ * Set up the client port: ALPN, the certificate, and a key that calls the
+ * signer.
+ */
 static bool
 prepare_for_clients(TlsJob *job)
 {
@@ -373,6 +400,9 @@ prepare_for_clients(TlsJob *job)
 	return load_certificate(job) && use_remote_key(job);
 }
 
+/*
+ * Set up a context for peers, with the key from its file or a self-signed one.
+ */
 static bool
 prepare_for_peers(TlsJob *job)
 {
@@ -414,7 +444,7 @@ set_versions(TlsJob *job)
 	return true;
 }
 
-/* If the setting is empty, *version stays as it is. */
+/* Parse a TLS version setting.  If it is empty, *version is left unchanged. */
 static bool
 version_number(TlsJob *job, const char *setting, const char *text, int *version)
 {
@@ -431,9 +461,9 @@ version_number(TlsJob *job, const char *setting, const char *text, int *version)
 }
 
 /*
- * OpenSSL has separate lists for TLS 1.2 and 1.3.  If only suites of 1.3 are
- * named, 1.2 is switched off.  If only suites of 1.2 are named, 1.3 keeps its
- * suites, which are all good.
+ * Apply cipher_suites.  OpenSSL has separate lists for TLS 1.2 and 1.3.  If
+ * only suites of 1.3 are named, 1.2 is switched off.  If only suites of 1.2 are
+ * named, 1.3 keeps its suites, which are all good.
  */
 static bool
 set_ciphers(TlsJob *job)
@@ -478,7 +508,12 @@ set_ciphers(TlsJob *job)
 	return true;
 }
 
-/* Append a suite to the list of its TLS version. */
+/*
+ * Append a suite to the list for its TLS version.  Suites that etcd accepts but
+ * this server cannot use (3DES, RC4, RSA key exchange) are skipped silently.
+ * Testing a name overwrites the context's lists, so the caller must set them
+ * afterwards.
+ */
 static bool
 add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13, size_t size)
 {
@@ -537,7 +572,7 @@ is_strong(const SSL_CIPHER *cipher)
 		   SSL_CIPHER_get_auth_nid(cipher) != NID_auth_null;
 }
 
-/* The one that is in the context's list now; NULL: it is not. */
+/* Find a suite in the context's current list, or return NULL. */
 static const SSL_CIPHER *
 find_cipher(SSL_CTX *ctx, const char *name)
 {
@@ -573,7 +608,9 @@ load_certificate(TlsJob *job)
 	return true;
 }
 
-/* See provider.h. */
+/*
+ * Install a stand-in key that sends each signature to the signer (provider.h).
+ */
 static bool
 use_remote_key(TlsJob *job)
 {
@@ -586,6 +623,7 @@ use_remote_key(TlsJob *job)
 						tls_names(job)->cert, job->options->cert_file);
 }
 
+/* Load the real private key into the context.  For peer contexts only. */
 static bool
 use_key_file(TlsJob *job)
 {
@@ -601,7 +639,10 @@ use_key_file(TlsJob *job)
 										   job->options->key_file);
 }
 
-/* No peer can check this certificate, so its name and dates do not matter. */
+/*
+ * Generate a certificate in memory.  No peer can verify it, so its name and
+ * dates do not matter.
+ */
 static bool
 use_self_signed(TlsJob *job)
 {
@@ -620,7 +661,10 @@ use_self_signed(TlsJob *job)
 	return is_good || tls_complain(job, "OpenSSL could not make a certificate");
 }
 
-/* No person is there to type a passphrase, so the load fails. */
+/*
+ * Passphrase callback that fails instead of prompting, and notes that it was
+ * called.
+ */
 static int
 refuse_passphrase(char *buf, int size, int rwflag, void *was_called)
 {
@@ -628,6 +672,10 @@ refuse_passphrase(char *buf, int size, int rwflag, void *was_called)
 	return -1;
 }
 
+/*
+ * Load the trusted CAs, and reject settings that would have no effect without
+ * them.
+ */
 static bool
 set_client_certificates(TlsJob *job)
 {
@@ -681,6 +729,10 @@ choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
 	return SSL_TLSEXT_ERR_OK;
 }
 
+/*
+ * Called by OpenSSL when the SSL_CTX is freed, which may be after its
+ * TlsContext.
+ */
 static void
 policy_free(void *parent, void *ptr, CRYPTO_EX_DATA *ad, int idx, long argl,
 			void *argp)
@@ -689,6 +741,9 @@ policy_free(void *parent, void *ptr, CRYPTO_EX_DATA *ad, int idx, long argl,
 		tls_policy_destroy(ptr);
 }
 
+/*
+ * Open the file that a setting names.  Returns NULL with the job's error set.
+ */
 BIO *
 tls_open_file(TlsJob *job, const char *setting, const char *path)
 {
@@ -705,6 +760,7 @@ tls_open_file(TlsJob *job, const char *setting, const char *path)
 	return bio;
 }
 
+/* Set the job's error.  Returns false, for use in a return statement. */
 bool
 tls_complain(TlsJob *job, const char *fmt, ...)
 {
