@@ -33,7 +33,7 @@ static void free_prepared(Prepared *prepared);
 
 /* ---- the session ---- */
 
-/* here, and not in pgsession.c, which knows nothing of what runs statements */
+/* Wrapper for pgsession.c, which knows nothing about the SQL engine. */
 void
 execute_prepare_process(void)
 {
@@ -60,6 +60,10 @@ execute_open(MemContext *mcx, Bytes common_name, const ExecuteOps *ops)
 	return session;
 }
 
+/*
+ * Cancel the session's request, close its cursors and wipe its secrets.  Its
+ * memory belongs to the context that was passed to execute_open().
+ */
 void
 execute_close(ConsoleSession *session)
 {
@@ -149,6 +153,7 @@ execute_note_failure(ConsoleSession *session)
 	(void) cursor_close(session, NULL);
 }
 
+/* In a failed transaction, reject everything except COMMIT and ROLLBACK. */
 bool
 execute_allows_statement(const ConsoleSession *session, const Statement *s,
 						 ConsoleError *error)
@@ -179,6 +184,10 @@ execute_next_timer_ms(const ConsoleSession *session)
 			   session->renewal_ms;
 }
 
+/*
+ * Expire queries that have held a store version for too long, and keep the
+ * token alive.
+ */
 void
 execute_on_timer(ConsoleSession *session, int64_t now_ms)
 {
@@ -191,8 +200,8 @@ execute_on_timer(ConsoleSession *session, int64_t now_ms)
 }
 
 /*
- * A token ends if it is not used for some time, but a person may leave the
- * terminal idle for longer.
+ * How often to renew the token.  A token expires when it is idle, but a person
+ * may leave the terminal idle for longer than that.
  */
 static int64_t
 renewal_interval_ms(void)
@@ -262,7 +271,10 @@ execute_token(const ConsoleSession *session)
 	return session->credentials.token;
 }
 
-/* In case of doubt, repeat the last step of the login, which the audit sees. */
+/*
+ * Check locally that the user may still use the console.  If in doubt, repeat
+ * the last step of the login, so that the audit log records a denial.
+ */
 ExecuteResult
 execute_admit(ConsoleSession *session, ConsoleError *error)
 {
@@ -280,7 +292,8 @@ execute_admit(ConsoleSession *session, ConsoleError *error)
 }
 
 /*
- * Auth may have been turned on or off at another member.  False: the session
+ * Wait once per session until this member is up to date, because authentication
+ * may have been turned on or off at another member.  After false, the session
  * will be resumed.
  */
 static bool
@@ -305,7 +318,10 @@ on_caught_up(void *arg, const SubRequestResult *result)
 	execute_resume(session);
 }
 
-/* With a password, get a token; then ask for the user's identity. */
+/*
+ * Start the login: get a token if there is a password, and then identify the
+ * user.  The outcome is collected with end_login().
+ */
 static ExecuteResult
 begin_login(ConsoleSession *session, const char *password)
 {
@@ -352,8 +368,8 @@ end_login(ConsoleSession *session, ConsoleError *error)
 }
 
 /*
- * A lost login does not come back, so the client has to log in again.  Most do
- * so by themselves when the connection ends.
+ * End the session if this error means that its login is no longer valid.  Most
+ * clients log in again automatically when the connection closes.
  */
 void
 execute_note_lost_login(ConsoleSession *session, ErrCode code,
@@ -390,6 +406,7 @@ on_token(void *arg, const SubRequestResult *result)
 	subrequest_observer(session->subreq, on_login_reader, session);
 }
 
+/* Store the outcome of the login for end_login(), and resume the session. */
 static void
 on_login_reader(void *arg, const SubRequestResult *result)
 {
@@ -423,6 +440,10 @@ execute_sqlstate(ErrCode code)
 	return err_info(code)->sqlstate;
 }
 
+/*
+ * Tell the protocol layer to call again, unless the result has arrived within
+ * its call.
+ */
 void
 execute_resume(ConsoleSession *session)
 {
@@ -470,8 +491,8 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
 }
 
 /*
- * SQLite does not tell where in the statement a name stands that it does not
- * know.
+ * Add a position to an error about an unknown name, because SQLite does not
+ * report one.
  */
 static void
 point_at_name(Bytes text, ConsoleError *error)
@@ -485,7 +506,10 @@ point_at_name(Bytes text, ConsoleError *error)
 		error->hint[0] = '\0';
 }
 
-/* Find out the columns.  False with the error set. */
+/*
+ * Determine the result columns, and prepare the query if the statement has one.
+ * Returns false with the error set.
+ */
 static bool
 describe(Prepared *prepared, ConsoleError *error)
 {
@@ -519,7 +543,9 @@ describe(Prepared *prepared, ConsoleError *error)
 	return prepared->query != NULL;
 }
 
-/* SHOW of a setting that the session has itself */
+/*
+ * Describe SHOW for a session setting.  Returns false if the name is not one.
+ */
 static bool
 describe_setting(Prepared *prepared)
 {
@@ -586,6 +612,7 @@ execute_is_csv(const Prepared *prepared, bool *has_header)
 	return prepared->statement->has_csv;
 }
 
+/* Release a prepared statement.  It is freed only once it has no portals. */
 void
 execute_forget(Prepared *prepared)
 {

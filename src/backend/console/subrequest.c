@@ -161,6 +161,10 @@ subrequest_observer(SubRequest *subreq, SubRequestDoneFn done, void *arg)
 	request_settle(req, request_run_after_auth_barrier(req, note_reader));
 }
 
+/*
+ * Check the last identity and its token against the local state, without a
+ * request and without an audit event.
+ */
 bool
 subrequest_is_still_admitted(const SubRequest *subreq)
 {
@@ -260,6 +264,10 @@ subrequest_is_running(const SubRequest *subreq)
 	return subreq->req != NULL;
 }
 
+/*
+ * Abandon the running request, if any.  A change that was already proposed may
+ * still be applied.
+ */
 void
 subrequest_cancel(SubRequest *subreq)
 {
@@ -329,7 +337,11 @@ wait_for_version(Request *req)
 	return request_read_barrier(req, note_reader);
 }
 
-/* Without permissions on any key, users still see their own name and roles. */
+/*
+ * Authorize use of the console, and remember the identity with a reference to
+ * its token.  No permission on keys is needed unless subreq->keys is set, so
+ * such users can still see their own name and roles.
+ */
 static ReqResult
 note_reader(Request *req)
 {
@@ -344,6 +356,9 @@ note_reader(Request *req)
 	return REQ_DONE;
 }
 
+/*
+ * The handler of subrequest_scan(), which passes the range on to the audit log.
+ */
 static ReqResult
 note_scan(Request *req)
 {
@@ -377,8 +392,9 @@ permit_anybody(Request *req)
 }
 
 /*
- * Nothing tells when all members have proposed their reports.  A member needs
- * USAGE_BATCH_MS and one commit, unless it is overloaded.
+ * Wait long enough for pending usage reports to be committed.  There is no
+ * signal for that, but a member needs only USAGE_BATCH_MS and one commit unless
+ * it is overloaded.
  */
 static ReqResult
 wait_for_batches(Request *req)
@@ -395,6 +411,11 @@ wait_for_entries(Request *req)
 	return request_read_barrier(req, permit_anybody);
 }
 
+/*
+ * Authorize and send subreq->service.  Member rows and EXPLAIN require only the
+ * console, the list of tokens requires an auditor, and everything else an
+ * administrator.
+ */
 static ReqResult
 call_service(Request *req)
 {
@@ -412,6 +433,10 @@ call_service(Request *req)
 	return request_call_service(req, &subreq->service, on_service);
 }
 
+/*
+ * The handler of subrequest_propose().  Operations with a password take the
+ * path that hashes it.
+ */
 static ReqResult
 propose(Request *req)
 {

@@ -205,7 +205,11 @@ find_token(const ModuleRequest *request, ClavLogin *login)
 	}
 }
 
-/* A module without a function for a hook permits the request. */
+/*
+ * Call the module's function for a request.  A module without a function for a
+ * hook permits the request, but one without authenticate() cannot accept a
+ * login.
+ */
 static ClavResult
 call(const ClavModule *module, const ModuleRequest *request,
 	 const ClavLogin *login, ClavGrant *grant)
@@ -332,7 +336,10 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 	send_report(&report);
 }
 
-/* start() runs in the sandbox, because it may parse files and responses. */
+/*
+ * Take the settings, enter the sandbox and start the module.  Its start() runs
+ * inside the sandbox, because it may parse files and responses.
+ */
 static bool
 start(const ClavModule *module, Bytes settings)
 {
@@ -342,8 +349,9 @@ start(const ClavModule *module, Bytes settings)
 }
 
 /*
- * A module with an invalid result lets no client in.  An identity that is too
- * large is refused, because another attempt would not help the client.
+ * Override the result of a login that the server could not use.  An invalid
+ * result admits no client.  An identity that is too large is refused, because
+ * retrying would not help the client.
  */
 static void
 check_grant(ClavResult *result, const ClavGrant *grant)
@@ -372,7 +380,7 @@ check_grant(ClavResult *result, const ClavGrant *grant)
 	}
 }
 
-/* Sorted and without doubles, as log entries need them. */
+/* Append the roles sorted and without duplicates, as log entries require. */
 static void
 encode_roles(const ClavGrant *grant, Buf *out)
 {
@@ -392,7 +400,10 @@ compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *) a, *(char *const *) b);
 }
 
-/* The server refuses names with a zero byte before it sends a request. */
+/*
+ * Copy bytes as a C string for this request.  The server rejects names with a
+ * zero byte before it sends them.
+ */
 static char *
 text_of(Bytes b)
 {
@@ -458,6 +469,11 @@ clav_grant_by_token(ClavGrant *grant)
 	grant->is_by_token = true;
 }
 
+/*
+ * Add a role; an invalid name is ignored.  roles_bytes keeps growing past the
+ * limit, so that check_grant() refuses the login instead of dropping roles
+ * silently.
+ */
 void
 clav_grant_role(ClavGrant *grant, const char *role)
 {
@@ -498,6 +514,10 @@ clav_subject_address(const ClavSubject *subject)
 	return subject->address;
 }
 
+/*
+ * Test for a role.  Roles that the user lacks are reported to the server along
+ * with the policy, because the policy depends on their absence.
+ */
 bool
 clav_subject_has_role(const ClavSubject *subject, const char *role)
 {
@@ -519,7 +539,7 @@ clav_subject_has_role(const ClavSubject *subject, const char *role)
 	return false;
 }
 
-/* flags: 0 or POLICY_ALLOW */
+/* Append a range with the current rule's name.  flags is 0 or POLICY_ALLOW. */
 static void
 add_policy_item(ClavPolicy *policy, uint8_t flags, ClavAccess access, Bytes key,
 				Bytes end)
@@ -579,7 +599,10 @@ clav_allow_prefix(ClavPolicy *policy, ClavAccess access, const char *prefix)
 	add_prefix(policy, POLICY_ALLOW, access, prefix);
 }
 
-/* Control characters, and bytes that are no UTF-8, become question marks. */
+/*
+ * Name the rule for the following items.  Control characters and invalid UTF-8
+ * are replaced.
+ */
 void
 clav_policy_rule(ClavPolicy *policy, const char *format, ...)
 {
@@ -613,7 +636,10 @@ clav_recheck_all(void)
 	send_report(&(ModuleReport) {.kind = MODULE_RECHECK_ALL});
 }
 
-/* The response to MODULE_START tells the server. */
+/*
+ * Opt out of a class of events.  The server learns this from the response to
+ * MODULE_START, so a later call has no effect.
+ */
 void
 clav_audit_skip(const char *class_name)
 {
@@ -673,6 +699,10 @@ host_functions(const ClavModule *module)
 									0);
 }
 
+/*
+ * Return NULL if the expression compiles, or else a message that the next call
+ * overwrites.
+ */
 const char *
 clav_regex_check(const char *expression)
 {
