@@ -10,7 +10,10 @@
 
 #define STEPS_BETWEEN_CALLS 100000
 
-/* After a mismatch, the last % takes one character more. */
+/*
+ * Match with backtracking: after a mismatch, the last % consumes one more
+ * character.  A byte that is not valid UTF-8 counts as one character.
+ */
 bool
 like_matches(Bytes pattern, Bytes text, bool (*go_on)(void))
 {
@@ -45,7 +48,9 @@ like_matches(Bytes pattern, Bytes text, bool (*go_on)(void))
 		else if (after_percent != SIZE_MAX && retry < text.len)
 		{
 			p = after_percent;
-			t = ++retry;
+			retry +=
+				size_max(1, utf8_sequence(text.data + retry, text.len - retry));
+			t = retry;
 		}
 		else
 			return false;

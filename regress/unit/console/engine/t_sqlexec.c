@@ -462,6 +462,8 @@ test_functions_of_text(void **state)
 		{"'Abc' LIKE 'a%'", "0"},
 		{"'abc' LIKE '_b_'", "1"},
 		{"'\xc3\xa9' LIKE '_'", "1"},
+		{"'\xe2\x82\xac' LIKE '%__'", "0"},
+		{"'a\xe2\x82\xac' LIKE '%__'", "1"},
 		{"'a%c' LIKE 'a\\%c'", "1"},
 		{"'abc' LIKE 'a\\%c'", "0"},
 		{"'aXbXc' LIKE '%X%c'", "1"},
