@@ -62,6 +62,10 @@ pmchild_fini(void)
 	nentries = nused = 0;
 }
 
+/*
+ * Fork a child, and close the postmaster's descriptors in it.  Returns like
+ * fork().  The caller registers the child with pmchild_add().
+ */
 pid_t
 pmchild_fork(void)
 {
@@ -106,8 +110,9 @@ pmchild_fork_with_broker(pid_t (*fork_fn)(void))
 }
 
 /*
- * The kernel has already killed the broker.  But it may still be renaming a
- * file, and it holds the lock on the data directory.
+ * Wait for the broker of a child that has exited.  The kernel has already
+ * killed the broker, but it may still be renaming a file, and it holds the lock
+ * on the data directory.
  */
 void
 pmchild_await_broker(void)

@@ -215,6 +215,11 @@ static void publish_settings(void);
 static void publish_state(const char *name);
 static void publish_pidfile(void);
 
+/*
+ * Start the server and supervise it until it stops.  Everything that children
+ * inherit, such as TLS contexts and HBA rules, is set up before the raft worker
+ * is forked.  A failure at this stage is FATAL.
+ */
 int
 PostmasterMain(void)
 {
@@ -383,8 +388,9 @@ prepare_data_dir(void)
 }
 
 /*
- * FATAL if the child fails.  A join, an import, the wait for a host name or a
- * rewrite with a new key may take long, so a stop interrupts the child.
+ * Fill or open the data directory in a child; FATAL if the child fails.  A
+ * join, an import, the wait for a host name or a rewrite with a new key may
+ * take a long time, so a stop request interrupts the child.
  */
 static void
 initialise_in_child(void)
@@ -465,7 +471,8 @@ initialise(void)
 }
 
 /*
- * Returns the child's status.  Any of the signals but SIGCHLD ends the server.
+ * Wait for the child and return its status.  Any of the signals except SIGCHLD
+ * kills the child and stops the server.
  */
 static int
 wait_for_initialisation(pid_t pid, const sigset_t *signals)
@@ -525,6 +532,10 @@ any_listener_needs_tls(void)
 	return false;
 }
 
+/*
+ * Open all listeners.  Those for clients must come first, because nclients
+ * counts them.
+ */
 static void
 open_listeners(void)
 {
@@ -577,9 +588,7 @@ open_console(void)
 		try_console(port_url);
 }
 
-/*
- * For an address that is only a default: a start does not fail because of it.
- */
+/* Listen for the console at a default address.  A failure is only logged. */
 static void
 try_console(const char *url)
 {
@@ -653,6 +662,10 @@ memory_hint(const char *what_to_lower)
 	return errno == ENOMEM ? what_to_lower : elog_errno_hint(errno);
 }
 
+/*
+ * Create the store and the control area, and publish the current configuration
+ * in them.  This runs again for each new raft worker, when no child is left.
+ */
 static void
 create_shared_memory(void)
 {
@@ -715,6 +728,7 @@ start_raft_worker(void)
 
 /* ---- the loop ---- */
 
+/* The event loop.  It returns in PM_ENDED. */
 static void
 run_loop(void)
 {
@@ -761,6 +775,7 @@ wait_timeout_ms(void)
 							   sdnotify_watchdog_interval_ms());
 }
 
+/* How long the loop may sleep in the current state; -1 means until an event. */
 static int
 state_timeout_ms(void)
 {
@@ -803,7 +818,10 @@ is_admitting(void)
 	return state == PM_WAITING || state == PM_RUNNING;
 }
 
-/* The exit status is 0, so that a service manager does not start it again. */
+/*
+ * Stop if this member has been removed from the cluster.  The exit status is 0,
+ * so that a service manager does not restart it.
+ */
 static void
 stop_if_removed(void)
 {
@@ -1012,6 +1030,10 @@ on_signals(void)
 	}
 }
 
+/*
+ * Reap all children that have exited, because one SIGCHLD may stand for
+ * several.
+ */
 static void
 on_child_exits(void)
 {
@@ -1032,6 +1054,10 @@ on_child_exits(void)
 	go_on_stopping();
 }
 
+/*
+ * Decide between a restart and the end of the server.  A worker that fails
+ * before it was ready, or during a stop, ends the server with status 1.
+ */
 static void
 on_worker_exit(int status)
 {
@@ -1105,6 +1131,7 @@ begin_start_over(void)
 	sdnotify_starting_over();
 }
 
+/* Free the slot of a backend.  Even a crash affects no other connection. */
 static void
 on_client_exit(const Child *child, int status)
 {
@@ -1134,7 +1161,10 @@ children_are_gone(void)
 		   pmchild_count(CHILD_RAFT_WORKER) == 0;
 }
 
-/* Of backends that have ended, when the logger has ended too. */
+/*
+ * Write out the log lines that backends have left in the pipe after the logger
+ * exited.
+ */
 static void
 copy_last_lines(void)
 {
@@ -1142,6 +1172,11 @@ copy_last_lines(void)
 		continue;
 }
 
+/*
+ * Replace shared memory and start a new raft worker, once all children are gone
+ * and the pause is over.  If a stop was requested meanwhile, end the server
+ * instead.
+ */
 static void
 restart_if_due(void)
 {
@@ -1171,7 +1206,10 @@ restart_if_due(void)
 	start_raft_worker();
 }
 
-/* signo: SIGTERM, SIGINT or SIGQUIT. */
+/*
+ * Begin a smart (SIGTERM), fast (SIGINT) or immediate (SIGQUIT) stop.  Only an
+ * immediate stop waits for the children here.
+ */
 static void
 begin_stop(int signo)
 {

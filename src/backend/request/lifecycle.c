@@ -59,6 +59,10 @@ requests_init(void)
 	audit_init(request_settle);
 }
 
+/*
+ * Create a request in state REQ_RECEIVED.  Its clock starts with
+ * request_begin().
+ */
 Request *
 request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 			   void *protocol_state)
@@ -83,6 +87,11 @@ request_create(MemContext *parent, const RpcInfo *rpc, const RequestOps *ops,
 	return req;
 }
 
+/*
+ * Create a unary request with the identity of `origin`.  It holds its own
+ * reference to the token and has its own memory context, so it can outlive the
+ * origin.
+ */
 Request *
 request_create_own(const RpcInfo *rpc, const Request *origin,
 				   const RequestOps *ops, void *owner)
@@ -151,6 +160,11 @@ request_resume(Request *req, ReqResult result)
 	request_settle(req, result);
 }
 
+/*
+ * Handle the replies of the raft worker and of other services.  Completions are
+ * taken only until ITERATION_RESPONSE_BYTES of responses have been produced, so
+ * that the event loop can send them.
+ */
 void
 requests_on_completions(void)
 {
@@ -226,6 +240,7 @@ requests_are_congested(void)
 
 /* ---- for dispatch and this layer ---- */
 
+/* Start the request's clock, and count it in the statistics. */
 void
 request_begin(Request *req)
 {
@@ -251,6 +266,10 @@ request_complete(Request *req, const Completion *done)
 
 /* ---- the wait of a request is over ---- */
 
+/*
+ * Run the timers that are due.  A request past its client's deadline fails
+ * instead.
+ */
 static void
 run_timers(int64_t now_ms)
 {

@@ -139,6 +139,7 @@ static void invalidate_tokens(void *arg, Bytes user);
 static Buf *record_begin(ApplyState *apply);
 static void record_put(ApplyState *apply, TableId table, Bytes key);
 
+/* Set up apply for the loaded state.  *persist is copied. */
 ApplyState *
 apply_create(const ApplyPersist *persist, uint64_t replay_index)
 {
@@ -185,6 +186,10 @@ apply_batch_begin(ApplyState *apply)
 	apply->last_us = clock_monotonic_us();
 }
 
+/*
+ * Apply one entry to the open batch.  An entry that is rejected still advances
+ * the applied index, and its error is in *result.
+ */
 void
 apply_entry(ApplyState *apply, uint64_t index, uint64_t term, Bytes data,
 			bool want_result, ApplyResult *result)
@@ -263,6 +268,10 @@ apply_batch_end(ApplyState *apply)
 		store_reclaim();
 }
 
+/*
+ * Remove some compacted versions and free retired memory.  No batch may be
+ * open.  Returns true if more work remains.
+ */
 bool
 apply_idle_step(ApplyState *apply)
 {
@@ -312,6 +321,10 @@ index_check(const StoreVersion *draft, uint64_t index)
 				   index, draft->applied_index);
 }
 
+/*
+ * Authorize an entry, check it against alarms and limits, and apply it.  All
+ * checks use only replicated state.
+ */
 static ErrCode
 entry_execute(ApplyState *apply, Entry *entry)
 {
@@ -689,7 +702,10 @@ apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 	return ERR_NONE;
 }
 
-/* A new auth revision has all watches checked before their next event. */
+/*
+ * Advance the auth revision, so that all watches are checked again before their
+ * next event, and end the epoch of the value keys.
+ */
 static void
 note_token_withdrawn(ApplyState *apply)
 {
@@ -776,6 +792,7 @@ apply_member_change(ApplyState *apply, const Entry *entry)
 	return error;
 }
 
+/* Change the data format, and persist it if it has changed. */
 static ErrCode
 apply_format(ApplyState *apply, const FormatOp *op)
 {
@@ -970,6 +987,7 @@ persist_member(ApplyState *apply, const MemberEntry *member)
 	record_put(apply, TABLE_MEMBER, bytes_make(key, sizeof(key)));
 }
 
+/* AuthSink.on_user: write the user's row, or remove it if user is NULL. */
 static void
 persist_user(void *arg, Bytes name, const UserEntry *user)
 {
@@ -984,6 +1002,7 @@ persist_user(void *arg, Bytes name, const UserEntry *user)
 	record_put(apply, TABLE_USERS, name);
 }
 
+/* AuthSink.on_role: write the role's row, or remove it if role is NULL. */
 static void
 persist_role(void *arg, Bytes name, const RoleEntry *role)
 {
@@ -1017,6 +1036,7 @@ persist_issuer(ApplyState *apply)
 	record_put(apply, TABLE_AUTH, ISSUER_KEY);
 }
 
+/* Write a row of the table "auth".  An empty record removes the row. */
 static void
 persist_auth_row(void *arg, Bytes key, Bytes record)
 {

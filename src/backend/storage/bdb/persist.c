@@ -193,6 +193,10 @@ persist_initialise(const TableOps *ops, const char *dir,
 	ops->close(env);
 }
 
+/*
+ * Pass each row of the table "meta" to put().  Stops at the first error and
+ * returns it.
+ */
 int
 tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
 {
@@ -230,6 +234,10 @@ tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
 	return rc;
 }
 
+/*
+ * Open the tables and load them in the calling thread.  Batches can be
+ * submitted only after persist_start_thread().
+ */
 void
 persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 {
@@ -276,6 +284,10 @@ persist_remove(int table, Bytes key)
 	add_change(CHANGE_REMOVE, table, key, BYTES_EMPTY);
 }
 
+/*
+ * Add the configuration to the open batch, so that it is committed together
+ * with the batch's applied index.  Thread: apply.
+ */
 void
 persist_configuration(Bytes encoded, uint64_t index)
 {
@@ -362,7 +374,11 @@ persist_keeps_up(void)
 	return has_room;
 }
 
-/* The removal of a long record is short in the queue, but takes its time. */
+/*
+ * May compaction queue more removals?  Removing a long record takes little room
+ * in the queue but a long time, so the queued work is measured instead of the
+ * bytes.
+ */
 bool
 persist_has_room_for_removals(void)
 {
@@ -402,6 +418,11 @@ persist_defragment(void)
 	return seqno;
 }
 
+/*
+ * Stop the thread, if it was started, and close the tables.  Batches that are
+ * not written within STOP_WRITE_MS are dropped, and the next start replays them
+ * from the log.
+ */
 void
 persist_stop(void)
 {
@@ -772,7 +793,10 @@ apply_changes(const Batch *batch)
 	}
 }
 
-/* The tables then say at which point of the log they are. */
+/*
+ * Record the log position that the tables will have reached with this
+ * transaction.
+ */
 static void
 put_progress(const Batch *last)
 {
