@@ -125,6 +125,7 @@ snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 	Assert(database.len == summary->database_bytes);
 	keywrap_make_file_key(key, &file_key);
 	e = snapcipher_begin(mcx, buf_bytes(&file_key), summary, out);
+	secret_wipe(file_key.data, file_key.len);
 	for (size_t at = 0; at < database.len; at += PLAIN_BYTES)
 	{
 		buf_append(&plain, database.data + at,

@@ -100,6 +100,7 @@ enum
 
 static SnapFile *open_encrypted(MemContext *mcx, const char *path,
 								Bytes contents);
+static void wipe_data_key(void *key);
 static void check_hash(const char *path, Bytes file);
 static void read_own_bucket(EtcdSource *source, OwnBucket *own);
 static const char *take_own_record(void *arg, Bytes key, Bytes value);
@@ -386,6 +387,7 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	char error[256];
 	SnapFile *file;
 
+	mcx_on_reset(mcx, wipe_data_key, key);
 	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
@@ -393,6 +395,12 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	etcdsource_require(file->source);
 	file->key = key;
 	return file;
+}
+
+static void
+wipe_data_key(void *key)
+{
+	secret_wipe(key, sizeof(DataKey));
 }
 
 /* ---- our own bucket ---- */

@@ -135,9 +135,13 @@ make_master_key(const char *dir)
 	Buf text = {0};
 
 	envelope_make_key(&key);
+	/* at once, so that the secret is not copied when text grows */
+	(void) buf_reserve(&text, 2 * sizeof(key.secret) + 1);
 	buf_put_hex(&text, bytes_make(key.secret, sizeof(key.secret)));
 	buf_put_u8(&text, '\n');
 	write_key(dir, MASTER_FILE, buf_bytes(&text));
+	secret_wipe(&key, sizeof(key));
+	secret_wipe(text.data, text.len);
 	buf_free(&text);
 	printf("made the master key %s/" MASTER_FILE
 		   "; keep it out of backups of the data\n",

@@ -28,8 +28,8 @@ typedef struct OpenFile
 	Buf contents;
 	ArchiveReader reader;
 	ArchiveRecord record; /* the last one read; index 0: none yet */
-	DataKey key;		  /* if the file is encrypted */
-	Buf plain;			  /* the data of that record, if so */
+	DataKey *key;		  /* on the heap, so that moves leave no copy */
+	Buf plain;			  /* that record's data, if it is encrypted */
 } OpenFile;
 
 struct ArchiveScan
@@ -232,8 +232,10 @@ open_key(const ArchiveScan *scan, OpenFile *open)
 		elog_fatal_hint(NULL, KEYWRAP_UNAUTHENTICATED_HINT,
 						"\"%s\" is not encrypted, so no key proves its origin",
 						open->file->path);
-	if (wrapped.len > 0 &&
-		!keywrap_open_data_key(wrapped, &open->key, error, sizeof(error)))
+	if (wrapped.len == 0)
+		return true;
+	open->key = xmalloc(sizeof(*open->key));
+	if (!keywrap_open_data_key(wrapped, open->key, error, sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT, "could not decrypt \"%s\": %s",
 						open->file->path, error);
 	return true;
@@ -272,7 +274,7 @@ decrypt(OpenFile *open)
 	const ArchiveHeader *header = &open->reader.header;
 
 	if (header->wrapped_key.len == 0 ||
-		archive_decrypt_record(header, &open->key.key, &open->record,
+		archive_decrypt_record(header, &open->key->key, &open->record,
 							   &open->plain))
 		return true;
 	elog_warning("\"%s\" is damaged: entry %" PRIu64 " is not authentic",
@@ -283,6 +285,9 @@ decrypt(OpenFile *open)
 static void
 close_file(OpenFile *open)
 {
+	if (open->key != NULL)
+		secret_wipe(open->key, sizeof(*open->key));
+	free(open->key);
 	buf_free(&open->contents);
 	buf_free(&open->plain);
 }

@@ -118,6 +118,7 @@ encrypted_close(TableEnv *env)
 		return;
 	inner->close(own(env)->inner);
 	rowcipher_fini(&own(env)->cipher);
+	secret_wipe(&own(env)->committed, sizeof(RowDigest));
 	buf_free(&own(env)->stored);
 	free(env);
 }

@@ -43,6 +43,7 @@ rowcipher_init(RowCipher *cipher)
 	*cipher = (RowCipher) {.hash = EVP_CIPHER_CTX_new()};
 	envelope_make_key(&random);
 	set_hash_key(cipher, random.secret);
+	secret_wipe(&random, sizeof(random));
 }
 
 void
@@ -110,12 +111,15 @@ rowcipher_save_digest(RowCipher *cipher)
 	Buf plain = {0};
 
 	Assert(keyring_current() != NULL);
+	/* at once, so that the secret is not copied when plain grows */
+	(void) buf_reserve(&plain, sizeof(cipher->hash_key) + sizeof(RowDigest));
 	buf_append(&plain, cipher->hash_key, sizeof(cipher->hash_key));
 	buf_put_u64(&plain, cipher->digest.sums[0]);
 	buf_put_u64(&plain, cipher->digest.sums[1]);
 	cipher->result.len = 0;
 	envelope_encrypt(&keyring_current()->key, DIGEST_CONTEXT, buf_bytes(&plain),
 					 &cipher->result);
+	secret_wipe(plain.data, plain.len);
 	buf_free(&plain);
 	return buf_bytes(&cipher->result);
 }
@@ -128,17 +132,19 @@ rowcipher_load_digest(RowCipher *cipher, Bytes stored)
 {
 	Cursor cur;
 	Bytes key;
+	bool is_valid;
 
 	cipher->result.len = 0;
 	if (!keyring_decrypt(DIGEST_CONTEXT, stored, &cipher->result))
 		return false;
 	cur = cursor_make(buf_bytes(&cipher->result));
-	if (!cursor_get_raw(&cur, sizeof(cipher->hash_key), &key) ||
-		!cursor_get_u64(&cur, &cipher->digest.sums[0]) ||
-		!cursor_get_u64(&cur, &cipher->digest.sums[1]))
-		return false;
-	set_hash_key(cipher, key.data);
-	return true;
+	is_valid = cursor_get_raw(&cur, sizeof(cipher->hash_key), &key) &&
+			   cursor_get_u64(&cur, &cipher->digest.sums[0]) &&
+			   cursor_get_u64(&cur, &cipher->digest.sums[1]);
+	if (is_valid)
+		set_hash_key(cipher, key.data);
+	secret_wipe(cipher->result.data, cipher->result.len);
+	return is_valid;
 }
 
 static void
