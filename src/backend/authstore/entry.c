@@ -518,7 +518,7 @@ user_make(const UserParts *parts)
 
 /*
  * Copy the algorithm, version and cost of a hash.  etcd's hashes, "$2a$10$...",
- * have no separator between salt and hash, so they have one field less.
+ * have no separator between salt and hash, so they have one field fewer.
  */
 static void
 put_scheme(char *out, Bytes phc)

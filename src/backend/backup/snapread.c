@@ -165,7 +165,8 @@ snapfile_open(const char *path, bool skip_hash_check)
 
 /*
  * Read the summary of an encrypted snapshot without a key.  Returns false for
- * any other file, including one that cannot be opened.
+ * any other file, including one that cannot be opened.  A wrong SHA-256 at the
+ * end of an encrypted snapshot is FATAL.
  */
 bool
 snapfile_read_summary(const char *path, SnapSummary *summary)

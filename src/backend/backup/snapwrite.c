@@ -107,9 +107,9 @@ snapwriter_create(const SnapContent *content, Buf *out)
 }
 
 /*
- * Write at most one record, or finish a bucket.  Returns false when the file is
- * complete or the key of a value is missing; snapwriter_lacks_key() tells
- * which.
+ * Write at most one record, or finish a bucket.  Returns false, without
+ * writing, if an earlier step has completed the file or lacked the key of a
+ * value; snapwriter_lacks_key() tells which.
  */
 bool
 snapwriter_step(SnapWriter *w)

@@ -153,7 +153,7 @@ execute_note_failure(ConsoleSession *session)
 	(void) cursor_close(session, NULL);
 }
 
-/* In a failed transaction, reject everything except COMMIT and ROLLBACK. */
+/* In a failed transaction, allow only COMMIT, ROLLBACK and ROLLBACK TO. */
 bool
 execute_allows_statement(const ConsoleSession *session, const Statement *s,
 						 ConsoleError *error)

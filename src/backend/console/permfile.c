@@ -308,8 +308,8 @@ run_pass(const PermFile *file, Pass pass)
 }
 
 /*
- * Run the part of a statement that belongs to this pass.  CREATE USER ...  IN
- * ROLE is treated as a GRANT after the user has been created.
+ * Run the part of a statement that belongs to this pass.  The IN ROLE clause of
+ * CREATE USER is treated as a GRANT after the user has been created.
  */
 static bool
 run_statement(const PermFile *file, const Statement *s, Pass pass)

@@ -5,7 +5,7 @@
  *
  * A plan is the difference between the state and a file (permfile.c).  Its id
  * is a hash of the state, of that difference, and of the users whom it would
- * break.  So APPLY ...  IF PLAN applies either exactly what was reviewed or
+ * break.  So APPLY with IF PLAN applies either exactly what was reviewed or
  * nothing, on any member.  A dump is the difference between nothing and the
  * state.
  */

@@ -41,8 +41,8 @@ static bool check_in_child(const void *unused, char *error, size_t error_size);
 static bool rotate_in_child(const void *unused, char *error, size_t error_size);
 
 /*
- * Create the empty key store, before any child that needs it is forked.  The
- * postmaster never reads from the store.
+ * Create the empty key store if encryption is configured, before any child that
+ * needs it is forked.  The postmaster never reads from the store.
  */
 void
 datakeys_init(void)

@@ -158,7 +158,7 @@ memberstatus_work(void)
 /*
  * May this member begin to serve clients?  A new member may once its policy
  * matches that of another member, or if it has always been alone.  It then
- * stops being new for good.
+ * removes NEW_MEMBER_FILE and is no longer new.
  */
 bool
 memberstatus_may_serve(void)

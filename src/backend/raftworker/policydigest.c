@@ -59,8 +59,8 @@ policydigest_start(void)
 }
 
 /*
- * Copy the digest if there is a new one.  Takes no lock otherwise.  Thread:
- * consensus.
+ * Copy the digest if there is a new one.  Takes no lock otherwise.
+ * Thread: consensus.
  */
 bool
 policydigest_take(PolicyDigest *digest)

@@ -118,7 +118,8 @@ webcall_wants_body(const HttpExchange *x)
 
 /*
  * Collect the body, which must be one JSON object followed only by whitespace.
- * Anything else is rejected immediately, with status 400 or 413.
+ * Excess input is rejected immediately, with status 400 or 413.  The object is
+ * parsed only when the body is complete.
  */
 void
 webcall_body(HttpExchange *x, Bytes data)

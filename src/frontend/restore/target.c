@@ -131,8 +131,8 @@ target_check_trust(const char *data_dir)
 }
 
 /*
- * Return the path of the work directory, which the sandbox needs before it
- * exists.
+ * Remember data_dir as the target, and write the path of its work directory to
+ * work_dir.  The sandbox needs that path before the directory exists.
  */
 void
 target_work_dir(const char *data_dir, char *work_dir)

@@ -91,8 +91,9 @@ encrypt_load_keys(char *error, size_t error_size)
 }
 
 /*
- * Discard the loaded keyring and start afresh.  Any data that the directory's
- * old keyring protected becomes unreadable.
+ * Replace the directory's keyring with a new one, or remove it if this process
+ * has no master key.  Any data that the old keyring protected becomes
+ * unreadable.  A failure is FATAL.
  */
 void
 encrypt_create_keyring(const char *data_dir)

@@ -21,8 +21,9 @@ static StorePinWord pin_word;
 static StorePinWord *get_pin_word(uint32_t i);
 
 /*
- * Create a store for a single-process tool.  If the address space is limited,
- * the reservation is halved until it fits.  A failure is FATAL.
+ * Create a store for this process alone, as tools and the import need.  If the
+ * address space is limited, the reservation is halved until it fits.  A failure
+ * is FATAL.
  */
 void
 store_create_private(void)

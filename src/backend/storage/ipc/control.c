@@ -169,8 +169,8 @@ static uint32_t next_pin_word(uint32_t i);
 static void set_text(char *field, size_t size, const char *text);
 
 /*
- * Map the control area and initialize each subsystem.  Postmaster only, before
- * the first fork.  Returns false with errno set.
+ * Map the control area and initialize each subsystem.  The postmaster calls
+ * this before each start of a raft worker.  Returns false with errno set.
  */
 bool
 control_create(const ControlSizes *sizes, const Subsystem *table)
