@@ -13,9 +13,9 @@ TAP = Tap()
 cluster = archiving(args=['--archive-timeout=20ms', '--archive-max-pending-bytes=65536'])
 one, ARCHIVE = cluster[0], cluster.archive
 SPOOL = os.path.join(one.data, 'archive')
-KILLS = ['spool-before-write', 'archive-before-rename', 'archive-after-copy', 'persist-before-commit']
+KILLS = ['spool-before-write', 'replace-before-rename', 'archive-after-copy', 'persist-before-commit']
 ACTIONS = [(point, 'kill') for point in KILLS] + [
-    ('archive-before-copy', 'hold'), ('archive-before-rename', 'error:28'), ('spool-before-write', 'error:28')]
+    ('archive-before-copy', 'hold'), ('replace-before-rename', 'error:28'), ('spool-before-write', 'error:28')]
 
 
 def trigger(*action):
@@ -54,7 +54,7 @@ def test_missing_and_full():
     names = ('failures_total', 'pending_bytes', 'lag_seconds')
     TAP.ok(claviger.wait_until(lambda: all(metric(one, name) > 0 for name in names), step=0.2) and
            not os.path.exists(ARCHIVE), 'a missing archive shows in the metrics, and is not created')
-    full = arm('archive-before-rename', 'error:28')
+    full = arm('replace-before-rename', 'error:28')
     os.rename(ARCHIVE + '.away', ARCHIVE)
     one.put('while full', 'x')
     is_complete(base, 'the archive catches up after it was missing and full')

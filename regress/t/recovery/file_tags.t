@@ -161,7 +161,7 @@ status, text = tool('clav_logdump', '--archive', ARCHIVE, KEY)
 TAP.ok(status == 0 and 'damaged' not in text, 'older records are not archived with the current wrapped key', text)
 os.remove(oldest)
 spool_again(oldest, data)
-one.env['CLAVIGER_INJECT'] = 'archive-before-rename=error:28'
+one.env['CLAVIGER_INJECT'] = 'replace-before-rename=error:28'
 one.start().stop()
 del one.env['CLAVIGER_INJECT']
 one.start().stop()

@@ -196,6 +196,7 @@ def forgery(path, name, source):
     """Create the most harmful file that we know for this name."""
     like = re.sub(r'^tables\.\w+', 'tables', re.sub(r'^restore\.\w+/?', '', name))
     like = re.sub(r'(\.\w+)\.new$', r'\1', like)
+    like = re.sub(r'^\.(.+)\.tmp$', r'\1', like)
     found = sorted(glob.glob('%s/%s/%s' % (one.dir, source, kind_of(like))))
     if like in HANDMADE:
         put_file(path, HANDMADE[like])
@@ -308,7 +309,7 @@ for program in PROGRAMS:
 NAMES[server] |= OF_SERVER | set(HANDMADE)
 one.prefix = learner.prefix = []
 TAP.is_empty({'claviger.rescue', 'claviger.force', 'log/vote', 'tables.new', 'archive/timeline', '.s.PGSQL.2378',
-              'claviger.auto.conf.new', 'restore.old', 'tables/reserve'}.difference(*NAMES.values()),
+              '.claviger.auto.conf.tmp', 'restore.old', 'tables/reserve'}.difference(*NAMES.values()),
              'the trace finds the known paths')
 
 

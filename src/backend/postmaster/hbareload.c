@@ -9,12 +9,11 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/runchild.h"
@@ -47,8 +46,9 @@ static Buf sandbox_in_force;
 static Buf sandbox_checked;
 
 static bool read_files(Buf *text, char *error, size_t error_size);
-static bool read_file(const char *setting, const char *path, const char *name,
-					  Buf *text, bool *exists, char *error, size_t error_size);
+static bool read_hba_file(const char *setting, const char *path,
+						  const char *name, Buf *text, bool *exists,
+						  char *error, size_t error_size);
 static const HbaRule *find_rule_without_ca(void);
 static Bytes result_in_force(ResultPart part);
 static bool try_rules(const void *arg, Buf *results, char *error,
@@ -139,10 +139,10 @@ read_files(Buf *text, char *error, size_t error_size)
 
 	buf_init(&rules, NULL);
 	buf_init(&maps, NULL);
-	is_good = read_file("hba_file", guc_hba_file, HBA_FILE, &rules, &has_rules,
-						error, error_size) &&
-			  read_file("ident_file", guc_ident_file, IDENT_FILE, &maps,
-						&has_maps, error, error_size);
+	is_good = read_hba_file("hba_file", guc_hba_file, HBA_FILE, &rules,
+							&has_rules, error, error_size) &&
+			  read_hba_file("ident_file", guc_ident_file, IDENT_FILE, &maps,
+							&has_maps, error, error_size);
 	if (is_good)
 		hba_encode_files(has_rules, buf_bytes(&rules), buf_bytes(&maps),
 						 bytes_from_cstr(guc_modules), text);
@@ -153,42 +153,23 @@ read_files(Buf *text, char *error, size_t error_size)
 
 /* Only the file in the data directory may be missing. */
 static bool
-read_file(const char *setting, const char *path, const char *name, Buf *text,
-		  bool *exists, char *error, size_t error_size)
+read_hba_file(const char *setting, const char *path, const char *name,
+			  Buf *text, bool *exists, char *error, size_t error_size)
 {
 	char own_path[PATH_MAX];
 	bool is_given = path[0] != '\0';
-	int fd;
-	struct stat st;
-	ssize_t n = 0;
+	int rc;
 
 	snprintf(own_path, sizeof(own_path), "%s/%s", guc_data_dir, name);
 	if (!is_given)
 		path = own_path;
-	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-	*exists = fd >= 0;
-	if (fd < 0 && errno == ENOENT && !is_given)
+	rc = file_read(path, FILE_MAX_BYTES, text);
+	*exists = rc != ENOENT;
+	if (rc == 0 || (rc == ENOENT && !is_given))
 		return true;
-	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
-		st.st_size <= FILE_MAX_BYTES)
-	{
-		errno = 0;
-		while ((n = read(fd, buf_reserve(text, FILE_MAX_BYTES),
-						 FILE_MAX_BYTES)) > 0 &&
-			   text->len <= FILE_MAX_BYTES)
-			text->len += (size_t) n;
-		close(fd);
-		if (n == 0)
-			return true;
-	}
-	else if (fd >= 0)
-	{
-		close(fd);
-		errno = 0;
-	}
 	return errtext_fail(error, error_size, "%s \"%s\": %s", setting, path,
-						errno != 0 ? strerror(errno) :
-									 "this is no file of at most 1 MiB");
+						rc == EFBIG ? "the file is larger than 1 MiB" :
+									  file_read_strerror(rc));
 }
 
 /*

@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -15,7 +16,6 @@
 #include "backup/etcddir.h"
 #include "console/permfile.h"
 #include "initialperms.h"
-#include "raftworker/archive/archive.h"
 #include "raftworker/worker.h"
 
 /*
@@ -38,7 +38,7 @@ initialperms_read(void)
 			"Remove the setting, and run \"clavsql apply\" after the start.",
 			"initial_permissions_file is set, but the data directory has the users and roles of etcd");
 	buf_init(&text, mcx_create(NULL, "initial permissions"));
-	if ((errno = archive_read_file(path, &text)) != 0)
+	if ((errno = file_read(path, FILE_NO_LIMIT, &text)) != 0)
 		elog_fatal("could not read initial_permissions_file \"%s\": %s", path,
 				   strerror(errno));
 	if (!permfile_read_initial(buf_bytes(&text), guc_initial_auth, text.mcx,

@@ -110,7 +110,7 @@ static RaftLog *log_make(const LogOptions *options);
 static bool list_dir(RaftLog *log, char *error, size_t error_size);
 static void add_spare(RaftLog *log, uint64_t number);
 static bool read_headers(RaftLog *log, char *error, size_t error_size);
-static int read_file(const char *path, uint64_t offset, size_t size, Buf *out);
+static int read_range(const char *path, uint64_t offset, size_t size, Buf *out);
 static bool read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 						 size_t error_size);
 static bool check_bounds(const RaftLog *log, uint64_t min_index, char *error,
@@ -331,7 +331,7 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 	/* the loop repeats if one record is larger than a step */
 	for (size_t size = READ_STEP_BYTES;; size *= 2)
 	{
-		int rc = read_file(path, offset, size_min(size, left), room);
+		int rc = read_range(path, offset, size_min(size, left), room);
 		Buf plain = {0};
 
 		for (; rc == 0 && cursor->index < end &&
@@ -480,7 +480,7 @@ log_is_encrypted(const char *dir)
 		snprintf(path, sizeof(path), "%s/%s", dir, e->d_name);
 		is_encrypted =
 			segment_name_decode(e->d_name, &header.number) &&
-			read_file(path, 0, SEGMENT_HEADER_BYTES, &front) == 0 &&
+			read_range(path, 0, SEGMENT_HEADER_BYTES, &front) == 0 &&
 			segment_header_decode(buf_bytes(&front), &header, &why) &&
 			header.is_encrypted;
 	}
@@ -688,7 +688,7 @@ check_encryption(const SegmentHeader *header)
  * EIO if the file is shorter.
  */
 static int
-read_file(const char *path, uint64_t offset, size_t size, Buf *out)
+read_range(const char *path, uint64_t offset, size_t size, Buf *out)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	int rc = 0;
@@ -731,7 +731,7 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	int rc;
 
 	segment_path(log, info->number, path);
-	rc = read_file(path, 0, (size_t) info->size, &data);
+	rc = read_range(path, 0, (size_t) info->size, &data);
 	if (rc != 0)
 	{
 		snprintf(error, error_size, "could not read log segment \"%s\": %s",
@@ -1114,7 +1114,7 @@ rewrite_segment(RaftLog *log, const SegmentHeader *from)
 	int rc;
 
 	segment_path(log, from->number, path);
-	rc = read_file(path, 0, (size_t) from->size, &old);
+	rc = read_range(path, 0, (size_t) from->size, &old);
 	if (rc == 0)
 	{
 		r.to.is_encrypted = true;

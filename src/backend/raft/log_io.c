@@ -21,6 +21,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "lib/file_utils.h"
+
 /* this layer and below */
 #include "raft/log.h"
 
@@ -101,17 +104,7 @@ system_pwrite(int fd, const void *data, size_t n, int64_t offset)
 static int
 system_fsync_dir(const char *path)
 {
-	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int saved;
-	int rc;
-
-	if (fd < 0)
-		return -1;
-	rc = fsync(fd);
-	saved = errno;
-	close(fd);
-	errno = saved;
-	return rc;
+	return (errno = file_sync_dir(path)) == 0 ? 0 : -1;
 }
 
 /*

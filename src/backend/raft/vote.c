@@ -28,6 +28,7 @@
 /* lib and utils */
 #include "lib/buf.h"
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 
@@ -52,7 +53,7 @@ typedef struct Vote
 
 static void vote_path(const char *dir, char *path);
 static int read_newest(int fd, Vote *vote, uint32_t *nvalid);
-static int read_file(const char *dir, Vote *vote);
+static int read_vote(const char *dir, Vote *vote);
 static bool slot_decode(Bytes slot, uint64_t position, Vote *vote);
 static int slot_write(int fd, const Vote *vote);
 
@@ -74,7 +75,7 @@ vote_create(const char *dir, uint64_t term, uint64_t voted_for)
 	/* write both slots, so that a bad one is always a sign of damage */
 	if ((rc = slot_write(fd, &(Vote) {1, term, voted_for, true})) == 0 &&
 		(rc = slot_write(fd, &(Vote) {2, term, voted_for, true})) == 0)
-		rc = log_io_system.fsync_dir(dir) == 0 ? 0 : errno;
+		rc = file_sync_dir(dir);
 	close(fd);
 	return rc;
 }
@@ -171,7 +172,7 @@ int
 vote_check_tag(const char *dir)
 {
 	Vote vote = {0};
-	int rc = read_file(dir, &vote);
+	int rc = read_vote(dir, &vote);
 
 	return rc != 0 || vote.is_authentic ? rc : EBADMSG;
 }
@@ -181,7 +182,7 @@ int
 vote_renew_tag(const char *dir)
 {
 	Vote vote = {0};
-	int rc = read_file(dir, &vote);
+	int rc = read_vote(dir, &vote);
 
 	for (int i = 0; rc == 0 && i < 2; i++)
 		rc = vote_store(dir, vote.term, vote.voted_for);
@@ -220,7 +221,7 @@ read_newest(int fd, Vote *vote, uint32_t *nvalid)
 
 /* The same for the vote file in a directory. */
 static int
-read_file(const char *dir, Vote *vote)
+read_vote(const char *dir, Vote *vote)
 {
 	char path[PATH_BYTES];
 	uint32_t nvalid;

@@ -266,7 +266,7 @@ is_configured_file(const char *path)
 	return peer_reads_file(path);
 }
 
-/* archive_write_file() writes NAME as .NAME.tmp.  The result may be static. */
+/* file_replace() writes NAME as .NAME.tmp.  The result may be static. */
 static const char *
 final_name(const char *name)
 {

@@ -6,6 +6,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/gucsystem.h"
@@ -133,7 +134,7 @@ static void
 check_small_files(void)
 {
 	Buf text = {0};
-	int rc = archive_read_file(SYSTEM_FILE, &text);
+	int rc = file_read(SYSTEM_FILE, FILE_NO_LIMIT, &text);
 
 	if (rc != 0 && rc != ENOENT)
 		elog_fatal("could not read \"%s\": %s", SYSTEM_FILE, strerror(rc));
@@ -284,7 +285,7 @@ verify_spool_file(const char *path)
 	Buf contents = {0};
 	ArchiveReader reader;
 	ArchiveRecord record;
-	int rc = archive_read_file(path, &contents);
+	int rc = file_read(path, FILE_NO_LIMIT, &contents);
 	size_t bad_bytes = contents.len;
 
 	if (rc != 0)

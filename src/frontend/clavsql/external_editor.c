@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -23,7 +24,7 @@
 
 static bool write_last_statement(Session *session, char *path);
 static void edit_file(Session *session, const char *path);
-static bool read_file(const char *path, Buf *text);
+static bool read_lines(const char *path, Buf *text);
 
 void
 external_editor_run(Session *session, const char *path)
@@ -77,15 +78,15 @@ edit_file(Session *session, const char *path)
 	buf_init(&before, NULL);
 	buf_init(&after, NULL);
 	/* the file may be new */
-	(void) read_file(path, &before);
+	(void) read_lines(path, &before);
 	fflush(NULL);
 	if (setenv(FILE_VARIABLE, path, 1) != 0 ||
 		system("eval \"${VISUAL:-${EDITOR:-vi}}\" '\"$" FILE_VARIABLE "\"'") !=
 			0)
 		session_fail(session, "the editor has failed; nothing is run");
-	else if (!read_file(path, &after))
+	else if (!read_lines(path, &after))
 		session_fail(session, "could not read \"%s\": %s", path,
-					 strerror(errno));
+					 file_read_strerror(errno));
 	else if (bytes_equal(buf_bytes(&before), buf_bytes(&after)))
 		fputs("The text is unchanged, so nothing is run.\n", stderr);
 	else
@@ -103,19 +104,12 @@ edit_file(Session *session, const char *path)
 
 /* A text that is not empty gets a newline at its end.  False with errno set. */
 static bool
-read_file(const char *path, Buf *text)
+read_lines(const char *path, Buf *text)
 {
-	FILE *file = fopen(path, "re");
-	size_t n;
-	bool is_read;
+	int rc = file_read(path, FILE_NO_LIMIT, text);
 
-	if (file == NULL)
-		return false;
-	while ((n = fread(buf_reserve(text, BUFSIZ), 1, BUFSIZ, file)) > 0)
-		text->len += n;
-	is_read = !ferror(file);
-	fclose(file);
 	if (text->len > 0 && text->data[text->len - 1] != '\n')
 		buf_put_u8(text, '\n');
-	return is_read;
+	errno = rc;
+	return rc == 0;
 }

@@ -8,7 +8,12 @@
  */
 #include "server.h"
 
+/* system */
+#include <fcntl.h>
+#include <unistd.h>
+
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/utf8.h"
 
 /* this program */
@@ -18,7 +23,7 @@
 /* the server takes statements of 1 MiB, and quotes are doubled */
 #define MAX_FILE_BYTES (1024 * 1024)
 
-static char *read_file(Session *session, const char *path);
+static char *read_permissions(Session *session, const char *path);
 static void print_line(const Session *session, const char *line);
 
 /*
@@ -48,7 +53,7 @@ int
 permissions_plan(Session *session, const char *path, bool applies,
 				 const char *plan_id)
 {
-	char *text = read_file(session, path);
+	char *text = read_permissions(session, path);
 	PGresult *rows =
 		text == NULL ?
 			NULL :
@@ -93,26 +98,27 @@ permissions_plan(Session *session, const char *path, bool applies,
 
 /* Returns the text, which the caller frees, or NULL after a message. */
 static char *
-read_file(Session *session, const char *path)
+read_permissions(Session *session, const char *path)
 {
-	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-	char *text = xmalloc(MAX_FILE_BYTES + 1);
-	size_t len = file == NULL ? 0 : fread(text, 1, MAX_FILE_BYTES, file);
+	/* the path may also name a pipe, as in <(command) */
+	int fd = strcmp(path, "-") == 0 ? STDIN_FILENO :
+									  open(path, O_RDONLY | O_CLOEXEC);
+	Buf text = {0};
+	int rc = fd < 0 ? errno : file_read_fd(fd, MAX_FILE_BYTES - 1, &text);
 	const char *problem = NULL;
 
-	text[len] = '\0';
-	if (file == NULL || ferror(file))
-		problem = strerror(errno);
-	else if (len == MAX_FILE_BYTES)
-		problem = "it is larger than 1 MiB";
-	else if (strlen(text) != len || !utf8_is_valid(bytes_make(text, len)))
+	if (fd > STDIN_FILENO)
+		close(fd);
+	if (rc != 0)
+		problem = rc == EFBIG ? "it is larger than 1 MiB" : strerror(rc);
+	else if (memchr(text.data, '\0', text.len) != NULL ||
+			 !utf8_is_valid(buf_bytes(&text)))
 		problem = "it is not a text in UTF-8";
-	if (file != NULL && file != stdin)
-		fclose(file);
+	buf_put_u8(&text, '\0');
 	if (problem == NULL)
-		return text;
+		return (char *) text.data;
 	session_fail(session, "clavsql: could not read \"%s\": %s", path, problem);
-	free(text);
+	buf_free(&text);
 	return NULL;
 }
 

@@ -14,8 +14,10 @@
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
 
+/* lib and utils */
+#include "lib/file_utils.h"
+
 /* this layer and below */
-#include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "storage/encryption/envelope.h"
@@ -196,7 +198,7 @@ write_key(const char *dir, const char *name, Bytes contents)
 	char parent[PATH_MAX];
 
 	datadir_path(parent, dir, "..");
-	if ((errno = archive_write_file(dir, name, contents)) != 0 ||
-		(log_io_system.fsync_dir(parent) != 0 && errno != EACCES))
+	if ((errno = file_replace(dir, name, contents)) != 0 ||
+		((errno = file_sync_dir(parent)) != 0 && errno != EACCES))
 		err(CTL_FAILED, "could not write %s/%s", dir, name);
 }

@@ -9,6 +9,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/file_utils.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -20,8 +21,8 @@
 #define FILE_MAX_BYTES (1024 * 1024)
 
 static int check(const CtlOptions *options, MemContext *mcx);
-static bool read_file(const char *data_dir, const char *setting,
-					  const char *name, bool *exists, Buf *text);
+static bool read_hba_file(const char *data_dir, const char *setting,
+						  const char *name, bool *exists, Buf *text);
 static bool has_role(const HbaUser *user, Bytes role);
 static const HbaRule *decide(const Hba *hba, HbaOrigin *origin,
 							 const HbaUser *user, const char *kind);
@@ -83,10 +84,10 @@ check(const CtlOptions *options, MemContext *mcx)
 		fprintf(stderr, "clav_ctl: %s\n", error);
 		return CTL_FAILED;
 	}
-	if (!read_file(options->data_dir, guc_hba_file, HBA_FILE, &has_rules,
-				   &rules) ||
-		!read_file(options->data_dir, guc_ident_file, IDENT_FILE, &has_maps,
-				   &maps))
+	if (!read_hba_file(options->data_dir, guc_hba_file, HBA_FILE, &has_rules,
+					   &rules) ||
+		!read_hba_file(options->data_dir, guc_ident_file, IDENT_FILE, &has_maps,
+					   &maps))
 		return CTL_FAILED;
 	if (!has_rules)
 	{
@@ -118,28 +119,21 @@ check(const CtlOptions *options, MemContext *mcx)
 
 /* False after a message. */
 static bool
-read_file(const char *data_dir, const char *setting, const char *name,
-		  bool *exists, Buf *text)
+read_hba_file(const char *data_dir, const char *setting, const char *name,
+			  bool *exists, Buf *text)
 {
 	char path[PATH_MAX];
-	FILE *file;
+	int rc;
 
 	snprintf(path, sizeof(path), "%s%s%s",
 			 setting[0] != '\0' ? setting : data_dir,
 			 setting[0] != '\0' ? "" : "/", setting[0] != '\0' ? "" : name);
-	file = fopen(path, "re");
-	*exists = file != NULL;
-	if (file == NULL && errno == ENOENT && setting[0] == '\0')
+	rc = file_read(path, FILE_MAX_BYTES, text);
+	*exists = rc != ENOENT;
+	if (rc == 0 || (rc == ENOENT && setting[0] == '\0'))
 		return true;
-	if (file != NULL)
-	{
-		text->len =
-			fread(buf_reserve(text, FILE_MAX_BYTES), 1, FILE_MAX_BYTES, file);
-		fclose(file);
-		return true;
-	}
 	fprintf(stderr, "clav_ctl: could not read \"%s\": %s\n", path,
-			strerror(errno));
+			file_read_strerror(rc));
 	return false;
 }
 

@@ -9,6 +9,9 @@
  */
 #include "server.h"
 
+/* lib and utils */
+#include "lib/file_utils.h"
+
 /* this program */
 #include "ctl.h"
 
@@ -51,20 +54,19 @@ ctl_members_add(CtlMembers *members, const char *list)
 bool
 ctl_members_read(CtlMembers *members, const char *path)
 {
-	FILE *file = fopen(path, "re");
-	char text[sizeof(*members)];
+	Buf text = {0};
+	int rc = file_read(path, sizeof(*members), &text);
+	bool is_valid;
 
-	if (file == NULL)
-	{
+	if (rc != 0)
 		fprintf(stderr,
 				"clav_ctl: could not read %s: %s; use the directory that "
 				"\"init --cluster\" has made\n",
-				path, strerror(errno));
-		return false;
-	}
-	text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
-	fclose(file);
-	return ctl_members_add(members, text);
+				path, file_read_strerror(rc));
+	buf_put_u8(&text, '\0');
+	is_valid = rc == 0 && ctl_members_add(members, (const char *) text.data);
+	buf_free(&text);
+	return is_valid;
 }
 
 /* The others keep their order.  A list is never empty. */

@@ -26,6 +26,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "lib/file_utils.h"
 #include "lib/pathwalk.h"
 #include "utils/guc.h"
 #include "utils/gucsystem.h"
@@ -33,7 +34,6 @@
 
 /* this layer and below */
 #include "authn/hba/hba.h"
-#include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
 
 /* this program */
@@ -92,11 +92,11 @@ static void keep_private(struct stat *st);
 static Node open_node(const Node *dir, const char *name);
 static Node open_directory(const char *path);
 static char **list_directory(const Node *dir);
-static Bytes read_file(const Node *dir, const char *name, struct stat *st,
+static Bytes read_node(const Node *dir, const char *name, struct stat *st,
 					   MemContext *mcx);
 static const char *read_text(const Node *dir, const char *name,
 							 struct stat *st);
-static void write_file(const Node *dir, const char *name, Bytes contents,
+static void write_node(const Node *dir, const char *name, Bytes contents,
 					   const struct stat *st);
 static bool set_attributes(int fd, const struct stat *st);
 
@@ -167,7 +167,7 @@ make_directory(const char *path)
 	if (is_new && geteuid() == 0)
 		must(fchown(dir.fd, move.data.st.st_uid, move.data.st.st_gid) == 0,
 			 "set the owner of", path);
-	must(log_io_system.fsync_dir(parent) == 0 || errno == EACCES, "sync",
+	must((errno = file_sync_dir(parent)) == 0 || errno == EACCES, "sync",
 		 parent);
 	return dir;
 }
@@ -325,11 +325,11 @@ move_entries(const char *settings, const struct stat *st)
 				   strcmp(move.names[i], SETTINGS_FILE) == 0 ? ORIGINAL_FILE :
 															   move.names[i]);
 	if (strcmp(rules, corrected) != 0)
-		write_file(&rules_dir, basename(path), bytes_from_cstr(corrected),
+		write_node(&rules_dir, basename(path), bytes_from_cstr(corrected),
 				   &rules_st);
-	write_file(&move.config, move.settings_name, bytes_from_cstr(settings), st);
+	write_node(&move.config, move.settings_name, bytes_from_cstr(settings), st);
 	marker_st.st_mode = 0600;
-	write_file(&move.data, EXTERNAL_FILE, BYTES_EMPTY, &marker_st);
+	write_node(&move.data, EXTERNAL_FILE, BYTES_EMPTY, &marker_st);
 
 	/* claviger.conf goes first: release 1.0 would use it without its rules */
 	add_entry(SYSTEM_FILE);
@@ -493,7 +493,7 @@ copy_entry(const Node *from, const char *name, const Node *to,
 	{
 		MemContext *mcx = mcx_create(NULL, "file");
 		struct stat st;
-		Bytes contents = read_file(from, name, &st, mcx);
+		Bytes contents = read_node(from, name, &st, mcx);
 
 		move.has_keys |= memmem(contents.data, contents.len, PEM_KEY,
 								strlen(PEM_KEY)) != NULL ||
@@ -503,8 +503,8 @@ copy_entry(const Node *from, const char *name, const Node *to,
 			contents =
 				bytes_from_cstr(correct_paths(read_text(from, name, &st)));
 		if (!datadir_has(to->path, new_name))
-			write_file(to, new_name, contents, &source.st);
-		else if (!bytes_equal(contents, read_file(to, new_name, &st, mcx)))
+			write_node(to, new_name, contents, &source.st);
+		else if (!bytes_equal(contents, read_node(to, new_name, &st, mcx)))
 			ctl_fail("%s exists and differs from %s; remove one of them", path,
 					 source.path);
 		mcx_destroy(mcx);
@@ -610,15 +610,13 @@ list_directory(const Node *dir)
 
 /* The contents of a file, and its status in st. */
 static Bytes
-read_file(const Node *dir, const char *name, struct stat *st, MemContext *mcx)
+read_node(const Node *dir, const char *name, struct stat *st, MemContext *mcx)
 {
 	Node file = open_node(dir, name);
 	Buf contents = {.mcx = mcx};
-	ssize_t n;
 
-	while ((n = read(file.fd, buf_reserve(&contents, BUFSIZ), BUFSIZ)) > 0)
-		contents.len += (size_t) n;
-	must(n == 0, "read", file.path);
+	must((errno = file_read_fd(file.fd, FILE_NO_LIMIT, &contents)) == 0, "read",
+		 file.path);
 	close(file.fd);
 	*st = file.st;
 	return buf_bytes(&contents);
@@ -628,7 +626,7 @@ read_file(const Node *dir, const char *name, struct stat *st, MemContext *mcx)
 static const char *
 read_text(const Node *dir, const char *name, struct stat *st)
 {
-	Bytes text = read_file(dir, name, st, move.mcx);
+	Bytes text = read_node(dir, name, st, move.mcx);
 
 	if (memchr(text.data, '\0', text.len) != NULL)
 		ctl_fail("%s/%s contains a zero byte", dir->path, name);
@@ -639,7 +637,7 @@ read_text(const Node *dir, const char *name, struct stat *st)
  * Create or replace a file atomically and durably, with the attributes in st.
  */
 static void
-write_file(const Node *dir, const char *name, Bytes contents,
+write_node(const Node *dir, const char *name, Bytes contents,
 		   const struct stat *st)
 {
 	const char *path = ctl_text("%s/%s", dir->path, name);
@@ -648,7 +646,7 @@ write_file(const Node *dir, const char *name, Bytes contents,
 	(void) unlinkat(dir->fd, TEMPORARY_FILE, 0);
 	fd = openat(dir->fd, TEMPORARY_FILE,
 				O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	must(fd >= 0 && (errno = archive_write_all(fd, contents)) == 0 &&
+	must(fd >= 0 && (errno = file_write_all(fd, contents)) == 0 &&
 			 set_attributes(fd, st) && fsync(fd) == 0 && close(fd) == 0 &&
 			 renameat(dir->fd, TEMPORARY_FILE, dir->fd, name) == 0 &&
 			 fsync(dir->fd) == 0,

@@ -22,6 +22,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/file_utils.h"
 #include "lib/pathwalk.h"
 #include "utils/mmgr.h"
 
@@ -87,18 +88,12 @@ ctl_absolute_path(const char *path)
 Bytes
 ctl_read_file(const char *path)
 {
-	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	Buf text = {.mcx = program_context()};
-	struct stat st;
-	ssize_t n;
 
-	must(fd >= 0 && fstat(fd, &st) == 0, "read", path);
-	if (!S_ISREG(st.st_mode))
+	errno = file_read(path, FILE_NO_LIMIT, &text);
+	if (errno == EISDIR || errno == EINVAL)
 		ctl_fail("%s is not a regular file", path);
-	while ((n = read(fd, buf_reserve(&text, BUFSIZ), BUFSIZ)) > 0)
-		text.len += (size_t) n;
-	must(n == 0, "read", path);
-	close(fd);
+	must(errno == 0, "read", path);
 	return buf_bytes(&text);
 }
 
@@ -277,14 +272,7 @@ pem_write_certificates(const char *path, STACK_OF(X509) *certs)
 void
 pem_rename(const char *from, const char *to)
 {
-	char copy[PATH_MAX];
-	int fd;
-
-	must(rename(from, to) == 0, "write", to);
-	snprintf(copy, sizeof(copy), "%s", to);
-	fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	must(fd >= 0 && fsync(fd) == 0, "write", to);
-	close(fd);
+	must((errno = file_rename(from, to)) == 0, "write", to);
 }
 
 int

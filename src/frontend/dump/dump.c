@@ -20,6 +20,7 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/utf8.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -29,7 +30,6 @@
 #include "authstore/passwordpair.h"
 #include "authstore/revokedcert.h"
 #include "backup/snapcipher.h"
-#include "raftworker/archive/archive.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/kvrecord.h"
 #include "storage/cow/store.h"
@@ -229,8 +229,8 @@ export_file(const SnapFile *file, const char *path)
 	snapfile_append_hash(&out);
 	rc = access(path, F_OK) == 0 ?
 			 EEXIST :
-			 archive_write_file(dirname(strdupa(path)), basename(strdupa(path)),
-								buf_bytes(&out));
+			 file_replace(dirname(strdupa(path)), basename(strdupa(path)),
+						  buf_bytes(&out));
 	if (rc != 0)
 		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
 	buf_free(&out);

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -399,7 +400,7 @@ is_successor(const Progress *p, const ArchiveFile *file)
 	Buf contents = {0};
 	ArchiveReader reader;
 	ArchiveRecord first;
-	bool is_later = archive_read_file(file->path, &contents) == 0 &&
+	bool is_later = file_read(file->path, FILE_NO_LIMIT, &contents) == 0 &&
 					archive_reader_open(&reader, buf_bytes(&contents)) &&
 					reader.header.cluster_id == p->base.cluster_id &&
 					reader.header.member_id == p->base.member_id &&
@@ -475,8 +476,8 @@ write_encrypted_output(const char *path, const SnapFile *file)
 static void
 write_output(const char *path, Bytes file)
 {
-	int rc = archive_write_file(dirname(strdupa(path)), basename(strdupa(path)),
-								file);
+	int rc =
+		file_replace(dirname(strdupa(path)), basename(strdupa(path)), file);
 
 	if (rc != 0)
 		elog_fatal("could not write \"%s\": %s", path, strerror(rc));

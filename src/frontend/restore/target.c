@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -30,7 +31,6 @@
 #include "authn/authenticator/rescue.h"
 #include "backup/etcddir.h"
 #include "raft/log.h"
-#include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
@@ -213,7 +213,7 @@ target_commit(void)
 	{
 		datadir_path(path, target.dir, OLD_DIR);
 		step(mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : errno);
-		step(log_io_system.fsync_dir(target.dir) == 0 ? 0 : errno);
+		step(file_sync_dir(target.dir));
 		move_entries(target.dir, path, is_replaced);
 		do
 			snprintf(name, sizeof(name), "before-restore.%d", n++);
@@ -248,14 +248,14 @@ keep_altered_settings(void)
 
 	datadir_path(path, target.dir, SYSTEM_FILE);
 	datadir_path(work_dir, target.dir, NEW_DIR);
-	if (archive_read_file(path, &text) == 0 &&
+	if (file_read(path, FILE_NO_LIMIT, &text) == 0 &&
 		encrypt_read_keyring(target.dir, error, sizeof(error)) &&
 		!keyring_is_converting() &&
 		filetag_check(SYSTEM_FILE, buf_bytes(&text)) &&
 		encrypt_read_keyring(work_dir, error, sizeof(error)))
 	{
 		filetag_set(SYSTEM_FILE, &text);
-		step(archive_write_file(work_dir, SYSTEM_FILE, buf_bytes(&text)));
+		step(file_replace(work_dir, SYSTEM_FILE, buf_bytes(&text)));
 	}
 	else
 		elog_write(LOG_LEVEL_WARNING, NULL,
@@ -316,10 +316,8 @@ move_entries(const char *from, const char *to, bool (*fits)(const char *name))
 			 rename(from_path, to_path) == 0 ? 0 :
 											   errno);
 	}
-	step(log_io_system.fsync_dir(to) == 0 &&
-				 log_io_system.fsync_dir(from) == 0 ?
-			 0 :
-			 errno);
+	step(file_sync_dir(to));
+	step(file_sync_dir(from));
 }
 
 /* Remove a file, or a directory with its contents.  Follows no link. */

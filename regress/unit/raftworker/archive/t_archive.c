@@ -13,6 +13,9 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
+/* lib and utils */
+#include "lib/file_utils.h"
+
 /* this layer and below */
 #include "raft/engine.h"
 #include "raftworker/archive/archive.h"
@@ -108,7 +111,7 @@ test_scan(void **state)
 		Buf file = make_file(&names[i]);
 
 		archive_format_name(&names[i], text);
-		assert_int_equal(archive_write_file(dir, text, buf_bytes(&file)), 0);
+		assert_int_equal(file_replace(dir, text, buf_bytes(&file)), 0);
 		buf_free(&file);
 	}
 	assert_int_equal(archive_list_add(&list, dir), 0);

@@ -13,9 +13,7 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
 #include <stdarg.h>
-#include <unistd.h>
 
 /* libraries */
 #include <openssl/crypto.h>
@@ -27,6 +25,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -71,8 +70,8 @@ static bool add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey);
 static void set_kid(JwtKey *key, const uint8_t *hash);
 static bool signs_for(const JwsAlg *alg, const Jwk *private, const Jwk *public);
 static Jwk *make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private);
-static bool read_file(KeyFile *file);
-static void free_file(KeyFile *file);
+static bool load_key_file(KeyFile *file);
+static void free_key_file(KeyFile *file);
 static bool next_key(BIO *bio, PemPart *part, EVP_PKEY **pkey);
 static EVP_PKEY *read_public(const uint8_t *der, long len);
 static EVP_PKEY *read_rsa_public(const uint8_t *der, long len);
@@ -120,8 +119,8 @@ token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
 	else
 		is_good = (public.name == NULL || load_public(&public, keys)) &&
 				  (private.name == NULL || load_private(&private, keys));
-	free_file(&public);
-	free_file(&private);
+	free_key_file(&public);
+	free_key_file(&private);
 	ERR_clear_error();
 	if (!is_good)
 		token_jwt_unload_keys(keys);
@@ -151,7 +150,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	Bytes stripped;
 	uint8_t hash[SHA256_DIGEST_LENGTH];
 
-	if (!read_file(file))
+	if (!load_key_file(file))
 		return false;
 	if (file->len < MIN_SECRET_BYTES)
 		return complain(file,
@@ -192,7 +191,7 @@ load_public(KeyFile *file, JwtKeys *keys)
 	EVP_PKEY *pkey;
 	bool is_good = true;
 
-	if (!read_file(file))
+	if (!load_key_file(file))
 		return false;
 	bio = BIO_new_mem_buf(file->data, (int) file->len);
 	while (is_good && part != PEM_CERTIFICATE && next_key(bio, &part, &pkey))
@@ -227,7 +226,7 @@ load_private(KeyFile *file, JwtKeys *keys)
 	EVP_PKEY *pkey = NULL;
 	bool is_good;
 
-	if (!read_file(file))
+	if (!load_key_file(file))
 		return false;
 	bio = BIO_new_mem_buf(file->data, (int) file->len);
 	/* a certificate may stand before its key */
@@ -353,37 +352,29 @@ make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
 /* ---- files ---- */
 
 /*
- * Read the whole file into file->data.  The caller calls free_file(), also
+ * Read the whole file into file->data.  The caller calls free_key_file(), also
  * after a failure.
  */
 static bool
-read_file(KeyFile *file)
+load_key_file(KeyFile *file)
 {
-	int fd = open(file->name, O_RDONLY | O_CLOEXEC);
-	ssize_t n = -1;
+	Buf text = {0};
+	int rc;
 
-	if (fd >= 0)
-	{
-		file->data = xmalloc(TOKEN_JWT_MAX_FILE_BYTES + 1);
-		do
-		{
-			n = read(fd, file->data + file->len,
-					 TOKEN_JWT_MAX_FILE_BYTES + 1 - file->len);
-			file->len += n > 0 ? (size_t) n : 0;
-		} while (n > 0 || (n < 0 && errno == EINTR));
-	}
-	if (n < 0)
-		(void) complain(file, "cannot be read: %m");
-	if (fd >= 0)
-		close(fd);
-	if (n == 0 && file->len > TOKEN_JWT_MAX_FILE_BYTES)
+	/* the buffer must not move, because that would leave copies of the key */
+	file->data = buf_reserve(&text, TOKEN_JWT_MAX_FILE_BYTES + 1);
+	rc = file_read(file->name, TOKEN_JWT_MAX_FILE_BYTES, &text);
+	Assert(text.data == file->data);
+	file->len = text.len;
+	if (rc == EFBIG)
 		return complain(file, "is larger than %zu bytes",
 						TOKEN_JWT_MAX_FILE_BYTES);
-	return n == 0;
+	return rc == 0 ||
+		   complain(file, "cannot be read: %s", file_read_strerror(rc));
 }
 
 static void
-free_file(KeyFile *file)
+free_key_file(KeyFile *file)
 {
 	if (file->data != NULL)
 		secret_wipe(file->data, file->len);

@@ -10,20 +10,20 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
 /* libraries */
 #include <openssl/err.h>
 #include <openssl/pem.h>
+
+/* lib and utils */
+#include "lib/file_utils.h"
 
 /* this layer and below */
 #include "tls_internal.h"
 
 #define MAX_FILE_BYTES (1 << 20)
 
-static char *read_file(TlsJob *job, size_t *len);
 static void blank_keys(char *text, size_t len);
 static bool use_certificates(SSL_CTX *ctx, BIO *bio);
 
@@ -34,61 +34,34 @@ static bool use_certificates(SSL_CTX *ctx, BIO *bio);
 bool
 tls_load_chain(TlsJob *job)
 {
-	size_t len;
-	char *text = read_file(job, &len);
-	BIO *bio;
-	bool is_good;
+	const char *path = job->options->cert_file;
+	Buf text = {.cap = MAX_FILE_BYTES};
+	bool is_good = false;
+	int rc;
 
-	if (text == NULL)
-		return false;
-	blank_keys(text, len);
-	bio = BIO_new_mem_buf(text, (int) len);
-	is_good = bio != NULL && use_certificates(job->ctx, bio);
-	BIO_free(bio);
-	munmap(text, MAX_FILE_BYTES);
-	return is_good || tls_complain_openssl(job, tls_names(job)->cert,
-										   job->options->cert_file);
+	/* in pages of its own, which the kernel takes back with their contents */
+	text.data = mmap(NULL, text.cap, PROT_READ | PROT_WRITE,
+					 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	rc = text.data == MAP_FAILED ? errno : file_read(path, text.cap - 1, &text);
+	if (rc == 0)
+	{
+		BIO *bio;
+
+		blank_keys((char *) text.data, text.len);
+		bio = BIO_new_mem_buf(text.data, (int) text.len);
+		is_good = bio != NULL && use_certificates(job->ctx, bio);
+		BIO_free(bio);
+	}
+	if (text.data != MAP_FAILED)
+		munmap(text.data, text.cap);
+	if (rc != 0)
+		return tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
+							rc == EFBIG ? "the file is too long" :
+										  file_read_strerror(rc));
+	return is_good || tls_complain_openssl(job, tls_names(job)->cert, path);
 }
 
 /* ---- static ---- */
-
-/*
- * In pages of its own, which the kernel takes back with all that was in them.
- * NULL with the error set.
- */
-static char *
-read_file(TlsJob *job, size_t *len)
-{
-	const char *path = job->options->cert_file;
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	char *text = fd < 0 ? MAP_FAILED :
-						  mmap(NULL, MAX_FILE_BYTES, PROT_READ | PROT_WRITE,
-							   MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	ssize_t n = 0;
-
-	if (text == MAP_FAILED)
-	{
-		tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
-					 strerror(errno));
-		if (fd >= 0)
-			close(fd);
-		return NULL;
-	}
-	*len = 0;
-	while (*len < MAX_FILE_BYTES &&
-		   (n = read(fd, text + *len, MAX_FILE_BYTES - *len)) > 0)
-		*len += (size_t) n;
-	if (n == 0)
-	{
-		close(fd);
-		return text;
-	}
-	tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
-				 n < 0 ? strerror(errno) : "the file is too long");
-	close(fd);
-	munmap(text, MAX_FILE_BYTES);
-	return NULL;
-}
 
 /* From "-----BEGIN ... PRIVATE KEY-----" up to the next "-----END ". */
 static void

@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -186,7 +187,7 @@ static void
 open_file(ArchiveScan *scan, const ArchiveFile *file)
 {
 	OpenFile open = {.file = file};
-	int rc = archive_read_file(file->path, &open.contents);
+	int rc = file_read(file->path, FILE_NO_LIMIT, &open.contents);
 	bool is_open;
 
 	if (rc != 0)

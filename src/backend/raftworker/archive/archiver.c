@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
@@ -124,7 +125,7 @@ begin_timeline(uint64_t applied_index)
 	status->timeline = spool_random();
 	status->archived_index = applied_index;
 	if ((mkdir(spool_dir, 0700) != 0 && errno != EEXIST) ||
-		log_io_system.fsync_dir(guc_data_dir) != 0 ||
+		(errno = file_sync_dir(guc_data_dir)) != 0 ||
 		(errno = store_state()) != 0)
 		elog_fatal("could not create \"%s/%s\": %s", spool_dir,
 				   SPOOL_STATE_FILE, strerror(errno));
@@ -145,7 +146,7 @@ store_state(void)
 			   "\ngap %" PRId64 "\n",
 			   status->timeline, status->archived_index, status->gap_ms);
 	filetag_set(SPOOL_STATE_FILE, &text);
-	rc = archive_write_file(spool_dir, SPOOL_STATE_FILE, buf_bytes(&text));
+	rc = file_replace(spool_dir, SPOOL_STATE_FILE, buf_bytes(&text));
 	buf_free(&text);
 	return rc;
 }
@@ -197,7 +198,7 @@ move_file(const ArchiveFile *file)
 {
 	Buf contents = {0};
 	bool ok =
-		succeeds(archive_read_file(file->path, &contents), "read",
+		succeeds(file_read(file->path, FILE_NO_LIMIT, &contents), "read",
 				 file->path) &&
 		copy_records(file->name, buf_bytes(&contents)) &&
 		succeeds(unlink(file->path) == 0 ? 0 : errno, "remove", file->path);
@@ -259,12 +260,11 @@ add_file(ArchiveName name, Bytes contents)
 		name.tag++;
 		snprintf(path, sizeof(path), "%s/%s", archive_dir, text);
 		existing.len = 0;
-		rc = archive_read_file(path, &existing);
+		rc = file_read(path, FILE_NO_LIMIT, &existing);
 	} while (rc == 0 && !bytes_equal(buf_bytes(&existing), contents));
 	buf_free(&existing);
-	return rc == 0 || rc == ENOENT ?
-			   archive_write_file(archive_dir, text, contents) :
-			   rc;
+	return rc == 0 || rc == ENOENT ? file_replace(archive_dir, text, contents) :
+									 rc;
 }
 
 static void

@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
@@ -395,7 +396,7 @@ open_file(void)
 	archive_put_header(&spool.header, &header);
 	rc = append(buf_bytes(&header));
 	buf_free(&header);
-	return rc == 0 && log_io_system.fsync_dir(spool.dir) != 0 ? errno : rc;
+	return rc != 0 ? rc : file_sync_dir(spool.dir);
 }
 
 /* Lock held.  Returns 0 or an errno. */
@@ -406,7 +407,7 @@ append(Bytes bytes)
 
 	/* a failed attempt may have written a part */
 	do
-		rc = archive_write_all(spool.fd, bytes);
+		rc = file_write_all(spool.fd, bytes);
 	while (rc != 0 && draw_on_reserve(rc) &&
 		   lseek(spool.fd, (off_t) spool.file_bytes, SEEK_SET) >= 0);
 	if (rc != 0)

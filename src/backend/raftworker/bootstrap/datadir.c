@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -41,7 +42,6 @@
 
 static int lock_fd = -1;
 
-static int sync_dir(const char *dir);
 static bool make_with_parents(char *path);
 static bool take_lock(const char *path, pid_t *holder);
 static void remove_stale_files(const char *data_dir);
@@ -296,12 +296,14 @@ datadir_read(const char *dir, const char *name, char *text, size_t size)
 	return rc;
 }
 
-/* Create or overwrite a file durably. */
+/*
+ * Create or overwrite a file durably.  Unlike file_replace(), this writes in
+ * place, so a crash can leave the file empty.
+ */
 int
 datadir_write(const char *dir, const char *name, const char *text)
 {
 	char path[PATH_MAX];
-	size_t len = strlen(text);
 	int fd;
 	int rc;
 
@@ -311,11 +313,9 @@ datadir_write(const char *dir, const char *name, const char *text)
 	if (fd < 0)
 		return errno;
 	(void) INJECTION_POINT("init-file-opened");
-	/* a short write sets no errno */
-	errno = ENOSPC;
-	rc = write(fd, text, len) == (ssize_t) len && fsync(fd) == 0 ?
-			 sync_dir(dir) :
-			 errno;
+	rc = file_write_all(fd, bytes_from_cstr(text));
+	if (rc == 0)
+		rc = fsync(fd) == 0 ? file_sync_dir(dir) : errno;
 	close(fd);
 	return rc;
 }
@@ -334,7 +334,7 @@ datadir_rename(const char *dir, const char *from, const char *to)
 
 	datadir_path(from_path, dir, from);
 	datadir_path(to_path, dir, to);
-	return rename(from_path, to_path) == 0 ? sync_dir(dir) : errno;
+	return rename(from_path, to_path) == 0 ? file_sync_dir(dir) : errno;
 }
 
 int
@@ -343,7 +343,7 @@ datadir_remove(const char *dir, const char *name)
 	char path[PATH_MAX];
 
 	datadir_path(path, dir, name);
-	return remove(path) == 0 ? sync_dir(dir) : errno;
+	return remove(path) == 0 ? file_sync_dir(dir) : errno;
 }
 
 /* The directory may be the root of a volume, with its lost+found. */
@@ -364,13 +364,7 @@ datadir_clear(const char *path, const char *kept)
 			rc = errno;
 	}
 	closedir(dir);
-	return rc != 0 ? rc : sync_dir(path);
-}
-
-static int
-sync_dir(const char *dir)
-{
-	return log_io_system.fsync_dir(dir) == 0 ? 0 : errno;
+	return rc != 0 ? rc : file_sync_dir(path);
 }
 
 /*

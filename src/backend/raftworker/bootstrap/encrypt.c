@@ -22,6 +22,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/gucsystem.h"
@@ -125,7 +126,7 @@ encrypt_read_keyring(const char *data_dir, char *error, size_t error_size)
 	int rc;
 
 	datadir_path(path, data_dir, KEYRING_FILE);
-	rc = archive_read_file(path, &file);
+	rc = file_read(path, FILE_NO_LIMIT, &file);
 	is_good = rc == 0 && keyring_decode(buf_bytes(&file), why, sizeof(why));
 	buf_free(&file);
 	return is_good ||
@@ -223,7 +224,7 @@ encrypt_open_data_dir(const char *data_dir, const TableCheck *tables)
 	needs_new_key =
 		filecheck_read_rescue(data_dir, &rescue) || keyring_is_converting();
 	/* a process that was killed may have renamed the keyring without a sync */
-	if (log_io_system.fsync_dir(data_dir) != 0)
+	if ((errno = file_sync_dir(data_dir)) != 0)
 		elog_fatal("could not sync directory \"%s\": %s", data_dir,
 				   strerror(errno));
 	if (keyring_current() == NULL)
@@ -328,7 +329,7 @@ write_keyring(const char *data_dir, char *error, size_t error_size)
 
 	keyring_encode(&file);
 	if (rc == 0)
-		rc = archive_write_file(data_dir, KEYRING_FILE, buf_bytes(&file));
+		rc = file_replace(data_dir, KEYRING_FILE, buf_bytes(&file));
 	if (rc == 0)
 		rc = INJECTION_POINT("keyring-after-write");
 	buf_free(&file);

@@ -13,6 +13,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/gucsystem.h"
@@ -136,8 +137,8 @@ filecheck_spool(const char *data_dir)
 			rc = reject_spool_file(list.files[i].path);
 	}
 	archive_list_free(&list);
-	if (rc == 0 && log_io_system.fsync_dir(dir) != 0)
-		rc = errno;
+	if (rc == 0)
+		rc = file_sync_dir(dir);
 	if (rc != 0)
 		elog_fatal_hint(NULL, elog_errno_hint(rc),
 						"could not verify the files in \"%s\": %s", dir,
@@ -158,7 +159,7 @@ filecheck_read_rescue(const char *data_dir, Buf *request)
 	int rc;
 
 	datadir_path(path, data_dir, RESCUE_FILE);
-	rc = archive_read_file(path, &file);
+	rc = file_read(path, FILE_NO_LIMIT, &file);
 	is_valid =
 		rc == 0 && key != NULL &&
 		envelope_decrypt(&key->key, RESCUE_CONTEXT, buf_bytes(&file), request);
@@ -182,7 +183,7 @@ filecheck_write_rescue(const char *data_dir, Bytes request)
 	int rc;
 
 	envelope_encrypt(&keyring_current()->key, RESCUE_CONTEXT, request, &file);
-	if ((rc = archive_write_file(data_dir, RESCUE_FILE, buf_bytes(&file))) != 0)
+	if ((rc = file_replace(data_dir, RESCUE_FILE, buf_bytes(&file))) != 0)
 		elog_fatal("could not write \"%s/" RESCUE_FILE "\": %s", data_dir,
 				   strerror(rc));
 	buf_free(&file);
@@ -220,12 +221,12 @@ tag_file(const char *dir, const char *name, TagChoice choice)
 	int rc;
 
 	datadir_path(path, dir, name);
-	rc = archive_read_file(path, &text);
+	rc = file_read(path, FILE_NO_LIMIT, &text);
 	if (rc == 0 &&
 		filetag_check(name, buf_bytes(&text)) == (choice == TAG_IF_AUTHENTIC))
 	{
 		filetag_set(name, &text);
-		rc = archive_write_file(dir, name, buf_bytes(&text));
+		rc = file_replace(dir, name, buf_bytes(&text));
 	}
 	buf_free(&text);
 	return rc == ENOENT ? 0 : rc;
@@ -246,7 +247,7 @@ check_spool_file(const char *dir, const ArchiveFile *file)
 	Buf old = {0};
 	Buf new = {0};
 	ArchiveReader reader;
-	int rc = archive_read_file(file->path, &old);
+	int rc = file_read(file->path, FILE_NO_LIMIT, &old);
 
 	archive_format_name(&file->name, name);
 	if (rc == 0 && !archive_reader_open(&reader, buf_bytes(&old)))
@@ -256,12 +257,12 @@ check_spool_file(const char *dir, const ArchiveFile *file)
 		rc = EBADMSG;
 	else if (rc == 0 && !encrypt_from_own_key(&reader, &new))
 		rc = encrypt_again(reader, NULL, &new) ?
-				 archive_write_file(dir, name, buf_bytes(&new)) :
+				 file_replace(dir, name, buf_bytes(&new)) :
 				 EBADMSG;
 	else if (rc == 0 && !bytes_equal(reader.header.wrapped_key,
 									 keywrap_wrapped(keyring_current())))
 	{
-		rc = archive_write_file(dir, name, buf_bytes(&new));
+		rc = file_replace(dir, name, buf_bytes(&new));
 		if (rc == ENOSPC || rc == EDQUOT)
 			rc = 0;
 	}

@@ -29,6 +29,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
@@ -336,7 +337,7 @@ write_file(const char *dir, const char *name, const char *text)
 static void
 sync_dir(const char *dir)
 {
-	if (log_io_system.fsync_dir(dir) != 0)
+	if ((errno = file_sync_dir(dir)) != 0)
 		elog_fatal("could not sync directory \"%s\": %s", dir, strerror(errno));
 }
 

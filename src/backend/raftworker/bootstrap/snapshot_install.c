@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 
@@ -96,8 +97,8 @@ snapshot_install_copy(const char *data_dir)
 	int rc;
 
 	datadir_path(dir, data_dir, PART_DIR);
-	if (log_io_system.fsync_dir(dir) != 0)
-		return errno;
+	if ((rc = file_sync_dir(dir)) != 0)
+		return rc;
 	if ((rc = datadir_rename(data_dir, PART_DIR, NEW_DIR)) != 0)
 		return rc;
 	snapshot_install_tables(data_dir);

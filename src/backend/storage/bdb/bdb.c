@@ -32,6 +32,7 @@
 #include <db.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/budget.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -115,7 +116,6 @@ static int environment_recover(TableEnv *env);
 static int environment_open(TableEnv *env, uint32_t flags);
 static int tables_open(TableEnv *env, bool create);
 static int table_open(TableEnv *env, TableId table, bool create);
-static int sync_dir(const char *dir);
 static int scan_bulk(DBC *cursor, DBT *key, DBT *data, Scan *scan);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
 static void on_message(const DB_ENV *env, const char *text);
@@ -200,7 +200,7 @@ bdb_open(const char *dir, bool create, TableEnv **result)
 		rc = tables_open(env, create);
 	/* make the names of the new files durable */
 	if (rc == 0 && create)
-		rc = sync_dir(dir);
+		rc = file_sync_dir(dir);
 	if (rc != 0)
 	{
 		bdb_close(env);
@@ -308,7 +308,7 @@ bdb_checkpoint(TableEnv *env)
 	if (rc == 0)
 		rc = INJECTION_POINT("bdb-checkpointed");
 	/* make the names of new log files durable */
-	return rc != 0 ? rc : sync_dir(env->dir);
+	return rc != 0 ? rc : file_sync_dir(env->dir);
 }
 
 /*
@@ -639,20 +639,6 @@ table_open(TableEnv *env, TableId table, bool create)
 	if (rc != 0)
 		elog_error("could not open table \"%s\": %s", table_name(table),
 				   db_strerror(rc));
-	return rc;
-}
-
-static int
-sync_dir(const char *dir)
-{
-	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int rc = 0;
-
-	if (fd < 0)
-		return errno;
-	if (fsync(fd) != 0)
-		rc = errno;
-	close(fd);
 	return rc;
 }
 

@@ -19,6 +19,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/clock.h"
 
 /* this layer and below */
@@ -132,14 +133,8 @@ load_file(const char *path, int64_t timeout_ms, TakeFn take, char *error,
 static void
 sync_key_file(const char *path, int fd)
 {
-	int dir_fd =
-		open(dirname(strdupa(path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
 	(void) fsync(fd);
-	if (dir_fd < 0)
-		return;
-	(void) fsync(dir_fd);
-	close(dir_fd);
+	(void) file_sync_dir(dirname(strdupa(path)));
 }
 
 /*

@@ -15,9 +15,6 @@
 
 /* system */
 #include <ctype.h>
-#include <fcntl.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 /* libraries */
 #include <libconfig.h>
@@ -25,6 +22,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/file_utils.h"
 
 /* this layer and below */
 #include "guc_internal.h"
@@ -88,52 +86,24 @@ guc_read_libconfig(GucDraft *draft, const char *path, const Buf *text,
 bool
 guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-	struct stat st;
-	ssize_t n = 0;
+	int rc = file_read(path, FILE_MAX_BYTES, text);
 
-	if (fd < 0 && may_miss && (errno == ENOENT || errno == ENOTDIR))
+	if (may_miss && (rc == ENOENT || rc == ENOTDIR))
 		return true;
-	if (fd < 0 || fstat(fd, &st) < 0)
-	{
-		int err = errno;
-
-		if (fd >= 0)
-			close(fd);
-		/* the file may be absent, so EACCES is about the directory */
+	if (rc == EISDIR || rc == EINVAL)
+		return guc_draft_fail(
+			draft, "%s: the settings file is not a regular file", path);
+	if (rc == EFBIG)
+		return guc_draft_fail(
+			draft, "%s: the settings file is larger than 1 MiB", path);
+	/* if the file may be absent, EACCES is about the directory */
+	if (rc != 0)
 		return guc_draft_fail(draft, "%s: cannot read the settings file: %s%s",
-							  path, strerror(err),
-							  may_miss && err == EACCES ?
+							  path, strerror(rc),
+							  may_miss && rc == EACCES ?
 								  "; does the data directory belong to another "
 								  "user?" :
 								  "");
-	}
-	if (!S_ISREG(st.st_mode))
-	{
-		close(fd);
-		return guc_draft_fail(draft,
-							  "%s: the settings file is not a regular "
-							  "file",
-							  path);
-	}
-	do
-	{
-		n = read(fd, buf_reserve(text, 4096), 4096);
-		if (n > 0)
-			text->len += (size_t) n;
-	} while ((n > 0 && text->len <= FILE_MAX_BYTES) ||
-			 (n < 0 && errno == EINTR));
-	if (n < 0)
-		guc_draft_fail(draft, "%s: cannot read the settings file: %s", path,
-					   strerror(errno));
-	close(fd);
-	if (n < 0)
-		return false;
-	if (text->len > FILE_MAX_BYTES)
-		return guc_draft_fail(draft,
-							  "%s: the settings file is larger than "
-							  "1 MiB",
-							  path);
 	if (memchr(text->data, '\0', text->len) != NULL)
 		return guc_draft_fail(draft, "%s: the settings file holds a zero byte",
 							  path);

@@ -13,10 +13,10 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "utils/gucsystem.h"
 
@@ -32,8 +32,6 @@ static bool check_usable(GucDraft *draft, const GucEntry *entry);
 static bool write_system(GucDraft *draft, const char *dir);
 static void put_setting(Buf *out, const GucEntry *entry, const GucValue *value);
 static void put_string(Buf *out, const char *text);
-static bool replace_file(const char *dir, const char *path,
-						 const char *temporary, Bytes text);
 
 bool
 guc_read_system(GucDraft *draft)
@@ -312,8 +310,7 @@ write_system(GucDraft *draft, const char *dir)
 			put_setting(&text, entry, value);
 	}
 	tag_ops.set(SYSTEM_FILE, &text);
-	if (replace_file(dir, path, mcx_printf(draft->mcx, "%s.new", path),
-					 buf_bytes(&text)))
+	if ((errno = file_replace(dir, SYSTEM_FILE, buf_bytes(&text))) == 0)
 		return true;
 	return guc_draft_fail(draft, "could not write \"%s\": %s", path,
 						  strerror(errno));
@@ -346,29 +343,4 @@ put_string(Buf *out, const char *text)
 					   *text);
 	}
 	buf_put_u8(out, '"');
-}
-
-/*
- * Durable when it returns true; on failure errno says why, and the old file
- * stays.
- */
-static bool
-replace_file(const char *dir, const char *path, const char *temporary,
-			 Bytes text)
-{
-	int fd = open(temporary,
-				  O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
-	int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool ok = fd >= 0 && dir_fd >= 0 &&
-			  write(fd, text.data, text.len) == (ssize_t) text.len &&
-			  fsync(fd) == 0 && rename(temporary, path) == 0 &&
-			  fsync(dir_fd) == 0;
-	int saved_errno = errno;
-
-	if (fd >= 0)
-		close(fd);
-	if (dir_fd >= 0)
-		close(dir_fd);
-	errno = saved_errno;
-	return ok;
 }

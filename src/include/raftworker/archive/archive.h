@@ -109,12 +109,8 @@ typedef struct SpoolState
 
 extern int archive_list_add(ArchiveList *list, const char *dir);
 extern void archive_list_free(ArchiveList *list);
-extern int archive_read_file(const char *path, Buf *out);
 extern int archive_read_state(const char *path, uint32_t format,
 							  SpoolState *state);
-extern int archive_write_file(const char *dir, const char *name,
-							  Bytes contents);
-extern int archive_write_all(int fd, Bytes bytes);
 
 /* ---- archive_scan.c: for tools ---- */
 
