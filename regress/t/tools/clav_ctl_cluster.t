@@ -80,7 +80,7 @@ def issue_and_expiry():
     TAP.equal([status('issue -D c ' + more) for more in ('alice', '--days 4000 bob', 'x' * 65, '../ca', '--days 0 bob', '--days 1y bob', '')],
               [1, 1, 1, 2, 2, 2, 2], 'issue refuses a second certificate, one that outlives the CA, and wrong arguments')
     full = shell.attempt("trap '' XFSZ; ulimit -f 0; clav_ctl issue -D c --force alice")
-    TAP.ok(full.returncode == 1 and shell.attempt("diff -r -x '*.new' c before").returncode == 0,
+    TAP.ok(full.returncode == 1 and shell.attempt('diff -r c before').returncode == 0,
            'neither these nor a full disk change a file', full.stdout)
 
     TAP.equal([status('expiry -D c' + more) for more in (' --days 9', ' --days 10', '', '/a', '/a --days 365', '/nowhere')],

@@ -23,6 +23,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/runchild.h"
@@ -123,7 +124,7 @@ make_directories(void)
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
 		snprintf(path, sizeof(path), "%s/%s", guc_data_dir, names[i]);
-		if (mkdir(path, 0700) != 0 && errno != EEXIST)
+		if ((errno = file_make_dir(path)) != 0 && errno != EEXIST)
 			return false;
 	}
 	errno = 0;
@@ -161,7 +162,8 @@ write_new(const char *path, X509 *cert, EVP_PKEY *key)
 
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	return (unlink(temporary) == 0 || errno == ENOENT) &&
-		   certmake_write(temporary, cert, key) && rename(temporary, path) == 0;
+		   certmake_write(temporary, cert, key) &&
+		   (errno = file_rename(temporary, path)) == 0;
 }
 
 /*

@@ -133,6 +133,18 @@ file_rename(const char *from, const char *to)
 	return rename(from, to) == 0 ? file_sync_dir(dirname(strdupa(to))) : errno;
 }
 
+/* A parent that this user may write but not read cannot be synced. */
+int
+file_make_dir(const char *path)
+{
+	int rc;
+
+	if (mkdir(path, 0700) != 0)
+		return errno;
+	rc = file_sync_dir(dirname(strdupa(path)));
+	return rc == EACCES ? 0 : rc;
+}
+
 int
 file_sync_dir(const char *dir)
 {

@@ -84,6 +84,7 @@ extern int ctl_revoke(const CtlOptions *options);
 
 /* Create the data directory if necessary, and EXTERNAL_FILE in it, or exit. */
 extern void ctl_require_config_file(const char *data_dir);
+extern void ctl_put_sample_settings(Buf *out);
 
 /* Write the path of another program of this installation. */
 extern void ctl_program_path(const CtlOptions *options, const char *name,
@@ -204,7 +205,7 @@ extern bool ctl_members_read(CtlMembers *members, const char *path);
 /* Remove the member with this name.  False after a message. */
 extern bool ctl_members_remove(CtlMembers *members, const char *name);
 extern bool ctl_members_share_host(const CtlMember *a, const CtlMember *b);
-extern void ctl_members_print(const CtlMembers *members, FILE *out);
+extern void ctl_members_format(const CtlMembers *members, Buf *out);
 
 /* ---- ctl_policy.c: HBA rules, modules and other shared settings ---- */
 

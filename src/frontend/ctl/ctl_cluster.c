@@ -38,6 +38,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -113,6 +114,7 @@ static void certify_member(const CtlMember *member);
 static CertRequest server_request(const CtlMember *member);
 static const char *names_of(const CtlMember *member, const char *more);
 static const char *peer_uri(const CtlMember *member);
+static void record_peer_uri(const CtlMember *member);
 static bool is_certified(const CtlMember *member);
 static const char *path_of(const char *dir, const char *name);
 
@@ -267,7 +269,7 @@ ctl_cluster_renew(const CtlOptions *options)
 		const CtlMember *member = &cluster.members.all[i];
 		const char *dir = path_of(cluster.dir, member->name);
 
-		must(mkdir(dir, 0700) == 0 || errno == EEXIST, "create", dir);
+		ctl_make_dir(dir);
 		certify_member(member);
 		if (!member->is_loopback || cluster.is_for_systemd)
 			printf("copy %sserver.* and peer.* from %s/tls to %s\n",
@@ -290,7 +292,7 @@ create_admin(const CtlOptions *options)
 	const char *ca = path_of(cluster.admin, "ca");
 	const char *peer_ca = path_of(cluster.admin, "peer-ca");
 
-	must(mkdir(cluster.admin, 0700) == 0, "create", cluster.admin);
+	must((errno = file_make_dir(cluster.admin)) == 0, "create", cluster.admin);
 	if (options->hosts != NULL)
 		ctl_create_file(path_of(cluster.admin, "hosts"),
 						bytes_from_cstr(ctl_text("%s\n", options->hosts)));
@@ -469,9 +471,9 @@ begin_member(const CtlMember *member)
 {
 	const char *dir = path_of(cluster.dir, member->name);
 
-	must(mkdir(dir, 0700) == 0, "create", dir);
+	must((errno = file_make_dir(dir)) == 0, "create", dir);
 	cluster.unfinished = dir;
-	must(mkdir(path_of(dir, "tls"), 0700) == 0, "fill", dir);
+	must((errno = file_make_dir(path_of(dir, "tls"))) == 0, "fill", dir);
 	return dir;
 }
 
@@ -563,27 +565,20 @@ static void
 end_member(const CtlMember *member, const Buf *shared)
 {
 	const char *dir = path_of(cluster.dir, member->name);
-	const char *temporary = path_of(dir, SETTINGS_FILE ".new");
 	Buf generated = {.mcx = cluster.mcx};
 	Buf merged = {.mcx = cluster.mcx};
-	FILE *file;
+	Buf text = {.mcx = cluster.mcx};
 
 	certify_member(member);
 	if (cluster.is_for_systemd)
 		write_snapshot_env(member);
-	file = fopen(temporary, "wxe");
-	must(file != NULL, "create", temporary);
-	guc_init_defaults();
-	guc_print_sample(file);
+	ctl_put_sample_settings(&text);
 	put_own_settings(member, &generated);
 	buf_append(&generated, shared->data, shared->len);
 	buf_put_u8(&generated, 0);
 	guc_merge_texts((char *) generated.data, cluster.overrides, &merged);
-	fputs((char *) merged.data, file);
-	must(fflush(file) == 0 && !ferror(file) && fsync(fileno(file)) == 0 &&
-			 fclose(file) == 0 &&
-			 rename(temporary, path_of(dir, SETTINGS_FILE)) == 0,
-		 "write", temporary);
+	buf_printf(&text, "%s", (char *) merged.data);
+	ctl_replace_file(dir, SETTINGS_FILE, buf_bytes(&text));
 	cluster.unfinished = NULL;
 	printf("%s directory %s is ready",
 		   has_config_dir(member) ? "configuration" : "data", dir);
@@ -696,15 +691,12 @@ put_own_settings(const CtlMember *member, Buf *out)
 static void
 write_members(void)
 {
-	const char *path = path_of(cluster.admin, "members");
-	const char *temporary = path_of(cluster.admin, "members.new");
-	FILE *file = fopen(temporary, "we");
+	Buf text = {.mcx = cluster.mcx};
 
-	must(file != NULL, "create", temporary);
 	if (cluster.is_for_systemd && !datadir_has(cluster.admin, "systemd"))
 		ctl_create_file(path_of(cluster.admin, "systemd"), BYTES_LITERAL(""));
-	ctl_members_print(&cluster.members, file);
-	must(fclose(file) == 0 && rename(temporary, path) == 0, "write", path);
+	ctl_members_format(&cluster.members, &text);
+	ctl_replace_file(cluster.admin, "members", buf_bytes(&text));
 }
 
 /* ---- commands, to be copied from the terminal ---- */
@@ -805,14 +797,7 @@ certify_member(const CtlMember *member)
 			&(CertRequest) {BACKUP_USER, NULL, "clientAuth", CTL_LEAF_DAYS},
 			&cluster.ca);
 	if (!is_certified(member))
-	{
-		const char *path = path_of(cluster.admin, "peer-uris");
-		FILE *file = fopen(path, "ae");
-
-		must(file != NULL && fprintf(file, "%s\n", peer_uri(member)) > 0 &&
-				 fclose(file) == 0,
-			 "write", path);
-	}
+		record_peer_uri(member);
 	pem_issue(path_of(dir, "peer"),
 			  &(CertRequest) {
 				  member->name,
@@ -851,6 +836,19 @@ peer_uri(const CtlMember *member)
 {
 	return mcx_printf(cluster.mcx, PEER_URI_SCHEME "://%s:%d", member->url_host,
 					  member->peer_port);
+}
+
+/* The record must be durable before the certificate exists. */
+static void
+record_peer_uri(const CtlMember *member)
+{
+	const char *path = path_of(cluster.admin, "peer-uris");
+	Buf text = {.mcx = cluster.mcx};
+
+	errno = file_read(path, FILE_NO_LIMIT, &text);
+	must(errno == 0 || errno == ENOENT, "read", path);
+	buf_printf(&text, "%s\n", peer_uri(member));
+	ctl_replace_file(cluster.admin, "peer-uris", buf_bytes(&text));
 }
 
 /* Has a certificate been made for this member's peer URL? */

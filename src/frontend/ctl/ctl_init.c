@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "lib/pathwalk.h"
 #include "utils/guc.h"
@@ -77,6 +78,22 @@ ctl_require_config_file(const char *data_dir)
 	must(datadir_has(data_dir, EXTERNAL_FILE) ||
 			 (errno = datadir_touch(data_dir, EXTERNAL_FILE)) == 0,
 		 "write to", data_dir);
+}
+
+/* Append the sample settings file.  This resets all settings to defaults. */
+void
+ctl_put_sample_settings(Buf *out)
+{
+	char *text;
+	size_t len;
+	FILE *stream = open_memstream(&text, &len);
+
+	must(stream != NULL, "generate", SETTINGS_FILE);
+	guc_init_defaults();
+	guc_print_sample(stream);
+	must(fclose(stream) == 0, "generate", SETTINGS_FILE);
+	buf_append(out, text, len);
+	free(text);
 }
 
 /* End the program if the options do not go together. */
@@ -295,7 +312,7 @@ prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 	tls->listen = strcmp(tls->endpoint, "https://localhost:2379") == 0 ?
 					  tls->endpoint :
 					  "https://0.0.0.0:2379";
-	if (mkdir(tls->dir, 0700) != 0 && errno != EEXIST)
+	if ((errno = file_make_dir(tls->dir)) != 0 && errno != EEXIST)
 	{
 		fprintf(stderr, "clav_ctl: could not create %s: %s\n", tls->dir,
 				strerror(errno));
@@ -311,9 +328,13 @@ prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 static void
 write_settings(const char *path, const Buf *added)
 {
-	FILE *file = fopen(path, "wxe");
+	Buf text = {.mcx = added->mcx};
 
-	if (file == NULL && errno == EEXIST)
+	ctl_put_sample_settings(&text);
+	if (added->len > 0)
+		buf_printf(&text, "\n/* added by clav_ctl init */\n%.*s",
+				   (int) added->len, added->data);
+	if ((errno = file_create(path, buf_bytes(&text))) == EEXIST)
 	{
 		warnx("%s exists and is left as it is", path);
 		if (added->len > 0)
@@ -321,13 +342,7 @@ write_settings(const char *path, const Buf *added)
 				  (int) added->len - 1, added->data);
 		return;
 	}
-	must(file != NULL, "create", path);
-	guc_init_defaults();
-	guc_print_sample(file);
-	if (added->len > 0)
-		fprintf(file, "\n/* added by clav_ctl init */\n%.*s", (int) added->len,
-				added->data);
-	must(!ferror(file) && fclose(file) == 0, "write", path);
+	must(errno == 0, "write", path);
 }
 
 /* Append the settings that use the new certificates. */

@@ -96,11 +96,11 @@ ctl_members_share_host(const CtlMember *a, const CtlMember *b)
 }
 
 void
-ctl_members_print(const CtlMembers *members, FILE *out)
+ctl_members_format(const CtlMembers *members, Buf *out)
 {
 	for (const CtlMember *m = members->all; m < members->all + members->n; m++)
-		fprintf(out, "%s=%s:%d:%d\n", m->name, m->url_host, m->client_port,
-				m->peer_port);
+		buf_printf(out, "%s=%s:%d:%d\n", m->name, m->url_host, m->client_port,
+				   m->peer_port);
 }
 
 /* Returns what is wrong with the member, or NULL. */

@@ -97,22 +97,23 @@ ctl_read_file(const char *path)
 	return buf_bytes(&text);
 }
 
-/* The umask of the commands that write makes the file private. */
 void
 ctl_create_file(const char *path, Bytes text)
 {
-	FILE *file = fopen(path, "wxe");
+	must((errno = file_create(path, text)) == 0, "write", path);
+}
 
-	must(file != NULL &&
-			 (text.len == 0 || fwrite(text.data, text.len, 1, file) == 1) &&
-			 fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
-		 "write", path);
+void
+ctl_replace_file(const char *dir, const char *name, Bytes text)
+{
+	must((errno = file_replace(dir, name, text)) == 0, "write",
+		 ctl_text("%s/%s", dir, name));
 }
 
 void
 ctl_make_dir(const char *path)
 {
-	must(mkdir(path, 0700) == 0 || errno == EEXIST, "create", path);
+	must((errno = file_make_dir(path)) == 0 || errno == EEXIST, "create", path);
 }
 
 /*
@@ -401,13 +402,17 @@ make_certificate(const CertRequest *request, const Pair *ca, EVP_PKEY **key)
 static void
 write_certificates(const char *path, STACK_OF(X509) *certs)
 {
-	FILE *file = fopen(path, "wxe");
+	BIO *bio = BIO_new(BIO_s_mem());
+	char *text;
+	long len;
 
-	must(file != NULL, "create", path);
+	must(bio != NULL, "write", path);
 	for (int i = 0; i < sk_X509_num(certs); i++)
-		must(PEM_write_X509(file, sk_X509_value(certs, i)) == 1, "write", path);
-	must(fflush(file) == 0 && fsync(fileno(file)) == 0 && fclose(file) == 0,
-		 "write", path);
+		must(PEM_write_bio_X509(bio, sk_X509_value(certs, i)) == 1, "write",
+			 path);
+	len = BIO_get_mem_data(bio, &text);
+	ctl_create_file(path, bytes_make(text, (size_t) len));
+	BIO_free(bio);
 }
 
 /*

@@ -55,6 +55,9 @@ extern Bytes ctl_read_file(const char *path);
 /* Write and flush a file that must not exist yet. */
 extern void ctl_create_file(const char *path, Bytes text);
 
+/* Create or replace a file atomically and durably. */
+extern void ctl_replace_file(const char *dir, const char *name, Bytes text);
+
 /* With mode 0700, unless it exists. */
 extern void ctl_make_dir(const char *path);
 

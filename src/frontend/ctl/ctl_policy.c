@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/guc.h"
 #include "utils/gucsystem.h"
 #include "utils/mmgr.h"
@@ -572,7 +573,7 @@ make_parents(const char *name)
 									  (int) (p - name), name);
 		struct stat st;
 
-		if (mkdir(path, 0700) != 0 &&
+		if ((errno = file_make_dir(path)) != 0 &&
 			(errno != EEXIST || lstat(path, &st) != 0 || !S_ISDIR(st.st_mode)))
 			err(CTL_FAILED, "could not create %s", path);
 	}

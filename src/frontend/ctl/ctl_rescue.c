@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/foreign.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
@@ -178,7 +179,8 @@ write_request(const char *data_dir, const char *phc)
 			put_request(file, phc) &&
 			(geteuid() != 0 || fchown(fd, st.st_uid, st.st_gid) == 0) &&
 			fflush(file) == 0 && fsync(fd) == 0;
-		is_written = fclose(file) == 0 && is_written;
+		is_written = fclose(file) == 0 && is_written &&
+					 (errno = file_sync_dir(data_dir)) == 0;
 	}
 	if (!is_written)
 		fprintf(stderr, "clav_ctl: could not write %s: %s\n", path,

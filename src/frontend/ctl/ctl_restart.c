@@ -23,6 +23,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
+#include "lib/file_utils.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -68,7 +69,7 @@ ctl_record_start(const CtlOptions *options, pid_t pid)
 	char path[PATH_MAX];
 	char working_dir[PATH_MAX];
 	Buf text;
-	int fd = -1;
+	bool is_written = false;
 
 	snprintf(path, sizeof(path), "%s/" OPTS_FILE, options->data_dir);
 	buf_init(&text, NULL);
@@ -85,18 +86,12 @@ ctl_record_start(const CtlOptions *options, pid_t pid)
 			if (!is_for_one_start(options->server_args[i]))
 				buf_printf(&text, "%s%c", options->server_args[i], 0);
 		(void) unlink(path);
-		fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+		is_written = (errno = file_create(path, buf_bytes(&text))) == 0;
 	}
-	if (fd < 0 || write(fd, text.data, text.len) != (ssize_t) text.len)
-	{
+	if (!is_written)
 		fprintf(stderr,
 				"clav_ctl: could not write %s, which restart needs: %s\n", path,
 				strerror(errno));
-		/* a part of the flags must not pass for all of them */
-		(void) unlink(path);
-	}
-	if (fd >= 0)
-		close(fd);
 	buf_free(&text);
 }
 

@@ -43,6 +43,9 @@ extern int file_replace(const char *dir, const char *name, Bytes contents);
 /* Rename a file within its directory. */
 extern int file_rename(const char *from, const char *to);
 
+/* Create a directory.  EEXIST: the name is in use. */
+extern int file_make_dir(const char *path);
+
 extern int file_sync_dir(const char *dir);
 
 #endif /* LIB_FILE_UTILS_H */

@@ -9,8 +9,6 @@
 
 /* system */
 #include <arpa/inet.h>
-#include <fcntl.h>
-#include <unistd.h>
 
 /* libraries */
 #include <openssl/ec.h>
@@ -19,6 +17,9 @@
 #include <openssl/rand.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
+
+/* lib and utils */
+#include "lib/file_utils.h"
 
 /* this layer and below */
 #include "net/tls/certmake.h"
@@ -57,18 +58,25 @@ certmake_issue(const CertRequest *request, X509 *ca, EVP_PKEY *ca_key,
 bool
 certmake_write(const char *path, X509 *cert, EVP_PKEY *key)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
+	/* this kind of BIO wipes its memory */
+	BIO *bio = BIO_new(BIO_s_secmem());
 	bool ok;
 
 	Assert((cert == NULL) != (key == NULL));
-	if (file == NULL)
+	if (bio == NULL)
 		return false;
 	ok = cert != NULL ?
-			 PEM_write_X509(file, cert) == 1 :
-			 PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1;
-	ok = ok && fflush(file) == 0 && fsync(fd) == 0;
-	return fclose(file) == 0 && ok;
+			 PEM_write_bio_X509(bio, cert) == 1 :
+			 PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1;
+	if (ok)
+	{
+		char *text;
+		long len = BIO_get_mem_data(bio, &text);
+
+		ok = (errno = file_create(path, bytes_make(text, (size_t) len))) == 0;
+	}
+	BIO_free(bio);
+	return ok;
 }
 
 bool

@@ -62,7 +62,7 @@ datadir_create(const char *data_dir)
 {
 	char path[PATH_MAX];
 
-	if (mkdir(data_dir, 0700) == 0)
+	if ((errno = file_make_dir(data_dir)) == 0)
 		return true;
 	if (errno == EEXIST)
 		return false;
@@ -424,7 +424,7 @@ make_with_parents(char *path)
 	char *slash;
 	bool is_made;
 
-	if (mkdir(path, 0700) == 0 || errno == EEXIST)
+	if ((errno = file_make_dir(path)) == 0 || errno == EEXIST)
 		return true;
 	slash = strrchr(path, '/');
 	if (errno != ENOENT || slash == NULL || slash == path)
@@ -432,7 +432,7 @@ make_with_parents(char *path)
 	*slash = '\0';
 	is_made = make_with_parents(path);
 	*slash = '/';
-	return is_made && (mkdir(path, 0700) == 0 || errno == EEXIST);
+	return is_made && ((errno = file_make_dir(path)) == 0 || errno == EEXIST);
 }
 
 /* FATAL if an untrusted user may have made an entry of the directory. */
