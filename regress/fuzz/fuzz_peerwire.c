@@ -4,6 +4,7 @@
  *
  * A frame without its last byte is incomplete.  A hello, an answer or a report
  * that is taken can be written and read again, and then gives the same bytes.
+ * The URLs in a hello exercise lib/url.c and the rules of its callers.
  */
 #include "server.h"
 
@@ -30,6 +31,28 @@ write_report(const MemberReport *report, Buf *out)
 	buf_free(&body);
 }
 
+/* The parts of a URL make up the text from which they came. */
+static void
+check_url_parts(Bytes text)
+{
+	Buf again = {0};
+	Url url;
+
+	if (url_parse(text, &url) != URL_OK || url.is_unix)
+		return;
+	buf_printf(&again, "%s%s://%s", url.is_postgresql ? "postgresql" : "http",
+			   url.is_tls ? "s" : "", url.has_brackets ? "[" : "");
+	buf_append(&again, url.host.data, url.host.len);
+	buf_printf(&again, "%s", url.zone.len > 0 ? "%25" : "");
+	buf_append(&again, url.zone.data, url.zone.len);
+	buf_printf(&again, "%s:", url.has_brackets ? "]" : "");
+	buf_append(&again, url.port_text.data, url.port_text.len);
+	buf_append(&again, url.tail.data, url.tail.len);
+	if (!bytes_equal(buf_bytes(&again), text))
+		abort();
+	buf_free(&again);
+}
+
 /* A member dials the URLs of a hello.  Each valid one matches itself. */
 static void
 check_urls(const char *urls)
@@ -42,9 +65,10 @@ check_urls(const char *urls)
 	while (urls_next(&list, &item))
 	{
 		ListenUrl dialled;
-		PeerUrl url;
+		Url url;
 		bool is_valid = urls_parse_peer(item, &url);
 
+		check_url_parts(item);
 		if (!listen_parse_url((const char *) item.data, item.len,
 							  LISTENER_FOR_ALL, &dialled) &&
 			is_valid)

@@ -343,7 +343,7 @@ normal_urls(MemContext *mcx, char *const *urls, size_t n)
 {
 	Buf list;
 	Buf normal;
-	PeerUrl url;
+	Url url;
 
 	buf_init(&list, mcx);
 	buf_init(&normal, mcx);

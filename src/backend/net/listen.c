@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/url.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -47,9 +48,11 @@ typedef struct ListenJob
 	size_t error_size;
 } ListenJob;
 
-static bool url_parse(ListenJob *job, const char *text, size_t len,
-					  ListenUrl *url);
-static bool url_parse_host(ListenJob *job, ListenUrl *url, const char *rest);
+static bool read_url(ListenJob *job, const char *text, size_t len,
+					 ListenUrl *url);
+static bool is_scheme_for(ListenerUse use, const Url *url);
+static bool complain_of_syntax(ListenJob *job, const ListenUrl *url,
+							   UrlError error, bool has_brackets);
 static bool open_tcp(ListenJob *job, const ListenUrl *url);
 static bool open_addresses(ListenJob *job, const ListenUrl *url,
 						   struct addrinfo *first);
@@ -92,7 +95,7 @@ listen_open(const char *urls, ListenerUse use, Listener *listeners, int max,
 		ListenUrl url;
 		bool is_open;
 
-		if (!url_parse(&job, pos, (size_t) (comma - pos), &url))
+		if (!read_url(&job, pos, (size_t) (comma - pos), &url))
 			goto fail;
 		is_open = url.is_unix ? open_unix(&job, &url) : open_tcp(&job, &url);
 		if (!is_open)
@@ -127,7 +130,7 @@ listen_probe(const char *urls, ListenerUse use, Listener *listeners, int max,
 	{
 		const char *comma = strchrnul(urls, ',');
 		ListenUrl url;
-		bool is_good = url_parse(&job, urls, (size_t) (comma - urls), &url);
+		bool is_good = read_url(&job, urls, (size_t) (comma - urls), &url);
 
 		/* any port that is free */
 		strcpy(url.port, "0");
@@ -147,7 +150,7 @@ listen_parse_url(const char *text, size_t len, ListenerUse use, ListenUrl *url)
 	char unused[1];
 	ListenJob job = {.use = use, .error = unused, .error_size = sizeof(unused)};
 
-	return url_parse(&job, text, len, url);
+	return read_url(&job, text, len, url);
 }
 
 bool
@@ -203,24 +206,10 @@ listen_fill_in_ports(const char *urls, const Listener *listeners, int n)
 
 /* Blanks around the URL are ignored. */
 static bool
-url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
+read_url(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 {
-	static const struct
-	{
-		const char *prefix;
-		bool is_tls;
-		bool is_unix;
-		bool is_for_console;
-		bool is_for_others;
-	} schemes[] = {
-		{"http://", false, false, false, true},
-		{"https://", true, false, false, true},
-		{"unix://", false, true, true, true},
-		{"unixs://", true, true, false, true},
-		{"postgresql://", false, false, true, false},
-		{"postgresqls://", true, false, true, false},
-	};
-	bool is_for_console = job->use == LISTENER_FOR_CONSOLE;
+	Url parts;
+	UrlError error;
 
 	while (len > 0 && *text == ' ')
 	{
@@ -236,86 +225,72 @@ url_parse(ListenJob *job, const char *text, size_t len, ListenUrl *url)
 		return complain(job, "listen URL \"%.60s...\" is too long", text);
 	memset(url, 0, sizeof(*url));
 	memcpy(url->text, text, len);
-	for (size_t i = 0; i < lengthof(schemes); i++)
-	{
-		size_t n = strlen(schemes[i].prefix);
-
-		if (strncmp(url->text, schemes[i].prefix, n) != 0 ||
-			!(is_for_console ? schemes[i].is_for_console :
-							   schemes[i].is_for_others))
-			continue;
-		if (job->use == LISTENER_FOR_WEB && schemes[i].is_unix)
-			break;
-		url->is_tls = schemes[i].is_tls;
-		url->is_unix = schemes[i].is_unix;
-		if (!url->is_unix)
-			return url_parse_host(job, url, url->text + n);
-		url->path = url->text + n;
-		if (url->path[0] == '\0')
-			return complain(job, "listen URL \"%s\" has no path", url->text);
-		return true;
-	}
-	return complain(job, "listen URL \"%s\" must begin with %s", url->text,
-					is_for_console ?
-						"postgresql://, postgresqls:// or unix://" :
-					job->use == LISTENER_FOR_WEB ?
-						"http:// or https://" :
-						"http://, https://, unix:// or unixs://");
-}
-
-/* Read HOST:PORT or [ADDRESS]:PORT, the part of a URL behind its scheme. */
-static bool
-url_parse_host(ListenJob *job, ListenUrl *url, const char *rest)
-{
-	const char *host = rest;
-	const char *host_end;
-	const char *port;
-	char *zone;
-	char *end;
-	long number;
-	size_t len = strcspn(rest, "/?#");
-
-	if (rest[len] != '\0' && strcmp(rest + len, "/") != 0)
+	error = url_parse(bytes_from_cstr(url->text), &parts);
+	if (error == URL_NO_SCHEME || error == URL_UNKNOWN_SCHEME ||
+		!is_scheme_for(job->use, &parts))
+		return complain(job, "listen URL \"%s\" must begin with %s", url->text,
+						job->use == LISTENER_FOR_CONSOLE ?
+							"postgresql://, postgresqls:// or unix://" :
+						job->use == LISTENER_FOR_WEB ?
+							"http:// or https://" :
+							"http://, https://, unix:// or unixs://");
+	if (parts.tail.len > 0 && !bytes_equal(parts.tail, BYTES_LITERAL("/")))
 		return complain(job, "listen URL \"%s\" must not have a path",
 						url->text);
-	if (host[0] == '[')
+	if (error != URL_OK)
+		return complain_of_syntax(job, url, error, parts.has_brackets);
+
+	url->is_tls = parts.is_tls;
+	url->is_unix = parts.is_unix;
+	if (url->is_unix)
 	{
-		host++;
-		host_end = memchr(host, ']', len - 1);
-		port = host_end == NULL ? NULL : host_end + 1;
-		if (port == NULL || *port != ':')
-			return complain(job,
-							"listen URL \"%s\" must be SCHEME://[ADDRESS]:PORT",
-							url->text);
+		url->path = (const char *) parts.rest.data;
+		return true;
 	}
-	else
+	/* getaddrinfo() takes a zone in the form fe80::1%eth0 */
+	memcpy(url->host, parts.host.data, parts.host.len);
+	if (parts.zone.len > 0)
 	{
-		host_end = port = memchr(host, ':', len);
-		if (port == NULL)
-			return complain(job, "listen URL \"%s\" has no port", url->text);
-		if (memchr(port + 1, ':', len - (size_t) (port + 1 - rest)) != NULL)
-			return complain(
-				job, "listen URL \"%s\": an IPv6 address must be in brackets",
-				url->text);
+		url->host[parts.host.len] = '%';
+		memcpy(url->host + parts.host.len + 1, parts.zone.data, parts.zone.len);
 	}
-	if (host == host_end)
+	snprintf(url->port, sizeof(url->port), "%u", (unsigned) parts.port);
+	return true;
+}
+
+static bool
+is_scheme_for(ListenerUse use, const Url *url)
+{
+	if (use == LISTENER_FOR_CONSOLE)
+		return url->is_postgresql || (url->is_unix && !url->is_tls);
+	return !url->is_postgresql && !(use == LISTENER_FOR_WEB && url->is_unix);
+}
+
+/* Report an error in the part of a URL that follows its scheme. */
+static bool
+complain_of_syntax(ListenJob *job, const ListenUrl *url, UrlError error,
+				   bool has_brackets)
+{
+	if (error == URL_NO_SOCKET)
+		return complain(job, "listen URL \"%s\" has no path", url->text);
+	if (error == URL_NO_HOST)
 		return complain(
 			job,
 			"listen URL \"%s\" has no host; say 0.0.0.0 or [::] for all addresses",
 			url->text);
-	memcpy(url->host, host, (size_t) (host_end - host));
-	/* RFC 6874: a URL has the zone of fe80::1%eth0 as %25eth0 */
-	zone = strstr(url->host, "%25");
-	if (zone != NULL && zone[3] != '\0')
-		memmove(zone + 1, zone + 3, strlen(zone + 3) + 1);
-
-	number = strtol(port + 1, &end, 10);
-	if (port[1] < '0' || port[1] > '9' || end != rest + len || number > 65535)
+	if (error == URL_BAD_PORT)
 		return complain(
 			job, "listen URL \"%s\": the port must be a number from 0 to 65535",
 			url->text);
-	snprintf(url->port, sizeof(url->port), "%u", (unsigned) number & 0xffff);
-	return true;
+	if (has_brackets)
+		return complain(job,
+						"listen URL \"%s\" must be SCHEME://[ADDRESS]:PORT",
+						url->text);
+	if (error == URL_NO_PORT)
+		return complain(job, "listen URL \"%s\" has no port", url->text);
+	return complain(job,
+					"listen URL \"%s\": an IPv6 address must be in brackets",
+					url->text);
 }
 
 /* Resolve the host, and open a listener for each of its addresses. */

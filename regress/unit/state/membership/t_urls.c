@@ -47,7 +47,7 @@ test_form(void **state)
 		"http://a\n:1",
 		"http://a:1,http://b:1",
 	};
-	PeerUrl url;
+	Url url;
 
 	for (size_t i = 0; i < lengthof(malformed); i++)
 		assert_false(urls_parse_peer(B(malformed[i]), &url));

@@ -669,6 +669,8 @@ test_urls(void **state)
 		{"http://a", "\"http://a\" lacks a port (host:port)"},
 		{"http://:2379", "\"http://:2379\" lacks a host (host:port)"},
 		{"http://a:1/x", "\"http://a:1/x\" must not hold a path"},
+		{"http://a?x:1", "\"http://a?x:1\" must not hold a path"},
+		{"http://[a]b]:1", "\"http://[a]b]:1\" lacks a port (host:port)"},
 		{"http://u@a:1", "\"http://u@a:1\" must not hold a user"},
 		{"http://a:65536", "\"http://a:65536\" has no valid port"},
 		{"http://a:", "\"http://a:\" has no valid port"},

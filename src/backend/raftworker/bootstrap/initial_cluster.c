@@ -267,7 +267,7 @@ find_by_name(InitialCluster *first, const char *name)
 static void
 check_url(const char *setting, const char *url)
 {
-	PeerUrl parsed;
+	Url parsed;
 
 	if (!urls_parse_peer(bytes_from_cstr(url), &parsed))
 		elog_fatal_hint(NULL,

@@ -81,8 +81,8 @@ has_uri(const Conn *conn, const char *address)
 static bool
 is_same_address(Bytes named, const char *address)
 {
-	PeerUrl one;
-	PeerUrl other;
+	Url one;
+	Url other;
 
 	return urls_parse_address(named, &one) &&
 		   urls_parse_address(bytes_from_cstr(address), &other) &&

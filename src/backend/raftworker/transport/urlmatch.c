@@ -16,12 +16,9 @@
 #include "state/membership/urls.h"
 
 static UrlMatch contains_all(Bytes list, Bytes wanted, int64_t deadline_ms);
-static UrlMatch contains(Bytes list, const PeerUrl *wanted,
-						 int64_t deadline_ms);
-static UrlMatch compare(const PeerUrl *a, const PeerUrl *b,
-						int64_t deadline_ms);
-static bool resolve_url(const PeerUrl *url, int64_t deadline_ms,
-						Resolved *found);
+static UrlMatch contains(Bytes list, const Url *wanted, int64_t deadline_ms);
+static UrlMatch compare(const Url *a, const Url *b, int64_t deadline_ms);
+static bool resolve_url(const Url *url, int64_t deadline_ms, Resolved *found);
 
 /*
  * Compare two lists of URLs as sets, by checking that each contains the other.
@@ -47,7 +44,7 @@ contains_all(Bytes list, Bytes wanted, int64_t deadline_ms)
 {
 	UrlMatch worst = URLMATCH_SAME;
 	Bytes item;
-	PeerUrl url;
+	Url url;
 
 	while (worst != URLMATCH_DIFFERENT && urls_next(&wanted, &item))
 	{
@@ -65,11 +62,11 @@ contains_all(Bytes list, Bytes wanted, int64_t deadline_ms)
 
 /* The best result among the URLs of the list. */
 static UrlMatch
-contains(Bytes list, const PeerUrl *wanted, int64_t deadline_ms)
+contains(Bytes list, const Url *wanted, int64_t deadline_ms)
 {
 	UrlMatch best = URLMATCH_DIFFERENT;
 	Bytes item;
-	PeerUrl url;
+	Url url;
 
 	while (best != URLMATCH_SAME && urls_next(&list, &item))
 	{
@@ -86,7 +83,7 @@ contains(Bytes list, const PeerUrl *wanted, int64_t deadline_ms)
  * Compare two URLs, resolving their hosts only if the result depends on that.
  */
 static UrlMatch
-compare(const PeerUrl *a, const PeerUrl *b, int64_t deadline_ms)
+compare(const Url *a, const Url *b, int64_t deadline_ms)
 {
 	Resolved one;
 	Resolved other;
@@ -109,7 +106,7 @@ compare(const PeerUrl *a, const PeerUrl *b, int64_t deadline_ms)
 }
 
 static bool
-resolve_url(const PeerUrl *url, int64_t deadline_ms, Resolved *found)
+resolve_url(const Url *url, int64_t deadline_ms, Resolved *found)
 {
 	char host[RESOLVE_NAME_BYTES];
 

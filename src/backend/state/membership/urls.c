@@ -15,12 +15,10 @@
 /* this layer and below */
 #include "state/membership/urls.h"
 
-static bool take_scheme(Bytes *text, PeerUrl *url);
-static bool parse_host(Bytes text, PeerUrl *url);
-static bool parse_port(Bytes text, uint16_t *port);
+static bool is_peer_address(const Url *url);
 static bool parse_ip(Bytes text, struct in6_addr *address);
 static bool is_host_name(Bytes text);
-static bool list_has_address(Bytes list, const PeerUrl *wanted);
+static bool list_has_address(Bytes list, const Url *wanted);
 static int compare_urls(const void *a, const void *b);
 static Bytes trim(Bytes text);
 static Bytes skip(Bytes text, size_t n);
@@ -47,34 +45,22 @@ urls_next(Bytes *list, Bytes *item)
 
 /* A peer URL has no user, path or query, and its port is a number. */
 bool
-urls_parse_peer(Bytes text, PeerUrl *url)
+urls_parse_peer(Bytes text, Url *url)
 {
-	Bytes rest = text;
-	PeerUrl scheme;
-
-	if (text.len > URL_MAX_BYTES || !take_scheme(&rest, &scheme) ||
-		!urls_parse_address(rest, url))
+	if (text.len > URL_MAX_BYTES || url_parse(text, url) != URL_OK ||
+		url->is_postgresql)
 		return false;
-	url->is_tls = scheme.is_tls;
-	url->is_unix = scheme.is_unix;
-	return true;
+	/* as in etcd, the socket of a peer has a name of the form HOST:PORT */
+	if (url->is_unix && url_parse_address(url->rest, url) != URL_OK)
+		return false;
+	return is_peer_address(url);
 }
 
 bool
-urls_parse_address(Bytes text, PeerUrl *url)
+urls_parse_address(Bytes text, Url *url)
 {
-	const uint8_t *colon;
-	size_t host_len;
-
-	*url = (PeerUrl) {0};
-	if (text.len == 0)
-		return false;
-	colon = memrchr(text.data, ':', text.len);
-	if (colon == NULL)
-		return false;
-	host_len = (size_t) (colon - text.data);
-	return parse_host(bytes_make(text.data, host_len), url) &&
-		   parse_port(skip(text, host_len + 1), &url->port);
+	*url = (Url) {0};
+	return url_parse_address(text, url) == URL_OK && is_peer_address(url);
 }
 
 /*
@@ -86,7 +72,7 @@ urls_normalize(Bytes list, Buf *out)
 {
 	Bytes items[URLS_MAX];
 	Bytes item;
-	PeerUrl url;
+	Url url;
 	size_t n = 0;
 
 	while (urls_next(&list, &item))
@@ -109,7 +95,7 @@ urls_normalize(Bytes list, Buf *out)
 
 /* Names are compared without regard to case, and IP addresses by value. */
 bool
-urls_have_same_address(const PeerUrl *a, const PeerUrl *b)
+urls_have_same_address(const Url *a, const Url *b)
 {
 	struct in6_addr one;
 	struct in6_addr other;
@@ -129,7 +115,7 @@ bool
 urls_overlap(Bytes a, Bytes b)
 {
 	Bytes item;
-	PeerUrl url;
+	Url url;
 
 	while (urls_next(&a, &item))
 	{
@@ -139,71 +125,19 @@ urls_overlap(Bytes a, Bytes b)
 	return false;
 }
 
-/* Remove the scheme from the start of *text, and initialize *url from it. */
+/* A name, an IPv4 address, [IPV6] or [IPV6%25ZONE], and no path. */
 static bool
-take_scheme(Bytes *text, PeerUrl *url)
-{
-	static const struct
-	{
-		const char *prefix;
-		PeerUrl url;
-	} schemes[] = {
-		{"http://", {.is_tls = false}},
-		{"https://", {.is_tls = true}},
-		{"unix://", {.is_unix = true}},
-		{"unixs://", {.is_tls = true, .is_unix = true}},
-	};
-
-	for (size_t i = 0; i < lengthof(schemes); i++)
-	{
-		size_t n = strlen(schemes[i].prefix);
-
-		if (!bytes_has_prefix(*text, schemes[i].prefix))
-			continue;
-		*url = schemes[i].url;
-		*text = skip(*text, n);
-		return true;
-	}
-	return false;
-}
-
-/* A name, an IPv4 address, [IPV6] or, as in RFC 6874, [IPV6%25ZONE]. */
-static bool
-parse_host(Bytes text, PeerUrl *url)
+is_peer_address(const Url *url)
 {
 	struct in6_addr unused;
-	const uint8_t *percent;
 
-	url->host = text;
-	if (text.len <= 2 || text.data[0] != '[' || text.data[text.len - 1] != ']')
-		return is_host_name(text);
-	url->host = text = bytes_make(text.data + 1, text.len - 2);
-	percent = memmem(text.data, text.len, "%25", 3);
-	if (percent != NULL)
-	{
-		url->host.len = (size_t) (percent - text.data);
-		url->zone = skip(text, url->host.len + 3);
-	}
-	return (percent == NULL || is_host_name(url->zone)) &&
+	if (url->tail.len > 0)
+		return false;
+	if (!url->has_brackets)
+		return is_host_name(url->host);
+	return (url->zone.len == 0 || is_host_name(url->zone)) &&
 		   memchr(url->host.data, ':', url->host.len) != NULL &&
 		   parse_ip(url->host, &unused);
-}
-
-static bool
-parse_port(Bytes text, uint16_t *port)
-{
-	uint32_t value = 0;
-
-	for (size_t i = 0; i < text.len; i++)
-	{
-		if (text.data[i] < '0' || text.data[i] > '9')
-			return false;
-		value = value * 10 + (uint32_t) (text.data[i] - '0');
-		if (value > UINT16_MAX)
-			return false;
-	}
-	*port = (uint16_t) value;
-	return text.len > 0;
 }
 
 /* An IPv4 address is returned in its IPv6 form, ::ffff:10.0.0.1. */
@@ -237,10 +171,10 @@ is_host_name(Bytes text)
 }
 
 static bool
-list_has_address(Bytes list, const PeerUrl *wanted)
+list_has_address(Bytes list, const Url *wanted)
 {
 	Bytes item;
-	PeerUrl url;
+	Url url;
 
 	while (urls_next(&list, &item))
 	{

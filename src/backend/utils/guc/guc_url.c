@@ -14,34 +14,52 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/url.h"
 
 /* this layer and below */
 #include "guc_internal.h"
 
-static const char *host_port_problem(const char *text);
 static void lower_scheme(const char *list, char *end);
 static bool list_has(const char *list, const char *url, bool any_scheme);
 static const char *address_of(const char *url);
 static bool is_any_address(const char *url);
 static const char *join(MemContext *mcx, const char *list, const char *url);
 
+/* Port 0 is valid: it lets the system choose. */
 const char *
 guc_url_problem(const char *url)
 {
-	const char *rest = strstr(url, "://");
-	size_t scheme_len;
+	static const char *const problems[] = {
+		[URL_NO_SCHEME] = "is not a URL (scheme://host:port)",
+		[URL_UNKNOWN_SCHEME] =
+			"has a scheme other than http, https, unix and unixs",
+		[URL_NO_SOCKET] = "names no socket",
+		[URL_NO_HOST] = "lacks a host (host:port)",
+		[URL_BAD_BRACKETS] = "must have an IPv6 address in brackets",
+		[URL_NO_PORT] = "lacks a port (host:port)",
+		[URL_BAD_PORT] = "has no valid port",
+	};
+	Url parts;
+	UrlError error = url_parse(bytes_from_cstr(url), &parts);
 
-	if (rest == NULL)
-		return "is not a URL (scheme://host:port)";
-	scheme_len = (size_t) (rest - url);
-	rest += 3;
-	if ((scheme_len == 4 && strncmp(url, "http", 4) == 0) ||
-		(scheme_len == 5 && strncmp(url, "https", 5) == 0))
-		return host_port_problem(rest);
-	if ((scheme_len == 4 && strncmp(url, "unix", 4) == 0) ||
-		(scheme_len == 5 && strncmp(url, "unixs", 5) == 0))
-		return rest[0] == '\0' ? "names no socket" : NULL;
-	return "has a scheme other than http, https, unix and unixs";
+	if (parts.is_postgresql)
+		return problems[URL_UNKNOWN_SCHEME];
+	if (parts.is_unix || parts.rest.len == 0)
+		return problems[error];
+	if (parts.tail.len > 0)
+		return "must not hold a path";
+	if (strchr(url, '@') != NULL)
+		return "must not hold a user";
+	if (error != URL_OK)
+		return problems[error];
+	if (parts.port_text.len > strlen("65535"))
+		return problems[URL_BAD_PORT];
+	for (const char *p = url; *p != '\0'; p++)
+	{
+		if (isspace((unsigned char) *p) || iscntrl((unsigned char) *p))
+			return "holds a blank";
+	}
+	return NULL;
 }
 
 char *
@@ -133,41 +151,6 @@ guc_urls_to_advertise(MemContext *mcx, const char *list)
 	return advertised;
 }
 
-/*
- * Accepts host:port and [v6]:port; port 0 lets the system choose.  Returns
- * what is wrong, or NULL.
- */
-static const char *
-host_port_problem(const char *text)
-{
-	const char *port = strrchr(text, ':');
-	const char *bracket = strrchr(text, ']');
-	size_t ndigits;
-
-	if (strchr(text, '/') != NULL)
-		return "must not hold a path";
-	if (strchr(text, '@') != NULL)
-		return "must not hold a user";
-	if (port == NULL || (bracket != NULL && bracket > port))
-		return "lacks a port (host:port)";
-	if (port == text)
-		return "lacks a host (host:port)";
-	if (text[0] == '[' ? bracket != port - 1 || bracket == text + 1 :
-						 memchr(text, ':', (size_t) (port - text)) != NULL)
-		return "must have an IPv6 address in brackets";
-	port++;
-	ndigits = strspn(port, "0123456789");
-	if (port[ndigits] != '\0' || ndigits == 0 || ndigits > 5 ||
-		atol(port) > 65535)
-		return "has no valid port";
-	for (const char *p = text; *p != '\0'; p++)
-	{
-		if (isspace((unsigned char) *p) || iscntrl((unsigned char) *p))
-			return "holds a blank";
-	}
-	return NULL;
-}
-
 /* Change the letters that come just before end. */
 static void
 lower_scheme(const char *list, char *end)
@@ -208,15 +191,14 @@ address_of(const char *url)
 static bool
 is_any_address(const char *url)
 {
-	const char *host = address_of(url);
-	bool has_brackets = host[0] == '[';
+	Url parts;
 	char text[INET6_ADDRSTRLEN];
 	struct in_addr v4;
 	struct in6_addr v6;
 
-	host += has_brackets;
-	snprintf(text, sizeof(text), "%.*s",
-			 (int) strcspn(host, has_brackets ? "]" : ":"), host);
+	if (url_parse(bytes_from_cstr(url), &parts) != URL_OK || parts.is_unix)
+		return false;
+	snprintf(text, sizeof(text), "%.*s", (int) parts.host.len, parts.host.data);
 	if (inet_pton(AF_INET, text, &v4) == 1)
 		return v4.s_addr == htonl(INADDR_ANY);
 	return inet_pton(AF_INET6, text, &v6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&v6);

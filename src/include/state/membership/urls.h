@@ -10,19 +10,10 @@
 
 #include "lib/buf.h"
 #include "lib/bytes.h"
+#include "lib/url.h"
 
 #define URLS_MAX 64 /* peer URLs of one member */
 #define URL_MAX_BYTES 255
-
-/* scheme://host:port */
-typedef struct PeerUrl
-{
-	bool is_tls; /* https or unixs */
-	bool is_unix;
-	Bytes host; /* without the brackets and the zone of an IPv6 address */
-	Bytes zone; /* the name of an interface; mostly empty */
-	uint16_t port;
-} PeerUrl;
 
 /*
  * Take the next item off a list, without the spaces around it.  Empty items are
@@ -31,12 +22,12 @@ typedef struct PeerUrl
 extern bool urls_next(Bytes *list, Bytes *item);
 
 /* False if text is not one peer URL.  url->host borrows from text. */
-extern bool urls_parse_peer(Bytes text, PeerUrl *url);
+extern bool urls_parse_peer(Bytes text, Url *url);
 /* The same for HOST:PORT, which counts as http://HOST:PORT. */
-extern bool urls_parse_address(Bytes text, PeerUrl *url);
+extern bool urls_parse_address(Bytes text, Url *url);
 
 /* The same host and port, with or without TLS?  Resolves no names. */
-extern bool urls_have_same_address(const PeerUrl *a, const PeerUrl *b);
+extern bool urls_have_same_address(const Url *a, const Url *b);
 
 /*
  * Append the normal form of a list of peer URLs: sorted, each URL once, no
